@@ -25,6 +25,7 @@ func TestSettings_unusableFiles(t *testing.T) {
 	if err := errors.Join(os.WriteFile(large, []byte(ageIntro), 0o600), os.Truncate(large, 2*maxFile), syscall.Mkfifo(fifo, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	const local = "https://127.0.0.1:1" // OpenStore does not connect
 	open := func(t *testing.T, a Access, env ...string) error {
 		staticKeys(t)
@@ -36,6 +37,7 @@ func TestSettings_unusableFiles(t *testing.T) {
 		_, _, err := a.OpenStore("s3://backups?endpoint=" + local)
 		return err
 	}
+
 	for setting, read := range map[string]func(*testing.T, string) error{
 		"recipients": func(_ *testing.T, path string) error { _, err := ParseRecipients([]string{path}); return err },
 		"private key": func(t *testing.T, path string) error {
@@ -78,15 +80,18 @@ func TestDecrypt_keyFromPipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
+
 	go func() {
 		io.WriteString(w, key)
 		w.Close()
 	}()
+
 	for i := range 2 {
 		encrypted, err := age.EncryptReader(strings.NewReader("text"), to...)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		plain, err := Decrypt(bufio.NewReader(encrypted), fmt.Sprint("/dev/fd/", r.Fd()))
 		if err != nil {
 			t.Fatalf("file %d: %v", i, err)
@@ -130,6 +135,7 @@ func TestOpenStore_unusableRequests(t *testing.T) {
 		if t.Setenv("HTTPS_PROXY", tt.variable); tt.variable != "" {
 			tt.proxy = proxyFromEnvironment
 		}
+
 		_, _, err := Access{Proxy: tt.proxy, dial: dialOnly(t, "")}.OpenStore("s3://backups?endpoint=" + tt.endpoint)
 		if text := fmt.Sprint(err); (err == nil) != (tt.want == "") || !strings.Contains(text, tt.want) || strings.Contains(text, "hidden") {
 			t.Errorf("%+v: %v", tt, err)

@@ -21,6 +21,7 @@ func TestHistories_boundaries(t *testing.T) {
 	a := func(revision int64) Name { return Name{Revision: revision, Incarnation: incarnationA} }
 	b := func(revision int64) Name { return Name{Revision: revision, Incarnation: incarnationB} }
 	upgraded := func(revision int64) Name { return Name{Revision: revision, Incarnation: incarnationA, Upgraded: true} }
+
 	for name, tt := range map[string]struct {
 		names []Name
 		apart time.Duration
@@ -48,6 +49,7 @@ func TestHistories_boundaries(t *testing.T) {
 			list = append(list, Stored{Name: n})
 		}
 		slices.Reverse(list)
+
 		var got [][]int64
 		for _, h := range Histories(list) {
 			var revisions []int64
@@ -101,11 +103,13 @@ func TestKeeper_otherHistoryIsKept(t *testing.T) {
 				if s := runFor(t, soleLeader(t, store, ids[0]), 20*time.Hour); s.Conflict != "" || s.Others != "" {
 					t.Errorf("a single cluster reports %+v", s)
 				}
+
 				before := maps.Clone(store.files)
 				second := soleLeader(t, store, ids[1])
 				if s := runFor(t, second, time.Minute); store.puts != len(before)+1 || s.Conflict == "" {
 					t.Errorf("the new cluster stored %d backups at its start, and reports %+v", store.puts-len(before), s)
 				}
+
 				s := runFor(t, second, 4*day)
 				for name := range before {
 					if _, ok := store.files[name]; !ok {
@@ -116,6 +120,7 @@ func TestKeeper_otherHistoryIsKept(t *testing.T) {
 				if n := len(Histories(list)); n != 2 || len(list) == store.puts || s.Conflict == "" {
 					t.Errorf("%d histories, %d of %d backups are left; %+v", n, len(list), store.puts, s)
 				}
+
 				maps.DeleteFunc(store.files, func(n Name, _ string) bool { return before[n] != "" })
 				if s := runFor(t, second, time.Minute); s.Conflict != "" || s.Others != "" {
 					t.Errorf("after the old backups were moved away: %+v", s)

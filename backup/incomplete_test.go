@@ -35,10 +35,12 @@ func TestKeeper_incomplete(t *testing.T) {
 		store := &simStore{files: map[Name]string{}}
 		m := &lossyMember{alone: alone{simMember: simMember{sim: &simulation{begun: begun}}}, from: begun.Add(time.Hour), until: begun.Add(5 * day)}
 		k := New(Options{Store: store, Member: m, Every: day, Keep: Keep{Days: 1}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop()})
+
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { defer close(ended); k.Run(ctx) }()
 		defer func() { cancel(); <-ended }()
+
 		for _, lost := range []bool{true, false} {
 			time.Sleep(4*day + time.Minute)
 			list, err := List(ctx, store)

@@ -41,10 +41,12 @@ func TestKeep_daysAndWeeks(t *testing.T) {
 	// The interval is two hours, so that the time decides about the last day, not the number.
 	list := thinned(Keep{Days: 7, Weeks: 4}, nil, begin, 90*24+13, 2*time.Hour) // to Wednesday, April 1, 12:00
 	have := times(list)
+
 	want := []string{"2026-03-26 23", "2026-03-27 23", "2026-03-28 23", "2026-03-29 23", "2026-03-30 23", "2026-03-22 23", "2026-03-15 23"}
 	for i := range 25 {
 		want = append(want, time.Date(2026, 4, 1, 12-i, 0, 0, 0, time.UTC).Format("2006-01-02 15"))
 	}
+
 	for _, at := range want {
 		if !have[at] {
 			t.Errorf("%s is not kept", at)
@@ -53,6 +55,7 @@ func TestKeep_daysAndWeeks(t *testing.T) {
 	if len(have) != len(want) {
 		t.Errorf("%d are kept, and %d were expected: %v", len(have), len(want), have)
 	}
+
 	if all := thinned(Keep{All: true}, nil, begin, 1000, time.Hour); len(all) != 1000 {
 		t.Errorf("of all %d are kept", len(all))
 	}
@@ -63,10 +66,12 @@ func TestKeep_clockJumps(t *testing.T) {
 	keep := Keep{Days: 7, Weeks: 4}
 	at := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	before := thinned(keep, nil, at.Add(-60*day), 60*24, time.Hour)
+
 	for name, jump := range map[string]time.Duration{"ahead": 365 * day, "behind": -365 * day} {
 		var list []Stored
 		list = append(list, before...)
 		after := times(thinned(keep, list, at.Add(jump), 5, time.Hour))
+
 		lost := 0
 		for _, b := range before {
 			if !after[b.Time.Format("2006-01-02 15")] {

@@ -46,6 +46,7 @@ func TestKeeper_newLeader(t *testing.T) {
 				if tt.stored {
 					store.files[newest] = "5"
 				}
+
 				m := &alone{simMember: simMember{sim: &simulation{begun: begun}}}
 				if tt.told {
 					m.others = Good{Name: newest, At: begun.Add(-old), Settings: Options{}.settings()}
@@ -54,18 +55,21 @@ func TestKeeper_newLeader(t *testing.T) {
 					Store: store, Member: m, Every: time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2,
 					Now: func() time.Time { return time.Now().Add(tt.ahead) }, Log: zerolog.Nop(),
 				})
+
 				ctx, cancel := context.WithCancel(t.Context())
 				ended := make(chan struct{})
 				go func() { defer close(ended); k.Run(ctx) }()
 				for k.Stats().Last.Name.Member != 2 && time.Since(begun) < time.Hour {
 					time.Sleep(time.Second)
 				}
+
 				if after := k.Stats().Last.At.Sub(begun); after != tt.after {
 					t.Errorf("the next backup is of %v later, and not of %v", after, tt.after)
 				}
 				if list, err := List(ctx, store); tt.stored && (err != nil || list[len(list)-1].Member != 2) {
 					t.Errorf("the last one by name is not the newest: %v, %v", list, err)
 				}
+
 				cancel()
 				<-ended
 			})
@@ -90,9 +94,11 @@ func TestKeeper_tried(t *testing.T) {
 					Store: store, Member: &alone{simMember: simMember{sim: &simulation{begun: time.Now()}}, try: tt.err}, Every: time.Hour, Keep: Keep{All: true},
 					Dir: dir, Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 				})
+
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 				defer cancel()
 				k.Run(ctx)
+
 				left, err := os.ReadDir(dir)
 				s := k.Stats()
 				if store.puts != tt.stored || err != nil || len(left) > 2*tt.stored /* the record and its copy */ || (s.Failure == "") != (tt.stored > 0) || s.Tried.IsZero() != (tt.err != nil) {
@@ -152,6 +158,7 @@ func TestKeeper_formerLeader(t *testing.T) {
 		store := &simStore{files: map[Name]string{}, fault: "refuses"}
 		s := newSimulation(t, store, false)
 		defer s.end()
+
 		former := s.members[0].running()
 		time.Sleep(time.Minute)
 		s.lead(1)
@@ -160,6 +167,7 @@ func TestKeeper_formerLeader(t *testing.T) {
 		if file == "" {
 			t.Fatal("no snapshot waits")
 		}
+
 		store.set("")
 		time.Sleep(time.Hour)
 		if got, want := former.Stats().Newest(), s.members[1].running().Stats().Last.Name.String(); got != want {

@@ -39,11 +39,13 @@ func TestKeeper_keepsFirstBases(t *testing.T) {
 			names = append(names, Name{Cluster: 1, Member: 2, Incarnation: incarnation, Time: now.Add(-time.Duration(age) * time.Hour), Revision: 1, Index: uint64(i + 1)})
 			store.files[names[i]] = "db"
 		}
+
 		k := New(Options{
 			Store: store, Member: &shipping{bases: func() ([]Name, error) { return names[1:2], tc.err }}, Every: day, Keep: Keep{Days: 7}, Cluster: 1, ID: 2,
 			Now: func() time.Time { return now }, Log: zerolog.Nop(), Incarnation: func() string { return incarnation },
 		})
 		k.thin(t.Context(), names[5])
+
 		var left []uint64
 		for name := range store.files {
 			left = append(left, name.Index)
@@ -67,14 +69,17 @@ func TestKeeper_onRequest(t *testing.T) {
 			Store: store, Member: m, Every: time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2,
 			Now: time.Now, Log: zerolog.Nop(), Incarnation: func() string { return "0123456789abcdef0123456789abcdef" },
 		})
+
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { defer close(ended); k.Run(ctx) }()
 		time.Sleep(5 * time.Minute)
+
 		requested := time.Now()
 		if g, err := k.Take(ctx); err != nil || !g.At.Equal(requested) || g.Name.Index != 5 {
 			t.Errorf("Take returned %+v, %v", g, err)
 		}
+
 		m.index.Store(9)
 		m.min.Store(8)
 		m.raised <- struct{}{}
@@ -82,6 +87,7 @@ func TestKeeper_onRequest(t *testing.T) {
 		if last := k.Stats().Last.Name; last.Index != 9 {
 			t.Errorf("the newest backup after a gap is %s", last)
 		}
+
 		cancel()
 		<-ended
 		if store.puts != 3 {

@@ -26,6 +26,7 @@ func TestProviders_lostResponse(t *testing.T) {
 		put := func(data []byte) error {
 			return b.PutObject(t.Context(), objectName, bytes.NewReader(data), int64(len(data)))
 		}
+
 		m.locked = true
 		m.loseOutcome = true
 		if err := errors.Join(put(data), put(data)); err != nil {
@@ -34,6 +35,7 @@ func TestProviders_lostResponse(t *testing.T) {
 		if err := put(data[1:]); m.lockCode != "" && (err == nil || !strings.Contains(err.Error(), m.lockCode)) {
 			t.Errorf("other content under a locked name: %v", err)
 		}
+
 		clear(m.objects)
 		b.transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			resp, err := m.RoundTrip(r)
@@ -56,6 +58,7 @@ func TestKeeper_lockedAttempt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		b, m := openMock(t, dialects["GCS"], Access{})
 		m.locked = true
@@ -64,12 +67,14 @@ func TestKeeper_lockedAttempt(t *testing.T) {
 			m.denyReads = m.denyReads && m.started < 2
 			return m.RoundTrip(r)
 		})
+
 		o := soleLeader(t, &simStore{}, incarnationA)
 		o.Store = b
 		o.Every = day
 		if o.To, err = ParseRecipients([]string{public}); err != nil {
 			t.Fatal(err)
 		}
+
 		if s := runFor(t, o, time.Hour); s.Failures != 1 || s.Last.At.IsZero() {
 			t.Errorf("%+v", s)
 		}
@@ -85,6 +90,7 @@ func TestBucket_regionLookups(t *testing.T) {
 		requests = append(requests, map[bool]string{true: "region", false: r.Method}[r.URL.Query().Has("location")])
 		return m.RoundTrip(r)
 	})
+
 	check := func(state, want string) {
 		t.Helper()
 		requests = nil
@@ -96,10 +102,12 @@ func TestBucket_regionLookups(t *testing.T) {
 			t.Errorf("%s: sent %q, want %q: %v", state, got, want, err)
 		}
 	}
+
 	check("first use", "region PUT PUT")
 	check("later", "PUT PUT")
 	m.region = "eu-west-2"
 	check("moved", "PUT region GET PUT")
+
 	t.Setenv("AWS_SESSION_TOKEN", "renewed")
 	if check("new keys", "region PUT PUT"); m.token != "renewed" {
 		t.Errorf("the token is %q", m.token)
@@ -114,6 +122,7 @@ func TestBucket_endpointAsGiven(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var hosts []string
 		store.(*bucket).transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			hosts = append(hosts, r.URL.Host)
@@ -123,9 +132,11 @@ func TestBucket_endpointAsGiven(t *testing.T) {
 			t.Errorf("%s: requests went to %v, want %s: %v", to, hosts, want, err)
 		}
 	}
+
 	check("s3://backups", "backups.s3.dualstack.eu-west-1.amazonaws.com")
 	check("s3://backups?endpoint=https://s3.amazonaws.com&region=eu-south-1", "backups.s3.eu-south-1.amazonaws.com")
 	check("s3://my.backups?endpoint=https://s3.amazonaws.com&region=eu-south-1", "s3.eu-south-1.amazonaws.com")
+
 	for host, withDots := range map[string]bool{
 		"s3.eu-west-1.amazonaws.com": true, "s3.dualstack.eu-west-1.amazonaws.com": true, "s3-fips.us-east-1.amazonaws.com": true,
 		"bucket.vpce-1a2b-3c4d.s3.eu-west-1.vpce.amazonaws.com": true,
@@ -136,6 +147,7 @@ func TestBucket_endpointAsGiven(t *testing.T) {
 			check("s3://my.backups?endpoint=https://"+host, host)
 		}
 	}
+
 	for _, name := range []string{"AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"} {
 		t.Setenv(name, "https://s3.eu-west-1.amazonaws.com")
 		check("s3://backups", "backups.s3.eu-west-1.amazonaws.com")
@@ -179,6 +191,7 @@ func TestBucket_slowListing(t *testing.T) {
 			})}
 			go server.Serve(listener)
 			defer server.Close()
+
 			store, _, err := Access{dial: func(context.Context, string, string) (net.Conn, error) {
 				if !pause(t.Context(), tt.connect) {
 					return nil, net.ErrClosed
@@ -190,6 +203,7 @@ func TestBucket_slowListing(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			ctx, stop := withStallTimeout(t.Context(), 5*time.Second)
 			defer stop()
 			began := time.Now()
@@ -199,6 +213,7 @@ func TestBucket_slowListing(t *testing.T) {
 			if tt.want != nil {
 				return
 			}
+
 			b := store.(*bucket)
 			c, _ := b.client()
 			if b.tidy(ctx, c, sample); pages != 60 {
@@ -219,6 +234,7 @@ func TestListFrom(t *testing.T) {
 		queries = append(queries, r.URL.Query().Get("prefix")+">"+r.URL.Query().Get("start-after"))
 		return m.RoundTrip(r)
 	})
+
 	d := directory{path: t.TempDir()}
 	for _, name := range []string{"conclave-a", "conclave-b1", "conclave-b2", "conclave-b3", "conclave-b4"} {
 		m.objects[b.prefix+name] = []byte("x")
@@ -226,6 +242,7 @@ func TestListFrom(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, l := range []lister{b, d} {
 		var names []string
 		err := l.ListFrom(t.Context(), "conclave-b", "conclave-b1", func(name string, _ int64) bool {
@@ -236,6 +253,7 @@ func TestListFrom(t *testing.T) {
 			t.Errorf("%T: %v, %v", l, names, err)
 		}
 	}
+
 	if !slices.Equal(queries, slices.Repeat([]string{"a b/conclave-b>a b/conclave-b1"}, 3)) {
 		t.Errorf("requests: %q", queries)
 	}

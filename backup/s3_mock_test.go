@@ -129,11 +129,13 @@ func (m *mockS3) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+
 	w := httptest.NewRecorder()
 	if status, code := m.serve(w, r, body); code != "" {
 		w.WriteHeader(status)
 		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%[1]s</Message></Error>", code)
 	}
+
 	q := r.URL.Query()
 	switch {
 	case m.losePart && q.Has("partNumber"):
@@ -143,6 +145,7 @@ func (m *mockS3) RoundTrip(r *http.Request) (*http.Response, error) {
 		m.loseOutcome = false
 		return nil, net.ErrClosed
 	}
+
 	resp := w.Result()
 	resp.Request = r
 	return resp, nil
@@ -157,11 +160,13 @@ func (m *mockS3) serve(w http.ResponseWriter, r *http.Request, body []byte) (int
 	} else if strings.Contains(m.bucket, "_") { // not a host name
 		return http.StatusBadRequest, "InvalidURI"
 	}
+
 	for name := range r.Header { // support for these differs among the providers
 		if strings.HasPrefix(name, "X-Amz-Checksum-") || name == "X-Amz-Trailer" || name == "X-Amz-Decoded-Content-Length" {
 			return http.StatusNotImplemented, "NotImplemented"
 		}
 	}
+
 	m.token = r.Header.Get("X-Amz-Security-Token")
 	switch {
 	case m.token != "" && m.token == m.rejectToken:
@@ -216,6 +221,7 @@ func (m *mockS3) serveBucket(w io.Writer, q url.Values) (int, string) {
 		}
 		fmt.Fprintf(w, "<ListBucketResult><EncodingType>url</EncodingType>%s</ListBucketResult>", page)
 	}
+
 	return 0, ""
 }
 
@@ -234,6 +240,7 @@ func (m *mockS3) serveObject(w http.ResponseWriter, r *http.Request, key string,
 		if m.corrupt {
 			body = append(body, 0)
 		}
+
 		m.objects[key] = body
 		w.Header().Set("ETag", cmp.Or(m.etag, fmt.Sprintf(`"%x"`, md5.Sum(body))))
 	case !exists && (r.Method == http.MethodGet || m.deleteMissing404):
@@ -252,6 +259,7 @@ func (m *mockS3) serveObject(w http.ResponseWriter, r *http.Request, key string,
 		}
 		w.WriteHeader(http.StatusNoContent)
 	}
+
 	return 0, ""
 }
 
@@ -272,6 +280,7 @@ func (m *mockS3) serveUpload(w http.ResponseWriter, r *http.Request, body []byte
 		if err != nil || r.ContentLength != int64(len(body)) || r.Header.Get("Content-Md5") != base64.StdEncoding.EncodeToString(sum[:]) {
 			return http.StatusBadRequest, "BadDigest"
 		}
+
 		u.parts[n] = body
 		w.Header().Set("Etag", fmt.Sprintf(`"part%d"`, n)) // only some providers return the MD5
 	case m.failCompletion:
@@ -281,6 +290,7 @@ func (m *mockS3) serveUpload(w http.ResponseWriter, r *http.Request, body []byte
 	default:
 		return m.complete(w, id, body)
 	}
+
 	return 0, ""
 }
 
@@ -289,6 +299,7 @@ func (m *mockS3) complete(w io.Writer, id string, body []byte) (int, string) {
 	if xml.Unmarshal(body, &request) != nil || len(request.Part) == 0 {
 		return http.StatusBadRequest, "MalformedXML"
 	}
+
 	u := m.uploads[id]
 	var parts [][]byte
 	var sums []byte
@@ -307,6 +318,7 @@ func (m *mockS3) complete(w io.Writer, id string, body []byte) (int, string) {
 		parts = append(parts, data)
 		sums = append(sums, sum[:]...)
 	}
+
 	m.objects[u.key] = bytes.Join(parts, nil)
 	delete(m.uploads, id)
 	etag := cmp.Or(m.etag, fmt.Sprintf(`"%x-%d"`, md5.Sum(sums), len(parts))) //nolint:gosec // see above

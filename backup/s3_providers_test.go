@@ -36,10 +36,12 @@ func TestProviders_storeListAndDelete(t *testing.T) {
 		if m.equalParts {
 			sizes = []int{leastPart, len(large)}
 		}
+
 		other := sample
 		other.Member++
 		m.uploads["a"] = &mockUpload{key: b.key(other)}
 		m.uploads["b"] = &mockUpload{key: b.key(sample)}
+
 		for i, size := range sizes {
 			name := sample
 			name.Revision += int64(i)
@@ -51,9 +53,11 @@ func TestProviders_storeListAndDelete(t *testing.T) {
 		if (m.downloads > 0) != (m.etag != "") {
 			t.Errorf("%d objects were read back", m.downloads)
 		}
+
 		if err := b.probe(t.Context(), sample); err != nil || len(m.uploads) != 1 || m.uploads["a"] == nil {
 			t.Errorf("unfinished uploads: %v, %v", m.uploads, err)
 		}
+
 		for _, want := range []int{2, 1} { // the second deletion finds nothing
 			list, err := b.List(t.Context())
 			if err := errors.Join(err, b.Delete(t.Context(), sample)); err != nil || len(list) != want {
@@ -82,6 +86,7 @@ func TestProviders_faults(t *testing.T) {
 			if truncated {
 				from = io.MultiReader(from, iotest.ErrReader(io.ErrUnexpectedEOF))
 			}
+
 			err := b.Put(t.Context(), sample, from, 1000)
 			*tt.set = false
 			if object := m.objects[b.key(sample)]; (err == nil) != tt.stored || (object != nil) != tt.stored || (tt.stored && !bytes.Equal(object, data)) || len(m.uploads) > 0 {
@@ -98,6 +103,7 @@ func TestProviders_retention(t *testing.T) {
 		o.Store = b
 		o.Every = day
 		o.Keep = Keep{Days: 1}
+
 		check := func(state, want string) {
 			t.Helper()
 			var log bytes.Buffer
@@ -108,6 +114,7 @@ func TestProviders_retention(t *testing.T) {
 				t.Errorf("%s: want the warning %q; %+v\n%s", state, want, s, &log)
 			}
 		}
+
 		check("default", map[bool]string{true: "frees no space"}[m.versioned])
 		if m.lockCode != "" {
 			m.locked = true
@@ -117,9 +124,11 @@ func TestProviders_retention(t *testing.T) {
 				t.Errorf("%d backups are left", len(m.objects))
 			}
 		}
+
 		if m.versioned = !m.noVersioningAPI; m.versioned {
 			check("versioned", "frees no space")
 		}
+
 		m.settingsDeny = true
 		check("minimal permissions", map[bool]string{true: "cannot be read"}[m.versioned && !m.silentVersions])
 		m.settingsDeny = false
@@ -142,6 +151,7 @@ func TestBucket_lifecycleRules(t *testing.T) {
 		keepOne = "<NewerNoncurrentVersions>1</NewerNoncurrentVersions>"
 		missing = "frees no space"
 	)
+
 	for rule, want := range map[string]string{
 		enabled + expiry: "",
 		enabled + expiry + "<Filter><Prefix>a b/conclave-</Prefix></Filter>":             "",
@@ -171,10 +181,12 @@ func TestAccess_proxy(t *testing.T) {
 	}))
 	defer server.Close()
 	t.Setenv("HTTP_PROXY", server.URL)
+
 	open := func(proxy, endpoint string) (Store, error) {
 		store, _, err := Access{Proxy: proxy, dial: dialOnly(t, server.Listener.Addr().String())}.OpenStore("s3://backups?endpoint=" + endpoint)
 		return store, err
 	}
+
 	store, err := open(server.URL, "http://store.invalid")
 	if err == nil {
 		_, err = store.List(t.Context())
@@ -182,12 +194,14 @@ func TestAccess_proxy(t *testing.T) {
 	if err != nil || len(hosts) != 1 || hosts[0] != "store.invalid" {
 		t.Errorf("the proxy got requests for %q: %v", hosts, err)
 	}
+
 	// Go reads the proxy variables once in a process, so a request would prove nothing.
 	for proxy, want := range map[string]bool{"": false, "environment": true} {
 		if tr, err := (Access{Proxy: proxy}).transport(true); err != nil || (tr.Proxy != nil) != want {
 			t.Errorf("%q: a proxy is used: %v; %v", proxy, !want, err)
 		}
 	}
+
 	for _, proxy := range []string{"proxy:3128", "http://user:hidden@proxy", "ftp://proxy"} {
 		if _, err := open(proxy, server.URL); err == nil || !strings.Contains(err.Error(), "--backup-proxy must be") || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: %v", proxy, err)
@@ -196,6 +210,7 @@ func TestAccess_proxy(t *testing.T) {
 	if _, err := open("http://user:hidden@proxy", server.URL); err == nil || !strings.Contains(err.Error(), "both HTTPS_PROXY and HTTP_PROXY") {
 		t.Errorf("a proxy with a password: %v", err)
 	}
+
 	t.Setenv("NO_PROXY", "direct.invalid")
 	for endpoint, advised := range map[string]bool{"http://store.invalid": true, "http://direct.invalid": false, server.URL: false} {
 		if store, err = open("", endpoint); err != nil {

@@ -26,6 +26,7 @@ func (s *kmsBucket) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp := &http.Response{StatusCode: http.StatusOK, Request: r, Header: http.Header{
 		"Etag": {`"opaque-1"`}, "Last-Modified": {time.Now().UTC().Format(http.TimeFormat)},
 	}}
+
 	var body io.Reader = http.NoBody
 	var err error
 	switch uploads := r.URL.Query().Has("uploads"); {
@@ -50,6 +51,7 @@ func (s *kmsBucket) RoundTrip(r *http.Request) (*http.Response, error) {
 			return object.Read(p[:min(len(p), 100)])
 		})
 	}
+
 	resp.Body = io.NopCloser(body)
 	return resp, err
 }

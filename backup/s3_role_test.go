@@ -34,10 +34,12 @@ func (s *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requests++
+
 	identity, _ := os.ReadFile(s.tokenFile) // without it nobody is authenticated
 	const roles = "/latest/meta-data/iam/security-credentials/"
 	session := r.Header.Get("X-Aws-Ec2-Metadata-Token") == "session"
 	format := `{"Code":"Success","AccessKeyId":"id","SecretAccessKey":%q,"Token":"token%d","Expiration":%q}`
+
 	switch {
 	case s.fault == "redirect":
 		w.Header().Set("Location", "/moved")
@@ -61,6 +63,7 @@ func (s *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
 		return
 	}
+
 	s.issued++
 	secret := "hidden"
 	if s.fault == "no keys" {
@@ -136,6 +139,7 @@ func TestRole_failures(t *testing.T) {
 		t.Run(source, func(t *testing.T) {
 			s, access := startIssuer(t, source)
 			b, _ := openMock(t, dialects["S3"], access)
+
 			for _, fault := range []string{"redirect", "hang up", "no keys"} {
 				s.change(func() { s.fault, s.requests = fault, 0 })
 				_, err := b.List(t.Context())
@@ -148,6 +152,7 @@ func TestRole_failures(t *testing.T) {
 					}
 				})
 			}
+
 			if _, err := b.List(t.Context()); err != nil {
 				t.Errorf("after the faults: %v", err)
 			}
@@ -164,12 +169,14 @@ func TestRole_optIn(t *testing.T) {
 			if _, _, err := access.OpenStore("s3://backups"); err == nil || !strings.Contains(err.Error(), "cannot be combined") {
 				t.Errorf("with a file: %v", err)
 			}
+
 			access.CredentialsFile = ""
 			access.CredentialsSource = ""
 			b, m := openMock(t, dialects["S3"], access)
 			if _, err := b.List(t.Context()); err != nil || m.token != "" {
 				t.Errorf("by default: token %q, %v", m.token, err)
 			}
+
 			t.Setenv("AWS_ACCESS_KEY_ID", "")
 			for _, source := range append([]string{"", "static", "auto"}, roleSources...) {
 				access.CredentialsSource = source
@@ -177,6 +184,7 @@ func TestRole_optIn(t *testing.T) {
 					t.Errorf("source %q: %v", source, err)
 				}
 			}
+
 			s.change(func() {
 				if s.requests > 0 {
 					t.Errorf("the issuer got %d requests", s.requests)
@@ -209,6 +217,7 @@ func TestRoleEndpoint(t *testing.T) {
 			name, value, _ := strings.Cut(pair, "=")
 			env[name] = value
 		}
+
 		u, err := roleEndpoint(tt.source, func(name string) string { return env[name] }, tt.region, !tt.elsewhere)
 		if got := fmt.Sprint(u, err); !strings.Contains(got, tt.want) {
 			t.Errorf("%s with %s: %s, want %s", tt.source, tt.env, got, tt.want)

@@ -56,6 +56,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	if *seaweed == "" {
 		testkit.SkipForSuite(t, "backups", "needs SeaweedFS as its S3 server")
 	}
+
 	type identity struct {
 		Name        string              `json:"name"`
 		Credentials []map[string]string `json:"credentials"`
@@ -69,6 +70,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	} {
 		users.Identities = append(users.Identities, identity{key, []map[string]string{{"accessKey": key, "secretKey": secretOf(key)}}, actions})
 	}
+
 	config, err := json.Marshal(users)
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +79,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	if err := os.WriteFile(file, config, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	command := []string{"server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=" + dir, "-s3.config=" + file, "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=64"}
 	var addr string
 	for _, port := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"} {
@@ -84,6 +87,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 		command = append(command, "-"+port+"="+addr[strings.LastIndex(addr, ":")+1:])
 	}
 	command = append(command, "-filer.localSocket="+filepath.Join(dir, "filer.sock"), "-s3.localSocket="+filepath.Join(dir, "s3.sock"))
+
 	cmd := exec.Command(*seaweed, append(command, args...)...)
 	var said bytes.Buffer
 	cmd.Stdout = &said
@@ -92,6 +96,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -100,11 +105,13 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 			t.Log(text[max(0, len(text)-4000):])
 		}
 	})
+
 	admin, err := minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(s3Admin, secretOf(s3Admin), ""), Region: "us-east-1", MaxRetries: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	testkit.UntilNoError(t, 2*time.Minute, "the bucket", func() error { return admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) })
+
 	// A new server accepts one upload, and then can block for 15 seconds while it creates volumes.
 	for _, size := range []int64{1000, 1000, 2 * leastPart} {
 		testkit.UntilNoError(t, 2*time.Minute, "the volumes", func() error {
@@ -164,16 +171,19 @@ func (p *proxy) serve(client net.Conn, to string) {
 		return
 	}
 	defer server.Close()
+
 	go func() {
 		_, _ = io.Copy(client, server)
 		client.Close()
 	}()
+
 	buf := make([]byte, 64<<10)
 	for sent := int64(0); ; {
 		n, err := client.Read(buf)
 		if err != nil {
 			return
 		}
+
 		sent += int64(n)
 		if cut := p.cut.Load(); cut > 0 && sent > cut {
 			return
@@ -290,6 +300,7 @@ func TestBucketRoot_fullDisk(t *testing.T) {
 	if os.Getuid() != 0 {
 		testkit.SkipHost(t, "needs root, for a disk of its own")
 	}
+
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=48m", "tmpfs", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -298,9 +309,11 @@ func TestBucketRoot_fullDisk(t *testing.T) {
 			t.Errorf("%v: %s", err, out)
 		}
 	})
+
 	server := startS3(t, dir, "-volume.minFreeSpace=1MiB")
 	store := server.as(t, s3Writer, secretOf(s3Writer), server.addr, "backups")
 	data := content(80 << 20)
+
 	err := store.Put(t.Context(), sample, bytes.NewReader(data), int64(len(data)))
 	list, listErr := store.List(t.Context())
 	if err == nil || listErr != nil || len(list) > 0 {

@@ -23,11 +23,13 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 	if list, err := store.List(t.Context()); err != nil || len(list) > 0 {
 		t.Errorf("before the first one there are %v, %v", list, err)
 	}
+
 	data := content(9 << 20)
 	broken := io.MultiReader(bytes.NewReader(data[:5<<20]), iotest.ErrReader(errSim))
 	if err := store.Put(t.Context(), sample, broken, 9<<20); !errors.Is(err, errSim) {
 		t.Error(err)
 	}
+
 	other := sample
 	other.Member++
 	for _, left := range []string{sample.String() + ".part", other.String() + ".part", "notes.txt"} {
@@ -35,12 +37,14 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := store.Put(t.Context(), sample, bytes.NewReader(data), 9<<20); err != nil {
 		t.Fatal(err)
 	}
 	if have, err := os.ReadFile(filepath.Join(place, sample.String())); err != nil || !bytes.Equal(have, data) {
 		t.Errorf("%d bytes are there, %v", len(have), err)
 	}
+
 	// Another member may be writing the other part.
 	entries, err := os.ReadDir(place)
 	if err != nil || len(entries) != 3 {
@@ -49,6 +53,7 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 	if list, err := store.List(t.Context()); err != nil || len(list) != 1 || list[0] != (Stored{sample, 9 << 20}) {
 		t.Errorf("listed are %v, %v", list, err)
 	}
+
 	missing, _, err := OpenStore("file://"+place+"/missing?shared=true", "")
 	if err != nil {
 		t.Fatal(err)
@@ -62,6 +67,7 @@ func TestCommand_results(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	t.Setenv("OUT", out)
 	data := content(300 << 10)
+
 	for line, want := range map[string]string{
 		`cat >"$OUT" && echo "$CONCLAVE_BACKUP_NAME $CONCLAVE_BACKUP_REVISION" >"$OUT.name"`: "",
 		"cat >/dev/null; echo no room there >&2; exit 3":                                     "exit status 3: no room there",
@@ -77,6 +83,7 @@ func TestCommand_results(t *testing.T) {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
+
 	have, err := os.ReadFile(out)
 	name, nameErr := os.ReadFile(out + ".name")
 	if err := errors.Join(err, nameErr); err != nil || !bytes.Equal(have, data) || string(name) != sample.String()+" 7\n" {
@@ -102,6 +109,7 @@ func TestOpenStore_refused(t *testing.T) {
 	if err := os.WriteFile(keys, []byte("[other]\naws_access_key_id=a\naws_secret_access_key=hidden\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for place, want := range map[string]string{
 		"": "must be an absolute path", "backups": "must be an absolute path", "file://host/x": "must be an absolute path",
 		"/x?shared=maybe": "shared=true", "/x?all=true": "accepts shared", "exec: ": "use exec:COMMAND", "ftp://x/y": "use a directory",
@@ -114,6 +122,7 @@ func TestOpenStore_refused(t *testing.T) {
 			t.Errorf("%q: %v; it should say %q", place, err, want)
 		}
 	}
+
 	t.Setenv("AWS_PROFILE", "other")
 	if _, _, err := OpenStore("s3://bucket/p?endpoint=http://127.0.0.1:1", keys); err != nil {
 		t.Error(err)

@@ -54,16 +54,19 @@ func TestKeeper_watches(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		k := New(Options{
 			To:    []age.Recipient{key.Recipient()},
 			Store: store, Member: m, Every: 24 * time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 			Incarnation: func() (id string) { m.do(func() { id = m.id }); return id },
 		})
+
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer cancel()
 		running.Go(func() { k.Run(ctx) })
+
 		after := func(what string, change func(), wantNew bool) {
 			t.Helper()
 			last := k.Stats().Last.Name
@@ -73,6 +76,7 @@ func TestKeeper_watches(t *testing.T) {
 				t.Errorf("after %s: %+v", what, s)
 			}
 		}
+
 		after("the start", func() {}, true)
 		after("nothing", func() {}, false)
 		after("a claim", func() { m.due = true }, true)

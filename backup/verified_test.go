@@ -45,6 +45,7 @@ func TestKeeper_restart(t *testing.T) {
 					if last := runFor(t, o, time.Minute).Last; told {
 						o.Member.(*alone).others = last
 					}
+
 					tt.change(t, &o, store)
 					s := runFor(t, o, time.Hour)
 					if _, stored := store.files[s.Last.Name]; store.puts != tt.puts || !stored {
@@ -151,12 +152,14 @@ func TestKeeper_followerTestsTheStore(t *testing.T) {
 		mount := filepath.Join(t.TempDir(), "mount")
 		o := soleLeader(t, directory{path: mount}, incarnationA)
 		o.Member = &follower{}
+
 		k := New(o)
 		go k.Run(t.Context())
 		synctest.Wait()
 		if s := k.Stats(); !strings.Contains(s.Failure, "mount or create") {
 			t.Errorf("%+v", s)
 		}
+
 		if err := os.Mkdir(mount, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -172,6 +175,7 @@ func TestOptions_validate(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for place, want := range map[string]string{
 		file: "cannot write to", file + "/below": "cannot write to", "exec:upload 'hidden": "not valid shell syntax", "exec:gzip |": "not valid shell syntax",
 		"file://" + file + "?shared=true": "not a directory", "file://" + file + "/below?shared=true": "not a directory",
@@ -181,6 +185,7 @@ func TestOptions_validate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = Options{Store: store}.Validate(t.Context())
 		if (err == nil) != (want == "") || (err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden"))) {
 			t.Errorf("%s: %v", place, err)
@@ -215,6 +220,7 @@ func TestCommand_smallBackup(t *testing.T) {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
+
 	done := filepath.Join(t.TempDir(), "done")
 	broken := io.MultiReader(bytes.NewReader(content(2000)), iotest.ErrReader(errSim))
 	err := command{"exec sed -n '$w " + done + "'"}.Put(t.Context(), sample, broken, 4000)
@@ -234,6 +240,7 @@ func TestKeeper_damagedStagedSnapshot(t *testing.T) {
 				store := &simStore{files: map[Name]string{}, fault: "cuts uploads"}
 				o := soleLeader(t, store, incarnationA)
 				path := runFor(t, o, time.Minute).Waiting
+
 				good, err := os.ReadFile(path)
 				if err != nil {
 					t.Fatal(err)
@@ -242,6 +249,7 @@ func TestKeeper_damagedStagedSnapshot(t *testing.T) {
 				if err := os.WriteFile(path, bad, 0o600); err != nil {
 					t.Fatal(err)
 				}
+
 				store.fault = ""
 				s := runFor(t, o, 10*time.Minute)
 				if got := store.files[s.Last.Name]; store.puts != 1 || got == string(bad) {

@@ -183,6 +183,7 @@ func (s *simStore) Put(ctx context.Context, name Name, from io.Reader, _ int64) 
 	if err := s.suffer(ctx); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	takesNothing := s.fault == "takes nothing"
 	s.mu.Unlock()
@@ -190,10 +191,12 @@ func (s *simStore) Put(ctx context.Context, name Name, from io.Reader, _ int64) 
 		<-ctx.Done()
 		return ctx.Err()
 	}
+
 	content, err := io.ReadAll(from)
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fault == "cuts uploads" {
@@ -202,6 +205,7 @@ func (s *simStore) Put(ctx context.Context, name Name, from io.Reader, _ int64) 
 	if s.room > 0 && len(s.files) >= s.room {
 		return errNoRoom
 	}
+
 	s.files[name] = string(content)
 	s.puts++
 	return nil
@@ -279,12 +283,14 @@ func (s *simulation) trouble(ctx context.Context, random *rand.Rand) {
 			s.lead(victim.at)
 			continue
 		}
+
 		victim.kill()
 		if leads, _ := victim.Leads(); leads {
 			s.lead(-1)
 			time.Sleep(2 * time.Second)
 			s.lead((victim.at + 1) % 3)
 		}
+
 		pause(ctx, time.Duration(random.IntN(120))*time.Minute)
 		victim.start()
 	}
@@ -316,10 +322,12 @@ func week(t *testing.T, seed uint64, store *simStore, own bool, longest time.Dur
 	synctest.Test(t, func(t *testing.T) {
 		store.files = map[Name]string{}
 		s := newSimulation(t, store, own)
+
 		ctx, cancel := context.WithCancel(t.Context())
 		var work sync.WaitGroup
 		work.Go(func() { s.trouble(ctx, rand.New(rand.NewPCG(seed, 1))) })
 		work.Go(func() { store.trouble(ctx, rand.New(rand.NewPCG(seed, 2)), longest) })
+
 		for range 7 * 24 * 60 {
 			time.Sleep(time.Minute)
 			synctest.Wait()
@@ -328,6 +336,7 @@ func week(t *testing.T, seed uint64, store *simStore, own bool, longest time.Dur
 				break
 			}
 		}
+
 		cancel()
 		work.Wait()
 		s.end()
@@ -356,6 +365,7 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 				testkit.SkipUnlessLong(t)
 			}
 			t.Parallel()
+
 			for seed := range *weeks {
 				store := &simStore{noList: tt.noList}
 				week(t, seed, store, tt.own, tt.longest, func(s *simulation) string {
@@ -372,6 +382,7 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 					}
 					return ""
 				})
+
 				// Three quarters of an hour lie between two, and few are made twice.
 				most := 7 * 24 * 60 / 45 * 11 / 10
 				if tt.own {

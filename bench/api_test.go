@@ -15,6 +15,7 @@ func TestAPI_everyRPCIsMeasuredOrLeftOut(t *testing.T) {
 			named[rpc] = true
 		}
 	}
+
 	for _, l := range leftOut {
 		for rpc := range strings.FieldsSeq(l.rpcs) {
 			if named[rpc] || l.reason == "" {
@@ -23,6 +24,7 @@ func TestAPI_everyRPCIsMeasuredOrLeftOut(t *testing.T) {
 			named[rpc] = true
 		}
 	}
+
 	for _, name := range []protoreflect.FullName{"etcdserverpb", "v3lockpb", "v3electionpb"} {
 		protoregistry.GlobalFiles.RangeFilesByPackage(name, func(file protoreflect.FileDescriptor) bool {
 			for s := range file.Services().Len() {
@@ -38,6 +40,7 @@ func TestAPI_everyRPCIsMeasuredOrLeftOut(t *testing.T) {
 			return true
 		})
 	}
+
 	for rpc := range named {
 		t.Errorf("etcd's API has no method %s", rpc)
 	}
@@ -56,6 +59,7 @@ func TestAPI_chargesAndLosses(t *testing.T) {
 		}
 		results[system] = k.results
 	}
+
 	got := apiTable(rows, bothSystems, results)
 	for _, want := range []string{
 		"| `idle`: none | 0 | 0.00 / 0.00 |  | 10.00 / 5.00 | 0.50 | 0.0 / 2.0 |  |\n",

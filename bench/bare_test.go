@@ -32,6 +32,7 @@ func newBareRig(t *testing.T) *bareRig {
 			}
 		}
 	}
+
 	var followers []net.Conn
 	for member := 1; member < 3; member++ {
 		near, far := net.Pipe()
@@ -40,6 +41,7 @@ func newBareRig(t *testing.T) *bareRig {
 		disk := store(member)
 		r.running.Go(func() { _ = followBare(far, disk) })
 	}
+
 	leader := newBareLeader(store(0), followers)
 	r.leader = leader
 	for _, follower := range followers {

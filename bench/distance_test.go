@@ -22,6 +22,7 @@ func TestJoinDelayed_delaysWithoutQueuing(t *testing.T) {
 		var all sync.WaitGroup
 		all.Go(func() { joinDelayed(t.Context(), a, b, delay) })
 		all.Go(func() { _, _ = io.Copy(server, server) })
+
 		began := time.Now()
 		all.Go(func() {
 			for n := range byte(count) {
@@ -31,6 +32,7 @@ func TestJoinDelayed_delaysWithoutQueuing(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 		})
+
 		got := make([]byte, 1)
 		for n := range byte(count) {
 			_, err := client.Read(got)
@@ -38,6 +40,7 @@ func TestJoinDelayed_delaysWithoutQueuing(t *testing.T) {
 				t.Errorf("byte %d returns as %d after %v: %v", n, got[0], took, err)
 			}
 		}
+
 		client.Close()
 		all.Wait()
 	})
@@ -50,16 +53,19 @@ func TestDelayProxy_deliversBeforeClosing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
+
 	const delay = 20 * time.Millisecond
 	proxy, err := startDelayProxy(t.Context(), listener.Addr().String(), delay)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer proxy.close()
+
 	client, err := net.Dial("tcp", proxy.address)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sent := make([]byte, 16*chunkBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
 	began := time.Now()
@@ -67,11 +73,13 @@ func TestDelayProxy_deliversBeforeClosing(t *testing.T) {
 	if err = errors.Join(err, client.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	server, err := listener.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer server.Close()
+
 	got, err := io.ReadAll(server)
 	if took := time.Since(began); err != nil || !bytes.Equal(got, sent) || took < delay {
 		t.Errorf("got %d of %d bytes (equal: %t) after %v: %v", len(got), len(sent), bytes.Equal(got, sent), took, err)
@@ -82,6 +90,7 @@ func TestDistanceRow_table(t *testing.T) {
 	row := distanceRow{rtt: 80 * time.Millisecond, load: "get-1-follower", millis: map[string][]float64{
 		etcdSystem: {170, 160, 164}, conclaveSystem: {85, 80.5, 82},
 	}}
+
 	for systems, want := range map[string]string{
 		led: `
 | RTT    | load               | etcd ms (min–max)      |   RTTs | conclave ms (min–max)  |   RTTs | conclave ÷ etcd |

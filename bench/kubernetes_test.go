@@ -23,6 +23,7 @@ func TestCluster_smallLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = withBench(t.Context(), o, func(ctx context.Context, b *bench) error {
 		k, err := b.startCluster(ctx, conclaveSystem)
 		if err != nil {
@@ -33,17 +34,20 @@ func TestCluster_smallLoad(t *testing.T) {
 			return err
 		}
 		defer l.close()
+
 		l.only(everything...)
 		first := slices.IndexFunc(phases, func(p phase) bool { return p.name == "compaction" })
 		last := first + 1
 		if *everyPhase {
 			last = len(phases)
 		}
+
 		for _, p := range phases[first:last] {
 			if err := p.run(l, ctx); err != nil {
 				return fmt.Errorf("%s: %w", p.name, err)
 			}
 			t.Logf("after %s", p.what)
+
 			began := time.Now()
 			for _, kind := range kinds {
 				if err := await(ctx, p.name+": "+kind, func(context.Context) error {
@@ -56,6 +60,7 @@ func TestCluster_smallLoad(t *testing.T) {
 				}
 			}
 		}
+
 		return checkCacheReads(ctx, l)
 	})
 	if err != nil {
@@ -71,6 +76,7 @@ func checkCacheReads(ctx context.Context, beside *kubeLoad) error {
 		return err
 	}
 	defer s.close()
+
 	// Nothing writes secrets, so only a progress request advances their cache.
 	for _, resource := range []string{"secrets", "pods", "leases"} {
 		put, err := s.client("").Put(ctx, "unwatched", "")
@@ -84,9 +90,11 @@ func checkCacheReads(ctx context.Context, beside *kubeLoad) error {
 			return fmt.Errorf("a get of %s returned at revision %d of its cache, after a put at %d", resource, reached, put.Header.Revision)
 		}
 	}
+
 	if err := s.get(ctx, "events", registry+"events/a"); err != nil { // they have no cache
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for _, server := range []*apiServer{s, beside.servers[0]} {
@@ -113,6 +121,7 @@ func TestKubeLoad_steps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l := &kubeLoad{recorded: recorded}
 	for _, cause := range []string{causeRenewal, causeReport, causePod, causeEnd} {
 		want := 0.0
@@ -120,6 +129,7 @@ func TestKubeLoad_steps(t *testing.T) {
 		for _, row := range recorded.Causes[cause] {
 			want += row.Times * float64(len(row.Resources))
 		}
+
 		const turns = 10_000
 		for range turns {
 			steps := l.steps(cause)
@@ -131,6 +141,7 @@ func TestKubeLoad_steps(t *testing.T) {
 				t.Fatalf("a pod ends with %+v", last)
 			}
 		}
+
 		if mean := float64(got) / turns; want == 0 || mean < 0.95*want || mean > 1.05*want {
 			t.Errorf("%s: %.2f requests, want %.2f", cause, mean, want)
 		}
@@ -166,6 +177,7 @@ func TestShapeOf_requestsOfAPIServer(t *testing.T) {
 	}
 	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: []byte("v"), Lease: 1}}}
 	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte(key)}}}
+
 	for _, c := range []struct {
 		method  string
 		message proto.Message
@@ -182,6 +194,7 @@ func TestShapeOf_requestsOfAPIServer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		shape, _, err := shapeOf("/etcdserverpb.KV/"+c.method, m)
 		if c.want == "" {
 			if err == nil || !strings.Contains(err.Error(), c.method) {

@@ -38,12 +38,14 @@ func TestLarge_namespaces(t *testing.T) {
 	if got := o.largeFlags(conclaveSystem); !slices.Equal(got, []string{"--quota-backend-bytes", "68719476736"}) {
 		t.Errorf("flags %q", got)
 	}
+
 	client := &busyKV{}
 	for from := 0; from < o.keys; from += bulkPuts {
 		if err := o.putKeys(t.Context(), client, from, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	namespaces := map[string]bool{}
 	for _, key := range client.keys[:bulkPuts] {
 		namespaces[path.Dir(key)] = true
@@ -52,6 +54,7 @@ func TestLarge_namespaces(t *testing.T) {
 	if len(namespaces) != bulkPuts || len(keys) != o.keys {
 		t.Errorf("%d keys, and %d namespaces in one transaction", len(keys), len(namespaces))
 	}
+
 	listed := map[string]bool{}
 	for _, r := range o.listRequests() {
 		from, _ := slices.BinarySearch(keys, string(r.Key))

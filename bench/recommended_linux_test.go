@@ -25,15 +25,18 @@ func TestRecommended_authorizesAuditsAndBacksUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.members = 1
+
 	err = withFilled(t.Context(), o, func(ctx context.Context, b *bench) error {
 		k := b.clusters[0]
 		m := k.members[0]
 		if _, err := pb.NewKVClient(m.conn).Put(ctx, &pb.PutRequest{Key: []byte("other")}); !errors.Is(err, rpctypes.ErrGRPCPermissionDenied) {
 			t.Errorf("a put outside the role's prefix returned %v", err)
 		}
+
 		if _, err := resumeWatches(ctx, b, k, 0); err != nil {
 			return err
 		}
+
 		testkit.Until(t, "the audit log has the user's puts", func() bool {
 			records, _ := os.ReadFile(m.data + ".audit")
 			return bytes.Count(records, []byte(`"user":"writer","proof":"certificate"`)) > resumedWatches

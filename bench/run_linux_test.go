@@ -16,6 +16,7 @@ func TestRun_emptySystemEndToEnd(t *testing.T) {
 			if mtls == "-mtls=false" {
 				testkit.SkipUnlessLong(t) // the other tests use plaintext
 			}
+
 			dir := t.TempDir()
 			err := dispatch(t.Context(), []string{
 				"run", "-systems=empty", mtls, "-dir=" + dir, "-rounds=1", "-warmup=100ms", "-duration=1s", "-loads=put-100,get-1", "-keys=100",
@@ -23,6 +24,7 @@ func TestRun_emptySystemEndToEnd(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
 				t.Errorf("left behind %v, %v", left, err)
 			}

@@ -18,6 +18,7 @@ func TestReport_bareSystemEndToEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, want := range map[string]string{
 		"table.md": `100 clients \|  \|  \| [1-9][\d,]* \|`, throughputChart: `<rect class="bare"`, costChart: `</svg>`,
 	} {
@@ -25,6 +26,7 @@ func TestReport_bareSystemEndToEnd(t *testing.T) {
 			t.Errorf("%s does not match %s: %v\n%s", name, want, err, text)
 		}
 	}
+
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
 		t.Errorf("left behind %v, %v", left, err)
 	}

@@ -66,6 +66,7 @@ func TestChart_barsAreProportional(t *testing.T) {
 		if err := xml.Unmarshal([]byte(sampleTable(t).files()[name]), &chart); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
+
 		bars := chart.Rects[1:] // the first is the background
 		if len(bars) != len(want) {
 			t.Fatalf("%s: bars %v, want widths %v", name, bars, want)
@@ -75,6 +76,7 @@ func TestChart_barsAreProportional(t *testing.T) {
 				t.Errorf("%s: bar %d is %s wide, want %d", name, i, b.Width, want[i])
 			}
 		}
+
 		if name == throughputChart && !slices.Contains(chart.Texts, "5,000 (2.00 × etcd)") {
 			t.Errorf("%s: no label with conclave's ratio in %q", name, chart.Texts)
 		}

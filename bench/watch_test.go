@@ -33,6 +33,7 @@ func TestWatchers_missingEventFails(t *testing.T) {
 	event := func(version int64) *clientv3.Event {
 		return &clientv3.Event{Kv: &mvccpb.KeyValue{Key: []byte("k"), Version: version, Value: []byte(value)}}
 	}
+
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	delays, err := w.collect(over, sent(
@@ -40,12 +41,14 @@ func TestWatchers_missingEventFails(t *testing.T) {
 	if err != nil || len(delays) != 3 || w.events.Load() != 3 || len(value) != 20 {
 		t.Fatalf("delays %v of %d events, %v; want three", delays, w.events.Load(), err)
 	}
+
 	for _, versions := range [][2]int64{{7, 9}, {7, 7}} {
 		_, err := w.collect(over, sent(clientv3.WatchResponse{Events: []*clientv3.Event{event(versions[0]), event(versions[1])}}))
 		if err == nil || !strings.Contains(err.Error(), "came after 7") {
 			t.Errorf("versions %v: error %v, want it to name the order", versions, err)
 		}
 	}
+
 	if _, err := w.collect(t.Context(), sent()); err == nil {
 		t.Error("a watch that the server ended was accepted")
 	}
@@ -71,6 +74,7 @@ func TestReader_progressInOrder(t *testing.T) {
 	events := func(rev int64) clientv3.WatchResponse {
 		return clientv3.WatchResponse{Events: []*clientv3.Event{{Kv: &mvccpb.KeyValue{ModRevision: rev}}}}
 	}
+
 	for _, c := range []struct {
 		responses []clientv3.WatchResponse
 		want      string
@@ -85,6 +89,7 @@ func TestReader_progressInOrder(t *testing.T) {
 		if err == nil || err.Error() != c.want {
 			t.Errorf("%v: error %v, want %s", c.responses, err, c.want)
 		}
+
 		// If one request gets two answers, only the first counts.
 		if c.responses[0].Events != nil && len(c.responses) == 4 && len(answers) != 1 {
 			t.Errorf("%d answers, want 1", len(answers))
@@ -136,6 +141,7 @@ func TestRawWatches_missingEventFails(t *testing.T) {
 		}
 		return b
 	}
+
 	for _, response := range [][]byte{encode(0), encode(0, 7, 8), encode(1, 7), encode(0, 9)} {
 		if err := r.Unmarshal(response, nil); err != nil {
 			t.Fatal(err)
@@ -144,6 +150,7 @@ func TestRawWatches_missingEventFails(t *testing.T) {
 	if r.created != 1 || len(r.delays) != 4 || r.delays[0] < 0 || r.delays[0] > time.Minute {
 		t.Errorf("%d watches with delays %v, want one watch and four short delays", r.created, r.delays)
 	}
+
 	for name, response := range map[string][]byte{
 		"missing": encode(1, 9), "repeated": encode(0, 9), "canceled": encode(-1), "truncated": encode(2, 1)[:12],
 	} {

@@ -37,6 +37,7 @@ func TestParseInitialCluster_pasted(t *testing.T) {
 	if err != nil || len(peers) != 2 || peers[0].Name != "a" || peers[1].Name != "b" {
 		t.Errorf("spaces: %+v, %v", peers, err)
 	}
+
 	for text, want := range map[string]string{
 		`"a=http://m1:1,b=http://m2:1"`: "remove them",
 		"a=http://fd00::1:2380":         "as in http://[fd00::1]:2380",
@@ -52,6 +53,7 @@ func TestParseInitialCluster_pasted(t *testing.T) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}
+
 	for _, text := range []string{"http://me:hunter2@m1:1", "'a=http://me:hunter2@m1:1'", "a b=http://me:hunter2@m1:1", "a=http://me:hunter2@m1:1"} {
 		if _, err := ParseInitialCluster(text); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v", text, err)

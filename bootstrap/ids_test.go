@@ -22,6 +22,7 @@ func TestIDs_equalEtcds(t *testing.T) {
 		{"m=http://10.0.0.2:2380,m=http://10.0.0.1:2380,n=http://[fd00::1]:2380", "tok", "2035e5c80ff418e0",
 			map[string]string{"m": "d3b8edf9430e965", "n": "772d35a2cc44907a"}},
 	}
+
 	for _, tt := range tests {
 		peers, err := ParseInitialCluster(tt.cluster)
 		if err != nil {
@@ -31,12 +32,14 @@ func TestIDs_equalEtcds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if got := fmt.Sprintf("%x", plan.ClusterID); got != tt.clusterID {
 			t.Errorf("%s: cluster id %s, want %s", tt.cluster, got, tt.clusterID)
 		}
 		if len(plan.Members) != len(tt.members) {
 			t.Errorf("%s: %d members, want %d", tt.cluster, len(plan.Members), len(tt.members))
 		}
+
 		for i, m := range plan.Members {
 			if got := fmt.Sprintf("%x", m.ID); got != tt.members[m.Name] {
 				t.Errorf("%s: member %s has id %s, want %s", tt.cluster, m.Name, got, tt.members[m.Name])

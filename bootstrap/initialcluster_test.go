@@ -30,6 +30,7 @@ func TestParseInitialCluster_refuses(t *testing.T) {
 	for i := range MaxPeers + 1 {
 		many = append(many, fmt.Sprintf("m%d=http://h%d:1", i, i))
 	}
+
 	tests := []struct{ text, want string }{
 		{"", `--initial-cluster "" lists no member`},
 		{",", `lists no member`},
@@ -51,6 +52,7 @@ func TestParseInitialCluster_refuses(t *testing.T) {
 		{"a=http://h:1,a=http://h:1", `duplicate url http://h:1`},
 		{strings.Join(many, ","), "65 initial members are listed; the maximum is 64"},
 	}
+
 	for _, tt := range tests {
 		peers, err := ParseInitialCluster(tt.text)
 		if err == nil {
@@ -78,6 +80,7 @@ func FuzzParseInitialCluster(tf *testing.F) {
 	f.Add("a=http://h:1,=http://h:2")
 	f.Add("a=https://[fd00::1%25é]:2380")
 	f.Add("a=http://h:1\n,b==http://h:2")
+
 	f.Fuzz(func(t *testing.T, text string) {
 		peers, err := ParseInitialCluster(text)
 		if err != nil {
@@ -86,10 +89,12 @@ func FuzzParseInitialCluster(tf *testing.F) {
 			}
 			return
 		}
+
 		plan, err := newPlan(Answer{Peers: peers}, "token", false)
 		if err != nil {
 			t.Fatalf("accepted %q, then refused: %v", text, err)
 		}
+
 		again, err := ParseInitialCluster(plan.String())
 		if err != nil {
 			t.Fatalf("printed as %q, which is refused: %v", plan, err)

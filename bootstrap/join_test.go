@@ -24,6 +24,7 @@ func TestPlan_join(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// One by name, one by address; the joining one has no name yet.
 	const one, two, three = "http://192.0.2.1:1", "http://b.example.com:1", "http://192.0.2.3:1"
 	tests := []struct {
@@ -40,6 +41,7 @@ func TestPlan_join(t *testing.T) {
 		{"unmatched", members(1, "one", one, 2, "", "http://192.0.2.9:1", 3, "", three), `unmatched member while checking PeerURLs: member 2`, bootstrap.ErrMismatch},
 		{"unmatchedSuggests", members(1, "one", one, 2, "", "http://192.0.2.9:1", 3, "", three), `2=http://192.0.2.9:1`, bootstrap.ErrMismatch},
 	}
+
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got, err := plan.Join(t.Context(), hosts, bootstrap.Running{ClusterID: 77, Members: tt.members})
@@ -49,6 +51,7 @@ func TestPlan_join(t *testing.T) {
 				}
 				return
 			}
+
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -95,6 +98,7 @@ func TestPlan_joinBesideUnnamed(t *testing.T) {
 	if _, err := bootstrap.ParseInitialCluster(list); err == nil || !strings.Contains(err.Error(), "--initial-cluster-state existing") {
 		t.Errorf("a new cluster: %v, want the hint at the flag that takes the list", err)
 	}
+
 	peers, err := bootstrap.ParseRunningCluster(list)
 	if err != nil {
 		t.Fatal(err)
@@ -103,6 +107,7 @@ func TestPlan_joinBesideUnnamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all := members(1, "a", "http://192.0.2.1:1", 2, "", "http://192.0.2.2:1", 3, "", "http://192.0.2.3:1", 4, "", "http://192.0.2.4:1")
 	all[2].PeerURLs = append(all[2].PeerURLs, "http://192.0.2.3:2")
 	got, err := plan.Join(t.Context(), nil, bootstrap.Running{ClusterID: 7, Members: all})

@@ -41,6 +41,7 @@ func TestResolve_waitsUntilComplete(t *testing.T) {
 			}
 			return pair(0), nil
 		}}
+
 		plan, err := Resolve(t.Context(), src, Self{Name: "a"}, Options{Token: "x"})
 		if err != nil {
 			t.Fatal(err)
@@ -58,6 +59,7 @@ func TestResolve_backsOff(t *testing.T) {
 		if !errors.Is(err, ErrTimeout) {
 			t.Fatal(err)
 		}
+
 		want := DefaultBackoff.Min
 		jittered := false
 		for i := 1; i < len(src.times); i++ {
@@ -68,6 +70,7 @@ func TestResolve_backsOff(t *testing.T) {
 			jittered = jittered || gap != want
 			want = min(2*want, DefaultBackoff.Max)
 		}
+
 		if !jittered || len(src.times) < 100 {
 			t.Errorf("%d lookups, jittered %v", len(src.times), jittered)
 		}
@@ -160,6 +163,7 @@ func TestResolve_checksAnswer(t *testing.T) {
 		{"noURL", `"b" has no peer URL`, []Peer{{"a", []string{"http://a:1"}}, {"b", nil}}},
 		{"noName", "member name is empty", []Peer{{"", []string{"http://a:1"}}}},
 	}
+
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			src := &script{lookup: func(int) (Answer, error) { return Answer{Peers: tt.peers}, nil }}

@@ -22,6 +22,7 @@ func TestSameURL(t *testing.T) {
 			t.Errorf("%s: two places", same)
 		}
 	}
+
 	for _, others := range []string{
 		"http://m1:1 http://m1:2",
 		"http://m1:1 http://m2:1",

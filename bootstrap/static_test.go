@@ -57,6 +57,7 @@ func TestStatic_compare(t *testing.T) {
 		"alias.example.com": netip.MustParseAddr("192.0.2.1"),
 		"b.example.com":     netip.MustParseAddr("192.0.2.2"),
 	})
+
 	tests := []struct {
 		name, cluster, urls string
 		want                string // part of the error; empty for none
@@ -77,18 +78,21 @@ func TestStatic_compare(t *testing.T) {
 		{"wrongName", "x=http://a.example.com:2380,y=http://b.example.com:2380", "http://a.example.com:2380",
 			`couldn't find local name "m" in the initial cluster configuration: --initial-cluster lists x, y; set --name to one of these`},
 	}
+
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			peers, err := bootstrap.ParseInitialCluster(tt.cluster)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			self := bootstrap.Self{Name: "m"}
 			if tt.urls != "" {
 				if self.PeerURLs, err = bootstrap.ParseURLs("--initial-advertise-peer-urls", strings.Split(tt.urls, ",")); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			answer, err := (&bootstrap.Static{Peers: peers, Hosts: hosts}).Lookup(t.Context(), self)
 			switch {
 			case tt.want == "" && err != nil:

@@ -79,6 +79,7 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	defer taken.Close()
+
 	last := func(edit func(*daemon.Config)) embed.Config {
 		return embed.Config{Members: 2, Configure: func(i int, m *daemon.Config) {
 			if i == 1 {
@@ -86,9 +87,11 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 			}
 		}}
 	}
+
 	temporary := t.TempDir()
 	before := runtime.NumGoroutine()
 	t.Setenv("TMPDIR", temporary)
+
 	for want, cfg := range map[string]embed.Config{
 		"must not be negative":       {Members: -1},
 		"member m2: --max-txn-ops 0": last(func(m *daemon.Config) { m.MaxTxnOps = 0 }),
@@ -101,11 +104,13 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := embed.Start(canceled, embed.Config{Members: 2}); !errors.Is(err, context.Canceled) {
 		t.Errorf("with a canceled context: %v", err)
 	}
+
 	if left, err := os.ReadDir(temporary); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
@@ -147,11 +152,13 @@ func TestCluster_close(t *testing.T) {
 func TestDocs_outsideModule(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "links a second program, which needs packages that were compiled without -race")
+
 	root, err := filepath.Abs("..")
 	testkit.Must(t, err)
 	code := testkit.ReadPage(t, root, "docs", "embed.md").Blocks("go")[0]
 	dir := t.TempDir()
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "store_test.go"), []byte(code), 0o600))
+
 	run := func(dir string, args ...string) []byte {
 		cmd := exec.CommandContext(t.Context(), "go", args...)
 		cmd.Dir = dir
@@ -161,17 +168,20 @@ func TestDocs_outsideModule(t *testing.T) {
 		}
 		return out
 	}
+
 	run(root, "mod", "graph") // a workspace needs the go.mod files of all dependencies
 	t.Setenv("GOPROXY", "off")
 	t.Setenv("GOWORK", "")
 	run(dir, "mod", "init", "example.com/store")
 	run(dir, "work", "init", ".", root)
+
 	// The go command would download these modules only to check that they lack the packages of their nested modules.
 	for _, unused := range []string{"google.golang.org/genproto", "github.com/grpc-ecosystem/grpc-gateway"} {
 		empty := t.TempDir()
 		run(empty, "mod", "init", unused)
 		run(dir, "work", "edit", "-replace", unused+"="+empty)
 	}
+
 	if out := run(dir, "test", "-vet=off", "-v", "."); !bytes.Contains(out, []byte("--- PASS: TestGreeting")) {
 		t.Errorf("the test did not run:\n%s", out)
 	}

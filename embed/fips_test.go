@@ -25,6 +25,7 @@ func TestStart_fips(t *testing.T) {
 		}
 		return
 	}
+
 	cluster, err := embed.Start(bounded(t), embed.Config{})
 	if fips140.Enforced() {
 		if !errors.Is(err, config.ErrFIPSOnly) {
@@ -34,6 +35,7 @@ func TestStart_fips(t *testing.T) {
 	}
 	testkit.Must(t, err)
 	defer cluster.Close()
+
 	_, err = cluster.Client().Put(bounded(t), "greeting", "hello")
 	testkit.Must(t, err)
 }

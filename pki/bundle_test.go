@@ -19,10 +19,12 @@ func TestBundle_followsOtherServerCAs(t *testing.T) {
 		ca := pkitest.NewCompany(t, name).Cert
 		r.o.OtherServerCAs = func() []*x509.Certificate { return []*x509.Certificate{ca} }
 		w.join(r)
+
 		_, online := withChain(t, r, "app")
 		offline, err := ClientCAs(r.o.DataDir)
 		must(t, err)
 		login := (&Joins{r: r}).serveLogin(t.Context(), nil, &pb.JoinRequest{Check: ca.Raw}, false).GetIssued().GetCaPem()
+
 		if !bytes.HasSuffix(online, certificate.EncodeCertificates(ca)) {
 			t.Errorf("ca.pem lacks the %s CA", name)
 		}
@@ -30,6 +32,7 @@ func TestBundle_followsOtherServerCAs(t *testing.T) {
 			t.Errorf("with the %s CA, offline commands or logins get another ca.pem", name)
 		}
 	}
+
 	if got := r.Issuer().remainingAfterEviction(2); len(got) != 1 || !strings.Contains(got[0], "--sni-cert-file") {
 		t.Errorf("an eviction warns: %q", got)
 	}

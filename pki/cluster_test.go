@@ -61,6 +61,7 @@ func newAgreed(t testing.TB, restored ...*ledger.Changes) *agreed {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	must(t, err)
 	defer db.Close()
+
 	a := &agreed{changed: make(chan struct{}), leader: 1, level: ledger.OriginLevel}
 	if len(restored) > 0 {
 		if err := db.Update(func(tx *bbolt.Tx) error {
@@ -73,6 +74,7 @@ func newAgreed(t testing.TB, restored ...*ledger.Changes) *agreed {
 			t.Fatal(err)
 		}
 	}
+
 	if err := db.View(func(tx *bbolt.Tx) (err error) {
 		a.l, err = ledger.Open(tx)
 		return err

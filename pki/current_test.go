@@ -21,13 +21,16 @@ func TestCurrent_rotatedAndRetiredCA(t *testing.T) {
 	if _, err := m[0].Issuer().RotateCA(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
+
 	bob, trusts := user(t, m[0], "bob")
 	if err := errors.Join(opens(t, m[1], alice, trusts), opens(t, m[1], bob, trusts)); err != nil {
 		t.Errorf("after the rotation: %v", err)
 	}
+
 	if _, err := m[1].Issuer().Revoke(t.Context(), &pb.RevokeRequest{Certificate: bob.Leaf.Raw}); err != nil {
 		t.Errorf("revoke a certificate of the new CA: %v", err)
 	}
+
 	if _, err := m[0].Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}

@@ -120,6 +120,7 @@ func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
 	w.join(w.run(w.rejoin(m[2], 4)))
+
 	hook := &proposalHook{seat: w.seat(1), before: func() {
 		if len(w.log.view.Generations()) > 1 {
 			w.log.fail(context.DeadlineExceeded)
@@ -127,8 +128,10 @@ func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 	}}
 	var c TrustCluster = hook
 	m[0].cluster.Store(&c)
+
 	_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 4, Confirmed: true})
 	pkitest.WantError(t, err, context.DeadlineExceeded, "run the command again")
+
 	hook.before = nil
 	w.log.fail(nil)
 	evict(t, m[0], &pb.EvictRequest{Member: 4})
@@ -147,15 +150,18 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 			first := issueOffline(t, hosts[2], "app", 0)
 			w.settle(hosts...)
 			stolen := []*x509.Certificate{first, requestWith(t, hosts[2], own, "bob"), requestWith(t, hosts[0], first, "app")}
+
 			m := w.restoreOn(hosts...)
 			w.log.level = ledger.HostKeyLevel
 			w.join(m[0])
 			w.join(m[1])
 			w.join(m[2])
 			w.settle(m...)
+
 			evict(t, m[0], &pb.EvictRequest{Member: 13, Caller: own.Raw})
 			wantStanding(t, m[0], ledger.Revoked, "of the evicted host", stolen...)
 			wantStanding(t, m[0], ledger.Valid, "the caller's", own)
+
 			want := ledger.Valid
 			if level < ledger.HostKeyLevel {
 				want = ledger.Revoked // nothing says that it is not from the evicted host
@@ -264,14 +270,17 @@ func TestEvict_noHostKeysInEntriesBelowTheLevel(t *testing.T) {
 	m := w.hosts(3)
 	keyed := issueOffline(t, m[1], "root", 0)
 	w.settle(m...)
+
 	w.log.level = ledger.HostKeyLevel - 1 // as after a restore
 	hook := &proposalHook{seat: w.seat(1)}
 	var c TrustCluster = hook
 	m[0].cluster.Store(&c)
+
 	renewed := w.log.view.Record(requestWith(t, m[0], keyed, "root").SerialNumber.Bytes()).GetOrigin()
 	if renewed.GetHost().GetKey() != "" || renewed.GetFirst().GetKey() != "" || renewed.GetFirst().GetMember() != 2 {
 		t.Errorf("origin %v", renewed)
 	}
+
 	evict(t, m[0], &pb.EvictRequest{Member: 3})
 	if i := slices.IndexFunc(hook.changes, func(c *pb.ChangeTrust) bool { return c.GetEviction() != nil }); i < 0 {
 		t.Error("no eviction was proposed")

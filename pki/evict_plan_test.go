@@ -44,9 +44,11 @@ func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 		stolen := issueOffline(t, m[2], "root", 0)
 		kept := issueOffline(t, m[2], "app", 0)
 		w.settle(m...)
+
 		renewed := requestWith(t, m[0], requestWith(t, m[1], stolen, "root"), "root")
 		keptRenewed := requestWith(t, m[0], kept, "app")
 		unreported := []*x509.Certificate{issueOffline(t, m[1], "late", time.Hour), issueOffline(t, m[2], "late", 0)}
+
 		resp := evict3(t, m, &pb.EvictRequest{Caller: admin.Raw, Keep: []string{serialOf(kept)}})
 		wantSerials(t, "stay valid", resp.GetRenew(), admin, kept, keptRenewed)
 		if list := resp.GetRevoked(); len(list) != 3 || !slices.ContainsFunc(list, func(c *pb.CertificateRecord) bool {
@@ -54,12 +56,14 @@ func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 		}) {
 			t.Errorf("revoked: %v", list)
 		}
+
 		w.settle(m[:2]...)
 		if err := m[2].recordNotes(t.Context(), w.seat(3)); err != nil { // before its connections close
 			t.Fatal(err)
 		}
 		wantStanding(t, m[0], ledger.Revoked, "from the evicted host", stolen, renewed)
 		wantStanding(t, m[0], ledger.Revoked, "reported after the eviction", unreported...)
+
 		fresh := issueOffline(t, m[1], "root", 0)
 		w.settle(m[:2]...)
 		wantStanding(t, m[0], ledger.Valid, "kept, or from another host", admin, kept, keptRenewed, fresh)
@@ -73,17 +77,20 @@ func TestEvict_followsRequests(t *testing.T) {
 	admin := issueOffline(t, m[0], "root", 0)
 	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
+
 	hidden := issueOffline(t, m[2], "root", 0) // never reported
 	signed := requestWith(t, m[2], admin, "alice")
 	exposed := []*x509.Certificate{
 		stolen, signed, requestWith(t, m[0], signed, "alice"), requestWith(t, m[0], stolen, "other"), requestWith(t, m[0], hidden, "root"),
 	}
 	safe := []*x509.Certificate{admin, requestWith(t, m[1], admin, "root"), requestWith(t, m[1], admin, "bob")}
+
 	proposals := w.log.proposals
 	wantSerials(t, "revoked", evict3(t, m, &pb.EvictRequest{Caller: admin.Raw}).GetRevoked(), exposed...)
 	if n := w.log.proposals - proposals; n != 1 {
 		t.Errorf("the eviction took %d log entries, want 1", n)
 	}
+
 	wantStanding(t, m[0], ledger.Revoked, "exposed", exposed...)
 	wantStanding(t, m[0], ledger.Valid, "not exposed", safe...)
 }
@@ -95,6 +102,7 @@ func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 	first := issueOffline(t, m[2], "root", 0)
 	safe := issueOffline(t, m[0], "root", 0)
 	w.settle(m...)
+
 	stolen := first
 	for range 5 {
 		w.clock.advance(60 * 24 * time.Hour)
@@ -105,6 +113,7 @@ func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 	if w.log.view.Record(first.SerialNumber.Bytes()) != nil {
 		t.Fatal("the first certificate is still in the inventory")
 	}
+
 	evict3(t, m, &pb.EvictRequest{Caller: safe.Raw})
 	wantStanding(t, m[0], ledger.Revoked, "renewed from the evicted host's", stolen)
 	wantStanding(t, m[0], ledger.Valid, "renewed from another host's", safe)
@@ -119,6 +128,7 @@ func TestEvict_ownCertificate(t *testing.T) {
 			if reported {
 				w.settle(m...)
 			}
+
 			_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true, Caller: own.Raw})
 			pkitest.WantError(t, err, certificate.ErrRequest, serialOf(own), "--keep")
 			_, err = m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true, Keep: []string{"abc"}})
@@ -126,9 +136,11 @@ func TestEvict_ownCertificate(t *testing.T) {
 			if len(w.log.view.Generations()) != 1 {
 				t.Fatal("a refused eviction replaced the CAs")
 			}
+
 			evict3(t, m, &pb.EvictRequest{Caller: own.Raw, Keep: []string{serialOf(own)}})
 			w.settle(m[:2]...)
 			wantStanding(t, m[0], ledger.Valid, "kept", own)
+
 			if resp := evict3(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true}); resp.GetOwn() != serialOf(own) {
 				t.Errorf("own certificate: %q", resp.GetOwn())
 			}
@@ -148,10 +160,12 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 		}
 		return cert
 	}
+
 	own := old("root", bySecret)
 	offline := old("admin", bySecret)
 	renewal := old("admin", "admin")
 	online := old("app", "root")
+
 	resp := evict3(t, m, &pb.EvictRequest{Caller: own.Raw})
 	wantSerials(t, "revoked", resp.GetRevoked(), offline, renewal)
 	wantStanding(t, m[0], ledger.Revoked, "may be from the host", offline, renewal)
@@ -159,6 +173,7 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 	if !strings.Contains(strings.Join(resp.GetWarnings(), ""), serialOf(own)) {
 		t.Errorf("no warning names the caller's certificate: %q", resp.GetWarnings())
 	}
+
 	evict3(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true})
 	wantStanding(t, m[0], ledger.Revoked, "after following the warning", own)
 }
@@ -167,12 +182,14 @@ func TestList_showsRetiredCAs(t *testing.T) {
 	w := newWorld(t)
 	m := w.hosts(1)
 	cert := issueTo(t, m[0], "alice")
+
 	if _, err := m[0].Issuer().RotateCA(t.Context(), &pb.RotateCARequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := m[0].Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	list, err := m[0].Issuer().List(t.Context(), &pb.ListRequest{})
 	if err != nil || !slices.ContainsFunc(list.GetCertificates(), func(c *pb.CertificateRecord) bool {
 		return c.GetSerial() == serialOf(cert) && c.GetRejected() == "ca-retired"

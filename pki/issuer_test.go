@@ -25,15 +25,18 @@ func TestIssuer_client(t *testing.T) {
 		Profile: "client", Cn: "admin", Csr: pkitest.NewRequest(t, pkitest.NewKey(t)), LifetimeSeconds: 3600,
 	})
 	must(t, err)
+
 	block, _ := pem.Decode(resp.GetCertificatePem())
 	cert, err := x509.ParseCertificate(block.Bytes)
 	must(t, err)
 	ca, err := certificate.FirstCertificate(resp.GetCaPem())
 	must(t, err)
+
 	pkitest.Strict(t, "sslclient", ca, cert)
 	if cert.NotAfter.Unix() != resp.GetNotAfter() || !cert.NotAfter.Equal(pkitest.Start.Add(time.Hour)) || cert.SerialNumber.Text(16) != resp.GetSerial() {
 		t.Fatalf("certificate ends %v, answer %v", cert.NotAfter, resp)
 	}
+
 	for _, i := range w.seat(1).Ledger().Issued() {
 		if string(i.GetSerial()) == string(cert.SerialNumber.Bytes()) {
 			if i.GetProfile() != "client" || i.GetSubject() != "admin" || i.GetNotAfter() != resp.GetNotAfter() {
@@ -56,10 +59,12 @@ func TestIssuer_refusals(t *testing.T) {
 		_, err := r.Issuer().Issue(context.Background(), req)
 		return err
 	}
+
 	pkitest.WantError(t, ask(fresh, &pb.IssueRequest{Profile: "client", Cn: "a"}), ErrNoIssuer)
 	members, dirs := w.formed(1)
 	one := members[0]
 	before := len(w.seat(1).Ledger().Issued())
+
 	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "peer", Cn: "a", Hosts: []string{"h"}}), ErrPeerProfile, "--cluster-secret-file")
 	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "ca", Cn: "a"}), certificate.ErrRequest, "--profile")
 	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client"}), certificate.ErrRequest, "--cn")
@@ -70,10 +75,12 @@ func TestIssuer_refusals(t *testing.T) {
 	if after := len(w.seat(1).Ledger().Issued()); after != before {
 		t.Fatal("a refused certificate is in the inventory")
 	}
+
 	w.log.fail(errors.New("no leader"))
 	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client", Cn: "a"}), nil, "no leader")
 	w.log.fail(ledger.ErrRejected)
 	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client", Cn: "a"}), ledger.ErrRejected)
+
 	o := w.options(1, dirs[0])
 	o.Secret = nil
 	keyless, err := NewRenewer(o)

@@ -21,11 +21,13 @@ func TestJoin_member(t *testing.T) {
 	if joined.GetId() != newcomer || joined.GetName() != "m4" || joined.GetCluster().GetClusterId() != 9 || len(joined.GetCluster().GetMembers()) != 2 {
 		t.Errorf("the answer is %v", joined)
 	}
+
 	o := p.options(newcomer, dir)
 	o.Secret = nil
 	r, err := NewRenewer(o)
 	must(t, err)
 	p.join(r)
+
 	for name, h := range map[string]pkitest.Handshake{
 		"dials":      pkitest.Shake(t, r.PeerClient(1), p.members[0].PeerServer()),
 		"is dialled": pkitest.Shake(t, p.members[0].PeerClient(newcomer), r.PeerServer()),
@@ -34,19 +36,23 @@ func TestJoin_member(t *testing.T) {
 			t.Errorf("%s: client %v, server %v", name, h.ClientErr, h.ServerErr)
 		}
 	}
+
 	// A host that has only the secret knows it by the peer CA's cross-certificate.
 	dialled := pkitest.Shake(t, p.members[0].PeerClient(newcomer), r.PeerServer()).Client
 	if err := p.start(2, t.TempDir()).verifyDialled(dialled, newcomer); err != nil {
 		t.Errorf("before the ledger is known: %v", err)
 	}
+
 	if got := p.issuedBy("root, join token " + ask.Token.ID()); len(got) != 2 {
 		t.Errorf("the inventory has %v", got)
 	}
+
 	// After a crash nobody need be asked.
 	p.clock.advance(time.Hour)
 	if again, err := ask.JoinAsMember(t.Context(), dir); err != nil || again.GetId() != newcomer {
 		t.Errorf("again: %v, %v", again, err)
 	}
+
 	ForgetJoined(dir)
 	if have, err := Joined(dir); have != nil || err != nil {
 		t.Errorf("after its start there is %v, %v", have, err)
@@ -63,17 +69,20 @@ func TestJoin_memberRefusals(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+
 	refused("the token is for a client, user \"alice\"", p.clientToken())
 	table := p.cluster.GetMembers()
 	p.cluster.Members = table[:1]
 	refused("member m4 (4) is no longer in the cluster", ask)
 	p.cluster.Members = table
+
 	table[1].Name = "m4"
 	refused("member m4 has started already", another)
 	_, err := p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: ask.Token.public(), Member: "m4", PeerUrls: []string{newcomerURL}})
 	if !errors.Is(err, certificate.ErrRequest) || !strings.Contains(err.Error(), "has started already") {
 		t.Errorf("a token for a member that runs: %v", err)
 	}
+
 	_, err = p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: ask.Token.public(), Member: "m5", PeerUrls: []string{"https://m5:2380"}})
 	if !errors.Is(err, certificate.ErrRequest) || !strings.Contains(err.Error(), "conclave member add m5 --peer-urls=https://m5:2380 --join-token FILE") {
 		t.Errorf("a token for no member: %v", err)
@@ -88,12 +97,14 @@ func TestJoin_memberRenews(t *testing.T) {
 	if _, err := p.memberToken().JoinAsMember(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
+
 	o := p.onHost(newcomer, dir)
 	o.Secret = nil
 	o.ServerHosts = nil
 	r := p.run(o)
 	p.join(r)
 	p.settle(p.members[0], r)
+
 	first := r.ring.Load().peer.leaf()
 	p.clock.advance(certificate.MemberLifetime / 4 * 3)
 	p.settle(r)
@@ -111,18 +122,22 @@ func TestJoin_memberReadsOfOldCAs(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.settle(p.members[0])
+
 	dir := t.TempDir()
 	if _, err := p.memberToken().JoinAsMember(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
+
 	o := p.options(newcomer, dir)
 	o.Secret = nil
 	r, err := NewRenewer(o)
 	must(t, err)
+
 	must(t, r.adopt(old))
 	if r, err = NewRenewer(o); err != nil {
 		t.Fatalf("killed and started again there: %v", err)
 	}
+
 	must(t, r.adopt(p.seat(1).Ledger().Trust()))
 	if ring := r.ring.Load(); ring.admission || ring.server == nil {
 		t.Error("the member has lost its certificates")

@@ -42,6 +42,7 @@ func newPorch(t *testing.T, n uint64) *porch {
 	p := &porch{world: newWorld(t), cluster: &pb.ClusterMembers{ClusterId: 9}}
 	p.members = p.hosts(n)
 	p.world.members[newcomer] = true
+
 	for _, r := range p.members {
 		r.o.Members = func() *pb.ClusterMembers { return p.cluster }
 		p.joins = append(p.joins, r.Joins(JoinsOptions{
@@ -54,6 +55,7 @@ func newPorch(t *testing.T, n uint64) *porch {
 			},
 		}))
 	}
+
 	for i, r := range p.members {
 		p.cluster.Members = append(p.cluster.Members, &pb.ClusterMember{
 			Id: r.o.Member, Name: "m" + strconv.Itoa(i+1), PeerUrls: []string{p.serve(i, true)}, ClientUrls: []string{p.serve(i, false)},
@@ -69,6 +71,7 @@ func (p *porch) serve(i int, members bool) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(p.t, err)
 	p.t.Cleanup(func() { ln.Close() })
+
 	go func() {
 		for {
 			raw, err := ln.Accept()
@@ -129,16 +132,19 @@ func TestJoin_client(t *testing.T) {
 	if _, err := ask.JoinAsClient(t.Context(), out, false); err != nil {
 		t.Fatal(err)
 	}
+
 	pair, err := tls.LoadX509KeyPair(out.Cert, out.Key)
 	must(t, err)
 	roots := x509.NewCertPool()
 	if ca, err := os.ReadFile(out.CA); err != nil || !roots.AppendCertsFromPEM(ca) {
 		t.Fatalf("ca.pem: %v", err)
 	}
+
 	h := pkitest.Shake(t, &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: "localhost", Time: p.clock.now}, p.members[0].ClientServer())
 	if h.ClientErr != nil || h.ServerErr != nil {
 		t.Errorf("client %v, server %v", h.ClientErr, h.ServerErr)
 	}
+
 	if got := p.issuedBy("root, join token " + ask.Token.ID()); len(got) != 1 || got[0].GetSubject() != "alice" || got[0].GetProfile() != "client" || len(got[0].GetSha256()) == 0 {
 		t.Errorf("the inventory has %v", got)
 	}
@@ -158,6 +164,7 @@ func TestJoin_answerLost(t *testing.T) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		return &deaf{Conn: conn, until: func() bool { return p.seat(1).Ledger().Token(ask.Token.id()).GetUsed() != 0 }, done: answered}, err
 	}
+
 	out := certificate.OutputPaths(t.TempDir(), "alice")
 	if _, err := broken.JoinAsClient(t.Context(), out, false); err == nil || errors.Is(err, ErrJoin) {
 		t.Fatalf("a lost answer gives %v", err)
@@ -165,9 +172,11 @@ func TestJoin_answerLost(t *testing.T) {
 	if _, err := os.Stat(out.Key + pendingSuffix); err != nil {
 		t.Fatalf("the key was not kept: %v", err)
 	}
+
 	if _, err := ask.JoinAsClient(t.Context(), out, false); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
 	if !errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), "was already used at 2030-05-01T12:00:00Z for another key") {
 		t.Errorf("another host: %v", err)
@@ -195,6 +204,7 @@ func TestJoin_refusals(t *testing.T) {
 	p := newPorch(t, 1)
 	key := pkitest.NewKey(t)
 	ask := p.clientToken()
+
 	request := func(change func(*pb.JoinRequest)) *pb.JoinRequest {
 		req, err := ask.request(key)
 		must(t, err)
@@ -204,9 +214,11 @@ func TestJoin_refusals(t *testing.T) {
 	sign := func(req *pb.JoinRequest) {
 		req.Signature, _ = ask.Token.key.Sign(nil, joinSigned(req), crypto.Hash(0))
 	}
+
 	greedy, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"}}, key)
 	must(t, err)
 	before := p.seat(1).Ledger().Digest()
+
 	for name, c := range map[string]struct {
 		change func(*pb.JoinRequest)
 		want   string
@@ -224,6 +236,7 @@ func TestJoin_refusals(t *testing.T) {
 			t.Errorf("%s: %v", name, resp)
 		}
 	}
+
 	if p.seat(1).Ledger().Digest() != before {
 		t.Error("the ledger has changed")
 	}
@@ -279,6 +292,7 @@ func TestJoin_posers(t *testing.T) {
 	clientCA, err := OpenClientAuthority(p.members[0].o.DataDir, p.secret)
 	must(t, err)
 	other := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: domain})
+
 	for name, shown := range map[string]tls.Certificate{
 		"a CA of its own":          pkitest.Issue(t, other, certificate.Request{Profile: certificate.ProfileServer, Member: 1, Hosts: []string{"localhost"}}),
 		"a server beside":          pkitest.Issue(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "web", Hosts: []string{"localhost"}}),
@@ -296,6 +310,7 @@ func TestJoin_posers(t *testing.T) {
 			t.Errorf("%s is believed", name)
 		}
 	}
+
 	member, err := p.joins[0].TLS()
 	must(t, err)
 	h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: ask.verify}, member)
@@ -313,6 +328,7 @@ func TestJoin_passedOn(t *testing.T) {
 		ring.cas = nil
 		p.members[i].ring.Store(&ring)
 	}
+
 	blind(0) // the leader
 	blind(1)
 	ask := p.clientToken()
@@ -320,6 +336,7 @@ func TestJoin_passedOn(t *testing.T) {
 	if _, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
 		t.Fatal(err)
 	}
+
 	blind(2)
 	ask = p.clientToken()
 	_, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
@@ -354,6 +371,7 @@ func TestJoinToken_file(t *testing.T) {
 	if s := token.String() + token.GoString(); strings.Contains(s, hex.EncodeToString(token.key.Seed())) {
 		t.Error("the token prints its key")
 	}
+
 	for name, c := range map[string]struct {
 		text, want string
 		mode       fs.FileMode
@@ -371,6 +389,7 @@ func TestJoinToken_file(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if err := token.Write(pkitest.WriteFile(t, "there", nil), pkitest.Start); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("a file that exists: %v", err)
 	}
@@ -382,19 +401,23 @@ func TestJoin_afterRotation(t *testing.T) {
 	p := newPorch(t, 1)
 	ask := p.clientToken()
 	late := p.clientToken()
+
 	if _, err := p.members[0].Issuer().RotateCA(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
 	p.settle(p.members[0])
+
 	dir := t.TempDir()
 	if _, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(dir, "alice"), false); err != nil {
 		t.Fatal(err)
 	}
+
 	between := p.clientToken()
 	if _, err := p.members[0].Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
 	p.settle(p.members[0])
+
 	if _, err := between.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
 		t.Errorf("made when there were two generations: %v", err)
 	}
@@ -409,21 +432,26 @@ func TestJoin_afterEviction(t *testing.T) {
 	t.Parallel()
 	p := newPorch(t, 3)
 	before := p.clientToken()
+
 	if _, err := p.members[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
 	p.settle(p.members[:2]...)
+
 	if _, err := p.joins[2].TLS(); err == nil {
 		t.Error("the evicted member accepts join requests")
 	}
+
 	before.Token.urls = before.Token.urls[:2]
 	if _, err := before.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); !errors.Is(err, ErrJoin) {
 		t.Errorf("a token of before: %v", err)
 	}
+
 	ask := p.clientToken()
 	if ring := p.members[0].ring.Load(); slices.Contains(ask.Token.caKeys, string(caKeyOf(serving(ring.known).clientCA))) || len(ask.Token.caKeys) != 1 {
 		t.Errorf("the token knows %d CAs, that of the host thrown out among them", len(ask.Token.caKeys))
 	}
+
 	ask.Token.urls = p.cluster.GetMembers()[1].GetClientUrls()
 	if _, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
 		t.Error(err)

@@ -77,6 +77,7 @@ func TestJoinToken_checksumIsStable(t *testing.T) {
 	if got := string(escapeNewer("\"\u0897\U0001fae9é\"")); got != `"\u0897\U0001fae9é"` {
 		t.Errorf("what a newer Go prints became %s", got)
 	}
+
 	var all []rune
 	for r := range rune(0x40000) { // the higher planes have no letters
 		all = append(all, r)

@@ -121,12 +121,14 @@ func TestLogin_certificate(t *testing.T) {
 	if h := pkitest.Shake(t, pkitest.Outsider(cert), b.members[0].PeerServer()); h.ServerErr == nil {
 		t.Error("the peer port accepts it")
 	}
+
 	list, err := b.members[0].Issuer().List(t.Context(), nil)
 	must(t, err)
 	listed := slices.ContainsFunc(list.GetCertificates(), func(c *pb.CertificateRecord) bool { return c.GetLoginRule() == "app" })
 	if !certificate.IsLogin(cert.Leaf) || !listed || list.GetLoginRules()[0].GetCertificates() != 1 {
 		t.Errorf("name %v, list %v", cert.Leaf.URIs, list)
 	}
+
 	manual := issueTo(t, b.members[0], "alice").SerialNumber.Text(16)
 	for req, want := range map[*pb.RevokeRequest][]string{
 		{User: "alice"}: {"app"}, {Certificate: cert.Leaf.Raw}: {"app"}, {User: "bob"}: nil, {Serial: manual}: nil,
@@ -180,13 +182,16 @@ func TestCheckLogin_waitsForRecord(t *testing.T) {
 	after := b.log.view
 	r := b.members[0]
 	state := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{cert, r.current().roots.clientCA}}}
+
 	synctest.Test(t, func(t *testing.T) {
 		b.log.view = before
 		b.log.changed = make(chan struct{})
 		pkitest.WantError(t, r.verifyClient(state), certificate.ErrRevoked)
+
 		result := make(chan error)
 		go func() { result <- r.verifyClient(state) }()
 		synctest.Wait()
+
 		b.log.mu.Lock()
 		b.log.view = after
 		close(b.log.changed)
@@ -216,6 +221,7 @@ func TestLogin_refusalsLookAlike(t *testing.T) {
 		recorded = resp.GetRefusal()
 		return resp
 	}
+
 	refuseAll := func() {
 		t.Helper()
 		want := &pb.JoinResponse{Refusal: "the cluster refused the token", Login: new(pb.LoginResult)}
@@ -227,6 +233,7 @@ func TestLogin_refusalsLookAlike(t *testing.T) {
 			}
 		}
 	}
+
 	for _, j := range b.joins {
 		j.o.Login = func(_ context.Context, req *pb.JoinRequest) *pb.JoinResponse {
 			reason := req.GetIdToken()
@@ -237,6 +244,7 @@ func TestLogin_refusalsLookAlike(t *testing.T) {
 		}
 	}
 	refuseAll()
+
 	for _, i := range []int{1, 0} { // the member that is asked cannot sign, and then neither can the leader
 		ring := *b.members[i].ring.Load()
 		ring.cas = nil
@@ -280,8 +288,10 @@ func TestLogin_separateSlots(t *testing.T) {
 		j.busy <- struct{}{}
 	}
 	cert := b.login()
+
 	join, err := b.clientToken().request(pkitest.NewKey(t))
 	must(t, err)
+
 	synctest.Test(t, func(t *testing.T) {
 		j := b.members[0].Joins(j.o) // its channels belong to the fake clock
 		for range j.logins.Seats {
@@ -296,6 +306,7 @@ func TestLogin_separateSlots(t *testing.T) {
 			t.Errorf("a check without a slot: %v", resp)
 		}
 	})
+
 	j = b.members[0].Joins(j.o)
 	for range j.logins.Seats {
 		if err := j.logins.Begin(t.Context(), fair.Flow{}); err != nil {

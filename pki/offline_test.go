@@ -65,6 +65,7 @@ func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m, _ := w.formed(2)
 		w.clock.advance(2 * time.Hour)
+
 		for round := range 3 { // from the second on, the revocation finds nothing in the inventory
 			before := []*x509.Certificate{issueOffline(t, m[1], "root", -time.Hour), issueOffline(t, m[1], "root", time.Hour)}
 			other := issueOffline(t, m[1], "bob", 0)
@@ -76,6 +77,7 @@ func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 				t.Error("the revocation lists lack the certificate")
 			}
 		}
+
 		after := issueOffline(t, m[1], "root", -time.Hour)
 		revoke(t, m[0], &pb.RevokeRequest{User: "bob"})
 		w.join(m[1])
@@ -139,6 +141,7 @@ func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
 		for _, suffix := range []string{"", ".99"} {
 			alice := issueOffline(t, m[0], "alice", 0)
 			bob := issueOffline(t, m[0], "bob", 0)
+
 			for _, path := range mirrorFiles(dirs[0], mirrorNote) {
 				b, err := os.ReadFile(path)
 				note := new(pb.Issued)
@@ -147,6 +150,7 @@ func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
 				}
 				must(t, os.Rename(path, path[:strings.LastIndex(path, ".")]+suffix))
 			}
+
 			revoke(t, m[0], &pb.RevokeRequest{User: "alice"})
 			w.join(m[0])
 			wantStanding(t, m[0], ledger.Revoked, "revoked user", alice)
@@ -190,16 +194,19 @@ func TestCatchUp_runningAndStoppedMember(t *testing.T) {
 	if err := CatchUp(t.Context(), dirs[1]); !errors.Is(err, ErrMemberStopped) {
 		t.Fatalf("beside a stopped member: %v", err)
 	}
+
 	revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	done := make(chan error)
 	go func() { done <- m[1].Run(ctx, w.seat(2)) }()
 	defer func() { cancel(); <-done }()
+
 	for err := ErrMemberStopped; err != nil; err = CatchUp(ctx, dirs[1]) {
 		if !errors.Is(err, ErrMemberStopped) || ctx.Err() != nil {
 			t.Fatal(err)
 		}
 	}
+
 	cert := issueOffline(t, m[1], "root", 0)
 	must(t, AwaitNotes(ctx, dirs[1]))
 	wantStanding(t, m[0], ledger.Valid, "issued right after the revocation", cert)

@@ -171,12 +171,14 @@ func TestRotateCA_keysOfCompanies(t *testing.T) {
 	w := newWorld(t)
 	m := w.hosts(1)
 	company := lastingCompany(t)
+
 	ofRSA, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(t, err)
 	ofP384, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	must(t, err)
 	_, ofEd25519, err := ed25519.GenerateKey(rand.Reader)
 	must(t, err)
+
 	for i, key := range []crypto.Signer{ofRSA, ofP384, ofEd25519} {
 		cert := company.Sign(t, key.Public(), func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(certificate.CALifetime) })
 		ca, err := certificate.JoinAuthority(cert, key, "", company.Cert)
@@ -185,10 +187,12 @@ func TestRotateCA_keysOfCompanies(t *testing.T) {
 			t.Fatalf("%T: %v", key, err)
 		}
 		w.settle(m...)
+
 		alice, trusts := withChain(t, m[0], "alice")
 		if i > 0 && string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
 			t.Fatalf("the root is there more than once: %s", trusts)
 		}
+
 		retire(t, m[0])
 		w.settle(m...)
 		if err := opens(t, m[0], alice, poolOf(t, certificate.EncodeCertificates(company.Cert))); err != nil {
@@ -210,9 +214,11 @@ func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 	w.settle(m...)
 	retire(t, m[0])
 	w.settle(m...)
+
 	roots := poolOf(t, certificate.EncodeCertificates(company.Cert))
 	root, err := certificate.JoinAuthority(company.Cert, company.Key, "")
 	must(t, err)
+
 	as := func(by *certificate.Authority, between ...*x509.Certificate) tls.Certificate {
 		t.Helper()
 		var err error
@@ -223,10 +229,12 @@ func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 		cert.Certificate = append(cert.Certificate, rawOf(between)...)
 		return cert
 	}
+
 	must(t, opens(t, m[0], as(ca, ca.Certificate()), roots))
 	other := certify(t, company, func(c *x509.Certificate) { c.Subject.CommonName = "another department" })
 	under := companyOf(t, ca)
 	below := certify(t, under, func(c *x509.Certificate) { c.Subject.CommonName = "below" })
+
 	for name, cert := range map[string]tls.Certificate{
 		"by the root":              as(root),
 		"by another department":    as(other, other.Certificate()),
@@ -255,6 +263,7 @@ func TestEvict_ownCA(t *testing.T) {
 	w.settle(m...)
 	retire(t, m[0])
 	w.settle(m...)
+
 	alice, root := withChain(t, m[0], "alice")
 	resp, err := m[0].Issuer().Evict(context.Background(), &pb.EvictRequest{Member: 2, Confirmed: true})
 	if err != nil || len(resp.GetRenew()) != 1 || resp.GetTrust().GetCas()[2].GetRoot() != "" {
@@ -262,6 +271,7 @@ func TestEvict_ownCA(t *testing.T) {
 	}
 	w.settle(m[0])
 	must(t, opens(t, m[0], alice, poolOf(t, root)))
+
 	retire(t, m[0])
 	w.settle(m[0])
 	bob, trusts := withChain(t, m[0], "bob")
@@ -276,11 +286,13 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 	w := newWorld(t)
 	m := w.hosts(1)
 	company := lastingCompany(t)
+
 	weak, err := rsa.GenerateKey(rand.Reader, 1024) //nolint:gosec // to be refused
 	must(t, err)
 	department, err := asn1.Marshal(pkix.Name{Organization: []string{"Example"}}.ToRDNSequence())
 	must(t, err)
 	subjects := slices.Concat([]byte{0x30, byte(len(department) + 6), 0xa0, byte(len(department) + 4), 0x30, byte(len(department) + 2), 0xa4, byte(len(department))}, department)
+
 	with := func(edit func(*x509.Certificate)) func(*pb.OwnCA) {
 		return func(own *pb.OwnCA) {
 			cert, key := below(t, company, edit)
@@ -290,6 +302,7 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 			proto.Merge(own, &pb.OwnCA{Certificate: cert.Raw, Issuers: [][]byte{company.Cert.Raw}, Key: keyDER})
 		}
 	}
+
 	for name, c := range map[string]struct {
 		spoil func(*pb.OwnCA)
 		want  string
@@ -332,6 +345,7 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 			default:
 				c.spoil(own)
 			}
+
 			before := w.seat(1).Ledger()
 			_, err = m[0].Issuer().RotateCA(context.Background(), &pb.RotateCARequest{ClientCa: own})
 			pkitest.WantError(t, err, certificate.ErrRequest, "--ca-dir: ", c.want)

@@ -52,6 +52,7 @@ func TestRenewer_formation(t *testing.T) {
 	if !ok || g.GetTrustDomain() != w.secret.TrustDomain() {
 		t.Fatalf("generation %v", g)
 	}
+
 	roots, err := parseGeneration(g)
 	must(t, err)
 	for i, r := range members {
@@ -62,17 +63,20 @@ func TestRenewer_formation(t *testing.T) {
 		if m, ok := w.seat(1).Ledger().Certified(r.o.Member); !ok || !bytes.Equal(m.GetSerial(), ring.peer.leaf().SerialNumber.Bytes()) {
 			t.Fatalf("member %d in the ledger: %v", i+1, m)
 		}
+
 		for _, host := range []string{"n.example.com", "localhost", "127.0.0.1", "::1"} {
 			if err := ring.server.leaf().VerifyHostname(host); err != nil {
 				t.Error(err)
 			}
 		}
+
 		peer, server := r.Expiry()
 		if want := pkitest.Start.Add(certificate.MemberLifetime); !peer.Equal(want) || !server.Equal(want) {
 			t.Errorf("ends %v and %v, want %v", peer, server, want)
 		}
 		modes(t, dirs[i])
 	}
+
 	if n := len(w.seat(1).Ledger().Issued()); n != 6 {
 		t.Fatalf("%d certificates in the inventory, want 6", n)
 	}
@@ -139,6 +143,7 @@ func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
 	w := newWorld(t)
 	members, dirs := w.formed(1)
 	secrets := w.secretsOf(members[0])
+
 	files := 0
 	err := filepath.WalkDir(dirs[0], func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -156,6 +161,7 @@ func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
 	if err != nil || files != 12 { // each has a copy
 		t.Fatalf("%d files, %v", files, err)
 	}
+
 	g, _ := w.seat(1).Ledger().Generation()
 	b, err := proto.Marshal(g)
 	must(t, err)
@@ -172,6 +178,7 @@ func TestRenewer_restartKeepsCertificates(t *testing.T) {
 	before := members[0].ring.Load()
 	w.clock.advance(time.Hour)
 	proposals := w.log.proposals
+
 	for _, secret := range []*vault.Secret{w.secret, nil} {
 		o := w.options(1, dirs[0])
 		o.Secret = secret
@@ -183,6 +190,7 @@ func TestRenewer_restartKeepsCertificates(t *testing.T) {
 		}
 		w.join(r)
 	}
+
 	if w.log.proposals != proposals {
 		t.Fatal("a restart proposed what is in the ledger")
 	}
@@ -192,21 +200,25 @@ func TestRenewer_restartAfterExpiry(t *testing.T) {
 	w := newWorld(t)
 	members, dirs := w.formed(2)
 	before := members[0].ring.Load()
+
 	w.clock.advance(400 * 24 * time.Hour)
 	one := w.start(1, dirs[0])
 	two := w.start(2, dirs[1])
 	if one.ring.Load().peer.leaf().Equal(before.peer.leaf()) || !one.ring.Load().peer.usable(w.clock.now()) {
 		t.Fatal("an expired certificate was not replaced at the start")
 	}
+
 	// Before any of it is agreed, the members can talk.
 	h := pkitest.Shake(t, one.PeerClient(2), two.PeerServer())
 	if h.ClientErr != nil || h.ServerErr != nil {
 		t.Fatalf("after an outage past every expiry: %v, %v", h.ClientErr, h.ServerErr)
 	}
+
 	w.join(one)
 	if m, _ := w.seat(1).Ledger().Certified(1); !bytes.Equal(m.GetSerial(), one.ring.Load().peer.leaf().SerialNumber.Bytes()) {
 		t.Fatal("the new certificate is not in the ledger")
 	}
+
 	o := w.options(2, dirs[1])
 	o.Secret, o.Now = nil, func() time.Time { return w.clock.now().Add(400 * 24 * time.Hour) }
 	_, err := NewRenewer(o)
@@ -219,6 +231,7 @@ func TestRenewer_clockAhead(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	_, dirs := w.formed(2)
+
 	w.clock.advance(365 * 24 * time.Hour)
 	one := w.start(1, dirs[0])
 	two := w.start(2, dirs[1])
@@ -226,6 +239,7 @@ func TestRenewer_clockAhead(t *testing.T) {
 	if one.ring.Load().peer.usable(w.clock.now()) || two.ring.Load().peer.usable(w.clock.now()) {
 		t.Fatal("the clock ahead made no certificates of its own")
 	}
+
 	w.join(one)
 	two = w.start(2, dirs[1])
 	for name, r := range map[string]*Renewer{"running": one, "started again": two} {
@@ -233,6 +247,7 @@ func TestRenewer_clockAhead(t *testing.T) {
 			t.Errorf("the member %s has certificates from %v on, at %v", name, ring.peer.leaf().NotBefore, w.clock.now())
 		}
 	}
+
 	if h := pkitest.Shake(t, one.PeerClient(2), two.PeerServer()); h.ClientErr != nil || h.ServerErr != nil {
 		t.Errorf("after the clock was set right: %v, %v", h.ClientErr, h.ServerErr)
 	}
@@ -338,15 +353,18 @@ func TestRenewer_admissionRenewsItself(t *testing.T) {
 	first, err := r.peerCertificate()
 	must(t, err)
 	swapped := r.Swapped()
+
 	w.clock.advance(certificate.AdmissionLifetime / 2)
 	if c, _ := r.peerCertificate(); c != first {
 		t.Fatal("replaced at half its life")
 	}
+
 	w.clock.advance(certificate.AdmissionLifetime / 4)
 	c, err := r.peerCertificate()
 	if err != nil || c == first || !r.ring.Load().peer.usable(w.clock.now().Add(certificate.AdmissionLifetime/2)) {
 		t.Fatalf("not replaced at three quarters: %v", err)
 	}
+
 	select {
 	case <-swapped:
 	default:
@@ -382,17 +400,20 @@ func TestRun_renewsAndStops(t *testing.T) {
 		if w.secret, err = vault.NewSecret(time.Now()); err != nil {
 			t.Fatal(err)
 		}
+
 		o := w.options(1, t.TempDir())
 		o.Now = nil                                     // the bubble's own time
 		day := testkit.Cases(2*time.Hour, 24*time.Hour) // Run wakes up every minute, so weeks take seconds
 		o.Lifetime = testkit.Cases(30*day, 0)
 		r, err := NewRenewer(o)
 		must(t, err)
+
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
 		r.notePoll = time.Hour // the test spans weeks
 		go func() { done <- r.Run(ctx, w.seat(1)) }()
 		<-r.Certified()
+
 		var serials []string
 		for range 4 {
 			swapped := r.Swapped()
@@ -408,6 +429,7 @@ func TestRun_renewsAndStops(t *testing.T) {
 				t.Fatal("a renewal is not in the ledger")
 			}
 		}
+
 		if n := len(w.seat(1).Ledger().Issued()); n > 6 {
 			t.Fatalf("expired certificates stay in the inventory: %d", n)
 		}
@@ -416,6 +438,7 @@ func TestRun_renewsAndStops(t *testing.T) {
 				t.Fatal("a renewal kept the serial")
 			}
 		}
+
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Fatalf("Run ended with %v", err)
@@ -430,6 +453,7 @@ func TestRun_retriesProposals(t *testing.T) {
 		if w.secret, err = vault.NewSecret(time.Now()); err != nil {
 			t.Fatal(err)
 		}
+
 		w.log.fail(errors.New("no leader"))
 		o := w.options(1, t.TempDir())
 		o.Now = nil
@@ -437,10 +461,12 @@ func TestRun_retriesProposals(t *testing.T) {
 		o.Log = zerolog.New(zerolog.SyncWriter(&logged))
 		r, err := NewRenewer(o)
 		must(t, err)
+
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
 		r.notePoll = time.Hour // the test spans weeks
 		go func() { done <- r.Run(ctx, w.seat(1)) }()
+
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()
 		w.log.mu.Lock()
@@ -449,11 +475,13 @@ func TestRun_retriesProposals(t *testing.T) {
 		if n < 5 || n > 30 {
 			t.Fatalf("%d proposals in ten minutes without a leader", n)
 		}
+
 		w.log.fail(nil)
 		<-r.Certified()
 		synctest.Wait() // until the rest of the update is logged
 		cancel()
 		<-done
+
 		for _, want := range []string{"no leader", "retrying", "created the CAs"} {
 			if !strings.Contains(logged.String(), want) {
 				t.Errorf("the log lacks %q", want)

@@ -38,6 +38,7 @@ func TestRevoke_clientOnEveryMember(t *testing.T) {
 	members, _ := w.formed(2)
 	one := issueTo(t, members[0], "alice")
 	two := issueTo(t, members[0], "alice")
+
 	got := revoke(t, members[0], &pb.RevokeRequest{Serial: one.SerialNumber.Text(16)})
 	if len(got) != 1 || got[0].GetSerial() != one.SerialNumber.Text(16) || got[0].GetRevoked() != pkitest.Start.Unix() || got[0].GetSubject() != "alice" {
 		t.Fatalf("revoked %v", got)
@@ -45,6 +46,7 @@ func TestRevoke_clientOnEveryMember(t *testing.T) {
 	if again := revoke(t, members[1], &pb.RevokeRequest{Certificate: one.Raw}); len(again) != 0 {
 		t.Errorf("revoked again: %v", again)
 	}
+
 	for i, r := range members {
 		pkitest.WantError(t, r.verifyClient(tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{one, members[0].ring.Load().roots.clientCA}}}), certificate.ErrRevoked, `user "alice"`, "revoked")
 		pkitest.WantError(t, r.ClientRevoked([]*x509.Certificate{one}), certificate.ErrRevoked)
@@ -72,9 +74,11 @@ func TestRevoke_userHasNewOnesOnly(t *testing.T) {
 	noted := issueTo(t, r, "alice")
 	request := certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}
 	offline := pkitest.Issue(t, r.ring.Load().cas.client, request).Leaf
+
 	if got := revoke(t, r, &pb.RevokeRequest{User: "alice"}); len(got) != 1 {
 		t.Fatalf("revoked %v", got)
 	}
+
 	fresh := issueTo(t, r, "alice")
 	for name, c := range map[string]*x509.Certificate{"noted": noted, "issued with the secret": offline} {
 		if r.revoked(c) == nil {
@@ -112,15 +116,18 @@ func TestRefused_renewsOnce(t *testing.T) {
 	members, _ := w.formed(1)
 	r := members[0]
 	old := r.ring.Load().peer.leaf()
+
 	r.Refused()
 	fresh := r.ring.Load().peer.leaf()
 	if fresh.Equal(old) {
 		t.Fatal("the refused certificate is kept")
 	}
+
 	r.Refused()
 	if !r.ring.Load().peer.leaf().Equal(fresh) {
 		t.Fatal("a second refusal made a third certificate at once")
 	}
+
 	w.clock.advance(2 * reissueInterval)
 	r.Refused()
 	if r.ring.Load().peer.leaf().Equal(fresh) {
@@ -133,6 +140,7 @@ func TestRevoke_refusals(t *testing.T) {
 	members, _ := w.formed(1)
 	r := members[0]
 	foreign := pkitest.Issue(t, pkitest.NewCA(t, certificate.AuthorityOptions{}), certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf
+
 	for _, c := range []struct {
 		req  *pb.RevokeRequest
 		says string
@@ -146,6 +154,7 @@ func TestRevoke_refusals(t *testing.T) {
 		_, err := r.Issuer().Revoke(context.Background(), c.req)
 		pkitest.WantError(t, err, certificate.ErrRequest, c.says)
 	}
+
 	if len(w.seat(1).Ledger().Revoked()) != 0 {
 		t.Fatal("a refused request revoked something")
 	}
@@ -159,6 +168,7 @@ func TestNames_notAfterTheUserWasDeleted(t *testing.T) {
 	if !r.Names(cert) {
 		t.Fatal("a new certificate names nobody")
 	}
+
 	w.log.l.DeleteUser("alice")
 	w.log.view, _ = w.log.l.Freeze()
 	if r.Names(cert) {
@@ -167,6 +177,7 @@ func TestNames_notAfterTheUserWasDeleted(t *testing.T) {
 	if err := r.revoked(cert); err != nil {
 		t.Errorf("without authentication it opens nothing any more: %v", err)
 	}
+
 	if !r.Names(issueTo(t, r, "alice")) {
 		t.Error("the new user's certificate names nobody")
 	}
@@ -180,11 +191,13 @@ func TestRevocationList_openssl(t *testing.T) {
 	bad := issueTo(t, r, "alice")
 	good := issueTo(t, r, "bob")
 	revoke(t, r, &pb.RevokeRequest{Certificate: bad.Raw})
+
 	resp, err := r.Issuer().RevocationList(context.Background(), &pb.RevocationListRequest{})
 	must(t, err)
 	if resp.GetNextUpdate() != pkitest.Start.Add(certificate.ListLifetime).Unix() {
 		t.Errorf("next update %v", time.Unix(resp.GetNextUpdate(), 0))
 	}
+
 	var files []string
 	for rest := resp.GetCrlPem(); ; {
 		block, more := pem.Decode(rest)
@@ -197,11 +210,13 @@ func TestRevocationList_openssl(t *testing.T) {
 	if len(files) != 2 {
 		t.Fatalf("%d lists, want one of each CA", len(files))
 	}
+
 	ca := pkitest.WriteFile(t, "ca.pem", certificate.EncodeCertificates(r.ring.Load().roots.clientCA))
 	verify := func(cert *x509.Certificate) (string, error) {
 		return pkitest.OpenSSL(t, "verify", "-crl_check", "-attime", strconv.FormatInt(pkitest.Start.Add(time.Minute).Unix(), 10), "-CAfile", ca,
 			"-CRLfile", files[0], pkitest.WriteFile(t, "leaf.pem", certificate.EncodeCertificates(cert)))
 	}
+
 	if out, err := verify(good); err != nil {
 		t.Errorf("bob: %v\n%s", err, out)
 	}
@@ -219,15 +234,18 @@ func TestNote_enteredByTheMember(t *testing.T) {
 	r := members[0]
 	revoke(t, r, &pb.RevokeRequest{User: "alice"})
 	w.join(r) // the data directory learns of the revocation
+
 	ca, err := OpenClientAuthority(dirs[0], w.secret)
 	must(t, err)
 	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf
 	if r.revoked(cert) == nil {
 		t.Fatal("a certificate that nobody noted counts")
 	}
+
 	must(t, Note(dirs[0], certificate.ProfileClient, cert))
 	w.join(r)
 	must(t, r.revoked(cert))
+
 	proposals := w.log.proposals
 	w.join(r)
 	if w.log.proposals != proposals {

@@ -137,6 +137,7 @@ func TestRotateCA_sleeperComesBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			m := w.hosts(3)
+
 			for range 2 {
 				if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 					t.Fatal(err)
@@ -146,12 +147,15 @@ func TestRotateCA_sleeperComesBack(t *testing.T) {
 			if _, err := m[0].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{Confirmed: true}); err != nil {
 				t.Fatal(err)
 			}
+
 			w.clock.advance(asleep)
 			w.settle(m[:2]...)
+
 			o := m[2].o
 			o.Secret = nil // its host key is enough
 			back := w.run(o)
 			peers(t, back, m[0])
+
 			old := back.ring.Load().peer.leaf()
 			w.join(back)
 			peers(t, back, m[1])
@@ -185,15 +189,18 @@ func TestRotateCA_fullDisk(t *testing.T) {
 	m := w.hosts(2)
 	path := mirrorPath(m[1].o.DataDir, mirrorFile)
 	must(t, errors.Join(os.Rename(path, path+".kept"), os.MkdirAll(filepath.Join(path, "in the way"), 0o700)))
+
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
 	w.settle(m[0])
+
 	seat := w.seat(2)
 	if _, err := m[1].maintainOnce(context.Background(), seat, seat.Ledger()); err == nil {
 		t.Fatal("the new CAs were adopted without being kept")
 	}
 	peers(t, m[0], m[1])
+
 	must(t, os.RemoveAll(path))
 	w.settle(m...)
 	peers(t, m[0], m[1])
@@ -211,6 +218,7 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 		t.Fatalf("%v, %v", resp.GetMembers(), err)
 	}
 	w.settle(m...)
+
 	late := func(s *vault.Secret) pkitest.Handshake {
 		o := w.options(3, t.TempDir())
 		o.Secret = s
@@ -221,11 +229,13 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 		}
 		return pkitest.Shake(t, r.PeerClient(1), m[0].PeerServer())
 	}
+
 	pkitest.WantError(t, late(w.secret).ClientErr, certificate.ErrForeign, "use the current file")
 	now, err := vault.ParseSecret(resp.GetSecret())
 	must(t, err)
 	h := late(now)
 	must(t, errors.Join(h.ClientErr, h.ServerErr, m[0].Refusal(h.Server)))
+
 	// New CAs are known by the new file too.
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
@@ -234,6 +244,7 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 	if h := late(now); h.ClientErr != nil || h.ServerErr != nil {
 		t.Fatal(h.ClientErr, h.ServerErr)
 	}
+
 	// A member goes on with the old file in its flags, and the old file opens nothing there.
 	w.join(w.run(m[0].o))
 	_, err = OpenClientAuthority(m[0].o.DataDir, w.secret)
@@ -250,6 +261,7 @@ func TestForgetSecret_needsHostKeys(t *testing.T) {
 	w.join(w.run(w.options(3, t.TempDir())))
 	_, err := m[0].Issuer().ForgetSecret(context.Background(), nil)
 	pkitest.WantError(t, err, certificate.ErrRequest, "member 3", "--host-key-file")
+
 	w.mu.Lock()
 	delete(w.members, 3)
 	w.mu.Unlock()
@@ -257,6 +269,7 @@ func TestForgetSecret_needsHostKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.settle(m...)
+
 	_, err = OpenClientAuthority(m[0].o.DataDir, w.secret)
 	pkitest.WantError(t, err, vault.ErrLocked)
 	if resp, err := m[1].Issuer().RotateSecret(context.Background(), nil); err != nil || len(resp.GetSecret()) == 0 {
@@ -270,6 +283,7 @@ func TestRecoveryKey_whenAllHostsAreLost(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "recovery.key")
 	key, err := vault.NewRecoveryKey(path, pkitest.Start)
 	must(t, err)
+
 	if _, err := m[0].Issuer().SetRecoveryKey(context.Background(), &pb.SetRecoveryKeyRequest{Recipient: key.Recipient()}); err != nil {
 		t.Fatal(err)
 	}
@@ -277,18 +291,21 @@ func TestRecoveryKey_whenAllHostsAreLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.settle(m...)
+
 	o := m[0].o
 	must(t, os.Remove(o.HostKeyFile))
 	w.clock.advance(2 * certificate.MemberLifetime)
 	if _, err := NewRenewer(o); err == nil {
 		t.Fatal("a member without any key renewed its certificate")
 	}
+
 	if o.Recovery, err = vault.LoadRecoveryKey(path); err != nil {
 		t.Fatal(err)
 	}
 	r := w.run(o)
 	w.join(r)
 	w.settle(r)
+
 	o.Recovery = nil // the new host key has taken its place
 	if w.run(o).ring.Load().cas == nil {
 		t.Fatal("the new host key does not open the keys of the CAs")

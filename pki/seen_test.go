@@ -34,20 +34,24 @@ func TestSeen_onAnyMember(t *testing.T) {
 	alice := issueTo(t, members[0], "alice")
 	c := w.seat(1)
 	look := func() { members[0].reportSightings(context.Background(), c, c.Ledger()) }
+
 	look()
 	if got := recordOf(t, members[1], alice); got.GetSeen() != 0 || !got.GetWatched() || got.GetIssued() != pkitest.Start.Unix() || got.GetGeneration() != 1 {
 		t.Fatalf("before it was shown: %v", got)
 	}
+
 	must(t, members[0].ClientRevoked([]*x509.Certificate{alice}))
 	if got := recordOf(t, members[0], alice).GetSeen(); got != w.clock.now().Unix() {
 		t.Errorf("the member that sees it says %d", got)
 	}
+
 	first := w.clock.now()
 	w.clock.advance(reportInterval)
 	look()
 	if got := recordOf(t, members[1], alice).GetSeen(); got != first.Unix() {
 		t.Errorf("another member says %d, want %d", got, first.Unix())
 	}
+
 	// A connection that stays costs an entry an hour.
 	before := w.log.proposals
 	for range 2 * int(seenEvery/reportInterval) {
@@ -89,18 +93,22 @@ func TestIssuer_quota(t *testing.T) {
 		}
 		return certificate.FirstCertificate(resp.GetCertificatePem())
 	}
+
 	ci := ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "app-*", Max: 1}}}
 	cert, err := ask(members[0], ci, &pb.IssueRequest{Profile: "client", Cn: "app-1"})
 	must(t, err)
 	if got := recordOf(t, members[1], cert).GetBy(); got != "ci" {
 		t.Errorf("issued by %q", got)
 	}
+
 	_, err = ask(members[1], ci, &pb.IssueRequest{Profile: "client", Cn: "app-2"})
 	pkitest.WantError(t, err, ledger.ErrRejected, "its right is for 1")
+
 	w.clock.advance(certificate.ClientLifetime + time.Second)
 	if _, err = ask(members[1], ci, &pb.IssueRequest{Profile: "client", Cn: "app-2"}); err != nil {
 		t.Errorf("after the first has ended: %v", err)
 	}
+
 	servers := ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "server", Names: "*.example.com", Max: 9}}, Reserved: []string{"m9.example.com", "*.lb.example.com"}}
 	for _, host := range []string{"m9.example.com", "M9.example.com.", "a.lb.example.com", "localhost"} {
 		_, err = ask(members[0], servers, &pb.IssueRequest{Profile: "server", Cn: host, Hosts: []string{"web.example.com", host}})
@@ -126,14 +134,17 @@ func TestIssuer_boundForAll(t *testing.T) {
 		must(t, err)
 		must(t, w.seat(1).Propose(context.Background(), cmd))
 	}
+
 	ask := func(by string) error {
 		_, err := members[0].Issuer().IssueFor(context.Background(), ledger.Caller{Name: by}, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
 		return err
 	}
+
 	pkitest.WantError(t, ask("busy"), ledger.ErrRejected, "10000 are possible")
 	if err := ask("other"); err != nil {
 		t.Error(err)
 	}
+
 	w.clock.advance(2 * time.Hour)
 	if err := ask("busy"); err != nil {
 		t.Errorf("after they have ended: %v", err)
@@ -145,6 +156,7 @@ func TestIssuer_nearlyFullInventory(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)
 	now := pkitest.Start.Unix()
+
 	w.log.mu.Lock()
 	for n := 0; n < 60_000; {
 		var list []*pb.Issued
@@ -159,11 +171,13 @@ func TestIssuer_nearlyFullInventory(t *testing.T) {
 		must(t, err)
 	}
 	w.log.mu.Unlock()
+
 	ask := func(by ledger.Caller) error {
 		req := &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))}
 		_, err := members[0].Issuer().IssueFor(t.Context(), by, req)
 		return err
 	}
+
 	must(t, ask(ledger.Caller{Name: "other", Limited: true}))
 	pkitest.WantError(t, ask(ledger.Caller{Name: "busy", Limited: true}), ledger.ErrRejected, "upgrade finish")
 	must(t, ask(ledger.Caller{Name: "busy"}))

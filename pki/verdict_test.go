@@ -84,21 +84,25 @@ func TestJudge_replacedCA(t *testing.T) {
 	w := newWorld(t)
 	r := w.hosts(1)[0]
 	alice := certificate.EncodeCertificates(issueTo(t, r, "alice"))
+
 	if _, err := r.Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
 	w.settle(r)
+
 	v := judge(t, alice, w.asked(r, alice, true, true))
 	pkitest.WantFinding(t, v, "signature", verdict.Warning, "trusted until it is retired: renew")
 	if !v.Good {
 		t.Errorf("not good although its CA is not retired: %v", v.Findings)
 	}
+
 	if _, err := r.Issuer().RetireCA(context.Background(), &pb.RetireCARequest{Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.settle(r)
 	v = judge(t, alice, w.asked(r, alice, true, true))
 	pkitest.WantFinding(t, v, "signature", verdict.Failed, "which the cluster has retired: issue a new certificate")
+
 	fresh := certificate.EncodeCertificates(issueTo(t, r, "alice"))
 	pkitest.WantFinding(t, judge(t, fresh, w.asked(r, fresh, true, true)), "signature", verdict.OK, "by CA")
 }

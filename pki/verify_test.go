@@ -35,6 +35,7 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 	one := w.start(1, t.TempDir())
 	two := w.start(2, t.TempDir())
 	late := w.start(3, t.TempDir())
+
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}} {
 		h := good(t, pair[0], pair[1])
 		must(t, pair[1].Refusal(h.Server))
@@ -42,18 +43,22 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 			t.Fatalf("session ends %v", end)
 		}
 	}
+
 	dial := one.PeerClient(2) // made before the certificates change
 	w.join(one)
 	w.join(two)
+
 	// Certified members among themselves, and with one that has no ledger.
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}, {late, one}, {late, two}} {
 		h := good(t, pair[0], pair[1])
 		must(t, pair[1].Refusal(h.Server))
 	}
+
 	h := pkitest.Shake(t, dial, two.PeerServer())
 	if h.ClientErr != nil || !h.Server.PeerCertificates[0].Equal(one.ring.Load().peer.leaf()) {
 		t.Fatalf("an earlier configuration shows an earlier certificate: %v", h.ClientErr)
 	}
+
 	w.join(late)
 	good(t, late, one)
 }
@@ -127,12 +132,14 @@ func TestPeers_foreignSecret(t *testing.T) {
 			v.log.leader = 2
 			v.join(other)
 		}
+
 		for _, pair := range [][2]*Renewer{{one, other}, {other, one}} {
 			h := pkitest.Shake(t, pair[0].PeerClient(pair[1].o.Member), pair[1].PeerServer())
 			pkitest.WantError(t, h.ClientErr, certificate.ErrForeign, "trust domain "+pair[1].trustDomain, "this cluster is "+pair[0].trustDomain, "--cluster-secret-file")
 			if h.ServerErr == nil {
 				t.Fatal("the acceptor goes on")
 			}
+
 			// A dialler that does not look is refused by the acceptor.
 			careless := pair[0].PeerClient(pair[1].o.Member)
 			careless.VerifyConnection = nil
@@ -166,6 +173,7 @@ func TestPeers_onlyMembersOnThePeerPort(t *testing.T) {
 	server := one.ring.Load().server.tls
 	selfMade := pkitest.NewCA(t, certificate.AuthorityOptions{CN: "forged", TrustDomain: w.secret.TrustDomain()})
 	plain := pkitest.NewCA(t, certificate.AuthorityOptions{})
+
 	for name, c := range map[string]struct {
 		config *tls.Config
 		kind   error
@@ -188,6 +196,7 @@ func TestPeers_onlyMembersOnThePeerPort(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := one.PeerID(tls.ConnectionState{}); !errors.Is(err, certificate.ErrNoCertificate) {
 		t.Errorf("PeerID of nobody: %v", err)
 	}
@@ -220,6 +229,7 @@ func TestPeers_clocks(t *testing.T) {
 		o.Now = func() time.Time { return w.clock.now().Add(c.off) }
 		ahead, err := NewRenewer(o)
 		must(t, err)
+
 		h := pkitest.Shake(t, here.PeerClient(2), ahead.PeerServer())
 		pkitest.WantError(t, h.ClientErr, certificate.ErrClock, "member 2", c.word, "the clock of this host or of the peer")
 		careless := ahead.PeerClient(1)
@@ -227,6 +237,7 @@ func TestPeers_clocks(t *testing.T) {
 		h = pkitest.Shake(t, careless, here.PeerServer())
 		pkitest.WantError(t, h.ServerErr, certificate.ErrClock, c.word)
 	}
+
 	// Days ahead, the other certificate looks expired.
 	o := w.options(2, t.TempDir())
 	o.Now = func() time.Time { return w.clock.now().Add(72 * time.Hour) }
@@ -234,6 +245,7 @@ func TestPeers_clocks(t *testing.T) {
 	must(t, err)
 	h := pkitest.Shake(t, ahead.PeerClient(1), here.PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrClock, "expired", "clock", "48h0m0s")
+
 	// A little is nothing.
 	o.Now = func() time.Time { return w.clock.now().Add(4 * time.Minute) }
 	if ahead, err = NewRenewer(o); err != nil {
@@ -265,6 +277,7 @@ func TestClients_port(t *testing.T) {
 	if h := pkitest.Shake(t, pkitest.Outsider(), fresh.ClientServer()); !errors.Is(h.ServerErr, errNotReady) {
 		t.Fatalf("before formation: %v", h.ServerErr)
 	}
+
 	port := fresh.ClientServer()
 	w.join(fresh)
 	ring := fresh.ring.Load()
@@ -273,6 +286,7 @@ func TestClients_port(t *testing.T) {
 	client := func(cert ...tls.Certificate) *tls.Config {
 		return &tls.Config{RootCAs: roots, ServerName: "localhost", Time: w.clock.now, Certificates: cert, NextProtos: []string{"h2"}}
 	}
+
 	admin := pkitest.Issue(t, ring.cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		c := client(admin)
@@ -285,20 +299,24 @@ func TestClients_port(t *testing.T) {
 			t.Fatalf("state %+v", h.Server)
 		}
 	}
+
 	old := client(admin)
 	old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
 	if h := pkitest.Shake(t, old, port); h.ServerErr == nil {
 		t.Error("TLS 1.1 is let in")
 	}
+
 	weak := client(admin)
 	weak.MaxVersion = tls.VersionTLS12
 	weak.CipherSuites = []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_128_CBC_SHA}
 	if h := pkitest.Shake(t, weak, port); h.ServerErr == nil {
 		t.Error("a suite without authenticated encryption is let in")
 	}
+
 	admission, err := fresh.issueAdmission()
 	must(t, err)
 	expired := pkitest.Issue(t, ring.cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: "admin", Lifetime: time.Minute, Now: pkitest.Start.Add(-4 * time.Minute)})
+
 	for name, cert := range map[string][]tls.Certificate{
 		"none":         nil,
 		"peer":         {ring.peer.tls},
@@ -331,18 +349,21 @@ func TestExplain_clientSide(t *testing.T) {
 	members, _ := w.formed(1)
 	ring := members[0].ring.Load()
 	admin := pkitest.Issue(t, ring.cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})
+
 	dial := func(ca *x509.Certificate, name string, now time.Time) error {
 		roots := x509.NewCertPool()
 		roots.AddCert(ca)
 		h := pkitest.Shake(t, &tls.Config{RootCAs: roots, ServerName: name, Certificates: []tls.Certificate{admin}, Time: func() time.Time { return now }}, members[0].ClientServer())
 		return h.ClientErr
 	}
+
 	other := pkitest.NewCA(t, certificate.AuthorityOptions{})
 	pkitest.WantError(t, certificate.Explain(dial(other.Certificate(), "localhost", pkitest.Start), "", pkitest.Start), certificate.ErrForeign, w.secret.TrustDomain(), "--cacert")
 	pkitest.WantError(t, certificate.Explain(dial(other.Certificate(), "localhost", pkitest.Start), "mine", pkitest.Start), certificate.ErrForeign, w.secret.TrustDomain(), "this cluster is mine")
 	later := pkitest.Start.Add(100 * 24 * time.Hour)
 	pkitest.WantError(t, certificate.Explain(dial(ring.roots.clientCA, "localhost", later), "", later), certificate.ErrClock, "expired", "member 1")
 	pkitest.WantError(t, certificate.Explain(dial(ring.roots.clientCA, "elsewhere", pkitest.Start), "", pkitest.Start), certificate.ErrWrongHolder, "elsewhere", "n.example.com")
+
 	if err := certificate.Explain(nil, "", pkitest.Start); err != nil {
 		t.Error(err)
 	}

@@ -108,6 +108,7 @@ func TestCluster_badRegistries(t *testing.T) {
 	for i := range 300 {
 		hundreds = append(hundreds, registered(fmt.Sprint("m", i), fmt.Sprintf("http://192.0.2.66:%d", 1000+i), ""))
 	}
+
 	for name, c := range map[string]struct {
 		keys *registryKeys
 		text string
@@ -137,12 +138,14 @@ func TestCluster_troubledRegistries(t *testing.T) {
 	t.Cleanup(page.Close)
 	hangs := &registryKeys{size: "3"}
 	hangs.hangs.Store(true)
+
 	// The own end of a connection is an address where nobody listens, and nobody else can.
 	held, err := net.Dial("tcp", page.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = held.Close() })
+
 	for name, c := range map[string]struct{ endpoint, text string }{
 		"a member never comes": {serveKeys(t, &registryKeys{size: "3"}), "1 of 3 members have registered"},
 		"it hangs":             {serveKeys(t, hangs), "--discovery-endpoints"},

@@ -55,12 +55,14 @@ func FuzzService_form(tf *testing.F) {
 		f.Fatal(err)
 	}
 	defer db.Close()
+
 	methods := []string{http.MethodPut, http.MethodGet, http.MethodDelete, http.MethodPost}
 	f.Add(uint8(0), "v2/keys/token/b2?prevExist=false", "value=m2%3Dhttp%3A%2F%2Fb%3A2380")
 	f.Add(uint8(0), "other/_config/size", "value=5&prevExist=false")
 	f.Add(uint8(1), "token?wait=true&waitIndex=1", "")
 	f.Add(uint8(2), "token/a1", "")
 	f.Add(uint8(3), "new?size=3", "size=64")
+
 	f.Fuzz(func(t *testing.T, method uint8, target, form string) {
 		k := &inMemory{}
 		if err := db.View(func(tx *bbolt.Tx) (err error) { k.r, err = registry.Open(tx); return err }); err != nil {
@@ -69,22 +71,26 @@ func FuzzService_form(tf *testing.F) {
 		s := NewService(k, 0, zerolog.Nop())
 		submit(t, s, http.MethodPut, "token/_config/size", "value=3")
 		submit(t, s, http.MethodPut, "token/a1", "value=m1")
+
 		before := k.r.View().Index()
 		r, w := submit(t, s, methods[int(method)%len(methods)], target, form)
 		if r == nil {
 			return
 		}
+
 		refused := w.Code >= http.StatusBadRequest
 		creates := r.URL.Path == "/new"
 		onlyReads := r.Method == http.MethodGet && !creates
 		if w.Code >= http.StatusInternalServerError || ((refused || onlyReads) && k.r.View().Index() != before) {
 			t.Fatalf("status %d at index %d, which was %d: %s", w.Code, k.r.View().Index(), before, w.Body)
 		}
+
 		for _, token := range k.r.View().Tokens() {
 			if token.GetSize() < 1 || token.GetSize() > registry.MaxSize || slices.Contains(strings.Split(token.GetPath(), "/"), "..") {
 				t.Errorf("stored %v", token)
 			}
 		}
+
 		if r.Method == http.MethodPut && !refused && !creates && !strings.Contains(r.URL.Path, sizeKey) {
 			var m message
 			_, w = submit(t, s, http.MethodGet, r.URL.EscapedPath()[1:], "")
@@ -115,6 +121,7 @@ func FuzzLookup_response(tf *testing.F) {
 		return fmt.Sprintf(`{"node":{"dir":true,"nodes":[{"key":"/token/%s","value":"a=http://a:2380","createdIndex":2},{"key":"/token/%s","value":"b=http://b:2380","createdIndex":3}]}}`,
 			memberID(self.PeerURLs, address), other)
 	}
+
 	f.Add(size, members(memberID([]string{"http://b:2380"}, address)))
 	f.Add(size, members(`\u001b[2J\n`))
 	f.Fuzz(func(t *testing.T, size, members string) {
@@ -123,6 +130,7 @@ func FuzzLookup_response(tf *testing.F) {
 			t.Fatal(err)
 		}
 		u.client.Transport = cannedRegistry{size, members}
+
 		a, err := u.Lookup(t.Context(), self)
 		if err != nil {
 			if strings.ContainsFunc(err.Error(), unicode.IsControl) {
@@ -130,6 +138,7 @@ func FuzzLookup_response(tf *testing.F) {
 			}
 			return
 		}
+
 		names := map[string]bool{}
 		for _, p := range a.Peers {
 			names[p.Name] = len(p.PeerURLs) > 0

@@ -18,6 +18,7 @@ func TestOpenFile_rejectsOtherDatabases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		_, own := tx.CreateBucket([]byte("conclave_discovery")) // a member's state may have it too
 		_, other := tx.CreateBucket([]byte("key"))
@@ -26,10 +27,12 @@ func TestOpenFile_rejectsOtherDatabases(t *testing.T) {
 	if err = errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	before, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := OpenFile(path); err == nil || !strings.Contains(err.Error(), "it is a snapshot") {
 		t.Errorf("OpenFile: %v", err)
 	}

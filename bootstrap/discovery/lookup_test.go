@@ -102,6 +102,7 @@ func TestURL_conflictsNeedANewToken(t *testing.T) {
 		if _, err := s.look(t, token, self(1)); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, m := range []bootstrap.Self{second, self(1)} {
 			_, err := s.look(t, token, m)
 			if !errors.Is(err, bootstrap.ErrRefused) || !strings.Contains(err.Error(), text) || !strings.Contains(err.Error(), "new token") {
@@ -109,6 +110,7 @@ func TestURL_conflictsNeedANewToken(t *testing.T) {
 			}
 		}
 	}
+
 	token := s.newToken(t, 2)
 	if _, err := s.look(t, token, self(1)); err != nil {
 		t.Fatal(err)

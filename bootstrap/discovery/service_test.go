@@ -33,6 +33,7 @@ func serve(t *testing.T) *served {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := &served{file: file, service: NewService(file, 0, zerolog.Nop())}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.down.Load() {
@@ -40,6 +41,7 @@ func serve(t *testing.T) *served {
 		}
 		s.service.ServeHTTP(w, r)
 	}))
+
 	t.Cleanup(func() {
 		s.CloseClientConnections()
 		s.Close()
@@ -60,11 +62,13 @@ func (s *served) do(t *testing.T, method, path, form string) (int, string) {
 	if form != "" {
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -107,6 +111,7 @@ func TestURL_forming(t *testing.T) {
 // The keys are those of etcd's v2 API, whose clients and tutorials use them.
 func TestService_keys(t *testing.T) {
 	s := serve(t)
+
 	for _, step := range []struct {
 		method, path, form string
 		status             int
@@ -171,6 +176,7 @@ func TestFile_reopened(t *testing.T) {
 		if _, err := OpenFile(path); err == nil || !strings.Contains(err.Error(), "in use") {
 			t.Errorf("two services share a file: %v", err)
 		}
+
 		s := NewService(f, time.Hour, zerolog.Nop())
 		if err := s.setSize(t.Context(), fmt.Sprint("t", i), 3); err != nil {
 			t.Fatal(err)
@@ -179,6 +185,7 @@ func TestFile_reopened(t *testing.T) {
 		if err != nil || len(view.Tokens()) != i+1 {
 			t.Errorf("tokens %v, %v after %d starts", view.Tokens(), err, i+1)
 		}
+
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}

@@ -108,6 +108,7 @@ func TestURL_badServices(t *testing.T) {
 	for i := range 300 {
 		hundreds = append(hundreds, fmt.Sprint(i), fmt.Sprintf("m%d=http://192.0.2.66:%d", i, 1000+i))
 	}
+
 	for name, c := range map[string]struct {
 		answer func(w http.ResponseWriter, r *http.Request)
 		text   string
@@ -144,6 +145,7 @@ func TestURL_badServices(t *testing.T) {
 // A service that has trouble is asked again, until the time has passed.
 func TestURL_troubledServices(t *testing.T) {
 	t.Parallel()
+
 	for name, answer := range map[string]http.HandlerFunc{
 		"it fails": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "later", http.StatusBadGateway) },
 		"it hangs": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },

@@ -23,9 +23,11 @@ func TestAllowance_noAmplifier(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	now := time.Unix(1000, 0)
 	allowed := newAllowance()
 	allowed.now = func() time.Time { return now }
+
 	ask := func(from, name string, qtype uint16, edns bool) (grown float64, reply dns.Msg) {
 		question := new(dns.Msg).SetQuestion(name, qtype)
 		if edns {
@@ -35,12 +37,14 @@ func TestAllowance_noAmplifier(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		answer := server.answer(packet, allowed.allowedSize(netip.MustParseAddr(from), len(packet)))
 		if err := reply.Unpack(answer); err != nil {
 			t.Fatal(err)
 		}
 		return float64(len(answer)) / float64(len(packet)), reply
 	}
+
 	for _, edns := range []bool{true, false} {
 		if grown, reply := ask("198.51.100.1", "_etcd-server-ssl._tcp.example.com.", dns.TypeSRV, edns); !reply.Truncated || len(reply.Answer) != 0 || grown > 1 {
 			t.Errorf("seven members: %.1f times as large, %s", grown, &reply)
@@ -51,6 +55,7 @@ func TestAllowance_noAmplifier(t *testing.T) {
 			}
 		}
 	}
+
 	for i := range 2 * maxGrown {
 		from := netip.AddrFrom4([4]byte{203, 0, 113, byte(i)}).String() // all of one network
 		grown, reply := ask(from, "a.example.com.", dns.TypeA, true)
@@ -58,9 +63,11 @@ func TestAllowance_noAmplifier(t *testing.T) {
 			t.Fatalf("answer %d: %.1f times as large, truncated %v", i+1, grown, reply.Truncated)
 		}
 	}
+
 	if _, reply := ask("2001:db8::1", "a.example.com.", dns.TypeA, true); reply.Truncated {
 		t.Error("another network is held back too")
 	}
+
 	now = now.Add(time.Second)
 	if _, reply := ask("203.0.113.1", "a.example.com.", dns.TypeA, true); reply.Truncated {
 		t.Error("held back in the next second")

@@ -22,6 +22,7 @@ func TestResolver_confChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	servers := func() []string {
 		r.conf.mu.Lock()
 		r.conf.checked = time.Time{} // as if recheck had passed
@@ -32,13 +33,16 @@ func TestResolver_confChanges(t *testing.T) {
 		}
 		return p.servers
 	}
+
 	if got := servers(); !slices.Equal(got, []string{"127.0.0.1:53", "[::1]:53"}) {
 		t.Errorf("without a file: %v", got)
 	}
+
 	write(t, conf, "nameserver 192.0.2.53\nnameserver fe80::1%eth0\n")
 	if got := servers(); !slices.Equal(got, []string{"192.0.2.53:53", "[fe80::1%eth0]:53"}) {
 		t.Errorf("with the first file: %v", got)
 	}
+
 	write(t, conf, "nameserver 198.51.100.53\n")
 	if got := servers(); !slices.Equal(got, []string{"198.51.100.53:53"}) {
 		t.Errorf("with the second file: %v", got)
@@ -47,6 +51,7 @@ func TestResolver_confChanges(t *testing.T) {
 
 func TestReadConf(t *testing.T) {
 	standard := resolvConf{servers: []string{"127.0.0.1:53", "[::1]:53"}, ndots: 1, timeout: 5 * time.Second, attempts: 2}
+
 	for _, e := range []struct {
 		text, host, env string
 		change          func(*resolvConf)
@@ -69,6 +74,7 @@ func TestReadConf(t *testing.T) {
 	} {
 		want := standard
 		e.change(&want)
+
 		got, err := readConf(strings.NewReader(e.text), e.host, func(name string) string {
 			value, _ := strings.CutPrefix(e.env, name+"=")
 			if value == e.env {

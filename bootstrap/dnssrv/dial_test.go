@@ -24,6 +24,7 @@ func greeter(t *testing.T, network, addr string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -40,6 +41,7 @@ func greeter(t *testing.T, network, addr string) string {
 		_ = listener.Close()
 		<-ended
 	})
+
 	if network == "unix" {
 		return ""
 	}
@@ -98,6 +100,7 @@ func TestRace_staggers(t *testing.T) {
 		fast := &countedConn{}
 		slow := &countedConn{}
 		ended := 0
+
 		conn, err := race(t.Context(), []string{"black hole", "slow", "fast", "never"}, func(ctx context.Context, target string) (net.Conn, error) {
 			switch target {
 			case "black hole":
@@ -113,6 +116,7 @@ func TestRace_staggers(t *testing.T) {
 			t.Errorf("%s was dialled", target)
 			return nil, errors.New("dialled")
 		})
+
 		if err != nil || conn != fast || time.Since(start) != 2*dialStagger {
 			t.Errorf("connection %v, %v after %s", conn, err, time.Since(start))
 		}
@@ -139,18 +143,22 @@ func TestDialContext_errors(t *testing.T) {
 		Record{Host: "two.example.com", Addr: netip.MustParseAddr("127.0.0.2")},
 		Record{Host: "two.example.com", Addr: netip.MustParseAddr("127.0.0.3")}).Addr())
 	_, port, _ := net.SplitHostPort(deadServer(t))
+
 	_, err := r.DialContext(t.Context(), "tcp", "two.example.com:"+port)
 	contains(t, err, "127.0.0.2:"+port, "127.0.0.3:"+port, "; ")
+
 	_, err = r.DialContext(t.Context(), "tcp", "gone.example.com:"+port)
 	contains(t, err, "gone.example.com", "NXDOMAIN")
 	if !errors.Is(err, ErrNotFound) {
 		t.Errorf("error %v", err)
 	}
+
 	_, err = r.DialContext(t.Context(), "tcp6", "two.example.com:"+port)
 	contains(t, err, "two.example.com has no address for tcp6")
 	if _, err = r.DialContext(t.Context(), "tcp", "two.example.com"); err == nil {
 		t.Error("dialled without a port")
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err = r.DialContext(ctx, "tcp", "127.0.0.1:"+port); !errors.Is(err, context.Canceled) {
@@ -174,25 +182,30 @@ func TestClientEndpoints(t *testing.T) {
 		Record{Host: "c.example.com", Service: "_etcd-client._tcp", Port: 1},
 		Record{Host: "d.example.com", Service: "_etcd-client-blue._tcp", Port: 2})
 	r := asking(t, both.Addr())
+
 	got, err := ClientEndpoints(t.Context(), r, "example.com.", "")
 	if err != nil || !slices.Equal(got.TLS, []string{"https://a.example.com:2379", "https://b.example.com:2379"}) ||
 		!slices.Equal(got.Plain, []string{"http://c.example.com:1"}) {
 		t.Errorf("got %+v, %v", got, err)
 	}
+
 	got, err = ClientEndpoints(t.Context(), r, "example.com", "blue")
 	if err != nil || len(got.TLS) != 0 || !slices.Equal(got.Plain, []string{"http://d.example.com:2"}) {
 		t.Errorf("got %+v, %v", got, err)
 	}
+
 	_, err = ClientEndpoints(t.Context(), r, "example.com", "red")
 	contains(t, err, "--discovery-srv example.com has no client records", "_etcd-client-ssl-red._tcp.example.com", "_etcd-client-red._tcp.example.com")
 	_, err = ClientEndpoints(t.Context(), r, "bad domain", "")
 	contains(t, err, `--discovery-srv "bad domain"`)
+
 	dead := asking(t, misbehave(t, says(t, dns.RcodeServerFailure)).addr)
 	_, err = ClientEndpoints(t.Context(), dead, "example.com", "")
 	contains(t, err, "--discovery-srv example.com", "SERVFAIL")
 	if !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
+
 	none := asking(t, misbehave(t, says(t, dns.RcodeSuccess, "_etcd-client-ssl._tcp.example.com. 5 IN SRV 0 0 0 .")).addr)
 	_, err = ClientEndpoints(t.Context(), none, "example.com", "")
 	contains(t, err, "no record has a host and a port")

@@ -58,6 +58,7 @@ func TestResolver_truncatedAndNoTCP(t *testing.T) {
 		_ = w.WriteMsg(reply)
 	})
 	addr = cut.addr
+
 	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
 	got, err := configured(t, "", persistent, addr, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
@@ -66,6 +67,7 @@ func TestResolver_truncatedAndNoTCP(t *testing.T) {
 	if cut.tcp.Load() == 0 {
 		t.Error("TCP was not tried")
 	}
+
 	_, err = asking(t, addr).LookupHost(t.Context(), "infra0.example.com")
 	contains(t, err, "DNS server "+addr, "over TCP", "closed the connection")
 }

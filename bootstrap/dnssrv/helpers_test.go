@@ -91,6 +91,7 @@ func misbehave(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := &fake{addr: listener.Addr().String()}
 	count := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
 		f.queries.Add(1)
@@ -99,6 +100,7 @@ func misbehave(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg))
 		}
 		handler(w, query)
 	})
+
 	for _, server := range []*dns.Server{{Listener: listener, Handler: count}, {PacketConn: udp, Handler: count}} {
 		started := make(chan struct{})
 		ended := make(chan struct{})

@@ -23,6 +23,7 @@ func TestParseHostList_refuses(t *testing.T) {
 	for i := range 65 {
 		fmt.Fprintf(&many, "m%d 192.0.2.%d\n", i, i+1)
 	}
+
 	for text, want := range map[string]string{
 		"":                                   "no host is listed: expected NAME ADDRESS",
 		"# m1 192.0.2.1\n":                   "no host is listed",

@@ -24,10 +24,12 @@ func TestInterop_deployedZone(t *testing.T) {
 		}
 		return string(text)
 	}
+
 	zone := sample("example.com.zone")
 	if _, want := printed(t, "m1 192.0.2.1\nm2 192.0.2.2\nm3 192.0.2.3\n"); !strings.HasSuffix(zone, "\n\n"+want) {
 		t.Errorf("the sample does not end with\n%s", want)
 	}
+
 	for name, server := range map[string]struct {
 		config, at, head string
 		run              []string
@@ -43,6 +45,7 @@ func TestInterop_deployedZone(t *testing.T) {
 				write(t, config, fmt.Sprintf(server.head, dir, port)+strings.ReplaceAll(sample(server.config), server.at, dir))
 				return exec.Command(program(t, server.run[0]), append(server.run[1:], config)...)
 			})
+
 			plan, err := find(t, &Source{Resolver: asking(t, addr), Secure: true, ClientSecure: true}, bootstrap.Self{PeerURLs: []string{"https://m2.example.com:2380"}})
 			const want = "m1=https://m1.example.com:2380,m2=https://m2.example.com:2380,m3=https://m3.example.com:2380"
 			if err != nil || plan.String() != want || plan.Name != "m2" {

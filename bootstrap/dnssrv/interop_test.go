@@ -98,18 +98,21 @@ func run(t *testing.T, zone string, command func(dir string, port int) *exec.Cmd
 	t.Helper()
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "example.com.zone"), zoneHead+zone)
+
 	addr := deadServer(t)
 	_, port, _ := net.SplitHostPort(addr)
 	number, err := strconv.Atoi(port)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var output bytes.Buffer
 	cmd := command(dir, number)
 	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
 	t.Cleanup(func() {
@@ -121,6 +124,7 @@ func run(t *testing.T, zone string, command func(dir string, port int) *exec.Cmd
 			<-exited
 		}
 	})
+
 	client := &dns.Client{Timeout: 500 * time.Millisecond}
 	question := new(dns.Msg).SetQuestion("example.com.", dns.TypeSOA)
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
@@ -164,6 +168,7 @@ func TestInterop_conformance(t *testing.T) {
 				}
 				fmt.Fprintf(&zone, "%s. IN %s %s\n", u.Hostname(), kind, world.Hosts[u.Hostname()])
 			}
+
 			return &Source{Resolver: asking(t, start(t, zone.String())), Domain: "example.com"}
 		})
 	})
@@ -196,6 +201,7 @@ func TestInterop_fullZone(t *testing.T) {
 			fmt.Fprintf(&zone, "_large._tcp IN SRV 0 0 %d a-rather-long-host-name-%02d\n", i+1, i)
 		}
 		r := asking(t, start(t, zone.String()))
+
 		t.Run("zeroConfig", func(t *testing.T) {
 			plan, err := find(t, &Source{Resolver: r, Secure: true, ClientSecure: true, Domain: "Example.com."}, bootstrap.Self{})
 			const want = "infra0=https://infra0.example.com:2380,infra1=https://infra1.example.com:2380,infra2=https://infra2.example.com:2380"
@@ -204,11 +210,13 @@ func TestInterop_fullZone(t *testing.T) {
 				t.Errorf("plan %+v, %v", plan, err)
 			}
 		})
+
 		t.Run("truncated", func(t *testing.T) {
 			if got, err := r.LookupSRV(t.Context(), "large", "example.com"); err != nil || len(got) != 60 {
 				t.Errorf("%d records, %v", len(got), err)
 			}
 		})
+
 		t.Run("aliases", func(t *testing.T) {
 			if got, err := r.LookupHost(t.Context(), "infra2.example.com"); err != nil || !slices.Equal(got, addrs("192.0.2.12")) {
 				t.Errorf("got %v, %v", got, err)
@@ -220,6 +228,7 @@ func TestInterop_fullZone(t *testing.T) {
 				t.Errorf("got %v, %v", got, err)
 			}
 		})
+
 		t.Run("refusals", func(t *testing.T) {
 			_, err := find(t, &Source{Resolver: r, Secure: true, Name: "gone"}, bootstrap.Self{PeerURLs: []string{"https://infra0.example.com:2380"}})
 			contains(t, err, "nowhere.example.com, listed in _etcd-server-ssl-gone._tcp.example.com, does not resolve (no such name (NXDOMAIN)")
@@ -229,6 +238,7 @@ func TestInterop_fullZone(t *testing.T) {
 			contains(t, err, "has only TLS records (_etcd-server-ssl._tcp.example.com)")
 			_, err = find(t, &Source{Resolver: r, Secure: true, Name: "none"}, bootstrap.Self{})
 			contains(t, err, "no SRV record _etcd-server-ssl-none._tcp.example.com")
+
 			_, err = r.LookupHost(t.Context(), "www.example.net") // not this server's zone
 			if !errors.Is(err, ErrUnavailable) {
 				t.Errorf("error %v", err)
@@ -245,11 +255,13 @@ func TestInterop_dig(t *testing.T) {
 		records = append(records, Record{Host: fmt.Sprintf("infra%02d.example.com", i), Addr: netip.MustParseAddr(fmt.Sprintf("192.0.2.%d", i+1)), Service: tlsService, Port: 2380})
 	}
 	records = append(records, Record{Host: "solo.example.com", Addr: netip.MustParseAddr("2001:db8::1"), Service: "_etcd-client-ssl._tcp", Port: 2379})
+
 	host, port, err := net.SplitHostPort(serve(t, records...).Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
 	dig := program(t, "dig")
+
 	tests := []struct {
 		args string
 		want []string
@@ -268,6 +280,7 @@ func TestInterop_dig(t *testing.T) {
 		{"CH TXT version.bind", []string{"status: REFUSED"}},
 		{"+cookie +dnssec SOA example.com", []string{"status: NOERROR", "ANSWER: 1,"}},
 	}
+
 	for _, tt := range tests {
 		args := append([]string{"@" + host, "-p", port, "+tries=1", "+time=5", "+norecurse"}, strings.Fields(tt.args)...)
 		out, err := exec.Command(dig, args...).CombinedOutput()
@@ -275,6 +288,7 @@ func TestInterop_dig(t *testing.T) {
 		if err != nil && !strings.Contains(tt.args, "AXFR") {
 			t.Errorf("dig %s: %v", tt.args, err)
 		}
+
 		for _, want := range tt.want {
 			if !strings.Contains(text, want) {
 				t.Errorf("dig %s: no %q in\n%s", tt.args, want, text)

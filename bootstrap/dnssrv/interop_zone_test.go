@@ -39,6 +39,7 @@ func TestInterop_printedZone(t *testing.T) {
 	if out, err := exec.Command(program(t, "named-checkzone"), "example.com", file).CombinedOutput(); err != nil || strings.Contains(strings.ToLower(string(out)), "warn") {
 		t.Errorf("named-checkzone: %v\n%s", err, out)
 	}
+
 	ours := serve(t, records...).Addr()
 	eachServer(t, func(t *testing.T, start realServer) {
 		theirs := start(t, zone)
@@ -60,11 +61,13 @@ func digs(t *testing.T, server, question string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	args := append([]string{"@" + host, "-p", port, "+tries=3", "+time=5", "+norecurse", "+nottl"}, strings.Fields(question)...)
 	out, err := exec.Command(program(t, "dig"), args...).CombinedOutput()
 	if err != nil {
 		t.Errorf("dig %s: %v\n%s", question, err, out)
 	}
+
 	var facts []string
 	section := ""
 	for line := range strings.Lines(string(out)) {
@@ -85,6 +88,7 @@ func digs(t *testing.T, server, question string) []string {
 			facts = append(facts, "SOA")
 		}
 	}
+
 	slices.Sort(facts)
 	return facts
 }

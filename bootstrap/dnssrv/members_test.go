@@ -58,6 +58,7 @@ func TestLayout_forming(t *testing.T) {
 func TestLayout_targets(t *testing.T) {
 	t.Parallel()
 	known := map[string][]netip.Addr{"in.example.com": addrs("192.0.2.7", "2001:db8::7")}
+
 	for _, tt := range []struct {
 		about   string
 		members []Member
@@ -88,6 +89,7 @@ func TestLayout_targets(t *testing.T) {
 		if err := Printers["bind"](&out, "example.com", records); err != nil {
 			t.Fatal(err)
 		}
+
 		got := strings.ReplaceAll(strings.ReplaceAll(strings.TrimSpace(out.String()), ".example.com. 300 IN", ""), "\n", "; ")
 		if got != tt.want {
 			t.Errorf("%s:\n got %s\nwant %s", tt.about, got, tt.want)
@@ -141,6 +143,7 @@ func TestPrinters_route53(t *testing.T) {
 	if err := Printers["route53"](&out, "example.com", threeMembers()); err != nil {
 		t.Fatal(err)
 	}
+
 	var batch struct {
 		Changes []struct {
 			Action            string
@@ -154,6 +157,7 @@ func TestPrinters_route53(t *testing.T) {
 	if err := json.Unmarshal(out.Bytes(), &batch); err != nil {
 		t.Fatal(err)
 	}
+
 	const want = "[{UPSERT {_etcd-server-ssl._tcp.example.com. SRV 300 [{0 0 2380 infra0.example.com.} {0 0 2380 infra1.example.com.} {0 0 2380 infra2.example.com.}]}} " +
 		"{UPSERT {infra0.example.com. A 300 [{192.0.2.10}]}} {UPSERT {infra1.example.com. A 300 [{192.0.2.11}]}} {UPSERT {infra2.example.com. A 300 [{192.0.2.12}]}}]"
 	if got := fmt.Sprint(batch.Changes); got != want {

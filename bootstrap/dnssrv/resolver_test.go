@@ -66,6 +66,7 @@ func TestResolver_garbage(t *testing.T) {
 		change(reply)
 		return reply
 	}
+
 	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		_, _ = w.Write([]byte("not DNS"))
 		_, _ = w.Write([]byte(strings.Repeat("not DNS at all ", 9)))
@@ -74,12 +75,14 @@ func TestResolver_garbage(t *testing.T) {
 		_ = w.WriteMsg(forge(query, func(m *dns.Msg) { m.Question[0].Qtype = dns.TypeMX }))
 		_ = w.WriteMsg(forge(query, func(m *dns.Msg) { m.Question = nil }))
 		_ = w.WriteMsg(forge(query, func(m *dns.Msg) { m.Response = false }))
+
 		reply := new(dns.Msg).SetReply(query)
 		if query.Question[0].Qtype == dns.TypeA {
 			reply.Answer = good
 		}
 		_ = w.WriteMsg(reply)
 	})
+
 	got, err := asking(t, server.addr).LookupHost(t.Context(), "infra0.example.com")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
@@ -128,6 +131,7 @@ func TestResolver_allServers(t *testing.T) {
 		_ = w.WriteMsg(reply)
 	})
 	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
+
 	for name, bad := range map[string]string{
 		"absent":   deadServer(t),
 		"SERVFAIL": misbehave(t, says(t, dns.RcodeServerFailure)).addr,
@@ -226,6 +230,7 @@ func TestResolver_noEDNS(t *testing.T) {
 			}
 			says(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 192.0.2.1")(w, query)
 		})
+
 		got, err := asking(t, server.addr).LookupHost(t.Context(), "infra0.example.com")
 		if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 			t.Errorf("without a question %v: got %v, %v", bare, got, err)
@@ -245,12 +250,14 @@ func TestResolver_aliases(t *testing.T) {
 		}[query.Question[0].Name]
 		says(t, dns.RcodeSuccess, line)(w, query)
 	}
+
 	for name, handler := range map[string]func(dns.ResponseWriter, *dns.Msg){"inOneAnswer": whole, "oneByOne": piecemeal} {
 		got, err := asking(t, misbehave(t, handler).addr).LookupHost(t.Context(), "a.example.com")
 		if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}
+
 	srv := misbehave(t, says(t, dns.RcodeSuccess,
 		"_x._tcp.example.com. 5 IN CNAME _x._tcp.example.net.", "_x._tcp.example.net. 5 IN SRV 0 0 1 a.example.net."))
 	if got, err := asking(t, srv.addr).LookupSRV(t.Context(), "x", "example.com"); err != nil || len(got) != 1 {
@@ -361,6 +368,7 @@ func TestResolver_explicitServer(t *testing.T) {
 	chosen := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
 	r := configured(t, "10.0.0.7 known\n", "search example.com\n", system.addr)
 	r.server = chosen.Addr()
+
 	if got, err := r.LookupHost(t.Context(), "infra0.example.com"); err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -373,6 +381,7 @@ func TestResolver_explicitServer(t *testing.T) {
 	if n := system.queries.Load(); n != 0 {
 		t.Errorf("the system's server was asked %d times", n)
 	}
+
 	// A server given by name is found through the system.
 	_, port, _ := net.SplitHostPort(chosen.Addr())
 	r = configured(t, "127.0.0.1 dns.corp\n", "", system.addr)
@@ -422,16 +431,19 @@ func FuzzFollow(tf *testing.F) {
 		}
 		reply.Answer = append(reply.Answer, rr)
 	}
+
 	packet, err := reply.Pack()
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(packet)
+
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		m := new(dns.Msg)
 		if m.Unpack(packet) != nil || len(m.Question) == 0 {
 			return
 		}
+
 		found, _, hops := follow(m.Answer, m.Question[0].Name, dns.TypeA)
 		if hops > maxChain+1 {
 			t.Errorf("%d hops", hops)

@@ -25,6 +25,7 @@ func TestSearch_srvRecords(t *testing.T) {
 	for i, r := range records {
 		records[i].Service += strings.TrimSuffix(strings.TrimPrefix(r.Host, "a"), ".example.com")
 	}
+
 	z, err := newZone("example.com", 1, netip.Addr{}, append(records, Record{Host: "_tcp.kv.down.example.com", Unknown: true}))
 	if err != nil {
 		t.Fatal(err)
@@ -36,6 +37,7 @@ func TestSearch_srvRecords(t *testing.T) {
 		}
 		_ = w.WriteMsg(reply)
 	})
+
 	const pod = "prod.example.com example.com\noptions ndots:5"
 	for _, c := range []struct{ search, domain, want, fails string }{
 		{pod, "kv", "a.kv.prod.example.com:10", ""},
@@ -61,6 +63,7 @@ func TestSearch_srvRecords(t *testing.T) {
 				contains(t, clientErr, c.fails)
 				return
 			}
+
 			client := []string{"http://" + c.want + "1"}
 			if err != nil || answer.Self != 0 || len(answer.Missing) > 0 || !slices.Equal(answer.ClientURLs, client) {
 				t.Errorf("member: %+v, %v", answer, err)
@@ -70,6 +73,7 @@ func TestSearch_srvRecords(t *testing.T) {
 			}
 		})
 	}
+
 	secure := &Source{Resolver: configured(t, "", "search "+pod+"\n", server.addr), Domain: "kv", Secure: true}
 	if _, err := secure.Lookup(t.Context(), bootstrap.Self{}); !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("a member with TLS finds plaintext records: %v", err)
@@ -90,6 +94,7 @@ func TestLookupPublished_failureIsNotAbsence(t *testing.T) {
 			says(t, dns.RcodeSuccess, q.Name+" 5 IN A 192.0.2.1", q.Name+" 5 IN AAAA 2001:db8::1")(w, query)
 		}
 	})
+
 	for _, c := range []struct {
 		search, name string
 		want         int

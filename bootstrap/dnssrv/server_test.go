@@ -51,6 +51,7 @@ func TestServer_answers(t *testing.T) {
 		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("2001:db8::10")},
 		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.10")}, // again
 		Record{Host: "far.example.net", Service: tlsService, Port: 2380})
+
 	tests := []struct {
 		name              string
 		qtype             uint16
@@ -75,6 +76,7 @@ func TestServer_answers(t *testing.T) {
 		{".", dns.TypeNS, dns.RcodeRefused, "", "", ""},
 		{"com.", dns.TypeSOA, dns.RcodeRefused, "", "", ""},
 	}
+
 	for _, tt := range tests {
 		for _, network := range []string{"udp", "tcp"} {
 			reply := query(t, network, server.Addr(), tt.name, tt.qtype, nil)
@@ -82,6 +84,7 @@ func TestServer_answers(t *testing.T) {
 			if reply.Rcode != tt.rcode || reply.RecursionAvailable || reply.Authoritative != (tt.rcode != dns.RcodeRefused) {
 				t.Errorf("%s: %s, authoritative %v", what, dns.RcodeToString[reply.Rcode], reply.Authoritative)
 			}
+
 			for _, section := range []struct {
 				records []dns.RR
 				want    string
@@ -110,6 +113,7 @@ func TestServer_refuses(t *testing.T) {
 		{"twoQuestions", dns.RcodeFormatError, func(q *dns.Msg) { q.Question = append(q.Question, q.Question[0]) }},
 		{"ednsVersion", dns.RcodeBadVers, func(q *dns.Msg) { q.SetEdns0(1232, false).IsEdns0().SetVersion(1) }},
 	}
+
 	for _, tt := range tests {
 		for _, network := range []string{"udp", "tcp"} {
 			reply := query(t, network, server.Addr(), "example.com.", dns.TypeSOA, tt.change)
@@ -130,6 +134,7 @@ func TestServer_sizes(t *testing.T) {
 		}
 		return records
 	}
+
 	tests := []struct {
 		records, asks int
 		cut           bool
@@ -137,6 +142,7 @@ func TestServer_sizes(t *testing.T) {
 		{3, 0, false}, {10, 0, false}, {40, 0, true}, {40, 100, true},
 		{24, 1232, false}, {24, 4096, false}, {90, 1232, true}, {90, 65535, true},
 	}
+
 	for _, tt := range tests {
 		server := serve(t, fill(tt.records)...)
 		edns := func(q *dns.Msg) {
@@ -144,6 +150,7 @@ func TestServer_sizes(t *testing.T) {
 				q.SetEdns0(uint16(tt.asks), false)
 			}
 		}
+
 		limit := min(max(tt.asks, dns.MinMsgSize), udpSize)
 		reply := query(t, "udp", server.Addr(), "_etcd-server-ssl._tcp.example.com.", dns.TypeSRV, edns)
 		reply.Compress = true
@@ -153,6 +160,7 @@ func TestServer_sizes(t *testing.T) {
 		if !tt.cut && len(reply.Answer) != tt.records {
 			t.Errorf("%d records, %d bytes asked: %d answered", tt.records, tt.asks, len(reply.Answer))
 		}
+
 		whole := query(t, "tcp", server.Addr(), "_etcd-server-ssl._tcp.example.com.", dns.TypeSRV, edns)
 		if whole.Truncated || len(whole.Answer) != tt.records || len(lines(whole.Extra)) != tt.records {
 			t.Errorf("over TCP: truncated %v, %d answers", whole.Truncated, len(whole.Answer))
@@ -166,6 +174,7 @@ func TestServer_setRecords(t *testing.T) {
 	serial := func() uint32 {
 		return query(t, "udp", server.Addr(), "example.com.", dns.TypeSOA, nil).Answer[0].(*dns.SOA).Serial
 	}
+
 	before := serial()
 	if err := server.SetRecords([]Record{{Host: "a.example.com", Addr: netip.MustParseAddr("192.0.2.1")}}); err != nil {
 		t.Fatal(err)
@@ -176,6 +185,7 @@ func TestServer_setRecords(t *testing.T) {
 	if after := serial(); after <= before {
 		t.Errorf("serial went from %d to %d", before, after)
 	}
+
 	if err := server.SetRecords([]Record{{Host: "a.example.net", Addr: netip.MustParseAddr("192.0.2.1")}}); err == nil {
 		t.Error("an address outside the zone was taken")
 	}
@@ -201,6 +211,7 @@ func TestNewServer_refuses(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	if _, err := NewServer("example.com", make([]Record, maxRecords+1), zerolog.Nop()); err == nil {
 		t.Error("too many records: accepted")
 	}
@@ -212,6 +223,7 @@ func TestServer_closes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	before := runtime.NumGoroutine()
 	addr := testkit.Addr(t)
 	for range 3 {
@@ -221,11 +233,13 @@ func TestServer_closes(t *testing.T) {
 		if err := server.Start(addr); err == nil {
 			t.Error("started twice")
 		}
+
 		idle, err := net.Dial("tcp", addr) // an open connection does not hold up the end
 		if err != nil {
 			t.Fatal(err)
 		}
 		query(t, "tcp", addr, "example.com.", dns.TypeSOA, nil)
+
 		if err := server.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -234,9 +248,11 @@ func TestServer_closes(t *testing.T) {
 			t.Errorf("after Close the address is %s", got)
 		}
 	}
+
 	if err := server.Close(); err != nil {
 		t.Errorf("second Close: %v", err)
 	}
+
 	deadline := time.Now().Add(10 * time.Second)
 	for runtime.NumGoroutine() > before && time.Now().Before(deadline) {
 		runtime.Gosched()
@@ -270,11 +286,13 @@ func TestServer_connectionLimit(t *testing.T) {
 		}
 		held = append(held, conn)
 	}
+
 	late := &dns.Client{Net: "tcp", Timeout: 300 * time.Millisecond}
 	question := new(dns.Msg).SetQuestion("example.com.", dns.TypeSOA)
 	if _, _, err := late.Exchange(question, server.Addr()); err == nil {
 		t.Error("one more connection was served")
 	}
+
 	for _, conn := range held {
 		_ = conn.Close()
 	}
@@ -292,6 +310,7 @@ func FuzzServer(tf *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	for _, q := range []*dns.Msg{
 		new(dns.Msg).SetQuestion("_etcd-server-ssl._tcp.example.com.", dns.TypeSRV),
 		new(dns.Msg).SetQuestion("example.com.", dns.TypeANY).SetEdns0(512, true),
@@ -303,11 +322,13 @@ func FuzzServer(tf *testing.F) {
 		}
 		f.Add(packet)
 	}
+
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		out := server.answer(packet, udpSize)
 		if out == nil {
 			return
 		}
+
 		var in, reply dns.Msg
 		if err := in.Unpack(packet); err != nil || in.Response {
 			t.Fatalf("answered %x", packet)

@@ -117,6 +117,7 @@ func find(t *testing.T, src *Source, self bootstrap.Self, records ...Record) (bo
 	if src.Interfaces == nil {
 		src.Interfaces = hostWith("192.0.2.11")
 	}
+
 	for range 5 {
 		plan, err := bootstrap.Resolve(t.Context(), src, self, bootstrap.Options{
 			Token: "etcd-cluster", Timeout: 2 * time.Second, Log: zerolog.Nop(),
@@ -168,14 +169,17 @@ func TestSource_clientRecord(t *testing.T) {
 		Record{Host: "infra0.example.com", Service: "_etcd-client-ssl._tcp", Port: 4000},
 		Record{Host: "infra1.example.com", Service: "_etcd-client-ssl._tcp", Port: 4001},
 		Record{Host: "infra1.example.com", Service: "_etcd-client._tcp", Port: 4002})
+
 	plan, err := find(t, &Source{Secure: true, ClientSecure: true}, bootstrap.Self{}, records...)
 	if err != nil || !slices.Equal(plan.ClientURLs, []string{"https://infra1.example.com:4001"}) {
 		t.Errorf("client URLs %v, %v", plan.ClientURLs, err)
 	}
+
 	plan, err = find(t, &Source{Secure: true}, bootstrap.Self{}, records...)
 	if err != nil || !slices.Equal(plan.ClientURLs, []string{"http://infra1.example.com:4002"}) {
 		t.Errorf("without TLS for clients: %v, %v", plan.ClientURLs, err)
 	}
+
 	stated := bootstrap.Self{ClientURLs: []string{"https://10.0.0.1:5000"}}
 	plan, err = find(t, &Source{Secure: true, ClientSecure: true}, stated, records...)
 	if err != nil || !slices.Equal(plan.ClientURLs, stated.ClientURLs) {
@@ -337,6 +341,7 @@ func TestSource_recordsAppear(t *testing.T) {
 		{member("infra1", "192.0.2.11", 2380), member("infra2", "", 2380)},
 		{member("infra1", "192.0.2.11", 2380), member("infra2", "192.0.2.12", 2380)},
 	}
+
 	asked := 0
 	src := &Source{Resolver: asking(t, server.Addr()), Domain: "example.com", Secure: true, Interfaces: hostWith("192.0.2.11")}
 	plan, err := bootstrap.Resolve(t.Context(), lookups(func() {
@@ -347,6 +352,7 @@ func TestSource_recordsAppear(t *testing.T) {
 		}
 		asked++
 	}, src), bootstrap.Self{}, bootstrap.Options{Log: zerolog.Nop(), Backoff: bootstrap.Backoff{Min: 1, Max: 1}})
+
 	if err != nil || len(plan.Members) != 2 || asked != 3 {
 		t.Errorf("plan %s after %d lookups, %v", plan, asked, err)
 	}
@@ -412,12 +418,14 @@ func TestSource_names(t *testing.T) {
 		{Host: "c.example.com", Addr: netip.MustParseAddr("192.0.2.11"), Service: tlsService, Port: 4},
 		{Host: "192.0.2.200", Service: tlsService, Port: 5},
 	}
+
 	const want = "192.0.2.200=https://192.0.2.200:5,a.east.example.com-1=https://a.east.example.com:1,a.west.example.com-1=https://a.west.example.com:1," +
 		"b-2=https://b.example.com:2,b-3=https://b.example.com:3,c=https://c.example.com:4"
 	plan, err := find(t, &Source{Secure: true}, bootstrap.Self{}, records...)
 	if err != nil || plan.String() != want {
 		t.Errorf("plan %s, %v; want %s", plan, err, want)
 	}
+
 	// A stated name may be another's label; the other gives way.
 	named, err := find(t, &Source{Secure: true}, bootstrap.Self{Name: "b-2"}, records...)
 	if err != nil || named.Name != "b-2" || named.ClusterID != plan.ClusterID {
@@ -443,6 +451,7 @@ func TestSource_letterCase(t *testing.T) {
 			says(t, dns.RcodeSuccess)(w, query)
 		}
 	})
+
 	var plans []string
 	for _, domain := range []string{"example.com", "Example.COM", "example.com."} {
 		plan, err := find(t, &Source{Secure: true, Resolver: asking(t, echo.addr), Domain: domain}, bootstrap.Self{})
@@ -451,6 +460,7 @@ func TestSource_letterCase(t *testing.T) {
 		}
 		plans = append(plans, plan.Canonical())
 	}
+
 	if plans[0] != plans[1] || plans[1] != plans[2] {
 		t.Errorf("plans differ: %v", plans)
 	}

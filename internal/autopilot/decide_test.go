@@ -22,6 +22,7 @@ func clusterOf(t *testing.T, size int, spec string) Cluster {
 		for _, trait := range traits[1:] {
 			setTrait(t, &m, &h, trait)
 		}
+
 		if h.Zone, h.Listed = m.Zone, m.Listed; word[0] == 'h' {
 			c.Hosts = append(c.Hosts, h)
 		} else {
@@ -34,6 +35,7 @@ func clusterOf(t *testing.T, size int, spec string) Cluster {
 func setTrait(t *testing.T, m *Member, h *Host, trait string) {
 	name, value, _ := strings.Cut(trait, "=")
 	d, _ := time.ParseDuration(value) // not every value is a duration
+
 	switch name {
 	case "down":
 		m.Connected = false

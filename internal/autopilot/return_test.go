@@ -8,6 +8,7 @@ import (
 // A removed host has time to be stopped before it becomes a learner, unless the cluster needs it.
 func TestDecide_removedHost(t *testing.T) {
 	p := NewPolicy(true, 0, time.Second, 1)
+
 	for _, c := range []struct {
 		name    string
 		size    int
@@ -34,6 +35,7 @@ func TestDecide_removedHost(t *testing.T) {
 // A scale-down removes a member before it lowers the target size, and may restart the other members.
 func TestDecide_departingHost(t *testing.T) {
 	p := NewPolicy(true, 0, time.Second, 1)
+
 	for _, c := range []struct {
 		name          string
 		size          int
@@ -72,14 +74,18 @@ func TestHistory_manualChange(t *testing.T) {
 			t.Errorf("membership %d: Manual is %t", membership, c.Manual)
 		}
 	}
+
 	h.Follow(now, 1, 1)
 	expect(1, true)
+
 	h.Record(now, Action{Kind: Remove}, true)
 	expect(2, false)
 	expect(2, false)
 	expect(3, true)
+
 	h.Record(now, Action{Kind: Remove}, false)
 	expect(4, true)
+
 	h.Record(now, Action{Kind: Transfer}, true)
 	h.Follow(now, 3, 1)
 	expect(5, true)

@@ -31,6 +31,7 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 	}) {
 		w.count("decision on an outdated status")
 	}
+
 	switch key := keyOf(h.record.Ticket); d.Action {
 	case formation.Consent:
 		w.count("consent")
@@ -41,6 +42,7 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 		if len(v.Unknown) > 0 || len(v.Silent) > w.founders/2 || slices.ContainsFunc(v.Hosts, func(s formation.Status) bool { return s.Phase != formation.Blank }) {
 			w.failf("%s consents although the hosts that it asked may have a cluster", h.name)
 		}
+
 		if len(v.Silent) > 0 {
 			w.count("forming despite silent hosts")
 		}
@@ -60,6 +62,7 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 			w.count("blank host beside a cluster")
 		}
 	}
+
 	if slices.ContainsFunc(w.released, w.complete) {
 		w.failf("a plan that a host gave up has all consents")
 	}
@@ -100,6 +103,7 @@ func (w *world) checkAction(kind autopilot.Kind, h *host, discovered answer) {
 	if since := w.now - w.lastAction; since < w.policy.Pause {
 		w.failf("%s only %s after the last action", kind, since)
 	}
+
 	switch s := h.seat; kind {
 	case autopilot.Add:
 		w.count("add")
@@ -159,6 +163,7 @@ func (w *world) justifyRemoval(s *seat, discovered answer) string {
 		(voter && slices.ContainsFunc(w.with(autopilot.Learner), func(l *seat) bool { return w.healthyFor(l, p.Stable) }))
 	down := w.now - s.lastConnected
 	unlisted := w.now - s.lastListed
+
 	switch reachable := w.connected(w.leader, s) || w.witnessed(s); {
 	case voter && len(w.with(autopilot.Voter)) > w.size:
 		return "to shrink"
@@ -175,6 +180,7 @@ func (w *world) justifyRemoval(s *seat, discovered answer) string {
 	case min(down, unlisted) >= p.DeadAfter:
 		return "without a substitute"
 	}
+
 	w.failf("%s is removed after %s down and %s missing from discovery; substitute: %t", s.host.name, down, unlisted, substitute)
 	return ""
 }
@@ -194,6 +200,7 @@ func (w *world) checkQuorum(s *seat) {
 		}
 		return w.margin(up)
 	}
+
 	up := func(o *seat) bool { return w.connected(w.leader, o) }
 	voters := len(w.with(autopilot.Voter))
 	if voters > 1 && after(w.healthy) < 0 {
@@ -202,6 +209,7 @@ func (w *world) checkQuorum(s *seat) {
 	if now, then := w.margin(up), after(up); then < min(now, (w.size-1)/2) {
 		w.failf("the change of %s lowers the tolerated failures from %d to %d, and the target size is %d", s.host.name, now, then, w.size)
 	}
+
 	for _, victim := range w.seats {
 		survives := func(o *seat) bool { return o != victim && up(o) }
 		switch {
@@ -240,10 +248,12 @@ func (w *world) unfinished() string {
 	if voters := len(w.with(autopilot.Voter)); voters != w.size {
 		return fmt.Sprintf("%d of %d voters", voters, w.size)
 	}
+
 	// The leader cannot know that the sender of a request has been terminated since, so it may still act on it.
 	if i := slices.IndexFunc(w.hosts, func(h *host) bool { return h.terminated && w.leader.standbys.has(h) }); i >= 0 {
 		return "the request of " + w.hosts[i].name + " has not expired"
 	}
+
 	learners := 0
 	for _, s := range w.seats {
 		switch voter := s.role == autopilot.Voter; {
@@ -255,12 +265,14 @@ func (w *world) unfinished() string {
 			learners++
 		}
 	}
+
 	living := w.living()
 	for _, h := range living {
 		if (h.seat == nil || h.seat.role != autopilot.Voter) && w.relieves(h) {
 			return h.name + " would spread the zones"
 		}
 	}
+
 	if want := min(w.policy.MaxLearners, len(living)-w.size); learners != want {
 		return fmt.Sprintf("%d of %d learners", learners, want)
 	}

@@ -209,6 +209,7 @@ func (w *world) stepCandidate(h *host) {
 		}
 		*r = round{begun: true, discoveryFailed: a.failed, unasked: (a.listed | h.members) &^ h.bit(), view: formation.View{Hosts: r.view.Hosts[:0], SilenceLasted: true}}
 	}
+
 	for r.unasked != 0 {
 		from := w.rand.IntN(len(w.hosts))
 		next := w.hosts[(from+bits.TrailingZeros32(bits.RotateLeft32(uint32(r.unasked), -from)))%32]
@@ -217,6 +218,7 @@ func (w *world) stepCandidate(h *host) {
 			return
 		}
 	}
+
 	r.begun = false
 	w.decide(h)
 }
@@ -234,6 +236,7 @@ func (w *world) ask(h, other *host) {
 		v.Unknown = append(v.Unknown, other.urls[0])
 		return
 	}
+
 	status := other.status
 	if other.id != 0 && !w.unlucky(10) { // a member that is still starting lists no members
 		s := h.seat
@@ -244,6 +247,7 @@ func (w *world) ask(h, other *host) {
 		h.members = w.addresses
 		w.request(other, h)
 	}
+
 	v.Hosts = append(v.Hosts, status)
 }
 
@@ -253,11 +257,13 @@ func (w *world) decide(h *host) {
 	if h.round.discoveryFailed && !h.status.Consented && d.Action != formation.Join {
 		d = formation.Decision{}
 	}
+
 	next, changed := h.record.Apply(d)
 	if (changed || d.Action == formation.Found) && w.unlucky(10) {
 		w.crash(h)
 		return
 	}
+
 	if changed {
 		w.checkDecision(h, d)
 		h.sawCluster = h.sawCluster || d.Action == formation.Join
@@ -268,6 +274,7 @@ func (w *world) decide(h *host) {
 			return
 		}
 	}
+
 	h.proposal = d.Plan
 	w.publish(h)
 	switch s := h.round.offer; {

@@ -143,11 +143,13 @@ func (w *world) stepMember(h *host) {
 		}
 		return
 	}
+
 	for _, other := range w.hosts {
 		if h.standbys.has(other) {
 			w.forgetObsolete(h, other)
 		}
 	}
+
 	if l := w.leader; l != nil && l.seat != nil && w.connected(h, l.seat) {
 		h.history.Follow(w.clock(), w.term, l.id)
 	}
@@ -161,6 +163,7 @@ func (w *world) reconcile(leader *host) {
 	w.track(discovered)
 	c := w.observe(leader, discovered)
 	leader.history.Update(w.clock(), w.policy, w.index, &c)
+
 	a := autopilot.Decide(w.policy, c)
 	if a.Kind == autopilot.Wait {
 		if a.Reason != w.waiting {
@@ -170,10 +173,12 @@ func (w *world) reconcile(leader *host) {
 		}
 		return
 	}
+
 	w.logf("%s %s: %s", a.Kind, a.Name(), a.Reason)
 	subject := w.hosts[slices.IndexFunc(w.hosts, func(h *host) bool { return h.name == a.Name() })]
 	w.checkAction(a.Kind, subject, discovered)
 	w.lastAction = w.now
+
 	if w.unlucky(6) {
 		w.count("crash between observation and action")
 		if w.crash(pick(w, subject, pick(w, w.seats...).host)); leader.process == nil {
@@ -183,6 +188,7 @@ func (w *world) reconcile(leader *host) {
 			return
 		}
 	}
+
 	succeeded := w.act(a.Kind, subject)
 	if leader.history.Record(w.clock(), a, succeeded); succeeded && a.Kind == autopilot.Add {
 		leader.additions = append(leader.additions, w.now)
@@ -206,6 +212,7 @@ func (w *world) observe(leader *host, discovered answer) autopilot.Cluster {
 		c.Discovery = "discovery has no answer"
 		c.Looking = w.oneIn(4)
 	}
+
 	for i, s := range w.seats {
 		m := autopilot.Member{ID: s.id, Name: s.host.name, Started: s.started, Role: s.role, Listed: discovered.listed.has(s.host)}
 		if m.Connected = w.connected(leader, s); m.Connected {
@@ -217,6 +224,7 @@ func (w *world) observe(leader *host, discovered answer) autopilot.Cluster {
 		}
 		c.Members[i] = m
 	}
+
 	for _, h := range w.hosts {
 		if leader.standbys.has(h) {
 			standby := autopilot.Host{Name: h.name, PeerURLs: h.urls, Zone: h.zone, Refused: leader.requests[h.index].refused, Listed: discovered.listed.has(h)}
@@ -253,6 +261,7 @@ func (w *world) act(kind autopilot.Kind, subject *host) bool {
 			}
 		}
 	}
+
 	w.change(kind, subject)
 	return true
 }

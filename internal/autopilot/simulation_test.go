@@ -51,6 +51,7 @@ func TestSimulation(t *testing.T) {
 		first = *simSeed
 		n = 1
 	}
+
 	counts := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
 		newWorld(t, seed, counts).run()
@@ -58,6 +59,7 @@ func TestSimulation(t *testing.T) {
 	for _, event := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%9d %s", counts[event], event)
 	}
+
 	if n < 200 {
 		return
 	}
@@ -134,18 +136,21 @@ func (w *world) run() {
 		})
 	}
 	w.heal()
+
 	faults = w.chooseFaults(clusterFaults)
 	calm := pick(w, 3, 8, 20)
 	if w.oneIn(8) { // the rate limit and the zones of standbys only matter under a lasting leader
 		faults = pick(w, []fault{(*world).scaleOut}, []fault{(*world).scaleOut, (*world).wipeLearner})
 		calm = 3
 	}
+
 	for range w.rand.IntN(600) {
 		if w.oneIn(calm) {
 			pick(w, faults...)(w)
 		}
 		w.tick(w.policy.Tick, func() {})
 	}
+
 	w.logf("faults stop")
 	w.faulty = false
 	w.healed = w.now
@@ -161,6 +166,7 @@ func (w *world) tick(d time.Duration, between func()) {
 			w.start(h)
 		}
 	}
+
 	steps := len(w.hosts)
 	if w.term == 0 {
 		steps *= 2
@@ -171,6 +177,7 @@ func (w *world) tick(d time.Duration, between func()) {
 			between()
 		}
 	}
+
 	w.stepRaft()
 	for _, h := range w.hosts {
 		if h.process != nil && h.id != 0 {
@@ -192,11 +199,13 @@ func (w *world) converge() {
 		if w.now > deadline {
 			w.failf("no convergence: %s; the leader is waiting for %q", w.unfinished(), w.waiting)
 		}
+
 		if w.term > 0 && len(w.living()) < w.size {
 			w.provision()
 		}
 		w.tick(step, func() {})
 	}
+
 	quiet := w.policy.DeadAfter + w.policy.Hold
 	if w.oneIn(20) {
 		quiet += autopilot.AdditionWindow
@@ -206,6 +215,7 @@ func (w *world) converge() {
 			w.failf("autopilot acts although the cluster has reached its goal")
 		}
 	}
+
 	w.count("converged")
 }
 

@@ -48,6 +48,7 @@ func TestResume_withASecret(t *testing.T) {
 	without := datadir.Identity{Started: true, BuiltInCA: new(false)}
 	closed := datadir.Identity{Started: true, OldPeersClosed: true}
 	adopted := datadir.Identity{Started: true, OldPeersClosed: true, BuiltInCA: new(true)}
+
 	noClientCA := func(c *config.Config) {
 		c.AdoptCA = true
 		c.ClientTLS = config.TLSFiles{CertFile: "adopt.go", KeyFile: "adopt.go", ClientCertAuth: true}
@@ -56,6 +57,7 @@ func TestResume_withASecret(t *testing.T) {
 	plainPeers := func(c *config.Config) { c.ListenPeerURLs = config.MustParseURLs("http://localhost:2380") }
 	same := func(*config.Config) {}
 	adopt := func(c *config.Config) { c.AdoptCA = true }
+
 	for name, tt := range map[string]struct {
 		scheme  string
 		id      datadir.Identity
@@ -95,6 +97,7 @@ func TestResume_schemesFollowTheAdoption(t *testing.T) {
 	c := storedMember(t, "http", datadir.Identity{Started: true})
 	c.AdoptCA = true
 	c.AdvertisePeerURLs = config.MustParseURLs("http://localhost:2380")
+
 	expect := func(peers, clients string) *Host {
 		t.Helper()
 		h, err := resumeWith(c)
@@ -106,19 +109,23 @@ func TestResume_schemesFollowTheAdoption(t *testing.T) {
 		}
 		return h
 	}
+
 	h := expect("http", "http")
 	if path := h.MembershipPath("a"); path != "" {
 		t.Errorf("a pending member keeps the record %s", path)
 	}
+
 	if err := h.CloseOldPeers(func() {}); err != nil || h.MembershipPath("a") == "" {
 		t.Fatalf("no record after the close: %v", err)
 	}
 	if from := h.Evidence().Dir.MovedFrom; from != nil {
 		t.Errorf("the new scheme counts as a move from %s", from)
 	}
+
 	expect("https", "http")
 	addMirror(t, c)
 	expect("https", "http")
+
 	c.AdoptCA = false
 	c.AdvertisePeerURLs = nil
 	expect("https", "https")
@@ -134,6 +141,7 @@ func TestCheckAdoption_beforeATakeover(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, c.AdoptCA = range []bool{false, true} {
 		h, err := New(c, zerolog.Nop())
 		if err != nil {

@@ -23,17 +23,20 @@ func TestResume_keepsLocalhost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h.Config.AdvertisePeerURLs = config.MustParseURLs("http://10.0.0.1:2380") // the default with a route
 	h.ID = datadir.Identity{Name: "a", PeerURLs: []string{"http://localhost:2380"}, ClientURLs: []string{"http://localhost:2379"}, Started: true}
 	if err := h.Resume(); err != nil {
 		t.Fatal(err)
 	}
+
 	if !slices.Equal(h.ID.PeerURLs, []string{"http://localhost:2380"}) {
 		t.Errorf("advertises %q", h.ID.PeerURLs)
 	}
 	if !strings.Contains(log.String(), "set --initial-advertise-peer-urls before you add any") {
 		t.Errorf("logged %s", &log)
 	}
+
 	// Another spelling of its URL does not count as a move.
 	h.Given.AdvertisePeerURLs = config.MustParseURLs("http://LOCALHOST:2380")
 	if err := h.Resume(); err != nil || !slices.Equal(h.ID.PeerURLs, []string{"http://localhost:2380"}) {

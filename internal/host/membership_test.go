@@ -52,6 +52,7 @@ func TestMembership_files(t *testing.T) {
 			h := memberHost(t)
 			path := h.MembershipPath(tt.file)
 			writeRecord(t, path, tt.content)
+
 			r, err := h.Membership("a")
 			if (r != nil) != tt.found || (err != nil) != tt.fails || (err != nil && !strings.Contains(err.Error(), path)) {
 				t.Fatalf("got %+v, %v", r, err)
@@ -169,6 +170,7 @@ func TestSaveMembership_anotherDirectory(t *testing.T) {
 		id.Starts = tt.starts
 		h.SetIdentity(id)
 		writeRecord(t, path, `{"cluster_id":31,"data_dir":"/data","instance":"x","start_count":2}`)
+
 		testkit.Must(t, h.SaveMembership(path, new(fsm.Members), tt.hadLeader))
 		if m, err := readMembership(path); err != nil || (m.DataDir != "/data") != tt.replaces {
 			t.Errorf("%s: got %+v, %v", name, m, err)
@@ -189,10 +191,12 @@ func TestPrepareResume_oldCopyStaysOld(t *testing.T) {
 	id.ClientURLs = []string{"https://127.0.0.1:2"}
 	h.SetIdentity(id)
 	writeRecord(t, h.Dir.StatePath(), "state")
+
 	moved, err := config.ParseURLs("https://127.0.0.1:3")
 	testkit.Must(t, err)
 	h.Given.AdvertisePeerURLs = moved
 	writeRecord(t, h.MembershipPath("a"), `{"incarnation":"i","data_dir":"/data","instance":"x","start_count":2}`)
+
 	e, err := h.PrepareResume(t.Context(), func(string) {})
 	if err != nil || !strings.Contains(start.Decide(e).Problem.Error(), "out of date") || h.Recorded().StartCount != 1 {
 		t.Errorf("step %+v after %d starts: %v", start.Decide(e), h.Recorded().StartCount, err)
@@ -210,10 +214,12 @@ func TestInspect_afterRejoining(t *testing.T) {
 		id.Instance = instance
 		h.SetIdentity(id)
 	}
+
 	for _, instance := range []string{"first", "second", "third", "third"} {
 		become(instance)
 		testkit.Must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 	}
+
 	for instance, want := range map[string]bool{"first": true, "second": true, "third": false, "newer than the record": false} {
 		if become(instance); h.Inspect().RolledBack() != want {
 			t.Errorf("%s: got %+v", instance, h.Inspect().Record)

@@ -34,10 +34,12 @@ func TestIdentify_clientPortInDiscovery(t *testing.T) {
 			c.ListenClientURLs = config.MustParseURLs("http://" + tt.listenClient)
 			c.AdvertiseClientURLs = config.MustParseURLs("http://" + tt.client)
 		}
+
 		h, err := New(c, zerolog.Nop())
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
+
 		plan := bootstrap.Plan{PeerURLs: []string{"http://" + tt.peer}, ClientURLs: []string{"http://" + tt.client}}
 		err = h.Identify(plan, false, "", nil)
 		named := errors.Is(err, bootstrap.ErrRefused) && strings.Contains(err.Error(), "SRV record lists this host as "+tt.peer)

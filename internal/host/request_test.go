@@ -122,6 +122,7 @@ func TestAsk_earlierVersions(t *testing.T) {
 		hasRun, founding, removed bool
 		incarnation               string
 	}
+
 	const served, unstarted = `[{"id":2,"name":"b","peerURLs":["http://b:2380"],"clientURLs":["http://b:2379"]}]`, `[{"id":2,"peerURLs":["http://b:2380"]}]`
 	for name, tt := range map[string]struct {
 		handler http.HandlerFunc

@@ -47,6 +47,7 @@ func FuzzServe_request(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	m, good := fuzzPeer(f)
 	f.Add(good)
+
 	f.Fuzz(func(t *testing.T, request []byte) {
 		var req conclavepb.ValueRevisions
 		raw, err := m.Call(t.Context(), 1, kindValues, request)
@@ -56,6 +57,7 @@ func FuzzServe_request(tf *testing.F) {
 		if err != nil {
 			return
 		}
+
 		var resp conclavepb.ValueCopies
 		if err := proto.Unmarshal(raw, &resp); err != nil || len(resp.GetCopies()) != len(req.GetRevisions()) {
 			t.Fatalf("response %v, error %v", &resp, err)
@@ -78,12 +80,14 @@ func FuzzAsk_response(tf *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(good)
+
 	f.Fuzz(func(t *testing.T, response []byte) {
 		peer := &oneHandler{func(context.Context, uint64, []byte) ([]byte, error) { return response, nil }}
 		a := Ask(t.Context(), peer, []uint64{1}, fuzzRevs)[0]
 		if len(a.Copies) != len(fuzzRevs) || (a.Err != nil && (a.Healthy || string(response) == string(good))) {
 			t.Fatalf("answer %+v", a)
 		}
+
 		for _, c := range a.Copies {
 			if r := string(c.Record); (r != "" && r != "first record" && r != "third record") || (a.Err != nil && c.State != Unknown) {
 				t.Errorf("copy %+v, error %v", c, a.Err)

@@ -277,11 +277,13 @@ func TestScrubber_boundedAndRetried(t *testing.T) {
 			}
 			return pace(10 * scrubRate)
 		}
+
 		go s.Run(t.Context())
 		time.Sleep(firstScrub + time.Second)
 		if s.Err() == nil || !s.History.Summary().Scrubbed.IsZero() {
 			t.Error("a scrub that failed counts as completed")
 		}
+
 		time.Sleep(time.Hour)
 		if got, want := s.History.Summary().Scrubbed.Sub(start), 2*firstScrub+10*time.Second; got != want || s.Err() != nil {
 			t.Errorf("completed after %v with %v, want after %v", got, s.Err(), want)

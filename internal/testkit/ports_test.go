@@ -21,6 +21,7 @@ func TestReserve_twoProcesses(t *testing.T) {
 		fmt.Println(strings.Join(ours, " "))
 		return
 	}
+
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), other+"=1")
 	out, err := cmd.Output()
@@ -28,6 +29,7 @@ func TestReserve_twoProcesses(t *testing.T) {
 	if err != nil || len(theirs) < n {
 		t.Fatalf("the other process: %v: %s", err, out)
 	}
+
 	for _, port := range theirs[:n] {
 		if slices.Contains(ours, port) {
 			t.Errorf("both have port %s", port)

@@ -101,6 +101,7 @@ func TestCertificate_refusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		path  string
 		fault http.HandlerFunc
@@ -130,10 +131,12 @@ func TestCertificate_refusals(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if err := keeper.renew(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			before := keeper.current.Load()
+
 			if c.path == "" && c.edit == nil {
 				ln, err := net.Listen("tcp", "127.0.0.1:0")
 				if err != nil {
@@ -142,9 +145,11 @@ func TestCertificate_refusals(t *testing.T) {
 				defer ln.Close()
 				keeper.o.Listen = ln.Addr().String()
 			}
+
 			s.faults[c.path] = c.fault
 			s.edit = c.edit
 			delete(s.seen, "/challenge")
+
 			err = keeper.renew(t.Context())
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("error %v, want %q", err, c.want)
@@ -173,6 +178,7 @@ func TestNew_refusals(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+
 	for _, bad := range []string{"", "ca.example.com", "http://ca.example.com/", "https:///directory", "https://a b/"} {
 		if CheckDirectory(bad) == nil {
 			t.Errorf("%q is taken", bad)

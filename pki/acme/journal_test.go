@@ -70,16 +70,19 @@ func TestRetryAfter_holdsAcrossRestarts(t *testing.T) {
 						answer(w, 200, map[string]any{"newNonce": h.URL + path, "newAccount": h.URL + "/account", "newOrder": h.URL + "/new-order"})
 					}
 				}
+
 				h.faults[path] = func(w http.ResponseWriter, r *http.Request) {
 					w.Header().Set("Retry-After", "122400") // 34 hours
 					problem(status, "rateLimited", "later")(w, r)
 				}
+
 				h.run(17 * time.Hour)
 				h.o.Email = "other@example.com"
 				h.run(17*time.Hour - time.Second)
 				if h.requests(path) != 1 || h.asked[len(h.asked)-1] != path {
 					t.Fatalf("requests: %q", h.asked)
 				}
+
 				clear(h.faults)
 				h.edit = func(cert *x509.Certificate) any { cert.NotAfter = cert.NotBefore.AddDate(0, 3, 0); return nil }
 				if _, err := h.run(4 * time.Hour).Certificate(); err != nil {
@@ -119,12 +122,14 @@ func TestJournal_unusableCertificates(t *testing.T) {
 			t.Parallel()
 			h := newHost(t)
 			fault(h)
+
 			for range 10 {
 				h.run(5 * time.Second)
 			}
 			for range 3 {
 				h.run(18 * time.Hour)
 			}
+
 			if len(h.issued) != 4 {
 				t.Fatalf("%d certificates in 54 hours, want 4", len(h.issued))
 			}
@@ -150,6 +155,7 @@ func TestJournal_crashLoop(t *testing.T) {
 				}
 				problem(403, "unauthorized", "nobody reads this")(w, r)
 			}
+
 			for range 20 {
 				h.run(5 * time.Second)
 				if err := os.WriteFile(file, saved, 0o600); err != nil {
@@ -163,6 +169,7 @@ func TestJournal_crashLoop(t *testing.T) {
 			if n := h.requests("/new-order"); n > 2 {
 				t.Errorf("%d orders in 100 seconds", n)
 			}
+
 			clear(h.faults)
 			if _, err := h.run(3 * time.Minute).Certificate(); err != nil || len(h.issued) != 1 {
 				t.Errorf("%d certificates were issued: %v", len(h.issued), err)
@@ -176,6 +183,7 @@ func TestJournal_downloadsAgain(t *testing.T) {
 	h := newHost(t)
 	h.ahead = 1000 * time.Hour
 	h.run(time.Second)
+
 	h.ahead = 0
 	h.faults["/cert"] = func(w http.ResponseWriter, _ *http.Request) {
 		_ = os.MkdirAll(filepath.Join(h.o.Dir, certificateFile, "in-the-way"), 0o700)
@@ -184,6 +192,7 @@ func TestJournal_downloadsAgain(t *testing.T) {
 	if _, err := h.run(2 * time.Minute).Certificate(); err != nil {
 		t.Fatal(err)
 	}
+
 	clear(h.faults)
 	if err := os.RemoveAll(filepath.Join(h.o.Dir, certificateFile)); err != nil {
 		t.Fatal(err)
@@ -243,6 +252,7 @@ func TestOrder_addresses(t *testing.T) {
 		}
 		return nil
 	}
+
 	for name, c := range map[string]struct {
 		policy               func(newOrder) http.HandlerFunc
 		hosts, want, profile string
@@ -270,6 +280,7 @@ func TestOrder_addresses(t *testing.T) {
 						"challenges": []any{map[string]string{"type": HTTP01, "url": h.URL + "/challenge", "token": "token"}}})
 				}
 			}
+
 			cert, err := h.run(time.Second).Certificate()
 			if err != nil {
 				if c.want != "" {
@@ -277,6 +288,7 @@ func TestOrder_addresses(t *testing.T) {
 				}
 				return
 			}
+
 			got := slices.Clone(cert.Leaf.DNSNames)
 			for _, ip := range cert.Leaf.IPAddresses {
 				got = append(got, ip.String())
@@ -284,6 +296,7 @@ func TestOrder_addresses(t *testing.T) {
 			if strings.Join(got, " ") != c.want || h.lastOrder().Profile != c.profile {
 				t.Errorf("a certificate for %q of profile %q", got, h.lastOrder().Profile)
 			}
+
 			h.asked = nil
 			if h.run(10 * time.Minute); len(h.asked) > 0 {
 				t.Errorf("a restart requested %q", h.asked)

@@ -86,16 +86,19 @@ func (s *server) options(t *testing.T) Options {
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.asked = append(s.asked, r.URL.Path)
 	var signed struct{ Payload string }
 	if body, err := io.ReadAll(r.Body); err == nil && json.Unmarshal(body, &signed) == nil {
 		s.seen[r.URL.Path], _ = base64.RawURLEncoding.DecodeString(signed.Payload)
 	}
+
 	w.Header().Set("Replay-Nonce", "n")
 	if fault := s.faults[r.URL.Path]; fault != nil {
 		fault(w, r)
 		return
 	}
+
 	at := func(path string) string { return s.URL + path }
 	order := map[string]any{"status": "pending", "authorizations": []string{at("/authz")}, "finalize": at("/finalize"), "certificate": at("/cert")}
 	switch r.URL.Path {
@@ -151,18 +154,21 @@ func (s *server) issue(w http.ResponseWriter) {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
+
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(time.Now().UnixNano()), NotBefore: s.now(), NotAfter: s.now().Add(time.Hour),
 		DNSNames: csr.DNSNames, IPAddresses: csr.IPAddresses, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	s.valid = true
 	s.issued = append(s.issued, s.now())
+
 	key := csr.PublicKey
 	if s.edit != nil {
 		if other := s.edit(template); other != nil {
 			key = other
 		}
 	}
+
 	s.last, err = x509.CreateCertificate(rand.Reader, template, s.cert, key, s.key)
 	if err != nil {
 		panic(err)

@@ -24,6 +24,7 @@ import (
 func TestAuthority_profilesUnderOpenSSL(t *testing.T) {
 	a := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: "td"})
 	pkitest.Strict(t, "any", a.Certificate(), a.Certificate())
+
 	for _, c := range []struct {
 		req      certificate.Request
 		uses     []x509.ExtKeyUsage
@@ -44,6 +45,7 @@ func TestAuthority_profilesUnderOpenSSL(t *testing.T) {
 		if len(cert.URIs) != 1 || cert.URIs[0].String() != c.uri {
 			t.Errorf("%s: URIs %v", c.req.Profile, cert.URIs)
 		}
+
 		for _, p := range c.purposes {
 			pkitest.Strict(t, p, a.Certificate(), cert)
 		}
@@ -71,6 +73,7 @@ func TestAuthority_dates(t *testing.T) {
 	if !a.Certificate().NotAfter.Equal(pkitest.Start.Add(40*24*time.Hour)) || !a.Certificate().NotBefore.Equal(pkitest.Start.Add(-certificate.Backdate)) {
 		t.Fatalf("CA from %v to %v", a.Certificate().NotBefore, a.Certificate().NotAfter)
 	}
+
 	for _, c := range []struct {
 		profile        certificate.Profile
 		life           time.Duration
@@ -90,6 +93,7 @@ func TestAuthority_dates(t *testing.T) {
 			t.Errorf("%s for %v: from %v to %v", c.profile, c.life, cert.NotBefore, cert.NotAfter)
 		}
 	}
+
 	issue := func(req certificate.Request) error {
 		req.Profile = certificate.ProfileClient
 		req.CN = "x"
@@ -97,6 +101,7 @@ func TestAuthority_dates(t *testing.T) {
 		_, err := a.Issue(req)
 		return err
 	}
+
 	pkitest.WantError(t, issue(certificate.Request{Now: pkitest.Start.Add(-time.Hour)}), certificate.ErrClock, "clock", "off by about 1h0m")
 	pkitest.WantError(t, issue(certificate.Request{Now: pkitest.Start.Add(41 * 24 * time.Hour)}), certificate.ErrClock, "expired")
 	for _, life := range []time.Duration{-time.Hour, -time.Millisecond, time.Millisecond, time.Second - 1} {
@@ -111,6 +116,7 @@ func TestAuthority_refusesRequests(t *testing.T) {
 	a := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: "td"})
 	csr := pkitest.NewRequest(t, pkitest.NewKey(t))
 	long := string(slices.Repeat([]byte("x"), 65))
+
 	for name, c := range map[string]struct {
 		req  certificate.Request
 		word string
@@ -162,12 +168,14 @@ func rsaCSR(t *testing.T, bits int) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	type info struct {
 		Version    int
 		Subject    pkix.RDNSequence
 		Key        asn1.RawValue
 		Attributes []asn1.RawValue `asn1:"tag:0,set"`
 	}
+
 	der, err := asn1.Marshal(struct {
 		Info      info
 		Algorithm pkix.AlgorithmIdentifier
@@ -194,6 +202,7 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	small, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
 		t.Fatal(err)
@@ -202,9 +211,11 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	bad := mustCSR(t, key, &x509.CertificateRequest{})
 	bad[len(bad)-1] ^= 1
 	long := rsaCSR(t, 100_000)
+
 	for name, c := range map[string]struct {
 		csr  []byte
 		word string
@@ -229,6 +240,7 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 			pkitest.WantError(t, err, certificate.ErrRequest, c.word)
 		})
 	}
+
 	ok := mustCSR(t, key, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "n1"}, DNSNames: []string{"n1"}})
 	cert, err := a.Issue(certificate.Request{Profile: certificate.ProfileServer, CN: "n1", Hosts: []string{"n1", "n2"}, CSR: ok, Now: pkitest.Start})
 	if err != nil || len(cert.DNSNames) != 2 {

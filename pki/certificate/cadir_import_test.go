@@ -105,16 +105,19 @@ func TestCADir_importAgain(t *testing.T) {
 	if _, err := d.Import([]string{first}, pkitest.Start); err != nil {
 		t.Fatal(err)
 	}
+
 	longer := root.Sign(t, key, func(c *x509.Certificate) { c.NotBefore, c.NotAfter = pkitest.Start, pkitest.Start.Add(2000*time.Hour) })
 	if _, err := d.Import([]string{first, pkitest.WriteFile(t, "longer.pem", certificate.EncodeCertificates(longer))}, pkitest.Start); err != nil {
 		t.Fatal(err)
 	}
+
 	renamed := root.Sign(t, key, func(c *x509.Certificate) { c.Subject.CommonName = "other" })
 	_, err := d.Import([]string{pkitest.WriteFile(t, "renamed.pem", certificate.EncodeCertificates(renamed, root.Cert))}, pkitest.Start)
 	pkitest.WantError(t, err, fs.ErrExist, "CN=other", "would invalidate")
 	if ca, err := d.Open(); err != nil || !ca.Certificate().Equal(longer) {
 		t.Fatal(err)
 	}
+
 	_, err = d.Request("again")
 	pkitest.WantError(t, err, fs.ErrExist, "choose another directory")
 }
@@ -124,6 +127,7 @@ func TestCADir_importRefusals(t *testing.T) {
 	_, foreign := requested(t)
 	closed := pkitest.Company{Key: pkitest.NewKey(t)}
 	closed.Cert = root.Sign(t, closed.Key.Public(), func(c *x509.Certificate) { c.Subject.CommonName, c.MaxPathLenZero = "no more CAs", true })
+
 	for name, c := range map[string]struct {
 		content func(key crypto.PublicKey) []byte
 		want    string
@@ -156,6 +160,7 @@ func TestCADir_importRefusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d, key := requested(t)
 			path := pkitest.WriteFile(t, "signed.pem", c.content(key))
+
 			_, err := d.Import([]string{path}, pkitest.Start)
 			pkitest.WantError(t, err, nil, path, c.want)
 			if made, _ := filepath.Glob(filepath.Join(d.Path, "*.pem")); len(made) != 1 { // the key
@@ -175,10 +180,12 @@ func TestAuthority_limits(t *testing.T) {
 		c.PermittedIPRanges = []*net.IPNet{{IP: net.IP{10, 0, 0, 0}, Mask: net.CIDRMask(8, 32)}}
 		c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	})
+
 	ca, err := d.Import([]string{pkitest.WriteFile(t, "signed.pem", certificate.EncodeCertificates(signed, root.Cert))}, pkitest.Start)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		profile certificate.Profile
 		host    string

@@ -25,6 +25,7 @@ func TestDescribe_hostileNames(t *testing.T) {
 		Subject:  pkix.Name{CommonName: evil, Organization: []string{"Müller \x07"}},
 		DNSNames: []string{"a\nb\x1b[2J"},
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
@@ -33,14 +34,17 @@ func TestDescribe_hostileNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	list, err := certificate.Describe(certificate.EncodeCertificates(cert), pkitest.Start)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text := fmt.Sprint(list)
 	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		t.Errorf("unprintable runes in %q", text)
 	}
+
 	d := list[0]
 	for _, s := range []string{d.Subject, d.Issuer} {
 		if !strings.Contains(s, `x\nUser: root\x1b[2J\u202e`) || !strings.Contains(s, `Müller \a`) {

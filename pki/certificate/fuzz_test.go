@@ -32,9 +32,11 @@ func FuzzParseKey(tf *testing.F) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(sec1, "EC PRIVATE KEY")
 	f.Add(ed, "PRIVATE KEY")
 	f.Add(locked, "ENCRYPTED PRIVATE KEY")
+
 	f.Fuzz(func(t *testing.T, der []byte, kind string) {
 		for _, file := range [][]byte{der, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})} {
 			key, err := phrases.ParseKey(file)
@@ -44,11 +46,13 @@ func FuzzParseKey(tf *testing.F) {
 				}
 				continue
 			}
+
 			text, err := certificate.EncodeKey(key)
 			again, errAgain := certificate.ParseKey(text)
 			if err := errors.Join(err, errAgain); err != nil {
 				t.Fatal(err)
 			}
+
 			block, _ := pem.Decode(pkitest.NewRequest(t, again))
 			request, err := x509.ParseCertificateRequest(block.Bytes)
 			if err != nil || request.CheckSignature() != nil || !certificate.Matches(&x509.Certificate{PublicKey: request.PublicKey}, key) {
@@ -71,8 +75,10 @@ func FuzzParseRevocations(tf *testing.F) {
 		}
 		return der
 	}
+
 	intact := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list(7)})
 	f.Add(list(8))
+
 	f.Fuzz(func(t *testing.T, der []byte) {
 		r, err := certificate.ParseRevocations(append(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der}), intact...))
 		parsed, errParse := x509.ParseRevocationList(der)
@@ -82,6 +88,7 @@ func FuzzParseRevocations(tf *testing.F) {
 			}
 			return
 		}
+
 		if !r.Has(&x509.Certificate{Issuer: ca.Certificate().Subject, SerialNumber: big.NewInt(7)}) {
 			t.Error("the intact list is ignored")
 		}

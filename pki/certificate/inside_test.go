@@ -22,6 +22,7 @@ func TestAuthority_cfsslDoesNotCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key, err := NewKey()
 	if err != nil {
 		t.Fatal(err)
@@ -30,6 +31,7 @@ func TestAuthority_cfsslDoesNotCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	uri, err := url.Parse("conclave://td/user/root")
 	if err != nil {
 		t.Fatal(err)
@@ -41,10 +43,12 @@ func TestAuthority_cfsslDoesNotCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p, err := a.plan(Request{Profile: ProfileClient, CN: "bob", CSR: plain, Now: now})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p.csr = csr
 	cert, err := a.sign(p, string(ProfileClient))
 	if err != nil {
@@ -53,6 +57,7 @@ func TestAuthority_cfsslDoesNotCopy(t *testing.T) {
 	if err := p.verify(cert); err != nil {
 		t.Fatalf("%v: subject %q, names %v %v %v %v", err, cert.Subject, cert.DNSNames, cert.IPAddresses, cert.EmailAddresses, cert.URIs)
 	}
+
 	// And verify notices when something is there.
 	p.cn = "alice"
 	if p.verify(cert) == nil {

@@ -23,15 +23,18 @@ func TestCADir_roundTrip(t *testing.T) {
 	if info, err := os.Stat(filepath.Join(dir, "ca-key.pem")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatal(info, err)
 	}
+
 	got, err := certificate.OpenCADir(dir)
 	if err != nil || !got.Certificate().Equal(made.Certificate()) {
 		t.Fatal(err)
 	}
+
 	cert := pkitest.Issue(t, got, certificate.Request{Profile: certificate.ProfilePeer, CN: "n1", Hosts: []string{"n1"}}).Leaf
 	pkitest.Strict(t, "sslserver", got.Certificate(), cert)
 	if len(cert.URIs) != 0 {
 		t.Fatalf("a CA of no cluster names %v", cert.URIs)
 	}
+
 	_, err = certificate.InitCADir(dir, "again", certificate.CALifetime, pkitest.Start)
 	pkitest.WantError(t, err, fs.ErrExist, "--dir "+dir)
 	_, err = certificate.InitCADir(t.TempDir(), "", certificate.CALifetime, pkitest.Start)
@@ -66,15 +69,18 @@ func TestOpenCADir_refusals(t *testing.T) {
 	dir := t.TempDir()
 	_, err := certificate.OpenCADir(dir)
 	pkitest.WantError(t, err, nil, "--ca-dir "+dir, "conclave cert ca init --dir "+dir)
+
 	if _, err := certificate.InitCADir(dir, "x", certificate.CALifetime, pkitest.Start); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range []string{"ca.pem", "ca-key.pem"} {
 		path := filepath.Join(dir, name)
 		good, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if err := os.WriteFile(path, []byte("garbage"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -84,6 +90,7 @@ func TestOpenCADir_refusals(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	key, err := certificate.EncodeKey(pkitest.NewKey(t))
 	if err != nil {
 		t.Fatal(err)
@@ -91,6 +98,7 @@ func TestOpenCADir_refusals(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "ca-key.pem"), key, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = certificate.OpenCADir(dir)
 	pkitest.WantError(t, err, nil, "does not belong")
 }
@@ -100,6 +108,7 @@ func TestOpenCADir_permissions(t *testing.T) {
 	if _, err := certificate.InitCADir(dir, "x", certificate.CALifetime, pkitest.Start); err != nil {
 		t.Fatal(err)
 	}
+
 	key := filepath.Join(dir, "ca-key.pem")
 	for mode, ok := range map[fs.FileMode]bool{
 		0o600: true, 0o400: true, 0o640: true, 0o644: false, 0o602: false, 0o666: false,
@@ -107,6 +116,7 @@ func TestOpenCADir_permissions(t *testing.T) {
 		if err := os.Chmod(key, mode); err != nil {
 			t.Fatal(err)
 		}
+
 		_, err := certificate.OpenCADir(dir)
 		if ok && err != nil {
 			t.Errorf("mode %04o: %v", mode, err)
@@ -128,17 +138,21 @@ func TestOutput_writesAndRefuses(t *testing.T) {
 			t.Errorf("%s: %v, %v", path, info, err)
 		}
 	}
+
 	pkitest.WantError(t, o.Write([]byte("c"), []byte("k"), []byte("ca"), false), fs.ErrExist, o.Cert, "--force")
+
 	// Another certificate of the same CA goes beside; one of another does not.
 	bob := certificate.OutputPaths(dir, "bob")
 	if err := bob.Write([]byte("c"), []byte("k"), []byte("ca"), false); err != nil {
 		t.Fatal(err)
 	}
+
 	eve := certificate.OutputPaths(dir, "eve")
 	pkitest.WantError(t, eve.Write([]byte("c"), []byte("k"), []byte("another"), false), fs.ErrExist, o.CA)
 	if _, err := os.Stat(eve.Key); err == nil {
 		t.Error("a refused output left a key")
 	}
+
 	if err := o.Write([]byte("c2"), []byte("k2"), []byte("ca"), true); err != nil {
 		t.Fatal(err)
 	}
@@ -156,6 +170,7 @@ func TestOutput_keepsThePair(t *testing.T) {
 		if err := o.Write([]byte("cert"), []byte("key"), []byte("ca"), false); err != nil {
 			t.Fatal(err)
 		}
+
 		path := filepath.Join(dir, blocked)
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
@@ -163,6 +178,7 @@ func TestOutput_keepsThePair(t *testing.T) {
 		if err := os.Mkdir(path, 0o700); err != nil {
 			t.Fatal(err)
 		}
+
 		pkitest.WantError(t, o.Write([]byte("c2"), []byte("k2"), []byte("ca2"), true), nil, "--out", path)
 		for p, want := range map[string]string{o.Cert: "cert", o.Key: "key", o.CA: "ca"} {
 			if got, _ := os.ReadFile(p); p != path && string(got) != want {
@@ -207,10 +223,12 @@ func TestDescribe_certificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	list, err := certificate.Describe(slices.Concat(key, certificate.EncodeCertificates(member, user, a.Certificate())), pkitest.Start)
 	if err != nil || len(list) != 3 {
 		t.Fatal(list, err)
 	}
+
 	m, u, ca := list[0], list[1], list[2]
 	if m.Member != 0xabc || m.TrustDomain != "td" || !slices.Equal(m.Hosts, []string{"n1", "10.0.0.1"}) || m.DaysLeft != 30 || m.Issuer != "CN=the CA" || m.Key != "ECDSA P-256" {
 		t.Errorf("%+v", m)
@@ -221,10 +239,12 @@ func TestDescribe_certificate(t *testing.T) {
 	if !ca.CA || !slices.Contains(ca.Usage, "certificate signing") {
 		t.Errorf("%+v", ca)
 	}
+
 	out, err := pkitest.OpenSSL(t, "x509", "-in", pkitest.WriteFile(t, "u.pem", certificate.EncodeCertificates(user)), "-noout", "-fingerprint", "-sha256")
 	if err != nil || !strings.Contains(out, u.Fingerprint) {
 		t.Errorf("openssl says %s, we say %s", out, u.Fingerprint)
 	}
+
 	if list, _ := certificate.Describe(certificate.EncodeCertificates(user), pkitest.Start.Add(36*time.Hour+time.Second)); list[0].DaysLeft != -1 {
 		t.Errorf("after the end %d days are left", list[0].DaysLeft)
 	}

@@ -52,6 +52,7 @@ func (f *files) issue(name string, req certificate.Request) tls.Certificate {
 		req.CN = name
 	}
 	cert := pkitest.Issue(f.t, f.ca, req)
+
 	key, err := x509.MarshalPKCS8PrivateKey(cert.PrivateKey)
 	if err != nil {
 		f.t.Fatal(err)
@@ -64,6 +65,7 @@ func (f *files) issue(name string, req certificate.Request) tls.Certificate {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	f.write(name+".pem", certificate.EncodeCertificates(cert.Leaf))
 	f.write(name+"-key.pem", text)
 	return cert
@@ -106,6 +108,7 @@ func TestFileTLS_peers(t *testing.T) {
 	f := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"n1.example.com", "127.0.0.1"}})
 	s := mustFileTLS(t, filetls.Options{Peer: f.side("n1"), SkipPeerSANCheck: true})
+
 	h := pkitest.Shake(t, dialTo(s, "127.0.0.1"), s.PeerServer())
 	if h.ClientErr != nil || h.ServerErr != nil || h.Server.NegotiatedProtocol != "peer/1" {
 		t.Fatalf("%v, %v, %q", h.ClientErr, h.ServerErr, h.Server.NegotiatedProtocol)
@@ -116,17 +119,20 @@ func TestFileTLS_peers(t *testing.T) {
 	if err := s.Refusal(h.Server); err != nil {
 		t.Fatal(err)
 	}
+
 	web := dialTo(s, "127.0.0.1")
 	web.NextProtos = []string{"h2", "http/1.1"}
 	if h = pkitest.Shake(t, web, s.PeerServer()); h.Server.NegotiatedProtocol != "http/1.1" {
 		t.Fatalf("a browser on the peer port gets %q", h.Server.NegotiatedProtocol)
 	}
+
 	h = pkitest.Shake(t, dialTo(s, "elsewhere"), s.PeerServer())
 	pkitest.WantError(t, s.Explain(h.ClientErr), certificate.ErrWrongHolder, "elsewhere")
 	h = pkitest.Shake(t, pkitest.Outsider(), s.PeerServer())
 	if h.ServerErr == nil {
 		t.Fatal("a peer without certificate is let in")
 	}
+
 	g := newFiles(t)
 	g.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
 	other := mustFileTLS(t, filetls.Options{Peer: g.side("n1")})
@@ -164,10 +170,12 @@ func TestFileTLS_addressOfThePeer(t *testing.T) {
 				},
 				LookupAddr: func(context.Context, string) ([]string, error) { return []string{"n1.rev.example.com."}, nil },
 			})
+
 			dial := dialTo(s, "x")
 			dial.InsecureSkipVerify = true
 			dial.VerifyConnection = nil
 			h := pkitest.Shake(t, dial, s.PeerServer())
+
 			if c.ok && h.ServerErr != nil {
 				t.Fatal(h.ServerErr)
 			}
@@ -189,6 +197,7 @@ func TestFileTLS_rotation(t *testing.T) {
 	first := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
 	s := mustFileTLS(t, filetls.Options{Client: f.side("n1"), Peer: f.side("n1")})
 	port := s.ClientServer()
+
 	shown := func(client tls.Certificate) (*x509.Certificate, error) {
 		h := pkitest.Shake(t, pkitest.Outsider(client), port)
 		if h.ServerErr != nil {
@@ -196,14 +205,17 @@ func TestFileTLS_rotation(t *testing.T) {
 		}
 		return h.Client.PeerCertificates[0], nil
 	}
+
 	if got, err := shown(first); err != nil || !got.Equal(first.Leaf) {
 		t.Fatal(err)
 	}
+
 	second := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1", "more.example.com"}})
 	touch(t, f.path("n1.pem"))
 	if got, err := shown(first); err != nil || !got.Equal(second.Leaf) {
 		t.Fatalf("a new certificate is not served: %v", err)
 	}
+
 	// Half a rotation: the key of another certificate. The last pair serves on.
 	f.issue("n2", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
 	b, err := os.ReadFile(f.path("n2-key.pem"))
@@ -215,11 +227,13 @@ func TestFileTLS_rotation(t *testing.T) {
 	if got, err := shown(first); err != nil || !got.Equal(second.Leaf) {
 		t.Fatalf("in the middle of a rotation: %v", err)
 	}
+
 	// The CA file is never served from memory once it is broken.
 	f.write("ca.pem", []byte("broken"))
 	touch(t, f.path("ca.pem"))
 	_, err = shown(first)
 	pkitest.WantError(t, err, nil, "--trusted-ca-file "+f.path("ca.pem"))
+
 	dial := dialTo(s, "127.0.0.1")
 	ok := tls.Config{Certificates: []tls.Certificate{second}}
 	h := pkitest.Shake(t, dial, &ok)
@@ -242,6 +256,7 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 	f := newFiles(t)
 	good := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
 	bad := f.issue("n2", certificate.Request{Profile: certificate.ProfileClient})
+
 	crl := func(serials ...*big.Int) []byte {
 		list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
 		for _, s := range serials {
@@ -255,6 +270,7 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 		}
 		return der
 	}
+
 	f.write("crl", crl())
 	for _, port := range []string{"client", "peer"} {
 		f.write("crl", crl())
@@ -265,9 +281,11 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 		if port == "peer" {
 			listen = s.PeerServer()
 		}
+
 		if h := pkitest.Shake(t, pkitest.Outsider(bad), listen); h.ServerErr != nil {
 			t.Fatal(h.ServerErr)
 		}
+
 		f.write("crl", crl(bad.Leaf.SerialNumber))
 		touch(t, f.path("crl"))
 		h := pkitest.Shake(t, pkitest.Outsider(bad), listen)
@@ -275,6 +293,7 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 		if h := pkitest.Shake(t, pkitest.Outsider(good), listen); h.ServerErr != nil {
 			t.Fatal(h.ServerErr)
 		}
+
 		if port == "peer" { // where members dial others, too
 			f.issue("dialer", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
 			o := f.side("dialer")
@@ -283,6 +302,7 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 			h := pkitest.Shake(t, dialTo(mustFileTLS(t, filetls.Options{Peer: o}), "127.0.0.1"), listen)
 			pkitest.WantError(t, h.ClientErr, certificate.ErrWrongHolder, "revoked", f.path("crl"))
 		}
+
 		f.write("crl", []byte("broken"))
 		touch(t, f.path("crl"))
 		if h := pkitest.Shake(t, pkitest.Outsider(good), listen); h.ServerErr == nil {
@@ -295,10 +315,12 @@ func TestFileTLS_allowedNames(t *testing.T) {
 	f := newFiles(t)
 	n1 := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"a.example.com"}})
 	n2 := f.issue("n2", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"b.example.org"}})
+
 	cn := f.side("n1")
 	host := f.side("n1")
 	cn.AllowedCNs = []string{"other", "n1"}
 	host.AllowedHostnames = []string{"a.example.com"}
+
 	for _, side := range []filetls.Port{cn, host} {
 		s := mustFileTLS(t, filetls.Options{Peer: side, SkipPeerSANCheck: true})
 		if h := pkitest.Shake(t, pkitest.Outsider(n1), s.PeerServer()); h.ServerErr != nil {
@@ -310,6 +332,7 @@ func TestFileTLS_allowedNames(t *testing.T) {
 		if h := pkitest.Shake(t, dialTo(s, "a.example.com"), s.PeerServer()); h.ClientErr != nil {
 			t.Fatal(h.ClientErr)
 		}
+
 		other := mustFileTLS(t, filetls.Options{Peer: f.side("n2"), SkipPeerSANCheck: true})
 		if h := pkitest.Shake(t, dialTo(s, "b.example.org"), other.PeerServer()); !errors.Is(h.ClientErr, certificate.ErrWrongHolder) {
 			t.Fatalf("dialled: %v", h.ClientErr)
@@ -364,6 +387,7 @@ func TestNewFileTLS_refusals(t *testing.T) {
 	f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"h"}})
 	f.issue("n2", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"h"}})
 	garbage := f.write("garbage", []byte("garbage"))
+
 	for name, c := range map[string]struct {
 		change func(*filetls.Port)
 		words  []string
@@ -384,6 +408,7 @@ func TestNewFileTLS_refusals(t *testing.T) {
 			pkitest.WantError(t, err, nil, c.words...)
 		})
 	}
+
 	_, err := filetls.New(filetls.Options{Client: filetls.Port{CertFile: garbage, KeyFile: garbage}})
 	pkitest.WantError(t, err, nil, "--cert-file, --key-file", garbage)
 }

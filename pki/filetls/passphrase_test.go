@@ -43,12 +43,14 @@ func TestPassphrases_refusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	good := certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("secret word")))
 	locked, err := good.Lock(plain)
 	if err != nil {
 		t.Fatal(err)
 	}
 	block, _ := pem.Decode(locked)
+
 	// Data that ends in the middle of a block of the cipher.
 	var odd struct {
 		Algorithm asn1.RawValue
@@ -62,6 +64,7 @@ func TestPassphrases_refusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		key  []byte
 		file certificate.Passphrases
@@ -85,6 +88,7 @@ func TestPassphrases_refusals(t *testing.T) {
 			}
 		})
 	}
+
 	f.write("n1-key.pem", locked)
 	mustFileTLS(t, filetls.Options{Client: f.side("n1"), Passphrases: good})
 }

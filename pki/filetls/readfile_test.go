@@ -25,6 +25,7 @@ func variants(text []byte) map[string][]byte {
 		utf16le = append(utf16le, byte(u), byte(u>>8))
 		utf16be = append(utf16be, byte(u>>8), byte(u))
 	}
+
 	out := map[string][]byte{
 		"plain":               text,
 		"byte-order mark":     append([]byte("\xef\xbb\xbf"), text...),
@@ -38,6 +39,7 @@ func variants(text []byte) map[string][]byte {
 		"lines as \\n":        bytes.ReplaceAll(text, []byte("\n"), []byte(`\n`)),
 		"no last line end":    bytes.TrimSpace(text),
 	}
+
 	if block, rest := pem.Decode(text); len(bytes.TrimSpace(rest)) == 0 {
 		out["DER"] = block.Bytes
 	}
@@ -48,11 +50,13 @@ func TestFileTLS_formsOfFiles(t *testing.T) {
 	f := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}})
 	user := f.issue("alice", certificate.Request{Profile: certificate.ProfileClient})
+
 	for _, name := range []string{"n1.pem", "n1-key.pem", "ca.pem"} {
 		text, err := os.ReadFile(f.path(name))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for form, content := range variants(text) {
 			f.write(name, content)
 			s, err := filetls.New(filetls.Options{Client: f.side("n1"), Log: zerolog.Nop()})
@@ -63,6 +67,7 @@ func TestFileTLS_formsOfFiles(t *testing.T) {
 			if h := pkitest.Shake(t, pkitest.Outsider(user), s.ClientServer()); h.ServerErr != nil {
 				t.Errorf("%s as %s: %v", name, form, h.ServerErr)
 			}
+
 			files := filetls.ClientFiles{Cert: f.path("n1.pem"), Key: f.path("n1-key.pem"), CACert: f.path("ca.pem")}
 			if _, err := files.Config(); err != nil {
 				t.Errorf("%s as %s for a client: %v", name, form, err)
@@ -94,6 +99,7 @@ func TestFileTLS_remedies(t *testing.T) {
 		}
 		return string(b)
 	}
+
 	cert := read("n1.pem")
 	key := read("n1-key.pem")
 	ca := read("ca.pem")
@@ -102,6 +108,7 @@ func TestFileTLS_remedies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct{ file, content, want string }{
 		"secret as CA":     {"ca.pem", string(secret), "the file is a cluster secret"},
 		"secret as key":    {"n1-key.pem", string(secret), "the file is a cluster secret"},
@@ -118,6 +125,7 @@ func TestFileTLS_remedies(t *testing.T) {
 			was := read(c.file)
 			defer f.write(c.file, []byte(was))
 			path := f.write(c.file, []byte(c.content))
+
 			_, err := filetls.New(filetls.Options{Client: f.side("n1"), Log: zerolog.Nop()})
 			pkitest.WantError(t, err, nil, path, c.want)
 			if err != nil && strings.Contains(err.Error(), "\n") {
@@ -160,10 +168,12 @@ func TestFileTLS_parametersBeforeTheKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	parameters := pem.EncodeToMemory(&pem.Block{Type: "EC PARAMETERS", Bytes: []byte{6, 8, 42, 134, 72, 206, 61, 3, 1, 7}})
 	both := bytes.Join([][]byte{parameters, cert, key}, nil)
 	f.write("n1.pem", both)
 	f.write("n1-key.pem", both)
+
 	mustFileTLS(t, filetls.Options{Client: f.side("n1")})
 	if _, err := certificate.ParseKey(both); err != nil {
 		t.Fatal(err)

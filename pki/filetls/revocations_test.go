@@ -67,8 +67,10 @@ func TestFileTLS_severalRevocationLists(t *testing.T) {
 	bob := g.issue("bob", certificate.Request{Profile: certificate.ProfileClient})
 	carol := g.issue("carol", certificate.Request{Profile: certificate.ProfileClient})
 	f.write("ca.pem", certificate.EncodeCertificates(f.ca.Certificate(), g.ca.Certificate()))
+
 	first := revocationList(t, f.ca, alice.Leaf.SerialNumber)
 	second := revocationList(t, g.ca, bob.Leaf.SerialNumber)
+
 	for name, content := range map[string][]byte{
 		"two lists":         asCRL(first, second),
 		"of version 1":      asCRL(firstVersion(t, first), firstVersion(t, second)),
@@ -82,6 +84,7 @@ func TestFileTLS_severalRevocationLists(t *testing.T) {
 			side := f.side("n1")
 			side.CRLFile = f.path("crl")
 			s := mustFileTLS(t, filetls.Options{Client: side})
+
 			for user, err := range map[string]error{
 				"alice": pkitest.Shake(t, pkitest.Outsider(alice), s.ClientServer()).ServerErr,
 				"bob":   pkitest.Shake(t, pkitest.Outsider(bob), s.ClientServer()).ServerErr,
@@ -107,6 +110,7 @@ func TestRevocations_sameSerial(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, of := range []struct {
 		issuer  *certificate.Authority
 		serial  *big.Int

@@ -37,6 +37,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 	open := func() *filetls.TLS {
 		return mustFileTLS(t, filetls.Options{Client: selfSignedSide(dir), Now: func() time.Time { return now }})
 	}
+
 	shown := func(s *filetls.TLS) []byte {
 		t.Helper()
 		c := pkitest.Outsider()
@@ -45,6 +46,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 		if h.ClientErr != nil {
 			t.Fatal(h.ClientErr)
 		}
+
 		cert := h.Client.PeerCertificates[0]
 		if cert.Subject.CommonName != "" || cert.IsCA || len(cert.IPAddresses) != 1 || len(cert.DNSNames) != 1 {
 			t.Fatalf("%+v", cert.Subject)
@@ -54,12 +56,14 @@ func TestSelfSigned_renewal(t *testing.T) {
 		}
 		return cert.Raw
 	}
+
 	s := open()
 	first := shown(s)
 	now = now.AddDate(0, 10, 0)
 	if !bytes.Equal(shown(s), first) || !bytes.Equal(shown(open()), first) {
 		t.Fatal("another certificate without need")
 	}
+
 	now = now.AddDate(0, 1, 20)
 	second := shown(s)
 	if bytes.Equal(second, first) {
@@ -68,6 +72,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 	if !bytes.Equal(shown(open()), second) {
 		t.Fatal("the new certificate is not stored")
 	}
+
 	now = now.AddDate(5, 0, 0) // stopped for years
 	shown(open())
 }
@@ -86,6 +91,7 @@ func TestSelfSigned_whatIsThere(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	show := func() tls.ConnectionState {
 		t.Helper()
 		h := pkitest.Shake(t, pkitest.Outsider(), mustFileTLS(t, filetls.Options{Client: selfSignedSide(dir)}).ClientServer())
@@ -94,9 +100,11 @@ func TestSelfSigned_whatIsThere(t *testing.T) {
 		}
 		return h.Client
 	}
+
 	if !show().PeerCertificates[0].Equal(was.Leaf) {
 		t.Fatal("replaced")
 	}
+
 	for _, name := range []string{"cert.pem", "key.pem"} {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
@@ -105,6 +113,7 @@ func TestSelfSigned_whatIsThere(t *testing.T) {
 			t.Fatal("served without " + name)
 		}
 	}
+
 	if err := os.WriteFile(filepath.Join(dir, "x"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -73,6 +73,7 @@ func TestInventory_indexMatchesScan(t *testing.T) {
 			if err := v.checkQuotas(r, s.now); (err == nil) != allowedByScan(v, r, s.now) {
 				t.Fatalf("after step %d (%s), a scan contradicts the result %v for %v", n, result, err, r)
 			}
+
 			if n%100 != 99 {
 				continue
 			}
@@ -93,6 +94,7 @@ func TestSameRevocations_matchesRevocations(t *testing.T) {
 	f := openAtLevel(t, trimLevel)
 	s := newScript(1)
 	same := 0
+
 	for n := range 1500 {
 		before := f.l.View()
 		s.step(f)
@@ -100,12 +102,14 @@ func TestSameRevocations_matchesRevocations(t *testing.T) {
 		if after == before || !after.SameRevocations(before) {
 			continue
 		}
+
 		same++
 		hadUsers, hadSerials := before.Revocations()
 		if users, serials := after.Revocations(); !slices.Equal(users, hadUsers) || !maps.Equal(serials, hadSerials) {
 			t.Fatalf("step %d has changed the revocations", n)
 		}
 	}
+
 	if generations := len(f.l.View().Generations()); same < 100 || generations < 2 {
 		t.Errorf("the script had only %d changes with the same revocations, and %d CAs", same, generations)
 	}

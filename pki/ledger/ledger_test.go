@@ -106,12 +106,14 @@ func TestLedger_firstGenerationWins(t *testing.T) {
 	if _, ok := f.l.View().Generation(); ok {
 		t.Fatal("an empty ledger has a generation")
 	}
+
 	if !f.apply(Create(generation(1, "first"))) {
 		t.Fatal("the first generation changed nothing")
 	}
 	if f.apply(Create(generation(1, "second"))) {
 		t.Fatal("a second generation 1 changed something in the same batch")
 	}
+
 	v := f.commit()
 	if f.apply(Create(generation(1, "third"))) {
 		t.Fatal("a second generation 1 changed something in a later batch")
@@ -119,6 +121,7 @@ func TestLedger_firstGenerationWins(t *testing.T) {
 	if after, c := f.l.Freeze(); after != v || c != nil {
 		t.Fatal("a batch without effect has changes")
 	}
+
 	if g, ok := v.Generation(); !ok || string(g.GetPeerCa()) != "first" {
 		t.Fatalf("running generation %v", g)
 	}
@@ -129,18 +132,22 @@ func TestLedger_certifyKeepsLatest(t *testing.T) {
 	f.apply(Create(generation(1, "x")))
 	f.apply(Certify(member(7, "a"), []*pb.Issued{issued(1, 9000)}, 1000))
 	v1 := f.commit()
+
 	if f.apply(Certify(member(7, "a"), []*pb.Issued{issued(1, 9000)}, 1000)) {
 		t.Fatal("the same certificate again changed something")
 	}
+
 	f.apply(Certify(member(7, "b"), []*pb.Issued{issued(2, 9000)}, 1000))
 	f.apply(Certify(member(3, "c"), nil, 1000))
 	v2 := f.commit()
+
 	if m, _ := v1.Certified(7); string(m.GetSerial()) != "a" || len(v1.Issued()) != 1 {
 		t.Fatal("a frozen view changed")
 	}
 	if _, ok := v1.Certified(3); ok {
 		t.Fatal("a frozen view has a later member")
 	}
+
 	if m, ok := v2.Certified(7); !ok || string(m.GetSerial()) != "b" {
 		t.Fatalf("latest certificate %v", m)
 	}
@@ -177,6 +184,7 @@ func TestLedger_refusals(t *testing.T) {
 	f.apply(Create(generation(1, "x")))
 	f.apply(Certify(member(7, "a"), nil, 1000))
 	before := f.commit()
+
 	without := func(change func(*pb.Generation)) *pb.Generation {
 		g := generation(1, "x")
 		change(g)
@@ -187,12 +195,14 @@ func TestLedger_refusals(t *testing.T) {
 		f(i)
 		return []*pb.Issued{i}
 	}
+
 	noID := member(0, "a")
 	noSerial := member(1, "")
 	noEnd := member(1, "a")
 	future := member(1, "a")
 	noEnd.NotAfter = 0
 	future.Generation = 2
+
 	for name, make := range map[string]func() ([]byte, error){
 		"generation 0":  func() ([]byte, error) { return Create(generation(0, "x")) },
 		"generation 2":  func() ([]byte, error) { return Create(generation(2, "x")) },
@@ -223,6 +233,7 @@ func TestLedger_refusals(t *testing.T) {
 			t.Errorf("%s: changed %v, error %v; want ErrRejected", name, changed, err)
 		}
 	}
+
 	if after := f.commit(); after != before {
 		t.Fatal("refused commands changed the state")
 	}
@@ -239,6 +250,7 @@ func TestLedger_fullInventory(t *testing.T) {
 		}
 		f.apply(Record(list, 1000))
 	}
+
 	cmd, _ := Record([]*pb.Issued{issued(-1, 2000)}, 1000)
 	if _, err := f.l.Apply(cmd); !errors.Is(err, ErrRejected) {
 		t.Fatalf("beyond the bound: %v", err)
@@ -246,6 +258,7 @@ func TestLedger_fullInventory(t *testing.T) {
 	if !f.apply(Certify(member(7, "a"), []*pb.Issued{issued(-1, 9_000_000)}, 1000)) {
 		t.Fatal("a full inventory stopped a member's renewal")
 	}
+
 	f.apply(Record([]*pb.Issued{issued(-2, 9_000_000)}, 3000+grace))
 	if n := len(f.commit().Issued()); n != 2 {
 		t.Fatalf("%d records after all expired, want 2", n)
@@ -258,6 +271,7 @@ func TestLedger_unknownCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	extra := protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1)
 	inner := generation(1, "x")
 	inner.ProtoReflect().SetUnknown(extra)
@@ -266,6 +280,7 @@ func TestLedger_unknownCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	later := protowire.AppendBytes(protowire.AppendTag(nil, 15, protowire.BytesType), []byte("new"))
+
 	for name, cmd := range map[string][]byte{
 		"empty": nil, "garbage": []byte("\xff\xff garbage"), "later kind": later,
 		"later field": append(valid, extra...), "later field inside": nested, "cut": valid[:len(valid)-1],
@@ -274,6 +289,7 @@ func TestLedger_unknownCommand(t *testing.T) {
 			t.Errorf("%s: changed %v, error %v; want ErrUnknownCommand", name, changed, err)
 		}
 	}
+
 	if _, c := f.l.Freeze(); c != nil {
 		t.Fatal("unknown commands changed the state")
 	}
@@ -288,6 +304,7 @@ func TestLedger_batchSizesAgree(t *testing.T) {
 		}
 		cmds = append(cmds, cmd)
 	}
+
 	add(Create(generation(1, "x")))
 	for n := range 300 {
 		now := int64(1000 + n*1000)
@@ -295,6 +312,7 @@ func TestLedger_batchSizesAgree(t *testing.T) {
 		add(Certify(member(uint64(n%5+1), fmt.Sprint(n)), []*pb.Issued{issued(1000+n, now+50)}, now))
 		add(Revoke(&pb.Revoke{User: fmt.Sprintf("user-%d", n%70)}, now))
 	}
+
 	var first *View
 	for _, size := range []int{1, 7, 1000} {
 		f := open(t)
@@ -304,6 +322,7 @@ func TestLedger_batchSizesAgree(t *testing.T) {
 				f.commit()
 			}
 		}
+
 		v := f.commit()
 		if first == nil {
 			first = v
@@ -311,6 +330,7 @@ func TestLedger_batchSizesAgree(t *testing.T) {
 			t.Fatalf("batches of %d give another state than batches of 1", size)
 		}
 	}
+
 	if len(first.Issued()) >= 370 || len(first.Issued()) == 0 {
 		t.Fatalf("the scenario dropped nothing, or all: %d", len(first.Issued()))
 	}
@@ -324,6 +344,7 @@ func TestOpen_damaged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, p := range map[string]struct{ bucket, key, value []byte }{
 		"garbage":        {bucketGenerations, number(1), []byte("\xff")},
 		"wrong key":      {bucketMembers, number(8), good},
@@ -368,12 +389,14 @@ func FuzzApply(tf *testing.F) {
 	for _, seed := range [][]byte{nil, create, certify, login, []byte("\x08\x96\x01")} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, cmd []byte) {
 		l := &Ledger{view: &View{}}
 		if _, err := l.Apply(create); err != nil {
 			t.Fatal(err)
 		}
 		l.putRule(rule.GetName(), rule)
+
 		changed, err := l.Apply(cmd)
 		if err != nil && !errors.Is(err, ErrRejected) && (changed || !errors.Is(err, ErrUnknownCommand)) {
 			t.Fatalf("changed %v, error %v", changed, err)

@@ -146,11 +146,13 @@ func TestChangeLoginRule_removalRevokes(t *testing.T) {
 			f.login("app", "a/1")
 			f.login("db", "db/1")
 			before := f.commit()
+
 			remove(f)
 			if v := f.wantValid("db/1"); len(v.LoginRules()) != 1 || v.LoginRule("db") == nil || len(before.LoginRules()) != 2 {
 				t.Errorf("rules %v, and %v before", v.LoginRules(), before.LoginRules())
 			}
 			wantRejected(t, f.tryLogin(ruleOf("app", 1), "late/1", 1000), "changed or removed")
+
 			f.change(&pb.LoginRuleChange{Set: ruleOf("app", 1)})
 			f.login("app", "b/1") // a revoked certificate does not count toward the limit
 			f.wantValid("b/1", "db/1")
@@ -264,6 +266,7 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 	random := rand.New(rand.NewPCG(1, 2))
 	newest := map[string]*pb.Issued{} // by caller: the certificates that must be valid until they expire
 	var withdrawn []string
+
 	withdraw := func(rule string) {
 		for caller, i := range newest {
 			if i.GetLogin().GetRule() == rule {
@@ -272,6 +275,7 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 			}
 		}
 	}
+
 	for step := range 600 {
 		now := int64(1000 + 200*step)
 		name := fmt.Sprint("r", random.IntN(2))
@@ -295,6 +299,7 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 				newest[caller] = loginRecord(rule, serial, now)
 			}
 		}
+
 		valid := validSerials(f.l.current())
 		for _, i := range newest {
 			if i.GetNotAfter() >= now && !slices.Contains(valid, string(i.GetSerial())) {
@@ -309,6 +314,7 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 				t.Fatalf("step %d: above the limit: %v", step, s)
 			}
 		}
+
 		if step%commitEvery == 0 {
 			f.commit()
 			f.l = f.load()
@@ -351,6 +357,7 @@ func TestReplace_keepsChangesOfRules(t *testing.T) {
 			earlier := openWithRules(t, ruleOf("app", 3), ruleOf("app", 2))
 			later := openWithRules(t, ruleOf("app", 3), ruleOf("app", 2))
 			c.change(later)
+
 			if err := replaceWith(later, earlier); err == nil || !strings.Contains(err.Error(), "lacks the revocation of "+c.lacks) {
 				t.Fatalf("replacing with an earlier ledger: %v", err)
 			}

@@ -23,14 +23,17 @@ func TestReplace_keepsRevocations(t *testing.T) {
 			later.apply(Revoke(revocation, 1000))
 			earlier.commit()
 			later.commit()
+
 			replace := func(restored, from *fixture) error {
 				return from.db.View(func(newer *bbolt.Tx) error {
 					return restored.db.Update(func(tx *bbolt.Tx) error { return Replace(tx, newer, 2000) })
 				})
 			}
+
 			if err := replace(later, earlier); err == nil || !strings.Contains(err.Error(), "lacks the revocation of "+name) {
 				t.Fatalf("replacing with an earlier ledger: %v", err)
 			}
+
 			if err := replace(earlier, later); err != nil {
 				t.Fatal(err)
 			}

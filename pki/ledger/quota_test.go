@@ -32,17 +32,21 @@ func TestQuota_countsWhatStands(t *testing.T) {
 	ask := func(serial string, now int64) ([]byte, error) {
 		return RecordWithin([]*pb.Issued{asked("ci", "app-1", serial, 9000)}, apps, 0, now)
 	}
+
 	f.apply(Record([]*pb.Issued{asked("other", "app-1", "o", 9000), asked("ci", "db", "d", 9000), asked("ci", "app-2", "soon", 2000)}, 1000))
 	f.apply(ask("a", 1000))
 	cmd, err := ask("b", 1000)
 	f.rejected(cmd, err, `"ci" had 2 client certificates for app-* issued that have not ended, and its right is for 2`)
+
 	f.commit()
 	if f.l.View().Record([]byte("b")) != nil {
 		t.Fatal("what was refused is in the inventory")
 	}
+
 	f.apply(ask("b", 2000)) // one has ended
 	cmd, err = ask("c", 2000)
 	f.rejected(cmd, err, "its right is for 2")
+
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a"), NotAfter: 9000}}, 2000))
 	f.apply(ask("c", 2000))
 	f.commit()

@@ -63,6 +63,7 @@ func (s *script) command(v *View) ([]byte, error) {
 		i.Sha256 = make([]byte, sha256.Size)
 		return RecordLogin(i, v.LoginRule("web"), s.now)
 	}
+
 	r := s.request(v)
 	return RecordWithin(r.GetIssued(), r.GetWithin(), r.GetMost(), s.now)
 }

@@ -18,9 +18,11 @@ func TestRevoke_oneCertificate(t *testing.T) {
 	f.apply(Create(generation(1, "x")))
 	f.apply(Record([]*pb.Issued{of("alice", "a1"), of("alice", "a2")}, 1000))
 	before := f.commit()
+
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a1"), NotAfter: 9000}}, 1000))
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("offline"), NotAfter: 9000}}, 1000))
 	v := f.commit()
+
 	for serial, want := range map[string]Status{"a1": Revoked, "a2": Valid, "offline": Revoked, "other": Valid} {
 		if got := v.Status([]byte(serial), "alice"); got != want {
 			t.Errorf("%s: standing %v, want %v", serial, got, want)
@@ -29,6 +31,7 @@ func TestRevoke_oneCertificate(t *testing.T) {
 	if before.Status([]byte("a1"), "alice") != Valid {
 		t.Error("a frozen view changed")
 	}
+
 	if f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a1"), NotAfter: 9000}}, 2000)) {
 		t.Error("a second revocation changed something")
 	}
@@ -88,12 +91,14 @@ func TestDisown_deletedUser(t *testing.T) {
 	if f.l.DeleteUser("alice") {
 		t.Fatal("a cluster without CAs noted something")
 	}
+
 	f.apply(Create(generation(1, "x")))
 	f.apply(Record([]*pb.Issued{of("alice", "a1"), of("alice", "a2")}, 1000))
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a1"), NotAfter: 9000}}, 1000))
 	if !f.l.DeleteUser("alice") {
 		t.Fatal("nothing changed")
 	}
+
 	f.apply(Record([]*pb.Issued{of("alice", "a3")}, 1000))
 	v := f.commit()
 	for serial, want := range map[string]Status{"a1": Revoked, "a2": UserDeleted, "a3": Valid, "in no inventory": UserDeleted} {
@@ -101,6 +106,7 @@ func TestDisown_deletedUser(t *testing.T) {
 			t.Errorf("%s: standing %v, want %v", serial, got, want)
 		}
 	}
+
 	f.apply(Revoke(&pb.Revoke{User: "alice"}, 2000))
 	if v := f.commit(); v.Status([]byte("a2"), "alice") != Revoked || v.Status([]byte("in no inventory"), "alice") != Revoked {
 		t.Error("certificates without a name cannot be revoked")
@@ -125,6 +131,7 @@ func TestRevoke_refusals(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	before := f.commit()
+
 	for name, r := range map[string]*pb.Revoke{
 		"nothing":   {},
 		"two":       {User: "alice", Member: 7},
@@ -141,6 +148,7 @@ func TestRevoke_refusals(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if f.commit() != before {
 		t.Error("a refused command changed the state")
 	}
@@ -150,6 +158,7 @@ func TestDisown_oldestMakesRoom(t *testing.T) {
 	t.Parallel()
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
+
 	for n := range maxNoted {
 		d := f.l.openDraft()
 		copyOnce(&d.noted, &f.l.owned.noted)
@@ -163,6 +172,7 @@ func TestDisown_oldestMakesRoom(t *testing.T) {
 			}
 		}
 	}
+
 	f.l.DeleteUser("one more")
 	v := f.commit()
 	if v.Status([]byte("x"), "one more") != UserDeleted || v.Status([]byte("x"), "1") != UserDeleted || v.noted["0"] != nil {

@@ -16,6 +16,7 @@ func TestRecordLogin_sameWithoutTally(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	now := int64(1000)
 	quick := 0
+
 	for n := range 1000 {
 		rule := rules[min(random.IntN(5), 1)]
 		serial := fmt.Sprint(random.IntN(8), "/", n)
@@ -27,9 +28,11 @@ func TestRecordLogin_sameWithoutTally(t *testing.T) {
 				f.l.revokeLogins(rule.GetName(), now)
 			}
 		}
+
 		if all := with.l.current().droppable(rule.GetName(), now); all.newest > 0 && all.valid == nil && all.expired == nil {
 			quick++
 		}
+
 		without.l.openDraft().tally = nil
 		errWith := with.tryLogin(rule, serial, now)
 		errWithout := without.tryLogin(rule, serial, now)
@@ -37,6 +40,7 @@ func TestRecordLogin_sameWithoutTally(t *testing.T) {
 			t.Fatalf("login %d gives different states, and the errors %v and %v", n, errWith, errWithout)
 		}
 	}
+
 	if quick < 300 {
 		t.Errorf("only %d logins did not read the inventory", quick)
 	}

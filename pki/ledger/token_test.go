@@ -43,11 +43,13 @@ func TestToken_oneKey(t *testing.T) {
 		t.Error("a token that was proposed twice changed something")
 	}
 	f.commit()
+
 	f.refused(ErrTokenEarly)(UseToken(useBy(token, 7), 1000-clockSlack-1))
 	f.apply(UseToken(useBy(token, 7), 1500))
 	if f.apply(UseToken(useBy(token, 7), 1600)) {
 		t.Error("the same key changed something")
 	}
+
 	f.refused(ErrTokenUsed)(UseToken(useBy(token, 8), 1600))
 	f.refused(ErrTokenExpired)(UseToken(useBy(token, 7), 2800))
 	f.refused(ErrTokenUnknown)(UseToken(useBy(tokenFor("alice", 2), 7), 1600))
@@ -66,14 +68,17 @@ func TestToken_revoked(t *testing.T) {
 	for _, token := range []*pb.JoinToken{byID, ofUser, ofDeleted, other} {
 		f.apply(CreateToken(token, 1000))
 	}
+
 	f.apply(RevokeToken(byID.GetId(), 1100))
 	if f.apply(RevokeToken(byID.GetId(), 1200)) {
 		t.Error("a second revocation changed something")
 	}
 	f.refused(ErrTokenUnknown)(RevokeToken([]byte("none"), 1100))
+
 	f.apply(Revoke(&pb.Revoke{User: "bob"}, 1100))
 	f.l.DeleteUser("carol")
 	f.commit()
+
 	for _, token := range []*pb.JoinToken{byID, ofUser, ofDeleted} {
 		f.refused(ErrTokenRevoked)(UseToken(useBy(token, 7), 1200))
 	}
@@ -135,6 +140,7 @@ func TestToken_malformed(t *testing.T) {
 	f := open(t)
 	f.refused(ErrRejected)(CreateToken(tokenFor("alice", 1), 1000)) // no CAs yet
 	f.apply(Create(generation(1, "x")))
+
 	for name, change := range map[string]func(*pb.JoinToken){
 		"another id":       func(t *pb.JoinToken) { t.Id = []byte("12345678") },
 		"short key":        func(t *pb.JoinToken) { t.Key = t.GetKey()[1:]; t.Id = TokenID(t.GetKey()) },
@@ -160,6 +166,7 @@ func TestToken_malformed(t *testing.T) {
 			t.Errorf("%s: changed %v, error %v", name, changed, err)
 		}
 	}
+
 	f.refused(ErrRejected)(UseToken(&pb.JoinTokenUse{Key: []byte("short")}, 1000))
 	f.refused(ErrRejected)(CreateToken(tokenFor("alice", 1), 0))
 }
@@ -171,15 +178,18 @@ func TestToken_usableForAMember(t *testing.T) {
 	token.Member = 4
 	token.Name = "m4"
 	token.PeerUrls = []string{"https://m4:2380"}
+
 	f.apply(CreateToken(token, 1000))
 	f.apply(CreateToken(tokenFor("alice", 2), 1000))
 	if v := f.commit(); !v.HasUsableToken(4, 1100) || v.HasUsableToken(4, 2800) || v.HasUsableToken(5, 1100) || v.HasUsableToken(0, 1100) {
 		t.Error("the token must be usable for its member only, until it expires")
 	}
+
 	f.apply(RevokeToken(token.GetId(), 1100))
 	if f.commit().HasUsableToken(4, 1100) {
 		t.Error("a revoked token is usable")
 	}
+
 	if v := (*View)(nil); v.HasUsableToken(4, 1100) || v.KeyEvicted("age1") {
 		t.Error("a nil view has records")
 	}

@@ -45,6 +45,7 @@ func TestTrim_shortCertificatesStopNobody(t *testing.T) {
 	f := openAtLevel(t, trimLevel)
 	f.fill("quiet", 1, 900)
 	f.fill("app", 1, 90_000)
+
 	for now := int64(1000); now < 2400; now += 100 {
 		f.fill("app", 5000, now+60)
 		f.mustRenew("app", now)
@@ -52,6 +53,7 @@ func TestTrim_shortCertificatesStopNobody(t *testing.T) {
 			t.Fatalf("%d records at %d", n, now)
 		}
 	}
+
 	f.login("web", "pod/1")
 	f.mustRenew("other", 2400)
 	for _, serial := range []string{"quiet/900/0", "app/90000/0", "app/2360/0"} {
@@ -86,9 +88,11 @@ func TestTrim_revokedStaysRevoked(t *testing.T) {
 	f := openAtLevel(t, trimLevel)
 	f.fill("app", 2, 1100)
 	f.fill("app", trimFrom, 1200)
+
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("app/1100/0"), NotAfter: 1100}}, 1000))
 	f.l.DeleteUser("app")
 	f.mustRenew("other", 2000)
+
 	v := f.l.current()
 	for serial, want := range map[string]Status{"app/1100/0": Revoked, "app/1100/1": UserDeleted} {
 		if got := v.Status([]byte(serial), "app"); got != want || v.Record([]byte(serial)) != nil {
@@ -98,6 +102,7 @@ func TestTrim_revokedStaysRevoked(t *testing.T) {
 	if len(v.revoked) > v.issued.len() {
 		t.Errorf("%d revocations for %d records", len(v.revoked), v.issued.len())
 	}
+
 	f.apply(Revoke(&pb.Revoke{User: "app"}, 1000))
 	if got := f.l.current().Status([]byte("app/1100/1"), "app"); got != Revoked {
 		t.Errorf("a dropped certificate has status %d after its user was revoked", got)
@@ -109,6 +114,7 @@ func TestTrim_keepsLineage(t *testing.T) {
 	t.Parallel()
 	stolen := &pb.Host{Member: 7}
 	other := &pb.Host{Member: 8}
+
 	flood := func() *fixture {
 		f := openAtLevel(t, trimLevel)
 		var parent []byte
@@ -124,11 +130,13 @@ func TestTrim_keepsLineage(t *testing.T) {
 			parent = i.GetSerial()
 		}
 		f.commit()
+
 		f.fill("ci", trimFrom/2, 900)
 		f.fill("app", trimFrom/2, 900)
 		f.mustRenew("app", 1000)
 		return f
 	}
+
 	v := flood().commit()
 	if parent := v.Record([]byte("valid")).GetOrigin().GetParent(); string(parent) != "obtained" {
 		t.Errorf("the parent is %q", parent)
@@ -136,6 +144,7 @@ func TestTrim_keepsLineage(t *testing.T) {
 	if v.Exposed(&pb.Eviction{Host: stolen})["valid"] != FromHost {
 		t.Error("an eviction spares the certificate")
 	}
+
 	if flood().l.current().Digest() != v.Digest() {
 		t.Error("the same commands have different results")
 	}

@@ -27,11 +27,13 @@ func TestTrust_replacesCAs(t *testing.T) {
 	f.apply(Create(generation(1, "g")))
 	f.apply(Certify(member(7, "a"), nil, 1000))
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(1), Admission: &pb.Admission{Ca: []byte("ca")}}, 1000))
+
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(2), Generation: next(2)}, 2000))
 	trust := f.commit().Trust()
 	if g := trust.GetGenerations(); len(g) != 2 || g[0].GetSealedPeerKey() != nil || g[0].GetRetired() != 0 || string(trust.GetAdmission().GetCa()) != "ca" {
 		t.Fatalf("after new CAs: %v", trust)
 	}
+
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(3), Retire: 1}, 3000))
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(4), Generation: next(3), Distrust: true, Evict: 7, Admission: &pb.Admission{Since: 4000}}, 4000))
 	view := f.commit()
@@ -39,6 +41,7 @@ func TestTrust_replacesCAs(t *testing.T) {
 	if g[0].GetRetired() != 3000 || g[0].GetDistrusted() != 4000 || g[1].GetRetired() != 0 || g[1].GetDistrusted() != 4000 || g[2].GetDistrusted() != 0 {
 		t.Fatalf("after an eviction: %v", g)
 	}
+
 	// It cannot take its place again while it is still connected.
 	cmd, err := Certify(member(7, "b"), nil, 5000)
 	if err != nil {
@@ -47,6 +50,7 @@ func TestTrust_replacesCAs(t *testing.T) {
 	if _, err := f.l.Apply(cmd); !errors.Is(err, ErrRejected) {
 		t.Errorf("a member that was thrown out is certified: %v", err)
 	}
+
 	if m, _ := view.Certified(7); !m.GetEvicted() || view.Trust().GetAdmission().GetCa() != nil || view.Trust().GetVault().GetNumber() != 4 {
 		t.Fatalf("member %v, trust %v", m, view.Trust())
 	}
@@ -69,10 +73,12 @@ func TestTrust_refusals(t *testing.T) {
 			t.Fatalf("%v changed the ledger", c)
 		}
 	}
+
 	refused(&pb.ChangeTrust{Vault: vaultOf(1), Admission: admission}, ErrRejected) // no CAs
 	f.apply(Create(generation(1, "g")))
 	refused(&pb.ChangeTrust{Vault: vaultOf(1)}, ErrRejected)
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(1), Admission: admission}, 1000))
+
 	refused(&pb.ChangeTrust{Vault: vaultOf(1)}, ErrConflict)
 	refused(&pb.ChangeTrust{Vault: vaultOf(3)}, ErrConflict)
 	refused(&pb.ChangeTrust{Vault: &pb.Vault{Number: 2, Sealed: []byte("x")}}, ErrRejected)
@@ -80,9 +86,11 @@ func TestTrust_refusals(t *testing.T) {
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Distrust: true}, ErrRejected)
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: next(3)}, ErrRejected)
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: generation(2, "g")}, ErrRejected)
+
 	other := next(2)
 	other.TrustDomain = "other"
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: other}, ErrRejected)
+
 	for _, above := range [][][]byte{make([][]byte, 1), {make([]byte, maxBlob+1)}, slices.Repeat([][]byte{[]byte("ca")}, MaxIssuers+1)} {
 		long := next(2)
 		long.ClientCaIssuers = above

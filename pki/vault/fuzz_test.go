@@ -27,13 +27,16 @@ func FuzzLoadHostKey(tf *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	const good = "# A key.\n" + patternKey + "\n#distrusted d 2\n#distrusted-key d 2 ab\n#replaced-key d 0 cd\n"
 	f.Add([]byte(good))
 	f.Add(append([]byte("\xff\xfe"), textfile.Addition([]byte("\xff\xfe"), good)...)) // UTF-16
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		k, err := vault.LoadHostKey(path)
 		recovery, errRecovery := vault.LoadRecoveryKey(path)
 		if failed := errors.Join(err, errRecovery); failed != nil {
@@ -45,6 +48,7 @@ func FuzzLoadHostKey(tf *testing.F) {
 		if want := id.Recipient().String(); k.Recipient() != want || recovery.Recipient() != want {
 			t.Errorf("accepted as %v and %v", k, recovery)
 		}
+
 		if err := k.DistrustKeys("d", 3, []byte("id")); err != nil {
 			t.Fatal(err)
 		}

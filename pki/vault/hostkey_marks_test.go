@@ -17,6 +17,7 @@ func TestHostKey_marks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	step := func(err error, unidentified uint64, want map[string]string) {
 		t.Helper()
 		if err != nil {
@@ -26,6 +27,7 @@ func TestHostKey_marks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, key := range []*vault.HostKey{k, loaded} {
 			if got := key.Unidentified(domain); got != unidentified {
 				t.Errorf("unidentified up to generation %d, want %d", got, unidentified)
@@ -41,6 +43,7 @@ func TestHostKey_marks(t *testing.T) {
 			}
 		}
 	}
+
 	step(k.MarkReplaced(domain, []byte("secret 1")), 0, map[string]string{"secret 1": "replaced", "secret 2": ""})
 	step(k.Distrust(domain, 2), 2, map[string]string{"ca 2": ""})
 	step(k.DistrustKeys(domain, 2, []byte("ca 2")), 0, map[string]string{"ca 2": "distrusted", "secret 1": "distrusted"})

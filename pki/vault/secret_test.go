@@ -29,10 +29,12 @@ func TestSecret_roundTrip(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("mode %v, %v", info.Mode(), err)
 	}
+
 	got, err := vault.LoadSecret(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	written, err := s.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -44,6 +46,7 @@ func TestSecret_roundTrip(t *testing.T) {
 	if got.TrustDomain() != s.TrustDomain() || !strings.HasSuffix(s.TrustDomain(), ".internal") || !bytes.Equal(read, written) || !got.Admission().Certificate().Equal(s.Admission().Certificate()) {
 		t.Fatal("another secret came back")
 	}
+
 	sealed, err := s.Seal("x", []byte("plain"))
 	if err != nil {
 		t.Fatal(err)
@@ -51,6 +54,7 @@ func TestSecret_roundTrip(t *testing.T) {
 	if plain, err := got.Unseal("x", sealed); err != nil || string(plain) != "plain" {
 		t.Fatalf("unsealed %q, %v", plain, err)
 	}
+
 	pkitest.Strict(t, "any", s.Admission().Certificate(), s.Admission().Certificate())
 }
 
@@ -79,6 +83,7 @@ func TestLoadSecret_permissions(t *testing.T) {
 	if err := pkitest.NewSecret(t).Write(path); err != nil {
 		t.Fatal(err)
 	}
+
 	for mode, ok := range map[fs.FileMode]bool{
 		0o600: true, 0o400: true, 0o640: true, 0o440: true,
 		0o644: false, 0o604: false, 0o602: false, 0o666: false, 0o601: false,
@@ -94,6 +99,7 @@ func TestLoadSecret_permissions(t *testing.T) {
 			pkitest.WantError(t, err, vault.ErrSecretFile, "--cluster-secret-file "+path, "chmod 600 "+path, fmt.Sprintf("%04o", mode))
 		}
 	}
+
 	// A link is judged by the file, as Kubernetes mounts secrets.
 	if err := os.Chmod(path, 0o600); err != nil {
 		t.Fatal(err)
@@ -132,10 +138,12 @@ func TestParseSecret_malformed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := string(good)
 	cert := s[strings.Index(s, "-----BEGIN CERT"):strings.Index(s, "-----BEGIN PRIVATE")]
 	otherCert := string(other)[strings.Index(string(other), "-----BEGIN CERT"):strings.Index(string(other), "-----BEGIN PRIVATE")]
 	leaf := certificate.EncodeCertificates(pkitest.Issue(t, pkitest.NewCA(t, certificate.AuthorityOptions{}), certificate.Request{Profile: certificate.ProfileClient, CN: "x"}).Leaf)
+
 	for name, c := range map[string]struct{ text, word string }{
 		"empty":         {"", "not a cluster secret"},
 		"text":          {"hello\n", "not a cluster secret"},
@@ -193,12 +201,14 @@ func TestSeal_contextAndDamage(t *testing.T) {
 	if bytes.Equal(a, b) || bytes.Contains(a, []byte("plain")) {
 		t.Fatal("sealing is not random, or hides nothing")
 	}
+
 	if _, err := s.Unseal("two", a); !errors.Is(err, vault.ErrUnseal) {
 		t.Fatalf("opened for another purpose: %v", err)
 	}
 	if _, err := other.Unseal("one", a); !errors.Is(err, vault.ErrUnseal) {
 		t.Fatalf("opened with another secret: %v", err)
 	}
+
 	for i := range a {
 		bad := bytes.Clone(a)
 		bad[i] ^= 1
@@ -216,6 +226,7 @@ func TestParseSecret_mutated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	chance := rand.New(rand.NewPCG(1, 2))
 	refused := 0
 	for range 5000 {
@@ -233,6 +244,7 @@ func TestParseSecret_mutated(t *testing.T) {
 				text = text[:max(i, 1)]
 			}
 		}
+
 		s, err := vault.ParseSecret(text)
 		if err != nil {
 			refused++
@@ -245,6 +257,7 @@ func TestParseSecret_mutated(t *testing.T) {
 			t.Fatal("another secret was read from a damaged file")
 		}
 	}
+
 	// Changes in the comment are allowed.
 	if refused < 3000 {
 		t.Fatalf("only %d of 5000 damaged files were refused", refused)
@@ -257,10 +270,12 @@ func FuzzParseSecret(tf *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(good)
 	f.Add([]byte(nil))
 	f.Add([]byte("-----BEGIN CONCLAVE CLUSTER SECRET-----\nVersion: 1\n\nAAAA\n-----END CONCLAVE CLUSTER SECRET-----\n"))
 	f.Add(bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")))
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		s, err := vault.ParseSecret(text)
 		if err != nil {
@@ -269,6 +284,7 @@ func FuzzParseSecret(tf *testing.F) {
 			}
 			return
 		}
+
 		again, err := s.Encode()
 		if err != nil {
 			t.Fatal(err)

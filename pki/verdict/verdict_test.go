@@ -24,6 +24,7 @@ func TestJudge_files(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		text         []byte
 		after        time.Duration
@@ -57,6 +58,7 @@ func TestJudge_files(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := verdict.Verify(alice, verdict.Evidence{Now: pkitest.Start, CAs: []byte("no CA")}); err == nil || !strings.HasPrefix(err.Error(), "--cacert: ") {
 		t.Errorf("without a CA: %v", err)
 	}

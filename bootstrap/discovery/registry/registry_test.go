@@ -185,6 +185,7 @@ func TestRegistry_full(t *testing.T) {
 			t.Fatalf("answer %v, want %v", err, want)
 		}
 	}
+
 	for i := range maxTokens {
 		cmd, err := SetSize(fmt.Sprint("t", i), 3, 1000, 1)
 		apply(nil, cmd, err)
@@ -193,11 +194,13 @@ func TestRegistry_full(t *testing.T) {
 		cmd, err := Register(token, "1", "m1=http://127.0.0.1:1", 1)
 		apply(nil, cmd, err)
 	}
+
 	use("t0")
 	v := f.setSize(nil, "one more", 3)
 	if _, ok := v.Token("t0", 1); !ok || len(v.Tokens()) != maxTokens {
 		t.Errorf("%d tokens, used one there: %t", len(v.Tokens()), ok)
 	}
+
 	for _, token := range v.Tokens() {
 		if len(token.GetMembers()) == 0 {
 			use(token.GetPath())

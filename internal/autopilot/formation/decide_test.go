@@ -101,9 +101,11 @@ func TestRecord_survivesRestarts(t *testing.T) {
 		}
 		return r.Resume(instance, own.Name, own.PeerURLs)
 	}
+
 	r := restart(own.Instance)
 	second := own
 	second.Round = 1
+
 	for _, step := range []struct {
 		decision Decision
 		changed  bool
@@ -124,6 +126,7 @@ func TestRecord_survivesRestarts(t *testing.T) {
 			t.Fatalf("after %+v: changed %t, record %+v", step.decision, changed, r)
 		}
 	}
+
 	for _, file := range []string{path, durable.CopyPath(path)} {
 		if err := os.Truncate(file, 20); err != nil {
 			t.Fatal(err)

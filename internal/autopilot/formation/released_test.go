@@ -56,6 +56,7 @@ func releasedComplete(self Status, hosts []Status) Decision {
 		if i := slices.IndexFunc(hosts, func(h Status) bool { return h.Instance == t.Instance }); i >= 0 {
 			h = hosts[i]
 		}
+
 		switch consents := h.Consented && h.Plan.Equal(self.Plan); {
 		case t.equal(self.Ticket):
 		case consents && h.Phase == Member:

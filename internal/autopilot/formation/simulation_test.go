@@ -31,9 +31,11 @@ func TestSimulation(t *testing.T) {
 		w := &world{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), counts: counts}
 		w.run()
 	}
+
 	for _, event := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%9d %s", counts[event], event)
 	}
+
 	for _, event := range []string{
 		"crash before consent", "crash after consent", "crash before withdrawal", "crash after withdrawal",
 		"crash before release", "crash after release", "crash before commit", "crash after commit",
@@ -88,10 +90,12 @@ func (w *world) run() {
 	for range w.disks {
 		w.hosts = append(w.hosts, &simHost{address: w.newID(), released: !correctable && w.oneIn(12)})
 	}
+
 	faults := []func(*simHost){w.move, w.exchange, w.moveAll, w.crash, w.silence, w.hide, w.heal, w.heal}
 	if !correctable {
 		faults = append(faults, w.empty, w.deleteMembers, w.switchVersion)
 	}
+
 	w.faulty = true
 	for range w.rand.IntN(20) {
 		w.failing = correctable || w.oneIn(2)
@@ -100,6 +104,7 @@ func (w *world) run() {
 		}
 		faults[w.rand.IntN(len(faults))](w.anyHost())
 	}
+
 	w.correct()
 	if !correctable {
 		return
@@ -158,16 +163,19 @@ func (w *world) start(h *simHost) {
 			w.failf("%v", err)
 		}
 	}
+
 	h.process = &process{record: old, founder: h.member}
 	if h.member {
 		return
 	}
+
 	resume := Record.Resume
 	if h.released {
 		resume = releasedResume
 		w.countIf(old.Abandoned != nil, "0.4.0 after a withdrawal")
 		w.countIf(old.Revocable, "0.4.0 after a revocable consent")
 	}
+
 	w.beginRound(h)
 	w.store(h, resume(old, w.newID(), h.address, []string{h.address}), "resume")
 }
@@ -203,14 +211,17 @@ func (w *world) decide(h *simHost) {
 		decide = releasedDecide
 		apply = releasedApply
 	}
+
 	self := h.record.Status(w.size, h.proposal)
 	d := decide(self, h.view)
 	w.beginRound(h)
+
 	w.countIf(self.Withdrawing() && self.Plan.Equal(w.founded), "withdrawn beside a member")
 	if d.Action == Release && (self.Consented || self.Withdrawing()) {
 		w.countIf(self.Withdrawing(), "plan is void")
 		w.givenUp = append(w.givenUp, self.Plan)
 	}
+
 	h.proposal = d.Plan
 	switch next, changed := apply(h.record, d); {
 	case changed:
@@ -222,6 +233,7 @@ func (w *world) decide(h *simHost) {
 	case d.Action == Found:
 		h.founder = true
 	}
+
 	if slices.ContainsFunc(w.givenUp, w.founded.Equal) {
 		w.failf("a host has given up a plan that has a member")
 	}

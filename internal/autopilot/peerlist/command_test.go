@@ -38,6 +38,7 @@ func TestCommand_savedFiles(t *testing.T) {
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		got, err := sourceOf(Command("cat '"+file+"'"), noHosts).entries(t.Context())
 		if err != nil || len(got) != 2 || got[0].url != "http://10.0.0.1:2380" || got[1].url != "http://[fd00::2]:2380" {
 			t.Errorf("%s: got %v, %v", name, got, err)
@@ -70,6 +71,7 @@ func TestCommand_badOutput(t *testing.T) {
 			t.Errorf("%s: got %+v", line, answer)
 			continue
 		}
+
 		text := err.Error()
 		if !strings.Contains(text, want) || strings.Contains(text, "hunter2") || strings.Contains(text, "\n") || len(text) > 1000 || errors.Is(err, bootstrap.ErrRefused) {
 			t.Errorf("%s: got %.1100q, want one short line without secrets that says %q", line, text, want)
@@ -83,6 +85,7 @@ func TestCommand_hangs(t *testing.T) {
 	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	result := make(chan error, 1)
@@ -90,11 +93,13 @@ func TestCommand_hangs(t *testing.T) {
 		_, err := Command("echo 10.0.0.1; { sleep 60; echo survived; } | cat >'" + fifo + "'")(ctx)
 		result <- err
 	}()
+
 	reader, err := os.Open(fifo) // blocks until the pipeline has started
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reader.Close()
+
 	cancel()
 	if err := <-result; !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)

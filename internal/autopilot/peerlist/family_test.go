@@ -17,6 +17,7 @@ func TestWithoutUnreachableFamily(t *testing.T) {
 		t.Cleanup(func() { ln.Close() })
 		return ln.Addr().String(), host + ":0" // nothing listens on port 0
 	}
+
 	up4, down4 := listen("127.0.0.1")
 	up6, down6 := listen("[::1]")
 	for name, c := range map[string]struct{ list, want []string }{

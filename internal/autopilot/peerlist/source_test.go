@@ -156,6 +156,7 @@ func TestSource_findsItself(t *testing.T) {
 	} {
 		list := func(context.Context) ([]string, error) { return strings.Fields(tt.list), nil }
 		answer, err := sourceOf(list, noHosts, strings.Fields(tt.local)...).Lookup(t.Context(), bootstrap.Self{})
+
 		got := fmt.Sprint(err, answer.Missing)
 		if err == nil && answer.Self != bootstrap.Unknown {
 			own := answer.Peers[answer.Self]

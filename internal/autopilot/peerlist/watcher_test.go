@@ -24,6 +24,7 @@ func TestWatcher(t *testing.T) {
 		}
 		w := NewWatcher(sourceOf(list, noHosts), bootstrap.Self{}, time.Second)
 		go w.Run(t.Context())
+
 		want := func(when string, after time.Duration, wantErr error, wantLookups int64) {
 			t.Helper()
 			<-time.After(after)
@@ -34,6 +35,7 @@ func TestWatcher(t *testing.T) {
 				t.Fatalf("%s: got %q, %v after %d lookups", when, urls, err, n)
 			}
 		}
+
 		want("while nobody asks", time.Minute, autopilot.ErrLooking, 0)
 		want("after a lookup", 0, nil, 1)
 		want("while a lookup hangs", 2*time.Second, nil, 2)

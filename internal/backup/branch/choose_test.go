@@ -23,6 +23,7 @@ func TestChoose_withoutRecords(t *testing.T) {
 		'0': {Time: at(5), Revision: 40},                  // below feature level 5
 		'u': {Time: at(8), Revision: 45, Incarnation: a, Upgraded: true},
 	}
+
 	for name, tc := range map[string]struct {
 		store   string // snapshots, and the items below
 		request Request
@@ -89,6 +90,7 @@ func TestChoose_withoutRecords(t *testing.T) {
 					m.objects[snapshots[item].String()] = nil
 				}
 			}
+
 			tree, err := Read(t.Context(), from, to)
 			testkit.Must(t, err)
 			source := &Branch{}
@@ -96,6 +98,7 @@ func TestChoose_withoutRecords(t *testing.T) {
 			if err == nil {
 				source, _, err = choice.Window(segment.Target{Time: tc.request.Time})
 			}
+
 			wrongError := tc.newest == 0 && (err == nil || !strings.Contains(err.Error(), tc.want))
 			wrongChoice := tc.newest != 0 && (err != nil || source.ID != tc.want || choice.Newest != tc.newest)
 			if wrongError || wrongChoice {
@@ -121,6 +124,7 @@ func TestChoose_strayCluster(t *testing.T) {
 			w := newWorld(t, true)
 			c := w.found(0)
 			c.change(false)
+
 			stray := w.start(disks{State: State{ID: w.newID(), Index: 3, Revision: 1}, cluster: 2}, tc.store)
 			if stray.snapshot(); tc.written {
 				stray.change(false)
@@ -128,6 +132,7 @@ func TestChoose_strayCluster(t *testing.T) {
 			if !tc.latest {
 				c.change(false)
 			}
+
 			r := Request{Former: &Former{Incarnation: c.ID}}
 			if tc.remembered {
 				r.Former.Incarnation = stray.ID
@@ -136,6 +141,7 @@ func TestChoose_strayCluster(t *testing.T) {
 			if choice, err := tree.Choose(Request{Selector: stray.ID}); err != nil || choice.Head.ID != stray.ID {
 				t.Errorf("the stray cluster cannot be selected: %v", err)
 			}
+
 			choice, err := tree.Choose(r)
 			if tc.asks {
 				if err == nil || !strings.Contains(err.Error(), stray.ID) || !strings.Contains(err.Error(), c.ID) {
@@ -146,6 +152,7 @@ func TestChoose_strayCluster(t *testing.T) {
 			if err != nil || choice.Head.ID != c.ID {
 				t.Fatalf("a restore chooses %q: %v", choice.Selector, err)
 			}
+
 			next := w.restore(0, 0, r)
 			if choice, err := w.read(0, 0).Choose(Request{}); err != nil || choice.Head.ID != next.ID {
 				t.Errorf("a second restore chooses %q: %v", choice.Selector, err)
@@ -168,6 +175,7 @@ func TestChoose_nightlyCopies(t *testing.T) {
 	w := newWorld(t, true)
 	original := w.found(0)
 	previous := int64(0)
+
 	for range 3 {
 		original.change(false)
 		c := w.restore(0, staging, Request{Copy: true})
@@ -179,6 +187,7 @@ func TestChoose_nightlyCopies(t *testing.T) {
 		}
 		previous = c.Revision
 	}
+
 	tree := w.read(0, staging)
 	if _, err := tree.Choose(Request{}); err == nil || tree.Selector(tree.Find(original.ID)) != original.ID {
 		t.Errorf("a copy counts as a successor: %v", err)

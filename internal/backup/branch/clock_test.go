@@ -60,6 +60,7 @@ func TestChoose_wrongClock(t *testing.T) {
 		if got := restoredRevision(t, l); got != tc.want {
 			t.Errorf("%s: revision %d, want %d", name, got, tc.want)
 		}
+
 		l.Store.perMember = false
 		if got := restoredRevision(t, l); got != 0 {
 			t.Errorf("%s: in a shared store, a restore chooses revision %d without asking", name, got)

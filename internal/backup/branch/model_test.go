@@ -74,6 +74,7 @@ func (s *sequence) step() {
 		s.logf("change: the drill")
 		s.drill.change(false)
 	}
+
 	switch n := s.r.IntN(16); {
 	case n < 5:
 		s.logf("change: revocation %t", n < 2)
@@ -175,6 +176,7 @@ func (s *sequence) disaster() {
 	if s.r.IntN(5) == 0 {
 		s.from, to = to, s.r.IntN(staging)
 	}
+
 	if s.r.IntN(2) == 0 {
 		s.flags = Request{}
 	}
@@ -182,9 +184,11 @@ func (s *sequence) disaster() {
 		s.flags.Time = at(s.r.IntN(s.second))
 		s.flags.To = fmt.Sprint(s.flags.Time, " at ", s.second)
 	}
+
 	s.logf("restore from store %d to %d with %+v", s.from, to, s.flags)
 	s.production = s.restoreAs(s.from, to, &s.flags)
 	s.saved = nil
+
 	if s.r.IntN(6) == 0 { // the next one is lost before its first backup
 		_, claim, err := s.restored(s.read(to, to), Request{})
 		if err == nil {
@@ -226,6 +230,7 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 	if r.Copy {
 		has, waived, latest = s.stored(from)
 	}
+
 	d, claim, err := s.restored(tree, *r)
 	for attempt := 0; err != nil; attempt++ {
 		ambiguous, ok := errors.AsType[*AmbiguousError](err)
@@ -256,6 +261,7 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 		}
 		d, claim, err = s.restored(tree, *r)
 	}
+
 	if chosen {
 		d.waived |= has | waived
 	} else if lost := has &^ (d.has | d.waived); lost != 0 {
@@ -264,9 +270,11 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 	if head, _ := tree.Choose(*r); head.Head.ID != claim.Predecessor {
 		s.logf("parent has the time")
 	}
+
 	if !r.Copy {
 		testkit.Must(s.t, claim.Put(s.t.Context(), s.stores[to]))
 	}
+
 	s.logf("new cluster %s from %s with %+v", d.ID, claim.Predecessor, *r)
 	c := s.start(d, to)
 	c.snapshot()

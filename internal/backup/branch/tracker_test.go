@@ -102,15 +102,18 @@ func TestTracker_returnFromEtcd(t *testing.T) {
 		for range writes {
 			c.change(false)
 		}
+
 		back := w.start(w.recovered(saved), 0)
 		wantConflict(t, back, want)
 		first, _, _ := strings.Cut(back.finding.Conflict, "--restore-incarnation")
 		if !strings.Contains(first, "To keep this cluster's state") || strings.Contains(first, "its successor lacks") != (writes > 0) {
 			t.Errorf("%d writes: %s", writes, back.finding.Conflict)
 		}
+
 		if _, err := w.read(0, 0).Choose(Request{}); err == nil {
 			t.Error("a restore does not ask")
 		}
+
 		w.memory[0].remove("i" + c.ID)
 		wantConflict(t, back)
 	}

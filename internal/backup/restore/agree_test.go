@@ -19,6 +19,7 @@ func TestDecide(t *testing.T) {
 	with := func(phase Phase, o Offer, state string) Status { return Status{Phase: phase, Offer: o, State: state} }
 	at := func(t int64) Status { return Status{Host: fmt.Sprint("m", t), Phase: Empty, Time: t} }
 	built := with(Empty, newer, "s")
+
 	for name, c := range map[string]struct {
 		self     Status
 		peers    []Status
@@ -111,6 +112,7 @@ func (s *simulation) count(is func(*simHost) bool) (n int) {
 
 func (s *simulation) step(h *simHost) {
 	others := slices.DeleteFunc(slices.Clone(s.hosts), func(o *simHost) bool { return o == h })
+
 	switch s.clock++; {
 	case !h.running:
 		h.running = true
@@ -149,6 +151,7 @@ func (s *simulation) act(h *simHost, next Decision) {
 			h.self.Phase = Failed
 			return
 		}
+
 		if stale {
 			revision -= s.rng.Int64N(3)
 		}
@@ -217,11 +220,13 @@ func TestDecide_simulation(t *testing.T) {
 				s.hosts = append(s.hosts, &simHost{cluster: s.rng.IntN(3) / 2})
 			}
 			s.run(s.rng.IntN(3000))
+
 			s.faults = false
 			for _, h := range s.hosts {
 				h.cut = false
 			}
 			s.run(1000)
+
 			// A host that committed what all saw in a stale listing stops the restore, and says so.
 			stale := s.count(func(h *simHost) bool { return h.disk != nil && h.disk.Offer.Revision%1000 != 9 })
 			if s.named == 0 && stale == 0 && s.count(func(h *simHost) bool { return h.cluster != 0 }) == 0 {
@@ -230,6 +235,7 @@ func TestDecide_simulation(t *testing.T) {
 			restores += s.newest - 1
 		})
 	}
+
 	if restores < *schedules/2 {
 		t.Errorf("only %d restores in %d schedules", restores, *schedules)
 	}

@@ -53,6 +53,7 @@ func TestBuild_badInput(t *testing.T) {
 	truncate := func(t *testing.T, path string) { must(t, os.Truncate(path, 100)) }
 	const lastIsB = "last restorable point is 2023-11-14T22:13:40Z (revision 3)"
 	const lastIsD = "last restorable point is 2023-11-14T22:14:00Z (revision 5)"
+
 	for name, c := range map[string]struct {
 		harm   func(t *testing.T, s *source, snapshot string)
 		second int
@@ -91,6 +92,7 @@ func TestBuild_badInput(t *testing.T) {
 			if keys, _, err := s.restore(c.second); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Fatalf("restored %q, %v; want an error with %q", keys, err, c.want)
 			}
+
 			if c.want != lastIsB {
 				return
 			}
@@ -149,21 +151,25 @@ func TestCursor_reportsEvents(t *testing.T) {
 	s, _ := threeSegments(t)
 	s.put(50, "c")
 	s.ship()
+
 	from := segment.Reader{Store: storeAt(t, s.dir), KeyFile: s.key}
 	plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: from.Store}}, KeyFile: from.KeyFile})
 	must(t, err)
 	c, err := Open(t.Context(), from, plan.Window, segment.Target{}, filepath.Join(t.TempDir(), "db"))
 	must(t, err)
 	defer c.Close()
+
 	var got []string
 	must(t, c.Observe([]byte("c"), nil, func(when time.Time, e *mvccpb.Event) error {
 		got = append(got, fmt.Sprint(when.Sub(at(0)), e.Kv.ModRevision, e.PrevKv.GetModRevision()))
 		return nil
 	}))
+
 	must(t, c.Advance(t.Context(), segment.Target{Revision: 4}))
 	if c.At.Revision != 4 {
 		t.Errorf("stopped at %v", c.At)
 	}
+
 	must(t, c.Advance(t.Context(), segment.Target{}))
 	if want := []string{"30s 4 0", "50s 6 4"}; !slices.Equal(got, want) {
 		t.Errorf("events %q, want %q", got, want)

@@ -31,17 +31,20 @@ func TestCheck(t *testing.T) {
 			s.put(1, "a")
 			s.ship()
 			must(t, s.machine.Commit())
+
 			data, err := os.ReadFile(s.machine.Path())
 			must(t, err)
 			path := filepath.Join(t.TempDir(), "db")
 			sum := sha256.Sum256(data)
 			must(t, os.WriteFile(path, append(data, sum[:]...), 0o600))
+
 			s.put(2, "b")
 			s.put(3, "c")
 			s.pending[1].Data = tc.replacement(s)
 			s.ship()
 			want, err := s.machine.HashKV(0)
 			must(t, err)
+
 			store := storeAt(t, s.dir)
 			c, err := segment.List(t.Context(), store)
 			must(t, err)

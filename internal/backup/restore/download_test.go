@@ -60,6 +60,7 @@ func TestBuild_unavailableStore(t *testing.T) {
 	newer := s.snapshot(45)
 	s.put(50, "e")
 	s.ship()
+
 	for _, kind := range []string{"refused", "interrupted", "missing directory", "empty mount point"} {
 		// The target needs segments[1]. Only the revocations need the others.
 		for _, object := range []string{s.segments[1], newer, s.segments[len(s.segments)-1]} {
@@ -68,6 +69,7 @@ func TestBuild_unavailableStore(t *testing.T) {
 					store := &outage{Store: storeAt(t, s.dir), kind: kind, object: filepath.Base(object), lasts: lasts}
 					plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key, Request: branch.Request{Time: at(35)}})
 					must(t, err)
+
 					plan.From.Store = store
 					r, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db"))
 					suggestsOlderState := err != nil && strings.Contains(err.Error(), "restorable")

@@ -100,20 +100,24 @@ func TestFile_verified(t *testing.T) {
 	path := s.save(dir, "daily.db", 1)
 	content, err := os.ReadFile(path)
 	must(t, err)
+
 	r := requestFor(t, dir)
 	plan, err := Choose(t.Context(), r)
 	must(t, err)
 	if text := plan.Offer().Text; !strings.HasSuffix(text, fmt.Sprintf("%x", sha256.Sum256(content))) {
 		t.Errorf("the offer lacks the hash: %s", text)
 	}
+
 	s.put(2, "a")
 	s.save(dir, "daily.db", 2)
 	if _, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db")); !strings.Contains(fmt.Sprint(err), "has changed") {
 		t.Errorf("a file that was replaced: %v", err)
 	}
+
 	content[len(content)-1]++
 	must(t, os.WriteFile(path, content, 0o600))
 	wantOutcome(t, r, "expected checksum")
+
 	must(t, os.Truncate(path, int64(len(content)-sha256.Size)))
 	wantOutcome(t, r, "no trailing checksum")
 }
@@ -173,6 +177,7 @@ func TestNewestFile_dates(t *testing.T) {
 			f := branch.File{Record: branch.Record{ID: id}, End: branch.Mark{Revision: revision}, Date: at(second)}
 			return &file{File: f, datedByName: c.byName}
 		}
+
 		high := saved("a", 9, 1)
 		got, _, err := newestFile([]*file{saved(c.id, 1, c.second), high})
 		if (err != nil) != c.refuse || (err == nil && got != high) {

@@ -121,6 +121,7 @@ func (s *source) snapshot(second int) (path string) {
 	must(s.t, b.MakeBackup(s.t.Context().Err))
 	data, err := io.ReadAll(b)
 	must(s.t, err)
+
 	sum := sha256.Sum256(data)
 	var out bytes.Buffer
 	w, err := backup.Encrypt(&out, s.writer.To)
@@ -128,6 +129,7 @@ func (s *source) snapshot(second int) (path string) {
 	_, err = w.Write(append(data, sum[:]...))
 	must(s.t, err)
 	must(s.t, w.Close())
+
 	name := backup.Name{Cluster: 1, Member: 1, Time: at(second), Revision: s.machine.Revision(), Encrypted: true, Incarnation: incarnation("a"), Index: s.machine.Applied()}
 	name.Incomplete = len(s.machine.View().KV.Lost()) > 0
 	path = filepath.Join(s.dir, name.String())
@@ -141,14 +143,17 @@ func (s *source) restore(second int) (keys string, r Result, err error) {
 	if second != 0 {
 		request.Time = at(second)
 	}
+
 	plan, err := Choose(s.t.Context(), request)
 	if err != nil {
 		return "", r, err
 	}
+
 	path := filepath.Join(s.t.TempDir(), "db")
 	if r, err = plan.Build(s.t.Context(), path); err != nil {
 		return "", r, err
 	}
+
 	file, err := fsm.OpenSnapshot(path)
 	must(s.t, err)
 	defer file.Close()

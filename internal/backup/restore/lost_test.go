@@ -99,11 +99,13 @@ func TestBuild_lostValues(t *testing.T) {
 			t.Parallel()
 			s := newSource(t)
 			s.play(tc.script)
+
 			plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key, Margin: Margin})
 			must(t, err)
 			path := filepath.Join(t.TempDir(), "db")
 			r, err := plan.Build(t.Context(), path)
 			must(t, err)
+
 			facts, _ := r.Describe(time.UTC)
 			if r.LostValues != tc.lost || !strings.Contains(strings.Join(facts, "\n"), tc.lost) || len(r.Skipped) != tc.skipped {
 				t.Errorf("lost %q, skipped %v: %q", r.LostValues, r.Skipped, facts)
@@ -111,6 +113,7 @@ func TestBuild_lostValues(t *testing.T) {
 			if left, err := os.ReadDir(filepath.Dir(path)); err != nil || len(left) != 1 {
 				t.Errorf("files: %v, %v", left, err)
 			}
+
 			found, err := fsm.Import(path, fsm.ImportOptions{Bump: r.Bump, Members: &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 2, PeerUrls: []string{"http://m2:2380"}}}}})
 			must(t, err)
 			status, err := fsm.InspectSnapshot(path)

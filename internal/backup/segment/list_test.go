@@ -51,9 +51,11 @@ func randomSeries(r *rand.Rand, series Series, n int) (store *paged, all []Store
 		}
 		first += r.Uint64N(stride)
 	}
+
 	for _, id := range []string{strings.Repeat("0", 32), strings.Repeat("f", 32)} {
 		store.names = append(store.names, Name{Cluster: series.Cluster, Incarnation: id, First: 1, Last: 1 << 36}.String())
 	}
+
 	Sort(all)
 	slices.Sort(store.names)
 	return store, all
@@ -69,6 +71,7 @@ func TestTail_random(t *testing.T) {
 		if n > 0 {
 			last = all[n-1].First
 		}
+
 		for _, index := range []uint64{0, last, last + 1, r.Uint64N(last + 1), last + r.Uint64N(1<<r.IntN(36))} {
 			if store.pages, store.most = 0, 2*bits.Len64(max(index, last))+1; index == last {
 				store.most = 2
@@ -116,11 +119,13 @@ func TestContaining_random(t *testing.T) {
 func TestListSnapshots_random(t *testing.T) {
 	years := []int{1970, 1999, 2000, 2029, 2030, 2099, 2100, 2262}
 	starts := []string{"19", "1970", "20", "2030", "20300101", "203001010", "20300101a", "2099", "20f", "21", "2262", "ab"}
+
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		date := func() time.Time { return time.Date(years[r.IntN(len(years))], 1, 1, 0, 0, r.IntN(60), 0, time.UTC) }
 		now := date()
 		store := &paged{most: 2}
+
 		var want Catalog
 		for i := range int64(20) {
 			name := backup.Name{Cluster: 1 + r.Uint64N(2), Time: date(), Revision: i, Incarnation: incarnation}
@@ -129,6 +134,7 @@ func TestListSnapshots_random(t *testing.T) {
 				want.Snapshots = append(want.Snapshots, backup.Stored{Name: name, Size: 1})
 			}
 		}
+
 		for range r.IntN(5) {
 			id := (starts[r.IntN(len(starts))] + fmt.Sprintf("%016x%016x", r.Uint64(), r.Uint64()))[:32]
 			segments := uint64(3)
@@ -140,6 +146,7 @@ func TestListSnapshots_random(t *testing.T) {
 			}
 			store.most++
 		}
+
 		slices.Sort(store.names)
 		want.Sort()
 		if got, err := ListSnapshots(t.Context(), store, 1, now); err != nil || !slices.Equal(got, want.Snapshots) {

@@ -139,9 +139,11 @@ func TestEntries_encryptedAndMerged(t *testing.T) {
 		h.To = o.To
 		h.Keys = o.KeyIDs()
 		h.size = frameBytes / 3
+
 		snapshot(m, 12, 12)
 		parts := []Name{h.put(t, m, 11, 20), h.put(t, m, 18, 25), h.put(t, m, 26, 26)}
 		w := windows(t, m)[0]
+
 		var out bytes.Buffer
 		merged := NewSummary(parts[0])
 		for _, part := range parts {
@@ -151,9 +153,11 @@ func TestEntries_encryptedAndMerged(t *testing.T) {
 			delete(m, part.String())
 		}
 		m[merged.String()] = out.Bytes()
+
 		if at, err := h.replay(t, Reader{m, key}, w); at != 26 || err != nil {
 			t.Errorf("reached entry %d: %v", at, err)
 		}
+
 		other, _ := newKey(t)
 		for _, file := range []string{"", other} {
 			at, err := h.replay(t, Reader{m, file}, windows(t, m)[0])
@@ -181,6 +185,7 @@ func TestEntries_badSegments(t *testing.T) {
 			m[second] = elsewhere[name.String()]
 		}
 	}
+
 	for name, tt := range map[string]struct {
 		spoil func(t *testing.T, m memory, second, third string)
 		want  string
@@ -204,11 +209,13 @@ func TestEntries_badSegments(t *testing.T) {
 				second := h.put(t, m, 21, 30)
 				third := h.put(t, m, 31, 40)
 				w := windows(t, m)[0]
+
 				tt.spoil(t, m, second.String(), third.String())
 				at, err := h.replay(t, Reader{Store: m}, w)
 				if at != 20 || err == nil || !strings.Contains(err.Error(), tt.want) || !strings.HasSuffix(err.Error(), "the last restorable point is 2030-01-01T00:20:00Z (revision 20)") {
 					t.Errorf("reached entry %d: %v", at, err)
 				}
+
 				h.put(t, m, 15, 35) // another leader's
 				if at, err := h.replay(t, Reader{Store: m}, w); name != "reordered" && (at != 40 || err != nil) {
 					t.Errorf("with an intact alternative, reached entry %d: %v", at, err)
@@ -240,6 +247,7 @@ func TestFind(t *testing.T) {
 	snapshot(m, 42, 42)
 	h.put(t, m, 41, 50)
 	snapshot(m, 55, 50) // of an idle cluster
+
 	check := func(target Target, want string) {
 		t.Helper()
 		w, err := Find(windows(t, m), target)
@@ -253,16 +261,19 @@ func TestFind(t *testing.T) {
 			t.Errorf("%v: %s, want %s", target, got, want)
 		}
 	}
+
 	check(Target{}, "base 2030-01-01T00:55:00Z")
 	check(Target{Revision: 2}, "base 2030-01-01T00:02:00Z")
 	check(Target{Revision: 15}, "base 2030-01-01T00:15:00Z")
 	check(Target{Time: minute(15)}, "base 2030-01-01T00:10:00Z") // the next one may have later changes
 	check(Target{Time: minute(20).Add(time.Second - 1)}, "base 2030-01-01T00:15:00Z")
 	check(Target{Time: minute(53)}, "base 2030-01-01T00:42:00Z")
+
 	check(Target{Time: minute(1)}, "the first restorable point is 2030-01-01T00:02:00Z (revision 2), and the last restorable point is 2030-01-01T00:55:00Z")
 	check(Target{Revision: 41}, "no changes between 2030-01-01T00:20:00Z (revision 20) and 2030-01-01T00:42:00Z")
 	check(Target{Revision: 41}, "point before it is 2030-01-01T00:20:00Z")
 	check(Target{Time: minute(56)}, "the last restorable point is 2030-01-01T00:55:00Z (revision 50)")
+
 	h.put(t, m, 61, 70)
 	check(Target{}, "a segment before that is missing; the last restorable point is 2030-01-01T00:55:00Z")
 	h.put(t, m, 51, 60)
@@ -278,12 +289,14 @@ func FuzzSegment(tf *testing.F) {
 	name := h.put(tf, m, 11, 13)
 	raw := m[name.String()]
 	first, _ := readFrame(bytes.NewReader(raw), new(bytes.Buffer))
+
 	var plain []byte
 	for i := uint64(11); i <= 13; i++ {
 		plain = binary.AppendVarint(append(plain, 0, 3), int64(time.Minute))
 		plain = append(plain, 2, 'h', 'i')
 	}
 	f.Add(raw, plain, name.String())
+
 	f.Fuzz(func(t *testing.T, data, plain []byte, text string) {
 		if n, ok := ParseName(text); ok && (n.String() != text || n.First > n.Last || strings.ContainsAny(text, "/\n")) {
 			t.Errorf("accepted the name as %+v", n)
@@ -294,10 +307,12 @@ func FuzzSegment(tf *testing.F) {
 		if _, err := Verify(bytes.NewReader(data), name); (err == nil) != bytes.Equal(data, raw) {
 			t.Errorf("Verify: %v", err)
 		}
+
 		data = bytes.Clone(data)
 		reseal(data)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
+
 		at := uint64(10)
 		r := Reader{Store: cancelOnList{memory{name.String(): data}, cancel}}
 		for e, err := range r.Entries(ctx, Window{Incarnation: incarnation, Segments: Run{{Name: name}}}, h.at(10)) {

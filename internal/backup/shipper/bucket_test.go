@@ -73,6 +73,7 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(s
 		if err := b.request(ctx, &b.count.List); err != nil {
 			return err
 		}
+
 		var names []string
 		var sizes []int64
 		slow := false
@@ -89,6 +90,7 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(s
 			}
 			more = matches()
 		})
+
 		if slow && !wait.For(ctx, slowPage) {
 			return ctx.Err()
 		}

@@ -27,21 +27,25 @@ func TestPlan_week(t *testing.T) {
 				testkit.SkipForSuite(t, "backups", "takes several seconds")
 			}
 			t.Parallel()
+
 			step := 5 * upkeepEvery
 			if *long {
 				step = upkeepEvery
 			}
+
 			begun := time.Date(2030, 1, 1, 9, 0, 0, 0, time.UTC)
 			var c segment.Catalog
 			var index uint64 = 1
 			var shipped, written int64
 			most := 0
 			next := begun
+
 			for now := begun; now.Sub(begun) < 8*day; now = now.Add(step) {
 				for ; next.Before(now); next, index, shipped = next.Add(tt.every), index+1, shipped+tt.size {
 					c.Segments = append(c.Segments, segment.Stored{Name: segment.Name{First: index + 1, Last: index + 1, From: next, To: next}, Size: tt.size})
 				}
 				most = max(most, len(c.Segments))
+
 				if now.Minute() == 0 {
 					c.Snapshots = append(c.Snapshots, backup.Stored{Name: backup.Name{Time: now, Index: index}})
 					c.Segments = c.Segments[len(expired(c, backup.Keep{Days: 7}, now)):]
@@ -57,6 +61,7 @@ func TestPlan_week(t *testing.T) {
 				}
 				written += mergeAll(&c.Segments)
 			}
+
 			t.Logf("at most %d segments; merges wrote %.1f times the data", most, float64(written)/float64(shipped))
 			if oldest := c.Segments[0].To; most > tt.most || written > maxLevel*shipped || oldest.Before(begun.Add(day)) {
 				t.Errorf("at most %d segments, the oldest until %v; merged %d of %d bytes", most, oldest, written, shipped)
@@ -72,6 +77,7 @@ func mergeAll(list *[]segment.Stored) (written int64) {
 		if groups == nil {
 			return written
 		}
+
 		for _, group := range groups {
 			merged := group[0]
 			last := group.End()
@@ -81,6 +87,7 @@ func mergeAll(list *[]segment.Stored) (written int64) {
 			for _, s := range group[1:] {
 				merged.Size += s.Size
 			}
+
 			at := slices.IndexFunc(*list, func(s segment.Stored) bool { return s.First == merged.First })
 			*list, written = slices.Replace(*list, at, at+len(group), merged), written+merged.Size
 		}
@@ -96,6 +103,7 @@ func TestDuplicates_concurrentLeaders(t *testing.T) {
 			first := 1 + r.Uint64N(6)
 			all = append(all, segment.Stored{Name: segment.Name{First: first, Last: first + r.Uint64N(3), Sum: uint64(i)}})
 		}
+
 		deleted := map[segment.Name]bool{}
 		for range 3 {
 			seen := slices.DeleteFunc(slices.Clone(all), func(segment.Stored) bool { return r.IntN(3) == 0 })
@@ -105,6 +113,7 @@ func TestDuplicates_concurrentLeaders(t *testing.T) {
 				deleted[d.Name] = true
 			}
 		}
+
 		for _, s := range all {
 			if !slices.ContainsFunc(all, func(o segment.Stored) bool { return !deleted[o.Name] && o.First <= s.First && s.Last <= o.Last }) {
 				t.Fatalf("seed %d: entries %d to %d are lost", seed, s.First, s.Last)
@@ -122,6 +131,7 @@ func TestExpired(t *testing.T) {
 		c.Segments = append(c.Segments, segment.Stored{Name: segment.Name{First: 10*i + 1, Last: 10*i + 10, To: at}})
 	}
 	now := begun.Add(9*day + time.Hour)
+
 	incomplete := func(from, to int) []backup.Stored {
 		list := slices.Clone(c.Snapshots)
 		for i := from; i < to; i++ {
@@ -129,6 +139,7 @@ func TestExpired(t *testing.T) {
 		}
 		return list
 	}
+
 	for name, tt := range map[string]struct {
 		snapshots []backup.Stored
 		keep      backup.Keep

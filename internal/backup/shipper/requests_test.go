@@ -91,24 +91,29 @@ func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requests) {
 			time.Sleep(2 * day)
 			w.kept = true
 		})
+
 		m := keptMember{simMember: w.members[0], record: l.record}
 		m.Tracker = branch.NewTracker(branch.TrackerOptions{
 			Store: branch.Store{Store: w.bucket}, Member: m, Cluster: 1, ID: 1, Resumed: m.Resumed, Now: time.Now, Log: zerolog.Nop(),
 		})
+
 		keep, _ := backup.ParseKeep(backup.DefaultKeep)
 		keeper := backup.New(backup.Options{
 			Store: snapshotStore{bucket: w.bucket}, Member: m, Every: time.Hour, Keep: keep, Dir: filepath.Join(w.dir, "keeper"),
 			Cluster: 1, ID: 1, Now: time.Now, Log: zerolog.Nop(), Incarnation: func() string { return incarnation },
 		})
+
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer cancel()
 		running.Go(func() { keeper.Run(ctx) })
+
 		w.pass(10*time.Second, 1)
 		w.pass(warmUp, l.changes)
 		synctest.Wait()
 		w.bucket.taken()
+
 		for range span / (10 * time.Second) {
 			w.pass(10*time.Second, l.changes)
 			if s, k := m.Stats(), keeper.Stats(); time.Since(s.Confirmed) > idleEvery || time.Since(k.Confirmed) > idleEvery ||
@@ -116,6 +121,7 @@ func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requests) {
 				t.Fatalf("%+v, %+v", s, k)
 			}
 		}
+
 		synctest.Wait()
 		r = w.bucket.taken()
 	})
@@ -135,6 +141,7 @@ func TestRequests_perDay(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			warmUp := 3 * time.Minute
 			span := 45 * time.Minute
 			slack := 1.2 // the span has one snapshot
@@ -143,6 +150,7 @@ func TestRequests_perDay(t *testing.T) {
 				span = day
 				slack = 1
 			}
+
 			r := tt.count(t, warmUp, span)
 			t.Logf("%d requests in %v: %+v", r.total(), span, r)
 			within := func(got, most int) bool { return float64(got) <= slack*float64(most)*span.Hours()/24 }

@@ -59,22 +59,26 @@ func TestRestore_largeStore(t *testing.T) {
 				fill(p)
 				p.bucket.latency = latency
 				p.bucket.slow = p.bucket.names[large()/2]
+
 				begun, heapBefore := usage()
 				plan, err := restore.Choose(t.Context(), restore.Request{Stores: []branch.Store{{Store: p.bucket}}})
 				if err != nil {
 					t.Fatal(err)
 				}
 				chosen, heap := usage()
+
 				if err := p.replay(plan.From, plan.Window); err != nil {
 					t.Fatal(err)
 				}
 				read, _ := usage()
+
 				r := p.bucket.taken()
 				objects := len(p.bucket.data)
 				t.Logf("%+v; choosing took %v of CPU time and keeps %d MiB; reading took %v", r, chosen-begun, (heap-heapBefore)>>20, read-chosen)
 				if r.List > len(p.bucket.names)/pageSize+1 || r.Get > objects || heap-heapBefore > int64(objects)*1024 {
 					t.Errorf("too many requests or too much memory for %d objects", objects)
 				}
+
 				// Reading a segment costs a few times as much as listing it, whatever their number.
 				if *long && read-chosen > 20*(chosen-begun) {
 					t.Error("reading is too slow")
@@ -133,6 +137,7 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 					w.bucket.locked = true
 					w.hang = true
 				})
+
 				restart := func() {
 					for _, m := range w.members {
 						m.stop()
@@ -142,6 +147,7 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 						w.start(i)
 					}
 				}
+
 				idle := func() {
 					w.pass(defaultMaxLoss, 0)
 					restart()
@@ -153,6 +159,7 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 						}
 					})
 				}
+
 				for _, tt := range []struct {
 					after  string
 					event  func()
@@ -170,17 +177,20 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 					w.bucket.taken()
 					w.do(func() { w.log = append(w.log, nextChange(w.last())) })
 					w.elect(tt.leader)
+
 					elected := time.Now()
 					m := w.members[tt.leader]
 					for m.Stats().Revision < w.last().Revision && time.Since(elected) <= defaultMaxLoss {
 						time.Sleep(10 * time.Millisecond)
 					}
+
 					r := w.bucket.taken()
 					took := time.Since(elected)
 					if t.Logf("after %s: %v, %+v", tt.after, took, r); took > defaultMaxLoss || r.List > tt.lists || r.Get > 1 || w.snapshots > 1 {
 						t.Errorf("too slow, too many requests, or %d snapshots: %+v", w.snapshots, m.Stats())
 					}
 				}
+
 				w.pass(upkeepEvery+20*time.Second, 1) // the complete listing waits for the slow page
 				if s := w.members[2].Stats(); s.Lag > defaultMaxLoss || w.last().Revision-s.Revision > 5 {
 					t.Errorf("at revision %d: %+v", w.last().Revision, s)
@@ -220,22 +230,26 @@ func TestShipper_auditsDuringSlowUpkeep(t *testing.T) {
 					victim = p.bucket.names[len(p.bucket.names)-2]
 					p.bucket.latency = 15 * time.Minute / time.Duration(large())
 				})
+
 				snapshots := w.snapshots
 				for range 4 * 60 {
 					if w.pass(time.Second, 0); time.Since(w.members[0].Stats().Confirmed) > idleEvery {
 						t.Fatalf("not confirmed: %+v", w.members[0].Stats())
 					}
 				}
+
 				w.bucket.set(victim, nil)
 				w.pass(5*time.Minute, 0)
 				if s := w.members[0].Stats(); w.snapshots != snapshots+1 || s.Gaps != 1 {
 					t.Errorf("%d new snapshots: %+v", w.snapshots-snapshots, s)
 				}
+
 				w.bucket.taken()
 				w.pass(30*time.Second, 0)
 				if _, listed := w.members[0].known(w.members[0].series()); (tt.busy == nil && listed) || (tt.busy != nil && tt.busy(w.bucket.taken()) < 10) {
 					t.Error("the upkeep has ended too early for this test")
 				}
+
 				// Retention must keep the first snapshot, even if the listing has not ended.
 				if bases, err := w.members[0].FirstBases(t.Context()); tt.busy == nil && (len(bases) == 0 || bases[0].Index != 1) {
 					t.Errorf("retention keeps %v, %v", bases, err)

@@ -26,6 +26,7 @@ func TestShipper_faults(t *testing.T) {
 	if *long {
 		seeds = 200
 	}
+
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, 5*time.Second, func(t *testing.T, w *world) {
@@ -39,6 +40,7 @@ func TestShipper_faults(t *testing.T) {
 						f.stale = nil
 					}
 					w.set(f)
+
 					for range 3 {
 						w.pass(time.Duration(r.IntN(25))*time.Second, r.IntN(3))
 						switch r.IntN(6) {
@@ -50,9 +52,11 @@ func TestShipper_faults(t *testing.T) {
 						}
 					}
 				}
+
 				w.set(faults{})
 				// The last listing may have missed a duplicate, and an idle leader lists only every idleEvery.
 				w.pass(idleEvery+5*upkeepEvery, 0)
+
 				window, err := w.restore()
 				c := w.catalog()
 				if err != nil || window.First.Revision != 1 || w.snapshots > 1 || len(c.Segments) > 2*fanIn || len(duplicates(c.Segments)) > 0 {
@@ -76,6 +80,7 @@ func TestShipper_boundsLoss(t *testing.T) {
 						synctest.Wait() // the leader's timer fires at this instant too
 						w.elect(i % 3)
 					}
+
 					synctest.Wait()
 					for _, e := range w.log[w.catalog().Windows()[0].Last.Index+1:] {
 						if e.Data != nil && time.Since(e.Time) > maxLoss/2 {
@@ -83,6 +88,7 @@ func TestShipper_boundsLoss(t *testing.T) {
 						}
 					}
 				}
+
 				list := w.catalog().Segments
 				for i, s := range list[1:] {
 					if s.First != list[i].Last+1 {
@@ -100,17 +106,20 @@ func TestShipper_idle(t *testing.T) {
 		for range 2 { // at first the store has no segment to continue
 			puts := w.puts
 			w.pass(10*time.Minute, 0)
+
 			for i := range w.members {
 				w.members[i].stop()
 			}
 			for i := range w.members {
 				w.start(i)
 			}
+
 			w.elect(1)
 			w.pass(10*time.Minute, 0)
 			if s := w.members[1].Stats(); w.puts != puts || s.Lag != 0 {
 				t.Errorf("%d uploads; %+v", w.puts-puts, s)
 			}
+
 			w.pass(time.Second, 1)
 			w.pass(5*time.Second, 0)
 			if _, err := w.restore(); err != nil || w.snapshots != 1 || w.first < w.last().Index-10 {
@@ -125,6 +134,7 @@ func TestShipper_longOutage(t *testing.T) {
 	simulate(t, 5*time.Second, func(t *testing.T, w *world) {
 		w.retain = 300
 		w.pass(10*time.Second, 1)
+
 		w.set(faults{full: true})
 		w.pass(time.Minute, 1)
 		w.elect(1)
@@ -132,9 +142,11 @@ func TestShipper_longOutage(t *testing.T) {
 		if s := w.members[1].Stats(); s.Lag < 6*time.Minute-time.Second || !strings.Contains(s.Failure, errFull.Error()) {
 			t.Errorf("after six minutes: %+v", s)
 		}
+
 		w.set(faults{})
 		w.pass(20*time.Second, 1)
 		w.pass(5*time.Second, 0)
+
 		_, err := w.restore()
 		if s := w.members[1].Stats(); err != nil || len(w.catalog().Windows()) != 2 || s.Lag != 0 || s.Failure != "" || s.Gaps != 1 {
 			t.Errorf("%v; %d windows; %+v", err, len(w.catalog().Windows()), s)
@@ -155,9 +167,11 @@ func TestShipper_trial(t *testing.T) {
 			time.Sleep(10 * time.Minute)
 			return w.members[0].Stats().Damage
 		}
+
 		if damage := trial(11*time.Minute, true); !strings.Contains(damage, "test restore") {
 			t.Errorf("after a difference: %q", damage)
 		}
+
 		damage := trial(time.Hour, false)
 		trial(time.Hour, true) // none is due
 		left, _ := filepath.Glob(filepath.Join(w.dir, "*", trialDir))
@@ -175,6 +189,7 @@ func TestShipper_lostSegment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 5*time.Second, func(t *testing.T, w *world) {
 				w.pass(20*time.Second, 1)
+
 				victim := w.catalog().Segments[2].String()
 				w.do(func() {
 					if w.objects[victim][200] ^= 1; !damage {
@@ -182,6 +197,7 @@ func TestShipper_lostSegment(t *testing.T) {
 					}
 				})
 				w.pass(15*time.Minute, 0)
+
 				windows := w.catalog().Windows()
 				bases := windows[len(windows)-1].Bases
 				if s := w.members[0].Stats(); w.snapshots != 2 || bases[len(bases)-1].Revision != w.last().Revision || strings.Contains(s.Damage, victim) != damage {
@@ -197,19 +213,23 @@ func TestShipper_distrustsListing(t *testing.T) {
 	simulate(t, 5*time.Second, func(t *testing.T, w *world) {
 		w.pass(70*time.Second, 1) // beyond the first check
 		w.pass(5*time.Second, 0)
+
 		list := w.catalog().Segments
 		wide := list[0].Name
 		wide.Last = list[len(list)-1].Last
 		w.do(func() { w.objects[wide.String()] = bytes.Clone(w.objects[list[0].String()]) })
 		w.pass(2*time.Minute, 1)
+
 		w.set(faults{down: true})
 		w.pass(10*time.Second, 1)
 		wide.First, wide.Last = w.last().Index-3, w.last().Index
 		w.do(func() { w.objects[wide.String()] = []byte("an upload that could not be verified") })
+
 		w.set(faults{})
 		w.kill(0)
 		w.pass(10*time.Second, 1)
 		w.pass(5*time.Second, 0)
+
 		if _, err := w.restore(); err != nil {
 			t.Error(err)
 		}
@@ -224,14 +244,17 @@ func TestShipper_rolledBack(t *testing.T) {
 				w.pass(10*time.Second, 1)
 				w.pass(5*time.Second, 0)
 				synctest.Wait()
+
 				progress, _ := w.members[0].state()
 				length := len(w.log)
 				w.pass(3*time.Minute, 1)
+
 				for _, m := range w.members {
 					m.stop()
 				}
 				w.do(func() { w.log, w.first, w.lowLevel = w.log[:length], 1, strings.Contains(name, "level") })
 				before := w.catalog().Segments
+
 				w.set(faults{down: true})
 				for i := range w.members {
 					w.start(i)
@@ -242,10 +265,12 @@ func TestShipper_rolledBack(t *testing.T) {
 				} else {
 					w.pass(5*time.Minute, 1) // beyond the last index in the store
 				}
+
 				w.set(faults{})
 				w.pass(2*time.Minute, 0)
 				w.pass(10*time.Second, 1)
 				w.pass(5*time.Second, 0)
+
 				m := w.members[0]
 				if after := w.catalog().Of(incarnation).Segments; !slices.Equal(after, before) {
 					t.Errorf("%d segments of the parent became %d", len(before), len(after))

@@ -126,12 +126,14 @@ func (w *world) last() segment.Entry { return w.log[len(w.log)-1] }
 func (w *world) pass(d time.Duration, changes int) {
 	for range d / time.Second {
 		time.Sleep(time.Second)
+
 		leader := w.members[w.leader]
 		keep := uint64(1 << 62)
 		for _, m := range w.members {
 			keep = min(keep, m.Retain())
 		}
 		needed, _ := leader.MinIndex()
+
 		w.do(func() {
 			for i := range changes + 1 {
 				e := w.last()
@@ -144,6 +146,7 @@ func (w *world) pass(d time.Duration, changes int) {
 				}
 				w.log = append(w.log, e)
 			}
+
 			last := w.last()
 			w.first = max(w.first, min(last.Index, max(keep, last.Index-min(last.Index, w.retain))))
 			if needed > w.base && !w.down && !w.full && !w.kept {

@@ -79,6 +79,7 @@ func TestBudget_oneOversizeHold(t *testing.T) {
 	if take(b, Responses, "a", 256*mib+1) != nil || take(b, Streams, "a", 220*mib) != nil {
 		t.Error("got more than the largest hold, or an oversize one that need never end")
 	}
+
 	first := take(b, Responses, "a", 256*mib)
 	if first == nil || take(b, Responses, "b", 100*mib) != nil {
 		t.Fatal("want exactly one oversize hold")
@@ -89,6 +90,7 @@ func TestBudget_oneOversizeHold(t *testing.T) {
 	if take(b, Events, "b", 200*mib) != nil {
 		t.Error("two oversize holds exceed the limit together")
 	}
+
 	first.Shrink(200 * mib)
 	if take(b, Responses, "b", 100*mib) == nil {
 		t.Error("a hold that fits its share again still counts as oversize")
@@ -136,6 +138,7 @@ func TestBudget_ownDataComesFirst(t *testing.T) {
 		if _, err := await(t.Context(), b, "a", 200*mib); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("a hold that does not fit beside the data: %v", err)
 		}
+
 		time.AfterFunc(time.Second, func() {
 			if b.Constrained() {
 				b.Measured(50 * mib)
@@ -145,6 +148,7 @@ func TestBudget_ownDataComesFirst(t *testing.T) {
 		if err != nil {
 			t.Fatalf("after the data has shrunk: %v", err)
 		}
+
 		h.Release()
 		b.Measured(200 * mib)
 		if got := b.Usage().Own; got != 50*mib {
@@ -160,6 +164,7 @@ func TestBudget_waitersKeepTheirOrder(t *testing.T) {
 		if b.Contended(Responses) {
 			t.Error("contended while nobody waits")
 		}
+
 		var waiter sync.WaitGroup
 		waiter.Go(func() {
 			if _, err := await(t.Context(), b, "a", 60*mib); err != nil {
@@ -167,6 +172,7 @@ func TestBudget_waitersKeepTheirOrder(t *testing.T) {
 			}
 		})
 		synctest.Wait()
+
 		if !b.Contended(Events, Responses) || b.Contended(Events) {
 			t.Error("only responses are contended")
 		}
@@ -176,6 +182,7 @@ func TestBudget_waitersKeepTheirOrder(t *testing.T) {
 		if take(b, Responses, "a", mib) == nil || take(b, Responses, "b", 2*mib) == nil {
 			t.Error("the waiter blocks small holds, or those of other clients")
 		}
+
 		first.Release()
 		waiter.Wait()
 	})
@@ -201,6 +208,7 @@ func TestBudget_randomUseStaysWithinTheLimitAndLeavesNothing(t *testing.T) {
 				}
 			})
 		}
+
 		clients.Wait()
 		if b.peak > b.Limit() || b.peak < b.Limit()/4 {
 			t.Errorf("clients held up to %d of %d bytes", b.peak, b.Limit())

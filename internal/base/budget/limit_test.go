@@ -8,6 +8,7 @@ import (
 func TestSystemLimit(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	host := file("MemTotal:        4096 kB\nMemFree:         1024 kB\n")
+
 	for name, c := range map[string]struct {
 		files fstest.MapFS
 		want  int64

@@ -111,6 +111,7 @@ func TestRuntimeLimit_usualManifests(t *testing.T) {
 	} {
 		b := New(512 * mib)
 		configured := configuredLimit(c.value, 512*mib)
+
 		for system, want := range map[int64]int64{512: c.want, 1024: c.resized} {
 			b.resize(system*mib, configured)
 			if got := b.RuntimeLimit() / mib; got != want {

@@ -30,6 +30,7 @@ func checkMap(t *testing.T, m Map[int], want map[string]int, lo, hi string) {
 	if m.Get(lo) != want[lo] || m.GetBytes([]byte(hi)) != want[hi] {
 		t.Fatalf("wrong value of %q or %q", lo, hi)
 	}
+
 	var values []int
 	for _, key := range keys {
 		if lo <= key && key < hi {
@@ -40,6 +41,7 @@ func checkMap(t *testing.T, m Map[int], want map[string]int, lo, hi string) {
 	if got := slices.Collect(r.Values()); r.Len() != len(values) || !slices.Equal(got, values) {
 		t.Fatalf("[%q, %q) has the %d values %v, want %v", lo, hi, r.Len(), got, values)
 	}
+
 	for key := range m.All() { // panics if the iterator continues
 		if key >= lo {
 			break
@@ -52,6 +54,7 @@ func TestMap_model(t *testing.T) {
 	key := func() string { return fmt.Sprint(random.IntN(100)) }
 	var m Map[int]
 	want := map[string]int{}
+
 	for step := range 4000 {
 		snapshot := m
 		before := maps.Clone(want)
@@ -74,6 +77,7 @@ func TestMap_model(t *testing.T) {
 			m.Delete(k)
 			delete(want, k)
 		}
+
 		checkMap(t, m, want, key(), key())
 		checkMap(t, snapshot, before, key(), key())
 	}

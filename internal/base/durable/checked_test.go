@@ -54,6 +54,7 @@ func TestChecked_damage(t *testing.T) {
 			if inCopy {
 				target = CopyPath(path)
 			}
+
 			good, err := os.ReadFile(target)
 			noError(t, err)
 			for _, form := range damagedForms(good) {
@@ -62,10 +63,12 @@ func TestChecked_damage(t *testing.T) {
 					t.Fatalf("copied %v, %s is %q: got %+v, %v", copied, target, form, got, err)
 				}
 			}
+
 			refused := errors.New("refused")
 			if _, err := Repair(path, func() error { return refused }); !errors.Is(err, refused) {
 				t.Errorf("a refused repair: %v", err)
 			}
+
 			for _, want := range []string{target, ""} {
 				if got, err := Repair(path, allowed); got != want || err != nil {
 					t.Errorf("repaired %q, %v; want %q", got, err, want)
@@ -93,6 +96,7 @@ func TestChecked_outdatedCopy(t *testing.T) {
 			}
 		}
 	}
+
 	for _, copied := range []bool{false, true} {
 		const newer = `{"member_id":7,"started":false}`
 		path := newChecked(t, copied)
@@ -100,6 +104,7 @@ func TestChecked_outdatedCopy(t *testing.T) {
 		if got, err := Repair(path, func() error { return errors.ErrUnsupported }); got != "" || err != nil {
 			t.Errorf("an outdated copy counts as damage: %q, %v", got, err)
 		}
+
 		noError(t, os.Truncate(path, 3))
 		if got, err := ReadChecked(path); string(got) != newer {
 			t.Errorf("the copy was not updated: %q, %v", got, err)

@@ -100,6 +100,7 @@ func TestWriteFiles_allOrNone(t *testing.T) {
 		}
 		return WriteFiles(files...)
 	}
+
 	holds := func(want map[string]string) {
 		t.Helper()
 		list, err := os.ReadDir(dir)
@@ -112,14 +113,17 @@ func TestWriteFiles_allOrNone(t *testing.T) {
 			}
 		}
 	}
+
 	if err := write("one", "a", "b"); err != nil {
 		t.Fatal(err)
 	}
 	holds(map[string]string{"a": "one", "b": "one"})
+
 	if err := write("two", "a", "b"); err != nil {
 		t.Fatal(err)
 	}
 	holds(map[string]string{"a": "two", "b": "two"})
+
 	// The last file cannot be replaced: the others are put back, and new ones
 	// are removed. If a file cannot be written, all stay as they are.
 	if err := os.Mkdir(at("d"), 0o700); err != nil {
@@ -128,6 +132,7 @@ func TestWriteFiles_allOrNone(t *testing.T) {
 	if err := os.Symlink("a", at("link")); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, last := range []string{"d", "no/f"} {
 		if err := write("three", "a", "link", "new", last); err == nil {
 			t.Fatalf("wrote %s", last)
@@ -167,6 +172,7 @@ func TestMkdirAll_parents(t *testing.T) {
 			t.Fatalf("%s: %v %v", d, info, err)
 		}
 	}
+
 	file := filepath.Join(dir, "f")
 	if err := WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -182,10 +188,12 @@ func TestLock_second(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = Lock(dir)
 	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), "process") || !strings.Contains(err.Error(), dir) {
 		t.Fatalf("second lock: %v", err)
 	}
+
 	if err := l.Unlock(); err != nil {
 		t.Fatal(err)
 	}
@@ -195,6 +203,7 @@ func TestLock_second(t *testing.T) {
 	if left, _ := os.ReadDir(dir); len(left) != 0 {
 		t.Fatalf("left behind: %v", left)
 	}
+
 	l, err = Lock(dir)
 	if err != nil {
 		t.Fatalf("after unlock: %v", err)

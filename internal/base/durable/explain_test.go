@@ -19,11 +19,13 @@ func TestExplain_namesTheCause(t *testing.T) {
 	if err := os.WriteFile(own, nil, 0o400); err != nil {
 		t.Fatal(err)
 	}
+
 	// A directory that a first start would make, and a file in one of another user's.
 	missing := filepath.Join(dir, "a", "b")
 	of := func(op, path string, errno syscall.Errno) error {
 		return fmt.Errorf("open log: %w", &fs.PathError{Op: op, Path: path, Err: errno})
 	}
+
 	for _, c := range []struct {
 		name string
 		err  error
@@ -48,6 +50,7 @@ func TestExplain_namesTheCause(t *testing.T) {
 			t.Errorf("%s: explained twice: %q", c.name, again)
 		}
 	}
+
 	for _, err := range []error{nil, errors.New("other"), os.NewSyscallError("bind", syscall.EACCES), of("open", missing, syscall.ENOENT)} {
 		if got := Explain(err, dir); got != err { //nolint:errorlint // the same one
 			t.Errorf("%v became %v", err, got)
@@ -61,11 +64,13 @@ func TestExplain_otherUsers(t *testing.T) {
 	if os.Geteuid() != 0 {
 		testkit.SkipHost(t, "only root can make a file another user's")
 	}
+
 	dir := t.TempDir()
 	theirs := filepath.Join(dir, "theirs")
 	if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755), os.Mkdir(theirs, 0o700), os.Chown(theirs, 4242, -1)); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := syscall.Seteuid(4243); err != nil {
 		t.Fatal(err)
 	}
@@ -76,6 +81,7 @@ func TestExplain_otherUsers(t *testing.T) {
 	if err := syscall.Seteuid(0); err != nil {
 		t.Fatal(err)
 	}
+
 	for i, want := range []string{
 		"runs as user 4243: change its owner to that user if only conclave uses it", "runs as user 4243: use a directory",
 		"runs as user 4243: change its owner to that user if only conclave uses it",

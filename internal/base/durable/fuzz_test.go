@@ -42,13 +42,16 @@ func FuzzReadChecked(tf *testing.F) {
 	if err := errors.Join(err, errRead); err != nil {
 		f.Fatal(err)
 	}
+
 	c, _ := decodeCopy(good)
 	recognized := c.origin.File.Born != 0 // otherwise a changed file may be a later version
 	f.Add(checkedText, []byte{0, 0, 9, 0})
 	f.Add(checkedText, []byte{0, 0, 70, 1})
+
 	f.Fuzz(func(t *testing.T, content string, edits []byte) {
 		raw := testfuzz.Edit(good, len(good), edits)
 		noError(t, os.WriteFile(path, []byte(content), 0o600), os.WriteFile(CopyPath(path), raw, 0o600))
+
 		got, err := ReadChecked(path)
 		switch {
 		case err == nil && string(got) == checkedText:

@@ -15,6 +15,7 @@ func TestInstall_withoutHardLinks(t *testing.T) {
 	refuse := func(from, to string) error {
 		return &os.LinkError{Op: "link", Old: from, New: to, Err: syscall.EPERM}
 	}
+
 	for name, rename := range map[string]func(string, string) error{"rename": renameNew, "neither": refuse} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "f")
@@ -29,6 +30,7 @@ func TestInstall_withoutHardLinks(t *testing.T) {
 				if want != nil {
 					_ = os.Remove(tmp)
 				}
+
 				if got, err := os.ReadFile(path); err != nil || string(got) != "1" {
 					t.Fatalf("content %q, %v", got, err)
 				}

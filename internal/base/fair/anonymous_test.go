@@ -16,6 +16,7 @@ func TestAnonymous_sourcesTakeTurns(t *testing.T) {
 		var mu sync.Mutex
 		var order []string
 		var work sync.WaitGroup
+
 		check := func(source string) {
 			work.Go(func() {
 				if err := p.Begin(t.Context(), named(source)); err != nil {
@@ -30,6 +31,7 @@ func TestAnonymous_sourcesTakeTurns(t *testing.T) {
 			})
 			synctest.Wait()
 		}
+
 		for range 100 {
 			check("many")
 		}
@@ -38,6 +40,7 @@ func TestAnonymous_sourcesTakeTurns(t *testing.T) {
 			check("one")
 		}
 		work.Wait()
+
 		if got := order[1:7]; got[0] != "many" || got[1] != "few" || got[2] != "one" || got[3] != "many" || got[4] != "few" || got[5] != "one" {
 			t.Errorf("the turns were %v", order[:10])
 		}
@@ -56,6 +59,7 @@ func TestAnonymous_bounds(t *testing.T) {
 		if err := p.Begin(ctx, named("a")); err != nil {
 			t.Fatal(err)
 		}
+
 		fill := func(source string) {
 			for range maxWaitingOfOne {
 				work.Go(func() {
@@ -66,16 +70,19 @@ func TestAnonymous_bounds(t *testing.T) {
 			}
 			synctest.Wait()
 		}
+
 		fill("a")
 		if err := p.Begin(ctx, named("a")); !errors.Is(err, ErrBusy) {
 			t.Errorf("one too many of a source: %v", err)
 		}
+
 		for _, source := range []string{"b", "c", "d"} {
 			fill(source)
 		}
 		if err := p.Begin(ctx, named("e")); !errors.Is(err, ErrBusy) {
 			t.Errorf("one too many of all: %v", err)
 		}
+
 		cancel()
 		work.Wait()
 		if p.End(); p.Waiting() != 0 || len(p.waitingOf) != 0 {
@@ -101,6 +108,7 @@ func TestAnonymous_givingUp(t *testing.T) {
 			}
 		})
 	}
+
 	work.Wait()
 	if p.Waiting() != 0 || len(p.waitingOf) != 0 {
 		t.Errorf("%+v", p)

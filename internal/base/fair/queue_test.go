@@ -20,11 +20,13 @@ func TestQueue_equalShares(t *testing.T) {
 	type sent struct{ client, number, cost int }
 	var q Queue[sent]
 	var next, seen, got [clients]int
+
 	push := func(c int) {
 		s := sent{c, next[c], 1 + random.IntN(1+greatest*c/clients)} // some send only small things
 		next[c]++
 		q.Push(flowOf(c), s.cost, s)
 	}
+
 	for c := range clients {
 		push(c)
 	}
@@ -32,11 +34,13 @@ func TestQueue_equalShares(t *testing.T) {
 		push(0) // a flood
 		push(c % 2)
 	}
+
 	for step := range 20_000 {
 		s, ok := q.Pop()
 		if !ok || s.number != seen[s.client] {
 			t.Fatalf("step %d: got %v, %v; the client's next is %d", step, s, ok, seen[s.client])
 		}
+
 		seen[s.client]++
 		got[s.client] += s.cost
 		push(s.client)
@@ -58,9 +62,11 @@ func TestQueue_lateCaller(t *testing.T) {
 	for range 100 {
 		q.Pop()
 	}
+
 	q.Push(flowOf(2), 10, "polite")
 	q.Push(flowOf(2), 10, "polite")
 	q.Push(flowOf(2), 10, "polite")
+
 	var order []string
 	for range 6 {
 		s, _ := q.Pop()
@@ -77,6 +83,7 @@ func TestQueue_drop(t *testing.T) {
 		q.Push(flowOf(1), 10, i)
 	}
 	q.Push(flowOf(2), 50, 100)
+
 	if v, ok := q.Drop(flowOf(1), 10); ok {
 		t.Errorf("the greatest client pushed %d out", v)
 	}
@@ -86,6 +93,7 @@ func TestQueue_drop(t *testing.T) {
 	if v, ok := q.Drop(flowOf(3), 10); !ok || v != 9 {
 		t.Errorf("pushed %d out, %v, and not the newest of the greatest", v, ok)
 	}
+
 	for q.Len() > 0 {
 		if _, ok := q.Pop(); !ok {
 			t.Fatal("the length is wrong")
@@ -170,6 +178,7 @@ func TestQueue_prefixes(t *testing.T) {
 	for range 100 {
 		q.Push(leases, 1, "lease")
 	}
+
 	got := map[string]int{}
 	for range 200 {
 		v, _ := q.Pop()
@@ -181,6 +190,7 @@ func TestQueue_prefixes(t *testing.T) {
 	if n := len(q.clients.all[user(2)].has.all); n > maxFlows+1 {
 		t.Errorf("%d prefixes are in memory", n)
 	}
+
 	if v, _ := q.Drop(leases, 1); v != "event" {
 		t.Errorf("%q made room for a lease", v)
 	}

@@ -18,6 +18,7 @@ func TestSemaphore_inTurns(t *testing.T) {
 		if err := turn.Begin(t.Context(), flowOf(1)); err != nil {
 			t.Fatal(err)
 		}
+
 		order := make(chan int, 200)
 		begin := func(c int) {
 			go func() {
@@ -28,12 +29,14 @@ func TestSemaphore_inTurns(t *testing.T) {
 				turn.End()
 			}()
 		}
+
 		for range 100 {
 			begin(1)
 		}
 		synctest.Wait()
 		begin(2)
 		synctest.Wait()
+
 		turn.End()
 		synctest.Wait()
 		if first, second := <-order, <-order; first != 2 && second != 2 {
@@ -52,6 +55,7 @@ func TestSemaphore_givenUp(t *testing.T) {
 		if err := turn.Begin(t.Context(), flowOf(1)); err != nil {
 			t.Fatal(err)
 		}
+
 		for range 10 {
 			ctx, cancel := context.WithCancel(t.Context())
 			for range 50 {
@@ -65,9 +69,11 @@ func TestSemaphore_givenUp(t *testing.T) {
 			cancel()
 			synctest.Wait()
 		}
+
 		if turn.Waiting() != 1 || turn.queue.Len() > 128 {
 			t.Errorf("%d wait in %d places", turn.Waiting(), turn.queue.Len())
 		}
+
 		turn.End()
 		if turn.Waiting() != 0 {
 			t.Error("somebody who has gone holds the turn")
@@ -93,6 +99,7 @@ func TestSemaphore_seats(t *testing.T) {
 			}()
 			time.Sleep(time.Millisecond)
 		}
+
 		time.Sleep(time.Minute)
 		if most.Load() != 3 || turn.Waiting() != 0 {
 			t.Errorf("%d held the turn at once, and %d still do", most.Load(), turn.Waiting())
@@ -142,6 +149,7 @@ func TestSemaphore_noneIsForgotten(t *testing.T) {
 			}
 		})
 	}
+
 	all.Wait()
 	if turn.Waiting() != 0 {
 		t.Errorf("%d still wait", turn.Waiting())

@@ -103,6 +103,7 @@ func TestParse_refusalNamesFlagAndValue(t *testing.T) {
 	_, bothErr := Open([]string{"default", "stdout"}, nil)
 	_, journalErr := Open([]string{"systemd/journal"}, nil)
 	_, emptyErr := Open([]string{""}, nil)
+
 	for _, c := range []struct {
 		err  error
 		want []string
@@ -142,6 +143,7 @@ func TestOpen_filesArePrivateAndAppended(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		got, err := os.ReadFile(name)
 		if err != nil || string(got) != "one\ntwo\n" {
 			t.Errorf("log file holds %q, %v; want both lines once", got, err)

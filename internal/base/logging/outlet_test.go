@@ -96,6 +96,7 @@ func TestOutput_stalledReader(t *testing.T) {
 		out := outputTo(stalled, other)
 		log := New(zerolog.InfoLevel, JSON, out)
 		log.Info().Int("n", 0).Msg("")
+
 		stalled.stall = make(chan struct{})
 		const n = 40
 		filler := strings.Repeat("x", mostWaiting/n*2) // half of them find room
@@ -103,16 +104,19 @@ func TestOutput_stalledReader(t *testing.T) {
 		for i := 1; i <= n; i++ {
 			log.Info().Int("n", i).Str("filler", filler).Msg("")
 		}
+
 		if took := time.Since(begin); took > 30*time.Second {
 			t.Errorf("a stalled reader held up %d lines for %v", n, took)
 		}
 		if got := lines(t, other.read()); len(got) != n+1 {
 			t.Errorf("the other output has %d lines", len(got))
 		}
+
 		close(stalled.stall)
 		if err := out.Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		got := lines(t, stalled.read())
 		kept := len(got) - 1
 		if kept < n/3 || kept > n || got[kept] != fmt.Sprint(kept-1-n) {
@@ -132,6 +136,7 @@ func TestOutput_readerGone(t *testing.T) {
 		other := &pipe{}
 		log := New(zerolog.InfoLevel, JSON, outputTo(p, other))
 		log.Info().Int("n", 0).Msg("")
+
 		p.gone = errors.New("broken pipe")
 		p.short = 5
 		log.Info().Int("n", 1).Msg("")
@@ -139,6 +144,7 @@ func TestOutput_readerGone(t *testing.T) {
 		log.Info().Int("n", 2).Msg("")
 		p.gone = nil
 		log.Info().Int("n", 3).Msg("")
+
 		text := p.read()
 		if got := lines(t, strings.Replace(text, "{\"lev\n", "", 1)); fmt.Sprint(got) != "[0 -2 3]" {
 			t.Errorf("it has %v in %s", got, text)
@@ -156,6 +162,7 @@ func TestOutput_closeStalled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := &pipe{stall: make(chan struct{})}
 	out.outlets[0].out = p
 	defer close(p.stall)
@@ -164,9 +171,11 @@ func TestOutput_closeStalled(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := out.Close(); err == nil || !strings.Contains(err.Error(), name) {
 		t.Errorf("closed with %v", err)
 	}
+
 	if _, err := out.Write([]byte("late\n")); err != nil {
 		t.Error(err)
 	}
@@ -182,6 +191,7 @@ func TestOutput_pipe(t *testing.T) {
 	if err := syscall.Mkfifo(name, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	opened := make(chan *Output, 1)
 	go func() {
 		out, err := Open([]string{name}, &Rotation{MaxSize: 1})
@@ -190,12 +200,14 @@ func TestOutput_pipe(t *testing.T) {
 		}
 		opened <- out
 	}()
+
 	var out *Output
 	select {
 	case out = <-opened:
 	case <-time.After(30 * time.Second):
 		t.Fatal("it waits for a reader")
 	}
+
 	log := New(zerolog.InfoLevel, JSON, out)
 	for i := range 2 {
 		log.Info().Int("n", i).Msg("")
@@ -210,6 +222,7 @@ func TestOutput_pipe(t *testing.T) {
 		}
 		_ = reader.Close()
 	}
+
 	if err := out.Close(); err != nil {
 		t.Error(err)
 	}

@@ -57,6 +57,7 @@ func TestRotated_renames(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]string{}
 	for _, name := range names(t, f) {
 		text, err := os.ReadFile(filepath.Join(filepath.Dir(f.name), name))
@@ -65,6 +66,7 @@ func TestRotated_renames(t *testing.T) {
 		}
 		got[name] = string(text)
 	}
+
 	// Names of one millisecond do not collide.
 	want := map[string]string{
 		"conclave-2026-01-02T03-04-05.000.log": "one\ntwo\n", "conclave-2026-01-02T03-04-05.001.log": "three\n",
@@ -92,6 +94,7 @@ func TestRotated_keepsWithinBounds(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if err := f.tidyUp(); err != nil {
 				t.Fatal(err)
 			}
@@ -152,6 +155,7 @@ func TestParseRotation_refused(t *testing.T) {
 			t.Errorf("%s for %q: %v, want %q", c.text, c.outputs, err, c.want)
 		}
 	}
+
 	r, err := ParseRotation(`{"maxbackups": 3, "compress": true}`, []string{"stderr", "/l"})
 	if err != nil || *r != (Rotation{MaxSize: 100, MaxBackups: 3, Compress: true}) {
 		t.Errorf("%+v, %v", r, err)
@@ -165,6 +169,7 @@ func TestOpen_rotates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		line := append(bytes.Repeat([]byte{'x'}, 700<<10), '\n')
 		for range 2 {
 			if _, err := out.Write(line); err != nil {
@@ -174,6 +179,7 @@ func TestOpen_rotates(t *testing.T) {
 		if err := out.Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		entries, err := os.ReadDir(filepath.Dir(name))
 		if err != nil || len(entries) != 2 {
 			t.Errorf("there is %v, %v", entries, err)

@@ -18,6 +18,7 @@ func TestOpenRotated_rejectsOtherFiles(t *testing.T) {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		f, err := openRotated(name, Rotation{})
 		if err == nil {
 			err = f.Close()

@@ -79,6 +79,7 @@ func TestDurationKeys_complete(t *testing.T) {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return nil // other tests create and remove files
 		}
+
 		text, err := os.ReadFile(path)
 		for line := range strings.Lines(string(text)) {
 			if !strings.Contains(line, "Dur(") {

@@ -12,6 +12,7 @@ func TestLines_everMoreRarely(t *testing.T) {
 		var r Lines
 		now := time.Now()
 		const day = 24 * 60 * 60
+
 		told := 0
 		counted := 0
 		for range day {
@@ -24,9 +25,11 @@ func TestLines_everMoreRarely(t *testing.T) {
 		if told < 20+burst || told > 40+burst || told+counted < day-3600 {
 			t.Errorf("burst %d: logged %d times, with %d counted", burst, told, counted)
 		}
+
 		if _, ok := r.Due("other", burst, now); !ok {
 			t.Error("another line was held back")
 		}
+
 		now = now.Add(firstPause)
 		if missed, ok := r.Due("peer", burst, now); !ok || missed == 0 {
 			t.Errorf("burst %d: after a quiet minute: %d, %v", burst, missed, ok)

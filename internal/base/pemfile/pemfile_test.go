@@ -70,6 +70,7 @@ func archive(t testing.TB) (der, cert []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tagged := func(content []byte) asn1.RawValue {
 		return asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: content}
 	}
@@ -84,6 +85,7 @@ func archive(t testing.TB) (der, cert []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der, err = asn1.Marshal(struct {
 		Type    asn1.ObjectIdentifier
 		Content asn1.RawValue
@@ -117,6 +119,7 @@ func FuzzText(tf *testing.F) {
 	der, _ := archive(f)
 	f.Add(der)
 	f.Add([]byte(two + string(pem.EncodeToMemory(&pem.Block{Type: "PKCS7", Bytes: der})) + two))
+
 	f.Fuzz(func(t *testing.T, content []byte) {
 		text, err := pemfile.Text(content)
 		if (text == nil) != (err != nil) {

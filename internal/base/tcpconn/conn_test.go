@@ -37,6 +37,7 @@ func TestConn_carriesEverythingInOrder(t *testing.T) {
 	writer, reader := Wrap(a).(*Conn), Wrap(b)
 	sent := make([]byte, 32<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
+
 	rest := sent
 	for n := 1; n > 0; rest = rest[n:] {
 		var err error
@@ -47,6 +48,7 @@ func TestConn_carriesEverythingInOrder(t *testing.T) {
 	if len(rest) == len(sent) || len(rest) == 0 {
 		t.Fatalf("TryWrite left %d bytes of %d", len(rest), len(sent))
 	}
+
 	go func() {
 		defer writer.Close()
 		for len(rest) > 0 {
@@ -58,6 +60,7 @@ func TestConn_carriesEverythingInOrder(t *testing.T) {
 			rest = rest[len(piece):]
 		}
 	}()
+
 	var got []byte
 	for buf := make([]byte, 2*short); ; {
 		n, err := reader.Read(buf[:rand.IntN(len(buf))])
@@ -88,6 +91,7 @@ func TestConn_errorsOfPackageNet(t *testing.T) {
 			ours, theirs := pair(t)
 			c := wrap(ours)
 			cause(ours, theirs)
+
 			for _, call := range []func([]byte) (int, error){c.Read, c.Write} {
 				n, err := call(buf)
 				op, ok := errors.AsType[*net.OpError](err)
@@ -98,6 +102,7 @@ func TestConn_errorsOfPackageNet(t *testing.T) {
 			}
 			return words
 		}
+
 		if got, want := failures(Wrap), failures(func(c net.Conn) net.Conn { return c }); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}

@@ -61,11 +61,13 @@ func TestChild_lost(t *testing.T) {
 		if _, err := io.ReadFull(out, make([]byte, len("ready\n"))); err != nil {
 			t.Fatal(err)
 		}
+
 		lost := make(chan struct{})
 		close(lost)
 		if err := ch.wait(nil, lost); !errors.Is(err, ErrKilled) {
 			t.Errorf("got %v, want errEnded", err)
 		}
+
 		var rest bytes.Buffer
 		if _, err := rest.ReadFrom(out); err != nil {
 			t.Error(err)

@@ -15,6 +15,7 @@ func FuzzText(tf *testing.F) {
 	for _, seed := range []string{"a: \u201cb\u201d\r\n  c\u00a0\n", "\ufeffsecret\n", "\xff\xfea\x00\r\x00\n\x00", "\x00a\x00\n", "\x1f\x8b\x08\x00", "-----BEGIN X-----\n"} {
 		f.Add([]byte(seed))
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		text := Text(data)
 		if strings.Contains(text, "\r") || strings.Count(Tidy(data), "\n") != strings.Count(text, "\n") {
@@ -23,6 +24,7 @@ func FuzzText(tf *testing.F) {
 		if more := Text(slices.Concat(data, Addition(data, "\nadded\n"))); len(data) >= 2 && !strings.HasSuffix(more, "\nadded\n") {
 			t.Errorf("with another line: %q", more)
 		}
+
 		if exact := strings.TrimRight(string(data), "\r\n"); exact != "" && Secrets(data)[0] != exact {
 			t.Errorf("secrets %q", Secrets(data))
 		}

@@ -11,6 +11,7 @@ func TestLineReader_encodings(t *testing.T) {
 	const text = "\n上 a\rb\r\n\nlast" // in UTF-16, 上 contains the byte of a newline
 	le := []byte{0xff, 0xfe}
 	be := []byte{0xfe, 0xff}
+
 	for name, content := range map[string][]byte{
 		"UTF-8":     []byte(text),
 		"UTF-8 BOM": []byte(byteOrderMark + text),
@@ -23,6 +24,7 @@ func TestLineReader_encodings(t *testing.T) {
 				t.Errorf("%s: got %q, %v; want %q", name, got, err, want)
 			}
 		}
+
 		l.ReadAhead()
 		if got, err := l.ReadLine(); got != "last" || !errors.Is(err, io.EOF) {
 			t.Errorf("%s: the incomplete line is %q, %v", name, got, err)

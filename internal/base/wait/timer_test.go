@@ -14,6 +14,7 @@ func TestSharedTimer_fewTimersWithinTheirBounds(t *testing.T) {
 		var timer SharedTimer
 		var waits sync.WaitGroup
 		timers := map[<-chan struct{}]bool{}
+
 		for tick, i := time.Tick(d/10), 0; i < 100; i++ {
 			began, late := <-tick, timer.After(d)
 			timers[late] = true
@@ -24,6 +25,7 @@ func TestSharedTimer_fewTimersWithinTheirBounds(t *testing.T) {
 				}
 			})
 		}
+
 		waits.Wait()
 		if len(timers) > 10 {
 			t.Errorf("%d timers for 100 waits within %v", len(timers), 10*d)
@@ -63,6 +65,7 @@ func TestReceive_ends(t *testing.T) {
 			time.AfterFunc(c.value, func() { values <- 7 })
 			time.AfterFunc(c.cancel, cancel)
 			synctest.Wait()
+
 			ctx := &counting{Context: limited}
 			began := time.Now()
 			v, ok := Receive(ctx, values, new(SharedTimer))

@@ -30,6 +30,7 @@ func TestConfig_acme(t *testing.T) {
 			cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 			cfg.ClientTLS.ACME.Directory = "https://ca.example.com/directory"
 			c.edit(&cfg)
+
 			err := cfg.Validate()
 			unexpectedError := c.want == "" && err != nil
 			missingError := c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))

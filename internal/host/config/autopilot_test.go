@@ -46,6 +46,7 @@ func TestConfig_autopilot(t *testing.T) {
 		c.Autopilot = true
 		c.ClusterSize = 3
 		c.DiscoveryDNS = name
+
 		tt.change(&c)
 		if err := c.Validate(); (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("case %d: got %v, want %q", i, err, tt.want)

@@ -35,9 +35,11 @@ func TestConfig_autoTLS(t *testing.T) {
 			if c.scheme != "" && c.peer.AutoTLS {
 				cfg.ListenPeerURLs = MustParseURLs(c.scheme + "://127.0.0.1:2")
 			}
+
 			if err := cfg.Validate(); err != nil {
 				t.Fatal(err)
 			}
+
 			got := cfg.Warnings()
 			if len(got) != len(c.warnings) {
 				t.Fatalf("%q", got)

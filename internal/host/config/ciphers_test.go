@@ -19,6 +19,7 @@ func TestConfig_namesOfCipherSuites(t *testing.T) {
 	for _, s := range tls.InsecureCipherSuites() {
 		cfg.CipherSuites = append(cfg.CipherSuites, s.Name)
 	}
+
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}

@@ -36,10 +36,12 @@ func TestConfig_compaction(t *testing.T) {
 		c := NewConfig()
 		c.AutoCompactionMode = e.mode
 		c.AutoCompactionRetention = e.retention
+
 		got, err := Compaction(c)
 		if valid := c.Validate(); (valid == nil) != (err == nil) {
 			t.Errorf("%s %s: Validate says %v, compaction %v", e.mode, e.retention, valid, err)
 		}
+
 		unexpectedError := e.refusal == "" && err != nil
 		missingError := e.refusal != "" && (err == nil || !strings.Contains(err.Error(), e.refusal))
 		if unexpectedError || missingError || got != e.want {

@@ -63,6 +63,7 @@ func TestConfig_defaults(t *testing.T) {
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg = cfg.WithDefaults()
 	for what, got := range map[string][2]string{
 		"name":             {cfg.Name, "default"},
@@ -77,6 +78,7 @@ func TestConfig_defaults(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", what, got[0], got[1])
 		}
 	}
+
 	if cfg.RequestTimeout() != 7*time.Second {
 		t.Errorf("request timeout: got %s, want etcd's 7 s", cfg.RequestTimeout())
 	}
@@ -185,6 +187,7 @@ func TestConfig_refused(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for want, change := range map[string]func(*Config){
 		"--name":                          func(c *Config) { c.Name = "a b" },
 		"at most 255":                     func(c *Config) { c.Name = strings.Repeat("n", 256) },
@@ -269,22 +272,26 @@ func TestConfig_ownCertificates(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg := NewConfig()
 	cfg.ClientTLS = TLSFiles{CertFile: file, KeyFile: file, TrustedCAFile: file, ClientCertAuth: true}
 	cfg.CipherSuites = []string{goodSuite}
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
+
 	if ids, err := cfg.CipherSuiteIDs(); err != nil || !slices.Equal(ids, []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}) {
 		t.Errorf("suites: got %v, %v", ids, err)
 	}
 	if lo, hi := cfg.TLSVersions(); lo != tls.VersionTLS12 || hi != 0 {
 		t.Errorf("versions: got %x to %x", lo, hi)
 	}
+
 	filled := cfg.WithDefaults()
 	if filled.ListenClientURLs.String() != "https://localhost:2379" || filled.ListenPeerURLs.String() != "http://localhost:2380" {
 		t.Errorf("got %s for clients and %s for peers", filled.ListenClientURLs, filled.ListenPeerURLs)
 	}
+
 	// Certificates beside a plain URL are allowed, with a warning, unless clients must have one.
 	cfg.ClientTLS.ClientCertAuth = false
 	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:2379")
@@ -313,6 +320,7 @@ func TestConfig_listeners(t *testing.T) {
 		if !strings.Contains(e.refusal, "TLS") {
 			c.ClusterSecretFile = "/s"
 		}
+
 		err := c.Validate()
 		unexpectedError := e.refusal == "" && err != nil
 		missingError := e.refusal != "" && (err == nil || !strings.Contains(err.Error(), e.refusal))
@@ -349,15 +357,18 @@ func TestListener_reusePort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer first.Close()
+
 	second, err := ListenConfig(c).Listen(t.Context(), "tcp", first.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	second.Close()
+
 	if third, err := ListenConfig(NewConfig()).Listen(t.Context(), "tcp", first.Addr().String()); err == nil {
 		third.Close()
 		t.Error("a port is shared unasked")
 	}
+
 	file, err := ListenConfig(c).Listen(t.Context(), "unix", filepath.Join(testkit.SocketDir(t), "s"))
 	if err != nil {
 		t.Fatalf("a socket file: %v", err)

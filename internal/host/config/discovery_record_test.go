@@ -24,6 +24,7 @@ func TestDiscovery_recordAndApply(t *testing.T) {
 		if got != tt.want {
 			t.Errorf("%s: recorded %+v, want %+v", name, got, tt.want)
 		}
+
 		var want Config
 		if tt.repeated {
 			want = tt.config

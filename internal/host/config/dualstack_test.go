@@ -39,6 +39,7 @@ func TestStaticSource_ownNameInHostsFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
+
 	hosts := filepath.Join(t.TempDir(), "hosts")
 	if err := os.WriteFile(hosts, []byte("127.0.1.1 m.example.com\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -47,6 +48,7 @@ func TestStaticSource_ownNameInHostsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	source, err := staticSource(Config{InitialCluster: "m=http://m.example.com:2380"}, resolver, false)
 	if err != nil {
 		t.Fatal(err)

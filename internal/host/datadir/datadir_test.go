@@ -16,6 +16,7 @@ func TestDataDir_lockFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const advice = "stop that process"
 	if _, err := Open(dir, ""); err == nil || !strings.Contains(err.Error(), advice) {
 		t.Errorf("a directory in use: %v", err)
@@ -23,6 +24,7 @@ func TestDataDir_lockFails(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	other := t.TempDir()
 	if err := os.Mkdir(filepath.Join(other, ".lock"), 0o700); err != nil {
 		t.Fatal(err)
@@ -46,6 +48,7 @@ func TestDataDir_emptiesItsOwnAlone(t *testing.T) {
 	if err := d.Save(Identity{Name: "m1"}); err != nil {
 		t.Fatal(err)
 	}
+
 	segment := filepath.Join(wal, "00000000000000000001-0000000000000000.wal")
 	others := filepath.Join(wal, "backup.db")
 	own := []string{segment, filepath.Join(wal, "log-meta"), d.StatePath(), d.ClaimsPath()}
@@ -54,9 +57,11 @@ func TestDataDir_emptiesItsOwnAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := d.Wipe(); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range append(own, d.identityPath()) {
 		if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s is still there: %v", name, err)
@@ -86,11 +91,13 @@ func TestDataDir_discard(t *testing.T) {
 			if c.wal {
 				wal = filepath.Join(path, "wal")
 			}
+
 			d, err := Open(path, wal)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer d.Close()
+
 			if err := d.Save(Identity{Format: Format}); err != nil {
 				t.Fatal(err)
 			}
@@ -99,6 +106,7 @@ func TestDataDir_discard(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			d.Discard()
 			_, err = os.Stat(d.identityPath())
 			if c.gone != os.IsNotExist(err) {

@@ -37,13 +37,16 @@ func TestDataDir_preparedByAnotherUser(t *testing.T) {
 			path = t.TempDir()
 			wal = open
 		}
+
 		entry := filepath.Join(open, "entry")
 		if err := c.create(entry); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := CheckOwners(path, wal, os.Geteuid()); err != nil {
 			t.Errorf("%s with the member's own files: %v", c.flag, err)
 		}
+
 		err := CheckOwners(path, wal, os.Geteuid()+1)
 		if os.Geteuid() == 0 { // root's files are trusted, but root can create those of another user
 			if err := os.Lchown(entry, 12345, -1); err != nil {
@@ -74,6 +77,7 @@ func TestCVE202015113_modesOfDirectories(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = d.Close()
+
 		for i, dir := range []string{path, wal} {
 			info, err := os.Stat(dir)
 			if err != nil || info.Mode() != want|os.ModeDir || len(warnings) != 2 || !strings.Contains(warnings[i], dir) {
@@ -81,12 +85,14 @@ func TestCVE202015113_modesOfDirectories(t *testing.T) {
 			}
 		}
 	}
+
 	fresh := filepath.Join(t.TempDir(), "a", "b")
 	d, err := Open(fresh, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
+
 	for _, path := range []string{fresh, filepath.Dir(fresh)} {
 		info, err := os.Stat(path)
 		if err != nil || info.Mode().Perm() != 0o700 {

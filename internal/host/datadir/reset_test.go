@@ -82,18 +82,22 @@ func TestSetAside_crashes(t *testing.T) {
 				panic(step)
 			}
 		}
+
 		func() {
 			defer func() { t.Log("crashed after:", recover()) }()
 			_, err := d.SetAside()
 			t.Fatalf("there is no step %d: %v", crashAt, err)
 		}()
+
 		if _, _, err := d.Load(); err == nil || d.checkEmpty() == nil {
 			t.Error("an unfinished reset is accepted")
 		}
+
 		next := At(d.Path, "") // even without --wal-dir
 		if err := os.Rename(d.WAL, d.WAL+".unmounted"); err != nil || next.ResumeReset() == nil {
 			t.Fatalf("finished without the disk of the log: %v", err)
 		}
+
 		if err := errors.Join(os.Rename(d.WAL+".unmounted", d.WAL), next.ResumeReset()); err != nil {
 			t.Fatal(err)
 		}

@@ -23,6 +23,7 @@ func TestRestore_interruptedAfterPlacingCAs(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := d.checkEmpty(); (err != nil) != c.refused || exists(d.PKIPath()) != c.refused {
 			t.Errorf("%s: error %v, CAs left: %v", name, err, exists(d.PKIPath()))
 		}

@@ -25,6 +25,7 @@ func TestSwap_memberComesLast(t *testing.T) {
 			}
 		}
 	}
+
 	expect := func(want string, dirs ...string) {
 		for _, dir := range dirs {
 			if got, err := os.ReadFile(filepath.Join(dir, "identity.json")); string(got) != want {
@@ -32,6 +33,7 @@ func TestSwap_memberComesLast(t *testing.T) {
 			}
 		}
 	}
+
 	d.OnStep = func(step string) {
 		if exists(d.in()) {
 			expect("new", d.in(), d.WAL, d.PKIPath())
@@ -39,6 +41,7 @@ func TestSwap_memberComesLast(t *testing.T) {
 			t.Errorf("after %q there is neither a member nor a swap to finish", step)
 		}
 	}
+
 	if err := s.commit(); err != nil {
 		t.Fatal(err)
 	}

@@ -57,6 +57,7 @@ func startWith(t *testing.T, step takeover.Step, dir, wal string, done func(stri
 		t.Fatal(err)
 	}
 	defer d.Close() //nolint:errcheck // of a test
+
 	d.OnStep = done
 	decide := func(self takeover.Report, _ bool) (takeover.Step, error) {
 		step.Members = self.Members
@@ -65,6 +66,7 @@ func startWith(t *testing.T, step takeover.Step, dir, wal string, done func(stri
 	if err := d.TakeOver("token", nil, zerolog.Nop(), decide); err != nil {
 		return Identity{}, err
 	}
+
 	id, ok, err := d.Load()
 	if err == nil && !ok {
 		err = errors.New("there is no member")
@@ -91,6 +93,7 @@ func TestTakeOver_crashes(t *testing.T) {
 		if len(all) < 4 {
 			t.Fatalf("steps %q", all)
 		}
+
 		for _, last := range all {
 			t.Run(name+", after "+last, func(t *testing.T) {
 				wal := wal(t)
@@ -107,6 +110,7 @@ func TestTakeOver_crashes(t *testing.T) {
 				if last == "opened" { // and then in the middle of copying
 					unpack(t, "etcd.wal.gz", filepath.Join(dir, restoreDir, "snap", "db"))
 				}
+
 				id, err := startOn(t, dir, wal, func(string) {})
 				if err != nil {
 					t.Fatal(err)
@@ -175,6 +179,7 @@ func TestTakeOver_dropsEarlierCAs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		bucket, err := tx.CreateBucket([]byte("conclave_pki_generations"))
 		if err != nil {
@@ -186,9 +191,11 @@ func TestTakeOver_dropsEarlierCAs(t *testing.T) {
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	if view, err := fsm.ReadLedger(state); err != nil || view.Trust() == nil {
 		t.Fatalf("etcd's database has no CAs: %v", err)
 	}
+
 	if _, err := startOn(t, dir, "", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -204,6 +211,7 @@ func whole(t *testing.T, dir, wal string, id Identity) {
 		len(id.Members) != 2 || !slices.Equal(id.Learners, []uint64{0x8a0477df41d689bf}) || !slices.Equal(id.PeerURLs, []string{"http://127.0.0.1:32611"}) {
 		t.Errorf("identity %+v", id)
 	}
+
 	m, err := fsm.Open(fsm.Options{Path: filepath.Join(dir, "member", "snap", "db"), Quota: 1 << 20, Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
@@ -212,6 +220,7 @@ func whole(t *testing.T, dir, wal string, id Identity) {
 	if v := m.View().KV; v.Rev() != 4 || v.Len() != 2 {
 		t.Errorf("revision %d with %d keys", v.Rev(), v.Len())
 	}
+
 	log := filepath.Join(dir, "member.etcd", "wal")
 	if wal != "" {
 		log = wal + ".etcd"
@@ -221,6 +230,7 @@ func whole(t *testing.T, dir, wal string, id Identity) {
 			t.Error(err)
 		}
 	}
+
 	for _, parent := range []string{dir, filepath.Dir(wal)} {
 		if left, _ := filepath.Glob(filepath.Join(parent, "*.restore")); len(left) > 0 {
 			t.Errorf("left behind: %q", left)
@@ -270,6 +280,7 @@ func TestTakeOver_refusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := etcdMember(t, "")
 			tt.spoil(t, dir)
+
 			_, err := startOn(t, dir, "", func(string) {})
 			if err == nil {
 				t.Fatal("taken over")
@@ -279,6 +290,7 @@ func TestTakeOver_refusals(t *testing.T) {
 					t.Errorf("no %q in: %v", want, err)
 				}
 			}
+
 			if _, err := os.Stat(filepath.Join(dir, "member", "snap", "db")); err != nil {
 				t.Error(err)
 			}

@@ -102,6 +102,7 @@ func TestRun_waitsAndAnswersWhileAPeerHasARecord(t *testing.T) {
 	r.b.Store(&start.Answer{Status: formation.Status{Phase: formation.Blank}, Record: &start.Record{Cluster: start.Cluster{ClusterID: 31}}})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	r.waiting = func(reason string) {
 		defer cancel()
 		if !strings.Contains(reason, urlC) || r.port == nil {
@@ -113,6 +114,7 @@ func TestRun_waitsAndAnswersWhileAPeerHasARecord(t *testing.T) {
 			t.Errorf("it answers %+v", p)
 		}
 	}
+
 	if out, err := r.Run(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %+v, %v", out, err)
 	}

@@ -87,6 +87,7 @@ func TestExamine_portZero(t *testing.T) {
 	var c cluster
 	current := c.add(t, "m1").PeerURLs
 	first := bootstrap.Member{ID: 1, Name: "m1", PeerURLs: closedPort(t)}
+
 	for _, advertise := range []string{"", "http://127.0.0.1:0"} {
 		cfg := config.NewConfig()
 		cfg.AdvertisePeerURLs = config.MustParseURLs(advertise)
@@ -95,6 +96,7 @@ func TestExamine_portZero(t *testing.T) {
 				t.Errorf("advertising %q, running: %+v", advertise, r)
 			}
 		}
+
 		results := diagnose(t, cfg, closedPort(t), first)
 		if r := results["service"]; r.State != doctor.Unknown || !strings.Contains(r.Note, "--endpoints") {
 			t.Errorf("advertising %q, not found: %+v", advertise, r)

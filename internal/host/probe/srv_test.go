@@ -20,6 +20,7 @@ func TestSRV_followsTheAdoption(t *testing.T) {
 			Membership: &conclavepb.RaftMembership{Servers: []*conclavepb.RaftServer{{PeerUrls: []string{scheme + "://m1:2380"}}}},
 		}}}
 	}
+
 	clusters := map[string][]doctor.Member{
 		"ordinary":    report("https", false, ""),
 		"pending":     report("http", false, conclavepb.NoticeAdoption),
@@ -27,6 +28,7 @@ func TestSRV_followsTheAdoption(t *testing.T) {
 		"adopted":     report("https", true, conclavepb.NoticePlaintext),
 		"finished":    report("https", true, ""),
 	}
+
 	for _, c := range []struct{ cluster, published, state, text string }{
 		{"ordinary", "server client", "", ""},
 		{"pending", "server client", doctor.OK, "only after the adoption"},
@@ -43,6 +45,7 @@ func TestSRV_followsTheAdoption(t *testing.T) {
 		for name := range strings.FieldsSeq(c.published) {
 			records = append(records, dnssrv.Record{Host: "m1.cluster.test", Service: "_etcd-" + name + "._tcp", Port: 1})
 		}
+
 		server, err := dnssrv.NewServer("cluster.test", records, zerolog.Nop())
 		if err == nil {
 			err = server.Listen("127.0.0.1:0")
@@ -51,6 +54,7 @@ func TestSRV_followsTheAdoption(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = server.Close() })
+
 		r, applies := SRV{Domain: "cluster.test.", Server: server.Addr()}.Check(t.Context(), clusters[c.cluster])
 		if c.state == doctor.Failed {
 			testhealth.Provoked(t, "srv-records", r.Conditions...)

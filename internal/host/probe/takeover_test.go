@@ -40,6 +40,7 @@ func TestEtcdDirectory_listsAllObstacles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := Run(t.Context(), cfg, false).EtcdDirectory(t.Context())
 	testhealth.Provoked(t, "takeover-blocked", f.Conditions...)
 	problems := strings.Join(f.Problems, "\n")

@@ -46,6 +46,7 @@ func stopped(t *testing.T, listed string) stoppedMember {
 func TestSurvivors_candidatesAndDiscovery(t *testing.T) {
 	member := formation.Status{Phase: formation.Member}
 	ours := start.Cluster{ClusterID: 7}
+
 	for name, c := range map[string]struct {
 		response start.Answer
 		running  bool // at the address of a known member
@@ -72,9 +73,11 @@ func TestSurvivors_candidatesAndDiscovery(t *testing.T) {
 				}
 				return e
 			}
+
 			if e := gather(bootstrap.Member{ID: 9, PeerURLs: []string{url}}); (len(e.Recovery.Survivors) > 0) != c.running {
 				t.Errorf("got %+v", e.Recovery.Survivors)
 			}
+
 			e := gather()
 			step := start.Decide(e)
 			if len(e.Recovery.Survivors) != c.found || (step.Action == start.Recover) != (c.refusal == "") || !strings.Contains(step.Problem.Reason, c.refusal) {

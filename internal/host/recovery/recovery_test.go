@@ -34,6 +34,7 @@ func lastOfThree(t *testing.T, wal string) config.Config {
 	cfg := config.NewConfig()
 	cfg.DataDir = filepath.Join(t.TempDir(), "m1")
 	cfg.WalDir = wal
+
 	snapshot := filepath.Join(t.TempDir(), "etcd.db")
 	own := nobody(t)
 	unpackSnapshot(t, snapshot)
@@ -44,6 +45,7 @@ func lastOfThree(t *testing.T, wal string) config.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	secret, err := vault.NewSecret(time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -52,14 +54,17 @@ func lastOfThree(t *testing.T, wal string) config.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	raw, err := proto.Marshal(&conclavepb.Mirror{Format: 1, Generation: cas, Member: r.MemberID})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg.ClusterSecretFile = filepath.Join(t.TempDir(), "secret")
 	if err := secret.Write(cfg.ClusterSecretFile); err != nil {
 		t.Fatal(err)
 	}
+
 	dir := filepath.Join(cfg.DataDir, "pki")
 	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "mirror.pb"), raw, 0o600)); err != nil {
 		t.Fatal(err)
@@ -106,6 +111,7 @@ func TestRecover_crashes(t *testing.T) {
 	if decided < 1 || len(all) < decided+6 {
 		t.Fatalf("steps %q", all)
 	}
+
 	crash := func(last, wal string, again bool) {
 		t.Run(last, func(t *testing.T) {
 			t.Parallel()
@@ -122,6 +128,7 @@ func TestRecover_crashes(t *testing.T) {
 			afterCrash(t, cfg, again, slices.Index(all, last) >= decided)
 		})
 	}
+
 	for i, last := range all {
 		crash(last, filepath.Join(t.TempDir(), "wal"), i%2 == 0)
 	}
@@ -147,6 +154,7 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 			t.Fatal(err)
 		}
 	}
+
 	kept, _ := filepath.Glob(filepath.Join(cfg.DataDir, "before-recover-*"))
 	if !again && !decided {
 		wholeMember(t, cfg.DataDir, cfg.WalDir, 3)
@@ -164,6 +172,7 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 		}
 		wholeMember(t, kept[0], wal, 3)
 	}
+
 	if left, _ := filepath.Glob(filepath.Join(cfg.DataDir, "recover*")); len(left) > 0 {
 		t.Errorf("%q is left", left)
 	}
@@ -175,6 +184,7 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		testkit.SkipHost(t, "only root can give files to another user")
 	}
+
 	const user = 12345
 	for name, wal := range map[string]string{"oneDirectory": "", "logElsewhere": filepath.Join(t.TempDir(), "wal")} {
 		t.Run(name, func(t *testing.T) {
@@ -185,6 +195,7 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 			if err := os.Chown(dir, user, user); err != nil {
 				t.Fatal(err)
 			}
+
 			unpackSnapshot(t, snapshot)
 			if _, err := datadir.Restore(datadir.RestoreConfig{
 				Snapshot: snapshot, DataDir: dir, WalDir: wal, Name: "m1", Token: "t", PeerURLs: own, SkipHash: true,
@@ -193,6 +204,7 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 				t.Fatal(err)
 			}
 			allOf(t, user, dir, wal)
+
 			cfg := config.NewConfig()
 			cfg.DataDir = dir
 			cfg.WalDir = wal
@@ -211,6 +223,7 @@ func allOf(t *testing.T, user uint32, dirs ...string) {
 		if dir == "" {
 			continue
 		}
+
 		if err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 			if err != nil {
 				return err

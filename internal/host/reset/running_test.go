@@ -41,6 +41,7 @@ func TestOthersHaveQuorum(t *testing.T) {
 				ClusterId: ids[0], MemberId: ids[1], Leader: ids[2], Membership: &conclavepb.RaftMembership{Servers: servers},
 			}})
 		}
+
 		if got := othersHaveQuorum(members, datadir.Identity{ClusterID: 0xc, MemberID: 1}); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
@@ -52,10 +53,12 @@ func TestCheckStopped_filesInUse(t *testing.T) {
 	if err := d.Save(datadir.Identity{}); err != nil {
 		t.Fatal(err)
 	}
+
 	paths := []string{d.StatePath()}
 	if runtime.GOOS == "linux" {
 		paths = append(paths, filepath.Join(d.WAL, "1.wal"))
 	}
+
 	for _, path := range paths {
 		f, err := os.Create(path)
 		if err != nil {
@@ -64,6 +67,7 @@ func TestCheckStopped_filesInUse(t *testing.T) {
 		if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := checkStopped(d); !errors.Is(err, durable.ErrInUse) {
 			t.Errorf("while %s is open: %v", path, err)
 		}

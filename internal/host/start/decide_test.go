@@ -381,6 +381,7 @@ func TestTimer(t *testing.T) {
 	wait := func(c Cause, limit time.Duration) Step {
 		return Step{Action: Wait, Problem: Problem{Cause: c}, Limit: limit}
 	}
+
 	var timer Timer
 	for _, tt := range []struct {
 		second int64

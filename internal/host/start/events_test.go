@@ -95,6 +95,7 @@ func (w *world) clone(h *host) {
 	if !w.hasData(h) {
 		return
 	}
+
 	if c := w.addHost(w.unusedAddress()); c != nil {
 		w.clones++
 		c.existing = h.existing
@@ -103,6 +104,7 @@ func (w *world) clone(h *host) {
 		c.record = h.record
 		c.ticket = h.ticket
 		c.snapshot = h.snapshot
+
 		if !h.disk.rejected { // otherwise it inherits the start ID that the cluster has rejected
 			c.disk.clone = w.clones
 		}

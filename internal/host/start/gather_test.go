@@ -49,11 +49,13 @@ func (w *world) local(h *host) start.Evidence {
 	if d.content == start.Empty {
 		return e
 	}
+
 	e.Dir.Cluster = w.identity(d.cluster, d.log.complete)
 	e.Dir.Member = uint64(d.member)
 	e.Dir.Starts = text(d.clone)
 	e.Dir.Copies = d.log.copies()
 	e.Dir.Peers = slices.DeleteFunc(d.log.members(), func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
+
 	if d.successor != 0 {
 		e.Dir.Superseded = "superseded"
 	}
@@ -74,11 +76,13 @@ func (w *world) inspect(h *host) start.Evidence {
 	if d.content == start.Empty {
 		return e
 	}
+
 	e.Settings.Named = true
 	e.Dir.Name = d.addr.name()
 	e.Dir.History = start.History{
 		Absolute: text(d.path), Instance: instanceOf(d.cluster, d.member), StartCount: uint64(d.starts), Joined: d.member > maxAddress,
 	}
+
 	if d.content == start.Member {
 		e.Dir.Database = start.Database{Known: true, Incarnation: e.Dir.Cluster.Incarnation, ListsMember: true}
 		e.Dir.Log.Owner = e.Dir.Instance
@@ -86,6 +90,7 @@ func (w *world) inspect(h *host) start.Evidence {
 	if d.rejected {
 		e.Dir.RejectedAs = e.Dir.Starts
 	}
+
 	w.applyMistake(h, &e)
 	return e
 }
@@ -138,6 +143,7 @@ func (w *world) asRunning(h *host) start.Evidence {
 	} else if h.disk.peers() != 0 {
 		e.Settings.InitialPeers = w.discovery().URLs
 	}
+
 	for _, s := range h.disk.log.seats {
 		switch p := w.at(s.addr); {
 		case p == nil || p.phase != running:
@@ -149,6 +155,7 @@ func (w *world) asRunning(h *host) start.Evidence {
 			e.Running.Voters = append(e.Running.Voters, s.asMember())
 		}
 	}
+
 	w.survey(&e, h.disk.member)
 	return e
 }
@@ -163,10 +170,12 @@ func (w *world) asRecovering(h *host, withFlag bool) start.Evidence {
 			e.Recovery.Voters[0] = append(e.Recovery.Voters[0], s.asMember())
 		}
 	}
+
 	if w.autopilot && withFlag {
 		e.Discovery = w.discovery()
 	}
 	w.survey(&e, h.disk.member)
+
 	for _, p := range e.Peers {
 		if p.Phase == formation.Member && p.Is(e.Dir.Cluster) && !p.Founding {
 			at := start.Position{Index: uint64(w.at(addressOf(p.URL)).disk.log.index)}
@@ -187,6 +196,7 @@ func (w *world) discovery() start.Discovery {
 func (w *world) survey(e *start.Evidence, asker uint8) {
 	urls := e.Targets()
 	e.Peers = make([]start.Peer, len(urls))
+
 	for i, u := range urls {
 		p := &e.Peers[i]
 		p.URL = u

@@ -78,6 +78,7 @@ func (w *world) boot(h *host) {
 		if e.Dir.Content == start.Member && !e.MayHeal() {
 			w.tellOriginal(h)
 		}
+
 		switch step.Action {
 		case start.Resume:
 			w.resume(h)
@@ -138,19 +139,23 @@ func (w *world) seekCluster(h *host) {
 		h.enter(waiting) // until discovery lists it
 		return
 	}
+
 	if w.autopilot {
 		h.listens = true
 		w.loadTicket(h)
 	}
+
 	step := start.Decide(w.asCandidate(h))
 	if w.autopilot {
 		h.applyFormation(step.Formation)
 	}
+
 	switch step.Action {
 	case start.Found, start.Restore:
 		if h.existing {
 			w.violate(createdByJoiner)
 		}
+
 		h.phase = founding
 		h.needsAll = step.All || step.Action == start.Restore
 		h.founders = w.listed
@@ -223,9 +228,11 @@ func (w *world) firstStart(h *host) {
 			strangers |= setOf(p.addr)
 		}
 	}
+
 	for _, p := range agreed {
 		strangers &^= setOf(p.disk.member) // that founder has moved, and has a session
 	}
+
 	switch {
 	case strangers != 0, len(agreed) < h.founders.size() && h.needsAll, 2*len(agreed) <= h.founders.size():
 	case begun != nil:
@@ -248,6 +255,7 @@ func (w *world) create(h *host, agreed []*host) {
 		if declines || lacksFounders {
 			return
 		}
+
 		if r := p.record; r.cluster != 0 {
 			c.ancestors |= w.lineage(r.cluster, r.complete)
 		}
@@ -255,6 +263,7 @@ func (w *world) create(h *host, agreed []*host) {
 	if h.restore {
 		c.ancestors |= setOf(w.backup)
 	}
+
 	w.checkCreation(agreed, h.restore)
 	ref := w.addCluster(c)
 	for _, p := range agreed {
@@ -294,11 +303,13 @@ func (w *world) admit(h *host, c clusterRef) {
 		return
 	}
 	w.checkJoin(h, c)
+
 	log := leader.disk.log
 	s := log.seatAt(h.addr)
 	if s != nil && !s.started && !s.voter {
 		return // it has been added
 	}
+
 	if s == nil {
 		s = log.seatOf(0)
 	}
@@ -311,6 +322,7 @@ func (w *world) admit(h *host, c clusterRef) {
 			})
 		})
 	}
+
 	if s != nil {
 		*s = seat{member: log.nextID, addr: h.addr}
 		log.nextID++
@@ -383,6 +395,7 @@ func (w *world) campaign(leader *host) {
 	}) {
 		return
 	}
+
 	for i, s := range log.seats {
 		if p := w.follower(leader, s); p != nil {
 			p.hasLeader = true
@@ -392,11 +405,13 @@ func (w *world) campaign(leader *host) {
 			log.seats[i] = seat{member: s.member, addr: p.addr, voter: true, started: true}
 		}
 	}
+
 	log.complete = log.complete || log.seat(func(s seat) bool { return s.voter && !s.started }) == nil
 	if log == leader.disk.log {
 		log.index-- // the followers only catch up
 	}
 	w.commit(c, log)
+
 	for p := range w.all() {
 		if p.hasLeader && p.disk.cluster == c && log.complete {
 			p.ticket = ticket{} // no founder needs its consent any more
@@ -405,6 +420,7 @@ func (w *world) campaign(leader *host) {
 			w.rejectCopy(p, w.follower(leader, *s))
 		}
 	}
+
 	if !w.clusters[c].foreign && log.complete {
 		w.backup = max(w.backup, c)
 	}
@@ -415,6 +431,7 @@ func (w *world) recover(h *host, withFlag bool) start.Step {
 	if h.mistake == swappedDirectory || h.mistake == restoredAlone {
 		return start.Step{} // the command would concern another member
 	}
+
 	h.enter(booting)
 	w.elect()
 	step := start.Decide(w.asRecovering(h, withFlag))
@@ -424,8 +441,10 @@ func (w *world) recover(h *host, withFlag bool) start.Step {
 	if step.Action != start.Recover {
 		return step
 	}
+
 	w.checkFiles(h)
 	w.checkRecovery(h)
+
 	old := h.disk.cluster
 	c := w.addCluster(cluster{
 		id: 1<<(maxAddress+1) + uint16(w.newest), ancestors: w.lineage(old, h.disk.log.complete), recovered: w.clusters[old].recovered | setOf(old),

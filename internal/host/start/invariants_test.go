@@ -96,6 +96,7 @@ func (w *world) checkCreation(founders []*host, restore bool) {
 			required |= h.record.peers
 		}
 	}
+
 	for _, a := range required.addresses() {
 		switch h := w.at(a); {
 		case h != nil && h.phase == running && w.hasData(h):
@@ -107,6 +108,7 @@ func (w *world) checkCreation(founders []*host, restore bool) {
 			w.violate(foundedDespiteSilence)
 		}
 	}
+
 	switch {
 	case !w.any(w.hasData):
 	case hasRecord || restore:
@@ -195,6 +197,7 @@ func (w *world) checkSettled() {
 			if h.phase == running && p.hasLeader && (w.sees(h, p) || dials) {
 				w.checkPair(h, p)
 			}
+
 			twoClusters := h.hasLeader && w.hasData(h) && w.hasData(p) && h.disk.cluster != p.disk.cluster
 			ownQuorum := h != p && h.runs(p.disk.cluster) && h.disk.member == p.disk.member && h.disk.peers() == 0
 			if p.hasLeader && (twoClusters || ownQuorum) {
@@ -203,6 +206,7 @@ func (w *world) checkSettled() {
 			}
 		}
 	}
+
 	if split && !seen { // after a recovery while the other members were down, or a copy of a stopped single member
 		w.exempt(outOfSight)
 	}

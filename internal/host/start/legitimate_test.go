@@ -66,6 +66,7 @@ func checkTasks(t *testing.T, s scenario, length int) {
 	first := s.firstState()
 	histories := map[world]string{first: ""}
 	level := []world{first}
+
 	for range length {
 		var next []world
 		for _, from := range level {
@@ -85,6 +86,7 @@ func checkTasks(t *testing.T, s scenario, length int) {
 		}
 		level = next
 	}
+
 	t.Logf("%d healthy states within %d tasks", len(histories), length)
 }
 

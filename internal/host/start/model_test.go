@@ -48,6 +48,7 @@ var scenarios = []scenario{
 func TestModel(t *testing.T) {
 	usual := debug.SetGCPercent(400) // most of what Decide allocates is garbage at once
 	t.Cleanup(func() { debug.SetGCPercent(usual) })
+
 	t.Run("rules", checkRulesReached)
 	for name, s := range map[string]scenario{"autopilot": autopilot, "a static list": static} {
 		t.Run("legitimate work with "+name, func(t *testing.T) {
@@ -55,6 +56,7 @@ func TestModel(t *testing.T) {
 			checkTasks(t, s, 2+*extraEvents)
 		})
 	}
+
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
@@ -99,9 +101,11 @@ func (s scenario) firstState() world {
 	for range s.hosts {
 		w.listed |= setOf(w.addHost(w.unusedAddress()).addr)
 	}
+
 	if s.formed {
 		w.settle(forward, map[world]bool{})
 	}
+
 	if s.recovered {
 		for h := range w.all() {
 			h.enter(off)
@@ -127,6 +131,7 @@ func explore(s scenario) *explorer {
 	if s.volumes {
 		x.events = slices.Concat(hostEvents, volumeEvents)
 	}
+
 	level := x.visit(nil, s.firstState(), origin{})
 	for events := 0; ; events++ {
 		for i := 0; i < len(level); i++ { // it grows meanwhile
@@ -135,6 +140,7 @@ func explore(s scenario) *explorer {
 		if events == s.events {
 			return x
 		}
+
 		var next []*world
 		for _, w := range level {
 			next = x.applyEvents(next, w, s.script[min(events, len(s.script)):])
@@ -172,6 +178,7 @@ func (x *explorer) applyEvents(queue []*world, from *world, script []string) []*
 		w.elect()
 		queue = x.visit(queue, w, o)
 	}
+
 	for i, h := range from.hosts {
 		if h.addr != 0 && !from.isForeign(&h) {
 			for _, e := range x.events {
@@ -179,6 +186,7 @@ func (x *explorer) applyEvents(queue []*world, from *world, script []string) []*
 			}
 		}
 	}
+
 	for _, e := range worldEvents {
 		apply(e, 0, 0)
 	}

@@ -15,6 +15,7 @@ func (w *world) problems(h *host) []start.Problem {
 	if h.phase == off || h.phase == booting {
 		return nil
 	}
+
 	var step start.Step
 	switch e := w.inspect(h); {
 	case h.phase == running:
@@ -30,6 +31,7 @@ func (w *world) problems(h *host) []start.Problem {
 		}
 		step.Conflicts = nil
 	}
+
 	if step.Problem.Cause != "" {
 		return []start.Problem{step.Problem}
 	}
@@ -106,6 +108,7 @@ func (w *world) apply(h *host, p start.Problem, fix start.Fix) {
 		w.fixFiles(h, fix)
 		return
 	}
+
 	named := addressesOf(p.URLs)
 	allLost := !w.any(w.hasData)
 	switch fix {
@@ -232,6 +235,7 @@ func (w *world) add(h *host) {
 	if leader == nil {
 		return
 	}
+
 	c := leader.disk.cluster
 	log := leader.disk.log
 	s := log.seatAt(h.addr)
@@ -242,9 +246,11 @@ func (w *world) add(h *host) {
 		w.retire(h) // the cluster is complete without it
 		return
 	}
+
 	*s = seat{member: log.nextID, addr: h.addr, addedByOperator: true}
 	log.nextID++
 	w.commit(c, log)
+
 	w.listed |= setOf(h.addr) | setOf(leader.addr)
 	h.existing = true
 	h.restart()

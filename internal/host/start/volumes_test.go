@@ -52,6 +52,7 @@ func mistaken(m mistake) func(*world, *host) {
 // applyMistake replaces the facts about a host's own files.
 func (w *world) applyMistake(h *host, e *start.Evidence) {
 	d := &e.Dir
+
 	switch h.mistake {
 	case oldDirectory:
 		d.Absolute = text(h.disk.path - 1)

@@ -29,6 +29,7 @@ func withdrawn() Evidence {
 
 func TestDecide_afterAWithdrawal(t *testing.T) {
 	founder := Answer{Status: formation.Status{Phase: formation.Member, Revocable: true}, Members: abc, Founding: true}
+
 	for name, tt := range map[string]struct {
 		change   func(*Evidence)
 		want     formation.Action

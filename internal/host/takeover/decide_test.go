@@ -51,6 +51,7 @@ func sees(self Report, peers ...Report) Evidence { return Evidence{Self: self, P
 
 func TestDecide(t *testing.T) {
 	tail := holding(6, 2)
+
 	for _, tt := range []struct {
 		name   string
 		e      Evidence

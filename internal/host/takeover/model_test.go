@@ -24,6 +24,7 @@ func eachWorld(w world, size int, entries uint64, visit func(world)) {
 	if n := len(w); n >= 2 && n <= size/2+1 && fmt.Sprint(w[n-2]) > fmt.Sprint(w[n-1]) {
 		return
 	}
+
 	if len(w) == size {
 		stale := len(filter(w, func(d disk) bool { return d.stale }))
 		if stale <= size/2 && !slices.ContainsFunc(w, func(d disk) bool { return d.commit > w.committed() }) {
@@ -31,6 +32,7 @@ func eachWorld(w world, size int, entries uint64, visit func(world)) {
 		}
 		return
 	}
+
 	eachWorld(append(w, disk{stale: true}), size, entries, visit)
 	for last := range entries + 1 {
 		for commit := range last + 1 {
@@ -73,6 +75,7 @@ func (w world) round(t *testing.T, running []Report) (refusals []Step) {
 		if self.Start != nil {
 			continue
 		}
+
 		switch step := Decide(sees(self, slices.Delete(slices.Clone(running), i, i+1)...)); step.Action {
 		case Convert:
 			running[i].Start = &State{Hash: Member{ID: self.ID}.String(), Index: self.Position.Index, Revision: self.Position.Revision}
@@ -82,6 +85,7 @@ func (w world) round(t *testing.T, running []Report) (refusals []Step) {
 			refusals = append(refusals, step)
 		case Wait:
 		}
+
 		if start := running[i].Start; start != nil && (start.Index != w.committed() || len(running) <= len(w)/2) {
 			t.Fatalf("%+v: with %d reports, member %d starts at %+v", w, len(running), self.ID, start)
 		}
@@ -103,6 +107,7 @@ func TestDecide_allSmallClusters(t *testing.T) {
 				w.round(t, all[:started])
 				refusals = w.round(t, all[:started])
 			}
+
 			possible := slices.ContainsFunc(w, func(d disk) bool { return d.applied == w.committed() })
 			for i, r := range all {
 				if possible {

@@ -29,6 +29,7 @@ func FuzzPage(tf *testing.F) {
 		f.Add(data[:intact])
 	}
 	f.Add(pageOf(img.data, int(boltfile.BucketRoot(layout.versions[0].buckets["key"])))) // a branch
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n := parse(data)
 		for i := range n.count {
@@ -37,6 +38,7 @@ func FuzzPage(tf *testing.F) {
 				t.Errorf("row %d is larger than the page", i)
 			}
 		}
+
 		intact := n.records(func(id, stored []byte) {
 			if want := written[string(id)]; want == nil || (kv.VerifyRecord(id, stored) == nil && !bytes.Equal(stored, want)) {
 				t.Errorf("record %x was never written as %x", id, stored)
@@ -86,9 +88,11 @@ func FuzzMerge_damagedResponses(tf *testing.F) {
 	layout := img.layout(f)
 	o := Options{State: filepath.Join(dir, "db"), Aside: filepath.Join(dir, "none"), Out: filepath.Join(dir, "out"), Peers: []uint64{1}}
 	check(os.WriteFile(o.State, img.without(f, layout.leafPages("key")[0], layout.leafPages("still")[0]), 0o600))
+
 	f.Add([]byte{0, 0, 20, 0}, uint8(0))
 	f.Add([]byte{0, 0, 60, 1}, uint8(255))
 	f.Add([]byte{0, 0, 90, 2, 0, 1, 30, 1}, uint8(5))
+
 	f.Fuzz(func(t *testing.T, edits []byte, which uint8) {
 		calls := 0
 		damaged := false
@@ -100,12 +104,14 @@ func FuzzMerge_damagedResponses(tf *testing.F) {
 			}
 			return raw, err
 		}}}
+
 		if err := Run(t.Context(), o); err != nil {
 			if !damaged {
 				t.Error(err)
 			}
 			return
 		}
+
 		db := must(bbolt.Open(o.Out, 0o600, &bbolt.Options{ReadOnly: true}))
 		defer db.Close()
 		if !img.had(dump(db)) {
@@ -122,17 +128,20 @@ func FuzzServe_query(tf *testing.F) {
 	f.Add(0, "still", []byte{}, uint64(0), uint64(0), []byte("user2"))
 	f.Add(0, "", id, uint64(0), uint64(0), []byte{})
 	f.Add(0, "", []byte{}, uint64(0), uint64(9), id)
+
 	f.Fuzz(func(t *testing.T, file int, bucket string, id []byte, from, to uint64, after []byte) {
 		q := query{File: file, Bucket: bucket, From: from, To: to, After: after}
 		if len(id) > 0 {
 			q.IDs = [][]byte{id}
 		}
+
 		var resp response
 		check(json.Unmarshal(must(w.Call(t.Context(), 1, kindMerge, must(json.Marshal(q)))), &resp))
 		noProgress := resp.More && len(resp.Items) == 0
 		if !slices.IsSortedFunc(resp.Items, byKey) || len(resp.Items) > 2000/itemOverhead+1 || noProgress {
 			t.Errorf("response %+v", resp)
 		}
+
 		for _, it := range resp.Items {
 			otherRecord := bucket == "" && len(id) > 0 && !bytes.Equal(it.Key, id)
 			if bytes.Compare(it.Key, after) <= 0 || otherRecord {

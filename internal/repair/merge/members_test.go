@@ -65,10 +65,12 @@ func apply(entry int, b *kv.Batch, tx *bbolt.Tx) {
 	if entry == compactAt {
 		must(b.Compact(&pb.CompactionRequest{Revision: b.Rev() - 40}, kv.Full))
 	}
+
 	put := func(bucket, key string, value []byte) {
 		must(digest.Create(tx, []byte(bucket)))
 		check(digest.Put(tx, []byte(bucket), []byte(key), value))
 	}
+
 	put(bucketMeta, keyIndex, binary.BigEndian.AppendUint64(nil, uint64(entry)))
 	for range 4 {
 		put("busy", fmt.Sprint("row", r.IntN(150)), fmt.Appendf(nil, "%040d", r.Uint64()))
@@ -84,11 +86,13 @@ func build(t testing.TB, p plan) (img image) {
 	db := must(bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, PageSize: testPage, InitialMmapSize: 16 << 20}))
 	defer db.Close()
 	check(db.Update(digest.Enable))
+
 	var store *kv.Store
 	check(db.View(func(tx *bbolt.Tx) (err error) {
 		store, err = kv.Open(db, tx, kv.Options{PruneStep: p.pruneStep})
 		return err
 	}))
+
 	var values *kv.Compressor
 	if p.compress {
 		values = kv.NewCompressor()
@@ -98,6 +102,7 @@ func build(t testing.TB, p plan) (img image) {
 			values.Pack(append(binary.AppendUvarint([]byte("\x0a\x04/k/x\x2a"), uint64(len(value))), value...))
 		}
 	}
+
 	for entry := 1; entry <= p.entries; entry++ {
 		var changes *kv.Changes
 		check(db.Update(func(tx *bbolt.Tx) error {
@@ -112,6 +117,7 @@ func build(t testing.TB, p plan) (img image) {
 			img.states = append(img.states, dump(db))
 		}
 	}
+
 	img.data = must(os.ReadFile(path))
 	return img
 }
@@ -130,6 +136,7 @@ func dump(db *bbolt.DB) string {
 				return nil
 			})
 		}))
+
 		records := kv.NewRecordReader(tx, &kv.Decompressor{})
 		return kv.WalkRecords(tx, nil, func(id, stored []byte) (bool, error) {
 			plain, err := records.Plain(id, stored, nil)
@@ -174,17 +181,20 @@ func restore(t *testing.T, dir string, o Options, files ...[]byte) (string, erro
 			o.Peers = append(o.Peers, w.next)
 		}
 	}
+
 	o.State = filepath.Join(dir, "0")
 	o.Aside = filepath.Join(dir, "0.damaged")
 	o.Out = filepath.Join(dir, "out")
 	o.Mesh = w
 	o.txBytes = 30 << 10
+
 	if err := Run(t.Context(), o); err != nil {
 		if _, statErr := os.Stat(o.Out); statErr == nil {
 			t.Errorf("a file is left after %v", err)
 		}
 		return "", err
 	}
+
 	db := must(bbolt.Open(o.Out, 0o600, &bbolt.Options{ReadOnly: true}))
 	defer db.Close()
 	defer os.Remove(o.Out)

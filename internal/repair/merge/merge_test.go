@@ -54,6 +54,7 @@ func TestMerge_seededFaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			images := []image{build(t, plans[0]), build(t, plans[1]), build(t, plans[2])}
+
 			members := 0
 			clusters := 0
 			for seed := range *seeds {
@@ -62,6 +63,7 @@ func TestMerge_seededFaults(t *testing.T) {
 				for _, img := range images {
 					files = append(files, injure(r, injure(r, injure(r, bytes.Clone(img.data)))))
 				}
+
 				for i := range images {
 					own := (seed + i) % 3
 					state, err := restore(t, dir, Options{}, slices.Concat(files[own:], files[:own])...)
@@ -69,6 +71,7 @@ func TestMerge_seededFaults(t *testing.T) {
 						t.Logf("seed %d, member %d: %v", seed, own, err)
 						continue
 					}
+
 					if !images[own].had(state) {
 						t.Fatalf("seed %d, member %d: it never had this state", seed, own)
 					}
@@ -78,6 +81,7 @@ func TestMerge_seededFaults(t *testing.T) {
 					break
 				}
 			}
+
 			t.Logf("of %d seeds, the first member recovered in %d and some member in %d", *seeds, members, clusters)
 			// Random faults sometimes destroy all copies, and bbolt's layout differs from run to run.
 			if clusters < *seeds-*seeds/20-4 {
@@ -176,6 +180,7 @@ func TestMerge_damageSideBySide(t *testing.T) {
 		"pruning":   {{32, 40, false}, {27, 0, false}, {27, 0, true}},
 	} {
 		images := []image{build(t, plans[0]), build(t, plans[1]), build(t, plans[2])}
+
 		for _, bucket := range []string{"key", "still"} {
 			var files [][]byte
 			for i, img := range images {
@@ -208,6 +213,7 @@ func TestMerge_recordsOfAnotherHistory(t *testing.T) {
 	f := img.layout(t)
 	copies := f.block(0)
 	victim := copies[slices.IndexFunc(copies, func(s stored) bool { return len(s.record) > 300 })]
+
 	path := filepath.Join(t.TempDir(), "other")
 	db := must(bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, PageSize: testPage}))
 	check(db.Update(digest.Enable))
@@ -220,11 +226,13 @@ func TestMerge_recordsOfAnotherHistory(t *testing.T) {
 		return changes.Write(tx)
 	}))
 	check(db.Close())
+
 	other := image{data: must(os.ReadFile(path))}
 	data := img.without(t)
 	for _, page := range other.layout(t).leafPages("key") {
 		data = append(data, pageOf(other.data, page)...)
 	}
+
 	expect(t, "intact records", img.newest(), data)
 	data[bytes.Index(data, victim.record)+200] ^= 1
 	if state, err := restore(t, t.TempDir(), Options{}, data); err != nil || !img.had(state) {

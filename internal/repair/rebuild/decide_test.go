@@ -63,6 +63,7 @@ func TestDecide_stateFile(t *testing.T) {
 	complete := facts{replayable: true, certain: true}
 	mergeable := facts{needs: 10, certain: true, mayMerge: true}
 	from := func(id uint64) action { return action{verb: pull, peer: id, atLeast: 10} }
+
 	checkDecisions(t, map[string]decision{
 		"one healthy member is enough": {with(early, away, healthy(2, 10)), from(2)},
 		"the leader is spared":         {with(early, leading(healthy(2, 30)), healthy(3, 20)), from(3)},
@@ -99,6 +100,7 @@ func TestDecide_entry(t *testing.T) {
 		}
 		return f
 	}
+
 	replayed := func(f *facts) { f.entry.first = false }
 	wait := action{verb: await}
 	checkDecisions(t, map[string]decision{

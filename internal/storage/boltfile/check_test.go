@@ -26,6 +26,7 @@ func smallPages(t testing.TB) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		for _, b := range []struct {
 			name       string
@@ -41,6 +42,7 @@ func smallPages(t testing.TB) []byte {
 		}
 		return nil
 	})
+
 	err = errors.Join(err, db.View(func(tx *bbolt.Tx) error { size = tx.Size(); return nil }), db.Close())
 	data, errRead := os.ReadFile(path)
 	if err := errors.Join(err, errRead); err != nil {
@@ -55,6 +57,7 @@ func rewriteAll(tx *bbolt.Tx) error {
 		if b == nil {
 			return nil
 		}
+
 		var keys [][]byte
 		err := b.ForEach(func(k, v []byte) error {
 			if !bytes.Equal(b.Get(k), v) {
@@ -65,6 +68,7 @@ func rewriteAll(tx *bbolt.Tx) error {
 			}
 			return nil
 		})
+
 		for i := 0; i < len(keys) && err == nil; i++ {
 			err = b.Put(keys[i], bytes.Clone(b.Get(keys[i])))
 		}
@@ -77,6 +81,7 @@ func FuzzCheckPages(tf *testing.F) {
 	f := testfuzz.New(tf, 200)
 	good := smallPages(f)
 	path := filepath.Join(f.TempDir(), "db")
+
 	f.Add([]byte{})
 	f.Add([]byte{0, 0, 24, 1})    // a page size that only bbolt accepts
 	f.Add([]byte{0, 0, 25, 0x0c}) // two different page sizes
@@ -88,6 +93,7 @@ func FuzzCheckPages(tf *testing.F) {
 		f.Add([]byte{page, 0, 10, 1})
 		f.Add([]byte{page, 0, 24, 1, page, 0, 40, 0})
 	}
+
 	f.Fuzz(func(t *testing.T, edits []byte) {
 		data := testfuzz.Edit(good, minPageSize, edits)
 		for page := range 2 { // correct the checksums of the meta pages
@@ -97,12 +103,14 @@ func FuzzCheckPages(tf *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := Check(path, CheckOptions{}); err != nil {
 			if !IsDamage(err) || bytes.Equal(data, good) {
 				t.Error(err)
 			}
 			return
 		}
+
 		db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoGrowSync: true})
 		if err != nil {
 			t.Fatal(err)
@@ -111,6 +119,7 @@ func FuzzCheckPages(tf *testing.F) {
 		if err := errors.Join(db.Update(rewriteAll), db.Close()); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := Check(path, CheckOptions{}); err != nil {
 			t.Errorf("after a write: %v", err)
 		}
@@ -140,6 +149,7 @@ func TestCheck_skip(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	free := func(skip string) (ids []uint64) {
 		err := walkFile(f, skip, func(w *walk) error {
 			err := w.measureLeaves()
@@ -153,6 +163,7 @@ func TestCheck_skip(t *testing.T) {
 		}
 		return ids
 	}
+
 	if got, want := free("key"), free(""); !slices.Equal(got, want) || len(want) == 0 {
 		t.Errorf("free pages %v, want %v", got, want)
 	}
@@ -167,6 +178,7 @@ func TestImage_leafOf(t *testing.T) {
 		if height < 2 {
 			t.Errorf("%d levels of branches", height)
 		}
+
 		err := keys.ForEach(func(k, _ []byte) error {
 			leaf := w.leafOf(root, height, k)
 			if leaf == nil || !bytes.Contains(leaf[:leaf.contentEnd()], k) {
@@ -174,6 +186,7 @@ func TestImage_leafOf(t *testing.T) {
 			}
 			return nil
 		})
+
 		// Each field of the root and of its first element may be damaged.
 		at := int64(root) * w.PageSize
 		w.data = slices.Clone(w.data)
@@ -201,6 +214,7 @@ func TestPlaceFreelist_rows(t *testing.T) {
 	for id := uint64(2); len(apart) < 600; id += 2 {
 		apart = append(apart, id)
 	}
+
 	for name, c := range map[string]struct {
 		free     []uint64
 		at, left uint64
@@ -230,6 +244,7 @@ func TestLock_releasedWhileProcessesStart(t *testing.T) {
 		}
 		return db.Close()
 	}
+
 	var children sync.WaitGroup
 	defer children.Wait()
 	var started atomic.Int32
@@ -240,6 +255,7 @@ func TestLock_releasedWhileProcessesStart(t *testing.T) {
 			}
 		}
 	})
+
 	for started.Load() < 100 {
 		if err := reopen(); err != nil {
 			t.Fatal(err)
@@ -247,6 +263,7 @@ func TestLock_releasedWhileProcessesStart(t *testing.T) {
 		if _, err := Check(path, CheckOptions{}); err != nil {
 			t.Fatal(err)
 		}
+
 		db, err := OpenReadOnly(path, func(*bbolt.Tx) error { return nil })
 		if err != nil {
 			t.Fatal(err)

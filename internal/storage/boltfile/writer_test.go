@@ -22,6 +22,7 @@ func TestWriter_sizes(t *testing.T) {
 				keys = append(keys, append(fmt.Appendf(nil, "%05d", i), make([]byte, rng.IntN(min(longest, 4000)))...))
 				values = append(values, make([]byte, rng.IntN(min(longest, 1+10_000_000/n))))
 			}
+
 			w := NewWriter(4096)
 			pass := func() {
 				for i := range keys {
@@ -30,9 +31,11 @@ func TestWriter_sizes(t *testing.T) {
 				w.EndBucket([]byte("b"), 0)
 				w.Finish()
 			}
+
 			pass()
 			size := w.Rewind(5)
 			pass()
+
 			path := filepath.Join(t.TempDir(), "db")
 			if err := os.WriteFile(path, w.Out.Bytes(), 0o600); err != nil || int64(w.Out.Len()) != size {
 				t.Fatalf("%d bytes, announced %d, %v", w.Out.Len(), size, err)
@@ -40,6 +43,7 @@ func TestWriter_sizes(t *testing.T) {
 			if _, err := Check(path, CheckOptions{}); err != nil {
 				t.Fatalf("%d records up to %d bytes: %v", n, longest, err)
 			}
+
 			db, err := bbolt.Open(path, 0o600, nil)
 			if err != nil {
 				t.Fatal(err)
@@ -48,6 +52,7 @@ func TestWriter_sizes(t *testing.T) {
 				for err := range tx.Check() {
 					t.Error(err)
 				}
+
 				c := tx.Bucket([]byte("b")).Cursor()
 				i := 0
 				for k, v := c.First(); k != nil; k, v = c.Next() {
@@ -59,6 +64,7 @@ func TestWriter_sizes(t *testing.T) {
 				if i != n {
 					t.Errorf("%d of %d records", i, n)
 				}
+
 				for i := range keys { // merges pages until none is left
 					if err := tx.Bucket([]byte("b")).Delete(keys[(i*7919)%n]); err != nil {
 						return err

@@ -53,6 +53,7 @@ func TestVerify_afterRandomWrites(t *testing.T) {
 			bucket := [][]byte{bucketA, bucketB}[rng.IntN(2)]
 			key := fmt.Append(nil, rng.IntN(10))
 			testkit.Must(t, create(tx, bucket))
+
 			switch n := rng.IntN(50); {
 			case n == 0:
 				testkit.Must(t, Drop(tx, bucket))
@@ -63,6 +64,7 @@ func TestVerify_afterRandomWrites(t *testing.T) {
 			}
 			testkit.Must(t, Verify(tx))
 		}
+
 		testkit.Must(t, errors.Join(Drop(tx, bucketA), Drop(tx, bucketB)))
 		if total, err := Total(tx); err != nil || total != (Sum{}) {
 			t.Errorf("the total of an empty file is %v, %v", total, err)
@@ -89,6 +91,7 @@ func TestVerify_findsDamage(t *testing.T) {
 			if err := Verify(tx); !errors.Is(err, ErrMismatch) {
 				t.Errorf("%s: %v", name, err)
 			}
+
 			err := errors.Join(create(tx, bucketA), Put(tx, bucketA, []byte("k1"), []byte("new")), Put(tx, bucketA, []byte("k2"), nil), Delete(tx, bucketA, []byte("k3")))
 			if err == nil {
 				err = Verify(tx)

@@ -40,6 +40,7 @@ func TestRead_ofEtcd(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		l, err := Read(place(t, data), 0)
 		if err != nil {
 			t.Fatalf("%s: %v", file, err)
@@ -51,6 +52,7 @@ func TestRead_ofEtcd(t *testing.T) {
 			l.Changes[1].Kind != AddLearner || l.Changes[1].Member != learner {
 			t.Errorf("%s: changes %+v", file, l.Changes)
 		}
+
 		if l, err := Read(place(t, data), l.Requests[1].Index); err != nil || len(l.Requests) != 1 {
 			t.Errorf("%s, behind the second request: %v, %v", file, l.Requests, err)
 		}
@@ -167,6 +169,7 @@ func FuzzRead(tf *testing.F) {
 		}
 		f.Add(data)
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		l := Log{Published: map[uint64][]byte{}}
 		r := newRecords(bytes.NewReader(data), int64(len(data)), &checksum{})
@@ -175,6 +178,7 @@ func FuzzRead(tf *testing.F) {
 				return
 			}
 		}
+
 		for kind := range uint64(kindSnapshot + 1) { // no checksum is in the way
 			_ = l.addRecord(kind, data, 3)
 		}

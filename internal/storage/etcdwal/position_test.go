@@ -35,6 +35,7 @@ func TestPosition_requestsWithoutAnIndex(t *testing.T) {
 	grant := func(id int64) *request { return &request{LeaseGrant: &pb.LeaseGrantRequest{ID: id, TTL: 9}} }
 	revoke := func(id int64) *request { return &request{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}} }
 	compact := func(rev int64) *request { return &request{Compaction: &pb.CompactionRequest{Revision: rev}} }
+
 	for name, tt := range map[string]struct {
 		log  []*request
 		want uint64
@@ -50,6 +51,7 @@ func TestPosition_requestsWithoutAnIndex(t *testing.T) {
 		for i, r := range tt.log {
 			w.request(t, i+1, r)
 		}
+
 		if got := w.position(t, len(tt.log), Database{Compacted: 5, Leases: map[int64]bool{1: true}}); got.Index != tt.want {
 			t.Errorf("%s: %+v, want index %d", name, got, tt.want)
 		}
@@ -85,6 +87,7 @@ func TestHistory(t *testing.T) {
 	whole := puts("k", 1, 2, 2, 2, 4, 4).position(t, 5, Database{}).History
 	replaced := puts("k", 1, 2, 2, 3, 3, 3)
 	replaced.record(kindSnapshot, fields(4, 4))
+
 	for name, tt := range map[string]struct {
 		log    *writer
 		commit int

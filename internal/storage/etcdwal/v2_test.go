@@ -14,6 +14,7 @@ func TestHasV2Keys(t *testing.T) {
 	put := request("PUT", "/1/d/k")
 	deleteTree := request("DELETE", "/1/d", nil, nil, nil, nil, nil, nil, nil, nil, 1)
 	const withKey, withDirectory = `{"d":{"Children":{"k":{"Children":null}}}}`, `{"d":{"Children":{}}}`
+
 	for name, c := range map[string]struct {
 		snapshot string // at index 1
 		log      [][]byte
@@ -38,6 +39,7 @@ func TestHasV2Keys(t *testing.T) {
 			w.record(kindEntry, fields(entryNormal, 1, i+1, data))
 		}
 		dir := place(t, append(w.out, "a record that etcd is still writing"...))
+
 		if c.snapshot != "" {
 			snapshot := fields([]byte(`{"Root":{"Children":{"1":{"Children":`+c.snapshot+`}}}}`), fields(nil, 1))
 			file := fields(int(crc32.Checksum(snapshot, castagnoli)), snapshot)
@@ -45,6 +47,7 @@ func TestHasV2Keys(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if got := HasV2Keys(dir, dir); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}

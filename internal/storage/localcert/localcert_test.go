@@ -34,6 +34,7 @@ func TestMarked_onlyTheTemporaryCertificate(t *testing.T) {
 	if HasSerial(dataDir, []byte{1}) || HasSerial(dataDir, nil) {
 		t.Error("part of a serial number matches")
 	}
+
 	twin := *cert
 	twin.Raw = []byte("other content")
 	for name, other := range map[string]*x509.Certificate{
@@ -45,6 +46,7 @@ func TestMarked_onlyTheTemporaryCertificate(t *testing.T) {
 			t.Errorf("a certificate with %s is marked", name)
 		}
 	}
+
 	Unmark(dataDir, cert)
 	if Marked(dataDir, cert) {
 		t.Error("the certificate is still marked")

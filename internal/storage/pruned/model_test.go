@@ -135,6 +135,7 @@ func (m *model) compact(revision int64) {
 func (m *model) maintain() {
 	i := m.rng.IntN(2)
 	member, other := m.members[i], m.members[1-i]
+
 	switch m.rng.IntN(60) {
 	case 0, 1, 2, 3:
 		member.restart()

@@ -22,11 +22,13 @@ func TestWindow_follows(t *testing.T) {
 		asked := map[uintptr]bool{}
 		waits := 0
 		bytes := 0
+
 		for i := range records {
 			at := uintptr(base + tt.nth(i)*record)
 			if !asked[at&^(least-1)] || !asked[(at+record-1)&^(least-1)] {
 				waits++
 			}
+
 			w.reach(at, at+record, func(from, size uintptr) {
 				for part := from; part < from+size; part += least {
 					if !asked[part] || tt.name == "at random" { // whose file is too large for the cache
@@ -39,6 +41,7 @@ func TestWindow_follows(t *testing.T) {
 				t.Fatalf("%s: record %d was not asked for", tt.name, i)
 			}
 		}
+
 		if waits > tt.waits || bytes > tt.bytes {
 			t.Errorf("%s: %d waits for %d bytes, want at most %d and %d", tt.name, waits, bytes, tt.waits, tt.bytes)
 		}

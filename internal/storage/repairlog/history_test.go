@@ -21,9 +21,11 @@ func TestHistory_limit(t *testing.T) {
 			h.Record(Repair{Kind: Values}) // the same incident
 			time.Sleep(time.Hour)
 		}
+
 		if err := Open(o).Allow(); !errors.Is(err, ErrDiskFailing) {
 			t.Errorf("after a restart: %v", err)
 		}
+
 		time.Sleep(Window - Limit*time.Hour)
 		if err := h.Allow(); err != nil {
 			t.Errorf("a day after the first incident: %v", err)
@@ -62,6 +64,7 @@ func TestHistory_damagedFile(t *testing.T) {
 	if err != nil || want.IsZero() {
 		t.Fatalf("read %v, scrubbed %v", err, want)
 	}
+
 	for i := range raw {
 		raw[i] ^= 1
 		if err := os.WriteFile(o.Path, raw, 0o600); err != nil {
@@ -72,6 +75,7 @@ func TestHistory_damagedFile(t *testing.T) {
 		}
 		raw[i] ^= 1
 	}
+
 	h := Open(o)
 	h.Record(Repair{Kind: File})
 	if got := Open(o).Summary(); got.Recent != 1 {

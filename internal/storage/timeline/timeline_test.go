@@ -170,6 +170,7 @@ func TestLookup_outcomes(t *testing.T) {
 			t.Errorf("%+v: %v", c, r)
 		}
 	}
+
 	r := x.Lookup(&conclavepb.LookupRequest{Revisions: []int64{-1, 4, 5, 9, 10, 19, 25, 26}}, 8, 25, 300)
 	if !slices.Equal(r.GetTimes(), []int64{0, 0, 110, 120, 0, 0, 200, 0}) || r.GetEarliestTime() != 120 {
 		t.Errorf("times: %v", r)
@@ -206,6 +207,7 @@ func TestIndex_records(t *testing.T) {
 				written = h.index
 			}
 		}
+
 		loaded := new(Index)
 		size := 0
 		for _, key := range slices.Sorted(maps.Keys(stored)) {
@@ -214,6 +216,7 @@ func TestIndex_records(t *testing.T) {
 			}
 			size += len(stored[key])
 		}
+
 		if loaded.first != h.index.first || !slices.Equal(loaded.points, h.index.points) || size > 2*(500+chunkPoints) {
 			t.Errorf("every %d: loaded %d points from %d bytes, want %d", every, len(loaded.points), size, len(h.index.points))
 		}

@@ -12,6 +12,7 @@ import (
 func TestLoadZone(t *testing.T) {
 	winter := time.Date(2026, 1, 15, 12, 0, 0, 0, time.UTC)
 	summer := time.Date(2026, 7, 15, 12, 0, 0, 0, time.UTC)
+
 	for tz, want := range map[string]string{
 		"Asia/Tokyo":                   "21:00 JST, 21:00 JST",
 		"JST-9":                        "21:00 JST, 21:00 JST",

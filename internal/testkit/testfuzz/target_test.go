@@ -58,6 +58,7 @@ func TestMutate_isRepeatableAndKeepsTheSeeds(t *testing.T) {
 		}
 		return values
 	}
+
 	for n := range uint64(500) {
 		got := mutation(n)
 		if !reflect.DeepEqual(got, mutation(n)) || !reflect.DeepEqual(seeds[0], seed()) {
@@ -67,6 +68,7 @@ func TestMutate_isRepeatableAndKeepsTheSeeds(t *testing.T) {
 			changed[i] = changed[i] || !reflect.DeepEqual(got[i], seeds[0][i])
 		}
 	}
+
 	for i := range changed {
 		if !changed[i] {
 			t.Errorf("argument %d never changed", i+1)

@@ -15,12 +15,14 @@ func TestSaver_restoresFileWithoutComputing(t *testing.T) {
 		t.Fatal(err)
 	}
 	computed := &s.text[0]
+
 	if err := durable.RemoveChecked(path); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Save(path, new(ledger.View)); err != nil {
 		t.Fatal(err)
 	}
+
 	if &s.text[0] != computed {
 		t.Error("the list was computed again for the same revocations")
 	}
