@@ -105,7 +105,9 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 		_ = feed.Close() // a pipe has nothing to flush
 	})
 	said := &outputTail{}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = input, said, said
+	cmd.Stdin = input
+	cmd.Stdout = said
+	cmd.Stderr = said
 	if err := cmd.Run(); err != nil {
 		return caused(ctx, fmt.Errorf("the command failed: %w: %s", err, said))
 	}

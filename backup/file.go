@@ -36,7 +36,8 @@ func readFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	pipe, begun := info.Mode()&os.ModeNamedPipe != 0, time.Now()
+	pipe := info.Mode()&os.ModeNamedPipe != 0
+	begun := time.Now()
 	_ = f.SetReadDeadline(begun.Add(pipeWait)) // regular files have none, and macOS returns EAGAIN instead
 	var content bytes.Buffer
 	for limited := io.LimitReader(f, maxFile+1); ; time.Sleep(10 * time.Millisecond) {

@@ -26,7 +26,9 @@ func (a Access) Find(place string) (s Store, name Name, err error) {
 	}
 	if u, err := url.Parse(place); err == nil {
 		if found, ok := ParseName(path.Base(u.Path)); ok {
-			name, u.Path, u.RawPath = found, path.Dir(u.Path), ""
+			name = found
+			u.Path = path.Dir(u.Path)
+			u.RawPath = ""
 			place = u.String()
 		}
 	}

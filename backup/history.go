@@ -55,9 +55,11 @@ func Histories(list []Stored) []History {
 			delete(current, before)
 		}
 		if !found || rewound(all[i].Newest().Name, b.Name) {
-			i, all = len(all), append(all, nil)
+			i = len(all)
+			all = append(all, nil)
 		}
-		all[i], current[id] = append(all[i], b), i
+		all[i] = append(all[i], b)
+		current[id] = i
 	}
 	return all
 }

@@ -31,7 +31,8 @@ func ParseKeep(s string) (k Keep, err error) {
 	}
 	for part := range strings.SplitSeq(s, ",") {
 		part = strings.TrimSpace(part)
-		number, unit := strings.TrimRight(part, "dw"), strings.TrimLeft(part, "0123456789")
+		number := strings.TrimRight(part, "dw")
+		unit := strings.TrimLeft(part, "0123456789")
 		n, err := strconv.Atoi(number)
 		into := map[string]*int{"d": &k.Days, "w": &k.Weeks}[unit]
 		if err != nil || into == nil || n < 1 || n > mostOld || *into > 0 {
@@ -50,13 +51,15 @@ func (k Keep) expired(list []Stored, now time.Time, every time.Duration) []Store
 		return nil
 	}
 	lastDay := int(day/every) + 1
-	days, weeks := span{n: k.Days, length: 1}, span{n: k.Weeks, length: 7}
+	days := span{n: k.Days, length: 1}
+	weeks := span{n: k.Weeks, length: 7}
 	var out []Stored
 	complete := false // whether any newer backup is complete
 	for i := range list {
 		b := list[len(list)-1-i]
 		// Both must see each backup, so neither call may be skipped.
-		daily, weekly := days.keeps(b.Time, now), weeks.keeps(b.Time, now)
+		daily := days.keeps(b.Time, now)
+		weekly := weeks.keeps(b.Time, now)
 		recent := i < lastDay || now.Sub(b.Time) <= day
 		newestComplete := !complete && !b.Incomplete
 		if kept := daily || weekly || recent; !kept && !newestComplete {

@@ -167,10 +167,12 @@ func (k *Keeper) Run(ctx context.Context) {
 	for led := false; ; {
 		mine, changed := k.o.Member.Leads()
 		if k.o.Own {
-			mine, changed = true, nil
+			mine = true
+			changed = nil
 		}
 		if mine != led {
-			led, k.tested = mine, false
+			led = mine
+			k.tested = false
 			k.retry.Reset()
 			k.update(func(s *Stats) { s.RetentionFailure, s.RetentionWarning, s.Others, s.Conflict = "", "", "", "" }) // the leader reports these
 		}
@@ -180,7 +182,8 @@ func (k *Keeper) Run(ctx context.Context) {
 			_, newer = k.minIndex()
 			again = time.After(k.work(ctx))
 		} else {
-			again, newer = k.standBy(ctx, changed), k.newer
+			again = k.standBy(ctx, changed)
+			newer = k.newer
 		}
 		select {
 		case <-ctx.Done():

@@ -87,7 +87,11 @@ func ParseName(s string) (n Name, ok bool) {
 	n.Revision, errs[2] = strconv.ParseInt(m[3], 10, 64)
 	n.Member, errs[3] = strconv.ParseUint(m[4], 16, 64)
 	n.Index, errs[4] = strconv.ParseUint(cmp.Or(m[7], "0"), 10, 64)
-	n.Upgraded, n.Incarnation, n.Keys, n.Incomplete, n.Encrypted = m[5] == "u", m[6], m[8], m[9] != "", m[10] != ""
+	n.Upgraded = m[5] == "u"
+	n.Incarnation = m[6]
+	n.Keys = m[8]
+	n.Incomplete = m[9] != ""
+	n.Encrypted = m[10] != ""
 	return n, errs == [5]error{} && n.String() == s
 }
 

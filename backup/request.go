@@ -29,7 +29,10 @@ func (k *Keeper) withoutBases(ctx context.Context, list []Stored) ([]Stored, err
 		return list, nil
 	}
 	needed, err := c.FirstBases(ctx)
-	return slices.DeleteFunc(list, func(b Stored) bool { return err != nil && b.Index > 0 || slices.Contains(needed, b.Name) }), err
+	return slices.DeleteFunc(list, func(b Stored) bool {
+		mayBeNeeded := err != nil && b.Index > 0
+		return mayBeNeeded || slices.Contains(needed, b.Name)
+	}), err
 }
 
 func (k *Keeper) minIndex() (uint64, <-chan struct{}) {
@@ -70,7 +73,8 @@ const takePoll = 20 * time.Millisecond
 // share a store, only the leader can do so.
 func (k *Keeper) Take(ctx context.Context) (Good, error) {
 	k.mu.Lock()
-	requested, failures := time.Now(), k.stats.Failures
+	requested := time.Now()
+	failures := k.stats.Failures
 	k.requested = requested
 	k.mu.Unlock()
 	wait.Signal(k.request)

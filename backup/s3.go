@@ -78,7 +78,9 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.transport, b.proxy, b.ignoredProxy = withSlowListings(t), t.Proxy, a.ignoredProxy(b.endpoint)
+	b.transport = withSlowListings(t)
+	b.proxy = t.Proxy
+	b.ignoredProxy = a.ignoredProxy(b.endpoint)
 	if cmp.Or(a.CredentialsSource, sourceStatic) == sourceStatic {
 		b.keys = func() (s3Keys, error) { return findKeys(a.CredentialsFile) }
 		_, err = b.keys()

@@ -27,7 +27,8 @@ func findKeys(file string) (s3Keys, error) {
 	if err != nil {
 		return s3Keys{}, fmt.Errorf("--backup-credentials-file: %w", err)
 	}
-	profile, found := cmp.Or(os.Getenv("AWS_PROFILE"), "default"), map[string]string{}
+	profile := cmp.Or(os.Getenv("AWS_PROFILE"), "default")
+	found := map[string]string{}
 	section := ""
 	for line := range strings.SplitSeq(textfile.Tidy(text), "\n") {
 		if name, ok := strings.CutPrefix(line, "["); ok {

@@ -66,14 +66,18 @@ func (a Access) role(b *bucket) (*credentials.Credentials, error) {
 // roleEndpoint returns where a source issues credentials.
 func roleEndpoint(source string, env func(string) string, region string, onAmazon bool) (*url.URL, error) {
 	// minio-go's provider selects its protocol by the variables, in this order.
-	offered, by := sourceInstance, ""
+	offered := sourceInstance
+	by := ""
 	switch {
 	case env(envIdentityToken) != "":
-		offered, by = sourceWebIdentity, envIdentityToken
+		offered = sourceWebIdentity
+		by = envIdentityToken
 	case env(envContainerRelative) != "":
-		offered, by = sourceContainer, envContainerRelative
+		offered = sourceContainer
+		by = envContainerRelative
 	case env(envContainerFull) != "":
-		offered, by = sourceContainer, envContainerFull
+		offered = sourceContainer
+		by = envContainerFull
 	}
 	switch {
 	case !slices.Contains([]string{sourceWebIdentity, sourceContainer, sourceInstance}, source):
@@ -124,9 +128,11 @@ func stsEndpoint(env func(string) string, region string, onAmazon bool) (*url.UR
 var containerAgents = []string{"169.254.170.2", "169.254.170.23", "fd00:ec2::23"}
 
 func containerEndpoint(env func(string) string) (*url.URL, error) {
-	name, text := envContainerFull, env(envContainerFull)
+	name := envContainerFull
+	text := env(envContainerFull)
 	if relative := env(envContainerRelative); relative != "" {
-		name, text = envContainerRelative, credentials.DefaultECSRoleEndpoint+"/"+strings.TrimPrefix(relative, "/")
+		name = envContainerRelative
+		text = credentials.DefaultECSRoleEndpoint + "/" + strings.TrimPrefix(relative, "/")
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" {
@@ -134,7 +140,7 @@ func containerEndpoint(env func(string) string) (*url.URL, error) {
 	}
 	addr, _ := netip.ParseAddr(u.Hostname()) // a host name matches no address
 	local := addr.IsLoopback() || u.Hostname() == "localhost" || slices.Contains(containerAgents, addr.String())
-	if u.Scheme == "https" || u.Scheme == "http" && local {
+	if u.Scheme == "https" || (u.Scheme == "http" && local) {
 		return u, nil
 	}
 	return nil, errors.New(name + " must use https, a loopback address or the address of the ECS or EKS agent")

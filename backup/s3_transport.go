@@ -87,8 +87,10 @@ func withSlowListings(t *http.Transport) http.RoundTripper {
 	slow.ResponseHeaderTimeout = 0
 	slow.IdleConnTimeout = time.Second // a connection that has died would look like a slow page
 	return roundTripFunc(func(r *http.Request) (*http.Response, error) {
-		ctx, q := r.Context(), r.URL.Query()
-		if r.Method != http.MethodGet || !q.Has("list-type") && !q.Has("uploads") {
+		ctx := r.Context()
+		q := r.URL.Query()
+		isListing := q.Has("list-type") || q.Has("uploads")
+		if r.Method != http.MethodGet || !isListing {
 			return t.RoundTrip(r)
 		}
 		progress(ctx)

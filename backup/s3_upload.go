@@ -175,7 +175,8 @@ func (b *bucket) tidy(ctx context.Context, c *minio.Client, own Name) {
 				return
 			}
 		}
-		if !page.IsTruncated || page.NextKeyMarker == afterKey && page.NextUploadIDMarker == afterID {
+		sameMarkers := page.NextKeyMarker == afterKey && page.NextUploadIDMarker == afterID
+		if !page.IsTruncated || sameMarkers {
 			return
 		}
 		afterKey, afterID = page.NextKeyMarker, page.NextUploadIDMarker

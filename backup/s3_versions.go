@@ -34,7 +34,8 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 			io.Closer
 		}{body, resp.Body}
 		if !isListing(start) { // minio-go would take any other XML for an empty last page
-			resp.StatusCode, resp.Status = http.StatusInternalServerError, "500 error page in place of a listing"
+			resp.StatusCode = http.StatusInternalServerError
+			resp.Status = "500 error page in place of a listing"
 		}
 	}
 	deletesObject := r.Method == http.MethodDelete && r.URL.RawQuery == ""
@@ -94,7 +95,8 @@ func (b *bucket) expiresVersions(ctx context.Context, c *minio.Client) (bool, er
 // expiresAll reports whether a rule expires every noncurrent version with a prefix. A backup has
 // no tags and only one version, so a rule that retains some versions retains all backups.
 func expiresAll(r lifecycle.Rule, prefix string) bool {
-	f, e := r.RuleFilter, r.NoncurrentVersionExpiration
+	f := r.RuleFilter
+	e := r.NoncurrentVersionExpiration
 	expires := r.Status == "Enabled" && e.NoncurrentDays > 0 && e.NewerNoncurrentVersions == 0
 	anyTag := f.Tag.IsEmpty() && len(f.And.Tags) == 0
 	anySize := f.ObjectSizeLessThan+f.And.ObjectSizeLessThan == 0 && f.ObjectSizeGreaterThan+f.And.ObjectSizeGreaterThan == 0

@@ -113,7 +113,8 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	if err := durable.MkdirAll(k.o.Dir, 0o700); err != nil {
 		return err
 	}
-	part, try := filepath.Join(k.o.Dir, newFile), filepath.Join(k.o.Dir, tryPlace)
+	part := filepath.Join(k.o.Dir, newFile)
+	try := filepath.Join(k.o.Dir, tryPlace)
 	if err := errors.Join(os.RemoveAll(part), os.RemoveAll(try)); err != nil {
 		return err
 	}

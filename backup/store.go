@@ -154,7 +154,8 @@ func (a Access) OpenStore(to string) (s Store, own bool, err error) {
 
 // checkRequests refuses settings with which no request can be sent to an endpoint.
 func (a Access) checkRequests(endpoint *url.URL) error {
-	setting, proxy := "--backup-proxy", a.Proxy
+	setting := "--backup-proxy"
+	proxy := a.Proxy
 	if proxy == proxyFromEnvironment { // net/http ignores a variable that it cannot parse
 		setting = strings.ToUpper(endpoint.Scheme) + "_PROXY"
 		proxy = cmp.Or(os.Getenv(setting), os.Getenv(strings.ToLower(setting)))

@@ -48,7 +48,8 @@ func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	case err != nil:
 		return l, fmt.Errorf("list the backups: %w", caused(ctx, err))
 	}
-	l.known, l.all = true, all
+	l.known = true
+	l.all = all
 	for _, b := range all {
 		switch {
 		case b.Cluster != k.o.Cluster:
@@ -73,7 +74,9 @@ func (k *Keeper) survey(ctx context.Context) (listing, error) {
 		return l, err
 	}
 	l.own = slices.DeleteFunc(l.own, func(b Stored) bool { // a truncated backup counts as missing
-		return b.Name == last.Name && b.Size < last.Size || b.Size < k.record.Size && b.Name.String() == k.record.Name
+		shorterThanLast := b.Name == last.Name && b.Size < last.Size
+		shorterThanRecorded := b.Size < k.record.Size && b.Name.String() == k.record.Name
+		return shorterThanLast || shorterThanRecorded
 	})
 	if !last.At.IsZero() && !History(l.own).contains(last.Name) {
 		k.forget(last.Name)
@@ -138,7 +141,8 @@ func (k *Keeper) probe(ctx context.Context) error {
 
 // examine reports the backups in the store that do not belong to this cluster.
 func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
-	was, due := k.Stats(), false
+	was := k.Stats()
+	due := false
 	var conflict, note string
 	if b, ok := k.o.Member.(branched); !ok {
 		conflict, note = l.others(was.Last.Name)
@@ -146,7 +150,8 @@ func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
 		return err
 	}
 	k.update(func(s *Stats) {
-		s.Conflict, s.Others = conflict, note
+		s.Conflict = conflict
+		s.Others = note
 		if due {
 			k.requested = time.Now()
 		}
@@ -229,7 +234,8 @@ func (k *Keeper) reportKept(ctx context.Context, locked int) {
 }
 
 func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
-	list, stored := l.own, History(l.own).contains(latest)
+	list := l.own
+	stored := History(l.own).contains(latest)
 	if stored {
 		out = l.unverified
 	} else {
@@ -259,7 +265,8 @@ func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, firs
 	for _, b := range list {
 		err := k.o.Store.Delete(ctx, b.Name)
 		if errors.Is(err, errLocked) {
-			locked, err = locked+1, nil
+			locked = locked + 1
+			err = nil
 		}
 		if err != nil && first == nil {
 			first = fmt.Errorf("delete %s: %w", b.Name, caused(ctx, err))

@@ -51,7 +51,8 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	}
 	k.update(func(s *Stats) {
 		if !good.At.Before(s.Last.At) {
-			s.Last, s.Confirmed = good, time.Now()
+			s.Last = good
+			s.Confirmed = time.Now()
 		}
 	})
 	k.o.Member.Stored(good)

@@ -134,7 +134,9 @@ func (all apiClusters) round(ctx context.Context, rows []apiRow) error {
 // measure sends a row's requests to each system in turn. It charges the row with all that the members
 // do until their deferred work is done, less what they do when idle.
 func (all apiClusters) measure(ctx context.Context, row apiRow) (err error) {
-	loads, before, latency := make([]*load, len(all)), make([]cost, len(all)), make([]float64, len(all))
+	loads := make([]*load, len(all))
+	before := make([]cost, len(all))
+	latency := make([]float64, len(all))
 	for i, k := range all {
 		if loads[i], err = k.connectFor(ctx, row); err != nil {
 			return fmt.Errorf("%s: %w", k.system, err)
@@ -175,9 +177,11 @@ func (all apiClusters) measure(ctx context.Context, row apiRow) (err error) {
 // charge records what the members used during the seconds of a row.
 func (k *apiCluster) charge(row apiRow, used cost, seconds float64) {
 	if n := float64(row.requests); n > 0 {
-		used.cpu, used.written = max(0, used.cpu-k.idle.cpu*seconds)/n, max(0, used.written-k.idle.written*seconds)/n
+		used.cpu = max(0, used.cpu-k.idle.cpu*seconds) / n
+		used.written = max(0, used.written-k.idle.written*seconds) / n
 	} else {
-		used.cpu, used.written = used.cpu/seconds, used.written/seconds
+		used.cpu = used.cpu / seconds
+		used.written = used.written / seconds
 	}
 	if row.name == idleRow {
 		k.idle = used
@@ -193,7 +197,8 @@ func (k *apiCluster) connectFor(ctx context.Context, row apiRow) (_ *load, err e
 			return nil, err
 		}
 	}
-	endpoints, first := k.endpoints(), slices.Index(k.cluster.members, k.leading)
+	endpoints := k.endpoints()
+	first := slices.Index(k.cluster.members, k.leading)
 	if row.follower {
 		first++
 	}
@@ -202,7 +207,8 @@ func (k *apiCluster) connectFor(ctx context.Context, row apiRow) (_ *load, err e
 		l.spec.Value = largeValue
 	}
 	if row.user != "" {
-		l.spec.User, l.spec.Password = row.user, password
+		l.spec.User = row.user
+		l.spec.Password = password
 	}
 	l.clients, err = l.connect(ctx, l.spec.Endpoints, min(row.clients, apiConns))
 	return l, err

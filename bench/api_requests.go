@@ -129,7 +129,8 @@ func (c *caller) lock(ctx context.Context) error {
 func (c *caller) elect(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	elections, which := lockpb.NewElectionClient(c.client.ActiveConnection()), &lockpb.LeaderRequest{Name: []byte("bench/election")}
+	elections := lockpb.NewElectionClient(c.client.ActiveConnection())
+	which := &lockpb.LeaderRequest{Name: []byte("bench/election")}
 	won, err := elections.Campaign(ctx, &lockpb.CampaignRequest{Name: which.Name, Lease: c.lease.id})
 	if err != nil {
 		return err

@@ -93,7 +93,8 @@ func (k *apiCluster) provide(ctx context.Context, f fixture) error {
 		for _, id := range k.leases {
 			err = errors.Join(err, errorOf(c.Revoke(ctx, id)))
 		}
-		k.leases, k.guarded = nil, f.auth
+		k.leases = nil
+		k.guarded = f.auth
 		for began := time.Now(); len(k.leases) < f.leases && err == nil; {
 			var granted *clientv3.LeaseGrantResponse
 			if granted, err = c.Grant(ctx, f.ttl); err != nil {

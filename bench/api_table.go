@@ -39,8 +39,10 @@ func apiTable(rows []apiRow, systems []string, results map[string]map[string][]c
 			for _, system := range systems {
 				medians = append(medians, formatValue(medianOf(results[system][row.name], m.of), m.digits))
 			}
-			ours, etcd := column(results[conclaveSystem][row.name], m.of), column(results[etcdSystem][row.name], m.of)
-			ratio, compared := "", len(ours) > 0 && len(etcd) > 0
+			ours := column(results[conclaveSystem][row.name], m.of)
+			etcd := column(results[etcdSystem][row.name], m.of)
+			ratio := ""
+			compared := len(ours) > 0 && len(etcd) > 0
 			if compared && !slices.Contains(etcd, 0) && median(etcd) > m.noise {
 				ratio = formatValue(pairedRatio(ours, etcd), 2)
 			}

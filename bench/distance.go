@@ -153,13 +153,15 @@ func (b *bench) distanceOnce(ctx context.Context, k *cluster, load distanceLoad,
 		return millis(took), err
 	}
 	spec := b.spec(k, load.op, load.clients)
-	spec.Seed, spec.Endpoints = uint64(round), []string{leader.client}
+	spec.Seed = uint64(round)
+	spec.Endpoints = []string{leader.client}
 	if load.follower {
 		spec.Endpoints = []string{followers[round%len(followers)].client}
 	}
 	if load.clients == 0 {
 		// Each client has its response before its next turn, so the latency does not slow the load.
-		spec.Pace, spec.Clients = pace, 1+int(float64(pace)*(4*rtt+100*time.Millisecond).Seconds())
+		spec.Pace = pace
+		spec.Clients = 1 + int(float64(pace)*(4*rtt+100*time.Millisecond).Seconds())
 	}
 	result, err := b.drive(ctx, k, spec)
 	return result.P50, err
@@ -213,7 +215,8 @@ func printDistanceHeader(w io.Writer, systems []string) {
 func (r distanceRow) print(w io.Writer, systems []string) {
 	fmt.Fprintf(w, "| %-6s | %-18s |", r.rtt, r.load)
 	for _, system := range systems {
-		of, digits := r.millis[system], 1
+		of := r.millis[system]
+		digits := 1
 		if median(of) >= 100 {
 			digits = 0
 		}

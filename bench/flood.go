@@ -127,11 +127,14 @@ func (s floodSpec) request(client int) (method string, request []byte) {
 	var m proto.Message
 	switch s.Kind {
 	case floodPuts:
-		method, m = pb.KV_Put_FullMethodName, &pb.PutRequest{Key: fmt.Appendf(nil, "flood/%04d", client), Value: make([]byte, 256)}
+		method = pb.KV_Put_FullMethodName
+		m = &pb.PutRequest{Key: fmt.Appendf(nil, "flood/%04d", client), Value: make([]byte, 256)}
 	case floodValues:
-		method, m = pb.KV_Put_FullMethodName, &pb.PutRequest{Key: fmt.Appendf(nil, "flood/%04d", client%10), Value: make([]byte, floodValue)}
+		method = pb.KV_Put_FullMethodName
+		m = &pb.PutRequest{Key: fmt.Appendf(nil, "flood/%04d", client%10), Value: make([]byte, floodValue)}
 	default:
-		method, m = pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte(keyName(0)), RangeEnd: []byte(keyName(s.Keys))}
+		method = pb.KV_Range_FullMethodName
+		m = &pb.RangeRequest{Key: []byte(keyName(0)), RangeEnd: []byte(keyName(s.Keys))}
 	}
 	request, err := proto.Marshal(m)
 	if err != nil {

@@ -35,7 +35,8 @@ func (w *watchers) measureMemory(ctx context.Context) (result loadResult, err er
 		return result, err
 	}
 	n := float64(w.spec.Watch.Idle)
-	result.Resident, result.Live = (after.resident-before.resident)/n, (after.live-before.live)/n
+	result.Resident = (after.resident - before.resident) / n
+	result.Live = (after.live - before.live) / n
 	return result, nil
 }
 

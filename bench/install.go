@@ -38,9 +38,12 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	defer os.RemoveAll(k.dir)
 	defer k.stop()
 	fill := b.spec(k, opFill, stateClients)
-	fill.Endpoints, fill.Keys, fill.Value = k.endpoints(), max(b.state<<20/stateValue, 1), stateValue
+	fill.Endpoints = k.endpoints()
+	fill.Keys = max(b.state<<20/stateValue, 1)
+	fill.Value = stateValue
 	if b.clients == 0 { // on a quiet cluster, etcd's new member can hang if it is more than 5,000 entries behind
-		fill.Keys, fill.Value = max(fill.Keys/2, 1), 2*stateValue
+		fill.Keys = max(fill.Keys/2, 1)
+		fill.Value = 2 * stateValue
 	}
 	fill.Duration = installLimit // a limit; the load ends when everything is written
 	if _, err := b.drive(ctx, k, fill); err != nil {

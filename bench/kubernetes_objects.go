@@ -36,7 +36,9 @@ func (l *kubeLoad) fill(ctx context.Context) error {
 			objects["pods"] = append(objects["pods"], l.newPod())
 		}
 	}
-	l.leases, l.status, l.pods = objects["leases"], objects["minions"], make(chan *stored, 4*podsPerNode*l.nodes+mostInFlight)
+	l.leases = objects["leases"]
+	l.status = objects["minions"]
+	l.pods = make(chan *stored, 4*podsPerNode*l.nodes+mostInFlight)
 	for _, p := range objects["pods"] {
 		l.pods <- p
 	}

@@ -121,7 +121,8 @@ func (l *kubeLoad) observe(ctx context.Context, p phase) (r clusterResult, err e
 		r.memory += used.now / float64(len(l.cluster.members))
 		r.cores += rate(m.proc.Pid())
 	}
-	r.leader, r.load = rate(leader.proc.Pid()), rate(os.Getpid())
+	r.leader = rate(leader.proc.Pid())
+	r.load = rate(os.Getpid())
 	return r, err
 }
 

@@ -57,7 +57,8 @@ func (b *bench) printCores(results clusterResults, chosen []phase) {
 	for _, p := range chosen {
 		for _, s := range b.systems {
 			cores := results.median(s, p.name, func(r clusterResult) float64 { return r.cores })
-			each, all := "", fmt.Sprintf("%.1f", cores/b.scale)
+			each := ""
+			all := fmt.Sprintf("%.1f", cores/b.scale)
 			if p.causes == nil {
 				all = ""
 			}

@@ -39,7 +39,8 @@ func (l *kubeLoad) steps(cause string) (steps []step) {
 				case reqCreate:
 					s.at = -1
 				case reqDelete: // only the last one succeeds: the API server tries with the revision in its cache first
-					s.at, s.stale = 1, i < n-1
+					s.at = 1
+					s.stale = i < n-1
 				case reqGet:
 					s.at = float64(i) / float64(n)
 				}

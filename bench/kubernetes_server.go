@@ -261,7 +261,8 @@ func (s *apiServer) eventLease(ctx context.Context) (clientv3.LeaseID, error) {
 		if err != nil {
 			return 0, err
 		}
-		s.lease, s.renewAt = granted.ID, time.Now().Add(share)
+		s.lease = granted.ID
+		s.renewAt = time.Now().Add(share)
 	}
 	return s.lease, nil
 }

@@ -99,7 +99,10 @@ func (t *tally) between(from, to time.Time, kind string) (f figures) {
 	}
 	slices.Sort(took)
 	seconds := to.Sub(from).Seconds()
-	f.offered, f.reached = float64(len(took))/seconds, f.reached/seconds
-	f.p50, f.p99, f.longest = millis(percentile(took, 0.5)), millis(percentile(took, 0.99)), millis(took[len(took)-1])
+	f.offered = float64(len(took)) / seconds
+	f.reached = f.reached / seconds
+	f.p50 = millis(percentile(took, 0.5))
+	f.p99 = millis(percentile(took, 0.99))
+	f.longest = millis(took[len(took)-1])
 	return f
 }

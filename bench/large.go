@@ -60,7 +60,7 @@ func largeOptions(args []string) (options, error) {
 	case err != nil:
 	case o.quota < 0:
 		err = fmt.Errorf("-quota %d: use 1 or more", o.quota)
-	case o.namespaces < 0 || o.namespaces > o.keys || o.namespaces > 0 && o.pods:
+	case o.namespaces < 0 || o.namespaces > o.keys || (o.namespaces > 0 && o.pods):
 		err = fmt.Errorf("-namespaces %d: use 1 to %d, without -pods", o.namespaces, o.keys)
 	case o.pods:
 		o.value = len(recordedPod)

@@ -34,7 +34,8 @@ func (o options) largeKey(n int) string {
 func (o options) listRequests() (pages []*pb.RangeRequest) {
 	first := rand.IntN(o.keys)
 	for look := range looks {
-		from, prefix := keyName(rand.IntN(o.keys)), keyPrefix
+		from := keyName(rand.IntN(o.keys))
+		prefix := keyPrefix
 		if n := o.namespaces; n > 0 {
 			prefix = namespacePrefix((first + look*max(n/looks, 1)) % n)
 			from = prefix

@@ -45,7 +45,10 @@ func (b *bench) fillVersion(ctx context.Context, k *cluster, version int) error 
 		return b.fillNamespaces(ctx, k)
 	}
 	fill := b.spec(k, opBulk, stateClients)
-	fill.Endpoints, fill.Duration, fill.Pods, fill.Seed = k.endpoints(), fillLimit, b.pods, uint64(version)
+	fill.Endpoints = k.endpoints()
+	fill.Duration = fillLimit
+	fill.Pods = b.pods
+	fill.Seed = uint64(version)
 	_, err := b.drive(ctx, k, fill)
 	return err
 }
@@ -84,7 +87,8 @@ func (b *bench) compareRates(ctx context.Context, full *cluster) (_ []float64, e
 	for range looks {
 		for _, k := range []*cluster{small, full} {
 			put := b.spec(k, opPut, 1000)
-			put.Endpoints, put.Value = k.endpoints(), smallValue
+			put.Endpoints = k.endpoints()
+			put.Value = smallValue
 			if k == small {
 				put.Keys = fewKeys
 			}

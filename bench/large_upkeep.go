@@ -27,7 +27,9 @@ const (
 // in full. One that fails is repeated.
 func (b *bench) besidePuts(ctx context.Context, k *cluster, work func() error) ([]float64, error) {
 	const kind = "put"
-	puts, began, value := newTally(), time.Now(), make([]byte, smallValue)
+	puts := newTally()
+	began := time.Now()
+	value := make([]byte, smallValue)
 	var ended time.Time
 	done := make(chan struct{}) // ended is set
 	errs := make([]error, pacedClients)

@@ -226,7 +226,8 @@ func (l *load) takeCPU(ctx context.Context, result *loadResult) {
 	l.measuring.Store(true)
 	serverEnd, clientEnd := sample(l.end)
 	l.measuring.Store(false)
-	result.ServerCPU, result.ClientCPU = serverEnd-server, clientEnd-client
+	result.ServerCPU = serverEnd - server
+	result.ClientCPU = clientEnd - client
 }
 
 func (l *load) summarize(seen [][]time.Duration, result *loadResult) error {
@@ -238,6 +239,7 @@ func (l *load) summarize(seen [][]time.Duration, result *loadResult) error {
 	result.Requests = len(all)
 	result.Rate = float64(len(all)) / l.spec.Duration.Seconds()
 	result.Writes = float64(l.written.Load()) / l.spec.Duration.Seconds()
-	result.P50, result.P99 = millis(percentile(all, 0.50)), millis(percentile(all, 0.99))
+	result.P50 = millis(percentile(all, 0.50))
+	result.P99 = millis(percentile(all, 0.99))
 	return nil
 }

@@ -44,7 +44,8 @@ func putsDuringTokenFlood(ctx context.Context, b *bench, k *cluster, _ uint64) (
 	if err != nil {
 		return nil, err
 	}
-	answers, errs := make([][]int64, len(k.members)), make([]error, len(k.members))
+	answers := make([][]int64, len(k.members))
+	errs := make([]error, len(k.members))
 	var flooding sync.WaitGroup
 	for i, m := range k.members {
 		flooding.Go(func() { answers[i], errs[i] = b.flood(ctx, k, m, tokenFlood) })

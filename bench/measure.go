@@ -30,7 +30,8 @@ func (m measure) print(load string, systems []string, values map[string][]float6
 		if len(of) == 0 {
 			continue
 		}
-		ratio, verdict := "", ""
+		ratio := ""
+		verdict := ""
 		if other := values[etcdSystem]; system != etcdSystem && len(other) > 0 && !slices.Contains(other, 0) {
 			ratio = fmt.Sprintf("%.2f", pairedRatio(of, other))
 		}

@@ -102,7 +102,8 @@ func parseOptions(name string, d defaults, args []string) (options, error) {
 	o.systems = strings.Split(systems, ",")
 	known := strings.Split(d.systems, ",")
 	if o.earlier != "" {
-		o.systems, known = append(o.systems, earlierSystem), append(known, earlierSystem)
+		o.systems = append(o.systems, earlierSystem)
+		known = append(known, earlierSystem)
 	}
 	if o.recommended {
 		o.systems = slices.DeleteFunc(o.systems, func(s string) bool { return s == emptySystem || s == bareSystem })

@@ -67,7 +67,8 @@ func (w *rateWriter) write(ctx context.Context, m *member, next func(n int) *pb.
 
 // rate returns the writes per second during a function.
 func (w *rateWriter) rate(while func() error) (float64, error) {
-	began, before := time.Now(), w.count.Load()
+	began := time.Now()
+	before := w.count.Load()
 	if err := while(); err != nil {
 		return 0, err
 	}

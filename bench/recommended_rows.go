@@ -48,7 +48,8 @@ var servingRows = []reportRow{
 // The measured time then includes the upload of as many changes as it makes.
 func wholeSegments(o *options) {
 	roundUp := func(d time.Duration) time.Duration { return (d + segmentEvery - 1).Truncate(segmentEvery) }
-	o.warmup, o.duration = roundUp(o.warmup), roundUp(o.duration)
+	o.warmup = roundUp(o.warmup)
+	o.duration = roundUp(o.duration)
 }
 
 func saturatedCost(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {

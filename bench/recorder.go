@@ -122,7 +122,9 @@ func (r *recorder) note(method string, m rawMessage) {
 func (r *recorder) take() (seen map[shapeKey][]int, connections int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	seen, connections = r.seen, r.connections
-	r.seen, r.connections = map[shapeKey][]int{}, 0
+	seen = r.seen
+	connections = r.connections
+	r.seen = map[shapeKey][]int{}
+	r.connections = 0
 	return seen, connections
 }

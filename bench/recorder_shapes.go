@@ -24,7 +24,8 @@ const registry = "/registry/"
 func shapeOf(method string, m rawMessage) (shapeKey, int, error) {
 	var err error
 	read := func(into proto.Message) { err = proto.Unmarshal(m, into) }
-	key, size := shapeKey{}, 0
+	key := shapeKey{}
+	size := 0
 	switch path.Base(method) {
 	case "Txn":
 		var req pb.TxnRequest
@@ -56,7 +57,8 @@ func txnShape(req *pb.TxnRequest) (key shapeKey, size int) {
 	if len(req.Compare) != 1 || len(req.Success) != 1 || req.Compare[0].Result != pb.Compare_EQUAL {
 		return key, 0
 	}
-	compare, put := req.Compare[0], req.Success[0].GetRequestPut()
+	compare := req.Compare[0]
+	put := req.Success[0].GetRequestPut()
 	key.resource = resourceOf(compare.Key)
 	gets := len(req.Failure) == 1 && req.Failure[0].GetRequestRange() != nil
 	revision, ofRevision := compare.TargetUnion.(*pb.Compare_ModRevision)
@@ -120,7 +122,7 @@ const rare = 0.03
 func summarize(seen map[shapeKey][]int, n int, resources ...string) (rows []recorded) {
 	for key, all := range seen {
 		times := math.Round(float64(len(all))/float64(n)*100) / 100
-		if times < rare || len(resources) > 0 && !slices.Contains(resources, key.resource) {
+		if times < rare || (len(resources) > 0 && !slices.Contains(resources, key.resource)) {
 			continue
 		}
 		row := recorded{Request: key.request, Resources: []string{key.resource}, Times: times, Bytes: sizesOf(all)}

@@ -127,7 +127,8 @@ func (b *bench) isolated(ctx context.Context, parent string, measure func(contex
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	b = new(*b)
-	b.clusters, b.fail = nil, fail
+	b.clusters = nil
+	b.fail = fail
 	if b.dir, err = os.MkdirTemp(parent, "conclave-bench-"); err != nil {
 		return fmt.Errorf("-dir %q: %w", parent, err)
 	}
@@ -197,7 +198,9 @@ func (b *bench) spec(k *cluster, op string, clients int) loadSpec {
 		Keys: b.keys, Value: b.value, Pids: k.pids(),
 	}
 	if k.certs != nil {
-		spec.CA, spec.Cert, spec.Key = k.certs.ca, k.certs.cert, k.certs.key
+		spec.CA = k.certs.ca
+		spec.Cert = k.certs.cert
+		spec.Key = k.certs.key
 	}
 	return spec
 }
@@ -232,8 +235,10 @@ func (b *bench) once(ctx context.Context, k *cluster, s shape, seed uint64) (loa
 		return loadResult{}, err
 	}
 	spec := b.spec(k, s.op, s.clients)
-	spec.Seed, spec.Writers = seed, s.writers
-	spec.Pace, spec.FromDue = s.pace, s.pace > 0
+	spec.Seed = seed
+	spec.Writers = s.writers
+	spec.Pace = s.pace
+	spec.FromDue = s.pace > 0
 	spec.Endpoints = k.endpoints()
 	if s.leader {
 		spec.Endpoints = []string{leader.client}
@@ -253,7 +258,9 @@ func (b *bench) drive(ctx context.Context, k *cluster, spec loadSpec) (loadResul
 	defer cancel()
 	var out, complaint bytes.Buffer
 	cmd := exec.CommandContext(ctx, b.self, "load")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &out, &complaint
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Stdout = &out
+	cmd.Stderr = &complaint
 	cmd.SysProcAttr = testproc.DieWithParent()
 	if err := cmd.Run(); err != nil {
 		return result, fmt.Errorf("load %s on %s: %w: %s", spec.Op, k.system, err, strings.TrimSpace(complaint.String()))

@@ -120,7 +120,9 @@ func (m *member) dropHistory(ctx context.Context) error {
 func (b *bench) flood(ctx context.Context, k *cluster, at *member, f flood) (answers []int64, err error) {
 	spec := floodSpec{Kind: f.kind, Endpoint: at.client, Clients: f.clients, Conns: f.conns, Keys: b.keys, Duration: b.warmup + b.duration + politeTimeout}
 	if k.certs != nil {
-		spec.CA, spec.Cert, spec.Key = k.certs.ca, k.certs.cert, k.certs.key
+		spec.CA = k.certs.ca
+		spec.Cert = k.certs.cert
+		spec.Key = k.certs.key
 	}
 	input, err := json.Marshal(spec)
 	if err != nil {
@@ -132,7 +134,9 @@ func (b *bench) flood(ctx context.Context, k *cluster, at *member, f flood) (ans
 		niceness = "0"
 	}
 	cmd := exec.CommandContext(ctx, "nice", "-n", niceness, b.self, "flood")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &out, &complaint
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Stdout = &out
+	cmd.Stderr = &complaint
 	cmd.SysProcAttr = testproc.DieWithParent()
 	if err := cmd.Run(); err != nil {
 		return nil, fmt.Errorf("flood of %s: %w: %s", f.kind, err, strings.TrimSpace(complaint.String()))

@@ -91,7 +91,8 @@ func (t target) String() string {
 	if t.limit == 0 {
 		return ""
 	}
-	subject, sign := "ratio", "≤"
+	subject := "ratio"
+	sign := "≤"
 	if t.absolute {
 		subject = conclaveSystem
 	}
@@ -110,7 +111,7 @@ func (t target) result(ours, ratios []float64) string {
 	if t.limit == 0 || len(values) == 0 {
 		return ""
 	}
-	if m := median(values); t.atLeast && m >= t.limit || !t.atLeast && m <= t.limit {
+	if m := median(values); (t.atLeast && m >= t.limit) || (!t.atLeast && m <= t.limit) {
 		return "met"
 	}
 	return "missed"

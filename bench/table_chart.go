@@ -80,7 +80,8 @@ func drawChart(title string, groups []chartGroup) string {
 		}
 		for _, b := range group.bars {
 			y += barStep
-			name, width := b.system, 0
+			name := b.system
+			width := 0
 			if b.system == bareSystem {
 				name = "bare minimum"
 			}

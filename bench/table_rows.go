@@ -110,7 +110,10 @@ func lasting(times float64) func(*options) {
 // during the first 10 s.
 func kubernetesAt(scale float64) func(*options) {
 	return func(o *options) {
-		o.scale, o.servers, o.warmup, o.duration = scale, 3, 4*o.warmup, 5*o.duration
+		o.scale = scale
+		o.servers = 3
+		o.warmup = 4 * o.warmup
+		o.duration = 5 * o.duration
 	}
 }
 

@@ -74,7 +74,9 @@ func (b *bench) atLeader(ctx context.Context, k *cluster, op string, clients int
 		return loadSpec{}, err
 	}
 	spec := b.spec(k, op, clients)
-	spec.Seed, spec.Endpoints, spec.Watch.Endpoints = seed, []string{leader.client}, k.endpoints()
+	spec.Seed = seed
+	spec.Endpoints = []string{leader.client}
+	spec.Watch.Endpoints = k.endpoints()
 	return spec, nil
 }
 

@@ -76,7 +76,8 @@ func (f fanout) writer(ctx context.Context, leader *member, value int) *rateWrit
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	w := &rateWriter{cancel: cancel}
-	began, rest := time.Now(), strings.Repeat("v", value)
+	began := time.Now()
+	rest := strings.Repeat("v", value)
 	w.wait.Go(func() {
 		w.write(ctx, leader, func(n int) *pb.PutRequest {
 			due := began.Add(time.Duration(n) * time.Second / time.Duration(f.pace))
@@ -95,7 +96,8 @@ func (f fanout) once(ctx context.Context, b *bench, k *cluster, seed uint64) ([]
 		return nil, err
 	}
 	spec := b.spec(k, opWatch, 0)
-	spec.Keys, spec.Seed = 1, seed
+	spec.Keys = 1
+	spec.Seed = seed
 	spec.Watch = watchSpec{Endpoints: k.endpoints(), Keys: 1000, Conns: min(30, b.conns), Raw: f.raw}
 	writer := f.writer(ctx, leader, b.value)
 	defer writer.close()
@@ -117,7 +119,9 @@ func scatter(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64,
 	if err != nil {
 		return nil, err
 	}
-	spec.Pace, spec.Watch.Keys, spec.Watch.Conns = scatterPace, 10_000, min(100, b.conns)
+	spec.Pace = scatterPace
+	spec.Watch.Keys = 10_000
+	spec.Watch.Conns = min(100, b.conns)
 	r, err := b.drive(ctx, k, spec)
 	return []float64{r.EventP50, r.EventP99, r.ServerCPU / float64(r.Events) * 1e6}, err
 }
@@ -181,7 +185,9 @@ func kubernetes(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float
 	if err != nil {
 		return nil, err
 	}
-	spec.Keys, spec.Watch.Readers, spec.Watch.Conns = kubernetesKeys, 50, min(50, b.conns)
+	spec.Keys = kubernetesKeys
+	spec.Watch.Readers = 50
+	spec.Watch.Conns = min(50, b.conns)
 	r, err := b.drive(ctx, k, spec)
 	return []float64{r.Rate, r.Progress, float64(r.Events) / spec.Duration.Seconds()}, err
 }

@@ -44,7 +44,8 @@ func resumeWatches(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 		if err := pause(ctx, resumeWithin*time.Duration(n)/resumedWatches); err != nil {
 			return err
 		}
-		client, began := clients[n*len(clients)/resumedWatches], time.Now()
+		client := clients[n*len(clients)/resumedWatches]
+		began := time.Now()
 		err := receive(client.Watch(ctx, quietPrefix(n), clientv3.WithPrefix(), clientv3.WithRev(from)), 1)
 		took[n] = time.Since(began)
 		return err

@@ -146,7 +146,8 @@ func (w *watchers) collect(ctx context.Context, events clientv3.WatchChan) (dela
 		if err := resp.Err(); err != nil {
 			return delays, err
 		}
-		now, measuring := time.Now(), w.measuring.Load()
+		now := time.Now()
+		measuring := w.measuring.Load()
 		for _, e := range resp.Events {
 			if version != 0 && e.Kv.Version != version+1 {
 				return delays, fmt.Errorf("version %d of %s came after %d", e.Kv.Version, e.Kv.Key, version)
@@ -187,7 +188,8 @@ func (w *watchers) summarize(result *loadResult) error {
 			return errors.New("no event came within the measured time; use a longer -duration")
 		}
 		slices.Sort(w.delays)
-		result.EventP50, result.EventP99 = millis(percentile(w.delays, 0.50)), millis(percentile(w.delays, 0.99))
+		result.EventP50 = millis(percentile(w.delays, 0.50))
+		result.EventP99 = millis(percentile(w.delays, 0.99))
 	}
 	if w.spec.Watch.Readers > 0 {
 		if len(w.progress) == 0 {

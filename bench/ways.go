@@ -55,7 +55,8 @@ func (k *cluster) openBind9(ctx context.Context) ([]string, error) {
 		addr, peer, _ := net.SplitHostPort(m.peer)
 		fmt.Fprintf(&zone, "%s IN A %s\n_etcd-server-ssl._tcp IN SRV 0 0 %s %[1]s\n", m.name, addr, peer)
 	}
-	file, conf := filepath.Join(k.dir, "zone"), filepath.Join(k.dir, "named.conf")
+	file := filepath.Join(k.dir, "zone")
+	conf := filepath.Join(k.dir, "named.conf")
 	text := fmt.Sprintf(`options { directory %q; pid-file none; session-keyfile none; recursion no; dnssec-validation no;
 	listen-on port %s { %s; }; listen-on-v6 { none; }; };
 controls { };
@@ -133,7 +134,8 @@ func (k *cluster) openRegistry(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, peer := "http://"+ports[0], "http://"+ports[1]
+	client := "http://" + ports[0]
+	peer := "http://" + ports[1]
 	if err := k.help("registry", k.binary, "--data-dir", filepath.Join(k.dir, "registry"), "--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer, "--cluster-secret-file="); err != nil {
 		return nil, err

@@ -158,9 +158,11 @@ func (w *worker) stream(ctx context.Context) error {
 func (w *worker) bulk(ctx context.Context, from int) error {
 	var puts []clientv3.Op
 	for n := from; n < min(from+bulkPuts, w.spec.Keys); n++ {
-		key, value := n, w.value
+		key := n
+		value := w.value
 		if w.spec.Pods {
-			key, value = scattered(n, w.spec.Keys, w.spec.Seed), string(randomPod(w.random))
+			key = scattered(n, w.spec.Keys, w.spec.Seed)
+			value = string(randomPod(w.random))
 		}
 		puts = append(puts, clientv3.OpPut(keyName(key), value))
 	}

@@ -42,7 +42,8 @@ func (w *gapWriter) run(ctx context.Context) {
 	tick := time.NewTicker(attemptEvery)
 	defer tick.Stop()
 	for n := 0; ctx.Err() == nil; n++ {
-		m, key := w.members[n%len(w.members)], fmt.Sprintf("%s%06d", w.prefix, n)
+		m := w.members[n%len(w.members)]
+		key := fmt.Sprintf("%s%06d", w.prefix, n)
 		w.wait.Go(func() { w.attempt(ctx, m, key) })
 		select {
 		case <-ctx.Done():

@@ -12,7 +12,8 @@ import (
 // HideUsers makes a text with URLs safe for messages and logs: it hides what is between the
 // scheme and the last @, which may be a password.
 func HideUsers(text string) string {
-	scheme, at := strings.Index(text, "://"), strings.LastIndex(text, "@")
+	scheme := strings.Index(text, "://")
+	at := strings.LastIndex(text, "@")
 	if scheme < 0 || at < scheme {
 		return text
 	}
@@ -66,7 +67,8 @@ func fixURL(text string) string {
 	text = strings.Trim(text, "\"'` ")
 	scheme := "http"
 	if m := schemeLike.FindStringSubmatch(text); m != nil {
-		scheme, text = strings.ToLower(m[1]), text[len(m[0]):]
+		scheme = strings.ToLower(m[1])
+		text = text[len(m[0]):]
 	}
 	host, _, _ := strings.Cut(text, "/")
 	if strings.Count(host, ":") > 1 && !strings.Contains(host, "[") {

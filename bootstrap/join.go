@@ -56,7 +56,10 @@ func (p Plan) Adopt(ctx context.Context, hosts HostLookup, running Running) (Pla
 	if err != nil {
 		return Plan{}, err
 	}
-	p.ClusterID, p.Self, p.Members, p.Recovered = running.ClusterID, running.Members[own].ID, slices.Clone(running.Members), running.Recovered
+	p.ClusterID = running.ClusterID
+	p.Self = running.Members[own].ID
+	p.Members = slices.Clone(running.Members)
+	p.Recovered = running.Recovered
 	p.Members[own].Name = p.Name
 	return p, nil
 }
@@ -142,7 +145,9 @@ func (r Running) Find(ctx context.Context, hosts HostLookup, urls []string) (uin
 // joined gives the plan's members the cluster's ids.
 func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, own int) (Plan, error) {
 	out := p
-	out.ClusterID, out.Members, out.Recovered = running.ClusterID, nil, running.Recovered
+	out.ClusterID = running.ClusterID
+	out.Members = nil
+	out.Recovered = running.Recovered
 	for i, e := range running.Members {
 		at, err := find(ctx, hosts, p.Members, e.PeerURLs)
 		if err != nil {

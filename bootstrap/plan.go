@@ -70,7 +70,9 @@ func newPlan(a Answer, token string, running bool) (Plan, error) {
 		urls := slices.Sorted(slices.Values(peer.PeerURLs))
 		m := Member{ID: MemberID(urls, token), Name: peer.Name, PeerURLs: urls}
 		if i == a.Self {
-			p.Self, p.Name, p.PeerURLs = m.ID, m.Name, slices.Clone(urls)
+			p.Self = m.ID
+			p.Name = m.Name
+			p.PeerURLs = slices.Clone(urls)
 		}
 		p.Members = append(p.Members, m)
 		ids = append(ids, m.ID)

@@ -30,7 +30,7 @@ func SameURL(a, b string) bool {
 	x, y := both[0], both[1]
 	bothLocal := x.meansLocal(y) || y.meansLocal(x)
 	samePort := x.scheme == y.scheme && x.port == y.port
-	return sameSpelling(x, y) || samePort && bothLocal
+	return sameSpelling(x, y) || (samePort && bothLocal)
 }
 
 // SpelledAlike reports whether two lists of URLs differ only in their order and in the spelling
@@ -101,7 +101,8 @@ func places(urls []string) ([]place, error) {
 			p.port = strconv.FormatUint(n, 10) // 02380 is 2380
 		}
 		if u.Scheme == "unix" || u.Scheme == "unixs" {
-			p.host, p.port = path.Clean(u.Host+u.Path), ""
+			p.host = path.Clean(u.Host + u.Path)
+			p.port = ""
 		}
 		if addr, err := netip.ParseAddr(p.host); err == nil {
 			p.host = addr.Unmap().String()

@@ -129,9 +129,11 @@ func (c *Cluster) prepare(ctx context.Context, cfg Config) (daemons []*daemon.Da
 		if err != nil {
 			return nil, fmt.Errorf("member %s: %w", member.Name, err)
 		}
-		configs, ports = append(configs, member), append(ports, bound)
+		configs = append(configs, member)
+		ports = append(ports, bound)
 		filled := member.WithDefaults()
-		c.names, c.endpoints = append(c.names, filled.Name), append(c.endpoints, filled.AdvertiseClientURLs.Strings()...)
+		c.names = append(c.names, filled.Name)
+		c.endpoints = append(c.endpoints, filled.AdvertiseClientURLs.Strings()...)
 		for _, u := range filled.AdvertisePeerURLs.Strings() {
 			peers = append(peers, filled.Name+"="+u)
 		}
@@ -159,13 +161,15 @@ func (cfg Config) member(index int) daemon.Config {
 	m := daemon.NewConfig()
 	m.Name = "m" + strconv.Itoa(index+1)
 	m.DataDir = filepath.Join(cfg.Dir, m.Name)
-	m.ListenPeerURLs, m.ListenClientURLs = daemon.MustParseURLs(anyPort), daemon.MustParseURLs(anyPort)
+	m.ListenPeerURLs = daemon.MustParseURLs(anyPort)
+	m.ListenClientURLs = daemon.MustParseURLs(anyPort)
 	if cfg.Configure != nil {
 		cfg.Configure(index, &m)
 	}
 	// These follow the listen URLs, also at a restart with other ones.
 	filled := m.WithDefaults()
-	m.AdvertisePeerURLs, m.AdvertiseClientURLs = filled.AdvertisePeerURLs, filled.AdvertiseClientURLs
+	m.AdvertisePeerURLs = filled.AdvertisePeerURLs
+	m.AdvertiseClientURLs = filled.AdvertiseClientURLs
 	return m
 }
 

@@ -121,7 +121,8 @@ func (l *load) add(cause string, row recorded, times float64) {
 		if w.byNode() || row.Request == "delete" {
 			w.of.sweep += w.rate
 		}
-		l.mix, l.rate = append(l.mix, w), l.rate+w.rate
+		l.mix = append(l.mix, w)
+		l.rate = l.rate + w.rate
 	}
 }
 

@@ -105,7 +105,8 @@ func printTable(out io.Writer, rounds []costs) {
 	for s, name := range stageNames {
 		var cpu, elapsed []float64
 		for _, r := range rounds {
-			cpu, elapsed = append(cpu, r[s].cpu), append(elapsed, r[s].elapsed)
+			cpu = append(cpu, r[s].cpu)
+			elapsed = append(elapsed, r[s].elapsed)
 		}
 		fmt.Fprintf(out, "| %-44s | %s | %s | %20.1f |\n", name, spread(cpu), spread(elapsed), 1/median(elapsed))
 	}

@@ -47,7 +47,8 @@ type meter struct {
 
 // measure adds the time of f to a stage. CPU time is that of the process, in user and kernel mode.
 func (m *meter) measure(s stage, f func() error) error {
-	cpu, began := cpuSeconds(), time.Now()
+	cpu := cpuSeconds()
+	began := time.Now()
 	err := f()
 	m.costs[s].elapsed += time.Since(began).Seconds()
 	m.costs[s].cpu += cpuSeconds() - cpu
@@ -57,7 +58,8 @@ func (m *meter) measure(s stage, f func() error) error {
 // take returns the costs since the last call for each second of load.
 func (m *meter) take(seconds float64) (c costs) {
 	for s, sum := range m.costs {
-		c[s].cpu, c[s].elapsed = sum.cpu/seconds, sum.elapsed/seconds
+		c[s].cpu = sum.cpu / seconds
+		c[s].elapsed = sum.elapsed / seconds
 	}
 	m.costs = costs{}
 	return c

@@ -58,7 +58,8 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 	plans := make([]bootstrap.Plan, len(world.Peers))
 	var members sync.WaitGroup
 	for _, i := range random.Perm(len(world.Peers)) {
-		late, again := random.IntN(80), random.IntN(3) == 0
+		late := random.IntN(80)
+		again := random.IntN(3) == 0
 		members.Go(func() {
 			self := stated(world.Peers[i])
 			<-time.After(time.Duration(late) * time.Millisecond)

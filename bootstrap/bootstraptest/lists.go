@@ -48,7 +48,8 @@ func RunOwnHost(t *testing.T, make Maker) {
 
 // ownSpelling: letter case and a final dot in the member's own URL do not change the plan.
 func ownSpelling(t *testing.T, make Maker, world World) {
-	src, self := make(t, world), stated(world.Peers[0])
+	src := make(t, world)
+	self := stated(world.Peers[0])
 	want := mustResolve(t, src, self)
 	self.PeerURLs = []string{"http://INFRA0.Example.com.:2380"}
 	if got := mustResolve(t, src, self); got.Canonical() != want.Canonical() || got.Self != want.Self {

@@ -197,7 +197,8 @@ func lookupRepeats(t *testing.T, make Maker, world World) {
 	if !reflect.DeepEqual(answers[0], answers[1]) || !reflect.DeepEqual(answers[1], answers[2]) {
 		t.Errorf("answers differ: %+v", answers)
 	}
-	answers[0].Peers[0].Name, answers[0].ClientURLs[0] = "spoilt", "spoilt"
+	answers[0].Peers[0].Name = "spoilt"
+	answers[0].ClientURLs[0] = "spoilt"
 	if !reflect.DeepEqual(self, stated(world.Peers[0])) {
 		t.Errorf("the answer shares memory with what was stated: %+v", self)
 	}

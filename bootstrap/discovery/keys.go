@@ -152,9 +152,11 @@ func (s *Service) refuse(w http.ResponseWriter, r *http.Request, path string, er
 	e := keyError{Code: codeInternal, Message: err.Error(), Cause: "/" + path}
 	switch {
 	case errors.Is(err, registry.ErrNoToken), errors.Is(err, registry.ErrNoMember):
-		e.Code, e.Message = codeNotFound, "Key not found"
+		e.Code = codeNotFound
+		e.Message = "Key not found"
 	case errors.Is(err, registry.ErrExists), errors.Is(err, registry.ErrInUse):
-		e.Code, e.Message = codeExists, "Key already exists"
+		e.Code = codeExists
+		e.Message = "Key already exists"
 	case errors.Is(err, registry.ErrInvalid):
 		e.Code = codeInvalid
 	}

@@ -206,7 +206,8 @@ func (s *Service) delete(w http.ResponseWriter, r *http.Request, path string) {
 		s.refuse(w, r, path, err)
 		return
 	}
-	token, id := path, ""
+	token := path
+	id := ""
 	if _, there := view.Token(path, s.Now().Unix()); !there {
 		token, id = split(path)
 	}

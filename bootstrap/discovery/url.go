@@ -87,7 +87,9 @@ func follow(next *http.Request, via []*http.Request) (err error) {
 		return bootstrap.Refusef("discovery: bad discovery endpoint: it redirects more than %d times", maxHops)
 	}
 	if first := via[0]; first.Method != http.MethodGet {
-		next.Method, next.ContentLength, next.GetBody = first.Method, first.ContentLength, first.GetBody
+		next.Method = first.Method
+		next.ContentLength = first.ContentLength
+		next.GetBody = first.GetBody
 		next.Header.Set("Content-Type", first.Header.Get("Content-Type"))
 		next.Body, err = first.GetBody()
 	}
@@ -117,12 +119,12 @@ func sameHost(a, b string) bool {
 	if err1 != nil || err2 != nil || left.Port() != right.Port() {
 		return false
 	}
-	return left.Hostname() == right.Hostname() || local(left.Hostname()) && local(right.Hostname())
+	return left.Hostname() == right.Hostname() || (local(left.Hostname()) && local(right.Hostname()))
 }
 
 func local(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
+	return host == "localhost" || (err == nil && ip.IsLoopback())
 }
 
 // Wait implements bootstrap.Waiter: it returns when another member registered.

@@ -47,7 +47,8 @@ func (a *allowance) allowedSize(from netip.Addr, question int) int {
 	}
 	place := &a.grown[maphash.Comparable(a.seed, network)%networks]
 	if now := a.now().Unix(); place.second != now {
-		place.second, place.answers = now, 0
+		place.second = now
+		place.answers = 0
 	}
 	if place.answers++; place.answers > maxGrown {
 		return question

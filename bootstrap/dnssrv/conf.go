@@ -40,9 +40,11 @@ func (w *watchedFile[T]) get() (T, error) {
 		return w.value, nil
 	}
 	w.checked = now
-	mtime, size := time.Time{}, int64(0)
+	mtime := time.Time{}
+	size := int64(0)
 	if info, err := os.Stat(w.path); err == nil {
-		mtime, size = info.ModTime(), info.Size()
+		mtime = info.ModTime()
+		size = info.Size()
 	}
 	if w.loaded && mtime.Equal(w.mtime) && size == w.size {
 		return w.value, nil
@@ -54,7 +56,10 @@ func (w *watchedFile[T]) get() (T, error) {
 		}
 		return w.value, err
 	}
-	w.value, w.loaded, w.mtime, w.size = value, true, mtime, size
+	w.value = value
+	w.loaded = true
+	w.mtime = mtime
+	w.size = size
 	return w.value, nil
 }
 

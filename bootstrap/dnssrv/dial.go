@@ -61,7 +61,8 @@ func (r *Resolver) dial(ctx context.Context, network, addr string, lookup lookup
 func targetsFor(network string, addrs []netip.Addr, port int) []string {
 	var targets []string
 	for _, addr := range addrs {
-		if network == "tcp4" && !addr.Is4() || network == "tcp6" && addr.Is4() {
+		wrongFamily := (network == "tcp4" && !addr.Is4()) || (network == "tcp6" && addr.Is4())
+		if wrongFamily {
 			continue
 		}
 		targets = append(targets, net.JoinHostPort(addr.String(), strconv.Itoa(port)))
@@ -80,7 +81,8 @@ func race(ctx context.Context, targets []string, dial func(ctx context.Context, 
 		err  error
 	}
 	results := make(chan result)
-	running, next := 0, 0
+	running := 0
+	next := 0
 	launch := func() {
 		target := targets[next]
 		next++

@@ -98,11 +98,11 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 		if err == nil {
 			return addrs, nil
 		}
-		failed = failed || undecided(err) && !topLevel
+		failed = failed || (undecided(err) && !topLevel)
 		// After a server failure the name may still exist, so report that first. Otherwise report the error
 		// for the name as it was given.
 		preferred := errors.Is(err, ErrUnavailable) || given
-		if worst == nil || preferred && !errors.Is(worst, ErrUnavailable) {
+		if worst == nil || (preferred && !errors.Is(worst, ErrUnavailable)) {
 			worst = err
 		}
 		if ctx.Err() != nil {

@@ -153,7 +153,7 @@ func urlsOf(texts []string, scheme string) []*url.URL {
 	var urls []*url.URL
 	for _, text := range texts {
 		u, err := url.Parse(text)
-		if err != nil || peerServices[u.Scheme] == "" || scheme != "" && u.Scheme != scheme {
+		if err != nil || peerServices[u.Scheme] == "" || (scheme != "" && u.Scheme != scheme) {
 			continue
 		}
 		_, isAddr := literal(bare(u.Hostname()))

@@ -74,7 +74,7 @@ func checkDomain(domain, name string) error {
 	// The longest name made of them; 63 bytes a label and 255 in all.
 	longest := serviceName(serviceFor("etcd-server", true, name), domain)
 	_, ok := dns.IsDomainName(longest)
-	if strings.ContainsFunc(bare(domain), notHostRune) || !ok && name == "" {
+	if strings.ContainsFunc(bare(domain), notHostRune) || (!ok && name == "") {
 		return fmt.Errorf("--discovery-srv %q is not a domain name; specify one such as example.com", domain)
 	}
 	if strings.ContainsFunc(strings.ToLower(name), notHostRune) || strings.Contains(name, ".") || !ok {

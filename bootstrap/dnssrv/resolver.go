@@ -196,7 +196,8 @@ func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.R
 			return nil, notFound(name, end, qtype, reply.Rcode, server+p.silent.remark(p.servers))
 		}
 		// An alias whose end the server did not include: ask for that.
-		owner, hops = end, hops+n
+		owner = end
+		hops = hops + n
 	}
 	return nil, &LookupError{Name: bare(name), Err: ErrUnavailable,
 		Reason: fmt.Sprintf("more than %d aliases (CNAME) in a row; the records may form a loop", maxChain)}

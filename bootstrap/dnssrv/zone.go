@@ -260,6 +260,9 @@ func fit(reply *dns.Msg, size int) {
 		return
 	}
 	if reply.Len() > size { // Truncate does not go below MinMsgSize
-		reply.Answer, reply.Ns, reply.Truncated, reply.Rcode = nil, nil, true, dns.RcodeSuccess
+		reply.Answer = nil
+		reply.Ns = nil
+		reply.Truncated = true
+		reply.Rcode = dns.RcodeSuccess
 	}
 }

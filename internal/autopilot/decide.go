@@ -123,7 +123,8 @@ func (p Policy) substitute(c Cluster) (best Member, found bool) {
 
 // fill promotes a learner while there are too few voters.
 func (p Policy) fill(c Cluster) Action {
-	voters, learners := len(c.with(Voter)), c.with(Learner)
+	voters := len(c.with(Voter))
+	learners := c.with(Learner)
 	if c.Seats() >= c.Size || len(learners) == 0 {
 		return Action{}
 	}
@@ -140,7 +141,7 @@ func (p Policy) fill(c Cluster) Action {
 // replace removes a dead voter if a learner can take its place. fill then promotes that learner,
 // under this leader or the next.
 func (p Policy) replace(c Cluster) Action {
-	replaceable := func(m Member) bool { return m.Role == Voter || m.Role == Pending && p.Manage }
+	replaceable := func(m Member) bool { return m.Role == Voter || (m.Role == Pending && p.Manage) }
 	down := filter(c.Members, func(m Member) bool { return !m.Connected && replaceable(m) })
 	if len(down) == 0 || p.DeadAfter == 0 {
 		return Action{}
@@ -199,7 +200,8 @@ func (p Policy) admit(c Cluster) Action {
 	})
 	next := Action{Kind: Add, Host: best, Reason: "it is in discovery and has proved its identity"}
 	if learners := c.with(Learner); len(learners) >= p.MaxLearners {
-		dead, stuck := slices.IndexFunc(learners, p.dead), slices.IndexFunc(learners, p.stuck)
+		dead := slices.IndexFunc(learners, p.dead)
+		stuck := slices.IndexFunc(learners, p.stuck)
 		useful := slices.ContainsFunc(learners, func(m Member) bool { return !p.stable(m) || c.spreads(m.Zone) })
 		switch {
 		case dead >= 0:

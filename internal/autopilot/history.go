@@ -35,9 +35,13 @@ func count[T comparable](events []event[T], of T) int {
 
 // Follow records the leader of a term. Every member calls it at each tick.
 func (h *History) Follow(now time.Time, term, leader uint64) {
-	h.terms, h.additions = expire(h.terms, now.Add(-TermWindow)), expire(h.additions, now.Add(-AdditionWindow))
+	h.terms = expire(h.terms, now.Add(-TermWindow))
+	h.additions = expire(h.additions, now.Add(-AdditionWindow))
 	if leader != 0 && term != h.term {
-		h.term, h.last, h.settled, h.members = term, now, 0, nil
+		h.term = term
+		h.last = now
+		h.settled = 0
+		h.members = nil
 		h.terms = append(h.terms, event[uint64]{leader, now})
 	}
 }
@@ -56,7 +60,9 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 	// An answer without any connected member may be for another cluster, or be incomplete.
 	credible := c.Discovery == "" && slices.ContainsFunc(c.Members, func(m Member) bool { return m.Listed && m.Connected })
 	before := h.members
-	h.last, h.membership, h.members = now, membership, make(map[uint64]Member, len(c.Members))
+	h.last = now
+	h.membership = membership
+	h.members = make(map[uint64]Member, len(c.Members))
 	for i := range c.Members {
 		m := &c.Members[i]
 		old := before[m.ID]
@@ -66,15 +72,19 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 			}
 			return d + passed
 		}
-		m.Stable, m.Unready, m.Down = lasted(m.Ready, old.Stable), lasted(!m.Ready, old.Unready), lasted(!m.Connected, old.Down)
-		m.Unlisted, m.Terms = lasted(credible && !m.Listed, old.Unlisted), count(h.terms, m.ID)
+		m.Stable = lasted(m.Ready, old.Stable)
+		m.Unready = lasted(!m.Ready, old.Unready)
+		m.Down = lasted(!m.Connected, old.Down)
+		m.Unlisted = lasted(credible && !m.Listed, old.Unlisted)
+		m.Terms = count(h.terms, m.ID)
 		m.Added = old.Added || m.ID == h.added
 		h.members[m.ID] = *m
 	}
 	for i := range c.Hosts {
 		c.Hosts[i].Additions = count(h.additions, c.Hosts[i].Key())
 	}
-	c.Settled, c.Additions = h.settled, len(h.additions)
+	c.Settled = h.settled
+	c.Additions = len(h.additions)
 }
 
 // Record notes that the leader has attempted an action, and whether it succeeded.

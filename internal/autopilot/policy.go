@@ -65,7 +65,9 @@ func NewPolicy(manage bool, deadAfter, electionTimeout time.Duration, maxLearner
 		Tick: min(electionTimeout/2, time.Second), Pause: electionTimeout, Hold: 10 * electionTimeout,
 	}
 	if manage {
-		p.Stable, p.GoneAfter, p.Return = 5*electionTimeout, 5*electionTimeout, 30*electionTimeout
+		p.Stable = 5 * electionTimeout
+		p.GoneAfter = 5 * electionTimeout
+		p.Return = 30 * electionTimeout
 		p.Grace = 10 * electionTimeout
 		p.DeadAfter = cmp.Or(deadAfter, max(DefaultDeadAfter, 10*electionTimeout))
 	}
@@ -84,11 +86,12 @@ func (p Policy) left(m Member, d time.Duration) bool {
 
 // stuck reports whether a learner is running, but is not going to be ready.
 func (p Policy) stuck(m Member) bool {
-	return m.Full && m.Unready >= p.DeadAfter || m.Unready >= CatchUpLimit
+	staysFull := m.Full && m.Unready >= p.DeadAfter
+	return staysFull || m.Unready >= CatchUpLimit
 }
 
 // dead reports whether a substitute may take the place of m.
 func (p Policy) dead(m Member) bool {
 	timedOut := p.DeadAfter > 0 && absent(m, p.DeadAfter)
-	return timedOut || m.Started && p.left(m, p.GoneAfter)
+	return timedOut || (m.Started && p.left(m, p.GoneAfter))
 }

@@ -46,7 +46,10 @@ func (h *Host) OldPeersClosed() bool {
 
 // CloseOldPeers records that the member never uses its old peer transport again, and then calls closeTransport.
 func (h *Host) CloseOldPeers(closeTransport func()) error {
-	err := h.Record(func(id *datadir.Identity) { id.OldPeersClosed, id.PeerURLs = true, config.SecureURLs(id.PeerURLs) })
+	err := h.Record(func(id *datadir.Identity) {
+		id.OldPeersClosed = true
+		id.PeerURLs = config.SecureURLs(id.PeerURLs)
+	})
 	if err != nil {
 		return err
 	}

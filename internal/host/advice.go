@@ -17,12 +17,15 @@ func (h *Host) RestoreAdvice(builtInCA bool) string {
 	if h.Config.WalDir != "" {
 		dirs += " --wal-dir " + beside(h.Config.WalDir)
 	}
-	check, cas, revocations := "", "", ""
+	check := ""
+	cas := ""
+	revocations := ""
 	if h.Config.WalDir != "" || id.WALDir != "" {
 		check = "check --wal-dir, and that its disk is mounted. If the log is lost or damaged, "
 	}
 	if builtInCA {
-		cas, revocations = " --keep-cas", ", so repeat any recent revocation of a certificate"
+		cas = " --keep-cas"
+		revocations = ", so repeat any recent revocation of a certificate"
 	}
 	return check + fmt.Sprintf(`run "conclave snapshot restore %s --skip-hash-check%s --name %s --initial-cluster %s --initial-advertise-peer-urls %s %s", `+
 		"and start this member with %[6]s and its other flags unchanged; the last writes, which only the log had, are lost%s",

@@ -253,7 +253,8 @@ func (r Reply) Members() (bootstrap.Running, error) {
 func recoveredFrom(h http.Header) (r bootstrap.Recovered) {
 	for id := range strings.SplitSeq(h.Get(RecoveredFromHeader), ",") {
 		if n, err := strconv.ParseUint(id, 16, 64); err == nil {
-			r.From, r.At = append(r.From, n), h.Get(RecoveredAtHeader)
+			r.From = append(r.From, n)
+			r.At = h.Get(RecoveredAtHeader)
 		}
 	}
 	return r
@@ -267,7 +268,8 @@ func overSocket(client *http.Client, peerURL string) (*http.Client, string) {
 	if err != nil || !config.IsSocket(*u) || !ok {
 		return client, peerURL
 	}
-	t, over := base.Clone(), *client
+	t := base.Clone()
+	over := *client
 	t.DisableKeepAlives = true // its connections lead only to this file
 	t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return base.DialContext(ctx, "unix", config.SocketPath(*u))

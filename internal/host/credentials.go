@@ -179,7 +179,8 @@ func (h *Host) PeerTLS(plan bootstrap.Plan) (pki.Settings, error) {
 		if err != nil {
 			return nil, err
 		}
-		o.PeerHosts, o.ServerHosts = certificate.HostsOf(plan.PeerURLs...), certificate.HostsOf(plan.PeerURLs...)
+		o.PeerHosts = certificate.HostsOf(plan.PeerURLs...)
+		o.ServerHosts = certificate.HostsOf(plan.PeerURLs...)
 		if h.Fresh && h.Dir.MemberDeleted() { // a start would set its certificates aside, so look where there are none
 			o.DataDir = filepath.Dir(h.Dir.StatePath())
 		}

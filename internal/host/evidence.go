@@ -33,7 +33,8 @@ func (h *Host) Inspect() start.Evidence {
 	}
 	e := h.evidenceAs(id)
 	e.Record, _ = h.Membership(e.Settings.Name) // a member replaces a damaged host record, and package join reports it
-	e.Dir.Database, e.Dir.Log = h.Dir.Database(h.Recorded()), h.Dir.Log(h.Recorded())
+	e.Dir.Database = h.Dir.Database(h.Recorded())
+	e.Dir.Log = h.Dir.Log(h.Recorded())
 	return e
 }
 
@@ -48,7 +49,8 @@ func (h *Host) CheckDatabase(view *fsm.View) error {
 func (h *Host) Evidence() start.Evidence { return h.evidenceAs(h.ID) }
 
 func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
-	c, recorded := &h.Config, h.Recorded()
+	c := &h.Config
+	recorded := h.Recorded()
 	id.PeerURLs = h.CurrentURLs(id.PeerURLs)
 	e := start.Evidence{
 		Settings: start.Settings{
@@ -82,7 +84,7 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 		}
 	}
 	onlySelf := h.Given.InitialCluster != "" && !strings.Contains(h.Given.InitialCluster, ",")
-	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && (!e.Settings.Consent || c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs)) {
+	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && (!e.Settings.Consent || (c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs))) {
 		e.Dir.LateSource = config.PeerSourceOf(h.Given).Flag
 	}
 	e.Dir.Peers = slices.DeleteFunc(slices.Concat(id.Members, recorded.RejectedBy), func(m bootstrap.Member) bool { return m.ID == id.MemberID })

@@ -28,7 +28,8 @@ func (h *Host) HasFirstState() bool {
 // ReadFirstState reads and checks the file of --first-state and its passwords, before anything is written. The
 // digest does not cover the passwords, because peers and logs show it.
 func (h *Host) ReadFirstState() (_ FirstState, err error) {
-	c, text := &h.Config, []byte(rootOnly)
+	c := &h.Config
+	text := []byte(rootOnly)
 	if c.RootPassword == "" {
 		if text, err = readAtMost(c.FirstState, wanted.MaxFile+1); err != nil {
 			return FirstState{}, fmt.Errorf("--first-state: %w; pass the same file to all initial members", err)

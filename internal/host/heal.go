@@ -51,8 +51,10 @@ func (h *Host) SetRollbackAside(record start.Record) (datadir.Aside, error) {
 	if _, err := h.Dir.PlanAside(); err != nil { // a directory that cannot be moved must not use up the limit
 		return datadir.Aside{}, err
 	}
-	path, now := record.Path, h.Now()
-	record.Path, record.Healed = "", append(recentHealings(record, now), now.UTC())
+	path := record.Path
+	now := h.Now()
+	record.Path = ""
+	record.Healed = append(recentHealings(record, now), now.UTC())
 	if err := h.writeMembership(path, &record); err != nil {
 		return datadir.Aside{}, fmt.Errorf("update the host record: %w", err)
 	}

@@ -76,7 +76,10 @@ func (h *Host) RecordStart() {
 		return
 	}
 	h.TryRecord(func(id *datadir.Identity) {
-		id.Starts, id.StartCount, id.Discovery, id.WALDir = h.ID.Starts, id.StartCount+1, h.ID.Discovery, h.Dir.ExternalLog()
+		id.Starts = h.ID.Starts
+		id.StartCount = id.StartCount + 1
+		id.Discovery = h.ID.Discovery
+		id.WALDir = h.Dir.ExternalLog()
 		id.RenamedTo = h.ID.RenamedTo
 		if slices.Equal(id.PeerURLs, h.ID.PeerURLs) { // a move records the flag when it is committed
 			id.PeerFlag = h.ID.PeerFlag
@@ -93,7 +96,9 @@ func (h *Host) RecordStarted(builtInCA bool) error {
 		return nil
 	}
 	change := func(id *datadir.Identity) {
-		id.Started, id.BuiltInCA, id.ClientURLs = true, &builtInCA, h.ID.ClientURLs
+		id.Started = true
+		id.BuiltInCA = &builtInCA
+		id.ClientURLs = h.ID.ClientURLs
 	}
 	if !h.ID.Started {
 		return h.Record(change)
@@ -238,7 +243,8 @@ func (h *Host) resumesAs() (name string, peerURLs []string) {
 
 // checkNewScheme checks the peer URLs with which a member is restarted.
 func (h *Host) checkNewScheme(urls config.URLs) error {
-	was, is := config.AllSecure(h.ID.PeerURLs), config.AllSecure(urls.Strings())
+	was := config.AllSecure(h.ID.PeerURLs)
+	is := config.AllSecure(urls.Strings())
 	switch {
 	case was == is || len(h.ID.PeerURLs) == 0:
 		return nil
@@ -275,7 +281,7 @@ func (h *Host) plaintextMemberError() error {
 // plaintext, or in which members use TLS without certificates.
 func (h *Host) CheckSchemes(plan bootstrap.Plan) error {
 	secure := plan.Secure || h.secretProtectsPeers()
-	needsNoSecret := h.Config.JoinTokenFile != "" || !h.Fresh && h.hasPKI()
+	needsNoSecret := h.Config.JoinTokenFile != "" || (!h.Fresh && h.hasPKI())
 	if secure && !needsNoSecret && !config.HasCertificate(h.Config.PeerTLS, h.Config.ClusterSecretFile != "") {
 		return fmt.Errorf("peer URL %s is https, but neither --cluster-secret-file nor --peer-cert-file is set; set one of them, or change the URL to http", strings.Join(plan.PeerURLs, ","))
 	}

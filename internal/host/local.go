@@ -71,7 +71,8 @@ func RootTLS(member config.Config) (*tls.Config, error) {
 
 // openClientCA returns the newest client CA of a local member, and the CAs that its clients trust.
 func openClientCA(member config.Config) (*certificate.Authority, *x509.CertPool, error) {
-	dataDir, secretFile := member.DataDir, member.ClusterSecretFile
+	dataDir := member.DataDir
+	secretFile := member.ClusterSecretFile
 	var keys vault.Keychain
 	var secretErr, hostErr error
 	if secretFile != "" {

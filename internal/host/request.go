@@ -112,7 +112,8 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 	})
 	p := start.Peer{URL: peerURL, Reach: start.Answers}
 	reply, err := c.ask(ctx, &p, req)
-	p.Recovered, p.Directory = recoveredFrom(reply.Header), reply.Header.Get(InstanceHeader)
+	p.Recovered = recoveredFrom(reply.Header)
+	p.Directory = reply.Header.Get(InstanceHeader)
 	if err == nil {
 		return p
 	}
@@ -142,7 +143,7 @@ func (c *Client) ask(ctx context.Context, p *start.Peer, req Request) (Reply, er
 	}
 	reply, err := c.send(ctx, http.MethodPost, p.URL, StatusPath, bytes.NewReader(body))
 	answered := err == nil && reply.Code == http.StatusOK && json.Unmarshal(reply.Body, &p.Answer) == nil
-	if err != nil || answered && p.Phase != "" {
+	if err != nil || (answered && p.Phase != "") {
 		return reply, err
 	}
 
@@ -156,7 +157,9 @@ func (c *Client) ask(ctx context.Context, p *start.Peer, req Request) (Reply, er
 	}
 	running, _ := reply.Members() // without a list, it is still evidence of a cluster
 	p.Status = formation.Status{Phase: formation.Member, Ticket: formation.Ticket{Name: "a member", PeerURLs: []string{p.URL}}}
-	p.Incarnation, p.Members, p.HasRun = reply.Header.Get(IncarnationHeader), running.Members, reply.Header.Get(RetryHeader) != ""
+	p.Incarnation = reply.Header.Get(IncarnationHeader)
+	p.Members = running.Members
+	p.HasRun = reply.Header.Get(RetryHeader) != ""
 	p.Founding = !running.Served && !p.HasRun && p.Incarnation == ""
 	return reply, nil
 }

@@ -179,7 +179,7 @@ type restoredPeers struct {
 func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer, error) {
 	answer, err := s.Source.Lookup(ctx, self)
 	onlySelf := len(answer.Peers) == 1 && answer.Self == 0
-	if err != nil || s.h.Alone() && onlySelf {
+	if err != nil || (s.h.Alone() && onlySelf) {
 		return answer, err
 	}
 	if same, err := bootstrap.SameMembers(ctx, s.h.Resolver.LookupHost, answer.Peers, s.h.ID.Members); same || err != nil {
@@ -191,7 +191,8 @@ func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstr
 	other := new(otherMembers)
 	for i, p := range answer.Peers {
 		other.plan.Members = append(other.plan.Members, bootstrap.Member{Name: p.Name, PeerURLs: p.PeerURLs})
-		if i == answer.Self || answer.Self == bootstrap.Unknown && p.Name == cmp.Or(self.Name, s.h.ID.Name) {
+		selfByName := answer.Self == bootstrap.Unknown && p.Name == cmp.Or(self.Name, s.h.ID.Name)
+		if i == answer.Self || selfByName {
 			other.plan.PeerURLs = p.PeerURLs
 		}
 	}

@@ -44,7 +44,8 @@ func WithSNI(port, sni *tls.Config) *tls.Config {
 		}
 		if other, err := sni.GetConfigForClient(hello); err == nil && other.Certificates[0].Leaf.VerifyHostname(hello.ServerName) == nil {
 			c = c.Clone()
-			c.Certificates, c.CipherSuites = other.Certificates, other.CipherSuites // the suites depend on the type of key
+			c.Certificates = other.Certificates
+			c.CipherSuites = other.CipherSuites // the suites depend on the type of key
 		}
 		return c, nil
 	}

@@ -47,7 +47,8 @@ func (x *exchange) open(ctx context.Context, self takeover.Report) error {
 	self.Intent = takeover.Wait
 	x.publish(self)
 	listed, _ := takeover.Find(self.Members, self.ID)
-	x.ownURLs, x.peers = x.h.Given.AdvertisePeerURLs.Strings(), map[string]uint64{}
+	x.ownURLs = x.h.Given.AdvertisePeerURLs.Strings()
+	x.peers = map[string]uint64{}
 	if len(x.ownURLs) == 0 {
 		x.ownURLs = listed.PeerURLs
 	}
@@ -111,7 +112,8 @@ func (x *exchange) loadCredentials() error {
 	if x.client != nil {
 		x.client.Close()
 	}
-	x.client, x.loaded = x.h.ClientWith(AskTLS(settings)), time.Now()
+	x.client = x.h.ClientWith(AskTLS(settings))
+	x.loaded = time.Now()
 	return nil
 }
 
@@ -141,7 +143,8 @@ func (x *exchange) learn(members []takeover.Member) {
 // previous round has found one.
 func (x *exchange) survey(ctx context.Context, seen bool) (reports []takeover.Report, running string) {
 	urls := slices.Sorted(maps.Keys(x.peers))
-	found, etcds := make([]takeover.Report, len(urls)), make([]string, len(urls))
+	found := make([]takeover.Report, len(urls))
+	etcds := make([]string, len(urls))
 	var asked sync.WaitGroup
 	for i, u := range urls {
 		asked.Go(func() { found[i], etcds[i] = x.ask(ctx, u, seen) })
@@ -209,5 +212,5 @@ func (c *Client) runsConclave(ctx context.Context, peerURL string) bool {
 	reply, err := c.Get(ctx, peerURL, "/version")
 	var version struct{ Conclave string }
 	// A member of conclave may refuse /version to a host that it does not know yet.
-	return err == nil && (reply.Code == http.StatusForbidden || json.Unmarshal(reply.Body, &version) == nil && version.Conclave != "")
+	return err == nil && (reply.Code == http.StatusForbidden || (json.Unmarshal(reply.Body, &version) == nil && version.Conclave != ""))
 }

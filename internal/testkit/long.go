@@ -14,7 +14,7 @@ func Long() bool { return os.Getenv("TEST_LONG") != "" }
 // Cases returns all if TEST_LONG is set, and few otherwise. It also returns few with -short, which the
 // race detector's run sets, unless it is called for the default of a flag.
 func Cases[T any](few, all T) T {
-	if !Long() || flag.Parsed() && testing.Short() {
+	if !Long() || (flag.Parsed() && testing.Short()) {
 		return few
 	}
 	return all

@@ -46,7 +46,9 @@ func (p Page) Blocks(language string) []string {
 	p.t.Helper()
 	var blocks []string
 	for _, match := range fencedBlock.FindAllStringSubmatch(p.Text, -1) {
-		indent, label, code := match[1], match[2], match[3]
+		indent := match[1]
+		label := match[2]
+		code := match[3]
 		if language == "" || language == label {
 			code = strings.ReplaceAll(code, "\n"+indent, "\n")
 			blocks = append(blocks, code[1:])

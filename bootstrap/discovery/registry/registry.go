@@ -198,7 +198,8 @@ func (r *Registry) openDraft() *View {
 	if r.draft == nil {
 		v := *r.view
 		v.tokens = maps.Clone(v.tokens)
-		r.draft, r.changes = &v, &Changes{tokens: make(map[string]*pb.DiscoveryToken)}
+		r.draft = &v
+		r.changes = &Changes{tokens: make(map[string]*pb.DiscoveryToken)}
 	}
 	return r.draft
 }

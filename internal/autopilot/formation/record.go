@@ -45,7 +45,8 @@ func (r Record) Resume(instance, name string, peerURLs []string) Record {
 	case r.Name == name && slices.Equal(r.PeerURLs, peerURLs):
 		return r
 	case r.Consent != nil && !r.Revocable:
-		r.Consent, r.Joining = nil, true
+		r.Consent = nil
+		r.Joining = true
 	case !r.Joining:
 		r = r.withdraw()
 	}
@@ -75,7 +76,8 @@ func (r Record) Apply(d Decision) (_ Record, changed bool) {
 	case r.OnlyJoins():
 		return r, false
 	case d.Action == Consent:
-		next.Consent, next.Revocable = d.Plan, true
+		next.Consent = d.Plan
+		next.Revocable = true
 	case d.Action == Withdraw:
 		next = r.withdraw()
 	case d.Action == Release:
@@ -93,9 +95,13 @@ func (r Record) Status(size int, proposal Plan) Status {
 	s := Status{Ticket: r.Ticket, Phase: Blank, Size: size, Plan: proposal, Withdrawn: r.Withdrawn}
 	switch {
 	case r.Joining:
-		s.Phase, s.Size, s.Plan = Joining, 0, r.Abandoned
+		s.Phase = Joining
+		s.Size = 0
+		s.Plan = r.Abandoned
 	case r.Consent != nil:
-		s.Plan, s.Consented, s.Revocable = r.Consent, true, r.Revocable
+		s.Plan = r.Consent
+		s.Consented = true
+		s.Revocable = r.Revocable
 	}
 	return s
 }

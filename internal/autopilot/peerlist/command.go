@@ -26,8 +26,10 @@ func Command(line string) List {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // the whole pipeline
 		cmd.WaitDelay = time.Second
-		stdout, stderr := &prefix{limit: maxOutput}, &prefix{limit: maxErrorText}
-		cmd.Stdout, cmd.Stderr = stdout, stderr
+		stdout := &prefix{limit: maxOutput}
+		stderr := &prefix{limit: maxErrorText}
+		cmd.Stdout = stdout
+		cmd.Stderr = stderr
 		err := cmd.Run()
 		switch text := strings.TrimSpace(string(stderr.data)); {
 		case ctx.Err() != nil:
@@ -63,6 +65,7 @@ type prefix struct {
 
 func (p *prefix) Write(b []byte) (int, error) {
 	room := p.limit - len(p.data)
-	p.data, p.truncated = append(p.data, b[:min(room, len(b))]...), p.truncated || len(b) > room
+	p.data = append(p.data, b[:min(room, len(b))]...)
+	p.truncated = p.truncated || len(b) > room
 	return len(b), nil
 }

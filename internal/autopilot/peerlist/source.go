@@ -155,7 +155,8 @@ func (s *Source) find(ctx context.Context, advertised []string, entries []entry)
 	if len(advertised) > 1 {
 		return 0, bootstrap.Refusef("--initial-advertise-peer-urls has %d URLs, but --%s supports one for each host", len(advertised), s.Flag)
 	}
-	own, port := s.ownAddrs(), ""
+	own := s.ownAddrs()
+	port := ""
 	if len(advertised) == 1 {
 		u, err := url.Parse(advertised[0])
 		if err != nil || u.Scheme != s.Scheme {
@@ -164,7 +165,8 @@ func (s *Source) find(ctx context.Context, advertised []string, entries []entry)
 		if i := slices.IndexFunc(entries, func(e entry) bool { return bootstrap.SameURL(e.url, advertised[0]) }); i >= 0 {
 			return i, nil
 		}
-		own, port = s.resolve(ctx, u.Hostname()), u.Port()
+		own = s.resolve(ctx, u.Hostname())
+		port = u.Port()
 	}
 	found := bootstrap.Unknown
 	for i, e := range entries {

@@ -21,7 +21,8 @@ const foreignNote = "the destination also has backups of another cluster or inca
 
 // Check examines the tree on behalf of the running cluster that writes b.
 func (t *Tree) Check(b *Branch) (f Finding) {
-	heads, behind := t.Heads(), false
+	heads := t.Heads()
+	behind := false
 	f.Superseded = !slices.Contains(heads, b)
 	for _, o := range t.Branches {
 		head := slices.Contains(heads, o)
@@ -34,12 +35,15 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 		case head && t.lacks(b, o) && behind:
 			f.Conflict += fmt.Sprintf(" (another candidate is incarnation %s: %s)", t.Selector(o), t.Describe(o))
 		case head && t.lacks(b, o):
-			f.Conflict, behind = t.behind(b, o), true
+			f.Conflict = t.behind(b, o)
+			behind = true
 		case head && b.Copy != o.Copy && t.related(b, o):
-			f.Conflict, behind = t.shared(o), false
+			f.Conflict = t.shared(o)
+			behind = false
 		case head && o.emptyBeside(b):
 			needsLaterBackup := t.interrupted(b, o) && !b.End.Time.After(o.End.Time)
-			f.Note, f.Superseded = foreignNote, f.Superseded || needsLaterBackup
+			f.Note = foreignNote
+			f.Superseded = f.Superseded || needsLaterBackup
 		case head && t.interrupted(b, o):
 			f.Conflict = cmp.Or(f.Conflict, t.formedAgain(o))
 		default:
@@ -95,16 +99,19 @@ func (t *Tree) formedAgain(o *Branch) string {
 
 // behind describes a branch o with changes that the running cluster lacks.
 func (t *Tree) behind(b, o *Branch) string {
-	have, why := "have", "from an earlier cluster with the same ID"
+	have := "have"
+	why := "from an earlier cluster with the same ID"
 	if o.mayBeIn(b) {
-		have, why = "may have", "if any were made after the snapshot that etcd was restored from"
+		have = "may have"
+		why = "if any were made after the snapshot that etcd was restored from"
 	} else if b.Cause == Rollback {
 		why = "because its disks were rolled back"
 	} else if t.root(b) == t.root(o) {
 		why = "from a predecessor"
 	}
 	// Up to version 0.3.0, a cluster that was rolled back kept storing snapshots in the branch that it had left.
-	flags, last := t.Selector(o), o.Snapshots[len(o.Snapshots)-1]
+	flags := t.Selector(o)
+	last := o.Snapshots[len(o.Snapshots)-1]
 	if n := len(o.Segments); b.Cause == Rollback && n > 0 && last.Index == 0 && last.Time.After(o.Segments[n-1].To) {
 		flags += " --restore-to " + o.Segments[n-1].To.UTC().Format(time.RFC3339)
 	}

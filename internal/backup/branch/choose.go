@@ -73,7 +73,8 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 		}
 		c.Abandoned = append(c.Abandoned, r.Former.String())
 	}
-	c.Selector, c.next = c.tree.Selector(c.Head), Record{Cause: Restore, Copy: r.Copy}
+	c.Selector = c.tree.Selector(c.Head)
+	c.next = Record{Cause: Restore, Copy: r.Copy}
 	if !r.Copy {
 		targets := slices.DeleteFunc(append(t.targets(), r.To), func(to string) bool { return to == "" })
 		c.next.Targets = targets[max(len(targets)-maxAncestry, 0):]
@@ -145,7 +146,8 @@ func (t *Tree) head(r Request) (*Branch, error) {
 		return t.fileHead(f, r)
 	}
 	id, _, _ := strings.Cut(r.Selector, ".")
-	b, heads := t.Find(id), t.Heads()
+	b := t.Find(id)
+	heads := t.Heads()
 	switch {
 	case t.find((*Branch).restorable) == nil:
 		return nil, t.noBackups()
@@ -178,7 +180,8 @@ func (t *Tree) noBackups() error {
 // ambiguous returns an error that lists the candidates: the heads that have backups, the nearest branch with
 // backups before each other head, and the branch also, unless that is nil.
 func (t *Tree) ambiguous(also *Branch, format string, args ...any) error {
-	heads, e := t.Heads(), &AmbiguousError{}
+	heads := t.Heads()
+	e := &AmbiguousError{}
 	var known, options strings.Builder
 	for _, b := range slices.Backward(t.Branches) {
 		head := slices.Contains(heads, b)
@@ -186,7 +189,8 @@ func (t *Tree) ambiguous(also *Branch, format string, args ...any) error {
 		if head && !b.restorable() {
 			fmt.Fprintf(&known, "\n  Not restorable: %s", t.Describe(b))
 		} else if b.restorable() && (b == also || !slices.ContainsFunc(next, (*Branch).restorable)) {
-			e.Selectors, e.Candidates = append(e.Selectors, t.Selector(b)), append(e.Candidates, b)
+			e.Selectors = append(e.Selectors, t.Selector(b))
+			e.Candidates = append(e.Candidates, b)
 			fmt.Fprintf(&options, "\n  --restore-incarnation %s\n      %s", t.Selector(b), t.Describe(b))
 		}
 	}
@@ -258,7 +262,11 @@ func (c Choice) ForkFrom(ancestor *Branch) Mark {
 // Record returns the record of a cluster that is restored now from a state of parent. It has no ID yet.
 func (c Choice) Record(parent *Branch, fork segment.Point, first int64, now time.Time) Record {
 	r := c.next
-	r.Parent, r.Cluster, r.Fork, r.First, r.At = parent.ID, parent.Snapshots[0].Cluster, Mark(fork), first, now.UTC().Truncate(time.Second)
+	r.Parent = parent.ID
+	r.Cluster = parent.Snapshots[0].Cluster
+	r.Fork = Mark(fork)
+	r.First = first
+	r.At = now.UTC().Truncate(time.Second)
 	// If each host has its own store, another host may have a later snapshot of the same state. That must not
 	// count as growth of the abandoned branch, so its end gets the current time.
 	r.Supersedes = maps.Clone(r.Supersedes)

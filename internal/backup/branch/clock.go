@@ -61,7 +61,7 @@ func (t *Tree) misdated(high, low backup.Name, series []backup.Stored, in map[ba
 	continued := slices.ContainsFunc(series, func(s backup.Stored) bool {
 		return s.Member == high.Member && s.Time.After(low.Time)
 	})
-	return continued || t.seenEarly(low) && !t.seenEarly(high)
+	return continued || (t.seenEarly(low) && !t.seenEarly(high))
 }
 
 // mentions reports whether a restore has already treated an ID as that of a branch.

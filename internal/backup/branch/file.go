@@ -70,7 +70,7 @@ func (t *Tree) Outranks(f *File, r Request) bool {
 		}
 		// A file of another cluster may have been left among the backups.
 		stray := reaches && slices.Contains(b.stores, 0) && t.Find(f.Record.ID) == nil
-		return stray || reaches && t.succeeds(b, &Branch{Record: f.Record})
+		return stray || (reaches && t.succeeds(b, &Branch{Record: f.Record}))
 	})
 }
 
@@ -85,7 +85,7 @@ func (t *Tree) fileHead(f *File, r Request) (*Branch, error) {
 	continued := b.End.Revision > f.End.Revision || b.End.Index > f.End.Index
 	var newer strings.Builder
 	for _, o := range t.Heads() {
-		if o == b && continued || o != b && !o.empty() {
+		if (o == b && continued) || (o != b && !o.empty()) {
 			fmt.Fprintf(&newer, "\n  %s", t.Describe(o))
 		}
 	}

@@ -45,7 +45,8 @@ func (t *Tree) group() {
 				b = t.begin(id, s, parts[id])
 				parts[id] = append(parts[id], b)
 			}
-			b.Snapshots, b.End = append(b.Snapshots, s), b.End.reach(Mark{s.Index, s.Revision, s.Time})
+			b.Snapshots = append(b.Snapshots, s)
+			b.End = b.End.reach(Mark{s.Index, s.Revision, s.Time})
 			b.stores = slices.Compact(slices.Sorted(slices.Values(append(b.stores, in[s.Name]...))))
 		}
 	}
@@ -58,7 +59,8 @@ func (t *Tree) group() {
 				parts[s.Incarnation] = []*Branch{t.named(s.Incarnation, i)}
 			}
 			b := partFor(s, i, parts[s.Incarnation])
-			b.Segments, b.End = append(b.Segments, s), b.End.reach(Mark{s.Last, s.Revision, s.To})
+			b.Segments = append(b.Segments, s)
+			b.End = b.End.reach(Mark{s.Last, s.Revision, s.To})
 		}
 	}
 	for _, b := range t.Branches {
@@ -77,7 +79,9 @@ func (t *Tree) group() {
 func (t *Tree) begin(id string, s backup.Stored, earlier []*Branch) *Branch {
 	b := &Branch{Record: Record{ID: id, First: s.Revision, At: s.Time}}
 	if len(earlier) > 0 {
-		b.ID, b.Cause, b.Parent = inferredID(s.Name), Rollback, earlier[len(earlier)-1].ID
+		b.ID = inferredID(s.Name)
+		b.Cause = Rollback
+		b.Parent = earlier[len(earlier)-1].ID
 	}
 	t.Branches = append(t.Branches, b)
 	return b
@@ -99,7 +103,7 @@ func (t *Tree) rewinds(b *Branch, s backup.Stored, in []int) bool {
 	}
 	return slices.ContainsFunc(b.stores, func(i int) bool {
 		return slices.ContainsFunc(t.listings[i].Segments, func(g segment.Stored) bool {
-			ahead := g.Revision > s.Revision || s.Index > 0 && g.Last > s.Index
+			ahead := g.Revision > s.Revision || (s.Index > 0 && g.Last > s.Index)
 			earlier := g.To.Before(s.Time) && !g.To.Before(b.At)
 			return g.Incarnation == s.Incarnation && earlier && ahead
 		})
@@ -155,7 +159,7 @@ func (t *Tree) inferRestores() {
 func (t *Tree) claimant(c Claim, listing int, recorded []*Branch) *Branch {
 	candidates := t.filter(func(b *Branch) bool {
 		// A branch without an ID stands for another claim, so its revision must match exactly.
-		revisionFits := b.First == c.Revision || b.ID != "" && b.First > c.Revision
+		revisionFits := b.First == c.Revision || (b.ID != "" && b.First > c.Revision)
 		return !slices.Contains(recorded, b) && b.ID != c.Predecessor && revisionFits
 	})
 	if len(candidates) > 0 {
@@ -170,7 +174,9 @@ func (t *Tree) claimant(c Claim, listing int, recorded []*Branch) *Branch {
 // come, so its time decides whether the parent has kept running.
 func (b *Branch) claims(c Claim) {
 	if b.Cause == "" || c.At.After(b.At) {
-		b.Cause, b.Parent, b.At = Restore, c.Predecessor, c.At
+		b.Cause = Restore
+		b.Parent = c.Predecessor
+		b.At = c.At
 	}
 	b.supersede(c.Predecessor, Mark{math.MaxUint64, math.MaxInt64, c.At})
 }

@@ -37,7 +37,8 @@ func StoreOf(s backup.Store, location string) (Store, error) {
 	store := Store{Store: objects, Name: location, Directory: backup.Directory(s)}
 	if dir := store.Directory; dir != "" {
 		_, own, invalid := backup.OpenStore(location, "")
-		store.Name, store.perMember = dir, own || invalid != nil // OpenStore rejects a relative path
+		store.Name = dir
+		store.perMember = own || invalid != nil // OpenStore rejects a relative path
 	}
 	return store, err
 }
@@ -61,7 +62,8 @@ func Read(ctx context.Context, stores ...Store) (*Tree, error) {
 	for i, s := range stores {
 		l := &listings[i]
 		var err error
-		l.Store, l.At = s, time.Now()
+		l.Store = s
+		l.At = time.Now()
 		if i > 0 && s.Name == stores[0].Name {
 			l.Catalog = listings[0].Catalog
 		} else if l.Catalog, err = segment.List(ctx, s); err != nil {
@@ -113,7 +115,8 @@ func (l *Listing) load(ctx context.Context, parents []string, known map[string]R
 		if r, ok := known[name]; ok {
 			l.Records = append(l.Records, r)
 		} else if r, err := readRecord(ctx, l.Store, name); found(name, err) {
-			l.Records, known[name] = append(l.Records, r), r
+			l.Records = append(l.Records, r)
+			known[name] = r
 		}
 	}
 	for i := 0; i < len(parents) && failed == nil; i++ {

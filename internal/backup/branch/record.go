@@ -153,7 +153,7 @@ func (c Claim) Put(ctx context.Context, s segment.Store) error {
 		return put(ctx, s, claimName(c.Predecessor), c)
 	case err != nil && !errors.Is(err, errDamaged):
 		return err
-	case stored.Revision > c.Revision || stored.Revision == c.Revision && stored.To == c.To:
+	case stored.Revision > c.Revision || (stored.Revision == c.Revision && stored.To == c.To):
 		return nil
 	}
 	c.Earlier = slices.DeleteFunc(append(stored.Earlier, stored.To), func(to string) bool { return to == "" })

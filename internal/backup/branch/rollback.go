@@ -45,7 +45,8 @@ func (t *Tracker) takeBaseline(ctx context.Context) {
 	leads, changed := t.o.Member.Leads()
 	t.baseline = nil
 	if t.o.Store.Own {
-		leads, changed = true, nil
+		leads = true
+		changed = nil
 	}
 	now := t.o.Now()
 	if leads && t.sync(ctx) == nil {
@@ -92,7 +93,8 @@ func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) 
 			}
 		}
 	}
-	t.baseline, t.endChecked = nil, true
+	t.baseline = nil
+	t.endChecked = true
 	return nil
 }
 

@@ -115,7 +115,7 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 		return t.Examine(ctx, snapshots, last)
 	}
 	b := tree.Containing(last)
-	if b == nil || last.Incarnation != "" && last.Incarnation != s.ID {
+	if b == nil || (last.Incarnation != "" && last.Incarnation != s.ID) {
 		b = tree.Find(s.ID)
 	}
 	var f Finding
@@ -138,12 +138,14 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 // own cluster ID and those of its ancestors, and the last segments of those other branches. It stores the cluster's
 // record if that is missing or damaged.
 func (t *Tracker) read(ctx context.Context, s State, snapshots []backup.Stored) (*Tree, error) {
-	l, own := Listing{Store: t.o.Store, At: t.o.Now()}, cmp.Or(s.ID, idOf(backup.Name{Cluster: t.o.Cluster}))
+	l := Listing{Store: t.o.Store, At: t.o.Now()}
+	own := cmp.Or(s.ID, idOf(backup.Name{Cluster: t.o.Cluster}))
 	var err error
 	if l.Catalog, err = segment.ListNamed(ctx, l.Store, recordPrefix); err != nil {
 		return nil, fmt.Errorf("list the backups: %w", err)
 	}
-	name, record := recordName(s.ID, s.Record), ParseRecord(s.Record)
+	name := recordName(s.ID, s.Record)
+	record := ParseRecord(s.Record)
 	delete(t.records, name) // it is read each time, to notice damage
 	if err := l.load(ctx, []string{own}, t.records); err != nil {
 		return nil, err
@@ -179,7 +181,8 @@ func (t *Tracker) addAncestors(ctx context.Context, l *Listing, r Record) error 
 			if err != nil {
 				return err
 			}
-			l.Snapshots, listed = append(l.Snapshots, more...), append(listed, r.Cluster)
+			l.Snapshots = append(l.Snapshots, more...)
+			listed = append(listed, r.Cluster)
 		}
 		i := slices.IndexFunc(l.Records, func(o Record) bool { return o.ID == r.Parent })
 		if i < 0 {
@@ -203,7 +206,9 @@ func (t *Tracker) addEnds(ctx context.Context, l *Listing, own string) (err erro
 				return err
 			}
 		}
-		added[s.Incarnation], t.ends[s.Incarnation], l.Segments = true, end, append(l.Segments, end...)
+		added[s.Incarnation] = true
+		t.ends[s.Incarnation] = end
+		l.Segments = append(l.Segments, end...)
 	}
 	return nil
 }
@@ -236,14 +241,15 @@ func (t *Tracker) hasForeign(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	t.foreign, t.foreignAt = false, time.Now()
+	t.foreign = false
+	t.foreignAt = time.Now()
 	own := fmt.Sprintf("conclave-%016x-", t.o.Cluster)
 	for _, after := range []string{own + "~", ""} {
 		_ = t.o.Store.ListFrom(ctx, "conclave-", after, func(name string, _ int64) bool { // the result is only a note
 			_, isSnapshot := backup.ParseName(name)
 			_, isSegment := segment.ParseName(name)
 			isBackup := isSnapshot || isSegment
-			t.foreign = t.foreign || isBackup && !strings.HasPrefix(name, own)
+			t.foreign = t.foreign || (isBackup && !strings.HasPrefix(name, own))
 			return !isBackup
 		})
 	}

@@ -129,7 +129,7 @@ func (b *Branch) empty() bool {
 
 // mayDescendFrom reports whether o may be an ancestor of b. The branches between them may be in another store.
 func (b *Branch) mayDescendFrom(o *Branch) bool {
-	return b.Parent == o.ID || b.Cause != "" && !b.At.Before(o.began())
+	return b.Parent == o.ID || (b.Cause != "" && !b.At.Before(o.began()))
 }
 
 // replaces reports whether b was meant to take the place of o, even if o has kept running.
@@ -137,7 +137,7 @@ func (b *Branch) replaces(o *Branch) bool {
 	_, superseded := b.Supersedes[o.ID]
 	isChild := o.ID != "" && b.Parent == o.ID
 	runsBeside := b.Copy && !o.Copy
-	return superseded || isChild && !runsBeside
+	return superseded || (isChild && !runsBeside)
 }
 
 // Lineage returns b and those of its ancestors that are in the tree, the oldest last.

@@ -129,13 +129,16 @@ func (a *Assessment) addStore(r *conclavepb.RaftReport) {
 
 // pointOf returns the newest snapshot in a member's store, or the end of the segments that continue it.
 func pointOf(r *conclavepb.RaftReport) *Point {
-	s, c := stored(r), r.Backup.Continuous
+	s := stored(r)
+	c := r.Backup.Continuous
 	if s.Name == "" {
 		return nil
 	}
 	p := &Point{Revision: s.Revision, Age: seconds(s.AgeSeconds), Confirmed: seconds(s.GetConfirmedSeconds())}
 	if c.GetShipping() && !c.NeedsSnapshot && c.Revision >= max(s.Revision, 1) {
-		p.Revision, p.Age, p.Confirmed = c.Revision, min(p.Age, seconds(c.LagSeconds)), max(p.Confirmed, seconds(c.ConfirmedSeconds))
+		p.Revision = c.Revision
+		p.Age = min(p.Age, seconds(c.LagSeconds))
+		p.Confirmed = max(p.Confirmed, seconds(c.ConfirmedSeconds))
 	}
 	if s.ConfirmedSeconds == nil || s.Command {
 		p.Confirmed = -1

@@ -69,7 +69,8 @@ func minutes(s float64) time.Duration { return seconds(s).Round(time.Minute) }
 
 // addFaults adds what a member itself reports as wrong.
 func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
-	b, c := r.Backup, r.Backup.Continuous
+	b := r.Backup
+	c := r.Backup.Continuous
 	switch {
 	case b.Failure != "" && b.AgeSeconds < 0:
 		a.add(Failing, health.BackupFailing.New(health.Args{
@@ -105,7 +106,8 @@ func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
 
 // addStoreFaults adds what is wrong with the content of a member's store. p may be nil.
 func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
-	b, s := r.Backup, stored(r)
+	b := r.Backup
+	s := stored(r)
 	age := s.AgeSeconds
 	if p == nil {
 		age = r.UnsavedSeconds

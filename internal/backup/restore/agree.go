@@ -149,7 +149,7 @@ func obstacle(self Status, peers, present []Status, majority bool) string {
 			"(in Kubernetes, delete the pods that still have the old ones)", p.Host, p.Settings, self.Settings)
 	}
 	enough := 2*(len(present)+1) > len(peers)+1
-	if len(present) == len(peers) || majority && enough {
+	if len(present) == len(peers) || (majority && enough) {
 		return ""
 	}
 	var missing []string

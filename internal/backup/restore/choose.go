@@ -93,7 +93,8 @@ func chooseBackups(tree *branch.Tree, r Request) (Plan, error) {
 
 // reaches reports whether both plans continue one branch, and p has all the entries that other has.
 func (p Plan) reaches(other Plan) bool {
-	last, end := p.Windows[len(p.Windows)-1].Last, other.Choice.Head.End
+	last := p.Windows[len(p.Windows)-1].Last
+	end := other.Choice.Head.End
 	sameChoice := p.Choice.Selector == other.Choice.Selector && p.Choice.Newest == other.Choice.Newest
 	hasAllEntries := last.Index > 0 && last.Index >= end.Index && last.Revision >= end.Revision
 	return sameChoice && hasAllEntries

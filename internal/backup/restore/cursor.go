@@ -78,7 +78,8 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 	if at := c.WrittenAt(); timed(target) && at.Unix() > target.Time.Unix() && !at.After(c.window.Last.Time) {
 		return errors.Join(fmt.Errorf("%w for %s: its first restorable point is %s", errBadSnapshot, target, segment.Point{Revision: name.Revision, Time: at}), c.Close())
 	}
-	c.Base, c.At = name, segment.Point{Index: index, Revision: name.Revision, Time: name.Time}
+	c.Base = name
+	c.At = segment.Point{Index: index, Revision: name.Revision, Time: name.Time}
 	c.verified = c.At
 	return nil
 }

@@ -44,7 +44,8 @@ func inspectFile(ctx context.Context, path, keyFile string) (_ *file, err error)
 	}
 	f := &file{File: branch.File{Path: path, Date: info.ModTime()}}
 	if date, err := time.Parse(timerLayout, filepath.Base(path)); err == nil {
-		f.Date, f.datedByName = date, true
+		f.Date = date
+		f.datedByName = true
 	}
 	content, err := os.Open(path)
 	if err != nil {

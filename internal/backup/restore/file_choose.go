@@ -93,8 +93,10 @@ func newestFile(files []*file) (newest *file, warnings []string, err error) {
 	newest = slices.MaxFunc(files, compareFiles)
 	for _, f := range files {
 		sameCluster := f.Record.ID != "" && f.Record.ID == newest.Record.ID
-		mayBeRollback := (f.datedByName && newest.datedByName || isKept(newest.Path)) && f.End.Revision < newest.End.Revision
-		if f.Date.After(newest.Date) && (!sameCluster || mayBeRollback) || newest.mayHaveLost(f) {
+		bothDatedByName := f.datedByName && newest.datedByName
+		mayBeRollback := (bothDatedByName || isKept(newest.Path)) && f.End.Revision < newest.End.Revision
+		mayBeNewer := f.Date.After(newest.Date) && (!sameCluster || mayBeRollback)
+		if mayBeNewer || newest.mayHaveLost(f) {
 			return nil, nil, fmt.Errorf("cannot tell whether %s or %s is the newest snapshot, because the cluster may have been "+
 				"replaced or rolled back in between: set --restore-from to the file that you want", newest, f)
 		}
@@ -112,7 +114,7 @@ func compareFiles(a, b *file) int {
 // mayHaveLost reports whether f, whose revision is at least that of old, may be of a cluster that was formed empty
 // after the loss of old's cluster.
 func (f *file) mayHaveLost(old *file) bool {
-	if old.Record.ID == f.Record.ID || old.Record.ID == "" && !isKept(old.Path) { // such as etcd's, from before a migration
+	if old.Record.ID == f.Record.ID || (old.Record.ID == "" && !isKept(old.Path)) { // such as etcd's, from before a migration
 		return false
 	}
 	_, superseded := f.Record.Supersedes[old.Record.ID]

@@ -28,7 +28,8 @@ func (r *Result) keepRevocations(ctx context.Context, path string) error {
 // keepFrom builds the newest state of a branch that can be read, and applies its revocations. beside is as
 // for fsm.KeepSuccessorRevocations.
 func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, beside bool) (err error) {
-	later, successor := path+".newest", b != r.Source
+	later := path + ".newest"
+	successor := b != r.Source
 	defer func() { err = errors.Join(err, durable.Remove(later)) }()
 	for _, w := range slices.Backward(b.Windows()) {
 		if !successor && w.Last.Revision < r.At.Revision {
@@ -59,7 +60,8 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, be
 		} else {
 			changes, err = fsm.KeepRevocations(path, later)
 		}
-		r.End, r.Revoked = c.At, append(r.Revoked, changes...)
+		r.End = c.At
+		r.Revoked = append(r.Revoked, changes...)
 		return err
 	}
 	return nil

@@ -147,18 +147,23 @@ func (s *Summary) add(f frame) error {
 	case f.Cluster != s.Cluster || string(f.Incarnation[:]) != s.Incarnation:
 		return damaged("it belongs to another cluster (%x, incarnation %q)", f.Cluster, f.Incarnation[:])
 	case s.Size == 0:
-		s.First, s.After, s.From = f.Prev.Index+1, f.After, time.Unix(0, f.From).UTC().Truncate(time.Second)
-	case f.Prev.Index > s.Last || f.Prev.Index == s.Last && !f.Prev.Matches(s.End.ID):
+		s.First = f.Prev.Index + 1
+		s.After = f.After
+		s.From = time.Unix(0, f.From).UTC().Truncate(time.Second)
+	case f.Prev.Index > s.Last || (f.Prev.Index == s.Last && !f.Prev.Matches(s.End.ID)):
 		return damaged("a frame does not continue entry %d", s.Last)
 	}
 	if f.Last.Index > s.Last {
 		s.End = Position{f.Last, f.Revision}
-		s.Last, s.Revision, s.To = f.Last.Index, f.Revision, time.Unix(0, f.Last.Time).UTC().Truncate(time.Second)
+		s.Last = f.Last.Index
+		s.Revision = f.Revision
+		s.To = time.Unix(0, f.Last.Time).UTC().Truncate(time.Second)
 	}
 	sum := fnv.New64a()
 	sum.Write(binary.BigEndian.AppendUint64(nil, s.Sum))
 	sum.Write(f.raw[len(f.raw)-4:])
-	s.Sum, s.Size = sum.Sum64(), s.Size+int64(len(f.raw))
+	s.Sum = sum.Sum64()
+	s.Size = s.Size + int64(len(f.raw))
 	return nil
 }
 

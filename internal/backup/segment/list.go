@@ -60,7 +60,8 @@ func ListSnapshots(ctx context.Context, s Store, cluster uint64, now time.Time) 
 			again = false
 			err = s.ListFrom(ctx, prefix, after, func(text string, size int64) bool {
 				if name, ok := ParseName(text); ok { // an ID of version 0.3.0
-					after, again = Series{cluster, name.Incarnation}.prefix()+"~", true
+					after = Series{cluster, name.Incarnation}.prefix() + "~"
+					again = true
 				} else if name, ok := backup.ParseName(text); ok && size > 0 {
 					all = append(all, backup.Stored{Name: name, Size: size})
 				}
@@ -119,7 +120,8 @@ func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, erro
 		case err != nil, n == 0 && from == low:
 			return nil, err
 		case n == 0: // a step too far costs a request for each page of delete markers
-			high, step = from, step*2
+			high = from
+			step = step * 2
 		case n+len(c.Others) < page, c.Segments[n-1].First == low:
 			return c.Segments, nil
 		default:

@@ -117,10 +117,12 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 		return err
 	}
 	defer c.zstd.Close()
-	rest, bad := w.Segments, map[Name]bool{}
+	rest := w.Segments
+	bad := map[Name]bool{}
 	var others []Stored // of the last listing
 	var cause error     // why the first segment with the next entry is unusable
-	failures, listed := 0, 0
+	failures := 0
+	listed := 0
 	for c.at.Index < c.end {
 		before := c.at.Index
 		err := fmt.Errorf("the segment with log entry %d is missing: %w", before+1, fs.ErrNotExist)
@@ -137,11 +139,13 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 			if unusable(err) && (listed > 0 || !errors.Is(err, fs.ErrNotExist)) {
 				bad[s.Name] = true
 			}
-		} else if listed >= listings || listed > 0 && !errors.Is(cause, fs.ErrNotExist) {
+		} else if listed >= listings || (listed > 0 && !errors.Is(cause, fs.ErrNotExist)) {
 			return cause
 		}
 		if c.at.Index > before {
-			cause, failures, listed = nil, 0, 0
+			cause = nil
+			failures = 0
+			listed = 0
 		}
 		if unusable(err) {
 			cause = cmp.Or(cause, err)
@@ -151,7 +155,9 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 			if others, err = c.alternatives(ctx, rest[0].Name, bad); err == nil {
 				listed++
 			} else {
-				bad, cause, listed = map[Name]bool{}, nil, 0
+				bad = map[Name]bool{}
+				cause = nil
+				listed = 0
 			}
 		}
 		if err != nil {
@@ -178,7 +184,8 @@ func (c *cursor) alternatives(ctx context.Context, known Name, bad map[Name]bool
 func containing(list []Stored, index uint64, bad map[Name]bool) (best Stored, ok bool) {
 	for _, s := range list {
 		if s.contains(index) && s.Last > best.Last && !bad[s.Name] {
-			best, ok = s, true
+			best = s
+			ok = true
 		}
 	}
 	return best, ok

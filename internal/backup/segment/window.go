@@ -85,7 +85,7 @@ func (c Catalog) windows() (all []Window) {
 		}
 	}
 	for i, w := range all {
-		endsEarlier := newest.Revision > w.Last.Revision || w.Last.Index > 0 && newest.Index > w.Last.Index
+		endsEarlier := newest.Revision > w.Last.Revision || (w.Last.Index > 0 && newest.Index > w.Last.Index)
 		if w.Incarnation != "" && endsEarlier {
 			all[i].Beyond = newest
 		}

@@ -70,7 +70,8 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 		if _, err := out.Write(f.raw); err != nil {
 			return s, err
 		}
-		h.Prev, h.After = h.Last, 0
+		h.Prev = h.Last
+		h.After = 0
 		begin()
 	}
 	if s.Last != to.Index {

@@ -40,7 +40,7 @@ func (s *Shipper) catalog(ctx context.Context, series segment.Series) (c segment
 	if c.Snapshots, err = segment.ListSnapshots(ctx, s.o.Store, series.Cluster, time.Now()); err != nil {
 		return segment.Catalog{}, false, fmt.Errorf("list the backups: %w", err)
 	}
-	c.Snapshots = slices.DeleteFunc(c.Snapshots, func(b backup.Stored) bool { return b.Incarnation != series.ID || s.o.Own && b.Member != s.o.ID })
+	c.Snapshots = slices.DeleteFunc(c.Snapshots, func(b backup.Stored) bool { return b.Incarnation != series.ID || (s.o.Own && b.Member != s.o.ID) })
 	c.Segments, complete = s.known(series)
 	return c, complete, nil
 }
@@ -58,7 +58,9 @@ func (s *Shipper) known(series segment.Series) (list []segment.Stored, complete 
 
 // list updates the known segments, and returns the names of unfinished ones. Only the upkeep calls it.
 func (s *Shipper) list(ctx context.Context) (unfinished []string, err error) {
-	l, series, begun := &s.listed, s.series(), time.Now()
+	l := &s.listed
+	series := s.series()
+	begun := time.Now()
 	p, _ := s.state()
 	known, complete := s.known(series)
 	from := cmp.Or(s.o.Member.Base(), p.Tip.Index) + 1
@@ -88,7 +90,8 @@ func (s *Shipper) list(ctx context.Context) (unfinished []string, err error) {
 	defer l.mu.Unlock()
 	l.segments = append(list, s.own(c.Segments)...)
 	if from == 0 {
-		l.series, l.at = series, begun
+		l.series = series
+		l.at = begun
 	}
 	return c.Others, nil
 }

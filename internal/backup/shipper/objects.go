@@ -101,7 +101,8 @@ func (s *Shipper) put(ctx context.Context, file string, stored segment.Stored) e
 // pruneCopies removes the copies of segments that are not in a list, and counts the others.
 func (s *Shipper) pruneCopies(list []segment.Stored) {
 	entries, _ := os.ReadDir(s.o.Dir) // it may not exist
-	listed, total := map[segment.Name]bool{}, int64(0)
+	listed := map[segment.Name]bool{}
+	total := int64(0)
 	for _, stored := range list {
 		listed[stored.Name] = true
 	}

@@ -53,12 +53,15 @@ func merges(list []segment.Stored) (groups []segment.Run, level int) {
 
 func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
 	var group segment.Run
-	size, count := int64(0), 0
+	size := int64(0)
+	count := 0
 	finish := func() {
 		if len(group) > 1 {
 			groups = append(groups, group)
 		}
-		group, size, count = nil, 0, 0
+		group = nil
+		size = 0
+		count = 0
 	}
 	for _, s := range run {
 		barrier := s.Level > level || !mergeable(s)
@@ -69,7 +72,8 @@ func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
 		if barrier {
 			continue
 		}
-		group, size = append(group, s), size+s.Size
+		group = append(group, s)
+		size = size + s.Size
 		if s.Level == level {
 			count++
 		}
@@ -114,7 +118,8 @@ func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.
 	var days []time.Time
 	complete := false // whether any newer snapshot is complete
 	for _, b := range slices.Backward(c.Snapshots) {
-		date, daily := b.Time.Truncate(day), false
+		date := b.Time.Truncate(day)
+		daily := false
 		if !slices.ContainsFunc(days, date.Equal) {
 			days = append(days, date)
 			daily = len(days) <= max(keep.Days, 1) || date.After(now.Truncate(day).Add(-time.Duration(keep.Days)*day))

@@ -23,8 +23,10 @@ func (s *Shipper) step(ctx context.Context) error {
 	if _, t := s.state(); !t.resumed {
 		err := s.resume(ctx)
 		s.locked(func() {
-			s.turn.attempted, s.turn.resumed = true, err == nil
-			s.turn.conflict = errors.Is(err, branch.ErrRolledBack) || s.turn.conflict && err != nil
+			s.turn.attempted = true
+			s.turn.resumed = err == nil
+			stillInConflict := s.turn.conflict && err != nil
+			s.turn.conflict = errors.Is(err, branch.ErrRolledBack) || stillInConflict
 		})
 		if err != nil {
 			return err
@@ -34,7 +36,8 @@ func (s *Shipper) step(ctx context.Context) error {
 	// The previous leader may have been faster, or the cluster may have started a new branch.
 	p, _ := s.state()
 	if _, incarnation := s.o.Member.Applied(); s.pending != nil && (s.pending.Last <= p.Tip.Index || s.pending.Incarnation != incarnation) {
-		s.pending, s.backlog = nil, backlog{}
+		s.pending = nil
+		s.backlog = backlog{}
 	}
 	if s.pending == nil {
 		err := s.seal()
@@ -54,7 +57,8 @@ func (s *Shipper) step(ctx context.Context) error {
 		return err
 	}
 	s.advance(Progress{Tip: s.pending.End})
-	s.pending, s.backlog = nil, backlog{}
+	s.pending = nil
+	s.backlog = backlog{}
 	s.locked(func() { s.turn.exposed = time.Time{}; s.stats.Segments++ })
 	return nil
 }
@@ -189,7 +193,8 @@ func (s *Shipper) forkUnlessCommitted(ctx context.Context, series segment.Series
 
 // committed reports whether a position may be one of this cluster.
 func (s *Shipper) committed(p, applied segment.Position) bool {
-	if p.Index > applied.Index || p.Index == applied.Index && p.Revision != applied.Revision {
+	revisionDiffers := p.Index == applied.Index && p.Revision != applied.Revision
+	if p.Index > applied.Index || revisionDiffers {
 		return false
 	}
 	e, err := s.o.Member.Entry(p.Index)

@@ -153,7 +153,8 @@ func (s *Shipper) Stats() Stats {
 	if !stats.Shipping {
 		return Stats{Segments: stats.Segments, Failures: stats.Failures, Gaps: stats.Gaps}
 	}
-	stats.Revision, stats.Damage = s.progress.Tip.Revision, cmp.Or(stats.Damage, s.failedTrial)
+	stats.Revision = s.progress.Tip.Revision
+	stats.Damage = cmp.Or(stats.Damage, s.failedTrial)
 	if !s.turn.exposed.IsZero() {
 		stats.Lag = time.Since(s.turn.exposed)
 	}
@@ -278,7 +279,8 @@ func (s *Shipper) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		mine, changed := s.o.Member.Leads()
 		if s.o.Own {
-			mine, changed = true, nil
+			mine = true
+			changed = nil
 		}
 		s.setTurn(mine)
 		var next <-chan time.Time
@@ -322,12 +324,17 @@ func (s *Shipper) setTurn(mine bool) {
 	same := false
 	s.locked(func() {
 		if same = mine == s.stats.Shipping; !same {
-			s.stats.Shipping, s.stats.Failure, s.stats.Upkeep, s.stats.Damage = mine, "", "", ""
-			s.turn, s.stats.Confirmed = turn{began: time.Now(), exposed: time.Now()}, time.Now()
+			s.stats.Shipping = mine
+			s.stats.Failure = ""
+			s.stats.Upkeep = ""
+			s.stats.Damage = ""
+			s.turn = turn{began: time.Now(), exposed: time.Now()}
+			s.stats.Confirmed = time.Now()
 		}
 	})
 	if !same {
-		s.pending, s.backlog = nil, backlog{}
+		s.pending = nil
+		s.backlog = backlog{}
 		s.clearCopies()
 	}
 }

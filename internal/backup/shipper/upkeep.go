@@ -48,14 +48,17 @@ func (s *Shipper) keepUp(ctx context.Context) {
 	for range wait.Every(ctx, upkeepEvery) {
 		p, t := s.state()
 		if !t.resumed {
-			u.broken, u.compared, last = time.Time{}, 0, time.Time{}
+			u.broken = time.Time{}
+			u.compared = 0
+			last = time.Time{}
 			continue
 		}
 		idle := p.Tip.Index == tip && time.Since(last) < idleEvery-upkeepEvery/2
 		if idle && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
 			continue
 		}
-		tip, last = p.Tip.Index, time.Now()
+		tip = p.Tip.Index
+		last = time.Now()
 		during, passed := context.WithCancel(ctx)
 		var watcher sync.WaitGroup
 		watcher.Go(func() { u.watch(during) })
@@ -74,7 +77,8 @@ func (s *Shipper) keepUp(ctx context.Context) {
 			}
 			s.stats.Upkeep = ""
 			if err != nil {
-				s.stats.Upkeep, last = err.Error(), time.Time{}
+				s.stats.Upkeep = err.Error()
+				last = time.Time{}
 			}
 		})
 	}
@@ -151,22 +155,30 @@ func (u *upkeep) noteDamage(name segment.Name, err error) bool {
 		return false
 	}
 	u.o.Log.Error().Err(err).Int64("revision", name.After).Msg("a backup segment is damaged; revisions after this one may not be restorable up to the next snapshot")
-	u.locked(func() { u.damaged[name], u.stats.Damage = true, err.Error(); u.stats.Failures++ })
+	u.locked(func() {
+		u.damaged[name] = true
+		u.stats.Damage = err.Error()
+		u.stats.Failures++
+	})
 	return true
 }
 
 // audit requests a snapshot if no chain leads from the newest one to the tip, and a stale listing
 // cannot be the reason any more.
 func (u *upkeep) audit(list []segment.Stored, tip uint64) {
-	from, base, gap := reach(list, tip), u.o.Member.Base(), false
+	from := reach(list, tip)
+	base := u.o.Member.Base()
+	gap := false
 	u.locked(func() {
 		switch {
 		case from <= max(base, u.progress.Since):
-			u.broken, u.stats.Confirmed = time.Time{}, time.Now()
+			u.broken = time.Time{}
+			u.stats.Confirmed = time.Now()
 		case u.broken.IsZero():
 			u.broken = time.Now()
 		case time.Since(u.broken) >= staleFor:
-			u.broken, gap = time.Time{}, true
+			u.broken = time.Time{}
+			gap = true
 			u.stats.Gaps++
 		}
 	})
@@ -185,7 +197,8 @@ func (u *upkeep) watch(ctx context.Context) {
 	}
 	for pause := 5 * time.Second; wait.For(ctx, pause); pause = upkeepEvery {
 		p, t := u.state()
-		series, next := u.series(), max(u.o.Member.Base(), p.Since)+1
+		series := u.series()
+		next := max(u.o.Member.Base(), p.Since) + 1
 		c, err := series.From(ctx, u.o.Store, next+1)
 		var first []segment.Stored
 		if err == nil && next <= p.Tip.Index {
@@ -290,7 +303,8 @@ func (u *upkeep) removeUnfinished(ctx context.Context, names []string, tip uint6
 // merge stores the concatenation of a group. Its parts are then duplicates.
 func (u *upkeep) merge(ctx context.Context, group []segment.Stored, level int) error {
 	name := group[0].Name
-	name.Member, name.Level = u.o.ID, level
+	name.Member = u.o.ID
+	name.Level = level
 	merged := segment.NewSummary(name)
 	err := u.create(mergedFile, func(w io.Writer) error {
 		for _, part := range group {

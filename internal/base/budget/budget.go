@@ -133,7 +133,8 @@ func (b *Budget) Measured(alive int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	// Holds are upper bounds, so clients had between nothing and b.peak of these bytes.
-	least, lasting := alive-b.peak, b.lasting()
+	least := alive - b.peak
+	lasting := b.lasting()
 	b.proven = min(max(b.proven, least-lasting), alive)
 	// A fleet keeps alive high for as long as it stays. That must not make a past peak of own permanent.
 	most := max(alive-lasting, b.proven)
@@ -220,7 +221,8 @@ func (b *Budget) hasManyConnections() bool { return b.connections.Load() > b.lim
 
 // share returns how much an account may hold, by the first two rules of the package comment. b.mu is held.
 func (b *Budget) share(a account) int64 {
-	capacity, k := b.capacity(), &b.kinds[a.kind]
+	capacity := b.capacity()
+	k := &b.kinds[a.kind]
 	otherKinds := b.used - k.shared
 	otherAccounts := k.shared - b.held[a]
 	least := min(capacity, b.limit.Load()/2) / 16

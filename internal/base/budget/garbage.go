@@ -46,7 +46,8 @@ func (b *Budget) grew(from, to int64) {
 	if to <= smallHold {
 		return
 	}
-	c, step := b.collector.Load(), max(b.limit.Load()/32, smallHold)
+	c := b.collector.Load()
+	step := max(b.limit.Load()/32, smallHold)
 	if c == nil || from/step == to/step {
 		return
 	}
@@ -76,7 +77,8 @@ func (b *Budget) AwaitRoom() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	inUse, safe := c.heap.InUse(), b.safeHeap()
+	inUse := c.heap.InUse()
+	safe := b.safeHeap()
 	c.settled = min(c.settled, inUse)
 	if inUse <= safe {
 		c.hadRoom.Store(new(time.Now()))

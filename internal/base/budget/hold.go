@@ -151,7 +151,9 @@ func (h *Hold) growInTurn(n int64) bool {
 
 // grow adds n bytes if the rules allow the resulting size.
 func (h *Hold) grow(n int64) bool {
-	b, a, size := h.budget, h.accountAfter(n), h.bytes+n
+	b := h.budget
+	a := h.accountAfter(n)
+	size := h.bytes + n
 	h.count(-1)
 	defer h.count(+1)
 	fits := b.fits(a, size)
@@ -161,7 +163,9 @@ func (h *Hold) grow(n int64) bool {
 	if !fits && !h.oversize && a.kind == Responses {
 		b.oversizeResponseBegan()
 	}
-	h.account, h.bytes, h.oversize = a, size, !fits
+	h.account = a
+	h.bytes = size
+	h.oversize = !fits
 	return true
 }
 
@@ -173,7 +177,8 @@ func (h *Hold) count(sign int64) {
 	if h.bytes == 0 {
 		return
 	}
-	b, n := h.budget, sign*h.bytes
+	b := h.budget
+	n := sign * h.bytes
 	b.used += n
 	b.peak = max(b.peak, b.used)
 	k := &b.kinds[h.account.kind]

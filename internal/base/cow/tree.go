@@ -141,9 +141,12 @@ func (n *node[V]) update(keys []string, change func(V) V) *node[V] {
 		return n
 	}
 	at, found := slices.BinarySearch(keys, n.key)
-	value, before, after := n.value, keys[:at], keys[at:]
+	value := n.value
+	before := keys[:at]
+	after := keys[at:]
 	if found {
-		value, after = change(value), after[1:]
+		value = change(value)
+		after = after[1:]
 	}
 	return newNode(n.key, value, n.left.update(before, change), n.right.update(after, change))
 }

@@ -122,7 +122,8 @@ func examine(path string) (e examined, err error) {
 	if err != nil {
 		return e, err
 	}
-	e.origin, e.perm = originOf(f), info.Mode().Perm()
+	e.origin = originOf(f)
+	e.perm = info.Mode().Perm()
 	data, unreadable := io.ReadAll(f)
 	raw, err := os.ReadFile(CopyPath(path))
 	c, ok := decodeCopy(raw)
@@ -139,7 +140,8 @@ func examine(path string) (e examined, err error) {
 	case !c.intact():
 		return e, &fs.PathError{Op: "read", Path: path, Err: ErrDamaged}
 	default:
-		e.data, e.damaged = c.data, path
+		e.data = c.data
+		e.damaged = path
 		return e, nil
 	}
 	if unreadable != nil {
@@ -163,14 +165,18 @@ func looksDamaged(data, good []byte) bool {
 	if len(data) != len(good) {
 		return false
 	}
-	changed, zeroed, oneBit := 0, 0, false
+	changed := 0
+	zeroed := 0
+	oneBit := false
 	for i, b := range data {
 		if diff := b ^ good[i]; diff != 0 {
-			changed, oneBit = changed+1, diff&(diff-1) == 0
+			changed = changed + 1
+			oneBit = diff&(diff-1) == 0
 			if b == 0 {
 				zeroed++
 			}
 		}
 	}
-	return changed == zeroed || changed == 1 && oneBit
+	singleBitFlip := changed == 1 && oneBit
+	return changed == zeroed || singleBitFlip
 }

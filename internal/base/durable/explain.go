@@ -69,7 +69,7 @@ func pathOf(err error) (path string, made bool) {
 // nearest is the directory of a path, or the first above it that exists.
 func nearest(path string) string {
 	for dir := filepath.Clean(path); ; dir = filepath.Dir(dir) {
-		if info, err := os.Stat(dir); err == nil && info.IsDir() || dir == filepath.Dir(dir) {
+		if info, err := os.Stat(dir); (err == nil && info.IsDir()) || dir == filepath.Dir(dir) {
 			return dir
 		}
 	}
@@ -104,13 +104,14 @@ func forbidden(path string, made bool) string {
 	if !ok {
 		return ""
 	}
-	self, whose := os.Geteuid(), fmt.Sprintf("%s belongs to %s, mode %04o", at, userName(int(stat.Uid)), info.Mode().Perm())
+	self := os.Geteuid()
+	whose := fmt.Sprintf("%s belongs to %s, mode %04o", at, userName(int(stat.Uid)), info.Mode().Perm())
 	switch {
 	case int(stat.Uid) == self && info.Mode().Perm()&0o200 == 0:
 		return fmt.Sprintf("%s, and its owner has no write permission: run `chmod u+w %s`", whose, at)
 	case int(stat.Uid) == self || self == 0:
 		return fmt.Sprintf("%s, and this process runs as %s: access is denied by something else, such as SELinux, AppArmor or a mount option", whose, userName(self))
-	case made || at != path && at != filepath.Dir(path):
+	case made || (at != path && at != filepath.Dir(path)):
 		return fmt.Sprintf("%s, and this process runs as %s: use a directory that this user owns", whose, userName(self))
 	case info.IsDir(): // perhaps /var/log, or a home
 		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user if only conclave uses it; otherwise use another directory", whose, userName(self))

@@ -51,7 +51,7 @@ func CreateFileFunc(path string, write func(io.Writer) error, perm fs.FileMode) 
 // be rejected as damaged from then on.
 func Initialize(path string, open func() error) error {
 	info, err := os.Stat(path)
-	empty := errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0
+	empty := errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0)
 	err = open()
 	if failed := new(fs.PathError); empty && errors.As(err, &failed) && failed.Op == "write" {
 		return errors.Join(err, os.Truncate(path, 0))

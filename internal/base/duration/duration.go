@@ -40,9 +40,11 @@ func Parse(text string) (time.Duration, error) {
 	}
 	var sum time.Duration
 	for _, p := range part.FindAllStringSubmatch(text, -1) {
-		short, factor := p[0], int64(1)
+		short := p[0]
+		factor := int64(1)
 		if unit, long := longUnits[p[2]]; long {
-			short, factor = p[1]+"h", int64(unit/time.Hour)
+			short = p[1] + "h"
+			factor = int64(unit / time.Hour)
 		}
 		d, err := time.ParseDuration(short)
 		if err != nil || int64(d) > int64(math.MaxInt64-sum)/factor {

@@ -55,7 +55,8 @@ func (q *Queue[T]) Pop() (value T, ok bool) {
 // Drop removes the newest item of the heaviest client's heaviest prefix, measured by their cost in the queue.
 // It removes nothing if f would become that flow by adding cost.
 func (q *Queue[T]) Drop(f Flow, cost int) (value T, ok bool) {
-	client, least := q.clients.greatest(q.clients.costOf(f.Caller)+cost), 0
+	client := q.clients.greatest(q.clients.costOf(f.Caller) + cost)
+	least := 0
 	if client == nil {
 		if client = q.clients.all[f.Caller]; client == nil {
 			return value, false

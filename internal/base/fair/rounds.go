@@ -73,7 +73,8 @@ func (r *rounds[K, V]) remove(p *party[K, V], cost int) {
 func (r *rounds[K, V]) greatest(least int) (most *party[K, V]) {
 	for _, p := range r.waiting {
 		if p.cost > least {
-			most, least = p, p.cost
+			most = p
+			least = p.cost
 		}
 	}
 	return most

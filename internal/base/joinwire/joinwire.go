@@ -35,7 +35,7 @@ var ErrURL = errors.New("tokens require an https URL")
 // Exchange sends a request to an https or unixs URL, after config has verified the server, and reads the response.
 func Exchange(ctx context.Context, dial func(ctx context.Context, network, addr string) (net.Conn, error), to string, config *tls.Config, req, resp proto.Message) error {
 	u, err := url.Parse(to)
-	if err != nil || u.Scheme != "https" && u.Scheme != "unixs" {
+	if err != nil || (u.Scheme != "https" && u.Scheme != "unixs") {
 		return ErrURL
 	}
 	network, addr := "tcp", u.Host
@@ -53,7 +53,8 @@ func Exchange(ctx context.Context, dial func(ctx context.Context, network, addr 
 	defer raw.Close() //nolint:errcheck // the exchange is over
 	defer context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })()
 	config = config.Clone()
-	config.MinVersion, config.NextProtos = tls.VersionTLS13, []string{Protocol}
+	config.MinVersion = tls.VersionTLS13
+	config.NextProtos = []string{Protocol}
 	if config.ServerName == "" {
 		config.ServerName = u.Hostname()
 	}

@@ -78,7 +78,8 @@ func (f *File) Rotations() int { return f.rotations }
 // Sync returns when everything that was written before is on the disk.
 func (f *File) Sync() error {
 	f.mu.Lock()
-	old, now := f.old, f.now
+	old := f.old
+	now := f.now
 	f.old = nil
 	f.mu.Unlock()
 	var errs []error

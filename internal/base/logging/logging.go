@@ -73,7 +73,8 @@ func NewWithNames(level zerolog.Level, format Format, out io.Writer, names *Name
 	color := false
 	if o, ok := out.(*Output); ok {
 		o.mu.Lock()
-		o.format, color = format, o.color
+		o.format = format
+		color = o.color
 		o.mu.Unlock()
 	}
 	if format == Console {

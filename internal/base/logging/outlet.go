@@ -47,7 +47,8 @@ type outlet struct {
 func (o *outlet) add(line []byte) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.lost > 0 || len(o.waiting) > 0 && len(o.waiting)+len(line) > mostWaiting {
+	overflows := len(o.waiting) > 0 && len(o.waiting)+len(line) > mostWaiting
+	if o.lost > 0 || overflows {
 		o.lost++
 		return nil
 	}
@@ -90,12 +91,17 @@ func (o *outlet) write() {
 	for {
 		o.mu.Lock()
 		if len(o.waiting) == 0 {
-			o.writing, o.late = false, false
+			o.writing = false
+			o.late = false
 			o.mu.Unlock()
 			return
 		}
-		lines, written, lost := o.waiting, o.written, o.lost
-		o.waiting, o.written, o.lost = o.spare[:0], nil, 0
+		lines := o.waiting
+		written := o.written
+		lost := o.lost
+		o.waiting = o.spare[:0]
+		o.written = nil
+		o.lost = 0
 		o.mu.Unlock()
 		o.flush(lines, lost)
 		close(written)

@@ -81,7 +81,7 @@ func (o *Output) add(name string, rotation *Rotation) error {
 
 // openFile opens a log file. A pipe or a device is never rotated.
 func openFile(name string, rotation *Rotation) (io.WriteCloser, error) {
-	if info, err := os.Stat(name); rotation == nil || err == nil && !info.Mode().IsRegular() {
+	if info, err := os.Stat(name); rotation == nil || (err == nil && !info.Mode().IsRegular()) {
 		return openLog(name)
 	}
 	return openRotated(name, *rotation)

@@ -20,7 +20,7 @@ func DefaultFormat(outputs []string) Format {
 		outputs = []string{"stderr"}
 	}
 	for _, name := range outputs {
-		terminal := isStderr(name) && term.IsTerminal(os.Stderr) || name == "stdout" && term.IsTerminal(os.Stdout)
+		terminal := (isStderr(name) && term.IsTerminal(os.Stderr)) || (name == "stdout" && term.IsTerminal(os.Stdout))
 		if !terminal {
 			return JSON
 		}
@@ -71,7 +71,8 @@ func textParts(fields []field) []any {
 		msg = from + ": " + msg
 	}
 	parts := []any{term.Faint.Text(at), " ", levelColors[level].Text(fmt.Sprintf("%-5s", strings.ToUpper(level))), " ", term.Escape(msg)}
-	skip, gap := []string{"ts", "level", "msg", "caller", "logger"}, "  "
+	skip := []string{"ts", "level", "msg", "caller", "logger"}
+	gap := "  "
 	for _, f := range fields {
 		if f.value == "" || slices.Contains(skip, f.key) || slices.Contains(skip, nameKey(f.key)) {
 			continue
@@ -86,7 +87,8 @@ func textParts(fields []field) []any {
 		if strings.ContainsAny(f.value, ` "`) {
 			f.value = `"` + strings.ReplaceAll(f.value, `"`, `\"`) + `"`
 		}
-		parts, gap = append(parts, gap, term.Faint.Text(term.Escape(f.key)+"="), term.Escape(f.value)), " "
+		parts = append(parts, gap, term.Faint.Text(term.Escape(f.key)+"="), term.Escape(f.value))
+		gap = " "
 	}
 	return parts
 }

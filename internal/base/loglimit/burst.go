@@ -52,7 +52,9 @@ func (b *Burst) Flush() {
 		b.timer.Stop()
 	}
 	suppressed := b.suppressed
-	b.written, b.suppressed, b.timer = 0, 0, nil
+	b.written = 0
+	b.suppressed = 0
+	b.timer = nil
 	b.mu.Unlock()
 	if suppressed > 0 {
 		b.log.WithLevel(b.level).Int("count", suppressed).Msg(b.summary)

@@ -44,9 +44,13 @@ func (r *Lines) Due(key string, burst int, now time.Time) (missed int, ok bool) 
 	}
 	switch {
 	case now.Sub(l.seen) >= firstPause:
-		l.began, l.pause, l.told = now, firstPause, 0
+		l.began = now
+		l.pause = firstPause
+		l.told = 0
 	case now.Sub(l.began) >= l.pause:
-		l.began, l.pause, l.told = now, min(2*l.pause, lastPause), burst-1
+		l.began = now
+		l.pause = min(2*l.pause, lastPause)
+		l.told = burst - 1
 	}
 	l.seen = now
 	if l.told >= burst {

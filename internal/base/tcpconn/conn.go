@@ -57,14 +57,17 @@ func (t *transfer) try(call func(fd int, p []byte) (int, error), fd uintptr) boo
 	if errors.Is(err, syscall.EAGAIN) {
 		return false
 	}
-	t.n, t.err = max(n, 0), err
+	t.n = max(n, 0)
+	t.err = err
 	return true
 }
 
 // run transfers p by one of RawConn's methods. op names it in errors, which are those of package net.
 // t.mu is held.
 func (c *Conn) run(t *transfer, op string, with func(func(uintptr) bool) error, p []byte) (int, error) {
-	t.p, t.n, t.err = p, 0, nil
+	t.p = p
+	t.n = 0
+	t.err = nil
 	err := with(t.call)
 	t.p = nil
 	if raw, ok := errors.AsType[*net.OpError](err); ok {

@@ -62,7 +62,9 @@ func (c Command) start() (*child, error) {
 	cmd := exec.Command(c.Argv[0], c.Argv[1:]...)
 	cmd.Env = append(os.Environ(), c.Env...)
 	tty := openTerminal()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = inputForChild(c.Stdin, tty), unwrap(c.Stdout), unwrap(c.Stderr)
+	cmd.Stdin = inputForChild(c.Stdin, tty)
+	cmd.Stdout = unwrap(c.Stdout)
+	cmd.Stderr = unwrap(c.Stderr)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	tty.handOver(cmd.SysProcAttr)
 	if err := cmd.Start(); err != nil {

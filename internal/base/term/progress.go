@@ -35,7 +35,7 @@ func NewProgress(out io.Writer, label string) *Progress {
 
 // Update reports that done of total units are finished.
 func (p *Progress) Update(done, total int64) {
-	if p.out == nil || done < total && time.Since(p.drawn) < RedrawInterval {
+	if p.out == nil || (done < total && time.Since(p.drawn) < RedrawInterval) {
 		return
 	}
 	p.drawn = time.Now()
@@ -70,7 +70,8 @@ func Elapsed(out io.Writer, label string) (done func()) {
 	if !IsTerminal(out) {
 		return func() {}
 	}
-	over, ended := make(chan struct{}), make(chan struct{})
+	over := make(chan struct{})
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		start := time.Now()

@@ -92,7 +92,8 @@ func (t *Table) Print(w io.Writer) error {
 
 // fit returns the widths of the shown columns, and whether they fit the limit. 0 is no limit.
 func (t *Table) fit(shown []int, limit int) (widths []int, ok bool) {
-	widths, least := make([]int, len(shown)), make([]int, len(shown))
+	widths = make([]int, len(shown))
+	least := make([]int, len(shown))
 	total := len(t.Indent) + columnGap*(len(shown)-1)
 	for n, i := range shown {
 		widths[n] = textWidth(t.columns[i].Name)
@@ -130,7 +131,8 @@ func (t *Table) printRows(w io.Writer, shown, widths []int) error {
 	}
 	var out []any
 	for _, row := range slices.Concat([][]Text{header}, t.rows) {
-		cells, height := make([][]string, len(shown)), 1
+		cells := make([][]string, len(shown))
+		height := 1
 		for n, i := range shown {
 			cells[n] = Wrap(row[i].Value, widths[n])
 			height = max(height, len(cells[n]))

@@ -57,7 +57,8 @@ func (t *terminal) isForeground() bool {
 // handOver makes a command's process group start in the foreground.
 func (t *terminal) handOver(attr *syscall.SysProcAttr) {
 	if t != nil {
-		attr.Foreground, attr.Ctty = true, int(t.file.Fd())
+		attr.Foreground = true
+		attr.Ctty = int(t.file.Fd())
 	}
 }
 

@@ -45,7 +45,8 @@ func Wrap(text string, width int) (lines []string) {
 			case i == 0:
 				line = word
 			case width > 0 && word != "" && strings.TrimSpace(line) != "" && textWidth(line)+1+textWidth(word) > width:
-				lines, line = append(lines, strings.TrimRight(line, " ")), word
+				lines = append(lines, strings.TrimRight(line, " "))
+				line = word
 			default:
 				line += " " + word
 			}
@@ -63,7 +64,8 @@ func words(text string) (list []string) {
 		case '"':
 			i += strings.IndexByte(text[i+1:], '"') + 1
 		case ' ':
-			list, start = append(list, text[start:i]), i+1
+			list = append(list, text[start:i])
+			start = i + 1
 		}
 	}
 	return append(list, text[start:])
@@ -101,7 +103,8 @@ func Fit(text string, width, hang int) string {
 			continue
 		}
 		if textWidth(head) > width/2 {
-			out, head = append(out, strings.TrimRight(head, " ")), "        "
+			out = append(out, strings.TrimRight(head, " "))
+			head = "        "
 		}
 		indent := cmp.Or(textWidth(head), hang)
 		first := Wrap(rest, width-textWidth(head))[0]

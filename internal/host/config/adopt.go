@@ -50,7 +50,8 @@ func AtStage(c Config, stage Stage) Config {
 		return c
 	}
 	c.PeerTLS = TLSFiles{}
-	c.ListenPeerURLs, c.AdvertisePeerURLs = c.ListenPeerURLs.secured(), c.AdvertisePeerURLs.secured()
+	c.ListenPeerURLs = c.ListenPeerURLs.secured()
+	c.AdvertisePeerURLs = c.AdvertisePeerURLs.secured()
 	c.InitialCluster = secureSchemes.Replace(c.InitialCluster)
 	return c
 }

@@ -28,7 +28,7 @@ var ValidZone = regexp.MustCompile(`^[A-Za-z0-9._/-]{0,63}$`)
 func (c Config) validateAutopilot() error {
 	const sources = "--discovery-dns, --discovery-exec, --discovery-srv or --initial-cluster"
 	s := PeerSourceOf(c)
-	listMayBePartial := s.ListsAddresses || c.Autopilot && c.DiscoverySRV != ""
+	listMayBePartial := s.ListsAddresses || (c.Autopilot && c.DiscoverySRV != "")
 	mayFound := c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == ""
 	switch {
 	case !ValidZone.MatchString(c.Zone):

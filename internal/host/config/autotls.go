@@ -23,7 +23,8 @@ func (t TLSFiles) effective() TLSFiles {
 	case !SelfSigned(t):
 		t.AutoTLS = false
 	case t.ClientCertAuth && t.TrustedCAFile != "":
-		t.ClientCertFile, t.ClientKeyFile = "", ""
+		t.ClientCertFile = ""
+		t.ClientKeyFile = ""
 	default:
 		return TLSFiles{AutoTLS: true}
 	}

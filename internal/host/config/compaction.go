@@ -30,7 +30,8 @@ const (
 // Compaction returns how much history to keep. The formats are etcd's: a plain number means
 // hours, or revisions; a duration means a period.
 func Compaction(c Config) (keep member.Compaction, err error) {
-	mode, text := cmp.Or(c.AutoCompactionMode, compactPeriodic), cmp.Or(c.AutoCompactionRetention, defaultRetention)
+	mode := cmp.Or(c.AutoCompactionMode, compactPeriodic)
+	text := cmp.Or(c.AutoCompactionRetention, defaultRetention)
 	number, err := strconv.ParseInt(text, 10, 64)
 	isNumber := err == nil
 	switch {

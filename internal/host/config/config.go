@@ -412,7 +412,8 @@ func (c Config) RequestTimeout() time.Duration { return member.RequestTimeout(c.
 func (c Config) WithDefaults() Config { return c.withDefaults(LocalNetwork()) }
 
 func (c Config) withDefaults(host Network) Config {
-	c.ClientTLS, c.PeerTLS = c.ClientTLS.effective(), c.PeerTLS.effectiveForPeers()
+	c.ClientTLS = c.ClientTLS.effective()
+	c.PeerTLS = c.PeerTLS.effectiveForPeers()
 	c.DataDir = cmp.Or(c.DataDir, cmp.Or(c.Name, DefaultName)+".conclave")
 	c.QuotaBackendBytes = cmp.Or(c.QuotaBackendBytes, member.DefaultQuota)
 	c.SnapshotCount = cmp.Or(c.SnapshotCount, defaultSnapshotCount)

@@ -91,7 +91,9 @@ func defaultInterface(table io.Reader) (name string, v4 bool) {
 			continue
 		}
 		if name == "" || cost < best {
-			name, v4, best = ifc, len(f) == 11, cost
+			name = ifc
+			v4 = len(f) == 11
+			best = cost
 		}
 	}
 	return name, v4
@@ -123,7 +125,7 @@ func ListenURLs(u URLs, h Network) URLs {
 	out := slices.Clone(u)
 	for i, v := range out {
 		addr, err := netip.ParseAddr(v.Hostname())
-		if IsLocal(v) || err == nil && slices.Contains(h.Addrs, addr.Unmap()) {
+		if IsLocal(v) || (err == nil && slices.Contains(h.Addrs, addr.Unmap())) {
 			continue
 		}
 		out[i].Host = ":" + v.Port()
@@ -131,7 +133,8 @@ func ListenURLs(u URLs, h Network) URLs {
 	}
 	kept := map[string]bool{}
 	return slices.DeleteFunc(out, func(v url.URL) bool {
-		again := kept[v.Host] || everywhere[v.Port()] && v.Hostname() != ""
+		coveredByWildcard := everywhere[v.Port()] && v.Hostname() != ""
+		again := kept[v.Host] || coveredByWildcard
 		kept[v.Host] = true
 		return again && !IsSocket(v)
 	})
@@ -145,5 +148,5 @@ func (u URLs) wildcard() bool {
 // IsWildcard reports whether a host stands for all interfaces.
 func IsWildcard(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "" || err == nil && ip.IsUnspecified()
+	return host == "" || (err == nil && ip.IsUnspecified())
 }

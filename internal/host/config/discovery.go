@@ -36,11 +36,15 @@ func (d Discovery) Apply(c Config) Config {
 	}
 	switch d.Flag {
 	case staticPeers.Flag:
-		c.InitialCluster, c.Autopilot = d.Value, true
+		c.InitialCluster = d.Value
+		c.Autopilot = true
 	case srvPeers.Flag:
-		c.DiscoverySRV, c.DiscoverySRVName, c.DiscoverySRVServer = d.Value, d.SRVName, d.Server
+		c.DiscoverySRV = d.Value
+		c.DiscoverySRVName = d.SRVName
+		c.DiscoverySRVServer = d.Server
 	case dnsPeers.Flag:
-		c.DiscoveryDNS, c.DiscoverySRVServer = d.Value, d.Server
+		c.DiscoveryDNS = d.Value
+		c.DiscoverySRVServer = d.Server
 	}
 	return c
 }

@@ -26,7 +26,8 @@ type Ports struct {
 //
 // Run does this itself. Call it only if other members need the URLs before this one starts.
 func (c Config) BindPorts(ctx context.Context) (Config, *Ports, error) {
-	p, filled := &Ports{bound: map[string]net.Listener{}}, c.WithDefaults()
+	p := &Ports{bound: map[string]net.Listener{}}
+	filled := c.WithDefaults()
 	for _, side := range []struct {
 		flag                            string
 		listen, advertise               *URLs
@@ -36,7 +37,8 @@ func (c Config) BindPorts(ctx context.Context) (Config, *Ports, error) {
 		{"listen-client-urls", &c.ListenClientURLs, &c.AdvertiseClientURLs, filled.ListenClientURLs, filled.AdvertiseClientURLs},
 	} {
 		var assigned URLs
-		listen, ports := slices.Clone(side.defaultListen), map[string]string{} // http and https share a socket
+		listen := slices.Clone(side.defaultListen)
+		ports := map[string]string{} // http and https share a socket
 		for i, u := range listen {
 			if IsSocket(u) || u.Port() != "0" {
 				continue

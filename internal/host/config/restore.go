@@ -75,7 +75,8 @@ func RestoreFile(c Config) string {
 	path := LocalPath(c.RestoreFrom)
 	info, err := os.Stat(path)
 	missingFile := err != nil && !strings.Contains(path, "://") && filepath.Ext(strings.TrimSuffix(path, ".age")) == ".db"
-	if missingFile || err == nil && !info.IsDir() {
+	existingFile := err == nil && !info.IsDir()
+	if missingFile || existingFile {
 		return path
 	}
 	return ""

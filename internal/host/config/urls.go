@@ -211,5 +211,6 @@ func OnlyLocal(urls []string) bool {
 // IsLocal reports whether a URL can be reached only from this host.
 func IsLocal(v url.URL) bool {
 	ip, err := netip.ParseAddr(v.Hostname())
-	return v.Hostname() == "localhost" || err == nil && ip.IsLoopback() || IsSocket(v)
+	loopbackIP := err == nil && ip.IsLoopback()
+	return v.Hostname() == "localhost" || loopbackIP || IsSocket(v)
 }

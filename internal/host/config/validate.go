@@ -102,9 +102,11 @@ func (c Config) validateDistinctListeners() error {
 			if u.Port() == "0" && !IsSocket(u) {
 				continue
 			}
-			addr, what := u.Host, "port"
+			addr := u.Host
+			what := "port"
 			if IsSocket(u) {
-				addr, what = SocketPath(u), "file"
+				addr = SocketPath(u)
+				what = "file"
 			}
 			// http and https may share a port for clients.
 			if other, ok := taken[addr]; ok && (other != l.Flag || l.Flag == "listen-peer-urls") {
@@ -120,7 +122,9 @@ func (c Config) validateDistinctListeners() error {
 const minDeadTimeouts = 10
 
 func (c Config) validateTimes() error {
-	heartbeat, election, defaults := c.HeartbeatInterval, c.ElectionTimeout, NewConfig()
+	heartbeat := c.HeartbeatInterval
+	election := c.ElectionTimeout
+	defaults := NewConfig()
 	switch {
 	case heartbeat <= 0:
 		return fmt.Errorf("--heartbeat-interval must be >0 (set to %dms); etcd's default is %d", heartbeat.Milliseconds(), defaults.HeartbeatInterval.Milliseconds())
@@ -255,7 +259,7 @@ func (c Config) validateOrigins() error {
 
 func checkHosts(flag string, hosts []string) error {
 	for _, h := range hosts {
-		if h == "" || strings.ContainsAny(h, "/: \t") && net.ParseIP(h) == nil {
+		if h == "" || (strings.ContainsAny(h, "/: \t") && net.ParseIP(h) == nil) {
 			return fmt.Errorf("--%s %q: expected host names or addresses without a scheme or port", flag, h)
 		}
 	}

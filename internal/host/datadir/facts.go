@@ -19,7 +19,7 @@ func (d *Dir) History(id Identity) start.History {
 	inherits := id.Origin != nil || id.Predecessor != "" || id.Recovered != nil
 	h := start.History{
 		Absolute: path, Instance: id.Instance, StartCount: id.StartCount,
-		Unstarted: !id.Started || id.Recovered != nil && id.Starts == "",
+		Unstarted: !id.Started || (id.Recovered != nil && id.Starts == ""),
 		Joined:    id.Joining, BeganEmpty: !inherits && !id.Joining, Drill: id.Origin != nil && id.Origin.Copy,
 	}
 	if id.Recovered != nil && id.Recovered.Kept != "" {

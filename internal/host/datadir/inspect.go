@@ -52,7 +52,9 @@ func (d *Dir) Inspect(id Identity) (*conclavepb.RaftReport, error) {
 	case err != nil:
 		return nil, fmt.Errorf("--data-dir %q: %w", d.Path, err)
 	}
-	r.ClusterId, r.MemberId, r.Name = hex(id.ClusterID), hex(id.MemberID), id.Name
+	r.ClusterId = hex(id.ClusterID)
+	r.MemberId = hex(id.MemberID)
+	r.Name = id.Name
 	return r, d.inspectState(r)
 }
 
@@ -69,7 +71,8 @@ func (d *Dir) inspectState(r *conclavepb.RaftReport) error {
 	case err != nil:
 		return fmt.Errorf("--data-dir %q: %w", d.Path, err)
 	}
-	r.StateIndex, r.StateTerm = state.Index, state.Term
+	r.StateIndex = state.Index
+	r.StateTerm = state.Term
 	r.CommitIndex = max(r.CommitIndex, state.Index)
 	committed := raftstore.StoppedMembership(state.MembershipIndex, state.Membership)
 	if r.Membership == nil {

@@ -59,7 +59,8 @@ type InitialState struct {
 func InitialStateOf(instance string) (b InitialState) {
 	state, at, etcds := strings.Cut(Origin(instance), etcdMark)
 	revision, index, _ := strings.Cut(at, ".")
-	b.Hash, b.FromEtcd = state, etcds
+	b.Hash = state
+	b.FromEtcd = etcds
 	b.revision, _ = strconv.ParseInt(revision, 10, 64) // the peer is responsible for what it sends
 	b.index, _ = strconv.ParseUint(index, 10, 64)
 	return b

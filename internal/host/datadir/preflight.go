@@ -41,7 +41,9 @@ func (d *Dir) PreviewEtcd() (p EtcdPreview, err error) {
 		return p, d.takeoverError(err)
 	}
 	id := identityOfEtcd(etcd, "", nil)
-	p.Members, p.Learners, p.Authentication = id.Members, id.Learners, etcd.Authentication
+	p.Members = id.Members
+	p.Learners = id.Learners
+	p.Authentication = etcd.Authentication
 	if step := takeover.Decide(takeover.Evidence{Self: id.TakeoverReport()}); step.Action == takeover.Refuse {
 		p.Refusal = fmt.Errorf("--data-dir %q: %w", d.Path, step.Problem())
 	}

@@ -227,5 +227,6 @@ func Contains(dir, path string) bool {
 	path, _ = filepath.Abs(path)
 	realDir, dirErr := filepath.EvalSymlinks(dir)
 	realPath, pathErr := filepath.EvalSymlinks(path)
-	return inside(dir, path) || dirErr == nil && pathErr == nil && inside(realDir, realPath)
+	bothResolved := dirErr == nil && pathErr == nil
+	return inside(dir, path) || (bothResolved && inside(realDir, realPath))
 }

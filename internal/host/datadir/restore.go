@@ -119,7 +119,8 @@ func (c RestoreConfig) identity() (Identity, error) {
 			if !bootstrap.SpelledAlike(p.PeerURLs, id.PeerURLs) {
 				return id, fmt.Errorf("--initial-cluster has %s=%s, but --initial-advertise-peer-urls is %s; they must match", p.Name, strings.Join(p.PeerURLs, ","), strings.Join(id.PeerURLs, ","))
 			}
-			id.MemberID, id.PeerURLs = m.ID, p.PeerURLs
+			id.MemberID = m.ID
+			id.PeerURLs = p.PeerURLs
 		}
 		id.Members = append(id.Members, m)
 		ids = append(ids, m.ID)
@@ -158,7 +159,8 @@ func (d *Dir) checkEmpty() error {
 
 // stage creates all files in a staging directory.
 func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Restored, err error) {
-	r.ClusterID, r.MemberID = id.ClusterID, id.MemberID
+	r.ClusterID = id.ClusterID
+	r.MemberID = id.MemberID
 	if cfg.Backup != nil {
 		if r.Backup, err = d.build(ctx, &cfg, &id); err != nil {
 			return r, err
@@ -198,14 +200,16 @@ func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, at func(offlin
 			return found, err
 		}
 	}
-	o.State, o.Log = staged.StatePath(), staged.WAL
+	o.State = staged.StatePath()
+	o.Log = staged.WAL
 	if found, err = offline.Restore(o); err != nil {
 		return found, err
 	}
 	suffix := at(found, &id)
 	id.Instance = NewInstance() + OriginMark + found.Origin[:originDigits] + suffix
 	id.Predecessor = found.Predecessor
-	id.NewLog, id.WALDir = true, s.dir.ExternalLog()
+	id.NewLog = true
+	id.WALDir = s.dir.ExternalLog()
 	return found, staged.Save(id)
 }
 

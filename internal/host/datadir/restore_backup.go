@@ -63,7 +63,9 @@ func (d *Dir) build(ctx context.Context, cfg *RestoreConfig, id *Identity) (*res
 	if err != nil {
 		return nil, err
 	}
-	cfg.Snapshot, cfg.Bump, cfg.NewCAs = state, built.Bump, built.Trust != nil && !built.KeptCAs
+	cfg.Snapshot = state
+	cfg.Bump = built.Bump
+	cfg.NewCAs = built.Trust != nil && !built.KeptCAs
 	if id.Restore == nil {
 		id.Restore = new(Restoration)
 	}

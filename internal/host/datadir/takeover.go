@@ -38,7 +38,7 @@ func (d *Dir) EtcdFiles() string {
 func (d *Dir) NeedsTakeOver() bool {
 	s := d.takeOverSwap()
 	interrupted := s.committed() && exists(s.oldMember)
-	return interrupted || !exists(d.identityPath()) && d.HoldsEtcd()
+	return interrupted || (!exists(d.identityPath()) && d.HoldsEtcd())
 }
 
 // TakeOver converts the directory of a stopped etcd, or one that `etcdutl snapshot restore` has
@@ -138,7 +138,8 @@ func stageTakeOver(s swap, id Identity, etcd *offline.Etcd, step takeover.Step, 
 // for members that have the same.
 func stageFetch(s swap, own Identity, step takeover.Step, log zerolog.Logger) error {
 	id := own
-	id.Members, id.Learners = nil, nil
+	id.Members = nil
+	id.Learners = nil
 	for _, m := range step.Members {
 		id.Members = append(id.Members, bootstrap.Member{ID: m.ID, Name: cmp.Or(m.Name, own.InitialName(m.ID)), PeerURLs: m.PeerURLs})
 		if m.Learner {
@@ -146,7 +147,9 @@ func stageFetch(s swap, own Identity, step takeover.Step, log zerolog.Logger) er
 		}
 	}
 	id.Instance = NewInstance() + OriginMark + step.Start.Hash + etcdOrigin(step.Start)
-	id.Joining, id.NewLog, id.WALDir = true, true, s.dir.ExternalLog()
+	id.Joining = true
+	id.NewLog = true
+	id.WALDir = s.dir.ExternalLog()
 	staged := s.staged()
 	if err := durable.MkdirAll(staged.WAL, 0o700); err != nil {
 		return err
@@ -175,7 +178,9 @@ func identityOfEtcd(etcd *offline.Etcd, token string, advertised []string) Ident
 			id.Learners = append(id.Learners, m.ID)
 		}
 		if m.ID == etcd.ID {
-			id.Name, id.PeerURLs, id.ClientURLs = m.Name, slices.Sorted(slices.Values(m.PeerURLs)), m.ClientURLs
+			id.Name = m.Name
+			id.PeerURLs = slices.Sorted(slices.Values(m.PeerURLs))
+			id.ClientURLs = m.ClientURLs
 		}
 	}
 	// etcd ignores --initial-advertise-peer-urls after its first start. The value from then must not count as a move,

@@ -29,13 +29,18 @@ func (c *Candidate) identify(ctx context.Context) (err error) {
 	}
 	// The peers in the directory of a removed or unfinished member may be long gone. The host record has
 	// newer ones.
-	e.Settings.Name, e.Settings.PeerURLs, e.Dir.Peers, e.Dir.MovedFrom = c.self.Name, c.self.PeerURLs, nil, nil
+	e.Settings.Name = c.self.Name
+	e.Settings.PeerURLs = c.self.PeerURLs
+	e.Dir.Peers = nil
+	e.Dir.MovedFrom = nil
 	return err
 }
 
 // resolve waits for the complete list of members.
 func (c *Candidate) resolve(ctx context.Context) error {
-	h, plan, joining := c.h, c.o.Plan, c.evidence.Settings.Existing
+	h := c.h
+	plan := c.o.Plan
+	joining := c.evidence.Settings.Existing
 	switch {
 	case plan.Self != 0:
 	case c.evidence.Dir.Content == start.Joining && !joining: // the cluster had readmitted this host

@@ -281,7 +281,7 @@ func (c *Candidate) request(peerURL string) (r host.Request) {
 func (c *Candidate) enough(p start.Peer) bool {
 	e := c.evidence
 	e.Peers = []start.Peer{p}
-	chosen := c.watcher == nil || len(c.last.Cluster) > 0 && p.Is(c.last.Cluster[0].Cluster)
+	chosen := c.watcher == nil || (len(c.last.Cluster) > 0 && p.Is(c.last.Cluster[0].Cluster))
 	return chosen && start.Decide(e).Action == start.Join
 }
 

@@ -69,10 +69,14 @@ func (e *Result) evidence(ctx context.Context, probe *peerProbe, known doctor.Pe
 	}
 
 	ev = h.Evidence()
-	ev.Settings.Name, ev.Settings.PeerURLs, ev.Discovery = known.Name, known.PeerURLs, host.Planned(h.Config, known.Plan)
+	ev.Settings.Name = known.Name
+	ev.Settings.PeerURLs = known.PeerURLs
+	ev.Discovery = host.Planned(h.Config, known.Plan)
 	ev.Dir.Peers = nil
 	if e.removed.Removed != "" {
-		ev.Dir.Content, ev.Dir.Member, ev.Dir.Cluster = start.Removed, e.removed.MemberID, e.removed.Cluster()
+		ev.Dir.Content = start.Removed
+		ev.Dir.Member = e.removed.MemberID
+		ev.Dir.Cluster = e.removed.Cluster()
 	}
 	if ev.Record, err = h.Membership(known.Name); err != nil {
 		return ev, err

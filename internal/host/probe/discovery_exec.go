@@ -17,7 +17,8 @@ var backupVariables = []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AW
 // is assumed to unset or replace it.
 func (e *Result) InheritedVariables(ctx context.Context) (names []string, err error) {
 	c := &e.host.Given
-	if strings.TrimSpace(c.DiscoveryExec) == "" || !strings.HasPrefix(c.BackupTo, "s3://") && !strings.HasPrefix(c.RestoreFrom, "s3://") {
+	usesS3 := strings.HasPrefix(c.BackupTo, "s3://") || strings.HasPrefix(c.RestoreFrom, "s3://")
+	if strings.TrimSpace(c.DiscoveryExec) == "" || !usesS3 {
 		return nil, nil
 	}
 	for _, name := range backupVariables {

@@ -63,7 +63,8 @@ func TakesOver(cfg config.Config) bool {
 // expectEtcd prepares the checks before a takeover, which also run with invalid settings.
 func (e *Result) expectEtcd() {
 	if h, err := host.Describe(e.cfg, zerolog.Nop()); err == nil { // otherwise Settings has an error too
-		e.host, e.etcd = h, &etcdMember{files: sync.OnceValues(h.Dir.PreviewEtcd)}
+		e.host = h
+		e.etcd = &etcdMember{files: sync.OnceValues(h.Dir.PreviewEtcd)}
 	}
 }
 
@@ -120,7 +121,8 @@ func (e *Result) askEtcdMembers(etcd *datadir.EtcdPreview) (at string, err error
 		answer := doctor.Answer{URL: u}
 		switch running := probe.probe(e.ctx, &answer); {
 		case running != nil && running.ClusterID == etcd.Cluster:
-			etcd.Members, etcd.Learners = running.Members, probe.learners(e.ctx, u)
+			etcd.Members = running.Members
+			etcd.Learners = probe.learners(e.ctx, u)
 			return u, nil
 		case running != nil:
 			failures = append(failures, fmt.Sprintf("%s belongs to cluster %x", u, running.ClusterID))

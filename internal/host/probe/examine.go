@@ -118,7 +118,8 @@ func (e *Result) findPeers() (doctor.Peers, error) {
 		err := h.Resume()
 
 		plan := h.ID.Plan()
-		plan.Secure, plan.Members = config.AllSecure(plan.PeerURLs), slices.Clone(id.Members)
+		plan.Secure = config.AllSecure(plan.PeerURLs)
+		plan.Members = slices.Clone(id.Members)
 		if i := slices.IndexFunc(plan.Members, func(m bootstrap.Member) bool { return m.ID == id.MemberID }); i >= 0 {
 			plan.Members[i].PeerURLs = peerURLs // it may have moved since
 		}
@@ -133,7 +134,8 @@ func (e *Result) findPeers() (doctor.Peers, error) {
 		return known, lookupErr
 	}
 	former, err := h.Membership(known.Name)
-	known.Emptied, known.Joins = former != nil && h.Config.InitialClusterState != config.ClusterStateExisting, h.Config.InitialClusterState == config.ClusterStateExisting
+	known.Emptied = former != nil && h.Config.InitialClusterState != config.ClusterStateExisting
+	known.Joins = h.Config.InitialClusterState == config.ClusterStateExisting
 	if err == nil && e.isCandidate() {
 		known.Joins = known.Joins || id.Removed != ""
 		return e.asCandidate(known)

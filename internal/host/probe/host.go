@@ -37,7 +37,7 @@ func (e *Result) Hosts(ctx context.Context) (failed []error) {
 	for _, m := range known.Members {
 		for _, u := range m.PeerURLs {
 			host := doctor.HostOf(u)
-			if host == "" || e.TakesOver() && e.etcd.isLearner(u) {
+			if host == "" || (e.TakesOver() && e.etcd.isLearner(u)) {
 				continue
 			}
 
@@ -188,7 +188,8 @@ func (e *Result) Files() []doctor.File {
 // advertisedHosts returns the hosts for which the member's certificates must be valid. Its URLs may come from
 // discovery or from the data directory.
 func (e *Result) advertisedHosts() (client, peer []string) {
-	c, id := e.host.Config, e.host.ID
+	c := e.host.Config
+	id := e.host.ID
 	plaintext := func(u string) bool { return !config.IsSecure(u) }
 
 	clientURLs := c.AdvertiseClientURLs.Strings()
@@ -286,8 +287,13 @@ func (e *Result) Keys() (doctor.Keys, error) {
 	if errors.Is(err, pki.ErrNoMirror) {
 		return out, nil
 	}
-	out.HasCAs, out.ClusterHasSecret, out.Revived = true, s.ClusterHasSecret, s.Revived
-	out.SecretCurrent, out.SecretReplaced, out.Opens, out.HostKeyOpens = s.SecretCurrent, s.SecretReplaced, s.Opens, s.HostKeyOpens
+	out.HasCAs = true
+	out.ClusterHasSecret = s.ClusterHasSecret
+	out.Revived = s.Revived
+	out.SecretCurrent = s.SecretCurrent
+	out.SecretReplaced = s.SecretReplaced
+	out.Opens = s.Opens
+	out.HostKeyOpens = s.HostKeyOpens
 	return out, err
 }
 

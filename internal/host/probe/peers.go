@@ -76,7 +76,10 @@ func (e *Result) surveyPeers() survey {
 		members = survey{err: doctor.ErrAddressUnknown} // it may be running on a port that it has not recorded yet
 	}
 	asked.Wait()
-	s.answers, s.running, s.at, s.err = members.answers, members.running, members.at, members.err
+	s.answers = members.answers
+	s.running = members.running
+	s.at = members.at
+	s.err = members.err
 	if listed.running != nil && listed.running.ClusterID != known.ClusterID { // the directory may be in the wrong place
 		s.foreign = fmt.Sprintf("%s belongs to cluster %x", listed.at, listed.running.ClusterID)
 	}
@@ -131,7 +134,8 @@ func (e *Result) surveyNewMembers(probe *peerProbe, s survey) survey {
 		return a.State != doctor.Serves && !standby && !slices.ContainsFunc(s.running.Members, func(m bootstrap.Member) bool { return hasURL(m, a.URL) })
 	})
 	added := slices.DeleteFunc(slices.Clone(s.running.Members), func(m bootstrap.Member) bool {
-		return m.Name == "" && len(s.answers) == before || slices.ContainsFunc(s.answers, func(a doctor.Answer) bool { return hasURL(m, a.URL) })
+		notExpectedToRun := m.Name == "" && len(s.answers) == before
+		return notExpectedToRun || slices.ContainsFunc(s.answers, func(a doctor.Answer) bool { return hasURL(m, a.URL) })
 	})
 	s.answers = append(s.answers, probe.probeAll(e.ctx, e.named(added)).answers...)
 	return s
@@ -207,7 +211,8 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 	for i, r := range running {
 		// This member's own list may be old.
 		if r != nil && (s.running == nil || !s.answers[i].Own) {
-			s.running, s.at = r, s.answers[i].URL
+			s.running = r
+			s.at = s.answers[i].URL
 		}
 	}
 	return s
@@ -225,10 +230,12 @@ func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.
 	}
 	if date, err := http.ParseTime(reply.Header.Get("Date")); err == nil {
 		// The Date header has whole seconds.
-		to.Known, to.Skew = true, date.Add(time.Second/2).Sub(begun.Add(time.Since(begun)/2))
+		to.Known = true
+		to.Skew = date.Add(time.Second / 2).Sub(begun.Add(time.Since(begun) / 2))
 	}
 	if reply.TLS != nil && len(reply.TLS.PeerCertificates) > 0 {
-		to.Begins, to.Ends = reply.TLS.PeerCertificates[0].NotBefore, reply.TLS.PeerCertificates[0].NotAfter
+		to.Begins = reply.TLS.PeerCertificates[0].NotBefore
+		to.Ends = reply.TLS.PeerCertificates[0].NotAfter
 		to.Overdue = certificate.ExpiresSoon(reply.TLS.PeerCertificates[0], begun)
 	}
 	running, err := reply.Members()
@@ -240,7 +247,8 @@ func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.
 		to.State = doctor.Scheme
 		return nil
 	case err != nil:
-		to.State, to.Err = doctor.Refuses, err
+		to.State = doctor.Refuses
+		to.Err = err
 		if reply.Code == http.StatusForbidden {
 			line, _, _ := strings.Cut(string(reply.Body[:min(len(reply.Body), host.MaxErrorBytes)]), "\n")
 			to.Err = errors.New(line)
@@ -279,7 +287,8 @@ func (a *peerProbe) classifyError(ctx context.Context, to *doctor.Answer, err er
 	case errors.Is(err, syscall.ECONNREFUSED):
 		to.State = doctor.Closed
 	case isNet && timeout.Timeout():
-		to.State, to.Err = doctor.Silent, fmt.Errorf("no response within %s", host.ReportTimeout)
+		to.State = doctor.Silent
+		to.Err = fmt.Errorf("no response within %s", host.ReportTimeout)
 		if a.connects(ctx, to.URL) {
 			to.State = doctor.Hangs
 		}

@@ -27,7 +27,7 @@ type progress struct {
 // the built-in CA, or has done so.
 func (s SRV) Check(ctx context.Context, members []doctor.Member) (r doctor.Result, applies bool) {
 	p := progressOf(members)
-	if s.Domain == "" || !p.pending && !p.adopted {
+	if s.Domain == "" || (!p.pending && !p.adopted) {
 		return r, false
 	}
 	r = doctor.Result{Check: "srv-records", Group: doctor.Lists, State: doctor.OK}
@@ -36,7 +36,8 @@ func (s SRV) Check(ctx context.Context, members []doctor.Member) (r doctor.Resul
 	case errors.Is(err, dnssrv.ErrNotFound):
 		problems = []string{err.Error() + "; publish them, or correct --discovery-srv"}
 	case err != nil:
-		r.State, r.Note = doctor.Unknown, err.Error()
+		r.State = doctor.Unknown
+		r.Note = err.Error()
 	default:
 		problems, r.Note = compareSRV(found, p)
 	}

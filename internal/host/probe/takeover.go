@@ -84,7 +84,8 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 		return f
 	}
 	files, _ := e.etcd.files() // EtcdData reports an error
-	enabled, checked := files.Authentication, true
+	enabled := files.Authentication
+	checked := true
 	if files.Running {
 		enabled, checked = e.askEtcdAuthentication(ctx)
 	}

@@ -25,7 +25,8 @@ func (m stoppedMember) inspect(o Options) start.Evidence {
 	e := m.Inspect()
 	e.Recovery = &start.Recovery{SkipDiscovery: o.SkipDiscovery}
 	// A recovery keeps the member's address, even if the start with --force-new-cluster sets another one.
-	e.Settings.PeerURLs, e.Dir.MovedFrom = m.ID.PeerURLs, nil
+	e.Settings.PeerURLs = m.ID.PeerURLs
+	e.Dir.MovedFrom = nil
 	return e
 }
 
@@ -133,7 +134,7 @@ func (m stoppedMember) askPeers(ctx context.Context, e *start.Evidence) error {
 		}
 		// Any process that accepts connections is a survivor, unless it shows that it is something else. So a
 		// member that hangs, or does not trust this one's certificate, does not count as lost.
-		somethingElse := s.Member == 0 || s.Identified && m.isImpostor(s.Member, p)
+		somethingElse := s.Member == 0 || (s.Identified && m.isImpostor(s.Member, p))
 		if p.Reach < start.Mute || somethingElse {
 			continue
 		}
@@ -172,7 +173,8 @@ func askPosition(ctx context.Context, client *host.Client, peerURL string) (at s
 // positionOf returns the end of the log in a report. If the log is empty, the state file has
 // the position from which it continues.
 func positionOf(r *conclavepb.RaftReport) start.Position {
-	log, state := start.Position{Term: r.Log.GetLastTerm(), Index: r.Log.GetLastIndex()}, start.Position{Term: r.StateTerm, Index: r.StateIndex}
+	log := start.Position{Term: r.Log.GetLastTerm(), Index: r.Log.GetLastIndex()}
+	state := start.Position{Term: r.StateTerm, Index: r.StateIndex}
 	if log.Compare(state) < 0 {
 		return state
 	}

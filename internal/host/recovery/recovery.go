@@ -61,7 +61,8 @@ func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logg
 	if err != nil {
 		return r, err
 	}
-	m, path := stoppedMember{h}, h.Config.DataDir
+	m := stoppedMember{h}
+	path := h.Config.DataDir
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return r, fmt.Errorf("--data-dir %q is not a directory; specify the data directory of the surviving member", path)
 	}
@@ -113,7 +114,8 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 	next := m.Dir.Successor(m.ID, o.forced)
 	next.Recovered.Peers = e.Dir.Peers
 	r = resultOf(next, m.Dir.Path)
-	r.Whole, r.Diverged = step.Complete && !m.ID.Diverged, m.ID.Diverged
+	r.Whole = step.Complete && !m.ID.Diverged
+	r.Diverged = m.ID.Diverged
 	err = m.Dir.Recover(next, o.Progress, func(found offline.Recovered) error {
 		r.Recovered = found
 		return m.confirmed(ctx, o, r)

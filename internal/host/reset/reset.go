@@ -125,7 +125,8 @@ func (p *Plan) addRecords(h *host.Host, o Options) error {
 
 // addData plans the move of the data and the log.
 func (p *Plan) addData(ctx context.Context, h *host.Host) (err error) {
-	d, id := h.Dir, p.Member
+	d := h.Dir
+	id := p.Member
 	// The recorded path is not used in place of the flag, because a copy of a directory names the original's log.
 	if d.ExternalLog() == "" && !d.HasLog() && id.WALDir != "" && datadir.At(d.Path, id.WALDir).HasLog() {
 		return fmt.Errorf("the member in --data-dir %q last ran with --wal-dir %s: pass that flag to reset its log too. "+
@@ -148,7 +149,8 @@ func (p *Plan) addData(ctx context.Context, h *host.Host) (err error) {
 
 // checkOthers warns if the member may have writes that no other member has.
 func (p *Plan) checkOthers(ctx context.Context, h *host.Host) {
-	id, others := p.Member, probe.Run(ctx, h.Given, false)
+	id := p.Member
+	others := probe.Run(ctx, h.Given, false)
 	_, refusal := others.Membership(ctx)
 	switch {
 	case h.Dir.Superseded() != "" || start.CauseOf(refusal) == start.Superseded:

@@ -73,7 +73,8 @@ func othersHaveQuorum(members []doctor.Member, id datadir.Identity) bool {
 	}
 	delete(others, strconv.FormatUint(id.MemberID, 16))
 	for leader, report := range others {
-		voters, following := 0, 0
+		voters := 0
+		following := 0
 		for _, s := range report.GetMembership().GetServers() {
 			if s.GetSuffrage() != "voter" {
 				continue
@@ -96,7 +97,8 @@ func recordedClusterServes(e start.Evidence) bool {
 	if e.Record == nil {
 		return false
 	}
-	serving, size := map[uint64]bool{}, 0
+	serving := map[uint64]bool{}
+	size := 0
 	for _, p := range e.Peers {
 		if p.Serving && e.Record.Is(p.Cluster) {
 			serving[p.Member] = true

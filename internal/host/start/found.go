@@ -108,7 +108,8 @@ func (e Evidence) orForget(p Problem, records []*Record) Problem {
 // otherFamily reports whether a URL has an IPv6 address while this host uses IPv4, or the reverse. A name
 // with A and AAAA records lists each host twice, and a host may only be reachable at one of its addresses.
 func (e Evidence) otherFamily(peerURL string) bool {
-	own, other := addressBits(e.Settings.PeerURLs[0]), addressBits(peerURL)
+	own := addressBits(e.Settings.PeerURLs[0])
+	other := addressBits(peerURL)
 	return own != 0 && other != 0 && own != other
 }
 
@@ -122,7 +123,7 @@ func addressBits(peerURL string) int {
 // found forms or restores a cluster: with the listed members, or with those that package formation chooses.
 func found(e Evidence) Step {
 	s := e.Settings
-	step := Step{Action: Found, All: e.Record != nil || s.Auto && !s.Consent}
+	step := Step{Action: Found, All: e.Record != nil || (s.Auto && !s.Consent)}
 	if s.Restore {
 		step.Action = Restore
 	}
@@ -214,7 +215,8 @@ func (e Evidence) view() (v formation.View) {
 		case !e.listed(p) && !planned, p.silent() && e.otherFamily(p.URL):
 		case p.Phase == formation.Joining && e.Settings.Restore && !e.Ticket.Needs(p.Status): // a standby has no data, and joins afterwards
 		case p.silent():
-			v.Silent, v.SilenceLasted = append(v.Silent, p.URL), v.SilenceLasted && p.SilentFor > silenceGrace
+			v.Silent = append(v.Silent, p.URL)
+			v.SilenceLasted = v.SilenceLasted && p.SilentFor > silenceGrace
 		case p.unknown():
 			v.Unknown = append(v.Unknown, p.describe())
 		case p.Phase == formation.Member || !seen[p.Instance]:

@@ -130,7 +130,8 @@ func keepRemovedData(e Evidence) Step {
 // added reports whether the peer's cluster has a member for this host that has never started.
 func (e Evidence) added(p Peer) bool {
 	neverStarted := p.Seat.ID != 0 && p.Seat.Name == ""
-	unusable := p.Seat.ID == e.RefusedID || e.Dir.Content == Removed && p.Seat.ID == e.Dir.Member
+	ownRemovedID := e.Dir.Content == Removed && p.Seat.ID == e.Dir.Member
+	unusable := p.Seat.ID == e.RefusedID || ownRemovedID
 	return neverStarted && !unusable && slices.ContainsFunc(p.Members, func(m bootstrap.Member) bool { return m.Name != "" })
 }
 
@@ -149,7 +150,8 @@ func joinIfAdded(e Evidence) Step {
 
 // awaitAddition keeps a host from forming a cluster beside a running one.
 func awaitAddition(e Evidence) Step {
-	own, listed := e.ownCluster(), filter(e.running(), e.listed)
+	own := e.ownCluster()
+	listed := filter(e.running(), e.listed)
 	switch {
 	case len(own)+len(listed) == 0:
 		return Step{}
@@ -221,7 +223,8 @@ func (e Evidence) foreign(listed []Peer) Problem {
 // notAdded returns the step of a host with a fixed list of members, if a cluster already runs at their
 // addresses.
 func (e Evidence) notAdded(running []Peer) Step {
-	s, limit := e.Settings, additionGrace
+	s := e.Settings
+	limit := additionGrace
 	if s.Auto { // it may be added at any time
 		limit = s.Timeout
 	}
@@ -291,11 +294,13 @@ func awaitMembers(e Evidence) Step {
 		return mayExist(NoMember, unknown).wait(e.waitLimit())
 	}
 
-	p, limit := because(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).at(filter(others, Peer.silent)...), e.waitLimit()
+	p := because(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).at(filter(others, Peer.silent)...)
+	limit := e.waitLimit()
 	if !s.Consent {
 		p.Reason = "cannot fetch cluster info from peer urls: no member is running at any peer address: " + describe(others)
 		if s.Existing && !slices.ContainsFunc(others, func(p Peer) bool { return p.Reach != Closed }) {
-			p.Cause, limit = NoPeer, s.NoPeerTimeout
+			p.Cause = NoPeer
+			limit = s.NoPeerTimeout
 		}
 	}
 	return e.orStopJoining(p.or(StartHosts, "start that cluster's members")).wait(limit)

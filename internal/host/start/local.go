@@ -26,7 +26,8 @@ func removedEarlier(e Evidence) Step {
 
 // misplacedLog refuses a --wal-dir that was forgotten, now or earlier. The log would otherwise count as lost.
 func misplacedLog(e Evidence) Step {
-	log, earlier := e.Dir.Log, "last ran"
+	log := e.Dir.Log
+	earlier := "last ran"
 	if log.Elsewhere == "" {
 		return Step{}
 	}
@@ -64,7 +65,8 @@ func foundedEmpty(e Evidence) Step {
 // anotherMember refuses settings that have both the name and an address of another member, as after two volumes
 // were swapped. One of the two is not enough, because members can be renamed, and can exchange their addresses.
 func anotherMember(e Evidence) Step {
-	s, d := e.Settings, e.Dir
+	s := e.Settings
+	d := e.Dir
 	other, ok := find(d.Peers, func(m bootstrap.Member) bool {
 		return m.Name == s.Name && slices.ContainsFunc(m.PeerURLs, e.isSelf)
 	})
@@ -108,7 +110,8 @@ func foreignLog(e Evidence) Step {
 // foreignDatabase refuses a database that has replaced the member's own. The member would apply its log to data
 // that the log does not continue.
 func foreignDatabase(e Evidence) Step {
-	db, own := e.Dir.Database, e.Dir.Cluster.Incarnation
+	db := e.Dir.Database
+	own := e.Dir.Cluster.Incarnation
 	var whose string
 	switch {
 	case !db.Known, own != "" && db.Incarnation == own:

@@ -73,7 +73,8 @@ func stopCopy(e Evidence) Step {
 		step := e.isCopy(because(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
 		return step.rejectedBy(p, r.Copy)
 	}
-	if twin, ok := e.Twin(); ok && (e.Running == nil && len(e.Dir.MovedFrom) > 0 || e.outdatedBy(twin)) {
+	startsAfterMove := e.Running == nil && len(e.Dir.MovedFrom) > 0
+	if twin, ok := e.Twin(); ok && (startsAfterMove || e.outdatedBy(twin)) {
 		step := e.isCopy(because(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
 		if twin.Serving { // the twin has seen this start's request, and its cluster will record the rejection
 			return step.rejectedBy(twin, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
@@ -95,7 +96,8 @@ func (e Evidence) outdatedBy(twin Peer) bool {
 // rejectedBy makes the copy record its rejection, unless the cluster has no other member that could lift it.
 func (s Step) rejectedBy(p Peer, start string) Step {
 	if len(p.Members) > 1 {
-		s.RejectedAs, s.RejectedBy = start, p.Members
+		s.RejectedAs = start
+		s.RejectedBy = p.Members
 	}
 	return s
 }
@@ -114,7 +116,8 @@ func awaitAcceptance(e Evidence) Step {
 }
 
 func (e Evidence) isCopy(p Problem) Step {
-	name, urls := e.Settings.Name, strings.Join(e.Settings.PeerURLs, ",")
+	name := e.Settings.Name
+	urls := strings.Join(e.Settings.PeerURLs, ",")
 	return p.or(KeepStopped, "to make it a separate cluster").
 		runOnHost("snapshot", "restore", "DATA_DIR/member/snap/db", "--skip-hash-check", "--data-dir", "NEW_DIR",
 			"--name", name, "--initial-cluster", name+"="+urls, "--initial-advertise-peer-urls", urls).
@@ -146,7 +149,8 @@ func (e Evidence) successor() (Peer, bool) {
 // continuedSince reports whether this member's cluster has had a quorum since a successor was recovered.
 func (e Evidence) continuedSince(successor Peer) bool {
 	at, err := time.Parse(time.RFC3339, successor.Recovered.At)
-	return err == nil && e.Running != nil && e.Running.QuorumAt.After(at) || quorumSince(e.Fellows(), successor.Recovered)
+	sawQuorum := err == nil && e.Running != nil && e.Running.QuorumAt.After(at)
+	return sawQuorum || quorumSince(e.Fellows(), successor.Recovered)
 }
 
 // quorumSince reports whether the cluster of any of the peers has had a quorum since a recovery.
@@ -281,7 +285,9 @@ func (e Evidence) otherClusters() (all []Problem) {
 	}
 	others := filter(e.Peers, func(p Peer) bool {
 		foreign := p.isMember() && !p.Is(e.Dir.Cluster)
-		reportedAbove := claims && p.ClusterID == successor.ClusterID || len(former) > 0 && p.Is(former[0].Cluster)
+		ofSuccessor := claims && p.ClusterID == successor.ClusterID
+		ofFormer := len(former) > 0 && p.Is(former[0].Cluster)
+		reportedAbove := ofSuccessor || ofFormer
 		return e.listed(p) && foreign && !reportedAbove
 	})
 	for len(others) > 0 {
@@ -324,7 +330,8 @@ func (e Evidence) contested() (all []Problem) {
 	if r := e.Running; r != nil {
 		names = slices.Clone(r.Contested)
 	}
-	if _, twin := e.Twin(); twin || e.Running != nil && e.Running.Duplicate != "" {
+	hasDuplicate := e.Running != nil && e.Running.Duplicate != ""
+	if _, twin := e.Twin(); twin || hasDuplicate {
 		names = append(names, e.Settings.Name)
 	}
 	slices.Sort(names)

@@ -41,7 +41,8 @@ type Record struct {
 // on a member's host leaves the member's record alone. So does a start from another used directory until it has had
 // a leader: it may be the wrong one, and has no new writes.
 func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
-	old, d := e.Record, e.Dir
+	old := e.Record
+	d := e.Dir
 	next := &Record{
 		Cluster: d.Cluster, Peers: peers, Empty: d.BeganEmpty,
 		DataDir: d.Absolute, Instance: d.Instance, StartCount: d.StartCount, PeerURLs: e.Settings.PeerURLs,
@@ -49,13 +50,14 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 	if old == nil {
 		return next
 	}
-	drill := old.InUse || d.Drill && old.Unused != ""
+	drill := old.InUse || (d.Drill && old.Unused != "")
 	usedBefore := d.Starts != copies.Current(d.Starts)
 	mayBeWrong := !hadLeader && usedBefore && old.Instance != d.Instance
 	if old.DataDir != d.Absolute && (drill || mayBeWrong) {
 		return nil
 	}
-	next.Former, next.Healed = old.Former, old.Healed
+	next.Former = old.Former
+	next.Healed = old.Healed
 	sameIncarnation := d.Cluster.Incarnation == "" || d.Cluster.Incarnation == old.Incarnation
 	rejoined := d.Joined && old.ClusterID == d.Cluster.ClusterID && sameIncarnation
 	if rejoined && old.Instance != "" && old.Instance != d.Instance {
@@ -68,7 +70,7 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 // does not count: the host may only have booted once without its volume.
 func (e Evidence) lastRun() *Record {
 	r := e.Record
-	if r == nil || e.Blank() && e.Recovery == nil {
+	if r == nil || (e.Blank() && e.Recovery == nil) {
 		return nil
 	}
 	if r.Empty && slices.Contains(r.Ancestors, e.Dir.Cluster.Incarnation) {
@@ -80,7 +82,8 @@ func (e Evidence) lastRun() *Record {
 // leftBehind refuses a directory that the host has left for another one, as after a move or a restore. A majority
 // of such directories would serve without the writes since. Unrelated clusters may share a host record.
 func leftBehind(e Evidence) Step {
-	r, own := e.lastRun(), e.Dir.Cluster
+	r := e.lastRun()
+	own := e.Dir.Cluster
 	if r == nil || r.DataDir == e.Dir.Absolute || e.switchedOnPurpose(r) {
 		return Step{}
 	}
@@ -106,7 +109,7 @@ func (e Evidence) switchedOnPurpose(r *Record) bool {
 		return d.StartCount >= r.StartCount
 	}
 	sameAddress := bootstrap.SpelledAlike(r.PeerURLs, e.Settings.PeerURLs) ||
-		len(d.MovedFrom) > 0 && bootstrap.SpelledAlike(r.PeerURLs, d.MovedFrom)
+		(len(d.MovedFrom) > 0 && bootstrap.SpelledAlike(r.PeerURLs, d.MovedFrom))
 	return !sameAddress && !slices.Contains(r.Former, d.Instance) // such as a drill on other ports
 }
 
@@ -123,11 +126,13 @@ func replacedCluster(e Evidence) Step {
 // RolledBack reports whether --data-dir is the recorded directory, but lacks its latest starts, or the host has
 // joined again since.
 func (e Evidence) RolledBack() bool {
-	r, d := e.lastRun(), e.Dir
+	r := e.lastRun()
+	d := e.Dir
 	if r == nil || r.DataDir != d.Absolute {
 		return false
 	}
-	return slices.Contains(r.Former, d.Instance) || r.Instance == d.Instance && d.StartCount < r.StartCount
+	missesStarts := r.Instance == d.Instance && d.StartCount < r.StartCount
+	return slices.Contains(r.Former, d.Instance) || missesStarts
 }
 
 // rolledBack refuses an earlier copy of the data directory at the same path, unless healRollback decides about it.

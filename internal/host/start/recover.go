@@ -133,11 +133,14 @@ func (e Evidence) quorumOf(voters []bootstrap.Member) Step {
 			available++
 		case s.URL == "":
 		case !s.Identified:
-			unidentified, p.URLs = append(unidentified, fmt.Sprintf("the address of %s (%s) accepts connections, but: %s", name, s.URL, s.Failure)), append(p.URLs, s.URL)
+			unidentified = append(unidentified, fmt.Sprintf("the address of %s (%s) accepts connections, but: %s", name, s.URL, s.Failure))
+			p.URLs = append(p.URLs, s.URL)
 		case s.Abstains:
-			abstaining, p.URLs = append(abstaining, name+" at "+s.URL), append(p.URLs, s.URL)
+			abstaining = append(abstaining, name+" at "+s.URL)
+			p.URLs = append(p.URLs, s.URL)
 		default:
-			available, responding = available+1, append(responding, fmt.Sprintf("%s (%x) responds at %s", name, m.ID, s.URL))
+			available = available + 1
+			responding = append(responding, fmt.Sprintf("%s (%x) responds at %s", name, m.ID, s.URL))
 		}
 	}
 	const notLost = "--data-dir %q: the cluster has not lost its quorum"
@@ -150,11 +153,13 @@ func (e Evidence) quorumOf(voters []bootstrap.Member) Step {
 			then("remove each lost member").run("member", "remove", "NAME").
 			then("add its replacement").run("member", "add", "NAME", "--peer-urls=URL").refuse()
 	case available+len(unidentified) > half:
-		p.Cause, p.Reason = UnknownMember, fmt.Sprintf("--data-dir %q: cannot tell whether the cluster has lost its quorum: %s", e.Dir.Path, strings.Join(unidentified, "; "))
+		p.Cause = UnknownMember
+		p.Reason = fmt.Sprintf("--data-dir %q: cannot tell whether the cluster has lost its quorum: %s", e.Dir.Path, strings.Join(unidentified, "; "))
 		return p.or(StartMember, "if that host still has its data, start this member instead").
 			or(StopHosts, "if it has lost its data, stop the process there and run this command again").refuse()
 	case len(abstaining) > 0:
-		p.Cause, p.Reason = UnknownMember, fmt.Sprintf("--data-dir %q: the log or the vote is damaged on %s", e.Dir.Path, strings.Join(abstaining, ", "))
+		p.Cause = UnknownMember
+		p.Reason = fmt.Sprintf("--data-dir %q: the log or the vote is damaged on %s", e.Dir.Path, strings.Join(abstaining, ", "))
 		return p.or(StopHosts, "if the cluster elects no leader while this member runs too, stop those members, keep their data directories, and run this command again").refuse()
 	}
 	return Step{}

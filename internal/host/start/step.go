@@ -171,7 +171,8 @@ type Timer struct {
 // cause.
 func (t *Timer) Expired(s Step, now time.Time) bool {
 	if s.Problem.Cause != t.cause {
-		t.cause, t.since = s.Problem.Cause, now
+		t.cause = s.Problem.Cause
+		t.since = now
 	}
 	return s.Action == Wait && s.Limit > 0 && now.Sub(t.since) > s.Limit
 }

@@ -96,7 +96,7 @@ func (e Evidence) force() Step {
 // restored has no such cluster yet, unless it serves.
 func (e Evidence) excludedBy(peer Report) bool {
 	restored := peer.Position != nil && peer.Position.Restored
-	if peer.Start == nil || restored && !peer.Serving {
+	if peer.Start == nil || (restored && !peer.Serving) {
 		return false
 	}
 	return e.Self.exceeds(*peer.Start) || e.Self.diverges(peer)

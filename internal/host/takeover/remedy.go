@@ -125,7 +125,8 @@ func (c comparison) silenceRemedy() problem.Code {
 // withoutMajority is the step of a member that has too few witnesses. It gives way to converted members, which do
 // not form a cluster while another one responds but opens no session.
 func (c comparison) withoutMajority() Step {
-	missing, silent := c.without(c.witnesses), c.without(c.all)
+	missing := c.without(c.witnesses)
+	silent := c.without(c.all)
 	reason := fmt.Sprintf("%d of %d voters must report from their etcd data directories, but %v do not", c.quorum(), c.voters(), missing)
 	if len(silent) < len(missing) {
 		reason += " (a directory that is empty or was restored separately does not count)"

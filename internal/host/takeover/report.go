@@ -70,7 +70,8 @@ func (r Report) diverges(other Report) bool {
 	}
 	a, b := r.Position, other.Position
 	byRevision := cmp.Compare(a.Revision, b.Revision)
-	return byRevision != 0 && byRevision != cmp.Compare(a.Index, b.Index) || a.History.Contradicts(b.History)
+	ordersDisagree := byRevision != 0 && byRevision != cmp.Compare(a.Index, b.Index)
+	return ordersDisagree || a.History.Contradicts(b.History)
 }
 
 // exceeds reports whether the member has committed writes that a state lacks.

@@ -170,7 +170,8 @@ func topLevel() (string, error) { return run("", "git", "rev-parse", "--show-top
 func run(dir string, argv ...string) (string, error) {
 	var stderr strings.Builder
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Dir = dir
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("%s: %w\n%s", strings.Join(argv, " "), err, stderr.String())

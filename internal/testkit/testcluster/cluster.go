@@ -101,7 +101,8 @@ func New(t testing.TB, n int, opts Options) *Cluster {
 	if opts.AutoTLS {
 		scheme = "https"
 	}
-	c.dir, c.scheme = dir, scheme
+	c.dir = dir
+	c.scheme = scheme
 	for i := range n {
 		c.layOut(ports[2*i], ports[2*i+1])
 	}
@@ -259,7 +260,8 @@ func (m *Member) Config() daemon.Config {
 	if cfg.ClusterSecretFile = m.cluster.SecretFile; cfg.ClusterSecretFile != "" {
 		cfg.HostKeyFile = m.HostKeyFile()
 	}
-	cfg.ClientTLS.AutoTLS, cfg.PeerTLS.AutoTLS = m.cluster.opts.AutoTLS, m.cluster.opts.AutoTLS
+	cfg.ClientTLS.AutoTLS = m.cluster.opts.AutoTLS
+	cfg.PeerTLS.AutoTLS = m.cluster.opts.AutoTLS
 	cfg.BcryptCost = 4 // with etcd's 10 and the race detector passwords take seconds
 
 	if timeout := m.cluster.opts.ElectionTimeout; timeout != 0 {
@@ -294,7 +296,9 @@ func (m *Member) Launch() {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	m.Daemon, m.cancel, m.exited = d, cancel, make(chan struct{})
+	m.Daemon = d
+	m.cancel = cancel
+	m.exited = make(chan struct{})
 	go func() {
 		defer close(m.exited)
 		m.err = d.Run(ctx)

@@ -73,7 +73,7 @@ func (l *links) cut(i, j int) {
 	defer l.mu.Unlock()
 	l.down[[2]int{i, j}], l.down[[2]int{j, i}] = true, true
 	for c := range l.conns {
-		if c.from == i && c.to == j || c.from == j && c.to == i {
+		if (c.from == i && c.to == j) || (c.from == j && c.to == i) {
 			c.Conn.Close()
 			delete(l.conns, c)
 		}

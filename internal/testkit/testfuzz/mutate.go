@@ -21,7 +21,8 @@ var tokens = []string{
 func mutate(r *rand.Rand, args []reflect.Value, seeds [][]any) {
 	for more := true; more; more = r.IntN(2) == 0 {
 		i := r.IntN(len(args))
-		old, other := args[i], reflect.ValueOf(seeds[r.IntN(len(seeds))][i])
+		old := args[i]
+		other := reflect.ValueOf(seeds[r.IntN(len(seeds))][i])
 		v := reflect.New(old.Type()).Elem()
 		switch {
 		case v.Kind() == reflect.String:

@@ -71,9 +71,10 @@ func (f *F) Fuzz(target any) {
 
 // run calls the target, and logs the input if it fails or panics.
 func (f *F) run(t *testing.T, target reflect.Value, args []reflect.Value) {
-	returned, limit := false, f.MaxAlloc
+	returned := false
+	limit := f.MaxAlloc
 	defer func() {
-		if t.Failed() || !returned && !t.Skipped() {
+		if t.Failed() || (!returned && !t.Skipped()) {
 			for i, arg := range args[1:] {
 				if isText(arg) {
 					t.Logf("argument %d: %.4000q", i+1, arg)
