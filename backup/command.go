@@ -78,15 +78,18 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	cmd := exec.CommandContext(ctx, shell[0], append(shell[1:], "-c", c.line)...)
 	cmd.Env = append(os.Environ(), nameVariable+"="+name.String(), fmt.Sprintf("%s=%d", revisionVariable, name.Revision))
+
 	// The programs that the shell started are stopped with it. If one keeps a pipe open, the wait
 	// for it ends too.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
+
 	// This process keeps the reading end too. A small backup fits into the pipe's buffer, so only
 	// what is left in there shows whether the command has read it.
 	input, feed, err := os.Pipe()
@@ -94,6 +97,7 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 		return err
 	}
 	defer input.Close()
+
 	var feeder sync.WaitGroup
 	defer feeder.Wait()
 	defer feed.Close()
@@ -104,6 +108,7 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 		}
 		_ = feed.Close() // a pipe has nothing to flush
 	})
+
 	said := &outputTail{}
 	cmd.Stdin = input
 	cmd.Stdout = said
@@ -111,6 +116,7 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 	if err := cmd.Run(); err != nil {
 		return caused(ctx, fmt.Errorf("the command failed: %w: %s", err, said))
 	}
+
 	defer context.AfterFunc(ctx, func() { feed.Close() })()
 	if _, err := input.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		return fmt.Errorf("the command exited with status 0 but did not read everything from its standard input: %s", said)

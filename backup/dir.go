@@ -122,6 +122,7 @@ func write(ctx context.Context, path string, from io.Reader) error {
 		return err
 	}
 	defer f.Close()
+
 	sent := sha256.New()
 	for from := io.TeeReader(from, sent); ; {
 		n, err := io.CopyN(f, from, piece)
@@ -135,6 +136,7 @@ func write(ctx context.Context, path string, from io.Reader) error {
 			break
 		}
 	}
+
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}

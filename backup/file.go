@@ -32,6 +32,7 @@ func readFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -39,6 +40,7 @@ func readFile(path string) ([]byte, error) {
 	pipe := info.Mode()&os.ModeNamedPipe != 0
 	begun := time.Now()
 	_ = f.SetReadDeadline(begun.Add(pipeWait)) // regular files have none, and macOS returns EAGAIN instead
+
 	var content bytes.Buffer
 	for limited := io.LimitReader(f, maxFile+1); ; time.Sleep(10 * time.Millisecond) {
 		_, err := content.ReadFrom(limited)

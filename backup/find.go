@@ -24,6 +24,7 @@ func (a Access) Find(place string) (s Store, name Name, err error) {
 		}
 		place = (&url.URL{Scheme: "file", Path: place}).String()
 	}
+
 	if u, err := url.Parse(place); err == nil {
 		if found, ok := ParseName(path.Base(u.Path)); ok {
 			name = found
@@ -32,6 +33,7 @@ func (a Access) Find(place string) (s Store, name Name, err error) {
 			place = u.String()
 		}
 	}
+
 	s, _, err = a.OpenStore(place)
 	if d, ok := s.(directory); ok {
 		s = directory{path: d.path} // it has to be there

@@ -36,6 +36,7 @@ func Histories(list []Stored) []History {
 		cluster     uint64
 		incarnation string
 	}
+
 	list = slices.Clone(list)
 	inOrder(list)
 	upgraded := map[identity]bool{}
@@ -44,6 +45,7 @@ func Histories(list []Stored) []History {
 			upgraded[identity{b.Cluster, b.Incarnation}] = true
 		}
 	}
+
 	var all []History
 	current := map[identity]int{} // index in all
 	for _, b := range list {
@@ -54,6 +56,7 @@ func Histories(list []Stored) []History {
 			i, found = current[before]
 			delete(current, before)
 		}
+
 		if !found || rewound(all[i].Newest().Name, b.Name) {
 			i = len(all)
 			all = append(all, nil)
@@ -61,6 +64,7 @@ func Histories(list []Stored) []History {
 		all[i] = append(all[i], b)
 		current[id] = i
 	}
+
 	return all
 }
 

@@ -50,9 +50,11 @@ func (k Keep) expired(list []Stored, now time.Time, every time.Duration) []Store
 	if k.All {
 		return nil
 	}
+
 	lastDay := int(day/every) + 1
 	days := span{n: k.Days, length: 1}
 	weeks := span{n: k.Weeks, length: 7}
+
 	var out []Stored
 	complete := false // whether any newer backup is complete
 	for i := range list {
@@ -67,6 +69,7 @@ func (k Keep) expired(list []Stored, now time.Time, every time.Duration) []Store
 		}
 		complete = complete || !b.Incomplete
 	}
+
 	return out
 }
 

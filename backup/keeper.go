@@ -164,6 +164,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	if !k.o.Own { // the leader may have told the others before this member ran
 		k.Heard(k.o.Member.Tell(ctx, k.Stats().Last))
 	}
+
 	for led := false; ; {
 		mine, changed := k.o.Member.Leads()
 		if k.o.Own {
@@ -176,6 +177,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			k.retry.Reset()
 			k.update(func(s *Stats) { s.RetentionFailure, s.RetentionWarning, s.Others, s.Conflict = "", "", "", "" }) // the leader reports these
 		}
+
 		var again <-chan time.Time
 		var newer <-chan struct{}
 		if mine {
@@ -185,6 +187,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			again = k.standBy(ctx, changed)
 			newer = k.newer
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -207,6 +210,7 @@ func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (again <-
 	if k.tested {
 		return nil
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -218,6 +222,7 @@ func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (again <-
 		case <-ctx.Done():
 		}
 	})
+
 	_, err := k.survey(ctx)
 	if err == nil {
 		err = k.probe(ctx)
@@ -236,6 +241,7 @@ func (k *Keeper) work(ctx context.Context) time.Duration {
 	} else if pause := min(left, recheckEvery-time.Since(k.surveyed)); pause > 0 && k.tested {
 		return pause
 	}
+
 	begun := time.Now()
 	stop := k.keepConfirming(ctx)
 	stored, err := k.backUp(ctx)
@@ -244,6 +250,7 @@ func (k *Keeper) work(ctx context.Context) time.Duration {
 		k.update(func(s *Stats) { s.Took = time.Since(begun) })
 	}
 	k.recordOutcome(ctx, err)
+
 	left := k.untilDue()
 	if err == nil {
 		k.retry.Reset()
@@ -254,6 +261,7 @@ func (k *Keeper) work(ctx context.Context) time.Duration {
 	case err == nil || left > 0:
 		return min(left, recheckEvery)
 	}
+
 	pause := k.retry.Next()
 	if k.staged.there() {
 		pause = min(pause, max(k.untilStale(), k.o.reserve()/16))

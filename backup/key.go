@@ -57,12 +57,14 @@ func ParseRecipients(list []string) ([]Recipient, error) {
 				return nil, fmt.Errorf("%s contains a private key, which members must not have: put the public key (age1...) in a separate file", s)
 			}
 		}
+
 		found, err := age.ParseRecipients(strings.NewReader(textfile.Tidy(content)))
 		if err != nil {
 			return nil, fmt.Errorf("%q: %w", s, textfile.Explain(content, err, textfile.AgePublicKey))
 		}
 		out = append(out, found...)
 	}
+
 	if len(out) > maxRecipients {
 		return nil, fmt.Errorf("a backup that is encrypted to %d keys could not be decrypted: specify at most %d", len(out), maxRecipients)
 	} else if len(out) > 0 {

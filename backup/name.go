@@ -65,6 +65,7 @@ func (n Name) String() string {
 	if n.Encrypted {
 		end += encryptedEnd
 	}
+
 	return fmt.Sprintf(namesBegin+"%016x-%s-r%d-%016x%s", n.Cluster, n.Time.UTC().Format(layout), n.Revision, n.Member, end)
 }
 

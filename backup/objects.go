@@ -62,10 +62,12 @@ func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker,
 	if err != nil {
 		return err
 	}
+
 	sum, sent := md5.New(), sha256.New() //nolint:gosec // see above
 	if err := hashAll(io.MultiWriter(sum, sent), from); err != nil {
 		return err
 	}
+
 	put, stop := withStallTimeout(ctx, objectStall)
 	defer stop()
 	body := struct {
@@ -77,6 +79,7 @@ func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker,
 	if err == nil && info.ETag == hex.EncodeToString(sum.Sum(nil)) {
 		return nil
 	}
+
 	return b.confirm(ctx, name, sent, caused(put, b.explain(err)))
 }
 

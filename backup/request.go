@@ -78,6 +78,7 @@ func (k *Keeper) Take(ctx context.Context) (Good, error) {
 	k.requested = requested
 	k.mu.Unlock()
 	wait.Signal(k.request)
+
 	for {
 		s := k.Stats()
 		leads, _ := k.o.Member.Leads()

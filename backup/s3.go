@@ -58,11 +58,13 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 	if err := s3utils.CheckValidBucketName(u.Host); err != nil {
 		return nil, fmt.Errorf("bucket %q: %w", u.Host, err)
 	}
+
 	q := u.Query()
 	b := &bucket{bucket: u.Host, prefix: strings.Trim(u.Path, "/"), region: q.Get("region")}
 	if b.prefix != "" {
 		b.prefix += "/"
 	}
+
 	given := cmp.Or(q.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
 	b.explicit = given != ""
 	var ok bool
@@ -70,10 +72,12 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 	if !ok {
 		return nil, errors.New("the endpoint must have the form https://HOST:PORT or http://HOST:PORT")
 	}
+
 	if strings.HasSuffix(b.endpoint.Hostname(), ".r2.cloudflarestorage.com") {
 		b.region = cmp.Or(b.region, "auto") // R2 rejects the names of Amazon's regions
 	}
 	b.region = cmp.Or(b.region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+
 	t, err := a.transport(b.endpoint.Scheme == "https")
 	if err != nil {
 		return nil, err
@@ -81,6 +85,7 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 	b.transport = withSlowListings(t)
 	b.proxy = t.Proxy
 	b.ignoredProxy = a.ignoredProxy(b.endpoint)
+
 	if cmp.Or(a.CredentialsSource, sourceStatic) == sourceStatic {
 		b.keys = func() (s3Keys, error) { return findKeys(a.CredentialsFile) }
 		_, err = b.keys()
@@ -109,9 +114,11 @@ func (b *bucket) client() (_ *minio.Client, err error) {
 		}
 		o.Creds = credentials.NewStaticV4(k.id, k.secret, k.token)
 	}
+
 	if s := b.session.Load(); s != nil && s.keys == k {
 		return s.Client, nil
 	}
+
 	if s3utils.CheckValidBucketNameStrict(b.bucket) != nil { // it cannot be part of a host name
 		o.BucketLookup = minio.BucketLookupPath
 	}
@@ -119,6 +126,7 @@ func (b *bucket) client() (_ *minio.Client, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// minio-go replaces Amazon's host names with dual-stack names, which private endpoints may not
 	// cover. It uses any host unchanged as the one for acceleration, but not for a bucket with dots.
 	if b.explicit {
@@ -129,6 +137,7 @@ func (b *bucket) client() (_ *minio.Client, err error) {
 			c.SetS3TransferAccelerate(b.endpoint.Host)
 		}
 	}
+
 	b.session.Store(&session{c, k})
 	return c, nil
 }
@@ -143,6 +152,7 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(n
 	if err != nil {
 		return err
 	}
+
 	ctx, stop := withStallTimeout(ctx, objectStall)
 	defer stop()
 	defer progress(ctx) // the last page is no longer awaited
@@ -150,6 +160,7 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(n
 	if after != "" {
 		options.StartAfter = b.prefix + after
 	}
+
 	for o := range c.ListObjectsIter(ctx, b.bucket, options) {
 		if o.Err != nil {
 			return caused(ctx, b.explain(o.Err))
@@ -184,6 +195,7 @@ func (b *bucket) explain(err error) error {
 	if err == nil {
 		return nil
 	}
+
 	advice := ""
 	switch minio.ToErrorResponse(err).Code {
 	case minio.AccessDenied:
@@ -205,9 +217,11 @@ func (b *bucket) explain(err error) error {
 	case minio.NoSuchBucket:
 		advice = "create the bucket"
 	}
+
 	if _, network := errors.AsType[*net.OpError](err); network && b.ignoredProxy != "" {
 		advice = b.ignoredProxy + " is ignored; to use it, pass --backup-proxy=" + proxyFromEnvironment
 	}
+
 	if advice == "" {
 		return fmt.Errorf("bucket %s at %s: %w", b.bucket, b.endpoint.Host, err)
 	}

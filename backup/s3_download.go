@@ -51,15 +51,18 @@ func (b *bucket) open(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	stall := time.AfterFunc(objectStall, func() { cancel(errSilent) })
 	defer stall.Stop()
+
 	// Client.GetObject would return no data until it has filled the buffer, which hides slow progress.
 	body, _, _, err := minio.Core{Client: c}.GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
 	if err != nil {
 		defer cancel(nil)
 		return nil, caused(ctx, b.explain(err))
 	}
+
 	read := func(p []byte) (int, error) {
 		stall.Reset(objectStall)
 		defer stall.Stop()
@@ -70,6 +73,7 @@ func (b *bucket) open(ctx context.Context, name string) (io.ReadCloser, error) {
 		}
 		return n, err
 	}
+
 	return struct {
 		readerFunc
 		closerFunc

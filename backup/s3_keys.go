@@ -23,10 +23,12 @@ func findKeys(file string) (s3Keys, error) {
 		}
 		return k, nil
 	}
+
 	text, err := readFile(file)
 	if err != nil {
 		return s3Keys{}, fmt.Errorf("--backup-credentials-file: %w", err)
 	}
+
 	profile := cmp.Or(os.Getenv("AWS_PROFILE"), "default")
 	found := map[string]string{}
 	section := ""
@@ -37,6 +39,7 @@ func findKeys(file string) (s3Keys, error) {
 			found[strings.ToLower(strings.TrimSpace(key))] = strings.TrimSpace(value)
 		}
 	}
+
 	k := s3Keys{found["aws_access_key_id"], found["aws_secret_access_key"], found["aws_session_token"]}
 	if k.id == "" || k.secret == "" {
 		return k, textfile.Naming(fmt.Errorf("--backup-credentials-file %s has no aws_access_key_id and aws_secret_access_key in [%s]; set AWS_PROFILE to select another profile", file, profile), text)

@@ -47,6 +47,7 @@ func (a Access) role(b *bucket) (*credentials.Credentials, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--backup-credentials-source %s: %w", a.CredentialsSource, err)
 	}
+
 	if a.CredentialsSource != sourceWebIdentity {
 		a.Proxy = "" // these services are local: a proxy would see the credentials, or get those of its own host
 	}
@@ -54,6 +55,7 @@ func (a Access) role(b *bucket) (*credentials.Credentials, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	client := &http.Client{
 		Transport: t, Timeout: roleTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -79,6 +81,7 @@ func roleEndpoint(source string, env func(string) string, region string, onAmazo
 		offered = sourceContainer
 		by = envContainerFull
 	}
+
 	switch {
 	case !slices.Contains([]string{sourceWebIdentity, sourceContainer, sourceInstance}, source):
 		return nil, errors.New("unknown source; use static, web-identity, container or instance")

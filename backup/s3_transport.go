@@ -39,6 +39,7 @@ func (a Access) transport(secure bool) (*http.Transport, error) {
 	if a.dial != nil {
 		t.DialContext = a.dial
 	}
+
 	switch proxy, ok := parseServer(a.Proxy); {
 	case a.Proxy == "":
 		t.Proxy = nil
@@ -55,6 +56,7 @@ func (a Access) transport(secure bool) (*http.Transport, error) {
 		}
 		return nil
 	}
+
 	file := os.Getenv("AWS_CA_BUNDLE")
 	if !secure || file == "" {
 		return t, nil
@@ -66,6 +68,7 @@ func (a Access) transport(secure bool) (*http.Transport, error) {
 	if pem, err = pemfile.Text(pem); err != nil {
 		return nil, fmt.Errorf("AWS_CA_BUNDLE: %s has no certificate in PEM: %w", file, err)
 	}
+
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()

@@ -52,15 +52,18 @@ func (b *bucket) Put(ctx context.Context, name Name, from io.Reader, size int64)
 	if err != nil {
 		return err
 	}
+
 	b.tidy(ctx, c, name)
 	u, err := b.startUpload(ctx, c, name)
 	if err != nil {
 		return err
 	}
+
 	if err := u.send(ctx, from, size); err != nil {
 		u.abort(ctx)
 		return b.explain(err)
 	}
+
 	info, err := u.core.CompleteMultipartUpload(ctx, u.bucket, u.key, u.id, u.parts, minio.PutObjectOptions{})
 	if err != nil {
 		u.abort(ctx)
@@ -168,6 +171,7 @@ func (b *bucket) tidy(ctx context.Context, c *minio.Client, own Name) {
 		if err != nil {
 			return
 		}
+
 		for _, u := range page.Uploads {
 			progress(ctx)
 			name, ok := ParseName(strings.TrimPrefix(u.Key, b.prefix))
@@ -175,6 +179,7 @@ func (b *bucket) tidy(ctx context.Context, c *minio.Client, own Name) {
 				return
 			}
 		}
+
 		sameMarkers := page.NextKeyMarker == afterKey && page.NextUploadIDMarker == afterID
 		if !page.IsTruncated || sameMarkers {
 			return

@@ -23,9 +23,11 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 			return nil, errors.Join(proxyError(proxy, resp.StatusCode), resp.Body.Close())
 		}
 	}
+
 	if err == nil && (resp.StatusCode == http.StatusMovedPermanently || resp.StatusCode == http.StatusBadRequest) {
 		b.session.Store(nil) // the region may be wrong
 	}
+
 	if err == nil && resp.StatusCode == http.StatusOK && r.URL.Query().Has("list-type") {
 		body := bufio.NewReader(resp.Body)
 		start, _ := body.Peek(512) // a read error occurs again
@@ -38,6 +40,7 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 			resp.Status = "500 error page in place of a listing"
 		}
 	}
+
 	deletesObject := r.Method == http.MethodDelete && r.URL.RawQuery == ""
 	if err == nil && deletesObject && resp.StatusCode == http.StatusNoContent {
 		b.deleteMarkers.Store(resp.Header.Get("X-Amz-Delete-Marker") == "true")
@@ -54,6 +57,7 @@ func (b *bucket) keepsDeleted(ctx context.Context) string {
 	if err != nil {
 		return ""
 	}
+
 	versioned := b.deleteMarkers.Load()
 	if v, err := c.GetBucketVersioning(ctx, b.bucket); err == nil { // R2 does not implement it
 		versioned = v.Enabled()
@@ -61,6 +65,7 @@ func (b *bucket) keepsDeleted(ctx context.Context) string {
 	if !versioned {
 		return ""
 	}
+
 	progress(ctx)
 	expires, err := b.expiresVersions(ctx, c)
 	switch {

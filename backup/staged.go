@@ -110,6 +110,7 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	if k.untilDue() > 0 || k.usable(newest) {
 		return nil
 	}
+
 	if err := durable.MkdirAll(k.o.Dir, 0o700); err != nil {
 		return err
 	}
@@ -118,17 +119,20 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	if err := errors.Join(os.RemoveAll(part), os.RemoveAll(try)); err != nil {
 		return err
 	}
+
 	c, indexed := k.o.Member.(continued)
 	indexed = indexed && c.Continues(ctx)
 	date, err := k.date(ctx, newest)
 	if err != nil {
 		return err
 	}
+
 	name := Name{Cluster: k.o.Cluster, Incarnation: k.incarnation(), Member: k.o.ID, Time: date}
 	next := staged{name: name, at: time.Now(), after: newest}
 	if next.name.Revision, err = k.o.Member.Save(ctx, part); err != nil {
 		return fmt.Errorf("save a snapshot: %w", err)
 	}
+
 	if m, ok := k.o.Member.(lossy); ok {
 		next.name.Incomplete, err = m.Incomplete(part)
 	}
@@ -141,6 +145,7 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
+
 	next.path = filepath.Join(k.o.Dir, next.name.String())
 	if err := os.Rename(part, next.path); err != nil {
 		return err
@@ -148,6 +153,7 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	if err := durable.SyncDir(k.o.Dir); err != nil {
 		return err
 	}
+
 	if k.staged.path != next.path {
 		k.drop()
 	}

@@ -121,12 +121,14 @@ func (a Access) OpenStore(to string) (s Store, own bool, err error) {
 	if strings.Contains(a.Proxy, "@") { // for every kind of store, because flags are not secret
 		return nil, false, errProxy
 	}
+
 	if strings.HasPrefix(to, commandPrefix) {
 		if strings.TrimSpace(Command(to)) == "" {
 			return nil, false, errors.New("the command is missing: use exec:COMMAND")
 		}
 		return command{Command(to)}, false, nil
 	}
+
 	u, err := url.Parse(to)
 	switch {
 	case err != nil:
@@ -136,6 +138,7 @@ func (a Access) OpenStore(to string) (s Store, own bool, err error) {
 	case u.Fragment != "":
 		return nil, false, errors.New("escape # as %23 in the URL")
 	}
+
 	switch u.Scheme {
 	case "", "file":
 		return openDirectory(u)

@@ -37,6 +37,7 @@ type branched interface {
 func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout()/2)
 	defer stop()
+
 	list := k.o.Store.List
 	if b, ok := k.o.Member.(branched); ok {
 		list = b.Snapshots
@@ -48,6 +49,7 @@ func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	case err != nil:
 		return l, fmt.Errorf("list the backups: %w", caused(ctx, err))
 	}
+
 	l.known = true
 	l.all = all
 	for _, b := range all {
@@ -73,17 +75,20 @@ func (k *Keeper) survey(ctx context.Context) (listing, error) {
 	if err != nil || !l.known {
 		return l, err
 	}
+
 	l.own = slices.DeleteFunc(l.own, func(b Stored) bool { // a truncated backup counts as missing
 		shorterThanLast := b.Name == last.Name && b.Size < last.Size
 		shorterThanRecorded := b.Size < k.record.Size && b.Name.String() == k.record.Name
 		return shorterThanLast || shorterThanRecorded
 	})
+
 	if !last.At.IsZero() && !History(l.own).contains(last.Name) {
 		k.forget(last.Name)
 	}
 	if g, ok := k.recorded(); ok && History(l.own).contains(g.Name) {
 		k.Heard(g)
 	}
+
 	k.update(func(s *Stats) {
 		if History(l.own).contains(s.Last.Name) {
 			s.Confirmed = time.Now()
@@ -149,6 +154,7 @@ func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
 	} else if conflict, note, due, err = b.Examine(ctx, l.all, was.Last.Name); err != nil {
 		return err
 	}
+
 	k.update(func(s *Stats) {
 		s.Conflict = conflict
 		s.Others = note
@@ -156,6 +162,7 @@ func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
 			k.requested = time.Now()
 		}
 	})
+
 	switch {
 	case conflict != "" && was.Conflict == "":
 		k.o.Log.Warn().Msg(conflict)
@@ -199,6 +206,7 @@ func (k *Keeper) thin(ctx context.Context, latest Name) {
 	if ctx.Err() != nil {
 		return
 	}
+
 	failure := ""
 	if err != nil {
 		failure = err.Error()
@@ -241,6 +249,7 @@ func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
 	} else {
 		list = append(slices.Clone(list), Stored{Name: latest})
 	}
+
 	own, others := split(list, latest)
 	// The first backup after a step back is the evidence that separates the histories.
 	boundary := Name{}
@@ -250,6 +259,7 @@ func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
 	if !stored {
 		own = slices.DeleteFunc(own, func(b Stored) bool { return b.Name == latest })
 	}
+
 	for _, b := range k.o.Keep.expired(own, k.o.Now(), k.o.period()) {
 		if b.Name != boundary && b.Name != k.Stats().Last.Name {
 			out = append(out, b)
@@ -262,6 +272,7 @@ func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
 func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, first error) {
 	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout())
 	defer stop()
+
 	for _, b := range list {
 		err := k.o.Store.Delete(ctx, b.Name)
 		if errors.Is(err, errLocked) {
@@ -271,6 +282,7 @@ func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, firs
 		if err != nil && first == nil {
 			first = fmt.Errorf("delete %s: %w", b.Name, caused(ctx, err))
 		}
+
 		if ctx.Err() != nil {
 			break
 		}

@@ -24,10 +24,12 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 			return false, err
 		}
 	}
+
 	l, listErr := k.survey(ctx)
 	if listErr == nil {
 		listErr = k.examine(ctx, l)
 	}
+
 	newest := k.newestOwn(l)
 	if err := k.stage(ctx, newest); err != nil {
 		return false, err
@@ -35,12 +37,14 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	if listErr != nil {
 		return false, listErr
 	}
+
 	if k.untilDue() > 0 {
 		if k.tested {
 			return false, nil
 		}
 		return false, k.probe(ctx)
 	}
+
 	name := k.nameFor(l, newest)
 	good, err := k.put(ctx, name, l)
 	if errors.Is(err, errNoRoom) {
@@ -49,6 +53,7 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	k.update(func(s *Stats) {
 		if !good.At.Before(s.Last.At) {
 			s.Last = good
@@ -57,11 +62,13 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	})
 	k.o.Member.Stored(good)
 	k.drop()
+
 	if name.Incomplete {
 		k.o.Log.Warn().Stringer("name", name).Int64("bytes", good.Size).Msg("backup saved without the values that are lost; run conclave doctor")
 	} else {
 		k.o.Log.Info().Stringer("name", name).Int64("bytes", good.Size).Msg("backup saved")
 	}
+
 	if !k.o.Own {
 		k.o.Member.Tell(ctx, good)
 	}
@@ -86,6 +93,7 @@ func (k *Keeper) nameFor(l listing, newest Name) Name {
 	if name.Incarnation != "" {
 		name.Keys = k.o.KeyIDs()
 	}
+
 	// The newest backup must have the last name, even if a clock went back.
 	if !name.Time.After(newest.Time) {
 		name.Time = newest.Time.Add(time.Second)
@@ -94,6 +102,7 @@ func (k *Keeper) nameFor(l listing, newest Name) Name {
 	for slices.ContainsFunc(l.unverified, func(b Stored) bool { return b.Time.Equal(name.Time) }) {
 		name.Time = name.Time.Add(time.Second)
 	}
+
 	// Last comes from this cluster's own members. If it has no incarnation ID, this cluster took
 	// backups before it got one.
 	last := k.Stats().Last
@@ -116,10 +125,12 @@ func (k *Keeper) put(ctx context.Context, name Name, l listing) (Good, error) {
 	if err := k.saveRecord(); err != nil {
 		return Good{}, err
 	}
+
 	size, err := k.upload(ctx, name)
 	if err != nil {
 		return Good{}, err
 	}
+
 	k.record = record{Name: name.String(), Size: size, Time: k.o.Now().Add(-time.Since(k.staged.at)), Settings: k.settings, Unverified: earlier}
 	if err := k.saveRecord(); err != nil {
 		k.o.Log.Warn().Err(err).Msg("cannot record the backup on this member's disk; it is repeated after a restart")
@@ -139,6 +150,7 @@ func (k *Keeper) upload(ctx context.Context, name Name) (size int64, err error) 
 	if err != nil {
 		return 0, err
 	}
+
 	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout())
 	defer stop()
 	verified := newVerifiedReader(file, info.Size())
@@ -147,18 +159,21 @@ func (k *Keeper) upload(ctx context.Context, name Name) (size int64, err error) 
 			k.drop() // the next attempt takes a new snapshot
 		}
 	}()
+
 	from := withProgress(ctx, verified)
 	if name.Encrypted {
 		if from, err = age.EncryptReader(from, k.o.To...); err != nil {
 			return 0, err
 		}
 	}
+
 	var sent atomic.Int64
 	counted := readerFunc(func(p []byte) (int, error) {
 		n, err := from.Read(p)
 		sent.Add(int64(n))
 		return n, err
 	})
+
 	if err := k.o.Store.Put(ctx, name, counted, info.Size()); err != nil {
 		return 0, fmt.Errorf("store %s: %w", name, caused(ctx, err))
 	}

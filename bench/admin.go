@@ -71,6 +71,7 @@ func (change adminChange) growth(ctx context.Context, b *bench, system string) (
 		return nil, err
 	}
 	defer k.stop()
+
 	root, err := k.connectRoot(ctx)
 	if err != nil {
 		return nil, err
@@ -79,6 +80,7 @@ func (change adminChange) growth(ctx context.Context, b *bench, system string) (
 	if err := pause(ctx, adminSettle); err != nil {
 		return nil, err
 	}
+
 	few, err := k.cpuOfChanges(ctx, fewChanges, func(n int) error { return change(ctx, root, n) })
 	if err != nil {
 		return nil, err

@@ -31,6 +31,7 @@ func certificateGrowth(ctx context.Context, b *bench, large *cluster, round uint
 			return nil, err
 		}
 	}
+
 	small, err := b.startCluster(ctx, large.system)
 	if err != nil {
 		return nil, err
@@ -39,6 +40,7 @@ func certificateGrowth(ctx context.Context, b *bench, large *cluster, round uint
 	if err := small.fillInventory(ctx, smallInventory); err != nil {
 		return nil, err
 	}
+
 	amongFew, err := small.cpuOfCertificate(ctx)
 	if err != nil {
 		return nil, err
@@ -62,11 +64,13 @@ func (k *cluster) fillInventory(ctx context.Context, count int) error {
 	if err := k.addIssuers(ctx); err != nil {
 		return err
 	}
+
 	all, err := k.connectIssuers()
 	if err != nil {
 		return err
 	}
 	defer all.close()
+
 	err = inParallel(inventoryFillers, func(first int) error {
 		for n := first; n < count; n += inventoryFillers {
 			if err := all.issue(ctx, n); err != nil {
@@ -78,6 +82,7 @@ func (k *cluster) fillInventory(ctx context.Context, count int) error {
 	if err != nil {
 		return fmt.Errorf("fill the inventory: %w", err)
 	}
+
 	return pause(ctx, adminSettle)
 }
 

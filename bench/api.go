@@ -52,6 +52,7 @@ func runAPI(ctx context.Context, args []string) error {
 	if o.keys < fewestKeys {
 		return fmt.Errorf("-keys %d: use %d or more", o.keys, fewestKeys)
 	}
+
 	rows, err := choose(o.loads, apiRows, func(r apiRow) string { return r.name })
 	if err != nil {
 		return err
@@ -60,11 +61,13 @@ func runAPI(ctx context.Context, args []string) error {
 	rows = slices.DeleteFunc(slices.Clone(apiRows), func(r apiRow) bool {
 		return r.name != idleRow && !slices.ContainsFunc(rows, func(chosen apiRow) bool { return chosen.name == r.name })
 	})
+
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
 		b.killAtStop = true
 		if err := b.startAll(ctx); err != nil {
 			return err
 		}
+
 		var all apiClusters
 		results := map[string]map[string][]cost{}
 		for _, k := range b.clusters {
@@ -74,6 +77,7 @@ func runAPI(ctx context.Context, args []string) error {
 		if err := all.together(ctx, (*apiCluster).addUsers); err != nil {
 			return err
 		}
+
 		for round := range b.rounds {
 			began := time.Now()
 			if err := all.round(ctx, rows); err != nil {
@@ -82,6 +86,7 @@ func runAPI(ctx context.Context, args []string) error {
 			fmt.Fprintf(os.Stderr, "round %d took %.0f s\n", round+1, time.Since(began).Seconds())
 			slices.Reverse(all) // one system's deferred work runs during the next system's turn
 		}
+
 		fmt.Print(apiTable(rows, b.systems, results))
 		return nil
 	})
@@ -143,17 +148,20 @@ func (all apiClusters) measure(ctx context.Context, row apiRow) (err error) {
 		}
 		defer closeAll(loads[i].clients)
 	}
+
 	for i, k := range all {
 		if before[i], err = usedBy(k.pids()); err != nil {
 			return err
 		}
 	}
+
 	began := time.Now()
 	for i, k := range all {
 		if latency[i], err = k.send(ctx, row, loads[i]); err != nil {
 			return fmt.Errorf("%s: %w", k.system, err)
 		}
 	}
+
 	switch {
 	case row.requests == 0:
 		err = pause(ctx, all[0].duration)
@@ -163,6 +171,7 @@ func (all apiClusters) measure(ctx context.Context, row apiRow) (err error) {
 	if err != nil {
 		return err
 	}
+
 	seconds := time.Since(began).Seconds()
 	for i, k := range all {
 		after, err := usedBy(k.pids())
@@ -197,11 +206,13 @@ func (k *apiCluster) connectFor(ctx context.Context, row apiRow) (_ *load, err e
 			return nil, err
 		}
 	}
+
 	endpoints := k.endpoints()
 	first := slices.Index(k.cluster.members, k.leading)
 	if row.follower {
 		first++
 	}
+
 	l := &load{spec: loadSpec{Keys: k.keys, Value: k.value, Endpoints: slices.Concat(endpoints[first:], endpoints[:first])}}
 	if row.large {
 		l.spec.Value = largeValue
@@ -210,6 +221,7 @@ func (k *apiCluster) connectFor(ctx context.Context, row apiRow) (_ *load, err e
 		l.spec.User = row.user
 		l.spec.Password = password
 	}
+
 	l.clients, err = l.connect(ctx, l.spec.Endpoints, min(row.clients, apiConns))
 	return l, err
 }
@@ -218,6 +230,7 @@ func (k *apiCluster) connectFor(ctx context.Context, row apiRow) (_ *load, err e
 func (k *apiCluster) send(ctx context.Context, row apiRow, l *load) (float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
+
 	took := make([]time.Duration, row.clients)
 	err := inParallel(row.clients, func(i int) (err error) {
 		c := &caller{worker: l.worker(i), k: k}
@@ -225,6 +238,7 @@ func (k *apiCluster) send(ctx context.Context, row apiRow, l *load) (float64, er
 		if row.begin != nil {
 			err = row.begin(c, ctx)
 		}
+
 		began := time.Now()
 		for c.turn = i; c.turn < row.requests && err == nil; c.turn += row.clients {
 			err = row.request(c, ctx)
@@ -232,6 +246,7 @@ func (k *apiCluster) send(ctx context.Context, row apiRow, l *load) (float64, er
 		took[i] = time.Since(began)
 		return err
 	})
+
 	var sum time.Duration
 	for _, d := range took {
 		sum += d

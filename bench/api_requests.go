@@ -198,16 +198,19 @@ func overHTTP(path, body string) action {
 	if body != "" {
 		method = http.MethodPost
 	}
+
 	return func(c *caller, ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, method, c.client.Endpoints()[0]+path, strings.NewReader(body))
 		if err != nil {
 			return err
 		}
+
 		resp, err := c.http.RoundTrip(req)
 		if err != nil {
 			return err
 		}
 		defer resp.Body.Close()
+
 		if resp.StatusCode != http.StatusOK {
 			err = fmt.Errorf("%s %s: %s", method, path, resp.Status)
 		}

@@ -86,6 +86,7 @@ func (k *apiCluster) reset(ctx context.Context) error {
 func (k *apiCluster) provide(ctx context.Context, f fixture) error {
 	closeAll(k.holders)
 	k.holders = nil
+
 	return k.asRoot(ctx, func(c *clientv3.Client) (err error) {
 		if k.guarded {
 			err = errorOf(c.AuthDisable(ctx))
@@ -95,6 +96,7 @@ func (k *apiCluster) provide(ctx context.Context, f fixture) error {
 		}
 		k.leases = nil
 		k.guarded = f.auth
+
 		for began := time.Now(); len(k.leases) < f.leases && err == nil; {
 			var granted *clientv3.LeaseGrantResponse
 			if granted, err = c.Grant(ctx, f.ttl); err != nil {
@@ -106,6 +108,7 @@ func (k *apiCluster) provide(ctx context.Context, f fixture) error {
 				err = errors.Join(k.keepAlive(ctx, granted.ID), pause(ctx, time.Until(next)))
 			}
 		}
+
 		if f.auth && err == nil {
 			err = errorOf(c.AuthEnable(ctx))
 		}

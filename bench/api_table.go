@@ -31,6 +31,7 @@ func apiTable(rows []apiRow, systems []string, results map[string]map[string][]c
 		fmt.Fprintf(&table, " %s, %s | ÷ etcd |", strings.ToUpper(m.name[:1])+m.name[1:], m.unit)
 	}
 	table.WriteString("\n|---|--:|" + strings.Repeat("--:|--:|", len(apiMeasures)) + "\n")
+
 	for _, row := range rows {
 		fmt.Fprintf(&table, "| `%s`: %s | %d |", row.name, row.what, row.clients)
 		var lost []string
@@ -39,6 +40,7 @@ func apiTable(rows []apiRow, systems []string, results map[string]map[string][]c
 			for _, system := range systems {
 				medians = append(medians, formatValue(medianOf(results[system][row.name], m.of), m.digits))
 			}
+
 			ours := column(results[conclaveSystem][row.name], m.of)
 			etcd := column(results[etcdSystem][row.name], m.of)
 			ratio := ""
@@ -56,9 +58,11 @@ func apiTable(rows []apiRow, systems []string, results map[string]map[string][]c
 			fmt.Fprintf(&losses, "- `%s`: %s\n", row.name, strings.Join(lost, ", "))
 		}
 	}
+
 	if slices.Contains(systems, etcdSystem) && slices.Contains(systems, conclaveSystem) {
 		table.WriteString("\netcd wins by more than 10 %:\n\n" + cmp.Or(losses.String(), "- in no row\n"))
 	}
+
 	table.WriteString("\nNot measured:\n\n")
 	for _, l := range leftOut {
 		fmt.Fprintf(&table, "- %s: %s.\n", strings.ReplaceAll(l.rpcs, " ", ", "), l.reason)

@@ -78,6 +78,7 @@ func followBare(peer net.Conn, store func([]byte) error) error {
 		if _, err := io.ReadFull(in, batch); err != nil {
 			return err
 		}
+
 		if err := store(batch); err != nil {
 			return err
 		}
@@ -163,9 +164,11 @@ func (l *bareLeader) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse
 func (l *bareLeader) commit(ctx context.Context, batch *bareBatch) error {
 	l.committing <- struct{}{}
 	defer func() { <-l.committing }()
+
 	l.mu.Lock()
 	l.open = nil
 	l.mu.Unlock()
+
 	l.sent++
 	binary.BigEndian.PutUint32(batch.data, uint32(len(batch.data)-bareHeader))
 	for _, follower := range l.followers {
@@ -173,9 +176,11 @@ func (l *bareLeader) commit(ctx context.Context, batch *bareBatch) error {
 			return fmt.Errorf("send a batch: %w", err)
 		}
 	}
+
 	if err := l.store(batch.data); err != nil {
 		return fmt.Errorf("store a batch: %w", err)
 	}
+
 	for {
 		select {
 		case n := <-l.acks:

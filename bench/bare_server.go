@@ -37,21 +37,25 @@ func runBareServer(ctx context.Context, args []string) error {
 	if err := set.Parse(args); err != nil {
 		return err
 	}
+
 	log, err := newBareLog(*path)
 	if err != nil {
 		return fmt.Errorf("-log %q: %w", *path, err)
 	}
 	defer log.file.Close()
+
 	listener, err := net.Listen("tcp", *listen)
 	if err != nil {
 		return fmt.Errorf("-listen %q: %w", *listen, err)
 	}
 	defer listener.Close()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
+
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	// Each follower has two connections to the leader: the first replicates, and the second forwards.
 	var conns []net.Conn
 	if *followers != "" {
@@ -67,6 +71,7 @@ func runBareServer(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	var front *bareLeader
 	if *followers != "" {
 		front = newBareLeader(log.store, []net.Conn{conns[0], conns[2]})
@@ -79,6 +84,7 @@ func runBareServer(ctx context.Context, args []string) error {
 			conns[0].Close()
 		})
 	}
+
 	for _, conn := range front.followers {
 		running.Go(func() { front.readAcks(ctx, conn) })
 	}
@@ -121,6 +127,7 @@ func acceptLeader(ctx context.Context, address string) (conns []net.Conn, err er
 func serveBare(listener net.Listener, front *bareLeader) error {
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	server := grpcserver.New(grpcserver.Options{
 		Unary: func(ctx context.Context, r any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 			return handle(ctx, r)
@@ -133,6 +140,7 @@ func serveBare(listener net.Listener, front *bareLeader) error {
 	})
 	defer server.Stop()
 	pb.RegisterKVServer(server, front)
+
 	for {
 		conn, err := listener.Accept()
 		if err != nil {

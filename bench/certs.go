@@ -42,6 +42,7 @@ func newCerts(dir string) (*certs, error) {
 	if err := writeCert(filepath.Join(dir, "ca.pem"), root, root, rootKey, rootKey); err != nil {
 		return nil, err
 	}
+
 	for _, user := range []string{rootUser, plainUser} {
 		if err := writeLeaf(dir, user, root, rootKey); err != nil {
 			return nil, err
@@ -58,6 +59,7 @@ func writeLeaf(dir, user string, ca *x509.Certificate, signer *ecdsa.PrivateKey)
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		DNSNames:    []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 	}
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
@@ -65,6 +67,7 @@ func writeLeaf(dir, user string, ca *x509.Certificate, signer *ecdsa.PrivateKey)
 	if err := writeCert(filepath.Join(dir, user+".pem"), leaf, ca, key, signer); err != nil {
 		return err
 	}
+
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return err
@@ -94,10 +97,12 @@ func loadCerts(ca, cert, key string) (*certs, error) {
 	if ca == "" {
 		return nil, nil
 	}
+
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
 		return nil, err
 	}
+
 	text, err := os.ReadFile(ca)
 	if err != nil {
 		return nil, err
@@ -106,6 +111,7 @@ func loadCerts(ca, cert, key string) (*certs, error) {
 	if !pool.AppendCertsFromPEM(text) {
 		return nil, fmt.Errorf("%s holds no certificate", ca)
 	}
+
 	return &certs{ca: ca, cert: cert, key: key, tls: &tls.Config{
 		Certificates: []tls.Certificate{pair}, RootCAs: pool, ClientCAs: pool,
 		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS12,

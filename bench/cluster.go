@@ -66,6 +66,7 @@ func (b *bench) startCluster(ctx context.Context, system string, flags ...string
 	if err != nil {
 		return nil, err
 	}
+
 	if b.recommended {
 		err = b.startRecommended(ctx, k)
 	} else {
@@ -74,6 +75,7 @@ func (b *bench) startCluster(ctx context.Context, system string, flags ...string
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range k.members {
 		if err := k.awaitWrite(ctx, m); err != nil {
 			return nil, err
@@ -104,11 +106,13 @@ func (b *bench) layOut(system string, flags ...string) (*cluster, error) {
 	if b.secured(system) {
 		k.certs = b.certs
 	}
+
 	var err error
 	if k.dir, err = os.MkdirTemp(b.dir, system+"-"); err != nil {
 		return nil, err
 	}
 	b.clusters = append(b.clusters, k)
+
 	ports, err := freePorts(2 * b.members)
 	if err != nil {
 		return nil, err
@@ -204,12 +208,14 @@ func (k *cluster) arguments(m *member) []string {
 	} else {
 		args = append(args, k.certs.memberFlags()...)
 	}
+
 	if m.http != "" {
 		args = append(args, "--listen-client-http-urls", scheme+m.http)
 	}
 	if m.probes != "" {
 		args = append(args, "--listen-metrics-urls", "http://"+m.probes)
 	}
+
 	for _, flag := range k.flags {
 		args = append(args, strings.NewReplacer("{data}", m.data, "{cluster}", k.dir).Replace(flag))
 	}
@@ -233,6 +239,7 @@ func await(ctx context.Context, what string, try func(context.Context) error) er
 func awaitWithin(ctx context.Context, limit time.Duration, what string, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	last := errors.New("not tried")
 	for {
 		once, done := context.WithTimeout(ctx, 2*time.Second)
@@ -241,6 +248,7 @@ func awaitWithin(ctx context.Context, limit time.Duration, what string, try func
 		if err == nil {
 			return nil
 		}
+
 		if ctx.Err() == nil {
 			last = err // later errors only say that the time is over
 		}
@@ -311,6 +319,7 @@ func (k *cluster) stop() {
 			m.disk = nil
 		}
 	}
+
 	for _, p := range k.helpers {
 		p.stop()
 	}
@@ -326,6 +335,7 @@ func fsyncMillis(dir string) (float64, error) {
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
+
 	var took []float64
 	block := make([]byte, 4096)
 	for i := range 200 {
@@ -339,5 +349,6 @@ func fsyncMillis(dir string) (float64, error) {
 		}
 		took = append(took, millis(time.Since(began)))
 	}
+
 	return median(took), nil
 }

@@ -56,6 +56,7 @@ func runDistance(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	rtts, err := parseRoundTrips(list)
 	if err != nil {
 		return err
@@ -63,10 +64,12 @@ func runDistance(ctx context.Context, args []string) error {
 	if pace < 1 {
 		return fmt.Errorf("-pace %d: use 1 or more", pace)
 	}
+
 	loads, err := choose(o.loads, distanceLoads, func(l distanceLoad) string { return l.name })
 	if err != nil {
 		return err
 	}
+
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
 		fmt.Printf("Median latency of a request; paced: %d puts/s; failover: from SIGSTOP of the leader to the next acknowledged write.\n\n", pace)
 		printDistanceHeader(os.Stdout, b.systems)
@@ -99,6 +102,7 @@ func (b *bench) measureDistance(ctx context.Context, rtt time.Duration, loads []
 		if err != nil {
 			return err
 		}
+
 		for _, m := range k.members {
 			proxy, err := startDelayProxy(ctx, m.peer, rtt/2)
 			if err != nil {
@@ -107,6 +111,7 @@ func (b *bench) measureDistance(ctx context.Context, rtt time.Duration, loads []
 			defer proxy.close()
 			m.listen, m.peer = m.peer, proxy.address
 		}
+
 		for _, m := range k.members {
 			if err := k.start(m); err != nil {
 				return err
@@ -115,6 +120,7 @@ func (b *bench) measureDistance(ctx context.Context, rtt time.Duration, loads []
 		}
 		clusters = append(clusters, k)
 	}
+
 	for _, k := range clusters {
 		for _, m := range k.members {
 			if err := k.awaitWrite(ctx, m); err != nil {
@@ -125,6 +131,7 @@ func (b *bench) measureDistance(ctx context.Context, rtt time.Duration, loads []
 			return err
 		}
 	}
+
 	for _, load := range loads {
 		row := distanceRow{rtt: rtt, load: load.name, millis: map[string][]float64{}}
 		for round := range b.rounds {
@@ -152,6 +159,7 @@ func (b *bench) distanceOnce(ctx context.Context, k *cluster, load distanceLoad,
 		took, err := k.silentFailover(ctx, leader, followers, round)
 		return millis(took), err
 	}
+
 	spec := b.spec(k, load.op, load.clients)
 	spec.Seed = uint64(round)
 	spec.Endpoints = []string{leader.client}
@@ -163,6 +171,7 @@ func (b *bench) distanceOnce(ctx context.Context, k *cluster, load distanceLoad,
 		spec.Pace = pace
 		spec.Clients = 1 + int(float64(pace)*(4*rtt+100*time.Millisecond).Seconds())
 	}
+
 	result, err := b.drive(ctx, k, spec)
 	return result.P50, err
 }

@@ -29,9 +29,11 @@ func startDelayProxy(ctx context.Context, target string, delay time.Duration) (*
 	if err != nil {
 		return nil, fmt.Errorf("start a proxy for %s: %w", target, err)
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { listener.Close() })
 	p := &delayProxy{address: listener.Addr().String(), cancel: cancel}
+
 	p.wait.Go(func() {
 		for {
 			client, err := listener.Accept()
@@ -62,6 +64,7 @@ func joinDelayed(ctx context.Context, a, b net.Conn, delay time.Duration) {
 		data []byte
 		due  time.Time
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var copies sync.WaitGroup
@@ -82,6 +85,7 @@ func joinDelayed(ctx context.Context, a, b net.Conn, delay time.Duration) {
 				}
 			}
 		})
+
 		copies.Go(func() {
 			defer cancel()
 			for c := range transit {
@@ -92,6 +96,7 @@ func joinDelayed(ctx context.Context, a, b net.Conn, delay time.Duration) {
 			}
 		})
 	}
+
 	<-ctx.Done()
 	a.Close()
 	b.Close()

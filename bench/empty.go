@@ -33,6 +33,7 @@ func runEmptyServer(ctx context.Context, args []string) error {
 	if err := set.Parse(args); err != nil {
 		return err
 	}
+
 	c, err := loadCerts(*ca, *cert, *key)
 	if err != nil {
 		return err
@@ -41,12 +42,14 @@ func runEmptyServer(ctx context.Context, args []string) error {
 	if err != nil {
 		return fmt.Errorf("-listen %q: %w", *listen, err)
 	}
+
 	var options []grpc.ServerOption
 	if c != nil {
 		options = append(options, grpc.Creds(credentials.NewTLS(c.tls)))
 	}
 	server := grpc.NewServer(options...)
 	pb.RegisterKVServer(server, emptyServer{})
+
 	stop := context.AfterFunc(ctx, server.Stop)
 	defer stop()
 	return server.Serve(listener)

@@ -30,10 +30,12 @@ func runFailover(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
 		if err := b.startAll(ctx); err != nil {
 			return err
 		}
+
 		took := map[string][]float64{}
 		for round := range b.rounds {
 			for _, k := range b.clusters {
@@ -45,6 +47,7 @@ func runFailover(ctx context.Context, args []string) error {
 				fmt.Printf("round %2d: %-8s %5.0f ms\n", round+1, k.system, millis(t))
 			}
 		}
+
 		printFailover(b.systems, took)
 		return nil
 	})
@@ -56,16 +59,19 @@ func (k *cluster) failover(ctx context.Context, round int) (time.Duration, error
 	if err != nil {
 		return 0, err
 	}
+
 	survivors := slices.DeleteFunc(slices.Clone(k.members), func(m *member) bool { return m == leader })
 	for _, m := range survivors { // the connections exist before the clock runs
 		if err := k.awaitWrite(ctx, m); err != nil {
 			return 0, err
 		}
 	}
+
 	// Kill at a random time between two heartbeats.
 	if err := pause(ctx, time.Second+halfSecond()); err != nil {
 		return 0, err
 	}
+
 	killed := time.Now()
 	leader.proc.kill()
 	revision, err := firstWrite(ctx, survivors, round)
@@ -73,6 +79,7 @@ func (k *cluster) failover(ctx context.Context, round int) (time.Duration, error
 	if err != nil {
 		return 0, fmt.Errorf("%s after a kill of its leader: %w", k.system, err)
 	}
+
 	if err := k.start(leader); err != nil {
 		return 0, err
 	}

@@ -62,6 +62,7 @@ func dialFrom(ctx context.Context, from, to string, c *certs, more ...grpc.DialO
 	if err != nil {
 		return nil, err
 	}
+
 	greeting, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	request, err := proto.Marshal(&pb.RangeRequest{Key: []byte("bench/ready"), Serializable: true})
@@ -85,6 +86,7 @@ func runFlood(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
+
 	var conns []*grpc.ClientConn
 	for range spec.Conns {
 		conn, err := dialFrom(ctx, floodAddress, spec.Endpoint, certs, grpc.WithInitialWindowSize(1<<20), grpc.WithDefaultCallOptions(grpc.ForceCodec(raw{}), grpc.MaxCallRecvMsgSize(1<<30)))
@@ -94,6 +96,7 @@ func runFlood(ctx context.Context, _ []string) error {
 		defer conn.Close()
 		conns = append(conns, conn)
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer time.AfterFunc(spec.Duration, cancel).Stop() // with a deadline, the member would end the last requests
 	var answered, refused atomic.Int64
@@ -108,6 +111,7 @@ func runFlood(ctx context.Context, _ []string) error {
 				answered.Add(spec.watch(ctx, conns[i%len(conns)]))
 				return
 			}
+
 			method, request := spec.request(i)
 			for ctx.Err() == nil {
 				if conns[i%len(conns)].Invoke(ctx, method, request, new([]byte)) == nil {
@@ -119,6 +123,7 @@ func runFlood(ctx context.Context, _ []string) error {
 		})
 	}
 	work.Wait()
+
 	return json.NewEncoder(os.Stdout).Encode([]int64{answered.Load(), refused.Load()})
 }
 

@@ -31,6 +31,7 @@ func runForming(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	var all []formed
 	for _, system := range o.systems {
 		if system == etcdSystem {
@@ -41,6 +42,7 @@ func runForming(ctx context.Context, args []string) error {
 			all = append(all, formed{system, w})
 		}
 	}
+
 	o.mtls = true
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
 		took := make([][]float64, len(all))
@@ -54,6 +56,7 @@ func runForming(ctx context.Context, args []string) error {
 				fmt.Printf("round %2d: %s %5.0f ms\n", round+1, f, millis(t))
 			}
 		}
+
 		printForming(all, took)
 		return nil
 	})
@@ -67,6 +70,7 @@ func (b *bench) form(ctx context.Context, f formed) (time.Duration, error) {
 	}
 	defer os.RemoveAll(k.dir)
 	defer k.stop()
+
 	probes, err := freePorts(members)
 	if err != nil {
 		return 0, err
@@ -74,6 +78,7 @@ func (b *bench) form(ctx context.Context, f formed) (time.Duration, error) {
 	for i, m := range k.members {
 		m.probes = probes[i]
 	}
+
 	if f.system != etcdSystem {
 		if err := k.generateSecret(ctx); err != nil {
 			return 0, err
@@ -84,6 +89,7 @@ func (b *bench) form(ctx context.Context, f formed) (time.Duration, error) {
 			return 0, err
 		}
 	}
+
 	var last time.Time
 	for _, m := range k.members {
 		last = time.Now()
@@ -91,6 +97,7 @@ func (b *bench) form(ctx context.Context, f formed) (time.Duration, error) {
 			return 0, err
 		}
 	}
+
 	for _, m := range k.members {
 		if err := await(ctx, fmt.Sprintf("%s %s to be healthy", k.system, m.name), m.healthy); err != nil {
 			return 0, err

@@ -46,18 +46,22 @@ func runGaps(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	chosen := slices.DeleteFunc(slices.Clone(troubles), func(t trouble) bool { return only != "" && t.name != only })
 	if len(chosen) == 0 {
 		return fmt.Errorf("-trouble %q: use death, pause or disk hang", only)
 	}
+
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
 		if err := b.startAll(ctx); err != nil {
 			return err
 		}
+
 		gaps := map[string]map[string][]float64{}
 		for _, t := range chosen {
 			gaps[t.name] = map[string][]float64{}
 		}
+
 		for round := range b.rounds {
 			for _, t := range chosen {
 				for _, k := range b.clusters {
@@ -70,6 +74,7 @@ func runGaps(ctx context.Context, args []string) error {
 				}
 			}
 		}
+
 		printGaps(chosen, b.systems, gaps)
 		return nil
 	})
@@ -87,12 +92,14 @@ func (k *cluster) trouble(ctx context.Context, t trouble, prefix string) (time.D
 			return 0, err
 		}
 	}
+
 	w := newGapWriter(ctx, k.members, prefix)
 	defer w.close()
 	// Begin at a random time between two heartbeats.
 	if err := pause(ctx, time.Second+halfSecond()); err != nil {
 		return 0, err
 	}
+
 	began := time.Now()
 	if err := t.begin(k, leader); err != nil {
 		return 0, err
@@ -103,8 +110,10 @@ func (k *cluster) trouble(ctx context.Context, t trouble, prefix string) (time.D
 	if err := pause(ctx, steady); err != nil {
 		return 0, err
 	}
+
 	acks, _ := w.since(began)
 	w.close()
+
 	probe, revision, err := k.probe(ctx, leader, prefix)
 	if err != nil {
 		return 0, err
@@ -112,6 +121,7 @@ func (k *cluster) trouble(ctx context.Context, t trouble, prefix string) (time.D
 	if err := t.end(ctx, k, leader, probe, revision); err != nil {
 		return 0, err
 	}
+
 	all, _ := w.since(time.Time{})
 	return gap(began, acks), k.verifyAcknowledged(ctx, all, prefix, revision)
 }
@@ -141,12 +151,14 @@ func (k *cluster) verifyAcknowledged(ctx context.Context, acks []ack, prefix str
 		if err := k.awaitRevision(ctx, m, revision); err != nil {
 			return err
 		}
+
 		answer, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{
 			Key: []byte(prefix), RangeEnd: append([]byte(prefix[:len(prefix)-1]), prefix[len(prefix)-1]+1), Serializable: true,
 		})
 		if err != nil {
 			return fmt.Errorf("read %s from %s: %w", prefix, m.name, err)
 		}
+
 		found := map[string]int64{}
 		for _, kv := range answer.Kvs {
 			found[string(kv.Key)] = kv.ModRevision
@@ -165,6 +177,7 @@ func (k *cluster) verifyAcknowledged(ctx context.Context, acks []ack, prefix str
 func wakeUp(ctx context.Context, k *cluster, m *member, probe string, revision int64) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
+
 	const reads = 20
 	answers := make(chan error, reads)
 	for n := range reads {
@@ -178,6 +191,7 @@ func wakeUp(ctx context.Context, k *cluster, m *member, probe string, revision i
 			}
 		}
 	}
+
 	var errs []error
 	for range reads {
 		errs = append(errs, <-answers)

@@ -57,6 +57,7 @@ func (w *watchers) serverMemory(ctx context.Context) (all servedMemory, err erro
 		transport.TLSClientConfig = &tls.Config{Certificates: w.certs.tls.Certificates, RootCAs: w.certs.tls.RootCAs, MinVersion: tls.VersionTLS12}
 	}
 	defer transport.CloseIdleConnections()
+
 	for _, endpoint := range w.spec.Endpoints {
 		url := w.certs.scheme() + endpoint + "/debug/pprof/heap?gc=1&debug=1"
 		var live float64
@@ -70,6 +71,7 @@ func (w *watchers) serverMemory(ctx context.Context) (all servedMemory, err erro
 		}
 		all.live += live
 	}
+
 	if err := pause(ctx, holdSettle); err != nil {
 		return all, err
 	}

@@ -37,6 +37,7 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	}
 	defer os.RemoveAll(k.dir)
 	defer k.stop()
+
 	fill := b.spec(k, opFill, stateClients)
 	fill.Endpoints = k.endpoints()
 	fill.Keys = max(b.state<<20/stateValue, 1)
@@ -49,6 +50,7 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	if _, err := b.drive(ctx, k, fill); err != nil {
 		return r, err
 	}
+
 	leader, err := k.leader(ctx)
 	if err != nil {
 		return r, err
@@ -58,6 +60,7 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 			return r, err
 		}
 	}
+
 	w := newRateWriter(ctx, k.members, b.clients, b.value)
 	defer w.close()
 	if err := pause(ctx, b.warmup); err != nil {
@@ -66,16 +69,19 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	if r.before, err = w.rate(func() error { return pause(ctx, b.duration) }); err != nil {
 		return r, err
 	}
+
 	joiner, err := b.join(ctx, k, leader, asVoter)
 	if err != nil {
 		return r, err
 	}
+
 	watch := watchMemory(ctx, leader.proc.Pid(), joiner.proc.Pid())
 	began := time.Now()
 	bounded, cancel := context.WithTimeout(ctx, 20*time.Second+time.Duration(b.state)*3*time.Minute/1024)
 	defer cancel()
 	r.during, err = w.rate(func() error { return awaitLevel(bounded, leader, joiner) })
 	r.level = time.Since(began)
+
 	peaks := watch.close()
 	r.leader, r.joiner = peaks[0], peaks[1]
 	return r, err
@@ -93,6 +99,7 @@ func (b *bench) join(ctx context.Context, k *cluster, leader *member, learner bo
 	if err != nil {
 		return nil, err
 	}
+
 	url := k.certs.scheme() + ports[1]
 	err = await(ctx, k.system+" to add a member", func(ctx context.Context) error {
 		_, err := pb.NewClusterClient(leader.conn).MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
@@ -101,6 +108,7 @@ func (b *bench) join(ctx context.Context, k *cluster, leader *member, learner bo
 	if err != nil {
 		return nil, err
 	}
+
 	if err := k.add(ports[0], ports[1]); err != nil {
 		return nil, err
 	}

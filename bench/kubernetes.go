@@ -82,6 +82,7 @@ func runCluster(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	chosen, err := choose(o.loads, phases, func(p phase) string { return p.name })
 	if err != nil {
 		return err
@@ -91,6 +92,7 @@ func runCluster(ctx context.Context, args []string) error {
 		return err
 	}
 	recorded.printDemand(o.nodes)
+
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
 		results := clusterResults{}
 		for range b.rounds {
@@ -102,6 +104,7 @@ func runCluster(ctx context.Context, args []string) error {
 				results[system] = append(results[system], r)
 			}
 		}
+
 		if cacheReads {
 			fmt.Println("\nWith -cache-reads, the latency of a get includes its wait for the watch cache.")
 		}
@@ -116,10 +119,12 @@ func (b *bench) newKubeLoad(ctx context.Context, k *cluster, configure ...func(*
 	if err != nil {
 		return nil, err
 	}
+
 	l := &kubeLoad{bench: b, cluster: k, recorded: recorded, nodes: max(1, int(float64(b.nodes)*b.scale)), shared: map[string][]*stored{}, tally: newTally()}
 	for _, f := range configure {
 		f(l)
 	}
+
 	text := make([]byte, 1<<20)
 	for i := range text {
 		text[i] = 'a' + byte(rand.IntN(26))
@@ -128,6 +133,7 @@ func (b *bench) newKubeLoad(ctx context.Context, k *cluster, configure ...func(*
 	if err := l.fill(ctx); err != nil {
 		return nil, fmt.Errorf("create the objects: %w", err)
 	}
+
 	ctx, l.cancel = context.WithCancel(ctx)
 	for range b.servers {
 		s, err := l.startServer(ctx)
@@ -137,6 +143,7 @@ func (b *bench) newKubeLoad(ctx context.Context, k *cluster, configure ...func(*
 		}
 		l.servers = append(l.servers, s)
 	}
+
 	for cause, every := range map[string]time.Duration{
 		causeRenewal: renewEvery, causeReport: reportEvery, causePod: podLife * time.Second, causeEnd: podLife * time.Second,
 	} {
@@ -207,6 +214,7 @@ func (l *kubeLoad) happen(ctx context.Context, cause string, n int, at time.Time
 			return nil
 		}
 	}
+
 	for i, step := range l.steps(cause) {
 		// A request whose predecessor was late could not have been sent earlier.
 		if i > 0 {

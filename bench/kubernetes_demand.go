@@ -41,6 +41,7 @@ func (r recording) printDemand(nodes int) {
 	row := func(what, times string, d demand) {
 		fmt.Printf("| %-35s | %5s | %6.0f | %4.0f | %12.1f |\n", what, times, d.writes, d.gets, d.bytes/1e6)
 	}
+
 	var sum demand
 	for _, c := range []struct {
 		what, cause string
@@ -57,6 +58,7 @@ func (r recording) printDemand(nodes int) {
 		sum.gets = sum.gets + d.gets
 		sum.bytes = sum.bytes + d.bytes
 	}
+
 	row("together", "", sum)
 	fmt.Println()
 }

@@ -36,12 +36,14 @@ func (l *kubeLoad) fill(ctx context.Context) error {
 			objects["pods"] = append(objects["pods"], l.newPod())
 		}
 	}
+
 	l.leases = objects["leases"]
 	l.status = objects["minions"]
 	l.pods = make(chan *stored, 4*podsPerNode*l.nodes+mostInFlight)
 	for _, p := range objects["pods"] {
 		l.pods <- p
 	}
+
 	sizes := map[string]sizes{}
 	for _, cause := range []string{causeRenewal, causeReport, causePod} {
 		for _, row := range l.recorded.Causes[cause] {
@@ -59,6 +61,7 @@ func (l *kubeLoad) fill(ctx context.Context) error {
 			}
 		}
 	}
+
 	return l.put(ctx, objects, sizes)
 }
 
@@ -69,6 +72,7 @@ func (l *kubeLoad) put(ctx context.Context, objects map[string][]*stored, of map
 		return err
 	}
 	defer client.Close()
+
 	batches := make(chan []*stored)
 	sizeOf := func(o *stored) sizes { return of[resourceOf([]byte(o.key))] }
 	errs := make([]error, fillClients)
@@ -79,6 +83,7 @@ func (l *kubeLoad) put(ctx context.Context, objects map[string][]*stored, of map
 				if errs[i] != nil {
 					continue
 				}
+
 				var puts []clientv3.Op
 				for _, o := range batch {
 					puts = append(puts, clientv3.OpPut(o.key, l.value(max(stampLen, sizeOf(o).pick()))))
@@ -88,12 +93,14 @@ func (l *kubeLoad) put(ctx context.Context, objects map[string][]*stored, of map
 					errs[i] = err
 					continue
 				}
+
 				for _, o := range batch {
 					o.rev = resp.Header.Revision
 				}
 			}
 		})
 	}
+
 	for _, all := range objects {
 		for len(all) > 0 {
 			n := fillPuts
@@ -107,6 +114,7 @@ func (l *kubeLoad) put(ctx context.Context, objects map[string][]*stored, of map
 	}
 	close(batches)
 	wg.Wait()
+
 	for _, err := range errs {
 		if err != nil {
 			return err

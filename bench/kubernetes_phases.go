@@ -55,11 +55,13 @@ func (b *bench) clusterOnce(ctx context.Context, system string, chosen []phase, 
 	}
 	defer os.RemoveAll(k.dir)
 	defer k.stop()
+
 	l, err := b.newKubeLoad(ctx, k, configure...)
 	if err != nil {
 		return nil, err
 	}
 	defer l.close()
+
 	results := map[string]clusterResult{}
 	for i, p := range chosen {
 		if i == 0 || !slices.Equal(p.causes, chosen[i-1].causes) {
@@ -68,6 +70,7 @@ func (b *bench) clusterOnce(ctx context.Context, system string, chosen []phase, 
 				return nil, err
 			}
 		}
+
 		r, err := l.observe(ctx, p)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", p.what, err)
@@ -75,6 +78,7 @@ func (b *bench) clusterOnce(ctx context.Context, system string, chosen []phase, 
 		fmt.Printf("%s, %s: %.1f s, %.2f cores\n", system, p.what, r.to.Sub(r.from).Seconds(), r.cores)
 		results[p.name] = r
 	}
+
 	// A request that was due at the end of a phase counts too.
 	if err := pause(ctx, b.warmup); err != nil {
 		return nil, err
@@ -95,6 +99,7 @@ func (l *kubeLoad) observe(ctx context.Context, p phase) (r clusterResult, err e
 	if err != nil {
 		return r, err
 	}
+
 	pids := append(l.cluster.pids(), os.Getpid())
 	before := map[int]float64{} // a process that starts meanwhile counts from its start
 	for _, pid := range pids {
@@ -102,6 +107,7 @@ func (l *kubeLoad) observe(ctx context.Context, p phase) (r clusterResult, err e
 			return r, err
 		}
 	}
+
 	r.from = time.Now()
 	if err := p.run(l, ctx); err != nil {
 		return r, err
@@ -110,11 +116,13 @@ func (l *kubeLoad) observe(ctx context.Context, p phase) (r clusterResult, err e
 		return r, err
 	}
 	r.to = time.Now()
+
 	rate := func(pid int) float64 {
 		now, cpuErr := cpuSeconds(pid)
 		err = errors.Join(err, cpuErr)
 		return (now - before[pid]) / r.to.Sub(r.from).Seconds()
 	}
+
 	for _, m := range l.cluster.members {
 		used, memoryErr := memoryOf(m.proc.Pid())
 		err = errors.Join(err, memoryErr)

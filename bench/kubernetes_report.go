@@ -22,6 +22,7 @@ func (b *bench) printClusters(results clusterResults, chosen []phase) {
 	fmt.Printf("\n%g of the load of %d nodes, %d API servers. Due and done are per second.\n", b.scale, b.nodes, b.servers)
 	fmt.Println("\n| meanwhile                        | operation            | system   | due   | done  | p50 ms | p99 ms | longest ms | repeated |")
 	fmt.Println("|----------------------------------|----------------------|----------|-------|-------|--------|--------|------------|----------|")
+
 	for _, p := range chosen {
 		of := []string{""}
 		if p.name == "all" {
@@ -35,6 +36,7 @@ func (b *bench) printClusters(results clusterResults, chosen []phase) {
 				if p.causes == nil {
 					continue
 				}
+
 				name := kind
 				if kind == "" {
 					name = "all requests"
@@ -46,6 +48,7 @@ func (b *bench) printClusters(results clusterResults, chosen []phase) {
 			}
 		}
 	}
+
 	b.printCores(results, chosen)
 }
 
@@ -54,6 +57,7 @@ func (b *bench) printClusters(results clusterResults, chosen []phase) {
 func (b *bench) printCores(results clusterResults, chosen []phase) {
 	fmt.Println("\n| processor time of all members    | system   | ms each | cores | the leader's | for all nodes, extrapolated | MiB of a member | cores of the load itself |")
 	fmt.Println("|----------------------------------|----------|---------|-------|--------------|-----------------------------|-----------------|--------------------------|")
+
 	for _, p := range chosen {
 		for _, s := range b.systems {
 			cores := results.median(s, p.name, func(r clusterResult) float64 { return r.cores })
@@ -66,6 +70,7 @@ func (b *bench) printCores(results clusterResults, chosen []phase) {
 				rate := float64(b.nodes) * b.scale / (float64(p.every) / float64(time.Second))
 				each = fmt.Sprintf("%.2f", (cores-results.median(s, "rest", func(r clusterResult) float64 { return r.cores }))/rate*1000)
 			}
+
 			fmt.Printf("| %-32s | %-8s | %7s | %5.2f | %12.2f | %27s | %15.0f | %24.2f |\n", p.what, s, each, cores,
 				results.median(s, p.name, func(r clusterResult) float64 { return r.leader }), all,
 				results.median(s, p.name, func(r clusterResult) float64 { return r.memory }),

@@ -48,6 +48,7 @@ func (l *kubeLoad) steps(cause string) (steps []step) {
 			}
 		}
 	}
+
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	return steps
 }
@@ -60,6 +61,7 @@ func (s *apiServer) request(ctx context.Context, st step, of *stored, due time.T
 	if st.resource == "events" {
 		of = s.newEvent(of)
 	}
+
 	for {
 		once, cancel := context.WithTimeout(ctx, requestLimit)
 		err := s.attempt(once, st, of)
@@ -73,6 +75,7 @@ func (s *apiServer) request(ctx context.Context, st step, of *stored, due time.T
 		case time.Since(due) > readyTimeout:
 			return fmt.Errorf("%s of %s: %w", st.request, of.key, err)
 		}
+
 		s.tally.fail(kindOf(st), due)
 		if pause(ctx, retryAfter) != nil {
 			return nil
@@ -84,6 +87,7 @@ func (s *apiServer) attempt(ctx context.Context, st step, of *stored) error {
 	if st.request == reqGet {
 		return s.get(ctx, st.resource, of.key)
 	}
+
 	client := s.client(st.resource)
 	of.mu.Lock()
 	defer of.mu.Unlock()
@@ -92,6 +96,7 @@ func (s *apiServer) attempt(ctx context.Context, st step, of *stored) error {
 			Then(clientv3.OpDelete(of.key)).Else(clientv3.OpGet(of.key)).Commit()
 		return err
 	}
+
 	var options []clientv3.OpOption
 	if st.resource == "events" {
 		lease, err := s.eventLease(ctx)
@@ -104,6 +109,7 @@ func (s *apiServer) attempt(ctx context.Context, st step, of *stored) error {
 	if st.request == reqDelete {
 		change = clientv3.OpDelete(of.key)
 	}
+
 	for {
 		txn := client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(of.key), "=", of.rev)).Then(change)
 		if of.rev != 0 {
@@ -117,6 +123,7 @@ func (s *apiServer) attempt(ctx context.Context, st step, of *stored) error {
 			of.rev = resp.Header.Revision
 			return nil
 		}
+
 		// An earlier attempt succeeded, and its answer was lost.
 		if of.rev == 0 {
 			return s.read(ctx, client, of)

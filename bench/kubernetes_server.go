@@ -56,6 +56,7 @@ func (l *kubeLoad) startServer(ctx context.Context) (*apiServer, error) {
 		}
 		s.clients = append(s.clients, client)
 	}
+
 	for _, row := range l.recorded.Causes[causeStart] {
 		if row.Request == reqWatch {
 			s.resources = append(s.resources, row.Resources...)
@@ -63,6 +64,7 @@ func (l *kubeLoad) startServer(ctx context.Context) (*apiServer, error) {
 	}
 	slices.Sort(s.resources)
 	s.resources = slices.Compact(s.resources)
+
 	errs := make([]error, len(s.resources))
 	var filling sync.WaitGroup
 	for i, resource := range s.resources {
@@ -204,12 +206,14 @@ func (c *watchCache) follow(events clientv3.WatchChan) error {
 		if err := resp.Err(); err != nil {
 			return err
 		}
+
 		now := time.Now()
 		if resp.IsProgressNotify() {
 			if resp.Header.Revision < c.rev {
 				return fmt.Errorf("%w: progress up to revision %d came after revision %d", errWrongEvent, resp.Header.Revision, c.rev)
 			}
 			c.rev = resp.Header.Revision
+
 			c.mu.Lock()
 			if !c.asked.IsZero() {
 				c.tally.add(kindProgress, c.asked, now)
@@ -217,6 +221,7 @@ func (c *watchCache) follow(events clientv3.WatchChan) error {
 			c.asked = time.Time{}
 			c.mu.Unlock()
 		}
+
 		for _, e := range resp.Events {
 			if e.Kv.ModRevision <= c.rev {
 				return fmt.Errorf("%w: an event of revision %d came after revision %d", errWrongEvent, e.Kv.ModRevision, c.rev)
@@ -225,12 +230,14 @@ func (c *watchCache) follow(events clientv3.WatchChan) error {
 			if e.Type == clientv3.EventTypeDelete {
 				continue
 			}
+
 			put, err := stampOf(e.Kv.Value)
 			if err != nil {
 				return fmt.Errorf("%w: %w", errWrongEvent, err)
 			}
 			c.tally.add(kindWatch, put, now)
 		}
+
 		c.advance()
 	}
 	return errors.New("ended by the server")

@@ -74,6 +74,7 @@ type figures struct {
 func (t *tally) between(from, to time.Time, kind string) (f figures) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	within := func(at time.Time) bool { return !at.Before(from) && at.Before(to) }
 	var took []time.Duration
 	for k, all := range t.all {
@@ -97,6 +98,7 @@ func (t *tally) between(from, to time.Time, kind string) (f figures) {
 	if len(took) == 0 {
 		return f
 	}
+
 	slices.Sort(took)
 	seconds := to.Sub(from).Seconds()
 	f.offered = float64(len(took)) / seconds

@@ -56,6 +56,7 @@ func largeOptions(args []string) (options, error) {
 		set.BoolVar(&o.compress, "compress", false, "conclave gets --compress-values")
 		set.BoolVar(&o.cold, "cold", false, "each step begins with the members at rest, and their files out of the page cache as far as they are not mapped")
 	}}, args)
+
 	switch {
 	case err != nil:
 	case o.quota < 0:
@@ -74,11 +75,13 @@ func runLarge(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	chosen, err := choose(o.loads, largeSteps, func(s largeStep) string { return s.name })
 	if err != nil {
 		return err
 	}
 	steps := append([]largeStep{fillStep}, chosen...)
+
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
 		results := largeResults{}
 		defer results.print(b.systems, steps) // a system that fails has come this far
@@ -101,6 +104,7 @@ func (b *bench) largeOnce(ctx context.Context, system string, steps []largeStep,
 		return err
 	}
 	defer func() { err = errors.Join(err, k.discard()) }()
+
 	for _, s := range steps {
 		if err := errors.Join(b.awaitRest(ctx, k), b.cool(k)); err != nil {
 			return err
@@ -109,6 +113,7 @@ func (b *bench) largeOnce(ctx context.Context, system string, steps []largeStep,
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
+
 		fmt.Printf("%s %s, %s:", time.Now().Format(time.TimeOnly), system, s.name)
 		for i, m := range s.measures {
 			results.add(s, m, system, values[i])

@@ -49,10 +49,12 @@ func (o options) listRequests() (pages []*pb.RangeRequest) {
 func (b *bench) fillNamespaces(ctx context.Context, k *cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, fillLimit)
 	defer cancel()
+
 	value := make([]byte, b.value)
 	for i := range value {
 		value[i] = 'a' + byte(rand.IntN(26))
 	}
+
 	var filled atomic.Int64
 	var clients sync.WaitGroup
 	errs := make([]error, stateClients)
@@ -68,6 +70,7 @@ func (b *bench) fillNamespaces(ctx context.Context, k *cluster) error {
 			}
 		})
 	}
+
 	clients.Wait()
 	return cmp.Or(errs...)
 }

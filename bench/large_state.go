@@ -83,6 +83,7 @@ func (b *bench) compareRates(ctx context.Context, full *cluster) (_ []float64, e
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, small.discard()) }()
+
 	rates := map[*cluster][]float64{}
 	for range looks {
 		for _, k := range []*cluster{small, full} {
@@ -92,6 +93,7 @@ func (b *bench) compareRates(ctx context.Context, full *cluster) (_ []float64, e
 			if k == small {
 				put.Keys = fewKeys
 			}
+
 			result, err := b.drive(ctx, k, put)
 			if err != nil {
 				return nil, err
@@ -99,6 +101,7 @@ func (b *bench) compareRates(ctx context.Context, full *cluster) (_ []float64, e
 			rates[k] = append(rates[k], result.Rate)
 		}
 	}
+
 	return []float64{median(rates[full]), pairedRatio(rates[full], rates[small])}, nil
 }
 
@@ -124,12 +127,14 @@ func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error)
 	if err := b.cool(k); err != nil { // now nothing is mapped
 		return nil, err
 	}
+
 	began := time.Now()
 	for _, m := range k.members {
 		if err := k.start(m); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, m := range k.members {
 		err := awaitWithin(ctx, startLimit, fmt.Sprintf("%s %s to answer a get", k.system, m.name), func(ctx context.Context) error {
 			m.conn.ResetConnectBackoff() // gRPC's pauses are not part of a start
@@ -140,6 +145,7 @@ func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error)
 			return nil, err
 		}
 	}
+
 	took := time.Since(began).Seconds()
 	private, err := b.privateMemory(ctx, k)
 	return []float64{took, private}, err

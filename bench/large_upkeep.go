@@ -30,6 +30,7 @@ func (b *bench) besidePuts(ctx context.Context, k *cluster, work func() error) (
 	puts := newTally()
 	began := time.Now()
 	value := make([]byte, smallValue)
+
 	var ended time.Time
 	done := make(chan struct{}) // ended is set
 	errs := make([]error, pacedClients)
@@ -53,6 +54,7 @@ func (b *bench) besidePuts(ctx context.Context, k *cluster, work func() error) (
 			}
 		})
 	}
+
 	err := work()
 	ended = time.Now()
 	close(done)
@@ -97,6 +99,7 @@ func (b *bench) installLarge(ctx context.Context, k *cluster) ([]float64, error)
 	if err != nil {
 		return nil, err
 	}
+
 	joiner, err := b.join(ctx, k, leader, asLearner)
 	if err != nil {
 		return nil, err
@@ -104,14 +107,17 @@ func (b *bench) installLarge(ctx context.Context, k *cluster) ([]float64, error)
 	k.members = slices.Delete(k.members, len(k.members)-1, len(k.members)) // it takes no puts
 	defer joiner.conn.Close()
 	defer joiner.proc.stop()
+
 	values, err := b.besidePuts(ctx, k, func() error { return awaitLevel(ctx, leader, joiner) })
 	if err != nil {
 		return nil, err
 	}
+
 	status, err := joiner.status(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	joiner.proc.stop()
 	_, err = pb.NewClusterClient(leader.conn).MemberRemove(ctx, &pb.MemberRemoveRequest{ID: status.Header.MemberId})
 	err = errors.Join(err, os.RemoveAll(joiner.data))

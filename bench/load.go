@@ -94,6 +94,7 @@ func runLoad(ctx context.Context, _ []string) error {
 	if err := json.NewDecoder(os.Stdin).Decode(&spec); err != nil {
 		return fmt.Errorf("read the load from standard input: %w", err)
 	}
+
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	l := &load{spec: spec, fail: fail}
@@ -105,6 +106,7 @@ func runLoad(ctx context.Context, _ []string) error {
 		return err
 	}
 	defer closeAll(l.clients)
+
 	result, err := l.watched(ctx)
 	if err != nil {
 		return orCause(ctx, err)
@@ -123,6 +125,7 @@ func (l *load) connect(ctx context.Context, endpoints []string, n int) (clients 
 		if l.certs != nil {
 			config.TLS = l.certs.tls
 		}
+
 		client, err := clientv3.New(config)
 		if err != nil {
 			closeAll(clients)
@@ -130,6 +133,7 @@ func (l *load) connect(ctx context.Context, endpoints []string, n int) (clients 
 		}
 		clients = append(clients, client)
 	}
+
 	if err := greet(ctx, clients); err != nil {
 		closeAll(clients)
 		return nil, err
@@ -212,6 +216,7 @@ func (l *load) takeCPU(ctx context.Context, result *loadResult) {
 			return 0, 0
 		case <-time.After(time.Until(at)):
 		}
+
 		server, err := cpuOfAll(l.spec.Pids)
 		if err != nil {
 			l.fail(err)
@@ -222,6 +227,7 @@ func (l *load) takeCPU(ctx context.Context, result *loadResult) {
 		}
 		return server, client
 	}
+
 	server, client := sample(l.began)
 	l.measuring.Store(true)
 	serverEnd, clientEnd := sample(l.end)

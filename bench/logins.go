@@ -44,17 +44,20 @@ func putsDuringTokenFlood(ctx context.Context, b *bench, k *cluster, _ uint64) (
 	if err != nil {
 		return nil, err
 	}
+
 	answers := make([][]int64, len(k.members))
 	errs := make([]error, len(k.members))
 	var flooding sync.WaitGroup
 	for i, m := range k.members {
 		flooding.Go(func() { answers[i], errs[i] = b.flood(ctx, k, m, tokenFlood) })
 	}
+
 	values, err := b.timePuts(ctx, k, leader)
 	flooding.Wait()
 	if err := errors.Join(err, errors.Join(errs...)); err != nil {
 		return nil, err
 	}
+
 	var refused int64
 	for i, m := range k.members {
 		if answers[i][0] == 0 {
@@ -73,10 +76,12 @@ func (b *bench) timePuts(ctx context.Context, k *cluster, at *member) ([]float64
 	if err := pause(ctx, b.warmup); err != nil {
 		return nil, err
 	}
+
 	before, err := cpuOfAll(k.pids())
 	if err != nil {
 		return nil, err
 	}
+
 	var took []time.Duration
 	began := time.Now()
 	for sent := began; sent.Sub(began) < b.duration; sent = time.Now() {
@@ -86,6 +91,7 @@ func (b *bench) timePuts(ctx context.Context, k *cluster, at *member) ([]float64
 		took = append(took, time.Since(sent))
 		time.Sleep(putPause)
 	}
+
 	after, err := cpuOfAll(k.pids())
 	slices.Sort(took)
 	return []float64{millis(percentile(took, 0.5)), millis(percentile(took, 0.99)), (after - before) / time.Since(began).Seconds()}, err

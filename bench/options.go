@@ -93,12 +93,14 @@ func parseOptions(name string, d defaults, args []string) (options, error) {
 	if d.more != nil {
 		d.more(set, &o)
 	}
+
 	if err := set.Parse(args); err != nil {
 		return o, err
 	}
 	if set.NArg() > 0 {
 		return o, fmt.Errorf("unexpected argument %q: %s takes flags only", set.Arg(0), name)
 	}
+
 	o.systems = strings.Split(systems, ",")
 	known := strings.Split(d.systems, ",")
 	if o.earlier != "" {
@@ -124,6 +126,7 @@ func (o options) validate(known []string) error {
 			return fmt.Errorf("-systems %q: name each of %s at most once", strings.Join(o.systems, ","), strings.Join(known, ", "))
 		}
 	}
+
 	for name, n := range map[string]int{"rounds": o.rounds, "conns": o.conns, "keys": o.keys, "value": o.value, "state": o.state, "clients": o.clients, "members": o.members, "versions": o.versions, "nodes": o.nodes, "apiservers": o.servers} {
 		if n < 1 {
 			return fmt.Errorf("-%s %d: use 1 or more", name, n)
@@ -135,6 +138,7 @@ func (o options) validate(known []string) error {
 	if o.scale <= 0 || o.scale > 1 {
 		return fmt.Errorf("-scale %g: use more than 0 and at most 1", o.scale)
 	}
+
 	if o.mtlsOnly != "" && (o.mtls || !slices.Contains(o.systems, o.mtlsOnly)) {
 		return fmt.Errorf("-mtls-only %q: name one of -systems, without -mtls", o.mtlsOnly)
 	}
@@ -144,6 +148,7 @@ func (o options) validate(known []string) error {
 	if o.fsyncDelay < 0 {
 		return fmt.Errorf("-fsync-delay %s: use 0 or more", o.fsyncDelay)
 	}
+
 	if o.needsDisks() {
 		if err := faultdisk.Available(); err != nil {
 			return fmt.Errorf("members need disks of their own here: %w", err)

@@ -97,6 +97,7 @@ func (r *reader) collect(events clientv3.WatchChan, rev int64) (answers []time.D
 		if err := resp.Err(); err != nil {
 			return answers, err
 		}
+
 		measuring := r.measuring.Load()
 		if resp.IsProgressNotify() {
 			if resp.Header.Revision < rev {
@@ -108,6 +109,7 @@ func (r *reader) collect(events clientv3.WatchChan, rev int64) (answers []time.D
 			}
 			continue
 		}
+
 		for _, e := range resp.Events {
 			if e.Kv.ModRevision <= rev {
 				return answers, fmt.Errorf("an event of revision %d came after revision %d", e.Kv.ModRevision, rev)
@@ -159,6 +161,7 @@ func (w *watchers) stall(ctx context.Context, n int) error {
 		<-ctx.Done()
 		conn.Close()
 	})
+
 	stream, err := pb.NewWatchClient(conn).Watch(ctx)
 	if err != nil {
 		return err
@@ -169,6 +172,7 @@ func (w *watchers) stall(ctx context.Context, n int) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = stream.Recv()
 	return err
 }

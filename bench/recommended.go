@@ -27,12 +27,14 @@ func (b *bench) startRecommended(ctx context.Context, k *cluster) error {
 	if err != nil {
 		return err
 	}
+
 	if k.root, err = certsOf(k.dir, rootUser); err != nil {
 		return err
 	}
 	if k.certs, err = certsOf(k.dir, plainUser); err != nil {
 		return err
 	}
+
 	for _, m := range k.members {
 		m.conn.Close() // it was prepared before the cluster had certificates
 		if err := k.dial(m); err != nil {
@@ -63,6 +65,7 @@ func (b *bench) startWithBuiltInCA(ctx context.Context, k *cluster) error {
 	if err := k.generateSecret(ctx); err != nil {
 		return err
 	}
+
 	flags := []string{"--host-key-file", "{data}.key", "--autopilot", "--cluster-size", strconv.Itoa(len(k.members))}
 	if !b.noBackupOrAudit {
 		backup, err := k.prepareBackup(ctx)
@@ -72,9 +75,11 @@ func (b *bench) startWithBuiltInCA(ctx context.Context, k *cluster) error {
 		flags = slices.Concat(flags, backup, []string{"--audit-log", "{data}.audit"})
 	}
 	k.flags = append(flags, k.flags...)
+
 	if err := b.startMembers(k); err != nil {
 		return err
 	}
+
 	data := k.members[0].data
 	for _, user := range []string{rootUser, plainUser} {
 		// The command gets the outer context, because it can take longer than await allows one attempt.

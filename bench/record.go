@@ -24,11 +24,13 @@ func runRecord(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
 		k, err := b.startCluster(ctx, conclaveSystem)
 		if err != nil {
 			return err
 		}
+
 		r, err := newRecorder(k.members[0], b.fail)
 		if err != nil {
 			return err
@@ -38,10 +40,12 @@ func runRecord(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
+
 		result, err := p.record(ctx, r)
 		if err != nil {
 			return err
 		}
+
 		if err := os.WriteFile(filepath.Join(filepath.Dir(o.out), "pod.bin"), p.stored, 0o644); err != nil {
 			return err
 		}
@@ -72,11 +76,13 @@ func newPlane(b *bench, k *cluster, etcd string) (*plane, error) {
 	if err := os.Mkdir(p.home, 0o700); err != nil {
 		return nil, err
 	}
+
 	keys := exec.Command("sh", "-c", "openssl genrsa -out sa.key 2048 && openssl rsa -in sa.key -pubout -out sa.pub")
 	keys.Dir = p.home
 	if out, err := keys.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("generate the service account key: %w: %s", err, out)
 	}
+
 	p.api = newAPIClient(p.address)
 	config := fmt.Sprintf(`apiVersion: v1
 kind: Config
@@ -143,26 +149,31 @@ func (p *plane) record(ctx context.Context, r *recorder) (result recording, err 
 		seen, _ := r.take()
 		result.Causes[cause] = summarize(seen, n, resources...)
 	}
+
 	for _, start := range []func(context.Context) error{p.serve, p.serveRest, p.addNodes} {
 		if err := start(ctx); err != nil {
 			return result, err
 		}
 	}
+
 	nodes := p.keepNodes(ctx)
 	defer nodes.close()
 	if err := pause(ctx, 2*compactEvery); err != nil { // what the programs do at their start is not recorded
 		return result, err
 	}
+
 	r.take()
 	before := nodes.renewed.Load()
 	if err := pause(ctx, 2*compactEvery); err != nil {
 		return result, err
 	}
+
 	seen, _ := r.take()
 	result.Causes[causeRenewal] = summarize(seen, int(nodes.renewed.Load()-before), "leases")
 	delete(seen, shapeKey{request: reqProgress})
 	delete(seen, shapeKey{request: reqStatus})
 	result.Causes[causeCompaction] = summarize(seen, 2, "compact_rev_key", "")
+
 	for _, part := range []struct {
 		cause     string
 		n         int
@@ -196,6 +207,7 @@ func (p *plane) recordStart(ctx context.Context, r *recorder, result *recording)
 	if err := pause(ctx, settle); err != nil {
 		return err
 	}
+
 	seen, connections := r.take()
 	result.Connections = connections
 	for key := range seen { // the other programs keep running
@@ -204,6 +216,7 @@ func (p *plane) recordStart(ctx context.Context, r *recorder, result *recording)
 		}
 	}
 	result.Causes[causeStart] = summarize(seen, 1)
+
 	var version struct{ GitVersion string }
 	err := p.api.do(ctx, "GET", "/version", "", &version)
 	result.Version = version.GitVersion

@@ -55,6 +55,7 @@ func (c *apiClient) do(ctx context.Context, method, path, body string, out any) 
 	if method == http.MethodPatch {
 		req.Header.Set("Content-Type", strategicPatch)
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return err
@@ -64,6 +65,7 @@ func (c *apiClient) do(ctx context.Context, method, path, body string, out any) 
 	if err != nil {
 		return err
 	}
+
 	if resp.StatusCode >= 300 {
 		return fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, text[:min(len(text), 500)])
 	}

@@ -86,9 +86,11 @@ func nodeStatus(i int, at time.Time) string {
 	} {
 		conditions = append(conditions, fmt.Sprintf(`{"type":%q,"status":%q,"reason":%q,"message":%q,"lastHeartbeatTime":%q,"lastTransitionTime":%q}`, c[0], c[1], c[2], c[3], now, "2026-01-01T00:00:00Z"))
 	}
+
 	for n := range 50 {
 		images = append(images, fmt.Sprintf(`{"names":["registry.example.com/team-%d/service-%02d@sha256:%064x","registry.example.com/team-%[1]d/service-%02[2]d:v1.%[2]d.0"],"sizeBytes":%d}`, n%7, n, n*i, 50_000_000+n))
 	}
+
 	resources := `{"cpu":"16","memory":"65843596Ki","pods":"110","ephemeral-storage":"203056560Ki","hugepages-1Gi":"0","hugepages-2Mi":"0"}`
 	return fmt.Sprintf(`{"status":{"capacity":%s,"allocatable":%[1]s,"conditions":[%s],"images":[%s],
 	"addresses":[{"type":"InternalIP","address":"10.%d.%d.%d"},{"type":"Hostname","address":%q}],"daemonEndpoints":{"kubeletEndpoint":{"Port":10250}},

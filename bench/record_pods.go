@@ -76,11 +76,13 @@ func (p *plane) kubelet(ctx context.Context, n int, due func(pod) bool, handle f
 	seen := map[string]bool{}
 	var work sync.WaitGroup
 	defer work.Wait()
+
 	for len(seen) < n {
 		var list struct{ Items []pod }
 		if err := p.api.do(ctx, "GET", podsPath+"?resourceVersion=0", "", &list); err != nil {
 			return err
 		}
+
 		for _, o := range list.Items {
 			if seen[o.Metadata.UID] || !due(o) {
 				continue
@@ -92,6 +94,7 @@ func (p *plane) kubelet(ctx context.Context, n int, due func(pod) bool, handle f
 				}
 			})
 		}
+
 		if err := pause(ctx, 200*time.Millisecond); err != nil {
 			return context.Cause(ctx)
 		}
@@ -108,6 +111,7 @@ func (p *plane) startPod(ctx context.Context, o pod) error {
 		fmt.Sprintf(`{"spec":{"expirationSeconds":3607,"boundObjectRef":{"kind":"Pod","apiVersion":"v1","name":%q,"uid":%q}}}`, o.Metadata.Name, o.Metadata.UID), nil); err != nil {
 		return err
 	}
+
 	for _, name := range []string{"server", "proxy"} {
 		for _, e := range [][2]string{
 			{"Pulled", fmt.Sprintf("Container image %q already present on machine", "registry.example.com/team/"+name+":v1.2.3")},
@@ -118,6 +122,7 @@ func (p *plane) startPod(ctx context.Context, o pod) error {
 			}
 		}
 	}
+
 	if err := p.patchPod(ctx, o, "Running", "", "False"); err != nil {
 		return err
 	}
@@ -142,6 +147,7 @@ func (p *plane) patchPod(ctx context.Context, o pod, phase, reason, ready string
 	if err := p.api.do(ctx, "GET", podsPath+"/"+o.Metadata.Name, "", nil); err != nil {
 		return err
 	}
+
 	now := time.Now().UTC().Format(time.RFC3339)
 	var conditions, containers []string
 	for _, c := range []string{"PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled"} {
@@ -151,6 +157,7 @@ func (p *plane) patchPod(ctx context.Context, o pod, phase, reason, ready string
 		}
 		conditions = append(conditions, fmt.Sprintf(`{"type":%q,"status":%q,"lastProbeTime":null,"lastTransitionTime":%q,"observedGeneration":1}`, c, status, now))
 	}
+
 	for _, name := range []string{"server", "proxy"} {
 		state := fmt.Sprintf(`"state":{"running":{"startedAt":%q}},"containerID":"containerd://%064x","imageID":"registry.example.com/team/%[3]s@sha256:%064[2]x"`, now, len(o.Metadata.Name), name)
 		if reason != "" {
@@ -158,6 +165,7 @@ func (p *plane) patchPod(ctx context.Context, o pod, phase, reason, ready string
 		}
 		containers = append(containers, fmt.Sprintf(`{"name":%q,"image":"registry.example.com/team/%[1]s:v1.2.3","ready":%t,"started":%[2]t,"restartCount":0,"lastState":{},%s}`, name, ready == "True", state))
 	}
+
 	address := ""
 	if phase == "Running" {
 		address = `"podIP":"10.0.0.1","podIPs":[{"ip":"10.0.0.1"}],`

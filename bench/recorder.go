@@ -74,11 +74,13 @@ func (r *recorder) relay(_ any, caller grpc.ServerStream) error {
 	if md, ok := metadata.FromIncomingContext(ctx); ok {
 		ctx = metadata.NewOutgoingContext(ctx, md)
 	}
+
 	store, err := r.store.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method,
 		grpc.ForceCodec(rawCodec{}), grpc.MaxCallRecvMsgSize(1<<30))
 	if err != nil {
 		return err
 	}
+
 	go func() { // ends with ctx
 		for {
 			var m rawMessage
@@ -94,6 +96,7 @@ func (r *recorder) relay(_ any, caller grpc.ServerStream) error {
 			}
 		}
 	}()
+
 	for {
 		var m rawMessage
 		if err := store.RecvMsg(&m); errors.Is(err, io.EOF) {

@@ -24,6 +24,7 @@ const registry = "/registry/"
 func shapeOf(method string, m rawMessage) (shapeKey, int, error) {
 	var err error
 	read := func(into proto.Message) { err = proto.Unmarshal(m, into) }
+
 	key := shapeKey{}
 	size := 0
 	switch path.Base(method) {
@@ -46,6 +47,7 @@ func shapeOf(method string, m rawMessage) (shapeKey, int, error) {
 	case "Status":
 		key.request = reqStatus
 	}
+
 	if err == nil && key.request == "" {
 		err = fmt.Errorf("the API server sent a %s of an unknown kind; add it to recorder_shapes.go", method)
 	}
@@ -57,6 +59,7 @@ func txnShape(req *pb.TxnRequest) (key shapeKey, size int) {
 	if len(req.Compare) != 1 || len(req.Success) != 1 || req.Compare[0].Result != pb.Compare_EQUAL {
 		return key, 0
 	}
+
 	compare := req.Compare[0]
 	put := req.Success[0].GetRequestPut()
 	key.resource = resourceOf(compare.Key)
@@ -72,6 +75,7 @@ func txnShape(req *pb.TxnRequest) (key shapeKey, size int) {
 	case req.Success[0].GetRequestDeleteRange() != nil && gets:
 		key.request = reqDelete
 	}
+
 	if put.GetLease() != 0 && key.request != "" {
 		key.request += " leased"
 	}
@@ -125,6 +129,7 @@ func summarize(seen map[shapeKey][]int, n int, resources ...string) (rows []reco
 		if times < rare || (len(resources) > 0 && !slices.Contains(resources, key.resource)) {
 			continue
 		}
+
 		row := recorded{Request: key.request, Resources: []string{key.resource}, Times: times, Bytes: sizesOf(all)}
 		same := slices.IndexFunc(rows, func(r recorded) bool {
 			return r.Request == row.Request && r.Times == times && r.Bytes == nil && row.Bytes == nil
@@ -135,6 +140,7 @@ func summarize(seen map[shapeKey][]int, n int, resources ...string) (rows []reco
 			rows[same].Resources = append(rows[same].Resources, key.resource)
 		}
 	}
+
 	for _, r := range rows {
 		slices.Sort(r.Resources)
 	}

@@ -13,6 +13,7 @@ func (b *bench) printMachine() error {
 	if err != nil {
 		return fmt.Errorf("measure fsync in -dir: %w", err)
 	}
+
 	transport := "plaintext"
 	switch {
 	case b.recommended:
@@ -23,6 +24,7 @@ func (b *bench) printMachine() error {
 		transport = "mutual TLS for " + b.mtlsOnly + " only"
 	}
 	fmt.Printf("%d CPUs, %s/%s, %s; fsync of 4 KiB %.2f ms (median)\n", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), fsync)
+
 	disks := "on the real disk"
 	switch {
 	case b.fsyncDelay > 0:
@@ -60,9 +62,11 @@ func printRows(s shape, systems []string, results map[string][]loadResult) {
 			beside = append(beside, fmt.Sprintf("%s %.0f", system, median(writes)))
 		}
 	}
+
 	if len(beside) > 0 {
 		fmt.Printf("\nBeside %s, puts/s: %s\n\n", s.name, strings.Join(beside, ", "))
 	}
+
 	if etcd := results[etcdSystem]; s.pace > 0 && len(etcd) > 0 {
 		fmt.Printf("\nServer CPU ÷ etcd, %s:", s.name)
 		for _, system := range systems {
@@ -72,6 +76,7 @@ func printRows(s shape, systems []string, results map[string][]loadResult) {
 		}
 		fmt.Print("\n\n")
 	}
+
 	if ours, theirs := results[conclaveSystem], results[earlierSystem]; len(ours) > 0 && len(theirs) > 0 {
 		fmt.Printf("\nAgainst earlier, %s: rate %.3f, server CPU per request %.3f\n\n", s.name,
 			pairedRatio(column(ours, rateOf), column(theirs, rateOf)), pairedRatio(column(ours, cpuOf), column(theirs, cpuOf)))

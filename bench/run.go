@@ -155,6 +155,7 @@ func (b *bench) prepare(ctx context.Context) (err error) {
 	if b.self, err = os.Executable(); err != nil {
 		return err
 	}
+
 	if b.mtls || b.mtlsOnly != "" {
 		if b.certs, err = newCerts(b.dir); err != nil {
 			return fmt.Errorf("make certificates: %w", err)
@@ -165,6 +166,7 @@ func (b *bench) prepare(ctx context.Context) (err error) {
 			return fmt.Errorf("%w (run this from the top of the repository)", err)
 		}
 	}
+
 	b.binaries = map[string]string{etcdSystem: b.etcd, conclaveSystem: b.conclave, earlierSystem: b.earlier, emptySystem: b.self, bareSystem: b.self}
 	if slices.Contains(b.systems, conclaveSystem) && b.conclave == "" {
 		if b.binaries[conclaveSystem], err = testproc.FindBinary(); err != nil {
@@ -216,6 +218,7 @@ func (b *bench) measure(ctx context.Context, chosen []shape) error {
 				if !s.appliesTo(k.system) {
 					continue
 				}
+
 				result, err := b.once(ctx, k, s, uint64(round))
 				if err != nil {
 					return err
@@ -223,6 +226,7 @@ func (b *bench) measure(ctx context.Context, chosen []shape) error {
 				results[k.system] = append(results[k.system], result)
 			}
 		}
+
 		printRows(s, b.systems, results)
 	}
 	return nil
@@ -254,6 +258,7 @@ func (b *bench) drive(ctx context.Context, k *cluster, spec loadSpec) (loadResul
 	if err != nil {
 		return result, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, spec.Warmup+spec.Duration+2*time.Minute)
 	defer cancel()
 	var out, complaint bytes.Buffer
@@ -265,6 +270,7 @@ func (b *bench) drive(ctx context.Context, k *cluster, spec loadSpec) (loadResul
 	if err := cmd.Run(); err != nil {
 		return result, fmt.Errorf("load %s on %s: %w: %s", spec.Op, k.system, err, strings.TrimSpace(complaint.String()))
 	}
+
 	if err := json.Unmarshal(out.Bytes(), &result); err != nil {
 		return result, fmt.Errorf("load %s on %s: read its result: %w", spec.Op, k.system, err)
 	}

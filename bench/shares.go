@@ -77,6 +77,7 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 	if err != nil {
 		return nil, err
 	}
+
 	type outcome struct {
 		answers []int64
 		err     error
@@ -86,6 +87,7 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 		answers, err := b.flood(ctx, k, leader, f)
 		ended <- outcome{answers, err}
 	}()
+
 	if err := pause(ctx, b.warmup); err != nil {
 		return nil, err
 	}
@@ -94,6 +96,7 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 	if err := errors.Join(err, got.err, leader.dropHistory(ctx)); err != nil {
 		return nil, err
 	}
+
 	seconds := (b.warmup + b.duration + politeTimeout).Seconds()
 	return []float64{
 		float64(len(beside)) / float64(len(alone)), millis(percentile(beside, 0.5)), millis(percentile(beside, 0.99)), millis(percentile(alone, 0.99)),
@@ -128,11 +131,13 @@ func (b *bench) flood(ctx context.Context, k *cluster, at *member, f flood) (ans
 	if err != nil {
 		return nil, err
 	}
+
 	var out, complaint bytes.Buffer
 	niceness := "10"
 	if f.kind == floodTokens { // a handshake costs both sides alike, so a flood that yields could not saturate the members
 		niceness = "0"
 	}
+
 	cmd := exec.CommandContext(ctx, "nice", "-n", niceness, b.self, "flood")
 	cmd.Stdin = bytes.NewReader(input)
 	cmd.Stdout = &out
@@ -161,6 +166,7 @@ func (f flood) polite(ctx context.Context, k *cluster, at *member, duration time
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+
 	var mu sync.Mutex
 	var took []time.Duration
 	var work sync.WaitGroup
@@ -182,6 +188,7 @@ func (f flood) polite(ctx context.Context, k *cluster, at *member, duration time
 		}
 	}
 	work.Wait()
+
 	if len(took) == 0 {
 		return []time.Duration{politeTimeout}, ctx.Err()
 	}

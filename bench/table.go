@@ -65,6 +65,7 @@ func (r rowResult) markdown() string {
 	for _, line := range r.lines {
 		ours := r.values(line, conclaveSystem)
 		ratios := ratiosOf(ours, r.values(line, etcdSystem))
+
 		cells := []string{"`" + r.name + "`: " + line.what}
 		for _, system := range withBare {
 			values := r.values(line, system)
@@ -77,6 +78,7 @@ func (r rowResult) markdown() string {
 				cells = append(cells, formatValue(median(values), line.digits))
 			}
 		}
+
 		result := line.target.result(ours, ratios)
 		if r.failed {
 			result = "failed to run"

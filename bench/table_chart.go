@@ -49,12 +49,14 @@ func (t table) groups(chart string) (groups []chartGroup) {
 				if len(values) == 0 {
 					continue
 				}
+
 				label := formatValue(median(values), line.digits)
 				if ratios := ratiosOf(values, row.values(line, etcdSystem)); system != etcdSystem && len(ratios) > 0 {
 					label += fmt.Sprintf(" (%.2f × etcd)", median(ratios))
 				}
 				group.bars = append(group.bars, chartBar{system, median(values), label})
 			}
+
 			if line.chart == chart && len(group.bars) > 0 {
 				groups = append(groups, group)
 			}
@@ -69,15 +71,18 @@ func drawChart(title string, groups []chartGroup) string {
 	text := func(class string, x, y int, content string) {
 		fmt.Fprintf(&body, "<text class=%q x=\"%d\" y=\"%d\">%s</text>\n", class, x, y, html.EscapeString(content))
 	}
+
 	y := chartMargin + barHeight
 	text("title", chartMargin, y, title)
 	for _, group := range groups {
 		y += groupGap
 		text("group", chartMargin, y, group.title)
+
 		var longest float64
 		for _, b := range group.bars {
 			longest = max(longest, b.value)
 		}
+
 		for _, b := range group.bars {
 			y += barStep
 			name := b.system
@@ -88,11 +93,13 @@ func drawChart(title string, groups []chartGroup) string {
 			if longest > 0 {
 				width = int(b.value / longest * barLongest)
 			}
+
 			text("name", chartMargin, y, name)
 			fmt.Fprintf(&body, "<rect class=%q x=\"%d\" y=\"%d\" width=\"%d\" height=\"%d\" rx=\"2\"/>\n", b.system, barLeft, y-barHeight+3, width, barHeight)
 			text("value", barLeft+width+6, y, b.label)
 		}
 	}
+
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img">
 <title>%[3]s</title>
 %[4]s<rect class="page" width="100%%" height="100%%" rx="6"/>

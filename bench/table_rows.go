@@ -174,6 +174,7 @@ func clusterLimit(ctx context.Context, b *bench, system string) ([]float64, erro
 	if err != nil {
 		return nil, err
 	}
+
 	var r clusterResult
 	err = b.isolated(ctx, b.dir, func(ctx context.Context, b *bench) (err error) {
 		r, _, err = b.clusterWithoutFaults(ctx, system)
@@ -183,6 +184,7 @@ func clusterLimit(ctx context.Context, b *bench, system string) ([]float64, erro
 		fmt.Printf("%s did not sustain the load: %v\n", system, err)
 		return []float64{math.Inf(1), 0}, nil
 	}
+
 	// Late requests delay their successors, so the rate that was due would hide an overload.
 	var wanted float64
 	for cause, every := range map[string]time.Duration{

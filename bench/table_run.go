@@ -33,6 +33,7 @@ func runReport(ctx context.Context, args []string) error {
 	if o.mtls || o.mtlsOnly != "" || o.earlier != "" {
 		return errors.New("report does not take -mtls, -mtls-only or -earlier; use go run ./bench run")
 	}
+
 	rows := reportRows
 	if o.recommended {
 		rows = recommendedRows
@@ -41,12 +42,14 @@ func runReport(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if out == "" {
 		return errors.New("-out is required: set it to the directory for the results")
 	}
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return fmt.Errorf("-out %q: %w", out, err)
 	}
+
 	return withBench(ctx, o, func(ctx context.Context, b *bench) error { return b.report(ctx, rows, out) })
 }
 
@@ -60,6 +63,7 @@ func (b *bench) report(ctx context.Context, rows []reportRow, out string) (err e
 		return fmt.Errorf("generate certificates: %w", err)
 	}
 	b.killAtStop = true
+
 	var failures []error
 	for _, row := range rows {
 		began := time.Now()
@@ -76,6 +80,7 @@ func (b *bench) report(ctx context.Context, rows []reportRow, out string) (err e
 			failures = append(failures, fmt.Errorf("row %s: %w", row.name, err))
 			fmt.Fprintln(os.Stderr, failures[len(failures)-1])
 		}
+
 		t.rows = append(t.rows, result)
 		fmt.Printf("\n%s%s\n%s took %.0f s\n\n", tableHeader, result.markdown(), row.name, time.Since(began).Seconds())
 		for name, text := range t.files() {
@@ -96,11 +101,13 @@ func (b *bench) measureRow(ctx context.Context, row reportRow) (map[string][][]f
 		system, _ := startedAs(s)
 		return !slices.Contains(b.systems, system)
 	})
+
 	clusters := map[string]*cluster{}
 	for _, s := range systems {
 		if row.onCluster == nil {
 			break
 		}
+
 		system, flags := startedAs(s)
 		b.noBackupOrAudit = s == noBackupOrAudit
 		k, err := b.startCluster(ctx, system, flags...)
@@ -112,6 +119,7 @@ func (b *bench) measureRow(ctx context.Context, row reportRow) (map[string][][]f
 		}
 		clusters[s] = k
 	}
+
 	rounds := map[string][][]float64{}
 	for round := range b.rounds {
 		for _, s := range systems {
@@ -125,6 +133,7 @@ func (b *bench) measureRow(ctx context.Context, row reportRow) (map[string][][]f
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", s, err)
 			}
+
 			fmt.Printf("%s, round %d, %s: %.2f\n", row.name, round+1, s, values)
 			rounds[s] = append(rounds[s], values)
 		}
@@ -149,6 +158,7 @@ func (b *bench) describe(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("measure fsync in -dir: %w", err)
 	}
+
 	cpus, cpuErr := os.ReadFile("/proc/cpuinfo")
 	memory, memoryErr := os.ReadFile("/proc/meminfo")
 	if err := errors.Join(cpuErr, memoryErr); err != nil {
@@ -158,6 +168,7 @@ func (b *bench) describe(ctx context.Context) (string, error) {
 	if _, err := fmt.Sscan(valueOf(memory, "MemTotal"), &kib); err != nil {
 		return "", fmt.Errorf("read MemTotal in /proc/meminfo: %w", err)
 	}
+
 	versions := runtime.Version()
 	if slices.Contains(b.systems, etcdSystem) {
 		text, err := exec.CommandContext(ctx, b.etcd, "--version").Output()
@@ -172,6 +183,7 @@ func (b *bench) describe(ctx context.Context) (string, error) {
 	if b.flags != "" {
 		versions += ", conclave with `" + b.flags + "`"
 	}
+
 	return fmt.Sprintf("Machine: %s, %d cores, %.1f GiB of memory, fsync of 4 KiB in %.2f ms. Versions: %s.\n\n"+
 		"The three members and the load share the machine. Rounds: %d, `-duration %s`, `-value %d`, `-state %d`, `-nodes %d`.\n"+
 		"Values are medians. A ratio is the median of the ratios within each round. The lowest and the highest are in parentheses.\n",

@@ -49,6 +49,7 @@ func (b *bench) runTrial(ctx context.Context, load trial, running []*cluster) er
 			if err != nil {
 				return fmt.Errorf("%s on %s: %w", load.name, k.system, err)
 			}
+
 			if values[k.system] == nil {
 				values[k.system] = make([][]float64, len(got))
 			}
@@ -57,6 +58,7 @@ func (b *bench) runTrial(ctx context.Context, load trial, running []*cluster) er
 			}
 		}
 	}
+
 	for i, m := range load.measures {
 		column := map[string][]float64{}
 		for system, lists := range values {
@@ -85,6 +87,7 @@ func (b *bench) atLeader(ctx context.Context, k *cluster, op string, clients int
 func (b *bench) rest(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, restTimeout)
 	defer cancel()
+
 	for _, k := range b.clusters {
 		for busy := !k.stopped; busy; {
 			before, err := cpuOfAll(k.pids())

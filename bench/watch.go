@@ -156,9 +156,11 @@ func beside(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, 
 		if err != nil {
 			return nil, err
 		}
+
 		holding := spec
 		holding.Watch = watch
 		holding.Watch.Endpoints, spec.Watch = spec.Watch.Endpoints, watchSpec{}
+
 		var r loadResult
 		err = k.holding(ctx, holding, func(ctx context.Context) (err error) {
 			r, err = b.drive(ctx, k, spec)
@@ -167,9 +169,11 @@ func beside(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, 
 		if err != nil {
 			return nil, err
 		}
+
 		rates = append(rates, r.Rate)
 		costs = append(costs, r.ServerCPU/float64(r.Requests))
 	}
+
 	compared := func(of []float64, i int) float64 { return 2 * of[i] / (of[i-1] + of[i+1]) }
 	without := (rates[0] + rates[2] + rates[4]) / 3
 	return []float64{without, compared(rates, 1), compared(rates, 3), compared(costs, 1), compared(costs, 3)}, nil

@@ -75,6 +75,7 @@ func (r *rawWatches) event(id uint64, event []byte, now time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	if last := r.versions[id]; last != 0 && version != last+1 {
 		return fmt.Errorf("version %d came after %d", version, last)
 	}
@@ -82,6 +83,7 @@ func (r *rawWatches) event(id uint64, event []byte, now time.Time) error {
 	if !r.measuring.Load() {
 		return nil
 	}
+
 	put, err := stampOf(value)
 	if err == nil {
 		r.delays = append(r.delays, now.Sub(put))
@@ -98,6 +100,7 @@ func eachField(message []byte, visit func(protowire.Number, uint64, []byte) erro
 			return protowire.ParseError(size)
 		}
 		message = message[size:]
+
 		var n uint64
 		var content []byte
 		switch kind {
@@ -112,6 +115,7 @@ func eachField(message []byte, visit func(protowire.Number, uint64, []byte) erro
 			return protowire.ParseError(size)
 		}
 		message = message[size:]
+
 		if err := visit(number, n, content); err != nil {
 			return err
 		}
@@ -126,6 +130,7 @@ func (w *watchers) followRaw(ctx context.Context, conn *grpc.ClientConn, keys []
 	if err != nil {
 		return err
 	}
+
 	for i, key := range keys {
 		create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}
 		err = stream.Send(&pb.WatchRequest{RequestUnion: create})
@@ -136,6 +141,7 @@ func (w *watchers) followRaw(ctx context.Context, conn *grpc.ClientConn, keys []
 			return err
 		}
 	}
+
 	w.wait.Go(func() {
 		var err error
 		for err == nil {

@@ -27,10 +27,12 @@ func resumeWatches(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 		return nil, err
 	}
 	defer closeAll(clients)
+
 	from, err := b.writeMissed(ctx, k, clients[0])
 	if err != nil {
 		return nil, err
 	}
+
 	// The commits and the backup of those writes must not count.
 	if err := pause(ctx, segmentEvery); err != nil {
 		return nil, err
@@ -39,6 +41,7 @@ func resumeWatches(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 	if err != nil {
 		return nil, err
 	}
+
 	took := make([]time.Duration, resumedWatches)
 	err = inParallel(resumedWatches, func(n int) error {
 		if err := pause(ctx, resumeWithin*time.Duration(n)/resumedWatches); err != nil {
@@ -53,6 +56,7 @@ func resumeWatches(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 	if err != nil {
 		return nil, err
 	}
+
 	after, err := cpuOfAll(k.pids())
 	slices.Sort(took)
 	return []float64{(after - before) * 1000, millis(percentile(took, 0.99))}, err

@@ -87,6 +87,7 @@ func (w *watchers) open(ctx context.Context) error {
 			return fmt.Errorf("list and watch: %w", err)
 		}
 	}
+
 	var opening sync.WaitGroup
 	for first, client := range w.clients {
 		opening.Go(func() {
@@ -95,6 +96,7 @@ func (w *watchers) open(ctx context.Context) error {
 				keys = append(keys, keyName(n%w.spec.Keys))
 			}
 			w.followKeys(ctx, client, keys)
+
 			for n := first; n < w.spec.Watch.Idle; n += len(w.clients) {
 				var options []clientv3.OpOption
 				if n/len(w.clients)%2 == 1 {
@@ -146,6 +148,7 @@ func (w *watchers) collect(ctx context.Context, events clientv3.WatchChan) (dela
 		if err := resp.Err(); err != nil {
 			return delays, err
 		}
+
 		now := time.Now()
 		measuring := w.measuring.Load()
 		for _, e := range resp.Events {
@@ -156,6 +159,7 @@ func (w *watchers) collect(ctx context.Context, events clientv3.WatchChan) (dela
 			if !measuring {
 				continue
 			}
+
 			put, err := stampOf(e.Kv.Value)
 			if err != nil {
 				return delays, err
@@ -166,6 +170,7 @@ func (w *watchers) collect(ctx context.Context, events clientv3.WatchChan) (dela
 			w.events.Add(int64(len(resp.Events)))
 		}
 	}
+
 	if ctx.Err() == nil {
 		err = errors.New("ended by the server")
 	}

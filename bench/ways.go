@@ -49,12 +49,14 @@ func (k *cluster) openBind9(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	host, port, _ := net.SplitHostPort(ports[0])
+
 	var zone strings.Builder
 	fmt.Fprintf(&zone, "$ORIGIN %s.\n$TTL 300\n@ IN SOA ns hostmaster 1 60 10 3600 1\n@ IN NS ns\nns IN A 127.0.0.1\n", benchDomain)
 	for _, m := range k.members {
 		addr, peer, _ := net.SplitHostPort(m.peer)
 		fmt.Fprintf(&zone, "%s IN A %s\n_etcd-server-ssl._tcp IN SRV 0 0 %s %[1]s\n", m.name, addr, peer)
 	}
+
 	file := filepath.Join(k.dir, "zone")
 	conf := filepath.Join(k.dir, "named.conf")
 	text := fmt.Sprintf(`options { directory %q; pid-file none; session-keyfile none; recursion no; dnssec-validation no;
@@ -65,6 +67,7 @@ zone %q { type primary; file %q; };
 	if err := errors.Join(os.WriteFile(file, []byte(zone.String()), 0o600), os.WriteFile(conf, []byte(text), 0o600)); err != nil {
 		return nil, err
 	}
+
 	if err := k.help("named", "named", "-g", "-n", "1", "-c", conf); err != nil {
 		return nil, fmt.Errorf("%w; install bind9, or choose other ways with -loads", err)
 	}
@@ -77,6 +80,7 @@ func (k *cluster) openOwnDNS(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var hosts strings.Builder
 	for _, m := range k.members {
 		addr, peer, _ := net.SplitHostPort(m.peer)
@@ -87,6 +91,7 @@ func (k *cluster) openOwnDNS(ctx context.Context) ([]string, error) {
 	if err := os.WriteFile(file, []byte(hosts.String()), 0o600); err != nil {
 		return nil, err
 	}
+
 	if err := k.help("dns", k.binary, "dns", "serve", "--hosts", file, "--dns-domain", benchDomain, "--listen-dns", ports[0]); err != nil {
 		return nil, err
 	}
@@ -134,12 +139,14 @@ func (k *cluster) openRegistry(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	client := "http://" + ports[0]
 	peer := "http://" + ports[1]
 	if err := k.help("registry", k.binary, "--data-dir", filepath.Join(k.dir, "registry"), "--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer, "--cluster-secret-file="); err != nil {
 		return nil, err
 	}
+
 	conn, err := grpc.NewClient(ports[0], grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return nil, err

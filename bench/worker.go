@@ -96,6 +96,7 @@ func keyName(n int) string { return fmt.Sprintf("%s%08d", keyPrefix, n) }
 func (w *worker) request(ctx context.Context, number int) error {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
+
 	var err error
 	key := keyName(number)
 	switch w.op {

@@ -70,6 +70,7 @@ func fixURL(text string) string {
 		scheme = strings.ToLower(m[1])
 		text = text[len(m[0]):]
 	}
+
 	host, _, _ := strings.Cut(text, "/")
 	if strings.Count(host, ":") > 1 && !strings.Contains(host, "[") {
 		// The last group is the port where the rest is an address too.
@@ -83,5 +84,6 @@ func fixURL(text string) string {
 	if _, _, err := net.SplitHostPort(host); err != nil {
 		host += ":2380"
 	}
+
 	return scheme + "://" + host
 }

@@ -21,6 +21,7 @@ func parseCluster(text string, running bool) ([]Peer, error) {
 	if quoted := strings.TrimSpace(text); len(quoted) > 1 && quoted[0] == quoted[len(quoted)-1] && strings.Contains("\"'`", quoted[:1]) {
 		return nil, Refusef("--initial-cluster %s is enclosed in literal quotes; remove them", HideUsers(quoted))
 	}
+
 	byName := make(map[string][]string)
 	for item := range strings.SplitSeq(text, ",") {
 		item = strings.TrimSpace(item)
@@ -32,6 +33,7 @@ func parseCluster(text string, running bool) ([]Peer, error) {
 			return nil, Refusef("--initial-cluster: %q is not name=url; %s", HideUsers(item),
 				cmp.Or(wideAdvice(item), "put the member's name before each URL, as in m1="+exampleURL))
 		}
+
 		name = strings.TrimSpace(name)
 		if err := CheckName(name); err != nil && (name != "" || !running) {
 			return nil, Refusef("--initial-cluster: item %q: %w; use name=url%s", HideUsers(item), err, hintRunning(name))
@@ -45,6 +47,7 @@ func parseCluster(text string, running bool) ([]Peer, error) {
 	if len(byName) == 0 {
 		return nil, Refusef("--initial-cluster %q lists no members; use name=url,name=url", text)
 	}
+
 	peers := make([]Peer, 0, len(byName))
 	for name, urls := range byName {
 		slices.Sort(urls)
@@ -57,6 +60,7 @@ func parseCluster(text string, running bool) ([]Peer, error) {
 		peers = append(peers, Peer{Name: name, PeerURLs: urls})
 	}
 	slices.SortStableFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
+
 	if err := checkPeers(peers, running); err != nil {
 		return nil, Refusef("--initial-cluster: %w", err)
 	}

@@ -96,6 +96,7 @@ func (p Plan) grouped(running []Member) Plan {
 			out.Members = append(out.Members, m)
 		}
 	}
+
 	for _, e := range running {
 		of := func(m Member) bool {
 			return slices.ContainsFunc(e.PeerURLs, func(u string) bool { return SameURL(u, m.PeerURLs[0]) })
@@ -110,6 +111,7 @@ func (p Plan) grouped(running []Member) Plan {
 			loose = append(slices.DeleteFunc(loose, of), one)
 		}
 	}
+
 	out.Members = append(out.Members, loose...)
 	return out
 }
@@ -148,6 +150,7 @@ func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, own
 	out.ClusterID = running.ClusterID
 	out.Members = nil
 	out.Recovered = running.Recovered
+
 	for i, e := range running.Members {
 		at, err := find(ctx, hosts, p.Members, e.PeerURLs)
 		if err != nil {
@@ -157,6 +160,7 @@ func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, own
 			return Plan{}, mismatchf("unmatched member while checking PeerURLs: member %x of the cluster has %s, which is not among the configured initial members (%s): %s",
 				e.ID, strings.Join(e.PeerURLs, ","), p, p.correction(ctx, hosts, running.Members, own))
 		}
+
 		if i == own {
 			out.Self = e.ID
 		}
@@ -171,6 +175,7 @@ func (p Plan) correction(ctx context.Context, hosts HostLookup, members []Member
 	if p.Domain == "" {
 		return "set --initial-cluster " + p.suggested(members, own)
 	}
+
 	without := func(a, b []Member) string {
 		var urls []string
 		for _, m := range a {
@@ -180,6 +185,7 @@ func (p Plan) correction(ctx context.Context, hosts HostLookup, members []Member
 		}
 		return strings.Join(urls, " ")
 	}
+
 	var steps []string
 	if surplus := without(p.Members, members); surplus != "" {
 		steps = append(steps, fmt.Sprintf("remove the SRV record of %s for %s, which is not a member", p.Domain, surplus))

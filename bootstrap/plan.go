@@ -64,6 +64,7 @@ func newPlan(a Answer, token string, running bool) (Plan, error) {
 	if err := checkPeers(a.Peers, running); err != nil {
 		return Plan{}, err
 	}
+
 	p := Plan{Token: token, ClientURLs: slices.Clone(a.ClientURLs)}
 	ids := make([]uint64, 0, len(a.Peers))
 	for i, peer := range a.Peers {
@@ -77,6 +78,7 @@ func newPlan(a Answer, token string, running bool) (Plan, error) {
 		p.Members = append(p.Members, m)
 		ids = append(ids, m.ID)
 	}
+
 	slices.SortFunc(p.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	p.ClusterID = ClusterID(ids)
 	p.Secure = !slices.ContainsFunc(p.PeerURLs, func(u string) bool {
@@ -91,6 +93,7 @@ func checkPeers(peers []Peer, running bool) error {
 	if len(peers) > MaxPeers {
 		return Refusef("%d initial members are listed; the maximum is %d", len(peers), MaxPeers)
 	}
+
 	names := make(map[string]bool)
 	owner := make(map[string]int) // by URL, however it is spelled
 	for i, p := range peers {
@@ -102,6 +105,7 @@ func checkPeers(peers []Peer, running bool) error {
 			return Refusef("two initial members are named %q; each member needs a unique name", p.Name)
 		}
 		names[p.Name] = true
+
 		if len(p.PeerURLs) == 0 {
 			return Refusef("initial member %q has no peer URL", p.Name)
 		}

@@ -52,9 +52,11 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 			return Plan{}, Refusef("--name: %w", err)
 		}
 	}
+
 	deadline := time.Now().Add(opts.Timeout)
 	bounded, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+
 	var missing string
 	for n := 0; ; n++ {
 		answer, err := src.Lookup(bounded, self)
@@ -67,6 +69,7 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 		if ctx.Err() != nil {
 			return Plan{}, fmt.Errorf("discover the initial members: %w", ctx.Err())
 		}
+
 		// A lookup cut short by our own deadline says less than the one before.
 		now := describe(answer, err)
 		if missing == "" || time.Now().Before(deadline) {
@@ -76,6 +79,7 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 				opts.Waiting(now)
 			}
 		}
+
 		if !pause(bounded, src, opts.Backoff, n) {
 			if ctx.Err() != nil {
 				return Plan{}, fmt.Errorf("discover the initial members: %w", ctx.Err())
@@ -91,10 +95,12 @@ func finish(answer Answer, opts Options) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
+
 	if opts.Joining {
 		opts.Log.Info().Str("name", plan.Name).Str("initial-cluster", plan.String()).Msg("found the peers of the cluster to join")
 		return plan, nil
 	}
+
 	opts.Log.Info().Str("cluster-id", fmt.Sprintf("%x", plan.ClusterID)).Str("name", plan.Name).
 		Str("member-id", fmt.Sprintf("%x", plan.Self)).Str("initial-cluster", plan.String()).
 		Msg("found the initial members")

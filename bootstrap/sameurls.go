@@ -68,6 +68,7 @@ func sameURLs(ctx context.Context, hosts HostLookup, a, b []string) (bool, error
 	if len(a) != len(b) {
 		return false, nil
 	}
+
 	left, err := places(a)
 	if err != nil {
 		return false, err
@@ -76,10 +77,12 @@ func sameURLs(ctx context.Context, hosts HostLookup, a, b []string) (bool, error
 	if err != nil {
 		return false, err
 	}
+
 	left, right = strikeOut(left, right, sameSpelling)
 	if len(left) == 0 {
 		return true, nil
 	}
+
 	for _, list := range [][]place{left, right} {
 		if err := resolve(ctx, hosts, list); err != nil {
 			return false, err
@@ -96,6 +99,7 @@ func places(urls []string) ([]place, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		p := place{scheme: u.Scheme, host: strings.ToLower(strings.TrimSuffix(u.Hostname(), ".")), port: u.Port()}
 		if n, err := strconv.ParseUint(p.port, 10, 16); err == nil {
 			p.port = strconv.FormatUint(n, 10) // 02380 is 2380
@@ -116,6 +120,7 @@ func resolve(ctx context.Context, hosts HostLookup, list []place) error {
 	if hosts == nil {
 		hosts = systemHosts
 	}
+
 	for i, p := range list {
 		if addr, err := netip.ParseAddr(p.host); err == nil {
 			list[i].addrs = []netip.Addr{addr}
@@ -124,6 +129,7 @@ func resolve(ctx context.Context, hosts HostLookup, list []place) error {
 		if p.host == "localhost" || strings.HasPrefix(p.scheme, "unix") {
 			continue
 		}
+
 		addrs, err := hosts(ctx, p.host)
 		if err != nil {
 			return fmt.Errorf("resolve %s: %w", p.host, err)

@@ -39,6 +39,7 @@ func (s *Static) Lookup(ctx context.Context, self Self) (Answer, error) {
 		return Answer{}, Refusef("couldn't find local name %q in the initial cluster configuration: "+
 			"--initial-cluster lists %s; set --name to one of these", self.Name, strings.Join(names, ", "))
 	}
+
 	if err := ctx.Err(); err != nil {
 		return Answer{}, err
 	}
@@ -47,6 +48,7 @@ func (s *Static) Lookup(ctx context.Context, self Self) (Answer, error) {
 			return Answer{}, err
 		}
 	}
+
 	return Answer{Peers: slices.Clone(s.Peers), Self: i, ClientURLs: slices.Clone(self.ClientURLs)}, nil
 }
 

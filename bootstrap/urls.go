@@ -61,6 +61,7 @@ func parseURL(text string) (*url.URL, error) {
 		// Not echoed: what stands before the @ may be a password.
 		return nil, errors.New("a URL contains @; specify only scheme, host and port, as in https://host:2380")
 	}
+
 	u, err := url.Parse(text)
 	if err == nil { // other members parse the printed form, in which a zone may be invalid
 		_, err = url.Parse(u.String())
@@ -72,6 +73,7 @@ func parseURL(text string) (*url.URL, error) {
 		}
 		return nil, fmt.Errorf("URL %q is malformed (%w): %s", text, err, URLAdvice(text))
 	}
+
 	switch u.Scheme {
 	case "unix", "unixs":
 		if u.Host == "" && u.Path == "" {

@@ -82,10 +82,12 @@ func (c *Cluster) start(ctx context.Context, cfg Config) (err error) {
 		}
 		cfg.Dir = c.temporary
 	}
+
 	daemons, err := c.prepare(ctx, cfg)
 	if err != nil {
 		return err
 	}
+
 	// The others may wait forever for a member that has exited.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -99,6 +101,7 @@ func (c *Cluster) start(ctx context.Context, cfg Config) (err error) {
 			c.exited()
 		})
 	}
+
 	for i, m := range c.members {
 		select {
 		case <-m.Ready():
@@ -106,6 +109,7 @@ func (c *Cluster) start(ctx context.Context, cfg Config) (err error) {
 			return fmt.Errorf("member %s is not ready: %w", c.names[i], context.Cause(ctx))
 		}
 	}
+
 	c.client, err = clientv3.New(clientv3.Config{Endpoints: c.Endpoints(), Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithNoProxy()}})
 	return err
 }
@@ -124,11 +128,13 @@ func (c *Cluster) prepare(ctx context.Context, cfg Config) (daemons []*daemon.Da
 			}
 		}
 	}()
+
 	for i := range max(cfg.Members, 1) {
 		member, bound, err := cfg.member(i).BindPorts(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("member %s: %w", member.Name, err)
 		}
+
 		configs = append(configs, member)
 		ports = append(ports, bound)
 		filled := member.WithDefaults()
@@ -138,10 +144,12 @@ func (c *Cluster) prepare(ctx context.Context, cfg Config) (daemons []*daemon.Da
 			peers = append(peers, filled.Name+"="+u)
 		}
 	}
+
 	log := zerolog.Nop()
 	if cfg.Log != nil { // logging.New would change zerolog's global settings for the whole program
 		log = zerolog.New(zerolog.SyncWriter(cfg.Log)).With().Timestamp().Logger()
 	}
+
 	for i, member := range configs {
 		member.InitialCluster = cmp.Or(member.InitialCluster, strings.Join(peers, ","))
 		level, _ := logging.ParseLevel(member.LogLevel) // New reports an invalid one
@@ -192,6 +200,7 @@ func (c *Cluster) stop() error {
 	if c.client != nil {
 		_ = c.client.Close() // the caller may have closed it already
 	}
+
 	var errs []error
 	// The leader stops last, so that no election is held on the way.
 	for _, leaderToo := range []bool{false, true} {
@@ -206,6 +215,7 @@ func (c *Cluster) stop() error {
 		}
 	}
 	c.watching.Wait()
+
 	if c.temporary != "" {
 		errs = append(errs, os.RemoveAll(c.temporary))
 	}

@@ -65,6 +65,7 @@ func (s *apiServer) receive() error {
 		default:
 			continue
 		}
+
 		for {
 			u, ok, err := stream.Next()
 			if ok {

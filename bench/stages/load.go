@@ -86,15 +86,18 @@ func newLoad(path string, nodes int) (*load, error) {
 	if err := json.Unmarshal(text, &recording); err != nil {
 		return nil, fmt.Errorf("-recording %s: %w", path, err)
 	}
+
 	l := &load{nodes: nodes, resources: map[string]*resource{}, random: rand.New(rand.NewPCG(1, 1)), text: make([]byte, 1<<20), rev: 1}
 	for i := range l.text {
 		l.text[i] = 'a' + byte(l.random.IntN(26))
 	}
+
 	for _, row := range recording.Causes["start"] {
 		if row.Request == "watch" {
 			l.watched = append(l.watched, row.Resources...)
 		}
 	}
+
 	for _, cause := range causes {
 		for _, row := range recording.Causes[cause.name] {
 			if row.Request != "get" {
@@ -141,10 +144,12 @@ func (l *load) objects(d time.Duration) iter.Seq[*pb.PutRequest] {
 			r := l.resources[name]
 			n := int(float64(l.nodes) * max(objectsPerNode[name], sharedPerNode))
 			reached := l.active() + int(1.1*r.sweep*d.Seconds())
+
 			for i := range n {
 				l.rev++
 				o := l.create(r)
 				o.rev = l.rev
+
 				value := l.text[:shortValue]
 				if i < reached || i >= n-l.active() {
 					value = l.value(r.sizes)
@@ -209,6 +214,7 @@ func (l *load) next() *pb.TxnRequest {
 		txn.Failure = []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: o.key}}}}
 	}
 	l.writes++
+
 	if w.Request == "delete" {
 		txn.Success = []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: o.key}}}}
 		if l.random.Float64()*w.Times > 1 { // only one attempt per object has its current revision
@@ -226,6 +232,7 @@ func (l *load) next() *pb.TxnRequest {
 		txn.Success = []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}}
 		l.bytes += len(put.Value)
 	}
+
 	l.changed(w.of, o)
 	return txn
 }

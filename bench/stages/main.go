@@ -44,6 +44,7 @@ func parseOptions(args []string) (o options, err error) {
 	set.IntVar(&o.batch, "batch", 100, "requests in one log entry; each entry is synced")
 	set.StringVar(&o.dir, "dir", "", "directory for the log and the database, on the disk to measure (default: the temporary directory)")
 	set.StringVar(&o.recording, "recording", "bench/recording.json", "requests of kube-apiserver, from bench record")
+
 	switch err := set.Parse(args); {
 	case err != nil:
 		return o, err
@@ -70,20 +71,24 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
+
 	dir, err := os.MkdirTemp(o.dir, "conclave-stages-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
+
 	p, err := openPipeline(dir, load, o.batch)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.close()) }()
+
 	if err := p.fill(ctx, time.Duration(o.rounds+1)*o.duration); err != nil {
 		return fmt.Errorf("create the objects: %w", err)
 	}
 	keys := p.machine.View().KV.Len()
+
 	var rounds []costs
 	for i := range o.rounds + 1 {
 		c, err := p.round(ctx, o.duration)
@@ -92,6 +97,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		}
 		rounds = append(rounds, c)
 	}
+
 	fmt.Fprintf(out, "%d nodes, %d keys: %.0f writes/s and %.1f MB/s, in entries of %d requests.\n",
 		o.nodes, keys, load.rate, float64(load.bytes)/load.seconds(load.writes)/1e6, o.batch)
 	printTable(out, rounds[1:])

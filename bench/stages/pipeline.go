@@ -103,6 +103,7 @@ func (p *pipeline) fill(ctx context.Context, d time.Duration) error {
 	); err != nil {
 		return err
 	}
+
 	var puts []*pb.PutRequest
 	for put := range p.load.objects(d) {
 		if puts = append(puts, put); len(puts) < 1000 {
@@ -113,6 +114,7 @@ func (p *pipeline) fill(ctx context.Context, d time.Duration) error {
 		}
 		puts = puts[:0]
 	}
+
 	return errors.Join(execute(p, fsm.KindPut, puts...), p.machine.Commit(),
 		p.servers[0].watch(p.machine.Hub(), p.load.watched, false), p.servers[1].watch(p.machine.Hub(), p.load.watched, true))
 }
@@ -122,6 +124,7 @@ func (p *pipeline) round(ctx context.Context, d time.Duration) (costs, error) {
 	entries := int(math.Ceil(d.Seconds() / p.load.seconds(p.batch)))
 	perCommit := int(math.Ceil(commitInterval.Seconds() / p.load.seconds(p.batch)))
 	requests := make([]*pb.TxnRequest, p.batch)
+
 	for n := 1; n <= entries; n++ {
 		for i := range requests {
 			requests[i] = p.load.next()
@@ -134,6 +137,7 @@ func (p *pipeline) round(ctx context.Context, d time.Duration) (costs, error) {
 			return costs{}, err
 		}
 	}
+
 	if err := p.verify(); err != nil {
 		return costs{}, err
 	}

@@ -55,6 +55,7 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 		place.Down()
 		defer time.AfterFunc(time.Duration(random.IntN(100))*time.Millisecond, place.Up).Stop()
 	}
+
 	plans := make([]bootstrap.Plan, len(world.Peers))
 	var members sync.WaitGroup
 	for _, i := range random.Perm(len(world.Peers)) {
@@ -68,6 +69,7 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 				_, _ = resolve(ctx, place.Source(t), self, patient)
 				cancel()
 			}
+
 			plan, err := resolve(t.Context(), place.Source(t), self, patient)
 			if err != nil {
 				t.Errorf("member %s: %v", self.Name, err)
@@ -79,6 +81,7 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 	if t.Failed() {
 		return
 	}
+
 	for i, plan := range plans {
 		if plan.Canonical() != plans[0].Canonical() || plan.ClusterID != plans[0].ClusterID || len(plan.Members) != len(plans) {
 			t.Errorf("%s plans %s, %s plans %s", world.Peers[i].Name, plan.Canonical(), world.Peers[0].Name, plans[0].Canonical())
@@ -87,6 +90,7 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 			t.Errorf("%s takes itself for %s at %v", world.Peers[i].Name, plan.Name, plan.PeerURLs)
 		}
 	}
+
 	stranger := bootstrap.Self{Name: "late", PeerURLs: []string{"http://192.0.2.99:2380"}, ClientURLs: []string{"http://127.0.0.1:2379"}}
 	plan, err := resolve(t.Context(), place.Source(t), stranger, brief)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)

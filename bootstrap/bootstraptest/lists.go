@@ -32,11 +32,13 @@ func RunOwnHost(t *testing.T, make Maker) {
 			for text := range strings.FieldsSeq(c.local) {
 				world.Local = append(world.Local, netip.MustParseAddr(text))
 			}
+
 			if !c.found {
 				plan, err := resolve(t.Context(), make(t, world), bootstrap.Self{}, brief)
 				wantRefusal(t, plan, err, bootstrap.ErrTimeout)
 				return
 			}
+
 			plan := mustResolve(t, make(t, world), bootstrap.Self{})
 			own := []string{"http://infra1.example.com:2380", "http://" + first + ":2380"}
 			if len(plan.PeerURLs) != 1 || !slices.Contains(own, plan.PeerURLs[0]) || plan.Name == "" || len(plan.ClientURLs) == 0 {

@@ -132,6 +132,7 @@ func samePlanForAll(t *testing.T, make Maker, world World) {
 		if i == 0 {
 			first = plan
 		}
+
 		if plan.ClusterID != first.ClusterID || plan.Canonical() != first.Canonical() {
 			t.Errorf("%s plans %s, %s plans %s", peer.Name, plan.Canonical(), first.Name, first.Canonical())
 		}
@@ -186,6 +187,7 @@ func ownEntryByAddress(t *testing.T, make Maker, world World) {
 func lookupRepeats(t *testing.T, make Maker, world World) {
 	src := make(t, world)
 	self := stated(world.Peers[0])
+
 	var answers []bootstrap.Answer
 	for range 3 {
 		answer, err := src.Lookup(t.Context(), self)
@@ -197,6 +199,7 @@ func lookupRepeats(t *testing.T, make Maker, world World) {
 	if !reflect.DeepEqual(answers[0], answers[1]) || !reflect.DeepEqual(answers[1], answers[2]) {
 		t.Errorf("answers differ: %+v", answers)
 	}
+
 	answers[0].Peers[0].Name = "spoilt"
 	answers[0].ClientURLs[0] = "spoilt"
 	if !reflect.DeepEqual(self, stated(world.Peers[0])) {

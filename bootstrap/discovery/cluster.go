@@ -81,6 +81,7 @@ func (c *Cluster) connect(ctx context.Context) error {
 	if c.client != nil {
 		return nil
 	}
+
 	o := c.options
 	config, err := clientv3.NewClientConfig(&clientv3.ConfigSpec{
 		Endpoints: o.Endpoints, DialTimeout: o.DialTimeout, KeepAliveTime: o.KeepAliveTime, KeepAliveTimeout: o.KeepAliveTimeout,
@@ -90,6 +91,7 @@ func (c *Cluster) connect(ctx context.Context) error {
 	if err != nil {
 		return bootstrap.Refusef("--discovery-endpoints: %w", err)
 	}
+
 	own, err := o.tlsConfig()
 	if err != nil {
 		return bootstrap.Refusef("%w", err)
@@ -98,6 +100,7 @@ func (c *Cluster) connect(ctx context.Context) error {
 	config.Logger = zap.NewNop()
 	config.DialOptions = append(config.DialOptions, grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(c.recordConnectionError))
 	config.Context = context.WithoutCancel(ctx) // the client outlives this lookup; the dial timeout bounds the login
+
 	client, err := clientv3.New(*config)
 	if err != nil {
 		return c.explain(err)

@@ -20,6 +20,7 @@ func (o ClusterOptions) tlsConfig() (*tls.Config, error) {
 	if (o.CertFile == "") != (o.KeyFile == "") {
 		return nil, errors.New("--discovery-cert and --discovery-key must be set together")
 	}
+
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: o.InsecureSkipVerify} //nolint:gosec // the operator's choice
 	if o.CertFile != "" {
 		if _, err := o.keyPair(); err != nil {
@@ -28,6 +29,7 @@ func (o ClusterOptions) tlsConfig() (*tls.Config, error) {
 		// The files may be renewed while the member waits for its peers.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return o.keyPair() }
 	}
+
 	if o.CAFile != "" {
 		text, err := readPEM("--discovery-cacert", o.CAFile)
 		if err != nil {

@@ -56,6 +56,7 @@ func OpenFile(path string) (*File, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%q cannot be used (%w); specify a file created by this command, or a new file", path, err)
 	}
+
 	f := &File{db: db, changed: make(chan struct{})}
 	err = db.View(func(tx *bbolt.Tx) (err error) {
 		f.registry, err = registry.Open(tx)
@@ -102,11 +103,13 @@ func (f *File) Changed() <-chan struct{} {
 func (f *File) Apply(_ context.Context, cmd []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	answer := f.registry.Apply(cmd)
 	_, changes := f.registry.Freeze()
 	if changes == nil {
 		return answer
 	}
+
 	if err := f.db.Update(changes.Write); err != nil {
 		reload := f.db.View(func(tx *bbolt.Tx) error {
 			r, err := registry.Open(tx)
@@ -117,6 +120,7 @@ func (f *File) Apply(_ context.Context, cmd []byte) error {
 		})
 		return errors.Join(fmt.Errorf("write %s: %w", f.db.Path(), err), reload)
 	}
+
 	close(f.changed)
 	f.changed = make(chan struct{})
 	return answer

@@ -54,11 +54,13 @@ func findNode(view *registry.View, path string, now int64) (*node, error) {
 		}
 		return n, nil
 	}
+
 	token, below := split(path)
 	t, ok := view.Token(token, now)
 	if !ok {
 		return nil, registry.ErrNoToken
 	}
+
 	if below == sizeKey {
 		return &node{Key: "/" + path, Value: strconv.Itoa(int(t.GetSize())), Modified: t.GetCreated(), Created: t.GetCreated()}, nil
 	}
@@ -81,6 +83,7 @@ func (s *Service) get(w http.ResponseWriter, r *http.Request, path string) {
 		s.answer(w, r, path, http.StatusOK, message{Action: "get"})
 		return
 	}
+
 	select {
 	case s.waits <- struct{}{}:
 		defer func() { <-s.waits }()
@@ -88,11 +91,13 @@ func (s *Service) get(w http.ResponseWriter, r *http.Request, path string) {
 		http.Error(w, "too many waiting clients; try again later", http.StatusServiceUnavailable)
 		return
 	}
+
 	view, err := s.Keeper.View(r.Context())
 	if err != nil {
 		s.refuse(w, r, path, err)
 		return
 	}
+
 	from := view.Index() + 1
 	if text := r.FormValue("waitIndex"); text != "" && text != "0" {
 		if from, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -108,6 +113,7 @@ func (s *Service) get(w http.ResponseWriter, r *http.Request, path string) {
 func (s *Service) wait(w http.ResponseWriter, r *http.Request, path string, view *registry.View, from uint64) {
 	writeHeaders(w, view.Index(), http.StatusOK)
 	_ = http.NewResponseController(w).Flush()
+
 	end := time.After(maxWait)
 	for {
 		changed := s.Keeper.Changed()
@@ -119,6 +125,7 @@ func (s *Service) wait(w http.ResponseWriter, r *http.Request, path string, view
 			_ = json.NewEncoder(w).Encode(message{Action: "create", Node: n})
 			return
 		}
+
 		select {
 		case <-changed:
 		case <-end:

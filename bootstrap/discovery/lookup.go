@@ -94,15 +94,18 @@ func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answ
 	if err != nil {
 		return bootstrap.Answer{}, err
 	}
+
 	var parts []string
 	for _, u := range self.PeerURLs {
 		parts = append(parts, self.Name+"="+u)
 	}
 	value := strings.Join(parts, ",")
+
 	list, err := f.members(ctx, size, self)
 	if err != nil {
 		return bootstrap.Answer{}, err
 	}
+
 	if f.at(list, self) < 0 && !f.looks.only {
 		own := registration{id: memberID(self.PeerURLs, f.token(list)), value: value}
 		// It may have registered at an earlier attempt; then it is in the list next.
@@ -113,6 +116,7 @@ func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answ
 			return bootstrap.Answer{}, err
 		}
 	}
+
 	return f.answer(list, size, value, self)
 }
 
@@ -190,6 +194,7 @@ func (f finder) answer(list []registration, size int, value string, self bootstr
 			"to rename a member before its cluster exists, start all members with a new token",
 			list[a.Self].id, list[a.Self].value, value)
 	}
+
 	for _, r := range list {
 		peers, err := bootstrap.ParseInitialCluster(r.value)
 		if err != nil || len(peers) != 1 {
@@ -204,6 +209,7 @@ func (f finder) answer(list []registration, size int, value string, self bootstr
 		}
 		a.Peers = append(a.Peers, peers[0])
 	}
+
 	if missing := size - len(list); missing > 0 {
 		a.Missing = append(a.Missing, fmt.Sprintf("%d of %d members have registered at %s; start the other %d with the same %s",
 			len(list), size, f.value, missing, f.flag))

@@ -73,6 +73,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.newToken(w, r)
 		return
 	}
+
 	path := strings.Trim(strings.TrimPrefix(r.URL.Path, strings.TrimSuffix(KeysPath, "/")), "/")
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
@@ -97,6 +98,7 @@ func (s *Service) newToken(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+
 	var random [16]byte
 	rand.Read(random[:]) //nolint:errcheck // it never fails
 	token := hex.EncodeToString(random[:])
@@ -104,6 +106,7 @@ func (s *Service) newToken(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), statusOf(err))
 		return
 	}
+
 	base := url.URL{Scheme: "http", Host: r.Host, Path: "/" + token}
 	if r.TLS != nil {
 		base.Scheme = "https"
@@ -149,6 +152,7 @@ func (s *Service) put(w http.ResponseWriter, r *http.Request, path string) {
 		s.refuse(w, r, path, err)
 		return
 	}
+
 	prev, _ := findNode(view, path, s.Now().Unix()) // nil if the key does not exist
 	if below == sizeKey {
 		err = s.putSize(r, token, value, prev != nil)
@@ -159,6 +163,7 @@ func (s *Service) put(w http.ResponseWriter, r *http.Request, path string) {
 		s.refuse(w, r, path, err)
 		return
 	}
+
 	switch condition := r.FormValue("prevExist"); {
 	case condition == "false":
 		s.answer(w, r, path, http.StatusCreated, message{Action: "create"})
@@ -206,11 +211,13 @@ func (s *Service) delete(w http.ResponseWriter, r *http.Request, path string) {
 		s.refuse(w, r, path, err)
 		return
 	}
+
 	token := path
 	id := ""
 	if _, there := view.Token(path, s.Now().Unix()); !there {
 		token, id = split(path)
 	}
+
 	cmd, err := registry.Remove(token, id, s.Now().Unix())
 	if err == nil {
 		err = s.Keeper.Apply(r.Context(), cmd)
@@ -219,6 +226,7 @@ func (s *Service) delete(w http.ResponseWriter, r *http.Request, path string) {
 		s.refuse(w, r, path, err)
 		return
 	}
+
 	s.Log.Info().Str("token", token).Str("member-id", id).Msg("deleted from the discovery registry")
 	writeJSON(w, view.Index()+1, http.StatusOK, message{Action: "delete", Node: &node{Key: "/" + path}})
 }

@@ -22,6 +22,7 @@ func spellings(given string, u url.URL) []string {
 	if addr, err := netip.ParseAddr(host); err == nil && addr.Is6() {
 		hosts = []string{"[" + addr.String() + "]"}
 	}
+
 	standard := map[string]string{"http": "80", "https": "443"}[u.Scheme]
 	port := cmp.Or(u.Port(), standard)
 	if n, err := strconv.ParseUint(port, 10, 16); err == nil {
@@ -31,6 +32,7 @@ func spellings(given string, u url.URL) []string {
 	if port == standard {
 		ports = []string{"", ":" + port}
 	}
+
 	var common []string
 	for _, host := range hosts {
 		for _, port := range ports {
@@ -38,6 +40,7 @@ func spellings(given string, u url.URL) []string {
 			common = append(common, u.String(), u.String()+"/")
 		}
 	}
+
 	if i := slices.Index(common, given); i >= 0 {
 		common[0], common[i] = common[i], common[0]
 		return common

@@ -62,6 +62,7 @@ func NewURL(o URLOptions) (*URL, error) {
 	if strings.Trim(u.Path, "/") == "" || u.RawQuery != "" || u.Fragment != "" {
 		return nil, bootstrap.Refusef("--discovery %q has no token, or has a query or fragment; use the URL returned by the service's /new?size=3", o.Address)
 	}
+
 	transport := &http.Transport{DialContext: o.Dial, TLSHandshakeTimeout: askTimeout, MaxConnsPerHost: 4}
 	if o.Proxy != "" {
 		if !strings.Contains(o.Proxy, "://") {
@@ -73,6 +74,7 @@ func NewURL(o URLOptions) (*URL, error) {
 		}
 		transport.Proxy = http.ProxyURL(proxy)
 	}
+
 	base := url.URL{Scheme: u.Scheme, Host: u.Host, Path: path.Clean(u.Path)}
 	return &URL{
 		address: o.Address, base: base,
@@ -204,6 +206,7 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 	if form != nil {
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
+
 	resp, err := u.client.Do(req)
 	if err != nil {
 		if inner, ok := errors.AsType[*url.Error](err); ok { // would say the URL once more
@@ -212,6 +215,7 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 		return err
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
@@ -221,6 +225,7 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 	case resp.StatusCode >= http.StatusInternalServerError:
 		return fmt.Errorf("the server returned %s", resp.Status)
 	}
+
 	if index, err := strconv.ParseUint(resp.Header.Get("X-Etcd-Index"), 10, 64); err == nil {
 		u.index = index
 	}
@@ -234,6 +239,7 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 		}
 		return refusal
 	}
+
 	if len(body) == 0 {
 		return errors.New("the response is empty") // the end of a wait
 	}

@@ -37,6 +37,7 @@ func (a *allowance) allowedSize(from netip.Addr, question int) int {
 	if from.IsLoopback() {
 		return udpSize // nobody is flooded from within
 	}
+
 	bits := 24
 	if from.Is6() {
 		bits = 56 // what a provider gives to one customer
@@ -45,6 +46,7 @@ func (a *allowance) allowedSize(from netip.Addr, question int) int {
 	if err != nil {
 		return question
 	}
+
 	place := &a.grown[maphash.Comparable(a.seed, network)%networks]
 	if now := a.now().Unix(); place.second != now {
 		place.second = now

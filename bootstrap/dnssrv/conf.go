@@ -35,11 +35,13 @@ type watchedFile[T any] struct {
 func (w *watchedFile[T]) get() (T, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	now := time.Now()
 	if w.loaded && now.Sub(w.checked) < recheck {
 		return w.value, nil
 	}
 	w.checked = now
+
 	mtime := time.Time{}
 	size := int64(0)
 	if info, err := os.Stat(w.path); err == nil {
@@ -49,6 +51,7 @@ func (w *watchedFile[T]) get() (T, error) {
 	if w.loaded && mtime.Equal(w.mtime) && size == w.size {
 		return w.value, nil
 	}
+
 	value, err := w.read()
 	if err != nil {
 		if w.loaded {
@@ -56,6 +59,7 @@ func (w *watchedFile[T]) get() (T, error) {
 		}
 		return w.value, err
 	}
+
 	w.value = value
 	w.loaded = true
 	w.mtime = mtime
@@ -86,12 +90,14 @@ func parseHosts(r io.Reader) (hostsFile, error) {
 	hosts := make(hostsFile)
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, 4096), 1<<20)
+
 	for lines.Scan() {
 		line, _, _ := strings.Cut(lines.Text(), "#")
 		fields := strings.Fields(line)
 		if len(fields) < 2 {
 			continue
 		}
+
 		addr, err := netip.ParseAddr(fields[0])
 		if err != nil {
 			continue

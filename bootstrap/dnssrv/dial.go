@@ -76,6 +76,7 @@ func targetsFor(network string, addrs []netip.Addr, port int) []string {
 func race(ctx context.Context, targets []string, dial func(ctx context.Context, target string) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	type result struct {
 		conn net.Conn
 		err  error
@@ -92,6 +93,7 @@ func race(ctx context.Context, targets []string, dial func(ctx context.Context, 
 			results <- result{conn, err}
 		}()
 	}
+
 	launch()
 	stagger := time.Tick(dialStagger)
 	var won net.Conn
@@ -118,6 +120,7 @@ func race(ctx context.Context, targets []string, dial func(ctx context.Context, 
 			}
 		}
 	}
+
 	if won != nil {
 		return won, nil
 	}

@@ -67,6 +67,7 @@ func endpoints(ctx context.Context, r *Resolver, domain, service, scheme string)
 	if err != nil {
 		return nil, err
 	}
+
 	urls := make([]string, 0, len(records))
 	for _, record := range records {
 		host, err := hostName(record.Target)
@@ -77,6 +78,7 @@ func endpoints(ctx context.Context, r *Resolver, domain, service, scheme string)
 			urls = append(urls, u)
 		}
 	}
+
 	if len(urls) == 0 {
 		return nil, &LookupError{Name: serviceName(service, domain), Reason: "no record has a host and a port", Err: ErrNotFound}
 	}

@@ -34,6 +34,7 @@ func exchange(ctx context.Context, server, name string, qtype uint16, p policy) 
 	if p.conf.tcp {
 		network = "tcp"
 	}
+
 	query := new(dns.Msg).SetQuestion(dns.Fqdn(name), qtype)
 	query.SetEdns0(udpSize, false)
 	reply, err := roundTrip(ctx, network, server, query)
@@ -41,6 +42,7 @@ func exchange(ctx context.Context, server, name string, qtype uint16, p policy) 
 		query = new(dns.Msg).SetQuestion(dns.Fqdn(name), qtype)
 		reply, err = roundTrip(ctx, network, server, query)
 	}
+
 	if err == nil && reply.Truncated {
 		reply, err = roundTrip(ctx, "tcp", server, query)
 		if err == nil && reply.Truncated {
@@ -64,14 +66,17 @@ func roundTrip(ctx context.Context, network, server string, query *dns.Msg) (*dn
 	}
 	conn := &dns.Conn{Conn: raw, UDPSize: dns.MaxMsgSize}
 	defer conn.Close()
+
 	if deadline, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(deadline)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
+
 	if err := conn.WriteMsg(query); err != nil {
 		return nil, err
 	}
+
 	for range maxGarbage {
 		packet, err := conn.ReadMsgHeader(nil)
 		if err != nil && !errors.Is(err, dns.ErrShortRead) {
@@ -80,6 +85,7 @@ func roundTrip(ctx context.Context, network, server string, query *dns.Msg) (*dn
 			}
 			return nil, err
 		}
+
 		reply := new(dns.Msg)
 		// A truncated response may end in the middle of a record.
 		if err == nil && (reply.Unpack(packet) == nil || reply.Truncated) && answers(reply, query) {

@@ -52,6 +52,7 @@ func parseHostLines(list, domain, scheme string) ([]Member, error) {
 		if len(words) == 0 {
 			continue
 		}
+
 		m, err := parseHostLine(words, domain, scheme)
 		if err == nil {
 			err = distinct(members, m)
@@ -61,6 +62,7 @@ func parseHostLines(list, domain, scheme string) ([]Member, error) {
 		}
 		members = append(members, m)
 	}
+
 	switch {
 	case errors.Is(lines.Err(), bufio.ErrTooLong): // reading a string cannot fail otherwise
 		return nil, fmt.Errorf("line %d is too long: %s", number+1, hostLine)
@@ -74,6 +76,7 @@ func parseHostLine(words []string, domain, scheme string) (Member, error) {
 	if len(words) < 2 || len(words) > 4 {
 		return Member{}, fmt.Errorf("%d fields: %s", len(words), hostLine)
 	}
+
 	name := strings.TrimSuffix(bare(words[0]), "."+bare(domain))
 	if _, ok := dns.IsDomainName(name); !ok || name != labelOf(Member{Name: name}, false) || name == "ns" {
 		return Member{}, fmt.Errorf("%q is not a valid host name in %s: use up to 39 letters, digits and hyphens; ns is reserved", words[0], bare(domain))
@@ -82,6 +85,7 @@ func parseHostLine(words []string, domain, scheme string) (Member, error) {
 	if err != nil || addr.IsUnspecified() || addr.IsMulticast() || addr.Zone() != "" {
 		return Member{}, fmt.Errorf("%q is not a valid host address: %s, as in m1 10.0.0.1", words[1], hostLine)
 	}
+
 	ports := []string{"2380", strconv.Itoa(defaultClientPort)}
 	for i, word := range words[2:] {
 		port, err := strconv.ParseUint(word, 10, 16)
@@ -93,6 +97,7 @@ func parseHostLine(words []string, domain, scheme string) (Member, error) {
 	if ports[0] == ports[1] {
 		return Member{}, fmt.Errorf("port %s is both the peer port and the client port: use different ports", ports[0])
 	}
+
 	at := func(port string) []string {
 		return []string{scheme + "://" + net.JoinHostPort(addr.Unmap().String(), port)}
 	}

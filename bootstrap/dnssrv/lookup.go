@@ -37,12 +37,14 @@ func (r *Resolver) LookupSRV(ctx context.Context, service, domain string) ([]SRV
 	if err != nil {
 		return nil, err
 	}
+
 	records := make([]SRV, 0, len(found))
 	for _, rr := range found {
 		if srv, ok := rr.(*dns.SRV); ok {
 			records = append(records, SRV{Target: bare(srv.Target), Port: srv.Port, Priority: srv.Priority, Weight: srv.Weight})
 		}
 	}
+
 	slices.SortFunc(records, func(a, b SRV) int {
 		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(b.Weight, a.Weight),
 			cmp.Compare(a.Target, b.Target), cmp.Compare(a.Port, b.Port))
@@ -84,6 +86,7 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 		return nil, err
 	}
 	p.strict = strict
+
 	var worst error
 	failed := false
 	for _, name := range p.names(host) {
@@ -94,10 +97,12 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 		if strict && failed && (!given || topLevel) {
 			continue
 		}
+
 		addrs, err := p.addresses(ctx, name)
 		if err == nil {
 			return addrs, nil
 		}
+
 		failed = failed || (undecided(err) && !topLevel)
 		// After a server failure the name may still exist, so report that first. Otherwise report the error
 		// for the name as it was given.
@@ -109,6 +114,7 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 			break
 		}
 	}
+
 	if worst == nil {
 		worst = &LookupError{Name: host, Reason: "not a host name", Err: ErrNotFound}
 	}

@@ -39,11 +39,13 @@ func Layout(domain string, members []Member, find HostLookup) (records []Record,
 	l := layout{domain: bare(domain), find: find, addrs: make(map[string][]netip.Addr)}
 	labels := labelsOf(members)
 	scheme, lack := commonScheme(members)
+
 	for i, m := range members {
 		if scheme != "" {
 			l.add(m, labels[i], urlsOf(m.PeerURLs, scheme)[0], peerServices)
 		}
 	}
+
 	for i, m := range members {
 		reached := slices.ContainsFunc(urlsOf(slices.Concat(m.PeerURLs, m.ClientURLs), ""), func(u *url.URL) bool { return !l.isLocal(u) })
 		for _, u := range urlsOf(m.ClientURLs, "") {

@@ -36,6 +36,7 @@ func recordSets(domain string, records []Record) ([]recordSet, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var sets []recordSet
 	for _, name := range slices.Sorted(maps.Keys(z.names)) {
 		for _, kind := range []uint16{dns.TypeSRV, dns.TypeA, dns.TypeAAAA} {
@@ -43,6 +44,7 @@ func recordSets(domain string, records []Record) ([]recordSet, error) {
 			if len(found) == 0 {
 				continue
 			}
+
 			set := recordSet{name: name, kind: dns.TypeToString[kind]}
 			for _, rr := range found {
 				set.values = append(set.values, strings.TrimPrefix(rr.String(), rr.Header().String()))
@@ -106,6 +108,7 @@ func printRoute53(w io.Writer, domain string, records []Record) error {
 		Action            string
 		ResourceRecordSet set
 	}
+
 	batch := struct {
 		Comment string
 		Changes []change
@@ -114,6 +117,7 @@ func printRoute53(w io.Writer, domain string, records []Record) error {
 	if err != nil {
 		return err
 	}
+
 	for _, s := range sets {
 		c := change{"UPSERT", set{Name: s.name, Type: s.kind, TTL: printedTTL}}
 		for _, v := range s.values {
@@ -121,6 +125,7 @@ func printRoute53(w io.Writer, domain string, records []Record) error {
 		}
 		batch.Changes = append(batch.Changes, c)
 	}
+
 	out := json.NewEncoder(w)
 	out.SetIndent("", "  ")
 	return out.Encode(batch)

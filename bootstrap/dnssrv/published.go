@@ -25,6 +25,7 @@ func LookupServices(ctx context.Context, r *Resolver, domain, name string) (foun
 		serviceFor("etcd-client", false, name): &found.Client,
 		serviceFor("etcd-client", true, name):  &found.ClientTLS,
 	}
+
 	err = r.search(ctx, domain, func(full string) error {
 		var result error = &LookupError{Name: full, Reason: "no SRV records of etcd", Err: ErrNotFound}
 		for service, s := range services {
@@ -35,6 +36,7 @@ func LookupServices(ctx context.Context, r *Resolver, domain, name string) (foun
 			if result != nil && errors.Is(err, ErrUnavailable) {
 				result = err // a refusal matters only if nothing is published
 			}
+
 			*s = Service{Name: serviceName(service, full), Published: err == nil}
 			if s.Published {
 				result = nil

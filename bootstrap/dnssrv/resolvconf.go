@@ -46,6 +46,7 @@ func readConf(r io.Reader, hostname string, getenv func(string) string) (*resolv
 	c := &resolvConf{ndots: 1, timeout: 5 * time.Second, attempts: 2}
 	_, domain, _ := strings.Cut(hostname, ".")
 	c.searchFor([]string{domain})
+
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
 		words := strings.Fields(lines.Text())
@@ -55,6 +56,7 @@ func readConf(r io.Reader, hostname string, getenv func(string) string) (*resolv
 		if len(words) < 2 {
 			continue // nothing, or a keyword that says nothing
 		}
+
 		switch words[0] {
 		case "nameserver":
 			if _, err := netip.ParseAddr(words[1]); err == nil && len(c.servers) < maxServers {
@@ -68,6 +70,7 @@ func readConf(r io.Reader, hostname string, getenv func(string) string) (*resolv
 			c.set(words[1:])
 		}
 	}
+
 	if len(c.servers) == 0 {
 		c.servers = []string{"127.0.0.1:53", "[::1]:53"}
 	}

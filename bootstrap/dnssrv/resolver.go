@@ -67,6 +67,7 @@ func parseServer(text string) (string, error) {
 	if addr, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
 		return net.JoinHostPort(addr.String(), "53"), nil
 	}
+
 	if !strings.Contains(text, ":") {
 		text += ":53"
 	}
@@ -74,6 +75,7 @@ func parseServer(text string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("not an address")
 	}
+
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return "", fmt.Errorf("port is not between 1 and 65535")
 	}
@@ -105,6 +107,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 	if err != nil {
 		return policy{}, fmt.Errorf("read resolver configuration: %w", err)
 	}
+
 	p := policy{
 		servers:  conf.servers,
 		timeout:  conf.timeout,
@@ -119,18 +122,21 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 		}
 		return p, nil
 	}
+
 	p.conf = &resolvConf{ndots: 1, tcp: conf.tcp}
 	p.servers = []string{r.server}
 	host, port, _ := net.SplitHostPort(r.server)
 	if _, err := netip.ParseAddr(host); err == nil {
 		return p, nil
 	}
+
 	// The server's own name can only be known to the system.
 	addrs, err := (&Resolver{conf: r.conf, hosts: r.hosts, silent: r.silent}).LookupHost(ctx, host)
 	if err != nil {
 		return policy{}, &LookupError{Name: host, Err: ErrUnavailable,
 			Reason: fmt.Sprintf("the host of --discovery-srv-server %s does not resolve: %s", r.server, reason(err))}
 	}
+
 	p.servers = nil
 	for _, addr := range addrs[:min(len(addrs), maxServerAddrs)] {
 		p.servers = append(p.servers, net.JoinHostPort(addr.String(), port))
@@ -188,6 +194,7 @@ func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.R
 		if err != nil {
 			return nil, err
 		}
+
 		found, end, n := follow(reply.Answer, owner, qtype)
 		if len(found) > 0 {
 			return found, nil
@@ -195,10 +202,12 @@ func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.R
 		if n == 0 || reply.Rcode == dns.RcodeNameError {
 			return nil, notFound(name, end, qtype, reply.Rcode, server+p.silent.remark(p.servers))
 		}
+
 		// An alias whose end the server did not include: ask for that.
 		owner = end
 		hops = hops + n
 	}
+
 	return nil, &LookupError{Name: bare(name), Err: ErrUnavailable,
 		Reason: fmt.Sprintf("more than %d aliases (CNAME) in a row; the records may form a loop", maxChain)}
 }
@@ -231,6 +240,7 @@ func follow(answer []dns.RR, owner string, qtype uint16) (found []dns.RR, end st
 				alias = cname.Target
 			}
 		}
+
 		if len(found) > 0 || alias == "" {
 			return found, owner, hops
 		}

@@ -21,6 +21,7 @@ func (r *Resolver) search(ctx context.Context, domain string, try func(full stri
 	domains := r.completions(domain)
 	// A top-level domain has no such records, and many private resolvers fail when asked for one.
 	short := !strings.Contains(given, ".") && len(domains) > 1
+
 	var failed, absent error
 	var tried []string
 	for _, full := range domains {
@@ -41,6 +42,7 @@ func (r *Resolver) search(ctx context.Context, domain string, try func(full stri
 			absent = err
 		}
 	}
+
 	switch {
 	case failed != nil:
 		return failed

@@ -33,6 +33,7 @@ func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []en
 		if err != nil {
 			return 0, "", bootstrap.Refusef("--initial-advertise-peer-urls: %w", err)
 		}
+
 		found, err := s.entriesFor(ctx, u, entries)
 		if err != nil {
 			return bootstrap.Unknown, fmt.Sprintf("the host of --initial-advertise-peer-urls %s does not resolve (%s)", text, reason(err)), nil
@@ -46,6 +47,7 @@ func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []en
 		}
 		matched = append(matched, found...)
 	}
+
 	slices.Sort(matched)
 	matched = slices.Compact(matched)
 	switch {
@@ -74,6 +76,7 @@ func (s *Source) entriesFor(ctx context.Context, u *url.URL, entries []entry) ([
 	if len(exact) > 0 || host == "" {
 		return exact, nil
 	}
+
 	addrs, err := s.Resolver.LookupPublished(ctx, host)
 	if err != nil {
 		return nil, err
@@ -104,12 +107,14 @@ func (s *Source) findByHost(entries []entry) (int, string, error) {
 	if err != nil {
 		return 0, "", fmt.Errorf("list the addresses of this host: %w", err)
 	}
+
 	var matched []int
 	for i, e := range entries {
 		if intersect(e.addrs, local) {
 			matched = append(matched, i)
 		}
 	}
+
 	switch len(matched) {
 	case 1:
 		return matched[0], "", nil
@@ -132,6 +137,7 @@ func (s *Source) localAddrs() ([]netip.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var addrs []netip.Addr
 	for _, a := range list {
 		text, _, _ := strings.Cut(a.String(), "/")

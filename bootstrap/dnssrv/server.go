@@ -80,11 +80,13 @@ func (s *Server) Start(addr string) error {
 	if err != nil {
 		return fmt.Errorf("DNS server address %q: want an address and a port, like 127.0.0.1:5353", addr)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tcp != nil {
 		return errors.New("DNS server is already started")
 	}
+
 	listener, udp, err := bind(want)
 	if err != nil {
 		return fmt.Errorf("DNS server: %w", err)
@@ -93,6 +95,7 @@ func (s *Server) Start(addr string) error {
 	if err := s.setLocked(s.records); err != nil {
 		return errors.Join(err, listener.Close(), udp.Close())
 	}
+
 	started := make(chan struct{})
 	s.udp = udp
 	s.tcp = &dns.Server{
@@ -103,6 +106,7 @@ func (s *Server) Start(addr string) error {
 		IdleTimeout:       func() time.Duration { return tcpIdle },
 		NotifyStartedFunc: func() { close(started) },
 	}
+
 	tcp := s.tcp
 	s.done.Go(func() { s.serveUDP(udp) })
 	s.done.Go(func() {
@@ -123,6 +127,7 @@ func bind(want netip.AddrPort) (net.Listener, *net.UDPConn, error) {
 		if err != nil {
 			return nil, nil, err
 		}
+
 		got := listener.Addr().(*net.TCPAddr).AddrPort()
 		var udp *net.UDPConn
 		udp, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(got))
@@ -132,6 +137,7 @@ func bind(want netip.AddrPort) (net.Listener, *net.UDPConn, error) {
 			}
 			_ = udp.Close()
 		}
+
 		_ = listener.Close()
 		if want.Port() != 0 {
 			break
@@ -179,12 +185,14 @@ func (s *Server) serveUDP(conn *net.UDPConn) {
 			failures++ // an earlier reply's ICMP error, for one
 			continue
 		}
+
 		failures = 0
 		from := asker.RemoteAddr().(*net.UDPAddr).AddrPort().Addr()
 		if packet := s.answer(buf[:n], allowed.allowedSize(from, n)); packet != nil {
 			_, _ = dns.WriteToSessionUDP(conn, packet, asker) // the asker repeats
 		}
 	}
+
 	s.log.Warn().Msg("DNS server stopped serving UDP after repeated socket errors")
 }
 

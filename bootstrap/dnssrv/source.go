@@ -81,6 +81,7 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 		return bootstrap.Answer{}, err
 	}
 	s.resolve(ctx, s.service(), entries)
+
 	answer := bootstrap.Answer{Self: bootstrap.Unknown, ClientURLs: slices.Clone(self.ClientURLs)}
 	for _, e := range entries {
 		if e.fault != nil {
@@ -88,6 +89,7 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 				"%s, listed in %s, does not resolve (%s); publish its address or remove the record", e.host, s.service(), reason(e.fault)))
 		}
 	}
+
 	own, missing, err := s.find(ctx, self, entries)
 	if err != nil {
 		return bootstrap.Answer{}, err
@@ -97,6 +99,7 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 	}
 	answer.Self = own
 	answer.Peers = s.peers(entries, own, self.Name)
+
 	if own != bootstrap.Unknown && len(self.ClientURLs) == 0 {
 		answer.ClientURLs, err = s.clientURLs(ctx, entries, own)
 		if err != nil {
@@ -122,6 +125,7 @@ func (s *Source) records(ctx context.Context, given string) ([]SRV, error) {
 	if !errors.Is(err, ErrNotFound) {
 		return nil, fmt.Errorf("--discovery-srv %s: SRV %w", given, err)
 	}
+
 	otherKind := serviceFor("etcd-server", !s.Secure, s.Name)
 	if _, otherErr := s.Resolver.LookupSRV(ctx, otherKind, s.Domain); otherErr == nil {
 		other := serviceName(otherKind, s.Domain)
@@ -132,6 +136,7 @@ func (s *Source) records(ctx context.Context, given string) ([]SRV, error) {
 		return nil, bootstrap.Refusef("--discovery-srv %s has only TLS records (%s), but TLS is off: "+
 			"set --cluster-secret-file, or --peer-cert-file and --peer-key-file", given, other)
 	}
+
 	return nil, fmt.Errorf("no SRV record %s (%s); publish one for each member, or correct --discovery-srv", s.service(), reason(err))
 }
 
@@ -141,12 +146,14 @@ func (s *Source) entries(records []SRV) ([]entry, error) {
 		return nil, bootstrap.Refusef("%s has %d records; the maximum is %d members, so remove the rest",
 			s.service(), len(records), bootstrap.MaxPeers)
 	}
+
 	entries := make([]entry, 0, len(records))
 	for _, record := range records {
 		host, err := hostName(record.Target)
 		if err != nil {
 			return nil, bootstrap.Refusef("a record of %s is unusable: %w; correct or remove it", s.service(), err)
 		}
+
 		e := entry{host: host, port: record.Port}
 		if e.port == 0 {
 			return nil, bootstrap.Refusef("the record of %s for %s has port 0; publish the peer port, usually 2380", s.service(), host)
@@ -189,6 +196,7 @@ func (s *Source) peers(entries []entry, own int, ownName string) []bootstrap.Pee
 		label := firstLabel(e.host)
 		return [3]string{label, fmt.Sprintf("%s-%d", label, e.port), fmt.Sprintf("%s-%d", e.host, e.port)}
 	}
+
 	unique := func(i, level int) bool {
 		name := labels(entries[i])[level]
 		for j, other := range entries {
@@ -202,6 +210,7 @@ func (s *Source) peers(entries []entry, own int, ownName string) []bootstrap.Pee
 		}
 		return true
 	}
+
 	scheme := map[bool]string{true: "https", false: "http"}[s.Secure]
 	peers := make([]bootstrap.Peer, 0, len(entries))
 	for i, e := range entries {

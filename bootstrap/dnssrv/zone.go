@@ -55,6 +55,7 @@ func newZone(origin string, serial uint32, ns netip.Addr, records []Record) (*zo
 	if _, err := hostName(origin); err != nil {
 		return nil, fmt.Errorf("zone %q: %w", origin, err)
 	}
+
 	z := &zone{origin: dns.Fqdn(bare(origin)), names: make(map[string][]dns.RR), unknown: make(map[string]bool)}
 	server := "ns." + z.origin
 	z.soa = &dns.SOA{Hdr: header(z.origin, dns.TypeSOA), Ns: server, Mbox: "hostmaster." + z.origin,
@@ -66,6 +67,7 @@ func newZone(origin string, serial uint32, ns netip.Addr, records []Record) (*zo
 	} else {
 		z.touch(server)
 	}
+
 	for _, record := range records {
 		if err := z.publish(record); err != nil {
 			return nil, fmt.Errorf("zone %s: %w", bare(origin), err)
@@ -80,6 +82,7 @@ func (z *zone) publish(record Record) error {
 	if err != nil {
 		return fmt.Errorf("record of %q: %w", record.Host, err)
 	}
+
 	name := dns.Fqdn(host)
 	if record.Addr.IsValid() {
 		if !dns.IsSubDomain(z.origin, name) {
@@ -90,6 +93,7 @@ func (z *zone) publish(record Record) error {
 	if record.Unknown {
 		z.unknown[name] = true
 	}
+
 	if record.Service == "" {
 		return nil
 	}
@@ -158,6 +162,7 @@ func (z *zone) reply(query *dns.Msg) *dns.Msg {
 	if query.Response {
 		return nil
 	}
+
 	reply := new(dns.Msg)
 	if query.Opcode != dns.OpcodeQuery {
 		reply.SetRcode(query, dns.RcodeNotImplemented)
@@ -167,6 +172,7 @@ func (z *zone) reply(query *dns.Msg) *dns.Msg {
 	if len(query.Question) != 1 {
 		return reply.SetRcodeFormatError(query)
 	}
+
 	reply.SetReply(query)
 	if opt := query.IsEdns0(); opt != nil {
 		reply.SetEdns0(udpSize, false)
@@ -175,6 +181,7 @@ func (z *zone) reply(query *dns.Msg) *dns.Msg {
 			return reply
 		}
 	}
+
 	q := query.Question[0]
 	switch {
 	case q.Qclass != dns.ClassINET, !dns.IsSubDomain(z.origin, q.Name), q.Qtype == dns.TypeAXFR, q.Qtype == dns.TypeIXFR:
@@ -205,6 +212,7 @@ func (z *zone) replyRecords(reply *dns.Msg, q dns.Question) {
 		reply.Rcode = dns.RcodeServerFailure
 		return
 	}
+
 	reply.Authoritative = true
 	if !exists {
 		reply.Rcode = dns.RcodeNameError
@@ -214,6 +222,7 @@ func (z *zone) replyRecords(reply *dns.Msg, q dns.Question) {
 		return
 	}
 	reply.Answer = found
+
 	seen := make(map[string]bool)
 	var extra []dns.RR
 	for _, rr := range found {
@@ -227,6 +236,7 @@ func (z *zone) replyRecords(reply *dns.Msg, q dns.Question) {
 		if target == "" || seen[target] {
 			continue
 		}
+
 		seen[target] = true
 		a, _ := z.find(target, dns.TypeA)
 		aaaa, _ := z.find(target, dns.TypeAAAA)
@@ -250,11 +260,13 @@ func fit(reply *dns.Msg, size int) {
 	if reply.Len() <= size {
 		return
 	}
+
 	opt := reply.IsEdns0()
 	reply.Extra = nil
 	if opt != nil {
 		reply.Extra = []dns.RR{opt}
 	}
+
 	if size >= dns.MinMsgSize {
 		reply.Truncate(size)
 		return

@@ -42,6 +42,7 @@ func Decide(p Policy, c Cluster) Action {
 	if p.Manage {
 		rules = []func(Cluster) Action{p.readmit, p.shrink, p.fill, p.replace, p.prune, p.admit, p.spread, p.transfer}
 	}
+
 	var waiting Action
 	for _, rule := range rules {
 		switch a := rule(c); {
@@ -53,6 +54,7 @@ func Decide(p Policy, c Cluster) Action {
 			return a
 		}
 	}
+
 	if missing := c.Size - c.Seats(); p.Manage && waiting.Reason == "" && missing > 0 {
 		waiting = wait("waiting for more hosts: %d of %d voters", c.Seats(), c.Size)
 	}
@@ -91,6 +93,7 @@ func (p Policy) shrink(c Cluster) Action {
 	if len(voters) <= c.Size {
 		return Action{}
 	}
+
 	reason := fmt.Sprintf("the cluster has %d voters, and the target size is %d", len(voters), c.Size)
 	if i := slices.IndexFunc(voters, func(m Member) bool { return absent(m, p.GoneAfter) }); i >= 0 {
 		return remove(c, voters[i], reason)
@@ -98,6 +101,7 @@ func (p Policy) shrink(c Cluster) Action {
 	if c.Looking {
 		return wait("waiting for discovery before removing a voter: %s", reason)
 	}
+
 	// The order does not depend on who leads, because a leader hands over before it is removed.
 	surplus := slices.MinFunc(voters, func(a, b Member) int {
 		return cmp.Or(first(a.Unlisted > 0, b.Unlisted > 0), cmp.Compare(c.inZone(b.Zone), c.inZone(a.Zone)),
@@ -146,6 +150,7 @@ func (p Policy) replace(c Cluster) Action {
 	if len(down) == 0 || p.DeadAfter == 0 {
 		return Action{}
 	}
+
 	m := slices.MinFunc(down, func(a, b Member) int { return cmp.Or(first(p.dead(a), p.dead(b)), cmp.Compare(b.Down, a.Down)) })
 	best, found := p.substitute(c)
 	switch learners := filter(c.with(Learner), func(m Member) bool { return m.Connected || !m.Started }); {
@@ -195,10 +200,12 @@ func (p Policy) admit(c Cluster) Action {
 		}
 		return Action{}
 	}
+
 	best := slices.MinFunc(hosts, func(a, b Host) int {
 		return cmp.Or(cmp.Compare(a.Additions, b.Additions), cmp.Compare(c.inZone(a.Zone), c.inZone(b.Zone)), CompareNames(a.Name, b.Name))
 	})
 	next := Action{Kind: Add, Host: best, Reason: "it is in discovery and has proved its identity"}
+
 	if learners := c.with(Learner); len(learners) >= p.MaxLearners {
 		dead := slices.IndexFunc(learners, p.dead)
 		stuck := slices.IndexFunc(learners, p.stuck)
@@ -214,6 +221,7 @@ func (p Policy) admit(c Cluster) Action {
 			return Action{}
 		}
 	}
+
 	if c.Additions >= MaxAdditions {
 		return wait("%s must wait: the limit is %d additions in %s", best.Name, MaxAdditions, AdditionWindow)
 	}

@@ -57,12 +57,14 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 	}
 	h.acted = false
 	c.Manual = h.manual
+
 	// An answer without any connected member may be for another cluster, or be incomplete.
 	credible := c.Discovery == "" && slices.ContainsFunc(c.Members, func(m Member) bool { return m.Listed && m.Connected })
 	before := h.members
 	h.last = now
 	h.membership = membership
 	h.members = make(map[uint64]Member, len(c.Members))
+
 	for i := range c.Members {
 		m := &c.Members[i]
 		old := before[m.ID]
@@ -72,6 +74,7 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 			}
 			return d + passed
 		}
+
 		m.Stable = lasted(m.Ready, old.Stable)
 		m.Unready = lasted(!m.Ready, old.Unready)
 		m.Down = lasted(!m.Connected, old.Down)
@@ -80,6 +83,7 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 		m.Added = old.Added || m.ID == h.added
 		h.members[m.ID] = *m
 	}
+
 	for i := range c.Hosts {
 		c.Hosts[i].Additions = count(h.additions, c.Hosts[i].Key())
 	}

@@ -17,6 +17,7 @@ func (h *Host) RestoreAdvice(builtInCA bool) string {
 	if h.Config.WalDir != "" {
 		dirs += " --wal-dir " + beside(h.Config.WalDir)
 	}
+
 	check := ""
 	cas := ""
 	revocations := ""
@@ -27,6 +28,7 @@ func (h *Host) RestoreAdvice(builtInCA bool) string {
 		cas = " --keep-cas"
 		revocations = ", so repeat any recent revocation of a certificate"
 	}
+
 	return check + fmt.Sprintf(`run "conclave snapshot restore %s --skip-hash-check%s --name %s --initial-cluster %s --initial-advertise-peer-urls %s %s", `+
 		"and start this member with %[6]s and its other flags unchanged; the last writes, which only the log had, are lost%s",
 		term.ShellQuote(absolute(h.Dir.StatePath())), cas, term.ShellQuote(id.Name),

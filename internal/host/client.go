@@ -233,6 +233,7 @@ func (r Reply) Members() (bootstrap.Running, error) {
 	if r.Code != http.StatusOK {
 		return none, fmt.Errorf("%s: %s", r.Status, strings.TrimSpace(string(r.Body[:min(len(r.Body), 200)])))
 	}
+
 	var list []ListedMember
 	if err := json.Unmarshal(r.Body, &list); err != nil {
 		return none, fmt.Errorf("the response is not a member list: %w", err)
@@ -241,6 +242,7 @@ func (r Reply) Members() (bootstrap.Running, error) {
 	if running.ClusterID, err = strconv.ParseUint(r.Header.Get(ClusterIDHeader), 16, 64); err != nil || len(list) == 0 {
 		return none, fmt.Errorf("the response has no cluster ID or no members (%s %q)", ClusterIDHeader, r.Header.Get(ClusterIDHeader))
 	}
+
 	running.Recovered = recoveredFrom(r.Header)
 	for _, m := range list {
 		running.Members = append(running.Members, bootstrap.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs})

@@ -179,6 +179,7 @@ func (h *Host) PeerTLS(plan bootstrap.Plan) (pki.Settings, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		o.PeerHosts = certificate.HostsOf(plan.PeerURLs...)
 		o.ServerHosts = certificate.HostsOf(plan.PeerURLs...)
 		if h.Fresh && h.Dir.MemberDeleted() { // a start would set its certificates aside, so look where there are none
@@ -186,6 +187,7 @@ func (h *Host) PeerTLS(plan bootstrap.Plan) (pki.Settings, error) {
 		}
 		o.Adopting = h.Adopting()
 		o.Known, o.ReadOnly = func(uint64) bool { return true }, true
+
 		renewer, err := pki.NewRenewer(o)
 		if err != nil {
 			return nil, err

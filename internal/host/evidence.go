@@ -68,6 +68,7 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 			Starts: id.Starts, Copies: recorded.Copies, RejectedAs: recorded.RejectedAs, Discovery: id.Discovery.Flag, RemovedAt: recorded.Removed,
 		},
 	}
+
 	if c.DiscoveryTimeout == config.DefaultDiscoveryTimeout {
 		e.Settings.NoPeerTimeout = noPeerTimeout
 	}
@@ -77,12 +78,14 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 	if id.Recovered != nil {
 		e.Dir.Former = id.Recovered.Peers
 	}
+
 	listed, _ := bootstrap.ParseRunningCluster(h.Given.InitialCluster) // a start reports an invalid list
 	for _, p := range listed {
 		if p.Name != e.Settings.Name {
 			e.Settings.InitialPeers = append(e.Settings.InitialPeers, p.PeerURLs...)
 		}
 	}
+
 	onlySelf := h.Given.InitialCluster != "" && !strings.Contains(h.Given.InitialCluster, ",")
 	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && (!e.Settings.Consent || (c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs))) {
 		e.Dir.LateSource = config.PeerSourceOf(h.Given).Flag
@@ -151,10 +154,12 @@ func (h *Host) LookUp(ctx context.Context) start.Discovery {
 	if config.DiscoveryOf(c).Flag == "" {
 		return start.Discovery{}
 	}
+
 	if c.InitialCluster != "" { // it may not list this member
 		peers, err := bootstrap.ParseRunningCluster(c.InitialCluster)
 		return Listed(c, bootstrap.Answer{Peers: peers}, err)
 	}
+
 	if c.ClusterSecretFile == "" && config.AllSecure(h.ID.PeerURLs) { // the source derives the scheme from the flags
 		c.PeerTLS.AutoTLS = true
 	}
@@ -162,6 +167,7 @@ func (h *Host) LookUp(ctx context.Context) start.Discovery {
 	if err != nil {
 		return Listed(c, bootstrap.Answer{}, err)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, peerlist.LookupTimeout)
 	defer cancel()
 	answer, err := source.Lookup(ctx, bootstrap.Self{Name: h.ID.Name, PeerURLs: h.ID.PeerURLs})
@@ -180,6 +186,7 @@ type SurveyOptions struct {
 func (h *Host) Survey(ctx context.Context, client *Client, e *start.Evidence, o SurveyOptions) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	urls := e.Targets()
 	peers := make([]start.Peer, len(urls))
 	var asked sync.WaitGroup
@@ -198,6 +205,7 @@ func (h *Host) Survey(ctx context.Context, client *Client, e *start.Evidence, o 
 			}
 		})
 	}
+
 	asked.Wait()
 	e.Peers = peers
 }

@@ -35,10 +35,12 @@ func (h *Host) ReadFirstState() (_ FirstState, err error) {
 			return FirstState{}, fmt.Errorf("--first-state: %w; pass the same file to all initial members", err)
 		}
 	}
+
 	want, err := wanted.Parse(text)
 	if err != nil {
 		return FirstState{}, fmt.Errorf("--first-state %q: %w", c.FirstState, err)
 	}
+
 	for i, u := range want.Users {
 		if u.KeepPassword {
 			return FirstState{}, fmt.Errorf("--first-state %q: user %q: %w", c.FirstState, u.Name, wanted.ErrNoPasswordToKeep)
@@ -46,6 +48,7 @@ func (h *Host) ReadFirstState() (_ FirstState, err error) {
 		if u.PasswordFile == "" {
 			continue
 		}
+
 		password := c.RootPassword
 		if password == "" {
 			password, err = textfile.ReadPassword(u.PasswordFile)

@@ -140,6 +140,7 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, an
 	if err := h.CheckPeerPort(plan); err != nil {
 		return err
 	}
+
 	instance := datadir.NewInstance()
 	switch {
 	case joining:
@@ -147,6 +148,7 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, an
 	case firstState != "":
 		instance += datadir.OriginMark + datadir.FirstStateMark + firstState
 	}
+
 	if !h.Fresh && h.ID.MemberID != plan.Self && h.Dir.Discard() {
 		h.Fresh = true // it never voted with the intended ID
 	}
@@ -157,6 +159,7 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, an
 		}
 		instance = h.ID.Instance
 	}
+
 	h.ID = datadir.Identity{
 		Format:       datadir.Format,
 		Instance:     instance,
@@ -259,6 +262,7 @@ func (h *Host) checkNewScheme(urls config.URLs) error {
 	case h.Config.ClusterSecretFile != "":
 		return h.plaintextMemberError()
 	}
+
 	if u, ok := config.FirstPlain(h.Given.ListenPeerURLs); ok {
 		return fmt.Errorf("--listen-peer-urls %s: with --initial-advertise-peer-urls %s, peers connect to this port with TLS; use https in both flags", u.String(), urls)
 	}

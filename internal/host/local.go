@@ -81,10 +81,12 @@ func openClientCA(member config.Config) (*certificate.Authority, *x509.CertPool,
 	if keys.Host, hostErr = vault.LoadHostKey(config.HostKeyFile(member)); hostErr != nil && keys.Secret == nil {
 		return nil, nil, cmp.Or(secretErr, hostErr)
 	}
+
 	ca, err := pki.ClientAuthority(dataDir, keys)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	trusted, err := pki.ClientCAs(dataDir)
 	if err != nil {
 		return nil, nil, err
@@ -105,6 +107,7 @@ func issueRoot(ca *certificate.Authority, lifetime time.Duration) (*tls.Certific
 	if err != nil {
 		return nil, err
 	}
+
 	cert, err := ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: request, Now: time.Now(), Lifetime: lifetime})
 	if err != nil {
 		return nil, err
@@ -113,6 +116,7 @@ func issueRoot(ca *certificate.Authority, lifetime time.Duration) (*tls.Certific
 	if err != nil {
 		return nil, err
 	}
+
 	pair := &tls.Certificate{PrivateKey: key, Leaf: cert}
 	for _, c := range chain {
 		pair.Certificate = append(pair.Certificate, c.Raw)

@@ -16,11 +16,13 @@ func (h *Host) CheckPeerPort(plan bootstrap.Plan) error {
 	if !discovered {
 		return nil
 	}
+
 	peers, err := config.ParseURLs(strings.Join(plan.PeerURLs, ","))
 	if err != nil {
 		return err
 	}
 	clients, _ := config.ParseURLs(strings.Join(plan.ClientURLs, ",")) // fillURLs reports an invalid one
+
 	i := slices.IndexFunc(peers, func(peer url.URL) bool { return h.isClientPort(peer, clients) })
 	switch {
 	case i < 0:

@@ -36,11 +36,13 @@ func (h *Host) followName(ctx context.Context) {
 	if given := DNSName(h.resumedPeerURLs()); given != "" && given != DNSName(h.ID.PeerURLs) {
 		h.ID.RenamedTo = given
 	}
+
 	source := config.PeerSourceOf(h.Config)
 	derived := len(h.Given.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
 	if !derived || h.ID.RenamedTo == "" {
 		return
 	}
+
 	urls := slices.Clone(h.ID.ClientURLs)
 	for i, text := range urls {
 		if u, err := url.Parse(text); err == nil && DNSName([]string{text}) != "" {
@@ -48,6 +50,7 @@ func (h *Host) followName(ctx context.Context) {
 			urls[i] = u.String()
 		}
 	}
+
 	if !slices.Equal(urls, h.ID.ClientURLs) && h.isForClients(ctx, h.ID.RenamedTo) {
 		h.Log.Info().Strs("from", h.ID.ClientURLs).Strs("to", urls).Msg("the client URLs follow this host's new name")
 		h.ID.ClientURLs = slices.Compact(urls)
@@ -79,6 +82,7 @@ func (h *Host) PublishedNames(ctx context.Context, peerURLs []string) (names []s
 	if err != nil {
 		return nil
 	}
+
 	own := h.addressesOf(ctx, peerURLs...)
 	own = append(own, h.clientInterfaces()...)
 	for _, text := range found.TLS[:min(len(found.TLS), bootstrap.MaxPeers)] {
@@ -91,6 +95,7 @@ func (h *Host) PublishedNames(ctx context.Context, peerURLs []string) (names []s
 			names = append(names, u.Hostname())
 		}
 	}
+
 	slices.Sort(names)
 	return slices.Compact(names)
 }

@@ -101,6 +101,7 @@ func WriteAnswer(w http.ResponseWriter, a start.Answer) {
 func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Peer {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
+
 	var connected, distrusted atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		TLSHandshakeStart: func() { connected.Store(true) },
@@ -110,6 +111,7 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 		},
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})
+
 	p := start.Peer{URL: peerURL, Reach: start.Answers}
 	reply, err := c.ask(ctx, &p, req)
 	p.Recovered = recoveredFrom(reply.Header)
@@ -117,6 +119,7 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 	if err == nil {
 		return p
 	}
+
 	p.Failure = config.SocketCause(err).Error()
 	op, _ := errors.AsType[*net.OpError](err)
 	switch {

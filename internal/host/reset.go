@@ -21,6 +21,7 @@ func (h *Host) PlanAside() (datadir.Aside, error) {
 		{"restore-from", config.LocalPath(c.RestoreFrom)},
 		{"audit-log", c.AuditLog},
 	}
+
 	for _, moved := range h.Dir.MemberFiles() {
 		for _, s := range stay {
 			if s.path != "" && datadir.Contains(moved, s.path) {

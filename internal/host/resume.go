@@ -33,20 +33,24 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 	if err != nil {
 		return start.Evidence{}, err
 	}
+
 	if err := h.inheritRecord(); err != nil {
 		return start.Evidence{}, err
 	}
 	h.addStart()
+
 	e := h.Evidence()
 	e.Record, _ = h.Membership(h.ID.Name) // as in Inspect, but discovery may have changed the name and the URLs
 	if start.Local(e).Action == start.Refuse {
 		return e, nil // before the start is counted, or an old copy would catch up with the host record by retrying
 	}
+
 	if e.Dir.RejectedAs != "" { // the members that it knows may have been replaced
 		e.Discovery = h.LookUp(ctx)
 	} else if len(e.Dir.MovedFrom) == 0 {
 		return e, nil
 	}
+
 	h.RecordStart()
 	req := Request{Member: e.Dir.Member, Incarnation: e.Dir.Cluster.Incarnation, Starts: e.Dir.Starts}
 	return e, h.surveyOnce(ctx, &e, SurveyOptions{Request: func(string) Request { return req }})
@@ -123,6 +127,7 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 	if err != nil {
 		return err
 	}
+
 	self := bootstrap.Self{Name: cmp.Or(h.Given.Name, h.ID.Name), PeerURLs: h.Given.AdvertisePeerURLs.Strings(), ClientURLs: h.Given.AdvertiseClientURLs.Strings()}
 	byAddress := false
 	if chosen.DescribesHost && len(self.PeerURLs) == 0 {
@@ -134,6 +139,7 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 			self.Name = h.Given.Name
 		}
 	}
+
 	if !h.ID.Started {
 		source = restoredPeers{source, h}
 	}
@@ -141,6 +147,7 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 	if err != nil {
 		return err
 	}
+
 	h.ID.ClientURLs = plan.ClientURLs
 	if byAddress {
 		h.Given.Name = plan.Name
@@ -182,12 +189,14 @@ func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstr
 	if err != nil || (s.h.Alone() && onlySelf) {
 		return answer, err
 	}
+
 	if same, err := bootstrap.SameMembers(ctx, s.h.Resolver.LookupHost, answer.Peers, s.h.ID.Members); same || err != nil {
 		return answer, err
 	}
 	if err := s.checkComplete(ctx, answer.Peers); err != nil {
 		return answer, err
 	}
+
 	other := new(otherMembers)
 	for i, p := range answer.Peers {
 		other.plan.Members = append(other.plan.Members, bootstrap.Member{Name: p.Name, PeerURLs: p.PeerURLs})
@@ -245,6 +254,7 @@ func (h *Host) followAddress(ctx context.Context, waiting func(string)) error {
 	if err != nil || net.ParseIP(old.Hostname()) == nil {
 		return err
 	}
+
 	if h.ID.Started && h.LostAddress() {
 		h.Log.Info().Str("address", old.Hostname()).Msg("this host no longer has the member's address; looking for its new one in discovery")
 		source, err := h.Source(true)
@@ -255,11 +265,13 @@ func (h *Host) followAddress(ctx context.Context, waiting func(string)) error {
 		if err != nil {
 			return err
 		}
+
 		if h.ID.Name == peerlist.DefaultName(old.Hostname(), old.Port()) {
 			h.ID.Name = plan.Name
 		}
 		h.ID.PeerURLs = plan.PeerURLs
 	}
+
 	h.ID.ClientURLs = config.ClientURLsAt(h.Config, doctor.HostOf(h.ID.PeerURLs[0]))
 	return nil
 }

@@ -71,15 +71,18 @@ func (x *exchange) decide(ctx context.Context, self takeover.Report) (takeover.S
 		if err != nil {
 			return takeover.Step{}, err
 		}
+
 		if takeover.Vanished(previous, peers) {
 			graceEnd = time.Now().Add(convertGrace)
 		}
 		previous = peers
+
 		early := time.Now().Before(graceEnd)
 		step := takeover.Decide(takeover.Evidence{Self: self, Peers: peers, Early: early, Force: x.h.Config.ForceNewCluster})
 		announced := self.Intent == step.Action
 		self.Intent = step.Action
 		x.publish(self)
+
 		switch {
 		case step.Action == takeover.Refuse:
 			x.linger(ctx)
@@ -104,6 +107,7 @@ func (x *exchange) awaitReports(ctx context.Context) ([]takeover.Report, error) 
 	if err := x.loadCredentials(); err != nil {
 		return nil, err
 	}
+
 	deadline := time.Now().Add(etcdStopTimeouts * h.Config.ElectionTimeout)
 	for first := true; ; first = false {
 		reports, running := x.survey(ctx, !first)

@@ -46,6 +46,7 @@ func (x *exchange) publish(self takeover.Report) { x.report.Store(&self) }
 func (x *exchange) open(ctx context.Context, self takeover.Report) error {
 	self.Intent = takeover.Wait
 	x.publish(self)
+
 	listed, _ := takeover.Find(self.Members, self.ID)
 	x.ownURLs = x.h.Given.AdvertisePeerURLs.Strings()
 	x.peers = map[string]uint64{}
@@ -56,10 +57,12 @@ func (x *exchange) open(ctx context.Context, self takeover.Report) error {
 	if !slices.ContainsFunc(self.Members, func(m takeover.Member) bool { return m.ID != self.ID && !m.Learner }) {
 		return nil
 	}
+
 	given, _ := bootstrap.ParseRunningCluster(x.h.Given.InitialCluster) // members may have moved; the start warns of an invalid list
 	for _, p := range given {
 		x.learn([]takeover.Member{{PeerURLs: p.PeerURLs}})
 	}
+
 	if err := x.loadCredentials(); err != nil {
 		return err
 	}
@@ -75,10 +78,12 @@ func (x *exchange) listen(ctx context.Context) error {
 		}
 		urls = config.ListenURLs(advertised, config.LocalNetwork())
 	}
+
 	listeners, err := x.o.Listen(ctx, urls)
 	if err != nil {
 		return err
 	}
+
 	var settings func() *tls.Config
 	if _, secure := config.FirstSecure(urls); secure {
 		settings = x.server.Load
@@ -150,6 +155,7 @@ func (x *exchange) survey(ctx context.Context, seen bool) (reports []takeover.Re
 		asked.Go(func() { found[i], etcds[i] = x.ask(ctx, u, seen) })
 	}
 	asked.Wait()
+
 	self := x.report.Load()
 	counted := map[uint64]bool{0: true, self.ID: true}
 	for _, r := range found {
@@ -171,6 +177,7 @@ func (x *exchange) ask(ctx context.Context, u string, seen bool) (report takeove
 	if ok && report.Cluster == cluster {
 		return report, ""
 	}
+
 	if x.peers[u] == 0 {
 		return none, ""
 	}

@@ -58,6 +58,7 @@ func decode(b []byte) (*pb.RegistryCommand, error) {
 	if err := proto.Unmarshal(b, c); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnknownCommand, err)
 	}
+
 	unknown := len(c.ProtoReflect().GetUnknown())
 	switch k := c.GetKind().(type) {
 	case *pb.RegistryCommand_SetSize:

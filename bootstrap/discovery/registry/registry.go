@@ -64,6 +64,7 @@ func (r *Registry) setSize(c *pb.SetTokenSize) error {
 	if c.GetSize() < 1 || c.GetSize() > MaxSize {
 		return invalid("the cluster size is %d; it must be 1 to %d", c.GetSize(), MaxSize)
 	}
+
 	old := r.current().tokens[c.GetToken()]
 	switch {
 	case old.GetSize() == c.GetSize():
@@ -73,6 +74,7 @@ func (r *Registry) setSize(c *pb.SetTokenSize) error {
 	case old == nil && !r.makeRoom():
 		return ErrFull
 	}
+
 	t := &pb.DiscoveryToken{Path: c.GetToken(), Size: c.GetSize(), Expires: c.GetExpires(), Created: old.GetCreated()}
 	r.put(t)
 	if old == nil {
@@ -89,6 +91,7 @@ func (r *Registry) register(c *pb.RegisterMember) error {
 	if err := checkMember(c.GetMember(), c.GetValue()); err != nil {
 		return err
 	}
+
 	old := r.current().tokens[c.GetToken()]
 	if old == nil {
 		return ErrNoToken
@@ -102,6 +105,7 @@ func (r *Registry) register(c *pb.RegisterMember) error {
 	if len(old.GetMembers()) >= maxMembers || r.current().bytes+len(c.GetValue()) > maxBytes {
 		return ErrFull
 	}
+
 	t := change(old)
 	m := &pb.DiscoveryMember{Member: c.GetMember(), Value: c.GetValue()}
 	t.Members = append(t.Members, m)
@@ -168,6 +172,7 @@ func (r *Registry) drop(now int64) {
 	if now <= r.current().earliest {
 		return
 	}
+
 	var expired []string
 	for path, t := range r.current().tokens {
 		if t.GetExpires() < now {
@@ -178,6 +183,7 @@ func (r *Registry) drop(now int64) {
 	for _, path := range expired {
 		r.forget(path)
 	}
+
 	d := r.openDraft()
 	d.earliest = math.MaxInt64
 	for _, t := range d.tokens {

@@ -27,6 +27,7 @@ func Open(tx *bbolt.Tx) (*Registry, error) {
 	if b == nil {
 		return &Registry{view: v}, nil
 	}
+
 	err := b.ForEach(func(k, value []byte) error {
 		if string(k) == string(keyIndex) {
 			if len(value) != 8 {
@@ -35,6 +36,7 @@ func Open(tx *bbolt.Tx) (*Registry, error) {
 			v.index = binary.BigEndian.Uint64(value)
 			return nil
 		}
+
 		t := new(pb.DiscoveryToken)
 		if err := proto.Unmarshal(value, t); err != nil || t.GetPath() != string(k) {
 			return fmt.Errorf("%w: token %q does not match its record", errCorrupt, k)
@@ -79,6 +81,7 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 	if _, err := digest.Create(tx, bucketTokens); err != nil {
 		return err
 	}
+
 	for path, t := range c.tokens {
 		var err error
 		if t == nil {
@@ -93,5 +96,6 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 			return fmt.Errorf("write discovery token %q: %w", path, err)
 		}
 	}
+
 	return digest.Put(tx, bucketTokens, keyIndex, binary.BigEndian.AppendUint64(nil, c.index))
 }

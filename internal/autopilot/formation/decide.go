@@ -121,9 +121,11 @@ func Decide(self Status, v View) Decision {
 	case slices.ContainsFunc(v.Hosts, self.awaitedToWithdraw): // without this host's consent, nobody has started
 		return Decision{Action: Release, Reason: reasonChanged}
 	}
+
 	if reason := obstacle(self, v); reason != "" {
 		return Decision{Reason: reason}
 	}
+
 	var started *Status
 	for i, h := range v.Hosts {
 		if h.Consented && h.Plan.has(self.Ticket) {
@@ -135,6 +137,7 @@ func Decide(self Status, v View) Decision {
 	if started != nil {
 		return wait("%s is forming a cluster with other hosts", started.Label())
 	}
+
 	return propose(self, v.Hosts)
 }
 
@@ -144,6 +147,7 @@ func obstacle(self Status, v View) string {
 	if len(v.Unknown) > 0 {
 		return unknownReason(v)
 	}
+
 	names := map[string]bool{self.Name: true}
 	for _, h := range v.Hosts {
 		switch {
@@ -160,6 +164,7 @@ func obstacle(self Status, v View) string {
 		}
 		names[h.Name] = true
 	}
+
 	silent := strings.Join(v.Silent, ", ")
 	switch {
 	case len(v.Silent) > self.Size/2:
@@ -181,6 +186,7 @@ func propose(self Status, hosts []Status) Decision {
 	if len(hosts)+1 < self.Size {
 		return wait("%d of %d hosts are present", len(hosts)+1, self.Size)
 	}
+
 	all := append([]Status{self}, hosts...)
 	slices.SortFunc(all, func(a, b Status) int {
 		return cmp.Or(slices.Compare(a.PeerURLs, b.PeerURLs), cmp.Compare(a.Instance, b.Instance))
@@ -189,6 +195,7 @@ func propose(self Status, hosts []Status) Decision {
 	for _, h := range all[:self.Size] {
 		plan = append(plan, h.Ticket)
 	}
+
 	if !plan.has(self.Ticket) {
 		return wait("%d other hosts are about to form the cluster", self.Size)
 	}
@@ -216,6 +223,7 @@ func complete(self Status, hosts []Status) Decision {
 			missing = append(missing, t.Label())
 		}
 	}
+
 	if len(missing) > 0 {
 		return wait("this host has consented to form a cluster, and needs the consent of %s", strings.Join(missing, " and "))
 	}

@@ -26,10 +26,12 @@ func Command(line string) List {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // the whole pipeline
 		cmd.WaitDelay = time.Second
+
 		stdout := &prefix{limit: maxOutput}
 		stderr := &prefix{limit: maxErrorText}
 		cmd.Stdout = stdout
 		cmd.Stderr = stderr
+
 		err := cmd.Run()
 		switch text := strings.TrimSpace(string(stderr.data)); {
 		case ctx.Err() != nil:

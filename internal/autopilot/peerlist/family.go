@@ -25,6 +25,7 @@ func WithoutUnreachableFamily(ctx context.Context, list []string) []string {
 	if len(families[0]) != len(families[1]) {
 		return list
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var accepts [2]atomic.Bool
@@ -41,6 +42,7 @@ func WithoutUnreachableFamily(ctx context.Context, list []string) []string {
 		}
 	}
 	dials.Wait()
+
 	for i, family := range families {
 		if accepts[i].Load() && !accepts[1-i].Load() {
 			return family

@@ -78,6 +78,7 @@ func (s *Source) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Ans
 	if err != nil {
 		return bootstrap.Answer{}, fmt.Errorf("--%s: %w", s.Flag, err)
 	}
+
 	answer := bootstrap.Answer{ClientURLs: slices.Clone(self.ClientURLs)}
 	if answer.Self, err = s.find(ctx, self.PeerURLs, entries); err != nil {
 		return bootstrap.Answer{}, err
@@ -90,6 +91,7 @@ func (s *Source) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Ans
 			s.Flag, len(entries), cmp.Or(strings.Join(self.PeerURLs, ","), fmt.Sprint(s.ownAddrs())))}
 		return answer, nil
 	}
+
 	own := &answer.Peers[answer.Self]
 	own.Name = cmp.Or(self.Name, own.Name)
 	if len(answer.ClientURLs) == 0 {
@@ -104,6 +106,7 @@ func (s *Source) entries(ctx context.Context) ([]entry, error) {
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
+
 	var entries []entry
 	for _, item := range list {
 		if scheme, rest, isURL := strings.Cut(item, "://"); isURL && rest != "" {
@@ -115,11 +118,13 @@ func (s *Source) entries(ctx context.Context) ([]entry, error) {
 		if noHost.MatchString(item) {
 			continue
 		}
+
 		host, port := Split(item)
 		e := entry{host: strings.ToLower(strings.TrimSuffix(host, ".")), port: cmp.Or(port, PeerPort)}
 		if addr, err := netip.ParseAddr(host); err == nil {
 			e.host = addr.Unmap().String()
 		}
+
 		urls, err := bootstrap.ParseURLs("", []string{s.Scheme + "://" + net.JoinHostPort(e.host, e.port)})
 		if err != nil || !validHost.MatchString(e.host) || bootstrap.CheckName(e.name()) != nil {
 			// The text is not quoted, because a command that fails may print anything.
@@ -128,6 +133,7 @@ func (s *Source) entries(ctx context.Context) ([]entry, error) {
 		e.url = urls[0]
 		entries = append(entries, e)
 	}
+
 	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.url, b.url) })
 	if entries = slices.Compact(entries); len(entries) > bootstrap.MaxPeers {
 		return nil, fmt.Errorf("%d addresses are listed; the maximum is %d", len(entries), bootstrap.MaxPeers)
@@ -155,6 +161,7 @@ func (s *Source) find(ctx context.Context, advertised []string, entries []entry)
 	if len(advertised) > 1 {
 		return 0, bootstrap.Refusef("--initial-advertise-peer-urls has %d URLs, but --%s supports one for each host", len(advertised), s.Flag)
 	}
+
 	own := s.ownAddrs()
 	port := ""
 	if len(advertised) == 1 {
@@ -168,6 +175,7 @@ func (s *Source) find(ctx context.Context, advertised []string, entries []entry)
 		own = s.resolve(ctx, u.Hostname())
 		port = u.Port()
 	}
+
 	found := bootstrap.Unknown
 	for i, e := range entries {
 		switch {

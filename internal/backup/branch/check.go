@@ -24,6 +24,7 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 	heads := t.Heads()
 	behind := false
 	f.Superseded = !slices.Contains(heads, b)
+
 	for _, o := range t.Branches {
 		head := slices.Contains(heads, o)
 		switch {
@@ -109,12 +110,14 @@ func (t *Tree) behind(b, o *Branch) string {
 	} else if t.root(b) == t.root(o) {
 		why = "from a predecessor"
 	}
+
 	// Up to version 0.3.0, a cluster that was rolled back kept storing snapshots in the branch that it had left.
 	flags := t.Selector(o)
 	last := o.Snapshots[len(o.Snapshots)-1]
 	if n := len(o.Segments); b.Cause == Rollback && n > 0 && last.Index == 0 && last.Time.After(o.Segments[n-1].To) {
 		flags += " --restore-to " + o.Segments[n-1].To.UTC().Format(time.RFC3339)
 	}
+
 	return fmt.Sprintf("the backups %s changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+
 		"These may include revocations, so revoked certificates and deleted users may work again. "+
 		"To keep this cluster's state, repeat any such revocations; then move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to, and any --restore-from, to a new place. "+

@@ -61,6 +61,7 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 	} else if !r.Manual && r.To != "" && slices.Contains(t.targets(), r.To) {
 		return c, fmt.Errorf("--restore-to %q is left over from an earlier restore, as recorded in %s; remove the flag to restore the newest state, or specify a new time with its date", r.To, t.names())
 	}
+
 	if c.Head, err = c.tree.head(r); err != nil {
 		return c, err
 	}
@@ -73,12 +74,14 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 		}
 		c.Abandoned = append(c.Abandoned, r.Former.String())
 	}
+
 	c.Selector = c.tree.Selector(c.Head)
 	c.next = Record{Cause: Restore, Copy: r.Copy}
 	if !r.Copy {
 		targets := slices.DeleteFunc(append(t.targets(), r.To), func(to string) bool { return to == "" })
 		c.next.Targets = targets[max(len(targets)-maxAncestry, 0):]
 	}
+
 	heads := c.tree.Heads()
 	for _, b := range c.tree.filter(func(b *Branch) bool { return c.tree.related(b, c.Head) }) {
 		c.Newest = max(c.Newest, b.End.Revision, b.First)
@@ -89,6 +92,7 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 			c.next.abandon(b)
 		}
 	}
+
 	// A copy replaces the earlier copies at the destination. If each host has its own destination, the hosts
 	// would list different ones, so they are ignored.
 	for _, b := range t.filter(func(b *Branch) bool { return r.Copy && slices.Contains(b.stores, 1) && !t.listings[1].Store.Own }) {
@@ -145,6 +149,7 @@ func (t *Tree) head(r Request) (*Branch, error) {
 	if f := t.file(); f != nil {
 		return t.fileHead(f, r)
 	}
+
 	id, _, _ := strings.Cut(r.Selector, ".")
 	b := t.Find(id)
 	heads := t.Heads()
@@ -194,6 +199,7 @@ func (t *Tree) ambiguous(also *Branch, format string, args ...any) error {
 			fmt.Fprintf(&options, "\n  --restore-incarnation %s\n      %s", t.Selector(b), t.Describe(b))
 		}
 	}
+
 	e.Reason = fmt.Sprintf(format, args...) + known.String()
 	e.text = e.Reason + "\nTo restore one of these, and lose the changes and revocations that only the others have, pass its flag:" + options.String()
 	if len(t.listings) > 1 && t.listings[1].Store.Name != t.listings[0].Store.Name {

@@ -21,6 +21,7 @@ func (t *Tree) histories(snapshots []backup.Stored, in map[backup.Name][]int) (a
 		id := idOf(h.Newest().Name)
 		series[id] = append(series[id], h...)
 	}
+
 	latest := map[string]int{} // index in all, for the IDs whose histories may be joined
 	for _, h := range split {
 		id := idOf(h.Newest().Name)

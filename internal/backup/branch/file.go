@@ -57,6 +57,7 @@ func (t *Tree) Outranks(f *File, r Request) bool {
 	if r.Copy {
 		t = t.Source()
 	}
+
 	selected, _, _ := strings.Cut(r.Selector, ".")
 	return slices.ContainsFunc(t.filter((*Branch).restorable), func(b *Branch) bool {
 		reaches := b.End.Revision >= f.End.Revision
@@ -68,6 +69,7 @@ func (t *Tree) Outranks(f *File, r Request) bool {
 		case selected != "":
 			return b.ID == selected
 		}
+
 		// A file of another cluster may have been left among the backups.
 		stray := reaches && slices.Contains(b.stores, 0) && t.Find(f.Record.ID) == nil
 		return stray || (reaches && t.succeeds(b, &Branch{Record: f.Record}))
@@ -82,6 +84,7 @@ func (t *Tree) fileHead(f *File, r Request) (*Branch, error) {
 		return nil, fmt.Errorf("--restore-incarnation %s is out of date, or is not the incarnation of %s: remove the flag",
 			r.Selector, f)
 	}
+
 	continued := b.End.Revision > f.End.Revision || b.End.Index > f.End.Index
 	var newer strings.Builder
 	for _, o := range t.Heads() {
@@ -92,6 +95,7 @@ func (t *Tree) fileHead(f *File, r Request) (*Branch, error) {
 	if newer.Len() == 0 || r.Selector != "" || r.Copy {
 		return b, nil
 	}
+
 	return nil, fmt.Errorf("the snapshot %s may be out of date, because it lacks the changes of:%s\n"+
 		"To restore those, set --restore-from to a location that has only their backups. "+
 		"To restore the snapshot, and lose those changes and revocations, pass --restore-incarnation %s", f, &newer, selector)

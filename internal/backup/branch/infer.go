@@ -36,6 +36,7 @@ func (t *Tree) group() {
 			}
 		}
 	}
+
 	parts := map[string][]*Branch{} // by the ID in their names
 	for _, h := range t.histories(all.Snapshots, in) {
 		id := idOf(h.Newest().Name)
@@ -50,6 +51,7 @@ func (t *Tree) group() {
 			b.stores = slices.Compact(slices.Sorted(slices.Values(append(b.stores, in[s.Name]...))))
 		}
 	}
+
 	for i, l := range t.listings {
 		if i > 0 && l.Store.Name == t.listings[0].Store.Name {
 			continue
@@ -63,6 +65,7 @@ func (t *Tree) group() {
 			b.End = b.End.reach(Mark{s.Last, s.Revision, s.To})
 		}
 	}
+
 	for _, b := range t.Branches {
 		b.Sort()
 		// The times come from several clocks, so they only order the snapshots of one revision.
@@ -136,6 +139,7 @@ func (t *Tree) inferRestores() {
 			}
 		}
 	}
+
 	for i, l := range t.listings {
 		for _, name := range l.Damaged {
 			var b *Branch

@@ -71,6 +71,7 @@ func Read(ctx context.Context, stores ...Store) (*Tree, error) {
 		}
 		parents = append(parents, l.parents()...)
 	}
+
 	slices.Sort(parents)
 	for i := range listings {
 		if err := listings[i].load(ctx, slices.Compact(slices.Clone(parents)), map[string]Record{}); err != nil {
@@ -108,6 +109,7 @@ func (l *Listing) load(ctx context.Context, parents []string, known map[string]R
 		}
 		return err == nil
 	}
+
 	for _, name := range l.Others {
 		if !strings.HasPrefix(name, recordPrefix) || !strings.HasSuffix(name, ".json") || failed != nil {
 			continue
@@ -119,6 +121,7 @@ func (l *Listing) load(ctx context.Context, parents []string, known map[string]R
 			known[name] = r
 		}
 	}
+
 	for i := 0; i < len(parents) && failed == nil; i++ {
 		if c, err := readClaim(ctx, l.Store, parents[i]); found(claimName(parents[i]), err) {
 			l.Claims = append(l.Claims, c)

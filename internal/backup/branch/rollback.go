@@ -65,11 +65,13 @@ func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) 
 			return err
 		}
 	}
+
 	s := t.o.Member.State()
 	if !s.CanRecord { // then only the lower revision of the next snapshot separates the branches
 		t.baseline = nil
 		return nil
 	}
+
 	var names []backup.Name
 	for _, b := range snapshots {
 		names = append(names, b.Name)
@@ -83,6 +85,7 @@ func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) 
 			names = append(names, backup.Name{Incarnation: b.Incarnation, Member: b.Member, Index: b.Last, Revision: b.Revision, Time: b.To})
 		}
 	}
+
 	if t.showsRollback(names, s) { // this member may only be lagging, so catch up and compare again
 		if err := t.sync(ctx); err != nil {
 			return fmt.Errorf("compare the backups with the cluster: %w", err)
@@ -93,6 +96,7 @@ func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) 
 			}
 		}
 	}
+
 	t.baseline = nil
 	t.endChecked = true
 	return nil
@@ -126,6 +130,7 @@ func (t *Tracker) Fork(ctx context.Context, id string) error {
 	case !s.CanRecord:
 		return ErrRolledBack
 	}
+
 	parent := ParseRecord(s.Record)
 	parent.ID = id
 	r := parent.Child(Rollback, t.o.Cluster, Mark{s.Index, s.Revision, t.o.Now().UTC().Truncate(time.Second)}, s.Revision)
@@ -133,12 +138,14 @@ func (t *Tracker) Fork(ctx context.Context, id string) error {
 	rand.Read(random[:]) // never fails
 	random[0] |= 0x80    // see segment.ListSnapshots
 	r.ID = hex.EncodeToString(random[:])
+
 	if err := t.o.Member.Start(ctx, r, s); err != nil {
 		return fmt.Errorf("start a new branch of backups after a rollback: %w", err)
 	}
 	if err := t.o.Member.Sync(ctx); err != nil || t.o.Member.State().ID == id {
 		return errors.Join(errors.New("cannot start a new branch of backups after a rollback"), err)
 	}
+
 	t.o.Log.Error().Str("parent", id).Str("branch", t.o.Member.State().ID).Int64("revision", s.Revision).
 		Msg("the backups have changes that this cluster lacks, so its disks were rolled back; keeping them, and starting a new branch of backups")
 	return nil

@@ -100,11 +100,13 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 	if err := t.checkRollback(ctx, snapshots); err != nil {
 		return "", "", false, err
 	}
+
 	s := t.o.Member.State()
 	tree, err := t.read(ctx, s, snapshots)
 	if err != nil { // a snapshot is still better than none
 		return "cannot tell whether a restore would choose this cluster's backups: " + err.Error(), "", false, ctx.Err()
 	}
+
 	// If the cluster changed its destination between two rollbacks, the store may have a child of this branch,
 	// but not the branch itself.
 	forked := tree.find(func(b *Branch) bool { return b.Cause == Rollback && b.Parent == s.ID }) != nil
@@ -114,6 +116,7 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 		}
 		return t.Examine(ctx, snapshots, last)
 	}
+
 	b := tree.Containing(last)
 	if b == nil || (last.Incarnation != "" && last.Incarnation != s.ID) {
 		b = tree.Find(s.ID)
@@ -122,12 +125,14 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 	if b != nil {
 		f = tree.Check(b)
 	}
+
 	if t.hasForeign(ctx) {
 		f.Note = foreignNote
 	}
 	if t.o.Store.Own && datedAfter(last, t.o.Now()) {
 		f.Note = strings.TrimSpace(f.Note + "\n" + futureNote(last))
 	}
+
 	if due = f.Superseded && (t.aliveAt.IsZero() || time.Since(t.aliveAt) > aliveEvery); due {
 		t.aliveAt = time.Now()
 	}
@@ -144,18 +149,21 @@ func (t *Tracker) read(ctx context.Context, s State, snapshots []backup.Stored) 
 	if l.Catalog, err = segment.ListNamed(ctx, l.Store, recordPrefix); err != nil {
 		return nil, fmt.Errorf("list the backups: %w", err)
 	}
+
 	name := recordName(s.ID, s.Record)
 	record := ParseRecord(s.Record)
 	delete(t.records, name) // it is read each time, to notice damage
 	if err := l.load(ctx, []string{own}, t.records); err != nil {
 		return nil, err
 	}
+
 	if _, stored := t.records[name]; s.Record != "" && !stored {
 		if err := l.Store.PutObject(ctx, name, strings.NewReader(s.Record), int64(len(s.Record))); err != nil {
 			return nil, fmt.Errorf("store %s: %w", name, err)
 		}
 		l.Records = append(l.Records, record)
 	}
+
 	l.Snapshots = slices.Clone(snapshots)
 	if err := t.addAncestors(ctx, &l, record); err != nil {
 		return nil, fmt.Errorf("list the backups: %w", err)
@@ -176,6 +184,7 @@ func (t *Tracker) addAncestors(ctx context.Context, l *Listing, r Record) error 
 		if r.Parent == "" {
 			break
 		}
+
 		if !slices.Contains(listed, r.Cluster) {
 			more, err := segment.ListSnapshots(ctx, l.Store, r.Cluster, t.o.Now())
 			if err != nil {
@@ -184,6 +193,7 @@ func (t *Tracker) addAncestors(ctx context.Context, l *Listing, r Record) error 
 			l.Snapshots = append(l.Snapshots, more...)
 			listed = append(listed, r.Cluster)
 		}
+
 		i := slices.IndexFunc(l.Records, func(o Record) bool { return o.ID == r.Parent })
 		if i < 0 {
 			break
@@ -239,10 +249,12 @@ func (t *Tracker) hasForeign(ctx context.Context) bool {
 	if !t.foreignAt.IsZero() && time.Since(t.foreignAt) < foreignEvery {
 		return t.foreign
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
 	t.foreign = false
 	t.foreignAt = time.Now()
+
 	own := fmt.Sprintf("conclave-%016x-", t.o.Cluster)
 	for _, after := range []string{own + "~", ""} {
 		_ = t.o.Store.ListFrom(ctx, "conclave-", after, func(name string, _ int64) bool { // the result is only a note

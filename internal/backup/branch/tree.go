@@ -48,6 +48,7 @@ func New(listings ...Listing) *Tree {
 	}
 	t.addFile()
 	t.inferRestores()
+
 	// A recorded branch without snapshots is kept, because its backups may be in another store. It is no
 	// longer needed once a child continues it.
 	all := slices.Clone(t.Branches)
@@ -56,6 +57,7 @@ func New(listings ...Listing) *Tree {
 		mayBeElsewhere := b.Cause != "" && !continued
 		return !b.restorable() && b.damaged == "" && !mayBeElsewhere
 	})
+
 	slices.SortStableFunc(t.Branches, func(a, b *Branch) int { return a.End.Time.Compare(b.End.Time) })
 	return t
 }
@@ -204,6 +206,7 @@ func (t *Tree) Describe(b *Branch) string {
 	default:
 		text = "an unknown cluster"
 	}
+
 	if b.Cause != "" && b.damaged == "" {
 		text += fmt.Sprintf("; began with a %s of %s at %s", b.Cause, b.Parent, b.At.UTC().Format(time.RFC3339))
 	}

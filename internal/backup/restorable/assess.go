@@ -65,6 +65,7 @@ func Assess(reports []*conclavepb.RaftReport) (a Assessment) {
 		if r.Backup == nil {
 			continue
 		}
+
 		a.Enabled = true
 		a.addFaults(r)
 		if r.Backup.Own {
@@ -76,6 +77,7 @@ func Assess(reports []*conclavepb.RaftReport) (a Assessment) {
 			a.Continuous = c
 		}
 	}
+
 	if len(sharing) > 0 {
 		a.addStore(bestInformed(sharing))
 		a.compareSettings(reports, sharing)
@@ -134,6 +136,7 @@ func pointOf(r *conclavepb.RaftReport) *Point {
 	if s.Name == "" {
 		return nil
 	}
+
 	p := &Point{Revision: s.Revision, Age: seconds(s.AgeSeconds), Confirmed: seconds(s.GetConfirmedSeconds())}
 	if c.GetShipping() && !c.NeedsSnapshot && c.Revision >= max(s.Revision, 1) {
 		p.Revision = c.Revision
@@ -143,6 +146,7 @@ func pointOf(r *conclavepb.RaftReport) *Point {
 	if s.ConfirmedSeconds == nil || s.Command {
 		p.Confirmed = -1
 	}
+
 	switch {
 	case r.Backup.Stored == nil:
 		p.Confirmation = OldVersion

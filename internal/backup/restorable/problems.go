@@ -88,6 +88,7 @@ func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
 	if b.Conflict != "" {
 		a.add(Conflict, health.BackupConflict.Text(name(r)+": "+b.Conflict))
 	}
+
 	switch lag, limit := seconds(c.GetLagSeconds()).Round(time.Second), seconds(c.GetMaxLossSeconds()); {
 	case c.GetFailure() != "":
 		a.add(Failing, health.BackupShippingFails.New(health.Args{"member": name(r), "lag": lag, "error": c.Failure}))
@@ -100,6 +101,7 @@ func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
 	if c.GetUpkeepFailure() != "" { // expected while the bucket locks its objects
 		a.note(name(r) + " cannot merge, delete or check segments: " + c.UpkeepFailure)
 	}
+
 	a.note(b.Others)
 	a.note(b.RetentionWarning)
 }
@@ -112,6 +114,7 @@ func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
 	if p == nil {
 		age = r.UnsavedSeconds
 	}
+
 	switch {
 	case p == nil && s.ConfirmedSeconds != nil:
 		a.add(Missing, health.BackupMissing.New(health.Args{"member": name(r)}))
@@ -123,6 +126,7 @@ func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
 			"interval": seconds(b.EverySeconds),
 		}))
 	}
+
 	if s.Incomplete {
 		a.add(Incomplete, health.BackupIncomplete.New(health.Args{"member": name(r), "backup": s.Name}))
 	}
@@ -136,6 +140,7 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 	first := sharing[0]
 	keys := first.Backup.EncryptedTo
 	continuous := slices.IndexFunc(all, func(r *conclavepb.RaftReport) bool { return r.Backup.GetContinuous() != nil })
+
 	for _, r := range all {
 		switch b := r.Backup; {
 		case b == nil:

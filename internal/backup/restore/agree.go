@@ -97,16 +97,19 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 	if p, ok := find(peers, func(p Status) bool { return p.Phase == Failed }); ok {
 		return Decision{Action: Fail, Reason: fmt.Sprintf("%s cannot restore: %s", p.Host, p.Reason)}
 	}
+
 	present := slices.DeleteFunc(slices.Clone(peers), func(p Status) bool { return p.Phase == Absent })
 	if reason := obstacle(self, peers, present, majority); reason != "" {
 		return Decision{Reason: reason}
 	}
+
 	if p, ok := find(present, func(p Status) bool { return p.Time != 0 && p.Time != self.Time }); ok && self.Time != 0 && !self.Relative {
 		return Decision{Action: Refuse, Reason: timeConflict(self, p)}
 	}
 	if at := commonTime(self, present); at != self.Time {
 		return Decision{Action: Retime, Time: at}
 	}
+
 	if self.Offer.Text == "" {
 		return Decision{Action: List}
 	}
@@ -120,6 +123,7 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 	if p, ok := find(present, func(p Status) bool { return p.Offer.Text == "" }); ok {
 		return Decision{Reason: p.Host + " is listing the backups"}
 	}
+
 	if self.State == "" {
 		return Decision{Action: Build}
 	}
@@ -148,16 +152,19 @@ func obstacle(self Status, peers, present []Status, majority bool) string {
 		return fmt.Sprintf("%s has %s, but this host has %s; use the same flags and version of conclave on all hosts "+
 			"(in Kubernetes, delete the pods that still have the old ones)", p.Host, p.Settings, self.Settings)
 	}
+
 	enough := 2*(len(present)+1) > len(peers)+1
 	if len(present) == len(peers) || (majority && enough) {
 		return ""
 	}
+
 	var missing []string
 	for _, p := range peers {
 		if p.Phase == Absent {
 			missing = append(missing, fmt.Sprintf("%s (%s)", p.Host, p.Reason))
 		}
 	}
+
 	reason := fmt.Sprintf("%d of %d hosts respond; missing %s", len(present)+1, len(peers)+1, strings.Join(missing, ", "))
 	if enough {
 		reason += "; if they are permanently lost, pass --restore-incarnation with the ID that --restore-dry-run shows"

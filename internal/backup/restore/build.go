@@ -47,9 +47,11 @@ func (p Plan) Build(ctx context.Context, path string) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	if p.Margin > 0 {
 		r.Bump = uint64(max(p.Choice.Newest-r.At.Revision, 0)+p.used) + p.Margin
 	}
+
 	ledger, err := fsm.ReadLedger(path)
 	if err != nil {
 		return r, err
@@ -66,6 +68,7 @@ func (p Plan) replay(ctx context.Context, path string) (r Result, err error) {
 	if err != nil {
 		return r, p.explain(err)
 	}
+
 	var lost string
 	if err = c.Finish(ctx, p.target(), p.Source.Windows()); err == nil {
 		lost = fsm.NameValues(c.lostInRestore(p.Margin == 0))
@@ -73,12 +76,14 @@ func (p Plan) replay(ctx context.Context, path string) (r Result, err error) {
 	if err := errors.Join(err, c.Close()); err != nil {
 		return r, err
 	}
+
 	r = Result{Plan: p, Base: c.Base, Skipped: c.Skipped, At: c.At, End: c.At, LostValues: lost}
 	if last := p.Windows[len(p.Windows)-1]; last.Last.Index == 0 {
 		r.Unknown = "the cluster did not use continuous backup"
 	} else if last.Broken() {
 		r.Unknown = "a segment is missing before " + last.Beyond.String()
 	}
+
 	if !p.Time.IsZero() {
 		if err := r.keepRevocations(ctx, path); err != nil {
 			return r, err
@@ -118,6 +123,7 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	} else {
 		facts = r.describeWindow(zone)
 	}
+
 	if r.Copy {
 		fact("The new cluster is a copy, so a later restore of the original does not use its backups")
 	}
@@ -136,6 +142,7 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	case r.Trust != nil:
 		fact("The CAs are replaced, so all clients need new certificates, and any login rules are removed")
 	}
+
 	for _, err := range r.Skipped {
 		warnings = append(warnings, "skipped a snapshot: "+err.Error())
 	}
@@ -171,12 +178,14 @@ func (r Result) describeWindow(zone *time.Location) (facts []string) {
 	if r.Source != r.Choice.Head {
 		fact("The target is from before that incarnation began, in incarnation %s", r.Source.ID)
 	}
+
 	end := r.Window.Last
 	if r.Unknown != "" && r.End.Revision < end.Revision { // the listing does not show damage
 		end = r.End
 	}
 	fact("Restorable window: %s to %s", point(r.Window.First), point(end))
 	fact("Target: %s, starting from %s", point(r.At), r.Base)
+
 	last := r.Windows[len(r.Windows)-1]
 	if r.Source != r.Choice.Head {
 		fact("Lost: all writes after the target, up to %s, and any later ones", point(last.Last))

@@ -21,6 +21,7 @@ func Check(ctx context.Context, path string, from segment.Reader, segments segme
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
+
 	c.At.Revision = c.Revision()
 	err = withoutPoint(c.Advance(ctx, segment.Target{}))
 	if errors.Is(err, offline.ErrDiverged) || errors.Is(err, segment.ErrDamaged) {
@@ -28,6 +29,7 @@ func Check(ctx context.Context, path string, from segment.Reader, segments segme
 	} else if err != nil {
 		return err
 	}
+
 	switch got, err := c.HashKV(end.Revision); {
 	case err != nil:
 		return err

@@ -60,12 +60,14 @@ func Choose(ctx context.Context, r Request) (p Plan, err error) {
 	if err != nil {
 		return p, err
 	}
+
 	if f != nil {
 		p, err = chooseFile(ctx, f, r)
 	} else {
 		p, err = chooseBackups(tree, r)
 	}
 	p.warnings = warnings
+
 	if err == nil && r.File != "" {
 		err = p.skipUsedRevisions(ctx)
 	}

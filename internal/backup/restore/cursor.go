@@ -67,6 +67,7 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 	if c.Replay, err = offline.OpenReplay(path); err != nil {
 		return err
 	}
+
 	index, _ := c.Position()
 	otherIndex := name.Index != 0 && index != name.Index
 	otherBranch := name.Incarnation != "" && c.BranchID() != name.Incarnation
@@ -74,10 +75,12 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 		err := fmt.Errorf("%w: its content (incarnation %q, revision %d) does not match its name", errBadSnapshot, c.BranchID(), c.Revision())
 		return errors.Join(err, c.Close())
 	}
+
 	// A snapshot is taken shortly after the time in its name. That only matters if a later target is possible.
 	if at := c.WrittenAt(); timed(target) && at.Unix() > target.Time.Unix() && !at.After(c.window.Last.Time) {
 		return errors.Join(fmt.Errorf("%w for %s: its first restorable point is %s", errBadSnapshot, target, segment.Point{Revision: name.Revision, Time: at}), c.Close())
 	}
+
 	c.Base = name
 	c.At = segment.Point{Index: index, Revision: name.Revision, Time: name.Time}
 	c.verified = c.At
@@ -95,6 +98,7 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 	if reached() {
 		return nil
 	}
+
 	var before uint64 // entries up to here are before the target, whatever their times
 	for e, err := range c.entries(ctx) {
 		if err != nil {
@@ -104,17 +108,20 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 			}
 			return c.broken(err)
 		}
+
 		timeCounts := byTime && e.Index > before && !e.Time.IsZero()
 		if timeCounts && (e.Time.Unix() > target.Time.Unix() || c.At.Time.Sub(e.Time) > clockJump) {
 			if before, err = c.lookAhead(ctx, e, target.Time); before == 0 {
 				return err
 			}
 		}
+
 		if err := c.Apply(offline.Entry(e)); errors.Is(err, offline.ErrDiverged) {
 			return c.broken(err)
 		} else if err != nil {
 			return err
 		}
+
 		c.At.Index, c.At.Revision = e.Index, c.Revision()
 		if !e.Time.IsZero() && e.Index >= before {
 			c.At.Time = e.Time
@@ -126,6 +133,7 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 			return nil
 		}
 	}
+
 	if c.At.Revision < c.window.Last.Revision && (!byTime || target.Time.Unix() >= c.window.Last.Time.Unix()) {
 		return c.broken(fmt.Errorf("the segments up to revision %d are missing: %w", c.window.Last.Revision, fs.ErrNotExist))
 	}
@@ -164,12 +172,14 @@ func (c *Cursor) lookAhead(ctx context.Context, next segment.Entry, target time.
 	corrected := func(t time.Time) bool {
 		return t.Unix() >= c.At.Time.Unix() && (!ahead || next.Time.Sub(t) > clockJump)
 	}
+
 	if !slices.ContainsFunc(c.window.Segments, func(s segment.Stored) bool { return s.Last > next.Index && corrected(s.To) }) {
 		if ahead {
 			return 0, nil
 		}
 		return next.Index, nil // it was the earlier time that was wrong
 	}
+
 	for e, err := range c.entries(ctx) {
 		switch {
 		case err != nil:

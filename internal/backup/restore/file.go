@@ -42,11 +42,13 @@ func inspectFile(ctx context.Context, path, keyFile string) (_ *file, err error)
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%q is not a regular file", path)
 	}
+
 	f := &file{File: branch.File{Path: path, Date: info.ModTime()}}
 	if date, err := time.Parse(timerLayout, filepath.Base(path)); err == nil {
 		f.Date = date
 		f.datedByName = true
 	}
+
 	content, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -55,6 +57,7 @@ func inspectFile(ctx context.Context, path, keyFile string) (_ *file, err error)
 	if !backup.Encrypted(bufio.NewReader(content)) {
 		return f, f.readPosition(path)
 	}
+
 	dir, err := os.MkdirTemp("", "conclave-restore-")
 	if err != nil {
 		return nil, fmt.Errorf("decrypt %q: %w; set TMPDIR to a writable directory", path, err)
@@ -122,6 +125,7 @@ func (p Plan) copyFile(ctx context.Context, path string) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	status, err := offline.InspectSnapshot(path)
 	if err != nil {
 		return r, fmt.Errorf("verify the copy of %q: %w; set --restore-from to another file", f.Path, err)
@@ -129,6 +133,7 @@ func (p Plan) copyFile(ctx context.Context, path string) (r Result, err error) {
 	if sum != f.sum || status.StoreRevision != f.End.Revision {
 		return r, fmt.Errorf("%q has changed during the restore; start again", f.Path)
 	}
+
 	info, err := os.Stat(path)
 	if err != nil {
 		return r, err
@@ -137,6 +142,7 @@ func (p Plan) copyFile(ctx context.Context, path string) (r Result, err error) {
 		return r, fmt.Errorf("%q has no trailing checksum, so it may be truncated; "+
 			`if it was copied from a data directory, use "conclave snapshot restore --skip-hash-check"`, f.Path)
 	}
+
 	at := segment.Point{Index: f.End.Index, Revision: f.End.Revision, Time: f.Date.UTC().Truncate(time.Second)}
 	r = Result{Plan: p, At: at, End: at, LostValues: status.Lost, Unknown: "a snapshot file has no later changes"}
 	return r, os.Truncate(path, info.Size()-sha256.Size)

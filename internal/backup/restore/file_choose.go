@@ -23,12 +23,14 @@ func findFile(ctx context.Context, tree *branch.Tree, r Request) (f *file, warni
 		}
 		return f, nil, f.identify(ctx)
 	}
+
 	files, err := inspectDirectory(ctx, r.Stores[0].Directory, r.KeyFile)
 	if err != nil {
 		err = fmt.Errorf("cannot find the newest snapshot: %w; to skip that file, set --restore-from to another one", err)
 	} else if len(files) > 0 {
 		f, warnings, err = newestFile(files)
 	}
+
 	hasBackups := slices.ContainsFunc(tree.Source().Branches, func(b *branch.Branch) bool { return len(b.Snapshots) > 0 })
 	if err != nil && hasBackups { // other files in a destination must not prevent its restore
 		return nil, []string{"ignored the snapshot files beside the backups: " + err.Error()}, ctx.Err()
@@ -36,6 +38,7 @@ func findFile(ctx context.Context, tree *branch.Tree, r Request) (f *file, warni
 	if f == nil {
 		return nil, nil, err
 	}
+
 	if err := f.identify(ctx); err != nil || tree.Outranks(&f.File, r.Request) {
 		return nil, nil, err
 	}

@@ -24,6 +24,7 @@ func Protect(ctx context.Context, path, pattern string) (kept []string, err erro
 	if err != nil {
 		return nil, err
 	}
+
 	dir := filepath.Dir(path)
 	rotated, err := listFiles(dir, func(name string) bool {
 		matches, _ := filepath.Match(pattern, name) // the caller has validated it
@@ -32,6 +33,7 @@ func Protect(ctx context.Context, path, pattern string) (kept []string, err erro
 	if err != nil {
 		return nil, err
 	}
+
 	var atRisk []*file
 	for _, old := range rotated {
 		f, err := inspectFile(ctx, old, "")
@@ -43,6 +45,7 @@ func Protect(ctx context.Context, path, pattern string) (kept []string, err erro
 			atRisk = append(atRisk, f)
 		}
 	}
+
 	if err := keepNewest(ctx, dir, atRisk); err != nil {
 		return nil, err
 	}
@@ -60,16 +63,19 @@ func keepNewest(ctx context.Context, dir string, files []*file) error {
 	if len(files) == 0 {
 		return nil
 	}
+
 	paths, err := listFiles(dir, isKept)
 	if err != nil {
 		return err
 	}
 	kept, _ := inspectFiles(ctx, paths, "") // an unreadable file covers nothing
+
 	slices.SortFunc(files, compareFiles)
 	for _, f := range slices.Backward(files) {
 		if slices.ContainsFunc(kept, func(k *file) bool { return k.covers(f) }) {
 			continue
 		}
+
 		sum, err := hashFile(ctx, f.Path)
 		if err != nil {
 			return err

@@ -28,6 +28,7 @@ func (c *Cursor) Finish(ctx context.Context, target segment.Target, windows []se
 	if err := c.RestoreLost(nil); err != nil { // the file may still have them
 		return err
 	}
+
 	s := search{from: c.from, path: c.path + ".earlier", wanted: c.Lost(), copies: map[string][]byte{}}
 	for _, w := range windows {
 		for i := range w.Bases {
@@ -41,6 +42,7 @@ func (c *Cursor) Finish(ctx context.Context, target segment.Target, windows []se
 			c.Skipped = append(c.Skipped, err)
 		}
 	}
+
 	if len(s.copies) == 0 {
 		return nil
 	}
@@ -66,12 +68,14 @@ func (s *search) read(ctx context.Context, w segment.Window, base int) (err erro
 	if !due() {
 		return nil
 	}
+
 	w.Bases = w.Bases[:base+1]
 	c, err := Open(ctx, s.from, w, segment.Target{}, s.path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Close(), durable.Remove(s.path)) }()
+
 	for ; due(); s.wanted = s.wanted[1:] {
 		d := s.wanted[0]
 		if err := c.Advance(ctx, segment.Target{Revision: d.Revision}); err != nil {

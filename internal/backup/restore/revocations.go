@@ -31,10 +31,12 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, be
 	later := path + ".newest"
 	successor := b != r.Source
 	defer func() { err = errors.Join(err, durable.Remove(later)) }()
+
 	for _, w := range slices.Backward(b.Windows()) {
 		if !successor && w.Last.Revision < r.At.Revision {
 			break
 		}
+
 		c, err := Open(ctx, r.From, w, segment.Target{}, later)
 		if err == nil {
 			err = c.Advance(ctx, segment.Target{})
@@ -45,6 +47,7 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, be
 		if err != nil && !permanent(err) {
 			return err
 		}
+
 		if err != nil {
 			r.Unknown = withoutPoint(err).Error()
 		}
@@ -54,6 +57,7 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, be
 		if newer := cmp.Or(cmp.Compare(c.At.Revision, r.At.Revision), cmp.Compare(c.At.Index, r.At.Index)) > 0; !newer && !successor && !beside {
 			return nil
 		}
+
 		var changes []string
 		if successor {
 			changes, err = fsm.KeepSuccessorRevocations(path, later, beside)

@@ -115,12 +115,14 @@ func readFrame(r io.Reader, buf *bytes.Buffer) (f frame, err error) {
 		}
 		return err
 	}
+
 	if err := fill(int64(headerSize) + 4); err != nil {
 		return f, err
 	}
 	if _, err := binary.Decode(buf.Bytes(), binary.BigEndian, &f.header); err != nil || f.Magic != magic {
 		return f, damaged("unknown format; it may be from a newer version of conclave")
 	}
+
 	if err := fill(int64(binary.BigEndian.Uint32(buf.Bytes()[headerSize:])) + 4); err != nil {
 		return f, err
 	}
@@ -153,12 +155,14 @@ func (s *Summary) add(f frame) error {
 	case f.Prev.Index > s.Last || (f.Prev.Index == s.Last && !f.Prev.Matches(s.End.ID)):
 		return damaged("a frame does not continue entry %d", s.Last)
 	}
+
 	if f.Last.Index > s.Last {
 		s.End = Position{f.Last, f.Revision}
 		s.Last = f.Last.Index
 		s.Revision = f.Revision
 		s.To = time.Unix(0, f.Last.Time).UTC().Truncate(time.Second)
 	}
+
 	sum := fnv.New64a()
 	sum.Write(binary.BigEndian.AppendUint64(nil, s.Sum))
 	sum.Write(f.raw[len(f.raw)-4:])
@@ -185,6 +189,7 @@ func scan(r io.Reader, name Name, each func(frame) error) (Summary, error) {
 		case err != nil:
 			return s, err
 		}
+
 		if err := s.add(f); err != nil {
 			return s, err
 		}

@@ -129,6 +129,7 @@ func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, erro
 				high = 2 * low
 			}
 		}
+
 		if low > 0 {
 			step = min(step, (high-low)/2+1)
 		}

@@ -117,18 +117,21 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 		return err
 	}
 	defer c.zstd.Close()
+
 	rest := w.Segments
 	bad := map[Name]bool{}
 	var others []Stored // of the last listing
 	var cause error     // why the first segment with the next entry is unusable
 	failures := 0
 	listed := 0
+
 	for c.at.Index < c.end {
 		before := c.at.Index
 		err := fmt.Errorf("the segment with log entry %d is missing: %w", before+1, fs.ErrNotExist)
 		for rest[0].Last <= before {
 			rest = rest[1:]
 		}
+
 		if s, ok := containing(append(others, rest[0]), before+1, bad); ok {
 			if err = c.segment(ctx, s.Name); errors.Is(err, errStop) {
 				return nil
@@ -142,11 +145,13 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 		} else if listed >= listings || (listed > 0 && !errors.Is(cause, fs.ErrNotExist)) {
 			return cause
 		}
+
 		if c.at.Index > before {
 			cause = nil
 			failures = 0
 			listed = 0
 		}
+
 		if unusable(err) {
 			cause = cmp.Or(cause, err)
 			if listed > 0 && !Retry(ctx, min(listed, listings)) {
@@ -160,6 +165,7 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 				listed = 0
 			}
 		}
+
 		if err != nil {
 			if failures++; !Retry(ctx, failures) {
 				return errors.Join(err, ctx.Err())
@@ -215,10 +221,12 @@ func (c *cursor) frame(f frame) error {
 	if f.Last.Index <= c.at.Index {
 		return nil
 	}
+
 	entries, err := c.open(f)
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		if foreign(e.ID()) {
 			return c.foreign()
@@ -226,6 +234,7 @@ func (c *cursor) frame(f frame) error {
 		if e.Index <= c.at.Index {
 			continue
 		}
+
 		c.at = e.ID()
 		if e.Revision > 0 {
 			c.good = Point{e.Index, e.Revision, e.Time}
@@ -258,6 +267,7 @@ func (c *cursor) open(f frame) ([]Entry, error) {
 			return nil, err
 		}
 	}
+
 	if err := c.zstd.Reset(struct{ io.Reader }{body}); err != nil { // a stream, whose claimed size allocates nothing
 		return nil, damaged("%v", err)
 	}
@@ -265,6 +275,7 @@ func (c *cursor) open(f frame) ([]Entry, error) {
 	if err != nil {
 		return nil, damaged("%v", err)
 	}
+
 	rest, ok := bytes.CutPrefix(plain, f.raw[:headerSize])
 	if !ok {
 		return nil, damaged("the header of a frame was altered")
@@ -282,6 +293,7 @@ func decodeEntries(h header, data []byte) (entries []Entry, err error) {
 		if errors.Join(err1, err2, err3) != nil || size > uint64(r.Len()) || at.Index >= h.Last.Index {
 			return nil, damaged("entry %d is malformed", at.Index+1)
 		}
+
 		at = ID{at.Index + 1, term, at.Time + later}
 		e := Entry{Index: at.Index, Term: term, Type: kind, Data: slices.Clip(r.Next(int(size)))}
 		if at.Time != 0 {
@@ -289,6 +301,7 @@ func decodeEntries(h header, data []byte) (entries []Entry, err error) {
 		}
 		entries = append(entries, e)
 	}
+
 	if at != h.Last {
 		return nil, damaged("a frame ends with entry %d, expected %d", at.Index, h.Last.Index)
 	}

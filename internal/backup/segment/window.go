@@ -67,6 +67,7 @@ func (c Catalog) windows() (all []Window) {
 			}
 			continue
 		}
+
 		w := Window{Cluster: b.Cluster, Incarnation: b.Incarnation, Bases: []backup.Stored{b}, First: pointOf(b), Last: pointOf(b)}
 		if at >= 0 && runs[at].End().Last > b.Index {
 			end := runs[at].End()
@@ -78,12 +79,14 @@ func (c Catalog) windows() (all []Window) {
 		}
 		all = append(all, w)
 	}
+
 	newest := all[len(all)-1].Last
 	if len(runs) > 0 {
 		if end := runs[len(runs)-1].End(); end.Last > newest.Index && (newest.Index > 0 || end.Revision > newest.Revision) {
 			newest = Point{end.Last, end.Revision, end.To}
 		}
 	}
+
 	for i, w := range all {
 		endsEarlier := newest.Revision > w.Last.Revision || (w.Last.Index > 0 && newest.Index > w.Last.Index)
 		if w.Incarnation != "" && endsEarlier {
@@ -137,6 +140,7 @@ func Find(windows []Window, t Target) (Window, error) {
 	if len(windows) == 0 {
 		return Window{}, fmt.Errorf("the cluster %w: no backups found", ErrOutside)
 	}
+
 	last := windows[len(windows)-1]
 	if t.Revision == 0 && t.Time.IsZero() {
 		if last.Broken() {
@@ -144,11 +148,13 @@ func Find(windows []Window, t Target) (Window, error) {
 		}
 		return last, nil
 	}
+
 	for _, w := range slices.Backward(windows) {
 		if t.compare(w.First) >= 0 && t.compare(w.Last) <= 0 {
 			return w, nil
 		}
 	}
+
 	for i, w := range slices.Backward(windows) {
 		switch {
 		case t.compare(w.Last) <= 0:

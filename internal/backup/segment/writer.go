@@ -38,6 +38,7 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 	if len(w.To) > 0 {
 		copy(h.Keys[:], cmp.Or(w.Keys, "unknown"))
 	}
+
 	begin := func() { w.plain = append(w.plain[:0], make([]byte, headerSize)...) }
 	begin()
 	for e, err := range entries {
@@ -47,6 +48,7 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 		if e.Index != h.Last.Index+1 || e.Index > to.Index {
 			return s, fmt.Errorf("got log entry %d after entry %d", e.Index, h.Last.Index)
 		}
+
 		id := e.ID()
 		if h.Last == h.Prev {
 			h.From = id.Time
@@ -60,6 +62,7 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 		} else if len(w.plain) < frameBytes {
 			continue
 		}
+
 		f, err := w.seal(h)
 		if err != nil {
 			return s, err
@@ -70,10 +73,12 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 		if _, err := out.Write(f.raw); err != nil {
 			return s, err
 		}
+
 		h.Prev = h.Last
 		h.After = 0
 		begin()
 	}
+
 	if s.Last != to.Index {
 		return s, fmt.Errorf("the log ends before entry %d", to.Index)
 	}
@@ -89,8 +94,10 @@ func (w *Writer) seal(h header) (f frame, err error) {
 			return f, err
 		}
 	}
+
 	copy(w.plain, h.appendTo(nil))
 	w.packed = w.zstd.EncodeAll(w.plain, w.packed[:0])
+
 	w.out.Reset()
 	w.out.Write(w.plain[:headerSize])
 	w.out.Write([]byte{0, 0, 0, 0})
@@ -99,6 +106,7 @@ func (w *Writer) seal(h header) (f frame, err error) {
 	} else if err := encrypt(&w.out, w.packed, w.To); err != nil {
 		return f, err
 	}
+
 	binary.BigEndian.PutUint32(w.out.Bytes()[headerSize:], uint32(w.out.Len()-headerSize-4))
 	w.out.Write(binary.BigEndian.AppendUint32(nil, crc32.Checksum(w.out.Bytes(), castagnoli)))
 	return frame{h, w.out.Bytes()}, nil

@@ -64,14 +64,17 @@ func (s *Shipper) list(ctx context.Context) (unfinished []string, err error) {
 	p, _ := s.state()
 	known, complete := s.known(series)
 	from := cmp.Or(s.o.Member.Base(), p.Tip.Index) + 1
+
 	l.mu.Lock()
 	if !complete || time.Since(l.at) > relistEvery {
 		from = 0
 	}
 	l.mu.Unlock()
+
 	s.locked(func() {
 		maps.DeleteFunc(s.recent, func(_ segment.Name, c change) bool { return begun.Sub(c.at) > staleFor })
 	})
+
 	c, err := series.From(ctx, s.o.Store, from)
 	list := known[:0]
 	for _, stored := range known {
@@ -86,6 +89,7 @@ func (s *Shipper) list(ctx context.Context) (unfinished []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the backups: %w", err)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.segments = append(list, s.own(c.Segments)...)

@@ -86,10 +86,12 @@ func (s *Shipper) put(ctx context.Context, file string, stored segment.Stored) e
 	if _, err := segment.Verify(io.NewSectionReader(f, 0, stored.Size), stored.Name); err != nil {
 		return fmt.Errorf("%w %s: %w", errCopy, f.Name(), err)
 	}
+
 	if err := s.o.Store.PutObject(ctx, stored.String(), io.NewSectionReader(f, 0, stored.Size), stored.Size); err != nil {
 		return fmt.Errorf("store a segment: %w", err)
 	}
 	s.locked(func() { s.recent[stored.Name] = change{at: time.Now(), size: stored.Size} })
+
 	free, _ := durable.Free(s.o.Dir)
 	keepCopy := mergeable(stored) && free >= 2*diskMargin && s.copied.Add(stored.Size) <= maxCopies
 	if !keepCopy || os.Rename(f.Name(), s.path(stored.String())) != nil {

@@ -63,6 +63,7 @@ func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
 		size = 0
 		count = 0
 	}
+
 	for _, s := range run {
 		barrier := s.Level > level || !mergeable(s)
 		full := len(group) > 0 && (size+s.Size > maxMerged || s.To.Sub(group[0].From) > maxSpan)
@@ -72,6 +73,7 @@ func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
 		if barrier {
 			continue
 		}
+
 		group = append(group, s)
 		size = size + s.Size
 		if s.Level == level {
@@ -81,6 +83,7 @@ func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
 			finish()
 		}
 	}
+
 	if ended {
 		finish()
 	}
@@ -114,6 +117,7 @@ func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.
 	if keep.All {
 		return nil
 	}
+
 	var horizon uint64
 	var days []time.Time
 	complete := false // whether any newer snapshot is complete
@@ -124,6 +128,7 @@ func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.
 			days = append(days, date)
 			daily = len(days) <= max(keep.Days, 1) || date.After(now.Truncate(day).Add(-time.Duration(keep.Days)*day))
 		}
+
 		retained := daily || !complete || now.Sub(b.Time) <= day
 		oldest := horizon == 0 || b.Index < horizon
 		if b.Index > 0 && retained && oldest {
@@ -131,6 +136,7 @@ func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.
 		}
 		complete = complete || !b.Incomplete
 	}
+
 	for _, s := range c.Segments {
 		if age := now.Sub(s.To); s.Last <= horizon && (age > time.Duration(max(keep.Days-1, 1))*day || age < -day) {
 			out = append(out, s)

@@ -33,12 +33,14 @@ func (s *Shipper) step(ctx context.Context) error {
 		}
 		wait.Signal(s.needBase)
 	}
+
 	// The previous leader may have been faster, or the cluster may have started a new branch.
 	p, _ := s.state()
 	if _, incarnation := s.o.Member.Applied(); s.pending != nil && (s.pending.Last <= p.Tip.Index || s.pending.Incarnation != incarnation) {
 		s.pending = nil
 		s.backlog = backlog{}
 	}
+
 	if s.pending == nil {
 		err := s.seal()
 		if errors.Is(err, ErrTruncated) {
@@ -50,12 +52,14 @@ func (s *Shipper) step(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := s.put(ctx, pendingFile, s.pending.Stored); err != nil {
 		if errors.Is(err, errCopy) {
 			s.pending = nil
 		}
 		return err
 	}
+
 	s.advance(Progress{Tip: s.pending.End})
 	s.pending = nil
 	s.backlog = backlog{}
@@ -70,6 +74,7 @@ func (s *Shipper) seal() error {
 	if s.backlog.scanned <= p.Tip.Index {
 		s.backlog = backlog{scanned: p.Tip.Index}
 	}
+
 	exposed := time.Now()
 	for !s.backlog.changed && s.backlog.scanned < applied.Index {
 		e, err := s.o.Member.Entry(s.backlog.scanned + 1)
@@ -82,6 +87,7 @@ func (s *Shipper) seal() error {
 			exposed = time.Now().Add(-age)
 		}
 	}
+
 	due := s.backlog.due(p.Tip, applied)
 	s.locked(func() {
 		if !due {
@@ -93,6 +99,7 @@ func (s *Shipper) seal() error {
 	if !due {
 		return nil
 	}
+
 	s.writer.Incarnation = incarnation
 	var sealed segment.Summary
 	err := s.create(pendingFile, func(w io.Writer) (err error) {
@@ -152,6 +159,7 @@ func (s *Shipper) resume(ctx context.Context) error {
 	if _, incarnation := s.o.Member.Applied(); incarnation == "" {
 		return errLevel
 	}
+
 	if !s.o.Own {
 		ctx, cancel := context.WithTimeout(ctx, s.o.MaxLoss/4) // the previous leader may be down
 		s.exchange(ctx)
@@ -160,6 +168,7 @@ func (s *Shipper) resume(ctx context.Context) error {
 	if known, _ := s.state(); known.Tip.Index > 0 {
 		return nil
 	}
+
 	if err := s.o.Member.Sync(ctx); err != nil {
 		return fmt.Errorf("confirm the leader: %w", err)
 	}
@@ -168,6 +177,7 @@ func (s *Shipper) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	forked, err := s.forkUnlessCommitted(ctx, series, found.Tip)
 	if err != nil {
 		return err
@@ -209,6 +219,7 @@ func (s *Shipper) findTip(ctx context.Context, series segment.Series) (found Pro
 	if err != nil {
 		return found, fmt.Errorf("list the backups: %w", err)
 	}
+
 	tail = s.own(tail)
 	slices.SortStableFunc(tail, func(a, b segment.Stored) int { return cmp.Compare(b.Last, a.Last) })
 	for _, stored := range tail {
@@ -220,6 +231,7 @@ func (s *Shipper) findTip(ctx context.Context, series segment.Series) (found Pro
 			return found, err
 		}
 	}
+
 	// A snapshot will do if no segment leads to the log.
 	_, err = s.o.Member.Entry(found.Tip.Index + 1)
 	usable := found.Tip.Index > 0 && err == nil

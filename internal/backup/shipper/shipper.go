@@ -262,6 +262,7 @@ func (s *Shipper) Run(ctx context.Context) {
 	defer s.clearCopies()
 	defer others.Wait()
 	s.clearCopies()
+
 	others.Go(func() { s.keepUp(ctx) })
 	others.Go(func() { s.keepTrying(ctx) })
 	if !s.o.Own {
@@ -276,6 +277,7 @@ func (s *Shipper) Run(ctx context.Context) {
 			}
 		})
 	}
+
 	for ctx.Err() == nil {
 		mine, changed := s.o.Member.Leads()
 		if s.o.Own {
@@ -283,6 +285,7 @@ func (s *Shipper) Run(ctx context.Context) {
 			changed = nil
 		}
 		s.setTurn(mine)
+
 		var next <-chan time.Time
 		if mine {
 			next = time.After(s.o.MaxLoss / 2)
@@ -291,12 +294,14 @@ func (s *Shipper) Run(ctx context.Context) {
 				next = time.After(conflictPause)
 			}
 		}
+
 		select {
 		case <-next:
 		case <-changed:
 		case <-ctx.Done():
 		}
 	}
+
 	if _, t := s.state(); t.resumed {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalTimeout)
 		defer cancel()

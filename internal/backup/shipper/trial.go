@@ -40,6 +40,7 @@ func (s *Shipper) keepTrying(ctx context.Context) {
 			pause = s.o.TrialSpan
 			continue
 		}
+
 		replayed, err := s.try(ctx)
 		pause = checkEvery - s.o.TrialSpan
 		switch {
@@ -65,6 +66,7 @@ func (s *Shipper) try(ctx context.Context) (replayed int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	// Copying begins first, so that no entry after the snapshot is missed.
 	_, incarnation := s.o.Member.Applied()
 	_ = s.trial.copyWith(&segment.Writer{Cluster: s.o.Cluster, Member: s.o.ID, Incarnation: incarnation}) // the last trial has had its result
@@ -75,6 +77,7 @@ func (s *Shipper) try(ctx context.Context) (replayed int, err error) {
 	if err := errors.Join(err, s.trial.copyWith(nil), ctx.Err()); err != nil {
 		return 0, err
 	}
+
 	local, _, err := backup.OpenStore(dir, "")
 	if err != nil {
 		return 0, err
@@ -83,6 +86,7 @@ func (s *Shipper) try(ctx context.Context) (replayed int, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	c, err := segment.List(ctx, store)
 	if err != nil || len(c.Segments) == 0 {
 		return 0, err
@@ -107,6 +111,7 @@ func (s *Shipper) copyForTrial(from, to segment.Position) {
 	if t.writer == nil || t.err != nil || t.written >= maxTrialBytes {
 		return
 	}
+
 	var copied segment.Summary
 	file := filepath.Join(trialDir, pendingFile)
 	err := s.create(file, func(w io.Writer) (err error) {
@@ -116,6 +121,7 @@ func (s *Shipper) copyForTrial(from, to segment.Position) {
 	if err == nil {
 		err = os.Rename(s.path(file), s.path(filepath.Join(trialDir, copied.String())))
 	}
+
 	t.written += copied.Size
 	if err != nil {
 		t.err = fmt.Errorf("copy a segment: %w", err)

@@ -53,24 +53,28 @@ func (s *Shipper) keepUp(ctx context.Context) {
 			last = time.Time{}
 			continue
 		}
+
 		idle := p.Tip.Index == tip && time.Since(last) < idleEvery-upkeepEvery/2
 		if idle && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
 			continue
 		}
 		tip = p.Tip.Index
 		last = time.Now()
+
 		during, passed := context.WithCancel(ctx)
 		var watcher sync.WaitGroup
 		watcher.Go(func() { u.watch(during) })
 		err := u.pass(ctx, tip)
 		passed()
 		watcher.Wait()
+
 		if errors.Is(err, fs.ErrNotExist) {
 			s.listed.forget()
 		}
 		if ctx.Err() != nil {
 			return
 		}
+
 		s.locked(func() {
 			if err != nil && s.stats.Upkeep == "" {
 				s.o.Log.Warn().Err(err).Msg("cannot merge, delete or check backup segments; retrying")
@@ -95,9 +99,11 @@ func (u *upkeep) pass(ctx context.Context, tip uint64) error {
 	if forked, err := u.compare(ctx, tip); err != nil || forked {
 		return err
 	}
+
 	defer func() { u.pruneCopies(u.intact()) }()
 	u.audit(u.intact(), tip)
 	checkErr := u.check(ctx)
+
 	if err := u.removeExpired(ctx); err != nil {
 		return errors.Join(checkErr, err)
 	}
@@ -105,6 +111,7 @@ func (u *upkeep) pass(ctx context.Context, tip uint64) error {
 	if err := u.removeDuplicates(ctx); err != nil {
 		return errors.Join(checkErr, err)
 	}
+
 	for groups, level := merges(u.intact()); groups != nil; groups, level = merges(u.intact()) {
 		for _, group := range groups {
 			if _, t := u.state(); !t.resumed {
@@ -125,6 +132,7 @@ func (u *upkeep) compare(ctx context.Context, tip uint64) (forked bool, err erro
 		if stored.Last <= cmp.Or(u.compared, tip) || u.storedRecently(stored.Name) {
 			continue
 		}
+
 		sum, err := u.verify(ctx, stored.Name)
 		if u.noteDamage(stored.Name, err) || errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -139,6 +147,7 @@ func (u *upkeep) compare(ctx context.Context, tip uint64) (forked bool, err erro
 			return true, nil
 		}
 	}
+
 	u.compared = tip
 	return false, nil
 }
@@ -182,6 +191,7 @@ func (u *upkeep) audit(list []segment.Stored, tip uint64) {
 			u.stats.Gaps++
 		}
 	})
+
 	if gap {
 		u.o.Log.Warn().Uint64("index", from).Msg("continuous backup has a gap, because a segment is missing or damaged; taking a snapshot")
 		u.listed.forget()
@@ -195,6 +205,7 @@ func (u *upkeep) watch(ctx context.Context) {
 		u.locked(func() { ok = !u.damaged[n] && (!u.o.Own || n.Member == u.o.ID) })
 		return ok
 	}
+
 	for pause := 5 * time.Second; wait.For(ctx, pause); pause = upkeepEvery {
 		p, t := u.state()
 		series := u.series()
@@ -204,6 +215,7 @@ func (u *upkeep) watch(ctx context.Context) {
 		if err == nil && next <= p.Tip.Index {
 			first, err = series.Containing(ctx, u.o.Store, next, usable)
 		}
+
 		if err == nil && t.resumed { // otherwise Stats.Confirmed ages
 			list := u.corrected(series, append(first, c.Segments...))
 			u.audit(slices.DeleteFunc(list, func(s segment.Stored) bool { return !usable(s.Name) }), p.Tip.Index)
@@ -221,6 +233,7 @@ func (u *upkeep) check(ctx context.Context) error {
 	if len(list) == 0 && len(u.damaged) == 0 {
 		return nil
 	}
+
 	recent := slices.IndexFunc(list, func(s segment.Stored) bool { return time.Since(s.To) < checkEvery })
 	if u.checkedAt.IsZero() {
 		u.checked = u.o.Member.Base()
@@ -228,6 +241,7 @@ func (u *upkeep) check(ctx context.Context) error {
 			u.checked = min(u.checked, list[recent].First-1)
 		}
 	}
+
 	u.locked(func() { u.stats.Damage = "" })
 	for _, run := range segment.Runs(list) {
 		chain := segment.NewSummary(run[0].Name)
@@ -244,6 +258,7 @@ func (u *upkeep) check(ctx context.Context) error {
 			u.checked = stored.Last
 		}
 	}
+
 	u.checkedAt = time.Now()
 	return nil
 }
@@ -306,6 +321,7 @@ func (u *upkeep) merge(ctx context.Context, group []segment.Stored, level int) e
 	name.Member = u.o.ID
 	name.Level = level
 	merged := segment.NewSummary(name)
+
 	err := u.create(mergedFile, func(w io.Writer) error {
 		for _, part := range group {
 			if err := u.appendPart(ctx, &merged, w, part.Name); err != nil {
@@ -314,6 +330,7 @@ func (u *upkeep) merge(ctx context.Context, group []segment.Stored, level int) e
 		}
 		return nil
 	})
+
 	if err == nil {
 		defer os.Remove(u.path(mergedFile))
 		err = u.put(ctx, mergedFile, merged.Stored)

@@ -177,16 +177,19 @@ func (h *Hold) count(sign int64) {
 	if h.bytes == 0 {
 		return
 	}
+
 	b := h.budget
 	n := sign * h.bytes
 	b.used += n
 	b.peak = max(b.peak, b.used)
+
 	k := &b.kinds[h.account.kind]
 	if h.oversize {
 		k.oversize += n
 		addTo(b.oversize.held, h.account, n)
 		return
 	}
+
 	k.shared += n
 	if h.account.kind == Connections {
 		b.connections.Store(k.shared)

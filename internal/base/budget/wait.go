@@ -30,12 +30,14 @@ func (h *Hold) growOrEnqueue(n int64) (*waiter, error) {
 	b := h.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if h.bytes+n > b.Largest() {
 		return nil, ErrTooLarge
 	}
 	if h.growInTurn(n) {
 		return nil, nil
 	}
+
 	a := h.accountAfter(n)
 	q := b.queues[a]
 	if q == nil {
@@ -43,6 +45,7 @@ func (h *Hold) growOrEnqueue(n int64) (*waiter, error) {
 		b.queues[a] = q
 		b.turns = append(b.turns, q)
 	}
+
 	w := &waiter{hold: h, bytes: n, granted: make(chan struct{}), queue: q}
 	if b.neverFits(h.bytes + n) {
 		w.remeasured = time.After(remeasureTime)

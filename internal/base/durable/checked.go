@@ -87,11 +87,13 @@ func Repair(path string, allow func() error) (repaired string, err error) {
 	if err != nil || found.current {
 		return "", err
 	}
+
 	if found.damaged != "" {
 		if err := allow(); err != nil {
 			return "", fmt.Errorf("%s is damaged: %w", found.damaged, err)
 		}
 	}
+
 	if found.damaged == path {
 		err = writeChecked(path, found.data, found.perm)
 	} else {
@@ -118,12 +120,14 @@ func examine(path string) (e examined, err error) {
 		return e, err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
 		return e, err
 	}
 	e.origin = originOf(f)
 	e.perm = info.Mode().Perm()
+
 	data, unreadable := io.ReadAll(f)
 	raw, err := os.ReadFile(CopyPath(path))
 	c, ok := decodeCopy(raw)
@@ -144,6 +148,7 @@ func examine(path string) (e examined, err error) {
 		e.damaged = path
 		return e, nil
 	}
+
 	if unreadable != nil {
 		return e, unreadable
 	}
@@ -165,6 +170,7 @@ func looksDamaged(data, good []byte) bool {
 	if len(data) != len(good) {
 		return false
 	}
+
 	changed := 0
 	zeroed := 0
 	oneBit := false
@@ -177,6 +183,7 @@ func looksDamaged(data, good []byte) bool {
 			}
 		}
 	}
+
 	singleBitFlip := changed == 1 && oneBit
 	return changed == zeroed || singleBitFlip
 }

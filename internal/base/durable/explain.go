@@ -32,11 +32,13 @@ func Explain(err error, dir string) error {
 	if !ok {
 		return err
 	}
+
 	path, made := pathOf(err)
 	if _, call := errors.AsType[*os.SyscallError](err); path == "" && call {
 		return err // of a socket
 	}
 	path = cmp.Or(path, dir)
+
 	more := ""
 	switch errno {
 	case syscall.ENOSPC, syscall.EDQUOT:
@@ -104,6 +106,7 @@ func forbidden(path string, made bool) string {
 	if !ok {
 		return ""
 	}
+
 	self := os.Geteuid()
 	whose := fmt.Sprintf("%s belongs to %s, mode %04o", at, userName(int(stat.Uid)), info.Mode().Perm())
 	switch {

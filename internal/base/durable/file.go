@@ -81,6 +81,7 @@ func writeTempFunc(path string, write func(io.Writer) error, perm fs.FileMode) (
 	if info, err := os.Lstat(path); err == nil && info.Mode()&special != 0 {
 		return "", &fs.PathError{Op: "replace", Path: path, Err: errSpecial}
 	}
+
 	// CreateTemp opens with 0600 and O_EXCL: a secret is never readable by
 	// others, not even for the time of the write.
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".tmp-*")
@@ -93,6 +94,7 @@ func writeTempFunc(path string, write func(io.Writer) error, perm fs.FileMode) (
 			_ = os.Remove(f.Name())
 		}
 	}()
+
 	if err = write(f); err != nil {
 		return "", err
 	}

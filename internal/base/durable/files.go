@@ -28,6 +28,7 @@ func WriteFiles(files ...File) error {
 			_ = os.Remove(s.tmp) // gone where it was put in place
 		}
 	}()
+
 	for _, f := range files {
 		tmp, err := writeTemp(f.Path, f.Data, f.Perm)
 		if err != nil {
@@ -35,11 +36,13 @@ func WriteFiles(files ...File) error {
 		}
 		all = append(all, &swap{path: f.Path, tmp: tmp})
 	}
+
 	for i, s := range all {
 		if err := s.replace(); err != nil {
 			return undo(all[:i], err)
 		}
 	}
+
 	for _, s := range all {
 		if s.old != "" {
 			_ = os.Remove(s.old) // only the second name
@@ -59,9 +62,11 @@ func ReplaceFiles(files ...File) error {
 		files[i].Perm = info.Mode().Perm()
 		owners[i], _ = info.Sys().(*syscall.Stat_t)
 	}
+
 	if err := WriteFiles(files...); err != nil {
 		return err
 	}
+
 	for i, f := range files {
 		if o := owners[i]; o != nil && (int(o.Uid) != os.Geteuid() || int(o.Gid) != os.Getegid()) {
 			if err := os.Chown(f.Path, int(o.Uid), int(o.Gid)); err != nil {
@@ -125,6 +130,7 @@ func (s *swap) replace() error {
 	if err != nil {
 		return err
 	}
+
 	if err = os.Rename(s.tmp, s.path); err != nil && s.old != "" {
 		return undo([]*swap{s}, err)
 	}

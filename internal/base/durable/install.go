@@ -19,9 +19,11 @@ func install(tmp, path string, link, rename func(from, to string) error) error {
 	if errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	if err = rename(tmp, path); err == nil || errors.Is(err, fs.ErrExist) {
 		return err
 	}
+
 	taken, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

@@ -36,6 +36,7 @@ func Lock(dir string) (*DirLock, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 			defer f.Close()
 			if errors.Is(err, syscall.EWOULDBLOCK) {
@@ -43,10 +44,12 @@ func Lock(dir string) (*DirLock, error) {
 			}
 			return nil, fmt.Errorf("lock directory %s: %w", dir, err)
 		}
+
 		if !named(f, path) {
 			_ = f.Close()
 			continue
 		}
+
 		if err := f.Truncate(0); err == nil {
 			_, _ = fmt.Fprintf(f, "%d\n", os.Getpid()) // only for the message
 		}

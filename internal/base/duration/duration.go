@@ -38,6 +38,7 @@ func Parse(text string) (time.Duration, error) {
 	if !whole.MatchString(text) {
 		return 0, errSyntax
 	}
+
 	var sum time.Duration
 	for _, p := range part.FindAllStringSubmatch(text, -1) {
 		short := p[0]
@@ -46,12 +47,14 @@ func Parse(text string) (time.Duration, error) {
 			short = p[1] + "h"
 			factor = int64(unit / time.Hour)
 		}
+
 		d, err := time.ParseDuration(short)
 		if err != nil || int64(d) > int64(math.MaxInt64-sum)/factor {
 			return 0, errRange
 		}
 		sum += d * time.Duration(factor)
 	}
+
 	if strings.HasPrefix(text, "-") {
 		sum = -sum
 	}

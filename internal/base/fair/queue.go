@@ -63,10 +63,12 @@ func (q *Queue[T]) Drop(f Flow, cost int) (value T, ok bool) {
 		}
 		least = client.has.costOf(turnOf(&client.has, f.Prefix)) + cost
 	}
+
 	p := client.has.greatest(least)
 	if p == nil {
 		return value, false
 	}
+
 	n := len(p.has) - 1
 	last := p.has[n]
 	p.has[n] = item[T]{}

@@ -42,6 +42,7 @@ func Exchange(ctx context.Context, dial func(ctx context.Context, network, addr 
 	if u.Scheme == "unixs" {
 		network, addr = "unix", u.Host+u.Path
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	connecting, stop := context.WithTimeout(ctx, connectTimeout)
@@ -52,12 +53,14 @@ func Exchange(ctx context.Context, dial func(ctx context.Context, network, addr 
 	}
 	defer raw.Close() //nolint:errcheck // the exchange is over
 	defer context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })()
+
 	config = config.Clone()
 	config.MinVersion = tls.VersionTLS13
 	config.NextProtos = []string{Protocol}
 	if config.ServerName == "" {
 		config.ServerName = u.Hostname()
 	}
+
 	conn := tls.Client(raw, config)
 	if err := conn.HandshakeContext(connecting); err != nil {
 		if strings.Contains(err.Error(), "no application protocol") {
@@ -65,6 +68,7 @@ func Exchange(ctx context.Context, dial func(ctx context.Context, network, addr 
 		}
 		return err
 	}
+
 	if err := Write(conn, req); err != nil {
 		return err
 	}

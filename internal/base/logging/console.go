@@ -21,6 +21,7 @@ func (w consoleWriter) Write(line []byte) (int, error) {
 	if err := json.Unmarshal(line, &fields); err != nil {
 		return w.out.Write(line)
 	}
+
 	var b bytes.Buffer
 	for i, key := range []string{"ts", "level", "caller", "msg"} {
 		if i > 0 {
@@ -29,6 +30,7 @@ func (w consoleWriter) Write(line []byte) (int, error) {
 		b.WriteString(plain(fields[key]))
 		delete(fields, key)
 	}
+
 	if len(fields) > 0 {
 		rest, err := json.Marshal(fields)
 		if err != nil {
@@ -38,6 +40,7 @@ func (w consoleWriter) Write(line []byte) (int, error) {
 		b.WriteString(term.Escape(string(rest)))
 	}
 	b.WriteByte('\n')
+
 	if _, err := w.out.Write(b.Bytes()); err != nil {
 		return 0, err
 	}

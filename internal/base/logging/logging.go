@@ -77,6 +77,7 @@ func NewWithNames(level zerolog.Level, format Format, out io.Writer, names *Name
 		color = o.color
 		o.mu.Unlock()
 	}
+
 	if format == Console {
 		out = consoleWriter{out}
 	}
@@ -86,6 +87,7 @@ func NewWithNames(level zerolog.Level, format Format, out io.Writer, names *Name
 	if names != nil {
 		out = namingWriter{out, names}
 	}
+
 	return zerolog.New(out).Level(level).With().Timestamp().Caller().Logger()
 }
 

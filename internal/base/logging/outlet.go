@@ -47,16 +47,19 @@ type outlet struct {
 func (o *outlet) add(line []byte) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	overflows := len(o.waiting) > 0 && len(o.waiting)+len(line) > mostWaiting
 	if o.lost > 0 || overflows {
 		o.lost++
 		return nil
 	}
+
 	o.waiting = append(o.waiting, line...)
 	if o.written == nil {
 		o.written = make(chan struct{})
 		o.newest = o.written
 	}
+
 	if !o.writing {
 		o.writing = true
 		go o.write()
@@ -96,6 +99,7 @@ func (o *outlet) write() {
 			o.mu.Unlock()
 			return
 		}
+
 		lines := o.waiting
 		written := o.written
 		lost := o.lost
@@ -103,6 +107,7 @@ func (o *outlet) write() {
 		o.written = nil
 		o.lost = 0
 		o.mu.Unlock()
+
 		o.flush(lines, lost)
 		close(written)
 		o.spare = lines
@@ -130,11 +135,13 @@ func (o *outlet) flush(lines []byte, lost uint64) {
 	if lost > 0 {
 		text = append(text[:len(text):len(text)], o.missing(lost)...)
 	}
+
 	n, err := o.out.Write(text)
 	if err != nil && !o.failing {
 		o.failed(o.name, err)
 	}
 	o.failing = err != nil
+
 	if n > 0 {
 		o.torn = text[n-1] != '\n'
 	}

@@ -72,6 +72,7 @@ func (o *Output) add(name string, rotation *Rotation) error {
 		if err != nil {
 			return err
 		}
+
 		file := o.outlet(name, f)
 		o.files[file] = f
 		o.outlets = append(o.outlets, file)
@@ -157,6 +158,7 @@ func (o *Output) Close() error {
 	outlets := o.outlets
 	o.outlets = slices.DeleteFunc(slices.Clone(outlets), func(out *outlet) bool { return o.files[out] != nil })
 	o.mu.Unlock()
+
 	timer := time.NewTimer(farewell)
 	defer timer.Stop()
 	var errs []error

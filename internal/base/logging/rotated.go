@@ -72,10 +72,12 @@ func openRotatedBy(name string, r Rotation, open func(string) (*os.File, error),
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
+
 	f := &rotated{
 		Rotation: r, name: name, most: int64(r.MaxSize) << 20, now: time.Now,
 		file: file, size: info.Size(), open: open, retire: retire, tidy: make(chan struct{}, 1),
 	}
+
 	f.tidy <- struct{}{}
 	f.tidier.Go(func() {
 		for range f.tidy {
@@ -167,10 +169,12 @@ func (f *rotated) old() ([]oldFile, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	zone := time.UTC
 	if f.LocalTime {
 		zone = time.Local
 	}
+
 	var out []oldFile
 	for _, e := range entries {
 		text, ok := strings.CutPrefix(e.Name(), filepath.Base(prefix))
@@ -182,6 +186,7 @@ func (f *rotated) old() ([]oldFile, error) {
 			out = append(out, oldFile{filepath.Join(filepath.Dir(f.name), e.Name()), at})
 		}
 	}
+
 	slices.SortFunc(out, func(a, b oldFile) int { return b.at.Compare(a.at) })
 	return out, nil
 }

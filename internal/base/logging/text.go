@@ -61,6 +61,7 @@ func textParts(fields []field) []any {
 	for _, f := range fields {
 		values[f.key] = f.value
 	}
+
 	at := values["ts"]
 	if t, err := time.Parse(timeLayout, at); err == nil {
 		at = t.Format(time.StampMilli)
@@ -71,6 +72,7 @@ func textParts(fields []field) []any {
 		msg = from + ": " + msg
 	}
 	parts := []any{term.Faint.Text(at), " ", levelColors[level].Text(fmt.Sprintf("%-5s", strings.ToUpper(level))), " ", term.Escape(msg)}
+
 	skip := []string{"ts", "level", "msg", "caller", "logger"}
 	gap := "  "
 	for _, f := range fields {
@@ -84,6 +86,7 @@ func textParts(fields []field) []any {
 			}
 			f = field{strings.TrimPrefix(strings.TrimSuffix(f.key, "-id"), "remote-"), name}
 		}
+
 		if strings.ContainsAny(f.value, ` "`) {
 			f.value = `"` + strings.ReplaceAll(f.value, `"`, `\"`) + `"`
 		}
@@ -99,12 +102,14 @@ func fieldsOf(line []byte) (fields []field, ok bool) {
 	if open, err := d.Token(); err != nil || open != json.Delim('{') {
 		return nil, false
 	}
+
 	for d.More() {
 		key, err := d.Token()
 		var raw json.RawMessage
 		if err != nil || d.Decode(&raw) != nil {
 			return nil, false
 		}
+
 		f := field{key: fmt.Sprint(key)}
 		var list []string
 		var millis float64

@@ -34,6 +34,7 @@ type line struct {
 func (r *Lines) Due(key string, burst int, now time.Time) (missed int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	l := r.lines[key]
 	if l == nil {
 		if r.lines == nil || len(r.lines) >= maxRepeats {
@@ -42,6 +43,7 @@ func (r *Lines) Due(key string, burst int, now time.Time) (missed int, ok bool) 
 		l = &line{began: now, seen: now, pause: firstPause}
 		r.lines[key] = l
 	}
+
 	switch {
 	case now.Sub(l.seen) >= firstPause:
 		l.began = now
@@ -53,6 +55,7 @@ func (r *Lines) Due(key string, burst int, now time.Time) (missed int, ok bool) 
 		l.told = burst - 1
 	}
 	l.seen = now
+
 	if l.told >= burst {
 		l.missed++
 		return 0, false

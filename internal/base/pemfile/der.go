@@ -39,6 +39,7 @@ func fromDER(b []byte) ([]*pem.Block, error) {
 	if !isSequence || len(rest) > 0 {
 		return nil, nil
 	}
+
 	for _, k := range kinds {
 		if k.is(b) {
 			return []*pem.Block{{Type: k.block, Bytes: b}}, nil
@@ -47,6 +48,7 @@ func fromDER(b []byte) ([]*pem.Block, error) {
 	if isArchive(b) {
 		return fromArchive(b)
 	}
+
 	var version int // 3 in PKCS#12 (RFC 7292, section 4)
 	if _, err := asn1.Unmarshal(outer.Bytes, &version); err == nil && version == 3 {
 		return nil, errPKCS12
@@ -77,6 +79,7 @@ func fromArchive(der []byte) (blocks []*pem.Block, err error) {
 		Content      asn1.RawValue
 		Certificates asn1.RawValue `asn1:"optional,tag:0"`
 	}
+
 	if _, err = asn1.Unmarshal(der, &info); err == nil {
 		_, err = asn1.Unmarshal(info.Content.Bytes, &signed)
 	}
@@ -84,6 +87,7 @@ func fromArchive(der []byte) (blocks []*pem.Block, err error) {
 	if err != nil || parseErr != nil || len(certs) == 0 {
 		return nil, errPKCS7
 	}
+
 	for _, cert := range certs {
 		blocks = append(blocks, &pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw})
 	}

@@ -42,11 +42,13 @@ func Text(content []byte) ([]byte, error) {
 	case blocks != nil:
 		return encode(blocks), nil
 	}
+
 	text := []byte(textfile.Text(content))
 	if bytes.Contains(text, []byte(`-----\n`)) { // a value of JSON or of a shell variable
 		text = bytes.ReplaceAll(bytes.ReplaceAll(text, []byte(`\r`), nil), []byte(`\n`), []byte("\n"))
 	}
 	text = []byte(textfile.Tidy(text))
+
 	wrong := textfile.WrongKind(content, textfile.PEM)
 	switch {
 	case len(starts(text)) > 0 && (wrong == nil || !onlyEncrypted(text)):

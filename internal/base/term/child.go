@@ -96,6 +96,7 @@ func (ch *child) wait(signals <-chan os.Signal, abort <-chan struct{}) error {
 	changes, end := ch.tty.notifyChild()
 	defer end()
 	ch.tty.suspendWith(ch.cmd.Process.Pid) // it may have stopped already
+
 	for {
 		select {
 		case <-changes:

@@ -15,15 +15,18 @@ func disableEcho(f *os.File) (restore func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	silent := *before
 	silent.Lflag &^= unix.ECHO
 	silent.Lflag |= unix.ICANON | unix.ISIG
+
 	show := func() { _ = unix.IoctlSetTermios(fd, setTermios, before) }
 	release := OnSignal(show)
 	if err := unix.IoctlSetTermios(fd, setTermios, &silent); err != nil {
 		release()
 		return nil, err
 	}
+
 	return func() {
 		show()
 		release()
@@ -38,6 +41,7 @@ func OnSignal(do func()) (release func()) {
 			signal.Notify(signals, s)
 		}
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -49,6 +53,7 @@ func OnSignal(do func()) (release func()) {
 		signal.Reset(s)
 		_ = unix.Kill(os.Getpid(), s.(unix.Signal)) // now with the default action
 	}()
+
 	return func() {
 		signal.Stop(signals) // none comes after it returns
 		close(signals)

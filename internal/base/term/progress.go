@@ -70,6 +70,7 @@ func Elapsed(out io.Writer, label string) (done func()) {
 	if !IsTerminal(out) {
 		return func() {}
 	}
+
 	over := make(chan struct{})
 	ended := make(chan struct{})
 	go func() {
@@ -85,6 +86,7 @@ func Elapsed(out io.Writer, label string) (done func()) {
 			}
 		}
 	}()
+
 	return func() {
 		close(over)
 		<-ended

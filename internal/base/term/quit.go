@@ -29,6 +29,7 @@ func UntilQuit(ctx context.Context, in io.Reader) (_ context.Context, restore fu
 	if err != nil || inBackground(fd) {
 		return ctx, cancel
 	}
+
 	keys := *before
 	keys.Lflag &^= unix.ECHO | unix.ICANON
 	keys.Cc[unix.VMIN], keys.Cc[unix.VTIME] = 1, 0
@@ -37,10 +38,12 @@ func UntilQuit(ctx context.Context, in io.Reader) (_ context.Context, restore fu
 			_ = unix.IoctlSetTermios(fd, setTermios, mode) // the terminal may be gone
 		}
 	}
+
 	release := OnSignal(func() { set(before) })
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, unix.SIGCONT)
 	set(&keys)
+
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		for ctx.Err() == nil {
@@ -58,6 +61,7 @@ func UntilQuit(ctx context.Context, in io.Reader) (_ context.Context, restore fu
 			}
 		}
 	})
+
 	return ctx, func() {
 		cancel()
 		reader.Wait()

@@ -108,6 +108,7 @@ func Fprintf(w io.Writer, format string, operands ...any) (int, error) {
 func escape(s, keep string) string {
 	var b strings.Builder
 	b.Grow(len(s))
+
 	for len(s) > 0 {
 		r, size := utf8.DecodeRuneInString(s)
 		switch {

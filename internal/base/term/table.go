@@ -109,6 +109,7 @@ func (t *Table) fit(shown []int, limit int) (widths []int, ok bool) {
 		}
 		total += widths[n]
 	}
+
 	for ; limit > 0 && total > limit && len(shown) > 0; total-- {
 		widest := -1
 		for n := range shown {
@@ -129,6 +130,7 @@ func (t *Table) printRows(w io.Writer, shown, widths []int) error {
 	for i, c := range t.columns {
 		header[i] = Bold.Text(strings.ToUpper(c.Name))
 	}
+
 	var out []any
 	for _, row := range slices.Concat([][]Text{header}, t.rows) {
 		cells := make([][]string, len(shown))
@@ -137,6 +139,7 @@ func (t *Table) printRows(w io.Writer, shown, widths []int) error {
 			cells[n] = Wrap(row[i].Value, widths[n])
 			height = max(height, len(cells[n]))
 		}
+
 		for line := range height {
 			space := len(t.Indent) // written only before a text, so that no line ends with spaces
 			for n, i := range shown {
@@ -144,6 +147,7 @@ func (t *Table) printRows(w io.Writer, shown, widths []int) error {
 					space += widths[n] + columnGap
 					continue
 				}
+
 				text := row[i].Color.Text(cells[n][line])
 				if text.Value == "" {
 					text = Faint.Text("-")
@@ -166,6 +170,7 @@ func (t *Table) printBlocks(w io.Writer) error {
 	for _, c := range t.columns {
 		width = max(width, len(c.Name)+columnGap)
 	}
+
 	for n, row := range t.rows {
 		if n > 0 {
 			fmt.Fprintln(w)

@@ -90,6 +90,7 @@ func (t *terminal) suspendWith(pid int) {
 	if err := unix.Waitid(unix.P_PID, pid, &info, unix.WSTOPPED|unix.WNOHANG, nil); err != nil || info.Signo == 0 {
 		return
 	}
+
 	t.setForeground(unix.Getpgrp())
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, syscall.SIGCONT)
@@ -99,6 +100,7 @@ func (t *terminal) suspendWith(pid int) {
 	case <-resumed:
 	case <-time.After(stopGrace):
 	}
+
 	// The shell has put conclave in the foreground again, or in the background.
 	if t.isForeground() {
 		t.setForeground(pid)

@@ -102,10 +102,12 @@ func Fit(text string, width, hang int) string {
 			out = append(out, line)
 			continue
 		}
+
 		if textWidth(head) > width/2 {
 			out = append(out, strings.TrimRight(head, " "))
 			head = "        "
 		}
+
 		indent := cmp.Or(textWidth(head), hang)
 		first := Wrap(rest, width-textWidth(head))[0]
 		out = append(out, head+first)

@@ -38,12 +38,14 @@ func (l *LineReader) ReadLine() (line string, err error) {
 			l.order = utf16Order(raw)
 		}
 	}
+
 	line = decode(raw, l.order)
 	if !l.started {
 		l.started = true
 		l.hadBOM.Store(bytes.HasPrefix(raw, []byte(byteOrderMark)))
 		line = strings.TrimPrefix(line, byteOrderMark)
 	}
+
 	if !l.complete(raw) {
 		return line, err
 	}

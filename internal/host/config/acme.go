@@ -41,6 +41,7 @@ func (a ACME) validate(port TLSFiles) error {
 		}
 		return nil
 	}
+
 	if err := acme.CheckDirectory(a.Directory); err != nil {
 		return err
 	}
@@ -52,6 +53,7 @@ func (a ACME) validate(port TLSFiles) error {
 	case a.Email != "" && !strings.Contains(a.Email, "@"):
 		return fmt.Errorf("--acme-email %q: expected an address such as ops@example.com", a.Email)
 	}
+
 	if _, _, err := net.SplitHostPort(a.Listen); a.Listen != "" && err != nil {
 		return fmt.Errorf("--listen-acme %q: expected host:port, such as :8080", a.Listen)
 	}
@@ -65,6 +67,7 @@ func (c Config) validateChallengePort() error {
 	if !a.given() {
 		return nil
 	}
+
 	listen := ChallengeAddr(a)
 	host, port, _ := net.SplitHostPort(listen) // it was checked before
 	for flag, urls := range map[string]URLs{

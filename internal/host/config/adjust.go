@@ -89,6 +89,7 @@ func (a *adjuster) adjustRetention() {
 	if _, err := Compaction(a.Config); err == nil {
 		return
 	}
+
 	text := cmp.Or(a.AutoCompactionRetention, defaultRetention)
 	period, notPeriod := time.ParseDuration(text)
 	_, notHours := strconv.ParseUint(text, 10, 63)

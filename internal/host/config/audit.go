@@ -30,6 +30,7 @@ func (c Config) validateAudit() error {
 	if _, err := AuditRotation(c); err != nil {
 		return err
 	}
+
 	switch {
 	case c.AuditAnchorInterval < minAnchorInterval:
 		return fmt.Errorf("--audit-anchor-interval %v is too short; use %v or more", c.AuditAnchorInterval, minAnchorInterval)

@@ -30,6 +30,7 @@ func (c Config) validateAutopilot() error {
 	s := PeerSourceOf(c)
 	listMayBePartial := s.ListsAddresses || (c.Autopilot && c.DiscoverySRV != "")
 	mayFound := c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == ""
+
 	switch {
 	case !ValidZone.MatchString(c.Zone):
 		return fmt.Errorf("--zone %.80q: use up to 63 letters, digits, dots, slashes, hyphens and underscores, such as eu-west-1a", c.Zone)

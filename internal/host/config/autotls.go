@@ -52,6 +52,7 @@ func (c Config) validateAutoTLSWithSecret() error {
 	if len(flags) == 0 {
 		return nil
 	}
+
 	where := ""
 	if c.ClusterSecretFile == DefaultClusterSecretFile {
 		where = " (the default, used because the file exists)"
@@ -76,6 +77,7 @@ func (c Config) autoTLSWarnings(clients, peers URLs) (out []string) {
 	if c.AdoptCA {
 		return nil // the member and "conclave status" report what remains of the old settings
 	}
+
 	const hint = "; to use the built-in CA instead, " + AdoptAdvice
 	if SelfSigned(c.ClientTLS) && !clients.allPlain() {
 		out = append(out, "--auto-tls: the certificate is self-signed, so client connections are encrypted, but clients cannot verify the server's identity"+hint)
@@ -83,6 +85,7 @@ func (c Config) autoTLSWarnings(clients, peers URLs) (out []string) {
 	if SelfSigned(c.PeerTLS) && !peers.allPlain() {
 		out = append(out, "--peer-auto-tls: the certificates are self-signed, so peer connections are encrypted but not authenticated, and anyone who can reach a peer port can impersonate a member"+hint)
 	}
+
 	for _, p := range []struct {
 		prefix           string
 		given, effective TLSFiles

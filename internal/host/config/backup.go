@@ -38,6 +38,7 @@ func (c Config) validateBackup() error {
 	case c.BackupContinuous && backup.Command(c.BackupTo) != "":
 		return errors.New("--backup-continuous cannot be used when --backup-to is a command: use a directory or s3://BUCKET/PREFIX")
 	}
+
 	if c.BackupTo != "" {
 		_, err := BackupOptions(c)
 		if Unavailable(err) && (c.hasMember() || c.mayJoin()) {
@@ -45,6 +46,7 @@ func (c Config) validateBackup() error {
 		}
 		return err
 	}
+
 	for _, f := range []flagUse{
 		{"every", c.BackupEvery != 0}, {"keep", c.BackupKeep != ""}, {"encrypt-to", len(c.BackupEncryptTo) > 0}, {"credentials-file", c.BackupCredentialsFile != "" && c.RestoreFrom == ""},
 		{"credentials-source", c.BackupCredentialsSource != "" && c.RestoreFrom == ""}, {"proxy", c.BackupProxy != "" && c.RestoreFrom == ""}, {"continuous", c.BackupContinuous},
@@ -83,16 +85,19 @@ func BackupOptions(c Config) (o backup.Options, err error) {
 	if o.Every < backup.MinEvery {
 		return o, fmt.Errorf("--backup-every %v is too short; use %v or more, such as 1h", c.BackupEvery, backup.MinEvery)
 	}
+
 	access := c.storeAccess()
 	if o.Store, o.Own, err = access.OpenStore(c.BackupTo); err != nil {
 		return o, fmt.Errorf("--backup-to: %w", err)
 	}
+
 	if o.Keep, err = backup.ParseKeep(cmp.Or(c.BackupKeep, DefaultBackupKeep)); err != nil {
 		return o, fmt.Errorf("--backup-keep %q: %w", c.BackupKeep, err)
 	}
 	if c.BackupKeep != "" && backup.Command(c.BackupTo) != "" {
 		return o, errors.New("--backup-keep cannot be used when --backup-to is a command: remove the flag, and delete old backups in the command")
 	}
+
 	if o.To, err = backup.ParseRecipients(c.BackupEncryptTo); err != nil {
 		return o, fmt.Errorf("--backup-encrypt-to: %w", err)
 	}

@@ -34,6 +34,7 @@ func Compaction(c Config) (keep member.Compaction, err error) {
 	text := cmp.Or(c.AutoCompactionRetention, defaultRetention)
 	number, err := strconv.ParseInt(text, 10, 64)
 	isNumber := err == nil
+
 	switch {
 	case mode != compactPeriodic && mode != compactRevision:
 		return keep, fmt.Errorf("--auto-compaction-mode %q: use periodic or revision", mode)
@@ -46,6 +47,7 @@ func Compaction(c Config) (keep member.Compaction, err error) {
 	case isNumber:
 		text += "h"
 	}
+
 	period, err := duration.Parse(text)
 	if err != nil {
 		return keep, fmt.Errorf("--auto-compaction-retention %q: expected a number of hours, or a duration such as 30m or 7d; 0 turns compaction off", c.AutoCompactionRetention)

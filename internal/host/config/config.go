@@ -420,6 +420,7 @@ func (c Config) withDefaults(host Network) Config {
 	if PeerSourceOf(c).DescribesHost {
 		return c
 	}
+
 	c.Name = cmp.Or(c.Name, DefaultName)
 	if len(c.ListenPeerURLs) == 0 {
 		c.ListenPeerURLs = ListenURLs(c.AdvertisePeerURLs, host)
@@ -430,6 +431,7 @@ func (c Config) withDefaults(host Network) Config {
 	if len(c.ListenClientURLs) == 0 {
 		c.ListenClientURLs = localhostURLs(DefaultScheme(c.ClientTLS, c.builtInForClients()), "2379")
 	}
+
 	// "Every address" does not say how others reach this member. If --initial-cluster does, use
 	// the member's own entry there.
 	if len(c.AdvertisePeerURLs) == 0 && (c.InitialCluster == "" || !c.ListenPeerURLs.wildcard()) {
@@ -438,6 +440,7 @@ func (c Config) withDefaults(host Network) Config {
 	if len(c.AdvertiseClientURLs) == 0 {
 		c.AdvertiseClientURLs = AdvertiseURLs(c.ListenClientURLs, host)
 	}
+
 	if PeerSourceOf(c).Flag == "" {
 		c.InitialCluster = c.AdvertisePeerURLs.clusterEntries(c.Name)
 	}

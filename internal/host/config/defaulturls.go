@@ -84,12 +84,14 @@ func defaultInterface(table io.Reader) (name string, v4 bool) {
 		default:
 			continue
 		}
+
 		bits, err := strconv.ParseUint(flags, 16, 64)
 		cost, err2 := strconv.ParseUint(metric, base, 64)
 		activeDefault := strings.Trim(dest+mask, "0") == "" && bits&routeUp != 0 && bits&routeReject == 0
 		if err != nil || err2 != nil || !activeDefault {
 			continue
 		}
+
 		if name == "" || cost < best {
 			name = ifc
 			v4 = len(f) == 11

@@ -34,6 +34,7 @@ func (d Discovery) Apply(c Config) Config {
 		}
 		return c
 	}
+
 	switch d.Flag {
 	case staticPeers.Flag:
 		c.InitialCluster = d.Value

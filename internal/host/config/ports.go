@@ -43,6 +43,7 @@ func (c Config) BindPorts(ctx context.Context) (Config, *Ports, error) {
 			if IsSocket(u) || u.Port() != "0" {
 				continue
 			}
+
 			if ports[u.Host] == "" {
 				ln, err := ListenConfig(c).Listen(ctx, "tcp", u.Host)
 				if err != nil {
@@ -52,12 +53,14 @@ func (c Config) BindPorts(ctx context.Context) (Config, *Ports, error) {
 				ports[u.Host] = strconv.Itoa(ln.Addr().(*net.TCPAddr).Port)
 				p.bound[net.JoinHostPort(u.Hostname(), ports[u.Host])] = ln
 			}
+
 			listen[i].Host = net.JoinHostPort(u.Hostname(), ports[u.Host])
 			assigned = append(assigned, listen[i])
 		}
 		if len(assigned) == 0 {
 			continue
 		}
+
 		*side.listen = listen
 		if advertised := side.defaultAdvertise.withPortsOf(assigned); !slices.Equal(advertised, side.defaultAdvertise) {
 			*side.advertise = advertised // also if it is a default: a restart must announce the new port

@@ -79,6 +79,7 @@ func (c Config) validatePeerSource() error {
 	if c.DiscoveryTimeout <= 0 {
 		return fmt.Errorf("--discovery-timeout %s must be positive, such as 5m", c.DiscoveryTimeout)
 	}
+
 	var flags, given []string
 	for _, s := range peerSources {
 		flags = append(flags, fmt.Sprintf("%q", s.Flag))
@@ -92,6 +93,7 @@ func (c Config) validatePeerSource() error {
 		return fmt.Errorf(`%w. Choose one of %s or %s (given: %s)`,
 			ErrPeerSources, strings.Join(flags[:last], ", "), flags[last], strings.Join(given, " and "))
 	}
+
 	for _, s := range peerSources {
 		for _, o := range s.options {
 			if v := o.value(c); v != "" && s.value(c) == "" {
@@ -99,6 +101,7 @@ func (c Config) validatePeerSource() error {
 			}
 		}
 	}
+
 	if s := PeerSourceOf(c); s.check != nil {
 		return s.check(c)
 	}

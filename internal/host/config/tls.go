@@ -93,12 +93,14 @@ func (t TLSFiles) validate(prefix string) error {
 			return fmt.Errorf("--%s %q has no certificate: add --%s", p.keyFlag, p.key, p.certFlag)
 		}
 	}
+
 	if len(t.AllowedCNs) > 0 && len(t.AllowedHostnames) > 0 {
 		return fmt.Errorf("--%scert-allowed-cn and --%scert-allowed-hostname are mutually exclusive: keep one", prefix, prefix)
 	}
 	if flags := t.verificationFlags(prefix); t.TrustedCAFile == "" && len(flags) > 0 {
 		return fmt.Errorf("%s requires a CA to verify certificates: add --%strusted-ca-file", flags[0], prefix)
 	}
+
 	for _, f := range []struct{ flag, path string }{
 		{prefix + "cert-file", t.CertFile}, {prefix + "key-file", t.KeyFile},
 		{prefix + "client-cert-file", t.ClientCertFile}, {prefix + "client-key-file", t.ClientKeyFile},
@@ -141,6 +143,7 @@ func (c Config) validateTLSVersions() error {
 	if hi != 0 && lo > hi {
 		return fmt.Errorf("min version (%s) is greater than max version (%s): lower --tls-min-version or raise --tls-max-version", c.TLSMinVersion, c.TLSMaxVersion)
 	}
+
 	if lo == tls.VersionTLS13 && len(c.CipherSuites) > 0 {
 		return fmt.Errorf("--cipher-suites: cipher suites cannot be configured when only TLS1.3 is enabled; remove it or set --tls-min-version TLS1.2")
 	}
@@ -148,6 +151,7 @@ func (c Config) validateTLSVersions() error {
 	if err != nil {
 		return err
 	}
+
 	ecdsa := func(id uint16) bool { return strings.Contains(tls.CipherSuiteName(id), "_ECDSA_") }
 	noECDSASuite := hi == tls.VersionTLS12 && len(suites) > 0 && !slices.ContainsFunc(suites, ecdsa)
 	if noECDSASuite && (c.BuiltInCA() || c.SelfSigned()) {
@@ -186,6 +190,7 @@ func (c Config) validateVerification() error {
 	if c.builtInVerifiesClients() && len(c.ClientTLS.AllowedHostnames) == 0 {
 		clients.ClientCertAuth = c.ClientTLS.ClientCertAuth
 	}
+
 	var problems []error
 	for _, p := range []struct {
 		prefix, port string
@@ -198,6 +203,7 @@ func (c Config) validateVerification() error {
 	} {
 		restrictions := TLSFiles{ClientCertAuth: p.files.ClientCertAuth, AllowedCNs: p.files.AllowedCNs, AllowedHostnames: p.files.AllowedHostnames}
 		flags := restrictions.verificationFlags(p.prefix)
+
 		var why string
 		switch {
 		case len(flags) == 0:

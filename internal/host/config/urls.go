@@ -24,6 +24,7 @@ func ParseURLs(list string) (URLs, error) {
 	if strings.TrimSpace(list) == "" {
 		return nil, nil
 	}
+
 	var urls URLs
 	for s := range strings.SplitSeq(list, ",") {
 		if s = strings.TrimSpace(s); s == "" {
@@ -38,6 +39,7 @@ func ParseURLs(list string) (URLs, error) {
 	if len(urls) == 0 {
 		return nil, fmt.Errorf("%q contains no URL", list)
 	}
+
 	slices.SortFunc(urls, func(a, b url.URL) int { return strings.Compare(a.String(), b.String()) })
 	return slices.Compact(urls), nil
 }
@@ -64,6 +66,7 @@ func parseURL(s string) (url.URL, error) {
 	if err != nil || u.Scheme == "" || !strings.Contains(s, "://") {
 		return url.URL{}, fmt.Errorf("%q is not a URL: %s", s, bootstrap.URLAdvice(s))
 	}
+
 	switch u.Scheme {
 	case "http", "https":
 	case "unix", "unixs":
@@ -71,6 +74,7 @@ func parseURL(s string) (url.URL, error) {
 	default:
 		return url.URL{}, fmt.Errorf("URL scheme must be http, https, unix, or unixs: %q", s)
 	}
+
 	host, port, err := net.SplitHostPort(u.Host)
 	if err != nil || port == "" {
 		return url.URL{}, fmt.Errorf(`URL address does not have the form "host:port": %q; add the port, as in %s://%s:2379 for clients or :2380 for peers`,

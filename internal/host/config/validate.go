@@ -102,12 +102,14 @@ func (c Config) validateDistinctListeners() error {
 			if u.Port() == "0" && !IsSocket(u) {
 				continue
 			}
+
 			addr := u.Host
 			what := "port"
 			if IsSocket(u) {
 				addr = SocketPath(u)
 				what = "file"
 			}
+
 			// http and https may share a port for clients.
 			if other, ok := taken[addr]; ok && (other != l.Flag || l.Flag == "listen-peer-urls") {
 				return fmt.Errorf("--%s and --%s both listen on %s: use a separate %s for each", other, l.Flag, addr, what)
@@ -139,6 +141,7 @@ func (c Config) validateTimes() error {
 	case c.ReplaceDeadAfter != 0 && c.ReplaceDeadAfter < minDeadTimeouts*election:
 		return fmt.Errorf("--replace-dead-after %s is too short to distinguish a dead member from a restarting one: use %s or more, such as 1h, or 0 to disable replacement", c.ReplaceDeadAfter, minDeadTimeouts*election)
 	}
+
 	for _, d := range []struct {
 		flag  string
 		value time.Duration
@@ -176,6 +179,7 @@ func (c Config) validateLimits() error {
 	case c.MaxConcurrentStreams == 0:
 		return fmt.Errorf("--max-concurrent-streams 0 would reject every request; etcd's default is %d", defaults.MaxConcurrentStreams)
 	}
+
 	return nil
 }
 
@@ -229,6 +233,7 @@ func (c Config) validateSchemes() error {
 		if u, ok := FirstSecure(l.urls); ok && !HasCertificate(l.files, c.BuiltInCA()) {
 			return fmt.Errorf("--%s: TLS key/cert (%s) must be provided for url %s with HTTPS scheme, or set --cluster-secret-file to use the built-in CA", l.flag, l.cert, u.String())
 		}
+
 		if !strings.Contains(l.flag, "peer") {
 			continue
 		}
@@ -273,6 +278,7 @@ func (c Config) validateLog() error {
 	if _, err := logging.ParseFormat(c.LogFormat); err != nil {
 		return err
 	}
+
 	if c.ClientServer != ClientServerOwn && c.ClientServer != ClientServerGRPC {
 		return fmt.Errorf("--client-server %q: use %s or %s", c.ClientServer, ClientServerOwn, ClientServerGRPC)
 	}
@@ -285,6 +291,7 @@ func (c Config) validateLog() error {
 	if c.WarnApply < 0 {
 		return fmt.Errorf("--warning-apply-duration %s must not be negative", c.WarnApply)
 	}
+
 	_, err := c.Rotation()
 	return err
 }
@@ -314,6 +321,7 @@ func (c Config) Warnings() []string {
 			out = append(out, fmt.Sprintf("%s %s is plaintext: certificates are ignored for it; use https to encrypt it", l.flag, u.String()))
 		}
 	}
+
 	if weak := c.weakCipherSuites(); len(weak) > 0 {
 		out = append(out, fmt.Sprintf("--cipher-suites: %s are insecure and not offered", strings.Join(weak, ",")))
 	}
@@ -356,12 +364,14 @@ func (c Config) validateDNS() error {
 		}
 		return nil
 	}
+
 	if err := dnssrv.CheckZone(c.DNSDomain); err != nil || c.ListenDNS == "" {
 		return err
 	}
 	if err := dnssrv.CheckName(c.DNSDomain, c.DiscoverySRVName); err != nil {
 		return err
 	}
+
 	addr, err := dnssrv.ParseListen(c.ListenDNS)
 	if err != nil {
 		return err

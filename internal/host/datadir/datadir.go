@@ -90,6 +90,7 @@ func Open(path, wal string) (*Dir, error) {
 	if err := CheckOwners(path, wal, os.Geteuid()); err != nil {
 		return nil, err
 	}
+
 	d := At(path, wal)
 	info, err := os.Stat(path)
 	if d.created = errors.Is(err, fs.ErrNotExist); d.created {
@@ -97,6 +98,7 @@ func Open(path, wal string) (*Dir, error) {
 	} else if err == nil && !info.IsDir() {
 		return nil, fmt.Errorf("--data-dir %q is not a directory; specify another path", path)
 	}
+
 	if err == nil {
 		d.lock, err = durable.Lock(path)
 	}
@@ -106,6 +108,7 @@ func Open(path, wal string) (*Dir, error) {
 	case err != nil:
 		return nil, fmt.Errorf("--data-dir %q: %w", path, durable.Explain(err, path))
 	}
+
 	// If root's command is interrupted, the member's user must still be able to take the lock.
 	_ = d.chownToOwner(filepath.Join(path, ".lock"))
 	return d, nil
@@ -127,6 +130,7 @@ func (d *Dir) Load() (id Identity, ok bool, err error) {
 		return Identity{}, false, fmt.Errorf("--data-dir %q contains an interrupted `conclave reset`; "+
 			"run that again, or start the member to finish it", d.Path)
 	}
+
 	raw, err := durable.ReadChecked(d.identityPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return Identity{}, false, d.checkUnused()
@@ -134,6 +138,7 @@ func (d *Dir) Load() (id Identity, ok bool, err error) {
 	if err != nil {
 		return Identity{}, false, fmt.Errorf("--data-dir %q: %w", d.Path, err)
 	}
+
 	if err := json.Unmarshal(raw, &id); err != nil {
 		return Identity{}, false, fmt.Errorf("--data-dir %q: %s is damaged: %w", d.Path, d.identityPath(), err)
 	}
@@ -152,6 +157,7 @@ func (d *Dir) checkUnused() error {
 	if exists(filepath.Join(d.Path, restoreDir)) {
 		return fmt.Errorf("--data-dir %q contains an interrupted `conclave snapshot restore`; run that again, or abandon it with `conclave reset`", d.Path)
 	}
+
 	entries, err := os.ReadDir(filepath.Dir(d.identityPath()))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("--data-dir %q: %w", d.Path, err)
@@ -164,6 +170,7 @@ func (d *Dir) checkUnused() error {
 			"run \"conclave reset\" here, and start this host with the flags that readmit prints (--initial-cluster-state existing). "+
 			"If this was the only member, restore from the database: conclave snapshot restore %s --skip-hash-check --keep-cas --data-dir NEW, with the member's name and URLs", d.Path, d.identityPath(), d.StatePath())
 	}
+
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), "."+filepath.Base(d.identityPath())) {
 			return fmt.Errorf("--data-dir %q contains a member directory without a conclave identity, possibly from etcd; "+

@@ -20,6 +20,7 @@ func Inspect(path, walDir string) (*conclavepb.RaftReport, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("--data-dir %q is not a directory; specify the member's data directory", path)
 	}
+
 	d, err := Open(path, walDir)
 	if errors.Is(err, durable.ErrInUse) {
 		return nil, fmt.Errorf("%w; query the running member with --endpoints instead", err)
@@ -28,6 +29,7 @@ func Inspect(path, walDir string) (*conclavepb.RaftReport, error) {
 		return nil, err
 	}
 	defer d.Close() //nolint:errcheck // the lock ends with the process at the latest
+
 	id, ok, err := d.Load()
 	if err != nil {
 		return nil, err
@@ -35,6 +37,7 @@ func Inspect(path, walDir string) (*conclavepb.RaftReport, error) {
 	if !ok {
 		return nil, fmt.Errorf("--data-dir %q contains no member: %s does not exist", path, d.identityPath())
 	}
+
 	d.findLog(id)
 	if err := raftstore.CheckLogOwner(d.WAL, id.Instance, id.NewLog); err != nil {
 		return nil, err
@@ -71,9 +74,11 @@ func (d *Dir) inspectState(r *conclavepb.RaftReport) error {
 	case err != nil:
 		return fmt.Errorf("--data-dir %q: %w", d.Path, err)
 	}
+
 	r.StateIndex = state.Index
 	r.StateTerm = state.Term
 	r.CommitIndex = max(r.CommitIndex, state.Index)
+
 	committed := raftstore.StoppedMembership(state.MembershipIndex, state.Membership)
 	if r.Membership == nil {
 		r.Membership = committed
@@ -83,6 +88,7 @@ func (d *Dir) inspectState(r *conclavepb.RaftReport) error {
 	if state.Index > max(r.Log.LastIndex, r.Log.StartIndex) {
 		r.Troubles = append(r.Troubles, fmt.Sprintf("the state file is at entry %d, but the log ends at %d: the log was lost, or belongs to another member", state.Index, r.Log.LastIndex))
 	}
+
 	for _, m := range []*conclavepb.RaftMembership{r.Membership, r.AgreedMembership} {
 		for _, s := range m.GetServers() {
 			id, _ := strconv.ParseUint(s.Id, 16, 64) // raftstore has formatted it

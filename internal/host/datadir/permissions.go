@@ -98,6 +98,7 @@ func chownTree(tree string, uid, gid int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, above.Close()) }()
+
 	var names []string
 	err = fs.WalkDir(above.FS(), filepath.Base(tree), func(name string, _ fs.DirEntry, err error) error {
 		names = append(names, name)
@@ -106,6 +107,7 @@ func chownTree(tree string, uid, gid int) (err error) {
 	if err != nil {
 		return err
 	}
+
 	for _, name := range slices.Backward(names) {
 		if err := above.Lchown(name, uid, gid); err != nil {
 			return err

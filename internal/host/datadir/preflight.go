@@ -33,6 +33,7 @@ func (d *Dir) PreviewEtcd() (p EtcdPreview, err error) {
 	if p.Member, p.Cluster, err = etcdwal.Owner(d.WAL); err != nil {
 		return p, d.takeoverError(err)
 	}
+
 	etcd, err := offline.ReadEtcd(d.StatePath(), d.WAL)
 	if errors.Is(err, fsm.ErrInUse) {
 		p.Running = true
@@ -40,6 +41,7 @@ func (d *Dir) PreviewEtcd() (p EtcdPreview, err error) {
 	} else if err != nil {
 		return p, d.takeoverError(err)
 	}
+
 	id := identityOfEtcd(etcd, "", nil)
 	p.Members = id.Members
 	p.Learners = id.Learners

@@ -102,6 +102,7 @@ func (d *Dir) Successor(id Identity, forced bool) Identity {
 		BuiltInCA: id.BuiltInCA, OldPeersClosed: id.OldPeersClosed, PeerFlag: id.PeerFlag,
 		Recovered: &Succession{Member: id.MemberID, At: now, Kept: d.unusedKeptName(id.ClusterID)},
 	}
+
 	if id.Recovered != nil {
 		next.Recovered.Clusters = append(next.Recovered.Clusters, id.Recovered.Clusters...)
 	}
@@ -109,6 +110,7 @@ func (d *Dir) Successor(id Identity, forced bool) Identity {
 	if forced {
 		next.Forced = now
 	}
+
 	next.MemberID = bootstrap.MemberID(next.PeerURLs, next.Token)
 	next.ClusterID = bootstrap.ClusterID([]uint64{next.MemberID})
 	next.Members = []bootstrap.Member{{ID: next.MemberID, Name: next.Name, PeerURLs: next.PeerURLs}}
@@ -128,6 +130,7 @@ func (d *Dir) Recover(next Identity, progress func(done, total int64), confirm f
 		return errors.Join(err, s.abort())
 	}
 	d.step("confirmed")
+
 	kept := filepath.Dir(s.oldMember)
 	if err := durable.MkdirAll(kept, 0o700); err != nil {
 		return err
@@ -147,6 +150,7 @@ func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64
 	if err := durable.MkdirAll(staged.in("snap"), 0o700); err != nil {
 		return found, err
 	}
+
 	found, err = offline.Recover(offline.RecoverOptions{
 		OldState: d.StatePath(), OldLog: d.WAL, State: staged.StatePath(), Log: staged.WAL,
 		Members: id.Configuration(), Bump: recoverBump, Progress: progress, Logger: log,
@@ -158,6 +162,7 @@ func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64
 		return found, fmt.Errorf("--data-dir %q: %w; check --wal-dir, and that its disk is mounted. If the log is lost, run `conclave recover` on another survivor, or, if this is the last one, "+
 			"create a cluster from its database alone, without the newest writes: conclave snapshot restore %s --skip-hash-check --data-dir NEW", d.Path, err, d.StatePath())
 	}
+
 	if err := d.inheritCAs(staged.StatePath(), id.MemberID); err != nil {
 		return found, err
 	}

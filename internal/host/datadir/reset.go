@@ -71,6 +71,7 @@ func (d *Dir) planReset() (r pendingReset, aside Aside, err error) {
 				"file system: mount disks at --data-dir and --wal-dir instead, or use a new --data-dir", d.Path, path)
 		}
 	}
+
 	r.Number = lastReset(d.Path) + 1
 	if d.walFlag != "" && !Contains(d.in(), d.WAL) {
 		log, err := wal.Files(d.WAL)
@@ -82,6 +83,7 @@ func (d *Dir) planReset() (r pendingReset, aside Aside, err error) {
 			aside.Log = r.in(d.WAL)
 		}
 	}
+
 	if len(files) > 0 {
 		aside.Data = r.in(d.Path)
 	}
@@ -102,6 +104,7 @@ func (d *Dir) setAside(keepEtcd bool) (Aside, error) {
 		return aside, err
 	}
 	r.KeepEtcd = keepEtcd
+
 	// A read-only or full disk must fail here, while the member can still start.
 	for _, dir := range []string{aside.Log, aside.Data} {
 		if dir == "" {
@@ -114,6 +117,7 @@ func (d *Dir) setAside(keepEtcd bool) (Aside, error) {
 	if err := d.chownToOwner(aside.Log, aside.Data); err != nil {
 		return Aside{}, err
 	}
+
 	raw, err := json.Marshal(r)
 	if err != nil {
 		return Aside{}, err
@@ -126,6 +130,7 @@ func (d *Dir) setAside(keepEtcd bool) (Aside, error) {
 		return Aside{}, err
 	}
 	d.step("committed")
+
 	return aside, d.finishReset(r)
 }
 
@@ -164,6 +169,7 @@ func (d *Dir) finishReset(r pendingReset) error {
 		}
 		files = slices.Concat(files, log)
 	}
+
 	for _, path := range files {
 		name := filepath.Base(path)
 		if err := move(path, filepath.Join(r.in(filepath.Dir(path)), name)); err != nil {
@@ -171,6 +177,7 @@ func (d *Dir) finishReset(r pendingReset) error {
 		}
 		d.step(name + " moved")
 	}
+
 	if err := os.Remove(d.resetPath()); err != nil {
 		return err
 	}

@@ -71,6 +71,7 @@ func Restore(cfg RestoreConfig) (r Restored, err error) {
 	if err := cfg.checkRevocationSources(); err != nil {
 		return r, err
 	}
+
 	Protect(cfg.DataDir, "", func(text string) { // the restore creates --wal-dir
 		if cfg.Warn != nil {
 			cfg.Warn(text)
@@ -79,11 +80,13 @@ func Restore(cfg RestoreConfig) (r Restored, err error) {
 	if behind, err := LogAhead(cfg.Snapshot); (behind != nil || err != nil) && cfg.Warn != nil {
 		cfg.Warn("a restore reads no log, so it may lack the last writes of this member; keep its directory, and compare with conclave snapshot diff")
 	}
+
 	dir, err := Open(cfg.DataDir, cfg.WalDir)
 	if err != nil {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
+
 	if dir.MemberDeleted() && !dir.HasLog() {
 		if _, err := dir.SetAside(); err != nil {
 			return r, err
@@ -92,6 +95,7 @@ func Restore(cfg RestoreConfig) (r Restored, err error) {
 	if err := dir.checkEmpty(); err != nil {
 		return r, err
 	}
+
 	if r, err = dir.stage(context.Background(), cfg, id); err == nil {
 		err = dir.CommitStaged()
 	}
@@ -111,6 +115,7 @@ func (c RestoreConfig) identity() (Identity, error) {
 	if err != nil {
 		return Identity{}, fmt.Errorf("--initial-advertise-peer-urls: %w", err)
 	}
+
 	id := Identity{Format: Format, Name: c.Name, Token: c.Token, PeerURLs: slices.Sorted(slices.Values(advertised.Strings()))}
 	var ids []uint64
 	for _, p := range peers {
@@ -128,6 +133,7 @@ func (c RestoreConfig) identity() (Identity, error) {
 	if id.MemberID == 0 {
 		return id, fmt.Errorf("--name %q is not in --initial-cluster %q; specify the name that this member has there", c.Name, c.InitialCluster)
 	}
+
 	slices.SortFunc(id.Members, func(a, b bootstrap.Member) int { return cmp.Compare(a.ID, b.ID) })
 	id.ClusterID = bootstrap.ClusterID(ids)
 	return id, nil
@@ -139,6 +145,7 @@ func (d *Dir) checkEmpty() error {
 	if err != nil {
 		return fmt.Errorf("--data-dir %q: %w", d.Path, err)
 	}
+
 	wasReset := lastReset(d.Path) > 0 && !d.ResetPending()
 	for _, e := range entries {
 		switch name := e.Name(); {
@@ -150,6 +157,7 @@ func (d *Dir) checkEmpty() error {
 			return fmt.Errorf("--data-dir %q is not empty: it contains %s; specify a directory that is empty or does not exist", d.Path, e.Name())
 		}
 	}
+
 	logWasReset := lastReset(d.WAL) > 0 && !d.HasLog()
 	if _, err := os.Lstat(d.walFlag); d.walFlag != "" && !logWasReset && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("--wal-dir %q already exists; specify a directory that does not", d.walFlag)
@@ -166,6 +174,7 @@ func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Rest
 			return r, err
 		}
 	}
+
 	var prepare func(string) error
 	if !cfg.NewCAs {
 		prepare = func(state string) (err error) {
@@ -173,6 +182,7 @@ func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Rest
 			return err
 		}
 	}
+
 	s := d.restoreSwap()
 	r.Restored, err = stageSnapshot(s, id, offline.RestoreOptions{
 		Snapshot: cfg.Snapshot, Members: id.Configuration(), Level: id.Restore.level(),

@@ -48,22 +48,26 @@ func (d *Dir) keepCAs(cfg RestoreConfig, id Identity, state string) (kept KeptCA
 			return kept, fmt.Errorf("--revocations-from: %w", err)
 		}
 	}
+
 	if kept.Found = view.Trust() != nil; !kept.Found {
 		if cfg.CRLFile != "" {
 			err = errors.New("--crl-file cannot be applied: the snapshot has no built-in CA")
 		}
 		return kept, err
 	}
+
 	if cfg.CRLFile != "" {
 		if view, kept.ListSigned, err = applyCRL(cfg.CRLFile, state, view); err != nil {
 			return kept, fmt.Errorf("--crl-file %s: %w", cfg.CRLFile, err)
 		}
 	}
+
 	for _, r := range view.Revoked() {
 		if view.Status(r.GetSerial(), "") != before.Status(r.GetSerial(), "") {
 			kept.Revoked++
 		}
 	}
+
 	if kept.Seeded = config.AllSecure(id.PeerURLs); !kept.Seeded {
 		return kept, nil
 	}
@@ -76,6 +80,7 @@ func importLedger(cfg RestoreConfig, state string) (*ledger.View, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if info.IsDir() {
 		var from *Dir
 		if from, err = Open(cfg.RevocationsFrom, ""); err != nil {
@@ -95,6 +100,7 @@ func importLedger(cfg RestoreConfig, state string) (*ledger.View, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return fsm.ReadLedger(state)
 }
 

@@ -40,6 +40,7 @@ func LogAhead(path string) (*Dir, error) {
 	if d == nil {
 		return nil, nil
 	}
+
 	id, _, err := d.Load()
 	if err != nil {
 		return nil, err
@@ -47,6 +48,7 @@ func LogAhead(path string) (*Dir, error) {
 	if id.WALDir != "" && !d.HasLog() { // this may be a copy, and that log may have grown since
 		return nil, fmt.Errorf("the member ran with --wal-dir %s: in a copy of the data directory, put a copy of that log at member/wal", id.WALDir)
 	}
+
 	r, err := d.Inspect(id)
 	if err = cmp.Or(err, d.checkFiles(id)); err != nil {
 		return nil, err

@@ -57,28 +57,33 @@ func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, de
 	if s.committed() {
 		return s.finish()
 	}
+
 	if err := cmp.Or(d.checkMovable(), d.checkNoPKI()); err != nil {
 		return err
 	}
 	if err := d.undoTakeOver(s); err != nil {
 		return err
 	}
+
 	etcd, err := offline.ReadEtcd(d.StatePath(), d.WAL)
 	if err != nil {
 		return d.takeoverError(err)
 	}
 	defer etcd.Close() //nolint:errcheck // it was only read
 	d.step("opened")
+
 	id := identityOfEtcd(etcd, token, advertised)
 	step, err := decide(id.TakeoverReport(), etcd.Authentication)
 	if err != nil {
 		return err
 	}
+
 	found, fetches, err := stageTakeOver(s, id, etcd, step, log)
 	if err != nil {
 		return errors.Join(fmt.Errorf("--data-dir %q contains an etcd member that could not be taken over: %w", d.Path, err), s.abort())
 	}
 	d.step("staged")
+
 	if d.walFlag != "" { // before the commit, because a mount point cannot be renamed
 		if err := move(d.WAL, s.oldWAL); err != nil {
 			return errors.Join(fmt.Errorf("--wal-dir %q contains an etcd log that could not be renamed: %w; move its contents into a subdirectory, and use that as --wal-dir", d.WAL, err), s.abort())
@@ -88,10 +93,12 @@ func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, de
 	if err := s.commit(); err != nil {
 		return err
 	}
+
 	if ended := found.Ended(); len(ended) > 0 {
 		log.Warn().Int("certificates", len(ended)).
 			Msg("the takeover did not keep the built-in CAs of an earlier cluster in etcd's database; their certificates are rejected")
 	}
+
 	line := log.Info().Str("data-dir", d.Path).Str("member-id", hex(etcd.ID)).Str("cluster-id", hex(etcd.Cluster)).Str("kept", s.oldMember)
 	if fetches {
 		line.Int64("revision", step.Start.Revision).Int64("own-revision", etcd.Position.Revision).
@@ -117,6 +124,7 @@ func stageTakeOver(s swap, id Identity, etcd *offline.Etcd, step takeover.Step, 
 	if step.Action == takeover.Convert {
 		step.Start = takeover.State{Revision: etcd.Position.Revision, Index: etcd.Position.Index}
 	}
+
 	if !step.Fetch {
 		// If etcd was restored from a snapshot of conclave, its database still has the CAs, without later revocations.
 		o := offline.RestoreOptions{
@@ -131,6 +139,7 @@ func stageTakeOver(s swap, id Identity, etcd *offline.Etcd, step takeover.Step, 
 			return found, false, err
 		}
 	}
+
 	return offline.Restored{}, true, stageFetch(s, id, step, log)
 }
 
@@ -146,10 +155,12 @@ func stageFetch(s swap, own Identity, step takeover.Step, log zerolog.Logger) er
 			id.Learners = append(id.Learners, m.ID)
 		}
 	}
+
 	id.Instance = NewInstance() + OriginMark + step.Start.Hash + etcdOrigin(step.Start)
 	id.Joining = true
 	id.NewLog = true
 	id.WALDir = s.dir.ExternalLog()
+
 	staged := s.staged()
 	if err := durable.MkdirAll(staged.WAL, 0o700); err != nil {
 		return err
@@ -183,6 +194,7 @@ func identityOfEtcd(etcd *offline.Etcd, token string, advertised []string) Ident
 			id.ClientURLs = m.ClientURLs
 		}
 	}
+
 	// etcd ignores --initial-advertise-peer-urls after its first start. The value from then must not count as a move,
 	// which would undo a "member update". A founder's ID shows whether it is that value.
 	if bootstrap.MemberID(advertised, token) == etcd.ID && config.AllSecure(advertised) == config.AllSecure(id.PeerURLs) {

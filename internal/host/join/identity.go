@@ -60,6 +60,7 @@ func (c *Candidate) resolve(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if joining {
 		plan.Domain = config.SharedDomain(h.Config)
 	}
@@ -81,12 +82,14 @@ func (c *Candidate) awaitListing(ctx context.Context) error {
 			c.self = bootstrap.Self{Name: own.Name, PeerURLs: own.PeerURLs, ClientURLs: answer.ClientURLs}
 			return c.loadTicket()
 		}
+
 		switch {
 		case err == nil:
 			c.report(start.Problem{Cause: start.NoDiscovery, Reason: strings.Join(answer.Missing, "; ")})
 		case !errors.Is(err, autopilot.ErrLooking):
 			c.report(start.Problem{Cause: start.NoDiscovery, Reason: err.Error()})
 		}
+
 		if limit := c.h.Config.DiscoveryTimeout; !c.h.Config.Autopilot && time.Since(begun) > limit {
 			return fmt.Errorf("%w after --discovery-timeout %s: %s", bootstrap.ErrTimeout, limit, c.reason)
 		}
@@ -152,6 +155,7 @@ func (c *Candidate) found(ctx context.Context, step start.Step) (err error) {
 			return err
 		}
 	}
+
 	var ancestors []string
 	if r := c.evidence.Record; r != nil {
 		ancestors = r.Lineage()
@@ -171,6 +175,7 @@ func (c *Candidate) join(ctx context.Context, peer start.Peer) (witnesses []uint
 	if err != nil {
 		return nil, err
 	}
+
 	if c.evidence.Dir.Content == start.Removed { // the new member gets everything from the others
 		if err := h.Dir.Wipe(); err != nil {
 			return nil, fmt.Errorf("--data-dir %q: %w", h.Dir.Path, err)
@@ -178,11 +183,13 @@ func (c *Candidate) join(ctx context.Context, peer start.Peer) (witnesses []uint
 		h.SetIdentity(datadir.Identity{})
 		h.Fresh = true
 	}
+
 	for _, m := range peer.Members {
 		if m.Name != "" {
 			witnesses = append(witnesses, m.ID)
 		}
 	}
+
 	h.Log.Info().Str("cluster-id", hex(plan.ClusterID)).Str("member-id", hex(plan.Self)).Str("members", plan.Canonical()).Msg("joining a running cluster")
 	return witnesses, h.Identify(plan, true, "", peer.Ancestors)
 }

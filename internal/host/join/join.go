@@ -90,6 +90,7 @@ func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 			return out, err
 		}
 	}
+
 	joined, err := pki.Joined(c.h.Dir.Path)
 	if err != nil {
 		return out, err
@@ -98,6 +99,7 @@ func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 	if c.evidence.UsesToken() {
 		return c.joinByToken(ctx, joined)
 	}
+
 	err = c.watching(ctx, func() error {
 		if err := c.identify(ctx); err != nil {
 			return err
@@ -108,6 +110,7 @@ func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 	if err != nil {
 		return out, err
 	}
+
 	if out.Action == start.Join {
 		out.Witnesses, err = c.join(ctx, out.Cluster[0])
 		return out, err
@@ -233,16 +236,19 @@ func (c *Candidate) decide(ctx context.Context) (step start.Step, err error) {
 		}
 		return start.Step{Action: start.Wait, Problem: start.Problem{Cause: start.Forming, Reason: err.Error()}}, nil
 	}
+
 	e := &c.evidence
 	if e.Record, err = c.h.Membership(c.self.Name); err != nil { // an operator may delete it at any time
 		return step, err
 	}
+
 	c.size = c.lookUp()
 	c.publish(c.last.Formation.Plan)
 	c.h.Survey(ctx, c.credentials.Load().client, e, host.SurveyOptions{Request: c.request, Enough: c.enough})
 	if ctx.Err() != nil {
 		return step, ctx.Err()
 	}
+
 	c.timeSilence()
 	return start.Decide(*e), nil
 }

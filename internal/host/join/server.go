@@ -30,12 +30,14 @@ func (c *Candidate) loadCredentials() error {
 	if old != nil && time.Since(old.loaded) < credentialsAge {
 		return nil
 	}
+
 	// The ID that follows from the URLs may be that of a member, which peers would refuse.
 	id := ^bootstrap.MemberID(c.self.PeerURLs, c.h.Config.InitialClusterToken)
 	settings, err := c.h.PeerTLS(bootstrap.Plan{Self: id, PeerURLs: c.self.PeerURLs})
 	if err != nil {
 		return err
 	}
+
 	next := &credentials{client: c.h.ClientWith(host.AskTLS(settings)), loaded: time.Now()}
 	if settings != nil {
 		next.server = settings.PeerServer()
@@ -43,6 +45,7 @@ func (c *Candidate) loadCredentials() error {
 	if key, err := vault.LoadHostKey(config.HostKeyFile(c.h.Config)); err == nil { // a new host has none
 		next.hostKey = key.Recipient()
 	}
+
 	c.closeClient()
 	c.credentials.Store(next)
 	return nil

@@ -37,16 +37,19 @@ func (c *Candidate) joinByToken(ctx context.Context, joined *conclavepb.JoinResp
 			return out, err
 		}
 	}
+
 	plan, err := c.joinedPlan(joined)
 	if err != nil {
 		return out, err
 	}
+
 	out.Step = start.Decide(c.evidence)
 	for _, m := range joined.GetCluster().GetMembers() {
 		if m.GetName() != "" {
 			out.Witnesses = append(out.Witnesses, m.GetId())
 		}
 	}
+
 	c.h.Log.Info().Str("cluster-id", hex(plan.ClusterID)).Str("member-id", hex(plan.Self)).Str("members", plan.Canonical()).
 		Msg("joining a running cluster with a join token")
 	return out, c.h.Identify(plan, true, "", nil)
@@ -98,6 +101,7 @@ func (c *Candidate) joinedPlan(joined *conclavepb.JoinResponse) (bootstrap.Plan,
 		return plan, fmt.Errorf("--initial-advertise-peer-urls %s: member %s was added with %s: remove the flag, or change the URLs after the member has joined",
 			strings.Join(urls.Strings(), ","), plan.Name, strings.Join(plan.PeerURLs, ","))
 	}
+
 	for _, m := range cluster.GetMembers() {
 		name := m.GetName()
 		if m.GetId() == plan.Self {
@@ -105,6 +109,7 @@ func (c *Candidate) joinedPlan(joined *conclavepb.JoinResponse) (bootstrap.Plan,
 		}
 		plan.Members = append(plan.Members, bootstrap.Member{ID: m.GetId(), Name: name, PeerURLs: m.GetPeerUrls()})
 	}
+
 	if u, err := url.Parse(plan.PeerURLs[0]); err == nil && len(plan.ClientURLs) == 0 && config.PeerSourceOf(c.h.Config).ListsAddresses {
 		plan.ClientURLs = config.ClientURLsAt(c.h.Config, u.Hostname())
 	}

@@ -33,6 +33,7 @@ func Settings(c config.Config) (notes []*Notice) {
 			notes = append(notes, rule.kind.New(nil).Notice())
 		}
 	}
+
 	return append(notes, unreadableFiles(c)...)
 }
 

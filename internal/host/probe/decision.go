@@ -106,6 +106,7 @@ func (e *Result) Membership(ctx context.Context) (string, error) {
 	if e.TakesOver() {
 		return fmt.Sprintf("to take over member %x of etcd cluster %x", known.Self, known.ClusterID), nil
 	}
+
 	if err := cmp.Or(e.survey().evidenceErr, e.checkMissedEtcd(ctx, known)); err != nil {
 		return "", err
 	}
@@ -113,6 +114,7 @@ func (e *Result) Membership(ctx context.Context) (string, error) {
 	if foreign := e.survey().foreign; foreign != "" && !ev.Discovery.Differs {
 		return "", fmt.Errorf("--data-dir %q belongs to cluster %x, but %s: specify this member's own directory; if that is lost, run \"conclave member readmit NAME\" on the cluster and \"conclave reset\" here, and start with --initial-cluster-state existing", e.host.Dir.Path, known.ClusterID, foreign)
 	}
+
 	switch step := e.decide(); {
 	case start.Local(ev).Action == start.Refuse: // Directory reports it
 	case step.Action == start.Heal:

@@ -21,6 +21,7 @@ func (e *Result) InheritedVariables(ctx context.Context) (names []string, err er
 	if strings.TrimSpace(c.DiscoveryExec) == "" || !usesS3 {
 		return nil, nil
 	}
+
 	for _, name := range backupVariables {
 		if os.Getenv(name) != "" && !regexp.MustCompile(`\b`+name+`\b`).MatchString(c.DiscoveryExec) {
 			names = append(names, name)
@@ -29,14 +30,17 @@ func (e *Result) InheritedVariables(ctx context.Context) (names []string, err er
 	if len(names) == 0 {
 		return nil, nil
 	}
+
 	_, err = e.peers()
 	if e.host.Fresh { // it has run the command
 		return names, err
 	}
+
 	source, err := e.host.Source(true)
 	if err != nil {
 		return names, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	answer, err := source.Lookup(ctx, bootstrap.Self{PeerURLs: e.host.ID.PeerURLs})

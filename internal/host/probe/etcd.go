@@ -116,6 +116,7 @@ func (e *Result) askEtcdMembers(etcd *datadir.EtcdPreview) (at string, err error
 		return "", err
 	}
 	defer probe.client.Close()
+
 	var failures []string
 	for _, u := range urls {
 		answer := doctor.Answer{URL: u}
@@ -132,6 +133,7 @@ func (e *Result) askEtcdMembers(etcd *datadir.EtcdPreview) (at string, err error
 			failures = append(failures, u+" does not list its members")
 		}
 	}
+
 	return "", fmt.Errorf("cannot query the etcd that is running on --data-dir %q (%s): run the doctor with all "+
 		"of etcd's settings, and in its network", e.host.Dir.Path, strings.Join(failures, "; "))
 }
@@ -185,6 +187,7 @@ func (a *peerProbe) version(ctx context.Context, peerURL string) (v serverVersio
 func (e *Result) askEtcdAuthentication(ctx context.Context) (enabled, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout)
 	defer cancel()
+
 	c := e.host.Config
 	secure := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // it sends no secret, and the start checks again
 	if pair, err := tls.LoadX509KeyPair(c.ClientTLS.CertFile, c.ClientTLS.KeyFile); err == nil {
@@ -192,6 +195,7 @@ func (e *Result) askEtcdAuthentication(ctx context.Context) (enabled, known bool
 	}
 	client := e.host.ClientWith(secure)
 	defer client.Close()
+
 	for _, u := range ownURLs(nil, slices.Concat(c.ListenClientHTTPURLs, c.ListenClientURLs), "http://localhost:2379") {
 		reply, err := client.Post(ctx, u, "/v3/kv/range", `{"key":"AA==","count_only":true,"serializable":true}`)
 		switch body := string(reply.Body); {

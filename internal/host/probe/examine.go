@@ -186,6 +186,7 @@ func (e *Result) lookUp() (doctor.Peers, error) {
 	if h.Config.JoinTokenFile != "" {
 		return e.peersFromToken()
 	}
+
 	joining := h.Config.InitialClusterState == config.ClusterStateExisting
 	source, err := h.Source(joining)
 	if err != nil {
@@ -198,12 +199,14 @@ func (e *Result) lookUp() (doctor.Peers, error) {
 	if registers {
 		registry.OnlyLook(false)
 	}
+
 	ctx, cancel := context.WithCancel(e.ctx)
 	defer cancel()
 	missing := ""
 	options := bootstrap.Options{Token: h.Config.InitialClusterToken, Timeout: e.lookupTimeout(), Joining: joining, Waiting: func(text string) { missing = text; cancel() }}
 	once := &recordingSource{Source: source}
 	self := h.Self()
+
 	plan, err := bootstrap.Resolve(ctx, once, self, options)
 	switch {
 	case err == nil:
@@ -267,12 +270,14 @@ func (e *Result) remotePeers() (doctor.Peers, error) {
 		if registry, ok := source.(readOnlySource); ok {
 			registry.OnlyLook(true)
 		}
+
 		ctx, cancel := context.WithTimeout(e.ctx, e.lookupTimeout())
 		defer cancel()
 		if answer, err = source.Lookup(ctx, self); err != nil {
 			return doctor.Peers{}, unreachable(err, !config.PeerSourceOf(h.Config).ListsMembers)
 		}
 	}
+
 	return e.registered(answer, self, fmt.Sprintf("%d members are listed", len(answer.Peers))), nil
 }
 

@@ -87,6 +87,7 @@ func (e *Result) Ports(ctx context.Context) (failed []error) {
 	if err != nil {
 		return []error{err}
 	}
+
 	c := e.host.Config
 	for _, l := range config.Listeners(c) {
 		for _, u := range l.URLs {
@@ -98,6 +99,7 @@ func (e *Result) Ports(ctx context.Context) (failed []error) {
 			}
 		}
 	}
+
 	if addr, err := dnssrv.ParseListen(c.ListenDNS); err == nil && addr.Port() != 0 {
 		if err := checkPort(ctx, c.ListenDNS, running); err != nil {
 			failed = append(failed, fmt.Errorf("--listen-dns %s: %w", c.ListenDNS, err))
@@ -135,6 +137,7 @@ func checkPort(ctx context.Context, address string, running bool) error {
 	if err != nil {
 		return nil // a URL without a port is refused with the settings
 	}
+
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		return errors.New("not an address of this host; use a local address, or 0.0.0.0 for all interfaces")
@@ -142,12 +145,14 @@ func checkPort(ctx context.Context, address string, running bool) error {
 	if err == nil {
 		_ = ln.Close() // it is enough that some port works
 	}
+
 	if running {
 		return nil
 	}
 	if config.IsWildcard(host) {
 		host = "localhost"
 	}
+
 	dialer := net.Dialer{Timeout: time.Second}
 	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(host, port))
 	if err != nil {
@@ -217,6 +222,7 @@ func readCertificates(flag, path string, hosts []string, now time.Time) doctor.F
 		out.Err = fmt.Errorf("--%s %s: %w; specify a certificate file that this user can read", flag, path, err)
 		return out
 	}
+
 	cert, err := certificate.FirstCertificate(text)
 	if err != nil {
 		out.Err = fmt.Errorf("--%s %s: %w", flag, path, err)
@@ -272,6 +278,7 @@ func (e *Result) Keys() (doctor.Keys, error) {
 	if err != nil || !own {
 		return out, err
 	}
+
 	o, err := h.RenewerOptions(0)
 	if err != nil {
 		return out, err
@@ -280,6 +287,7 @@ func (e *Result) Keys() (doctor.Keys, error) {
 	if k.Host, err = vault.LoadHostKey(config.HostKeyFile(h.Config)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return out, err
 	}
+
 	if ev := e.survey().evidence; ev.MayHeal() && start.Decide(ev).Action == start.Heal {
 		return out, nil // a start sets this copy of the CAs aside
 	}
@@ -287,6 +295,7 @@ func (e *Result) Keys() (doctor.Keys, error) {
 	if errors.Is(err, pki.ErrNoMirror) {
 		return out, nil
 	}
+
 	out.HasCAs = true
 	out.ClusterHasSecret = s.ClusterHasSecret
 	out.Revived = s.Revived

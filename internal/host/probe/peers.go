@@ -44,17 +44,20 @@ func (e *Result) surveyPeers() survey {
 	if err != nil || len(known.PeerURLs) == 0 {
 		return survey{}
 	}
+
 	probe, err := e.newPeerProbe(known.Plan)
 	if err != nil {
 		return survey{err: err, evidenceErr: err}
 	}
 	defer probe.client.Close()
 	probe.client.Timeout = host.ReportTimeout
+
 	if e.TakesOver() { // the list of members is current, and start.Decide needs no evidence
 		s := probe.probeAll(e.ctx, known.Members)
 		s.answers = slices.DeleteFunc(s.answers, e.etcd.isStoppedLearner)
 		return s
 	}
+
 	var s, listed survey
 	var asked sync.WaitGroup
 	if !e.remote {
@@ -63,11 +66,13 @@ func (e *Result) surveyPeers() survey {
 	if !e.host.Fresh {
 		asked.Go(func() { listed = e.surveyListed(probe, known) })
 	}
+
 	members := probe.probeAll(e.ctx, known.Members)
 	if members.running == nil && known.Formed {
 		asked.Wait()
 		members.running, members.at = e.findMovedCluster(probe, s.evidence, listed)
 	}
+
 	ownPortClosed := slices.ContainsFunc(members.answers, func(a doctor.Answer) bool { return a.Own && a.State == doctor.Closed })
 	switch {
 	case members.running != nil:
@@ -75,6 +80,7 @@ func (e *Result) surveyPeers() survey {
 	case known.Formed && e.dynamicPort() && ownPortClosed:
 		members = survey{err: doctor.ErrAddressUnknown} // it may be running on a port that it has not recorded yet
 	}
+
 	asked.Wait()
 	s.answers = members.answers
 	s.running = members.running
@@ -193,6 +199,7 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 			s.answers = append(s.answers, doctor.Answer{Name: m.Name, URL: u, Own: slices.Contains(a.own, u)})
 		}
 	}
+
 	running := make([]*bootstrap.Running, len(s.answers))
 	slots := make(chan struct{}, host.MaxParallelRequests)
 	var wait sync.WaitGroup
@@ -208,6 +215,7 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 		})
 	}
 	wait.Wait()
+
 	for i, r := range running {
 		// This member's own list may be old.
 		if r != nil && (s.running == nil || !s.answers[i].Own) {
@@ -228,6 +236,7 @@ func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.
 		a.classifyError(parent, to, err)
 		return nil
 	}
+
 	if date, err := http.ParseTime(reply.Header.Get("Date")); err == nil {
 		// The Date header has whole seconds.
 		to.Known = true
@@ -238,6 +247,7 @@ func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.
 		to.Ends = reply.TLS.PeerCertificates[0].NotAfter
 		to.Overdue = certificate.ExpiresSoon(reply.TLS.PeerCertificates[0], begun)
 	}
+
 	running, err := reply.Members()
 	switch {
 	case reply.Code == http.StatusServiceUnavailable:
@@ -255,6 +265,7 @@ func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.
 		}
 		return nil
 	}
+
 	to.State = doctor.Serves
 	a.fetchReport(ctx, to)
 	return &running
@@ -281,6 +292,7 @@ func (a *peerProbe) fetchReport(ctx context.Context, to *doctor.Answer) {
 func (a *peerProbe) classifyError(ctx context.Context, to *doctor.Answer, err error) {
 	to.Err = config.SocketCause(err)
 	timeout, isNet := errors.AsType[net.Error](err)
+
 	switch {
 	case errors.Is(err, dnssrv.ErrNotFound), errors.Is(err, dnssrv.ErrUnavailable):
 		to.State = doctor.Nowhere
@@ -315,12 +327,14 @@ func (a *peerProbe) connects(ctx context.Context, peerURL string) bool {
 func (a *peerProbe) usesOtherScheme(ctx context.Context, peerURL string) bool {
 	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout/3)
 	defer cancel()
+
 	if rest, secure := strings.CutPrefix(peerURL, "https://"); secure {
 		client := a.host.ClientWith(nil)
 		defer client.Close()
 		reply, err := client.Get(ctx, "http://"+rest, "/members")
 		return err == nil && reply.Code != http.StatusBadRequest // as a TLS server responds to plaintext
 	}
+
 	rest, ok := strings.CutPrefix(peerURL, "http://")
 	if !ok {
 		return false
@@ -330,6 +344,7 @@ func (a *peerProbe) usesOtherScheme(ctx context.Context, peerURL string) bool {
 		return false
 	}
 	defer conn.Close() //nolint:errcheck // only a greeting was sent
+
 	met := false
 	// No data goes over this connection. It only shows whether the peer sends a certificate.
 	_ = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { //nolint:gosec // see above

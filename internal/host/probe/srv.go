@@ -30,6 +30,7 @@ func (s SRV) Check(ctx context.Context, members []doctor.Member) (r doctor.Resul
 	if s.Domain == "" || (!p.pending && !p.adopted) {
 		return r, false
 	}
+
 	r = doctor.Result{Check: "srv-records", Group: doctor.Lists, State: doctor.OK}
 	var problems []string
 	switch found, err := s.lookUp(ctx); {
@@ -41,6 +42,7 @@ func (s SRV) Check(ctx context.Context, members []doctor.Member) (r doctor.Resul
 	default:
 		problems, r.Note = compareSRV(found, p)
 	}
+
 	for _, text := range problems {
 		r.Add(health.SRVRecords.Text(text))
 	}
@@ -62,6 +64,7 @@ func progressOf(members []doctor.Member) (p progress) {
 		if !m.Raft.GetReady() { // its notices are incomplete
 			continue
 		}
+
 		has := func(code string) bool {
 			return slices.ContainsFunc(m.Raft.GetNotices(), func(n *conclavepb.Notice) bool { return n.GetCode() == code })
 		}
@@ -71,6 +74,7 @@ func progressOf(members []doctor.Member) (p progress) {
 			p.adopted = true
 			p.onlyClientTLS = p.onlyClientTLS || !has(conclavepb.NoticePlaintext)
 		}
+
 		for _, server := range m.Raft.GetMembership().GetServers() {
 			p.peerTLS = p.peerTLS || config.AllSecure(server.GetPeerUrls())
 		}

@@ -39,6 +39,7 @@ func (e *Result) EtcdVersions(ctx context.Context) (f doctor.Finding) {
 		return doctor.Finding{Unknown: err.Error()}
 	}
 	defer probe.client.Close()
+
 	var versions []string
 	for _, a := range e.survey().answers {
 		if a.State != doctor.Serves {
@@ -56,6 +57,7 @@ func (e *Result) EtcdVersions(ctx context.Context) (f doctor.Finding) {
 				"move etcd to one of these versions first", a.Name, v.EtcdServer, oldestEtcd, newestEtcd)))
 		}
 	}
+
 	f.Note = strings.Join(slices.Compact(versions), ", ")
 	if f.Note == "" {
 		f.Skipped = "requires a running etcd"
@@ -80,6 +82,7 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 		f.Add(health.TakeoverBlocked.Text(fmt.Sprintf("etcd ignores --initial-advertise-peer-urls %s, but conclave would "+
 			"move the member there: set it to %s", h.Given.AdvertisePeerURLs, strings.Join(known.PeerURLs, ","))))
 	}
+
 	if !h.RequiresAuthentication() {
 		return f
 	}
@@ -89,6 +92,7 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 	if files.Running {
 		enabled, checked = e.askEtcdAuthentication(ctx)
 	}
+
 	const requirement = "--first-state and ETCD_ROOT_PASSWORD require that etcd has authentication enabled"
 	switch {
 	case !checked:
@@ -111,12 +115,14 @@ func (e *Result) EtcdDirectory(context.Context) (f doctor.Finding) {
 				"to %s, or move the log into a subdirectory and use that as --wal-dir", dir.WAL, parent.Err, parent.Path)))
 		}
 	}
+
 	database, err := os.Stat(dir.StatePath())
 	space := spaceAt("data-dir", dir.Path)
 	if err != nil || space.Err != nil {
 		f.Unknown = "the space for a copy of the database is unknown (see the checks etcd-data and free-space)"
 		return f
 	}
+
 	needed := database.Size() + spareBytes
 	f.Note = fmt.Sprintf("the takeover copies the database, and requires at least %s of free space", humanize.Bytes(uint64(needed)))
 	if space.Free < needed {

@@ -36,12 +36,14 @@ func (m stoppedMember) decide(ctx context.Context, e *start.Evidence, o Options)
 	if err := m.readLogs(e, o.Survivors); err != nil {
 		return start.Step{}, err
 	}
+
 	if !o.SkipDiscovery {
 		e.Discovery = m.LookUp(ctx)
 	}
 	if err := m.askPeers(ctx, e); err != nil {
 		return start.Step{}, fmt.Errorf("cannot check whether the other members are running: %w", err)
 	}
+
 	step := start.Decide(*e)
 	if step.Problem.Cause == start.Superseded { // a supervisor repeats --force-new-cluster until the successor is silent
 		return step, errors.Join(step.Problem, m.Dir.MarkSuperseded(step.Problem.Error()))
@@ -61,6 +63,7 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 	if e.Recovery.Log = positionOf(r); r.Membership == nil || e.Recovery.Log == (start.Position{}) {
 		return fmt.Errorf("--data-dir %q: the member has not received any data from its cluster yet; run `conclave recover` on another member%s", m.Dir.Path, troubles(r))
 	}
+
 	e.Dir.Peers = nil
 	for _, conf := range []*conclavepb.RaftMembership{r.Membership, r.AgreedMembership} {
 		var voters []bootstrap.Member
@@ -77,6 +80,7 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 			e.Recovery.Voters = append(e.Recovery.Voters, voters)
 		}
 	}
+
 	for _, path := range directories {
 		superseded := datadir.At(path, "").Superseded()
 		id, _, _ := datadir.At(path, "").Load() // Inspect reports the error

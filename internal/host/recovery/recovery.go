@@ -66,15 +66,18 @@ func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logg
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return r, fmt.Errorf("--data-dir %q is not a directory; specify the data directory of the surviving member", path)
 	}
+
 	if err := m.Lock(); err != nil {
 		return r, err
 	}
 	defer func() { err = durable.Explain(errors.Join(err, m.Dir.Close()), path) }()
+
 	m.Dir.OnStep = o.done
 	finished, err := m.Dir.ResumeRecovery(log)
 	if err != nil {
 		return r, err
 	}
+
 	switch err := m.Load(); {
 	case err != nil:
 		return r, err
@@ -85,6 +88,7 @@ func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logg
 		r.Finished = true
 		return r, nil
 	}
+
 	if err := m.UseRecordedDiscovery(); err != nil {
 		return r, err
 	}
@@ -102,20 +106,24 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 	if err := m.Dir.CheckRecoverable(); err != nil {
 		return r, err
 	}
+
 	// Like any start, first finish a snapshot install that a crash has interrupted.
 	if err := raftstore.Recover(m.Dir.WAL, m.Dir.StatePath(), m.Log); err != nil {
 		return r, fmt.Errorf("--data-dir %q: %w", m.Dir.Path, err)
 	}
+
 	var e start.Evidence
 	step, err := m.decide(ctx, &e, o)
 	if err != nil {
 		return r, err
 	}
+
 	next := m.Dir.Successor(m.ID, o.forced)
 	next.Recovered.Peers = e.Dir.Peers
 	r = resultOf(next, m.Dir.Path)
 	r.Whole = step.Complete && !m.ID.Diverged
 	r.Diverged = m.ID.Diverged
+
 	err = m.Dir.Recover(next, o.Progress, func(found offline.Recovered) error {
 		r.Recovered = found
 		return m.confirmed(ctx, o, r)
@@ -159,6 +167,7 @@ func Force(ctx context.Context, h *host.Host) error {
 	case datadir.IsKept(m.Dir.Path):
 		return fmt.Errorf("--force-new-cluster would recover --data-dir %q a second time; remove the flag to undo the recovery, or run \"conclave recover\" to repeat it", m.Dir.Path)
 	}
+
 	r, err := m.recover(ctx, Options{forced: true})
 	if start.CauseOf(err) == start.OnlyVoter {
 		m.ID.Forced = time.Now().UTC().Format(time.RFC3339)
@@ -168,6 +177,7 @@ func Force(ctx context.Context, h *host.Host) error {
 	if err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
+
 	m.Log.Warn().Str("cluster-id", fmt.Sprintf("%x", r.ClusterID)).Str("member-id", fmt.Sprintf("%x", r.MemberID)).Str("kept", r.Kept).
 		Int64("complete-revision", r.Agreed).Time("complete-until", r.AgreedAt).
 		Msg("--force-new-cluster created a new single-member cluster; writes after the logged revision may be missing")

@@ -93,6 +93,7 @@ func (p *Plan) addRecords(h *host.Host, o Options) error {
 		p.Forget = append(p.Forget, path)
 		p.warn("this member's cluster was recovered without it. If the new cluster ever runs again, clients can reach two clusters")
 	}
+
 	name := cmp.Or(p.Member.Name, h.Config.Name)
 	records, err := h.RecordFiles(name)
 	switch {
@@ -109,6 +110,7 @@ func (p *Plan) addRecords(h *host.Host, o Options) error {
 			"if the member has one, pass its --name, and its --host-key-file or --cluster-secret-file", name, config.HostKeyFile(h.Config))
 		return nil
 	}
+
 	for _, r := range records {
 		if r.InUse {
 			return fmt.Errorf("%s is the host record of the member that is running in %q: stop that member first. "+
@@ -119,6 +121,7 @@ func (p *Plan) addRecords(h *host.Host, o Options) error {
 		}
 		p.Forget = append(p.Forget, r.Path)
 	}
+
 	p.warn("without its host record, this host can form a second cluster, join another one, or start from outdated data")
 	return nil
 }
@@ -132,12 +135,14 @@ func (p *Plan) addData(ctx context.Context, h *host.Host) (err error) {
 		return fmt.Errorf("the member in --data-dir %q last ran with --wal-dir %s: pass that flag to reset its log too. "+
 			"If this directory is only a copy, pass an unused path as --wal-dir", d.Path, id.WALDir)
 	}
+
 	if p.Aside, err = h.PlanAside(); err != nil {
 		return err
 	}
 	if err := checkStopped(d); err != nil {
 		return err
 	}
+
 	if p.Aside.Log != "" && (id.Instance == "" || raftstore.CheckLogOwner(d.WAL, id.Instance, id.NewLog) != nil) {
 		p.warn("the log in %s may belong to another data directory; check --data-dir, --wal-dir and their mounts", d.WAL)
 	}

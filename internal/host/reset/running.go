@@ -72,6 +72,7 @@ func othersHaveQuorum(members []doctor.Member, id datadir.Identity) bool {
 		}
 	}
 	delete(others, strconv.FormatUint(id.MemberID, 16))
+
 	for leader, report := range others {
 		voters := 0
 		following := 0

@@ -262,6 +262,7 @@ func (e Evidence) Targets() []string {
 	if e.Running != nil || e.Recovery != nil {
 		urls = append(urls, e.Settings.InitialPeers...)
 	}
+
 	if e.Blank() {
 		for _, r := range e.records() {
 			urls = append(urls, urlsOf(r.Peers)...)
@@ -273,6 +274,7 @@ func (e Evidence) Targets() []string {
 			urls = append(urls, urlsOf(p.Members)...)
 		}
 	}
+
 	if e.MayHeal() { // the directory's addresses are old, even its own
 		return slices.Compact(slices.Sorted(slices.Values(append(urls, urlsOf(e.Record.Peers)...))))
 	}

@@ -150,6 +150,7 @@ func found(e Evidence) Step {
 func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 	p := because(Forming, "%s", d.Reason)
 	p.URLs = view.Silent
+
 	joining := filter(e.Peers, func(p Peer) bool { return p.Phase == formation.Joining && !p.Withdrawing() })
 	switch {
 	case d.Action != formation.Wait, len(view.Unknown) > 0:
@@ -209,6 +210,7 @@ func (e Evidence) awaitWithdrawals() Step {
 func (e Evidence) view() (v formation.View) {
 	seen := map[string]bool{e.Ticket.Instance: true}
 	v.SilenceLasted = true
+
 	for _, p := range e.Peers {
 		planned := slices.ContainsFunc(e.Ticket.Plan, func(t formation.Ticket) bool { return hasURL(t.PeerURLs, p.URL) })
 		switch {

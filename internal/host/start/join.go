@@ -72,12 +72,14 @@ func (e Evidence) ownCluster() []Peer {
 	case e.Record == nil:
 		return clustersOf(running, e.listed)
 	}
+
 	same := filter(running, func(p Peer) bool { return p.Is(e.Record.Cluster) })
 	successors := clustersOf(running, func(p Peer) bool {
 		// A second restore of the same backups also replaces the first.
 		sibling := slices.ContainsFunc(p.Ancestors, func(id string) bool { return slices.Contains(e.Record.Ancestors, id) })
 		return !p.Is(e.Record.Cluster) && (p.succeeds(e.Record.Cluster) || sibling)
 	})
+
 	continued := slices.ContainsFunc(same, func(p Peer) bool { return p.Serving }) ||
 		slices.ContainsFunc(successors, func(p Peer) bool { return quorumSince(same, p.Recovered) })
 	if len(successors) == 0 || continued || e.mayReturn(successors) {
@@ -228,6 +230,7 @@ func (e Evidence) notAdded(running []Peer) Step {
 	if s.Auto { // it may be added at any time
 		limit = s.Timeout
 	}
+
 	const start = "start this host with an empty data directory and the flags that the command prints (--initial-cluster-state existing)"
 	var p Problem
 	peer, mismatch := find(running, e.added)
@@ -251,12 +254,14 @@ func (e Evidence) notAdded(running []Peer) Step {
 			s.Name, strings.Join(s.PeerURLs, ","), peer.ClusterID, peer.URL, strings.Join(urlsOf(peer.Members), " ")).at(running...).
 			or(AddHost, "add it on the cluster first").run(e.addCommand()...).then(start)
 	}
+
 	if !slices.ContainsFunc(running, func(p Peer) bool { return p.Serving }) {
 		if !s.Existing { // a recovery stops the only member that this host reaches
 			p = p.or(OnlyJoin, "before you stop a member, restart all hosts without data with --initial-cluster-state existing, or they may form an empty cluster")
 		}
 		p = p.or(RecoverSurvivor, "that needs a quorum: %s", whenToRecover).runOnHost("recover")
 	}
+
 	switch {
 	case s.Restore:
 		p.Reason = "--restore-from does not apply, because " + running[0].URL + " is a member of an existing cluster: " + p.Reason
@@ -267,6 +272,7 @@ func (e Evidence) notAdded(running []Peer) Step {
 		p.Reason = "refusing to form a new cluster: " + p.Reason
 		p = p.or(FixSettings, "if there is no cluster yet, start all founding members with the same list, token and secret")
 	}
+
 	if started {
 		return p.refuse()
 	}

@@ -95,6 +95,7 @@ func foreignLog(e Evidence) Step {
 	if !foreign {
 		return Step{}
 	}
+
 	p := because(WrongData, "the log in %s belongs to another data directory, for example from before a restore or a readmission", log.Path).
 		or(FixSettings, "check --data-dir, --wal-dir and their mounts")
 	if log.New && log.External {
@@ -125,6 +126,7 @@ func foreignDatabase(e Evidence) Step {
 	default:
 		return Step{}
 	}
+
 	return because(WrongData, "%s is the database of %s", db.Path, whose).
 		or(FixSettings, "put the member's own file back").
 		orReadmit(e, "if that is lost and the other members have a quorum").

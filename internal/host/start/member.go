@@ -41,6 +41,7 @@ func restoredForOthers(e Evidence) Step {
 	if !e.Discovery.Differs {
 		return Step{}
 	}
+
 	plan := e.Discovery.Plan
 	p := because(WrongData, "--data-dir %q was restored for a cluster of %s, but %s lists %s", e.Dir.Path, e.Dir.Initial, e.Discovery.Flag, plan)
 	peer, runs := find(e.Peers, Peer.runsFormed)
@@ -50,6 +51,7 @@ func restoredForOthers(e Evidence) Step {
 			or(FixSettings, "if all members have lost their data, restore each of them from the same file, with its own flags").
 			runOnHost("snapshot", "restore", "FILE", "--initial-cluster", plan.String()).refuse()
 	}
+
 	p.Reason += fmt.Sprintf(". That cluster is running (%s responds) and has its data", peer.URL)
 	command := e.addCommand()
 	if peer.Seat.ID != 0 || len(e.Settings.PeerURLs) == 0 {
@@ -73,6 +75,7 @@ func stopCopy(e Evidence) Step {
 		step := e.isCopy(because(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
 		return step.rejectedBy(p, r.Copy)
 	}
+
 	startsAfterMove := e.Running == nil && len(e.Dir.MovedFrom) > 0
 	if twin, ok := e.Twin(); ok && (startsAfterMove || e.outdatedBy(twin)) {
 		step := e.isCopy(because(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
@@ -81,6 +84,7 @@ func stopCopy(e Evidence) Step {
 		}
 		return step
 	}
+
 	if r := e.Running; r != nil && r.Duplicate != "" && !r.HasLeader {
 		return e.isCopy(because(Copy, "--data-dir %q: %s", e.Dir.Path, r.Duplicate))
 	}
@@ -165,6 +169,7 @@ func yieldToSuccessor(e Evidence) Step {
 	if !ok || e.continuedSince(peer) {
 		return Step{}
 	}
+
 	p := because(Superseded, "--data-dir %q: this member's cluster was recovered without it: cluster %x lost its quorum and continues", e.Dir.Path, e.Dir.Cluster.ClusterID).at(peer)
 	const keep = "keep the old data, which may have writes that the new cluster lacks"
 	if peer.Reach == Answers {
@@ -175,6 +180,7 @@ func yieldToSuccessor(e Evidence) Step {
 		p = p.or(SetAside, "%s. Unless this host was compromised, you can reset it", keep).runOnHost("reset").
 			then("add it as a new member, with a new host key, --initial-cluster-state existing, and the current cluster secret or a join token")
 	}
+
 	if e.Running != nil && e.Running.Ready { // an election may be under way
 		return p.wait(quorumTimeouts * e.Settings.ElectionTimeout)
 	}
@@ -275,6 +281,7 @@ func (e Evidence) otherClusters() (all []Problem) {
 		}
 		all = append(all, p.or(StopHosts, "to keep the other, do that with all members of this one instead"))
 	}
+
 	former := filter(e.Peers, func(p Peer) bool {
 		return p.Serving && slices.Contains(e.Dir.Cluster.Ancestors, p.Incarnation) && hasURL(urlsOf(e.Dir.Former), p.URL)
 	})
@@ -283,6 +290,7 @@ func (e Evidence) otherClusters() (all []Problem) {
 			describe(former)).at(former...).orCompare().
 			or(StopHosts, "choose one; for the steps, on a host of that cluster").runOnHost("status"))
 	}
+
 	others := filter(e.Peers, func(p Peer) bool {
 		foreign := p.isMember() && !p.Is(e.Dir.Cluster)
 		ofSuccessor := claims && p.ClusterID == successor.ClusterID
@@ -296,6 +304,7 @@ func (e Evidence) otherClusters() (all []Problem) {
 		others = filter(others, func(p Peer) bool { return !p.Is(first) })
 		all = append(all, e.listedCluster(same))
 	}
+
 	// Each cluster has its own CAs, even if two share a secret. So another cluster usually rejects the
 	// request.
 	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
@@ -334,11 +343,13 @@ func (e Evidence) contested() (all []Problem) {
 	if _, twin := e.Twin(); twin || hasDuplicate {
 		names = append(names, e.Settings.Name)
 	}
+
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		all = append(all, because(Copy, "two processes run as member %s, and the cluster has not rejected either of them", name).
 			or(StopHosts, "find the host that has a copy of that member's data directory in the members' logs, and stop it"))
 	}
+
 	// A copy of a cluster's only member is its own quorum. It serves if it starts while the original is down.
 	for _, p := range filter(e.Peers, func(p Peer) bool { return p.Serving && p.Is(e.Dir.Cluster) && p.Member == e.Dir.Member }) {
 		if _, rejected := copies.Find(e.Dir.Copies, p.Member, p.Starts); rejected {

@@ -50,12 +50,14 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 	if old == nil {
 		return next
 	}
+
 	drill := old.InUse || (d.Drill && old.Unused != "")
 	usedBefore := d.Starts != copies.Current(d.Starts)
 	mayBeWrong := !hadLeader && usedBefore && old.Instance != d.Instance
 	if old.DataDir != d.Absolute && (drill || mayBeWrong) {
 		return nil
 	}
+
 	next.Former = old.Former
 	next.Healed = old.Healed
 	sameIncarnation := d.Cluster.Incarnation == "" || d.Cluster.Incarnation == old.Incarnation

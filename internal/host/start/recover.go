@@ -70,6 +70,7 @@ func stillRuns(e Evidence) Step {
 			or(UnlistHosts, "if it belongs to another cluster, remove it from discovery").
 			or(StopHosts, "if it has no data, stop the process there, and run this command again").refuse()
 	}
+
 	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Removed }); ok {
 		return because(WasRemoved, "--data-dir %q: the member at %s reports that this member was removed, so its data is out of date", e.Dir.Path, p.URL).at(p).
 			or(SetAside, "use the hosts that are members now").refuse()
@@ -77,6 +78,7 @@ func stillRuns(e Evidence) Step {
 	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Member == e.Dir.Member }); ok {
 		return e.isCopy(because(Copy, "--data-dir %q is a copy of the member that is running at %s", e.Dir.Path, p.URL).at(p))
 	}
+
 	// A member still reports a lost leader for a few seconds. So a leader is proof of a quorum only if the
 	// cluster has members that this one does not know. For the known members, quorumLeft decides.
 	stranger := func(m bootstrap.Member) bool {
@@ -86,6 +88,7 @@ func stillRuns(e Evidence) Step {
 		return because(HasQuorum, "--data-dir %q: the cluster has not lost its quorum: the member at %s has a leader", e.Dir.Path, p.URL).at(p).
 			or(StartMember, "start this member, and no data is lost").refuse()
 	}
+
 	if p, ok := find(e.Peers, func(p Peer) bool { return p.succeeds(e.Dir.Cluster) && !p.Founding }); ok {
 		return because(Superseded, "--data-dir %q: its cluster has already been recovered or restored, and continues at %s", e.Dir.Path, p.URL).at(p).
 			orJoinAgain(e, "to add this host to that cluster", e.addCommand()).
@@ -143,6 +146,7 @@ func (e Evidence) quorumOf(voters []bootstrap.Member) Step {
 			responding = append(responding, fmt.Sprintf("%s (%x) responds at %s", name, m.ID, s.URL))
 		}
 	}
+
 	const notLost = "--data-dir %q: the cluster has not lost its quorum"
 	switch half := len(voters) / 2; {
 	case available > half && len(voters) == 1:
@@ -178,6 +182,7 @@ func newerSurvivor(e Evidence) Step {
 			best = s
 		}
 	}
+
 	newer := fmt.Sprintf("has a newer log (entry %d of term %d) than this one (entry %d of term %d)", best.Log.Index, best.Log.Term, own.Index, own.Term)
 	switch {
 	case best.URL != "":

@@ -52,6 +52,7 @@ func Decide(e Evidence) Step {
 	if serving := filter(e.Peers, func(r Report) bool { return r.Serving }); len(serving) > 0 {
 		return e.joinLate(serving)
 	}
+
 	c := e.compare()
 	if i := slices.IndexFunc(e.Peers, func(r Report) bool { return r.Successor }); i >= 0 {
 		reason := fmt.Sprintf("the cluster was recovered without this member, and continues on %s", c.name(e.Peers[i].ID))
@@ -63,6 +64,7 @@ func Decide(e Evidence) Step {
 	if !c.majority(c.witnesses) {
 		return c.withoutMajority()
 	}
+
 	silent := c.without(c.all)
 	switch obstacle := c.obstacle(); {
 	case obstacle != "" && len(silent) > 0:
@@ -153,6 +155,7 @@ func (e Evidence) compare() comparison {
 		disagrees := func(third Report) bool { return r.diverges(third) != e.Self.diverges(third) }
 		return r.hasLog() && !slices.ContainsFunc(c.all, disagrees)
 	})
+
 	candidates := filter(c.witnesses, func(r Report) bool {
 		self, _ := Find(r.Members, r.ID)
 		return r.Start != nil || !self.Learner // only a leader can send its database
@@ -160,6 +163,7 @@ func (e Evidence) compare() comparison {
 	if len(candidates) == 0 {
 		return c
 	}
+
 	c.source = slices.MaxFunc(candidates, func(a, b Report) int {
 		return cmp.Or(cmp.Compare(a.progress(), b.progress()), cmp.Compare(a.state().Index, b.state().Index))
 	})

@@ -132,11 +132,13 @@ func (r Release) Binary(t testing.TB) string {
 		t.Fatal(err)
 	}
 	path := filepath.Join(top, "bin", "released", r.Commit, "conclave")
+
 	building.Lock()
 	defer building.Unlock()
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
+
 	// The rename keeps other processes from running an incomplete file.
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
 	if _, err := run(r.Source(t), "go", "build", "-race=false", Unoptimized, "-trimpath", "-o", partial, "./cmd/conclave"); err != nil {

@@ -44,10 +44,12 @@ func (l *links) dialer(from int, dial DialFunc) DialFunc {
 		if down {
 			return nil, errCut
 		}
+
 		conn, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
+
 		c := &link{Conn: conn, from: from, to: to, links: l}
 		l.mu.Lock()
 		defer l.mu.Unlock()

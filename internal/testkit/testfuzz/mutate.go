@@ -23,6 +23,7 @@ func mutate(r *rand.Rand, args []reflect.Value, seeds [][]any) {
 		i := r.IntN(len(args))
 		old := args[i]
 		other := reflect.ValueOf(seeds[r.IntN(len(seeds))][i])
+
 		v := reflect.New(old.Type()).Elem()
 		switch {
 		case v.Kind() == reflect.String:
@@ -50,6 +51,7 @@ func mutateBytes(r *rand.Rand, b, other []byte) []byte {
 	if len(b) == 0 {
 		return token
 	}
+
 	from, to := span(r, b)
 	switch r.IntN(12) {
 	case 0, 1:

@@ -84,11 +84,13 @@ func (f *F) run(t *testing.T, target reflect.Value, args []reflect.Value) {
 			}
 		}
 	}()
+
 	for _, arg := range args[1:] {
 		if isText(arg) {
 			limit += allocPerByte * uint64(arg.Len())
 		}
 	}
+
 	before := allocated()
 	target.Call(args)
 	returned = true
