@@ -276,7 +276,7 @@ func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, firs
 	for _, b := range list {
 		err := k.o.Store.Delete(ctx, b.Name)
 		if errors.Is(err, errLocked) {
-			locked = locked + 1
+			locked++
 			err = nil
 		}
 		if err != nil && first == nil {

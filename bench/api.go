@@ -189,8 +189,8 @@ func (k *apiCluster) charge(row apiRow, used cost, seconds float64) {
 		used.cpu = max(0, used.cpu-k.idle.cpu*seconds) / n
 		used.written = max(0, used.written-k.idle.written*seconds) / n
 	} else {
-		used.cpu = used.cpu / seconds
-		used.written = used.written / seconds
+		used.cpu /= seconds
+		used.written /= seconds
 	}
 	if row.name == idleRow {
 		k.idle = used

@@ -54,9 +54,9 @@ func (r recording) printDemand(nodes int) {
 	} {
 		d := r.demandOf(c.cause, nodes, c.every)
 		row(c.what, fmt.Sprintf("%.0f", d.times), d)
-		sum.writes = sum.writes + d.writes
-		sum.gets = sum.gets + d.gets
-		sum.bytes = sum.bytes + d.bytes
+		sum.writes += d.writes
+		sum.gets += d.gets
+		sum.bytes += d.bytes
 	}
 
 	row("together", "", sum)

@@ -102,7 +102,7 @@ func (t *tally) between(from, to time.Time, kind string) (f figures) {
 	slices.Sort(took)
 	seconds := to.Sub(from).Seconds()
 	f.offered = float64(len(took)) / seconds
-	f.reached = f.reached / seconds
+	f.reached /= seconds
 	f.p50 = millis(percentile(took, 0.5))
 	f.p99 = millis(percentile(took, 0.99))
 	f.longest = millis(took[len(took)-1])

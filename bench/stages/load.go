@@ -125,7 +125,7 @@ func (l *load) add(cause string, row recorded, times float64) {
 			w.of.sweep += w.rate
 		}
 		l.mix = append(l.mix, w)
-		l.rate = l.rate + w.rate
+		l.rate += w.rate
 	}
 }
 

@@ -205,7 +205,7 @@ func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.R
 
 		// An alias whose end the server did not include: ask for that.
 		owner = end
-		hops = hops + n
+		hops += n
 	}
 
 	return nil, &LookupError{Name: bare(name), Err: ErrUnavailable,

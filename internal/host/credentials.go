@@ -186,7 +186,8 @@ func (h *Host) PeerTLS(plan bootstrap.Plan) (pki.Settings, error) {
 			o.DataDir = filepath.Dir(h.Dir.StatePath())
 		}
 		o.Adopting = h.Adopting()
-		o.Known, o.ReadOnly = func(uint64) bool { return true }, true
+		o.Known = func(uint64) bool { return true }
+		o.ReadOnly = true
 
 		renewer, err := pki.NewRenewer(o)
 		if err != nil {

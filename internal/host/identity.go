@@ -77,7 +77,7 @@ func (h *Host) RecordStart() {
 	}
 	h.TryRecord(func(id *datadir.Identity) {
 		id.Starts = h.ID.Starts
-		id.StartCount = id.StartCount + 1
+		id.StartCount++
 		id.Discovery = h.ID.Discovery
 		id.WALDir = h.Dir.ExternalLog()
 		id.RenamedTo = h.ID.RenamedTo

@@ -167,7 +167,7 @@ func (s *Summary) add(f frame) error {
 	sum.Write(binary.BigEndian.AppendUint64(nil, s.Sum))
 	sum.Write(f.raw[len(f.raw)-4:])
 	s.Sum = sum.Sum64()
-	s.Size = s.Size + int64(len(f.raw))
+	s.Size += int64(len(f.raw))
 	return nil
 }
 

@@ -121,7 +121,7 @@ func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, erro
 			return nil, err
 		case n == 0: // a step too far costs a request for each page of delete markers
 			high = from
-			step = step * 2
+			step *= 2
 		case n+len(c.Others) < page, c.Segments[n-1].First == low:
 			return c.Segments, nil
 		default:

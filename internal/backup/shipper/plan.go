@@ -75,7 +75,7 @@ func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
 		}
 
 		group = append(group, s)
-		size = size + s.Size
+		size += s.Size
 		if s.Level == level {
 			count++
 		}

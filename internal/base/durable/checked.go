@@ -176,7 +176,7 @@ func looksDamaged(data, good []byte) bool {
 	oneBit := false
 	for i, b := range data {
 		if diff := b ^ good[i]; diff != 0 {
-			changed = changed + 1
+			changed++
 			oneBit = diff&(diff-1) == 0
 			if b == 0 {
 				zeroed++

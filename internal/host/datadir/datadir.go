@@ -229,7 +229,8 @@ func (d *Dir) Discard() (gone bool) {
 // HasLog reports whether any part of a log exists.
 func (d *Dir) HasLog() bool {
 	entries, err := os.ReadDir(d.WAL)
-	return slices.ContainsFunc(entries, mayBeLog) || (err != nil && !errors.Is(err, fs.ErrNotExist))
+	unreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
+	return slices.ContainsFunc(entries, mayBeLog) || unreadable
 }
 
 // LogDirEmpty reports whether the log's directory is missing or has no entry at all, as when its volume is not

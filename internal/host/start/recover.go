@@ -142,7 +142,7 @@ func (e Evidence) quorumOf(voters []bootstrap.Member) Step {
 			abstaining = append(abstaining, name+" at "+s.URL)
 			p.URLs = append(p.URLs, s.URL)
 		default:
-			available = available + 1
+			available++
 			responding = append(responding, fmt.Sprintf("%s (%x) responds at %s", name, m.ID, s.URL))
 		}
 	}
