@@ -49,6 +49,7 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 	if from < v.compactRev {
 		return nil, 0, ErrCompacted
 	}
+
 	end = from - 1
 	// If a segment ends soon, replay reads the next ones too: a few large updates cost less
 	// than many small ones.
@@ -67,6 +68,7 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 		case c.large:
 			return nil, 0, errLargeRevision
 		}
+
 		rest := c.events[sort.Search(len(c.events), func(i int) bool { return c.events[i].rev.main > end }):]
 		if of.one {
 			events = slices.Grow(events, len(rest))
@@ -80,6 +82,7 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 				size += len(e.enc)
 			}
 		}
+
 		end = c.end
 		if n < len(rest) {
 			end = rest[n-1].rev.main
@@ -98,11 +101,13 @@ func (a *archive) segment(v *View, of scope, rev int64) (c *segment, cost int, e
 	if c := a.find(of, rev); c != nil {
 		return c, 0, nil
 	}
+
 	a.reading.Lock()
 	defer a.reading.Unlock()
 	if c := a.find(of, rev); c != nil { // another watch has read it meanwhile
 		return c, 0, nil
 	}
+
 	c = &segment{of: of, from: rev}
 	if of.one {
 		c.events, c.end, err = v.replayKey(&watch{key: of.key, single: true}, rev, a.limits)
@@ -115,6 +120,7 @@ func (a *archive) segment(v *View, of scope, rev int64) (c *segment, cost int, e
 	} else if err != nil {
 		return nil, 0, err
 	}
+
 	c.bytes = weightOf(c.events)
 	a.add(c)
 	return c, readCost(c.events), nil

@@ -154,6 +154,7 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 			lease = leaseIn(e)
 		}
 	}
+
 	returnsPrev := r.PrevKv && a != None
 	overBudget := a == Lazy && b.quick <= 0
 	defers := returnsPrev && overBudget && !r.IgnoreValue
@@ -170,10 +171,12 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 			defers = a == Lazy
 		}
 	}
+
 	var replaced []hit
 	if defers {
 		replaced, _ = b.firstHits(spanOf(r.Key, nil), b.rev, 1)
 	}
+
 	if r.IgnoreValue {
 		value = prev.Value
 	}
@@ -182,6 +185,7 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 	if a == None {
 		return nil, nil
 	}
+
 	p := &putResponse{}
 	p.resp.Header = &p.header
 	p.header.Revision = b.rev
@@ -203,6 +207,7 @@ func (b *Batch) put(key, value []byte, lease int64) {
 	rev := b.next()
 	s := b.st
 	oldLease := int64(0)
+
 	b.tree.upsert(key, func(old *entry) *entry {
 		rec := record{key: key, value: value, create: rev.main, mod: rev.main, version: 1, lease: lease}
 		if old != nil && !old.dead() {
@@ -214,6 +219,7 @@ func (b *Batch) put(key, value []byte, lease int64) {
 			rec.version = was.version + 1
 			oldLease = was.lease
 		}
+
 		s.inline -= old.inlineSize()
 		e := s.entryOf(rev, &rec, old)
 		if e.whole() {
@@ -223,6 +229,7 @@ func (b *Batch) put(key, value []byte, lease int64) {
 		}
 		return e
 	})
+
 	b.root = b.tree.root
 	b.moveToLease(key, oldLease, lease)
 }

@@ -56,6 +56,7 @@ func verifyBlocks(tx *bbolt.Tx, block, end int64, found digest.Sum) error {
 		}
 		return errEnough
 	})
+
 	if err != nil && !errors.Is(err, errEnough) {
 		return asDamage(err)
 	}
@@ -93,6 +94,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 	if verify {
 		start = revision{main: block << blockShift}
 	}
+
 	more := true
 	last := revision{main: start.main - 1, sub: maxSub}
 	if paused := w.found.Count > 0 && w.want.Count > 0; paused && blockOf(w.last.main) == block && digestOf(tx, block) == w.want {
@@ -103,12 +105,14 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 	if err := check(start.main); err != nil {
 		return err
 	}
+
 	var id, stored []byte
 	var c *bbolt.Cursor
 	if keys := tx.Bucket(bucketKey); keys != nil {
 		c = keys.Cursor()
 		id, stored = c.Seek(appendRevKey(nil, start))
 	}
+
 	for ; id != nil; id, stored = c.Next() {
 		r, err := parseRevKey(id)
 		if err == nil && verify && !last.before(r) {
@@ -122,6 +126,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 			block = blockOf(r.main)
 			found = digest.Sum{}
 		}
+
 		if err == nil && more && !r.before(from) {
 			more, err = visit(r, id, stored)
 		}
@@ -132,6 +137,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 		if err != nil || (!more && !verify) {
 			return err
 		}
+
 		if r.main != last.main {
 			if err := check(r.main); err != nil {
 				return err
@@ -140,6 +146,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 		found.Add(r.hash())
 		last = r
 	}
+
 	switch {
 	case !verify:
 		return nil

@@ -108,6 +108,7 @@ func (s *state) measureRange(r *pb.RangeRequest, sp span, at int64) (*pb.RangeRe
 		hits = hits[:0]
 		return err == nil
 	}
+
 	n := 0
 	s.seek(sp, at, func(h hit) bool {
 		n++
@@ -116,6 +117,7 @@ func (s *state) measureRange(r *pb.RangeRequest, sp span, at int64) (*pb.RangeRe
 		}
 		return limit == 0 || n < limit
 	})
+
 	if err == nil {
 		measure()
 	}

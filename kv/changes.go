@@ -102,11 +102,13 @@ func (c *Changes) WritePacked(tx *bbolt.Tx, values *Compressor) error {
 		return err
 	}
 	w.expect = c.bytes + len(c.recs)*longEnvelope
+
 	for i := range c.recs {
 		if err := w.put(c.recs[i].revision, values.Pack(c.recs[i].enc)); err != nil {
 			return err
 		}
 	}
+
 	if err := c.writeLost(w); err != nil {
 		return err
 	}
@@ -116,6 +118,7 @@ func (c *Changes) WritePacked(tx *bbolt.Tx, values *Compressor) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+
 	if err := c.writeLeases(tx); err != nil {
 		return err
 	}

@@ -14,11 +14,13 @@ func (s *Store) Check(tx *bbolt.Tx) error {
 	if n := len(s.pending()); n != 0 {
 		return fmt.Errorf("check of the key-value state: %d change sets are not written yet", n)
 	}
+
 	v := s.View()
 	c := checker{v: v, want: map[string]int{}}
 	if err := c.node(v.root, nil, nil); err != nil {
 		return err
 	}
+
 	records := s.reader(tx)
 	err := WalkRecords(tx, nil, func(id, stored []byte) (bool, error) {
 		enc, err := records.Plain(id, stored, nil)
@@ -33,6 +35,7 @@ func (s *Store) Check(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	if s.prune.active { // a saved index may list what is removed already
 		for k := range c.want {
 			if r, _ := parseRevKey([]byte(k)); r.main <= v.compactRev {
@@ -43,6 +46,7 @@ func (s *Store) Check(tx *bbolt.Tx) error {
 	if len(c.want) != 0 {
 		return fmt.Errorf("%w: %d revisions of the index are not in the key bucket", ErrCorrupt, len(c.want))
 	}
+
 	if c.inline != s.inline {
 		return fmt.Errorf("%w: %d bytes are inline, %d accounted for", ErrCorrupt, c.inline, s.inline)
 	}
@@ -65,6 +69,7 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 	live := 0
 	due := int64(never)
 	prev := lo
+
 	for i, e := range n.entries {
 		k := e.key()
 		ascending := i == 0 || bytes.Compare(prev, k) < 0
@@ -75,12 +80,14 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 		if n.find(k, tagOf(k)) != i {
 			return fmt.Errorf("%w: key %q is not found in its index node", ErrCorrupt, k)
 		}
+
 		live += alive(e)
 		due = min(due, e.due())
 		if err := c.entry(e); err != nil {
 			return err
 		}
 	}
+
 	for i, kid := range n.kids {
 		l, h := lo, hi
 		if i > 0 {
@@ -95,6 +102,7 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 		live += kid.live
 		due = min(due, kid.due)
 	}
+
 	if live != n.live {
 		return fmt.Errorf("%w: an index node counts %d live keys but contains %d", ErrCorrupt, n.live, live)
 	}
@@ -131,6 +139,7 @@ func (c *checker) record(k, enc []byte, whole bool) error {
 		return fmt.Errorf("%w: record %v of the key bucket occurs %d times in the index", ErrCorrupt, r, c.want[string(k)])
 	}
 	delete(c.want, string(k))
+
 	var rec record
 	if !rec.decode(enc) {
 		return fmt.Errorf("%w: record %v cannot be decoded", ErrCorrupt, r)

@@ -90,6 +90,7 @@ func (r *record) decode(b []byte) bool {
 			return false
 		}
 		b = b[n:]
+
 		var num uint64
 		var data []byte
 		switch tag & 7 {
@@ -105,6 +106,7 @@ func (r *record) decode(b []byte) bool {
 		default:
 			return false
 		}
+
 		if tag&7 != 0 {
 			if num > uint64(len(b)) {
 				return false

@@ -75,12 +75,14 @@ func (s *Store) HashCompaction(rest func() error) error {
 	c := &s.hashes
 	c.turn.Lock()
 	defer c.turn.Unlock()
+
 	c.mu.Lock()
 	due := c.due
 	c.mu.Unlock()
 	if due == nil {
 		return nil
 	}
+
 	stopped := false
 	h, err := due.hash(func() error {
 		err := rest()
@@ -90,6 +92,7 @@ func (s *Store) HashCompaction(rest func() error) error {
 	if stopped {
 		return err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.due = nil

@@ -49,6 +49,7 @@ func (c *comparer) compare(q *pb.Compare) (bool, error) {
 	if values {
 		weight = valueWeight
 	}
+
 	sp := spanOf(q.Key, q.RangeEnd)
 	for step, most := 1, chunkRecords; ; step = min(2*step, most) {
 		more, err := c.readKeys(sp, step, values)
@@ -63,6 +64,7 @@ func (c *comparer) compare(q *pb.Compare) (bool, error) {
 		case step == 1 && len(c.kvs) == 0:
 			return !values && satisfies(q, &mvccpb.KeyValue{}), nil
 		}
+
 		// Count keys one by one: every member stops at the same key, but not every member
 		// reads as many at a time.
 		for i := range c.kvs {
@@ -73,6 +75,7 @@ func (c *comparer) compare(q *pb.Compare) (bool, error) {
 				return false, nil
 			}
 		}
+
 		if !more {
 			return true, nil
 		}
@@ -111,6 +114,7 @@ func satisfies(c *pb.Compare, kv *mvccpb.KeyValue) bool {
 	case pb.Compare_LEASE:
 		order = cmp.Compare(kv.Lease, c.GetLease())
 	}
+
 	switch c.Result {
 	case pb.Compare_EQUAL:
 		return order == 0

@@ -164,6 +164,7 @@ func (b *Batch) rangeOp(r *pb.RangeRequest, a ResponseMode) (*pb.ResponseOp, err
 	if err != nil {
 		return nil, err
 	}
+
 	if a != Lazy || b.rangesNow(r, at) {
 		resp, err := b.readRange(r)
 		if err != nil && !b.spoilsOnlyResponse(a, err) {
@@ -174,6 +175,7 @@ func (b *Batch) rangeOp(r *pb.RangeRequest, a ResponseMode) (*pb.ResponseOp, err
 			return op, nil
 		}
 	}
+
 	b.deferPart(deferredPart{at: at, r: r, reply: func(resp *pb.RangeResponse, _ []*mvccpb.KeyValue) { out.ResponseRange = resp }})
 	return op, nil
 }
@@ -192,6 +194,7 @@ func (b *Batch) rangesNow(r *pb.RangeRequest, at int64) bool {
 		b.quick--
 		return true
 	}
+
 	n := b.count(sp, at)
 	if limit := rangeLimit(r); limit > 0 {
 		n = min(n, limit)
@@ -199,6 +202,7 @@ func (b *Batch) rangesNow(r *pb.RangeRequest, at int64) bool {
 	if n > b.quick {
 		return false
 	}
+
 	hits, _ := b.firstHits(sp, at, n)
 	return b.readsNow(hits)
 }

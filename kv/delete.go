@@ -77,6 +77,7 @@ func (b *Batch) deleteSpan(sp span) (n int) {
 		b.tree.bury(sp.lo, sp.hi, g.write)
 	}
 	b.root = b.tree.root
+
 	if len(g.attached) > 0 {
 		slices.SortFunc(g.attached, bytes.Compare) // by lease, and in order of keys within a lease
 		b.leaseTree.remove(g.attached...)

@@ -150,6 +150,7 @@ func (e *entry) due() int64 {
 		oldest = old[0].unpack()
 		next = old[1].main()
 	}
+
 	if oldest.tomb {
 		next = min(next, oldest.main+1)
 	}
@@ -184,6 +185,7 @@ func succeed(prev *entry, rev revision, rec *record, alloc allocate) *entry {
 	if prev != nil {
 		older = len(prev.old()) + 1
 	}
+
 	var e *entry
 	if fitsInline(older, size) {
 		e = placeEntry(alloc(entryWords(older, size)), older, size)
@@ -191,6 +193,7 @@ func succeed(prev *entry, rev revision, rec *record, alloc allocate) *entry {
 		e = newLong(prev.longHistory(), older, make([]byte, size))
 	}
 	e.setRev(rev)
+
 	if prev != nil {
 		revs := e.old()
 		if e.shape != isLong {

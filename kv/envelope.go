@@ -184,6 +184,7 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 	if put && e.mod != r.main {
 		return nil, fmt.Errorf("%w: record %v contains revision %d", ErrCorrupt, r, e.mod)
 	}
+
 	if mark == markPlain && len(e.value) == 0 {
 		e.mark = markBare
 	}
@@ -192,6 +193,7 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 	if e.mark == markPlain || e.mark == markPacked {
 		b = append(b, 0, 0, 0, 0)
 	}
+
 	at := len(b)
 	if put && bytes.Equal(e.appendBody(b)[at:], body) { // decoding restores the same bytes
 		e.create = r.main - e.create
@@ -203,6 +205,7 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 	}
 	e.body = b[at:]
 	e.decodeBody() // it was well formed before
+
 	hash := r.hash()
 	binary.BigEndian.PutUint32(b[start+1:], e.headSum(hash))
 	if at-start == longEnvelope {

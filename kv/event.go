@@ -103,6 +103,7 @@ func (e *Event) withPrev(v *View) (*Event, error) {
 		bare.prev.Store(bare.Proto())
 		return bare, nil
 	}
+
 	if e.prev.Load() != nil {
 		return e, nil
 	}
@@ -111,6 +112,7 @@ func (e *Event) withPrev(v *View) (*Event, error) {
 			return known, nil
 		}
 	}
+
 	p := e.Proto()
 	with := &mvccpb.Event{Type: p.Type, Kv: p.Kv}
 	if entry := v.root.get(e.Key()); entry != nil {
@@ -124,6 +126,7 @@ func (e *Event) withPrev(v *View) (*Event, error) {
 			}
 		}
 	}
+
 	if len(with.GetPrevKv().GetValue()) > 2*len(e.enc)+lightPrev {
 		known := &Event{rev: e.rev, enc: e.enc}
 		known.prev.Store(with)

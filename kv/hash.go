@@ -142,6 +142,7 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 	if from.main > 0 {
 		from = from.successor()
 	}
+
 	records := h.v.st.reader(tx)
 	left := stepRecords(tx, from)
 	size := 0
@@ -152,6 +153,7 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 		if more = left == 0 || size >= chunkBytes; more {
 			return false, errEnough
 		}
+
 		h.ahead.Reach(stored)
 		enc, err := records.plain(r, stored, h.buf)
 		if err == nil && !isSuffix(enc, stored) {
@@ -164,6 +166,7 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
+
 		left--
 		size += len(enc)
 		return true, h.feed(r, id, enc)

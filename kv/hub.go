@@ -142,17 +142,20 @@ func (h *Hub) Route() {
 	h.inbox.bytes = 0
 	h.inbox.lost = 0
 	h.inbox.Unlock()
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if lost > h.routed.Load() {
 		h.allBehind()
 		h.routed.Store(lost)
 	}
+
 	for _, p := range list {
 		if p.rev > h.routed.Load() {
 			h.route(p)
 		}
 	}
+
 	for _, s := range h.waiting {
 		s.inWaiting = false
 		signal(s.wake)
@@ -191,11 +194,13 @@ func (h *Hub) route(p publication) {
 				h.enqueue(w, ev)
 			}
 		}
+
 		offer(h.singles[string(key)])
 		if h.ranges.root != nil {
 			h.ranges.root.stab(key, func(n *interval) { offer(n.first) })
 		}
 	}
+
 	// Consumers take no event beyond routed, so they get whole revisions.
 	h.routed.Store(p.rev)
 	for _, w := range h.touched {
@@ -221,6 +226,7 @@ func (h *Hub) enqueue(w *watch, ev *Event) {
 	size := len(ev.enc)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	l := &h.limits
 	switch {
 	case s.pendingEvents > 0 && (s.pendingEvents >= l.streamEvents || s.pendingBytes+size > l.streamBytes),
@@ -228,6 +234,7 @@ func (h *Hub) enqueue(w *watch, ev *Event) {
 		h.fallBehind(w, ev.rev.main)
 		return
 	}
+
 	w.pending = append(w.pending, ev)
 	s.pendingEvents++
 	s.pendingBytes += size

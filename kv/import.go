@@ -27,6 +27,7 @@ func CheckImport(records []Record, main int64, sub uint32) error {
 		if !last.before(rev) || r.Sub > maxSub {
 			return fmt.Errorf("%w: %v follows %v", ErrNoRecord, rev, last)
 		}
+
 		var rec record
 		if !rec.decode(r.Value) {
 			return fmt.Errorf("%w: %v cannot be decoded", ErrNoRecord, rev)
@@ -56,6 +57,7 @@ func (b *Batch) importOne(rev revision, rec *record) {
 	if rev.tomb {
 		rec = &record{key: rec.key} // a deletion's record has the key alone
 	}
+
 	s := b.st
 	was := int64(0)
 	b.rev = rev.main
@@ -71,6 +73,7 @@ func (b *Batch) importOne(rev revision, rec *record) {
 		return e
 	})
 	b.root = b.tree.root
+
 	if len(rec.key) > 0 && was != rec.lease {
 		b.reattach(rec.key, was, rec.lease)
 	}

@@ -42,6 +42,7 @@ func (v *View) SaveIndex(w io.Writer, rest func() error) error {
 	b := make([]byte, blockHead, blockHead+2*indexBlock)
 	b = binary.AppendUvarint(b, indexFormat)
 	b = binary.AppendUvarint(b, uint64(v.rev))
+
 	var err error
 	flush := func() bool {
 		sealBlock(b)
@@ -51,6 +52,7 @@ func (v *View) SaveIndex(w io.Writer, rest func() error) error {
 		b = b[:blockHead]
 		return err == nil
 	}
+
 	if !flush() {
 		return err
 	}
@@ -58,6 +60,7 @@ func (v *View) SaveIndex(w io.Writer, rest func() error) error {
 		b = e.appendSaved(b)
 		return len(b) < indexBlock || flush()
 	})
+
 	if err == nil && len(b) > blockHead {
 		flush()
 	}
@@ -141,6 +144,7 @@ func (l *loader) loadIndex(r io.Reader, finished int64) (rev int64, err error) {
 	if rev, err = l.loadSaved(r, finished); err != nil {
 		return 0, err
 	}
+
 	for {
 		block, err := readBlock(r, nil)
 		if errors.Is(err, io.EOF) {
@@ -149,6 +153,7 @@ func (l *loader) loadIndex(r io.Reader, finished int64) (rev int64, err error) {
 		if err != nil {
 			return 0, err
 		}
+
 		for f := (savedFields{b: block}); len(f.b) > 0; {
 			at := revision{main: int64(f.number()), sub: uint32(f.number()), tomb: true}
 			key := f.bytes()
@@ -199,6 +204,7 @@ func (l *loader) loadSaved(r io.Reader, finished int64) (rev int64, err error) {
 	if rev, err = IndexRevision(r); err != nil {
 		return 0, err
 	}
+
 	var f savedFields
 	var at treePath
 	var last *entry
@@ -269,10 +275,12 @@ func readBlock(r io.Reader, buf []byte) ([]byte, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: truncated: %w", ErrIndex, err)
 	}
+
 	size := binary.BigEndian.Uint32(head[:])
 	if size > maxBlock {
 		return nil, fmt.Errorf("%w: invalid block size %d", ErrIndex, size)
 	}
+
 	// The size is not verified yet, so the buffer grows only as the data arrives.
 	for buf = buf[:0]; len(buf) < int(size); {
 		have := len(buf)
@@ -282,6 +290,7 @@ func readBlock(r io.Reader, buf []byte) ([]byte, error) {
 			return nil, fmt.Errorf("%w: truncated after %d bytes of a block: %s", ErrIndex, have+n, err.Error()) // not io.EOF, which ends an index
 		}
 	}
+
 	if crc32.Checksum(buf, castagnoli) != binary.BigEndian.Uint32(head[4:]) {
 		return nil, fmt.Errorf("%w: block checksum mismatch", ErrIndex)
 	}
@@ -328,6 +337,7 @@ func (f *savedFields) entry() *entry {
 		f.old = append(f.old, oldRev{hi: uint32(at >> 32), lo: uint32(at), bits: uint32(flags)})
 	}
 	enc := f.bytes()
+
 	var e *entry
 	if fitsInline(len(f.old), len(enc)) {
 		e = placeEntry(allocateOne(entryWords(len(f.old), len(enc))), len(f.old), len(enc))

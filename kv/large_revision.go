@@ -46,6 +46,7 @@ func (u *Update) Each(fn func(*Event) error) error {
 func (s *Stream) catchUpLarge(w *watch) (u Update, ok bool, err error) {
 	s.h.readers.large.acquire()
 	defer s.h.readers.large.release()
+
 	l := &largeRevision{watch: w, rev: w.next}
 	u = s.eventsUpdate(w, nil)
 	err = l.each(func(e *Event) error {
@@ -65,6 +66,7 @@ func (s *Stream) catchUpLarge(w *watch) (u Update, ok bool, err error) {
 	case err != nil:
 		return Update{}, false, err
 	}
+
 	read := piece{first: l.rev, last: l.rev, end: l.rev, events: l.events, bytes: sizeOf(u.Events)}
 	if !s.advance(w, read) || l.events == 0 {
 		return Update{}, false, nil
@@ -92,6 +94,7 @@ func (l *largeRevision) readAll(fn func(*Event) error) error {
 			part, sub, err = l.readPart(v, marks, from)
 			return err
 		})
+
 		for i := 0; i < len(part) && err == nil; i++ {
 			e := part[i]
 			part[i] = nil // it would keep the previous value in memory
@@ -111,6 +114,7 @@ func (l *largeRevision) marks(v *View) (marks []recordMark, err error) {
 	if l.rev < v.compactRev {
 		return nil, ErrCompacted
 	}
+
 	v.visit(l.watch, func(e *entry) bool {
 		for rev := range e.since(l.rev) {
 			if rev.main > l.rev {
@@ -134,12 +138,14 @@ func (l *largeRevision) marks(v *View) (marks []recordMark, err error) {
 func (l *largeRevision) readPart(v *View, marks []recordMark, sub int) (events []*Event, next int, err error) {
 	pending := v.st.pending()
 	room := l.watch.s.h.limits.replay.bytes
+
 	err = v.st.read(func(tx *bbolt.Tx) error {
 		records := v.st.reader(tx)
 		for ; sub < len(marks) && room > 0; sub++ {
 			if marks[sub] == unwanted {
 				continue
 			}
+
 			rev := revision{main: l.rev, sub: uint32(sub), tomb: marks[sub] == wantedDeletion}
 			enc, err := v.recordAt(&records, pending, rev)
 			if err != nil {

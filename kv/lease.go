@@ -160,6 +160,7 @@ func (b *Batch) Revoke(id int64) error {
 	if b.leases.get(leaseKey(id)) == nil {
 		return ErrLeaseNotFound
 	}
+
 	b.beginRequest()
 	attached := b.attachments(id)
 	b.st.opts.Counts.Deletes.Add(int64(len(attached)))
@@ -173,6 +174,7 @@ func (b *Batch) Revoke(id int64) error {
 		b.tree.slabs = true
 		b.root = b.tree.root
 	}
+
 	b.removeLease(id, attached...)
 	return nil
 }
@@ -193,6 +195,7 @@ func (b *Batch) AdvanceLeases(clock int64, renewed []int64) {
 		b.clock = clock
 		b.ch.clock = clock
 	}
+
 	known := make([]int64, 0, len(renewed))
 	for group := range slices.Chunk(renewed, PrefetchGroup) {
 		var keys [PrefetchGroup][]byte
@@ -200,6 +203,7 @@ func (b *Batch) AdvanceLeases(clock int64, renewed []int64) {
 			keys[i] = leaseKey(id)
 		}
 		b.lookAt(b.leases, keys[:len(group)])
+
 		for i, id := range group {
 			e := b.leases.get(keys[i])
 			if e == nil {
@@ -212,6 +216,7 @@ func (b *Batch) AdvanceLeases(clock int64, renewed []int64) {
 			known = append(known, id)
 		}
 	}
+
 	if len(known) > 0 {
 		b.noteRenewals(known)
 	}

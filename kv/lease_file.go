@@ -53,6 +53,7 @@ func decodeLease(b []byte, clock int64) (l Lease, err error) {
 			return l, protowire.ParseError(n)
 		}
 		b = b[n:]
+
 		var v uint64
 		if kind == protowire.VarintType {
 			v, n = protowire.ConsumeVarint(b)
@@ -63,6 +64,7 @@ func decodeLease(b []byte, clock int64) (l Lease, err error) {
 			return l, protowire.ParseError(n)
 		}
 		b = b[n:]
+
 		switch field {
 		case leaseFieldID:
 			l.ID = int64(v)
@@ -75,6 +77,7 @@ func decodeLease(b []byte, clock int64) (l Lease, err error) {
 			dated = true
 		}
 	}
+
 	if !dated {
 		if remaining <= 0 {
 			remaining = l.TTL
@@ -116,10 +119,12 @@ func (l *loader) loadLeases(tx *bbolt.Tx) error {
 	} else if v != nil {
 		return fmt.Errorf("%w: %s in the meta bucket is %x, which is not a valid time", ErrCorrupt, metaLeaseClock, v)
 	}
+
 	renewed, err := l.loadRenewals(tx)
 	if err != nil {
 		return err
 	}
+
 	bucket := tx.Bucket(bucketLease)
 	if bucket == nil {
 		return nil
@@ -129,6 +134,7 @@ func (l *loader) loadLeases(tx *bbolt.Tx) error {
 		if err != nil || len(k) != leaseIDLen || lease.ID != int64(binary.BigEndian.Uint64(k)) {
 			return fmt.Errorf("%w: lease %x in the lease bucket cannot be decoded", ErrCorrupt, k)
 		}
+
 		if clock, found := renewed[lease.ID]; found {
 			lease.Deadline = max(lease.Deadline, clock+lease.TTL*1000)
 		}

@@ -178,6 +178,7 @@ func RestoreLost(tx *bbolt.Tx, copies map[string][]byte) error {
 	if err != nil {
 		return err
 	}
+
 	var left lostList
 	for _, rec := range lost {
 		id := appendRevKey(nil, rec.revision)
@@ -192,5 +193,6 @@ func RestoreLost(tx *bbolt.Tx, copies map[string][]byte) error {
 			return err
 		}
 	}
+
 	return left.write(tx)
 }

@@ -37,6 +37,7 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	if err := s.records.Check(tx); err != nil {
 		return err
 	}
@@ -44,6 +45,7 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	l := loader{s: s, checksummed: s.checksummed.Load()}
 	l.tree.edit = s.nextEdit()
 	l.tree.root = newLeaf(l.tree.edit)
@@ -54,12 +56,14 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	if err := l.loadKeys(tx, compactRev, finished); err != nil {
 		return err
 	}
+
 	s.opts.Index = nil
 	s.Loaded = l.loaded
 	s.compacted.Store(finished)
 	if compactRev > finished {
 		s.prune.start(compactRev)
 	}
+
 	// The newest record may be a deletion that the compaction removes, or has removed. The
 	// revision must not go back before it.
 	rev := max(1, l.last, compactRev)
@@ -122,6 +126,7 @@ func (l *loader) loadKeys(tx *bbolt.Tx, compacted, finished int64) error {
 			return fmt.Errorf("%w: it is at revision %d, but the state file is at %d", ErrIndex, from, newest)
 		}
 	}
+
 	saved := l.tree
 	if from != none {
 		l.tree.root = newLeaf(l.tree.edit)
@@ -135,6 +140,7 @@ func (l *loader) loadKeys(tx *bbolt.Tx, compacted, finished int64) error {
 			return err
 		}
 	}
+
 	if from != none {
 		newer := l.tree.root
 		l.tree = saved
@@ -177,6 +183,7 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	var ahead readahead.Window
 	blocks := newBackwardCheck(keys.Tx())
 	first := blockOf(from)
+
 	for k, v := c.Last(); k != nil; k, v = c.Prev() {
 		ahead.Reach(v)
 		rev, err := parseRevKey(k)
@@ -186,6 +193,7 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 		if rev.main < from && (!l.checksummed || blockOf(rev.main) < first) {
 			break
 		}
+
 		var u unsorted
 		if l.checksummed {
 			if err = blocks.add(rev); err == nil && rev.main >= from {
@@ -197,10 +205,12 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 		if err != nil {
 			return err
 		}
+
 		l.last = max(l.last, rev.main)
 		if rev.main < from || l.leftOut(v) {
 			continue
 		}
+
 		l.loaded++
 		chunk = append(chunk, u)
 		size += len(v)
@@ -210,11 +220,13 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 			size = 0
 		}
 	}
+
 	if l.checksummed {
 		if err := blocks.finish(first); err != nil {
 			return err
 		}
 	}
+
 	l.insert(chunk)
 	l.tree.root.ascend(nil, nil, func(e *entry) bool {
 		slices.Reverse(e.old()) // see addOlder

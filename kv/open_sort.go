@@ -79,6 +79,7 @@ func sortByKey(keys []sortKey, recs []unsorted, depth int) {
 		}
 		return cmp.Compare(a.i, b.i)
 	})
+
 	for len(keys) > leafMax {
 		n := 1
 		for n < len(keys) && keys[n].part == keys[0].part {
@@ -115,6 +116,7 @@ func (l *loader) insert(recs []unsorted) {
 	if len(recs) == 0 {
 		return
 	}
+
 	if l.keys == nil {
 		l.keys = make([]sortKey, 0, len(recs))
 	}
@@ -123,6 +125,7 @@ func (l *loader) insert(recs []unsorted) {
 		l.keys = append(l.keys, sortKey{i: int32(i)})
 	}
 	sortByKey(l.keys, recs, 0)
+
 	var at treePath
 	for _, k := range l.keys {
 		r := &recs[k.i]

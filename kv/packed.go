@@ -41,6 +41,7 @@ func packedValue(head []byte) (rest, frame []byte, ok bool) {
 		if w <= 0 {
 			return nil, nil, false
 		}
+
 		data := b[1+w:]
 		switch tag := b[0]; {
 		case tag == tagPacked:

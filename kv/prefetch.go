@@ -26,6 +26,7 @@ func (b *Batch) lookAt(root *node, keys [][]byte) {
 	for i := range keys {
 		nodes[i] = root
 	}
+
 	seen := 0
 	for !nodes[0].leaf() { // all leaves have the same depth
 		for i, key := range keys {
@@ -38,6 +39,7 @@ func (b *Batch) lookAt(root *node, keys [][]byte) {
 			seen += nodes[i].touch()
 		}
 	}
+
 	var entries [PrefetchGroup]*entry
 	for i, key := range keys {
 		if at := bytes.IndexByte(nodes[i].tags, tagOf(key)); at >= 0 {
@@ -49,6 +51,7 @@ func (b *Batch) lookAt(root *node, keys [][]byte) {
 			seen += int(e.bits)
 		}
 	}
+
 	for i := range keys {
 		if e := entries[i]; e != nil {
 			enc := e.enc()
@@ -61,6 +64,7 @@ func (b *Batch) lookAt(root *node, keys [][]byte) {
 			}
 		}
 	}
+
 	b.seen += seen
 }
 
@@ -80,6 +84,7 @@ func (n *node) touch() (seen int) {
 		}
 		return seen
 	}
+
 	for i := 0; i < len(n.kids); i += wordsPerLine {
 		if n.kids[i] != nil {
 			seen++

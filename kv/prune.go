@@ -46,6 +46,7 @@ func (b *Batch) pruneStep() {
 	if !b.st.Pruning() {
 		return
 	}
+
 	limit := b.st.opts.PruneStep
 	if !p.removing {
 		p.removing = p.list(b.root, limit) || p.stale.Len() >= b.st.opts.maxListed
@@ -53,6 +54,7 @@ func (b *Batch) pruneStep() {
 	if !p.removing {
 		return
 	}
+
 	for n := 0; n < limit && p.stale.Len() > 0; n++ {
 		if left := b.dropOldest(p.stale.first()); left != nil && left.due() <= p.target {
 			p.stale.postponeFirst(left.oldest())
@@ -62,6 +64,7 @@ func (b *Batch) pruneStep() {
 	}
 	b.summarize()
 	b.tree.recount(b.root)
+
 	if p.stale.Len() > 0 {
 		return
 	}
@@ -69,6 +72,7 @@ func (b *Batch) pruneStep() {
 		p.removing = false
 		return
 	}
+
 	b.ch.finished = p.target
 	*p = pruning{}
 	if b.compactRev > b.ch.finished {

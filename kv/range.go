@@ -29,6 +29,7 @@ func (s *state) readRange(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	sp := spanOf(r.Key, r.RangeEnd)
 	if r.CountOnly {
 		return &pb.RangeResponse{
@@ -42,6 +43,7 @@ func (s *state) readRange(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if s.measuring() && !selectsByKey(r) {
 		return s.measureRange(r, sp, at)
 	}
+
 	hits, total, err := s.collect(sp, at, rangeLimit(r))
 	if err != nil {
 		return nil, err
@@ -52,6 +54,7 @@ func (s *state) readRange(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 			return nil, err
 		}
 	}
+
 	resp.Kvs, err = s.loadAll(hits, at, needsValues(r))
 	if valueDamageIn(err) != nil && len(hits) == rangeLimit(r) && r.SortTarget == pb.RangeRequest_KEY {
 		resp.More = true // the last hit only says that, and its value may be the one that cannot be read
@@ -60,6 +63,7 @@ func (s *state) readRange(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if !selectsByKey(r) && !resp.More {
 		resp.Kvs, resp.More = arrange(resp.Kvs, r)
 	}
@@ -119,10 +123,12 @@ func (s *state) answerGet(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	a := &aGet{}
 	a.resp.Header = &a.header
 	a.header.Revision = s.rev
+
 	e := s.root.get(r.Key)
 	if e == nil || e.dead() {
 		return &a.resp, nil
 	}
+
 	a.resp.Count = 1
 	valueInIndex := e.whole() && len(s.lost) == 0
 	needsLoad := !r.KeysOnly && !valueInIndex
@@ -138,6 +144,7 @@ func (s *state) answerGet(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if r.KeysOnly {
 		a.kvs[0].Key, a.kvs[0].Value = e.key(), nil // the key would keep the whole record in memory
 	}
+
 	if s.budget != nil {
 		err := s.budget.reserve(hitBytes)
 		if err == nil {
@@ -147,6 +154,7 @@ func (s *state) answerGet(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 			return &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: s.rev}}, err
 		}
 	}
+
 	a.resp.Kvs = filterKVs(a.kvs[:], r)
 	return &a.resp, nil
 }
@@ -188,6 +196,7 @@ func (s *state) collect(sp span, at int64, limit int) (hits []hit, total int, er
 		}
 		hits = make([]hit, 0, n)
 	}
+
 	counted := 0
 	s.seek(sp, at, func(h hit) bool {
 		counted++
@@ -197,6 +206,7 @@ func (s *state) collect(sp span, at int64, limit int) (hits []hit, total int, er
 		}
 		return !newest // the total at an older revision needs the whole range
 	})
+
 	if !newest {
 		total = counted
 		err = s.budget.reserve(int64(len(hits)) * hitBytes) // the hits are a small part of that

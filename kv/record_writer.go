@@ -76,10 +76,12 @@ func (w *RecordWriter) Copy(from *RecordReader, id, stored []byte) (size int, er
 	if err != nil {
 		return 0, err
 	}
+
 	_, packed := unmark(stored)
 	if w.checksummed && packed == (w.values != nil) && new(envelope).verify(r, stored) == nil {
 		return len(stored) - envelopeLen(stored), w.storeSealed(r, stored) // sealing it again would change nothing
 	}
+
 	keep := packed && w.values != nil
 	var plain []byte
 	switch legacy := from.isLegacy(stored); {
@@ -97,6 +99,7 @@ func (w *RecordWriter) Copy(from *RecordReader, id, stored []byte) (size int, er
 	if err != nil {
 		return 0, err
 	}
+
 	if !keep {
 		stored = w.values.Pack(plain)
 	}
@@ -167,6 +170,7 @@ func (w *RecordWriter) drop(revs []revision) error {
 	var buf [revKeyLen + 1]byte
 	var ahead readahead.Window
 	cursor := w.keys.Cursor()
+
 	for _, r := range revs {
 		want := appendRevKey(buf[:0], r)
 		k, v := cursor.Seek(want)
@@ -177,6 +181,7 @@ func (w *RecordWriter) drop(revs []revision) error {
 		if err := cursor.Delete(); err != nil {
 			return fmt.Errorf("delete compacted record %v: %w", r, err)
 		}
+
 		if w.checksummed {
 			if err := w.enter(r); err != nil {
 				return err

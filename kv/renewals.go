@@ -75,16 +75,19 @@ func (c *Changes) writeRenewals(tx *bbolt.Tx) error {
 	if len(c.lists) == 0 {
 		return nil
 	}
+
 	bucket, err := digest.Create(tx, bucketRenewals)
 	if err != nil {
 		return err
 	}
 	bucket.FillPercent = KeyFillPercent // numbers only grow
+
 	for _, l := range c.lists {
 		if err := digest.Put(tx, bucketRenewals, binary.BigEndian.AppendUint64(nil, l.number), l.encode()); err != nil {
 			return fmt.Errorf("write a list of renewals: %w", err)
 		}
 	}
+
 	if err := forgetLists(bucket, c.forget); err != nil {
 		return fmt.Errorf("remove a list of renewals: %w", err)
 	}
@@ -132,11 +135,13 @@ func (l *loader) loadRenewals(tx *bbolt.Tx) (map[int64]int64, error) {
 	case v != nil:
 		return nil, fmt.Errorf("%w: %s in the meta bucket is %x, which is not a valid position", ErrCorrupt, metaRenewals, v)
 	}
+
 	newest := make(map[int64]int64)
 	bucket := tx.Bucket(bucketRenewals)
 	if bucket == nil {
 		return newest, nil
 	}
+
 	return newest, bucket.ForEach(func(k, v []byte) error {
 		if len(k) != 8 || len(v) < 8 || len(v)%8 != 0 {
 			return fmt.Errorf("%w: list %x of renewals cannot be decoded", ErrCorrupt, k)

@@ -25,6 +25,7 @@ func (v *View) ReadRecord(id, key []byte) ([]byte, error) {
 	if err := v.lostError(r); err != nil {
 		return nil, err
 	}
+
 	if e := v.root.get(key); e.rev() == r && e.whole() {
 		return e.enc(), nil
 	}
@@ -32,6 +33,7 @@ func (v *View) ReadRecord(id, key []byte) ([]byte, error) {
 	if ok {
 		return enc, nil
 	}
+
 	err = v.st.read(func(tx *bbolt.Tx) (err error) {
 		records := v.st.reader(tx)
 		enc, err = v.st.fetch(&records, r, true)
@@ -56,12 +58,14 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 	if err != nil {
 		return nil, 0, nil, err
 	}
+
 	err = s.read(func(tx *bbolt.Tx) error {
 		records := s.reader(tx)
 		left := stepRecords(tx, from)
 		if err := s.records.Check(tx); err != nil {
 			return err
 		}
+
 		var ahead readahead.Window
 		var buf []byte
 		return new(walker).walk(tx, from, s.check, func(r revision, id, stored []byte) (bool, error) {
@@ -77,6 +81,7 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 			if !isSuffix(plain, stored) {
 				buf = plain
 			}
+
 			read += len(id) + len(stored)
 			left--
 			if read >= chunkBytes || left == 0 {
@@ -88,6 +93,7 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 	if err != nil {
 		return nil, read, nil, err
 	}
+
 	for _, d := range values {
 		if r, _ := parseRevKey(d.ID); s.View().findLost(r) != nil { // its placeholder may not be written yet
 			d.Kind = LostValue
@@ -105,15 +111,18 @@ func RepairValue(tx *bbolt.Tx, id, plain []byte) (repaired bool, err error) {
 	if d == nil {
 		return false, err
 	}
+
 	lost, err := loadLost(tx)
 	r, _ := parseRevKey(id) // valueDamageAt has checked it
 	if _, listed := lost.search(r); listed || err != nil {
 		return false, asDamage(err)
 	}
+
 	var e envelope
 	if !e.decode(plain) || len(e.value) == 0 || !bytes.Equal(e.head(), d.Head) {
 		return false, fmt.Errorf("%w: the copy is not that of key %q at revision %d", ErrNoRecord, d.Key, d.Revision)
 	}
+
 	w, err := NewRecordWriter(tx, nil)
 	if err == nil {
 		err = w.Put(id, plain)

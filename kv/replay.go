@@ -46,6 +46,7 @@ func (v *View) replay(from int64, l replayLimits, read func(*replayer) error) (e
 	case from > v.rev:
 		return nil, from - 1, nil
 	}
+
 	r := &replayer{view: v, limits: l, pending: v.st.pending(), last: from - 1}
 	err = read(r)
 	// A compaction may have removed records from the file during the read.
@@ -55,6 +56,7 @@ func (v *View) replay(from int64, l replayLimits, read func(*replayer) error) (e
 	if err != nil {
 		return nil, 0, err
 	}
+
 	if r.obstacle != nil {
 		if r.last == from {
 			return nil, 0, r.obstacle
@@ -111,6 +113,7 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 	case err != nil:
 		return false, err
 	}
+
 	if len(r.view.lost) > 0 {
 		if lost := r.view.findLost(rev); lost != nil {
 			d = lost.damage()
@@ -119,6 +122,7 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 	if d != nil {
 		_ = r.view.st.report(d) // it returns d
 	}
+
 	r.size += len(enc)
 	if w := r.only; w != nil && (w.ignores(rev.tomb) || !w.holds(encodedKey(enc))) {
 		return true, nil
@@ -128,6 +132,7 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 		r.full = true
 		return false, nil
 	}
+
 	r.events = append(r.events, newEvent(rev, enc))
 	r.weight += len(enc) + eventOverhead
 	return true, nil
@@ -161,11 +166,13 @@ func (r *replayer) records() error {
 			break
 		}
 	}
+
 	if r.last+1 < unwritten {
 		if err := r.view.st.read(func(tx *bbolt.Tx) error { return r.file(tx, unwritten) }); err != nil || r.full {
 			return err
 		}
 	}
+
 	from := r.last + 1
 	for _, c := range r.pending {
 		i := sort.Search(len(c.recs), func(i int) bool { return c.recs[i].main >= from })

@@ -25,6 +25,7 @@ const maxPlanned = 16 << 10
 func (v *View) plan(w *watch, from int64, n, maxKeys int) (p plan, ok bool) {
 	p.end = v.rev
 	cutAt := 2 * n
+
 	v.visit(w, func(e *entry) bool {
 		for rev := range e.since(from) {
 			if rev.main > p.end {
@@ -44,6 +45,7 @@ func (v *View) plan(w *watch, from int64, n, maxKeys int) (p plan, ok bool) {
 	if maxKeys < 0 {
 		return plan{}, false
 	}
+
 	p.cut(n)
 	return p, true
 }

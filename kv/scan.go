@@ -54,22 +54,26 @@ func (c *Scan) Next(v *View) (resp *pb.RangeResponse, last bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
+
 	sp := spanOf(c.key, c.end)
 	if c.countOnly {
 		c.fixRevision(v, at)
 		return c.finish(&pb.RangeResponse{}, int64(v.count(sp, at))), true, nil
 	}
+
 	hits, more := v.firstHits(sp, at, int(min(int64(c.part), c.left)))
 	resp = &pb.RangeResponse{}
 	if resp.Kvs, err = v.loadFirst(hits, at, !c.keysOnly, 2*c.target); err != nil {
 		return nil, false, err // no part was returned yet, so the first may be read from a newer view
 	}
+
 	c.fixRevision(v, at)
 	more = more || len(resp.Kvs) < len(hits)
 	c.advance(resp)
 	if more && c.left > 0 {
 		return resp, false, nil
 	}
+
 	rest := 0
 	resp.More = more
 	if more {

@@ -108,6 +108,7 @@ func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (
 				return 0, err
 			}
 		}
+
 		enc := h.e.enc()
 		if !h.current() || (values && !h.e.whole()) {
 			if !listed {
@@ -124,6 +125,7 @@ func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (
 			return 0, fmt.Errorf("%w: record %v cannot be decoded", ErrCorrupt, h.rev)
 		}
 	}
+
 	n = len(hits)
 	if len(onDisk) > 0 {
 		read, err := s.loadChunk(onDisk, hits, kvs, at, values)
@@ -134,6 +136,7 @@ func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (
 			n = onDisk[read]
 		}
 	}
+
 	if !values {
 		for i := range n {
 			kvs[i].Key, kvs[i].Value = hits[i].e.key(), nil // the key would keep the whole record in memory
@@ -163,6 +166,7 @@ func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int
 			if enc == nil && err == nil {
 				err = s.missing(hits[i].rev, at)
 			}
+
 			// Only the list of lost records may decide a result. A placeholder may have come from a
 			// member that has applied more.
 			d := damageIn(err)
@@ -174,6 +178,7 @@ func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int
 			if err != nil {
 				return withKey(err, hits[i].e.key())
 			}
+
 			if !fill(&kvs[i], enc) {
 				return fmt.Errorf("%w: record %v cannot be decoded", ErrCorrupt, hits[i].rev)
 			}
@@ -182,6 +187,7 @@ func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int
 		}
 		return nil
 	})
+
 	if err != nil && !errors.Is(err, ErrCompacted) && valueDamageIn(err) == nil {
 		return 0, fmt.Errorf("read from the state file: %w", err)
 	}

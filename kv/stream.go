@@ -113,6 +113,7 @@ func (s *Stream) Close() {
 	defer s.h.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.closed = true
 	for id, w := range s.watches {
 		s.h.remove(w)
@@ -122,6 +123,7 @@ func (s *Stream) Close() {
 		s.h.sent += s.sent
 		delete(s.h.streams, s)
 	}
+
 	s.releaseHanded()
 	s.ready = nil
 	s.behind = nil
@@ -184,6 +186,7 @@ func (s *Stream) Create(id int64, spec Watch) (int64, error) {
 	if s.closed {
 		return 0, ErrClosed
 	}
+
 	sp := spanOf(spec.Key, spec.End)
 	var err error
 	switch {
@@ -198,6 +201,7 @@ func (s *Stream) Create(id int64, spec Watch) (int64, error) {
 		s.refuse(err)
 		return 0, err
 	}
+
 	if id == 0 {
 		for s.watches[s.nextID] != nil {
 			s.nextID++
@@ -205,18 +209,21 @@ func (s *Stream) Create(id int64, spec Watch) (int64, error) {
 		id = s.nextID
 		s.nextID++
 	}
+
 	w := newWatch(s, id, spec)
 	s.watches[id] = w
 	s.h.add(w)
 	newest := s.h.newest.Load()
 	rev := newest.rev
 	s.enqueue(Update{Kind: Created, ID: id, Rev: rev})
+
 	w.next = spec.Start
 	if w.next == 0 {
 		w.next = rev + 1
 	}
 	s.latest = max(s.latest, spec.Start)
 	s.progressRev = max(s.progressRev, rev)
+
 	w.compacted = w.next < newest.compactRev
 	if w.next > rev {
 		w.enter(WatchLive)

@@ -27,6 +27,7 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 			signal(s.drained)
 			return u, true, nil
 		}
+
 		asked := s.progressAsked()
 		s.mu.Unlock()
 		if asked {
@@ -34,6 +35,7 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 				return u, true, nil
 			}
 		}
+
 		u, ok, err = s.poll()
 		if ok || err != nil {
 			return u, ok, err
@@ -65,6 +67,7 @@ func (s *Stream) poll() (u Update, ok bool, err error) {
 		s.mu.Unlock()
 		return u, false, nil
 	}
+
 	if len(s.behind) > 0 && (s.behindNext || len(s.ready) == 0) {
 		w := s.behind[0]
 		if s.behind = s.behind[1:]; len(s.behind) == 0 {
@@ -78,11 +81,13 @@ func (s *Stream) poll() (u Update, ok bool, err error) {
 		}
 		return s.catchUp(w)
 	}
+
 	s.behindNext = true
 	if len(s.ready) == 0 {
 		s.mu.Unlock()
 		return u, false, nil
 	}
+
 	w := s.ready[0]
 	if s.ready = s.ready[1:]; len(s.ready) == 0 {
 		s.ready = nil
@@ -105,11 +110,13 @@ func (s *Stream) dequeue(w *watch) []*Event {
 	if s.progressRequests > 0 {
 		last = min(last, s.goal())
 	}
+
 	n := sort.Search(len(w.pending), func(i int) bool { return w.pending[i].rev.main > last })
 	events := w.pending[:n:n]
 	if w.pending = w.pending[n:]; len(w.pending) == 0 {
 		w.pending = nil
 	}
+
 	if n > 0 {
 		w.updated = true
 		s.handOver(w, events)
@@ -128,6 +135,7 @@ func (s *Stream) update(w *watch, events []*Event) (u Update, ok bool, err error
 	if !w.prevKV {
 		return s.eventsUpdate(w, events), true, nil
 	}
+
 	known, err := s.withPrevs(events)
 	if rest := events[len(known):]; len(rest) > 0 {
 		s.rewind(w, rest[0].rev.main, len(rest))
@@ -142,6 +150,7 @@ func (s *Stream) update(w *watch, events []*Event) (u Update, ok bool, err error
 	case err != nil:
 		return u, false, err
 	}
+
 	if len(known) == 0 {
 		return u, false, nil
 	}
@@ -162,6 +171,7 @@ func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
 		s.h.readers.previous.acquire()
 		defer s.h.readers.previous.release()
 	}
+
 	own := false // events are shared with other watches
 	size := 0
 	first, weight := 0, 0 // of the current revision
@@ -176,6 +186,7 @@ func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
 		if s.h.limits.replay.isLarge(weight) {
 			return events[:first], errLargeRevision
 		}
+
 		known, err := s.withPrev(e)
 		if err != nil {
 			return events[:first], err
@@ -183,6 +194,7 @@ func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
 		n := len(known.WithPrev().GetPrevKv().GetValue())
 		size += n
 		weight += n + eventOverhead
+
 		if known == e {
 			continue
 		}
@@ -306,6 +318,7 @@ func (s *Stream) advance(w *watch, p piece) bool {
 	if w.state == WatchEnded {
 		return false
 	}
+
 	w.next = p.end + 1
 	w.compacted = false
 	if w.next > s.h.routed.Load() {
@@ -313,12 +326,14 @@ func (s *Stream) advance(w *watch, p piece) bool {
 	} else { // the other watches that are behind come first
 		s.behind = append(s.behind, w)
 	}
+
 	if p.events > 0 {
 		w.updated = true
 		s.progressRev = max(s.progressRev, p.last)
 		s.handed.of = w
 		s.handed.first = p.first
 	}
+
 	s.handedBytes = p.bytes // Next has released the previous value
 	s.sent += int64(p.events)
 	s.h.bytes.Add(int64(p.bytes))
@@ -360,6 +375,7 @@ func (s *Stream) progress() (u Update, ok bool) {
 	if len(s.replies) > 0 { // replies come first: one may report the end of a watch
 		return u, false
 	}
+
 	for len(s.notifyDue) > 0 {
 		w := s.notifyDue[0]
 		s.notifyDue = s.notifyDue[1:]
@@ -371,6 +387,7 @@ func (s *Stream) progress() (u Update, ok bool) {
 		}
 	}
 	s.notifyDue = nil
+
 	if s.progressRequests == 0 {
 		return u, false
 	}
@@ -379,6 +396,7 @@ func (s *Stream) progress() (u Update, ok bool) {
 		signal(s.drained)
 		return u, false
 	}
+
 	rev := s.handedOver()
 	goal := s.goal()
 	if rev < goal {
@@ -388,6 +406,7 @@ func (s *Stream) progress() (u Update, ok bool) {
 		}
 		return u, false
 	}
+
 	s.progressRequests--
 	s.progressRev = rev
 	signal(s.drained)

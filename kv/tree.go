@@ -146,6 +146,7 @@ func (n *node) walk(lo, hi []byte, skip func(*node) bool, fn func(*entry) bool) 
 	if skip != nil && skip(n) {
 		return true
 	}
+
 	if n.leaf() {
 		i := n.slot(lo)
 		for _, e := range n.entries[i:] {
@@ -158,6 +159,7 @@ func (n *node) walk(lo, hi []byte, skip func(*node) bool, fn func(*entry) bool) 
 		}
 		return true
 	}
+
 	for i := n.kidFor(lo); i < len(n.kids); i++ {
 		if i > 0 && hi != nil && n.seps.keys[i-1] >= string(hi) {
 			return true

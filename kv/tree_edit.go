@@ -19,6 +19,7 @@ func (t *tree) own(n *node) *node {
 	if n.edit == t.edit {
 		return n
 	}
+
 	if n.leaf() {
 		c := newLeaf(t.edit)
 		c.live = n.live
@@ -28,6 +29,7 @@ func (t *tree) own(n *node) *node {
 		c.tags = append(c.tags, n.tags...)
 		return c
 	}
+
 	c := newInner(t.edit)
 	c.live = n.live
 	c.due = n.due
@@ -91,6 +93,7 @@ func (t *tree) descend(key []byte, s *treePath) {
 		t.root = grown
 		t.splitKid(grown, 0, key)
 	}
+
 	s.depth = 0
 	n := t.root
 	for !n.leaf() {
@@ -116,6 +119,7 @@ func (s *treePath) upsert(key []byte, next func(old *entry) *entry) {
 	var e *entry
 	n := s.leaf
 	tag := tagOf(key)
+
 	if i := n.find(key, tag); i >= 0 {
 		old := n.entries[i]
 		e = next(old)
@@ -129,6 +133,7 @@ func (s *treePath) upsert(key []byte, next func(old *entry) *entry) {
 		n.tags = insertAt(n.tags, i, tag)
 		delta = alive(e)
 	}
+
 	due := e.due()
 	if delta == 0 && due >= n.due {
 		return
@@ -182,6 +187,7 @@ func (t *tree) splitKid(n *node, i int, key []byte) {
 	left := n.kids[i]
 	var right *node
 	var sep string
+
 	if left.leaf() {
 		right = newLeaf(t.edit)
 		at := left.splitAt(key)
@@ -204,6 +210,7 @@ func (t *tree) splitKid(n *node, i int, key []byte) {
 		left.kids = truncate(left.kids, at)
 		left.seps, right.seps = left.seps.divide(at - 1)
 	}
+
 	left.recount()
 	right.recount()
 	n.kids = insertAt(n.kids, i+1, right)
@@ -227,6 +234,7 @@ func (t *tree) removeFrom(n *node, keys [][]byte) (delta int) {
 			keys = keys[1:]
 			continue
 		}
+
 		i := n.kidFor(keys[0])
 		part := len(keys)
 		if i < len(n.seps.keys) {
@@ -238,6 +246,7 @@ func (t *tree) removeFrom(n *node, keys [][]byte) (delta int) {
 		t.shrinkKid(n, i)
 		keys = keys[part:]
 	}
+
 	t.reclaim(n)
 	n.live += delta
 	return delta
@@ -278,6 +287,7 @@ func (t *tree) buryIn(n *node, lo, hi []byte, tomb func(old *entry) *entry) (bur
 		}
 		return buried
 	}
+
 	for i := n.kidFor(lo); i < len(n.kids); i++ {
 		if i > 0 && hi != nil && n.seps.keys[i-1] >= string(hi) {
 			break
@@ -303,11 +313,13 @@ func (t *tree) shrinkKid(n *node, i int) {
 	if kid.size() >= limit/4 || len(n.kids) == 1 {
 		return
 	}
+
 	if kid.barren() {
 		n.kids = removeAt(n.kids, i)
 		n.seps = n.seps.without(max(0, i-1))
 		return
 	}
+
 	if i == len(n.kids)-1 {
 		i--
 	}
@@ -315,6 +327,7 @@ func (t *tree) shrinkKid(n *node, i int) {
 	if left.size()+right.size() > limit/2 {
 		return
 	}
+
 	left = t.own(left)
 	if left.leaf() {
 		left.entries = append(left.entries, right.entries...)
@@ -324,6 +337,7 @@ func (t *tree) shrinkKid(n *node, i int) {
 		left.seps = left.seps.join(n.seps.keys[i], right.seps)
 		left.kids = append(left.kids, right.kids...)
 	}
+
 	left.note(right.live, right.due)
 	n.kids[i] = left
 	n.kids = removeAt(n.kids, i+1)

@@ -29,6 +29,7 @@ func (b *Batch) Txn(r *pb.TxnRequest, a ResponseMode) (*pb.TxnResponse, error) {
 	if err := t.plan(r); err != nil {
 		return nil, err
 	}
+
 	b.beginRequest()
 	// A put that keeps the old value may follow the deletion of its key. Only this can fail after
 	// a write, so only this needs a way back.
@@ -36,6 +37,7 @@ func (b *Batch) Txn(r *pb.TxnRequest, a ResponseMode) (*pb.TxnResponse, error) {
 	if t.deletes && t.keeps {
 		undo = b.save()
 	}
+
 	resp, err := t.run(r)
 	switch {
 	case err != nil:
@@ -56,9 +58,11 @@ func (b *Batch) save() (undo func()) {
 	n := len(b.ch.recs)
 	size := b.ch.bytes
 	inline := b.st.inline
-	leases := b.leases            // the attached keys; transactions change nothing else of leases
+	leases := b.leases // the attached keys; transactions change nothing else of leases
+
 	b.tree.edit = b.st.nextEdit() // later writes copy the present nodes
 	b.leaseTree.edit = b.tree.edit
+
 	return func() {
 		b.root = root
 		b.tree.root = root
@@ -78,6 +82,7 @@ func (t *txn) plan(r *pb.TxnRequest) error {
 		return err
 	}
 	t.taken = append(t.taken, ok)
+
 	for _, op := range branch(r, ok) {
 		switch op := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestRange:
@@ -160,6 +165,7 @@ func (t *txn) perform(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	ok := t.taken[t.at]
 	t.at++
 	ops := branch(r, ok)
+
 	if t.answer == None {
 		for _, op := range ops {
 			if _, err := t.op(op); err != nil {
@@ -168,6 +174,7 @@ func (t *txn) perform(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 		}
 		return nil, nil
 	}
+
 	resp := &pb.TxnResponse{Header: &pb.ResponseHeader{}, Succeeded: ok}
 	resp.Responses = make([]*pb.ResponseOp, len(ops))
 	for i, op := range ops {
@@ -185,6 +192,7 @@ func (t *txn) op(op *pb.RequestOp) (*pb.ResponseOp, error) {
 	if op.GetRequestTxn() == nil {
 		t.ops++
 	}
+
 	switch op := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
 		t.st.opts.Counts.Ranges.Add(1)

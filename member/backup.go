@@ -53,12 +53,14 @@ func (m *Member) saveSnapshot(ctx context.Context, path string) error {
 	m.snapshots.Add(1) // without a check of maxSnapshots, which is for clients
 	s.staged = true
 	defer s.Close() //nolint:errcheck // it was only read
+
 	if err := s.MakeBackup(wait.HalfSpeed(ctx)); err != nil {
 		return err
 	}
 	if err := checkFreeSpace(path, s.Size()); err != nil {
 		return err
 	}
+
 	to, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -85,6 +87,7 @@ func (m *Member) copyGently(ctx context.Context, to *os.File, from Snapshot) err
 			return contextError(ctx)
 		}
 	}
+
 	if _, err := to.Write(sum.Sum(nil)); err != nil {
 		return err
 	}
@@ -109,11 +112,13 @@ func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	// The hashes come first, because a member may compact the revision meanwhile.
 	hashes := m.checker.HashAll(ctx, want.StoreRevision, false)
 	if err := checkFreeSpace(path, want.Size); err != nil {
 		return err
 	}
+
 	state := filepath.Join(dir, "db")
 	log := filepath.Join(dir, "wal")
 	if err := durable.MkdirAll(log, 0o700); err != nil {
@@ -123,6 +128,7 @@ func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
 	if _, err := offline.Restore(offline.RestoreOptions{Snapshot: path, State: state, Log: log, Members: self, Logger: zerolog.Nop()}); err != nil {
 		return err
 	}
+
 	have, err := offline.HashSnapshot(state, want.StoreRevision)
 	if err != nil {
 		return err
@@ -145,6 +151,7 @@ func agrees(have kv.Hash, all []corruption.Hashed) error {
 		}
 		voters++
 	}
+
 	switch {
 	case same > voters/2:
 		return nil

@@ -69,12 +69,14 @@ func (c *committer) run() {
 	pause := commitInterval
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
+
 	for {
 		select {
 		case <-c.work:
 		case <-c.m.ctx.Done():
 			return
 		}
+
 		timer.Reset(pause)
 		select {
 		case <-timer.C:
@@ -82,6 +84,7 @@ func (c *committer) run() {
 		case <-c.m.ctx.Done():
 			return
 		}
+
 		start := time.Now()
 		removed := uint64(0)
 		more := false
@@ -94,6 +97,7 @@ func (c *committer) run() {
 		}
 		c.announce()
 		c.pace.committed(removed, c.m.machine.LastChanged())
+
 		pause = commitInterval
 		if more { // pruning uses at most half of the time
 			pause = min(time.Since(start), commitInterval)

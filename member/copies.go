@@ -51,16 +51,19 @@ func (m *Member) SawCopy(id uint64, starts string) {
 	all := &m.sightings
 	all.mu.Lock()
 	defer all.mu.Unlock()
+
 	last, known := all.seen[s]
 	if time.Since(last) < surveyTime || s.rejected(m.View().Members) {
 		return
 	}
+
 	if !known && len(all.seen) >= maxSightings {
 		delete(all.seen, slices.MinFunc(slices.Collect(maps.Keys(all.seen)), func(a, b sighting) int {
 			return all.seen[a].Compare(all.seen[b])
 		}))
 	}
 	all.seen[s] = time.Now()
+
 	select {
 	case all.queue <- s:
 	default: // the process dials again
@@ -189,11 +192,13 @@ func (m *Member) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest
 	if err := m.Confirm(ctx, conclavepb.Membership_AcceptCopy_FullMethodName, r); err != nil {
 		return nil, err
 	}
+
 	members := m.View().Members
 	resp := &conclavepb.AcceptCopyResponse{Member: r.GetMember()}
 	if _, listed := members.Get(resp.Member); !listed {
 		return nil, ErrMemberNotFound
 	}
+
 	for _, c := range members.Copies() {
 		if c.Member == resp.Member {
 			resp.Lifted++
@@ -202,6 +207,7 @@ func (m *Member) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest
 	if resp.Lifted == 0 { // always so below the feature level of KindCopy
 		return nil, ErrNoRejection
 	}
+
 	if err := m.proposeOwn(ctx, fsm.KindCopy, &conclavepb.CopyRejection{Member: resp.Member, Lift: true}); err != nil {
 		return nil, err
 	}

@@ -21,10 +21,12 @@ func (m *Member) Defragment(ctx context.Context) error {
 	if ctx.Err() != nil { // do not start a copy that nobody waits for
 		return contextError(ctx)
 	}
+
 	done, ok := m.defragmenter.Ask()
 	if !ok {
 		return ErrTooManyRequests
 	}
+
 	select {
 	case err := <-done:
 		if m.ctx.Err() != nil && err != nil {

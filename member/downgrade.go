@@ -25,10 +25,12 @@ func (m *Member) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Dow
 		}
 		return m.downgradeAnswer(), nil
 	}
+
 	target, err := majorMinor(r.Version)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := m.linearize(ctx); err != nil {
 		return nil, err
 	}
@@ -42,6 +44,7 @@ func (m *Member) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Dow
 	case view.Downgrade.Enabled:
 		return nil, ErrDowngradeInProgress
 	}
+
 	if r.Action == pb.DowngradeRequest_ENABLE {
 		version := fmt.Sprintf("%d.%d.0", target[0], target[1])
 		if err := m.proposeDowngrade(ctx, &pb.DowngradeRequest{Action: r.Action, Version: version}); err != nil {

@@ -28,6 +28,7 @@ func (m *Member) Shown(ctx context.Context) error {
 	if !m.View().Following.Copying() {
 		return nil
 	}
+
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	for {
@@ -86,6 +87,7 @@ func (m *Member) FollowKeys(ctx context.Context, send func(*conclavepb.FollowKey
 	if err := m.linearizeInTime(ctx); err != nil {
 		return err
 	}
+
 	part := &conclavepb.FollowKeysResponse{}
 	size := 0
 	var err error
@@ -98,6 +100,7 @@ func (m *Member) FollowKeys(ctx context.Context, send func(*conclavepb.FollowKey
 		}
 		return err == nil
 	})
+
 	if err != nil || len(part.Keys) == 0 {
 		return err
 	}

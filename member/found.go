@@ -34,6 +34,7 @@ func (m *Member) foundCluster() {
 		case m.proposer.OpenedTerm() < lead.Term, tried == lead.Term:
 			return retryFound, false
 		}
+
 		tried = lead.Term
 		err := m.proposeFirstState(lead.Term)
 		if errors.Is(err, raftstore.ErrNotLeader) {
@@ -52,6 +53,7 @@ func (m *Member) proposeFirstState(term uint64) error {
 	if err != nil {
 		return err
 	}
+
 	entry := fsm.AppendHeader(nil, term, 0)
 	for _, step := range steps {
 		if entry, err = fsm.AppendRequest(entry, kindOf(step.Request), fsm.ByMember, step.Request); err != nil {
@@ -62,11 +64,13 @@ func (m *Member) proposeFirstState(term uint64) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := m.withTimeout(m.ctx)
 	defer cancel()
 	if err := m.node.Propose(ctx, term, entry); err != nil {
 		return err
 	}
+
 	m.cfg.Log.Info().Int("users", len(m.cfg.First.Users)).Int("roles", len(m.cfg.First.Roles)).Bool("authentication", m.cfg.First.Authentication).
 		Msg("applied the initial users and roles from --first-state")
 	return nil

@@ -66,6 +66,7 @@ func (m *Member) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, er
 	if !readOnly {
 		return write[*pb.TxnResponse](ctx, m, fsm.KindTxn, r)
 	}
+
 	if err := m.awaitReadable(ctx, serializable); err != nil {
 		return nil, err
 	}
@@ -78,6 +79,7 @@ func (m *Member) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, er
 	if err != nil {
 		return nil, err
 	}
+
 	m.fillHeader(resp.Header)
 	return resp, nil
 }

@@ -25,6 +25,7 @@ func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 	if r.TTL > maxLeaseTTL {
 		return nil, ErrLeaseTooLong
 	}
+
 	chosen := r.ID == 0
 	r.TTL = max(r.TTL, m.minLeaseTTL())
 	for {
@@ -39,6 +40,7 @@ func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		if err != nil {
 			return nil, err
 		}
+
 		if resp.TTL, _, err = m.askTTL(ctx, resp.ID, ttlCovered); errors.Is(err, kv.ErrLeaseNotFound) {
 			return nil, ErrTimeoutLeaderFail // the next leader found it expired; the client can try again
 		} else if err != nil {
@@ -81,6 +83,7 @@ func (m *Member) BeginLeaseRenew(ctx context.Context, id int64) (wait func() (*p
 		resp.TTL = ttl
 		return func() (*pb.LeaseKeepAliveResponse, error) { return resp, nil }
 	}
+
 	r := m.renewals.start(ctx, id)
 	return func() (*pb.LeaseKeepAliveResponse, error) {
 		select {
@@ -103,15 +106,18 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	if err := m.linearize(ctx); err != nil {
 		return nil, m.leaderless(err)
 	}
+
 	state := m.View()
 	if err := authorize(ctx, state, pb.Lease_LeaseTimeToLive_FullMethodName, r); err != nil {
 		return nil, err
 	}
+
 	view := state.KV
 	resp := &pb.LeaseTimeToLiveResponse{Header: m.Header(view.Rev()), ID: r.ID, TTL: -1}
 	if _, found := view.Lease(r.ID); !found {
 		return resp, nil
 	}
+
 	left, granted, err := m.askTTL(ctx, r.ID, ttlNow)
 	switch {
 	case errors.Is(err, kv.ErrLeaseNotFound), err == nil && left < 0:
@@ -124,6 +130,7 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	if !r.Keys {
 		return resp, nil
 	}
+
 	size := 0
 	view.EachLeaseKey(r.ID, func(key []byte) bool {
 		size += len(key)
@@ -142,6 +149,7 @@ func (m *Member) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, erro
 	if err := m.Authorize(ctx, pb.Lease_LeaseLeases_FullMethodName, r); err != nil {
 		return nil, err
 	}
+
 	if err := withinMemory(ctx, m, func(room *kv.Budget) error { return take(room, m.View().KV.LeaseCount(), 0) }); err != nil {
 		return nil, err
 	}
@@ -149,6 +157,7 @@ func (m *Member) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, erro
 	if err := authorize(ctx, state, pb.Lease_LeaseLeases_FullMethodName, r); err != nil {
 		return nil, err
 	}
+
 	view := state.KV
 	all := make([]kv.Lease, 0, view.LeaseCount())
 	view.Leases(func(l kv.Lease) bool {
@@ -158,6 +167,7 @@ func (m *Member) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, erro
 	slices.SortFunc(all, func(a, b kv.Lease) int {
 		return cmp.Or(cmp.Compare(a.Deadline, b.Deadline), cmp.Compare(a.ID, b.ID))
 	})
+
 	resp := &pb.LeaseLeasesResponse{Header: m.Header(view.Rev())}
 	for _, l := range all {
 		resp.Leases = append(resp.Leases, &pb.LeaseStatus{ID: l.ID})

@@ -49,6 +49,7 @@ func (m *Member) askLeader(ctx context.Context, ask func(ctx context.Context, le
 				return err
 			}
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(retryAsk):
@@ -71,6 +72,7 @@ func (m *Member) callLeader(ctx context.Context, leader uint64, kind mesh.Kind, 
 	ctx, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
 	defer func() { cancel(); <-watched }()
+
 	go func() {
 		defer close(watched)
 		defer cancel()
@@ -86,6 +88,7 @@ func (m *Member) callLeader(ctx context.Context, leader uint64, kind mesh.Kind, 
 			}
 		}
 	}()
+
 	return m.mesh.Call(ctx, leader, kind, payload)
 }
 

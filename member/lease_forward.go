@@ -166,10 +166,12 @@ func (f *renewals) nextCall() []*renewal {
 func (f *renewals) call(batch []*renewal) {
 	ctx, cancel := f.m.withTimeout(f.m.ctx)
 	defer cancel()
+
 	var request []byte
 	for _, r := range batch {
 		request = appendIDs(request, r.id)
 	}
+
 	answer, err := f.m.callLeader(ctx, batch[0].leader, kindLeaseRenew, request)
 	var ttls []int64
 	if err == nil {
@@ -177,6 +179,7 @@ func (f *renewals) call(batch []*renewal) {
 			err = errMalformed
 		}
 	}
+
 	for i, r := range batch {
 		switch {
 		case err != nil:
@@ -189,6 +192,7 @@ func (f *renewals) call(batch []*renewal) {
 			r.ttl = ttls[i]
 		}
 		close(r.done)
+
 		for _, b := range r.begun {
 			if r.err != nil {
 				f.renewApart(b)

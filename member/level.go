@@ -60,6 +60,7 @@ func (m *Member) raiseLevel() {
 	m.repeatOnChange(func() (again time.Duration, done bool) {
 		view := m.View()
 		level := view.Members.Capable()
+
 		// Only an imported state that has kept its checksums is at this level without an incarnation ID.
 		imported := view.Level >= fsm.IncarnationLevel && view.Incarnation == ""
 		founding := m.cfg.Founding || imported
@@ -70,6 +71,7 @@ func (m *Member) raiseLevel() {
 		if level <= view.Level || m.Leader() != m.cfg.ID {
 			return 0, false
 		}
+
 		if err := m.proposeLevel(level); err != nil && m.ctx.Err() == nil {
 			m.cfg.Log.Warn().Err(err).Uint32("feature-level", level).Msg("failed to commit the feature level; retrying")
 		}

@@ -31,6 +31,7 @@ func (m *Member) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 	if err := m.linearize(ctx); err != nil {
 		return nil, err
 	}
+
 	user := r.GetName()
 	password := r.GetPassword()
 	r.Password = "" // so that it cannot get into a log
@@ -43,6 +44,7 @@ func (m *Member) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 		return nil, err
 	}
 	defer attempt.Leave()
+
 	for try := 1; ; try++ {
 		text, err := m.login(ctx, attempt, user, password)
 		if errors.Is(err, auth.ErrOldRevision) && try < loginTries {
@@ -66,6 +68,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	if !v.Enabled() {
 		return "", auth.ErrNotEnabled
 	}
+
 	attempt.Try()
 	switch {
 	case u != nil && !u.HasPassword():
@@ -77,6 +80,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 		}
 		return "", auth.ErrFailed
 	}
+
 	login, err := m.logins.Enter(ctx, user, u.PasswordHash(), password)
 	switch {
 	case err != nil:
@@ -87,12 +91,14 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	}
 	defer login.Leave()
 	attempt.Right()
+
 	if m.cfg.JWT != nil {
 		return m.cfg.JWT.IssueIn(m.tokenScope(), user, v.Revision())
 	}
 	if m.lasts(login.Token) {
 		return login.Token, nil
 	}
+
 	text = token.New()
 	hash := token.Hash(text)
 	now := time.Now()
@@ -103,6 +109,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	if err != nil {
 		return "", err
 	}
+
 	login.Token = text
 	return text, nil
 }
@@ -137,10 +144,12 @@ func (m *Member) Identify(ctx context.Context, text string) (*auth.Identity, err
 		}
 		return id, nil
 	}
+
 	hash := token.Hash(text)
 	if id := m.bearer(hash); id != nil {
 		return id, nil
 	}
+
 	if err := m.linearizeInTime(ctx); err != nil {
 		return nil, err
 	}

@@ -368,6 +368,7 @@ func (m *Member) repeatOnChange(do func() (again time.Duration, done bool)) {
 		if done {
 			return
 		}
+
 		var retry <-chan time.Time
 		if again > 0 {
 			retry = time.After(again)
@@ -449,6 +450,7 @@ func (s sink) Installed(view *fsm.View) {
 func (m *Member) publish(view *fsm.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	old := m.published
 	if old.KV.CompactRev() != view.KV.CompactRev() {
 		m.compactions.compacted()
@@ -459,6 +461,7 @@ func (m *Member) publish(view *fsm.View) {
 	if !old.Following.SamePhase(view.Following) {
 		m.lessor.Wake()
 	}
+
 	clusterChanged := old.Members != view.Members || old.Alarms != view.Alarms || !old.Following.SamePhase(view.Following)
 	versionChanged := old.Level != view.Level || old.ClusterVersion != view.ClusterVersion
 	accessChanged := old.Ledger != view.Ledger || old.Auth.Revision() != view.Auth.Revision() || old.Auth.Enabled() != view.Auth.Enabled()

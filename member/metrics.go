@@ -47,13 +47,16 @@ func newMemberMetrics(m *Member) *memberMetrics {
 		hashRev:   m.histogram("etcd_mvcc_hash_rev_duration_seconds", "The latency distribution of storage hash by revision operation.", .01, 15),
 		leases:    newLeaseMetrics(m),
 	}
+
 	for i, part := range []string{"rebalance", "spill", "write"} {
 		own.commitParts[i] = m.histogram("etcd_debugging_disk_backend_commit_"+part+"_duration_seconds",
 			"The latency distributions of commit."+part+" called by bboltdb backend.", .001, 14)
 	}
+
 	ranges := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "etcd_server_range_duration_seconds",
 		Help: "The latency distributions of txn.Range", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 20)}, []string{"success"})
 	own.ranges = [2]prometheus.Observer{ranges.WithLabelValues("true"), ranges.WithLabelValues("false")}
+
 	reg.MustRegister(ranges, own.defragging, own.promotions, own.promotionsFailed,
 		collect(m.collectApplied, applyDesc), collect(m.collectClusterVersion, clusterVersionDesc),
 		collect(m.collectAlarms, alarmsDesc), collect(m.collectBehind, behindDesc),
@@ -132,6 +135,7 @@ func (m *Member) stateCollectors() []prometheus.Collector {
 			return float64(pick(total, inUse))
 		}
 	}
+
 	return []prometheus.Collector{
 		gauge("etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes.", func() float64 { return float64(m.quota()) }),
 		gauge("etcd_debugging_mvcc_current_revision", "The current revision of store.", func() float64 { return float64(m.View().KV.Rev()) }),
@@ -151,6 +155,7 @@ func (m *Member) memoryCollectors() []prometheus.Collector {
 	held := func(kind budget.Kind) func() float64 {
 		return func() float64 { return float64(memory.Usage().Held[kind]) }
 	}
+
 	all := []prometheus.Collector{
 		gauge("conclave_memory_limit_bytes", "Memory that the member may use, in bytes; 0 if it is unknown.",
 			func() float64 { return float64(memory.Limit()) }),
@@ -159,6 +164,7 @@ func (m *Member) memoryCollectors() []prometheus.Collector {
 		gauge("conclave_answers_bytes", "Memory held by large responses that clients have not received yet, in bytes.",
 			held(budget.Responses)),
 	}
+
 	for kind := range budget.Kinds {
 		all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "conclave_memory_held_bytes", Help: "Memory that is reserved for clients, by kind of use, in bytes.",

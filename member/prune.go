@@ -49,9 +49,11 @@ func (m *Member) pruneHistory() {
 	if !m.prunesApart() {
 		return
 	}
+
 	for {
 		_, more := m.prune(uint64(cmp.Or(m.cfg.CompactionBatch, defaultCompactionBatch)))
 		m.committer.kick()
+
 		due := m.compactions.due
 		var pause <-chan time.Time
 		switch {
@@ -62,6 +64,7 @@ func (m *Member) pruneHistory() {
 			due = nil
 			pause = time.After(max(m.cfg.CompactionSleep, minPrunePause))
 		}
+
 		select {
 		case <-pause:
 		case <-due:
@@ -146,6 +149,7 @@ func (c *compactions) committed(took time.Duration) {
 	pruned := c.machine.Pruned()
 	rev := c.machine.View().KV.CompactRev()
 	finished := c.machine.CompactedOnDisk() >= rev
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if pruned != c.pruned {
@@ -155,6 +159,7 @@ func (c *compactions) committed(took time.Duration) {
 	if c.begun.IsZero() || !finished {
 		return
 	}
+
 	whole := time.Since(c.begun)
 	c.begun = time.Time{}
 	c.total.Observe(milliseconds(whole))

@@ -42,6 +42,7 @@ func (m *Member) sendPart(ctx context.Context, r *pb.RangeRequest, scan *kv.Scan
 		if err := authorize(ctx, v, pb.KV_RangeStream_FullMethodName, r); err != nil {
 			return nil, err
 		}
+
 		*scan = before // a part that had to wait for its memory is read again
 		if part, last, err = scan.Next(v.KV); err != nil {
 			return nil, err
@@ -54,6 +55,7 @@ func (m *Member) sendPart(ctx context.Context, r *pb.RangeRequest, scan *kv.Scan
 	if err != nil {
 		return false, err
 	}
+
 	if part.Header != nil {
 		m.fillHeader(part.Header)
 	}

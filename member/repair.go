@@ -29,6 +29,7 @@ func (m *Member) setUpRepairs() {
 		m.mesh.GuardState(m.mayShareState)
 		repair.Serve(m.mesh, repairHost{m}, m.Damaged)
 	}
+
 	gauge := func(name, help string, labels prometheus.Labels, value func() float64) {
 		m.cfg.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, value))
 	}
@@ -104,6 +105,7 @@ func (m *Member) integrityReport() *conclavepb.IntegrityReport {
 	}
 	r.ChecksumsPending = m.converter.Pending()
 	r.LostEarlierValues = lostEarlier(m.View().KV)
+
 	if !s.Scrubbed.IsZero() {
 		r.ScrubbedSeconds = new(max(time.Since(s.Scrubbed), 0).Seconds())
 	}
@@ -112,6 +114,7 @@ func (m *Member) integrityReport() *conclavepb.IntegrityReport {
 	} else if err != nil {
 		r.ScrubError = err.Error()
 	}
+
 	if err := m.cfg.Repairs.Allow(); err != nil {
 		r.RepairError = err.Error()
 	}

@@ -17,6 +17,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 		e, _ := members.Get(id)
 		return e.Name
 	})
+
 	r.ClusterId = fmt.Sprintf("%x", m.cfg.ClusterID)
 	r.Incarnation = m.View().Incarnation
 	for _, a := range m.View().Alarms.All() {
@@ -25,23 +26,27 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 	r.Corrupt = m.Corrupt()
 	r.Integrity = m.integrityReport()
 	r.Autopilot = m.AutopilotReport()
+
 	saved := m.saved.Load()
 	r.UnsavedSeconds = time.Since(*saved).Seconds()
 	r.NeverSaved = saved == &m.created
 	r.Memory = &conclavepb.RaftMemory{Keys: int64(m.View().KV.Len()), LimitBytes: m.cfg.Memory.Limit()}
 	r.Memory.DataBytes = m.cfg.Memory.Usage().Own
+
 	r.Cas = &conclavepb.CAReport{Adopted: m.View().Ledger.Trust().Adoption() != nil}
 	for _, g := range m.View().Ledger.Trust().GetGenerations() {
 		if g.GetDistrusted() != 0 && g.GetRetired() == 0 {
 			r.Cas.EvictedGeneration = g.GetNumber()
 		}
 	}
+
 	r.OwnerlessLoginRules = new(uint32)
 	for _, rule := range m.View().Ledger.LoginRules() {
 		if rule.CheckOwner() != nil {
 			*r.OwnerlessLoginRules++
 		}
 	}
+
 	if m.cfg.Conflicts != nil {
 		r.Conflicts = m.cfg.Conflicts()
 	}

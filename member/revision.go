@@ -46,6 +46,7 @@ func (m *Member) AwaitRevision(ctx context.Context, revision int64) error {
 	if m.View().KV.Rev() >= revision {
 		return nil
 	}
+
 	m.revisions.waiting.Add(1)
 	defer m.revisions.waiting.Add(-1)
 	for {
@@ -53,6 +54,7 @@ func (m *Member) AwaitRevision(ctx context.Context, revision int64) error {
 		if m.View().KV.Rev() >= revision {
 			return nil
 		}
+
 		select {
 		case <-another:
 		case <-m.ctx.Done():

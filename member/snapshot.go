@@ -63,6 +63,7 @@ func (m *Member) openSnapshot(ctx context.Context) (*snapshot, error) {
 	if err := m.Shown(ctx); err != nil {
 		return nil, err
 	}
+
 	unconfirmed := true
 	if m.Leader() == 0 {
 		m.cfg.Log.Warn().Msg("no leader; the snapshot contains this member's local state, which may be stale")
@@ -74,6 +75,7 @@ func (m *Member) openSnapshot(ctx context.Context) (*snapshot, error) {
 	} else {
 		unconfirmed = false
 	}
+
 	if err := m.flush(ctx); err != nil {
 		return nil, err
 	}
@@ -123,12 +125,14 @@ func (m *Member) HashKV(ctx context.Context, revision int64) (*pb.HashKVResponse
 		return nil, err
 	}
 	defer m.hashing.release()
+
 	start := time.Now()
 	h, err := m.machine.HashKV(revision)
 	m.metrics.hashRev.Observe(time.Since(start).Seconds())
 	if err != nil {
 		return nil, err
 	}
+
 	return &pb.HashKVResponse{
 		Header:          m.Header(h.CurrentRev),
 		Hash:            h.Sum,

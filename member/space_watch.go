@@ -40,6 +40,7 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 	id := s.m.cfg.ID
 	alarm, raised := view.Alarms.Get(pb.AlarmType_NOSPACE, id)
 	full, roomy := s.state()
+
 	switch self, is := view.Members.Get(id); {
 	case !is || self.Learner || self.Pending: // a member without a vote does not stop writes
 	case full:
@@ -58,6 +59,7 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 	case now.Sub(s.roomy) >= s.times.roomy:
 		s.clear(ctx, id, "space is available again")
 	}
+
 	if s.m.Leader() == id && !full {
 		s.lookAfterOthers(ctx, view, now)
 	} else {
@@ -93,6 +95,7 @@ func (s *space) lookAfterOthers(ctx context.Context, view *fsm.View, now time.Ti
 			delete(s.away, a.Member)
 			continue
 		}
+
 		since, noted := s.away[a.Member]
 		if !noted {
 			s.away[a.Member] = now

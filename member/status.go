@@ -18,6 +18,7 @@ func (m *Member) Status(context.Context) (*pb.StatusResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	lead, _ := m.node.Leadership()
 	self, _ := view.Members.Get(m.cfg.ID)
 	resp := &pb.StatusResponse{
@@ -34,6 +35,7 @@ func (m *Member) Status(context.Context) (*pb.StatusResponse, error) {
 		DbSizeQuota:      m.quota(),
 		DowngradeInfo:    &pb.DowngradeInfo{Enabled: view.Downgrade.Enabled, TargetVersion: view.Downgrade.Target},
 	}
+
 	if lead.Leader == 0 {
 		resp.Errors = append(resp.Errors, "etcdserver: no leader")
 	}

@@ -73,6 +73,7 @@ func (m *Member) plan(ctx context.Context, want *wanted.State, prune bool) ([]wa
 		}
 		hashed.Users[i].Hash = string(hash)
 	}
+
 	steps, err := wanted.Plan(view.Auth, &hashed, prune)
 	if err != nil {
 		return nil, err
@@ -101,6 +102,7 @@ func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bo
 	if err := m.Confirm(ctx, conclavepb.Access_Apply_FullMethodName, nil); err != nil {
 		return nil, err
 	}
+
 	steps, err := m.plan(ctx, want, prune)
 	if err != nil {
 		return nil, err
@@ -111,12 +113,14 @@ func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bo
 			return nil, fmt.Errorf("%s: %w", step.Text, err) // before any is taken
 		}
 	}
+
 	if dryRun {
 		for _, step := range steps {
 			done = append(done, step.Text)
 		}
 		return done, nil
 	}
+
 	for len(steps) > 0 && err == nil {
 		n := stepsInNextEntry(steps)
 		var taken []string
@@ -149,6 +153,7 @@ func (m *Member) takeTogether(ctx context.Context, steps []wanted.Step) (taken [
 	for i, step := range steps {
 		requests[i] = proposal.Request{Kind: kindOf(step.Request), Message: step.Request}
 	}
+
 	each, err := interceptSteps(ctx, steps, func() ([]error, error) {
 		ctx, cancel := m.withTimeout(ctx)
 		defer cancel()
@@ -157,6 +162,7 @@ func (m *Member) takeTogether(ctx context.Context, steps []wanted.Step) (taken [
 	if err != nil {
 		return nil, err
 	}
+
 	by := ""
 	if id := auth.FromContext(ctx); id != nil {
 		by = id.User

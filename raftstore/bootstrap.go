@@ -36,6 +36,7 @@ func bootstrap(logs *wal.Log, machine Machine, conf *conclavepb.Configuration, j
 	if last > 0 || logs.Start() > 0 {
 		return nil
 	}
+
 	if synced, _ := machine.Synced().Position(); synced > 0 {
 		cause := fmt.Errorf("%w: state at index %d, the log is empty", ErrLogBehindState, synced)
 		return problem.Remedied(problem.UnusableLog, cause, problem.Do(wal.WayBack))
@@ -46,6 +47,7 @@ func bootstrap(logs *wal.Log, machine Machine, conf *conclavepb.Configuration, j
 	if conf == nil {
 		return ErrEmptyLog
 	}
+
 	if err := logs.SetUint64(keyCurrentTerm, firstTerm); err != nil {
 		return fmt.Errorf("write first term: %w", err)
 	}

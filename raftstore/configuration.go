@@ -35,6 +35,7 @@ func memberID(id string) (uint64, error) {
 // every member writes the same first entry.
 func encodeConfiguration(conf *conclavepb.Configuration) raft.Configuration {
 	servers := slices.SortedFunc(slices.Values(conf.Servers), func(a, b *conclavepb.Server) int { return cmp.Compare(a.Id, b.Id) })
+
 	var out raft.Configuration
 	for _, s := range servers {
 		suffrage := raft.Voter
@@ -45,6 +46,7 @@ func encodeConfiguration(conf *conclavepb.Configuration) raft.Configuration {
 		if s.Pending {
 			address += pendingMark
 		}
+
 		out.Servers = append(out.Servers, raft.Server{
 			Suffrage: suffrage,
 			ID:       serverID(s.Id),

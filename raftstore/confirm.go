@@ -55,6 +55,7 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 	answers := make(chan mesh.Answer, len(others))
 	yes, waiting, asked := 0, 0, 0
 	forget := make([]func(), 0, len(others))
+
 	ask := func(enough int) {
 		for ; asked < len(others) && yes+waiting < enough; asked++ {
 			id := others[(first+uint64(asked))%uint64(len(others))]
@@ -70,6 +71,7 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 			f()
 		}
 	}()
+
 	late := n.confirmLate.After(n.cfg.ElectionTimeout / 100)
 	var over <-chan struct{} // nil until it is late: most responses come before, and then need no timer
 	for ask(need); yes < need && waiting > 0; {
@@ -93,6 +95,7 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 			return ErrStopped
 		}
 	}
+
 	if yes < need {
 		return errDeposed
 	}

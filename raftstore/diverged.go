@@ -127,10 +127,12 @@ func (g *commitGuard) checkAppend(a *raft.AppendEntriesRequest, prevTime int64) 
 	if g == nil || (a.PrevLogEntry == 0 && len(a.Entries) == 0) {
 		return nil
 	}
+
 	own := g.newest() // before the term, which is then at least the one in which own was committed
 	if a.Term < max(g.node.Term(), own.Term) {
 		return nil // raft rejects a former leader
 	}
+
 	check := func(index, term uint64, appended int64) error {
 		// Raft assumes that entries with equal index and term are the same entry.
 		if appended != 0 && differentTimes(appended, g.appendedAt(index, term)) {
@@ -138,6 +140,7 @@ func (g *commitGuard) checkAppend(a *raft.AppendEntriesRequest, prevTime int64) 
 		}
 		return g.compare(a.ID, own, entrySpan(index, term))
 	}
+
 	err := check(a.PrevLogEntry, a.PrevLogTerm, prevTime)
 	for _, e := range a.Entries {
 		if err == nil {

@@ -24,6 +24,7 @@ func (n *Node) beginLeading() {
 	if turn < 0 || mayHaveLeader {
 		return
 	}
+
 	others := slices.Delete(slices.Clone(ids), turn, turn+1)
 	began := time.Now()
 	part := n.cfg.ElectionTimeout / electionSlots
@@ -32,6 +33,7 @@ func (n *Node) beginLeading() {
 		if time.Since(began) >= part {
 			enough = len(ids) / 2
 		}
+
 		wanted := n.wantedBy(others, enough)
 		switch {
 		case n.leadership() != begin:

@@ -79,6 +79,7 @@ func (s FirstStart) Agree(ctx context.Context) error {
 	if err := s.Prepare(); err != nil {
 		return err
 	}
+
 	if err := s.Claims.Keep(s.ClaimsPath); err != nil {
 		return err
 	}
@@ -86,6 +87,7 @@ func (s FirstStart) Agree(ctx context.Context) error {
 		return err
 	}
 	s.Claims.Serve(s.Mesh)
+
 	recorded, err := s.recordStart(ctx, s.quorum())
 	var refused *mesh.RefusedError
 	if errors.Is(err, ErrClaimed) || (errors.As(err, &refused) && !recorded) {
@@ -103,6 +105,7 @@ func (s FirstStart) TellAll(ctx context.Context) {
 	if err != nil {
 		return // cannot happen: the message has only scalar fields
 	}
+
 	told := map[uint64]bool{s.Self: true}
 	retry := wait.Backoff{Min: claimRetry, Max: claimRetryMost}
 	for {
@@ -121,6 +124,7 @@ func (s FirstStart) TellAll(ctx context.Context) {
 				s.Log.Debug().Str("remote-peer-id", string(serverID(id))).Err(err).Msg("a peer has not recorded this member's data directory")
 			}
 		}
+
 		if len(told) >= len(s.Members) {
 			return
 		}
@@ -158,6 +162,7 @@ func (s FirstStart) awaitSessions(ctx context.Context) error {
 	var grace <-chan time.Time // runs once there is a majority
 	graceOver := false
 	rejections := map[uint64]string{}
+
 	for {
 		changed := s.Mesh.Changed()
 		peers := s.Mesh.Peers()
@@ -165,6 +170,7 @@ func (s FirstStart) awaitSessions(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		doubts, rejected := s.doubts(peers, rejections)
 		switch enough := reached >= s.needed(); {
 		case !enough:
@@ -177,11 +183,13 @@ func (s FirstStart) awaitSessions(ctx context.Context) error {
 		case grace == nil:
 			grace = time.After(objectionTime)
 		}
+
 		if graceOver {
 			s.reportWaiting("a majority is reachable, but a cluster may already exist at %s", strings.Join(doubts, "; "))
 		} else {
 			s.reportWaiting("%d of %d members are reachable, %d are required; missing %s", reached, len(s.Members), s.needed(), strings.Join(missing, "; "))
 		}
+
 		select {
 		case <-grace:
 			graceOver = true
@@ -256,6 +264,7 @@ func (s FirstStart) countReached(peers []mesh.PeerStatus) (reached int, missing 
 		}
 		missing = append(missing, p.WhyMissing())
 	}
+
 	if len(s.Members)-len(strangers) < s.needed() {
 		return 0, nil, fmt.Errorf("%w: %s", ErrNoAgreement, strings.Join(strangers, "; "))
 	}
@@ -292,6 +301,7 @@ func (s FirstStart) recordStart(ctx context.Context, needed int) (recorded bool,
 	if err != nil {
 		return false, err
 	}
+
 	granted := map[uint64]bool{s.Self: true}
 	retry := wait.Backoff{Min: claimRetry, Max: claimRetryMost}
 	for len(granted) < needed {
@@ -301,6 +311,7 @@ func (s FirstStart) recordStart(ctx context.Context, needed int) (recorded bool,
 				return recorded, err
 			}
 		}
+
 		for _, id := range s.Members {
 			if granted[id] {
 				continue
@@ -320,6 +331,7 @@ func (s FirstStart) recordStart(ctx context.Context, needed int) (recorded bool,
 		if len(granted) >= needed {
 			break
 		}
+
 		s.reportWaiting("%d of %d members have recorded this start, %d are required", len(granted), len(s.Members), needed)
 		select {
 		case <-changed:

@@ -81,6 +81,7 @@ func readHistory(logs *wal.Log, committed uint64) (termHistory, error) {
 		inLog = append(inLog, span)
 		last = span.First - 1
 	}
+
 	raw, err := logs.Get(keyTermHistory)
 	if err == nil && len(raw) > 0 {
 		err = json.Unmarshal(raw, &stored)

@@ -32,6 +32,7 @@ func inspect(dir string, logs *wal.Log) (*conclavepb.RaftReport, error) {
 		return nil, fmt.Errorf("read term of %s: %w", dir, err)
 	}
 	r.VotedFor, r.VotedTerm = votedFor(logs)
+
 	diverged, err := readDivergence(logs)
 	if err != nil {
 		return nil, fmt.Errorf("log of %s: %w", dir, err)
@@ -40,6 +41,7 @@ func inspect(dir string, logs *wal.Log) (*conclavepb.RaftReport, error) {
 		r.CommitIndex = diverged.Committed
 		r.Troubles = append(r.Troubles, diverged.explain("").Error())
 	}
+
 	var entry raft.Log
 	for index := first; index > 0 && index <= last; index++ {
 		if err := logs.GetLog(index, &entry); err != nil {
@@ -49,6 +51,7 @@ func inspect(dir string, logs *wal.Log) (*conclavepb.RaftReport, error) {
 		r.Log.LastTerm = entry.Term
 		r.Log.Bytes += int64(len(entry.Data))
 		r.CommitIndex = max(r.CommitIndex, wal.RecordedCommit(&entry))
+
 		if entry.Type != raft.LogConfiguration {
 			continue
 		}

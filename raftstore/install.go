@@ -124,6 +124,7 @@ func (in *installer) receive(a *incomingSnapshot) (resp *raft.InstallSnapshotRes
 		}
 		return resp, err
 	}
+
 	staged, err := in.stage(a)
 	if staged != nil {
 		defer func() {
@@ -135,11 +136,13 @@ func (in *installer) receive(a *incomingSnapshot) (resp *raft.InstallSnapshotRes
 	if err != nil {
 		return nil, err
 	}
+
 	select { // one replaced file at a time
 	case <-in.drained:
 	case <-a.ctx.Done():
 		return nil, context.Cause(a.ctx)
 	}
+
 	start := time.Now()
 	prepared, err := in.prepare(a.req, staged)
 	if err != nil {
@@ -175,6 +178,7 @@ func (in *installer) answerWithoutInstall(req *raft.InstallSnapshotRequest) *raf
 		in.log.Info().Uint64("term", req.Term).Uint64("current-term", term).Msg("rejected a snapshot from an earlier term")
 		return &raft.InstallSnapshotResponse{Term: term}
 	}
+
 	n.raft().transport.commits.follow(req.Term)
 	done := &raft.InstallSnapshotResponse{Term: req.Term, Success: true}
 	var entry raft.Log

@@ -72,8 +72,10 @@ func (in *installer) receiveOffer(p *mesh.Peer, f mesh.Frame) {
 		p.Refuse(f, mesh.CodeFailed, fmt.Sprintf("member %x speaks for %q", p.ID(), req.ID))
 		return
 	}
+
 	a := &incomingSnapshot{peer: p, offer: f, req: req, history: history, pieces: make(chan mesh.Frame, mostAtOnce+1)}
 	a.ctx, a.cancel = context.WithCancelCause(in.node.ctx)
+
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, other := range []*incomingSnapshot{in.current, in.next} {
@@ -90,6 +92,7 @@ func (in *installer) receiveOffer(p *mesh.Peer, f mesh.Frame) {
 			return
 		}
 	}
+
 	if in.current != nil {
 		in.current.cancel(errNewerSnapshot)
 	}
@@ -107,6 +110,7 @@ func (in *installer) receivePiece(p *mesh.Peer, f mesh.Frame) {
 		p.Refuse(f, mesh.CodeFailed, "malformed piece of a snapshot")
 		return
 	}
+
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	a := in.find(p.ID(), binary.BigEndian.Uint64(f.Payload))
@@ -120,6 +124,7 @@ func (in *installer) receivePiece(p *mesh.Peer, f mesh.Frame) {
 		}
 		return
 	}
+
 	select {
 	case a.pieces <- f:
 	default:

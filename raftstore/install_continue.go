@@ -160,10 +160,12 @@ func (s *snapshotReceiver) compare(f mesh.Frame) error {
 		s.a.peer.Respond(f.ID, binary.BigEndian.AppendUint32(answer, mostAtOnce), nil)
 		return nil
 	}
+
 	offset := int64(binary.BigEndian.Uint64(f.Payload[8:]))
 	if offset < s.written || offset > s.a.req.Size {
 		return errGap
 	}
+
 	answer := make([]byte, len(hashes)/compareHash)
 	for i := range answer {
 		piece, err := s.pieceAt(offset)
@@ -176,6 +178,7 @@ func (s *snapshotReceiver) compare(f mesh.Frame) error {
 		}
 		offset += chunkBytes
 	}
+
 	s.a.peer.Respond(f.ID, answer, nil)
 	return s.advance()
 }

@@ -76,6 +76,7 @@ func (w *writeTimes) age() {
 func (p *installPace) reserve(n int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	now := time.Now()
 	switch passed := now.Sub(p.round); {
 	case passed >= paceForget:
@@ -88,12 +89,14 @@ func (p *installPace) reserve(n int) time.Duration {
 		p.adapt()
 		p.round, p.sent, p.last = now, 0, p.sent
 	}
+
 	if earliest := now.Add(-paceSlack); p.next.Before(earliest) {
 		p.next = earliest
 	}
 	if rest := p.round.Add(paceSend); !p.next.Before(rest) {
 		p.next = rest.Add(max(p.next.Sub(rest), paceRest))
 	}
+
 	wait := max(p.next.Sub(now), 0)
 	p.next = p.next.Add(time.Duration(float64(n) / p.rate * float64(time.Second)))
 	p.sent += n

@@ -42,6 +42,7 @@ func recoverInstall(state string, open func() (*wal.Log, error), log zerolog.Log
 	if err != nil {
 		return fmt.Errorf("read the snapshot install record: %w", err)
 	}
+
 	var meant intent
 	err = json.Unmarshal(raw, &meant)
 	if err == nil && meant.Index == 0 {
@@ -51,6 +52,7 @@ func recoverInstall(state string, open func() (*wal.Log, error), log zerolog.Log
 		cause := fmt.Errorf("%s is damaged: %w", state+intentSuffix, err)
 		return problem.Remedied(problem.UnusableLog, cause, problem.Do(wal.WayBack))
 	}
+
 	return finishInstall(state, open, meant, log)
 }
 
@@ -70,6 +72,7 @@ func discardIntents(state string, log zerolog.Logger, files ...string) error {
 			files = append(files, filepath.Join(filepath.Dir(state), e.Name()))
 		}
 	}
+
 	for _, path := range files {
 		switch err := os.Remove(path); {
 		case err == nil:
@@ -97,6 +100,7 @@ func finishInstall(state string, open func() (*wal.Log, error), meant intent, lo
 	case err != nil:
 		return fmt.Errorf("verify the received snapshot: %w", err)
 	}
+
 	logs, err := open()
 	if err != nil {
 		return err
@@ -105,6 +109,7 @@ func finishInstall(state string, open func() (*wal.Log, error), meant intent, lo
 	if err := errors.Join(perform(steps, nil), logs.Close()); err != nil {
 		return fmt.Errorf("finish the install of %s: %w", state, err)
 	}
+
 	log.Info().Uint64("index", meant.Index).Msg("completed an interrupted snapshot install")
 	return discardStaged(state, log)
 }

@@ -71,6 +71,7 @@ func (in *installer) stage(a *incomingSnapshot) (staged *stagedFile, err error) 
 	if err := checkSpace(filepath.Dir(path), a.req.Size-min(kept, a.req.Size)); err != nil {
 		return staged, errors.Join(err, file.Close())
 	}
+
 	end := in.node.cfg.Mesh.snapshots.in.begin(a.peer.String())
 	defer func() { end(err == nil) }()
 	s := &snapshotReceiver{
@@ -78,6 +79,7 @@ func (in *installer) stage(a *incomingSnapshot) (staged *stagedFile, err error) 
 		kept: kept, same: map[int64]bool{},
 		progress: newProgress(in.log, "receiving a snapshot", a.peer.String(), a.req.Size),
 	}
+
 	start := time.Now()
 	err = s.receive()
 	if err == nil {
@@ -86,6 +88,7 @@ func (in *installer) stage(a *incomingSnapshot) (staged *stagedFile, err error) 
 			in.node.cfg.Mesh.snapshots.saved(start, sync)
 		}
 	}
+
 	staged.size = s.written
 	staged.sum = s.sum.Sum32()
 	return staged, errors.Join(err, file.Close())
@@ -107,6 +110,7 @@ func checkSpace(dir string, size int64) error {
 func (s *snapshotReceiver) receive() error {
 	stall := time.NewTimer(snapshotStall)
 	defer stall.Stop()
+
 	for {
 		var f mesh.Frame
 		select {
@@ -116,12 +120,14 @@ func (s *snapshotReceiver) receive() error {
 		case <-s.a.ctx.Done():
 			return context.Cause(s.a.ctx)
 		}
+
 		if term := s.in.node.Term(); term > s.a.req.Term {
 			return fmt.Errorf("%w: it is of term %d, and this is term %d", errTermOver, s.a.req.Term, term)
 		}
 		if f.Kind == kindSnapshotEnd {
 			return s.verify(f)
 		}
+
 		before := s.written
 		handle := s.chunk
 		if f.Kind == kindSnapshotCompare {
@@ -174,6 +180,7 @@ func (s *snapshotReceiver) advance() error {
 		} else {
 			return nil
 		}
+
 		delete(s.same, at)
 	}
 }

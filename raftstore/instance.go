@@ -36,6 +36,7 @@ func (n *Node) start() error {
 	in.transport.guard = n.guard
 	in.transport.awaited = n.cfg.CommitAwaited
 	in.ended, in.end = context.WithCancel(context.Background())
+
 	fsm := &applier{
 		machine:   n.cfg.Machine,
 		durable:   func(index uint64) error { return n.logs.AwaitDurable(index, in.quit) },
@@ -50,6 +51,7 @@ func (n *Node) start() error {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	in.Raft = r
+
 	in.observer = raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if request, ok := o.Data.(raft.RequestVoteRequest); ok {
 			in.voteRequest = request
@@ -57,6 +59,7 @@ func (n *Node) start() error {
 		return n.leaders.observe(o)
 	})
 	r.RegisterObserver(in.observer)
+
 	n.current.Store(in)
 	in.transport.serve()
 	n.leaders.wake()
@@ -137,6 +140,7 @@ func (n *Node) restart(reason string, between func() error) error {
 	if n.ctx.Err() != nil {
 		return ErrStopped
 	}
+
 	n.cfg.Log.Info().Str("reason", reason).Msg("restarting raft")
 	err := n.raft().stop()
 	n.guard.floor.Store(n.guard.index())
@@ -153,6 +157,7 @@ func (n *Node) restart(reason string, between func() error) error {
 		}
 		return err
 	}
+
 	applied, _ := n.Membership()
 	if index, conf := n.cfg.Machine.Synced().Membership(); index > applied {
 		n.members.commit(index, conf) // of an installed state

@@ -75,6 +75,7 @@ func (n *Node) leaderLoss(lead Leadership, last uint64) *leaderLoss {
 		}
 		return &leaderLoss{"a candidate's log is behind this member's", []uint64{r.candidate, last}}
 	}
+
 	if resigned := n.resigned.Load(); resigned != nil && *resigned == lead {
 		return &leaderLoss{"the leader cannot write or deliver entries", []uint64{lead.Leader}}
 	}
@@ -189,6 +190,7 @@ func (n *Node) wantedBy(ids []uint64, enough int) bool {
 	if index, err := n.logs.LastIndex(); err != nil || (index > 0 && n.logs.GetLog(index, &last) != nil) {
 		return false
 	}
+
 	t := n.raft().transport
 	req := &raft.RequestPreVoteRequest{
 		RPCHeader: raft.RPCHeader{
@@ -196,6 +198,7 @@ func (n *Node) wantedBy(ids []uint64, enough int) bool {
 		},
 		Term: n.Term() + 1, LastLogIndex: last.Index, LastLogTerm: last.Term,
 	}
+
 	granted := make(chan bool, len(ids))
 	for _, id := range ids {
 		go func() {
@@ -203,6 +206,7 @@ func (n *Node) wantedBy(ids []uint64, enough int) bool {
 			granted <- t.RequestPreVote(serverID(id), "", req, &resp) == nil && resp.Granted
 		}()
 	}
+
 	for range ids {
 		if enough <= 0 {
 			break

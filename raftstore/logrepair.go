@@ -128,10 +128,12 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 	if r.own != nil {
 		return r.own, nil
 	}
+
 	s, err := wal.Examine(r.Dir)
 	if err != nil {
 		return nil, err
 	}
+
 	own := &damagedLog{Survey: s, cause: s.Damage, term: s.Uint64(keyCurrentTerm), voteLost: s.ListLost, fetched: map[uint64]*raft.Log{}}
 	own.alone = len(r.Mesh.Peers()) == 0
 	if at := r.Synced; at != nil {
@@ -143,6 +145,7 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 		}
 	}
 	own.alone = own.alone && s.First <= own.covered+1 // the entries in between may have added members
+
 	used := uint64(0)
 	for index := s.First; index <= s.Last; index++ {
 		term, intact := s.Term(index)
@@ -155,6 +158,7 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 			own.alone = l.Type == raft.LogConfiguration && len(raft.DecodeConfiguration(l.Data).Servers) == 1
 		}
 	}
+
 	behind := s.Last < max(own.covered, 1) // an empty log is lost, even if the state cannot prove that
 	switch {
 	case own.cause == nil && behind: // the whole log may be an older copy, with an older vote
@@ -164,6 +168,7 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 		own.voteLost = true
 		own.cause = outdatedTerm(own.term, used)
 	}
+
 	own.voteFits = !s.ListLost && own.term >= max(used, own.coveredTerm, 1)
 	own.term = max(own.term, used, own.coveredTerm)
 	own.endKnown = s.Complete && !behind
@@ -220,6 +225,7 @@ func (r *LogRepair) Try(ctx context.Context) (repairlog.Repair, error) {
 	if own.cause == nil {
 		return repairlog.Repair{}, nil
 	}
+
 	var next *newLog
 	if own.endKnown && (!own.voteLost || own.alone) {
 		next = r.fill(ctx, own)
@@ -232,6 +238,7 @@ func (r *LogRepair) Try(ctx context.Context) (repairlog.Repair, error) {
 			return repairlog.Repair{}, err
 		}
 	}
+
 	return r.replace(own, next)
 }
 
@@ -286,10 +293,12 @@ func (r *LogRepair) fetch(ctx context.Context, first, last uint64, has func(uint
 		if has(last) {
 			continue
 		}
+
 		req := entriesRequest{Anchors: anchors(last), First: last, Last: last}
 		for req.First > first && !has(req.First-1) {
 			req.First--
 		}
+
 		for _, p := range r.Mesh.Peers() {
 			if has(last) || len(req.Anchors) == 0 {
 				break
@@ -323,16 +332,19 @@ func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog,
 	if err != nil {
 		return nil, err
 	}
+
 	term := max(own.term, status.Last.Term)
 	if byMajority && own.voteLost {
 		for _, s := range all {
 			term = max(term, s.Term)
 		}
 	}
+
 	first := max(own.covered, status.Begin, 1) // with the state's last entry, to compare it
 	if first > own.covered+1 {
 		first = max(first, min(status.Synced, status.Last.Index)) // the member needs a newer state anyway
 	}
+
 	copied := map[uint64]*raft.Log{}
 	has := func(index uint64) bool { return copied[index] != nil }
 	anchors := func(index uint64) []entryID {
@@ -344,6 +356,7 @@ func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog,
 	if first > status.Last.Index || !r.fetch(ctx, first, status.Last.Index, has, anchors, copied) {
 		return nil, fmt.Errorf("waiting for entries %d to %d from member %s", first, status.Last.Index, hexID(peer))
 	}
+
 	if byMajority && changesMembership(own.covered, status, copied) {
 		return nil, fmt.Errorf("%w, and the membership has changed", errNeedsLeader)
 	}
@@ -351,6 +364,7 @@ func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog,
 		cause := fmt.Sprintf("this member has committed entry %d in term %d, but member %s has it in term %d", l.Index, own.coveredTerm, hexID(peer), l.Term)
 		return nil, fmt.Errorf("%w: %w", ErrLogLost, (&divergence{Cause: cause}).explain(r.State))
 	}
+
 	// Recover would finish an interrupted install by emptying the new log. The copy fits either state.
 	if err := durable.Remove(r.State + intentSuffix); err != nil {
 		return nil, err
@@ -387,6 +401,7 @@ func (r *LogRepair) chooseSource(own *damagedLog, all map[uint64]logStatus) (uin
 			}
 		}
 	}
+
 	return 0, logStatus{}, waiting
 }
 
@@ -400,6 +415,7 @@ func newestLog(self uint64, members raft.Configuration, all map[uint64]logStatus
 			return 0, logStatus{}, errNeedsLeader
 		}
 	}
+
 	known := 0
 	ids := voters(members)
 	for _, id := range ids {
@@ -414,6 +430,7 @@ func newestLog(self uint64, members raft.Configuration, all map[uint64]logStatus
 			newest = s
 		}
 	}
+
 	if known <= len(ids)/2 {
 		return 0, logStatus{}, fmt.Errorf("%w, and no majority of the voters has a complete log", errNeedsLeader)
 	}
@@ -445,6 +462,7 @@ func boundsTerm(self uint64, leader logStatus, all map[uint64]logStatus) error {
 			known++
 		}
 	}
+
 	if len(missing) > 0 {
 		return fmt.Errorf("this member has lost its vote, and needs the terms of all other voters: waiting for %s; "+
 			"if a member is permanently lost, remove it with \"conclave member remove\"", strings.Join(missing, ", "))

@@ -73,6 +73,7 @@ func answerEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, 
 	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, err
 	}
+
 	has := func(id entryID) bool {
 		var l raft.Log
 		return id.Index >= req.Last && read(id.Index, &l) == nil && idOf(&l) == id
@@ -81,6 +82,7 @@ func answerEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, 
 	if anchor < 0 {
 		return nil, nil
 	}
+
 	var answer raft.AppendEntriesRequest
 	for index, size := req.Last, 0; index >= max(req.First, 1); index-- {
 		l := new(raft.Log)
@@ -92,6 +94,7 @@ func answerEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, 
 		}
 		answer.Entries = append(answer.Entries, l)
 	}
+
 	if !has(req.Anchors[anchor]) { // a leader has replaced entries meanwhile
 		return nil, nil
 	}
@@ -113,10 +116,12 @@ func (n *Node) answerLogStatus(context.Context, uint64, []byte) ([]byte, error) 
 	if n.guard.err() != nil {
 		return nil, ErrDiverged
 	}
+
 	r := n.raft()
 	s := logStatus{Term: r.CurrentTerm(), Begin: n.logs.Begin()}
 	s.Leads = r.State() == raft.Leader
 	opened := n.openTerm.Load() == s.Term
+
 	synced := n.cfg.Machine.Synced()
 	s.Synced, _ = synced.Position()
 	s.SyncedMembership, _ = synced.Membership()
@@ -124,12 +129,14 @@ func (n *Node) answerLogStatus(context.Context, uint64, []byte) ([]byte, error) 
 	if _, index, _ := n.logs.Span(); n.logs.GetLog(index, &last) == nil {
 		s.Last = idOf(&last)
 	}
+
 	index, conf := n.Membership()
 	s.Membership = index
 	applied := encodeConfiguration(conf)
 	if s.Leads && opened && slices.Equal(voters(applied), slices.Sorted(slices.Values(voters(n.configuration())))) {
 		s.Settled = applied
 	}
+
 	if n.Term() != s.Term {
 		return nil, errTermChanged
 	}
@@ -151,6 +158,7 @@ func (r *LogRepair) Serve() (stop func()) {
 		}
 		return json.Marshal(s)
 	})
+
 	r.Mesh.Handle(kindLogEntries, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
 		own, err := r.examine()
 		if err != nil {
@@ -158,6 +166,7 @@ func (r *LogRepair) Serve() (stop func()) {
 		}
 		return answerEntries(payload, own.offer)
 	})
+
 	return func() {
 		r.Mesh.Handle(kindLogStatus, nil)
 		r.Mesh.Handle(kindLogEntries, nil)

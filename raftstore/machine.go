@@ -118,6 +118,7 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 	if err := a.durable(logs[len(logs)-1].Index); err != nil {
 		return make([]any, len(logs))
 	}
+
 	start := time.Now()
 	for _, l := range logs {
 		a.apply(l)
@@ -127,12 +128,14 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 		a.memberships = nil
 		return make([]any, len(logs))
 	}
+
 	// The mesh learns the new peers only after the Machine shows which members were removed. Otherwise it
 	// would mistake a removed member for a newly added one, and admit it.
 	for _, m := range a.memberships {
 		a.changed(m.index, m.conf)
 	}
 	a.memberships = a.memberships[:0]
+
 	a.metrics.applied(start, len(logs), logs[len(logs)-1].Index)
 	a.committed(logs[len(logs)-1].Index)
 	return make([]any, len(logs))
@@ -142,6 +145,7 @@ func (a *applier) apply(l *raft.Log) {
 	if l.Index <= a.machine.Applied() {
 		return
 	}
+
 	switch l.Type {
 	case raft.LogCommand:
 		if timed, ok := a.machine.(timedMachine); ok {

@@ -178,11 +178,13 @@ func (n *Node) Change(ctx context.Context, prev uint64, c Change) (uint64, error
 		// because its log is shorter. If the other one leads, it can do the removal alone.
 		return 0, ErrNotLeader
 	}
+
 	r := n.raft()
 	future, err := n.requestChange(r, prev, conf, c)
 	if err != nil {
 		return 0, err
 	}
+
 	err = r.answer(ctx, future)
 	n.noteTransfer(err)
 	switch {
@@ -205,6 +207,7 @@ func (n *Node) requestChange(r *instance, prev uint64, conf *conclavepb.Configur
 	id := serverID(c.ID)
 	timeout := n.cfg.ElectionTimeout
 	known := serverOf(conf, c.ID)
+
 	urls := c.PeerURLs
 	if c.Op == OpPromote && known != nil {
 		urls = known.PeerUrls
@@ -215,6 +218,7 @@ func (n *Node) requestChange(r *instance, prev uint64, conf *conclavepb.Configur
 		// address, which the library's replication reads while its main loop writes it.
 		address += pendingMark
 	}
+
 	switch {
 	case c.Op == OpAdd && known == nil:
 		return r.AddNonvoter(id, address+pendingMark, prev, timeout), nil

@@ -188,6 +188,7 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 	if err := checkStoredTerm(logs); err != nil {
 		return nil, err
 	}
+
 	n := &Node{
 		cfg: cfg, logs: logs, members: newMembership(cfg.Self, cfg.Machine),
 		instances: make(chan struct{}, 1), sending: make(chan struct{}, 1), metrics: newNodeMetrics(&cfg),
@@ -199,6 +200,7 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 	if err := n.refuseDiverged(); err != nil {
 		return nil, err
 	}
+
 	n.guard = &commitGuard{node: n}
 	n.space.due = make(chan struct{}, 1)
 	n.watchState()
@@ -210,6 +212,7 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 		n.cancel()
 		return nil, err
 	}
+
 	n.handleCalls() // peers are connected already, and ask at once
 	n.namePeers(n.configuration())
 	n.installs = newInstaller(n)
@@ -234,6 +237,7 @@ func (n *Node) Propose(ctx context.Context, term uint64, data []byte) error {
 	if r.State() != raft.Leader || r.CurrentTerm() != term {
 		return ErrNotLeader
 	}
+
 	timeout := n.cfg.ElectionTimeout // how long the library may wait for room in its queue
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline))
@@ -241,6 +245,7 @@ func (n *Node) Propose(ctx context.Context, term uint64, data []byte) error {
 	if timeout <= 0 || ctx.Err() != nil { // without a positive time the library waits forever
 		return ErrNotLeader
 	}
+
 	began := time.Now()
 	future := r.ApplyLog(raft.Log{
 		Data:       data,

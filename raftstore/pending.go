@@ -89,6 +89,7 @@ func (n *Node) followPending() {
 			}
 			again = time.After(pendingPoll)
 		}
+
 		select {
 		case <-committed:
 		case <-changed:
@@ -127,6 +128,7 @@ func (n *Node) readyFor(conf *conclavepb.Configuration, added uint64) bool {
 			ids = append(ids, s.Id)
 		}
 	}
+
 	bound := n.CommitIndex()
 	type answer struct {
 		id       uint64
@@ -136,6 +138,7 @@ func (n *Node) readyFor(conf *conclavepb.Configuration, added uint64) bool {
 	for _, id := range ids {
 		go func() { answers <- answer{id, n.caughtUp(n.ctx, id, bound)} }()
 	}
+
 	have := 0
 	for range ids {
 		a := <-answers

@@ -40,6 +40,7 @@ func Fetch(ctx context.Context, m *Mesh, peer, atLeast uint64, state string) (*R
 	if err != nil {
 		return nil, err
 	}
+
 	var offer pullOffer
 	if err := json.Unmarshal(answer, &offer); err != nil {
 		return nil, err
@@ -47,6 +48,7 @@ func Fetch(ctx context.Context, m *Mesh, peer, atLeast uint64, state string) (*R
 	if offer.Index < atLeast {
 		return nil, fmt.Errorf("%w: index %d, below %d", errOtherFile, offer.Index, atLeast)
 	}
+
 	r := &Replacement{Path: state + stagedSuffix, Index: offer.Index, Term: offer.Term, history: offer.History}
 	if err := errors.Join(durable.MkdirAll(filepath.Dir(state), 0o700), durable.Remove(r.Path)); err != nil {
 		return nil, err
@@ -54,6 +56,7 @@ func Fetch(ctx context.Context, m *Mesh, peer, atLeast uint64, state string) (*R
 	if err := checkSpace(filepath.Dir(state), offer.Size); err != nil {
 		return nil, err
 	}
+
 	file, err := os.OpenFile(r.Path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
@@ -69,6 +72,7 @@ func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.Fi
 	progress := newProgress(m.cfg.Log, "receiving the database", string(serverID(peer)), size)
 	var written int64
 	var sum uint32
+
 	for {
 		call, cancel := context.WithTimeout(ctx, pullTimeout(size))
 		answer, err := m.Call(call, peer, kindPullRead, binary.BigEndian.AppendUint64(nil, uint64(written)))
@@ -76,6 +80,7 @@ func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.Fi
 		if err != nil {
 			return err
 		}
+
 		chunk := answer[:max(0, len(answer)-4)]
 		sum = crc32.Update(sum, castagnoli, chunk)
 		written += int64(len(chunk))
@@ -87,6 +92,7 @@ func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.Fi
 		case len(chunk) == 0:
 			return file.Sync()
 		}
+
 		if _, err := file.Write(chunk); err != nil {
 			return err
 		}

@@ -37,6 +37,7 @@ func Extent(dir, state string) (e LogExtent, err error) {
 	if err := checkNotDiverged(logs, state); err != nil {
 		return e, err
 	}
+
 	_, last, _ := logs.Span()
 	e = LogExtent{After: logs.Begin() - 1, Last: max(last, logs.Start()), Memberships: map[uint64]*conclavepb.Configuration{}}
 	for index := e.After + 1; index <= e.Last; index++ {
@@ -83,6 +84,7 @@ func adopt(logs *wal.Log, state string, r *Replacement, after func(string)) (asi
 	if err := errors.Join(checkNotDiverged(logs, state), continues(logs, r.Index, history)); err != nil {
 		return "", err
 	}
+
 	s := &swap{state: state, log: logs, term: r.Term, intent: intent{Index: r.Index, Term: r.Term}}
 	steps := []step{
 		{"stage the file", func() error { return os.Rename(r.Path, state+stagedSuffix) }},
@@ -94,6 +96,7 @@ func adopt(logs *wal.Log, state string, r *Replacement, after func(string)) (asi
 		steps = append(steps, step{"measure the file", s.measure})
 		steps = append(append(steps, s.announce()...), s.steps()...)
 	}
+
 	if err := perform(steps, after); err != nil {
 		return "", fmt.Errorf("replace %s: %w", state, err)
 	}
@@ -106,6 +109,7 @@ func continues(logs *wal.Log, index uint64, theirs termHistory) error {
 	if index+1 < logs.Begin() {
 		return fmt.Errorf("%w: state at index %d, log from %d", ErrLogAheadOfState, index, logs.Begin())
 	}
+
 	_, last, _ := logs.Span()
 	own, err := readHistory(logs, min(logs.Committed(), last))
 	if err != nil {
@@ -115,6 +119,7 @@ func continues(logs *wal.Log, index uint64, theirs termHistory) error {
 	if span, ok := spanEndingAt(logs, index); ok && span.Term == theirs[len(theirs)-1].Term {
 		own = append(own, span)
 	}
+
 	for _, a := range own {
 		for _, b := range theirs {
 			if a.conflicts(b) {

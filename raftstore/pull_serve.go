@@ -74,6 +74,7 @@ func (p *pulls) answerOpen(ctx context.Context, from uint64, payload []byte) ([]
 	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, err
 	}
+
 	n := p.node
 	p.replace(from, nil)
 	if err := errors.Join(n.ctx.Err(), n.guard.err(), halted(n.cfg.Machine)); err != nil {
@@ -85,6 +86,7 @@ func (p *pulls) answerOpen(ctx context.Context, from uint64, payload []byte) ([]
 	if err := n.cfg.Mesh.checkShare(from); err != nil {
 		return nil, err
 	}
+
 	meta, content, err := n.snapshotStore(ctx.Done()).Open("")
 	if err != nil {
 		return nil, err
@@ -93,10 +95,12 @@ func (p *pulls) answerOpen(ctx context.Context, from uint64, payload []byte) ([]
 	if err != nil {
 		return nil, errors.Join(err, content.Close())
 	}
+
 	open, end := context.WithCancel(n.ctx)
 	source := &pullSource{content: content, end: end, idle: time.AfterFunc(pullIdle, end)}
 	context.AfterFunc(open, source.close)
 	p.replace(from, source)
+
 	n.cfg.Log.Info().Str("peer", string(serverID(from))).Uint64("index", meta.Index).Int64("bytes", meta.Size).
 		Msg("sending the database to a member that is repairing its own")
 	return json.Marshal(pullOffer{Index: meta.Index, Term: meta.Term, Size: meta.Size, History: history})

@@ -65,6 +65,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	if !l.enabled(level) {
 		return
 	}
+
 	fields := append(slices.Clone(l.args), args...)
 	key := msg
 	burst := logBurst
@@ -74,6 +75,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 			burst = 1
 		}
 	}
+
 	missed := 0
 	if shown := zerologLevel(level); shown != zerolog.DebugLevel {
 		if l.known(fields) {
@@ -84,6 +86,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 			missed = more
 		}
 	}
+
 	l.write(level, msg, fields, missed)
 }
 

@@ -93,6 +93,7 @@ func (r *readRounds) join() *readRound {
 		r.running.Add(1)
 		return nil
 	}
+
 	if r.next == nil {
 		r.next = &readRound{done: make(chan struct{})}
 	}
@@ -129,10 +130,12 @@ func (r *readRounds) awaitJoined(reads int, limit time.Duration) bool {
 		r.mu.Unlock()
 		return false
 	}
+
 	enough := make(chan struct{})
 	r.enough = enough
 	r.wanted = reads
 	r.mu.Unlock()
+
 	late := time.NewTimer(limit)
 	defer late.Stop()
 	select {
@@ -141,6 +144,7 @@ func (r *readRounds) awaitJoined(reads int, limit time.Duration) bool {
 	case <-late.C:
 	case <-r.node.ctx.Done():
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.enough = nil
@@ -227,6 +231,7 @@ func (r *readRounds) confirmRound(ctx context.Context) error {
 			}
 			err = errUnmatched
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(retryRead):
@@ -247,6 +252,7 @@ func (r *readRounds) confirmedIndex(ctx context.Context, lead Leadership, term u
 	case r.node.cfg.Self:
 		return r.node.confirmLead(ctx, lead.Term, 0)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, r.node.cfg.ElectionTimeout)
 	defer cancel()
 	defer context.AfterFunc(r.node.ctx, cancel)()
@@ -254,6 +260,7 @@ func (r *readRounds) confirmedIndex(ctx context.Context, lead Leadership, term u
 	if err != nil {
 		return 0, err
 	}
+
 	var msg conclavepb.ReadIndex
 	if err := proto.Unmarshal(answer, &msg); err != nil {
 		return 0, fmt.Errorf("raftstore: read index from the leader: %w", err)

@@ -89,6 +89,7 @@ func (n *Node) role(in *instance, newest *conclavepb.Configuration) string {
 	if wait.Passed(n.Gone()) {
 		return roleRemoved
 	}
+
 	switch self := serverOf(newest, n.cfg.Self); {
 	case self == nil:
 		return roleJoining
@@ -97,6 +98,7 @@ func (n *Node) role(in *instance, newest *conclavepb.Configuration) string {
 	case self.Learner:
 		return roleLearner
 	}
+
 	switch in.State() {
 	case raft.Leader:
 		return roleLeader

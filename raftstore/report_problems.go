@@ -22,6 +22,7 @@ const farBehind = 1000
 func troubles(r *conclavepb.RaftReport, peers []mesh.PeerStatus, election time.Duration) []string {
 	var out []string
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+
 	if r.Role == roleRemoved {
 		say("this member was removed from the cluster: to reuse its host, run \"conclave member add\", " +
 			"then run \"conclave reset\" on that host, and start it with --initial-cluster-state existing")
@@ -29,6 +30,7 @@ func troubles(r *conclavepb.RaftReport, peers []mesh.PeerStatus, election time.D
 	if r.Disk.StuckSeconds > 0 && r.Disk.StuckSeconds >= election.Seconds()/stuckShare {
 		say("disk stuck: a write to the log has been blocked for %s", seconds(r.Disk.StuckSeconds))
 	}
+
 	voters, missing := voterTroubles(r, peers)
 	switch {
 	case r.Role == roleRemoved:
@@ -41,6 +43,7 @@ func troubles(r *conclavepb.RaftReport, peers []mesh.PeerStatus, election time.D
 	case len(missing) > 0:
 		say("%d of %d voters unreachable: %s", len(missing), voters, strings.Join(missing, ", "))
 	}
+
 	if r.AgreedMembership != nil {
 		say("a membership change is in the log but not committed yet")
 	}
@@ -112,6 +115,7 @@ func peerTrouble(err error) string {
 			return known.text
 		}
 	}
+
 	if err == nil {
 		return "not connected yet"
 	}

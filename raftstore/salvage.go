@@ -40,6 +40,7 @@ func salvage(logs *wal.Log, machine Machine, committed func(), log zerolog.Logge
 	if err := fits(synced, logs); err != nil {
 		return s, err
 	}
+
 	_, last, _ := logs.Span()
 	s.Last = max(last, synced)
 	s.Agreed = max(synced, min(logs.Committed(), last))
@@ -49,6 +50,7 @@ func salvage(logs *wal.Log, machine Machine, committed func(), log zerolog.Logge
 	} else if !errors.Is(err, raft.ErrLogNotFound) {
 		return s, err
 	}
+
 	r := newReplayer(machine, logs, func(uint64, *conclavepb.Configuration) {}, log)
 	if err := r.run(synced+1, s.Agreed); err != nil {
 		return s, err

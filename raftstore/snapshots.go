@@ -64,6 +64,7 @@ func (s snapshotStore) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	synced, _ := s.machine.Synced().Position()
 	held := s.holds.retain(synced) // the snapshot is of that position or a later one
 	snapshot, err := s.machine.Snapshot()
@@ -72,6 +73,7 @@ func (s snapshotStore) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		release()
 		return nil, nil, fmt.Errorf("open a snapshot of the state: %w", err)
 	}
+
 	meta := metaOf(snapshot)
 	meta.Size = snapshot.Size()
 	s.holds.sized(held, meta.Size)

@@ -35,11 +35,13 @@ func (n *Node) MoveLeader(ctx context.Context, to uint64) error {
 func (n *Node) transferTo(ctx context.Context, to uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.electionTime())
 	defer cancel()
+
 	r := n.raft()
 	future := r.LeadershipTransferToServer(serverID(to), raft.ServerAddress(serverID(to)))
 	if err := r.answer(ctx, future); err != nil {
 		return fmt.Errorf("transfer leadership to %x: %w", to, err)
 	}
+
 	for {
 		lead, changed := n.Leadership()
 		if lead.Leader != 0 && lead.Leader != n.cfg.Self {
@@ -78,6 +80,7 @@ func (n *Node) otherVoters() []uint64 {
 func (n *Node) firstCaughtUp(ctx context.Context, ids []uint64) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout/2)
 	defer cancel()
+
 	bound := n.CommitIndex()
 	found := make(chan uint64, len(ids))
 	for _, id := range ids {
@@ -88,6 +91,7 @@ func (n *Node) firstCaughtUp(ctx context.Context, ids []uint64) uint64 {
 			found <- id
 		}()
 	}
+
 	for range ids {
 		if id := <-found; id != 0 {
 			return id

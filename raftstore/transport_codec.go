@@ -103,6 +103,7 @@ func decodeAppend(b []byte) (*raft.AppendEntriesRequest, error) {
 		}
 		return nil
 	})
+
 	a.Leader = a.Addr // the field that raft keeps for its older versions
 	return a, err
 }
@@ -222,6 +223,7 @@ func eachField(b []byte, field func(num protowire.Number, n uint64, v []byte) er
 			return fmt.Errorf("%w: %w", errMalformed, protowire.ParseError(size))
 		}
 		b = b[size:]
+
 		var n uint64
 		var v []byte
 		switch typ {
@@ -235,6 +237,7 @@ func eachField(b []byte, field func(num protowire.Number, n uint64, v []byte) er
 		if size < 0 {
 			return fmt.Errorf("%w: %w", errMalformed, protowire.ParseError(size))
 		}
+
 		if err := field(num, n, v[:len(v):len(v)]); err != nil {
 			return err
 		}

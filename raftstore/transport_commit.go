@@ -134,6 +134,7 @@ func (c *commitPusher) sent(id uint64, args *raft.AppendEntriesRequest) {
 func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, canWait bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	f := c.followers[id]
 	if err != nil || !resp.Success {
 		if f != nil && f.term == args.Term {
@@ -148,6 +149,7 @@ func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp
 		}
 		return
 	}
+
 	last, lastTerm := lastOf(args)
 	if args.Term < c.floor || last == 0 {
 		return
@@ -159,12 +161,14 @@ func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp
 	if f.term > args.Term || last < f.index {
 		return
 	}
+
 	f.index, f.indexTerm = last, lastTerm
 	f.at = time.Now()
 	f.delivered = max(f.delivered, min(args.LeaderCommitIndex, last))
 	if len(args.Entries) > 0 {
 		f.stored = last
 	}
+
 	// A new term and a new membership matter to a follower even if it has no clients.
 	if !canWait || slices.ContainsFunc(args.Entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
 		f.awaited = max(f.awaited, last)

@@ -63,6 +63,7 @@ func (m *Mesh) receiveRaft(p *mesh.Peer, f mesh.Frame) {
 		p.Refuse(f, mesh.CodeClosed, "raft takes no messages of this member")
 		return
 	}
+
 	size := int64(len(f.Payload))
 	if in.bytes.Add(size) > inboxBytes {
 		in.bytes.Add(-size)
@@ -85,6 +86,7 @@ func (t *Transport) inboxOf(peer uint64) *inbox {
 	if t.closed {
 		return nil
 	}
+
 	in, ok := t.inbox[peer]
 	if !ok && len(t.inbox) < mesh.MaxPeers {
 		in = &inbox{
@@ -157,6 +159,7 @@ func (in *inbox) open(a inboundMessage) (raft.RPC, error) {
 	if time.Since(a.at) > staleAfter {
 		return raft.RPC{}, errStale
 	}
+
 	command, err := decodeRequest(a.Kind, a.Payload)
 	if err != nil {
 		return raft.RPC{}, err
@@ -165,6 +168,7 @@ func (in *inbox) open(a inboundMessage) (raft.RPC, error) {
 	if string(from.ID) != memberText(in.peer) {
 		return raft.RPC{}, fmt.Errorf("raftstore: member %x speaks for %q", in.peer, from.ID)
 	}
+
 	switch c := command.(type) {
 	case *raft.AppendEntriesRequest:
 		if err := in.prepareAppend(c, a.Payload); err != nil {
@@ -223,6 +227,7 @@ func (in *inbox) prepareAppend(c *raft.AppendEntriesRequest, payload []byte) err
 		return ErrDiverged // the remedy is for this member's operator, not for the leader's log
 	}
 	in.transport.commits.follow(c.Term)
+
 	// Raft looks up the previous entry and all new ones in its log. But entries that came
 	// with an installed state, or that were truncated, are not there. If a leader lost some
 	// answers and sends such entries again, raft would refuse them forever. The leader would
@@ -267,6 +272,7 @@ func (in *inbox) respond(answers <-chan pendingReply, settled func(last uint64) 
 		case <-t.done:
 			return
 		}
+
 		select {
 		case reply := <-pending.reply:
 			if settled(pending.last) != nil {
@@ -277,6 +283,7 @@ func (in *inbox) respond(answers <-chan pendingReply, settled func(last uint64) 
 			if r, ok := reply.Response.(*raft.RequestVoteResponse); ok && !r.Granted && r.Term == pending.vote {
 				t.local.Refused(in.peer, r.Term)
 			}
+
 			in.bytes.Add(-int64(pending.size))
 			if p := t.mesh.Peer(in.peer); p != nil {
 				canWait := t.awaited != nil && !t.awaited()

@@ -85,11 +85,13 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if trimmed := p.transport.boundAppend(args); trimmed && p.quiet() {
 		return nil, errBehind
 	}
+
 	defer func() { p.idle = time.Now() }() // after the wait for room, which is not idle time
 	f := &appendFuture{args: args, resp: resp, size: appendSize(args), done: make(chan struct{})}
 	if err := p.reserve(f); err != nil {
 		return nil, err
 	}
+
 	p.transport.commits.sent(p.peer.ID(), args)
 	id, err := p.send(f)
 	if err != nil {
@@ -97,6 +99,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		p.transport.commits.answered(p.peer.ID(), args, resp, false, err) // the pipeline may have failed before commits.sent
 		return nil, err
 	}
+
 	p.mu.Lock()
 	f.id = id
 	ended := p.err != nil
@@ -133,6 +136,7 @@ func (p *pipeline) reserve(f *appendFuture) error {
 			defer p.mu.Unlock()
 			return p.err
 		}
+
 		few := len(p.sent)+len(p.yielded) < pipelineDepth
 		if few && (len(p.sent) == 0 || p.bytes+f.size <= pipelineLimit) {
 			f.start = time.Now()
@@ -142,6 +146,7 @@ func (p *pipeline) reserve(f *appendFuture) error {
 			return nil
 		}
 		p.mu.Unlock()
+
 		select {
 		case <-p.freed:
 		case <-p.failed:
@@ -174,10 +179,12 @@ func (p *pipeline) completeOldest(f *appendFuture) {
 		p.failLocked(err)
 		return
 	}
+
 	p.sent[0] = nil // so that its entries can be freed
 	p.sent = p.sent[1:]
 	p.bytes -= f.size
 	p.moved = time.Now()
+
 	p.transport.commits.answered(p.peer.ID(), f.args, f.resp, canWait, nil)
 	f.finish(nil)
 	p.yielded <- f // never blocks: it has room for all appends in progress

@@ -58,6 +58,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args
 	if err := t.mesh.checkShare(p.ID()); err != nil {
 		return err
 	}
+
 	history, err := t.guard.history(args.LastLogIndex)
 	if err != nil {
 		return err
@@ -68,6 +69,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args
 	if err != nil {
 		return err
 	}
+
 	end := t.mesh.snapshots.out.begin(p.String())
 	s := &outgoingSnapshot{transport: t, peer: p, data: io.LimitReader(data, args.Size), sum: crc32.New(castagnoli), atOnce: chunksAtOnce}
 	s.progress = newProgress(t.mesh.cfg.Log, "sending a snapshot", p.String(), args.Size)
@@ -110,6 +112,7 @@ func (s *outgoingSnapshot) install(body []byte, resp *raft.InstallSnapshotRespon
 		return err
 	}
 	defer s.peer.Cancel(s.id)
+
 	if err = s.askKept(); err == nil {
 		err = s.sendChunks()
 	}
@@ -122,6 +125,7 @@ func (s *outgoingSnapshot) install(body []byte, resp *raft.InstallSnapshotRespon
 	if err != nil && !errors.Is(err, errAnswered) {
 		return err
 	}
+
 	a := <-s.answers
 	if a.Err != nil {
 		return a.Err
@@ -144,6 +148,7 @@ func (s *outgoingSnapshot) sendChunks() error {
 			s.peer.Cancel(c.id)
 		}
 	}()
+
 	more := func() bool { return !s.ended || len(s.read) > 0 }
 	for more() || len(s.under) > 0 {
 		for more() && len(s.under) < s.transport.mesh.snapshots.pace.chunks(s.atOnce) {
@@ -151,6 +156,7 @@ func (s *outgoingSnapshot) sendChunks() error {
 				return err
 			}
 		}
+
 		if len(s.under) == 0 {
 			return nil
 		}
@@ -170,6 +176,7 @@ func (s *outgoingSnapshot) sendChunk() error {
 	if err != nil || n == 0 {
 		return err
 	}
+
 	turn := time.NewTimer(s.transport.mesh.snapshots.pace.reserve(n))
 	defer turn.Stop()
 	select {
@@ -179,6 +186,7 @@ func (s *outgoingSnapshot) sendChunk() error {
 	case <-s.transport.leaving:
 		return errTransportClosed
 	}
+
 	s.sum.Write(p.data)
 	defer func() {
 		s.offset += uint64(n)
@@ -187,6 +195,7 @@ func (s *outgoingSnapshot) sendChunk() error {
 	if p.same {
 		return nil
 	}
+
 	id, answers, err := s.request(kindSnapshotChunk, chunkHead+n, func(b []byte) []byte {
 		b = binary.BigEndian.AppendUint64(b, s.id)
 		b = binary.BigEndian.AppendUint64(b, s.offset)
@@ -203,6 +212,7 @@ func (s *outgoingSnapshot) sendChunk() error {
 func (s *outgoingSnapshot) await(answers chan mesh.Answer) ([]byte, error) {
 	stall := time.NewTimer(snapshotStall)
 	defer stall.Stop()
+
 	select {
 	case a := <-answers:
 		if a.Err == nil {
@@ -244,6 +254,7 @@ func (s *outgoingSnapshot) finish() error {
 		if err != nil {
 			return err
 		}
+
 		select {
 		case a := <-s.answers:
 			return s.answered(a)

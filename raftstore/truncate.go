@@ -75,6 +75,7 @@ func (t *truncation) truncateIfDue() error {
 	n := t.node
 	n.instances <- struct{}{} // so that no install replaces the state meanwhile
 	defer func() { <-n.instances }()
+
 	synced, _ := n.cfg.Machine.Synced().Position()
 	// Raft reads entries that Open has replayed again, when it learns that they are committed.
 	synced = min(synced, n.raft().AppliedIndex())
@@ -83,10 +84,12 @@ func (t *truncation) truncateIfDue() error {
 	if synced < t.done+n.cfg.SnapshotCount && bytes <= truncateBytes {
 		return nil
 	}
+
 	keep := n.retained(keepFrom(n.logs, synced, n.cfg.SnapshotCatchUpEntries, t.holds.lowest(time.Now())))
 	if first == 0 || keep <= first {
 		return nil
 	}
+
 	if err := storeHistory(n.logs, synced, nil); err != nil {
 		return fmt.Errorf("truncate the log: %w", err)
 	}
@@ -94,6 +97,7 @@ func (t *truncation) truncateIfDue() error {
 		return fmt.Errorf("truncate the log: %w", err)
 	}
 	t.done = synced
+
 	_, _, left := n.logs.Span()
 	n.cfg.Log.Info().Uint64("first-index", keep).Uint64("last-index", last).Uint64("state-index", synced).
 		Int64("bytes", left).Msg("truncated the log")

@@ -48,6 +48,7 @@ func newPlan(revs []Rev, answers []Answer, peers []uint64) plan {
 		for _, a := range answers[1:] {
 			others[slices.Index(peers, a.Peer)] = a.Copies[i].State
 		}
+
 		switch decide(answers[0].Copies[i].State, others) {
 		case restore:
 			from := slices.IndexFunc(answers, func(a Answer) bool { return a.Copies[i].State == Intact })
@@ -64,5 +65,6 @@ func newPlan(revs []Rev, answers []Answer, peers []uint64) plan {
 		case keepAsking:
 		}
 	}
+
 	return p
 }

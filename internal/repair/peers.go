@@ -88,6 +88,7 @@ func Serve(m Mesh, r Reader, corrupt func() bool) {
 		if err := proto.Unmarshal(request, &req); err != nil {
 			return nil, err
 		}
+
 		resp := &conclavepb.ValueCopies{}
 		size := 0
 		for _, rev := range req.GetRevisions() {
@@ -100,6 +101,7 @@ func Serve(m Mesh, r Reader, corrupt func() bool) {
 			}
 			resp.Copies = append(resp.Copies, &conclavepb.ValueCopy{State: uint32(c.State), Record: c.Record, Crc: crc32.Checksum(c.Record, castagnoli)})
 		}
+
 		resp.Healthy = r.Healthy()
 		return proto.Marshal(resp)
 	})
@@ -118,6 +120,7 @@ type Answer struct {
 func Ask(ctx context.Context, m Mesh, peers []uint64, revs []Rev) []Answer {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	results := make(chan Answer, len(peers))
 	for _, peer := range peers {
 		go func() {
@@ -128,6 +131,7 @@ func Ask(ctx context.Context, m Mesh, peers []uint64, revs []Rev) []Answer {
 			results <- a
 		}()
 	}
+
 	var answers []Answer
 	found := make([]bool, len(revs))
 	for range peers {
@@ -154,6 +158,7 @@ func askOne(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy
 		if err != nil {
 			return nil, false, err
 		}
+
 		var resp conclavepb.ValueCopies
 		if err := proto.Unmarshal(raw, &resp); err != nil {
 			return nil, false, err
@@ -163,6 +168,7 @@ func askOne(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy
 		if tooMany || noProgress {
 			return nil, false, errors.New("the response does not match the request")
 		}
+
 		for _, c := range resp.GetCopies() {
 			if crc32.Checksum(c.GetRecord(), castagnoli) != c.GetCrc() {
 				return nil, false, errors.New("a value was damaged in transit")

@@ -98,6 +98,7 @@ func (r *Repairer) Run(ctx context.Context) {
 			retry = time.After(wait.Jitter(pause))
 			pause = min(2*pause, lastRetry)
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -117,6 +118,7 @@ func (r *Repairer) attempt(ctx context.Context) (clean bool) {
 		r.reported = ""
 		return true
 	}
+
 	err := r.cfg.History.Allow()
 	if err == nil {
 		err = r.exclusively(ctx, func(out *outcome) error { return r.repair(ctx, r.host.Unreadable(), out) })
@@ -128,10 +130,12 @@ func (r *Repairer) attempt(ctx context.Context) (clean bool) {
 	if errors.Is(err, ErrHalted) {
 		return true
 	}
+
 	if err != nil && ctx.Err() == nil && err.Error() != r.reported {
 		r.reported = err.Error()
 		r.cfg.Log.Error().Err(err).Int("count", len(values)).Msg("cannot repair damaged values")
 	}
+
 	if slices.Contains(slices.Collect(maps.Values(values)), Damaged) && r.host.Leads() {
 		r.handOver(ctx)
 	}
@@ -150,6 +154,7 @@ func (r *Repairer) repair(ctx context.Context, values map[Rev]State, out *outcom
 	peers := r.host.Peers()
 	responding := slices.Clone(peers)
 	var errs []error
+
 	for revs := range slices.Chunk(slices.Collect(maps.Keys(values)), valuesAtOnce) {
 		answers := r.gather(ctx, responding, revs)
 		if ctx.Err() != nil {
@@ -165,6 +170,7 @@ func (r *Repairer) repair(ctx context.Context, values map[Rev]State, out *outcom
 			return err
 		}
 	}
+
 	if out.restored+out.lost == len(values) {
 		return nil
 	}
@@ -200,6 +206,7 @@ func (r *Repairer) carryOut(ctx context.Context, p plan, out *outcome) (err erro
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	if len(p.restore) > 0 {
 		restored, aside, err := r.host.Restore(p.restore)
 		if err != nil {
@@ -209,12 +216,14 @@ func (r *Repairer) carryOut(ctx context.Context, p plan, out *outcome) (err erro
 		out.aside = cmp.Or(aside, out.aside)
 		out.sources = append(out.sources, p.sources...)
 	}
+
 	if len(p.setAside) > 0 {
 		if out.aside, err = r.host.SetAside(p.setAside); err != nil {
 			return err
 		}
 		r.cfg.Log.Warn().Int("count", len(p.setAside)).Str("set-aside", out.aside).Msg("no reachable member has a copy of damaged values")
 	}
+
 	if len(p.lose) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 		defer cancel()

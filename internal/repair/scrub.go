@@ -41,6 +41,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 	if s.Interval <= 0 {
 		return
 	}
+
 	for pause := min(firstScrub, s.Interval); wait.For(ctx, pause); {
 		start := time.Now()
 		err := s.Scrub(ctx, pacer(ctx))
@@ -53,6 +54,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 			pause = min(firstScrub, s.Interval)
 			continue
 		}
+
 		s.failure.Store(nil)
 		s.History.Scrubbed()
 		s.Log.Debug().Dur("took", time.Since(start)).Msg("completed a scrub")

@@ -81,12 +81,14 @@ func (r *Reader) decoderFor(tx *bbolt.Tx, number uint32) (*decoder, error) {
 	if d := r.decoder.Load(); d != nil && (number == 0 || d.numbers[number]) {
 		return d, nil
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all, err := load(tx)
 	if err != nil {
 		return nil, err
 	}
+
 	d := &decoder{numbers: make(map[uint32]bool)}
 	options := []zstd.DOption{zstd.WithDecoderConcurrency(0), zstd.WithDecoderLowmem(true), zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxWindow(maxValue)}
 	for _, dict := range all {
@@ -96,6 +98,7 @@ func (r *Reader) decoderFor(tx *bbolt.Tx, number uint32) (*decoder, error) {
 	if number != 0 && !d.numbers[number] {
 		return nil, fmt.Errorf("%w: its dictionary %d is missing", ErrDamaged, number)
 	}
+
 	if d.Decoder, err = zstd.NewReader(nil, options...); err != nil {
 		return nil, err
 	}

@@ -48,6 +48,7 @@ func (w *Writer) Begin(tx *bbolt.Tx, learn bool) error {
 			return err
 		}
 	}
+
 	if !learn {
 		return nil
 	}
@@ -71,17 +72,20 @@ func (w *Writer) load(tx *bbolt.Tx) (err error) {
 	if err := digest.VerifyBucket(tx, Bucket); err != nil {
 		return err
 	}
+
 	all, err := load(tx)
 	w.encoders = make(map[string]*zstd.Encoder)
 	w.known = 0
 	if err == nil && len(all) > 0 {
 		w.known = uint64(all[len(all)-1].number)
 	}
+
 	// No checksum covers the sequence, so the next number is derived from the dictionaries.
 	if b := tx.Bucket(Bucket); err == nil && digest.Enabled(tx) && b.Sequence() != w.known {
 		err = b.SetSequence(w.known)
 	}
 	w.known = tx.Bucket(Bucket).Sequence()
+
 	for i := range all {
 		if err == nil {
 			err = w.use(&all[i])

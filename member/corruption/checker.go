@@ -67,6 +67,7 @@ func (c *Checker) Run(ctx context.Context) {
 	var comparing sync.WaitGroup
 	comparing.Go(func() { c.compareOften(ctx) })
 	defer comparing.Wait()
+
 	tick := time.Tick(c.cfg.CompactedEvery)
 	for {
 		changed := c.host.Changed()
@@ -75,6 +76,7 @@ func (c *Checker) Run(ctx context.Context) {
 			retry = time.After(clearEvery)
 		}
 		c.stepDownIfDamaged(ctx)
+
 		select {
 		case <-changed:
 		case <-tick:
@@ -112,10 +114,12 @@ func (c *Checker) stepDownIfDamaged(ctx context.Context) {
 		c.warned = false
 		return
 	}
+
 	if !c.warned {
 		c.warned = true
 		c.cfg.Log.Error().Msg(c.remedy())
 	}
+
 	if !c.leads() {
 		return
 	}
@@ -126,6 +130,7 @@ func (c *Checker) stepDownIfDamaged(ctx context.Context) {
 		if _, damaged := c.host.View().Alarms.Get(pb.AlarmType_CORRUPT, e.ID); damaged {
 			continue
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestTimeout)
 		err := c.host.MoveLeader(ctx, e.ID)
 		cancel()

@@ -131,6 +131,7 @@ func (c *Converter) convertUntilDone(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
+
 		c.failure.Store(&err)
 		if time.Now().After(warn) {
 			warn = time.Now().Add(warnEvery)
@@ -138,6 +139,7 @@ func (c *Converter) convertUntilDone(ctx context.Context) {
 		} else {
 			c.cfg.Log.Debug().Err(err).Msg("the database has no checksums yet; retrying")
 		}
+
 		// A large file is not copied again and again.
 		if !wait.For(ctx, pause+rand.N(pause)+min(time.Since(start), warnEvery)) {
 			return
@@ -160,6 +162,7 @@ func (c *Converter) witnesses(ctx context.Context, request byte) ([]witness, err
 	if err := c.host.Linearize(ctx); err != nil {
 		return nil, err
 	}
+
 	view := c.host.View()
 	var all []witness
 	for _, e := range view.Members.All() {
@@ -168,6 +171,7 @@ func (c *Converter) witnesses(ctx context.Context, request byte) ([]witness, err
 		}
 	}
 	c.askAll(ctx, all, []byte{request})
+
 	evidence := slices.ContainsFunc(all, func(w witness) bool { return w.err == nil && w.Verified })
 	for _, w := range append([]witness{{id: wholeCluster}}, all...) {
 		if evidence && w.id != c.cfg.ID {
@@ -191,6 +195,7 @@ func (c *Converter) witnesses(ctx context.Context, request byte) ([]witness, err
 func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
+
 	all, err := c.witnesses(ctx, askExpect)
 	if err != nil {
 		return err
@@ -199,11 +204,13 @@ func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
 	if err != nil {
 		return err
 	}
+
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
 		c.askAll(ctx, all, fingerprintRequest(index))
 	}()
+
 	copied, err := run.Fingerprint(index, wait.HalfSpeed(ctx))
 	for tick := time.Tick(followEvery); err == nil; {
 		select {
@@ -213,6 +220,7 @@ func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
 			return c.decide(ctx, copied, all)
 		}
 	}
+
 	cancel()
 	<-answered
 	return err
@@ -222,6 +230,7 @@ func (c *Converter) decide(ctx context.Context, copied fsm.Fingerprint, all []wi
 	var hashes []Hashed
 	var failed error
 	differing := map[string]bool{}
+
 	for _, w := range all {
 		hashes = append(hashes, w.hashed())
 		if w.err != nil {
@@ -237,9 +246,11 @@ func (c *Converter) decide(ctx context.Context, copied fsm.Fingerprint, all []wi
 			}
 		}
 	}
+
 	if len(differing) == 0 {
 		return failed
 	}
+
 	v := judge(hashes, 0)
 	if v.split && v.complete {
 		v.damaged = []uint64{wholeCluster}
@@ -247,12 +258,14 @@ func (c *Converter) decide(ctx context.Context, copied fsm.Fingerprint, all []wi
 	if len(v.damaged) == 0 {
 		return cmp.Or(failed, errors.New("the copy differs from the database"))
 	}
+
 	what := "found hash mismatch before adding checksums: replace these members"
 	if v.split {
 		what = "found hash mismatch before adding checksums, without a majority that identifies the corrupt member; " +
 			"compare each member's data with a backup, remove the member that differs, then run `conclave alarm disarm`"
 	}
 	c.cfg.Log.Error().Strs("members", names(v.damaged)).Strs("buckets", slices.Sorted(maps.Keys(differing))).Strs("hashes", v.hashes).Msg(what)
+
 	err := ErrDiffers
 	for _, id := range v.damaged {
 		err = errors.Join(err, c.host.RaiseAlarm(ctx, pb.AlarmType_CORRUPT, id))

@@ -69,6 +69,7 @@ func (c *Converter) answer(ctx context.Context, from uint64, request []byte) (fs
 	case len(request) == 9 && request[0] == askFingerprint:
 		defer c.swapExpected(from, nil)()
 		index := binary.BigEndian.Uint64(request[1:])
+
 		if c.host.View().Applied < index {
 			if err := c.host.Linearize(ctx); err != nil {
 				return fsm.Fingerprint{}, err

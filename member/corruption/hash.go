@@ -54,14 +54,17 @@ func (h *hasher) hash(ctx context.Context, revision int64, fresh bool) (verified
 	case <-ctx.Done():
 		return verifiedHash{}, ctx.Err()
 	}
+
 	if known, ok := h.known(revision); ok && !fresh {
 		return known, nil
 	}
+
 	for end := time.Now().Add(reachTimeout); h.host.View().KV.Rev() < revision && time.Now().Before(end); {
 		if !wait.For(ctx, 10*time.Millisecond) {
 			return verifiedHash{}, ctx.Err()
 		}
 	}
+
 	// While this cluster copies another one, it has only parts of a revision.
 	before := h.host.View().Following
 	verified := h.checksummed != nil && h.checksummed()
@@ -70,6 +73,7 @@ func (h *hasher) hash(ctx context.Context, revision int64, fresh bool) (verified
 	if after := h.host.View().Following; before.Copying() || after.Copying() || !before.SameCopy(after) {
 		return verifiedHash{}, fsm.ErrCopying
 	}
+
 	if err == nil {
 		h.recent = append(h.recent, sum)
 		h.recent = h.recent[max(0, len(h.recent)-keepHashes):]
@@ -96,6 +100,7 @@ func (c *Checker) HashAll(ctx context.Context, revision int64, fresh bool) []Has
 			all = append(all, Hashed{Member: e.ID, Voter: !e.Learner})
 		}
 	}
+
 	var asked sync.WaitGroup
 	for i := range all {
 		asked.Go(func() {
@@ -106,6 +111,7 @@ func (c *Checker) HashAll(ctx context.Context, revision int64, fresh bool) []Has
 		})
 	}
 	asked.Wait()
+
 	for _, h := range all {
 		if h.Err != nil {
 			level := zerolog.InfoLevel
@@ -128,6 +134,7 @@ func (c *Checker) hashOf(ctx context.Context, id uint64, revision int64, fresh b
 	if id == c.cfg.ID {
 		return c.hasher.hash(ctx, revision, fresh)
 	}
+
 	request, err := proto.Marshal(&pb.HashKVRequest{Revision: revision})
 	if err != nil {
 		return verifiedHash{}, err
@@ -136,10 +143,12 @@ func (c *Checker) hashOf(ctx context.Context, id uint64, revision int64, fresh b
 	if fresh {
 		how = hashFresh
 	}
+
 	answer, err := c.host.AskHash(ctx, id, append([]byte{how}, request...))
 	if err != nil {
 		return verifiedHash{}, err
 	}
+
 	var r pb.HashKVResponse
 	if err := proto.Unmarshal(answer, &r); err != nil {
 		return verifiedHash{}, err

@@ -27,9 +27,11 @@ func (c *Checker) AtStart(ctx context.Context) error {
 		c.cfg.Log.Info().Int("keys", view.KV.Len()).Msg("skipping initial corruption check because the database is large; the leader runs the check while members serve clients")
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	c.cfg.Log.Info().Msg("starting initial corruption check")
+
 	revision := view.KV.Rev()
 	v := c.judge(c.HashAll(ctx, revision, false), ownCompaction)
 	if len(v.damaged) > 0 || v.split {
@@ -39,6 +41,7 @@ func (c *Checker) AtStart(ctx context.Context) error {
 		}
 	}
 	c.log(v, revision)
+
 	if slices.Contains(v.damaged, c.cfg.ID) {
 		return fmt.Errorf("%016x %w: %s", c.cfg.ID, ErrDiffers, c.remedy())
 	}
@@ -47,6 +50,7 @@ func (c *Checker) AtStart(ctx context.Context) error {
 			return errors.Join(err, ctx.Err())
 		}
 	}
+
 	if c.host.Damaged() && v.complete && !v.split {
 		return c.host.ClearAlarm(ctx, pb.AlarmType_CORRUPT, c.cfg.ID) // its data were repaired
 	}

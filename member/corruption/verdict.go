@@ -50,6 +50,7 @@ func judge(all []Hashed, compacted int64) verdict {
 	votes := map[uint32]int{} // by hash
 	voters := 0
 	var comparable []Hashed
+
 	for _, h := range all {
 		if h.Voter {
 			voters++
@@ -61,9 +62,11 @@ func judge(all []Hashed, compacted int64) verdict {
 		comparable = append(comparable, h)
 		v.hashes = append(v.hashes, fmt.Sprintf("%016x=%08x", h.Member, h.Sum))
 	}
+
 	if !slices.ContainsFunc(comparable, func(h Hashed) bool { return h.Sum != comparable[0].Sum }) {
 		return v
 	}
+
 	evidence := slices.ContainsFunc(comparable, func(h Hashed) bool { return h.Verified })
 	for _, h := range comparable {
 		if evidence && !h.Verified {
@@ -75,6 +78,7 @@ func judge(all []Hashed, compacted int64) verdict {
 		}
 		votes[h.Sum] = n
 	}
+
 	v.split = true
 	for sum, n := range votes {
 		if n <= voters/2 && len(votes) > 1 {
@@ -87,6 +91,7 @@ func judge(all []Hashed, compacted int64) verdict {
 			}
 		}
 	}
+
 	slices.Sort(v.damaged)
 	return v
 }

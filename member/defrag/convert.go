@@ -32,6 +32,7 @@ func (d *Defragmenter) convert(ctx context.Context, accept func(*fsm.Defrag) err
 		d.noRoom.Do(func() { d.cfg.Log.Warn().Err(err).Msg("cannot add checksums to the database yet") })
 		return nil, err
 	}
+
 	start := time.Now()
 	run, err := d.machine.Convert()
 	if err != nil {
@@ -40,6 +41,7 @@ func (d *Defragmenter) convert(ctx context.Context, accept func(*fsm.Defrag) err
 	if run.Size() > quietLeast {
 		d.cfg.Log.Info().Int64("current-db-size-in-use-bytes", run.Size()).Msg("adding checksums to the database")
 	}
+
 	if err = d.copy(ctx, run, convertPace, func() error { return nil }); err == nil {
 		err = accept(run)
 	}
@@ -49,6 +51,7 @@ func (d *Defragmenter) convert(ctx context.Context, accept func(*fsm.Defrag) err
 	if err := errors.Join(err, run.Abort()); err != nil { // after Finish, Abort does nothing
 		return nil, err
 	}
+
 	d.cfg.Log.Info().Dur("took", time.Since(start)).Msg("added checksums to the database")
 	return old, nil
 }

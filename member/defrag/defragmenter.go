@@ -176,6 +176,7 @@ func (d *Defragmenter) drain(ctx context.Context, old *fsm.Replaced) {
 func (d *Defragmenter) defragment(ctx context.Context, more func() error) (old *fsm.Replaced, err error) {
 	d.copying.Lock()
 	defer d.copying.Unlock()
+
 	before, inUse, err := d.machine.Size()
 	if err != nil {
 		return nil, err
@@ -183,10 +184,12 @@ func (d *Defragmenter) defragment(ctx context.Context, more func() error) (old *
 	if err := d.room(inUse); err != nil {
 		return nil, err
 	}
+
 	d.host.Defragmenting(true)
 	defer d.host.Defragmenting(false)
 	start := time.Now()
 	d.cfg.Log.Info().Str("path", d.machine.Path()).Int64("current-db-size-bytes", before).Int64("current-db-size-in-use-bytes", inUse).Msg("defragmenting")
+
 	run, err := d.machine.Defragment()
 	if err != nil {
 		return nil, err
@@ -197,6 +200,7 @@ func (d *Defragmenter) defragment(ctx context.Context, more func() error) (old *
 	if err := errors.Join(err, run.Abort()); err != nil { // after Finish, Abort does nothing
 		return nil, err
 	}
+
 	took := time.Since(start)
 	d.host.Defragmented(took)
 	after, _, err := d.machine.Size()
@@ -220,6 +224,7 @@ func (d *Defragmenter) copy(ctx context.Context, run *fsm.Defrag, unasked pace, 
 			return err
 		}
 		left = again
+
 		p := unasked
 		if d.asked() {
 			p = askedPace

@@ -121,6 +121,7 @@ func (l *Lessor) steady() bool { return l.confirmed && l.since()-l.ticked < maxS
 func (l *Lessor) beginTerm(term uint64, view func() *kv.View) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	v := view()
 	l.term = term
 	l.confirmed = false
@@ -128,12 +129,14 @@ func (l *Lessor) beginTerm(term uint64, view func() *kv.View) {
 	l.inherited = v.LeaseCount() > 0
 	l.clock = v.LeaseClock()
 	l.ticked = l.since()
+
 	l.leases = make(map[int64]*promise, v.LeaseCount())
 	l.byDeadline = nil
 	l.renewals = nil
 	l.waiting = map[int64]chan struct{}{}
 	l.proposed = l.clock
 	l.pinned = map[*promise]int64{}
+
 	v.Leases(func(e kv.Lease) bool {
 		deadline := e.Deadline + slack
 		t := &promise{id: e.ID, ttl: e.TTL, replicated: e.Deadline, promised: deadline, checkAt: deadline}
@@ -174,12 +177,14 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 	if l.term == 0 {
 		return
 	}
+
 	if len(l.leases) == 0 {
 		// Without leases there were no ticks. That is a gap like any other.
 		l.clock, l.ticked, l.confirmed = l.now(), l.since(), false
 		l.gaps.Add(1)
 		wait.Signal(l.wake)
 	}
+
 	now := l.now()
 	for _, c := range changes {
 		t := l.leases[c.ID]
@@ -208,6 +213,7 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 			delete(l.waiting, c.ID)
 		}
 	}
+
 	if len(l.byDeadline) > 64 && len(l.byDeadline) > 2*len(l.leases) {
 		l.byDeadline = slices.DeleteFunc(l.byDeadline, func(t *promise) bool { return t.gone })
 		heap.Init(&l.byDeadline)
@@ -273,6 +279,7 @@ func (l *Lessor) nextExpired(n int) (term uint64, ids []int64) {
 	if !l.steady() {
 		return 0, nil
 	}
+
 	now := l.now()
 	for len(l.byDeadline) > 0 && len(ids) < n && l.byDeadline[0].checkAt <= now {
 		t := l.byDeadline[0]

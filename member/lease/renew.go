@@ -24,10 +24,12 @@ func (l *Lessor) TryRenew(id int64) (ttl int64, renewed bool) {
 func (l *Lessor) renewSince(id, asked int64) (ttl int64, news, all <-chan struct{}, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	t, now, all, err := l.find(id)
 	if t == nil {
 		return 0, nil, all, err
 	}
+
 	if !t.expiring && t.promised > now {
 		ttl = t.ttl
 		if now+ttl*1000 > t.replicated+slack && t.replicated-ttl*1000 >= asked {

@@ -38,6 +38,7 @@ func (l *Lessor) KeepClock(ctx context.Context) {
 	defer timer.Stop()
 	timer.Stop()
 	running := false
+
 	for {
 		term, changed := l.host.Term()
 		if l.currentTerm() != term {
@@ -46,6 +47,7 @@ func (l *Lessor) KeepClock(ctx context.Context) {
 				l.beginTerm(term, l.host.Keys)
 			}
 		}
+
 		busy, confirmed := l.tick()
 		if busy != running {
 			running = busy
@@ -54,12 +56,14 @@ func (l *Lessor) KeepClock(ctx context.Context) {
 				timer.Reset(tickEvery)
 			}
 		}
+
 		if busy {
 			if !confirmed || l.anyExpired() { // Expire confirms leadership first
 				wait.Signal(l.expiryDue)
 			}
 			wait.Signal(l.clockDue)
 		}
+
 		select {
 		case <-ctx.Done():
 			l.EndTerm()
@@ -141,10 +145,12 @@ func (l *Lessor) ReplicateClock(ctx context.Context) {
 			}
 		case <-next:
 		}
+
 		term, clock, ids, busy := l.nextRenewals(maxRenewals)
 		if !busy {
 			continue
 		}
+
 		last.proposed = time.Now()
 		last.renewals = len(ids)
 		next = time.After(l.pause(maxClockInterval))
@@ -167,19 +173,23 @@ func (l *Lessor) Expire(ctx context.Context) {
 			return
 		case <-l.expiryDue:
 		}
+
 		term := l.currentTerm()
 		if term == 0 || !l.confirmTerm(ctx, term) || l.host.Frozen() {
 			continue
 		}
+
 		term, ids := l.nextExpired(maxExpired)
 		if len(ids) == 0 {
 			continue
 		}
+
 		// Another member may lead since the clock was read.
 		if !l.confirmTerm(ctx, term) {
 			l.cancelExpiry(term, ids)
 			continue
 		}
+
 		for _, part := range l.portions(ids) {
 			if !l.expireAll(ctx, term, part) {
 				return

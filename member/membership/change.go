@@ -81,6 +81,7 @@ func (m *Manager) Remove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.Me
 func (m *Manager) change(ctx context.Context, method string, req any, c raftstore.Change) ([]*pb.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
 	defer cancel()
+
 	for uncertain, confirmed := false, false; ; {
 		leading, changed := m.node.Leadership()
 		tableChanged := m.host.Changed()
@@ -89,6 +90,7 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 		if err != nil {
 			return nil, err
 		}
+
 		if uncertain && isMade(view.Members, c) {
 			return List(view.Members), nil
 		}
@@ -101,6 +103,7 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 			}
 			confirmed = true
 		}
+
 		index, err := m.askLeader(ctx, leading, prev, c)
 		switch {
 		case err == nil:
@@ -110,6 +113,7 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 		case !isPassing(err) && !uncertain:
 			return nil, err
 		}
+
 		select {
 		case <-changed:
 		case <-tableChanged:

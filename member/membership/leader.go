@@ -57,16 +57,19 @@ func (m *Manager) askLeader(ctx context.Context, lead raftstore.Leadership, prev
 	case m.cfg.ID:
 		return m.makeChange(ctx, prev, c)
 	}
+
 	payload, err := proto.Marshal(&conclavepb.MemberChange{
 		Op: conclavepb.MemberChange_Op(c.Op), Id: c.ID, PeerUrls: c.PeerURLs, Prev: prev, Absent: c.Absent,
 	})
 	if err != nil {
 		return 0, err
 	}
+
 	answer, err := m.host.AskChange(ctx, lead.Leader, payload)
 	if err != nil {
 		return 0, changeError(err)
 	}
+
 	var msg conclavepb.MemberChanged
 	if err := proto.Unmarshal(answer, &msg); err != nil {
 		return 0, err
@@ -113,6 +116,7 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 	if at, _ := m.node.Membership(); at != prev {
 		return 0, raftstore.ErrMembershipChanged
 	}
+
 	view, err := m.reached(ctx, prev)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", raftstore.ErrNotLeader, err)
@@ -124,6 +128,7 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 		}
 		return 0, err
 	}
+
 	if m.cfg.BeginChange != nil {
 		end, ok := m.cfg.BeginChange(c.Op == raftstore.OpAdd || c.Op == raftstore.OpAddLearner)
 		if !ok {
@@ -134,6 +139,7 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 	if c.Op == raftstore.OpRemove && c.ID == m.cfg.ID && m.handOver(ctx, view.Members) {
 		return 0, raftstore.ErrNotLeader // the next leader removes this one
 	}
+
 	index, err := m.node.Change(ctx, prev, c)
 	if err == nil {
 		if c.Op == raftstore.OpPromote {
@@ -176,6 +182,7 @@ func (m *Manager) validate(ctx context.Context, c raftstore.Change, members *fsm
 	case raftstore.OpPromote:
 		return m.validatePromotion(ctx, e, found, members)
 	}
+
 	switch {
 	case !found:
 		return ErrMemberNotFound
@@ -238,6 +245,7 @@ func (m *Manager) MoveLeader(ctx context.Context, to uint64) error {
 	if e, found := m.host.View().Members.Get(to); !found || e.Learner || e.Pending {
 		return ErrBadTransferee
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
 	defer cancel()
 	switch err := m.node.MoveLeader(ctx, to); {

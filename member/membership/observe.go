@@ -29,11 +29,13 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 	m := r.m
 	ctx, cancel := context.WithTimeout(ctx, m.electionTimeout())
 	defer cancel()
+
 	commit := m.node.CommitIndex()
 	bound := cmp.Or(r.bound, commit)
 	all := members.All()
 	c := autopilot.Cluster{Leader: m.cfg.ID, Hosts: hosts, Members: make([]autopilot.Member, len(all))}
 	placements := make([]placement, len(all))
+
 	var asked sync.WaitGroup
 	for i, e := range all {
 		o := &c.Members[i]
@@ -42,6 +44,7 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 		since, _ := m.host.ConnectedSince(e.ID)
 		known, found := r.placements[e.ID]
 		unchanged := found && known.since.Equal(since)
+
 		switch {
 		case !o.Connected && r.policy.DeadAfter > 0:
 			asked.Go(func() { o.Witness = m.witness(ctx, members, e.ID) })
@@ -59,6 +62,7 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 		}
 	}
 	asked.Wait()
+
 	r.bound = commit
 	r.placements = make(map[uint64]placement, len(all))
 	for i, p := range placements {
@@ -89,6 +93,7 @@ func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 	if m.cfg.Autopilot == nil || (complete && len(c.Hosts) == 0) {
 		return
 	}
+
 	listed, err := m.cfg.Autopilot.Discover()
 	if err == nil && len(listed) == 0 {
 		err = errors.New("its answer is empty")
@@ -98,6 +103,7 @@ func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 		c.Looking = errors.Is(err, autopilot.ErrLooking)
 		return
 	}
+
 	for i, e := range members.All() {
 		// A list of addresses says nothing about a member with a host name, and the reverse.
 		sameKind := slices.ContainsFunc(listed, func(u string) bool { return hasAddress(u) == hasAddress(e.PeerURLs[0]) })

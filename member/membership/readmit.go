@@ -24,6 +24,7 @@ func (m *Manager) Readmit(ctx context.Context, r *conclavepb.ReadmitRequest) (*c
 	if err != nil {
 		return nil, err
 	}
+
 	add := raftstore.Change{Op: raftstore.OpAdd, PeerURLs: lost.PeerURLs}
 	if lost.Learner {
 		add.Op = raftstore.OpAddLearner
@@ -31,6 +32,7 @@ func (m *Manager) Readmit(ctx context.Context, r *conclavepb.ReadmitRequest) (*c
 	if err := m.checkReadmit(add.Op, lost.ID); err != nil {
 		return nil, err
 	}
+
 	// Both changes must be made even if the caller goes away. Each has its own timeout.
 	ctx = context.WithoutCancel(ctx)
 	if lost.ID != 0 {
@@ -42,6 +44,7 @@ func (m *Manager) Readmit(ctx context.Context, r *conclavepb.ReadmitRequest) (*c
 	if _, err := m.change(ctx, method, r, add); err != nil {
 		return nil, err
 	}
+
 	m.cfg.Log.Info().Str("name", r.GetName()).Str("removed-member-id", fmt.Sprintf("%x", lost.ID)).Str("added-member-id", fmt.Sprintf("%x", add.ID)).
 		Msg("readmitted a member: its host can join once, with an empty data directory")
 	return &conclavepb.ReadmitResponse{Removed: lost.ID, Added: add.ID, PeerUrls: add.PeerURLs, Learner: lost.Learner}, nil
@@ -58,6 +61,7 @@ func lostMember(members *fsm.Members, name string) (fsm.Member, error) {
 			named = append(named, e)
 		}
 	}
+
 	switch {
 	case name == "":
 		return none, ErrNameUnknown
@@ -66,6 +70,7 @@ func lostMember(members *fsm.Members, name string) (fsm.Member, error) {
 	case len(named) == 1:
 		return named[0], nil
 	}
+
 	former, found := members.LastRemoved(func(f fsm.Former) bool { return f.Name == name })
 	if id, err := strconv.ParseUint(name, 16, 64); err == nil && !found {
 		if e, listed := members.Get(id); listed {
@@ -77,6 +82,7 @@ func lostMember(members *fsm.Members, name string) (fsm.Member, error) {
 	if !found {
 		return none, ErrNameUnknown
 	}
+
 	for _, e := range members.All() {
 		if e.Name == "" && slices.Equal(e.PeerURLs, former.PeerURLs) {
 			return e, nil

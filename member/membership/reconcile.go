@@ -58,6 +58,7 @@ func (r *Reconciler) Step(ctx context.Context, now time.Time) {
 		m.activity.Store(new(activity))
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
 	defer cancel()
 	index, _ := m.node.Membership()
@@ -65,6 +66,7 @@ func (r *Reconciler) Step(ctx context.Context, now time.Time) {
 	if err != nil {
 		return
 	}
+
 	c := r.observe(ctx, view.Members, hosts)
 	if c.Size, err = r.size(ctx, view, index, c.Seats()); err != nil {
 		r.setWaiting(err.Error())
@@ -73,11 +75,13 @@ func (r *Reconciler) Step(ctx context.Context, now time.Time) {
 	c.Provisional = view.Members.Size() == 0
 	r.discover(&c, view.Members)
 	r.history.Update(now, r.policy, index, &c)
+
 	a := autopilot.Decide(r.policy, c)
 	if a.Kind == autopilot.Wait {
 		r.setWaiting(a.Reason)
 		return
 	}
+
 	err = r.act(ctx, index, &a)
 	r.history.Record(now, a, err == nil)
 	switch {
@@ -100,12 +104,14 @@ func (r *Reconciler) size(ctx context.Context, view *fsm.View, index uint64, sea
 	case view.Members.Size() > 0:
 		return view.Members.Size(), nil
 	}
+
 	if view.Level < fsm.LevelOf(fsm.KindClusterSize) {
 		if o.Seed < seats { // the number of voters cannot be the target, because it falls with each removal
 			return 0, errors.New(`autopilot is paused until the feature level supports a target size: once all members have started with this version, run "conclave upgrade finish"`)
 		}
 		return o.Seed, nil
 	}
+
 	if err := r.m.cfg.ProposeSize(ctx, &conclavepb.ClusterSize{Size: uint32(max(o.Seed, seats)), Seed: true}); err != nil {
 		return 0, fmt.Errorf("cannot replicate the target size: %w", err)
 	}
@@ -140,6 +146,7 @@ func (r *Reconciler) act(ctx context.Context, index uint64, a *autopilot.Action)
 	default:
 		return errors.New("unknown action")
 	}
+
 	_, err = m.makeChange(ctx, index, c)
 	return err
 }

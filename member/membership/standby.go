@@ -64,6 +64,7 @@ func (m *Manager) standbys(now time.Time) (hosts []autopilot.Host) {
 	r := &m.requests
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	for key, req := range r.hosts {
 		h := req.Host
 		obsolete := now.Sub(req.at) > requestLifetime || members.Removed(req.ID) || !isValid(req.Host)
@@ -77,6 +78,7 @@ func (m *Manager) standbys(now time.Time) (hosts []autopilot.Host) {
 		_, h.Removed = members.LastRemoved(func(f fsm.Former) bool { return m.overlap(f.PeerURLs, h.PeerURLs) })
 		hosts = append(hosts, h)
 	}
+
 	slices.SortFunc(hosts, func(a, b autopilot.Host) int { return autopilot.CompareNames(a.Name, b.Name) })
 	return hosts
 }

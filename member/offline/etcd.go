@@ -65,11 +65,13 @@ func (e *Etcd) read(dir, snapshots string) error {
 	if err != nil {
 		return err
 	}
+
 	e.Position = log.Position(etcdwal.Database{
 		Dir: snapshots, Index: e.file.Index, Revision: e.file.Revision, Compacted: e.file.Compacted, Leases: e.file.Leases,
 	})
 	e.ID = log.Member
 	e.Cluster = log.Cluster
+
 	log.Commit = max(log.Commit, e.file.Index) // after a kill, the log lacks the latest commit index
 	after, err := e.begin(log, snapshots)
 	if err != nil {
@@ -86,6 +88,7 @@ func (e *Etcd) read(dir, snapshots string) error {
 		return fmt.Errorf("member %016x of this etcd is not among the members %s: it was removed from its cluster; to reuse this host, run \"conclave member add\" on the cluster, then run \"conclave reset\" here, and start with --initial-cluster-state existing",
 			e.ID, e.names())
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(e.table)) {
 		m := e.table[id]
 		published := e.file.Members[id]
@@ -135,10 +138,12 @@ func (e *Etcd) change(c etcdwal.Change) error {
 	default:
 		return fmt.Errorf("%w: the membership change in entry %d has unknown type %d", etcdwal.ErrDamaged, c.Index, c.Kind)
 	}
+
 	m, err := fsm.ParseMember(c.Context)
 	if err != nil {
 		return fmt.Errorf("%w: the membership change in entry %d: %w", etcdwal.ErrDamaged, c.Index, err)
 	}
+
 	known, there := e.table[c.Member]
 	_, stored := e.file.Members[c.Member]
 	for id, other := range e.table {
@@ -149,6 +154,7 @@ func (e *Etcd) change(c etcdwal.Change) error {
 			return nil
 		}
 	}
+
 	switch promotion := len(m.PeerURLs) == 0; {
 	case there && c.Kind == etcdwal.Update:
 		known.PeerURLs = m.PeerURLs

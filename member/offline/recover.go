@@ -94,6 +94,7 @@ func (r *Recovered) applyLog(o RecoverOptions) (err error) {
 	if err != nil {
 		return err
 	}
+
 	machine, err := fsm.Open(fsm.Options{
 		Path: o.State, Quota: size + roomForLog, Scale: budget.Scaled, Losses: note.Losses, Log: o.Logger,
 	})
@@ -101,6 +102,7 @@ func (r *Recovered) applyLog(o RecoverOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, machine.Close()) }()
+
 	found, err := raftstore.Salvage(o.OldLog, machine, func() { r.Agreed = machine.View().KV.Rev() }, o.Logger)
 	r.AgreedAt = found.AgreedAt
 	r.Last = machine.View().KV.Rev()

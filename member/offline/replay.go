@@ -145,6 +145,7 @@ func (r *Replay) report(at time.Time) error {
 	if r.stream == nil {
 		return nil
 	}
+
 	r.machine.Hub().Route()
 	for {
 		u, ok, err := r.stream.Next()
@@ -154,6 +155,7 @@ func (r *Replay) report(at time.Time) error {
 		case u.Kind == kv.Canceled:
 			return cmp.Or(u.Err, kv.ErrCompacted)
 		}
+
 		for _, event := range u.Events {
 			if err := r.observe(at, event.WithPrev()); err != nil {
 				return err

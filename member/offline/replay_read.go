@@ -23,6 +23,7 @@ func (r *Replay) Scan(req *pb.RangeRequest) func() (*mvccpb.KeyValue, error) {
 	scan := kv.NewScan(req, scanBytes)
 	last := false
 	var part []*mvccpb.KeyValue
+
 	return func() (*mvccpb.KeyValue, error) {
 		for len(part) == 0 {
 			if last {
@@ -35,6 +36,7 @@ func (r *Replay) Scan(req *pb.RangeRequest) func() (*mvccpb.KeyValue, error) {
 			part = resp.Kvs
 			last = done
 		}
+
 		next := part[0]
 		part = part[1:]
 		return next, nil

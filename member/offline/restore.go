@@ -67,10 +67,12 @@ func Restore(o RestoreOptions) (Restored, error) {
 			return Restored{}, err
 		}
 	}
+
 	found, err := fsm.Import(o.State, fsm.ImportOptions{Members: o.Members, Bump: o.Bump, Salted: o.Salted, NewCAs: o.NewCAs, Level: o.Level})
 	if err != nil {
 		return found, fmt.Errorf("restore %s: %w", o.Snapshot, err)
 	}
+
 	if err := durable.SyncDir(filepath.Dir(o.State)); err != nil {
 		return found, err
 	}
@@ -88,6 +90,7 @@ func (o RestoreOptions) copy() error {
 	if err != nil {
 		return err
 	}
+
 	sum := sha256.New()
 	err = copyBody(io.MultiWriter(to, sum), from, body, o.Progress)
 	if err == nil {
@@ -96,6 +99,7 @@ func (o RestoreOptions) copy() error {
 	if err = errors.Join(err, to.Close()); err != nil {
 		return fmt.Errorf("copy %s: %w", o.Snapshot, err)
 	}
+
 	if o.SkipHash {
 		return nil
 	}
@@ -108,6 +112,7 @@ func openSnapshotFile(path string, bare bool) (f *os.File, body int64, err error
 	if f, err = os.Open(path); err != nil {
 		return nil, 0, err
 	}
+
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is not a file", path)
@@ -118,6 +123,7 @@ func openSnapshotFile(path string, bare bool) (f *os.File, body int64, err error
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
 	}
+
 	body = info.Size()
 	switch {
 	case body%trailerAlign == sha256.Size:

@@ -88,18 +88,21 @@ func (p *Proposer) AnswerForward(ctx context.Context, from uint64, payload []byt
 	if err != nil {
 		return nil, err
 	}
+
 	if lead, _ := p.node.Leadership(); lead.Leader != p.cfg.ID || lead.Term != msg.term {
 		return nil, &mesh.CallError{Code: CodeNotLeader, Text: "not the leader of that term"}
 	}
 	if !awaitDisk(ctx, p.hasDiskRoom) {
 		return nil, &mesh.CallError{Code: mesh.CodeBusy, Text: "the disk of the leader is too slow"}
 	}
+
 	switch p.forwarded.acceptBatch(from, msg.term, msg.batch) {
 	case acceptedBefore:
 		return nil, nil
 	case acceptedMaybe:
 		return nil, errLate
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.RequestTimeout)
 	defer cancel()
 	err = p.node.Propose(ctx, msg.term, msg.entry)

@@ -42,6 +42,7 @@ func decodeForward(msg []byte) (f forward, err error) {
 			return forward{}, protowire.ParseError(n)
 		}
 		b = b[n:]
+
 		switch {
 		case kind == protowire.VarintType && field == forwardTerm:
 			f.term, n = protowire.ConsumeVarint(b)

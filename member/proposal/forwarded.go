@@ -42,6 +42,7 @@ type run struct {
 func (f *forwarded) acceptBatch(origin, term, batch uint64) acceptance {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if term < f.term {
 		return acceptedMaybe
 	}
@@ -49,6 +50,7 @@ func (f *forwarded) acceptBatch(origin, term, batch uint64) acceptance {
 		f.term = term
 		f.origins = make(map[uint64][]*run)
 	}
+
 	r := f.find(origin, batch)
 	if r == nil {
 		r = &run{newest: batch}
@@ -58,6 +60,7 @@ func (f *forwarded) acceptBatch(origin, term, batch uint64) acceptance {
 	if int64(r.newest-batch) >= takenWindow {
 		return acceptedMaybe
 	}
+
 	r.advance(batch)
 	if r.taken[batch%takenWindow] {
 		return acceptedBefore

@@ -44,10 +44,12 @@ func (p *Proposer) delay(f shares.Flow, w weight, encode func([]byte) ([]byte, e
 		}
 		p.refuse(d)
 	}
+
 	payload, err := encode(nil)
 	if err != nil {
 		return err
 	}
+
 	w.of = nil // see abandon
 	d := &delayed{
 		flow: f, own: own, payload: payload, size: len(payload) + w.bytes, weight: w, client: client, since: time.Now(),

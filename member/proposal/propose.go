@@ -138,6 +138,7 @@ func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]
 		client.releaseHeavy()
 		return nil, err
 	}
+
 	p.pending.Add(1)
 	defer p.pending.Add(-1)
 	r, ok := wait.Receive(ctx, client.result, &p.timer)
@@ -147,6 +148,7 @@ func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]
 		return nil, ContextError(ctx)
 	}
 	p.waiters.Put(client)
+
 	if r.Owed != nil {
 		r.Err = p.host.CompleteResponse(ctx, r.Owed)
 	}

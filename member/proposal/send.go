@@ -48,6 +48,7 @@ func (p *Proposer) nextBatch() (b *batch, delay time.Duration) {
 	if p.next == nil || len(p.next.waiters) == 0 {
 		return nil, 0
 	}
+
 	now := time.Now()
 	p.linger.checkDistance(p.host, now)
 	if p.linger.active = !p.batchReady(); p.linger.active {
@@ -55,6 +56,7 @@ func (p *Proposer) nextBatch() (b *batch, delay time.Duration) {
 			return nil, delay
 		}
 	}
+
 	b, p.next = p.next, nil
 	p.queued -= b.size()
 	p.proposed[b.id] = b
@@ -102,6 +104,7 @@ func (p *Proposer) send(b *batch) {
 	defer p.forget(b)
 	ctx, cancel := p.limit(b)
 	defer cancel()
+
 	for ctx.Err() == nil {
 		lead, changed := p.node.Leadership()
 		if lead.Leader != 0 {
@@ -112,12 +115,14 @@ func (p *Proposer) send(b *batch) {
 				continue
 			}
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(retryPropose):
 		case <-ctx.Done():
 		}
 	}
+
 	b.fail(p.host.TimeoutError())
 }
 
@@ -137,6 +142,7 @@ func (p *Proposer) attempt(ctx context.Context, b *batch, lead raftstore.Leaders
 	if lost == nil {
 		return raftstore.ErrNotLeader
 	}
+
 	msg := p.encode(lead, b) // before b's buffer may be used again
 	answered := make(chan error, 1)
 	if lead.Leader == p.cfg.ID {
@@ -144,6 +150,7 @@ func (p *Proposer) attempt(ctx context.Context, b *batch, lead raftstore.Leaders
 	} else { // the leader need not respond to a success
 		p.work.Go(func() { answered <- p.sendToLeader(ctx, lead, msg) })
 	}
+
 	for {
 		select {
 		case <-b.done:

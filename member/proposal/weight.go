@@ -46,6 +46,7 @@ func weigh(v *kv.View, msg proto.Message) weight {
 	case *pb.TxnRequest:
 		w.plus(weighOps(v, r.Success))
 		w.plus(weighOps(v, r.Failure))
+
 		compared := 0
 		for _, c := range r.Compare {
 			compared += v.Count(c.Key, c.RangeEnd)
@@ -76,6 +77,7 @@ func weighRights(v *fsm.View, user string, msg proto.Message) (keys int) {
 	if u == nil || slices.Contains(u.Roles(), auth.Root) {
 		return 0
 	}
+
 	switch r := msg.(type) {
 	case *pb.PutRequest:
 		keys = leaseKeys(v.KV, r.GetLease())

@@ -90,6 +90,7 @@ func (l *Limiter) Set(list []*conclavepb.Limit) {
 	for _, o := range l.all() {
 		old[o.Limit] = o
 	}
+
 	next := &limitSet{users: make(map[string]*limit), roles: make(map[string]*limit)}
 	for _, each := range list {
 		o := old[each]
@@ -106,6 +107,7 @@ func (l *Limiter) Set(list []*conclavepb.Limit) {
 			next.prefixes = append(next.prefixes, o)
 		}
 	}
+
 	l.limits.Store(next)
 }
 
@@ -135,11 +137,13 @@ func (l *Limiter) Admit(ctx context.Context, r Request) (answered func(Sizes), o
 	if len(limits) == 0 {
 		return nil, nil, nil
 	}
+
 	wait, over, err := l.reserve(ctx, limits, r, time.Now())
 	if err != nil {
 		return nil, nil, err
 	}
 	answered = func(n Sizes) { l.answered(limits, r.Caller, n) }
+
 	if wait <= 0 {
 		return answered, over, nil
 	}
@@ -173,6 +177,7 @@ func (l *Limiter) reserve(ctx context.Context, limits []*limit, r Request, now t
 	if r.Write {
 		requests = writes
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	late := make([]time.Duration, len(limits))
@@ -187,6 +192,7 @@ func (l *Limiter) reserve(ctx context.Context, limits []*limit, r Request, now t
 			return 0, nil, &LimitError{o.Limit, fmt.Sprint(o.allows(slowest), [...]string{" reads", " writes", " bytes"}[slowest])}
 		}
 	}
+
 	for i, o := range limits {
 		switch {
 		case late[i] <= 0:
@@ -213,6 +219,7 @@ func (l *Limiter) matching(r Request) (found []*limit) {
 	if all == nil {
 		return nil
 	}
+
 	if own := all.users[r.Caller.Name]; own != nil {
 		found = append(found, own)
 	} else {
@@ -222,6 +229,7 @@ func (l *Limiter) matching(r Request) (found []*limit) {
 			}
 		}
 	}
+
 	for _, o := range all.prefixes {
 		if r.Touches(o.GetSubject().GetPrefix()) {
 			found = append(found, o)
@@ -238,6 +246,7 @@ func (o *limit) pace(c Caller, now time.Time) *pace {
 	if o.GetSubject().GetRole() != "" {
 		name = c.Name
 	}
+
 	p := o.paces[name]
 	if p == nil {
 		if len(o.paces) >= o.sweep {

@@ -132,6 +132,7 @@ func (t *top[K]) place(now time.Time, name func() K) *entry {
 	if left := t.open.Load() - now.UnixNano(); left > 0 && left <= int64(replacing) { // more, if the clock was set back
 		return &t.others
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var zero, least K
@@ -140,10 +141,12 @@ func (t *top[K]) place(now time.Time, name func() K) *entry {
 	if e := old[k]; e != nil {
 		return e
 	}
+
 	halvings := now.Sub(t.halved) / forgetHalf
 	if halvings > 0 {
 		t.halved = now
 	}
+
 	next := make(map[K]*entry, len(old)+2)
 	weight := uint64(math.MaxUint64)
 	next[zero] = &t.others
@@ -156,6 +159,7 @@ func (t *top[K]) place(now time.Time, name func() K) *entry {
 			weight = w
 		}
 	}
+
 	if k != zero {
 		next[k] = &entry{}
 	}
@@ -165,6 +169,7 @@ func (t *top[K]) place(now time.Time, name func() K) *entry {
 		delete(next, least)
 		t.open.Store(now.Add(replacing).UnixNano())
 	}
+
 	t.entries.Store(&next)
 	return next[k]
 }

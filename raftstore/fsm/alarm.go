@@ -124,6 +124,7 @@ func (m *Machine) applyAlarm(index uint64, req *request) Result {
 			return Result{Err: err}
 		}
 	}
+
 	resp := &pb.AlarmResponse{Header: &pb.ResponseHeader{}}
 	e := Alarm{Member: r.MemberID, Type: r.Alarm, Own: own}
 	before := m.alarms
@@ -140,6 +141,7 @@ func (m *Machine) applyAlarm(index uint64, req *request) Result {
 	case r.Action == pb.AlarmRequest_DEACTIVATE:
 		m.alarms, touched = m.alarms.deactivate(e)
 	}
+
 	if touched {
 		resp.Alarms = []*pb.AlarmMember{{MemberID: r.MemberID, Alarm: r.Alarm}}
 	}
@@ -189,11 +191,13 @@ func (a *Alarms) write(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	for _, k := range gone {
 		if err := digest.Delete(tx, bucketAlarm, k); err != nil {
 			return err
 		}
 	}
+
 	for _, e := range a.list {
 		key, err := proto.MarshalOptions{Deterministic: true}.Marshal(&pb.AlarmMember{MemberID: e.Member, Alarm: e.Type})
 		if err != nil {

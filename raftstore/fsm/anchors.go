@@ -65,6 +65,7 @@ func (a *Anchors) add(e Anchor) (*Anchors, []anchorChange) {
 	if next.of == nil {
 		next.of = make(map[uint64][]Anchor)
 	}
+
 	changes := []anchorChange{{Anchor: e}}
 	list, known := next.of[e.Member]
 	if !known && len(next.of) >= maxAnchored {
@@ -74,6 +75,7 @@ func (a *Anchors) add(e Anchor) (*Anchors, []anchorChange) {
 		}
 		delete(next.of, out)
 	}
+
 	for len(list) >= maxAnchors {
 		changes = append(changes, anchorChange{list[0], true})
 		list = list[1:]
@@ -105,12 +107,14 @@ func (m *Machine) applyAnchor(index uint64, body []byte) Result {
 		m.fatal(index, fmt.Errorf("%w: the hash of an audit record has %d bytes", ErrMalformed, len(r.Hash)))
 	}
 	copy(e.Hash[:], r.Hash)
+
 	if newest, there := m.anchors.Newest(e.Member); there && e.Seq <= newest.Seq {
 		if e.Seq == newest.Seq && e.Hash == newest.Hash {
 			return Result{}
 		}
 		return Result{Err: ErrAnchorBack}
 	}
+
 	next, changes := m.anchors.add(e)
 	m.anchors = next
 	m.changed.anchors = append(m.changed.anchors, changes...)
@@ -158,6 +162,7 @@ func loadAnchors(tx *bbolt.Tx) (*Anchors, error) {
 	if bucket == nil {
 		return a, nil
 	}
+
 	err := bucket.ForEach(func(k, v []byte) error {
 		if len(k) != anchorKey || len(v) != anchorValue {
 			return boltfile.Damagef("audit log anchor %x is truncated", k)
@@ -170,6 +175,7 @@ func loadAnchors(tx *bbolt.Tx) (*Anchors, error) {
 		a.of[e.Member] = append(a.of[e.Member], e) // bbolt keeps the order of keys
 		return nil
 	})
+
 	for id, list := range a.of {
 		a.of[id] = slices.Clip(list)
 	}

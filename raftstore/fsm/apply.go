@@ -34,12 +34,14 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 		return
 	}
 	defer m.recoverHalt()
+
 	m.at.index, m.at.term = index, term
 	m.applyLosses(index)
 	e, err := decodeEntry(data)
 	if err != nil {
 		m.fatal(index, err)
 	}
+
 	wanted := m.sink.Wants(e.batch)
 	if e.term != term {
 		if wanted {
@@ -47,6 +49,7 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 		}
 		return
 	}
+
 	first := len(m.results)
 	timed := m.timed()
 	_, before := m.revisions()
@@ -64,6 +67,7 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 		}
 		clear(tasks) // requests may be large
 	}
+
 	m.recordTime(timed, before, appended/1e9)
 	if wanted {
 		m.deliveries = append(m.deliveries, delivery{batch: e.batch, term: e.term, first: first, end: len(m.results)})
@@ -79,6 +83,7 @@ func (m *Machine) apply(index uint64, t *task, wanted bool) Result {
 	if err := m.checkFollowing(req.kind); err != nil {
 		return Result{Err: err}
 	}
+
 	switch req.kind {
 	case KindPut, KindDeleteRange, KindTxn, KindCompact:
 		return m.applyKeyRequest(index, t, wanted)

@@ -134,6 +134,7 @@ func (b *Backup) Read(p []byte) (n int, err error) {
 	case b.next == b.length:
 		return 0, io.EOF
 	}
+
 	if rest := b.length - b.next; int64(len(p)) > rest {
 		p = p[:rest]
 	}

@@ -82,6 +82,7 @@ func (c *verifiedCopy) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+
 	n, err := c.from.Read(p)
 	c.sent += int64(n)
 	return n, err

@@ -64,6 +64,7 @@ func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, 
 	if err != nil {
 		return sum, err
 	}
+
 	at := slices.IndexFunc(sets, func(c *changeSet) bool { return c.mark != nil && c.at.index == index })
 	if at < 0 || len(d.names) > 0 {
 		return sum, errNoMark
@@ -72,6 +73,7 @@ func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, 
 	if err := d.writeSynced(sets[:at+1]); err != nil {
 		return sum, err
 	}
+
 	err = boltfile.View(d.to, func(tx *bbolt.Tx) (err error) {
 		with := func(step func(*bbolt.Tx) error) error { return step(tx) }
 		sum, err = fingerprintOf(sets[at].mark.view, with, func() error { return errors.Join(d.follow(), rest()) })

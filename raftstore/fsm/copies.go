@@ -26,11 +26,13 @@ func (m *Members) Copies() []copies.Rejection { return m.copies }
 func (m *Machine) applyCopy(index uint64, body []byte) {
 	var r conclavepb.CopyRejection
 	m.decode(index, body, &r)
+
 	next := *m.members
 	next.copies = slices.Clone(next.copies)
 	ofMember := func(c copies.Rejection) bool { return c.Member == r.Member }
 	others := slices.DeleteFunc(slices.Clone(next.copies), ofMember)
 	_, listed := next.Get(r.Member)
+
 	// Several members may report one copy. If they contradict each other, the first one counts:
 	// otherwise both processes would be rejected.
 	decided := slices.ContainsFunc(next.copies, func(c copies.Rejection) bool {
@@ -48,6 +50,7 @@ func (m *Machine) applyCopy(index uint64, body []byte) {
 		}
 		next.copies = append(next.copies, copies.Rejection{Member: r.Member, Copy: r.Copy, Original: r.Original})
 	}
+
 	m.members = &next
 	m.changed.members = &next
 }

@@ -25,12 +25,14 @@ func decodePut(body []byte, r *pb.PutRequest) error {
 	r.PrevKv = false
 	r.IgnoreValue = false
 	r.IgnoreLease = false
+
 	for b := body; len(b) > 0; {
 		field, kind, n := protowire.ConsumeTag(b)
 		if n < 0 {
 			return protowire.ParseError(n)
 		}
 		b = b[n:]
+
 		switch {
 		case kind == protowire.BytesType && (field == putKey || field == putValue):
 			v, n := protowire.ConsumeBytes(b)

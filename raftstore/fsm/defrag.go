@@ -125,6 +125,7 @@ func (d *Defrag) prepare() (err error) {
 	if _, d.size, err = f.size(); err != nil {
 		return err
 	}
+
 	f.commits.Lock()
 	defer f.commits.Unlock()
 	switch {
@@ -135,6 +136,7 @@ func (d *Defrag) prepare() (err error) {
 	case f.defragging != nil:
 		return ErrDefragmenting
 	}
+
 	d.checksummed = d.checksummed || f.checksummed.Load()
 	if err := d.create(); err != nil {
 		return err
@@ -171,6 +173,7 @@ func (d *Defrag) createBuckets(from, to *bbolt.Tx) error {
 			return err
 		}
 	}
+
 	return from.ForEach(func(name []byte, b *bbolt.Bucket) error {
 		switch {
 		case digest.Owns(name):
@@ -178,6 +181,7 @@ func (d *Defrag) createBuckets(from, to *bbolt.Tx) error {
 		case bytes.Equal(name, kv.BucketDictionaries):
 			return d.copyDictionaries(to, b)
 		}
+
 		made, err := digest.Create(to, name)
 		if err != nil {
 			return err
@@ -319,10 +323,12 @@ func (d *Defrag) complete() error {
 	case len(d.names) > 0:
 		return errors.New("it is not copied yet")
 	}
+
 	sets, err := d.drain()
 	if err != nil {
 		return err
 	}
+
 	var at position
 	err = d.write(sets, false, func(tx *bbolt.Tx) error {
 		var index uint64 // the name of the saved index, which stays valid
@@ -342,9 +348,11 @@ func (d *Defrag) complete() error {
 	if err != nil {
 		return err
 	}
+
 	if synced := *f.synced.Load(); at.index != synced.index || at.term != synced.term || at.confIndex != synced.confIndex {
 		return fmt.Errorf("the new file is at index %d of term %d, the old one at %d of %d", at.index, at.term, synced.index, synced.term)
 	}
+
 	if err := d.to.Sync(); err != nil {
 		return err
 	}
@@ -372,6 +380,7 @@ func (d *Defrag) replace() (old *Replaced, err error) {
 	}
 	d.done = true
 	d.m.reportStep("new file renamed")
+
 	if err := durable.SyncDir(filepath.Dir(f.path)); err != nil {
 		// After a crash the old file may have the name again. So nothing may be
 		// committed to the new one: the log would be truncated, and the old file would
@@ -380,6 +389,7 @@ func (d *Defrag) replace() (old *Replaced, err error) {
 		f.queue.close()
 		return nil, errors.Join(f.failed, d.to.Close())
 	}
+
 	d.to.NoSync = false
 	d.to.NoGrowSync = false
 	old = &Replaced{copies: &f.backups, db: f.db.Swap(d.to)}
@@ -389,6 +399,7 @@ func (d *Defrag) replace() (old *Replaced, err error) {
 	f.defragging = nil
 	f.values = d.values
 	f.txn = d.txn
+
 	f.measure()
 	d.m.reportStep("switched")
 	return old, nil

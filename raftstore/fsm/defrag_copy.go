@@ -58,6 +58,7 @@ func (d *Defrag) copyKeys(from, to *bbolt.Tx, p *progress) (more bool, err error
 	if err != nil {
 		return false, err
 	}
+
 	records := kv.NewRecordReader(from, &d.records)
 	err = kv.WalkRecords(from, d.after, func(id, stored []byte) (bool, error) {
 		if more = p.reached(d.m.defrag); more {
@@ -66,6 +67,7 @@ func (d *Defrag) copyKeys(from, to *bbolt.Tx, p *progress) (more bool, err error
 		if err := checkRecord(from, kv.BucketKey, id, stored); err != nil {
 			return false, err
 		}
+
 		d.ahead.Reach(stored)
 		size, err := w.Copy(records, id, stored)
 		p.add(len(id)+len(stored), len(id)+size)
@@ -82,6 +84,7 @@ func (d *Defrag) copyKeys(from, to *bbolt.Tx, p *progress) (more bool, err error
 func (d *Defrag) copyBucket(from, to *bbolt.Tx, p *progress) (more bool, err error) {
 	name := d.names[0]
 	to.Bucket(name).FillPercent = 0.9 // records come in rising order, and some change later
+
 	c := from.Bucket(name).Cursor()
 	for k, v := seekAfter(c, d.after); k != nil; k, v = c.Next() {
 		if p.reached(d.m.defrag) {
@@ -93,6 +96,7 @@ func (d *Defrag) copyBucket(from, to *bbolt.Tx, p *progress) (more bool, err err
 		if bytes.Compare(k, d.after) <= 0 {
 			return false, boltfile.Damagef("the records of bucket %q are out of order", name)
 		}
+
 		if err := digest.Put(to, name, k, v); err != nil {
 			return false, fmt.Errorf("copy a record of bucket %s: %w", name, err)
 		}

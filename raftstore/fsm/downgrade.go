@@ -34,6 +34,7 @@ func (m *Machine) applyDowngrade(index uint64, req *request) Result {
 	if err := m.authorize(pb.Maintenance_Downgrade_FullMethodName, req, &r); err != nil {
 		return Result{Err: err}
 	}
+
 	switch enable := r.Action == pb.DowngradeRequest_ENABLE; {
 	case enable && m.downgrade.Enabled:
 		return Result{Err: ErrDowngradeInProgress}
@@ -44,6 +45,7 @@ func (m *Machine) applyDowngrade(index uint64, req *request) Result {
 	default:
 		m.downgrade = Downgrade{}
 	}
+
 	next := m.downgrade
 	m.changed.downgrade = &next
 	return Result{}

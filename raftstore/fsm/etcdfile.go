@@ -49,16 +49,19 @@ func (f *EtcdFile) load(tx *bbolt.Tx) error {
 	if err := isSnapshot(tx); err != nil {
 		return err
 	}
+
 	f.Index = number(tx.Bucket(bucketMeta).Get(keyConsistentIndex))
 	f.Authentication = auth.EnabledIn(tx)
 	f.Revision = storeRevision(tx)
 	f.Compacted = compactedTo(tx)
+
 	if leases := tx.Bucket([]byte("lease")); leases != nil {
 		c := leases.Cursor()
 		for id, _ := c.First(); id != nil; id, _ = c.Next() {
 			f.Leases[int64(number(id))] = true
 		}
 	}
+
 	if rows := tx.Bucket(bucketMembers); rows != nil {
 		err := rows.ForEach(func(k, v []byte) error {
 			m, err := ParseMember(v)
@@ -72,6 +75,7 @@ func (f *EtcdFile) load(tx *bbolt.Tx) error {
 			return err
 		}
 	}
+
 	gone := tx.Bucket(bucketMembersRemoved)
 	if gone == nil {
 		return nil

@@ -65,6 +65,7 @@ func (s *fileScan) start() error {
 	s.records = kv.NewRecordReader(s.tx, &s.values)
 	s.names = [][]byte{}
 	s.mapped = boltfile.ResidentOf(s.tx)
+
 	c := s.tx.Cursor()
 	for name, _ := c.First(); name != nil; name, _ = c.Next() {
 		if n := len(s.names); s.tx.Bucket(name) == nil || (n > 0 && bytes.Compare(name, s.names[n-1]) <= 0) {
@@ -75,6 +76,7 @@ func (s *fileScan) start() error {
 			s.names = append(s.names, bytes.Clone(name))
 		}
 	}
+
 	if !s.checksummed {
 		return nil
 	}
@@ -82,6 +84,7 @@ func (s *fileScan) start() error {
 	if err != nil {
 		return err
 	}
+
 	listed := func(name []byte, _ digest.Sum) error {
 		if isState(name) && !slices.ContainsFunc(s.names, func(n []byte) bool { return bytes.Equal(n, name) }) {
 			return &digest.Error{Bucket: string(name), What: "it is missing"}
@@ -110,6 +113,7 @@ func (s *fileScan) step() (more bool, err error) {
 	if len(s.names) == 0 {
 		return false, nil
 	}
+
 	name := s.names[0]
 	if s.after == nil {
 		s.sum = digest.Empty()
@@ -117,6 +121,7 @@ func (s *fileScan) step() (more bool, err error) {
 			s.begin(name)
 		}
 	}
+
 	if more, err = s.stepIn(name); more || err != nil {
 		return err == nil, err
 	}
@@ -125,6 +130,7 @@ func (s *fileScan) step() (more bool, err error) {
 			return false, errors.Join(err, &digest.Error{Bucket: fmt.Sprintf("%.32s", name), What: "its records do not match their digest"})
 		}
 	}
+
 	if s.end != nil {
 		s.end(name)
 	}
@@ -138,12 +144,14 @@ func (s *fileScan) stepIn(name []byte) (more bool, err error) {
 	keys := bytes.Equal(name, kv.BucketKey)
 	left := stepRecords
 	size := 0
+
 	c := s.tx.Bucket(name).Cursor()
 	for k, stored := seekAfter(c, s.after); k != nil; k, stored = c.Next() {
 		v, err := s.verified(name, keys, k, stored)
 		if err == nil && s.record != nil {
 			err = s.record(name, k, v)
 		}
+
 		s.after = append(s.after[:0], k...)
 		s.read += int64(len(k) + len(stored))
 		s.mapped.Read(len(k) + len(stored))
@@ -179,9 +187,11 @@ func (s *fileScan) verified(bucket []byte, keys bool, k, stored []byte) (v []byt
 		}
 		return stored, nil
 	}
+
 	_, hash, _ := kv.RecordDigest(k) // s.records reports an invalid ID
 	s.sum.Add(hash)
 	s.ahead.Reach(stored)
+
 	if s.form == formPlain {
 		v, err = s.records.Plain(k, stored, s.buf)
 	} else {
@@ -195,6 +205,7 @@ func (s *fileScan) verified(bucket []byte, keys bool, k, stored []byte) (v []byt
 	} else if n := len(v); n > 0 && &v[n-1] != &stored[len(stored)-1] { // it is not a part of stored
 		s.buf = v
 	}
+
 	if s.form == formStored {
 		return stored, nil
 	}

@@ -54,11 +54,13 @@ func (p *fingerprinter) nextKeys(tx *bbolt.Tx) error {
 	records := kv.NewRecordReader(tx, &p.values)
 	var read progress
 	p.done = true
+
 	return kv.WalkRecords(tx, p.after, func(id, stored []byte) (bool, error) {
 		if read.reached(defaultDefrag) {
 			p.done = false
 			return false, nil
 		}
+
 		plain, err := records.Plain(id, stored, nil)
 		if err != nil {
 			return false, err
@@ -67,6 +69,7 @@ func (p *fingerprinter) nextKeys(tx *bbolt.Tx) error {
 		if retained {
 			p.add(kv.BucketKey, id, plain)
 		}
+
 		read.add(len(stored), len(plain))
 		p.after = append(p.after[:0], id...)
 		return true, err
@@ -79,6 +82,7 @@ func (p *fingerprinter) otherBuckets(tx *bbolt.Tx) error {
 	if err := digest.Verify(tx); err != nil {
 		return err
 	}
+
 	return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 		switch {
 		case b == nil:

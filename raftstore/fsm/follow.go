@@ -104,6 +104,7 @@ func (m *Machine) applyFollow(index uint64, body []byte) Result {
 	var r conclavepb.FollowStep
 	m.decode(index, body, &r)
 	m.changed.other += len(body)
+
 	if begin := r.GetBegin(); begin != nil {
 		return Result{Err: m.followBegin(r.GetSource(), begin)}
 	}
@@ -117,6 +118,7 @@ func (m *Machine) applyFollow(index uint64, body []byte) Result {
 	case m.following.Ended():
 		return Result{Err: ErrFollowEnded}
 	}
+
 	next := *m.following
 	m.beginBatch()
 	var err error
@@ -142,6 +144,7 @@ func (m *Machine) applyFollow(index uint64, body []byte) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+
 	m.setFollowing(next)
 	return Result{}
 }
@@ -168,6 +171,7 @@ func (m *Machine) followBegin(source uint64, r *conclavepb.FollowBegin) error {
 	if m.level >= IncarnationLevel { // below it, other members may not know the field
 		incarnation = r.GetIncarnation()
 	}
+
 	if f := m.following; f != nil {
 		otherIncarnation := f.Incarnation != "" && f.Incarnation != incarnation
 		switch {
@@ -178,6 +182,7 @@ func (m *Machine) followBegin(source uint64, r *conclavepb.FollowBegin) error {
 		}
 		return nil
 	}
+
 	m.beginBatch()
 	if users := m.auth.Current(); m.batch.Rev() > 1 || m.batch.LeaseCount() > 0 || len(users.Users())+len(users.Roles()) > 0 {
 		return ErrNotEmpty
@@ -215,6 +220,7 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 	} else if !f.Copying() || r.GetCopy() != f.Copy {
 		return ErrFollowStep
 	}
+
 	records := make([]kv.Record, 0, len(r.GetRecords()))
 	for _, e := range r.GetRecords() {
 		if e.GetMain() > main || (e.GetMain() == main && e.GetSub() > sub) {
@@ -227,6 +233,7 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 	if m.alarms.noSpace && slices.ContainsFunc(records, func(r kv.Record) bool { return !r.Deleted }) {
 		return ErrNoSpace
 	}
+
 	for _, l := range r.GetGranted() {
 		m.batch.ImportLease(l.GetId(), l.GetTtl())
 	}
@@ -234,6 +241,7 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 	for _, id := range r.GetGone() {
 		m.batch.ForgetLease(id)
 	}
+
 	if n := len(records); n > 0 && f.Copying() {
 		f.main, f.sub = records[n-1].Main, records[n-1].Sub
 	}

@@ -94,6 +94,7 @@ func (s *Source) Records(main int64, sub uint32, last int64, bytes int) (records
 	c := s.tx.Bucket([]byte("key")).Cursor()
 	reader := kv.NewRecordReader(s.tx, &s.values)
 	var ahead readahead.Window
+
 	for k, v := c.Seek(after); k != nil && bytes > 0; k, v = c.Next() {
 		ahead.Reach(v)
 		r, err := recordOf(k, v)
@@ -103,6 +104,7 @@ func (s *Source) Records(main int64, sub uint32, last int64, bytes int) (records
 		if r.Main > last {
 			break
 		}
+
 		if r.Value, err = reader.Plain(k, v, nil); err != nil {
 			return nil, err
 		}

@@ -34,6 +34,7 @@ func (m *Machine) hash() (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	s := &fileScan{begin: func(name []byte) { h.Write(name) }}
 	s.record = func(name, k, v []byte) error {
@@ -46,6 +47,7 @@ func (m *Machine) hash() (uint32, error) {
 		}
 		return nil
 	}
+
 	if err = b.scan(s, func() error { return nil }); err == nil {
 		err = s.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
 	}

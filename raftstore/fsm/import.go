@@ -97,6 +97,7 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 			found.Branch = loadBranch(tx)
 			found.Index = at.index
 		}
+
 		err := o.rewrite(tx)
 		if err == nil {
 			err = removeOrphanedRules(tx)
@@ -111,6 +112,7 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 	if err != nil {
 		return found, err
 	}
+
 	f, l, err := openFile(path, 0, 0, kv.Options{}, NewestLevel) // as the member will do
 	if err != nil {
 		return found, notSnapshot(path, err)
@@ -118,12 +120,14 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 	view := f.keys.View()
 	found.Revision = view.Rev()
 	found.Keys = view.Len()
+
 	var values unreadable
 	err = f.view(func(tx *bbolt.Tx) error {
 		found.Auth = auth.EnabledIn(tx)
 		found.Origin, values, err = originOf(tx, o.Salted)
 		return notSnapshot(path, err)
 	})
+
 	compacted := map[string][]byte{} // no read reaches these records, so their heads can stand in for them
 	values = slices.DeleteFunc(values, func(d *kv.Damage) bool {
 		if _, err := view.ReadRecord(d.ID, d.Key); errors.Is(err, kv.ErrCompacted) {
@@ -135,6 +139,7 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 		found.Warning = "These values are damaged or lost, and requests for them will fail: " + NameValues(values) +
 			". Overwrite or delete the keys, then compact the history. To read a value from a backup: conclave snapshot get FILE KEY"
 	}
+
 	if l.at.index != ImportIndex && err == nil {
 		err = fmt.Errorf("%w: %s is at index %d", ErrNotSnapshot, path, l.at.index)
 	}
@@ -153,6 +158,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 			return err
 		}
 	}
+
 	before, err := loadLevel(tx, NewestLevel) // of the old cluster
 	if err != nil {
 		return err
@@ -162,6 +168,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 	} else if f.Copying() {
 		return fmt.Errorf("%w: it was taken during the initial copy of %s and is incomplete", ErrNotSnapshot, f.Name)
 	}
+
 	if err := keepHostKeys(tx, before); err != nil {
 		return err
 	}
@@ -170,6 +177,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 			return err
 		}
 	}
+
 	at := position{index: ImportIndex, term: ImportTerm, confIndex: ImportIndex, conf: o.Members}
 	members := (&Members{}).configure(ImportIndex, o.Members)
 	for i := range members.list {
@@ -229,6 +237,7 @@ func originOf(tx *bbolt.Tx, salted bool) (string, unreadable, error) {
 		h.Write([]byte{':'})
 		h.Write(b)
 	}
+
 	scan := fileScan{tx: tx, begin: func(name []byte) {
 		h.Write([]byte{'/'})
 		put(name)
@@ -243,6 +252,7 @@ func originOf(tx *bbolt.Tx, salted bool) (string, unreadable, error) {
 		put(v)
 		return nil
 	}
+
 	err := boltfile.Guard(scan.all)
 	return hex.EncodeToString(h.Sum(nil)), scan.unreadable, err
 }

@@ -69,11 +69,13 @@ func replaceLedger(tx, from *bbolt.Tx, successor bool) (added int, err error) {
 	if err != nil || later.View().Trust() == nil {
 		return 0, err
 	}
+
 	for _, r := range later.View().Revoked() {
 		if later.View().Status(r.GetSerial(), "") != old.View().Status(r.GetSerial(), "") {
 			added++
 		}
 	}
+
 	if successor {
 		if _, err := ledger.Forget(tx); err != nil {
 			return 0, err

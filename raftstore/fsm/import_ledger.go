@@ -31,6 +31,7 @@ func ReplaceLedger(path, newer string, now int64) error {
 		if _, err := loadLevel(from, NewestLevel); err != nil {
 			return err
 		}
+
 		return editLedger(path, func(tx *bbolt.Tx) error {
 			if err := checkAdopted(tx, from); err != nil {
 				return err
@@ -38,6 +39,7 @@ func ReplaceLedger(path, newer string, now int64) error {
 			if err := ledger.Replace(tx, from, now); err != nil {
 				return err
 			}
+
 			users, err := auth.Open(tx)
 			if err != nil {
 				return err
@@ -49,6 +51,7 @@ func ReplaceLedger(path, newer string, now int64) error {
 			if err := later.View().Succeeds(users.View()); err != nil {
 				return fmt.Errorf("it is not newer than the snapshot: %w", err)
 			}
+
 			_, err = restrictUsers(tx, from, false)
 			return err
 		})

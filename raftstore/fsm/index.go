@@ -88,6 +88,7 @@ func (x *savedIndex) follow(sets []*changeSet) {
 	if x.file == nil && !x.saving {
 		return
 	}
+
 	var blocks []byte
 	for _, set := range sets {
 		if set.following.Copying() { // the copy of another cluster has older revisions than the index
@@ -103,6 +104,7 @@ func (x *savedIndex) follow(sets []*changeSet) {
 	if len(blocks) == 0 {
 		return
 	}
+
 	if x.saving && int64(len(x.meanwhile)) <= x.limit {
 		x.meanwhile = append(x.meanwhile, blocks...)
 	}
@@ -203,10 +205,12 @@ func (f *stateFile) openIndex(tx *bbolt.Tx) {
 	if length <= int64(indexHead) {
 		return
 	}
+
 	file, err := os.OpenFile(f.path+indexSuffix, os.O_RDWR, 0)
 	if err != nil {
 		return
 	}
+
 	head := make([]byte, indexHead)
 	info, err := file.Stat()
 	if err == nil {
@@ -216,6 +220,7 @@ func (f *stateFile) openIndex(tx *bbolt.Tx) {
 		_ = file.Close() // it was only read
 		return
 	}
+
 	f.index.file = file
 	f.index.length = length
 	f.index.longer = info.Size() > length
@@ -232,6 +237,7 @@ func (f *stateFile) loadKeys(tx *bbolt.Tx, o kv.Options) error {
 		}
 		f.index.unread.Store(&unreadLeaves{Unread: u, db: tx.DB(), path: path})
 	}
+
 	f.openIndex(tx)
 	err := f.openKeys(tx, o)
 	if errors.Is(err, kv.ErrIndex) {
@@ -241,6 +247,7 @@ func (f *stateFile) loadKeys(tx *bbolt.Tx, o kv.Options) error {
 	if err != nil {
 		return err
 	}
+
 	f.index.unsaved.Store(int64(f.keys.Loaded))
 	if f.index.file != nil && f.index.longer {
 		f.index.giveUp()
@@ -296,17 +303,20 @@ func (m *Machine) SaveIndex(name uint64, rest func() error) error {
 func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error {
 	f.collect(true, m.maxMeanwhile)
 	defer f.collect(false, 0)
+
 	m.applying.Lock() // so that all changes up to this view are in the queue
 	view := m.View()
 	m.applying.Unlock()
 	if view.Following.Copying() {
 		return ErrCopying
 	}
+
 	unsaved := f.index.unsaved.Load()
 	bytes := f.index.bytes.Load()
 	if err := f.commit(m.maxTxBytes); err != nil {
 		return err
 	}
+
 	file, length, err := writeIndex(f.path+indexSuffix+partSuffix, encodeIndexHead(name), view.KV, rest)
 	if err != nil {
 		return err
@@ -315,6 +325,7 @@ func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error 
 	if err := f.putIndex(m, name, file, length); err != nil {
 		return errors.Join(err, file.Close())
 	}
+
 	f.index.unsaved.Add(-unsaved)
 	f.index.bytes.Add(-bytes)
 	f.index.last.Store(length)
@@ -334,6 +345,7 @@ func (f *stateFile) collect(saving bool, limit int64) {
 func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int64) error {
 	f.commits.Lock()
 	defer f.commits.Unlock()
+
 	x := &f.index
 	switch {
 	case f.failed != nil || f.closed || m.file.Load() != f:
@@ -343,6 +355,7 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 	case int64(len(x.meanwhile)) > x.limit:
 		return fmt.Errorf("%d MiB of keys were removed while the index was being saved", len(x.meanwhile)>>20)
 	}
+
 	if err := durable.WriteAt(file, x.meanwhile, length); err != nil {
 		return err
 	}
@@ -351,6 +364,7 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 		return err
 	}
 	m.reportStep("index renamed")
+
 	x.giveUp()
 	x.length = length + int64(len(x.meanwhile))
 	err := f.update(func(tx *bbolt.Tx, _ spanCheck) error {
@@ -370,6 +384,7 @@ func writeIndex(path string, head []byte, v *kv.View, rest func() error) (file *
 	if err != nil {
 		return nil, 0, err
 	}
+
 	var synced int64
 	if _, err = file.Write(head); err == nil {
 		err = v.SaveIndex(file, func() (err error) { // it is called after each write

@@ -44,6 +44,7 @@ func inspect(path string, check boltfile.CheckOptions) (found Inspected, err err
 	if info.Size() == 0 { // which bbolt cannot read without writing
 		return Inspected{Members: &Members{}}, nil
 	}
+
 	if _, err := checkFile(path, check); err != nil {
 		return found, err
 	}

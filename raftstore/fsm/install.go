@@ -30,10 +30,12 @@ func (m *Machine) Snapshot() (interface {
 	if err := m.Halted(); err != nil {
 		return nil, err
 	}
+
 	b, err := m.Backup()
 	if err != nil {
 		return nil, err
 	}
+
 	b.install.Store(true)
 	s := &snapshot{Backup: b, machine: m, known: m.Unreadable()}
 	err = b.with(func(tx *bbolt.Tx) error {
@@ -80,6 +82,7 @@ func (m *Machine) Prepare(path string) (interface {
 	if info.Size() == 0 {
 		return nil, fmt.Errorf("%w: %s is empty", ErrNotReceived, path)
 	}
+
 	m.expect(1)
 	reports := &heldReports{to: m.keys.OnDamage}
 	keys := m.keys
@@ -97,6 +100,7 @@ func (m *Machine) Prepare(path string) (interface {
 		m.expect(-1)
 		return nil, err
 	}
+
 	f.path = m.file.Load().path
 	f.compress = m.compress
 	return &prepared{position: l.at, loaded: l, machine: m, file: f, reports: reports}, nil

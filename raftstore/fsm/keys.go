@@ -17,6 +17,7 @@ func (m *Machine) applyKeyRequest(index uint64, t *task, wanted bool) Result {
 	if err := m.alarms.check(t.kind, txn); err != nil {
 		return Result{Err: err}
 	}
+
 	answer := kv.None
 	if wanted {
 		answer = kv.Lazy

@@ -16,6 +16,7 @@ var ErrDeposed = errors.New("a leader of another term said so")
 func (m *Machine) applyLeases(index uint64, req *request) Result {
 	barred := m.alarms.check(req.kind, nil)
 	m.beginBatch()
+
 	switch req.kind {
 	case KindLeaseGrant:
 		var r pb.LeaseGrantRequest

@@ -83,6 +83,7 @@ func (m *Machine) applyLevel(index uint64, body []byte) Result {
 		m.log.Panic().Uint64("index", index).Uint32("feature-level", r.Level).Uint32("understood", m.newest).
 			Msg("the log continues at a feature level that this version does not support; start a newer version on this data directory")
 	}
+
 	m.level = r.Level
 	m.changed.level = r.Level
 	if m.level >= IncarnationLevel && m.incarnation == "" {

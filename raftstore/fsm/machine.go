@@ -143,6 +143,7 @@ func Open(o Options) (*Machine, error) {
 	keys.InlineBudget = o.scaled(inlineBytes)
 	found := newFindings()
 	keys.OnDamage = new(found.note)
+
 	newest := cmp.Or(o.Level, NewestLevel)
 	f, l, err := openFile(o.Path, os.O_CREATE, o.Quota, keys, newest)
 	emptyLegacy := err == nil && !f.checksummed.Load() && l.at == (position{})
@@ -154,15 +155,18 @@ func Open(o Options) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := durable.Remove(o.Path + defragSuffix); err != nil {
 		return nil, errors.Join(fmt.Errorf("remove files left by an interrupted defragmentation: %w", err), f.close())
 	}
+
 	m := &Machine{quota: o.Quota, keys: keys, newest: newest, compress: o.CompressValues, defrag: defaultDefrag, sink: noSink{}, log: o.Log, loaded: l}
 	f.compress = m.compress
 	m.onHalt = o.Halted
 	m.losses = o.Losses
 	m.boundMemory(&o)
 	m.pauses = o.Log.Sample(&zerolog.BasicSampler{N: 100})
+
 	m.file.Store(f)
 	m.findings = found
 	found.machine.Store(m)
@@ -258,6 +262,7 @@ func (m *Machine) Publish() {
 		m.abandonBatch()
 		return
 	}
+
 	set := m.changed
 	m.changed = changeSet{}
 	if m.batch != nil {
@@ -269,6 +274,7 @@ func (m *Machine) Publish() {
 	_, set.ledger = m.ledger.Freeze()
 	_, set.discovery = m.discovery.Freeze()
 	set.at = m.at
+
 	view := m.publishView()
 	if set.mark != nil {
 		set.mark.view = view
@@ -278,11 +284,13 @@ func (m *Machine) Publish() {
 	if set.keys != nil && len(set.keys.Leases()) > 0 {
 		m.sink.LeasesChanged(set.keys.Leases())
 	}
+
 	m.deliver()
 	if m.opened != 0 {
 		m.sink.Opened(m.opened)
 		m.opened = 0
 	}
+
 	m.applyHeld = false
 	m.applying.Unlock()
 	m.sink.Published(view)
@@ -322,6 +330,7 @@ func (m *Machine) publishView() *View {
 		Term:           m.at.term,
 		times:          m.times,
 	}
+
 	m.view.Store(view)
 	return view
 }

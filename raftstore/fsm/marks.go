@@ -67,6 +67,7 @@ func (k *mark) keep(f *stateFile) {
 	if err != nil {
 		return
 	}
+
 	k.file = f
 	k.backup = b
 	k.read = func(rest func() error) (Fingerprint, error) { return fingerprintOf(k.view, b.with, rest) }
@@ -75,6 +76,7 @@ func (k *mark) keep(f *stateFile) {
 		k.close()
 		k.read = func(func() error) (Fingerprint, error) { return sum, err }
 	}
+
 	s := k.owner
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -135,6 +135,7 @@ func (m *Members) write(tx *bbolt.Tx) error {
 			return err
 		}
 	}
+
 	for _, e := range m.list {
 		value, err := json.Marshal(memberRow{
 			ID: e.ID, PeerURLs: e.PeerURLs, Learner: e.Learner, Name: e.Name, ClientURLs: e.ClientURLs, Level: e.Level,
@@ -146,6 +147,7 @@ func (m *Members) write(tx *bbolt.Tx) error {
 			return err
 		}
 	}
+
 	if err := writeCopies(tx, m.copies); err != nil {
 		return err
 	}
@@ -175,6 +177,7 @@ func loadMembers(tx *bbolt.Tx, conf *conclavepb.Configuration) (*Members, error)
 	if conf != nil {
 		m = m.configure(0, conf)
 	}
+
 	err := tx.Bucket(bucketMembers).ForEach(func(k, v []byte) error {
 		var row memberRow
 		if err := json.Unmarshal(v, &row); err != nil {
@@ -186,6 +189,7 @@ func loadMembers(tx *bbolt.Tx, conf *conclavepb.Configuration) (*Members, error)
 	if err != nil {
 		return nil, fmt.Errorf("read members: %w", err)
 	}
+
 	return m, tx.Bucket(bucketMembersRemoved).ForEach(func(k, v []byte) error {
 		id, err := strconv.ParseUint(string(k), 16, 64)
 		if err != nil {

@@ -103,6 +103,7 @@ func loadPosition(tx *bbolt.Tx) (position, error) {
 	if err := checkFormat(own); err != nil {
 		return position{}, err
 	}
+
 	p := position{
 		index:     number(meta.Get(keyConsistentIndex)),
 		term:      number(meta.Get(keyTerm)),
@@ -114,6 +115,7 @@ func loadPosition(tx *bbolt.Tx) (position, error) {
 			return position{}, fmt.Errorf("read membership: %w", err)
 		}
 	}
+
 	if p.index > 0 && p.conf == nil {
 		return position{}, errors.New("it has a log position but no membership")
 	}
@@ -157,10 +159,12 @@ func (p position) write(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	membership, err := proto.MarshalOptions{Deterministic: true}.Marshal(p.conf)
 	if err != nil {
 		return err
 	}
+
 	return errors.Join(
 		digest.Put(tx, bucketMeta, keyConsistentIndex, binary.BigEndian.AppendUint64(nil, p.index)),
 		digest.Put(tx, bucketMeta, keyTerm, binary.BigEndian.AppendUint64(nil, p.term)),

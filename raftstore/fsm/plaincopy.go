@@ -86,12 +86,14 @@ func (b *Backup) rewrite(measured, written recordForm, rest func() error) error 
 	if c == nil {
 		return err
 	}
+
 	if err = b.scan(c.scan, rest); err == nil {
 		err = c.scan.lacking()
 	}
 	if err != nil {
 		return fmt.Errorf("cannot take a snapshot: %w", err)
 	}
+
 	return b.with(func(tx *bbolt.Tx) error {
 		c.tree.Finish()
 		b.plain = c

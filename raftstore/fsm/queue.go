@@ -64,6 +64,7 @@ func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor, lastAuth *auth.Ch
 	if c.discovery != nil {
 		errs = append(errs, c.discovery.Write(tx))
 	}
+
 	if c.members != nil {
 		errs = append(errs, c.members.write(tx))
 	}
@@ -82,6 +83,7 @@ func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor, lastAuth *auth.Ch
 	if c.following != nil {
 		errs = append(errs, c.following.write(tx))
 	}
+
 	if c.level != 0 {
 		errs = append(errs, writeLevel(tx, c.level))
 	}
@@ -94,6 +96,7 @@ func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor, lastAuth *auth.Ch
 	if c.clusterVersion != "" {
 		errs = append(errs, digest.Put(tx, bucketCluster, keyClusterVersion, []byte(c.clusterVersion)))
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -159,6 +162,7 @@ const txRecordBytes = 128
 func (q *queue) drain(txBytes int64) (sets []*changeSet, bytes int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	n := 0
 	records := 0
 	for _, c := range q.sets {
@@ -173,6 +177,7 @@ func (q *queue) drain(txBytes int64) (sets []*changeSet, bytes int64) {
 			break
 		}
 	}
+
 	sets, q.sets = q.sets[:n], slices.Clone(q.sets[n:])
 	q.records -= records
 	q.pending -= bytes

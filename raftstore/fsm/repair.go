@@ -120,10 +120,12 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 	if err := cmp.Or(m.writable(), f.failed); err != nil {
 		return "", err
 	}
+
 	if f.defragging != nil { // it may have copied a placeholder already
 		*f.defragging = defragChanges{over: true}
 	}
 	f.makeWay(0)
+
 	left := map[string]error{}
 	err = f.update(func(tx *bbolt.Tx, check spanCheck) error {
 		var evidence []damagedRecord
@@ -135,6 +137,7 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 			if err := errors.Join((*pages)(f).Check(rev, rev), check(rev, rev)); err != nil {
 				return err
 			}
+
 			old, err := kv.MarkMissing(tx, []byte(id))
 			if err = errors.Join(err, change(tx, id)); err != nil {
 				return err
@@ -147,6 +150,7 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 				left[id] = kv.VerifyRecord([]byte(id), stored)
 			}
 		}
+
 		if aside, err = keepRecords(f.path, evidence); err != nil {
 			return err
 		}
@@ -155,6 +159,7 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 	if err != nil {
 		return "", m.haltOnDamage(err)
 	}
+
 	f.measure()
 	for _, id := range ids {
 		if d, ok := errors.AsType[*kv.Damage](left[id]); ok {

@@ -19,6 +19,7 @@ const scrubStep = 2 << 20
 func (m *Machine) Scrub(pace func(bytes int) error) error {
 	var offset int64
 	var page, record []byte
+
 	// Each part continues at a key, so it survives commits and a replacement of the file.
 	for _, part := range []func(f *stateFile) (read int, more bool, err error){
 		func(f *stateFile) (int, bool, error) { return f.reread(&offset) },
@@ -56,6 +57,7 @@ func (m *Machine) scrubPart(step func(*stateFile) (read int, more bool, err erro
 		if err != nil {
 			return err
 		}
+
 		mapped.Read(read)
 		if err := pace(read); err != nil {
 			return err
@@ -85,11 +87,13 @@ func (f *stateFile) scrubBuckets() (read int, more bool, err error) {
 	if err := f.scrubMeta(); err != nil {
 		return 0, false, err
 	}
+
 	err = f.view(func(tx *bbolt.Tx) error {
 		c, err := boltfile.NewChecker(tx)
 		if err != nil {
 			return err
 		}
+
 		err = tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
 			if bytes.Equal(name, kv.BucketKey) {
 				return nil
@@ -100,6 +104,7 @@ func (f *stateFile) scrubBuckets() (read int, more bool, err error) {
 		if err != nil {
 			return err
 		}
+
 		return digest.Verify(tx)
 	})
 	return read, false, err

@@ -56,9 +56,11 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 	if err := isSnapshot(tx); err != nil {
 		return err
 	}
+
 	s.Size = tx.Size()
 	s.Incarnation = loadIncarnation(tx)
 	s.Version = string(tx.Bucket(bucketMeta).Get(keyStorageVersion))
+
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	living := make(map[string]struct{})
 	scan := fileScan{tx: tx, begin: func(name []byte) { h.Write(name) }}
@@ -70,10 +72,12 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 		}
 		return nil
 	}
+
 	err := scan.all()
 	if err == nil {
 		err = scan.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
 	}
+
 	s.Lost = NameValues(scan.unreadable)
 	s.Hash = h.Sum32()
 	s.Keys = len(living)

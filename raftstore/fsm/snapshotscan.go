@@ -105,6 +105,7 @@ func (c *SnapshotScan) more() (more bool, err error) {
 		c.scan = kv.NewScan(r, scanBytes)
 		c.from, c.ends = c.ends[0], c.ends[1:]
 	}
+
 	err = c.s.guarded(func() error {
 		resp, last, err := c.scan.Next(c.keys.View())
 		c.read = resp.GetKvs()

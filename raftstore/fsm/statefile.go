@@ -83,6 +83,7 @@ func openFile(path string, flag int, quota int64, keys kv.Options, newest uint32
 	if f.listed, err = checkFile(path, check); err != nil {
 		return nil, l, err
 	}
+
 	db, opened, err := openBolt(path, flag, quota)
 	switch {
 	case errors.Is(err, ErrInUse):
@@ -94,6 +95,7 @@ func openFile(path string, flag int, quota int64, keys kv.Options, newest uint32
 	}
 	f.db.Store(db)
 	f.opened = opened
+
 	err = boltfile.Guard(func() error {
 		if l, err = f.load(keys, newest); err == nil {
 			f.measure()
@@ -158,6 +160,7 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 	if err := f.makeBuckets(); err != nil {
 		return l, err
 	}
+
 	err = db.View(func(tx *bbolt.Tx) error {
 		if err = f.loadKeys(tx, keys); err != nil {
 			return err
@@ -186,6 +189,7 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 		if l.alarms, err = loadAlarms(tx); err != nil {
 			return err
 		}
+
 		if l.auth, err = auth.Open(tx); err != nil {
 			return err
 		}
@@ -195,6 +199,7 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 		if l.discovery, err = registry.Open(tx); err != nil {
 			return err
 		}
+
 		l.clusterVersion = string(tx.Bucket(bucketCluster).Get(keyClusterVersion))
 		l.incarnation = loadIncarnation(tx)
 		l.branch = loadBranch(tx)
@@ -253,10 +258,12 @@ func (f *stateFile) commitNext(txBytes int64) ([]*changeSet, error) {
 	if f.failed != nil || f.closed {
 		return nil, f.failed
 	}
+
 	sets, bytes := f.queue.drain(txBytes)
 	if len(sets) == 0 {
 		return nil, nil
 	}
+
 	f.makeWay(bytes)
 	at := sets[len(sets)-1].at
 	if err := f.write(sets); err != nil {
@@ -264,6 +271,7 @@ func (f *stateFile) commitNext(txBytes int64) ([]*changeSet, error) {
 		f.queue.close()
 		return nil, f.failed
 	}
+
 	f.index.count(sets)
 	for i := len(sets) - 1; i >= 0; i-- {
 		if keys := sets[i].keys; keys != nil && !keys.Empty() {
@@ -271,6 +279,7 @@ func (f *stateFile) commitNext(txBytes int64) ([]*changeSet, error) {
 			break
 		}
 	}
+
 	f.synced.Store(&at)
 	f.queue.done(bytes)
 	f.measure()
@@ -286,17 +295,20 @@ func (f *stateFile) write(sets []*changeSet) error {
 			return corrupt(u.path, err)
 		}
 	}
+
 	f.index.follow(sets)
 	return f.update(func(tx *bbolt.Tx, check spanCheck) error {
 		if err := checkSpans(sets, check); err != nil {
 			return err
 		}
+
 		page := int64(tx.DB().Info().PageSize)
 		tx.OnCommit(func() {
 			s := tx.Stats()
 			f.changed.Store(s.GetNodeCount() * page)
 			f.took.Store(&CommitTimes{Rebalance: s.GetRebalanceTime().Seconds(), Spill: s.GetSpillTime().Seconds(), Write: s.GetWriteTime().Seconds()})
 		})
+
 		values, err := f.compressor(tx)
 		if err != nil {
 			return err

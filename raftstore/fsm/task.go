@@ -30,12 +30,14 @@ func (m *Machine) nextTasks(index uint64, e *entry) []task {
 		if !ok {
 			break
 		}
+
 		m.decodeKeys(index, t)
 		if key := firstKey(t.msg); len(key) > 0 {
 			keys[known] = key
 			known++
 		}
 	}
+
 	if known > 1 {
 		m.beginBatch()
 		m.batch.Prefetch(keys[:known])
@@ -67,6 +69,7 @@ func (m *Machine) decodeKeys(index uint64, t *task) {
 		t.msg = nil
 		return
 	}
+
 	m.decode(index, t.body, t.msg)
 }
 

@@ -59,6 +59,7 @@ func (m *Machine) recordTime(wasTimed bool, before, second int64) {
 	if m.level < TimesLevel {
 		return
 	}
+
 	compacted, current := m.revisions()
 	next := m.times
 	switch timed := m.timed(); {
@@ -72,6 +73,7 @@ func (m *Machine) recordTime(wasTimed bool, before, second int64) {
 	if next = next.Compact(compacted); next == m.times {
 		return
 	}
+
 	if m.changed.times == nil {
 		m.changed.times = &timesChange{from: m.times}
 	}

@@ -28,6 +28,7 @@ func (f *stateFile) update(fn func(*bbolt.Tx, spanCheck) error) error {
 	if err := boltfile.CheckMeta(db, f.txn); err != nil {
 		return f.classify(err)
 	}
+
 	return f.classify(boltfile.Update(db, func(tx *bbolt.Tx) error {
 		c, err := boltfile.NewChecker(tx)
 		if err != nil {
@@ -36,6 +37,7 @@ func (f *stateFile) update(fn func(*bbolt.Tx, spanCheck) error) error {
 		defer digest.Protect(tx, func(bucket, key []byte, removes bool) error { return c.Keys(bucket, key, key, removes) })()
 		txn := uint64(tx.ID())
 		tx.OnCommit(func() { f.txn = txn })
+
 		return fn(tx, func(first, last int64) error {
 			var lo, hi [revisionBytes]byte
 			binary.BigEndian.PutUint64(lo[:], uint64(first))

@@ -21,6 +21,7 @@ func (m *Mesh) acceptLoop(ln net.Listener) {
 	stop := context.AfterFunc(m.ctx, func() { ln.Close() })
 	defer stop()
 	defer ln.Close()
+
 	retry := wait.Backoff{Min: 5 * time.Millisecond, Max: maxBackoff}
 	for {
 		raw, err := ln.Accept()
@@ -34,6 +35,7 @@ func (m *Mesh) acceptLoop(ln net.Listener) {
 			wait.For(m.ctx, retry.Next())
 			continue
 		}
+
 		place, dropped := m.halfOpen.add(raw)
 		if dropped {
 			m.warnStranger("too many pending handshakes on the peer port; closing the oldest connection", "no hello", raw.RemoteAddr().String(), nil)
@@ -60,6 +62,7 @@ func (m *Mesh) serveAccepted(raw net.Conn, place *list.Element) {
 		}
 		return
 	}
+
 	s.run()
 }
 
@@ -75,6 +78,7 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 	stop := context.AfterFunc(m.ctx, func() { raw.Close() })
 	defer stop()
 	raw.SetDeadline(time.Now().Add(m.times.Handshake))
+
 	conn, state, old, err := m.serverTLS(raw)
 	if err == nil && old {
 		err = m.old.add(raw)
@@ -82,10 +86,12 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if g := m.cfg.Guests; g != nil && state != nil && state.NegotiatedProtocol == g.Protocol {
 		g.Serve(m.ctx, conn)
 		return nil, errNotOurs
 	}
+
 	timed := newSession(m, raw, conn, nil)
 	timed.old = old
 	timed.br = newFrameReader(timed.conn)
@@ -96,6 +102,7 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if m.http.isHTTP(first[0], state) {
 		raw.SetDeadline(time.Time{})
 		m.http.serve(&httpConn{Conn: conn, r: timed.br, state: timed.mainState(state), closed: func() { m.old.remove(raw) }})
@@ -115,6 +122,7 @@ func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 	if err != nil && !errors.As(err, &refused) {
 		return err
 	}
+
 	if err == nil {
 		err = m.attach(s, h, true)
 		errors.As(err, &refused)
@@ -129,6 +137,7 @@ func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 		}
 		return err
 	}
+
 	// The session is attached and may be given frames, but its writer starts
 	// only after this.
 	if err := m.replyToHello(s.conn, h, nil); err != nil {
@@ -171,6 +180,7 @@ func (m *Mesh) acceptTLS(raw net.Conn, cfg *tls.Config) (net.Conn, *tls.Connecti
 			return chosen, err
 		}
 	}
+
 	conn := tls.Server(raw, cfg)
 	ctx, cancel := context.WithTimeout(m.ctx, m.times.Handshake)
 	defer cancel()
@@ -180,6 +190,7 @@ func (m *Mesh) acceptTLS(raw net.Conn, cfg *tls.Config) (net.Conn, *tls.Connecti
 		}
 		return nil, nil, err
 	}
+
 	state := conn.ConnectionState()
 	return conn, &state, nil
 }

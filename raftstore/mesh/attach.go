@@ -62,6 +62,7 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 		p.mu.Unlock()
 		return nil, refuse(conclavepb.PeerRefusal_NOT_MEMBER, "member %x was just removed", p.id)
 	}
+
 	for _, live := range []*session{p.in, p.out} {
 		if live != nil && live.nonce != s.nonce {
 			duplicates = append(duplicates, live)
@@ -71,12 +72,14 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 		p.mu.Unlock()
 		return duplicates, nil
 	}
+
 	slot := p.slot(s)
 	old := *slot
 	*slot = s
 	if s.pair != 0 {
 		s.bulk = emptyBulkSlot()
 	}
+
 	p.instance = s.instance
 	p.starts = s.starts
 	p.skew = s.skew
@@ -87,6 +90,7 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	if p.in != nil && p.out != nil {
 		p.lastErr = nil
 	}
+
 	handedOver := old != nil && s.renews && old.retire()
 	if handedOver && old.bulk.session != nil && !old.bulk.session.retire() {
 		p.failPendingLocked() // it has just broken
@@ -96,6 +100,7 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	}
 	p.mesh.metrics.setActive(p, true)
 	p.mu.Unlock()
+
 	if old != nil && !handedOver {
 		old.close(errReplaced)
 	}
@@ -120,12 +125,14 @@ func (p *Peer) detach(s *session, cause error) {
 		p.detachBulk(s)
 		return
 	}
+
 	p.mu.Lock()
 	slot := p.slot(s)
 	if *slot != s {
 		p.mu.Unlock()
 		return
 	}
+
 	*slot = nil
 	p.failPendingLocked()
 	gone := p.in == nil && p.out == nil
@@ -135,6 +142,7 @@ func (p *Peer) detach(s *session, cause error) {
 		p.mesh.metrics.setActive(p, false)
 	}
 	p.mu.Unlock()
+
 	if removed {
 		return
 	}
@@ -154,10 +162,12 @@ func (p *Peer) noteLoss() {
 func (m *Mesh) anyAlive(duplicates []*session) bool {
 	timer := time.NewTimer(m.cfg.ElectionTimeout / 2)
 	defer timer.Stop()
+
 	signs := make([]<-chan struct{}, len(duplicates))
 	for i, s := range duplicates {
 		signs[i] = s.probe()
 	}
+
 	late := false
 	for i, s := range duplicates {
 		if !late {
@@ -176,6 +186,7 @@ func (m *Mesh) anyAlive(duplicates []*session) bool {
 		default:
 		}
 	}
+
 	for _, s := range duplicates {
 		s.close(errSuperseded)
 		s.peer.detach(s, s.endCause())

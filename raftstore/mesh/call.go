@@ -24,6 +24,7 @@ func (m *Mesh) Call(ctx context.Context, peer uint64, kind Kind, payload []byte)
 	if p == nil {
 		return nil, fmt.Errorf("%w: %x is not a peer", ErrUnreachable, peer)
 	}
+
 	answer := make(chan Answer, 1)
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -32,6 +33,7 @@ func (m *Mesh) Call(ctx context.Context, peer uint64, kind Kind, payload []byte)
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
+
 	id, f, err := p.newCall(kind, payload, time.Until(deadline), answer)
 	if err != nil {
 		return nil, err
@@ -40,6 +42,7 @@ func (m *Mesh) Call(ctx context.Context, peer uint64, kind Kind, payload []byte)
 		p.Cancel(id)
 		return nil, unsentError(err)
 	}
+
 	select {
 	case a := <-answer:
 		return a.Payload, a.Err

@@ -41,6 +41,7 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 				err = fmt.Errorf("dial %s: %w", target, err)
 			}
 		}
+
 		if ctx.Err() != nil {
 			return
 		}
@@ -68,10 +69,12 @@ func (s *session) awaitEnd(ctx context.Context) bool {
 		defer timer.Stop()
 		due = timer.C
 	}
+
 	var retry <-chan time.Time
 	if s.old {
 		retry = time.Tick(s.mesh.cfg.Old.Retry)
 	}
+
 	for {
 		select {
 		case <-retry:
@@ -164,6 +167,7 @@ func (m *Mesh) dialControl(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.times.Handshake)
 	defer cancel()
+
 	network, addr, secure, err := dialTarget(plan.target)
 	if err != nil {
 		return nil, err
@@ -172,12 +176,14 @@ func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 	if err != nil {
 		return nil, err
 	}
+
 	raw, err := plan.connect(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
 	noDelay(raw)
 	raw = newDirectConn(raw)
+
 	s, h, err := m.openSession(ctx, raw, settings, p, addr, plan)
 	if err == nil {
 		s.target = plan.target
@@ -216,10 +222,12 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 			return nil, handshake{}, err
 		}
 	}
+
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	defer stop()
 	deadline, _ := ctx.Deadline()
 	raw.SetDeadline(deadline)
+
 	conn := raw
 	var state *tls.ConnectionState
 	if settings != nil {
@@ -237,6 +245,7 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 		conn = secured
 		state = &now
 	}
+
 	s := newSession(m, raw, conn, nil)
 	s.old = old
 	s.control = plan.control
@@ -248,6 +257,7 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 		}
 		return nil, handshake{}, err
 	}
+
 	if !stop() {
 		return nil, handshake{}, ctx.Err()
 	}

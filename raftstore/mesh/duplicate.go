@@ -33,6 +33,7 @@ func (p *Peer) noteDial(err error) {
 func (m *Mesh) checkDuplicate(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	against, with := 0, 0
 	for _, p := range m.peers {
 		p.mu.Lock()
@@ -44,6 +45,7 @@ func (m *Mesh) checkDuplicate(err error) {
 		}
 		p.mu.Unlock()
 	}
+
 	if against == 0 || against < with {
 		return
 	}

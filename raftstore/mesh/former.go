@@ -45,6 +45,7 @@ func (m *Mesh) leaveLocked(p *Peer) {
 	if !p.listed() && !removed {
 		return // it has connected already
 	}
+
 	leave, connected := p.stopDialling(removed)
 	if !connected {
 		m.dropLocked(p)
@@ -53,6 +54,7 @@ func (m *Mesh) leaveLocked(p *Peer) {
 	if leave == nil {
 		return // it may stay, or is leaving already
 	}
+
 	m.wg.Go(func() {
 		wait.For(leave, m.times.Grace)
 		m.mu.Lock()

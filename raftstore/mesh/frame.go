@@ -144,6 +144,7 @@ func readFrame(r *bufio.Reader) (Frame, error) {
 		}
 		return Frame{}, err
 	}
+
 	size := int(binary.BigEndian.Uint32(prefix))
 	if size < frameFixed+4 || size > frameFixed+4+MaxPayload {
 		return Frame{}, fmt.Errorf("%w: length %d", errBadFrame, size)
@@ -152,6 +153,7 @@ func readFrame(r *bufio.Reader) (Frame, error) {
 	if _, err := r.Discard(4); err != nil {
 		return Frame{}, err
 	}
+
 	if size > r.Size() {
 		body, err := readGrowing(r, size)
 		if err != nil {
@@ -159,6 +161,7 @@ func readFrame(r *bufio.Reader) (Frame, error) {
 		}
 		return parseFrame(body, sum)
 	}
+
 	body, err := r.Peek(size)
 	if err != nil {
 		return Frame{}, noEOF(err)

@@ -38,6 +38,7 @@ func (s *session) flushEnd(bw *bufio.Writer) error {
 	if !last {
 		return bw.Flush()
 	}
+
 	f := newOutFrame(frameEnd, 0, 0, 0, 0)
 	if err := f.seal(); err != nil {
 		return err
@@ -50,6 +51,7 @@ func (s *session) flushEnd(bw *bufio.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	s.handover.said = true
 	over := s.handover.heard

@@ -156,6 +156,7 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 		from: hello.From, instance: hello.Instance, nonce: hello.Nonce, renews: hello.Renews, incarnation: hello.Incarnation,
 		skew: time.Until(time.Unix(0, hello.UnixNanos)), starts: hello.Starts, pair: hello.Pair, bulk: hello.Bulk,
 	}
+
 	if hello.From == m.cfg.Self && hello.ClusterId == m.cfg.ClusterID {
 		m.reportOwnCopy(h, state)
 	}
@@ -169,6 +170,7 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 	case hello.From == m.cfg.Self:
 		return h, refuse(conclavepb.PeerRefusal_DUPLICATE, "%x is this member's own id", hello.From)
 	}
+
 	if err := m.checkIncarnation(hello.From, hello.Incarnation); err != nil {
 		return h, err
 	}
@@ -216,6 +218,7 @@ func (m *Mesh) verifyCertificate(state tls.ConnectionState, claimed uint64) erro
 			return refuse(conclavepb.PeerRefusal_CERTIFICATE, "%v", err)
 		}
 	}
+
 	if m.cfg.PeerID == nil {
 		return nil
 	}

@@ -128,6 +128,7 @@ func (m *Mesh) hintDialer(hint Hint) dialFunc {
 func (p *Peer) hints(ctx context.Context) (hints []netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
+
 	peers := p.mesh.Peers()
 	found := make([]netip.Addr, len(peers))
 	var asked sync.WaitGroup
@@ -139,6 +140,7 @@ func (p *Peer) hints(ctx context.Context) (hints []netip.Addr) {
 		}
 	}
 	asked.Wait()
+
 	for _, ip := range found {
 		// Loopback and link-local addresses mean something else on each host.
 		if ip.IsGlobalUnicast() && !slices.Contains(hints, ip) {

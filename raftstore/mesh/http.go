@@ -34,6 +34,7 @@ func newHTTPServer(m *Mesh) *httpServer {
 	if m.cfg.HTTP == nil {
 		return &httpServer{mesh: m}
 	}
+
 	w := &httpServer{mesh: m, ln: &httpListener{conns: make(chan net.Conn), done: make(chan struct{})}}
 	w.server = &http.Server{
 		Handler:           http.HandlerFunc(w.serveRequest),
@@ -48,6 +49,7 @@ func newHTTPServer(m *Mesh) *httpServer {
 		},
 		ConnState: w.countConn,
 	}
+
 	m.wg.Go(func() { _ = w.server.Serve(w.ln) })
 	return w
 }

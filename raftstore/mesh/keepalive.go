@@ -58,6 +58,7 @@ func (s *session) keepalive(now time.Time) {
 		s.close(err)
 		return
 	}
+
 	switch {
 	case silence > s.mesh.times.Silence:
 		s.close(errSilent)

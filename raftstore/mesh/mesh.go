@@ -62,6 +62,7 @@ func New(cfg Config) *Mesh {
 	if cfg.Dial == nil {
 		cfg.Dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
 	}
+
 	m := &Mesh{
 		created:     time.Now(),
 		cfg:         cfg,
@@ -76,6 +77,7 @@ func New(cfg Config) *Mesh {
 		changed:     make(chan struct{}),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+
 	// Request IDs start at a random number, so that a response for an earlier process of this member matches
 	// no request of this one.
 	m.lastID.Store(randomID())

@@ -46,6 +46,7 @@ func newMetrics(reg prometheus.Registerer, self uint64) *metrics {
 		disconnects: prom.Register(reg, prometheus.NewCounterVec(networkOpts("disconnected_peers_total",
 			"The total number of disconnected peers."), []string{"Local", "Remote"})),
 	}
+
 	m.knowns.WithLabelValues(m.self, m.self).Set(1)
 	return m
 }

@@ -76,6 +76,7 @@ func (m *Mesh) acceptEither(raw net.Conn) (conn net.Conn, state *tls.ConnectionS
 			return raw, nil, true, nil
 		}
 	}
+
 	either := m.cfg.ServerTLS().Clone()
 	either.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		old = !slices.Contains(hello.SupportedProtos, m.cfg.Old.Marker)
@@ -87,6 +88,7 @@ func (m *Mesh) acceptEither(raw net.Conn) (conn net.Conn, state *tls.ConnectionS
 		}
 		return settingsFor(m.cfg.Old.ServerTLS(), hello)
 	}
+
 	conn, state, err = m.acceptTLS(raw, either)
 	return conn, state, old, err
 }

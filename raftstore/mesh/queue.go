@@ -109,6 +109,7 @@ func (q *sendQueue) popBatch() []*outFrame {
 		batch = append(batch, q.latest)
 		q.latest = nil
 	}
+
 	n := 0
 	size := 0
 	for n < len(q.bulk.frames) && (n == 0 || size+len(q.bulk.frames[n].b) <= batchBytes) {
@@ -120,6 +121,7 @@ func (q *sendQueue) popBatch() []*outFrame {
 	clear(q.bulk.frames[left:])
 	q.bulk.frames = q.bulk.frames[:left]
 	q.bulk.bytes -= size
+
 	if q.waiting != nil && len(batch) > 0 {
 		close(q.waiting)
 		q.waiting = nil

@@ -15,6 +15,7 @@ func (p *Peer) receiveRequest(s *session, f Frame) {
 		p.mesh.cfg.Frames(p, f)
 		return
 	}
+
 	h, quick := p.mesh.handlers(f.Kind)
 	if quick != nil {
 		if answer, ok := quick(p.id, f.Payload); ok {
@@ -26,6 +27,7 @@ func (p *Peer) receiveRequest(s *session, f Frame) {
 		p.Refuse(f, CodeNoHandler, fmt.Sprintf("nobody answers calls of kind %d here", f.Kind))
 		return
 	}
+
 	if p.handling.Add(1) > maxCalls {
 		p.handling.Add(-1)
 		p.Refuse(f, CodeBusy, "too many calls are being handled")

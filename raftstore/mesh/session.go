@@ -127,11 +127,13 @@ func (s *session) run() {
 	defer stop()
 	s.mesh.startKeepalive(s)
 	defer s.mesh.stopKeepalive(s)
+
 	var writer sync.WaitGroup
 	writer.Go(s.writeLoop)
 	if !s.inbound && !s.isBulk() {
 		s.ping() // measures the round trip
 	}
+
 	for {
 		f, err := s.nextFrame()
 		if s.old && s.mesh.old.isClosed() {
@@ -148,6 +150,7 @@ func (s *session) run() {
 		}
 		s.handleFrame(f)
 	}
+
 	writer.Wait()
 	cause := s.endCause()
 	if s.handover.retired && !errors.Is(cause, errRetired) {

@@ -63,16 +63,19 @@ func (s *session) writeNow() bool {
 		return false
 	}
 	defer s.writing.Unlock()
+
 	now := time.Now()
 	if now.Sub(s.wrote) < directPause || s.conn.direct.pending() {
 		return false
 	}
+
 	s.mu.Lock()
 	f := s.queue.popSingle()
 	s.mu.Unlock()
 	if f == nil {
 		return false
 	}
+
 	left, err := s.conn.writeNow(f.b)
 	f.release()
 	s.wrote = now

@@ -59,6 +59,7 @@ func (s *Log) enqueue(logs []*raft.Log) (wait bool, err error) {
 		size += Size(l)
 		wait = wait || l.Type == raft.LogConfiguration
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.queued > 0 && s.queued+size > queueBytes && s.usable() == nil {
@@ -70,6 +71,7 @@ func (s *Log) enqueue(logs []*raft.Log) (wait bool, err error) {
 	if err := s.checkContinues(logs); err != nil {
 		return false, err
 	}
+
 	if s.first == 0 {
 		s.first = logs[0].Index
 		s.durable.Store(s.first - 1)
@@ -80,6 +82,7 @@ func (s *Log) enqueue(logs []*raft.Log) (wait bool, err error) {
 	}
 	s.last.Store(logs[len(logs)-1].Index)
 	s.queued += size
+
 	s.cache.evict(s.durable.Load())
 	s.work.Signal()
 	return wait, nil
@@ -137,6 +140,7 @@ func (s *Log) drained() bool { return s.durable.Load() == s.last.Load() }
 func (s *Log) writeGroup(group []*raft.Log) {
 	s.writing = true
 	s.mu.Unlock()
+
 	s.watch.begin(watchGroup)
 	override.BeforeLogSync(s.dir)
 	err := s.disk.StoreLogs(group)
@@ -145,6 +149,7 @@ func (s *Log) writeGroup(group []*raft.Log) {
 	if err != nil {
 		err = s.fail(fmt.Errorf("write to the log: %w", err))
 	}
+
 	size := 0
 	data := 0
 	for _, l := range group {
@@ -154,6 +159,7 @@ func (s *Log) writeGroup(group []*raft.Log) {
 	if err == nil {
 		s.meters.group(len(group), data, took)
 	}
+
 	s.mu.Lock()
 	s.writing = false
 	if err == nil && s.failed == nil {
@@ -302,6 +308,7 @@ func (s *Log) answerWaits() {
 			kept = append(kept, w)
 		}
 	}
+
 	clear(s.waits[len(kept):])
 	s.waits = kept
 }

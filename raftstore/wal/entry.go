@@ -41,6 +41,7 @@ func appendEntry(b []byte, l *raft.Log, synced uint64) []byte {
 	if l.AppendedAt.IsZero() {
 		b[start+entryType] |= timeless
 	}
+
 	b = binary.AppendUvarint(b, l.Index)
 	b = binary.AppendUvarint(b, l.Term)
 	b = binary.AppendUvarint(b, l.Index-min(l.Index, synced))
@@ -51,6 +52,7 @@ func appendEntry(b []byte, l *raft.Log, synced uint64) []byte {
 	b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
 	b = append(b, l.Extensions...)
 	b = append(b, l.Data...)
+
 	binary.LittleEndian.PutUint32(b[start+entryChecksum:], uint32(len(b)-start))
 	binary.LittleEndian.PutUint32(b[start:], crc32.Checksum(b[start+entryChecksum:], castagnoli))
 	return b
@@ -70,6 +72,7 @@ func decodeEntry(b []byte, l *raft.Log) (synced uint64, err error) {
 	if got := crc32.Checksum(b[entryChecksum:], castagnoli); got != want {
 		return 0, fmt.Errorf("%w: checksum %08x, recorded %08x", errBadEntry, got, want)
 	}
+
 	r := entryReader{b: b[entryFields:]}
 	kind := b[entryType]
 	l.Type = raft.LogType(kind &^ timeless)
@@ -86,6 +89,7 @@ func decodeEntry(b []byte, l *raft.Log) (synced uint64, err error) {
 	if r.bad || behind > l.Index || extensions > uint64(len(r.b)) {
 		return 0, fmt.Errorf("%w: bad field", errBadEntry)
 	}
+
 	if extensions > 0 {
 		l.Extensions = r.b[:extensions:extensions]
 	}

@@ -109,6 +109,7 @@ func (f *files) write(s *segment, logs []*raft.Log, seal bool) error {
 	if f.buf = b.bytes; cap(f.buf) > keptBuffer {
 		f.buf = nil
 	}
+
 	start := time.Now()
 	if _, err := s.file.WriteAt(b.bytes, s.end); err != nil {
 		return err
@@ -117,6 +118,7 @@ func (f *files) write(s *segment, logs []*raft.Log, seal bool) error {
 	if err := syncData(s.file); err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s.added(b)
@@ -132,6 +134,7 @@ func (f *files) tail(index uint64) (*segment, error) {
 	if f.failed != nil {
 		return nil, f.failed
 	}
+
 	segments := slices.Clone(f.segments)
 	last := len(segments) - 1
 	if last >= 0 && len(segments[last].offsets) == 0 && segments[last].BaseIndex != index {
@@ -143,6 +146,7 @@ func (f *files) tail(index uint64) (*segment, error) {
 			return nil, err
 		}
 	}
+
 	s := &f.segments[len(f.segments)-1]
 	if s.file != nil {
 		return s, nil
@@ -152,6 +156,7 @@ func (f *files) tail(index uint64) (*segment, error) {
 		return nil, fmt.Errorf("create a log segment: %w", err)
 	}
 	f.reportStep("segment created")
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s.file = file
@@ -209,6 +214,7 @@ func (f *files) replace(segments []segment, next uint64) error {
 			s.SealTime, s.MaxIndex = now, s.last()
 		}
 	}
+
 	id := f.list.next()
 	if next > 0 {
 		segments = append(segments, segment{segmentInfo: segmentInfo{
@@ -216,16 +222,19 @@ func (f *files) replace(segments []segment, next uint64) error {
 		}})
 		id++
 	}
+
 	if !f.opts.ReadOnly {
 		if err := f.list.replace(segments, id); err != nil {
 			return err
 		}
 		f.reportStep("list of segments written")
 	}
+
 	f.mu.Lock()
 	old := f.segments
 	f.segments = segments
 	f.mu.Unlock()
+
 	for _, s := range old {
 		if !slices.ContainsFunc(segments, func(o segment) bool { return o.ID == s.ID }) {
 			f.discard(s)

@@ -68,6 +68,7 @@ func readList(dir string) (*list, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
 	}
+
 	head := len(fmt.Sprintf(listHead, 0))
 	if len(raw) < head {
 		return nil, damaged(m.path, int64(len(raw)), "the file is truncated")
@@ -75,6 +76,7 @@ func readList(dir string) (*list, error) {
 	if want := fmt.Sprintf(listHead, crc32.Checksum(raw[head:], castagnoli)); string(raw[:head]) != want {
 		return nil, damaged(m.path, 0, "checksum mismatch")
 	}
+
 	if err := json.Unmarshal(raw[head:], &m.kept); err != nil {
 		return nil, damaged(m.path, int64(head), err.Error())
 	}

@@ -189,6 +189,7 @@ func (s *Log) load() error {
 	if s.start, err = s.GetUint64(keyStart); err != nil {
 		return fmt.Errorf("read start of log: %w", err)
 	}
+
 	if first > 0 && first <= s.start {
 		if err := s.disk.DeleteRange(first, last); err != nil {
 			return fmt.Errorf("empty log: %w", err)
@@ -197,6 +198,7 @@ func (s *Log) load() error {
 		s.spans = spans{}
 		s.committed = 0
 	}
+
 	s.first = first
 	s.last.Store(max(last, s.start))
 	s.durable.Store(s.last.Load())
@@ -304,10 +306,12 @@ func (s *Log) GetLog(index uint64, log *raft.Log) error {
 		if !held {
 			return raft.ErrLogNotFound
 		}
+
 		err := s.disk.GetLog(index, log)
 		if err == nil && log.Index == index {
 			return nil
 		}
+
 		s.mu.RLock()
 		held = s.holds(index) && !s.closed
 		replaced := s.tailRemovals != cuts
@@ -318,6 +322,7 @@ func (s *Log) GetLog(index uint64, log *raft.Log) error {
 		if replaced { // by another entry, which may not be on the disk yet
 			continue
 		}
+
 		if err == nil {
 			err = fmt.Errorf("found entry %d there", log.Index)
 		}

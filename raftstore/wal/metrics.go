@@ -37,6 +37,7 @@ func newMeters(reg prometheus.Registerer) meters {
 			Buckets: prometheus.ExponentialBuckets(1, 2, 10),
 		}),
 	}
+
 	if reg != nil {
 		reg.MustRegister(m.fsync, m.writes, m.written, m.groups)
 	}

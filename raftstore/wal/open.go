@@ -61,10 +61,12 @@ func openFiles(dir string, opts Options) (*opener, error) {
 			return nil, fmt.Errorf("open log: %w", err)
 		}
 	}
+
 	list, err := readList(dir)
 	if err != nil {
 		return nil, err
 	}
+
 	r := &opener{files: &files{dir: dir, opts: opts, list: list}}
 	if err := r.run(); err != nil {
 		for _, s := range r.segments {
@@ -83,6 +85,7 @@ func (r *opener) run() error {
 	if err != nil {
 		return err
 	}
+
 	next := uint64(0)
 	for _, info := range r.list.kept.Segments {
 		if next > 0 && info.BaseIndex != next {
@@ -100,6 +103,7 @@ func (r *opener) run() error {
 			return err
 		}
 	}
+
 	if r.opts.ReadOnly {
 		return nil
 	}
@@ -119,11 +123,13 @@ func (r *opener) leftovers() (paths []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
 	}
+
 	for _, n := range names {
 		path := filepath.Join(r.dir, n.Name())
 		if isTemporary(n.Name()) {
 			paths = append(paths, path)
 		}
+
 		var base, id uint64
 		if filepath.Ext(n.Name()) != ".wal" {
 			continue
@@ -157,6 +163,7 @@ func (r *opener) open(s *segment, flag int) (*segmentScan, error) {
 		return nil, fmt.Errorf("read log: %w", err)
 	}
 	s.file = file
+
 	return newSegmentScan(path, file, info, func(e scannedEntry) {
 		if e.index >= info.MinIndex && (info.MaxIndex == 0 || e.index <= info.MaxIndex) {
 			r.contents.add(e)
@@ -194,6 +201,7 @@ func (r *opener) tail(s *segment) error {
 	if err != nil {
 		return err
 	}
+
 	stat, err := s.file.Stat()
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
@@ -204,6 +212,7 @@ func (r *opener) tail(s *segment) error {
 		}
 		return r.empty(s) // a crash, or a full disk, can prevent that only before its first entry
 	}
+
 	stop, at, err := scan.run()
 	if err != nil {
 		return err
@@ -218,12 +227,14 @@ func (r *opener) tail(s *segment) error {
 	if reached >= scan.next {
 		return damaged(scan.path, scan.end, fmt.Sprintf("entries from %d on are missing, but entry %d was on stable storage", scan.next, reached))
 	}
+
 	if err := r.repair(s, scan, torn, stop); err != nil {
 		return err
 	}
 	if scan.next == s.BaseIndex {
 		return r.empty(s)
 	}
+
 	s.offsets = scan.offsets[:scan.next-s.BaseIndex]
 	s.end = scan.end
 	s.IndexStart = 0

@@ -15,11 +15,13 @@ import (
 func (s *Log) DeleteRange(lo, hi uint64) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
+
 	s.mu.Lock()
 	first := s.first
 	last := s.last.Load()
 	err := s.usable()
 	s.mu.Unlock()
+
 	switch {
 	case err != nil:
 		return err
@@ -70,10 +72,12 @@ func (s *Log) deleteTail(lo uint64) error {
 	written := s.durable.Load()
 	s.cut(lo)
 	s.mu.Unlock()
+
 	var err error
 	if lo <= written {
 		err = s.change(func() error { return s.disk.DeleteRange(lo, written) })
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resumeWriter()
@@ -124,12 +128,14 @@ func (s *Log) empty(after uint64) error {
 		s.cut(first)
 	}
 	s.mu.Unlock()
+
 	if err == nil {
 		err = s.SetUint64(keyStart, after)
 	}
 	if err == nil && first > 0 && first <= written {
 		err = s.change(func() error { return s.disk.DeleteRange(first, written) })
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
@@ -196,12 +202,14 @@ type atomicDisk interface {
 func (s *Log) SetAll(settings ...Setting) error {
 	s.stables.Lock()
 	defer s.stables.Unlock()
+
 	s.mu.RLock()
 	closed := s.closed
 	s.mu.RUnlock()
 	if closed {
 		return ErrClosed
 	}
+
 	s.watch.begin(watchStable)
 	for range settingSyncs {
 		override.BeforeLogSync(s.dir)

@@ -32,6 +32,7 @@ func writeSegment(dir string, info segmentInfo, last uint64, read func(uint64, *
 		s, err = fillSegment(file, info, last, read)
 		err = errors.Join(err, file.Close())
 	}
+
 	if err == nil {
 		err = os.Rename(temporary, path)
 	}
@@ -54,6 +55,7 @@ func fillSegment(file *os.File, info segmentInfo, last uint64, read func(uint64,
 	s.SizeLimit = math.MaxUint32 // so that encode does not seal it
 	out := bufio.NewWriterSize(file, scanBuffer)
 	var b batch
+
 	for index := info.BaseIndex; index <= last; index++ {
 		var l raft.Log
 		if err := read(index, &l); err != nil {
@@ -62,6 +64,7 @@ func fillSegment(file *os.File, info segmentInfo, last uint64, read func(uint64,
 		if l.Index != index {
 			return s, fmt.Errorf("%w: got entry %d, expected %d", errGap, l.Index, index)
 		}
+
 		if b, err = s.encode(b.bytes, []*raft.Log{&l}, false); err != nil {
 			return s, err
 		}
@@ -73,6 +76,7 @@ func fillSegment(file *os.File, info segmentInfo, last uint64, read func(uint64,
 			return s, errors.New("the log is too large")
 		}
 	}
+
 	s.SizeLimit = max(info.SizeLimit, uint32(s.end)+frameHeaderLen)
 	return s, errors.Join(out.Flush(), allocate(file, int64(s.SizeLimit)), file.Sync())
 }

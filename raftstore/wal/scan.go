@@ -118,6 +118,7 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 	if err := s.header(); err != nil {
 		return 0, 0, err
 	}
+
 	for {
 		at := s.offset
 		var head [frameHeaderLen]byte
@@ -129,6 +130,7 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 		if !ok || badIndexSize {
 			return stopHeader, at, nil
 		}
+
 		switch kind {
 		case frameNone:
 			return stopZero, at, nil
@@ -142,6 +144,7 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 			}
 			continue
 		}
+
 		s.crc = crc32.Update(s.crc, castagnoli, head[:])
 		if err := s.body(at, kind, size); err != nil {
 			return 0, at, err
@@ -204,6 +207,7 @@ func (s *segmentScan) body(at int64, kind uint8, size int64) error {
 		return err
 	}
 	s.crc = crc32.Update(s.crc, castagnoli, s.payload)
+
 	known := s.sure == at // the frame's position is certain, and so is its size
 	if kind == frameIndex {
 		s.index = at + frameHeaderLen
@@ -212,6 +216,7 @@ func (s *segmentScan) body(at int64, kind uint8, size int64) error {
 		}
 		return nil
 	}
+
 	s.offsets = append(s.offsets, uint32(at))
 	var l raft.Log
 	want := s.next + uint64(len(s.batch))
@@ -221,6 +226,7 @@ func (s *segmentScan) body(at int64, kind uint8, size int64) error {
 		s.faults = append(s.faults, fault{at, s.offset, wrong})
 		known = known && !wrong && inSector >= entryType
 	}
+
 	if known {
 		s.sure = s.offset
 	}

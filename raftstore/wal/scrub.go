@@ -27,6 +27,7 @@ func (s *Log) Scrub(pace func(bytes int) error) error {
 	if err := f.list.scrub(); err != nil {
 		return err
 	}
+
 	f.mu.RLock()
 	segments := slices.Clone(f.segments)
 	f.mu.RUnlock()
@@ -39,6 +40,7 @@ func (s *Log) Scrub(pace func(bytes int) error) error {
 			return err
 		}
 	}
+
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.usable()
@@ -76,6 +78,7 @@ func (s segment) scrub(path string, pace func(int) error) error {
 	}
 	defer file.Close()
 	defer dropCache(file) // reads fill the cache with large folios, and each later append would dirty a whole one
+
 	found, err := file.Stat()
 	if err != nil {
 		return err
@@ -86,6 +89,7 @@ func (s segment) scrub(path string, pace func(int) error) error {
 	if !s.full() && found.Size() < int64(s.SizeLimit) {
 		return damaged(path, found.Size(), "the file is truncated")
 	}
+
 	reader := bufio.NewReaderSize(pacedReader{io.LimitReader(file, s.end), pace}, scanBuffer)
 	scan := &segmentScan{path: path, info: s.segmentInfo, file: reader, entry: func(scannedEntry) {}, next: s.BaseIndex}
 	_, at, err := scan.run()
@@ -125,6 +129,7 @@ func (s *Log) Repair(damage error, keep uint64) (string, error) {
 	if !ok || !inFiles {
 		return "", damage
 	}
+
 	s.changes.Lock()
 	defer s.changes.Unlock()
 	s.mu.Lock()
@@ -133,6 +138,7 @@ func (s *Log) Repair(damage error, keep uint64) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	report := []string{Describe(damage), "rewrote the file from memory"}
 	if aside := setAside(f.dir, d.path); aside != "" {
 		report = append(report, "the damaged file is in "+aside)
@@ -158,19 +164,23 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 		defer s.mu.Unlock()
 		s.resumeWriter()
 	}()
+
 	f.changes.Lock()
 	defer f.changes.Unlock()
 	s.watch.begin(watchChange)
 	defer s.watch.end(watchChange)
+
 	bad, ok := f.segmentAt(path)
 	if !ok {
 		return "the log no longer needs the file", nil
 	}
+
 	_, last := f.span()
 	if bad.last() < min(keep, last) {
 		s.dropHead(bad.last() + 1)
 		return fmt.Sprintf("truncated the log through entry %d, which the database has", bad.last()), f.removeHead(bad.last() + 1)
 	}
+
 	first := bad.MinIndex
 	for index := first; index <= last; index++ {
 		if s.readIntact(index, new(raft.Log)) != nil {
@@ -180,6 +190,7 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 			}
 		}
 	}
+
 	how := "rewrote the file from its intact entries and from memory"
 	kept := slices.Clone(f.segments[:slices.IndexFunc(f.segments, func(o segment) bool { return o.ID == bad.ID })])
 	if first > bad.MinIndex {
@@ -187,6 +198,7 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 		kept = nil
 		how = fmt.Sprintf("truncated the log through entry %d, which the database has", first-1)
 	}
+
 	id, err := f.list.reserve()
 	if err != nil {
 		return "", err

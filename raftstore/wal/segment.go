@@ -103,10 +103,12 @@ func (s *segment) encode(buf []byte, logs []*raft.Log, seal bool) (batch, error)
 		size += frameHeaderLen + entryHead + len(l.Extensions) + len(l.Data) + frameHeaderLen
 	}
 	b := batch{bytes: slices.Grow(buf[:0], size), offsets: make([]uint32, 0, len(logs))}
+
 	if s.end == 0 {
 		header := s.header()
 		b.bytes = append(b.bytes, header[:]...)
 	}
+
 	for _, l := range logs {
 		at := len(b.bytes)
 		b.offsets = append(b.offsets, uint32(s.end)+uint32(at))
@@ -118,6 +120,7 @@ func (s *segment) encode(buf []byte, logs []*raft.Log, seal bool) (batch, error)
 		binary.LittleEndian.PutUint32(b.bytes[at+4:], uint32(size))
 		b.bytes = pad(b.bytes)
 	}
+
 	index := 4 * (len(s.offsets) + len(logs))
 	if seal || s.end+int64(len(b.bytes)+frameHeaderLen+index+index%frameHeaderLen) > int64(s.SizeLimit) {
 		b.bytes = appendFrame(b.bytes, frameIndex, uint32(index))
@@ -125,6 +128,7 @@ func (s *segment) encode(buf []byte, logs []*raft.Log, seal bool) (batch, error)
 		b.bytes = appendOffsets(appendOffsets(b.bytes, s.offsets), b.offsets)
 		b.bytes = pad(b.bytes)
 	}
+
 	b.bytes = appendFrame(b.bytes, frameCommit, crc32.Checksum(b.bytes, castagnoli))
 	return b, nil
 }

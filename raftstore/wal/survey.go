@@ -50,12 +50,14 @@ func Examine(dir string) (*Survey, error) {
 	} else if err != nil {
 		return nil, err
 	}
+
 	if err := s.read(); err != nil {
 		return nil, errors.Join(s.Damage, err)
 	}
 	if s.Damage != nil {
 		return s, nil
 	}
+
 	_, last := r.span()
 	if s.Last >= s.First { // without a torn write
 		s.Last = max(last, s.First-1)
@@ -73,6 +75,7 @@ func (s *Survey) read() error {
 	if len(found) > 0 {
 		s.nextID = found[len(found)-1].ID + 1
 	}
+
 	s.list, err = readList(s.dir)
 	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return err
@@ -82,6 +85,7 @@ func (s *Survey) read() error {
 		s.damaged = append(s.damaged, s.list.path)
 	}
 	s.nextID = max(s.nextID, s.list.kept.NextSegmentID)
+
 	start := s.Uint64(keyStart)
 	s.First = start + 1
 	s.Last = start
@@ -90,6 +94,7 @@ func (s *Survey) read() error {
 	if len(segments) == 0 || segments[0].MinIndex <= start { // see Log.load
 		return nil
 	}
+
 	s.First = segments[0].MinIndex
 	for _, info := range segments {
 		s.readSegment(info)
@@ -128,6 +133,7 @@ func (s *Survey) readSegment(info segmentInfo) {
 	path := filepath.Join(s.dir, info.fileName())
 	data, _ := os.ReadFile(path) // what cannot be read counts as damaged
 	w := walkSegment(data, info.BaseIndex)
+
 	if info.MinIndex <= s.Last {
 		maps.DeleteFunc(s.places, func(index uint64, _ place) bool { return index >= info.MinIndex })
 	}
@@ -139,6 +145,7 @@ func (s *Survey) readSegment(info segmentInfo) {
 			s.places[index] = p
 		}
 	}
+
 	if s.ListLost { // a sealed segment may have had a successor
 		s.Complete = w.complete && !w.sealed
 		s.Unmixed = info.MinIndex
@@ -146,6 +153,7 @@ func (s *Survey) readSegment(info segmentInfo) {
 		unused := len(data) < int(info.SizeLimit) && s.list.kept.Reached < info.BaseIndex // see opener.tail
 		s.Complete = w.complete || info.MaxIndex > 0 || unused
 	}
+
 	e, ok := errors.AsType[*damageError](s.Damage)
 	blamed := ok && e.path == path
 	if blamed || !w.complete || slices.Contains(w.places, place{}) {
@@ -198,6 +206,7 @@ func (s *Survey) Rewrite(first, last uint64, read func(uint64, *raft.Log) error,
 	for _, set := range append(settings, Setting{keyStart, binary.LittleEndian.AppendUint64(nil, first-1)}) {
 		next.Stable[string(set.Key)] = set.Value
 	}
+
 	if last >= first {
 		if !s.ListLost {
 			if _, err := s.list.reserve(); err != nil {
@@ -214,9 +223,11 @@ func (s *Survey) Rewrite(first, last uint64, read func(uint64, *raft.Log) error,
 		}
 		next.Segments = []segmentInfo{written.segmentInfo}
 	}
+
 	if err := (&list{path: s.list.path, reached: last}).store(next); err != nil {
 		return "", err
 	}
+
 	old, err := segmentFiles(s.dir)
 	for _, info := range old {
 		if info.ID != s.nextID {

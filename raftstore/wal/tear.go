@@ -91,6 +91,7 @@ func (t *tear) check() error {
 	case t.stop == stopZero && !t.zero(t.at/sector*sector, (t.at/sector+1)*sector):
 		return damaged(s.path, t.at, "missing frame header")
 	}
+
 	for _, f := range s.faults {
 		if f.wrong || !t.lacks(f.from, f.to) {
 			return damaged(s.path, f.from, "corrupt frame")

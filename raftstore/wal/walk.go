@@ -104,6 +104,7 @@ func (w *segmentWalk) follow() int64 {
 			inBatch = true
 			continue
 		}
+
 		kind, size, _ := w.frame(at)
 		switch {
 		case kind == frameEntry && w.canSkip(at, size):
@@ -152,6 +153,7 @@ func (w *segmentWalk) resume(from int64) {
 		if !first || index <= w.next() || index-w.next() > uint64(at-from)/frameHeaderLen {
 			continue
 		}
+
 		run, sealed, end, stopped := w.batches(at, index)
 		if end >= w.used {
 			w.places = append(append(w.places, make([]place, index-w.next())...), run...)
@@ -170,6 +172,7 @@ func (w *segmentWalk) batches(at int64, index uint64) (run []place, sealed bool,
 	end = at
 	intact := 0
 	indexed := false
+
 	for !sealed {
 		kind, size, _ := w.frame(at)
 		next := index + uint64(len(run))
@@ -188,5 +191,6 @@ func (w *segmentWalk) batches(at int64, index uint64) (run []place, sealed bool,
 			break
 		}
 	}
+
 	return run[:intact], sealed, end, at
 }

@@ -40,16 +40,19 @@ func (m *merge) block(ctx context.Context, block uint64, want digest.Sum) ([]ite
 		}
 		lists = append(lists, live, found)
 	}
+
 	var all []item
 	for _, c := range pool(lists) {
 		all = append(all, c.item)
 	}
+
 	if items, ok := prefix(all, want, func(item) bool { return false }); ok {
 		return items, true
 	}
 	if items, ok := combine(lists, want); ok {
 		return items, true
 	}
+
 	// The others have records that this member has compacted.
 	all = slices.DeleteFunc(all, m.compacted(ctx, "finishedCompactRev"))
 	due := m.compacted(ctx, "scheduledCompactRev")
@@ -86,6 +89,7 @@ func (m *merge) compacted(ctx context.Context, key string) func(item) bool {
 	if len(at) != idLen {
 		return func(item) bool { return false }
 	}
+
 	rev := mainOf(at)
 	newest := m.newest[rev]
 	if newest == nil {
@@ -99,6 +103,7 @@ func (m *merge) compacted(ctx context.Context, key string) func(item) bool {
 			})
 		}
 	}
+
 	return func(it item) bool {
 		id := newest[binary.BigEndian.Uint64(it.Value)]
 		return bytes.Compare(it.Key[:idLen], id[:]) < 0 || (len(it.Key) > idLen && mainOf(it.Key) < rev)
@@ -118,11 +123,13 @@ func (m *merge) values(ctx context.Context, heads []item) map[string]item {
 		if q.IDs == nil {
 			break
 		}
+
 		src(ctx, q, func(it item) {
 			if it.Hash == digest.Hash(it.Key, it.Value) && !best[string(it.Key)].Good {
 				best[string(it.Key)] = it
 			}
 		})
 	}
+
 	return best
 }

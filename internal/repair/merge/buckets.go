@@ -62,6 +62,7 @@ func (m *merge) bucket(ctx context.Context, name string, want digest.Sum, more [
 			return list, true
 		}
 	}
+
 	for _, v := range m.own.versions {
 		if v != m.version {
 			lists = append(lists, m.own.rows(v, name))
@@ -75,11 +76,13 @@ func (m *merge) bucket(ctx context.Context, name string, want digest.Sum, more [
 	if rows, ok := combine(lists, want); ok {
 		return rows, true
 	}
+
 	for other := range m.version.buckets { // its name may be damaged
 		if rows := m.own.rows(m.version, other); sumOf(rows) == want {
 			return rows, true
 		}
 	}
+
 	if rows, ok := rereadElement(leaves, want); ok {
 		return rows, true
 	}
@@ -90,6 +93,7 @@ func (m *merge) bucket(ctx context.Context, name string, want digest.Sum, more [
 func rereadElement(leaves []node, want digest.Sum) (rows []item, ok bool) {
 	rows = rowsOf(leaves...)
 	need := want.Minus(sumOf(rows))
+
 	for _, n := range leaves {
 		for i := 0; i < n.count && !ok; i++ {
 			guard(func() {
@@ -107,6 +111,7 @@ func rereadElement(leaves []node, want digest.Sum) (rows []item, ok bool) {
 			})
 		}
 	}
+
 	slices.SortFunc(rows, byKey)
 	return rows, ok
 }
@@ -121,6 +126,7 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 	for _, header := range m.version.buckets {
 		m.own.walk(header, func(page uint64, _ node) { reached.Add(page) })
 	}
+
 	for _, withReached := range []bool{false, true} { // a wrong pointer of another bucket may reach them
 		all := slices.Clone(leaves)
 		var changes []digest.Sum
@@ -134,6 +140,7 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 				changes = append(changes, sumOf(rowsOf(n)))
 			}
 		}
+
 		if chosen, ok := search(changes, want.Minus(sumOf(rowsOf(leaves...)))); ok {
 			var kept []node
 			for i, n := range all {
@@ -144,5 +151,6 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 			return rowsOf(kept...), true
 		}
 	}
+
 	return nil, false
 }

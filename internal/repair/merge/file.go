@@ -66,12 +66,14 @@ func open(ctx context.Context, path string) (*file, error) {
 		return nil, err
 	}
 	defer fd.Close()
+
 	if f.info, err = fd.Stat(); err != nil || f.info.Size() == 0 {
 		return f, err
 	}
 	if f.data, err = boltfile.Map(fd, f.info.Size()); err != nil {
 		return nil, err
 	}
+
 	f.findPageSize()
 	if err = f.openScratch(filepath.Dir(path)); err == nil {
 		err = f.scan(ctx)
@@ -170,6 +172,7 @@ func (f *file) scan(ctx context.Context) error {
 	lists := f.newSet()
 	var branches []uint64
 	var roots []uint64
+
 	for page := uint64(0); page < f.pages() && ctx.Err() == nil; page++ {
 		n := f.node(page)
 		guard(func() {
@@ -185,6 +188,7 @@ func (f *file) scan(ctx context.Context) error {
 			}
 		})
 	}
+
 	slices.SortFunc(f.places, func(a, b place) int { return cmp.Or(cmp.Compare(a.block, b.block), cmp.Compare(a.page, b.page)) })
 	for _, page := range branches {
 		guard(func() {
@@ -194,6 +198,7 @@ func (f *file) scan(ctx context.Context) error {
 		})
 	}
 	f.findVersions(roots)
+
 	return ctx.Err()
 }
 
@@ -225,11 +230,13 @@ func (f *file) findVersions(roots []uint64) {
 		}
 		named = slices.Compact([]uint64{a.Root, b.Root})
 	})
+
 	for _, root := range named {
 		if v := f.version(root); len(v.buckets) > 0 {
 			f.versions = append(f.versions, v)
 		}
 	}
+
 	first := len(f.versions)
 	for _, root := range roots {
 		if !slices.Contains(named, root) {
@@ -258,6 +265,7 @@ func (f *file) walk(header []byte, fn func(page uint64, n node)) {
 	if len(header) < 8 {
 		return
 	}
+
 	seen := f.newSet()
 	for next := []uint64{boltfile.BucketRoot(header)}; len(next) > 0; {
 		page := next[len(next)-1]
@@ -266,6 +274,7 @@ func (f *file) walk(header []byte, fn func(page uint64, n node)) {
 			continue
 		}
 		seen.Add(page)
+
 		guard(func() {
 			n := f.node(page)
 			if !n.branch && n.count > 0 {

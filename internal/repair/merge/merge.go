@@ -79,16 +79,19 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer own.close()
+
 	aside, err := open(ctx, o.Aside)
 	if err != nil {
 		return err
 	}
 	defer aside.close()
+
 	others := []source{aside.source(nil)}
 	failed := map[uint64]error{}
 	for _, peer := range o.Peers {
 		others = append(others, remote(o.Mesh, peer, 0, failed), remote(o.Mesh, peer, 1, failed))
 	}
+
 	var first error
 	for _, v := range own.versions {
 		if v.buckets[digest.TotalBucket] == nil {
@@ -107,6 +110,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		first = cmp.Or(first, err)
 	}
+
 	if first == nil {
 		return ErrNoDigests
 	}
@@ -121,15 +125,18 @@ func (m *merge) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	want, _ := digest.Decode(valueOf(table, string(digest.RowOf([]byte(bucketMeta)))))
 	if m.meta, err = m.proveBucket(ctx, bucketMeta, want); err != nil {
 		return err
 	}
+
 	index := valueOf(m.meta, keyIndex)
 	if len(index) != 8 || binary.BigEndian.Uint64(index) < m.MinIndex {
 		return fmt.Errorf("what is left of the database is older than the log, which continues index %d", m.MinIndex)
 	}
 	m.index = binary.BigEndian.Uint64(index)
+
 	// Dictionaries are not part of the state. The new file learns its own.
 	if i, found := slices.BinarySearchFunc(table, item{Key: digest.RowOf(kv.BucketDictionaries)}, byKey); found {
 		table = slices.Delete(table, i, i+1)
@@ -137,6 +144,7 @@ func (m *merge) run(ctx context.Context) (err error) {
 	}
 	// No other member has this summary, and the new file is correct without one.
 	table = slices.DeleteFunc(table, func(row item) bool { return bytes.Equal(row.Key, digest.RowOf(pruned.Bucket)) })
+
 	if err := durable.Remove(m.Out); err != nil {
 		return err
 	}
@@ -150,6 +158,7 @@ func (m *merge) run(ctx context.Context) (err error) {
 		}
 		err = errors.Join(err, m.db.Close())
 	}()
+
 	if err := errors.Join(m.db.Update(digest.Enable), m.begin()); err != nil {
 		return err
 	}
@@ -158,6 +167,7 @@ func (m *merge) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
+
 	if err := m.commit(); err != nil {
 		return err
 	}
@@ -215,6 +225,7 @@ func (m *merge) writeBlock(ctx context.Context, block uint64, want digest.Sum) e
 	if !ok {
 		return fmt.Errorf("no combination of copies matches the digest of the %d records in block %d of the revisions", want.Count, block)
 	}
+
 	for batch := range slices.Chunk(heads, valuesBatch) {
 		values := m.values(ctx, batch)
 		for _, head := range batch {
@@ -228,6 +239,7 @@ func (m *merge) writeBlock(ctx context.Context, block uint64, want digest.Sum) e
 			}
 		}
 	}
+
 	return m.records.Flush()
 }
 
@@ -244,6 +256,7 @@ func (m *merge) writeRecord(id []byte, best item) (err error) {
 	case best.Key == nil || (bytes.Equal(id, m.Needed) && !givenUp):
 		return fmt.Errorf("found no readable copy of a value at revision %d", mainOf(id))
 	}
+
 	head := best.Value
 	if best.Good {
 		if head, err = withoutValue(best.Value); err != nil {

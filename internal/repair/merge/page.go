@@ -74,10 +74,12 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 	whole := true
 	plausible := false
 	next := boltfile.ElementAt(n.count) // where the element should begin
+
 	for i := 0; i < n.count && (plausible || i < 3); i++ {
 		verified := false
 		start := next
 		_, _, next = n.element(i, asStored)
+
 		for flip := asStored; flip < flips; flip++ {
 			id, stored, end := n.element(i, flip)
 			badLength := len(id) != 17 && len(id) != 18
@@ -85,6 +87,7 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 				continue
 			}
 			plausible = true
+
 			err := kv.VerifyRecord(id, stored)
 			if err != nil && repair.ValueDamage(err) == nil {
 				continue
@@ -96,6 +99,7 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 				break
 			}
 		}
+
 		if whole = whole && verified; whole {
 			intact = next
 		}

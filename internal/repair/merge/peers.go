@@ -103,6 +103,7 @@ func (r *Reader) Serve(m repair.Mesh) {
 func (r *Reader) respond(ctx context.Context, q query) (resp response, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if q.File < 0 || q.File >= len(r.paths) {
 		return resp, nil
 	}
@@ -110,6 +111,7 @@ func (r *Reader) respond(ctx context.Context, q query) (resp response, err error
 	if err != nil {
 		return resp, err
 	}
+
 	size := 0
 	f.answer(nil, q, func(it item) bool {
 		resp.Items = append(resp.Items, it)
@@ -117,6 +119,7 @@ func (r *Reader) respond(ctx context.Context, q query) (resp response, err error
 		resp.More = size >= r.limit
 		return !resp.More
 	})
+
 	if r.idle == nil {
 		r.idle = time.AfterFunc(idleTimeout, func() {
 			r.mu.Lock()
@@ -133,6 +136,7 @@ func (r *Reader) file(ctx context.Context, i int) (*file, error) {
 	if r.files == nil {
 		return nil, errors.New("this member is stopping")
 	}
+
 	if f := r.files[i]; f != nil {
 		now, err := os.Stat(r.paths[i])
 		sameFile := err == nil && os.SameFile(now, f.info)
@@ -142,6 +146,7 @@ func (r *Reader) file(ctx context.Context, i int) (*file, error) {
 		f.close()
 		delete(r.files, i)
 	}
+
 	begun := time.Now()
 	f, err := open(ctx, r.paths[i])
 	if err == nil {

@@ -75,6 +75,7 @@ func (f *file) answer(v *version, q query, yield func(item) bool) {
 			v = f.versions[0]
 		}
 	}
+
 	wanted := func(key []byte) bool { return bytes.Compare(key, q.After) > 0 }
 	switch {
 	case q.Bucket != "":
@@ -174,6 +175,7 @@ func (f *file) copiesOf(v *version, id []byte) (copies []stored) {
 	if len(copies) == 0 {
 		return nil
 	}
+
 	first := copies[0]
 	other := func(s stored) bool { return s.key != first.key }
 	if !f.isLive(v, first.page) && slices.ContainsFunc(copies, other) {

@@ -37,11 +37,13 @@ func search(changes []digest.Sum, need digest.Sum) (chosen []int, ok bool) {
 		}
 		return nil, false
 	}
+
 	half := len(changes) / 2
 	lows := map[digest.Sum]int{}
 	for low, sum := range subsets(changes[:half]) {
 		lows[sum] = low
 	}
+
 	for high, sum := range subsets(changes[half:]) {
 		if low, ok := lows[need.Minus(sum)]; ok {
 			for i := range changes {
@@ -98,6 +100,7 @@ func combine(lists [][]item, want digest.Sum) ([]item, bool) {
 			return list, true
 		}
 	}
+
 	lists = lists[:min(len(lists), 64)]
 	all := pool(lists)
 	every := uint64(1)
@@ -108,6 +111,7 @@ func combine(lists [][]item, want digest.Sum) ([]item, bool) {
 			every |= 1 << bit
 		}
 	}
+
 	for _, mask := range append(masks, every) {
 		for _, runs := range []bool{true, false} {
 			if items, ok := correct(all, mask, runs, want); ok {
@@ -125,6 +129,7 @@ func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []
 	var have digest.Sum
 	change := make([]int, len(all)) // of each candidate, counted from 1
 	previous := mask
+
 	for i, c := range all {
 		in := c.in & mask
 		if in == 0 {
@@ -133,6 +138,7 @@ func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []
 		if in&1 != 0 {
 			have.Add(c.Hash)
 		}
+
 		if in != mask {
 			if in != previous || !runs {
 				changes = append(changes, digest.Sum{})
@@ -146,6 +152,7 @@ func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []
 		}
 		previous = in
 	}
+
 	chosen, ok := search(changes, want.Minus(have))
 	for i := 0; ok && i < len(all); i++ {
 		if (all[i].in&1 != 0) != slices.Contains(chosen, change[i]-1) {

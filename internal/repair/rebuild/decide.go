@@ -77,10 +77,12 @@ func decide(f facts) action {
 	if f.removed {
 		return action{verb: stop, why: "this member was removed from the cluster"}
 	}
+
 	heard := f.settled || (f.certain && !f.some(silent))
 	if f.entry != nil {
 		return decideEntry(f, heard)
 	}
+
 	source, found := f.source(f.needs)
 	downgrade := found && f.downgrades(source)
 	untried := found && source.failures == 0
@@ -112,6 +114,7 @@ func decideEntry(f facts, heard bool) action {
 	e := f.entry
 	source, found := f.source(max(f.needs, e.index))
 	preferred := source.failures == 0 && !f.downgrades(source)
+
 	switch {
 	case found && f.downgrades(source) && !heard:
 		return action{verb: await, why: "waiting for a member with checksums to connect"}

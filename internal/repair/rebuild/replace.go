@@ -60,6 +60,7 @@ func (s *Stage) merge(ctx context.Context) (aside string, err error) {
 	for id := range s.failures {
 		s.failures[id]++ // so that the next round pulls again
 	}
+
 	r := &raftstore.Replacement{Path: s.State + mergedSuffix}
 	if err = durable.Remove(r.Path); err == nil {
 		err = s.Merge(ctx, s, r.Path)
@@ -70,6 +71,7 @@ func (s *Stage) merge(ctx context.Context) (aside string, err error) {
 	if err == nil {
 		return s.adopt(r)
 	}
+
 	if s.mergeOver = errors.Is(err, ErrHopeless) || s.alone(); s.mergeOver {
 		s.Logger.Warn().Err(err).Msg("cannot merge the damaged databases")
 		return "", errors.Join(err, durable.Remove(r.Path))

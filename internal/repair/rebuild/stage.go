@@ -126,6 +126,7 @@ func (s *Stage) Run(ctx context.Context) error {
 	if s.Diverged { // a repair would replace what may be the only copy of some writes
 		return s.refuse(raftstore.ErrDiverged)
 	}
+
 	defer s.values.close()
 	if err := s.recordHalt(); err != nil {
 		return s.refuse(err)
@@ -133,9 +134,11 @@ func (s *Stage) Run(ctx context.Context) error {
 	if err := s.History.Allow(); err != nil {
 		return s.refuse(err)
 	}
+
 	defer s.logRepair.Serve()()
 	repair.Serve(s.Mesh, valueReader{ctx, s}, func() bool { return s.Corrupt })
 	s.Logger.Error().Err(s.Cause).Msg("found damaged data; not serving clients until it is repaired")
+
 	retry := wait.Backoff{Min: roundInterval, Max: maxRetryInterval}
 	begun := time.Now()
 	advised := begun.Add(2*connectGrace - adviceInterval)
@@ -146,6 +149,7 @@ func (s *Stage) Run(ctx context.Context) error {
 			settled: time.Since(begun) > connectGrace, certain: s.certain, peers: peers, valueOnly: repair.ValueDamage(s.Cause) != nil,
 			checksums: s.Checksums,
 		})
+
 		pause := roundInterval
 		switch {
 		case err == nil:
@@ -159,6 +163,7 @@ func (s *Stage) Run(ctx context.Context) error {
 			s.Logger.Warn().Err(err).Msg("repair attempt failed; retrying")
 			pause = retry.Next()
 		}
+
 		if time.Since(advised) > adviceInterval {
 			advised = time.Now()
 			s.Logger.Error().AnErr("damage", s.Cause).AnErr("reason", err).Str("advice", s.advice()).Msg("cannot repair the damaged data yet")
@@ -182,6 +187,7 @@ func (s *Stage) examine() (err error) {
 	s.log, err = raftstore.Extent(s.WAL, s.State)
 	s.logRepair = &raftstore.LogRepair{Dir: s.WAL, State: s.State, Self: s.Self, Mesh: s.Mesh}
 	s.logDamaged = LogDamaged(s.Cause)
+
 	switch {
 	case errors.Is(err, raftstore.ErrDiverged):
 		return err
@@ -192,10 +198,12 @@ func (s *Stage) examine() (err error) {
 			return s.Cause
 		}
 	}
+
 	for index, conf := range s.log.Memberships {
 		s.learn(Membership{index, conf})
 	}
 	s.certain = s.Last.Conf != nil || len(s.log.Memberships) > 0
+
 	reached := uint64(1) // by the log, at least
 	if file, err := fsm.Inspect(s.State); err == nil && file.Membership != nil {
 		s.logRepair.Synced = inspected{file}
@@ -203,6 +211,7 @@ func (s *Stage) examine() (err error) {
 		s.certain = s.certain || file.Index >= s.log.After
 		reached = max(reached, file.Index)
 	}
+
 	if !s.logDamaged && s.log.Last < reached { // a new state would hide that entries and the vote are lost
 		s.Cause = errors.Join(s.Cause, raftstore.ErrLogBehindState)
 		s.logDamaged = true
@@ -215,6 +224,7 @@ func (s *Stage) round(ctx context.Context, f facts) (repairlog.Repair, error) {
 	if s.logDamaged && !f.removed {
 		return s.repairLog(ctx)
 	}
+
 	h := s.note.Load().Halt
 	for _, p := range f.peers { // first, so that no replay ever passes such an entry without its loss
 		if err := s.updateNote(h, p.Losses...); err != nil {
@@ -226,6 +236,7 @@ func (s *Stage) round(ctx context.Context, f facts) (repairlog.Repair, error) {
 			return fixed, err
 		}
 	}
+
 	a := decide(f)
 	s.confirmed = f.nobodyApplies()
 	if err := s.setStuck(f.stuck()); err != nil {
@@ -236,6 +247,7 @@ func (s *Stage) round(ctx context.Context, f facts) (repairlog.Repair, error) {
 
 func (s *Stage) act(ctx context.Context, a action) (done repairlog.Repair, err error) {
 	done = repairlog.Repair{Kind: repairlog.State, Damage: s.damage()}
+
 	switch a.verb {
 	case markMissing:
 		err = s.markMissing()

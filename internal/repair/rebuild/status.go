@@ -76,11 +76,13 @@ func Assist(m *raftstore.Mesh, r Running) {
 		defer mu.Unlock()
 		return note.giveUp(r.Machine.Path(), entry)
 	}
+
 	m.Handle(kindRepairStatus, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
 		var q question
 		if r.Machine.Halted() != nil || json.Unmarshal(payload, &q) != nil {
 			return nil, errBetweenStages
 		}
+
 		lead, _ := r.Node.Leadership()
 		s := status{Running: true, Leader: lead.Leader == r.Self, Applied: r.Machine.Applied(), Stuck: r.stuck(q), Losses: r.Note.Losses}
 		if s.Stuck {
@@ -88,6 +90,7 @@ func Assist(m *raftstore.Mesh, r Running) {
 				return nil, err
 			}
 		}
+
 		s.Checksums = r.Machine.Checksummed()
 		s.Membership.Index, s.Membership.Conf = r.Node.Membership()
 		return json.Marshal(s)
@@ -139,6 +142,7 @@ func (s *Stage) learn(m Membership) {
 func (s *Stage) survey(ctx context.Context) (peers []peer, removed bool) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+
 	answers := map[uint64]*peer{}
 	var asking sync.WaitGroup
 	for _, link := range s.Mesh.Peers() {
@@ -150,9 +154,11 @@ func (s *Stage) survey(ctx context.Context) (peers []peer, removed bool) {
 		}
 	}
 	asking.Wait()
+
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		s.learn(answers[id].Membership)
 	}
+
 	for _, server := range s.Members().GetServers() {
 		p := peer{id: server.GetId()}
 		if answer := answers[p.id]; answer != nil {
@@ -175,10 +181,12 @@ func (s *Stage) ask(ctx context.Context, p *peer) {
 	if err != nil {
 		return
 	}
+
 	answer, err := s.Mesh.Call(ctx, p.id, kindRepairStatus, payload)
 	if refusal, ok := errors.AsType[*mesh.CallError](err); ok && refusal.Code == mesh.CodeNoHandler {
 		p.presence = outdated
 	}
+
 	var got status
 	if err != nil || json.Unmarshal(answer, &got) != nil {
 		return

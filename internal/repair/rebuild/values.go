@@ -116,6 +116,7 @@ func (s *Stage) fetchValue(ctx context.Context, h *halt, f *facts) (_ repairlog.
 	if s.values.machine == nil {
 		return repairlog.Repair{}, false, nil
 	}
+
 	m := s.values.machine
 	fixed := repairlog.Repair{Kind: repairlog.Values, Damage: valueNeeded, Source: "this member", Count: 1}
 	_, err = m.ReadValue(h.Entry.ID, h.Key)
@@ -129,6 +130,7 @@ func (s *Stage) fetchValue(ctx context.Context, h *halt, f *facts) (_ repairlog.
 		s.values.abandon()
 		return fixed, false, nil
 	}
+
 	record, source := s.findValue(ctx, h, f.peers, own)
 	if record == nil {
 		f.entry = &entryFacts{
@@ -137,6 +139,7 @@ func (s *Stage) fetchValue(ctx context.Context, h *halt, f *facts) (_ repairlog.
 		}
 		return fixed, false, nil
 	}
+
 	s.stuck.Store(false)
 	fixed.Source = source
 	if _, fixed.Aside, err = m.RestoreValues(map[string][]byte{string(h.Entry.ID): record}); err != nil {

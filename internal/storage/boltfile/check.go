@@ -31,6 +31,7 @@ func Check(path string, o CheckOptions) (listed bool, err error) {
 		flag = os.O_RDWR
 		lock = syscall.LOCK_EX
 	}
+
 	f, err := os.OpenFile(path, flag, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil
@@ -39,10 +40,12 @@ func Check(path string, o CheckOptions) (listed bool, err error) {
 		return false, fmt.Errorf("open state file: %w", err)
 	}
 	defer durable.CloseLocked(f) //nolint:errcheck // the free list is only a cache
+
 	// bbolt locks a file that it has open.
 	if err := syscall.Flock(int(f.Fd()), lock|syscall.LOCK_NB); err != nil {
 		return false, fmt.Errorf("%w: %s: %w", ErrInUse, path, err)
 	}
+
 	err = walkFile(f, o.Skip, func(w *walk) (err error) {
 		if err = w.measureLeaves(); err == nil {
 			err = w.checkFreelist()
@@ -52,6 +55,7 @@ func Check(path string, o CheckOptions) (listed bool, err error) {
 		}
 		return err
 	})
+
 	findsFreePages := o.Write && !listed // for which bbolt reads all leaves
 	if err == nil && o.Skip != "" && findsFreePages {
 		err = walkFile(f, "", func(*walk) error { return nil })
@@ -84,6 +88,7 @@ func walkFile(f *os.File, skip string, done func(*walk) error) error {
 	if m.Pages < 4 || m.Pages > uint64(info.Size()/m.PageSize) {
 		return damage{info.Size(), fmt.Sprintf("the file is truncated: expected %d pages of %d bytes", m.Pages, m.PageSize)}
 	}
+
 	data, err := Map(f, int64(m.Pages)*m.PageSize)
 	if err != nil {
 		return err
@@ -94,6 +99,7 @@ func walkFile(f *os.File, skip string, done func(*walk) error) error {
 	} else {
 		advise(data, unix.MADV_RANDOM)
 	}
+
 	w := &walk{image: image{m, data}, seen: NewPageSet(m.Pages), next: []ref{{id: m.Root}}, skip: skip}
 	w.resident.Unmap = func() { advise(data, unix.MADV_DONTNEED) }
 	return Guard(func() error {
@@ -117,6 +123,7 @@ func (w *walk) step() error {
 	if err != nil {
 		return err
 	}
+
 	kids := r.children(p)
 	if r.height == 1 {
 		return w.skipLeaves(kids)
@@ -126,6 +133,7 @@ func (w *walk) step() error {
 			w.prefetch(kid.id, w.PageSize)
 		}
 	}
+
 	slices.Reverse(kids) // the first child is next, because the kernel only reads ahead forwards
 	w.next = append(w.next, kids...)
 	return nil

@@ -42,6 +42,7 @@ func (c *Checker) descend(r ref, lo, hi []byte, neighbors bool, depth int) error
 	if err != nil || len(kids) == 0 {
 		return err
 	}
+
 	holding := func(key []byte) int {
 		return max(sort.Search(len(kids), func(i int) bool { return bytes.Compare(kids[i].lo, key) > 0 })-1, 0)
 	}
@@ -49,6 +50,7 @@ func (c *Checker) descend(r ref, lo, hi []byte, neighbors bool, depth int) error
 	if hi != nil {
 		last = holding(hi)
 	}
+
 	for i := max(first-1, 0); i <= min(last+1, len(kids)-1) && err == nil; i++ {
 		if i >= first && i <= last {
 			err = c.descend(kids[i], lo, hi, neighbors, depth+1)
@@ -66,6 +68,7 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 	if b == nil || b.Root() == 0 {
 		return nil, 0, nil
 	}
+
 	for todo := []ref{{id: uint64(b.Root())}}; len(todo) > 0; read += int(c.PageSize) {
 		r := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
@@ -75,6 +78,7 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 		if _, seen := c.checked[r.id]; seen {
 			return nil, read, c.reachedTwice(r.from, r.id)
 		}
+
 		kids, err := c.page(r)
 		if err != nil {
 			return nil, read, err

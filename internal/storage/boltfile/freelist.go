@@ -25,6 +25,7 @@ func (w *walk) checkFreelist() error {
 	if id == NoFreelist {
 		return nil
 	}
+
 	p, err := w.reach(ref{id: id})
 	if err != nil {
 		return err
@@ -32,6 +33,7 @@ func (w *walk) checkFreelist() error {
 	if p.Type() != typeFreelist {
 		return w.damaged(id, "type %#x is not a freelist", p.Type())
 	}
+
 	list := p[HeaderSize:]
 	count := uint64(p.Count())
 	if count == longList {
@@ -40,6 +42,7 @@ func (w *walk) checkFreelist() error {
 	if count > uint64(len(list)/8) {
 		return w.damaged(id, "invalid freelist with %d pages", count)
 	}
+
 	last := uint64(0)
 	for ; count > 0; count-- {
 		free := native.Uint64(list)
@@ -97,6 +100,7 @@ func (m Meta) placeFreelist(free []uint64) (Meta, Page) {
 		m.Pages += uint64(count)
 	}
 	m.Txn += ListStep
+
 	page := make(Page, count*int(m.PageSize))
 	page.setHeader(m.Freelist, typeFreelist, min(len(free), longList), int(m.PageSize))
 	list := page[HeaderSize:]
@@ -128,6 +132,7 @@ func EraseFreePages(tx *bbolt.Tx) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+
 	zeros := make([]byte, tx.DB().Info().PageSize)
 	mapped := ResidentOf(tx)
 	for id := FirstPage; int64(id)*int64(len(zeros)) < tx.Size(); id++ {
@@ -140,5 +145,6 @@ func EraseFreePages(tx *bbolt.Tx) (err error) {
 		}
 		mapped.Read(len(zeros))
 	}
+
 	return errors.Join(f.Truncate(tx.Size()), f.Sync())
 }

@@ -85,6 +85,7 @@ func NewestMeta(f io.ReaderAt) (best Meta, err error) {
 		if !ok || (found && at != best.PageSize) {
 			continue
 		}
+
 		validSize := m.PageSize >= minPageSize && m.PageSize <= maxPageSize && m.PageSize&(m.PageSize-1) == 0
 		inPlace := at == 0 || at == m.PageSize
 		if !validSize || !inPlace {
@@ -95,6 +96,7 @@ func NewestMeta(f io.ReaderAt) (best Meta, err error) {
 			found = true
 		}
 	}
+
 	if !found {
 		return best, damage{0, "both meta pages are invalid"}
 	}

@@ -68,6 +68,7 @@ func (f *image) node(r ref, p Page, nested func(name []byte, root ref)) error {
 	if count > p.MaxCount() || (count == 0 && !mayBeEmpty) {
 		return f.damaged(r.id, "invalid count of %d elements", count)
 	}
+
 	var prev []byte
 	end := uint64(ElementAt(count))
 	for i := range count {
@@ -81,6 +82,7 @@ func (f *image) node(r ref, p Page, nested func(name []byte, root ref)) error {
 		}
 		prev = key
 		end = e.End()
+
 		if e.Flags == 0 {
 			continue
 		}

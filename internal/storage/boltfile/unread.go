@@ -48,6 +48,7 @@ func (w *walk) measureLeaves() error {
 		}
 	}
 	slices.Sort(ids)
+
 	for batch := range slices.Chunk(ids, leavesAhead) {
 		for _, id := range batch {
 			w.prefetch(uint64(id), HeaderSize)

@@ -80,6 +80,7 @@ func (w *Writer) add(height int, e entry, value []byte) {
 	if height == len(w.levels) {
 		w.levels = append(w.levels, level{})
 	}
+
 	size := HeaderSize + w.levels[height].size
 	n := len(w.levels[height].entries)
 	switch {
@@ -89,6 +90,7 @@ func (w *Writer) add(height int, e entry, value []byte) {
 	case height > 0 && n > 2:
 		w.flush(height, n-1) // bbolt needs two children in each branch, so one stays for the next
 	}
+
 	l := &w.levels[height]
 	l.entries = append(l.entries, e)
 	l.size += e.size()
@@ -115,12 +117,14 @@ func (w *Writer) flush(height, n int) {
 	for _, e := range l.entries[:n] {
 		size += e.size()
 	}
+
 	pages := (HeaderSize + size + w.pageSize - 1) / w.pageSize
 	if w.writing {
 		used := size - n*ElementSize
 		w.write(pages, height > 0, l.entries[:n], l.data[:used])
 		l.data = slices.Delete(l.data, 0, used)
 	}
+
 	w.next += uint64(pages)
 	l.entries = slices.Delete(l.entries, 0, n)
 	l.size -= size
@@ -135,6 +139,7 @@ func (w *Writer) write(pages int, branch bool, entries []entry, data []byte) {
 		typ = Branch
 	}
 	p.setHeader(w.next, typ, len(entries), w.pageSize)
+
 	at := ElementAt(len(entries))
 	copy(p[at:], data)
 	for i, e := range entries {
@@ -152,6 +157,7 @@ func (w *Writer) write(pages int, branch bool, entries []entry, data []byte) {
 		}
 		at += len(e.key) + e.valueSize
 	}
+
 	w.Out.Write(p)
 }
 

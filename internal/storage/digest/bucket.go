@@ -133,6 +133,7 @@ func Compute(tx *bbolt.Tx, bucket []byte) (Sum, error) {
 	if b == nil {
 		return Sum{}, nil
 	}
+
 	sum := Empty()
 	var last []byte
 	c := b.Cursor()
@@ -161,6 +162,7 @@ func VerifyBucket(tx *bbolt.Tx, bucket []byte) error {
 	if err != nil {
 		return err
 	}
+
 	got, err := Compute(tx, bucket)
 	what := "its records do not match their digest"
 	switch {
@@ -185,6 +187,7 @@ func Verify(tx *bbolt.Tx) error {
 	if err := VerifyRows(tx); err != nil {
 		return err
 	}
+
 	verified := map[string]bool{}
 	err := Buckets(tx, func(bucket []byte, _ Sum) error {
 		verified[string(bucket)] = true
@@ -193,6 +196,7 @@ func Verify(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	c := tx.Cursor()
 	for name, _ := c.First(); name != nil; name, _ = c.Next() {
 		if Covers(name) && !verified[string(name)] {

@@ -120,6 +120,7 @@ func RowsFrom(tx *bbolt.Tx, prefix, from []byte, fn func(name []byte, sum Sum) e
 	if err != nil {
 		return err
 	}
+
 	var last []byte
 	c := rows.Cursor()
 	for name, v := c.Seek(from); name != nil && bytes.HasPrefix(name, prefix); name, v = c.Next() {
@@ -147,6 +148,7 @@ func Adjust(tx *bbolt.Tx, name []byte, delta Sum) error {
 	if err := guard(tx, bucketRows, name, true); err != nil {
 		return err
 	}
+
 	old, err := Row(tx, name)
 	if err != nil {
 		return err
@@ -155,6 +157,7 @@ func Adjust(tx *bbolt.Tx, name []byte, delta Sum) error {
 	if err != nil {
 		return err
 	}
+
 	if old != (Sum{}) {
 		total.Remove(Hash(name, old.Encode()))
 	}

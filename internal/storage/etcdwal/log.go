@@ -81,6 +81,7 @@ func Read(dir string, after uint64) (Log, error) {
 	if len(paths) == 0 {
 		return Log{}, fmt.Errorf("%s contains no etcd WAL", dir)
 	}
+
 	l := Log{Published: map[uint64][]byte{}}
 	chain := checksum{}
 	for _, path := range paths {
@@ -88,6 +89,7 @@ func Read(dir string, after uint64) (Log, error) {
 			return Log{}, err
 		}
 	}
+
 	if l.Commit > l.last { // the member has received a snapshot since
 		l.First = l.Commit + 1
 	}

@@ -12,6 +12,7 @@ func Owner(dir string) (member, cluster uint64, err error) {
 	if len(paths) == 0 {
 		return 0, 0, fmt.Errorf("%s contains no etcd WAL", dir)
 	}
+
 	f, err := os.Open(paths[len(paths)-1])
 	if err != nil {
 		return 0, 0, err
@@ -21,6 +22,7 @@ func Owner(dir string) (member, cluster uint64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
+
 	r := newRecords(f, info.Size(), &checksum{})
 	for r.kind != kindMetadata {
 		if more, err := r.read(); err != nil || !more {

@@ -42,6 +42,7 @@ type Database struct {
 func (l *Log) Position(db Database) Position {
 	commit := max(l.Commit, db.Index) // after a kill, the log lacks the latest commit index
 	p := Position{Index: l.contained(db, commit), Revision: db.Revision, Restored: l.term == 1, History: l.History()}
+
 	if n := len(l.applied); n > 0 {
 		p.LastWrite = l.applied[n-1]
 	}
@@ -53,6 +54,7 @@ func (l *Log) Position(db Database) Position {
 			p.Pending = append(p.Pending, r.Entry)
 		}
 	}
+
 	if l.First > db.Index+1 && db.awaitsSnapshot() {
 		p.Index = db.Index
 		p.LastWrite = max(p.LastWrite, l.First-1)
@@ -74,6 +76,7 @@ func (l *Log) contained(db Database, commit uint64) (index uint64) {
 		if len(differs) == 0 {
 			index = r.Index - 1
 		}
+
 		switch {
 		case r.kind == compactRequest && r.subject <= db.Compacted:
 		case r.kind == revokeRequest, r.kind == grantRequest && !revoked[r.subject]: // the ID is not reused
@@ -86,6 +89,7 @@ func (l *Log) contained(db Database, commit uint64) (index uint64) {
 			return index
 		}
 	}
+
 	if len(differs) > 0 {
 		return index
 	}

@@ -55,6 +55,7 @@ func (r *records) read() (more bool, err error) {
 	if r.left < frameBytes {
 		return false, nil
 	}
+
 	var head [frameBytes]byte
 	if _, err := io.ReadFull(r.r, head[:]); err != nil {
 		return false, err
@@ -63,6 +64,7 @@ func (r *records) read() (more bool, err error) {
 	if length == 0 {
 		return false, nil
 	}
+
 	size := int64(length & (1<<lengthBits - 1))
 	padding := int64(0)
 	if length&paddedBit != 0 {
@@ -71,6 +73,7 @@ func (r *records) read() (more bool, err error) {
 	if size+padding > r.left-frameBytes {
 		return false, fmt.Errorf("record of %d bytes exceeds the remaining %d bytes", size, r.left-frameBytes)
 	}
+
 	if int64(cap(r.buf)) < size+padding {
 		r.buf = make([]byte, size+padding)
 	}
@@ -78,6 +81,7 @@ func (r *records) read() (more bool, err error) {
 	if _, err := io.ReadFull(r.r, buf); err != nil {
 		return false, err
 	}
+
 	m, err := parse(buf[:size])
 	if err != nil {
 		return false, err
@@ -85,6 +89,7 @@ func (r *records) read() (more bool, err error) {
 	if err := r.chain.check(m); err != nil {
 		return false, err
 	}
+
 	r.kind = m.number(recordType)
 	r.data = m.bytes(recordData)
 	r.left -= frameBytes + size + padding
@@ -127,6 +132,7 @@ func parse(raw []byte) (message, error) {
 			return nil, protowire.ParseError(n)
 		}
 		raw = raw[n:]
+
 		f := field{number: int32(number)}
 		switch kind {
 		case protowire.VarintType:

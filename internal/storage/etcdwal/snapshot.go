@@ -67,6 +67,7 @@ func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err err
 	if err != nil {
 		return nil, 0, err
 	}
+
 	members = map[uint64][]byte{}
 	for name, dir := range root.Children["0"].Children["members"].Children {
 		id, bad := strconv.ParseUint(name, 16, 64)
@@ -74,6 +75,7 @@ func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err err
 		for _, attributes := range dir.Children {
 			bad = errors.Join(bad, json.Unmarshal([]byte(attributes.Value), &fields))
 		}
+
 		// Raft's configuration decides. In many versions of etcd, "member update" clears the attribute.
 		if slices.ContainsFunc(roles, func(f field) bool { return f.number == learnersField && f.value == id }) {
 			fields["isLearner"] = json.RawMessage("true")

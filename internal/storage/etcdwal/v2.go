@@ -90,6 +90,7 @@ func (k v2Keys) readLog(path string, chain *checksum, after uint64) error {
 	if err != nil {
 		return err
 	}
+
 	for r := newRecords(f, info.Size(), chain); ; {
 		if more, err := r.read(); !more {
 			return err
@@ -110,6 +111,7 @@ func (k v2Keys) apply(data []byte) {
 	if !strings.HasPrefix(path+"/", "/"+v2Root+"/") {
 		return
 	}
+
 	conditional := len(request.bytes(v2PrevValue)) > 0 || request.number(v2PrevIndex) != 0
 	switch method := string(request.bytes(v2Method)); {
 	case method == "PUT" && request.number(v2IsDir) == 0:

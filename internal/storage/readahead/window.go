@@ -33,6 +33,7 @@ func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 		if at-w.from < w.size {
 			continue
 		}
+
 		before := *w
 		if near := at+w.size-w.from < 3*w.size; near {
 			w.size = min(2*w.size, most)
@@ -43,6 +44,7 @@ func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 		if w.from != w.next {
 			w.ask(w.from, read)
 		}
+
 		w.next = 0
 		if before.size == most && w.size == most {
 			w.next = w.from + most

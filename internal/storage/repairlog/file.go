@@ -34,10 +34,12 @@ func load(path string) (contents, error) {
 	} else if err != nil {
 		return empty, err
 	}
+
 	var f file
 	if json.Unmarshal(raw, &f) != nil || crc32.ChecksumIEEE(f.History) != f.CRC {
 		return empty, errors.New("checksum mismatch")
 	}
+
 	var c contents
 	if err := json.Unmarshal(f.History, &c); err != nil {
 		return empty, err

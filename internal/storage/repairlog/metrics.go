@@ -17,6 +17,7 @@ func (h *History) register() {
 			return float64(h.data.Totals[kind])
 		}))
 	}
+
 	prom.Register(h.o.Registry, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "conclave_disk_failing", Help: "1 if repeated damage has stopped automatic repairs, 0 otherwise.",
 	}, func() float64 {
@@ -25,6 +26,7 @@ func (h *History) register() {
 		}
 		return 0
 	}))
+
 	prom.Register(h.o.Registry, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "conclave_scrub_last_completed_timestamp_seconds", Help: "When the last scrub of the database and the log completed, in seconds since 1970; 0 if none has.",
 	}, func() float64 { return float64(max(h.Summary().Scrubbed.Unix(), 0)) }))

@@ -69,6 +69,7 @@ func (x *Index) Changes(earlier *Index, write func(key, value []byte) error) err
 			return err
 		}
 	}
+
 	if x.end() == earlier.end() {
 		return nil
 	}
@@ -96,6 +97,7 @@ func (x *Index) Load(key, value []byte) error {
 	if len(key) != 8 || len(value) == 0 {
 		return errMalformed
 	}
+
 	chunk := binary.BigEndian.Uint64(key)
 	if len(x.points) == 0 {
 		x.first = chunk
@@ -103,6 +105,7 @@ func (x *Index) Load(key, value []byte) error {
 	if chunk >= 1<<48 || chunk*chunkPoints != x.end() {
 		return errMalformed
 	}
+
 	var p point
 	for count := 0; len(value) > 0; count++ {
 		revisions, n := binary.Uvarint(value)
@@ -116,6 +119,7 @@ func (x *Index) Load(key, value []byte) error {
 		if !valid || !ordered || count == chunkPoints {
 			return errMalformed
 		}
+
 		x.points = append(x.points, p)
 		value = value[n+m:]
 	}

@@ -62,10 +62,12 @@ func (l lookup) find(second int64, resp *conclavepb.LookupResponse) conclavepb.L
 		resp.LastUntimed = l.current
 		return conclavepb.LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN
 	}
+
 	k := sort.Search(len(l.kept), func(k int) bool { return l.point(k).second > second }) - 1
 	if k < 0 {
 		return conclavepb.LookupOutcome_LOOKUP_OUTCOME_TOO_EARLY
 	}
+
 	// The revision is one of these. They differ if revisions without a time follow the point.
 	lowest, highest := l.last(k), l.current
 	switch {
@@ -74,6 +76,7 @@ func (l lookup) find(second int64, resp *conclavepb.LookupResponse) conclavepb.L
 	case k+1 < len(l.kept):
 		highest = l.point(k+1).revision - 1
 	}
+
 	switch {
 	case lowest < resp.CompactRevision && highest <= resp.CompactRevision:
 		return conclavepb.LookupOutcome_LOOKUP_OUTCOME_TOO_EARLY
@@ -81,6 +84,7 @@ func (l lookup) find(second int64, resp *conclavepb.LookupResponse) conclavepb.L
 		resp.FirstUntimed, resp.LastUntimed = lowest+1, highest
 		return conclavepb.LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN
 	}
+
 	resp.Revision = lowest
 	resp.RevisionTime = l.timeOf(lowest)
 	return conclavepb.LookupOutcome_LOOKUP_OUTCOME_FOUND

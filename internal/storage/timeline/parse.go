@@ -86,6 +86,7 @@ func parse(text string, now time.Time) (time.Time, error) {
 	if t, err := time.Parse("20060102t150405z", text); err == nil { // in the name of a backup
 		return t, nil
 	}
+
 	m := written.FindStringSubmatch(text)
 	if m == nil {
 		return now, errSyntax
@@ -94,6 +95,7 @@ func parse(text string, now time.Time) (time.Time, error) {
 	clock := m[2] + (m[3] + ":00")[:3]
 	half := m[4]
 	name := m[5]
+
 	zone, err := fixedZone(name)
 	if err != nil {
 		return now, err
@@ -104,6 +106,7 @@ func parse(text string, now time.Time) (time.Time, error) {
 	} else if err := checkZone(local); err != nil {
 		return now, err
 	}
+
 	day, err := parseDate(date, now)
 	if err != nil {
 		return now, err
@@ -116,6 +119,7 @@ func parse(text string, now time.Time) (time.Time, error) {
 	if err != nil {
 		return now, errors.New("the time of day is out of range")
 	}
+
 	found := slices.DeleteFunc(readings(wall, local), func(t time.Time) bool { return name != "" && name != zoneName(t) })
 	if zone != nil { // With TZ=UTC+3, date(1) also calls the local zone UTC.
 		found = slices.CompactFunc(append(found, readings(wall, zone)...), time.Time.Equal)

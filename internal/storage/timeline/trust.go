@@ -50,6 +50,7 @@ func (t *trust) add(from, to int) {
 func (t *trust) resolve(from, to int) int {
 	newest := t.second(len(t.kept) - 1)
 	step := newest - t.points[from].second
+
 	// The overlap consists of the kept points from before on, and the points of the run up to after.
 	before, _ := slices.BinarySearchFunc(t.kept, t.points[from].second, func(i int32, second int64) int {
 		if t.points[i].second > second {
@@ -61,6 +62,7 @@ func (t *trust) resolve(from, to int) int {
 	for after < to && t.points[after].second < newest {
 		after++
 	}
+
 	// The nearest step forward on each side that is large enough; 0 if there is none.
 	var ahead, behind int64
 	for k := before; ahead == 0 && k > 0 && int(t.kept[k]) > t.settled; k-- {
@@ -75,6 +77,7 @@ func (t *trust) resolve(from, to int) int {
 			break
 		}
 	}
+
 	// The run has not caught up, although the present has: its clock may still be behind.
 	lagging := after == to && newest <= t.now
 	t.settled = from
