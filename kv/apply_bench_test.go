@@ -16,6 +16,7 @@ import (
 func applied(b *testing.B, f *fixture, request func(*Batch) error, undo func()) {
 	b.Helper()
 	b.ReportAllocs()
+
 	longest := time.Duration(0)
 	for b.Loop() {
 		start := time.Now()
@@ -26,6 +27,7 @@ func applied(b *testing.B, f *fixture, request func(*Batch) error, undo func()) 
 		}
 		now, c := bt.Freeze()
 		longest = max(longest, time.Since(start))
+
 		b.StopTimer()
 		f.queue = append(f.queue, c)
 		f.flushAll()
@@ -34,6 +36,7 @@ func applied(b *testing.B, f *fixture, request func(*Batch) error, undo func()) 
 		}
 		b.StartTimer()
 	}
+
 	b.ReportMetric(float64(longest.Microseconds())/1000, "longest-ms")
 }
 
@@ -146,6 +149,7 @@ func BenchmarkApply_deepest(b *testing.B) {
 		}
 		return opTxn(&pb.TxnRequest{Success: ops})
 	}
+
 	var inner []*pb.RequestOp
 	for range 7000 {
 		inner = append(inner, leaf())
@@ -157,6 +161,7 @@ func BenchmarkApply_deepest(b *testing.B) {
 	for range 100 {
 		inner = []*pb.RequestOp{opTxn(&pb.TxnRequest{Success: inner})}
 	}
+
 	applied(b, f, func(bt *Batch) error {
 		_, err := bt.Txn(&pb.TxnRequest{Success: inner}, Full)
 		return err

@@ -18,6 +18,7 @@ import (
 func TestArchive_joinsShortChapters(t *testing.T) {
 	k := []byte("k")
 	l := []byte("l")
+
 	for _, tt := range []struct {
 		name   string
 		w      Watch
@@ -37,6 +38,7 @@ func TestArchive_joinsShortChapters(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newHubFixture(t, hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, tt.limits})
 			a := &f.hub.archive
+
 			for _, ops := range [][]*pb.RequestOp{
 				{opPut("k", "a")}, {opPut("k", "b")}, {opPut("k", "c"), opPut("l", "c")},
 				{opDelete("k")}, {opPut("k", "d")}, {opPut("k", "e")},
@@ -51,10 +53,12 @@ func TestArchive_joinsShortChapters(t *testing.T) {
 				}
 			}
 			short := slices.Clone(a.kept)
+
 			events, end, err := a.replay(f.s.View(), newWatch(f.hub.NewStream(), 1, tt.w), tt.of, 2, tt.limits.bytes)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var revs []int64
 			for _, e := range events {
 				revs = append(revs, e.Rev())
@@ -79,6 +83,7 @@ func TestArchive_random(t *testing.T) {
 		f := newHubFixture(t, hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, limits})
 		views := []*View{f.s.View()}
 		history := []*Event(nil)
+
 		for range 300 {
 			if rnd.IntN(5) == 0 {
 				views = append(views, f.randomWrite(rnd))
@@ -90,10 +95,12 @@ func TestArchive_random(t *testing.T) {
 					history = append(history, events...)
 				}
 			}
+
 			f.flush(rnd.IntN(len(f.queue) + 1))
 			if rev := f.s.View().rev; rnd.IntN(200) == 0 && rev > f.s.View().compactRev+1 {
 				views = append(views, f.compact(f.s.View().compactRev+1+rnd.Int64N(rev-f.s.View().compactRev-1)))
 			}
+
 			v := views[max(0, len(views)-1-rnd.IntN(6))]
 			spec := Watch{Key: []byte{'a' + byte(rnd.IntN(4))}}
 			of := scope{}
@@ -106,6 +113,7 @@ func TestArchive_random(t *testing.T) {
 			default:
 				spec.NoPut, spec.NoDelete = rnd.IntN(4) == 0, rnd.IntN(4) == 0
 			}
+
 			w := newWatch(f.hub.NewStream(), 1, spec)
 			from := 2 + rnd.Int64N(v.rev+1)
 			got, end, err := f.hub.archive.replay(v, w, of, from, 1+rnd.IntN(limits.bytes))
@@ -115,6 +123,7 @@ func TestArchive_random(t *testing.T) {
 			if err != nil || (end < from && from <= v.rev) {
 				t.Fatalf("seed %d: from %d of %d up to %d: %v", seed, from, v.rev, end, err)
 			}
+
 			var want []*Event
 			for _, e := range history {
 				if e.Rev() >= from && e.Rev() <= end && w.holds(e.Key()) && !w.ignores(e.Deleted()) {

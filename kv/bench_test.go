@@ -51,6 +51,7 @@ func benchmarkPuts(b *testing.B, f *fixture, n, ahead int) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	reqs := make([]*pb.PutRequest, benchBatch)
 	keys := make([][]byte, benchBatch)
+
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
@@ -59,6 +60,7 @@ func benchmarkPuts(b *testing.B, f *fixture, n, ahead int) {
 			reqs[i] = &pb.PutRequest{Key: keys[i], Value: make([]byte, 256)}
 		}
 		b.StartTimer()
+
 		bt := f.s.NewBatch()
 		for i, r := range reqs {
 			if ahead > 0 && i%ahead == 0 {
@@ -68,6 +70,7 @@ func benchmarkPuts(b *testing.B, f *fixture, n, ahead int) {
 				b.Fatal(err)
 			}
 		}
+
 		_, c := bt.Freeze()
 		f.queue = append(f.queue, c)
 		if len(f.queue) == 100 {

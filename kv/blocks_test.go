@@ -52,10 +52,12 @@ func TestHashKV_blockChangesBetweenSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	write := func() error { f.putHundreds(1); return nil }
 	if got, err := f.s.HashKVThrottled(want.Revision, write); err != nil || got.Sum != want.Sum {
 		t.Errorf("hash %v, %v; want %v", got, err, want)
 	}
+
 	records, _ := f.stored()
 	f.set(idOf(3), nil)
 	for _, rest := range []func() error{func() error { return nil }, write} {
@@ -74,16 +76,19 @@ func TestRecordWriter_copyKeepsEnvelope(t *testing.T) {
 	from.flushAll()
 	records, _ := from.stored()
 	stored := records[string(idOf(2))]
+
 	err := from.db.View(func(source *bbolt.Tx) error {
 		to.update(func(tx *bbolt.Tx) error {
 			w, err := NewRecordWriter(tx, nil)
 			if err != nil {
 				return err
 			}
+
 			r := NewRecordReader(source, &Decompressor{})
 			if _, err := w.Copy(r, idOf(2), flipped(stored, 8*len(stored)-1)); damageIn(err) == nil {
 				t.Errorf("the copy of a damaged value returned %v", err)
 			}
+
 			if _, err := w.Copy(r, idOf(2), stored); err != nil {
 				return err
 			}
@@ -97,5 +102,6 @@ func TestRecordWriter_copyKeepsEnvelope(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	to.open()
 }

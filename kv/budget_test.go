@@ -23,15 +23,18 @@ func TestRoom_randomAnswers(t *testing.T) {
 	r := &runner{fixture: newFixture(t, Options{MaxInline: 20}), m: newModel(), keys: 3000, rnd: rand.New(rand.NewPCG(8, 8))}
 	r.run(100)
 	v := r.s.View()
+
 	for range 300 {
 		q := r.rangeReq()
 		if q.Revision > 0 { // at older revisions the reserved size is an estimate
 			q.Revision = v.Rev()
 		}
+
 		want, wantErr := v.Range(q)
 		var taken, measured int64
 		got, err := v.RangeWithin(q, counting(&taken, false))
 		r.same(q, got, err, want, wantErr)
+
 		empty, err := v.RangeWithin(q, counting(&measured, true))
 		if !errors.Is(err, wantErr) || (err == nil && len(empty.Kvs) != 0) {
 			t.Fatalf("%v: measured with %d keys, %v", q, len(empty.GetKvs()), err)
@@ -39,6 +42,7 @@ func TestRoom_randomAnswers(t *testing.T) {
 		if taken != measured {
 			t.Fatalf("%v: took %d bytes, measured %d", q, taken, measured)
 		}
+
 		left := taken - 1
 		_, err = v.RangeWithin(q, &Budget{Take: func(n int64) bool { left -= n; return left >= 0 }})
 		if taken > 0 && !errors.Is(err, ErrOverBudget) {
@@ -52,6 +56,7 @@ func TestRoom_tooLong(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: 1})
 	f.put("a", "111", "b", "222", "c", "333")
 	f.flushAll()
+
 	a, end := []byte("a"), []byte{0}
 	for _, r := range []*pb.RangeRequest{
 		{Key: a},
@@ -66,6 +71,7 @@ func TestRoom_tooLong(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		length := 3 * int64(proto.Size(&pb.RangeResponse{Kvs: one.Kvs}))
 		op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
 		for _, measure := range []bool{true, false} {
@@ -110,6 +116,7 @@ func TestRoom_longValuesComeOneByOne(t *testing.T) {
 // A write postpones every long value of its answer, and holds none while it waits for room.
 func TestRoom_owedValues(t *testing.T) {
 	f := withLongValues(t)
+
 	var resp *pb.TxnResponse
 	var owed *Deferred
 	f.batch(func(b *Batch) {
@@ -128,11 +135,13 @@ func TestRoom_owedValues(t *testing.T) {
 	if n := proto.Size(resp) / chunkBytes; n != 0 {
 		t.Errorf("%d values were kept while the request was applied", n)
 	}
+
 	left := int64(7 * chunkBytes)
 	err := owed.Resolve(&Budget{Take: func(n int64) bool { left -= n; return left >= 0 }})
 	if n := proto.Size(resp) / chunkBytes; n != 0 || !errors.Is(err, ErrOverBudget) {
 		t.Errorf("%d values are kept after %v", n, err)
 	}
+
 	if err := owed.Resolve(nil); err != nil || proto.Size(resp)/chunkBytes != 4 {
 		t.Errorf("the complete answer has %d bytes, %v", proto.Size(resp), err)
 	}
@@ -146,6 +155,7 @@ func TestStream_longPreviousValues(t *testing.T) {
 	for i := range 16 {
 		f.tell(fmt.Sprintf("k%02d", i), "short")
 	}
+
 	behind, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), PrevKV: true, Start: first})
 	for _, s := range []*Stream{live, behind} {
 		s.AskProgress()
@@ -168,6 +178,7 @@ func TestStream_longPreviousValues(t *testing.T) {
 			}
 		}
 	}
+
 	for _, c := range f.hub.archive.kept {
 		for _, e := range c.events {
 			if e.WithPrev().GetPrevKv() != nil {

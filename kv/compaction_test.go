@@ -103,15 +103,18 @@ func TestOpen_revisionAfterCrashInCompaction(t *testing.T) {
 			f.put("a", "1", "b", "1")
 			f.del("a", "")
 			f.del("b", "") // 5
+
 			f.compact(5)
 			for f.s.Pruning() {
 				f.batch(func(*Batch) {})
 			}
+
 			f.flush(min(4+cut, len(f.queue)))
 			f.open()
 			if v := f.s.View(); v.Rev() != 5 || v.CompactRev() != 5 {
 				t.Fatalf("revision %d, compacted %d", v.Rev(), v.CompactRev())
 			}
+
 			f.settle()
 			if got := f.s.CompactedOnDisk(); got != 5 {
 				t.Errorf("compacted on disk to %d", got)
@@ -140,6 +143,7 @@ func TestBatch_compactIsBoundedPerBatch(t *testing.T) {
 	f.del("k1", "k3")
 	f.put("end", "")
 	f.compact(f.s.View().Rev())
+
 	batches := 0
 	for ; f.s.Pruning(); batches++ {
 		b := f.s.NewBatch()
@@ -152,6 +156,7 @@ func TestBatch_compactIsBoundedPerBatch(t *testing.T) {
 	if batches < 500/step {
 		t.Errorf("done after %d batches", batches)
 	}
+
 	f.flushAll()
 	f.check()
 	if f.s.View().root.live != f.s.View().Len() || f.s.View().Len() >= 52 {
@@ -170,6 +175,7 @@ func TestBatch_compactPassesKeysWithoutHistory(t *testing.T) {
 		}
 	})
 	f.put("k00001", "new", "k01000", "new", "k01999", "new")
+
 	for range 2 { // with something to remove, and with nothing
 		f.put("k00000", "")
 		f.compact(f.s.View().Rev())
@@ -182,6 +188,7 @@ func TestBatch_compactPassesKeysWithoutHistory(t *testing.T) {
 			t.Errorf("%d steps, want at most %d", steps, most)
 		}
 	}
+
 	f.flushAll()
 	f.check()
 }
@@ -199,12 +206,14 @@ func TestStore_prunesInTheOrderOfTheFile(t *testing.T) {
 	f.del("k00100", "k00200")
 	f.put("end", "")
 	f.compact(f.s.View().Rev())
+
 	var drops []revision
 	for f.s.Pruning() {
 		_, c := f.s.Prune()
 		f.queue = append(f.queue, c)
 		drops = append(drops, c.drops...)
 	}
+
 	if want := 2*keys + 2*100; len(drops) != want {
 		t.Errorf("%d records were removed, want %d", len(drops), want)
 	}
@@ -213,6 +222,7 @@ func TestStore_prunesInTheOrderOfTheFile(t *testing.T) {
 			t.Fatalf("record %v was removed after %v", drops[i], drops[i-1])
 		}
 	}
+
 	f.flushAll()
 	f.check()
 }
@@ -246,6 +256,7 @@ func TestView_readsWhatWasCompactedMeanwhile(t *testing.T) {
 	if got, err := get(t, old, "k", 0); err != nil || got != "old" {
 		t.Fatalf("%q, %v", got, err)
 	}
+
 	v := f.compact(4)
 	f.settle()
 	if _, err := get(t, old, "k", 0); !errors.Is(err, ErrCompacted) {
@@ -254,6 +265,7 @@ func TestView_readsWhatWasCompactedMeanwhile(t *testing.T) {
 	if got, err := get(t, old, "other", 0); err != nil || got != "same" {
 		t.Errorf("%q, %v", got, err)
 	}
+
 	if _, err := get(t, v, "k", 3); !errors.Is(err, ErrCompacted) {
 		t.Errorf("read below the compaction: %v", err)
 	}
@@ -278,6 +290,7 @@ func TestTree_shrinksWithItsKeys(t *testing.T) {
 		}
 		f.compact(f.s.View().Rev() - 1)
 	}
+
 	f.settle()
 	if n := countNodes(f.s.View().root); n > 4*500/leafMax*4 {
 		t.Errorf("%d nodes for %d keys", n, f.s.View().Len())
@@ -321,6 +334,7 @@ func TestCounts_operations(t *testing.T) {
 	f.put("k", "value")
 	f.del("k", "")
 	f.del("k", "") // nothing is there
+
 	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("k")}}}
 	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("k")}}}
 	for _, answer := range []ResponseMode{None, Full} {
@@ -332,12 +346,14 @@ func TestCounts_operations(t *testing.T) {
 			})
 		}
 	}
+
 	if _, err := f.s.View().Range(get.GetRequestRange()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.s.View().RangeWithin(get.GetRequestRange(), nil); err != nil {
 		t.Fatal(err)
 	}
+
 	f.batch(func(b *Batch) {
 		if _, err := b.Put(&pb.PutRequest{Key: []byte("none"), IgnoreValue: true}, None); err == nil {
 			t.Error("the value of no key was kept")
@@ -352,6 +368,7 @@ func TestCounts_operations(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+
 	got := []int64{c.Puts.Load(), c.Deletes.Load(), c.Ranges.Load(), c.Txns.Load(), c.PutBytes.Load()}
 	if want := []int64{6, 3, 4, 2, 11}; !slices.Equal(got, want) {
 		t.Errorf("counted %v, want %v", got, want)

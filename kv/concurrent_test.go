@@ -94,6 +94,7 @@ func checkWhole(t *testing.T, v *View, rnd *rand.Rand, keys int) {
 	if back := rnd.Int64N(4); v.Rev()-back > 1 && rnd.IntN(2) == 0 {
 		req.Revision = v.Rev() - back
 	}
+
 	resp, err := v.Range(req)
 	if errors.Is(err, ErrCompacted) {
 		return
@@ -102,6 +103,7 @@ func checkWhole(t *testing.T, v *View, rnd *rand.Rand, keys int) {
 		t.Errorf("view %d: %d keys of %d, %v", v.Rev(), len(resp.GetKvs()), keys, err)
 		return
 	}
+
 	for _, kv := range resp.Kvs {
 		if string(kv.Value) != string(resp.Kvs[0].Value) || kv.ModRevision != resp.Kvs[0].ModRevision {
 			t.Errorf("view %d is torn: %v and %v", v.Rev(), kv, resp.Kvs[0])
@@ -114,6 +116,7 @@ func TestStore_useDBreadsTheOtherFile(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: -1})
 	v := f.put("k", "1")
 	f.flushAll()
+
 	path := t.TempDir() + "/copy"
 	if err := f.db.View(func(tx *bbolt.Tx) error { return tx.CopyFile(path, 0o600) }); err != nil {
 		t.Fatal(err)
@@ -122,11 +125,13 @@ func TestStore_useDBreadsTheOtherFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.s.UseDB(db)
 	if err := f.db.Close(); err != nil {
 		t.Fatal(err)
 	}
 	f.db = db
+
 	if got, err := get(t, v, "k", 0); err != nil || got != "1" {
 		t.Errorf("%q, %v", got, err)
 	}

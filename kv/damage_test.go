@@ -130,6 +130,7 @@ func readPaths() map[string]func(*Store) (string, error) {
 	watched := func(w Watch) func(*Store) (string, error) {
 		return func(s *Store) (string, error) { return replayed(s, w) }
 	}
+
 	all := []byte{0}
 	return map[string]func(*Store) (string, error){
 		"get":        ranged(&pb.RangeRequest{Key: []byte("a")}),
@@ -181,10 +182,12 @@ func newDamageCampaign(t *testing.T) *damageCampaign {
 	c := &damageCampaign{damageFixture: newDamageFixture(t, Options{MaxInline: -1}), paths: readPaths(), want: map[string]string{}}
 	c.packs = true
 	c.open()
+
 	c.put("a", "first")
 	c.flushAll()
 	c.records, _ = c.stored()
 	c.compacted = c.records[string(idOf(2))]
+
 	c.put("a", "second", "packed", strings.Repeat("p", 300), "empty", "")
 	c.grant(7, 10)
 	c.let(7, "leased")
@@ -192,6 +195,7 @@ func newDamageCampaign(t *testing.T) *damageCampaign {
 	c.settle()
 	c.save()
 	index := c.index
+
 	c.put("a", "third")
 	c.del("empty", "")
 	c.batch(func(b *Batch) { // leaves a block without records
@@ -200,10 +204,12 @@ func newDamageCampaign(t *testing.T) *damageCampaign {
 	})
 	c.flushAll()
 	c.index = index
+
 	c.records, _ = c.stored()
 	if mark := c.records[string(idOf(4))][0]; mark != markPacked {
 		t.Fatalf("the compressed record has mark %d", mark)
 	}
+
 	for name, read := range c.paths {
 		var err error
 		if c.want[name], err = read(c.s); err != nil {
@@ -225,12 +231,14 @@ func (c *damageCampaign) examine(fault string) *Damage {
 	if found == nil {
 		c.t.Fatalf("%s: the scrub found %v, %v", fault, values, err)
 	}
+
 	refused := func(path string, err error) {
 		c.t.Helper()
 		if d := damageIn(err); d == nil || !errors.Is(err, ErrCorrupt) || d.Kind != found.Kind || !slices.Contains(c.reported, d) {
 			c.t.Fatalf("%s, %s: error %v with %d reports; the scrub found %v", fault, path, err, len(c.reported), found)
 		}
 	}
+
 	stores := map[string]*Store{"running": c.s}
 	for name, index := range map[string][]byte{"restarted": nil, "restarted with an index": c.index} {
 		s, err := c.load(Options{}, index)
@@ -245,6 +253,7 @@ func (c *damageCampaign) examine(fault string) *Damage {
 			refused(name, err)
 		}
 	}
+
 	for store, s := range stores {
 		for name, read := range c.paths {
 			c.reported = nil
@@ -278,6 +287,7 @@ func TestStore_everyFlippedBit(t *testing.T) {
 		if err := e.open(r, stored); err != nil {
 			t.Fatal(err)
 		}
+
 		valueBits := 0
 		for bit := range 8 * len(stored) {
 			c.set(id, flipped(stored, bit))
@@ -292,6 +302,7 @@ func TestStore_everyFlippedBit(t *testing.T) {
 		if want := 8 * (len(e.value) + envelopeLen(stored) - shortEnvelope); valueBits != want {
 			t.Errorf("record %v: %d bits damage only the value, want %d", r, valueBits, want)
 		}
+
 		c.set(id, nil)
 		for bit := range 8 * len(id) {
 			other := flipped(id, bit)
@@ -315,6 +326,7 @@ func TestStore_absentMisplacedAndResurrectedRecords(t *testing.T) {
 		}
 		c.set(id, c.records[string(id)])
 	}
+
 	try("resurrected", idOf(2), c.compacted)
 	for k, stored := range c.records {
 		try(fmt.Sprintf("%x absent", k), []byte(k), nil)
@@ -357,9 +369,11 @@ func TestStore_verifiesInSteps(t *testing.T) {
 		f.del("k", "l")
 		f.flushAll()
 	}
+
 	if got, want := f.hash(), legacy.hash(); got != want {
 		t.Errorf("hash %v, without checksums %v", got, want)
 	}
+
 	records, _ := f.stored()
 	ids := slices.Sorted(maps.Keys(records))
 	for _, i := range []int{0, 999, 1000, 1001, 2999, 3000, len(ids) - 1} {
@@ -382,11 +396,13 @@ func TestRecordWriter_copies(t *testing.T) {
 		from.packs, to.packs = form&4 != 0, form&8 != 0
 		from.open()
 		to.open()
+
 		from.put("a", "1", "a", strings.Repeat("2", 300), "b", "")
 		from.del("b", "")
 		from.compact(3)
 		changes := slices.Clone(from.queue)
 		from.settle()
+
 		copyAll := func(source, target *bbolt.Tx) error {
 			w, err := NewRecordWriter(target, to.values)
 			if err != nil {
@@ -399,6 +415,7 @@ func TestRecordWriter_copies(t *testing.T) {
 			})
 			return errors.Join(err, w.Flush())
 		}
+
 		err := from.db.View(func(source *bbolt.Tx) error {
 			return to.db.Update(func(tx *bbolt.Tx) error {
 				err := errors.Join(to.values.Begin(tx, false), copyAll(source, tx))
@@ -411,6 +428,7 @@ func TestRecordWriter_copies(t *testing.T) {
 		if err != nil {
 			t.Fatal(form, err)
 		}
+
 		if to.open(); to.hash() != from.hash() {
 			t.Errorf("form %04b: hash %v, want %v", form, to.hash(), from.hash())
 		}
@@ -424,6 +442,7 @@ func TestEnvelope_roundTrip(t *testing.T) {
 	put := record{key: []byte("k"), value: []byte("v"), create: main, mod: main, version: 1}
 	leased := record{key: put.key, value: put.value, create: 2, mod: main, version: 128, lease: -1}
 	odd := record{key: put.key, mod: main}
+
 	for name, plain := range map[string][]byte{
 		"new key": put.encode(), "leased": leased.encode(), "zero fields": odd.encode(), "empty": {},
 		"unknown field": append(put.encode(), 15<<3, 1),
@@ -440,6 +459,7 @@ func TestEnvelope_roundTrip(t *testing.T) {
 			t.Errorf("%d bytes are stored as %d", len(plain), len(stored))
 		}
 	}
+
 	if _, err := appendSealed(nil, revision{main: main + 1}, markPlain, put.encode()); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a record of another revision: %v", err)
 	}

@@ -26,6 +26,7 @@ func TestOwed_compactionWaits(t *testing.T) {
 	r := &pb.TxnRequest{Success: []*pb.RequestOp{
 		opPut("a", "4"), opRangeAll(), opDeleteFrom("b"), opRangeAll(),
 	}}
+
 	m := newModel()
 	for _, q := range [][2]string{{"a", "1"}, {"b", "2"}, {"c", "3"}} {
 		if _, err := m.Put(&pb.PutRequest{Key: []byte(q[0]), Value: []byte(q[1])}); err != nil {
@@ -36,6 +37,7 @@ func TestOwed_compactionWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got *pb.TxnResponse
 	var owed *Deferred
 	v := f.batch(func(b *Batch) {
@@ -47,11 +49,13 @@ func TestOwed_compactionWaits(t *testing.T) {
 	if owed == nil || len(owed.parts) != 2 {
 		t.Fatalf("%+v is owed", owed)
 	}
+
 	f.compact(v.Rev())
 	f.settle()
 	if f.s.Pruning() || f.s.CompactedOnDisk() >= v.Rev() {
 		t.Fatal("compaction took what is still to be read")
 	}
+
 	for range 2 { // the second time in place of the first
 		if err := owed.Resolve(nil); err != nil {
 			t.Fatal(err)
@@ -61,6 +65,7 @@ func TestOwed_compactionWaits(t *testing.T) {
 	if !proto.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
+
 	f.settle()
 	if f.s.CompactedOnDisk() != v.Rev() {
 		t.Errorf("compacted to %d, want %d", f.s.CompactedOnDisk(), v.Rev())
@@ -78,6 +83,7 @@ func TestOwed_droppedAndForgiven(t *testing.T) {
 		o := b.Deferred()
 		o.Drop()
 		o.Drop()
+
 		// The transaction fails after it has read.
 		r := &pb.TxnRequest{Success: []*pb.RequestOp{opRangeAll(), opDelete("c"), opKeepValue("c")}}
 		if _, err := b.Put(&pb.PutRequest{Key: []byte("c")}, None); err != nil {
@@ -91,6 +97,7 @@ func TestOwed_droppedAndForgiven(t *testing.T) {
 			t.Errorf("%+v is owed by a request that failed", o)
 		}
 	})
+
 	if n := len(f.s.pinned.at); n != 0 {
 		t.Errorf("%d answers are waited for", n)
 	}
@@ -103,10 +110,12 @@ func TestBatch_lazyReadsAtOnceWhatIsShort(t *testing.T) {
 		f.put(fmt.Sprintf("k%02d", i), "v")
 	}
 	f.put("long", fmt.Sprintf("%01000d", 0))
+
 	get := func(key, end string, limit int64) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{
 			Key: []byte(key), RangeEnd: []byte(end), Limit: limit}}}
 	}
+
 	for _, c := range []struct {
 		name string
 		op   *pb.RequestOp
@@ -131,6 +140,7 @@ func TestBatch_lazyReadsAtOnceWhatIsShort(t *testing.T) {
 			o.Drop()
 		})
 	}
+
 	f.batch(func(b *Batch) {
 		at := 0
 		for o := (*Deferred)(nil); o == nil; at++ {

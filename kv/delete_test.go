@@ -24,6 +24,7 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 		f := newFixture(t, Options{})
 		f.grant(1, 10)
 		f.grant(2, 10)
+
 		lease := map[string]int64{}
 		for i := 0; i < keys; i += 500 {
 			f.batch(func(b *Batch) {
@@ -36,6 +37,7 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 				}
 			})
 		}
+
 		for range 20 {
 			lo := rnd.IntN(keys)
 			hi := lo + rnd.IntN(keys-lo+1)
@@ -48,18 +50,21 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 					delete(lease, key(i))
 				}
 			}
+
 			v := f.del(key(lo), key(hi))
 			if before.Len() != n || v.Len() != n-gone || len(f.queue[len(f.queue)-1].recs) != gone {
 				t.Fatalf("%d keys and %d before, want %d and %d", v.Len(), before.Len(), n-gone, n)
 			}
 			wantAttached(t, v)
 			wantAttached(t, before)
+
 			for range 200 {
 				i := rnd.IntN(keys)
 				lease[key(i)] = 1
 				f.let(1, key(i))
 			}
 		}
+
 		rev := f.s.View().Rev()
 		n := len(f.s.View().LeaseKeys(1))
 		v := f.batch(func(b *Batch) {
@@ -67,6 +72,7 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
+
 		recs := f.queue[len(f.queue)-1].recs
 		if v.Rev() != rev+1 || len(recs) != n || !slices.IsSortedFunc(recs, func(a, b change) int {
 			return bytes.Compare(encodedKey(a.enc), encodedKey(b.enc))
@@ -74,6 +80,7 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 			t.Fatalf("%d records at revision %d, want %d at %d, in order", len(recs), v.Rev(), n, rev+1)
 		}
 		wantAttached(t, v)
+
 		f.settle()
 		f.open()
 		wantAttached(t, f.s.View())
@@ -111,6 +118,7 @@ func TestBatch_comparesAreBounded(t *testing.T) {
 			}
 		})
 	}
+
 	nested := func(n int, c *pb.Compare) *pb.TxnRequest {
 		r := &pb.TxnRequest{}
 		for range n {
@@ -118,6 +126,7 @@ func TestBatch_comparesAreBounded(t *testing.T) {
 		}
 		return r
 	}
+
 	perKey := MaxCompared / keys
 	perValue := MaxCompared / keys / valueWeight
 	for name, c := range map[string]struct {
@@ -142,6 +151,7 @@ func TestBatch_comparesAreBounded(t *testing.T) {
 			t.Errorf("%s: revision %d after %d", name, v.Rev(), rev)
 		}
 	}
+
 	if _, err := f.s.View().ReadTxn(&pb.TxnRequest{Compare: slices.Repeat([]*pb.Compare{compareAll(pb.Compare_MOD)}, perKey+1)}, nil); !errors.Is(err, ErrTooManyCompares) {
 		t.Errorf("a transaction that reads: %v", err)
 	}

@@ -33,6 +33,7 @@ func TestEntry_versions(t *testing.T) {
 		var e *entry
 		var want []oldRev
 		slab := tombstones{left: 1000}
+
 		for i := range 200 {
 			switch keep := rng.IntN(12); {
 			case keep == 0 && len(want) > 0:
@@ -47,6 +48,7 @@ func TestEntry_versions(t *testing.T) {
 				if e != nil {
 					want = append(slices.Clone(want), packRev(e.rev()))
 				}
+
 				rev := revision{main: int64(i + 1), sub: rng.Uint32N(maxSub + 1), tomb: rng.IntN(3) == 0}
 				alloc := allocateOne
 				if rng.IntN(2) == 0 {
@@ -55,10 +57,12 @@ func TestEntry_versions(t *testing.T) {
 				e = succeed(e, rev, &rec, alloc)
 				seen = append(seen, seenEntry{e, rev, want, rec.encode(), e.bits})
 			}
+
 			if !slices.Equal(e.old(), want) {
 				t.Fatalf("seed %d, step %d: older revisions %v, want %v", seed, i, e.old(), want)
 			}
 		}
+
 		runtime.GC()
 		for i := range seen {
 			seen[i].check(t)
@@ -76,11 +80,13 @@ func TestEntry_loading(t *testing.T) {
 			e = e.addOlder(revision{main: int64(99 - i), tomb: i%2 == 0})
 			want = append(want, packRev(revision{main: int64(99 - i), tomb: i%2 == 0}))
 		}
+
 		slices.Reverse(e.old())
 		slices.Reverse(want)
 		if !slices.Equal(e.old(), want) || e.main != 100 || !bytes.Equal(e.enc(), rec.encode()) {
 			t.Errorf("%d older revisions: %v, of %d: %q", n, e.old(), e.main, e.enc())
 		}
+
 		// The next record makes another version of the entry: the first one stays.
 		succeed(e, revision{main: 101}, &rec, allocateOne)
 		if !slices.Equal(e.old(), want) {

@@ -43,6 +43,7 @@ func newFixtureOf(t testing.TB, opts Options, checksummed bool) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := &fixture{t: t, db: db, opts: opts}
 	f.open()
 	t.Cleanup(func() {
@@ -91,6 +92,7 @@ func (f *fixture) flush(n int) {
 	for _, c := range f.queue[:n] {
 		f.index = c.AppendRemoved(f.index)
 	}
+
 	err := f.db.Update(func(tx *bbolt.Tx) error {
 		if err := f.values.Begin(tx, true); err != nil {
 			return err
@@ -105,6 +107,7 @@ func (f *fixture) flush(n int) {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	for _, c := range f.queue[:n] {
 		c.Done()
 	}

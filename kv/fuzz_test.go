@@ -67,11 +67,13 @@ func FuzzIndex_validChecksums(tf *testing.F) {
 	if err := errors.Join(errHead, err); err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(head, entries, []byte{})
 	f.Add(head, entries, []byte("\x12\x00\x04key2\x0a\x00\x04key6"))
 	f.Add(head, slices.Concat(entries, entries), []byte{})             // keys out of order
 	f.Add(head, []byte("\x02\x00\x00\x02\x0a\x09"), []byte{})          // a key longer than its record
 	f.Add(head, []byte("\x02\x00\x01\x03\x00\x03\x0a\x01k"), []byte{}) // revisions out of order
+
 	f.Fuzz(func(t *testing.T, head, entries, removed []byte) {
 		var index []byte
 		for _, content := range [][]byte{head, entries, nil, removed} {
@@ -79,14 +81,17 @@ func FuzzIndex_validChecksums(tf *testing.F) {
 			sealBlock(block)
 			index = append(index, block...)
 		}
+
 		s := fix.openWith(t, index)
 		if s == nil {
 			return
 		}
+
 		c := checker{v: s.View(), want: map[string]int{}}
 		if err := c.node(c.v.root, nil, nil); err != nil || c.inline != s.inline {
 			t.Fatalf("%d bytes are inline, %d are accounted for: %v", c.inline, s.inline, err)
 		}
+
 		var saved bytes.Buffer
 		if err := c.v.SaveIndex(&saved, func() error { return nil }); err != nil {
 			t.Fatal(err)
@@ -118,6 +123,7 @@ func FuzzEnvelope_roundTrip(tf *testing.F) {
 		f.Add(s.body, uint8(i), false)
 	}
 	f.Add([]byte("\x0a\x01k"), uint8(0), true)
+
 	f.Fuzz(func(t *testing.T, body []byte, kind uint8, tomb bool) {
 		mark := sealable[int(kind)%len(sealable)].mark
 		r := revision{main: 300, sub: 1, tomb: tomb}
@@ -128,6 +134,7 @@ func FuzzEnvelope_roundTrip(tf *testing.F) {
 			}
 			return
 		}
+
 		var e envelope
 		if err := e.open(r, stored); err != nil {
 			t.Fatal(err)
@@ -135,12 +142,14 @@ func FuzzEnvelope_roundTrip(tf *testing.F) {
 		if err := e.verifyValue(r); (err != nil) != (mark == markMissing || mark == markLost) {
 			t.Errorf("mark %d: %v", mark, err)
 		}
+
 		if mark == markPacked {
 			body = append([]byte{packedMark}, body...)
 		}
 		if got := e.unsealed(nil); !bytes.Equal(got, body) {
 			t.Errorf("%x became %x", body, got)
 		}
+
 		if r.sub++; e.open(r, stored) == nil {
 			t.Error("the record is accepted at another revision")
 		}
@@ -181,15 +190,18 @@ func FuzzOpen_otherRecords(tf *testing.F) {
 		{bucketMeta, metaLeaseClock, make([]byte, 8)},
 		{bucketMeta, metaLost, lostList{{revision{main: 300}, sealable[2].body}}.encode()},
 	}
+
 	for i, row := range rows {
 		f.Add(row.value, uint8(i))
 	}
+
 	f.Fuzz(func(t *testing.T, value []byte, which uint8) {
 		tx, err := fix.db.Begin(true)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = tx.Rollback() }()
+
 		for i, row := range rows {
 			if i == int(which)%len(rows) {
 				row.value = value
@@ -199,6 +211,7 @@ func FuzzOpen_otherRecords(tf *testing.F) {
 				t.Fatalf("cannot write to bucket %s: %v", row.bucket, err)
 			}
 		}
+
 		s, err := Open(fix.db, tx, Options{})
 		if errors.Is(err, ErrCorrupt) && !bytes.Equal(value, rows[int(which)%len(rows)].value) {
 			return
@@ -209,6 +222,7 @@ func FuzzOpen_otherRecords(tf *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if l, err := decodeLease(value, 1); err == nil {
 			if again, err := decodeLease(l.encode(), 2); err != nil || again != l {
 				t.Errorf("%+v became %+v, %v", l, again, err)

@@ -28,6 +28,7 @@ func perform(t *testing.T, b *Batch, l goldenLine) {
 			t.Fatal(err)
 		}
 	}
+
 	// Requests that etcd refused are part of the history, so errors are expected.
 	switch l.Op {
 	case "put":
@@ -57,6 +58,7 @@ func TestStore_hashKVequalsEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
+
 	f := newFixture(t, Options{PruneStep: 4, MaxInline: 30, HashCompactions: true})
 	hashed := 0
 	lines := bufio.NewScanner(file)
@@ -66,6 +68,7 @@ func TestStore_hashKVequalsEtcd(t *testing.T) {
 		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {
 			t.Fatal(err)
 		}
+
 		switch l.Op {
 		case "restart":
 			f.flushAll()
@@ -79,12 +82,14 @@ func TestStore_hashKVequalsEtcd(t *testing.T) {
 		default:
 			f.batch(func(b *Batch) { perform(t, b, l) })
 		}
+
 		if rev := f.s.View().Rev(); rev != l.Revision {
 			t.Fatalf("line %d: revision %d, etcd's %d", n+1, rev, l.Revision)
 		}
 		if n%3 == 0 {
 			f.flush(len(f.queue) / 2)
 		}
+
 		for _, h := range l.Hashes {
 			hashed++
 			got, err := f.s.HashKV(h[0])
@@ -94,6 +99,7 @@ func TestStore_hashKVequalsEtcd(t *testing.T) {
 			}
 		}
 	}
+
 	if lines.Err() != nil || hashed < 50 {
 		t.Fatalf("only %d hashes compared, %v", hashed, lines.Err())
 	}
@@ -109,10 +115,12 @@ func TestStore_hashKVbounds(t *testing.T) {
 	if _, err := f.s.HashKV(5); !errors.Is(err, ErrFutureRevision) {
 		t.Errorf("hash at a future revision: %v", err)
 	}
+
 	unwritten, err := f.s.HashKV(0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.settle()
 	f.open()
 	if written, err := f.s.HashKV(4); err != nil || written != unwritten {
@@ -131,22 +139,26 @@ func TestStore_hashOfACompaction(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	same := func(when string) {
 		t.Helper()
 		if got, err := f.s.HashKV(4); err != nil || got != before {
 			t.Errorf("%s: hash %+v, %v; before the compaction %+v", when, got, err, before)
 		}
 	}
+
 	f.compact(4)
 	if f.s.Pruning() {
 		t.Fatal("history is removed before its hash is known")
 	}
+
 	if err := f.s.HashCompaction(nothing); err != nil || !f.s.Pruning() {
 		t.Fatalf("%v; pruning: %t", err, f.s.Pruning())
 	}
 	same("while history is removed")
 	f.settle()
 	same("afterwards")
+
 	f.compact(6)
 	same("after the next one")
 	// Members compare the records that all of them still have.
@@ -167,11 +179,13 @@ func TestStore_noHashOfManyKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.settle()
+
 	f.put("c", "1", "c", "2")
 	before, err := f.s.HashKVThrottled(6, nothing)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.compact(6)
 	if f.s.hashes.awaits() {
 		t.Error("a hash of three keys is due")

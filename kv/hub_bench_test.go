@@ -25,6 +25,7 @@ func BenchmarkHub_rangesBehind(b *testing.B) {
 		})
 		f.flushAll()
 	}
+
 	b.ReportAllocs()
 	for b.Loop() {
 		h := NewHub(f.s.View())
@@ -37,6 +38,7 @@ func BenchmarkHub_rangesBehind(b *testing.B) {
 				if _, err := s.Create(0, Watch{Key: key, End: append(key[:len(key)-1:len(key)-1], '0'), Start: 2}); err != nil {
 					b.Error(err)
 				}
+
 				for seen := 0; seen < records/groups; {
 					u, ok, err := s.Next()
 					if !ok || err != nil {
@@ -49,6 +51,7 @@ func BenchmarkHub_rangesBehind(b *testing.B) {
 		}
 		work.Wait()
 	}
+
 	b.ReportMetric(float64(b.Elapsed().Seconds())/float64(b.N), "s/op")
 }
 
@@ -69,6 +72,7 @@ func BenchmarkHub_oneKeyBehind(b *testing.B) {
 			}
 		}
 	}
+
 	take := func(s *Stream) (events int) {
 		for {
 			u, ok, err := s.Next()
@@ -85,9 +89,11 @@ func BenchmarkHub_oneKeyBehind(b *testing.B) {
 			}
 		}
 	}
+
 	for _, s := range all {
 		take(s)
 	}
+
 	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 300)}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -101,11 +107,13 @@ func BenchmarkHub_oneKeyBehind(b *testing.B) {
 			h.Route()
 		}
 		f.flushAll()
+
 		for _, s := range all {
 			if n := take(s); n != each*revisions {
 				b.Fatalf("%d events, want %d", n, each*revisions)
 			}
 		}
 	}
+
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/(streams*each*revisions), "ns/event")
 }

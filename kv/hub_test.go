@@ -66,6 +66,7 @@ func TestHub_stalledStreams(t *testing.T) {
 	limits := hubLimits{streamBytes: 20 * size, streamEvents: 100, inbox: inboxBytes, hub: 500 * size, replay: replayLimits{revisions: 100, bytes: 20 * size}}
 	f := newHubFixture(t, limits)
 	bound := 2*limits.hub + streams*(size+50) // and one revision each
+
 	hands := make(map[*Stream]int)
 	within := func(when string) {
 		t.Helper()
@@ -80,6 +81,7 @@ func TestHub_stalledStreams(t *testing.T) {
 			t.Fatalf("%s: %d bytes wait or are in hand, more than %d", when, n, bound)
 		}
 	}
+
 	var stalled []*Stream
 	for i := range streams {
 		spec := Watch{Key: []byte("k")}
@@ -90,6 +92,7 @@ func TestHub_stalledStreams(t *testing.T) {
 		stalled = append(stalled, s)
 	}
 	reader, w := f.watching(Watch{Key: []byte("k")})
+
 	value := strings.Repeat("v", size)
 	seen := 0
 	for round, puts := range []int{10, 30, 40, 40} { // at first they are not behind
@@ -101,6 +104,7 @@ func TestHub_stalledStreams(t *testing.T) {
 			}
 			seen += len(f.rest(reader))
 		}
+
 		for _, s := range stalled { // takes one update, and is busy with it
 			u, _, err := s.Next()
 			if err != nil {
@@ -110,12 +114,14 @@ func TestHub_stalledStreams(t *testing.T) {
 			within("taken")
 		}
 	}
+
 	if seen != 120 {
 		t.Errorf("the reader got %d events of 120", seen)
 	}
 	if n := f.hub.bytes.Load(); n < limits.hub/2 {
 		t.Errorf("only %d bytes wait: the test sees too little", n)
 	}
+
 	for _, s := range stalled {
 		s.Close()
 	}
@@ -134,6 +140,7 @@ func TestHub_sharedHistory(t *testing.T) {
 	}
 	f.flush(puts / 2) // the other half is read from memory
 	f.hub.Reset(f.s.View())
+
 	var first []*Event
 	for i := range 40 {
 		s, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), Start: int64(2 + i)})
@@ -146,6 +153,7 @@ func TestHub_sharedHistory(t *testing.T) {
 				t.Fatalf("watch %d: event %d is of revision %d", i, j, e.Rev())
 			}
 		}
+
 		if i == 0 {
 			first = events
 			continue
@@ -165,6 +173,7 @@ func TestHub_sharedHistoryOfKey(t *testing.T) {
 			limits := hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay}
 			limits.replay.revisions = revisions
 			f := newHubFixture(t, limits)
+
 			const puts = 100
 			for i := range puts {
 				f.put("k", fmt.Sprint(i))
@@ -172,15 +181,18 @@ func TestHub_sharedHistoryOfKey(t *testing.T) {
 			}
 			f.flush(puts) // the other half is read from memory
 			f.hub.Reset(f.s.View())
+
 			var streams []*Stream
 			for i := range sharedBy {
 				s, _ := f.watching(Watch{Key: []byte("k"), Start: int64(2 + 2*i)})
 				streams = append(streams, s)
 			}
+
 			first := f.rest(streams[0])
 			if len(first) != puts {
 				t.Fatalf("%d events of %d", len(first), puts)
 			}
+
 			for i, s := range streams[1:] {
 				events := f.rest(s)
 				if len(events) != puts-1-i {
@@ -207,6 +219,7 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 	}
 	f.flushAll()
 	f.hub.Reset(f.s.View())
+
 	first := func(w Watch) *Event {
 		s, _ := f.watching(w)
 		u, ok, err := s.Next()
@@ -215,6 +228,7 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 		}
 		return u.Events[0]
 	}
+
 	before := first(Watch{Key: []byte("k"), End: []byte("l"), Start: 2})
 	for i := range keys - limits.replay.revisions {
 		for n := range sharedBy {
@@ -224,6 +238,7 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 			}
 		}
 	}
+
 	if after := first(Watch{Key: []byte("k"), End: []byte("l"), Start: 2}); after != before {
 		t.Error("a second watch of a range has read for itself")
 	}
@@ -237,6 +252,7 @@ func TestHub_sharedEventBeforeCompaction(t *testing.T) {
 	f.put("k", "2")
 	f.put("k", "3")
 	f.hub.Reset(f.s.View())
+
 	watched := func() (before []string) {
 		s, _ := f.watching(Watch{Key: []byte("k"), Start: 3, PrevKV: true})
 		for _, e := range f.rest(s) {
@@ -244,9 +260,11 @@ func TestHub_sharedEventBeforeCompaction(t *testing.T) {
 		}
 		return before
 	}
+
 	if got := watched(); !slices.Equal(got, []string{"1", "2"}) {
 		t.Fatalf("before the compaction: %q", got)
 	}
+
 	f.hub.Publish(f.compact(3), f.queue[len(f.queue)-1])
 	f.hub.Route()
 	if got := watched(); !slices.Equal(got, []string{"", "2"}) {
@@ -264,10 +282,12 @@ func TestHub_sharedHistoryBounded(t *testing.T) {
 	}
 	f.flushAll()
 	f.hub.Reset(f.s.View())
+
 	s, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), Start: 2})
 	if n := len(f.rest(s)); n != puts {
 		t.Fatalf("%d events of %d", n, puts)
 	}
+
 	a := &f.hub.archive
 	sum := 0
 	for _, c := range a.kept {
@@ -276,6 +296,7 @@ func TestHub_sharedHistoryBounded(t *testing.T) {
 	if sum != a.bytes || sum > archiveBytes || sum < archiveBytes/2 || len(a.kept) > archiveSegments {
 		t.Errorf("%d bytes are kept in %d segments, %d by the account", sum, len(a.kept), a.bytes)
 	}
+
 	last := a.kept[len(a.kept)-1].from
 	v := f.compact(last + 1)
 	f.hub.Publish(v, f.queue[len(f.queue)-1])
@@ -318,16 +339,19 @@ func TestStream_rest(t *testing.T) {
 			return false
 		}
 	}
+
 	woken()
 	f.tell("k", "1")
 	if !woken() || s.Ready() != 1 || len(f.rest(s)) != 1 {
 		t.Error("not woken for an event")
 	}
+
 	s.Linger(true)
 	f.tell("k", "2")
 	if woken() || s.Ready() != 1 {
 		t.Error("woken for an event")
 	}
+
 	if _, err := s.Create(7, Watch{Key: []byte("l")}); err != nil {
 		t.Fatal(err)
 	}
@@ -337,6 +361,7 @@ func TestStream_rest(t *testing.T) {
 	if u, ok, err := s.Next(); !ok || err != nil || u.Kind != Created {
 		t.Errorf("%+v, %t, %v", u, ok, err)
 	}
+
 	s.Linger(false)
 	f.tell("k", "3")
 	if !woken() || len(f.rest(s)) != 2 {
@@ -349,6 +374,7 @@ func TestStream_lost(t *testing.T) {
 	f := newRoomyHub(t)
 	s := f.hub.NewStream()
 	defer s.Close()
+
 	next := func(want Kind) Update {
 		t.Helper()
 		u, ok, err := s.Next()
@@ -364,16 +390,19 @@ func TestStream_lost(t *testing.T) {
 		}
 		next(Created)
 	}
+
 	create("k")
 	f.tell("k", "v")
 	u := next(Events)
 	if s.Lost(u) {
 		t.Error("the watch is there")
 	}
+
 	s.End(5, ErrEmptyRange)
 	if ended := next(Canceled); !s.Lost(u) || s.Lost(ended) {
 		t.Error("the watch has ended")
 	}
+
 	create("l")
 	if !s.Lost(u) {
 		t.Error("another watch took the events with the id")
@@ -391,6 +420,7 @@ func TestStream_createdComesFirst(t *testing.T) {
 	f.hub.Reset(f.s.View())
 	s := f.hub.NewStream()
 	t.Cleanup(s.Close)
+
 	const watches = 1000
 	served := make(chan int64, 1)
 	var creating sync.WaitGroup
@@ -409,6 +439,7 @@ func TestStream_createdComesFirst(t *testing.T) {
 	})
 	defer creating.Wait()
 	defer close(served)
+
 	created := int64(-1)
 	for ended := 0; ended < watches; {
 		u, ok, err := s.Next() // without a pause, so that creations come anywhere
@@ -434,6 +465,7 @@ func TestStream_answersTakenLeaveNoRoom(t *testing.T) {
 	f := newRoomyHub(t)
 	s := f.hub.NewStream()
 	defer s.Close()
+
 	for _, burst := range []int{1, maxReplies, 1} {
 		var want []int64
 		for range burst {
@@ -443,6 +475,7 @@ func TestStream_answersTakenLeaveNoRoom(t *testing.T) {
 			}
 			want = append(want, id)
 		}
+
 		for _, id := range want {
 			if u, ok, err := s.Next(); !ok || err != nil || u.Kind != Created || u.ID != id {
 				t.Fatalf("got %+v, %t, %v; want the creation of %d", u, ok, err, id)
@@ -464,19 +497,23 @@ func TestHub_figures(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", when, got, want)
 		}
 	}
+
 	want("at the start", Stats{})
 	slow, _ := f.watching(Watch{Key: []byte("k")})
 	quick, _ := f.watching(Watch{Key: []byte("k")})
 	want("two watches", Stats{Streams: 2, Watches: 2})
+
 	f.tell("k", "1", "k", "2")
 	want("two events", Stats{Streams: 2, Watches: 2, Pending: 4})
 	f.rest(quick)
 	want("one has read", Stats{Streams: 2, Watches: 2, Pending: 2, Sent: 2})
+
 	f.tell("k", "3", "k", "4")
 	want("one is behind", Stats{Streams: 2, Watches: 2, Behind: 1, Pending: 2, Sent: 2})
 	f.rest(slow)
 	f.rest(quick)
 	want("all is read", Stats{Streams: 2, Watches: 2, Sent: 8})
+
 	slow.Close()
 	slow.Close()
 	want("one is closed", Stats{Streams: 1, Watches: 1, Sent: 8})

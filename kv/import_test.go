@@ -52,6 +52,7 @@ func TestImport_hasTheHashesOfTheSource(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
+
 	source := newFixture(t, Options{MaxInline: 30})
 	lines := bufio.NewScanner(file)
 	lines.Buffer(nil, 1<<20)
@@ -67,11 +68,13 @@ func TestImport_hasTheHashesOfTheSource(t *testing.T) {
 		if n%15 != 0 {
 			continue
 		}
+
 		source.settle()
 		records := recordsOf(t, source.db)
 		if err := CheckImport(records, 1, WholeRevision); err != nil {
 			t.Fatal(err)
 		}
+
 		f := newFixture(t, Options{MaxInline: 30, PruneStep: 3})
 		for i, part := 0, 0; i < len(records); part++ {
 			end := min(i+1+part%7, len(records))
@@ -83,11 +86,13 @@ func TestImport_hasTheHashesOfTheSource(t *testing.T) {
 		}
 		f.batch(func(b *Batch) { b.ImportCompaction(source.s.View().CompactRev()) })
 		sameHistory(t, source.s, f.s)
+
 		f.settle()
 		f.open()
 		sameHistory(t, source.s, f.s)
 		compared++
 	}
+
 	if compared < 5 {
 		t.Fatalf("%d histories were compared", compared)
 	}
@@ -110,10 +115,12 @@ func TestImport_leases(t *testing.T) {
 		}
 	})
 	source.flushAll()
+
 	f := newFixture(t, Options{})
 	records := recordsOf(t, source.db)
 	f.batch(func(b *Batch) { b.ImportLease(8, 10); b.Import(records) })
 	f.batch(func(b *Batch) { b.ImportLease(7, 60); b.ImportLease(8, 30) })
+
 	for range 2 {
 		for _, id := range []int64{7, 8} {
 			want, _ := source.s.View().Lease(id)
@@ -125,6 +132,7 @@ func TestImport_leases(t *testing.T) {
 		f.flushAll()
 		f.open()
 	}
+
 	f.batch(func(b *Batch) { b.ForgetLease(8) })
 	if v := f.s.View(); v.LeaseCount() != 1 || v.Len() != 3 || v.Rev() != source.s.View().Rev() {
 		t.Errorf("%d leases, %d keys at revision %d are left", v.LeaseCount(), v.Len(), v.Rev())

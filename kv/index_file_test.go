@@ -31,14 +31,17 @@ func TestSaveIndex_older(t *testing.T) {
 				}
 			}
 		}
+
 		work(200)
 		f.flushAll()
 		f.save()
 		before := f.s.View().rev
+
 		f.saves = 2 // the next writes save no newer one
 		work(int(seed) * 10)
 		f.flushAll() // the last compaction may not be finished
 		want := f.s.View()
+
 		f.open()
 		if f.s.Loaded > 1+int(f.s.View().rev-before) {
 			t.Errorf("read %d records, and %d are newer than the index", f.s.Loaded, f.s.View().rev-before)
@@ -46,6 +49,7 @@ func TestSaveIndex_older(t *testing.T) {
 		if got := f.s.View(); got.rev != want.rev || got.compactRev != want.compactRev || got.Len() != want.Len() {
 			t.Errorf("revision %d, compacted %d, %d keys; want %d, %d, %d", got.rev, got.compactRev, got.Len(), want.rev, want.compactRev, want.Len())
 		}
+
 		f.check()
 		f.settle()
 		f.check()
@@ -61,6 +65,7 @@ func TestOpen_damagedIndex(t *testing.T) {
 	f.flushAll()
 	f.save()
 	whole := len(f.index)
+
 	f.del("7", "")
 	f.compact(f.s.View().rev)
 	f.put("more", "")
@@ -72,6 +77,7 @@ func TestOpen_damagedIndex(t *testing.T) {
 	if removed == 0 {
 		t.Fatal("no key was removed")
 	}
+
 	try := func(index []byte) error {
 		return f.db.View(func(tx *bbolt.Tx) error {
 			_, err := Open(f.db, tx, Options{Index: bytes.NewReader(index)})
@@ -81,6 +87,7 @@ func TestOpen_damagedIndex(t *testing.T) {
 	if err := try(good); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range good {
 		if i == len(good)-removed { // without that block it is whole
 			continue

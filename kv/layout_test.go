@@ -37,6 +37,7 @@ func TestChanges_fileHasEtcdsLayout(t *testing.T) {
 	})
 	f.compact(2)
 	f.settle()
+
 	want := []string{
 		"0000000000000002" + "5f" + "0000000000000000" + "=0a0161" + "1002" + "1802" + "2001" + "2a0131",
 		"0000000000000003" + "5f" + "0000000000000000" + "=0a0162" + "1003" + "1803" + "2001" + "2a023232",
@@ -45,6 +46,7 @@ func TestChanges_fileHasEtcdsLayout(t *testing.T) {
 	if got := dump(t, f.db, "key"); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("key bucket\n%v\nwant\n%v", got, want)
 	}
+
 	mark := "=0000000000000002" + "5f" + "0000000000000000"
 	wantMeta := []string{fmt.Sprintf("%x", "finishedCompactRev") + mark, fmt.Sprintf("%x", "scheduledCompactRev") + mark}
 	if got := dump(t, f.db, "meta"); fmt.Sprint(got) != fmt.Sprint(wantMeta) {
@@ -65,6 +67,7 @@ func TestOpen_refusesWhatIsNoRecord(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer db.Close()
+
 			err = db.Update(func(tx *bbolt.Tx) error {
 				b, err := tx.CreateBucket(bucketKey)
 				if err != nil {
@@ -90,12 +93,14 @@ func TestOpen_revisionRaisedByRestore(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.put("a", "1")
 	f.flushAll()
+
 	err := f.db.Update(func(tx *bbolt.Tx) error {
 		return tx.Bucket(bucketKey).Put(appendRevKey(nil, revision{main: 1002}), nil)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.open()
 	if rev := f.s.View().Rev(); rev != 1002 {
 		t.Errorf("revision %d", rev)
@@ -103,6 +108,7 @@ func TestOpen_revisionRaisedByRestore(t *testing.T) {
 	if n := f.s.View().Len(); n != 1 {
 		t.Errorf("%d keys, want 1: the empty record is no key", n)
 	}
+
 	v := f.put("a", "2")
 	resp, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
 	if err != nil || resp.Count != 1 || resp.Kvs[0].Version != 2 || resp.Kvs[0].ModRevision != 1003 {

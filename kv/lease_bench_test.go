@@ -17,6 +17,7 @@ func BenchmarkLease_grant(b *testing.B) {
 		rnd := rand.New(rand.NewPCG(1, 2))
 		before := heapAlloc()
 		b.StartTimer()
+
 		for range leases / 1000 {
 			f.batch(func(batch *Batch) {
 				for range 1000 {
@@ -27,6 +28,7 @@ func BenchmarkLease_grant(b *testing.B) {
 			})
 			f.flushAll()
 		}
+
 		b.StopTimer()
 		b.ReportMetric(float64(heapAlloc()-before)/leases, "heap-B/lease")
 		err := f.db.View(func(tx *bbolt.Tx) error {
@@ -37,6 +39,7 @@ func BenchmarkLease_grant(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		runtime.KeepAlive(f)
 		b.StartTimer()
 	}

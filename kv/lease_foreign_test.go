@@ -49,6 +49,7 @@ func TestLease_grantedThatAForeignKeyNames(t *testing.T) {
 					t.Fatal(err)
 				}
 				f.open()
+
 				grant := func() {
 					f.batch(func(b *Batch) {
 						if err := b.Grant(7, 60); err != nil {
@@ -63,6 +64,7 @@ func TestLease_grantedThatAForeignKeyNames(t *testing.T) {
 					later(f)
 					grant()
 				}
+
 				f.flushAll()
 				f.check() // compares the state in memory with what a restart would load
 				before := f.s.View().LeaseKeyCount(7)

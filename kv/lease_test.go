@@ -51,6 +51,7 @@ func TestLease_attachedKeys(t *testing.T) {
 	f.grant(2, 10)
 	f.let(1, "c", "a", "b", "d")
 	f.wantKeys(1, "a", "b", "c", "d")
+
 	f.let(2, "b") // moves
 	var all []string
 	f.s.View().EachAttachedKey(func(key []byte) bool {
@@ -60,6 +61,7 @@ func TestLease_attachedKeys(t *testing.T) {
 	if !slices.Equal(all, []string{"a", "c", "d"}) {
 		t.Errorf("the first three attached keys: %q", all)
 	}
+
 	f.put("c", "x") // detaches
 	f.del("d", "")
 	f.batch(func(b *Batch) {
@@ -69,6 +71,7 @@ func TestLease_attachedKeys(t *testing.T) {
 	})
 	f.wantKeys(1, "a")
 	f.wantKeys(2, "b")
+
 	f.settle()
 	f.open()
 	f.wantKeys(1, "a")
@@ -79,6 +82,7 @@ func TestLease_revokeIsOneRevision(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.grant(7, 10)
 	f.let(7, "z", "a", "m")
+
 	before := f.s.View().Rev()
 	v := f.batch(func(b *Batch) {
 		if err := b.Revoke(7); err != nil {
@@ -91,6 +95,7 @@ func TestLease_revokeIsOneRevision(t *testing.T) {
 	if v.Rev() != before+1 || v.Len() != 0 || v.LeaseCount() != 0 {
 		t.Errorf("revision %d after %d, %d keys, %d leases", v.Rev(), before, v.Len(), v.LeaseCount())
 	}
+
 	var order []string
 	for _, rec := range f.queue[len(f.queue)-1].recs {
 		order = append(order, string(encodedKey(rec.enc)))
@@ -98,6 +103,7 @@ func TestLease_revokeIsOneRevision(t *testing.T) {
 	if want := []string{"a", "m", "z"}; !slices.Equal(order, want) {
 		t.Errorf("deleted in the order %q", order)
 	}
+
 	f.grant(8, 10)
 	if v := f.batch(func(b *Batch) { _ = b.Revoke(8) }); v.Rev() != before+1 {
 		t.Errorf("revoking a lease without keys made revision %d", v.Rev())
@@ -130,6 +136,7 @@ func TestLease_clockOnlyAdvances(t *testing.T) {
 	f.grant(2, 10)
 	f.batch(func(b *Batch) { b.AdvanceLeases(8000, []int64{2, 99}) })
 	f.batch(func(b *Batch) { b.AdvanceLeases(6000, []int64{1}) })
+
 	check := func() {
 		t.Helper()
 		v := f.s.View()
@@ -139,6 +146,7 @@ func TestLease_clockOnlyAdvances(t *testing.T) {
 			t.Errorf("clock %d, leases %+v %+v", v.LeaseClock(), one, two)
 		}
 	}
+
 	check()
 	f.settle()
 	f.open()
@@ -150,6 +158,7 @@ func TestLease_recordsOfEtcd(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.batch(func(b *Batch) { b.AdvanceLeases(1000, nil) })
 	f.flushAll()
+
 	err := f.db.Update(func(tx *bbolt.Tx) error {
 		bucket, err := tx.CreateBucketIfNotExists(bucketLease)
 		if err != nil {
@@ -162,6 +171,7 @@ func TestLease_recordsOfEtcd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.open()
 	five, _ := f.s.View().Lease(5)
 	six, _ := f.s.View().Lease(6)
@@ -202,6 +212,7 @@ func TestLease_random(t *testing.T) {
 						randomLeaseRequest(b, rnd)
 					}
 				})
+
 				switch rnd.IntN(20) {
 				case 0:
 					f.flushAll()
@@ -212,6 +223,7 @@ func TestLease_random(t *testing.T) {
 					old = f.s.View()
 					oldKeys = old.LeaseKeys(1)
 				}
+
 				wantAttached(t, f.s.View())
 				if old != nil && !slices.EqualFunc(old.LeaseKeys(1), oldKeys, slices.Equal[[]byte]) {
 					t.Fatal("an old view changed")
@@ -226,6 +238,7 @@ func randomLeaseRequest(b *Batch, rnd *rand.Rand) {
 	id := rnd.Int64N(5)
 	put := &pb.PutRequest{Key: key, Lease: id, Value: []byte("a value"), IgnoreLease: id == 0 && rnd.IntN(2) == 0}
 	drop := &pb.DeleteRangeRequest{Key: key}
+
 	var err error
 	switch rnd.IntN(12) {
 	case 0:
@@ -258,12 +271,14 @@ func wantAttached(t *testing.T, v *View) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := map[int64][]string{}
 	for _, kv := range resp.Kvs {
 		if kv.Lease != 0 {
 			want[kv.Lease] = append(want[kv.Lease], string(kv.Key))
 		}
 	}
+
 	n := 0
 	v.Leases(func(l Lease) bool {
 		n++
@@ -277,6 +292,7 @@ func wantAttached(t *testing.T, v *View) {
 		delete(want, l.ID)
 		return true
 	})
+
 	if len(want) != 0 || n != v.LeaseCount() {
 		t.Fatalf("keys of leases that there are not: %v; %d leases, counted %d", want, n, v.LeaseCount())
 	}

@@ -114,6 +114,7 @@ func TestBatch_compareEndsBeforeUnreadableValue(t *testing.T) {
 func TestBatch_onlyResponseNeedsUnreadableValue(t *testing.T) {
 	b := []byte("b")
 	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("b")}}}
+
 	for name, op := range map[string]*pb.RequestOp{
 		"put":          putOf(&pb.PutRequest{Key: b, PrevKv: true}),
 		"ignore_lease": putOf(&pb.PutRequest{Key: b, PrevKv: true, IgnoreLease: true}),
@@ -134,6 +135,7 @@ func TestBatch_onlyResponseNeedsUnreadableValue(t *testing.T) {
 					if v.Rev() != 5 || v.Count([]byte("last"), nil) != 1 || (mode != Full && err != nil) {
 						t.Fatalf("not applied: revision %d, %v", v.Rev(), err)
 					}
+
 					if mode == None {
 						return
 					}
@@ -143,6 +145,7 @@ func TestBatch_onlyResponseNeedsUnreadableValue(t *testing.T) {
 					if wantDamage(t, err, kind, "b", 3); !errors.Is(err, ErrNoResponse) || IsRequestError(err) {
 						t.Fatal(err)
 					}
+
 					if repaired, _ := f.repair(3, plain); repaired && mode == Lazy {
 						if err := later.Resolve(nil); err != nil || !strings.Contains(resp.String(), `"2"`) {
 							t.Fatalf("after the repair: %v, %v", resp, err)
@@ -168,6 +171,7 @@ func TestView_servesTheRestBesideUnreadableValue(t *testing.T) {
 				t.Errorf("%v: %q, %v", r, got, err)
 			}
 		}
+
 		if got, err := replayed(f.s, Watch{Key: []byte("c"), End: []byte("z"), Start: 1}); err != nil || got != "c=3 4 4 1 0;" {
 			t.Errorf("watch of other keys: %q, %v", got, err)
 		}
@@ -175,6 +179,7 @@ func TestView_servesTheRestBesideUnreadableValue(t *testing.T) {
 		if wantDamage(t, err, kind, "b", 3); got != "a=1 2 2 1 0;" {
 			t.Errorf("watch of all keys: %q", got)
 		}
+
 		_, err = f.s.HashKV(0)
 		wantDamage(t, err, kind, "b", 3)
 		found, err := scrubbed(f.s)
@@ -191,20 +196,24 @@ func TestRepairValue(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if repaired, _ := f.repair(3, other); repaired {
 			t.Error("another record was accepted")
 		}
+
 		var foreign record // the same revision in another history
 		foreign.decode(plain)
 		foreign.key = []byte("x")
 		if repaired, _ := f.repair(3, foreign.encode()); repaired {
 			t.Error("another key with the same revision was accepted")
 		}
+
 		for main, record := range map[int64][]byte{2: other, 9: plain} { // intact, and absent
 			if repaired, err := f.repair(main, record); repaired || err != nil {
 				t.Error(main, repaired, err)
 			}
 		}
+
 		if repaired, err := f.repair(3, plain); err != nil || repaired != (kind != LostValue) {
 			t.Fatal(repaired, err)
 		}
@@ -222,11 +231,13 @@ func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 	f.flushAll()
 	f.save()
 	index := f.index
+
 	plain, err := f.s.View().ReadRecord(idOf(2), []byte("b"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.lose(2, plain)
+
 	lost := func() {
 		t.Helper()
 		_, get := f.s.View().Range(&pb.RangeRequest{Key: []byte("b")})
@@ -245,6 +256,7 @@ func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 			t.Fatalf("revision %d, %d keys, lost %v", v.Rev(), v.Len(), v.Lost())
 		}
 	}
+
 	lost()
 	f.flushAll()
 	for _, f.saved = range []bool{true, false} {
@@ -252,12 +264,14 @@ func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 		f.open()
 		lost()
 	}
+
 	f.batch(func(b *Batch) { err = b.Revoke(7) })
 	if got, watch := replayed(f.s, Watch{Key: []byte("b"), Start: 3}); err != nil || watch != nil || !strings.HasPrefix(got, "b= 0 3 0 0;") {
 		t.Fatalf("the lease's end: %q, %v, %v", got, err, watch)
 	}
 	_, err = replayed(f.s, Watch{Key: []byte("b"), Start: 3, PrevKV: true})
 	wantDamage(t, err, LostValue, "b", 2)
+
 	if v := f.compact(3); len(v.Lost()) != 0 {
 		t.Errorf("after the compaction: %v", v.Lost())
 	}

@@ -77,6 +77,7 @@ func (r *runner) leaseStep(b *Batch) {
 		b.AdvanceLeases(clock, ids)
 		r.m.AdvanceLeases(clock, ids)
 	}
+
 	r.same(nil, nil, got, nil, want)
 	if b.Rev() != r.m.rev {
 		r.t.Fatalf("revision %d after a request about lease %d, want %d", b.Rev(), id, r.m.rev)

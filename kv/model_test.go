@@ -89,17 +89,20 @@ func (m *model) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if at < m.compactRev {
 		return nil, ErrCompacted
 	}
+
 	kvs := m.at(r.Key, r.RangeEnd, at)
 	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: now}, Count: int64(len(kvs))}
 	if r.CountOnly {
 		return resp, nil
 	}
+
 	filters := r.MinModRevision != 0 || r.MaxModRevision != 0 || r.MinCreateRevision != 0 || r.MaxCreateRevision != 0
 	ascendingByKey := r.SortOrder == pb.RangeRequest_ASCEND && r.SortTarget == pb.RangeRequest_KEY
 	natural := r.SortOrder == pb.RangeRequest_NONE || ascendingByKey
 	if natural && !filters && r.Limit > 0 && int64(len(kvs)) > r.Limit+1 {
 		kvs = kvs[:r.Limit+1]
 	}
+
 	var kept []*mvccpb.KeyValue
 	for _, kv := range kvs {
 		if (r.MaxModRevision == 0 || kv.ModRevision <= r.MaxModRevision) && kv.ModRevision >= r.MinModRevision &&
@@ -107,6 +110,7 @@ func (m *model) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 			kept = append(kept, kv)
 		}
 	}
+
 	m.sort(kept, r)
 	if r.Limit > 0 && int64(len(kept)) > r.Limit {
 		kept = kept[:r.Limit]
@@ -117,6 +121,7 @@ func (m *model) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 			kv.Value = nil
 		}
 	}
+
 	resp.Kvs = kept
 	return resp, nil
 }
@@ -151,6 +156,7 @@ func (m *model) putOp(r *pb.PutRequest) (*pb.PutResponse, error) {
 	if (r.IgnoreLease || r.IgnoreValue) && prev == nil {
 		return nil, ErrKeyNotFound
 	}
+
 	kv := &mvccpb.KeyValue{Key: r.Key, Value: r.Value, CreateRevision: m.rev + 1, ModRevision: m.rev + 1, Version: 1, Lease: r.Lease}
 	if prev != nil {
 		kv.CreateRevision = prev.CreateRevision
@@ -163,6 +169,7 @@ func (m *model) putOp(r *pb.PutRequest) (*pb.PutResponse, error) {
 		}
 	}
 	m.add(false, kv)
+
 	resp := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: m.nowRev()}}
 	if r.PrevKv {
 		resp.PrevKv = prev
@@ -208,6 +215,7 @@ func (m *model) compare(c *pb.Compare) bool {
 		}
 		kvs = []*mvccpb.KeyValue{{}}
 	}
+
 	for _, kv := range kvs {
 		o := map[pb.Compare_CompareTarget]int{
 			pb.Compare_VALUE:   bytes.Compare(kv.Value, c.GetValue()),
@@ -251,11 +259,13 @@ func (m *model) check(r *pb.TxnRequest, p *modelPath) error {
 		} else if q != nil && q.Revision != 0 && q.Revision < m.compactRev {
 			return ErrCompacted
 		}
+
 		if q := op.GetRequestPut(); q != nil && !m.granted(q.Lease) {
 			return ErrLeaseNotFound
 		} else if q != nil && (q.IgnoreLease || q.IgnoreValue) && m.get(q.Key) == nil {
 			return ErrKeyNotFound
 		}
+
 		if q := op.GetRequestTxn(); q != nil {
 			if err := m.check(q, p.kids[q]); err != nil {
 				return err
@@ -307,6 +317,7 @@ func (m *model) perform(r *pb.TxnRequest, p *modelPath) (*pb.TxnResponse, error)
 		if err != nil {
 			return nil, err
 		}
+
 		resp.Responses = append(resp.Responses, out)
 	}
 	return resp, nil

@@ -20,6 +20,7 @@ func TestKeyPart_order(t *testing.T) {
 		}
 		return key
 	}
+
 	for range 100_000 {
 		a, b := random(), random()
 		for depth := 0; ; depth += partLen {
@@ -50,6 +51,7 @@ func TestSortByKey_order(t *testing.T) {
 		recs = append(recs, unsorted{enc: (&record{key: key}).encode()})
 		keys = append(keys, sortKey{i: int32(i)})
 	}
+
 	sortByKey(keys, recs, 0)
 	newest := map[string]int32{}
 	want := slices.Clone(keys)
@@ -60,6 +62,7 @@ func TestSortByKey_order(t *testing.T) {
 			t.Fatalf("records %d and %d of %s changed places", k.i, last, key)
 		}
 		newest[string(key)] = k.i
+
 		near := want[max(0, at-leafMax):min(len(want), at+leafMax)]
 		if bytes.Compare(key, recs[near[0].i].key()) < 0 || bytes.Compare(key, recs[near[len(near)-1].i].key()) > 0 {
 			t.Fatalf("%s is far from its place", key)

@@ -62,6 +62,7 @@ func TestStore_packed(t *testing.T) {
 	packed := newFixture(t, Options{})
 	packed.packs = true
 	packed.open()
+
 	for _, f := range []*fixture{plain, packed} {
 		for i := range 300 {
 			f.put(fmt.Sprintf("/registry/%s/%d", []string{"pods", "nodes"}[i%2], i%200), words(i, 10*i))
@@ -73,10 +74,12 @@ func TestStore_packed(t *testing.T) {
 		f.compact(50)
 		f.settle()
 	}
+
 	recs, n := packed.stored()
 	if n < 200 {
 		t.Fatalf("%d of %d records are packed", n, len(recs))
 	}
+
 	for _, f := range []*fixture{plain, packed} {
 		f.put("/registry/pods/again", words(1, 5000))
 		f.flushAll()
@@ -85,6 +88,7 @@ func TestStore_packed(t *testing.T) {
 	if a, b := plain.hash(), packed.hash(); a != b {
 		t.Errorf("hash %+v with compressed values, %+v without", b, a)
 	}
+
 	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
 	for all.Revision = 50; all.Revision < 300; all.Revision += 50 {
 		a, errA := plain.s.View().Range(all)
@@ -93,6 +97,7 @@ func TestStore_packed(t *testing.T) {
 			t.Fatalf("answers at revision %d differ (%v, %v)", all.Revision, errA, errB)
 		}
 	}
+
 	some, err := Open(packed.db, begin(t, packed.db), Options{Within: &pb.RangeRequest{Key: []byte("/registry/nodes/"), RangeEnd: []byte("/registry/nodes0")}})
 	if err != nil || some.View().Len() != 100 {
 		t.Errorf("%d of 100 keys within a range, %v", some.View().Len(), err)
@@ -173,6 +178,7 @@ func FuzzDecompressor_survives(tf *testing.F) {
 		f.Fatal(err)
 	}
 	f.Cleanup(func() { _ = db.Close() })
+
 	c := &Compressor{values: compressed.NewWriter(compressed.Limits{Value: 1, Dictionary: 2000})}
 	for i := range 50 {
 		rec := record{key: []byte("/a/b/c"), value: []byte(words(i, 700)), create: 5, mod: 300, version: 2, lease: int64(i % 2)}
@@ -189,6 +195,7 @@ func FuzzDecompressor_survives(tf *testing.F) {
 		}
 	}
 	f.Add(append([]byte{packedMark, tagPacked, 9}, "\x28\xb5\x2f\xfd\xa0\xff\xff\xff\xff"...))
+
 	f.Fuzz(func(t *testing.T, stored []byte) {
 		var d Decompressor
 		_ = db.View(func(tx *bbolt.Tx) error {
@@ -200,6 +207,7 @@ func FuzzDecompressor_survives(tf *testing.F) {
 				}
 				return nil
 			}
+
 			if errLength != nil || len(plain) != n {
 				t.Errorf("%x has %d bytes, announced %d, %v", stored, len(plain), n, errLength)
 			}
@@ -219,11 +227,13 @@ func TestCompressor_keepsForeignRecords(t *testing.T) {
 	if err := f.db.Update(func(tx *bbolt.Tx) error { return c.Begin(tx, true) }); err != nil {
 		t.Fatal(err)
 	}
+
 	r := record{key: []byte("k"), value: []byte(words(1, 2000)), mod: 3, create: 3, version: 1}
 	own := r.encode()
 	if got := c.Pack(own); len(got) > len(own)/2 {
 		t.Errorf("%d bytes became %d", len(own), len(got))
 	}
+
 	for name, b := range map[string][]byte{
 		"unknown field": append(bytes.Clone(own), 15<<3, 1),
 		"other order":   append(appendIntField(nil, tagVersion, 1), (&record{key: r.key, value: r.value, mod: 3, create: 3}).encode()...),

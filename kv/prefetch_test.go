@@ -28,6 +28,7 @@ func TestBatch_prefetch(t *testing.T) {
 				}
 				keys = append(keys, key)
 			}
+
 			rev := b.rev
 			recs := len(b.ch.recs)
 			b.Prefetch(keys)
@@ -35,6 +36,7 @@ func TestBatch_prefetch(t *testing.T) {
 				t.Errorf("%d keys: revision %d and %d records became %d and %d", n, rev, recs, b.rev, len(b.ch.recs))
 			}
 		})
+
 		v := f.s.View()
 		f.batch(func(b *Batch) {
 			b.Prefetch(nil)
@@ -43,6 +45,7 @@ func TestBatch_prefetch(t *testing.T) {
 				t.Errorf("%d keys: the tree was copied", n)
 			}
 		})
+
 		f.flushAll()
 		f.check()
 	}

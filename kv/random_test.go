@@ -151,6 +151,7 @@ func (r *runner) txnReq(depth int) *pb.TxnRequest {
 	for range r.rnd.IntN(3) {
 		q.Compare = append(q.Compare, r.compareReq())
 	}
+
 	for _, ops := range []*[]*pb.RequestOp{&q.Success, &q.Failure} {
 		for range r.rnd.IntN(4) {
 			op := &pb.RequestOp{}
@@ -188,6 +189,7 @@ func (r *runner) step(b *Batch) {
 	if r.rnd.IntN(2) == 0 {
 		b.quick = r.rnd.IntN(3)
 	}
+
 	var req, got, want proto.Message
 	var gotErr, wantErr error
 	switch n := r.rnd.IntN(100); {
@@ -215,6 +217,7 @@ func (r *runner) step(b *Batch) {
 		got, gotErr = b.Compact(q, answer)
 		want, wantErr = r.m.Compact(q)
 	}
+
 	if answer == None && gotErr == nil {
 		got = want
 	}
@@ -294,11 +297,13 @@ func (r *runner) run(batches int) {
 			}
 		})
 		r.marks = append(r.marks, r.mark())
+
 		r.sameLeases(v)
 		r.pay(false)
 		for range 4 {
 			r.read(v)
 		}
+
 		switch n := r.rnd.IntN(20); {
 		case n < 6:
 			r.write(r.rnd.IntN(len(r.queue) + 1))
@@ -312,6 +317,7 @@ func (r *runner) run(batches int) {
 			r.check()
 		}
 	}
+
 	r.pay(true)
 	r.readAll(r.s.View())
 }
@@ -320,6 +326,7 @@ func (r *runner) run(batches int) {
 func TestStore_randomAgainstModel(t *testing.T) {
 	t.Parallel()
 	seeds := testkit.Cases[uint64](1, 6)
+
 	for name, opts := range map[string]Options{
 		"inline":              {},
 		"none inline":         {MaxInline: -1, PruneStep: 1},

@@ -51,6 +51,7 @@ func TestRenewals_random(t *testing.T) {
 			f := newFixture(t, Options{})
 			n := 1 + rnd.Int64N(50)
 			after := []map[int64]Lease{{}} // the state in the file, and after each queued batch
+
 			for range 600 {
 				v := f.batch(func(b *Batch) {
 					for range 1 + rnd.IntN(3) {
@@ -66,6 +67,7 @@ func TestRenewals_random(t *testing.T) {
 					}
 				})
 				after = append(after, leasesOf(v))
+
 				switch rnd.IntN(10) {
 				case 0:
 					f.flushAll()
@@ -79,6 +81,7 @@ func TestRenewals_random(t *testing.T) {
 					}
 				}
 			}
+
 			f.flushAll()
 			if _, ids := f.listed(); ids > 6*int(n) {
 				t.Errorf("%d renewals are listed for at most %d leases", ids, n)
@@ -93,11 +96,13 @@ func TestRenewals_alikeOnMembers(t *testing.T) {
 		id   int64
 		kind int
 	}
+
 	rnd := rand.New(rand.NewPCG(1, 4))
 	requests := make([]request, 2000)
 	for i := range requests {
 		requests[i] = request{rnd.Int64N(40), rnd.IntN(9)}
 	}
+
 	var files [2]map[string]string
 	for i := range files {
 		f := newFixture(t, Options{})
@@ -115,6 +120,7 @@ func TestRenewals_alikeOnMembers(t *testing.T) {
 					}
 				}
 			})
+
 			if left = left[n:]; rnd.IntN(4) == 0 {
 				f.flushAll()
 			}
@@ -123,9 +129,11 @@ func TestRenewals_alikeOnMembers(t *testing.T) {
 				f.open()
 			}
 		}
+
 		f.flushAll()
 		files[i] = f.contents(bucketLease, bucketRenewals, bucketMeta)
 	}
+
 	if !maps.Equal(files[0], files[1]) {
 		t.Errorf("one file has %x, the other %x", files[0], files[1])
 	}
@@ -134,6 +142,7 @@ func TestRenewals_alikeOnMembers(t *testing.T) {
 // contents returns the records of buckets.
 func (f *fixture) contents(buckets ...[]byte) map[string]string {
 	f.t.Helper()
+
 	all := map[string]string{}
 	err := f.db.View(func(tx *bbolt.Tx) error {
 		for _, name := range buckets {
@@ -150,6 +159,7 @@ func (f *fixture) contents(buckets ...[]byte) map[string]string {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	return all
 }
 
@@ -169,12 +179,14 @@ func TestRenewals_fewPages(t *testing.T) {
 		}
 	})
 	f.flushAll()
+
 	before := f.db.Stats()
 	for round := range rounds {
 		renewed := slices.Clone(ids[round*each%leases:][:each])
 		f.batch(func(b *Batch) { b.AdvanceLeases(b.clock+1000, renewed) })
 		f.flushAll()
 	}
+
 	stats := f.db.Stats()
 	wrote := (stats.TxStats.GetWrite() - before.TxStats.GetWrite()) / rounds
 	if wrote > each/4 {

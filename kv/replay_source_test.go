@@ -21,6 +21,7 @@ func TestReplay_skipsTheHistoryOfOtherKeys(t *testing.T) {
 	}
 	f.put("quiet/0", "", "large/0", "")
 	f.flushAll()
+
 	prefix := func(p string, start int64) Watch {
 		return Watch{Key: []byte(p + "/"), End: []byte(p + "0"), Start: start}
 	}
@@ -57,15 +58,18 @@ func TestPlan_random(t *testing.T) {
 			v = f.compact(from)
 		}
 		f.flush(rnd.IntN(len(f.queue) + 1))
+
 		key := 'a' + byte(rnd.IntN(4))
 		ends := [][]byte{nil, {0}, {key + 2}}
 		w := newWatch(nil, 1, Watch{Key: []byte{key}, End: ends[rnd.IntN(3)], NoPut: rnd.IntN(4) == 0})
 		limits := replayLimits{revisions: 1 + rnd.IntN(12), bytes: 1 + rnd.IntN(400)}
+
 		p, _ := v.plan(w, from, limits.revisions, math.MaxInt)
 		got, end, err := v.replayPlan(p, from, limits)
 		if err != nil || end < from {
 			t.Fatalf("from %d up to %d: %v", from, end, err)
 		}
+
 		want, _, err := v.replayRange(w, from, replayLimits{revisions: math.MaxInt, bytes: math.MaxInt})
 		want = slices.DeleteFunc(want, func(e *Event) bool { return e.Rev() > end })
 		same := func(a, b *Event) bool { return a.rev == b.rev && string(a.enc) == string(b.enc) }

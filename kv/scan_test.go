@@ -49,9 +49,11 @@ func TestScan_mergesToRange(t *testing.T) {
 			f.put(key(), string(bytes.Repeat([]byte("v"), rnd.IntN(60))))
 		}
 	}
+
 	for range 600 {
 		change()
 	}
+
 	most := 0
 	for range 400 {
 		r := &pb.RangeRequest{Key: []byte(key()), KeysOnly: rnd.IntN(4) == 0, CountOnly: rnd.IntN(10) == 0}
@@ -67,6 +69,7 @@ func TestScan_mergesToRange(t *testing.T) {
 		if rnd.IntN(2) == 0 {
 			r.Revision = rnd.Int64N(f.s.View().Rev()+1) - 1
 		}
+
 		want, err := f.s.View().Range(r)
 		if err != nil {
 			t.Fatal(err)
@@ -77,6 +80,7 @@ func TestScan_mergesToRange(t *testing.T) {
 		}
 		most = max(most, parts)
 	}
+
 	if most < 10 {
 		t.Errorf("no scan had more than %d parts: the test sees too little", most)
 	}
@@ -87,16 +91,19 @@ func TestScan_compactedBetweenParts(t *testing.T) {
 	for i := range 30 {
 		f.put(fmt.Sprintf("k%02d", i), "v")
 	}
+
 	c := NewScan(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}, 1<<20)
 	if _, last, err := c.Next(f.s.View()); err != nil || last {
 		t.Fatal(last, err)
 	}
+
 	at := f.s.View().Rev()
 	f.put("k00", "w")
 	f.compact(at) // the revision of the scan is still readable
 	if _, last, err := c.Next(f.s.View()); err != nil || !last {
 		t.Fatal(last, err)
 	}
+
 	c = NewScan(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: at}, 1<<20)
 	if _, last, err := c.Next(f.s.View()); err != nil || last {
 		t.Fatal(last, err)
@@ -118,12 +125,14 @@ func TestScan_partsAreBounded(t *testing.T) {
 	for i := range 200 { // after many small ones, when parts have many keys
 		f.put(fmt.Sprintf("l%04d", i), string(make([]byte, target)))
 	}
+
 	c := NewScan(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}, target)
 	for part := 0; ; part++ {
 		resp, last, err := c.Next(f.s.View())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if want := 10 << part; part < 4 && len(resp.Kvs) != want {
 			t.Errorf("part %d has %d keys, want %d", part, len(resp.Kvs), want)
 		}

@@ -18,6 +18,7 @@ func TestSeparators_below(t *testing.T) {
 		}
 		return string(b)
 	}
+
 	for range 3000 {
 		prefix := word(12 + 40*rnd.IntN(2))
 		var keys []string
@@ -26,6 +27,7 @@ func TestSeparators_below(t *testing.T) {
 		}
 		slices.Sort(keys)
 		keys = slices.Compact(keys)
+
 		s := newSeparators(nil)
 		for _, i := range rnd.Perm(len(keys)) {
 			s = s.with(s.below([]byte(keys[i])), keys[i])
@@ -33,6 +35,7 @@ func TestSeparators_below(t *testing.T) {
 		if !slices.Equal(s.keys, keys) {
 			t.Fatalf("inserted %q, has %q", keys, s.keys)
 		}
+
 		if len(keys) > 0 {
 			i := rnd.IntN(len(keys))
 			left, right := s.divide(i)
@@ -45,6 +48,7 @@ func TestSeparators_below(t *testing.T) {
 			s = s.without(i)
 			keys = slices.Delete(keys, i, i+1)
 		}
+
 		look := append([]string{"", prefix, "\xff\xff\xff", word(24), prefix[:len(prefix)/2], prefix[:len(prefix)/2] + word(30)}, keys...)
 		for range 20 {
 			look = append(look, prefix+word(12))

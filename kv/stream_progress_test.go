@@ -16,11 +16,13 @@ func TestStream_progressAfterEmptyHistory(t *testing.T) {
 	f.put("other", "1", "other", "2")
 	f.hub.Reset(f.s.View())
 	f.hub.Route()
+
 	s := f.hub.NewStream()
 	defer s.Close()
 	if _, err := s.Create(0, Watch{Key: []byte("k"), Start: 2}); err != nil {
 		t.Fatal(err)
 	}
+
 	s.AskProgress()
 	for {
 		select {
@@ -57,17 +59,20 @@ func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
 			case <-s.drained: // of the answers
 			default:
 			}
+
 			for range maxReplies {
 				s.AskProgress()
 			}
 			if !s.Full() {
 				t.Fatal("there is room")
 			}
+
 			canceled, cancel := context.WithCancel(t.Context())
 			cancel()
 			if s.AwaitCapacity(canceled) == nil {
 				t.Fatal("AwaitCapacity did not wait")
 			}
+
 			f.rest(s)
 			if s.AwaitCapacity(canceled) != nil {
 				t.Fatal("there is no room")
@@ -94,6 +99,7 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 	f.rest(s)
 	f.tell("k", "1")
 	s.AskProgress()
+
 	told := map[int64]int64{}
 	progress := false
 	for i := 0; ; i++ {
@@ -104,6 +110,7 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 		if !ok {
 			break
 		}
+
 		switch u.Kind {
 		case Events:
 			told[u.ID] = u.Events[len(u.Events)-1].Rev()
@@ -119,6 +126,7 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 			f.tell("k", "2")
 		}
 	}
+
 	if !progress {
 		t.Error("no progress")
 	}
@@ -131,12 +139,14 @@ func TestStream_progressNotBehindHistory(t *testing.T) {
 	f.rest(s)
 	f.tell("k", "1")
 	f.rest(s)
+
 	if _, err := s.Create(0, Watch{Key: []byte("k"), Start: 2}); err != nil {
 		t.Fatal(err)
 	}
 	s.AskProgress()
 	v := f.put("k", "2")
 	f.hub.Publish(v, f.queue[len(f.queue)-1]) // Route comes later
+
 	told := int64(0)
 	progress := false
 	take := func() {
@@ -159,6 +169,7 @@ func TestStream_progressNotBehindHistory(t *testing.T) {
 			}
 		}
 	}
+
 	take()
 	f.hub.Route()
 	take()

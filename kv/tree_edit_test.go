@@ -21,6 +21,7 @@ func TestTree_fillsLeaves(t *testing.T) {
 	t.Parallel()
 	const keys, namespaces = 100_000, 50
 	random := rand.New(rand.NewPCG(1, 2))
+
 	for name, c := range map[string]struct {
 		place   func(n int) (namespace, number int)
 		percent int
@@ -35,6 +36,7 @@ func TestTree_fillsLeaves(t *testing.T) {
 			key := fmt.Appendf(nil, "/%010d/%06d", namespace, number)
 			index.upsert(key, func(*entry) *entry { return newEntry(revision{main: int64(n + 2)}, &record{key: key}) })
 		}
+
 		percent := 100 * keys / (leafMax * countLeaves(index.root))
 		t.Logf("%s: %d %%", name, percent)
 		if index.root.live != keys || percent < c.percent {

@@ -78,17 +78,20 @@ func FuzzBatch_txn(tf *testing.F) {
 		}
 		f.Add(b)
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := &pb.TxnRequest{}
 		if proto.Unmarshal(b, r) != nil || !shaped(r) || !known(r) {
 			return
 		}
+
 		run := &runner{fixture: newFixture(t, Options{MaxInline: 20}), m: newModel(), keys: 6, rnd: rand.New(rand.NewPCG(6, 6))}
 		run.batch(func(bt *Batch) {
 			for range 20 {
 				run.step(bt)
 			}
 		})
+
 		run.batch(func(bt *Batch) {
 			got, gotErr := bt.Txn(r, Full)
 			want, wantErr := run.m.Txn(r)
@@ -102,6 +105,7 @@ func FuzzBatch_txn(tf *testing.F) {
 				t.Fatalf("%v\ngot  %v\nwant %v", r, got, want)
 			}
 		})
+
 		run.readAll(run.s.View())
 	})
 }

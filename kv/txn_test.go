@@ -52,6 +52,7 @@ func TestBatch_txnErrorLeavesNoTrace(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			v := f.batch(func(b *Batch) {
 				if _, err := b.Txn(&pb.TxnRequest{Success: c.ops}, Full); !errors.Is(err, c.want) || !IsRequestError(err) {
 					t.Errorf("%v, want %v", err, c.want)
@@ -60,6 +61,7 @@ func TestBatch_txnErrorLeavesNoTrace(t *testing.T) {
 					t.Errorf("%d changes of %d bytes", b.ch.Len(), b.ch.Bytes())
 				}
 			})
+
 			if after, err := f.s.HashKV(0); err != nil || after != before || v.Len() != 2 {
 				t.Errorf("hash %+v, %v, was %+v; %d keys", after, err, before, v.Len())
 			}
@@ -81,10 +83,12 @@ func TestBatch_txnNestedCompareSeesStateBefore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		nested := resp.Responses[1].GetResponseTxn()
 		if nested.Succeeded || nested.Header.Revision != 0 {
 			t.Errorf("nested answer %v", nested)
 		}
+
 		read := nested.Responses[0].GetResponseRange()
 		if read.Header.Revision != 2 || len(read.Kvs) != 1 || read.Kvs[0].ModRevision != 2 {
 			t.Errorf("a range does not see the put before it: %v", read)

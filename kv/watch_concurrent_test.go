@@ -56,6 +56,7 @@ func (h *liveHub) writeAll() {
 		} else {
 			h.hub.Publish(v, c)
 		}
+
 		if len(h.queue) > 20 {
 			h.flush(10)
 		}
@@ -149,6 +150,7 @@ func (c *liveClient) askAll(rnd *rand.Rand) {
 				return
 			}
 		}
+
 		switch id := int64(1 + rnd.IntN(4)); rnd.IntN(6) {
 		case 0, 1:
 			c.create(id, rnd)
@@ -174,6 +176,7 @@ func (c *liveClient) create(id int64, rnd *rand.Rand) {
 		w.next = max(2, c.newest()-rnd.Int64N(12)) // the first write is revision 2
 		spec.Start = w.next
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.Has(id) {
@@ -188,6 +191,7 @@ func (c *liveClient) create(id int64, rnd *rand.Rand) {
 func (c *liveClient) consume() {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		c.reading.RLock()
 		u, ok, err := c.Next()
@@ -200,6 +204,7 @@ func (c *liveClient) consume() {
 			c.take(u)
 			continue
 		}
+
 		select {
 		case <-c.Wake():
 		case <-tick.C:
@@ -216,6 +221,7 @@ func (c *liveClient) take(u Update) {
 		c.t.Errorf("%+v, of watch %+v", u, w)
 		return
 	}
+
 	switch u.Kind {
 	case Created:
 		c.mu.Lock()
@@ -244,6 +250,7 @@ func (c *liveClient) take(u Update) {
 				c.t.Errorf("progress of %d behind %d", u.Rev, c.told)
 			}
 		}
+
 		for id, w := range c.watches {
 			if u.ID != AllWatches && u.ID != id {
 				continue
@@ -277,9 +284,11 @@ func TestHub_manyGoroutines(t *testing.T) {
 				all.Go(func() { c.askAll(rand.New(rand.NewPCG(i, 9))) })
 				all.Go(c.consume)
 			}
+
 			all.Go(h.route)
 			h.writeAll()
 			all.Wait()
+
 			for i, c := range clients {
 				if c.Close(); c.events == 0 || c.asked == 0 {
 					t.Errorf("client %d saw %d events, and %d times progress", i, c.events, c.asked)

@@ -73,6 +73,7 @@ func (r *watchRunner) write() {
 				_, err = b.Txn(q, None)
 				_, want = r.m.Txn(q)
 			}
+
 			if (err == nil) != (want == nil) {
 				r.t.Fatalf("error %v, want %v", err, want)
 			}
@@ -103,6 +104,7 @@ func (r *watchRunner) create() {
 	if s.Full() {
 		return
 	}
+
 	spec := Watch{NoPut: r.rnd.IntN(6) == 0, NoDelete: r.rnd.IntN(6) == 0, PrevKV: r.rnd.IntN(3) == 0}
 	spec.InParts = r.rnd.IntN(2) == 0
 	spec.Key, spec.End = r.span()
@@ -113,10 +115,12 @@ func (r *watchRunner) create() {
 	case 1:
 		spec.Start = now + r.rnd.Int64N(8)
 	}
+
 	id, err := s.Create(0, spec)
 	if err != nil {
 		return // Next returns it again
 	}
+
 	w := &watcher{id: id, spec: spec, from: spec.Start, canceled: none}
 	if w.from == 0 {
 		w.from = now + 1
@@ -132,6 +136,7 @@ func (r *watchRunner) consume(s *Stream) bool {
 	if !ok {
 		return false
 	}
+
 	switch u.Kind {
 	case Canceled:
 		w := r.of[s][u.ID]
@@ -172,6 +177,7 @@ func (r *watchRunner) events(w *watcher, u Update) {
 	if len(u.Events) == 0 || u.Rev < u.Events[len(u.Events)-1].Rev() {
 		r.t.Fatalf("%d events at revision %d", len(u.Events), u.Rev)
 	}
+
 	for _, e := range u.Events {
 		if w.seen == len(owed) {
 			r.t.Fatalf("watch %+v got %v, and is owed nothing", w.spec, e.Proto())
@@ -185,9 +191,11 @@ func (r *watchRunner) events(w *watcher, u Update) {
 				r.t.Fatalf("%v before is %v, want %v", e.Proto(), prev, was)
 			}
 		}
+
 		w.seen = w.seen + 1
 		w.last = e.Rev()
 	}
+
 	if w.seen < len(owed) && owed[w.seen].Kv.ModRevision == w.last {
 		r.t.Fatalf("an update ends inside revision %d", w.last)
 	}
@@ -235,6 +243,7 @@ func (r *watchRunner) play(steps int) {
 			}
 		}
 	}
+
 	r.hub.Route()
 	for _, s := range r.streams {
 		for r.consume(s) {
@@ -246,6 +255,7 @@ func (r *watchRunner) play(steps int) {
 		}
 		s.Close()
 	}
+
 	if h := r.hub; h.bytes.Load() != 0 || h.watching.Load() != 0 || len(h.singles) != 0 || h.ranges.root != nil || len(h.streams) != 0 {
 		r.t.Fatalf("the hub keeps %d bytes, %d watches", h.bytes.Load(), h.watching.Load())
 	}
@@ -254,6 +264,7 @@ func (r *watchRunner) play(steps int) {
 func TestHub_randomAgainstModel(t *testing.T) {
 	t.Parallel()
 	seeds := testkit.Cases[uint64](1, 8)
+
 	for name, limits := range map[string]hubLimits{
 		"wide":   {streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay},
 		"narrow": {60, 3, 300, 500, replayLimits{revisions: 3, bytes: 60, large: eventOverhead}},
@@ -272,6 +283,7 @@ func TestHub_randomAgainstModel(t *testing.T) {
 							r.streams = append(r.streams, s)
 							r.of[s] = map[int64]*watcher{}
 						}
+
 						r.play(1500)
 					})
 				}

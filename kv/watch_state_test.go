@@ -15,6 +15,7 @@ func TestWatchState_transitions(t *testing.T) {
 	defer s.Close()
 	var changes []string
 	s.OnChange(func(r WatchReport) { changes = append(changes, fmt.Sprintf("%s at %d", r.State, r.Revision)) })
+
 	next := func() Update {
 		t.Helper()
 		u, ok, err := s.Next()
@@ -33,20 +34,24 @@ func TestWatchState_transitions(t *testing.T) {
 		}
 		t.Fatal("no watch")
 	}
+
 	f.tell("a", "0") // revision 2
 	if _, err := s.Create(0, Watch{Key: []byte("a"), End: []byte("b"), Owner: "me", Made: 5}); err != nil {
 		t.Fatal(err)
 	}
 	next()
 	is("made", "live at 2, lag 0, waiting false")
+
 	f.tell("a", "1")
 	is("an event waits", "live at 2, lag 1, waiting true")
 	next()
 	is("it is in the consumer's hand", "live at 2, lag 1, waiting true")
+
 	f.tell("a", "2")
 	f.tell("a", "3")
 	f.tell("a", "4")
 	is("more than may wait", "behind at 2, lag 4, waiting true")
+
 	if got := f.rest(s); len(got) != 3 {
 		t.Fatalf("%d events from history", len(got))
 	}
@@ -54,6 +59,7 @@ func TestWatchState_transitions(t *testing.T) {
 	if want := []string{"behind at 2", "live at 6"}; !slices.Equal(changes, want) {
 		t.Errorf("told of %s, want %s", strings.Join(changes, "; "), want)
 	}
+
 	s.Cancel(0)
 	if u := next(); u.Kind != Canceled || u.Ended.State != WatchLive || u.Ended.Revision != 6 || u.Ended.Owner != "me" {
 		t.Errorf("%+v of %+v", u, u.Ended)

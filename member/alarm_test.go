@@ -16,6 +16,7 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 	ctx := limited(t)
 	one := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 123, Alarm: pb.AlarmType_NOSPACE}
 	put := &pb.PutRequest{Key: []byte("k")}
+
 	for i, f := range all {
 		next := all[(i+1)%len(all)]
 		one.Action = pb.AlarmRequest_ACTIVATE
@@ -28,6 +29,7 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 		if _, err := next.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := next.ClearAlarm(ctx, pb.AlarmType_NOSPACE, 123); err != nil {
 			t.Fatal(err)
 		}
@@ -39,6 +41,7 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 		if err != nil || len(st.Errors) != 1 || strings.TrimSpace(st.Errors[0]) != "memberID:123 alarm:NOSPACE" {
 			t.Fatalf("status: %v %v", st, err)
 		}
+
 		one.Action = pb.AlarmRequest_DEACTIVATE
 		if got, err := f.Alarm(ctx, one); err != nil || len(got.Alarms) != 1 {
 			t.Fatalf("disarm: %v %v", got, err)
@@ -54,6 +57,7 @@ func TestRaiseAlarm_andClear(t *testing.T) {
 	all := startCluster(t, 1)
 	ctx := limited(t)
 	f := all[0]
+
 	for range 2 {
 		if err := f.RaiseAlarm(ctx, pb.AlarmType_CORRUPT, 5); err != nil {
 			t.Fatal(err)
@@ -62,6 +66,7 @@ func TestRaiseAlarm_andClear(t *testing.T) {
 	if _, err := f.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("k")}); err != nil {
 		t.Fatalf("delete beside a member that is corrupt: %v", err)
 	}
+
 	for range 2 {
 		if err := f.ClearAlarm(ctx, pb.AlarmType_CORRUPT, 5); err != nil {
 			t.Fatal(err)

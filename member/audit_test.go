@@ -18,6 +18,7 @@ func TestMember_anchorsAudit(t *testing.T) {
 	for _, f := range all {
 		testkit.Until(t, "the level", func() bool { return f.View().Level >= fsm.LevelOf(fsm.KindAuditAnchor) })
 	}
+
 	revision := func() int64 {
 		r, err := all[0].Range(limited(t), &pb.RangeRequest{Key: []byte("k")})
 		if err != nil {
@@ -25,6 +26,7 @@ func TestMember_anchorsAudit(t *testing.T) {
 		}
 		return r.Header.Revision
 	}
+
 	before := revision()
 	hash := [32]byte{1, 2, 3}
 	if err := all[1].AnchorAudit(limited(t), 10, hash); err != nil {
@@ -33,6 +35,7 @@ func TestMember_anchorsAudit(t *testing.T) {
 	if err := all[1].AnchorAudit(limited(t), 9, hash); !errors.Is(err, fsm.ErrAnchorBack) {
 		t.Errorf("an earlier record: %v", err)
 	}
+
 	for _, f := range all {
 		resp, err := f.Anchors(limited(t), &conclavepb.AnchorsRequest{Member: all[1].ID()})
 		if err != nil {
@@ -42,12 +45,14 @@ func TestMember_anchorsAudit(t *testing.T) {
 			t.Errorf("member %x knows %v", f.ID(), a)
 		}
 	}
+
 	if seq, got := all[1].AuditHead(); seq != 10 || got != hash {
 		t.Errorf("its head is %d, %x", seq, got)
 	}
 	if seq, _ := all[0].AuditHead(); seq != 0 {
 		t.Errorf("the head of another member is %d", seq)
 	}
+
 	if now := revision(); now != before {
 		t.Errorf("the revision went from %d to %d", before, now)
 	}

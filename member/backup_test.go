@@ -25,6 +25,7 @@ func TestSaveSnapshot_restored(t *testing.T) {
 	if _, err := m.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("b")}); err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	path := filepath.Join(dir, "snapshot")
 	found, err := m.SaveSnapshot(ctx, path)
@@ -34,6 +35,7 @@ func TestSaveSnapshot_restored(t *testing.T) {
 	if err := m.TrySnapshot(ctx, path, filepath.Join(dir, "tried")); err != nil {
 		t.Error(err)
 	}
+
 	if _, err := m.SaveSnapshot(ctx, filepath.Join(dir, "none", "x")); err == nil {
 		t.Error("saved in a directory that is not there")
 	}
@@ -68,6 +70,7 @@ func TestAgrees_majority(t *testing.T) {
 	}
 	silent := corruption.Hashed{Voter: true, Err: errors.New("gone")}
 	learner := corruption.Hashed{Hash: kv.Hash{Sum: 2, CompactRev: 5}}
+
 	for name, tt := range map[string]struct {
 		all           []corruption.Hashed
 		good, differs bool

@@ -17,6 +17,7 @@ func BenchmarkPut(b *testing.B) {
 			f := startCluster(b, 1)[0]
 			b.ReportAllocs()
 			b.SetParallelism(max(1, clients/2))
+
 			var n atomic.Uint64
 			put := func() {
 				req := &pb.PutRequest{Key: fmt.Appendf(nil, "key-%d", n.Add(1)%10_000), Value: make([]byte, 256)}
@@ -24,6 +25,7 @@ func BenchmarkPut(b *testing.B) {
 					b.Error(err)
 				}
 			}
+
 			b.ResetTimer()
 			if clients == 1 {
 				for range b.N {

@@ -105,6 +105,7 @@ func newFixture(t testing.TB, id uint64, ln net.Listener, conf *conclavepb.Confi
 	})
 	t.Cleanup(f.peer.Close)
 	f.peer.Serve(f.listener)
+
 	peers := map[uint64][]string{}
 	for _, s := range conf.Servers {
 		if s.Id != id {
@@ -112,12 +113,14 @@ func newFixture(t testing.TB, id uint64, ln net.Listener, conf *conclavepb.Confi
 		}
 	}
 	f.peer.SetPeers(peers)
+
 	machine, err := fsm.Open(fsm.Options{Path: filepath.Join(f.dir, "db"), Quota: 64 << 20, PruneApart: true, Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { machine.Close() })
 	f.peer.KnowRemoved(func(id uint64) bool { return machine.View().Members.Removed(id) })
+
 	f.Member = New(Config{
 		ID: id, ClusterID: 7, Name: fmt.Sprintf("m%d", id), Starts: fmt.Sprintf("a,o%d", id), RequestTimeout: testRequestTimeout,
 		MaxRequestBytes: 1 << 20, FirstBatch: id << 48,
@@ -160,6 +163,7 @@ func (f *fixture) begin(t testing.TB) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.Start(node)
 	t.Cleanup(func() {
 		if f.election == steadyElection {

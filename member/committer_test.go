@@ -52,12 +52,14 @@ func TestCommitter_sleepsWhenIdle(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	configure(f.Member, f.conf)
 	runCommitter(t, f.Member)
+
 	for index := uint64(2); index < 5; index++ {
 		applyPut(t, f.Member, index, 1)
 		if err := f.committer.await(limited(t), func() bool { i, _ := f.machine.Synced().Position(); return i == index }); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	// The last round may not be announced yet, and one more may have been requested meanwhile.
 	end := time.After(7 * commitInterval)
 	for range 3 {
@@ -139,6 +141,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 		f.begin(t)
 	}
 	t.Cleanup(release)
+
 	put := func(f *fixture) error {
 		_, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 100<<10)})
 		return err
@@ -146,14 +149,17 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 	if err := put(all[0]); err != nil {
 		t.Fatal(err)
 	}
+
 	leader, other := leaderAndOther(t, all)
 	for leader.machine.Backlog() < leader.backlogLimit/2*3 {
 		if err := put(leader); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	delayed := make(chan error, 1)
 	go func() { delayed <- put(leader) }()
+
 	payload, err := proto.Marshal(&conclavepb.Forward{Term: leader.node.Term(), Batch: 1 << 40, Payload: entry(t, leader.node.Term(), 1<<40, "f")})
 	if err != nil {
 		t.Fatal(err)
@@ -165,6 +171,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 	if len(delayed) > 0 {
 		t.Fatalf("a request did not wait: %v", <-delayed)
 	}
+
 	release()
 	if err := errors.Join(<-delayed, put(other)); err != nil {
 		t.Fatal(err)
@@ -180,10 +187,12 @@ func TestCommitter_restsAndWakes(t *testing.T) {
 		index, _ := f.machine.Synced().Position()
 		return index
 	}
+
 	for range 3 {
 		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
+
 		written := time.Now()
 		for synced() < f.View().Applied {
 			if time.Since(written) > time.Minute {

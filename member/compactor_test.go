@@ -14,6 +14,7 @@ func TestCompactor_keepsAPeriod(t *testing.T) {
 		start := time.Now()
 		compacted := int64(-1)
 		times := 0
+
 		for at := time.Duration(0); at < 48*time.Hour; at += c.every() {
 			now := start.Add(at)
 			rev := int64(at/time.Minute) + 1
@@ -28,6 +29,7 @@ func TestCompactor_keepsAPeriod(t *testing.T) {
 				times++
 			}
 		}
+
 		every := min(period, time.Hour)
 		if want := int((48*time.Hour - period) / every); times < want-2 || times > want {
 			t.Errorf("%v: %d compactions, want about %d", period, times, want)
@@ -49,6 +51,7 @@ func TestCompactor_othersAndFailures(t *testing.T) {
 		rev = rev + 10
 		c.addSample(now, rev)
 	}
+
 	for range 11 {
 		step()
 	}
@@ -59,12 +62,14 @@ func TestCompactor_othersAndFailures(t *testing.T) {
 	if got := c.due(now, 110); got != 0 {
 		t.Errorf("%d is due, which was compacted", got)
 	}
+
 	c.last = now
 	c.failed = true
 	step()
 	if got := c.due(now, -1); got != 120 {
 		t.Errorf("after a failure %d is due", got)
 	}
+
 	c.last = now
 	c.failed = false
 	for range 9 {
@@ -73,6 +78,7 @@ func TestCompactor_othersAndFailures(t *testing.T) {
 			t.Errorf("%d is due too early", got)
 		}
 	}
+
 	step()
 	if got := c.due(now, 120); got != 220 {
 		t.Errorf("an hour later %d is due", got)
@@ -110,6 +116,7 @@ func TestMember_compactsByItself(t *testing.T) {
 		f.cfg.Compaction = Compaction{Period: 300 * time.Millisecond}
 		f.begin(t)
 	}
+
 	compacted := func(at *fixture, beyond int64) int64 {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; {
@@ -124,8 +131,10 @@ func TestMember_compactsByItself(t *testing.T) {
 			}
 		}
 	}
+
 	_, other := leaderAndOther(t, all)
 	rev := compacted(other, 1)
+
 	lead, other := leaderAndOther(t, all) // a leader may have changed on a busy machine
 	moveLeader(t, lead, other)
 	compacted(lead, rev)

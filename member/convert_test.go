@@ -113,11 +113,13 @@ func TestCorruption_evidenceBeatsMajority(t *testing.T) {
 		if f != good {
 			damageFile(t, filepath.Join(f.dir, "db"), "k3")
 		}
+
 		reopen(t, f)
 		f.cfg.Level = fsm.ChecksumLevel - 1
 		f.cfg.CorruptCheckTime = 20 * time.Millisecond
 		f.begin(t)
 	}
+
 	testkit.Until(t, "the alarms", func() bool { return good.Damaged() || (all[1].Damaged() && all[2].Damaged()) })
 	if good.Damaged() {
 		t.Error("the intact member was condemned")

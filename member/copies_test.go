@@ -35,12 +35,14 @@ func TestCopy_rejectedAndAccepted(t *testing.T) {
 			return slices.Equal(all[2].View().Members.Copies(), want)
 		})
 	}
+
 	for id, want := range map[uint64]error{2: nil, 3: ErrNoRejection, 9: ErrMemberNotFound} {
 		r, err := witness.AcceptCopy(limited(t), &conclavepb.AcceptCopyRequest{Member: id})
 		if !errors.Is(err, want) || (err == nil && r.GetLifted() != 1) {
 			t.Errorf("member %d: %v, %v; want %v", id, r, err, want)
 		}
 	}
+
 	if got := witness.View().Members.Copies(); !slices.Equal(got, want[1:]) {
 		t.Errorf("after lifting: %v", got)
 	}
@@ -51,6 +53,7 @@ func TestCopy_rejectedAndAccepted(t *testing.T) {
 
 func TestCopy_undecidedIsAConflict(t *testing.T) {
 	parallelUnlessShort(t)
+
 	for name, c := range map[string]struct {
 		level  uint32
 		starts string
@@ -63,6 +66,7 @@ func TestCopy_undecidedIsAConflict(t *testing.T) {
 			f := startAtLevel(t, c.level)[0]
 			f.SawCopy(2, c.starts)
 			f.SawCopy(9, c.starts)
+
 			if err := f.rejectCopy(sighting{2, c.starts}); err != nil || len(f.View().Members.Copies()) > 0 {
 				t.Errorf("rejected %v, %v", f.View().Members.Copies(), err)
 			}

@@ -33,6 +33,7 @@ func damageFile(t testing.TB, path, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	found := false
 	err = db.Update(func(tx *bbolt.Tx) error {
 		b := tx.Bucket([]byte("key"))
@@ -42,6 +43,7 @@ func damageFile(t testing.TB, path, key string) {
 			if err := proto.Unmarshal(v, &rec); err != nil || string(rec.Key) != key || len(rec.Value) == 0 {
 				continue
 			}
+
 			rec.Value[0] ^= 1
 			changed, err := proto.Marshal(&rec)
 			found = true
@@ -97,10 +99,12 @@ func prefill(t *testing.T, f *fixture, checksummed bool) {
 			t.Fatal(err)
 		}
 	}
+
 	db, err := bbolt.Open(filepath.Join(f.dir, "db"), 0o600, &bbolt.Options{Timeout: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		w, err := kv.NewRecordWriter(tx, nil)
 		if err != nil {
@@ -143,6 +147,7 @@ func TestCorruption_foundAfterCompaction(t *testing.T) {
 		f.cfg.CompactHashCheck = true
 		f.cfg.CompactHashCheckTime = 50 * time.Millisecond
 	})
+
 	good := all[0]
 	if _, err := good.Compact(limited(t), &pb.CompactionRequest{Revision: 6}); err != nil {
 		t.Fatal(err)
@@ -152,12 +157,14 @@ func TestCorruption_foundAfterCompaction(t *testing.T) {
 		t.Error("another member is damaged")
 	}
 	testkit.Until(t, "another member leads", func() bool { l := good.Leader(); return l != 0 && l != bad.ID() })
+
 	if _, err := bad.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrCorruptCluster) {
 		t.Errorf("put to the damaged member: %v", err)
 	}
 	if _, err := good.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 		t.Errorf("put to another one: %v", err)
 	}
+
 	testkit.Until(t, "the damaged member is removed", func() bool {
 		_, err := good.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: bad.ID()})
 		return err == nil
@@ -170,12 +177,14 @@ func TestCorruption_foundPeriodically(t *testing.T) {
 	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.CorruptCheckTime = 100 * time.Millisecond })
 	onlyAlarm(t, all, bad)
+
 	for _, source := range all[1:] { // only the intact one gives its state to a member that needs a repair
 		_, err := raftstore.Fetch(limited(t), all[0].mesh, source.ID(), 1, filepath.Join(t.TempDir(), "db"))
 		if (err != nil) != (source == bad) {
 			t.Errorf("copy the state of member %d: %v", source.ID(), err)
 		}
 	}
+
 	testkit.Until(t, "the damaged member is removed", func() bool {
 		_, err := all[0].MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: bad.ID()})
 		return err == nil
@@ -198,12 +207,14 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 	for _, f := range all {
 		testkit.Until(t, "all are level", func() bool { return f.linearizeInTime(limited(t)) == nil })
 	}
+
 	err := bad.CheckAtStart(limited(t))
 	want := fmt.Sprintf("%016x found data inconsistency with peers", bad.ID())
 	if !errors.Is(err, corruption.ErrDiffers) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "member readmit") {
 		t.Fatalf("the damaged member: %v", err)
 	}
 	t.Log(err)
+
 	for _, f := range all {
 		if f != bad {
 			if err := f.CheckAtStart(limited(t)); err != nil {
@@ -242,6 +253,7 @@ func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
 		f.cfg.InitialCorruptCheck = true
 		f.begin(t)
 	}
+
 	for i := range 400 {
 		f := all[i%3]
 		resp, err := f.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i%5), Value: fmt.Appendf(nil, "%d", i)})
@@ -257,6 +269,7 @@ func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
 			}
 		}
 	}
+
 	for _, f := range all {
 		if err := f.CheckAtStart(limited(t)); err != nil {
 			t.Error(err)
@@ -279,12 +292,14 @@ func TestChecker_rests(t *testing.T) {
 	if err := f.machine.Commit(); err != nil {
 		t.Fatal(err)
 	}
+
 	rests := 0
 	h, err := f.machine.HashKVThrottled(0, func() error { rests++; return nil })
 	want, err2 := f.machine.HashKV(0)
 	if err != nil || err2 != nil || h != want || rests == 0 {
 		t.Fatalf("%v %v, %v %v, %d rests", h, err, want, err2, rests)
 	}
+
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if hashed := f.checker.HashAll(ended, 0, true); !errors.Is(hashed[0].Err, context.Canceled) {

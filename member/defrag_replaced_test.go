@@ -38,6 +38,7 @@ func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 	f.keepReplaced = 100 * time.Millisecond
 	f.begin(t)
 	waste(t, []*fixture{f})
+
 	s, err := f.Snapshot(limited(t))
 	if err != nil {
 		t.Fatal(err)
@@ -46,10 +47,12 @@ func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 	if err := f.Defragment(limited(t)); err != nil {
 		t.Fatal(err)
 	}
+
 	dir := filepath.Dir(f.machine.Path())
 	if !takesSpace(t, dir) { // it is kept for a second at least
 		t.Error("the old file is gone while it is read")
 	}
+
 	testkit.Until(t, "the old file is gone", func() bool { return !takesSpace(t, dir) })
 	if _, err := s.Read(make([]byte, 1)); !errors.Is(err, fsm.ErrBackupEnded) || !strings.Contains(err.Error(), "was defragmented 100ms ago") {
 		t.Errorf("the snapshot: %v", err)
@@ -62,6 +65,7 @@ func TestDefragment_againBesideAReader(t *testing.T) {
 	parallelUnlessShort(t)
 	f := startCluster(t, 1)[0]
 	waste(t, []*fixture{f})
+
 	var readers []Snapshot
 	for range 2 {
 		s, err := f.Snapshot(limited(t))
@@ -74,9 +78,11 @@ func TestDefragment_againBesideAReader(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if n, err := io.Copy(io.Discard, readers[0]); err != nil || n != readers[0].Size() {
 		t.Errorf("%d bytes of %d, %v", n, readers[0].Size(), err)
 	}
+
 	stopped, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	go func() {

@@ -30,12 +30,14 @@ func waste(t *testing.T, all []*fixture) {
 		}
 		revision = resp.Header.Revision
 	}
+
 	for _, f := range all { // otherwise values compacted in the same commit never get into the file
 		testkit.Until(t, "everything is in the file", func() bool {
 			total, _, err := f.machine.Size()
 			return err == nil && total > 4<<20
 		})
 	}
+
 	if _, err := all[0].Compact(ctx, &pb.CompactionRequest{Revision: revision, Physical: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -56,6 +58,7 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	waste(t, all)
+
 	stop := make(chan struct{})
 	var work sync.WaitGroup
 	work.Go(func() {
@@ -70,6 +73,7 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 			}
 		}
 	})
+
 	before, _, _ := all[1].machine.Size()
 	elsewhere, _, _ := all[0].machine.Size()
 	var asks sync.WaitGroup
@@ -81,14 +85,17 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 		})
 	}
 	asks.Wait()
+
 	after, _, err := all[1].machine.Size()
 	other, _, _ := all[0].machine.Size()
 	if err != nil || after > before*3/4 || other < elsewhere {
 		t.Errorf("%d bytes became %d, another member's %d: %v", before, after, other, err)
 	}
+
 	if err := all[1].Defragment(limited(t)); err != nil { // again, when the old file is closed
 		t.Fatal(err)
 	}
+
 	close(stop)
 	work.Wait()
 	sameHistory(t, all)
@@ -155,6 +162,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 		f.begin(t)
 	}
 	awaitChecksums(t, all...) // all members convert at once
+
 	overlaps := 0
 	stop := make(chan struct{})
 	var watch sync.WaitGroup
@@ -173,6 +181,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 			}
 		}
 	})
+
 	ctx := limited(t)
 	value := bytes.Repeat([]byte("v"), 100<<10)
 	for i := range 60 {
@@ -186,6 +195,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 			}
 		}
 	}
+
 	for _, f := range all {
 		testkit.Until(t, fmt.Sprintf("member %d is small", f.ID()), func() bool {
 			if _, err := all[0].Put(ctx, &pb.PutRequest{Key: []byte("small")}); err != nil {
@@ -195,6 +205,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 			return err == nil && total < 3<<20
 		})
 	}
+
 	close(stop)
 	watch.Wait()
 	if overlaps > 0 {

@@ -16,6 +16,7 @@ func TestDowngrade_asEtcdAnswers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for i, c := range []struct {
 		action  pb.DowngradeRequest_DowngradeAction
 		version string
@@ -41,6 +42,7 @@ func TestDowngrade_asEtcdAnswers(t *testing.T) {
 		if !errors.Is(err, c.want) || (err == nil && resp.Version != "3.7.0") {
 			t.Errorf("%d: %s %q: %v, %v, want %v", i, c.action, c.version, resp, err, c.want)
 		}
+
 		st, err := f.Status(ctx)
 		if err != nil || st.DowngradeInfo == nil || st.DowngradeInfo.Enabled != c.enabled || (c.enabled && st.DowngradeInfo.TargetVersion != "3.6.0") {
 			t.Errorf("%d: status %v, %v", i, st, err)

@@ -48,6 +48,7 @@ func followSteps(t *testing.T, all []*fixture, steps ...any) {
 		case *conclavepb.FollowEnd:
 			s.Step = &conclavepb.FollowStep_End{End: step}
 		}
+
 		if _, err := all[i%len(all)].FollowStep(limited(t), s); err != nil {
 			t.Fatalf("%v: %v", s, err)
 		}
@@ -69,6 +70,7 @@ func TestFollow_halfACopyIsNotShown(t *testing.T) {
 	all := startEmpty(t)
 	followSteps(t, all, &conclavepb.FollowBegin{Name: "old:2379"}, &conclavepb.FollowCopy{Number: 1},
 		&conclavepb.FollowFeed{Copy: 1, Records: []*conclavepb.FollowRecord{leasedRecord(t, 5, 0)}})
+
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := all[0].Range(short, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); !errors.Is(err, ErrCopying) {
@@ -80,6 +82,7 @@ func TestFollow_halfACopyIsNotShown(t *testing.T) {
 	if _, err := all[0].Put(limited(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrFollowing) {
 		t.Errorf("a write: %v", err)
 	}
+
 	read := make(chan error, 1)
 	go func() {
 		r, err := all[1].Range(limited(t), &pb.RangeRequest{Key: []byte("k")})
@@ -88,6 +91,7 @@ func TestFollow_halfACopyIsNotShown(t *testing.T) {
 		}
 		read <- err
 	}()
+
 	followSteps(t, all, &conclavepb.FollowCopied{Copy: 1, Compact: -1})
 	if err := <-read; err != nil {
 		t.Errorf("a read that waited: %v", err)
@@ -105,6 +109,7 @@ func TestFollow_leasesKeepTheirTime(t *testing.T) {
 	followSteps(t, all, &conclavepb.FollowBegin{Name: "old:2379"}, &conclavepb.FollowCopy{Number: 1},
 		&conclavepb.FollowFeed{Copy: 1, Granted: []*conclavepb.FollowLease{{Id: id, Ttl: ttl}}, Records: []*conclavepb.FollowRecord{leasedRecord(t, 5, id)}},
 		&conclavepb.FollowCopied{Copy: 1, Compact: -1})
+
 	leader, _ := leaderAndOther(t, all)
 	looksAfterLeases := func() bool {
 		_, _, err := leader.lessor.Remaining(id)
@@ -113,6 +118,7 @@ func TestFollow_leasesKeepTheirTime(t *testing.T) {
 	if looksAfterLeases() {
 		t.Error("the leader looks after leases that another cluster ends")
 	}
+
 	followSteps(t, all, &conclavepb.FollowSwitch{}, &conclavepb.FollowEnd{Revision: 5})
 	testkit.Until(t, "the leader looks after leases", looksAfterLeases)
 	if r, err := leader.LeaseTimeToLive(limited(t), &pb.LeaseTimeToLiveRequest{ID: id, Keys: true}); err != nil || r.TTL < ttl || r.GrantedTTL != ttl || len(r.Keys) != 1 {

@@ -32,6 +32,7 @@ func sendState(t *testing.T, path string, conf *conclavepb.Configuration, entrie
 		t.Fatal(err)
 	}
 	defer other.Close()
+
 	other.Configure(1, 1, conf)
 	for i, e := range entries {
 		other.Command(uint64(i+2), 5, e)
@@ -40,11 +41,13 @@ func sendState(t *testing.T, path string, conf *conclavepb.Configuration, entrie
 	if err := other.Commit(); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := other.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	f, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +104,7 @@ func TestInstall_readsGoOn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	install := func() {
 		part := filepath.Join(t.TempDir(), "part")
 		sendState(t, part, f.conf, value)
@@ -113,6 +117,7 @@ func TestInstall_readsGoOn(t *testing.T) {
 		}
 	}
 	install()
+
 	stop := make(chan struct{})
 	read := make(chan error)
 	go func() {
@@ -127,6 +132,7 @@ func TestInstall_readsGoOn(t *testing.T) {
 			}
 		}
 	}()
+
 	for end := time.Now().Add(300 * time.Millisecond); time.Now().Before(end); {
 		install()
 	}

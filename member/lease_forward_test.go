@@ -17,6 +17,7 @@ func TestRenewals_boundedQueue(t *testing.T) {
 			t.Fatalf("renewal %d: %v", id, err)
 		}
 	}
+
 	first := f.queue[0]
 	if again, err := f.enqueue(renewing{leader: 1, id: 0}); again != first || err != nil {
 		t.Errorf("a second renewal of a lease is %p, %v, want %p", again, err, first)
@@ -24,9 +25,11 @@ func TestRenewals_boundedQueue(t *testing.T) {
 	if _, err := f.enqueue(renewing{leader: 1, id: maxRenewing}); !errors.Is(err, ErrTooManyRequests) {
 		t.Errorf("one more: %v", err)
 	}
+
 	if batch := f.nextCall(); len(batch) != maxForwarded || batch[0] != first {
 		t.Fatalf("a call takes %d", len(batch))
 	}
+
 	// The call that accepted a renewal may have ended already. So the next renewal is a new one.
 	if again, err := f.enqueue(renewing{leader: 1, id: 0}); again == first || err != nil {
 		t.Errorf("a renewal joined one that a call has taken: %v", err)
@@ -34,6 +37,7 @@ func TestRenewals_boundedQueue(t *testing.T) {
 	if _, err := f.enqueue(renewing{leader: 2, id: 1}); err != nil {
 		t.Errorf("a renewal for another leader: %v", err)
 	}
+
 	taken := maxForwarded
 	for batch := f.nextCall(); len(batch) > 0; batch = f.nextCall() {
 		for _, r := range batch {
@@ -54,6 +58,7 @@ func TestRenewals_begunGoOn(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startSteadyCluster(t, 3)
 	ctx := limited(t)
+
 	const n, rounds = 100, 6
 	ids := make([]int64, n)
 	for i := range ids {
@@ -63,6 +68,7 @@ func TestRenewals_begunGoOn(t *testing.T) {
 		}
 		ids[i] = resp.ID
 	}
+
 	for round := range rounds {
 		leader, follower := leaderAndOther(t, all)
 		var third *fixture
@@ -71,12 +77,14 @@ func TestRenewals_begunGoOn(t *testing.T) {
 				third = f
 			}
 		}
+
 		var waits []func() (*pb.LeaseKeepAliveResponse, error)
 		begin := func() {
 			for _, id := range ids {
 				waits = append(waits, follower.BeginLeaseRenew(ctx, id), leader.BeginLeaseRenew(ctx, id))
 			}
 		}
+
 		begin()
 		if round < rounds-1 {
 			moveLeader(t, leader, third)
@@ -84,11 +92,13 @@ func TestRenewals_begunGoOn(t *testing.T) {
 			follower.hangUp()
 		}
 		begin()
+
 		for i, wait := range waits {
 			if resp, err := wait(); err != nil || resp.TTL != 600 {
 				t.Fatalf("round %d, renewal %d: %v, %v", round, i, resp, err)
 			}
 		}
+
 		// A follower may be asked. Renewals that it does not answer are sent to another member.
 		leader, follower = leaderAndOther(t, all)
 		for _, f := range all {
@@ -104,6 +114,7 @@ func TestRenewals_begunGoOn(t *testing.T) {
 			}
 		}
 	}
+
 	resp, err := all[1].BeginLeaseRenew(ctx, 77)()
 	if err != nil || resp.TTL != 0 {
 		t.Errorf("of a lease that there is not: %v, %v", resp, err)

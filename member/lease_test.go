@@ -18,6 +18,7 @@ func TestLease_throughEveryMember(t *testing.T) {
 	members := startCluster(t, 3)
 	before, _ := members[0].node.Leadership()
 	ctx := t.Context()
+
 	granted, err := members[0].LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -26,15 +27,18 @@ func TestLease_throughEveryMember(t *testing.T) {
 	if granted.TTL != 2 || id <= 0 {
 		t.Errorf("granted %d with the TTL %d, want the least one, 2", id, granted.TTL)
 	}
+
 	if _, err := members[1].LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 5, ID: id}); !errors.Is(err, kv.ErrLeaseExists) {
 		t.Errorf("a second grant: %v", err)
 	}
 	if _, err := members[1].LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: maxLeaseTTL + 1}); !errors.Is(err, ErrLeaseTooLong) {
 		t.Errorf("a huge TTL: %v", err)
 	}
+
 	if _, err := members[2].Put(ctx, &pb.PutRequest{Key: []byte("k"), Lease: id}); err != nil {
 		t.Fatal(err)
 	}
+
 	var last time.Time
 	for i, began := 0, time.Now(); time.Since(began) < 3*time.Second; i++ { // longer than the TTL
 		m := members[i%3]
@@ -47,6 +51,7 @@ func TestLease_throughEveryMember(t *testing.T) {
 			t.Fatalf("time to live: %v, %v", resp, err)
 		}
 	}
+
 	for {
 		resp, err := members[0].Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 		if err != nil {
@@ -62,12 +67,14 @@ func TestLease_throughEveryMember(t *testing.T) {
 	if d := time.Since(last); d < 2*time.Second {
 		t.Errorf("the key went %v after the last renewal, before the TTL", d)
 	}
+
 	// If a leader is replaced while it ends a lease, it does not count that lease as ended.
 	leader, _ := leaderAndOther(t, members)
 	testkit.Until(t, "the leader counts one ended lease", func() bool {
 		after, _ := leader.node.Leadership()
 		return after.Term != before.Term || leader.lessor.Expired() == 1
 	})
+
 	for i, m := range members {
 		if resp, err := m.LeaseRenew(ctx, id); err != nil || resp.TTL != 0 {
 			t.Errorf("member %d renews what has ended: %v, %v", i, resp, err)
@@ -86,16 +93,19 @@ func TestLease_leaderChange(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	renewed := time.Now()
 	if resp, err := members[0].LeaseRenew(ctx, granted.ID); err != nil || resp.TTL != 3 {
 		t.Fatalf("%v, %v", resp, err)
 	}
+
 	old, to := leaderAndOther(t, members)
 	moveLeader(t, old, to)
 	// The new leader might not have applied the grant yet. A linearizable read waits for that.
 	if _, err := to.Range(limited(t), &pb.RangeRequest{Key: []byte("started")}); err != nil {
 		t.Fatal(err)
 	}
+
 	testkit.Until(t, "the lease ends under the new leader", func() bool { return to.View().KV.LeaseCount() == 0 })
 	if d := time.Since(renewed); d < 3*time.Second {
 		t.Errorf("the lease ended %v after its renewal", d)
@@ -114,6 +124,7 @@ func TestLease_corruptAlarm(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	short, err := f.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -125,6 +136,7 @@ func TestLease_corruptAlarm(t *testing.T) {
 	if _, err := f.Put(ctx, &pb.PutRequest{Key: []byte("k"), Lease: short.ID}); err != nil {
 		t.Fatal(err)
 	}
+
 	alarm(pb.AlarmRequest_ACTIVATE)
 	if _, err := f.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 600}); !errors.Is(err, ErrCorruptCluster) {
 		t.Errorf("a grant: %v", err)
@@ -132,6 +144,7 @@ func TestLease_corruptAlarm(t *testing.T) {
 	if _, err := f.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: long.ID}); !errors.Is(err, ErrCorruptCluster) {
 		t.Errorf("a revocation: %v", err)
 	}
+
 	testkit.Until(t, "the lease to be over", func() bool {
 		left, _, err := f.lessor.Remaining(short.ID)
 		return err == nil && left < 0
@@ -143,17 +156,20 @@ func TestLease_corruptAlarm(t *testing.T) {
 	if n := f.View().Applied - applied; n > 6 {
 		t.Errorf("%d entries in 3 s", n)
 	}
+
 	if resp, err := f.LeaseRenew(ctx, long.ID); err != nil || resp.TTL != 600 {
 		t.Errorf("a renewal: %v, %v", resp, err)
 	}
 	if n := f.View().KV.LeaseCount(); n != 2 {
 		t.Errorf("%d leases are left of 2", n)
 	}
+
 	// The end of a lease that was being replicated when the alarm was raised.
 	term, _ := leaseHost{f.Member}.Term()
 	if err := (leaseHost{f.Member}).ReplicateExpiry(ctx, term, []int64{short.ID}); !errors.Is(err, lease.ErrFrozen) {
 		t.Errorf("the end of the lease: %v", err)
 	}
+
 	alarm(pb.AlarmRequest_DEACTIVATE)
 	testkit.Until(t, "the lease to end", func() bool { return f.View().KV.LeaseCount() == 1 })
 	if resp, err := f.Range(ctx, &pb.RangeRequest{Key: []byte("k")}); err != nil || resp.Count != 0 {

@@ -16,6 +16,7 @@ func TestMember_readEndsWithoutLeader(t *testing.T) {
 	f := newFixtures(t, 3)[0] // the others never start
 	f.cfg.RequestTimeout = 300 * time.Millisecond
 	f.begin(t)
+
 	calls := map[string]func(context.Context) error{
 		"range": func(ctx context.Context) error {
 			_, err := f.Range(ctx, &pb.RangeRequest{Key: []byte("k")})
@@ -35,6 +36,7 @@ func TestMember_readEndsWithoutLeader(t *testing.T) {
 			return err
 		},
 	}
+
 	for name, call := range calls {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)

@@ -53,10 +53,12 @@ func TestAuthorize_userRequired(t *testing.T) {
 	if err != nil || m.View().Ledger.LoginRule("app") == nil {
 		t.Fatalf("the rule was not set: %v", err)
 	}
+
 	root := auth.NewContext(limited(t), m.AuthView().User(auth.Root).Holder())
 	key := []byte("k")
 	identified := true
 	login := auth.WithUserRequired(root, func() bool { return identified })
+
 	check := func(ctx context.Context, when string, want error) {
 		t.Helper()
 		errs := map[string]error{
@@ -73,15 +75,18 @@ func TestAuthorize_userRequired(t *testing.T) {
 		_, errs["lease list"] = m.LeaseLeases(ctx)
 		_, errs["user list"] = m.UserList(ctx, &pb.AuthUserListRequest{})
 		_, errs["role add"] = m.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: when})
+
 		for call, err := range errs {
 			if !errors.Is(err, want) {
 				t.Errorf("%s, %s: %v, want %v", when, call, err, want)
 			}
 		}
 	}
+
 	check(login, "valid", nil)
 	identified = false
 	check(login, "suspended", auth.ErrUserEmpty)
+
 	identified = true
 	if _, err := m.AuthDisable(root, &pb.AuthDisableRequest{}); err != nil {
 		t.Fatal(err)

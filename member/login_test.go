@@ -23,6 +23,7 @@ func FuzzMember_identify(tf *testing.F) {
 	m := startCluster(f, 1)[0]
 	const good = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8" // as token.New makes them
 	hash := token.Hash(good)
+
 	agree := func(kind fsm.Kind, msg proto.Message) {
 		if _, err := m.proposer.Propose(limited(f), fsm.Origin{}, kind, msg); err != nil {
 			f.Fatal(err)
@@ -32,6 +33,7 @@ func FuzzMember_identify(tf *testing.F) {
 	agree(fsm.KindRoleAdd, &pb.AuthRoleAddRequest{Name: "root"})
 	agree(fsm.KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
 	agree(fsm.KindAuthEnable, &pb.AuthEnableRequest{})
+
 	now := time.Now()
 	if _, err := m.proposer.Propose(limited(f), fsm.ByMember, fsm.KindTokenIssue, &conclavepb.TokenIssue{
 		Hash: hash[:], User: "root", Credential: m.View().Auth.User("root").Credential(),
@@ -39,12 +41,14 @@ func FuzzMember_identify(tf *testing.F) {
 	}); err != nil {
 		f.Fatal(err)
 	}
+
 	for _, seed := range []string{
 		good, "", " ", "root", good + "=", good + "\x00", good[:len(good)-1], strings.ToLower(good), "Bearer " + good,
 		string(hash[:]), base64.RawURLEncoding.EncodeToString(hash[:]), "eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QifQ.", "\xff\xfe", strings.Repeat("A", 1<<16),
 	} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		id, err := m.Identify(t.Context(), text)
 		switch {

@@ -17,18 +17,21 @@ func TestAuthenticate_timeoutsAreNotFailures(t *testing.T) {
 	m := startClusterWith(t, 1, func(*Config) {})[0]
 	m.passwords = token.NewPasswords(token.MinCost)
 	m.logins = token.NewLogins(m.passwords)
+
 	_, added := m.UserAdd(limited(t), &pb.AuthUserAddRequest{Name: auth.Root, Password: "right"})
 	_, granted := m.UserGrantRole(limited(t), &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root})
 	_, enabled := m.AuthEnable(limited(t), &pb.AuthEnableRequest{})
 	if err := errors.Join(added, granted, enabled); err != nil {
 		t.Fatal(err)
 	}
+
 	login := func(timeout time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		_, err := m.Authenticate(ctx, &pb.AuthenticateRequest{Name: auth.Root, Password: "right"})
 		return err
 	}
+
 	// Other logins with this password wait for this one, as they do while it waits for bcrypt.
 	slow, err := m.logins.Enter(limited(t), auth.Root, m.AuthView().User(auth.Root).PasswordHash(), "right")
 	if err != nil {
@@ -39,6 +42,7 @@ func TestAuthenticate_timeoutsAreNotFailures(t *testing.T) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 	}
+
 	slow.Leave()
 	if err := login(time.Minute); err != nil {
 		t.Error(err)

@@ -100,6 +100,7 @@ func TestMembership_growAndShrink(t *testing.T) {
 	if !three.IsLearner() || two.IsLearner() {
 		t.Fatal("who is a learner?")
 	}
+
 	testkit.Until(t, "the learner has caught up", func() bool {
 		_, err := two.MemberPromote(limited(t), &pb.MemberPromoteRequest{ID: three.ID()})
 		if err != nil && !errors.Is(err, ErrLearnerNotReady) {
@@ -107,6 +108,7 @@ func TestMembership_growAndShrink(t *testing.T) {
 		}
 		return err == nil
 	})
+
 	all := []*fixture{one, two, three}
 	for _, f := range all {
 		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
@@ -117,10 +119,12 @@ func TestMembership_growAndShrink(t *testing.T) {
 		})
 	}
 	awaitVotes(t, one, 3)
+
 	leader, other := leaderAndOther(t, all)
 	if leader.Leader() != leader.ID() {
 		t.Fatal("no leader")
 	}
+
 	term := leader.node.Term()
 	resp, err := other.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: leader.ID()})
 	if err != nil || len(resp.Members) != 2 || row(resp.Members, leader.ID()) != nil {
@@ -130,6 +134,7 @@ func TestMembership_growAndShrink(t *testing.T) {
 		t.Errorf("term %d became %d: leadership was not handed over", term, now)
 	}
 	awaitGone(t, leader)
+
 	if _, err := other.Put(limited(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
 		t.Fatal(err)
 	}
@@ -159,6 +164,7 @@ func awaitVotes(t testing.TB, f *fixture, want int) {
 				have++
 			}
 		}
+
 		if have == want {
 			return
 		}
@@ -210,6 +216,7 @@ func TestMembership_concurrentChanges(t *testing.T) {
 func TestMembership_lostAnswers(t *testing.T) {
 	all := startClusterWith(t, 3, func(c *Config) { c.MaxLearners, c.RequestTimeout = 100, 5*time.Second })
 	_, other := leaderAndOther(t, all)
+
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -224,6 +231,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 			}
 		}
 	})
+
 	added := 0
 	for i := range 10 {
 		url := "http://127.0.0.1:" + string(rune('1'+i%9)) + "0"[:i/9]
@@ -236,6 +244,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 	}
 	close(stop)
 	wg.Wait()
+
 	resp, err := other.MemberList(limited(t), true)
 	if err != nil || len(resp.Members) < 3+added {
 		t.Fatalf("%d were added, listed are %v, %v", added, resp, err)
@@ -256,16 +265,19 @@ func TestMembership_tableTellsTheOutcome(t *testing.T) {
 		}
 		return nil, errors.New("lost")
 	})
+
 	_, url := reserve(t)
 	added, err := other.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
 	if err != nil || row(added.Members, added.Member.ID) == nil {
 		t.Fatalf("add: %v, %v", added, err)
 	}
+
 	_, moved := reserve(t)
 	updated, err := other.MemberUpdate(limited(t), &pb.MemberUpdateRequest{ID: added.Member.ID, PeerURLs: []string{moved}})
 	if err != nil || row(updated.Members, added.Member.ID).PeerURLs[0] != moved {
 		t.Fatalf("update: %v, %v", updated, err)
 	}
+
 	removed, err := other.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: added.Member.ID})
 	if err != nil || len(removed.Members) != 3 {
 		t.Fatalf("remove: %v, %v", removed, err)
@@ -279,11 +291,13 @@ func TestMembership_refusals(t *testing.T) {
 	add := func(url string, learner bool) (*pb.MemberAddResponse, error) {
 		return f.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
 	}
+
 	_, busy := reserve(t)
 	learner, err := add(busy, true)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	first := f.View().Members.All()[0].PeerURLs[0]
 	_, free := reserve(t)
 	var promoteVoter error
@@ -291,6 +305,7 @@ func TestMembership_refusals(t *testing.T) {
 		promoteVoter = second(f.MemberPromote(limited(t), &pb.MemberPromoteRequest{ID: 2}))
 		return !errors.Is(promoteVoter, ErrLearnerNotReady)
 	})
+
 	for what, got := range map[string]struct{ err, want error }{
 		"same URL":          {second(add(first, false)), ErrPeerURLExists},
 		"same URL, spelled": {second(add(strings.Replace(first, "http", "HTTP", 1), false)), ErrPeerURLExists},
@@ -306,6 +321,7 @@ func TestMembership_refusals(t *testing.T) {
 			t.Errorf("%s: %v, want %v", what, got.err, got.want)
 		}
 	}
+
 	if _, err := f.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: learner.Member.ID}); err != nil {
 		t.Fatal(err)
 	}

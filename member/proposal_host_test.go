@@ -26,6 +26,7 @@ func TestRoundTrip_leaderAndMajority(t *testing.T) {
 		for i, trip := range c.trips {
 			peers = append(peers, mesh.PeerStatus{ID: uint64(i + 2), RTT: trip})
 		}
+
 		if got := roundTrip(peers, c.leader); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}

@@ -38,6 +38,7 @@ func TestMember_prunesAtAPace(t *testing.T) {
 	f.cfg.CompactionSleep = sleep
 	f.cfg.CompactionBatch = kv.DefaultPruneStep
 	f.begin(t)
+
 	const keys = 2000
 	for round := range 2 {
 		for first := 0; first < keys; first += 100 {
@@ -51,6 +52,7 @@ func TestMember_prunesAtAPace(t *testing.T) {
 			}
 		}
 	}
+
 	start := time.Now()
 	if _, err := f.Compact(limited(t), &pb.CompactionRequest{Revision: f.View().KV.Rev(), Physical: true}); err != nil {
 		t.Fatal(err)
@@ -59,6 +61,7 @@ func TestMember_prunesAtAPace(t *testing.T) {
 	if took, least := time.Since(start), (keys/kv.DefaultPruneStep-1)*sleep; took < least {
 		t.Errorf("it took %v, less than the pauses, %v", took, least)
 	}
+
 	const name = "etcd_debugging_mvcc_db_compaction_"
 	var got map[string]float64
 	testkit.Until(t, "the end is counted", func() bool {

@@ -25,6 +25,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 		}
 	}
 	put()
+
 	tries := 0
 	meanwhile := func() {
 		if tries++; tries > 1 {
@@ -35,6 +36,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for name, ask := range map[string]func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error){
 		"get": func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
 			return v.KV.RangeWithin(&pb.RangeRequest{Key: key}, room)
@@ -60,6 +62,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 			t.Errorf("%s: %d keys, %v", name, len(resp.GetKvs()), err)
 		}
 	}
+
 	// A stream does not get that error before its first part either.
 	tries = 0
 	scan := kv.NewScan(&pb.RangeRequest{Key: key, RangeEnd: []byte("k\x00")}, 1)
@@ -71,6 +74,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 	if err != nil || len(resp.Kvs) != 1 {
 		t.Errorf("stream: %v", err)
 	}
+
 	// A read of a compacted revision still gets an error.
 	tries = 0
 	old := f.View().KV.Rev()

@@ -27,6 +27,7 @@ func TestMember_forwardBeforeStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx := limited(t)
 	for {
 		changed := all[0].peer.Changed()
@@ -47,6 +48,7 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 	parallelUnlessShort(t)
 	leader, other := leaderAndOther(t, startSteadyCluster(t, 3))
 	term := leader.node.Term()
+
 	const batches = 20
 	var work sync.WaitGroup
 	for i := range uint64(batches) {
@@ -58,6 +60,7 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for range 4 {
 			work.Go(func() {
 				if _, err := leader.proposer.AnswerForward(limited(t), other.ID(), payload); err != nil {
@@ -67,6 +70,7 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 		}
 	}
 	work.Wait()
+
 	for i := range batches {
 		if got := timesWritten(t, other, fmt.Sprintf("b%d", i)); got != 1 {
 			t.Errorf("batch %d was applied %d times", i, got)
@@ -82,6 +86,7 @@ func TestMember_forwardResponse(t *testing.T) {
 		all := startAll(t, newFixturesWith(t, 2, steadyElection), func(c *Config) { c.Level = level })
 		leader, other := leaderAndOther(t, all)
 		testkit.Until(t, "the level is raised", func() bool { return leader.View().Level == level })
+
 		forward := func(term uint64) chan mesh.Answer {
 			entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, term, 1), fsm.KindPut, fsm.Origin{}, &pb.PutRequest{Key: []byte("k")})
 			if err != nil {
@@ -97,11 +102,13 @@ func TestMember_forwardResponse(t *testing.T) {
 			}
 			return answers
 		}
+
 		accepted := forward(leader.node.Term())
 		testkit.Until(t, "the batch is applied", func() bool { return timesWritten(t, other, "k") == 1 })
 		if a := <-forward(leader.node.Term() + 1); !proposal.NotDelivered(a.Err) {
 			t.Errorf("level %d: a forward for another term: %v", level, a.Err)
 		}
+
 		if level < quietForwardLevel {
 			testkit.Until(t, "the leader responds", func() bool { return len(accepted) == 1 })
 		}
@@ -136,6 +143,7 @@ func TestMember_writesOnceUnderConnectionLoss(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
+
 	type write struct {
 		key   string
 		acked bool
@@ -156,6 +164,7 @@ func TestMember_writesOnceUnderConnectionLoss(t *testing.T) {
 			})
 		}
 	}
+
 	for range 25 {
 		for _, f := range all {
 			if rng.IntN(2) == 0 {
@@ -166,6 +175,7 @@ func TestMember_writesOnceUnderConnectionLoss(t *testing.T) {
 	}
 	stop()
 	work.Wait()
+
 	acked := 0
 	for _, w := range writes {
 		got := timesWritten(t, all[0], w.key)

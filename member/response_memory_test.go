@@ -48,15 +48,18 @@ func TestAnswers_waitForEachOther(t *testing.T) {
 			ctx, a := WithResponseMemory(ctx)
 			return a, withinMemory(ctx, m, inTenParts(n))
 		}
+
 		first, err := get(t.Context(), 7e6)
 		if err != nil || first.Bytes() != 7e6 {
 			t.Fatalf("the first took %d, %v", first.Bytes(), err)
 		}
+
 		short, err := get(t.Context(), 5e5)
 		if err != nil {
 			t.Fatalf("a short one: %v", err)
 		}
 		short.Sent()
+
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		if a, err := get(gone, 7e6); !errors.Is(err, context.Canceled) || a.Bytes() != 0 {
@@ -65,12 +68,14 @@ func TestAnswers_waitForEachOther(t *testing.T) {
 		if a, err := get(t.Context(), 7e6); !errors.Is(err, ErrTooManyRequests) || a.Bytes() != 0 {
 			t.Errorf("one that waited too long took %d, %v", a.Bytes(), err)
 		}
+
 		began := time.Now()
 		time.AfterFunc(2*m.cfg.RequestTimeout, first.Sent) // its client reads slowly
 		second, err := get(t.Context(), 7e6)
 		if took := time.Since(began); err != nil || took != 2*m.cfg.RequestTimeout {
 			t.Errorf("the second waited for %v, and got %v", took, err)
 		}
+
 		second.Sent()
 		if n := heldByResponses(m); n != 0 {
 			t.Errorf("%d bytes are left", n)
@@ -126,11 +131,13 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 	const limit, size, keys = 16 << 20, 100 << 10, 50 // 10 MiB an answer while it is built
 	m.cfg.Memory = budget.New(4 * limit)
 	m.begin(t)
+
 	for i := range keys {
 		if _, err := m.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "p%03d", i), Value: make([]byte, size)}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	all := &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}
 	allOp := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: all}}
 	calls := []func(context.Context) (int, error){
@@ -147,6 +154,7 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 			return len(resp.GetResponses()[1].GetResponseRange().GetKvs()), err
 		},
 	}
+
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	most := int64(0)
@@ -164,6 +172,7 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 		})
 	}
 	wg.Wait()
+
 	if slack := int64(limit); most > limit+slack || most < keys*size {
 		t.Errorf("answers took %d bytes at once, at most %d may be", most, limit+slack)
 	}
@@ -221,12 +230,14 @@ func TestAnswers_inTurnsByCaller(t *testing.T) {
 			a.Sent()
 			ended <- who
 		}
+
 		for range 20 {
 			go get("flood")
 		}
 		synctest.Wait()
 		go get("polite")
 		synctest.Wait()
+
 		before := 0
 		for <-ended != "polite" {
 			before++
@@ -248,6 +259,7 @@ func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 			ctx, a := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: who}))
 			return a, withinMemory(ctx, m, inTenParts(4<<20))
 		}
+
 		read := make(chan struct{})
 		var flood sync.WaitGroup
 		for range 10 {
@@ -258,11 +270,13 @@ func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 			})
 		}
 		synctest.Wait()
+
 		began := time.Now()
 		a, err := get("polite")
 		if took := time.Since(began); took > 0 || err != nil {
 			t.Errorf("another caller waited for %v, and got %v", took, err)
 		}
+
 		a.Sent()
 		close(read)
 		flood.Wait()
@@ -294,6 +308,7 @@ func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 				}
 			}()
 		}
+
 		time.Sleep(time.Minute)
 		if seats := int64(m.builders.Seats); most.Load() != seats || now.Load() != 0 {
 			t.Errorf("%d answers were built at once, with room for %d", most.Load(), seats)
@@ -334,6 +349,7 @@ func TestAnswers_leasesAndStreams(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	f.cfg.Memory = budget.New(32 << 20)
 	f.begin(t)
+
 	const items = 100
 	for id := int64(1); id <= items; id++ {
 		if _, err := f.LeaseGrant(limited(t), &pb.LeaseGrantRequest{ID: id, TTL: 3600}); err != nil {
@@ -343,6 +359,7 @@ func TestAnswers_leasesAndStreams(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for name, list := range map[string]func(context.Context) (int, error){
 		"leases": func(ctx context.Context) (int, error) {
 			resp, err := f.LeaseLeases(ctx)
@@ -365,6 +382,7 @@ func TestAnswers_leasesAndStreams(t *testing.T) {
 		others := memory.Hold(budget.Responses, budget.Client{})
 		memory.Measured(memory.Limit()) // Constrained now reports any waiter
 		others.Force(memory.Limit())
+
 		var call sync.WaitGroup
 		call.Go(func() {
 			ctx, a := WithResponseMemory(limited(t))
@@ -373,6 +391,7 @@ func TestAnswers_leasesAndStreams(t *testing.T) {
 				t.Errorf("%s: %d items, %v", name, n, err)
 			}
 		})
+
 		testkit.Until(t, name+" to wait for memory", memory.Constrained)
 		others.Release()
 		call.Wait()

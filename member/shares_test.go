@@ -40,6 +40,7 @@ func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 	f.committer.write = func() error { <-slow; return f.machine.Commit() }
 	f.begin(t)
 	t.Cleanup(release)
+
 	put := func(who string, size int) error {
 		_, err := f.Put(auth.NewContext(limited(t), &auth.Identity{User: who}), &pb.PutRequest{Key: []byte(who), Value: make([]byte, size)})
 		return err
@@ -49,6 +50,7 @@ func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	delayed := make(chan error, 1)
 	go func() { delayed <- put("flood", 1) }()
 	for range 20 {
@@ -59,6 +61,7 @@ func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 	if len(delayed) > 0 {
 		t.Fatalf("the flood did not wait: %v", <-delayed)
 	}
+
 	release()
 	if err := <-delayed; err != nil {
 		t.Errorf("when the disk had caught up, the flood got %v", err)

@@ -27,6 +27,7 @@ func TestSnapshot_holdsWhatWasAcknowledged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		s, err := to.Snapshot(ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -36,6 +37,7 @@ func TestSnapshot_holdsWhatWasAcknowledged(t *testing.T) {
 		if err := errors.Join(err, s.Close(), os.WriteFile(path, data, 0o600)); err != nil {
 			t.Fatal(err)
 		}
+
 		m, err := fsm.Open(fsm.Options{Path: path, Quota: 1 << 20, Log: zerolog.Nop()})
 		if err != nil {
 			t.Fatal(err)
@@ -53,6 +55,7 @@ func TestSnapshot_holdsWhatWasAcknowledged(t *testing.T) {
 func TestSnapshot_bounded(t *testing.T) {
 	m := startCluster(t, 1)[0]
 	ctx := limited(t)
+
 	var open []Snapshot
 	for range maxSnapshots {
 		s, err := m.Snapshot(ctx)
@@ -64,6 +67,7 @@ func TestSnapshot_bounded(t *testing.T) {
 	if _, err := m.Snapshot(ctx); !errors.Is(err, ErrTooManySnapshots) {
 		t.Errorf("one more: %v", err)
 	}
+
 	for range 2 {
 		if err := open[0].Close(); err != nil {
 			t.Fatal(err)
@@ -76,6 +80,7 @@ func TestSnapshot_bounded(t *testing.T) {
 	if _, err := m.Snapshot(ctx); !errors.Is(err, ErrTooManySnapshots) {
 		t.Errorf("two more after one ended: %v", err)
 	}
+
 	for _, o := range append(open, s) {
 		_ = o.Close()
 	}
@@ -86,6 +91,7 @@ func TestHash_equalOnAllMembers(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := limited(t)
+
 	var last int64
 	for i := range 30 {
 		resp, err := all[i%3].Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i%7)})
@@ -94,6 +100,7 @@ func TestHash_equalOnAllMembers(t *testing.T) {
 		}
 		last = resp.Header.Revision
 	}
+
 	var hashes, histories []uint32
 	for _, m := range all {
 		if err := m.linearize(ctx); err != nil {
@@ -113,6 +120,7 @@ func TestHash_equalOnAllMembers(t *testing.T) {
 		hashes = append(hashes, h.Hash)
 		histories = append(histories, k.Hash)
 	}
+
 	for i := range all {
 		if hashes[i] != hashes[0] || histories[i] != histories[0] {
 			t.Errorf("hashes %x and %x", hashes, histories)
@@ -128,12 +136,14 @@ func TestCommitter_waitsForAnotherCommit(t *testing.T) {
 		if _, err := m.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
+
 		applied := m.machine.Applied()
 		other := make(chan error, 1)
 		go func() { other <- m.machine.Commit() }()
 		for some := true; some; some, _ = m.machine.Pending() {
 			runtime.Gosched()
 		}
+
 		c := newCommitter(m.Member)
 		err := c.commit()
 		synced, _ := m.machine.Synced().Position()

@@ -23,6 +23,7 @@ func TestCost_asEtcdReckons(t *testing.T) {
 	nested := func(inner *pb.RequestOp) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Failure: op(inner)}}}
 	}
+
 	for _, c := range []struct {
 		name string
 		msg  proto.Message
@@ -102,6 +103,7 @@ func TestSpace_fullAndBack(t *testing.T) {
 		if got := f.alarmsOf(pb.AlarmType_NOSPACE).Alarms; len(got) == 0 {
 			t.Error("a write was refused and there is no alarm")
 		}
+
 		for i, g := range all {
 			if _, err := g.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrNoSpace) {
 				t.Errorf("member %d: %v, want %v", i, err, ErrNoSpace)
@@ -110,6 +112,7 @@ func TestSpace_fullAndBack(t *testing.T) {
 				t.Error(err)
 			}
 		}
+
 		compactAll(t, f)
 		awaitAlarms(t, f, 0)
 		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
@@ -157,6 +160,7 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 	leaderAndOther(t, all)
 	fill(t, f)
 	compactAll(t, f)
+
 	start := time.Now()
 	look := func(after time.Duration, want int) {
 		t.Helper()
@@ -165,6 +169,7 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 			t.Errorf("%v after there was space: %d alarms, want %d; %d bytes", after, got, want, f.usedBytes())
 		}
 	}
+
 	look(0, 1)
 	f.space.quota = f.usedBytes() + f.usedBytes()/30 // little
 	look(20*time.Second, 1)
@@ -180,6 +185,7 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 	all := startSmall(t, 3, -1)
 	lead, other := leaderAndOther(t, all)
 	ctx := limited(t)
+
 	if _, err := lead.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 98, Alarm: pb.AlarmType_NOSPACE}); err != nil {
 		t.Fatal(err)
 	}
@@ -187,10 +193,12 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitAlarms(t, lead, 1)
+
 	if err := lead.RaiseAlarm(ctx, pb.AlarmType_NOSPACE, other.ID()); err != nil {
 		t.Fatal(err)
 	}
 	awaitAlarms(t, lead, 1) // the other member is not full, and clears the alarm itself
+
 	if _, err := lead.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: 98, Alarm: pb.AlarmType_NOSPACE}); err != nil {
 		t.Fatal(err)
 	}
@@ -207,6 +215,7 @@ func TestSpace_stormOfGrants(t *testing.T) {
 	parallelUnlessShort(t)
 	f := startSmall(t, 1, 256<<10)[0]
 	ctx := limited(t)
+
 	var granted atomic.Int64
 	var last atomic.Int64
 	var storm sync.WaitGroup
@@ -227,6 +236,7 @@ func TestSpace_stormOfGrants(t *testing.T) {
 		})
 	}
 	storm.Wait()
+
 	t.Logf("%d leases, %d bytes in use", granted.Load(), f.usedBytes())
 	if n := granted.Load(); n > 256<<10/32 || n < 256<<10/512 {
 		t.Errorf("%d leases were granted with 256 KiB", n)
@@ -234,6 +244,7 @@ func TestSpace_stormOfGrants(t *testing.T) {
 	if n := f.View().KV.LeaseCount(); int64(n) != granted.Load() {
 		t.Errorf("there are %d leases, and %d were granted", n, granted.Load())
 	}
+
 	if _, err := f.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: last.Load()}); err != nil {
 		t.Errorf("a revocation: %v", err)
 	}

@@ -27,6 +27,7 @@ func TestApply_noStateBetweenSteps(t *testing.T) {
 	parallelUnlessShort(t)
 	leader, follower := leaderAndOther(t, startSteadyCluster(t, 3))
 	ctx := limited(t)
+
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	for _, m := range []*fixture{leader, follower, follower} { // the follower's puts can share the steps' batch
@@ -44,6 +45,7 @@ func TestApply_noStateBetweenSteps(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := follower.Apply(ctx, specOfRoles(maxStepsTogether), false, false); err != nil {
 		t.Fatal(err)
 	}

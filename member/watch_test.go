@@ -54,6 +54,7 @@ func TestWatch_everyMember(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := limited(t)
+
 	streams := make([]*kv.Stream, len(all))
 	for i, f := range all {
 		streams[i] = f.NewWatchStream()
@@ -65,12 +66,14 @@ func TestWatch_everyMember(t *testing.T) {
 			t.Fatalf("got %+v, want the creation", u)
 		}
 	}
+
 	const puts = 30
 	for i := range puts {
 		if _, err := all[i%3].Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i), Value: []byte("v")}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for i, s := range streams {
 		for n := 0; n < puts; {
 			for _, e := range await(ctx, t, s).Events {
@@ -81,6 +84,7 @@ func TestWatch_everyMember(t *testing.T) {
 			}
 		}
 	}
+
 	s := streams[0]
 	s.AskProgress()
 	if u := await(ctx, t, s); u.Kind != kv.Progress || u.Rev != all[0].View().KV.Rev() {

@@ -37,12 +37,14 @@ func TestTxn_longAnswers(t *testing.T) {
 	_, m := leaderAndOther(t, members)
 	const keys = 6000 // more than are read at once
 	many(t, m.Member, keys, []byte("v"))
+
 	all := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}}}
 	drop := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("p"), RangeEnd: []byte("q"), PrevKv: true}}}
 	resp, err := m.Txn(limited(t), &pb.TxnRequest{Success: []*pb.RequestOp{all, drop, all}})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	before := resp.Responses[0].GetResponseRange()
 	gone := resp.Responses[1].GetResponseDeleteRange()
 	after := resp.Responses[2].GetResponseRange()
@@ -68,10 +70,12 @@ func TestTxn_keptValues(t *testing.T) {
 		}
 		r.Success = append(r.Success, putOp(&pb.PutRequest{Key: key, IgnoreValue: true}))
 	}
+
 	rev := m.View().KV.Rev()
 	if _, err := m.Txn(limited(t), r); !errors.Is(err, ErrRequestTooLarge) || m.View().KV.Rev() != rev {
 		t.Errorf("%d values of %d bytes: %v, revision %d after %d", len(r.Success), size, err, m.View().KV.Rev(), rev)
 	}
+
 	r.Success = r.Success[:proposal.MaxKept/size]
 	if _, err := m.Txn(limited(t), r); err != nil {
 		t.Errorf("%d values: %v", len(r.Success), err)

@@ -15,6 +15,7 @@ func TestClaims_firstDirectoryForEver(t *testing.T) {
 	if err := c.Keep(path); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := c.Claim(7, "first"); err != nil {
 		t.Fatal(err)
 	}
@@ -24,6 +25,7 @@ func TestClaims_firstDirectoryForEver(t *testing.T) {
 	if err := c.Claim(7, "second"); !errors.Is(err, ErrClaimed) {
 		t.Fatalf("another directory: %v", err)
 	}
+
 	again, err := LoadClaims(path)
 	if err != nil {
 		t.Fatal(err)

@@ -93,6 +93,7 @@ func (n *faultNet) hook(from uint64) mesh.Interceptor {
 			return false
 		}
 		n.keep([2]uint64{from, to}, raw, inject)
+
 		fault, ok := n.links[[2]uint64{from, to}]
 		if !ok {
 			return true
@@ -100,6 +101,7 @@ func (n *faultNet) hook(from uint64) mesh.Interceptor {
 		if fault.cut || n.rng.Float64() < fault.drop {
 			return false
 		}
+
 		if n.rng.Float64() < fault.replay {
 			again := slices.Clone(raw)
 			time.AfterFunc(time.Duration(n.rng.Int63n(int64(time.Second))), func() { inject(again) })
@@ -194,12 +196,14 @@ func (n *faultNet) process(id uint64, log zerolog.Logger, hook mesh.Interceptor)
 		ElectionTimeout: n.election, Log: log, Times: n.limits,
 		Dial: n.dial(id), Intercept: hook,
 	})
+
 	ln := &memListener{net: n, addr: memAddr(id), conns: make(chan net.Conn), done: make(chan struct{})}
 	n.mu.Lock()
 	n.listeners[ln.addr] = ln
 	delete(n.dark, id)
 	n.mu.Unlock()
 	m.Serve(ln)
+
 	return m, func() {
 		n.mu.Lock()
 		if n.listeners[ln.addr] == ln {
@@ -232,16 +236,19 @@ func (n *faultNet) dial(from uint64) func(context.Context, string, string) (net.
 		fmt.Sscanf(addr, "member-%x:", &to)
 		broken := n.dark[to] || n.links[[2]uint64{from, to}].cut || n.links[[2]uint64{to, from}].cut
 		n.mu.Unlock()
+
 		if broken {
 			return nil, errors.New("no route")
 		}
 		if ln == nil {
 			return nil, syscall.ECONNREFUSED
 		}
+
 		here, there := memPipe(fmt.Sprintf("member-%x:1", from), addr)
 		n.mu.Lock()
 		n.conns[here] = [2]uint64{from, to}
 		n.mu.Unlock()
+
 		select {
 		case ln.conns <- there:
 			return here, nil
@@ -323,9 +330,11 @@ func (h *memHalf) wait(deadline *time.Time, try func() (int, error, bool)) (int,
 		changed := h.changed
 		by := *deadline
 		h.mu.Unlock()
+
 		if ok {
 			return n, err
 		}
+
 		var expired <-chan time.Time
 		if !by.IsZero() {
 			left := time.Until(by)
@@ -336,6 +345,7 @@ func (h *memHalf) wait(deadline *time.Time, try func() (int, error, bool)) (int,
 			defer timer.Stop()
 			expired = timer.C
 		}
+
 		select {
 		case <-changed:
 		case <-expired:
@@ -369,10 +379,12 @@ func (c *memConn) Write(p []byte) (int, error) {
 			if c.w.mute {
 				return len(p) - sent, nil, true
 			}
+
 			n := min(memBuffer-len(c.w.buf), len(p)-sent)
 			c.w.buf = append(c.w.buf, p[sent:sent+n]...)
 			return n, nil, n > 0
 		})
+
 		sent += n
 		if err != nil {
 			return sent, err

@@ -11,6 +11,7 @@ import (
 // answers. It does so with a member that lost its data directory.
 func TestSettled_dialledAloneIsNoConsent(t *testing.T) {
 	down := errors.New("connection refused")
+
 	for _, c := range []struct {
 		name        string
 		peers       []mesh.PeerStatus

@@ -24,6 +24,7 @@ func watchHoldsBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer pipe.Close()
+
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: testHeader, Term: 1}
 	for name, send := range map[string]func() error{
 		"append":    func() error { return a.AppendEntries(peer2, "", entry(1), &raft.AppendEntriesResponse{}) },
@@ -49,16 +50,19 @@ func watchHoldsBack(t *testing.T) {
 	if a.sendCommit(2, heartbeat) {
 		t.Error("a commit index left")
 	}
+
 	if err := call(t, a.mesh, 2, "a call", patience); err != nil {
 		t.Error(err)
 	}
 	if err := call(t, b.mesh, 1, "an answer", patience); err != nil {
 		t.Error(err)
 	}
+
 	their := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.LocalAddr()), Addr: []byte(b.LocalAddr())}
 	if err := b.RequestPreVote(raft.ServerID(a.LocalAddr()), "", &raft.RequestPreVoteRequest{RPCHeader: their}, &raft.RequestPreVoteResponse{}); err == nil {
 		t.Error("a vote is promised that could not be written")
 	}
+
 	for _, of := range []*Transport{a, b} {
 		select {
 		case rpc := <-of.Consumer():
@@ -66,6 +70,7 @@ func watchHoldsBack(t *testing.T) {
 		default:
 		}
 	}
+
 	alive.Store(true)
 	answered := make(chan error, 1)
 	go func() { answered <- a.AppendEntries(peer2, "", heartbeat, &raft.AppendEntriesResponse{}) }()
@@ -86,18 +91,21 @@ func watchedLeaderIsReplaced(t *testing.T) {
 	defer stopAll(t, members)
 	old := leaderOf(t, members)
 	old.apply(t, "before")
+
 	var others []*toyMember
 	for _, m := range members {
 		if m != old {
 			others = append(others, m)
 		}
 	}
+
 	start := time.Now()
 	old.mesh.Watch(func() bool { return false })
 	lead := leaderOf(t, others)
 	if took := time.Since(start); took > 4*time.Second {
 		t.Errorf("replaced after %v", took)
 	}
+
 	for range 20 {
 		lead.apply(t, "after")
 		time.Sleep(200 * time.Millisecond) // in the bubble's time: several elections could have been called

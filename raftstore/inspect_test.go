@@ -19,6 +19,7 @@ import (
 // contents returns the name, the content and the time of change of every file of a directory.
 func contents(t *testing.T, dir string) string {
 	t.Helper()
+
 	var out string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -28,6 +29,7 @@ func contents(t *testing.T, dir string) string {
 		if err != nil {
 			return err
 		}
+
 		info, err := d.Info()
 		out += fmt.Sprintf("%s %x %v\n", path, sha256.Sum256(data), info.ModTime())
 		return err
@@ -46,6 +48,7 @@ func TestInspect_changesNothing(t *testing.T) {
 			live := t.TempDir()
 			dir := t.TempDir()
 			w := smallLog(t, live)
+
 			conf := raft.EncodeConfiguration(encodeConfiguration(loneMember()))
 			testkit.Must(t, w.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: conf}))
 			for i := 2; i <= entries; i++ {
@@ -55,6 +58,7 @@ func TestInspect_changesNothing(t *testing.T) {
 			testkit.Must(t, w.SetUint64(keyLastVoteTerm, 3))
 			testkit.Must(t, w.Set(keyLastVoteCand, []byte(serverID(0xabc))))
 			copyTree(t, live, dir) // as a crash leaves it
+
 			before := contents(t, dir)
 			r, err := Inspect(dir)
 			if err != nil {
@@ -63,6 +67,7 @@ func TestInspect_changesNothing(t *testing.T) {
 			if after := contents(t, dir); after != before {
 				t.Errorf("before\n%safter\n%s", before, after)
 			}
+
 			l := r.Log
 			if l.FirstIndex != 1 || l.LastIndex != uint64(entries) || l.LastTerm != 3 || l.Bytes == 0 || r.Term != 4 || r.VotedFor != "abc" ||
 				r.VotedTerm != 3 || r.CommitIndex != uint64(entries-1) || r.Membership.GetIndex() != 1 || len(r.Membership.GetServers()) != 1 || len(r.Troubles) != 0 {
@@ -102,9 +107,11 @@ func TestInspect_tornWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyTree(t, live, dir)
+
 	if err := logs.StoreLogs([]*raft.Log{{Index: 3, Data: data}, {Index: 4, Data: data}}); err != nil {
 		t.Fatal(err)
 	}
+
 	files, err := filepath.Glob(filepath.Join(live, "*.wal"))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("%v: %v", files, err)
@@ -117,6 +124,7 @@ func TestInspect_tornWrite(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, filepath.Base(files[0])), written, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	before := contents(t, dir)
 	r, err := Inspect(dir)
 	if err != nil {

@@ -64,6 +64,7 @@ func tryBed(dir string, change func(*Config)) (*installBed, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	net := newFaultNet(1)
 	b := &installBed{dir: dir, net: net, machine: machine, mesh: net.mesh(2, zerolog.Nop()), fatal: make(chan error, 1)}
 	cfg := Config{
@@ -80,14 +81,17 @@ func tryBed(dir string, change func(*Config)) (*installBed, error) {
 	if change != nil {
 		change(&cfg)
 	}
+
 	if b.node, err = Open(cfg); err != nil {
 		b.mesh.Close()
 		return nil, err
 	}
+
 	net.election = patience // bounds an append without entries, for which member 2 may sync its term
 	mesh := net.mesh(1, zerolog.Nop())
 	mesh.SetPeers(memPeers(1, 1, 2))
 	b.leader = servingTransport(mesh, allDurable{})
+
 	b.close = func() {
 		b.leader.Close()
 		mesh.Close()
@@ -218,6 +222,7 @@ func copySparse(from, to string) error {
 		return err
 	}
 	defer out.Close()
+
 	buf := make([]byte, 1<<20)
 	zero := make([]byte, 1<<20)
 	var size int64
@@ -229,6 +234,7 @@ func copySparse(from, to string) error {
 			}
 		}
 		size += int64(n)
+
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			return out.Truncate(size)
 		}

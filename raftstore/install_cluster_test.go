@@ -35,6 +35,7 @@ func newShortLogs(t *testing.T, seed int64) *shortLogs {
 	for id := uint64(1); id <= 3; id++ {
 		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: id, PeerUrls: []string{memURL(id)}})
 	}
+
 	for id := uint64(1); id <= 3; id++ {
 		machine := &toyMachine{}
 		mesh := c.net.mesh(id, zerolog.Nop())
@@ -50,6 +51,7 @@ func newShortLogs(t *testing.T, seed int64) *shortLogs {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Cleanup(func() { n.Close() })
 		c.nodes = append(c.nodes, n)
 		c.machines = append(c.machines, machine)
@@ -158,6 +160,7 @@ func TestNode_installsAgainAndAgain(t *testing.T) { synctest.Test(t, installsAga
 func installsAgainAndAgain(t *testing.T) {
 	c := newShortLogs(t, 1)
 	c.leader(t)
+
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	var work sync.WaitGroup
@@ -171,6 +174,7 @@ func installsAgainAndAgain(t *testing.T) {
 			}
 		})
 	}
+
 	rng := rand.New(rand.NewPCG(1, 1))
 	for round := range 6 {
 		away := rng.IntN(3)
@@ -180,6 +184,7 @@ func installsAgainAndAgain(t *testing.T) {
 		c.awayFor(t, away, rng, round == 3)
 		c.samePrefix(t)
 	}
+
 	stop()
 	work.Wait()
 	testkit.Until(t, "equal machines", func() bool {
@@ -201,6 +206,7 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 		first, _, _ := other.logs.Span()
 		return first > last+1
 	})
+
 	c.net.heal()
 	if lossy {
 		for from := uint64(1); from <= 3; from++ {
@@ -209,6 +215,7 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 		time.Sleep(time.Duration(500+rng.IntN(300)) * time.Millisecond) // how long that fault lasts
 		c.net.heal()
 	}
+
 	before := len(c.known())
 	target := other.CommitIndex()
 	testkit.Until(t, "progress after the links are healed", func() bool { return len(c.known()) > before })
@@ -224,10 +231,12 @@ func (c *shortLogs) check(t *testing.T) {
 			t.Errorf("%s was applied %d times", v, times[v])
 		}
 	}
+
 	acked := c.known()
 	if missing := lacks(all, acked); missing != "" || len(acked) == 0 {
 		t.Errorf("%s was acknowledged and is lost, of %d", missing, len(acked))
 	}
+
 	installs := 0
 	for _, m := range c.machines {
 		m.mu.Lock()
@@ -250,12 +259,14 @@ func TestNode_stopsWhileSending(t *testing.T) {
 		loading := make(chan struct{})
 		loaded := make(chan struct{})
 		c.machines[away].preparing = func() { close(loading); <-loaded }
+
 		ctx, stop := context.WithCancel(context.Background())
 		var work sync.WaitGroup
 		work.Go(func() { c.commits(ctx) })
 		for _, n := range c.nodes {
 			work.Go(func() { c.write(ctx, n) })
 		}
+
 		c.net.isolate(uint64(away+1), 1, 2, 3)
 		last := c.nodes[away].LastIndex()
 		testkit.Until(t, "the logs are too short", func() bool {
@@ -266,10 +277,12 @@ func TestNode_stopsWhileSending(t *testing.T) {
 			}
 			return true
 		})
+
 		c.net.heal()
 		<-loading
 		stop()
 		work.Wait()
+
 		for i, n := range c.nodes {
 			if i == away {
 				continue
@@ -282,6 +295,7 @@ func TestNode_stopsWhileSending(t *testing.T) {
 				t.Errorf("member %d took %v to stop", i+1, took)
 			}
 		}
+
 		close(loaded)
 	})
 }

@@ -59,6 +59,7 @@ func TestInstall_continues(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := openBed(t, t.TempDir(), nil)
 			b.begin(t)
+
 			args, content := largeState(50, 3, 1)
 			b.breakOff(t, args, content, 30*chunkBytes)
 			testkit.Until(t, "the chunks under way are written", func() bool {
@@ -69,6 +70,7 @@ func TestInstall_continues(t *testing.T) {
 				b.close()
 				b = openBed(t, b.dir, nil)
 			}
+
 			newer := slices.Clone(content)
 			newer[len(newer)/3] ^= 1 // one page has changed meanwhile
 			sent := b.countChunks()
@@ -86,6 +88,7 @@ func TestInstall_continues(t *testing.T) {
 func TestInstall_continuesWithDamage(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "repeats a large transfer for each kind of damage")
 	t.Parallel()
+
 	args, content := largeState(50, 3, 1)
 	for name, damage := range map[string]func(part []byte) []byte{
 		"a byte":            func(part []byte) []byte { part[5*chunkBytes+17] ^= 4; return part },
@@ -100,6 +103,7 @@ func TestInstall_continuesWithDamage(t *testing.T) {
 			b.begin(t)
 			b.breakOff(t, args, content, 20*chunkBytes)
 			b.close()
+
 			path := statePath(b.dir) + stagedSuffix
 			part, err := os.ReadFile(path)
 			if err != nil {
@@ -108,6 +112,7 @@ func TestInstall_continuesWithDamage(t *testing.T) {
 			if err := os.WriteFile(path, damage(part), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			b = openBed(t, b.dir, nil)
 			b.mustInstall(t, args, content)
 			b.holds(t, numbers(50))
@@ -123,6 +128,7 @@ func TestInstall_breaksAnywhere(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
+
 	b := openBed(t, t.TempDir(), nil)
 	b.begin(t)
 	for range testkit.Cases(3, 12) {
@@ -133,6 +139,7 @@ func TestInstall_breaksAnywhere(t *testing.T) {
 			b = openBed(t, b.dir, nil)
 		}
 	}
+
 	args, content := largeState(60, 3, 1)
 	b.mustInstall(t, args, content)
 	b.holds(t, numbers(60))

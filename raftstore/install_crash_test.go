@@ -87,6 +87,7 @@ func unsynced(t *testing.T, p crashPoint, before string) []crashPoint {
 		}
 		points = append(points, crashPoint{p.name + ", " + name, dir, p.renewed})
 	}
+
 	intended := exists(statePath(p.dir) + intentSuffix)
 	if part := statePath(p.dir) + stagedSuffix; exists(part) && !intended {
 		variant("received file torn", func(dir string) error { return os.Truncate(statePath(dir)+stagedSuffix, 100) })
@@ -95,6 +96,7 @@ func unsynced(t *testing.T, p crashPoint, before string) []crashPoint {
 			return os.WriteFile(filepath.Join(dir, ".db"+intentSuffix+".tmp-123"), []byte(`{"ind`), 0o600)
 		})
 	}
+
 	if before != "" {
 		for _, name := range newFiles(t, p.dir, before) {
 			variant(name+" missing", func(dir string) error { return os.Remove(filepath.Join(dir, "wal", name)) })
@@ -180,6 +182,7 @@ func crashInRecovery(t *testing.T, p crashPoint) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			s := &swap{state: statePath(dir), log: logs, intent: intent{Index: 50, Term: 3}}
 			steps := s.steps()[:n+1]
 			if !exists(statePath(dir) + stagedSuffix) {
@@ -188,6 +191,7 @@ func crashInRecovery(t *testing.T, p crashPoint) {
 			if err := errors.Join(perform(steps, nil), logs.Close()); err != nil {
 				t.Fatal(err)
 			}
+
 			checkCrash(t, crashPoint{dir: dir, renewed: p.renewed})
 		})
 	}
@@ -197,6 +201,7 @@ func crashInRecovery(t *testing.T, p crashPoint) {
 func checkCrash(t *testing.T, p crashPoint) {
 	b := openBed(t, p.dir, nil)
 	defer b.close()
+
 	want := numbers(8)
 	last := uint64(10)
 	if p.renewed {
@@ -207,11 +212,13 @@ func checkCrash(t *testing.T, p crashPoint) {
 	if got := b.node.LastIndex(); got != last {
 		t.Fatalf("the log ends at %d, want %d", got, last)
 	}
+
 	for index := b.machine.Applied() + 1; index <= last; index++ {
 		if term, err := b.termAt(index); err != nil || term != 2 {
 			t.Fatalf("entry %d was acknowledged and is of term %d, %v", index, term, err)
 		}
 	}
+
 	args, content := leaderState(50, 3, 0)
 	b.mustInstall(t, args, content) // continues with whatever is there
 	nothingStaged(t, p.dir)

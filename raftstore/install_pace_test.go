@@ -42,6 +42,7 @@ func (h *pacedHost) chunk() {
 func (h *pacedHost) put() bool {
 	const lately = 20 * time.Millisecond
 	began := time.Now()
+
 	h.mu.Lock()
 	for len(h.sent) > 0 && began.Sub(h.sent[0]) > lately {
 		h.sent = h.sent[1:]
@@ -53,10 +54,12 @@ func (h *pacedHost) put() bool {
 		h.next = began.Add(time.Duration(rand.ExpFloat64() * float64(h.stalls)))
 	}
 	took += max(h.stall.Sub(began), 0)
+
 	h.writes++
 	h.slower += 1 / (1 - busy)
 	done := h.done
 	h.mu.Unlock()
+
 	time.Sleep(took)
 	h.pace.wrote(began)
 	time.Sleep(time.Duration(rand.Float64() * float64(h.think)))
@@ -167,6 +170,7 @@ func TestInstallPace_rareWrites(t *testing.T) {
 				h.pace.wrote(began)
 				time.Sleep(500*time.Millisecond - took)
 			}
+
 			write(c.before)
 			var writing sync.WaitGroup
 			writing.Go(func() {
@@ -175,6 +179,7 @@ func TestInstallPace_rareWrites(t *testing.T) {
 					write(c.beside)
 				}
 			})
+
 			if rate, _ := h.send(4 * time.Second); (rate < 800) != c.reduced {
 				t.Errorf("writes of %v, and %v before: %.0f MiB/s on a disk of 1024 MiB/s", c.beside, c.before, rate)
 			}
@@ -206,17 +211,20 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 			h.speed = speed
 			h.write = write
 		}
+
 		h.send(10 * time.Second)
 		set(150<<20, paceQuick)
 		h.send(10 * time.Second) // to notice
 		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > paceHarm+0.2 {
 			t.Errorf("a slower disk: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
+
 		set(1<<30, 2*paceQuick) // writes are slower by themselves
 		h.send(10 * time.Second)
 		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > paceHarm+0.2 {
 			t.Errorf("slower writes: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
+
 		set(10<<20, paceQuick)
 		h.send(20 * time.Second)
 		if rate, _ := h.send(20 * time.Second); rate < 5 || rate > 9 {
@@ -230,6 +238,7 @@ func TestInstall_farAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openBed(t, t.TempDir(), nil)
 		b.begin(t)
+
 		const size = 100 << 20
 		args, _ := leaderState(50, 3, 0)
 		args.Size = size
@@ -237,11 +246,13 @@ func TestInstall_farAway(t *testing.T) {
 			b.net.set(1, 2, linkFault{delay: 100 * time.Millisecond})
 			b.net.set(2, 1, linkFault{delay: 100 * time.Millisecond})
 		}
+
 		start := time.Now()
 		reader := &slowReader{after: chunkBytes, then: far}
 		if err := b.leader.InstallSnapshot(peer2, "", args, &raft.InstallSnapshotResponse{}, reader); err == nil {
 			t.Error("zeroes are no state")
 		}
+
 		// Each round trip takes 0.1 s on average. Four chunks in each would be 10 MiB/s.
 		if rate := size / (1 << 20) / time.Since(start).Seconds(); rate < 20 {
 			t.Errorf("%.0f MiB/s", rate)

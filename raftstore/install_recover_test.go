@@ -79,6 +79,7 @@ func TestRecover_nothingToDo(t *testing.T) {
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Error("a directory was made")
 	}
+
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -94,6 +95,7 @@ func TestRecover_nothingToDo(t *testing.T) {
 			}
 		}()
 	}
+
 	for range 2 {
 		if err := Recover(filepath.Join(dir, "wal"), statePath(dir), zerolog.Nop()); err != nil {
 			t.Fatal(err)

@@ -22,6 +22,7 @@ import (
 func TestInstall_becomesTheState(t *testing.T) {
 	b := openBed(t, t.TempDir(), nil)
 	b.begin(t)
+
 	args, content := leaderState(50, 3, 5<<20)
 	b.mustInstall(t, args, content)
 	b.holds(t, numbers(50))
@@ -29,13 +30,16 @@ func TestInstall_becomesTheState(t *testing.T) {
 		t.Errorf("log starts after %d, last index %d, term %d", b.node.logs.Start(), b.node.LastIndex(), b.node.Term())
 	}
 	nothingStaged(t, b.dir)
+
 	b.follow(t, 3, 50, 3, 51, "51", "52")
 	testkit.Until(t, "the entry after the installed state", func() bool { return b.machine.Applied() == 51 })
 	b.holds(t, numbers(51))
+
 	b.close()
 	if b.machine.drained != 1 {
 		t.Errorf("%d replaced files were closed", b.machine.drained)
 	}
+
 	b = openBed(t, b.dir, nil)
 	b.holds(t, numbers(51)[:50]) // 51 is in the log, but no entry records it as committed
 	b.follow(t, 3, 52, 3, 52)
@@ -78,13 +82,16 @@ func TestInstall_again(t *testing.T) {
 	b.begin(t)
 	args, content := leaderState(50, 3, 0)
 	b.mustInstall(t, args, content)
+
 	b.mustInstall(t, args, content)
 	b.follow(t, 3, 50, 3, 51, "51")
 	testkit.Until(t, "the entry after the state", func() bool { return b.machine.Applied() == 51 })
+
 	b.mustInstall(t, args, content)
 	b.follow(t, 3, 50, 3, 52, "51", "52")
 	testkit.Until(t, "the entry after those that came again", func() bool { return b.machine.Applied() == 52 })
 	b.holds(t, numbers(52))
+
 	b.machine.sync()
 	if err := b.node.logs.DeleteRange(51, 51); err != nil {
 		t.Fatal(err)
@@ -93,6 +100,7 @@ func TestInstall_again(t *testing.T) {
 	b.follow(t, 3, 50, 3, 53, "51", "52", "53")
 	testkit.Until(t, "the entry after those that were cut off", func() bool { return b.machine.Applied() == 53 })
 	b.holds(t, numbers(53))
+
 	if b.machine.installed != 1 {
 		t.Errorf("installed %d times", b.machine.installed)
 	}
@@ -174,6 +182,7 @@ func TestInstall_oldTermMeanwhile(t *testing.T) {
 func TestPR22145_snapshotOfAnySize(t *testing.T) {
 	t.Parallel()
 	args, content := leaderState(50, 3, 1<<20)
+
 	for name, c := range map[string]struct {
 		change func(args *raft.InstallSnapshotRequest, content []byte) []byte
 		want   error
@@ -194,6 +203,7 @@ func TestPR22145_snapshotOfAnySize(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := openBed(t, t.TempDir(), nil)
 			b.begin(t)
+
 			bad := *args
 			_, err := b.install(&bad, c.change(&bad, slices.Clone(content)))
 			var refused *mesh.CallError
@@ -202,6 +212,7 @@ func TestPR22145_snapshotOfAnySize(t *testing.T) {
 			}
 			b.holds(t, numbers(8))
 			nothingStaged(t, b.dir)
+
 			b.mustInstall(t, args, content)
 			b.holds(t, numbers(50))
 		})
@@ -294,12 +305,14 @@ func TestInstall_chunks(t *testing.T) {
 	b.begin(t)
 	args, content := leaderState(50, 3, 0)
 	r := b.raw(t, args)
+
 	half := len(content) / 2
 	_, late := r.post(kindSnapshotChunk, append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.id), uint64(half)), content[half:]...))
 	refused(t, r.chunk(r.id+1000, 0, content), "no such snapshot")
 	refused(t, r.chunk(r.id, 0, make([]byte, chunkBytes+1)), "malformed")
 	_, short := r.post(kindSnapshotChunk, []byte{1, 2, 3})
 	refused(t, r.answer(short), "malformed")
+
 	for range 2 {
 		if err := r.chunk(r.id, 0, content[:half]); err != nil {
 			t.Fatal(err)
@@ -308,12 +321,14 @@ func TestInstall_chunks(t *testing.T) {
 	if err := r.answer(late); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := r.end(crc32.Checksum(content, castagnoli)); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.answer(r.done); err != nil {
 		t.Fatal(err)
 	}
+
 	b.holds(t, numbers(50))
 	refused(t, r.chunk(r.id, 0, content), "no such snapshot")
 }
@@ -349,18 +364,21 @@ func TestInstall_senderDies(t *testing.T) {
 		if err := r.chunk(r.id, 0, content[:10]); err != nil {
 			t.Fatal(err)
 		}
+
 		start := time.Now()
 		b.leader.mesh.Close()
 		staged := statePath(b.dir) + stagedSuffix
 		if _, err := os.Stat(staged); err != nil {
 			t.Fatal(err)
 		}
+
 		for exists(staged) && time.Since(start) < time.Hour {
 			time.Sleep(time.Second)
 		}
 		if took := time.Since(start); took < keepPart || took > keepPart+snapshotStall+time.Second {
 			t.Errorf("removed after %v", took)
 		}
+
 		b.close()
 		nothingStaged(t, b.dir)
 	})
@@ -372,6 +390,7 @@ func TestInstall_receiverDiesOrTakesLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openBed(t, t.TempDir(), nil)
 		b.begin(t)
+
 		b.machine.preparing = func() { time.Sleep(3 * time.Minute) }
 		args, content := leaderState(50, 3, 3<<20)
 		start := time.Now()
@@ -379,6 +398,7 @@ func TestInstall_receiverDiesOrTakesLong(t *testing.T) {
 		if took := time.Since(start); took < 3*time.Minute {
 			t.Errorf("installed within %v", took)
 		}
+
 		reader := &slowReader{after: 1 << 20, then: func() { b.mesh.Close() }}
 		args, _ = leaderState(70, 3, 3<<20)
 		start = time.Now()
@@ -444,10 +464,12 @@ func TestInstall_failures(t *testing.T) {
 	b := openBed(t, t.TempDir(), nil)
 	b.begin(t)
 	args, content := leaderState(50, 3, 0)
+
 	blocked := statePath(b.dir) + intentSuffix
 	if err := os.MkdirAll(filepath.Join(blocked, "full"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	b.machine.preparing = func() {}
 	if _, err := b.install(args, content); err == nil {
 		t.Fatal("installed without an intent")

@@ -16,6 +16,7 @@ func TestSnapshotTraffic_namesOfEtcd(t *testing.T) {
 	s.in.begin("2")(true)
 	s.in.begin("2")(false)
 	s.in.begin("2")
+
 	got := map[string]float64{}
 	families, err := reg.Gather()
 	if err != nil {
@@ -28,6 +29,7 @@ func TestSnapshotTraffic_namesOfEtcd(t *testing.T) {
 			t.Errorf("%s has a label %s", f.GetName(), l[0].GetName())
 		}
 	}
+
 	for name, want := range map[string]float64{
 		"send_inflights_total": 0, "send_success": 1, "send_failures": 1, "send_total_duration_seconds": 1,
 		"receive_inflights_total": 1, "receive_success": 1, "receive_failures": 1, "receive_total_duration_seconds": 1,

@@ -33,6 +33,7 @@ func TestRecover_killedBeforeSync(t *testing.T) {
 	if err := logs.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	for path, b := range map[string]string{state: "the state", state + intentSuffix: `{"index":100,"term":3,"size":9,"crc32c":1}`} {
 		if err := durable.WriteFile(path, []byte(b), 0o600); err != nil {
 			t.Fatal(err)
@@ -41,6 +42,7 @@ func TestRecover_killedBeforeSync(t *testing.T) {
 	if err := os.Remove(state + intentSuffix); err != nil { // the last step, up to its sync
 		t.Fatal(err)
 	}
+
 	restart := func() *wal.Log {
 		t.Helper()
 		if err := Recover(dir, state, zerolog.Nop()); err != nil {
@@ -52,6 +54,7 @@ func TestRecover_killedBeforeSync(t *testing.T) {
 		}
 		return logs
 	}
+
 	logs = restart()
 	var more []*raft.Log
 	for i := uint64(101); i <= 105; i++ {
@@ -60,6 +63,7 @@ func TestRecover_killedBeforeSync(t *testing.T) {
 	if err := errors.Join(logs.StoreLogs(more), logs.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	faultdisktest.LosePower(t, disk)
 	logs = restart()
 	if last, _ := logs.LastIndex(); last != 105 {

@@ -31,6 +31,7 @@ func openCluster(t *testing.T, n int, election time.Duration) []*Node {
 		listeners = append(listeners, ln)
 		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: uint64(i + 1), PeerUrls: []string{"http://" + ln.Addr().String()}})
 	}
+
 	var nodes []*Node
 	for i := range n {
 		reg := prometheus.NewRegistry()
@@ -47,6 +48,7 @@ func openCluster(t *testing.T, n int, election time.Duration) []*Node {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Cleanup(func() { node.Close(); mesh.Close() })
 		nodes = append(nodes, node)
 	}
@@ -112,6 +114,7 @@ func TestNode_noVacancy(t *testing.T) {
 			t.Errorf("member %d takes a living leader for gone", n.cfg.Self)
 		}
 	}
+
 	term := leader.Term()
 	for _, n := range nodes {
 		if n != leader {

@@ -31,12 +31,14 @@ func (m *repairMember) loseTail(text string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	path := filepath.Join(m.wal(), "log-meta")
 	err = logs.SetUint64([]byte("open"), 1)
 	list, readErr := os.ReadFile(path)
 	if err := errors.Join(err, readErr, logs.Close(), os.WriteFile(path, list, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	segments, _ := filepath.Glob(filepath.Join(m.wal(), "*.wal"))
 	last := segments[len(segments)-1]
 	content, err := os.ReadFile(last)
@@ -55,26 +57,31 @@ func TestLogRepair_lostTailAndLostVote(t *testing.T) {
 			if leaderLosesTail {
 				vote, tail = tail, vote
 			}
+
 			b.stop(behind)
 			b.write("acknowledged")
 			later := tail.node.Term() + 5
 			b.stop(vote, tail)
+
 			logs, err := wal.Open(tail.wal(), wal.Options{})
 			if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, later), logs.SetUint64(keyLastVoteTerm, later), logs.Close()) != nil {
 				t.Fatal("cannot store the vote", err)
 			}
 			tail.loseTail("acknowledged")
 			vote.damage(theVote)
+
 			b.start(behind)
 			b.enterRepair(tail)
 			tail.waits()
 			b.enterRepair(vote)
 			vote.waits()
+
 			tail.repaired(repairlog.Log)
 			b.start(tail)
 			if voted, _ := tail.node.logs.GetUint64(keyLastVoteTerm); voted < later || tail.node.Term() < later {
 				t.Fatalf("it has voted in term %d, and is now in %d with a vote in %d", later, tail.node.Term(), voted)
 			}
+
 			vote.repaired(repairlog.Vote)
 			b.start(vote)
 			b.write("after")
@@ -91,6 +98,7 @@ func TestLogRepair_olderLogAndLostVote(t *testing.T) {
 		candidate := others[1]
 		forgotten := vote.node.Term() + 5
 		earlier := t.TempDir()
+
 		b.stop(candidate)
 		if err := os.CopyFS(earlier, os.DirFS(older.wal())); err != nil {
 			t.Fatal(err)
@@ -99,6 +107,7 @@ func TestLogRepair_olderLogAndLostVote(t *testing.T) {
 		older.machine.sync()
 		b.write("acknowledged")
 		b.stop(vote, older)
+
 		logs, err := wal.Open(candidate.wal(), wal.Options{})
 		if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, forgotten), logs.Close()) != nil {
 			t.Fatal("cannot store the term", err)
@@ -107,6 +116,7 @@ func TestLogRepair_olderLogAndLostVote(t *testing.T) {
 			t.Fatal(err)
 		}
 		vote.damage(theVote)
+
 		b.start(candidate)
 		b.enterRepair(older, vote)
 		older.repaired(repairlog.Vote)
@@ -114,6 +124,7 @@ func TestLogRepair_olderLogAndLostVote(t *testing.T) {
 		if voted, _ := older.node.logs.GetUint64(keyLastVoteTerm); voted < forgotten {
 			t.Fatalf("it counts as having voted in term %d, and may have voted in %d", voted, forgotten)
 		}
+
 		vote.repaired(repairlog.Vote)
 		b.start(vote)
 		b.expect("acknowledged")
@@ -127,6 +138,7 @@ func TestLogRepair_twoLostTails(t *testing.T) {
 			second, others := b.roles()
 			tail := others[0]
 			behind := others[1]
+
 			b.stop(behind)
 			b.write("acknowledged")
 			b.stop(second, tail)
@@ -135,6 +147,7 @@ func TestLogRepair_twoLostTails(t *testing.T) {
 			if voteToo {
 				second.damage(theVote)
 			}
+
 			b.start(behind)
 			b.enterRepair(tail, second)
 			tail.waits()
@@ -150,17 +163,20 @@ func TestLogRepair_peersLackCommittedEntry(t *testing.T) {
 		tail := others[0]
 		behind := others[1]
 		earlier := t.TempDir()
+
 		b.stop(behind)
 		if err := os.CopyFS(earlier, os.DirFS(second.wal())); err != nil {
 			t.Fatal(err)
 		}
 		b.write("acknowledged", "records the commit", "the end")
 		b.stop(second, tail)
+
 		if err := errors.Join(os.RemoveAll(second.wal()), os.CopyFS(second.wal(), os.DirFS(earlier))); err != nil {
 			t.Fatal(err)
 		}
 		second.damage(theVote)
 		tail.loseTail("the end")
+
 		b.start(behind)
 		b.enterRepair(tail, second)
 		if _, err := tail.repair.Try(t.Context()); !errors.Is(err, errNeedsLeader) || !strings.Contains(err.Error(), "committed entry") {
@@ -179,17 +195,20 @@ func TestLogRepair_outdatedFirstRound(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		b.stop(behind)
 		b.write("acknowledged")
 		b.stop(vote, tail)
 		tail.loseTail("acknowledged")
 		vote.damage(theVote)
+
 		b.start(behind)
 		b.enterRepair(tail, vote)
 		vote.mesh.Handle(kindLogStatus, func(context.Context, uint64, []byte) ([]byte, error) {
 			vote.repair.Serve()
 			return outdated, nil
 		})
+
 		tail.repaired(repairlog.Log)
 		b.start(tail)
 		b.expect("acknowledged")
@@ -205,12 +224,14 @@ func TestLogRepair_olderLogBesideLeader(t *testing.T) {
 		if err := os.CopyFS(earlier, os.DirFS(older.wal())); err != nil {
 			t.Fatal(err)
 		}
+
 		b.write("in the state")
 		older.machine.sync()
 		b.stop(older, others[1])
 		if err := errors.Join(os.RemoveAll(older.wal()), os.CopyFS(older.wal(), os.DirFS(earlier))); err != nil {
 			t.Fatal(err)
 		}
+
 		b.enterRepair(older)
 		if _, err := older.repair.Try(t.Context()); err == nil || !strings.Contains(err.Error(), "waiting for "+hexID(others[1].id)) {
 			t.Fatal(err)
@@ -224,15 +245,18 @@ func TestLogRepair_twoLostTailsOfFive(t *testing.T) {
 		second, others := b.roles()
 		tail := others[0]
 		vote := others[1]
+
 		b.stop(others[2:]...)
 		b.write("acknowledged")
 		b.stop(second, tail, vote)
 		tail.loseTail("acknowledged")
 		second.loseTail("acknowledged")
 		vote.damage(theVote)
+
 		b.start(others[2:]...)
 		b.enterRepair(tail, vote)
 		tail.waits()
+
 		b.enterRepair(second)
 		for _, m := range []*repairMember{tail, second} {
 			m.repaired(repairlog.Log)
@@ -250,6 +274,7 @@ func TestLogRepair_lostTailAndMembershipChange(t *testing.T) {
 		vote, others := b.roles()
 		tail := others[0]
 		behind := others[1]
+
 		b.stop(behind)
 		b.write("acknowledged")
 		b.stop(tail)
@@ -258,6 +283,7 @@ func TestLogRepair_lostTailAndMembershipChange(t *testing.T) {
 		b.stop(vote)
 		tail.loseTail("acknowledged")
 		vote.damage(theVote)
+
 		b.start(behind)
 		b.enterRepair(tail, vote)
 		if _, err := tail.repair.Try(t.Context()); !errors.Is(err, errNeedsLeader) || !strings.Contains(err.Error(), "membership has changed") {
@@ -273,6 +299,7 @@ func TestLogRepair_lostListAndOlderSegments(t *testing.T) {
 			vote, others := b.roles()
 			tail := others[0]
 			behind := others[1]
+
 			if !connects {
 				b.stop(behind)
 			}
@@ -283,12 +310,14 @@ func TestLogRepair_lostListAndOlderSegments(t *testing.T) {
 			b.stop(vote, tail)
 			tail.loseTail("acknowledged")
 			vote.damage(theVote)
+
 			b.start(behind)
 			b.enterRepair(tail, vote)
 			if !connects {
 				tail.waits()
 				return
 			}
+
 			tail.repaired(repairlog.Log)
 			b.start(tail)
 			b.expect("acknowledged")
@@ -301,6 +330,7 @@ func TestNewestLog(t *testing.T) {
 	old := logStatus{Last: entryID{Index: 5, Term: 2}}
 	longer := logStatus{Last: entryID{Index: 9, Term: 2}}
 	later := logStatus{Last: entryID{Index: 4, Term: 3}}
+
 	for name, c := range map[string]struct {
 		all  map[uint64]logStatus
 		want uint64
@@ -317,6 +347,7 @@ func TestNewestLog(t *testing.T) {
 			t.Errorf("%s: member %d, %v", name, peer, err)
 		}
 	}
+
 	// The other one of two voters need not know of its own removal.
 	if _, _, err := newestLog(1, raft.Configuration{Servers: members.Servers[:2]}, map[uint64]logStatus{2: old}); err == nil {
 		t.Error("one log of two is enough")

@@ -25,6 +25,7 @@ func TestLogRepair_singleMember(t *testing.T) {
 			m.machine.sync()
 			b.write("beyond", "last")
 			term := m.node.Term()
+
 			b.stop(m)
 			m.damage(damaged)
 			b.enterRepair(m)
@@ -37,6 +38,7 @@ func TestLogRepair_singleMember(t *testing.T) {
 			if done := m.repaired(kind); done.Aside == "" {
 				t.Errorf("%s: nothing was set aside", damaged)
 			}
+
 			b.start(m)
 			b.write("after")
 			if got := m.machine.all(); !slices.Equal(got, []string{"first", "covered", "beyond", "last", "after"}) || m.node.Term() <= term {
@@ -94,6 +96,7 @@ func TestLogRepair_onlyOtherCopyIsDown(t *testing.T) {
 				lead, others := b.leader()
 				m := others[0]
 				behind := others[1]
+
 				b.stop(behind)
 				list, err := os.ReadFile(filepath.Join(m.wal(), "log-meta"))
 				b.write("acknowledged")
@@ -106,12 +109,14 @@ func TestLogRepair_onlyOtherCopyIsDown(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				b.start(behind)
 				b.enterRepair(m)
 				m.waits()
 				if b.leading() != nil {
 					t.Fatal("a member without the entry leads")
 				}
+
 				b.start(lead)
 				m.repaired(repairlog.Log)
 				b.stop(lead)
@@ -134,12 +139,14 @@ func TestLogRepair_abandonedEntries(t *testing.T) {
 		}
 		b.stop(old)
 		old.damage("abandoned")
+
 		b.start(others...)
 		b.write("committed")
 		b.enterRepair(old)
 		if done := old.repaired(repairlog.Log); !strings.HasPrefix(done.Source, "member ") {
 			t.Fatalf("the log is mixed from two: %+v", done)
 		}
+
 		b.start(old)
 		b.write("after")
 		if got := old.machine.all(); !slices.Equal(got, []string{"first", "committed", "after"}) {
@@ -194,6 +201,7 @@ func TestLogRepair_lostVoteAndMembershipChanges(t *testing.T) {
 		removed := others[1]
 		b.stop(m)
 		m.damage("CurrentTerm")
+
 		added := &repairMember{bed: b, id: 6, dir: t.TempDir(), fatal: make(chan error, 4)}
 		b.members = append(b.members, added)
 		b.start(added)
@@ -203,14 +211,17 @@ func TestLogRepair_lostVoteAndMembershipChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		change(Change{Op: OpAddLearner, ID: 6, PeerURLs: []string{memURL(6)}})
 		change(Change{Op: OpPromote, ID: 6})
 		change(Change{Op: OpRemove, ID: removed.id})
 		b.stop(removed)
 		b.write("changed")
+
 		b.net.isolate(m.id, added.id)
 		b.enterRepair(m)
 		m.waits()
+
 		b.net.heal()
 		m.repaired(repairlog.Vote)
 		b.start(m)
@@ -235,10 +246,12 @@ func TestLogRepair_outdatedFiles(t *testing.T) {
 			m := others[0]
 			m.machine.sync()
 			b.write("beyond")
+
 			b.stop(m)
 			if err := damage(m); err != nil {
 				t.Fatal(name, err)
 			}
+
 			b.enterRepair(m)
 			m.repaired(repairlog.Vote)
 			b.start(m)
@@ -255,6 +268,7 @@ func TestLogRepair_peersHaveTruncated(t *testing.T) {
 		b.write("lost", "intact")
 		b.stop(m)
 		m.damage("lost")
+
 		b.write("later")
 		for _, peer := range []*repairMember{lead, others[1]} {
 			peer.machine.sync()
@@ -262,6 +276,7 @@ func TestLogRepair_peersHaveTruncated(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		b.enterRepair(m)
 		m.repaired(repairlog.Log)
 		if err := m.open(); !errors.Is(err, ErrLogAheadOfState) {
@@ -277,6 +292,7 @@ func TestBoundsTerm(t *testing.T) {
 	}
 	leader.Settled.Servers = append(leader.Settled.Servers, raft.Server{ID: serverID(6), Suffrage: raft.Nonvoter})
 	lost := logStatus{VoteLost: true}
+
 	for name, c := range map[string]struct {
 		fourth, fifth logStatus
 		want          bool
@@ -300,14 +316,17 @@ func TestNode_unreadableEntry(t *testing.T) {
 		b.stop(b.members...)
 		m := b.members[0]
 		b.start(m) // it does not know yet that its last entry is committed, and has not cached it
+
 		m.damage("unreadable")
 		if _, err := m.node.ScrubLog(func(int) error { return nil }, false); !errors.Is(err, wal.ErrCorrupt) {
 			t.Fatalf("the scrub returned %v", err)
 		}
+
 		b.start(b.members[1:]...)
 		if err := <-m.fatal; !errors.Is(err, wal.ErrCorrupt) || len(m.machine.all()) != 1 {
 			t.Fatalf("applied %q: %v", m.machine.all(), err)
 		}
+
 		b.enterRepair(m)
 		m.repaired(repairlog.Log)
 		b.start(m)
@@ -325,12 +344,14 @@ func TestNode_unreadableEntryInRaft(t *testing.T) {
 			b.stop(m)
 			b.net.isolate(m.id, 1, 2, 3)
 			b.start(m)
+
 			m.damage("unreadable")
 			if restart {
 				if err := m.node.restart("a test", nil); !errors.Is(err, wal.ErrCorrupt) {
 					t.Fatal(err)
 				}
 			}
+
 			b.net.heal()
 			if err := <-m.fatal; !errors.Is(err, wal.ErrCorrupt) {
 				t.Fatal(err)

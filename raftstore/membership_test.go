@@ -42,6 +42,7 @@ func (g *growing) start(id uint64, first, peers *conclavepb.Configuration) *Node
 	if peers != nil {
 		mesh.SetPeers(peerURLs(encodeConfiguration(peers), id))
 	}
+
 	node, err := Open(Config{
 		Dir: g.t.TempDir(), Self: id, Mesh: mesh, Machine: &toyMachine{}, Bootstrap: first, Join: first == nil,
 		OpenTerm:        func(uint64) []byte { return []byte("open") },
@@ -51,6 +52,7 @@ func (g *growing) start(id uint64, first, peers *conclavepb.Configuration) *Node
 	if err != nil {
 		g.t.Fatal(err)
 	}
+
 	g.t.Cleanup(func() { node.Close(); mesh.Close() })
 	g.nodes[id] = node
 	return node
@@ -123,12 +125,14 @@ func addedVoterWaitsForItsVote(t *testing.T) {
 	if s := server(g.nodes[1], 2); s == nil || !s.Pending || s.Learner {
 		t.Fatalf("added as %v", s)
 	}
+
 	for i := range 20 {
 		g.propose(fmt.Sprint("while it is away ", i))
 	}
 	if s := server(g.nodes[1], 2); !s.Pending {
 		t.Fatal("a member that never ran has a vote")
 	}
+
 	_, conf := g.nodes[1].Membership()
 	g.start(2, nil, conf)
 	testkit.Until(t, "a vote for the added member", func() bool {
@@ -174,12 +178,14 @@ func learnerPromotedOnRequest(t *testing.T) {
 	testkit.Until(t, "a level learner", func() bool {
 		return g.nodes[1].caughtUp(context.Background(), 2, g.nodes[1].CommitIndex())
 	})
+
 	if s := server(g.nodes[1], 2); !s.Learner {
 		t.Fatal("a learner got a vote by itself")
 	}
 	if err := g.nodes[1].MoveLeader(context.Background(), 2); !errors.Is(err, ErrBadTransferee) {
 		t.Fatalf("leadership to a learner: %v", err)
 	}
+
 	g.change(Change{Op: OpPromote, ID: 2})
 	if s := server(g.nodes[1], 2); s.Learner || s.Pending {
 		t.Fatalf("promoted to %v", s)
@@ -242,6 +248,7 @@ func removedMemberLeaves(t *testing.T, who string) {
 			target = n
 		}
 	}
+
 	g.change(Change{Op: OpRemove, ID: target.cfg.Self})
 	if who == "leader" {
 		select {
@@ -250,6 +257,7 @@ func removedMemberLeaves(t *testing.T, who string) {
 			t.Fatal("the removed leader does not know")
 		}
 	}
+
 	rest := g.leader(target.cfg.Self)
 	propose(t, rest, rest.Term(), "without it")
 	for id, n := range g.nodes {
@@ -275,12 +283,14 @@ func moveLeader(t *testing.T) {
 			to = n
 		}
 	}
+
 	if err := to.MoveLeader(context.Background(), leader.cfg.Self); !errors.Is(err, ErrNotLeader) {
 		t.Fatalf("asked of a follower: %v", err)
 	}
 	if err := leader.MoveLeader(context.Background(), 77); !errors.Is(err, ErrBadTransferee) {
 		t.Fatalf("to a stranger: %v", err)
 	}
+
 	testkit.Until(t, "a level voter", func() bool {
 		return leader.caughtUp(context.Background(), to.cfg.Self, leader.CommitIndex())
 	})
@@ -335,6 +345,7 @@ func restartKeepsState(t *testing.T) {
 func TestNode_proposeDuringRestart(t *testing.T) {
 	g := newGrowing(t, 1)
 	leader := g.leader()
+
 	done := make(chan struct{})
 	acked := 0
 	go func() {
@@ -347,12 +358,14 @@ func TestNode_proposeDuringRestart(t *testing.T) {
 			cancel()
 		}
 	}()
+
 	for range 3 {
 		if err := leader.restart("test", nil); err != nil {
 			t.Fatal(err)
 		}
 		g.leader()
 	}
+
 	<-done
 	if got := len(leader.cfg.Machine.(*toyMachine).all()); got < acked {
 		t.Fatalf("%d acknowledged, %d applied", acked, got)
@@ -377,6 +390,7 @@ func TestTransferWatch_stuck(t *testing.T) {
 				t.Fatal("at a success")
 			}
 		}
+
 		w.stuck(raft.ErrLeadershipTransferInProgress, limit)
 		time.Sleep(limit + time.Millisecond)
 		if !w.stuck(raft.ErrLeadershipTransferInProgress, limit) {
@@ -410,16 +424,19 @@ func TestMembership_joinerKeepsItsPeers(t *testing.T) {
 		{Id: 1, PeerUrls: []string{memURL(1)}}, {Id: 2, PeerUrls: []string{memURL(2)}}, {Id: 3, PeerUrls: []string{memURL(3)}, Pending: true},
 	}}
 	joiner := g.start(3, nil, now)
+
 	listed := func() (ids []uint64) {
 		for _, p := range joiner.cfg.Mesh.Peers() {
 			ids = append(ids, p.ID)
 		}
 		return ids
 	}
+
 	joiner.onMembership(1, &conclavepb.Configuration{Servers: now.Servers[:1]})
 	if got := listed(); len(got) != 2 {
 		t.Fatalf("after a membership of the time before it dials %v", got)
 	}
+
 	joiner.onMembership(2, &conclavepb.Configuration{Servers: now.Servers[1:]})
 	if got := listed(); len(got) != 1 || got[0] != 2 {
 		t.Fatalf("after its own membership it dials %v", got)

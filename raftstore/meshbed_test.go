@@ -28,12 +28,14 @@ func tcpPair(t testing.TB) (a, b *Mesh) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		m := NewMesh(mesh.Config{Self: id, ClusterID: 0xc1, Instance: fmt.Sprint(id), ElectionTimeout: time.Second, Log: zerolog.Nop()})
 		t.Cleanup(m.Close)
 		m.Serve(ln)
 		all = append(all, m)
 		urls[id] = []string{"http://" + ln.Addr().String()}
 	}
+
 	for i, m := range all {
 		m.SetPeers(urls)
 		defer awaitBoth(t, m, uint64(2-i))

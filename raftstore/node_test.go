@@ -124,6 +124,7 @@ func openLone(t *testing.T, dir string, machine Machine, change ...func(*Config)
 	for _, f := range change {
 		f(&cfg)
 	}
+
 	n, err := Open(cfg)
 	if err != nil {
 		mesh.Close()
@@ -230,6 +231,7 @@ func TestReplay_stopsAtCommit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	machine := &toyMachine{}
 	if err := replay(machine, openSim(t, b), func(uint64, *conclavepb.Configuration) {}, zerolog.Nop()); err != nil {
 		t.Fatal(err)
@@ -297,11 +299,13 @@ func TestEncodeConfiguration_order(t *testing.T) {
 	a := &conclavepb.Server{Id: 0xa, PeerUrls: []string{"http://a:1", "http://a:2"}}
 	b := &conclavepb.Server{Id: 0xb, PeerUrls: []string{"http://b:1"}, Pending: true}
 	c := &conclavepb.Server{Id: 0xc, PeerUrls: []string{"http://c:1"}, Learner: true}
+
 	x := encodeConfiguration(&conclavepb.Configuration{Servers: []*conclavepb.Server{a, b, c}})
 	y := encodeConfiguration(&conclavepb.Configuration{Servers: []*conclavepb.Server{c, a, b}})
 	if string(raft.EncodeConfiguration(x)) != string(raft.EncodeConfiguration(y)) {
 		t.Fatal("the order of the members shows")
 	}
+
 	back, err := decodeConfiguration(x)
 	if err != nil {
 		t.Fatal(err)
@@ -312,6 +316,7 @@ func TestEncodeConfiguration_order(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}
+
 	if got := voters(x); len(got) != 1 || got[0] != 0xa {
 		t.Errorf("voters %x", got)
 	}
@@ -340,6 +345,7 @@ func TestReadRounds_awaitsMachine(t *testing.T) {
 	r := newReadRounds(&Node{ctx: t.Context(), cfg: Config{Machine: machine}, metrics: newNodeMetrics(&Config{})})
 	done := make(chan error, 1)
 	go func() { done <- r.awaitApplied(context.Background(), 5) }()
+
 	machine.Command(4, 1, nil)
 	machine.Publish()
 	r.applied(4)
@@ -348,6 +354,7 @@ func TestReadRounds_awaitsMachine(t *testing.T) {
 		t.Fatal("the read did not wait")
 	case <-time.After(20 * time.Millisecond):
 	}
+
 	machine.Command(5, 1, nil)
 	machine.Publish()
 	r.applied(5)
@@ -367,9 +374,11 @@ func TestNode_proposalsOfAFullQueue(t *testing.T) {
 		defer cancel()
 		return n.Propose(ctx, term, []byte("x"))
 	}
+
 	m.mu.Lock() // nothing is applied
 	defer m.mu.Unlock()
 	testkit.Until(t, "the queue is full", func() bool { return errors.Is(propose(), ErrNotLeader) })
+
 	const times = 20
 	began := time.Now()
 	for range times {

@@ -22,6 +22,7 @@ func damagedMember(t *testing.T, step func(string)) (dir string, logs *wal.Log) 
 	for index := uint64(4); index <= 10 && err == nil; index++ {
 		err = logs.StoreLog(&raft.Log{Index: index, Term: 2, Extensions: wal.RecordCommit(min(index-1, 7))})
 	}
+
 	for _, err := range []error{
 		err, logs.SetUint64(keyCurrentTerm, 3), logs.Set([]byte("vote"), []byte("b")), logs.Close(),
 		os.MkdirAll(filepath.Dir(statePath(dir)), 0o700),
@@ -31,6 +32,7 @@ func damagedMember(t *testing.T, step func(string)) (dir string, logs *wal.Log) 
 			t.Fatal(err)
 		}
 	}
+
 	logs = tracedLog(t, filepath.Join(dir, "wal"), step)
 	t.Cleanup(func() { _ = logs.Close() })
 	return dir, logs
@@ -52,18 +54,21 @@ func TestAdopt_crashAnywhere(t *testing.T) {
 			points := &crashes{t: t}
 			dir, logs := damagedMember(t, points.at)
 			points.from = dir
+
 			points.record(true)
 			if _, err := adopt(logs, statePath(dir), &Replacement{Path: statePath(dir) + ".new", Index: c.index, Term: c.term}, points.at); err != nil {
 				t.Fatal(err)
 			}
 			points.at("the end")
 			points.record(false)
+
 			state := ""
 			for _, p := range points.points {
 				var log LogExtent
 				var term uint64
 				state, log, term = afterCrash(t, p.dir)
 				aside, _ := os.ReadFile(statePath(p.dir) + damagedSuffix)
+
 				old := state == "damaged" && log.After == 3 && log.Last == 10
 				replaced := state == "new" && log.After == c.after && log.Last == c.last && term == c.wantTerm && string(aside) == "damaged"
 				if !old && !replaced {
@@ -114,6 +119,7 @@ func TestAdopt_refuses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		c.state.Path = statePath(dir) + ".new"
 		_, err := adopt(logs, statePath(dir), &c.state, nil)
 		state, _ := os.ReadFile(statePath(dir))

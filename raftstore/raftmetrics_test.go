@@ -17,6 +17,7 @@ func TestRaftMetrics_ofANode(t *testing.T) {
 		propose(t, n, term, "x")
 	}
 	metrics.IncrCounter([]string{"raft", "something", "else"}, 1)
+
 	families, err := n.cfg.Registry.(*prometheus.Registry).Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -28,6 +29,7 @@ func TestRaftMetrics_ofANode(t *testing.T) {
 			counts[name] = m.GetHistogram().GetSampleCount() + uint64(m.GetCounter().GetValue()+m.GetGauge().GetValue())
 		}
 	}
+
 	for _, name := range []string{"raft_commit_seconds", "raft_leader_dispatch_seconds", "raft_state_leader_total", "raft_fsm_apply_seconds", "raft_peers"} {
 		if counts[name] == 0 {
 			t.Errorf("%s is missing or zero among %v", name, counts)
@@ -45,15 +47,18 @@ func TestRaftSink_units(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m.AddSample([]string{"raft", "leader", "lastContact"}, 250)
 	m.AddSampleWithLabels([]string{"raft", "replication", "heartbeat"}, 0.25, []metrics.Label{{Name: "peer_id", Value: "1"}})
 	m.AddSampleWithLabels([]string{"raft", "replication", "heartbeat"}, 0.25, []metrics.Label{{Name: "peer_id", Value: "2"}})
+
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(s)
 	families, err := reg.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got []string
 	for _, f := range families {
 		h := f.GetMetric()[0].GetHistogram()

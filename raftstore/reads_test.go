@@ -16,6 +16,7 @@ import (
 func TestNode_readsWhileClosing(t *testing.T) {
 	n := openLone(t, t.TempDir(), &toyMachine{})
 	lead(t, n)
+
 	var readers sync.WaitGroup
 	for range 8 {
 		readers.Go(func() {
@@ -31,10 +32,12 @@ func TestNode_readsWhileClosing(t *testing.T) {
 			}
 		})
 	}
+
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
 	readers.Wait()
+
 	n.reads.mu.Lock()
 	defer n.reads.mu.Unlock()
 	if round := n.reads; round.active || round.next != nil {
@@ -48,6 +51,7 @@ func TestReadRounds_gather(t *testing.T) { synctest.Test(t, testGather) }
 func testGather(t *testing.T) {
 	r := newReadRounds(&Node{ctx: t.Context(), metrics: newNodeMetrics(&Config{})})
 	r.join() // under way
+
 	// gather returns how many reads have joined, if the last round had so many and took so long.
 	gather := func(last int, took time.Duration, joins int) int {
 		var joined sync.WaitGroup
@@ -56,6 +60,7 @@ func testGather(t *testing.T) {
 				r.join()
 			}
 		})
+
 		r.gather(last, took)
 		r.mu.Lock()
 		had := 0
@@ -63,11 +68,13 @@ func testGather(t *testing.T) {
 			had = r.next.reads
 		}
 		r.mu.Unlock()
+
 		joined.Wait()
 		r.startNext()
 		r.join()
 		return had
 	}
+
 	const long = time.Minute
 	if had := gather(1, long, 0); had != 0 {
 		t.Fatalf("of a single read no other is waited for, but %d joined", had)

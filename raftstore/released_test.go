@@ -33,6 +33,7 @@ func TestMesh_releasedNames(t *testing.T) {
 	cfg.Log = zerolog.Nop()
 	cfg.ElectionTimeout = time.Second
 	cfg.Admit = func(h raftstore.Hello) error { return raftstore.NewClaims().Admit(h) }
+
 	m := raftstore.NewMesh(cfg)
 	defer m.Close()
 	m.Watch(func() bool { return true })
@@ -40,6 +41,7 @@ func TestMesh_releasedNames(t *testing.T) {
 	if transport := m.Transport(instantLog{}); transport.LocalAddr() != "0000000000000001" {
 		t.Errorf("this is %s", transport.LocalAddr())
 	}
+
 	var handle raftstore.Handler = func(context.Context, uint64, []byte) ([]byte, error) {
 		return nil, &raftstore.CallError{Code: raftstore.CodeBusy, Text: "busy"}
 	}
@@ -51,6 +53,7 @@ func TestMesh_releasedNames(t *testing.T) {
 			t.Errorf("kind %d is %d", i+1, kind)
 		}
 	}
+
 	peers := append([]raftstore.PeerStatus(nil), m.Peers()...)
 	_, err := m.Call(t.Context(), 2, raftstore.KindLevel, nil)
 	if len(peers) > 0 || !errors.Is(err, raftstore.ErrUnreachable) {

@@ -20,6 +20,7 @@ func TestNode_report(t *testing.T) {
 	leader := leaderAmong(t, nodes, 0)
 	term := leader.Term()
 	propose(t, leader, term, "x")
+
 	testkit.Until(t, "a report of a cluster that works", func() bool {
 		r := leader.Report(nameless)
 		acked := 0
@@ -30,6 +31,7 @@ func TestNode_report(t *testing.T) {
 		}
 		return acked == 2 && len(r.Troubles) == 0
 	})
+
 	r := leader.Report(nameless)
 	if r.Role != roleLeader || r.Leader != r.MemberId || r.Term != term || r.VotedFor != r.MemberId || r.VotedTerm != term {
 		t.Errorf("leader: %v", r)
@@ -44,6 +46,7 @@ func TestNode_report(t *testing.T) {
 	if r.Disk.SyncP50Seconds == 0 || r.Disk.SyncP99Seconds < r.Disk.SyncP50Seconds || r.Disk.FreeBytes == 0 {
 		t.Errorf("disk %v", r.Disk)
 	}
+
 	var left *Node
 	for _, n := range nodes {
 		if n != leader && left == nil {
@@ -52,6 +55,7 @@ func TestNode_report(t *testing.T) {
 		}
 		n.cfg.Mesh.Close() // as the kernel does for a process that ended
 	}
+
 	want := "no leader for "
 	testkit.Until(t, "the last one to say why there is no leader", func() bool {
 		r = left.Report(func(id uint64) string { return fmt.Sprintf("m%d", id) })
@@ -70,9 +74,11 @@ func TestReport_words(t *testing.T) {
 		}
 		return m
 	}
+
 	wrong := fmt.Errorf("refused by the peer: %w", mesh.ErrOtherCluster)
 	refused := fmt.Errorf("dial http://b: %w", syscall.ECONNREFUSED)
 	ok := mesh.PeerStatus{ID: 2, Inbound: true}
+
 	for name, c := range map[string]struct {
 		report *conclavepb.RaftReport
 		peers  []mesh.PeerStatus
@@ -113,6 +119,7 @@ func TestReport_words(t *testing.T) {
 		if c.report.MemberId == "" {
 			c.report.MemberId = "1"
 		}
+
 		if got := troubles(c.report, c.peers, time.Second); strings.Join(got, "\n") != strings.Join(c.want, "\n") {
 			t.Errorf("%s:\ngot  %q\nwant %q", name, got, c.want)
 		}

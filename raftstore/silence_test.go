@@ -21,6 +21,7 @@ func TestNode_silentLeaderIsReplacedByTheFirstToNotice(t *testing.T) {
 			s.isolate(old.id)
 			s.successor(t, old, term)
 			total += time.Since(began)
+
 			s.net.heal()
 			testkit.Until(t, "the old leader follows", func() bool {
 				now, _ := old.node.Leadership()
@@ -28,6 +29,7 @@ func TestNode_silentLeaderIsReplacedByTheFirstToNotice(t *testing.T) {
 			})
 			time.Sleep(simElection) // in the bubble: heartbeats reach everybody again
 		}
+
 		if mean := total / rounds; mean > simElection*11/10 {
 			t.Fatalf("a silent leader is replaced after %v in the mean", mean)
 		}
@@ -41,12 +43,14 @@ func TestNode_readsDoNotWaitForTheDisk(t *testing.T) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "before")
 		s.have(t, s.runs(), "before")
+
 		const slow = 200 * time.Millisecond
 		for _, run := range s.runs() {
 			run.disk.mu.Lock()
 			run.disk.delay = slow
 			run.disk.mu.Unlock()
 		}
+
 		ctx, stop := context.WithCancel(t.Context())
 		written := make(chan struct{})
 		defer func() { // also after a failure: a writer that is refused spins, and fake time stops
@@ -59,6 +63,7 @@ func TestNode_readsDoNotWaitForTheDisk(t *testing.T) {
 				_ = lead.node.Propose(ctx, term, fmt.Append(nil, i))
 			}
 		}()
+
 		for range 20 {
 			for _, run := range s.runs() {
 				began := time.Now()

@@ -16,6 +16,7 @@ func (s *simulation) durable(index, term uint64) bool {
 	for i, d := range disks {
 		has[uint64(i+1)] = d.holds(index, term)
 	}
+
 	for _, conf := range s.memberships(index, disks) {
 		yes := 0
 		all := 0
@@ -48,6 +49,7 @@ func (s *simulation) memberships(index uint64, disks []*simDisk) []*conclavepb.C
 	s.history.mu.Lock()
 	out := []*conclavepb.Configuration{s.history.membershipAt(index)}
 	s.history.mu.Unlock()
+
 	for _, d := range disks {
 		d.mu.Lock()
 		for _, l := range slices.Backward(d.logs) {
@@ -74,6 +76,7 @@ func (s *simulation) check() {
 		if d.files.installing() {
 			continue // Recover would do the remaining steps
 		}
+
 		d.mu.Lock()
 		if at, last := d.state.position.index, d.end(); at > last {
 			s.history.fail("member %d: the state file is at %d and the log ends at %d", i+1, at, last)
@@ -82,6 +85,7 @@ func (s *simulation) check() {
 			s.history.fail("member %d: the state file is at %d and the log begins at %d", i+1, d.state.position.index, first)
 		}
 		d.mu.Unlock()
+
 		for j := range i {
 			s.checkLogs(j, i, disks[j], d)
 		}
@@ -115,6 +119,7 @@ func (s *simulation) checkLogs(i, j int, a, b *simDisk) {
 	if len(x) == 0 || len(y) == 0 {
 		return
 	}
+
 	first := max(x[0].Index, y[0].Index)
 	last := min(x[len(x)-1].Index, y[len(y)-1].Index)
 	same := false

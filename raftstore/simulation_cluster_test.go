@@ -128,6 +128,7 @@ func (s *simulation) start(id uint64) {
 	if !idle {
 		return
 	}
+
 	m.disk.release() // nobody is there to do it while this waits
 	run := &simRun{sim: s, id: id, disk: m.disk, serial: int(simSerial.Add(1))}
 	log := s.log.With().Uint64("member", id).Logger()
@@ -135,13 +136,16 @@ func (s *simulation) start(id uint64) {
 		s.history.fail("member %d does not recover: %v", id, err)
 		return
 	}
+
 	run.machine = newSimMachine(run, m.disk.state)
 	run.mesh, run.down = s.net.process(id, log, run.hook(s.net.hook(id)))
 	run.mesh.KnowRemoved(run.machine.removed)
+
 	m.disk.mu.Lock()
 	m.disk.onTrap = func() { s.crash(run, true) }
 	m.disk.onPoint = run.crashPoint
 	m.disk.mu.Unlock()
+
 	recorded := m.disk.recorded()
 	node, err := s.open(run, log)
 	if err == nil && !run.gone.Load() {
@@ -152,6 +156,7 @@ func (s *simulation) start(id uint64) {
 			run.mesh.SetPeers(peerURLs(encodeConfiguration(s.agreedMembership()), id))
 		}
 	}
+
 	// A crash takes the same lock, so it finds either no node or one with all its clients.
 	m.mu.Lock()
 	gone := run.gone.Load()
@@ -161,6 +166,7 @@ func (s *simulation) start(id uint64) {
 		run.startClients()
 	}
 	m.mu.Unlock()
+
 	if err == nil && gone {
 		err = node.Close()
 	}
@@ -204,6 +210,7 @@ func (s *simulation) open(run *simRun, log zerolog.Logger) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cfg := Config{
 		Self: run.id, Mesh: run.mesh, Machine: run.machine,
 		Bootstrap: s.firstMembership(), Join: run.id > uint64(s.schedule.members),
@@ -221,6 +228,7 @@ func (s *simulation) open(run *simRun, log zerolog.Logger) (*Node, error) {
 			}
 		},
 	}
+
 	if s.states != nil {
 		cfg.State = run.disk.files.path()
 		cfg.SnapshotCount = simTruncate

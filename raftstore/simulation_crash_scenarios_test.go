@@ -36,6 +36,7 @@ func (c *crashRun) prepare() {
 		c.write()
 		c.caughtUp(1, 2, 3)
 	}
+
 	s.net.mu.Lock()
 	s.net.filter = func(_, to uint64, raw []byte) bool {
 		f, ok := mesh.Peek(raw)
@@ -43,12 +44,14 @@ func (c *crashRun) prepare() {
 	}
 	s.net.mu.Unlock()
 	c.moveLeader(c.leader)
+
 	s.net.setFilter(nil)
 	s.net.reset(c.leader, c.current) // a connection that lost a frame would be closed some seconds later
 	time.Sleep(simElection)
 	c.moveLeader(c.leader)
 	c.write()
 	c.caughtUp(1, 2, 3)
+
 	s.net.keepEntriesFrom(c.lagging)
 	c.write()
 	c.caughtUp(c.leader, c.current)

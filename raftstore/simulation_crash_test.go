@@ -31,6 +31,7 @@ func TestCrashAtEveryWrite(t *testing.T) {
 		power = []bool{false, true}
 		scenarios = crashScenarios
 	}
+
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {
 			hit := map[string]int{}
@@ -41,6 +42,7 @@ func TestCrashAtEveryWrite(t *testing.T) {
 					}
 				}
 			}
+
 			runs := 0
 			for n := range maps.Values(hit) {
 				runs += n
@@ -100,6 +102,7 @@ func (c *crashRun) play(t *testing.T, sc crashScenario) {
 		c.s = s
 		c.starts = make(chan uint64, 8) // inside the bubble, or waiting for it would stop the clock
 		s.onCrashPoint.Store(new(c.reach))
+
 		var starter sync.WaitGroup
 		ctx, cancel := context.WithCancel(context.Background())
 		defer starter.Wait()
@@ -114,10 +117,12 @@ func (c *crashRun) play(t *testing.T, sc crashScenario) {
 				}
 			}
 		})
+
 		defer c.arm(false)
 		c.prepare()
 		sc.run(c)
 		c.verify()
+
 		c.arm(false)
 		for _, run := range s.runs() { // what the crash left on the disks must survive another start
 			s.crash(run, false)

@@ -44,12 +44,14 @@ func TestNode_joinsUnderALeaderAddedLater(t *testing.T) {
 		for i := range 2 * maxAppendEntries { // no append has both memberships
 			propose(t, first.node, term, fmt.Sprint("between", i))
 		}
+
 		named := s.add(t, first, OpAdd, later)
 		s.start(later)
 		eventually(t, "a vote for the later member", func() bool {
 			_, conf := first.node.Membership()
 			return !serverOf(conf, later).Pending
 		})
+
 		if err := first.node.MoveLeader(context.Background(), later); err != nil {
 			t.Fatal(err)
 		}
@@ -57,6 +59,7 @@ func TestNode_joinsUnderALeaderAddedLater(t *testing.T) {
 		if lead.id != later {
 			t.Fatalf("member %x leads", lead.id)
 		}
+
 		s.net.keepEntryFrom(joining, named)
 		s.start(joining)
 		joined := s.member(joining).run
@@ -64,9 +67,11 @@ func TestNode_joinsUnderALeaderAddedLater(t *testing.T) {
 			_, conf := joined.node.Membership()
 			return serverOf(conf, joining) != nil && serverOf(conf, later) == nil
 		})
+
 		s.net.reset(joining, later)
 		time.Sleep(3 * simElection) // longer than connections of former members last
 		s.net.setFilter(nil)
+
 		propose(t, lead.node, term, "x")
 		s.have(t, []*simRun{joined}, "x")
 	})

@@ -16,6 +16,7 @@ func TestNode_followerIsLevelSoon(t *testing.T) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "before")
 		s.have(t, s.runs(), "before")
+
 		late := s.others(lead)[0]
 		s.isolate(late.id)
 		var work sync.WaitGroup
@@ -28,6 +29,7 @@ func TestNode_followerIsLevelSoon(t *testing.T) {
 		}
 		work.Wait()
 		propose(t, lead.node, term, "last")
+
 		// The first append with entries that reaches the follower is lost.
 		seen := 0
 		s.net.mu.Lock()
@@ -40,10 +42,12 @@ func TestNode_followerIsLevelSoon(t *testing.T) {
 			return seen != 1
 		}
 		s.net.mu.Unlock()
+
 		s.net.heal()
 		began := time.Now()
 		s.have(t, []*simRun{late}, "last")
 		took := time.Since(began)
+
 		s.net.mu.Lock()
 		defer s.net.mu.Unlock()
 		t.Logf("level after %v and %d appends with entries", took, seen)

@@ -64,6 +64,7 @@ func TestNode_leaderTellsWhatItHasOnDisk(t *testing.T) {
 		if lead.node.raft().CommitIndex() < index {
 			t.Fatal("raft does not count the entry, and this shows nothing")
 		}
+
 		if got := lead.node.CommitIndex(); got >= index {
 			t.Errorf("commit index %d, and entry %d is in memory only", got, index)
 		}
@@ -75,6 +76,7 @@ func TestNode_leaderTellsWhatItHasOnDisk(t *testing.T) {
 				t.Errorf("member %d was told", run.id)
 			}
 		}
+
 		lead.disk.release()
 		s.have(t, s.runs(), "x")
 	})
@@ -93,12 +95,14 @@ func TestNode_hungLeaderIsReplaced(t *testing.T) {
 			value := fmt.Sprint("before ", round)
 			propose(t, lead.node, term, value)
 			s.have(t, s.runs(), value)
+
 			lead.disk.hang()
 			began := time.Now()
 			stuck := make(chan error, 1)
 			go func() { stuck <- lead.try(term, fmt.Sprint("hung ", round)) }()
 			next := s.successor(t, lead, term)
 			total += time.Since(began)
+
 			now, _ := next.node.Leadership()
 			value = fmt.Sprint("by the next ", round)
 			propose(t, next.node, now.Term, value)
@@ -106,6 +110,7 @@ func TestNode_hungLeaderIsReplaced(t *testing.T) {
 			s.have(t, s.runs(), value)
 			<-stuck
 		}
+
 		if mean := total / rounds; mean > simElection*7/10 {
 			t.Errorf("another leader after %v in the mean", mean)
 		}
@@ -123,6 +128,7 @@ func TestNode_refusedCandidateIsFollowedAtOnce(t *testing.T) {
 			others := s.others(lead)
 			slices.SortFunc(others, func(a, b *simRun) int { return cmp.Compare(a.id, b.id) })
 			s.have(t, s.runs(), s.mark(t, round, lead, term))
+
 			s.net.keepEntriesFrom(others[0].id)
 			lead.disk.hang()
 			began := time.Now()
@@ -130,16 +136,19 @@ func TestNode_refusedCandidateIsFollowedAtOnce(t *testing.T) {
 			go func() { stuck <- lead.try(term, fmt.Sprint("hung ", round)) }()
 			time.Sleep(simElection / stuckShare * 3 / 2) // in the bubble: no append leaves any more
 			s.net.setFilter(nil)
+
 			next := s.successor(t, lead, term)
 			total += time.Since(began)
 			if next != others[1] {
 				t.Errorf("member %d leads, and lacked an entry", next.id)
 			}
+
 			lead.disk.release()
 			<-stuck
 			now, _ := next.node.Leadership()
 			s.have(t, s.runs(), s.mark(t, rounds+round, next, now.Term))
 		}
+
 		if mean := total / rounds; mean > simElection*7/10 {
 			t.Errorf("another leader after %v in the mean", mean)
 		}
@@ -160,6 +169,7 @@ func TestNode_votesDoNotSplit(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
 	testkit.SkipIfShort(t, "a statistic of 300 elections in fake time; TestSimulation has races in elections looked for")
+
 	directed(t, 5, func(t *testing.T, s *simulation) {
 		for _, run := range s.runs() {
 			run.disk.mu.Lock()
@@ -167,6 +177,7 @@ func TestNode_votesDoNotSplit(t *testing.T) {
 			run.disk.mu.Unlock()
 		}
 		s.everyLink(linkFault{delay: simElection / 15})
+
 		const rounds = 300
 		split := 0
 		for range rounds {
@@ -176,6 +187,7 @@ func TestNode_votesDoNotSplit(t *testing.T) {
 			if next.node.Term() > term+1 {
 				split++
 			}
+
 			s.net.heal()
 			s.everyLink(linkFault{delay: simElection / 15})
 			eventually(t, "the old leader follows", func() bool {
@@ -184,6 +196,7 @@ func TestNode_votesDoNotSplit(t *testing.T) {
 			})
 			time.Sleep(simElection) // in the bubble: heartbeats reach everybody again
 		}
+
 		if split > 5 { // usually 0 to 3; 6 to 13 without precedence, 18 to 27 without waiting too
 			t.Errorf("votes were split in %d elections of %d", split, rounds)
 		}
@@ -199,6 +212,7 @@ func TestNode_replayedIsNotTruncated(t *testing.T) {
 			propose(t, lead.node, term, fmt.Sprint(i))
 		}
 		s.have(t, s.runs(), fmt.Sprint(3*simTruncate-1))
+
 		for _, run := range s.runs() {
 			s.crash(run, false)
 		}
@@ -207,8 +221,10 @@ func TestNode_replayedIsNotTruncated(t *testing.T) {
 		if !alone.machine.has("1") {
 			t.Fatal("nothing was replayed")
 		}
+
 		alone.machine.commit()
 		time.Sleep(3 * truncateEvery)
+
 		s.start(2)
 		s.start(3)
 		lead, term = s.leader(t)

@@ -17,6 +17,7 @@ func TestNode_goneByAMajority(t *testing.T) {
 		out := others[0]
 		other := others[1]
 		removed := func(id uint64) bool { return id == out.id }
+
 		// The other member no longer has it among its peers, and tells it why.
 		other.mesh.KnowRemoved(removed)
 		other.mesh.SetPeers(memPeers(other.id, lead.id))
@@ -25,17 +26,20 @@ func TestNode_goneByAMajority(t *testing.T) {
 		if status := statusOf(out.mesh, other.id); status.LastError == nil {
 			t.Fatal("nobody said that it was removed, and this shows nothing")
 		}
+
 		select {
 		case <-out.node.Gone():
 			t.Fatal("one voice of two was enough")
 		default:
 		}
+
 		s.isolate(out.id)
 		lead, _ = s.leader(t)
 		index, _ := lead.node.Membership()
 		if _, err := lead.node.Change(context.Background(), index, Change{Op: OpRemove, ID: out.id}); err != nil {
 			t.Fatal(err)
 		}
+
 		lead.mesh.KnowRemoved(removed)
 		s.net.heal()
 		s.net.reset(out.id, 0)
@@ -53,6 +57,7 @@ func TestNode_goneWithoutAMajority(t *testing.T) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "x")
 		s.have(t, s.runs(), "x")
+
 		others := s.others(lead)
 		leaving := others[:2]
 		down := others[2]
@@ -63,6 +68,7 @@ func TestNode_goneWithoutAMajority(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		leaving[1].mesh.Close()
 		select {
 		case <-leaving[0].node.Gone():
@@ -79,6 +85,7 @@ func TestNode_closeWaitsForTheNextLeader(t *testing.T) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "x")
 		s.have(t, s.runs(), "x")
+
 		began := time.Now()
 		if err := lead.node.Close(); err != nil {
 			t.Fatal(err)
@@ -86,10 +93,12 @@ func TestNode_closeWaitsForTheNextLeader(t *testing.T) {
 		if took := time.Since(began); took > simElection/2 {
 			t.Errorf("closed after %v", took)
 		}
+
 		others := s.others(lead)
 		if now := max(others[0].node.Term(), others[1].node.Term()); now != term+1 {
 			t.Errorf("the newest term is %d after term %d", now, term)
 		}
+
 		next := s.successor(t, lead, term)
 		propose(t, next.node, term+1, "by the next")
 		if took := time.Since(began); took > simElection/2 {
@@ -128,6 +137,7 @@ func TestTransport_heartbeatsWaitTheirTurn(t *testing.T) {
 		t.Error("a heartbeat went past raft's main loop")
 		rpc.Respond(&raft.AppendEntriesResponse{}, nil)
 	})
+
 	p, err := a.AppendEntriesPipeline(peer2, "")
 	if err != nil {
 		t.Fatal(err)
@@ -137,6 +147,7 @@ func TestTransport_heartbeatsWaitTheirTurn(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := receiveRPC(t, b)
+
 	answered := make(chan error, 1)
 	go func() {
 		heartbeat := &raft.AppendEntriesRequest{RPCHeader: testHeader, Term: 1}
@@ -146,6 +157,7 @@ func TestTransport_heartbeatsWaitTheirTurn(t *testing.T) {
 	if got := second.Command.(*raft.AppendEntriesRequest); len(got.Entries) != 0 {
 		t.Fatalf("second came %+v", got)
 	}
+
 	first.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
 	second.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
 	if err := <-answered; err != nil {

@@ -39,11 +39,13 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 			old, term := s.leader(t)
 			propose(t, old.node, term, "before")
 			s.have(t, s.runs(), "before")
+
 			defer old.proposeOn(term)()
 			for by := range 9 { // slowly, as the leader must go on hearing
 				s.net.late(old.id, time.Duration(by)*simElection/10)
 				time.Sleep(simElection / 5)
 			}
+
 			for _, run := range s.others(old) {
 				s.net.set(old.id, run.id, linkFault{cut: true})
 			}
@@ -53,6 +55,7 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 			if now, _ := old.node.Leadership(); now.Leader != old.id {
 				return // too late for this attempt
 			}
+
 			ctx, cancel := context.WithTimeout(context.Background(), simElection)
 			defer cancel()
 			if reads++; old.node.ReadIndex(ctx) == nil && !old.machine.has("acknowledged") {
@@ -60,6 +63,7 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 			}
 		})
 	}
+
 	if reads == 0 {
 		t.Fatal("the old leader never took itself for one, and this shows nothing")
 	}
@@ -126,17 +130,20 @@ func TestNode_askerConfirms(t *testing.T) {
 		lead, term := s.leader(t)
 		asker := s.others(lead)[0]
 		s.net.confirmations(func(uint64) bool { return false })
+
 		try := func(read func(ctx context.Context) error) error {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*simElection)
 			defer cancel()
 			return read(ctx)
 		}
+
 		if err := try(asker.node.ReadIndex); err != nil {
 			t.Errorf("a follower reads: %v", err)
 		}
 		if try(lead.node.ReadIndex) == nil {
 			t.Error("the leader reads though nobody has confirmed its term")
 		}
+
 		for _, claim := range [][]byte{nil, confirmation(term - 1), confirmation(term + 1)} {
 			if try(func(ctx context.Context) error {
 				_, err := asker.node.cfg.Mesh.Call(ctx, lead.id, KindReadIndex, claim)
@@ -173,6 +180,7 @@ func TestNode_asksWhoAnswers(t *testing.T) {
 			}
 			return to != silent
 		})
+
 		for i, most := range []time.Duration{simElection / 50, 0, 0} {
 			began := time.Now()
 			if err := lead.node.ReadIndex(t.Context()); err != nil {
@@ -182,6 +190,7 @@ func TestNode_asksWhoAnswers(t *testing.T) {
 				t.Errorf("read %d took %v", i, took)
 			}
 		}
+
 		s.net.mu.Lock()
 		defer s.net.mu.Unlock()
 		if asked[silent] != 1 || len(asked) != 2 {

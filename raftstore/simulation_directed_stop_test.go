@@ -25,23 +25,27 @@ func TestApplier_stopLeavesNoGap(t *testing.T) {
 	if err := logs.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}); err != nil {
 		t.Fatal(err)
 	}
+
 	logs.WriteBehind(nil)
 	disk.hang()
 	if err := logs.StoreLogs([]*raft.Log{{Index: 3}, {Index: 4}}); err != nil {
 		t.Fatal(err)
 	}
+
 	a := &applier{
 		machine:   machine,
 		durable:   func(index uint64) error { return logs.AwaitDurable(index, quit) },
 		committed: func(uint64) {},
 		log:       zerolog.Nop(),
 	}
+
 	close(quit)
 	a.ApplyBatch([]*raft.Log{{Index: 3, Term: 1, Data: []byte("3")}}) // of a log that is durable up to 2
 	disk.release()
 	if err := logs.Flush(nil); err != nil { // the write in progress has ended
 		t.Fatal(err)
 	}
+
 	a.ApplyBatch([]*raft.Log{{Index: 4, Term: 1, Data: []byte("4")}})
 	if machine.Applied() != 0 {
 		t.Fatalf("applied up to %d, and entry 3 is missing", machine.Applied())
@@ -65,18 +69,21 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			propose(t, lead.node, term, "x")
 			s.have(t, s.runs(), "x")
 			time.Sleep(simElection)
+
 			disk := far.disk
 			logs := far.node.logs
 			disk.mu.Lock()
 			disk.delay = 0
 			disk.mu.Unlock()
 			disk.hang()
+
 			propose(t, lead.node, term, "first") // is being written alone
 			time.Sleep(20 * time.Millisecond)
 			for i := range batches { // will be written as one group, and are committed one by one
 				propose(t, lead.node, term, fmt.Sprint("n", i))
 			}
 			time.Sleep(20 * time.Millisecond)
+
 			again := func() (hung chan struct{}) {
 				disk.mu.Lock()
 				defer disk.mu.Unlock()
@@ -85,6 +92,7 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			}
 			close(again())
 			s.have(t, []*simRun{far}, "first") // the next group is being written
+
 			lock := lockOf(logs)
 			lock.Lock()
 			disk.mu.Lock()
@@ -94,6 +102,7 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			for range 2000 {
 				runtime.Gosched()
 			}
+
 			restarted := make(chan error)
 			go func() { restarted <- far.node.restart("a test", nil) }()
 			for range 2000 {
@@ -103,6 +112,7 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			if err := <-restarted; err != nil {
 				t.Fatal(err)
 			}
+
 			propose(t, lead.node, term, "last")
 			s.have(t, []*simRun{far}, "last")
 			var missing []int

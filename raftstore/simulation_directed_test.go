@@ -106,6 +106,7 @@ func TestNode_noReadBeforeTermIsOpen(t *testing.T) {
 		propose(t, old.node, term, "before")
 		s.have(t, s.runs(), "before")
 		known := old.node.CommitIndex()
+
 		// No follower learns that the next entry is committed.
 		s.net.setFilter(func(m *raft.AppendEntriesRequest) bool { return m.LeaderCommitIndex <= known })
 		propose(t, old.node, term, "acknowledged")
@@ -113,12 +114,14 @@ func TestNode_noReadBeforeTermIsOpen(t *testing.T) {
 		for _, run := range s.runs() {
 			eventually(t, "the entry in every log", func() bool { return run.node.LastIndex() >= last })
 		}
+
 		// The leader is gone, and entries of the next leader reach nobody. Only its heartbeats,
 		// votes and confirmations arrive.
 		s.isolate(old.id)
 		s.net.setFilter(func(m *raft.AppendEntriesRequest) bool {
 			return len(m.Entries) == 0 && m.LeaderCommitIndex <= known
 		})
+
 		var next *simRun
 		eventually(t, "the next leader", func() bool {
 			for _, run := range s.others(old) {
@@ -128,6 +131,7 @@ func TestNode_noReadBeforeTermIsOpen(t *testing.T) {
 			}
 			return next != nil
 		})
+
 		for _, run := range s.others(old) { // the leader, and the member that asks it
 			ctx, cancel := context.WithTimeout(context.Background(), simElection)
 			if err := run.node.ReadIndex(ctx); err == nil && !run.machine.has("acknowledged") {
@@ -135,6 +139,7 @@ func TestNode_noReadBeforeTermIsOpen(t *testing.T) {
 			}
 			cancel()
 		}
+
 		s.net.setFilter(nil)
 		// Lost frames are noticed only after some seconds.
 		eventually(t, "a read", func() bool { return next.node.ReadIndex(context.Background()) == nil })

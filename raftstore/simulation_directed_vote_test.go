@@ -32,6 +32,7 @@ func TestNode_votesWhateverItsMembership(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		old, term := s.level(t)
 		next, third := s.others(old)[0], s.others(old)[1]
+
 		s.isolate(old.id)
 		s.removeInVain(t, old, next.id)
 		if lead := s.successor(t, old, term); lead != next {
@@ -41,16 +42,19 @@ func TestNode_votesWhateverItsMembership(t *testing.T) {
 		}
 		eventually(t, "it leads", func() bool { term = next.node.openTerm.Load(); return next.node.Term() == term })
 		propose(t, next.node, term, "y")
+
 		s.isolate(next.id)
 		eventually(t, "it leads no more", func() bool {
 			now, _ := next.node.Leadership()
 			return now.Leader != next.id
 		})
+
 		// An append from the term that the member led may still wait for a connection. It would
 		// remove the entry that this test needs.
 		if err := next.node.restart("a test", nil); err != nil {
 			t.Fatal(err)
 		}
+
 		s.net.heal()
 		s.isolate(third.id)
 		s.net.reset(0, 0)
@@ -109,11 +113,13 @@ func TestNode_candidateForgetsASilentLeader(t *testing.T) {
 		s.net.keepEntriesFrom(behind.id)
 		propose(t, old.node, term, "y")
 		s.have(t, []*simRun{level}, "y")
+
 		// Its connection breaks for a moment, so it stands for election, and nobody gets its
 		// messages.
 		s.net.isolate(behind.id, old.id, level.id)
 		behind.node.raft().transport.standForElection()
 		time.Sleep(simElection / 50)
+
 		// The other two enter the next term as well.
 		eventually(t, "transfer", func() bool { return old.node.MoveLeader(context.Background(), level.id) == nil })
 		next := s.successor(t, old, term)
@@ -122,8 +128,10 @@ func TestNode_candidateForgetsASilentLeader(t *testing.T) {
 		}
 		propose(t, next.node, next.node.Term(), "z")
 		s.have(t, []*simRun{old}, "z")
+
 		s.net.heal()
 		eventually(t, "a heartbeat", func() bool { l, _ := behind.node.Leadership(); return l.Leader == next.id })
+
 		s.isolate(next.id)
 		s.net.setFilter(nil)
 		if lead := s.successor(t, next, next.node.Term()); lead != old {

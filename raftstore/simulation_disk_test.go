@@ -143,6 +143,7 @@ func (d *simDisk) write(what string) (done func()) {
 		}
 	}
 	d.mu.Unlock()
+
 	time.Sleep(wait / 2)
 	if hung != nil {
 		<-hung
@@ -151,6 +152,7 @@ func (d *simDisk) write(what string) (done func()) {
 		sprung()
 	}
 	time.Sleep(wait / 2)
+
 	if point == nil {
 		return func() {}
 	}
@@ -222,6 +224,7 @@ func (d *simDisk) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
+
 	copies := make([]*raft.Log, len(logs))
 	for i, l := range logs {
 		c := *l
@@ -229,6 +232,7 @@ func (d *simDisk) StoreLogs(logs []*raft.Log) error {
 		c.Extensions = slices.Clone(l.Extensions)
 		copies[i] = &c
 	}
+
 	d.mu.Lock()
 	_, last := d.span()
 	for i, l := range copies {
@@ -239,8 +243,10 @@ func (d *simDisk) StoreLogs(logs []*raft.Log) error {
 	}
 	d.writing = copies
 	d.mu.Unlock()
+
 	defer d.write("appending entries")()
 	err := d.fails()
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err != nil {
@@ -258,6 +264,7 @@ func (d *simDisk) DeleteRange(lo, hi uint64) error {
 	if err := d.fails(); err != nil {
 		return err
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	first, last := d.span()

@@ -71,20 +71,24 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	if run.gone.Load() {
 		return
 	}
+
 	durable := h.sim.durable(e.index, e.term)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	who := fmt.Sprintf("member %d applied %q at %d of term %d", run.id, e.value, e.index, e.term)
 	if next, ok := h.after[before]; ok && next != e.index {
 		h.failLocked("%s after %d, where another applied %d", who, before, next)
 	}
 	h.after[before] = e.index
+
 	if old, ok := h.agreed[e.index]; ok {
 		if old.term != e.term || old.value != e.value || (old.conf == nil) != (e.conf == nil) {
 			h.failLocked("%s, where another applied %q of term %d", who, old.value, old.term)
 		}
 		return
 	}
+
 	h.agreed[e.index] = e
 	h.newest = max(h.newest, e.index)
 	if own := run.disk.holds(e.index, e.term); !own && !run.gone.Load() {
@@ -93,10 +97,12 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	if !durable {
 		h.failLocked("%s, and no majority has it on disk", who)
 	}
+
 	if e.conf != nil {
 		h.reconfigured(who, e)
 		return
 	}
+
 	var term, id uint64
 	if n, _ := fmt.Sscanf(e.value, "open %d by %d", &term, &id); n == 2 {
 		// A leader that got no answer may propose the same value again.
@@ -109,6 +115,7 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 		}
 		return
 	}
+
 	if at, ok := h.where[e.value]; ok {
 		h.failLocked("%s, and it was agreed at %d", who, at)
 	}

@@ -88,6 +88,7 @@ func (s *simulation) do(step simStep) {
 	if run != nil {
 		a = run.id
 	}
+
 	switch step.kind {
 	case stepHeal:
 		s.net.heal()
@@ -122,6 +123,7 @@ func (s *simulation) do(step simStep) {
 		}
 		return
 	}
+
 	if run == nil {
 		return
 	}
@@ -193,12 +195,14 @@ func (r *simRun) order(step simStep) {
 			change.PeerURLs = append([]string{memURL(99)}, change.PeerURLs...)
 		}
 	}
+
 	if change.Op == OpAdd || change.Op == OpAddLearner {
 		m := r.sim.member(step.a)
 		m.mu.Lock()
 		m.spare = false
 		m.mu.Unlock()
 	}
+
 	index, conf := r.node.Membership()
 	if change.Op == OpRemove && len(conf.Servers) < 3 {
 		return
@@ -230,6 +234,7 @@ func (s *simulation) recover() {
 	if s.schedule.seed%8 != 0 {
 		s.net.reset(0, 0)
 	}
+
 	limit := time.Now().Add(simRecovery)
 	before := s.history.countAcked()
 	marked := uint64(0)
@@ -238,12 +243,14 @@ func (s *simulation) recover() {
 			s.history.fail("no recovery within %v of the last fault", simRecovery)
 			return
 		}
+
 		for _, m := range s.members {
 			s.start(m.id) // again, if a fault came late
 		}
 		if marked == 0 && s.history.countAcked() > before {
 			marked = s.history.beginRead()
 		}
+
 		s.quiesce()
 		if marked > 0 && s.allApplied(marked) {
 			return

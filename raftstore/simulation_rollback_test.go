@@ -98,6 +98,7 @@ func (r *rollback) expectStop() {
 	keeper := r.who(r.keeper)
 	last := keeper.node.LastIndex()
 	term := termAt(keeper.node.logs, last)
+
 	r.net.heal()
 	r.net.reset(0, 0)
 	eventually(t, "the member to stop", func() bool {
@@ -111,10 +112,12 @@ func (r *rollback) expectStop() {
 	if err := keeper.node.guard.err(); !errors.Is(err, ErrDiverged) {
 		t.Fatalf("the member stopped with %v", err)
 	}
+
 	disk := r.disks()[r.keeper-1]
 	if _, end := disk.span(); end != last || !disk.holds(last, term) {
 		t.Errorf("the log ends at %d, want entry %d of term %d", end, last, term)
 	}
+
 	again := &simRun{sim: r.simulation, id: r.keeper, disk: disk}
 	again.machine = newSimMachine(again, disk.state)
 	if _, err := r.open(again, zerolog.Nop()); !errors.Is(err, ErrDiverged) {
@@ -126,6 +129,7 @@ func (r *rollback) expectStop() {
 	if report, err := inspect("", openSim(t, disk)); err != nil || !strings.Contains(fmt.Sprint(report.Troubles), "diverged") {
 		t.Errorf("report of the stopped member: %v, %v", report, err)
 	}
+
 	lead := r.successor(t, keeper, 0)
 	propose(t, lead.node, lead.node.Term(), "after")
 }
@@ -155,6 +159,7 @@ func TestNode_stopsInsteadOfDiscardingCommittedEntries(t *testing.T) {
 				if tt.restart {
 					r.restartKeeper()
 				}
+
 				r.expectStop()
 			})
 		})
@@ -170,6 +175,7 @@ func TestNode_divergedFollowerConfirmsNoRead(t *testing.T) {
 			propose(t, keeper.node, keeper.node.Term(), fmt.Sprint("own ", i))
 		}
 		r.lose(0)
+
 		s.net.heal()
 		s.net.mu.Lock()
 		s.net.filter = func(from, to uint64, raw []byte) bool {
@@ -179,6 +185,7 @@ func TestNode_divergedFollowerConfirmsNoRead(t *testing.T) {
 		}
 		s.net.mu.Unlock()
 		s.net.reset(r.keeper, 0)
+
 		eventually(t, "a heartbeat", func() bool {
 			return keeper.node.leadership().Leader != 0 && keeper.node.leadership().Leader != r.keeper
 		})
@@ -207,6 +214,7 @@ func TestGuardedLog_keepsCommittedEntries(t *testing.T) {
 func TestNode_leaderReportsFollowerThatLostEntries(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.level(t)
+
 		reported := make(chan struct{}, 8)
 		commits := &lead.node.raft().transport.commits
 		commits.mu.Lock()
@@ -217,13 +225,16 @@ func TestNode_leaderReportsFollowerThatLostEntries(t *testing.T) {
 			return len(p), nil
 		}))
 		commits.mu.Unlock()
+
 		back := s.others(lead)[0]
 		old := back.disk.crash()
 		propose(t, lead.node, term, "y")
 		eventually(t, "an acknowledgement", func() bool { return commits.acked(back.id) == lead.node.LastIndex() })
+
 		s.crash(back, false)
 		s.replaceDisk(back.id, old)
 		s.start(back.id)
+
 		s.have(t, s.runs(), "y")
 		time.Sleep(simElection)
 		if len(reported) != 1 {
@@ -241,6 +252,7 @@ func TestNode_historySurvivesTruncationAndInstall(t *testing.T) {
 		c.moveLeader(c.current)
 		c.install()
 		time.Sleep(simElection) // the history is stored after the state is installed
+
 		installed := s.who(c.lagging).node
 		got, err := readHistory(installed.logs, installed.logs.Start())
 		if err != nil || len(got) < 4 || got[0].First != 1 || got[len(got)-1].Last != installed.logs.Start() {

@@ -84,6 +84,7 @@ func newSchedule(seed uint64) schedule {
 	}
 	s.length = 2*time.Second + time.Duration(rng.Int64N(int64(5*time.Second)))
 	s.installs = rng.IntN(4) == 0
+
 	d := drawing{schedule: &s, rng: rng}
 	for range 3 + rng.IntN(6) {
 		d.fault()
@@ -97,6 +98,7 @@ func newSchedule(seed uint64) schedule {
 	if s.installs {
 		d.lagging()
 	}
+
 	slices.SortStableFunc(s.steps, func(x, y simStep) int { return cmp.Compare(x.at, y.at) })
 	return s
 }
@@ -137,6 +139,7 @@ func (d *drawing) fault() {
 		stepMove, stepKill, stepPower, stepKillAll, stepTrap, stepStop, stepSlowDisk, stepHang, stepFault,
 	}
 	step := simStep{kind: kinds[d.rng.IntN(len(kinds))], a: d.target(), b: d.member(), x: d.rng.Float64()}
+
 	switch step.kind {
 	case stepCut, stepCutWay, stepIsolate, stepLossy, stepSlowNet:
 		d.add(end, simStep{kind: stepHeal, x: d.rng.Float64()})
@@ -147,6 +150,7 @@ func (d *drawing) fault() {
 	case stepSlowDisk, stepHang:
 		d.add(end, simStep{kind: stepRelease})
 	}
+
 	if step.kind == stepTrap {
 		step.b = 1 + d.rng.Uint64N(20)
 	}
@@ -167,6 +171,7 @@ func (d *drawing) membership() {
 		d.add(at, simStep{kind: kind, a: id})
 		d.add(at+d.lasting(), simStep{kind: stepStart})
 	}
+
 	for range d.rng.IntN(4) {
 		d.add(d.time(), simStep{kind: stepRemove, a: changed()})
 	}

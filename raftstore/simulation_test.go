@@ -38,11 +38,13 @@ func TestSimulation(t *testing.T) {
 		simulate(t, sch, zerolog.New(zerolog.ConsoleWriter{Out: os.Stderr, NoColor: true, TimeFormat: "05.000"}).With().Timestamp().Logger())
 		return
 	}
+
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // there is much to collect, and little to keep
 	schedules := *simSchedules
 	if testing.Short() {
 		schedules = min(schedules, 15)
 	}
+
 	var next atomic.Uint64
 	next.Store(*simFirst)
 	var work sync.WaitGroup
@@ -77,17 +79,20 @@ func simulate(t *testing.T, sch schedule, log zerolog.Logger) {
 		panic(fmt.Sprintf("a schedule does not end:\n%s\n%s", sch, buf[:runtime.Stack(buf, true)]))
 	})
 	defer stuck.Stop()
+
 	var failed error
 	synctest.Test(t, func(*testing.T) {
 		// A panic shows the seed beside the goroutine.
 		pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("seed", fmt.Sprint(sch.seed))))
 		s := newSimulation(sch, log)
 		failed = s.play()
+
 		simAcked.Add(int64(len(s.history.acked)))
 		simReads.Add(int64(s.history.reads))
 		simChanges.Add(int64(s.history.changes))
 		simInstalls.Add(int64(s.history.installs))
 	})
+
 	if failed != nil {
 		t.Errorf("%v\nrun it again: go test ./raftstore -run TestSimulation -seed %d\n%s", failed, sch.seed, sch)
 	}

@@ -34,9 +34,11 @@ func TestSnapshotStore_oneTransaction(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m.Command(3, 2, []byte("3"))
 	m.Publish()
 	m.sync()
+
 	raw, err := io.ReadAll(r)
 	if err != nil || int64(len(raw)) != meta.Size {
 		t.Fatalf("%d bytes of %d, %v", len(raw), meta.Size, err)
@@ -48,6 +50,7 @@ func TestSnapshotStore_oneTransaction(t *testing.T) {
 	if f.Index != meta.Index || f.Term != meta.Term || meta.Index != 2 || meta.ConfigurationIndex != 1 || len(f.Commands) != 1 {
 		t.Errorf("said index %d of term %d, the content has %d of %d", meta.Index, meta.Term, f.Index, f.Term)
 	}
+
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -83,6 +86,7 @@ func TestSnapshotStore_oneAtATime(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		opened := make(chan io.ReadCloser, 1)
 		go func() {
 			_, second, err := s.Open("state")
@@ -97,13 +101,16 @@ func TestSnapshotStore_oneAtATime(t *testing.T) {
 			t.Fatal("two snapshots are sent at a time")
 		default:
 		}
+
 		first.Close()
 		second := <-opened
+
 		start := time.Now()
 		_, third, err := s.Open("state")
 		if took := time.Since(start); err != nil || took != sendAlone {
 			t.Errorf("waited %v for a slow member, %v", took, err)
 		}
+
 		go close(quit)
 		if _, _, err := s.Open("state"); !errors.Is(err, raft.ErrRaftShutdown) {
 			t.Errorf("got %v", err)

@@ -122,6 +122,7 @@ func (p *toyPrepared) Install() func() error {
 	m := p.machine
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	at := p.position()
 	m.commands = p.Commands
 	m.kept = p.Commands
@@ -131,6 +132,7 @@ func (p *toyPrepared) Install() func() error {
 	m.applied = at
 	m.synced = at
 	m.installed++
+
 	return func() error {
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -16,6 +16,7 @@ func benchTransports(b *testing.B) (one, two *Transport) {
 	one, two = servingTransport(m1, allDurable{}), servingTransport(m2, allDurable{})
 	b.Cleanup(func() { one.Close() })
 	b.Cleanup(func() { two.Close() })
+
 	go func() {
 		for {
 			select {
@@ -65,6 +66,7 @@ func BenchmarkTransport_pipeline(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer p.Close()
+
 	var answered sync.WaitGroup
 	data := make([]byte, 1<<10)
 	b.ReportAllocs()
@@ -74,6 +76,7 @@ func BenchmarkTransport_pipeline(b *testing.B) {
 			<-p.Consumer()
 		}
 	})
+
 	for i := range b.N {
 		args := &raft.AppendEntriesRequest{
 			RPCHeader: testHeader, Term: 1, PrevLogEntry: uint64(i), PrevLogTerm: 1,

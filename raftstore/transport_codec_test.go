@@ -44,6 +44,7 @@ func TestCodec_appendIsTheMessage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := encodeAppend(nil, a)
 	if !bytes.Equal(got, want) {
 		t.Errorf("encoded %x, want %x", got, want)
@@ -51,6 +52,7 @@ func TestCodec_appendIsTheMessage(t *testing.T) {
 	if len(got) > appendSize(a) {
 		t.Errorf("%d bytes need more than the %d foreseen", len(got), appendSize(a))
 	}
+
 	back, err := decodeAppend(want)
 	if err != nil || !reflect.DeepEqual(back, a) {
 		t.Errorf("decoded %+v, %v", back, err)
@@ -70,16 +72,19 @@ func TestCodec_replies(t *testing.T) {
 		if canWait, err := decodeAppendReply(body, &got); err != nil || !reflect.DeepEqual(got, want) || canWait != want.Success {
 			t.Errorf("%+v became %+v, %v", want, got, err)
 		}
+
 		var msg conclavepb.RaftAppendReply
 		if err := proto.Unmarshal(body, &msg); err != nil || msg.Success != want.Success || msg.LastLog != want.LastLog || msg.CommitCanWait != want.Success {
 			t.Errorf("the message is %v, %v", &msg, err)
 		}
 	}
+
 	body, err := encodeReply(nil, &raft.RequestVoteResponse{RPCHeader: testHeader, Term: 3, Granted: true})
 	var vote raft.RequestVoteResponse
 	if err != nil || decodeVoteReply(body, &vote) != nil || !vote.Granted || vote.Term != 3 {
 		t.Errorf("vote %+v, %v", vote, err)
 	}
+
 	if _, err := encodeReply(nil, 7); err == nil {
 		t.Error("an unknown answer was encoded")
 	}
@@ -93,6 +98,7 @@ func TestCodec_requests(t *testing.T) {
 		}
 		return body
 	}
+
 	vote := &raft.RequestVoteRequest{RPCHeader: testHeader, Candidate: testHeader.Addr, Term: 4, LastLogIndex: 5, LastLogTerm: 3, LeadershipTransfer: true}
 	pre := &raft.RequestPreVoteRequest{RPCHeader: testHeader, Term: 4, LastLogIndex: 5, LastLogTerm: 3}
 	now := &raft.TimeoutNowRequest{RPCHeader: testHeader}
@@ -100,6 +106,7 @@ func TestCodec_requests(t *testing.T) {
 		RPCHeader: testHeader, Leader: testHeader.Addr, SnapshotVersion: 1, Term: 4, LastLogIndex: 9, LastLogTerm: 3,
 		Configuration: []byte("c"), ConfigurationIndex: 2, Size: 1 << 33,
 	}
+
 	for kind, c := range map[mesh.Kind]struct {
 		body []byte
 		want any
@@ -115,6 +122,7 @@ func TestCodec_requests(t *testing.T) {
 			t.Errorf("kind %d: garbage was decoded", kind)
 		}
 	}
+
 	if _, err := decodeRequest(mesh.FrameKinds+99, nil); err == nil {
 		t.Error("an unknown kind was decoded")
 	}

@@ -191,11 +191,13 @@ func TestBoundAppend_bytesAndCommit(t *testing.T) {
 	if cap(args.Entries) != 1 || args.LeaderCommitIndex != 11 {
 		t.Errorf("%d entries, commit %d", len(args.Entries), args.LeaderCommitIndex)
 	}
+
 	args = appendOf(5, 10, 14, 12)
 	(&Transport{local: allDurable{}}).boundAppend(args)
 	if len(args.Entries) != 4 || args.LeaderCommitIndex != 12 {
 		t.Errorf("%d entries, commit %d", len(args.Entries), args.LeaderCommitIndex)
 	}
+
 	args = appendOf(5, 10, 11, 0)
 	args.Entries[0].Data = make([]byte, 2*appendBytes)
 	(&Transport{local: allDurable{}}).boundAppend(args)

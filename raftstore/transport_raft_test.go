@@ -74,11 +74,13 @@ func quietCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duratio
 			ID: raft.ServerID(memberText(id)), Address: raft.ServerAddress(memURL(id)),
 		})
 	}
+
 	var members []*toyMember
 	for _, id := range ids {
 		m := &toyMember{id: id, mesh: net.mesh(id, zerolog.Nop()), fsm: &toyFSM{}, logs: raft.NewInmemStore()}
 		m.mesh.Handle(kindEcho, echo)
 		m.mesh.SetPeers(memPeers(id, ids...))
+
 		cfg := raft.DefaultConfig()
 		cfg.LocalID = raft.ServerID(memberText(id))
 		cfg.ElectionTimeout = time.Second
@@ -87,6 +89,7 @@ func quietCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duratio
 		cfg.CommitTimeout = commitTimeout
 		cfg.MaxAppendEntries = 16
 		cfg.Logger = hclog.NewNullLogger()
+
 		snaps := raft.NewInmemSnapshotStore()
 		trans := servingTransport(m.mesh, allDurable{})
 		if err := raft.BootstrapCluster(cfg, m.logs, m.logs, snaps, trans, conf); err != nil {
@@ -96,6 +99,7 @@ func quietCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duratio
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		m.raft = r
 		members = append(members, m)
 	}
@@ -142,6 +146,7 @@ func clusterSurvivesCut(t *testing.T) {
 	members := toyCluster(t, net, 3, 50*time.Millisecond)
 	defer stopAll(t, members)
 	lead := leaderOf(t, members)
+
 	var futures []raft.ApplyFuture
 	var want []string
 	for i := range 1000 {
@@ -153,11 +158,13 @@ func clusterSurvivesCut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	net.isolate(lead.id, 1, 2, 3)
 	rest := slices.DeleteFunc(slices.Clone(members), func(m *toyMember) bool { return m == lead })
 	next := leaderOf(t, rest)
 	next.apply(t, "after the cut")
 	want = append(want, "after the cut")
+
 	// The old leader must remove the entries that it accepts while it is cut off.
 	lost := lead.raft.Apply([]byte("lost"), time.Second)
 	net.heal()
@@ -167,6 +174,7 @@ func clusterSurvivesCut(t *testing.T) {
 	if lost.Error() == nil {
 		t.Error("a leader cut off agreed with itself")
 	}
+
 	if addr, id := next.raft.LeaderWithID(); string(addr) != memberText(next.id) || addr != raft.ServerAddress(id) {
 		t.Errorf("the leader is known as %q, %q", addr, id)
 	}
@@ -195,6 +203,7 @@ func commitIsPushed(t *testing.T) {
 	members := quietCluster(t, newFaultNet(1), 3, 10*time.Second)
 	defer stopAll(t, members)
 	lead := leaderOf(t, members)
+
 	level := func() bool {
 		for _, m := range members {
 			if m.raft.CommitIndex() < lead.raft.CommitIndex() {
@@ -203,12 +212,14 @@ func commitIsPushed(t *testing.T) {
 		}
 		return true
 	}
+
 	for i := range 50 {
 		lead.apply(t, fmt.Sprint("entry ", i))
 		synctest.Wait()
 		if level() {
 			t.Fatal("followers learn of commits without a push: this test shows nothing")
 		}
+
 		start := time.Now()
 		lead.mesh.PushCommit(lead.raft.CommitIndex())
 		synctest.Wait()
@@ -230,12 +241,14 @@ func deposedLeader(t *testing.T) {
 	lead := leaderOf(t, members)
 	lead.apply(t, "before")
 	time.Sleep(time.Second)
+
 	rest := slices.DeleteFunc(slices.Clone(members), func(m *toyMember) bool { return m == lead })
 	left, rest := rest[0], rest[1:]
 	for _, m := range rest {
 		net.cut(lead.id, m.id)
 		net.cut(left.id, m.id)
 	}
+
 	for range 5 {
 		lead.raft.Apply([]byte("never agreed"), time.Second)
 	}
@@ -246,6 +259,7 @@ func deposedLeader(t *testing.T) {
 	if left.raft.LastIndex() < next.raft.LastIndex() {
 		t.Fatal("the follower left behind holds nothing that could be agreed by mistake")
 	}
+
 	for _, m := range rest {
 		net.set(lead.id, m.id, linkFault{})
 		net.set(m.id, lead.id, linkFault{})
@@ -256,6 +270,7 @@ func deposedLeader(t *testing.T) {
 	if got := left.fsm.all(); !slices.Equal(got, want[:1]) {
 		t.Errorf("the follower left behind applied %q", got)
 	}
+
 	net.heal()
 	testkit.Until(t, "it catches up", func() bool { return slices.Equal(left.fsm.all(), want) })
 }

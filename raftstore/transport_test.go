@@ -29,6 +29,7 @@ func transportPair(t *testing.T) (net *faultNet, a, b *Transport) {
 		meshes[id].Handle(kindEcho, echo)
 		meshes[id].SetPeers(memPeers(id, 1, 2))
 	}
+
 	a, b = servingTransport(meshes[1], allDurable{}), servingTransport(meshes[2], allDurable{})
 	t.Cleanup(func() {
 		a.Close()
@@ -36,6 +37,7 @@ func transportPair(t *testing.T) (net *faultNet, a, b *Transport) {
 		meshes[1].Close()
 		meshes[2].Close()
 	})
+
 	awaitBoth(t, meshes[1], 2)
 	awaitBoth(t, meshes[2], 1)
 	return net, a, b
@@ -86,6 +88,7 @@ func TestTransport_orderedAndNeverInTheWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
+
 	const n = 40
 	for i := uint64(1); i <= n; i++ {
 		if _, err := p.AppendEntries(entry(i), &raft.AppendEntriesResponse{}); err != nil {
@@ -95,6 +98,7 @@ func TestTransport_orderedAndNeverInTheWay(t *testing.T) {
 	if err := call(t, a.mesh, 2, "raft is busy", patience); err != nil {
 		t.Fatalf("a call waited for raft: %v", err)
 	}
+
 	var rpcs []*raft.RPC
 	for i := uint64(1); i <= n; i++ {
 		rpc := receiveRPC(t, b)
@@ -104,6 +108,7 @@ func TestTransport_orderedAndNeverInTheWay(t *testing.T) {
 		}
 		rpcs = append(rpcs, rpc)
 	}
+
 	for i := len(rpcs) - 1; i >= 0; i-- {
 		rpcs[i].Respond(&raft.AppendEntriesResponse{Term: 1, LastLog: uint64(i + 1), Success: true}, nil)
 	}
@@ -157,6 +162,7 @@ func TestPipeline_refusalEndsIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, a, b := transportPair(t)
 			p, _ := pipelined(t, a, entry(1))
+
 			go func() {
 				for {
 					select {
@@ -168,9 +174,11 @@ func TestPipeline_refusalEndsIt(t *testing.T) {
 					}
 				}
 			}()
+
 			if f := <-p.Consumer(); f.Error() != nil || f.Response().Term != refusal.Term || f.Response().Success != refusal.Success {
 				t.Fatalf("answered %+v, %v", f.Response(), f.Error())
 			}
+
 			sent := make(chan error, 1)
 			go func() {
 				for i := uint64(2); ; i++ {
@@ -200,6 +208,7 @@ func closeEndsAll(t *testing.T) {
 	large := entry(1)
 	large.Entries[0].Data = make([]byte, pipelineBytes)
 	p, f := pipelined(t, a, large)
+
 	blocked := make(chan error, 1)
 	go func() {
 		_, err := p.AppendEntries(entry(2), &raft.AppendEntriesResponse{})
@@ -210,6 +219,7 @@ func closeEndsAll(t *testing.T) {
 		t.Fatalf("more than %d bytes are under way (%v)", pipelineBytes, err)
 	case <-time.After(50 * time.Millisecond):
 	}
+
 	p.Close()
 	if err := <-blocked; !errors.Is(err, raft.ErrPipelineShutdown) {
 		t.Errorf("blocked append: %v", err)
@@ -226,6 +236,7 @@ func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var gone atomic.Int32
 	exchange := func(n uint64) {
 		for i := range n {
@@ -242,11 +253,13 @@ func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
 			<-started.Consumer()
 		}
 	}
+
 	const many, few = pipelineDepth/2 + 1, pipelineDepth / 4
 	exchange(many)
 	for range few {
 		exchange(1)
 	}
+
 	testkit.Until(t, "all but the last are collected", func() bool {
 		runtime.GC()
 		return gone.Load() >= many+few-1
@@ -329,12 +342,14 @@ func nextInstance(t *testing.T) {
 		done <- a.RequestPreVote(peer2, "", &raft.RequestPreVoteRequest{RPCHeader: testHeader, Term: 2}, &raft.RequestPreVoteResponse{})
 	}()
 	receiveRPC(t, b) // taken and never answered
+
 	b.Close()
 	next := servingTransport(b.mesh, allDurable{})
 	defer next.Close()
 	if err := <-done; err == nil {
 		t.Error("an unanswered vote succeeded")
 	}
+
 	go func() {
 		receiveRPC(t, next).Respond(&raft.RequestPreVoteResponse{Granted: true}, nil)
 	}()
@@ -342,6 +357,7 @@ func nextInstance(t *testing.T) {
 	if err := a.RequestPreVote(peer2, "", &raft.RequestPreVoteRequest{RPCHeader: testHeader, Term: 2}, resp); err != nil || !resp.Granted {
 		t.Errorf("vote of the next instance: %+v, %v", resp, err)
 	}
+
 	next.Close()
 	err := a.RequestPreVote(peer2, "", &raft.RequestPreVoteRequest{RPCHeader: testHeader, Term: 2}, resp)
 	var refused *mesh.CallError
@@ -357,6 +373,7 @@ func TestTransport_inboxIsBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	refused := 0
 	var waits []chan mesh.Answer
 	for i := range uint64(2 * inboxMessages) {
@@ -371,6 +388,7 @@ func TestTransport_inboxIsBounded(t *testing.T) {
 		}
 		waits = append(waits, answers)
 	}
+
 	testkit.Until(t, "the rest is refused", func() bool {
 		for _, answers := range waits {
 			select {
@@ -385,6 +403,7 @@ func TestTransport_inboxIsBounded(t *testing.T) {
 		}
 		return refused >= inboxMessages-1
 	})
+
 	b.mu.Lock()
 	held := b.inbox[1].bytes.Load()
 	b.mu.Unlock()
@@ -402,12 +421,14 @@ func TestTransport_commitSlotIsOneWay(t *testing.T) {
 	if err := a.AppendEntries(peer2, "", args, &raft.AppendEntriesResponse{}); err != nil {
 		t.Fatal(err)
 	}
+
 	a.mesh.PushCommit(1)
 	rpc := receiveRPC(t, b)
 	req := rpc.Command.(*raft.AppendEntriesRequest)
 	if len(req.Entries) != 0 || req.PrevLogEntry != 1 || req.LeaderCommitIndex != 1 || req.Term != 1 || string(req.ID) != memberText(1) {
 		t.Errorf("pushed %+v", req)
 	}
+
 	rpc.Respond(&raft.AppendEntriesResponse{}, nil)
 	if err := call(t, a.mesh, 2, "still fine", patience); err != nil {
 		t.Error(err)

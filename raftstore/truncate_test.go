@@ -28,6 +28,7 @@ func (l *fakeLog) DeleteRange(uint64, uint64) error { return nil }
 func TestKeepFrom_bounds(t *testing.T) {
 	const kib, mib = 1 << 10, 1 << 20
 	held := func(index uint64, size int64) logHold { return logHold{index: index, size: size} }
+
 	for name, c := range map[string]struct {
 		log             fakeLog
 		synced, catchUp uint64
@@ -63,6 +64,7 @@ func TestLogHolds_expire(t *testing.T) {
 	if low := h.lowest(now.Add(time.Hour)); low.index != 50 {
 		t.Fatalf("an install under way does not hold: %+v", low)
 	}
+
 	h.release(b, true)
 	if low := h.lowest(now.Add(holdAfter - time.Second)); low.index != 50 {
 		t.Errorf("the member has no time to fetch what follows: %+v", low)
@@ -70,6 +72,7 @@ func TestLogHolds_expire(t *testing.T) {
 	if low := h.lowest(now.Add(holdAfter + time.Minute)); low.index != 100 {
 		t.Errorf("an install that ended holds for ever: %+v", low)
 	}
+
 	h.release(a, false)
 	if low := h.lowest(now.Add(holdAfter + time.Minute)); low.index != 0 || len(h.holds) != 1 {
 		t.Errorf("an install that never began holds: %+v", low)
@@ -82,6 +85,7 @@ func TestTruncate_behindTheState(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	b := openBed(t, dir, func(cfg *Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 100, 20 })
+
 	var data []string
 	for i := 2; i <= 200; i++ {
 		data = append(data, fmt.Sprint(i))
@@ -94,14 +98,17 @@ func TestTruncate_behindTheState(t *testing.T) {
 		data = data[n:]
 	}
 	testkit.Until(t, "all is applied", func() bool { return b.machine.Applied() == 200 })
+
 	first := func() uint64 { first, _, _ := b.node.logs.Span(); return first }
 	look := &truncation{node: b.node, holds: b.node.holds}
 	if err := look.truncateIfDue(); err != nil || first() != 1 {
 		t.Fatalf("the log begins at %d, and the state file has nothing", first())
 	}
+
 	b.machine.sync()
 	testkit.Until(t, "a truncation", func() bool { return first() == 181 })
 	b.follow(t, 1, 200, 1, 200, "201")
+
 	b.close()
 	b = openBed(t, dir, nil)
 	b.holds(t, numbers(200))
@@ -118,6 +125,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 		cfg.SnapshotCatchUpEntries = 30
 		cfg.truncateEvery = time.Hour // by hand, below
 	})
+
 	// Several segments, of 64 KiB: entries are padded.
 	pad := strings.Repeat("x", 4<<10)
 	var data []string
@@ -133,6 +141,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 	}
 	testkit.Until(t, "95 entries are applied", func() bool { return b.machine.Applied() == 95 })
 	b.machine.sync()
+
 	c.record(true)
 	c.at("the beginning")
 	tr := &truncation{node: b.node, holds: b.node.holds}
@@ -140,6 +149,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.at("the truncation")
+
 	testkit.Until(t, "the files of segments are gone", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -149,6 +159,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 	if first, last, _ := b.node.logs.Span(); first != 71 || last != 100 {
 		t.Fatalf("the log has %d to %d", first, last)
 	}
+
 	for _, p := range c.everything(t) {
 		t.Run(p.name, func(t *testing.T) {
 			b := openBed(t, p.dir, nil)
@@ -161,6 +172,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 					t.Fatalf("entry %d was acknowledged and is of term %d, %v", index, term, err)
 				}
 			}
+
 			b.follow(t, 1, 100, 1, 101, "101"+pad)
 			testkit.Until(t, "the member goes on", func() bool { return b.machine.Applied() == 101 })
 			for i, got := range b.machine.all() {

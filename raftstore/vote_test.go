@@ -19,12 +19,14 @@ func TestVoteStore_voteIsAtomicOnDisk(t *testing.T) {
 		copyTree(t, dir, copies[len(copies)-1])
 	})
 	defer logs.Close()
+
 	store := &voteStore{Log: logs}
 	for term := uint64(1); term <= 3; term++ { // each vote is for the member whose id is the term
 		if err := errors.Join(store.SetUint64(keyLastVoteTerm, term), store.Set(keyLastVoteCand, []byte(serverID(term)))); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	var last uint64
 	for _, dir := range copies {
 		logs, err := wal.Open(dir, wal.Options{})
@@ -49,17 +51,20 @@ func TestNode_halfWrittenVoteIsNotRepeated(t *testing.T) {
 		voter, candidate := s.others(lead)[0], s.others(lead)[1]
 		s.crash(voter, false)
 		s.crash(lead, false)
+
 		logs := openSim(t, s.disks()[voter.id-1])
 		if err := errors.Join(logs.Set(keyLastVoteCand, []byte(serverID(candidate.id))),
 			logs.SetUint64(keyCurrentTerm, term+1), logs.SetUint64(keyLastVoteTerm, term+1)); err != nil {
 			t.Fatal(err)
 		}
 		s.start(voter.id)
+
 		id := []byte(serverID(candidate.id))
 		req := &raft.RequestVoteRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: id, Addr: id},
 			Term:      term + 1, LastLogIndex: 1, LastLogTerm: 1, LeadershipTransfer: true,
 		}
+
 		var resp raft.RequestVoteResponse
 		testkit.Until(t, "a response", func() bool {
 			return candidate.node.raft().transport.RequestVote(serverID(voter.id), "", req, &resp) == nil
@@ -77,12 +82,14 @@ func TestTransport_sendsNothingForAnEndedTerm(t *testing.T) {
 		lead, term := s.level(t)
 		transport := lead.node.raft().transport
 		to := serverID(s.others(lead)[0].id)
+
 		old := &raft.AppendEntriesRequest{Term: term - 1, PrevLogEntry: 1, PrevLogTerm: 1}
 		pipeline, err := transport.AppendEntriesPipeline(to, "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer pipeline.Close()
+
 		_, pipelined := pipeline.AppendEntries(old, &raft.AppendEntriesResponse{})
 		for name, err := range map[string]error{
 			"append":   transport.AppendEntries(to, "", old, &raft.AppendEntriesResponse{}),

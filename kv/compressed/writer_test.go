@@ -61,11 +61,13 @@ func TestWriter_learns(t *testing.T) {
 	r := &Reader{}
 	frames := fill(t, db, w, 400, "pods", "nodes")
 	frames = append(frames, fill(t, db, NewWriter(DefaultLimits), 1, "pods", "nodes")...)
+
 	testkit.Must(t, db.View(func(tx *bbolt.Tx) error {
 		all, err := load(tx)
 		if err != nil || len(all) != 2 || all[0].group != "/registry/nodes/" || all[1].group != "/registry/pods/" {
 			t.Errorf("dictionaries %+v, %v", all, err)
 		}
+
 		for i, frame := range frames {
 			want := object([]string{"pods", "nodes"}[i%2], i/2%400)
 			n, err := Length(frame)
@@ -77,6 +79,7 @@ func TestWriter_learns(t *testing.T) {
 		}
 		return nil
 	}))
+
 	if before, after := len(frames[0]), len(frames[799]); after > before*4/5 {
 		t.Errorf("%d bytes without a dictionary, %d with one", before, after)
 	}
@@ -90,6 +93,7 @@ func TestWriter_rolledBack(t *testing.T) {
 	db := open(t)
 	w := NewWriter(Limits{Value: 256, Dictionary: 8 << 10})
 	fill(t, db, w, 181, "pods") // enough samples
+
 	stop := errors.New("stop")
 	err := db.Update(func(tx *bbolt.Tx) error {
 		testkit.Must(t, w.Begin(tx, true))
@@ -101,6 +105,7 @@ func TestWriter_rolledBack(t *testing.T) {
 	if !errors.Is(err, stop) {
 		t.Fatal(err)
 	}
+
 	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error {
 		testkit.Must(t, w.Begin(tx, false))
 		frame, _ := w.Append(nil, []byte("/registry/pods/1"), object("pods", 1))

@@ -38,10 +38,12 @@ func TestChecker_restsAfterSlowComparisons(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	host := &slowHost{}
 	if err := db.View(func(tx *bbolt.Tx) (err error) { host.store, err = kv.Open(db, tx, kv.Options{}); return err }); err != nil {
 		t.Fatal(err)
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		c := New(Config{ID: 1, Compacted: true}, host)
 		compared := 0
@@ -53,6 +55,7 @@ func TestChecker_restsAfterSlowComparisons(t *testing.T) {
 			}
 			time.Sleep(time.Minute) // fake time
 		}
+
 		if compared < 5 || compared > 15 {
 			t.Errorf("%d comparisons of 15 seconds in an hour", compared)
 		}

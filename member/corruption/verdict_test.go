@@ -26,6 +26,7 @@ func TestJudge_majorityOnly(t *testing.T) {
 	behind := func(member uint64) Hashed {
 		return Hashed{Member: member, Voter: true, Hash: kv.Hash{Sum: 99, CompactRev: 4}}
 	}
+
 	for name, c := range map[string]struct {
 		all      []Hashed
 		damaged  []uint64

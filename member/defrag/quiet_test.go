@@ -34,6 +34,7 @@ func wasted(t *testing.T) *fsm.Machine {
 	}
 	t.Cleanup(func() { machine.Close() })
 	machine.Configure(1, 1, &conclavepb.Configuration{})
+
 	apply := func(index uint64, kind fsm.Kind, msg proto.Message) {
 		entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, 1, 0), kind, fsm.ByMember, msg)
 		if err != nil {
@@ -45,9 +46,11 @@ func wasted(t *testing.T) *fsm.Machine {
 			t.Fatal(err)
 		}
 	}
+
 	for i := range uint64(20) {
 		apply(2+i, fsm.KindPut, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 200<<10)})
 	}
+
 	apply(22, fsm.KindCompact, &pb.CompactionRequest{Revision: machine.View().KV.Rev()})
 	for machine.Prune() {
 	}
@@ -69,11 +72,13 @@ func TestQuiet_waitsForReaders(t *testing.T) {
 		}
 		return total
 	}
+
 	before := size()
 	q := newQuiet(d)
 	if q.defragmentIfWorth(t.Context()); size() != before {
 		t.Errorf("%d bytes became %d while a snapshot was read", before, size())
 	}
+
 	host.read = false
 	if q.defragmentIfWorth(t.Context()); size() >= before/2 {
 		t.Errorf("%d bytes became %d when it was read", before, size())

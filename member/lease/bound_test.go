@@ -62,6 +62,7 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 	t.Helper()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	v := g.store.View()
 	age := time.Since(h.answered)
 	e, exists := v.Lease(id)
@@ -69,6 +70,7 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 	if exists {
 		left = max(0, time.Duration(e.Deadline+slack-v.LeaseClock())*time.Millisecond)
 	}
+
 	if earliest := time.Since(h.sent) + left; earliest < h.ttl-time.Millisecond {
 		t.Fatalf("a lease of %v can expire after %v", h.ttl, earliest)
 	}
@@ -106,6 +108,7 @@ func TestLessor_boundAtEveryMoment(t *testing.T) {
 							}
 						}
 						holders[id] = holder{h.ttl, sent, time.Now()}
+
 						for range rnd.IntN(200) {
 							time.Sleep(47*time.Millisecond + min(time.Since(sent)/30, 5*time.Second))
 							for id, h := range holders {
@@ -138,12 +141,14 @@ func TestLessor_boundOfMixedTTLs(t *testing.T) {
 				g := newLedGroup(t, 7)
 				g.grant(t, 1, 9_000_000_000*time.Second)
 				time.Sleep(100 * time.Second)
+
 				sent := time.Now()
 				g.grant(t, theLease, c.ttl)
 				g.keep(t, theLease, c.ttl)
 				if took := time.Since(sent); took >= renewalPause {
 					t.Errorf("the grant took %v", took)
 				}
+
 				time.Sleep(c.first)
 				bound := c.ttl*5/4 + 4*time.Second
 				g.rotate(c.term, 0, 2*bound)
@@ -175,6 +180,7 @@ func TestLessor_entriesOfKeptLeases(t *testing.T) {
 		const ttl, leases = 10 * time.Second, 30
 		g := newLedGroup(t, 7)
 		before := 0
+
 		for round := range 12 {
 			if round == 2 {
 				before = g.entryCount()
@@ -188,6 +194,7 @@ func TestLessor_entriesOfKeptLeases(t *testing.T) {
 				time.Sleep(time.Until(next))
 			}
 		}
+
 		if n := g.entryCount() - before; n > 40 {
 			t.Errorf("%d entries for 300 renewals in 35 s, want about one per second", n)
 		}
@@ -206,6 +213,7 @@ func TestLessor_followersShareSlowEntries(t *testing.T) {
 			g.grant(t, id, ttl)
 		}
 		time.Sleep(10 * time.Second) // longer than the slack, so that each renewal needs an entry
+
 		var followers sync.WaitGroup
 		for first := range int64(2) {
 			followers.Go(func() {

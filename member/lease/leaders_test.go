@@ -51,6 +51,7 @@ func newGroup(t *testing.T, ttl time.Duration) *group {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	g := &group{level: 7, leader: -1, changed: make(chan struct{}), expired: make(chan struct{})}
 	var running sync.WaitGroup
 	t.Cleanup(func() {
@@ -59,12 +60,14 @@ func newGroup(t *testing.T, ttl time.Duration) *group {
 			t.Error(err)
 		}
 	})
+
 	if err := db.View(func(tx *bbolt.Tx) (err error) {
 		g.store, err = kv.Open(db, tx, kv.Options{})
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	if ttl > 0 {
 		b := g.store.NewBatch()
 		if err := b.Grant(theLease, int64(ttl/time.Second)); err != nil {
@@ -72,6 +75,7 @@ func newGroup(t *testing.T, ttl time.Duration) *group {
 		}
 		b.Freeze()
 	}
+
 	for i := range 3 {
 		l := New(groupHost{g, i})
 		g.lessors = append(g.lessors, l)
@@ -115,12 +119,14 @@ func (g *group) renew(ctx context.Context) (ttl time.Duration, err error) {
 		leader := g.leader
 		changed := g.changed
 		g.mu.Unlock()
+
 		if leader >= 0 {
 			l := g.lessors[leader]
 			if ttl, err := l.AwaitRenewal(ctx, theLease, l.Clock()); !errors.Is(err, ErrNotLessor) {
 				return time.Duration(ttl) * time.Second, err
 			}
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(10 * time.Millisecond):
@@ -276,6 +282,7 @@ func TestLessor_grantAnsweredByTheNextLeader(t *testing.T) {
 		b := g.store.NewBatch()
 		b.AdvanceLeases(3900, nil) // was on its way to a slow disk when the grant was sent
 		b.Freeze()
+
 		sent := time.Now()
 		g.lead(0)
 		synctest.Wait()
@@ -283,6 +290,7 @@ func TestLessor_grantAnsweredByTheNextLeader(t *testing.T) {
 		if err != nil || left != 10 {
 			t.Fatalf("granted for %d s, %v", left, err)
 		}
+
 		<-g.expired
 		if lived := g.ended.Sub(sent); lived < time.Duration(left)*time.Second {
 			t.Errorf("the lease was granted for %d s, and expired after %v", left, lived)

@@ -71,15 +71,18 @@ func TestLessor_renewalWithinSlack(t *testing.T) {
 	if ttl, _, _, err := l.renew(1); ttl != 10 || err != nil {
 		t.Errorf("a renewal within the slack: %d, %v", ttl, err)
 	}
+
 	l.pass(time.Second)
 	_, news, _, err := l.renew(1)
 	if news == nil || err != nil {
 		t.Fatalf("a renewal beyond the slack was answered: %v", err)
 	}
+
 	term, clock, ids, _ := l.nextRenewals(10)
 	if term != 1 || clock != 2500 || len(ids) != 1 {
 		t.Fatalf("to be agreed in term %d at %d: %v", term, clock, ids)
 	}
+
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1, TTL: 10, Deadline: clock + 10000}}})
 	<-news
 	if ttl, _, _, err := l.renew(1); ttl != 10 || err != nil {
@@ -93,6 +96,7 @@ func TestLessor_gap(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 3, Deadline: 3000})
 	l.pass(time.Second)
 	l.time += time.Hour
+
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
 		t.Errorf("%v ended while nobody could renew", ids)
 	}
@@ -102,6 +106,7 @@ func TestLessor_gap(t *testing.T) {
 	if busy, confirmed := l.tick(); !busy || confirmed {
 		t.Errorf("busy %v, confirmed %v", busy, confirmed)
 	}
+
 	l.confirm(1, l.gaps.Load())
 	if left, _, err := l.Remaining(1); left != 1 || err != nil {
 		t.Errorf("after the gap the lease has %d s, %v", left, err)
@@ -118,6 +123,7 @@ func TestLessor_renewalDuringEnd(t *testing.T) {
 	if _, ids := l.nextExpired(10); len(ids) != 2 {
 		t.Fatalf("%v ended", ids)
 	}
+
 	_, news, _, _ := l.renew(1)
 	_, _, all, _ := l.renew(2)
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1}, Gone: true}})
@@ -125,6 +131,7 @@ func TestLessor_renewalDuringEnd(t *testing.T) {
 	if _, _, _, err := l.renew(1); !errors.Is(err, kv.ErrLeaseNotFound) {
 		t.Errorf("after its end: %v", err)
 	}
+
 	l.cancelExpiry(1, []int64{2})
 	<-all
 	l.EndTerm()
@@ -145,20 +152,24 @@ func TestLessor_grantBeyondSlack(t *testing.T) {
 	if left, _, _, err := l.grantCovered(2); left != 10 || err != nil {
 		t.Errorf("a grant within the slack: %d, %v", left, err)
 	}
+
 	_, news, _, err := l.grantCovered(3)
 	if news == nil || err != nil {
 		t.Fatalf("a grant beyond the slack was answered: %v", err)
 	}
+
 	_, clock, ids, _ := l.nextRenewals(10)
 	if len(ids) != 1 || ids[0] != 3 {
 		t.Fatalf("to be agreed are %v", ids)
 	}
+
 	l.pass(4 * time.Second) // the entry takes long
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 3, TTL: 10, Deadline: clock + 10_000}}})
 	<-news
 	if left, _, _, err := l.grantCovered(3); left != 6 || err != nil {
 		t.Errorf("after it was agreed: %d, %v, want the 6 s that are left", left, err)
 	}
+
 	if _, _, _, err := l.grantCovered(4); !errors.Is(err, kv.ErrLeaseNotFound) {
 		t.Errorf("of a lease that there is not: %v", err)
 	}
@@ -196,22 +207,26 @@ func TestLessor_renewalsOfOneCallTogether(t *testing.T) {
 			leases = append(leases, kv.Lease{ID: id, TTL: 10, Deadline: 10_000})
 			ids = append(ids, id)
 		}
+
 		l := newTestLessor(0, leases...)
 		l.pass(3 * time.Second)
 		l.time += maxStep // a gap, as at the beginning of a term
 		l.tick()
+
 		answers := make(chan []int64, 1)
 		go func() { answers <- l.AwaitRenewals(t.Context(), append(ids, n)) }()
 		synctest.Wait()
 		if _, _, due, _ := l.nextRenewals(n); len(due) != 0 {
 			t.Fatalf("%d renewals are to be agreed by a leader that is not confirmed", len(due))
 		}
+
 		l.confirm(1, l.gaps.Load())
 		synctest.Wait()
 		_, clock, due, _ := l.nextRenewals(n)
 		if len(due) != n {
 			t.Fatalf("%d of %d renewals are to be agreed", len(due), n)
 		}
+
 		var changes []kv.LeaseChange
 		for _, e := range leases {
 			e.Deadline = clock + 10_000
@@ -233,10 +248,12 @@ func TestLessor_renewalsThatAreLeft(t *testing.T) {
 			l := newTestLessor(0, kv.Lease{ID: 1, TTL: 10, Deadline: 10_000})
 			l.pass(3 * time.Second)
 			l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 2, TTL: 10, Deadline: 13_000}, Granted: true}})
+
 			ctx, cancel := context.WithCancel(t.Context())
 			answers := make(chan []int64, 1)
 			go func() { answers <- l.AwaitRenewals(ctx, []int64{1, 2}) }()
 			synctest.Wait()
+
 			if dropped {
 				l.EndTerm()
 			} else {
@@ -257,18 +274,22 @@ func TestLessor_renewalUnderWayAtTheEnd(t *testing.T) {
 	if _, news, _, err := l.renew(1); news == nil || err != nil { // half a second before the end
 		t.Fatalf("answered at once, %v", err)
 	}
+
 	_, clock, ids, _ := l.nextRenewals(10)
 	if len(ids) != 1 {
 		t.Fatalf("to be agreed: %v", ids)
 	}
+
 	l.pass(time.Second) // the time that replicating it takes
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
 		t.Errorf("%v ends while its renewal is being agreed", ids)
 	}
+
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1, TTL: 3, Deadline: clock + 3000}}})
 	if ttl, _, _, err := l.renew(1); ttl <= 0 || err != nil {
 		t.Errorf("after it was agreed: %d, %v", ttl, err)
 	}
+
 	l.pass(4 * time.Second)
 	if _, ids := l.nextExpired(10); len(ids) != 1 {
 		t.Errorf("%v ended, want 1", ids)

@@ -53,10 +53,12 @@ func TestLessor_grantedAgainWhileItExpires(t *testing.T) {
 	if len(ids) != 2 {
 		t.Fatalf("%v are over, want two leases", ids)
 	}
+
 	l.Apply([]kv.LeaseChange{
 		{Lease: kv.Lease{ID: 7}, Gone: true},
 		{Lease: kv.Lease{ID: 7, TTL: 600, Deadline: 605_000}, Granted: true},
 	})
+
 	var ended []int64
 	l.host = testHost{expire: func(ids []int64) error {
 		ended = append(ended, ids...)

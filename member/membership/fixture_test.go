@@ -72,6 +72,7 @@ func (h *fakeHost) configure(spec string) {
 		}
 	}
 	delete(h.connected, 1) // a member has no connection to itself
+
 	h.index++
 	h.machine.Configure(h.index, 1, conf)
 	h.machine.Publish()

@@ -11,6 +11,7 @@ func TestCheckChange_protectsQuorum(t *testing.T) {
 	add := raftstore.Change{Op: raftstore.OpAdd, ID: 9}
 	addLearner := raftstore.Change{Op: raftstore.OpAddLearner, ID: 9}
 	remove := func(id uint64) raftstore.Change { return raftstore.Change{Op: raftstore.OpRemove, ID: id} }
+
 	for _, tt := range []struct {
 		name, cluster string
 		change        raftstore.Change
@@ -34,6 +35,7 @@ func TestCheckChange_protectsQuorum(t *testing.T) {
 		if err := m.checkChange(tt.change, host.View().Members); !errors.Is(err, tt.want) {
 			t.Errorf("%s: %v, want %v", tt.name, err, tt.want)
 		}
+
 		m.cfg.StrictReconfig = false
 		if err := m.checkChange(tt.change, host.View().Members); err != nil {
 			t.Errorf("%s, without the strict check: %v", tt.name, err)

@@ -14,6 +14,7 @@ func TestValidate_rejectsInvalidChanges(t *testing.T) {
 	type change = raftstore.Change
 	m, host := newCluster(t, "VVdLV")
 	host.configure("VVdL-")
+
 	for _, tt := range []struct {
 		name   string
 		change change
@@ -35,6 +36,7 @@ func TestValidate_rejectsInvalidChanges(t *testing.T) {
 			t.Errorf("%s: %v, want %v", tt.name, err, tt.want)
 		}
 	}
+
 	host.configure("V--L")
 	if err := m.validate(t.Context(), change{Op: raftstore.OpRemove, ID: 1}, host.View().Members); !errors.Is(err, ErrNotEnoughStarted) {
 		t.Errorf("remove the last voter: %v", err)

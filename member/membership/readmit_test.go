@@ -21,9 +21,11 @@ func TestLostMember_resumesAfterEachStep(t *testing.T) {
 			}
 		}
 	}
+
 	want("before the removal", 3)
 	host.configure("VV-")
 	want("after the removal", 0)
+
 	host.machine.Configure(host.index+1, 1, &conclavepb.Configuration{Servers: []*conclavepb.Server{
 		{Id: 1}, {Id: 2}, {Id: 4, PeerUrls: []string{peerURL(3)}},
 	}})

@@ -25,6 +25,7 @@ func hostAt(id uint64) autopilot.Host {
 func TestStandbys_whichRequestsCount(t *testing.T) {
 	m, h := withAutopilot(t, "VVduL")
 	h.configure("VVdu")
+
 	for _, tt := range []struct {
 		name            string
 		at, id, refused uint64
@@ -44,6 +45,7 @@ func TestStandbys_whichRequestsCount(t *testing.T) {
 		host.ID = tt.id
 		host.Refused = tt.refused
 		m.Request(host)
+
 		got := m.standbys(time.Time{})
 		if (len(got) == 1) != tt.counts || (tt.counts && got[0].Replaces != tt.replaces) {
 			t.Errorf("%s: the standbys are %+v", tt.name, got)
@@ -126,6 +128,7 @@ func TestReconciler_discover(t *testing.T) {
 		m.cfg.Autopilot.Discover = func() ([]string, error) { return tt.answer, tt.err }
 		c := autopilot.Cluster{Size: 3, Members: make([]autopilot.Member, 3), Hosts: []autopilot.Host{hostAt(9)}}
 		m.NewReconciler().discover(&c, h.View().Members)
+
 		got := []bool{c.Members[0].Listed, c.Members[1].Listed, c.Members[2].Listed, c.Hosts[0].Listed}
 		if !slices.Equal(got, tt.listed) || (c.Discovery != "") != (tt.err != nil || tt.answer == nil) {
 			t.Errorf("%s: listed %v, failure %q", tt.name, got, c.Discovery)

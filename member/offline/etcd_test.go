@@ -20,6 +20,7 @@ func TestEtcd_replaysMembershipChanges(t *testing.T) {
 	oldURLs := []string{"old"}
 	newURLs := []string{"new"}
 	learner := fsm.Member{Name: "a", PeerURLs: oldURLs, Learner: true}
+
 	for name, tt := range map[string]struct {
 		kind    etcdwal.ChangeKind
 		member  uint64

@@ -106,6 +106,7 @@ func (f files) write(t *testing.T, applied, logged []string, committed uint64) f
 	}
 	m.Publish()
 	testkit.Must(t, m.Close())
+
 	testkit.Must(t, raftstore.Seed(f.log, index, 1, zerolog.Nop()))
 	log, err := wal.Open(f.log, wal.Options{})
 	testkit.Must(t, err)

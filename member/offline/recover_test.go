@@ -78,9 +78,11 @@ func TestRecover_damagedSurvivor(t *testing.T) {
 		to := newFiles(t)
 		testkit.Must(t, digest.NewFile(old.state))
 		old.write(t, []string{"a", "b"}, []string{"c"}, 3)
+
 		flipped := []byte(damaged)
 		flipped[0] ^= 1
 		testkit.Must(t, os.WriteFile(old.state, bytes.ReplaceAll(read(t, old.state), []byte(damaged), flipped), 0o600))
+
 		got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9), Bump: 10})
 		if (err == nil) != recovers || strings.Contains(got.Warning, `"a" at revision 2`) != recovers {
 			t.Fatalf("%s: %+v, %v", damaged, got, err)
@@ -88,6 +90,7 @@ func TestRecover_damagedSurvivor(t *testing.T) {
 		if !recovers {
 			continue
 		}
+
 		keys := to.open(t).KV
 		if resp, err := keys.Range(&pb.RangeRequest{Key: []byte("a")}); !errors.Is(err, kv.ErrCorrupt) {
 			t.Errorf("the damaged key: %v, %v", resp, err)

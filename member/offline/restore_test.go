@@ -39,6 +39,7 @@ func TestRestore_refusesTampered(t *testing.T) {
 		out[at] ^= 1
 		return out
 	}
+
 	files := map[string]struct {
 		data []byte
 		want string
@@ -63,17 +64,20 @@ func TestRestore_refusesTampered(t *testing.T) {
 		data []byte
 		want string
 	}{good[:body-512*3+32], "is damaged: expected checksum"}
+
 	for name, tt := range files {
 		err := restoreInto(t.TempDir(), tt.data, false)
 		if !errors.Is(err, fsm.ErrNotSnapshot) || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	for _, skip := range []bool{false, true} {
 		if err := restoreInto(t.TempDir(), good, skip); err != nil {
 			t.Errorf("whole, skip %v: %v", skip, err)
 		}
 	}
+
 	for name, data := range map[string][]byte{"bare": good[:body], "flipped in the trailer": flip(body + 3)} {
 		if err := restoreInto(t.TempDir(), data, true); err != nil {
 			t.Errorf("%s, without looking at the checksum: %v", name, err)
@@ -82,6 +86,7 @@ func TestRestore_refusesTampered(t *testing.T) {
 	if err := restoreInto(t.TempDir(), good[:3*4096], true); !errors.Is(err, fsm.ErrNotSnapshot) {
 		t.Errorf("three pages of it, without looking at the checksum: %v", err)
 	}
+
 	path := filepath.Join(t.TempDir(), "backup.db")
 	for name, data := range map[string][]byte{"page": flip(body / 2), "trailer": flip(body + 3)} {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
@@ -99,6 +104,7 @@ func TestRestore_createsStateAndLog(t *testing.T) {
 	snapshot := snapshotOf(t, "a", "b", "a")
 	before := read(t, snapshot)
 	to := newFiles(t)
+
 	var done, total int64
 	got, err := Restore(RestoreOptions{
 		Snapshot: snapshot, State: to.state, Log: to.log, Members: members(7, 8),
@@ -111,12 +117,14 @@ func TestRestore_createsStateAndLog(t *testing.T) {
 	if size := int64(len(before) - sha256.Size); done != size || total != size {
 		t.Errorf("progress ended at %d of %d, want %d", done, total, size)
 	}
+
 	view := to.open(t)
 	wantKeys(t, view, 0, "a b")
 	wantKeys(t, view, 2, "a")
 	if all := view.Members.All(); len(all) != 2 || all[0].ID != 7 || all[1].ID != 8 {
 		t.Errorf("members: %+v", all)
 	}
+
 	if !bytes.Equal(read(t, snapshot), before) {
 		t.Error("the snapshot was modified")
 	}

@@ -43,6 +43,7 @@ func TestBatch_losing(t *testing.T) {
 		t.Fatal("an attempt of term 5 was ended by term 4")
 	default:
 	}
+
 	b.lose(5)
 	<-first
 	second := b.attempt(7)
@@ -52,6 +53,7 @@ func TestBatch_losing(t *testing.T) {
 		t.Fatal("an attempt of term 7 was ended by its own opening")
 	default:
 	}
+
 	b.deliver([]fsm.Result{{}})
 	b.lose(7)
 	select {
@@ -79,6 +81,7 @@ func TestProposer_fillsAndBounds(t *testing.T) {
 	request := func(size int) func([]byte) ([]byte, error) {
 		return func(dst []byte) ([]byte, error) { return append(dst, make([]byte, size)...), nil }
 	}
+
 	for range batchRequests + 1 {
 		if err := p.enqueue(t.Context(), weight{}, request(1), newWaiter()); err != nil {
 			t.Fatal(err)
@@ -87,12 +90,14 @@ func TestProposer_fillsAndBounds(t *testing.T) {
 	if p.overflow.Len() != 1 || len(p.next.waiters) != batchRequests {
 		t.Fatalf("a batch of %d requests, and %d in line", len(p.next.waiters), p.overflow.Len())
 	}
+
 	a, _ := p.nextBatch()
 	p.linger.lastSent = time.Now().Add(-batchPause)
 	b, _ := p.nextBatch()
 	if a.id+1 != b.id || p.queued != 0 {
 		t.Fatalf("batches %d and %d, %d bytes queued", a.id, b.id, p.queued)
 	}
+
 	if err := p.enqueue(t.Context(), weight{}, request(queueBytes+1), newWaiter()); err != nil {
 		t.Fatal(err)
 	}
@@ -118,6 +123,7 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 			}
 		}
 	}
+
 	waits := func() {
 		t.Helper()
 		p.linger.lastSent = time.Now().Add(time.Hour) // however slow this test is
@@ -125,6 +131,7 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 			t.Fatalf("the next batch waits %v", wait)
 		}
 	}
+
 	leaves := func(n int) *batch {
 		t.Helper()
 		b, wait := p.nextBatch()
@@ -133,6 +140,7 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 		}
 		return b
 	}
+
 	add(4)
 	first := leaves(4)
 	add(1)
@@ -142,15 +150,18 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 	if len(p.grew) != 0 {
 		t.Fatal("three of seven requests end the wait")
 	}
+
 	add(1)
 	if len(p.grew) != 1 {
 		t.Fatal("half of the requests do not end the wait")
 	}
 	second := leaves(4)
+
 	add(1)
 	waits()
 	p.linger.lastSent = time.Now().Add(-batchPause)
 	third := leaves(1)
+
 	add(1)
 	waits()
 	for _, b := range []*batch{first, second, third} {

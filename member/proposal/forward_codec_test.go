@@ -24,10 +24,12 @@ func TestForward_isTheMessage(t *testing.T) {
 		if m.Term != want.term || m.Batch != want.batch || !bytes.Equal(m.Payload, want.entry) {
 			t.Errorf("protobuf decodes term %d, batch %d, %d bytes; want %d, %d, %d", m.Term, m.Batch, len(m.Payload), want.term, want.batch, len(want.entry))
 		}
+
 		encoded, err := proto.Marshal(&m)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		unknown := protowire.AppendString(protowire.AppendTag(nil, 99, protowire.BytesType), "later")
 		for _, b := range [][]byte{msg, encoded, append(unknown, encoded...)} {
 			got, err := decodeForward(b)

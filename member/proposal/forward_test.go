@@ -29,6 +29,7 @@ var errNotLeaderThere = &mesh.CallError{Code: CodeNotLeader, Text: "not the lead
 func TestResend_definiteOrNot(t *testing.T) {
 	lost := fmt.Errorf("%w: 2", mesh.ErrConnectionLost)
 	unreachable := fmt.Errorf("%w: 2", mesh.ErrUnreachable)
+
 	for name, c := range map[string]struct {
 		answers  []error
 		same     int // how often the leader is still the same
@@ -80,14 +81,17 @@ func TestForwarded_once(t *testing.T) {
 			t.Fatalf("batch %d of %d in term %d: %d, want %d", batch, origin, term, got, want)
 		}
 	}
+
 	expect(1, 5, 100, acceptedNow)
 	expect(1, 5, 100, acceptedBefore)
 	expect(2, 5, 100, acceptedNow) // a batch of another member is a different one
 	f.release(1, 5, 100)
 	expect(1, 5, 100, acceptedNow)
+
 	expect(1, 5, 98, acceptedNow) // batches overtake each other
 	expect(1, 5, 98, acceptedBefore)
 	expect(1, 5, 100, acceptedBefore)
+
 	expect(1, 6, 100, acceptedNow)
 	// A late batch from an earlier term changes nothing in this one.
 	expect(1, 5, 101, acceptedMaybe)
@@ -109,6 +113,7 @@ func TestForwarded_neverTwice(t *testing.T) {
 				t.Fatalf("batch %d was taken twice", i)
 			}
 		}
+
 		if got := f.acceptBatch(1, 5, first+20*takenWindow); got != acceptedNow {
 			t.Fatalf("a batch far ahead: %d", got)
 		}
@@ -131,11 +136,13 @@ func TestForwarded_runs(t *testing.T) {
 			t.Fatalf("run at %x is not taken", first)
 		}
 	}
+
 	for _, first := range runs {
 		if f.acceptBatch(1, 5, first) != acceptedBefore {
 			t.Fatalf("run at %x is taken twice", first)
 		}
 	}
+
 	for i := range uint64(20) {
 		f.acceptBatch(1, 5, i*(7<<55))
 	}

@@ -20,20 +20,24 @@ func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 	if err := p.acquireHeavy(t.Context(), shares.Flow{}, first); err != nil {
 		t.Fatal(err)
 	}
+
 	first.giveUp()
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := p.acquireHeavy(gone, shares.Flow{}, second); !errors.Is(err, context.Canceled) || second.heavy != nil {
 		t.Fatalf("a second one while the first is under way: %v", err)
 	}
+
 	first.answer(fsm.Result{})
 	if err := p.acquireHeavy(t.Context(), shares.Flow{}, second); err != nil {
 		t.Fatal(err)
 	}
+
 	p.cfg.RequestTimeout = time.Nanosecond
 	if err := p.acquireHeavy(t.Context(), shares.Flow{}, newWaiter()); !errors.Is(err, ErrTooManyRequests) {
 		t.Errorf("beyond the time that a request has: %v", err)
 	}
+
 	second.releaseHeavy()
 	second.releaseHeavy()
 	if p.heavy.Waiting() != 0 {
@@ -52,6 +56,7 @@ func TestProposer_batchesAreBoundedByWeight(t *testing.T) {
 	if p.overflow.Len() != 3 || p.queued != batchBytes+4 {
 		t.Fatalf("%d in line, of %d bytes", p.overflow.Len(), p.queued)
 	}
+
 	for range 3 {
 		taken, _ := p.nextBatch()
 		if taken == nil {

@@ -30,15 +30,18 @@ func TestProposer_waitsForClientsOfALargeBatch(t *testing.T) {
 					}
 				}
 			}
+
 			add(c.last)
 			last, _ := p.nextBatch()
 			time.Sleep(c.took)
 			p.forget(last)
+
 			add(c.next)
 			b, waits := p.nextBatch()
 			if waits != c.waits {
 				t.Errorf("%s: the next batch waits %v, want %v", name, waits, c.waits)
 			}
+
 			if time.Sleep(waits); b == nil {
 				b, _ = p.nextBatch()
 			}
@@ -91,6 +94,7 @@ func TestProposer_pauseFollowsDistance(t *testing.T) {
 			b, _ := sendOne(t, p, weight{}, 1)
 			time.Sleep(far)
 			p.forget(b)
+
 			host.trip = c.then
 			time.Sleep(c.after)
 			sendOne(t, p, weight{}, 1)

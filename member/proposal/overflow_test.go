@@ -35,11 +35,13 @@ func TestProposer_fillsInTurns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	first, _ := p.nextBatch() // was full before
 	second, _ := p.nextBatch()
 	if n := bytes.Count(second.payload, []byte("p")); n != 300 {
 		t.Errorf("the next batch has %d bytes of the polite caller", n)
 	}
+
 	for b := second; b != nil; b, _ = p.nextBatch() {
 		p.linger.lastSent = time.Time{}
 		p.forget(b)
@@ -76,6 +78,7 @@ func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
 		flood = append(flood, newWaiter())
 		return p.enqueue(as(t, "flood"), weight{}, text("f", batchBytes), flood[len(flood)-1])
 	}
+
 	var err error
 	for err == nil && len(flood) < 1000 {
 		err = send()
@@ -83,6 +86,7 @@ func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
 	if !errors.Is(err, ErrTooManyRequests) || len(flood) != queueBytes/batchBytes+2 {
 		t.Fatalf("request %d got %v", len(flood), err)
 	}
+
 	if err := p.enqueue(as(t, "polite"), weight{}, text("p", 1), newWaiter()); err != nil {
 		t.Fatalf("another caller got %v", err)
 	}
@@ -106,12 +110,14 @@ func TestProposer_dropsWhatIsLate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	clients[1].giveUp()
 	b, _ := p.nextBatch()
 	p.forget(b)
 	if p.next == nil || p.next.waiters[0] != clients[2] {
 		t.Error("a request whose client has gone was not left out")
 	}
+
 	b, p.next = p.next, nil
 	p.queued -= b.size()
 	p.forget(b)

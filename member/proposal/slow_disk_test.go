@@ -52,6 +52,7 @@ func TestProposer_slowDiskDelaysFloods(t *testing.T) {
 		const burst = 40
 		p, disk := withBacklog(t.Context(), queueBytes+1)
 		go p.retryThrottled()
+
 		for range burst {
 			enqueueAs(t, p, "flood", batchBytes)
 		}
@@ -60,12 +61,14 @@ func TestProposer_slowDiskDelaysFloods(t *testing.T) {
 		if passed += disk.apply(p); passed == 0 || passed > burst/2 {
 			t.Fatalf("%d of %d requests of the flood passed", passed, burst)
 		}
+
 		for range 100 {
 			enqueueAs(t, p, "polite", 1000)
 			if disk.apply(p) != 1 {
 				t.Fatal("another caller had to wait")
 			}
 		}
+
 		disk.backlog.Store(0)
 		time.Sleep(2 * diskPoll)
 		if passed += disk.apply(p); passed != burst || p.Unapplied() != 0 {

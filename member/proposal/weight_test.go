@@ -21,6 +21,7 @@ func stateAfter(t *testing.T, requests ...any) *fsm.View {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { machine.Close() })
+
 	entry := fsm.AppendHeader(nil, 1, 0)
 	for _, r := range requests {
 		var kind fsm.Kind
@@ -38,6 +39,7 @@ func stateAfter(t *testing.T, requests ...any) *fsm.View {
 			t.Fatal(err)
 		}
 	}
+
 	machine.Configure(1, 1, &conclavepb.Configuration{})
 	machine.Command(2, 1, entry)
 	machine.Publish()
@@ -57,9 +59,11 @@ func TestWeigh_ranges(t *testing.T) {
 	for i := range 5 {
 		requests = append(requests, &pb.PutRequest{Key: fmt.Appendf(nil, "leased%d", i), Lease: 7})
 	}
+
 	drop := &pb.DeleteRangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}
 	dropOp := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: drop}}
 	v := stateAfter(t, requests...).KV
+
 	for name, c := range map[string]struct{ got, want weight }{
 		"put":            {weigh(v, &pb.PutRequest{Key: []byte("p000001")}), weight{keys: 1}},
 		"kept value":     {weigh(v, &pb.PutRequest{Key: []byte("p000001"), IgnoreValue: true}), weight{keys: 1, bytes: 5}},
@@ -86,12 +90,14 @@ func TestWeighRights_leases(t *testing.T) {
 			requests = append(requests, &pb.PutRequest{Key: fmt.Appendf(nil, "leased%d-%d", id, i), Lease: 7 + id})
 		}
 	}
+
 	put := &pb.PutRequest{Key: []byte("k"), Lease: 7}
 	other := &pb.PutRequest{Key: []byte("l"), Lease: 8}
 	txn := &pb.TxnRequest{Success: []*pb.RequestOp{putOp(put), putOp(put)}, Failure: []*pb.RequestOp{
 		{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{putOp(put), putOp(other)}}}},
 	}}
 	v := stateAfter(t, requests...)
+
 	for name, c := range map[string]struct{ got, want int }{
 		"put":         {weighRights(v, "alice", put), 5},
 		"no lease":    {weighRights(v, "alice", &pb.PutRequest{Key: []byte("k")}), 0},

@@ -73,6 +73,7 @@ func count(t *testing.T, l *Limiter, n int, r Request) (done, refused int) {
 			results <- got
 		}()
 	}
+
 	for range n {
 		r := <-results
 		done = done + r.done
@@ -105,6 +106,7 @@ func TestLimiter_refuses(t *testing.T) {
 		if done < 500 || done > 700 || refused == 0 {
 			t.Errorf("in 10 s %d of 50 a second were done, and %d refused", done, refused)
 		}
+
 		_, _, err := l.Admit(t.Context(), put("alice", "k"))
 		var limit *LimitError
 		for err == nil {
@@ -115,6 +117,7 @@ func TestLimiter_refuses(t *testing.T) {
 		if !errors.As(err, &limit) || err.Error() != `user "alice" may have 50 writes a second on each member` {
 			t.Errorf("refused with %v", err)
 		}
+
 		if s := l.States()[0]; s.GetRefused() != uint64(refused)+1 || s.GetDelayed() == 0 {
 			t.Errorf("%d refusals were counted of %d", s.GetRefused(), refused+1)
 		}
@@ -177,6 +180,7 @@ func TestLimiter_whom(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 		}
+
 		both := make(chan int)
 		for _, who := range []string{"dave", "erin"} {
 			go func() {
@@ -201,14 +205,17 @@ func TestLimiter_bytes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		answered(long(5000))
 		if _, _, err := l.Admit(t.Context(), r); err == nil {
 			t.Error("nothing was paid for a long answer")
 		}
+
 		time.Sleep(4 * time.Second)
 		if _, _, err := l.Admit(t.Context(), r); err != nil {
 			t.Errorf("it was not paid after its time: %v", err)
 		}
+
 		answered(long(1 << 40))
 		answered(long(1 << 40))
 		time.Sleep(longestDebt)
@@ -234,6 +241,7 @@ func TestLimiter_reportOnly(t *testing.T) {
 		if reported < 98 {
 			t.Errorf("%d of 99 requests beyond the limit were reported", reported)
 		}
+
 		var err error
 		for range 10 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -254,6 +262,7 @@ func TestLimiter_memory(t *testing.T) {
 		role := forRole("apps", &conclavepb.Limit{Writes: 1})
 		user := forUser("alice", &conclavepb.Limit{Writes: 1})
 		l := limited(role)
+
 		for n := range 5 * pacesSwept {
 			if _, _, err := l.Admit(t.Context(), put(strings.Repeat("x", n), "k", "apps")); err != nil {
 				t.Fatal(err)
@@ -263,6 +272,7 @@ func TestLimiter_memory(t *testing.T) {
 		if n := len(l.limits.Load().roles["apps"].paces); n > pacesSwept {
 			t.Errorf("%d users are in memory", n)
 		}
+
 		for range 2 {
 			_, _, _ = l.Admit(t.Context(), put("bob", "k", "apps"))
 		}

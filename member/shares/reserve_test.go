@@ -27,6 +27,7 @@ func TestReserve_floodsLeaveRoom(t *testing.T) {
 				left--
 			}
 		}
+
 		if left < c.left || left == room || !r.Allows(c.other, left) {
 			t.Errorf("%s: %d of %d are left, and another flow is allowed: %v", c.name, left, room, r.Allows(c.other, left))
 		}

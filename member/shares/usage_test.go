@@ -32,6 +32,7 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 		u.Add(now, Caller{Name: fmt.Sprint("once", n)}, fmt.Appendf(nil, "once%d/x", n), Counts{Writes: 1})
 		u.Add(now, Caller{Name: fmt.Sprint("often", n%10)}, []byte("/often/x"), Counts{Reads: 1, BytesOut: 7})
 	}
+
 	callers, prefixes := u.Top()
 	if len(callers) > maxUsers+1 || len(prefixes) > maxUsers+1 {
 		t.Errorf("%d callers and %d prefixes are known", len(callers), len(prefixes))
@@ -39,6 +40,7 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 	if first := callers[0]; first.Of.Name != "late" || first.Refused < rounds/2*9/10 {
 		t.Errorf("the first is %s with %+v, and not the one that came late and asked most", first.Of, first.Counts)
 	}
+
 	var sum Counts
 	for i, c := range callers {
 		sum = sum.Plus(c.Counts)

@@ -43,6 +43,7 @@ func TestAlarms_raisedAndTakenBack(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer m.Close()
 	m.Configure(1, 1, members(1))
+
 	var a answers
 	for i, c := range []struct {
 		kind     Kind
@@ -72,6 +73,7 @@ func TestAlarms_raisedAndTakenBack(t *testing.T) {
 		if !slices.EqualFunc(resp.Alarms, want, func(x, y *pb.AlarmMember) bool { return proto.Equal(x, y) }) {
 			t.Errorf("%d: answered %v", i, resp)
 		}
+
 		if list := m.View().Alarms.All(); !slices.Equal(list, c.want) {
 			t.Errorf("%d: %v, want %v", i, list, c.want)
 		}
@@ -84,11 +86,13 @@ func TestAlarms_barRequests(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer m.Close()
 	m.Configure(1, 1, members(1))
+
 	var a answers
 	put := &pb.PutRequest{Key: []byte("k")}
 	puts := &pb.TxnRequest{Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}}}}}}}
 	deletes := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("k")}}}}}
+
 	for _, c := range []struct {
 		name  string
 		alarm pb.AlarmType
@@ -103,6 +107,7 @@ func TestAlarms_barRequests(t *testing.T) {
 			KindPut, put, KindTxn, puts, KindTxn, deletes, KindDeleteRange, &pb.DeleteRangeRequest{Key: []byte("k")},
 			KindCompact, &pb.CompactionRequest{Revision: rev + 1},
 			KindAlarm, alarmRequest(disarm, c.alarm, 1), KindPut, put)
+
 		for i, r := range got {
 			want := error(nil)
 			if i >= 2 && i < 7 {
@@ -125,11 +130,13 @@ func TestAlarms_onDisk(t *testing.T) {
 	if err := m.Commit(); err != nil {
 		t.Fatal(err)
 	}
+
 	a.ask(t, m, KindAlarm, alarmRequest(disarm, full, 1))
 	want := []Alarm{{7, full, true}, {300, wrong, false}}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	m = openMachine(t, path)
 	if got := m.View().Alarms.All(); !slices.Equal(got, want) {
 		t.Errorf("%v after opening, want %v", got, want)
@@ -137,6 +144,7 @@ func TestAlarms_onDisk(t *testing.T) {
 	if got := a.ask(t, m, KindPut, &pb.PutRequest{Key: []byte("k")})[0].Err; !errors.Is(got, ErrCorruptCluster) {
 		t.Errorf("put after opening: %v", got)
 	}
+
 	var keys []*pb.AlarmMember
 	err := m.file.Load().db.Load().View(func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte("alarm")).ForEach(func(k, _ []byte) error {
@@ -148,6 +156,7 @@ func TestAlarms_onDisk(t *testing.T) {
 	if err != nil || len(keys) != 2 {
 		t.Fatalf("%v: %v", keys, err)
 	}
+
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}

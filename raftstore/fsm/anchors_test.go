@@ -41,6 +41,7 @@ func TestAnchors_neverGoBack(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer m.Close()
 	m.Configure(1, 1, members(1))
+
 	other := anchorOf(7, 20)
 	other.Hash = bytes.Repeat([]byte{1}, sha256.Size)
 	for i, c := range []struct {
@@ -54,6 +55,7 @@ func TestAnchors_neverGoBack(t *testing.T) {
 			t.Errorf("record %d of member %d: %v, want %v", c.a.Seq, c.a.Member, err, c.want)
 		}
 	}
+
 	if n := len(m.View().Anchors.Of(7)); n != 3 {
 		t.Errorf("member 7 has %d anchors, want 3", n)
 	}
@@ -73,6 +75,7 @@ func TestAnchors_areBounded(t *testing.T) {
 		}
 		index++
 	}
+
 	next(999, 1)
 	held := m.View().Anchors
 	for seq := range uint64(maxAnchors + 10) {
@@ -81,6 +84,7 @@ func TestAnchors_areBounded(t *testing.T) {
 	for member := range uint64(maxAnchored - 1) {
 		next(member+2, 1)
 	}
+
 	for _, when := range []string{"applied", "reopened"} {
 		a := m.View().Anchors
 		list := a.Of(1)
@@ -94,6 +98,7 @@ func TestAnchors_areBounded(t *testing.T) {
 		if len(a.of) != maxAnchored || len(a.Of(999)) != 0 {
 			t.Errorf("%s: %d members are kept, and %d anchors of the one that fell silent", when, len(a.of), len(a.Of(999)))
 		}
+
 		if when == "applied" {
 			if err := m.Close(); err != nil {
 				t.Fatal(err)
@@ -102,6 +107,7 @@ func TestAnchors_areBounded(t *testing.T) {
 		}
 	}
 	defer m.Close()
+
 	if len(held.Of(999)) != 1 || len(held.Of(1)) != 0 {
 		t.Error("what a reader held has changed")
 	}
@@ -122,6 +128,7 @@ func TestAnchors_outsideTheKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		h, err := m.HashKV(0)
 		if err != nil || h.Revision != 2 {
 			t.Fatalf("at revision %d: %v", h.Revision, err)
@@ -134,10 +141,12 @@ func TestAnchors_outsideTheKeys(t *testing.T) {
 	if hashes[0] != hashes[1] {
 		t.Errorf("HashKV is %x without, %x with an anchor", hashes[0], hashes[1])
 	}
+
 	path := filepath.Join(dir, "1")
 	if has := hasAnchors(t, path); !has {
 		t.Fatal("the anchor is not in the file")
 	}
+
 	if _, err := Import(path, ImportOptions{Members: members(5)}); err != nil {
 		t.Fatal(err)
 	}

@@ -95,11 +95,13 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 	put := func(key string) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key)}}}
 	}
+
 	b.must(KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 100})
 	b.must(KindPut, &pb.PutRequest{Key: []byte("b/1"), Lease: 7})
 	alice := b.origin("alice")
 	before := b.m.View().KV.Rev()
 	revision := b.m.View().Auth.Revision()
+
 	for kind, msg := range map[Kind]proto.Message{
 		KindPut:                 &pb.PutRequest{Key: []byte("b/1")},
 		KindDeleteRange:         &pb.DeleteRangeRequest{Key: []byte("a/"), RangeEnd: []byte("b0")},
@@ -121,10 +123,12 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 			t.Errorf("kind %d of nobody: %+v", kind, r)
 		}
 	}
+
 	v := b.m.View()
 	if v.KV.Rev() != before || v.Auth.Revision() != revision || len(v.Alarms.All()) != 0 || v.Downgrade.Enabled || v.KV.CompactRev() > 0 {
 		t.Errorf("something changed: %d, %d, %+v", v.KV.Rev(), v.Auth.Revision(), v)
 	}
+
 	if r := b.as(alice, KindTxn, &pb.TxnRequest{Success: []*pb.RequestOp{put("a/1")}}); r.Err != nil {
 		t.Error(r.Err)
 	}
@@ -140,6 +144,7 @@ func TestAuthorize_atApply(t *testing.T) {
 	b.setUp()
 	alice := b.origin("alice")
 	bob := b.origin("bob")
+
 	b.must(KindRoleRevokePermission, &pb.AuthRoleRevokePermissionRequest{Role: "a", Key: []byte("a/"), RangeEnd: []byte("a0")})
 	if r := b.as(alice, KindPut, &pb.PutRequest{Key: []byte("a/1")}); !errors.Is(r.Err, auth.ErrOldRevision) {
 		t.Error(r.Err)
@@ -150,10 +155,12 @@ func TestAuthorize_atApply(t *testing.T) {
 	if r := b.as(bob, KindPut, &pb.PutRequest{Key: []byte("b/1")}); r.Err != nil {
 		t.Error(r.Err)
 	}
+
 	b.must(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "bob"})
 	if r := b.as(bob, KindPut, &pb.PutRequest{Key: []byte("b/1")}); !errors.Is(r.Err, auth.ErrPermissionDenied) {
 		t.Error(r.Err)
 	}
+
 	// Both are in one entry, and the loss of the right comes first.
 	b.must(KindUserAdd, &pb.AuthUserAddRequest{Name: "bob"})
 	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "b"})
@@ -164,6 +171,7 @@ func TestAuthorize_atApply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b.next++
 	b.r.wants[900] = true
 	b.m.Command(b.next, 2, data)
@@ -180,6 +188,7 @@ func TestAuthorize_certificateOfAnEarlierUser(t *testing.T) {
 	name := "bob"
 	lagging := b.m.View().Auth
 	id, put := lagging.Certify(name, func() string { return name }), &pb.PutRequest{Key: []byte("b/1")}
+
 	check := func(when string, allowed bool) {
 		t.Helper()
 		now := b.m.View().Auth
@@ -194,8 +203,10 @@ func TestAuthorize_certificateOfAnEarlierUser(t *testing.T) {
 			}
 		}
 	}
+
 	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "a"})
 	check("after a change of roles", true)
+
 	b.must(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "bob"})
 	name = ""
 	b.must(KindUserAdd, &pb.AuthUserAddRequest{Name: "bob"})
@@ -228,6 +239,7 @@ func authHistory(t *testing.T, rng *rand.Rand, n int) [][]byte {
 	roles := []string{"r1", "r2", auth.Root}
 	pick := func(of []string) string { return of[rng.IntN(len(of))] }
 	key := func() []byte { return []byte(fmt.Sprintf("k%d", rng.IntN(9))) }
+
 	var out [][]byte
 	for i := range n {
 		data := AppendHeader(nil, 2, uint64(i))
@@ -248,6 +260,7 @@ func authHistory(t *testing.T, rng *rand.Rand, n int) [][]byte {
 				KindTokenRenew:           &conclavepb.TokenRenew{Hashes: [][]byte{{byte(rng.IntN(n))}}, Deadline: int64(i * 15000), Now: int64(i * 5000)},
 				KindPut:                  &pb.PutRequest{Key: key()},
 			}
+
 			kind := KindPut
 			if rng.IntN(3) != 0 {
 				sorted := slices.Sorted(maps.Keys(kinds))
@@ -257,6 +270,7 @@ func authHistory(t *testing.T, rng *rand.Rand, n int) [][]byte {
 			if rng.IntN(3) == 0 {
 				origin = ByMember
 			}
+
 			var err error
 			if data, err = AppendRequest(data, kind, origin, kinds[kind]); err != nil {
 				t.Fatal(err)
@@ -297,6 +311,7 @@ func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		entries := authHistory(t, rng, n)
+
 		run := func(publish, kill func() bool) string {
 			path := filepath.Join(t.TempDir(), "db")
 			m := openMachine(t, path)
@@ -318,6 +333,7 @@ func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 					i = int(m.Applied()) - 1
 				}
 			}
+
 			if m.View().Auth.Enabled() {
 				enabled++
 			}
@@ -327,12 +343,14 @@ func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 			}
 			return text
 		}
+
 		always, never := func() bool { return true }, func() bool { return false }
 		want := run(always, never)
 		if got := run(func() bool { return rng.IntN(4) == 0 }, func() bool { return rng.IntN(9) == 0 }); got != want {
 			t.Fatalf("seed %d:\n got %s\nwant %s", seed, got, want)
 		}
 	}
+
 	if enabled == 0 {
 		t.Error("authentication was never on at the end: the test shows little")
 	}

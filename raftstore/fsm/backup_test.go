@@ -38,6 +38,7 @@ func TestBackup_readWhileWriting(t *testing.T) {
 	feed(t, m, "a", 1, 50)
 	commit(t, m)
 	was := hashOf(t, m)
+
 	b, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +48,7 @@ func TestBackup_readWhileWriting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	piece := make([]byte, 1000) // ends nowhere near a page
 	for index := uint64(51); ; index++ {
 		feed(t, m, "b", index, index)
@@ -62,12 +64,14 @@ func TestBackup_readWhileWriting(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if info, err := out.Stat(); err != nil || info.Size() != b.Size() {
 		t.Errorf("%d bytes, announced %d: %v", info.Size(), b.Size(), err)
 	}
 	if err := errors.Join(out.Close(), b.Close(), b.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	c := openMachine(t, path)
 	defer closeMachine(t, c)
 	if now := hashOf(t, c); now != was {
@@ -82,6 +86,7 @@ func TestBackup_endsWhenItKeepsTooMuch(t *testing.T) {
 	feed(t, m, "a", 1, 1)
 	bulk(t, m, 2, 20)
 	m.file.Load().minPinned = 1 << 20
+
 	first, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
@@ -92,11 +97,13 @@ func TestBackup_endsWhenItKeepsTooMuch(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer second.Close()
+
 	size, _, err := m.Size()
 	if err != nil {
 		t.Fatal(err)
 	}
 	bulk(t, m, 23, 300)
+
 	piece := make([]byte, 100)
 	if _, err := first.Read(piece); !errors.Is(err, ErrBackupEnded) || !strings.Contains(err.Error(), "read so slowly") {
 		t.Errorf("the oldest copy: %v", err)
@@ -118,6 +125,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 	defer closeMachine(t, m)
 	feed(t, m, "a", 1, 1)
 	commit(t, m)
+
 	b, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
@@ -126,6 +134,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -138,6 +147,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 			}
 		}
 	}()
+
 	select {
 	case <-done:
 	case <-time.After(5 * time.Minute): // for 200 commits on a busy disk
@@ -146,6 +156,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 		s.Close()
 		<-done
 	}
+
 	if _, err := b.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) {
 		t.Errorf("the copy: %v", err)
 	}
@@ -160,6 +171,7 @@ func TestBackup_endsForClients(t *testing.T) {
 	defer closeMachine(t, m)
 	feed(t, m, "a", 1, 20)
 	commit(t, m)
+
 	b, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
@@ -169,6 +181,7 @@ func TestBackup_endsForClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	m.EndBackups("the disk is full")
 	if _, err := b.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) || !strings.Contains(err.Error(), "the disk is full") {
 		t.Errorf("the copy of a client: %v", err)
@@ -212,17 +225,20 @@ func TestMachine_hashOfAllBuckets(t *testing.T) {
 			}
 		}
 		commit(t, m)
+
 		sum, err := m.Hash()
 		if err != nil {
 			t.Fatal(err)
 		}
 		sums = append(sums, sum)
+
 		m.Command(2502, uint64(2+step), AppendHeader(nil, uint64(2+step), 1))
 		m.Publish()
 		commit(t, m)
 		if later, err := m.Hash(); err != nil || later != sum {
 			t.Errorf("an entry that changes nothing: %x, was %x, %v", later, sum, err)
 		}
+
 		m.Command(2503, 2, entryOf(t, 2, 1, KindPut, &pb.PutRequest{Key: []byte("k")}))
 		m.Publish()
 		commit(t, m)
@@ -231,6 +247,7 @@ func TestMachine_hashOfAllBuckets(t *testing.T) {
 		}
 		closeMachine(t, m)
 	}
+
 	if sums[0] != sums[1] {
 		t.Errorf("the same state hashes to %x and %x", sums[0], sums[1])
 	}

@@ -30,11 +30,13 @@ func benchFile(b *testing.B) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
+
 	m, err := Open(Options{Path: path, Quota: 8 << 30, Log: zerolog.Nop()})
 	if err != nil {
 		b.Fatal(err)
 	}
 	m.Configure(1, 1, members(1))
+
 	const each = 100
 	for i := 0; i < *benchKeys; i += each {
 		data := AppendHeader(nil, 2, uint64(i))
@@ -52,6 +54,7 @@ func benchFile(b *testing.B) string {
 			}
 		}
 	}
+
 	m.Publish()
 	if err := m.Close(); err != nil {
 		b.Fatal(err)
@@ -66,12 +69,14 @@ func BenchmarkOpen(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.SetBytes(info.Size())
+
 	var heap uint64
 	for b.Loop() {
 		m, err := Open(Options{Path: path, Quota: 8 << 30, Log: zerolog.Nop()})
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		b.StopTimer()
 		runtime.GC()
 		var s runtime.MemStats
@@ -91,6 +96,7 @@ func BenchmarkSnapshot(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer m.Close()
+
 	for b.Loop() {
 		s, err := m.Snapshot()
 		if err != nil {

@@ -17,21 +17,25 @@ func TestBranch_firstRequestCounts(t *testing.T) {
 		m.Command(index, 1, entryOf(t, 1, index, requests...))
 		m.Publish()
 	}
+
 	m.Configure(index, 1, members(1))
 	apply(KindAttributes, attributes(1, NewestLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: NewestLevel, Incarnation: "i"})
 	if got := m.View().BranchID(); got != "i" {
 		t.Errorf("at first the branch is %q", got)
 	}
+
 	apply(KindBranch, &conclavepb.BackupBranch{Id: "a"}, KindBranch, &conclavepb.BackupBranch{Id: "x"})
 	apply(KindBranch, &conclavepb.BackupBranch{Id: "b", Record: "of b", Replaces: "a"}, KindBranch, &conclavepb.BackupBranch{Id: "y", Replaces: "a"})
 	commit(t, m)
 	closeMachine(t, m)
+
 	m = openMachine(t, path)
 	want := Branch{ID: "b", Record: "of b"}
 	if got := m.View(); got.Branch != want || got.BranchID() != "b" {
 		t.Errorf("after a restart: %+v", got.Branch)
 	}
 	closeMachine(t, m)
+
 	found, err := Import(path, ImportOptions{Members: members(2)})
 	if err != nil || found.Branch != want || found.Index != index {
 		t.Errorf("imported %+v, %v", found, err)

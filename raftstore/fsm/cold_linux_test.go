@@ -42,6 +42,7 @@ func TestMachine_readsAhead(t *testing.T) {
 	m := openPacking(t, filepath.Join(t.TempDir(), "db"), false, PackedLevel)
 	defer closeMachine(t, m)
 	feedObjects(t, m, 1, 3000)
+
 	plainly := diskWaits(t, m, func() error {
 		return m.file.Load().view(func(tx *bbolt.Tx) error {
 			return tx.Bucket(kv.BucketKey).ForEach(func(_, _ []byte) error { return nil })
@@ -50,6 +51,7 @@ func TestMachine_readsAhead(t *testing.T) {
 	if plainly < 1000 {
 		testkit.SkipHost(t, "the temporary directory keeps files in memory: %d waits for the disk", plainly)
 	}
+
 	for name, read := range map[string]func() error{
 		"hash of the file": func() error { _, err := m.Hash(); return err },
 		"hash of the keys": func() error { _, err := m.HashKV(0); return err },

@@ -70,6 +70,7 @@ func TestConvert_randomHistories(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		entries := slices.Concat(history(t, rng, 300), authHistory(t, rng, 100))
 		rng.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] })
+
 		m := atChecksumLevel(t, seed == 1)
 		peer := atChecksumLevel(t, false)
 		m.defrag.records = 40
@@ -77,6 +78,7 @@ func TestConvert_randomHistories(t *testing.T) {
 		if seed == 2 {
 			m.defrag.kept = 1 << 20 // so the new file takes changes while it is read
 		}
+
 		both := func(entry []byte) {
 			applyNext(m, entry)
 			peer.Command(peer.at.index+1, 2, entry) // in larger batches
@@ -88,11 +90,13 @@ func TestConvert_randomHistories(t *testing.T) {
 			peer.Publish()
 			commit(t, m)
 		}
+
 		for i := range uint64(20) {
 			both(entryOf(t, 2, 0, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "/pods/%d", i), Value: object(i)}))
 		}
 		some(150)
 		d := copied(t, m, func() { some(4) })
+
 		done := m.ExpectMark()
 		peerDone := peer.ExpectMark()
 		both(entryOf(t, 2, 0, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev() - 3}))
@@ -102,6 +106,7 @@ func TestConvert_randomHistories(t *testing.T) {
 		both(entryOf(t, 2, 0, KindCompare, &emptypb.Empty{}))
 		index := m.at.index
 		some(20)
+
 		got, err := d.Fingerprint(index, func() error { some(2); return nil })
 		succeeds(t, err)
 		want, err := peer.Fingerprint(index, noRest)
@@ -110,10 +115,12 @@ func TestConvert_randomHistories(t *testing.T) {
 		}
 		done()
 		peerDone()
+
 		finished(t, d)
 		mustDefragment(t, m, func() { some(4) })
 		some(len(entries))
 		commit(t, peer)
+
 		closeMachine(t, m)
 		m = openMachine(t, m.Path())
 		if got, want := hashOf(t, m), hashOf(t, peer); got != want || !m.Checksummed() || peer.OpenReads() != 0 {
@@ -185,6 +192,7 @@ func TestDefragment_refusesDamage(t *testing.T) {
 		reported := false
 		m.keys.OnDamage = new(func(*kv.Damage) { reported = true })
 		succeeds(t, m.file.Load().db.Load().Update(c.damage))
+
 		old, err := defragment(m, func() {})
 		if !errors.Is(err, kv.ErrCorrupt) || (m.Halted() != nil) != c.halts || reported == c.halts {
 			t.Errorf("%s: %v; halted: %v; reported: %v", name, err, m.Halted(), reported)
@@ -200,6 +208,7 @@ func TestCommit_damagedPage(t *testing.T) {
 	u32 := func(at int, v uint32) func(page []byte) {
 		return func(page []byte) { binary.NativeEndian.PutUint32(page[at:], v) }
 	}
+
 	for name, c := range map[string]struct {
 		bucket string // "": the newest meta page
 		leaf   bool   // the last one; otherwise the root
@@ -222,6 +231,7 @@ func TestCommit_damagedPage(t *testing.T) {
 			commit(t, m)
 			damagePage(t, m, c.bucket, c.leaf, c.damage)
 			applyNext(m, entryOf(t, 2, 0, KindPut, put("new", "v"), KindLeaseGrant, &pb.LeaseGrantRequest{ID: 1000, TTL: 60}))
+
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
 			err := m.Commit()
@@ -240,6 +250,7 @@ func damagePage(t *testing.T, m *Machine, bucket string, leaf bool, damage func(
 	t.Helper()
 	content, err := os.ReadFile(m.Path())
 	succeeds(t, err)
+
 	meta := newest(t, m.Path())
 	id := meta.Txn % 2
 	page := func() boltfile.Page { return bytes.Clone(content[int64(id)*meta.PageSize:][:meta.PageSize]) }
@@ -249,6 +260,7 @@ func damagePage(t *testing.T, m *Machine, bucket string, leaf bool, damage func(
 	for p := page(); leaf && p.Type() == boltfile.Branch; p = page() {
 		id = p.Child(p.Count() - 1)
 	}
+
 	p := page()
 	damage(p)
 	file, err := os.OpenFile(m.Path(), os.O_WRONLY, 0)

@@ -44,6 +44,7 @@ func damageable(t *testing.T) (path string) {
 		index++
 		m.Command(index, 2, entryOf(t, 2, index, parts...))
 	}
+
 	generation, err := ledger.Create(&conclavepb.Generation{
 		Number: 1, TrustDomain: "t", PeerCa: []byte("a"), PeerCaCross: []byte("b"), ClientCa: []byte("c"),
 		SealedPeerKey: []byte("d"), SealedClientKey: []byte("e"),
@@ -55,6 +56,7 @@ func damageable(t *testing.T) (path string) {
 	index++
 	apply(KindAttributes, &conclavepb.Attributes{Member: 2, Name: "two", ClientUrls: []string{"http://two:2379"}},
 		KindClusterVersion, &conclavepb.ClusterVersion{Version: "3.7.0"})
+
 	for i := range 200 {
 		apply(KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "key-%03d", i%150), Value: bytes.Repeat([]byte{byte(i)}, 100+i)})
 		if i%40 == 0 {
@@ -64,11 +66,13 @@ func damageable(t *testing.T) (path string) {
 			commit(t, m)
 		}
 	}
+
 	apply(KindCompact, &pb.CompactionRequest{Revision: 100})
 	m.Publish()
 	for m.Prune() {
 	}
 	commit(t, m)
+
 	path = filepath.Join(t.TempDir(), "sent") // without the room to grow that a file in use has
 	send(t, m, path)
 	closeMachine(t, m)
@@ -105,6 +109,7 @@ func records(t *testing.T, path string, content []byte) (list []region) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	base := db.Info().Data
 	at := func(b []byte) int { return int(uintptr(unsafe.Pointer(unsafe.SliceData(b))) - base) }
 	err = db.View(func(tx *bbolt.Tx) error {
@@ -116,6 +121,7 @@ func records(t *testing.T, path string, content []byte) (list []region) {
 					list = append(list, region{from, from + size})
 					return nil
 				}
+
 				// Of a small bucket, which bbolt copies.
 				both := append(slices.Clone(k), v...)
 				for from := bytes.Index(content, both); from >= 0; {
@@ -146,6 +152,7 @@ func TestOpen_damage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := openMachine(t, path)
 	want, err := content(m)
 	if err != nil {
@@ -153,12 +160,14 @@ func TestOpen_damage(t *testing.T) {
 	}
 	closeMachine(t, m)
 	within := records(t, path, good)
+
 	trial := filepath.Join(t.TempDir(), "db")
 	counts := map[string]int{}
 	try := func(name string, bad []byte, offset int) {
 		if err := os.WriteFile(trial, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		m, err := Open(Options{Path: trial, Quota: 1 << 20, Log: zerolog.Nop()})
 		switch {
 		case errors.Is(err, ErrCorrupt):
@@ -175,6 +184,7 @@ func TestOpen_damage(t *testing.T) {
 			return
 		}
 		defer m.file.Load().db.Load().Close()
+
 		got, err := content(m)
 		inRecord := slices.ContainsFunc(within, func(r region) bool { return r.from <= offset && offset < r.to })
 		switch {
@@ -187,6 +197,7 @@ func TestOpen_damage(t *testing.T) {
 		default:
 			t.Errorf("%s: opened with another content", name)
 		}
+
 		m.file.Load().db.Load().NoSync = true
 		// A state file that opens also accepts writes.
 		m.Command(m.Applied()+1, 9, entryOf(t, 9, 1, KindPut, &pb.PutRequest{Key: []byte("next")}))
@@ -195,11 +206,13 @@ func TestOpen_damage(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	flip := func(offset int, bits byte) {
 		bad := slices.Clone(good)
 		bad[offset] ^= bits
 		try(fmt.Sprintf("byte %d (page %d + %d) ^ %#x", offset, offset/4096, offset%4096, bits), bad, offset)
 	}
+
 	pages := map[uint16]int{}
 	for at := 0; at+4096 <= len(good); at += 4096 {
 		kind := binary.NativeEndian.Uint16(good[at+8:])
@@ -208,6 +221,7 @@ func TestOpen_damage(t *testing.T) {
 			step = 7
 			limit = 40
 		}
+
 		for i := 0; i < limit; i += step {
 			flip(at+i, 1<<(i%8))
 		}
@@ -215,16 +229,19 @@ func TestOpen_damage(t *testing.T) {
 		for i := limit; i < 4096; i += sampled {
 			flip(at+i, 0x80)
 		}
+
 		if at > 0 { // an empty file is a new one
 			try(fmt.Sprintf("cut at %d", at), good[:at], at)
 		}
 		try(fmt.Sprintf("cut at %d", at+1000), good[:at+1000], at)
+
 		zero := slices.Clone(good)
 		clear(zero[at : at+4096])
 		if at >= 2*4096 {
 			try(fmt.Sprintf("page at %d is zero", at), zero, at)
 		}
 	}
+
 	t.Logf("pages by kind %v, outcomes %v", pages, counts)
 	if counts["told"] == 0 || counts["the same"] == 0 {
 		t.Fatal("the table does not reach")
@@ -241,6 +258,7 @@ func TestOpen_damagedMeta(t *testing.T) {
 		commit(t, m)
 	}
 	closeMachine(t, m)
+
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -250,16 +268,19 @@ func TestOpen_damagedMeta(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	damage := func(page uint64) {
 		if _, err := f.WriteAt([]byte("damage"), int64(page%2)*newest.PageSize+boltfile.HeaderSize+20); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for _, want := range []uint64{10, 0} {
 		damage(newest.Txn)
 		if want == 0 { // opening the file has written the first one again
 			damage(newest.Txn + 1)
 		}
+
 		m, err := Open(Options{Path: path, Quota: 1 << 20, Log: zerolog.Nop()})
 		if want == 0 {
 			if !errors.Is(err, ErrCorrupt) {

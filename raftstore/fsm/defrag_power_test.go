@@ -49,10 +49,12 @@ func TestDefragment_victim(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := prepare(t, path)
 	if err := durable.SyncDir(filepath.Dir(path)); err != nil {
 		t.Fatal(err)
 	}
+
 	point := 0
 	m.after = func(what string) {
 		if point++; point < last {
@@ -63,11 +65,13 @@ func TestDefragment_victim(t *testing.T) {
 		_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 		select {} // it is on its way
 	}
+
 	mustDefragment(t, m, func() {
 		feed(t, m, "k", m.Applied()+1, m.Applied()+3)
 		commit(t, m)
 		feed(t, m, "k", m.Applied()+1, m.Applied()+1) // applied, and not committed
 	})
+
 	feed(t, m, "k", m.Applied()+1, m.Applied()+1)
 	commit(t, m)
 	m.reportStep("commit to the new file")
@@ -85,6 +89,7 @@ func die(t *testing.T, path string, at int) (synced uint64, point string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestDefragment_victim$")
 	cmd.Env = append(os.Environ(), victimFile+"="+path, fmt.Sprintf("%s=%d", victimPoint, at))
 	out, err := cmd.CombinedOutput()
@@ -95,11 +100,13 @@ func die(t *testing.T, path string, at int) (synced uint64, point string) {
 	if point = string(told[2]); point == "the end" && err == nil {
 		return 0, ""
 	}
+
 	var exit *exec.ExitError
 	killed := errors.As(err, &exit) && exit.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
 	if !killed {
 		t.Fatalf("the victim of point %d: %v\n%s", at, err, out)
 	}
+
 	if synced, err = strconv.ParseUint(string(told[1]), 10, 64); err != nil {
 		t.Fatal(err)
 	}
@@ -117,6 +124,7 @@ func TestDefragment_powerCutAnywhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, options := range map[string][]string{"namesInOrder": {"-forget"}, "strictNames": {"-forget", "-strict-names"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -130,6 +138,7 @@ func TestDefragment_powerCutAnywhere(t *testing.T) {
 					t.Error(err)
 				}
 			})
+
 			points := map[string]int{}
 			for at := 1; ; at++ {
 				point := cutPower(t, disk, at)
@@ -154,6 +163,7 @@ func cutPower(t *testing.T, disk *faultdisk.Disk, at int) (point string) {
 		if err := durable.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
+
 		var synced uint64
 		if synced, point = die(t, path, at); point == "" {
 			return ""
@@ -161,6 +171,7 @@ func cutPower(t *testing.T, disk *faultdisk.Disk, at int) (point string) {
 		if _, err := disk.Do("crash", lost); err != nil {
 			t.Fatal(err)
 		}
+
 		m, err := Open(Options{Path: path, Quota: 64 << 20})
 		for deadline := time.Now().Add(time.Minute); errors.Is(err, ErrInUse) && time.Now().Before(deadline); {
 			// The kernel tells the disk a moment after the end of a process that its locks are gone.
@@ -170,6 +181,7 @@ func cutPower(t *testing.T, disk *faultdisk.Disk, at int) (point string) {
 			t.Errorf("cut at %d, %s, lost %v: %v", at, point, lost, err)
 			continue
 		}
+
 		if err := restored(t, m, synced); err != nil {
 			t.Errorf("cut at %d, %s, lost %v: %v", at, point, lost, err)
 		}

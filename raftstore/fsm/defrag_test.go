@@ -89,11 +89,13 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 	if err != nil || inUse > before/10 {
 		t.Fatalf("%d of %d bytes are in use, %v", inUse, before, err)
 	}
+
 	view := m.View()
 	old, err := m.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m.defrag.bytes = 3 * large
 	replaced, err := defragment(m, func() {
 		feed(t, m, "k", m.Applied()+1, m.Applied()+1)
@@ -102,11 +104,13 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	after, _, err := m.Size()
 	if info, err2 := os.Stat(path); err != nil || err2 != nil || after > inUse+inUse/2+10*large || info.Size() != after {
 		t.Fatalf("%d bytes became %d, %v bytes of file: %v %v", inUse, after, info.Size(), err, err2)
 	}
 	t.Logf("%d bytes, %d in use, became %d", before, inUse, after)
+
 	if v, err := get(view, "k3", 0); err != nil || len(v) != large {
 		t.Errorf("a view from before: %d bytes, %v", len(v), err)
 	}
@@ -114,16 +118,19 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 	if n, err := old.WriteTo(&sent); err != nil || n != before {
 		t.Errorf("a snapshot from before: %d bytes of %d, %v", n, before, err)
 	}
+
 	if err := errors.Join(old.Close(), replaced.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if v, err := get(view, "k3", 0); err != nil || len(v) != large {
 		t.Errorf("a view from before, after the old file was closed: %d bytes, %v", len(v), err)
 	}
+
 	feed(t, m, "k", m.Applied()+1, m.Applied()+50)
 	consistent(t, m)
 	want := hashOf(t, m)
 	closeMachine(t, m)
+
 	again := openMachine(t, path)
 	defer closeMachine(t, again)
 	if got := hashOf(t, again); got != want {
@@ -143,6 +150,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 		m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 		plain := openMachine(t, filepath.Join(t.TempDir(), "db"))
 		m.defrag.records = 5 + rng.IntN(40)
+
 		next := 0
 		some := func() {
 			for n := rng.IntN(6); n >= 0 && next <= len(entries); n-- {
@@ -160,6 +168,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 				commit(t, m)
 			}
 		}
+
 		for ; next <= len(entries); rounds++ {
 			some()
 			mustDefragment(t, m, some)
@@ -168,6 +177,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 			t.Fatalf("seed %d:\n got %s\nwant %s", seed, got, want)
 		}
 		consistent(t, m)
+
 		path := m.Path()
 		closeMachine(t, m)
 		m = openMachine(t, path)
@@ -177,6 +187,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 		closeMachine(t, m)
 		closeMachine(t, plain)
 	}
+
 	if rounds < 2*seeds {
 		t.Fatalf("it was defragmented %d times", rounds)
 	}
@@ -188,6 +199,7 @@ func TestDefragment_oneAtATime(t *testing.T) {
 	defer closeMachine(t, m)
 	feed(t, m, "k", 1, 20)
 	commit(t, m)
+
 	d, err := m.Defragment()
 	if err != nil {
 		t.Fatal(err)
@@ -198,6 +210,7 @@ func TestDefragment_oneAtATime(t *testing.T) {
 	if _, err := d.Finish(); err == nil {
 		t.Fatal("it ended before it was copied")
 	}
+
 	for range 2 {
 		if err := d.Abort(); err != nil {
 			t.Fatal(err)
@@ -206,6 +219,7 @@ func TestDefragment_oneAtATime(t *testing.T) {
 	if _, _, err := d.Step(); !errors.Is(err, ErrReplaced) {
 		t.Fatalf("a step after the end: %v", err)
 	}
+
 	consistent(t, m)
 	mustDefragment(t, m, func() {})
 	consistent(t, m)
@@ -219,16 +233,19 @@ func TestDefragment_outrun(t *testing.T) {
 	m.defrag.bytes = 4 * large
 	feed(t, m, "k", 1, 40)
 	commit(t, m)
+
 	writes := func(n uint64) func() {
 		return func() {
 			feed(t, m, "k", m.Applied()+1, m.Applied()+n)
 			commit(t, m)
 		}
 	}
+
 	if _, err := defragment(m, writes(30)); !errors.Is(err, ErrOutrun) {
 		t.Fatalf("defragmenting beside more than it may keep: %v", err)
 	}
 	consistent(t, m)
+
 	mustDefragment(t, m, writes(3))
 	consistent(t, m)
 }
@@ -242,6 +259,7 @@ func TestDefragment_installWins(t *testing.T) {
 	feed(t, sender, "k", 1, 50)
 	commit(t, sender)
 	want := hashOf(t, sender)
+
 	for _, when := range []string{"before a step", "before the end", "given up after the renaming"} {
 		t.Run(when, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "db")
@@ -249,6 +267,7 @@ func TestDefragment_installWins(t *testing.T) {
 			m.defrag.bytes = 4 * large
 			feed(t, m, "old", 1, 40)
 			commit(t, m)
+
 			d, err := m.Defragment()
 			if err != nil {
 				t.Fatal(err)
@@ -260,6 +279,7 @@ func TestDefragment_installWins(t *testing.T) {
 					}
 				}
 			}
+
 			send(t, sender, path+".part")
 			p, err := m.Prepare(path + ".part")
 			if err != nil {
@@ -270,6 +290,7 @@ func TestDefragment_installWins(t *testing.T) {
 					t.Fatalf("beside an install: %v", err)
 				}
 			}
+
 			if err := os.Rename(path+".part", path); err != nil {
 				t.Fatal(err)
 			}
@@ -280,6 +301,7 @@ func TestDefragment_installWins(t *testing.T) {
 			} else if err := p.Install()(); err != nil {
 				t.Fatal(err)
 			}
+
 			if when == "before a step" {
 				_, _, err = d.Step()
 			} else {
@@ -291,11 +313,13 @@ func TestDefragment_installWins(t *testing.T) {
 			if err := d.Abort(); err != nil {
 				t.Fatal(err)
 			}
+
 			if when != "given up after the renaming" {
 				mustDefragment(t, m, func() {})
 				consistent(t, m)
 			}
 			closeMachine(t, m)
+
 			again := openMachine(t, path)
 			defer closeMachine(t, again)
 			if got := hashOf(t, again); got != want {
@@ -312,6 +336,7 @@ func TestDefragment_besideEverything(t *testing.T) {
 	m.defrag.bytes = 8 * large
 	feed(t, m, "k", 1, 100)
 	commit(t, m)
+
 	var pause atomic.Int64 // of the writer, in nanoseconds
 	stop := beside(t, m, kv.ErrCompacted, map[string]func() error{
 		"view": func() error { _, err := get(m.View(), "k3", 0); return err },
@@ -326,6 +351,7 @@ func TestDefragment_besideEverything(t *testing.T) {
 			return nil
 		},
 	})
+
 	for done, tries := 0, 0; done < 12 && !t.Failed(); tries++ {
 		old, err := defragment(m, func() {})
 		switch {
@@ -340,6 +366,7 @@ func TestDefragment_besideEverything(t *testing.T) {
 		}
 		done++
 	}
+
 	stop()
 	consistent(t, m)
 }
@@ -353,12 +380,14 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 	feed(t, m, "k", 1, 300)
 	commit(t, m)
 	compact(t, m)
+
 	type point struct {
 		name, dir string
 		synced    uint64 // index acknowledged as being in the state file
 	}
 	var points []point
 	before := "" // directory as of the point before
+
 	m.after = func(what string) {
 		index, _ := m.Synced().Position()
 		save := func(name string, change func(dir string) error) string {
@@ -378,6 +407,7 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 			points = append(points, point{fmt.Sprintf("%02d %s%s", len(points), what, name), dir, index})
 			return dir
 		}
+
 		now := save("", func(string) error { return nil })
 		switch what {
 		case "switched":
@@ -394,18 +424,21 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 		}
 		before = now
 	}
+
 	mustDefragment(t, m, func() {
 		feed(t, m, "k", m.Applied()+1, m.Applied()+3)
 		commit(t, m)
 		feed(t, m, "k", m.Applied()+1, m.Applied()+1) // applied, and not committed
 	})
 	m.after = nil
+
 	want := hashOf(t, m)
 	last := m.Applied()
 	closeMachine(t, m)
 	if len(points) < 12 {
 		t.Fatalf("%d points", len(points))
 	}
+
 	for _, p := range points {
 		t.Run(p.name, func(t *testing.T) {
 			m := openMachine(t, filepath.Join(p.dir, "db"))
@@ -414,6 +447,7 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 			if index < p.synced {
 				t.Fatalf("it is at index %d, and was at %d", index, p.synced)
 			}
+
 			feed(t, m, "k", index+1, last)
 			if got := hashOf(t, m); got != want {
 				t.Fatalf("got %s\nwant %s", got, want)
@@ -431,6 +465,7 @@ func TestDefragment_diskFull(t *testing.T) {
 	feed(t, m, "k", 1, 300)
 	commit(t, m)
 	want := hashOf(t, m)
+
 	d, err := m.Defragment()
 	if err != nil {
 		t.Fatal(err)
@@ -443,6 +478,7 @@ func TestDefragment_diskFull(t *testing.T) {
 		t.Fatal("the disk was not full")
 	}
 	t.Log(err)
+
 	if err := d.Abort(); err != nil {
 		t.Fatal(err)
 	}
@@ -450,6 +486,7 @@ func TestDefragment_diskFull(t *testing.T) {
 		t.Errorf("the state is %s", got)
 	}
 	consistent(t, m)
+
 	mustDefragment(t, m, func() {})
 	consistent(t, m)
 }

@@ -25,6 +25,7 @@ func copySource(t *testing.T, checksummed, compress bool) (*Machine, string) {
 			t.Fatal(err)
 		}
 	}
+
 	m := openPacking(t, path, compress, PackedLevel)
 	t.Cleanup(func() { _ = m.Close() })
 	m.Configure(1, 1, members(1, 2, 3))
@@ -35,6 +36,7 @@ func copySource(t *testing.T, checksummed, compress bool) (*Machine, string) {
 			commit(t, m)
 		}
 	}
+
 	m.Command(1201, 2, entryOf(t, 2, 1201, KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 70}))
 	m.Publish()
 	commit(t, m)
@@ -71,6 +73,7 @@ func TestCopies_ofAChecksummedFile(t *testing.T) {
 	if err != nil || errHash != nil {
 		t.Fatal(err, errHash)
 	}
+
 	for _, compress := range []bool{false, true} {
 		m, _ := copySource(t, true, compress)
 		native, err := copyFor(m, (*Backup).MakeNative)
@@ -80,6 +83,7 @@ func TestCopies_ofAChecksummedFile(t *testing.T) {
 		if smaller := int64(len(native)) < want.Size*9/10; smaller != compress {
 			t.Errorf("the native copy has %d bytes, the plain one %d", len(native), want.Size)
 		}
+
 		raw := filepath.Join(t.TempDir(), "raw")
 		send(t, m, raw)
 		for name, path := range map[string]string{"plain": plainSnapshot(t, m), "native": savedAs(t, native), "raw": raw} {
@@ -87,6 +91,7 @@ func TestCopies_ofAChecksummedFile(t *testing.T) {
 			if got.Size = want.Size; err != nil || got != want {
 				t.Errorf("%s: %+v, %v; want %+v", name, got, err, want)
 			}
+
 			if found, err := Import(path, ImportOptions{Members: members(9), Bump: 1000}); err != nil || found.Revision != want.Revision+1000 || found.Warning != "" {
 				t.Errorf("%s: imported %+v, %v", name, found, err)
 			}
@@ -123,6 +128,7 @@ func TestCopies_damageDoesNotLeave(t *testing.T) {
 		_, errMark := kv.MarkMissing(tx, id)
 		return errors.Join(err, errMark)
 	}
+
 	for name, tt := range map[string]struct {
 		damage          func(*bbolt.Tx) error
 		value, installs bool
@@ -143,6 +149,7 @@ func TestCopies_damageDoesNotLeave(t *testing.T) {
 			if tt.installs {
 				checkWithheldOnce(t, m)
 			}
+
 			s, err := m.Snapshot()
 			if err != nil {
 				t.Fatal(err)
@@ -154,6 +161,7 @@ func TestCopies_damageDoesNotLeave(t *testing.T) {
 			if reported != tt.value || (m.Halted() == nil) != tt.value {
 				t.Errorf("value reported: %v, halted: %v", reported, m.Halted())
 			}
+
 			content, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
@@ -169,6 +177,7 @@ func TestCopies_damageDoesNotLeave(t *testing.T) {
 				}
 			}
 			checkReceived(t, savedAs(t, content), tt.installs)
+
 			imported := savedAs(t, content)
 			found, err := Import(imported, ImportOptions{Members: members(9)})
 			if (err == nil) != tt.value || strings.Contains(found.Warning, `"ki"`) != tt.value {
@@ -238,10 +247,12 @@ func TestCopies_damageWhileReading(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer b.Close()
+
 	content, err := os.ReadFile(path)
 	if err = errors.Join(err, b.MakePlain(noRest)); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -250,6 +261,7 @@ func TestCopies_damageWhileReading(t *testing.T) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	if n, err := io.Copy(io.Discard, b); !errors.Is(err, digest.ErrMismatch) || n >= b.Size() {
 		t.Errorf("read %d bytes of %d: %v", n, b.Size(), err)
 	}

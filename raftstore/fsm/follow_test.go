@@ -126,6 +126,7 @@ func TestFollow_copiesThenTakesOver(t *testing.T) {
 		}
 	}
 	defer source.Close()
+
 	path := filepath.Join(t.TempDir(), "db")
 	f := newFollower(t, path)
 	f.must(begin, begin, copyStep(5))
@@ -141,18 +142,22 @@ func TestFollow_copiesThenTakesOver(t *testing.T) {
 			}
 		}
 	}
+
 	if err := f.ask(KindPut, put("k1", "mine")); !errors.Is(err, ErrFollowing) {
 		t.Errorf("a client's write: %v", err)
 	}
+
 	f.must(copiedStep(5, -1), copiedStep(5, -1), feedStep(&conclavepb.FollowFeed{After: f.View().KV.Rev(), Newest: 99}))
 	if err := f.step(endStep(f.View().KV.Rev())); !errors.Is(err, ErrFollowStep) {
 		t.Errorf("an end without a switch: %v", err)
 	}
+
 	f.must(switchOver)
 	if err := f.step(endStep(12)); !errors.Is(err, ErrFollowStep) {
 		t.Errorf("an end at another revision: %v", err)
 	}
 	f.must(endStep(f.View().KV.Rev()), endStep(f.View().KV.Rev()))
+
 	want, _ := source.HashKV(0)
 	for range 2 {
 		if got, err := f.HashKV(0); got != want || err != nil {
@@ -164,6 +169,7 @@ func TestFollow_copiesThenTakesOver(t *testing.T) {
 		f = newFollower(t, path)
 	}
 	defer f.Close()
+
 	if err := f.ask(KindPut, put("k1", "mine")); err != nil {
 		t.Errorf("a write after the end: %v", err)
 	}
@@ -179,10 +185,12 @@ func TestFollow_refusesWhatDoesNotGoOn(t *testing.T) {
 	if err := f.step(copyStep(1)); !errors.Is(err, ErrFollowStep) {
 		t.Errorf("a copy without a beginning: %v", err)
 	}
+
 	f.must(begin, copyStep(2), copyStep(4))
 	rev := f.View().KV.Rev()
 	other := proto.Clone(begin).(*conclavepb.FollowStep)
 	other.Source = 78
+
 	for name, c := range map[string]struct {
 		step *conclavepb.FollowStep
 		want error
@@ -198,6 +206,7 @@ func TestFollow_refusesWhatDoesNotGoOn(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
+
 	f.must(copiedStep(4, 0))
 	if err := f.step(copyStep(4)); !errors.Is(err, ErrFollowStep) {
 		t.Errorf("a copy that has ended began again: %v", err)
@@ -240,11 +249,13 @@ func TestFollow_users(t *testing.T) {
 			Roles: [][]byte{encode(&authpb.Role{Name: []byte("root")})},
 		}}}
 	}
+
 	f.must(begin, users(9, "one"), users(9, "one"), users(11, "one", "root"))
 	v := f.View().Auth
 	if amy := v.User("amy"); !v.Enabled() || v.Revision() != 11 || amy.Credential() != 9 || amy.Identity().Revision != 11 || v.User("root").Identity().Revision != 9 {
 		t.Errorf("amy has credential %d and rights of %d, root rights of %d", amy.Credential(), amy.Identity().Revision, v.User("root").Identity().Revision)
 	}
+
 	f.must(users(12, "two"))
 	for range 2 {
 		if amy := f.View().Auth.User("amy"); amy.Credential() != 12 || string(amy.PasswordHash()) != "two" || len(amy.Roles()) != 0 {
@@ -268,10 +279,12 @@ func TestFollow_deletedUser(t *testing.T) {
 		}
 		return &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Users{Users: r}}
 	}
+
 	b := []byte("x")
 	cas := &conclavepb.LedgerCommand{Kind: &conclavepb.LedgerCommand_CreateGeneration{CreateGeneration: &conclavepb.CreateGeneration{
 		Generation: &conclavepb.Generation{Number: 1, TrustDomain: "td", PeerCa: b, PeerCaCross: b, ClientCa: b, SealedPeerKey: b, SealedClientKey: b, Created: 1},
 	}}}
+
 	for level, want := range map[uint32]ledger.Status{followedDeletionLevel - 1: ledger.Valid, followedDeletionLevel: ledger.UserDeleted} {
 		f := newFollower(t, filepath.Join(t.TempDir(), "db"))
 		if err := errors.Join(f.ask(KindAttributes, attributes(1, level)), f.ask(KindFeatureLevel, &conclavepb.FeatureLevel{Level: level}), f.ask(KindLedger, cas)); err != nil {
@@ -298,6 +311,7 @@ func updates(t *testing.T, m *Machine, s *kv.Stream) (said []string) {
 		if !ok {
 			return said
 		}
+
 		for _, e := range u.Events {
 			sign := "+"
 			if e.Deleted() {
@@ -334,24 +348,29 @@ func TestFollow_watches(t *testing.T) {
 	records := func(copy uint64, after int64, list ...*conclavepb.FollowRecord) *conclavepb.FollowStep {
 		return feedStep(&conclavepb.FollowFeed{Copy: copy, After: after, Records: list})
 	}
+
 	f.must(begin, copyStep(1), copiedStep(1, -1))
 	s := f.Hub().NewStream()
 	defer s.Close()
 	if _, err := s.Create(0, kv.Watch{Key: []byte{0}, End: []byte{0}}); err != nil {
 		t.Fatal(err)
 	}
+
 	same := func(what string, want ...string) {
 		t.Helper()
 		if got := updates(t, f.Machine, s); !slices.Equal(got, want) {
 			t.Errorf("%s: the watch saw %q, want %q", what, got, want)
 		}
 	}
+
 	f.must(records(0, 1, recordAt(t, "a", 2, 0, false), recordAt(t, "b", 3, 0, false), recordAt(t, "a", 3, 1, true)))
 	same("events", "+2", "+3", "-3")
+
 	f.must(copyStep(2), records(2, 0, recordAt(t, "c", 4, 0, false)))
 	same("a part of a revision")
 	f.must(records(2, 0, recordAt(t, "d", 4, 1, false)), copiedStep(2, -1))
 	same("the whole revision", "+4", "+4")
+
 	f.must(copyStep(3), records(3, 0, recordAt(t, "b", 5, 1<<29, true), recordAt(t, "e", 9, 0, false)))
 	same("a copy over a gap")
 	f.must(copiedStep(3, 8))
@@ -372,6 +391,7 @@ func TestFollow_halfACopyIsNotRestored(t *testing.T) {
 	if _, err := Import(path, ImportOptions{Members: members(1)}); !errors.Is(err, ErrNotSnapshot) || !strings.Contains(err.Error(), "initial copy of https://old:2379") {
 		t.Errorf("half a copy: %v", err)
 	}
+
 	f = newFollower(t, path)
 	f.must(copiedStep(1, -1))
 	if err := f.Close(); err != nil {
@@ -380,6 +400,7 @@ func TestFollow_halfACopyIsNotRestored(t *testing.T) {
 	if _, err := Import(path, ImportOptions{Members: members(1)}); err != nil {
 		t.Error(err)
 	}
+
 	f = newFollower(t, path)
 	defer f.Close()
 	if f.View().Following != nil {

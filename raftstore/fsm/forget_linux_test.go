@@ -39,6 +39,7 @@ func TestOpen_forgetsPages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m.Configure(1, 1, members(1))
 	for i := range keys {
 		data, err := AppendRequest(AppendHeader(nil, 2, uint64(i)), KindPut, Origin{}, &pb.PutRequest{Key: fmt.Append(nil, i), Value: make([]byte, value)})
@@ -51,6 +52,7 @@ func TestOpen_forgetsPages(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	before := mappedFiles(t)
 	if m, err = Open(o); err != nil {
 		t.Fatal(err)
@@ -59,6 +61,7 @@ func TestOpen_forgetsPages(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	if grown > 4<<20 {
 		t.Errorf("%d MiB of the file stay mapped", grown>>20)
 	}
@@ -73,6 +76,7 @@ func TestMachine_forgetsPages(t *testing.T) {
 	}
 	defer closeMachine(t, m)
 	m.Configure(1, 1, members(1))
+
 	index := uint64(1)
 	write := func(bytes int) {
 		for range bytes / value {
@@ -82,6 +86,7 @@ func TestMachine_forgetsPages(t *testing.T) {
 		m.Publish()
 		commit(t, m)
 	}
+
 	write(boltfile.ResidentStep + 1<<20)
 	before := mappedFiles(t)
 	if _, err := m.Hash(); err != nil {
@@ -90,6 +95,7 @@ func TestMachine_forgetsPages(t *testing.T) {
 	if grown := mappedFiles(t) - before; grown > boltfile.ResidentStep/2 {
 		t.Errorf("%d MiB stay mapped after a scan", grown>>20)
 	}
+
 	if _, err := m.View().KV.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}); err != nil {
 		t.Fatal(err)
 	}

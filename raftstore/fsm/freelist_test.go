@@ -41,11 +41,13 @@ func TestOpen_freelist(t *testing.T) {
 	if newest(t, path).Freelist != boltfile.NoFreelist {
 		t.Fatal("the file had a list of free pages before")
 	}
+
 	m := openMachine(t, path)
 	if newest(t, path).Freelist == boltfile.NoFreelist {
 		t.Error("the file was opened without a list of free pages")
 	}
 	verify(t, m.file.Load().db.Load())
+
 	before, err := content(m)
 	succeeds(t, err)
 	for range 3 {
@@ -55,6 +57,7 @@ func TestOpen_freelist(t *testing.T) {
 		commit(t, m)
 		verify(t, m.file.Load().db.Load())
 	}
+
 	if newest(t, path).Freelist != boltfile.NoFreelist {
 		t.Error("a commit wrote a list of free pages")
 	}
@@ -72,16 +75,19 @@ func TestStoreFreelist_crash(t *testing.T) {
 	good, err := os.ReadFile(source)
 	succeeds(t, err)
 	old := newest(t, source)
+
 	for _, written := range []string{"nothing", "the list", "a part of the meta page"} {
 		path := filepath.Join(t.TempDir(), "db")
 		succeeds(t, os.WriteFile(path, good, 0o600))
 		if _, err := checkFile(path, boltfile.CheckOptions{Write: true}); err != nil {
 			t.Fatal(err)
 		}
+
 		m := newest(t, path)
 		if m.Txn != old.Txn+boltfile.ListStep || m.Root != old.Root {
 			t.Fatalf("%d follows %d, of the root %d after %d", m.Txn, old.Txn, m.Root, old.Root)
 		}
+
 		content, err := os.ReadFile(path)
 		succeeds(t, err)
 		slot := int(m.Txn%2) * int(m.PageSize)
@@ -96,6 +102,7 @@ func TestStoreFreelist_crash(t *testing.T) {
 			copy(content[torn:end], good[torn:])
 		}
 		succeeds(t, os.WriteFile(path, content, 0o600))
+
 		opened := openMachine(t, path)
 		verify(t, opened.file.Load().db.Load())
 		closeMachine(t, opened)

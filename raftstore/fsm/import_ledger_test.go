@@ -43,6 +43,7 @@ func withCAs(t *testing.T, path string, old ...*conclavepb.OldAccess) string {
 
 func TestReplaceLedger_snapshotBeforeAdoption(t *testing.T) {
 	old := &conclavepb.OldAccess{Member: 1}
+
 	for name, c := range map[string]struct {
 		snapshot, newer string
 		accepted        bool
@@ -57,6 +58,7 @@ func TestReplaceLedger_snapshotBeforeAdoption(t *testing.T) {
 		refusal := ReplaceLedger(c.snapshot, c.newer, 0)
 		view, err := ReadLedger(c.snapshot)
 		succeeds(t, err)
+
 		if hasCAs := view.Trust() != nil; hasCAs != c.accepted || (refusal == nil) != c.accepted {
 			t.Errorf("%s: %v; has CAs: %t", name, refusal, hasCAs)
 		}

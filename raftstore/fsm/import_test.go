@@ -30,6 +30,7 @@ func etcdFile(t testing.TB, minor int) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		put := func(bucket string, k, v []byte) {
 			b, err := tx.CreateBucketIfNotExists([]byte(bucket))
@@ -40,9 +41,11 @@ func etcdFile(t testing.TB, minor int) string {
 				t.Fatal(err)
 			}
 		}
+
 		for _, b := range []string{"key", "meta", "lease", "alarm", "cluster", "members", "members_removed", "auth", "authUsers", "authRoles"} {
 			put(b, nil, nil)
 		}
+
 		for i := 2; i < 40; i++ {
 			r := &mvccpb.KeyValue{Key: fmt.Appendf(nil, "k%d", i%8), Value: fmt.Appendf(nil, "v%d", i), ModRevision: int64(i), CreateRevision: 2, Version: 1, Lease: int64(i % 2)}
 			enc, err := proto.Marshal(r)
@@ -51,11 +54,13 @@ func etcdFile(t testing.TB, minor int) string {
 			}
 			put("key", recordKeyOf(uint64(i), 0, false), enc)
 		}
+
 		gone, err := proto.Marshal(&mvccpb.KeyValue{Key: []byte("k1")})
 		if err != nil {
 			return err
 		}
 		put("key", recordKeyOf(40, 0, true), gone)
+
 		put("meta", []byte("consistent_index"), binary.BigEndian.AppendUint64(nil, 77))
 		put("meta", []byte("scheduledCompactRev"), recordKeyOf(5, 0, false))
 		put("meta", []byte("finishedCompactRev"), recordKeyOf(4, 0, false))
@@ -67,6 +72,7 @@ func etcdFile(t testing.TB, minor int) string {
 		put("auth", []byte("authRevision"), binary.BigEndian.AppendUint64(nil, 4))
 		put("authUsers", []byte("root"), []byte("\n\x04root"))
 		put("authRoles", []byte("root"), []byte("\n\x04root"))
+
 		for _, member := range []uint64{1, 9372538179322589801} {
 			k, err := proto.Marshal(&pb.AlarmMember{MemberID: member, Alarm: pb.AlarmType_NOSPACE})
 			if err != nil {
@@ -74,6 +80,7 @@ func etcdFile(t testing.TB, minor int) string {
 			}
 			put("alarm", k, []byte{})
 		}
+
 		if minor >= 5 {
 			put("meta", []byte("term"), binary.BigEndian.AppendUint64(nil, 9))
 			put("meta", []byte("confState"), []byte(`{"voters":[9372538179322589801],"auto_leave":false}`))
@@ -126,6 +133,7 @@ func TestImport_ofEtcd(t *testing.T) {
 		if err != nil || status.Revision != 40 || status.Keys != 7 || status.Version != want || status.Hash == 0 {
 			t.Errorf("3.%d: %+v, %v", minor, status, err)
 		}
+
 		found, err := Import(path, ImportOptions{Members: members(1, 2, 3)})
 		if err != nil {
 			t.Fatal(err)
@@ -134,10 +142,12 @@ func TestImport_ofEtcd(t *testing.T) {
 			t.Errorf("3.%d: %+v", minor, found)
 		}
 		origins = append(origins, found.Origin)
+
 		m := openMachine(t, path)
 		if index, term := m.Synced().Position(); index != ImportIndex || term != ImportTerm {
 			t.Errorf("3.%d: at index %d of term %d", minor, index, term)
 		}
+
 		v := m.View()
 		if n := len(v.Members.All()); n != 3 || v.Members.Removed(0x91bc3c398fb3c146) || v.ClusterVersion != "" {
 			t.Errorf("3.%d: %d members, cluster version %q", minor, n, v.ClusterVersion)
@@ -145,22 +155,26 @@ func TestImport_ofEtcd(t *testing.T) {
 		if alarms := v.Alarms.All(); len(alarms) != 1 || alarms[0].Member != 1 {
 			t.Errorf("3.%d: alarms %v", minor, alarms)
 		}
+
 		if got, err := get(v, "k2", 20); err != nil || string(got) != "v18" {
 			t.Errorf("3.%d: k2 at 20 is %q, %v", minor, got, err)
 		}
 		if _, err := get(v, "k2", 4); !errors.Is(err, kv.ErrCompacted) {
 			t.Errorf("3.%d: before the compaction: %v", minor, err)
 		}
+
 		if got := dump(t, m, "members"); len(got) != 3 || got["1"] != `{"id":1,"peerURLs":["http://h1:1"]}` {
 			t.Errorf("3.%d: members %v", minor, got)
 		}
 		if len(dump(t, m, "lease")) != 1 || len(dump(t, m, "authUsers")) != 1 || len(dump(t, m, "auth")) != 2 || len(dump(t, m, "cluster")) != 0 {
 			t.Errorf("3.%d: lease %v, users %v, auth %v, cluster %v", minor, dump(t, m, "lease"), dump(t, m, "authUsers"), dump(t, m, "auth"), dump(t, m, "cluster"))
 		}
+
 		feed(t, m, "later", 2, 9) // and it goes on
 		commit(t, m)
 		closeMachine(t, m)
 	}
+
 	for _, o := range origins {
 		if o != origins[0] {
 			t.Errorf("the same state has the origins %v", origins)
@@ -177,11 +191,13 @@ func TestImport_ofConclave(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "copy")
 	send(t, m, path)
 	closeMachine(t, m)
+
 	was := get1(t, path)
 	found, err := Import(path, ImportOptions{Members: members(7), Bump: 1000})
 	if err != nil || found.Revision != was.Revision+1000 || found.Keys != was.Keys {
 		t.Fatalf("was %+v, became %+v, %v", was, found, err)
 	}
+
 	m = openMachine(t, path)
 	defer closeMachine(t, m)
 	v := m.View()
@@ -191,6 +207,7 @@ func TestImport_ofConclave(t *testing.T) {
 	if _, ok := v.Members.Get(7); !ok || len(v.Members.All()) != 1 {
 		t.Errorf("members %v", v.Members.All())
 	}
+
 	for m.Prune() {
 	}
 	feed(t, m, "b", 2, 3)
@@ -198,6 +215,7 @@ func TestImport_ofConclave(t *testing.T) {
 	if got, err := get(m.View(), "a3", 0); err != nil || got == nil {
 		t.Errorf("a key from before: %d bytes, %v", len(got), err)
 	}
+
 	if _, err := Import(copyOf(t, path), ImportOptions{Members: members(7), Bump: 1 << 63}); !errors.Is(err, ErrNotSnapshot) {
 		t.Errorf("a revision beyond all numbers: %v", err)
 	}
@@ -212,17 +230,20 @@ func TestImport_afterEtcd(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "copy")
 	send(t, m, path)
 	closeMachine(t, m)
+
 	put := func(bucket, key, value []byte) {
 		t.Helper()
 		if err := editSnapshot(path, func(tx *bbolt.Tx) error { return tx.Bucket(bucket).Put(key, value) }); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	put(bucketOwn, keyIncarnation, []byte("old"))
 	direct, err := Import(copyOf(t, path), ImportOptions{Members: members(7)})
 	if err != nil || direct.Index == 0 {
 		t.Fatalf("without etcd: %+v, %v", direct, err)
 	}
+
 	put(bucketMeta, keyConsistentIndex, binary.BigEndian.AppendUint64(nil, 1000))
 	found, err := Import(path, ImportOptions{Members: members(7)})
 	if err != nil || found.Keys != direct.Keys || found.Predecessor != "old" || found.Index != 0 {
@@ -347,10 +368,12 @@ func TestImport_flippedBitsOfRealSnapshots(t *testing.T) {
 				closeMachine(t, openMachine(t, path))
 				continue
 			}
+
 			if refused++; !errors.Is(err, ErrNotSnapshot) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("%s, flipped at byte %d: %v", minor, at, err)
 			}
 		}
+
 		if refused == 0 { // most of a file is free space
 			t.Errorf("%s: none was refused", minor)
 		}
@@ -378,6 +401,7 @@ func FuzzImport(tf *testing.F) {
 	for _, minor := range []string{"3.4", "3.5", "3.6", "3.7"} {
 		f.Add(realSnapshot(f, minor), uint32(5000), byte(1))
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte, at uint32, flip byte) {
 		if len(data) > 1<<20 {
 			return // a larger file shows nothing new, and takes the time of many small ones
@@ -386,6 +410,7 @@ func FuzzImport(tf *testing.F) {
 			data = bytes.Clone(data)
 			data[int(at)%len(data)] ^= flip
 		}
+
 		path := fileOf(t, data)
 		_, statusErr := InspectSnapshot(path)
 		_, err := Import(path, ImportOptions{Members: members(1), Bump: 7})
@@ -395,6 +420,7 @@ func FuzzImport(tf *testing.F) {
 		if err != nil {
 			return
 		}
+
 		m := openMachine(t, path)
 		if m.View().KV.Rev() < 7 {
 			t.Errorf("revision %d", m.View().KV.Rev())

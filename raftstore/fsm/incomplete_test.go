@@ -20,19 +20,23 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	other := revisionKey(1100, 0)
 	record, err := m.ReadValue(id, []byte("ke"))
 	succeeds(t, err)
+
 	m.Command(1202, 2, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
 	m.Publish()
 	commit(t, m)
+
 	update(func(tx *bbolt.Tx) error { return writeLevel(tx, IncompleteLevel-1) })
 	if _, err := copyFor(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrLost) {
 		t.Errorf("a backup that older members would not recognize: %v", err)
 	}
+
 	update(func(tx *bbolt.Tx) error { return writeLevel(tx, IncompleteLevel) })
 	for _, forClient := range []func(*Backup, func() error) error{(*Backup).MakePlain, (*Backup).MakeNative} {
 		if _, err := copyFor(m, forClient); !errors.Is(err, kv.ErrLost) {
 			t.Errorf("a client's snapshot: %v", err)
 		}
 	}
+
 	content, err := copyFor(m, (*Backup).MakeBackup)
 	succeeds(t, err)
 	path := savedAs(t, content)
@@ -41,6 +45,7 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	if err != nil || errLacks != nil || !lacks || status.Keys != 26 || status.Lost != `"ke" at revision 1200` {
 		t.Errorf("%+v, %v; incomplete: %v, %v", status, err, lacks, errLacks)
 	}
+
 	another, err := m.ReadValue(other, []byte("ki"))
 	succeeds(t, err)
 	for want, copied := range map[error][]byte{kv.ErrLost: another, nil: record} {
@@ -54,6 +59,7 @@ func TestMakeBackup_lostValue(t *testing.T) {
 		}
 		succeeds(t, file.Close())
 	}
+
 	// Another member may have this value, so the backup is left to that one.
 	update(func(tx *bbolt.Tx) error { return flipStored(tx, "key", other) })
 	if _, err := copyFor(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrCorrupt) || !strings.Contains(err.Error(), `"ki"`) {

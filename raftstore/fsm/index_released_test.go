@@ -62,12 +62,14 @@ func TestSaveIndex_released(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	released.First.SkipUnlessSelected(t)
 	t.Parallel()
+
 	program := released.First.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": releasedDriver})
 	x := newIndexed(t)
 	for _, how := range []string{"CRASH=1", "", "DEFRAGMENT=1"} {
 		if n := x.loadsAfter(program, how); n < 50 {
 			t.Errorf("%q: only %d records were read", how, n)
 		}
+
 		x.at = x.m.Applied()
 		x.write(200)
 		x.save()
@@ -137,10 +139,12 @@ func (x *indexed) loadsAfter(program, variable string) int {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		x.t.Fatalf("the released version: %v\n%s", err, out)
 	}
+
 	want, err := os.ReadFile(x.path + ".hash")
 	if err != nil {
 		x.t.Fatal(err)
 	}
+
 	x.want = ""
 	read := x.loads()
 	x.m = openMachine(x.t, x.path)

@@ -93,6 +93,7 @@ func TestSaveIndex_starts(t *testing.T) {
 			t.Errorf("%d records were read", n)
 		}
 	}
+
 	x.m = openMachine(t, x.path)
 	x.write(1)
 	d, err := x.m.Defragment()
@@ -109,6 +110,7 @@ func TestSaveIndex_starts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer old.Close()
+
 	x.close()
 	if n := x.loads(); n > fewRecords {
 		t.Errorf("%d records were read after a defragmentation", n)
@@ -119,6 +121,7 @@ func TestSaveIndex_starts(t *testing.T) {
 func TestSaveIndex_defragmentationCrash(t *testing.T) {
 	x := newIndexed(t)
 	x.m = openMachine(t, x.path)
+
 	crashed := map[string]string{}
 	x.m.after = func(what string) {
 		dir := t.TempDir()
@@ -127,10 +130,12 @@ func TestSaveIndex_defragmentationCrash(t *testing.T) {
 		}
 		crashed[what] = filepath.Join(dir, "db")
 	}
+
 	x.remove("key-3")
 	mustDefragment(t, x.m, func() {})
 	x.m.after = nil
 	x.close()
+
 	if len(crashed) < 5 {
 		t.Fatalf("only %d steps", len(crashed))
 	}
@@ -168,6 +173,7 @@ func TestSaveIndex_distrusted(t *testing.T) {
 		"written and defragmented by another program": func(x *indexed) { x.rewrite() },
 		"an older copy of itself": func(x *indexed) {
 			old, _ := os.ReadFile(x.path + indexSuffix)
+
 			x.m = openMachine(x.t, x.path)
 			x.remove("key-3")
 			x.close()
@@ -181,6 +187,7 @@ func TestSaveIndex_distrusted(t *testing.T) {
 			if err := y.m.SaveIndex(78, func() error { return nil }); err != nil {
 				x.t.Fatal(err)
 			}
+
 			y.close()
 			if err := os.Rename(y.path, x.path); err != nil {
 				x.t.Fatal(err)
@@ -231,6 +238,7 @@ func (x *indexed) rewrite() {
 	if err != nil {
 		x.t.Fatal(err)
 	}
+
 	last := 0
 	copyAll := func(old, tx *bbolt.Tx) error {
 		last = old.ID()
@@ -245,6 +253,7 @@ func (x *indexed) rewrite() {
 	err = from.View(func(old *bbolt.Tx) error {
 		return to.Update(func(tx *bbolt.Tx) error { return copyAll(old, tx) })
 	})
+
 	for err == nil && last > 0 {
 		err = to.Update(func(tx *bbolt.Tx) error {
 			at, err := loadPosition(tx)
@@ -258,6 +267,7 @@ func (x *indexed) rewrite() {
 			return errors.Join(err, at.write(tx))
 		})
 	}
+
 	if err := errors.Join(err, from.Close(), to.Close(), os.Rename(x.path+".new", x.path)); err != nil {
 		x.t.Fatal(err)
 	}
@@ -281,6 +291,7 @@ func TestSaveIndex_crashBeforeCommit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	states := map[string][]byte{x.want: before}
 	for _, key := range []string{"key-3", "key-4"} {
 		if err := os.WriteFile(x.path, before, 0o600); err != nil {
@@ -290,6 +301,7 @@ func TestSaveIndex_crashBeforeCommit(t *testing.T) {
 		if due := x.m.IndexDue(); due != (len(states) > 1) {
 			t.Errorf("with %d states before, a new index is due: %v", len(states), due)
 		}
+
 		x.at = x.m.Applied()
 		x.remove(key)
 		x.close()
@@ -298,6 +310,7 @@ func TestSaveIndex_crashBeforeCommit(t *testing.T) {
 			t.Fatal(err)
 		}
 		states[x.want] = after
+
 		for want, content := range states {
 			if err := os.WriteFile(x.path, content, 0o600); err != nil {
 				t.Fatal(err)
@@ -314,6 +327,7 @@ func TestSaveIndex_crash(t *testing.T) {
 	x := newIndexed(t)
 	x.m = openMachine(t, x.path)
 	x.write(200)
+
 	crashed := map[string]string{}
 	x.m.after = func(what string) {
 		dir := t.TempDir()
@@ -322,12 +336,14 @@ func TestSaveIndex_crash(t *testing.T) {
 		}
 		crashed[what] = filepath.Join(dir, "db")
 	}
+
 	x.save()
 	x.m.after = nil
 	if _, err := os.Stat(x.path + indexSuffix + partSuffix); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the unfinished file is still there: %v", err)
 	}
 	x.close()
+
 	for what, most := range map[string]int{"index written": 250, "index renamed": 1000} {
 		y := &indexed{t: t, path: crashed[what], want: x.want}
 		if n := y.loads(); n < 200 || n > most {

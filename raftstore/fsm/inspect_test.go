@@ -19,6 +19,7 @@ func TestInspect_stateFile(t *testing.T) {
 	if _, err := Inspect(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("without a file: %v", err)
 	}
+
 	m, err := Open(Options{Path: path, Quota: 1 << 20, Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
@@ -28,12 +29,14 @@ func TestInspect_stateFile(t *testing.T) {
 	if err := m.Commit(); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := Inspect(path); !errors.Is(err, ErrInUse) {
 		t.Errorf("in use: %v", err)
 	}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	before, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +51,7 @@ func TestInspect_stateFile(t *testing.T) {
 	if after, err := os.ReadFile(path); err != nil || string(after) != string(before) {
 		t.Errorf("the file was changed, %v", err)
 	}
+
 	if err := os.Truncate(path, 2*int64(os.Getpagesize())); err != nil {
 		t.Fatal(err)
 	}

@@ -52,6 +52,7 @@ func send(t *testing.T, m *Machine, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n, err := s.WriteTo(f)
 	if err != nil || n != s.Size() {
 		t.Fatalf("wrote %d bytes of %d: %v", n, s.Size(), err)
@@ -59,6 +60,7 @@ func send(t *testing.T, m *Machine, path string) {
 	if info, err := f.Stat(); err != nil || info.Size() != n {
 		t.Fatalf("the file has %v, %v", info, err)
 	}
+
 	for range 2 {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
@@ -165,19 +167,23 @@ func TestInstall_commitUnderWay(t *testing.T) {
 	defer closeMachine(t, sender)
 	feed(t, sender, "k", 1, 50)
 	commit(t, sender)
+
 	m := openMachine(t, filepath.Join(dir, "db"))
 	defer closeMachine(t, m)
 	feed(t, m, "old", 1, 99)
+
 	old := m.file.Load()
 	tx, err := old.db.Load().Begin(true) // holds the commit up
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	send(t, sender, filepath.Join(dir, "part"))
 	p, err := m.Prepare(filepath.Join(dir, "part"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	committed := make(chan error)
 	go func() { committed <- m.Commit() }()
 	for n, _ := old.queue.size(); n != 0; n, _ = old.queue.size() { // until the commit took its change sets
@@ -185,6 +191,7 @@ func TestInstall_commitUnderWay(t *testing.T) {
 			t.Fatal("nothing was pending")
 		}
 	}
+
 	drain := p.Install()
 	drained := make(chan error)
 	go func() { drained <- drain() }()
@@ -194,6 +201,7 @@ func TestInstall_commitUnderWay(t *testing.T) {
 	if err := errors.Join(<-committed, <-drained); err != nil {
 		t.Fatal(err)
 	}
+
 	if index, _ := m.Synced().Position(); index != 50 || hashOf(t, m) != hashOf(t, sender) {
 		t.Fatalf("synced to %d, holds %s", index, hashOf(t, m))
 	}
@@ -238,6 +246,7 @@ func beside(t *testing.T, m *Machine, but error, more map[string]func() error) (
 		},
 	}
 	maps.Copy(all, more)
+
 	quit := make(chan struct{})
 	var work sync.WaitGroup
 	for name, do := range all {
@@ -255,6 +264,7 @@ func beside(t *testing.T, m *Machine, but error, more map[string]func() error) (
 			}
 		})
 	}
+
 	return func() {
 		close(quit)
 		work.Wait()
@@ -266,10 +276,12 @@ func TestInstall_besideEverything(t *testing.T) {
 	dir := t.TempDir()
 	sender := openMachine(t, filepath.Join(dir, "sender"))
 	defer closeMachine(t, sender)
+
 	path := filepath.Join(dir, "db")
 	m := openMachine(t, path)
 	feed(t, m, "k", 1, 2)
 	commit(t, m)
+
 	stop := beside(t, m, nil, map[string]func() error{
 		"view": func() error {
 			_, err := get(m.View(), "k3", 0)
@@ -279,6 +291,7 @@ func TestInstall_besideEverything(t *testing.T) {
 			return err
 		},
 	})
+
 	next := uint64(1)
 	for range 15 {
 		feed(t, sender, "k", next, next+20)
@@ -288,6 +301,7 @@ func TestInstall_besideEverything(t *testing.T) {
 		installFrom(t, m, sender, path)
 	}
 	stop()
+
 	if got, want := hashOf(t, m), hashOf(t, sender); got != want {
 		t.Fatalf("got %s, want %s", got, want)
 	}
@@ -302,6 +316,7 @@ func TestPrepare_refuses(t *testing.T) {
 	feed(t, m, "k", 1, 9)
 	commit(t, m)
 	want := hashOf(t, m)
+
 	fresh := openMachine(t, filepath.Join(dir, "fresh"))
 	closeMachine(t, fresh)
 	for name, content := range map[string][]byte{"empty": {}, "garbage": bytes.Repeat([]byte("garbage"), 10000)} {
@@ -309,6 +324,7 @@ func TestPrepare_refuses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, name := range []string{"missing", "empty", "garbage", "fresh"} {
 		if p, err := m.Prepare(filepath.Join(dir, name)); err == nil {
 			t.Errorf("%s was prepared: %v", name, p)
@@ -316,6 +332,7 @@ func TestPrepare_refuses(t *testing.T) {
 			t.Log(err)
 		}
 	}
+
 	if _, err := os.Stat(filepath.Join(dir, "missing")); !errors.Is(err, os.ErrNotExist) {
 		t.Error("a file was made")
 	}
@@ -334,6 +351,7 @@ func TestPrepare_close(t *testing.T) {
 	send(t, m, filepath.Join(dir, "part"))
 	feed(t, m, "k", 10, 20)
 	want := hashOf(t, m)
+
 	p, err := m.Prepare(filepath.Join(dir, "part"))
 	if err != nil {
 		t.Fatal(err)
@@ -341,6 +359,7 @@ func TestPrepare_close(t *testing.T) {
 	if err := p.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	commit(t, m)
 	if got := hashOf(t, m); got != want {
 		t.Error("the state changed")

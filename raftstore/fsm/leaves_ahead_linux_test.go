@@ -44,6 +44,7 @@ func TestMachine_listReadsAhead(t *testing.T) {
 	if singly < scatteredKeys {
 		testkit.SkipHost(t, "the temporary directory keeps files in memory: %d waits for the disk", singly)
 	}
+
 	waits := diskWaits(t, m, func() error {
 		resp, err := m.View().KV.Range(&pb.RangeRequest{Key: []byte("/07/"), RangeEnd: []byte("/070")})
 		if len(resp.GetKvs()) != scatteredKeys {

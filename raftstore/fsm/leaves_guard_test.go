@@ -41,6 +41,7 @@ func TestPages_read(t *testing.T) {
 		t.Fatalf("%d reads found damage in a good file", damaged)
 	}
 	x.m.file.Load().close()
+
 	for name, damage := range leafDamages {
 		t.Run(name, func(t *testing.T) {
 			x.t = t
@@ -61,6 +62,7 @@ func TestPages_read(t *testing.T) {
 			} {
 				x.restore(func(b []byte) { damage(b[x.leaves[3]:]) })
 				x.m = openMachine(t, x.path)
+
 				if err := read(); !errors.Is(err, kv.ErrCorrupt) {
 					t.Errorf("%s: %v", what, err)
 				}

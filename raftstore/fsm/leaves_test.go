@@ -33,6 +33,7 @@ func newUnread(t *testing.T) *unread {
 	x.save()
 	x.write(20)
 	x.close()
+
 	var err error
 	if x.good, err = os.ReadFile(x.path); err != nil {
 		t.Fatal(err)
@@ -41,6 +42,7 @@ func newUnread(t *testing.T) *unread {
 		t.Fatal(err)
 	}
 	x.restore(func([]byte) {})
+
 	db, err := boltfile.OpenReadOnly(x.path, func(tx *bbolt.Tx) error {
 		x.findLeaves(uint64(tx.Bucket([]byte("key")).Root()), int64(tx.DB().Info().PageSize))
 		return nil
@@ -160,6 +162,7 @@ func TestCheckPages_besideCommits(t *testing.T) {
 		x.restore(func([]byte) {})
 		x.m = openMachine(t, x.path)
 		x.at = x.m.Applied()
+
 		checked := make(chan error)
 		go func() { checked <- x.m.CheckPages(func() error { return nil }) }()
 		x.apply(KindCompact, &pb.CompactionRequest{Revision: x.m.View().KV.Rev()})
@@ -167,6 +170,7 @@ func TestCheckPages_besideCommits(t *testing.T) {
 			commit(t, x.m)
 		}
 		x.write(10)
+
 		if err := <-checked; err != nil {
 			t.Error(err)
 		}

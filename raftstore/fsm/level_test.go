@@ -50,10 +50,12 @@ func TestMachine_levelNeedsAll(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			raiseLevel(t, m, c.told...)
 			if got := m.View().Level; got != c.want {
 				t.Errorf("level %d is in force, want %d", got, c.want)
 			}
+
 			// The state file has the level, and those of the members.
 			if err := m.Close(); err != nil {
 				t.Fatal(err)
@@ -81,12 +83,14 @@ func TestMachine_olderStops(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	if m, err := openAtLevel(path, NewestLevel); !errors.Is(err, ErrNewerFormat) || !strings.Contains(err.Error(), fmt.Sprintf("feature level %d", newer)) {
 		t.Errorf("an older program opens it: %v, %v", m, err)
 	}
 	if _, err := Import(path, ImportOptions{Members: members(1)}); !errors.Is(err, ErrNewerFormat) {
 		t.Errorf("an older program imports it: %v", err)
 	}
+
 	older := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	for name, entry := range map[string]func(){
 		"a level": func() { raiseLevel(t, older, attributes(1, newer), attributes(2, newer)) },

@@ -23,15 +23,18 @@ func TestLoginRule_checkedWhenApplied(t *testing.T) {
 	if LevelOf(KindLoginRule) != 7 {
 		t.Errorf("login rules need level %d", LevelOf(KindLoginRule))
 	}
+
 	b := newAuthBed(t)
 	b.must(KindAttributes, attributes(1, ledger.LoginLevel))
 	b.must(KindFeatureLevel, &conclavepb.FeatureLevel{Level: ledger.LoginLevel})
 	b.setUp()
+
 	for user, want := range map[string]string{"nobody": "does not exist", auth.Root: "allow-root"} {
 		if err := b.as(b.origin(auth.Root), KindLoginRule, setLoginRule(user, false)).Err; !errors.Is(err, ledger.ErrRejected) || !strings.Contains(err.Error(), want) {
 			t.Errorf("a rule for %s: %v", user, err)
 		}
 	}
+
 	b.must(KindLoginRule, setLoginRule(auth.Root, true))
 	b.must(KindLoginRule, setLoginRule("alice", false))
 	for _, change := range []*conclavepb.LoginRuleChange{setLoginRule("bob", false), {Remove: auth.Root, Now: 1}} {
@@ -39,6 +42,7 @@ func TestLoginRule_checkedWhenApplied(t *testing.T) {
 			t.Errorf("%v by a user without the role root: %v", change, err)
 		}
 	}
+
 	b.must(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "alice"})
 	if rules := b.m.View().Ledger.LoginRules(); len(rules) != 1 || rules[0].GetName() != auth.Root {
 		t.Errorf("rules %v, want only root's", rules)

@@ -81,6 +81,7 @@ func history(t *testing.T, rng *rand.Rand, n int) [][]byte {
 				parts = append(parts, KindPut, &pb.PutRequest{Key: key, Value: []byte(fmt.Sprint(i)), Lease: rng.Int64N(4)})
 			}
 		}
+
 		out = append(out, entryOf(t, 2, uint64(i), parts...))
 	}
 	return out
@@ -242,6 +243,7 @@ func TestMachine_delivery(t *testing.T) {
 	defer m.Close()
 	sink := &recorder{wants: map[uint64]bool{10: true, 12: true}, delivered: map[uint64][]Result{}}
 	m.SetSink(sink)
+
 	put := func(key string) *pb.PutRequest { return &pb.PutRequest{Key: []byte(key), Value: []byte("v")} }
 	m.Configure(1, 1, members(1))
 	m.Command(2, 5, entryOf(t, 5, 0, KindTermOpen, &conclavepb.TermOpen{Member: 1}))
@@ -251,6 +253,7 @@ func TestMachine_delivery(t *testing.T) {
 	if len(sink.views) != 0 {
 		t.Fatal("published before Publish")
 	}
+
 	m.Publish()
 	if len(sink.views) != 1 || sink.views[0].Applied != 5 || sink.views[0].KV.Rev() != 4 {
 		t.Fatalf("views %+v", sink.views)
@@ -261,6 +264,7 @@ func TestMachine_delivery(t *testing.T) {
 	if len(sink.delivered) != 1 || fmt.Sprint(sink.skipped) != "[12]" || fmt.Sprint(sink.opened) != "[5]" {
 		t.Errorf("delivered %v, skipped %v, opened %v", sink.delivered, sink.skipped, sink.opened)
 	}
+
 	resp, err := m.View().KV.Range(&pb.RangeRequest{Key: []byte("late")})
 	if err != nil || len(resp.Kvs) != 0 {
 		t.Errorf("an entry of another term was applied: %v %v", resp, err)
@@ -270,6 +274,7 @@ func TestMachine_delivery(t *testing.T) {
 // Bytes that no member writes stop the process.
 func TestMachine_malformedEntryStops(t *testing.T) {
 	good := AppendHeader(nil, 1, 1)
+
 	for name, data := range map[string][]byte{
 		"empty":        {},
 		"format":       {99, 1, 2, 3},
@@ -305,6 +310,7 @@ func TestMembers_persist(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	m = openMachine(t, path)
 	defer m.Close()
 	v := m.View()
@@ -318,6 +324,7 @@ func TestMembers_persist(t *testing.T) {
 	if v.ClusterVersion != "3.7.0" {
 		t.Errorf("cluster version %q", v.ClusterVersion)
 	}
+
 	index, conf := m.Synced().Membership()
 	if index != 3 || len(conf.Servers) != 2 {
 		t.Errorf("membership %v at %d", conf, index)
@@ -362,6 +369,7 @@ func FuzzDecodePut(tf *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
+
 		f.Add(data)
 		f.Add(append(data, 7<<3, 1))        // a field of a newer version
 		f.Add(append(data, 1<<3, 1))        // another wire type
@@ -370,6 +378,7 @@ func FuzzDecodePut(tf *testing.F) {
 		f.Add(append(data, 3<<3, 0xff))     // cut short
 		f.Add(append(data, 4<<3, 2, 0xff))  // true in another way
 	}
+
 	var reused pb.PutRequest
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var want pb.PutRequest
@@ -381,6 +390,7 @@ func FuzzDecodePut(tf *testing.F) {
 		if err != nil {
 			return
 		}
+
 		want.ProtoReflect().SetUnknown(nil)
 		reused.ProtoReflect().SetUnknown(nil)
 		if !proto.Equal(&reused, &want) {

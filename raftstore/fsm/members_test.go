@@ -22,6 +22,7 @@ func TestMembers_lastRemoved(t *testing.T) {
 		m.Configure(index+3, 1, members(1))
 		index += 3
 	}
+
 	named := func(name string) func(Former) bool { return func(f Former) bool { return f.Name == name } }
 	check := func() {
 		t.Helper()
@@ -33,13 +34,16 @@ func TestMembers_lastRemoved(t *testing.T) {
 			t.Errorf("nobody was named so: %+v", last)
 		}
 	}
+
 	m.Publish()
 	check()
 	closeMachine(t, m)
+
 	m = openMachine(t, path)
 	check()
 	sum := wholeHash(t, m)
 	closeMachine(t, m)
+
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +52,7 @@ func TestMembers_lastRemoved(t *testing.T) {
 	if err != nil || db.Close() != nil {
 		t.Fatal(err)
 	}
+
 	m = openMachine(t, path)
 	defer m.Close()
 	check()

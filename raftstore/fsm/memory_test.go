@@ -24,10 +24,12 @@ func TestMachine_scaledCommits(t *testing.T) {
 		m.Configure(1, 1, members(1))
 		m.Publish()
 		commit(t, m)
+
 		<-applyInBackground(t, m, 10, 256<<10)
 		_, due := m.Pending()
 		before := m.file.Load().txn
 		commit(t, m)
+
 		if n := m.file.Load().txn - before; n != tt.transactions || due != tt.due {
 			t.Errorf("%d transactions and due %v, want %d and %v", n, due, tt.transactions, tt.due)
 		}

@@ -18,6 +18,7 @@ func TestPageSize_waste(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer closeMachine(t, m)
+
 	m.Configure(1, 1, members(1, 2, 3))
 	for i := range uint64(records) {
 		m.Command(i+2, 2, entryOf(t, 2, i+2, KindPut, put(fmt.Sprintf("key-%05d", i), strings.Repeat("v", size))))
@@ -26,6 +27,7 @@ func TestPageSize_waste(t *testing.T) {
 			commit(t, m)
 		}
 	}
+
 	perRecord := func() float64 {
 		_, inUse, err := m.Size()
 		if err != nil {
@@ -36,6 +38,7 @@ func TestPageSize_waste(t *testing.T) {
 	if got := perRecord(); got > 1.2*size {
 		t.Errorf("a record of %d bytes takes %.0f", size, got)
 	}
+
 	d, err := m.Defragment()
 	if err != nil {
 		t.Fatal(err)
@@ -50,6 +53,7 @@ func TestPageSize_waste(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer old.Close()
+
 	if got := perRecord(); got > 1.2*size {
 		t.Errorf("a record of %d bytes takes %.0f after a defragmentation", size, got)
 	}

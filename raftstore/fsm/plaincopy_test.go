@@ -27,6 +27,7 @@ func plainSnapshot(t *testing.T, m *Machine) (path string) {
 	if err := b.MakePlain(noRest); err != nil {
 		t.Fatal(err)
 	}
+
 	path = filepath.Join(t.TempDir(), "plain")
 	f, err := os.Create(path)
 	if err != nil {
@@ -50,6 +51,7 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 		KindPut, &pb.PutRequest{Key: bytes.Repeat([]byte("key"), 5000), Value: []byte("v")}, KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 70}))
 	m.Publish()
 	commit(t, m)
+
 	path := plainSnapshot(t, m)
 	want := filepath.Join(t.TempDir(), "native")
 	send(t, m, want)
@@ -61,11 +63,13 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 	if a.Size = b.Size; a != b {
 		t.Errorf("the plain snapshot is %+v, the state %+v", b, a)
 	}
+
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	change(t, db)
+
 	err = db.View(func(tx *bbolt.Tx) error {
 		if tx.Bucket(kv.BucketDictionaries) != nil {
 			t.Error("it has dictionaries")
@@ -85,6 +89,7 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 func change(t *testing.T, db *bbolt.DB) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(3, 3))
+
 	for range 30 {
 		err := db.Update(func(tx *bbolt.Tx) error {
 			b := tx.Bucket(kv.BucketKey)
@@ -99,6 +104,7 @@ func change(t *testing.T, db *bbolt.DB) {
 				}
 				k, _ = c.Next()
 			}
+
 			return b.Put(revisionKey(rng.Int64N(3000), 1), object(1))
 		})
 		if err != nil {
@@ -111,6 +117,7 @@ func change(t *testing.T, db *bbolt.DB) {
 func TestMakePlain_canEnd(t *testing.T) {
 	m := openPacking(t, filepath.Join(t.TempDir(), "db"), true, PackedLevel)
 	feedObjects(t, m, 1, 2000)
+
 	b, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
@@ -119,6 +126,7 @@ func TestMakePlain_canEnd(t *testing.T) {
 	if !errors.Is(err, ErrBackupEnded) {
 		t.Errorf("ended while it was measured: %v", err)
 	}
+
 	if b, err = m.Backup(); err != nil {
 		t.Fatal(err)
 	}
@@ -132,6 +140,7 @@ func TestMakePlain_canEnd(t *testing.T) {
 	if _, err := io.Copy(io.Discard, b); !errors.Is(err, ErrBackupEnded) {
 		t.Errorf("ended while it was read: %v", err)
 	}
+
 	stop := errors.New("stop")
 	if b, err = m.Backup(); err != nil {
 		t.Fatal(err)

@@ -48,15 +48,18 @@ func TestMachine_applyWaitsForTheDisk(t *testing.T) {
 	m.maxBacklog = limit
 	m.Configure(1, 1, members(1))
 	m.Publish()
+
 	done := applyInBackground(t, m, 30, size)
 	testkit.Until(t, "the backlog is full", func() bool { return m.Backlog() >= limit })
 	expectWaiting(t, done)
+
 	f := m.file.Load()
 	tx, err := f.db.Load().Begin(true) // a disk that takes its time
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = tx.Rollback() }() // when the test ends early
+
 	committed := make(chan error, 1)
 	go func() { committed <- m.Commit() }()
 	testkit.Until(t, "the commit took its sets", func() bool { n, _ := f.queue.size(); return n == 0 })
@@ -64,12 +67,14 @@ func TestMachine_applyWaitsForTheDisk(t *testing.T) {
 		t.Fatalf("%d bytes wait while they are committed", b)
 	}
 	expectWaiting(t, done)
+
 	if err := tx.Rollback(); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-committed; err != nil {
 		t.Fatal(err)
 	}
+
 	for finished := false; !finished; {
 		if b := m.Backlog(); b > limit+2*size {
 			t.Fatalf("%d bytes wait, the limit is %d", b, limit)
@@ -113,6 +118,7 @@ func TestMachine_commitDue(t *testing.T) {
 	m.Configure(1, 1, members(1))
 	m.Publish()
 	synced := func() uint64 { index, _ := m.Synced().Position(); return index }
+
 	for i := uint64(2); i < 30; i++ {
 		publishPut(t, m, i, 1<<20)
 		_, due := m.Pending()
@@ -127,6 +133,7 @@ func TestMachine_commitDue(t *testing.T) {
 			t.Fatalf("%d bytes wait", m.Backlog())
 		}
 	}
+
 	if synced() == 0 {
 		t.Fatal("never due")
 	}

@@ -37,6 +37,7 @@ func TestReplaced_copyGoesOn(t *testing.T) {
 	feed(t, m, "a", 1, 50)
 	commit(t, m)
 	was := hashOf(t, m)
+
 	before, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
@@ -45,10 +46,12 @@ func TestReplaced_copyGoesOn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// The last commit to the new file has replaced a few pages, which Size still counts.
 	if _, inUse, err := m.Size(); err != nil || m.Used() > inUse || m.Used() < inUse-16<<10 {
 		t.Errorf("%d bytes in use, %d used, %v", inUse, m.Used(), err)
 	}
+
 	after, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
@@ -58,11 +61,13 @@ func TestReplaced_copyGoesOn(t *testing.T) {
 	if _, err := after.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) {
 		t.Errorf("the copy of the new file: %v", err)
 	}
+
 	path := filepath.Join(t.TempDir(), "copy")
 	data, err := io.ReadAll(before)
 	if err := errors.Join(err, os.WriteFile(path, data, 0o600), before.Close(), old.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	c := openMachine(t, path)
 	defer closeMachine(t, c)
 	if now := hashOf(t, c); now != was {
@@ -80,10 +85,12 @@ func TestReplaced_closeBlocksNoCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	old, err := defragment(m, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	closed := make(chan error, 1)
 	go func() { closed <- old.Close() }()
 	select {
@@ -91,6 +98,7 @@ func TestReplaced_closeBlocksNoCopy(t *testing.T) {
 		t.Fatalf("closed while two copies are open: %v", err)
 	case <-time.After(100 * time.Millisecond):
 	}
+
 	go old.EndBackups("a test")
 	select {
 	case err := <-closed:
@@ -111,11 +119,13 @@ func TestReplaced_endsItsCopies(t *testing.T) {
 	defer closeMachine(t, m)
 	feed(t, m, "a", 1, 50)
 	commit(t, m)
+
 	before, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer before.Close()
+
 	old, err := defragment(m, func() {})
 	if err != nil {
 		t.Fatal(err)
@@ -128,6 +138,7 @@ func TestReplaced_endsItsCopies(t *testing.T) {
 	if left := deletedFiles(t, dir); len(left) == 0 {
 		t.Error("the old file is gone while it is read")
 	}
+
 	old.EndBackups("that is enough")
 	if err := old.Close(); err != nil {
 		t.Fatal(err)
@@ -135,6 +146,7 @@ func TestReplaced_endsItsCopies(t *testing.T) {
 	if left := deletedFiles(t, dir); len(left) > 0 {
 		t.Errorf("still open: %v", left)
 	}
+
 	if _, err := before.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) || !strings.Contains(err.Error(), "that is enough") {
 		t.Errorf("the copy of the old file: %v", err)
 	}

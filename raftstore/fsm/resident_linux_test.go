@@ -25,6 +25,7 @@ func bigSnapshot(t *testing.T, records int) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	value := make([]byte, 64<<10)
 	err = db.Update(func(tx *bbolt.Tx) error {
 		if _, err := tx.CreateBucket([]byte("meta")); err != nil {
@@ -34,6 +35,7 @@ func bigSnapshot(t *testing.T, records int) string {
 		if err != nil {
 			return err
 		}
+
 		for i := range records {
 			rec, err := proto.Marshal(&mvccpb.KeyValue{Key: fmt.Append(nil, i), Value: value, CreateRevision: int64(i + 2), ModRevision: int64(i + 2), Version: 1})
 			if err == nil {

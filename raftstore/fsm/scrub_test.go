@@ -23,6 +23,7 @@ func scrubbed(t *testing.T) *Machine {
 	}
 	m.Publish()
 	succeeds(t, m.Commit())
+
 	steps := 0
 	succeeds(t, m.Scrub(func(int) error {
 		if steps++; m.OpenReads() != 0 {

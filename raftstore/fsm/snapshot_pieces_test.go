@@ -13,6 +13,7 @@ func TestSnapshot_mostPagesStay(t *testing.T) {
 	dir := t.TempDir()
 	m := openMachine(t, filepath.Join(dir, "db"))
 	defer closeMachine(t, m)
+
 	write := func(from, to uint64) {
 		for ; from < to; from += 20 {
 			feed(t, m, "key", from, from+19)
@@ -31,10 +32,12 @@ func TestSnapshot_mostPagesStay(t *testing.T) {
 		}
 		return all
 	}
+
 	write(1, 3000)
 	before := pieces("before")
 	write(3001, 3200)
 	after := pieces("after")
+
 	same := 0
 	for i := range before {
 		if bytes.Equal(before[i], after[i]) {

@@ -22,6 +22,7 @@ func manyKeys(t *testing.T) *Snapshot {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		for i := range 1000 {
 			r := &mvccpb.KeyValue{Key: fmt.Appendf(nil, "n%03d", i*7%250), Value: fmt.Appendf(nil, "%d", i), ModRevision: int64(100 + i), CreateRevision: 100, Version: int64(1 + i/250)}
@@ -38,6 +39,7 @@ func manyKeys(t *testing.T) *Snapshot {
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := OpenSnapshot(path)
 	if err != nil {
 		t.Fatal(err)
@@ -59,6 +61,7 @@ func TestSnapshot_range(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer all.Close()
+
 	for _, r := range []*pb.RangeRequest{
 		{Key: []byte("k1")}, // deleted
 		{Key: []byte("k2")},
@@ -76,6 +79,7 @@ func TestSnapshot_range(t *testing.T) {
 			t.Errorf("%v: %v, %v\nwant %v, %v", r, got, err, want, wantErr)
 		}
 	}
+
 	one, err := s.keys(&pb.RangeRequest{Key: []byte("n100")})
 	if err != nil {
 		t.Fatal(err)
@@ -95,6 +99,7 @@ func TestSnapshotScan_inParts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		c, err := s.Scan([]byte(r[0]), []byte(r[1]))
 		if err != nil {
 			t.Fatal(err)
@@ -102,6 +107,7 @@ func TestSnapshotScan_inParts(t *testing.T) {
 		if r[0] == "\x00" && len(c.ends) < 5 {
 			t.Errorf("all keys are read in %d parts", len(c.ends))
 		}
+
 		for i := 0; ; i++ {
 			got, err := c.Next()
 			if err != nil {

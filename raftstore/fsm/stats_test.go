@@ -21,6 +21,7 @@ func TestFigures_shares(t *testing.T) {
 	f.Took(0.006) // 1 ms each
 	f.countRequest(KindPut, nil)
 	f.Took(100)
+
 	for _, tt := range []struct {
 		kind    Kind
 		refused bool

@@ -16,6 +16,7 @@ func answersTo(t *testing.T, requests []request, size func() int) (answers []str
 	sink := &recorder{wants: map[uint64]bool{}, delivered: map[uint64][]Result{}}
 	m.SetSink(sink)
 	m.Configure(1, 1, members(1))
+
 	for batch := uint64(1); len(requests) > 0; batch++ {
 		data := AppendHeader(nil, 2, batch)
 		n := min(size(), len(requests))
@@ -23,6 +24,7 @@ func answersTo(t *testing.T, requests []request, size func() int) (answers []str
 			data = AppendRaw(data, r.kind, Origin{User: string(r.user), AuthRevision: r.authRevision}, r.body)
 		}
 		requests = requests[n:]
+
 		sink.wants[batch] = true
 		m.Command(1+batch, 2, data)
 		m.Publish()
@@ -34,11 +36,13 @@ func answersTo(t *testing.T, requests []request, size func() int) (answers []str
 			answers = append(answers, answer)
 		}
 	}
+
 	for i := range m.tasks {
 		if held := &m.tasks[i]; held.msg != nil || held.body != nil || held.put.Value != nil {
 			t.Error("a request is kept in memory after it was applied")
 		}
 	}
+
 	m.at.index = 0
 	m.view.Store(m.publishView())
 	return answers, hashOf(t, m)
@@ -61,11 +65,13 @@ func TestMachine_requestsOfAnEntry(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		want, wantState := answersTo(t, requests, func() int { return 1 })
 		got, gotState := answersTo(t, requests, func() int { return 1 + rng.IntN(70) })
 		if len(want) != len(requests) || len(got) != len(requests) {
 			t.Fatalf("seed %d: %d and %d answers to %d requests", seed, len(want), len(got), len(requests))
 		}
+
 		for i := range want {
 			// Whether a response is complete at once depends on the earlier requests of its batch.
 			if want[i] != got[i] && want[i] != "owed" && got[i] != "owed" {

@@ -60,6 +60,7 @@ func TestTimes_sameOnAllMembers(t *testing.T) {
 		all[i].Configure(1, 1, members(1))
 		applyAt(t, all[i], 0, toTimesLevel(1)...)
 	}
+
 	var now, offset int64
 	next := func() {
 		index := all[0].at.index + 1
@@ -75,6 +76,7 @@ func TestTimes_sameOnAllMembers(t *testing.T) {
 		}
 		all[0].Publish()
 	}
+
 	for round := range 6 {
 		for range 300 {
 			next()
@@ -82,6 +84,7 @@ func TestTimes_sameOnAllMembers(t *testing.T) {
 		all[1].Publish()
 		commit(t, all[0])
 		commit(t, all[1])
+
 		switch round {
 		case 1:
 			installFrom(t, all[1], all[0], paths[1])
@@ -92,10 +95,12 @@ func TestTimes_sameOnAllMembers(t *testing.T) {
 			mustDefragment(t, all[1], func() { next(); all[1].Publish(); commit(t, all[1]) })
 			commit(t, all[0])
 		}
+
 		if a, b := dump(t, all[0], string(bucketTimes)), dump(t, all[1], string(bucketTimes)); len(a) == 0 || len(a) > 4 || !maps.Equal(a, b) {
 			t.Fatalf("round %d: the members have %d and %d records, which differ or are too many", round, len(a), len(b))
 		}
 	}
+
 	for _, m := range all {
 		succeeds(t, m.file.Load().view(digest.Verify))
 		closeMachine(t, m)
@@ -107,6 +112,7 @@ func TestTimes_waitForLevel(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
 	m.Configure(1, 1, members(1, 2))
+
 	applyAt(t, m, 1, KindAttributes, attributes(2, TimesLevel-1))
 	applyAt(t, m, 2, append(toTimesLevel(1), KindPut, put("k", "v"))...)
 	commit(t, m)
@@ -116,6 +122,7 @@ func TestTimes_waitForLevel(t *testing.T) {
 		}
 		return nil
 	}))
+
 	applyAt(t, m, 10, toTimesLevel(2)...)
 	applyAt(t, m, 15, KindDeleteRange, &pb.DeleteRangeRequest{Key: []byte("none")})
 	applyAt(t, m, 20, KindPut, put("k", "v"))
@@ -155,6 +162,7 @@ func TestTimes_surviveRestore(t *testing.T) {
 	applyAt(t, old, 10, KindPut, put("k", "v"))
 	applyAt(t, old, 20, KindPut, put("k", "v"))
 	commit(t, old)
+
 	for _, bump := range []uint64{0, 2} {
 		path := filepath.Join(t.TempDir(), "db")
 		send(t, old, path)
@@ -164,6 +172,7 @@ func TestTimes_surviveRestore(t *testing.T) {
 			t.Errorf("in the snapshot: %v, %v", r, err)
 		}
 		succeeds(t, s.Close())
+
 		_, err = Import(path, ImportOptions{Members: members(7), Bump: bump})
 		succeeds(t, err)
 		m := openMachine(t, path)
@@ -171,6 +180,7 @@ func TestTimes_surviveRestore(t *testing.T) {
 		applyAt(t, m, 40, toTimesLevel(7)...)
 		applyAt(t, m, 50, KindPut, put("k", "v"))
 		wantTimes(t, m, slices.Concat([]int64{10, 20}, slices.Repeat([]int64{-1}, int(bump)+1), []int64{50})...)
+
 		want := []int64{2, 0, 4}
 		if bump > 0 {
 			want = []int64{0, 0, 6}

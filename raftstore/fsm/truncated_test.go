@@ -128,11 +128,13 @@ func TestMachine_truncatedWhileOpen(t *testing.T) {
 		if checksummed {
 			finished(t, copied(t, m, func() {}))
 		}
+
 		succeeds(t, commitLargeValues(t, m))
 		size, _, err := m.Size()
 		succeeds(t, errors.Join(err, m.Close()))
 		intact, err := os.ReadFile(m.Path())
 		succeeds(t, err)
+
 		for _, pages := range []int{0, 2} { // without and with the meta pages
 			for name, use := range truncatedUses {
 				t.Run(fmt.Sprintf("%s/checksummed=%t/pages=%d", name, checksummed, pages), func(t *testing.T) {
@@ -140,6 +142,7 @@ func TestMachine_truncatedWhileOpen(t *testing.T) {
 					path := filepath.Join(t.TempDir(), "db")
 					succeeds(t, os.WriteFile(path, intact[:size], 0o600))
 					m := openMachine(t, path)
+
 					err := use(t, m, func() { succeeds(t, os.Truncate(path, int64(pages*os.Getpagesize()))) })
 					switch {
 					case err == nil:

@@ -151,17 +151,20 @@ func TestCompressValues_amongMembers(t *testing.T) {
 func TestCompressValues_defragment(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "spends its time compressing values")
 	t.Parallel()
+
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	twin := openPacking(t, filepath.Join(dir, "twin"), false, PackedLevel)
 	feedObjects(t, twin, 1, 1000)
 	m := openPacking(t, path, false, PackedLevel)
 	feedObjects(t, m, 1, 1000)
+
 	for _, compress := range []bool{true, true, false} {
 		closeMachine(t, m)
 		m = openPacking(t, path, compress, PackedLevel)
 		m.defrag.records = 300
 		before := m.View()
+
 		d, err := m.Defragment() // a first one does not come to its end
 		if err != nil {
 			t.Fatal(err)
@@ -172,11 +175,13 @@ func TestCompressValues_defragment(t *testing.T) {
 		if err := d.Abort(); err != nil {
 			t.Fatal(err)
 		}
+
 		mustDefragment(t, m, func() {
 			i := m.Applied()
 			feedObjects(t, m, i+1, i+100)
 			feedObjects(t, twin, i+1, i+100)
 		})
+
 		packed, all, dictionaries := packedRecords(t, m)
 		if (compress && (packed != all || dictionaries != 1)) || (!compress && packed+dictionaries != 0) {
 			t.Errorf("compress %v: %d of %d records are compressed, with %d dictionaries", compress, packed, all, dictionaries)
@@ -187,6 +192,7 @@ func TestCompressValues_defragment(t *testing.T) {
 		}
 		consistent(t, m)
 	}
+
 	closeMachine(t, m)
 	closeMachine(t, twin)
 }
@@ -199,10 +205,12 @@ func TestImport_compressedValues(t *testing.T) {
 	feedObjects(t, m, 1, 900)
 	path := filepath.Join(dir, "snapshot")
 	send(t, m, path)
+
 	status, err := InspectSnapshot(path)
 	if err != nil || status.Keys != 300 {
 		t.Fatalf("%+v, %v", status, err)
 	}
+
 	hash, err := m.HashKV(0)
 	if err != nil {
 		t.Fatal(err)
@@ -210,6 +218,7 @@ func TestImport_compressedValues(t *testing.T) {
 	if got, err := HashSnapshot(path, 0); err != nil || got != hash {
 		t.Errorf("the snapshot has the hash %+v, the member %+v, %v", got, hash, err)
 	}
+
 	if _, err := Import(path, ImportOptions{Members: members(1)}); err != nil {
 		t.Fatal(err)
 	}
@@ -219,6 +228,7 @@ func TestImport_compressedValues(t *testing.T) {
 	}
 	closeMachine(t, again)
 	closeMachine(t, m)
+
 	if _, err := Open(Options{Path: path, Level: PackedLevel - 1, Log: zerolog.Nop()}); !errors.Is(err, ErrNewerFormat) {
 		t.Errorf("a program that does not know the level says %v", err)
 	}

@@ -21,11 +21,13 @@ func TestMesh_clockDrift(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	peer.noteRoundTrip(time.Millisecond, 900*time.Millisecond)
 	peer.noteRoundTrip(3*time.Second, -1500*time.Millisecond)
 	if log.Len() > 0 {
 		t.Errorf("clocks that may be alike are complained of: %s", log.String())
 	}
+
 	for range 3 {
 		peer.noteRoundTrip(time.Millisecond, -90*time.Second)
 	}
@@ -35,6 +37,7 @@ func TestMesh_clockDrift(t *testing.T) {
 			t.Errorf("%q is not said once: %s", part, text)
 		}
 	}
+
 	var drift dto.Metric
 	if err := a.metrics.drifts.WithLabelValues("b2").Write(&drift); err != nil || drift.GetGauge().GetValue() != -90 {
 		t.Errorf("the metric says %v, %v", &drift, err)

@@ -61,10 +61,12 @@ func TestMesh_rejectedLosesItsSessions(t *testing.T) {
 			return rejectC(h)
 		}
 	})
+
 	copied, urlCopy := tcpMesh(t, 2, withStarts("o,c"))
 	a.SetPeers(map[uint64][]string{2: {urlCopy}})
 	copied.SetPeers(map[uint64][]string{1: {urlA}})
 	awaitBoth(t, a, 2)
+
 	rejects.Store(true)
 	if r := awaitRefusal(t, copied, 1); !r.ByPeer || !r.Passing() || !errors.Is(r, ErrDuplicate) || r.Text != "a known copy" {
 		t.Errorf("the copy is told %+v", r)

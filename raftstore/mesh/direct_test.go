@@ -60,6 +60,7 @@ func fill(t *testing.T, conn io.Writer, d *directConn) []byte {
 func TestDirectConn_keepsTheRestInOrder(t *testing.T) {
 	ours, theirs := tcpEnds(t)
 	given := fill(t, ours, ours)
+
 	after := []byte("after")
 	var writer sync.WaitGroup
 	writer.Go(func() {
@@ -71,6 +72,7 @@ func TestDirectConn_keepsTheRestInOrder(t *testing.T) {
 		}
 		ours.Close()
 	})
+
 	got, err := io.ReadAll(theirs)
 	writer.Wait()
 	if err != nil || !bytes.Equal(got, append(given, after...)) {
@@ -87,6 +89,7 @@ func TestDirectConn_belowTLS(t *testing.T) {
 	cert := ca.member(t, 1, time.Hour)
 	server := tls.Server(ours, &tls.Config{Certificates: []tls.Certificate{cert}})
 	client := tls.Client(theirs, &tls.Config{RootCAs: ca.pool, ServerName: "127.0.0.1"})
+
 	var shake sync.WaitGroup
 	shake.Go(func() {
 		if err := client.Handshake(); err != nil {
@@ -97,6 +100,7 @@ func TestDirectConn_belowTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	shake.Wait()
+
 	given := fill(t, server, ours)
 	var writer sync.WaitGroup
 	writer.Go(func() {
@@ -105,6 +109,7 @@ func TestDirectConn_belowTLS(t *testing.T) {
 		}
 		server.Close()
 	})
+
 	got, err := io.ReadAll(client)
 	writer.Wait()
 	if err != nil || !bytes.Equal(got, append(given, "after"...)) {
@@ -133,6 +138,7 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 	s.peer = newPeer(m, 2)
 	s.inbound = true
 	s.br = newFrameReader(s.conn)
+
 	const frames = 3000
 	payload := bytes.Repeat([]byte{7}, 4000)
 	push := func(id uint64) {
@@ -145,11 +151,13 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 			t.Fatalf("no room for frame %d", id)
 		}
 	}
+
 	push(0) // before the session runs: it must not pass the hello's answer
 	if _, err := ours.Write([]byte("hello")); err != nil {
 		t.Fatal(err)
 	}
 	m.wg.Go(s.run)
+
 	start := time.Now()
 	for id := uint64(1); id < frames; id++ {
 		push(id)
@@ -160,11 +168,13 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 	if took := time.Since(start); took > patience {
 		t.Errorf("queueing took %v", took)
 	}
+
 	theirs.SetReadDeadline(time.Now().Add(patience))
 	hello := make([]byte, 5)
 	if _, err := io.ReadFull(theirs, hello); err != nil || string(hello) != "hello" {
 		t.Fatalf("%q came first (%v)", hello, err)
 	}
+
 	r := newFrameReader(theirs)
 	for id := uint64(0); id < frames; id++ {
 		f, err := readFrame(r)

@@ -119,24 +119,28 @@ func TestMesh_silentProcessIsSuperseded(t *testing.T) {
 	testkit.Until(t, "the first is connected", func() bool { return statusOf(a, 2).Inbound })
 	old, _ := sessionsWith(a, 2)
 	since := statusOf(a, 2).Since
+
 	stalls := testkit.MeasureStalls(t)
 	start := time.Now()
 	next, _ := tcpMesh(t, 2, func(c *Config) { brief(c); c.Instance = "stuck" })
 	next.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the second is connected", func() bool { return statusOf(next, 1).Outbound })
 	took := time.Since(start)
+
 	if took > 2*time.Second {
 		stalls.SkipAfter(t, 100*time.Millisecond)
 	}
 	if took < 250*time.Millisecond || took > 2*time.Second {
 		t.Errorf("let in after %v, want half an election timeout of 500 ms", took)
 	}
+
 	if cause := old.endCause(); !errors.Is(cause, errSuperseded) {
 		t.Errorf("the first ended with %v", cause)
 	}
 	if p := statusOf(a, 2); p.Since.Equal(since) {
 		t.Error("connected since the other process was")
 	}
+
 	if err := call(t, next, 1, "works", patience); err != nil {
 		t.Error(err)
 	}
@@ -154,10 +158,12 @@ func TestMesh_supersededProcessLearnsIt(t *testing.T) {
 	})
 	first.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the first is connected", func() bool { return statusOf(a, 2).Inbound })
+
 	stopped.Store(true)
 	second, _ := tcpMesh(t, 2, brief)
 	second.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the second is connected", func() bool { return statusOf(second, 1).Outbound })
+
 	stopped.Store(false)
 	select {
 	case err := <-first.Duplicate():
@@ -167,6 +173,7 @@ func TestMesh_supersededProcessLearnsIt(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("the first is not told")
 	}
+
 	select {
 	case err := <-second.Duplicate():
 		t.Errorf("the second is told %v", err)
@@ -183,6 +190,7 @@ func TestMesh_quickRestarts(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, brief)
 	stalls := testkit.MeasureStalls(t)
 	var slowest time.Duration
+
 	for range 20 {
 		b, urlB := tcpMesh(t, 2, brief)
 		a.SetPeers(map[uint64][]string{2: {urlB}})
@@ -193,6 +201,7 @@ func TestMesh_quickRestarts(t *testing.T) {
 		if err := call(t, b, 1, "works", patience); err != nil {
 			t.Fatal(err)
 		}
+
 		in, out := sessionsWith(b, 1)
 		for _, s := range []*session{in, out} { // as the kernel does for a killed process
 			if s == nil {
@@ -203,6 +212,7 @@ func TestMesh_quickRestarts(t *testing.T) {
 		}
 		b.Close()
 	}
+
 	t.Logf("the slowest of 20 was connected after %v", slowest)
 	if slowest >= 250*time.Millisecond {
 		stalls.SkipAfter(t, 20*time.Millisecond)
@@ -238,6 +248,7 @@ func TestMesh_judgeDuplicate(t *testing.T) {
 				p.duplicate = time.Now().Add(-11 * time.Second)
 			}
 		}
+
 		m.checkDuplicate(ErrDuplicate)
 		if got := len(m.Duplicate()) == 1; got != c.want {
 			t.Errorf("%+v: %v", c, got)

@@ -21,6 +21,7 @@ func TestMesh_removedIsTold(t *testing.T) {
 	b, urlB := tcpPeer(t, 2, urlA)
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	awaitBoth(t, a, 2)
+
 	var dials atomic.Int32
 	var last atomic.Int64
 	b2, _ := tcpMesh(t, 3, func(c *Config) {
@@ -31,6 +32,7 @@ func TestMesh_removedIsTold(t *testing.T) {
 			return (&net.Dialer{}).DialContext(ctx, network, addr)
 		}
 	})
+
 	a.KnowRemoved(func(id uint64) bool { return id == 3 })
 	start := time.Now()
 	b2.SetPeers(map[uint64][]string{1: {urlA}})
@@ -40,10 +42,12 @@ func TestMesh_removedIsTold(t *testing.T) {
 	if !errors.As(err, &refused) || !refused.ByPeer || !strings.Contains(err.Error(), "member 3 was removed from the cluster") {
 		t.Errorf("told %v", err)
 	}
+
 	testkit.Until(t, "three dials", func() bool { return dials.Load() >= 3 })
 	if took := time.Unix(0, last.Load()).Sub(start); took < 400*time.Millisecond {
 		t.Errorf("three dials within %v", took)
 	}
+
 	if p := statusOf(a, 3); p.ID != 0 {
 		t.Errorf("the removed member is a peer: %+v", p)
 	}
@@ -79,16 +83,19 @@ func TestMesh_removedPeerHasAGrace(t *testing.T) {
 	a.KnowRemoved(func(uint64) bool { return removed.Load() })
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	awaitBoth(t, a, 2)
+
 	start := time.Now()
 	removed.Store(true)
 	a.SetPeers(nil)
 	if err := call(t, a, 2, "you are removed", patience); err != nil && time.Since(start) < grace {
 		t.Errorf("the last message: %v", err)
 	}
+
 	testkit.Until(t, "forgotten", func() bool { return len(a.Peers()) == 0 })
 	if took := time.Since(start); took < grace {
 		t.Errorf("forgotten after %v", took)
 	}
+
 	testkit.Until(t, "new hellos are refused", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
 	if len(a.Peers()) != 0 {
 		t.Error("it is a peer again")
@@ -104,12 +111,14 @@ func TestMesh_laterPeerIsLetIn(t *testing.T) {
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	awaitBoth(t, a, 2)
 	awaitBoth(t, b, 1)
+
 	in, out := sessionsWith(a, 2)
 	a.SetPeers(nil)
 	time.Sleep(20 * time.Millisecond) // more than the grace of a removed member
 	if now, _ := sessionsWith(a, 2); now != in {
 		t.Error("its connection was closed")
 	}
+
 	in.close(errors.New("lost"))
 	out.close(errors.New("lost"))
 	<-out.ended
@@ -118,12 +127,14 @@ func TestMesh_laterPeerIsLetIn(t *testing.T) {
 		theirs := statusOf(b, 1)
 		return now != nil && now != in && theirs.Outbound && !theirs.Inbound
 	})
+
 	if err := call(t, b, 1, "I lead", patience); err != nil {
 		t.Error(err)
 	}
 	if _, out := sessionsWith(a, 2); out != nil {
 		t.Error("it is dialled")
 	}
+
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	awaitBoth(t, a, 2)
 }
@@ -158,16 +169,19 @@ func TestMesh_notYetAMember(t *testing.T) {
 			return nil
 		}
 	})
+
 	a, _ := tcpMesh(t, 1, func(c *Config) {
 		ca.secured(t, 1, time.Hour)(c)
 		c.Times.Removed = time.Hour // it must not wait as a removed member does
 	})
+
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
 	testkit.Until(t, "refused", func() bool { return errors.Is(statusOf(a, 2).LastError, ErrNotMember) })
 	var refused *RefusedError
 	if errors.As(statusOf(a, 2).LastError, &refused); !refused.Passing() {
 		t.Error("the refusal seems to be for ever")
 	}
+
 	added.Store(true)
 	testkit.Until(t, "let in", func() bool { return statusOf(a, 2).Outbound })
 }

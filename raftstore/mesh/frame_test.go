@@ -45,21 +45,25 @@ func TestPR22147_unboundedFrames(t *testing.T) {
 			t.Errorf("byte %d changed: accepted", at)
 		}
 	}
+
 	for cut := range raw {
 		_, err := readFrame(bufio.NewReader(bytes.NewReader(raw[:cut])))
 		if (cut > 0 && !errors.Is(err, io.ErrUnexpectedEOF)) || (cut == 0 && !errors.Is(err, io.EOF)) {
 			t.Errorf("cut at %d: %v", cut, err)
 		}
 	}
+
 	for _, typ := range []frameType{0, frameLast + 1} {
 		if _, err := readFrame(bufio.NewReader(bytes.NewReader(sealed(t, typ, 1, 2, 0, nil)))); !errors.Is(err, errBadFrame) {
 			t.Errorf("type %d: %v", typ, err)
 		}
 	}
+
 	over := binary.BigEndian.AppendUint32(nil, frameFixed+4+MaxPayload+1)
 	if _, err := readFrame(bufio.NewReader(bytes.NewReader(over))); !errors.Is(err, errBadFrame) {
 		t.Errorf("over the limit: %v", err)
 	}
+
 	large := newOutFrame(frameRequest, 1, 2, 0, MaxPayload+1)
 	large.b = append(large.b, make([]byte, MaxPayload+1)...)
 	if err := large.seal(); !errors.Is(err, ErrTooLarge) {
@@ -73,6 +77,7 @@ func FuzzFrame(tf *testing.F) {
 	f.Add(sealed(f, frameRequest, 1, 2, time.Second, []byte("text")))
 	f.Add([]byte{0, 0, 0, 21, 1})
 	f.Add([]byte{3, 0xff, 0xff, 0xff})
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bufio.NewReader(bytes.NewReader(b))
 		total := 0
@@ -81,6 +86,7 @@ func FuzzFrame(tf *testing.F) {
 			if err != nil {
 				return
 			}
+
 			total += len(got.Payload) + frameOverhead
 			if total > len(b) {
 				t.Fatalf("%d bytes of frames from %d", total, len(b))
@@ -101,6 +107,7 @@ func TestSendQueue_orderAndBounds(t *testing.T) {
 	q.add(Latest, frame('1', 10))
 	q.add(Latest, frame('2', 10)) // replaces
 	q.add(Urgent, frame('u', 10))
+
 	var got []byte
 	for batch := q.popBatch(); len(batch) > 0; batch = q.popBatch() {
 		for _, f := range batch {
@@ -111,6 +118,7 @@ func TestSendQueue_orderAndBounds(t *testing.T) {
 	if string(got) != "u2a b " {
 		t.Errorf("taken in order %q", got)
 	}
+
 	n := 0
 	for q.add(Bulk, frame('x', 1<<20)) {
 		n++
@@ -118,6 +126,7 @@ func TestSendQueue_orderAndBounds(t *testing.T) {
 	if n != laneBytes>>20 {
 		t.Errorf("%d MiB were queued", n)
 	}
+
 	room := q.nextRoom()
 	select {
 	case <-room:
@@ -129,10 +138,12 @@ func TestSendQueue_orderAndBounds(t *testing.T) {
 	if !q.add(Bulk, frame('x', 1<<20)) {
 		t.Error("no room after a take")
 	}
+
 	var empty sendQueue
 	if !empty.add(Bulk, frame('x', laneBytes*2)) {
 		t.Error("an empty lane must take any frame")
 	}
+
 	n = 0
 	for q.add(Urgent, frame('x', 1)) {
 		n++

@@ -45,11 +45,13 @@ func TestMesh_duplicateIdentity(t *testing.T) {
 		}
 		return nil
 	}
+
 	a, urlA := tcpMesh(t, 1, func(c *Config) { c.Admit = admit })
 	b, urlB := tcpMesh(t, 2, nil)
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
 	awaitBoth(t, a, 2)
+
 	twin, urlTwin := tcpMesh(t, 2, func(c *Config) { c.Instance = "wiped" })
 	twin.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the twin is refused", func() bool { return statusOf(twin, 1).LastError != nil })
@@ -57,6 +59,7 @@ func TestMesh_duplicateIdentity(t *testing.T) {
 	if err := statusOf(twin, 1).LastError; !errors.As(err, &refused) || !refused.ByPeer || !strings.Contains(err.Error(), text) {
 		t.Errorf("the twin is told %v", err)
 	}
+
 	b.Close()
 	a.SetPeers(map[uint64][]string{2: {urlTwin}})
 	testkit.Until(t, "dialling the twin is refused", func() bool {
@@ -106,6 +109,7 @@ func TestMesh_refusalCodes(t *testing.T) {
 func TestMesh_garbageOnThePort(t *testing.T) {
 	t.Parallel()
 	a, url := tcpMesh(t, 1, func(c *Config) { c.Times = Times{Handshake: time.Second} })
+
 	rng := rand.New(rand.NewSource(1))
 	noise := make([]byte, 4096)
 	rng.Read(noise)
@@ -117,6 +121,7 @@ func TestMesh_garbageOnThePort(t *testing.T) {
 		[]byte("GET / HTTP/1.1\r\n\r\n"),
 		{},
 	}
+
 	for i, opening := range openings {
 		conn, err := net.Dial("tcp", url[len("http://"):])
 		if err != nil {
@@ -129,6 +134,7 @@ func TestMesh_garbageOnThePort(t *testing.T) {
 		}
 		conn.Close()
 	}
+
 	if len(a.Peers()) != 0 {
 		t.Errorf("garbage made a peer: %v", a.Peers())
 	}
@@ -139,6 +145,7 @@ func TestMesh_garbageFromPeer(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
+
 	announced := []byte{3, 0xff, 0xff, 0xff, byte(frameRequest)} // almost 64 MiB to come
 	var conns []net.Conn
 	for id := range uint64(16) {
@@ -148,6 +155,7 @@ func TestMesh_garbageFromPeer(t *testing.T) {
 		}
 		conns = append(conns, conn)
 	}
+
 	testkit.Until(t, "all announcements are read", func() bool {
 		n := 0
 		for _, p := range a.Peers() {
@@ -157,19 +165,23 @@ func TestMesh_garbageFromPeer(t *testing.T) {
 		}
 		return n == 16
 	})
+
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); grown > 64<<20 {
 		t.Errorf("16 announcements of 64 MiB took %d MiB", grown>>20)
 	}
+
 	if _, err := conns[0].Write(make([]byte, 1<<10)); err != nil {
 		t.Fatal(err)
 	}
+
 	bad := newOutFrame(frameRequest, 1, kindEcho, 0, 4)
 	bad.b = append(bad.b, "text"...)
 	if err := bad.seal(); err != nil {
 		t.Fatal(err)
 	}
 	bad.b[len(bad.b)-6] ^= 1
+
 	conn := stuckPeer(t, url, 200)
 	if _, err := conn.Write(bad.b); err != nil {
 		t.Fatal(err)

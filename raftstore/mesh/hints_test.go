@@ -137,6 +137,7 @@ func TestHints_proveNothing(t *testing.T) {
 			w := newHintWorld(t)
 			w.routes.Store(hintedAddr, at(t, w.ca))
 			m := w.start(t)
+
 			testkit.Until(t, "the hint has failed repeatedly", func() bool {
 				if p := statusOf(m, 3); p.Outbound || errors.Is(p.LastError, ErrHandshake) {
 					t.Fatalf("status %+v", p)

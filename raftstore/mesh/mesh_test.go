@@ -123,6 +123,7 @@ func TestMesh_callErrors(t *testing.T) {
 		deadline = time.Until(by)
 		return nil, nil
 	})
+
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	for kind, want := range map[Kind]CallError{
@@ -136,6 +137,7 @@ func TestMesh_callErrors(t *testing.T) {
 			t.Errorf("kind %d: %v, want %v", kind, err, want)
 		}
 	}
+
 	if _, err := a.Call(ctx, 2, 3, nil); err != nil || deadline <= 0 || deadline > patience {
 		t.Errorf("handler was given %v of the caller's %v (%v)", deadline, patience, err)
 	}
@@ -156,6 +158,7 @@ func TestMesh_callsAreBounded(t *testing.T) {
 		<-release
 		return nil, nil
 	})
+
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	var calls sync.WaitGroup
@@ -167,9 +170,11 @@ func TestMesh_callsAreBounded(t *testing.T) {
 		})
 	}
 	testkit.Until(t, "all are handled", func() bool { return handled.Load() == maxCalls })
+
 	if _, err := a.Call(ctx, 2, 1, nil); !errors.Is(err, ErrBusy) {
 		t.Errorf("one more: %v", err)
 	}
+
 	close(release)
 	calls.Wait()
 	if err := call(t, a, 2, "again", patience); err != nil {
@@ -209,12 +214,14 @@ func TestMesh_closeLeavesNothing(t *testing.T) {
 	a.SetPeers(map[uint64][]string{2: {urlB}, 3: {"http://127.0.0.1:1"}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
 	awaitBoth(t, a, 2)
+
 	client := &http.Client{Transport: &http.Transport{}}
 	resp, err := client.Get(urlA + "/x")
 	if err != nil {
 		t.Fatal(err)
 	}
 	resp.Body.Close()
+
 	b.Handle(1, func(ctx context.Context, _ uint64, _ []byte) ([]byte, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -225,12 +232,14 @@ func TestMesh_closeLeavesNothing(t *testing.T) {
 		failed <- err
 	}()
 	testkit.Until(t, "the call is handled", func() bool { return b.Peer(1).handling.Load() == 1 })
+
 	a.Close()
 	b.Close()
 	client.CloseIdleConnections()
 	if err := <-failed; err == nil {
 		t.Error("a call survived the mesh")
 	}
+
 	var left string
 	testkit.Until(t, "all goroutines ended", func() bool {
 		buf := make([]byte, 1<<20)

@@ -22,6 +22,7 @@ func series(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out := map[string]float64{}
 	for _, f := range families {
 		name, ok := strings.CutPrefix(f.GetName(), "etcd_network_")
@@ -47,10 +48,12 @@ func TestMesh_metrics(t *testing.T) {
 	a.SetPeers(map[uint64][]string{0xb2: {urlB}})
 	b.SetPeers(map[uint64][]string{0xa1: {urlA}})
 	awaitBoth(t, a, 0xb2)
+
 	if err := call(t, a, 0xb2, "hello", patience); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Until(t, "a round trip is measured", func() bool { return statusOf(a, 0xb2).RTT > 0 })
+
 	least := map[string]float64{
 		"peer_sent_bytes_total{To=b2}": 10, "peer_received_bytes_total{From=b2}": 10,
 		"peer_sent_failures_total{To=b2}": 0, "peer_received_failures_total{From=b2}": 0,
@@ -68,11 +71,13 @@ func TestMesh_metrics(t *testing.T) {
 	if len(got) != len(least) {
 		t.Errorf("there are %v", slices.Sorted(maps.Keys(got)))
 	}
+
 	b.Close()
 	testkit.Until(t, "the peer is counted out", func() bool {
 		now := series(t, reg)
 		return now["active_peers{Local=a1,Remote=b2}"] == 0 && now["disconnected_peers_total{Local=a1,Remote=b2}"] == 1
 	})
+
 	const failures = "peer_sent_failures_total{To=b2}"
 	before := series(t, reg)[failures]
 	if err := call(t, a, 0xb2, "hello", time.Second); !errors.Is(err, ErrUnreachable) {
@@ -81,6 +86,7 @@ func TestMesh_metrics(t *testing.T) {
 	if n := series(t, reg)[failures] - before; n != 1 {
 		t.Errorf("%v messages failed to leave, want 1", n)
 	}
+
 	a.SetPeers(nil)
 	testkit.Until(t, "the series of a former peer are gone", func() bool { return len(series(t, reg)) == 1 })
 }

@@ -70,6 +70,7 @@ func TestOldTransport_onlyProvedPeersOutlastIt(t *testing.T) {
 				if err := call(t, a, 2, "before", patience); err != nil || a.Proved(2) != peer.proved {
 					t.Fatalf("proved %t, call: %v", a.Proved(2), err)
 				}
+
 				a.CloseOld()
 				if err := call(t, a, 2, "after", patience); (err == nil) != peer.proved {
 					t.Errorf("call after the close: %v", err)
@@ -132,6 +133,7 @@ func TestCloseOld_closesHTTPConnections(t *testing.T) {
 	}
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(patience))
+
 	responses := bufio.NewReader(conn)
 	get := func() error {
 		fmt.Fprint(conn, "GET /version HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -143,9 +145,11 @@ func TestCloseOld_closesHTTPConnections(t *testing.T) {
 		_, err = io.ReadAll(resp.Body)
 		return err
 	}
+
 	if err := get(); err != nil {
 		t.Fatal(err)
 	}
+
 	a.CloseOld()
 	if err := get(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("request after the close: %v", err)

@@ -25,6 +25,7 @@ func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []er
 			return payload, nil
 		})
 	}
+
 	done := make(chan struct{})
 	var calls sync.WaitGroup
 	var mu sync.Mutex
@@ -42,11 +43,13 @@ func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []er
 					return
 				default:
 				}
+
 				payload := make([]byte, 1+(i%4)*20<<10)
 				payload[0] = byte(i % 60)
 				ctx, cancel := context.WithTimeout(context.Background(), patience)
 				_, err := from.Call(ctx, to, kindLate, payload)
 				cancel()
+
 				mu.Lock()
 				if err != nil {
 					failures = append(failures, fmt.Errorf("worker %d, call %d: %w", worker, i, err))
@@ -58,6 +61,7 @@ func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []er
 			}
 		})
 	}
+
 	return func() (int, []error) {
 		close(done)
 		calls.Wait()
@@ -82,6 +86,7 @@ func (ca *testCA) rotating(t *testing.T, id uint64, life time.Duration) func(*Co
 		}
 		return cert
 	}
+
 	return func(c *Config) {
 		c.ServerTLS = func() *tls.Config {
 			return &tls.Config{Certificates: []tls.Certificate{current()}, ClientCAs: ca.pool, ClientAuth: tls.RequireAndVerifyClientCert}
@@ -100,6 +105,7 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
 	testkit.SkipIfShort(t, "the race detector is too slow for certificates that end after seconds")
+
 	for name, lives := range map[string][2]time.Duration{
 		"the answering side's": {time.Hour, 6 * time.Second},
 		"the dialling side's":  {6 * time.Second, time.Hour},
@@ -112,6 +118,7 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 			b, urlB := tcpMesh(t, 2, ca.rotating(t, 2, lives[1]))
 			a.SetPeers(map[uint64][]string{2: {https(urlB)}})
 			testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound && statusOf(b, 1).Inbound })
+
 			since := statusOf(a, 2).Since
 			stop := traffic(t, a, b)
 			before := outboundTo(a, 2)
@@ -130,6 +137,7 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 					return before != nil
 				})
 			}
+
 			n, unanswered := stop()
 			if n < 100 {
 				failures = append(failures, fmt.Errorf("only %d calls", n))
@@ -187,6 +195,7 @@ func TestRenewal_times(t *testing.T) {
 		if c.ends != 0 {
 			h.ends = now.Add(c.ends)
 		}
+
 		var want time.Time
 		if c.want != 0 {
 			want = now.Add(c.want)
@@ -208,10 +217,12 @@ func TestSession_brokenHandoverFailsWhatWaits(t *testing.T) {
 			return (&net.Dialer{}).DialContext(ctx, network, addr)
 		}
 	})
+
 	b, urlB := tcpMesh(t, 2, nil)
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
 	awaitBoth(t, a, 2)
+
 	release := make(chan struct{})
 	defer close(release)
 	b.Handle(1, func(context.Context, uint64, []byte) ([]byte, error) {
@@ -224,6 +235,7 @@ func TestSession_brokenHandoverFailsWhatWaits(t *testing.T) {
 		failed <- err
 	}()
 	testkit.Until(t, "the call is handled", func() bool { return b.Peer(1).handling.Load() == 1 })
+
 	p := a.Peer(2)
 	p.mu.Lock()
 	old := p.out
@@ -232,6 +244,7 @@ func TestSession_brokenHandoverFailsWhatWaits(t *testing.T) {
 	if !old.retire() {
 		t.Fatal("closed already")
 	}
+
 	old.raw.Close()
 	select {
 	case err := <-failed:
@@ -250,6 +263,7 @@ func TestMesh_peersChange(t *testing.T) {
 	changed := a.Changed()
 	first := outboundTo(a, 2)
 	stop := traffic(t, a, b)
+
 	_, elsewhere := tcpMesh(t, 3, nil)
 	a.SetPeers(map[uint64][]string{2: {elsewhere}})
 	testkit.Until(t, "the new address is dialled, and is another member", func() bool {
@@ -267,6 +281,7 @@ func TestMesh_peersChange(t *testing.T) {
 	if p := statusOf(a, 2); !p.Outbound || outboundTo(a, 2) != first {
 		t.Errorf("the connection that works was given up: %+v", p)
 	}
+
 	moved, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -278,6 +293,7 @@ func TestMesh_peersChange(t *testing.T) {
 		s := outboundTo(a, 2)
 		return s != nil && s.target == url
 	})
+
 	testkit.Until(t, "the former connection ended", func() bool { return first.endCause() != nil })
 	if cause := first.endCause(); !errors.Is(cause, errRetired) {
 		t.Errorf("it ended for %v", cause)
@@ -316,6 +332,7 @@ func TestMesh_resolvesAtEachTry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var tries atomic.Int32
 	a, _ := tcpMesh(t, 1, func(c *Config) {
 		c.Times = Times{Backoff: time.Millisecond}
@@ -330,8 +347,10 @@ func TestMesh_resolvesAtEachTry(t *testing.T) {
 			return (&net.Dialer{}).DialContext(ctx, network, ip)
 		}
 	})
+
 	a.SetPeers(map[uint64][]string{2: {"http://b.example.com:" + port}})
 	testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound })
+
 	in, _ := sessionsWith(b, 1)
 	in.close(errors.New("test"))
 	testkit.Until(t, "connected again", func() bool { return statusOf(a, 2).Outbound && tries.Load() >= 4 })

@@ -34,11 +34,13 @@ func newProxy(t *testing.T, target string) *proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := &proxy{ln: ln, target: target}
 	t.Cleanup(func() {
 		ln.Close()
 		p.drop()
 	})
+
 	go func() {
 		for {
 			in, err := ln.Accept()
@@ -50,6 +52,7 @@ func newProxy(t *testing.T, target string) *proxy {
 				in.Close()
 				continue
 			}
+
 			p.mu.Lock()
 			p.conns = append(p.conns, in, out)
 			p.mu.Unlock()
@@ -126,6 +129,7 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 			return payload, nil
 		})
 	}
+
 	p.blackhole(true)
 	start := time.Now()
 	if err := call(t, b, 1, "request goes into the hole", 300*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
@@ -134,17 +138,20 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 	if err := call(t, a, 2, "answer goes into the hole", 300*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("1 asks 2: %v", err)
 	}
+
 	// To 1 everything travels on the connection 1 dialled, and to 2 on 2's.
 	testkit.Until(t, "2 hears the request", func() bool { return heard[2].Load() > 0 })
 	if heard[1].Load() != 0 || heard[2].Load() != 1 {
 		t.Errorf("1 heard %d requests, 2 heard %d", heard[1].Load(), heard[2].Load())
 	}
+
 	testkit.Until(t, "both give the connection up", func() bool {
 		return !statusOf(a, 2).Outbound && !statusOf(b, 1).Inbound
 	})
 	if took := time.Since(start); took < time.Second {
 		t.Errorf("given up after %v, before the silence limit", took)
 	}
+
 	for _, m := range []*Mesh{a, b} {
 		peer := 3 - m.cfg.Self
 		// On a machine that stood still that one was given up too, and comes back.
@@ -152,6 +159,7 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 			return call(t, m, peer, "by the other connection", patience) == nil
 		})
 	}
+
 	p.drop()
 	awaitBoth(t, a, 2)
 }
@@ -191,6 +199,7 @@ func TestMesh_connectedSince(t *testing.T) {
 	if p := statusOf(a, 3); !p.Since.IsZero() {
 		t.Errorf("never connected, and since %v", p.Since)
 	}
+
 	before := time.Now()
 	first := stuckPeer(t, urlA, 3)
 	testkit.Until(t, "connected", func() bool { return statusOf(a, 3).Inbound })
@@ -198,6 +207,7 @@ func TestMesh_connectedSince(t *testing.T) {
 	if since.Before(before) || since.After(time.Now()) {
 		t.Errorf("since %v, connected after %v", since, before)
 	}
+
 	second := stuckPeer(t, urlA, 3)
 	testkit.Until(t, "the second replaced the first", func() bool {
 		_, err := first.Read(make([]byte, 1<<10))
@@ -206,6 +216,7 @@ func TestMesh_connectedSince(t *testing.T) {
 	if p := statusOf(a, 3); !p.Since.Equal(since) {
 		t.Errorf("since %v with another connection, want %v", p.Since, since)
 	}
+
 	second.Close()
 	testkit.Until(t, "gone", func() bool { return !statusOf(a, 3).Inbound })
 	if p := statusOf(a, 3); !p.Since.IsZero() {
@@ -228,10 +239,12 @@ func TestRemote_newConnectionFailsWhatWaits(t *testing.T) {
 	m := New(Config{Self: 1, ElectionTimeout: time.Second, Log: zerolog.Nop()})
 	defer m.Close()
 	p := newPeer(m, 2)
+
 	waiting := &pendingRequest{answers: make(chan Answer, 1), counted: true}
 	if err := p.addPending(1, waiting); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := p.attach(&session{instance: "i"}); err != nil {
 		t.Fatal(err)
 	}
@@ -249,6 +262,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 	a, b, p := proxiedPair(t, Times{Backoff: time.Millisecond})
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
+
 	var calls sync.WaitGroup
 	drops := make(chan struct{})
 	var answered atomic.Int32 // workers that got an answer
@@ -265,6 +279,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 					return
 				default:
 				}
+
 				text := fmt.Sprintf("%d-%d", worker, i)
 				answer, err := from.Call(ctx, to, kindEcho, []byte(text))
 				switch {
@@ -280,6 +295,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 			}
 		})
 	}
+
 	for i := 0; i < 20 || (answered.Load() < 8 && ctx.Err() == nil); i++ {
 		before := outboundTo(a, 2)
 		p.drop()
@@ -288,6 +304,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 			return now != nil && now != before
 		})
 	}
+
 	close(drops)
 	calls.Wait()
 	if ctx.Err() != nil {

@@ -36,6 +36,7 @@ func newTestCA(t *testing.T) *testCA {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	shape := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "peer CA"}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign,
@@ -48,6 +49,7 @@ func newTestCA(t *testing.T) *testCA {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pool := x509.NewCertPool()
 	pool.AddCert(cert)
 	return &testCA{cert, key, pool}
@@ -109,16 +111,19 @@ func TestMesh_overTLS(t *testing.T) {
 	b.SetPeers(map[uint64][]string{1: {https(urlA)}})
 	awaitBoth(t, a, 2)
 	awaitBoth(t, b, 1)
+
 	for _, size := range []int{10, 5 << 20} {
 		if err := call(t, a, 2, strings.Repeat("s", size), patience); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	cert := ca.member(t, 7, time.Hour)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{
 		Certificates: []tls.Certificate{cert}, RootCAs: ca.pool,
 	}}}
 	defer client.CloseIdleConnections()
+
 	resp, err := client.Get(https(urlA) + "/version")
 	if err != nil {
 		t.Fatal(err)
@@ -134,6 +139,7 @@ func TestMesh_tlsRefusals(t *testing.T) {
 	other := newTestCA(t)
 	_, urlB := tcpMesh(t, 2, ca.secured(t, 2, time.Hour))
 	_, plain := tcpMesh(t, 2, nil)
+
 	for name, c := range map[string]struct {
 		settings func(*Config)
 		url      string
@@ -166,12 +172,14 @@ func TestMesh_refusalNamesTheReason(t *testing.T) {
 		ca.secured(t, 2, time.Hour)(c)
 		c.Refusal = func(tls.ConnectionState) error { return errors.New("trust domain aaa is not bbb") }
 	})
+
 	a, _ := tcpMesh(t, 1, ca.secured(t, 1, time.Hour))
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
 	testkit.Until(t, "the reason arrives", func() bool {
 		err := statusOf(a, 2).LastError
 		return err != nil && strings.HasSuffix(err.Error(), "refused by the peer: trust domain aaa is not bbb")
 	})
+
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: a.cfg.ClientTLS(2)}}
 	defer client.CloseIdleConnections()
 	resp, err := client.Get(https(url) + "/version")
@@ -195,10 +203,12 @@ func TestMesh_sessionNeedsItsProtocol(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	hello := &conclavepb.PeerHello{Protocol: peerProtocol, ClusterId: 0xc1, From: 2, To: 1}
 	if err := writeHello(conn, hello); err != nil {
 		t.Fatal(err)
 	}
+
 	conn.SetReadDeadline(time.Now().Add(5 * time.Second))
 	if n, err := conn.Read(make([]byte, 1)); n > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("read %d, %v", n, err)

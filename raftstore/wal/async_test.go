@@ -20,11 +20,13 @@ func TestLog_groups(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
 		b.hooks(slowly, nil)
+
 		start := time.Now()
 		for i := uint64(1); i <= 100; i++ {
 			must(t, s.StoreLogs(entries(i, i, 1)))
 			synctest.Wait()
 		}
+
 		var l raft.Log
 		if last, _ := s.LastIndex(); time.Since(start) > 0 || last != 100 || s.GetLog(77, &l) != nil || l.Index != 77 {
 			t.Errorf("after %v the log ends at %d, read %d", time.Since(start), last, l.Index)
@@ -32,6 +34,7 @@ func TestLog_groups(t *testing.T) {
 		if s.Durable() != 0 {
 			t.Errorf("%d is durable before anything was written", s.Durable())
 		}
+
 		if err := s.AwaitDurable(1, nil); err != nil || s.Durable() != 1 || time.Since(start) != slowWrite {
 			t.Errorf("%v: %d is durable after %v", err, s.Durable(), time.Since(start))
 		}
@@ -71,6 +74,7 @@ func TestLog_waitersOfFailedWrite(t *testing.T) {
 		broken := errors.New("broken")
 		b.hooks(slowly, func(string) error { return broken })
 		must(t, s.StoreLogs(entries(1, 2, 1)))
+
 		answers := make(chan error, 3)
 		go func() { answers <- s.AwaitDurable(1, nil) }()
 		go func() { answers <- s.AwaitDurable(9, nil) }()
@@ -80,6 +84,7 @@ func TestLog_waitersOfFailedWrite(t *testing.T) {
 				t.Errorf("a waiter was told %v", err)
 			}
 		}
+
 		b.hooks(nil, nil)
 		if err := s.StoreLogs(entries(3, 3, 1)); !errors.Is(err, broken) {
 			t.Errorf("stored after a failure: %v", err)
@@ -102,14 +107,17 @@ func TestLog_tailRemovedInQueue(t *testing.T) {
 			must(t, s.StoreLogs(entries(i, i, 1)))
 			synctest.Wait()
 		}
+
 		flushed := make(chan error, 1)
 		go func() { flushed <- s.Flush(nil) }()
 		synctest.Wait()
+
 		must(t, s.DeleteRange(3, 6))
 		must(t, s.StoreLogs(entries(3, 4, 2)))
 		if err := <-flushed; err != nil || s.Durable() < 2 {
 			t.Errorf("flush of removed entries: %v at %d", err, s.Durable())
 		}
+
 		time.Sleep(slowWrite / 2) // 3 and 4 are being written
 		must(t, s.DeleteRange(4, 4))
 		if last, _ := b.LastIndex(); last != 3 || s.Durable() != 3 {
@@ -143,6 +151,7 @@ func TestLog_queueBound(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
 		b.hooks(slowly, nil)
+
 		data := make([]byte, groupBytes)
 		start := time.Now()
 		for i := uint64(1); i <= 3*queueBytes/groupBytes; i++ {
@@ -154,6 +163,7 @@ func TestLog_queueBound(t *testing.T) {
 				t.Fatalf("%d bytes are queued", queued)
 			}
 		}
+
 		if time.Since(start) == 0 {
 			t.Error("never waited")
 		}
@@ -170,12 +180,14 @@ func TestLog_closeWrites(t *testing.T) {
 			must(t, s.StoreLogs(entries(i, i, 1)))
 			synctest.Wait() // the first is being written
 		}
+
 		late := make(chan error, 1)
 		go func() { late <- s.AwaitDurable(6, nil) }()
 		must(t, s.Close())
 		if err := <-late; !errors.Is(err, ErrClosed) {
 			t.Errorf("waiting for what nobody stored: %v", err)
 		}
+
 		if last, _ := b.crash(false).LastIndex(); last != 5 {
 			t.Errorf("closed, and the log ends at %d", last)
 		}
@@ -207,6 +219,7 @@ func TestLog_stuck(t *testing.T) {
 		s := openMemory(t, b, true)
 		must(t, s.StoreLogs(entries(1, 3, 1)))
 		must(t, s.Flush(nil))
+
 		b.hooks(func(string) time.Duration { return time.Hour }, nil)
 		for name, hang := range map[string]func(){
 			opStoreLogs:   func() { s.StoreLog(&raft.Log{Index: 4, Type: raft.LogConfiguration}) },
@@ -219,6 +232,7 @@ func TestLog_stuck(t *testing.T) {
 			if stuck := s.Stuck(); stuck != time.Minute {
 				t.Errorf("%s hangs for a minute, not %v", name, stuck)
 			}
+
 			<-done
 			if stuck := s.Stuck(); stuck != 0 {
 				t.Errorf("%s has ended, and is stuck for %v", name, stuck)
@@ -234,6 +248,7 @@ func TestLog_resetInterrupted(t *testing.T) {
 		s := openMemory(t, b, true)
 		must(t, s.StoreLogs(entries(1, 9, 1)))
 		must(t, s.Flush(nil))
+
 		var next *memoryDisk
 		b.hooks(nil, func(o string) error {
 			if o == op {
@@ -244,6 +259,7 @@ func TestLog_resetInterrupted(t *testing.T) {
 		if err := s.Reset(5); err == nil {
 			t.Fatal("no crash")
 		}
+
 		again := openMemory(t, next, true)
 		first, last, _ := again.Span()
 		if op == opSet && (first != 1 || last != 9 || again.Start() != 0) {
@@ -252,6 +268,7 @@ func TestLog_resetInterrupted(t *testing.T) {
 		if op == opDeleteRange && (first != 0 || again.Start() != 5 || again.Durable() != 5) {
 			t.Errorf("crash after the mark: %d to %d, start %d, durable %d", first, last, again.Start(), again.Durable())
 		}
+
 		must(t, again.Reset(5))
 		if err := again.StoreLogs(entries(7, 7, 2)); !errors.Is(err, errGap) {
 			t.Errorf("the log continues with 7 after 5: %v", err)

@@ -14,6 +14,7 @@ func BenchmarkLog_store(b *testing.B) {
 			s, err := Open(b.TempDir(), Options{})
 			must(b, err)
 			defer s.Close()
+
 			b.ReportAllocs()
 			data := make([]byte, 1000)
 			index := uint64(0)

@@ -20,11 +20,13 @@ func TestCheck_newSegmentWithoutItsSize(t *testing.T) {
 		}
 		begin(t, s, 4)
 		must(t, s.Close())
+
 		tail := tailOf(t, dir)
 		if tail.BaseIndex != 4 {
 			t.Fatalf("the last segment begins with %d", tail.BaseIndex)
 		}
 		must(t, os.Truncate(filepath.Join(dir, tail.fileName()), size))
+
 		for last := uint64(4); last < 7; last++ {
 			s, err := openSmall(t, dir)
 			if err != nil {

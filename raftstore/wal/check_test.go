@@ -22,6 +22,7 @@ func TestCheck_anyByte(t *testing.T) {
 	s := sampleLog(t, false)
 	rng := rand.New(rand.NewPCG(2, 2))
 	step := testkit.Cases(240, 24)
+
 	for _, file := range s.parts {
 		used := s.used(t, file)
 		tried := 0
@@ -48,6 +49,7 @@ func TestCheck_anyByte(t *testing.T) {
 				}
 				return b
 			}
+
 			s.with(t, file, change, func() {
 				what := fmt.Sprintf("%s, byte %d of %d, was %02x", file, at, used, was)
 				if s.outcome(t, what, file) != nil {
@@ -57,6 +59,7 @@ func TestCheck_anyByte(t *testing.T) {
 				}
 			})
 		}
+
 		t.Logf("%s: %d changes, %d refused", file, tried, refused)
 	}
 }
@@ -81,6 +84,7 @@ func TestCheck_sectorsAndFiles(t *testing.T) {
 				}
 			})
 		}
+
 		for _, size := range []int{0, 1, 31, 32, 511, used / 2, used - 1, used} {
 			s.with(t, file, func(b []byte) []byte { return b[:size] }, func() {
 				whole := s.outcome(t, fmt.Sprintf("%s cut to %d", file, size), file) == nil
@@ -89,6 +93,7 @@ func TestCheck_sectorsAndFiles(t *testing.T) {
 				}
 			})
 		}
+
 		s.with(t, file, func([]byte) []byte { return nil }, func() {
 			if s.outcome(t, file+" missing", file) == nil {
 				t.Errorf("%s is not missed", file)
@@ -121,6 +126,7 @@ func TestCheck_sealedBeforeRotation(t *testing.T) {
 	must(t, s.StoreLogs(noise(rng, 1, 2, 1000)))
 	copied := t.TempDir()
 	copyTree(t, dir, copied)
+
 	must(t, s.StoreLogs(noise(rng, 3, 5, 1000)))
 	segments, err := filepath.Glob(filepath.Join(copied, "*.wal"))
 	if err != nil || len(segments) != 1 {
@@ -131,6 +137,7 @@ func TestCheck_sealedBeforeRotation(t *testing.T) {
 		err = os.WriteFile(segments[0], sealed, 0o600)
 	}
 	must(t, err)
+
 	again := mustOpenSmall(t, copied)
 	must(t, again.StoreLogs(noise(rng, 6, 7, 1000)))
 	for i := uint64(1); i <= 7; i++ {

@@ -16,6 +16,7 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 	t.Helper()
 	dir := t.TempDir()
 	copyTree(t, from, dir)
+
 	names, err := filepath.Glob(filepath.Join(from, "*.wal"))
 	must(t, err)
 	for _, name := range names {
@@ -24,6 +25,7 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 		if err != nil || missing != nil {
 			continue // it was removed later
 		}
+
 		b = append(b, make([]byte, max(0, len(after)-len(b)))...)
 		all := rng.IntN(4) == 0
 		for at := 0; at < len(after); at += sector {

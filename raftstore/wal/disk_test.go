@@ -177,6 +177,7 @@ func (b *memoryDisk) GetLog(index uint64, l *raft.Log) error {
 func (b *memoryDisk) DeleteRange(lo, hi uint64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	return b.change(opDeleteRange, func() error {
 		switch {
 		case len(b.logs) == 0 || lo > hi || hi < b.first || lo > b.last():
@@ -215,12 +216,14 @@ func TestMemoryDisk_forgets(t *testing.T) {
 	b := newMemoryDisk()
 	must(t, b.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}))
 	must(t, b.Set([]byte("k"), []byte("7")))
+
 	for _, kept := range []bool{false, true} {
 		var next *memoryDisk
 		b.hooks(func(string) time.Duration { next = b.crash(kept); return 0 }, nil)
 		if err := b.StoreLogs(entries(3, 3, 0)); !errors.Is(err, errCrashed) {
 			t.Fatalf("stored during a crash: %v", err)
 		}
+
 		want := uint64(2)
 		if kept {
 			want = 3
@@ -231,6 +234,7 @@ func TestMemoryDisk_forgets(t *testing.T) {
 		if v, err := next.Get([]byte("k")); string(v) != "7" || err != nil {
 			t.Errorf("kept %v: the setting is %s, %v", kept, v, err)
 		}
+
 		b.mu.Lock()
 		b.down = nil
 		b.mu.Unlock()

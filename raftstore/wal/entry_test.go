@@ -49,6 +49,7 @@ func TestEntry_everyField(t *testing.T) {
 		reflect.ValueOf(&alone).Elem().Field(i).Set(reflect.ValueOf(full).Elem().Field(i))
 		logs = append(logs, &without, &alone)
 	}
+
 	for _, synced := range []uint64{0, 7, 299, 1 << 50} {
 		for _, l := range logs {
 			var got raft.Log
@@ -60,6 +61,7 @@ func TestEntry_everyField(t *testing.T) {
 			if at != min(synced, l.Index) {
 				t.Errorf("entry %d was written when %d was durable, not %d: %v", l.Index, synced, at, err)
 			}
+
 			clear(b)
 			if got := got; !bytes.Equal(got.Data, make([]byte, len(l.Data))) {
 				t.Error("decodeEntry copied")
@@ -125,10 +127,12 @@ func FuzzEntry(tf *testing.F) {
 	} {
 		f.Add(appendEntry(nil, l, 12)[entryType:])
 	}
+
 	f.Fuzz(func(t *testing.T, body []byte) {
 		b := binary.LittleEndian.AppendUint32(make([]byte, entryChecksum), uint32(entryType+len(body)))
 		b = append(b, body...)
 		binary.LittleEndian.PutUint32(b, crc32.Checksum(b[entryChecksum:], castagnoli))
+
 		var l raft.Log
 		synced, err := decodeEntry(b, &l)
 		if err != nil {
@@ -137,6 +141,7 @@ func FuzzEntry(tf *testing.F) {
 			}
 			return
 		}
+
 		if again := appendEntry(nil, &l, synced); !bytes.Equal(again, b) {
 			t.Fatalf("%x is read as %v, which is written as %x: %v", b, l, again, err)
 		}

@@ -36,12 +36,14 @@ func FuzzOpen_damagedSegment(tf *testing.F) {
 		f.Add([]byte{0, 0, 36, 0}, uint8(i))
 		f.Add([]byte{0, 1, 0, 8}, uint8(i))
 	}
+
 	f.Fuzz(func(t *testing.T, edits []byte, which uint8) {
 		path := paths[int(which)%len(paths)]
 		good, err := os.ReadFile(path)
 		data := testfuzz.Edit(good, sector, edits)
 		must(t, errors.Join(err, os.WriteFile(path, data, 0o600)))
 		defer func() { _ = os.WriteFile(path, good, 0o600) }()
+
 		s, err := Open(dir, Options{ReadOnly: true})
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) || bytes.Equal(data, good) {
@@ -50,6 +52,7 @@ func FuzzOpen_damagedSegment(tf *testing.F) {
 			return
 		}
 		defer s.Close()
+
 		for _, want := range entries(1, 30, 1) {
 			var got raft.Log
 			if err := s.GetLog(want.Index, &got); err != nil || got.Term != want.Term || !bytes.Equal(got.Data, want.Data) {
@@ -67,6 +70,7 @@ func FuzzReadList(tf *testing.F) {
 	f.Add([]byte(good), false)
 	f.Add([]byte(good), true)
 	f.Add([]byte(`{"Stable":null}`), true)
+
 	f.Fuzz(func(t *testing.T, body []byte, correct bool) {
 		summed := []byte(good)
 		if correct {
@@ -74,6 +78,7 @@ func FuzzReadList(tf *testing.F) {
 		}
 		raw := append(fmt.Appendf(nil, listHead, crc32.Checksum(summed, castagnoli)), body...)
 		must(t, os.WriteFile(filepath.Join(dir, listName), raw, 0o600))
+
 		m, err := readList(dir)
 		switch {
 		case err != nil && (!errors.Is(err, ErrCorrupt) || string(body) == good):

@@ -42,6 +42,7 @@ func TestCheck_killedBeforeSync(t *testing.T) {
 			s := tearLog(t, [][]*raft.Log{noise(rng, 1, 3, 500)}, noise(rng, 4, 4, size))
 			dir := filepath.Join(disk.Path, name)
 			durably(t, s.dir, dir)
+
 			file, err := os.OpenFile(filepath.Join(dir, s.file), os.O_RDWR, 0)
 			must(t, err)
 			used := len(bytes.TrimRight(s.after, "\x00"))
@@ -49,11 +50,13 @@ func TestCheck_killedBeforeSync(t *testing.T) {
 				t.Fatal(err)
 			}
 			must(t, file.Close())
+
 			logs := mustOpenSmall(t, dir)
 			told := logs.Durable()
 			if err := logs.Flush(nil); err != nil || told != 4 {
 				t.Fatalf("durable up to %d: %v", told, err)
 			}
+
 			faultdisktest.LosePower(t, disk)
 			if last, _ := mustOpenSmall(t, dir).LastIndex(); last < told {
 				t.Errorf("the log ends at %d, and %d was said to be durable", last, told)
@@ -72,6 +75,7 @@ func TestCheck_killedBeforeSyncOfSeal(t *testing.T) {
 	s := mustOpenSmall(t, live)
 	must(t, errors.Join(s.StoreLogs(noise(rng, 1, 6, 300)), s.Close()))
 	durably(t, live, dir)
+
 	tail := tailOf(t, live)
 	name := tail.fileName()
 	must(t, mustOpenSmall(t, live).DeleteRange(5, 6))
@@ -80,6 +84,7 @@ func TestCheck_killedBeforeSyncOfSeal(t *testing.T) {
 		err = os.WriteFile(filepath.Join(dir, name), sealed, 0)
 	}
 	must(t, err)
+
 	mustOpenSmall(t, dir) // seals it in the list of segments, too
 	faultdisktest.LosePower(t, disk)
 	if last, _ := mustOpenSmall(t, dir).LastIndex(); last != 6 {

@@ -37,11 +37,13 @@ func TestLog_failedWriteStays(t *testing.T) {
 	fatal := 0
 	s.fatal = func(error) { fatal++ }
 	must(t, s.StoreLogs(entries(1, 1, 1)))
+
 	b.hooks(nil, func(string) error { return syscall.ENOSPC })
 	err := s.StoreLogs(entries(2, 2, 1))
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "disk is full") {
 		t.Fatalf("written to a full disk: %v", err)
 	}
+
 	b.hooks(nil, nil) // the disk is back
 	if err := s.StoreLogs(entries(3, 3, 1)); err == nil {
 		t.Error("written after a write that failed")
@@ -55,6 +57,7 @@ func TestLog_failedWriteStays(t *testing.T) {
 	if err := s.Flush(nil); err == nil {
 		t.Error("flushed after a write that failed")
 	}
+
 	_ = s.Close() // waits for the writer, which tells the process after it has answered the caller
 	if fatal != 1 {
 		t.Errorf("the process was told to end %d times", fatal)

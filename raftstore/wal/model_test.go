@@ -96,6 +96,7 @@ func (m *model) holds(disk Disk, durable uint64) error {
 	if len(m.logs) > 0 && first != m.logs[0].Index {
 		return fmt.Errorf("the log begins at %d, not %d", first, m.logs[0].Index)
 	}
+
 	for _, want := range m.logs {
 		if want.Index > last {
 			break
@@ -116,6 +117,7 @@ func (m *model) restart() {
 	if raw, _ := next.Get(keyStart); len(raw) == 8 {
 		mark = binary.LittleEndian.Uint64(raw)
 	}
+
 	reset := m.pending != nil && m.pending.reset
 	var err error
 	if !reset || mark != m.start { // opening ends a Reset whose mark is there
@@ -129,10 +131,12 @@ func (m *model) restart() {
 	if err != nil {
 		m.t.Fatalf("after a crash: %v", err)
 	}
+
 	m.disk = next
 	m.pending = nil
 	m.crashed(nil)
 	m.open()
+
 	last := m.store.Durable()
 	for len(m.logs) > 0 && m.end() > last {
 		m.logs = m.logs[:len(m.logs)-1]
@@ -161,6 +165,7 @@ func (m *model) step() {
 		if m.rng.IntN(8) == 0 {
 			logs[0].Type = raft.LogConfiguration
 		}
+
 		err := s.StoreLogs(logs)
 		m.logs = append(m.logs[:len(m.logs):len(m.logs)], logs...)
 		if !m.fell(err) && logs[0].Type == raft.LogConfiguration && s.Durable() < logs[0].Index {
@@ -175,6 +180,7 @@ func (m *model) step() {
 			if keep == 0 {
 				m.start = lo - 1
 			}
+
 			m.pending = before
 			m.fell(s.DeleteRange(lo, hi))
 			m.pending = nil
@@ -206,6 +212,7 @@ func (m *model) step() {
 			if len(m.logs) > 0 {
 				after = max(after, m.logs[0].Index)
 			}
+
 			m.start = after
 			m.logs = nil
 			m.pending = before

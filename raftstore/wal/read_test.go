@@ -27,6 +27,7 @@ func TestLog_replacedWhileRead(t *testing.T) {
 	s.fatal = func(err error) { t.Errorf("the process is to end: %v", err) }
 	must(t, s.StoreLogs(entries(1, 9, 1)))
 	must(t, s.Flush(nil))
+
 	b.before = func() { // the reader has seen that the log holds the entry
 		b.before = func() {}
 		if err := s.DeleteRange(4, 9); err != nil {
@@ -37,6 +38,7 @@ func TestLog_replacedWhileRead(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	var l raft.Log
 	if err := s.GetLog(7, &l); err != nil || l.Index != 7 || l.Term != 2 {
 		t.Errorf("read entry %d of term %d: %v", l.Index, l.Term, err)

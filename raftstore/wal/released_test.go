@@ -94,6 +94,7 @@ func takeTurns(t *testing.T, r released.Release) {
 						t.Fatal(err)
 					}
 				}
+
 				holds, err := play(want, "")
 				if err != nil {
 					t.Fatal(err)
@@ -101,6 +102,7 @@ func takeTurns(t *testing.T, r released.Release) {
 				if got := playReleased(t, program, dir, script, rng.IntN(2) == 0); got != holds {
 					t.Fatalf("turn %d, after %s the released program has\n%s, want\n%s", turn, script, got, holds)
 				}
+
 				dir, want = crashed(t, rng, dir, want)
 			}
 		})

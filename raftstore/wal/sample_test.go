@@ -99,6 +99,7 @@ func sampleLog(t *testing.T, late bool) *sample {
 		t.Helper()
 		must(t, s.StoreLogs(logs))
 	}
+
 	must(t, s.SetUint64(keyCurrentTerm, 3))
 	next := uint64(1)
 	for _, n := range []uint64{1, 3, 2, 4, 1, 3, 2, 3, 4, 2} {
@@ -106,10 +107,12 @@ func sampleLog(t *testing.T, late bool) *sample {
 		next += n
 	}
 	must(t, errors.Join(s.DeleteRange(next-2, next-1), s.DeleteRange(1, 5)))
+
 	vote := func() {
 		t.Helper()
 		must(t, s.Set([]byte("LastVoteCand"), []byte("candidate")))
 	}
+
 	vote()
 	next -= 2
 	for _, n := range []uint64{1, 2, 2, 3} {
@@ -119,12 +122,14 @@ func sampleLog(t *testing.T, late bool) *sample {
 	if late {
 		vote()
 	}
+
 	sample := &sample{dir: t.TempDir()}
 	for i := uint64(6); i < next; i++ {
 		l := new(raft.Log)
 		must(t, s.GetLog(i, l))
 		sample.logs = append(sample.logs, l)
 	}
+
 	copyTree(t, live, sample.dir)
 	names, err := os.ReadDir(live)
 	must(t, err)
@@ -154,16 +159,19 @@ func (s *sample) outcome(t *testing.T, what, file string) error {
 	}
 	defer logs.Close()
 	s.opened = true
+
 	first, last, _ := logs.Span()
 	if first != s.logs[0].Index || last != s.logs[len(s.logs)-1].Index {
 		t.Fatalf("%s: the log is %d to %d", what, first, last)
 	}
+
 	for _, want := range s.logs {
 		var got raft.Log
 		if err := logs.GetLog(want.Index, &got); err != nil || !sameEntry(&got, want) {
 			t.Fatalf("%s: entry %d is %v: %v", what, want.Index, got, err)
 		}
 	}
+
 	if vote, err := logs.Get([]byte("LastVoteCand")); string(vote) != "candidate" {
 		t.Fatalf("%s: voted for %q: %v", what, vote, err)
 	}
@@ -181,14 +189,17 @@ func (s *sample) with(t *testing.T, file string, change func(b []byte) []byte, r
 			s.content[p] = b
 		}
 	}
+
 	path := filepath.Join(s.dir, file)
 	if b := change(bytes.Clone(s.content[file])); b == nil {
 		os.Remove(path)
 	} else if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s.opened = false
 	run()
+
 	for p, b := range s.content {
 		if !s.opened && p != file {
 			continue // nothing was changed

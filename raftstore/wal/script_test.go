@@ -30,6 +30,7 @@ func play(s player, script string) (string, error) {
 		if n, err := fmt.Sscan(line, &verb, &a, &b, &term); n != 4 {
 			return "", fmt.Errorf("line %q: %w", line, err)
 		}
+
 		var err error
 		switch verb {
 		case "store":
@@ -45,16 +46,19 @@ func play(s player, script string) (string, error) {
 			return "", fmt.Errorf("%s: %w", line, err)
 		}
 	}
+
 	vote, err := s.Get([]byte("LastVoteCand"))
 	if err != nil {
 		return "", err
 	}
+
 	var out strings.Builder
 	fmt.Fprintf(&out, "voted for %s\n", vote)
 	first, last, _ := s.Span()
 	if first == 0 { // else the mark says nothing
 		fmt.Fprintf(&out, "empty after %d\n", s.Start())
 	}
+
 	for index := max(first, 1); index <= last; index++ {
 		var l raft.Log
 		if err := s.GetLog(index, &l); err != nil {

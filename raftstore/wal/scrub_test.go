@@ -37,6 +37,7 @@ func TestLog_Repair(t *testing.T) {
 			if !c.cached {
 				s.cache.limit = 0
 			}
+
 			for _, l := range want[:26] {
 				must(t, s.StoreLog(l))
 			}
@@ -44,11 +45,13 @@ func TestLog_Repair(t *testing.T) {
 			if err := errors.Join(s.SetUint64(keyLastVoteTerm, 3), s.Scrub(unpaced)); err != nil || len(names) != 4 || tailOf(t, dir).BaseIndex != 23 {
 				t.Fatal(names, err)
 			}
+
 			c.damage(t, names[c.file])
 			damage := s.Scrub(unpaced)
 			if !errors.Is(damage, ErrCorrupt) {
 				t.Fatalf("the scrub returned %v", damage)
 			}
+
 			_, err := s.Repair(damage, c.keep)
 			if c.first == 0 {
 				if !errors.Is(err, ErrCorrupt) || s.StoreLog(want[26]) == nil {
@@ -57,10 +60,12 @@ func TestLog_Repair(t *testing.T) {
 				return
 			}
 			must(t, errors.Join(err, s.StoreLog(want[26]), s.Scrub(unpaced)))
+
 			s.disk.(*files).rotation.Wait()
 			killed := t.TempDir()
 			must(t, os.RemoveAll(filepath.Join(dir, asideName)))
 			copyTree(t, dir, killed)
+
 			for _, logs := range []*Log{s, mustOpenSmall(t, killed)} {
 				vote, _ := logs.GetUint64(keyLastVoteTerm)
 				if first, last, _ := logs.Span(); first != c.first || last != 27 || vote != 3 {
@@ -89,6 +94,7 @@ func TestLog_Scrub_whileChanged(t *testing.T) {
 		}
 		return err
 	}
+
 	must(t, write(14))
 	for range 3 {
 		read := 0
@@ -101,6 +107,7 @@ func TestLog_Scrub_whileChanged(t *testing.T) {
 			t.Fatalf("read %d bytes: %v", read, err)
 		}
 	}
+
 	if err := s.Scrub(func(int) error { return errQuit }); !errors.Is(err, errQuit) {
 		t.Errorf("an interrupted scrub returned %v", err)
 	}

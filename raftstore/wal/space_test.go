@@ -15,6 +15,7 @@ func TestLog_lowSpace(t *testing.T) {
 		if s.LowSpace() {
 			t.Error("a log without a disk is low")
 		}
+
 		free := int64(LowSpaceBytes)
 		asked := 0
 		failed := error(nil)
@@ -22,6 +23,7 @@ func TestLog_lowSpace(t *testing.T) {
 			asked++
 			return free, failed
 		}
+
 		check := func(what string, want bool, times int) {
 			t.Helper()
 			asked = 0
@@ -34,6 +36,7 @@ func TestLog_lowSpace(t *testing.T) {
 				t.Errorf("%s: asked %d times", what, asked)
 			}
 		}
+
 		check("enough", false, 1)
 		free--
 		check("one byte less, at once", false, 0)
@@ -42,6 +45,7 @@ func TestLog_lowSpace(t *testing.T) {
 		free++
 		time.Sleep(lowSpaceEvery)
 		check("enough again", false, 1)
+
 		free--
 		b.hooks(func(string) time.Duration { return time.Minute }, nil)
 		must(t, s.StoreLogs(entries(1, 1, 1)))
@@ -49,6 +53,7 @@ func TestLog_lowSpace(t *testing.T) {
 		check("the disk hangs", false, 0)
 		must(t, s.Flush(nil))
 		check("it goes on", true, 1)
+
 		failed = errors.New("no answer")
 		time.Sleep(lowSpaceEvery)
 		check("it cannot be asked", false, 1)

@@ -40,6 +40,7 @@ func TestExamine_flippedBit(t *testing.T) {
 	s := sampleLog(t, false)
 	rng := rand.New(rand.NewPCG(7, 7))
 	last := s.lastBatch(t)
+
 	for _, file := range s.parts {
 		used := s.used(t, file)
 		for at := 0; at < used+100; at += 1 + rng.IntN(48) {
@@ -49,6 +50,7 @@ func TestExamine_flippedBit(t *testing.T) {
 			}, func() {
 				what := fmt.Sprintf("%s, byte %d of %d", file, at, used)
 				v, lost := s.survey(t, what)
+
 				inLastBatch := file == s.tailName() && at >= last && at < used
 				wronglyIncomplete := !v.Complete && !inLastBatch
 				lostToUnusedByte := at >= used && lost > 0
@@ -72,12 +74,14 @@ func TestExamine_sectorsAndFiles(t *testing.T) {
 				}
 			}
 		}
+
 		for at := 0; at < s.used(t, file); at += sector {
 			s.with(t, file, func(b []byte) []byte {
 				clear(b[at:min(at+sector, len(b))])
 				return b
 			}, check(fmt.Sprintf("%s without the sector at %d", file, at), 7))
 		}
+
 		s.with(t, file, func(b []byte) []byte { return b[:700] }, check(file+" truncated", 14))
 		s.with(t, file, func([]byte) []byte { return nil }, check(file+" missing", 14))
 	}
@@ -103,6 +107,7 @@ func TestExamine_dataLikeFrames(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 3))
 	forged, err := (&segment{segmentInfo: segmentInfo{SizeLimit: 1 << 20}, end: 8}).encode(nil, []*raft.Log{{Index: 3, Term: 3, Data: []byte("forged")}}, false)
 	must(t, err)
+
 	for shift := range frameHeaderLen {
 		s := &sample{dir: t.TempDir(), logs: noise(rng, 1, 4, 20)}
 		s.logs[1].Data = append(bytes.Repeat([]byte{1}, sector+shift), forged.bytes...)
@@ -110,6 +115,7 @@ func TestExamine_dataLikeFrames(t *testing.T) {
 		for _, l := range s.logs {
 			must(t, logs.StoreLog(l))
 		}
+
 		s.parts = []string{tailOf(t, s.dir).fileName()}
 		s.with(t, s.parts[0], func(b []byte) []byte {
 			clear(b[:sector])
@@ -127,6 +133,7 @@ func TestSurvey_Rewrite(t *testing.T) {
 	s := sampleLog(t, false)
 	flip(t, filepath.Join(s.dir, s.parts[1]), 200)
 	first, last := s.logs[0].Index, s.logs[len(s.logs)-1].Index
+
 	v, lost := s.survey(t, "damaged")
 	if _, err := v.Rewrite(first, last, v.GetLog); err == nil || lost != 1 {
 		t.Fatalf("rewritten without %d entries: %v", lost, err)
@@ -134,6 +141,7 @@ func TestSurvey_Rewrite(t *testing.T) {
 	if v, lost = s.survey(t, "interrupted"); v.Damage == nil || v.ListLost || lost != 1 {
 		t.Fatalf("%d entries lost: %+v", lost, v)
 	}
+
 	aside, err := v.Rewrite(first, last, func(index uint64, l *raft.Log) error {
 		*l = *s.logs[index-first]
 		return nil

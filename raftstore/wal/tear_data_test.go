@@ -17,6 +17,7 @@ func TestCheck_tornInDataLikeFrames(t *testing.T) {
 	frame := binary.LittleEndian.AppendUint32([]byte{1, 0, 0, 0}, uint32(len(later)))
 	frame = append(frame, later...)
 	frame = append(frame, bytes.Repeat([]byte{9}, -len(frame)&7)...)
+
 	for name, pattern := range map[string][]byte{
 		"numbers":     {3, 0, 0, 0, 7, 1, 4, 1}, // two of 32 bits, like a commit frame
 		"a log entry": frame,
@@ -28,6 +29,7 @@ func TestCheck_tornInDataLikeFrames(t *testing.T) {
 				data := append(bytes.Repeat([]byte{5}, shift), bytes.Repeat(pattern, 4*sector/len(pattern)+1)...)
 				copy(batch[0].Data, data)
 				s := tearLog(t, [][]*raft.Log{noise(rng, 1, 3, 100)}, batch)
+
 				for at := (s.from/sector + 1) * sector; at < len(bytes.TrimRight(s.after, "\x00")); at += sector {
 					torn := bytes.Clone(s.before)
 					copy(torn, s.after[:at])

@@ -35,10 +35,12 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 		must(t, s.DeleteRange(batch[0].Index, last))
 	}
 	begin(t, s, batch[0].Index)
+
 	sample := &tornSample{dir: t.TempDir(), last: batch[0].Index - 1, end: batch[len(batch)-1].Index}
 	copyTree(t, live, sample.dir)
 	tail := tailOf(t, sample.dir)
 	sample.file = tail.fileName()
+
 	read := func() []byte {
 		b, err := os.ReadFile(filepath.Join(live, sample.file))
 		must(t, err)
@@ -47,6 +49,7 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 	sample.before = read()
 	must(t, s.StoreLogs(batch))
 	sample.after = read()
+
 	for sample.from = 0; sample.from < len(sample.before) && sample.before[sample.from] == sample.after[sample.from]; {
 		sample.from++
 	}
@@ -62,6 +65,7 @@ func TestCheck_tornWrite(t *testing.T) {
 	most := testkit.Cases(6, 64) // combinations of each
 	zeros := noise(rng, 4, 6, 500)
 	clear(zeros[1].Data)
+
 	for name, c := range map[string]struct{ before, batch []*raft.Log }{
 		"first of the log":     {nil, noise(rng, 1, 3, 600)},
 		"one small entry":      {noise(rng, 1, 3, 100), noise(rng, 4, 4, 20)},
@@ -80,11 +84,13 @@ func TestCheck_tornWrite(t *testing.T) {
 			}
 			s := tearLog(t, before, c.batch)
 			n := (len(bytes.TrimRight(s.after, "\x00"))+sector-1)/sector - s.from/sector
+
 			for set := range min(1<<n, most) {
 				kept := uint64(set)
 				if 1<<n > most && set > 1 {
 					kept = rng.Uint64()
 				}
+
 				torn := make([]byte, max(len(s.before), len(s.after)))
 				copy(torn, s.before)
 				for i := range n {
@@ -105,6 +111,7 @@ func (s *tornSample) check(t *testing.T, torn []byte, what string) {
 	dir := t.TempDir()
 	copyTree(t, s.dir, dir)
 	must(t, os.WriteFile(filepath.Join(dir, s.file), torn, 0o600))
+
 	want := s.last
 	if bytes.Equal(torn, s.after) {
 		want = s.end
@@ -117,6 +124,7 @@ func (s *tornSample) check(t *testing.T, torn []byte, what string) {
 		if _, last, _ := logs.Span(); last != want {
 			t.Fatalf("%s: the log ends at %d, not %d", what, last, want)
 		}
+
 		want++
 		other := &raft.Log{Index: want, Term: 9, Data: []byte("other")}
 		if err := logs.StoreLog(other); err != nil {
@@ -135,13 +143,16 @@ func TestCheck_leftovers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(4, 4))
 	inner := tearLog(t, [][]*raft.Log{noise(rng, 1, 2, 100)}, noise(rng, 3, 4, 40))
 	forged := inner.after[inner.from:len(bytes.TrimRight(inner.after, "\x00"))]
+
 	batch := noise(rng, 3, 3, 2000)
 	copy(batch[0].Data[500:], bytes.Repeat(append(forged, 0, 0, 0, 0, 0, 0, 0)[:len(forged)&^7+8], 8))
 	s := tearLog(t, [][]*raft.Log{noise(rng, 1, 2, 100)}, batch)
+
 	torn := bytes.Clone(s.after)
 	clear(torn[s.from : s.from+sector-s.from%sector])
 	clear(torn[len(bytes.TrimRight(torn, "\x00"))-9:]) // the commit frame
 	must(t, os.WriteFile(filepath.Join(s.dir, s.file), torn, 0o600))
+
 	logs, err := openSmall(t, s.dir)
 	if errors.Is(err, ErrCorrupt) {
 		return // taken for what it looks like, and not believed
@@ -150,6 +161,7 @@ func TestCheck_leftovers(t *testing.T) {
 	if _, last, _ := logs.Span(); last != 2 {
 		t.Fatalf("the log ends at %d", last)
 	}
+
 	must(t, errors.Join(logs.StoreLogs(noise(rng, 3, 3, 40)), logs.Close()))
 	if _, last, _ := mustOpenSmall(t, s.dir).Span(); last != 3 {
 		t.Fatalf("the log ends at %d", last)
@@ -163,6 +175,7 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 	batch := noise(rng, 4, 6, 300)
 	batch[1].Data = make([]byte, 2000)
 	s := tearLog(t, [][]*raft.Log{noise(rng, 1, 3, 100)}, batch)
+
 	first := s.from
 	second := first + frameHeaderLen + padded(t, batch[0])
 	third := second + frameHeaderLen + padded(t, batch[1])
@@ -170,6 +183,7 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 	if s.after[second] != 1 || s.after[third] != 1 {
 		t.Fatal("the entries are not where they should be")
 	}
+
 	refused := func(change func(b []byte)) bool {
 		b := bytes.Clone(s.after)
 		change(b)
@@ -180,6 +194,7 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 		}
 		return err != nil
 	}
+
 	for at := first; at < used; at++ {
 		if at >= second && at < third && (at < second+entryType || at%37 != 0) {
 			continue // a sample of the large entry, whose length is not tested here
@@ -188,6 +203,7 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 			t.Errorf("byte %d, of %d to %d, is not noticed", at, first, used)
 		}
 	}
+
 	for _, at := range []int{first, third} {
 		if !refused(func(b []byte) { clear(b[at : at+frameHeaderLen]) }) {
 			t.Errorf("the header at %d is not missed", at)
@@ -221,12 +237,14 @@ func TestCheck_lengthAtSectorEnd(t *testing.T) {
 		if second%sector != sector-frameHeaderLen {
 			continue
 		}
+
 		b := bytes.Clone(s.after)
 		b[second+6]++ // 64 KiB more
 		must(t, os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600))
 		if err := examine(s.dir); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("got %v", err)
 		}
+
 		b[second+6]--
 		clear(b[second+frameHeaderLen:]) // torn there
 		s.check(t, b, "the sectors behind the header")
