@@ -12,13 +12,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// counting returns a room without a limit, which counts.
+// counting returns an unlimited budget that counts the reserved bytes.
 func counting(n *int64, measure bool) *Budget {
 	return &Budget{Take: func(bytes int64) bool { *n += bytes; return true }, Measure: measure, Longest: math.MaxInt64}
 }
 
-// An answer within a room is the same as without. It reserves the measured size, and is refused
-// if the room is one byte smaller.
+// A response within a budget is the same as without one. It reserves the measured size, and is rejected if the
+// budget is one byte smaller.
 func TestRoom_randomAnswers(t *testing.T) {
 	r := &runner{fixture: newFixture(t, Options{MaxInline: 20}), m: newModel(), keys: 3000, rnd: rand.New(rand.NewPCG(8, 8))}
 	r.run(100)
@@ -51,7 +51,7 @@ func TestRoom_randomAnswers(t *testing.T) {
 	}
 }
 
-// The bound on the length is for the whole answer, whether it is measured or built.
+// The bound on the length is for the whole response, whether it is measured or built.
 func TestRoom_tooLong(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: 1})
 	f.put("a", "111", "b", "222", "c", "333")
@@ -113,7 +113,7 @@ func TestRoom_longValuesComeOneByOne(t *testing.T) {
 	}
 }
 
-// A write postpones every long value of its answer, and holds none while it waits for room.
+// A write defers reading every long value of its response, and holds none while it waits for memory.
 func TestRoom_owedValues(t *testing.T) {
 	f := withLongValues(t)
 

@@ -62,7 +62,7 @@ func FuzzRecord_decodesAsProtobuf(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var r record
 		if !r.decode(b) {
-			return // refusing is safe: the process stops and says so
+			return // rejecting is safe: the process exits with an error
 		}
 
 		var kv mvccpb.KeyValue

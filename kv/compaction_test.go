@@ -193,7 +193,7 @@ func TestBatch_compactPassesKeysWithoutHistory(t *testing.T) {
 	f.check()
 }
 
-// Records leave in the order in which the file has them, whatever the order of their keys.
+// Records are removed in file order, whatever the order of their keys.
 func TestStore_prunesInTheOrderOfTheFile(t *testing.T) {
 	const keys = 3 * staleChunk
 	f := newFixture(t, Options{PruneStep: 100, PruneApart: true})
@@ -227,7 +227,7 @@ func TestStore_prunesInTheOrderOfTheFile(t *testing.T) {
 	f.check()
 }
 
-// A compaction ends although a newer one comes with each step.
+// A compaction finishes even if a newer one is requested at each step.
 func TestStore_prunesBesideFrequentCompactions(t *testing.T) {
 	f := newFixture(t, Options{PruneStep: 2})
 	for i := range 40 {

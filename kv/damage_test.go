@@ -220,7 +220,7 @@ func newDamageCampaign(t *testing.T) *damageCampaign {
 }
 
 // examine reads a damaged file in all ways, on the running store and after restarts. Each must give the
-// right answer or a reported Damage. It returns what a scrub finds.
+// right response or a reported Damage. It returns what a scrub finds.
 func (c *damageCampaign) examine(fault string) *Damage {
 	c.t.Helper()
 	values, err := scrubbed(c.s)
@@ -435,8 +435,8 @@ func TestRecordWriter_copies(t *testing.T) {
 	}
 }
 
-// Each record comes back byte by byte, also one that another program has encoded, and that of a new key
-// takes no more room than without checksums.
+// Each record round-trips byte for byte, even if another program encoded it. The record of a new key takes no
+// more space than without checksums.
 func TestEnvelope_roundTrip(t *testing.T) {
 	const main = 100_000
 	put := record{key: []byte("k"), value: []byte("v"), create: main, mod: main, version: 1}

@@ -17,7 +17,7 @@ func opDeleteFrom(key string) *pb.RequestOp {
 		Key: []byte(key), RangeEnd: []byte{0}, PrevKv: true}}}
 }
 
-// A transaction read a value and then replaced it. The answer still has the value after a
+// A transaction read a value and then replaced it. The response still has the value after a
 // compaction of everything before, and the record is kept only until then.
 func TestOwed_compactionWaits(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: -1})
@@ -56,7 +56,7 @@ func TestOwed_compactionWaits(t *testing.T) {
 		t.Fatal("compaction took what is still to be read")
 	}
 
-	for range 2 { // the second time in place of the first
+	for range 2 { // the second result replaces the first
 		if err := owed.Resolve(nil); err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestOwed_compactionWaits(t *testing.T) {
 	}
 }
 
-// An answer that nobody waits for holds up nothing, and neither does one that failed.
+// Neither a dropped response nor a failed request keeps a revision pinned.
 func TestOwed_droppedAndForgiven(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: -1})
 	f.put("a", "1", "b", "2")

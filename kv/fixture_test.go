@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/kv/compressed"
 )
 
-// A fixture is a store with its own file. At its end it compares index and file.
+// A fixture is a store with its own file. On cleanup, it compares the index with the file.
 type fixture struct {
 	t     testing.TB
 	db    *bbolt.DB

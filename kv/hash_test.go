@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A golden line is one request, or a restart, with the answer of etcd 3.7.3's mvcc store to
+// A golden line is one request, or a restart, with the response of etcd 3.7.3's mvcc store to
 // HashByRev after it: revision, hash, compact revision.
 type goldenLine struct {
 	Op       string          `json:"op"`

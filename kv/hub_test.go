@@ -327,7 +327,7 @@ func TestStream_range(t *testing.T) {
 	}
 }
 
-// Only answers wake a consumer that rests. It finds the events later.
+// Only control responses wake a lingering consumer. It finds the events later.
 func TestStream_rest(t *testing.T) {
 	f := newRoomyHub(t)
 	s, _ := f.watching(Watch{Key: []byte("k")})
@@ -460,7 +460,7 @@ func TestStream_createdComesFirst(t *testing.T) {
 	}
 }
 
-// Answers come in order, and a burst of them leaves no memory allocated.
+// Responses come in order, and a burst of them leaves no memory allocated.
 func TestStream_answersTakenLeaveNoRoom(t *testing.T) {
 	f := newRoomyHub(t)
 	s := f.hub.NewStream()
@@ -487,8 +487,8 @@ func TestStream_answersTakenLeaveNoRoom(t *testing.T) {
 	}
 }
 
-// Figures count pending events, watches that are behind, and all events that consumers ever
-// took, including those from closed streams.
+// Stats count pending events, watches that are behind, and all events that were ever delivered, including
+// those of closed streams.
 func TestHub_figures(t *testing.T) {
 	f := newHubFixture(t, hubLimits{streamBytes: 1 << 20, streamEvents: 3, inbox: inboxBytes, hub: hubBytes, replay: defaultReplay})
 	want := func(when string, want Stats) {

@@ -98,7 +98,7 @@ func TestImport_hasTheHashesOfTheSource(t *testing.T) {
 	}
 }
 
-// Keys are attached to their leases whichever of the two comes first. A lease that has ended in
+// Keys are attached to their leases whichever of the two comes first. A lease that has expired in
 // the source removes no keys here.
 func TestImport_leases(t *testing.T) {
 	source := newFixture(t, Options{})

@@ -56,7 +56,7 @@ func TestSaveIndex_older(t *testing.T) {
 	}
 }
 
-// Whatever is changed or missing in a saved index is noticed.
+// Any changed byte or truncation of a saved index is detected.
 func TestOpen_damagedIndex(t *testing.T) {
 	f := newFixture(t, Options{})
 	for i := range 50 {
@@ -89,7 +89,7 @@ func TestOpen_damagedIndex(t *testing.T) {
 	}
 
 	for i := range good {
-		if i == len(good)-removed { // without that block it is whole
+		if i == len(good)-removed { // the index is valid without that block
 			continue
 		}
 		bad := bytes.Clone(good)

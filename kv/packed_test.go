@@ -114,7 +114,7 @@ func begin(t *testing.T, db *bbolt.DB) *bbolt.Tx {
 	return tx
 }
 
-// Damage to a compressed value or to a dictionary is an error, and no wrong answer.
+// Damage to a compressed value or to a dictionary is an error, and no wrong response.
 func TestStore_packedDamage(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: -1})
 	f.packs = true

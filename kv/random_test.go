@@ -28,15 +28,15 @@ type runner struct {
 	mayPack bool // after some crashes, values are stored compressed
 }
 
-// A debt is an answer that lacks a part, together with the complete answer.
+// A pendingResponse is a response with deferred parts, together with the expected response.
 type debt struct {
 	o         *Deferred
 	req       proto.Message
 	got, want proto.Message
 }
 
-// pay completes some debts, or all. Writes, compactions and pruning since then must make no
-// difference.
+// resolveDeferred completes some or all pending responses. Writes, compactions and pruning since the request
+// must make no difference.
 func (r *runner) pay(all bool) {
 	r.t.Helper()
 	r.owed = slices.DeleteFunc(r.owed, func(d debt) bool {
@@ -171,7 +171,7 @@ func (r *runner) txnReq(depth int) *pb.TxnRequest {
 	return q
 }
 
-// same fails the test unless both answers are equal.
+// same fails the test unless both responses are equal.
 func (r *runner) same(req, got proto.Message, gotErr error, want proto.Message, wantErr error) {
 	r.t.Helper()
 	if !errors.Is(gotErr, wantErr) || (gotErr != nil && wantErr == nil) {

@@ -45,7 +45,7 @@ func TestStream_progressAfterEmptyHistory(t *testing.T) {
 	}
 }
 
-// A caller that waits for Room gets a signal when progress requests are given up.
+// A caller that waits for capacity is woken when progress requests are dropped.
 func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
 	for name, end := range map[string]bool{"early watch": false, "no watch": true} {
 		t.Run(name, func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
 				f.rest(s)
 			}
 			select {
-			case <-s.drained: // of the answers
+			case <-s.drained: // left over from earlier responses
 			default:
 			}
 
@@ -196,7 +196,7 @@ func TestStream_notifyNotBehindCreation(t *testing.T) {
 	}
 }
 
-// Progress comes after the end of a watch that it does not cover. Between its check for answers
+// Progress comes after the end of a watch that it does not cover. Between its check for responses
 // and progress, Next releases mu.
 func TestStream_progressAfterCanceled(t *testing.T) {
 	f := newRoomyHub(t)
@@ -208,7 +208,7 @@ func TestStream_progressAfterCanceled(t *testing.T) {
 	f.rest(s)
 	f.tell("k", "1") // revision 2
 	s.AskProgress()
-	s.Cancel(owed) // after Next has found no answer
+	s.Cancel(owed) // after Next has found no response
 	if u, ok := s.progress(); ok {
 		t.Errorf("%+v, but the client has neither revision 2 of watch %d nor its end", u, owed)
 	}

@@ -129,7 +129,7 @@ type liveClient struct {
 	watches map[int64]*liveWatch // watches that were reported
 	told    int64                // newest revision in an event or a creation
 	events  int
-	asked   int // number of answers to progress requests
+	asked   int // number of responses to progress requests
 }
 
 func (c *liveClient) askAll(rnd *rand.Rand) {
@@ -159,7 +159,7 @@ func (c *liveClient) askAll(rnd *rand.Rand) {
 		case 3, 4:
 			c.AskProgress()
 		case 5:
-			time.Sleep(rand.N(300 * time.Microsecond)) // lets answers arrive meanwhile
+			time.Sleep(rand.N(300 * time.Microsecond)) // lets responses arrive meanwhile
 		}
 	}
 }

@@ -52,7 +52,7 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 	}
 }
 
-// ClearAlarm clears an own alarm, through any member.
+// ClearAlarm clears an alarm that was raised by a member and not by a user.
 func TestRaiseAlarm_andClear(t *testing.T) {
 	all := startCluster(t, 1)
 	ctx := limited(t)

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// BenchmarkPut puts through the only member of a cluster, from the request to its answer. With
+// BenchmarkPut puts through the only member of a cluster, from the request to its response. With
 // TMPDIR on a file system in memory, it measures the cost of the program itself.
 func BenchmarkPut(b *testing.B) {
 	for _, clients := range []int{1, 100} {

@@ -72,7 +72,7 @@ func TestCommitter_sleepsWhenIdle(t *testing.T) {
 	t.Fatal("the committer woke for nothing")
 }
 
-// A commit that is due does not wait for the time.
+// A commit that is due does not wait for the commit interval.
 func TestCommitter_dueCommitsAtOnce(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	configure(f.Member, f.conf)
@@ -110,7 +110,7 @@ func hangCommits(t *testing.T, members int) <-chan error {
 	return fatal
 }
 
-// A commit that hangs ends the process, because nothing can end the commit.
+// If a commit hangs, the process exits, because the commit cannot be canceled.
 func TestCommitter_hangEndsTheProcess(t *testing.T) {
 	select {
 	case err := <-hangCommits(t, 3):

@@ -27,7 +27,8 @@ func anyChecksummed(all []*fixture) bool {
 	return slices.ContainsFunc(all, func(f *fixture) bool { return f.machine.Checksummed() })
 }
 
-// A member without room waits and says why. The others convert, and so does a learner that is added later.
+// A member without disk space waits and logs why. The others convert, and so does a learner that is added
+// later.
 func TestConvert_waitsForDiskSpace(t *testing.T) {
 	parallelUnlessShort(t)
 	all := newFixtures(t, 3)
@@ -100,7 +101,7 @@ func editFile(t *testing.T, f *fixture, edit func(*bbolt.Tx) error) {
 	reopen(t, f)
 }
 
-// Two members without checksums that share the same damage do not condemn the one whose checksums verify.
+// Two members without checksums that share the same damage do not outvote the one whose checksums verify.
 func TestCorruption_evidenceBeatsMajority(t *testing.T) {
 	parallelUnlessShort(t)
 	all := newFixtures(t, 3)

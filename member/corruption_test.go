@@ -139,8 +139,8 @@ func onlyAlarm(t *testing.T, all []*fixture, bad *fixture) {
 	}
 }
 
-// Members find a wrong byte in a value after the next compaction. The damaged member stops
-// answering and does not lead. The others go on. The alarm ends when the member is removed.
+// Members find a wrong byte in a value after the next compaction. The damaged member stops serving and does
+// not lead. The others continue. The alarm is cleared when the member is removed.
 func TestCorruption_foundAfterCompaction(t *testing.T) {
 	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) {
@@ -197,7 +197,7 @@ func TestCorruption_foundPeriodically(t *testing.T) {
 	})
 }
 
-// A damaged member ends before it serves requests. The others serve.
+// A damaged member fails the initial check, before it serves requests. The others pass it.
 func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.InitialCorruptCheck = true })
@@ -225,8 +225,8 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 	onlyAlarm(t, all, bad) // they have reported their findings
 }
 
-// A member that has just received its state does not have all members read all data before it
-// serves, unless it counts as damaged.
+// A member that has just received its state skips the initial comparison of all data, unless it is marked as
+// damaged.
 func TestCheckAtStart_notAfterAnInstall(t *testing.T) {
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.InitialCorruptCheck = true })
 	for _, f := range all {

@@ -30,8 +30,8 @@ func takesSpace(t *testing.T, dir string) bool {
 	return false
 }
 
-// If a snapshot is read slowly during a defragmentation, it ends after a while. Then the old
-// file is deleted, which takes its space until then.
+// A snapshot that is read slowly during a defragmentation is aborted after a while, which frees the disk space
+// of the old file.
 func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 	t.Parallel()
 	f := newFixtures(t, 1)[0]

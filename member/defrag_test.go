@@ -53,7 +53,7 @@ func waste(t *testing.T, all []*fixture) {
 }
 
 // Only the file of the member that was asked shrinks. All callers that wait get the same
-// outcome, and writes go on.
+// outcome, and writes continue.
 func TestDefragment_thisMemberOnly(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)

@@ -29,7 +29,7 @@ func startEmpty(t *testing.T) []*fixture {
 	return all
 }
 
-// followSteps makes a cluster take steps, each through another member.
+// followSteps applies replication steps, each through a different member.
 func followSteps(t *testing.T, all []*fixture, steps ...any) {
 	t.Helper()
 	for i, step := range steps {
@@ -101,8 +101,7 @@ func TestFollow_halfACopyIsNotShown(t *testing.T) {
 	}
 }
 
-// The clock of leases stands still while another cluster ends them. It continues when the
-// following ends.
+// The lease clock is paused while the source cluster expires the leases. It resumes when replication ends.
 func TestFollow_leasesKeepTheirTime(t *testing.T) {
 	all := startEmpty(t)
 	const id, ttl = 7, 600

@@ -23,8 +23,8 @@ func entry(t *testing.T, term, batch uint64, key string) []byte {
 	return data
 }
 
-// sendState has another machine apply the entries, from index 2 on in term 5,
-// and writes its state file to path.
+// sendState applies the entries to another machine, from index 2 on in term 5, and writes its state file to
+// path.
 func sendState(t *testing.T, path string, conf *conclavepb.Configuration, entries ...[]byte) {
 	t.Helper()
 	other, err := fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 20})

@@ -12,8 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/member/lease"
 )
 
-// Any member accepts any request about leases. The keys are deleted when the lease ends, and not
-// before.
+// Any member accepts any lease request. The keys are deleted when the lease expires, and not before.
 func TestLease_throughEveryMember(t *testing.T) {
 	members := startCluster(t, 3)
 	before, _ := members[0].node.Leadership()
@@ -68,7 +67,7 @@ func TestLease_throughEveryMember(t *testing.T) {
 		t.Errorf("the key went %v after the last renewal, before the TTL", d)
 	}
 
-	// If a leader is replaced while it ends a lease, it does not count that lease as ended.
+	// If a leader is replaced while it expires a lease, it does not count that lease as expired.
 	leader, _ := leaderAndOther(t, members)
 	testkit.Until(t, "the leader counts one ended lease", func() bool {
 		after, _ := leader.node.Leadership()
@@ -85,7 +84,7 @@ func TestLease_throughEveryMember(t *testing.T) {
 	}
 }
 
-// A new leader keeps the promises of the old one.
+// A new leader honors the renewals that the old one acknowledged.
 func TestLease_leaderChange(t *testing.T) {
 	members := startCluster(t, 3)
 	ctx := t.Context()
@@ -112,8 +111,8 @@ func TestLease_leaderChange(t *testing.T) {
 	}
 }
 
-// While a user's CORRUPT alarm is raised no lease ends, because keys do not change, and the
-// leader proposes no ends. When the alarm is cleared, leases end.
+// While a user's CORRUPT alarm is raised, keys must not change, so the leader expires no lease. Leases expire
+// when the alarm is cleared.
 func TestLease_corruptAlarm(t *testing.T) {
 	t.Parallel()
 	f := startCluster(t, 1)[0]
@@ -164,7 +163,7 @@ func TestLease_corruptAlarm(t *testing.T) {
 		t.Errorf("%d leases are left of 2", n)
 	}
 
-	// The end of a lease that was being replicated when the alarm was raised.
+	// An expiry that was being replicated when the alarm was raised.
 	term, _ := leaseHost{f.Member}.Term()
 	if err := (leaseHost{f.Member}).ReplicateExpiry(ctx, term, []int64{short.ID}); !errors.Is(err, lease.ErrFrozen) {
 		t.Errorf("the end of the lease: %v", err)

@@ -212,7 +212,7 @@ func TestMembership_concurrentChanges(t *testing.T) {
 	}
 }
 
-// If answers are lost on the way, the member table soon tells whether a change was made.
+// If responses are lost on the way, the member table soon tells whether a change was made.
 func TestMembership_lostAnswers(t *testing.T) {
 	all := startClusterWith(t, 3, func(c *Config) { c.MaxLearners, c.RequestTimeout = 100, 5*time.Second })
 	_, other := leaderAndOther(t, all)
@@ -254,7 +254,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 	}
 }
 
-// If the leader's answer to a change is lost, the member that sent the change finds the outcome
+// If the leader's response to a change is lost, the member that sent the change finds the outcome
 // in its own member table, for each kind of change.
 func TestMembership_tableTellsTheOutcome(t *testing.T) {
 	all := startCluster(t, 3)

@@ -2,7 +2,7 @@ package member
 
 import "testing"
 
-// Commits change about as many bytes, however far apart the compacted records lie.
+// Each commit changes about the same number of bytes, however scattered the compacted records are.
 func TestPrunePace_followsThePages(t *testing.T) {
 	var p prunePace
 	for _, each := range []int64{1 << 10, 32 << 10, 4 << 10} { // bytes of pages for a record

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// figures are the sums and counts in a member's metrics.
+// metricValues returns the sums and counts in a member's metrics.
 func (f *fixture) figures(t *testing.T) map[string]float64 {
 	t.Helper()
 	families, err := f.reg.Gather()

@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
-// inTenParts builds an answer of n bytes in ten parts.
+// inTenParts builds a response of n bytes in ten parts.
 func inTenParts(n int64) func(*kv.Budget) error {
 	return func(room *kv.Budget) error {
 		for range 10 {
@@ -124,11 +124,11 @@ func TestAnswers_largest(t *testing.T) {
 }
 
 // Clients that read a lot at the same time, also in transactions and as old values, get complete
-// answers. Answers that do not fit into memory together are built one after the other.
+// answers. Responses that do not fit into memory together are built one after the other.
 func TestAnswers_manyLongOnes(t *testing.T) {
 	parallelUnlessShort(t)
 	m := newFixtures(t, 1)[0]
-	const limit, size, keys = 16 << 20, 100 << 10, 50 // 10 MiB an answer while it is built
+	const limit, size, keys = 16 << 20, 100 << 10, 50 // 10 MiB a response while it is built
 	m.cfg.Memory = budget.New(4 * limit)
 	m.begin(t)
 
@@ -193,7 +193,7 @@ func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Clients that do not read their answers use up the memory for answers.
+	// Clients that do not read their responses use up the memory for responses.
 	held := f.cfg.Memory.Hold(budget.Responses, budget.Client{})
 	held.Force(32 << 20)
 
@@ -214,8 +214,8 @@ func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 	}
 }
 
-// While answers wait for memory, those of different callers get it in turns: the long answer of one
-// is not behind all of another.
+// Responses that wait for memory are queued fairly: one client's large response does not wait behind all those
+// of another.
 func TestAnswers_inTurnsByCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 10 << 20
@@ -251,7 +251,7 @@ func TestAnswers_inTurnsByCaller(t *testing.T) {
 	})
 }
 
-// One caller cannot take all memory with answers that its clients do not read.
+// One caller cannot take all memory with responses that its clients do not read.
 func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := withRoomForResponses(t, 20<<20)

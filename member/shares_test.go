@@ -30,7 +30,7 @@ func TestMember_limitsWhenAllUnderstand(t *testing.T) {
 	}
 }
 
-// While the disk cannot follow one caller, the writes of another one are accepted.
+// While the disk cannot keep up with one client, the writes of another one are accepted.
 func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	slow := make(chan struct{})

@@ -93,7 +93,7 @@ func compactAll(t *testing.T, f *fixture) {
 }
 
 // A full member raises the alarm before it refuses a write. Then all members refuse writes, but
-// accept requests that free space. After that they accept writes again by themselves.
+// accept requests that free space. After that they accept writes again automatically.
 func TestSpace_fullAndBack(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startSmall(t, 3, 256<<10)
@@ -155,7 +155,7 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 	all := newFixtures(t, 1)
 	f := all[0]
 	f.space.quota = 256 << 10
-	f.space.times.look = time.Hour // the test looks
+	f.space.times.look = time.Hour // the test runs the checks itself
 	f.begin(t)
 	leaderAndOther(t, all)
 	fill(t, f)
@@ -171,7 +171,7 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 	}
 
 	look(0, 1)
-	f.space.quota = f.usedBytes() + f.usedBytes()/30 // little
+	f.space.quota = f.usedBytes() + f.usedBytes()/30 // barely enough space
 	look(20*time.Second, 1)
 	f.space.quota = 256 << 10
 	look(30*time.Second, 1)

@@ -300,7 +300,7 @@ type memHalf struct {
 	mu      sync.Mutex
 	buf     []byte
 	closed  bool
-	mute    bool // its end is not told to the reader, nor anything written
+	mute    bool // the reader sees neither writes nor the close
 	changed chan struct{}
 	// deadlines of the reader and the writer; zero for none
 	readBy, writeBy time.Time

@@ -15,7 +15,7 @@ func TestSettled_dialledAloneIsNoConsent(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		peers       []mesh.PeerStatus
-		first, join bool // settled for a first member, and for one that joins
+		first, join bool // settled for an initial member, and for one that joins
 	}{
 		{"both accepted", []mesh.PeerStatus{{Outbound: true}, {Inbound: true, Outbound: true}}, true, true},
 		{"one accepted, one is down", []mesh.PeerStatus{{Outbound: true}, {LastError: down}}, false, true},

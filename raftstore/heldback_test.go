@@ -108,7 +108,7 @@ func watchedLeaderIsReplaced(t *testing.T) {
 
 	for range 20 {
 		lead.apply(t, "after")
-		time.Sleep(200 * time.Millisecond) // in the bubble's time: several elections could have been called
+		time.Sleep(200 * time.Millisecond) // fake time: several elections could have been called
 	}
 	if now := leaderOf(t, others); now != lead || old.raft.State() == raft.Leader {
 		t.Errorf("%x leads, and the one held back is %v", now.id, old.raft.State())

@@ -249,8 +249,7 @@ func (c *shortLogs) check(t *testing.T) {
 	}
 }
 
-// A member that stops, or whose raft is started anew, does not wait for the member to which it
-// sends its state.
+// A member that stops, or restarts raft, does not wait for the member to which it sends its state.
 func TestNode_stopsWhileSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newShortLogs(t, 2)

@@ -52,7 +52,7 @@ func largeState(index, term uint64, seed uint64) (*raft.InstallSnapshotRequest, 
 	return args, content
 }
 
-// An install continues with what is there, also after a restart of the receiver.
+// An install resumes from the partial file, also after a restart of the receiver.
 func TestInstall_continues(t *testing.T) {
 	t.Parallel()
 	for name, restart := range map[string]bool{"connection lost": false, "receiver restarted": true} {
@@ -84,7 +84,7 @@ func TestInstall_continues(t *testing.T) {
 	}
 }
 
-// Whatever the part has, the state is installed as the leader has it.
+// However the partial file is damaged, the installed state is the leader's.
 func TestInstall_continuesWithDamage(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "repeats a large transfer for each kind of damage")
 	t.Parallel()

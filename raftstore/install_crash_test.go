@@ -61,7 +61,7 @@ func tracedLog(t *testing.T, dir string, at func(string)) *wal.Log {
 	return s
 }
 
-// crashBed is a member that copies itself.
+// crashBed returns a member whose directory is copied at each crash point.
 func crashBed(t *testing.T, change ...func(*Config)) (*installBed, *crashes) {
 	dir := t.TempDir()
 	c := &crashes{t: t, from: dir}

@@ -102,7 +102,7 @@ func paced(t *testing.T, clients int, think time.Duration, speed float64, test f
 	})
 }
 
-// An install takes the room that writes leave, on slow and on fast machines.
+// An install uses the disk bandwidth that writes leave, on slow and on fast machines.
 func TestInstallPace_findsTheRoom(t *testing.T) {
 	t.Parallel()
 	for _, speed := range []float64{100 << 20, 1 << 30, 10 << 30} {
@@ -214,12 +214,12 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 
 		h.send(10 * time.Second)
 		set(150<<20, paceQuick)
-		h.send(10 * time.Second) // to notice
+		h.send(10 * time.Second) // time to adapt
 		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > paceHarm+0.2 {
 			t.Errorf("a slower disk: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
 
-		set(1<<30, 2*paceQuick) // writes are slower by themselves
+		set(1<<30, 2*paceQuick) // writes are slower regardless of the install
 		h.send(10 * time.Second)
 		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > paceHarm+0.2 {
 			t.Errorf("slower writes: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
@@ -233,7 +233,7 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 	})
 }
 
-// A long way to the receiver does not limit the rate to a few chunks for each round trip.
+// High latency to the receiver does not limit the rate to a few chunks per round trip.
 func TestInstall_farAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openBed(t, t.TempDir(), nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
-// interrupted is a member whose process ended after a step of an install.
+// interrupted is a member whose process exited after a step of an install.
 func interrupted(t *testing.T, after string) (dir string) {
 	t.Helper()
 	b, c := crashBed(t)

@@ -76,7 +76,7 @@ func TestInstall_olderThanTheLog(t *testing.T) {
 }
 
 // A state may be sent again while the log continues right behind it, because the leader may have
-// lost the answers. The same holds for the entries after it.
+// lost the responses. The same holds for the entries after it.
 func TestInstall_again(t *testing.T) {
 	b := openBed(t, t.TempDir(), nil)
 	b.begin(t)
@@ -219,7 +219,7 @@ func TestPR22145_snapshotOfAnySize(t *testing.T) {
 	}
 }
 
-// rawInstall is an install whose frames the test makes by itself.
+// rawInstall is an install whose frames the test builds by hand.
 type rawInstall struct {
 	t    testing.TB
 	b    *installBed
@@ -354,7 +354,7 @@ func TestInstall_twoAtOnce(t *testing.T) {
 
 func (r *rawInstall) answerOf() error { return r.answer(r.done) }
 
-// An install whose sender died ends after ten seconds. Its part waits for another ten minutes.
+// An install whose sender died is aborted after ten seconds. Its partial file is kept for another ten minutes.
 func TestInstall_senderDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openBed(t, t.TempDir(), nil)

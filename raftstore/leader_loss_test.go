@@ -73,7 +73,7 @@ func leaderAmong(t *testing.T, nodes []*Node, other uint64) *Node {
 	return found
 }
 
-// A leader whose process ends is replaced before an election timeout could notice its silence. On a
+// A leader whose process exits is replaced before an election timeout could notice its silence. On a
 // busy machine that may take too long once, but not every time.
 func TestNode_vacancyIsFilledAtOnce(t *testing.T) {
 	const election = 4 * time.Second
@@ -105,7 +105,7 @@ func timeToFill(t *testing.T, election time.Duration) time.Duration {
 	return time.Since(before)
 }
 
-// There is no vacancy while the leader's process runs, even if another member ends.
+// No leader loss is detected while the leader's process runs, even if another member exits.
 func TestNode_noVacancy(t *testing.T) {
 	nodes := openCluster(t, 3, calmElection)
 	leader := leaderAmong(t, nodes, 0)

@@ -19,7 +19,7 @@ func (r *changingRaft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	return "", serverID(1)
 }
 
-// The leader and the term are never reported together if that term ended the leader's own.
+// A leader is never reported together with a later term than its own.
 func TestLeadership_ofOneTerm(t *testing.T) {
 	if got, want := leadershipOf(&changingRaft{}), (Leadership{Leader: 0, Term: 4}); got != want {
 		t.Errorf("told is %+v, want %+v", got, want)

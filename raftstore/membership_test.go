@@ -114,7 +114,7 @@ func server(n *Node, id uint64) *conclavepb.Server {
 	return serverOf(conf, id)
 }
 
-// A voter can be added before it runs. The other members go on, and it gets its vote when it is
+// A voter can be added before it runs. The other members continue, and it gets its vote when it is
 // up to date. If it had its vote at once, a cluster of one member would stop.
 func TestNode_addedVoterWaitsForItsVote(t *testing.T) { synctest.Test(t, addedVoterWaitsForItsVote) }
 
@@ -159,7 +159,7 @@ func TestNode_pendingNeedsTheNewMajority(t *testing.T) {
 	for id, n := range g.nodes {
 		if n != leader {
 			n.cfg.Mesh.Close()
-			conf.Servers[3].Id = id // level until a moment ago
+			conf.Servers[3].Id = id // caught up until a moment ago
 		}
 	}
 	if leader.readyFor(conf, conf.Servers[3].Id) {
@@ -321,7 +321,7 @@ func closeHandsOver(t *testing.T) {
 	}
 }
 
-// If raft is started anew, it continues with the same state and log.
+// If raft is restarted, it continues with the same state and log.
 func TestNode_restart(t *testing.T) { synctest.Test(t, restartKeepsState) }
 
 func restartKeepsState(t *testing.T) {
@@ -399,7 +399,7 @@ func TestTransferWatch_stuck(t *testing.T) {
 	})
 }
 
-// After a transfer that never ends, raft is started anew. The cluster does not stay without a
+// After a transfer that never ends, raft is restarted. The cluster does not stay without a
 // leader.
 func TestNode_endlessTransferStartsRaftAnew(t *testing.T) {
 	synctest.Test(t, endlessTransferStartsRaftAnew)

@@ -15,7 +15,7 @@ import (
 
 const kindEcho mesh.Kind = 77
 
-// echo answers each question with its own content.
+// echo responds with the request's payload.
 func echo(_ context.Context, _ uint64, payload []byte) ([]byte, error) { return payload, nil }
 
 // tcpPair is members 1 and 2 on loopback, connected both ways and closed at the test's end.

@@ -199,7 +199,7 @@ func TestOpen_replaysToRecordedCommit(t *testing.T) {
 	propose(t, n, term, "synced")
 	machine.sync()
 	propose(t, n, term, "replayed")
-	propose(t, n, term, "last") // records that "replayed" is agreed
+	propose(t, n, term, "last") // records that "replayed" is committed
 	n.Close()
 	n.cfg.Mesh.Close()
 

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// Reads that begin while the node closes, or later, end with ErrStopped or an answer. Close
+// Reads that begin while the node closes, or later, end with ErrStopped or a response. Close
 // waits for all their goroutines.
 func TestNode_readsWhileClosing(t *testing.T) {
 	n := openLone(t, t.TempDir(), &toyMachine{})
@@ -50,7 +50,7 @@ func TestReadRounds_gather(t *testing.T) { synctest.Test(t, testGather) }
 
 func testGather(t *testing.T) {
 	r := newReadRounds(&Node{ctx: t.Context(), metrics: newNodeMetrics(&Config{})})
-	r.join() // under way
+	r.join() // in progress
 
 	// gather returns how many reads have joined, if the last round had so many and took so long.
 	gather := func(last int, took time.Duration, joins int) int {

@@ -53,7 +53,7 @@ func TestNode_report(t *testing.T) {
 			left = n
 			continue
 		}
-		n.cfg.Mesh.Close() // as the kernel does for a process that ended
+		n.cfg.Mesh.Close() // as the kernel does for a process that exited
 	}
 
 	want := "no leader for "

@@ -27,7 +27,7 @@ func TestNode_silentLeaderIsReplacedByTheFirstToNotice(t *testing.T) {
 				now, _ := old.node.Leadership()
 				return now.Leader != 0 && now.Leader != old.id && old.node.Term() == now.Term
 			})
-			time.Sleep(simElection) // in the bubble: heartbeats reach everybody again
+			time.Sleep(simElection) // fake time: heartbeats reach everybody again
 		}
 
 		if mean := total / rounds; mean > simElection*11/10 {
@@ -75,7 +75,7 @@ func TestNode_readsDoNotWaitForTheDisk(t *testing.T) {
 					t.Fatalf("a read on member %d took %v", run.id, took)
 				}
 			}
-			time.Sleep(7 * time.Millisecond) // in the bubble
+			time.Sleep(7 * time.Millisecond) // fake time
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// durable reports whether some membership in force around an entry has a
+// durable reports whether some active membership around an entry has a
 // majority with the entry on disk.
 func (s *simulation) durable(index, term uint64) bool {
 	disks := s.disks()

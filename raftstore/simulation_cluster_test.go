@@ -34,7 +34,7 @@ type simulation struct {
 	log      zerolog.Logger
 	ghosts   sync.WaitGroup // processes that ended
 	fatal    chan *simRun   // processes that have to end
-	states   *simStates     // nil: the log is kept whole, and nothing installed
+	states   *simStates     // nil: the log is never truncated, and no snapshot is installed
 	// onCrashPoint is called around each durable write of each process, if it is set.
 	onCrashPoint atomic.Pointer[func(run *simRun, name string)]
 }
@@ -122,14 +122,14 @@ func (s *simulation) runs() []*simRun {
 // start runs a process on the member's disk, unless one runs.
 func (s *simulation) start(id uint64) {
 	m := s.member(id)
-	m.mu.Lock() // a process that is removed ends by itself
+	m.mu.Lock() // the process of a removed member exits on its own
 	idle := m.run == nil && !m.spare && !m.removed
 	m.mu.Unlock()
 	if !idle {
 		return
 	}
 
-	m.disk.release() // nobody is there to do it while this waits
+	m.disk.release() // nothing else can release the disk while start waits
 	run := &simRun{sim: s, id: id, disk: m.disk, serial: int(simSerial.Add(1))}
 	log := s.log.With().Uint64("member", id).Logger()
 	if err := s.recoverInstall(m.disk, log); err != nil {
@@ -296,7 +296,7 @@ func (r *simRun) awaitRemoval(ctx context.Context) {
 	r.sim.stop(r)
 }
 
-// stop ends a process in good order. It does not wait, because a disk may hang.
+// stop shuts a process down gracefully. It does not wait, because a disk may hang.
 func (s *simulation) stop(run *simRun) {
 	if run.node != nil && !run.leaves.Swap(true) {
 		s.ghosts.Go(func() { s.leave(run) })

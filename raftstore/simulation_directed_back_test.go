@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// A member continues after its answers were lost while the others committed entries, even if it
+// A member continues after its responses were lost while the others committed entries, even if it
 // has truncated its log meanwhile.
 func TestNode_logCutBehindLostAnswers(t *testing.T) {
 	directedWith(t, schedule{seed: 1, members: 3, installs: true}, func(t *testing.T, s *simulation) {
 		lead, term := s.level(t)
 		far := s.others(lead)[0]
-		s.net.set(far.id, lead.id, linkFault{cut: true}) // its answers are lost
+		s.net.set(far.id, lead.id, linkFault{cut: true}) // its responses are lost
 		for i := range 30 {
 			propose(t, lead.node, term, fmt.Sprint("n", i))
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// try proposes a value. It waits for an answer as long as a leader may be without its followers.
+// try proposes a value. It waits for a response as long as a leader may be without its followers.
 func (r *simRun) try(term uint64, value string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), simElection/5)
 	defer cancel()
@@ -21,7 +21,7 @@ func (r *simRun) try(term uint64, value string) error {
 }
 
 // A follower answers an append only when the entries are on its disk, because the leader counts
-// the answer.
+// the response.
 func TestNode_followerAnswersWhatItHasOnDisk(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
@@ -82,7 +82,7 @@ func TestNode_leaderTellsWhatItHasOnDisk(t *testing.T) {
 	})
 }
 
-// A leader whose disk hangs is replaced. Otherwise it would go on with its heartbeats, and
+// A leader whose disk hangs is replaced. Otherwise it would continue with its heartbeats, and
 // nothing would be committed (hashicorp/raft issue 503). It tells the others after half an
 // election timeout. Without that they would wait for its silence, 1.1 election timeouts in the
 // mean. When its disk works again, it becomes a follower.
@@ -134,7 +134,7 @@ func TestNode_refusedCandidateIsFollowedAtOnce(t *testing.T) {
 			began := time.Now()
 			stuck := make(chan error, 1)
 			go func() { stuck <- lead.try(term, fmt.Sprint("hung ", round)) }()
-			time.Sleep(simElection / stuckShare * 3 / 2) // in the bubble: no append leaves any more
+			time.Sleep(simElection / stuckShare * 3 / 2) // fake time: no append leaves any more
 			s.net.setFilter(nil)
 
 			next := s.successor(t, lead, term)
@@ -194,7 +194,7 @@ func TestNode_votesDoNotSplit(t *testing.T) {
 				now, _ := old.node.Leadership()
 				return now.Leader != 0 && now.Leader != old.id && old.node.Term() == now.Term
 			})
-			time.Sleep(simElection) // in the bubble: heartbeats reach everybody again
+			time.Sleep(simElection) // fake time: heartbeats reach everybody again
 		}
 
 		if split > 5 { // usually 0 to 3; 6 to 13 without precedence, 18 to 27 without waiting too

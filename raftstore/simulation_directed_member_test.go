@@ -78,7 +78,7 @@ func TestNode_goneWithoutAMajority(t *testing.T) {
 	})
 }
 
-// A leader that is stopped in good order hands leadership over before its connections end. The
+// A leader that is stopped gracefully hands leadership over before its connections end. The
 // new leader leads the next term.
 func TestNode_closeWaitsForTheNextLeader(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {

@@ -29,7 +29,7 @@ func (n *faultNet) late(to uint64, by time.Duration) {
 	}
 }
 
-// Answers to messages that were sent before a read began do not confirm the read. They may be on
+// Responses to messages that were sent before a read began do not confirm the read. They may be on
 // their way while the members that sent them elect another leader. Raft's own VerifyLeader
 // counts them.
 func TestNode_oldAnswersConfirmNothing(t *testing.T) {
@@ -41,7 +41,7 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 			s.have(t, s.runs(), "before")
 
 			defer old.proposeOn(term)()
-			for by := range 9 { // slowly, as the leader must go on hearing
+			for by := range 9 { // gradually, so that the leader keeps getting responses
 				s.net.late(old.id, time.Duration(by)*simElection/10)
 				time.Sleep(simElection / 5)
 			}
@@ -108,7 +108,7 @@ func (s *simulation) successor(t *testing.T, old *simRun, term uint64) (next *si
 	return next
 }
 
-// proposeOn proposes in short intervals without waiting for the answers, until the returned
+// proposeOn proposes in short intervals without waiting for the responses, until the returned
 // function is called.
 func (r *simRun) proposeOn(term uint64) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -124,7 +124,7 @@ func (r *simRun) proposeOn(term uint64) (end func()) {
 }
 
 // A voter that asks the leader for a read index also confirms the leader's term, if it is in the
-// same term. So no third member is needed. The leader's own reads need an answer.
+// same term. So no third member is needed. The leader's own reads need a response.
 func TestNode_askerConfirms(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
@@ -155,8 +155,7 @@ func TestNode_askerConfirms(t *testing.T) {
 	})
 }
 
-// confirmations lets keep decide which questions of KindConfirm arrive, by the member that gets
-// them.
+// confirmations drops the KindConfirm requests for whose recipient keep returns false.
 func (n *faultNet) confirmations(keep func(to uint64) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

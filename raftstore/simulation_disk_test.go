@@ -18,9 +18,9 @@ import (
 
 // simDisk is one process's view of its disk: the log with raft's few values,
 // and the state file. Every change of it takes time, and is there after a crash
-// only if it had ended; of a write under way, a part may be there.
+// only if it had ended; of a write in progress, a part may be there.
 //
-// A crash does not stop the old process at once. It goes on with its simDisk,
+// A crash does not stop the old process at once. It continues with its simDisk,
 // which nobody looks at any more, while its successor gets a copy.
 type simDisk struct {
 	rng *rand.Rand // of the schedule's writes; guarded by mu
@@ -32,7 +32,7 @@ type simDisk struct {
 	files   *simFiles     // of the state file and of installs; nil: there are none
 	writing []*raft.Log   // what a crash may tear
 	delay   time.Duration // the longest that a write takes
-	hung    chan struct{} // closed when writes go on; nil: not hung
+	hung    chan struct{} // closed when writes continue; nil: not hung
 	faulty  bool          // the next write to the log fails
 	trap    int           // writes until onTrap is called, within one; 0: none
 	onTrap  func()

@@ -19,12 +19,12 @@ type history struct {
 	after    map[uint64]uint64   // what a machine sees after an index
 	where    map[string]uint64   // the index of a value
 	newest   uint64
-	refused  map[string]uint64 // proposals that are not made, by the member that said so
+	refused  map[string]uint64 // rejected proposals, with the member that rejected them
 	acked    map[string]uint64 // proposals that are committed, with their index
 	openers  map[uint64]string // the opening command of each term
 	floor    uint64            // a read that begins now sees at least this index
 	reads    int
-	changes  int // of the membership, acknowledged
+	changes  int // acknowledged membership changes
 	installs int
 	muted    bool // see mute
 	failed   error
@@ -105,7 +105,7 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 
 	var term, id uint64
 	if n, _ := fmt.Sscanf(e.value, "open %d by %d", &term, &id); n == 2 {
-		// A leader that got no answer may propose the same value again.
+		// A leader that got no response may propose the same value again.
 		if old, ok := h.openers[e.term]; (ok && old != e.value) || term != e.term {
 			h.failLocked("%s, and the term was opened by %q", who, old)
 		}
@@ -153,7 +153,7 @@ func (h *history) reconfigured(who string, e simEntry) {
 	}
 }
 
-// ordered records the answer to a change of the membership.
+// ordered records the response to a change of the membership.
 func (h *history) ordered(run *simRun, c Change, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -184,12 +184,12 @@ func (h *history) installed(run *simRun, was, now uint64) {
 	}
 }
 
-// proposed records the answer to a proposal.
+// proposed records the response to a proposal.
 func (h *history) proposed(run *simRun, value string, definite bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if run.gone.Load() {
-		return // nobody got the answer
+		return // nobody got the response
 	}
 	at, found := h.where[value]
 	switch {

@@ -31,7 +31,7 @@ func newRollback(t *testing.T, s *simulation) *rollback {
 	return r
 }
 
-// elect has the keeper win further elections.
+// elect makes the keeper win further elections.
 func (r *rollback) elect(times int) {
 	for range times {
 		run := r.who(r.keeper)

@@ -44,7 +44,7 @@ const (
 	stepKillAll     simKind = "kill-all"
 	stepTrap        simKind = "trap" // power of a, in the middle of its b-th write from now
 	stepStart       simKind = "start"
-	stepStop        simKind = "stop"         // a, in good order
+	stepStop        simKind = "stop"         // a, gracefully
 	stepSlowDisk    simKind = "slow-disk"    // of a
 	stepHang        simKind = "hang"         // the disk of a
 	stepRelease     simKind = "release"      // the disk of a

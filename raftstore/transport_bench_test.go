@@ -32,7 +32,7 @@ func benchTransports(b *testing.B) (one, two *Transport) {
 	return one, two
 }
 
-// BenchmarkTransport_heartbeat is one after the other, without a pause.
+// BenchmarkTransport_heartbeat sends heartbeats back to back.
 func BenchmarkTransport_heartbeat(b *testing.B) {
 	one, _ := benchTransports(b)
 	args := &raft.AppendEntriesRequest{RPCHeader: testHeader, Term: 1}

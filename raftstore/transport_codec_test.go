@@ -28,7 +28,7 @@ func sampleAppend() *raft.AppendEntriesRequest {
 	}
 }
 
-// The hand-written form is that of the .proto file.
+// The hand-written encoding matches the .proto file.
 func TestCodec_appendIsTheMessage(t *testing.T) {
 	a := sampleAppend()
 	msg := &conclavepb.RaftAppend{

@@ -15,7 +15,7 @@ import (
 type pushLog struct {
 	commitPusher
 	full    bool // the follower's slot cannot be reached
-	canWait bool // what the follower's answers say
+	canWait bool // what the follower's responses say
 	pushes  []string
 }
 
@@ -110,7 +110,7 @@ func TestCommitPusher_pushesWhatIsAwaited(t *testing.T) {
 		p.canWait = true
 		p.acks(2, 5, 10, 11, 0)
 		p.push(10)
-		p.want(t, "to 2: term 5, after 11 of term 5, commit 10") // a later answer does not cancel the wait
+		p.want(t, "to 2: term 5, after 11 of term 5, commit 10") // a later response does not cancel the wait
 		p.push(11)
 		p.want(t)
 		p.await(2, 12)
@@ -141,7 +141,7 @@ func TestCommitPusher_failedAppendToldNothing(t *testing.T) {
 	p.acks(2, 5, 0, 10, 0)
 	p.sent(2, appendOf(5, 10, 11, 10))
 	p.push(10)
-	p.want(t) // the append under way has the commit index
+	p.want(t) // the append in progress has the commit index
 	p.answered(2, appendOf(5, 10, 11, 10), &raft.AppendEntriesResponse{}, false, errors.New("lost"))
 	p.push(11)
 	p.want(t, "to 2: term 5, after 10 of term 5, commit 10")
@@ -163,7 +163,7 @@ func TestCommitPusher_newTermForgets(t *testing.T) {
 	p.acks(2, 7, 3, 4, 0) // leader again; the follower's 5..10 may be gone
 	p.push(9)
 	p.want(t, "to 2: term 7, after 4 of term 7, commit 4")
-	p.acks(2, 5, 10, 20, 0) // an answer from then
+	p.acks(2, 5, 10, 20, 0) // a response from then
 	p.want(t)
 }
 
@@ -175,7 +175,7 @@ func TestCommitPusher_followerPushesNothing(t *testing.T) {
 	p.follow(6)
 	p.push(8)
 	p.want(t)
-	p.acks(2, 5, 10, 11, 0) // a late answer
+	p.acks(2, 5, 10, 11, 0) // a late response
 	p.push(9)
 	p.want(t)
 	p.acks(2, 6, 0, 11, 0)

@@ -79,7 +79,7 @@ func TestTransport_addressesAreIDs(t *testing.T) {
 	}
 }
 
-// Requests of one peer reach raft in order, and do not wait for the answers to earlier ones. Calls
+// Requests of one peer reach raft in order, and do not wait for the responses to earlier ones. Calls
 // are answered while raft is busy.
 func TestTransport_orderedAndNeverInTheWay(t *testing.T) {
 	_, a, b := transportPair(t)
@@ -153,7 +153,7 @@ func TestPipeline_failureYieldsNothing(t *testing.T) {
 	}
 }
 
-// Raft takes no answer after a refusal, and goes on sending until it has seen that.
+// Raft takes no response after a refusal, and continues sending until it has seen that.
 func TestPipeline_refusalEndsIt(t *testing.T) {
 	for name, refusal := range map[string]raft.AppendEntriesResponse{
 		"of an append": {Term: 1},
@@ -264,7 +264,7 @@ func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
 		runtime.GC()
 		return gone.Load() >= many+few-1
 	})
-	started.Close() // it lived until now
+	started.Close() // keeps the pipeline reachable until here
 }
 
 // Raft ends only when its calls have ended. A peer that stops at the same time is still connected,

@@ -86,8 +86,7 @@ func TestQuiet_waitsForReaders(t *testing.T) {
 	d.draining.Wait()
 }
 
-// The leader gives the turn to one member, until that member is done or the leader no longer
-// hears from it.
+// The leader lets one member defragment at a time, until that member finishes or becomes unreachable.
 func TestTurns_oneAtATime(t *testing.T) {
 	var all turns
 	now := time.Now()

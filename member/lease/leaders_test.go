@@ -28,7 +28,7 @@ const (
 type group struct {
 	lessors []*Lessor
 	level   uint32        // set it before the first term
-	slow    time.Duration // what the disk adds to a commit; likewise
+	slow    time.Duration // disk latency added to each commit; set it before the first term
 	cutOff  atomic.Bool   // no term is confirmed
 
 	mu      sync.Mutex
@@ -112,7 +112,7 @@ func (g *group) rotate(term, election, within time.Duration) bool {
 	return wait.Passed(g.expired) && g.ledThen <= within
 }
 
-// renew renews the lease as a member does for a client: it asks the leader until it has an answer.
+// renew renews the lease as a member does for a client: it asks the leader until it has a response.
 func (g *group) renew(ctx context.Context) (ttl time.Duration, err error) {
 	for {
 		g.mu.Lock()

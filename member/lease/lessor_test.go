@@ -90,8 +90,7 @@ func TestLessor_renewalWithinSlack(t *testing.T) {
 	}
 }
 
-// After a gap in its time, a process ends no lease and promises no renewal before its leadership
-// is confirmed.
+// After a stall, a process neither expires nor renews a lease until its leadership is confirmed.
 func TestLessor_gap(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 3, Deadline: 3000})
 	l.pass(time.Second)
@@ -116,7 +115,7 @@ func TestLessor_gap(t *testing.T) {
 	}
 }
 
-// A lease that is being ended is not renewed. The renewal gets the outcome of the end.
+// A lease that is being expired is not renewed. The renewal waits for the outcome.
 func TestLessor_renewalDuringEnd(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 2, Deadline: 2000}, kv.Lease{ID: 2, TTL: 2, Deadline: 2000})
 	l.pass(2 * time.Second)
@@ -140,8 +139,8 @@ func TestLessor_renewalDuringEnd(t *testing.T) {
 	}
 }
 
-// If the replicated clock is late, a later leader would end a new lease too early. The grant is
-// then answered only after another entry.
+// If the replicated clock lags, a later leader would expire a new lease too early. The response to the grant
+// then waits for another entry.
 func TestLessor_grantBeyondSlack(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 60, Deadline: 60_000})
 	l.pass(3 * time.Second) // without an entry of the clock
@@ -176,7 +175,7 @@ func TestLessor_grantBeyondSlack(t *testing.T) {
 }
 
 // If each entry takes longer than the slack, a renewal is answered with the rest of the TTL, and
-// does not wait for ever.
+// does not wait forever.
 func TestLessor_renewalOnSlowDisk(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 10, Deadline: 10_000})
 	l.pass(3 * time.Second)
@@ -241,7 +240,7 @@ func TestLessor_renewalsOfOneCallTogether(t *testing.T) {
 }
 
 // When this member's term or the call's timeout ends, the renewals that still wait stay
-// Unanswered. The others keep their answers.
+// Unanswered. The others keep their responses.
 func TestLessor_renewalsThatAreLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, dropped := range []bool{true, false} {
@@ -267,11 +266,11 @@ func TestLessor_renewalsThatAreLeft(t *testing.T) {
 	})
 }
 
-// A lease does not end while a renewal that was requested in time is being replicated.
+// A lease does not expire while a renewal that was requested in time is being replicated.
 func TestLessor_renewalUnderWayAtTheEnd(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 3, Deadline: 3000})
 	l.pass(2500 * time.Millisecond)
-	if _, news, _, err := l.renew(1); news == nil || err != nil { // half a second before the end
+	if _, news, _, err := l.renew(1); news == nil || err != nil { // half a second before the expiry
 		t.Fatalf("answered at once, %v", err)
 	}
 

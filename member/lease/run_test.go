@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// testHost leads term 1 alone, and records which leases ended.
+// testHost leads term 1 alone, and records which leases expired.
 type testHost struct {
 	confirm func() bool
 	expire  func(ids []int64) error
@@ -25,8 +25,7 @@ func (h testHost) ReplicateExpiry(_ context.Context, _ uint64, ids []int64) erro
 	return h.expire(ids)
 }
 
-// If a confirmation was requested before the process stood still, it proves nothing about the
-// time after that.
+// A confirmation that was requested before the process stalled is not valid after the stall.
 func TestLessor_confirmedBeforeAGap(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 10, Deadline: 10_000})
 	l.host = testHost{confirm: func() bool {
@@ -44,8 +43,8 @@ func TestLessor_confirmedBeforeAGap(t *testing.T) {
 	}
 }
 
-// A lease may be revoked while its end is about to be replicated, and then granted again under
-// the same id. That is another lease, and it does not end.
+// A lease may be revoked while its expiry is about to be replicated, and then granted again with the same ID.
+// That is a new lease, and it does not expire.
 func TestLessor_grantedAgainWhileItExpires(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 7, TTL: 5, Deadline: 5000}, kv.Lease{ID: 8, TTL: 5, Deadline: 5000})
 	l.pass(5 * time.Second)
@@ -69,8 +68,8 @@ func TestLessor_grantedAgainWhileItExpires(t *testing.T) {
 	}
 }
 
-// If the request that ends a lease fails, it is repeated, because it may have taken effect. If
-// an alarm forbids it, the lease can be renewed again.
+// A failed request to expire a lease is retried, because it may have taken effect. If an alarm forbids it, the
+// lease can be renewed again.
 func TestLessor_expiryFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newTestLessor(0, kv.Lease{ID: 1, TTL: 2, Deadline: 2000})

@@ -109,7 +109,7 @@ func TestProposer_fillsAndBounds(t *testing.T) {
 	}
 }
 
-// While a batch is under way, the next one waits until it has half of all requests, but no longer
+// While a batch is in progress, the next one waits until it has half of all requests, but no longer
 // than a pause.
 func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 	p := newTestProposer(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// asked returns the given answers one after the other, and counts the calls.
+// asked returns the given responses one after the other, and counts the calls.
 type asked struct {
 	answers []error
 	n       int
@@ -25,7 +25,7 @@ func (a *asked) ask() error {
 var errNotLeaderThere = &mesh.CallError{Code: CodeNotLeader, Text: "not the leader of that term"}
 
 // Whether a failed forward may be proposed elsewhere. After a lost connection the batch may be
-// in the leader's log. Then no later answer of the leader or the connection makes it safe.
+// in the leader's log. Then no later response of the leader or the connection makes it safe.
 func TestResend_definiteOrNot(t *testing.T) {
 	lost := fmt.Errorf("%w: 2", mesh.ErrConnectionLost)
 	unreachable := fmt.Errorf("%w: 2", mesh.ErrUnreachable)
@@ -57,7 +57,7 @@ func TestResend_definiteOrNot(t *testing.T) {
 	}
 }
 
-// Asking ends when the time of the request ends.
+// Retries stop when the request times out.
 func TestResend_endsWithContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	a := &asked{answers: []error{mesh.ErrConnectionLost}}

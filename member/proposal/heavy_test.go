@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
-// A request that takes long to apply keeps its turn until the outcome is known, even if its
-// client has gone.
+// A request that takes long to apply keeps its slot until the outcome is known, even if its client has
+// canceled it.
 func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 	p := newTestProposer(t)
 	first := newWaiter()

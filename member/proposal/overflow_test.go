@@ -21,8 +21,8 @@ func text(s string, n int) func([]byte) ([]byte, error) {
 	return func(dst []byte) ([]byte, error) { return append(dst, bytes.Repeat([]byte(s), n)...), nil }
 }
 
-// A batch is filled from all callers in turns: however much one has sent before, the request of
-// another is in the next batch.
+// Batches are filled by fair queuing: however much one client has queued, the request of another is in the
+// next batch.
 func TestProposer_fillsInTurns(t *testing.T) {
 	p := newTestProposer(t)
 	for range 40 {
@@ -52,7 +52,7 @@ func TestProposer_fillsInTurns(t *testing.T) {
 	}
 }
 
-// So is a request of the same caller about another prefix.
+// Fair queuing also applies to the prefixes of one client.
 func TestProposer_fillsInTurnsOfPrefixes(t *testing.T) {
 	p := newTestProposer(t)
 	put := func(key, letter string, n int) {
@@ -70,7 +70,7 @@ func TestProposer_fillsInTurnsOfPrefixes(t *testing.T) {
 	}
 }
 
-// When the queue is full, the newest request of the greatest caller makes room for one of another.
+// When the queue is full, the newest request of the heaviest client is rejected to admit that of another.
 func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
 	p := newTestProposer(t)
 	var flood []*waiter

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// slowDisk is a host whose disk takes nothing. It is behind from queueBytes on, and has as much in reserve.
+// slowDisk is a host whose disk is stalled. It is behind from queueBytes on, and has as much in reserve.
 type slowDisk struct {
 	testHost
 	backlog atomic.Int64
@@ -46,7 +46,8 @@ func enqueueAs(t *testing.T, p *Proposer, name string, size int) *waiter {
 	return client
 }
 
-// While the disk is behind, a flood waits and others pass it. None of it is refused if the disk catches up.
+// While the disk is behind, a flooding client waits and others overtake it. None of its requests is rejected
+// if the disk catches up.
 func TestProposer_slowDiskDelaysFloods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const burst = 40

@@ -52,7 +52,7 @@ func reserve(t *testing.T, l *Limiter, r Request) (time.Duration, error) {
 	return wait, err
 }
 
-// count sends requests from n clients, each after the answer to the last one, for ten seconds. It
+// count sends requests from n clients, each after the response to the last one, for ten seconds. It
 // returns how many were let through and refused.
 func count(t *testing.T, l *Limiter, n int, r Request) (done, refused int) {
 	type result struct{ done, refused int }
@@ -82,7 +82,7 @@ func count(t *testing.T, l *Limiter, n int, r Request) (done, refused int) {
 	return done, refused
 }
 
-// Clients that wait for their answers are slowed down to the rate, and get no error.
+// Clients that wait for their responses are slowed down to the rate, and get no error.
 func TestLimiter_slowsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := limited(forUser("alice", &conclavepb.Limit{Writes: 50}))
@@ -98,7 +98,7 @@ func TestLimiter_slowsDown(t *testing.T) {
 	})
 }
 
-// So many clients that they would wait for too long are refused, and the others get the whole rate.
+// Requests that would wait too long are rejected, and the others still get the full rate.
 func TestLimiter_refuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := limited(forUser("alice", &conclavepb.Limit{Writes: 50}))
@@ -110,7 +110,7 @@ func TestLimiter_refuses(t *testing.T) {
 		_, _, err := l.Admit(t.Context(), put("alice", "k"))
 		var limit *LimitError
 		for err == nil {
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond) // must not wait longer than it has
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond) // the wait must not exceed the deadline
 			_, _, err = l.Admit(ctx, put("alice", "k"))
 			cancel()
 		}
@@ -124,7 +124,7 @@ func TestLimiter_refuses(t *testing.T) {
 	})
 }
 
-// Requests that no limit is for do not wait for those that are counted.
+// Requests without a limit do not wait for rate-limited ones.
 func TestLimiter_othersDoNotWait(t *testing.T) {
 	l := limited(forUser("alice", &conclavepb.Limit{Writes: 1}), forPrefix("/jobs/", &conclavepb.Limit{Writes: 1}))
 	l.mu.Lock() // as another request does
@@ -134,7 +134,7 @@ func TestLimiter_othersDoNotWait(t *testing.T) {
 	}
 }
 
-// A request whose time is over gets no error about a limit that it is within.
+// A timed-out request gets no rate-limit error if it is within the limit.
 func TestLimiter_expired(t *testing.T) {
 	l := limited(forUser("alice", &conclavepb.Limit{Writes: 1}))
 	ctx, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Hour))
@@ -144,7 +144,7 @@ func TestLimiter_expired(t *testing.T) {
 	}
 }
 
-// One request more than fits into the burst waits. After a pause the burst is there again.
+// The first request beyond the burst waits. The burst refills after a pause.
 func TestLimiter_burst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := limited(forUser("alice", &conclavepb.Limit{Writes: 5}))
@@ -162,8 +162,8 @@ func TestLimiter_burst(t *testing.T) {
 	})
 }
 
-// The limit of a role is one for each user, and a user's own replaces it. That of a prefix is for all
-// together.
+// A role's limit applies to each user separately, and a user's own limit overrides it. The limit of a prefix
+// is shared by all users.
 func TestLimiter_whom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := limited(forRole("apps", &conclavepb.Limit{Writes: 10}), forUser("alice", &conclavepb.Limit{Writes: 30}),
@@ -194,8 +194,7 @@ func TestLimiter_whom(t *testing.T) {
 	})
 }
 
-// A long answer is paid with later requests. One longer than the limit allows in a second is still
-// answered.
+// A large response is charged to later requests. It is sent even if it exceeds the limit for one second.
 func TestLimiter_bytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := limited(forUser("alice", &conclavepb.Limit{Bytes: 1000}))
@@ -255,8 +254,7 @@ func TestLimiter_reportOnly(t *testing.T) {
 	})
 }
 
-// Users that ask for little do not stay in memory, and a change of one limit keeps what is used of
-// others.
+// Users with few requests do not stay in memory. Changing one limit does not reset the usage of others.
 func TestLimiter_memory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		role := forRole("apps", &conclavepb.Limit{Writes: 1})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Floods take all that they may, in turns. Afterwards another flow still gets some.
+// After flooding flows have taken all that they may, another flow still gets a share.
 func TestReserve_floodsLeaveRoom(t *testing.T) {
 	const room = 1 << 16
 	for _, c := range []struct {

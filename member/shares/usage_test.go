@@ -19,7 +19,7 @@ func TestPrefixOf(t *testing.T) {
 	}
 }
 
-// However many come once, those that ask much get places and keep them, and nothing is lost from the sum.
+// The heaviest clients are tracked however many one-time clients there are, and the totals stay exact.
 func TestUsage_keepsTheGreatest(t *testing.T) {
 	var u Usage
 	now := time.Now()
@@ -56,8 +56,8 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 	}
 }
 
-// Requests pay nothing for being counted, neither memory nor a lock. That holds also for most of those of
-// callers without a place.
+// Counting a request needs neither an allocation nor a lock. That also holds for most requests of untracked
+// clients.
 func TestUsage_costsNothing(t *testing.T) {
 	var u Usage
 	now := time.Now()

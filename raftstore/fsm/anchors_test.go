@@ -19,7 +19,7 @@ func anchorOf(member, seq uint64) *conclavepb.AuditAnchor {
 	return &conclavepb.AuditAnchor{Member: member, Seq: seq, Hash: hash[:], Time: int64(seq) * 1000}
 }
 
-// anchor has a machine apply an anchor, and returns its answer.
+// anchor applies an anchor to a machine, and returns the request's error.
 func anchor(m *Machine, index uint64, a *conclavepb.AuditAnchor) error {
 	m.beginApply()
 	m.at.index = index

@@ -137,8 +137,8 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 	}
 }
 
-// A right that was revoked before a write is applied does not count, no matter when the client
-// sent the write. Changes of other users' rights do not matter.
+// A write is denied if its permission was revoked before it is applied, no matter when the client sent it.
+// Changes to other users' permissions do not matter.
 func TestAuthorize_atApply(t *testing.T) {
 	b := newAuthBed(t)
 	b.setUp()
@@ -161,7 +161,7 @@ func TestAuthorize_atApply(t *testing.T) {
 		t.Error(r.Err)
 	}
 
-	// Both are in one entry, and the loss of the right comes first.
+	// Both are in one entry, and the revocation comes first.
 	b.must(KindUserAdd, &pb.AuthUserAddRequest{Name: "bob"})
 	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "b"})
 	data, err := AppendRequest(AppendHeader(nil, 2, 900), KindUserRevokeRole, b.origin(auth.Root), &pb.AuthUserRevokeRoleRequest{Name: "bob", Role: "b"})
@@ -233,7 +233,7 @@ func TestAuthorize_withoutWaitingClient(t *testing.T) {
 	}
 }
 
-// authHistory is a random sequence of changes of rights, logins and writes.
+// authHistory is a random sequence of permission changes, logins and writes.
 func authHistory(t *testing.T, rng *rand.Rand, n int) [][]byte {
 	users := []string{auth.Root, "u1", "u2"}
 	roles := []string{"r1", "r2", auth.Root}
@@ -302,7 +302,7 @@ func dumpAll(t *testing.T, m *Machine) string {
 	return text.String()
 }
 
-// Rights, tokens and decisions do not depend on how entries are grouped, or on where the process
+// Permissions, tokens and decisions do not depend on how entries are grouped, or on where the process
 // is killed in between.
 func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 	t.Parallel()
@@ -356,7 +356,7 @@ func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 	}
 }
 
-// Deciding about an entry's request allocates nothing.
+// Authorizing an entry's request allocates nothing.
 func TestAuthorize_allocatesNothing(t *testing.T) {
 	b := newAuthBed(t)
 	b.setUp()

@@ -49,7 +49,7 @@ func TestBackup_readWhileWriting(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	piece := make([]byte, 1000) // ends nowhere near a page
+	piece := make([]byte, 1000) // not aligned with pages
 	for index := uint64(51); ; index++ {
 		feed(t, m, "b", index, index)
 		commit(t, m)
@@ -79,7 +79,7 @@ func TestBackup_readWhileWriting(t *testing.T) {
 	}
 }
 
-// Copies that keep too many pages end, the oldest first, and the file reuses the pages.
+// Backups that pin too many pages are aborted, the oldest first, and the file reuses the pages.
 func TestBackup_endsWhenItKeepsTooMuch(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
@@ -165,7 +165,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 	}
 }
 
-// A nearly full disk ends the copies of clients, and not those that other members need.
+// A nearly full disk aborts the backups of clients, but not the snapshots that other members need.
 func TestBackup_endsForClients(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)

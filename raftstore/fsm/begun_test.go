@@ -9,7 +9,7 @@ import (
 )
 
 // A start succeeds if an earlier one has only created an empty state file, because the disk was
-// full or the process ended.
+// full or the process exited.
 func TestOpen_fileThatIsEmpty(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {

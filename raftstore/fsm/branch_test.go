@@ -7,7 +7,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// Of two requests that replace the same branch, the first counts. It outlasts a restart, and not an import.
+// Of two requests that replace the same branch, the first wins. The branch survives a restart, but not an
+// import.
 func TestBranch_firstRequestCounts(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)

@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// diskWaits takes the state file out of the kernel's cache, and returns how often read then meets a page
-// that is not even on its way.
+// diskWaits evicts the state file from the page cache, and returns how often read then needs a page that is
+// neither cached nor being read ahead.
 func diskWaits(t *testing.T, m *Machine, read func() error) int64 {
 	t.Helper()
 	file, err := os.Open(m.Path())

@@ -100,7 +100,7 @@ func content(m *Machine) (string, error) {
 // A region is a part of the file, [from, to).
 type region struct{ from, to int }
 
-// records finds, in a file with this content, where keys and values of records lie: what changes there is not
+// records returns the regions of the file that hold keys and values. Changes there do not affect its
 // structure.
 func records(t *testing.T, path string, content []byte) (list []region) {
 	t.Helper()
@@ -122,7 +122,7 @@ func records(t *testing.T, path string, content []byte) (list []region) {
 					return nil
 				}
 
-				// Of a small bucket, which bbolt copies.
+				// The record is in an inline bucket, which bbolt copies.
 				both := append(slices.Clone(k), v...)
 				for from := bytes.Index(content, both); from >= 0; {
 					list = append(list, region{from, from + size})
@@ -248,8 +248,8 @@ func TestOpen_damage(t *testing.T) {
 	}
 }
 
-// A damaged meta page means that a commit did not finish, so the other one counts. A file
-// without a whole meta page is damaged.
+// A damaged meta page means that a commit did not finish, so the other one is used. A file without an intact
+// meta page is damaged.
 func TestOpen_damagedMeta(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)

@@ -63,7 +63,7 @@ func TestDefragment_victim(t *testing.T) {
 		index, _ := m.Synced().Position()
 		fmt.Printf("\nvictim: %d %s\n", index, what)
 		_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
-		select {} // it is on its way
+		select {} // wait for the signal
 	}
 
 	mustDefragment(t, m, func() {

@@ -71,7 +71,7 @@ func compact(t *testing.T, m *Machine) {
 		continue
 	}
 	commit(t, m)
-	for range 2 { // transactions that let go of the pages
+	for range 2 { // transactions that free the pages
 		feed(t, m, "k", m.Applied()+1, m.Applied()+1)
 		commit(t, m)
 	}
@@ -225,7 +225,7 @@ func TestDefragment_oneAtATime(t *testing.T) {
 	consistent(t, m)
 }
 
-// Too many changes between two steps end the defragmentation, and nothing else.
+// Too many changes between two steps abort the defragmentation, and affect nothing else.
 func TestDefragment_outrun(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)

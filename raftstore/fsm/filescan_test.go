@@ -221,7 +221,7 @@ func TestImport_erasesUnusedPages(t *testing.T) {
 	}
 }
 
-// checkReceived offers a file to a healthy member, which must not take its damage for its own.
+// checkReceived offers a file to a healthy member, which must not mistake the file's damage for its own.
 func checkReceived(t *testing.T, path string, accepted bool) {
 	t.Helper()
 	m := openPacking(t, filepath.Join(t.TempDir(), "db"), false, PackedLevel)

@@ -22,7 +22,7 @@ func newest(t *testing.T, path string) boltfile.Meta {
 	return m
 }
 
-// verify has bbolt compare the free pages with those in use.
+// verify runs bbolt's check of the free pages against those in use.
 func verify(t *testing.T, db *bbolt.DB) {
 	t.Helper()
 	err := db.View(func(tx *bbolt.Tx) error {
@@ -35,7 +35,7 @@ func verify(t *testing.T, db *bbolt.DB) {
 }
 
 // The file gets its list of free pages before bbolt opens it, so that bbolt does not search for
-// them. Commits go on with that list and drop it.
+// them. Commits continue with that list and drop it.
 func TestOpen_freelist(t *testing.T) {
 	path := damageable(t)
 	if newest(t, path).Freelist != boltfile.NoFreelist {

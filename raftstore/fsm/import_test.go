@@ -170,7 +170,7 @@ func TestImport_ofEtcd(t *testing.T) {
 			t.Errorf("3.%d: lease %v, users %v, auth %v, cluster %v", minor, dump(t, m, "lease"), dump(t, m, "authUsers"), dump(t, m, "auth"), dump(t, m, "cluster"))
 		}
 
-		feed(t, m, "later", 2, 9) // and it goes on
+		feed(t, m, "later", 2, 9) // the state accepts writes
 		commit(t, m)
 		closeMachine(t, m)
 	}

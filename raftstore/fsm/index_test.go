@@ -370,8 +370,8 @@ func TestSaveIndex_deletedAndCompacted(t *testing.T) {
 	}
 }
 
-// A cluster that begins to copy another one gets records with older revisions than its index has. So the
-// index is given up, and one that is being saved, too.
+// A cluster that begins to copy another one gets records with older revisions than its index has. So the index
+// is discarded, even one that is being saved.
 func TestSaveIndex_copying(t *testing.T) {
 	x := newIndexed(t)
 	x.m = openMachine(t, x.path)

@@ -223,8 +223,8 @@ func installFrom(t *testing.T, m, sender *Machine, path string) {
 	}
 }
 
-// beside does what a member does with its state, and more, again and again until it is stopped.
-// Only one error is allowed.
+// runInBackground repeats a member's operations on its state, and those in more, until it is stopped. Any
+// error except the given one fails the test.
 func beside(t *testing.T, m *Machine, but error, more map[string]func() error) (stop func()) {
 	t.Helper()
 	all := map[string]func() error{
@@ -259,7 +259,7 @@ func beside(t *testing.T, m *Machine, but error, more map[string]func() error) (
 				select {
 				case <-quit:
 					return
-				case <-time.After(100 * time.Microsecond): // what it all runs beside needs processors too
+				case <-time.After(100 * time.Microsecond): // leave CPU time for the operation under test
 				}
 			}
 		})

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// readAll reads all keys at every revision. It returns the answers, and how many reads found damage.
+// readAll reads all keys at every revision. It returns the responses, and how many reads found damage.
 func (x *unread) readAll() (answers map[int64]*pb.RangeResponse, damaged int) {
 	x.t.Helper()
 	answers = map[int64]*pb.RangeResponse{}
@@ -30,8 +30,8 @@ func (x *unread) readAll() (answers map[int64]*pb.RangeResponse, damaged int) {
 	return answers, damaged
 }
 
-// A read either returns what was written, or finds the damage. Then CheckPages returns it too, which ends the
-// member.
+// A read either returns what was written, or detects the damage. Then CheckPages returns it too, which stops
+// the member.
 func TestPages_read(t *testing.T) {
 	t.Parallel()
 	x := newUnread(t)
@@ -73,7 +73,7 @@ func TestPages_read(t *testing.T) {
 	}
 }
 
-// A file that is cut short while it is in use ends the member too, not the process at once.
+// Truncating a file that is in use also stops the member, and does not crash the process.
 func TestPages_cut(t *testing.T) {
 	x := newUnread(t)
 	x.m = openMachine(t, x.path)

@@ -64,7 +64,7 @@ func (x *unread) findLeaves(id uint64, pageSize int64) {
 	}
 }
 
-// restore writes file and index anew, with a change of the file.
+// restore rewrites the file and the index, with a change to the file.
 func (x *unread) restore(change func([]byte)) {
 	x.t.Helper()
 	content := bytes.Clone(x.good)
@@ -94,7 +94,7 @@ var leafDamages = map[string]func(leaf []byte){
 	},
 }
 
-// told fails the test unless err tells what is damaged.
+// wantDamage fails the test unless err says what is damaged.
 func (x *unread) told(err error) {
 	x.t.Helper()
 	if !errors.Is(err, ErrCorrupt) || strings.Count(err.Error(), x.path) == 0 {
@@ -103,7 +103,7 @@ func (x *unread) told(err error) {
 }
 
 // A damaged leaf that a start does not read is found before a commit reads it, or by CheckPages. The next
-// start then ends at once, as one does that needs the leaf.
+// start then fails immediately, like one that needs the leaf.
 func TestUnreadLeaves_damage(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "repeats one check for many damaged pages")
 	t.Parallel()
@@ -155,7 +155,7 @@ func TestUnreadLeaves_damage(t *testing.T) {
 	}
 }
 
-// Leaves that commits write anew while CheckPages reads them count as good.
+// CheckPages accepts leaves that commits rewrite while it reads them.
 func TestCheckPages_besideCommits(t *testing.T) {
 	x := newUnread(t)
 	for range 5 {

@@ -71,7 +71,7 @@ func TestMachine_levelNeedsAll(t *testing.T) {
 	}
 }
 
-// An older program refuses a state with a newer level, and stops at an entry that raises the
+// An older version refuses a state with a newer level, and stops at an entry that raises the
 // level to a newer one.
 func TestMachine_olderStops(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")

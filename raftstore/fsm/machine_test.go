@@ -358,7 +358,7 @@ func FuzzDecodeEntry(tf *testing.F) {
 	})
 }
 
-// The decoder for puts and the general decoder return the same for every input.
+// The decoder for puts and the general decoder return the same forevery input.
 func FuzzDecodePut(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	for _, r := range []*pb.PutRequest{

@@ -85,7 +85,7 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 	closeMachine(t, m)
 }
 
-// change deletes and adds records in random places, which has bbolt merge and divide pages.
+// change deletes and adds records in random places, so that bbolt merges and splits pages.
 func change(t *testing.T, db *bbolt.DB) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(3, 3))

@@ -29,7 +29,7 @@ func applyInBackground(t *testing.T, m *Machine, n, size int) <-chan struct{} {
 	return done
 }
 
-// expectWaiting fails if applying goes on.
+// expectWaiting fails if applying continues.
 func expectWaiting(t *testing.T, done <-chan struct{}) {
 	t.Helper()
 	select {

@@ -29,8 +29,8 @@ func deletedFiles(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// A copy from before a defragmentation can be read to its end from the replaced file. It keeps
-// no pages of the new file, and so does not end if other copies keep too many there.
+// A backup from before a defragmentation can be read completely from the replaced file. It pins no pages of
+// the new file, and so is not aborted if other backups pin too many there.
 func TestReplaced_copyGoesOn(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)

@@ -81,7 +81,7 @@ func TestInspectSnapshot_takesLittleMemory(t *testing.T) {
 	const records = 3000 // 200 MiB
 	path := bigSnapshot(t, records)
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	debug.FreeOSMemory() // what making it has left
+	debug.FreeOSMemory() // garbage from creating the file
 	peak(t)
 	before := peak(t)
 	s, err := InspectSnapshot(path)

@@ -52,7 +52,7 @@ func manyKeys(t *testing.T) *Snapshot {
 	return s
 }
 
-// A request for one key gets the same answer as with all keys in memory, with the revision of
+// A request for one key gets the same response as with all keys in memory, with the revision of
 // the whole file.
 func TestSnapshot_range(t *testing.T) {
 	s := manyKeys(t)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// answersTo applies requests, size of them in each entry. It returns the answers and everything
+// answersTo applies requests, size of them in each entry. It returns the responses and everything
 // that must be equal on all members.
 func answersTo(t *testing.T, requests []request, size func() int) (answers []string, state string) {
 	t.Helper()

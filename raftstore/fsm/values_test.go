@@ -165,7 +165,7 @@ func TestCompressValues_defragment(t *testing.T) {
 		m.defrag.records = 300
 		before := m.View()
 
-		d, err := m.Defragment() // a first one does not come to its end
+		d, err := m.Defragment() // the first attempt is aborted
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // If a peer's clock is off, the log says so once, with its id, the difference and the remedy,
-// and a metric shows it. A slow answer alone is no such difference.
+// and a metric shows it. A slow response alone is no such difference.
 func TestMesh_clockDrift(t *testing.T) {
 	var log bytes.Buffer
 	a := New(Config{Self: 1, ElectionTimeout: time.Second, Log: zerolog.New(&log), Registry: prometheus.NewRegistry()})

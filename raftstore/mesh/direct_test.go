@@ -34,8 +34,7 @@ func tcpEnds(t *testing.T) (ours *directConn, theirs net.Conn) {
 	return newDirectConn(raw).(*directConn), theirs
 }
 
-// fill writes in a hurry until the socket takes no more, and returns all that
-// was given to it.
+// fill writes without blocking until the socket's buffer is full, and returns all bytes that it wrote.
 func fill(t *testing.T, conn io.Writer, d *directConn) []byte {
 	t.Helper()
 	var given []byte
@@ -55,8 +54,7 @@ func fill(t *testing.T, conn io.Writer, d *directConn) []byte {
 	return given
 }
 
-// A write in a hurry never waits, and what the socket did not take arrives after
-// it and before what follows.
+// A non-blocking write never waits. Bytes that the socket did not accept are sent later, in order.
 func TestDirectConn_keepsTheRestInOrder(t *testing.T) {
 	ours, theirs := tcpEnds(t)
 	given := fill(t, ours, ours)
@@ -152,7 +150,7 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 		}
 	}
 
-	push(0) // before the session runs: it must not pass the hello's answer
+	push(0) // before the session runs: it must not pass the hello's response
 	if _, err := ours.Write([]byte("hello")); err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +160,7 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 	for id := uint64(1); id < frames; id++ {
 		push(id)
 		if id < 300 {
-			time.Sleep(2 * directPause) // at rest, so that it is written directly
+			time.Sleep(2 * directPause) // idle, so that the frame is written directly
 		}
 	}
 	if took := time.Since(start); took > patience {

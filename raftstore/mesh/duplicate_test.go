@@ -10,13 +10,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// brief has a process believe after little time that it is a duplicate.
+// shortTimeouts makes a process detect quickly that it is a duplicate.
 func brief(c *Config) {
 	c.ElectionTimeout = 500 * time.Millisecond
 	c.Times = Times{Duplicate: 300 * time.Millisecond, Backoff: 10 * time.Millisecond}
 }
 
-// patient is brief, but a process that is slow to answer a ping keeps its place.
+// tolerateSlowPings is like shortTimeouts, but a process that responds slowly to a ping is not superseded.
 func patient(c *Config) {
 	brief(c)
 	c.ElectionTimeout = patience
@@ -94,7 +94,7 @@ func TestMesh_copyIsRefused(t *testing.T) {
 	}
 }
 
-// A peer that dials a copy does not take it for the member.
+// A peer that dials a copy does not mistake it for the member.
 func TestMesh_copyIsNotDialled(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, patient)
 	original, _ := tcpMesh(t, 2, patient)
@@ -146,8 +146,7 @@ func TestMesh_silentProcessIsSuperseded(t *testing.T) {
 	}
 }
 
-// A process that was stopped for so long that another one took its place ends
-// when it goes on.
+// A process that was paused until another one superseded it learns that it is a duplicate when it resumes.
 func TestMesh_supersededProcessLearnsIt(t *testing.T) {
 	t.Parallel()
 	a, urlA := tcpMesh(t, 1, brief)
@@ -220,8 +219,7 @@ func TestMesh_quickRestarts(t *testing.T) {
 	}
 }
 
-// Where two processes under one id are apart from each other, the one that fewer
-// peers are connected with goes, or both.
+// Of two processes with the same ID, the one with fewer connected peers exits. In a tie, both do.
 func TestMesh_judgeDuplicate(t *testing.T) {
 	for _, c := range []struct {
 		against, with int

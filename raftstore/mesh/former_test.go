@@ -73,8 +73,7 @@ func TestMesh_removedAfterConnecting(t *testing.T) {
 	testkit.Until(t, "told", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
 }
 
-// A removed member keeps its connections for a grace, so that the last it has to know can
-// arrive, and no longer.
+// A removed member keeps its connections only for a grace period, so that its last messages can arrive.
 func TestMesh_removedPeerHasAGrace(t *testing.T) {
 	const grace = 400 * time.Millisecond
 	a, urlA := tcpMesh(t, 1, func(c *Config) { c.Times = Times{Grace: grace} })
@@ -102,8 +101,8 @@ func TestMesh_removedPeerHasAGrace(t *testing.T) {
 	}
 }
 
-// A member that leaves the peers and was not removed keeps its connection, and is let in when it
-// connects again. It is the leader, perhaps, and was added after what this member knows.
+// A member that is dropped from the peers but was not removed keeps its connection, and may reconnect. It may
+// be a leader whose addition this member has not applied yet.
 func TestMesh_laterPeerIsLetIn(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, func(c *Config) { c.Times = Times{Grace: time.Millisecond} })
 	b, urlB := tcpPeer(t, 2, urlA)
@@ -139,8 +138,7 @@ func TestMesh_laterPeerIsLetIn(t *testing.T) {
 	awaitBoth(t, a, 2)
 }
 
-// A member may hear of another one only by being told by it, when it missed the
-// change by which the other was added.
+// A member that missed the addition of another one may learn of it only when that one connects.
 func TestMesh_unknownMemberIsHeard(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, nil)
 	a.KnowRemoved(func(uint64) bool { return false })
@@ -155,8 +153,7 @@ func TestMesh_unknownMemberIsHeard(t *testing.T) {
 	}
 }
 
-// A member that is not in the member table yet, by its certificate, is let in as
-// soon as it is there.
+// A peer whose certificate names an unknown member is accepted as soon as it is in the member table.
 func TestMesh_notYetAMember(t *testing.T) {
 	ca := newTestCA(t)
 	var added atomic.Bool

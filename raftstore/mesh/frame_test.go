@@ -71,7 +71,7 @@ func TestPR22147_unboundedFrames(t *testing.T) {
 	}
 }
 
-// FuzzFrame feeds a connection's bytes; memory must follow what arrives.
+// FuzzFrame reads arbitrary bytes as frames, which must not be larger than the input.
 func FuzzFrame(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	f.Add(sealed(f, frameRequest, 1, 2, time.Second, []byte("text")))

@@ -68,7 +68,7 @@ func TestMesh_duplicateIdentity(t *testing.T) {
 	})
 }
 
-// hello sends one to a mesh and returns the answer.
+// hello sends a hello message to a mesh and returns the response.
 func sendHello(t *testing.T, url string, hello *conclavepb.PeerHello) *conclavepb.PeerHelloReply {
 	t.Helper()
 	conn, err := net.Dial("tcp", url[len("http://"):])

@@ -23,10 +23,10 @@ func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
 const kindEcho Kind = 77
 
-// patience is for what takes no time at all unless the machine is busy.
+// testTimeout bounds steps that are instant unless the machine is busy.
 const patience = time.Minute
 
-// echo answers with what it was asked.
+// echo responds with the request's payload.
 func echo(_ context.Context, _ uint64, payload []byte) ([]byte, error) { return payload, nil }
 
 // tcpMesh starts a mesh on loopback, closed at the test's end; change may
@@ -267,7 +267,7 @@ func TestMesh_logsOncePerChange(t *testing.T) {
 	}
 }
 
-// BenchmarkMesh_call asks from eight goroutines.
+// BenchmarkMesh_call sends requests from eight goroutines.
 func BenchmarkMesh_call(b *testing.B) {
 	one, _ := tcpPair(b)
 	payload := make([]byte, 256)

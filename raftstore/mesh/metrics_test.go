@@ -91,7 +91,7 @@ func TestMesh_metrics(t *testing.T) {
 	testkit.Until(t, "the series of a former peer are gone", func() bool { return len(series(t, reg)) == 1 })
 }
 
-// A frame that makes no sense is counted.
+// A malformed frame is counted.
 func TestMesh_metricsReceiveFailures(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	a, urlA := tcpMesh(t, 1, func(c *Config) { c.Registry = reg })

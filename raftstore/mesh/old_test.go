@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// adopting gives a mesh the certificate of member id, and makes what old sets its old transport.
+// adopting gives a mesh the certificate of member id, and an old transport that old configures.
 func (ca *testCA) adopting(t *testing.T, id uint64, old func(*Config)) func(*Config) {
 	return func(c *Config) {
 		var was Config

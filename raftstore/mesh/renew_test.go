@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// traffic is calls in both directions, some answered late, that go on until
-// stop; it returns what was not answered.
+// traffic makes calls in both directions, some with delayed responses, until stop is called. stop returns the
+// number of successful calls, and the failures.
 func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []error)) {
 	t.Helper()
 	for _, m := range []*Mesh{a, b} {
@@ -71,8 +71,7 @@ func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []er
 
 const kindLate Kind = 78
 
-// rotating gives a mesh a new certificate of that life whenever half of it is
-// over.
+// rotating issues a mesh certificates of the given lifetime, and renews each one halfway through it.
 func (ca *testCA) rotating(t *testing.T, id uint64, life time.Duration) func(*Config) {
 	var mu sync.Mutex
 	var cert tls.Certificate
@@ -99,8 +98,8 @@ func (ca *testCA) rotating(t *testing.T, id uint64, life time.Duration) func(*Co
 	}
 }
 
-// Connections end with the certificates and are replaced before: no call fails.
-// Member 1's are renewed too, because 2 ends them when 1's certificate ends.
+// Connections are replaced before their certificates expire, so no call fails. That includes the dialer's
+// certificate, because member 2 closes the connection when it expires.
 func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
@@ -153,7 +152,7 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 	}
 }
 
-// Without a new certificate the connection ends with the old one.
+// Without a new certificate, the connection closes when the old one expires.
 func TestMesh_connectionEndsWithItsCertificate(t *testing.T) {
 	t.Parallel()
 	ca := newTestCA(t)

@@ -74,7 +74,7 @@ func (p *proxy) copy(to, from net.Conn) {
 		black := p.black
 		p.mu.Unlock()
 		if black {
-			continue // lost, as in a black hole; the peer hears no end either
+			continue // silently dropped; the peer sees no EOF either
 		}
 		if err != nil {
 			return
@@ -154,7 +154,7 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 
 	for _, m := range []*Mesh{a, b} {
 		peer := 3 - m.cfg.Self
-		// On a machine that stood still that one was given up too, and comes back.
+		// If the machine stalled, that connection timed out too, and is reestablished.
 		testkit.Until(t, "an answer with one connection left", func() bool {
 			return call(t, m, peer, "by the other connection", patience) == nil
 		})
@@ -164,7 +164,7 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 	awaitBoth(t, a, 2)
 }
 
-// The other connection is a black hole, so that the answer can only have come back on the
+// The other connection is a black hole, so that the response can only have come back on the
 // connection of its request.
 func TestMesh_quickAnswerReturnsTheSameWay(t *testing.T) {
 	a, b, p := proxiedPair(t, Times{Silence: time.Hour})
@@ -265,7 +265,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 
 	var calls sync.WaitGroup
 	drops := make(chan struct{})
-	var answered atomic.Int32 // workers that got an answer
+	var answered atomic.Int32 // workers that got a response
 	for worker := range 8 {
 		calls.Go(func() {
 			from, to := a, uint64(2)

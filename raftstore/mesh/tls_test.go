@@ -55,7 +55,7 @@ func newTestCA(t *testing.T) *testCA {
 	return &testCA{cert, key, pool}
 }
 
-// member is a certificate for that id, ending after life.
+// member issues a certificate for id that expires after life.
 func (ca *testCA) member(t *testing.T, id uint64, life time.Duration) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -165,7 +165,7 @@ func TestMesh_tlsRefusals(t *testing.T) {
 	}
 }
 
-// Where TLS lets a foreign certificate in, Refusal says why it may not speak.
+// If TLS accepts a foreign certificate, Refusal says why the peer is rejected.
 func TestMesh_refusalNamesTheReason(t *testing.T) {
 	ca := newTestCA(t)
 	_, url := tcpMesh(t, 2, func(c *Config) {
@@ -192,7 +192,7 @@ func TestMesh_refusalNamesTheReason(t *testing.T) {
 	}
 }
 
-// A client that negotiates something else must not get to speak as a member.
+// A client that negotiates another protocol must not be accepted as a member.
 func TestMesh_sessionNeedsItsProtocol(t *testing.T) {
 	ca := newTestCA(t)
 	a, url := tcpMesh(t, 1, ca.secured(t, 1, time.Hour))

@@ -212,7 +212,7 @@ func TestLog_awaitQuit(t *testing.T) {
 	})
 }
 
-// Stuck returns how long a write has hung, for every kind of write.
+// Stuck returns how long a write has hung, forevery kind of write.
 func TestLog_stuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryDisk()

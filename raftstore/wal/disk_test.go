@@ -35,7 +35,7 @@ type memoryDisk struct {
 	logs   []*raft.Log
 	stable map[string][]byte
 	flight []*raft.Log // of a StoreLogs that has not returned
-	down   error       // answers every call once set
+	down   error       // returned by every call once set
 	delay  func(op string) time.Duration
 	fail   func(op string) error
 	writes int // StoreLogs that succeeded

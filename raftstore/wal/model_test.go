@@ -26,13 +26,13 @@ type model struct {
 	term  uint64
 	// pending is the other state that the log may have after a crash that interrupted a removal.
 	pending *model
-	reset   bool // of pending: by a Reset
+	reset   bool // the pending state is from a Reset
 
-	mu    sync.Mutex  // of what the disk's hooks use
+	mu    sync.Mutex  // guards the fields that the disk's hooks use
 	live  *memoryDisk // disk; an earlier process may still use an earlier one
-	dice  *rand.Rand  // theirs
+	dice  *rand.Rand  // used by the hooks
 	after *memoryDisk // what the crash left
-	fuse  int         // disk operations until it; 0: none is coming
+	fuse  int         // disk operations until the crash; 0: none is planned
 }
 
 // next returns the disk as a crash left it, nil if there was none.
@@ -120,7 +120,7 @@ func (m *model) restart() {
 
 	reset := m.pending != nil && m.pending.reset
 	var err error
-	if !reset || mark != m.start { // opening ends a Reset whose mark is there
+	if !reset || mark != m.start { // opening finishes a Reset whose mark was written
 		err = m.holds(next, durable)
 	}
 	if m.pending != nil && (err != nil || (reset && mark != m.start)) {

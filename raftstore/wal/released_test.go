@@ -54,7 +54,7 @@ func buildReleased(t *testing.T, r released.Release) string {
 	return r.TestBinary(t, "raftstore", files)
 }
 
-// playReleased plays a script with the released program, which is killed at its end or
+// playReleased plays a script with the released version, which is killed at its end or
 // closes the log.
 func playReleased(t *testing.T, program, dir, script string, killed bool) string {
 	t.Helper()
@@ -74,7 +74,7 @@ func playReleased(t *testing.T, program, dir, script string, killed bool) string
 	return string(b)
 }
 
-// The released program and today's use one log in turns, with crashes in between that tear the
+// The released version and today's use one log in turns, with crashes in between that tear the
 // last write. Each reads what the other wrote.
 func TestReleased_takesTurns(t *testing.T) { released.Each(t, takeTurns) }
 

@@ -84,7 +84,7 @@ type sample struct {
 	parts []string // its files
 
 	content map[string][]byte // of the files
-	opened  bool              // some outcome was to open it
+	opened  bool              // outcome has opened the log successfully
 }
 
 // sampleLog makes a log of several segments. A conflict has cut one of them, and the first one

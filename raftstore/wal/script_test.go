@@ -55,7 +55,7 @@ func play(s player, script string) (string, error) {
 	var out strings.Builder
 	fmt.Fprintf(&out, "voted for %s\n", vote)
 	first, last, _ := s.Span()
-	if first == 0 { // else the mark says nothing
+	if first == 0 { // the mark matters only for an empty log
 		fmt.Fprintf(&out, "empty after %d\n", s.Start())
 	}
 

@@ -155,7 +155,7 @@ func TestCheck_leftovers(t *testing.T) {
 
 	logs, err := openSmall(t, s.dir)
 	if errors.Is(err, ErrCorrupt) {
-		return // taken for what it looks like, and not believed
+		return // mistaken for a batch, and rejected
 	}
 	must(t, err)
 	if _, last, _ := logs.Span(); last != 2 {
