@@ -63,7 +63,7 @@ func TestArchive_joinsShortChapters(t *testing.T) {
 			for _, e := range events {
 				revs = append(revs, e.Rev())
 				if c := short[e.Rev()-2]; !slices.Contains(c.events, e) {
-					t.Errorf("revision %d was read anew", e.Rev())
+					t.Errorf("revision %d was read again", e.Rev())
 				}
 			}
 			if got := fmt.Sprint(revs, end); got != tt.want {

@@ -46,7 +46,7 @@ func TestRoom_randomAnswers(t *testing.T) {
 		left := taken - 1
 		_, err = v.RangeWithin(q, &Budget{Take: func(n int64) bool { left -= n; return left >= 0 }})
 		if taken > 0 && !errors.Is(err, ErrOverBudget) {
-			t.Fatalf("%v: %v in a room of %d bytes, of %d", q, err, taken-1, taken)
+			t.Fatalf("%v: got %v with a budget of %d bytes, but it needs %d", q, err, taken-1, taken)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestRoom_tooLong(t *testing.T) {
 func withLongValues(t *testing.T) *hubFixture {
 	f := newHubFixture(t, hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay})
 	for i := range 16 {
-		f.tell(fmt.Sprintf("k%02d", i), strings.Repeat("x", chunkBytes))
+		f.putAndRoute(fmt.Sprintf("k%02d", i), strings.Repeat("x", chunkBytes))
 	}
 	f.flushAll()
 	return f
@@ -118,7 +118,7 @@ func TestRoom_owedValues(t *testing.T) {
 	f := withLongValues(t)
 
 	var resp *pb.TxnResponse
-	var owed *Deferred
+	var deferred *Deferred
 	f.batch(func(b *Batch) {
 		var err error
 		if resp, err = b.Txn(&pb.TxnRequest{Success: []*pb.RequestOp{
@@ -129,21 +129,21 @@ func TestRoom_owedValues(t *testing.T) {
 		}}, Lazy); err != nil {
 			t.Fatal(err)
 		}
-		owed = b.Deferred()
+		deferred = b.Deferred()
 	})
-	defer owed.Drop()
+	defer deferred.Drop()
 	if n := proto.Size(resp) / chunkBytes; n != 0 {
 		t.Errorf("%d values were kept while the request was applied", n)
 	}
 
 	left := int64(7 * chunkBytes)
-	err := owed.Resolve(&Budget{Take: func(n int64) bool { left -= n; return left >= 0 }})
+	err := deferred.Resolve(&Budget{Take: func(n int64) bool { left -= n; return left >= 0 }})
 	if n := proto.Size(resp) / chunkBytes; n != 0 || !errors.Is(err, ErrOverBudget) {
 		t.Errorf("%d values are kept after %v", n, err)
 	}
 
-	if err := owed.Resolve(nil); err != nil || proto.Size(resp)/chunkBytes != 4 {
-		t.Errorf("the complete answer has %d bytes, %v", proto.Size(resp), err)
+	if err := deferred.Resolve(nil); err != nil || proto.Size(resp)/chunkBytes != 4 {
+		t.Errorf("the complete response has %d bytes, %v", proto.Size(resp), err)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestStream_longPreviousValues(t *testing.T) {
 	first := f.s.View().Rev() + 1
 	live, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), PrevKV: true})
 	for i := range 16 {
-		f.tell(fmt.Sprintf("k%02d", i), "short")
+		f.putAndRoute(fmt.Sprintf("k%02d", i), "short")
 	}
 
 	behind, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), PrevKV: true, Start: first})

@@ -67,7 +67,7 @@ func FuzzRecord_decodesAsProtobuf(tf *testing.F) {
 
 		var kv mvccpb.KeyValue
 		if err := proto.Unmarshal(b, &kv); err != nil {
-			t.Fatalf("%x is taken, and protobuf says %v", b, err)
+			t.Fatalf("%x was accepted, but protobuf returns %v", b, err)
 		}
 
 		got := mvccpb.KeyValue{Key: r.key, Value: r.value, CreateRevision: r.create, ModRevision: r.mod, Version: r.version, Lease: r.lease}
@@ -85,7 +85,7 @@ func FuzzRevision_key(tf *testing.F) {
 
 	f.Fuzz(func(t *testing.T, main int64, sub uint32, tomb bool, junk []byte) {
 		if _, err := parseRevKey(junk); err == nil && len(junk) < revKeyLen {
-			t.Fatalf("%x taken for a revision", junk)
+			t.Fatalf("%x was accepted as a revision", junk)
 		}
 		if main < 0 || sub > maxSub {
 			return

@@ -321,7 +321,7 @@ func TestStore_prunesApart(t *testing.T) {
 	}
 	f.flushAll()
 	if hasRecord(t, f.db, revision{2, 0, false}) {
-		t.Error("Prune left something")
+		t.Error("Prune did not remove everything")
 	}
 	f.check()
 }
@@ -356,7 +356,7 @@ func TestCounts_operations(t *testing.T) {
 
 	f.batch(func(b *Batch) {
 		if _, err := b.Put(&pb.PutRequest{Key: []byte("none"), IgnoreValue: true}, None); err == nil {
-			t.Error("the value of no key was kept")
+			t.Error("a put with IgnoreValue succeeded for a missing key")
 		}
 		if err := b.Grant(7, 60); err != nil {
 			t.Fatal(err)

@@ -190,7 +190,7 @@ func newDamageCampaign(t *testing.T) *damageCampaign {
 
 	c.put("a", "second", "packed", strings.Repeat("p", 300), "empty", "")
 	c.grant(7, 10)
-	c.let(7, "leased")
+	c.putWithLease(7, "leased")
 	c.compact(3)
 	c.settle()
 	c.save()

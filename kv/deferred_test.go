@@ -39,29 +39,29 @@ func TestOwed_compactionWaits(t *testing.T) {
 	}
 
 	var got *pb.TxnResponse
-	var owed *Deferred
+	var deferred *Deferred
 	v := f.batch(func(b *Batch) {
 		if got, err = b.Txn(r, Lazy); err != nil {
 			t.Fatal(err)
 		}
-		owed = b.Deferred()
+		deferred = b.Deferred()
 	})
-	if owed == nil || len(owed.parts) != 2 {
-		t.Fatalf("%+v is owed", owed)
+	if deferred == nil || len(deferred.parts) != 2 {
+		t.Fatalf("deferred: %+v", deferred)
 	}
 
 	f.compact(v.Rev())
 	f.settle()
 	if f.s.Pruning() || f.s.CompactedOnDisk() >= v.Rev() {
-		t.Fatal("compaction took what is still to be read")
+		t.Fatal("compaction removed records that a deferred response needs")
 	}
 
 	for range 2 { // the second result replaces the first
-		if err := owed.Resolve(nil); err != nil {
+		if err := deferred.Resolve(nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	owed.Drop()
+	deferred.Drop()
 	if !proto.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
@@ -94,12 +94,12 @@ func TestOwed_droppedAndForgiven(t *testing.T) {
 			t.Fatal("the transaction succeeded")
 		}
 		if o := b.Deferred(); o != nil {
-			t.Errorf("%+v is owed by a request that failed", o)
+			t.Errorf("a failed request left the deferred response %+v", o)
 		}
 	})
 
 	if n := len(f.s.pinned.at); n != 0 {
-		t.Errorf("%d answers are waited for", n)
+		t.Errorf("%d revisions are still pinned", n)
 	}
 }
 
@@ -117,9 +117,9 @@ func TestBatch_lazyReadsAtOnceWhatIsShort(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		name string
-		op   *pb.RequestOp
-		owed bool
+		name     string
+		op       *pb.RequestOp
+		deferred bool
 	}{
 		{"one key", get("k01", "", 0), false},
 		{"one key on disk", get("long", "", 0), false},
@@ -134,8 +134,8 @@ func TestBatch_lazyReadsAtOnceWhatIsShort(t *testing.T) {
 				t.Fatal(err)
 			}
 			o := b.Deferred()
-			if (o != nil) != c.owed {
-				t.Errorf("%s: owed %v", c.name, o != nil)
+			if (o != nil) != c.deferred {
+				t.Errorf("%s: deferred %v", c.name, o != nil)
 			}
 			o.Drop()
 		})

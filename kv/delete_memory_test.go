@@ -12,7 +12,7 @@ func TestView_revokeMemory(t *testing.T) {
 	for id, n := range sizes {
 		f.grant(id, 10)
 		for i := range n {
-			f.let(id, fmt.Sprintf("%2d%4d", id, i))
+			f.putWithLease(id, fmt.Sprintf("%2d%4d", id, i))
 		}
 	}
 
@@ -29,10 +29,10 @@ func TestPrune_inRounds(t *testing.T) {
 	const step, listed = 4, 10
 	f := newFixture(t, Options{PruneApart: true, PruneStep: step, maxListed: listed})
 	for i := range 200 {
-		f.let(0, fmt.Sprint("k", i%100))
+		f.putWithLease(0, fmt.Sprint("k", i%100))
 	}
 	f.del("k", "l")
-	f.let(0, "z")
+	f.putWithLease(0, "z")
 	f.compact(f.s.View().Rev())
 
 	removed := 0

@@ -61,7 +61,7 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 			for range 200 {
 				i := rnd.IntN(keys)
 				lease[key(i)] = 1
-				f.let(1, key(i))
+				f.putWithLease(1, key(i))
 			}
 		}
 

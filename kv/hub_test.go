@@ -21,8 +21,8 @@ func newHubFixture(t testing.TB, limits hubLimits) *hubFixture {
 	return f
 }
 
-// tell puts keys, and routes the changes.
-func (f *hubFixture) tell(pairs ...string) {
+// putAndRoute puts keys, and routes the changes.
+func (f *hubFixture) putAndRoute(pairs ...string) {
 	f.t.Helper()
 	v := f.put(pairs...)
 	f.hub.Publish(v, f.queue[len(f.queue)-1])
@@ -75,10 +75,10 @@ func TestHub_stalledStreams(t *testing.T) {
 			sum += s.pendingBytes + hands[s]
 		}
 		if n := f.hub.bytes.Load(); n != int64(sum) {
-			t.Fatalf("%s: %d bytes wait or are in hand, %d by the account", when, sum, n)
+			t.Fatalf("%s: %d bytes are pending or held by consumers, but the hub counts %d", when, sum, n)
 		}
 		if n := f.hub.bytes.Load(); n > bound {
-			t.Fatalf("%s: %d bytes wait or are in hand, more than %d", when, n, bound)
+			t.Fatalf("%s: %d bytes are pending or held by consumers, want at most %d", when, n, bound)
 		}
 	}
 
@@ -97,7 +97,7 @@ func TestHub_stalledStreams(t *testing.T) {
 	seen := 0
 	for round, puts := range []int{10, 30, 40, 40} { // at first they are not behind
 		for range puts {
-			f.tell("k", value)
+			f.putAndRoute("k", value)
 			within("routed")
 			if w.state != WatchLive {
 				t.Fatalf("round %d: the reader fell behind because of others", round)
@@ -119,7 +119,7 @@ func TestHub_stalledStreams(t *testing.T) {
 		t.Errorf("the reader got %d events of 120", seen)
 	}
 	if n := f.hub.bytes.Load(); n < limits.hub/2 {
-		t.Errorf("only %d bytes wait: the test sees too little", n)
+		t.Errorf("only %d bytes are pending, too few for this test", n)
 	}
 
 	for _, s := range stalled {
@@ -127,7 +127,7 @@ func TestHub_stalledStreams(t *testing.T) {
 	}
 	f.rest(reader)
 	if n := f.hub.bytes.Load(); n != 0 {
-		t.Errorf("%d bytes are left in the account", n)
+		t.Errorf("the hub still counts %d bytes", n)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestHub_sharedHistory(t *testing.T) {
 		}
 		for j, e := range events {
 			if e != first[i+j] {
-				t.Fatalf("watch %d read revision %d by itself", i, e.Rev())
+				t.Fatalf("watch %d read revision %d again instead of sharing it", i, e.Rev())
 			}
 		}
 	}
@@ -200,7 +200,7 @@ func TestHub_sharedHistoryOfKey(t *testing.T) {
 				}
 				for j, e := range events {
 					if string(e.Key()) != "k" || e != first[1+i+j] {
-						t.Fatalf("watch %d read revision %d of %s by itself", i+1, e.Rev(), e.Key())
+						t.Fatalf("watch %d read revision %d of %s again instead of sharing it", i+1, e.Rev(), e.Key())
 					}
 				}
 			}
@@ -240,7 +240,7 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 	}
 
 	if after := first(Watch{Key: []byte("k"), End: []byte("l"), Start: 2}); after != before {
-		t.Error("a second watch of a range has read for itself")
+		t.Error("a second range watch did not use the shared history")
 	}
 }
 
@@ -294,7 +294,7 @@ func TestHub_sharedHistoryBounded(t *testing.T) {
 		sum += c.bytes
 	}
 	if sum != a.bytes || sum > archiveBytes || sum < archiveBytes/2 || len(a.kept) > archiveSegments {
-		t.Errorf("%d bytes are kept in %d segments, %d by the account", sum, len(a.kept), a.bytes)
+		t.Errorf("%d bytes are kept in %d segments, but the archive counts %d", sum, len(a.kept), a.bytes)
 	}
 
 	last := a.kept[len(a.kept)-1].from
@@ -341,13 +341,13 @@ func TestStream_rest(t *testing.T) {
 	}
 
 	woken()
-	f.tell("k", "1")
+	f.putAndRoute("k", "1")
 	if !woken() || s.Ready() != 1 || len(f.rest(s)) != 1 {
 		t.Error("not woken for an event")
 	}
 
 	s.Linger(true)
-	f.tell("k", "2")
+	f.putAndRoute("k", "2")
 	if woken() || s.Ready() != 1 {
 		t.Error("woken for an event")
 	}
@@ -356,16 +356,16 @@ func TestStream_rest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !woken() || s.Ready() != 0 {
-		t.Error("not woken for an answer")
+		t.Error("not woken for a response")
 	}
 	if u, ok, err := s.Next(); !ok || err != nil || u.Kind != Created {
 		t.Errorf("%+v, %t, %v", u, ok, err)
 	}
 
 	s.Linger(false)
-	f.tell("k", "3")
+	f.putAndRoute("k", "3")
 	if !woken() || len(f.rest(s)) != 2 {
-		t.Error("not woken after the rest")
+		t.Error("not woken after lingering stopped")
 	}
 }
 
@@ -392,20 +392,20 @@ func TestStream_lost(t *testing.T) {
 	}
 
 	create("k")
-	f.tell("k", "v")
+	f.putAndRoute("k", "v")
 	u := next(Events)
 	if s.Lost(u) {
-		t.Error("the watch is there")
+		t.Error("an update of an active watch is reported as lost")
 	}
 
 	s.End(5, ErrEmptyRange)
 	if ended := next(Canceled); !s.Lost(u) || s.Lost(ended) {
-		t.Error("the watch has ended")
+		t.Error("after the cancellation, want only the earlier events reported as lost")
 	}
 
 	create("l")
 	if !s.Lost(u) {
-		t.Error("another watch took the events with the id")
+		t.Error("the events are attributed to a new watch with the same ID")
 	}
 }
 
@@ -482,7 +482,7 @@ func TestStream_answersTakenLeaveNoRoom(t *testing.T) {
 			}
 		}
 		if n := cap(s.replies); n > keptReplies {
-			t.Errorf("after %d answers there is room for %d", burst, n)
+			t.Errorf("after %d responses the queue still has capacity %d", burst, n)
 		}
 	}
 }
@@ -503,12 +503,12 @@ func TestHub_figures(t *testing.T) {
 	quick, _ := f.watching(Watch{Key: []byte("k")})
 	want("two watches", Stats{Streams: 2, Watches: 2})
 
-	f.tell("k", "1", "k", "2")
+	f.putAndRoute("k", "1", "k", "2")
 	want("two events", Stats{Streams: 2, Watches: 2, Pending: 4})
 	f.rest(quick)
 	want("one has read", Stats{Streams: 2, Watches: 2, Pending: 2, Sent: 2})
 
-	f.tell("k", "3", "k", "4")
+	f.putAndRoute("k", "3", "k", "4")
 	want("one is behind", Stats{Streams: 2, Watches: 2, Behind: 1, Pending: 2, Sent: 2})
 	f.rest(slow)
 	f.rest(quick)

@@ -41,7 +41,7 @@ func TestLargeRevision_isReadInParts(t *testing.T) {
 			for i := range tt.keys {
 				pairs = append(pairs, fmt.Sprint("k", i), strings.Repeat("v", tt.size))
 			}
-			f.tell(pairs...)
+			f.putAndRoute(pairs...)
 			spec := Watch{Key: []byte("k"), End: []byte("l"), PrevKV: tt.size > 0}
 			whole, w := f.watching(spec)
 			spec.InParts = true
@@ -62,7 +62,7 @@ func TestLargeRevision_isReadInParts(t *testing.T) {
 				t.Fatalf("%d events, %d of them in memory: %v", n, len(u.Events), err)
 			}
 
-			f.tell("k", "must not follow the gap")
+			f.putAndRoute("k", "must not follow the gap")
 			f.hub.Publish(f.compact(v.rev+1), f.queue[len(f.queue)-1])
 			if err := u.Each(func(*Event) error { return nil }); !errors.Is(err, ErrCompacted) {
 				t.Errorf("after a compaction: %v", err)
@@ -80,7 +80,7 @@ func TestStream_returnedEventsComeFirst(t *testing.T) {
 	if _, err := s.Create(0, Watch{Key: []byte("b"), Start: 1}); err != nil {
 		t.Fatal(err)
 	}
-	f.tell("a", "", "b", "")
+	f.putAndRoute("a", "", "b", "")
 	_, _, _ = s.Next() // Created
 	u, _, _ := s.Next()
 	id := u.ID

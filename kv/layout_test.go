@@ -106,7 +106,7 @@ func TestOpen_revisionRaisedByRestore(t *testing.T) {
 		t.Errorf("revision %d", rev)
 	}
 	if n := f.s.View().Len(); n != 1 {
-		t.Errorf("%d keys, want 1: the empty record is no key", n)
+		t.Errorf("%d keys, want 1: the empty record is not a key", n)
 	}
 
 	v := f.put("a", "2")

@@ -22,8 +22,8 @@ func (f *fixture) grant(id, ttl int64) {
 	})
 }
 
-// let puts keys with a lease.
-func (f *fixture) let(id int64, keys ...string) {
+// putWithLease puts keys with a lease.
+func (f *fixture) putWithLease(id int64, keys ...string) {
 	f.t.Helper()
 	f.batch(func(b *Batch) {
 		for _, key := range keys {
@@ -49,10 +49,10 @@ func TestLease_attachedKeys(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.grant(1, 10)
 	f.grant(2, 10)
-	f.let(1, "c", "a", "b", "d")
+	f.putWithLease(1, "c", "a", "b", "d")
 	f.wantKeys(1, "a", "b", "c", "d")
 
-	f.let(2, "b") // moves
+	f.putWithLease(2, "b") // moves
 	var all []string
 	f.s.View().EachAttachedKey(func(key []byte) bool {
 		all = append(all, string(key))
@@ -81,7 +81,7 @@ func TestLease_attachedKeys(t *testing.T) {
 func TestLease_revokeIsOneRevision(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.grant(7, 10)
-	f.let(7, "z", "a", "m")
+	f.putWithLease(7, "z", "a", "m")
 
 	before := f.s.View().Rev()
 	v := f.batch(func(b *Batch) {
@@ -113,7 +113,7 @@ func TestLease_revokeIsOneRevision(t *testing.T) {
 func TestLease_badIDs(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.grant(-1, 10) // the last one as an unsigned number
-	f.let(-1, "k")
+	f.putWithLease(-1, "k")
 	f.batch(func(b *Batch) {
 		if err := b.Grant(-1, 5); !errors.Is(err, ErrLeaseExists) {
 			t.Errorf("a second grant: %v", err)
@@ -183,7 +183,7 @@ func TestLease_recordsOfEtcd(t *testing.T) {
 func TestLease_undoneTransactionKeepsAttachments(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.grant(1, 10)
-	f.let(1, "a", "b")
+	f.putWithLease(1, "a", "b")
 	f.batch(func(b *Batch) {
 		r := &pb.TxnRequest{Success: []*pb.RequestOp{
 			{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("a")}}},
@@ -294,6 +294,6 @@ func wantAttached(t *testing.T, v *View) {
 	})
 
 	if len(want) != 0 || n != v.LeaseCount() {
-		t.Fatalf("keys of leases that there are not: %v; %d leases, counted %d", want, n, v.LeaseCount())
+		t.Fatalf("keys of nonexistent leases: %v; %d leases, counted %d", want, n, v.LeaseCount())
 	}
 }

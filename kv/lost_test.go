@@ -11,8 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// spoil gives the record of a revision one kind of value damage. It returns the record's plain form.
-func (f *damageFixture) spoil(main int64, kind DamageKind) (plain []byte) {
+// injectDamage gives the record of a revision one kind of value damage. It returns the record's plain form.
+func (f *damageFixture) injectDamage(main int64, kind DamageKind) (plain []byte) {
 	f.t.Helper()
 	plain = f.damageValue(main)
 	if kind != DamagedValue {
@@ -69,7 +69,7 @@ func eachValueDamage(t *testing.T, fn func(t *testing.T, f *damageFixture, kind 
 			f := newDamageFixture(t, Options{MaxInline: -1})
 			f.put("a", "1", "b", "2", "c", "3")
 			f.flushAll()
-			plain := f.spoil(3, kind)
+			plain := f.injectDamage(3, kind)
 			fn(t, f, kind, plain)
 			if _, err := f.repair(3, plain); err != nil {
 				t.Fatal(err)
@@ -227,7 +227,7 @@ func TestRepairValue(t *testing.T) {
 func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 	f := newDamageFixture(t, Options{})
 	f.grant(7, 10)
-	f.let(7, "b")
+	f.putWithLease(7, "b")
 	f.flushAll()
 	f.save()
 	index := f.index
@@ -267,7 +267,7 @@ func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 
 	f.batch(func(b *Batch) { err = b.Revoke(7) })
 	if got, watch := replayed(f.s, Watch{Key: []byte("b"), Start: 3}); err != nil || watch != nil || !strings.HasPrefix(got, "b= 0 3 0 0;") {
-		t.Fatalf("the lease's end: %q, %v, %v", got, err, watch)
+		t.Fatalf("after revoking the lease: %q, %v, %v", got, err, watch)
 	}
 	_, err = replayed(f.s, Watch{Key: []byte("b"), Start: 3, PrevKV: true})
 	wantDamage(t, err, LostValue, "b", 2)

@@ -33,7 +33,7 @@ func TestKeyPart_order(t *testing.T) {
 			}
 			if pa.ends() {
 				if !bytes.Equal(a, b) {
-					t.Fatalf("%q and %q are taken for equal", a, b)
+					t.Fatalf("%q and %q compare as equal", a, b)
 				}
 				break
 			}

@@ -94,7 +94,7 @@ func TestStore_packed(t *testing.T) {
 		a, errA := plain.s.View().Range(all)
 		b, errB := packed.s.View().Range(all)
 		if errA != nil || errB != nil || !proto.Equal(a, b) {
-			t.Fatalf("answers at revision %d differ (%v, %v)", all.Revision, errA, errB)
+			t.Fatalf("responses at revision %d differ (%v, %v)", all.Revision, errA, errB)
 		}
 	}
 
@@ -213,7 +213,7 @@ func FuzzDecompressor_survives(tf *testing.F) {
 			}
 			var kv mvccpb.KeyValue
 			if _, packed := unmark(stored); packed && proto.Unmarshal(plain, &kv) != nil {
-				t.Errorf("%x became %x, which is no record", stored, plain)
+				t.Errorf("%x became %x, which is not a valid record", stored, plain)
 			}
 			return nil
 		})

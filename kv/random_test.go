@@ -18,18 +18,18 @@ import (
 // A runner performs the same random requests on a store and on the model.
 type runner struct {
 	*fixture
-	m     *model
-	rnd   *rand.Rand
-	keys  int
-	marks []mark // state of the model after each queued change set
-	disk  mark   // state of the model at the newest written one
-	owed  []debt
+	m        *model
+	rnd      *rand.Rand
+	keys     int
+	marks    []mark // state of the model after each queued change set
+	disk     mark   // state of the model at the newest written one
+	deferred []pendingResponse
 
 	mayPack bool // after some crashes, values are stored compressed
 }
 
 // A pendingResponse is a response with deferred parts, together with the expected response.
-type debt struct {
+type pendingResponse struct {
 	o         *Deferred
 	req       proto.Message
 	got, want proto.Message
@@ -37,9 +37,9 @@ type debt struct {
 
 // resolveDeferred completes some or all pending responses. Writes, compactions and pruning since the request
 // must make no difference.
-func (r *runner) pay(all bool) {
+func (r *runner) resolveDeferred(all bool) {
 	r.t.Helper()
-	r.owed = slices.DeleteFunc(r.owed, func(d debt) bool {
+	r.deferred = slices.DeleteFunc(r.deferred, func(d pendingResponse) bool {
 		if !all && r.rnd.IntN(3) > 0 {
 			return false
 		}
@@ -222,7 +222,7 @@ func (r *runner) step(b *Batch) {
 		got = want
 	}
 	if o := b.Deferred(); o != nil && gotErr == nil {
-		r.owed = append(r.owed, debt{o, req, got, want})
+		r.deferred = append(r.deferred, pendingResponse{o, req, got, want})
 	} else {
 		r.same(req, got, gotErr, want, wantErr)
 	}
@@ -254,7 +254,7 @@ func (r *runner) crash() {
 	}
 	r.open()
 	r.marks = nil
-	r.owed = nil
+	r.deferred = nil
 	r.m.recs = r.m.recs[:r.disk.recs]
 	r.m.compactRev = r.disk.compactRev
 	r.m.rev = r.disk.rev
@@ -299,7 +299,7 @@ func (r *runner) run(batches int) {
 		r.marks = append(r.marks, r.mark())
 
 		r.sameLeases(v)
-		r.pay(false)
+		r.resolveDeferred(false)
 		for range 4 {
 			r.read(v)
 		}
@@ -318,7 +318,7 @@ func (r *runner) run(batches int) {
 		}
 	}
 
-	r.pay(true)
+	r.resolveDeferred(true)
 	r.readAll(r.s.View())
 }
 

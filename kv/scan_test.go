@@ -82,7 +82,7 @@ func TestScan_mergesToRange(t *testing.T) {
 	}
 
 	if most < 10 {
-		t.Errorf("no scan had more than %d parts: the test sees too little", most)
+		t.Errorf("no scan had more than %d parts, too few for this test", most)
 	}
 }
 

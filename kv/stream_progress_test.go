@@ -28,7 +28,7 @@ func TestStream_progressAfterEmptyHistory(t *testing.T) {
 		select {
 		case <-s.Wake():
 		default:
-			t.Fatal("the consumer sleeps, and progress is not told")
+			t.Fatal("the consumer was not woken for the progress notification")
 		}
 		for {
 			u, ok, err := s.Next()
@@ -64,7 +64,7 @@ func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
 				s.AskProgress()
 			}
 			if !s.Full() {
-				t.Fatal("there is room")
+				t.Fatal("the stream is not full")
 			}
 
 			canceled, cancel := context.WithCancel(t.Context())
@@ -75,12 +75,12 @@ func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
 
 			f.rest(s)
 			if s.AwaitCapacity(canceled) != nil {
-				t.Fatal("there is no room")
+				t.Fatal("the stream is still full")
 			}
 			select {
 			case <-s.drained:
 			default:
-				t.Fatal("who waits for room is not woken")
+				t.Fatal("a caller that waits for capacity was not woken")
 			}
 		})
 	}
@@ -97,7 +97,7 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 		}
 	}
 	f.rest(s)
-	f.tell("k", "1")
+	f.putAndRoute("k", "1")
 	s.AskProgress()
 
 	told := map[int64]int64{}
@@ -118,12 +118,12 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 			progress = true
 			for id, rev := range told {
 				if rev > u.Rev {
-					t.Errorf("progress of %d after watch %d was told %d", u.Rev, id, rev)
+					t.Errorf("progress of %d after watch %d received revision %d", u.Rev, id, rev)
 				}
 			}
 		}
 		if i == 0 {
-			f.tell("k", "2")
+			f.putAndRoute("k", "2")
 		}
 	}
 
@@ -137,7 +137,7 @@ func TestStream_progressNotBehindHistory(t *testing.T) {
 	f := newRoomyHub(t)
 	s, _ := f.watching(Watch{Key: []byte("k"), Start: 1})
 	f.rest(s)
-	f.tell("k", "1")
+	f.putAndRoute("k", "1")
 	f.rest(s)
 
 	if _, err := s.Create(0, Watch{Key: []byte("k"), Start: 2}); err != nil {
@@ -206,7 +206,7 @@ func TestStream_progressAfterCanceled(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.rest(s)
-	f.tell("k", "1") // revision 2
+	f.putAndRoute("k", "1") // revision 2
 	s.AskProgress()
 	s.Cancel(owed) // after Next has found no response
 	if u, ok := s.progress(); ok {

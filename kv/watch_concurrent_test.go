@@ -105,8 +105,8 @@ type liveWatch struct {
 	next int64  // first revision that the watch must get; 0: the one after its creation
 }
 
-// owes returns the first revision from from to to with an event for the watch.
-func (h *liveHub) owes(w *liveWatch, to int64) (rev int64, ok bool) {
+// nextExpected returns the first revision from from to to with an event for the watch.
+func (h *liveHub) nextExpected(w *liveWatch, to int64) (rev int64, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for rev := w.next; rev <= to; rev++ {
@@ -236,8 +236,8 @@ func (c *liveClient) take(u Update) {
 		delete(c.watches, u.ID)
 	case Events:
 		for _, e := range u.Events {
-			if want, ok := c.owes(w, e.Rev()); !ok || want != e.Rev() {
-				c.t.Errorf("watch %d %+v got %d, and is owed %d, %t", u.ID, *w, e.Rev(), want, ok)
+			if want, ok := c.nextExpected(w, e.Rev()); !ok || want != e.Rev() {
+				c.t.Errorf("watch %d %+v got %d, want %d, %t", u.ID, *w, e.Rev(), want, ok)
 			}
 			w.next = e.Rev() + 1
 			c.events++
@@ -255,11 +255,11 @@ func (c *liveClient) take(u Update) {
 			if u.ID != AllWatches && u.ID != id {
 				continue
 			}
-			if rev, ok := c.owes(w, u.Rev); ok {
-				c.t.Errorf("progress of %d, and watch %d is owed %d", u.Rev, id, rev)
+			if rev, ok := c.nextExpected(w, u.Rev); ok {
+				c.t.Errorf("progress of %d, but watch %d has not received revision %d", u.Rev, id, rev)
 			}
 			if u.ID == id && u.Rev < w.next-1 {
-				c.t.Errorf("watch %d at %d is told of %d", id, w.next-1, u.Rev)
+				c.t.Errorf("watch %d at revision %d got progress of %d", id, w.next-1, u.Rev)
 			}
 			w.next = max(w.next, u.Rev+1)
 		}

@@ -81,8 +81,8 @@ func (r *watchRunner) write() {
 	})
 }
 
-// owed returns the events that the model has for a watch.
-func (r *watchRunner) owed(w *watcher) []*mvccpb.Event {
+// expected returns the events that the model has for a watch.
+func (r *watchRunner) expected(w *watcher) []*mvccpb.Event {
 	var all []*mvccpb.Event
 	for _, rec := range r.m.recs {
 		filteredOut := (rec.tomb && w.spec.NoDelete) || (!rec.tomb && w.spec.NoPut)
@@ -159,8 +159,8 @@ func (r *watchRunner) consume(s *Stream) bool {
 	case Progress:
 		for _, w := range r.of[s] {
 			if u.ID == AllWatches || u.ID == w.id {
-				if owed := r.owed(w); w.seen < len(owed) && owed[w.seen].Kv.ModRevision <= u.Rev {
-					r.t.Fatalf("progress %d, but watch %d is owed %v", u.Rev, w.id, owed[w.seen])
+				if expected := r.expected(w); w.seen < len(expected) && expected[w.seen].Kv.ModRevision <= u.Rev {
+					r.t.Fatalf("progress %d, but watch %d has not received %v", u.Rev, w.id, expected[w.seen])
 				}
 			}
 		}
@@ -173,17 +173,17 @@ func (r *watchRunner) next(w *watcher) int64 { return max(w.from, w.last+1) }
 
 func (r *watchRunner) events(w *watcher, u Update) {
 	r.t.Helper()
-	owed := r.owed(w)
+	expected := r.expected(w)
 	if len(u.Events) == 0 || u.Rev < u.Events[len(u.Events)-1].Rev() {
 		r.t.Fatalf("%d events at revision %d", len(u.Events), u.Rev)
 	}
 
 	for _, e := range u.Events {
-		if w.seen == len(owed) {
-			r.t.Fatalf("watch %+v got %v, and is owed nothing", w.spec, e.Proto())
+		if w.seen == len(expected) {
+			r.t.Fatalf("watch %+v got %v, want no event", w.spec, e.Proto())
 		}
-		if want := owed[w.seen]; !proto.Equal(e.Proto(), want) {
-			r.t.Fatalf("watch %+v got %v, is owed %v", w.spec, e.Proto(), want)
+		if want := expected[w.seen]; !proto.Equal(e.Proto(), want) {
+			r.t.Fatalf("watch %+v got %v, want %v", w.spec, e.Proto(), want)
 		}
 		if prev := e.WithPrev().PrevKv; w.spec.PrevKV && prev != nil {
 			was := r.m.at(e.Key(), nil, e.Rev()-1)
@@ -196,7 +196,7 @@ func (r *watchRunner) events(w *watcher, u Update) {
 		w.last = e.Rev()
 	}
 
-	if w.seen < len(owed) && owed[w.seen].Kv.ModRevision == w.last {
+	if w.seen < len(expected) && expected[w.seen].Kv.ModRevision == w.last {
 		r.t.Fatalf("an update ends inside revision %d", w.last)
 	}
 }
@@ -249,8 +249,8 @@ func (r *watchRunner) play(steps int) {
 		for r.consume(s) {
 		}
 		for _, w := range r.of[s] {
-			if owed := r.owed(w); w.seen != len(owed) {
-				r.t.Fatalf("watch %+v got %d events of %d", w.spec, w.seen, len(owed))
+			if expected := r.expected(w); w.seen != len(expected) {
+				r.t.Fatalf("watch %+v got %d events of %d", w.spec, w.seen, len(expected))
 			}
 		}
 		s.Close()

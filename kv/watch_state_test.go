@@ -35,21 +35,21 @@ func TestWatchState_transitions(t *testing.T) {
 		t.Fatal("no watch")
 	}
 
-	f.tell("a", "0") // revision 2
+	f.putAndRoute("a", "0") // revision 2
 	if _, err := s.Create(0, Watch{Key: []byte("a"), End: []byte("b"), Owner: "me", Made: 5}); err != nil {
 		t.Fatal(err)
 	}
 	next()
 	is("made", "live at 2, lag 0, waiting false")
 
-	f.tell("a", "1")
+	f.putAndRoute("a", "1")
 	is("an event waits", "live at 2, lag 1, waiting true")
 	next()
 	is("it is in the consumer's hand", "live at 2, lag 1, waiting true")
 
-	f.tell("a", "2")
-	f.tell("a", "3")
-	f.tell("a", "4")
+	f.putAndRoute("a", "2")
+	f.putAndRoute("a", "3")
+	f.putAndRoute("a", "4")
 	is("more than may wait", "behind at 2, lag 4, waiting true")
 
 	if got := f.rest(s); len(got) != 3 {
@@ -57,7 +57,7 @@ func TestWatchState_transitions(t *testing.T) {
 	}
 	is("level again", "live at 6, lag 0, waiting false")
 	if want := []string{"behind at 2", "live at 6"}; !slices.Equal(changes, want) {
-		t.Errorf("told of %s, want %s", strings.Join(changes, "; "), want)
+		t.Errorf("reported %s, want %s", strings.Join(changes, "; "), want)
 	}
 
 	s.Cancel(0)
@@ -75,7 +75,7 @@ func TestWatchReport_compacted(t *testing.T) {
 	f := newHubFixture(t, hubLimits{streamBytes: 1 << 20, streamEvents: 1, inbox: inboxBytes, hub: hubBytes, replay: defaultReplay})
 	slow, _ := f.watching(Watch{Key: []byte("a")})
 	for range 5 {
-		f.tell("a", "v")
+		f.putAndRoute("a", "v")
 	}
 	v := f.compact(6)
 	f.hub.Publish(v, f.queue[len(f.queue)-1])

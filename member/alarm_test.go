@@ -13,7 +13,7 @@ import (
 func TestAlarm_knownEverywhere(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
-	ctx := limited(t)
+	ctx := testContext(t)
 	one := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 123, Alarm: pb.AlarmType_NOSPACE}
 	put := &pb.PutRequest{Key: []byte("k")}
 
@@ -55,7 +55,7 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 // ClearAlarm clears an alarm that was raised by a member and not by a user.
 func TestRaiseAlarm_andClear(t *testing.T) {
 	all := startCluster(t, 1)
-	ctx := limited(t)
+	ctx := testContext(t)
 	f := all[0]
 
 	for range 2 {
@@ -64,7 +64,7 @@ func TestRaiseAlarm_andClear(t *testing.T) {
 		}
 	}
 	if _, err := f.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("k")}); err != nil {
-		t.Fatalf("delete beside a member that is corrupt: %v", err)
+		t.Fatalf("delete while another member is corrupt: %v", err)
 	}
 
 	for range 2 {

@@ -20,7 +20,7 @@ func TestMember_anchorsAudit(t *testing.T) {
 	}
 
 	revision := func() int64 {
-		r, err := all[0].Range(limited(t), &pb.RangeRequest{Key: []byte("k")})
+		r, err := all[0].Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -29,15 +29,15 @@ func TestMember_anchorsAudit(t *testing.T) {
 
 	before := revision()
 	hash := [32]byte{1, 2, 3}
-	if err := all[1].AnchorAudit(limited(t), 10, hash); err != nil {
+	if err := all[1].AnchorAudit(testContext(t), 10, hash); err != nil {
 		t.Fatal(err)
 	}
-	if err := all[1].AnchorAudit(limited(t), 9, hash); !errors.Is(err, fsm.ErrAnchorBack) {
+	if err := all[1].AnchorAudit(testContext(t), 9, hash); !errors.Is(err, fsm.ErrAnchorBack) {
 		t.Errorf("an earlier record: %v", err)
 	}
 
 	for _, f := range all {
-		resp, err := f.Anchors(limited(t), &conclavepb.AnchorsRequest{Member: all[1].ID()})
+		resp, err := f.Anchors(testContext(t), &conclavepb.AnchorsRequest{Member: all[1].ID()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,8 +65,8 @@ func TestMember_anchorsWhenAllUnderstand(t *testing.T) {
 	for _, f := range all {
 		f.begin(t)
 	}
-	testkit.Until(t, "both have told their level", func() bool { return all[1].View().Members.Capable() == 1 })
-	if err := all[1].AnchorAudit(limited(t), 1, [32]byte{}); !errors.Is(err, ErrNotCapable) {
+	testkit.Until(t, "both have reported their level", func() bool { return all[1].View().Members.Capable() == 1 })
+	if err := all[1].AnchorAudit(testContext(t), 1, [32]byte{}); !errors.Is(err, ErrNotCapable) {
 		t.Errorf("anchored: %v", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 func TestSaveSnapshot_restored(t *testing.T) {
 	parallelUnlessShort(t)
 	m := startCluster(t, 3)[1]
-	ctx := limited(t)
+	ctx := testContext(t)
 	for _, k := range []string{"a", "b", "a"} {
 		if _, err := m.Put(ctx, &pb.PutRequest{Key: []byte(k), Value: []byte("v")}); err != nil {
 			t.Fatal(err)
@@ -30,7 +30,7 @@ func TestSaveSnapshot_restored(t *testing.T) {
 	path := filepath.Join(dir, "snapshot")
 	found, err := m.SaveSnapshot(ctx, path)
 	if rev := m.View().KV.Rev(); err != nil || found.Revision != rev {
-		t.Fatalf("it has %+v, %v; the revision is %d", found, err, rev)
+		t.Fatalf("the snapshot has %+v, %v; want revision %d", found, err, rev)
 	}
 	if err := m.TrySnapshot(ctx, path, filepath.Join(dir, "tried")); err != nil {
 		t.Error(err)
@@ -49,7 +49,7 @@ func TestSaveSnapshot_restored(t *testing.T) {
 func TestTrySnapshot_empty(t *testing.T) {
 	m := newFixtures(t, 1)[0]
 	m.begin(t)
-	ctx := limited(t)
+	ctx := testContext(t)
 	path := filepath.Join(t.TempDir(), "snapshot")
 	if found, err := m.SaveSnapshot(ctx, path); err != nil || found.StoreRevision != 1 || found.Revision != 0 {
 		t.Fatalf("it has %+v, %v", found, err)

@@ -201,7 +201,7 @@ func startAll(t testing.TB, all []*fixture, change func(*Config)) []*fixture {
 		f.begin(t)
 	}
 	for _, f := range all {
-		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("started")}); err != nil {
+		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte("started")}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -212,7 +212,7 @@ func startAll(t testing.TB, all []*fixture, change func(*Config)) []*fixture {
 	return all
 }
 
-func limited(t testing.TB) context.Context {
+func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
@@ -238,7 +238,7 @@ func leaderAndOther(t testing.TB, all []*fixture) (leader, other *fixture) {
 // changed without it.
 func moveLeader(t testing.TB, from, to *fixture) {
 	t.Helper()
-	ctx := limited(t)
+	ctx := testContext(t)
 	err := ErrBadTransferee
 	for (errors.Is(err, ErrBadTransferee) || errors.Is(err, ErrTransferTimeout)) && ctx.Err() == nil {
 		err = from.MoveLeader(ctx, to.ID())

@@ -55,7 +55,7 @@ func TestCommitter_sleepsWhenIdle(t *testing.T) {
 
 	for index := uint64(2); index < 5; index++ {
 		applyPut(t, f.Member, index, 1)
-		if err := f.committer.await(limited(t), func() bool { i, _ := f.machine.Synced().Position(); return i == index }); err != nil {
+		if err := f.committer.await(testContext(t), func() bool { i, _ := f.machine.Synced().Position(); return i == index }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -69,7 +69,7 @@ func TestCommitter_sleepsWhenIdle(t *testing.T) {
 			return
 		}
 	}
-	t.Fatal("the committer woke for nothing")
+	t.Fatal("the committer woke without any change")
 }
 
 // A commit that is due does not wait for the commit interval.
@@ -80,7 +80,7 @@ func TestCommitter_dueCommitsAtOnce(t *testing.T) {
 		applyPut(t, f.Member, index, 1<<20)
 	}
 	if len(f.committer.full) != 1 {
-		t.Fatal("38 MiB do not hurry the committer")
+		t.Fatal("38 MiB of changes did not trigger an early commit")
 	}
 }
 
@@ -143,7 +143,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 	t.Cleanup(release)
 
 	put := func(f *fixture) error {
-		_, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 100<<10)})
+		_, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 100<<10)})
 		return err
 	}
 	if err := put(all[0]); err != nil {
@@ -165,7 +165,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	var refused *mesh.CallError
-	if _, err := other.peer.Call(limited(t), leader.ID(), kindForward, payload); !errors.As(err, &refused) || refused.Code != mesh.CodeBusy {
+	if _, err := other.peer.Call(testContext(t), leader.ID(), kindForward, payload); !errors.As(err, &refused) || refused.Code != mesh.CodeBusy {
 		t.Fatalf("a forwarded batch: %v", err)
 	}
 	if len(delayed) > 0 {
@@ -189,7 +189,7 @@ func TestCommitter_restsAndWakes(t *testing.T) {
 	}
 
 	for range 3 {
-		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
+		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -200,12 +200,12 @@ func TestCommitter_restsAndWakes(t *testing.T) {
 			}
 			time.Sleep(time.Millisecond)
 		}
-		rests(t, f)
+		awaitIdleCommitter(t, f)
 	}
 }
 
-// rests waits until the committer has done nothing for three of its intervals.
-func rests(t *testing.T, f *fixture) {
+// awaitIdleCommitter waits until the committer has done nothing for three of its intervals.
+func awaitIdleCommitter(t *testing.T, f *fixture) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for time.Now().Before(deadline) {
@@ -218,5 +218,5 @@ func rests(t *testing.T, f *fixture) {
 			return
 		}
 	}
-	t.Fatal("the committer of an idle member never rests")
+	t.Fatal("the committer of an idle member never sleeps")
 }

@@ -104,7 +104,7 @@ func TestCompactor_keepsRevisions(t *testing.T) {
 
 func TestCompactor_off(t *testing.T) {
 	if got := (&compactor{}).every(); got != 0 {
-		t.Errorf("it looks every %v", got)
+		t.Errorf("the sampling interval is %v", got)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestMember_compactsByItself(t *testing.T) {
 	compacted := func(at *fixture, beyond int64) int64 {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; {
-			if _, err := at.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
+			if _, err := at.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 				t.Fatal(err)
 			}
 			if rev := at.View().KV.CompactRev(); rev > beyond {

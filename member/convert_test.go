@@ -42,7 +42,7 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 	awaitChecksums(t, all[:2]...)
 	testkit.Until(t, "the reason", func() bool { return strings.Contains(log.String(), "not enough free disk space") })
 	if full.machine.Checksummed() {
-		t.Fatal("converted without room")
+		t.Fatal("converted without enough disk space")
 	}
 	free.Store(1 << 30)
 	awaitChecksums(t, full, grow(t, all[0], true))
@@ -58,7 +58,7 @@ func TestConvert_mismatchNeedsAnOperator(t *testing.T) {
 		t.Fatal("a member converted")
 	}
 	testkit.Until(t, "the removal", func() bool {
-		_, err := all[0].MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: bad.ID()})
+		_, err := all[0].MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: bad.ID()})
 		return err == nil
 	})
 	awaitChecksums(t, all[0], all[2])
@@ -123,6 +123,6 @@ func TestCorruption_evidenceBeatsMajority(t *testing.T) {
 
 	testkit.Until(t, "the alarms", func() bool { return good.Damaged() || (all[1].Damaged() && all[2].Damaged()) })
 	if good.Damaged() {
-		t.Error("the intact member was condemned")
+		t.Error("the intact member was marked as damaged")
 	}
 }

@@ -37,7 +37,7 @@ func TestCopy_rejectedAndAccepted(t *testing.T) {
 	}
 
 	for id, want := range map[uint64]error{2: nil, 3: ErrNoRejection, 9: ErrMemberNotFound} {
-		r, err := witness.AcceptCopy(limited(t), &conclavepb.AcceptCopyRequest{Member: id})
+		r, err := witness.AcceptCopy(testContext(t), &conclavepb.AcceptCopyRequest{Member: id})
 		if !errors.Is(err, want) || (err == nil && r.GetLifted() != 1) {
 			t.Errorf("member %d: %v, %v; want %v", id, r, err, want)
 		}

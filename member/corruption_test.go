@@ -132,7 +132,7 @@ func onlyAlarm(t *testing.T, all []*fixture, bad *fixture) {
 	t.Helper()
 	for _, f := range all {
 		testkit.Until(t, "the alarm is known", func() bool { return len(f.View().Alarms.All()) > 0 })
-		resp, err := f.Alarm(limited(t), &pb.AlarmRequest{})
+		resp, err := f.Alarm(testContext(t), &pb.AlarmRequest{})
 		if err != nil || len(resp.Alarms) != 1 || resp.Alarms[0].MemberID != bad.ID() || resp.Alarms[0].Alarm != pb.AlarmType_CORRUPT {
 			t.Fatalf("member %d knows the alarms %v, %v", f.ID(), resp, err)
 		}
@@ -149,24 +149,24 @@ func TestCorruption_foundAfterCompaction(t *testing.T) {
 	})
 
 	good := all[0]
-	if _, err := good.Compact(limited(t), &pb.CompactionRequest{Revision: 6}); err != nil {
+	if _, err := good.Compact(testContext(t), &pb.CompactionRequest{Revision: 6}); err != nil {
 		t.Fatal(err)
 	}
 	onlyAlarm(t, all, bad)
 	if !bad.Damaged() || !bad.Corrupt() || good.Damaged() || good.Corrupt() {
-		t.Error("another member is damaged")
+		t.Error("the wrong member is marked as damaged")
 	}
 	testkit.Until(t, "another member leads", func() bool { l := good.Leader(); return l != 0 && l != bad.ID() })
 
-	if _, err := bad.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrCorruptCluster) {
+	if _, err := bad.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrCorruptCluster) {
 		t.Errorf("put to the damaged member: %v", err)
 	}
-	if _, err := good.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
+	if _, err := good.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 		t.Errorf("put to another one: %v", err)
 	}
 
 	testkit.Until(t, "the damaged member is removed", func() bool {
-		_, err := good.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: bad.ID()})
+		_, err := good.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: bad.ID()})
 		return err == nil
 	})
 	testkit.Until(t, "its alarm is gone", func() bool { return len(good.View().Alarms.All()) == 0 })
@@ -179,14 +179,14 @@ func TestCorruption_foundPeriodically(t *testing.T) {
 	onlyAlarm(t, all, bad)
 
 	for _, source := range all[1:] { // only the intact one gives its state to a member that needs a repair
-		_, err := raftstore.Fetch(limited(t), all[0].mesh, source.ID(), 1, filepath.Join(t.TempDir(), "db"))
+		_, err := raftstore.Fetch(testContext(t), all[0].mesh, source.ID(), 1, filepath.Join(t.TempDir(), "db"))
 		if (err != nil) != (source == bad) {
 			t.Errorf("copy the state of member %d: %v", source.ID(), err)
 		}
 	}
 
 	testkit.Until(t, "the damaged member is removed", func() bool {
-		_, err := all[0].MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: bad.ID()})
+		_, err := all[0].MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: bad.ID()})
 		return err == nil
 	})
 	testkit.UntilNoError(t, corruption.DefaultCompactedEvery/3, "the end of its alarm", func() error {
@@ -201,14 +201,14 @@ func TestCorruption_foundPeriodically(t *testing.T) {
 func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.InitialCorruptCheck = true })
-	if _, err := all[0].Put(limited(t), &pb.PutRequest{Key: []byte("started")}); err != nil {
+	if _, err := all[0].Put(testContext(t), &pb.PutRequest{Key: []byte("started")}); err != nil {
 		t.Fatal(err)
 	}
 	for _, f := range all {
-		testkit.Until(t, "all are level", func() bool { return f.linearizeInTime(limited(t)) == nil })
+		testkit.Until(t, "all have caught up", func() bool { return f.linearizeInTime(testContext(t)) == nil })
 	}
 
-	err := bad.CheckAtStart(limited(t))
+	err := bad.CheckAtStart(testContext(t))
 	want := fmt.Sprintf("%016x found data inconsistency with peers", bad.ID())
 	if !errors.Is(err, corruption.ErrDiffers) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "member readmit") {
 		t.Fatalf("the damaged member: %v", err)
@@ -217,7 +217,7 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 
 	for _, f := range all {
 		if f != bad {
-			if err := f.CheckAtStart(limited(t)); err != nil {
+			if err := f.CheckAtStart(testContext(t)); err != nil {
 				t.Errorf("member %d: %v", f.ID(), err)
 			}
 		}
@@ -230,15 +230,15 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 func TestCheckAtStart_notAfterAnInstall(t *testing.T) {
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.InitialCorruptCheck = true })
 	for _, f := range all {
-		testkit.Until(t, "all are level", func() bool { return f.linearizeInTime(limited(t)) == nil })
+		testkit.Until(t, "all have caught up", func() bool { return f.linearizeInTime(testContext(t)) == nil })
 	}
 	sink{bad.Member}.Installed(bad.View())
-	if err := bad.CheckAtStart(limited(t)); err != nil {
+	if err := bad.CheckAtStart(testContext(t)); err != nil {
 		t.Errorf("compared all data: %v", err)
 	}
 	bad.installed.Store(false)
-	if err := bad.CheckAtStart(limited(t)); !errors.Is(err, corruption.ErrDiffers) {
-		t.Errorf("nothing differs, and this shows nothing: %v", err)
+	if err := bad.CheckAtStart(testContext(t)); !errors.Is(err, corruption.ErrDiffers) {
+		t.Errorf("ineffective test: nothing differs: %v", err)
 	}
 }
 
@@ -256,22 +256,22 @@ func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
 
 	for i := range 400 {
 		f := all[i%3]
-		resp, err := f.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i%5), Value: fmt.Appendf(nil, "%d", i)})
+		resp, err := f.Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i%5), Value: fmt.Appendf(nil, "%d", i)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if i%10 == 0 {
-			if _, err := f.DeleteRange(limited(t), &pb.DeleteRangeRequest{Key: []byte("k3")}); err != nil {
+			if _, err := f.DeleteRange(testContext(t), &pb.DeleteRangeRequest{Key: []byte("k3")}); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := f.Compact(limited(t), &pb.CompactionRequest{Revision: resp.Header.Revision}); err != nil {
+			if _, err := f.Compact(testContext(t), &pb.CompactionRequest{Revision: resp.Header.Revision}); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 
 	for _, f := range all {
-		if err := f.CheckAtStart(limited(t)); err != nil {
+		if err := f.CheckAtStart(testContext(t)); err != nil {
 			t.Error(err)
 		}
 		if a := f.View().Alarms.All(); len(a) > 0 {
@@ -285,7 +285,7 @@ func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
 func TestChecker_rests(t *testing.T) {
 	f := startCluster(t, 1)[0]
 	for i := range 3 {
-		if _, err := f.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i), Value: make([]byte, 900<<10)}); err != nil {
+		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i), Value: make([]byte, 900<<10)}); err != nil {
 			t.Fatal(err)
 		}
 	}

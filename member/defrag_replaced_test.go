@@ -39,12 +39,12 @@ func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 	f.begin(t)
 	waste(t, []*fixture{f})
 
-	s, err := f.Snapshot(limited(t))
+	s, err := f.Snapshot(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if err := f.Defragment(limited(t)); err != nil {
+	if err := f.Defragment(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -68,13 +68,13 @@ func TestDefragment_againBesideAReader(t *testing.T) {
 
 	var readers []Snapshot
 	for range 2 {
-		s, err := f.Snapshot(limited(t))
+		s, err := f.Snapshot(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Close()
 		readers = append(readers, s)
-		if err := f.Defragment(limited(t)); err != nil {
+		if err := f.Defragment(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 	}

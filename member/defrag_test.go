@@ -20,7 +20,7 @@ import (
 // waste writes values and compacts them, until most of each state file is free.
 func waste(t *testing.T, all []*fixture) {
 	t.Helper()
-	ctx := limited(t)
+	ctx := testContext(t)
 	value := bytes.Repeat([]byte("v"), 100<<10)
 	var revision int64
 	for i := range 60 {
@@ -63,8 +63,8 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 	var work sync.WaitGroup
 	work.Go(func() {
 		for i := 0; ; i++ {
-			if _, err := all[1].Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "beside%d", i%9), Value: make([]byte, 1000)}); err != nil {
-				t.Errorf("put beside: %v", err)
+			if _, err := all[1].Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "beside%d", i%9), Value: make([]byte, 1000)}); err != nil {
+				t.Errorf("concurrent put: %v", err)
 			}
 			select {
 			case <-stop:
@@ -79,7 +79,7 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 	var asks sync.WaitGroup
 	for range 3 {
 		asks.Go(func() {
-			if err := all[1].Defragment(limited(t)); err != nil {
+			if err := all[1].Defragment(testContext(t)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -92,7 +92,7 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 		t.Errorf("%d bytes became %d, another member's %d: %v", before, after, other, err)
 	}
 
-	if err := all[1].Defragment(limited(t)); err != nil { // again, when the old file is closed
+	if err := all[1].Defragment(testContext(t)); err != nil { // again, when the old file is closed
 		t.Fatal(err)
 	}
 
@@ -104,12 +104,12 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 // sameHistory waits until all members have the same history, and compares their hashes.
 func sameHistory(t *testing.T, all []*fixture) {
 	t.Helper()
-	if _, err := all[0].Put(limited(t), &pb.PutRequest{Key: []byte("last")}); err != nil {
+	if _, err := all[0].Put(testContext(t), &pb.PutRequest{Key: []byte("last")}); err != nil {
 		t.Fatal(err)
 	}
 	rev := all[0].View().KV.Rev()
 	for _, f := range all {
-		testkit.Until(t, "all members are level", func() bool { return f.View().KV.Rev() >= rev })
+		testkit.Until(t, "all members have caught up", func() bool { return f.View().KV.Rev() >= rev })
 		want, err := all[0].machine.HashKV(rev)
 		got, err2 := f.machine.HashKV(rev)
 		if err != nil || err2 != nil || got.Sum != want.Sum {
@@ -124,13 +124,13 @@ func TestDefragment_noRoom(t *testing.T) {
 	f.diskFree = func(string) (int64, error) { return defrag.Margin - 1, nil }
 	f.begin(t)
 	awaitChecksums(t, f) // the conversion uses the same file
-	err := f.Defragment(limited(t))
+	err := f.Defragment(testContext(t))
 	if err == nil || !strings.Contains(err.Error(), "must be free") {
 		t.Fatalf("without room: %v", err)
 	}
 	t.Log(err)
 	if _, err := os.Stat(f.machine.Path() + ".defrag"); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("something was begun: %v", err)
+		t.Errorf("a defragmentation was started: %v", err)
 	}
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -182,7 +182,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 		}
 	})
 
-	ctx := limited(t)
+	ctx := testContext(t)
 	value := bytes.Repeat([]byte("v"), 100<<10)
 	for i := range 60 {
 		resp, err := all[0].Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i%3), Value: value})

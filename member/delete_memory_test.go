@@ -23,7 +23,7 @@ func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
 		}
 	}
 	put := func(i int) error { // its deletion takes almost 1 MiB
-		_, err := f.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "%d%340000s", i, ""), Lease: 1})
+		_, err := f.Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "%d%340000s", i, ""), Lease: 1})
 		return err
 	}
 	below := func(end string) *pb.DeleteRangeRequest {
@@ -32,11 +32,11 @@ func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
 	twice := func(r *pb.DeleteRangeRequest) error {
 		op := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
 		nested := &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{op, op}}}
-		_, err := f.Txn(limited(t), &pb.TxnRequest{Success: []*pb.RequestOp{{Request: nested}}})
+		_, err := f.Txn(testContext(t), &pb.TxnRequest{Success: []*pb.RequestOp{{Request: nested}}})
 		return err
 	}
 
-	_, err := f.LeaseGrant(limited(t), &pb.LeaseGrantRequest{ID: 1, TTL: 600})
+	_, err := f.LeaseGrant(testContext(t), &pb.LeaseGrantRequest{ID: 1, TTL: 600})
 	want(err, nil)
 	for i := range 8 {
 		want(put(i), nil)
@@ -45,10 +45,10 @@ func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
 	want(put(0), nil)
 
 	f.cfg.Memory.Measured(f.cfg.Memory.HeapLimit() - 4<<20)
-	_, err = f.DeleteRange(limited(t), below("\x00"))
+	_, err = f.DeleteRange(testContext(t), below("\x00"))
 	want(err, ErrDeleteTooLarge)
 	want(twice(below("9")), ErrDeleteTooLarge)
-	_, err = f.LeaseRevoke(limited(t), &pb.LeaseRevokeRequest{ID: 1})
+	_, err = f.LeaseRevoke(testContext(t), &pb.LeaseRevokeRequest{ID: 1})
 	want(err, ErrDeleteTooLarge)
 	if n := f.View().KV.Len(); n != 8 {
 		t.Fatalf("%d keys are left after the refusals, want 8", n)
@@ -59,6 +59,6 @@ func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
 
 	f.cfg.Memory.Measured(limit)
 	want(twice(below("7")), nil)
-	_, err = f.LeaseRevoke(limited(t), &pb.LeaseRevokeRequest{ID: 1})
+	_, err = f.LeaseRevoke(testContext(t), &pb.LeaseRevokeRequest{ID: 1})
 	want(err, nil)
 }

@@ -10,7 +10,7 @@ import (
 func TestDowngrade_asEtcdAnswers(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
-	ctx := limited(t)
+	ctx := testContext(t)
 	for all[0].View().ClusterVersion == "" {
 		if _, err := all[0].Put(ctx, &pb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)

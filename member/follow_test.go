@@ -49,7 +49,7 @@ func followSteps(t *testing.T, all []*fixture, steps ...any) {
 			s.Step = &conclavepb.FollowStep_End{End: step}
 		}
 
-		if _, err := all[i%len(all)].FollowStep(limited(t), s); err != nil {
+		if _, err := all[i%len(all)].FollowStep(testContext(t), s); err != nil {
 			t.Fatalf("%v: %v", s, err)
 		}
 	}
@@ -76,16 +76,16 @@ func TestFollow_halfACopyIsNotShown(t *testing.T) {
 	if _, err := all[0].Range(short, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); !errors.Is(err, ErrCopying) {
 		t.Errorf("a read: %v", err)
 	}
-	if err := all[0].checker.HashAll(limited(t), 5, true)[0].Err; !errors.Is(err, ErrCopying) {
+	if err := all[0].checker.HashAll(testContext(t), 5, true)[0].Err; !errors.Is(err, ErrCopying) {
 		t.Errorf("a comparison: %v", err)
 	}
-	if _, err := all[0].Put(limited(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrFollowing) {
+	if _, err := all[0].Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrFollowing) {
 		t.Errorf("a write: %v", err)
 	}
 
 	read := make(chan error, 1)
 	go func() {
-		r, err := all[1].Range(limited(t), &pb.RangeRequest{Key: []byte("k")})
+		r, err := all[1].Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 		if err == nil && r.Count != 1 {
 			err = errors.New("it found no key")
 		}
@@ -96,7 +96,7 @@ func TestFollow_halfACopyIsNotShown(t *testing.T) {
 	if err := <-read; err != nil {
 		t.Errorf("a read that waited: %v", err)
 	}
-	if err := all[0].checker.HashAll(limited(t), 5, true)[0].Err; err != nil {
+	if err := all[0].checker.HashAll(testContext(t), 5, true)[0].Err; err != nil {
 		t.Errorf("a comparison after the end: %v", err)
 	}
 }
@@ -115,12 +115,12 @@ func TestFollow_leasesKeepTheirTime(t *testing.T) {
 		return !errors.Is(err, lease.ErrNotLessor)
 	}
 	if looksAfterLeases() {
-		t.Error("the leader looks after leases that another cluster ends")
+		t.Error("the leader manages leases that the source cluster expires")
 	}
 
 	followSteps(t, all, &conclavepb.FollowSwitch{}, &conclavepb.FollowEnd{Revision: 5})
 	testkit.Until(t, "the leader looks after leases", looksAfterLeases)
-	if r, err := leader.LeaseTimeToLive(limited(t), &pb.LeaseTimeToLiveRequest{ID: id, Keys: true}); err != nil || r.TTL < ttl || r.GrantedTTL != ttl || len(r.Keys) != 1 {
+	if r, err := leader.LeaseTimeToLive(testContext(t), &pb.LeaseTimeToLiveRequest{ID: id, Keys: true}); err != nil || r.TTL < ttl || r.GrantedTTL != ttl || len(r.Keys) != 1 {
 		t.Errorf("the lease is %v (%v) after the switch", r, err)
 	}
 }

@@ -57,7 +57,7 @@ func TestRenewals_boundedQueue(t *testing.T) {
 func TestRenewals_begunGoOn(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startSteadyCluster(t, 3)
-	ctx := limited(t)
+	ctx := testContext(t)
 
 	const n, rounds = 100, 6
 	ids := make([]int64, n)
@@ -109,7 +109,7 @@ func TestRenewals_begunGoOn(t *testing.T) {
 				}
 				<-b.done
 				if b.ttl != 600 || b.err != nil {
-					t.Errorf("asked of member %d: %d, %v", f.ID(), b.ttl, b.err)
+					t.Errorf("sent to member %d: %d, %v", f.ID(), b.ttl, b.err)
 				}
 			}
 		}
@@ -117,7 +117,7 @@ func TestRenewals_begunGoOn(t *testing.T) {
 
 	resp, err := all[1].BeginLeaseRenew(ctx, 77)()
 	if err != nil || resp.TTL != 0 {
-		t.Errorf("of a lease that there is not: %v, %v", resp, err)
+		t.Errorf("a nonexistent lease: %v, %v", resp, err)
 	}
 }
 
@@ -130,10 +130,10 @@ func TestRenewals_begunEnds(t *testing.T) {
 	wait := f.BeginLeaseRenew(ctx, 1)
 	cancel()
 	if _, err := wait(); err == nil {
-		t.Error("who does not wait has an answer")
+		t.Error("a caller that does not wait got a response")
 	}
 	<-b.done
 	if b.err == nil {
-		t.Error("a renewal without a leader has an answer")
+		t.Error("a renewal without a leader has a response")
 	}
 }

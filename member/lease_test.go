@@ -60,23 +60,23 @@ func TestLease_throughEveryMember(t *testing.T) {
 			break
 		}
 		if time.Since(last) > time.Minute {
-			t.Fatal("the lease has not ended")
+			t.Fatal("the lease has not expired")
 		}
 	}
 	if d := time.Since(last); d < 2*time.Second {
-		t.Errorf("the key went %v after the last renewal, before the TTL", d)
+		t.Errorf("the key was deleted %v after the last renewal, before the TTL", d)
 	}
 
 	// If a leader is replaced while it expires a lease, it does not count that lease as expired.
 	leader, _ := leaderAndOther(t, members)
-	testkit.Until(t, "the leader counts one ended lease", func() bool {
+	testkit.Until(t, "the leader counts one expired lease", func() bool {
 		after, _ := leader.node.Leadership()
 		return after.Term != before.Term || leader.lessor.Expired() == 1
 	})
 
 	for i, m := range members {
 		if resp, err := m.LeaseRenew(ctx, id); err != nil || resp.TTL != 0 {
-			t.Errorf("member %d renews what has ended: %v, %v", i, resp, err)
+			t.Errorf("member %d renewed an expired lease: %v, %v", i, resp, err)
 		}
 		if resp, err := m.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: id}); err != nil || resp.TTL != -1 || resp.GrantedTTL != 0 {
 			t.Errorf("member %d: %v, %v", i, resp, err)
@@ -101,13 +101,13 @@ func TestLease_leaderChange(t *testing.T) {
 	old, to := leaderAndOther(t, members)
 	moveLeader(t, old, to)
 	// The new leader might not have applied the grant yet. A linearizable read waits for that.
-	if _, err := to.Range(limited(t), &pb.RangeRequest{Key: []byte("started")}); err != nil {
+	if _, err := to.Range(testContext(t), &pb.RangeRequest{Key: []byte("started")}); err != nil {
 		t.Fatal(err)
 	}
 
-	testkit.Until(t, "the lease ends under the new leader", func() bool { return to.View().KV.LeaseCount() == 0 })
+	testkit.Until(t, "the lease expires under the new leader", func() bool { return to.View().KV.LeaseCount() == 0 })
 	if d := time.Since(renewed); d < 3*time.Second {
-		t.Errorf("the lease ended %v after its renewal", d)
+		t.Errorf("the lease expired %v after its renewal", d)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestLease_leaderChange(t *testing.T) {
 func TestLease_corruptAlarm(t *testing.T) {
 	t.Parallel()
 	f := startCluster(t, 1)[0]
-	ctx := limited(t)
+	ctx := testContext(t)
 	alarm := func(action pb.AlarmRequest_AlarmAction) {
 		t.Helper()
 		if _, err := f.Alarm(ctx, &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT}); err != nil {
@@ -144,7 +144,7 @@ func TestLease_corruptAlarm(t *testing.T) {
 		t.Errorf("a revocation: %v", err)
 	}
 
-	testkit.Until(t, "the lease to be over", func() bool {
+	testkit.Until(t, "the TTL to elapse", func() bool {
 		left, _, err := f.lessor.Remaining(short.ID)
 		return err == nil && left < 0
 	})
@@ -166,11 +166,11 @@ func TestLease_corruptAlarm(t *testing.T) {
 	// An expiry that was being replicated when the alarm was raised.
 	term, _ := leaseHost{f.Member}.Term()
 	if err := (leaseHost{f.Member}).ReplicateExpiry(ctx, term, []int64{short.ID}); !errors.Is(err, lease.ErrFrozen) {
-		t.Errorf("the end of the lease: %v", err)
+		t.Errorf("expiring the lease: %v", err)
 	}
 
 	alarm(pb.AlarmRequest_DEACTIVATE)
-	testkit.Until(t, "the lease to end", func() bool { return f.View().KV.LeaseCount() == 1 })
+	testkit.Until(t, "the lease to expire", func() bool { return f.View().KV.LeaseCount() == 1 })
 	if resp, err := f.Range(ctx, &pb.RangeRequest{Key: []byte("k")}); err != nil || resp.Count != 0 {
 		t.Errorf("its key: %v, %v", resp, err)
 	}
@@ -182,10 +182,10 @@ func TestLease_renewalWithoutAny(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	for i, f := range all {
-		if resp, err := f.LeaseRenew(limited(t), 77); err != nil || resp.TTL != 0 {
+		if resp, err := f.LeaseRenew(testContext(t), 77); err != nil || resp.TTL != 0 {
 			t.Errorf("member %d: %v, %v", i, resp, err)
 		}
-		if resp, err := f.LeaseTimeToLive(limited(t), &pb.LeaseTimeToLiveRequest{ID: 77}); err != nil || resp.TTL != -1 {
+		if resp, err := f.LeaseTimeToLive(testContext(t), &pb.LeaseTimeToLiveRequest{ID: 77}); err != nil || resp.TTL != -1 {
 			t.Errorf("member %d: %v, %v", i, resp, err)
 		}
 	}
@@ -199,7 +199,7 @@ func TestLease_withoutLeader(t *testing.T) {
 		f.cfg.RequestTimeout = 2 * time.Second
 	}
 	all[0].begin(t)
-	ctx := limited(t)
+	ctx := testContext(t)
 	if _, err := all[0].LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 1}); !errors.Is(err, ErrNoLeader) {
 		t.Errorf("time to live: %v", err)
 	}

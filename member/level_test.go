@@ -46,32 +46,32 @@ func TestMember_levelOfTheOldest(t *testing.T) {
 
 	old := all[0]
 	newer := all[1:]
-	testkit.Until(t, "all have told their level", func() bool {
+	testkit.Until(t, "all have reported their level", func() bool {
 		return newer[0].View().Members.Capable() == fsm.NewestLevel
 	})
-	if _, err := newer[0].Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
+	if _, err := newer[0].Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 		t.Fatal(err)
 	}
 
 	testkit.Until(t, "the level of all", func() bool { return newer[0].View().Level == fsm.NewestLevel })
-	if _, err := newer[0].proposer.Propose(limited(t), fsm.ByMember, fsm.KindReserved, &pb.PutRequest{}); !errors.Is(err, ErrNotCapable) {
+	if _, err := newer[0].proposer.Propose(testContext(t), fsm.ByMember, fsm.KindReserved, &pb.PutRequest{}); !errors.Is(err, ErrNotCapable) {
 		t.Errorf("a kind of a higher level: %v", err)
 	}
 	if level := newer[0].View().Level; level != fsm.NewestLevel {
-		t.Fatalf("level %d is in force, and member %x does not understand it", level, old.ID())
+		t.Fatalf("level %d is active, and member %x does not understand it", level, old.ID())
 	}
 
-	if _, err := newer[0].MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: old.ID()}); err != nil {
+	if _, err := newer[0].MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: old.ID()}); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Until(t, "all that are left understand more", func() bool {
 		return newer[0].View().Members.Capable() == fsm.NewestLevel+1
 	})
-	if status, err := newer[0].UpgradeStatus(limited(t)); err != nil || status.Level != fsm.NewestLevel || status.Capable != fsm.NewestLevel+1 || len(status.Members) != 2 {
+	if status, err := newer[0].UpgradeStatus(testContext(t)); err != nil || status.Level != fsm.NewestLevel || status.Capable != fsm.NewestLevel+1 || len(status.Members) != 2 {
 		t.Errorf("before the upgrade is finished: %v, %v", status, err)
 	}
 
-	if status, err := newer[1].FinishUpgrade(limited(t)); err != nil || status.Level != fsm.NewestLevel+1 {
+	if status, err := newer[1].FinishUpgrade(testContext(t)); err != nil || status.Level != fsm.NewestLevel+1 {
 		t.Errorf("finished: %v, %v", status, err)
 	}
 	for _, f := range newer {

@@ -47,7 +47,7 @@ func TestMember_readEndsWithoutLeader(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		case <-time.After(time.Minute):
-			t.Errorf("%s: no answer after many times the longest that a request may wait", name)
+			t.Errorf("%s: no response long after the request timeout", name)
 		}
 		cancel()
 	}

@@ -31,7 +31,7 @@ func startWithLoginRule(t *testing.T, level uint32) (*fixture, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = m.Apply(limited(t), want, false, false)
+	_, err = m.Apply(testContext(t), want, false, false)
 	return m, err
 }
 
@@ -41,7 +41,7 @@ func TestLoginRule_needsFeatureLevel(t *testing.T) {
 	if !errors.Is(err, ErrNotCapable) || len(m.AuthView().Users()) > 0 {
 		t.Errorf("a file: %v; it has added the users %q", err, m.AuthView().Users())
 	}
-	if err := m.ChangeLoginRule(limited(t), &conclavepb.LoginRuleChange{Remove: "app", Now: 1}); !errors.Is(err, ErrNotCapable) {
+	if err := m.ChangeLoginRule(testContext(t), &conclavepb.LoginRuleChange{Remove: "app", Now: 1}); !errors.Is(err, ErrNotCapable) {
 		t.Errorf("a request: %v", err)
 	}
 }
@@ -54,7 +54,7 @@ func TestAuthorize_userRequired(t *testing.T) {
 		t.Fatalf("the rule was not set: %v", err)
 	}
 
-	root := auth.NewContext(limited(t), m.AuthView().User(auth.Root).Holder())
+	root := auth.NewContext(testContext(t), m.AuthView().User(auth.Root).Holder())
 	key := []byte("k")
 	identified := true
 	login := auth.WithUserRequired(root, func() bool { return identified })

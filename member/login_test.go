@@ -25,7 +25,7 @@ func FuzzMember_identify(tf *testing.F) {
 	hash := token.Hash(good)
 
 	agree := func(kind fsm.Kind, msg proto.Message) {
-		if _, err := m.proposer.Propose(limited(f), fsm.Origin{}, kind, msg); err != nil {
+		if _, err := m.proposer.Propose(testContext(f), fsm.Origin{}, kind, msg); err != nil {
 			f.Fatal(err)
 		}
 	}
@@ -35,7 +35,7 @@ func FuzzMember_identify(tf *testing.F) {
 	agree(fsm.KindAuthEnable, &pb.AuthEnableRequest{})
 
 	now := time.Now()
-	if _, err := m.proposer.Propose(limited(f), fsm.ByMember, fsm.KindTokenIssue, &conclavepb.TokenIssue{
+	if _, err := m.proposer.Propose(testContext(f), fsm.ByMember, fsm.KindTokenIssue, &conclavepb.TokenIssue{
 		Hash: hash[:], User: "root", Credential: m.View().Auth.User("root").Credential(),
 		Deadline: now.Add(24 * time.Hour).UnixMilli(), Now: now.UnixMilli(),
 	}); err != nil {

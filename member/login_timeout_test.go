@@ -18,9 +18,9 @@ func TestAuthenticate_timeoutsAreNotFailures(t *testing.T) {
 	m.passwords = token.NewPasswords(token.MinCost)
 	m.logins = token.NewLogins(m.passwords)
 
-	_, added := m.UserAdd(limited(t), &pb.AuthUserAddRequest{Name: auth.Root, Password: "right"})
-	_, granted := m.UserGrantRole(limited(t), &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root})
-	_, enabled := m.AuthEnable(limited(t), &pb.AuthEnableRequest{})
+	_, added := m.UserAdd(testContext(t), &pb.AuthUserAddRequest{Name: auth.Root, Password: "right"})
+	_, granted := m.UserGrantRole(testContext(t), &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root})
+	_, enabled := m.AuthEnable(testContext(t), &pb.AuthEnableRequest{})
 	if err := errors.Join(added, granted, enabled); err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestAuthenticate_timeoutsAreNotFailures(t *testing.T) {
 	}
 
 	// Other logins with this password wait for this one, as they do while it waits for bcrypt.
-	slow, err := m.logins.Enter(limited(t), auth.Root, m.AuthView().User(auth.Root).PasswordHash(), "right")
+	slow, err := m.logins.Enter(testContext(t), auth.Root, m.AuthView().User(auth.Root).PasswordHash(), "right")
 	if err != nil {
 		t.Fatal(err)
 	}

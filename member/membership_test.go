@@ -41,7 +41,7 @@ func join(t testing.TB, ln net.Listener, id uint64, members []*pb.Member, electi
 // awaitTable waits until a member's own table satisfies the condition.
 func awaitTable(t testing.TB, f *fixture, what string, holds func([]*pb.Member) bool) {
 	t.Helper()
-	ctx := limited(t)
+	ctx := testContext(t)
 	for {
 		changed := f.Changed()
 		resp, err := f.MemberList(ctx, false)
@@ -77,7 +77,7 @@ func grow(t testing.TB, f *fixture, learner bool) *fixture {
 	t.Helper()
 	awaitTable(t, f, "its own name", hasStarted(f.ID()))
 	ln, url := reserve(t)
-	resp, err := f.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
+	resp, err := f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,11 +98,11 @@ func TestMembership_growAndShrink(t *testing.T) {
 	three := grow(t, two, true) // added through any member
 	awaitTable(t, three, "itself", func(members []*pb.Member) bool { return row(members, three.ID()) != nil })
 	if !three.IsLearner() || two.IsLearner() {
-		t.Fatal("who is a learner?")
+		t.Fatal("want only the third member to be a learner")
 	}
 
 	testkit.Until(t, "the learner has caught up", func() bool {
-		_, err := two.MemberPromote(limited(t), &pb.MemberPromoteRequest{ID: three.ID()})
+		_, err := two.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: three.ID()})
 		if err != nil && !errors.Is(err, ErrLearnerNotReady) {
 			t.Fatal(err)
 		}
@@ -111,7 +111,7 @@ func TestMembership_growAndShrink(t *testing.T) {
 
 	all := []*fixture{one, two, three}
 	for _, f := range all {
-		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
+		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
 		awaitTable(t, f, "three voters", func(members []*pb.Member) bool {
@@ -126,7 +126,7 @@ func TestMembership_growAndShrink(t *testing.T) {
 	}
 
 	term := leader.node.Term()
-	resp, err := other.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: leader.ID()})
+	resp, err := other.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()})
 	if err != nil || len(resp.Members) != 2 || row(resp.Members, leader.ID()) != nil {
 		t.Fatalf("after the removal: %v, %v", resp, err)
 	}
@@ -135,10 +135,10 @@ func TestMembership_growAndShrink(t *testing.T) {
 	}
 	awaitGone(t, leader)
 
-	if _, err := other.Put(limited(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
+	if _, err := other.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := other.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: leader.ID()}); !errors.Is(err, ErrMemberNotFound) {
+	if _, err := other.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()}); !errors.Is(err, ErrMemberNotFound) {
 		t.Errorf("removed twice: %v", err)
 	}
 }
@@ -147,7 +147,7 @@ func awaitGone(t testing.TB, f *fixture) {
 	t.Helper()
 	select {
 	case <-f.node.Gone():
-	case <-limited(t).Done():
+	case <-testContext(t).Done():
 		t.Errorf("member %x does not know that it was removed", f.ID())
 	}
 }
@@ -155,7 +155,7 @@ func awaitGone(t testing.TB, f *fixture) {
 // awaitVotes waits until that many members have a vote in raft.
 func awaitVotes(t testing.TB, f *fixture, want int) {
 	t.Helper()
-	ctx := limited(t)
+	ctx := testContext(t)
 	for {
 		changed := f.Changed()
 		have := 0
@@ -182,12 +182,12 @@ func TestMembership_leaderRemovesItself(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	leader, other := leaderAndOther(t, all)
-	resp, err := leader.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: leader.ID()})
+	resp, err := leader.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()})
 	if err != nil || len(resp.Members) != 2 {
 		t.Fatalf("%v, %v", resp, err)
 	}
 	awaitGone(t, leader)
-	if _, err := other.Put(limited(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
+	if _, err := other.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -200,13 +200,13 @@ func TestMembership_concurrentChanges(t *testing.T) {
 	for i := range 9 {
 		wg.Go(func() {
 			url := "http://127.0.0.1:" + string(rune('1'+i))
-			if _, err := all[i%3].MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true}); err != nil {
+			if _, err := all[i%3].MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true}); err != nil {
 				t.Errorf("learner %d: %v", i, err)
 			}
 		})
 	}
 	wg.Wait()
-	resp, err := all[0].MemberList(limited(t), true)
+	resp, err := all[0].MemberList(testContext(t), true)
 	if err != nil || len(resp.Members) != 12 {
 		t.Fatalf("%v, %v", resp, err)
 	}
@@ -235,7 +235,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 	added := 0
 	for i := range 10 {
 		url := "http://127.0.0.1:" + string(rune('1'+i%9)) + "0"[:i/9]
-		_, err := other.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
+		_, err := other.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
 		if err == nil {
 			added++
 		} else if !errors.Is(err, ErrTimeout) && !errors.Is(err, ErrTimeoutLeaderFail) && !errors.Is(err, ErrUnhealthy) {
@@ -245,7 +245,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 	close(stop)
 	wg.Wait()
 
-	resp, err := other.MemberList(limited(t), true)
+	resp, err := other.MemberList(testContext(t), true)
 	if err != nil || len(resp.Members) < 3+added {
 		t.Fatalf("%d were added, listed are %v, %v", added, resp, err)
 	}
@@ -267,18 +267,18 @@ func TestMembership_tableTellsTheOutcome(t *testing.T) {
 	})
 
 	_, url := reserve(t)
-	added, err := other.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
+	added, err := other.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
 	if err != nil || row(added.Members, added.Member.ID) == nil {
 		t.Fatalf("add: %v, %v", added, err)
 	}
 
 	_, moved := reserve(t)
-	updated, err := other.MemberUpdate(limited(t), &pb.MemberUpdateRequest{ID: added.Member.ID, PeerURLs: []string{moved}})
+	updated, err := other.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: added.Member.ID, PeerURLs: []string{moved}})
 	if err != nil || row(updated.Members, added.Member.ID).PeerURLs[0] != moved {
 		t.Fatalf("update: %v, %v", updated, err)
 	}
 
-	removed, err := other.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: added.Member.ID})
+	removed, err := other.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: added.Member.ID})
 	if err != nil || len(removed.Members) != 3 {
 		t.Fatalf("remove: %v, %v", removed, err)
 	}
@@ -289,7 +289,7 @@ func TestMembership_refusals(t *testing.T) {
 	all := startCluster(t, 3)
 	f := all[0]
 	add := func(url string, learner bool) (*pb.MemberAddResponse, error) {
-		return f.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
+		return f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
 	}
 
 	_, busy := reserve(t)
@@ -302,7 +302,7 @@ func TestMembership_refusals(t *testing.T) {
 	_, free := reserve(t)
 	var promoteVoter error
 	testkit.Until(t, "the voter has caught up", func() bool { // which is checked first, as in etcd
-		promoteVoter = second(f.MemberPromote(limited(t), &pb.MemberPromoteRequest{ID: 2}))
+		promoteVoter = second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: 2}))
 		return !errors.Is(promoteVoter, ErrLearnerNotReady)
 	})
 
@@ -310,19 +310,19 @@ func TestMembership_refusals(t *testing.T) {
 		"same URL":          {second(add(first, false)), ErrPeerURLExists},
 		"same URL, spelled": {second(add(strings.Replace(first, "http", "HTTP", 1), false)), ErrPeerURLExists},
 		"second learner":    {second(add(free, true)), ErrTooManyLearners},
-		"promote unknown":   {second(f.MemberPromote(limited(t), &pb.MemberPromoteRequest{ID: 99})), ErrMemberNotFound},
+		"promote unknown":   {second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: 99})), ErrMemberNotFound},
 		"promote voter":     {promoteVoter, ErrNotLearner},
-		"promote unstarted": {second(f.MemberPromote(limited(t), &pb.MemberPromoteRequest{ID: learner.Member.ID})), ErrLearnerNotReady},
-		"update unknown":    {second(f.MemberUpdate(limited(t), &pb.MemberUpdateRequest{ID: 99, PeerURLs: []string{free}})), ErrMemberNotFound},
-		"update to taken":   {second(f.MemberUpdate(limited(t), &pb.MemberUpdateRequest{ID: 2, PeerURLs: []string{first}})), ErrPeerURLExists},
-		"remove unknown":    {second(f.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: 99})), ErrMemberNotFound},
+		"promote unstarted": {second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: learner.Member.ID})), ErrLearnerNotReady},
+		"update unknown":    {second(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 99, PeerURLs: []string{free}})), ErrMemberNotFound},
+		"update to taken":   {second(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 2, PeerURLs: []string{first}})), ErrPeerURLExists},
+		"remove unknown":    {second(f.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: 99})), ErrMemberNotFound},
 	} {
 		if !errors.Is(got.err, got.want) {
 			t.Errorf("%s: %v, want %v", what, got.err, got.want)
 		}
 	}
 
-	if _, err := f.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: learner.Member.ID}); err != nil {
+	if _, err := f.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: learner.Member.ID}); err != nil {
 		t.Fatal(err)
 	}
 	// The same URL is added again under another id, even within the same second.
@@ -349,10 +349,10 @@ func TestMembership_strictCheck(t *testing.T) {
 		awaitTable(t, patient, "all names", hasStarted(e.ID()))
 	}
 	_, url := reserve(t)
-	if _, err := patient.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); !errors.Is(err, ErrUnhealthy) {
+	if _, err := patient.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("added while nobody has been connected for long: %v", err)
 	}
-	if _, err := patient.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: down.ID()}); !errors.Is(err, ErrUnhealthy) {
+	if _, err := patient.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: down.ID()}); !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("removed while nobody has been connected for long: %v", err)
 	}
 
@@ -361,29 +361,29 @@ func TestMembership_strictCheck(t *testing.T) {
 	}
 	down.peer.Close()
 	awaitDown(t, f, down.ID())
-	if _, err := f.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); !errors.Is(err, ErrUnhealthy) {
+	if _, err := f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("added while one of three is down: %v", err)
 	}
-	if _, err := f.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: all[1].ID()}); !errors.Is(err, ErrUnhealthy) {
+	if _, err := f.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: all[1].ID()}); !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("removed one of two that are left: %v", err)
 	}
 	// The member that is down is removed, and then one more can be added.
-	if _, err := f.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: down.ID()}); err != nil {
+	if _, err := f.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: down.ID()}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); err != nil {
+	if _, err := f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); err != nil {
 		t.Fatal(err)
 	}
 	// The member has not started. With another such member there would be no majority.
 	_, more := reserve(t)
-	if _, err := f.MemberAdd(limited(t), &pb.MemberAddRequest{PeerURLs: []string{more}}); !errors.Is(err, ErrNotEnoughStarted) && !errors.Is(err, ErrUnhealthy) {
+	if _, err := f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{more}}); !errors.Is(err, ErrNotEnoughStarted) && !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("added a second one that has not started: %v", err)
 	}
 }
 
 func awaitDown(t testing.TB, f *fixture, id uint64) {
 	t.Helper()
-	ctx := limited(t)
+	ctx := testContext(t)
 	for {
 		changed := f.peer.Changed()
 		if _, up := f.connectedSince(id); !up {
@@ -400,7 +400,7 @@ func awaitDown(t testing.TB, f *fixture, id uint64) {
 func TestMembership_lastMemberStays(t *testing.T) {
 	for _, strict := range []bool{true, false} {
 		f := startClusterWith(t, 1, func(c *Config) { c.StrictReconfig = strict })[0]
-		if _, err := f.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: f.ID()}); !errors.Is(err, ErrNotEnoughStarted) {
+		if _, err := f.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: f.ID()}); !errors.Is(err, ErrNotEnoughStarted) {
 			t.Errorf("strict %v: %v", strict, err)
 		}
 	}
@@ -409,13 +409,13 @@ func TestMembership_lastMemberStays(t *testing.T) {
 func TestMoveLeader_rules(t *testing.T) {
 	all := startSteadyCluster(t, 3)
 	leader, other := leaderAndOther(t, all)
-	if err := other.MoveLeader(limited(t), other.ID()); !errors.Is(err, ErrNotLeader) {
+	if err := other.MoveLeader(testContext(t), other.ID()); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("asked a follower: %v", err)
 	}
-	if err := leader.MoveLeader(limited(t), 99); !errors.Is(err, ErrBadTransferee) {
+	if err := leader.MoveLeader(testContext(t), 99); !errors.Is(err, ErrBadTransferee) {
 		t.Errorf("to nobody: %v", err)
 	}
-	if err := leader.MoveLeader(limited(t), leader.ID()); err != nil {
+	if err := leader.MoveLeader(testContext(t), leader.ID()); err != nil {
 		t.Errorf("to itself: %v", err)
 	}
 	moveLeader(t, leader, other)

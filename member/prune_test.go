@@ -12,7 +12,7 @@ import (
 )
 
 // metricValues returns the sums and counts in a member's metrics.
-func (f *fixture) figures(t *testing.T) map[string]float64 {
+func (f *fixture) metricValues(t *testing.T) map[string]float64 {
 	t.Helper()
 	families, err := f.reg.Gather()
 	if err != nil {
@@ -47,14 +47,14 @@ func TestMember_prunesAtAPace(t *testing.T) {
 				put := &pb.PutRequest{Key: fmt.Appendf(nil, "%06d", first+i), Value: fmt.Append(nil, round)}
 				txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 			}
-			if _, err := f.Txn(limited(t), txn); err != nil {
+			if _, err := f.Txn(testContext(t), txn); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 
 	start := time.Now()
-	if _, err := f.Compact(limited(t), &pb.CompactionRequest{Revision: f.View().KV.Rev(), Physical: true}); err != nil {
+	if _, err := f.Compact(testContext(t), &pb.CompactionRequest{Revision: f.View().KV.Rev(), Physical: true}); err != nil {
 		t.Fatal(err)
 	}
 	// The first batch is removed at once.
@@ -65,7 +65,7 @@ func TestMember_prunesAtAPace(t *testing.T) {
 	const name = "etcd_debugging_mvcc_db_compaction_"
 	var got map[string]float64
 	testkit.Until(t, "the end is counted", func() bool {
-		got = f.figures(t)
+		got = f.metricValues(t)
 		return got[name+"total_duration_milliseconds_count"] == 1
 	})
 	if got[name+"keys_total"] != keys || got[name+"last"] < float64(start.Unix()) || got[name+"pause_duration_milliseconds_count"] < 1 ||

@@ -20,7 +20,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 	value := bytes.Repeat([]byte("v"), 64<<10) // not kept in memory
 	put := func() {
 		t.Helper()
-		if _, err := f.Put(limited(t), &pb.PutRequest{Key: key, Value: value}); err != nil {
+		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: key, Value: value}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -32,7 +32,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 			return
 		}
 		put()
-		if _, err := f.Compact(limited(t), &pb.CompactionRequest{Revision: f.View().KV.Rev(), Physical: true}); err != nil {
+		if _, err := f.Compact(testContext(t), &pb.CompactionRequest{Revision: f.View().KV.Rev(), Physical: true}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -54,7 +54,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 		},
 	} {
 		tries = 0
-		resp, err := readWithin(limited(t), f.Member, func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
+		resp, err := readWithin(testContext(t), f.Member, func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
 			meanwhile()
 			return ask(v, room)
 		})
@@ -78,7 +78,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 	// A read of a compacted revision still gets an error.
 	tries = 0
 	old := f.View().KV.Rev()
-	_, err = readWithin(limited(t), f.Member, func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
+	_, err = readWithin(testContext(t), f.Member, func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
 		meanwhile()
 		return v.KV.RangeWithin(&pb.RangeRequest{Key: key, Revision: old}, room)
 	})

@@ -67,7 +67,7 @@ func (r *replacing) stays(id uint64, when string) {
 // takesOver waits until a learner has its vote. That takes longer if the leader changes.
 func (r *replacing) takesOver(learner uint64) {
 	r.t.Helper()
-	for ctx := limited(r.t); !r.votes(learner); r.pass(reconcileTick) {
+	for ctx := testContext(r.t); !r.votes(learner); r.pass(reconcileTick) {
 		if ctx.Err() != nil {
 			r.t.Fatalf("%x has no vote", learner)
 		}
@@ -134,7 +134,7 @@ func TestReplaceDead_goesOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = leader.handleChange(limited(t), other.ID(), removal)
+		_, err = leader.handleChange(testContext(t), other.ID(), removal)
 		done = err == nil || leader.View().Members.Removed(dead.ID())
 	}
 	r := newReplacing(t, leader, other)

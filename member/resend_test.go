@@ -28,7 +28,7 @@ func TestMember_forwardBeforeStart(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	ctx := limited(t)
+	ctx := testContext(t)
 	for {
 		changed := all[0].peer.Changed()
 		_, err := all[0].peer.Call(ctx, 2, kindForward, payload)
@@ -63,7 +63,7 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 
 		for range 4 {
 			work.Go(func() {
-				if _, err := leader.proposer.AnswerForward(limited(t), other.ID(), payload); err != nil {
+				if _, err := leader.proposer.AnswerForward(testContext(t), other.ID(), payload); err != nil {
 					t.Error(err)
 				}
 			})
@@ -125,7 +125,7 @@ func TestMember_forwardResponse(t *testing.T) {
 // timesWritten returns how often a key was written, from a linearizable read.
 func timesWritten(t *testing.T, f *fixture, key string) int64 {
 	t.Helper()
-	resp, err := f.Range(limited(t), &pb.RangeRequest{Key: []byte(key)})
+	resp, err := f.Range(testContext(t), &pb.RangeRequest{Key: []byte(key)})
 	if err != nil {
 		t.Fatal(err)
 	}

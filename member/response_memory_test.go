@@ -133,7 +133,7 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 	m.begin(t)
 
 	for i := range keys {
-		if _, err := m.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "p%03d", i), Value: make([]byte, size)}); err != nil {
+		if _, err := m.Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "p%03d", i), Value: make([]byte, size)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -160,7 +160,7 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 	most := int64(0)
 	for i := range 12 {
 		wg.Go(func() {
-			ctx, a := WithResponseMemory(limited(t))
+			ctx, a := WithResponseMemory(testContext(t))
 			n, err := calls[i%len(calls)](ctx)
 			if err != nil || n != keys || a.Bytes() < keys*size {
 				t.Errorf("%d keys in %d bytes, %v", n, a.Bytes(), err)
@@ -174,7 +174,7 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 	wg.Wait()
 
 	if slack := int64(limit); most > limit+slack || most < keys*size {
-		t.Errorf("answers took %d bytes at once, at most %d may be", most, limit+slack)
+		t.Errorf("responses took %d bytes at once, want at most %d", most, limit+slack)
 	}
 	if n := heldByResponses(m.Member); n != 0 {
 		t.Errorf("%d bytes are left", n)
@@ -189,7 +189,7 @@ func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 	f.cfg.Memory = budget.New(32 << 20)
 	f.begin(t)
 	for _, k := range []string{"p1", "p2", "p3", "p4"} {
-		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte(k), Value: make([]byte, 900<<10)}); err != nil {
+		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte(k), Value: make([]byte, 900<<10)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -197,15 +197,15 @@ func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 	held := f.cfg.Memory.Hold(budget.Responses, budget.Client{})
 	held.Force(32 << 20)
 
-	ctx, _ := WithResponseMemory(limited(t))
+	ctx, _ := WithResponseMemory(testContext(t))
 	_, err := f.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{
 		putOp(&pb.PutRequest{Key: []byte("x"), Value: []byte("applied")}),
 		{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}}},
 	}})
 	if err == nil {
-		t.Fatal("there was room")
+		t.Fatal("the memory for responses was not exhausted")
 	}
-	read, rerr := f.Range(limited(t), &pb.RangeRequest{Key: []byte("x")})
+	read, rerr := f.Range(testContext(t), &pb.RangeRequest{Key: []byte("x")})
 	if rerr != nil {
 		t.Fatal(rerr)
 	}
@@ -311,7 +311,7 @@ func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		if seats := int64(m.builders.Seats); most.Load() != seats || now.Load() != 0 {
-			t.Errorf("%d answers were built at once, with room for %d", most.Load(), seats)
+			t.Errorf("%d responses were built at once, want %d", most.Load(), seats)
 		}
 	})
 }
@@ -352,10 +352,10 @@ func TestAnswers_leasesAndStreams(t *testing.T) {
 
 	const items = 100
 	for id := int64(1); id <= items; id++ {
-		if _, err := f.LeaseGrant(limited(t), &pb.LeaseGrantRequest{ID: id, TTL: 3600}); err != nil {
+		if _, err := f.LeaseGrant(testContext(t), &pb.LeaseGrantRequest{ID: id, TTL: 3600}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "p%d", id), Value: make([]byte, 1000), Lease: 1}); err != nil {
+		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "p%d", id), Value: make([]byte, 1000), Lease: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -385,7 +385,7 @@ func TestAnswers_leasesAndStreams(t *testing.T) {
 
 		var call sync.WaitGroup
 		call.Go(func() {
-			ctx, a := WithResponseMemory(limited(t))
+			ctx, a := WithResponseMemory(testContext(t))
 			defer a.Sent()
 			if n, err := list(ctx); n != items || err != nil {
 				t.Errorf("%s: %d items, %v", name, n, err)

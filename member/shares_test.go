@@ -22,10 +22,10 @@ func TestMember_limitsWhenAllUnderstand(t *testing.T) {
 	}
 	testkit.Until(t, "the level of both", func() bool { return all[1].View().Level == 3 })
 	subject := &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{}}
-	if _, err := all[1].SetLimit(limited(t), &conclavepb.Limit{Subject: subject, Reads: 1}); !errors.Is(err, ErrNotCapable) {
+	if _, err := all[1].SetLimit(testContext(t), &conclavepb.Limit{Subject: subject, Reads: 1}); !errors.Is(err, ErrNotCapable) {
 		t.Errorf("set: %v", err)
 	}
-	if _, err := all[1].RemoveLimit(limited(t), &conclavepb.RemoveLimitRequest{Subject: subject}); !errors.Is(err, ErrNotCapable) {
+	if _, err := all[1].RemoveLimit(testContext(t), &conclavepb.RemoveLimitRequest{Subject: subject}); !errors.Is(err, ErrNotCapable) {
 		t.Errorf("removed: %v", err)
 	}
 }
@@ -42,7 +42,7 @@ func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 	t.Cleanup(release)
 
 	put := func(who string, size int) error {
-		_, err := f.Put(auth.NewContext(limited(t), &auth.Identity{User: who}), &pb.PutRequest{Key: []byte(who), Value: make([]byte, size)})
+		_, err := f.Put(auth.NewContext(testContext(t), &auth.Identity{User: who}), &pb.PutRequest{Key: []byte(who), Value: make([]byte, size)})
 		return err
 	}
 	for range 9 { // the last one uses up its share

@@ -20,7 +20,7 @@ import (
 func TestSnapshot_holdsWhatWasAcknowledged(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startSteadyCluster(t, 3) // during an election, a snapshot holds the local state
-	ctx := limited(t)
+	ctx := testContext(t)
 	for i := range 20 {
 		from, to := all[i%3], all[(i+1)%3]
 		resp, err := from.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: fmt.Appendf(nil, "%d", i)})
@@ -54,7 +54,7 @@ func TestSnapshot_holdsWhatWasAcknowledged(t *testing.T) {
 // The number of snapshots read at once is limited. A snapshot that is closed twice counts once.
 func TestSnapshot_bounded(t *testing.T) {
 	m := startCluster(t, 1)[0]
-	ctx := limited(t)
+	ctx := testContext(t)
 
 	var open []Snapshot
 	for range maxSnapshots {
@@ -90,7 +90,7 @@ func TestSnapshot_bounded(t *testing.T) {
 func TestHash_equalOnAllMembers(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
-	ctx := limited(t)
+	ctx := testContext(t)
 
 	var last int64
 	for i := range 30 {
@@ -133,7 +133,7 @@ func TestHash_equalOnAllMembers(t *testing.T) {
 func TestCommitter_waitsForAnotherCommit(t *testing.T) {
 	m := startCluster(t, 1)[0]
 	for range 20 {
-		if _, err := m.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
+		if _, err := m.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
 

@@ -62,7 +62,7 @@ func fill(t *testing.T, f *fixture) {
 	t.Helper()
 	value := make([]byte, 8<<10)
 	for n := range 1000 {
-		_, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("fill"), Value: value})
+		_, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte("fill"), Value: value})
 		if errors.Is(err, ErrNoSpace) {
 			t.Logf("full after %d values: %d bytes", n, f.usedBytes())
 			return
@@ -87,7 +87,7 @@ func awaitAlarms(t *testing.T, f *fixture, n int) {
 // compactAll removes all earlier history on every member.
 func compactAll(t *testing.T, f *fixture) {
 	t.Helper()
-	if _, err := f.Compact(limited(t), &pb.CompactionRequest{Revision: f.View().KV.Rev(), Physical: true}); err != nil {
+	if _, err := f.Compact(testContext(t), &pb.CompactionRequest{Revision: f.View().KV.Rev(), Physical: true}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -105,17 +105,17 @@ func TestSpace_fullAndBack(t *testing.T) {
 		}
 
 		for i, g := range all {
-			if _, err := g.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrNoSpace) {
+			if _, err := g.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrNoSpace) {
 				t.Errorf("member %d: %v, want %v", i, err, ErrNoSpace)
 			}
-			if _, err := g.DeleteRange(limited(t), &pb.DeleteRangeRequest{Key: []byte(fmt.Sprint(i))}); err != nil {
+			if _, err := g.DeleteRange(testContext(t), &pb.DeleteRangeRequest{Key: []byte(fmt.Sprint(i))}); err != nil {
 				t.Error(err)
 			}
 		}
 
 		compactAll(t, f)
 		awaitAlarms(t, f, 0)
-		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
+		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
 			t.Errorf("put when there is space again: %v", err)
 		}
 	}
@@ -142,7 +142,7 @@ func TestPR22139_nestedTransactionsAndTheQuota(t *testing.T) {
 	fill(t, f)
 	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}}}
 	for depth := range 4 {
-		if _, err := f.Txn(limited(t), &pb.TxnRequest{Success: []*pb.RequestOp{put}}); !errors.Is(err, ErrNoSpace) {
+		if _, err := f.Txn(testContext(t), &pb.TxnRequest{Success: []*pb.RequestOp{put}}); !errors.Is(err, ErrNoSpace) {
 			t.Errorf("%d deep: %v", depth, err)
 		}
 		put = &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{put}}}}
@@ -164,7 +164,7 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 	start := time.Now()
 	look := func(after time.Duration, want int) {
 		t.Helper()
-		f.space.updateAlarms(limited(t), start.Add(after))
+		f.space.updateAlarms(testContext(t), start.Add(after))
 		if got := len(f.alarmsOf(pb.AlarmType_NOSPACE).Alarms); got != want {
 			t.Errorf("%v after there was space: %d alarms, want %d; %d bytes", after, got, want, f.usedBytes())
 		}
@@ -184,7 +184,7 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startSmall(t, 3, -1)
 	lead, other := leaderAndOther(t, all)
-	ctx := limited(t)
+	ctx := testContext(t)
 
 	if _, err := lead.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 98, Alarm: pb.AlarmType_NOSPACE}); err != nil {
 		t.Fatal(err)
@@ -214,7 +214,7 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 func TestSpace_stormOfGrants(t *testing.T) {
 	parallelUnlessShort(t)
 	f := startSmall(t, 1, 256<<10)[0]
-	ctx := limited(t)
+	ctx := testContext(t)
 
 	var granted atomic.Int64
 	var last atomic.Int64

@@ -26,7 +26,7 @@ func specOfRoles(n int) *wanted.State {
 func TestApply_noStateBetweenSteps(t *testing.T) {
 	parallelUnlessShort(t)
 	leader, follower := leaderAndOther(t, startSteadyCluster(t, 3))
-	ctx := limited(t)
+	ctx := testContext(t)
 
 	var clients sync.WaitGroup
 	defer clients.Wait()
@@ -55,7 +55,7 @@ func TestApply_moreStepsThanOneEntry(t *testing.T) {
 	parallelUnlessShort(t)
 	m := startCluster(t, 1)[0]
 	const roles = 2*maxStepsTogether + 1
-	done, err := m.Apply(limited(t), specOfRoles(roles), false, false)
+	done, err := m.Apply(testContext(t), specOfRoles(roles), false, false)
 	if has := len(m.AuthView().Roles()); err != nil || len(done) != roles || has != roles {
 		t.Errorf("%d steps added %d roles, want %d: %v", len(done), has, roles, err)
 	}
@@ -68,7 +68,7 @@ func TestApply_moreStepsThanOneEntry(t *testing.T) {
 func TestTakeTogether_reportsEachStep(t *testing.T) {
 	parallelUnlessShort(t)
 	m := startCluster(t, 1)[0]
-	taken, err := m.takeTogether(limited(t), []wanted.Step{
+	taken, err := m.takeTogether(testContext(t), []wanted.Step{
 		{Text: "first", Request: &pb.AuthRoleAddRequest{Name: "a"}},
 		{Text: "repeated", Request: &pb.AuthRoleAddRequest{Name: "a"}},
 		{Text: "last", Request: &pb.AuthRoleAddRequest{Name: "b"}},

@@ -53,7 +53,7 @@ func TestMember_awaitsCommits(t *testing.T) {
 func TestWatch_everyMember(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
-	ctx := limited(t)
+	ctx := testContext(t)
 
 	streams := make([]*kv.Stream, len(all))
 	for i, f := range all {

@@ -23,7 +23,7 @@ func many(t testing.TB, m *Member, n int, value []byte) {
 		for j := i; j < min(n, i+each); j++ {
 			r.Success = append(r.Success, putOp(&pb.PutRequest{Key: fmt.Appendf(nil, "p%06d", j), Value: value}))
 		}
-		if _, err := m.Txn(limited(t), r); err != nil {
+		if _, err := m.Txn(testContext(t), r); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,7 +40,7 @@ func TestTxn_longAnswers(t *testing.T) {
 
 	all := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}}}
 	drop := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("p"), RangeEnd: []byte("q"), PrevKv: true}}}
-	resp, err := m.Txn(limited(t), &pb.TxnRequest{Success: []*pb.RequestOp{all, drop, all}})
+	resp, err := m.Txn(testContext(t), &pb.TxnRequest{Success: []*pb.RequestOp{all, drop, all}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,19 +65,19 @@ func TestTxn_keptValues(t *testing.T) {
 	r := &pb.TxnRequest{}
 	for i := range proposal.MaxKept/size + 1 {
 		key := fmt.Appendf(nil, "large%02d", i)
-		if _, err := m.Put(limited(t), &pb.PutRequest{Key: key, Value: make([]byte, size)}); err != nil {
+		if _, err := m.Put(testContext(t), &pb.PutRequest{Key: key, Value: make([]byte, size)}); err != nil {
 			t.Fatal(err)
 		}
 		r.Success = append(r.Success, putOp(&pb.PutRequest{Key: key, IgnoreValue: true}))
 	}
 
 	rev := m.View().KV.Rev()
-	if _, err := m.Txn(limited(t), r); !errors.Is(err, ErrRequestTooLarge) || m.View().KV.Rev() != rev {
+	if _, err := m.Txn(testContext(t), r); !errors.Is(err, ErrRequestTooLarge) || m.View().KV.Rev() != rev {
 		t.Errorf("%d values of %d bytes: %v, revision %d after %d", len(r.Success), size, err, m.View().KV.Rev(), rev)
 	}
 
 	r.Success = r.Success[:proposal.MaxKept/size]
-	if _, err := m.Txn(limited(t), r); err != nil {
+	if _, err := m.Txn(testContext(t), r); err != nil {
 		t.Errorf("%d values: %v", len(r.Success), err)
 	}
 }

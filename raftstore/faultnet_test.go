@@ -433,5 +433,5 @@ func (c *memConn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// patience is the timeout for steps that take no time unless the machine is busy.
-const patience = time.Minute
+// testTimeout is the timeout for steps that take no time unless the machine is busy.
+const testTimeout = time.Minute

@@ -6,6 +6,6 @@ import "testing"
 // half an election timeout. That also holds for a cluster of one member.
 func TestNode_firstLeaderAtOnce(t *testing.T) {
 	for _, members := range []int{1, 3} {
-		leaderAmong(t, openCluster(t, members, 4*patience), 0)
+		leaderAmong(t, openCluster(t, members, 4*testTimeout), 0)
 	}
 }

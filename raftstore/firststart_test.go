@@ -24,7 +24,7 @@ func TestSettled_dialledAloneIsNoConsent(t *testing.T) {
 		{"one was not tried yet", []mesh.PeerStatus{{Outbound: true}, {}}, false, false},
 	} {
 		if got := settled(c.peers, false); got != c.first {
-			t.Errorf("%s: settled is %t for a first member", c.name, got)
+			t.Errorf("%s: settled is %t for an initial member", c.name, got)
 		}
 		if got := settled(c.peers, true); got != c.join {
 			t.Errorf("%s: settled is %t for one that joins", c.name, got)
@@ -39,7 +39,7 @@ func TestFirstStart_quorum(t *testing.T) {
 		a := FirstStart{Members: make([]uint64, members), Joining: true}
 		others := members - 1
 		if asked := a.quorum() - 1; 2*asked <= others || asked > others {
-			t.Errorf("of %d others %d have to record a start that joins", others, asked)
+			t.Errorf("of %d other members, %d must record the start of a joining one", others, asked)
 		}
 		a.Joining = false
 		if a.quorum() != members/2+1 {

@@ -48,13 +48,13 @@ func watchHoldsBack(t *testing.T) {
 		}
 	}
 	if a.sendCommit(2, heartbeat) {
-		t.Error("a commit index left")
+		t.Error("a commit index was sent")
 	}
 
-	if err := call(t, a.mesh, 2, "a call", patience); err != nil {
+	if err := call(t, a.mesh, 2, "a call", testTimeout); err != nil {
 		t.Error(err)
 	}
-	if err := call(t, b.mesh, 1, "an answer", patience); err != nil {
+	if err := call(t, b.mesh, 1, "an answer", testTimeout); err != nil {
 		t.Error(err)
 	}
 

@@ -87,7 +87,7 @@ func tryBed(dir string, change func(*Config)) (*installBed, error) {
 		return nil, err
 	}
 
-	net.election = patience // bounds an append without entries, for which member 2 may sync its term
+	net.election = testTimeout // bounds an append without entries, for which member 2 may sync its term
 	mesh := net.mesh(1, zerolog.Nop())
 	mesh.SetPeers(memPeers(1, 1, 2))
 	b.leader = servingTransport(mesh, allDurable{})

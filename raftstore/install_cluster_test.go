@@ -219,7 +219,7 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 	before := len(c.known())
 	target := other.CommitIndex()
 	testkit.Until(t, "progress after the links are healed", func() bool { return len(c.known()) > before })
-	testkit.Until(t, "the member that was away is level", func() bool { return c.machines[away].Applied() >= target })
+	testkit.Until(t, "the member that was away has caught up", func() bool { return c.machines[away].Applied() >= target })
 }
 
 func (c *shortLogs) check(t *testing.T) {

@@ -62,7 +62,7 @@ func TestInstall_continues(t *testing.T) {
 
 			args, content := largeState(50, 3, 1)
 			b.breakOff(t, args, content, 30*chunkBytes)
-			testkit.Until(t, "the chunks under way are written", func() bool {
+			testkit.Until(t, "the chunks in progress are written", func() bool {
 				part, err := os.Stat(statePath(b.dir) + stagedSuffix)
 				return err == nil && part.Size() >= 30*chunkBytes
 			})

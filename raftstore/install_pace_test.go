@@ -250,7 +250,7 @@ func TestInstall_farAway(t *testing.T) {
 		start := time.Now()
 		reader := &slowReader{after: chunkBytes, then: far}
 		if err := b.leader.InstallSnapshot(peer2, "", args, &raft.InstallSnapshotResponse{}, reader); err == nil {
-			t.Error("zeroes are no state")
+			t.Error("a state of zeros was installed")
 		}
 
 		// Each round trip takes 0.1 s on average. Four chunks in each would be 10 MiB/s.

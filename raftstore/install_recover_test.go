@@ -77,7 +77,7 @@ func TestRecover_nothingToDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
-		t.Error("a directory was made")
+		t.Error("a directory was created")
 	}
 
 	if err := os.Mkdir(dir, 0o700); err != nil {

@@ -175,7 +175,7 @@ func TestInstall_oldTermMeanwhile(t *testing.T) {
 	b.holds(t, numbers(8))
 	nothingStaged(t, b.dir)
 	b.follow(t, 7, 10, 2, 10)
-	testkit.Until(t, "raft goes on", func() bool { return b.machine.Applied() == 10 })
+	testkit.Until(t, "raft continues", func() bool { return b.machine.Applied() == 10 })
 }
 
 // A file that is not the announced state changes nothing, and the next install succeeds.
@@ -268,7 +268,7 @@ func (r *rawInstall) answer(answers chan mesh.Answer) error {
 	select {
 	case a := <-answers:
 		return a.Err
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		r.t.Fatal("no answer")
 		return nil
 	}
@@ -479,7 +479,7 @@ func TestInstall_failures(t *testing.T) {
 		if !strings.Contains(err.Error(), "intent") {
 			t.Errorf("ended with %v", err)
 		}
-	case <-time.After(patience):
-		t.Fatal("nobody knows what is on disk, and the process goes on")
+	case <-time.After(testTimeout):
+		t.Fatal("the process keeps running although the state on disk is unknown")
 	}
 }

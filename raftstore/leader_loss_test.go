@@ -42,7 +42,7 @@ func openCluster(t *testing.T, n int, election time.Duration) []*Node {
 		node, err := Open(Config{
 			Dir: t.TempDir(), Self: uint64(i + 1), Mesh: mesh, Machine: &toyMachine{}, Bootstrap: conf,
 			OpenTerm:        func(uint64) []byte { return []byte("open") },
-			ElectionTimeout: election, RequestTimeout: patience,
+			ElectionTimeout: election, RequestTimeout: testTimeout,
 			PreVote: true, Log: zerolog.Nop(), Registry: reg,
 		})
 		if err != nil {
@@ -111,7 +111,7 @@ func TestNode_noVacancy(t *testing.T) {
 	leader := leaderAmong(t, nodes, 0)
 	for _, n := range nodes {
 		if n.leaderLoss(n.leadership(), 0) != nil {
-			t.Errorf("member %d takes a living leader for gone", n.cfg.Self)
+			t.Errorf("member %d considers a running leader lost", n.cfg.Self)
 		}
 	}
 
@@ -124,6 +124,6 @@ func TestNode_noVacancy(t *testing.T) {
 	}
 	propose(t, leader, term, "still leading")
 	if leader.Term() != term {
-		t.Errorf("a follower's end moved the term from %d to %d", term, leader.Term())
+		t.Errorf("a follower's exit moved the term from %d to %d", term, leader.Term())
 	}
 }

@@ -22,6 +22,6 @@ func (r *changingRaft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 // A leader is never reported together with a later term than its own.
 func TestLeadership_ofOneTerm(t *testing.T) {
 	if got, want := leadershipOf(&changingRaft{}), (Leadership{Leader: 0, Term: 4}); got != want {
-		t.Errorf("told is %+v, want %+v", got, want)
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

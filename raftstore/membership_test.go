@@ -46,7 +46,7 @@ func (g *growing) start(id uint64, first, peers *conclavepb.Configuration) *Node
 	node, err := Open(Config{
 		Dir: g.t.TempDir(), Self: id, Mesh: mesh, Machine: &toyMachine{}, Bootstrap: first, Join: first == nil,
 		OpenTerm:        func(uint64) []byte { return []byte("open") },
-		ElectionTimeout: growElection, RequestTimeout: patience,
+		ElectionTimeout: growElection, RequestTimeout: testTimeout,
 		PreVote: true, Log: zerolog.Nop(), Registry: reg,
 	})
 	if err != nil {
@@ -92,7 +92,7 @@ func (g *growing) change(c Change) {
 	g.t.Helper()
 	testkit.Until(g.t, fmt.Sprintf("change %+v", c), func() bool {
 		leader := g.leader()
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		index, _ := leader.Membership()
 		_, err := leader.Change(ctx, index, c)
@@ -175,12 +175,12 @@ func learnerPromotedOnRequest(t *testing.T) {
 	_, conf := g.nodes[1].Membership()
 	g.start(2, nil, conf)
 	g.propose("x")
-	testkit.Until(t, "a level learner", func() bool {
+	testkit.Until(t, "a caught-up learner", func() bool {
 		return g.nodes[1].caughtUp(context.Background(), 2, g.nodes[1].CommitIndex())
 	})
 
 	if s := server(g.nodes[1], 2); !s.Learner {
-		t.Fatal("a learner got a vote by itself")
+		t.Fatal("a learner was promoted automatically")
 	}
 	if err := g.nodes[1].MoveLeader(context.Background(), 2); !errors.Is(err, ErrBadTransferee) {
 		t.Fatalf("leadership to a learner: %v", err)
@@ -253,8 +253,8 @@ func removedMemberLeaves(t *testing.T, who string) {
 	if who == "leader" {
 		select {
 		case <-target.Gone():
-		case <-time.After(patience):
-			t.Fatal("the removed leader does not know")
+		case <-time.After(testTimeout):
+			t.Fatal("the leader did not notice its removal")
 		}
 	}
 
@@ -264,7 +264,7 @@ func removedMemberLeaves(t *testing.T, who string) {
 		if id != target.cfg.Self {
 			select {
 			case <-n.Gone():
-				t.Errorf("member %d takes itself for removed", id)
+				t.Errorf("member %d considers itself removed", id)
 			default:
 			}
 		}
@@ -285,13 +285,13 @@ func moveLeader(t *testing.T) {
 	}
 
 	if err := to.MoveLeader(context.Background(), leader.cfg.Self); !errors.Is(err, ErrNotLeader) {
-		t.Fatalf("asked of a follower: %v", err)
+		t.Fatalf("request to a follower: %v", err)
 	}
 	if err := leader.MoveLeader(context.Background(), 77); !errors.Is(err, ErrBadTransferee) {
 		t.Fatalf("to a stranger: %v", err)
 	}
 
-	testkit.Until(t, "a level voter", func() bool {
+	testkit.Until(t, "a caught-up voter", func() bool {
 		return leader.caughtUp(context.Background(), to.cfg.Self, leader.CommitIndex())
 	})
 	if err := leader.MoveLeader(context.Background(), to.cfg.Self); err != nil {
@@ -380,11 +380,11 @@ func TestTransferWatch_stuck(t *testing.T) {
 		var w transferWatch
 		for range 3 { // each transfer ends
 			if w.stuck(raft.ErrLeadershipTransferInProgress, limit) {
-				t.Fatal("at the first refusal")
+				t.Fatal("reported as stuck at the first refusal")
 			}
 			time.Sleep(limit)
 			if w.stuck(raft.ErrLeadershipTransferInProgress, limit) {
-				t.Fatal("at the limit")
+				t.Fatal("reported as stuck exactly at the limit")
 			}
 			if w.stuck(nil, limit) {
 				t.Fatal("at a success")
@@ -409,7 +409,7 @@ func endlessTransferStartsRaftAnew(t *testing.T) {
 	g := newGrowing(t, 3)
 	leader := g.leader()
 	before := leader.raft()
-	testkit.Until(t, "raft started anew", func() bool {
+	testkit.Until(t, "raft restarted", func() bool {
 		leader.noteTransfer(raft.ErrLeadershipTransferInProgress)
 		return leader.raft() != before
 	})
@@ -434,7 +434,7 @@ func TestMembership_joinerKeepsItsPeers(t *testing.T) {
 
 	joiner.onMembership(1, &conclavepb.Configuration{Servers: now.Servers[:1]})
 	if got := listed(); len(got) != 2 {
-		t.Fatalf("after a membership of the time before it dials %v", got)
+		t.Fatalf("after a membership from before its addition, the member dials %v", got)
 	}
 
 	joiner.onMembership(2, &conclavepb.Configuration{Servers: now.Servers[1:]})

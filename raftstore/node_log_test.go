@@ -17,7 +17,7 @@ func TestNode_logWriteFails(t *testing.T) {
 	})
 	term := lead(t, n)
 	disk.failNext()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := n.Propose(ctx, term, []byte("x")); err == nil {
 		t.Fatal("acknowledged without a log")
@@ -25,7 +25,7 @@ func TestNode_logWriteFails(t *testing.T) {
 	select {
 	case <-fatal:
 	case <-ctx.Done():
-		t.Fatal("nobody was told")
+		t.Fatal("the failure was not reported")
 	}
 }
 

@@ -118,7 +118,7 @@ func openLone(t *testing.T, dir string, machine Machine, change ...func(*Config)
 	cfg := Config{
 		Dir: dir, Self: 1, Mesh: mesh, Machine: machine, Bootstrap: loneMember(),
 		OpenTerm:        func(uint64) []byte { return []byte("open") },
-		ElectionTimeout: 100 * time.Millisecond, RequestTimeout: patience,
+		ElectionTimeout: 100 * time.Millisecond, RequestTimeout: testTimeout,
 		PreVote: true, Log: zerolog.Nop(), Registry: reg,
 	}
 	for _, f := range change {
@@ -137,7 +137,7 @@ func openLone(t *testing.T, dir string, machine Machine, change ...func(*Config)
 // lead waits until the node leads an open term, and returns the term.
 func lead(t *testing.T, n *Node) uint64 {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		now, changed := n.Leadership()
 		if now.Leader == n.cfg.Self && n.openTerm.Load() == now.Term {
@@ -153,7 +153,7 @@ func lead(t *testing.T, n *Node) uint64 {
 
 func propose(t *testing.T, n *Node, term uint64, data string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := n.Propose(ctx, term, []byte(data)); err != nil {
 		t.Fatalf("propose %q: %v", data, err)
@@ -303,7 +303,7 @@ func TestEncodeConfiguration_order(t *testing.T) {
 	x := encodeConfiguration(&conclavepb.Configuration{Servers: []*conclavepb.Server{a, b, c}})
 	y := encodeConfiguration(&conclavepb.Configuration{Servers: []*conclavepb.Server{c, a, b}})
 	if string(raft.EncodeConfiguration(x)) != string(raft.EncodeConfiguration(y)) {
-		t.Fatal("the order of the members shows")
+		t.Fatal("the encoding depends on the order of the members")
 	}
 
 	back, err := decodeConfiguration(x)
@@ -329,7 +329,7 @@ func TestNode_readsShareRounds(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 100 {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 			defer cancel()
 			if err := n.ReadIndex(ctx); err != nil {
 				t.Error(err)

@@ -41,7 +41,7 @@ func TestNode_readsWhileClosing(t *testing.T) {
 	n.reads.mu.Lock()
 	defer n.reads.mu.Unlock()
 	if round := n.reads; round.active || round.next != nil {
-		t.Fatal("a round goes on after Close")
+		t.Fatal("a round continues after Close")
 	}
 }
 
@@ -77,7 +77,7 @@ func testGather(t *testing.T) {
 
 	const long = time.Minute
 	if had := gather(1, long, 0); had != 0 {
-		t.Fatalf("of a single read no other is waited for, but %d joined", had)
+		t.Fatalf("a round after a single read must not wait, but %d joined", had)
 	}
 	if had := gather(4, long, 4); had != 4 {
 		t.Fatalf("%d had joined, want as many as the last round had", had)

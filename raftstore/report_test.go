@@ -41,7 +41,7 @@ func TestNode_report(t *testing.T) {
 		t.Errorf("log: %v, commit %d, applied %d", r.Log, r.CommitIndex, r.AppliedIndex)
 	}
 	if len(r.Membership.Servers) != 3 || r.Membership.Index != 1 || r.AgreedMembership != nil || r.Membership.Servers[0].Suffrage != suffrageVoter {
-		t.Errorf("membership %v, agreed %v", r.Membership, r.AgreedMembership)
+		t.Errorf("membership %v, committed %v", r.Membership, r.AgreedMembership)
 	}
 	if r.Disk.SyncP50Seconds == 0 || r.Disk.SyncP99Seconds < r.Disk.SyncP50Seconds || r.Disk.FreeBytes == 0 {
 		t.Errorf("disk %v", r.Disk)

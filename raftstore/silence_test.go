@@ -31,7 +31,7 @@ func TestNode_silentLeaderIsReplacedByTheFirstToNotice(t *testing.T) {
 		}
 
 		if mean := total / rounds; mean > simElection*11/10 {
-			t.Fatalf("a silent leader is replaced after %v in the mean", mean)
+			t.Fatalf("a silent leader is replaced after %v on average", mean)
 		}
 	})
 }

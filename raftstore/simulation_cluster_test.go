@@ -150,7 +150,7 @@ func (s *simulation) start(id uint64) {
 	node, err := s.open(run, log)
 	if err == nil && !run.gone.Load() {
 		if run.machine.Applied() < recorded {
-			s.history.fail("member %d serves what it has up to %d, and its log says that %d is agreed", id, run.machine.Applied(), recorded)
+			s.history.fail("member %d serves what it has up to %d, and its log says that %d is committed", id, run.machine.Applied(), recorded)
 		}
 		if _, conf := node.Membership(); len(conf.Servers) == 0 { // it joins
 			run.mesh.SetPeers(peerURLs(encodeConfiguration(s.agreedMembership()), id))
@@ -241,7 +241,7 @@ func (s *simulation) open(run *simRun, log zerolog.Logger) (*Node, error) {
 // crash ends a process immediately, and its unsynced writes are lost. After a loss of power the
 // peers do not notice. Otherwise the kernel closes the connections.
 func (s *simulation) crash(run *simRun, power bool) {
-	if !s.bury(run) {
+	if !s.detachDisk(run) {
 		return
 	}
 	if power {
@@ -251,8 +251,8 @@ func (s *simulation) crash(run *simRun, power bool) {
 	s.ghosts.Go(func() { s.end(run) })
 }
 
-// bury takes the disk from a process, and reports whether the process still had it.
-func (s *simulation) bury(run *simRun) bool {
+// detachDisk takes the disk from a process, and reports whether the process still had it.
+func (s *simulation) detachDisk(run *simRun) bool {
 	m := s.member(run.id)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -329,7 +329,7 @@ func (r *simRun) hook(next mesh.Interceptor) mesh.Interceptor {
 			return false
 		}
 		if m := appendIn(raw); m != nil {
-			r.sim.history.told(r, m)
+			r.sim.history.checkSentCommit(r, m)
 		}
 		return next(to, raw, inject)
 	}

@@ -53,7 +53,7 @@ func TestNode_backAfterAWhile(t *testing.T) {
 		began := time.Now()
 		s.have(t, []*simRun{away}, "y")
 		if took := time.Since(began); took > 2*simElection {
-			t.Errorf("it hears of the leader, and got nothing for %v", took)
+			t.Errorf("the member is connected to the leader, but got no entries for %v", took)
 		}
 	})
 }
@@ -69,7 +69,7 @@ func TestNode_backAndAnotherIsLost(t *testing.T) {
 		began := time.Now()
 		propose(t, lead.node, term, "z")
 		if took := time.Since(began); took > 2*simElection {
-			t.Errorf("two of three are connected and one leads, and nothing is agreed for %v", took)
+			t.Errorf("two of three are connected and one leads, and nothing is committed for %v", took)
 		}
 	})
 }

@@ -50,12 +50,12 @@ func TestNode_followerIsLevelSoon(t *testing.T) {
 
 		s.net.mu.Lock()
 		defer s.net.mu.Unlock()
-		t.Logf("level after %v and %d appends with entries", took, seen)
+		t.Logf("caught up after %v and %d appends with entries", took, seen)
 		if seen < 2 {
-			t.Fatal("no append was lost: this shows nothing")
+			t.Fatal("ineffective test: no append was lost")
 		}
 		if most := appendTimeout + 10*simElection; took > most {
-			t.Errorf("level after %v, and %v are allowed", took, most)
+			t.Errorf("caught up after %v, want at most %v", took, most)
 		}
 	})
 }

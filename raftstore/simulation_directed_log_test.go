@@ -31,7 +31,7 @@ func TestNode_followerAnswersWhatItHasOnDisk(t *testing.T) {
 		others[1].disk.hang()
 		defer others[1].disk.release()
 		if err := lead.try(term, "x"); !errors.Is(err, ErrUnknownOutcome) {
-			t.Fatalf("agreed on one disk: %v", err)
+			t.Fatalf("committed on one disk: %v", err)
 		}
 	})
 }
@@ -49,7 +49,7 @@ func hungLeader(t *testing.T, s *simulation) (lead *simRun, index uint64) {
 	index = lead.node.LastIndex()
 	for _, run := range s.others(lead) {
 		if run.node.LastIndex() < index {
-			t.Fatal("the followers do not have the entry, and this shows nothing")
+			t.Fatal("ineffective test: the followers do not have the entry")
 		}
 	}
 	return lead, index
@@ -62,7 +62,7 @@ func TestNode_leaderTellsWhatItHasOnDisk(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, index := hungLeader(t, s)
 		if lead.node.raft().CommitIndex() < index {
-			t.Fatal("raft does not count the entry, and this shows nothing")
+			t.Fatal("ineffective test: raft does not count the entry")
 		}
 
 		if got := lead.node.CommitIndex(); got >= index {
@@ -73,7 +73,7 @@ func TestNode_leaderTellsWhatItHasOnDisk(t *testing.T) {
 		}
 		for _, run := range s.others(lead) {
 			if run.machine.has("x") {
-				t.Errorf("member %d was told", run.id)
+				t.Errorf("member %d has applied the entry", run.id)
 			}
 		}
 
@@ -112,7 +112,7 @@ func TestNode_hungLeaderIsReplaced(t *testing.T) {
 		}
 
 		if mean := total / rounds; mean > simElection*7/10 {
-			t.Errorf("another leader after %v in the mean", mean)
+			t.Errorf("another leader after %v on average", mean)
 		}
 	})
 }
@@ -150,7 +150,7 @@ func TestNode_refusedCandidateIsFollowedAtOnce(t *testing.T) {
 		}
 
 		if mean := total / rounds; mean > simElection*7/10 {
-			t.Errorf("another leader after %v in the mean", mean)
+			t.Errorf("another leader after %v on average", mean)
 		}
 	})
 }

@@ -24,12 +24,12 @@ func TestNode_goneByAMajority(t *testing.T) {
 		s.net.reset(out.id, other.id)
 		time.Sleep(10 * simElection)
 		if status := statusOf(out.mesh, other.id); status.LastError == nil {
-			t.Fatal("nobody said that it was removed, and this shows nothing")
+			t.Fatal("ineffective test: nobody said that it was removed")
 		}
 
 		select {
 		case <-out.node.Gone():
-			t.Fatal("one voice of two was enough")
+			t.Fatal("the member stopped although only one of two peers reported its removal")
 		default:
 		}
 
@@ -46,7 +46,7 @@ func TestNode_goneByAMajority(t *testing.T) {
 		select {
 		case <-out.node.Gone():
 		case <-time.After(simRecovery):
-			t.Fatal("all others say that it was removed, and it does not believe it")
+			t.Fatal("the member keeps running although all peers report its removal")
 		}
 	})
 }
@@ -102,7 +102,7 @@ func TestNode_closeWaitsForTheNextLeader(t *testing.T) {
 		next := s.successor(t, lead, term)
 		propose(t, next.node, term+1, "by the next")
 		if took := time.Since(began); took > simElection/2 {
-			t.Errorf("agreed after %v", took)
+			t.Errorf("committed after %v", took)
 		}
 	})
 }
@@ -119,7 +119,7 @@ func TestNode_leaderOfTwoRemovesItself(t *testing.T) {
 		index, _ := lead.node.Membership()
 		_, err := lead.node.Change(ctx, index, Change{Op: OpRemove, ID: lead.id})
 		if err == nil {
-			t.Error("agreed by one of two")
+			t.Error("committed by one of two")
 		}
 		time.Sleep(2 * simElection)
 		s.net.heal()

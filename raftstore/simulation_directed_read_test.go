@@ -65,7 +65,7 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 	}
 
 	if reads == 0 {
-		t.Fatal("the old leader never took itself for one, and this shows nothing")
+		t.Fatal("ineffective test: the old leader always stepped down before the read")
 	}
 	t.Logf("%d reads", reads)
 }
@@ -149,7 +149,7 @@ func TestNode_askerConfirms(t *testing.T) {
 				_, err := asker.node.cfg.Mesh.Call(ctx, lead.id, KindReadIndex, claim)
 				return err
 			}) == nil {
-				t.Errorf("confirmed by who says %x", claim)
+				t.Errorf("the term was confirmed by a request with %x", claim)
 			}
 		}
 	})
@@ -193,7 +193,7 @@ func TestNode_asksWhoAnswers(t *testing.T) {
 		s.net.mu.Lock()
 		defer s.net.mu.Unlock()
 		if asked[silent] != 1 || len(asked) != 2 {
-			t.Errorf("asked by member: %v, and %d does not answer", asked, silent)
+			t.Errorf("requests per member: %v; member %d does not respond", asked, silent)
 		}
 	})
 }

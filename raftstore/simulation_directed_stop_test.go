@@ -122,7 +122,7 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 				}
 			}
 			if missing != nil {
-				t.Errorf("round %d: a member has applied the last entry, and of those before it never %v", round, missing)
+				t.Errorf("round %d: a member applied the last entry, but skipped %v", round, missing)
 			}
 		})
 		if t.Failed() {

@@ -158,7 +158,7 @@ func TestNode_cutOffLeaderConfirmsNothing(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), simElection/4)
 		defer cancel()
 		if now, _ := run.node.Leadership(); now.Leader != run.id {
-			t.Fatal("it does not believe to lead")
+			t.Fatal("the member does not consider itself the leader")
 		}
 		if err := run.node.ReadIndex(ctx); err == nil {
 			t.Fatal("a leader without a majority confirmed a read")

@@ -15,14 +15,14 @@ func (s *simulation) level(t *testing.T) (lead *simRun, term uint64) {
 	return lead, term
 }
 
-// removeInVain makes a leader begin to remove a member. The change is never committed.
-func (s *simulation) removeInVain(t *testing.T, lead *simRun, id uint64) {
+// removeUncommitted makes a leader begin to remove a member. The change is never committed.
+func (s *simulation) removeUncommitted(t *testing.T, lead *simRun, id uint64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), simElection/5)
 	defer cancel()
 	index, _ := lead.node.Membership()
 	if _, err := lead.node.Change(ctx, index, Change{Op: OpRemove, ID: id}); err == nil {
-		t.Fatal("it was agreed")
+		t.Fatal("it was committed")
 	}
 }
 
@@ -34,9 +34,9 @@ func TestNode_votesWhateverItsMembership(t *testing.T) {
 		next, third := s.others(old)[0], s.others(old)[1]
 
 		s.isolate(old.id)
-		s.removeInVain(t, old, next.id)
+		s.removeUncommitted(t, old, next.id)
 		if lead := s.successor(t, old, term); lead != next {
-			eventually(t, "a level voter", func() bool {
+			eventually(t, "a caught-up voter", func() bool {
 				return lead.node.MoveLeader(context.Background(), next.id) == nil
 			})
 		}
@@ -75,7 +75,7 @@ func TestNode_leaderRemovedInItsOwnLog(t *testing.T) {
 		s.isolate(down.id)
 		time.Sleep(simElection)
 		s.isolate(old.id)
-		s.removeInVain(t, old, old.id)
+		s.removeUncommitted(t, old, old.id)
 		time.Sleep(2 * simElection)
 		s.net.heal()
 		s.isolate(down.id)
@@ -98,7 +98,7 @@ func TestNode_followerRemovedInItsOwnLog(t *testing.T) {
 			return to == out.id || m == nil || len(m.Entries) == 0
 		}
 		s.net.mu.Unlock()
-		s.removeInVain(t, old, out.id)
+		s.removeUncommitted(t, old, out.id)
 		s.isolate(old.id)
 		s.net.setFilter(nil)
 		s.successor(t, old, term)

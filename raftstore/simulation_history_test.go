@@ -117,7 +117,7 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	}
 
 	if at, ok := h.where[e.value]; ok {
-		h.failLocked("%s, and it was agreed at %d", who, at)
+		h.failLocked("%s, and it was committed at %d", who, at)
 	}
 	h.where[e.value] = e.index
 	if by, ok := h.refused[e.value]; ok {
@@ -232,15 +232,15 @@ func (h *history) countAcked() int {
 	return len(h.acked)
 }
 
-// told checks a message that leaves a member: the entry at its commit index is committed, and on
+// checkSentCommit checks a message that leaves a member: the entry at its commit index is committed, and on
 // the sender's disk.
-func (h *history) told(run *simRun, m *raft.AppendEntriesRequest) {
+func (h *history) checkSentCommit(run *simRun, m *raft.AppendEntriesRequest) {
 	commit := m.LeaderCommitIndex
 	d := run.disk
 	d.mu.Lock()
 	last := d.end()
 	d.mu.Unlock()
 	if commit > last && !run.gone.Load() {
-		h.fail("member %d told of commit index %d, and its disk ends at %d", run.id, commit, last)
+		h.fail("member %d sent commit index %d, and its disk ends at %d", run.id, commit, last)
 	}
 }

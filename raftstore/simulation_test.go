@@ -67,14 +67,14 @@ func TestSimulation(t *testing.T) {
 
 var simAcked, simReads, simChanges, simInstalls atomic.Int64
 
-// simPatience bounds the real time of one schedule, which usually takes some milliseconds. It is
+// simTimeout bounds the real time of one schedule, which usually takes some milliseconds. It is
 // reached only if a bubble is stuck, because a goroutine waits for a mutex whose owner waits for
 // time to pass.
-const simPatience = 5 * time.Minute
+const simTimeout = 5 * time.Minute
 
 func simulate(t *testing.T, sch schedule, log zerolog.Logger) {
 	t.Helper()
-	stuck := time.AfterFunc(simPatience, func() {
+	stuck := time.AfterFunc(simTimeout, func() {
 		buf := make([]byte, 8<<20)
 		panic(fmt.Sprintf("a schedule does not end:\n%s\n%s", sch, buf[:runtime.Stack(buf, true)]))
 	})

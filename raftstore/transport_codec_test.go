@@ -50,7 +50,7 @@ func TestCodec_appendIsTheMessage(t *testing.T) {
 		t.Errorf("encoded %x, want %x", got, want)
 	}
 	if len(got) > appendSize(a) {
-		t.Errorf("%d bytes need more than the %d foreseen", len(got), appendSize(a))
+		t.Errorf("%d bytes exceed the estimate of %d", len(got), appendSize(a))
 	}
 
 	back, err := decodeAppend(want)
@@ -86,7 +86,7 @@ func TestCodec_replies(t *testing.T) {
 	}
 
 	if _, err := encodeReply(nil, 7); err == nil {
-		t.Error("an unknown answer was encoded")
+		t.Error("an unknown response was encoded")
 	}
 }
 

@@ -172,7 +172,7 @@ func clusterSurvivesCut(t *testing.T) {
 		testkit.Until(t, "all have the same", func() bool { return slices.Equal(m.fsm.all(), want) })
 	}
 	if lost.Error() == nil {
-		t.Error("a leader cut off agreed with itself")
+		t.Error("an isolated leader committed an entry")
 	}
 
 	if addr, id := next.raft.LeaderWithID(); string(addr) != memberText(next.id) || addr != raft.ServerAddress(id) {
@@ -217,7 +217,7 @@ func commitIsPushed(t *testing.T) {
 		lead.apply(t, fmt.Sprint("entry ", i))
 		synctest.Wait()
 		if level() {
-			t.Fatal("followers learn of commits without a push: this test shows nothing")
+			t.Fatal("ineffective test: followers learn of commits without a push")
 		}
 
 		start := time.Now()
@@ -257,7 +257,7 @@ func deposedLeader(t *testing.T) {
 		next.apply(t, "agreed")
 	}
 	if left.raft.LastIndex() < next.raft.LastIndex() {
-		t.Fatal("the follower left behind holds nothing that could be agreed by mistake")
+		t.Fatal("the follower left behind holds nothing that could be committed by mistake")
 	}
 
 	for _, m := range rest {

@@ -57,7 +57,7 @@ func receiveRPC(t *testing.T, trans *Transport) *raft.RPC {
 	select {
 	case rpc := <-trans.Consumer():
 		return &rpc
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("no message for raft")
 		return nil
 	}
@@ -72,7 +72,7 @@ func TestTransport_addressesAreIDs(t *testing.T) {
 		t.Error(got)
 	}
 	if err := a.RequestVote("nonsense", "", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}); err == nil {
-		t.Error("a server id that is no member id was accepted")
+		t.Error("a server ID that is not a member ID was accepted")
 	}
 	if err := a.AppendEntries(raft.ServerID(memberText(9)), "", entry(1), &raft.AppendEntriesResponse{}); !errors.Is(err, mesh.ErrUnreachable) {
 		t.Errorf("unknown member: %v", err)
@@ -95,7 +95,7 @@ func TestTransport_orderedAndNeverInTheWay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := call(t, a.mesh, 2, "raft is busy", patience); err != nil {
+	if err := call(t, a.mesh, 2, "raft is busy", testTimeout); err != nil {
 		t.Fatalf("a call waited for raft: %v", err)
 	}
 
@@ -115,7 +115,7 @@ func TestTransport_orderedAndNeverInTheWay(t *testing.T) {
 	for i := uint64(1); i <= n; i++ {
 		f := <-p.Consumer()
 		if f.Error() != nil || f.Response().LastLog != i || f.Request().Entries[0].Index != i {
-			t.Fatalf("answer %d is %+v, %v", i, f.Response(), f.Error())
+			t.Fatalf("response %d is %+v, %v", i, f.Response(), f.Error())
 		}
 	}
 }
@@ -193,8 +193,8 @@ func TestPipeline_refusalEndsIt(t *testing.T) {
 				if !errors.Is(err, errRefused) {
 					t.Error(err)
 				}
-			case <-time.After(patience):
-				t.Error("an append waits for room that nobody makes")
+			case <-time.After(testTimeout):
+				t.Error("an append is blocked on a full pipeline")
 				p.Close()
 			}
 		})
@@ -216,7 +216,7 @@ func closeEndsAll(t *testing.T) {
 	}()
 	select {
 	case err := <-blocked:
-		t.Fatalf("more than %d bytes are under way (%v)", pipelineBytes, err)
+		t.Fatalf("more than %d bytes are in progress (%v)", pipelineBytes, err)
 	case <-time.After(50 * time.Millisecond):
 	}
 
@@ -225,7 +225,7 @@ func closeEndsAll(t *testing.T) {
 		t.Errorf("blocked append: %v", err)
 	}
 	if err := f.Error(); err == nil {
-		t.Error("the append under way did not end")
+		t.Error("the append in progress did not end")
 	}
 }
 
@@ -312,7 +312,7 @@ func lostPeerIsNoticed(t *testing.T) {
 	err := a.AppendEntries(peer2, "", &raft.AppendEntriesRequest{RPCHeader: testHeader, Term: 1}, &raft.AppendEntriesResponse{})
 	took := time.Since(start)
 	if err == nil || took > 2*time.Second {
-		t.Errorf("heartbeat into nothing: %v after %v", err, took)
+		t.Errorf("unanswered heartbeat: %v after %v", err, took)
 	}
 }
 
@@ -430,7 +430,7 @@ func TestTransport_commitSlotIsOneWay(t *testing.T) {
 	}
 
 	rpc.Respond(&raft.AppendEntriesResponse{}, nil)
-	if err := call(t, a.mesh, 2, "still fine", patience); err != nil {
+	if err := call(t, a.mesh, 2, "still fine", testTimeout); err != nil {
 		t.Error(err)
 	}
 }

@@ -62,7 +62,7 @@ func TestLogHolds_expire(t *testing.T) {
 	a := h.retain(100)
 	b := h.retain(50)
 	if low := h.lowest(now.Add(time.Hour)); low.index != 50 {
-		t.Fatalf("an install under way does not hold: %+v", low)
+		t.Fatalf("an install in progress does not retain the log: %+v", low)
 	}
 
 	h.release(b, true)
@@ -70,12 +70,12 @@ func TestLogHolds_expire(t *testing.T) {
 		t.Errorf("the member has no time to fetch what follows: %+v", low)
 	}
 	if low := h.lowest(now.Add(holdAfter + time.Minute)); low.index != 100 {
-		t.Errorf("an install that ended holds for ever: %+v", low)
+		t.Errorf("a finished install retains the log forever: %+v", low)
 	}
 
 	h.release(a, false)
 	if low := h.lowest(now.Add(holdAfter + time.Minute)); low.index != 0 || len(h.holds) != 1 {
-		t.Errorf("an install that never began holds: %+v", low)
+		t.Errorf("an install that never began retains the log: %+v", low)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestTruncate_behindTheState(t *testing.T) {
 	b = openBed(t, dir, nil)
 	b.holds(t, numbers(200))
 	b.follow(t, 1, 201, 1, 202, "202")
-	testkit.Until(t, "the log goes on", func() bool { return b.machine.Applied() == 202 })
+	testkit.Until(t, "the log continues", func() bool { return b.machine.Applied() == 202 })
 	b.holds(t, numbers(202))
 }
 
@@ -174,7 +174,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 			}
 
 			b.follow(t, 1, 100, 1, 101, "101"+pad)
-			testkit.Until(t, "the member goes on", func() bool { return b.machine.Applied() == 101 })
+			testkit.Until(t, "the member continues", func() bool { return b.machine.Applied() == 101 })
 			for i, got := range b.machine.all() {
 				if want := fmt.Sprint(i+2) + pad; got != want {
 					t.Fatalf("command %d is %.10s", i+2, got)

@@ -81,7 +81,7 @@ func TestQuiet_waitsForReaders(t *testing.T) {
 
 	host.read = false
 	if q.defragmentIfWorth(t.Context()); size() >= before/2 {
-		t.Errorf("%d bytes became %d when it was read", before, size())
+		t.Errorf("%d bytes became %d after the snapshot was read", before, size())
 	}
 	d.draining.Wait()
 }

@@ -54,10 +54,10 @@ func TestLessor_endsLeasesInTime(t *testing.T) {
 	}
 	l.pass(100 * time.Millisecond)
 	if _, ids := l.nextExpired(10); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("%v ended, want 1", ids)
+		t.Errorf("%v expired, want 1", ids)
 	}
 	if left, _, err := l.Remaining(1); left != -1 || err != nil {
-		t.Errorf("a lease that ends has %d s, %v", left, err)
+		t.Errorf("an expiring lease has %d s, %v", left, err)
 	}
 	if left, ttl, err := l.Remaining(2); left != 57 || ttl != 60 || err != nil {
 		t.Errorf("the other has %d of %d s, %v", left, ttl, err)
@@ -80,13 +80,13 @@ func TestLessor_renewalWithinSlack(t *testing.T) {
 
 	term, clock, ids, _ := l.nextRenewals(10)
 	if term != 1 || clock != 2500 || len(ids) != 1 {
-		t.Fatalf("to be agreed in term %d at %d: %v", term, clock, ids)
+		t.Fatalf("to be replicated in term %d at %d: %v", term, clock, ids)
 	}
 
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1, TTL: 10, Deadline: clock + 10000}}})
 	<-news
 	if ttl, _, _, err := l.renew(1); ttl != 10 || err != nil {
-		t.Errorf("after it was agreed: %d, %v", ttl, err)
+		t.Errorf("after it was committed: %d, %v", ttl, err)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestLessor_gap(t *testing.T) {
 	l.time += time.Hour
 
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
-		t.Errorf("%v ended while nobody could renew", ids)
+		t.Errorf("%v expired during a stall", ids)
 	}
 	if _, _, all, _ := l.renew(1); all == nil {
 		t.Error("a renewal was answered after a gap")
@@ -120,7 +120,7 @@ func TestLessor_renewalDuringEnd(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 2, Deadline: 2000}, kv.Lease{ID: 2, TTL: 2, Deadline: 2000})
 	l.pass(2 * time.Second)
 	if _, ids := l.nextExpired(10); len(ids) != 2 {
-		t.Fatalf("%v ended", ids)
+		t.Fatalf("%v expired", ids)
 	}
 
 	_, news, _, _ := l.renew(1)
@@ -128,7 +128,7 @@ func TestLessor_renewalDuringEnd(t *testing.T) {
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1}, Gone: true}})
 	<-news
 	if _, _, _, err := l.renew(1); !errors.Is(err, kv.ErrLeaseNotFound) {
-		t.Errorf("after its end: %v", err)
+		t.Errorf("after its expiry: %v", err)
 	}
 
 	l.cancelExpiry(1, []int64{2})
@@ -159,18 +159,18 @@ func TestLessor_grantBeyondSlack(t *testing.T) {
 
 	_, clock, ids, _ := l.nextRenewals(10)
 	if len(ids) != 1 || ids[0] != 3 {
-		t.Fatalf("to be agreed are %v", ids)
+		t.Fatalf("to be replicated: %v", ids)
 	}
 
 	l.pass(4 * time.Second) // the entry takes long
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 3, TTL: 10, Deadline: clock + 10_000}}})
 	<-news
 	if left, _, _, err := l.grantCovered(3); left != 6 || err != nil {
-		t.Errorf("after it was agreed: %d, %v, want the 6 s that are left", left, err)
+		t.Errorf("after it was committed: %d, %v, want the 6 s that are left", left, err)
 	}
 
 	if _, _, _, err := l.grantCovered(4); !errors.Is(err, kv.ErrLeaseNotFound) {
-		t.Errorf("of a lease that there is not: %v", err)
+		t.Errorf("a nonexistent lease: %v", err)
 	}
 }
 
@@ -216,14 +216,14 @@ func TestLessor_renewalsOfOneCallTogether(t *testing.T) {
 		go func() { answers <- l.AwaitRenewals(t.Context(), append(ids, n)) }()
 		synctest.Wait()
 		if _, _, due, _ := l.nextRenewals(n); len(due) != 0 {
-			t.Fatalf("%d renewals are to be agreed by a leader that is not confirmed", len(due))
+			t.Fatalf("%d renewals are to be replicated by a leader that is not confirmed", len(due))
 		}
 
 		l.confirm(1, l.gaps.Load())
 		synctest.Wait()
 		_, clock, due, _ := l.nextRenewals(n)
 		if len(due) != n {
-			t.Fatalf("%d of %d renewals are to be agreed", len(due), n)
+			t.Fatalf("%d of %d renewals are to be replicated", len(due), n)
 		}
 
 		var changes []kv.LeaseChange
@@ -234,7 +234,7 @@ func TestLessor_renewalsOfOneCallTogether(t *testing.T) {
 		l.Apply(changes)
 		want := append(slices.Repeat([]int64{10}, n), 0)
 		if ttls := <-answers; !slices.Equal(ttls, want) {
-			t.Errorf("answered %v, want 10 s each, and 0 for the lease that there is not", ttls)
+			t.Errorf("got %v, want 10 s each, and 0 for the nonexistent lease", ttls)
 		}
 	})
 }
@@ -276,21 +276,21 @@ func TestLessor_renewalUnderWayAtTheEnd(t *testing.T) {
 
 	_, clock, ids, _ := l.nextRenewals(10)
 	if len(ids) != 1 {
-		t.Fatalf("to be agreed: %v", ids)
+		t.Fatalf("to be replicated: %v", ids)
 	}
 
 	l.pass(time.Second) // the time that replicating it takes
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
-		t.Errorf("%v ends while its renewal is being agreed", ids)
+		t.Errorf("%v expires while its renewal is being replicated", ids)
 	}
 
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1, TTL: 3, Deadline: clock + 3000}}})
 	if ttl, _, _, err := l.renew(1); ttl <= 0 || err != nil {
-		t.Errorf("after it was agreed: %d, %v", ttl, err)
+		t.Errorf("after it was committed: %d, %v", ttl, err)
 	}
 
 	l.pass(4 * time.Second)
 	if _, ids := l.nextExpired(10); len(ids) != 1 {
-		t.Errorf("%v ended, want 1", ids)
+		t.Errorf("%v expired, want 1", ids)
 	}
 }

@@ -35,11 +35,11 @@ func TestLessor_confirmedBeforeAGap(t *testing.T) {
 	}}
 	l.confirmTerm(t.Context(), 1)
 	if l.steady() {
-		t.Error("promises are made after a gap of an hour, in which others may have led")
+		t.Error("renewals are granted after a stall of an hour, in which others may have led")
 	}
 	l.host = testHost{}
 	if l.confirmTerm(t.Context(), 1); !l.steady() {
-		t.Error("no promises are made after the next confirmation")
+		t.Error("no renewals are granted after the next confirmation")
 	}
 }
 
@@ -50,7 +50,7 @@ func TestLessor_grantedAgainWhileItExpires(t *testing.T) {
 	l.pass(5 * time.Second)
 	term, ids := l.nextExpired(10)
 	if len(ids) != 2 {
-		t.Fatalf("%v are over, want two leases", ids)
+		t.Fatalf("%v have expired, want two leases", ids)
 	}
 
 	l.Apply([]kv.LeaseChange{
@@ -64,7 +64,7 @@ func TestLessor_grantedAgainWhileItExpires(t *testing.T) {
 		return nil
 	}}
 	if !l.expireAll(t.Context(), term, ids) || !slices.Equal(ended, []int64{8}) {
-		t.Errorf("%v ended, want 8 alone: 7 has 600 s to live", ended)
+		t.Errorf("%v expired, want only 8: 7 has 600 s to live", ended)
 	}
 }
 
@@ -82,10 +82,10 @@ func TestLessor_expiryFails(t *testing.T) {
 			return err
 		}}
 		if !l.expireAll(t.Context(), term, ids) || len(outcomes) != 0 {
-			t.Errorf("%d outcomes were not asked for", len(outcomes))
+			t.Errorf("%d expected requests were not made", len(outcomes))
 		}
 		if _, again := l.nextExpired(10); !slices.Equal(again, ids) {
-			t.Errorf("%v are to end after the alarm, want %v", again, ids)
+			t.Errorf("%v are due to expire after the alarm, want %v", again, ids)
 		}
 	})
 }

@@ -93,7 +93,7 @@ func TestRestore_refusesTampered(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s, err := InspectSnapshot(path); !errors.Is(err, fsm.ErrNotSnapshot) {
-			t.Errorf("status of one that is flipped in the %s: %+v, %v", name, s, err)
+			t.Errorf("status of a snapshot with a flipped bit in the %s: %+v, %v", name, s, err)
 		}
 	}
 }

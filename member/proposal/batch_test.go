@@ -26,7 +26,7 @@ func TestBatch_answersOnce(t *testing.T) {
 		}
 		select {
 		case r := <-b.waiters[i].result:
-			t.Errorf("waiter %d got a second answer %+v", i, r)
+			t.Errorf("waiter %d got a second response %+v", i, r)
 		default:
 		}
 	}
@@ -58,7 +58,7 @@ func TestBatch_losing(t *testing.T) {
 	b.lose(7)
 	select {
 	case <-second:
-		t.Fatal("an answered batch was given up")
+		t.Fatal("a completed batch was marked as lost")
 	default:
 	}
 }
@@ -88,7 +88,7 @@ func TestProposer_fillsAndBounds(t *testing.T) {
 		}
 	}
 	if p.overflow.Len() != 1 || len(p.next.waiters) != batchRequests {
-		t.Fatalf("a batch of %d requests, and %d in line", len(p.next.waiters), p.overflow.Len())
+		t.Fatalf("a batch of %d requests, and %d in the overflow queue", len(p.next.waiters), p.overflow.Len())
 	}
 
 	a, _ := p.nextBatch()

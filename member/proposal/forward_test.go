@@ -51,7 +51,7 @@ func TestResend_definiteOrNot(t *testing.T) {
 			a := &asked{answers: c.answers}
 			err := forwardUntilAnswered(context.Background(), a.ask, func() bool { c.same--; return c.same >= 0 })
 			if c.taken != (err == nil) || c.definite != errors.Is(err, raftstore.ErrNotLeader) {
-				t.Fatalf("after %d askings: %v", a.n, err)
+				t.Fatalf("after %d attempts: %v", a.n, err)
 			}
 		})
 	}
@@ -110,7 +110,7 @@ func TestForwarded_neverTwice(t *testing.T) {
 		}
 		for i := range uint64(3 * takenWindow) {
 			if f.acceptBatch(1, 5, first+i) == acceptedNow {
-				t.Fatalf("batch %d was taken twice", i)
+				t.Fatalf("batch %d was accepted twice", i)
 			}
 		}
 
@@ -121,7 +121,7 @@ func TestForwarded_neverTwice(t *testing.T) {
 			t.Fatalf("a batch that was overtaken by it: %d", got)
 		}
 		if f.acceptBatch(1, 5, first+3*takenWindow-1) == acceptedNow {
-			t.Fatal("a batch from before the leap was taken twice")
+			t.Fatal("a batch from before the jump was accepted twice")
 		}
 	}
 }
@@ -133,13 +133,13 @@ func TestForwarded_runs(t *testing.T) {
 	runs := []uint64{1 << 60, 3, 1 << 40, math.MaxUint64 - 1<<50}
 	for _, first := range runs {
 		if f.acceptBatch(1, 5, first) != acceptedNow || f.acceptBatch(1, 5, first+1) != acceptedNow {
-			t.Fatalf("run at %x is not taken", first)
+			t.Fatalf("run at %x was not accepted", first)
 		}
 	}
 
 	for _, first := range runs {
 		if f.acceptBatch(1, 5, first) != acceptedBefore {
-			t.Fatalf("run at %x is taken twice", first)
+			t.Fatalf("run at %x was accepted twice", first)
 		}
 	}
 

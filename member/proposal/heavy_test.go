@@ -25,7 +25,7 @@ func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := p.acquireHeavy(gone, shares.Flow{}, second); !errors.Is(err, context.Canceled) || second.heavy != nil {
-		t.Fatalf("a second one while the first is under way: %v", err)
+		t.Fatalf("a second one while the first is in progress: %v", err)
 	}
 
 	first.answer(fsm.Result{})
@@ -35,13 +35,13 @@ func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 
 	p.cfg.RequestTimeout = time.Nanosecond
 	if err := p.acquireHeavy(t.Context(), shares.Flow{}, newWaiter()); !errors.Is(err, ErrTooManyRequests) {
-		t.Errorf("beyond the time that a request has: %v", err)
+		t.Errorf("after the request timeout: %v", err)
 	}
 
 	second.releaseHeavy()
 	second.releaseHeavy()
 	if p.heavy.Waiting() != 0 {
-		t.Error("a turn was not ended")
+		t.Error("a slot was not released")
 	}
 }
 
@@ -54,7 +54,7 @@ func TestProposer_batchesAreBoundedByWeight(t *testing.T) {
 		}
 	}
 	if p.overflow.Len() != 3 || p.queued != batchBytes+4 {
-		t.Fatalf("%d in line, of %d bytes", p.overflow.Len(), p.queued)
+		t.Fatalf("%d requests in the overflow queue, %d bytes queued", p.overflow.Len(), p.queued)
 	}
 
 	for range 3 {
@@ -65,6 +65,6 @@ func TestProposer_batchesAreBoundedByWeight(t *testing.T) {
 		p.forget(taken)
 	}
 	if p.queued != 0 || p.unapplied.Load() != 0 {
-		t.Errorf("%d bytes are queued, %d unapplied, of none", p.queued, p.unapplied.Load())
+		t.Errorf("%d bytes are queued and %d unapplied, want 0", p.queued, p.unapplied.Load())
 	}
 }

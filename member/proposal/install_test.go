@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// fly makes a batch of one request that has left the queue.
-func fly(p *Proposer, id uint64) *batch {
+// inFlightBatch makes a batch of one request that has left the queue.
+func inFlightBatch(p *Proposer, id uint64) *batch {
 	b := waiting(1)
 	b.id = id
 	p.mu.Lock()
@@ -29,10 +29,10 @@ func closed(c <-chan struct{}) bool {
 // later term opens, the batch must not be proposed again, or it would be applied twice.
 func TestProposer_installedWhileInFlight(t *testing.T) {
 	p := newTestProposer(t)
-	inside := fly(p, 100)
+	inside := inFlightBatch(p, 100)
 	lost := p.beginAttempt(inside, 5)
-	unsent := fly(p, 101) // has found no leader yet
-	refused := fly(p, 102)
+	unsent := inFlightBatch(p, 101) // has found no leader yet
+	refused := inFlightBatch(p, 102)
 	p.beginAttempt(refused, 5)
 	refused.refused()
 

@@ -48,7 +48,7 @@ func TestProposer_fillsInTurns(t *testing.T) {
 	}
 	p.forget(first)
 	if p.queued != 0 || p.unapplied.Load() != 0 {
-		t.Errorf("%d bytes are queued, %d unapplied, of none", p.queued, p.unapplied.Load())
+		t.Errorf("%d bytes are queued and %d unapplied, want 0", p.queued, p.unapplied.Load())
 	}
 }
 
@@ -93,10 +93,10 @@ func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
 	select {
 	case r := <-flood[len(flood)-2].result:
 		if !errors.Is(r.Err, ErrTooManyRequests) {
-			t.Errorf("the request that made room got %v", r.Err)
+			t.Errorf("the evicted request got %v", r.Err)
 		}
 	default:
-		t.Error("nobody made room")
+		t.Error("no request was evicted")
 	}
 }
 

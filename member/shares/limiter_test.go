@@ -87,7 +87,7 @@ func TestLimiter_slowsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := limited(forUser("alice", &conclavepb.Limit{Writes: 50}))
 		if done, refused := count(t, l, 10, put("alice", "k")); done < 500 || done > 600 || refused > 0 {
-			t.Errorf("in 10 s %d of 50 a second were done, and %d refused", done, refused)
+			t.Errorf("%d requests passed in 10 s at a limit of 50/s, and %d were rejected", done, refused)
 		}
 		if done, _ := count(t, l, 10, get("alice", "k")); done < 5000 {
 			t.Errorf("only %d reads were done, which have no limit", done)
@@ -104,7 +104,7 @@ func TestLimiter_refuses(t *testing.T) {
 		l := limited(forUser("alice", &conclavepb.Limit{Writes: 50}))
 		done, refused := count(t, l, 500, put("alice", "k"))
 		if done < 500 || done > 700 || refused == 0 {
-			t.Errorf("in 10 s %d of 50 a second were done, and %d refused", done, refused)
+			t.Errorf("%d requests passed in 10 s at a limit of 50/s, and %d were rejected", done, refused)
 		}
 
 		_, _, err := l.Admit(t.Context(), put("alice", "k"))
@@ -176,7 +176,7 @@ func TestLimiter_whom(t *testing.T) {
 			{put("dave", "/jobs/1"), 20}, {put("alice", "/jobs/1", "apps"), 20},
 		} {
 			if done, _ := count(t, l, 4, c.r); done < 10*c.rate || done > 12*c.rate {
-				t.Errorf("%s did %d in 10 s, of %d a second", c.r.Caller, done, c.rate)
+				t.Errorf("%s made %d requests in 10 s at a limit of %d/s", c.r.Caller, done, c.rate)
 			}
 			time.Sleep(time.Minute)
 		}
@@ -189,7 +189,7 @@ func TestLimiter_whom(t *testing.T) {
 			}()
 		}
 		if done := <-both + <-both; done < 200 || done > 240 {
-			t.Errorf("two users did %d in 10 s below the prefix, of 20 a second", done)
+			t.Errorf("two users made %d requests in 10 s under the prefix, at a limit of 20/s", done)
 		}
 	})
 }
@@ -207,12 +207,12 @@ func TestLimiter_bytes(t *testing.T) {
 
 		answered(long(5000))
 		if _, _, err := l.Admit(t.Context(), r); err == nil {
-			t.Error("nothing was paid for a long answer")
+			t.Error("a large response was not charged to the limit")
 		}
 
 		time.Sleep(4 * time.Second)
 		if _, _, err := l.Admit(t.Context(), r); err != nil {
-			t.Errorf("it was not paid after its time: %v", err)
+			t.Errorf("still rejected after the limit has refilled: %v", err)
 		}
 
 		answered(long(1 << 40))
@@ -276,7 +276,7 @@ func TestLimiter_memory(t *testing.T) {
 		}
 		l.Set([]*conclavepb.Limit{role, user})
 		if wait, err := reserve(t, l, put("bob", "k", "apps")); wait == 0 && err == nil {
-			t.Error("what was used of a limit is forgotten with the change of another one")
+			t.Error("changing one limit reset the usage of another")
 		}
 	})
 }

@@ -38,7 +38,7 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 		t.Errorf("%d callers and %d prefixes are known", len(callers), len(prefixes))
 	}
 	if first := callers[0]; first.Of.Name != "late" || first.Refused < rounds/2*9/10 {
-		t.Errorf("the first is %s with %+v, and not the one that came late and asked most", first.Of, first.Counts)
+		t.Errorf("the top client is %s with %+v, want the late one with the most requests", first.Of, first.Counts)
 	}
 
 	var sum Counts
@@ -49,7 +49,7 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 		}
 	}
 	if sum.Reads != rounds || sum.Refused != rounds/2-1 || sum.Writes != rounds || sum.BytesOut != 7*rounds {
-		t.Errorf("all together are %+v", sum)
+		t.Errorf("the totals are %+v", sum)
 	}
 	if last := callers[len(callers)-1]; last.Of != (Caller{}) || last.Writes < rounds-maxUsers {
 		t.Errorf("the others are %+v", last)

@@ -109,7 +109,7 @@ func TestAnchors_areBounded(t *testing.T) {
 	defer m.Close()
 
 	if len(held.Of(999)) != 1 || len(held.Of(1)) != 0 {
-		t.Error("what a reader held has changed")
+		t.Error("an older view has changed")
 	}
 }
 

@@ -120,7 +120,7 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 			t.Errorf("kind %d: %+v", kind, r)
 		}
 		if r := b.as(Origin{}, kind, msg); !errors.Is(r.Err, auth.ErrUserEmpty) {
-			t.Errorf("kind %d of nobody: %+v", kind, r)
+			t.Errorf("kind %d without a user: %+v", kind, r)
 		}
 	}
 
@@ -352,7 +352,7 @@ func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 	}
 
 	if enabled == 0 {
-		t.Error("authentication was never on at the end: the test shows little")
+		t.Error("ineffective test: authentication was never enabled at the end")
 	}
 }
 

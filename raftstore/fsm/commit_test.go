@@ -38,7 +38,7 @@ func TestMachine_failedCommitLeavesNoGap(t *testing.T) {
 	m.file.Load().db.Load().MaxSize = 0
 	put(m, 4, 1)
 	if err := m.Close(); err == nil {
-		t.Error("Close does not tell that something was not written")
+		t.Error("Close did not report the failed write")
 	}
 
 	again := openMachine(t, path)

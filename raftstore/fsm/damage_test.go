@@ -244,7 +244,7 @@ func TestOpen_damage(t *testing.T) {
 
 	t.Logf("pages by kind %v, outcomes %v", pages, counts)
 	if counts["told"] == 0 || counts["the same"] == 0 {
-		t.Fatal("the table does not reach")
+		t.Fatal("ineffective test: want both detected and harmless damage")
 	}
 }
 

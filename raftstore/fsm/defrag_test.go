@@ -208,7 +208,7 @@ func TestDefragment_oneAtATime(t *testing.T) {
 		t.Fatalf("a second one: %v", err)
 	}
 	if _, err := d.Finish(); err == nil {
-		t.Fatal("it ended before it was copied")
+		t.Fatal("Finish succeeded before the copy was complete")
 	}
 
 	for range 2 {
@@ -242,7 +242,7 @@ func TestDefragment_outrun(t *testing.T) {
 	}
 
 	if _, err := defragment(m, writes(30)); !errors.Is(err, ErrOutrun) {
-		t.Fatalf("defragmenting beside more than it may keep: %v", err)
+		t.Fatalf("defragmenting with too many concurrent writes: %v", err)
 	}
 	consistent(t, m)
 
@@ -287,7 +287,7 @@ func TestDefragment_installWins(t *testing.T) {
 			}
 			if when == "before the end" {
 				if _, err := d.Finish(); !errors.Is(err, ErrReplaced) {
-					t.Fatalf("beside an install: %v", err)
+					t.Fatalf("during an install: %v", err)
 				}
 			}
 
@@ -338,7 +338,7 @@ func TestDefragment_besideEverything(t *testing.T) {
 	commit(t, m)
 
 	var pause atomic.Int64 // of the writer, in nanoseconds
-	stop := beside(t, m, kv.ErrCompacted, map[string]func() error{
+	stop := runInBackground(t, m, kv.ErrCompacted, map[string]func() error{
 		"view": func() error { _, err := get(m.View(), "k3", 0); return err },
 		"write": func() error {
 			time.Sleep(time.Duration(pause.Load()))

@@ -404,6 +404,6 @@ func TestFollow_halfACopyIsNotRestored(t *testing.T) {
 	f = newFollower(t, path)
 	defer f.Close()
 	if f.View().Following != nil {
-		t.Error("the restored cluster follows")
+		t.Error("the restored cluster still replicates its source")
 	}
 }

@@ -27,7 +27,7 @@ func mappedFiles(t *testing.T) int {
 			return kib << 10
 		}
 	}
-	t.Fatal("/proc/self/status does not tell RssFile")
+	t.Fatal("/proc/self/status has no RssFile")
 	return 0
 }
 

@@ -217,7 +217,7 @@ func TestImport_ofConclave(t *testing.T) {
 	}
 
 	if _, err := Import(copyOf(t, path), ImportOptions{Members: members(7), Bump: 1 << 63}); !errors.Is(err, ErrNotSnapshot) {
-		t.Errorf("a revision beyond all numbers: %v", err)
+		t.Errorf("a revision that overflows: %v", err)
 	}
 }
 
@@ -415,7 +415,7 @@ func FuzzImport(tf *testing.F) {
 		_, statusErr := InspectSnapshot(path)
 		_, err := Import(path, ImportOptions{Members: members(1), Bump: 7})
 		if err == nil && statusErr != nil {
-			t.Errorf("restored what status refuses: %v", statusErr)
+			t.Errorf("imported a snapshot that InspectSnapshot rejects: %v", statusErr)
 		}
 		if err != nil {
 			return

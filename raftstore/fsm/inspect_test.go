@@ -56,6 +56,6 @@ func TestInspect_stateFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Inspect(path); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("cut off behind its head: %v", err)
+		t.Errorf("truncated after the meta pages: %v", err)
 	}
 }

@@ -225,7 +225,7 @@ func installFrom(t *testing.T, m, sender *Machine, path string) {
 
 // runInBackground repeats a member's operations on its state, and those in more, until it is stopped. Any
 // error except the given one fails the test.
-func beside(t *testing.T, m *Machine, but error, more map[string]func() error) (stop func()) {
+func runInBackground(t *testing.T, m *Machine, but error, more map[string]func() error) (stop func()) {
 	t.Helper()
 	all := map[string]func() error{
 		"commit":   m.Commit,
@@ -282,7 +282,7 @@ func TestInstall_besideEverything(t *testing.T) {
 	feed(t, m, "k", 1, 2)
 	commit(t, m)
 
-	stop := beside(t, m, nil, map[string]func() error{
+	stop := runInBackground(t, m, nil, map[string]func() error{
 		"view": func() error {
 			_, err := get(m.View(), "k3", 0)
 			if errors.Is(err, kv.ErrClosed) {
@@ -334,7 +334,7 @@ func TestPrepare_refuses(t *testing.T) {
 	}
 
 	if _, err := os.Stat(filepath.Join(dir, "missing")); !errors.Is(err, os.ErrNotExist) {
-		t.Error("a file was made")
+		t.Error("a file was created")
 	}
 	if got := hashOf(t, m); got != want {
 		t.Error("the state changed")

@@ -52,7 +52,7 @@ func TestLease_deposedLeaderEndsNothing(t *testing.T) {
 	apply(3, 2, 1, expire(1), clock(1))
 	for _, got := range r.delivered[1] {
 		if !errors.Is(got.Err, ErrDeposed) {
-			t.Errorf("a deposed leader was answered %v", got.Err)
+			t.Errorf("a deposed leader got %v", got.Err)
 		}
 	}
 	if v := m.View().KV; v.Len() != 1 || v.LeaseCount() != 1 || v.LeaseClock() != 0 {
@@ -64,6 +64,6 @@ func TestLease_deposedLeaderEndsNothing(t *testing.T) {
 		t.Errorf("after the leader: %d keys, %d leases, clock %d", v.Len(), v.LeaseCount(), v.LeaseClock())
 	}
 	if n := len(r.leases); n != 3 || !r.leases[2].Gone || r.leases[1].Deadline != 11000 {
-		t.Errorf("the sink was told %+v", r.leases)
+		t.Errorf("the sink received %+v", r.leases)
 	}
 }

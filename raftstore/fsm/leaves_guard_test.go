@@ -50,7 +50,7 @@ func TestPages_read(t *testing.T) {
 					got, damaged := x.readAll()
 					for rev, answer := range got {
 						if !proto.Equal(answer, want[rev]) {
-							t.Errorf("another answer at revision %d", rev)
+							t.Errorf("another response at revision %d", rev)
 						}
 					}
 					if damaged == 0 {
@@ -66,7 +66,7 @@ func TestPages_read(t *testing.T) {
 				if err := read(); !errors.Is(err, kv.ErrCorrupt) {
 					t.Errorf("%s: %v", what, err)
 				}
-				x.told(x.m.CheckPages(func() error { return errors.New("it went on") }))
+				x.wantDamage(x.m.CheckPages(func() error { return errors.New("it went on") }))
 				x.m.file.Load().close()
 			}
 		})
@@ -86,6 +86,6 @@ func TestPages_cut(t *testing.T) {
 	if _, damaged := x.readAll(); damaged == 0 {
 		t.Error("nothing was found")
 	}
-	x.told(x.m.CheckPages(func() error { return nil }))
+	x.wantDamage(x.m.CheckPages(func() error { return nil }))
 	x.m.file.Load().close()
 }

@@ -95,7 +95,7 @@ var leafDamages = map[string]func(leaf []byte){
 }
 
 // wantDamage fails the test unless err says what is damaged.
-func (x *unread) told(err error) {
+func (x *unread) wantDamage(err error) {
 	x.t.Helper()
 	if !errors.Is(err, ErrCorrupt) || strings.Count(err.Error(), x.path) == 0 {
 		x.t.Errorf("got %v", err)
@@ -115,15 +115,15 @@ func TestUnreadLeaves_damage(t *testing.T) {
 			x.t = t
 			x.restore(func(b []byte) { damage(b[newest:]) })
 			_, err := Open(Options{Path: x.path, Quota: 64 << 20})
-			x.told(err)
+			x.wantDamage(err)
 
 			x.restore(func(b []byte) { damage(b[old:]) })
 			x.m = openMachine(t, x.path)
-			x.told(x.m.CheckPages(func() error { return nil }))
-			x.told(x.m.CheckPages(func() error { return nil }))
+			x.wantDamage(x.m.CheckPages(func() error { return nil }))
+			x.wantDamage(x.m.CheckPages(func() error { return nil }))
 			x.m.file.Load().close()
 			_, err = Open(Options{Path: x.path, Quota: 64 << 20})
-			x.told(err)
+			x.wantDamage(err)
 
 			x.restore(func(b []byte) { damage(b[old:]) })
 			x.m = openMachine(t, x.path)
@@ -140,8 +140,8 @@ func TestUnreadLeaves_damage(t *testing.T) {
 			x.apply(KindCompact, &pb.CompactionRequest{Revision: x.m.View().KV.Rev()})
 			for x.m.Prune() {
 			}
-			x.told(x.m.Commit())
-			x.told(x.m.Halted())
+			x.wantDamage(x.m.Commit())
+			x.wantDamage(x.m.Halted())
 			if err := x.m.Close(); err != nil {
 				t.Errorf("closing a halted machine: %v", err)
 			}
@@ -150,7 +150,7 @@ func TestUnreadLeaves_damage(t *testing.T) {
 			x.restore(func(b []byte) { damage(b[old:]) })
 			succeeds(t, os.Truncate(x.path+indexSuffix, int64(len(x.index)/2)))
 			_, err = Open(Options{Path: x.path, Quota: 64 << 20})
-			x.told(err)
+			x.wantDamage(err)
 		})
 	}
 }

@@ -53,7 +53,7 @@ func TestMachine_levelNeedsAll(t *testing.T) {
 
 			raiseLevel(t, m, c.told...)
 			if got := m.View().Level; got != c.want {
-				t.Errorf("level %d is in force, want %d", got, c.want)
+				t.Errorf("level %d is active, want %d", got, c.want)
 			}
 
 			// The state file has the level, and those of the members.
@@ -65,7 +65,7 @@ func TestMachine_levelNeedsAll(t *testing.T) {
 			}
 			defer m.Close()
 			if got := m.View(); got.Level != c.want || (len(c.told) == 2 && got.Members.Capable() != min(c.told[0].Level, c.told[1].Level)) {
-				t.Errorf("after reopening level %d is in force, and all understand %d", got.Level, got.Members.Capable())
+				t.Errorf("after reopening level %d is active, and all understand %d", got.Level, got.Members.Capable())
 			}
 		})
 	}
@@ -85,10 +85,10 @@ func TestMachine_olderStops(t *testing.T) {
 	}
 
 	if m, err := openAtLevel(path, NewestLevel); !errors.Is(err, ErrNewerFormat) || !strings.Contains(err.Error(), fmt.Sprintf("feature level %d", newer)) {
-		t.Errorf("an older program opens it: %v, %v", m, err)
+		t.Errorf("an older version opens it: %v, %v", m, err)
 	}
 	if _, err := Import(path, ImportOptions{Members: members(1)}); !errors.Is(err, ErrNewerFormat) {
-		t.Errorf("an older program imports it: %v", err)
+		t.Errorf("an older version imports it: %v", err)
 	}
 
 	older := openMachine(t, filepath.Join(t.TempDir(), "db"))
@@ -101,7 +101,7 @@ func TestMachine_olderStops(t *testing.T) {
 		func() {
 			defer func() {
 				if recover() == nil {
-					t.Errorf("%s that it does not understand does not stop it", name)
+					t.Errorf("the machine did not panic on %s that it does not understand", name)
 				}
 			}()
 			entry()

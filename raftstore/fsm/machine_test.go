@@ -163,7 +163,7 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 
 		path := filepath.Join(t.TempDir(), "db")
 		m := openMachine(t, path)
-		m.SetSink(payer{rng: rng})
+		m.SetSink(resolvingSink{rng: rng})
 		for i := 0; i <= len(entries); i++ {
 			apply(m, i)
 			if rng.IntN(3) == 0 || i == len(entries) {
@@ -177,7 +177,7 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 			if rng.IntN(15) == 0 && i < len(entries) {
 				m.file.Load().db.Load().Close() // what is not committed is gone
 				m = openMachine(t, path)
-				m.SetSink(payer{rng: rng})
+				m.SetSink(resolvingSink{rng: rng})
 				index, _ := m.Synced().Position()
 				if m.Applied() != index {
 					t.Fatalf("opened at %d, synced %d", m.Applied(), index)
@@ -194,14 +194,14 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 	}
 }
 
-// payer is a Sink that waits for some batches. It delivers their results or drops them.
-type payer struct {
+// resolvingSink is a Sink that waits for some batches. It delivers their results or drops them.
+type resolvingSink struct {
 	noSink
 	rng *rand.Rand
 }
 
-func (p payer) Wants(uint64) bool { return p.rng.IntN(2) == 0 }
-func (p payer) Deliver(_, _ uint64, results []Result) {
+func (p resolvingSink) Wants(uint64) bool { return p.rng.IntN(2) == 0 }
+func (p resolvingSink) Deliver(_, _ uint64, results []Result) {
 	for _, r := range results {
 		if p.rng.IntN(2) == 0 {
 			if err := r.Owed.Resolve(nil); err != nil {

@@ -31,7 +31,7 @@ func TestMembers_lastRemoved(t *testing.T) {
 			t.Errorf("found %t: %+v", found, last)
 		}
 		if last, found := m.View().Members.LastRemoved(named("d")); found {
-			t.Errorf("nobody was named so: %+v", last)
+			t.Errorf("found a member for an unknown name: %+v", last)
 		}
 	}
 
@@ -57,7 +57,7 @@ func TestMembers_lastRemoved(t *testing.T) {
 	defer m.Close()
 	check()
 	if !m.View().Members.Removed(0xf) || wholeHash(t, m) != sum {
-		t.Error("the older version's note counts for less")
+		t.Error("a removal stored by an older version is ignored or changes the hash")
 	}
 }
 

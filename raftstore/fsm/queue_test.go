@@ -107,7 +107,7 @@ func TestMachine_applyDoesNotWaitForAFailedDisk(t *testing.T) {
 	}
 	<-done
 	if err := m.Close(); err == nil {
-		t.Fatal("Close does not tell")
+		t.Fatal("Close did not report the failure")
 	}
 }
 

@@ -69,7 +69,7 @@ func peak(t *testing.T) int {
 			return kib << 10
 		}
 	}
-	t.Fatal("/proc/self/status does not tell VmHWM")
+	t.Fatal("/proc/self/status has no VmHWM")
 	return 0
 }
 

@@ -75,7 +75,7 @@ func TestMachine_requestsOfAnEntry(t *testing.T) {
 		for i := range want {
 			// Whether a response is complete at once depends on the earlier requests of its batch.
 			if want[i] != got[i] && want[i] != "owed" && got[i] != "owed" {
-				t.Fatalf("seed %d: the answer to request %d, kind %d, is %s, alone %s", seed, i, requests[i].kind, got[i], want[i])
+				t.Fatalf("seed %d: the response to request %d, kind %d, is %s, alone %s", seed, i, requests[i].kind, got[i], want[i])
 			}
 		}
 		if gotState != wantState {

@@ -230,6 +230,6 @@ func TestImport_compressedValues(t *testing.T) {
 	closeMachine(t, m)
 
 	if _, err := Open(Options{Path: path, Level: PackedLevel - 1, Log: zerolog.Nop()}); !errors.Is(err, ErrNewerFormat) {
-		t.Errorf("a program that does not know the level says %v", err)
+		t.Errorf("opening with a version that does not support the level: %v", err)
 	}
 }

@@ -25,7 +25,7 @@ func TestMesh_clockDrift(t *testing.T) {
 	peer.noteRoundTrip(time.Millisecond, 900*time.Millisecond)
 	peer.noteRoundTrip(3*time.Second, -1500*time.Millisecond)
 	if log.Len() > 0 {
-		t.Errorf("clocks that may be alike are complained of: %s", log.String())
+		t.Errorf("warned about clocks that may be in sync: %s", log.String())
 	}
 
 	for range 3 {
@@ -34,7 +34,7 @@ func TestMesh_clockDrift(t *testing.T) {
 	text := log.String()
 	for _, part := range []string{`"level":"warn"`, `"remote-peer-id":"b2"`, `"clock-drift":"-1m30s"`, "high clock drift", "NTP"} {
 		if strings.Count(text, part) != 1 {
-			t.Errorf("%q is not said once: %s", part, text)
+			t.Errorf("%q is not logged exactly once: %s", part, text)
 		}
 	}
 

@@ -11,7 +11,7 @@ import (
 )
 
 func withStarts(starts string) func(*Config) {
-	return func(c *Config) { patient(c); c.Starts = starts }
+	return func(c *Config) { tolerateSlowPings(c); c.Starts = starts }
 }
 
 func rejectC(h Hello) error {
@@ -69,7 +69,7 @@ func TestMesh_rejectedLosesItsSessions(t *testing.T) {
 
 	rejects.Store(true)
 	if r := awaitRefusal(t, copied, 1); !r.ByPeer || !r.Passing() || !errors.Is(r, ErrDuplicate) || r.Text != "a known copy" {
-		t.Errorf("the copy is told %+v", r)
+		t.Errorf("the copy got %+v", r)
 	}
 	testkit.Until(t, "no session is left", func() bool { return !a.Peer(2).Connected() })
 }

@@ -46,8 +46,8 @@ func fill(t *testing.T, conn io.Writer, d *directConn) []byte {
 		if n, err := conn.Write(piece); err != nil || n != len(piece) {
 			t.Fatal(n, err)
 		}
-		if took := time.Since(start); took > patience {
-			t.Fatalf("a hurried write took %v", took)
+		if took := time.Since(start); took > testTimeout {
+			t.Fatalf("a non-blocking write took %v", took)
 		}
 		given = append(given, piece...)
 	}
@@ -74,10 +74,10 @@ func TestDirectConn_keepsTheRestInOrder(t *testing.T) {
 	got, err := io.ReadAll(theirs)
 	writer.Wait()
 	if err != nil || !bytes.Equal(got, append(given, after...)) {
-		t.Errorf("%d of %d bytes arrived as they were given (%v)", len(got), len(given)+len(after), err)
+		t.Errorf("%d of %d bytes arrived, want all of them unchanged (%v)", len(got), len(given)+len(after), err)
 	}
 	if ours.pending() {
-		t.Error("a rest is left")
+		t.Error("unsent bytes remain")
 	}
 }
 
@@ -111,7 +111,7 @@ func TestDirectConn_belowTLS(t *testing.T) {
 	got, err := io.ReadAll(client)
 	writer.Wait()
 	if err != nil || !bytes.Equal(got, append(given, "after"...)) {
-		t.Errorf("%d of %d bytes arrived as they were given (%v)", len(got), len(given)+5, err)
+		t.Errorf("%d of %d bytes arrived, want all of them unchanged (%v)", len(got), len(given)+5, err)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestDirectConn_errors(t *testing.T) {
 // arrive in order once it reads them.
 func TestSession_directWritesKeepOrder(t *testing.T) {
 	ours, theirs := tcpEnds(t)
-	m := New(Config{Self: 1, ElectionTimeout: time.Second, Log: zerolog.Nop(), Times: Times{Ping: time.Hour, Write: 2 * patience}})
+	m := New(Config{Self: 1, ElectionTimeout: time.Second, Log: zerolog.Nop(), Times: Times{Ping: time.Hour, Write: 2 * testTimeout}})
 	defer m.Close()
 	s := newSession(m, ours, ours, nil)
 	s.peer = newPeer(m, 2)
@@ -163,11 +163,11 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 			time.Sleep(2 * directPause) // idle, so that the frame is written directly
 		}
 	}
-	if took := time.Since(start); took > patience {
+	if took := time.Since(start); took > testTimeout {
 		t.Errorf("queueing took %v", took)
 	}
 
-	theirs.SetReadDeadline(time.Now().Add(patience))
+	theirs.SetReadDeadline(time.Now().Add(testTimeout))
 	hello := make([]byte, 5)
 	if _, err := io.ReadFull(theirs, hello); err != nil || string(hello) != "hello" {
 		t.Fatalf("%q came first (%v)", hello, err)

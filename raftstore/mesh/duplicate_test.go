@@ -11,15 +11,15 @@ import (
 )
 
 // shortTimeouts makes a process detect quickly that it is a duplicate.
-func brief(c *Config) {
+func shortTimeouts(c *Config) {
 	c.ElectionTimeout = 500 * time.Millisecond
 	c.Times = Times{Duplicate: 300 * time.Millisecond, Backoff: 10 * time.Millisecond}
 }
 
 // tolerateSlowPings is like shortTimeouts, but a process that responds slowly to a ping is not superseded.
-func patient(c *Config) {
-	brief(c)
-	c.ElectionTimeout = patience
+func tolerateSlowPings(c *Config) {
+	shortTimeouts(c)
+	c.ElectionTimeout = testTimeout
 }
 
 // sessionsWith are the open connections with a peer.
@@ -37,7 +37,7 @@ func TestMesh_copyIsRefused(t *testing.T) {
 	peers := map[uint64][]string{}
 	for i := range meshes {
 		id := uint64(i + 1)
-		m, url := tcpMesh(t, id, patient)
+		m, url := tcpMesh(t, id, tolerateSlowPings)
 		meshes[i] = m
 		peers[id] = []string{url}
 	}
@@ -51,18 +51,18 @@ func TestMesh_copyIsRefused(t *testing.T) {
 	}
 	in, out := sessionsWith(meshes[0], 3)
 
-	copied, _ := tcpMesh(t, 3, patient) // the same data directory
+	copied, _ := tcpMesh(t, 3, tolerateSlowPings) // the same data directory
 	copied.SetPeers(peers)
 	start := time.Now()
 	var err error
 	for err == nil {
 		select {
 		case err = <-copied.Duplicate():
-		case <-time.After(patience):
-			t.Fatal("the copy is not told")
+		case <-time.After(testTimeout):
+			t.Fatal("the copy was not notified")
 		default:
 			for _, peer := range []uint64{1, 2} {
-				if err := call(t, original, peer, "as ever", patience); err != nil {
+				if err := call(t, original, peer, "as ever", testTimeout); err != nil {
 					t.Fatalf("the original was disturbed: %v", err)
 				}
 			}
@@ -72,7 +72,7 @@ func TestMesh_copyIsRefused(t *testing.T) {
 		t.Errorf("believed after %v", took)
 	}
 	if !errors.Is(err, ErrDuplicate) || !errors.Is(err, ErrRefused) {
-		t.Errorf("the copy is told %v", err)
+		t.Errorf("the copy got %v", err)
 	}
 	for _, part := range []string{"member 3", "connected from 127.0.0.1:", "answering at " + peers[3][0], "copy of a data directory"} {
 		if !strings.Contains(err.Error(), part) {
@@ -89,24 +89,24 @@ func TestMesh_copyIsRefused(t *testing.T) {
 	}
 	select {
 	case err := <-original.Duplicate():
-		t.Errorf("the original is told %v", err)
+		t.Errorf("the original got %v", err)
 	default:
 	}
 }
 
 // A peer that dials a copy does not mistake it for the member.
 func TestMesh_copyIsNotDialled(t *testing.T) {
-	a, urlA := tcpMesh(t, 1, patient)
-	original, _ := tcpMesh(t, 2, patient)
+	a, urlA := tcpMesh(t, 1, tolerateSlowPings)
+	original, _ := tcpMesh(t, 2, tolerateSlowPings)
 	original.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the original is connected", func() bool { return statusOf(a, 2).Inbound })
-	_, urlCopy := tcpMesh(t, 2, patient)
+	_, urlCopy := tcpMesh(t, 2, tolerateSlowPings)
 	a.SetPeers(map[uint64][]string{2: {urlCopy}})
 	testkit.Until(t, "the dial is given up", func() bool {
 		p := statusOf(a, 2)
 		return p.Inbound && !p.Outbound && errors.Is(p.LastError, ErrDuplicate)
 	})
-	if err := call(t, a, 2, "by its own connection", patience); err != nil {
+	if err := call(t, a, 2, "by its own connection", testTimeout); err != nil {
 		t.Error(err)
 	}
 }
@@ -114,7 +114,7 @@ func TestMesh_copyIsNotDialled(t *testing.T) {
 // A member whose host died is silent. Its next process under the same id waits
 // half an election timeout, not until the connections are given up.
 func TestMesh_silentProcessIsSuperseded(t *testing.T) {
-	a, urlA := tcpMesh(t, 1, brief)
+	a, urlA := tcpMesh(t, 1, shortTimeouts)
 	stuckPeer(t, urlA, 2)
 	testkit.Until(t, "the first is connected", func() bool { return statusOf(a, 2).Inbound })
 	old, _ := sessionsWith(a, 2)
@@ -122,7 +122,7 @@ func TestMesh_silentProcessIsSuperseded(t *testing.T) {
 
 	stalls := testkit.MeasureStalls(t)
 	start := time.Now()
-	next, _ := tcpMesh(t, 2, func(c *Config) { brief(c); c.Instance = "stuck" })
+	next, _ := tcpMesh(t, 2, func(c *Config) { shortTimeouts(c); c.Instance = "stuck" })
 	next.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the second is connected", func() bool { return statusOf(next, 1).Outbound })
 	took := time.Since(start)
@@ -131,17 +131,17 @@ func TestMesh_silentProcessIsSuperseded(t *testing.T) {
 		stalls.SkipAfter(t, 100*time.Millisecond)
 	}
 	if took < 250*time.Millisecond || took > 2*time.Second {
-		t.Errorf("let in after %v, want half an election timeout of 500 ms", took)
+		t.Errorf("accepted after %v, want half an election timeout of 500 ms", took)
 	}
 
 	if cause := old.endCause(); !errors.Is(cause, errSuperseded) {
 		t.Errorf("the first ended with %v", cause)
 	}
 	if p := statusOf(a, 2); p.Since.Equal(since) {
-		t.Error("connected since the other process was")
+		t.Error("Since was not reset for the new process")
 	}
 
-	if err := call(t, next, 1, "works", patience); err != nil {
+	if err := call(t, next, 1, "works", testTimeout); err != nil {
 		t.Error(err)
 	}
 }
@@ -149,17 +149,17 @@ func TestMesh_silentProcessIsSuperseded(t *testing.T) {
 // A process that was paused until another one superseded it learns that it is a duplicate when it resumes.
 func TestMesh_supersededProcessLearnsIt(t *testing.T) {
 	t.Parallel()
-	a, urlA := tcpMesh(t, 1, brief)
+	a, urlA := tcpMesh(t, 1, shortTimeouts)
 	var stopped atomic.Bool
 	first, _ := tcpMesh(t, 2, func(c *Config) {
-		brief(c)
+		shortTimeouts(c)
 		c.Intercept = func(uint64, []byte, func([]byte)) bool { return !stopped.Load() }
 	})
 	first.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the first is connected", func() bool { return statusOf(a, 2).Inbound })
 
 	stopped.Store(true)
-	second, _ := tcpMesh(t, 2, brief)
+	second, _ := tcpMesh(t, 2, shortTimeouts)
 	second.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the second is connected", func() bool { return statusOf(second, 1).Outbound })
 
@@ -169,13 +169,13 @@ func TestMesh_supersededProcessLearnsIt(t *testing.T) {
 		if !errors.Is(err, ErrDuplicate) {
 			t.Error(err)
 		}
-	case <-time.After(patience):
-		t.Fatal("the first is not told")
+	case <-time.After(testTimeout):
+		t.Fatal("the first process was not notified")
 	}
 
 	select {
 	case err := <-second.Duplicate():
-		t.Errorf("the second is told %v", err)
+		t.Errorf("the second got %v", err)
 	default:
 	}
 	if !statusOf(second, 1).Outbound {
@@ -186,18 +186,18 @@ func TestMesh_supersededProcessLearnsIt(t *testing.T) {
 // A member that restarts at once, its connections reset by the kernel, is no
 // duplicate of itself.
 func TestMesh_quickRestarts(t *testing.T) {
-	a, urlA := tcpMesh(t, 1, brief)
+	a, urlA := tcpMesh(t, 1, shortTimeouts)
 	stalls := testkit.MeasureStalls(t)
 	var slowest time.Duration
 
 	for range 20 {
-		b, urlB := tcpMesh(t, 2, brief)
+		b, urlB := tcpMesh(t, 2, shortTimeouts)
 		a.SetPeers(map[uint64][]string{2: {urlB}})
 		start := time.Now()
 		b.SetPeers(map[uint64][]string{1: {urlA}})
 		testkit.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
 		slowest = max(slowest, time.Since(start))
-		if err := call(t, b, 1, "works", patience); err != nil {
+		if err := call(t, b, 1, "works", testTimeout); err != nil {
 			t.Fatal(err)
 		}
 

@@ -36,11 +36,11 @@ func TestMesh_removedIsTold(t *testing.T) {
 	a.KnowRemoved(func(id uint64) bool { return id == 3 })
 	start := time.Now()
 	b2.SetPeers(map[uint64][]string{1: {urlA}})
-	testkit.Until(t, "told", func() bool { return errors.Is(statusOf(b2, 1).LastError, ErrRemoved) })
+	testkit.Until(t, "the peer is notified", func() bool { return errors.Is(statusOf(b2, 1).LastError, ErrRemoved) })
 	err := statusOf(b2, 1).LastError
 	var refused *RefusedError
 	if !errors.As(err, &refused) || !refused.ByPeer || !strings.Contains(err.Error(), "member 3 was removed from the cluster") {
-		t.Errorf("told %v", err)
+		t.Errorf("got %v", err)
 	}
 
 	testkit.Until(t, "three dials", func() bool { return dials.Load() >= 3 })
@@ -70,7 +70,7 @@ func TestMesh_removedAfterConnecting(t *testing.T) {
 	b, _ := tcpPeer(t, 2, urlA)
 	testkit.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
 	a.KnowRemoved(func(id uint64) bool { return id == 2 })
-	testkit.Until(t, "told", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
+	testkit.Until(t, "the peer is notified", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
 }
 
 // A removed member keeps its connections only for a grace period, so that its last messages can arrive.
@@ -86,7 +86,7 @@ func TestMesh_removedPeerHasAGrace(t *testing.T) {
 	start := time.Now()
 	removed.Store(true)
 	a.SetPeers(nil)
-	if err := call(t, a, 2, "you are removed", patience); err != nil && time.Since(start) < grace {
+	if err := call(t, a, 2, "you are removed", testTimeout); err != nil && time.Since(start) < grace {
 		t.Errorf("the last message: %v", err)
 	}
 
@@ -97,7 +97,7 @@ func TestMesh_removedPeerHasAGrace(t *testing.T) {
 
 	testkit.Until(t, "new hellos are refused", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
 	if len(a.Peers()) != 0 {
-		t.Error("it is a peer again")
+		t.Error("the removed member is a peer again")
 	}
 }
 
@@ -127,11 +127,11 @@ func TestMesh_laterPeerIsLetIn(t *testing.T) {
 		return now != nil && now != in && theirs.Outbound && !theirs.Inbound
 	})
 
-	if err := call(t, b, 1, "I lead", patience); err != nil {
+	if err := call(t, b, 1, "I lead", testTimeout); err != nil {
 		t.Error(err)
 	}
 	if _, out := sessionsWith(a, 2); out != nil {
-		t.Error("it is dialled")
+		t.Error("the former peer is still dialed")
 	}
 
 	a.SetPeers(map[uint64][]string{2: {urlB}})
@@ -145,10 +145,10 @@ func TestMesh_unknownMemberIsHeard(t *testing.T) {
 	a.SetPeers(nil)
 	b, _ := tcpPeer(t, 2, urlA)
 	testkit.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
-	if err := call(t, b, 1, "I lead", patience); err != nil {
+	if err := call(t, b, 1, "I lead", testTimeout); err != nil {
 		t.Error(err)
 	}
-	if err := call(t, a, 2, "good", patience); err != nil {
+	if err := call(t, a, 2, "good", testTimeout); err != nil {
 		t.Error(err)
 	}
 }
@@ -176,7 +176,7 @@ func TestMesh_notYetAMember(t *testing.T) {
 	testkit.Until(t, "refused", func() bool { return errors.Is(statusOf(a, 2).LastError, ErrNotMember) })
 	var refused *RefusedError
 	if errors.As(statusOf(a, 2).LastError, &refused); !refused.Passing() {
-		t.Error("the refusal seems to be for ever")
+		t.Error("the refusal is reported as permanent")
 	}
 
 	added.Store(true)

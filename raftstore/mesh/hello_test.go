@@ -33,7 +33,7 @@ func TestMesh_otherClusterIsNamed(t *testing.T) {
 	b.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the other side refuses too", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrOtherCluster) })
 	if statusOf(a, 2).Inbound || statusOf(b, 1).Inbound {
-		t.Error("connected all the same")
+		t.Error("connected despite the refusal")
 	}
 }
 
@@ -57,7 +57,7 @@ func TestMesh_duplicateIdentity(t *testing.T) {
 	testkit.Until(t, "the twin is refused", func() bool { return statusOf(twin, 1).LastError != nil })
 	var refused *RefusedError
 	if err := statusOf(twin, 1).LastError; !errors.As(err, &refused) || !refused.ByPeer || !strings.Contains(err.Error(), text) {
-		t.Errorf("the twin is told %v", err)
+		t.Errorf("the twin got %v", err)
 	}
 
 	b.Close()

@@ -100,7 +100,7 @@ func TestHints_untilTheNameWorks(t *testing.T) {
 	testkit.Until(t, "the hint is used", func() bool { return statusOf(m, 3).Hint.Addr == hintedAddr })
 	w.fresh.Store(true)
 	testkit.Until(t, "the name is used again", func() bool {
-		if err := call(t, m, 3, "x", patience); err != nil {
+		if err := call(t, m, 3, "x", testTimeout); err != nil {
 			t.Fatal(err)
 		}
 		return statusOf(m, 3).Hint.Addr == ""
@@ -114,7 +114,7 @@ func TestHints_oldAddressDropsPackets(t *testing.T) {
 		return ctx.Err()
 	}
 	m := w.start(t)
-	testkit.Until(t, "member 3 responds", func() bool { return call(t, m, 3, "x", patience) == nil })
+	testkit.Until(t, "member 3 responds", func() bool { return call(t, m, 3, "x", testTimeout) == nil })
 }
 
 func TestHints_proveNothing(t *testing.T) {

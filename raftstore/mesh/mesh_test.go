@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { testkit.RunParallel(m) }
 const kindEcho Kind = 77
 
 // testTimeout bounds steps that are instant unless the machine is busy.
-const patience = time.Minute
+const testTimeout = time.Minute
 
 // echo responds with the request's payload.
 func echo(_ context.Context, _ uint64, payload []byte) ([]byte, error) { return payload, nil }
@@ -95,10 +95,10 @@ func TestMesh_callBothWays(t *testing.T) {
 	a, b := tcpPair(t)
 	large := strings.Repeat("x", 3<<20)
 	for _, text := range []string{"", "small", large} {
-		if err := call(t, a, 2, text, patience); err != nil {
+		if err := call(t, a, 2, text, testTimeout); err != nil {
 			t.Fatal(err)
 		}
-		if err := call(t, b, 1, text, patience); err != nil {
+		if err := call(t, b, 1, text, testTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -124,7 +124,7 @@ func TestMesh_callErrors(t *testing.T) {
 		return nil, nil
 	})
 
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	for kind, want := range map[Kind]CallError{
 		1: {42, "not today"},
@@ -138,8 +138,8 @@ func TestMesh_callErrors(t *testing.T) {
 		}
 	}
 
-	if _, err := a.Call(ctx, 2, 3, nil); err != nil || deadline <= 0 || deadline > patience {
-		t.Errorf("handler was given %v of the caller's %v (%v)", deadline, patience, err)
+	if _, err := a.Call(ctx, 2, 3, nil); err != nil || deadline <= 0 || deadline > testTimeout {
+		t.Errorf("handler was given %v of the caller's %v (%v)", deadline, testTimeout, err)
 	}
 	if _, err := a.Call(ctx, 3, kindEcho, nil); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("unknown member: %v", err)
@@ -159,7 +159,7 @@ func TestMesh_callsAreBounded(t *testing.T) {
 		return nil, nil
 	})
 
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	var calls sync.WaitGroup
 	for range maxCalls {
@@ -177,7 +177,7 @@ func TestMesh_callsAreBounded(t *testing.T) {
 
 	close(release)
 	calls.Wait()
-	if err := call(t, a, 2, "again", patience); err != nil {
+	if err := call(t, a, 2, "again", testTimeout); err != nil {
 		t.Error(err)
 	}
 }

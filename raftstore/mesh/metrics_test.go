@@ -49,7 +49,7 @@ func TestMesh_metrics(t *testing.T) {
 	b.SetPeers(map[uint64][]string{0xa1: {urlA}})
 	awaitBoth(t, a, 0xb2)
 
-	if err := call(t, a, 0xb2, "hello", patience); err != nil {
+	if err := call(t, a, 0xb2, "hello", testTimeout); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Until(t, "a round trip is measured", func() bool { return statusOf(a, 0xb2).RTT > 0 })
@@ -84,7 +84,7 @@ func TestMesh_metrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := series(t, reg)[failures] - before; n != 1 {
-		t.Errorf("%v messages failed to leave, want 1", n)
+		t.Errorf("%v messages failed to send, want 1", n)
 	}
 
 	a.SetPeers(nil)

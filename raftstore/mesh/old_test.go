@@ -67,12 +67,12 @@ func TestOldTransport_onlyProvedPeersOutlastIt(t *testing.T) {
 		} {
 			t.Run(scheme+"/"+name, func(t *testing.T) {
 				a, b := connect(t, scheme, ca.adopting(t, 1, old), peer.settings)
-				if err := call(t, a, 2, "before", patience); err != nil || a.Proved(2) != peer.proved {
+				if err := call(t, a, 2, "before", testTimeout); err != nil || a.Proved(2) != peer.proved {
 					t.Fatalf("proved %t, call: %v", a.Proved(2), err)
 				}
 
 				a.CloseOld()
-				if err := call(t, a, 2, "after", patience); (err == nil) != peer.proved {
+				if err := call(t, a, 2, "after", testTimeout); (err == nil) != peer.proved {
 					t.Errorf("call after the close: %v", err)
 				}
 				for from, to := range map[*Mesh]uint64{a: 2, b: 1} {
@@ -99,7 +99,7 @@ func TestOldTransport_replacedAfterAnAccidentalFallback(t *testing.T) {
 		}
 	}, ca.adopting(t, 2, plaintext))
 	if a.Proved(2) {
-		t.Fatal("a refused certificate is a proof")
+		t.Fatal("a rejected certificate counts as proof")
 	}
 	works.Store(true)
 	testkit.Until(t, "the peer is proved", func() bool { return a.Proved(2) })
@@ -132,7 +132,7 @@ func TestCloseOld_closesHTTPConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(testTimeout))
 
 	responses := bufio.NewReader(conn)
 	get := func() error {

@@ -46,7 +46,7 @@ func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []er
 
 				payload := make([]byte, 1+(i%4)*20<<10)
 				payload[0] = byte(i % 60)
-				ctx, cancel := context.WithTimeout(context.Background(), patience)
+				ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 				_, err := from.Call(ctx, to, kindLate, payload)
 				cancel()
 
@@ -162,7 +162,7 @@ func TestMesh_connectionEndsWithItsCertificate(t *testing.T) {
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
 	testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound })
 	last := outboundTo(a, 2)
-	testkit.Until(t, "ended at the certificate's end", func() bool {
+	testkit.Until(t, "closed at the certificate's expiry", func() bool {
 		if s := outboundTo(a, 2); s != nil {
 			last = s
 		}
@@ -250,8 +250,8 @@ func TestSession_brokenHandoverFailsWhatWaits(t *testing.T) {
 		if !errors.Is(err, ErrConnectionLost) {
 			t.Error(err)
 		}
-	case <-time.After(patience):
-		t.Fatal("it waits on")
+	case <-time.After(testTimeout):
+		t.Fatal("the call is still waiting")
 	}
 }
 
@@ -295,7 +295,7 @@ func TestMesh_peersChange(t *testing.T) {
 
 	testkit.Until(t, "the former connection ended", func() bool { return first.endCause() != nil })
 	if cause := first.endCause(); !errors.Is(cause, errRetired) {
-		t.Errorf("it ended for %v", cause)
+		t.Errorf("the connection closed with %v", cause)
 	}
 	if n, failures := stop(); n == 0 || len(failures) > 0 {
 		t.Errorf("%d calls, %v", n, failures)
@@ -315,10 +315,10 @@ func TestMesh_comesBackElsewhere(t *testing.T) {
 	back, _ := tcpMesh(t, 2, nil) // another port
 	back.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "it is back", func() bool { return statusOf(back, 1).Outbound })
-	if err := call(t, a, 2, "over its own connection", patience); err != nil {
+	if err := call(t, a, 2, "over its own connection", testTimeout); err != nil {
 		t.Error(err)
 	}
-	if err := call(t, back, 1, "and the answer too", patience); err != nil {
+	if err := call(t, back, 1, "and the answer too", testTimeout); err != nil {
 		t.Error(err)
 	}
 }

@@ -155,8 +155,8 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 	for _, m := range []*Mesh{a, b} {
 		peer := 3 - m.cfg.Self
 		// If the machine stalled, that connection timed out too, and is reestablished.
-		testkit.Until(t, "an answer with one connection left", func() bool {
-			return call(t, m, peer, "by the other connection", patience) == nil
+		testkit.Until(t, "a response with one connection left", func() bool {
+			return call(t, m, peer, "by the other connection", testTimeout) == nil
 		})
 	}
 
@@ -170,7 +170,7 @@ func TestMesh_quickAnswerReturnsTheSameWay(t *testing.T) {
 	a, b, p := proxiedPair(t, Times{Silence: time.Hour})
 	b.HandleQuickly(kindEcho, func(_ uint64, payload []byte) ([]byte, bool) { return payload, true })
 	p.blackhole(true)
-	if err := call(t, a, 2, "the same way", patience); err != nil {
+	if err := call(t, a, 2, "the same way", testTimeout); err != nil {
 		t.Error(err)
 	}
 }
@@ -185,7 +185,7 @@ func TestMesh_quickAnswerDuringHandover(t *testing.T) {
 		p.mu.Unlock()
 		return payload, came.retire()
 	})
-	if err := call(t, a, 2, "another way", patience); err != nil {
+	if err := call(t, a, 2, "another way", testTimeout); err != nil {
 		t.Error(err)
 	}
 }
@@ -197,7 +197,7 @@ func TestMesh_connectedSince(t *testing.T) {
 	a.SetPeers(map[uint64][]string{3: {"http://127.0.0.1:1"}})
 	testkit.Until(t, "the dial failed", func() bool { return statusOf(a, 3).LastError != nil })
 	if p := statusOf(a, 3); !p.Since.IsZero() {
-		t.Errorf("never connected, and since %v", p.Since)
+		t.Errorf("never connected, but Since is %v", p.Since)
 	}
 
 	before := time.Now()
@@ -220,7 +220,7 @@ func TestMesh_connectedSince(t *testing.T) {
 	second.Close()
 	testkit.Until(t, "gone", func() bool { return !statusOf(a, 3).Inbound })
 	if p := statusOf(a, 3); !p.Since.IsZero() {
-		t.Errorf("not connected, and since %v", p.Since)
+		t.Errorf("not connected, but Since is %v", p.Since)
 	}
 }
 
@@ -254,13 +254,13 @@ func TestRemote_newConnectionFailsWhatWaits(t *testing.T) {
 			t.Fatalf("answered with %v", a.Err)
 		}
 	default:
-		t.Fatal("it waits on, for an answer that may be lost")
+		t.Fatal("the request still waits for a response that may be lost")
 	}
 }
 
 func TestMesh_callsDuringReconnects(t *testing.T) {
 	a, b, p := proxiedPair(t, Times{Backoff: time.Millisecond})
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 
 	var calls sync.WaitGroup
@@ -351,7 +351,7 @@ func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
 	testkit.Until(t, "the stuck member is connected", func() bool { return statusOf(a, 3).Inbound })
 
 	large := make([]byte, 8<<20)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	var stuck sync.WaitGroup
 	stalls := testkit.MeasureStalls(t)
@@ -367,7 +367,7 @@ func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
 	}
 	for range 50 {
 		before := time.Now()
-		if err := call(t, a, 2, "quick", patience); err != nil {
+		if err := call(t, a, 2, "quick", testTimeout); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(before); took > 3*time.Second {
@@ -386,7 +386,7 @@ func TestMesh_newerConnectionReplaces(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, nil)
 	first := stuckPeer(t, urlA, 3)
 	stuckPeer(t, urlA, 3)
-	first.SetReadDeadline(time.Now().Add(patience))
+	first.SetReadDeadline(time.Now().Add(testTimeout))
 	if _, err := io.Copy(io.Discard, first); err != nil {
 		t.Fatalf("the older connection was not closed: %v", err)
 	}

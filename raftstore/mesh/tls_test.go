@@ -113,7 +113,7 @@ func TestMesh_overTLS(t *testing.T) {
 	awaitBoth(t, b, 1)
 
 	for _, size := range []int{10, 5 << 20} {
-		if err := call(t, a, 2, strings.Repeat("s", size), patience); err != nil {
+		if err := call(t, a, 2, strings.Repeat("s", size), testTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -214,6 +214,6 @@ func TestMesh_sessionNeedsItsProtocol(t *testing.T) {
 		t.Errorf("read %d, %v", n, err)
 	}
 	if len(a.Peers()) > 0 {
-		t.Error("it became a peer")
+		t.Error("the client became a peer")
 	}
 }

@@ -81,7 +81,7 @@ func TestLog_waitersOfFailedWrite(t *testing.T) {
 		go func() { answers <- s.Flush(nil) }()
 		for range 3 {
 			if err := <-answers; !errors.Is(err, broken) {
-				t.Errorf("a waiter was told %v", err)
+				t.Errorf("a waiter got %v", err)
 			}
 		}
 

@@ -80,7 +80,7 @@ func TestCheck_sectorsAndFiles(t *testing.T) {
 					return // see tear; TestCheck_lastBatch
 				}
 				if s.outcome(t, fmt.Sprintf("%s without the sector at %d", file, at), file) == nil {
-					t.Errorf("%s: the sector at %d is not missed", file, at)
+					t.Errorf("%s: the zeroed sector at %d was not detected", file, at)
 				}
 			})
 		}
@@ -89,14 +89,14 @@ func TestCheck_sectorsAndFiles(t *testing.T) {
 			s.with(t, file, func(b []byte) []byte { return b[:size] }, func() {
 				whole := s.outcome(t, fmt.Sprintf("%s cut to %d", file, size), file) == nil
 				if sealedOrMeta := file != s.tailName(); whole != (sealedOrMeta && size == used) {
-					t.Errorf("%s cut to %d of %d: whole %v", file, size, used, whole)
+					t.Errorf("%s truncated to %d of %d: intact %v", file, size, used, whole)
 				}
 			})
 		}
 
 		s.with(t, file, func([]byte) []byte { return nil }, func() {
 			if s.outcome(t, file+" missing", file) == nil {
-				t.Errorf("%s is not missed", file)
+				t.Errorf("the loss of %s was not detected", file)
 			}
 		})
 	}
@@ -112,7 +112,7 @@ func TestCheck_lastBatch(t *testing.T) {
 		return b
 	}, func() {
 		if s.outcome(t, "without the last batch", s.tailName()) == nil {
-			t.Error("the last batch is not missed")
+			t.Error("the loss of the last batch was not detected")
 		}
 	})
 }

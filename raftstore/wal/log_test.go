@@ -60,6 +60,6 @@ func TestLog_failedWriteStays(t *testing.T) {
 
 	_ = s.Close() // waits for the writer, which tells the process after it has answered the caller
 	if fatal != 1 {
-		t.Errorf("the process was told to end %d times", fatal)
+		t.Errorf("fatal was called %d times", fatal)
 	}
 }

@@ -144,8 +144,8 @@ func (m *model) restart() {
 	m.term++
 }
 
-// fell takes an operation's error, and reports whether the process crashed.
-func (m *model) fell(err error) bool {
+// restartIfCrashed takes an operation's error, and reports whether the process crashed.
+func (m *model) restartIfCrashed(err error) bool {
 	if err == nil && m.next() == nil {
 		return false
 	}
@@ -168,7 +168,7 @@ func (m *model) step() {
 
 		err := s.StoreLogs(logs)
 		m.logs = append(m.logs[:len(m.logs):len(m.logs)], logs...)
-		if !m.fell(err) && logs[0].Type == raft.LogConfiguration && s.Durable() < logs[0].Index {
+		if !m.restartIfCrashed(err) && logs[0].Type == raft.LogConfiguration && s.Durable() < logs[0].Index {
 			m.t.Fatal("a configuration is not durable")
 		}
 	case 4: // a conflict
@@ -182,7 +182,7 @@ func (m *model) step() {
 			}
 
 			m.pending = before
-			m.fell(s.DeleteRange(lo, hi))
+			m.restartIfCrashed(s.DeleteRange(lo, hi))
 			m.pending = nil
 			m.term++
 		}
@@ -193,17 +193,17 @@ func (m *model) step() {
 			lo, hi := m.logs[0].Index, m.logs[drop-1].Index
 			m.logs = m.logs[drop:]
 			m.pending = before
-			m.fell(s.DeleteRange(lo, hi))
+			m.restartIfCrashed(s.DeleteRange(lo, hi))
 			m.pending = nil
 		}
 	case 6:
 		want := m.end()
-		if !m.fell(s.Flush(nil)) && s.Durable() < want {
+		if !m.restartIfCrashed(s.Flush(nil)) && s.Durable() < want {
 			m.t.Fatalf("flushed, and %d of %d are durable", s.Durable(), want)
 		}
 	case 7:
 		if index := s.Durable() + m.rng.Uint64N(3); index <= m.end() {
-			m.fell(s.AwaitDurable(index, nil))
+			m.restartIfCrashed(s.AwaitDurable(index, nil))
 		}
 	case 8: // an install
 		if m.rng.IntN(4) == 0 {
@@ -217,7 +217,7 @@ func (m *model) step() {
 			m.logs = nil
 			m.pending = before
 			before.reset = true
-			m.fell(s.Reset(m.start))
+			m.restartIfCrashed(s.Reset(m.start))
 			m.pending = nil
 		}
 	case 9:
@@ -255,7 +255,7 @@ func (m *model) check() {
 		return
 	}
 	if len(m.logs) == 0 || first != m.logs[0].Index || last != m.end() {
-		m.t.Fatalf("the log is %d to %d, start %d; told %d entries to %d", first, last, m.store.Start(), len(m.logs), m.end())
+		m.t.Fatalf("the log is %d to %d, start %d; want %d entries up to %d", first, last, m.store.Start(), len(m.logs), m.end())
 	}
 	want := m.logs[m.rng.IntN(len(m.logs))]
 	var got raft.Log

@@ -24,7 +24,7 @@ func TestLog_replacedWhileRead(t *testing.T) {
 	b := &beforeRead{newMemoryDisk(), func() {}}
 	s := openMemory(t, b, true)
 	s.cache.limit = 0 // what is durable is read from the disk
-	s.fatal = func(err error) { t.Errorf("the process is to end: %v", err) }
+	s.fatal = func(err error) { t.Errorf("fatal error: %v", err) }
 	must(t, s.StoreLogs(entries(1, 9, 1)))
 	must(t, s.Flush(nil))
 

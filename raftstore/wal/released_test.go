@@ -65,7 +65,7 @@ func playReleased(t *testing.T, program, dir, script string, killed bool) string
 		cmd.Env = append(cmd.Env, "LOG_CRASH=1")
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("the released program: %v\n%s", err, out)
+		t.Fatalf("the released version: %v\n%s", err, out)
 	}
 	b, err := os.ReadFile(holds)
 	if err != nil {
@@ -100,7 +100,7 @@ func takeTurns(t *testing.T, r released.Release) {
 					t.Fatal(err)
 				}
 				if got := playReleased(t, program, dir, script, rng.IntN(2) == 0); got != holds {
-					t.Fatalf("turn %d, after %s the released program has\n%s, want\n%s", turn, script, got, holds)
+					t.Fatalf("turn %d, after %s the released version has\n%s, want\n%s", turn, script, got, holds)
 				}
 
 				dir, want = crashed(t, rng, dir, want)

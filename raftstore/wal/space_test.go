@@ -13,7 +13,7 @@ func TestLog_lowSpace(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
 		if s.LowSpace() {
-			t.Error("a log without a disk is low")
+			t.Error("a log without a disk reports low space")
 		}
 
 		free := int64(LowSpaceBytes)

@@ -206,7 +206,7 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 
 	for _, at := range []int{first, third} {
 		if !refused(func(b []byte) { clear(b[at : at+frameHeaderLen]) }) {
-			t.Errorf("the header at %d is not missed", at)
+			t.Errorf("the zeroed header at %d was not detected", at)
 		}
 	}
 }
