@@ -21,8 +21,8 @@ func (f *fixture) listed() (lists, ids int) {
 			return nil
 		}
 		return bucket.ForEach(func(_, v []byte) error {
-			lists = lists + 1
-			ids = ids + len(v)/8 - 1
+			lists++
+			ids += len(v)/8 - 1
 			return nil
 		})
 	})

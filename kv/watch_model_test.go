@@ -192,7 +192,7 @@ func (r *watchRunner) events(w *watcher, u Update) {
 			}
 		}
 
-		w.seen = w.seen + 1
+		w.seen++
 		w.last = e.Rev()
 	}
 

@@ -48,7 +48,7 @@ func TestCompactor_othersAndFailures(t *testing.T) {
 	rev := int64(100)
 	step := func() {
 		now = now.Add(c.every())
-		rev = rev + 10
+		rev += 10
 		c.addSample(now, rev)
 	}
 

@@ -94,7 +94,7 @@ func TestTruncate_behindTheState(t *testing.T) {
 	for len(data) > 0 {
 		n := min(len(data), 16)
 		b.follow(t, 1, prev, 1, prev+uint64(n), data[:n]...)
-		prev = prev + uint64(n)
+		prev += uint64(n)
 		data = data[n:]
 	}
 	testkit.Until(t, "all is applied", func() bool { return b.machine.Applied() == 200 })
@@ -136,7 +136,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 	for len(data) > 0 {
 		n := min(len(data), 9)
 		b.follow(t, 1, prev, 1, min(prev+uint64(n), 95), data[:n]...)
-		prev = prev + uint64(n)
+		prev += uint64(n)
 		data = data[n:]
 	}
 	testkit.Until(t, "95 entries are applied", func() bool { return b.machine.Applied() == 95 })

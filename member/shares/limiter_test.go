@@ -76,8 +76,8 @@ func count(t *testing.T, l *Limiter, n int, r Request) (done, refused int) {
 
 	for range n {
 		r := <-results
-		done = done + r.done
-		refused = refused + r.refused
+		done += r.done
+		refused += r.refused
 	}
 	return done, refused
 }
