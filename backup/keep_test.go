@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// thinned makes a backup each hour, and removes what is not kept after each.
+// simulateRetention takes a backup each hour, and applies retention after each.
 func thinned(keep Keep, list []Stored, from time.Time, hours int, every time.Duration) []Stored {
 	for i := range hours {
 		now := from.Add(time.Duration(i) * time.Hour)
@@ -33,12 +33,12 @@ func times(list []Stored) map[string]bool {
 	return out
 }
 
-// After a quarter of backups each hour, those of the last day are there, the last one of each
-// day before, and the last one of each week.
+// After three months of hourly backups, retention keeps all of the last day, and the last one of each
+// recent day and week.
 func TestKeep_daysAndWeeks(t *testing.T) {
 	t.Parallel()
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	// The interval is two hours, so that the time decides about the last day, not the number.
+	// The interval is two hours, so that the last day's backups are kept for their age, not their count.
 	list := thinned(Keep{Days: 7, Weeks: 4}, nil, begin, 90*24+13, 2*time.Hour) // to Wednesday, April 1, 12:00
 	have := times(list)
 
@@ -61,7 +61,7 @@ func TestKeep_daysAndWeeks(t *testing.T) {
 	}
 }
 
-// A clock that is a year ahead for some hours, or behind, has no good backup removed.
+// A clock that is a year ahead or behind for some hours does not cause good backups to be deleted.
 func TestKeep_clockJumps(t *testing.T) {
 	keep := Keep{Days: 7, Weeks: 4}
 	at := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
@@ -78,7 +78,7 @@ func TestKeep_clockJumps(t *testing.T) {
 				lost++
 			}
 		}
-		// As many may go as in five hours in which the clock is right, and one day and one week.
+		// Allow the five deletions that a correct clock would cause, plus one daily and one weekly backup.
 		if lost > 5+2 {
 			t.Errorf("%s: %d of %d backups were removed", name, lost, len(before))
 		}
@@ -98,7 +98,7 @@ func TestParseKeep_forms(t *testing.T) {
 	}
 }
 
-// Only names that String gives are read, so that nothing else is ever removed.
+// Only names that String produces are parsed, so that no other file is ever deleted.
 func TestParseName_foreign(t *testing.T) {
 	n := Name{Cluster: 0xabc, Member: 1, Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Revision: 12, Encrypted: true}
 	if got, ok := ParseName(n.String()); !ok || got != n {

@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// alone is a member that leads for ever.
+// permanentLeader is a member that is always the leader.
 type alone struct {
 	simMember
 	others Good // what other members know
@@ -77,8 +77,7 @@ func TestKeeper_newLeader(t *testing.T) {
 	}
 }
 
-// A snapshot whose keys are not those of the members is no backup. One that could not be
-// compared is.
+// A snapshot whose keys differ from the members' is not stored. One that could not be compared is.
 func TestKeeper_tried(t *testing.T) {
 	for name, tt := range map[string]struct {
 		err    error
@@ -109,7 +108,7 @@ func TestKeeper_tried(t *testing.T) {
 	}
 }
 
-// Where there is no room, old backups go, and never the newest.
+// If the store is full, old backups are deleted, but never the newest.
 func TestKeeper_noRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &simStore{files: map[Name]string{}, room: 50}
@@ -151,8 +150,8 @@ func TestKeeper_lateFollower(t *testing.T) {
 	})
 }
 
-// A member could not store its snapshot, and leads no longer. When the next leader has stored a newer
-// one, the member names that, and gives the room on its disk back.
+// A member fails to store its snapshot, and loses the leadership. Once the next leader has stored a
+// newer one, the member reports that backup, and deletes its own snapshot.
 func TestKeeper_formerLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &simStore{files: map[Name]string{}, fault: "refuses"}

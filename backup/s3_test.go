@@ -29,7 +29,7 @@ import (
 
 var seaweed = flag.String("seaweedfs", "", "SeaweedFS' program weed, for tests against a real S3 server; make soak T=backups gives it")
 
-// s3Server is a SeaweedFS of the test's own.
+// s3Server is a SeaweedFS server that the test has started.
 type s3Server struct {
 	addr  string
 	admin *minio.Client
@@ -50,7 +50,7 @@ func secretOf(key string) string {
 	return string(out)
 }
 
-// startS3 starts a server that listens on loopback alone, with the bucket "backups".
+// startS3 starts a server that listens only on loopback, with the bucket "backups".
 func startS3(t *testing.T, dir string, args ...string) s3Server {
 	t.Helper()
 	if *seaweed == "" {
@@ -122,7 +122,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	return s3Server{addr, admin}
 }
 
-// as is the store as a user has it, at an address that leads to the server.
+// as opens the store with a user's credentials, at the address of the server or of a proxy.
 func (s s3Server) as(t *testing.T, key, secret, addr, bucket string) Store {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "credentials")
@@ -137,8 +137,8 @@ func (s s3Server) as(t *testing.T, key, secret, addr, bucket string) Store {
 	return store
 }
 
-// proxy leads to a server. After cut bytes of a connection it closes it. After mute bytes it
-// swallows the rest, so that no answer comes. 0: it does not.
+// proxy forwards connections to a server. It closes a connection after cut bytes. After mute bytes it
+// discards the rest, so that no response arrives. A limit of 0 is disabled.
 type proxy struct {
 	addr      string
 	cut, mute atomic.Int64
@@ -294,7 +294,7 @@ func sha256Of(data []byte) []byte {
 	return sum[:]
 }
 
-// A server whose disk is full, on a disk of the test's own: that takes root.
+// The server's disk is full. The test mounts a small file system, which requires root.
 func TestBucketRoot_fullDisk(t *testing.T) {
 	dir := t.TempDir()
 	if os.Getuid() != 0 {

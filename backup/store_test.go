@@ -91,7 +91,7 @@ func TestCommand_results(t *testing.T) {
 	}
 }
 
-// A command that is given up ends with what it has started.
+// Canceling a command also kills its child processes.
 func TestCommand_givenUp(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
@@ -102,7 +102,7 @@ func TestCommand_givenUp(t *testing.T) {
 	}
 }
 
-// A bad place is refused before any request to it, with an error that never contains credentials.
+// An invalid destination is refused before any request, with an error that never contains credentials.
 func TestOpenStore_refused(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	keys := filepath.Join(t.TempDir(), "keys")
@@ -132,7 +132,7 @@ func TestOpenStore_refused(t *testing.T) {
 	}
 }
 
-// A disk or server that has something else than it was given is found out.
+// Verification detects a disk or server whose data differs from what was written.
 func TestCompare_differs(t *testing.T) {
 	sent := sha256.New()
 	sent.Write([]byte("what was sent"))

@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// watched is a branched member.
+// watched is a member that implements the interface branched.
 type watched struct {
 	alone
 	store Store

@@ -57,8 +57,8 @@ func TestKeeper_restart(t *testing.T) {
 	}
 }
 
-// oldPeer is a leader whose peer repeats what it was told as version 0.2.0 does: without the
-// settings, and a little younger for the time in transit.
+// oldPeer is a leader whose peer echoes the last backup as version 0.2.0 does: without the settings,
+// and with an age that omits the time in transit.
 type oldPeer struct{ *alone }
 
 func (p oldPeer) Tell(_ context.Context, g Good) Good {

@@ -22,8 +22,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// The simulated cluster writes all the time: its revision is the number of seconds since
-// it began, and so a backup tells by its content what a restore of it loses.
+// The simulated cluster writes continuously: its revision is the number of seconds since it started,
+// so a backup's content shows how much a restore would lose.
 type simulation struct {
 	t       *testing.T
 	begun   time.Time
@@ -124,7 +124,7 @@ func (m *simMember) kill() {
 	stop()
 }
 
-// simStore has what was stored, and faults.
+// simStore is an in-memory store with injectable faults.
 type simStore struct {
 	noList bool
 
@@ -132,7 +132,7 @@ type simStore struct {
 	files map[Name]string
 	fault string
 	puts  int
-	room  int // for so many; 0: for all
+	room  int // the maximum number of backups; 0: unlimited
 }
 
 var errSim = errors.New("the store is broken")
@@ -143,7 +143,7 @@ func (s *simStore) set(fault string) {
 	s.fault = fault
 }
 
-// suffer has a call go as the fault says.
+// injectFault applies the current fault to a call.
 func (s *simStore) suffer(ctx context.Context) error {
 	s.mu.Lock()
 	fault := s.fault
@@ -244,7 +244,7 @@ func (s *simulation) newestOnDisk() (revision int64) {
 	return revision
 }
 
-// lost is how much time of writes a restore of the newest backup would lose.
+// lost returns the period of writes that a restore of the newest backup would lose.
 func (s *simulation) lost(revision int64) time.Duration {
 	return time.Duration(s.revision()-revision) * time.Second
 }
@@ -270,8 +270,8 @@ func (s *simulation) end() {
 	}
 }
 
-// trouble has members and leadership come and go until ctx ends. At most one member is
-// down at a time, so that the others are a quorum.
+// runFaults restarts members and changes the leader until ctx is canceled. At most one member is down
+// at a time, so that the others are a quorum.
 func (s *simulation) trouble(ctx context.Context, random *rand.Rand) {
 	for pause(ctx, time.Duration(random.IntN(240))*time.Minute) {
 		victim := s.members[random.IntN(3)]
@@ -305,7 +305,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// break has the store fail, for at most so long each time.
+// runFaults makes the store fail repeatedly. No outage lasts longer than longest.
 func (s *simStore) trouble(ctx context.Context, random *rand.Rand, longest time.Duration) {
 	for pause(ctx, 2*longest+time.Duration(random.Int64N(int64(5*time.Hour)))) {
 		s.set([]string{"refuses", "hangs", "is slow", "cuts uploads", "takes nothing"}[random.IntN(5)])
@@ -314,10 +314,10 @@ func (s *simStore) trouble(ctx context.Context, random *rand.Rand, longest time.
 	}
 }
 
-// weeks is more in make soak T=backups.
+// weeks is the number of simulated weeks. make soak T=backups raises it.
 var weeks = flag.Uint64("weeks", 1, "how many weeks of backups are simulated, each with other faults")
 
-// week runs a cluster for a week under faults, and looks each minute.
+// week runs a cluster for a week under faults, and calls look every minute.
 func week(t *testing.T, seed uint64, store *simStore, own bool, longest time.Duration, look func(*simulation) string) {
 	synctest.Test(t, func(t *testing.T) {
 		store.files = map[Name]string{}
@@ -343,8 +343,8 @@ func week(t *testing.T, seed uint64, store *simStore, own bool, longest time.Dur
 	})
 }
 
-// At any moment a restore loses at most the interval, and the leader names the backup to
-// take. While the store fails for long, that is a file on a member.
+// At any moment a restore loses at most one interval, and the leader reports which backup to restore.
+// During a long outage of the store, that is a file on a member's disk.
 func TestKeeper_weekOfFaults(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -376,14 +376,14 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 					if lost := s.lost(have); lost > time.Hour {
 						return fmt.Sprintf("a restore would lose %v", lost)
 					}
-					// The leader does not know what waits on the disk of the one before it.
+					// The leader does not know of snapshots that are pending on the previous leader's disk.
 					if named, revision, ok := s.named(); ok && !tt.own && (revision < store.newest() || s.lost(revision) > time.Hour) {
 						return fmt.Sprintf("%s is named, and revision %d is there", named, have)
 					}
 					return ""
 				})
 
-				// Three quarters of an hour lie between two, and few are made twice.
+				// Backups are 45 minutes apart, and few are repeated.
 				most := 7 * 24 * 60 / 45 * 11 / 10
 				if tt.own {
 					most *= 3
@@ -396,7 +396,7 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 	}
 }
 
-// named is the backup that the leader names, if it has had the time to find it.
+// named returns the backup that the leader reports, if it has had the time to find it.
 func (s *simulation) named() (name string, revision int64, ok bool) {
 	s.mu.Lock()
 	leader := s.leader

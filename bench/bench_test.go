@@ -112,7 +112,7 @@ func TestStartProcess_killIsExpected(t *testing.T) {
 	}
 }
 
-// Arguments that make the test binary a server: one that ends by itself, or one that stays.
+// Arguments that make the test binary a server that either exits or keeps running.
 const (
 	standInEnds  = "stand-in-ends"
 	standInStays = "stand-in-stays"

@@ -15,8 +15,8 @@ import (
 
 var everyPhase = flag.Bool("everyphase", false, "TestCluster_smallLoad has everything happen to the members, and not only a compaction")
 
-// The load of a small cluster goes on through everything that happens to the members. Every kind
-// of operation succeeds before and after.
+// The load on a small cluster continues through each disruption of the members. Every kind of
+// operation succeeds before and after.
 func TestCluster_smallLoad(t *testing.T) {
 	t.Parallel()
 	o, err := clusterOptions([]string{"-systems=conclave", "-dir=" + t.TempDir(), "-scale=0.002", "-apiservers=1", "-duration=10ms"})
@@ -115,7 +115,7 @@ func TestCluster_refusalNamesFlag(t *testing.T) {
 	}
 }
 
-// The steps of a cause are on average as many as were recorded, and a pod's are in order.
+// Each cause generates the recorded number of steps on average, and a pod's steps are in order.
 func TestKubeLoad_steps(t *testing.T) {
 	recorded, err := readRecording()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// sent returns a watch with these responses, which then ends.
+// sent returns a watch channel that delivers these responses and is then closed.
 func sent(responses ...clientv3.WatchResponse) clientv3.WatchChan {
 	c := make(chan clientv3.WatchResponse, len(responses))
 	for _, r := range responses {
@@ -160,7 +160,7 @@ func TestRawWatches_missingEventFails(t *testing.T) {
 	}
 }
 
-// A load with a pace does not exceed it.
+// A rate-limited load does not exceed its rate.
 func TestWorker_pace(t *testing.T) {
 	l := &load{spec: loadSpec{Pace: 1000, Clients: 10}, began: time.Now()}
 	w := &worker{load: l, number: 3}

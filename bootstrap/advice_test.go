@@ -31,7 +31,7 @@ func TestURLAdvice(t *testing.T) {
 	}
 }
 
-// Lists as people paste them are read, or the line says what to write.
+// A pasted list is either parsed, or the error says how to correct it.
 func TestParseInitialCluster_pasted(t *testing.T) {
 	peers, err := ParseInitialCluster(" a = http://m1:1, b =http://m2:1 ,\n")
 	if err != nil || len(peers) != 2 || peers[0].Name != "a" || peers[1].Name != "b" {

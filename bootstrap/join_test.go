@@ -62,8 +62,8 @@ func TestPlan_join(t *testing.T) {
 	}
 }
 
-// Where the peers are from DNS the advice is about its records: --initial-cluster
-// beside --discovery-srv is refused.
+// If the peers come from DNS, the advice is about its records, because --initial-cluster cannot be
+// combined with --discovery-srv.
 func TestPlan_joinCorrectsRecords(t *testing.T) {
 	const a, b, c, d = "http://192.0.2.1:1", "http://192.0.2.2:1", "http://192.0.2.3:1", "http://192.0.2.4:1"
 	running := bootstrap.Running{ClusterID: 7, Members: members(1, "a", a, 2, "b", b, 3, "", c)}

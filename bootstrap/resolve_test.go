@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// script is a source that answers by the number of the lookup.
+// script is a source whose answer depends on the number of lookups so far.
 type script struct {
 	lookup func(n int) (Answer, error)
 	times  []time.Time
@@ -152,7 +152,7 @@ func TestResolve_callerStops(t *testing.T) {
 	})
 }
 
-// An answer that no source may give does not become a plan.
+// An invalid answer from a source does not become a plan.
 func TestResolve_checksAnswer(t *testing.T) {
 	tests := []struct {
 		name, want string

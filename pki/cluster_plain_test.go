@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A Cluster of the four first methods gets certificates; what later versions added
-// is refused there.
+// A cluster that implements only the interface Cluster gets certificates. The methods that later
+// versions added return errors.ErrUnsupported.
 func TestRenewer_plainCluster(t *testing.T) {
 	w := newWorld(t)
 	r := w.start(1, t.TempDir())

@@ -20,7 +20,7 @@ import (
 
 var must = testkit.Must
 
-// clock is a clock under the test's hand.
+// clock is a fake clock that the test advances.
 type clock struct {
 	mu sync.Mutex
 	t  time.Time
@@ -40,22 +40,21 @@ func (c *clock) advance(d time.Duration) {
 	c.t = c.t.Add(d)
 }
 
-// agreed is the replicated ledger of a cluster, with a log that never fails
-// unless told so.
+// fakeLog is the replicated ledger of a cluster. Proposals succeed unless the test injects an error.
 type agreed struct {
 	mu        sync.Mutex
 	l         *ledger.Ledger
 	view      *ledger.View
 	changed   chan struct{}
 	leader    uint64
-	err       error // answer to proposals while set
-	older     bool  // a member of an earlier version may be there
+	err       error // if set, proposals fail with it
+	older     bool  // simulates a cluster with a member of an earlier version
 	level     uint32
 	proposals int
 	applied   []*ledger.Changes
 }
 
-// newAgreed returns an empty ledger, or the one that a restore creates from the given changes.
+// newFakeLog returns an empty ledger, or the one that a restore creates from the given changes.
 func newAgreed(t testing.TB, restored ...*ledger.Changes) *agreed {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
@@ -144,7 +143,7 @@ func (s seat) Level() uint32 {
 
 func (s seat) ProposeTrust(ctx context.Context, cmd []byte) error { return s.Propose(ctx, cmd) }
 
-// fail makes proposals end with err from now on.
+// fail makes all further proposals return err.
 func (a *agreed) fail(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -190,7 +189,7 @@ func (w *world) start(id uint64, dir string) *Renewer {
 	return r
 }
 
-// join attaches a member to the cluster and does its part until settled.
+// join attaches a member to the cluster, and runs its maintenance until it is certified.
 func (w *world) join(r *Renewer) {
 	w.t.Helper()
 	var c TrustCluster = w.seat(r.o.Member)
@@ -220,7 +219,7 @@ func (w *world) formed(n uint64) (members []*Renewer, dirs []string) {
 	return members, dirs
 }
 
-// opened are the CAs of a cluster's first generation.
+// opened returns the decrypted CAs of a cluster's first generation.
 func opened(t testing.TB, s *vault.Secret, g *pb.Generation) *authorities {
 	t.Helper()
 	trust := &pb.Trust{Generations: []*pb.Generation{g}}

@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// requestWith has a member issue a client certificate to the holder of another one.
+// requestWith requests a client certificate from a member, authenticated by another certificate.
 func requestWith(t *testing.T, r *Renewer, parent *x509.Certificate, user string) *x509.Certificate {
 	t.Helper()
 	resp, err := r.Issuer().IssueFor(t.Context(), ledger.Caller{Name: parent.Subject.CommonName, Serial: parent.SerialNumber.Bytes()},
@@ -24,7 +24,7 @@ func requestWith(t *testing.T, r *Renewer, parent *x509.Certificate, user string
 	return cert
 }
 
-// evict3 has member 1 evict member 3.
+// evict3 evicts member 3 through member 1.
 func evict3(t *testing.T, m []*Renewer, req *pb.EvictRequest) *pb.EvictResponse {
 	t.Helper()
 	req.Member = 3

@@ -18,8 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// signAs makes a certificate with the name and serial number of another one, by a stolen key,
-// which says that the CA called lies signed it.
+// signAs forges a certificate with a stolen CA key, copying the name and serial number of like. If
+// lies is set, the certificate has that CA's key ID as its authority key ID.
 func signAs(t *testing.T, thief *certificate.Authority, like *x509.Certificate, lies *x509.Certificate) tls.Certificate {
 	t.Helper()
 	key := pkitest.NewKey(t)
@@ -73,7 +73,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	if err != nil || len(plan.GetRenew()) != 1 || len(plan.GetEnded()) != 0 || len(plan.GetTrust().GetCas()) != 1 {
 		t.Fatalf("not confirmed: %v, %v", plan, err)
 	}
-	for range 2 { // again: nothing more
+	for range 2 { // repeating it changes nothing
 		resp, err := m[0].Issuer().Evict(ctx, &pb.EvictRequest{Member: 3, Confirmed: true})
 		if err != nil || len(resp.GetTrust().GetCas()) != 2 || resp.GetTrust().GetSecret() != 0 {
 			t.Fatalf("%v, %v", resp, err)
@@ -111,7 +111,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 			t.Errorf("the %s of the stolen host opens the new keys: %v", name, err)
 		}
 	}
-	// A backup of before does not come back on a host that knows better.
+	// A host that has recorded the eviction refuses a backup from before it.
 	o = m[0].o
 	o.DataDir = stolen
 	o.Member = 3

@@ -37,7 +37,7 @@ func TestJoin_member(t *testing.T) {
 		}
 	}
 
-	// A host that has only the secret knows it by the peer CA's cross-certificate.
+	// A host that has only the secret verifies the new member through the peer CA's cross-certificate.
 	dialled := pkitest.Shake(t, p.members[0].PeerClient(newcomer), r.PeerServer()).Client
 	if err := p.start(2, t.TempDir()).verifyDialled(dialled, newcomer); err != nil {
 		t.Errorf("before the ledger is known: %v", err)
@@ -47,7 +47,7 @@ func TestJoin_member(t *testing.T) {
 		t.Errorf("the inventory has %v", got)
 	}
 
-	// After a crash nobody need be asked.
+	// After a crash, the stored result is used without another request.
 	p.clock.advance(time.Hour)
 	if again, err := ask.JoinAsMember(t.Context(), dir); err != nil || again.GetId() != newcomer {
 		t.Errorf("again: %v, %v", again, err)
@@ -114,7 +114,7 @@ func TestJoin_memberRenews(t *testing.T) {
 	peers(t, p.members[0], r)
 }
 
-// A member that joins reads the log from its beginning: of CAs that were replaced before it came.
+// A joining member replays the log from its beginning, including CAs that were replaced before it joined.
 func TestJoin_memberReadsOfOldCAs(t *testing.T) {
 	p := newPorch(t, 1)
 	old := p.seat(1).Ledger().Trust()

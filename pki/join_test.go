@@ -24,7 +24,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// porch is a cluster whose members answer holders of join tokens.
+// joinCluster is a cluster whose members serve join requests.
 type porch struct {
 	*world
 	members []*Renewer
@@ -65,7 +65,7 @@ func newPorch(t *testing.T, n uint64) *porch {
 	return p
 }
 
-// serve opens a port of member i for holders of tokens alone.
+// serve opens a port on which member i serves only join requests.
 func (p *porch) serve(i int, members bool) string {
 	p.t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -92,7 +92,7 @@ func (p *porch) serve(i int, members bool) string {
 	return "https://" + ln.Addr().String()
 }
 
-// token has a token made by root on the first member, and takes it through its file.
+// token creates a token as root on the first member, writes it to a file, and loads it again.
 func (p *porch) token(req *pb.CreateJoinTokenRequest) JoinRequest {
 	p.t.Helper()
 	key, err := NewJoinKey()
@@ -115,7 +115,7 @@ func (p *porch) memberToken() JoinRequest {
 	return p.token(&pb.CreateJoinTokenRequest{Member: "m4", PeerUrls: []string{newcomerURL}})
 }
 
-// issuedBy are the records of certificates that somebody had issued.
+// issuedBy returns the records of the certificates that a caller requested.
 func (p *porch) issuedBy(by string) (out []*pb.Issued) {
 	for _, i := range p.seat(1).Ledger().Issued() {
 		if i.GetBy() == by {
@@ -154,7 +154,7 @@ func TestJoin_client(t *testing.T) {
 	}
 }
 
-// A host whose answer was lost gets its certificate with the key that it has kept.
+// If the response is lost, a retry with the saved key obtains the certificate.
 func TestJoin_answerLost(t *testing.T) {
 	p := newPorch(t, 1)
 	ask := p.clientToken()
@@ -183,7 +183,7 @@ func TestJoin_answerLost(t *testing.T) {
 	}
 }
 
-// deaf loses what comes once until holds.
+// failingConn is a connection whose reads fail once until returns true.
 type deaf struct {
 	net.Conn
 	until func() bool
@@ -284,7 +284,7 @@ func TestJoin_ended(t *testing.T) {
 	refused("foreign", "the token was created by another cluster", foreign)
 }
 
-// A host that is no member of the token's cluster learns nothing.
+// A server that is not a member of the token's cluster is rejected during the handshake.
 func TestJoin_posers(t *testing.T) {
 	p := newPorch(t, 1)
 	ask := p.clientToken()
@@ -319,7 +319,7 @@ func TestJoin_posers(t *testing.T) {
 	}
 }
 
-// A member that cannot sign has another one do it; where nobody can, that is said.
+// A member that cannot sign forwards the request. If no member can sign, the error says so.
 func TestJoin_passedOn(t *testing.T) {
 	t.Parallel()
 	p := newPorch(t, 3)
@@ -360,7 +360,7 @@ func TestJoin_bounds(t *testing.T) {
 	}
 	client, server := net.Pipe()
 	go func() { _, _ = client.Write([]byte{0, 255, 255, 255}) }()
-	p.joins[0].Serve(t.Context(), server, false) // ends, though no message follows
+	p.joins[0].Serve(t.Context(), server, false) // returns although no message follows
 }
 
 func TestJoinToken_file(t *testing.T) {
@@ -395,7 +395,7 @@ func TestJoinToken_file(t *testing.T) {
 	}
 }
 
-// A token outlives the replacement of the CAs by which it was made, until they are retired.
+// A token stays valid after a CA rotation, until the previous CAs are retired.
 func TestJoin_afterRotation(t *testing.T) {
 	t.Parallel()
 	p := newPorch(t, 1)
@@ -426,8 +426,8 @@ func TestJoin_afterRotation(t *testing.T) {
 	}
 }
 
-// After a member was thrown out, whose host has the keys of the CAs, a new token trusts the
-// newest CA alone, although clients are shown certificates of the one before.
+// An evicted host has the previous CA keys. A new token therefore trusts only the newest CA, although
+// members still present certificates of the previous one to clients.
 func TestJoin_afterEviction(t *testing.T) {
 	t.Parallel()
 	p := newPorch(t, 3)

@@ -98,7 +98,7 @@ func (b *loginBed) isCurrent(der []byte) bool {
 	return resp.GetCurrent()
 }
 
-// wantAccepted asks everything that decides about a client's certificate.
+// wantAccepted runs every check that accepts or rejects a client certificate.
 func (b *loginBed) wantAccepted(cert tls.Certificate, want bool) {
 	b.t.Helper()
 	r := b.members[0]

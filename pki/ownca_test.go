@@ -26,7 +26,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// below has the company sign the certificate of a new key, that of a CA unless edit changes that.
+// below generates a key, and signs its certificate with the company's CA. It is a CA certificate
+// unless edit changes that.
 func below(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) (*x509.Certificate, crypto.Signer) {
 	t.Helper()
 	key := pkitest.NewKey(t)
@@ -39,7 +40,7 @@ func below(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) (*x509
 	}), key
 }
 
-// certify makes a CA below the company's root.
+// certify creates an intermediate CA under the company's root.
 func certify(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) *certificate.Authority {
 	t.Helper()
 	cert, key := below(t, c, edit)
@@ -67,7 +68,7 @@ func rotateTo(r *Renewer, ca *certificate.Authority) (*pb.TrustResponse, error) 
 	return r.Issuer().RotateCA(context.Background(), &pb.RotateCARequest{ClientCa: own})
 }
 
-// withChain has a user's certificate issued with all that is shown after it.
+// withChain issues a user's certificate, and returns it with its chain, and the CA bundle.
 func withChain(t *testing.T, r *Renewer, name string) (cert tls.Certificate, caPEM []byte) {
 	t.Helper()
 	key := pkitest.NewKey(t)
@@ -145,7 +146,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	w.join(again)
 	must(t, opens(t, again, bob, root))
 
-	// The next ones are the cluster's own again.
+	// The next rotation returns to CAs that the cluster generates.
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +166,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	}
 }
 
-// One CA after the other below the same root, each with a key that companies use.
+// Rotates through intermediate CAs of the same root, one for each common key type.
 func TestRotateCA_keysOfCompanies(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -202,7 +203,7 @@ func TestRotateCA_keysOfCompanies(t *testing.T) {
 	}
 }
 
-// Others that the company certified are nobody here.
+// Other certificates under the company's root are rejected.
 func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 	w := newWorld(t)
 	m := w.hosts(1)
@@ -251,7 +252,7 @@ func companyOf(t *testing.T, a *certificate.Authority) pkitest.Company {
 	return pkitest.Company{Cert: a.Certificate(), Key: pkitest.KeyOf(t, a)}
 }
 
-// A stolen host had the key of the company's CA, so that clients must trust the root no more.
+// A stolen host had the key of the company's CA, so clients must stop trusting the root.
 func TestEvict_ownCA(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -281,7 +282,7 @@ func TestEvict_ownCA(t *testing.T) {
 	}
 }
 
-// Limits of a CA, or of one above it, are told before anything changes.
+// An unsuitable CA or chain is reported before anything changes.
 func TestRotateCA_refusesOwnCA(t *testing.T) {
 	w := newWorld(t)
 	m := w.hosts(1)

@@ -104,7 +104,7 @@ func modes(t *testing.T, dir string) {
 
 func TestRenewer_firstGenerationWins(t *testing.T) {
 	w := newWorld(t)
-	// Two members believe to lead, and both saw no generation.
+	// Two members each consider themselves the leader, and neither has seen a generation.
 	one := w.start(1, t.TempDir())
 	two := w.start(2, t.TempDir())
 	for _, r := range []*Renewer{one, two} {
@@ -208,7 +208,7 @@ func TestRenewer_restartAfterExpiry(t *testing.T) {
 		t.Fatal("an expired certificate was not replaced at the start")
 	}
 
-	// Before any of it is agreed, the members can talk.
+	// The members can connect before the new certificates are committed.
 	h := pkitest.Shake(t, one.PeerClient(2), two.PeerServer())
 	if h.ClientErr != nil || h.ServerErr != nil {
 		t.Fatalf("after an outage past every expiry: %v, %v", h.ClientErr, h.ServerErr)
@@ -225,8 +225,8 @@ func TestRenewer_restartAfterExpiry(t *testing.T) {
 	pkitest.WantError(t, err, vault.ErrSecretFile, "--cluster-secret-file", "must be renewed before")
 }
 
-// Certificates that were issued while the clock was ahead are replaced when it is
-// right again, at once where the member runs and at its next start.
+// Certificates that were issued while the clock was ahead are replaced once it is corrected:
+// immediately on a running member, and otherwise at the next start.
 func TestRenewer_clockAhead(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -313,7 +313,7 @@ func TestRenewer_otherHostsReissue(t *testing.T) {
 	r, err := NewRenewer(o)
 	must(t, err)
 	must(t, r.ring.Load().server.leaf().VerifyHostname("new.example.com"))
-	// Without the secret the present certificate goes on serving.
+	// Without the secret, the current certificate stays in use.
 	o = w.options(1, dirs[0])
 	o.Secret = nil
 	o.ServerHosts = []string{"third.example.com"}
@@ -402,7 +402,7 @@ func TestRun_renewsAndStops(t *testing.T) {
 		}
 
 		o := w.options(1, t.TempDir())
-		o.Now = nil                                     // the bubble's own time
+		o.Now = nil                                     // use the fake time of synctest
 		day := testkit.Cases(2*time.Hour, 24*time.Hour) // Run wakes up every minute, so weeks take seconds
 		o.Lifetime = testkit.Cases(30*day, 0)
 		r, err := NewRenewer(o)

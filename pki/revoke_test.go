@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// issueTo has a member issue a client certificate.
+// issueTo issues a client certificate on a member.
 func issueTo(t *testing.T, r *Renewer, user string) *x509.Certificate {
 	t.Helper()
 	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: user, Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
@@ -110,7 +110,7 @@ func TestRevoke_memberMakesItselfNewOnes(t *testing.T) {
 	must(t, two.Refusal(tls.ConnectionState{PeerCertificates: []*x509.Certificate{fresh}}))
 }
 
-// A member that slept through the revocation learns of it from its peers alone.
+// A member that missed the revocation learns of it only when its peers reject it.
 func TestRefused_renewsOnce(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)
@@ -183,7 +183,7 @@ func TestNames_notAfterTheUserWasDeleted(t *testing.T) {
 	}
 }
 
-// openssl judges the lists that others are to go by.
+// The published revocation lists work with openssl.
 func TestRevocationList_openssl(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)

@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// onHost are the options of a member whose host has a key of its own.
+// onHost returns the options of a member that has a host key.
 func (w *world) onHost(id uint64, dir string) RenewerOptions {
 	o := w.options(id, dir)
 	o.HostKeyFile = filepath.Join(dir, "..", "host-"+filepath.Base(dir)+".key")
@@ -43,7 +43,7 @@ func (w *world) hosts(n uint64) (members []*Renewer) {
 	return members
 }
 
-// settle has members do what the ledger asks of them.
+// settle brings members up to date with the ledger.
 func (w *world) settle(members ...*Renewer) {
 	w.t.Helper()
 	for range 4 {
@@ -55,7 +55,7 @@ func (w *world) settle(members ...*Renewer) {
 	}
 }
 
-// peers checks that two members let each other in, whoever dials.
+// peers checks that two members accept each other's connections, in both directions.
 func peers(t *testing.T, a, b *Renewer) {
 	t.Helper()
 	for _, way := range [][2]*Renewer{{a, b}, {b, a}} {
@@ -70,7 +70,7 @@ func peers(t *testing.T, a, b *Renewer) {
 	}
 }
 
-// user has a client certificate issued, and returns it with what it is to trust.
+// user issues a client certificate, and returns it with the CAs to trust.
 func user(t *testing.T, r *Renewer, name string) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key := pkitest.NewKey(t)
@@ -83,7 +83,7 @@ func user(t *testing.T, r *Renewer, name string) (tls.Certificate, *x509.CertPoo
 	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}, pool
 }
 
-// opens dials the client port of a member as a user who checks whom it speaks to.
+// dialClientPort connects to a member's client port as a user who verifies the server.
 func opens(t *testing.T, r *Renewer, cert tls.Certificate, trusts *x509.CertPool) error {
 	t.Helper()
 	h := pkitest.Shake(t, &tls.Config{ServerName: "localhost", RootCAs: trusts, Certificates: []tls.Certificate{cert}, Time: r.o.Now}, r.ClientServer())
@@ -183,7 +183,7 @@ func TestRotateCA_clockAhead(t *testing.T) {
 	must(t, opens(t, m[1], alice, trusts))
 }
 
-// A member whose disk is full in the middle of a rotation goes on as it was, and comes after.
+// A member whose disk is full during a rotation keeps its certificates, and catches up later.
 func TestRotateCA_fullDisk(t *testing.T) {
 	w := newWorld(t)
 	m := w.hosts(2)
@@ -236,7 +236,7 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 	h := late(now)
 	must(t, errors.Join(h.ClientErr, h.ServerErr, m[0].Refusal(h.Server)))
 
-	// New CAs are known by the new file too.
+	// The new secret still works after a CA rotation.
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -245,7 +245,7 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 		t.Fatal(h.ClientErr, h.ServerErr)
 	}
 
-	// A member goes on with the old file in its flags, and the old file opens nothing there.
+	// A member keeps running with the old secret in its flags, but that secret no longer decrypts its CAs.
 	w.join(w.run(m[0].o))
 	_, err = OpenClientAuthority(m[0].o.DataDir, w.secret)
 	pkitest.WantError(t, err, vault.ErrLocked)

@@ -27,7 +27,7 @@ func recordOf(t *testing.T, r *Renewer, cert *x509.Certificate) *pb.CertificateR
 	return nil
 }
 
-// A member lists certificates that another one has seen, after that one has told.
+// A member lists the use of a certificate once the member that saw it has reported it.
 func TestSeen_onAnyMember(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(2)
@@ -52,14 +52,14 @@ func TestSeen_onAnyMember(t *testing.T) {
 		t.Errorf("another member says %d, want %d", got, first.Unix())
 	}
 
-	// A connection that stays costs an entry an hour.
+	// A long-lived connection costs one log entry per hour.
 	before := w.log.proposals
 	for range 2 * int(seenEvery/reportInterval) {
 		w.clock.advance(reportInterval)
 		must(t, members[0].ClientRevoked([]*x509.Certificate{alice}))
 		look()
 	}
-	if got := w.log.proposals - before; got < 2 || got > 4 { // the member's own certificates have an hour of their own
+	if got := w.log.proposals - before; got < 2 || got > 4 { // the member's own certificates are reported on a separate schedule
 		t.Errorf("%d proposals in two hours", got)
 	}
 }
@@ -81,7 +81,7 @@ func TestSeen_waitsForTheUpgrade(t *testing.T) {
 	}
 }
 
-// The inventory says who asked, and a quota holds on every member alike.
+// The inventory records the requester, and a quota applies across all members.
 func TestIssuer_quota(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(2)
@@ -121,7 +121,7 @@ func TestIssuer_quota(t *testing.T) {
 	}
 }
 
-// Nobody fills the inventory, root neither.
+// No caller can fill the inventory, not even root.
 func TestIssuer_boundForAll(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)
@@ -183,7 +183,7 @@ func TestIssuer_nearlyFullInventory(t *testing.T) {
 	must(t, ask(ledger.Caller{Name: "busy"}))
 }
 
-// Until all members understand it nothing new is in the log, and nobody has what only a bound makes safe.
+// Until all members support them, the log has no new fields, and requests that depend on a quota are refused.
 func TestIssuer_beforeTheUpgrade(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)

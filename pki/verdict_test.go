@@ -18,7 +18,7 @@ func judge(t *testing.T, text []byte, e verdict.Evidence) *verdict.Verdict {
 	return v
 }
 
-// asked is the evidence of a member.
+// evidenceFrom returns what a member knows about a certificate.
 func (w *world) asked(r *Renewer, text []byte, authentication, user bool) verdict.Evidence {
 	w.t.Helper()
 	cert, err := certificate.FirstCertificate(text)

@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// good runs a handshake that must succeed, and returns it.
+// mustHandshake runs a handshake that must succeed, and returns it.
 func good(t *testing.T, from, to *Renewer) pkitest.Handshake {
 	t.Helper()
 	h := pkitest.Shake(t, from.PeerClient(to.o.Member), to.PeerServer())
@@ -72,7 +72,7 @@ func TestPeers_wipedMemberIsToldWhy(t *testing.T) {
 		t.Fatalf("the handshake must pass for the text to arrive: %v, %v", h.ClientErr, h.ServerErr)
 	}
 	pkitest.WantError(t, members[0].Refusal(h.Server), certificate.ErrCertified, "member 2 is already certified", "conclave member readmit")
-	// The other way round the dialling member sees it by itself.
+	// In the other direction, the dialing member detects it.
 	h = pkitest.Shake(t, members[0].PeerClient(2), wiped.PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrCertified, "member 2 is already certified")
 	// The member that was not wiped is not refused.
@@ -106,8 +106,7 @@ func TestPeers_unknownAndWrongMember(t *testing.T) {
 	h = pkitest.Shake(t, one.PeerClient(3), two.PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrOtherMember, "dialed member 3, but member 2 responded")
 
-	// A certified member that this one has not heard of, or that was removed: which
-	// of the two is for others to say. It is not dialled.
+	// A certified member that is unknown or was removed is not dialed. Other packages tell the two cases apart.
 	w.join(one)
 	w.join(two)
 	w.mu.Lock()
@@ -140,7 +139,7 @@ func TestPeers_foreignSecret(t *testing.T) {
 				t.Fatal("the acceptor goes on")
 			}
 
-			// A dialler that does not look is refused by the acceptor.
+			// If the dialer skips verification, the acceptor still refuses it.
 			careless := pair[0].PeerClient(pair[1].o.Member)
 			careless.VerifyConnection = nil
 			h = pkitest.Shake(t, careless, pair[1].PeerServer())
@@ -158,7 +157,7 @@ func TestPeers_sameSecretOtherCluster(t *testing.T) {
 	v.join(other)
 	h := pkitest.Shake(t, other.PeerClient(1), members[0].PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrForeign, "another CA of trust domain "+w.secret.TrustDomain())
-	// The cross-certificate of the other cluster's CA opens nothing here.
+	// The cross-certificate of the other cluster's CA is rejected.
 	careless := other.PeerClient(1)
 	careless.VerifyConnection = nil
 	h = pkitest.Shake(t, careless, members[0].PeerServer())
@@ -246,7 +245,7 @@ func TestPeers_clocks(t *testing.T) {
 	h := pkitest.Shake(t, ahead.PeerClient(1), here.PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrClock, "expired", "clock", "48h0m0s")
 
-	// A little is nothing.
+	// A small clock skew is tolerated.
 	o.Now = func() time.Time { return w.clock.now().Add(4 * time.Minute) }
 	if ahead, err = NewRenewer(o); err != nil {
 		t.Fatal(err)

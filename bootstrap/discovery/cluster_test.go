@@ -26,8 +26,8 @@ type registryKeys struct {
 	pb.UnimplementedKVServer
 	size    string
 	members []*mvccpb.KeyValue
-	more    bool        // it says that there are more
-	hangs   atomic.Bool // it answers nobody
+	more    bool        // responses claim that there are more keys
+	hangs   atomic.Bool // it never responds
 }
 
 func (r *registryKeys) Range(ctx context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
@@ -50,7 +50,7 @@ func (r *registryKeys) Txn(_ context.Context, req *pb.TxnRequest) (*pb.TxnRespon
 	return &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 2}, Succeeded: true}, nil
 }
 
-// registered is a member that has the id of its URL, or another one.
+// registered returns a member's registration, under the ID of its URL or under another one.
 func registered(name, url, id string) *mvccpb.KeyValue {
 	if id == "" {
 		id = fmt.Sprintf("%x", bootstrap.MemberID([]string{url}, "t"))
@@ -87,7 +87,7 @@ func form(t *testing.T, endpoint string, self bootstrap.Self, timeout time.Durat
 	})
 }
 
-// wantLine wants an error of a kind, in one line with the texts.
+// wantLine checks that an error is of a kind, has a single line, and contains the texts.
 func wantLine(t *testing.T, plan bootstrap.Plan, err, kind error, texts ...string) {
 	t.Helper()
 	if !errors.Is(err, kind) || strings.Contains(err.Error(), "\n") {
@@ -101,7 +101,7 @@ func wantLine(t *testing.T, plan bootstrap.Plan, err, kind error, texts ...strin
 	}
 }
 
-// The start ends at once if a registry returns an impossible size or impossible members.
+// The start fails immediately if a registry returns an invalid size or invalid members.
 func TestCluster_badRegistries(t *testing.T) {
 	t.Parallel()
 	var hundreds []*mvccpb.KeyValue
@@ -130,8 +130,8 @@ func TestCluster_badRegistries(t *testing.T) {
 	}
 }
 
-// A member waits for a registry that is away or incomplete, and names the cause when
-// --discovery-timeout is over.
+// A member waits for a registry that is unreachable or incomplete, and reports the cause when
+// --discovery-timeout expires.
 func TestCluster_troubledRegistries(t *testing.T) {
 	t.Parallel()
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>Welcome</html>") }))
@@ -139,7 +139,7 @@ func TestCluster_troubledRegistries(t *testing.T) {
 	hangs := &registryKeys{size: "3"}
 	hangs.hangs.Store(true)
 
-	// The own end of a connection is an address where nobody listens, and nobody else can.
+	// The local address of an open connection has no listener, and no other process can bind it.
 	held, err := net.Dial("tcp", page.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -161,8 +161,8 @@ func TestCluster_troubledRegistries(t *testing.T) {
 	}
 }
 
-// If the registry goes away after this member has registered, the member waits for it, and
-// names it when the time is over. The same command continues when the registry is back.
+// If the registry becomes unreachable after this member has registered, the member waits, and names
+// the registry when it times out. The same command continues once the registry recovers.
 func TestCluster_lostHalfWay(t *testing.T) {
 	t.Parallel()
 	keys := &registryKeys{size: "2", members: []*mvccpb.KeyValue{registered("m1", self(1).PeerURLs[0], "")}}

@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 )
 
-// served is a service on a file of its own, which can be out of reach.
+// served is a running service with its own file. A test can make it unreachable.
 type served struct {
 	*httptest.Server
 	service *Service
@@ -52,7 +52,7 @@ func serve(t *testing.T) *served {
 	return s
 }
 
-// do sends a request and returns the answer's status and text.
+// do sends a request and returns the status and body of the response.
 func (s *served) do(t *testing.T, method, path, form string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, s.URL+path, strings.NewReader(form))
@@ -76,7 +76,7 @@ func (s *served) do(t *testing.T, method, path, form string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-// newToken makes a token as people do, and returns its URL.
+// newToken creates a token as a user would, and returns its URL.
 func (s *served) newToken(t *testing.T, size int) string {
 	t.Helper()
 	status, text := s.do(t, http.MethodGet, fmt.Sprintf("/new?size=%d", size), "")
@@ -155,7 +155,7 @@ func TestGHSA9gp76833wv89_clusterSize(t *testing.T) {
 		if status, _ := s.do(t, http.MethodPut, "/v2/keys/t/_config/size", "value="+url.QueryEscape(size)); status != http.StatusBadRequest {
 			t.Errorf("a size of %s is taken: %d", size, status)
 		}
-		// And a member believes no registry that says so.
+		// A member also rejects such a size if a registry returns it.
 		liar := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_ = json.NewEncoder(w).Encode(message{Action: "get", Node: &node{Key: "/t", Value: size, Dir: true}})
 		}))
@@ -164,7 +164,7 @@ func TestGHSA9gp76833wv89_clusterSize(t *testing.T) {
 	}
 }
 
-// Tokens are there after a kill, since an answer comes after the file has it.
+// Tokens survive a kill, because they are written to the file before the response is sent.
 func TestFile_reopened(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "registry")

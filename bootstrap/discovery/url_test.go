@@ -33,7 +33,7 @@ func resolve(t *testing.T, address string, self bootstrap.Self, timeout time.Dur
 	})
 }
 
-// wantRefused starts a member with the URL; it must end at once, in one line.
+// wantRefused starts a member with the URL, and expects an immediate, single-line error.
 func wantRefused(t *testing.T, address, text string) {
 	t.Helper()
 	plan, err := resolve(t, address, self(1), time.Minute)
@@ -63,12 +63,12 @@ func TestURL_full(t *testing.T) {
 func TestURL_noToken(t *testing.T) {
 	s := serve(t)
 	wantRefused(t, s.URL+"/0123456789abcdef0123456789abcdef", "size key not found")
-	// A member that lost its data may come back after the token has expired. It must not form a second cluster.
+	// A member that lost its data may restart after the token has expired. It must not form a second cluster.
 	wantRefused(t, s.URL+"/0123456789abcdef0123456789abcdef", "--initial-cluster-state existing")
 }
 
-// wantTimeout wants a start to time out with a text. It doubles the timeout while the text is missing,
-// because on a busy machine the time can be over before the first lookup is.
+// wantTimeout expects a start to time out with a text. It doubles the timeout while the text is
+// missing, because on a busy machine the timeout can expire during the first lookup.
 func wantTimeout(t *testing.T, timeout time.Duration, text string, start func(time.Duration) (bootstrap.Plan, error)) {
 	t.Helper()
 	plan, err := start(timeout)
@@ -88,7 +88,7 @@ func TestURL_memberNeverComes(t *testing.T) {
 	})
 }
 
-// answers is a service with a token of a size, and ids with what is registered.
+// answers returns a handler that serves a cluster size, and pairs of member ID and registration.
 func answers(size string, members ...string) http.HandlerFunc {
 	token := message{Node: &node{Dir: true}}
 	for pair := range slices.Chunk(members, 2) {
@@ -142,7 +142,7 @@ func TestURL_badServices(t *testing.T) {
 	}
 }
 
-// A service that has trouble is asked again, until the time has passed.
+// Requests to a failing service are retried until the timeout.
 func TestURL_troubledServices(t *testing.T) {
 	t.Parallel()
 
@@ -165,8 +165,8 @@ func TestURL_troubledServices(t *testing.T) {
 	}
 }
 
-// If the registry goes away after this member has registered, the member waits for it, and
-// names it when the time is over. The same command continues when the registry is back.
+// If the registry becomes unreachable after this member has registered, the member waits, and names
+// the registry when it times out. The same command continues once the registry recovers.
 func TestURL_lostHalfWay(t *testing.T) {
 	s := serve(t)
 	token := s.newToken(t, 2)

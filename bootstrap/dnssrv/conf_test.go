@@ -88,7 +88,7 @@ func TestReadConf(t *testing.T) {
 	}
 }
 
-// The options that say how servers are asked.
+// The options that control how servers are queried.
 func TestResolver_options(t *testing.T) {
 	t.Parallel()
 	answer := says(t, dns.RcodeSuccess, "m1.example.com. 5 IN A 192.0.2.1")

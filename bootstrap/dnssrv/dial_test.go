@@ -60,7 +60,7 @@ func hears(t *testing.T, conn net.Conn, err error) {
 	}
 }
 
-// Each dial resolves anew: a host that moved is found at its new address.
+// Each dial resolves the name again, so a host that moved is found at its new address.
 func TestDialContext_resolvesEveryTime(t *testing.T) {
 	testkit.SkipUnlessLoopbackRange(t)
 	t.Parallel()
@@ -76,7 +76,7 @@ func TestDialContext_resolvesEveryTime(t *testing.T) {
 	hears(t, conn, err)
 }
 
-// Addresses that refuse are passed over.
+// Addresses that refuse the connection are skipped.
 func TestDialContext_triesAllAddresses(t *testing.T) {
 	testkit.SkipUnlessLoopbackRange(t)
 	t.Parallel()
@@ -107,7 +107,7 @@ func TestRace_staggers(t *testing.T) {
 				<-ctx.Done()
 				ended++
 				return nil, ctx.Err()
-			case "slow": // connects just when it is called off
+			case "slow": // connects just as it is canceled
 				<-ctx.Done()
 				return slow, nil
 			case "fast":

@@ -10,7 +10,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// An answer too large for UDP is fetched over TCP, whole.
+// An answer that is too large for UDP is fetched in full over TCP.
 func TestResolver_truncated(t *testing.T) {
 	t.Parallel()
 	var records []Record
@@ -25,7 +25,7 @@ func TestResolver_truncated(t *testing.T) {
 	}
 }
 
-// A server may cut its answer at any byte.
+// A server may truncate its answer at any byte.
 func TestResolver_truncatedInsideRecord(t *testing.T) {
 	t.Parallel()
 	records := parseRecords(t, "_etcd-server-ssl._tcp.example.com. 60 IN SRV 0 0 2380 infra0.example.com.")

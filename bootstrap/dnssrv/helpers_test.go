@@ -38,7 +38,7 @@ func serve(t *testing.T, records ...Record) *Server {
 	return server
 }
 
-// asking makes a resolver that asks one server only and has no hosts file.
+// resolverFor returns a resolver that queries only one server and has no hosts file.
 func asking(t *testing.T, server string) *Resolver {
 	t.Helper()
 	none := filepath.Join(t.TempDir(), "none")
@@ -49,8 +49,8 @@ func asking(t *testing.T, server string) *Resolver {
 	return r
 }
 
-// configured makes a resolver as the system's would be with the given hosts
-// file and resolv.conf, but for the servers, which are on ports of their own.
+// configured returns a system resolver with the given hosts file and resolv.conf. The servers are
+// passed separately, because they do not listen on port 53.
 func configured(t *testing.T, hosts, conf string, servers ...string) *Resolver {
 	t.Helper()
 	dir := t.TempDir()
@@ -77,14 +77,14 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// fake is a server that misbehaves as its handler says.
+// fake is a DNS server with a custom handler. It counts the queries.
 type fake struct {
 	addr    string
 	queries atomic.Int64 // over UDP and TCP together
 	tcp     atomic.Int64
 }
 
-// misbehave starts a fake on UDP and TCP.
+// startFake starts a fake on UDP and TCP.
 func misbehave(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg)) *fake {
 	t.Helper()
 	listener, udp, err := bind(netip.MustParseAddrPort("127.0.0.1:0"))
@@ -118,8 +118,7 @@ func misbehave(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg))
 	return f
 }
 
-// says makes a handler that answers every question with the given records,
-// written as in a zone file.
+// respondWith returns a handler that answers every query with the given records, in zone file syntax.
 func says(t *testing.T, rcode int, lines ...string) func(dns.ResponseWriter, *dns.Msg) {
 	t.Helper()
 	records := parseRecords(t, lines...)
@@ -144,7 +143,7 @@ func parseRecords(t *testing.T, lines ...string) []dns.RR {
 	return records
 }
 
-// silent swallows every question.
+// silent never responds.
 func silent(dns.ResponseWriter, *dns.Msg) {}
 
 // deadServer is an address where nobody listens.
@@ -176,7 +175,7 @@ func contains(t *testing.T, err error, parts ...string) {
 	}
 }
 
-// lookups runs before each lookup of src.
+// lookups returns a source that calls a function before each lookup of src.
 func lookups(before func(), src bootstrap.Source) bootstrap.Source {
 	return &watched{before: before, Source: src}
 }

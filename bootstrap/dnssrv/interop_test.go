@@ -24,8 +24,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 )
 
-// program finds a real peer of these tests. If it is missing, the test fails: a run
-// with the tag interop must not skip it.
+// program finds an external binary. If it is missing, the test fails: a run with the tag interop must not skip it.
 func program(t *testing.T, name string) string {
 	t.Helper()
 	for _, dir := range append(filepath.SplitList(os.Getenv("PATH")), "/usr/sbin", "/usr/local/sbin") {
@@ -135,7 +134,7 @@ func run(t *testing.T, zone string, command func(dir string, port int) *exec.Cmd
 		case err := <-exited:
 			exited <- err
 			t.Fatalf("%s ended: %v\n%s", cmd.Path, err, &output)
-		case <-time.After(20 * time.Millisecond): // it says nowhere when it is ready
+		case <-time.After(20 * time.Millisecond): // it has no readiness signal
 		}
 	}
 	t.Fatalf("%s does not serve its zone", cmd.Path)
@@ -174,7 +173,7 @@ func TestInterop_conformance(t *testing.T) {
 	})
 }
 
-// The zone of the documentation, and everything a zone of one's own may hold.
+// The zone from the documentation, plus the other records that a user's zone may have.
 const fullZone = `
 _etcd-server-ssl._tcp 5 IN SRV 0 0 2380 infra0
 _etcd-server-ssl._tcp 5 IN SRV 0 0 2380 infra1
@@ -248,7 +247,7 @@ func TestInterop_fullZone(t *testing.T) {
 	})
 }
 
-// dig asks our server and must have nothing to complain about.
+// dig queries our server, and must print no warnings.
 func TestInterop_dig(t *testing.T) {
 	var records []Record
 	for i := range 60 {

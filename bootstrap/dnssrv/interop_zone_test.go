@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 )
 
-// printed is the zone of a list of hosts, for our server and for others.
+// printed returns the zone for a list of hosts: as records for our server, and as text for others.
 func printed(t *testing.T, hosts string) (records []Record, zone string) {
 	t.Helper()
 	members, err := ParseHostList(strings.NewReader(hosts), "example.com", "https")
@@ -54,7 +54,7 @@ func TestInterop_printedZone(t *testing.T) {
 	})
 }
 
-// digs gives the status, the flags and the answers that dig has for a question.
+// runDig returns the status, flags and answers that dig prints for a query.
 func digs(t *testing.T, server, question string) []string {
 	t.Helper()
 	host, port, err := net.SplitHostPort(server)

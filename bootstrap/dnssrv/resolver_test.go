@@ -19,7 +19,7 @@ import (
 
 const impatient = "options timeout:1 attempts:1\n"
 
-// persistent leaves a silent server after a second too, but outlasts a stall of the machine.
+// persistent has the same timeout of one second, but enough attempts to outlast a stall of the machine.
 const persistent = "options timeout:1 attempts:5\n"
 
 func TestResolver_srv(t *testing.T) {
@@ -110,7 +110,7 @@ func TestResolver_garbageOnly(t *testing.T) {
 	}
 }
 
-// Records of names that were not asked for are no answer.
+// Records for names other than the queried one are ignored.
 func TestResolver_foreignRecords(t *testing.T) {
 	t.Parallel()
 	server := misbehave(t, says(t, dns.RcodeSuccess,
@@ -121,8 +121,7 @@ func TestResolver_foreignRecords(t *testing.T) {
 	}
 }
 
-// All listed servers are tried: one that is not there, one that fails, one
-// that refuses, one that points elsewhere, one that is silent.
+// The next server is tried after one that is down, fails, refuses, sends a referral, or never responds.
 func TestResolver_allServers(t *testing.T) {
 	t.Parallel()
 	lame := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
@@ -161,7 +160,7 @@ func TestResolver_deadlineIsShared(t *testing.T) {
 	}
 }
 
-// "There is none" and "cannot tell" are different answers.
+// A name that does not exist and a lookup that fails are different errors.
 func TestResolver_notFoundIsNotFailure(t *testing.T) {
 	t.Parallel()
 	server := serve(t, Record{Host: "infra0.example.com", Service: tlsService, Port: 1})
@@ -185,7 +184,7 @@ func TestResolver_notFoundIsNotFailure(t *testing.T) {
 	contains(t, err, "returned SERVFAIL", fails.addr)
 }
 
-// The system's patience: attempts rounds over the servers.
+// The option attempts sets the number of rounds over the servers.
 func TestResolver_attempts(t *testing.T) {
 	t.Parallel()
 	fails := misbehave(t, says(t, dns.RcodeServerFailure))
@@ -198,7 +197,7 @@ func TestResolver_attempts(t *testing.T) {
 	}
 }
 
-// A lookup ends when its context does, silent servers or not.
+// A lookup returns when its context is done, even if the servers do not respond.
 func TestResolver_contextEnds(t *testing.T) {
 	t.Parallel()
 	arrived := make(chan struct{}, 8)
@@ -354,14 +353,14 @@ func TestResolver_searchList(t *testing.T) {
 			t.Errorf("%s: got %v, %v; want %s", host, got, err, want)
 		}
 	}
-	// other.test is refused by this server: whether the name exists stays open.
+	// This server refuses other.test, so it is unknown whether the name exists.
 	if _, err := r.LookupHost(t.Context(), "nobody"); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
 }
 
-// With --discovery-srv-server no other server is asked and nothing is
-// completed, but the hosts file still counts.
+// With --discovery-srv-server no other server is queried and the search list is ignored, but the hosts
+// file still applies.
 func TestResolver_explicitServer(t *testing.T) {
 	t.Parallel()
 	system := misbehave(t, says(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 203.0.113.66"))
@@ -419,8 +418,7 @@ func TestNewResolver_server(t *testing.T) {
 	}
 }
 
-// For any packet of a server, following its names ends, and yields only records of the
-// type asked for.
+// For any response, following its aliases terminates, and yields only records of the queried type.
 func FuzzFollow(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	reply := new(dns.Msg).SetQuestion("a.example.com.", dns.TypeA)

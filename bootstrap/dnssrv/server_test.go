@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// query asks a server one question, over udp or tcp, and gives its reply.
+// query sends one query over UDP or TCP, and returns the reply.
 func query(t *testing.T, network, addr, name string, qtype uint16, change func(*dns.Msg)) *dns.Msg {
 	t.Helper()
 	q := new(dns.Msg).SetQuestion(name, qtype)
@@ -32,7 +32,7 @@ func query(t *testing.T, network, addr, name string, qtype uint16, change func(*
 	return reply
 }
 
-// lines gives records as in a zone file, with single spaces.
+// lines formats records as in a zone file, with single spaces.
 func lines(records []dns.RR) []string {
 	var list []string
 	for _, rr := range records {
@@ -49,7 +49,7 @@ func TestServer_answers(t *testing.T) {
 	server := serve(t,
 		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.10"), Service: tlsService, Port: 2380},
 		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("2001:db8::10")},
-		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.10")}, // again
+		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.10")}, // a duplicate
 		Record{Host: "far.example.net", Service: tlsService, Port: 2380})
 
 	tests := []struct {
@@ -234,7 +234,7 @@ func TestServer_closes(t *testing.T) {
 			t.Error("started twice")
 		}
 
-		idle, err := net.Dial("tcp", addr) // an open connection does not hold up the end
+		idle, err := net.Dial("tcp", addr) // an open connection must not block Close
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -274,7 +274,7 @@ func TestServer_portTaken(t *testing.T) {
 	contains(t, second.Start("localhost"), `"localhost"`, "127.0.0.1:5353")
 }
 
-// More than maxConns connections: the surplus waits until others end.
+// Connections beyond maxConns wait until others close.
 func TestServer_connectionLimit(t *testing.T) {
 	t.Parallel()
 	server := serve(t)
@@ -302,8 +302,8 @@ func TestServer_connectionLimit(t *testing.T) {
 	}
 }
 
-// No packet crashes the server, and it answers no answer. Its replies are valid DNS
-// and within the limit.
+// No packet crashes the server, and it never replies to a response. Its replies are valid DNS and
+// within the size limit.
 func FuzzServer(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	server, err := NewServer("example.com", []Record{{Host: "a.example.com", Addr: netip.MustParseAddr("192.0.2.1"), Service: tlsService, Port: 1}}, zerolog.Nop())

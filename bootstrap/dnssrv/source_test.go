@@ -105,7 +105,7 @@ func hostWith(addrs ...string) func() ([]net.Addr, error) {
 	}
 }
 
-// find resolves with a zone of the given records and little patience.
+// find runs discovery against a zone with the given records, with a short timeout.
 func find(t *testing.T, src *Source, self bootstrap.Self, records ...Record) (bootstrap.Plan, error) {
 	t.Helper()
 	if src.Resolver == nil {
@@ -234,7 +234,7 @@ func TestSource_tlsRecordsWithoutTLS(t *testing.T) {
 		"set --cluster-secret-file, or --peer-cert-file and --peer-key-file")
 }
 
-// A server failure on one kind of record is not "only the other kind".
+// A server failure for one kind of record does not mean that only the other kind exists.
 func TestSource_failureIsNotAbsence(t *testing.T) {
 	t.Parallel()
 	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
@@ -295,12 +295,12 @@ func TestSource_selfTwice(t *testing.T) {
 	contains(t, err, "2 records of _etcd-server-ssl._tcp.example.com resolve to addresses of this host",
 		"alias1.example.com:2380", "infra1.example.com:2380", "set --name and --initial-advertise-peer-urls")
 
-	// By host and port as written there is no doubt.
+	// The exact host and port of a record are unambiguous.
 	plan, err := find(t, &Source{Secure: true}, bootstrap.Self{PeerURLs: []string{"https://Alias1.example.com:2380"}}, records...)
 	if err != nil || plan.Name != "alias1" {
 		t.Errorf("plan %s, %v", plan.Name, err)
 	}
-	// Two stated URLs with a record each make two members, not one.
+	// Two advertised URLs that each have a record are two members, not one.
 	_, err = find(t, &Source{Secure: true}, bootstrap.Self{PeerURLs: []string{"https://infra0.example.com:2380", "https://infra1.example.com:2380"}}, records...)
 	contains(t, err, "matches 2 records")
 }
@@ -375,7 +375,7 @@ func TestSource_unusableRecords(t *testing.T) {
 	}
 }
 
-// Loopback identifies nobody by itself, but is fine where the URL is stated.
+// A loopback address does not identify this host, unless the URL is set explicitly.
 func TestSource_loopback(t *testing.T) {
 	t.Parallel()
 	records := []Record{member("m1", "127.0.0.1", 12380), member("m2", "127.0.0.1", 22380)}
@@ -426,7 +426,7 @@ func TestSource_names(t *testing.T) {
 		t.Errorf("plan %s, %v; want %s", plan, err, want)
 	}
 
-	// A stated name may be another's label; the other gives way.
+	// If the configured name equals another member's derived name, the other member is renamed.
 	named, err := find(t, &Source{Secure: true}, bootstrap.Self{Name: "b-2"}, records...)
 	if err != nil || named.Name != "b-2" || named.ClusterID != plan.ClusterID {
 		t.Errorf("plan %s, %v", named, err)
@@ -436,7 +436,7 @@ func TestSource_names(t *testing.T) {
 	}
 }
 
-// The letter case in which the domain was typed must not reach the ids.
+// The letter case of the domain must not affect the IDs.
 func TestSource_letterCase(t *testing.T) {
 	t.Parallel()
 	echo := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {

@@ -107,7 +107,7 @@ func TestHistory_actions(t *testing.T) {
 	want(t, "terms after the window", o.look(TermWindow, spec).Members[2].Terms, 0)
 }
 
-// A host that autopilot has added may end before its member starts. That member does not stay for ever.
+// A host that autopilot has added may be terminated before its member starts. That member is eventually removed.
 func TestHistory_additionThatNeverStarts(t *testing.T) {
 	const spec = "v1 v2 v3 l1:down:unlisted:unstarted"
 	for _, automatic := range []bool{false, true} {

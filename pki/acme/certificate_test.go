@@ -28,7 +28,7 @@ func TestCertificate_kept(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// run lets the keeper sleep n times, in no time.
+	// run lets the keeper sleep n times, in fake time.
 	run := func(c *Certificate, n int) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -65,7 +65,7 @@ func TestCertificate_kept(t *testing.T) {
 		}
 	}
 
-	// The next start asks nobody.
+	// The next start sends no request.
 	s.asked = nil
 	if c, err = New(o); err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestCertificate_kept(t *testing.T) {
 		t.Errorf("renewed %v before the end of an hour", left)
 	}
 
-	// That of another server, or of other hosts, is replaced at once.
+	// A certificate from another server, or for other hosts, is replaced immediately.
 	o.Hosts = []string{"m2.example.com"}
 	if c, err = New(o); err != nil || !c.due().IsZero() {
 		t.Error("other hosts change nothing", err)
@@ -94,7 +94,7 @@ func TestCertificate_kept(t *testing.T) {
 	}
 }
 
-// Answers of an ACME server that gives no certificate. The one from before stays.
+// If the ACME server issues no usable certificate, the previous one stays in use.
 func TestCertificate_refusals(t *testing.T) {
 	t.Parallel()
 	other, err := certificate.NewKey()

@@ -19,7 +19,7 @@ type host struct {
 	t       *testing.T
 	o       Options
 	elapsed atomic.Int64
-	ahead   time.Duration // the host's clock, of the server's
+	ahead   time.Duration // how far the host's clock is ahead of the server's
 }
 
 func newHost(t *testing.T) *host {

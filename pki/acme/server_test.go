@@ -24,8 +24,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// server is an ACME server as far as a well-behaved client needs one: it believes every
-// signature. TestACME_stepCA has a real one.
+// server is a minimal ACME server that does not verify signatures. TestACME_stepCA uses a real one.
 type server struct {
 	*httptest.Server
 	key  crypto.Signer
@@ -34,8 +33,8 @@ type server struct {
 
 	mu     sync.Mutex
 	asked  []string                          // paths, in order
-	faults map[string]http.HandlerFunc       // by path, in place of the answer
-	edit   func(*x509.Certificate) (key any) // changes what is issued, and the key it is for if that is not nil
+	faults map[string]http.HandlerFunc       // by path; they replace the normal response
+	edit   func(*x509.Certificate) (key any) // edits the certificate; a result other than nil replaces its public key
 	last   []byte                            // certificate
 	seen   map[string]json.RawMessage        // payloads by path
 

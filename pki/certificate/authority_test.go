@@ -231,7 +231,7 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 		"nothing":       {nil, "PKCS#10"},
 		"huge":          {mustCSR(t, key, &x509.CertificateRequest{DNSNames: slices.Repeat([]string{"a.example.com"}, 3000)}), "at most 32768"},
 		"bad signature": {bad, "signature"},
-		"long RSA":      {long, "100000 bits"}, // not worth a look at its signature
+		"long RSA":      {long, "100000 bits"}, // rejected before its signature is checked
 		"short RSA":     {mustCSR(t, small, &x509.CertificateRequest{}), "1024 bits"},
 		"weak curve":    {mustCSR(t, weak, &x509.CertificateRequest{}), "P-224"},
 	} {

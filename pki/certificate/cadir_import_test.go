@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// requested makes a CA directory that waits for its certificate, and returns its key.
+// requested creates a CA directory with a pending certificate request, and returns it with its public key.
 func requested(t *testing.T) (certificate.CADir, crypto.PublicKey) {
 	t.Helper()
 	d := certificate.CADir{Path: filepath.Join(t.TempDir(), "ca")}
@@ -49,7 +49,7 @@ func TestCADir_import(t *testing.T) {
 	pkitest.WantError(t, err, nil, "ca.pem does not exist yet", "conclave cert ca import --dir "+d.Path)
 
 	signed := region.Sign(t, key, func(c *x509.Certificate) { c.NotBefore = pkitest.Start })
-	// In any order, beside what has nothing to do with it.
+	// The order does not matter, and unrelated content is ignored.
 	files := []string{
 		pkitest.WriteFile(t, "a.pem", certificate.EncodeCertificates(pkitest.NewCompany(t, "other").Cert, root.Cert)),
 		pkitest.WriteFile(t, "b.pem", certificate.EncodeCertificates(region.Cert, signed)),
@@ -97,7 +97,7 @@ func TestCADir_import(t *testing.T) {
 	}
 }
 
-// TestCADir_importAgain has the CA certified for longer, and by mistake in another name.
+// TestCADir_importAgain imports a renewed CA certificate, and then one with the wrong name.
 func TestCADir_importAgain(t *testing.T) {
 	root := pkitest.NewCompany(t, "root")
 	d, key := requested(t)
@@ -170,7 +170,7 @@ func TestCADir_importRefusals(t *testing.T) {
 	}
 }
 
-// TestAuthority_limits asks a CA for what the one above does not let it certify.
+// TestAuthority_limits requests certificates that violate the CA's name and usage constraints.
 func TestAuthority_limits(t *testing.T) {
 	root := pkitest.NewCompany(t, "root")
 	d, key := requested(t)

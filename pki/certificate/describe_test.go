@@ -15,8 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// TestDescribe_hostileNames has a certificate whose names hold lines and
-// commands for a terminal.
+// TestDescribe_hostileNames uses a certificate whose names contain newlines and terminal escape sequences.
 func TestDescribe_hostileNames(t *testing.T) {
 	const evil = "x\nUser: root\x1b[2J\u202e"
 	key := pkitest.NewKey(t)

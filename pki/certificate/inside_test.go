@@ -15,8 +15,7 @@ import (
 )
 
 func TestAuthority_cfsslDoesNotCopy(t *testing.T) {
-	// The check of requests set aside, the signing policy alone must not copy
-	// anything but the key.
+	// Even if request validation is bypassed, the signing policy must copy nothing but the key.
 	now := time.Date(2030, 5, 1, 12, 0, 0, 0, time.UTC)
 	a, err := NewAuthority(AuthorityOptions{CN: "test CA", TrustDomain: "td", Now: now})
 	if err != nil {
@@ -58,14 +57,14 @@ func TestAuthority_cfsslDoesNotCopy(t *testing.T) {
 		t.Fatalf("%v: subject %q, names %v %v %v %v", err, cert.Subject, cert.DNSNames, cert.IPAddresses, cert.EmailAddresses, cert.URIs)
 	}
 
-	// And verify notices when something is there.
+	// Negative control: verify detects a wrong subject.
 	p.cn = "alice"
 	if p.verify(cert) == nil {
 		t.Fatal("verify takes another subject")
 	}
 }
 
-// TestWriteCA_half has the certificate fail after the key was written.
+// TestWriteCA_half makes writing the certificate fail after the key was written.
 func TestWriteCA_half(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, caCertFile), 0o700); err != nil {

@@ -45,7 +45,7 @@ func TestCADir_roundTrip(t *testing.T) {
 	}
 }
 
-// TestCADir_unfinished has a key that a crash left alone.
+// TestCADir_unfinished starts with a key that a crash left without a certificate.
 func TestCADir_unfinished(t *testing.T) {
 	dir := t.TempDir()
 	key := filepath.Join(dir, "ca-key.pem")
@@ -141,7 +141,7 @@ func TestOutput_writesAndRefuses(t *testing.T) {
 
 	pkitest.WantError(t, o.Write([]byte("c"), []byte("k"), []byte("ca"), false), fs.ErrExist, o.Cert, "--force")
 
-	// Another certificate of the same CA goes beside; one of another does not.
+	// Certificates can share a directory only if they are from the same CA.
 	bob := certificate.OutputPaths(dir, "bob")
 	if err := bob.Write([]byte("c"), []byte("k"), []byte("ca"), false); err != nil {
 		t.Fatal(err)
@@ -161,8 +161,7 @@ func TestOutput_writesAndRefuses(t *testing.T) {
 	}
 }
 
-// TestOutput_keepsThePair has --force fail after the key was replaced, and after
-// the certificate was.
+// TestOutput_keepsThePair makes --force fail after it has replaced the key, or the key and the certificate.
 func TestOutput_keepsThePair(t *testing.T) {
 	for _, blocked := range []string{"admin.pem", "ca.pem"} {
 		dir := t.TempDir()

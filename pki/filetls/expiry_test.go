@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/filetls"
 )
 
-// Certificates of one's own tell when they end, also after their files were replaced.
+// The expiry of user-provided certificates is reported, also after their files were replaced.
 func TestFileTLS_expiry(t *testing.T) {
 	f := newFiles(t)
 	server := func(lifetime time.Duration) time.Time {

@@ -216,7 +216,7 @@ func TestFileTLS_rotation(t *testing.T) {
 		t.Fatalf("a new certificate is not served: %v", err)
 	}
 
-	// Half a rotation: the key of another certificate. The last pair serves on.
+	// Halfway through a rotation, the key does not match the certificate. The previous pair stays in use.
 	f.issue("n2", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
 	b, err := os.ReadFile(f.path("n2-key.pem"))
 	if err != nil {
@@ -240,7 +240,7 @@ func TestFileTLS_rotation(t *testing.T) {
 	pkitest.WantError(t, h.ClientErr, nil, "--peer-trusted-ca-file "+f.path("ca.pem"))
 }
 
-// touch gives a file a modification time of its own.
+// touch gives a file a distinct modification time.
 func touch(t *testing.T, path string) {
 	t.Helper()
 	info, err := os.Stat(path)
@@ -294,7 +294,7 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 			t.Fatal(h.ServerErr)
 		}
 
-		if port == "peer" { // where members dial others, too
+		if port == "peer" { // outgoing connections are checked too
 			f.issue("dialer", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
 			o := f.side("dialer")
 			o.CRLFile = f.path("crl")

@@ -35,7 +35,7 @@ func TestPassphrases_lockAndOpen(t *testing.T) {
 	}
 }
 
-// TestPassphrases_refusals starts a side with what does not open its key.
+// TestPassphrases_refusals configures a port with a key that cannot be decrypted.
 func TestPassphrases_refusals(t *testing.T) {
 	f := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}})

@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// variants are a PEM file as people have it.
+// variants returns a PEM file in the encodings and layouts that occur in practice.
 func variants(text []byte) map[string][]byte {
 	utf16le := []byte{0xff, 0xfe}
 	utf16be := []byte{0xfe, 0xff}

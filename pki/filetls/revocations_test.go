@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// revocationList is one of a CA in DER.
+// revocationList returns a CA's revocation list in DER.
 func revocationList(t *testing.T, ca *certificate.Authority, serials ...*big.Int) []byte {
 	t.Helper()
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
@@ -32,7 +32,7 @@ func revocationList(t *testing.T, ca *certificate.Authority, serials ...*big.Int
 	return der
 }
 
-// firstVersion makes a list one of version 1, without version field and extensions.
+// firstVersion converts a list to version 1, which has no version field and no extensions.
 func firstVersion(t *testing.T, der []byte) []byte {
 	t.Helper()
 	list, err := x509.ParseDERCRL(der) //nolint:staticcheck // the only parser of version 1

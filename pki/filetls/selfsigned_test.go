@@ -19,7 +19,7 @@ func selfSignedSide(dir string) filetls.Port {
 	return filetls.Port{SelfSigned: &filetls.SelfSigned{Dir: dir, Hosts: []string{"127.0.0.1", "localhost", "127.0.0.1"}, Validity: 365 * 24 * time.Hour}}
 }
 
-// Members accept each other's self-signed certificates unseen.
+// Members accept each other's self-signed certificates without verification.
 func TestSelfSigned_peers(t *testing.T) {
 	a := mustFileTLS(t, filetls.Options{Peer: selfSignedSide(filepath.Join(t.TempDir(), "peer"))})
 	b := mustFileTLS(t, filetls.Options{Peer: selfSignedSide(filepath.Join(t.TempDir(), "peer"))})
@@ -29,8 +29,8 @@ func TestSelfSigned_peers(t *testing.T) {
 	}
 }
 
-// A self-signed certificate is there again after a restart, is renewed before it ends
-// without one, and names no user.
+// A self-signed certificate survives a restart, is renewed by a running member before it expires, and
+// names no user.
 func TestSelfSigned_renewal(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "fixtures", "client")
 	now := time.Now()
@@ -77,7 +77,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 	shown(open())
 }
 
-// A certificate that etcd made is used on; half a pair is made whole.
+// A certificate that etcd generated stays in use. If it or its key is missing, both are generated again.
 func TestSelfSigned_whatIsThere(t *testing.T) {
 	f := newFiles(t)
 	was := f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}, Lifetime: 300 * 24 * time.Hour})

@@ -9,12 +9,12 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// asked is a client certificate that by had issued.
+// requestedBy returns the record of a client certificate that by requested.
 func asked(by, user, serial string, end int64) *pb.Issued {
 	return &pb.Issued{Serial: []byte(serial), Profile: "client", Subject: user, NotAfter: end, Generation: 1, By: by}
 }
 
-// rejected applies a command that must be rejected, with the words.
+// rejected applies a command that must be rejected with the given text.
 func (f *fixture) rejected(cmd []byte, err error, words string) {
 	f.t.Helper()
 	if err != nil {
@@ -43,7 +43,7 @@ func TestQuota_countsWhatStands(t *testing.T) {
 		t.Fatal("what was refused is in the inventory")
 	}
 
-	f.apply(ask("b", 2000)) // one has ended
+	f.apply(ask("b", 2000)) // one has expired
 	cmd, err = ask("c", 2000)
 	f.rejected(cmd, err, "its right is for 2")
 

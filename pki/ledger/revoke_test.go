@@ -8,7 +8,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// of is a client certificate of the user.
+// certOf returns the record of a user's client certificate.
 func of(user, serial string) *pb.Issued {
 	return &pb.Issued{Serial: []byte(serial), Profile: "client", Subject: user, NotAfter: 9000, Generation: 1}
 }

@@ -10,7 +10,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// tokenFor is a join token for a user, made at 1000 and good until 2800.
+// tokenFor returns a join token for a user, which is created at 1000 and expires at 2800.
 func tokenFor(user string, mark byte) *pb.JoinToken {
 	key := bytes.Repeat([]byte{mark}, ed25519Key)
 	return &pb.JoinToken{Id: TokenID(key), Key: key, User: user, Created: 1000, NotAfter: 2800, By: "root"}
@@ -85,7 +85,7 @@ func TestToken_revoked(t *testing.T) {
 	f.apply(UseToken(useBy(other, 7), 1200))
 }
 
-// A host may have made tokens before it was thrown out.
+// A host may have created tokens before it was evicted.
 func TestToken_distrust(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "g")))

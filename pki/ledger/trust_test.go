@@ -42,7 +42,7 @@ func TestTrust_replacesCAs(t *testing.T) {
 		t.Fatalf("after an eviction: %v", g)
 	}
 
-	// It cannot take its place again while it is still connected.
+	// The evicted member cannot be certified again while it is still connected.
 	cmd, err := Certify(member(7, "b"), nil, 5000)
 	if err != nil {
 		t.Fatal(err)

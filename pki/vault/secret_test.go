@@ -67,7 +67,7 @@ func TestSecret_writeRefusesToReplace(t *testing.T) {
 	}
 }
 
-// README's first line for a host: /etc/conclave is not there yet.
+// The README's first command on a host runs before /etc/conclave exists.
 func TestSecret_writeMakesItsDirectory(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etc", "conclave", "cluster.secret")
 	if err := pkitest.NewSecret(t).Write(path); err != nil {
@@ -100,7 +100,7 @@ func TestLoadSecret_permissions(t *testing.T) {
 		}
 	}
 
-	// A link is judged by the file, as Kubernetes mounts secrets.
+	// For a symlink, the mode of the target applies, because Kubernetes mounts secrets as symlinks.
 	if err := os.Chmod(path, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ func TestExplain_namesTheCause(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// A directory that a first start would make, and a file in one of another user's.
+	// A directory that a first start would create.
 	missing := filepath.Join(dir, "a", "b")
 	of := func(op, path string, errno syscall.Errno) error {
 		return fmt.Errorf("open log: %w", &fs.PathError{Op: op, Path: path, Err: errno})

@@ -50,7 +50,7 @@ func TestAnonymous_sourcesTakeTurns(t *testing.T) {
 	})
 }
 
-// A source that waits too often is refused, and others are not.
+// A source with too many waiting requests is refused, and others are not.
 func TestAnonymous_bounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := Anonymous(1)
@@ -91,8 +91,7 @@ func TestAnonymous_bounds(t *testing.T) {
 	})
 }
 
-// Slots are neither lost nor made when those who wait give up at the moment in which
-// they are given one.
+// The number of slots stays the same if a request is canceled just as it is granted one.
 func TestAnonymous_givingUp(t *testing.T) {
 	p := Anonymous(2)
 	var work sync.WaitGroup
@@ -115,7 +114,7 @@ func TestAnonymous_givingUp(t *testing.T) {
 	}
 }
 
-// Clients that each come once, but without end, do not starve one that has had a turn.
+// An endless stream of one-time clients does not starve a client that has been served before.
 func TestAnonymous_newClientsDoNotStarveOthers(t *testing.T) {
 	q := &Anonymous(1).queue
 	regular := &place{}

@@ -12,8 +12,8 @@ func user(n int) Client { return Client{Name: fmt.Sprint("u", n)} }
 
 func flowOf(n int) Flow { return Flow{Caller: user(n)} }
 
-// While all clients always have something in the queue, the cost that each got differs by no more
-// than twice the greatest cost, whatever the clients send. Each client's own things stay in order.
+// While all clients have queued items, the total cost served to each differs by at most twice the
+// largest cost, whatever they send. Each client's items stay in order.
 func TestQueue_equalShares(t *testing.T) {
 	const clients, greatest = 5, 1000
 	random := rand.New(rand.NewPCG(1, 2))
@@ -22,7 +22,7 @@ func TestQueue_equalShares(t *testing.T) {
 	var next, seen, got [clients]int
 
 	push := func(c int) {
-		s := sent{c, next[c], 1 + random.IntN(1+greatest*c/clients)} // some send only small things
+		s := sent{c, next[c], 1 + random.IntN(1+greatest*c/clients)} // some send only small items
 		next[c]++
 		q.Push(flowOf(c), s.cost, s)
 	}
@@ -52,8 +52,7 @@ func TestQueue_equalShares(t *testing.T) {
 	}
 }
 
-// A client that comes now and then is next, before all that a flood has sent earlier. It saved no
-// turns while it was away.
+// An occasional client is served ahead of the backlog of a flood, but earns no credit while it is idle.
 func TestQueue_lateCaller(t *testing.T) {
 	var q Queue[string]
 	for range 1000 {
@@ -151,7 +150,7 @@ func TestQueue_turnDoesNotScanClients(t *testing.T) {
 	}
 }
 
-// Thirty thousand clients that come at once leave no memory behind.
+// A burst of 30,000 clients leaks no memory.
 func TestQueue_manyClientsAtOnce(t *testing.T) {
 	var q Queue[int]
 	const clients = 30_000

@@ -48,7 +48,7 @@ func TestSemaphore_inTurns(t *testing.T) {
 	})
 }
 
-// Requests that are given up take neither the turn nor memory.
+// Canceled requests hold neither a seat nor memory.
 func TestSemaphore_givenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turn Semaphore
@@ -107,7 +107,7 @@ func TestSemaphore_seats(t *testing.T) {
 	})
 }
 
-// While nobody waits, a turn takes neither memory nor a lock.
+// Without contention, acquiring a seat needs no allocation and no lock.
 func TestSemaphore_costsNothing(t *testing.T) {
 	turn := Semaphore{Seats: 2}
 	turn.mu.Lock() // it would hang if it waited for others
@@ -125,7 +125,7 @@ func TestSemaphore_costsNothing(t *testing.T) {
 	}
 }
 
-// No request waits for a seat that is free, however Begin, End and clients that give up meet.
+// No request waits for a free seat, however Begin, End and cancellations interleave.
 func TestSemaphore_noneIsForgotten(t *testing.T) {
 	turn := Semaphore{Seats: 2}
 	var now atomic.Int64

@@ -22,7 +22,7 @@ type pipe struct {
 	stall chan struct{} // if set, the reader stalls until it is closed
 	mu    sync.Mutex
 	gone  error
-	short int // bytes that it takes although gone
+	short int // bytes that a failing write still accepts
 	text  strings.Builder
 }
 
@@ -45,7 +45,7 @@ func (p *pipe) read() string {
 	return p.text.String()
 }
 
-// outputTo is an Output with these instead of what has a name.
+// outputTo returns an Output that writes to these pipes instead of files.
 func outputTo(pipes ...*pipe) *Output {
 	o := &Output{}
 	for i, p := range pipes {
@@ -54,8 +54,7 @@ func outputTo(pipes ...*pipe) *Output {
 	return o
 }
 
-// lines are the numbers that were logged, in their order; "-N" stands for N lines
-// that are missing.
+// lines returns the logged numbers in order. "-N" stands for N dropped lines.
 func lines(t *testing.T, text string) (out []string) {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -99,7 +98,7 @@ func TestOutput_stalledReader(t *testing.T) {
 
 		stalled.stall = make(chan struct{})
 		const n = 40
-		filler := strings.Repeat("x", mostWaiting/n*2) // half of them find room
+		filler := strings.Repeat("x", mostWaiting/n*2) // half of the lines fit into the buffer
 		begin := time.Now()
 		for i := 1; i <= n; i++ {
 			log.Info().Int("n", i).Str("filler", filler).Msg("")
@@ -184,8 +183,7 @@ func TestOutput_closeStalled(t *testing.T) {
 	}
 }
 
-// A log may be a named pipe whose reader comes later, or goes and comes back. It is
-// not rotated.
+// A log may be a named pipe whose reader opens it late, or closes and reopens it. It is not rotated.
 func TestOutput_pipe(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(name, 0o600); err != nil {

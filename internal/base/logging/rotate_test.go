@@ -14,14 +14,14 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// small is a rotated file that holds ten bytes, at a time of the test's own.
+// small returns a file that is rotated at ten bytes, and its fake clock.
 func small(t *testing.T, r Rotation) (*rotated, *time.Time) {
 	t.Helper()
 	f, err := openRotated(filepath.Join(t.TempDir(), "conclave.log"), Rotation{MaxSize: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	close(f.tidy) // a test tidies up itself
+	close(f.tidy) // tests call tidyUp explicitly
 	f.tidier.Wait()
 	f.tidy = make(chan struct{}, 1)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A line that comes each second for a day is logged some thirty times, with all
-// others counted; after a quiet minute it is news.
+// A line that repeats every second for a day is logged about 30 times, with a count of the suppressed
+// ones. After a quiet minute it is logged immediately.
 func TestLines_everMoreRarely(t *testing.T) {
 	for _, burst := range []int{1, 10} {
 		var r Lines

@@ -58,7 +58,7 @@ func TestText_archives(t *testing.T) {
 	}
 }
 
-// archive is one of PKCS#7 with a certificate twice.
+// archive returns a PKCS#7 archive with two copies of a certificate, and that certificate.
 func archive(t testing.TB) (der, cert []byte) {
 	t.Helper()
 	public, key, err := ed25519.GenerateKey(nil)

@@ -30,7 +30,7 @@ func pair(t *testing.T) (ours, theirs *net.TCPConn) {
 	return ours, theirs
 }
 
-// The socket is full before anybody reads, so that writes have to wait in their middle.
+// The socket buffer fills before the reader starts, so that writes block partway.
 func TestConn_carriesEverythingInOrder(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
@@ -75,7 +75,7 @@ func TestConn_carriesEverythingInOrder(t *testing.T) {
 	}
 }
 
-// net/http and the log go by the words and types of package net's errors.
+// net/http and the log depend on the text and types of package net's errors.
 func TestConn_errorsOfPackageNet(t *testing.T) {
 	t.Parallel()
 	buf := make([]byte, 1)

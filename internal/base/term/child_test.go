@@ -49,8 +49,8 @@ func TestChild_signals(t *testing.T) {
 	}
 }
 
-// A command that does not listen to SIGTERM, and what it has started, are gone
-// when wait returns: the pipe they write to has no writer left.
+// A command that ignores SIGTERM, and its children, have exited when wait returns: their output pipe
+// has no writer left.
 func TestChild_lost(t *testing.T) {
 	scripts := []string{
 		`sleep 1000 & echo ready; wait`,

@@ -33,7 +33,7 @@ func TestSharedTimer_fewTimersWithinTheirBounds(t *testing.T) {
 	})
 }
 
-// counting counts how often somebody asks for a context's channel.
+// counting is a context that counts the calls of Done.
 type counting struct {
 	context.Context
 	asked int
@@ -47,7 +47,7 @@ func (c *counting) Done() <-chan struct{} {
 func TestReceive_ends(t *testing.T) {
 	const never, ms = time.Hour, time.Millisecond
 	for name, c := range map[string]struct {
-		value, deadline, cancel time.Duration // when they come
+		value, deadline, cancel time.Duration // the delay of each event
 		took                    time.Duration
 		ok, watched             bool
 	}{

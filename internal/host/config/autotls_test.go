@@ -10,7 +10,7 @@ func TestConfig_autoTLS(t *testing.T) {
 	for name, c := range map[string]struct {
 		scheme       string // of the URLs, where they are set
 		client, peer TLSFiles
-		warnings     []string // words of each
+		warnings     []string // the prefix of each
 	}{
 		"both": {https, TLSFiles{AutoTLS: true}, TLSFiles{AutoTLS: true}, []string{
 			"--auto-tls: the certificate is self-signed", "--peer-auto-tls: the certificates are self-signed"}},

@@ -204,7 +204,7 @@ func TestTakeOver_dropsEarlierCAs(t *testing.T) {
 	}
 }
 
-// whole fails unless the directory has the sample's member, and etcd's files.
+// assertConverted fails unless the directory has the sample's member, and etcd's files.
 func whole(t *testing.T, dir, wal string, id Identity) {
 	t.Helper()
 	if id.MemberID != 0x5acfcab1007cb67b || id.ClusterID != 0x47590d9ca0aed558 || id.Name != "m1" ||

@@ -22,7 +22,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// nobody returns a URL at which nothing listens.
+// unusedURL returns a URL at which nothing listens.
 func nobody(t *testing.T) string {
 	t.Helper()
 	return "http://" + testkit.Addr(t)
@@ -86,8 +86,8 @@ func mirrored(t *testing.T, dir string) string {
 	return fmt.Sprintf("%x", m.Member)
 }
 
-// wholeMember fails unless a directory has a complete member of a cluster of that size, with
-// its log and its CAs.
+// assertComplete fails unless a directory has a complete member of a cluster of that size, with its
+// log and its CAs.
 func wholeMember(t *testing.T, dir, wal string, members int) {
 	t.Helper()
 	r, err := datadir.Inspect(dir, wal)
@@ -138,7 +138,7 @@ func TestRecover_crashes(t *testing.T) {
 func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 	if again {
 		r, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop())
-		if decided && start.CauseOf(err) == start.OnlyVoter { // it was all done
+		if decided && start.CauseOf(err) == start.OnlyVoter { // the recovery had finished
 			err = nil
 		}
 		if err != nil || (!decided && r.Finished) {
@@ -216,7 +216,7 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 	}
 }
 
-// allOf checks the owner of all files below some directories.
+// assertOwner checks the owner of all files below some directories.
 func allOf(t *testing.T, user uint32, dirs ...string) {
 	t.Helper()
 	for _, dir := range dirs {

@@ -24,7 +24,7 @@ import (
 
 var seeds = flag.Int("seeds", testkit.Cases(4, 12), "number of seeds for each arrangement of members")
 
-// injure applies a random fault to a file.
+// injectFault applies a random fault to a file.
 func injure(r *rand.Rand, data []byte) []byte {
 	pages := len(data) / testPage
 	page := pageOf(data, r.IntN(pages))

@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// place makes a directory with log files of that content.
+// place creates a directory with log files of the given content.
 func place(t testing.TB, files ...[]byte) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -33,7 +33,7 @@ func place(t testing.TB, files ...[]byte) (dir string) {
 }
 
 // etcd 3.4.23 and 3.7.3 wrote these logs for the same requests: two puts, a learner, a put.
-// Members of 3.4 publish their names by the second API.
+// Members of 3.4 publish their names through the v2 API.
 func TestRead_ofEtcd(t *testing.T) {
 	for file, learner := range map[string]uint64{"etcd-3.4.wal": 0x2a7bffc74c56fa6f, "etcd-3.7.wal": 0x8a0477df41d689bf} {
 		data, err := os.ReadFile(filepath.Join("testdata", file))
@@ -91,7 +91,7 @@ func (w *writer) record(kind int, data []byte) {
 	w.out = append(binary.LittleEndian.AppendUint64(w.out, length), rec...)
 }
 
-// begin begins a file and returns the one before.
+// begin starts a new file and returns the previous one.
 func (w *writer) begin() (before []byte) {
 	before, w.out = w.out, nil
 	w.record(kindChecksum, nil)
@@ -123,7 +123,7 @@ func TestRead_whatMatters(t *testing.T) {
 	w.request(t, 6, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE}})
 	w.request(t, 7, &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 1}})
 	w.record(kindState, fields(2, 0, 6))
-	second := append(slices.Clone(w.out), make([]byte, 100)...) // room for more
+	second := append(slices.Clone(w.out), make([]byte, 100)...) // preallocated space
 	want := Log{Member: 7, Cluster: 8, Commit: 6, First: 1, last: 7, Published: map[uint64][]byte{}, Changes: []Change{}, applied: []uint64{1}, term: 1}
 	want.Requests = []Request{{Entry: Entry{2, 1}}, {Entry: Entry{6, 1}}, {Entry{7, 1}, grantRequest, 1}}
 	got, err := Read(place(t, first, second), 1)
@@ -179,7 +179,7 @@ func FuzzRead(tf *testing.F) {
 			}
 		}
 
-		for kind := range uint64(kindSnapshot + 1) { // no checksum is in the way
+		for kind := range uint64(kindSnapshot + 1) { // bypasses the checksum
 			_ = l.addRecord(kind, data, 3)
 		}
 		if !slices.IsSortedFunc(l.Requests, func(a, b Request) int { return cmp.Compare(a.Index, b.Index) }) {

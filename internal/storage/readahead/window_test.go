@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A reader that goes through a file waits seldom, and one that jumps has little read in vain.
+// A sequential reader rarely waits, and a random reader causes little unused readahead.
 func TestWindow_follows(t *testing.T) {
 	const base, record, records = 1 << 30, 3000, 20_000
 	order := rand.New(rand.NewPCG(1, 1)).Perm(records)
