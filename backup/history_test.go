@@ -74,7 +74,7 @@ func TestName_withoutIncarnation(t *testing.T) {
 // soleLeader returns the options of a new single-member cluster, whose revision starts at 0.
 func soleLeader(t *testing.T, store Store, incarnation string) Options {
 	return Options{
-		Store: store, Member: &alone{simMember: simMember{sim: &simulation{begun: time.Now()}}}, Every: 12 * time.Hour, Keep: Keep{Days: 1},
+		Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now()}}}, Every: 12 * time.Hour, Keep: Keep{Days: 1},
 		Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(), Incarnation: func() string { return incarnation },
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // simulateRetention takes a backup each hour, and applies retention after each.
-func thinned(keep Keep, list []Stored, from time.Time, hours int, every time.Duration) []Stored {
+func simulateRetention(keep Keep, list []Stored, from time.Time, hours int, every time.Duration) []Stored {
 	for i := range hours {
 		now := from.Add(time.Duration(i) * time.Hour)
 		list = append(list, Stored{Name: Name{Time: now, Revision: int64(len(list))}, Size: 1})
@@ -39,7 +39,7 @@ func TestKeep_daysAndWeeks(t *testing.T) {
 	t.Parallel()
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	// The interval is two hours, so that the last day's backups are kept for their age, not their count.
-	list := thinned(Keep{Days: 7, Weeks: 4}, nil, begin, 90*24+13, 2*time.Hour) // to Wednesday, April 1, 12:00
+	list := simulateRetention(Keep{Days: 7, Weeks: 4}, nil, begin, 90*24+13, 2*time.Hour) // to Wednesday, April 1, 12:00
 	have := times(list)
 
 	want := []string{"2026-03-26 23", "2026-03-27 23", "2026-03-28 23", "2026-03-29 23", "2026-03-30 23", "2026-03-22 23", "2026-03-15 23"}
@@ -53,11 +53,11 @@ func TestKeep_daysAndWeeks(t *testing.T) {
 		}
 	}
 	if len(have) != len(want) {
-		t.Errorf("%d are kept, and %d were expected: %v", len(have), len(want), have)
+		t.Errorf("kept %d backups, want %d: %v", len(have), len(want), have)
 	}
 
-	if all := thinned(Keep{All: true}, nil, begin, 1000, time.Hour); len(all) != 1000 {
-		t.Errorf("of all %d are kept", len(all))
+	if all := simulateRetention(Keep{All: true}, nil, begin, 1000, time.Hour); len(all) != 1000 {
+		t.Errorf("the policy to keep all backups kept only %d", len(all))
 	}
 }
 
@@ -65,12 +65,12 @@ func TestKeep_daysAndWeeks(t *testing.T) {
 func TestKeep_clockJumps(t *testing.T) {
 	keep := Keep{Days: 7, Weeks: 4}
 	at := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
-	before := thinned(keep, nil, at.Add(-60*day), 60*24, time.Hour)
+	before := simulateRetention(keep, nil, at.Add(-60*day), 60*24, time.Hour)
 
 	for name, jump := range map[string]time.Duration{"ahead": 365 * day, "behind": -365 * day} {
 		var list []Stored
 		list = append(list, before...)
-		after := times(thinned(keep, list, at.Add(jump), 5, time.Hour))
+		after := times(simulateRetention(keep, list, at.Add(jump), 5, time.Hour))
 
 		lost := 0
 		for _, b := range before {
@@ -110,7 +110,7 @@ func TestParseName_foreign(t *testing.T) {
 		"conclave-0000000000000abc-20260102T030405Z-r9999999999999999999-0000000000000001.db",
 	} {
 		if got, ok := ParseName(text); ok {
-			t.Errorf("%q is taken for %v", text, got)
+			t.Errorf("%q was parsed as %v", text, got)
 		}
 	}
 }

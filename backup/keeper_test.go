@@ -13,16 +13,16 @@ import (
 )
 
 // permanentLeader is a member that is always the leader.
-type alone struct {
+type permanentLeader struct {
 	simMember
 	others Good // what other members know
 	try    error
 }
 
-func (a *alone) Try(context.Context, string, string) error { return a.try }
+func (a *permanentLeader) Try(context.Context, string, string) error { return a.try }
 
-func (*alone) Leads() (bool, <-chan struct{})    { return true, nil }
-func (a *alone) Tell(context.Context, Good) Good { return a.others }
+func (*permanentLeader) Leads() (bool, <-chan struct{})    { return true, nil }
+func (a *permanentLeader) Tell(context.Context, Good) Good { return a.others }
 
 // A new leader continues the schedule of the others. A name in the store alone proves nothing.
 func TestKeeper_newLeader(t *testing.T) {
@@ -47,7 +47,7 @@ func TestKeeper_newLeader(t *testing.T) {
 					store.files[newest] = "5"
 				}
 
-				m := &alone{simMember: simMember{sim: &simulation{begun: begun}}}
+				m := &permanentLeader{simMember: simMember{sim: &simulation{begun: begun}}}
 				if tt.told {
 					m.others = Good{Name: newest, At: begun.Add(-old), Settings: Options{}.settings()}
 				}
@@ -64,7 +64,7 @@ func TestKeeper_newLeader(t *testing.T) {
 				}
 
 				if after := k.Stats().Last.At.Sub(begun); after != tt.after {
-					t.Errorf("the next backup is of %v later, and not of %v", after, tt.after)
+					t.Errorf("the next backup began after %v, want %v", after, tt.after)
 				}
 				if list, err := List(ctx, store); tt.stored && (err != nil || list[len(list)-1].Member != 2) {
 					t.Errorf("the last one by name is not the newest: %v, %v", list, err)
@@ -90,7 +90,7 @@ func TestKeeper_tried(t *testing.T) {
 				store := &simStore{files: map[Name]string{}}
 				dir := filepath.Join(t.TempDir(), "b")
 				k := New(Options{
-					Store: store, Member: &alone{simMember: simMember{sim: &simulation{begun: time.Now()}}, try: tt.err}, Every: time.Hour, Keep: Keep{All: true},
+					Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now()}}, try: tt.err}, Every: time.Hour, Keep: Keep{All: true},
 					Dir: dir, Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 				})
 
@@ -101,7 +101,7 @@ func TestKeeper_tried(t *testing.T) {
 				left, err := os.ReadDir(dir)
 				s := k.Stats()
 				if store.puts != tt.stored || err != nil || len(left) > 2*tt.stored /* the record and its copy */ || (s.Failure == "") != (tt.stored > 0) || s.Tried.IsZero() != (tt.err != nil) {
-					t.Errorf("%d were stored, left are %v, %v; %+v", store.puts, left, err, s)
+					t.Errorf("stored %d backups; remaining files %v, %v; %+v", store.puts, left, err, s)
 				}
 			})
 		})
@@ -116,7 +116,7 @@ func TestKeeper_noRoom(t *testing.T) {
 			store.files[Name{Cluster: 1, Member: 2, Time: time.Now().Add(-time.Duration(i+2) * day).UTC(), Revision: int64(60 - i)}] = "1"
 		}
 		k := New(Options{
-			Store: store, Member: &alone{simMember: simMember{sim: &simulation{begun: time.Now().Add(-100 * time.Second)}}}, Every: time.Hour, Keep: Keep{Days: 2},
+			Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now().Add(-100 * time.Second)}}}, Every: time.Hour, Keep: Keep{Days: 2},
 			Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
@@ -129,14 +129,14 @@ func TestKeeper_noRoom(t *testing.T) {
 }
 
 // follower is a member that does not lead.
-type follower struct{ alone }
+type follower struct{ permanentLeader }
 
 func (*follower) Leads() (bool, <-chan struct{}) { return false, nil }
 
 // A member that starts after the backup was made knows of it.
 func TestKeeper_lateFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &follower{alone{others: Good{Name: Name{Cluster: 1, Member: 9}, At: time.Now()}}}
+		m := &follower{permanentLeader{others: Good{Name: Name{Cluster: 1, Member: 9}, At: time.Now()}}}
 		k := New(Options{Store: &simStore{noList: true}, Member: m, Every: time.Hour, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop()})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
@@ -164,13 +164,13 @@ func TestKeeper_formerLeader(t *testing.T) {
 		time.Sleep(time.Minute)
 		file := former.Stats().Waiting
 		if file == "" {
-			t.Fatal("no snapshot waits")
+			t.Fatal("no snapshot is pending")
 		}
 
 		store.set("")
 		time.Sleep(time.Hour)
 		if got, want := former.Stats().Newest(), s.members[1].running().Stats().Last.Name.String(); got != want {
-			t.Errorf("the former leader names %s, and not %s", got, want)
+			t.Errorf("the former leader reports %s, want %s", got, want)
 		}
 		if _, err := os.Stat(file); err == nil {
 			t.Errorf("%s is still there", file)

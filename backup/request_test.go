@@ -14,7 +14,7 @@ import (
 
 // shipping is a member with continuous backup.
 type shipping struct {
-	alone
+	permanentLeader
 	index, min atomic.Uint64
 	raised     chan struct{}
 	bases      func() ([]Name, error)
@@ -63,7 +63,7 @@ func (s *shipping) MinIndex() (uint64, <-chan struct{}) { return s.min.Load(), s
 func TestKeeper_onRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &simStore{files: map[Name]string{}}
-		m := &shipping{alone: alone{simMember: simMember{sim: &simulation{begun: time.Now()}}}, raised: make(chan struct{})}
+		m := &shipping{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now()}}}, raised: make(chan struct{})}
 		m.index.Store(5)
 		k := New(Options{
 			Store: store, Member: m, Every: time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2,
@@ -97,7 +97,7 @@ func TestKeeper_onRequest(t *testing.T) {
 }
 
 type adopted struct {
-	alone
+	permanentLeader
 	at time.Time
 }
 

@@ -216,7 +216,7 @@ func TestBucket_realServer(t *testing.T) {
 		list, err := store.List(t.Context())
 		inOrder(list)
 		if err != nil || fmt.Sprint(list) != fmt.Sprint(want) {
-			t.Errorf("there are %v, %v", list, err)
+			t.Errorf("found %v, %v", list, err)
 		}
 	}
 	large := content(40 << 20) // three parts
@@ -269,7 +269,7 @@ func TestBucket_realServer(t *testing.T) {
 	}
 	sum := sha256.New()
 	if _, err := io.Copy(sum, r); err != nil || r.Close() != nil || !bytes.Equal(sum.Sum(nil), sha256Of(large)) {
-		t.Errorf("it is not what was stored: %v", err)
+		t.Errorf("the content differs from what was stored: %v", err)
 	}
 	if err := store.Delete(t.Context(), sample); err != nil {
 		t.Error(err)
@@ -317,7 +317,7 @@ func TestBucketRoot_fullDisk(t *testing.T) {
 	err := store.Put(t.Context(), sample, bytes.NewReader(data), int64(len(data)))
 	list, listErr := store.List(t.Context())
 	if err == nil || listErr != nil || len(list) > 0 {
-		t.Errorf("there are %v, %v, after: %v", list, listErr, err)
+		t.Errorf("listed %v, %v after the error %v", list, listErr, err)
 	}
 	t.Log(err)
 }

@@ -21,7 +21,7 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 		t.Fatal(own, err)
 	}
 	if list, err := store.List(t.Context()); err != nil || len(list) > 0 {
-		t.Errorf("before the first one there are %v, %v", list, err)
+		t.Errorf("listed %v, %v before the first backup", list, err)
 	}
 
 	data := content(9 << 20)
@@ -42,16 +42,16 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if have, err := os.ReadFile(filepath.Join(place, sample.String())); err != nil || !bytes.Equal(have, data) {
-		t.Errorf("%d bytes are there, %v", len(have), err)
+		t.Errorf("the file has %d bytes, %v", len(have), err)
 	}
 
 	// Another member may be writing the other part.
 	entries, err := os.ReadDir(place)
 	if err != nil || len(entries) != 3 {
-		t.Errorf("there are %v, %v", entries, err)
+		t.Errorf("found %v, %v", entries, err)
 	}
 	if list, err := store.List(t.Context()); err != nil || len(list) != 1 || list[0] != (Stored{sample, 9 << 20}) {
-		t.Errorf("listed are %v, %v", list, err)
+		t.Errorf("listed %v, %v", list, err)
 	}
 
 	missing, _, err := OpenStore("file://"+place+"/missing?shared=true", "")
@@ -59,7 +59,7 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := missing.Put(t.Context(), sample, bytes.NewReader(data), 9<<20); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("what may not be mounted was written to: %v", err)
+		t.Errorf("a write to a missing shared directory returned %v", err)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestCommand_givenUp(t *testing.T) {
 	begun := time.Now()
 	err := command{"sleep 60 | sleep 60"}.Put(ctx, sample, bytes.NewReader(content(300<<10)), 300<<10)
 	if err == nil || time.Since(begun) > 9*time.Second {
-		t.Errorf("it ended after %v: %v", time.Since(begun), err)
+		t.Errorf("the command returned after %v: %v", time.Since(begun), err)
 	}
 }
 

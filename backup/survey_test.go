@@ -15,7 +15,7 @@ import (
 
 // watched is a member that implements the interface branched.
 type watched struct {
-	alone
+	permanentLeader
 	store Store
 
 	mu       sync.Mutex
@@ -42,14 +42,14 @@ func (w *watched) Save(ctx context.Context, path string) (int64, error) {
 	var d time.Duration
 	w.do(func() { d = w.saveTime })
 	time.Sleep(d)
-	return w.alone.Save(ctx, path)
+	return w.permanentLeader.Save(ctx, path)
 }
 
 // Between two backups, the Keeper looks at the store every minute, and takes a backup if it has to.
 func TestKeeper_watches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := directory{path: t.TempDir()}
-		m := &watched{alone: alone{simMember: simMember{sim: &simulation{begun: time.Now()}}}, store: store, id: "0123456789abcdef0123456789abcdef"}
+		m := &watched{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now()}}}, store: store, id: "0123456789abcdef0123456789abcdef"}
 		key, err := age.GenerateX25519Identity()
 		if err != nil {
 			t.Fatal(err)

@@ -43,7 +43,7 @@ func TestKeeper_restart(t *testing.T) {
 					o := soleLeader(t, store, incarnationA)
 					o.To = newRecipients(t)
 					if last := runFor(t, o, time.Minute).Last; told {
-						o.Member.(*alone).others = last
+						o.Member.(*permanentLeader).others = last
 					}
 
 					tt.change(t, &o, store)
@@ -59,7 +59,7 @@ func TestKeeper_restart(t *testing.T) {
 
 // oldPeer is a leader whose peer echoes the last backup as version 0.2.0 does: without the settings,
 // and with an age that omits the time in transit.
-type oldPeer struct{ *alone }
+type oldPeer struct{ *permanentLeader }
 
 func (p oldPeer) Tell(_ context.Context, g Good) Good {
 	if !g.At.IsZero() {
@@ -72,7 +72,7 @@ func TestKeeper_echoOfOldMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &simStore{files: map[Name]string{}}
 		o := soleLeader(t, store, "")
-		o.Member = oldPeer{o.Member.(*alone)}
+		o.Member = oldPeer{o.Member.(*permanentLeader)}
 		k := New(o)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

@@ -144,7 +144,7 @@ func (s *simStore) set(fault string) {
 }
 
 // injectFault applies the current fault to a call.
-func (s *simStore) suffer(ctx context.Context) error {
+func (s *simStore) injectFault(ctx context.Context) error {
 	s.mu.Lock()
 	fault := s.fault
 	s.mu.Unlock()
@@ -168,7 +168,7 @@ func (s *simStore) List(ctx context.Context) (out []Stored, err error) {
 	if s.noList {
 		return nil, ErrNoList
 	}
-	if err := s.suffer(ctx); err != nil {
+	if err := s.injectFault(ctx); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -180,7 +180,7 @@ func (s *simStore) List(ctx context.Context) (out []Stored, err error) {
 }
 
 func (s *simStore) Put(ctx context.Context, name Name, from io.Reader, _ int64) error {
-	if err := s.suffer(ctx); err != nil {
+	if err := s.injectFault(ctx); err != nil {
 		return err
 	}
 
@@ -272,7 +272,7 @@ func (s *simulation) end() {
 
 // runFaults restarts members and changes the leader until ctx is canceled. At most one member is down
 // at a time, so that the others are a quorum.
-func (s *simulation) trouble(ctx context.Context, random *rand.Rand) {
+func (s *simulation) runFaults(ctx context.Context, random *rand.Rand) {
 	for pause(ctx, time.Duration(random.IntN(240))*time.Minute) {
 		victim := s.members[random.IntN(3)]
 		if random.IntN(2) == 0 {
@@ -306,7 +306,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 }
 
 // runFaults makes the store fail repeatedly. No outage lasts longer than longest.
-func (s *simStore) trouble(ctx context.Context, random *rand.Rand, longest time.Duration) {
+func (s *simStore) runFaults(ctx context.Context, random *rand.Rand, longest time.Duration) {
 	for pause(ctx, 2*longest+time.Duration(random.Int64N(int64(5*time.Hour)))) {
 		s.set([]string{"refuses", "hangs", "is slow", "cuts uploads", "takes nothing"}[random.IntN(5)])
 		pause(ctx, time.Duration(random.Int64N(int64(longest))))
@@ -325,8 +325,8 @@ func week(t *testing.T, seed uint64, store *simStore, own bool, longest time.Dur
 
 		ctx, cancel := context.WithCancel(t.Context())
 		var work sync.WaitGroup
-		work.Go(func() { s.trouble(ctx, rand.New(rand.NewPCG(seed, 1))) })
-		work.Go(func() { store.trouble(ctx, rand.New(rand.NewPCG(seed, 2)), longest) })
+		work.Go(func() { s.runFaults(ctx, rand.New(rand.NewPCG(seed, 1))) })
+		work.Go(func() { store.runFaults(ctx, rand.New(rand.NewPCG(seed, 2)), longest) })
 
 		for range 7 * 24 * 60 {
 			time.Sleep(time.Minute)

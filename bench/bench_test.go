@@ -108,7 +108,7 @@ func TestStartProcess_killIsExpected(t *testing.T) {
 	}
 	p.kill()
 	if ctx.Err() != nil {
-		t.Errorf("a wanted kill failed the run: %v", context.Cause(ctx))
+		t.Errorf("an intended kill failed the run: %v", context.Cause(ctx))
 	}
 }
 

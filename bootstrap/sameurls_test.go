@@ -19,7 +19,7 @@ func TestSameURL(t *testing.T) {
 	} {
 		a, b, _ := strings.Cut(same, " ")
 		if !SameURL(a, b) || !SameURL(b, a) {
-			t.Errorf("%s: two places", same)
+			t.Errorf("%s: the URLs are considered different", same)
 		}
 	}
 
@@ -33,7 +33,7 @@ func TestSameURL(t *testing.T) {
 	} {
 		a, b, _ := strings.Cut(others, " ")
 		if SameURL(a, b) {
-			t.Errorf("%s: one place", others)
+			t.Errorf("%s: the URLs are considered equal", others)
 		}
 	}
 }

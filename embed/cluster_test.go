@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func bounded(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
@@ -28,7 +28,7 @@ func bounded(t *testing.T) context.Context {
 
 func start(t *testing.T, cfg embed.Config) *embed.Cluster {
 	t.Helper()
-	c, err := embed.Start(bounded(t), cfg)
+	c, err := embed.Start(testContext(t), cfg)
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, c.Close()) })
 	return c
@@ -41,7 +41,7 @@ func TestStart_restart(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
 			var log bytes.Buffer
-			ctx := bounded(t)
+			ctx := testContext(t)
 			cfg := embed.Config{Members: n, Dir: t.TempDir(), Log: &log}
 			c := start(t, cfg)
 			_, err := c.Client().Put(ctx, "k", "v")
@@ -100,7 +100,7 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 		if want == "already in use" && !testkit.Long() {
 			continue // the members first wait two seconds for each other
 		}
-		if _, err := embed.Start(bounded(t), cfg); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := embed.Start(testContext(t), cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
@@ -130,7 +130,7 @@ func awaitGoroutines(t *testing.T, most int) {
 func TestCluster_close(t *testing.T) {
 	before := runtime.NumGoroutine()
 	c := start(t, embed.Config{})
-	_, err := c.Client().Put(bounded(t), "k", "v")
+	_, err := c.Client().Put(testContext(t), "k", "v")
 	testkit.Must(t, err)
 	if n := runtime.NumGoroutine() - before; n > 150 {
 		t.Errorf("an idle member and its client have %d goroutines", n)

@@ -17,7 +17,7 @@ import (
 func TestStart_fips(t *testing.T) {
 	if !fips140.Enabled() {
 		for _, mode := range []string{"on", "only"} {
-			cmd := exec.CommandContext(bounded(t), os.Args[0], "-test.v", "-test.run=^TestStart_fips$")
+			cmd := exec.CommandContext(testContext(t), os.Args[0], "-test.v", "-test.run=^TestStart_fips$")
 			cmd.Env = append(os.Environ(), "GODEBUG=fips140="+mode)
 			if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
 				t.Errorf("fips140=%s: %v\n%s", mode, err, out)
@@ -26,7 +26,7 @@ func TestStart_fips(t *testing.T) {
 		return
 	}
 
-	cluster, err := embed.Start(bounded(t), embed.Config{})
+	cluster, err := embed.Start(testContext(t), embed.Config{})
 	if fips140.Enforced() {
 		if !errors.Is(err, config.ErrFIPSOnly) {
 			t.Fatalf("Start returned %v, want a refusal", err)
@@ -36,6 +36,6 @@ func TestStart_fips(t *testing.T) {
 	testkit.Must(t, err)
 	defer cluster.Close()
 
-	_, err = cluster.Client().Put(bounded(t), "greeting", "hello")
+	_, err = cluster.Client().Put(testContext(t), "greeting", "hello")
 	testkit.Must(t, err)
 }

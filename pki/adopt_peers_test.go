@@ -19,7 +19,7 @@ func TestPeers_duringAnAdoption(t *testing.T) {
 	one := adopting(1)
 	two := adopting(2)
 	empty := w.start(3, t.TempDir())
-	good(t, one, two)
+	mustHandshake(t, one, two)
 	accepted := pkitest.Shake(t, empty.PeerClient(1), one.PeerServer())
 	pkitest.WantError(t, accepted.ServerErr, certificate.ErrWrongHolder, "--adopt-ca")
 	dialed := pkitest.Shake(t, one.PeerClient(3), empty.PeerServer())
@@ -28,11 +28,11 @@ func TestPeers_duringAnAdoption(t *testing.T) {
 	one.Attach(w.seat(1))
 	must(t, one.CreateCAs(t.Context(), nil))
 	w.join(one)
-	good(t, empty, one)
+	mustHandshake(t, empty, one)
 
 	// A member that has missed the CAs still reaches one that has restarted with them.
 	restarted := w.start(1, one.o.DataDir)
 	w.join(restarted)
-	good(t, two, restarted)
-	good(t, restarted, two)
+	mustHandshake(t, two, restarted)
+	mustHandshake(t, restarted, two)
 }

@@ -21,7 +21,7 @@ func TestRenewer_plainCluster(t *testing.T) {
 		t.Error("the member is not certified after a minute")
 	}
 	if err := (*r.cluster.Load()).ProposeTrust(ctx, nil); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("a later command of the ledger: %v", err)
+		t.Errorf("ProposeTrust returned %v, want ErrUnsupported", err)
 	}
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {

@@ -41,7 +41,7 @@ func (c *clock) advance(d time.Duration) {
 }
 
 // fakeLog is the replicated ledger of a cluster. Proposals succeed unless the test injects an error.
-type agreed struct {
+type fakeLog struct {
 	mu        sync.Mutex
 	l         *ledger.Ledger
 	view      *ledger.View
@@ -55,13 +55,13 @@ type agreed struct {
 }
 
 // newFakeLog returns an empty ledger, or the one that a restore creates from the given changes.
-func newAgreed(t testing.TB, restored ...*ledger.Changes) *agreed {
+func newFakeLog(t testing.TB, restored ...*ledger.Changes) *fakeLog {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	must(t, err)
 	defer db.Close()
 
-	a := &agreed{changed: make(chan struct{}), leader: 1, level: ledger.OriginLevel}
+	a := &fakeLog{changed: make(chan struct{}), leader: 1, level: ledger.OriginLevel}
 	if len(restored) > 0 {
 		if err := db.Update(func(tx *bbolt.Tx) error {
 			err := ledger.CreateBuckets(tx)
@@ -86,7 +86,7 @@ func newAgreed(t testing.TB, restored ...*ledger.Changes) *agreed {
 
 // seat is one member's view of the cluster.
 type seat struct {
-	*agreed
+	*fakeLog
 	id uint64
 }
 
@@ -144,7 +144,7 @@ func (s seat) Level() uint32 {
 func (s seat) ProposeTrust(ctx context.Context, cmd []byte) error { return s.Propose(ctx, cmd) }
 
 // fail makes all further proposals return err.
-func (a *agreed) fail(err error) {
+func (a *fakeLog) fail(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.err = err
@@ -155,7 +155,7 @@ type world struct {
 	t      testing.TB
 	secret *vault.Secret
 	clock  *clock
-	log    *agreed
+	log    *fakeLog
 
 	mu      sync.Mutex
 	members map[uint64]bool
@@ -163,7 +163,7 @@ type world struct {
 
 func newWorld(t testing.TB) *world {
 	t.Helper()
-	return &world{t: t, secret: pkitest.NewSecret(t), clock: newClock(), log: newAgreed(t), members: map[uint64]bool{1: true, 2: true, 3: true}}
+	return &world{t: t, secret: pkitest.NewSecret(t), clock: newClock(), log: newFakeLog(t), members: map[uint64]bool{1: true, 2: true, 3: true}}
 }
 
 func (w *world) known(id uint64) bool {

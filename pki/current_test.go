@@ -23,7 +23,7 @@ func TestCurrent_rotatedAndRetiredCA(t *testing.T) {
 	}
 
 	bob, trusts := user(t, m[0], "bob")
-	if err := errors.Join(opens(t, m[1], alice, trusts), opens(t, m[1], bob, trusts)); err != nil {
+	if err := errors.Join(dialClientPort(t, m[1], alice, trusts), dialClientPort(t, m[1], bob, trusts)); err != nil {
 		t.Errorf("after the rotation: %v", err)
 	}
 
@@ -34,7 +34,7 @@ func TestCurrent_rotatedAndRetiredCA(t *testing.T) {
 	if _, err := m[0].Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
-	if opens(t, m[1], alice, trusts) == nil {
+	if dialClientPort(t, m[1], alice, trusts) == nil {
 		t.Error("a certificate of the retired CA is accepted")
 	}
 	pkitest.WantError(t, m[1].ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")
@@ -52,17 +52,17 @@ func TestCurrent_rotatedSecret(t *testing.T) {
 
 func TestCurrent_eviction(t *testing.T) {
 	t.Parallel()
-	p := newPorch(t, 3)
+	p := newJoinCluster(t, 3)
 	m := p.members
 	root, trusts := user(t, m[0], "root")
 	stolen := m[2].ring.Load().cas.client
 	if _, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
-	if opens(t, m[1], signAs(t, stolen, root.Leaf, nil), trusts) == nil {
+	if dialClientPort(t, m[1], signAs(t, stolen, root.Leaf, nil), trusts) == nil {
 		t.Error("a certificate that the evicted host signed is accepted")
 	}
-	if err := opens(t, m[1], root, trusts); err != nil {
+	if err := dialClientPort(t, m[1], root, trusts); err != nil {
 		t.Errorf("a certificate in the inventory: %v", err)
 	}
 

@@ -64,11 +64,11 @@ func TestEvict_earlierIDsOfTheHost(t *testing.T) {
 			pkitest.WantError(t, err, certificate.ErrRequest, "run conclave member evict 4")
 			// The command keeps its own certificate at first, and revokes it in a second request.
 			wantSerials(t, "revoked", evict(t, m[0], &pb.EvictRequest{Member: 4, Caller: own.Raw, Keep: []string{serialOf(own)}}).GetRevoked(), stolen, renewed)
-			wantStanding(t, m[0], ledger.Revoked, "of the earlier ID", stolen, renewed, m[2].ring.Load().peer.leaf(), m[2].ring.Load().server.leaf())
-			wantStanding(t, m[0], ledger.Valid, "kept", own)
+			wantStatus(t, m[0], ledger.Revoked, "of the earlier ID", stolen, renewed, m[2].ring.Load().peer.leaf(), m[2].ring.Load().server.leaf())
+			wantStatus(t, m[0], ledger.Valid, "kept", own)
 			evict(t, m[0], &pb.EvictRequest{Member: 4, Caller: own.Raw, RevokeOwn: true})
-			wantStanding(t, m[0], ledger.Revoked, "no longer kept", own)
-			wantStanding(t, m[0], ledger.Valid, "of another host", safe)
+			wantStatus(t, m[0], ledger.Revoked, "no longer kept", own)
+			wantStatus(t, m[0], ledger.Valid, "of another host", safe)
 
 			if got := w.log.view.KeyEvicted(m[2].recipient()); got != (level == ledger.HostKeyLevel) {
 				t.Errorf("the key is recorded as evicted: %v", got)
@@ -92,8 +92,8 @@ func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 	w.join(w.run(w.rejoin(rekeyed, 4)))
 
 	evict(t, m[0], &pb.EvictRequest{Member: 4})
-	wantStanding(t, m[0], ledger.Revoked, "issued with the earlier key", stolen)
-	wantStanding(t, m[0], ledger.Valid, "of another host", safe)
+	wantStatus(t, m[0], ledger.Revoked, "issued with the earlier key", stolen)
+	wantStatus(t, m[0], ledger.Valid, "of another host", safe)
 	if old := m[2].recipient(); old == rekeyed.recipient() || !w.log.view.KeyEvicted(old) {
 		t.Error("the earlier key is not recorded")
 	}
@@ -135,7 +135,7 @@ func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 	hook.before = nil
 	w.log.fail(nil)
 	evict(t, m[0], &pb.EvictRequest{Member: 4})
-	wantStanding(t, m[0], ledger.Revoked, "of the earlier ID", stolen)
+	wantStatus(t, m[0], ledger.Revoked, "of the earlier ID", stolen)
 }
 
 // A restore changes the IDs and drops the members' host keys from the ledger.
@@ -159,14 +159,14 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 			w.settle(m...)
 
 			evict(t, m[0], &pb.EvictRequest{Member: 13, Caller: own.Raw})
-			wantStanding(t, m[0], ledger.Revoked, "of the evicted host", stolen...)
-			wantStanding(t, m[0], ledger.Valid, "the caller's", own)
+			wantStatus(t, m[0], ledger.Revoked, "of the evicted host", stolen...)
+			wantStatus(t, m[0], ledger.Valid, "the caller's", own)
 
 			want := ledger.Valid
 			if level < ledger.HostKeyLevel {
 				want = ledger.Revoked // nothing says that it is not from the evicted host
 			}
-			wantStanding(t, m[0], want, "of another host", other)
+			wantStatus(t, m[0], want, "of another host", other)
 		})
 	}
 }
@@ -187,7 +187,7 @@ func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
 		cert = requestWith(t, m[0], cert, "app")
 	}
 	evict(t, m[0], &pb.EvictRequest{Member: 12})
-	wantStanding(t, m[0], ledger.Revoked, "renewed", cert)
+	wantStatus(t, m[0], ledger.Revoked, "renewed", cert)
 }
 
 func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
@@ -261,7 +261,7 @@ func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
 	var c TrustCluster = &proposalHook{seat: w.seat(1), before: func() { w.join(again) }}
 	m[0].cluster.Store(&c)
 	evict(t, m[0], &pb.EvictRequest{Member: 3})
-	wantStanding(t, m[0], ledger.Revoked, "of the new member", again.ring.Load().peer.leaf())
+	wantStatus(t, m[0], ledger.Revoked, "of the new member", again.ring.Load().peer.leaf())
 }
 
 // Members of earlier versions stop at an entry with a field that they do not know.

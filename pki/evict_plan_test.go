@@ -61,12 +61,12 @@ func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 		if err := m[2].recordNotes(t.Context(), w.seat(3)); err != nil { // before its connections close
 			t.Fatal(err)
 		}
-		wantStanding(t, m[0], ledger.Revoked, "from the evicted host", stolen, renewed)
-		wantStanding(t, m[0], ledger.Revoked, "reported after the eviction", unreported...)
+		wantStatus(t, m[0], ledger.Revoked, "from the evicted host", stolen, renewed)
+		wantStatus(t, m[0], ledger.Revoked, "reported after the eviction", unreported...)
 
 		fresh := issueOffline(t, m[1], "root", 0)
 		w.settle(m[:2]...)
-		wantStanding(t, m[0], ledger.Valid, "kept, or from another host", admin, kept, keptRenewed, fresh)
+		wantStatus(t, m[0], ledger.Valid, "kept, or from another host", admin, kept, keptRenewed, fresh)
 	})
 }
 
@@ -91,8 +91,8 @@ func TestEvict_followsRequests(t *testing.T) {
 		t.Errorf("the eviction took %d log entries, want 1", n)
 	}
 
-	wantStanding(t, m[0], ledger.Revoked, "exposed", exposed...)
-	wantStanding(t, m[0], ledger.Valid, "not exposed", safe...)
+	wantStatus(t, m[0], ledger.Revoked, "exposed", exposed...)
+	wantStatus(t, m[0], ledger.Valid, "not exposed", safe...)
 }
 
 func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
@@ -115,8 +115,8 @@ func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 	}
 
 	evict3(t, m, &pb.EvictRequest{Caller: safe.Raw})
-	wantStanding(t, m[0], ledger.Revoked, "renewed from the evicted host's", stolen)
-	wantStanding(t, m[0], ledger.Valid, "renewed from another host's", safe)
+	wantStatus(t, m[0], ledger.Revoked, "renewed from the evicted host's", stolen)
+	wantStatus(t, m[0], ledger.Valid, "renewed from another host's", safe)
 }
 
 func TestEvict_ownCertificate(t *testing.T) {
@@ -139,12 +139,12 @@ func TestEvict_ownCertificate(t *testing.T) {
 
 			evict3(t, m, &pb.EvictRequest{Caller: own.Raw, Keep: []string{serialOf(own)}})
 			w.settle(m[:2]...)
-			wantStanding(t, m[0], ledger.Valid, "kept", own)
+			wantStatus(t, m[0], ledger.Valid, "kept", own)
 
 			if resp := evict3(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true}); resp.GetOwn() != serialOf(own) {
 				t.Errorf("own certificate: %q", resp.GetOwn())
 			}
-			wantStanding(t, m[0], ledger.Revoked, "no longer kept", own)
+			wantStatus(t, m[0], ledger.Revoked, "no longer kept", own)
 		})
 	}
 }
@@ -168,14 +168,14 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 
 	resp := evict3(t, m, &pb.EvictRequest{Caller: own.Raw})
 	wantSerials(t, "revoked", resp.GetRevoked(), offline, renewal)
-	wantStanding(t, m[0], ledger.Revoked, "may be from the host", offline, renewal)
-	wantStanding(t, m[0], ledger.Valid, "the caller's, and one that a user requested", own, online)
+	wantStatus(t, m[0], ledger.Revoked, "may be from the host", offline, renewal)
+	wantStatus(t, m[0], ledger.Valid, "the caller's, and one that a user requested", own, online)
 	if !strings.Contains(strings.Join(resp.GetWarnings(), ""), serialOf(own)) {
 		t.Errorf("no warning names the caller's certificate: %q", resp.GetWarnings())
 	}
 
 	evict3(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true})
-	wantStanding(t, m[0], ledger.Revoked, "after following the warning", own)
+	wantStatus(t, m[0], ledger.Revoked, "after following the warning", own)
 }
 
 func TestList_showsRetiredCAs(t *testing.T) {

@@ -52,7 +52,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	must(t, err)
 	cas := thief.ring.Load().cas
 	if cas == nil {
-		t.Fatal("the stolen disk, host key and secret do not even open the CAs of before")
+		t.Fatal("the stolen disk, host key and secret do not decrypt even the previous CAs")
 	}
 
 	ctx := context.Background()
@@ -82,7 +82,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	w.settle(m[:2]...)
 
 	peers(t, m[0], m[1])
-	if err := errors.Join(opens(t, m[0], root, trusts), opens(t, m[1], root, trusts)); err != nil {
+	if err := errors.Join(dialClientPort(t, m[0], root, trusts), dialClientPort(t, m[1], root, trusts)); err != nil {
 		t.Fatalf("a certificate that was in the inventory: %v", err)
 	}
 	in := func(name string, config *tls.Config) {
@@ -90,10 +90,10 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 		for _, r := range m[:2] {
 			h := pkitest.Shake(t, config, r.PeerServer())
 			if h.ServerErr == nil && r.Refusal(h.Server) == nil {
-				t.Errorf("%s opens the peer port of member %x", name, r.o.Member)
+				t.Errorf("%s is accepted on the peer port of member %x", name, r.o.Member)
 			}
 			if h := pkitest.Shake(t, config, r.ClientServer()); h.ServerErr == nil {
-				t.Errorf("%s opens the client port of member %x", name, r.o.Member)
+				t.Errorf("%s is accepted on the client port of member %x", name, r.o.Member)
 			}
 		}
 	}
@@ -108,7 +108,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	in("member 2, signed again as if by the new CA", pkitest.Outsider(signAs(t, cas.peer, m[1].ring.Load().peer.leaf(), newest.peer)))
 	for name, k := range map[string]vault.Keychain{"secret": {Secret: w.secret}, "host key": {Host: thief.host.Load()}} {
 		if _, err := k.Open(w.seat(1).Ledger().Trust()); !errors.Is(err, vault.ErrLocked) {
-			t.Errorf("the %s of the stolen host opens the new keys: %v", name, err)
+			t.Errorf("the %s of the stolen host decrypts the new keys: %v", name, err)
 		}
 	}
 	// A host that has recorded the eviction refuses a backup from before it.

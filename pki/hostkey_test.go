@@ -12,7 +12,7 @@ import (
 // restoreOn restores the ledger on the given hosts, as members 11, 12 and so on. None has joined yet.
 func (w *world) restoreOn(hosts ...*Renewer) (members []*Renewer) {
 	w.t.Helper()
-	w.log = newAgreed(w.t, w.log.applied...)
+	w.log = newFakeLog(w.t, w.log.applied...)
 	w.log.leader = 11
 	w.members = map[uint64]bool{}
 	table := new(pb.ClusterMembers)

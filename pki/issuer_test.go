@@ -34,7 +34,7 @@ func TestIssuer_client(t *testing.T) {
 
 	pkitest.Strict(t, "sslclient", ca, cert)
 	if cert.NotAfter.Unix() != resp.GetNotAfter() || !cert.NotAfter.Equal(pkitest.Start.Add(time.Hour)) || cert.SerialNumber.Text(16) != resp.GetSerial() {
-		t.Fatalf("certificate ends %v, answer %v", cert.NotAfter, resp)
+		t.Fatalf("the certificate expires at %v; response %v", cert.NotAfter, resp)
 	}
 
 	for _, i := range w.seat(1).Ledger().Issued() {

@@ -13,7 +13,7 @@ import (
 )
 
 func TestJoin_member(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	ask := p.memberToken()
 	dir := t.TempDir()
 	joined, err := ask.JoinAsMember(t.Context(), dir)
@@ -60,7 +60,7 @@ func TestJoin_member(t *testing.T) {
 }
 
 func TestJoin_memberRefusals(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	ask := p.memberToken()
 	another := p.memberToken()
 	refused := func(want string, ask JoinRequest) {
@@ -85,14 +85,14 @@ func TestJoin_memberRefusals(t *testing.T) {
 
 	_, err = p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: ask.Token.public(), Member: "m5", PeerUrls: []string{"https://m5:2380"}})
 	if !errors.Is(err, certificate.ErrRequest) || !strings.Contains(err.Error(), "conclave member add m5 --peer-urls=https://m5:2380 --join-token FILE") {
-		t.Errorf("a token for no member: %v", err)
+		t.Errorf("a token for an unknown member: %v", err)
 	}
 }
 
 // A member that never had the cluster secret renews its certificates like any other: the keys
 // of the CAs are sealed to its host's key.
 func TestJoin_memberRenews(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	dir := filepath.Join(t.TempDir(), "d")
 	if _, err := p.memberToken().JoinAsMember(t.Context(), dir); err != nil {
 		t.Fatal(err)
@@ -109,14 +109,14 @@ func TestJoin_memberRenews(t *testing.T) {
 	p.clock.advance(certificate.MemberLifetime / 4 * 3)
 	p.settle(r)
 	if now := r.ring.Load().peer.leaf(); now.Equal(first) || now.NotAfter.Sub(p.clock.now()) != certificate.MemberLifetime {
-		t.Errorf("the certificate ends %v, the first one did %v", now.NotAfter, first.NotAfter)
+		t.Errorf("the certificate expires at %v, and the first one at %v", now.NotAfter, first.NotAfter)
 	}
 	peers(t, p.members[0], r)
 }
 
 // A joining member replays the log from its beginning, including CAs that were replaced before it joined.
 func TestJoin_memberReadsOfOldCAs(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	old := p.seat(1).Ledger().Trust()
 	if _, err := p.members[0].Issuer().RotateCA(t.Context(), nil); err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestJoin_memberReadsOfOldCAs(t *testing.T) {
 
 	must(t, r.adopt(old))
 	if r, err = NewRenewer(o); err != nil {
-		t.Fatalf("killed and started again there: %v", err)
+		t.Fatalf("after a restart during the replay: %v", err)
 	}
 
 	must(t, r.adopt(p.seat(1).Ledger().Trust()))

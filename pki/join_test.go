@@ -25,7 +25,7 @@ import (
 )
 
 // joinCluster is a cluster whose members serve join requests.
-type porch struct {
+type joinCluster struct {
 	*world
 	members []*Renewer
 	joins   []*Joins
@@ -37,9 +37,9 @@ const (
 	newcomerURL = "https://m4.example.com:2380"
 )
 
-func newPorch(t *testing.T, n uint64) *porch {
+func newJoinCluster(t *testing.T, n uint64) *joinCluster {
 	t.Helper()
-	p := &porch{world: newWorld(t), cluster: &pb.ClusterMembers{ClusterId: 9}}
+	p := &joinCluster{world: newWorld(t), cluster: &pb.ClusterMembers{ClusterId: 9}}
 	p.members = p.hosts(n)
 	p.world.members[newcomer] = true
 
@@ -66,7 +66,7 @@ func newPorch(t *testing.T, n uint64) *porch {
 }
 
 // serve opens a port on which member i serves only join requests.
-func (p *porch) serve(i int, members bool) string {
+func (p *joinCluster) serve(i int, members bool) string {
 	p.t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(p.t, err)
@@ -93,7 +93,7 @@ func (p *porch) serve(i int, members bool) string {
 }
 
 // token creates a token as root on the first member, writes it to a file, and loads it again.
-func (p *porch) token(req *pb.CreateJoinTokenRequest) JoinRequest {
+func (p *joinCluster) token(req *pb.CreateJoinTokenRequest) JoinRequest {
 	p.t.Helper()
 	key, err := NewJoinKey()
 	must(p.t, err)
@@ -109,14 +109,16 @@ func (p *porch) token(req *pb.CreateJoinTokenRequest) JoinRequest {
 	return JoinRequest{Token: read, Now: p.clock.now}
 }
 
-func (p *porch) clientToken() JoinRequest { return p.token(&pb.CreateJoinTokenRequest{User: "alice"}) }
+func (p *joinCluster) clientToken() JoinRequest {
+	return p.token(&pb.CreateJoinTokenRequest{User: "alice"})
+}
 
-func (p *porch) memberToken() JoinRequest {
+func (p *joinCluster) memberToken() JoinRequest {
 	return p.token(&pb.CreateJoinTokenRequest{Member: "m4", PeerUrls: []string{newcomerURL}})
 }
 
 // issuedBy returns the records of the certificates that a caller requested.
-func (p *porch) issuedBy(by string) (out []*pb.Issued) {
+func (p *joinCluster) issuedBy(by string) (out []*pb.Issued) {
 	for _, i := range p.seat(1).Ledger().Issued() {
 		if i.GetBy() == by {
 			out = append(out, i)
@@ -126,7 +128,7 @@ func (p *porch) issuedBy(by string) (out []*pb.Issued) {
 }
 
 func TestJoin_client(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	ask := p.clientToken()
 	out := certificate.OutputPaths(filepath.Join(t.TempDir(), "alice"), "alice")
 	if _, err := ask.JoinAsClient(t.Context(), out, false); err != nil {
@@ -156,18 +158,18 @@ func TestJoin_client(t *testing.T) {
 
 // If the response is lost, a retry with the saved key obtains the certificate.
 func TestJoin_answerLost(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	ask := p.clientToken()
 	answered := make(chan struct{})
 	broken := ask
 	broken.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return &deaf{Conn: conn, until: func() bool { return p.seat(1).Ledger().Token(ask.Token.id()).GetUsed() != 0 }, done: answered}, err
+		return &failingConn{Conn: conn, until: func() bool { return p.seat(1).Ledger().Token(ask.Token.id()).GetUsed() != 0 }, done: answered}, err
 	}
 
 	out := certificate.OutputPaths(t.TempDir(), "alice")
 	if _, err := broken.JoinAsClient(t.Context(), out, false); err == nil || errors.Is(err, ErrJoin) {
-		t.Fatalf("a lost answer gives %v", err)
+		t.Fatalf("after a lost response: %v", err)
 	}
 	if _, err := os.Stat(out.Key + pendingSuffix); err != nil {
 		t.Fatalf("the key was not kept: %v", err)
@@ -184,13 +186,13 @@ func TestJoin_answerLost(t *testing.T) {
 }
 
 // failingConn is a connection whose reads fail once until returns true.
-type deaf struct {
+type failingConn struct {
 	net.Conn
 	until func() bool
 	done  chan struct{}
 }
 
-func (d *deaf) Read(b []byte) (int, error) {
+func (d *failingConn) Read(b []byte) (int, error) {
 	n, err := d.Conn.Read(b)
 	if d.until() {
 		return 0, errors.New("the connection is lost")
@@ -201,7 +203,7 @@ func (d *deaf) Read(b []byte) (int, error) {
 // A refusal changes nothing: the token can be used afterwards.
 func TestJoin_refusals(t *testing.T) {
 	t.Parallel()
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	key := pkitest.NewKey(t)
 	ask := p.clientToken()
 
@@ -246,7 +248,7 @@ func TestJoin_refusals(t *testing.T) {
 }
 
 func TestJoin_ended(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	out := certificate.OutputPaths(t.TempDir(), "alice")
 	refused := func(name, want string, ask JoinRequest) {
 		t.Helper()
@@ -269,7 +271,7 @@ func TestJoin_ended(t *testing.T) {
 	must(t, err)
 	forged.Signature[0]++
 	if resp := p.joins[0].answer(t.Context(), forged); !strings.Contains(resp.GetRefusal(), "not signed by the token's key") {
-		t.Errorf("somebody without the key is told: %v", resp)
+		t.Errorf("a caller without the key got the response %v", resp)
 	}
 	if _, err := p.members[0].Issuer().Revoke(t.Context(), &pb.RevokeRequest{User: "bob"}); err != nil {
 		t.Fatal(err)
@@ -278,7 +280,7 @@ func TestJoin_ended(t *testing.T) {
 	p.clock.advance(JoinTokenLifetime)
 	refused("ended", "expired at 2030-05-01T12:30:00Z (the current time is 2030-05-01T12:30:00Z)", ended)
 
-	other := newPorch(t, 1)
+	other := newJoinCluster(t, 1)
 	foreign := other.clientToken()
 	foreign.Token.urls = p.cluster.GetMembers()[0].GetClientUrls()
 	refused("foreign", "the token was created by another cluster", foreign)
@@ -286,7 +288,7 @@ func TestJoin_ended(t *testing.T) {
 
 // A server that is not a member of the token's cluster is rejected during the handshake.
 func TestJoin_posers(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	ask := p.clientToken()
 	domain := p.secret.TrustDomain()
 	clientCA, err := OpenClientAuthority(p.members[0].o.DataDir, p.secret)
@@ -307,7 +309,7 @@ func TestJoin_posers(t *testing.T) {
 		shown.Certificate = append(shown.Certificate, ca)
 		h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: ask.verify}, &tls.Config{NextProtos: []string{JoinProtocol}, Certificates: []tls.Certificate{shown}})
 		if h.ClientErr == nil {
-			t.Errorf("%s is believed", name)
+			t.Errorf("%s was accepted", name)
 		}
 	}
 
@@ -315,14 +317,14 @@ func TestJoin_posers(t *testing.T) {
 	must(t, err)
 	h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: ask.verify}, member)
 	if h.ClientErr != nil {
-		t.Errorf("a member is not believed: %v", h.ClientErr)
+		t.Errorf("a member was rejected: %v", h.ClientErr)
 	}
 }
 
 // A member that cannot sign forwards the request. If no member can sign, the error says so.
 func TestJoin_passedOn(t *testing.T) {
 	t.Parallel()
-	p := newPorch(t, 3)
+	p := newJoinCluster(t, 3)
 	blind := func(i int) {
 		ring := *p.members[i].ring.Load()
 		ring.cas = nil
@@ -346,7 +348,7 @@ func TestJoin_passedOn(t *testing.T) {
 }
 
 func TestJoin_bounds(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	ask := p.clientToken()
 	for range maxJoins {
 		p.joins[0].busy <- struct{}{}
@@ -364,7 +366,7 @@ func TestJoin_bounds(t *testing.T) {
 }
 
 func TestJoinToken_file(t *testing.T) {
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	token := p.clientToken().Token
 	text, err := token.Encode(pkitest.Start)
 	must(t, err)
@@ -398,7 +400,7 @@ func TestJoinToken_file(t *testing.T) {
 // A token stays valid after a CA rotation, until the previous CAs are retired.
 func TestJoin_afterRotation(t *testing.T) {
 	t.Parallel()
-	p := newPorch(t, 1)
+	p := newJoinCluster(t, 1)
 	ask := p.clientToken()
 	late := p.clientToken()
 
@@ -419,10 +421,10 @@ func TestJoin_afterRotation(t *testing.T) {
 	p.settle(p.members[0])
 
 	if _, err := between.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
-		t.Errorf("made when there were two generations: %v", err)
+		t.Errorf("a token created between rotation and retirement: %v", err)
 	}
 	if _, err := late.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); !errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), "or the CAs were replaced since") {
-		t.Errorf("a token of before: %v", err)
+		t.Errorf("a token from before the CAs changed: %v", err)
 	}
 }
 
@@ -430,7 +432,7 @@ func TestJoin_afterRotation(t *testing.T) {
 // members still present certificates of the previous one to clients.
 func TestJoin_afterEviction(t *testing.T) {
 	t.Parallel()
-	p := newPorch(t, 3)
+	p := newJoinCluster(t, 3)
 	before := p.clientToken()
 
 	if _, err := p.members[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {
@@ -444,12 +446,12 @@ func TestJoin_afterEviction(t *testing.T) {
 
 	before.Token.urls = before.Token.urls[:2]
 	if _, err := before.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); !errors.Is(err, ErrJoin) {
-		t.Errorf("a token of before: %v", err)
+		t.Errorf("a token from before the CAs changed: %v", err)
 	}
 
 	ask := p.clientToken()
 	if ring := p.members[0].ring.Load(); slices.Contains(ask.Token.caKeys, string(caKeyOf(serving(ring.known).clientCA))) || len(ask.Token.caKeys) != 1 {
-		t.Errorf("the token knows %d CAs, that of the host thrown out among them", len(ask.Token.caKeys))
+		t.Errorf("the token trusts %d CAs, including one that the evicted host had", len(ask.Token.caKeys))
 	}
 
 	ask.Token.urls = p.cluster.GetMembers()[1].GetClientUrls()

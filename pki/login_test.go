@@ -25,7 +25,7 @@ import (
 
 // loginBed is a cluster with the rule "app". A token is the name of its caller.
 type loginBed struct {
-	*porch
+	*joinCluster
 	userError error // the result of CheckLoginRule
 }
 
@@ -38,7 +38,7 @@ type seatWithUsers struct {
 func (s seatWithUsers) CheckLoginRule(*pb.LoginRule) error { return s.bed.userError }
 
 func newLoginBed(t *testing.T, n uint64) *loginBed {
-	b := &loginBed{porch: newPorch(t, n)}
+	b := &loginBed{joinCluster: newJoinCluster(t, n)}
 	b.log.level = ledger.LoginLevel
 	for i, r := range b.members {
 		var c TrustCluster = seatWithUsers{b.seat(r.o.Member), b}

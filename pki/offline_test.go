@@ -51,7 +51,7 @@ func (w *world) deleteUser(user string) {
 	w.log.view, _ = w.log.l.Freeze()
 }
 
-func wantStanding(t *testing.T, r *Renewer, want ledger.Status, what string, certs ...*x509.Certificate) {
+func wantStatus(t *testing.T, r *Renewer, want ledger.Status, what string, certs ...*x509.Certificate) {
 	t.Helper()
 	for n, cert := range certs {
 		if got := r.status(cert); got != want {
@@ -71,8 +71,8 @@ func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 			other := issueOffline(t, m[1], "bob", 0)
 			revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 			w.join(m[1])
-			wantStanding(t, m[0], ledger.Revoked, fmt.Sprint("issued before revocation ", round), before...)
-			wantStanding(t, m[0], ledger.Valid, "another user's", other)
+			wantStatus(t, m[0], ledger.Revoked, fmt.Sprint("issued before revocation ", round), before...)
+			wantStatus(t, m[0], ledger.Valid, "another user's", other)
 			if w.log.view.Revoked()[string(before[0].SerialNumber.Bytes())].GetAt() == 0 {
 				t.Error("the revocation lists lack the certificate")
 			}
@@ -81,7 +81,7 @@ func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 		after := issueOffline(t, m[1], "root", -time.Hour)
 		revoke(t, m[0], &pb.RevokeRequest{User: "bob"})
 		w.join(m[1])
-		wantStanding(t, m[0], ledger.Valid, "issued after the revocation", after)
+		wantStatus(t, m[0], ledger.Valid, "issued after the revocation", after)
 	})
 }
 
@@ -97,11 +97,11 @@ func TestOffline_userDeletedAndCreatedAgain(t *testing.T) {
 			before := issueOffline(t, m[1], "alice", 0)
 			w.deleteUser("alice")
 			w.join(m[1])
-			wantStanding(t, m[0], ledger.UserDeleted, "issued before the deletion", before)
+			wantStatus(t, m[0], ledger.UserDeleted, "issued before the deletion", before)
 		}
 		after := issueOffline(t, m[1], "alice", 0)
 		w.join(m[1])
-		wantStanding(t, m[0], ledger.Valid, "issued after the deletion", after)
+		wantStatus(t, m[0], ledger.Valid, "issued after the deletion", after)
 	})
 }
 
@@ -129,7 +129,7 @@ func TestOffline_revocationOvertakesTheReport(t *testing.T) {
 		if err := m[1].recordNotes(t.Context(), c); err != nil || c.first != nil {
 			t.Fatalf("error %v, or no revocation", err)
 		}
-		wantStanding(t, m[0], ledger.Revoked, "reported during the revocation", cert)
+		wantStatus(t, m[0], ledger.Revoked, "reported during the revocation", cert)
 	})
 }
 
@@ -153,8 +153,8 @@ func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
 
 			revoke(t, m[0], &pb.RevokeRequest{User: "alice"})
 			w.join(m[0])
-			wantStanding(t, m[0], ledger.Revoked, "revoked user", alice)
-			wantStanding(t, m[0], ledger.Valid, "other user", bob)
+			wantStatus(t, m[0], ledger.Revoked, "revoked user", alice)
+			wantStatus(t, m[0], ledger.Valid, "other user", bob)
 		}
 	})
 }
@@ -169,7 +169,7 @@ func TestOffline_notesSurviveARecovery(t *testing.T) {
 	recovered := w.start(2, dir)
 	after := issueOffline(t, recovered, "root", 0)
 	w.join(recovered)
-	wantStanding(t, recovered, ledger.Valid, "issued after the recovery", after)
+	wantStatus(t, recovered, ledger.Valid, "issued after the recovery", after)
 	if i := before.SerialNumber.Bytes(); w.log.view.Record(i) == nil || w.log.view.Revoked()[string(i)] == nil {
 		t.Error("the certificate from before the recovery is not listed as revoked")
 	}
@@ -184,7 +184,7 @@ func TestOffline_inARestoredDirectory(t *testing.T) {
 	restored := w.start(2, dir)
 	cert := issueOffline(t, restored, "root", 0)
 	w.join(restored)
-	wantStanding(t, restored, ledger.Valid, "issued before the first start", cert)
+	wantStatus(t, restored, ledger.Valid, "issued before the first start", cert)
 }
 
 func TestCatchUp_runningAndStoppedMember(t *testing.T) {
@@ -209,7 +209,7 @@ func TestCatchUp_runningAndStoppedMember(t *testing.T) {
 
 	cert := issueOffline(t, m[1], "root", 0)
 	must(t, AwaitNotes(ctx, dirs[1]))
-	wantStanding(t, m[0], ledger.Valid, "issued right after the revocation", cert)
+	wantStatus(t, m[0], ledger.Valid, "issued right after the revocation", cert)
 }
 
 func TestRevoke_namesTheOthersOfTheHolder(t *testing.T) {

@@ -114,12 +114,12 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	bob, bobTrusts := withChain(t, m[1], "bob")
 	for _, r := range m {
 		peers(t, m[0], m[1])
-		must(t, errors.Join(opens(t, r, alice, aliceTrusts), opens(t, r, bob, poolOf(t, bobTrusts))))
+		must(t, errors.Join(dialClientPort(t, r, alice, aliceTrusts), dialClientPort(t, r, bob, poolOf(t, bobTrusts))))
 	}
 	retire(t, m[0])
 	w.settle(m...)
 	for _, r := range m {
-		if err := opens(t, r, bob, root); err != nil {
+		if err := dialClientPort(t, r, bob, root); err != nil {
 			t.Fatalf("a client that trusts only the root: %v", err)
 		}
 		server := r.ring.Load().server
@@ -130,10 +130,10 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	}
 	pkitest.Strict(t, "sslclient", company.Cert, bob.Leaf, ca.Certificate())
 	if _, trusts := withChain(t, m[0], "carol"); string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
-		t.Fatalf("clients are to trust %s", trusts)
+		t.Fatalf("the CA bundle is %s", trusts)
 	}
 	if trusts, err := ClientCAs(m[0].o.DataDir); err != nil || string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
-		t.Fatalf("clients are to trust %s (%v)", trusts, err)
+		t.Fatalf("the CA bundle is %s (%v)", trusts, err)
 	}
 	list, err := m[0].Issuer().RevocationList(context.Background(), nil)
 	must(t, err)
@@ -144,7 +144,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	// After a restart, with what is on disk.
 	again := w.run(m[1].o)
 	w.join(again)
-	must(t, opens(t, again, bob, root))
+	must(t, dialClientPort(t, again, bob, root))
 
 	// The next rotation returns to CAs that the cluster generates.
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
@@ -152,12 +152,12 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	}
 	w.settle(m...)
 	dora, doraTrusts := withChain(t, m[0], "dora")
-	must(t, errors.Join(opens(t, m[0], bob, root), opens(t, m[0], dora, poolOf(t, doraTrusts))))
+	must(t, errors.Join(dialClientPort(t, m[0], bob, root), dialClientPort(t, m[0], dora, poolOf(t, doraTrusts))))
 	retire(t, m[0])
 	w.settle(m...)
-	must(t, opens(t, m[0], dora, poolOf(t, doraTrusts)))
-	if opens(t, m[0], bob, poolOf(t, doraTrusts)) == nil {
-		t.Fatal("a certificate of a CA that was retired opens the client port")
+	must(t, dialClientPort(t, m[0], dora, poolOf(t, doraTrusts)))
+	if dialClientPort(t, m[0], bob, poolOf(t, doraTrusts)) == nil {
+		t.Fatal("the client port accepts a certificate of a retired CA")
 	}
 	if _, err := rotateTo(m[0], ca); err == nil {
 		t.Fatal("the CA of an earlier generation came back")
@@ -196,7 +196,7 @@ func TestRotateCA_keysOfCompanies(t *testing.T) {
 
 		retire(t, m[0])
 		w.settle(m...)
-		if err := opens(t, m[0], alice, poolOf(t, certificate.EncodeCertificates(company.Cert))); err != nil {
+		if err := dialClientPort(t, m[0], alice, poolOf(t, certificate.EncodeCertificates(company.Cert))); err != nil {
 			t.Fatalf("%T: %v", key, err)
 		}
 		pkitest.Strict(t, "sslserver", company.Cert, m[0].ring.Load().server.leaf(), cert)
@@ -231,7 +231,7 @@ func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 		return cert
 	}
 
-	must(t, opens(t, m[0], as(ca, ca.Certificate()), roots))
+	must(t, dialClientPort(t, m[0], as(ca, ca.Certificate()), roots))
 	other := certify(t, company, func(c *x509.Certificate) { c.Subject.CommonName = "another department" })
 	under := companyOf(t, ca)
 	below := certify(t, under, func(c *x509.Certificate) { c.Subject.CommonName = "below" })
@@ -241,8 +241,8 @@ func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 		"by another department":    as(other, other.Certificate()),
 		"by a CA below that of it": as(below, below.Certificate(), ca.Certificate()),
 	} {
-		if opens(t, m[0], cert, roots) == nil {
-			t.Errorf("a certificate %s opens the client port", name)
+		if dialClientPort(t, m[0], cert, roots) == nil {
+			t.Errorf("the client port accepts a certificate signed %s", name)
 		}
 	}
 }
@@ -271,14 +271,14 @@ func TestEvict_ownCA(t *testing.T) {
 		t.Fatalf("%v, %v", resp, err)
 	}
 	w.settle(m[0])
-	must(t, opens(t, m[0], alice, poolOf(t, root)))
+	must(t, dialClientPort(t, m[0], alice, poolOf(t, root)))
 
 	retire(t, m[0])
 	w.settle(m[0])
 	bob, trusts := withChain(t, m[0], "bob")
-	must(t, opens(t, m[0], bob, poolOf(t, trusts)))
-	if bytes.Contains(trusts, root) || opens(t, m[0], alice, poolOf(t, trusts)) == nil {
-		t.Fatal("the company's CA still counts")
+	must(t, dialClientPort(t, m[0], bob, poolOf(t, trusts)))
+	if bytes.Contains(trusts, root) || dialClientPort(t, m[0], alice, poolOf(t, trusts)) == nil {
+		t.Fatal("the company's CA is still trusted")
 	}
 }
 
@@ -369,6 +369,6 @@ func TestRotateCA_warnsOfOwnCA(t *testing.T) {
 	}
 	pkitest.WantError(t, fmt.Errorf("%s", status.GetWarnings()[0]), nil, "in 1825 days", "cert ca rotate")
 	if end := status.GetCas()[1].GetNotAfter(); end != pkitest.Start.Add(certificate.CALifetime/2).Unix() {
-		t.Errorf("the CAs end at %v", time.Unix(end, 0))
+		t.Errorf("the CAs expire at %v", time.Unix(end, 0))
 	}
 }

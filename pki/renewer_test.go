@@ -72,7 +72,7 @@ func TestRenewer_formation(t *testing.T) {
 
 		peer, server := r.Expiry()
 		if want := pkitest.Start.Add(certificate.MemberLifetime); !peer.Equal(want) || !server.Equal(want) {
-			t.Errorf("ends %v and %v, want %v", peer, server, want)
+			t.Errorf("the certificates expire at %v and %v, want %v", peer, server, want)
 		}
 		modes(t, dirs[i])
 	}
@@ -109,13 +109,13 @@ func TestRenewer_firstGenerationWins(t *testing.T) {
 	two := w.start(2, t.TempDir())
 	for _, r := range []*Renewer{one, two} {
 		s := w.seat(r.o.Member)
-		s.agreed.leader = r.o.Member
+		s.fakeLog.leader = r.o.Member
 		must(t, r.form(context.Background(), s))
 	}
 	w.join(one)
 	w.join(two)
 	if !one.ring.Load().roots.peer.Equal(two.ring.Load().roots.peer) {
-		t.Fatal("two members live on different CAs")
+		t.Fatal("two members use different CAs")
 	}
 }
 
@@ -186,7 +186,7 @@ func TestRenewer_restartKeepsCertificates(t *testing.T) {
 		must(t, err)
 		after := r.ring.Load()
 		if !after.peer.leaf().Equal(before.peer.leaf()) || !after.server.leaf().Equal(before.server.leaf()) || after.admission {
-			t.Fatal("a restart made other certificates")
+			t.Fatal("a restart replaced the certificates")
 		}
 		w.join(r)
 	}
@@ -237,7 +237,7 @@ func TestRenewer_clockAhead(t *testing.T) {
 	two := w.start(2, dirs[1])
 	w.clock.advance(-365 * 24 * time.Hour)
 	if one.ring.Load().peer.usable(w.clock.now()) || two.ring.Load().peer.usable(w.clock.now()) {
-		t.Fatal("the clock ahead made no certificates of its own")
+		t.Fatal("no certificates were issued while the clock was ahead")
 	}
 
 	w.join(one)
@@ -299,7 +299,7 @@ func TestRenewer_damagedOwnCertificate(t *testing.T) {
 		must(t, durable.WriteChecked(mirrorPath(dirs[0], mirrorPeer), []byte(content), 0o600))
 		r := w.start(1, dirs[0])
 		if n, err := certificate.NameOf(r.ring.Load().peer.leaf()); err != nil || n.Member != 1 {
-			t.Errorf("%s: goes on as %v, %v", name, n, err)
+			t.Errorf("%s: continues as %v, %v", name, n, err)
 		}
 		w.join(r)
 	}
@@ -327,11 +327,11 @@ func TestRenewer_proposesMirrorAfterRestore(t *testing.T) {
 	w := newWorld(t)
 	members, dirs := w.formed(1)
 	before := members[0].ring.Load().roots
-	w.log = newAgreed(t) // restored from a snapshot without a ledger
+	w.log = newFakeLog(t) // restored from a snapshot without a ledger
 	r := w.start(1, dirs[0])
 	w.join(r)
 	if !r.ring.Load().roots.clientCA.Equal(before.clientCA) {
-		t.Fatal("the clients' certificates became worthless")
+		t.Fatal("the clients' certificates are no longer valid")
 	}
 }
 
@@ -368,7 +368,7 @@ func TestRenewer_admissionRenewsItself(t *testing.T) {
 	select {
 	case <-swapped:
 	default:
-		t.Fatal("not told")
+		t.Fatal("Swapped did not signal the replacement")
 	}
 }
 
@@ -383,7 +383,7 @@ func TestRenewAt_spread(t *testing.T) {
 			t.Fatalf("renewal after %.2f of the life", part)
 		}
 		if !certificate.RenewAt(cert).Equal(at) {
-			t.Fatal("a restart would come to another time")
+			t.Fatal("a restart would compute a different renewal time")
 		}
 		seen[at] = true
 	}

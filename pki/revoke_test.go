@@ -82,7 +82,7 @@ func TestRevoke_userHasNewOnesOnly(t *testing.T) {
 	fresh := issueTo(t, r, "alice")
 	for name, c := range map[string]*x509.Certificate{"noted": noted, "issued with the secret": offline} {
 		if r.revoked(c) == nil {
-			t.Errorf("the certificate that was %s is still good", name)
+			t.Errorf("the certificate that was %s is still valid", name)
 		}
 	}
 	if err := r.revoked(fresh); err != nil {
@@ -105,7 +105,7 @@ func TestRevoke_memberMakesItselfNewOnes(t *testing.T) {
 	w.join(one)
 	fresh := one.ring.Load().peer.leaf()
 	if fresh.Equal(old) {
-		t.Fatal("the member goes on with the revoked certificate")
+		t.Fatal("the member still uses the revoked certificate")
 	}
 	must(t, two.Refusal(tls.ConnectionState{PeerCertificates: []*x509.Certificate{fresh}}))
 }
@@ -175,7 +175,7 @@ func TestNames_notAfterTheUserWasDeleted(t *testing.T) {
 		t.Error("the certificate still names the user, who was deleted")
 	}
 	if err := r.revoked(cert); err != nil {
-		t.Errorf("without authentication it opens nothing any more: %v", err)
+		t.Errorf("the certificate is rejected even without authentication: %v", err)
 	}
 
 	if !r.Names(issueTo(t, r, "alice")) {
@@ -239,7 +239,7 @@ func TestNote_enteredByTheMember(t *testing.T) {
 	must(t, err)
 	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf
 	if r.revoked(cert) == nil {
-		t.Fatal("a certificate that nobody noted counts")
+		t.Fatal("an unrecorded certificate is accepted")
 	}
 
 	must(t, Note(dirs[0], certificate.ProfileClient, cert))
@@ -249,6 +249,6 @@ func TestNote_enteredByTheMember(t *testing.T) {
 	proposals := w.log.proposals
 	w.join(r)
 	if w.log.proposals != proposals {
-		t.Error("the note is entered again and again")
+		t.Error("the note was proposed again")
 	}
 }

@@ -84,7 +84,7 @@ func user(t *testing.T, r *Renewer, name string) (tls.Certificate, *x509.CertPoo
 }
 
 // dialClientPort connects to a member's client port as a user who verifies the server.
-func opens(t *testing.T, r *Renewer, cert tls.Certificate, trusts *x509.CertPool) error {
+func dialClientPort(t *testing.T, r *Renewer, cert tls.Certificate, trusts *x509.CertPool) error {
 	t.Helper()
 	h := pkitest.Shake(t, &tls.Config{ServerName: "localhost", RootCAs: trusts, Certificates: []tls.Certificate{cert}, Time: r.o.Now}, r.ClientServer())
 	return errors.Join(h.ClientErr, h.ServerErr)
@@ -110,7 +110,7 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	pkitest.Strict(t, "sslclient", ring.roots.peer, ring.peer.leaf())
 	bob, bobTrusts := user(t, m[1], "bob")
 	for _, r := range m {
-		must(t, errors.Join(opens(t, r, alice, aliceTrusts), opens(t, r, bob, bobTrusts)))
+		must(t, errors.Join(dialClientPort(t, r, alice, aliceTrusts), dialClientPort(t, r, bob, bobTrusts)))
 	}
 
 	resp, err := m[2].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{})
@@ -123,10 +123,10 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	w.settle(m...)
 	pkitest.WantError(t, m[1].ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")
 	peers(t, m[0], m[2])
-	if opens(t, m[0], alice, bobTrusts) == nil {
-		t.Fatal("a certificate of a retired CA opens the client port")
+	if dialClientPort(t, m[0], alice, bobTrusts) == nil {
+		t.Fatal("the client port accepts a certificate of a retired CA")
 	}
-	must(t, opens(t, m[0], bob, bobTrusts))
+	must(t, dialClientPort(t, m[0], bob, bobTrusts))
 	_, err = m[0].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{Confirmed: true})
 	pkitest.WantError(t, err, certificate.ErrRequest, "rotate")
 }
@@ -180,7 +180,7 @@ func TestRotateCA_clockAhead(t *testing.T) {
 	w.settle(m...)
 	peers(t, m[0], m[1])
 	alice, trusts := user(t, m[0], "alice")
-	must(t, opens(t, m[1], alice, trusts))
+	must(t, dialClientPort(t, m[1], alice, trusts))
 }
 
 // A member whose disk is full during a rotation keeps its certificates, and catches up later.
@@ -197,7 +197,7 @@ func TestRotateCA_fullDisk(t *testing.T) {
 
 	seat := w.seat(2)
 	if _, err := m[1].maintainOnce(context.Background(), seat, seat.Ledger()); err == nil {
-		t.Fatal("the new CAs were adopted without being kept")
+		t.Fatal("the new CAs were adopted without being stored")
 	}
 	peers(t, m[0], m[1])
 
@@ -205,7 +205,7 @@ func TestRotateCA_fullDisk(t *testing.T) {
 	w.settle(m...)
 	peers(t, m[0], m[1])
 	if m[1].ring.Load().roots.generation != 2 {
-		t.Fatal("the member has not followed")
+		t.Fatal("the member has not adopted the new CAs")
 	}
 }
 

@@ -23,7 +23,7 @@ func recordOf(t *testing.T, r *Renewer, cert *x509.Certificate) *pb.CertificateR
 			return c
 		}
 	}
-	t.Fatalf("%v is in no inventory", cert.Subject)
+	t.Fatalf("%v is not in the inventory", cert.Subject)
 	return nil
 }
 
@@ -37,7 +37,7 @@ func TestSeen_onAnyMember(t *testing.T) {
 
 	look()
 	if got := recordOf(t, members[1], alice); got.GetSeen() != 0 || !got.GetWatched() || got.GetIssued() != pkitest.Start.Unix() || got.GetGeneration() != 1 {
-		t.Fatalf("before it was shown: %v", got)
+		t.Fatalf("before its first use: %v", got)
 	}
 
 	must(t, members[0].ClientRevoked([]*x509.Certificate{alice}))
@@ -106,7 +106,7 @@ func TestIssuer_quota(t *testing.T) {
 
 	w.clock.advance(certificate.ClientLifetime + time.Second)
 	if _, err = ask(members[1], ci, &pb.IssueRequest{Profile: "client", Cn: "app-2"}); err != nil {
-		t.Errorf("after the first has ended: %v", err)
+		t.Errorf("after the first has expired: %v", err)
 	}
 
 	servers := ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "server", Names: "*.example.com", Max: 9}}, Reserved: []string{"m9.example.com", "*.lb.example.com"}}
@@ -147,7 +147,7 @@ func TestIssuer_boundForAll(t *testing.T) {
 
 	w.clock.advance(2 * time.Hour)
 	if err := ask("busy"); err != nil {
-		t.Errorf("after they have ended: %v", err)
+		t.Errorf("after they have expired: %v", err)
 	}
 }
 

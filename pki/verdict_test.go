@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/verdict"
 )
 
-func judge(t *testing.T, text []byte, e verdict.Evidence) *verdict.Verdict {
+func mustVerify(t *testing.T, text []byte, e verdict.Evidence) *verdict.Verdict {
 	t.Helper()
 	v, err := verdict.Verify(text, e)
 	must(t, err)
@@ -19,7 +19,7 @@ func judge(t *testing.T, text []byte, e verdict.Evidence) *verdict.Verdict {
 }
 
 // evidenceFrom returns what a member knows about a certificate.
-func (w *world) asked(r *Renewer, text []byte, authentication, user bool) verdict.Evidence {
+func (w *world) evidenceFrom(r *Renewer, text []byte, authentication, user bool) verdict.Evidence {
 	w.t.Helper()
 	cert, err := certificate.FirstCertificate(text)
 	must(w.t, err)
@@ -35,49 +35,49 @@ func TestJudge_cluster(t *testing.T) {
 	members, _ := w.formed(1)
 	r := members[0]
 	alice := certificate.EncodeCertificates(issueTo(t, r, "alice"))
-	v := judge(t, alice, w.asked(r, alice, true, true))
+	v := mustVerify(t, alice, w.evidenceFrom(r, alice, true, true))
 	if !v.Good || v.Profile != certificate.ProfileClient || v.Until != pkitest.Start.Add(certificate.ClientLifetime).UTC() {
 		t.Errorf("%+v", v)
 	}
 	pkitest.WantFinding(t, v, "user", verdict.OK, `"alice" exists`)
 	pkitest.WantFinding(t, v, "key", verdict.Unknown, "--key-file")
 
-	v = judge(t, alice, w.asked(r, alice, true, false))
+	v = mustVerify(t, alice, w.evidenceFrom(r, alice, true, false))
 	pkitest.WantFinding(t, v, "user", verdict.Failed, `user "alice" does not exist`)
 	if v.Good {
-		t.Error("good for a user who is none")
+		t.Error("the certificate is reported as good although its user does not exist")
 	}
 	for name, own := range map[string][]byte{"peer": certificate.EncodeCertificates(r.ring.Load().peer.leaf()), "server": certificate.EncodeCertificates(r.ring.Load().server.leaf())} {
-		e := w.asked(r, own, true, false)
+		e := w.evidenceFrom(r, own, true, false)
 		e.For = certificate.Profile(name)
-		if v := judge(t, own, e); !v.Good {
+		if v := mustVerify(t, own, e); !v.Good {
 			t.Errorf("the %s certificate of a member: %+v", name, v)
 		}
 		e.For = certificate.ProfileClient
-		pkitest.WantFinding(t, judge(t, own, e), "purpose", verdict.Failed, "not for clients: issue one with --profile client")
+		pkitest.WantFinding(t, mustVerify(t, own, e), "purpose", verdict.Failed, "not for clients: issue one with --profile client")
 	}
 
 	// By the wrong CA of the right cluster.
 	stray := certificate.EncodeCertificates(pkitest.Issue(t, r.ring.Load().cas.peer, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf)
-	pkitest.WantFinding(t, judge(t, stray, w.asked(r, stray, true, true)), "signature", verdict.Failed, "peer connections only")
+	pkitest.WantFinding(t, mustVerify(t, stray, w.evidenceFrom(r, stray, true, true)), "signature", verdict.Failed, "peer connections only")
 	// Of another cluster with the same secret, and of another secret.
-	for words, another := range map[string]*world{"created with the same secret": {t: t, secret: w.secret, clock: w.clock, log: newAgreed(t), members: map[uint64]bool{1: true}}, "belongs to trust domain": newWorld(t)} {
+	for words, another := range map[string]*world{"created with the same secret": {t: t, secret: w.secret, clock: w.clock, log: newFakeLog(t), members: map[uint64]bool{1: true}}, "belongs to trust domain": newWorld(t)} {
 		others, _ := another.formed(1)
 		foreign := certificate.EncodeCertificates(issueTo(t, others[0], "alice"))
-		v := judge(t, foreign, w.asked(r, foreign, true, true))
+		v := mustVerify(t, foreign, w.evidenceFrom(r, foreign, true, true))
 		pkitest.WantFinding(t, v, "signature", verdict.Failed, words)
 		if v.Good {
 			t.Errorf("a foreign certificate is good: %+v", v)
 		}
 	}
 
-	e := w.asked(r, alice, true, true)
+	e := w.evidenceFrom(r, alice, true, true)
 	e.Now = e.Now.Add(time.Hour)
-	pkitest.WantFinding(t, judge(t, alice, e), "clock", verdict.Warning, "differs from the member's by 1h0m0s")
+	pkitest.WantFinding(t, mustVerify(t, alice, e), "clock", verdict.Warning, "differs from the member's by 1h0m0s")
 	revoke(t, r, &pb.RevokeRequest{User: "alice"})
-	pkitest.WantFinding(t, judge(t, alice, w.asked(r, alice, true, true)), "revocation", verdict.Failed, "revoked at "+pkitest.Start.UTC().Format(time.RFC3339))
+	pkitest.WantFinding(t, mustVerify(t, alice, w.evidenceFrom(r, alice, true, true)), "revocation", verdict.Failed, "revoked at "+pkitest.Start.UTC().Format(time.RFC3339))
 	offline := certificate.EncodeCertificates(pkitest.Issue(t, r.ring.Load().cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf)
-	pkitest.WantFinding(t, judge(t, offline, w.asked(r, offline, true, true)), "revocation", verdict.Failed, "rejected by the members: ")
+	pkitest.WantFinding(t, mustVerify(t, offline, w.evidenceFrom(r, offline, true, true)), "revocation", verdict.Failed, "rejected by the members: ")
 }
 
 func TestJudge_replacedCA(t *testing.T) {
@@ -90,7 +90,7 @@ func TestJudge_replacedCA(t *testing.T) {
 	}
 	w.settle(r)
 
-	v := judge(t, alice, w.asked(r, alice, true, true))
+	v := mustVerify(t, alice, w.evidenceFrom(r, alice, true, true))
 	pkitest.WantFinding(t, v, "signature", verdict.Warning, "trusted until it is retired: renew")
 	if !v.Good {
 		t.Errorf("not good although its CA is not retired: %v", v.Findings)
@@ -100,9 +100,9 @@ func TestJudge_replacedCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.settle(r)
-	v = judge(t, alice, w.asked(r, alice, true, true))
+	v = mustVerify(t, alice, w.evidenceFrom(r, alice, true, true))
 	pkitest.WantFinding(t, v, "signature", verdict.Failed, "which the cluster has retired: issue a new certificate")
 
 	fresh := certificate.EncodeCertificates(issueTo(t, r, "alice"))
-	pkitest.WantFinding(t, judge(t, fresh, w.asked(r, fresh, true, true)), "signature", verdict.OK, "by CA")
+	pkitest.WantFinding(t, mustVerify(t, fresh, w.evidenceFrom(r, fresh, true, true)), "signature", verdict.OK, "by CA")
 }

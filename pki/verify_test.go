@@ -15,17 +15,17 @@ import (
 )
 
 // mustHandshake runs a handshake that must succeed, and returns it.
-func good(t *testing.T, from, to *Renewer) pkitest.Handshake {
+func mustHandshake(t *testing.T, from, to *Renewer) pkitest.Handshake {
 	t.Helper()
 	h := pkitest.Shake(t, from.PeerClient(to.o.Member), to.PeerServer())
 	if h.ClientErr != nil || h.ServerErr != nil {
 		t.Fatalf("member %x to %x: dialler %v, acceptor %v", from.o.Member, to.o.Member, h.ClientErr, h.ServerErr)
 	}
 	if id, err := to.PeerID(h.Server); err != nil || id != from.o.Member {
-		t.Fatalf("acceptor takes member %x for %x, %v", from.o.Member, id, err)
+		t.Fatalf("the acceptor identifies member %x as %x, %v", from.o.Member, id, err)
 	}
 	if id, err := from.PeerID(h.Client); err != nil || id != to.o.Member {
-		t.Fatalf("dialler takes member %x for %x, %v", to.o.Member, id, err)
+		t.Fatalf("the dialer identifies member %x as %x, %v", to.o.Member, id, err)
 	}
 	return h
 }
@@ -37,7 +37,7 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 	late := w.start(3, t.TempDir())
 
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}} {
-		h := good(t, pair[0], pair[1])
+		h := mustHandshake(t, pair[0], pair[1])
 		must(t, pair[1].Refusal(h.Server))
 		if end := SessionExpiry(h.Server); !end.Equal(pkitest.Start.Add(certificate.AdmissionLifetime)) {
 			t.Fatalf("session ends %v", end)
@@ -50,7 +50,7 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 
 	// Certified members among themselves, and with one that has no ledger.
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}, {late, one}, {late, two}} {
-		h := good(t, pair[0], pair[1])
+		h := mustHandshake(t, pair[0], pair[1])
 		must(t, pair[1].Refusal(h.Server))
 	}
 
@@ -60,7 +60,7 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 	}
 
 	w.join(late)
-	good(t, late, one)
+	mustHandshake(t, late, one)
 }
 
 func TestPeers_wipedMemberIsToldWhy(t *testing.T) {
@@ -76,7 +76,7 @@ func TestPeers_wipedMemberIsToldWhy(t *testing.T) {
 	h = pkitest.Shake(t, members[0].PeerClient(2), wiped.PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrCertified, "member 2 is already certified")
 	// The member that was not wiped is not refused.
-	h = good(t, members[1], members[0])
+	h = mustHandshake(t, members[1], members[0])
 	must(t, members[0].Refusal(h.Server))
 }
 
@@ -91,7 +91,7 @@ func TestPeers_stillStarting(t *testing.T) {
 	}
 	pkitest.WantError(t, resumed.Refusal(h.Server), certificate.ErrNotMember, "still starting")
 	w.join(resumed)
-	good(t, fresh, resumed)
+	mustHandshake(t, fresh, resumed)
 }
 
 func TestPeers_unknownAndWrongMember(t *testing.T) {
@@ -136,7 +136,7 @@ func TestPeers_foreignSecret(t *testing.T) {
 			h := pkitest.Shake(t, pair[0].PeerClient(pair[1].o.Member), pair[1].PeerServer())
 			pkitest.WantError(t, h.ClientErr, certificate.ErrForeign, "trust domain "+pair[1].trustDomain, "this cluster is "+pair[0].trustDomain, "--cluster-secret-file")
 			if h.ServerErr == nil {
-				t.Fatal("the acceptor goes on")
+				t.Fatal("the acceptor completed the handshake")
 			}
 
 			// If the dialer skips verification, the acceptor still refuses it.
@@ -151,7 +151,7 @@ func TestPeers_foreignSecret(t *testing.T) {
 func TestPeers_sameSecretOtherCluster(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)
-	v := &world{t: t, secret: w.secret, clock: w.clock, log: newAgreed(t), members: w.members}
+	v := &world{t: t, secret: w.secret, clock: w.clock, log: newFakeLog(t), members: w.members}
 	v.log.leader = 2
 	other := v.start(2, t.TempDir())
 	v.join(other)
@@ -191,16 +191,16 @@ func TestPeers_onlyMembersOnThePeerPort(t *testing.T) {
 			h := pkitest.Shake(t, c.config, one.PeerServer())
 			pkitest.WantError(t, h.ServerErr, c.kind, c.word)
 			if h.ClientErr == nil {
-				t.Fatal("let in")
+				t.Fatal("the connection was accepted")
 			}
 		})
 	}
 
 	if _, err := one.PeerID(tls.ConnectionState{}); !errors.Is(err, certificate.ErrNoCertificate) {
-		t.Errorf("PeerID of nobody: %v", err)
+		t.Errorf("PeerID without a certificate: %v", err)
 	}
 	if err := one.Refusal(tls.ConnectionState{}); !errors.Is(err, certificate.ErrNoCertificate) {
-		t.Errorf("Refusal of nobody: %v", err)
+		t.Errorf("Refusal without a certificate: %v", err)
 	}
 }
 
@@ -250,8 +250,8 @@ func TestPeers_clocks(t *testing.T) {
 	if ahead, err = NewRenewer(o); err != nil {
 		t.Fatal(err)
 	}
-	good(t, here, ahead)
-	good(t, ahead, here)
+	mustHandshake(t, here, ahead)
+	mustHandshake(t, ahead, here)
 }
 
 // twoNames makes a certificate of the client CA whose common name and URI name
@@ -302,14 +302,14 @@ func TestClients_port(t *testing.T) {
 	old := client(admin)
 	old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
 	if h := pkitest.Shake(t, old, port); h.ServerErr == nil {
-		t.Error("TLS 1.1 is let in")
+		t.Error("TLS 1.1 was accepted")
 	}
 
 	weak := client(admin)
 	weak.MaxVersion = tls.VersionTLS12
 	weak.CipherSuites = []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_128_CBC_SHA}
 	if h := pkitest.Shake(t, weak, port); h.ServerErr == nil {
-		t.Error("a suite without authenticated encryption is let in")
+		t.Error("a suite without authenticated encryption was accepted")
 	}
 
 	admission, err := fresh.issueAdmission()
@@ -337,7 +337,7 @@ func TestClients_port(t *testing.T) {
 			}
 			h := pkitest.Shake(t, c, port)
 			if h.ServerErr == nil || h.ClientErr == nil {
-				t.Fatalf("let in: %v, %v", h.ClientErr, h.ServerErr)
+				t.Fatalf("the connection was accepted: %v, %v", h.ClientErr, h.ServerErr)
 			}
 		})
 	}

@@ -153,7 +153,7 @@ func TestGHSA9gp76833wv89_clusterSize(t *testing.T) {
 			t.Errorf("/new?size=%s answers %d %q", size, status, text)
 		}
 		if status, _ := s.do(t, http.MethodPut, "/v2/keys/t/_config/size", "value="+url.QueryEscape(size)); status != http.StatusBadRequest {
-			t.Errorf("a size of %s is taken: %d", size, status)
+			t.Errorf("size %s was accepted: %d", size, status)
 		}
 		// A member also rejects such a size if a registry returns it.
 		liar := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

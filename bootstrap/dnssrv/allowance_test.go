@@ -65,11 +65,11 @@ func TestAllowance_noAmplifier(t *testing.T) {
 	}
 
 	if _, reply := ask("2001:db8::1", "a.example.com.", dns.TypeA, true); reply.Truncated {
-		t.Error("another network is held back too")
+		t.Error("another network is throttled too")
 	}
 
 	now = now.Add(time.Second)
 	if _, reply := ask("203.0.113.1", "a.example.com.", dns.TypeA, true); reply.Truncated {
-		t.Error("held back in the next second")
+		t.Error("still throttled in the next second")
 	}
 }

@@ -91,9 +91,9 @@ func TestReadConf(t *testing.T) {
 // The options that control how servers are queried.
 func TestResolver_options(t *testing.T) {
 	t.Parallel()
-	answer := says(t, dns.RcodeSuccess, "m1.example.com. 5 IN A 192.0.2.1")
-	one := misbehave(t, answer)
-	two := misbehave(t, answer)
+	answer := respondWith(t, dns.RcodeSuccess, "m1.example.com. 5 IN A 192.0.2.1")
+	one := startFake(t, answer)
+	two := startFake(t, answer)
 	r := configured(t, "", "options rotate use-vc\n", one.addr, two.addr)
 	for range 4 {
 		if got, err := r.LookupHost(t.Context(), "m1.example.com"); err != nil || !slices.Equal(got, addrs("192.0.2.1")) {

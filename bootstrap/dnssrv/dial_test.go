@@ -49,7 +49,7 @@ func greeter(t *testing.T, network, addr string) string {
 	return port
 }
 
-func hears(t *testing.T, conn net.Conn, err error) {
+func wantGreeting(t *testing.T, conn net.Conn, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -66,14 +66,14 @@ func TestDialContext_resolvesEveryTime(t *testing.T) {
 	t.Parallel()
 	port := greeter(t, "tcp", "127.0.0.3:0")
 	server := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("127.0.0.2")})
-	r := asking(t, server.Addr())
+	r := resolverFor(t, server.Addr())
 	_, err := r.DialContext(t.Context(), "tcp", "infra0.example.com:"+port)
 	contains(t, err, "127.0.0.2:"+port, "refused")
 	if err := server.SetRecords([]Record{{Host: "infra0.example.com", Addr: netip.MustParseAddr("127.0.0.3")}}); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := r.DialContext(t.Context(), "tcp", "infra0.example.com:"+port)
-	hears(t, conn, err)
+	wantGreeting(t, conn, err)
 }
 
 // Addresses that refuse the connection are skipped.
@@ -85,11 +85,11 @@ func TestDialContext_triesAllAddresses(t *testing.T) {
 	for _, addr := range addrs("127.0.0.2", "127.0.0.3", "127.0.0.4") {
 		records = append(records, Record{Host: "infra0.example.com", Addr: addr})
 	}
-	r := asking(t, serve(t, records...).Addr())
+	r := resolverFor(t, serve(t, records...).Addr())
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	conn, err := r.DialContext(ctx, "tcp", "infra0.example.com:"+port)
-	hears(t, conn, err)
+	wantGreeting(t, conn, err)
 }
 
 // An address that drops packets delays the next attempt only by dialStagger. When one attempt
@@ -121,7 +121,7 @@ func TestRace_staggers(t *testing.T) {
 			t.Errorf("connection %v, %v after %s", conn, err, time.Since(start))
 		}
 		if ended != 1 || slow.closed != 1 || fast.closed != 0 {
-			t.Errorf("%d attempts called off, slow closed %d times, fast %d times", ended, slow.closed, fast.closed)
+			t.Errorf("%d attempts canceled, slow closed %d times, fast %d times", ended, slow.closed, fast.closed)
 		}
 	})
 }
@@ -139,7 +139,7 @@ func (c *countedConn) Close() error {
 func TestDialContext_errors(t *testing.T) {
 	testkit.SkipUnlessLoopbackRange(t)
 	t.Parallel()
-	r := asking(t, serve(t,
+	r := resolverFor(t, serve(t,
 		Record{Host: "two.example.com", Addr: netip.MustParseAddr("127.0.0.2")},
 		Record{Host: "two.example.com", Addr: netip.MustParseAddr("127.0.0.3")}).Addr())
 	_, port, _ := net.SplitHostPort(deadServer(t))
@@ -170,8 +170,8 @@ func TestDialContext_unix(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(testkit.SocketDir(t), "s")
 	greeter(t, "unix", path)
-	conn, err := asking(t, "192.0.2.53:53").DialContext(t.Context(), "unix", path)
-	hears(t, conn, err)
+	conn, err := resolverFor(t, "192.0.2.53:53").DialContext(t.Context(), "unix", path)
+	wantGreeting(t, conn, err)
 }
 
 func TestClientEndpoints(t *testing.T) {
@@ -181,7 +181,7 @@ func TestClientEndpoints(t *testing.T) {
 		Record{Host: "a.example.com", Service: "_etcd-client-ssl._tcp", Port: 2379},
 		Record{Host: "c.example.com", Service: "_etcd-client._tcp", Port: 1},
 		Record{Host: "d.example.com", Service: "_etcd-client-blue._tcp", Port: 2})
-	r := asking(t, both.Addr())
+	r := resolverFor(t, both.Addr())
 
 	got, err := ClientEndpoints(t.Context(), r, "example.com.", "")
 	if err != nil || !slices.Equal(got.TLS, []string{"https://a.example.com:2379", "https://b.example.com:2379"}) ||
@@ -199,14 +199,14 @@ func TestClientEndpoints(t *testing.T) {
 	_, err = ClientEndpoints(t.Context(), r, "bad domain", "")
 	contains(t, err, `--discovery-srv "bad domain"`)
 
-	dead := asking(t, misbehave(t, says(t, dns.RcodeServerFailure)).addr)
+	dead := resolverFor(t, startFake(t, respondWith(t, dns.RcodeServerFailure)).addr)
 	_, err = ClientEndpoints(t.Context(), dead, "example.com", "")
 	contains(t, err, "--discovery-srv example.com", "SERVFAIL")
 	if !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
 
-	none := asking(t, misbehave(t, says(t, dns.RcodeSuccess, "_etcd-client-ssl._tcp.example.com. 5 IN SRV 0 0 0 .")).addr)
+	none := resolverFor(t, startFake(t, respondWith(t, dns.RcodeSuccess, "_etcd-client-ssl._tcp.example.com. 5 IN SRV 0 0 0 .")).addr)
 	_, err = ClientEndpoints(t.Context(), none, "example.com", "")
 	contains(t, err, "no record has a host and a port")
 }

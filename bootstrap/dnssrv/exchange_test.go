@@ -19,7 +19,7 @@ func TestResolver_truncated(t *testing.T) {
 		records = append(records, Record{Host: host, Addr: netip.MustParseAddr("192.0.2.1"), Service: tlsService, Port: 2380})
 	}
 	server := serve(t, records...)
-	got, err := asking(t, server.Addr()).LookupSRV(t.Context(), "etcd-server-ssl", "example.com")
+	got, err := resolverFor(t, server.Addr()).LookupSRV(t.Context(), "etcd-server-ssl", "example.com")
 	if err != nil || len(got) != len(records) {
 		t.Errorf("%d records of %d, %v", len(got), len(records), err)
 	}
@@ -29,7 +29,7 @@ func TestResolver_truncated(t *testing.T) {
 func TestResolver_truncatedInsideRecord(t *testing.T) {
 	t.Parallel()
 	records := parseRecords(t, "_etcd-server-ssl._tcp.example.com. 60 IN SRV 0 0 2380 infra0.example.com.")
-	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	server := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := new(dns.Msg).SetReply(query)
 		reply.Answer = records
 		reply.Truncated = w.RemoteAddr().Network() == "udp"
@@ -39,7 +39,7 @@ func TestResolver_truncatedInsideRecord(t *testing.T) {
 		}
 		_, _ = w.Write(packet)
 	})
-	if got, err := asking(t, server.addr).LookupSRV(t.Context(), "etcd-server-ssl", "example.com"); err != nil || len(got) != 1 {
+	if got, err := resolverFor(t, server.addr).LookupSRV(t.Context(), "etcd-server-ssl", "example.com"); err != nil || len(got) != 1 {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
@@ -48,7 +48,7 @@ func TestResolver_truncatedInsideRecord(t *testing.T) {
 func TestResolver_truncatedAndNoTCP(t *testing.T) {
 	t.Parallel()
 	var addr string
-	cut := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	cut := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		if _, tcp := w.RemoteAddr().(*net.TCPAddr); tcp {
 			_ = w.Close()
 			return
@@ -68,6 +68,6 @@ func TestResolver_truncatedAndNoTCP(t *testing.T) {
 		t.Error("TCP was not tried")
 	}
 
-	_, err = asking(t, addr).LookupHost(t.Context(), "infra0.example.com")
+	_, err = resolverFor(t, addr).LookupHost(t.Context(), "infra0.example.com")
 	contains(t, err, "DNS server "+addr, "over TCP", "closed the connection")
 }

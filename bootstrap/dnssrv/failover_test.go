@@ -19,8 +19,8 @@ import (
 
 func TestResolver_silentServerIsNotAwaited(t *testing.T) {
 	t.Parallel()
-	good := misbehave(t, says(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1", "1.2.0.192.in-addr.arpa. 5 IN PTR m.example.com."))
-	r := configured(t, "", "options timeout:10\n", misbehave(t, silent).addr, good.addr)
+	good := startFake(t, respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1", "1.2.0.192.in-addr.arpa. 5 IN PTR m.example.com."))
+	r := configured(t, "", "options timeout:10\n", startFake(t, silent).addr, good.addr)
 	begun := time.Now()
 
 	if _, err := r.LookupHost(t.Context(), "m.example.com"); err != nil {
@@ -37,13 +37,13 @@ func TestResolver_silentServerIsNotAwaited(t *testing.T) {
 func TestResolver_denialWaitsOnce(t *testing.T) {
 	t.Parallel()
 	var back atomic.Bool
-	answer := says(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
-	private := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	answer := respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
+	private := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		if back.Load() && wait.For(t.Context(), 2*serverStagger) {
 			answer(w, query)
 		}
 	})
-	r := configured(t, "", "options timeout:3\n", private.addr, misbehave(t, says(t, dns.RcodeNameError)).addr)
+	r := configured(t, "", "options timeout:3\n", private.addr, startFake(t, respondWith(t, dns.RcodeNameError)).addr)
 
 	for _, waits := range []bool{true, false} {
 		begun := time.Now()
@@ -69,13 +69,13 @@ func TestResolver_denialWaitsOnce(t *testing.T) {
 
 func TestResolver_denialWaitsForASlowServer(t *testing.T) {
 	t.Parallel()
-	answer := says(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
-	slow := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	answer := respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
+	slow := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		if wait.For(t.Context(), 3*serverStagger) {
 			answer(w, query)
 		}
 	})
-	r := configured(t, "", "options timeout:10\n", slow.addr, misbehave(t, says(t, dns.RcodeNameError)).addr)
+	r := configured(t, "", "options timeout:10\n", slow.addr, startFake(t, respondWith(t, dns.RcodeNameError)).addr)
 
 	for _, needed := range []time.Duration{time.Minute, 4 * serverStagger} {
 		ctx := dnswait.WithDeadline(t.Context(), time.Now().Add(needed))
@@ -88,7 +88,7 @@ func TestResolver_denialWaitsForASlowServer(t *testing.T) {
 func TestResolver_searchFitsTheRequest(t *testing.T) {
 	t.Parallel()
 	good := serve(t, Record{Host: "m.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	r := configured(t, "", "search a.example.com b.example.com example.com\noptions timeout:10\n", misbehave(t, silent).addr, good.Addr())
+	r := configured(t, "", "search a.example.com b.example.com example.com\noptions timeout:10\n", startFake(t, silent).addr, good.Addr())
 	begun := time.Now()
 
 	_, err := r.LookupHost(dnswait.WithDeadline(t.Context(), begun.Add(4*time.Second)), "m")

@@ -39,7 +39,7 @@ func serve(t *testing.T, records ...Record) *Server {
 }
 
 // resolverFor returns a resolver that queries only one server and has no hosts file.
-func asking(t *testing.T, server string) *Resolver {
+func resolverFor(t *testing.T, server string) *Resolver {
 	t.Helper()
 	none := filepath.Join(t.TempDir(), "none")
 	r, err := NewResolver(ResolverOptions{Server: server, ConfFile: none, HostsFile: none})
@@ -85,7 +85,7 @@ type fake struct {
 }
 
 // startFake starts a fake on UDP and TCP.
-func misbehave(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg)) *fake {
+func startFake(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg)) *fake {
 	t.Helper()
 	listener, udp, err := bind(netip.MustParseAddrPort("127.0.0.1:0"))
 	if err != nil {
@@ -119,7 +119,7 @@ func misbehave(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg))
 }
 
 // respondWith returns a handler that answers every query with the given records, in zone file syntax.
-func says(t *testing.T, rcode int, lines ...string) func(dns.ResponseWriter, *dns.Msg) {
+func respondWith(t *testing.T, rcode int, lines ...string) func(dns.ResponseWriter, *dns.Msg) {
 	t.Helper()
 	records := parseRecords(t, lines...)
 	return func(w dns.ResponseWriter, query *dns.Msg) {

@@ -46,7 +46,7 @@ func TestInterop_deployedZone(t *testing.T) {
 				return exec.Command(program(t, server.run[0]), append(server.run[1:], config)...)
 			})
 
-			plan, err := find(t, &Source{Resolver: asking(t, addr), Secure: true, ClientSecure: true}, bootstrap.Self{PeerURLs: []string{"https://m2.example.com:2380"}})
+			plan, err := find(t, &Source{Resolver: resolverFor(t, addr), Secure: true, ClientSecure: true}, bootstrap.Self{PeerURLs: []string{"https://m2.example.com:2380"}})
 			const want = "m1=https://m1.example.com:2380,m2=https://m2.example.com:2380,m3=https://m3.example.com:2380"
 			if err != nil || plan.String() != want || plan.Name != "m2" {
 				t.Errorf("%s of %s, %v", plan, plan.Name, err)

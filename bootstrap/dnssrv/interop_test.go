@@ -168,7 +168,7 @@ func TestInterop_conformance(t *testing.T) {
 				fmt.Fprintf(&zone, "%s. IN %s %s\n", u.Hostname(), kind, world.Hosts[u.Hostname()])
 			}
 
-			return &Source{Resolver: asking(t, start(t, zone.String())), Domain: "example.com"}
+			return &Source{Resolver: resolverFor(t, start(t, zone.String())), Domain: "example.com"}
 		})
 	})
 }
@@ -199,7 +199,7 @@ func TestInterop_fullZone(t *testing.T) {
 		for i := range 60 { // an answer that needs TCP
 			fmt.Fprintf(&zone, "_large._tcp IN SRV 0 0 %d a-rather-long-host-name-%02d\n", i+1, i)
 		}
-		r := asking(t, start(t, zone.String()))
+		r := resolverFor(t, start(t, zone.String()))
 
 		t.Run("zeroConfig", func(t *testing.T) {
 			plan, err := find(t, &Source{Resolver: r, Secure: true, ClientSecure: true, Domain: "Example.com."}, bootstrap.Self{})

@@ -47,7 +47,7 @@ func TestInterop_printedZone(t *testing.T) {
 			"SRV _etcd-server-ssl._tcp.example.com", "SRV _etcd-client-ssl._tcp.example.com", "SRV _etcd-server._tcp.example.com",
 			"A m1.example.com", "AAAA m1.example.com", "AAAA m3.example.com", "A m4.example.com", "A _tcp.example.com", "NS example.com", "A ns.example.com",
 		} {
-			if got, want := digs(t, ours, question), digs(t, theirs, question); !slices.Equal(got, want) || len(want) < 2 {
+			if got, want := runDig(t, ours, question), runDig(t, theirs, question); !slices.Equal(got, want) || len(want) < 2 {
 				t.Errorf("%s:\nours   %q\ntheirs %q", question, got, want)
 			}
 		}
@@ -55,7 +55,7 @@ func TestInterop_printedZone(t *testing.T) {
 }
 
 // runDig returns the status, flags and answers that dig prints for a query.
-func digs(t *testing.T, server, question string) []string {
+func runDig(t *testing.T, server, question string) []string {
 	t.Helper()
 	host, port, err := net.SplitHostPort(server)
 	if err != nil {
@@ -102,7 +102,7 @@ func TestInterop_printedConformance(t *testing.T) {
 			if err := Printers["bind"](&out, "example.com", laidOut(t, world)); err != nil {
 				t.Fatal(err)
 			}
-			return &Source{Resolver: asking(t, start(t, out.String())), Domain: "example.com"}
+			return &Source{Resolver: resolverFor(t, start(t, out.String())), Domain: "example.com"}
 		})
 	})
 }

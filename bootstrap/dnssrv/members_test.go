@@ -31,7 +31,7 @@ func laidOut(t *testing.T, world bootstraptest.World) []Record {
 
 func TestLayout_conformance(t *testing.T) {
 	bootstraptest.Run(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
-		return &Source{Resolver: asking(t, serve(t, laidOut(t, world)...).Addr()), Domain: "example.com"}
+		return &Source{Resolver: resolverFor(t, serve(t, laidOut(t, world)...).Addr()), Domain: "example.com"}
 	})
 }
 
@@ -47,7 +47,7 @@ func TestLayout_forming(t *testing.T) {
 		}
 		return bootstraptest.Place{
 			Source: func(t *testing.T) bootstrap.Source {
-				return &Source{Resolver: asking(t, server.Addr()), Domain: "example.com"}
+				return &Source{Resolver: resolverFor(t, server.Addr()), Domain: "example.com"}
 			},
 			Down: func() { publish(Record{Host: "example.com", Unknown: true}) },
 			Up:   func() { publish(laidOut(t, world)...) },

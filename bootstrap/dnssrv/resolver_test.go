@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-const impatient = "options timeout:1 attempts:1\n"
+const singleAttempt = "options timeout:1 attempts:1\n"
 
 // persistent has the same timeout of one second, but enough attempts to outlast a stall of the machine.
 const persistent = "options timeout:1 attempts:5\n"
@@ -27,7 +27,7 @@ func TestResolver_srv(t *testing.T) {
 	server := serve(t,
 		Record{Host: "Infra1.Example.com.", Service: tlsService, Port: 2381},
 		Record{Host: "infra0.example.com", Service: tlsService, Port: 2380})
-	got, err := asking(t, server.Addr()).LookupSRV(t.Context(), "etcd-server-ssl", "EXAMPLE.com.")
+	got, err := resolverFor(t, server.Addr()).LookupSRV(t.Context(), "etcd-server-ssl", "EXAMPLE.com.")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,12 +39,12 @@ func TestResolver_srv(t *testing.T) {
 
 func TestResolver_srvOrder(t *testing.T) {
 	t.Parallel()
-	server := misbehave(t, says(t, dns.RcodeSuccess,
+	server := startFake(t, respondWith(t, dns.RcodeSuccess,
 		"_x._tcp.example.com. 5 IN SRV 20 0 1 a.example.com.",
 		"_x._tcp.example.com. 5 IN SRV 10 1 3 c.example.com.",
 		"_x._tcp.example.com. 5 IN SRV 10 9 2 b.example.com.",
 		"_x._tcp.example.com. 5 IN SRV 10 1 2 c.example.com."))
-	got, err := asking(t, server.addr).LookupSRV(t.Context(), "x", "example.com")
+	got, err := resolverFor(t, server.addr).LookupSRV(t.Context(), "x", "example.com")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestResolver_garbage(t *testing.T) {
 		return reply
 	}
 
-	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	server := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		_, _ = w.Write([]byte("not DNS"))
 		_, _ = w.Write([]byte(strings.Repeat("not DNS at all ", 9)))
 		_ = w.WriteMsg(forge(query, func(m *dns.Msg) { m.Id++ }))
@@ -83,7 +83,7 @@ func TestResolver_garbage(t *testing.T) {
 		_ = w.WriteMsg(reply)
 	})
 
-	got, err := asking(t, server.addr).LookupHost(t.Context(), "infra0.example.com")
+	got, err := resolverFor(t, server.addr).LookupHost(t.Context(), "infra0.example.com")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -92,7 +92,7 @@ func TestResolver_garbage(t *testing.T) {
 // If a server sends only garbage, the next one is asked.
 func TestResolver_garbageOnly(t *testing.T) {
 	t.Parallel()
-	flood := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	flood := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := new(dns.Msg).SetReply(query)
 		reply.Id++
 		for range maxGarbage + 8 {
@@ -104,7 +104,7 @@ func TestResolver_garbageOnly(t *testing.T) {
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
-	_, err = configured(t, "", impatient, flood.addr).LookupHost(t.Context(), "infra0.example.com")
+	_, err = configured(t, "", singleAttempt, flood.addr).LookupHost(t.Context(), "infra0.example.com")
 	if !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
@@ -113,9 +113,9 @@ func TestResolver_garbageOnly(t *testing.T) {
 // Records for names other than the queried one are ignored.
 func TestResolver_foreignRecords(t *testing.T) {
 	t.Parallel()
-	server := misbehave(t, says(t, dns.RcodeSuccess,
+	server := startFake(t, respondWith(t, dns.RcodeSuccess,
 		"other.example.com. 5 IN A 203.0.113.66", "alias.example.com. 5 IN CNAME other.example.com."))
-	got, err := asking(t, server.addr).LookupHost(t.Context(), "infra0.example.com")
+	got, err := resolverFor(t, server.addr).LookupHost(t.Context(), "infra0.example.com")
 	if !errors.Is(err, ErrNotFound) {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -124,7 +124,7 @@ func TestResolver_foreignRecords(t *testing.T) {
 // The next server is tried after one that is down, fails, refuses, sends a referral, or never responds.
 func TestResolver_allServers(t *testing.T) {
 	t.Parallel()
-	lame := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	lame := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := new(dns.Msg).SetReply(query)
 		reply.Ns = parseRecords(t, "com. 5 IN NS a.gtld-servers.net.")
 		_ = w.WriteMsg(reply)
@@ -133,10 +133,10 @@ func TestResolver_allServers(t *testing.T) {
 
 	for name, bad := range map[string]string{
 		"absent":   deadServer(t),
-		"SERVFAIL": misbehave(t, says(t, dns.RcodeServerFailure)).addr,
-		"REFUSED":  misbehave(t, says(t, dns.RcodeRefused)).addr,
+		"SERVFAIL": startFake(t, respondWith(t, dns.RcodeServerFailure)).addr,
+		"REFUSED":  startFake(t, respondWith(t, dns.RcodeRefused)).addr,
 		"lame":     lame.addr,
-		"silent":   misbehave(t, silent).addr,
+		"silent":   startFake(t, silent).addr,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -154,7 +154,7 @@ func TestResolver_deadlineIsShared(t *testing.T) {
 	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	got, err := configured(t, "", "options timeout:30\n", misbehave(t, silent).addr, good.Addr()).LookupHost(ctx, "infra0.example.com")
+	got, err := configured(t, "", "options timeout:30\n", startFake(t, silent).addr, good.Addr()).LookupHost(ctx, "infra0.example.com")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -164,20 +164,20 @@ func TestResolver_deadlineIsShared(t *testing.T) {
 func TestResolver_notFoundIsNotFailure(t *testing.T) {
 	t.Parallel()
 	server := serve(t, Record{Host: "infra0.example.com", Service: tlsService, Port: 1})
-	_, err := asking(t, server.Addr()).LookupHost(t.Context(), "nobody.example.com")
+	_, err := resolverFor(t, server.Addr()).LookupHost(t.Context(), "nobody.example.com")
 	if !errors.Is(err, ErrNotFound) || errors.Is(err, ErrUnavailable) {
 		t.Errorf("NXDOMAIN gives %v", err)
 	}
 	contains(t, err, "nobody.example.com", "NXDOMAIN", server.Addr())
 
-	_, err = asking(t, server.Addr()).LookupHost(t.Context(), "_tcp.example.com")
+	_, err = resolverFor(t, server.Addr()).LookupHost(t.Context(), "_tcp.example.com")
 	if !errors.Is(err, ErrNotFound) {
 		t.Errorf("a name without addresses gives %v", err)
 	}
 	contains(t, err, "no ", " record")
 
-	fails := misbehave(t, says(t, dns.RcodeServerFailure))
-	_, err = asking(t, fails.addr).LookupHost(t.Context(), "infra0.example.com")
+	fails := startFake(t, respondWith(t, dns.RcodeServerFailure))
+	_, err = resolverFor(t, fails.addr).LookupHost(t.Context(), "infra0.example.com")
 	if errors.Is(err, ErrNotFound) || !errors.Is(err, ErrUnavailable) {
 		t.Errorf("SERVFAIL gives %v", err)
 	}
@@ -187,7 +187,7 @@ func TestResolver_notFoundIsNotFailure(t *testing.T) {
 // The option attempts sets the number of rounds over the servers.
 func TestResolver_attempts(t *testing.T) {
 	t.Parallel()
-	fails := misbehave(t, says(t, dns.RcodeServerFailure))
+	fails := startFake(t, respondWith(t, dns.RcodeServerFailure))
 	r := configured(t, "", "options attempts:3\n", fails.addr)
 	if _, err := r.LookupSRV(t.Context(), "x", "example.com"); err == nil {
 		t.Fatal("no error")
@@ -201,7 +201,7 @@ func TestResolver_attempts(t *testing.T) {
 func TestResolver_contextEnds(t *testing.T) {
 	t.Parallel()
 	arrived := make(chan struct{}, 8)
-	quiet := misbehave(t, func(dns.ResponseWriter, *dns.Msg) { arrived <- struct{}{} })
+	quiet := startFake(t, func(dns.ResponseWriter, *dns.Msg) { arrived <- struct{}{} })
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		<-arrived
@@ -218,7 +218,7 @@ func TestResolver_contextEnds(t *testing.T) {
 func TestResolver_noEDNS(t *testing.T) {
 	t.Parallel()
 	for _, bare := range []bool{false, true} {
-		server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+		server := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 			if query.IsEdns0() != nil {
 				reply := new(dns.Msg).SetRcode(query, dns.RcodeFormatError)
 				if bare {
@@ -227,10 +227,10 @@ func TestResolver_noEDNS(t *testing.T) {
 				_ = w.WriteMsg(reply)
 				return
 			}
-			says(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 192.0.2.1")(w, query)
+			respondWith(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 192.0.2.1")(w, query)
 		})
 
-		got, err := asking(t, server.addr).LookupHost(t.Context(), "infra0.example.com")
+		got, err := resolverFor(t, server.addr).LookupHost(t.Context(), "infra0.example.com")
 		if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 			t.Errorf("without a question %v: got %v, %v", bare, got, err)
 		}
@@ -239,7 +239,7 @@ func TestResolver_noEDNS(t *testing.T) {
 
 func TestResolver_aliases(t *testing.T) {
 	t.Parallel()
-	whole := says(t, dns.RcodeSuccess, "b.example.com. 5 IN CNAME c.example.com.",
+	whole := respondWith(t, dns.RcodeSuccess, "b.example.com. 5 IN CNAME c.example.com.",
 		"a.example.com. 5 IN CNAME B.example.com.", "C.example.com. 5 IN A 192.0.2.1")
 	piecemeal := func(w dns.ResponseWriter, query *dns.Msg) {
 		line := map[string]string{
@@ -247,41 +247,41 @@ func TestResolver_aliases(t *testing.T) {
 			"b.example.com.": "b.example.com. 5 IN CNAME c.example.com.",
 			"c.example.com.": "c.example.com. 5 IN A 192.0.2.1",
 		}[query.Question[0].Name]
-		says(t, dns.RcodeSuccess, line)(w, query)
+		respondWith(t, dns.RcodeSuccess, line)(w, query)
 	}
 
 	for name, handler := range map[string]func(dns.ResponseWriter, *dns.Msg){"inOneAnswer": whole, "oneByOne": piecemeal} {
-		got, err := asking(t, misbehave(t, handler).addr).LookupHost(t.Context(), "a.example.com")
+		got, err := resolverFor(t, startFake(t, handler).addr).LookupHost(t.Context(), "a.example.com")
 		if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}
 
-	srv := misbehave(t, says(t, dns.RcodeSuccess,
+	srv := startFake(t, respondWith(t, dns.RcodeSuccess,
 		"_x._tcp.example.com. 5 IN CNAME _x._tcp.example.net.", "_x._tcp.example.net. 5 IN SRV 0 0 1 a.example.net."))
-	if got, err := asking(t, srv.addr).LookupSRV(t.Context(), "x", "example.com"); err != nil || len(got) != 1 {
+	if got, err := resolverFor(t, srv.addr).LookupSRV(t.Context(), "x", "example.com"); err != nil || len(got) != 1 {
 		t.Errorf("SRV behind an alias: %v, %v", got, err)
 	}
 }
 
 func TestResolver_aliasLoop(t *testing.T) {
 	t.Parallel()
-	inOne := misbehave(t, says(t, dns.RcodeSuccess, "a.example.com. 5 IN CNAME b.example.com.", "b.example.com. 5 IN CNAME a.example.com."))
-	_, err := asking(t, inOne.addr).LookupHost(t.Context(), "a.example.com")
+	inOne := startFake(t, respondWith(t, dns.RcodeSuccess, "a.example.com. 5 IN CNAME b.example.com.", "b.example.com. 5 IN CNAME a.example.com."))
+	_, err := resolverFor(t, inOne.addr).LookupHost(t.Context(), "a.example.com")
 	contains(t, err, "aliases (CNAME) in a row")
 
 	var n atomic.Int64
-	endless := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	endless := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		name := query.Question[0].Name
-		says(t, dns.RcodeSuccess, fmt.Sprintf("%s 5 IN CNAME x%d.example.com.", name, n.Add(1)))(w, query)
+		respondWith(t, dns.RcodeSuccess, fmt.Sprintf("%s 5 IN CNAME x%d.example.com.", name, n.Add(1)))(w, query)
 	})
-	_, err = asking(t, endless.addr).LookupHost(t.Context(), "a.example.com")
+	_, err = resolverFor(t, endless.addr).LookupHost(t.Context(), "a.example.com")
 	contains(t, err, "aliases (CNAME) in a row")
 	if asked := endless.queries.Load(); asked > 2*(maxChain+1) {
 		t.Errorf("followed for %d queries", asked)
 	}
-	dangling := misbehave(t, says(t, dns.RcodeNameError, "a.example.com. 5 IN CNAME gone.example.com."))
-	_, err = asking(t, dangling.addr).LookupHost(t.Context(), "a.example.com")
+	dangling := startFake(t, respondWith(t, dns.RcodeNameError, "a.example.com. 5 IN CNAME gone.example.com."))
+	_, err = resolverFor(t, dangling.addr).LookupHost(t.Context(), "a.example.com")
 	contains(t, err, "alias of gone.example.com", "NXDOMAIN")
 }
 
@@ -291,7 +291,7 @@ func TestResolver_addressesOfBothFamilies(t *testing.T) {
 		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("2001:db8::1")},
 		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.9")},
 		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	got, err := asking(t, server.Addr()).LookupHost(t.Context(), "infra0.example.com.")
+	got, err := resolverFor(t, server.Addr()).LookupHost(t.Context(), "infra0.example.com.")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1", "192.0.2.9", "2001:db8::1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -301,14 +301,14 @@ func TestResolver_addressesOfBothFamilies(t *testing.T) {
 func TestResolver_oneFamilyFails(t *testing.T) {
 	t.Parallel()
 	for name, other := range map[string]func(dns.ResponseWriter, *dns.Msg){
-		"SERVFAIL": says(t, dns.RcodeServerFailure), "silent": silent,
+		"SERVFAIL": respondWith(t, dns.RcodeServerFailure), "silent": silent,
 	} {
-		server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+		server := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 			if query.Question[0].Qtype == dns.TypeAAAA {
 				other(w, query)
 				return
 			}
-			says(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 192.0.2.1")(w, query)
+			respondWith(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 192.0.2.1")(w, query)
 		})
 		start := time.Now()
 		got, err := configured(t, "", "options timeout:30\n", server.addr).LookupHost(t.Context(), "infra0.example.com")
@@ -321,7 +321,7 @@ func TestResolver_oneFamilyFails(t *testing.T) {
 func TestResolver_hostsFile(t *testing.T) {
 	t.Parallel()
 	server := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	r := configured(t, "10.0.0.7 Infra0.Example.com infra0 # comment 10.9.9.9\nnonsense line\nfd00::7 infra0.example.com\n", impatient, server.Addr())
+	r := configured(t, "10.0.0.7 Infra0.Example.com infra0 # comment 10.9.9.9\nnonsense line\nfd00::7 infra0.example.com\n", singleAttempt, server.Addr())
 	for host, want := range map[string][]netip.Addr{
 		"infra0.example.com":  addrs("10.0.0.7", "fd00::7"),
 		"INFRA0":              addrs("10.0.0.7"),
@@ -363,7 +363,7 @@ func TestResolver_searchList(t *testing.T) {
 // file still applies.
 func TestResolver_explicitServer(t *testing.T) {
 	t.Parallel()
-	system := misbehave(t, says(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 203.0.113.66"))
+	system := startFake(t, respondWith(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 203.0.113.66"))
 	chosen := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
 	r := configured(t, "10.0.0.7 known\n", "search example.com\n", system.addr)
 	r.server = chosen.Addr()

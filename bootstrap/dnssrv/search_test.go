@@ -30,7 +30,7 @@ func TestSearch_srvRecords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	server := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := z.reply(query)
 		if name := query.Question[0].Name; strings.HasSuffix(name, "._tcp.kv.") || strings.HasSuffix(name, ".broken.") {
 			reply.Rcode = dns.RcodeServerFailure
@@ -83,15 +83,15 @@ func TestSearch_srvRecords(t *testing.T) {
 // A failed query does not change which hosts a name lists.
 func TestLookupPublished_failureIsNotAbsence(t *testing.T) {
 	t.Parallel()
-	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	server := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		switch q := query.Question[0]; {
 		case q.Name == "kv.", strings.HasSuffix(q.Name, ".down."), q.Name == "no-a.test." && q.Qtype == dns.TypeA,
 			q.Name == "no-aaaa.test." && q.Qtype == dns.TypeAAAA:
-			says(t, dns.RcodeServerFailure)(w, query)
+			respondWith(t, dns.RcodeServerFailure)(w, query)
 		case strings.HasSuffix(q.Name, ".refused."):
-			says(t, dns.RcodeRefused)(w, query)
+			respondWith(t, dns.RcodeRefused)(w, query)
 		default:
-			says(t, dns.RcodeSuccess, q.Name+" 5 IN A 192.0.2.1", q.Name+" 5 IN AAAA 2001:db8::1")(w, query)
+			respondWith(t, dns.RcodeSuccess, q.Name+" 5 IN A 192.0.2.1", q.Name+" 5 IN AAAA 2001:db8::1")(w, query)
 		}
 	})
 
@@ -119,9 +119,9 @@ func TestLookupPublished_failureIsNotAbsence(t *testing.T) {
 
 func TestClientEndpoints_listedTwice(t *testing.T) {
 	t.Parallel()
-	server := misbehave(t, says(t, dns.RcodeSuccess,
+	server := startFake(t, respondWith(t, dns.RcodeSuccess,
 		"_etcd-client._tcp.example.com. 5 IN SRV 0 0 2379 a.example.com.", "_etcd-client._tcp.example.com. 5 IN SRV 1 0 2379 A.example.com."))
-	if found, err := ClientEndpoints(t.Context(), asking(t, server.addr), "example.com", ""); err != nil || len(found.Plain) != 1 {
+	if found, err := ClientEndpoints(t.Context(), resolverFor(t, server.addr), "example.com", ""); err != nil || len(found.Plain) != 1 {
 		t.Errorf("got %+v, %v", found, err)
 	}
 }

@@ -187,7 +187,7 @@ func TestServer_setRecords(t *testing.T) {
 	}
 
 	if err := server.SetRecords([]Record{{Host: "a.example.net", Addr: netip.MustParseAddr("192.0.2.1")}}); err == nil {
-		t.Error("an address outside the zone was taken")
+		t.Error("an address outside the zone was accepted")
 	}
 	if reply := query(t, "udp", server.Addr(), "a.example.com.", dns.TypeA, nil); len(reply.Answer) != 1 {
 		t.Errorf("a refused change took effect: %s", reply)
@@ -298,7 +298,7 @@ func TestServer_connectionLimit(t *testing.T) {
 	}
 	late.Timeout = 20 * time.Second
 	if _, _, err := late.Exchange(question, server.Addr()); err != nil {
-		t.Errorf("after the others ended: %v", err)
+		t.Errorf("after the other connections closed: %v", err)
 	}
 }
 

@@ -26,7 +26,7 @@ func TestSource_behindLocalResolver(t *testing.T) {
 	} {
 		records := parseRecords(t, serverRecord, "m1.example.com. A 127.0.1.1")
 		additional := parseRecords(t, c.additional...)
-		stub := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+		stub := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 			reply := new(dns.Msg).SetReply(query)
 			reply.Answer = records
 			reply.Extra = additional
@@ -50,13 +50,13 @@ func TestResolver_upstream(t *testing.T) {
 		t.Errorf("upstream servers %q", got)
 	}
 
-	zone := misbehave(t, says(t, dns.RcodeSuccess, "example.com. NS ns.example.com.", "ns.example.com. A 192.0.2.54", "m1.a.example.com. A 192.0.2.1"))
-	r := asking(t, zone.addr)
+	zone := startFake(t, respondWith(t, dns.RcodeSuccess, "example.com. NS ns.example.com.", "ns.example.com. A 192.0.2.54", "m1.a.example.com. A 192.0.2.1"))
+	r := resolverFor(t, zone.addr)
 	if got := r.zoneServers(t.Context(), "m1.a.example.com"); !slices.Equal(got, []string{"192.0.2.54:53"}) {
 		t.Errorf("zone servers %q", got)
 	}
 
-	servers := []string{misbehave(t, silent).addr, zone.addr}
+	servers := []string{startFake(t, silent).addr, zone.addr}
 	if got := r.lookupAt(t.Context(), servers, "m1.a.example.com"); !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("addresses %v", got)
 	}
@@ -65,7 +65,7 @@ func TestResolver_upstream(t *testing.T) {
 func TestSource_choiceOfClientRecord(t *testing.T) {
 	t.Parallel()
 	const fallback = "http://m1.example.com:2379"
-	zone := says(t, dns.RcodeSuccess, serverRecord, "m1.example.com. A 192.0.2.1",
+	zone := respondWith(t, dns.RcodeSuccess, serverRecord, "m1.example.com. A 192.0.2.1",
 		"front.example.com. A 198.51.100.1", "alias.example.com. A 198.51.100.1", "other.example.com. A 198.51.100.2",
 		"all.example.com. A 198.51.100.1", "all.example.com. A 198.51.100.2")
 
@@ -84,15 +84,15 @@ func TestSource_choiceOfClientRecord(t *testing.T) {
 		for target := range strings.FieldsSeq(c.targets) {
 			lines = append(lines, "_etcd-client._tcp.example.com. SRV 0 0 1 "+target+".example.com.")
 		}
-		clients := says(t, c.rcode, lines...)
-		server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+		clients := respondWith(t, c.rcode, lines...)
+		server := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 			if strings.HasPrefix(query.Question[0].Name, "_etcd-client") {
 				clients(w, query)
 				return
 			}
 			zone(w, query)
 		})
-		source := Source{Resolver: asking(t, server.addr), Domain: "example.com", Secure: true, Interfaces: hostWith("192.0.2.1", "198.51.100.1")}
+		source := Source{Resolver: resolverFor(t, server.addr), Domain: "example.com", Secure: true, Interfaces: hostWith("192.0.2.1", "198.51.100.1")}
 
 		answer, err := source.Lookup(t.Context(), bootstrap.Self{})
 		waits := len(answer.Missing) > 0

@@ -44,7 +44,7 @@ func recordsOf(t *testing.T, world bootstraptest.World) (records []Record) {
 
 func TestSource_conformance(t *testing.T) {
 	bootstraptest.Run(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
-		return &Source{Resolver: asking(t, serve(t, recordsOf(t, world)...).Addr()), Domain: "example.com"}
+		return &Source{Resolver: resolverFor(t, serve(t, recordsOf(t, world)...).Addr()), Domain: "example.com"}
 	})
 }
 
@@ -54,7 +54,7 @@ func TestSource_ownHost(t *testing.T) {
 		for _, addr := range world.Local {
 			local = append(local, addr.String())
 		}
-		return &Source{Resolver: asking(t, serve(t, recordsOf(t, world)...).Addr()), Domain: "example.com", Interfaces: hostWith(local...)}
+		return &Source{Resolver: resolverFor(t, serve(t, recordsOf(t, world)...).Addr()), Domain: "example.com", Interfaces: hostWith(local...)}
 	})
 }
 
@@ -71,7 +71,7 @@ func TestSource_forming(t *testing.T) {
 		}
 		return bootstraptest.Place{
 			Source: func(t *testing.T) bootstrap.Source {
-				return &Source{Resolver: asking(t, server.Addr()), Domain: "example.com"}
+				return &Source{Resolver: resolverFor(t, server.Addr()), Domain: "example.com"}
 			},
 			Down: func() { publish() },
 			Up:   func() { publish(records...) },
@@ -109,7 +109,7 @@ func hostWith(addrs ...string) func() ([]net.Addr, error) {
 func find(t *testing.T, src *Source, self bootstrap.Self, records ...Record) (bootstrap.Plan, error) {
 	t.Helper()
 	if src.Resolver == nil {
-		src.Resolver = asking(t, serve(t, records...).Addr())
+		src.Resolver = resolverFor(t, serve(t, records...).Addr())
 	}
 	if src.Domain == "" {
 		src.Domain = "example.com"
@@ -183,7 +183,7 @@ func TestSource_clientRecord(t *testing.T) {
 	stated := bootstrap.Self{ClientURLs: []string{"https://10.0.0.1:5000"}}
 	plan, err = find(t, &Source{Secure: true, ClientSecure: true}, stated, records...)
 	if err != nil || !slices.Equal(plan.ClientURLs, stated.ClientURLs) {
-		t.Errorf("stated, yet %v, %v", plan.ClientURLs, err)
+		t.Errorf("with explicit client URLs: %v, %v", plan.ClientURLs, err)
 	}
 }
 
@@ -237,14 +237,14 @@ func TestSource_tlsRecordsWithoutTLS(t *testing.T) {
 // A server failure for one kind of record does not mean that only the other kind exists.
 func TestSource_failureIsNotAbsence(t *testing.T) {
 	t.Parallel()
-	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	server := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		if strings.Contains(query.Question[0].Name, "-ssl") {
-			says(t, dns.RcodeServerFailure)(w, query)
+			respondWith(t, dns.RcodeServerFailure)(w, query)
 			return
 		}
-		says(t, dns.RcodeSuccess, "_etcd-server._tcp.example.com. 5 IN SRV 0 0 2380 infra1.example.com.")(w, query)
+		respondWith(t, dns.RcodeSuccess, "_etcd-server._tcp.example.com. 5 IN SRV 0 0 2380 infra1.example.com.")(w, query)
 	})
-	_, err := find(t, &Source{Secure: true, Resolver: asking(t, server.addr)}, bootstrap.Self{})
+	_, err := find(t, &Source{Secure: true, Resolver: resolverFor(t, server.addr)}, bootstrap.Self{})
 	if !errors.Is(err, bootstrap.ErrTimeout) {
 		t.Errorf("error %v", err)
 	}
@@ -307,9 +307,9 @@ func TestSource_selfTwice(t *testing.T) {
 
 func TestSource_twoRecordsForOnePlace(t *testing.T) {
 	t.Parallel()
-	server := misbehave(t, says(t, dns.RcodeSuccess,
+	server := startFake(t, respondWith(t, dns.RcodeSuccess,
 		"_etcd-server-ssl._tcp.example.com. 5 IN SRV 0 0 2380 infra1.example.com.", "_etcd-server-ssl._tcp.example.com. 5 IN SRV 1 0 2380 INFRA1.example.com."))
-	_, err := find(t, &Source{Secure: true, Resolver: asking(t, server.addr)}, bootstrap.Self{})
+	_, err := find(t, &Source{Secure: true, Resolver: resolverFor(t, server.addr)}, bootstrap.Self{})
 	if !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("not refused: %v", err)
 	}
@@ -343,7 +343,7 @@ func TestSource_recordsAppear(t *testing.T) {
 	}
 
 	asked := 0
-	src := &Source{Resolver: asking(t, server.Addr()), Domain: "example.com", Secure: true, Interfaces: hostWith("192.0.2.11")}
+	src := &Source{Resolver: resolverFor(t, server.Addr()), Domain: "example.com", Secure: true, Interfaces: hostWith("192.0.2.11")}
 	plan, err := bootstrap.Resolve(t.Context(), lookups(func() {
 		if asked > 0 && asked <= len(steps) {
 			if err := server.SetRecords(steps[asked-1]); err != nil {
@@ -366,8 +366,8 @@ func TestSource_unusableRecords(t *testing.T) {
 		`0 0 2380 in\,fra.example.com.`:  "is not a host name",
 		`0 0 2380 in\010fra.example.com`: "is not a host name",
 	} {
-		server := misbehave(t, says(t, dns.RcodeSuccess, "_etcd-server-ssl._tcp.example.com. 5 IN SRV "+srv))
-		_, err := find(t, &Source{Secure: true, Resolver: asking(t, server.addr)}, bootstrap.Self{})
+		server := startFake(t, respondWith(t, dns.RcodeSuccess, "_etcd-server-ssl._tcp.example.com. 5 IN SRV "+srv))
+		_, err := find(t, &Source{Secure: true, Resolver: resolverFor(t, server.addr)}, bootstrap.Self{})
 		if !errors.Is(err, bootstrap.ErrRefused) {
 			t.Errorf("%s: not refused: %v", srv, err)
 		}
@@ -397,7 +397,7 @@ func TestSource_loopback(t *testing.T) {
 func TestSource_ownNameInHostsFile(t *testing.T) {
 	t.Parallel()
 	server := serve(t, threeMembers()...)
-	r := configured(t, "127.0.0.1 localhost\n127.0.1.1 infra1.example.com infra1\n", impatient, server.Addr())
+	r := configured(t, "127.0.0.1 localhost\n127.0.1.1 infra1.example.com infra1\n", singleAttempt, server.Addr())
 	plan, err := find(t, &Source{Secure: true, Resolver: r}, bootstrap.Self{})
 	if err != nil || plan.Name != "infra1" {
 		t.Errorf("plan %s, %v", plan.Name, err)
@@ -439,22 +439,22 @@ func TestSource_names(t *testing.T) {
 // The letter case of the domain must not affect the IDs.
 func TestSource_letterCase(t *testing.T) {
 	t.Parallel()
-	echo := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	echo := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		name := query.Question[0].Name
 		_, domain, _ := strings.Cut(name, "._tcp.")
 		switch query.Question[0].Qtype {
 		case dns.TypeSRV:
-			says(t, dns.RcodeSuccess, fmt.Sprintf("%s 5 IN SRV 0 0 2380 infra1.%s", name, domain))(w, query)
+			respondWith(t, dns.RcodeSuccess, fmt.Sprintf("%s 5 IN SRV 0 0 2380 infra1.%s", name, domain))(w, query)
 		case dns.TypeA:
-			says(t, dns.RcodeSuccess, name+" 5 IN A 192.0.2.11")(w, query)
+			respondWith(t, dns.RcodeSuccess, name+" 5 IN A 192.0.2.11")(w, query)
 		default:
-			says(t, dns.RcodeSuccess)(w, query)
+			respondWith(t, dns.RcodeSuccess)(w, query)
 		}
 	})
 
 	var plans []string
 	for _, domain := range []string{"example.com", "Example.COM", "example.com."} {
-		plan, err := find(t, &Source{Secure: true, Resolver: asking(t, echo.addr), Domain: domain}, bootstrap.Self{})
+		plan, err := find(t, &Source{Secure: true, Resolver: resolverFor(t, echo.addr), Domain: domain}, bootstrap.Self{})
 		if err != nil {
 			t.Fatal(err)
 		}

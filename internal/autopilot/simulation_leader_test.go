@@ -51,7 +51,7 @@ type request struct {
 func (w *world) addSeat(h *host, id uint64, role autopilot.Role) *seat {
 	h.seat = &seat{id: id, host: h, role: role, lastUnhealthy: w.now, lastConnected: w.now, lastListed: w.now}
 	w.seats = append(w.seats, h.seat)
-	w.addresses = w.addresses | h.bit()
+	w.addresses |= h.bit()
 	return h.seat
 }
 
@@ -93,7 +93,7 @@ func (w *world) canLead(h *host) bool {
 
 func (w *world) elect(h *host) {
 	w.leader = h
-	w.term = w.term + 1
+	w.term++
 	w.logf("%s leads term %d", h.name, w.term)
 	for _, s := range w.seats {
 		s.lastUnhealthy = w.now
@@ -120,7 +120,7 @@ func (w *world) stepRaft() {
 // request passes a candidate's request to join to a member.
 func (w *world) request(member, h *host) {
 	member.requests[h.index] = request{w.now, h.refused, h.seat}
-	member.standbys = member.standbys | h.bit()
+	member.standbys |= h.bit()
 	if s := h.seat; s != nil && !s.started && s.id != h.refused {
 		member.standbys &^= h.bit()
 	}
@@ -277,7 +277,7 @@ func (w *world) change(kind autopilot.Kind, h *host) {
 	default:
 		w.seats = slices.DeleteFunc(w.seats, func(s *seat) bool { return s.host == h })
 		h.seat = nil
-		w.addresses = w.addresses &^ h.bit()
-		w.former = w.former | h.bit()
+		w.addresses &^= h.bit()
+		w.former |= h.bit()
 	}
 }

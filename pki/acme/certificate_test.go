@@ -72,7 +72,7 @@ func TestCertificate_kept(t *testing.T) {
 	}
 	run(c, 0)
 	if again, err := c.Certificate(); err != nil || !again.Leaf.Equal(first.Leaf) || len(s.asked) > 0 {
-		t.Fatalf("%v, and %q was asked", err, s.asked)
+		t.Fatalf("%v, after the requests %q", err, s.asked)
 	}
 	run(c, 2)
 	renewed, err := c.Certificate()
@@ -80,17 +80,17 @@ func TestCertificate_kept(t *testing.T) {
 		t.Fatal("not renewed", err)
 	}
 	if left := first.Leaf.NotAfter.Sub(renewed.Leaf.NotBefore); left < 10*time.Minute || left > 30*time.Minute {
-		t.Errorf("renewed %v before the end of an hour", left)
+		t.Errorf("a one-hour certificate was renewed %v before its expiry", left)
 	}
 
 	// A certificate from another server, or for other hosts, is replaced immediately.
 	o.Hosts = []string{"m2.example.com"}
 	if c, err = New(o); err != nil || !c.due().IsZero() {
-		t.Error("other hosts change nothing", err)
+		t.Error("the certificate was not replaced after the hosts changed", err)
 	}
 	o.Directory += "?other"
 	if c, err = New(o); err != nil || c.current.Load() != nil {
-		t.Error("the certificate of another server is shown", err)
+		t.Error("the certificate from another ACME server is still served", err)
 	}
 }
 
@@ -155,7 +155,7 @@ func TestCertificate_refusals(t *testing.T) {
 				t.Errorf("error %v, want %q", err, c.want)
 			}
 			if keeper.current.Load() != before {
-				t.Error("the certificate from before is gone")
+				t.Error("the previous certificate is gone")
 			}
 			if keeper, err = New(o); err != nil || !keeper.current.Load().Leaf.Equal(before.Leaf) {
 				t.Error("the stored certificate is gone", err)
@@ -181,7 +181,7 @@ func TestNew_refusals(t *testing.T) {
 
 	for _, bad := range []string{"", "ca.example.com", "http://ca.example.com/", "https:///directory", "https://a b/"} {
 		if CheckDirectory(bad) == nil {
-			t.Errorf("%q is taken", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 }

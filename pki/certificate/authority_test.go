@@ -244,7 +244,7 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 	ok := mustCSR(t, key, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "n1"}, DNSNames: []string{"n1"}})
 	cert, err := a.Issue(certificate.Request{Profile: certificate.ProfileServer, CN: "n1", Hosts: []string{"n1", "n2"}, CSR: ok, Now: pkitest.Start})
 	if err != nil || len(cert.DNSNames) != 2 {
-		t.Fatalf("a request within what is given: %v", err)
+		t.Fatalf("a CSR with only permitted names: %v", err)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestNewAuthority_notACA(t *testing.T) {
 		t.Fatal("a client certificate became a CA")
 	}
 	if _, err := certificate.ParseAuthority(a.Certificate().Raw, key, ""); err == nil {
-		t.Fatal("a key of another certificate was taken")
+		t.Fatal("the key of another certificate was accepted")
 	}
 }
 

@@ -60,7 +60,7 @@ func TestAuthority_cfsslDoesNotCopy(t *testing.T) {
 	// Negative control: verify detects a wrong subject.
 	p.cn = "alice"
 	if p.verify(cert) == nil {
-		t.Fatal("verify takes another subject")
+		t.Fatal("verify accepts another subject")
 	}
 }
 

@@ -27,7 +27,7 @@ func TestNameOf_malformed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{u}}); err == nil || errors.Is(err, certificate.ErrUnnamed) {
-			t.Errorf("%s is taken for %+v, %v", s, n, err)
+			t.Errorf("%s was parsed as %+v, %v", s, n, err)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestNameOf_count(t *testing.T) {
 		t.Errorf("no conclave name: %v", err)
 	}
 	if _, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{member, user}}); err == nil {
-		t.Error("two names were taken")
+		t.Error("two names were accepted")
 	}
 	if n, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{other, member}}); err != nil || n.Member != 0xabc || n.TrustDomain != "td" {
 		t.Errorf("%+v, %v", n, err)

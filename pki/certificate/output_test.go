@@ -32,7 +32,7 @@ func TestCADir_roundTrip(t *testing.T) {
 	cert := pkitest.Issue(t, got, certificate.Request{Profile: certificate.ProfilePeer, CN: "n1", Hosts: []string{"n1"}}).Leaf
 	pkitest.Strict(t, "sslserver", got.Certificate(), cert)
 	if len(cert.URIs) != 0 {
-		t.Fatalf("a CA of no cluster names %v", cert.URIs)
+		t.Fatalf("a standalone CA issued a certificate with the URIs %v", cert.URIs)
 	}
 
 	_, err = certificate.InitCADir(dir, "again", certificate.CALifetime, pkitest.Start)
@@ -209,7 +209,7 @@ func TestOutput_keepsTheCA(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := certificate.OpenCADir(dir); err != nil {
-			t.Fatalf("a certificate of %q has spoilt the CA: %v", name, err)
+			t.Fatalf("a certificate of %q has damaged the CA: %v", name, err)
 		}
 	}
 }
@@ -245,7 +245,7 @@ func TestDescribe_certificate(t *testing.T) {
 	}
 
 	if list, _ := certificate.Describe(certificate.EncodeCertificates(user), pkitest.Start.Add(36*time.Hour+time.Second)); list[0].DaysLeft != -1 {
-		t.Errorf("after the end %d days are left", list[0].DaysLeft)
+		t.Errorf("an expired certificate has %d days left", list[0].DaysLeft)
 	}
 	for _, bad := range []string{"", "garbage", string(key), "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"} {
 		if _, err := certificate.Describe([]byte(bad), pkitest.Start); err == nil {

@@ -16,6 +16,6 @@ func TestFileTLS_peerOnSocketFile(t *testing.T) {
 		t.Error(err)
 	}
 	if err := f.checkAddress(tls.ConnectionState{}, &net.UnixAddr{Name: "@", Net: "unix"}); err == nil {
-		t.Error("a peer without a certificate may speak")
+		t.Error("a peer without a certificate was accepted")
 	}
 }

@@ -114,7 +114,7 @@ func TestFileTLS_peers(t *testing.T) {
 		t.Fatalf("%v, %v, %q", h.ClientErr, h.ServerErr, h.Server.NegotiatedProtocol)
 	}
 	if _, err := s.PeerID(h.Server); !errors.Is(err, certificate.ErrUnnamed) {
-		t.Fatalf("a member id out of nowhere: %v", err)
+		t.Fatalf("PeerID returned %v, want ErrUnnamed", err)
 	}
 	if err := s.Refusal(h.Server); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestFileTLS_peers(t *testing.T) {
 	pkitest.WantError(t, s.Explain(h.ClientErr), certificate.ErrWrongHolder, "elsewhere")
 	h = pkitest.Shake(t, pkitest.Outsider(), s.PeerServer())
 	if h.ServerErr == nil {
-		t.Fatal("a peer without certificate is let in")
+		t.Fatal("a peer without a certificate was accepted")
 	}
 
 	g := newFiles(t)
@@ -181,7 +181,7 @@ func TestFileTLS_addressOfThePeer(t *testing.T) {
 			}
 			if !c.ok {
 				if h.ServerErr == nil {
-					t.Fatal("let in")
+					t.Fatal("the connection was accepted")
 				}
 				wantText := h.ServerErr.Error()
 				if !errors.Is(h.ServerErr, certificate.ErrWrongHolder) || !bytes.Contains([]byte(wantText), []byte("--peer-skip-client-san-verification")) {
@@ -327,7 +327,7 @@ func TestFileTLS_allowedNames(t *testing.T) {
 			t.Fatal(h.ServerErr)
 		}
 		if h := pkitest.Shake(t, pkitest.Outsider(n2), s.PeerServer()); !errors.Is(h.ServerErr, certificate.ErrWrongHolder) {
-			t.Fatalf("let in: %v", h.ServerErr)
+			t.Fatalf("the connection was not rejected as expected: %v", h.ServerErr)
 		}
 		if h := pkitest.Shake(t, dialTo(s, "a.example.com"), s.PeerServer()); h.ClientErr != nil {
 			t.Fatal(h.ClientErr)
@@ -374,11 +374,11 @@ func TestFileTLS_serverNameOfTheDomain(t *testing.T) {
 	f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
 	side := f.side("n1")
 	if c := mustFileTLS(t, filetls.Options{Peer: side, PeerServerName: "example.com"}).PeerClient(1); c.ServerName != "" {
-		t.Error("with a CA of one's own the host is verified")
+		t.Error("with a trusted CA file, the host name must be verified")
 	}
 	side.TrustedCAFile = ""
 	if c := mustFileTLS(t, filetls.Options{Peer: side, PeerServerName: "example.com"}).PeerClient(1); c.ServerName != "example.com" {
-		t.Error("without, the domain is")
+		t.Error("without a trusted CA file, the domain must be verified")
 	}
 }
 

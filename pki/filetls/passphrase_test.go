@@ -23,7 +23,7 @@ func TestPassphrases_lockAndOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !certificate.KeyLocked(locked) {
-		t.Fatal("the key is not locked")
+		t.Fatal("the key is not encrypted")
 	}
 	later := certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("wrong\n\ncorrect horse")))
 	got, err := later.ParseKey(locked)
@@ -31,7 +31,7 @@ func TestPassphrases_lockAndOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !got.Public().(*ecdsa.PublicKey).Equal(key.Public()) {
-		t.Fatal("another key came out")
+		t.Fatal("the decrypted key differs")
 	}
 }
 
@@ -84,7 +84,7 @@ func TestPassphrases_refusals(t *testing.T) {
 			_, err := filetls.New(filetls.Options{Client: f.side("n1"), Passphrases: c.file, Log: zerolog.Nop()})
 			pkitest.WantError(t, err, nil, path, c.want)
 			if strings.Contains(err.Error(), "secret word") {
-				t.Fatal("the passphrase is told")
+				t.Fatal("the error contains the passphrase")
 			}
 		})
 	}

@@ -52,7 +52,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 			t.Fatalf("%+v", cert.Subject)
 		}
 		if now.After(cert.NotAfter) {
-			t.Fatalf("ended at %v, and it is %v", cert.NotAfter, now)
+			t.Fatalf("the certificate expired at %v, and the time is %v", cert.NotAfter, now)
 		}
 		return cert.Raw
 	}
@@ -61,7 +61,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 	first := shown(s)
 	now = now.AddDate(0, 10, 0)
 	if !bytes.Equal(shown(s), first) || !bytes.Equal(shown(open()), first) {
-		t.Fatal("another certificate without need")
+		t.Fatal("the certificate was replaced too early")
 	}
 
 	now = now.AddDate(0, 1, 20)

@@ -166,7 +166,7 @@ func TestLedger_dropsExpired(t *testing.T) {
 	f.commit()
 	f.apply(Record([]*pb.Issued{issued(3, 900000)}, 2000+grace))
 	if v := f.commit(); len(v.Issued()) != 3 {
-		t.Fatalf("dropped within the grace: %v", v.Issued())
+		t.Fatalf("dropped within the grace period: %v", v.Issued())
 	}
 	f.apply(Record([]*pb.Issued{issued(1, 2000)}, 2001+grace))
 	v := f.commit()
@@ -175,7 +175,7 @@ func TestLedger_dropsExpired(t *testing.T) {
 	}
 	f.apply(Record(nil, 2001+grace))
 	if v := f.commit(); len(v.Issued()) != 2 || v.earliest != 900000 {
-		t.Fatalf("kept past its end: %v", v.Issued())
+		t.Fatalf("kept past its expiry: %v", v.Issued())
 	}
 }
 

@@ -42,7 +42,7 @@ func (f *fixture) change(c *pb.LoginRuleChange) {
 // loginRecord returns a certificate whose serial number is the caller, a slash and any text.
 func loginRecord(r *pb.LoginRule, serial string, now int64) *pb.Issued {
 	caller, _, _ := strings.Cut(serial, "/")
-	i := of(r.GetUser(), serial)
+	i := certOf(r.GetUser(), serial)
 	i.NotAfter = now + r.GetLifetimeSeconds()
 	i.Login = &pb.Login{Rule: r.GetName(), Caller: []byte(caller)}
 	return i
@@ -118,7 +118,7 @@ func TestChangeLoginRule_narrowingRevokes(t *testing.T) {
 			next := ruleOf("app", 5)
 			f.login("app", "a/1")
 			f.login("db", "db/1")
-			f.apply(Record([]*pb.Issued{of("app", "manual")}, 1000))
+			f.apply(Record([]*pb.Issued{certOf("app", "manual")}, 1000))
 			before := f.commit()
 			c.change(next)
 			f.change(&pb.LoginRuleChange{Set: next})
@@ -203,7 +203,7 @@ func TestRecordLogin_limit(t *testing.T) {
 	}
 
 	// The records of expired logins are dropped at once, with their revocations. Other records stay.
-	f.apply(Record([]*pb.Issued{of("app", "manual")}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("app", "manual")}, 1000))
 	f.change(&pb.LoginRuleChange{Remove: "db"})
 	if err := f.tryLogin(ruleOf("app", 2), "c/1", 9001); err != nil {
 		t.Fatal(err)
@@ -256,7 +256,7 @@ func TestRecordLogin_reserve(t *testing.T) {
 	if pb.LoginCapacity > min(maxIssued, maxRevoked)/4*3 {
 		t.Error("less than a quarter is reserved")
 	}
-	f.apply(Record([]*pb.Issued{of("root", "manual")}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("root", "manual")}, 1000))
 	f.apply(Revoke(&pb.Revoke{User: "root"}, 1000))
 }
 
@@ -394,7 +394,7 @@ func revokeSerial(serial string) *pb.Revoke {
 func TestAddRevoked_removesLoginRules(t *testing.T) {
 	f := openWithRules(t, ruleOf("app", 1))
 	f.login("app", "a/1")
-	f.apply(Record([]*pb.Issued{of("app", "manual")}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("app", "manual")}, 1000))
 	f.commit()
 	if err := f.db.Update(func(tx *bbolt.Tx) error { return AddRevoked(tx, nil) }); err != nil {
 		t.Fatal(err)

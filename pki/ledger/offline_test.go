@@ -32,7 +32,7 @@ func TestRevoke_survivesAClockThatIsAhead(t *testing.T) {
 func TestForgetMembers_keepsEvictedCertificatesRevoked(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	peer := of("m7", "p7")
+	peer := certOf("m7", "p7")
 	evicted := member(7, "p7")
 	peer.Profile = "peer"
 	peer.Member = 7
@@ -51,7 +51,7 @@ func TestForgetMembers_keepsEvictedCertificatesRevoked(t *testing.T) {
 func TestKeepHostKeys_outlastsForgetMembers(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	peer := of("m7", "p7")
+	peer := certOf("m7", "p7")
 	m := member(7, "p7")
 	peer.Profile = "peer"
 	peer.Member = 7

@@ -10,7 +10,7 @@ import (
 )
 
 // requestedBy returns the record of a client certificate that by requested.
-func asked(by, user, serial string, end int64) *pb.Issued {
+func requestedBy(by, user, serial string, end int64) *pb.Issued {
 	return &pb.Issued{Serial: []byte(serial), Profile: "client", Subject: user, NotAfter: end, Generation: 1, By: by}
 }
 
@@ -30,10 +30,10 @@ func TestQuota_countsWhatStands(t *testing.T) {
 	f.apply(Create(generation(1, "x")))
 	apps := []*pb.Quota{{Profile: "client", Names: "app-*", Max: 2}}
 	ask := func(serial string, now int64) ([]byte, error) {
-		return RecordWithin([]*pb.Issued{asked("ci", "app-1", serial, 9000)}, apps, 0, now)
+		return RecordWithin([]*pb.Issued{requestedBy("ci", "app-1", serial, 9000)}, apps, 0, now)
 	}
 
-	f.apply(Record([]*pb.Issued{asked("other", "app-1", "o", 9000), asked("ci", "db", "d", 9000), asked("ci", "app-2", "soon", 2000)}, 1000))
+	f.apply(Record([]*pb.Issued{requestedBy("other", "app-1", "o", 9000), requestedBy("ci", "db", "d", 9000), requestedBy("ci", "app-2", "soon", 2000)}, 1000))
 	f.apply(ask("a", 1000))
 	cmd, err := ask("b", 1000)
 	f.rejected(cmd, err, `"ci" had 2 client certificates for app-* issued that have not ended, and its right is for 2`)
@@ -57,9 +57,9 @@ func TestQuota_another(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	quotas := []*pb.Quota{{Profile: "client", Names: "app-*", Max: 1}, {Profile: "client", Names: "app-db", Max: 2}}
-	f.apply(RecordWithin([]*pb.Issued{asked("ci", "app-db", "a", 9000)}, quotas, 0, 1000))
-	f.apply(RecordWithin([]*pb.Issued{asked("ci", "app-db", "b", 9000)}, quotas, 0, 1000))
-	cmd, err := RecordWithin([]*pb.Issued{asked("ci", "app-db", "c", 9000)}, quotas, 0, 1000)
+	f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "a", 9000)}, quotas, 0, 1000))
+	f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "b", 9000)}, quotas, 0, 1000))
+	cmd, err := RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "c", 9000)}, quotas, 0, 1000)
 	f.rejected(cmd, err, "its right is for 1")
 	f.commit()
 }
@@ -68,18 +68,18 @@ func TestQuota_ofAll(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	for n := range 3 {
-		f.apply(RecordWithin([]*pb.Issued{asked("ci", "x", fmt.Sprint(n), 9000)}, nil, 3, 1000))
+		f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "x", fmt.Sprint(n), 9000)}, nil, 3, 1000))
 	}
-	cmd, err := RecordWithin([]*pb.Issued{asked("ci", "y", "more", 9000)}, nil, 3, 1000)
+	cmd, err := RecordWithin([]*pb.Issued{requestedBy("ci", "y", "more", 9000)}, nil, 3, 1000)
 	f.rejected(cmd, err, `"ci" had 3 certificates issued that have not ended, and 3 are possible`)
-	f.apply(RecordWithin([]*pb.Issued{asked("other", "y", "more", 9000)}, nil, 3, 1000))
+	f.apply(RecordWithin([]*pb.Issued{requestedBy("other", "y", "more", 9000)}, nil, 3, 1000))
 	f.commit()
 }
 
 func TestSeen_latestOfTheInventory(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	f.apply(Record([]*pb.Issued{asked("ci", "x", "a", 9000)}, 1000))
+	f.apply(Record([]*pb.Issued{requestedBy("ci", "x", "a", 9000)}, 1000))
 	before := f.commit()
 	f.apply(See([]*pb.Sighting{{Serial: []byte("a"), At: 1500}, {Serial: []byte("in none"), At: 1500}}))
 	v := f.commit()

@@ -9,14 +9,14 @@ import (
 )
 
 // certOf returns the record of a user's client certificate.
-func of(user, serial string) *pb.Issued {
+func certOf(user, serial string) *pb.Issued {
 	return &pb.Issued{Serial: []byte(serial), Profile: "client", Subject: user, NotAfter: 9000, Generation: 1}
 }
 
 func TestRevoke_oneCertificate(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	f.apply(Record([]*pb.Issued{of("alice", "a1"), of("alice", "a2")}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("alice", "a1"), certOf("alice", "a2")}, 1000))
 	before := f.commit()
 
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a1"), NotAfter: 9000}}, 1000))
@@ -25,7 +25,7 @@ func TestRevoke_oneCertificate(t *testing.T) {
 
 	for serial, want := range map[string]Status{"a1": Revoked, "a2": Valid, "offline": Revoked, "other": Valid} {
 		if got := v.Status([]byte(serial), "alice"); got != want {
-			t.Errorf("%s: standing %v, want %v", serial, got, want)
+			t.Errorf("%s: status %v, want %v", serial, got, want)
 		}
 	}
 	if before.Status([]byte("a1"), "alice") != Valid {
@@ -40,15 +40,15 @@ func TestRevoke_oneCertificate(t *testing.T) {
 func TestRevoke_user(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	server := of("alice", "server")
+	server := certOf("alice", "server")
 	server.Profile = "server"
-	f.apply(Record([]*pb.Issued{of("alice", "a1"), of("bob", "b1"), server}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("alice", "a1"), certOf("bob", "b1"), server}, 1000))
 	f.apply(Revoke(&pb.Revoke{User: "alice"}, 1000))
-	f.apply(Record([]*pb.Issued{of("alice", "a2")}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("alice", "a2")}, 1000))
 	v := f.commit()
 	for serial, want := range map[string]Status{"a1": Revoked, "a2": Valid, "in no inventory": Revoked} {
 		if got := v.Status([]byte(serial), "alice"); got != want {
-			t.Errorf("%s: standing %v, want %v", serial, got, want)
+			t.Errorf("%s: status %v, want %v", serial, got, want)
 		}
 	}
 	if v.Status([]byte("b1"), "bob") != Valid || v.Status([]byte("in no inventory"), "bob") != Valid || v.Status([]byte("server"), "") != Valid {
@@ -63,7 +63,7 @@ func TestRevoke_userNamedByURI(t *testing.T) {
 		f := open(t)
 		f.l.SetLevel(LoginLevel)
 		f.apply(Create(generation(1, "x")))
-		f.apply(Record([]*pb.Issued{of("alice", "a1"), of(uri, "a2")}, 1000))
+		f.apply(Record([]*pb.Issued{certOf("alice", "a1"), certOf(uri, "a2")}, 1000))
 		f.apply(Revoke(&pb.Revoke{User: user}, 1000))
 		if v := f.commit(); v.Status([]byte("a1"), "alice") != want || v.Status([]byte("a2"), uri) != want {
 			t.Errorf("%s: revoked %v", user, v.Revoked())
@@ -74,11 +74,11 @@ func TestRevoke_userNamedByURI(t *testing.T) {
 func TestRevoke_member(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	peer := of("m7", "p7")
+	peer := certOf("m7", "p7")
 	peer.Profile = "peer"
 	peer.Member = 7
 	f.apply(Certify(member(7, "p7"), []*pb.Issued{peer}, 1000))
-	f.apply(Record([]*pb.Issued{of("alice", "a1")}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("alice", "a1")}, 1000))
 	f.apply(Revoke(&pb.Revoke{Member: 7}, 1000))
 	v := f.commit()
 	if v.Status([]byte("p7"), "") != Revoked || v.Status([]byte("a1"), "alice") != Valid {
@@ -89,21 +89,21 @@ func TestRevoke_member(t *testing.T) {
 func TestDisown_deletedUser(t *testing.T) {
 	f := open(t)
 	if f.l.DeleteUser("alice") {
-		t.Fatal("a cluster without CAs noted something")
+		t.Fatal("a ledger without CAs recorded the deletion")
 	}
 
 	f.apply(Create(generation(1, "x")))
-	f.apply(Record([]*pb.Issued{of("alice", "a1"), of("alice", "a2")}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("alice", "a1"), certOf("alice", "a2")}, 1000))
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a1"), NotAfter: 9000}}, 1000))
 	if !f.l.DeleteUser("alice") {
 		t.Fatal("nothing changed")
 	}
 
-	f.apply(Record([]*pb.Issued{of("alice", "a3")}, 1000))
+	f.apply(Record([]*pb.Issued{certOf("alice", "a3")}, 1000))
 	v := f.commit()
 	for serial, want := range map[string]Status{"a1": Revoked, "a2": UserDeleted, "a3": Valid, "in no inventory": UserDeleted} {
 		if got := v.Status([]byte(serial), "alice"); got != want {
-			t.Errorf("%s: standing %v, want %v", serial, got, want)
+			t.Errorf("%s: status %v, want %v", serial, got, want)
 		}
 	}
 
@@ -119,11 +119,11 @@ func TestRevoke_keptPastTheEnd(t *testing.T) {
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a"), NotAfter: 2000}}, 1000))
 	f.apply(Record(nil, 2000+grace))
 	if v := f.commit(); v.Status([]byte("a"), "") != Revoked {
-		t.Fatal("dropped within the grace")
+		t.Fatal("dropped within the grace period")
 	}
 	f.apply(Record(nil, 2001+grace))
 	if v := f.commit(); len(v.Revoked()) != 0 {
-		t.Fatalf("kept past its end: %v", v.Revoked())
+		t.Fatalf("kept past its expiry: %v", v.Revoked())
 	}
 }
 
@@ -176,7 +176,7 @@ func TestDisown_oldestMakesRoom(t *testing.T) {
 	f.l.DeleteUser("one more")
 	v := f.commit()
 	if v.Status([]byte("x"), "one more") != UserDeleted || v.Status([]byte("x"), "1") != UserDeleted || v.noted["0"] != nil {
-		t.Error("not the oldest user made room")
+		t.Error("the dropped user is not the oldest")
 	}
 	if v.Status([]byte("x"), "0") == Valid {
 		t.Error("the unreported certificate of the dropped user is valid again")

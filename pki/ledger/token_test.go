@@ -112,7 +112,7 @@ func TestToken_forgotten(t *testing.T) {
 	}
 	f.apply(Record([]*pb.Issued{issued(2, 1<<40)}, 2801+grace))
 	if left := f.commit().Tokens(); len(left) != 0 {
-		t.Errorf("a day after its end there is %v", left)
+		t.Errorf("a day after the expiry, the ledger has %v", left)
 	}
 }
 

@@ -16,7 +16,7 @@ func openAtLevel(t *testing.T, level uint32) *fixture {
 // fill adds n certificates that a user requested for itself, without checking any limit.
 func (f *fixture) fill(user string, n int, notAfter int64) {
 	for k := range n {
-		f.l.addIssued([]*pb.Issued{asked(user, user, fmt.Sprint(user, "/", notAfter, "/", k), notAfter)})
+		f.l.addIssued([]*pb.Issued{requestedBy(user, user, fmt.Sprint(user, "/", notAfter, "/", k), notAfter)})
 	}
 }
 
@@ -25,7 +25,7 @@ func (f *fixture) renew(user string, now int64) error {
 	if err := f.l.current().CheckShare(user, f.l.level, now); err != nil {
 		return err
 	}
-	cmd, err := RecordWithin([]*pb.Issued{asked(user, user, fmt.Sprint(user, "@", now), now+60)}, nil, 10000, now)
+	cmd, err := RecordWithin([]*pb.Issued{requestedBy(user, user, fmt.Sprint(user, "@", now), now+60)}, nil, 10000, now)
 	if err == nil {
 		_, err = f.l.Apply(cmd)
 	}
@@ -119,8 +119,8 @@ func TestTrim_keepsLineage(t *testing.T) {
 		f := openAtLevel(t, trimLevel)
 		var parent []byte
 		for _, i := range []*pb.Issued{
-			asked(ByOffline, "ci", "offline", 100), asked("ci", "app", "obtained", 200),
-			asked("app", "app", "first", 300), asked("app", "app", "second", 400), asked("app", "app", "valid", 9000),
+			requestedBy(ByOffline, "ci", "offline", 100), requestedBy("ci", "app", "obtained", 200),
+			requestedBy("app", "app", "first", 300), requestedBy("app", "app", "second", 400), requestedBy("app", "app", "valid", 9000),
 		} {
 			i.Origin = &pb.Origin{Host: other, Parent: parent}
 			if parent == nil {

@@ -48,7 +48,7 @@ func TestTrust_replacesCAs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := f.l.Apply(cmd); !errors.Is(err, ErrRejected) {
-		t.Errorf("a member that was thrown out is certified: %v", err)
+		t.Errorf("an evicted member is certified: %v", err)
 	}
 
 	if m, _ := view.Certified(7); !m.GetEvicted() || view.Trust().GetAdmission().GetCa() != nil || view.Trust().GetVault().GetNumber() != 4 {
@@ -104,7 +104,7 @@ func TestNoted_certificateNotSerial(t *testing.T) {
 	i := issued(1, 9000)
 	f.apply(Record([]*pb.Issued{i}, 1000))
 	if f.commit().InInventory(i.GetSerial(), []byte("certificate")) {
-		t.Fatal("a certificate that only its serial number tells of counts as noted")
+		t.Fatal("a certificate counts as recorded although only its serial number matches")
 	}
 	i = issued(1, 9000)
 	sum := sha256.Sum256([]byte("certificate"))

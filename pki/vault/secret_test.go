@@ -44,7 +44,7 @@ func TestSecret_roundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got.TrustDomain() != s.TrustDomain() || !strings.HasSuffix(s.TrustDomain(), ".internal") || !bytes.Equal(read, written) || !got.Admission().Certificate().Equal(s.Admission().Certificate()) {
-		t.Fatal("another secret came back")
+		t.Fatal("the loaded secret differs")
 	}
 
 	sealed, err := s.Seal("x", []byte("plain"))

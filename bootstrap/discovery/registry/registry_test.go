@@ -167,7 +167,7 @@ func TestRegistry_expires(t *testing.T) {
 	}
 	cmd, err := Register("t1", "1", "m1=http://127.0.0.1:1", 250)
 	if v := f.apply(nil, cmd, err); len(v.Tokens()) != 1 || v.earliest != 300 {
-		t.Errorf("left are %v, the earliest ends at %d", v.Tokens(), v.earliest)
+		t.Errorf("remaining tokens %v, earliest expiry %d", v.Tokens(), v.earliest)
 	}
 	cmd, err = Register("t1", "2", "m2=http://127.0.0.1:2", 301)
 	f.apply(ErrNoToken, cmd, err)
@@ -198,7 +198,7 @@ func TestRegistry_full(t *testing.T) {
 	use("t0")
 	v := f.setSize(nil, "one more", 3)
 	if _, ok := v.Token("t0", 1); !ok || len(v.Tokens()) != maxTokens {
-		t.Errorf("%d tokens, used one there: %t", len(v.Tokens()), ok)
+		t.Errorf("%d tokens; the used one was kept: %t", len(v.Tokens()), ok)
 	}
 
 	for _, token := range v.Tokens() {

@@ -19,7 +19,7 @@ func releasedApply(r Record, d Decision) (_ Record, changed bool) {
 		r.Consent = d.Plan
 	case d.Action == Release:
 		r.Consent = nil
-		r.Round = r.Round + 1
+		r.Round++
 	case d.Action == Join && !r.Joining:
 		r.Consent = nil
 		r.Joining = true

@@ -127,8 +127,8 @@ func (c *cluster) store(name string) {
 func (c *cluster) change(revocation bool) {
 	fact := c.all + 1
 	after := c.Revision
-	c.all = c.all | fact
-	c.has = c.has | fact
+	c.all |= fact
+	c.has |= fact
 	if c.Index++; revocation {
 		c.revocations |= fact
 	} else {

@@ -143,8 +143,8 @@ func TestRequests_perDay(t *testing.T) {
 			t.Parallel()
 
 			warmUp := 3 * time.Minute
-			span := 45 * time.Minute
-			slack := 1.2 // the span has one snapshot
+			span := 45 * time.Minute // the span has one snapshot
+			slack := 1.2
 			if *long {
 				warmUp = day + time.Hour
 				span = day

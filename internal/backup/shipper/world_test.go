@@ -137,7 +137,7 @@ func (w *world) pass(d time.Duration, changes int) {
 		w.do(func() {
 			for i := range changes + 1 {
 				e := w.last()
-				e.Index = e.Index + 1
+				e.Index++
 				e.Time = time.Now()
 				e.Data = nil
 				if i > 0 {
@@ -160,7 +160,7 @@ func (w *world) pass(d time.Duration, changes int) {
 func (w *world) snapshot() {
 	last := w.last()
 	w.base = last.Index
-	w.snapshots = w.snapshots + 1
+	w.snapshots++
 	name := backup.Name{Cluster: 1, Incarnation: w.branch, Index: last.Index, Revision: last.Revision, Time: time.Now()}.String()
 	if w.bucket != nil {
 		w.bucket.set(name, []byte("db"))

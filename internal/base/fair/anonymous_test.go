@@ -42,7 +42,7 @@ func TestAnonymous_sourcesTakeTurns(t *testing.T) {
 		work.Wait()
 
 		if got := order[1:7]; got[0] != "many" || got[1] != "few" || got[2] != "one" || got[3] != "many" || got[4] != "few" || got[5] != "one" {
-			t.Errorf("the turns were %v", order[:10])
+			t.Errorf("served in the order %v", order[:10])
 		}
 		if len(order) != 104 || p.Waiting() != 0 || len(p.waitingOf) != 0 {
 			t.Errorf("%d turns, then %+v", len(order), p)
@@ -73,20 +73,20 @@ func TestAnonymous_bounds(t *testing.T) {
 
 		fill("a")
 		if err := p.Begin(ctx, named("a")); !errors.Is(err, ErrBusy) {
-			t.Errorf("one too many of a source: %v", err)
+			t.Errorf("above the limit for one source: %v", err)
 		}
 
 		for _, source := range []string{"b", "c", "d"} {
 			fill(source)
 		}
 		if err := p.Begin(ctx, named("e")); !errors.Is(err, ErrBusy) {
-			t.Errorf("one too many of all: %v", err)
+			t.Errorf("above the total limit: %v", err)
 		}
 
 		cancel()
 		work.Wait()
 		if p.End(); p.Waiting() != 0 || len(p.waitingOf) != 0 {
-			t.Errorf("after all gave up: %+v", p)
+			t.Errorf("after all requests were canceled: %+v", p)
 		}
 	})
 }

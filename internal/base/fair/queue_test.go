@@ -84,13 +84,13 @@ func TestQueue_drop(t *testing.T) {
 	q.Push(flowOf(2), 50, 100)
 
 	if v, ok := q.Drop(flowOf(1), 10); ok {
-		t.Errorf("the greatest client pushed %d out", v)
+		t.Errorf("the heaviest client displaced item %d", v)
 	}
 	if v, ok := q.Drop(flowOf(2), 60); ok {
-		t.Errorf("a client that would become the greatest pushed %d out", v)
+		t.Errorf("a client that would become the heaviest displaced item %d", v)
 	}
 	if v, ok := q.Drop(flowOf(3), 10); !ok || v != 9 {
-		t.Errorf("pushed %d out, %v, and not the newest of the greatest", v, ok)
+		t.Errorf("dropped %d, %v; want the newest item of the heaviest client", v, ok)
 	}
 
 	for q.Len() > 0 {
@@ -99,7 +99,7 @@ func TestQueue_drop(t *testing.T) {
 		}
 	}
 	if len(q.clients.all) != 0 {
-		t.Errorf("%d clients are left of an empty queue", len(q.clients.all))
+		t.Errorf("an empty queue still has %d clients", len(q.clients.all))
 	}
 }
 
@@ -191,9 +191,9 @@ func TestQueue_prefixes(t *testing.T) {
 	}
 
 	if v, _ := q.Drop(leases, 1); v != "event" {
-		t.Errorf("%q made room for a lease", v)
+		t.Errorf("%q was dropped for a lease", v)
 	}
 	if v, ok := q.Drop(user(1).About([]byte("/registry/events/b")), 1); ok {
-		t.Errorf("%q made room for an event", v)
+		t.Errorf("%q was dropped for an event", v)
 	}
 }

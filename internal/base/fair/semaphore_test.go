@@ -71,12 +71,12 @@ func TestSemaphore_givenUp(t *testing.T) {
 		}
 
 		if turn.Waiting() != 1 || turn.queue.Len() > 128 {
-			t.Errorf("%d wait in %d places", turn.Waiting(), turn.queue.Len())
+			t.Errorf("%d requests are waiting, and the queue has %d entries", turn.Waiting(), turn.queue.Len())
 		}
 
 		turn.End()
 		if turn.Waiting() != 0 {
-			t.Error("somebody who has gone holds the turn")
+			t.Error("a canceled request holds the seat")
 		}
 	})
 }
@@ -102,7 +102,7 @@ func TestSemaphore_seats(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		if most.Load() != 3 || turn.Waiting() != 0 {
-			t.Errorf("%d held the turn at once, and %d still do", most.Load(), turn.Waiting())
+			t.Errorf("%d requests held a seat at once, and %d still do", most.Load(), turn.Waiting())
 		}
 	})
 }
@@ -139,7 +139,7 @@ func TestSemaphore_noneIsForgotten(t *testing.T) {
 				}
 				if turn.Begin(ctx, flowOf(n)) == nil {
 					if now.Add(1) > 2 {
-						t.Error("too many hold the turn")
+						t.Error("more requests are running than there are seats")
 					}
 					runtime.Gosched()
 					now.Add(-1)

@@ -119,7 +119,7 @@ func TestOutput_stalledReader(t *testing.T) {
 		got := lines(t, stalled.read())
 		kept := len(got) - 1
 		if kept < n/3 || kept > n || got[kept] != fmt.Sprint(kept-1-n) {
-			t.Errorf("of %d lines it has %v", n+1, got)
+			t.Errorf("logged %d lines, and the output has %v", n+1, got)
 		}
 		for i := range kept {
 			if got[i] != fmt.Sprint(i) {
@@ -146,10 +146,10 @@ func TestOutput_readerGone(t *testing.T) {
 
 		text := p.read()
 		if got := lines(t, strings.Replace(text, "{\"lev\n", "", 1)); fmt.Sprint(got) != "[0 -2 3]" {
-			t.Errorf("it has %v in %s", got, text)
+			t.Errorf("got the lines %v in %s", got, text)
 		}
 		if got := other.read(); strings.Count(got, "broken pipe") != 1 {
-			t.Errorf("the other output was told %s", got)
+			t.Errorf("the other output got %s", got)
 		}
 	})
 }
@@ -203,7 +203,7 @@ func TestOutput_pipe(t *testing.T) {
 	select {
 	case out = <-opened:
 	case <-time.After(30 * time.Second):
-		t.Fatal("it waits for a reader")
+		t.Fatal("Open blocks without a reader")
 	}
 
 	log := New(zerolog.InfoLevel, JSON, out)

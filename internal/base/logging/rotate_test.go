@@ -182,7 +182,7 @@ func TestOpen_rotates(t *testing.T) {
 
 		entries, err := os.ReadDir(filepath.Dir(name))
 		if err != nil || len(entries) != 2 {
-			t.Errorf("there is %v, %v", entries, err)
+			t.Errorf("found %v, %v", entries, err)
 		}
 	})
 }

@@ -27,7 +27,7 @@ func TestLines_everMoreRarely(t *testing.T) {
 		}
 
 		if _, ok := r.Due("other", burst, now); !ok {
-			t.Error("another line was held back")
+			t.Error("another line was suppressed")
 		}
 
 		now = now.Add(firstPause)

@@ -65,7 +65,7 @@ func TestChild_lost(t *testing.T) {
 		lost := make(chan struct{})
 		close(lost)
 		if err := ch.wait(nil, lost); !errors.Is(err, ErrKilled) {
-			t.Errorf("got %v, want errEnded", err)
+			t.Errorf("got %v, want ErrKilled", err)
 		}
 
 		var rest bytes.Buffer

@@ -366,7 +366,7 @@ func TestListener_reusePort(t *testing.T) {
 
 	if third, err := ListenConfig(NewConfig()).Listen(t.Context(), "tcp", first.Addr().String()); err == nil {
 		third.Close()
-		t.Error("a port is shared unasked")
+		t.Error("a port is shared without SocketReusePort")
 	}
 
 	file, err := ListenConfig(c).Listen(t.Context(), "unix", filepath.Join(testkit.SocketDir(t), "s"))

@@ -115,7 +115,7 @@ func TestTakeOver_crashes(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				whole(t, dir, wal, id)
+				assertConverted(t, dir, wal, id)
 			})
 		}
 	}
@@ -133,7 +133,7 @@ func TestTakeOver_adopts(t *testing.T) {
 	if err != nil || id.Joining || Origin(id.Instance) != Origin(first.Instance) {
 		t.Fatalf("with the same database: %+v, %v", id, err)
 	}
-	whole(t, dir, "", id)
+	assertConverted(t, dir, "", id)
 
 	step.Start.Hash = "0123456789abcdef"
 	for _, last := range steps(t, filepath.Join(t.TempDir(), "wal")) {
@@ -168,7 +168,7 @@ func TestTakeOver_usualWALDirSpelledOut(t *testing.T) {
 	if err != nil || !At(dir, "").HasLog() {
 		t.Fatalf("the new log is missing: %v", err)
 	}
-	whole(t, dir, "", id)
+	assertConverted(t, dir, "", id)
 }
 
 // etcd keeps the buckets of a snapshot of conclave.
@@ -205,7 +205,7 @@ func TestTakeOver_dropsEarlierCAs(t *testing.T) {
 }
 
 // assertConverted fails unless the directory has the sample's member, and etcd's files.
-func whole(t *testing.T, dir, wal string, id Identity) {
+func assertConverted(t *testing.T, dir, wal string, id Identity) {
 	t.Helper()
 	if id.MemberID != 0x5acfcab1007cb67b || id.ClusterID != 0x47590d9ca0aed558 || id.Name != "m1" ||
 		len(id.Members) != 2 || !slices.Equal(id.Learners, []uint64{0x8a0477df41d689bf}) || !slices.Equal(id.PeerURLs, []string{"http://127.0.0.1:32611"}) {

@@ -39,7 +39,7 @@ func stopped(t *testing.T, listed string) stoppedMember {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.SetIdentity(datadir.Identity{ClusterID: 7, MemberID: 1, PeerURLs: []string{nobody(t)}})
+	h.SetIdentity(datadir.Identity{ClusterID: 7, MemberID: 1, PeerURLs: []string{unusedURL(t)}})
 	return stoppedMember{h}
 }
 

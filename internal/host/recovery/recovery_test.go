@@ -23,7 +23,7 @@ import (
 )
 
 // unusedURL returns a URL at which nothing listens.
-func nobody(t *testing.T) string {
+func unusedURL(t *testing.T) string {
 	t.Helper()
 	return "http://" + testkit.Addr(t)
 }
@@ -36,11 +36,11 @@ func lastOfThree(t *testing.T, wal string) config.Config {
 	cfg.WalDir = wal
 
 	snapshot := filepath.Join(t.TempDir(), "etcd.db")
-	own := nobody(t)
+	own := unusedURL(t)
 	unpackSnapshot(t, snapshot)
 	r, err := datadir.Restore(datadir.RestoreConfig{
 		Snapshot: snapshot, DataDir: cfg.DataDir, WalDir: wal, Name: "m1", Token: "t", PeerURLs: own, SkipHash: true,
-		InitialCluster: "m1=" + own + ",m2=" + nobody(t) + ",m3=" + nobody(t),
+		InitialCluster: "m1=" + own + ",m2=" + unusedURL(t) + ",m3=" + unusedURL(t),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func mirrored(t *testing.T, dir string) string {
 
 // assertComplete fails unless a directory has a complete member of a cluster of that size, with its
 // log and its CAs.
-func wholeMember(t *testing.T, dir, wal string, members int) {
+func assertComplete(t *testing.T, dir, wal string, members int) {
 	t.Helper()
 	r, err := datadir.Inspect(dir, wal)
 	if err != nil {
@@ -157,12 +157,12 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 
 	kept, _ := filepath.Glob(filepath.Join(cfg.DataDir, "before-recover-*"))
 	if !again && !decided {
-		wholeMember(t, cfg.DataDir, cfg.WalDir, 3)
+		assertComplete(t, cfg.DataDir, cfg.WalDir, 3)
 		if len(kept) > 0 {
 			t.Errorf("kept %q, and nothing has changed", kept)
 		}
 	} else {
-		wholeMember(t, cfg.DataDir, cfg.WalDir, 1)
+		assertComplete(t, cfg.DataDir, cfg.WalDir, 1)
 		if len(kept) != 1 {
 			t.Fatalf("kept %q", kept)
 		}
@@ -170,7 +170,7 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 		if wal != "" {
 			wal += "." + filepath.Base(kept[0])
 		}
-		wholeMember(t, kept[0], wal, 3)
+		assertComplete(t, kept[0], wal, 3)
 	}
 
 	if left, _ := filepath.Glob(filepath.Join(cfg.DataDir, "recover*")); len(left) > 0 {
@@ -191,7 +191,7 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			snapshot := filepath.Join(t.TempDir(), "etcd.db")
-			own := nobody(t)
+			own := unusedURL(t)
 			if err := os.Chown(dir, user, user); err != nil {
 				t.Fatal(err)
 			}
@@ -199,11 +199,11 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 			unpackSnapshot(t, snapshot)
 			if _, err := datadir.Restore(datadir.RestoreConfig{
 				Snapshot: snapshot, DataDir: dir, WalDir: wal, Name: "m1", Token: "t", PeerURLs: own, SkipHash: true,
-				InitialCluster: "m1=" + own + ",m2=" + nobody(t) + ",m3=" + nobody(t),
+				InitialCluster: "m1=" + own + ",m2=" + unusedURL(t) + ",m3=" + unusedURL(t),
 			}); err != nil {
 				t.Fatal(err)
 			}
-			allOf(t, user, dir, wal)
+			assertOwner(t, user, dir, wal)
 
 			cfg := config.NewConfig()
 			cfg.DataDir = dir
@@ -211,13 +211,13 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 			if _, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop()); err != nil {
 				t.Fatal(err)
 			}
-			allOf(t, user, dir, wal)
+			assertOwner(t, user, dir, wal)
 		})
 	}
 }
 
 // assertOwner checks the owner of all files below some directories.
-func allOf(t *testing.T, user uint32, dirs ...string) {
+func assertOwner(t *testing.T, user uint32, dirs ...string) {
 	t.Helper()
 	for _, dir := range dirs {
 		if dir == "" {

@@ -56,7 +56,7 @@ func (w *world) applyMistake(h *host, e *start.Evidence) {
 	switch h.mistake {
 	case oldDirectory:
 		d.Absolute = text(h.disk.path - 1)
-		d.StartCount = d.StartCount - 1
+		d.StartCount--
 	case swappedDirectory:
 		owner := d.Peers[0]
 		own := seat{member: h.disk.member, addr: h.addr, started: true}

@@ -25,7 +25,7 @@ import (
 var seeds = flag.Int("seeds", testkit.Cases(4, 12), "number of seeds for each arrangement of members")
 
 // injectFault applies a random fault to a file.
-func injure(r *rand.Rand, data []byte) []byte {
+func injectFault(r *rand.Rand, data []byte) []byte {
 	pages := len(data) / testPage
 	page := pageOf(data, r.IntN(pages))
 	switch r.IntN(9) {
@@ -61,7 +61,7 @@ func TestMerge_seededFaults(t *testing.T) {
 				r := rand.New(rand.NewPCG(uint64(seed), 1))
 				var files [][]byte
 				for _, img := range images {
-					files = append(files, injure(r, injure(r, injure(r, bytes.Clone(img.data)))))
+					files = append(files, injectFault(r, injectFault(r, injectFault(r, bytes.Clone(img.data)))))
 				}
 
 				for i := range images {

@@ -57,7 +57,7 @@ func TestWriter_sizes(t *testing.T) {
 				i := 0
 				for k, v := c.First(); k != nil; k, v = c.Next() {
 					if !bytes.Equal(k, keys[i]) || len(v) != len(values[i]) {
-						t.Fatalf("record %d of %d is another one", i, n)
+						t.Fatalf("record %d of %d differs", i, n)
 					}
 					i++
 				}

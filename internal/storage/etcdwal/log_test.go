@@ -54,7 +54,7 @@ func TestRead_ofEtcd(t *testing.T) {
 		}
 
 		if l, err := Read(place(t, data), l.Requests[1].Index); err != nil || len(l.Requests) != 1 {
-			t.Errorf("%s, behind the second request: %v, %v", file, l.Requests, err)
+			t.Errorf("%s, after the second request: %v, %v", file, l.Requests, err)
 		}
 	}
 }
@@ -144,7 +144,7 @@ func TestRead_whatMatters(t *testing.T) {
 		}
 	}
 	if _, err := Read(t.TempDir(), 0); err == nil || errors.Is(err, ErrDamaged) {
-		t.Errorf("of no log: %v", err)
+		t.Errorf("without a log: %v", err)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestWindow_follows(t *testing.T) {
 				}
 			})
 			if !asked[at&^(least-1)] || !asked[(at+record-1)&^(least-1)] {
-				t.Fatalf("%s: record %d was not asked for", tt.name, i)
+				t.Fatalf("%s: record %d was not prefetched", tt.name, i)
 			}
 		}
 
