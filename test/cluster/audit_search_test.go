@@ -17,7 +17,8 @@ func TestAuditSearch_incompleteMembers(t *testing.T) {
 		dir := t.TempDir()
 		levels := []string{"writes", "denied", "none"}
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
-			cfg.AuditLog, cfg.AuditLevel = filepath.Join(dir, cfg.Name+".log"), levels[i]
+			cfg.AuditLog = filepath.Join(dir, cfg.Name+".log")
+			cfg.AuditLevel = levels[i]
 		}})
 		cl := client(t, c.Members[0].ClientURL)
 		expect := func(since int64, want string) {

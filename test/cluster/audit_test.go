@@ -36,7 +36,10 @@ func audited(t *testing.T, n int, level string, opts testcluster.Options) (c *te
 		if before != nil {
 			before(i, cfg)
 		}
-		cfg.AuditLog, cfg.AuditLevel, cfg.AuditAnchorInterval, cfg.AuditFailClosed = file(i), level, 100*time.Millisecond, true
+		cfg.AuditLog = file(i)
+		cfg.AuditLevel = level
+		cfg.AuditAnchorInterval = 100 * time.Millisecond
+		cfg.AuditFailClosed = true
 	}
 	return testcluster.Start(t, n, opts), file
 }
@@ -65,7 +68,9 @@ func has(records []map[string]any, fields ...string) bool {
 		fits := true
 		for i := 0; i < len(fields); i += 2 {
 			v, there := r[fields[i]]
-			fits = fits && (fields[i+1] == "-" && !there || there && fmt.Sprint(v) == fields[i+1])
+			absentAsWanted := fields[i+1] == "-" && !there
+			equal := there && fmt.Sprint(v) == fields[i+1]
+			fits = fits && (absentAsWanted || equal)
 		}
 		if fits {
 			return true
@@ -99,7 +104,8 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		_, err := open.Put(ctx, "before", secretValue)
 		must(err)
 		setUpUsers(t, open)
-		root, alice := userClient(t, "root", url), userClient(t, "alice", url)
+		root := userClient(t, "root", url)
+		alice := userClient(t, "alice", url)
 		_, err = root.UserAdd(ctx, "carol", secretPassword)
 		must(err)
 		_, err = alice.Put(ctx, "a/1", secretValue)

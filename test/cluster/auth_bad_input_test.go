@@ -72,7 +72,8 @@ func TestAuth_badInput(t *testing.T) {
 // setUpRoot makes root, and turns authentication on.
 func setUpRoot(t *testing.T, conn *grpc.ClientConn) {
 	t.Helper()
-	ctx, users := within(t), pb.NewAuthClient(conn)
+	ctx := within(t)
+	users := pb.NewAuthClient(conn)
 	for _, err := range []error{
 		second(users.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: "root"})),
 		second(users.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})),
@@ -89,7 +90,7 @@ func readsWith(t *testing.T, url, token string) codes.Code {
 	t.Helper()
 	_, err := pb.NewKVClient(raw(t, url)).Range(bearing(within(t), token), &pb.RangeRequest{Key: []byte("a/1")})
 	code, answer := post(t, nil, url, rangePath, token, getA)
-	if (err == nil) != (code == http.StatusOK) || err != nil && !strings.Contains(answer, status.Convert(err).Message()) {
+	if (err == nil) != (code == http.StatusOK) || (err != nil && !strings.Contains(answer, status.Convert(err).Message())) {
 		t.Errorf("gRPC says %v, JSON %d %s", err, code, answer)
 	}
 	return status.Code(err)
@@ -126,7 +127,8 @@ func TestAuth_badSignedTokens(t *testing.T) {
 			}
 			return text
 		}
-		later, none := now.Add(time.Hour), jwt.UnsafeAllowNoneSignatureType
+		later := now.Add(time.Hour)
+		none := jwt.UnsafeAllowNoneSignatureType
 		for what, token := range map[string]string{
 			"alg none":         sign(jwt.SigningMethodNone, none, "root", "kv", later),
 			"another key":      sign(jwt.SigningMethodHS256, []byte("guessed"), "root", "kv", later),

@@ -86,7 +86,8 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 		done := make(chan struct{})
 		var work sync.WaitGroup
 		var mu sync.Mutex
-		written, denied := map[string]bool{}, 0
+		written := map[string]bool{}
+		denied := 0
 		for i, m := range c.Members {
 			conn := raw(t, m.ClientURL)
 			token := login(t, conn, "alice")

@@ -81,7 +81,8 @@ func (r *effectRun) issue(user string) {
 // identifies reports whether the member takes a new connection with the certificate for its user.
 func (r *effectRun) identifies(h *heldCertificate) bool {
 	config := r.tls.Clone()
-	config.Certificates, config.GetClientCertificate = []tls.Certificate{h.pair}, nil
+	config.Certificates = []tls.Certificate{h.pair}
+	config.GetClientCertificate = nil
 	req, err := http.NewRequestWithContext(within(r.t), http.MethodPost, r.url+"/v3/conclave/access/check", strings.NewReader("{}"))
 	r.must(err)
 	req.Header.Set("Content-Type", "application/json")
@@ -135,7 +136,8 @@ func (r *effectRun) change(method string, request proto.Message) bool {
 }
 
 func (r *effectRun) step(random *rand.Rand) {
-	user, rule := []string{"app", "web"}[random.IntN(2)], []string{"ci", "pods"}[random.IntN(2)]
+	user := []string{"app", "web"}[random.IntN(2)]
+	rule := []string{"ci", "pods"}[random.IntN(2)]
 	switch random.IntN(14) {
 	case 0, 1, 2:
 		r.change(pb.Auth_UserAdd_FullMethodName, &pb.AuthUserAddRequest{Name: user, Options: &authpb.UserAddOptions{NoPassword: true}})
@@ -180,7 +182,8 @@ func TestPreview_agreesWithMemberOnCertificates(t *testing.T) {
 		issuer: testissuer.New(t), seen: map[string]int{},
 	}
 	_, ca := c.Authorities()
-	r.login.Endpoints, r.login.CommandTimeout = []string{r.url}, time.Minute
+	r.login.Endpoints = []string{r.url}
+	r.login.CommandTimeout = time.Minute
 	r.login.TLS.Cacert = r.file(string(certificate.EncodeCertificates(ca.Certificate())))
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 120 {

@@ -153,10 +153,12 @@ func authSays(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 func TestAuth_badInputAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
-	a, b := plainly(t, s.member), plainly(t, their.member)
+	a := plainly(t, s.member)
+	b := plainly(t, their.member)
 	refused := 0
 	for i, step := range badAuth() {
-		got, want := authSays(t, a, step), authSays(t, b, step)
+		got := authSays(t, a, step)
+		want := authSays(t, b, step)
 		if got != want {
 			t.Errorf("step %d: %s %v of %.20q\nconclave: %s\netcd:     %s", i, step.method, step.req, step.as, got, want)
 		}

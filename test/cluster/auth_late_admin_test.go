@@ -43,7 +43,8 @@ func afterRevocation(t *testing.T, c *testcluster.Cluster, reader *http.Client, 
 	if _, err := root.UserRevokeRole(within(t), "boss", "root"); err != nil {
 		t.Fatal(err)
 	}
-	done, before := make(chan error, 1), started()
+	done := make(chan error, 1)
+	before := started()
 	go func() { done <- do() }()
 	testkit.Until(t, "the member to take the call", func() bool { return started() > before })
 	c.Heal()
@@ -81,7 +82,8 @@ func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		setUpBoss(t, secureClient(t, c, "root"))
-		root, boss := secureClient(t, c, "root"), secureClient(t, c, "boss")
+		root := secureClient(t, c, "root")
+		boss := secureClient(t, c, "boss")
 		for _, m := range c.Members {
 			root.SetEndpoints(m.ClientURL)
 			testkit.Until(t, "the member to know that authentication is on", func() bool {

@@ -41,7 +41,8 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 	testcluster.RealTime(t, "measures how long computation delays a put")
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	setUpUsersOn(t, c)
-	alice, root := userClient(t, "alice", c.Endpoints()...), userClient(t, "root", c.Endpoints()...)
+	alice := userClient(t, "alice", c.Endpoints()...)
+	root := userClient(t, "root", c.Endpoints()...)
 	lease, err := alice.Grant(within(t), 3600)
 	if err != nil {
 		t.Fatal(err)

@@ -50,7 +50,8 @@ func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 		}
 		return err
 	}
-	begun, n := time.Now(), 0
+	begun := time.Now()
+	n := 0
 	var err error
 	var last time.Time
 	for ; err == nil && n < 50; n++ {

@@ -41,7 +41,8 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 		follower := c.Members[(leader.Index+1)%3]
 		root := userClient(t, "root", leader.ClientURL)
 		conn := raw(t, follower.ClientURL)
-		alice, admin := login(t, conn, "alice"), login(t, conn, "root")
+		alice := login(t, conn, "alice")
+		admin := login(t, conn, "root")
 		awaitAnswer(t, conn, alice, codes.OK)
 
 		cut := time.Now()

@@ -63,7 +63,8 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 			}
 		}
 		for u := range users {
-			user, role := fmt.Sprint("u", u), fmt.Sprint("r", u%roles)
+			user := fmt.Sprint("u", u)
+			role := fmt.Sprint("r", u%roles)
 			_, err := admin.UserAdd(within(t), user, user)
 			check(err)
 			_, err = admin.UserGrantRole(within(t), user, role)
@@ -78,7 +79,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 		permits := func(user string, want authpb.Permission_Type, k string) bool {
 			return slices.ContainsFunc(perms[user], func(p *authpb.Permission) bool {
 				from, to := string(p.Key), string(p.RangeEnd)
-				inside := k == from || to == "\x00" && k >= from || to != "" && k >= from && k < to
+				inside := k == from || (to == "\x00" && k >= from) || (to != "" && k >= from && k < to)
 				return inside && (p.PermType == want || p.PermType == authpb.READWRITE)
 			})
 		}
@@ -88,7 +89,8 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 		}
 		allowed := 0
 		for range requests {
-			user, prev := fmt.Sprint("u", rng.IntN(users)), rng.IntN(3) == 0
+			user := fmt.Sprint("u", rng.IntN(users))
+			prev := rng.IntN(3) == 0
 			from, to := span()
 			ask, want := func(kv pb.KVClient) error {
 				_, err := kv.Range(bearing(within(t), tokens[user]), &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(to)})
@@ -114,7 +116,9 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 				work.Go(func() { decided[i] = status.Code(ask(kv)) })
 			}
 			work.Wait()
-			if decided[0] != decided[1] || decided[1] != decided[2] || decided[0] != codes.OK && decided[0] != codes.PermissionDenied {
+			disagree := decided[0] != decided[1] || decided[1] != decided[2]
+			unexpectedCode := decided[0] != codes.OK && decided[0] != codes.PermissionDenied
+			if disagree || unexpectedCode {
 				t.Fatalf("%s [%q, %q): %v", user, from, to, decided)
 			}
 			yes := decided[0] == codes.OK

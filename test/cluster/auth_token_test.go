@@ -28,7 +28,8 @@ func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthTokenTTL = ttl }})
 		setUpUsersOn(t, c)
 		conns := []*grpc.ClientConn{raw(t, c.Members[0].ClientURL), raw(t, c.Members[1].ClientURL), raw(t, c.Members[2].ClientURL)}
-		token, idle := login(t, conns[0], "alice"), login(t, conns[0], "poor")
+		token := login(t, conns[0], "alice")
+		idle := login(t, conns[0], "poor")
 		use := func(i int, token string) error {
 			_, err := pb.NewKVClient(conns[i]).Range(bearing(within(t), token), &pb.RangeRequest{Key: []byte("a/1")})
 			return err

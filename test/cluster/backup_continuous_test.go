@@ -25,7 +25,9 @@ import (
 func TestBackup_continuous(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		parent := t.TempDir()
-		dir, away, key := filepath.Join(parent, "store"), filepath.Join(parent, "away"), filepath.Join(parent, "key")
+		dir := filepath.Join(parent, "store")
+		away := filepath.Join(parent, "away")
+		key := filepath.Join(parent, "key")
 		must := func(err error) {
 			t.Helper()
 			if err != nil {
@@ -37,9 +39,12 @@ func TestBackup_continuous(t *testing.T) {
 		must(os.WriteFile(key, []byte(private), 0o600))
 		must(os.Mkdir(dir, 0o700))
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
-			cfg.BackupTo, cfg.BackupEncryptTo = "file://"+dir+"?shared=true", []string{public}
-			cfg.BackupContinuous, cfg.BackupMaxLoss = true, time.Second
-			cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 1, 1
+			cfg.BackupTo = "file://" + dir + "?shared=true"
+			cfg.BackupEncryptTo = []string{public}
+			cfg.BackupContinuous = true
+			cfg.BackupMaxLoss = time.Second
+			cfg.SnapshotCount = 1
+			cfg.SnapshotCatchUpEntries = 1
 		}})
 		destination, _, err := backup.OpenStore(dir, "")
 		must(err)
@@ -57,7 +62,8 @@ func TestBackup_continuous(t *testing.T) {
 		leader := c.AwaitLeader()
 		connect := dialer(t, c)
 		survivors := []*clientv3.Client{connect(c.Members[(leader+1)%3].ClientURL), connect(c.Members[(leader+2)%3].ClientURL)}
-		cl, revision := survivors[0], int64(0)
+		cl := survivors[0]
+		revision := int64(0)
 		write := func() {
 			lease, err := cl.Grant(within(t), 600)
 			must(err)
@@ -117,10 +123,14 @@ func TestRestoreFrom_discovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var find func(*daemon.Config)
-			dir, from := t.TempDir(), ""
+			dir := t.TempDir()
+			from := ""
 			c := testcluster.New(t, 2, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
 				find(cfg)
-				cfg.BackupTo, cfg.BackupContinuous, cfg.BackupMaxLoss, cfg.RestoreFrom = "file://"+dir+"?shared=true", true, time.Second, from
+				cfg.BackupTo = "file://" + dir + "?shared=true"
+				cfg.BackupContinuous = true
+				cfg.BackupMaxLoss = time.Second
+				cfg.RestoreFrom = from
 			}})
 			find = method(t, c)
 			start := func() *clientv3.Client {

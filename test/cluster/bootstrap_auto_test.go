@@ -64,7 +64,8 @@ func TestAuto_otherCluster(t *testing.T) {
 				cfg.InitialCluster = list
 			}
 		}}
-		c, other := testcluster.Start(t, 2, auto), testcluster.Start(t, 1, testcluster.Options{})
+		c := testcluster.Start(t, 2, auto)
+		other := testcluster.Start(t, 1, testcluster.Options{})
 		gone := c.Members[1]
 		until(t, "remove "+gone.Name, func(ctx context.Context) error {
 			_, err := dialer(t, c)(c.Members[0].ClientURL).MemberRemove(ctx, gone.Daemon.ID())

@@ -31,7 +31,8 @@ func TestDiscovery_throughCluster(t *testing.T) {
 		return bootstraptest.Place{
 			Source: func(t *testing.T) bootstrap.Source {
 				options := discovery.NewClusterOptions()
-				options.Token, options.Endpoints = token, []string{"http://" + route.Addr().String()}
+				options.Token = token
+				options.Endpoints = []string{"http://" + route.Addr().String()}
 				source, err := discovery.NewCluster(options)
 				if err != nil {
 					t.Fatal(err)

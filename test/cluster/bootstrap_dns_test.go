@@ -52,10 +52,13 @@ func TestDNS_followsMembers(t *testing.T) {
 	ports := testkit.Ports(t, 4)
 	var joins bool
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
-		cfg.ListenDNS, cfg.DNSDomain = "127.0.0.1:"+ports[i], ownDomain
+		cfg.ListenDNS = "127.0.0.1:" + ports[i]
+		cfg.DNSDomain = ownDomain
 		if i == 3 && joins {
-			cfg.InitialCluster, cfg.Dial = "", nil
-			cfg.DiscoverySRV, cfg.DiscoverySRVServer = ownDomain, "127.0.0.1:"+ports[0]
+			cfg.InitialCluster = ""
+			cfg.Dial = nil
+			cfg.DiscoverySRV = ownDomain
+			cfg.DiscoverySRVServer = "127.0.0.1:" + ports[0]
 		}
 	}})
 	r := resolverFor(t, "127.0.0.1:"+ports[1])
@@ -103,8 +106,11 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 	formed := false
 	inDomain := func(peerURL, name string) string { return strings.Replace(peerURL, "127.0.0.1", name+"."+ownDomain, 1) }
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
-		cfg.InitialCluster, cfg.Dial = "", nil
-		cfg.DiscoverySRV, cfg.DiscoverySRVServer, cfg.DNSDomain = ownDomain, at, ownDomain
+		cfg.InitialCluster = ""
+		cfg.Dial = nil
+		cfg.DiscoverySRV = ownDomain
+		cfg.DiscoverySRVServer = at
+		cfg.DNSDomain = ownDomain
 		cfg.AdvertisePeerURLs = daemon.MustParseURLs(inDomain(cfg.ListenPeerURLs[0].String(), cfg.Name))
 		if formed && i == 0 {
 			cfg.ListenDNS = at

@@ -43,7 +43,8 @@ func awaitLevel(t *testing.T, c *testcluster.Cluster) {
 // notFounded fails if a member becomes ready, or exits with an error that lacks want.
 func notFounded(t *testing.T, m *testcluster.Member, want string) {
 	t.Helper()
-	ready, ended := m.Daemon.Ready(), make(chan struct{})
+	ready := m.Daemon.Ready()
+	ended := make(chan struct{})
 	defer close(ended)
 	go func() {
 		select {
@@ -287,7 +288,9 @@ func TestFounding_lateMemberReplacesFirstLeader(t *testing.T) {
 				log := &firstLog{text: "entering leader state", first: make(chan string, 1)}
 				c := testcluster.New(t, 3, testcluster.Options{Secure: secure, Log: log})
 				c.SetLinks(memnet.Link{Latency: 10 * time.Millisecond})
-				leader, follower, late := c.Members[0], c.Members[1], c.Members[2]
+				leader := c.Members[0]
+				follower := c.Members[1]
+				late := c.Members[2]
 				leader.Launch()
 				follower.Launch()
 

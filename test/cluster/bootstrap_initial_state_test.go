@@ -151,7 +151,8 @@ func intrude(ctx context.Context, t *testing.T, cl *clientv3.Client) {
 }
 
 func TestFirstState_differs(t *testing.T) {
-	file, other := writeFirstState(t, ""), writeFirstState(t, "# another\n")
+	file := writeFirstState(t, "")
+	other := writeFirstState(t, "# another\n")
 	for _, tt := range []struct{ name, second, want string }{
 		{"another file", other, "initial members were started with different --first-state files"},
 		{"no file", "", " without one"},

@@ -21,7 +21,8 @@ func TestForming_anyOrder(t *testing.T) {
 	findByDNS(g, server)
 	for i, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
-			g.T, g.Admin = t, ""
+			g.T = t
+			g.Admin = ""
 			for _, m := range g.Members {
 				if err := os.RemoveAll(m.DataDir); err != nil {
 					t.Fatal(err)
@@ -53,7 +54,9 @@ func TestForming_knot(t *testing.T) {
 // form starts the members in an order, each when the one before can do no more
 // without it.
 func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
-	first, second, third := g.Members[order[0]], g.Members[order[1]], g.Members[order[2]]
+	first := g.Members[order[0]]
+	second := g.Members[order[1]]
+	third := g.Members[order[2]]
 	first.Proc, second.Proc, third.Proc = nil, nil, nil
 	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
 	second.Launch()

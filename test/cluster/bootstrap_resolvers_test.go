@@ -141,7 +141,8 @@ func TestResolversRoot_addressOfAnotherCluster(t *testing.T) {
 
 	c.stopNameServers()
 	c.killMembers()
-	stayed, moved := c.members[:2], c.members[2]
+	stayed := c.members[:2]
+	moved := c.members[2]
 	remembered := moved.addr
 	c.renumber(moved, "10.0.1.100")
 	c.list(c.members...)

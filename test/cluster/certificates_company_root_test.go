@@ -61,7 +61,8 @@ func companyCA(t *testing.T) (*conclavepb.OwnCA, *x509.Certificate) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	template.SerialNumber, template.Subject = big.NewInt(2), asked.Subject
+	template.SerialNumber = big.NewInt(2)
+	template.Subject = asked.Subject
 	signed := filepath.Join(t.TempDir(), "signed.pem")
 	if err := os.WriteFile(signed, certificate.EncodeCertificates(sign(template, root, asked.PublicKey), root), 0o600); err != nil {
 		t.Fatal(err)
@@ -84,8 +85,10 @@ func TestTrust_companyRoot(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "m4.token")
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 			if i == 3 {
-				cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
-				cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
+				cfg.ClusterSecretFile = ""
+				cfg.JoinTokenFile = file
+				cfg.InitialCluster = ""
+				cfg.InitialClusterState = daemon.ClusterStateNew
 			}
 		}})
 		awaitLevel(t, c)

@@ -52,7 +52,8 @@ func TestCertificates_byHand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ours, etcds = append(ours, total(ours)), append(etcds, total(etcds))
+	ours = append(ours, total(ours))
+	etcds = append(etcds, total(etcds))
 	for i, o := range ours {
 		row := fmt.Sprintf("| %s | %s | %s |", o.title, etcds[i].figures(), o.figures())
 		t.Logf("%s\netcd: %s; conclave: %s", row, etcds[i].effort(), o.effort())
@@ -82,8 +83,12 @@ func (o *operation) figures() string {
 func total(steps []*operation) *operation {
 	sum := &operation{title: "total", hosts: map[string]bool{}}
 	for _, o := range steps {
-		sum.commands, sum.files, sum.restarts = sum.commands+o.commands, sum.files+o.files, sum.restarts+o.restarts
-		sum.took, sum.requests, sum.failed = sum.took+o.took, sum.requests+o.requests, sum.failed+o.failed
+		sum.commands = sum.commands + o.commands
+		sum.files = sum.files + o.files
+		sum.restarts = sum.restarts + o.restarts
+		sum.took = sum.took + o.took
+		sum.requests = sum.requests + o.requests
+		sum.failed = sum.failed + o.failed
 		maps.Copy(sum.hosts, o.hosts)
 	}
 	return sum
@@ -144,12 +149,15 @@ func (o *operator) run(script string) []*operation {
 		cmd.Env = append(cmd.Env, "address_"+h+"="+address)
 	}
 	said := &strings.Builder{}
-	cmd.ExtraFiles, cmd.Stdout, cmd.Stderr = []*os.File{ask, answers}, said, said
+	cmd.ExtraFiles = []*os.File{ask, answers}
+	cmd.Stdout = said
+	cmd.Stderr = said
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	_, _ = ask.Close(), answers.Close() // the script has its own
+	_ = ask.Close()
+	_ = answers.Close() // the script has its own
 	lines := bufio.NewScanner(asked)
 	for lines.Scan() {
 		word, rest, _ := strings.Cut(lines.Text(), " ")
@@ -223,10 +231,12 @@ func (o *operator) step(title string) {
 		last := o.steps[len(o.steps)-1]
 		last.took = now.Sub(o.began)
 		if app := o.loads["app"]; app != nil {
-			last.requests, last.failed = app.requests.Swap(0), app.failed.Swap(0)
+			last.requests = app.requests.Swap(0)
+			last.failed = app.failed.Swap(0)
 		}
 	}
-	o.steps, o.began = append(o.steps, &operation{title: title, hosts: map[string]bool{}}), now
+	o.steps = append(o.steps, &operation{title: title, hosts: map[string]bool{}})
+	o.began = now
 }
 
 func (o *operator) typed(host string) {
@@ -349,15 +359,17 @@ func (l *certifiedLoad) reload() {
 func (l *certifiedLoad) await(served bool) {
 	l.o.t.Helper()
 	testkit.UntilNoError(l.o.t, serveTimeout, fmt.Sprintf("%s to be served: %t", l.name, served), func() error {
-		requests, failed := l.requests.Load(), l.failed.Load()
+		requests := l.requests.Load()
+		failed := l.failed.Load()
 		testkit.UntilNoError(l.o.t, serveTimeout, l.name+" to ask", func() error {
 			if l.requests.Load() < requests+4 {
 				return errors.New("it has not")
 			}
 			return nil
 		})
-		requests, failed = l.requests.Load()-requests, l.failed.Load()-failed
-		if served && failed > 0 || !served && failed < requests {
+		requests = l.requests.Load() - requests
+		failed = l.failed.Load() - failed
+		if (served && failed > 0) || (!served && failed < requests) {
 			return fmt.Errorf("%d of %d requests failed", failed, requests)
 		}
 		return nil

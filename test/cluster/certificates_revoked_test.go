@@ -50,7 +50,8 @@ func open(conn *tls.Conn, patience time.Duration) bool {
 // new ones come.
 func TestRevoked_offEveryListener(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		metrics, split := testkit.Ports(t, 3), testkit.Ports(t, 1)
+		metrics := testkit.Ports(t, 3)
+		split := testkit.Ports(t, 1)
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 			cfg.ListenMetricsURLs = daemon.MustParseURLs("https://127.0.0.1:" + metrics[i])
 			if i == 2 { // gRPC alone on the client port
@@ -58,7 +59,8 @@ func TestRevoked_offEveryListener(t *testing.T) {
 			}
 		}})
 		awaitLevel(t, c)
-		alice, bob := c.ClientTLS("alice"), c.ClientTLS("bob")
+		alice := c.ClientTLS("alice")
+		bob := c.ClientTLS("bob")
 		h2 := func(cfg *tls.Config) *tls.Config {
 			cfg = cfg.Clone()
 			cfg.NextProtos = []string{"h2"}
@@ -79,7 +81,8 @@ func TestRevoked_offEveryListener(t *testing.T) {
 		}
 		var hers, his []*tls.Conn
 		for _, p := range ports {
-			hers, his = append(hers, openConnection(t, p.addr, p.form(alice))), append(his, openConnection(t, p.addr, p.form(bob)))
+			hers = append(hers, openConnection(t, p.addr, p.form(alice)))
+			his = append(his, openConnection(t, p.addr, p.form(bob)))
 		}
 		admin := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection())
 		began := time.Now()
@@ -128,7 +131,8 @@ func TestRevoked_memberComesBack(t *testing.T) {
 		admin.SetEndpoints(c.Members[0].ClientURL) // the one that stays
 		authority := conclavepb.NewPKIClient(admin.ActiveConnection())
 		for i, m := range c.Members[1:] {
-			id, away := m.Daemon.ID(), i == 1
+			id := m.Daemon.ID()
+			away := i == 1
 			testkit.Until(t, "the certificate of "+m.Name+" to be in the inventory", func() bool {
 				list, err := authority.List(within(t), &conclavepb.ListRequest{})
 				if err != nil {
@@ -164,7 +168,8 @@ func TestRevoked_memberComesBack(t *testing.T) {
 func TestRevoked_nameOfADeletedUser(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-		root, alice := secureClient(t, c, "root"), secureClient(t, c, "alice")
+		root := secureClient(t, c, "root")
+		alice := secureClient(t, c, "alice")
 		ctx := within(t)
 		must := func(_ any, err error) {
 			t.Helper()

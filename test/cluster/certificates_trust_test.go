@@ -109,10 +109,13 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		leader := c.AwaitLeader()
-		asked, stolen, down := c.Members[leader], c.Members[(leader+1)%3], c.Members[(leader+2)%3]
+		asked := c.Members[leader]
+		stolen := c.Members[(leader+1)%3]
+		down := c.Members[(leader+2)%3]
 		admin := secureClient(t, c, "root")
 		admin.SetEndpoints(asked.ClientURL)
-		ca, downID := conclavepb.NewPKIClient(admin.ActiveConnection()), down.Daemon.ID()
+		ca := conclavepb.NewPKIClient(admin.ActiveConnection())
+		downID := down.Daemon.ID()
 		evict := func(confirmed bool, want string) bool {
 			_, err := ca.Evict(within(t), &conclavepb.EvictRequest{Member: stolen.Daemon.ID(), Confirmed: confirmed, RevokeOwn: true})
 			return err != nil && strings.Contains(err.Error(), want)
@@ -144,7 +147,8 @@ func TestRecover_takesTheCAsFromTheLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ca, mirror := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection()), filepath.Join(m.Dir, "pki", "mirror.pb")
+		ca := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection())
+		mirror := filepath.Join(m.Dir, "pki", "mirror.pb")
 		outdated, err := os.ReadFile(mirror)
 		if err != nil {
 			t.Fatal(err)

@@ -17,7 +17,9 @@ import (
 func TestKeepalive_flagsAtZero(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
-			cfg.KeepAliveMinTime, cfg.KeepAliveInterval, cfg.KeepAliveTimeout = 0, time.Second, 0
+			cfg.KeepAliveMinTime = 0
+			cfg.KeepAliveInterval = time.Second
+			cfg.KeepAliveTimeout = 0
 		}})
 		raw := dialRaw(t, c.Members[0].ClientURL)
 		for i := range 20 {

@@ -88,7 +88,9 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 	}
 	for i := range 2 {
 		n := &database{of: d, name: fmt.Sprintf("pg%d", i+1), addr: loopback()}
-		n.port, n.rest, n.home = freePort(t), freePort(t), filepath.Join(d.dir, fmt.Sprintf("pg%d", i+1))
+		n.port = freePort(t)
+		n.rest = freePort(t)
+		n.home = filepath.Join(d.dir, fmt.Sprintf("pg%d", i+1))
 		n.data = filepath.Join(n.home, "data")
 		if err := os.Mkdir(n.home, 0o700); err != nil {
 			t.Fatal(err)

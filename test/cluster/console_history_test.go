@@ -34,8 +34,8 @@ func TestConsole_historyCoversAllMembers(t *testing.T) {
 			}
 			var reads, writes bool
 			for _, p := range o.GetHistory().GetPoints() {
-				reads = reads || p.GetReadsPerSecond() > 0 && p.GetReadSeconds() > 0
-				writes = writes || p.GetWritesPerSecond() > 0 && p.GetWriteSeconds() > 0 && p.GetDbSize() > 0
+				reads = reads || (p.GetReadsPerSecond() > 0 && p.GetReadSeconds() > 0)
+				writes = writes || (p.GetWritesPerSecond() > 0 && p.GetWriteSeconds() > 0 && p.GetDbSize() > 0)
 			}
 			if !reads || !writes || o.GetStatus().GetHeadline() == "" {
 				return fmt.Errorf("history %v, status %v", o.GetHistory(), o.GetStatus())

@@ -22,7 +22,8 @@ func TestConsole_passwordWithoutCertificate(t *testing.T) {
 			cfg.ListenConsoleURLs = daemon.MustParseURLs(console)
 		}})
 		nobody := c.ClientTLS("root").Clone()
-		nobody.Certificates, nobody.GetClientCertificate = nil, nil
+		nobody.Certificates = nil
+		nobody.GetClientCertificate = nil
 		if code, out := post(t, nobody, console, "/v3/kv/range", "", `{"key":"YQ=="}`); code != http.StatusForbidden || !strings.Contains(out, "conclave auth enable") {
 			t.Errorf("without authentication: %d %s", code, out)
 		}
@@ -80,7 +81,8 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 		c.Members[2].Stop()
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 			o = show()
-			lost, told := 0, false
+			lost := 0
+			told := false
 			for _, m := range o.Members {
 				if m.Error != "" {
 					lost++

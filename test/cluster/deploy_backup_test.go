@@ -30,7 +30,8 @@ sh -c "$(relocate backup)" backup "$OUT" 14
 func TestBackupTimer_afterRootWasRevoked(t *testing.T) {
 	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	m, out := c.Members[0], t.TempDir()
+	m := c.Members[0]
+	out := t.TempDir()
 	root := clientWith(t, c.ClientTLS("root"), m.ClientURL)
 	check := func(_ any, err error) {
 		t.Helper()

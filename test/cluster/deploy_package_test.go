@@ -28,7 +28,8 @@ func TestPackageRoot(t *testing.T) {
 	}
 	needRoot(t)
 	dir := t.TempDir()
-	root, dist := *debian, filepath.Join(dir, "dist")
+	root := *debian
+	dist := filepath.Join(dir, "dist")
 	program, err := filepath.Abs(filepath.Join("..", "..", "deploy", "release"))
 	if err != nil {
 		t.Fatal(err)

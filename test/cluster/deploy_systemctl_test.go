@@ -117,7 +117,9 @@ func (s *service) command(line string) (*exec.Cmd, error) {
 		return nil, err
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = s.unit["WorkingDirectory"], os.Stdout, os.Stderr
+	cmd.Dir = s.unit["WorkingDirectory"]
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.Env = append(s.env, "PATH="+os.Getenv("PATH"), "NOTIFY_SOCKET="+s.socket)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.user}
 	return cmd, nil
@@ -216,7 +218,8 @@ func environmentFile(path string) (env []string, err error) {
 func execWords(line string, env []string) ([]string, error) {
 	var out []string
 	var word strings.Builder
-	quote, within := rune(0), false
+	quote := rune(0)
+	within := false
 	runes := []rune(line)
 	for i := 0; i < len(runes); i++ {
 		switch r := runes[i]; {
@@ -227,7 +230,8 @@ func execWords(line string, env []string) ([]string, error) {
 		case r == quote && quote != 0:
 			quote = 0
 		case quote == 0 && (r == '"' || r == '\''):
-			quote, within = r, true
+			quote = r
+			within = true
 		case quote == 0 && r == ' ':
 			if within {
 				out = append(out, word.String())

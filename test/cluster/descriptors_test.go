@@ -18,9 +18,13 @@ import (
 func TestDescriptors_leakedOnEveryPort(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
-	c, binary := testproc.NewCluster(t, 2), testproc.Binary(t)
-	m, peer := c.Members[0], c.Members[1]
-	clientAddr, peerAddr, metricsAddr := net.JoinHostPort(m.IP, m.ClientPort), net.JoinHostPort(m.IP, m.PeerPort), testkit.Addr(t)
+	c := testproc.NewCluster(t, 2)
+	binary := testproc.Binary(t)
+	m := c.Members[0]
+	peer := c.Members[1]
+	clientAddr := net.JoinHostPort(m.IP, m.ClientPort)
+	peerAddr := net.JoinHostPort(m.IP, m.PeerPort)
+	metricsAddr := testkit.Addr(t)
 	m.Proc = testproc.Launch(t, m.Name, m.Home, slices.Concat(
 		[]string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh", binary, "--listen-metrics-urls", "http://" + metricsAddr},
 		m.Flags())...)

@@ -84,7 +84,8 @@ func TestFullDisks_oneFullAndOneDown(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		leader := c.AwaitLeader()
-		full, down := c.Members[(leader+1)%3], c.Members[(leader+2)%3]
+		full := c.Members[(leader+1)%3]
+		down := c.Members[(leader+2)%3]
 		full.SetFreeSpace(littleSpace)
 		down.Stop()
 		time.Sleep(spaceNoticed)
@@ -101,7 +102,8 @@ func TestFullDisks_partitionedMemberRaisesNoAlarm(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		leader := c.AwaitLeader()
-		full, other := (leader+1)%3, (leader+2)%3
+		full := (leader + 1) % 3
+		other := (leader + 2) % 3
 		c.Members[full].SetFreeSpace(littleSpace)
 		c.Cut(full, other)
 		time.Sleep(spaceNoticed)
@@ -118,7 +120,8 @@ func TestFullDisks_partitionedMemberRaisesNoAlarm(t *testing.T) {
 func TestFullDisks_learnerDoesNotCount(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
-		voter, learner := c.Members[0], addLearner(t, c)
+		voter := c.Members[0]
+		learner := addLearner(t, c)
 		learner.SetFreeSpace(littleSpace)
 		time.Sleep(spaceNoticed)
 		wantSpaceAlarms(t, 0, voter)
@@ -134,7 +137,8 @@ func TestFullDisks_alarmOfAStoppedMemberIsCleared(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		leader := c.AwaitLeader()
-		stopped, freed := c.Members[(leader+1)%3], c.Members[(leader+2)%3]
+		stopped := c.Members[(leader+1)%3]
+		freed := c.Members[(leader+2)%3]
 		stopped.SetFreeSpace(littleSpace)
 		freed.SetFreeSpace(littleSpace)
 		time.Sleep(spaceNoticed)

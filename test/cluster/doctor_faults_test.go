@@ -104,7 +104,9 @@ func listFaults() []fault {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = server.Close() })
-		cfg.InitialCluster, cfg.DiscoverySRV, cfg.DiscoverySRVServer = "", "example.com", server.Addr()
+		cfg.InitialCluster = ""
+		cfg.DiscoverySRV = "example.com"
+		cfg.DiscoverySRVServer = server.Addr()
 	}
 	member := func(host, addr string) dnssrv.Record {
 		r := dnssrv.Record{Host: host + ".example.com", Service: "_etcd-server._tcp", Port: 2380}
@@ -146,17 +148,21 @@ func listFaults() []fault {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = silent.Close() })
-			cfg.InitialCluster, cfg.DiscoverySRV, cfg.DiscoverySRVServer = "", "example.com", silent.LocalAddr().String()
+			cfg.InitialCluster = ""
+			cfg.DiscoverySRV = "example.com"
+			cfg.DiscoverySRVServer = silent.LocalAddr().String()
 		},
 	}, {
 		name: "discovery service that does not run", check: "peers", words: []string{"connection refused", "check that the discovery service is running"},
 		plant: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
-			cfg.InitialCluster, cfg.Discovery = "", strings.Replace(c.Members[2].ClientURL, "https", "http", 1)+"/token"
+			cfg.InitialCluster = ""
+			cfg.Discovery = strings.Replace(c.Members[2].ClientURL, "https", "http", 1) + "/token"
 		},
 	}, {
 		name: "discovery token full", start: true, check: "peers", words: []string{"cluster is full", "conclave member add"},
 		plant: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
-			cfg.InitialCluster, cfg.Discovery = "", newToken(t, 2)
+			cfg.InitialCluster = ""
+			cfg.Discovery = newToken(t, 2)
 			for _, m := range c.Members[1:] {
 				registers(t, cfg.Discovery, m)
 			}
@@ -165,7 +171,8 @@ func listFaults() []fault {
 		name: "discovery token unknown", start: true, check: "peers", words: []string{"create a new token"},
 		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			url := newToken(t, 3)
-			cfg.InitialCluster, cfg.Discovery = "", url[:len(url)-4]+"0000"
+			cfg.InitialCluster = ""
+			cfg.Discovery = url[:len(url)-4] + "0000"
 		},
 	}, {
 		name: "two ways to find peers", start: true, check: "settings", words: []string{"Choose one of"},
@@ -221,7 +228,8 @@ func hostFaults() []fault {
 		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			port := testkit.Ports(t, 1)[0]
 			listens(t, "http://127.0.0.1:"+port)
-			cfg.ListenDNS, cfg.DNSDomain = "127.0.0.1:"+port, "example.com"
+			cfg.ListenDNS = "127.0.0.1:" + port
+			cfg.DNSDomain = "example.com"
 		},
 	}, {
 		name: "address of another host", start: true, check: "ports", words: []string{"--listen-client-urls", "not an address of this host"},
@@ -360,7 +368,8 @@ func clientCertificate(t *testing.T, cfg *daemon.Config, from time.Time, host st
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.ClientTLS.CertFile, cfg.ClientTLS.KeyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	cfg.ClientTLS.CertFile = filepath.Join(dir, "cert.pem")
+	cfg.ClientTLS.KeyFile = filepath.Join(dir, "key.pem")
 	for path, text := range map[string][]byte{cfg.ClientTLS.CertFile: certificate.EncodeCertificates(cert.Leaf), cfg.ClientTLS.KeyFile: key} {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)

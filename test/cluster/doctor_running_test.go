@@ -23,9 +23,11 @@ func TestDoctor_faultsOfACluster(t *testing.T) {
 
 				lost := m1.Config()
 				lost.DataDir = t.TempDir()
-				check, words := "membership", `already started as "m1"`
+				check := "membership"
+				words := `already started as "m1"`
 				if secure { // they know the certificate that it had
-					check, words = "members", "its data was lost"
+					check = "members"
+					words = "its data was lost"
 				}
 				awaitFinding(t, lost, check, words, "conclave member readmit")
 
@@ -62,7 +64,8 @@ func awaitFinding(t *testing.T, cfg daemon.Config, check string, words ...string
 // same names.
 func TestDoctor_directoryOfAnotherCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		one, two := testcluster.Start(t, 1, testcluster.Options{}), testcluster.Start(t, 1, testcluster.Options{})
+		one := testcluster.Start(t, 1, testcluster.Options{})
+		two := testcluster.Start(t, 1, testcluster.Options{})
 		cfg := two.Members[0].Config()
 		cfg.DataDir = one.Members[0].Dir
 		awaitFinding(t, cfg, "membership", "belongs to cluster", "specify this member's own directory")

@@ -90,7 +90,8 @@ func TestDoctor_registersNobody(t *testing.T) {
 	t.Parallel()
 	c := testcluster.New(t, 1, testcluster.Options{})
 	cfg := c.Members[0].Config()
-	cfg.InitialCluster, cfg.Discovery = "", newToken(t, 1)
+	cfg.InitialCluster = ""
+	cfg.Discovery = newToken(t, 1)
 	healthy(t, cfg, false)
 	healthy(t, cfg, true)
 	resp, err := testcluster.HTTPClient(t, nil).Get(cfg.Discovery)
@@ -125,7 +126,7 @@ func TestDoctor_fromElsewhere(t *testing.T) {
 		results := healthy(t, cfg, true)
 		leads := false
 		for _, r := range results {
-			leads = leads || r.Check == "leader" && strings.Contains(r.Note, "is the leader of 3 voters")
+			leads = leads || (r.Check == "leader" && strings.Contains(r.Note, "is the leader of 3 voters"))
 		}
 		if !leads {
 			t.Errorf("%s: %+v", name, results)

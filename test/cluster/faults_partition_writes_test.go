@@ -28,7 +28,9 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 		ctx, stop := context.WithCancel(context.Background())
 		var work sync.WaitGroup
 		var mu sync.Mutex
-		failed, longest, done := 0, time.Duration(0), 0
+		failed := 0
+		longest := time.Duration(0)
+		done := 0
 		for w := range 16 {
 			work.Go(func() {
 				for n := 0; ctx.Err() == nil; n++ {

@@ -127,7 +127,8 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 			}
 			c.cut(leader, others[0], others[1])
 			cut := time.Now()
-			writer, value := others[1], "after "+c.name
+			writer := others[1]
+			value := "after " + c.name
 			testkit.UntilNoError(t, outageLimit, "a write beside the cut link", func() error {
 				_, err := w.ctl(writer, "put", "x", value)
 				return err

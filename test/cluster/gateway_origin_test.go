@@ -63,7 +63,8 @@ func TestGateway_otherOriginWithCertificate(t *testing.T) {
 		upgrade := []string{"Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13", "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=="}
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		setUpUsers(t, secureClient(t, c, "admin"))
-		url, cert := c.Members[0].ClientURL, c.ClientTLS("root")
+		url := c.Members[0].ClientURL
+		cert := c.ClientTLS("root")
 		keys := func() int64 {
 			t.Helper()
 			r, err := secureClient(t, c, "root").Get(within(t), "", clientv3.WithPrefix(), clientv3.WithCountOnly())

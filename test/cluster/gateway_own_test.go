@@ -29,10 +29,12 @@ var ownRoutes = map[string]int{
 func TestGateway_ownRoutesKeepRules(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		ports := testkit.Ports(t, 2)
-		plain, console := "http://127.0.0.1:"+ports[0], "https://127.0.0.1:"+ports[1]
+		plain := "http://127.0.0.1:" + ports[0]
+		console := "https://127.0.0.1:" + ports[1]
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
 			cfg.ListenClientURLs = append(cfg.ListenClientURLs, daemon.MustParseURLs(plain)...)
-			cfg.EnableConsole, cfg.ListenConsoleURLs = true, daemon.MustParseURLs(console)
+			cfg.EnableConsole = true
+			cfg.ListenConsoleURLs = daemon.MustParseURLs(console)
 		}})
 		setUpUsers(t, secureClient(t, c, "root"))
 		url := c.Members[0].ClientURL

@@ -137,7 +137,8 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 			return second(root.RoleGrantPermission(ctx, role, key, end, clientv3.PermissionType(clientv3.PermRead)))
 		}
 
-		revoked, both := watch(one), watch(one+watchRangeJSON("shared", ""))
+		revoked := watch(one)
+		both := watch(one + watchRangeJSON("shared", ""))
 		both.says(`"created":true`)
 		right(revoke)
 		revoked.says("permission denied")
@@ -170,7 +171,8 @@ func TestGateway_watchKeepsItsRight(t *testing.T) {
 		root := userClient(t, "root", url)
 		p := postStream(t, nil, url+watchPath, login(t, raw(t, url), "alice"), watchRangeJSON("a/", "a0"))
 		p.says(`"created":true`)
-		ctx, read := within(t), clientv3.PermissionType(clientv3.PermRead)
+		ctx := within(t)
+		read := clientv3.PermissionType(clientv3.PermRead)
 		for i, change := range []func() error{
 			func() error { return second(root.RoleGrantPermission(ctx, "a", "a/", "a0", read)) }, // less than before
 			func() error { return second(root.RoleAdd(ctx, "b")) },

@@ -104,7 +104,8 @@ func TestWebSocket_answersAsEtcd(t *testing.T) {
 		k.hear()
 		return w.said.String() + k.said.String()
 	}
-	got, want := play(s.member), play(their.member)
+	got := play(s.member)
+	want := play(their.member)
 	if got != want {
 		t.Errorf("conclave:\n%s\netcd:\n%s", got, want)
 	}

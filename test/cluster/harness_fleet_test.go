@@ -79,7 +79,8 @@ func (f *fleet) list(hosts ...*host) {
 	for _, h := range hosts {
 		f.records(z, h)
 	}
-	f.listed, f.serial = slices.Clone(hosts), f.serial+1
+	f.listed = slices.Clone(hosts)
+	f.serial = f.serial + 1
 	f.dns.publish(f.t, z, f.serial)
 }
 
@@ -172,7 +173,8 @@ func (f *fleet) formed() {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	f.config, f.observers = *config, map[string]*clientv3.Client{}
+	f.config = *config
+	f.observers = map[string]*clientv3.Client{}
 	f.config.Logger = zap.NewNop()
 	f.config.DialOptions = []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 		return f.dial(ctx, "tcp", addr)
@@ -184,7 +186,8 @@ func (f *fleet) formed() {
 func (f *fleet) client(hostname string, options ...grpc.DialOption) *clientv3.Client {
 	f.t.Helper()
 	config := f.config
-	config.Endpoints, config.DialOptions = []string{"https://" + net.JoinHostPort(hostname, "2379")}, slices.Concat(config.DialOptions, options)
+	config.Endpoints = []string{"https://" + net.JoinHostPort(hostname, "2379")}
+	config.DialOptions = slices.Concat(config.DialOptions, options)
 	c, err := clientv3.New(config)
 	if err != nil {
 		f.t.Fatal(err)
@@ -276,7 +279,8 @@ type fleetWriters struct {
 }
 
 func (f *fleet) startWriters() *fleetWriters {
-	byName, byAddresses := f.client(fleetName), f.client(fleetName)
+	byName := f.client(fleetName)
+	byAddresses := f.client(fleetName)
 	w := &fleetWriters{f: f, Load: testproc.StartLoad(20*time.Millisecond, retrying(byName), retrying(byAddresses))}
 	var resolving sync.WaitGroup
 	resolving.Go(func() { w.resolve(f.t.Context(), byAddresses) })

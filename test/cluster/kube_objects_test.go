@@ -250,7 +250,7 @@ func kubeFeatures(k *kube) {
 		if err != nil || n != 3 || s.Version != fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2]) {
 			k.t.Errorf("%s: version %q", e, s.Version)
 		}
-		old := v[0] < 3 || v[0] == 3 && (v[1] < 4 || v[1] == 4 && v[2] < 31 || v[1] == 5 && v[2] < 13)
+		old := v[0] < 3 || (v[0] == 3 && (v[1] < 4 || (v[1] == 4 && v[2] < 31) || (v[1] == 5 && v[2] < 13)))
 		if old || s.DbSize <= 0 || s.DbSizeInUse <= 0 || s.Leader == 0 || len(s.Errors) > 0 || s.IsLearner {
 			k.t.Errorf("%s: %v", e, s)
 		}

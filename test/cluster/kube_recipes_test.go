@@ -30,7 +30,8 @@ func recipeSTM(k *kube) {
 		isolation := []concurrency.Isolation{concurrency.SerializableSnapshot, concurrency.Serializable}[w%2]
 		wg.Go(func() {
 			for n := range moves {
-				from, to := k.key((w+n)%accounts), k.key((w+n+1)%accounts)
+				from := k.key((w + n) % accounts)
+				to := k.key((w + n + 1) % accounts)
 				_, err := concurrency.NewSTM(c.Client, func(s concurrency.STM) error {
 					a, err := strconv.Atoi(s.Get(from))
 					if err != nil {
@@ -52,7 +53,8 @@ func recipeSTM(k *kube) {
 		})
 	}
 	wg.Wait()
-	sum, versions := 0, int64(0)
+	sum := 0
+	versions := int64(0)
 	for i := range accounts {
 		kv := k.object(i)
 		n, err := strconv.Atoi(string(kv.Value))

@@ -67,7 +67,8 @@ func kubeCompaction(k *kube) {
 		all = append(all, &compactor{client: k.dial(i)})
 	}
 	at := k.create("a", "0")
-	old, compacted := at, int64(0)
+	old := at
+	compacted := int64(0)
 	for n := range rounds {
 		done := make([]int64, len(all))
 		before := all[0].version
@@ -87,7 +88,8 @@ func kubeCompaction(k *kube) {
 				k.t.Fatalf("round %d: apiserver %d knows version %d, want %d", n, i, c.version, before+1)
 			}
 			if done[i] > 0 {
-				won, compacted = won+1, done[i]
+				won = won + 1
+				compacted = done[i]
 			}
 		}
 		if n > 0 && won != 1 {

@@ -98,7 +98,9 @@ func (k *kube) dial(members ...int) *kubernetes.Client {
 
 func (k *kube) dialWith(cfg clientv3.Config) *kubernetes.Client {
 	k.t.Helper()
-	cfg.DialTimeout, cfg.DialKeepAliveTime, cfg.DialKeepAliveTimeout = 20*time.Second, 30*time.Second, 10*time.Second
+	cfg.DialTimeout = 20 * time.Second
+	cfg.DialKeepAliveTime = 30 * time.Second
+	cfg.DialKeepAliveTimeout = 10 * time.Second
 	cfg.Logger = zap.NewNop()
 	c, err := kubernetes.New(cfg)
 	if err != nil {

@@ -80,7 +80,8 @@ func deep(n int) *pb.RequestOp {
 // refusals are for a store at revision 12 with the keys a and b, compacted at
 // 10, and the default limits.
 func refusals() []rejectedRequest {
-	bad, k := codes.InvalidArgument, []byte("a")
+	bad := codes.InvalidArgument
+	k := []byte("a")
 	compares := func(n int) (cs []*pb.Compare) {
 		for range n {
 			cs = append(cs, &pb.Compare{Key: k})
@@ -249,7 +250,8 @@ func TestKV_malformedRequests(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cl := client(t, c.Endpoints()...)
-		conn, kv := cl.ActiveConnection(), pb.NewKVClient(cl.ActiveConnection())
+		conn := cl.ActiveConnection()
+		kv := pb.NewKVClient(cl.ActiveConnection())
 		prepare(t, kv)
 		before := contents(t, kv)
 		circle := []byte{} // a transaction in itself until it is as long as may be

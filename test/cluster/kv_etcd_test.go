@@ -25,7 +25,8 @@ const rawSteps = 3000
 func TestKV_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
-	a, b := pb.NewKVClient(s.Client().ActiveConnection()), pb.NewKVClient(their.Client().ActiveConnection())
+	a := pb.NewKVClient(s.Client().ActiveConnection())
+	b := pb.NewKVClient(their.Client().ActiveConnection())
 	const seed = 41
 	w := &wild{rnd: rand.New(rand.NewPCG(seed, seed)), rev: 1}
 	refused := 0
@@ -53,7 +54,8 @@ func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 	const id = 77
 	var answers []*pb.RangeResponse
 	for _, conn := range []*grpc.ClientConn{s.Client().ActiveConnection(), their.Client().ActiveConnection()} {
-		kv, get := pb.NewKVClient(conn), &pb.RangeRequest{Key: []byte("k"), KeysOnly: true}
+		kv := pb.NewKVClient(conn)
+		get := &pb.RangeRequest{Key: []byte("k"), KeysOnly: true}
 		_, grantErr := pb.NewLeaseClient(conn).LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: id, TTL: 600})
 		_, putErr := kv.Put(t.Context(), &pb.PutRequest{Key: get.Key, Value: []byte("v"), Lease: id})
 		whole, rangeErr := kv.Range(t.Context(), get)
@@ -106,7 +108,9 @@ func rawAnswer(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (te
 		return fmt.Sprintf("%v %q", s.Code(), s.Message()), 0
 	}
 	h := resp.GetHeader()
-	h.ClusterId, h.MemberId, h.RaftTerm = 0, 0, 0
+	h.ClusterId = 0
+	h.MemberId = 0
+	h.RaftTerm = 0
 	wire, err := proto.MarshalOptions{Deterministic: true}.Marshal(resp)
 	if err != nil {
 		t.Fatal(err)
@@ -208,7 +212,8 @@ func (w *wild) get() *pb.RangeRequest {
 		r.SortOrder = pb.RangeRequest_SortOrder(w.rnd.IntN(3))
 	}
 	if w.one(40) {
-		r.SortOrder, r.SortTarget = pb.RangeRequest_SortOrder(w.rnd.IntN(6)-1), pb.RangeRequest_SortTarget(w.rnd.IntN(8)-1)
+		r.SortOrder = pb.RangeRequest_SortOrder(w.rnd.IntN(6) - 1)
+		r.SortTarget = pb.RangeRequest_SortTarget(w.rnd.IntN(8) - 1)
 		r.RangeEnd = nil // etcd's order of equal ones is its own
 	}
 	for _, f := range []*int64{&r.MinModRevision, &r.MaxModRevision, &r.MinCreateRevision, &r.MaxCreateRevision} {
@@ -241,7 +246,8 @@ func (w *wild) deletion() *pb.DeleteRangeRequest {
 func (w *wild) compare() *pb.Compare {
 	c := &pb.Compare{Key: w.key(), Result: pb.Compare_CompareResult(w.rnd.IntN(4)), Target: pb.Compare_CompareTarget(w.rnd.IntN(5))}
 	if w.one(20) {
-		c.Result, c.Target = 9, pb.Compare_CompareTarget(w.rnd.IntN(7)-1)
+		c.Result = 9
+		c.Target = pb.Compare_CompareTarget(w.rnd.IntN(7) - 1)
 	}
 	if w.one(4) {
 		c.RangeEnd = w.end()

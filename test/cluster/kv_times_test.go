@@ -34,7 +34,8 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			revisions, to = append(revisions, r.Header.Revision), append(to, time.Now().Unix())
+			revisions = append(revisions, r.Header.Revision)
+			to = append(to, time.Now().Unix())
 		}
 		write()
 		leader.Stop()

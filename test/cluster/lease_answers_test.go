@@ -169,7 +169,8 @@ func TestLease_answersAsEtcd(t *testing.T) {
 	s, _, their, _ := besideEtcd(t)
 	var got, want []string
 	done := make(chan struct{})
-	a, b := newLeaseTalk(t, s.Client()), newLeaseTalk(t, their.Client())
+	a := newLeaseTalk(t, s.Client())
+	b := newLeaseTalk(t, their.Client())
 	go func() {
 		defer close(done)
 		want = b.play()
@@ -185,7 +186,8 @@ func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 	t.Parallel()
 	for _, ttl := range []int64{2, 6, 20} {
 		s, _, their, _ := besideEtcd(t)
-		got, want := newLeaseTalk(t, s.Client()), newLeaseTalk(t, their.Client())
+		got := newLeaseTalk(t, s.Client())
+		want := newLeaseTalk(t, their.Client())
 		if got.underCorruptAlarm(ttl) && want.underCorruptAlarm(ttl) {
 			compareTalks(t, got.lines, want.lines)
 			return

@@ -101,7 +101,8 @@ func (b *leaseBed) grant(prefix string, n int, kept bool, granted func(*leaseKey
 					b.t.Error(err)
 					return
 				}
-				l.id, l.until = resp.ID, time.Now()
+				l.id = resp.ID
+				l.until = time.Now()
 				put, err := b.client.Put(b.ctx, l.key, "v", clientv3.WithLease(l.id))
 				if err != nil {
 					b.t.Error(err)

@@ -62,7 +62,8 @@ func (c *capped) connect() *grpc.ClientConn {
 func (c *capped) start(most int, settings ...string) *capped {
 	c.t.Helper()
 	// The member adjusts its garbage collector after each cycle, which is late on a busy machine.
-	argv, flags := []string{"env", "GOGC=100"}, append(c.Flags(), "--election-timeout", "2000")
+	argv := []string{"env", "GOGC=100"}
+	flags := append(c.Flags(), "--election-timeout", "2000")
 	for _, s := range settings {
 		if strings.HasPrefix(s, "--") {
 			flags = append(flags, s)
@@ -218,9 +219,12 @@ func (p protocol) expect(n int, r route, req proto.Message, texts ...string) {
 		go func() { results <- send(ctx)(nil) }()
 	}
 	for range n {
-		err, matches := <-results, false
+		err := <-results
+		matches := false
 		for _, text := range texts {
-			matches = matches || err == nil && text == "" || err != nil && text != "" && strings.Contains(err.Error(), text)
+			wantedSuccess := err == nil && text == ""
+			wantedError := err != nil && text != "" && strings.Contains(err.Error(), text)
+			matches = matches || wantedSuccess || wantedError
 		}
 		if !matches {
 			p.t.Fatalf("%s, JSON %t: %v, want one of %q", r.path, p.json, err, texts)
@@ -237,7 +241,8 @@ func (c *capped) both(test func(protocol)) {
 // fill writes the keys k000, k001 and so on with values of a size.
 func (c *capped) fill(keys, size int) *capped {
 	c.t.Helper()
-	value, batch := make([]byte, size), min(max(mebibyte/size, 1), 128)
+	value := make([]byte, size)
+	batch := min(max(mebibyte/size, 1), 128)
 	for first := 0; first < keys; first += batch {
 		protocol{capped: c}.expect(1, txnRoute, txnOf(min(batch, keys-first), func(i int) *pb.RequestOp {
 			return putOp(&pb.PutRequest{Key: keyOf(first + i), Value: value})

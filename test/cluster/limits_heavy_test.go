@@ -47,7 +47,8 @@ func TestCluster_heavyRequests(t *testing.T) {
 	heavyKeys := *heavyBatches * 64 * 64
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: 5 * time.Second})
 	lead := c.AwaitLeader()
-	cli, other := client(t, c.Members[lead].ClientURL), client(t, c.Members[(lead+1)%3].ClientURL)
+	cli := client(t, c.Members[lead].ClientURL)
+	other := client(t, c.Members[(lead+1)%3].ClientURL)
 	terms := func() (out []uint64) {
 		for _, m := range c.Members {
 			status, err := cli.Status(within(t), m.ClientURL)

@@ -20,7 +20,8 @@ func TestLimitsRoot_loneLongListIsServed(t *testing.T) {
 			c.start(750, append(test.flags, "GOMEMLIMIT=512MiB")...) // the cap includes the mapped database
 			c.fill(listBytes/test.valueSize, test.valueSize)
 
-			byGRPC, byJSON := protocol{capped: c}, protocol{capped: c, json: true}
+			byGRPC := protocol{capped: c}
+			byJSON := protocol{capped: c, json: true}
 			for range 3 {
 				byGRPC.expect(1, rangeRoute, allKeys(), "")
 			}

@@ -131,7 +131,8 @@ func TestLimits_onACluster(t *testing.T) {
 func TestUsage_ofAMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-		alice, bob := secureClient(t, c, "alice"), secureClient(t, c, "bob")
+		alice := secureClient(t, c, "alice")
+		bob := secureClient(t, c, "bob")
 		for n := range 10 {
 			putThrough(t, alice, fmt.Sprint("/jobs/a/", n), "12345")
 		}

@@ -112,7 +112,8 @@ func limitOfRequestSize(c *capped) {
 const tooManyOps = "too many operations in txn request"
 
 func limitOfOperations(c *capped) {
-	get, flood := rangeOp(&pb.RangeRequest{Key: []byte("k")}), repeated(1_000_000, &pb.RequestOp{})
+	get := rangeOp(&pb.RangeRequest{Key: []byte("k")})
+	flood := repeated(1_000_000, &pb.RequestOp{})
 	c.start(300).both(func(p protocol) {
 		p.expect(1, txnRoute, repeated(128, get), "")
 		p.expect(1, txnRoute, repeated(129, get), tooManyOps)
@@ -192,7 +193,9 @@ func limitOfResponseMemory(c *capped) {
 	writes := repeated(32, rangeOp(allKeys()))
 	writes.Success[0] = putOp(&pb.PutRequest{Key: []byte("x")})
 	newest := allKeys()
-	newest.SortTarget, newest.SortOrder, newest.Limit = pb.RangeRequest_MOD, pb.RangeRequest_DESCEND, 1
+	newest.SortTarget = pb.RangeRequest_MOD
+	newest.SortOrder = pb.RangeRequest_DESCEND
+	newest.Limit = 1
 	c.start(700, "GOMEMLIMIT=600MiB").fill(24, mebibyte).both(func(p protocol) {
 		for _, r := range []*pb.TxnRequest{reads, writes, repeated(2, txnOp(reads))} {
 			p.expect(2, txnRoute, r, tooMuchMemory, "timed out", "too many requests")

@@ -22,8 +22,10 @@ func TestLocks_leaderChange(t *testing.T) {
 		clients := perMember(t, c)
 		lead := leaderOf(t, c, clients)
 		rest := (lead + 1) % 3
-		cl, conn := clients[rest], clients[rest].ActiveConnection()
-		locks, elections := lockpb.NewLockClient(conn), lockpb.NewElectionClient(conn)
+		cl := clients[rest]
+		conn := clients[rest].ActiveConnection()
+		locks := lockpb.NewLockClient(conn)
+		elections := lockpb.NewElectionClient(conn)
 		lease := func() int64 {
 			granted, err := cl.Grant(within(t), 600)
 			if err != nil {
@@ -132,9 +134,12 @@ func TestLocks_waiterLosesThePermission(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
-		ctx, conn := within(t), raw(t, c.Members[0].ClientURL)
-		root, locks := userClient(t, "root", c.Members[0].ClientURL), lockpb.NewLockClient(conn)
-		asRoot, asAlice := bearing(ctx, login(t, conn, "root")), bearing(ctx, login(t, conn, "alice"))
+		ctx := within(t)
+		conn := raw(t, c.Members[0].ClientURL)
+		root := userClient(t, "root", c.Members[0].ClientURL)
+		locks := lockpb.NewLockClient(conn)
+		asRoot := bearing(ctx, login(t, conn, "root"))
+		asAlice := bearing(ctx, login(t, conn, "alice"))
 		queued := func() int64 {
 			resp, err := root.Get(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 			if err != nil {

@@ -129,7 +129,8 @@ func TestLocks_mixedClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	last, turns := 0, 0
+	last := 0
+	turns := 0
 	for line := range bytes.Lines(list) {
 		created, err := strconv.Atoi(strings.TrimSpace(string(line)))
 		if err != nil {

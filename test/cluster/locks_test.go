@@ -79,7 +79,9 @@ func toldBy(t *testing.T, resp proto.Message, err error) string {
 		if header.ClusterId == 0 || header.MemberId == 0 || header.RaftTerm == 0 {
 			t.Errorf("an incomplete header: %v", header)
 		}
-		header.ClusterId, header.MemberId, header.RaftTerm = 0, 0, 0
+		header.ClusterId = 0
+		header.MemberId = 0
+		header.RaftTerm = 0
 	}
 	text, err := protojson.Marshal(resp)
 	if err != nil {
@@ -217,7 +219,8 @@ func sameTalk(t *testing.T, ours, theirs *talk, play func(*talk)) {
 	t.Helper()
 	play(ours)
 	play(theirs)
-	got, want := strings.Split(ours.said.String(), "\n"), strings.Split(theirs.said.String(), "\n")
+	got := strings.Split(ours.said.String(), "\n")
+	want := strings.Split(theirs.said.String(), "\n")
 	if len(got) != len(want) {
 		t.Errorf("%d answers, want %d", len(got), len(want))
 	}

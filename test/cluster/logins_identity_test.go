@@ -35,11 +35,14 @@ users: [{name: root, certificate: true, roles: [root]}, {name: app, certificate:
 login-rules: [{name: web, user: app, issuer: %q, ca: %q, audience: conclave, claims: {sub: web}}]
 `, issuer.URL, issuer.CA))
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
-		cfg.FirstState, cfg.ClientCertUser = users, "uri"
+		cfg.FirstState = users
+		cfg.ClientCertUser = "uri"
 	}})
 	_, ca := c.Authorities()
 	var to oidclogin.Cluster
-	to.Endpoints, to.TLS.Cacert, to.CommandTimeout = []string{c.Members[0].ClientURL}, file(string(certificate.EncodeCertificates(ca.Certificate()))), time.Minute
+	to.Endpoints = []string{c.Members[0].ClientURL}
+	to.TLS.Cacert = file(string(certificate.EncodeCertificates(ca.Certificate())))
+	to.CommandTimeout = time.Minute
 	got, err := to.Login(within(t), oidclogin.Source{File: file(issuer.Token(map[string]any{"sub": "web"}))})
 	if err != nil {
 		t.Fatal(err)

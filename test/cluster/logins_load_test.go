@@ -111,7 +111,8 @@ func (g *loginGroup) command(args ...string) (out string) {
 // logInPods logs in the pods from first to end, 32 at a time, and returns their certificates.
 func (g *loginGroup) logInPods(first, end int, subject func(pod int) string) []*oidclogin.Certificate {
 	g.T.Helper()
-	certs, errs := make([]*oidclogin.Certificate, end-first), make([]error, 32)
+	certs := make([]*oidclogin.Certificate, end-first)
+	errs := make([]error, 32)
 	g.timed(fmt.Sprintf("pods %d to %d", first+1, end), func() error {
 		var workers sync.WaitGroup
 		for w := range errs {
@@ -149,8 +150,10 @@ func TestLogins_manyPods(t *testing.T) {
 		testkit.SkipForSuite(t, "logins", "takes minutes")
 	}
 	subjects := []string{"web", "worker", "cron", "proxy"}
-	g, pods := startLoginGroup(t, subjects...), *loginPods
-	term, cpu := g.term(), g.cpuTime()
+	g := startLoginGroup(t, subjects...)
+	pods := *loginPods
+	term := g.term()
+	cpu := g.cpuTime()
 	var certs []*oidclogin.Certificate
 	g.timed("all pods", func() error {
 		for part := range 5 { // shows whether the cost grows with the inventory
@@ -243,7 +246,8 @@ func (g *loginGroup) flood(connections int) (refused *atomic.Int64, stop func())
 	}
 	config.CurvePreferences = []tls.CurveID{tls.X25519} // leaves more of the CPU to the members
 	ctx, cancel := context.WithCancel(g.T.Context())
-	tokens, refused := g.badTokens(), new(atomic.Int64)
+	tokens := g.badTokens()
+	refused = new(atomic.Int64)
 	var workers sync.WaitGroup
 	for w := range connections {
 		workers.Go(func() {
@@ -281,7 +285,8 @@ func TestLogins_flood(t *testing.T) {
 		testkit.SkipForSuite(t, "logins", "uses all processors")
 	}
 	g := startLoginGroup(t, "web")
-	term, cl := g.term(), g.Client()
+	term := g.term()
+	cl := g.Client()
 	tenWrites := func() (err error) {
 		for i := 0; i < 10 && err == nil; i++ {
 			_, err = cl.Put(t.Context(), "k", "v")
@@ -314,7 +319,8 @@ func TestLogins_flood(t *testing.T) {
 		}
 		return err
 	})
-	took, fetches := time.Since(began), g.issuer.Fetches.Load()
+	took := time.Since(began)
+	fetches := g.issuer.Fetches.Load()
 	t.Logf("%d bad tokens were refused in %v, with %d requests for the issuer's keys", refused.Load(), took.Round(time.Millisecond), fetches)
 	if limit := 3 * (1 + int64(took/(10*time.Second))); fetches > limit {
 		t.Errorf("the members fetched the keys more than %d times", limit)

@@ -43,7 +43,9 @@ func loginRule(issuer *testissuer.Issuer, subject string) *conclavepb.LoginRule 
 }
 
 func loginOptions(caFile string, endpoints ...string) (to oidclogin.Cluster) {
-	to.Endpoints, to.TLS.Cacert, to.CommandTimeout = endpoints, caFile, time.Minute
+	to.Endpoints = endpoints
+	to.TLS.Cacert = caFile
+	to.CommandTimeout = time.Minute
 	return to
 }
 
@@ -64,7 +66,8 @@ func newLoginFixture(t *testing.T, members int) *loginFixture {
 	users := f.file(loginUsers)
 	f.Cluster = testcluster.Start(t, members, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = users }})
 	leader := f.AwaitLeader()
-	f.root, f.follower = clientWith(t, f.ClientTLS("root"), f.Members[leader].ClientURL), f.Members[(leader+1)%members].ClientURL
+	f.root = clientWith(t, f.ClientTLS("root"), f.Members[leader].ClientURL)
+	f.follower = f.Members[(leader+1)%members].ClientURL
 	f.pki = conclavepb.NewPKIClient(f.root.ActiveConnection())
 	_, ca := f.Authorities()
 	f.to = loginOptions(f.file(string(certificate.EncodeCertificates(ca.Certificate()))), f.follower)
@@ -151,7 +154,8 @@ func loginCreatesNoCredential(f *loginFixture) {
 	f.ok(csr, err)
 	for _, user := range []string{"app", "root"} {
 		rule := loginRule(f.issuer, user)
-		rule.User, rule.AllowRoot = user, user == "root"
+		rule.User = user
+		rule.AllowRoot = user == "root"
 		f.set(rule)
 		cl := clientWith(f.t, f.settings(f.logIn(user)), f.follower)
 		f.ok(cl.Put(within(f.t), "/app/k", "v"))
@@ -164,14 +168,15 @@ func loginCreatesNoCredential(f *loginFixture) {
 		if issueErr == nil || !strings.Contains(issueErr.Error(), "issued for an OIDC token") {
 			f.t.Errorf("%s requests a certificate: %v", user, issueErr)
 		}
-		if tokenErr == nil || user == "root" && !strings.Contains(tokenErr.Error(), "issued for an OIDC token") {
+		if tokenErr == nil || (user == "root" && !strings.Contains(tokenErr.Error(), "issued for an OIDC token")) {
 			f.t.Errorf("%s creates a join token: %v", user, tokenErr)
 		}
 	}
 }
 
 func loginEndsWithItsRule(f *loginFixture) {
-	ctx, rule := within(f.t), loginRule(f.issuer, "job")
+	ctx := within(f.t)
+	rule := loginRule(f.issuer, "job")
 	f.set(rule)
 	got := f.logIn("job")
 	open := clientWith(f.t, f.settings(got), f.follower)
@@ -235,14 +240,16 @@ func loginFollowsRotation(f *loginFixture) {
 	}
 	f.catchUp()
 	renews("without a change", false)
-	last.Leaf.NotBefore, last.Leaf.NotAfter = time.Now().Add(-23*time.Hour), time.Now().Add(time.Hour)
+	last.Leaf.NotBefore = time.Now().Add(-23 * time.Hour)
+	last.Leaf.NotAfter = time.Now().Add(time.Hour)
 	renews("when it is due", true)
 	f.ok(f.pki.Revoke(within(f.t), &conclavepb.RevokeRequest{Certificate: last.Leaf.Raw}))
 	renews("after a revocation", true)
 	f.ok(f.pki.RotateCA(within(f.t), &conclavepb.RotateCARequest{}))
 	renews("after a rotation", true)
 	rule := loginRule(f.issuer, "operator") // the certificate of f.root is about to become invalid
-	rule.User, rule.AllowRoot = "root", true
+	rule.User = "root"
+	rule.AllowRoot = true
 	f.set(rule)
 	operator := conclavepb.NewPKIClient(clientWith(f.t, f.settings(f.logIn("operator")), f.follower).ActiveConnection())
 	testkit.UntilNoError(f.t, time.Minute, "the retirement", func() error {

@@ -60,7 +60,9 @@ func (f *fleet) replaceAll(w *fleetWriters, steps ...replacement) {
 	for _, r := range steps {
 		old, role := f.pick(left, r.leader)
 		left = slices.DeleteFunc(left, func(h *host) bool { return h == old })
-		fresh, began, order := f.addHost(f.t), time.Now(), "after"
+		fresh := f.addHost(f.t)
+		began := time.Now()
+		order := "after"
 		if r.newFirst {
 			order = "before"
 			f.awaitStatus(f.boot(fresh))
@@ -94,7 +96,8 @@ func TestFleetRoot_everyHostReplaced(t *testing.T) {
 		replacement{"a power failure", (*fleet).powerOff, true, true},
 		replacement{"kill -9", (*fleet).crash, false, true})
 
-	before, began := f.awaitVoters(f.listed...), time.Now()
+	before := f.awaitVoters(f.listed...)
+	began = time.Now()
 	f.wipe(f.listed[2])
 	if after := f.awaitVoters(f.listed...); after[2] == before[2] || !slices.Equal(after[:2], before[:2]) {
 		t.Errorf("the member IDs were %x and are %x; want a new one only for the last host", before, after)
@@ -140,7 +143,8 @@ func TestFleetRoot_everyHostReplaced(t *testing.T) {
 func TestFleetRoot_staleRecord(t *testing.T) {
 	f := newFleet(t, addressRecord, autopilotByDNS...)
 	f.form()
-	w, began := f.startWriters(), time.Now()
+	w := f.startWriters()
+	began := time.Now()
 	f.powerOff(f.listed[0])
 	f.boot(f.addHost(t))
 	f.awaitVoters(f.listed[1:]...)
@@ -194,7 +198,8 @@ func TestFleetRoot_srvRecordsOneByOne(t *testing.T) {
 func TestFleetRoot_addressesChange(t *testing.T) {
 	f := newFleet(t, addressRecord, autopilotByDNS...)
 	f.form()
-	w, ids := f.startWriters(), f.awaitVoters(f.listed...)
+	w := f.startWriters()
+	ids := f.awaitVoters(f.listed...)
 	for _, step := range []struct {
 		name  string
 		addrs [3]int

@@ -45,8 +45,10 @@ func TestJoinToken_fourthMember(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "m4.token")
 		c, log := audited(t, 3, "writes", testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 			if i == 3 {
-				cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
-				cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
+				cfg.ClusterSecretFile = ""
+				cfg.JoinTokenFile = file
+				cfg.InitialCluster = ""
+				cfg.InitialClusterState = daemon.ClusterStateNew
 			}
 		}})
 		cl := secureClient(t, c, "root")
@@ -143,8 +145,10 @@ func TestJoinToken_interrupted(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 			cfg.StrictReconfigCheck = false
 			if i == 1 {
-				cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
-				cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
+				cfg.ClusterSecretFile = ""
+				cfg.JoinTokenFile = file
+				cfg.InitialCluster = ""
+				cfg.InitialClusterState = daemon.ClusterStateNew
 			}
 		}})
 		awaitLevel(t, c)

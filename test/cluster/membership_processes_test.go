@@ -47,13 +47,15 @@ func newSteady(t *testing.T, m *member) *steady {
 func (s *steady) look(what string) {
 	s.t.Helper()
 	var longest time.Duration
-	last, now := s.looked, time.Now()
+	last := s.looked
+	now := time.Now()
 	for _, w := range s.Acknowledged() {
 		if w.Ended.After(last) {
 			longest, last = max(longest, w.Ended.Sub(last)), w.Ended
 		}
 	}
-	longest, s.looked = max(longest, now.Sub(last)), now
+	longest = max(longest, now.Sub(last))
+	s.looked = now
 	s.t.Logf("%s: the longest pause of the writers is %v", what, longest.Round(time.Millisecond))
 	if longest > pauseLimit {
 		s.t.Errorf("%s: no write succeeded for %v", what, longest)
@@ -206,7 +208,8 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 	g.Launch(longElection)
 	g.AwaitReady()
 	awaitCertificates(g)
-	first, dead := g.Members[0], g.Members[2]
+	first := g.Members[0]
+	dead := g.Members[2]
 	s := newSteady(t, first)
 	dead.Proc.Kill()
 	id := hexID(dead, first)
@@ -354,7 +357,8 @@ func drills() []drill {
 // Real etcdctl gets the same answers from conclave as from etcd.
 func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	t.Parallel()
-	ours, theirs := &parade{group: newGroup(t, 3, false)}, &parade{group: newGroup(t, 3, false)}
+	ours := &parade{group: newGroup(t, 3, false)}
+	theirs := &parade{group: newGroup(t, 3, false)}
 	theirs.Program = realTool(t, "etcd")
 	both := []*parade{ours, theirs}
 	for _, p := range both {

@@ -82,8 +82,10 @@ var discoveryMethods = map[string]func(*testing.T, *testcluster.Cluster) func(*d
 	"SRV records": func(t *testing.T, c *testcluster.Cluster) func(*daemon.Config) {
 		server := inDNS(t, c.Members)
 		return func(cfg *daemon.Config) {
-			cfg.InitialCluster, cfg.Dial = "", nil
-			cfg.DiscoverySRV, cfg.DiscoverySRVServer = "conclave.test", server
+			cfg.InitialCluster = ""
+			cfg.Dial = nil
+			cfg.DiscoverySRV = "conclave.test"
+			cfg.DiscoverySRVServer = server
 		}
 	},
 	"discovery URL": func(t *testing.T, c *testcluster.Cluster) func(*daemon.Config) {
@@ -94,7 +96,9 @@ var discoveryMethods = map[string]func(*testing.T, *testcluster.Cluster) func(*d
 		registry := testcluster.Start(t, 1, testcluster.Options{}).Endpoints()
 		putThrough(t, client(t, registry...), "/_etcd/registry/t/_config/size", fmt.Sprint(len(c.Members)))
 		return func(cfg *daemon.Config) {
-			cfg.InitialCluster, cfg.DiscoveryCluster.Token, cfg.DiscoveryCluster.Endpoints = "", "t", registry
+			cfg.InitialCluster = ""
+			cfg.DiscoveryCluster.Token = "t"
+			cfg.DiscoveryCluster.Endpoints = registry
 		}
 	},
 }
@@ -239,7 +243,8 @@ func TestReadmit_interrupted(t *testing.T) {
 func TestReadmit_afterRecovery(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		survivor, lost := c.Members[0], c.Members[1:]
+		survivor := c.Members[0]
+		lost := c.Members[1:]
 		for _, m := range lost {
 			destroy(t, m)
 		}

@@ -16,7 +16,9 @@ func TestRemoved_resetAndDoctor(t *testing.T) {
 	g.Find = []string{"--initial-cluster", g.InitialCluster(), "--cluster-size", "3"}
 	g.Launch()
 	g.AwaitReady()
-	first, running, stopped := g.Members[0], g.Members[1], g.Members[2]
+	first := g.Members[0]
+	running := g.Members[1]
+	stopped := g.Members[2]
 	stopped.Proc.Stop()
 	first.Retry("removed", conclave, "member", "remove", stopped.Name)
 	first.Retry("removed", conclave, "member", "remove", running.Name)

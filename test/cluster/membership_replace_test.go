@@ -22,7 +22,8 @@ func TestReplaceDead_flag(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: replaceDeadSoon})
 		cl := client(t, c.Members[0].ClientURL)
-		dead, standby := c.Members[2], c.Extend()
+		dead := c.Members[2]
+		standby := c.Extend()
 		until(t, "add a learner", func(ctx context.Context) error {
 			_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
 			return err

@@ -48,8 +48,9 @@ func until(t *testing.T, what string, change func(context.Context) error) {
 		if err == nil {
 			return
 		}
-		if !strings.Contains(err.Error(), "unhealthy cluster") && !strings.Contains(err.Error(), "in sync with leader") &&
-			!strings.Contains(err.Error(), "not supported for learner") && !strings.Contains(err.Error(), "the member runs") || time.Now().After(deadline) {
+		retryable := strings.Contains(err.Error(), "unhealthy cluster") || strings.Contains(err.Error(), "in sync with leader") ||
+			strings.Contains(err.Error(), "not supported for learner") || strings.Contains(err.Error(), "the member runs")
+		if !retryable || time.Now().After(deadline) {
 			t.Fatalf("%s: %v", what, err)
 		}
 		time.Sleep(100 * time.Millisecond) // between two tries
@@ -119,8 +120,10 @@ func TestMembership_removedWhileServing(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		c.SetLinks(memnet.Link{Latency: 5 * time.Millisecond}) // so that time passes during the writes
-		stays, leaves := c.Members[0], c.Members[2]
-		admin, app := client(t, stays.ClientURL), client(t, leaves.ClientURL)
+		stays := c.Members[0]
+		leaves := c.Members[2]
+		admin := client(t, stays.ClientURL)
+		app := client(t, leaves.ClientURL)
 		ctx := within(t)
 		events := app.Watch(ctx, "after", clientv3.WithRev(1), clientv3.WithCreatedNotify())
 		<-events
@@ -296,7 +299,9 @@ func TestMembership_movedBack(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		cl, one, other := perMember(t, c)[0], c.Members[1], c.Members[2]
+		cl := perMember(t, c)[0]
+		one := c.Members[1]
+		other := c.Members[2]
 		one.Stop()
 		other.Stop()
 		one.ExchangeURLs(other)
@@ -317,7 +322,9 @@ func TestMembership_movedTooLate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		cl, one, other := perMember(t, c)[0], c.Members[1], c.Members[2]
+		cl := perMember(t, c)[0]
+		one := c.Members[1]
+		other := c.Members[2]
 		id := idOf(t, cl, one)
 		c.Stop()
 		one.ExchangeURLs(other)

@@ -17,11 +17,14 @@ import (
 // restore has raised the revision and marked the history as compacted.
 func TestFollow_restoredEtcd(t *testing.T) {
 	t.Parallel()
-	source, copied, mirrored := newGroup(t, 1, false), start(t, 1, false), start(t, 1, false)
+	source := newGroup(t, 1, false)
+	copied := start(t, 1, false)
+	mirrored := start(t, 1, false)
 	source.Program = realTool(t, "etcd")
 	source.Launch()
 	source.AwaitReady()
-	etcd, snapshot := source.Members[0], filepath.Join(source.Dir, "old.db")
+	etcd := source.Members[0]
+	snapshot := filepath.Join(source.Dir, "old.db")
 	run := func(argv ...string) {
 		t.Helper()
 		must(t, source.Dir, argv...)
@@ -63,9 +66,11 @@ func TestFollow_restoredEtcd(t *testing.T) {
 // A restored etcd does not reject a token from before the restore: the request waits.
 func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	t.Parallel()
-	source, mirrored := newGroup(t, 1, false), start(t, 1, false)
+	source := newGroup(t, 1, false)
+	mirrored := start(t, 1, false)
 	source.Program = realTool(t, "etcd")
-	etcd, snapshot := source.Members[0], filepath.Join(source.Dir, "old.db")
+	etcd := source.Members[0]
+	snapshot := filepath.Join(source.Dir, "old.db")
 	etcd.Launch("--bcrypt-cost=4")
 	source.AwaitReady()
 	asRoot := []string{conclave, "--endpoints", etcd.ClientURL(), "--user", "root:right"}

@@ -169,7 +169,8 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 				header = r.Header
 			}
 		case n < 45:
-			a, b := key(), key()+"/second"
+			a := key()
+			b := key() + "/second"
 			r, err := l.client.Txn(short).If(clientv3.Compare(clientv3.Version(a), ">", 0)).Then(clientv3.OpDelete(a), clientv3.OpPut(b, "1")).
 				Else(clientv3.OpPut(a, "2"), clientv3.OpDelete("busy/1", clientv3.WithRange("busy/2"))).Commit()
 			if err == nil {

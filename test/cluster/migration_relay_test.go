@@ -79,7 +79,8 @@ func TestRelay_oneCluster(t *testing.T) {
 func (r *relayed) readsNewest(t *testing.T, there *clientv3.Client, here []*clientv3.Client) {
 	all := append([]*clientv3.Client{there}, here...)
 	for i := range 60 {
-		writer, reader := all[i%len(all)], all[(i/len(all)+i+1)%len(all)]
+		writer := all[i%len(all)]
+		reader := all[(i/len(all)+i+1)%len(all)]
 		value := fmt.Sprint("value ", i)
 		put, err := writer.Put(t.Context(), "newest", value)
 		if err != nil {
@@ -177,7 +178,8 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 // locks has clients of both sides take one lock, and then lead in turn.
 func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 	var work sync.WaitGroup
-	holders, rounds := 0, 0
+	holders := 0
+	rounds := 0
 	for i, client := range clients {
 		work.Go(func() {
 			session, err := concurrency.NewSession(client, concurrency.WithTTL(30))
@@ -186,7 +188,8 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 				return
 			}
 			defer session.Close()
-			mutex, election := concurrency.NewMutex(session, "lock"), concurrency.NewElection(session, "lead")
+			mutex := concurrency.NewMutex(session, "lock")
+			election := concurrency.NewElection(session, "lead")
 			for range 5 {
 				if err := mutex.Lock(t.Context()); err != nil {
 					t.Error(err)
@@ -226,7 +229,8 @@ func (r *relayed) updatesObjects(t *testing.T, clients []*clientv3.Client) {
 	var work sync.WaitGroup
 	for _, client := range clients {
 		work.Go(func() {
-			rev, count := int64(0), 0
+			rev := int64(0)
+			count := 0
 			for done := 0; done < each; {
 				resp, err := client.Txn(t.Context()).If(clientv3.Compare(clientv3.ModRevision("object"), "=", rev)).
 					Then(clientv3.OpPut("object", fmt.Sprint(count+1))).Else(clientv3.OpGet("object")).Commit()

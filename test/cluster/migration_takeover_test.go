@@ -166,7 +166,9 @@ func TestTakeOver_differentStates(t *testing.T) {
 			}
 
 			g := laggingEtcd(t)
-			older, newest, late := g.Members[0], g.Members[1], g.Members[2]
+			older := g.Members[0]
+			newest := g.Members[1]
+			late := g.Members[2]
 			current := g.Program
 			if version == "released" {
 				g.Program = release.Binary(t)

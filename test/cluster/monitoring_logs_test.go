@@ -46,12 +46,16 @@ func TestLogs_peerOff(t *testing.T) {
 			cfg.CompactHashCheckTime = 20 * time.Millisecond // repeated until all members answer
 		}})
 		first := c.AwaitLeader()
-		leader, follower, off := c.Members[first], c.Members[(first+1)%3], c.Members[(first+2)%3]
+		leader := c.Members[first]
+		follower := c.Members[(first+1)%3]
+		off := c.Members[(first+2)%3]
 		client := client(t, leader.ClientURL) // a client does not repeat a compaction that it sent to the stopped member
 		putThrough(t, client, "a", "b")
 		const sends = "etcd_network_peer_sent_failures_total"
 		failures := func() float64 { return metricSum(t, leader, sends) + metricSum(t, follower, sends) } // either may lead later
-		began, failed, offID := len(log.String()), failures(), fmt.Sprintf("%x", off.Daemon.ID())
+		began := len(log.String())
+		failed := failures()
+		offID := fmt.Sprintf("%x", off.Daemon.ID())
 		off.Stop()
 		if _, err := client.Compact(within(t), 2); err != nil {
 			t.Fatal(err)
@@ -60,7 +64,8 @@ func TestLogs_peerOff(t *testing.T) {
 			time.Sleep(time.Second) // reading the metrics is expensive
 			return failures() >= failed+50
 		})
-		text, named := log.String()[began:], false
+		text := log.String()[began:]
+		named := false
 		type message struct {
 			Level, Message string
 			Member         string `json:"log-of"`

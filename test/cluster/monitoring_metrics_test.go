@@ -100,7 +100,8 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 	}
 	byItself := func(labels, _ string) bool { return strings.Contains(labels, `op="Cluster`) } // at any time
 	for _, name := range sameCounts {
-		got, want := ours[name].counts, theirs[name].counts
+		got := ours[name].counts
+		want := theirs[name].counts
 		maps.DeleteFunc(got, byItself)
 		maps.DeleteFunc(want, byItself)
 		if !maps.Equal(got, want) {

@@ -120,7 +120,8 @@ func (m mixin) checkHealthy(t *testing.T, g *group, address string) {
 	}
 	zeroIsHealthy := regexp.MustCompile(`grpc_code|_failed_|_pending|leader_changes`)
 	for _, query := range m.panels {
-		results, condition := 3, " > 0"
+		results := 3
+		condition := " > 0"
 		if strings.HasPrefix(query, "sum(") && !strings.Contains(query, "by (instance") {
 			results = 1
 		}

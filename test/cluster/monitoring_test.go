@@ -30,7 +30,9 @@ func TestMonitoring_alerts(t *testing.T) {
 // sample configuration says, under a job name for etcd. The alerts and etcd's mixin work there too.
 func TestMonitoring_dashboard(t *testing.T) {
 	t.Parallel()
-	g, dir, mixin := newGroup(t, 3, true), t.TempDir(), readMixin(t)
+	g := newGroup(t, 3, true)
+	dir := t.TempDir()
+	mixin := readMixin(t)
 	for _, m := range g.Members {
 		m.Launch("--backup-to", filepath.Join(dir, m.Name), "--backup-continuous", "--metrics=extensive")
 	}
@@ -59,7 +61,8 @@ func TestMonitoring_dashboard(t *testing.T) {
 	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(monitoring, "dashboard.json"))), &dashboard); err != nil {
 		t.Fatal(err)
 	}
-	client, queries := g.Members[0].Client(), 0
+	client := g.Members[0].Client()
+	queries := 0
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	for _, panel := range dashboard.Panels {

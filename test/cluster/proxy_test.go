@@ -43,7 +43,9 @@ func startProxy(g *group, kind string, flags ...string) string {
 
 func dialAt(t *testing.T, cfg clientv3.Config, at string) *clientv3.Client {
 	t.Helper()
-	cfg.Endpoints, cfg.DialTimeout, cfg.Logger = []string{at}, 5*time.Second, zap.NewNop()
+	cfg.Endpoints = []string{at}
+	cfg.DialTimeout = 5 * time.Second
+	cfg.Logger = zap.NewNop()
 	client, err := clientv3.New(cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -28,7 +28,9 @@ func advised(t *testing.T, text, prefix string, placeholders ...string) []string
 func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	keeper, behind, rolledBack := g.Members[0], g.Members[1], g.Members[2]
+	keeper := g.Members[0]
+	behind := g.Members[1]
+	rolledBack := g.Members[2]
 	run := func(m *member, args ...string) string { return m.Retry("", conclave, args...) }
 	rolledBack.Proc.Stop()
 	old := copyMember(rolledBack).DataDir
@@ -95,7 +97,8 @@ func TestSnapshotDiff_readsTheLog(t *testing.T) {
 	m := g.Members[0]
 	m.Proc.Stop()
 	const database = "/member/snap/db"
-	older, reference := copyMember(m).DataDir+database, g.Dir+"/reference.db"
+	older := copyMember(m).DataDir + database
+	reference := g.Dir + "/reference.db"
 	m.Launch()
 	m.Retry("", conclave, "snapshot", "save", reference)
 	m.Retry("", conclave, "put", "last", "acknowledged")

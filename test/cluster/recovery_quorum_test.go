@@ -147,15 +147,18 @@ func TestRecover_namesUnknown(t *testing.T) {
 	t.Parallel()
 	var server string
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
-		cfg.InitialCluster, cfg.Dial = "", nil
-		cfg.DiscoverySRV, cfg.DiscoverySRVServer = "conclave.test", server
+		cfg.InitialCluster = ""
+		cfg.Dial = nil
+		cfg.DiscoverySRV = "conclave.test"
+		cfg.DiscoverySRVServer = server
 	}})
 	server = inDNS(t, c.Members)
 	launchAll(c.Members...)
 	m := c.Members[0]
 	m.Stop()
 	forgotten := m.Config() // the data directory has the domain and the server
-	forgotten.DiscoverySRV, forgotten.DiscoverySRVServer = "", ""
+	forgotten.DiscoverySRV = ""
+	forgotten.DiscoverySRVServer = ""
 	server = inDNS(t, nil)
 	for _, step := range []struct {
 		cfg  daemon.Config
@@ -182,7 +185,8 @@ func TestRecover_newerSurvivor(t *testing.T) {
 		for _, m := range c.Members[2:] {
 			destroy(t, m)
 		}
-		older, newer := c.Members[0], c.Members[1]
+		older := c.Members[0]
+		newer := c.Members[1]
 		refusal := func(o daemon.RecoverOptions, want ...string) {
 			t.Helper()
 			_, err := daemon.Recover(t.Context(), older.Config(), o, zerolog.Nop())
@@ -213,7 +217,9 @@ func TestRecover_oldMembersStop(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, o)
-				m, old, last := c.Members[0], c.Members[1], c.Members[2]
+				m := c.Members[0]
+				old := c.Members[1]
+				last := c.Members[2]
 				cl := through(t, c, m)
 				putThrough(t, cl, "k", "v")
 				c.Stop()
@@ -275,7 +281,8 @@ func TestRecover_usersAndLeases(t *testing.T) {
 			}
 			return r.TTL
 		}
-		kept, renewed := grant("a/kept"), grant("a/renewed")
+		kept := grant("a/kept")
+		renewed := grant("a/renewed")
 		time.Sleep(10 * time.Second) // each poll would log in
 		testkit.Until(t, "time of the leases to pass", func() bool { return left(kept) <= ttl-10 })
 		if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(within(t), renewed); err != nil {
@@ -391,7 +398,9 @@ func TestRecover_oldMembersStayStopped(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		c.Stop()
-		survivor, old, unaware := c.Members[0], c.Members[1], c.Members[2]
+		survivor := c.Members[0]
+		old := c.Members[1]
+		unaware := c.Members[2]
 		file := filepath.Join(old.Dir, "member", "superseded")
 		expect := func(err error, want string) {
 			t.Helper()

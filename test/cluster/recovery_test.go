@@ -48,7 +48,8 @@ func recoveryRows(t *testing.T) map[string][]string {
 	}
 	_, table, _ := strings.Cut(string(text), "\n| Case |")
 	table, _, _ = strings.Cut(table, "\n\n")
-	rows, command := map[string][]string{}, regexp.MustCompile("`conclave ([^`]+)`")
+	rows := map[string][]string{}
+	command := regexp.MustCompile("`conclave ([^`]+)`")
 	for i, line := range strings.Split(table, "\n") {
 		if i < 2 {
 			continue // the head
@@ -66,7 +67,8 @@ func recoveryRows(t *testing.T) map[string][]string {
 }
 
 func TestRecovery_everyRowHasATest(t *testing.T) {
-	rows, tests := slices.Sorted(maps.Keys(recoveryRows(t))), slices.Sorted(maps.Keys(recoveryCases))
+	rows := slices.Sorted(maps.Keys(recoveryRows(t)))
+	tests := slices.Sorted(maps.Keys(recoveryCases))
 	if !slices.Equal(rows, tests) {
 		t.Errorf("docs/reference/recovery.md has the rows\n%v\nand the tests are\n%v", rows, tests)
 	}

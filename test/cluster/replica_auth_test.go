@@ -52,7 +52,8 @@ func TestReplica_password(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
 		m := addLearner(t, c)
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
-		root, alice := userClient(t, "root", c.Members[0].ClientURL), userClient(t, "alice", m.ClientURL)
+		root := userClient(t, "root", c.Members[0].ClientURL)
+		alice := userClient(t, "alice", m.ClientURL)
 		if _, err := client(t, m.ClientURL).Get(within(t), "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 			t.Errorf("a read without a user: %v", err)
 		}

@@ -17,7 +17,8 @@ func TestReplica_releasedLeader(t *testing.T) {
 		g.Program = r.Binary(t)
 		g.Launch()
 		g.AwaitReady()
-		leader, m := g.Members[0], g.Add()
+		leader := g.Members[0]
+		m := g.Add()
 		voter := leader.Client()
 		until(t, "add a learner", func(ctx context.Context) error {
 			return second(voter.MemberAddAsLearner(ctx, []string{m.PeerURL()}))
@@ -31,7 +32,8 @@ func TestReplica_releasedLeader(t *testing.T) {
 			}
 		}
 		setUpUsers(t, voter)
-		root, alice := userClient(t, "root", leader.ClientURL()), userClient(t, "alice", m.ClientURL())
+		root := userClient(t, "root", leader.ClientURL())
+		alice := userClient(t, "alice", m.ClientURL())
 		enforcesPermissions(t, root, alice)
 		leader.Proc.Stop()
 		readsFail(t, alice, "a/1")

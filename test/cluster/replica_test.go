@@ -28,7 +28,8 @@ func serveAsLearner(_ int, cfg *daemon.Config) { cfg.ServeAsLearner = true }
 // addLearner adds a learner through the first member, and waits until it serves.
 func addLearner(t *testing.T, c *testcluster.Cluster) *testcluster.Member {
 	t.Helper()
-	m, voter := c.Extend(), dialer(t, c)(c.Members[0].ClientURL)
+	m := c.Extend()
+	voter := dialer(t, c)(c.Members[0].ClientURL)
 	until(t, "add a learner", func(ctx context.Context) error {
 		return second(voter.MemberAddAsLearner(ctx, []string{m.PeerURL}))
 	})
@@ -117,10 +118,13 @@ func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
 		t.Run(server, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
-					cfg.ServeAsLearner, cfg.ClientServer = true, server
+					cfg.ServeAsLearner = true
+					cfg.ClientServer = server
 				}})
 				url := addLearner(t, c).ClientURL
-				voter, replica, ctx := client(t, c.Members[0].ClientURL), client(t, url), within(t)
+				voter := client(t, c.Members[0].ClientURL)
+				replica := client(t, url)
+				ctx := within(t)
 				watch := createdWatch(ctx, t, replica, "a/1")
 				putThrough(t, voter, "a/1", "first")
 				wantEvent(t, watch, "first")
@@ -152,7 +156,8 @@ func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
 
 func refusesWrites(t *testing.T, voter, replica *clientv3.Client) {
 	t.Helper()
-	ctx, write := within(t), clientv3.OpPut("refused", "v")
+	ctx := within(t)
+	write := clientv3.OpPut("refused", "v")
 	lease, err := voter.Grant(ctx, 600)
 	if err != nil {
 		t.Fatal(err)
@@ -211,7 +216,8 @@ func TestReplica_healthAndMaintenance(t *testing.T) {
 			wantHTTP(t, url+path, http.StatusOK)
 		}
 		wantHTTP(t, url+"/readyz", http.StatusServiceUnavailable)
-		replica, ctx := client(t, url), within(t)
+		replica := client(t, url)
+		ctx := within(t)
 		health := grpc_health_v1.NewHealthClient(raw(t, url))
 		stream, err := health.Watch(ctx, &grpc_health_v1.HealthCheckRequest{})
 		if err != nil {
@@ -235,7 +241,8 @@ func TestReplica_healthAndMaintenance(t *testing.T) {
 func TestReplica_clientEndpoints(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
-		voterURL, replicaURL := c.Members[0].ClientURL, addLearner(t, c).ClientURL
+		voterURL := c.Members[0].ClientURL
+		replicaURL := addLearner(t, c).ClientURL
 
 		only := client(t, replicaURL)
 		if err := only.Sync(within(t)); !refusedByLearner(err) || !slices.Equal(only.Endpoints(), []string{replicaURL}) {
@@ -255,9 +262,11 @@ func TestReplica_partitioned(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
 		m := addLearner(t, c)
-		voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
+		voter := client(t, c.Members[0].ClientURL)
+		replica := client(t, m.ClientURL)
 		readsLatest(t, voter, replica, "k")
-		waiting, strict := createdWatch(within(t), t, replica, "k"), createdWatch(clientv3.WithRequireLeader(within(t)), t, replica, "k")
+		waiting := createdWatch(within(t), t, replica, "k")
+		strict := createdWatch(clientv3.WithRequireLeader(within(t)), t, replica, "k")
 
 		c.Isolate(m.Index)
 		putThrough(t, voter, "k", "unseen")
@@ -282,7 +291,8 @@ func TestReplica_partitionedWithLeader(t *testing.T) {
 		m := addLearner(t, c)
 		leader := c.AwaitLeader()
 		others := []*testcluster.Member{c.Members[(leader+1)%3], c.Members[(leader+2)%3]}
-		majority, replica := client(t, others[0].ClientURL, others[1].ClientURL), client(t, m.ClientURL)
+		majority := client(t, others[0].ClientURL, others[1].ClientURL)
+		replica := client(t, m.ClientURL)
 		readsLatest(t, majority, replica, "k")
 		for _, other := range others {
 			c.Cut(other.Index, leader)
@@ -301,7 +311,8 @@ func TestReplica_removed(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
 		m := addLearner(t, c)
-		voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
+		voter := client(t, c.Members[0].ClientURL)
+		replica := client(t, m.ClientURL)
 		readsLatest(t, voter, replica, "k")
 		c.Isolate(m.Index) // so that it does not learn of its removal
 		if _, err := voter.MemberRemove(within(t), m.Daemon.ID()); err != nil {
@@ -344,10 +355,12 @@ func TestReplica_promotion(t *testing.T) {
 		t.Run(fmt.Sprint("replace-dead-after=", deadAfter), func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 2, testcluster.Options{ElectionTimeout: electionTimeout, Configure: func(_ int, cfg *daemon.Config) {
-					cfg.ServeAsLearner, cfg.ReplaceDeadAfter = true, deadAfter
+					cfg.ServeAsLearner = true
+					cfg.ReplaceDeadAfter = deadAfter
 				}})
 				m := addLearner(t, c)
-				voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
+				voter := client(t, c.Members[0].ClientURL)
+				replica := client(t, m.ClientURL)
 				removed := c.Members[1].Daemon.ID()
 				until(t, "remove a voter", func(ctx context.Context) error { return second(voter.MemberRemove(ctx, removed)) })
 				if deadAfter == 0 {
@@ -369,7 +382,8 @@ func TestReplica_promotion(t *testing.T) {
 func TestReplica_leftRunningDuringRestore(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: serveAsLearner})
-		voters, voter := slices.Clone(c.Members), client(t, c.Members[0].ClientURL)
+		voters := slices.Clone(c.Members)
+		voter := client(t, c.Members[0].ClientURL)
 		replica := addLearner(t, c)
 		putThrough(t, voter, "k", "saved")
 		file := save(t, voter)

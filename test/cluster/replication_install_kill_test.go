@@ -27,7 +27,8 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	g.AwaitReady()
 	away := g.Members[2]
 	away.Proc.Stop()
-	client, value := g.Client(g.Members[:2]...), strings.Repeat("x", 1<<20)
+	client := g.Client(g.Members[:2]...)
+	value := strings.Repeat("x", 1<<20)
 	put := func(from, to int) {
 		for i := from; i < to; i++ {
 			if _, err := client.Put(t.Context(), fmt.Sprint("key", i), value); err != nil {

@@ -84,7 +84,8 @@ func (l *putLoad) end() {
 
 // during is how many puts a second succeed while f runs, and the longest.
 func (l *putLoad) during(f func()) (rate float64, worst time.Duration) {
-	before, start := l.puts.Load(), time.Now()
+	before := l.puts.Load()
+	start := time.Now()
 	l.worst.Store(0)
 	f()
 	return float64(l.puts.Load()-before) / time.Since(start).Seconds(), time.Duration(l.worst.Load())

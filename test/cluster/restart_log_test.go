@@ -69,7 +69,8 @@ func TestRestart_foreignDatabaseWithoutIncarnation(t *testing.T) {
 			c.Stop()
 			return c.Members[0]
 		}
-		other, m := halfFounded(), halfFounded()
+		other := halfFounded()
+		m := halfFounded()
 		if err := os.Rename(datadir.At(other.Dir, "").StatePath(), datadir.At(m.Dir, "").StatePath()); err != nil {
 			t.Fatal(err)
 		}

@@ -98,7 +98,9 @@ func TestWiped_isRefused(t *testing.T) {
 func TestWiped_oneWitness(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	witness, down, wiped := g.Members[0], g.Members[1], g.Members[2]
+	witness := g.Members[0]
+	down := g.Members[1]
+	wiped := g.Members[2]
 	down.Proc.Stop()
 	wiped.Proc.Kill()
 	if err := os.RemoveAll(wiped.DataDir); err != nil {

@@ -105,7 +105,8 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Log: &log, Configure: func(_ int, cfg *daemon.Config) {
-			cfg.EnablePprof, cfg.LogLevel = true, "debug"
+			cfg.EnablePprof = true
+			cfg.LogLevel = "debug"
 		}})
 		url := c.Members[0].ClientURL
 		conn := raw(t, url)

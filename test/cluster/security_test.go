@@ -145,7 +145,8 @@ func showing(certs ...tls.Certificate) *tls.Config {
 
 func upTo(cfg *tls.Config, version uint16) *tls.Config {
 	cfg = cfg.Clone()
-	cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS10, version
+	cfg.MinVersion = tls.VersionTLS10
+	cfg.MaxVersion = version
 	return cfg
 }
 
@@ -159,7 +160,8 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		peerCA, clientCA := c.Authorities()
-		domain, one := peerCA.TrustDomain(), c.Members[0]
+		domain := peerCA.TrustDomain()
+		one := c.Members[0]
 		user := c.ClientTLS("root")
 		if status, err := knock(t, one.ClientURL, user); status != http.StatusOK {
 			t.Fatalf("a user's certificate: %d, %v", status, err)
@@ -194,7 +196,9 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		peerCA, clientCA := c.Authorities()
-		domain, one, two := peerCA.TrustDomain(), c.Members[0], c.Members[1].Daemon.ID()
+		domain := peerCA.TrustDomain()
+		one := c.Members[0]
+		two := c.Members[1].Daemon.ID()
 		member := func(ca *certificate.Authority, id uint64) *tls.Config {
 			return showing(testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
 		}

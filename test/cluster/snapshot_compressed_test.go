@@ -32,7 +32,8 @@ func TestSnapshot_compressedValues(t *testing.T) {
 		}
 	}
 	hash := hashAt(from, 0)
-	plain, native := filepath.Join(t.TempDir(), "plain.db"), filepath.Join(t.TempDir(), "native.db")
+	plain := filepath.Join(t.TempDir(), "plain.db")
+	native := filepath.Join(t.TempDir(), "native.db")
 	must(t, packs.Home, append(append([]string{}, theirs.save...), plain, "--endpoints", packs.ClientURL())...)
 	must(t, packs.Home, append(append([]string{}, ours.save...), native, "--native", "--endpoints", packs.ClientURL())...)
 	a, errA := os.Stat(plain)

@@ -26,7 +26,8 @@ type kind struct {
 }
 
 func kinds(t *testing.T) (ours, theirs kind) {
-	etcdctl, etcdutl := realTool(t, "etcdctl"), realTool(t, "etcdutl")
+	etcdctl := realTool(t, "etcdctl")
+	etcdutl := realTool(t, "etcdutl")
 	return kind{conclave, []string{conclave, "snapshot", "save"}, []string{conclave, "snapshot", "restore"}},
 		kind{realTool(t, "etcd"), []string{etcdctl, "snapshot", "save"}, []string{etcdutl, "snapshot", "restore"}}
 }
@@ -188,7 +189,8 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			if !strings.Contains(out, "Snapshot saved at "+file) || !strings.Contains(out, "Server version 3.7.0") {
 				t.Errorf("saving says %s", out)
 			}
-			before, leases := hashAt(from, 0), listLeases(from)
+			before := hashAt(from, 0)
+			leases := listLeases(from)
 			if want := `7 of 500: ["leased/a" "leased/b"]; 7fffffffffffffff of 3000: []; 8 of 1000: []`; leases != want {
 				t.Errorf("leases %s, want %s", leases, want)
 			}

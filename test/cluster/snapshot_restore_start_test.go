@@ -56,9 +56,14 @@ func inDNS(t *testing.T, members []*testcluster.Member, more ...dnssrv.Record) s
 
 // byDNS leaves a member's configuration nothing but the domain.
 func byDNS(cfg *daemon.Config, server string) {
-	cfg.Name, cfg.InitialCluster = "", ""
-	cfg.ListenPeerURLs, cfg.AdvertisePeerURLs, cfg.ListenClientURLs, cfg.AdvertiseClientURLs = nil, nil, nil, nil
-	cfg.DiscoverySRV, cfg.DiscoverySRVServer = "conclave.test", server
+	cfg.Name = ""
+	cfg.InitialCluster = ""
+	cfg.ListenPeerURLs = nil
+	cfg.AdvertisePeerURLs = nil
+	cfg.ListenClientURLs = nil
+	cfg.AdvertiseClientURLs = nil
+	cfg.DiscoverySRV = "conclave.test"
+	cfg.DiscoverySRVServer = server
 	cfg.Dial = nil // which would not know the names
 }
 
@@ -203,7 +208,8 @@ func TestRestore_aloneByDNS(t *testing.T) {
 	for _, m := range c.Members {
 		cfg := daemon.RestoreConfig{Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: inName(m), InitialCluster: strings.Join(all, ",")}
 		if m == lost {
-			cfg.PeerURLs, cfg.InitialCluster = "http://localhost:2380", m.Name+"=http://localhost:2380"
+			cfg.PeerURLs = "http://localhost:2380"
+			cfg.InitialCluster = m.Name + "=http://localhost:2380"
 		}
 		if _, err := daemon.Restore(cfg); err != nil {
 			t.Fatal(err)
@@ -247,7 +253,8 @@ func TestRestore_otherMembersNamed(t *testing.T) {
 		for _, m := range c.Members {
 			restore(t, m, file, 0)
 		}
-		first, second := c.Members[0], c.Members[1]
+		first := c.Members[0]
+		second := c.Members[1]
 		first.Launch()
 		testkit.Until(t, "the first member to tell of the others", func() bool {
 			resp, err := testcluster.HTTPClient(t, nil).Get(first.PeerURL + "/members")

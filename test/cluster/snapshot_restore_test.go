@@ -112,7 +112,8 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 // A restored cluster holds its first election at once, like a new one.
 func TestRestore_firstElectionDoesNotWait(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		file, log := smallSnapshot(t), new(testkit.Buffer)
+		file := smallSnapshot(t)
+		log := new(testkit.Buffer)
 		c := testcluster.New(t, 3, testcluster.Options{Log: log, ElectionTimeout: 50 * time.Second})
 		for _, m := range c.Members {
 			restore(t, m, file, 0)

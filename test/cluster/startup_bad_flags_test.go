@@ -75,7 +75,8 @@ func (l line) argv() []string {
 
 // static is a correct command with the list of peers.
 func (s *solo) static() line {
-	peer, client := "https://"+s.IP+":"+s.PeerPort, "https://"+s.IP+":"+s.ClientPort
+	peer := "https://" + s.IP + ":" + s.PeerPort
+	client := "https://" + s.IP + ":" + s.ClientPort
 	return line{
 		{"name", "one"}, {"data-dir", s.DataDir}, {"cluster-secret-file", s.Cluster.Secret},
 		{"listen-peer-urls", peer}, {"initial-advertise-peer-urls", peer},
@@ -137,7 +138,8 @@ func (s *solo) works(t *testing.T, l line) {
 }
 
 func (s *solo) badRecords() []badInput {
-	static, plain := s.static(), s.plain()
+	static := s.static()
+	plain := s.plain()
 	good := s.byDNS(static, "one")
 	named := good.set("initial-advertise-peer-urls", "https://one.example.com:"+s.PeerPort)
 	return []badInput{
@@ -170,7 +172,8 @@ func (s *solo) badRecords() []badInput {
 
 func (s *solo) badSecrets(t *testing.T) []badInput {
 	t.Helper()
-	static, plain := s.static(), s.plain()
+	static := s.static()
+	plain := s.plain()
 	text, err := os.ReadFile(s.Cluster.Secret)
 	if err != nil {
 		t.Fatal(err)

@@ -70,7 +70,8 @@ func TestBadInput_dataDirInUse(t *testing.T) {
 	s := newSolo(t)
 	first := launch(t, "one", s.Home, s.static().argv()...)
 	first.AwaitOutput(serveTimeout, "ready to serve client requests")
-	client, peer := "https://"+s.other.IP+":"+s.other.ClientPort, "https://"+s.other.IP+":"+s.other.PeerPort
+	client := "https://" + s.other.IP + ":" + s.other.ClientPort
+	peer := "https://" + s.other.IP + ":" + s.other.PeerPort
 	second := s.static().set("name", "two", "listen-peer-urls", peer, "initial-advertise-peer-urls", peer,
 		"listen-client-urls", client, "advertise-client-urls", client, "initial-cluster", "two="+peer)
 	refusal(t, launch(t, "two", s.Home, second.argv()...), fmt.Sprintf("--data-dir %q", s.DataDir), "in use", "stop that process or use another directory")
@@ -138,7 +139,8 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 			if c.secret {
 				g.Secret = newSecret(t, t.TempDir())
 			}
-			g.Dir, g.Admin = t.TempDir(), ""
+			g.Dir = t.TempDir()
+			g.Admin = ""
 			form("b")
 			moved.Proc.Stop()
 			own := moved.DataDir
@@ -215,7 +217,8 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 				}
 				must(t, g.Dir, conclave, "cert", "ca", "init", "--dir", "ca")
 				must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", "ca", "--profile", "server", "--cn", "own", "--hosts", m.IP, "--out", ".")
-				cert, key := filepath.Join(g.Dir, "own.pem"), filepath.Join(g.Dir, "own-key.pem")
+				cert := filepath.Join(g.Dir, "own.pem")
+				key := filepath.Join(g.Dir, "own-key.pem")
 				refusal(t, again("--cert-file", cert, "--key-file", key), "certificate flags", m.DataDir, "remove the flags")
 			})
 			m.Launch()

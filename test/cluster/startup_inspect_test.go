@@ -86,7 +86,8 @@ func (h *loneHost) restore(from, data, wal string) {
 		Name: h.Name, PeerURLs: h.PeerURL, InitialCluster: h.Config().InitialCluster, Token: h.Config().InitialClusterToken,
 	})
 	h.check(err)
-	h.data, h.wal = data, wal
+	h.data = data
+	h.wal = wal
 }
 
 func (h *loneHost) diagnose() error {

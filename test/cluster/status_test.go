@@ -39,7 +39,8 @@ func TestStatus_anotherMemberAtTheAddress(t *testing.T) {
 // A host starts once before its peers are configured, and then gets other client URLs too.
 func TestStatus_configuredAfterTheFirstStart(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		configured, moved := false, "http://127.0.0.1:1"
+		configured := false
+		moved := "http://127.0.0.1:1"
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
 			if cfg.InitialCluster += ",other=" + moved; configured {
 				cfg.AdvertiseClientURLs = daemon.MustParseURLs(moved)

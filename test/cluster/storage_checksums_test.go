@@ -62,8 +62,10 @@ func TestRebuild_refusesRemovedMembers(t *testing.T) {
 			shortLog(i, cfg)
 			cfg.StrictReconfigCheck = false
 		}})
-		m, removed := c.Members[0], c.Members[2]
-		cli, id := client(t, m.ClientURL), removed.Daemon.ID()
+		m := c.Members[0]
+		removed := c.Members[2]
+		cli := client(t, m.ClientURL)
+		id := removed.Daemon.ID()
 		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
 		removed.Stop()
 		testkit.UntilNoError(t, time.Minute, "the removal", func() error {

@@ -41,12 +41,14 @@ func besideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *proc
 func TestDataDirectory_equalsEtcds(t *testing.T) {
 	t.Parallel()
 	s, ours, their, theirs := besideEtcd(t)
-	a, b := s.Client(), their.Client()
+	a := s.Client()
+	b := their.Client()
 	rng := rand.New(rand.NewPCG(3, 7))
 	revision := int64(1)
 	for i := range steps {
 		op, compact := randomRequest(rng, revision)
-		got, want := perform(t, a, op, compact), perform(t, b, op, compact)
+		got := perform(t, a, op, compact)
+		want := perform(t, b, op, compact)
 		if got != want {
 			t.Fatalf("step %d: %v\nconclave: %s\netcd:     %s", i, op, got, want)
 		}
@@ -58,16 +60,18 @@ func TestDataDirectory_equalsEtcds(t *testing.T) {
 	theirs.Stop()
 	ours.Stop()
 	etcdutl := realTool(t, "etcdutl")
-	ourFile, theirFile := filepath.Join(s.Home, "ours.db"), filepath.Join(their.DataDir, "member", "snap", "db")
+	ourFile := filepath.Join(s.Home, "ours.db")
+	theirFile := filepath.Join(their.DataDir, "member", "snap", "db")
 	for _, at := range []int64{0, revision, revision - 1, revision - 10} {
 		rev := fmt.Sprintf("--rev=%d", at)
 		got, err := output(s.Home, "", etcdutl, "hashkv", ourFile, rev, "-w", "json")
 		want, _ := output(s.Home, "", etcdutl, "hashkv", theirFile, rev, "-w", "json") // may be compacted, for both
-		if got != want || at == 0 && err != nil {
+		if got != want || (at == 0 && err != nil) {
 			t.Errorf("etcdutl hashkv %s of our file: %s, of etcd's: %s", rev, got, want)
 		}
 	}
-	got, want := snapshotStatus(t, etcdutl, ourFile), snapshotStatus(t, etcdutl, theirFile)
+	got := snapshotStatus(t, etcdutl, ourFile)
+	want := snapshotStatus(t, etcdutl, theirFile)
 	if got != want {
 		t.Errorf("etcdutl snapshot status of our file: %+v, of etcd's: %+v", got, want)
 	}

@@ -24,14 +24,16 @@ import (
 // database is still from before that entry, as after a crash. intact is the same file with the value.
 func loseAtEntry(t *testing.T) (m *testcluster.Member, intact []byte) {
 	t.Helper()
-	log, repair := new(testkit.Buffer), false
+	log := new(testkit.Buffer)
+	repair := false
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
 		if cfg.AutoRepair = repair; !repair { // afterwards the log must keep the transaction
 			shortLog(i, cfg)
 		}
 	}})
 	m = c.Members[0]
-	value, cli := strings.Repeat(rand.Text(), 400), client(t, m.ClientURL)
+	value := strings.Repeat(rand.Text(), 400)
+	cli := client(t, m.ClientURL)
 	putThrough(t, cli, "account", value)
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
 	awaitIdleFiles(t, c, cli)

@@ -66,7 +66,8 @@ func TestRebuild_fromAPeer(t *testing.T) {
 		log := new(testkit.Buffer)
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: shortLog, Log: log})
 		m := c.Members[(c.AwaitLeader()+1)%3]
-		id, path := m.Daemon.ID(), databaseOf(m)
+		id := m.Daemon.ID()
+		path := databaseOf(m)
 		m.Stop()
 		stale, err := os.ReadFile(path)
 		if err != nil {
@@ -93,7 +94,7 @@ func TestRebuild_fromAPeer(t *testing.T) {
 			launchAll(m)
 			awaitEqualHistory(t, c)
 			aside, err := os.Stat(path + ".damaged")
-			if n := log.Count("repaired damaged data", `"source":"member `); n != i+1 || m.Daemon.ID() != id || err != nil || i > 0 && aside.Size() != 2*4096 {
+			if n := log.Count("repaired damaged data", `"source":"member `); n != i+1 || m.Daemon.ID() != id || err != nil || (i > 0 && aside.Size() != 2*4096) {
 				t.Fatalf("damage %d: %d repairs, ID %x; the damaged file: %v, %v", i, n, m.Daemon.ID(), aside, err)
 			}
 		}
@@ -131,7 +132,8 @@ func TestRebuild_waitsForAPeer(t *testing.T) {
 func TestRebuild_fromTheLog(t *testing.T) {
 	testcluster.RealTime(t, "checks that the member keeps a port that the kernel has assigned")
 	t.Parallel()
-	log, repair := new(testkit.Buffer), true
+	log := new(testkit.Buffer)
+	repair := true
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.AutoRepair = repair
 		cfg.ListenClientURLs = append(daemon.MustParseURLs("http://127.0.0.1:0"), cfg.ListenClientURLs...)
@@ -231,7 +233,8 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				log := new(testkit.Buffer)
 				c := testcluster.Start(t, tt.members, testcluster.Options{Configure: shortLog, Log: log})
-				value, all := strings.Repeat(rand.Text(), 400), client(t, c.Endpoints()...)
+				value := strings.Repeat(rand.Text(), 400)
+				all := client(t, c.Endpoints()...)
 				putThrough(t, all, "account", value)
 				writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(within(t), key, "v"); return err })
 				awaitIdleFiles(t, c, all)
@@ -243,7 +246,7 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 				leader := c.Members[first]
 				resp, err := client(t, leader.ClientURL).Txn(within(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).
 					Then(clientv3.OpPut("result", "equal")).Else(clientv3.OpPut("result", "different")).Commit()
-				if code := rpctypes.Error(err); err == nil || !errors.Is(code, rpctypes.ErrStopped) && status.Code(err) != codes.Unavailable {
+				if code := rpctypes.Error(err); err == nil || (!errors.Is(code, rpctypes.ErrStopped) && status.Code(err) != codes.Unavailable) {
 					t.Fatalf("the halted leader responded with %v, %v", resp, err)
 				}
 				want := map[bool]string{true: "equal/1"}[tt.damaged < tt.members] // with a lost value, the transaction fails
@@ -261,7 +264,8 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 						result = fmt.Sprintf("%s/%d", kv.Value, kv.Version)
 					}
 					account, err := cli.Get(within(t), "account")
-					if result != want || want == "" && status.Code(err) != codes.DataLoss || want != "" && (err != nil || string(account.Kvs[0].Value) != value) {
+					missedDataLoss := want == "" && status.Code(err) != codes.DataLoss
+					if result != want || missedDataLoss || (want != "" && (err != nil || string(account.Kvs[0].Value) != value)) {
 						t.Errorf("%s has the result %q, want %q; reading the value: %v", m.Name, result, want, err)
 					}
 				}
@@ -276,13 +280,15 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 // A value counts as lost at an entry only if the member has a record that it never applied that entry.
 func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		log, repair := new(testkit.Buffer), false
+		log := new(testkit.Buffer)
+		repair := false
 		c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
 			shortLog(i, cfg)
 			cfg.AutoRepair = repair
 		}})
 		m := c.Members[0]
-		value, cli := strings.Repeat(rand.Text(), 400), client(t, m.ClientURL)
+		value := strings.Repeat(rand.Text(), 400)
+		cli := client(t, m.ClientURL)
 		putThrough(t, cli, "account", value)
 		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
 		awaitIdleFiles(t, c, cli)

@@ -40,8 +40,10 @@ func TestRebuild_removedAndDiverged(t *testing.T) {
 		log := new(testkit.Buffer)
 		c := testcluster.Start(t, 3, testcluster.Options{Log: log})
 		leader := c.AwaitLeader()
-		m, removed := c.Members[leader], c.Members[(leader+1)%3]
-		id, cli := removed.Daemon.ID(), client(t, m.ClientURL)
+		m := c.Members[leader]
+		removed := c.Members[(leader+1)%3]
+		id := removed.Daemon.ID()
+		cli := client(t, m.ClientURL)
 		removed.Stop()
 		testkit.Until(t, "the removal", func() bool { _, err := cli.MemberRemove(within(t), id); return err == nil })
 		c.Stop()

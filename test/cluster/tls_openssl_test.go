@@ -57,7 +57,10 @@ func testVerify(t *testing.T, g *group) {
 	var good, bad [][3]string
 	client := filepath.Join(admin, "admin.pem")
 	for _, m := range g.Members {
-		peer, server, peerCA, clientCA := pkiFile(m, "peer.pem"), pkiFile(m, "server.pem"), pkiFile(m, "peer-ca.pem"), pkiFile(m, "client-ca.pem")
+		peer := pkiFile(m, "peer.pem")
+		server := pkiFile(m, "server.pem")
+		peerCA := pkiFile(m, "peer-ca.pem")
+		clientCA := pkiFile(m, "client-ca.pem")
 		good = append(good, [3]string{peerCA, peer, "sslserver"}, [3]string{peerCA, peer, "sslclient"},
 			[3]string{clientCA, server, "sslserver"}, [3]string{clientCA, client, "sslclient"},
 			[3]string{filepath.Join(admin, "ca.pem"), server, "sslserver"})
@@ -112,7 +115,8 @@ func testPeerPort(t *testing.T, g *group) {
 		addr := net.JoinHostPort(m.IP, m.PeerPort)
 		other := g.Members[(i+1)%3]
 		trust := []string{"-CAfile", pkiFile(m, "peer-ca.pem"), "-verify_ip", m.IP}
-		peer, server := pkiFile(other, "peer.pem"), pkiFile(other, "server.pem")
+		peer := pkiFile(other, "peer.pem")
+		server := pkiFile(other, "server.pem")
 		base := append([]string{"-tls1_3"}, trust...)
 		out, err := ask(t, addr, "/version", append(base, "-cert", peer, "-key", peer)...)
 		contains(t, "with another member's certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"conclave":`)

@@ -50,7 +50,8 @@ func TestOwnCertificates_join(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 2, true)
 	issueOwn(t, g)
-	first, second := g.Members[0], g.Members[1]
+	first := g.Members[0]
+	second := g.Members[1]
 	g.Members = g.Members[:1]
 	launchOwn(first, conclave)
 	first.AwaitReady()
@@ -93,7 +94,8 @@ func ownFlags(m *member) []string {
 
 func checkOwn(t *testing.T, g *group) {
 	t.Helper()
-	ca, openssl := filepath.Join(g.Admin, "ca.pem"), installed(t, "openssl")
+	ca := filepath.Join(g.Admin, "ca.pem")
+	openssl := installed(t, "openssl")
 	own := []string{"-cert", filepath.Join(g.Admin, "admin.pem"), "-key", filepath.Join(g.Admin, "admin-key.pem")}
 	for _, m := range g.Members {
 		for _, cert := range []string{filepath.Join(m.Home, "server", m.Name+".pem"), filepath.Join(m.Home, "peer", m.Name+".pem")} {

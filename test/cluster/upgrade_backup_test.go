@@ -25,8 +25,10 @@ func TestReleased_continuousBackup(t *testing.T) {
 }
 
 func continueReleasedBackup(t *testing.T, r released.Release) {
-	old, g := r.Binary(t), newGroup(t, 1, false)
-	m, store := g.Members[0], filepath.Join(g.Dir, "backups")
+	old := r.Binary(t)
+	g := newGroup(t, 1, false)
+	m := g.Members[0]
+	store := filepath.Join(g.Dir, "backups")
 	flags := []string{"--backup-to", store, "--backup-continuous", "--backup-max-loss", "1s"}
 	want := ""
 	for i, step := range []struct {

@@ -78,7 +78,8 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 		}
 	}
 	restoreAll(c.group, kind{restore: []string{conclave, "snapshot", "restore"}}, backups, "--keep-cas", "--decrypt-key-file", c.path("backup.key"))
-	c.valid, c.revoked = []string{"alice"}, []string{"bob"}
+	c.valid = []string{"alice"}
+	c.revoked = []string{"bob"}
 	c.token = "" // a restore deletes discovery tokens
 	c.restart(conclave, c.Members...)
 	converts(c.Members...)
@@ -98,7 +99,8 @@ type releasedCluster struct {
 
 func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 	c := &releasedCluster{group: newGroup(t, 3, false), old: old, discovery: freePort(t)}
-	c.Secret, c.Admin = c.path("cluster.secret"), c.path("admin")
+	c.Secret = c.path("cluster.secret")
+	c.Admin = c.path("admin")
 	must(t, c.Dir, old, "cluster-secret", "new", "--out", c.Secret)
 	c.Program = old
 	for _, m := range c.Members {
@@ -202,7 +204,8 @@ func (c *releasedCluster) populate() {
 	}
 	c.issue(c.old, "bob")
 	c.run(c.old, "cert", "revoke", c.path("bob", "bob.pem"))
-	c.valid, c.revoked = nil, []string{"bob"}
+	c.valid = nil
+	c.revoked = []string{"bob"}
 	c.issue(c.old, "alice")
 }
 
@@ -211,7 +214,8 @@ func (c *releasedCluster) takeBackup() string {
 	c.T.Helper()
 	out := must(c.T, c.Dir, c.old, "snapshot", "keygen", "--out", "backup.key")
 	recipient := strings.Fields(out[strings.Index(out, "age1"):])[0]
-	m, dir := c.Members[0], c.path("backups")
+	m := c.Members[0]
+	dir := c.path("backups")
 	m.Proc.Stop()
 	m.Launch(append(c.flags(m), "--backup-to", dir, "--backup-encrypt-to", recipient)...)
 	m.AwaitReady()

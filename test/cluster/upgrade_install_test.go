@@ -36,7 +36,8 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 			}
 			g.AwaitReady()
 			away.Proc.Stop()
-			client, value := g.Client(g.Members[:2]...), strings.Repeat("x", 20<<10)
+			client := g.Client(g.Members[:2]...)
+			value := strings.Repeat("x", 20<<10)
 			for i := range 500 {
 				if _, err := client.Put(t.Context(), fmt.Sprint("key", i), value); err != nil {
 					t.Fatal(err)

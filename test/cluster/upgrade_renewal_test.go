@@ -26,7 +26,8 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 	g.Program = program
 	g.Launch()
 	g.AwaitReady()
-	first, last := g.Members[0], g.Members[2]
+	first := g.Members[0]
+	last := g.Members[2]
 	renew := func(user string) []string {
 		return []string{conclave, "cert", "renew", "--force", user + "/" + user + ".pem", "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir}
 	}

@@ -23,7 +23,8 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		g.Launch()
 		g.AwaitReady()
 		g.Program = conclave
-		first, last := g.Members[0], g.Members[2]
+		first := g.Members[0]
+		last := g.Members[2]
 		issue := func(program, user, dir string) {
 			t.Helper()
 			testproc.Retry(t, g.Dir, "", program, "cert", "issue", "--profile", "client", "--cn", user, "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir, "--out", dir)

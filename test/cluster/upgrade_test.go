@@ -131,7 +131,8 @@ func recoverReleased(t *testing.T, r released.Release) {
 	writes.Stop()
 	acked := writes.Acknowledged()
 	highest := acked.Revision()
-	survivor, off := g.Members[0], g.Members[1]
+	survivor := g.Members[0]
+	off := g.Members[1]
 	if _, err := survivor.Client().UserAdd(t.Context(), "alice", "secret"); err != nil {
 		t.Fatal(err)
 	}

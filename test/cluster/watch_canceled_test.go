@@ -105,7 +105,8 @@ func TestWatches_slowClient(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Log: &log})
 		m := c.Members[0]
-		cl, conn := client(t, m.ClientURL), raw(t, m.ClientURL, smallWindow())
+		cl := client(t, m.ClientURL)
+		conn := raw(t, m.ClientURL, smallWindow())
 		stream := openWatches(t.Context(), t, conn)
 		stream.create(&pb.WatchCreateRequest{Key: []byte("key-"), RangeEnd: []byte("key.")})
 		openWatches(t.Context(), t, raw(t, m.ClientURL)).create(&pb.WatchCreateRequest{Key: []byte("other")})
@@ -175,7 +176,8 @@ func TestWatches_lostRight(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Log: &log})
 		m := c.Members[0]
 		setUpUsers(t, client(t, m.ClientURL))
-		conn, root := raw(t, m.ClientURL), userClient(t, "root", m.ClientURL)
+		conn := raw(t, m.ClientURL)
+		root := userClient(t, "root", m.ClientURL)
 		stream := openWatches(bearing(within(t), login(t, conn, "alice")), t, conn)
 		stream.create(&pb.WatchCreateRequest{Key: []byte("shared")})
 		stream.create(&pb.WatchCreateRequest{Key: []byte("a/1")})
@@ -205,7 +207,8 @@ func TestWatches_revokedCertificate(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
 		awaitLevel(t, c)
-		alice, root := secureClient(t, c, "alice"), secureClient(t, c, "root")
+		alice := secureClient(t, c, "alice")
+		root := secureClient(t, c, "root")
 		stream := openWatches(within(t), t, alice.ActiveConnection())
 		const watches = 1000
 		for i := range watches {

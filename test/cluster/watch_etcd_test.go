@@ -56,7 +56,9 @@ func (w *rawWatch) take(answers int) {
 		if err != nil {
 			w.t.Fatalf("%v after\n%s", err, w.said.String())
 		}
-		resp.Header.MemberId, resp.Header.ClusterId, resp.Header.RaftTerm = 0, 0, 0
+		resp.Header.MemberId = 0
+		resp.Header.ClusterId = 0
+		resp.Header.RaftTerm = 0
 		text, err := proto.MarshalOptions{Deterministic: true}.Marshal(resp)
 		if err != nil {
 			w.t.Fatal(err)
@@ -134,9 +136,11 @@ func TestWatch_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
 	// Etcd notes that a watch wants parts after it has begun, which may be too late.
-	got, want := playWatches(t, s.Client(), 2<<20), playWatches(t, their.Client(), 4<<20)
+	got := playWatches(t, s.Client(), 2<<20)
+	want := playWatches(t, their.Client(), 4<<20)
 	if got != want {
-		g, w := strings.Split(got, "\n"), strings.Split(want, "\n")
+		g := strings.Split(got, "\n")
+		w := strings.Split(want, "\n")
 		for i := range min(len(g), len(w)) {
 			if g[i] != w[i] {
 				t.Errorf("conclave: %s\netcd:     %s", g[i], w[i])

@@ -176,7 +176,8 @@ func (w *lateWatch) until(ctx context.Context, wanted func(*pb.WatchResponse) bo
 // over TLS: no later than etcd's, or than a bound.
 func TestWatch_notLateUnderReads(t *testing.T) {
 	ours, theirs := secureBesideEtcd(t)
-	got, want := measureLate(t, ours), measureLate(t, theirs)
+	got := measureLate(t, ours)
+	want := measureLate(t, theirs)
 	for _, x := range []struct {
 		what         string
 		ours, theirs []time.Duration
