@@ -17,9 +17,12 @@ func TestAdmission_coversHTTPAndGRPCGo(t *testing.T) {
 	const refused = "etcdserver: too many requests"
 	memory := budget.New(512 << 20)
 	f := start(t, "https", func(o *Options) {
-		o.Memory, o.GRPCServer, o.RequestTimeout = memory, true, 100*time.Millisecond
+		o.Memory = memory
+		o.GRPCServer = true
+		o.RequestTimeout = 100 * time.Millisecond
 	})
-	web, conn := f.httpClient(t, true), f.etcd(t, f.urls[0]).ActiveConnection()
+	web := f.httpClient(t, true)
+	conn := f.etcd(t, f.urls[0]).ActiveConnection()
 	for _, kind := range []budget.Kind{budget.Requests, budget.Streams} {
 		h := memory.Hold(kind, budget.Client{Name: "other"})
 		h.Force(memory.Limit())

@@ -84,7 +84,8 @@ func (b *fakeBackend) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeR
 	}
 	resp := &pb.RangeResponse{Header: b.header()}
 	if e, ok := b.keys[string(r.Key)]; ok {
-		resp.Kvs, resp.Count = []*mvccpb.KeyValue{e}, 1
+		resp.Kvs = []*mvccpb.KeyValue{e}
+		resp.Count = 1
 	}
 	return resp, nil
 }
@@ -176,7 +177,8 @@ func (b *fakeBackend) Alarm(_ context.Context, r *pb.AlarmRequest) (*pb.AlarmRes
 	one := &pb.AlarmMember{MemberID: r.MemberID, Alarm: r.Alarm}
 	switch r.Action {
 	case pb.AlarmRequest_ACTIVATE:
-		b.alarms, resp.Alarms = append(b.alarms, one), []*pb.AlarmMember{one}
+		b.alarms = append(b.alarms, one)
+		resp.Alarms = []*pb.AlarmMember{one}
 	case pb.AlarmRequest_DEACTIVATE:
 		b.alarms = slices.DeleteFunc(b.alarms, func(a *pb.AlarmMember) bool { return a.Alarm == r.Alarm })
 	default:

@@ -26,7 +26,8 @@ import (
 func TestTooManyOps_agreesWithCheckTxn(t *testing.T) {
 	r := rand.New(rand.NewSource(1))
 	for range 2000 {
-		txn, budget := &pb.TxnRequest{Success: randomOps(r, 4), Failure: randomOps(r, 4)}, r.Intn(12)
+		txn := &pb.TxnRequest{Success: randomOps(r, 4), Failure: randomOps(r, 4)}
+		budget := r.Intn(12)
 		for range r.Intn(5) {
 			txn.Compare = append(txn.Compare, &pb.Compare{Key: []byte("k")})
 		}
@@ -50,7 +51,8 @@ func allocated(fn func()) uint64 {
 func TestBulk_refusesBeforeDecoding(t *testing.T) {
 	b := newBulk(Options{MaxTxnOps: DefaultMaxTxnOps, RequestTimeout: time.Minute}, authenticator{})
 	const n = 500_000
-	encoded, r := []byte(strings.Repeat("\x12\x00", n)), &pb.TxnRequest{}
+	encoded := []byte(strings.Repeat("\x12\x00", n))
+	r := &pb.TxnRequest{}
 	var err error
 	took := allocated(func() {
 		must(t, decodeRequest(encoded, r))
@@ -69,15 +71,16 @@ func TestBulk_served(t *testing.T) {
 	txn := &pb.TxnRequest{Success: repeat(40, func(int) *pb.RequestOp {
 		return opTxn(repeat(40, func(int) *pb.RequestOp { n++; return opPut(fmt.Sprint("k", n)) }), nil)
 	})}
-	kv, c := pb.NewKVClient(f.dialPlain(t)), f.httpClient(t, false)
+	kv := pb.NewKVClient(f.dialPlain(t))
+	c := f.httpClient(t, false)
 	for want, change := range []func(){func() {}, func() { txn.Success[39] = opPut("k1") }} {
 		change()
 		text, err := protojson.Marshal(txn)
 		must(t, err)
 		_, err = kv.Txn(t.Context(), txn)
 		code, answer := f.post(t, c, "/v3/kv/txn", string(text))
-		if want == 0 && (err != nil || code != http.StatusOK) ||
-			want == 1 && (!errors.Is(err, rpctypes.ErrGRPCDuplicateKey) || !strings.Contains(answer, "duplicate key")) {
+		if (want == 0 && (err != nil || code != http.StatusOK)) ||
+			(want == 1 && (!errors.Is(err, rpctypes.ErrGRPCDuplicateKey) || !strings.Contains(answer, "duplicate key"))) {
 			t.Errorf("request %d: %v; as JSON %d %.200s", want, err, code, answer)
 		}
 	}

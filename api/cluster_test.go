@@ -45,7 +45,8 @@ func TestPeerURLs_shape(t *testing.T) {
 func TestCluster_changes(t *testing.T) {
 	f := start(t, "http", nil)
 	cc := f.dialPlain(t)
-	cluster, ctx := pb.NewClusterClient(cc), call(t)
+	cluster := pb.NewClusterClient(cc)
+	ctx := call(t)
 	added, err := cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{" http://b:1", "http://a:1"}, IsLearner: true})
 	must(t, err)
 	if !added.Member.IsLearner || strings.Join(added.Member.PeerURLs, " ") != "http://a:1 http://b:1" {
@@ -82,8 +83,11 @@ func TestCluster_changes(t *testing.T) {
 func TestDamaged_answersNothingAboutKeys(t *testing.T) {
 	f := start(t, "http", nil)
 	f.backend.damaged.Store(true)
-	cc, ctx := f.dialPlain(t), call(t)
-	keys, cluster, maintenance := pb.NewKVClient(cc), pb.NewClusterClient(cc), pb.NewMaintenanceClient(cc)
+	cc := f.dialPlain(t)
+	ctx := call(t)
+	keys := pb.NewKVClient(cc)
+	cluster := pb.NewClusterClient(cc)
+	maintenance := pb.NewMaintenanceClient(cc)
 	const text = "etcdserver: corrupt cluster"
 	_, err := keys.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
 	want(t, "range", err, codes.DataLoss, text)
@@ -108,8 +112,11 @@ func TestLearner_servesStatusAndItsOwnReads(t *testing.T) {
 	f.backend.mu.Lock()
 	f.backend.learner = true
 	f.backend.mu.Unlock()
-	cc, ctx := f.dialPlain(t), call(t)
-	keys, cluster, maintenance := pb.NewKVClient(cc), pb.NewClusterClient(cc), pb.NewMaintenanceClient(cc)
+	cc := f.dialPlain(t)
+	ctx := call(t)
+	keys := pb.NewKVClient(cc)
+	cluster := pb.NewClusterClient(cc)
+	maintenance := pb.NewMaintenanceClient(cc)
 	_, err := keys.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
 	must(t, err)
 	_, err = maintenance.Status(ctx, &pb.StatusRequest{})

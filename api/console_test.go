@@ -74,7 +74,8 @@ func consoleFixture(t *testing.T) (f *fixture, b *switched, client, console stri
 	b = newSwitched(t)
 	f = start(t, "https", func(o *Options) {
 		must(t, o.Listeners.Close())
-		o.Listeners, o.Backend = ls, b
+		o.Listeners = ls
+		o.Backend = b
 		o.CertificateUser = func(c *x509.Certificate) string { return c.Subject.CommonName }
 		o.Console = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "console at "+r.URL.Path) })
 	})
@@ -109,7 +110,8 @@ func ask(t *testing.T, secure *tls.Config, method, url, body string, header ...s
 
 func TestConsole_bothPorts(t *testing.T) {
 	f, b, client, console := consoleFixture(t)
-	alice, nobody := f.pki.client, f.withoutCertificate()
+	alice := f.pki.client
+	nobody := f.withoutCertificate()
 	const read = `{"key":"Zm9v"}`
 	for _, c := range []struct {
 		what, method, url string
@@ -163,7 +165,8 @@ func TestConsole_nobodyStaysNobody(t *testing.T) {
 		}
 		return c
 	}
-	watch, renew := open("/v3/watch"), open("/v3/lease/keepalive")
+	watch := open("/v3/watch")
+	renew := open("/v3/lease/keepalive")
 	b.on.Store(false)
 	must(t, watch.Write(t.Context(), websocket.MessageText, []byte(`{"create_request":{"key":"Zm9v"}}`)))
 	must(t, renew.Write(t.Context(), websocket.MessageText, []byte(`{"ID":"1"}`)))

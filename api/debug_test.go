@@ -32,7 +32,8 @@ func (f *fixture) dialDebug(t *testing.T, withTLS bool) *grpc.ClientConn {
 		})}
 	if withTLS {
 		cfg := f.pki.client.Clone()
-		cfg.ServerName, cfg.NextProtos = "localhost", []string{debugProtocol}
+		cfg.ServerName = "localhost"
+		cfg.NextProtos = []string{debugProtocol}
 		opts = []grpc.DialOption{grpc.WithTransportCredentials(credentials.NewTLS(cfg))}
 	}
 	cc, err := grpc.NewClient("passthrough:///"+f.addr(), opts...)
@@ -65,7 +66,8 @@ func TestDebug_beforeReady(t *testing.T) {
 	secure := make(chan error, 1)
 	go func() {
 		cfg := f.pki.client.Clone()
-		cfg.ServerName, cfg.NextProtos = "localhost", []string{protoH2}
+		cfg.ServerName = "localhost"
+		cfg.NextProtos = []string{protoH2}
 		c, err := tls.Dial("tcp", f.addr(), cfg)
 		if err == nil {
 			err = c.Close()
@@ -105,7 +107,8 @@ func TestProbes_diskHangs(t *testing.T) {
 		f.backend.stuck.Store(int64(c.stuck))
 		for _, path := range []string{"/livez", "/readyz"} {
 			code, body, _ := get(t, http.MethodGet, f.addr(), path)
-			if code != c.code || code != http.StatusOK && !strings.Contains(body, "[-]serializable_read failed: a write to the log has been stalled for 3.2s") {
+			reportsStall := strings.Contains(body, "[-]serializable_read failed: a write to the log has been stalled for 3.2s")
+			if code != c.code || (code != http.StatusOK && !reportsStall) {
 				t.Errorf("%s with the disk stuck for %v: %d %s", path, c.stuck, code, body)
 			}
 		}

@@ -37,7 +37,8 @@ func TestListener_discoverySocket(t *testing.T) {
 	must(t, err)
 	f := start(t, "https", func(o *Options) {
 		must(t, o.Listeners.Close())
-		o.Listeners, o.Discovery = ls, tokens{}
+		o.Listeners = ls
+		o.Discovery = tokens{}
 	})
 	stranger := f.pki.client.Clone()
 	stranger.Certificates = nil
@@ -66,7 +67,7 @@ func TestListener_discoverySocket(t *testing.T) {
 		body, err := io.ReadAll(resp.Body)
 		must(t, err)
 		_ = resp.Body.Close()
-		if got := string(body); c.want == "" || got != c.want && c.want != fmt.Sprint(resp.StatusCode) {
+		if got := string(body); c.want == "" || (got != c.want && c.want != fmt.Sprint(resp.StatusCode)) {
 			t.Errorf("%s answers %d %q, want %q", c.url, resp.StatusCode, got, c.want)
 		}
 	}

@@ -41,7 +41,8 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 			for _, path := range []string{"/health", "/livez", "/readyz", "/version", "/debug/vars", "/metrics", "/nothing", "/v3/nothing"} {
 				code, protocol, answer := f.ask(t, f.onlyHTTP2(t), path, "")
 				want, _, wanted := f.ask(t, f.httpClient(t, scheme == "https"), path, "")
-				if code != want || protocol != "HTTP/2.0" || path != "/metrics" && path != "/debug/vars" && answer != wanted {
+				stableBody := path != "/metrics" && path != "/debug/vars"
+				if code != want || protocol != "HTTP/2.0" || (stableBody && answer != wanted) {
 					t.Errorf("%s: %s %d %s, want %d %s", path, protocol, code, answer, want, wanted)
 				}
 			}

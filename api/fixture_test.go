@@ -143,7 +143,8 @@ func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	}
 	f.Server, err = New(o)
 	must(t, err)
-	f.urls, f.metrics = ls.ClientURLs(), ls.MetricsURLs()
+	f.urls = ls.ClientURLs()
+	f.metrics = ls.MetricsURLs()
 	served := make(chan error, 1)
 	go func() { served <- f.Serve() }()
 	t.Cleanup(func() {

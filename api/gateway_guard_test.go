@@ -49,7 +49,7 @@ func TestGuard_attacks(t *testing.T) {
 		for _, h2 := range []bool{false, scheme == "https"} {
 			c := f.httpClient(t, h2)
 			for _, a := range attacks {
-				if a.plain && scheme == "https" || a.method == http.MethodGet && h2 {
+				if (a.plain && scheme == "https") || (a.method == http.MethodGet && h2) {
 					continue // no certificate for that name; no Upgrade in HTTP/2
 				}
 				t.Run(fmt.Sprintf("%s, HTTP/2 %v, %s", scheme, h2, a.name), func(t *testing.T) {
@@ -174,7 +174,7 @@ func TestGuard_hostWhitelist(t *testing.T) {
 			for _, path := range []string{"/v3/kv/range", "/health"} {
 				method := map[string]string{"/health": http.MethodGet}[path]
 				resp := f.send(t, c, method, path, `{"key":"Zm9v"}`, "Host: "+host)
-				if (resp.StatusCode == http.StatusOK) != ok || !ok && resp.StatusCode != http.StatusMisdirectedRequest {
+				if (resp.StatusCode == http.StatusOK) != ok || (!ok && resp.StatusCode != http.StatusMisdirectedRequest) {
 					t.Errorf("%s to %s over %s: %d %s", path, host, scheme, resp.StatusCode, resp.text)
 				}
 			}

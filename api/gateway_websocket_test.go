@@ -51,7 +51,7 @@ func (p *page) hear() (string, websocket.StatusCode) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
 	defer cancel()
 	kind, message, err := p.conn.Read(ctx)
-	if ctx.Err() != nil || err == nil && kind != websocket.MessageText {
+	if ctx.Err() != nil || (err == nil && kind != websocket.MessageText) {
 		p.t.Fatalf("%v, kind %v", err, kind)
 	}
 	return string(message), websocket.CloseStatus(err)
@@ -166,7 +166,7 @@ func TestWebSocket_largeMessage(t *testing.T) {
 	large := `{"key":"` + strings.Repeat("A", maxJSON(1<<10)) + `"}`
 	// The server may be done before it has received everything.
 	_ = p.conn.Write(t.Context(), websocket.MessageText, []byte(large))
-	if m, status := p.hear(); m != "" || status != websocket.StatusMessageTooBig && status != -1 {
+	if m, status := p.hear(); m != "" || (status != websocket.StatusMessageTooBig && status != -1) {
 		t.Errorf("a large message: %q, %v", m, status)
 	}
 }

@@ -32,7 +32,8 @@ func (f *fixture) renewing(t *testing.T) *tls.Config {
 		mu.Lock()
 		defer mu.Unlock()
 		if now := time.Now(); !now.Before(renew) {
-			cert, renew = f.pki.issue(t, "alice", now.Add(10*time.Second)), now.Add(time.Second) // loses up to a second: certificates have whole ones
+			cert = f.pki.issue(t, "alice", now.Add(10*time.Second))
+			renew = now.Add(time.Second) // loses up to a second: certificates have whole ones
 		}
 		shown := cert
 		return &shown, nil

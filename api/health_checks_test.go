@@ -43,7 +43,8 @@ func (e enforcing) call(ctx context.Context, name string, external bool, method 
 }
 
 func TestHealthChecks_certificateOfNoUser(t *testing.T) {
-	backend, certified := enforcing{switched: newSwitched(t)}, withCertificate(t, false)
+	backend := enforcing{switched: newSwitched(t)}
+	certified := withCertificate(t, false)
 	for _, c := range []struct {
 		method  string
 		req     any

@@ -132,7 +132,8 @@ func TestProbes_forms(t *testing.T) {
 
 func TestHTTP_pathsAndMethods(t *testing.T) {
 	f := start(t, "http", nil)
-	client, metrics := f.addr(), f.metrics[0].Host
+	client := f.addr()
+	metrics := f.metrics[0].Host
 	for _, c := range []struct {
 		method, host, path string
 		code               int

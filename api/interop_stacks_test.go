@@ -103,7 +103,9 @@ listen members
 // HAProxy sends the requests of all its clients on the same connections.
 func TestHAProxy_sharesConnections(t *testing.T) {
 	f := start(t, "https", func(o *Options) { o.GRPCServer = false })
-	calls, requests, dir := testkit.Addr(t), testkit.Addr(t), f.pki.dir
+	calls := testkit.Addr(t)
+	requests := testkit.Addr(t)
+	dir := f.pki.dir
 	var pair []byte
 	for _, name := range []string{"cert.pem", "key.pem"} {
 		b, err := os.ReadFile(filepath.Join(dir, name))

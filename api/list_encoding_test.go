@@ -26,7 +26,8 @@ func TestCodec_longListNeverExistsTwice(t *testing.T) {
 		want, err := proto.Marshal(list)
 		must(t, err)
 
-		memory, enc := &countedBytes{}, newAccountingCodec(codec{})
+		memory := &countedBytes{}
+		enc := newAccountingCodec(codec{})
 		enc.add(t.Context(), list, memory)
 		parts, err := enc.Marshal(list)
 		must(t, err)

@@ -48,7 +48,8 @@ func TestListener_wrongSpeakers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := start(t, port.scheme, func(o *Options) {
-				o.HandshakeTimeout, o.HeaderTimeout = time.Hour, time.Hour
+				o.HandshakeTimeout = time.Hour
+				o.HeaderTimeout = time.Hour
 				if port.only != "" {
 					must(t, o.Listeners.Close())
 					var err error

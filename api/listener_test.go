@@ -115,7 +115,8 @@ func TestListener_wrongProtocolOnlyFails(t *testing.T) {
 func TestListener_clientWithoutCertificate(t *testing.T) {
 	f := start(t, "https", nil)
 	cfg := f.pki.client.Clone()
-	cfg.Certificates, cfg.ServerName = nil, "localhost"
+	cfg.Certificates = nil
+	cfg.ServerName = "localhost"
 	c, err := tls.Dial("tcp", f.addr(), cfg)
 	if err == nil { // with TLS 1.3 the refusal comes with the first read
 		_, err = c.Read(make([]byte, 1))
@@ -134,7 +135,8 @@ func TestListener_clientWithoutCertificate(t *testing.T) {
 func TestListener_tellsWhyBesideTalk(t *testing.T) {
 	f := start(t, "https", nil)
 	cfg := f.pki.client.Clone()
-	cfg.Certificates, cfg.ServerName = nil, "localhost"
+	cfg.Certificates = nil
+	cfg.ServerName = "localhost"
 	c, err := tls.Dial("tcp", f.addr(), cfg)
 	must(t, err)
 	defer c.Close()
@@ -157,7 +159,9 @@ func TestListener_refusesOldTLS(t *testing.T) {
 	})
 	for version, ok := range map[uint16]bool{tls.VersionTLS11: false, tls.VersionTLS12: true, tls.VersionTLS13: true} {
 		cfg := f.pki.client.Clone()
-		cfg.ServerName, cfg.MinVersion, cfg.MaxVersion = "localhost", tls.VersionTLS10, version
+		cfg.ServerName = "localhost"
+		cfg.MinVersion = tls.VersionTLS10
+		cfg.MaxVersion = version
 		c, err := tls.Dial("tcp", f.addr(), cfg)
 		if (err == nil) != ok {
 			t.Errorf("%s: %v", tls.VersionName(version), err)
@@ -176,7 +180,8 @@ func TestListener_certificatesChangeWithoutRestart(t *testing.T) {
 	})
 	served := func() string {
 		cfg := f.pki.client.Clone()
-		cfg.ServerName, cfg.NextProtos = "localhost", []string{"h2"}
+		cfg.ServerName = "localhost"
+		cfg.NextProtos = []string{"h2"}
 		c, err := tls.Dial("tcp", f.addr(), cfg)
 		must(t, err)
 		defer func() { _ = c.Close() }()
@@ -212,7 +217,8 @@ type bothProtocols struct{ *tls.Config }
 
 func (b bothProtocols) ClientHandshake(ctx context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	cfg := b.Config.Clone()
-	cfg.NextProtos, cfg.ServerName = []string{"h2", "http/1.1"}, "localhost"
+	cfg.NextProtos = []string{"h2", "http/1.1"}
+	cfg.ServerName = "localhost"
 	c := tls.Client(raw, cfg)
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, nil, err
@@ -259,7 +265,8 @@ func TestListener_identityReachesGRPC(t *testing.T) {
 func TestGHSA6vchq96h7gc3_noHandshake(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http https", func(o *Options) {
-		o.HandshakeTimeout, o.HeaderTimeout = 300*time.Millisecond, 300*time.Millisecond
+		o.HandshakeTimeout = 300 * time.Millisecond
+		o.HeaderTimeout = 300 * time.Millisecond
 	})
 	for name, bytes := range map[string]string{
 		"nothing":                "",
@@ -294,7 +301,8 @@ func TestListener_connectionEndsWithItsCertificate(t *testing.T) {
 	t.Parallel()
 	f := start(t, "https", nil)
 	cfg := f.pki.client.Clone()
-	cfg.NextProtos, cfg.ServerName = []string{"h2"}, "localhost"
+	cfg.NextProtos = []string{"h2"}
+	cfg.ServerName = "localhost"
 	var c *tls.Conn
 	testkit.Until(t, "a connection before the certificate ends", func() (ok bool) {
 		cfg.Certificates = []tls.Certificate{f.pki.issue(t, "short", time.Now().Add(3*time.Second))}

@@ -34,7 +34,8 @@ func startLine(t *testing.T, change func(*Options)) *line {
 		}
 	})
 	conn := l.dialPlain(t)
-	l.locks, l.elections = lockpb.NewLockClient(conn), lockpb.NewElectionClient(conn)
+	l.locks = lockpb.NewLockClient(conn)
+	l.elections = lockpb.NewElectionClient(conn)
 	return l
 }
 

@@ -95,16 +95,19 @@ func TestLoginCertificate_refusedWithoutAuthentication(t *testing.T) {
 
 // The backend authorizes a request some time after its arrival.
 func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
-	backend, user := newSwitched(t), auth.Root
+	backend := newSwitched(t)
+	user := auth.Root
 	backend.on.Store(true)
-	on, off := backend.view, &auth.View{}
+	on := backend.view
+	off := &auth.View{}
 	authn := authenticator{backend: backend, certificateUser: func(*x509.Certificate) string { return user }}
 	arrive := func(ctx context.Context) context.Context {
 		ctx, err := authn.authorizeUnary(ctx, pb.Auth_UserAdd_FullMethodName, nil)
 		must(t, err)
 		return ctx
 	}
-	login, manual := arrive(withCertificate(t, true)), arrive(withCertificate(t, false))
+	login := arrive(withCertificate(t, true))
+	manual := arrive(withCertificate(t, false))
 	password := arrive(metadata.NewIncomingContext(withCertificate(t, true), metadata.Pairs("token", "good")))
 	if auth.LacksUser(login, on) || !auth.LacksUser(login, off) || !auth.LacksUser(password, off) || auth.LacksUser(manual, off) {
 		t.Error("disabling authentication must end exactly the requests with the certificate of a login")

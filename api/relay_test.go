@@ -211,7 +211,8 @@ func TestRelay_switch(t *testing.T) {
 	f := start(t, "http", nil)
 	p := follow(t, f)
 	c := f.etcd(t, f.urls[0])
-	done, read := put(t, c), make(chan error, 1)
+	done := put(t, c)
+	read := make(chan error, 1)
 	go func() {
 		_, err := c.Get(t.Context(), "k")
 		read <- err

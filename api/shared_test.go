@@ -115,7 +115,8 @@ func TestGzip(t *testing.T) {
 	bothServers(t, func(t *testing.T, choose func(*Options)) {
 		f := start(t, "https", choose)
 		for _, creds := range []credentials.TransportCredentials{credentials.NewTLS(f.pki.client), bothProtocols{f.pki.client}} {
-			kv, gzip := pb.NewKVClient(f.dialGRPC(t, creds)), grpc.UseCompressor("gzip")
+			kv := pb.NewKVClient(f.dialGRPC(t, creds))
+			gzip := grpc.UseCompressor("gzip")
 			value := bytes.Repeat([]byte("value"), 100_000)
 			_, err := kv.Put(call(t), &pb.PutRequest{Key: []byte("k"), Value: value}, gzip)
 			must(t, err)

@@ -64,7 +64,8 @@ func (b withView) AuthView() *auth.View { return b.view }
 // Counting a request takes no memory, so that nobody pays for fairness while nothing waits.
 func TestMeter_withoutAllocation(t *testing.T) {
 	m := &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}
-	req, resp := any(&pb.PutRequest{Key: []byte("/a/b/c"), Value: []byte("v")}), any(&pb.PutResponse{})
+	req := any(&pb.PutRequest{Key: []byte("/a/b/c"), Value: []byte("v")})
+	resp := any(&pb.PutResponse{})
 	handler := func(context.Context, any) (any, error) { return resp, nil }
 	ctx := t.Context()
 	if n := testing.AllocsPerRun(100, func() { _, _ = m.serve(ctx, req, time.Now(), handler) }); n > 0 {

@@ -176,12 +176,14 @@ func naiveDuplicate(path []*pb.RequestOp) bool {
 				}
 			case *pb.RequestOp_RequestDeleteRange:
 				from, end := string(u.RequestDeleteRange.Key), string(u.RequestDeleteRange.RangeEnd)
-				if k == from && end == "" || k >= from && (k < end || end == "\x00") {
+				isKey := k == from && end == ""
+				inRange := k >= from && (k < end || end == "\x00")
+				if isKey || inRange {
 					dels++
 				}
 			}
 		}
-		if puts > 1 || puts == 1 && dels > 0 {
+		if puts > 1 || (puts == 1 && dels > 0) {
 			return true
 		}
 	}

@@ -195,7 +195,8 @@ func TestWatchMemory_frozenClientIsResetAndResumes(t *testing.T) {
 
 func TestWatchMemory_leakedWatchesAreRefused(t *testing.T) {
 	m := startSmallMember(t, 16<<20)
-	client, key := m.etcd(t, m.urls[0]), strings.Repeat("k", 32<<10)
+	client := m.etcd(t, m.urls[0])
+	key := strings.Repeat("k", 32<<10)
 	create := func(ctx context.Context) error {
 		resp := <-client.Watch(ctx, key, clientv3.WithCreatedNotify())
 		return resp.Err()

@@ -22,7 +22,8 @@ func checkDerived(t *testing.T, v *View) {
 			t.Fatalf("role %s has %q, want %q", name, r.grant, want)
 		}
 	}
-	indexed, scanned := map[string][]string{}, map[string][]string{}
+	indexed := map[string][]string{}
+	scanned := map[string][]string{}
 	for role, users := range v.usersOf.All() {
 		indexed[role] = users.Keys()
 	}
@@ -53,7 +54,8 @@ func (b *bed) writeTogether(list []*Changes) {
 
 func TestView_derivedMatchesRecords(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	b, follower := newBed(t), newBed(t)
+	b := newBed(t)
+	follower := newBed(t)
 	n := &naive{roles: map[string][]*authpb.Permission{}, users: map[string][]string{Root: {Root}}}
 	b.enable()
 	b.commit()

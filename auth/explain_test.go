@@ -21,7 +21,8 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 			}
 			p := &authpb.Permission{PermType: authpb.Permission_Type(rng.IntN(3)), Key: []byte(key), RangeEnd: []byte(end)}
 			role := []string{"a", "b"}[rng.IntN(2)]
-			roles[role], all = append(roles[role], p), append(all, p)
+			roles[role] = append(roles[role], p)
+			all = append(all, p)
 		}
 		key, end := randomRange(rng)
 		write := rng.IntN(2) == 0

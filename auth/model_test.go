@@ -86,7 +86,8 @@ func pick(rng *rand.Rand, what string, n int) string { return fmt.Sprintf("%s%d"
 
 // change makes one random change of both, which have to agree whether it can be.
 func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
-	user, role := pick(rng, "u", 6), pick(rng, "r", 5)
+	user := pick(rng, "u", 6)
+	role := pick(rng, "r", 5)
 	_, isRole := n.roles[role]
 	roles, isUser := n.users[user]
 	key, end := randomRange(rng)
@@ -94,7 +95,8 @@ func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 	var allowed bool
 	switch rng.IntN(20) {
 	case 0:
-		err, allowed = s.UserAdd(&pb.AuthUserAddRequest{Name: user}), !isUser
+		err = s.UserAdd(&pb.AuthUserAddRequest{Name: user})
+		allowed = !isUser
 		if allowed {
 			n.users[user] = nil
 		}
@@ -106,26 +108,31 @@ func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 			err = s.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: user})
 		}
 	case 2, 3:
-		err, allowed = s.RoleAdd(&pb.AuthRoleAddRequest{Name: role}), !isRole
+		err = s.RoleAdd(&pb.AuthRoleAddRequest{Name: role})
+		allowed = !isRole
 		if allowed {
 			n.roles[role] = nil
 		}
 	case 4:
-		err, allowed = s.RoleDelete(&pb.AuthRoleDeleteRequest{Role: role}), isRole
+		err = s.RoleDelete(&pb.AuthRoleDeleteRequest{Role: role})
+		allowed = isRole
 		delete(n.roles, role)
 		for u, list := range n.users {
 			n.users[u] = slices.DeleteFunc(list, func(r string) bool { return r == role })
 		}
 	case 5, 6, 7, 8:
 		if rng.IntN(60) == 0 {
-			role, isRole = Root, true
+			role = Root
+			isRole = true
 		}
-		err, allowed = s.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: user, Role: role}), isUser && isRole
+		err = s.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: user, Role: role})
+		allowed = isUser && isRole
 		if allowed && !slices.Contains(roles, role) {
 			n.users[user] = append(roles, role)
 		}
 	case 9:
-		err, allowed = s.UserRevokeRole(&pb.AuthUserRevokeRoleRequest{Name: user, Role: role}), slices.Contains(roles, role)
+		err = s.UserRevokeRole(&pb.AuthUserRevokeRoleRequest{Name: user, Role: role})
+		allowed = slices.Contains(roles, role)
 		if allowed {
 			n.users[user] = slices.DeleteFunc(roles, func(r string) bool { return r == role })
 		}
@@ -162,22 +169,26 @@ func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 	var want bool
 	switch rng.IntN(4) {
 	case 0:
-		method, req = pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte(key), RangeEnd: []byte(end)}
+		method = pb.KV_Range_FullMethodName
+		req = &pb.RangeRequest{Key: []byte(key), RangeEnd: []byte(end)}
 		want = n.permits(user, read, key, end)
 	case 1:
-		method, req = pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte(key), PrevKv: prev}
+		method = pb.KV_Put_FullMethodName
+		req = &pb.PutRequest{Key: []byte(key), PrevKv: prev}
 		want = n.permits(user, write, key, "") && (!prev || n.permits(user, read, key, ""))
 	case 2:
-		method, req = pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end), PrevKv: prev}
+		method = pb.KV_DeleteRange_FullMethodName
+		req = &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end), PrevKv: prev}
 		want = n.permits(user, write, key, end) && (!prev || n.permits(user, read, key, end))
 	default:
-		method, req = pb.Watch_Watch_FullMethodName, &pb.WatchCreateRequest{Key: []byte(key), RangeEnd: []byte(end)}
+		method = pb.Watch_Watch_FullMethodName
+		req = &pb.WatchCreateRequest{Key: []byte(key), RangeEnd: []byte(end)}
 		want = n.permits(user, read, key, end)
 	}
 	_, exists := n.users[user]
 	id := &Identity{User: user, Revision: v.Revision()}
 	err := Authorize(v, id, method, req, leased{})
-	if (err == nil) != (want && exists) || err != nil && !errors.Is(err, ErrPermissionDenied) {
+	if (err == nil) != (want && exists) || (err != nil && !errors.Is(err, ErrPermissionDenied)) {
 		t.Fatalf("%s of %s with roles %v on [%q, %q): %v, naively %t\nroles: %v", method, user, n.users[user], key, end, err, want, n.roles)
 	}
 	return err == nil

@@ -26,7 +26,8 @@ func TestRight_backup(t *testing.T) {
 	b.commit()
 	b.Store = b.load()
 	for method := range rules {
-		before, after := b.may("named", method, nil, nil), b.may("saver", method, nil, nil)
+		before := b.may("named", method, nil, nil)
+		after := b.may("saver", method, nil, nil)
 		if saves := method == pb.Maintenance_Snapshot_FullMethodName || method == conclavepb.Backups_Take_FullMethodName; saves != ((before == nil) != (after == nil)) {
 			t.Errorf("%s: %v, with the right %v", method, before, after)
 		}

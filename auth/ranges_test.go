@@ -70,7 +70,7 @@ func FuzzRanges_model(tf *testing.F) {
 				t.Errorf("%v of [%q, %q) with %v is explained: %t", want, key, end, perms, explained)
 			}
 			for i, s := range have {
-				if s.empty() || i > 0 && (have[i-1].hi == "" || have[i-1].hi >= s.lo) {
+				if s.empty() || (i > 0 && (have[i-1].hi == "" || have[i-1].hi >= s.lo)) {
 					t.Errorf("%v are merged into %v", perms, have)
 				}
 			}

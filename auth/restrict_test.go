@@ -74,7 +74,8 @@ func TestRestrict(t *testing.T) {
 		"disabled later":             {"user root p root; on", "user root q", "user root q root; on", 1},
 		"root deleted later":         {"user root p root; on", "role r", "user root p root; on", 1},
 	} {
-		s, later := storeFrom(t, c.target), storeFrom(t, c.later).View()
+		s := storeFrom(t, c.target)
+		later := storeFrom(t, c.later).View()
 		changes := s.Restrict(later)
 		got, _ := s.Freeze()
 		if want := summaryOf(storeFrom(t, c.want).View()); summaryOf(got) != want || len(changes) != c.changes {
@@ -101,7 +102,8 @@ func TestAddsNothingTo(t *testing.T) {
 			return errors.Join(s.UserAdd(&pb.AuthUserAddRequest{Name: "app"}), s.UserDelete(&pb.AuthUserDeleteRequest{Name: "app"}))
 		}, false},
 	} {
-		between, target := storeFrom(t, first), storeFrom(t, newest)
+		between := storeFrom(t, first)
+		target := storeFrom(t, newest)
 		between.Restrict(storeFrom(t, newest).View())
 		target.Restrict(storeFrom(t, newest).View())
 		if err := c.change(between); err != nil {
@@ -125,7 +127,7 @@ func TestSucceeds(t *testing.T) {
 		"role b; user al other":         `password of user "al"`,
 	} {
 		err := storeFrom(t, later).View().Succeeds(storeFrom(t, tuesday).View())
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: got %v, want %q", later, err, want)
 		}
 	}

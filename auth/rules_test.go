@@ -31,7 +31,7 @@ func TestRules_everyMethodHasOne(t *testing.T) {
 		t.Errorf("only %d methods were found", seen)
 	}
 	for method, r := range rules {
-		if r.who == 0 || r.may != nil && r.who != user && r.privilege == "" && !r.anyPrivilege {
+		if r.who == 0 || (r.may != nil && r.who != user && r.privilege == "" && !r.anyPrivilege) {
 			t.Errorf("%s: %+v", method, r)
 		}
 	}
@@ -149,7 +149,7 @@ func TestRules_matrix(t *testing.T) {
 		{"/conclave.pki.v1.PKI/RevokeJoinToken", nil, false},
 		{"/some.Other/Method", nil, false},
 	} {
-		if err := b.may("u", c.method, c.req, leases); (err == nil) != c.may || err != nil && !errors.Is(err, ErrPermissionDenied) {
+		if err := b.may("u", c.method, c.req, leases); (err == nil) != c.may || (err != nil && !errors.Is(err, ErrPermissionDenied)) {
 			t.Errorf("%s %+v: %v, want %t", c.method, c.req, err, c.may)
 		}
 		if err := b.may(Root, c.method, c.req, leases); err != nil && c.method != "/some.Other/Method" {
@@ -223,7 +223,8 @@ func TestAuthorize_allocatesNothing(t *testing.T) {
 	b.role("r", perm(both, "a", "b"), perm(both, "c", "d"))
 	b.user("u", "r")
 	b.enable()
-	v, id := b.Current(), b.Current().User("u").Identity()
+	v := b.Current()
+	id := b.Current().User("u").Identity()
 	for method, req := range map[string]any{
 		pb.KV_Put_FullMethodName:      &pb.PutRequest{Key: []byte("aa"), PrevKv: true},
 		pb.KV_Range_FullMethodName:    &pb.RangeRequest{Key: []byte("c"), RangeEnd: []byte("d")},

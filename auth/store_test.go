@@ -177,7 +177,8 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	ask := func(id *Identity) error {
 		return Authorize(b.Current(), id, pb.KV_Put_FullMethodName, put, leased{})
 	}
-	u, v := b.Current().User("u").Identity(), b.Current().User("v").Identity()
+	u := b.Current().User("u").Identity()
+	v := b.Current().User("v").Identity()
 	b.user("w", "other")
 	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "other", Perm: perm(both, "x", "")}))
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "v", HashedPassword: hashed("new")}))

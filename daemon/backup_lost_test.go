@@ -10,7 +10,8 @@ import (
 func TestBackUpLosses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pruning = -1
-		counts, at := []int{0, 1, 1, 3, 2, pruning, 0, 0}, -1
+		counts := []int{0, 1, 1, 3, 2, pruning, 0, 0}
+		at := -1
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var taken []int

@@ -15,7 +15,8 @@ import (
 // The metrics follow from the Keeper's statistics, and only on the member that takes the backups.
 func TestRestorableMetrics_fromStats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		now, leader := time.Now(), "1"
+		now := time.Now()
+		leader := "1"
 		stats := backup.Stats{
 			Last:      backup.Good{Name: backup.Name{Revision: 7, Incomplete: true}, At: now.Add(-time.Minute)},
 			Confirmed: now.Add(-time.Second), Conflict: "rolled back",
@@ -51,7 +52,9 @@ func TestRestorableMetrics_fromStats(t *testing.T) {
 		expect("five minutes later", want)
 		leader = "2"
 		expect("follower", nil)
-		leader, stats.Last, stats.Conflict = "1", backup.Good{}, ""
+		leader = "1"
+		stats.Last = backup.Good{}
+		stats.Conflict = ""
 		expect("empty store", map[string]float64{"missing": 1})
 	})
 }

@@ -11,7 +11,8 @@ import (
 
 func TestFirstState_loginRulesRequireCA(t *testing.T) {
 	a := &attempt{host: new(host.Host)}
-	a.security, a.first.Want = &security{attempt: a}, &wanted.State{LoginRules: []*conclavepb.LoginRule{{Name: "app"}}}
+	a.security = &security{attempt: a}
+	a.first.Want = &wanted.State{LoginRules: []*conclavepb.LoginRule{{Name: "app"}}}
 	if err := a.checkFirstLogin(); err == nil || !strings.Contains(err.Error(), "require the built-in CA") {
 		t.Errorf("got %v", err)
 	}

@@ -12,7 +12,8 @@ import (
 
 func TestBackups_unavailableStopsOnlyFounders(t *testing.T) {
 	c := config.NewConfig()
-	c.DataDir, c.BackupTo = t.TempDir(), t.TempDir()
+	c.DataDir = t.TempDir()
+	c.BackupTo = t.TempDir()
 	c.BackupEncryptTo = []string{filepath.Join(t.TempDir(), "unmounted.pub")}
 	c.InitialClusterState = config.ClusterStateAuto
 	for _, joins := range []bool{true, false} {

@@ -14,7 +14,8 @@ import (
 func TestRun_portZero(t *testing.T) {
 	cfg := NewConfig()
 	cfg.DataDir = t.TempDir() + "/m"
-	cfg.ListenPeerURLs, cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0"), MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenPeerURLs = MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 	for range 2 {
 		d, err := New(cfg, zerolog.Nop())
@@ -44,7 +45,8 @@ func TestRun_portZero(t *testing.T) {
 func TestRun_stoppedWhileStarting(t *testing.T) {
 	cfg := NewConfig()
 	cfg.DataDir = t.TempDir() + "/m"
-	cfg.ListenPeerURLs, cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0"), MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenPeerURLs = MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 	for _, step := range []string{"ready to serve", "continuing from the data directory"} {
 		ctx, cancel := context.WithCancel(t.Context())

@@ -21,7 +21,7 @@ func TestQuotaAdvice(t *testing.T) {
 		{"tiny disk", 2048 * mib, 1 * mib, 100 * mib, "use a larger disk", "or set"},
 	} {
 		got := quotaAdvice(c.quota, c.used, c.holds)
-		if !strings.Contains(got, c.want) || strings.Contains(got, c.never) || c.want == "" && got != "" {
+		if !strings.Contains(got, c.want) || strings.Contains(got, c.never) || (c.want == "" && got != "") {
 			t.Errorf("%s: %q", c.name, got)
 		}
 	}

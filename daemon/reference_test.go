@@ -57,9 +57,12 @@ func describe(t *testing.T) map[string]string {
 		return urls
 	}
 	cfg := NewConfig()
-	cfg.DataDir, cfg.AuditLog = filepath.Join(dir, "data"), filepath.Join(dir, "audit.log")
-	cfg.BackupTo, cfg.BackupContinuous = filepath.Join(dir, "backups"), true
-	cfg.ListenClientURLs, cfg.ListenPeerURLs = socket("clients"), socket("peers")
+	cfg.DataDir = filepath.Join(dir, "data")
+	cfg.AuditLog = filepath.Join(dir, "audit.log")
+	cfg.BackupTo = filepath.Join(dir, "backups")
+	cfg.BackupContinuous = true
+	cfg.ListenClientURLs = socket("clients")
+	cfg.ListenPeerURLs = socket("peers")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 	d, err := New(cfg, zerolog.Nop())
 	if err != nil {

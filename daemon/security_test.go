@@ -29,7 +29,8 @@ func TestKnownMember_whileJoining(t *testing.T) {
 	mesh := raftstore.NewMesh(mesh.Config{Self: 4, Log: zerolog.Nop(), Registry: reg})
 	defer mesh.Close()
 	d := &attempt{ready: make(chan struct{}), host: &host.Host{ID: datadir.Identity{Members: []bootstrap.Member{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}}}}
-	d.security, d.repairer = &security{attempt: d}, &repairer{attempt: d}
+	d.security = &security{attempt: d}
+	d.repairer = &repairer{attempt: d}
 	d.running.Store(member.New(member.Config{ID: 4, Log: zerolog.Nop(), Registry: reg}, mesh, machine))
 	table := func(index uint64, ids ...uint64) {
 		conf := &conclavepb.Configuration{}

@@ -18,7 +18,8 @@ func stopWithDelay(t *testing.T, delay time.Duration, serving bool) (d *Daemon, 
 	cfg := NewConfig()
 	cfg.DataDir = t.TempDir() + "/m"
 	cfg.ShutdownDelay = delay
-	cfg.ListenPeerURLs, cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0"), MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenPeerURLs = MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 	d, err := New(cfg, zerolog.Nop())
 	if err != nil {

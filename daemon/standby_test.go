@@ -15,9 +15,12 @@ import (
 func TestDecide_standbyProbes(t *testing.T) {
 	cfg := NewConfig()
 	cfg.DataDir = t.TempDir() + "/m"
-	cfg.ListenPeerURLs, cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0"), MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenPeerURLs = MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
-	cfg.DiscoveryExec, cfg.ClusterSize, cfg.InitialClusterState = "true", 3, ClusterStateAuto
+	cfg.DiscoveryExec = "true"
+	cfg.ClusterSize = 3
+	cfg.InitialClusterState = ClusterStateAuto
 	d, err := New(cfg, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)

@@ -26,7 +26,9 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 		log := zerolog.New(&out).Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {
 			e.Int("at", int(time.Since(begun).Seconds()))
 		}))
-		w, over, ended := newStartStatus(), make(chan struct{}), make(chan struct{})
+		w := newStartStatus()
+		over := make(chan struct{})
+		ended := make(chan struct{})
 		w.setWaiting("a leader")
 		go func() {
 			defer close(ended)
@@ -55,7 +57,8 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 			}
 			got = append(got, l)
 		}
-		leader, certificate := "not serving yet: waiting for a leader", "not serving yet: waiting for a certificate"
+		leader := "not serving yet: waiting for a leader"
+		certificate := "not serving yet: waiting for a certificate"
 		want := []line{
 			{5, "warn", leader, ""}, {15, "warn", leader, ""}, {35, "warn", leader, ""}, {75, "warn", leader, ""},
 			{135, "warn", leader, ""}, {195, "warn", leader, ""}, {255, "warn", certificate, ""},
@@ -89,9 +92,12 @@ func TestConsult_startThatWaits(t *testing.T) {
 	defer peer.Close()
 	url := strings.Replace(peer.URL, "https:", "http:", 1)
 	cfg := NewConfig()
-	cfg.Name, cfg.DataDir = "m1", t.TempDir()+"/m1"
-	cfg.ListenPeerURLs, cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0"), MustParseURLs("http://127.0.0.1:0")
-	cfg.AdvertisePeerURLs, cfg.AdvertiseClientURLs = MustParseURLs("http://127.0.0.1:1"), MustParseURLs("http://127.0.0.1:3")
+	cfg.Name = "m1"
+	cfg.DataDir = t.TempDir() + "/m1"
+	cfg.ListenPeerURLs = MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0")
+	cfg.AdvertisePeerURLs = MustParseURLs("http://127.0.0.1:1")
+	cfg.AdvertiseClientURLs = MustParseURLs("http://127.0.0.1:3")
 	cfg.InitialCluster = "m1=http://127.0.0.1:1,m2=" + url + ",m3=http://127.0.0.1:2"
 	log := &lines{want: "m2 (" + url + ") uses TLS: use https", seen: make(chan struct{})}
 	d, err := New(cfg, zerolog.New(log))
@@ -99,7 +105,8 @@ func TestConsult_startThatWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	status := d.current.Load().status
-	status.first, status.max = 10*time.Millisecond, 20*time.Millisecond
+	status.first = 10 * time.Millisecond
+	status.max = 20 * time.Millisecond
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- d.Run(ctx) }()

@@ -18,7 +18,8 @@ func TestCertificateUser(t *testing.T) {
 		return u
 	}
 	alice := pkix.Name{CommonName: "alice"}
-	a, b := uri("spiffe://example.com/alice"), uri("spiffe://example.com/bob")
+	a := uri("spiffe://example.com/alice")
+	b := uri("spiffe://example.com/bob")
 	for _, c := range []struct {
 		by   string
 		cert x509.Certificate

@@ -24,7 +24,8 @@ func TestJWT_audience(t *testing.T) {
 		}
 		return j
 	}
-	ours, anybody := parse(",audience=kv"), parse("")
+	ours := parse(",audience=kv")
+	anybody := parse("")
 	signed := func(audience any) string {
 		c := jwt.MapClaims{"username": "alice", "revision": 7, "exp": time.Now().Add(time.Minute).Unix()}
 		if audience != nil {

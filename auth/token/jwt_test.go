@@ -165,7 +165,10 @@ func TestParse_options(t *testing.T) {
 	priv, pub := ecPair(t, elliptic.P256())
 	_, otherPub := ecPair(t, elliptic.P256())
 	_, largePub := ecPair(t, elliptic.P384())
-	key, public, other, large := write("key", priv), write("pub", pub), write("other", otherPub), write("large", largePub)
+	key := write("key", priv)
+	public := write("pub", pub)
+	other := write("other", otherPub)
+	large := write("large", largePub)
 	for value, want := range map[string]string{
 		"simple":                                "",
 		"jwt,sign-method=ES256,priv-key=" + key: "",

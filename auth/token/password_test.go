@@ -170,7 +170,8 @@ func TestLogins_bounds(t *testing.T) {
 }
 
 func TestLogins_compareOnlyFirst72Bytes(t *testing.T) {
-	p, password := NewPasswords(MinCost), strings.Repeat("x", maxPassword)
+	p := NewPasswords(MinCost)
+	password := strings.Repeat("x", maxPassword)
 	hash := hashOf(t, p, password)
 	for given, want := range map[string]bool{password + "more": true, password[1:]: false, password[1:] + "more": false} {
 		login, err := NewLogins(p).Enter(t.Context(), "alice", hash, given)

@@ -85,7 +85,8 @@ func TestMonitor_warnWhenRefusedLater(t *testing.T) {
 	var warnings []error
 	c.warn = func(err error) { warnings = append(warnings, err) }
 	m1, m2 := &endpointState{}, &endpointState{}
-	c.byAddress["m1:2379"], c.byAddress["m2:2379"] = m1, m2
+	c.byAddress["m1:2379"] = m1
+	c.byAddress["m2:2379"] = m2
 	refusal := &cause{reason: "bad certificate", permanent: true}
 	for i, step := range []struct {
 		to   *endpointState
@@ -107,7 +108,8 @@ func TestMonitor_warningHasOnlyPermanentCauses(t *testing.T) {
 	var warning string
 	m.warn = func(err error) { warning = err.Error() }
 	m1, m2 := &endpointState{}, &endpointState{}
-	m.byAddress["m1:2379"], m.byAddress["m2:2379"] = m1, m2
+	m.byAddress["m1:2379"] = m1
+	m.byAddress["m2:2379"] = m2
 	m.recordResult(m1, nil)
 	m.recordResult(m2, dialing)
 	m.recordResult(m1, &cause{reason: "bad certificate", hint: "renew it", permanent: true})

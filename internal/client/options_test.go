@@ -108,7 +108,8 @@ func TestConnect_passwordStoredWithBOM(t *testing.T) {
 }
 
 func TestHealthyEndpoint_skipsCorruptMembers(t *testing.T) {
-	corrupt, healthy := serve(t, &fakeMember{corrupt: true}), serve(t, &fakeMember{})
+	corrupt := serve(t, &fakeMember{corrupt: true})
+	healthy := serve(t, &fakeMember{})
 	var stderr bytes.Buffer
 	o := options(corrupt, healthy)
 	o.Stderr = &stderr
@@ -121,7 +122,9 @@ func TestHealthyEndpoint_skipsCorruptMembers(t *testing.T) {
 }
 
 func TestRequireOneCluster_differentIDs(t *testing.T) {
-	a1, a2, b := serve(t, &fakeMember{cluster: 0xa}), serve(t, &fakeMember{cluster: 0xa}), serve(t, &fakeMember{cluster: 0xb})
+	a1 := serve(t, &fakeMember{cluster: 0xa})
+	a2 := serve(t, &fakeMember{cluster: 0xa})
+	b := serve(t, &fakeMember{cluster: 0xb})
 	if err := options(a1, a2).RequireOneCluster(t.Context()); err != nil {
 		t.Error(err)
 	}

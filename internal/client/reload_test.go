@@ -43,7 +43,8 @@ func TestConnect_readsTheCAFileAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o, listener := options("https://"+ln.Addr().String()), &oneConnection{Listener: ln}
+	o := options("https://" + ln.Addr().String())
+	listener := &oneConnection{Listener: ln}
 	o.TLS.Cacert = pkitest.WriteFile(t, "ca.pem", rotate())
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return served.Load(), nil },

@@ -18,8 +18,11 @@ func warns(t *testing.T, s *State, caller Caller, request proto.Message, pattern
 }
 
 func TestPreview_deletedUsersWithoutAuthentication(t *testing.T) {
-	deleted, revoked := issued("1", "dave", "root", ""), issued("2", "erin", "root", "")
-	deleted.Revoked, deleted.Nameless, revoked.Revoked = 60, true, 60
+	deleted := issued("1", "dave", "root", "")
+	revoked := issued("2", "erin", "root", "")
+	deleted.Revoked = 60
+	deleted.Nameless = true
+	revoked.Revoked = 60
 	s := cluster(t, addUser("bob"), &etcd.AuthDisableRequest{})
 	s.Certificates = []*pb.CertificateRecord{deleted, revoked, issued("3", "bob", "root", "")}
 	warns(t, s, asRoot, deleteUser("bob"), `^these certificates of deleted .* revoke --user bob \| authentication is disabled`)

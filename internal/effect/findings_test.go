@@ -61,7 +61,7 @@ func TestPreview_surprises(t *testing.T) {
 		{&pb.RevokeRequest{User: "conclave://domain/user/app"}, "permanently | client certificate 1 "},
 	} {
 		got := surprises(t, s, asRoot, Changes(tt.request))
-		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+		if !strings.Contains(got, tt.want) || (tt.want == "" && got != "") {
 			t.Errorf("%T{%[1]v}: got %q, want %q", tt.request, got, tt.want)
 		}
 	}
@@ -74,7 +74,8 @@ func TestPreview_surprises(t *testing.T) {
 func TestCompare_lockout(t *testing.T) {
 	s := cluster(t, addUser("bob"), grantRole("bob", "root"))
 	s.Certificates = []*pb.CertificateRecord{issued("1", "bob", "root", ""), issued("2", "bob", "root", "")}
-	certified, loggedIn := Caller{User: "bob", Serial: "1"}, Caller{User: "bob", Password: true, NeedsLogin: true}
+	certified := Caller{User: "bob", Serial: "1"}
+	loggedIn := Caller{User: "bob", Password: true, NeedsLogin: true}
 	withoutPassword := &etcd.AuthUserAddRequest{Name: "bob", Options: &authpb.UserAddOptions{NoPassword: true}}
 	recreate := Changes(deleteUser("bob"), withoutPassword, grantRole("bob", "root"))
 	for _, tt := range []struct {
@@ -104,8 +105,10 @@ func TestCompare_lockout(t *testing.T) {
 }
 
 func TestObtainedBy_followsRenewals(t *testing.T) {
-	expired, earlier := issued("expired", "app", "dave", "own"), issued("earlier", "app", "app", "gone")
-	expired.NotAfter, earlier.Issued = 99, 49
+	expired := issued("expired", "app", "dave", "own")
+	earlier := issued("earlier", "app", "app", "gone")
+	expired.NotAfter = 99
+	earlier.Issued = 49
 	member := &pb.CertificateRecord{Serial: "member", Profile: "peer", Member: 1, By: "dave, join token 01", NotAfter: 200}
 	s := &State{Auth: cluster(t).Auth, Now: 100, Certificates: []*pb.CertificateRecord{
 		issued("own", "dave", "dave", ""), expired, earlier, member,

@@ -21,8 +21,10 @@ var (
 
 func randomRequest(r *rand.Rand, now *State) proto.Message {
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
-	user, role := pick(modelUsers...), pick("r1", "r2", "r3", "r1", "r2", "r3", auth.Root)
-	key, end := pick(modelBounds...), pick("", pick(modelBounds...), pick(modelBounds...))
+	user := pick(modelUsers...)
+	role := pick("r1", "r2", "r3", "r1", "r2", "r3", auth.Root)
+	key := pick(modelBounds...)
+	end := pick("", pick(modelBounds...), pick(modelBounds...))
 	right := pick(auth.Backup, auth.Renew, "issue client app-* max 1", "issue client app-* max 2", "issue client * max 1")
 	frequent := []proto.Message{
 		addUser(user), addRole(role), grantRole(user, role), permit(role, authpb.Permission_Type(r.IntN(3)), key, end),
@@ -144,7 +146,8 @@ func (m *model) checkRule(name string) {
 }
 
 func TestCompare_agreesWithAuthorize(t *testing.T) {
-	r, now := rand.New(rand.NewPCG(1, 2)), cluster(t)
+	r := rand.New(rand.NewPCG(1, 2))
+	now := cluster(t)
 	m := &model{t: t, changes: map[string]int{}}
 	for made := 0; made < 1000; {
 		m.request = randomRequest(r, now)

@@ -185,7 +185,9 @@ func TestWhoCan_agreesWithAuthorize(t *testing.T) {
 			for _, user := range actual.Auth.Users() {
 				h := find(holders, func(h Holder) bool { return h.User == user })
 				want := o.answer(user, q, actual.Rules)
-				allowed, named, explained := want != nil, h.User != "", len(h.Grants) > 0
+				allowed := want != nil
+				named := h.User != ""
+				explained := len(h.Grants) > 0
 				if !slices.Equal(factsOf(h), want) || named != allowed || explained != allowed {
 					t.Fatalf("seed %d, %+v, user %q: got %+v, want %q", seed, q, user, h, want)
 				}

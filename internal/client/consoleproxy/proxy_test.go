@@ -51,7 +51,8 @@ func post(t *testing.T, p *Proxy, path string, headers ...string) (int, string) 
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
-	r.Host, r.Close = r.Header.Get("Host"), true
+	r.Host = r.Header.Get("Host")
+	r.Close = true
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,8 @@ import (
 )
 
 func TestSave_refuses(t *testing.T) {
-	s, at := Store{t.TempDir()}, []string{"a:1"}
+	s := Store{t.TempDir()}
+	at := []string{"a:1"}
 	for _, c := range []Context{
 		{Name: "../x", Endpoints: at}, {Name: "", Endpoints: at}, {Name: "x"},
 		{Name: "x", Endpoints: at, User: "alice:hunter2"}, {Name: "x", Endpoints: []string{"https://alice:hunter2@a:1"}},
@@ -68,7 +69,9 @@ func TestGet_afterTheStoreHasMoved(t *testing.T) {
 		name           string
 		released, kept bool // the file is that of 0.3.0; the store was copied
 	}{{"moved", false, false}, {"copied", false, true}, {"0.3.0 moved", true, false}, {"0.3.0 copied", true, true}} {
-		old, moved, outside := Store{t.TempDir()}, Store{t.TempDir()}, filepath.Join(t.TempDir(), "ca.pem")
+		old := Store{t.TempDir()}
+		moved := Store{t.TempDir()}
+		outside := filepath.Join(t.TempDir(), "ca.pem")
 		key := filepath.Join("contexts", "a", "key.pem")
 		saved := Context{Name: "a", DiscoverySRV: "x", CACert: outside, Key: filepath.Join(old.Dir, key)}
 		err := errors.Join(old.Save(saved), os.WriteFile(saved.Key, nil, 0o600))

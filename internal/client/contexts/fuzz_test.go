@@ -15,7 +15,8 @@ import (
 // rewrite. An error does not quote a password.
 func FuzzGet(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
-	s, socket := Store{f.TempDir()}, regexp.MustCompile(`^unixs?:`)
+	s := Store{f.TempDir()}
+	socket := regexp.MustCompile(`^unixs?:`)
 	dir, err := s.FilesDir("prod")
 	if err != nil || os.MkdirAll(dir, 0o700) != nil {
 		f.Fatalf("cannot create %s: %v", dir, err)
@@ -44,7 +45,7 @@ func FuzzGet(tf *testing.F) {
 			t.Errorf("accepted %+v", c)
 		}
 		for _, e := range c.Endpoints {
-			if e == "" || strings.Contains(e, "@") && !socket.MatchString(e) {
+			if e == "" || (strings.Contains(e, "@") && !socket.MatchString(e)) {
 				t.Errorf("accepted the endpoint %q", e)
 			}
 		}

@@ -34,7 +34,9 @@ type fakeCluster struct {
 func newFakeCluster(t *testing.T) (*fakeCluster, Options) {
 	c := &fakeCluster{events: make(chan clientv3.WatchResponse), leases: map[clientv3.LeaseID]context.CancelFunc{}}
 	cl := clientv3.NewCtxClient(t.Context())
-	cl.KV, cl.Lease, cl.Watcher = clientv3.NewKVFromKVClient(c, nil), c, c
+	cl.KV = clientv3.NewKVFromKVClient(c, nil)
+	cl.Lease = c
+	cl.Watcher = c
 	return c, Options{Client: cl, TTL: 10, Timeout: time.Second}
 }
 
@@ -113,7 +115,8 @@ func TestLease_awaitIsCanceled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expired, signals := errors.New("expired"), make(chan os.Signal, 1)
+		expired := errors.New("expired")
+		signals := make(chan os.Signal, 1)
 		block := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 		signals <- os.Interrupt
 		if err := lease.Await(signals, expired, block); !errors.Is(err, context.Canceled) {

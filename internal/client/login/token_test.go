@@ -14,7 +14,8 @@ func TestSource_stdinIsSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	usual, parent := os.Stdin, os.NewFile(uintptr(pair[0]), "parent")
+	usual := os.Stdin
+	parent := os.NewFile(uintptr(pair[0]), "parent")
 	os.Stdin = os.NewFile(uintptr(pair[1]), "child")
 	t.Cleanup(func() {
 		_ = os.Stdin.Close()

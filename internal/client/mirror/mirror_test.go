@@ -43,7 +43,8 @@ func (kv *lateKV) apply(r *pb.TxnRequest) *pb.TxnResponse {
 		resp.Header.Revision = kv.rev
 		for _, op := range r.Success {
 			put := op.GetRequestPut()
-			kv.keys[string(put.Key)], kv.mods[string(put.Key)] = put, kv.rev
+			kv.keys[string(put.Key)] = put
+			kv.mods[string(put.Key)] = kv.rev
 		}
 	}
 	return resp
@@ -90,7 +91,8 @@ func TestState_survivesRestart(t *testing.T) {
 	first.remember(&mvccpb.KeyValue{Key: []byte("app/b"), ModRevision: 3})
 	first.remember(kept)
 	first.forget("app/b")
-	first.copied, first.next = true, 6
+	first.copied = true
+	first.next = 6
 	if err := first.saveState(); err != nil {
 		t.Fatal(err)
 	}

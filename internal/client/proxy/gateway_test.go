@@ -46,10 +46,12 @@ func startGateway(t *testing.T, retry time.Duration, addresses ...string) (send 
 // Connections are distributed round-robin, and skip failed endpoints until they recover.
 func TestGateway_endpoints(t *testing.T) {
 	t.Parallel()
-	a, b := serveEcho(t, testkit.Addr(t)), serveEcho(t, testkit.Addr(t))
+	a := serveEcho(t, testkit.Addr(t))
+	b := serveEcho(t, testkit.Addr(t))
 	send := startGateway(t, 20*time.Millisecond, a.Addr().String(), b.Addr().String())
 	both := func() bool {
-		first, second := send("x"), send("x")
+		first := send("x")
+		second := send("x")
 		return first != second && first != "" && second != ""
 	}
 	if !both() {

@@ -199,7 +199,8 @@ func TestGRPCProxy_reportsAnonymousClients(t *testing.T) {
 	member := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, in grpc.ServerStream) error {
 		return fmt.Errorf("anonymous: %v", metadata.ValueFromIncomingContext(in.Context(), listener.AnonymousKey))
 	}))
-	back, front := loopbackListener(t), loopbackListener(t)
+	back := loopbackListener(t)
+	front := loopbackListener(t)
 	p := newTestProxy(t, back.Addr().String(), nil)
 	var work sync.WaitGroup
 	t.Cleanup(work.Wait)

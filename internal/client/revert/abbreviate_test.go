@@ -8,7 +8,8 @@ import (
 
 func TestAbbreviate_omitsOnlyUnchangedText(t *testing.T) {
 	const omitted = "[... 970 unchanged characters ...]"
-	long, near := strings.Repeat("é", 1000), strings.Repeat("é", contextRunes)
+	long := strings.Repeat("é", 1000)
+	near := strings.Repeat("é", contextRunes)
 	for name, c := range map[string]struct{ before, after, wantBefore, wantAfter string }{
 		"short":     {"a=1", "a=2", "a=1", "a=2"},
 		"middle":    {long + "1" + long, long + "2" + long, omitted + near + "1" + near + omitted, omitted + near + "2" + near + omitted},

@@ -194,7 +194,9 @@ func TestRevert_leasedKeys(t *testing.T) {
 			DetachLeased:  {"@alive=1* @expired=1 @late=1", nil},
 		} {
 			in := func(text string) string { return strings.ReplaceAll(text, "@", string(policy)+"/") }
-			alive, expired, late := f.lease(), f.lease(), f.lease()
+			alive := f.lease()
+			expired := f.lease()
+			late := f.lease()
 			f.set(in("@alive=1"), clientv3.WithLease(alive))
 			f.set(in("@expired=1"), clientv3.WithLease(expired))
 			target := f.set(in("@late=1"), clientv3.WithLease(late))
@@ -228,10 +230,12 @@ func (f *fixture) fill(n, perTxn int, value string) int64 {
 
 func TestRevert_resumes(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		f, n := start(t, nil), int64(*manyKeys)
+		f := start(t, nil)
+		n := int64(*manyKeys)
 		target := f.fill(*manyKeys, StepKeys, strings.Repeat("v", 100))
 		preview := f.set("k/", clientv3.WithPrefix())
-		began, sent := time.Now(), 0
+		began := time.Now()
+		sent := 0
 		f.around = func(send func() error) error {
 			switch sent++; sent {
 			case 2: // applied, but the response is lost

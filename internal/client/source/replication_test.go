@@ -59,7 +59,8 @@ func TestWithWatch_neverResumes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	source, server := &oneEventSource{}, grpc.NewServer()
+	source := &oneEventSource{}
+	server := grpc.NewServer()
 	pb.RegisterKVServer(server, source)
 	pb.RegisterWatchServer(server, source)
 	go server.Serve(ln)

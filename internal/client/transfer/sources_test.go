@@ -187,7 +187,8 @@ func TestDocs_copyKeysIntoGit(t *testing.T) {
 	tree(t, "config/.gitignore=*.key config/.gitattributes= config/.gitmodules= config/db/.gitkeep= config/.gitlab-ci.yml=1 config/tls.key=2 config/host=3")
 	s, err := Location{"config", directory}.Read(nil, Options{})
 	testkit.Must(t, err)
-	s.Values["host"], s.Values["port"] = "changed", "new"
+	s.Values["host"] = "changed"
+	s.Values["port"] = "new"
 	delete(s.Values, ".gitlab-ci.yml")
 	export := t.TempDir()
 	testkit.Must(t, Location{export, directory}.Write(s, nil))

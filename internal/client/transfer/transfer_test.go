@@ -55,7 +55,8 @@ func randomText(r *rand.Rand) (text string) {
 func TestRoundTrip_randomKeysAndValues(t *testing.T) {
 	for format, rounds := range map[string]int{directory: 20, "json": 40, "yaml": 40} {
 		for seed := range uint64(rounds) {
-			r, want := rand.New(rand.NewPCG(seed, 0)), values{}
+			r := rand.New(rand.NewPCG(seed, 0))
+			want := values{}
 			for range 50 {
 				name := randomText(r)
 				if format == directory { // the file system may ignore case and normalization
@@ -85,13 +86,15 @@ func TestRoundTrip_randomKeysAndValues(t *testing.T) {
 
 // A shell reads the same values as an import.
 func TestRoundTrip_env(t *testing.T) {
-	r, accepted := rand.New(rand.NewPCG(1, 0)), 0
+	r := rand.New(rand.NewPCG(1, 0))
+	accepted := 0
 	var script, want strings.Builder
 	for range 1000 {
 		value := randomText(r)
 		var out bytes.Buffer
 		if err := (Location{Stream, "env"}).Write(&Set{Values: values{"NAME": value}}, &out); err != nil {
-			if out.Len() > 0 || isText(value) && !strings.ContainsAny(value, "\r'") {
+			representable := isText(value) && !strings.ContainsAny(value, "\r'")
+			if out.Len() > 0 || representable {
 				t.Errorf("%q: wrote %q: %v", value, &out, err)
 			}
 			continue
@@ -104,7 +107,8 @@ func TestRoundTrip_env(t *testing.T) {
 		want.WriteString(value + "|")
 	}
 	sh := exec.CommandContext(t.Context(), "sh")
-	sh.Dir, sh.Stdin = t.TempDir(), strings.NewReader(script.String())
+	sh.Dir = t.TempDir()
+	sh.Stdin = strings.NewReader(script.String())
 	if got, err := sh.Output(); err != nil || string(got) != want.String() || accepted < 500 {
 		t.Errorf("the shell read other values from %d files: %v", accepted, err)
 	}
@@ -299,7 +303,8 @@ func TestWrite_replacesNothing(t *testing.T) {
 		}))
 		return paths
 	}
-	before, set := list(), &Set{Values: values{"a": "new", strings.Repeat("x", 256): ""}}
+	before := list()
+	set := &Set{Values: values{"a": "new", strings.Repeat("x", 256): ""}}
 	for path, want := range map[string]string{
 		"used": "not empty", "linked": "not empty", "old.json": "already exists", "link.json": "already exists", "dangling": "exists",
 		"used/old": "not a directory", "new": "name too long", "repo": "name too long",
@@ -327,7 +332,8 @@ func TestCreateFile_refusesTakenNames(t *testing.T) {
 }
 
 func TestCollect_failsWithItsScan(t *testing.T) {
-	scan, lost := (&Set{Values: values{"a": "1"}}).Scan("p/"), errors.New("connection lost")
+	scan := (&Set{Values: values{"a": "1"}}).Scan("p/")
+	lost := errors.New("connection lost")
 	_, err := Collect("p/", func() (*mvccpb.KeyValue, error) {
 		if kv, _ := scan(); kv != nil {
 			return kv, nil

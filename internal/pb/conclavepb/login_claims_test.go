@@ -62,7 +62,7 @@ func TestLoginRule_warnings(t *testing.T) {
 		"repository_id=1 groups=ops":  "usually a list",
 	} {
 		got := strings.Join(ruleWithClaims(github, claims).Warnings(), "\n")
-		if !strings.Contains(got, want) || want == "" && got != "" {
+		if !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", claims, got, want)
 		}
 	}

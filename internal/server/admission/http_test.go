@@ -62,7 +62,8 @@ func TestHandler_refusesOnlyTheFlood(t *testing.T) {
 		const flood = 1000
 		f := newFixture()
 		serve := func(client, path string, took time.Duration) *httptest.ResponseRecorder {
-			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
+			w := httptest.NewRecorder()
+			r := httptest.NewRequest(http.MethodGet, path, nil)
 			r.RemoteAddr = client
 			f.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(took) })).ServeHTTP(w, r)
 			return w

@@ -176,7 +176,8 @@ type inner struct{}
 func TestCall_contextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, kind := range []string{"deadline", "cancel", "connection"} {
-			entered, ended := make(chan error, 1), make(chan error, 1)
+			entered := make(chan error, 1)
+			ended := make(chan error, 1)
 			wait := func(ctx context.Context) error {
 				_, ok := ctx.Deadline()
 				if ok != (kind == "deadline") {
@@ -224,7 +225,8 @@ func TestCall_contextEnds(t *testing.T) {
 
 // GracefulStop lets calls end, and clients go elsewhere.
 func TestServer_gracefulStop(t *testing.T) {
-	entered, leave := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	leave := make(chan struct{})
 	f := start(t, &service{call: func(_ context.Context, m *message) (*message, error) {
 		entered <- struct{}{}
 		<-leave
@@ -258,7 +260,8 @@ func TestServer_gracefulStop(t *testing.T) {
 // clients send pings and windows while they read.
 func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 	const size = 256 << 10 // more than the client's socket takes, and less than the server's
-	entered, leave := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	leave := make(chan struct{})
 	f := start(t, &service{call: func(context.Context, *message) (*message, error) {
 		close(entered)
 		<-leave

@@ -141,7 +141,10 @@ func runSequence(seed uint64) string {
 
 // over reports whether the connection is closed, or about to be.
 func (s *script) over(v view) bool {
-	return v.Closed || v.Failed || v.Final && !slices.ContainsFunc(s.calls, func(c *scripted) bool {
+	if v.Closed || v.Failed {
+		return true
+	}
+	return v.Final && !slices.ContainsFunc(s.calls, func(c *scripted) bool {
 		return !c.reset && !c.ignored && v.Streams[c.id].End == ""
 	})
 }
@@ -171,7 +174,8 @@ func (s *script) move(v view) []byte {
 		c.reset = true
 		return rawFrame(http2.FrameRSTStream, 0, c.id, word(s.Uint32N(14))...)
 	case n < 72:
-		id, more := pick(s, 0, c.id, c.id), pick[uint32](s, 1, 7, 5000, 100_000)
+		id := pick(s, 0, c.id, c.id)
+		more := pick[uint32](s, 1, 7, 5000, 100_000)
 		s.notef("window of %d: %d more", id, more)
 		return windowUpdate(id, more)
 	case n < 75:
@@ -244,7 +248,8 @@ func (s *script) headers(id uint32, flags http2.Flags, fields []string) []byte {
 			return append(rawFrame(http2.FrameHeaders, flags, id, block[:cut]...), rawFrame(http2.FrameContinuation, http2.FlagHeadersEndHeaders, id, block[cut:]...)...)
 		}
 	case 1:
-		flags, block = flags|http2.FlagHeadersPadded|http2.FlagHeadersPriority, slices.Concat([]byte{2, 0, 0, 0, 0, 9}, block, []byte{0, 0})
+		flags = flags | http2.FlagHeadersPadded | http2.FlagHeadersPriority
+		block = slices.Concat([]byte{2, 0, 0, 0, 0, 9}, block, []byte{0, 0})
 	}
 	return rawFrame(http2.FrameHeaders, flags|http2.FlagHeadersEndHeaders, id, block...)
 }
@@ -273,14 +278,17 @@ func (s *script) open(late bool) []byte {
 	var changes []string
 	switch n := s.IntN(40); {
 	case n < 3:
-		c.gzip, changes = true, []string{"grpc-encoding", "gzip"}
+		c.gzip = true
+		changes = []string{"grpc-encoding", "gzip"}
 	case n < 11 && !s.tight:
-		changes, s.noPings = []string{"grpc-timeout", pick(s, "300m", "1100000u", "7100m", "1n")}, true
+		changes = []string{"grpc-timeout", pick(s, "300m", "1100000u", "7100m", "1n")}
+		s.noPings = true
 	case late:
 	case n < 20:
 		changes = pick(s, unusualHeaders...)
 	case n < 23:
-		changes, s.noPings = pick(s, refusedHeaders...), true
+		changes = pick(s, refusedHeaders...)
+		s.noPings = true
 	case n < 24:
 		changes = tooLargeHeaders
 	}
@@ -315,7 +323,8 @@ var bodies = sync.OnceValue(func() map[string][]byte {
 		w := gzip.NewWriter(&packed)
 		_, _ = w.Write(b) // into memory
 		_ = w.Close()
-		all[name], all["gzip "+name] = framed(0, b), framed(compressed, packed.Bytes())
+		all[name] = framed(0, b)
+		all["gzip "+name] = framed(compressed, packed.Bytes())
 	}
 	all["cut gzip"] = framed(compressed, all["gzip echo"][prefix:len(all["gzip echo"])-3])
 	return all
@@ -323,7 +332,8 @@ var bodies = sync.OnceValue(func() map[string][]byte {
 
 // data sends a message, a part of one, or only the end of a stream.
 func (s *script) data(c *scripted) []byte {
-	unary, end := c.method == callMethod, s.oneIn(4) || c.method != talkMethod && !s.oneIn(4)
+	unary := c.method == callMethod
+	end := s.oneIn(4) || (c.method != talkMethod && !s.oneIn(4))
 	whole := !s.oneIn(5)
 	if len(c.unsent) == 0 && (c.sent == 0 || c.method == talkMethod || s.oneIn(4)) && !s.oneIn(15) {
 		name := pick(s, "empty", "echo", "echo", "echo", "fail", "big", "metadata", "wait", "sleep", "headers", "long")
@@ -333,12 +343,13 @@ func (s *script) data(c *scripted) []byte {
 		if c.gzip && !s.oneIn(4) {
 			name = "gzip " + name
 		}
-		bad := s.oneIn(10) || c.gzip && s.oneIn(4)
+		bad := s.oneIn(10) || (c.gzip && s.oneIn(4))
 		if bad {
 			name = pick(s, "bad format", "bad encoding", "too large", "bad gzip", "cut gzip", "gzip bomb", "gzip echo")
 		}
 		if c.sent++; unary && (bad || c.sent > 1) { // see "invalid message without the end of its request"
-			whole, end = true, true
+			whole = true
+			end = true
 			if c.sent > 1 {
 				name = "echo"
 			}
@@ -348,22 +359,26 @@ func (s *script) data(c *scripted) []byte {
 	}
 	n := len(c.unsent)
 	if !whole {
-		n, end = s.IntN(n+1), s.oneIn(8)
+		n = s.IntN(n + 1)
+		end = s.oneIn(8)
 	}
 	s.notef("data on %d: %d of %d bytes, end %v", c.id, n, len(c.unsent), end)
 	b := c.unsent[:n]
-	c.unsent, c.ended = c.unsent[n:], c.ended || end
+	c.unsent = c.unsent[n:]
+	c.ended = c.ended || end
 	return s.dataFrames(c.id, b, end)
 }
 
 func (s *script) dataFrames(id uint32, b []byte, end bool) (frames []byte) {
 	for {
-		part, flags := b[:min(len(b), pick(s, 3, 9000, maxFrame-10, maxFrame-10))], http2.Flags(0)
+		part := b[:min(len(b), pick(s, 3, 9000, maxFrame-10, maxFrame-10))]
+		flags := http2.Flags(0)
 		if b = b[len(part):]; len(b) == 0 && end {
 			flags = http2.FlagDataEndStream
 		}
 		if s.oneIn(8) {
-			part, flags = slices.Concat([]byte{3}, part, []byte{0, 0, 0}), flags|http2.FlagDataPadded
+			part = slices.Concat([]byte{3}, part, []byte{0, 0, 0})
+			flags = flags | http2.FlagDataPadded
 		}
 		if frames = append(frames, rawFrame(http2.FrameData, flags, id, part...)...); len(b) == 0 {
 			return frames
@@ -372,10 +387,12 @@ func (s *script) dataFrames(id uint32, b []byte, end bool) (frames []byte) {
 }
 
 func (s *script) settings() []byte {
-	id, value := pick(s, http2.SettingMaxFrameSize, http2.SettingHeaderTableSize, http2.SettingMaxConcurrentStreams, 99), uint32(1<<20)
+	id := pick(s, http2.SettingMaxFrameSize, http2.SettingHeaderTableSize, http2.SettingMaxConcurrentStreams, 99)
+	value := uint32(1 << 20)
 	switch {
 	case s.tight:
-		id, value = http2.SettingInitialWindowSize, pick[uint32](s, 0, 10, 30_000, 1<<20)
+		id = http2.SettingInitialWindowSize
+		value = pick[uint32](s, 0, 10, 30_000, 1<<20)
 	case id == http2.SettingHeaderTableSize:
 		value = pick[uint32](s, 0, 100, tableSize)
 	}

@@ -144,7 +144,8 @@ func TestFlood_endsConnection(t *testing.T) {
 // The bound on calls that were reset also holds within one read of the server.
 func TestFlood_resetsInOneWrite(t *testing.T) {
 	const calls = 3 * maxAbandoned
-	began, release := make(chan struct{}, calls), make(chan struct{})
+	began := make(chan struct{}, calls)
+	release := make(chan struct{})
 	f := start(t, &service{talk: func(grpc.ServerStream) error {
 		began <- struct{}{}
 		<-release

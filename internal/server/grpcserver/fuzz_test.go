@@ -88,7 +88,9 @@ func FuzzConn(tf *testing.F) {
 func TestConn_anyFrames(t *testing.T) {
 	t.Parallel()
 	tries := testkit.Cases(200, 1000)
-	server, all, seed := startFuzzed(t), talks(t), rand.Uint64()
+	server := startFuzzed(t)
+	all := talks(t)
+	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
 	for n := 0; n < tries && !t.Failed(); n++ {
 		frames := slices.Clone(all[random.IntN(len(all))])

@@ -10,7 +10,8 @@ import (
 // A handler that runs where its connection is read does not keep others from being served, nor
 // itself from being canceled.
 func TestInline_longHandler(t *testing.T) {
-	entered, leave := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	leave := make(chan struct{})
 	f := start(t, &service{call: func(ctx context.Context, m *message) (*message, error) {
 		switch string(m.Value) {
 		case "wait":
@@ -64,7 +65,8 @@ func TestInline_shareOfCallsOnTheReader(t *testing.T) {
 		{longEvery: 300, least: calls * 99 / 100, most: calls},
 		{longEvery: 1, least: 1, most: calls / 100},
 	} {
-		k, here := &conn{calls: map[uint32]*call{1: {}}, reader: new(bufio.Reader)}, 0
+		k := &conn{calls: map[uint32]*call{1: {}}, reader: new(bufio.Reader)}
+		here := 0
 		for i := 1; i <= calls; i++ {
 			if !k.sequential() {
 				continue

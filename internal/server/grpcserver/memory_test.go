@@ -44,7 +44,9 @@ func withBudget(t *testing.T, s *service, change func(*MemoryOptions), test func
 	synctest.Test(t, func(t *testing.T) {
 		f := &budgeted{t: t, budget: budget.New(testLimit)}
 		f.fixture = startInMemory(t, s, func(o *Options) {
-			o.MaxCalls, o.MaxMessage, o.MaxHeaders = 1<<32-1, 1<<20, 1<<20
+			o.MaxCalls = 1<<32 - 1
+			o.MaxMessage = 1 << 20
+			o.MaxHeaders = 1 << 20
 			o.Memory = MemoryOptions{
 				Budget: f.budget, Client: userOf, Timeout: testTimeout,
 				Exhausted: status.Convert(errExhausted), Refused: f.report,
@@ -152,7 +154,8 @@ func TestMemory_floodIsRefusedWhileOthersPass(t *testing.T) {
 	const calls, size = 150, 100_000
 	var started atomic.Int64
 	withBudget(t, slowCalls(time.Minute, &started), nil, func(t *testing.T, f *budgeted) {
-		c, began := f.client(t), time.Now()
+		c := f.client(t)
+		began := time.Now()
 		refused := f.burst(c, calls, size)
 		if f.refused.Load() == 0 || f.held(budget.Queued) > testShare {
 			t.Errorf("%d calls were refused at once, and %d bytes wait", f.refused.Load(), f.held(budget.Queued))
@@ -207,7 +210,8 @@ func TestMemory_oneSmallCallOfEachMethodIsExempt(t *testing.T) {
 func TestMemory_longMessagesOnAStream(t *testing.T) {
 	withBudget(t, &service{talk: echoes}, nil, func(t *testing.T, f *budgeted) {
 		time.AfterFunc(time.Second, f.exhaust(budget.Requests))
-		s, began := openTalk(t.Context(), t, f.client(t)), time.Now()
+		s := openTalk(t.Context(), t, f.client(t))
+		began := time.Now()
 		for size := 1_000_000; size > 0; size = size * 2 / 3 {
 			if err := roundTrip(s, size); err != nil {
 				t.Fatalf("%d bytes: %v", size, err)
@@ -296,7 +300,8 @@ func sendForever(ss grpc.ServerStream) error {
 func TestStall_unreadStream(t *testing.T) {
 	withBudget(t, &service{talk: sendForever}, nil, func(t *testing.T, f *budgeted) {
 		c := f.client(t, grpc.WithStaticStreamWindowSize(initialWindow))
-		slow, stopped := openTalk(t.Context(), t, c), openTalk(t.Context(), t, c)
+		slow := openTalk(t.Context(), t, c)
+		stopped := openTalk(t.Context(), t, c)
 		time.Sleep(time.Minute) // nobody needs their memory
 		for range 5 {
 			if err := slow.RecvMsg(new(message)); err != nil {
@@ -350,7 +355,8 @@ func TestStall_unreadSocket(t *testing.T) {
 func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
 	const calls = 20
 	withBudget(t, &service{call: echo}, nil, func(t *testing.T, f *budgeted) {
-		w, head := dial(t, f.fixture), binary.BigEndian.AppendUint32([]byte{0}, 500_000)
+		w := dial(t, f.fixture)
+		head := binary.BigEndian.AppendUint32([]byte{0}, 500_000)
 		for id := range uint32(calls) {
 			if err := errors.Join(w.begin(2*id+1, callMethod), w.WriteData(2*id+1, false, head)); err != nil {
 				t.Fatal(err)

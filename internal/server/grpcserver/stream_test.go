@@ -31,7 +31,8 @@ func await[T any](t *testing.T, c <-chan T, what string) T {
 
 // The last message of a stream comes in one frame with its end. A handler never sees the end first.
 func TestStream_lastMessageBeforeTheEnd(t *testing.T) {
-	began, got := make(chan struct{}), make(chan error)
+	began := make(chan struct{})
+	got := make(chan error)
 	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
 		began <- struct{}{}
 		for looks := 1; ; looks++ { // RecvMsg would sleep through the moment
@@ -59,7 +60,8 @@ func TestStream_lastMessageBeforeTheEnd(t *testing.T) {
 // A watch reads on one goroutine and sends on another. Each is woken by what it waits for.
 func TestStream_readerAndSenderBothWait(t *testing.T) {
 	const size = 2 * maxUnsent
-	read, sent := make(chan struct{}, 1), make(chan struct{}, 1)
+	read := make(chan struct{}, 1)
+	sent := make(chan struct{}, 1)
 	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
 		go func() {
 			for ss.RecvMsg(new(message)) == nil {

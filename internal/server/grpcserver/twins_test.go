@@ -79,8 +79,13 @@ type twins struct{ own, theirs *twin }
 
 func newTwins(maxCalls uint32) twins {
 	o := options()
-	o.MaxMessage, o.MaxCalls, o.MaxHeaders, o.Workers, o.CloseTimeout = twinMessage, maxCalls, twinHeaders, 0, time.Second
-	o.Pings, o.ClientPings = keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}, keepalive.EnforcementPolicy{MinTime: 5 * time.Second}
+	o.MaxMessage = twinMessage
+	o.MaxCalls = maxCalls
+	o.MaxHeaders = twinHeaders
+	o.Workers = 0
+	o.CloseTimeout = time.Second
+	o.Pings = keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}
+	o.ClientPings = keepalive.EnforcementPolicy{MinTime: 5 * time.Second}
 	w := twins{new(twin), new(twin)}
 	o.Closed = func(_ net.Addr, reason error) {
 		w.own.mu.Lock()
@@ -153,7 +158,8 @@ func (t *twin) seen() view {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	v := t.view
-	v.Streams, v.Executed = maps.Clone(v.Streams), t.executed.Load()
+	v.Streams = maps.Clone(v.Streams)
+	v.Executed = t.executed.Load()
 	return v
 }
 
@@ -177,7 +183,9 @@ func (t *twin) connect(serve func(net.Conn)) {
 		}})
 	t.server.RegisterService(d, s)
 	client, server := net.Pipe()
-	t.conn, t.out, t.view.Streams = client, make(chan []byte, 16), make(map[uint32]outcome)
+	t.conn = client
+	t.out = make(chan []byte, 16)
+	t.view.Streams = make(map[uint32]outcome)
 	t.work.Go(func() { serve(server) })
 	t.work.Go(t.read)
 	t.work.Go(func() {
@@ -270,7 +278,8 @@ func (t *twin) read() {
 const deadlineExceeded = "deadline exceeded"
 
 func (t *twin) note(f http2.Frame) {
-	v, id := &t.view, f.Header().StreamID
+	v := &t.view
+	id := f.Header().StreamID
 	s := v.Streams[id]
 	if s.End != "" {
 		return // clients ignore a stream after its end
@@ -293,7 +302,8 @@ func (t *twin) note(f http2.Frame) {
 			s.End = text
 		}
 	case *http2.DataFrame:
-		s.Bytes, s.Sum = s.Bytes+len(f.Data()), crc32.Update(s.Sum, crc32.IEEETable, f.Data())
+		s.Bytes = s.Bytes + len(f.Data())
+		s.Sum = crc32.Update(s.Sum, crc32.IEEETable, f.Data())
 	case *http2.RSTStreamFrame:
 		// At a deadline, grpc-go's reset races with the handler's status. Clients report both alike.
 		if s.End = "reset " + f.ErrCode.String(); f.ErrCode == http2.ErrCodeCancel {

@@ -98,7 +98,8 @@ func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options,
 		creds.info.Store(&info)
 		return to.DialContext(ctx)
 	}
-	o.MaxHeaderBytes, o.MaxMessageBytes = 1<<20, maxMessage
+	o.MaxHeaderBytes = 1 << 20
+	o.MaxMessageBytes = maxMessage
 	g, err := New(o)
 	testkit.Must(t, err)
 	server := grpc.NewServer(grpc.Creds(creds), grpc.StreamInterceptor(InterceptStream))
@@ -272,7 +273,8 @@ func TestPacedWriter_slowReader(t *testing.T) {
 			}
 			done <- err
 		}()
-		got, piece := 0, make([]byte, 512<<10)
+		got := 0
+		piece := make([]byte, 512<<10)
 		var err error
 		for err == nil {
 			var n int

@@ -22,7 +22,8 @@ func TestGoAwayTime(t *testing.T) {
 		{90 * time.Hour, time.Second, 0, 0},
 	} {
 		at := goAwayTime([]*x509.Certificate{{NotBefore: now.Add(c.left - c.life), NotAfter: now.Add(c.left)}}, now)
-		if c.most == 0 && !at.IsZero() || c.most > 0 && (at.Before(now.Add(c.least)) || at.After(now.Add(c.most))) {
+		outOfRange := at.Before(now.Add(c.least)) || at.After(now.Add(c.most))
+		if (c.most == 0 && !at.IsZero()) || (c.most > 0 && outOfRange) {
 			t.Errorf("%v of %v left: told after %v", c.left, c.life, at.Sub(now))
 		}
 	}
@@ -69,7 +70,8 @@ func TestGoAway_betweenFrames(t *testing.T) {
 			t.Fatalf("seed %d: the frame is still due", seed)
 		}
 		var rest bytes.Buffer
-		client, goaways := http2.NewFramer(&rest, &out.got), 0
+		client := http2.NewFramer(&rest, &out.got)
+		goaways := 0
 		for {
 			frame, err := client.ReadFrame() // which refuses any frame but CONTINUATION amid headers
 			if errors.Is(err, io.EOF) {

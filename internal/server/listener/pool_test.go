@@ -47,7 +47,8 @@ func TestPool_leakedConnections(t *testing.T) {
 			memory := budget.New(int64(limits.memory))
 			var reported atomic.Value
 			a := startHTTP(t, 8, func(m *Mux) {
-				m.pool, m.opts.Budget = poolOf(limits.descriptors), memory
+				m.pool = poolOf(limits.descriptors)
+				m.opts.Budget = memory
 				m.opts.Refused = func(_ context.Context, r refusal.Resource) { reported.Store(r) }
 			})
 			var conns []net.Conn
@@ -158,7 +159,10 @@ func TestPool_closesAnIdleConnectionForTheBuffersOfAnother(t *testing.T) {
 		mux.pool.establish(c, client{})
 		return c
 	}
-	small, idle, second, third := connect(), connect(), connect(), connect()
+	small := connect()
+	idle := connect()
+	second := connect()
+	third := connect()
 
 	idle.transferred(largeTransfer)
 	idle.place.buffers.used = time.Now().Add(-buffersIdleTime)

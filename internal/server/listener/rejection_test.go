@@ -61,7 +61,8 @@ func leafOf(t *testing.T, ca pkitest.Company, name string, lifetime time.Duratio
 	key := pkitest.NewKey(t)
 	leaf := ca.Sign(t, key.Public(), func(c *x509.Certificate) {
 		c.Subject.CommonName = name
-		c.IsCA, c.KeyUsage = false, x509.KeyUsageDigitalSignature
+		c.IsCA = false
+		c.KeyUsage = x509.KeyUsageDigitalSignature
 		c.NotBefore, c.NotAfter = pkitest.Start, pkitest.Start.Add(lifetime)
 	})
 	return []tls.Certificate{{Certificate: [][]byte{leaf.Raw}, PrivateKey: key}}

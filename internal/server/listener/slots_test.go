@@ -15,7 +15,8 @@ func TestSlots_evictByLackOfProgress(t *testing.T) {
 			client, server := net.Pipe()
 			t.Cleanup(func() { _ = client.Close() })
 			c := newConn(server)
-			c.progress, c.mux = new(progress), &Mux{opts: Options{HandshakeTimeout: time.Minute}}
+			c.progress = new(progress)
+			c.mux = &Mux{opts: Options{HandshakeTimeout: time.Minute}}
 			a.pending[c] = c.progress
 			go serve(c)
 			go func() { _, _ = io.Copy(io.Discard, client) }()
@@ -56,7 +57,8 @@ func TestSlots_onlyTheFirstResponseRestartsTheTimeout(t *testing.T) {
 		t.Cleanup(func() { _ = client.Close() })
 		go func() { _, _ = io.Copy(io.Discard, client) }()
 		c := newConn(server)
-		c.progress, c.mux = new(progress), &Mux{opts: Options{HandshakeTimeout: 10 * time.Second}}
+		c.progress = new(progress)
+		c.mux = &Mux{opts: Options{HandshakeTimeout: 10 * time.Second}}
 		must(t, c.SetDeadline(time.Now().Add(10*time.Second)))
 		for i, inTime := range []bool{true, true, false} {
 			time.Sleep(9 * time.Second)

@@ -27,7 +27,8 @@ func TestTurnstile_onlyExpensiveReadsWait(t *testing.T) {
 			full := make(turnstile, 1)
 			full <- struct{}{}
 			c := read.conn
-			c.Conn, c.mux = server, &Mux{turnstile: full, pool: poolOf(1)}
+			c.Conn = server
+			c.mux = &Mux{turnstile: full, pool: poolOf(1)}
 
 			var done atomic.Bool
 			go func() {

@@ -162,7 +162,8 @@ func TestQueue_expiredOnALaggingMember(t *testing.T) {
 // The next candidate leads when the leader resigns, and the old leader can no longer proclaim.
 func TestElection_resign(t *testing.T) {
 	_, q := newQueue(t)
-	s, name := &electionService{queue: q}, []byte("a")
+	s := &electionService{queue: q}
+	name := []byte("a")
 	first, err := s.Campaign(t.Context(), &lockpb.CampaignRequest{Name: name, Value: []byte("first")})
 	testkit.Must(t, err)
 	elected := make(chan error, 1)

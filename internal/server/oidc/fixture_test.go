@@ -88,7 +88,8 @@ func newIssuer(t testing.TB) *issuer {
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	i.url, i.ca = server.URL, string(certificate.EncodeCertificates(server.Certificate()))
+	i.url = server.URL
+	i.ca = string(certificate.EncodeCertificates(server.Certificate()))
 	i.serve(discoveryPath, object{"issuer": i.url, "jwks_uri": i.url + "/keys"})
 	i.publish(i.public())
 	return i
@@ -186,7 +187,8 @@ func (b *bed) issue(_ context.Context, by ledger.Caller, req *pb.IssueRequest) (
 	if b.issueError != nil {
 		return nil, b.issueError
 	}
-	b.callers, b.lastIssued = append(b.callers, by), req
+	b.callers = append(b.callers, by)
+	b.lastIssued = req
 	return new(pb.IssueResponse), b.apply(ledger.RecordLogin(&pb.Issued{
 		Serial: []byte{byte(len(b.callers))}, Profile: req.GetProfile(), Subject: req.GetCn(), Generation: 1,
 		NotAfter: b.now().Unix() + req.GetLifetimeSeconds(), Login: by.Login,

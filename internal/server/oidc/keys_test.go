@@ -81,7 +81,9 @@ func TestKeys_outage(t *testing.T) {
 
 // stall delays the responses with the keys until release is called. arrived is closed at the first request.
 func (i *issuer) stall() (arrived chan struct{}, release func()) {
-	arrived, released, keys := make(chan struct{}), make(chan struct{}), i.routes["/keys"]
+	arrived = make(chan struct{})
+	released := make(chan struct{})
+	keys := i.routes["/keys"]
 	first := sync.OnceFunc(func() { close(arrived) })
 	i.handle("/keys", func(w http.ResponseWriter, r *http.Request) {
 		first()
@@ -140,7 +142,8 @@ func TestKeys_oneRequestWaitsDuringOutage(t *testing.T) {
 
 // Two Kubernetes clusters have the same issuer name and key ID.
 func TestKeys_perRule(t *testing.T) {
-	b, second := newBed(t), newIssuer(t)
+	b := newBed(t)
+	second := newIssuer(t)
 	b.setRule("second", func(r *pb.LoginRule) { r.KeyUrl = second.url + "/keys" })
 	b.setRule("db", func(r *pb.LoginRule) { r.Claims["sub"] = "db" })
 	for range 2 {
@@ -157,7 +160,8 @@ func TestKeys_perRule(t *testing.T) {
 }
 
 func TestKeys_changedRuleForgetsThem(t *testing.T) {
-	b, next := newBed(t), newIssuer(t)
+	b := newBed(t)
+	next := newIssuer(t)
 	b.wantUser(b.token(nil), "app")
 	b.setRule("app", func(r *pb.LoginRule) { r.KeyUrl = next.url + "/keys" })
 	b.wantRefused(b.token(nil), noKey)
@@ -215,7 +219,9 @@ func TestFetch_refusals(t *testing.T) {
 
 func TestFetch_memberCredentials(t *testing.T) {
 	const secret = "service-account-token"
-	i, other, foreign := newIssuer(t), newIssuer(t), foreignCA(t)
+	i := newIssuer(t)
+	other := newIssuer(t)
+	foreign := foreignCA(t)
 	own := Credentials{URL: i.url + "/keys", TokenFile: pkitest.WriteFile(t, "token", []byte(secret+"\n")), CAFile: pkitest.WriteFile(t, "ca", []byte(i.ca))}
 	s := New(Options{Credentials: own})
 	fetch := func(keyURL, ca string) error {

@@ -39,7 +39,8 @@ func TestLogin_ruleDecidesCertificate(t *testing.T) {
 }
 
 func TestLogin_mostSpecificRuleWins(t *testing.T) {
-	b, mirror := newBed(t), newIssuer(t)
+	b := newBed(t)
+	mirror := newIssuer(t)
 	mirror.publish(b.issuer.public())
 	b.setRule("later", func(*pb.LoginRule) {})
 	b.setRule("release", func(r *pb.LoginRule) { r.Claims["ref"], r.KeyUrl, r.MaxCertificates = "main", mirror.url+"/keys", 1 })
@@ -115,7 +116,8 @@ func TestSetLoginRule_countsRevoked(t *testing.T) {
 func TestSetLoginRule_refusals(t *testing.T) {
 	b := newBed(t)
 	before := b.Ledger()
-	open, newer := proto.CloneOf(before.LoginRule("app")), proto.CloneOf(before.LoginRule("app"))
+	open := proto.CloneOf(before.LoginRule("app"))
+	newer := proto.CloneOf(before.LoginRule("app"))
 	open.Claims = nil
 	newer.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1))
 	for reason, rule := range map[string]*pb.LoginRule{"invalid rule name": nil, "requires 1 to 16 claims": open, "does not support": newer} {

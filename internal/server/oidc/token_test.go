@@ -89,7 +89,8 @@ func TestLogin_badSignatures(t *testing.T) {
 	b := newBed(t)
 	b.issuer.signer = signer{"rsa", jwt.SigningMethodRS256, rsaKey()}
 	b.issuer.publish(b.issuer.public())
-	claims, header := b.claims(nil), object{"kid": "rsa"}
+	claims := b.claims(nil)
+	header := object{"kid": "rsa"}
 	der, err := x509.MarshalPKIXPublicKey(rsaKey().Public())
 	testkit.Must(t, err)
 	jwk, err := json.Marshal(b.issuer.public())
@@ -103,7 +104,8 @@ func TestLogin_badSignatures(t *testing.T) {
 	b.wantRefused(sign(t, jwt.SigningMethodRS256, rsaKey(), object{"crit": []string{"b64"}, "b64": true}, claims), "crit")
 	b.wantRefused(b.token(object{"events": object{}}), "not an ID token")
 
-	good, other := strings.Split(b.token(nil), "."), strings.Split(b.token(object{"sub": "db"}), ".")
+	good := strings.Split(b.token(nil), ".")
+	other := strings.Split(b.token(object{"sub": "db"}), ".")
 	signed := good[0] + "." + good[1]
 	for token, reason := range map[string]string{
 		signed + ".":                                noKey,
@@ -124,7 +126,8 @@ func TestLogin_badSignatures(t *testing.T) {
 
 // A token cannot supply its own key, or the address of one.
 func TestLogin_ignoresKeysInToken(t *testing.T) {
-	b, named := newBed(t), newIssuer(t)
+	b := newBed(t)
+	named := newIssuer(t)
 	ca := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: "td"})
 	key := pkitest.KeyOf(t, ca)
 	public := jose.JSONWebKey{Key: key.Public()}
@@ -163,7 +166,9 @@ func TestLogin_unusableKeys(t *testing.T) {
 	b := newBed(t)
 	weak, err := rsa.GenerateKey(rand.Reader, 1024)
 	testkit.Must(t, err)
-	claims, own, secret := b.claims(nil), b.issuer.key, []byte("a secret that the issuer publishes")
+	claims := b.claims(nil)
+	own := b.issuer.key
+	secret := []byte("a secret that the issuer publishes")
 	for _, c := range []struct {
 		key           jose.JSONWebKey
 		token, reason string
@@ -208,7 +213,9 @@ func TestLogin_identifiesCaller(t *testing.T) {
 			"kubernetes.io": object{"pod": object{"name": pod}, "warnafter": n},
 		}), "app")
 	}
-	first, again, other := b.callers[0], b.callers[1], b.callers[2]
+	first := b.callers[0]
+	again := b.callers[1]
+	other := b.callers[2]
 	if !bytes.Equal(first.Login.GetCaller(), again.Login.GetCaller()) || bytes.Equal(first.Login.GetCaller(), other.Login.GetCaller()) {
 		t.Errorf("callers %v, %v and %v; want only the first two to be equal", first.Login, again.Login, other.Login)
 	}

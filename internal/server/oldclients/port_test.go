@@ -68,7 +68,8 @@ func issue(t *testing.T, ca pkitest.Company, name string, hosts ...string) tls.C
 	key := pkitest.NewKey(t)
 	leaf := ca.Sign(t, key.Public(), func(c *x509.Certificate) {
 		c.Subject.CommonName = name
-		c.IsCA, c.KeyUsage = false, x509.KeyUsageDigitalSignature
+		c.IsCA = false
+		c.KeyUsage = x509.KeyUsageDigitalSignature
 		c.DNSNames, c.IPAddresses = certificate.SplitHosts(hosts)
 	})
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw, ca.Cert.Raw}, PrivateKey: key, Leaf: leaf}
@@ -194,7 +195,7 @@ func TestAccess_anchorsAndWarnings(t *testing.T) {
 		if got := f.Access().GetServerCas(); len(got) != 1 || string(got[0]) != string(anchor.Raw) {
 			t.Errorf("the anchor is not %s", anchor.Subject)
 		}
-		if got := strings.Join(f.Warnings(), "\n"); !strings.Contains(got, warning) || warning == "" && got != "" {
+		if got := strings.Join(f.Warnings(), "\n"); !strings.Contains(got, warning) || (warning == "" && got != "") {
 			t.Errorf("warnings %q, want %q", got, warning)
 		}
 	}
@@ -251,8 +252,10 @@ func TestPort_staysClosedWithoutTheOldCA(t *testing.T) {
 	} {
 		f := newFixture(t, false)
 		change(f)
-		none, old := f.classify(t, tls.Certificate{}), f.classify(t, issue(t, f.root, "app"))
-		valid, revoked := f.classify(t, issue(t, f.builtIn.Company, "app")), f.classify(t, issue(t, f.builtIn.Company, "revoked"))
+		none := f.classify(t, tls.Certificate{})
+		old := f.classify(t, issue(t, f.root, "app"))
+		valid := f.classify(t, issue(t, f.builtIn.Company, "app"))
+		revoked := f.classify(t, issue(t, f.builtIn.Company, "revoked"))
 		if got := [4]string{none, old, revoked, valid}; got != [4]string{"refused", "refused", "refused", "built-in"} {
 			t.Errorf("%s: %q", name, got)
 		}
@@ -291,7 +294,8 @@ func TestPort_replacesAutoTLS(t *testing.T) {
 
 func TestWarnings_nameLostHosts(t *testing.T) {
 	f := newFixture(t, true)
-	f.o.ServerHosts, f.o.ExtraHosts = []string{"192.0.2.1", "kept.example"}, []string{"kept.example"}
+	f.o.ServerHosts = []string{"192.0.2.1", "kept.example"}
+	f.o.ExtraHosts = []string{"kept.example"}
 	f.server = issue(t, f.root, "old", "localhost", "KEPT.example", "lb.example", "0.0.0.0", "192.0.2.1", "192.0.2.9")
 	if got := f.Warnings(); len(got) != 1 || !strings.HasSuffix(got[0], "--server-cert-hosts=kept.example,lb.example,192.0.2.9") {
 		t.Errorf("%q", got)
