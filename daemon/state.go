@@ -187,6 +187,7 @@ func (a *attempt) openState(context.Context) error {
 		ElectionTimeout:        a.host.Config.ElectionTimeout,
 		RequestTimeout:         a.host.Config.RequestTimeout(),
 		PreVote:                a.host.Config.PreVote,
+		KubernetesNode:         config.KubernetesNode(),
 		Zone:                   a.host.Config.Zone,
 		LeaderPriority:         a.host.Config.LeaderPriority,
 		Applied:                func(took time.Duration) { machine.Stats().Took(took.Seconds()) },

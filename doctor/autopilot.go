@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,59 +83,6 @@ func targetSize(r *conclavepb.RaftReport) string {
 		return fmt.Sprintf("target size %d", size)
 	}
 	return "no target size is stored yet (it requires feature level 6)"
-}
-
-// zones checks that the voters outside of each zone are a quorum.
-func zones(all []Member) (f Finding) {
-	zoneOf := map[string]string{}
-	for _, r := range reportsOf(all) {
-		if r.GetZone() != "" {
-			zoneOf[r.GetMemberId()] = printable(r.GetZone())
-		}
-	}
-	if len(zoneOf) == 0 {
-		return Finding{Skipped: "no member reports a --zone"}
-	}
-	voters, inZone := votersOf(newest(all)), map[string]int{}
-	var unknown []string
-	for _, s := range voters {
-		if zone := zoneOf[s.GetId()]; zone != "" {
-			inZone[zone]++
-		} else {
-			unknown = append(unknown, cmp.Or(s.GetName(), s.GetId()))
-		}
-	}
-	for _, zone := range slices.Sorted(maps.Keys(inZone)) {
-		if len(voters)-inZone[zone] <= len(voters)/2 {
-			f.Add(health.ZoneCritical.New(health.Args{"zone": zone, "number": inZone[zone], "voters": count(len(voters), "voter")}))
-		}
-	}
-	slices.Sort(unknown)
-	switch {
-	case len(voters) == 0:
-		f.Unknown = "not checked: no member knows the membership yet"
-	case len(unknown) > 0:
-		f.Unknown = "the zone of " + strings.Join(unknown, ", ") + " is unknown (no --zone, or no response)"
-	case len(f.Problems) == 0:
-		f.Note = fmt.Sprintf("%d zones; the quorum survives the loss of any one", len(inZone))
-	}
-	return f
-}
-
-// zones adds the result of the check. A bad placement leaves the cluster healthy: it may be all that
-// a site can offer.
-func (s *summary) zones() {
-	const label = "Zones"
-	if len(s.reports) == 0 {
-		return
-	}
-
-	switch r := s.results["zones"]; r.State {
-	case Failed:
-		s.conditionDetail(label, r.Conditions[0])
-	case OK, Unknown:
-		s.detail(label, r.State, r.Note)
-	}
 }
 
 // autopilot adds what autopilot is doing, its standbys, and how hosts can join without a secret. Members

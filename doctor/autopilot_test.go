@@ -28,6 +28,14 @@ func placed(zones ...string) func(*observed) {
 	}
 }
 
+func scheduled(nodes ...string) func(*observed) {
+	return func(o *observed) {
+		for i, node := range nodes {
+			o.member(fmt.Sprint(i + 1)).Raft.KubernetesNode = node
+		}
+	}
+}
+
 // Each case has the start of one detail of the status, and the result of one check.
 func TestAutopilotAndZones(t *testing.T) {
 	for _, c := range []struct {
@@ -68,6 +76,9 @@ func TestAutopilotAndZones(t *testing.T) {
 		{"two zones", placed("a", "b", "b"), Healthy, "zones warning: the loss of zone b would cost the quorum, because it has 2 of 3", "zones failed"},
 		{"a voter without a zone", placed("a", "b", ""), Healthy, "zones unknown: the zone of m3", "zones unknown"},
 		{"too many in a zone anyway", placed("a", "a", ""), Healthy, "zones warning: the loss of zone a", "zones failed"},
+		{"one node", scheduled("a", "a", "a"), Healthy, "nodes warning: the loss of node a would cost the quorum, because it has 3 of 3", "nodes ok"},
+		{"too many on a node anyway", scheduled("", "b\n", "b\n"), Healthy, `nodes warning: the loss of node "b\n"`, "nodes ok"},
+		{"a voter without a node", scheduled("a", "b", ""), Healthy, "autopilot ok", "nodes skipped"},
 		{"a silent voter", func(o *observed) { placed("a", "b", "c")(o); o.stop("2") }, Degraded, "zones unknown: the zone of m2", "zones unknown"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -99,6 +110,25 @@ func TestSummarize_withoutAutopilotOrZones(t *testing.T) {
 	for _, d := range s.GetDetails() {
 		if slices.Contains([]string{"autopilot", "standbys", "admission", "zones"}, d.GetName()) {
 			t.Errorf("unexpected detail %v", d)
+		}
+	}
+}
+
+// There is no note unless another placement would help.
+func TestNodes_noNote(t *testing.T) {
+	for _, names := range [][]string{{"a"}, {"a", "b"}, {"a", "b", "c"}} {
+		var all []Member
+		for i, node := range names {
+			m := member(fmt.Sprint(i+1), fmt.Sprint("m", i+1))
+			m.Raft.KubernetesNode = node
+			m.Raft.Membership.Servers = m.Raft.Membership.Servers[:len(names)]
+			all = append(all, m)
+		}
+
+		f := nodes(all)
+		survives := strings.Contains(f.Note, "survives")
+		if len(f.Conditions) > 0 || survives != (len(names) == 3) {
+			t.Errorf("nodes %v: %+v", names, f)
 		}
 	}
 }

@@ -163,6 +163,7 @@ func All() []Check {
 		{Name: "serving", Group: Quorum, Readers: Command, Members: serving, Each: true, liveness: true},
 		{Name: "autopilot", Group: Quorum, Readers: Command, Members: autopilot, optional: true},
 		{Name: "zones", Group: Quorum, Readers: Command, Members: zones, optional: true},
+		{Name: "nodes", Group: Quorum, Readers: Command, Members: nodes, optional: true},
 		{Name: "follow", Group: Clients, Readers: Command, Members: following},
 		{Name: "clients", Group: Clients, Readers: Command, Members: clients, optional: true},
 		{Name: "data_corruption", Group: Clients, Readers: Ready, Service: noCorruption},

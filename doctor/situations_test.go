@@ -144,6 +144,14 @@ func inZones(zones ...string) situation {
 	}
 }
 
+func onNodes(nodes ...string) situation {
+	return func(s *scene) {
+		for i, node := range nodes {
+			s.members[i].Raft.KubernetesNode = node
+		}
+	}
+}
+
 func atLevels(levels *pb.UpgradeStatusResponse) situation {
 	return func(s *scene) {
 		for i := range s.members {
@@ -264,6 +272,7 @@ var situations = map[string]situation{
 	"three zones":        inZones("a", "b", "c"),
 	"two zones":          inZones("a", "b", "b"),
 	"zone unknown":       inZones("a", "b"),
+	"two nodes":          onNodes("a", "b", "b"),
 	"follows":            everyReport(func(r *pb.RaftReport) { r.Follows = "a:1" }),
 	"source lost":        both(everyReport(func(r *pb.RaftReport) { r.Follows = "a:1" }), everyReport(func(r *pb.RaftReport) { r.FollowError = "x" })),
 	"evicted CA":         everyReport(func(r *pb.RaftReport) { r.Cas.EvictedGeneration = 1 }),

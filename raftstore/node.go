@@ -83,6 +83,8 @@ type Config struct {
 	ElectionTimeout time.Duration
 	// RequestTimeout bounds one round of confirming reads.
 	RequestTimeout time.Duration
+	// KubernetesNode is part of this member's report.
+	KubernetesNode string
 	// Zone and LeaderPriority are part of this member's Progress and its report.
 	Zone           string
 	LeaderPriority int64

@@ -58,6 +58,7 @@ func (n *Node) Report(name func(id uint64) string) *conclavepb.RaftReport {
 		Install:       n.installs.report(),
 		Disk:          n.diskReport(stuck),
 
+		KubernetesNode: n.cfg.KubernetesNode,
 		Zone:           n.cfg.Zone,
 		LeaderPriority: n.cfg.LeaderPriority,
 	}

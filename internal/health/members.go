@@ -139,6 +139,13 @@ var (
 		Message:  "the loss of zone {zone} would cost the quorum, because it has {number} of {voters}",
 		Remedies: remedies{do("spread the voters evenly over at least three zones")},
 	})
+	NodeCritical = declare(Kind{
+		Code:     "node-critical",
+		Severity: Note,
+		Label:    "Nodes",
+		Message:  "the loss of node {node} would cost the quorum, because it has {number} of {voters}",
+		Remedies: remedies{do(`in production, give each member its own node: see "Place the members" in docs/kubernetes.md`)},
+	})
 	UpgradeUnfinished = declare(Kind{
 		Code:     "upgrade-unfinished",
 		Severity: Failure,

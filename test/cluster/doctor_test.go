@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -71,7 +72,7 @@ func TestDoctor_healthy(t *testing.T) {
 				}
 				launchAll(c.Members...)
 				for _, r := range healthy(t, c.Members[0].Config(), false) {
-					optional := r.Check == "last-snapshot" || r.Check == "memory" || r.Check == "autopilot" || r.Check == "zones" // not in use, or no limit
+					optional := slices.Contains([]string{"last-snapshot", "memory", "autopilot", "zones", "nodes"}, r.Check) // not in use, or no limit
 					if r.State != doctor.OK && (r.State != doctor.Skipped || !optional) {
 						t.Errorf("%s is %s: %s", r.Check, r.State, r.Note)
 					}

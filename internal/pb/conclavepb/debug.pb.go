@@ -130,8 +130,10 @@ type RaftReport struct {
 	Notices []*Notice `protobuf:"bytes,106,rep,name=notices,proto3" json:"notices,omitempty"`
 	// Versions up to 0.5.0 leave it out.
 	ClientTrouble []*ClientTrouble `protobuf:"bytes,107,rep,name=client_trouble,json=clientTrouble,proto3" json:"client_trouble,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The Kubernetes node of its pod, if known. Versions up to 0.5.0 leave it out.
+	KubernetesNode string `protobuf:"bytes,120,opt,name=kubernetes_node,json=kubernetesNode,proto3" json:"kubernetes_node,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RaftReport) Reset() {
@@ -442,6 +444,13 @@ func (x *RaftReport) GetClientTrouble() []*ClientTrouble {
 		return x.ClientTrouble
 	}
 	return nil
+}
+
+func (x *RaftReport) GetKubernetesNode() string {
+	if x != nil {
+		return x.KubernetesNode
+	}
+	return ""
 }
 
 // Notice is something that does not work as a member's settings suggest, although the member serves.
@@ -2343,7 +2352,7 @@ var File_debug_proto protoreflect.FileDescriptor
 const file_debug_proto_rawDesc = "" +
 	"\n" +
 	"\vdebug.proto\x12\x11conclave.debug.v1\x1a\x1cgoogle/api/annotations.proto\"\x13\n" +
-	"\x11RaftReportRequest\"\x88\r\n" +
+	"\x11RaftReportRequest\"\xb1\r\n" +
 	"\n" +
 	"RaftReport\x12\x1d\n" +
 	"\n" +
@@ -2393,7 +2402,8 @@ const file_debug_proto_rawDesc = "" +
 	"\vincarnation\x18h \x01(\tR\vincarnation\x127\n" +
 	"\x15ownerless_login_rules\x18i \x01(\rH\x00R\x13ownerlessLoginRules\x88\x01\x01\x123\n" +
 	"\anotices\x18j \x03(\v2\x19.conclave.debug.v1.NoticeR\anotices\x12G\n" +
-	"\x0eclient_trouble\x18k \x03(\v2 .conclave.debug.v1.ClientTroubleR\rclientTroubleB\x18\n" +
+	"\x0eclient_trouble\x18k \x03(\v2 .conclave.debug.v1.ClientTroubleR\rclientTrouble\x12'\n" +
+	"\x0fkubernetes_node\x18x \x01(\tR\x0ekubernetesNodeB\x18\n" +
 	"\x16_ownerless_login_rules\"\x88\x01\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
