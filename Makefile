@@ -107,7 +107,7 @@ generate: ## Generate *.pb.go from the .proto files
 reference: ## Generate docs/reference/ and the architecture diagram
 	go test ./cmd/conclave ./daemon ./internal/health ./test/floorplan -count=1 -run '^TestReference_' -reference
 
-manifests: ## Generate deploy/kubernetes/manifests from the Helm chart
+manifests: ## Generate deploy/kubernetes/manifests, and the chart's copy of the alerts
 	helm=$$(.ci/tool helm) && KUBERNETES=$$helm go test -C test/external/deploy -count=1 -run '^TestManifests_current$$' . -write
 
 site site-serve: export NO_MKDOCS_2_WARNING=1

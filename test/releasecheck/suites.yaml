@@ -100,7 +100,7 @@
 
 - name: deploy-test
   group: interop
-  about: An API server validates the chart; kubeadm with several nodes; the firewall rules (root)
+  about: An API server and a scheduler take the chart; kubeadm with several nodes; the firewall rules (root)
   run: |
     make interop-programs
     kubernetes=$(.ci/tool kubernetes)

@@ -77,23 +77,37 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# A change does not reach existing volumes: see "Grow the volumes" in docs/kubernetes.md.
 storage:
   size: 10Gi
   className: "" # the default class
 
-# resources and podAnnotations apply to the members.
+# resources, podAnnotations and podLabels apply to the members.
 resources:
   requests:
     cpu: 250m
     memory: 512Mi
 
 podAnnotations: {}
+podLabels: {}
 
 # The same for the chart's Jobs and CronJobs: for example, resources in a namespace with a
 # ResourceQuota, or an annotation that turns off a sidecar.
 jobs:
   resources: {} # if empty, a request of 100m CPU, so that a Job does not time out on a busy node
   podAnnotations: {}
+  podLabels: {}
+
+# Labels for all objects and pods, except the members' volume claims.
+commonLabels: {}
+
+# preferred spreads the members over nodes and zones if it can. required also gives each member its
+# own node, and leaves a pod Pending if there is none: see "Place the members" in docs/kubernetes.md.
+spread: preferred
+# The members' affinity, in addition to spread. The Jobs get only nodeAffinity.
+affinity: {}
+# Replace the chart's preference for separate nodes and zones. labelSelector defaults to the members.
+topologySpreadConstraints: []
 
 # These apply to all pods.
 nodeSelector: {}
@@ -115,6 +129,21 @@ serviceAccount:
   name: ""
   # For the new account, such as eks.amazonaws.com/role-arn.
   annotations: {}
+
+# The Service for clients.
+service:
+  # ClusterIP, NodePort or LoadBalancer. Add the name that outside clients use to certHosts.
+  type: ClusterIP
+  annotations: {}
+
+# Objects for the Prometheus Operator, whose CRDs must be installed: see docs/monitoring.md.
+monitoring:
+  podMonitor: false
+  # A PrometheusRule with conclave's alerts. It covers all clusters that a Prometheus scrapes, so
+  # enable it in only one release.
+  rules: false
+  # Labels by which your Prometheus selects both, such as release: kube-prometheus-stack.
+  labels: {}
 
 networkPolicy:
   enabled: true

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: conclave
     app.kubernetes.io/version: "0.5.0"
   annotations:
-    checksum/pod: 51bdfdb015d37df4d71e8a235acfceb760cde00245c7c9a261063a21600673c3 # tells the next upgrade whether it restarts pods
+    checksum/pod: cf647bf34ad61212cce296936a30ec88171b71d4426c8666b9263289e4c12bac # tells the next upgrade whether it restarts pods
 spec:
   replicas: 3
   serviceName: conclave-peers
@@ -41,20 +41,20 @@ spec:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
+        - labelSelector:
             matchLabels:
-              app.kubernetes.io/name: conclave
               app.kubernetes.io/instance: conclave
-        - topologyKey: topology.kubernetes.io/zone
+              app.kubernetes.io/name: conclave
           maxSkew: 1
+          topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
+        - labelSelector:
             matchLabels:
-              app.kubernetes.io/name: conclave
               app.kubernetes.io/instance: conclave
+              app.kubernetes.io/name: conclave
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: conclave
           image: "localhost/conclave:0.5.0"
@@ -81,6 +81,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: INITIAL_CLUSTER
               valueFrom: {configMapKeyRef: {name: conclave, key: initial-cluster}}
+            - name: KUBERNETES_NODE_NAME # for conclave status
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             # A deleted pod serves until the Service has dropped it.
             - name: CONCLAVE_SHUTDOWN_DELAY
               value: 5s

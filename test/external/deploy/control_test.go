@@ -20,6 +20,8 @@ import (
 // An API server accepts the chart with every pair of values. Its store is set up as deploy/kubernetes/kubeadm.yaml says.
 func TestAPIServerRoot_validatesChart(t *testing.T) {
 	c := startControl(t)
+	c.defineMonitoring()
+
 	var manifests []string
 	for _, each := range pairs() {
 		text, err := renderAs(t, each.name, each.values)
@@ -32,6 +34,32 @@ func TestAPIServerRoot_validatesChart(t *testing.T) {
 		manifests = append(manifests, text)
 	}
 	c.validate(strings.Join(manifests, "\n"))
+}
+
+// defineMonitoring defines the Prometheus Operator's kinds without their schemas, so only their metadata is validated.
+func (c *control) defineMonitoring() {
+	c.t.Helper()
+	for _, kind := range kinds["/apis/monitoring.coreos.com/v1"] {
+		c.create(fmt.Sprintf(`
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: %ss.monitoring.coreos.com}
+spec:
+  group: monitoring.coreos.com
+  scope: Namespaced
+  names: {plural: %[1]ss, kind: %s}
+  versions:
+    - {name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}
+`, strings.ToLower(kind), kind))
+	}
+
+	c.kubectl("wait", "--for=condition=Established", "crd", "--all")
+}
+
+func (c *control) create(manifests string) {
+	c.t.Helper()
+	c.write("created.yaml", manifests)
+	c.kubectl("create", "--filename=created.yaml")
 }
 
 // control is an API server of Kubernetes, whose store is a member of conclave.

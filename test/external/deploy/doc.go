@@ -1,5 +1,6 @@
 // Package deploy tests the files of deploy for Kubernetes and firewalls. The helm binary renders the chart, and a
-// real API server validates the result. Clusters with several control plane nodes run kubeadm's etcd pods with runc,
+// real API server validates the result, which a real scheduler places.
+// Clusters with several control plane nodes run kubeadm's etcd pods with runc,
 // each in a network namespace. The packages in ../runtimes run the chart's pods and the Compose files.
 //
 // It imports no Helm or Kubernetes library: those take minutes to compile.

@@ -45,6 +45,9 @@ type podSpec struct {
 	Containers                                                      []podContainer
 	Volumes                                                         []volume
 	Subdomain, RestartPolicy, ServiceAccountName, PriorityClassName string
+	NodeName                                                        string
+	Affinity                                                        map[string]any
+	TopologySpreadConstraints                                       []any
 	SecurityContext, NodeSelector                                   map[string]any
 	ImagePullSecrets, Tolerations                                   []any
 }

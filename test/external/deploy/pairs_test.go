@@ -75,6 +75,12 @@ var factors = [][]values{
 	{nil, {"jobs": values{"resources": values{"limits": values{"memory": "128Mi"}}, "podAnnotations": values{"example.com/jobs": "true"}}}},
 	{nil, {"nodeSelector": values{"disk": "ssd"}}},
 	{nil, {"tolerations": []any{values{"key": "db", "operator": "Exists"}}}},
+	{nil, {"spread": "required"}},
+	{nil, {"affinity": ownAffinity}},
+	{nil, {"topologySpreadConstraints": []any{values{"topologyKey": "rack", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}}}},
+	{nil, {"commonLabels": values{"team": 114}, "podLabels": values{"team": true}, "jobs": values{"podLabels": values{"team": 115}}}},
+	{nil, {"service": values{"type": "LoadBalancer", "annotations": values{"example.com/internal": true}}}},
+	{nil, {"monitoring": values{"podMonitor": true, "rules": true, "labels": values{"release": 116}}}},
 	{nil, {"priorityClassName": "108"}},
 	{
 		nil,

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var manifestsDir = filepath.Join("..", "..", "..", "deploy", "kubernetes", "manifests")
@@ -30,6 +32,7 @@ var examples = map[string]struct {
 	}, always + " NetworkPolicy Job PersistentVolumeClaim CronJob CronJob"},
 	"values of an older chart": {values{
 		"extraEnv": nil, "extraVolumes": nil, "extraVolumeMounts": nil, "jobs": nil, "podSecurityContext": nil, "securityContext": nil, "platformAssignsUser": nil,
+		"spread": nil, "affinity": nil, "topologySpreadConstraints": nil, "podLabels": nil, "commonLabels": nil, "service": nil, "monitoring": nil,
 		"serviceAccount": nil, "updateStrategy": nil, "autopilot": nil, "serviceAccountLogin": nil, "clientSecret": "c", "backup": values{"to": "s3://b", "credentialsSecret": "keys", "credentialsSource": nil},
 	}, always + " NetworkPolicy Job"},
 	"little": {values{
@@ -67,6 +70,9 @@ func TestChart_refuses(t *testing.T) {
 		"a mount at a taken path":        {values{"extraVolumeMounts": []any{values{"name": "data", "mountPath": "/etc/conclave/"}}}, nil, "already a mount point"},
 		"a variable of the chart":        {values{"extraEnv": []any{values{"name": "POD_NAME"}}}, nil, "the chart sets POD_NAME"},
 		"annotations without an account": {values{"serviceAccount": values{"annotations": values{"a": "b"}}}, nil, "serviceAccount.create=true"},
+		"a label of the selector":        {values{"podLabels": values{"app.kubernetes.io/name": "x"}}, nil, "the chart sets the label"},
+		"a misspelt affinity":            {values{"affinity": values{"antiAffinity": values{}}}, nil, "antiAffinity"},
+		"a size with a wrong unit":       {values{"storage": values{"size": "30GB"}}, []*object{three}, "30GB is not a valid size"},
 		"logins without TLS":             {values{"serviceAccountLogin": true, "auth": values{"enabled": true, "plaintext": true}}, nil, "logins require TLS"},
 		"fewer members, left to fail":    {values{"replicas": 1}, []*object{three}, "scaling from 3 to 1 members"},
 	} {
@@ -89,6 +95,7 @@ func TestChart_quotesStrings(t *testing.T) {
 		}}}
 		return values{
 			"podAnnotations": texts, "jobs": values{"podAnnotations": texts}, "nodeSelector": texts,
+			"commonLabels": texts, "service": values{"annotations": texts},
 			"serviceAccount":     values{"create": true, "annotations": texts},
 			"networkPolicy":      values{"clients": peers, "monitoring": peers},
 			"extraEnv":           []any{values{"name": "X", "value": number}, values{"name": "Y", "value": boolean}},
@@ -119,8 +126,29 @@ func TestChart_quotesStrings(t *testing.T) {
 
 var write = flag.Bool("write", false, "write the plain manifests anew")
 
-// The plain manifests are the chart's.
+// checkGenerated compares a file with its text, after it has written it with -write.
+func checkGenerated(t *testing.T, file, text string) {
+	t.Helper()
+	if *write {
+		testkit.Must(t, os.WriteFile(file, []byte(text), 0o644))
+	}
+
+	if have, err := os.ReadFile(file); err != nil || string(have) != text {
+		t.Errorf("%s is out of date (%v): run make manifests", file, err)
+	}
+}
+
+func alerts(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(chartDir, "..", "..", "monitoring", "alerts.yaml"))
+	testkit.Must(t, err)
+	return string(text)
+}
+
+// The plain manifests are the chart's. The chart has a copy of the alerts, because Helm reads no file outside of it.
 func TestManifests_current(t *testing.T) {
+	checkGenerated(t, filepath.Join(chartDir, "files", "alerts.yaml"), "# Copied from deploy/monitoring by `make manifests`.\n"+alerts(t))
+
 	all, err := helm(t, "", nil, "template", "conclave", chartDir, "--no-hooks")
 	if err != nil {
 		t.Fatal(err)
@@ -134,16 +162,8 @@ func TestManifests_current(t *testing.T) {
 		files[found[1]] += strings.TrimSpace(documents[i])
 	}
 	for name, text := range files {
-		file := filepath.Join(manifestsDir, path.Base(name))
 		text = "# Made from the Helm chart by `make manifests`.\n" + strings.TrimSpace(text) + "\n"
-		if *write {
-			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if have, err := os.ReadFile(file); err != nil || string(have) != text {
-			t.Errorf("%s is not what the chart gives (%v): run make manifests", file, err)
-		}
+		checkGenerated(t, filepath.Join(manifestsDir, path.Base(name)), text)
 	}
 	present, err := filepath.Glob(filepath.Join(manifestsDir, "*.yaml"))
 	if err != nil || len(present) != len(files) {

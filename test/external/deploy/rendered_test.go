@@ -35,6 +35,56 @@ func TestChart_withoutHelm(t *testing.T) {
 	}
 }
 
+// Argo CD leaves hooks out of its comparison, so each value that changes one must also change another object.
+func TestChart_argoCDSeesHooks(t *testing.T) {
+	t.Parallel()
+	passwords := values{"auth": values{"enabled": true}}
+	for _, c := range []struct{ base, change values }{
+		{nil, values{"clientSecret": "a"}},
+		{values{"clientSecret": "a"}, values{"clientSecret": "b"}},
+		{passwords, values{"auth": values{"prune": true}}},
+		{passwords, values{"auth": values{"prune": false}}},
+		{passwords, values{"jobs": values{"podLabels": values{"a": "b"}}}},
+	} {
+		changed := values{}
+		merge(changed, c.base)
+		merge(changed, c.change)
+		before, after := upgrade(t, c.base), upgrade(t, changed)
+
+		if before.without(t, "Job") == after.without(t, "Job") {
+			t.Errorf("%v changes only hooks", c.change)
+		}
+		if encode(t, before.set.raw) != encode(t, after.set.raw) {
+			t.Errorf("%v changes the members", c.change)
+		}
+	}
+}
+
+// Not even a hash of a password appears outside of a Secret.
+func TestChart_passwordsStayInSecrets(t *testing.T) {
+	t.Parallel()
+	with := func(password string) string {
+		secret := stored("Secret", "conclave-passwords", values{"data": values{"password": password, "root-password": password}})
+		return upgrade(t, values{"auth": values{"enabled": true}}, secret).without(t, "Secret")
+	}
+
+	if with("YQ==") != with("Yg==") {
+		t.Error("another object depends on the passwords")
+	}
+}
+
+// without encodes the objects of all other kinds.
+func (r *release) without(t *testing.T, kind string) string {
+	t.Helper()
+	var others []values
+	for _, o := range r.all {
+		if o.Kind != kind {
+			others = append(others, o.raw)
+		}
+	}
+	return encode(t, others)
+}
+
 func expires(job *object) bool { return job.raw["spec"].(values)["ttlSecondsAfterFinished"] != nil }
 
 // untrackedUsers is the users file of chart 0.4.0, with the default values.

@@ -68,11 +68,12 @@ func renderAs(t *testing.T, name string, v values, now ...*object) (string, erro
 
 // kinds lists the kinds that the chart creates or looks up, by the path of their API.
 var kinds = map[string][]string{
-	"/api/v1":                    {"ConfigMap", "PersistentVolumeClaim", "Pod", "Secret", "Service", "ServiceAccount"},
-	"/apis/apps/v1":              {"StatefulSet"},
-	"/apis/batch/v1":             {"CronJob", "Job"},
-	"/apis/networking.k8s.io/v1": {"NetworkPolicy"},
-	"/apis/policy/v1":            {"PodDisruptionBudget"},
+	"/api/v1":                        {"ConfigMap", "PersistentVolumeClaim", "Pod", "Secret", "Service", "ServiceAccount"},
+	"/apis/apps/v1":                  {"StatefulSet"},
+	"/apis/batch/v1":                 {"CronJob", "Job"},
+	"/apis/monitoring.coreos.com/v1": {"PodMonitor", "PrometheusRule"},
+	"/apis/networking.k8s.io/v1":     {"NetworkPolicy"},
+	"/apis/policy/v1":                {"PodDisruptionBudget"},
 }
 
 // existing is a read-only API server with these objects in the namespace default, for the chart's lookup calls.

@@ -79,7 +79,7 @@ Fails if the mode changes for a running cluster. Its members would ignore --firs
 application and the chart's Jobs.
 */}}
 {{- define "conclave.checkAuth" -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .) -}}
+{{- with include "conclave.running" . | fromJson -}}
   {{- $had := dig "metadata" "annotations" "conclave/auth" "" . -}}
   {{- if and (include "conclave.auth" $) (not $had) -}}
     {{- fail "auth.enabled: an upgrade cannot turn on password mode, because the cluster already exists: see \"Password mode\" in docs/kubernetes.md" -}}
@@ -100,4 +100,15 @@ template:
           {{- include "conclave.usersMounts" $top | nindent 10 }}
     {{- include "conclave.clientVolumes" (list $top "") | nindent 4 }}
       {{- include "conclave.usersVolumes" $top | nindent 6 }}
+{{- end }}
+
+{{/* The spec of the Job that applies the users file. */}}
+{{- define "conclave.applyUsersJob" -}}
+{{- $args := list "apply" "--file=/etc/conclave-users/users.yaml" }}
+{{- if eq (toString .Values.auth.prune) "true" }}
+{{- $args = append $args "--prune" }}
+{{- else if not (or (kindIs "bool" .Values.auth.prune) (include "conclave.olderImage" .)) }}
+{{- $args = append $args "--prune-tracked=chart:" }}
+{{- end }}
+{{- include "conclave.usersJob" (list . 10 $args) }}
 {{- end }}

@@ -40,8 +40,30 @@ app.kubernetes.io/instance: {{ include "conclave.fullname" . | toYaml }}
 {{- end }}
 
 {{- define "conclave.labels" -}}
-{{ include "conclave.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+{{ include "conclave.labelsWith" (list . dict) }}
+{{- end }}
+
+{{/* The arguments are the top context, and labels that take precedence over commonLabels. */}}
+{{- define "conclave.labelsWith" -}}
+{{ include "conclave.selector" (first .) }}
+app.kubernetes.io/version: {{ (first .).Chart.AppVersion | quote }}
+{{- with include "conclave.userLabels" . }}
+{{ . }}
+{{- end }}
+{{- end }}
+
+{{/* Only the labels from the values, with the same arguments. */}}
+{{- define "conclave.userLabels" -}}
+{{- $labels := dict -}}
+{{- range list (first .).Values.commonLabels (last .) -}}
+  {{- range $key, $value := . -}}
+    {{- if regexMatch `^app\.kubernetes\.io/(name|instance|version)$` $key -}}
+      {{- fail (printf "the chart sets the label %s: remove it from your values" $key) -}}
+    {{- end -}}
+    {{- if not (kindIs "invalid" $value) }}{{ $_ := set $labels $key $value }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- with $labels }}{{ include "conclave.yaml" (list . true) }}{{ end -}}
 {{- end }}
 
 {{/*
@@ -150,11 +172,19 @@ metadata:
   labels:
     app.kubernetes.io/name: {{ index . 1 }}
     app.kubernetes.io/instance: {{ include "conclave.fullname" $top | toYaml }}
+    {{- with include "conclave.userLabels" (list $top $jobs.podLabels) }}
+    {{- . | nindent 4 }}
+    {{- end }}
   {{- with $jobs.podAnnotations }}
   annotations: {{- include "conclave.yaml" (list . true) | nindent 4 }}
   {{- end }}
 spec:
   {{- include "conclave.pod" $top | nindent 2 }}
+  {{- /* With the members' anti-affinity, a Job would find no node if each has a member. */}}
+  {{- with ($top.Values.affinity | default dict).nodeAffinity }}
+  affinity:
+    nodeAffinity: {{- include "conclave.yaml" (list . false) | nindent 6 }}
+  {{- end }}
   {{- /* Hooks run before Helm creates an account, so Jobs can only use an existing one. */}}
   {{- if and $account.name (not $account.create) }}
   serviceAccountName: {{ quote $account.name }}
@@ -239,6 +269,10 @@ template:
     {{- include "conclave.clientVolumes" $client | nindent 4 }}
 {{- end }}
 
+{{- define "conclave.applyMembersJob" -}}
+{{ include "conclave.membersJob" (list . "--wait=1h") }}
+{{- end }}
+
 {{/*
 Fails an upgrade whose rolling update would lose the quorum. The StatefulSet controller replaces pods
 from the last to the first. It waits for those that it has replaced, but with Parallel it ignores an
@@ -246,7 +280,7 @@ earlier one that is down. "conclave check rollout" applies the same rule before 
 */}}
 {{- define "conclave.checkRollout" -}}
 {{- $top := index . 0 -}}
-{{- $runs := lookup "apps/v1" "StatefulSet" $top.Release.Namespace (include "conclave.fullname" $top) -}}
+{{- $runs := include "conclave.running" $top | fromJson -}}
 {{- if and $runs (eq (include "conclave.updateStrategy" $top) "RollingUpdate") (ne (dig "metadata" "annotations" "checksum/pod" "" $runs) (index . 1)) -}}
   {{- $voters := min $top.Values.replicas (dig "spec" "replicas" 0 $runs) | int -}}
   {{- $down := list -}}

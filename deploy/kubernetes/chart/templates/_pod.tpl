@@ -22,10 +22,12 @@
 {{- $restoreSettings := include "conclave.restoreSettings" . | fromJson -}}
 {{- $tmp := "conclave-tmp" -}}
 {{- range .Values.extraVolumeMounts }}{{ if eq (clean .mountPath) "/tmp" }}{{ $tmp = "" }}{{ end }}{{ end -}}
+{{- $nodeVariable := "KUBERNETES_NODE_NAME" -}}
+{{- range .Values.extraEnv }}{{ if eq (toString .name) $nodeVariable }}{{ $nodeVariable = "" }}{{ end }}{{ end -}}
 {{- $annotations := dict -}}
 {{- with $tmp }}{{ $annotations = dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" . }}{{ end -}}
 metadata:
-  labels: {{- include "conclave.labels" . | nindent 4 }}
+  labels: {{- include "conclave.labelsWith" (list . .Values.podLabels) | nindent 4 }}
   {{- with mergeOverwrite $annotations (.Values.podAnnotations | default dict) }}
   annotations: {{- include "conclave.yaml" (list . true) | nindent 4 }}
   {{- end }}
@@ -35,14 +37,7 @@ spec:
   serviceAccountName: {{ quote . }}
   {{- end }}
   terminationGracePeriodSeconds: 60
-  topologySpreadConstraints:
-    {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-    - topologyKey: {{ . }}
-      maxSkew: 1
-      whenUnsatisfiable: ScheduleAnyway
-      labelSelector:
-        matchLabels: {{- include "conclave.selector" $ | nindent 10 }}
-    {{- end }}
+  {{- include "conclave.placement" . | nindent 2 }}
   containers:
     - name: conclave
       {{- include "conclave.container" . | nindent 6 }}
@@ -103,6 +98,10 @@ spec:
         {{- $key := ternary "initial-cluster" "cluster-size" (not $autopilot) }}
         - name: {{ upper $key | replace "-" "_" }}
           valueFrom: {configMapKeyRef: {name: {{ include "conclave.fullname" . | toYaml }}, key: {{ $key }}}}
+        {{- with $nodeVariable }}
+        - name: {{ . }} # for conclave status
+          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        {{- end }}
         {{- if not (or (include "conclave.olderImage" .) (include "conclave.setsFlag" (list . "shutdown-delay"))) }}
         # A deleted pod serves until the Service has dropped it.
         - name: CONCLAVE_SHUTDOWN_DELAY

@@ -32,3 +32,10 @@ spec:
   {{- end }}
   {{- index . 2 | nindent 2 }}
 {{- end }}
+
+{{/* A checksum of all such Jobs. Their specs name Secrets, but have nothing of their contents. */}}
+{{- define "conclave.jobsChecksum" -}}
+{{- $specs := include "conclave.applyMembersJob" . -}}
+{{- if include "conclave.auth" . }}{{ $specs = print $specs (include "conclave.applyUsersJob" .) }}{{ end -}}
+{{- sha256sum $specs -}}
+{{- end }}

@@ -4,10 +4,14 @@ kind: ConfigMap
 metadata:
   name: {{ include "conclave.fullname" . | toYaml }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
-  {{- if include "conclave.autopilot" . }}
   annotations:
+    {{- include "conclave.runningAnnotations" . | nindent 4 }}
+    {{- if include "conclave.autopilot" . }}
     conclave/autopilot: "true" # tells the next upgrade to keep it
-  {{- end }}
+    {{- end }}
+    {{- if include "conclave.hasAdmin" . }}
+    checksum/jobs: {{ include "conclave.jobsChecksum" . }} # Argo CD starts no sync if only a hook changes
+    {{- end }}
 data:
   # Members with autopilot read the size, and others read the list.
   cluster-size: {{ int .Values.replicas | quote }}

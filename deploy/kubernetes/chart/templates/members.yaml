@@ -1,4 +1,4 @@
-{{- $runs := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .) }}
+{{- $runs := include "conclave.running" . | fromJson }}
 {{- $shrinks := and $runs (lt (int .Values.replicas) (int (dig "spec" "replicas" 0 $runs))) }}
 {{- $adds := include "conclave.jobName" (list . "-members-" 55) }}
 {{- if include "conclave.hasAdmin" . }}
@@ -23,7 +23,7 @@ metadata:
 spec: {{- include "conclave.membersJob" (list . "--remove-only") | nindent 2 }}
 ---
 {{- end }}
-{{- $spec := include "conclave.membersJob" (list . "--wait=1h") }}
+{{- $spec := include "conclave.applyMembersJob" . }}
 # New pods wait until this Job adds their members, or raises autopilot's target size. It is not a Helm hook:
 # helm --wait waits for both. A Job is immutable, so each one has a unique name.
 {{ include "conclave.applyingJob" (list . (print $adds (sha256sum $spec | trunc 8)) $spec) }}

@@ -1,18 +1,14 @@
 {{- include "conclave.checkName" . }}
 {{- $pod := include "conclave.member" . }}
 {{- include "conclave.checkMember" (list . $pod) }}
-{{- $checksum := printf "%s %s" (include "conclave.updateStrategy" .) $pod | sha256sum }}
-{{- include "conclave.checkRollout" (list . $checksum) }}
+{{- include "conclave.checkRollout" (list . (include "conclave.podChecksum" .)) }}
+{{- $storage := include "conclave.storage" . | fromJson }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "conclave.fullname" . | toYaml }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
-  annotations:
-    checksum/pod: {{ $checksum }} # tells the next upgrade whether it restarts pods
-    {{- with include "conclave.auth" . }}
-    conclave/auth: {{ . }} # and that the cluster has passwords
-    {{- end }}
+  annotations: {{- include "conclave.runningAnnotations" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "conclave.peers" . }}
@@ -32,9 +28,9 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
+        {{- with $storage.className }}
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.storage.size }}
+            storage: {{ $storage.size }}

@@ -57,13 +57,7 @@ metadata:
 spec: {{- include "conclave.usersJob" (list . 0 (list "user" "get" "root")) | nindent 2 }}
 {{- end }}
 ---
-{{- $args := list "apply" "--file=/etc/conclave-users/users.yaml" }}
-{{- if eq (toString .Values.auth.prune) "true" }}
-{{- $args = append $args "--prune" }}
-{{- else if not (or (kindIs "bool" .Values.auth.prune) (include "conclave.olderImage" .)) }}
-{{- $args = append $args "--prune-tracked=chart:" }}
-{{- end }}
-{{- $spec := include "conclave.usersJob" (list . 10 $args) }}
+{{- $spec := include "conclave.applyUsersJob" . }}
 # Members read the users only when they form the cluster, so every revision applies them again. This is
 # not a Helm hook: with helm --wait, an application that needs the change would keep a hook from running.
 {{- $suffix := print $spec $users .Release.Revision | sha256sum | trunc 8 }}

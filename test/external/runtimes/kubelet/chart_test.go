@@ -13,6 +13,8 @@ func TestChart(t *testing.T) {
 	for name, scenario := range map[string]func(*release){
 		"lifeCycle":         lifeCycle,
 		"withoutAutopilot":  withoutAutopilot,
+		"growVolumes":       growVolumes,
+		"requiredSpread":    requiredSpread,
 		"optIn":             optIn,
 		"ownCertificates":   ownCertificates,
 		"fromLastRelease":   fromLastRelease,

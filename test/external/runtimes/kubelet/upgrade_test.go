@@ -43,4 +43,5 @@ func fromLastRelease(r *release) {
 		r.Run(r.client("upgrade finish"))
 		expectImage("localhost/conclave")
 	})
+	r.Until(timeout, "kubectl exec conclave-0 -- conclave status | grep '^Nodes: .*node node .* 3 of 3 voters'")
 }

@@ -44,3 +44,17 @@ func unusualValues(r *release) {
 	r.Run("helm rollback " + name + " 1" + wait)
 	r.expect(users, "101\nroot")
 }
+
+// With too few nodes, a required spread strands only one pod, and can be undone. So can the Service's type.
+func requiredSpread(r *release) {
+	r.install(small + "--set service.type=NodePort")
+	r.writeDuring(r.connect(1), func() {
+		r.Run(r.documented("--reuse-values --set spread=required"))
+		r.Until(timeout, "kubectl get pod conclave-2 -o jsonpath={.status.conditions} | grep anti-affinity")
+		r.Run(r.client("put k v"))
+
+		r.upgrade("--set spread=preferred,service.type=ClusterIP")
+		r.awaitMembers(3)
+	})
+	r.expect("kubectl get service conclave -o jsonpath={.spec.type}", "ClusterIP")
+}

@@ -1,8 +1,9 @@
 #!/bin/bash
-# volumes.sh COUNT: creates local PersistentVolumes. Each is bound only once, so a new claim is empty.
+# volumes.sh COUNT [CLASS]: creates local PersistentVolumes. Each is bound only once, so a new claim is empty.
 set -euo pipefail
 
-for i in $(seq "$1"); do
+class=${2:-}
+for i in $(seq -f "$class%g" "$1"); do
 	mkdir "/var/lib/volumes/$i"
 	cat <<EOF
 ---
@@ -10,7 +11,8 @@ apiVersion: v1
 kind: PersistentVolume
 metadata: {name: local-$i}
 spec:
-  capacity: {storage: 10Gi}
+  storageClassName: "$class"
+  capacity: {storage: 30Gi}
   accessModes: [ReadWriteOnce]
   local: {path: /var/lib/volumes/$i}
   nodeAffinity:

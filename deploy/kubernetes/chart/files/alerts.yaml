@@ -1,0 +1,243 @@
+# Copied from deploy/monitoring by `make manifests`.
+# Alerts for a conclave cluster whose members Prometheus scrapes as the job "conclave", or as a job
+# with "etcd" in its name; docs/monitoring.md has the scrape configuration.
+groups:
+  - name: conclave
+    rules:
+      # The members' targets. A job named for etcd may be a real etcd, so it counts only if it has
+      # served a metric of conclave within a day.
+      - record: conclave:up
+        expr: |
+          up{job="conclave"}
+          or (up{job=~".*etcd.*"} and on (job) last_over_time(conclave_answers_bytes[1d]))
+
+      - alert: ConclaveMemberDown
+        expr: conclave:up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not responding"
+          description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving.
+
+      - alert: ConclaveQuorumAtRisk
+        expr: |
+          sum by (job) (conclave:up) < count by (job) (conclave:up)
+          and sum by (job) (conclave:up) <= floor(count by (job) (conclave:up) / 2) + 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} members are left: one more failure loses the quorum"
+          description: Recover the missing members before you restart or remove any other member.
+
+      - alert: ConclaveNoLeader
+        expr: etcd_server_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no leader and cannot serve writes or linearizable reads"
+          description: Run `conclave debug raft --cluster` and check the lines labeled "problems".
+
+      - alert: ConclaveLeaderChanges
+        expr: increase(etcd_server_leader_changes_seen_total[15m]) > 3
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has seen {{ $value | humanize }} leader changes in 15 minutes"
+          description: A disk or the network between the members is too slow, or the hosts are overloaded.
+
+      - alert: ConclaveSlowDisk
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The p99 WAL fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: A leader with a disk this slow may have to step down. Find out what else uses the disk, or use a faster one.
+
+      - alert: ConclaveDiskNearlyFull
+        expr: conclave_disk_free_bytes < 2^30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free"
+          description: Free space on the disk, or enlarge it. Do not delete files in the data directory. See docs/space.md.
+
+      - alert: ConclaveDiskFillingUp
+        expr: predict_linear(conclave_disk_free_bytes[6h], 86400) < 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "At the current rate, the disk of {{ $labels.instance }} will be full within a day"
+          description: Find out what is filling the disk, or enlarge it. Do not delete files in the data directory. See docs/space.md.
+
+      - alert: ConclaveDiskFull
+        expr: conclave_disk_free_bytes < 128 * 2^20
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free"
+          description: The member may exit, and writes need a quorum without it. Free space outside the data directory before you restart any other member.
+
+      - alert: ConclaveQuotaNearlyFull
+        expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota"
+          description: Writes are rejected at the quota. Delete keys, or restart the members one at a time with a higher --quota-backend-bytes.
+
+      - alert: ConclaveAlarm
+        expr: etcd_debugging_server_alarms == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The alarm {{ $labels.alarm_type }} is raised for member {{ $labels.server_id }}"
+          description: NOSPACE rejects writes until the quota or disk has free space again. A member with CORRUPT has data that differs from the others; its log explains how to replace it.
+
+      - alert: ConclaveDataRepaired
+        expr: increase(conclave_repairs_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} found damaged data on its disk ({{ $labels.kind }})"
+          description: Its log says what was repaired. Check the kernel log and the health of the disk.
+
+      - alert: ConclaveDiskFailing
+        expr: conclave_disk_failing > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Repeated damage has stopped the automatic repairs on {{ $labels.instance }}"
+          description: Replace its disk. See docs/damage.md.
+
+      - alert: ConclaveUnreadableValues
+        expr: conclave_unreadable_values > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} values on {{ $labels.instance }} are {{ $labels.state }}"
+          description: Requests for them fail, and so do snapshots. `conclave doctor` says what to do.
+
+      - alert: ConclaveScrubOverdue
+        expr: time() - conclave_scrub_last_completed_timestamp_seconds > 86400 + 2 * (conclave_scrub_interval_seconds > 0)
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not verified its data recently"
+          description: Damage may go unnoticed. `conclave doctor` and the member's log show why the scrub does not complete.
+
+      - alert: ConclaveFileDescriptors
+        expr: os_fd_used / os_fd_limit > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its file descriptors open"
+          description: Raise the process limit (LimitNOFILE= in its unit), or find the client that opens too many connections.
+
+      - alert: ConclaveMemoryNearlyFull
+        expr: conclave_memory_own_bytes / (conclave_memory_limit_bytes > 0) > 0.6
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The data of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory limit"
+          description: Little memory is left for requests. Restart the member with more memory, or delete unused keys and compact.
+
+      - alert: ConclaveRefusesClients
+        expr: rate(conclave_refusals_total{resource!="rate_limit"}[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing clients ({{ $labels.resource }})"
+          description: Find the client with `conclave top`, or in the warnings `refused a client` of the member's log.
+
+      # No delay, because this takes over from ConclaveClientCertificateEnds. The range bridges a member's restart.
+      - alert: ConclaveClientLockedOut
+        expr: max by (job, cn, cause) (max_over_time(conclave_client_certificate_rejected[5m]))
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of the client {{ $labels.cn }} is rejected ({{ $labels.cause }})"
+          description: The client cannot connect, and may serve stale data. Run `conclave status` as an administrator for its address and the remedy.
+
+      - alert: ConclaveClientHandshakesFail
+        expr: sum by (job, cause) (rate(conclave_client_handshake_failures_total{cause!~"aborted|other"}[5m])) > 0 unless on (job, cause) conclave_client_certificate_rejected
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "TLS handshakes of unidentified clients keep failing ({{ $labels.cause }})"
+          description: Run `conclave status` as an administrator for their addresses and the remedy.
+
+      - alert: ConclaveCertificateEnds
+        expr: conclave_certificate_expiration_timestamp_seconds - time() < 7 * 86400
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: The built-in CA renews certificates ten days before expiry; check the member's log for why renewal failed. If you use your own certificates, replace the files; no restart is needed.
+
+      - alert: ConclaveClientCertificateEnds
+        expr: min by (job, cn) (conclave_client_certificate_overdue_timestamp_seconds) - time()
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of the client {{ $labels.cn }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          description: It is in use. Run `conclave cert renew` on the client's host, and schedule it with a timer. With the built-in CA, `conclave status` shows its serial number and the remedy.
+
+      - alert: ConclaveCAEnds
+        expr: conclave_ca_expiration_timestamp_seconds - time() < 90 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The CA that the {{ $labels.port }} port of {{ $labels.instance }} trusts expires in {{ $value | humanizeDuration }}"
+          description: No certificate outlives its CA. Add the next CA to the trusted CA files, then replace the certificates.
+
+      - alert: ConclaveClockDrift
+        expr: abs(conclave_peer_clock_drift_seconds) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of member {{ $labels.To }} differs from that of {{ $labels.instance }} by {{ $value | humanizeDuration }}"
+          description: Certificates and tokens expire early or late on that member. Synchronize the clocks of both hosts.
+
+      - alert: ConclaveNoBackup
+        expr: >
+          sum by (job) (increase(grpc_server_handled_total{grpc_method="Snapshot", grpc_code="OK"}[15m])) == 0
+          and on (job) conclave:up
+          unless on (job) conclave_backup_interval_seconds
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: No snapshot of the cluster has been saved for a day
+          description: Start the members with --backup-to, or check the timer or CronJob that runs `conclave snapshot save`, and the expiry of its client certificate.
+
+      - alert: ConclaveBackupLate
+        expr: time() - max by (job) (conclave_backup_last_success_timestamp_seconds) > on (job) max by (job) (conclave_backup_interval_seconds)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The newest backup of the cluster is {{ $value | humanizeDuration }} old"
+          description: A restore would lose more than --backup-every. `conclave doctor` and the leader's log show the cause and the newest backup.
+
+      - alert: ConclaveBackupLagging
+        expr: conclave_backup_lag_seconds > conclave_backup_max_loss_seconds
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Continuous backup on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          description: A restore would lose more than --backup-max-loss. `conclave doctor` and the member's log show the cause.
+
+      - alert: ConclaveBackupNotRestorable
+        expr: conclave_backup_problems{kind=~"conflict|damaged|incomplete|missing|unconfirmed"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backups of {{ $labels.instance }} may not restore the cluster's data ({{ $labels.kind }})"
+          description: Run `conclave doctor`, which shows the cause and the remedy.
+
+      - alert: ConclaveBackupFails
+        expr: increase(conclave_backup_failures_total[2h]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "Backups on {{ $labels.instance }} are failing repeatedly"
+          description: Check the member's log, and run `conclave doctor`.
+
+      - alert: ConclaveAuditIncomplete
+        expr: increase(conclave_audit_dropped_total[15m]) > 0 or increase(conclave_audit_write_failures_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} is missing records"
+          description: Free space on its disk. With --audit-fail-closed, requests are rejected instead.
