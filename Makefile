@@ -18,7 +18,8 @@ LINT_PACKAGES ?= ./...
 .PHONY: build help check test grpc-go grpc-go-all race race-all race-interop race-build interop-build dev-smoke clean \
 	lint vet fmt-check tidy-check source-check manifests-check generate-check \
 	apidiff vulncheck generate reference manifests site site-serve \
-	interop-programs soak interop bench record release-check full runner
+	interop-programs soak interop bench record release-check full runner \
+	publish-check publish-images publish-files
 
 ##@ Build and test
 
@@ -117,6 +118,19 @@ site: ## Build the manual into bin/site, and check its links and anchors
 
 site-serve: ## Serve the manual, with search, at http://127.0.0.1:8000
 	"$$(.ci/tool mkdocs)/mkdocs" serve
+
+##@ Publish (the release workflow runs these, with RELEASE_TAG and RELEASE_REGISTRY)
+
+PUBLISH = go run -C deploy/release . -tag "$$RELEASE_TAG" -registry "$$RELEASE_REGISTRY" -publish
+
+publish-check: ## Check that the tag, the version, the changelog and the work tree match
+	$(PUBLISH) check
+
+publish-images: ## Push the images and the chart in dist to the registry (needs docker login)
+	$(PUBLISH) images
+
+publish-files: ## Create the GitHub release from dist (needs gh)
+	$(PUBLISH) files
 
 ##@ Suites (T selects some, as in: make soak T=kills)
 

@@ -31,7 +31,7 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           fetch-depth: 0 # the upgrade tests build released versions from the history
           persist-credentials: false
@@ -51,7 +51,7 @@ jobs:
     timeout-minutes: 15
     container: golang:1.26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: git config --system --add safe.directory '*'

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -14,18 +15,31 @@ func main() {
 	targets := flag.String("targets", "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64",
 		"comma-separated OS/ARCH pairs; for tests, OS/ARCH=FILE packages a statically linked binary instead of compiling")
 	key := flag.String("key", "", "PEM-encoded ECDSA private key for signing the checksums")
+	registry := flag.String("registry", "", "host and path of the published images (default for a build: "+projectRegistry+")")
+	step := flag.String("publish", "", "instead of building, run a step of publishing: check, images or files")
+	tag := flag.String("tag", "", "the Git tag to publish")
 	flag.Parse()
 	if *out == "" {
 		*out = filepath.Join(*root, "dist")
 	}
-	if err := release(*root, *out, strings.Split(*targets, ","), *key); err != nil {
+
+	var err error
+	if *step != "" {
+		err = publish(*step, *root, *out, *registry, *tag)
+	} else {
+		err = release(*root, *out, strings.Split(*targets, ","), *key, cmp.Or(*registry, projectRegistry))
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
 }
 
-// release makes all files for the targets in out.
-func release(root, out string, targets []string, key string) error {
+// release makes all files for the targets in out. The chart defaults to the image in registry.
+func release(root, out string, targets []string, key, registry string) error {
+	if err := checkRegistry(registry); err != nil {
+		return err
+	}
 	signer, err := readKey(key) // before minutes of work
 	if err != nil {
 		return err
@@ -37,6 +51,15 @@ func release(root, out string, targets []string, key string) error {
 	if err := clean(out); err != nil {
 		return err
 	}
+
+	packaged, err := packageChart(src, registry)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(out, packaged.file), packaged.archive, 0o644); err != nil {
+		return err
+	}
+
 	work, err := os.MkdirTemp("", "conclave-release-")
 	if err != nil {
 		return err
@@ -77,7 +100,7 @@ func clean(out string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	for _, pattern := range []string{"conclave*", sumsName + "*"} {
+	for _, pattern := range []string{"conclave*", sumsName + "*", digestsName} {
 		old, err := filepath.Glob(filepath.Join(out, pattern))
 		if err != nil {
 			return err

@@ -25,14 +25,14 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	var outs []string
 	for _, root := range []string{first, second} {
 		out := filepath.Join(t.TempDir(), "dist")
-		if err := release(root, out, targets, key); err != nil {
+		if err := release(root, out, targets, key, projectRegistry); err != nil {
 			t.Fatal(err)
 		}
 		outs = append(outs, out)
 	}
 	files := names(t, outs[0])
 	want := []string{
-		"SHA256SUMS", "SHA256SUMS.sig", "conclave-etcd-compat_1.2.3_all.deb", "conclave-etcd-compat_1.2.3_all.rpm",
+		"SHA256SUMS", "SHA256SUMS.sig", "conclave-1.2.3.tgz", "conclave-etcd-compat_1.2.3_all.deb", "conclave-etcd-compat_1.2.3_all.rpm",
 		"conclave_1.2.3_amd64.deb", "conclave_1.2.3_amd64.rpm", "conclave_1.2.3_arm64.deb", "conclave_1.2.3_arm64.rpm",
 		"conclave_1.2.3_etcd-image.tar", "conclave_1.2.3_etcd-v3.8.9-linux-amd64.tar.gz", "conclave_1.2.3_etcd-v3.8.9-linux-arm64.tar.gz",
 		"conclave_1.2.3_image.tar", "conclave_1.2.3_linux_amd64.cdx.json", "conclave_1.2.3_linux_amd64.tar.gz",
@@ -57,7 +57,7 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	if err := os.WriteFile(other, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := release(first, outs[0], []string{"linux/amd64"}, ""); err != nil {
+	if err := release(first, outs[0], []string{"linux/amd64"}, "", projectRegistry); err != nil {
 		t.Fatal(err)
 	}
 	if files := names(t, outs[0]); slices.Contains(files, "SHA256SUMS.sig") || slices.Contains(files, "conclave_1.2.3_arm64.deb") || !slices.Contains(files, "notes.txt") {
@@ -80,11 +80,11 @@ func TestBuild_givenBinary(t *testing.T) {
 func TestRelease_refusals(t *testing.T) {
 	root := smallTree(t)
 	out := filepath.Join(t.TempDir(), "dist")
-	if err := release(root, out, nil, filepath.Join(root, "LICENSE")); err == nil || !strings.Contains(err.Error(), "contains no PEM-encoded ECDSA key; generate one with: openssl") {
+	if err := release(root, out, nil, filepath.Join(root, "LICENSE"), projectRegistry); err == nil || !strings.Contains(err.Error(), "contains no PEM-encoded ECDSA key; generate one with: openssl") {
 		t.Errorf("a key that is none: %v", err)
 	}
 	run(t, root, "git", "tag", "v1.3.0")
-	if err := release(root, out, []string{"linux/amd64"}, ""); err == nil || !strings.Contains(err.Error(), "the tag v1.3.0, but internal/base/version says 1.2.3") {
+	if err := release(root, out, []string{"linux/amd64"}, "", projectRegistry); err == nil || !strings.Contains(err.Error(), "the tag v1.3.0, but internal/base/version says 1.2.3") {
 		t.Errorf("a tag of another version: %v", err)
 	}
 }
@@ -121,6 +121,7 @@ func smallTree(t *testing.T) string {
 		"go.mod":                       "module github.com/conclave-kv/conclave\n\ngo 1.26\n",
 		"cmd/conclave/main.go":         "package main\n\nfunc main() {}\n",
 		"internal/base/version/doc.go": "package version\n\nconst Conclave = \"1.2.3\"\n\nconst (\n\tEtcdServer = \"3.8.9\"\n)\n",
+		"CHANGELOG.md":                 "# Changelog\n\n## 1.2.3\n\nSee [this](docs/a.md#b).\n\n## 1.2.2\n\nOlder.\n",
 		"LICENSE":                      "as you like\n",
 		"docs/reference/conclave.1":    ".TH CONCLAVE 1\n",
 	} {
@@ -142,6 +143,7 @@ func smallTree(t *testing.T) string {
 	if err := os.CopyFS(filepath.Join(root, scripts), os.DirFS(filepath.Join("..", "..", scripts))); err != nil {
 		t.Fatal(err)
 	}
+	run(t, "", "cp", "-RL", filepath.Join("..", "kubernetes"), filepath.Join(root, "deploy"))
 	run(t, root, "git", "init", "-q")
 	run(t, root, "git", "add", ".")
 	run(t, root, "git", "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-q", "-m", "all of it")

@@ -50,7 +50,7 @@ func TestRPM_installedUpgradedRemoved(t *testing.T) {
 		if err := os.WriteFile(file, []byte(strings.Replace(read(t, file), "1.2.3", version, 1)), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if err := release(root, outs[i], []string{"linux/" + runtime.GOARCH}, ""); err != nil {
+		if err := release(root, outs[i], []string{"linux/" + runtime.GOARCH}, "", projectRegistry); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -45,8 +45,10 @@
 
 - name: release-test
   group: interop
-  about: Release builds are reproducible
-  run: go test -C deploy/release ./...
+  about: Release builds are reproducible, and can be published to a local registry
+  run: |
+    helm=$(.ci/tool helm)
+    PATH="$helm:$PATH" go test -C deploy/release ./...
   check: {lane: ci, limit: 15m}
 
 - name: acme
@@ -148,6 +150,16 @@
     .ci/install debootstrap qemu-system-x86 cpio systemd-container
     go test -tags interop ./test/cluster -timeout 0 -run '^TestPackageRoot$' -packages
   check: {lane: main, limit: 40m}
+
+- name: arm64
+  group: interop
+  about: Under qemu-user, the arm64 binary forms a cluster, and opens a data directory from amd64 (Debian 12, amd64)
+  run: |
+    command -v qemu-aarch64 >/dev/null || .ci/install qemu-user
+    # With the flags of make release, so that the packages are compiled only once.
+    GOFLAGS= CGO_ENABLED=0 GOARCH=arm64 nice go build -trimpath -ldflags='-s -w' -o bin/arm64/conclave ./cmd/conclave
+    go test ./test/arm64 -arm64 "$PWD/bin/arm64/conclave"
+  check: {lane: waits, limit: 40m}
 
 - name: robustness-test
   group: interop
@@ -542,8 +554,8 @@
 
 - name: release
   group: other
-  about: Build archives, packages, images and checksums in dist; RELEASE_KEY=FILE signs them
+  about: Build archives, packages, images, the chart and checksums in dist; RELEASE_KEY=FILE signs them
   run: |
     key=${RELEASE_KEY:+$(realpath "$RELEASE_KEY")}
-    go run -C deploy/release . ${key:+-key "$key"}
+    go run -C deploy/release . -registry "${RELEASE_REGISTRY-}" ${key:+-key "$key"}
   check: {lane: low, limit: 40m}
