@@ -82,8 +82,9 @@ func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 	}
 	if err := h.CheckSecretOpens(built.Trust); err != nil {
 		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
+			"That is the end of the backup, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
 			"If you have a recovery key or a host key instead, use conclave snapshot restore --keep-cas: see docs/recovery.md.\n"+
-			"If you have none of these, or if the secret was replaced or a host was evicted after the backup, %s",
+			"Only if you have none of these, or if that secret has leaked or a host was evicted after the backup, %s",
 			err, built.KnownUntil(time.UTC), newSecret+replace)
 	}
 	if built.Unknown != "" && h.Config.RestoreCAs != config.RestoreCAsKeep {

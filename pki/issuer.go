@@ -60,6 +60,8 @@ func (i *Issuer) IssueFor(ctx context.Context, by ledger.Caller, req *pb.IssueRe
 		err := fmt.Errorf("%w: --lifetime of %d seconds: use 1 to %d", certificate.ErrRequest, s, int64(maxClientLifetime/time.Second))
 		return nil, problem.BadLifetime.Mark(err)
 	}
+
+	by.Replaces = req.GetReplaces()
 	return i.signAndRecord(ctx, certificate.Request{
 		Profile: profile, CN: req.GetCn(), Login: by.Rule != nil, Hosts: req.GetHosts(), CSR: req.GetCsr(),
 		Lifetime: time.Duration(req.GetLifetimeSeconds()) * time.Second, Now: i.r.o.Now(),

@@ -24,7 +24,7 @@ const (
 	mirrorPeerCA   = "peer-ca.pem"   // for people and their tools; never read back
 	mirrorClientCA = "client-ca.pem" // what clients trust (--cacert); never read back
 	mirrorOldCAs   = "old-cas.pem"   // see externalCAs; absent if there are none
-	mirrorNote     = "issued-"       // and SERIAL.GENERATION: Issued, of a certificate issued offline
+	mirrorNote     = "issued-"       // and SERIAL[_REPLACED].GENERATION: Issued, of a certificate issued offline
 	mirrorRevoked  = "revocations"   // the revocation generation, in decimal
 	mirrorRenewals = "renewals.json" // which certificates may be renewed offline
 	mirrorCatchUp  = "catch-up-"     // and a random suffix: an empty file, see CatchUp

@@ -3,6 +3,7 @@ package pki
 import (
 	"context"
 	"crypto/x509"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,6 +27,11 @@ import (
 // of this call, the certificate enters the inventory as revoked. So call Note before anybody gets
 // the certificate.
 func Note(dataDir string, p certificate.Profile, cert *x509.Certificate) error {
+	return NoteReplacement(dataDir, p, cert, nil)
+}
+
+// NoteReplacement is Note for a certificate that overwrites the one with the serial number replaces, which may be nil.
+func NoteReplacement(dataDir string, p certificate.Profile, cert *x509.Certificate, replaces []byte) error {
 	m, known, err := loadGenerations(dataDir)
 	if err != nil {
 		return err
@@ -38,9 +44,15 @@ func Note(dataDir string, p certificate.Profile, cert *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	// The generation is in the name, because a member of an earlier version proposes the content unchanged,
-	// and an unknown field would stop the cluster.
-	name := fmt.Sprintf("%s%s.%d", mirrorNote, cert.SerialNumber.Text(16), knownGeneration(dataDir))
+
+	// The replaced certificate and the generation are in the name, because a member of an earlier version proposes
+	// the content unchanged, and an unknown field would stop the cluster.
+	serials := cert.SerialNumber.Text(16)
+	if len(replaces) > 0 {
+		serials += "_" + hex.EncodeToString(replaces)
+	}
+	name := fmt.Sprintf("%s%s.%d", mirrorNote, serials, knownGeneration(dataDir))
+
 	// The member must be able to read the note of another user's command. Nothing in it is secret.
 	return durable.WriteChecked(mirrorPath(dataDir, name), b, 0o644)
 }
@@ -121,7 +133,7 @@ func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
 		return nil
 	}
 	paths = paths[:min(len(paths), maxNotes)]
-	list, err := r.readNotes(paths, r.ownHost(c))
+	list, err := r.readNotes(c, paths)
 	if err == nil && storesOrigins(c) {
 		err = r.proposeRecords(ctx, c, list)
 	} else if err == nil {
@@ -142,7 +154,8 @@ func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
 }
 
 // readNotes returns the records of notes, with their origins.
-func (r *Renewer) readNotes(paths []string, host *pb.Host) (list []*pb.Issued, err error) {
+func (r *Renewer) readNotes(c TrustCluster, paths []string) (list []*pb.Issued, err error) {
+	host := r.ownHost(c)
 	for _, path := range paths {
 		b, err := durable.ReadChecked(path)
 		if errors.Is(err, fs.ErrNotExist) { // a concurrent call has removed it
@@ -156,8 +169,14 @@ func (r *Renewer) readNotes(paths []string, host *pb.Host) (list []*pb.Issued, e
 			r.o.Log.Warn().Str("file", path).Msg("removing an invalid record of a certificate issued offline")
 			continue
 		}
-		_, known, _ := strings.Cut(filepath.Base(path), ".") // earlier versions wrote none
+
+		serials, known, _ := strings.Cut(filepath.Base(path), ".") // earlier versions wrote none
 		i.Origin = &pb.Origin{Host: host, Offline: true, KnownGeneration: parseGenerationNumber(known)}
+
+		_, replaced, _ := strings.Cut(serials, "_")
+		if serial, err := hex.DecodeString(replaced); err == nil {
+			i.Replaces = replacedSerial(c, serial)
+		}
 		list = append(list, i)
 	}
 	return list, nil

@@ -256,3 +256,25 @@ func wantSerials(t *testing.T, what string, list []*pb.CertificateRecord, want .
 		t.Errorf("%s: %q, want %q", what, have, wanted)
 	}
 }
+
+// A member of version 0.5.0 stops at a record with an unknown field.
+func TestReplaces_byLevel(t *testing.T) {
+	t.Parallel()
+	for _, level := range []uint32{replacesLevel - 1, replacesLevel} {
+		w := newWorldAt(t, level)
+		m, _ := w.formed(1)
+		old := issueOffline(t, m[0], "web", 0).SerialNumber.Bytes()
+		w.join(m[0])
+
+		ca, err := ClientAuthority(m[0].o.DataDir, m[0].keychain())
+		must(t, err)
+		cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "web", Now: w.clock.now()}).Leaf
+		must(t, NoteReplacement(m[0].o.DataDir, certificate.ProfileClient, cert, old))
+		w.join(m[0])
+
+		record := w.log.view.Record(cert.SerialNumber.Bytes())
+		if stored := len(record.GetReplaces()) > 0; record == nil || stored != (level == replacesLevel) {
+			t.Errorf("level %d: %v", level, record)
+		}
+	}
+}

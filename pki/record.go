@@ -71,6 +71,7 @@ func (r *Renewer) parentOf(view *ledger.View, caller []byte) []byte {
 // signed is record for a certificate that this member signed for a caller.
 func (r *Renewer) signed(c TrustCluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by ledger.Caller) *pb.Issued {
 	i := record(c, cert, p, generation, truncateName(by.Name))
+	i.Replaces = replacedSerial(c, by.Replaces)
 	if storesOrigins(c) {
 		i.Origin = c.Ledger().OriginOf(i, r.ownHost(c), r.parentOf(c.Ledger(), by.Serial))
 		if first := i.GetOrigin().GetFirst(); first != nil && !hasLevel(c, ledger.HostKeyLevel) { // a restore lowers the level
@@ -78,4 +79,15 @@ func (r *Renewer) signed(c TrustCluster, cert *x509.Certificate, p certificate.P
 		}
 	}
 	return i
+}
+
+// replacesLevel is the feature level from which a record names the certificate that it replaces.
+const replacesLevel = 9
+
+// replacedSerial returns the value for Issued.Replaces: serial if the inventory has it and can store it, or nil.
+func replacedSerial(c TrustCluster, serial []byte) []byte {
+	if !hasLevel(c, replacesLevel) {
+		return nil
+	}
+	return c.Ledger().Record(serial).GetSerial()
 }

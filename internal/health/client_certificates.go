@@ -7,7 +7,7 @@ var (
 		Code:     "client-certificates-overdue",
 		Severity: Warning,
 		Message:  "client certificates that are in use expire soon or have expired",
-		Remedies: remedies{do("to see all of them, as an administrator").Run("cert", "list")},
+		Remedies: remedies{do("an administrator can see all of them with cert list")},
 	})
 	ClientCertificateNotRenewed = declare(Kind{
 		Code:     "client-certificate-not-renewed",
@@ -22,7 +22,10 @@ var (
 		Code:     "client-certificate-not-reloaded",
 		Severity: Warning,
 		Message:  "the certificate of user {user} (serial {serial}) was renewed, but the old one is still in use, and expires at {time}",
-		Remedies: remedies{do("restart the client with the new files")},
+		Remedies: remedies{
+			do("restart the client with the new files, and renew any copies on other hosts"),
+			do("if this warning remains when no client needs the old one any more, revoke it"),
+		},
 	})
 	ClientLoginExpiring = declare(Kind{
 		Code:     "client-login-expiring",

@@ -15,6 +15,8 @@ type Caller struct {
 	Reserved []string
 	// Serial is the serial number of the caller's own certificate, nil if it presented none.
 	Serial []byte
+	// Replaces is the serial number of the certificate that the caller says it overwrites, or nil.
+	Replaces []byte
 	// Rule is the login rule that has accepted the caller's OIDC token, and Login the entry for the inventory.
 	// Both are nil for other callers.
 	Rule  *pb.LoginRule

@@ -155,6 +155,33 @@ func TestCertificateUse_attention(t *testing.T) {
 	})
 }
 
+// What one host of a user does must not hide the certificate of another.
+func TestCertificateUse_twoHosts(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		b := newUseBed(t)
+		first := b.issue(b.root, "pair")
+		copied := b.issue(b.root, "copy")
+
+		time.Sleep(110 * time.Second)
+		b.connect(1, first).Close()
+		b.connect(1, b.issue(b.root, "pair")).Close()
+		renewed := b.issue(copied, "copy")
+		b.connect(1, renewed).Close()
+
+		time.Sleep(30 * time.Second)
+		b.connect(1, copied).Close()
+		for member := range b.Members {
+			b.connect(member, renewed).Close()
+		}
+		time.Sleep(10 * time.Second)
+		b.wantOverdue("copy", "pair")
+
+		b.issue(copied, "copy") // the second host's timer
+		time.Sleep(80 * time.Second)
+		b.wantOverdue("pair")
+	})
+}
+
 func TestCertificateUse_rotation(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		b := newUseBed(t)

@@ -269,6 +269,8 @@ func TestRestoreFrom_CAsNeedAChoice(t *testing.T) {
 		other := testcluster.New(t, 1, testcluster.Options{Secure: true, Configure: configure})
 		s.wantRefusal("cannot keep the built-in CAs", other.Members...)
 		s.wantRefusal("If you have a recovery key", other.Members...)
+		s.wantRefusal("whatever time you restore", other.Members...)
+		s.wantRefusal("Only if you have none of these, or if that secret has leaked", other.Members...)
 		cas = "new"
 		start(other.Members...)
 	})

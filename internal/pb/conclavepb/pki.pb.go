@@ -1795,12 +1795,14 @@ type Issued struct {
 	Origin *Origin `protobuf:"bytes,11,opt,name=origin,proto3" json:"origin,omitempty"`
 	// From feature level 7 on, if it was issued for an OIDC token.
 	Login *Login `protobuf:"bytes,12,opt,name=login,proto3" json:"login,omitempty"`
-	// From feature level 9 on: the times of a handshake with it, and with one of its renewals. A later
+	// From feature level 9 on: the times of a handshake with it, and of the first with its renewal. A later
 	// one is recorded only if it changes whether the certificate counts as replaced.
 	Handshake          int64 `protobuf:"varint,13,opt,name=handshake,proto3" json:"handshake,omitempty"`
 	SuccessorHandshake int64 `protobuf:"varint,14,opt,name=successor_handshake,json=successorHandshake,proto3" json:"successor_handshake,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// From feature level 9 on; see IssueRequest.
+	Replaces      []byte `protobuf:"bytes,15,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Issued) Reset() {
@@ -1929,6 +1931,13 @@ func (x *Issued) GetSuccessorHandshake() int64 {
 		return x.SuccessorHandshake
 	}
 	return 0
+}
+
+func (x *Issued) GetReplaces() []byte {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
 }
 
 // Login says under which rule a certificate was issued, and to whom.
@@ -2613,8 +2622,11 @@ type IssueRequest struct {
 	Csr []byte `protobuf:"bytes,4,opt,name=csr,proto3" json:"csr,omitempty"`
 	// 0 for the default. Clamped to the CA's end.
 	LifetimeSeconds int64 `protobuf:"varint,5,opt,name=lifetime_seconds,json=lifetimeSeconds,proto3" json:"lifetime_seconds,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The serial number of the certificate whose file the new one overwrites, if any. It affects only the
+	// reports of use, and only if both are of the same user.
+	Replaces      []byte `protobuf:"bytes,6,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *IssueRequest) Reset() {
@@ -2680,6 +2692,13 @@ func (x *IssueRequest) GetLifetimeSeconds() int64 {
 		return x.LifetimeSeconds
 	}
 	return 0
+}
+
+func (x *IssueRequest) GetReplaces() []byte {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
 }
 
 type IssueResponse struct {
@@ -5746,7 +5765,7 @@ const file_pki_proto_rawDesc = "" +
 	"\bhost_key\x18\x05 \x01(\tR\ahostKey\x12\x18\n" +
 	"\aevicted\x18\x06 \x01(\bR\aevicted\x129\n" +
 	"\n" +
-	"old_access\x18\a \x01(\v2\x1a.conclave.pki.v1.OldAccessR\toldAccess\"\xa3\x03\n" +
+	"old_access\x18\a \x01(\v2\x1a.conclave.pki.v1.OldAccessR\toldAccess\"\xbf\x03\n" +
 	"\x06Issued\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\fR\x06serial\x12\x18\n" +
 	"\aprofile\x18\x02 \x01(\tR\aprofile\x12\x18\n" +
@@ -5764,7 +5783,8 @@ const file_pki_proto_rawDesc = "" +
 	"\x06origin\x18\v \x01(\v2\x17.conclave.pki.v1.OriginR\x06origin\x12,\n" +
 	"\x05login\x18\f \x01(\v2\x16.conclave.pki.v1.LoginR\x05login\x12\x1c\n" +
 	"\thandshake\x18\r \x01(\x03R\thandshake\x12/\n" +
-	"\x13successor_handshake\x18\x0e \x01(\x03R\x12successorHandshake\"K\n" +
+	"\x13successor_handshake\x18\x0e \x01(\x03R\x12successorHandshake\x12\x1a\n" +
+	"\breplaces\x18\x0f \x01(\fR\breplaces\"K\n" +
 	"\x05Login\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x16\n" +
 	"\x06caller\x18\x02 \x01(\fR\x06caller\x12\x16\n" +
@@ -5823,13 +5843,14 @@ const file_pki_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\v2\x1b.conclave.pki.v1.GenerationR\n" +
 	"generation\x12\x16\n" +
 	"\x06member\x18\x03 \x01(\x04R\x06member\x12,\n" +
-	"\x05trust\x18\x04 \x01(\v2\x16.conclave.pki.v1.TrustR\x05trust\"\x8b\x01\n" +
+	"\x05trust\x18\x04 \x01(\v2\x16.conclave.pki.v1.TrustR\x05trust\"\xa7\x01\n" +
 	"\fIssueRequest\x12\x18\n" +
 	"\aprofile\x18\x01 \x01(\tR\aprofile\x12\x0e\n" +
 	"\x02cn\x18\x02 \x01(\tR\x02cn\x12\x14\n" +
 	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12\x10\n" +
 	"\x03csr\x18\x04 \x01(\fR\x03csr\x12)\n" +
-	"\x10lifetime_seconds\x18\x05 \x01(\x03R\x0flifetimeSeconds\"\xa7\x01\n" +
+	"\x10lifetime_seconds\x18\x05 \x01(\x03R\x0flifetimeSeconds\x12\x1a\n" +
+	"\breplaces\x18\x06 \x01(\fR\breplaces\"\xa7\x01\n" +
 	"\rIssueResponse\x12'\n" +
 	"\x0fcertificate_pem\x18\x01 \x01(\fR\x0ecertificatePem\x12\x15\n" +
 	"\x06ca_pem\x18\x02 \x01(\fR\x05caPem\x12\x16\n" +

@@ -14,9 +14,15 @@ func tracked(i *pb.Issued) bool {
 	return i.GetProfile() == string(certificate.ProfileClient) && i.GetAt() != 0
 }
 
-// predecessor returns the certificate that i renews, or nil.
+// predecessor returns the certificate that i renews, or nil: the one that it overwrote, or else the one that
+// requested it. Any other certificate of the user may be that of another host.
 func predecessor(view *ledger.View, i *pb.Issued) *pb.Issued {
-	parent := view.Record(i.GetOrigin().GetParent())
+	serial := i.GetReplaces()
+	if len(serial) == 0 {
+		serial = i.GetOrigin().GetParent()
+	}
+
+	parent := view.Record(serial)
 	if tracked(parent) && parent.GetSubject() == i.GetSubject() {
 		return parent
 	}
@@ -39,28 +45,16 @@ func historiesOf(view *ledger.View) map[string]*history {
 
 	type caller struct{ rule, claims string }
 	lastLogin := map[caller]*pb.Issued{}
-	reissues := map[string][]int64{} // ascending times by user
 	for _, i := range records {
 		previous := predecessor(view, i)
-		isRenewal := previous != nil || i.GetOrigin().GetFirst() != nil
 		if login := i.GetLogin(); login != nil {
 			who := caller{login.GetRule(), string(login.GetCaller())}
 			previous = lastLogin[who]
 			lastLogin[who] = i
-		} else if !isRenewal && i.GetSeen() != 0 {
-			reissues[i.GetSubject()] = append(reissues[i.GetSubject()], i.GetAt())
 		}
 
-		if h := all[string(previous.GetSerial())]; h != nil && h.renewed == 0 {
+		if h := all[string(previous.GetSerial())]; h != nil {
 			h.renewed = i.GetAt()
-		}
-	}
-
-	for _, h := range all {
-		times := reissues[h.GetSubject()]
-		beforeExpiry, _ := slices.BinarySearch(times, h.GetNotAfter())
-		if beforeExpiry > 0 && times[beforeExpiry-1] > h.midlife() {
-			h.reissued = times[beforeExpiry-1]
 		}
 	}
 	return all

@@ -1,8 +1,6 @@
 package certuse
 
 import (
-	"cmp"
-
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -11,6 +9,9 @@ const (
 	duePercent = 30
 	// slack allows for the members' clocks, and for the time that a renewal takes to write its files, in seconds.
 	slack = 2
+	// A reload may leave the old process running for this part of the lifetime, and at most maxOverlap seconds.
+	overlapPercent = 5
+	maxOverlap     = 5 * 60
 	// keptExpired is how long the inventory keeps an expired certificate, in seconds.
 	keptExpired = 24 * 60 * 60
 )
@@ -20,7 +21,7 @@ type use struct {
 	open      uint32 // connections
 	seen      int64  // when one was last open
 	handshake int64  // when the last one was opened
-	successor int64  // the last handshake with one of its renewals, before it expired
+	successor int64  // the first handshake with its last renewal, before it expired
 }
 
 func (u use) plus(other use) use {
@@ -35,11 +36,9 @@ func (u use) plus(other use) use {
 // A history is what the ledger says about one certificate.
 type history struct {
 	*pb.Issued
-	// renewed is when it was first renewed or, for a login, when its caller logged in again.
+	// renewed is when it was last renewed (each copy is renewed separately) or, for a login, when its caller
+	// logged in again.
 	renewed int64
-	// reissued is the last time in the second half of its lifetime at which its user got a certificate that has been
-	// used, and is not a renewal. That may be its replacement, or that of another replica.
-	reissued int64
 	// rejected is set if it was revoked, its user deleted or its CA retired.
 	rejected bool
 }
@@ -50,13 +49,15 @@ func (h history) recorded() use {
 
 func (h history) lifetime() int64 { return h.GetNotAfter() - h.GetAt() }
 func (h history) midlife() int64  { return h.GetAt() + h.lifetime()/2 }
+func (h history) overlap() int64  { return min(h.lifetime()*overlapPercent/100, maxOverlap) }
 
 // facts are all that the rule needs to know about past connections.
 type facts struct {
 	recent   bool // it was used in the second half of its lifetime
 	cutOff   bool // it had a connection until it expired
 	reused   bool // it had a handshake after its renewal
-	replaced bool // its holder appears to have switched to another certificate
+	switched bool // its renewal has had a handshake
+	replaced bool // it had no handshake after its renewal, or none after the switch
 }
 
 func (h history) facts(u use) facts {
@@ -67,9 +68,9 @@ func (h history) facts(u use) facts {
 
 	if h.renewed != 0 {
 		f.reused = u.handshake > h.renewed+slack
-		f.replaced = !f.reused || u.successor >= u.handshake
-	} else if h.reissued != 0 {
-		f.replaced = h.reissued >= cmp.Or(u.handshake, u.seen)
+		f.switched = u.successor >= h.renewed
+		restarted := f.switched && u.handshake <= u.successor+h.overlap()
+		f.replaced = !f.reused || restarted
 	}
 	return f
 }

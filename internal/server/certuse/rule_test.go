@@ -11,7 +11,6 @@ func TestRule_cases(t *testing.T) {
 	login := &pb.Issued{At: 1000, NotAfter: 2000, Login: new(pb.Login)}
 	plain := history{Issued: cert}
 	renewed := history{Issued: cert, renewed: 1660}
-	reissued := history{Issued: cert, reissued: 1660}
 
 	for name, c := range map[string]struct {
 		history
@@ -34,9 +33,8 @@ func TestRule_cases(t *testing.T) {
 		"restarted":               {renewed, use{seen: 1810, handshake: 1700, successor: 1800}, 2100, false, pb.UseReplaced},
 		"only the timer reloaded": {renewed, use{open: 1, handshake: 1700, successor: 1800}, 1900, true, pb.UseConnected},
 		"the same, expired":       {renewed, use{seen: 2000, handshake: 1700, successor: 1800}, 2100, true, pb.UseReplaced},
-		"redeployed":              {reissued, use{seen: 1670, handshake: 1100}, 1900, false, pb.UseReplaced},
-		"another replica":         {reissued, use{open: 1, handshake: 1100}, 1900, true, pb.UseConnected},
-		"another cron job":        {reissued, use{seen: 1700, handshake: 1700}, 1900, true, pb.UseUsed},
+		"graceful reload":         {renewed, use{seen: 1720, handshake: 1720, successor: 1670}, 1900, false, pb.UseReplaced},
+		"another copy":            {renewed, use{seen: 1721, handshake: 1721, successor: 1670}, 1900, true, pb.UseUsed},
 		"finished job":            {history{Issued: login}, use{seen: 1890}, 1900, false, pb.UseUsed},
 		"running job":             {history{Issued: login}, use{open: 1}, 1900, true, pb.UseConnected},
 		"job cut off":             {history{Issued: login}, use{seen: 2000}, 2100, true, pb.UseUsed},

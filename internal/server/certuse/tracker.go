@@ -23,8 +23,6 @@ const (
 	keptUnknown = 60
 	// maxEntries bounds the certificates without a connection. It is twice the capacity of the inventory.
 	maxEntries = 1 << 17
-	// maxPredecessors bounds the work of a handshake.
-	maxPredecessors = 8
 )
 
 // Cluster is the running member.
@@ -60,6 +58,7 @@ type Tracker struct {
 type entry struct {
 	use
 	serial []byte
+	first  int64 // handshake
 }
 
 // New returns a Tracker, which responds to its peers from now on.
@@ -73,14 +72,14 @@ func New(o Options) *Tracker {
 func (t *Tracker) Connected(cert *x509.Certificate) (closed func()) {
 	now := t.o.Now().Unix()
 	hash := sha256.Sum256(cert.Raw)
-	predecessors := t.predecessors(cert, now)
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, i := range predecessors {
-		t.entry(i.GetSha256(), i.GetSerial()).successor = now
+	e := t.entries[string(hash[:])]
+	if e == nil {
+		e = &entry{serial: cert.SerialNumber.Bytes(), first: now}
+		t.entries[string(hash[:])] = e
 	}
-	e := t.entry(hash[:], cert.SerialNumber.Bytes())
 	e.open++
 	e.handshake = now
 
@@ -95,28 +94,18 @@ func (t *Tracker) Connected(cert *x509.Certificate) (closed func()) {
 	})
 }
 
-// entry requires t.mu.
-func (t *Tracker) entry(hash, serial []byte) *entry {
-	if t.entries[string(hash)] == nil {
-		t.entries[string(hash)] = &entry{serial: serial}
-	}
-	return t.entries[string(hash)]
-}
-
-// predecessors returns the unexpired certificates that cert renews, directly or not. After an expiry, a handshake
-// with the renewal proves nothing: it may be the timer's, and the old one has no more handshakes to contradict it.
-func (t *Tracker) predecessors(cert *x509.Certificate, now int64) (list []*pb.Issued) {
-	if !t.Tracks(cert) {
-		return nil
+// addSwitch adds the first handshake with a renewal to the use of the old certificate. Later ones say nothing about
+// other copies of that. Nor does one after its expiry: it may be the timer's, and no handshake can contradict it.
+func (e *entry) addSwitch(uses map[string]use, view *ledger.View) {
+	renewal := view.Record(e.serial)
+	old := predecessor(view, renewal)
+	recorded := old.GetSuccessorHandshake() >= renewal.GetAt()
+	if old == nil || recorded || e.first >= old.GetNotAfter() {
+		return
 	}
 
-	view := t.o.Cluster.Ledger()
-	i := predecessor(view, view.Record(cert.SerialNumber.Bytes()))
-	for i.GetNotAfter() > now && len(list) < maxPredecessors {
-		list = append(list, i)
-		i = predecessor(view, i)
-	}
-	return list
+	serial := string(old.GetSerial())
+	uses[serial] = uses[serial].plus(use{successor: max(e.first, renewal.GetAt())}) // the issuer's clock may be ahead
 }
 
 // Tracks reports whether the rule covers a client's certificate.
@@ -146,8 +135,11 @@ func (t *Tracker) local() map[string]use {
 		if e.open > 0 {
 			e.seen = now
 		}
-		if string(t.o.Cluster.Ledger().Record(e.serial).GetSha256()) == hash {
-			uses[string(e.serial)] = e.use
+
+		view := t.o.Cluster.Ledger()
+		if string(view.Record(e.serial).GetSha256()) == hash {
+			uses[string(e.serial)] = e.plus(uses[string(e.serial)])
+			e.addSwitch(uses, view)
 		} else if now-e.seen > keptUnknown {
 			delete(t.entries, hash)
 		}

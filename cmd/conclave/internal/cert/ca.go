@@ -36,8 +36,12 @@ func caRetireCommand() *cli.Command {
 }
 
 func runCARetire(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	if s.CLI.Bool("yes") {
+		return retireUnasked(ctx, s, cl)
+	}
+
 	pki := pb.NewPKIClient(cl.ActiveConnection())
-	r, err := pki.RetireCA(ctx, &pb.RetireCARequest{Confirmed: s.CLI.Bool("yes")}, client.WaitForReady)
+	r, err := pki.RetireCA(ctx, &pb.RetireCARequest{}, client.WaitForReady)
 	if err != nil {
 		return ExplainError(err)
 	}
@@ -53,6 +57,26 @@ func runCARetire(ctx context.Context, s *session.Session, cl *clientv3.Client) e
 			return ExplainError(err)
 		}
 	}
+	return printTrust(s, cl, r.GetTrust(), restartAfter)
+}
+
+// retireUnasked retires the old CAs, and then says whom that has cut off.
+func retireUnasked(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	pki := pb.NewPKIClient(cl.ActiveConnection())
+	before, _ := pki.Trust(ctx, &pb.TrustRequest{}, client.WaitForReady) // without it, all uses are unknown
+
+	ctx, cancel := s.Timeout()
+	defer cancel()
+	r, err := pki.RetireCA(ctx, &pb.RetireCARequest{Confirmed: true}, client.WaitForReady)
+	if err != nil {
+		return ExplainError(err)
+	}
+
+	old := before.GetOldCertificates()
+	if len(old) == 0 {
+		old = r.GetCertificates()
+	}
+	warnCutOff(s, old)
 	return printTrust(s, cl, r.GetTrust(), restartAfter)
 }
 

@@ -67,10 +67,29 @@ func oldCertificatesText(list []*pb.CertificateRecord) string {
 			fmt.Fprintf(&b, "\n%s\n", heading)
 		}
 		for _, r := range groups[heading] {
-			fmt.Fprintf(&b, "  %s%s, expires %s, serial %s\n", certificateText(r), comma(lastUse(r)), formatTime(r.GetNotAfter()), r.GetSerial())
+			b.WriteString(useLine(r))
 		}
 	}
 	return b.String() + "\n" + restartBefore
+}
+
+// warnCutOff lists those certificates of retired CAs on which a client may depend.
+func warnCutOff(s *session.Session, list []*pb.CertificateRecord) {
+	var lines strings.Builder
+	for _, r := range list {
+		if r.GetUse() != pb.UseReplaced && r.GetUse() != pb.UseUnused {
+			lines.WriteString(useLine(r))
+		}
+	}
+
+	if lines.Len() > 0 {
+		fmt.Fprintf(s.CLI.App.ErrWriter, "Warning: these certificates are no longer trusted, so clients that still use them are cut off:\n%s"+
+			"Restart each client whose files were renewed. Issue new certificates to the others that should have access.\n", &lines)
+	}
+}
+
+func useLine(r *pb.CertificateRecord) string {
+	return fmt.Sprintf("  %s%s, expires %s, serial %s\n", certificateText(r), comma(lastUse(r)), formatTime(r.GetNotAfter()), r.GetSerial())
 }
 
 func headingOf(r *pb.CertificateRecord) string {

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -188,12 +190,40 @@ func (j *certJob) noteOmittedSubject() {
 		return // the signer has checked it
 	}
 
-	request.Subject.CommonName = ""
-	if omitted := request.Subject.String(); omitted != "" {
+	if omitted := omittedSubject(request.Subject); omitted != "" {
 		text := fmt.Sprintf("the certificate omits %q from the request's subject. It has only the common name, "+
 			"because other servers read the organization as a group.", omitted)
 		session.PrintMessage(j.c.App.ErrWriter, "Note: ", text)
 	}
+}
+
+// omittedSubject formats a parsed subject without its common name. Name.String prints the values of other than
+// the usual attributes in hexadecimal.
+func omittedSubject(subject pkix.Name) string {
+	names := map[string]string{"1.2.840.113549.1.9.1": "emailAddress", "0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID"}
+
+	var parts []string
+	for _, attribute := range slices.Backward(subject.Names) {
+		name, _, _ := strings.Cut(pkix.RDNSequence{{attribute}}.String(), "=")
+		if name != "CN" {
+			parts = append(parts, fmt.Sprintf("%s=%v", cmp.Or(names[name], name), attribute.Value))
+		}
+	}
+	return strings.Join(parts, ",")
+}
+
+// replacedSerial returns the serial number of the certificate that the job overwrites, or nil.
+func (j *certJob) replacedSerial() []byte {
+	if j.renews != nil {
+		return j.renews.SerialNumber.Bytes()
+	}
+
+	text, _ := os.ReadFile(j.out.Cert) // there is usually none
+	old, err := certificate.FirstCertificate(text)
+	if err != nil {
+		return nil
+	}
+	return old.SerialNumber.Bytes()
 }
 
 func newCertJob(c *cli.Context) (*certJob, error) {
@@ -288,7 +318,10 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 				return err
 			}
 		}
-		resp, err := issuer.Issue(ctx, client.IssueRequest(r), client.WaitForReady)
+
+		request := client.IssueRequest(r)
+		request.Replaces = j.replacedSerial()
+		resp, err := issuer.Issue(ctx, request, client.WaitForReady)
 		if err != nil {
 			return fmt.Errorf("request a certificate from the cluster: %w", issueError(r, err))
 		}

@@ -89,7 +89,7 @@ func (j *certJob) recording(dataDir string, behind error, sign func(certificate.
 		}
 		cert, err := certificate.FirstCertificate(got.certPEM)
 		if err == nil {
-			err = pki.Note(dataDir, r.Profile, cert)
+			err = pki.NoteReplacement(dataDir, r.Profile, cert, j.replacedSerial())
 		}
 		if err != nil {
 			fmt.Fprintf(j.c.App.ErrWriter, "Warning: conclave cert list will not show this certificate, because it cannot be recorded in --data-dir: %v\n"+

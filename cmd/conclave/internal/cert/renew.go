@@ -120,11 +120,11 @@ func (r *certRenewal) once() (due time.Time, err error) {
 
 	due = certificate.RenewAt(cert)
 	early := !r.force && !certificate.IsLogin(cert) && time.Now().Before(due)
-	if early && !r.checkEarly(cert, text) {
-		if !r.c.Bool("daemon") {
-			r.report(fmt.Sprintf("%s was not renewed: it expires on %s, and is due for renewal on %s\n", r.file, printing.Time(cert.NotAfter), printing.Time(due)), false, cert)
+	if early {
+		if oldCA, passed := r.checkEarly(cert, text); !oldCA {
+			r.reportNotDue(cert, passed)
+			return due, r.runPendingHook(cert)
 		}
-		return due, r.runPendingHook(cert)
 	}
 
 	job, err := r.newJob(cert, text)
@@ -156,6 +156,19 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(got.notAfter)), true, cert)
 	r.noteSeveralCAs(r.ca(), got.caPEM)
 	return certificate.RenewAt(cert), r.runPendingHook(cert)
+}
+
+// reportNotDue says that cert was not renewed. Unless it has passed checkEarly, its dates would be a false reassurance.
+func (r *certRenewal) reportNotDue(cert *x509.Certificate, passed bool) {
+	if r.c.Bool("daemon") {
+		return
+	}
+
+	why := "a check failed; see the warning"
+	if passed {
+		why = fmt.Sprintf("it expires on %s, and is due for renewal on %s", printing.Time(cert.NotAfter), printing.Time(certificate.RenewAt(cert)))
+	}
+	r.report(fmt.Sprintf("%s was not renewed: %s\n", r.file, why), false, cert)
 }
 
 // noteSeveralCAs names the recipe for Java if a renewal has written more than one CA to file, which may be "".

@@ -22,17 +22,22 @@ func withRenewedContext(do func(context.Context, *session.Session, *clientv3.Cli
 		if err != nil {
 			return err
 		}
-		renewOldContext(s)
-		return s.WithClient(do)
+
+		renewed := renewOldContext(s)
+		err = s.WithClient(do)
+		if renewed && errors.Is(err, term.ErrNotConfirmed) { // which says that nothing has changed
+			return errors.New("not confirmed; the CAs were not retired: type yes on a terminal, or pass --yes")
+		}
+		return err
 	})
 }
 
 // renewOldContext renews the certificate of a session's context if its CA is old. A failure is only a warning.
-func renewOldContext(s *session.Session) {
+func renewOldContext(s *session.Session) (renewed bool) {
 	saved, _ := session.SelectedContext(s.CLI) // New has read it
 	cert := saved.Leaf()
 	if cert == nil || saved.Cert != s.TLS.Cert {
-		return
+		return false
 	}
 
 	var oldCA bool
@@ -49,6 +54,10 @@ func renewOldContext(s *session.Session) {
 	case errors.Is(err, certificate.ErrForeign): // its CA is not among those to retire
 	case errors.Is(err, certificate.ErrRevoked):
 		session.WarnNotRefreshed(s.CLI, &login.ExpiryError{Context: saved, Cert: cert, Cause: err})
+	case rejectedInHandshake(err):
+		text := term.Escapef("the cluster rejects the certificate of context %q, so it cannot be renewed.\n"+
+			"Use another administrator's credentials, or get a new certificate from a member's host or a join token.", saved.Name)
+		session.PrintMessage(stderr, "Warning: ", text)
 	case err != nil:
 		text := term.Escapef("your context %q was not renewed, so retiring the old CAs may lock it out: %s\n"+
 			"Before they are retired, run:\n  conclave --context %s cert renew\n"+
@@ -57,4 +66,11 @@ func renewOldContext(s *session.Session) {
 	case oldCA:
 		session.PrintMessage(stderr, "", term.Escapef("Renewed the certificate of context %q, which was from an old CA.", saved.Name))
 	}
+	return oldCA && err == nil
+}
+
+// rejectedInHandshake reports whether a member rejected the certificate of the connection.
+func rejectedInHandshake(err error) bool {
+	unreachable, ok := errors.AsType[*client.UnreachableError](err)
+	return ok && unreachable.MayBeRevoked
 }

@@ -18,8 +18,8 @@ import (
 
 // checkEarly reports whether a certificate that is not due must be renewed, because its CA is old. If not, it warns
 // if the renewal would fail: a timer would otherwise succeed for months, and fail when it matters. text is the
-// content of the certificate's file.
-func (r *certRenewal) checkEarly(cert *x509.Certificate, text []byte) bool {
+// content of the certificate's file. passed says that there was no warning.
+func (r *certRenewal) checkEarly(cert *x509.Certificate, text []byte) (oldCA, passed bool) {
 	oldCA, err := r.trial(cert, text)
 	switch {
 	case errors.Is(err, client.ErrRenewalDenied): // not Warn: the remedy needs other credentials
@@ -28,9 +28,9 @@ func (r *certRenewal) checkEarly(cert *x509.Certificate, text []byte) bool {
 		session.Warn(r.c, "cannot confirm that the renewal will succeed, or that the CA is current: "+err.Error())
 	case oldCA:
 		session.PrintMessage(r.c.App.ErrWriter, "Note: ", term.Escapef("%s is due for renewal, because its CA was rotated", r.file))
-		return true
+		return true, true
 	}
-	return false
+	return false, err == nil
 }
 
 // trial makes the checks of a renewal, and issues nothing.

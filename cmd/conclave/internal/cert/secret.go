@@ -47,7 +47,8 @@ func secretCommand() *cli.Command {
 				Description: "The previous secret no longer admits hosts, but still decrypts the CA keys in earlier copies of a member's disk.\n" +
 					"If such a copy may have leaked too, also rotate the CAs (conclave cert ca rotate). Members that have a host key\n" +
 					"do not need the new file. If the new file is lost, run the command again.\n" +
-					"Takes a backup if the members have --backup-to. Earlier backups need the previous secret or the recovery key.",
+					"Takes a backup if the members have --backup-to. Earlier backups need the previous secret or the recovery key,\n" +
+					"but a continuous backup that runs past the rotation needs the new one, even to restore an earlier time.",
 				Flags:  []cli.Flag{session.OutputPath(&cli.StringFlag{Name: "out", Value: "cluster.secret.new", Usage: "output file, created with mode 0600"})},
 				Action: session.WithoutArgs(runSecretRotate),
 			},
@@ -117,6 +118,7 @@ func runSecretRotate(c *cli.Context) error {
 			result["backup"] = name
 		}
 		text += "keep a private copy of the old secret: to restore their CAs, earlier backups need it, or the recovery key that the cluster had then\n"
+		text += "a continuous backup that runs past this rotation needs the new secret instead, even to restore an earlier time\n"
 		return session.PrintResult(c, text+secretUsage(members), result)
 	})
 }
