@@ -99,7 +99,7 @@ func runLimitsRemove(c *cli.Context) error {
 }
 
 func changeLimit(c *cli.Context, change func(context.Context, conclavepb.SharesClient) (resp any, done string, err error)) error {
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	return session.WithNamedUser(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		resp, done, err := change(ctx, conclavepb.NewSharesClient(cl.ActiveConnection()))
 		if err != nil {
 			return explainLimitsError(err)

@@ -98,7 +98,7 @@ func runLoginRuleSet(c *cli.Context) error {
 	}
 	warnAboutRule(c, rule)
 	warnAboutSlash(c, rule.GetIssuer())
-	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+	return session.WithNamedUser(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		return ruleChange(&pb.LoginRuleChange{Set: rule}).Run(s, cl, func(ctx context.Context) error {
 			r, err := pb.NewPKIClient(cl.ActiveConnection()).SetLoginRule(ctx, &pb.SetLoginRuleRequest{Rule: rule}, client.WaitForReady)
 			if err != nil {

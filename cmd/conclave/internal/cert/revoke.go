@@ -56,7 +56,7 @@ func runCertRevoke(c *cli.Context) error {
 	if c.String("issued-by") != "" {
 		return session.WithConnection(c, runRevokeIssuedBy)
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	return session.WithNamedUser(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if member := c.String("member"); member != "" {
 			var err error
 			if request.Member, err = s.MemberID(ctx, cl, member); err != nil {
