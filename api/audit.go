@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -45,6 +47,7 @@ type pendingRecord struct {
 	record  audit.Record
 	level   audit.Level // least level that records the request when it is allowed
 	covered bool        // see coveredByStream
+	authOff bool        // when the request arrived
 }
 
 // pendingRecords is a pool: a record is large, and is copied when it is added.
@@ -58,6 +61,7 @@ func (a *auditor) startRecord(method string, req any, start time.Time) *pendingR
 	}
 	c := pendingRecords.Get().(*pendingRecord)
 	c.by, c.record.Method, c.record.Time = a, method, start
+	c.authOff = !a.authn.backend.AuthView().Enabled()
 	c.describe(req)
 	return c
 }
@@ -128,7 +132,10 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 	if err == nil {
 		recordResponse(r, resp)
 	}
-	r.AuthOff = !enabled
+
+	// Authentication may have been enabled meanwhile, even by this request.
+	admittedWhileOff := c.authOff && id == nil && r.Decision != audit.RefusedRight
+	r.AuthOff = !enabled || admittedWhileOff
 	c.by.identify(ctx, id, r)
 	c.by.log.Add(r)
 }
@@ -147,6 +154,24 @@ func recordResponse(r *audit.Record, resp any) {
 		r.Facts = append(r.Facts, audit.Fact{Name: "granted", Value: a.GetID()})
 	case *pb.MemberAddResponse:
 		r.Facts = append(r.Facts, audit.Fact{Name: "added", Value: hexID(a.GetMember().GetID())})
+	case *conclavepb.RevokeResponse:
+		recordHolder(r, a.GetCertificates())
+	case *conclavepb.RevokeJoinTokenResponse:
+		holder := cmp.Or(a.GetToken().GetUser(), a.GetToken().GetName())
+		r.Facts = append(r.Facts, facts("holder", holder)...)
+	}
+}
+
+// recordHolder adds the holder of a certificate that the request names only by its serial number.
+func recordHolder(r *audit.Record, revoked []*conclavepb.CertificateRecord) {
+	if slices.ContainsFunc(r.Facts, func(f audit.Fact) bool { return f.Name == "holder" }) {
+		return
+	}
+
+	for _, cert := range revoked {
+		if slices.Contains(r.Facts, audit.Fact{Name: "serial", Value: cert.GetSerial()}) {
+			r.Facts = append(r.Facts, facts("holder", cert.GetSubject())...)
+		}
 	}
 }
 

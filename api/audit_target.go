@@ -119,7 +119,8 @@ func targetOf(req any) audit.Target {
 			return audit.Target{Facts: facts("cn", ca.Subject.CommonName)}
 		}
 	case *conclavepb.RevokeRequest:
-		return audit.Target{Facts: facts("serial", revokedSerial(r), "cn", r.GetUser(), "member", hexOrNone(r.GetMember()))}
+		serial, holder := revokedCertificate(r)
+		return audit.Target{Facts: facts("serial", serial, "holder", holder, "cn", r.GetUser(), "member", hexOrNone(r.GetMember()))}
 	case *conclavepb.CreateJoinTokenRequest:
 		return audit.Target{Facts: facts("cn", r.GetUser(), "name", r.GetMember(), "peer_urls", r.GetPeerUrls())}
 	case *conclavepb.SetLoginRuleRequest:
@@ -132,13 +133,12 @@ func targetOf(req any) audit.Target {
 	return targetOfAuth(req)
 }
 
-// revokedSerial returns the serial number of the certificate to revoke, or "" if the request names no
-// single certificate.
-func revokedSerial(r *conclavepb.RevokeRequest) string {
+// revokedCertificate returns what a request says about the single certificate to revoke, if it names one.
+func revokedCertificate(r *conclavepb.RevokeRequest) (serial, holder string) {
 	if cert, err := x509.ParseCertificate(r.GetCertificate()); err == nil {
-		return cert.SerialNumber.Text(16)
+		return cert.SerialNumber.Text(16), cert.Subject.CommonName
 	}
-	return r.GetSerial()
+	return r.GetSerial(), ""
 }
 
 // targetOfAuth continues targetOf for requests about users and roles.

@@ -41,6 +41,8 @@ type Options struct {
 	// Restarted says that the member has run before. If the log is new, its first record then notes that it
 	// lacks the earlier requests.
 	Restarted bool
+	// Interrupted says that the member has run without this log since its last record. Open records that durably.
+	Interrupted bool
 	// Anchored is the newest record of this member that the cluster has stored, zero for
 	// none. Anchor stores another one in the cluster, and may block until ctx is done.
 	Anchored Head
@@ -105,7 +107,8 @@ func Open(o Options) (*Log, error) {
 		o.Log.Warn().Msg("the last line of the audit log is incomplete, probably after a crash; continuing on a new line")
 	}
 	facts := []Fact{{"version", o.Version}, {"level", o.Level.String()}, {"fail_closed", o.FailClosed}}
-	if o.Restarted && l.chain.Seq == 0 {
+	beginsLate := o.Restarted && l.chain.Seq == 0
+	if beginsLate || o.Interrupted {
 		facts = append(facts, Fact{"late", true})
 	}
 	l.line = l.chain.event(l.line, time.Now(), eventStart, facts...)
@@ -113,6 +116,11 @@ func Open(o Options) (*Log, error) {
 	if err := l.flush(1); err != nil {
 		_ = s.Close() // nothing of ours is in it
 		return nil, fmt.Errorf("--audit-log %q: %w", o.Output, err)
+	}
+	if o.Interrupted {
+		if err := l.sink.Sync(); err != nil {
+			o.Log.Warn().Err(err).Msg("cannot sync the audit log")
+		}
 	}
 	l.anchors.begin(l, o)
 	l.writer.Go(l.write)

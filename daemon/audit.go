@@ -7,6 +7,7 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/server/auditsearch"
 )
 
@@ -14,9 +15,16 @@ import (
 // its audit log.
 const finalAnchorTimeout = 2 * time.Second
 
+// markRetryInterval is the pause between the attempts of markUnaudited.
+const markRetryInterval = time.Second
+
 // openAudit opens the audit log, and continues its hash chain. It must follow openState, because the head of
 // the chain is replicated state, and precede the first client request.
 func (a *attempt) openAudit(context.Context) error {
+	toFile := config.Audited(a.host.Config) && audit.IsFile(a.host.Config.AuditLog)
+	if !toFile {
+		a.markUnaudited()
+	}
 	if !config.Audited(a.host.Config) {
 		a.repairer.repairs().AuditTo(a.repairer.auditRepair)
 		return nil
@@ -29,10 +37,12 @@ func (a *attempt) openAudit(context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	interrupted := toFile && a.host.Recorded().Unaudited
 	seq, hash := a.member.AuditHead()
 	a.audit, err = audit.Open(audit.Options{
 		Output: a.host.Config.AuditLog, Rotation: *rotation, Level: level, FailClosed: a.host.Config.AuditFailClosed,
-		Member: a.host.ID.MemberID, Version: version.Conclave, Restarted: a.ranBefore,
+		Member: a.host.ID.MemberID, Version: version.Conclave, Restarted: a.ranBefore, Interrupted: interrupted,
 		Anchored:    audit.Head{Seq: seq, Hash: hash},
 		Anchor:      func(ctx context.Context, h audit.Head) error { return a.member.AnchorAudit(ctx, h.Seq, h.Hash) },
 		AnchorEvery: a.host.Config.AuditAnchorInterval,
@@ -41,6 +51,10 @@ func (a *attempt) openAudit(context.Context) error {
 	if err != nil {
 		return err
 	}
+	if interrupted {
+		a.host.TryRecord(func(id *datadir.Identity) { id.Unaudited = false }, "cannot record in the data directory that the audit log is enabled")
+	}
+
 	a.registerAudit()
 	a.auditHealing()
 	a.repairer.repairs().AuditTo(a.repairer.auditRepair)
@@ -51,6 +65,26 @@ func (a *attempt) openAudit(context.Context) error {
 	}))
 	a.log.Info().Str("output", a.host.Config.AuditLog).Str("records", level.String()).Bool("fail-closed", a.host.Config.AuditFailClosed).Msg("audit logging is enabled")
 	return nil
+}
+
+// markUnaudited records in the data directory that this run has no audit log file, so that the next run with one
+// can report the gap. Start IDs would not suffice: they also count starts that failed before any request.
+// A full disk must not keep a member from starting, so it retries in the background.
+func (a *attempt) markUnaudited() {
+	mark := func(id *datadir.Identity) { id.Unaudited = true }
+	if a.host.Recorded().Unaudited || a.host.Record(mark) == nil {
+		return
+	}
+
+	a.background(func(ctx context.Context) {
+		for a.host.Record(mark) != nil {
+			select {
+			case <-time.After(markRetryInterval):
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
 }
 
 // auditSearch returns the search over all members. A member without a log takes part too, to say so.

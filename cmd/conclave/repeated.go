@@ -8,11 +8,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
-// singleFlags lists the flags that name the credentials or access that a command changes, or the input from
-// which it deletes. If one of their values were dropped, the command would report success for half of the job.
+// singleFlags lists the flags that name the credentials or access that a command changes or audits, or the input
+// from which it deletes. If one of their values were dropped, the command would report success for half of the job.
 // For other flags the last value wins, as in etcdctl, because wrappers rely on that to set defaults.
 var singleFlags = map[string][]string{
 	"apply":             {"file", "prune-tracked"},
+	"audit search":      {"by", "about"},
 	"cert ca import":    {"dir"},
 	"cert ca init":      {"cn"},
 	"cert ca rotate":    {"ca-dir"},

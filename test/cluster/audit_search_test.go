@@ -61,3 +61,39 @@ func TestAuditSearch_incompleteMembers(t *testing.T) {
 		expect(time.Now().Unix(), "")
 	})
 }
+
+// A run without the log is a gap for exactly that time. Other restarts are not.
+func TestAuditSearch_logDisabledForAWhile(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "audit.log")
+		output := file
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuditLog = output }})
+		m := c.Members[0]
+		restart := func(with string) (running int64) {
+			time.Sleep(5 * time.Second)
+			m.Stop()
+			output = with
+			m.Launch()
+			m.AwaitReady()
+			time.Sleep(5 * time.Second)
+			return time.Now().Unix()
+		}
+
+		before := restart(file)
+		during := restart("")
+		restart("")
+		after := restart(file)
+		restart(file)
+
+		search := conclavepb.NewAuditClient(client(t, m.ClientURL).ActiveConnection())
+		for _, period := range []struct {
+			since, until int64
+			gaps         int
+		}{{0, 0, 1}, {during, during + 1, 1}, {0, before, 0}, {after, 0, 0}} {
+			resp, err := search.Search(within(t), &conclavepb.AuditSearchRequest{Since: period.since, Until: period.until})
+			if err != nil || len(resp.GetGaps()) != period.gaps {
+				t.Errorf("%+v: gaps %v, error %v", period, resp.GetGaps(), err)
+			}
+		}
+	})
+}

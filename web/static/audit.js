@@ -21,6 +21,8 @@ const methods = {
 const methodOfKinds = {'put,delete': 'KV/', put: 'KV/Put', delete: 'KV/DeleteRange', access: 'Auth/'};
 const times = {'': 'at any time', 3600: 'in the last hour', 86400: 'in the last day', 604800: 'in the last week'};
 const decisions = {'': 'any result', allowed: 'allowed', denied: 'denied', failed: 'failed'};
+const aboutLimits = 'For changes to the permissions of a role, search for the role. ' +
+  'Certificates issued with the cluster secret are not in the audit log; see conclave cert list.';
 
 // Fields that every record has, or that are shown separately.
 const known = new Set(['seq', 'time', 'member', 'user', 'proof', 'auth', 'remote', 'via', 'rpc', 'key', 'range_end', 'ops', 'more_writes', 'steps_recorded', 'decision', 'code', 'error', 'latency_ms', 'prev', 'hash', 'event',
@@ -131,7 +133,7 @@ export function open(main, params, session) {
 
         older.hidden = !next;
         sheet.hidden = rows.childElementCount === 0;
-        show(told, summary(r, sheet.hidden));
+        show(told, summary(r, sheet.hidden), filters.about !== '' && h('p', {class: 'hint'}, aboutLimits));
         if (!next) break;
       }
     } catch (e) {

@@ -48,6 +48,8 @@ type Identity struct {
 	Copies []copies.Rejection `json:"copies,omitempty"`
 	// StartCount counts the starts since the first, so that the host record can reveal an older copy.
 	StartCount uint64 `json:"start_count,omitempty"`
+	// Unaudited: the member has run without an audit log file, and no such file has recorded that yet.
+	Unaudited bool `json:"unaudited,omitempty"`
 	// WALDir is the absolute --wal-dir of the last start, if it had one.
 	WALDir string `json:"wal_dir,omitempty"`
 	// NewLog: a restore has created the log, and the member has not opened it yet.

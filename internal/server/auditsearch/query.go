@@ -71,11 +71,28 @@ func (q *query) match(r *record) (finding, bool) {
 	if selectsTarget && q.wants(Access) && r.omitsSteps() {
 		return finding{Uncertain: "the steps of this apply were not recorded", truncated: true}, true
 	}
-	if q.About != "" && !r.isAbout(q.About) {
+	if q.About == "" || r.isAbout(q.About) {
+		return q.matchEffects(r)
+	}
+
+	omitted := r.omittedUsers()
+	if omitted == "" {
 		return finding{}, false
 	}
+	f, matches := q.matchEffects(r)
+	f.Uncertain = strings.TrimSuffix("the record does not name "+omitted+"; "+f.Uncertain, "; ")
+	return f, matches
+}
+
+// matchEffects applies the kinds and the keys, if the query has any.
+func (q *query) matchEffects(r *record) (finding, bool) {
 	if len(q.Kinds) == 0 && len(q.Keys.Key) == 0 {
 		return finding{}, true
+	}
+
+	wantsPermissions := len(q.Keys.Key) > 0 && slices.Contains(q.Kinds, Access)
+	if wantsPermissions && r.omitsPermissions() {
+		return finding{Changes: r.effects(), Uncertain: "the role's permissions were not recorded"}, true
 	}
 	return q.matchOperations(r)
 }
@@ -91,7 +108,7 @@ func (q *query) matchesRequest(r *record) bool {
 	case q.Decision != "":
 		return r.Decision == q.Decision
 	}
-	return len(q.Kinds) == 0 || r.Decision == audit.Allowed || r.outcomeUnknown()
+	return len(q.Kinds) == 0 || r.mayHaveApplied()
 }
 
 // isAbout reports whether the request concerned a user, role, login rule or member with this name.
@@ -99,7 +116,7 @@ func (r *record) isAbout(name string) bool {
 	loggedIn := r.Rule != "" && r.User == name
 	quoted := strconv.Quote(name)
 	limited := r.Limit == "user "+quoted || strings.HasSuffix(r.Limit, " role "+quoted)
-	return loggedIn || limited || slices.Contains([]string{r.Name, r.Role, r.CN, r.Rule}, name)
+	return loggedIn || limited || slices.Contains([]string{r.Name, r.Role, r.CN, r.Holder, r.Rule}, name)
 }
 
 // matchOperations applies the kinds and the keys. Without kinds, each key that the request mentions counts.

@@ -75,6 +75,8 @@ type record struct {
 	Name   string `json:"name"`
 	Role   string `json:"role"`
 	CN     string `json:"cn"`
+	Serial string `json:"serial"`
+	Holder string `json:"holder"`
 	Rule   string `json:"rule"`
 	Limit  string `json:"limit"`
 	Action string `json:"action"`
@@ -163,6 +165,33 @@ func (r *record) omitsWrites() bool {
 // omitsSteps reports whether this is an apply whose steps have no records, as up to version 0.5.0.
 func (r *record) omitsSteps() bool {
 	return ShortMethod(r.Method) == "Access/Apply" && !r.StepsRecorded
+}
+
+// mayHaveApplied reports whether the request took effect, or may have.
+func (r *record) mayHaveApplied() bool { return r.Decision == audit.Allowed || r.outcomeUnknown() }
+
+// omittedUsers describes the users whose access the request removed, if the record does not name them.
+func (r *record) omittedUsers() string {
+	if r.Holder != "" || !r.mayHaveApplied() {
+		return ""
+	}
+
+	switch method := ShortMethod(r.Method); {
+	case method == "Auth/RoleDelete":
+		return "the role's users"
+	case method == "PKI/RemoveLoginRule":
+		return "the rule's user"
+	case method == "PKI/RevokeJoinToken":
+		return "the token's holder"
+	case method == "PKI/Revoke" && r.Serial != "":
+		return "the certificate's holder"
+	}
+	return ""
+}
+
+// omitsPermissions reports whether the request removed permissions whose keys the record does not name.
+func (r *record) omitsPermissions() bool {
+	return ShortMethod(r.Method) == "Auth/RoleDelete" && r.mayHaveApplied()
 }
 
 // waiterKey returns the key that a lock or campaign creates below its name.

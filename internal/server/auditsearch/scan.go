@@ -37,6 +37,8 @@ type position struct {
 	Seq     uint64
 	Time    time.Time
 	AtStart bool `json:",omitempty"`
+	// Late is set if the member ran without the log before that start event.
+	Late bool `json:",omitempty"`
 	// RunEnd is the end of the run of the member that is being read, while the level of that run is unknown.
 	RunEnd time.Time `json:",omitzero"`
 	// Older counts the consecutive records that are older than the query.
@@ -154,6 +156,7 @@ func (s *scanner) readFiles(names []string) {
 		return
 	}
 	s.checkSequence(0, time.Time{})
+	s.checkLate(time.Time{})
 	s.at.Done = true
 }
 
@@ -225,6 +228,7 @@ func (s *scanner) advance(r *record) {
 	}
 
 	s.checkSequence(r.Seq, at)
+	s.checkLate(r.responded())
 	precedesStart := s.at.AtStart && r.Seq+1 == s.at.Seq
 	if precedesStart && r.Event != "stop" {
 		s.note(gap{Reason: gapCrash, From: at, To: s.at.Time})
@@ -241,6 +245,7 @@ func (s *scanner) advance(r *record) {
 
 	s.at.Seq, s.at.Time = r.Seq, at
 	s.at.AtStart = r.Event == "start"
+	s.at.Late = r.Late
 	s.at.Skipped = false
 
 	if at.Add(clockSlack).Unix() < s.query.Since {
@@ -265,10 +270,14 @@ func (s *scanner) readStart(r *record) {
 	if r.Level == audit.Denied.String() && s.query.Decision != audit.RefusedRight {
 		s.note(gap{Reason: gapLevel, From: r.Arrived, To: s.at.RunEnd})
 	}
-	if r.Late {
-		s.note(gap{Reason: gapLate, To: r.Arrived})
-	}
 	s.at.RunEnd = r.Arrived
+}
+
+// checkLate notes if the member ran without the log between a time and the position.
+func (s *scanner) checkLate(from time.Time) {
+	if s.at.Late {
+		s.note(gap{Reason: gapLate, From: from, To: s.at.Time})
+	}
 }
 
 // needsLevel reports whether the query includes a run that is not yet known to have logged writes.

@@ -57,23 +57,55 @@ func TestMatch_byEffect(t *testing.T) {
 		{"b", txn + `"more_ops":3,"more_writes":0`, "no"},
 		{long, ok + `"rpc":"KV/Put","key":` + string(cut), "truncated"},
 	} {
-		var r record
-		check(t, json.Unmarshal([]byte(`{"time":"2020-01-01T00:00:00Z",`+c.fields+"}"), &r))
 		q := query{Kinds: []string{Put, Delete}, Keys: span{Key: []byte(c.key)}}
-
-		got := "yes"
-		switch f, matches := q.match(&r); {
-		case !matches:
-			got = "no"
-		case f.truncated:
-			got = "truncated"
-		case f.Uncertain != "":
-			got = "uncertain"
-		}
-		if got != c.want {
+		if got := matchOf(t, q, c.fields); got != c.want {
 			t.Errorf("%s: %s, want %s", c.fields, got, c.want)
 		}
 	}
+}
+
+func TestMatch_removalOfAccess(t *testing.T) {
+	const ok = `"decision":"allowed",`
+	key := span{Key: []byte("k")}
+	bob := query{About: "bob", Kinds: Kinds}
+
+	for _, c := range []struct {
+		query        query
+		fields, want string
+	}{
+		{bob, ok + `"rpc":"PKI/Revoke","serial":"1f","holder":"bob"`, "yes"},
+		{bob, ok + `"rpc":"PKI/Revoke","serial":"1f","holder":"eve"`, "no"},
+		{bob, ok + `"rpc":"PKI/Revoke","serial":"1f"`, "uncertain"},
+		{bob, ok + `"rpc":"PKI/Revoke","cn":"eve"`, "no"},
+		{bob, ok + `"rpc":"PKI/RevokeJoinToken"`, "uncertain"},
+		{bob, ok + `"rpc":"PKI/RemoveLoginRule","name":"ci"`, "uncertain"},
+		{bob, ok + `"rpc":"Auth/RoleDelete","role":"r"`, "uncertain"},
+		{bob, ok + `"rpc":"Auth/RoleDelete","role":"bob"`, "yes"},
+		{query{About: "bob"}, `"decision":"denied","rpc":"Auth/RoleDelete"`, "no"},
+		{query{About: "bob", Kinds: []string{Put}}, ok + `"rpc":"Auth/RoleDelete"`, "no"},
+		{query{Keys: key, Kinds: []string{Access}}, ok + `"rpc":"Auth/RoleDelete"`, "uncertain"},
+		{query{Keys: key, Kinds: []string{Put, Delete}}, ok + `"rpc":"Auth/RoleDelete"`, "no"},
+	} {
+		if got := matchOf(t, c.query, c.fields); got != c.want {
+			t.Errorf("%+v, %s: %s, want %s", c.query, c.fields, got, c.want)
+		}
+	}
+}
+
+func matchOf(t *testing.T, q query, fields string) string {
+	t.Helper()
+	var r record
+	check(t, json.Unmarshal([]byte(`{"time":"2020-01-01T00:00:00Z",`+fields+"}"), &r))
+
+	switch f, matches := q.match(&r); {
+	case !matches:
+		return "no"
+	case f.truncated:
+		return "truncated"
+	case f.Uncertain != "":
+		return "uncertain"
+	}
+	return "yes"
 }
 
 func TestScan_gaps(t *testing.T) {
@@ -97,6 +129,7 @@ func TestScan_gaps(t *testing.T) {
 		"earlier level":      {lines: []string{denied, stop, start}, since: 2, want: gapLevel},
 		"much earlier level": {lines: []string{denied, stop, start, put}, since: 4},
 		"enabled later":      {lines: []string{start + `,"late":true`}, want: gapLate},
+		"enabled again":      {lines: []string{start, stop, start + `,"late":true`, put}, want: gapLate},
 		"dropped":            {lines: []string{start, `"event":"dropped","records":7`}, want: gapDropped},
 		"damaged line":       {lines: []string{start, torn, put}, want: gapMissing},
 		"lost beginning":     {lines: []string{torn, put}, want: gapMissing},

@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -39,17 +40,48 @@ var (
 // a change to daylight saving time skips. Its errors quote the text.
 func Parse(text string, now time.Time) (time.Time, error) {
 	t, err := parse(text, now)
-	switch {
-	case err != nil:
-	case t.Unix() > now.Unix():
-		err = fmt.Errorf("it is in the future; the time is now %s", Format(now))
-	case t.Unix() <= 0:
-		err = errors.New("it is not after 1970-01-01")
-	}
-	if err != nil {
+	if err := cmp.Or(err, checkPast(t, now)); err != nil {
 		return time.Time{}, fmt.Errorf("invalid time %q: %w", text, err)
 	}
 	return time.Unix(t.Unix(), 0).In(now.Location()), nil
+}
+
+// ParsePeriod is Parse for the bounds of a search. A time stands for one second, and a date for that whole day
+// in the location of now. The period excludes end.
+func ParsePeriod(text string, now time.Time) (start, end time.Time, err error) {
+	date := normalize(text)
+	day, err := parseDate(date, now)
+	if err != nil || date == "" {
+		start, err = Parse(text, now)
+		return start, start.Add(time.Second), err
+	}
+
+	zone := now.Location()
+	start = startOfDay(day, zone)
+	if err := cmp.Or(checkZone(zone), checkPast(start, now)); err != nil {
+		return time.Time{}, time.Time{}, fmt.Errorf("invalid date %q: %w", text, err)
+	}
+	return start, startOfDay(day.AddDate(0, 0, 1), zone), nil
+}
+
+// startOfDay returns when a day of parseDate begins in a zone.
+func startOfDay(day time.Time, zone *time.Location) time.Time {
+	if midnights := readings(day, zone); len(midnights) > 0 {
+		return midnights[0]
+	}
+
+	_, change := day.Add(-duration.Day).In(zone).ZoneBounds() // daylight saving time has skipped midnight
+	return change
+}
+
+func checkPast(t, now time.Time) error {
+	switch {
+	case t.Unix() > now.Unix():
+		return fmt.Errorf("it is in the future; the time is now %s", Format(now))
+	case t.Unix() <= 0:
+		return errors.New("it is not after 1970-01-01")
+	}
+	return nil
 }
 
 // Format prints a time with its zone, in a form that Parse accepts.

@@ -155,3 +155,30 @@ func TestRevision_outcomes(t *testing.T) {
 		}
 	}
 }
+
+func TestParsePeriod_datesAndTimes(t *testing.T) {
+	zone, err := time.LoadLocation("America/Sao_Paulo")
+	if err != nil {
+		t.Fatal(err)
+	}
+	now := time.Date(2018, 12, 1, 12, 0, 0, 0, zone)
+
+	for text, want := range map[string]string{
+		"2018-12-01": "2018-12-01T00:00:00-02:00 24h0m0s",
+		"yesterday":  "2018-11-30T00:00:00-02:00 24h0m0s",
+		"2018-11-04": "2018-11-04T01:00:00-02:00 23h0m0s", // it had no midnight
+		"2018-02-17": "2018-02-17T00:00:00-02:00 25h0m0s",
+		"10:42":      "2018-12-01T10:42:00-02:00 1s",
+		"2018-12-02": "invalid",
+		"2018-02-30": "invalid",
+		"":           "invalid",
+	} {
+		got := "invalid"
+		if start, end, err := ParsePeriod(text, now); err == nil {
+			got = start.Format(time.RFC3339) + " " + end.Sub(start).String()
+		}
+		if got != want {
+			t.Errorf("%q: %s, want %s", text, got, want)
+		}
+	}
+}

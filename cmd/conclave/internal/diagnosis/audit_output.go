@@ -24,7 +24,7 @@ const auditTableRows = 1000
 
 // auditDetails are the fields of a record that a row shows. JSON has all of them.
 var auditDetails = []string{
-	"name", "cn", "role", "permission", "right", "rule", "limit", "serial", "action", "alarm", "id", "added", "peer_urls", "size",
+	"name", "cn", "holder", "role", "permission", "right", "rule", "limit", "serial", "action", "alarm", "id", "added", "peer_urls", "size",
 	"lease_id", "ttl", "deleted", "compact_revision",
 }
 
@@ -158,6 +158,11 @@ func (o *auditOutput) finish(last *conclavepb.AuditSearchResponse) error {
 		printAuditCoverage(o.Stderr, o.found, last.GetSearched())
 	} else if err := o.finishJSON(last); err != nil {
 		return err
+	}
+
+	if o.CLI.IsSet("about") {
+		list := session.CommandLine(o.CLI.App, "cert", "list")
+		session.PrintMessage(o.Stderr, "Note: ", "certificates issued with the cluster secret are not in the audit log; see "+list)
 	}
 
 	for _, gap := range last.GetGaps() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -28,14 +29,17 @@ func auditSearchCommand() *cli.Command {
 		Description: "Searches the audit logs of all members, and lists the changes, newest first. For a key, it finds puts and deletes,\n" +
 			"also by transactions, range deletes and imports. With authentication, it requires the root role.\n" +
 			"If records may be missing, as when a member is down, it says which, and the exit code is 1.\n" +
-			"Deletions by an expired or revoked lease cannot be found by key; --kind lease lists the revocations.",
+			"Deletions by an expired or revoked lease cannot be found by key; --kind lease lists the revocations.\n" +
+			"--about a user omits changes to the permissions of its roles, and a login rule's change to another user: search\n" +
+			"--about the role or rule. Certificates issued with the cluster secret are not in the log: see conclave cert list.\n" +
+			"A removal whose record does not name the affected users or keys, such as role delete, is listed as uncertain.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "search all keys with this prefix"},
 			&cli.StringFlag{Name: "by", Usage: "show the changes that this user made"},
 			&cli.StringFlag{Name: "about", Usage: "show the changes to this user, role or login rule"},
 			&cli.StringSliceFlag{Name: "kind", Usage: "show these kinds of change: " + strings.Join(auditsearch.Kinds, ", ")},
-			&cli.StringFlag{Name: "since", Usage: "show the changes from this time, such as " + timeline.Examples},
-			&cli.StringFlag{Name: "until", Usage: "show the changes up to this time"},
+			&cli.StringFlag{Name: "since", Usage: "show the changes from this date or time, such as 2026-01-31, " + timeline.Examples},
+			&cli.StringFlag{Name: "until", Usage: "show the changes up to this time, or to the end of this date"},
 		},
 		Action: runAuditSearch,
 	}
@@ -113,19 +117,19 @@ func auditKinds(c *cli.Context) ([]string, error) {
 // auditPeriod returns the first second to search, and the one after the last. 0 is no bound.
 func auditPeriod(c *cli.Context) (since, until int64, err error) {
 	if c.IsSet("since") {
-		at, err := session.ParseTime(c.String("since"))
+		start, _, err := timeline.ParsePeriod(c.String("since"), time.Now())
 		if err != nil {
-			return 0, 0, err
+			return 0, 0, exit.With(exit.BadArgs, err)
 		}
-		since = max(at.Unix(), 0)
+		since = start.Unix()
 	}
 
 	if c.IsSet("until") {
-		at, err := session.ParseTime(c.String("until"))
+		_, end, err := timeline.ParsePeriod(c.String("until"), time.Now())
 		if err != nil {
-			return 0, 0, err
+			return 0, 0, exit.With(exit.BadArgs, err)
 		}
-		until = max(at.Unix(), 0) + 1
+		until = end.Unix()
 		if until <= since {
 			return 0, 0, exit.Failf(exit.BadArgs, "--until is before --since")
 		}
