@@ -79,7 +79,7 @@ func (c *chain) event(b []byte, at time.Time, name string, facts ...Fact) []byte
 // link has the fields of a line that form the chain.
 type link struct {
 	Seq    uint64 `json:"seq"`
-	Member string `json:"member"`
+	Member string `json:"-"`
 	Event  string `json:"event"`
 	Prev   string `json:"prev"`
 
@@ -101,6 +101,12 @@ func parseLine(line []byte) (l link, ok bool) {
 	if !unhex(&l.hash, line[from:from+2*sha256.Size]) {
 		return l, false
 	}
+
+	// The revocation of a member's certificates has a second field of this name. The first one is the writer.
+	_, rest, _ := bytes.Cut(line, []byte(`,"member":"`))
+	writer, _, _ := bytes.Cut(rest, []byte(`"`))
+	l.Member = string(writer)
+
 	l.sound = sha256.Sum256(line[:at]) == l.hash
 	return l, true
 }

@@ -139,3 +139,13 @@ func FuzzVerifier(tf *testing.F) {
 		}
 	})
 }
+
+// Otherwise the log is compared with the anchors of the revoked member, and seems to be truncated.
+func TestParseLine_revocationOfAnotherMember(t *testing.T) {
+	c := chain{member: "a1"}
+	line := c.record(nil, &Record{Method: "PKI/Revoke", Target: Target{Facts: []Fact{{"member", "b2"}}}})
+
+	if l, ok := parseLine(line[:len(line)-1]); !ok || l.Member != "a1" {
+		t.Errorf("member %q, ok: %v", l.Member, ok)
+	}
+}
