@@ -55,7 +55,8 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 	if !s.certificates.available() && len(want.LoginRules) > 0 {
 		return nil, status.Error(codes.FailedPrecondition, "login-rules require the built-in CA (--cluster-secret-file), which this member does not use")
 	}
-	changesRules := len(want.LoginRules) > 0 || want.HasLoginRules && r.GetPrune()
+	prunesRules := want.HasLoginRules && r.GetPrune()
+	changesRules := len(want.LoginRules) > 0 || prunesRules
 	if changesRules && s.certificates.available() {
 		if err := s.certificates.refuseAnonymous(ctx, conclavepb.Access_Apply_FullMethodName); err != nil {
 			return nil, err

@@ -60,7 +60,9 @@ func (a *auditor) startRecord(method string, req any, start time.Time) *pendingR
 		return nil
 	}
 	c := pendingRecords.Get().(*pendingRecord)
-	c.by, c.record.Method, c.record.Time = a, method, start
+	c.by = a
+	c.record.Method = method
+	c.record.Time = start
 	c.authOff = !a.authn.backend.AuthView().Enabled()
 	c.describe(req)
 	return c
@@ -74,7 +76,8 @@ func (c *pendingRecord) describe(req any) {
 	c.level = auditLevel(c.record.Method, req)
 	c.record.Target = targetOf(req)
 	if r, ok := req.(*pb.AuthenticateRequest); ok {
-		c.record.User, c.record.Proof = r.GetName(), audit.Password
+		c.record.User = r.GetName()
+		c.record.Proof = audit.Password
 	}
 }
 
@@ -117,11 +120,12 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 	case err == nil, served:
 		r.Decision = audit.Allowed
 	case enabled && c.by.denied(id, err), isDenialCode(status.Code(sent)):
-		r.Decision, c.level = audit.RefusedRight, audit.Denied
+		r.Decision = audit.RefusedRight
+		c.level = audit.Denied
 	default:
 		r.Decision = audit.Failed
 	}
-	if !c.by.log.Records(c.level) || c.covered && r.Decision != audit.RefusedRight {
+	if !c.by.log.Records(c.level) || (c.covered && r.Decision != audit.RefusedRight) {
 		return
 	}
 	r.Latency = time.Since(r.Time)
@@ -187,13 +191,16 @@ func (a *auditor) identify(ctx context.Context, id *auth.Identity, r *audit.Reco
 	switch {
 	case r.Proof != "": // a login
 	case id != nil && hasToken(ctx):
-		r.User, r.Proof = id.User, a.tokens
+		r.User = id.User
+		r.Proof = a.tokens
 	case id != nil:
-		r.User, r.Proof = id.User, audit.Certificate
+		r.User = id.User
+		r.Proof = audit.Certificate
 	default:
 		r.Proof = audit.NoProof
 		if name := a.authn.certificateName(ctx); name != "" && r.AuthOff {
-			r.User, r.Proof = name, audit.Certificate
+			r.User = name
+			r.Proof = audit.Certificate
 		}
 	}
 }

@@ -62,7 +62,9 @@ func (s *stepRecorder) admit(ctx context.Context, steps []wanted.Step) (records 
 	for _, step := range steps {
 		method, request := equivalentCall(step.Request)
 		r := s.caller
-		r.Time, r.Method, r.Target = start, method, targetOf(request)
+		r.Time = start
+		r.Method = method
+		r.Target = targetOf(request)
 		r.Facts = append(r.Facts, audit.Fact{Name: "file_sha256", Value: s.digest})
 
 		if err := s.log.Admit(ctx, &r); err != nil {
@@ -80,7 +82,8 @@ func (s *stepRecorder) finish(r *audit.Record, err error) {
 	}
 
 	result := status.Convert(toGRPC(err))
-	r.Code, r.Error = result.Code().String(), result.Message()
+	r.Code = result.Code().String()
+	r.Error = result.Message()
 	r.Latency = time.Since(r.Time)
 	s.log.Add(r)
 }

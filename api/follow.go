@@ -39,7 +39,8 @@ type relayService struct {
 
 // Serve passes clients' requests to a replicator.
 func (s *relayService) Serve(stream conclavepb.Relay_ServeServer) (err error) {
-	ctx, served := stream.Context(), false
+	ctx := stream.Context()
+	served := false
 	record := s.audit.startRecord(conclavepb.Relay_Serve_FullMethodName, nil, time.Now())
 	defer func() { record.finishStream(ctx, nil, served, err, toGRPC(err)) }()
 	if ctx, err = s.authn.authenticateLongLived(ctx); err != nil {

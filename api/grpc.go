@@ -88,7 +88,9 @@ func (s *Server) newGRPC() {
 
 // register registers all services. Each gets only its part of the Backend.
 func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
-	o, b, authn := s.opts, s.opts.Backend, s.authn
+	o := s.opts
+	b := s.opts.Backend
+	authn := s.authn
 	maxWrite := o.MaxRequestBytes
 	if o.BackendChecksSize {
 		maxWrite = 0

@@ -36,9 +36,11 @@ func (h *handlers) serveHealth(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	reason := h.unhealthy(ctx, q["exclude"], q.Get("serializable") == "true")
 
-	resp, code := healthResponse{Health: "true"}, http.StatusOK
+	resp := healthResponse{Health: "true"}
+	code := http.StatusOK
 	if reason != "" {
-		resp, code = healthResponse{Health: "false", Reason: reason}, http.StatusServiceUnavailable
+		resp = healthResponse{Health: "false", Reason: reason}
+		code = http.StatusServiceUnavailable
 		h.health.failures.Inc()
 		h.opts.Log.Warn().Str("reason", reason).Msg("serving /health false")
 	} else {
@@ -124,9 +126,11 @@ func newHealthMetrics(reg prometheus.Registerer) (*healthMetrics, error) {
 }
 
 func (m *healthMetrics) record(kind, name string, err error) {
-	passed, result := 1.0, "success"
+	passed := 1.0
+	result := "success"
 	if err != nil {
-		passed, result = 0, "error"
+		passed = 0
+		result = "error"
 	}
 	m.check.WithLabelValues(kind, name).Set(passed)
 	m.checks.WithLabelValues(kind, name, result).Inc()

@@ -152,11 +152,13 @@ func tokenOf(ctx context.Context) []string {
 // certificateIdentity returns the user that the certificate of a call names, nil if there is
 // none.
 func (i authenticator) certificateIdentity(ctx context.Context) *auth.Identity {
-	chain, v := callerChain(ctx), i.backend.AuthView()
+	chain := callerChain(ctx)
+	v := i.backend.AuthView()
 	if len(chain) == 0 || i.certificateUser == nil {
 		return nil
 	}
-	user, cert := i.certificateUser, chain[0]
+	user := i.certificateUser
+	cert := chain[0]
 	if name := user(cert); name != "" {
 		return v.Certify(name, func() string { return user(cert) })
 	}

@@ -36,7 +36,8 @@ func (h *handlers) version(w http.ResponseWriter, r *http.Request) {
 		Conclave: version.Conclave,
 	}
 	if v.Cluster == notDecided || v.Cluster == "" {
-		v.Cluster, v.Storage = notDecided, "unknown"
+		v.Cluster = notDecided
+		v.Storage = "unknown"
 	}
 	writeJSON(w, http.StatusOK, v)
 }

@@ -86,7 +86,8 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 		mm.msgSent.Inc()
 	}
 	record.finish(ctx, resp, cause, err)
-	took, code := time.Since(start), status.Code(err)
+	took := time.Since(start)
+	code := status.Code(err)
 	mm.done(code, took)
 	mm.requests.done(req, code, took)
 	slow := i.slow > 0 && took > i.slow && !mayBlock(info.FullMethod)

@@ -8,7 +8,8 @@ import (
 
 // CreateJoinToken creates a single-use token with which a client obtains its first certificate.
 func (c *certificates) CreateJoinToken(ctx context.Context, r *conclavepb.CreateJoinTokenRequest) (*conclavepb.CreateJoinTokenResponse, error) {
-	r.By, r.BySerial = c.callerName(ctx), c.authn.callerSerial(ctx)
+	r.By = c.callerName(ctx)
+	r.BySerial = c.authn.callerSerial(ctx)
 	return callIssuer(ctx, c, conclavepb.PKI_CreateJoinToken_FullMethodName, r, c.issuer.CreateJoinToken)
 }
 

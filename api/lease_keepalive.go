@@ -84,7 +84,8 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 		record.coveredByStream(covered)
 		neverBlocks := covered && !k.authn.backend.AuthView().Enabled() && !k.relay.Active()
 		if neverBlocks && k.authn.requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName) == nil {
-			r.wait, r.record = k.backend.BeginLeaseRenew(ctx, req.GetID()), record
+			r.wait = k.backend.BeginLeaseRenew(ctx, req.GetID())
+			r.record = record
 		} else { // authentication, the audit log and the relay may block
 			r.wait = k.renewAsync(ctx, req.GetID(), record)
 		}

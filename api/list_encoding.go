@@ -30,7 +30,8 @@ func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, err
 			part.Header = list.Header
 		}
 		if len(rest) == 0 {
-			part.More, part.Count = list.More, list.Count
+			part.More = list.More
+			part.Count = list.Count
 		}
 
 		size := max(proto.Size(part), minCountedResponse) // gRPC does not return a small buffer
@@ -43,7 +44,8 @@ func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, err
 
 		// The messages share one allocation, which lives as long as any of them.
 		for _, record := range part.Kvs {
-			record.Key, record.Value = nil, nil
+			record.Key = nil
+			record.Value = nil
 		}
 
 		if len(rest) == 0 {

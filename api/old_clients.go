@@ -51,7 +51,7 @@ func (c *certificates) refuseAnonymous(ctx context.Context, method string) error
 	if certified || slices.Contains(readOnlyPKI, method) {
 		return nil
 	}
-	if remaining, open := c.remainingAccess(); open || proxied && len(remaining) > 0 {
+	if remaining, open := c.remainingAccess(); open || (proxied && len(remaining) > 0) {
 		return errCertificateRequired
 	}
 	return nil

@@ -57,7 +57,7 @@ func newRequestTimes(vec *prometheus.HistogramVec, method string) *requestTimes 
 func (t *requestTimes) done(req any, c codes.Code, took time.Duration) {
 	switch {
 	case t == nil:
-	case t.reads && c != codes.OK || outcomeUnknown(c):
+	case (t.reads && c != codes.OK) || outcomeUnknown(c):
 		t.failed().Observe(took.Seconds())
 	case t.readOnly != nil && onlyReads(req):
 		t.readOnly().Observe(took.Seconds())

@@ -140,7 +140,8 @@ func (s *sharesService) Usage(context.Context, *conclavepb.UsageRequest) (*concl
 	view := s.meter.authn.backend.AuthView()
 	for _, c := range callers {
 		u := usageOf(c.Counts)
-		u.User, u.Address = c.Of.Name, c.Of.Address()
+		u.User = c.Of.Name
+		u.Address = c.Of.Address()
 		if user := view.User(c.Of.Name); user != nil {
 			u.Roles = user.Roles()
 		}

@@ -27,13 +27,20 @@ func describeUsage(req any) (u request, counted bool) {
 	u.req = req
 	switch r := req.(type) {
 	case *pb.RangeRequest:
-		u.key, u.method = r.Key, pb.KV_Range_FullMethodName
+		u.key = r.Key
+		u.method = pb.KV_Range_FullMethodName
 	case *pb.PutRequest:
-		u.key, u.method, u.write = r.Key, pb.KV_Put_FullMethodName, true
+		u.key = r.Key
+		u.method = pb.KV_Put_FullMethodName
+		u.write = true
 	case *pb.DeleteRangeRequest:
-		u.key, u.method, u.write = r.Key, pb.KV_DeleteRange_FullMethodName, true
+		u.key = r.Key
+		u.method = pb.KV_DeleteRange_FullMethodName
+		u.write = true
 	case *pb.TxnRequest:
-		u.key, u.method, u.write = shares.KeyOf(r), pb.KV_Txn_FullMethodName, txnWrites(r)
+		u.key = shares.KeyOf(r)
+		u.method = pb.KV_Txn_FullMethodName
+		u.write = txnWrites(r)
 	case *pb.LeaseGrantRequest:
 		u.write = true
 	default:
@@ -129,7 +136,8 @@ func (s *streamUsage) sent(ctx context.Context, resp any) {
 		now := time.Now()
 		counts := shares.Counts{BytesOut: uint64(n)}
 		if !s.since.IsZero() {
-			counts.Took, s.since = now.Sub(s.since), now
+			counts.Took = now.Sub(s.since)
+			s.since = now
 		}
 		s.meter.usage.Add(now, s.caller, s.request.key, counts)
 		s.request.chargeResponse(resp)

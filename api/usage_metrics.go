@@ -75,10 +75,12 @@ func (m *usageMetrics) callers() map[string]shares.Counts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	list, _ := m.meter.usage.Top()
-	shown, seen := make(map[string]shares.Counts), make(map[shares.Caller]shares.Counts)
+	shown := make(map[string]shares.Counts)
+	seen := make(map[shares.Caller]shares.Counts)
 	var all, own shares.Counts // own: what came since the last collection, and has a series of its own
 	for i, c := range list {
-		all, seen[c.Of] = all.Plus(c.Counts), c.Counts
+		all = all.Plus(c.Counts)
+		seen[c.Of] = c.Counts
 		if i < labeledCallers && !c.Of.IsMember() {
 			label := callerLabel(c.Of.String())
 			shown[label] = shown[label].Plus(c.Counts) // long names may have the same label
@@ -86,7 +88,8 @@ func (m *usageMetrics) callers() map[string]shares.Counts {
 		}
 	}
 	m.others = m.others.Plus(all.Since(m.all).Since(own))
-	m.all, m.seen = all, seen
+	m.all = all
+	m.seen = seen
 	shown["others"] = m.others
 	return shown
 }

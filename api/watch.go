@@ -208,15 +208,18 @@ func (w *watchStream) sendUpdate(ctx context.Context, u *kv.Update) error {
 	defer w.sending.Store(0)
 	resp := &w.response
 	defer resp.Reset() // releases the events
-	resp.Header, resp.WatchId = w.backend.Header(u.Rev), u.ID
+	resp.Header = w.backend.Header(u.Rev)
+	resp.WatchId = u.ID
 	switch u.Kind {
 	case kv.Created:
 		resp.Created = true
 		if u.Err != nil {
-			resp.Canceled, resp.CancelReason = true, cancelReason(u.Err)
+			resp.Canceled = true
+			resp.CancelReason = cancelReason(u.Err)
 		}
 	case kv.Canceled:
-		resp.Canceled, resp.CompactRevision = true, u.Compacted
+		resp.Canceled = true
+		resp.CompactRevision = u.Compacted
 		if u.Err != nil {
 			resp.CancelReason = cancelReason(u.Err)
 		}

@@ -49,7 +49,8 @@ func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, 
 		}
 		ctx = known
 	}
-	spec.Owner, spec.Made = auth.FromContext(ctx), time.Now().UnixNano()
+	spec.Owner = auth.FromContext(ctx)
+	spec.Made = time.Now().UnixNano()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	id, err := w.updates.Create(r.GetWatchId(), spec)
@@ -89,7 +90,8 @@ func (w *watchAuthorizer) reauthorize() {
 	if v.Enabled() == w.enabled && v.Revision() == w.at {
 		return
 	}
-	w.enabled, w.at = v.Enabled(), v.Revision()
+	w.enabled = v.Enabled()
+	w.at = v.Revision()
 	for r := range w.updates.Watches() {
 		if err := w.checkStillAllowed(r, v); err != nil { // create waits for mu, so that no other watch has the id
 			w.cancelWatch(r, err)

@@ -153,11 +153,14 @@ func (w *watchStream) cancelAll(ctx context.Context, err error) {
 	var cause cancelCause
 	switch why := context.Cause(ctx); {
 	case errors.Is(err, kv.ErrClosed), errors.Is(why, rpctypes.ErrGRPCStopped):
-		cause, err = causeStopped, nil
+		cause = causeStopped
+		err = nil
 	case errors.Is(why, rpctypes.ErrGRPCNoLeader):
-		cause, err = causeNoLeader, nil
+		cause = causeNoLeader
+		err = nil
 	case w.mux.CertificateInvalid(ctx):
-		cause, err = causeCertificate, nil
+		cause = causeCertificate
+		err = nil
 	case errors.Is(err, kv.ErrCorrupt):
 		cause = causeFailed
 	default: // the client ended the stream, or disconnected

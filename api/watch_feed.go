@@ -107,16 +107,21 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 		late := min(max(0, now.Sub(due)-timerSlack), maxLate)
 		c.late += (late - c.late) / lateRounds
 	}
-	c.began, c.left, c.waited, c.free = now, ready-1, !due.IsZero(), max(0, c.free-1)
+	c.began = now
+	c.left = ready - 1
+	c.waited = !due.IsZero()
+	c.free = max(0, c.free-1)
 	return 0
 }
 
 // observe notes the number of events in an update that the stream sends.
 func (c *throttle) observe(events int) {
 	if events > 1 {
-		c.waited, c.free = false, 0
+		c.waited = false
+		c.free = 0
 	} else if events == 1 && c.waited {
-		c.waited, c.free = false, freeRounds
+		c.waited = false
+		c.free = freeRounds
 	}
 }
 

@@ -105,7 +105,8 @@ func (w *watchStream) costOf(u *kv.Update) int64 {
 func (w *watchStream) reserve(ctx context.Context, u *kv.Update, cost int64) (ok bool, err error) {
 	switch {
 	case len(u.Events) == 0:
-		ok, err = true, w.reserveLarge(ctx, u)
+		ok = true
+		err = w.reserveLarge(ctx, u)
 	case w.out.TryReserve(cost):
 		return true, nil
 	default:

@@ -70,7 +70,8 @@ func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport 
 		waits := s.blocked(now)
 		for r := range s.updates.Watches() {
 			out.Total++
-			slow := r.State == kv.WatchBehind || r.Lag > 0 && waits >= stalled
+			blockedWithLag := r.Lag > 0 && waits >= stalled
+			slow := r.State == kv.WatchBehind || blockedWithLag
 			if slow {
 				out.Slow++
 			}

@@ -58,7 +58,7 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 
 // delegatedTo reports whether a privilege may let a user without the role root call an administrator's method.
 func (r *rule) delegatedTo(u *User) bool {
-	return r.anyPrivilege || r.privilege != "" && slices.Contains(u.privileges, r.privilege)
+	return r.anyPrivilege || (r.privilege != "" && slices.Contains(u.privileges, r.privilege))
 }
 
 // Reauthorize decides whether a stream that Authorize allowed earlier may continue. It uses the user's

@@ -44,20 +44,22 @@ func Explain(roles map[string][]*authpb.Permission, write bool, key, end []byte)
 func cover(all []Reason, s span) []Reason {
 	var picked []Reason
 	for at := s.lo; ; {
-		best, reach := -1, ""
+		best := -1
+		reach := ""
 		for i, r := range all {
 			p := spanOf(r.Permission.GetKey(), r.Permission.GetRangeEnd())
 			covers := p.lo <= at && p.endsAfter(at)
-			reachesFarther := best < 0 || reach != "" && p.endsAfter(reach)
+			reachesFarther := best < 0 || (reach != "" && p.endsAfter(reach))
 			if covers && reachesFarther {
-				best, reach = i, p.hi
+				best = i
+				reach = p.hi
 			}
 		}
 		if best < 0 {
 			return nil
 		}
 		picked = append(picked, all[best])
-		if reach == "" || s.hi != "" && s.hi <= reach {
+		if reach == "" || (s.hi != "" && s.hi <= reach) {
 			return picked
 		}
 		at = reach

@@ -81,8 +81,12 @@ func (s *Store) replace(next *View) {
 			s.changes.roles[name] = nil
 		}
 	}
-	d.enabled, d.revision, d.floor = next.enabled, next.revision, next.floor
-	d.users, d.roles, d.usersOf = next.users, next.roles, next.usersOf
+	d.enabled = next.enabled
+	d.revision = next.revision
+	d.floor = next.floor
+	d.users = next.users
+	d.roles = next.roles
+	d.usersOf = next.usersOf
 	for _, u := range d.users.All() {
 		d.derive(u)
 		s.changes.size += len(u.name) + len(u.password) + recordBytes

@@ -37,7 +37,8 @@ func quotaOf(right string) *conclavepb.Quota {
 			return nil
 		}
 	}
-	if strings.Contains(name, "*") || q.Profile != "server" && q.Profile != "client" {
+	otherProfile := q.Profile != "server" && q.Profile != "client"
+	if strings.Contains(name, "*") || otherProfile {
 		return nil
 	}
 	return q

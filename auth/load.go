@@ -79,7 +79,8 @@ func (v *View) loadUser(k, value []byte) error {
 	u := &User{name: string(k), password: m.GetPassword(), roles: m.GetRoles(), options: m.GetOptions()}
 	slices.Sort(u.roles)
 	own, err := ownFields(m.ProtoReflect().GetUnknown())
-	u.changed, u.credential = v.at(own, fieldChanged), v.at(own, fieldCredential)
+	u.changed = v.at(own, fieldChanged)
+	u.credential = v.at(own, fieldCredential)
 	v.derive(u)
 	v.setUser(u)
 	return err

@@ -40,7 +40,7 @@ func merge(spans []span) ranges {
 	for _, s := range spans {
 		last := len(out) - 1
 		switch {
-		case last < 0 || out[last].hi != "" && out[last].hi < s.lo:
+		case last < 0 || (out[last].hi != "" && out[last].hi < s.lo):
 			out = append(out, s)
 		case out[last].hi != "" && s.endsAfter(out[last].hi):
 			out[last].hi = s.hi
@@ -125,7 +125,8 @@ func grantOf(perms []*authpb.Permission) grant {
 		case authpb.Permission_WRITE:
 			write = append(write, s)
 		case authpb.Permission_READWRITE:
-			read, write = append(read, s), append(write, s)
+			read = append(read, s)
+			write = append(write, s)
 		}
 	}
 	return grant{merge(read), merge(write)}
@@ -138,7 +139,8 @@ func join(grants []grant) grant {
 	}
 	var read, write []span
 	for _, g := range grants {
-		read, write = append(read, g.read...), append(write, g.write...)
+		read = append(read, g.read...)
+		write = append(write, g.write...)
 	}
 	return grant{merge(read), merge(write)}
 }

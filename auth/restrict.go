@@ -34,7 +34,8 @@ func (s *Store) Restrict(later *View) (changes []string) {
 			}
 			continue
 		}
-		u, old := *later.User(name), now.User(name)
+		u := *later.User(name)
+		old := now.User(name)
 		if !bytes.Equal(u.password, old.password) {
 			note("user %q keeps the newer password", name)
 		}

@@ -53,7 +53,10 @@ func (s *Store) Freeze() (*View, *Changes) {
 	}
 	changes := s.changes
 	changes.view = s.draft
-	s.view, s.draft, s.changes, s.owned = s.draft, nil, nil, nil
+	s.view = s.draft
+	s.draft = nil
+	s.changes = nil
+	s.owned = nil
 	return s.view, changes
 }
 
@@ -61,7 +64,8 @@ func (s *Store) Freeze() (*View, *Changes) {
 func (s *Store) openDraft() *View {
 	if s.draft == nil {
 		v := *s.view
-		s.draft, s.changes = &v, newChanges()
+		s.draft = &v
+		s.changes = newChanges()
 	}
 	return s.draft
 }
@@ -125,7 +129,8 @@ func (s *Store) Disable(*pb.AuthDisableRequest) error {
 		return nil
 	}
 	d := s.advance()
-	d.enabled, d.floor = false, d.revision
+	d.enabled = false
+	d.floor = d.revision
 	s.rederive(d.Users())
 	s.dropTokens(func(Token) bool { return true })
 	return nil

@@ -138,7 +138,8 @@ func (s *Store) shard(h TokenHash) map[TokenHash]Token {
 	d := s.openDraft()
 	if s.owned == nil {
 		table := *d.tokens
-		d.tokens, s.owned = &table, make(map[byte]bool)
+		d.tokens = &table
+		s.owned = make(map[byte]bool)
 	}
 	if i := h[0]; !s.owned[i] {
 		s.owned[i] = true

@@ -39,7 +39,8 @@ func (sec *security) addOldTransport(o *mesh.Config) {
 	if !sec.host.OldPeersOpen() {
 		return
 	}
-	o.ServerTLS, o.ClientTLS = sec.renewer.PeerServer, sec.renewer.PeerClient
+	o.ServerTLS = sec.renewer.PeerServer
+	o.ClientTLS = sec.renewer.PeerClient
 	o.Old = &mesh.OldTransport{
 		ServerTLS: sec.peerPortTLS(), ClientTLS: sec.peerClient(), Marker: pki.PeerMarker, Retry: secretRetryInterval,
 	}

@@ -27,7 +27,9 @@ func (rep *reporter) loadConsent() {
 		ids = append(ids, bootstrap.MemberID(t.PeerURLs, id.Token))
 	}
 	if !id.Joining && bootstrap.ClusterID(ids) == id.ClusterID {
-		rep.consent.Ticket, rep.consent.Plan, rep.consent.Consented = r.Ticket, r.Consent, true
+		rep.consent.Ticket = r.Ticket
+		rep.consent.Plan = r.Consent
+		rep.consent.Consented = true
 	}
 }
 
@@ -45,7 +47,8 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 	}
 	answer.Incarnation = rep.incarnation()
 	if answer.Founding && rep.candidate != nil {
-		answer.Record, answer.Revocable = rep.candidate.Record(), rep.candidate.Revocable()
+		answer.Record = rep.candidate.Record()
+		answer.Revocable = rep.candidate.Revocable()
 	}
 	for _, e := range rep.listMembers() {
 		answer.Members = append(answer.Members, bootstrap.Member{ID: e.ID, Name: e.Name, PeerURLs: e.PeerURLs})

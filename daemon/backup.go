@@ -107,7 +107,10 @@ func (b *backups) setUp() error {
 	if o.Dir, err = filepath.Abs(b.host.Dir.BackupPath()); err != nil { // the log names the files there
 		return err
 	}
-	o.Cluster, o.ID, o.Now, o.Log = b.host.ID.ClusterID, b.host.ID.MemberID, b.host.Now, b.log
+	o.Cluster = b.host.ID.ClusterID
+	o.ID = b.host.ID.MemberID
+	o.Now = b.host.Now
+	o.Log = b.log
 	o.Incarnation = func() string { return b.source.member.View().BranchID() }
 	keeper, err := b.newKeeper(o)
 	if err != nil {
@@ -219,7 +222,7 @@ func (s backupSource) Save(ctx context.Context, path string) (int64, error) {
 }
 
 func (s backupSource) IsolatedSince(ctx context.Context) time.Time {
-	if s.member.Stuck() != 0 || s.member.Leader() != 0 && s.Sync(ctx) == nil {
+	if s.member.Stuck() != 0 || (s.member.Leader() != 0 && s.Sync(ctx) == nil) {
 		return time.Time{}
 	}
 	if e, _, _ := s.node.AppliedEntry(s.member.View().Applied); !e.Time.IsZero() {

@@ -28,7 +28,8 @@ func (b *backups) lostValues() (n int, known bool) {
 func backUpLosses(ctx context.Context, lost func() (n int, known bool), take func()) {
 	for before := 0; wait.For(ctx, lossPoll); {
 		if n, known := lost(); known {
-			if n > before || n == 0 && before > 0 {
+			allRecovered := n == 0 && before > 0
+			if n > before || allRecovered {
 				take()
 			}
 			before = n

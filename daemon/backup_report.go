@@ -85,7 +85,8 @@ func restorableMetrics(report func() *conclavepb.RaftReport) prometheus.Collecto
 		}
 		var revision, at, confirmed float64
 		if p := a.Point; p != nil {
-			revision, at = float64(p.Revision), float64(time.Now().Add(-p.Age).Unix())
+			revision = float64(p.Revision)
+			at = float64(time.Now().Add(-p.Age).Unix())
 			if p.Confirmed >= 0 {
 				confirmed = float64(time.Now().Add(-p.Confirmed).Unix())
 			}
@@ -130,7 +131,8 @@ func (b *backups) continuousReport(base backup.Name) *conclavepb.ContinuousRepor
 	}
 	minIndex, _ := shipping.MinIndex()
 	if s.Shipping {
-		r.ConfirmedSeconds, r.NeedsSnapshot = time.Since(s.Confirmed).Seconds(), base.Index < max(minIndex, 1)
+		r.ConfirmedSeconds = time.Since(s.Confirmed).Seconds()
+		r.NeedsSnapshot = base.Index < max(minIndex, 1)
 	}
 	return r
 }

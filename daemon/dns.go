@@ -61,7 +61,9 @@ func (a *attempt) maintainZone() {
 	ready := a.ready
 	var published []dnssrv.Record
 	for warned := ""; ; {
-		changed, leader, links := a.member.Changed(), a.member.LeaderChanged(), a.mesh.Changed()
+		changed := a.member.Changed()
+		leader := a.member.LeaderChanged()
+		links := a.mesh.Changed()
 		records, missing := z.records()
 		if missing != "" && missing != warned {
 			a.log.Warn().Str("reason", missing).Msg("DNS zone has no peer records")
@@ -115,7 +117,8 @@ func (z *memberZone) records() (records []dnssrv.Record, missing string) {
 	if len(table) == 0 {
 		return []dnssrv.Record{{Host: z.host.Config.DNSDomain, Unknown: true}}, ""
 	}
-	z.links, z.until = z.mesh.Peers(), time.Now().Add(resolveTimeout)
+	z.links = z.mesh.Peers()
+	z.until = time.Now().Add(resolveTimeout)
 	var members []dnssrv.Member
 	for _, m := range table {
 		entry := dnssrv.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs}

@@ -54,7 +54,9 @@ func (sec *security) hostName(id uint64) string {
 func checkNotRejoined(members *fsm.Members, id uint64) error {
 	former := members.Formers()[id]
 	for _, m := range members.All() {
-		if former.Name != "" && m.Name == former.Name || slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(former.PeerURLs, u) }) {
+		sameName := former.Name != "" && m.Name == former.Name
+		sharesURL := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(former.PeerURLs, u) })
+		if sameName || sharesURL {
 			return fmt.Errorf("%w: the host of member %x may have joined again as member %x; run conclave member evict %[3]x first, and then this command again",
 				certificate.ErrRequest, id, m.ID)
 		}

@@ -25,7 +25,7 @@ func (g *gate) agreeFirstStart(ctx context.Context) error {
 		Self:       g.host.ID.MemberID,
 		Instance:   g.host.ID.Instance,
 		Joining:    g.host.ID.Added(),
-		All:        g.step.All && g.host.Fresh || g.restorer.restoredByAll(),
+		All:        (g.step.All && g.host.Fresh) || g.restorer.restoredByAll(),
 		Prepare:    func() error { return g.prepareDirectory(ctx) },
 		Undo:       func() { g.host.Dir.Discard() },
 		ClaimsPath: g.host.Dir.ClaimsPath(),

@@ -75,7 +75,8 @@ func (g *gate) authorizePeer(h mesh.Hello) error {
 		return g.firstStateError(h)
 	}
 	restored := theirs != ""
-	ours, theirs = cmp.Or(ours, "started empty"), cmp.Or(theirs, "started empty")
+	ours = cmp.Or(ours, "started empty")
+	theirs = cmp.Or(theirs, "started empty")
 	if g.formed() && restored && !g.isReady() { // this member may be the one that is left over
 		return fmt.Errorf("member %s was restored from a backup (%s), and this member, which has no leader, belongs to another cluster (%s); "+
 			"find out with \"conclave status\" which of them serves clients, and do not change that one; stop the members of the other, and run \"conclave reset --forget-cluster\" on their hosts",
@@ -138,7 +139,7 @@ func (g *gate) checkIncarnation(h mesh.Hello) error {
 // if neither member began with a restored or converted database.
 func (g *gate) firstStateDiffers(h mesh.Hello) bool {
 	fresh := func(instance string) bool {
-		return datadir.FirstStateDigest(instance) != "" || datadir.Origin(instance) == "" && !strings.HasSuffix(instance, datadir.JoinMark)
+		return datadir.FirstStateDigest(instance) != "" || (datadir.Origin(instance) == "" && !strings.HasSuffix(instance, datadir.JoinMark))
 	}
 	bothFresh := !g.host.ID.Joining && fresh(g.host.ID.Instance) && fresh(h.Instance)
 	return bothFresh && datadir.FirstStateDigest(g.host.ID.Instance) != datadir.FirstStateDigest(h.Instance)

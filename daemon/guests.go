@@ -25,7 +25,8 @@ func (sec *security) clusterMembers() *conclavepb.ClusterMembers {
 	}
 	out := &conclavepb.ClusterMembers{ClusterId: sec.host.ID.ClusterID}
 	if r := sec.host.ID.Recovered; r != nil {
-		out.RecoveredFrom, out.RecoveredAt = r.Clusters, r.At
+		out.RecoveredFrom = r.Clusters
+		out.RecoveredAt = r.At
 	}
 	for _, m := range list {
 		out.Members = append(out.Members, &conclavepb.ClusterMember{Id: m.ID, Name: m.Name, PeerUrls: m.PeerURLs, ClientUrls: m.ClientURLs})
@@ -112,19 +113,28 @@ func (sec *security) recordJoin(ctx context.Context, remote net.Addr, req *concl
 	}
 	switch {
 	case resp.GetRefusal() == "" && login != nil:
-		r.User, r.Proof, r.Decision, r.Code = login.GetUser(), audit.IDToken, audit.Allowed, "OK"
+		r.User = login.GetUser()
+		r.Proof = audit.IDToken
+		r.Decision = audit.Allowed
+		r.Code = "OK"
 		r.Facts = append(r.Facts, audit.Fact{Name: "rule", Value: login.GetRule()}, audit.Fact{Name: "serial", Value: resp.GetIssued().GetSerial()})
 	case resp.GetRefusal() == "":
-		r.Proof, r.Decision, r.Code = audit.JoinToken, audit.Allowed, "OK"
+		r.Proof = audit.JoinToken
+		r.Decision = audit.Allowed
+		r.Code = "OK"
 		t := sec.member.View().Ledger.Token(req.GetToken())
 		r.Facts = append(r.Facts, audit.Fact{Name: "cn", Value: t.GetUser()}, audit.Fact{Name: "name", Value: t.GetName()})
 	case resp.GetElsewhere():
-		r.Decision, r.Code = audit.Failed, "Unavailable"
+		r.Decision = audit.Failed
+		r.Code = "Unavailable"
 	default:
-		level, r.Decision, r.Code = audit.Denied, audit.RefusedRight, "PermissionDenied"
+		level = audit.Denied
+		r.Decision = audit.RefusedRight
+		r.Code = "PermissionDenied"
 	}
 	if sec.audit.Records(level) {
-		r.Error, r.Latency = resp.GetRefusal(), time.Since(r.Time)
+		r.Error = resp.GetRefusal()
+		r.Latency = time.Since(r.Time)
 		sec.audit.Add(&r)
 	}
 	return resp

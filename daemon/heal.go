@@ -36,7 +36,8 @@ func (a *attempt) heal(ctx context.Context, e start.Evidence) error {
 		return errors.Join(start.Decide(e).Problem, err)
 	}
 	defer client.Close()
-	e.Discovery, e.Rollback = a.host.LookUp(ctx), a.host.InspectRollback(*e.Record)
+	e.Discovery = a.host.LookUp(ctx)
+	e.Rollback = a.host.InspectRollback(*e.Record)
 
 	var timer start.Timer
 	for {
@@ -90,7 +91,8 @@ func (d *Daemon) healingMetric() prometheus.Collector {
 
 // leaderView answers a host whose member was rolled back. It returns nil for other requests, and on a follower.
 func (rep *reporter) leaderView(ctx context.Context, m *member.Member, req host.Request) *start.LeaderView {
-	self, c := rep.host.ID.MemberID, req.Committed
+	self := rep.host.ID.MemberID
+	c := req.Committed
 	if c == nil || m.Leader() != self {
 		return nil
 	}

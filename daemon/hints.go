@@ -43,7 +43,8 @@ func (a *attempt) rememberAddresses() func(uint64) netip.Addr {
 func (a *attempt) saveAddresses(ctx context.Context, cache *addrcache.Cache) {
 	failing := false
 	for {
-		links, members := a.mesh.Changed(), a.member.Changed()
+		links := a.mesh.Changed()
+		members := a.member.Changed()
 		cache.Update(a.verifiedAddresses())
 
 		err := cache.Save()

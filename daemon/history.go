@@ -19,7 +19,8 @@ func (rep *reporter) sampleLoad() (s loadhistory.Sample) {
 	writes, took := rep.server.Writes()
 	s.Writes = loadhistory.Requests{Count: float64(writes), Seconds: took.Seconds()}
 	if status, err := rep.member.Status(rep.ctx); err == nil {
-		s.Size, s.InUse = status.GetDbSize(), status.GetDbSizeInUse()
+		s.Size = status.GetDbSize()
+		s.InUse = status.GetDbSizeInUse()
 	}
 	return s
 }

@@ -37,7 +37,8 @@ func (r *newerPeers) add(id uint64, b datadir.InitialState) (first bool) {
 	defer r.mu.Unlock()
 	first = r.newest == 0
 	if first || b.Compare(r.state) > 0 {
-		r.newest, r.state = id, b
+		r.newest = id
+		r.state = b
 	}
 	return first
 }
@@ -87,7 +88,8 @@ func (r stateConflict) Is(target error) bool { return target == mesh.ErrNotMembe
 // compareEtcdStates refuses an initial member that started with another state than this one, if either state
 // was etcd's. The member with the older state stops and says what to do; the newest one waits.
 func (g *gate) compareEtcdStates(h mesh.Hello) error {
-	ours, theirs := datadir.InitialStateOf(g.host.ID.Instance), datadir.InitialStateOf(h.Instance)
+	ours := datadir.InitialStateOf(g.host.ID.Instance)
+	theirs := datadir.InitialStateOf(h.Instance)
 	text := fmt.Sprintf("%s started with %s, and %s with %s", g.memberLabel(h.From), theirs, g.memberLabel(g.host.ID.MemberID), ours)
 	conflict := takeover.Conflict{
 		Self: g.memberLabel(g.host.ID.MemberID), Peer: g.memberLabel(h.From), Order: ours.Compare(theirs),

@@ -45,7 +45,8 @@ type mover struct {
 
 // run completes a change of this member's peer URLs or their scheme. After an error, the member must stop.
 func (mv *mover) run(ctx context.Context, m *member.Member, peers *raftstore.Mesh) error {
-	mv.member, mv.mesh = m, peers
+	mv.member = m
+	mv.mesh = peers
 	if err := mv.announceMove(ctx); err != nil {
 		return err
 	}
@@ -120,7 +121,9 @@ func (mv *mover) commitMove(ctx context.Context) error {
 		return err
 	}
 	return mv.host.Record(func(id *datadir.Identity) {
-		id.PeerURLs, id.LeavesPlaintext, id.Moving = mv.host.ID.PeerURLs, mv.host.ID.LeavesPlaintext, false
+		id.PeerURLs = mv.host.ID.PeerURLs
+		id.LeavesPlaintext = mv.host.ID.LeavesPlaintext
+		id.Moving = false
 		id.PeerFlag = mv.host.ID.PeerFlag
 		if id.OldPeersClosed {
 			id.PeerURLs = config.SecureURLs(id.PeerURLs)

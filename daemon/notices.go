@@ -57,7 +57,8 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 
 // watchNames returns nil unless clients find this member in SRV records, and can verify its certificate.
 func (a *attempt) watchNames() *notice.Names {
-	c, sec := a.host.Config, a.security
+	c := a.host.Config
+	sec := a.security
 	if c.DiscoverySRV == "" || sec.settings == nil || config.SelfSigned(c.ClientTLS) {
 		return nil
 	}

@@ -87,7 +87,8 @@ func (rep *reporter) overview(ctx context.Context) *conclavepb.OverviewResponse 
 			Error: reports[i].Err, Raft: reports[i].Raft, Figures: reports[i].Figures,
 		})
 		if reports[i].Err != "" {
-			reports[i].Err, reports[i].Advised = reports[i].Err+"; check this host's network, and start that member if it is stopped", true
+			reports[i].Err += "; check this host's network, and start that member if it is stopped"
+			reports[i].Advised = true
 		}
 	}
 	resp.Findings = doctor.Findings(ctx, reports)
@@ -132,7 +133,10 @@ func fetchReport(ctx context.Context, client *host.Client, urls []string) doctor
 func (rep *reporter) memberStats(m *member.Member) *conclavepb.MemberFigures {
 	f := &conclavepb.MemberFigures{Version: version.Conclave}
 	if s, err := m.Status(rep.ctx); err == nil {
-		f.Revision, f.Size, f.InUse, f.Quota = s.GetHeader().GetRevision(), s.GetDbSize(), s.GetDbSizeInUse(), s.GetDbSizeQuota()
+		f.Revision = s.GetHeader().GetRevision()
+		f.Size = s.GetDbSize()
+		f.InUse = s.GetDbSizeInUse()
+		f.Quota = s.GetDbSizeQuota()
 	}
 	for _, cert := range rep.security.certificatesInUse() {
 		if end := cert.NotAfter.Unix(); !cert.IsCA && (f.CertificateEnds == 0 || end < f.CertificateEnds) {
@@ -141,7 +145,8 @@ func (rep *reporter) memberStats(m *member.Member) *conclavepb.MemberFigures {
 	}
 	if rep.isReady() { // only then the server exists
 		count, took := rep.server.Writes()
-		f.Writes, f.WriteSeconds = count, took.Seconds()
+		f.Writes = count
+		f.WriteSeconds = took.Seconds()
 	}
 	if len(rep.host.Config.ListenConsoleURLs) > 0 {
 		f.ConsoleUrls = config.AdvertiseURLs(rep.host.Config.ListenConsoleURLs, config.LocalNetwork()).Strings()
@@ -151,7 +156,8 @@ func (rep *reporter) memberStats(m *member.Member) *conclavepb.MemberFigures {
 
 // report returns a member's report about itself. It needs neither a quorum nor the disk.
 func (rep *reporter) report(m *member.Member) doctor.Member {
-	r, view := m.RaftReport(), m.View()
+	r := m.RaftReport()
+	view := m.View()
 	if r.Ready = rep.isReady(); r.Ready {
 		rep.server.ReportFollowing(r)
 		r.ClientTrouble = rep.server.ClientTrouble()

@@ -100,7 +100,8 @@ func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
 func (rep *reporter) takeoverReport() takeover.Report {
 	r := rep.host.Recorded().TakeoverReport()
 	if rep.isReady() && rep.leader() != 0 {
-		r.Serving, r.Members = true, nil
+		r.Serving = true
+		r.Members = nil
 		for _, m := range rep.listMembers() {
 			r.Members = append(r.Members, takeover.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, Learner: m.IsLearner})
 		}

@@ -69,7 +69,8 @@ func (rp *repairer) handOver(cause error) (found *damage, unseen uint64) {
 
 // rememberForRepair keeps in the identity what the repair stage must know even without a state file.
 func (rp *repairer) rememberForRepair(view *fsm.View) {
-	recorded, corrupt := rp.host.Recorded(), rp.member.Damaged()
+	recorded := rp.host.Recorded()
+	corrupt := rp.member.Damaged()
 	former := slices.Clone(recorded.FormerMembers) // a state that is rebuilt from the log may know fewer
 	former = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(former, maps.Keys(view.Members.Formers())))))
 	if len(former) == len(recorded.FormerMembers) && corrupt == recorded.Corrupt {
@@ -85,13 +86,14 @@ func (rp *repairer) formerMembers() (removed func(id uint64) bool) {
 	if rp.from.damage == nil {
 		return func(uint64) bool { return false }
 	}
-	recorded, members := rp.host.Recorded().FormerMembers, rp.from.damage.members
+	recorded := rp.host.Recorded().FormerMembers
+	members := rp.from.damage.members
 	if members == nil {
 		if file, err := fsm.Inspect(rp.host.Dir.StatePath()); err == nil {
 			members = file.Members
 		}
 	}
-	return func(id uint64) bool { return slices.Contains(recorded, id) || members != nil && members.Removed(id) }
+	return func(id uint64) bool { return slices.Contains(recorded, id) || (members != nil && members.Removed(id)) }
 }
 
 // checkState returns an error if the member is still halted at an entry, or if the state file is missing
@@ -112,7 +114,7 @@ func (rp *repairer) checkState() (err error) {
 		return nil
 	}
 	log, err := raftstore.Extent(rp.host.Dir.WAL, rp.host.Dir.StatePath())
-	if err != nil || log.After == 0 && log.Last > 0 {
+	if err != nil || (log.After == 0 && log.Last > 0) {
 		return nil //nolint:nilerr // opening the log reports it
 	}
 	return fmt.Errorf("%w: %w", raftstore.ErrLogAheadOfState, missing)
@@ -147,7 +149,8 @@ func (rp *repairer) repair(ctx context.Context) error {
 	rp.remains.Serve(rp.mesh)
 	o := api.Options{Listeners: rp.clients, Registry: rp.registry, Log: rp.log}
 	if s := rp.security.settings; s != nil {
-		o.TLS, o.Revoked = s.ClientServer(), s.ClientRevoked
+		o.TLS = s.ClientServer()
+		o.Revoked = s.ClientRevoked
 	}
 	rp.work.Go(func() {
 		if err := api.ServeRepairing(rp.ctx, o, rp.repairMessage); err != nil {

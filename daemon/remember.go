@@ -24,7 +24,8 @@ func (a *attempt) incarnation() string {
 // peers before the state file is open. It also keeps the directory's format, the rejected copies and
 // the host's membership up to date.
 func (a *attempt) rememberCluster() {
-	recorded, path := a.host.Recorded().StateHasIncarnation, a.host.MembershipPath(a.host.ID.Name)
+	recorded := a.host.Recorded().StateHasIncarnation
+	path := a.host.MembershipPath(a.host.ID.Name)
 	var members *fsm.Members
 	hadLeader := false
 	ready := a.ready
@@ -33,13 +34,15 @@ func (a *attempt) rememberCluster() {
 		view := a.member.View()
 		leadership, leaderChanged := a.node.Leadership()
 		if leadership.Leader != 0 && !hadLeader {
-			hadLeader, members = true, nil
+			hadLeader = true
+			members = nil
 		}
 		if !recorded && view.Incarnation != "" {
 			written := a.machine.CommitTwice() == nil // the member gets the same error, and stops
 			a.host.TryRecord(func(id *datadir.Identity) { id.Incarnation, id.StateHasIncarnation = view.Incarnation, written },
 				"cannot record the incarnation ID in the data directory; retrying at the next start")
-			recorded, members = true, nil
+			recorded = true
+			members = nil
 		}
 		if view.Level >= fsm.ChecksumLevel && a.host.Recorded().Format < datadir.ChecksumFormat {
 			a.host.TryRecord(func(id *datadir.Identity) { id.Format = datadir.ChecksumFormat },

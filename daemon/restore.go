@@ -43,7 +43,8 @@ func (r *restorer) restoreStatus() restore.Status {
 		return restore.Status{Phase: restore.Member}
 	case id.Restore.ByAgreement():
 		agreed := *id.Restore.Agreed
-		agreed.Phase, agreed.State = restore.Restored, datadir.Origin(id.Instance)
+		agreed.Phase = restore.Restored
+		agreed.State = datadir.Origin(id.Instance)
 		return agreed
 	}
 	return restore.Status{Phase: restore.Other, Reason: "it is starting, and does not restore with --restore-from"}
@@ -100,7 +101,7 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		waits := next.Action == restore.Wait || next.Action == restore.List && next.Reason != ""
+		waits := next.Action == restore.Wait || (next.Action == restore.List && next.Reason != "")
 		r.missing(next.Reason)
 		if waits && next.Reason != logged && r.self.Phase != restore.Failed {
 			logged = next.Reason
@@ -128,7 +129,9 @@ func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *jo
 	case restore.Refuse:
 		err = errors.New(next.Reason)
 	case restore.Retime:
-		r.self.Time, r.self.Offer, r.self.State = next.Time, restore.Offer{}, ""
+		r.self.Time = next.Time
+		r.self.Offer = restore.Offer{}
+		r.self.State = ""
 		r.request.Time = time.Unix(next.Time, 0)
 	case restore.List:
 		err = r.list(ctx)
@@ -141,7 +144,9 @@ func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *jo
 		return cmp.Or(r.host.Dir.CommitStaged(), fmt.Errorf("the data directory was restored; %w", errAgain))
 	}
 	if err != nil {
-		r.failedAt, r.self.Phase, r.self.Reason = time.Now(), restore.Failed, err.Error()
+		r.failedAt = time.Now()
+		r.self.Phase = restore.Failed
+		r.self.Reason = err.Error()
 	}
 	return nil
 }
@@ -158,7 +163,9 @@ func (r *restorer) list(ctx context.Context) error {
 		return adviseKey(err)
 	}
 	if offer := plan.Offer(); offer != r.self.Offer && !offer.Older(r.self.Offer) {
-		r.plan, r.self.Offer, r.self.State = plan, offer, ""
+		r.plan = plan
+		r.self.Offer = offer
+		r.self.State = ""
 	}
 	return nil
 }

@@ -147,7 +147,7 @@ func (r *restorer) restoredByAll() bool {
 // the first start waits for it. Later starts store it again if it is missing.
 func (r *restorer) claimRestore(ctx context.Context) error {
 	from := r.host.ID.Restore
-	if origin := r.host.ID.Origin; from == nil || origin != nil && origin.Copy {
+	if origin := r.host.ID.Origin; from == nil || (origin != nil && origin.Copy) {
 		return nil
 	}
 	store, ok, err := config.BackupStore(r.host.Config)

@@ -82,10 +82,13 @@ func (sec *security) useBuiltInCA() error {
 	}
 	serverHosts = append(serverHosts, config.ExtraServerHosts(sec.host.Config, serverHosts)...)
 	o.PeerHosts = append(certificate.HostsOf(sec.host.ID.PeerURLs...), sec.dnsHosts()...)
-	o.ServerHosts, o.Lifetime = serverHosts, sec.host.Config.CertificateLifetime
-	o.Known, o.Members = sec.knownMember, sec.clusterMembers
+	o.ServerHosts = serverHosts
+	o.Lifetime = sec.host.Config.CertificateLifetime
+	o.Known = sec.knownMember
+	o.Members = sec.clusterMembers
 	if sec.host.Config.Autopilot {
-		o.Reserve, o.RequestJoin = reserveMemberID, sec.requestJoin
+		o.Reserve = reserveMemberID
+		o.RequestJoin = sec.requestJoin
 		o.IsStandby = sec.isSurplus
 	}
 	if err := sec.loadOldClients(serverHosts); err != nil {
@@ -94,7 +97,8 @@ func (sec *security) useBuiltInCA() error {
 	if o.OtherServerCAs, err = sec.host.SNICAs(); err != nil {
 		return err
 	}
-	o.Adopting, o.OldAccess = sec.host.Adopting(), sec.oldAccess
+	o.Adopting = sec.host.Adopting()
+	o.OldAccess = sec.oldAccess
 	renewer, err := pki.NewRenewer(o)
 	if err != nil {
 		return err
@@ -202,12 +206,15 @@ func (c pkiCluster) ChangeLoginRule(ctx context.Context, r *conclavepb.LoginRule
 
 // secureMesh sets the TLS settings of the mesh, and its checks of certificates.
 func (sec *security) secureMesh(o *mesh.Config) {
-	o.ServerTLS, o.ClientTLS, o.Refusal = sec.peerPortTLS(), sec.peerClient(), sec.refusal()
+	o.ServerTLS = sec.peerPortTLS()
+	o.ClientTLS = sec.peerClient()
+	o.Refusal = sec.refusal()
 	if sec.settings != nil {
 		o.Revoked = sec.settings.PeerRevoked
 	}
 	if sec.renewer != nil {
-		o.PeerID, o.Renew = sec.renewer.PeerID, sec.renewer.Refused
+		o.PeerID = sec.renewer.PeerID
+		o.Renew = sec.renewer.Refused
 	}
 	sec.addOldTransport(o)
 }

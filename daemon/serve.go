@@ -91,7 +91,8 @@ func (a *attempt) serverOptions() api.Options {
 		HandlingSeconds:       c.Metrics == MetricsExtensive,
 	}
 	if s := a.security.settings; s != nil {
-		o.TLS, o.Revoked = host.WithSNI(s.ClientServer(), a.security.sni), s.ClientRevoked
+		o.TLS = host.WithSNI(s.ClientServer(), a.security.sni)
+		o.Revoked = s.ClientRevoked
 	}
 	return o
 }
@@ -122,7 +123,9 @@ const readyPollInterval = 10 * time.Second
 func (a *attempt) awaitReady(ctx context.Context) error {
 	again := time.Tick(readyPollInterval)
 	for {
-		changed, leader, links := a.member.Changed(), a.member.LeaderChanged(), a.mesh.Changed()
+		changed := a.member.Changed()
+		leader := a.member.LeaderChanged()
+		links := a.mesh.Changed()
 		if a.knownToCluster() && a.caughtUp(ctx) {
 			break
 		}

@@ -46,7 +46,8 @@ func (a *attempt) startMesh(context.Context) error {
 		}
 	}
 	a.host.RecordStart()
-	a.gate.claims, a.ranBefore = claims, a.host.ID.Started
+	a.gate.claims = claims
+	a.ranBefore = a.host.ID.Started
 	a.reporter.loadConsent()
 	restores := a.step.Action == start.Restore
 	if restores {
@@ -153,7 +154,7 @@ func (a *attempt) openState(context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 	}
-	if err := a.resolveFirstState(machine.View().ClusterVersion != "" || a.host.ID.Incarnation != "" && a.ranBefore); err != nil {
+	if err := a.resolveFirstState(machine.View().ClusterVersion != "" || (a.host.ID.Incarnation != "" && a.ranBefore)); err != nil {
 		return errors.Join(err, machine.Close())
 	}
 	if err := a.security.checkUnusedCAs(machine.View()); err != nil {

@@ -49,7 +49,9 @@ func (w *startStatus) setWaiting(what string) {
 	if w.what == what {
 		return
 	}
-	w.what, w.missing, w.since = what, "", time.Now()
+	w.what = what
+	w.missing = ""
+	w.since = time.Now()
 	wait.Signal(w.stepChanged)
 	w.publishLocked()
 }

@@ -86,7 +86,9 @@ func (w *watcher) watch() {
 			poll = time.After(5 * lookupPoll)
 		case listed, duplicate != nil, last.IsZero() && w.host.ID.Unconfigured, time.Since(last) > pause/2 && w.unsettled(v.Step):
 			w.decideAgain(duplicate, listed)
-			last, duplicate, lookUp = time.Now(), nil, lookUp && !listed
+			last = time.Now()
+			duplicate = nil
+			lookUp = lookUp && !listed
 		}
 
 		select {
@@ -111,7 +113,7 @@ func (w *watcher) watch() {
 // surveys reports whether there are hosts to ask besides the members: those in discovery, or those of the cluster
 // that this member was recovered from.
 func (w *watcher) surveys() bool {
-	return w.discovered != nil || w.host.ID.Recovered != nil && len(w.host.ID.Recovered.Peers) > 0
+	return w.discovered != nil || (w.host.ID.Recovered != nil && len(w.host.ID.Recovered.Peers) > 0)
 }
 
 // lookUp reports whether discovery has a recent answer. If not, it has requested one. It ends the attempt if
@@ -167,20 +169,24 @@ func (w *watcher) decideAgain(duplicate error, listed bool) {
 // evidence returns what this member knows without asking anybody.
 func (w *watcher) evidence() start.Evidence {
 	e := w.host.Evidence()
-	e.Discovery, e.Dir.Copies, e.Dir.Cluster.Incarnation = w.discovery, w.gate.rejections(), w.incarnation()
+	e.Discovery = w.discovery
+	e.Dir.Copies = w.gate.rejections()
+	e.Dir.Cluster.Incarnation = w.incarnation()
 	e.Discovery.URLs = w.host.CurrentURLs(e.Discovery.URLs)
 	e.Running = &start.Running{Ready: w.isReady(), HasLeader: w.leader() != 0, QuorumAt: w.reporter.quorumAt()}
 	m := w.running.Load()
 	if m == nil {
 		return e
 	}
-	members, peers := m.View().Members, w.mesh.Peers()
+	members := m.View().Members
+	peers := w.mesh.Peers()
 	e.Dir.Content = start.Member
 	if len(members.All()) > 0 {
 		e.Dir.Peers = nil
 	}
 	for _, p := range members.All() {
-		entry, self := bootstrap.Member{ID: p.ID, Name: p.Name, PeerURLs: w.host.CurrentURLs(p.PeerURLs)}, p.ID == e.Dir.Member
+		entry := bootstrap.Member{ID: p.ID, Name: p.Name, PeerURLs: w.host.CurrentURLs(p.PeerURLs)}
+		self := p.ID == e.Dir.Member
 		if !self {
 			e.Dir.Peers = append(e.Dir.Peers, entry)
 		}
@@ -218,11 +224,13 @@ func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
 		w.recordQuorum()
 	}
 	if step.Problem.Cause == start.Superseded { // its remedy only applies once this member has stopped
-		step.Problem.Reason, step.Problem.Remedies = "a peer was recovered as a new cluster; this member stops unless a leader is elected", nil
+		step.Problem.Reason = "a peer was recovered as a new cluster; this member stops unless a leader is elected"
+		step.Problem.Remedies = nil
 	}
 	w.logProblems(step)
 
-	old, next := w.decision.Load(), &decision{Step: step, listedAt: time.Now(), replaced: make(chan struct{})}
+	old := w.decision.Load()
+	next := &decision{Step: step, listedAt: time.Now(), replaced: make(chan struct{})}
 	if !listed {
 		next.listedAt = old.listedAt
 	}

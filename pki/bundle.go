@@ -67,7 +67,8 @@ func (r *Renewer) refreshBundle() error {
 
 // saveExternalCAs writes externalCAs for offline commands, if they have changed. The caller holds mu.
 func (r *Renewer) saveExternalCAs(known []*roots) error {
-	dir, external := r.o.DataDir, r.externalCAs()
+	dir := r.o.DataDir
+	external := r.externalCAs()
 	if saved, err := loadExternalCAs(dir); err == nil && bytes.Equal(saved, external) {
 		return nil
 	}

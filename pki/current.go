@@ -12,7 +12,8 @@ type pendingRing struct {
 // can be slow or fail. A retirement, an eviction or a new secret must not wait for that. So while the
 // ledger is ahead, the result has the ledger's CAs, but not their keys; see signing. current never blocks.
 func (r *Renewer) current() *keyring {
-	ring, t := r.ring.Load(), r.view().Trust()
+	ring := r.ring.Load()
+	t := r.view().Trust()
 	// Each change raises the vault's number. The ledger is behind while the member replays its log.
 	if t.GetVault().GetNumber() <= ring.trust.GetVault().GetNumber() {
 		return ring

@@ -54,7 +54,9 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		if err := i.r.nextCAs(d, nil); err != nil {
 			return err
 		}
-		d.change.Distrust, d.change.Evict, d.change.Generation.PeerCaCross = true, id, nil
+		d.change.Distrust = true
+		d.change.Evict = id
+		d.change.Generation.PeerCaCross = nil
 		i.r.closeAdmission(d)
 		openers := append([]*pb.Opener{}, i.r.openers(d.trust, d.keys, d.view)...) // nil would mean all of them
 		d.openers = slices.DeleteFunc(openers, func(o *pb.Opener) bool { return o.GetMember() == id })
@@ -81,7 +83,8 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 func (r *Renewer) addEviction(ctx context.Context, d *trustDraft, e *pb.Eviction) error {
 	c := *r.cluster.Load()
 	if hasLevel(c, ledger.HostKeyLevel) {
-		d.change.Eviction, d.change.Generation.Evicted = e, e.GetAliases()
+		d.change.Eviction = e
+		d.change.Generation.Evicted = e.GetAliases()
 		return nil
 	}
 	if storesOrigins(c) {
@@ -104,7 +107,8 @@ func (r *Renewer) addEviction(ctx context.Context, d *trustDraft, e *pb.Eviction
 func (r *Renewer) checkUncertified(view *ledger.View, req *pb.EvictRequest, traces bool) error {
 	id := req.GetMember()
 	name, recorded := recordedHost(view, id)
-	if !traces || !recorded && req.GetName() == "" {
+	unknownHost := !recorded && req.GetName() == ""
+	if !traces || unknownHost {
 		err := fmt.Errorf("%w: no certificate names member %x: see conclave member list", certificate.ErrRequest, id)
 		return problem.EvictsUnknown.Explain(err, "eviction refused: no certificate names member %x", id)
 	}
@@ -124,7 +128,8 @@ func recordedHost(view *ledger.View, id uint64) (name string, recorded bool) {
 	}
 	for _, i := range view.Issued() {
 		if host, _ := ledger.HostOf(i); host.GetMember() == id {
-			name, recorded = cmp.Or(name, host.GetName()), true
+			name = cmp.Or(name, host.GetName())
+			recorded = true
 		}
 		recorded = recorded || i.GetMember() == id
 	}

@@ -90,12 +90,12 @@ func (r *Renewer) withEarlierKeys(view *ledger.View, id uint64, aliases []*pb.Ho
 		recorded = append(recorded, &pb.Host{Member: m.GetId(), Key: m.GetHostKey()})
 	}
 	recorded = slices.DeleteFunc(recorded, func(h *pb.Host) bool {
-		return h.GetKey() == "" || h.GetMember() != id && r.o.Known(h.GetMember())
+		return h.GetKey() == "" || (h.GetMember() != id && r.o.Known(h.GetMember()))
 	})
 	for i := 0; i < len(aliases); i++ {
 		for _, h := range recorded {
 			next := &pb.Host{Member: h.GetMember(), Key: h.GetKey()}
-			related := next.GetKey() == aliases[i].GetKey() || next.GetMember() == aliases[i].GetMember() && !r.keyInUse(view, next.GetKey())
+			related := next.GetKey() == aliases[i].GetKey() || (next.GetMember() == aliases[i].GetMember() && !r.keyInUse(view, next.GetKey()))
 			if related && !slices.ContainsFunc(aliases, func(a *pb.Host) bool { return proto.Equal(a, next) }) {
 				aliases = append(aliases, next)
 			}

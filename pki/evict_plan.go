@@ -15,7 +15,8 @@ import (
 // planEviction returns an eviction, and its effects on certificates. It returns an error if the request keeps a
 // certificate that cannot be kept, or if it is confirmed and would lock out its caller without the caller's consent.
 func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Eviction, *pb.EvictResponse, error) {
-	e, resp := &pb.Eviction{Host: r.hostOf(req.GetMember()), Aliases: r.aliases(view, req.GetMember()), Unidentified: r.unidentified(view)}, new(pb.EvictResponse)
+	e := &pb.Eviction{Host: r.hostOf(req.GetMember()), Aliases: r.aliases(view, req.GetMember()), Unidentified: r.unidentified(view)}
+	resp := new(pb.EvictResponse)
 	if err := r.checkAliases(view, req.GetMember(), e.GetAliases()); err != nil {
 		return nil, nil, err
 	}

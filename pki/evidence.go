@@ -36,7 +36,8 @@ func (i *Issuer) Verify(_ context.Context, req *pb.VerifyRequest) (*pb.VerifyRes
 	own := false
 	for _, g := range view.Generations() {
 		for _, ca := range []*pb.RunningCA{{Certificate: g.GetPeerCa(), Peers: true}, {Certificate: g.GetClientCa()}} {
-			ca.Generation, ca.Retired = g.GetNumber(), g.GetRetired() != 0
+			ca.Generation = g.GetNumber()
+			ca.Retired = g.GetRetired() != 0
 			resp.Authorities = append(resp.Authorities, ca)
 			if parsed, err := x509.ParseCertificate(ca.GetCertificate()); err == nil {
 				own = own || cert.CheckSignatureFrom(parsed) == nil

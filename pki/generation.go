@@ -59,7 +59,8 @@ func openAuthorities(t *pb.Trust, keys *pb.VaultKeys) (*authorities, error) {
 	if len(a.valid) == 0 {
 		return nil, errors.New("no running CAs")
 	}
-	a.pair, a.serving = a.valid[len(a.valid)-1], a.valid[0].client
+	a.pair = a.valid[len(a.valid)-1]
+	a.serving = a.valid[0].client
 	return a, nil
 }
 

@@ -38,7 +38,8 @@ func (r *Renewer) recordDistrust(previous, ring *keyring) error {
 	}
 	// A member that replays its log sees earlier states again, so only a higher vault number
 	// proves a replacement.
-	old, later := previous.secretID(), ring.trust.GetVault().GetNumber() > previous.trust.GetVault().GetNumber()
+	old := previous.secretID()
+	later := ring.trust.GetVault().GetNumber() > previous.trust.GetVault().GetNumber()
 	if old != nil && later && !bytes.Equal(old, ring.secretID()) {
 		if err := host.MarkReplaced(r.trustDomain, old); err != nil {
 			return err
@@ -50,7 +51,8 @@ func (r *Renewer) recordDistrust(previous, ring *keyring) error {
 		if !g.distrusted {
 			continue
 		}
-		ids, generation = append(ids, g.peer.SubjectKeyId), g.generation
+		ids = append(ids, g.peer.SubjectKeyId)
+		generation = g.generation
 		if g.peerCross != nil {
 			ids = append(ids, g.peerCross.AuthorityKeyId) // the secret of that time
 		}

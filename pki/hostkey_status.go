@@ -37,7 +37,8 @@ func InspectKeys(dataDir string, k vault.Keychain) (s KeyStatus, err error) {
 		}
 		return marked
 	}
-	s.ClusterHasSecret, s.Revived = current != nil, replaced(current)
+	s.ClusterHasSecret = current != nil
+	s.Revived = replaced(current)
 	if k.Secret != nil {
 		id := k.Secret.KeyID()
 		s.SecretCurrent = bytes.Equal(id, current)
@@ -50,6 +51,7 @@ func InspectKeys(dataDir string, k vault.Keychain) (s KeyStatus, err error) {
 		return s, err
 	}
 	_, err = vault.Keychain{Host: k.Host}.Open(ring.trust)
-	s.Opens, s.HostKeyOpens = true, err == nil
+	s.Opens = true
+	s.HostKeyOpens = err == nil
 	return s, nil
 }

@@ -102,7 +102,9 @@ func (r *Renewer) renew() error {
 		return fmt.Errorf("save this member's certificates: %w", err)
 	}
 	next := *ring
-	next.peer, next.server, next.admission = peer, server, false
+	next.peer = peer
+	next.server = server
+	next.admission = false
 	r.swap(&next)
 	if r.o.ReadOnly {
 		r.o.Log.Debug().Str("reason", reason).Msg("issued a temporary certificate to query peers")
@@ -148,9 +150,11 @@ func (r *Renewer) cannotRenew(ring *keyring, now time.Time) error {
 	if fresh(ring.peer) && fresh(ring.server) {
 		return nil // only the hosts changed, and the current certificates still work
 	}
-	what, end := "are missing", ""
+	what := "are missing"
+	end := ""
 	if ring.peer != nil {
-		what, end = "must be renewed before ", ring.peer.leaf().NotAfter.UTC().Format(time.RFC3339)
+		what = "must be renewed before "
+		end = ring.peer.leaf().NotAfter.UTC().Format(time.RFC3339)
 	}
 	return fmt.Errorf("%w: this member's certificates %s%s, which requires the cluster secret: start the member with that file", vault.ErrSecretFile, what, end)
 }

@@ -80,7 +80,8 @@ func (j *Joins) TLS() (*tls.Config, error) {
 	if ring.roots == nil || ring.server == nil {
 		return nil, errNotReady
 	}
-	cred, by := ring.server, ring.signerOf(ring.server.leaf())
+	cred := ring.server
+	by := ring.signerOf(ring.server.leaf())
 	if by == nil || by.distrusted || by.retired {
 		var err error
 		if ring, _, err = j.r.signing(); err != nil {
@@ -171,7 +172,7 @@ func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, members bool) 
 			return resp
 		}
 		// A decision about a login comes first. Another error in its place would reveal that a rule has matched.
-		if last == nil || last.GetLogin() == nil && (member == self || resp.GetLogin() != nil) {
+		if last == nil || (last.GetLogin() == nil && (member == self || resp.GetLogin() != nil)) {
 			last = resp
 		}
 	}
@@ -216,7 +217,9 @@ func elsewhere(format string, args ...any) *pb.JoinResponse {
 
 // answer checks a request in full, then binds the token to it through the log, and then signs.
 func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinResponse {
-	ring, box, now := j.r.ring.Load(), j.r.cluster.Load(), j.r.o.Now()
+	ring := j.r.ring.Load()
+	box := j.r.cluster.Load()
+	now := j.r.o.Now()
 	if ring.cas == nil || box == nil {
 		return elsewhere("member %x cannot sign certificates yet", j.r.o.Member)
 	}
@@ -306,7 +309,8 @@ func awaitReplication(ctx context.Context, c Cluster, has func(*ledger.View) boo
 
 // tokenRefusal describes why the ledger rejected a token. t may be nil.
 func tokenRefusal(t *pb.JoinToken, err error, now time.Time) string {
-	id, again := hex.EncodeToString(t.GetId()), "create a new one with conclave join-token create"
+	id := hex.EncodeToString(t.GetId())
+	again := "create a new one with conclave join-token create"
 	stamp := func(s int64) string { return time.Unix(s, 0).UTC().Format(time.RFC3339) }
 	switch {
 	case errors.Is(err, ledger.ErrTokenUnknown):

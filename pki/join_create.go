@@ -28,7 +28,9 @@ const (
 // CreateJoinToken registers a new token with the cluster. Errors wrap ErrRequest or ErrNoIssuer,
 // or are those of TrustCluster.ProposeTrust.
 func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
-	box, ring, members := i.r.cluster.Load(), i.r.ring.Load(), i.r.clusterMembers()
+	box := i.r.cluster.Load()
+	ring := i.r.ring.Load()
+	members := i.r.clusterMembers()
 	if box == nil || ring.roots == nil || members == nil {
 		return nil, errJustFormed
 	}
@@ -78,7 +80,8 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 // setHolder sets whom a token is for: a user, a member that was added and has not started, or a host
 // that autopilot adds when it uses the token.
 func (r *Renewer) setHolder(t *pb.JoinToken, req *pb.CreateJoinTokenRequest, members *pb.ClusterMembers) (err error) {
-	name, urls := req.GetMember(), req.GetPeerUrls()
+	name := req.GetMember()
+	urls := req.GetPeerUrls()
 	switch {
 	case (name == "") == (t.GetUser() == ""):
 		return errors.New("a join token is for one user (--user) or one member (--member)")
@@ -92,7 +95,9 @@ func (r *Renewer) setHolder(t *pb.JoinToken, req *pb.CreateJoinTokenRequest, mem
 			continue
 		}
 		if m.GetName() == "" {
-			t.Member, t.Name, t.PeerUrls = m.GetId(), name, m.GetPeerUrls()
+			t.Member = m.GetId()
+			t.Name = name
+			t.PeerUrls = m.GetPeerUrls()
 			return nil
 		}
 		if r.o.Reserve == nil {

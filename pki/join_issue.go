@@ -55,7 +55,8 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 	}
 	peer := certificate.Request{Profile: certificate.ProfilePeer, Member: t.GetMember(), Hosts: certificate.HostsOf(t.GetPeerUrls()...), CSR: req.GetCsr(), Now: now, Lifetime: j.r.o.Lifetime}
 	server := peer
-	server.Profile, server.Hosts = certificate.ProfileServer, append(slices.Clone(peer.Hosts), localHosts...)
+	server.Profile = certificate.ProfileServer
+	server.Hosts = append(slices.Clone(peer.Hosts), localHosts...)
 	if err := ring.cas.peer.Check(peer); err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func (a JoinRequest) JoinAsMember(ctx context.Context, dataDir string) (*pb.Join
 	if a.Token.user != "" {
 		return nil, wording.Refuse(ErrJoin, "the token is for a client, user %q: use it with conclave cert request", a.Token.user)
 	}
-	if have, err := Joined(dataDir); err != nil || have != nil && string(have.GetToken()) == string(a.Token.id()) {
+	if have, err := Joined(dataDir); err != nil || (have != nil && string(have.GetToken()) == string(a.Token.id())) {
 		return have, err
 	}
 	if err := durable.MkdirAll(dataDir, 0o700); err != nil {
@@ -71,7 +71,8 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 		return err
 	}
 	by := serving(known)
-	first, second := newCredential(key, peer), newCredential(key, server, certificate.Intermediates(by.clientCA, by.issuers)...)
+	first := newCredential(key, peer)
+	second := newCredential(key, server, certificate.Intermediates(by.clientCA, by.issuers)...)
 	forKey := certificate.Matches(peer, key) && certificate.Matches(server, key)
 	if !forKey || !first.signedBy(known[len(known)-1].peer) || !second.signedBy(by.clientCA) {
 		return errors.New("the certificates in the response do not match the key or the CAs")
@@ -80,7 +81,9 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 		return err
 	}
 	short := proto.CloneOf(resp)
-	short.Trust, short.PeerCertificate, short.ServerCertificate = nil, nil, nil
+	short.Trust = nil
+	short.PeerCertificate = nil
+	short.ServerCertificate = nil
 	b, err := proto.Marshal(short)
 	if err != nil {
 		return err

@@ -101,7 +101,8 @@ func (t *JoinToken) GoString() string { return t.String() }
 // Encode returns the content of the token's file. end is written only for readers of the file: the
 // cluster knows itself when the token expires.
 func (t *JoinToken) Encode(end time.Time) ([]byte, error) {
-	whom, headers := fmt.Sprintf("one host join as member %s", t.member), map[string]string{
+	whom := fmt.Sprintf("one host join as member %s", t.member)
+	headers := map[string]string{
 		"Version": joinVersion, "Trust-Domain": t.trustDomain, "Checksum": t.checksum(),
 		headerCAKeys: hex.EncodeToString([]byte(strings.Join(t.caKeys, ""))), headerURLs: strings.Join(t.urls, ","),
 	}

@@ -113,7 +113,8 @@ func (r *Renewer) checkLogin(cert *x509.Certificate) error {
 	if box := r.cluster.Load(); box != nil {
 		users, _ = (*box).(loginCluster)
 	}
-	view, serial := r.view(), cert.SerialNumber.Bytes()
+	view := r.view()
+	serial := cert.SerialNumber.Bytes()
 	rule := view.LoginRule(view.Record(serial).GetLogin().GetRule())
 	err := errors.New("it was revoked or replaced, or its login rule was removed")
 	if users != nil && rule != nil && view.Revoked()[string(serial)] == nil && view.InInventory(serial, cert.Raw) {

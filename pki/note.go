@@ -203,7 +203,9 @@ func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, note
 		i := proto.CloneOf(note)
 		i.Origin, i.By = nil, ledger.ByOfflineOn(note.GetOrigin().GetHost())
 		if !c.Capable() {
-			i.Sha256, i.By, i.At = nil, "", 0
+			i.Sha256 = nil
+			i.By = ""
+			i.At = 0
 		}
 		// No command marks one certificate as nameless. Outside the inventory it stays so.
 		if before.OfflineStatus(note, note.GetOrigin().GetKnownGeneration()) != ledger.UserDeleted {
@@ -215,7 +217,7 @@ func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, note
 		for _, note := range notes {
 			serial := note.GetSerial()
 			late := view.OfflineStatus(note, note.GetOrigin().GetKnownGeneration())
-			missed := late == ledger.Revoked || late == ledger.UserDeleted && view.Record(serial) != nil
+			missed := late == ledger.Revoked || (late == ledger.UserDeleted && view.Record(serial) != nil)
 			// An eviction spares what was recorded before it, and the revocation of a user does not.
 			spared := before.Record(serial) != nil && view.Distrusts(note)
 			if missed && !spared && view.Revoked()[string(serial)] == nil {

@@ -38,7 +38,8 @@ func (r *Renewer) checkOwnCA(given *pb.OwnCA, t *pb.Trust) (*certificate.Authori
 		}
 		certs = append(certs, cert)
 	}
-	cert, now := certs[0], r.o.Now()
+	cert := certs[0]
+	now := r.o.Now()
 	if certificate.IsRoot(cert) {
 		err := fmt.Errorf("CA %q is a root, and the cluster takes only one that a root has certified: make it with conclave cert ca init --csr", cert.Subject.CommonName)
 		return nil, problem.CAIsRoot.Explain(err, "--ca-dir: CA %q is a root, but the cluster requires an intermediate CA", cert.Subject.CommonName)

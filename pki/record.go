@@ -34,7 +34,9 @@ func fullRecord(cert *x509.Certificate, p certificate.Profile, generation uint64
 func record(c TrustCluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by string) *pb.Issued {
 	i := fullRecord(cert, p, generation, by)
 	if !c.Capable() {
-		i.Sha256, i.By, i.At = nil, "", 0
+		i.Sha256 = nil
+		i.By = ""
+		i.At = 0
 	}
 	return i
 }

@@ -90,10 +90,12 @@ func (r *Renewer) knowsUser(view *ledger.View, user string) bool {
 // sameHolder returns the valid certificates with the name and profile of a revoked one. They include
 // its whole renewal chain, however the certificates were renewed.
 func (r *Renewer) sameHolder(view *ledger.View, req *pb.RevokeRequest, serial []byte) []*pb.CertificateRecord {
-	profile, subject := view.Record(serial).GetProfile(), view.Record(serial).GetSubject()
+	profile := view.Record(serial).GetProfile()
+	subject := view.Record(serial).GetSubject()
 	if cert, err := x509.ParseCertificate(req.GetCertificate()); err == nil && profile == "" {
 		like, _ := certificate.Renewal(cert) // without a profile it matches nothing
-		profile, subject = string(like.Profile), like.CN
+		profile = string(like.Profile)
+		subject = like.CN
 	}
 	return validRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetProfile() == profile && c.GetSubject() == subject })
 }
@@ -108,7 +110,7 @@ func (r *Renewer) toRevoke(req *pb.RevokeRequest, view *ledger.View) (*pb.Revoke
 			return nil, fmt.Errorf("not a certificate: %w", err)
 		}
 		g := r.current().signerOf(cert)
-		if g == nil || cert.CheckSignatureFrom(g.clientCA) != nil && cert.CheckSignatureFrom(g.peer) != nil {
+		if g == nil || (cert.CheckSignatureFrom(g.clientCA) != nil && cert.CheckSignatureFrom(g.peer) != nil) {
 			return nil, r.unrevocable(cert)
 		}
 		return &pb.Revoke{Certificate: &pb.Revoked{Serial: cert.SerialNumber.Bytes(), NotAfter: cert.NotAfter.Unix()}}, nil
@@ -144,16 +146,18 @@ func (i *Issuer) RevocationList(context.Context, *pb.RevocationListRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	view, now := (*box).Ledger(), i.r.o.Now()
+	view := (*box).Ledger()
+	now := i.r.o.Now()
 	list := func(ca *certificate.Authority, of func(profile string) bool) ([]byte, error) {
 		var entries []x509.RevocationListEntry
 		for serial, r := range view.Revoked() {
-			if p := view.Record([]byte(serial)).GetProfile(); p != "" && !of(p) || longExpired(r.GetNotAfter(), now) {
+			if p := view.Record([]byte(serial)).GetProfile(); (p != "" && !of(p)) || longExpired(r.GetNotAfter(), now) {
 				continue
 			}
 			e := x509.RevocationListEntry{SerialNumber: new(big.Int).SetBytes(r.GetSerial()), RevocationTime: time.Unix(r.GetAt(), 0), ReasonCode: reasonUnspecified}
 			if r.GetNameless() {
-				e.RevocationTime, e.ReasonCode = now, reasonAffiliationChanged
+				e.RevocationTime = now
+				e.ReasonCode = reasonAffiliationChanged
 			}
 			entries = append(entries, e)
 		}

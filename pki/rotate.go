@@ -50,7 +50,8 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 	if err != nil {
 		return err
 	}
-	number, now := uint64(len(d.trust.GetGenerations()))+1, r.o.Now()
+	number := uint64(len(d.trust.GetGenerations())) + 1
+	now := r.o.Now()
 	// The new CAs are valid from the same time as the old ones, since this host's clock may be
 	// ahead of the others.
 	begins := present.peer.Certificate().NotBefore

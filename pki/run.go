@@ -50,7 +50,8 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 	defer lock.release()
 	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
 	for {
-		seen, could := c.Ledger(), c.Capable()
+		seen := c.Ledger()
+		could := c.Capable()
 		level := levelOf(c)
 		if seen.Trust() != nil && !r.o.ReadOnly {
 			lock.hold(r.o.DataDir)
@@ -177,7 +178,7 @@ func (r *Renewer) adopt(t *pb.Trust) error {
 		return nil
 	}
 	next, err := r.openRing(t)
-	if err != nil || next.keys == nil && next.before(ring) {
+	if err != nil || (next.keys == nil && next.before(ring)) {
 		return err // a member that joined with a token replays old CAs first, and could not issue itself a certificate of those
 	}
 	if err := r.checkStolenCAs(next); err != nil {
@@ -195,9 +196,11 @@ func (r *Renewer) adopt(t *pb.Trust) error {
 	if next.keys == nil {
 		r.o.Log.Warn().Msg("cannot decrypt the CA keys, so this member cannot renew its certificates; start it with the current cluster secret file, or with a host key (--host-key-file)")
 	}
-	next.peer, next.admission = ring.peer, true
+	next.peer = ring.peer
+	next.admission = true
 	if next.signerOf(ring.peer.leaf()) != nil && ring.server != nil && next.signerOf(ring.server.leaf()) != nil {
-		next.server, next.admission = ring.server, false
+		next.server = ring.server
+		next.admission = false
 	}
 	r.rememberDistrust(ring, next)
 	next.refreshChain()
@@ -222,7 +225,8 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	if ring.admission {
 		return errors.New("this member has no certificate from the cluster's CAs")
 	}
-	peer, server := ring.peer.leaf(), ring.server.leaf()
+	peer := ring.peer.leaf()
+	server := ring.server.leaf()
 	m, ok := view.Certified(r.o.Member)
 	recorded := ok && bytes.Equal(m.GetSerial(), peer.SerialNumber.Bytes())
 	if recorded && c.Capable() { // the ledger then also has the certificate's hash, and the host key

@@ -40,7 +40,8 @@ func (s *sightings) record(cert *x509.Certificate, now time.Time) {
 		return
 	}
 	if s.last == nil {
-		s.last, s.users = make(map[string]*int64), make(map[string]bool)
+		s.last = make(map[string]*int64)
+		s.users = make(map[string]bool)
 	}
 	if len(s.users) < maxSeen {
 		s.users[cert.Subject.CommonName] = true

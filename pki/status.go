@@ -129,8 +129,11 @@ type refused struct {
 // This member may not have applied the revocation yet, and can do so only after it has a new
 // certificate.
 func (r *Renewer) Refused() {
-	ring, last, now := r.ring.Load(), r.refused.Load(), r.o.Now()
-	if ring.admission || last != nil && now.Sub(last.at) < reissueInterval {
+	ring := r.ring.Load()
+	last := r.refused.Load()
+	now := r.o.Now()
+	refusedRecently := last != nil && now.Sub(last.at) < reissueInterval
+	if ring.admission || refusedRecently {
 		return
 	}
 	r.refused.Store(&refused{ring.peer.leaf(), now})

@@ -154,7 +154,8 @@ func (r *Renewer) trusted(leaf *x509.Certificate, rest []*x509.Certificate, use 
 	// their length constraint.
 	err = r.chain(leaf, admission, rest, use)
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
-	if certificate.IsUnknownAuthority(err) || ok && invalid.Reason == x509.TooManyIntermediates {
+	chainTooLong := ok && invalid.Reason == x509.TooManyIntermediates
+	if certificate.IsUnknownAuthority(err) || chainTooLong {
 		err = certificate.ForeignError(leaf, r.trustDomain)
 	}
 	return byCross, err

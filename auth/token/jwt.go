@@ -50,7 +50,8 @@ func NewJWT(method string, priv, pub []byte, ttl time.Duration) (*JWT, error) {
 		if len(priv) == 0 {
 			return nil, errNoKey
 		}
-		j.sign, j.verify = priv, priv
+		j.sign = priv
+		j.verify = priv
 	case *jwt.SigningMethodECDSA:
 		err = setKeys(j, priv, pub, jwt.ParseECPrivateKeyFromPEM, jwt.ParseECPublicKeyFromPEM)
 	case *jwt.SigningMethodEd25519:

@@ -61,7 +61,8 @@ func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password s
 			login.Leave()
 			return nil, err
 		}
-		login.right, login.checked = right, true
+		login.right = right
+		login.checked = true
 	}
 	if !login.right {
 		l.forget(key)

@@ -45,7 +45,9 @@ func Parse(value string) (*JWT, error) {
 
 func parseJWT(options map[string]string) (*JWT, error) {
 	var priv, pub []byte
-	method, audience, ttl := "", "", DefaultJWTTTL
+	method := ""
+	audience := ""
+	ttl := DefaultJWTTTL
 	for name, v := range options {
 		var err error
 		switch name {

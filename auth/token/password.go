@@ -83,7 +83,8 @@ func (p *Passwords) Hash(ctx context.Context, password string) (string, error) {
 func (p *Passwords) Check(ctx context.Context, hash []byte, password string) (ok bool, err error) {
 	known := hash != nil && len(password) <= maxPassword
 	if !known {
-		hash, password = p.nobody, ""
+		hash = p.nobody
+		password = ""
 	}
 	err = p.inSlot(ctx, func() error {
 		ok = bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil

@@ -221,7 +221,7 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 	if left <= 0 {
 		return nil
 	}
-	if deadline, bounded := ctx.Deadline(); left > longestWait || bounded && deadline.Before(due) {
+	if deadline, bounded := ctx.Deadline(); left > longestWait || (bounded && deadline.Before(due)) {
 		t.refused.Add(1)
 		return ErrSlowed
 	}

@@ -67,7 +67,7 @@ func (p *parser) limit(n *yaml.Node) error {
 	subjects := 0
 	subject := func(what string, keep func(string)) field {
 		return field{what, scalar("the "+what+" of a limit", func(n *yaml.Node, value string) error {
-			if value == "" && what != "prefix" || len(value) > maxLimitName {
+			if (value == "" && what != "prefix") || len(value) > maxLimitName {
 				return fault(n, "the %s of a limit must be 1 to %d bytes long, not %d", what, maxLimitName, len(value))
 			}
 			if what == "role" {

@@ -56,7 +56,8 @@ func claims(n *yaml.Node, into map[string]string) error {
 		return fault(n, "claims must be a mapping from names to values")
 	}
 	for pair := range slices.Chunk(n.Content, 2) {
-		name, value := pair[0].Value, ""
+		name := pair[0].Value
+		value := ""
 		if _, twice := into[name]; twice {
 			return fault(pair[0], "duplicate claim %q", name)
 		}
@@ -91,10 +92,12 @@ func WithLoginRules(steps []Step, rules []*conclavepb.LoginRule, want *State, pr
 			deleted[r.GetName()] = true
 		}
 	}
-	p, kept := &planner{}, map[string]*conclavepb.LoginRule{}
+	p := &planner{}
+	kept := map[string]*conclavepb.LoginRule{}
 	for _, old := range rules {
 		named := slices.ContainsFunc(want.LoginRules, func(r *conclavepb.LoginRule) bool { return r.GetName() == old.GetName() })
-		if deleted[old.GetUser()] || prune && want.HasLoginRules && !named {
+		pruned := prune && want.HasLoginRules && !named
+		if deleted[old.GetUser()] || pruned {
 			p.addStep(&conclavepb.LoginRuleChange{Remove: old.GetName(), Now: now}, "remove login rule %q, and revoke its certificates", old.GetName())
 		} else {
 			kept[old.GetName()] = old

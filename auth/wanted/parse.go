@@ -155,7 +155,8 @@ func (p *parser) name(to *string, kind string) reader {
 		if line, ok := p.names[id]; ok {
 			return fault(n, "%s %q is already defined on line %d", kind, name, line)
 		}
-		*to, p.names[id] = name, n.Line
+		*to = name
+		p.names[id] = n.Line
 		return nil
 	})
 }
@@ -248,7 +249,8 @@ func lowerKeywords(right string) string {
 	}
 	words := strings.Split(right, " ")
 	for i, word := range words {
-		if i < 2 || i == len(words)-2 && strings.EqualFold(word, "max") {
+		isMaxKeyword := i == len(words)-2 && strings.EqualFold(word, "max")
+		if i < 2 || isMaxKeyword {
 			words[i] = strings.ToLower(word)
 		}
 	}
@@ -290,7 +292,7 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 			if err != nil {
 				return err
 			}
-			if len(ends) != 2 || ends[1] != "" && ends[1] <= ends[0] {
+			if len(ends) != 2 || (ends[1] != "" && ends[1] <= ends[0]) {
 				return fault(n, `range must be [FIRST, END]: the first key and a greater, exclusive end key, or "" for no upper bound`)
 			}
 			key, end = ends[0], cmp.Or(ends[1], openEnd)

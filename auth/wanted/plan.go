@@ -90,7 +90,8 @@ func (p *planner) addRoles() {
 		var there []*authpb.Permission
 		var has []string
 		if role := p.now.Role(r.Name); role != nil {
-			there, has = role.Permissions(), role.Rights()
+			there = role.Permissions()
+			has = role.Rights()
 		} else {
 			p.addStep(&pb.AuthRoleAddRequest{Name: r.Name}, "add role %q", r.Name)
 		}

@@ -28,7 +28,8 @@ func FindMember(list []*pb.Member, nameOrID string) (*pb.Member, error) {
 	id, notID := strconv.ParseUint(nameOrID, 16, 64)
 	var found []*pb.Member
 	for _, m := range list {
-		byName, byID := nameOrID != "" && m.GetName() == nameOrID, notID == nil && m.GetID() == id
+		byName := nameOrID != "" && m.GetName() == nameOrID
+		byID := notID == nil && m.GetID() == id
 		if byName || byID {
 			found = append(found, m)
 		}

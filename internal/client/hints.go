@@ -138,7 +138,8 @@ func (h hints) handshakeFailed(err error) *cause {
 		return c
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		c.reason, c.hint = "the server does not use TLS", noTLS
+		c.reason = "the server does not use TLS"
+		c.hint = noTLS
 		return c
 	}
 	c.permanent = false
@@ -161,10 +162,11 @@ func (h hints) rejected(err error) *cause {
 	}
 	number := alert.Uint()
 	c := &cause{reason: "the server rejected the connection: " + op.Err.Error()}
-	aboutCertificates := number == 40 || 42 <= number && number <= 49 || number == 116 // RFC 8446, section 6
+	aboutCertificates := number == 40 || (42 <= number && number <= 49) || number == 116 // RFC 8446, section 6
 	switch {
 	case number == 120: // no application protocol
-		c.hint, c.permanent = clientPort, true
+		c.hint = clientPort
+		c.permanent = true
 		return c
 	case !aboutCertificates:
 		return c

@@ -37,13 +37,14 @@ type Identity struct {
 // Differs reports whether the two are known to be different clusters.
 func (a Identity) Differs(b Identity) bool {
 	bothKnown := a.Incarnation != "" && b.Incarnation != ""
-	return a.ClusterID != b.ClusterID || bothKnown && a.Incarnation != b.Incarnation
+	return a.ClusterID != b.ClusterID || (bothKnown && a.Incarnation != b.Incarnation)
 }
 
 // ReplacedBy reports whether a cluster that was a cannot have become b. A cluster gets its
 // incarnation ID once, and never loses it.
 func (a Identity) ReplacedBy(b Identity) bool {
-	return a.Differs(b) || a.Incarnation != "" && b.Incarnation == ""
+	lostIncarnation := a.Incarnation != "" && b.Incarnation == ""
+	return a.Differs(b) || lostIncarnation
 }
 
 func (a Identity) String() string {

@@ -90,7 +90,8 @@ func (m *Monitor) recordResult(to *endpointState, why *cause) {
 	if why == nil || !why.provisional || !hasDefinite {
 		to.cause = why
 	}
-	permanent, connected := 0, false
+	permanent := 0
+	connected := false
 	for _, other := range m.byAddress {
 		connected = connected || other.up
 		if other.cause != nil && other.cause.permanent {
@@ -132,7 +133,8 @@ func (m *Monitor) dial(ctx context.Context, dial DialFunc, address string) (net.
 	m.recordResult(to, unresponsive)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.byConn[conn], to.listening = to, true
+	m.byConn[conn] = to
+	to.listening = true
 	return conn, nil
 }
 
@@ -293,7 +295,8 @@ func (m *Monitor) describe(u *UnreachableError, err error) error {
 			u.Hint = NoLeaderHint
 		}
 	case len(down) > 0:
-		u.state, u.Hint = "cannot connect to "+strings.Join(down, ", "), strings.Join(hint, "; ")
+		u.state = "cannot connect to " + strings.Join(down, ", ")
+		u.Hint = strings.Join(hint, "; ")
 	default:
 		return err
 	}

@@ -101,7 +101,7 @@ func CheckMayRenew(ctx context.Context, cl *clientv3.Client, r certificate.Reque
 		return err
 	}
 	own := r.Profile == certificate.ProfileClient && r.CN == user
-	allows := func(right string) bool { return own && right == auth.Renew || auth.Covers(right, IssueRequest(r)) }
+	allows := func(right string) bool { return (own && right == auth.Renew) || auth.Covers(right, IssueRequest(r)) }
 	switch {
 	case r.Lifetime > certificate.ClientLifetime:
 		return fmt.Errorf("user %q %w: %s", user, ErrRenewalDenied, LongLifetimeRule)

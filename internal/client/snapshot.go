@@ -12,7 +12,8 @@ import (
 
 // ReceiveSnapshot writes a snapshot stream to w, and verifies its trailing checksum.
 func ReceiveSnapshot(w io.Writer, stream pb.Maintenance_SnapshotClient, progress func(done, total int64)) (version string, err error) {
-	sum, size := sha256.New(), int64(0)
+	sum := sha256.New()
+	size := int64(0)
 	var tail []byte // the last bytes are not hashed, because they may be the checksum
 	for {
 		m, err := stream.Recv()

@@ -106,7 +106,7 @@ func (g Grant) allowsPartOf(a Access) bool {
 	case g.Right != "":
 		return slices.ContainsFunc(a.Rights, func(r string) bool { return coversNames(r, g.Right) || coversNames(g.Right, r) })
 	}
-	return g.Read && a.Read.overlap(g.Keys) || g.Write && a.Write.overlap(g.Keys)
+	return (g.Read && a.Read.overlap(g.Keys)) || (g.Write && a.Write.overlap(g.Keys))
 }
 
 // String returns a list such as "read on /motd; right backup".
@@ -115,7 +115,8 @@ func (a Access) String() string {
 		return "full access"
 	}
 	var parts []string
-	readOnly, writeOnly := a.Read.without(a.Write), a.Write.without(a.Read)
+	readOnly := a.Read.without(a.Write)
+	writeOnly := a.Write.without(a.Read)
 	for _, s := range a.Read.without(readOnly) {
 		parts = append(parts, "read and write on "+s.String())
 	}

@@ -33,7 +33,8 @@ func Changes(requests ...proto.Message) (list []*pb.AccessChange) {
 // After returns the state after the changes, or the error with which a member would refuse one of them. It does not
 // check feature levels or passwords. s must be a cluster's present state, and not a result of After.
 func (s *State) After(changes []*pb.AccessChange) (*State, error) {
-	next, store := *s, s.Auth.Fork()
+	next := *s
+	store := s.Auth.Fork()
 	next.Rules = slices.Clone(s.Rules)
 	next.ended = ended{
 		users: map[string]bool{}, holders: map[string]bool{}, revoked: map[string]bool{},

@@ -53,7 +53,7 @@ func (e *Effect) compareCertificates() {
 		invalidated := e.before.valid(c) && !e.after.valid(c)
 		switch {
 		case disabled && e.after.connects(c):
-			if invalidated || e.disables() && c.GetNameless() {
+			if invalidated || (e.disables() && c.GetNameless()) {
 				e.Unrevoked = append(e.Unrevoked, c)
 			}
 		case invalidated, e.before.connects(c) && !e.after.connects(c):
@@ -84,7 +84,8 @@ func (e *Effect) otherCredentials() (list []OtherCredentials) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(users)) {
-		u, subject := e.after.Auth.User(name), subjectOf(name)
+		u := e.after.Auth.User(name)
+		subject := subjectOf(name)
 		others := OtherCredentials{
 			User:         name,
 			Password:     e.after.ended.revoked[name] && u != nil && u.HasPassword(),
@@ -119,7 +120,7 @@ func lockoutOf(before, after *State, caller Caller) Lockout {
 	own := after.certificate(caller.Serial)
 	suspended := own.GetLoginRule() != "" && !after.works(after.rule(own.GetLoginRule()))
 	byCertificate := !caller.Password && after.NoInventory == nil
-	userRevoked := after.ended.revoked[holderOf(own)] || byCertificate && after.ended.revoked[caller.User]
+	userRevoked := after.ended.revoked[holderOf(own)] || (byCertificate && after.ended.revoked[caller.User])
 	user := after.Auth.User(caller.User)
 	newlyChecked := after.ended.users[caller.User] || !before.Auth.Enabled() // otherwise the login has just worked
 	switch {

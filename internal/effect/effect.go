@@ -85,7 +85,8 @@ func (e *Effect) enables() bool  { return !e.before.Auth.Enabled() && e.after.Au
 func (e *Effect) disables() bool { return e.before.Auth.Enabled() && !e.after.Auth.Enabled() }
 
 func (e *Effect) compareUser(name string) UserChange {
-	old, next := e.before.Auth.User(name), e.after.Auth.User(name)
+	old := e.before.Auth.User(name)
+	next := e.after.Auth.User(name)
 	c := UserChange{Name: name, Deleted: old != nil && e.after.ended.users[name]}
 	c.Added = next != nil && (old == nil || c.Deleted)
 	c.NewPassword = !c.Added && !c.Deleted && old.Credential() != next.Credential()
@@ -111,7 +112,7 @@ func (e *Effect) compareGrants(had, has []Grant) AccessChange {
 	for _, old := range except(had, has) {
 		replaced := slices.ContainsFunc(added, old.sameKeys)
 		c.Replaced = c.Replaced || replaced
-		if !replaced || old.Read && old.Write { // granting write instead of read is rarely meant to remove anything
+		if !replaced || (old.Read && old.Write) { // granting write instead of read is rarely meant to remove anything
 			deliberate = append(deliberate, old)
 		}
 	}

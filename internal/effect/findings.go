@@ -132,7 +132,8 @@ func (r *report) access(u UserChange) {
 	}
 	if len(u.Remaining) > 0 {
 		f := r.about(u.Name, KindRemains, "still has access through")
-		f.Details, f.Surprise = grantLines(u.Remaining), true
+		f.Details = grantLines(u.Remaining)
+		f.Surprise = true
 	}
 }
 
@@ -214,9 +215,11 @@ func (r *report) lockout() {
 		why = "while authentication is disabled, you need a client certificate, and the client port"
 	}
 	f := r.add(KindLockout, "this change locks you out: %s", why)
-	f.Surprise, f.Irreversible = true, true
+	f.Surprise = true
+	f.Irreversible = true
 	if r.enables() && len(commands) > 0 {
-		f.Advice, f.Commands = "To remain an administrator, first run:", commands
+		f.Advice = "To remain an administrator, first run:"
+		f.Commands = commands
 	}
 }
 

@@ -35,7 +35,8 @@ func (r *report) unrevoked() {
 	}
 	f := r.add(KindCertificates, "these certificates of deleted users never log in again, "+
 		"but have full access while authentication is disabled")
-	f.Details, f.Surprise = r.certificateLines(r.Unrevoked), true
+	f.Details = r.certificateLines(r.Unrevoked)
+	f.Surprise = true
 	inUse := map[string]bool{subjectOf(r.caller.User): true}
 	for _, c := range r.after.Certificates {
 		if r.after.valid(c) || c.GetSerial() == r.caller.Serial {
@@ -62,7 +63,9 @@ func (r *report) unrevoked() {
 func (r *report) invalidated() {
 	if len(r.Invalidated) > 0 {
 		f := r.add(KindCertificates, "these certificates stop working permanently")
-		f.Details, f.Surprise, f.Irreversible = r.certificateLines(r.Invalidated), true, true
+		f.Details = r.certificateLines(r.Invalidated)
+		f.Surprise = true
+		f.Irreversible = true
 	}
 }
 
@@ -76,7 +79,8 @@ func (r *report) others(o OtherCredentials) {
 	}
 	if len(lines) > 0 {
 		f := r.about(o.User, KindOtherCredentials, "can still log in with")
-		f.Details, f.Surprise = lines, true
+		f.Details = lines
+		f.Surprise = true
 	}
 }
 
@@ -84,7 +88,8 @@ func (r *report) obtained(o Obtained) {
 	if len(o.Certificates) > 0 {
 		f := r.about(o.User, KindObtained, "obtained certificates for others, and may hold their keys; "+
 			"they and their possible renewals stay valid")
-		f.Details, f.Surprise = r.certificateLines(o.Certificates), true
+		f.Details = r.certificateLines(o.Certificates)
+		f.Surprise = true
 		f.Advice = "First replace those that are in use. Then, to revoke them, run (--dry-run shows the effect):"
 		f.Commands = []string{command("cert", "revoke", "--issued-by", o.User)}
 	}
@@ -96,20 +101,23 @@ func (r *report) leftByRevocation(o Obtained) {
 	if len(o.Spared) > 0 {
 		f := r.about(o.User, KindObtained, "may hold the keys of these certificates, "+
 			"but cert revoke --issued-by spares your own, and those issued with it")
-		f.Details, f.Surprise = r.certificateLines(o.Spared), true
+		f.Details = r.certificateLines(o.Spared)
+		f.Surprise = true
 		f.Advice = "To replace them, get a new certificate from another administrator, or with the cluster secret; " +
 			"a renewal is not enough. Use it to issue the others again, and then to run cert revoke --issued-by."
 	}
 	if len(o.Untraced) > 0 {
 		f := r.about(o.User, KindObtained, "could issue certificates for these names, "+
 			"and the cluster no longer knows who obtained the originals of these renewals")
-		f.Details, f.Surprise = r.certificateLines(o.Untraced), true
+		f.Details = r.certificateLines(o.Untraced)
+		f.Surprise = true
 		f.Advice = "To revoke one, first replace it if it is in use, and then run:"
 		f.Commands = []string{command("cert", "revoke", "SERIAL")}
 	}
 	if len(o.JoinTokens) > 0 {
 		f := r.about(o.User, KindObtained, "created join tokens that can still be used")
-		f.Advice, f.Surprise = "To revoke them, run:", true
+		f.Advice = "To revoke them, run:"
+		f.Surprise = true
 		for _, t := range o.JoinTokens {
 			f.Commands = append(f.Commands, command("join-token", "revoke", fmt.Sprintf("%x", t.GetId())))
 		}

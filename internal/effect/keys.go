@@ -36,7 +36,7 @@ func union(spans []Span) (keys Keys) {
 	for _, s := range spans {
 		switch last := len(keys) - 1; {
 		case !s.endsAfter(s.From): // it has no keys
-		case last < 0 || keys[last].To != "" && keys[last].To < s.From:
+		case last < 0 || (keys[last].To != "" && keys[last].To < s.From):
 			keys = append(keys, s)
 		case keys[last].To != "" && s.endsAfter(keys[last].To):
 			keys[last].To = s.To

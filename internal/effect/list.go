@@ -68,7 +68,8 @@ func addListedRole(store *auth.Store, role *pb.AccessRole) error {
 	}
 
 	// A role from etcd can have several permissions on one range, and all of them apply.
-	read, write := map[[2]string]bool{}, map[[2]string]bool{}
+	read := map[[2]string]bool{}
+	write := map[[2]string]bool{}
 	for _, p := range role.GetPermissions() {
 		key := cmp.Or(string(p.GetKey()), firstKey) // the store requires a key
 		keys := [2]string{key, string(p.GetRangeEnd())}

@@ -71,7 +71,8 @@ func (s *State) lineage() *lineage {
 // obtainedBy takes the user's rights from before. own is the serial number of the caller's certificate.
 func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 	o := Obtained{User: user}
-	callers, traced := l.family(l.withPredecessors(own), user), map[string]bool{}
+	callers := l.family(l.withPredecessors(own), user)
+	traced := map[string]bool{}
 	for _, c := range l.descendants(l.requested[subjectOf(user)], user) {
 		traced[c.GetSerial()] = true
 		if callers[c.GetSerial()] {
@@ -162,7 +163,8 @@ func (e *Effect) obtainedByLeavers() (list []Obtained) {
 
 // demotes reports whether a user loses the role root, or the right to issue certificates for some names.
 func (e *Effect) demotes(user string) bool {
-	old, next := e.before.Auth.User(user), e.after.Auth.User(user)
+	old := e.before.Auth.User(user)
+	next := e.after.Auth.User(user)
 	if isRoot(old) || isRoot(next) {
 		return !isRoot(next)
 	}

@@ -57,7 +57,8 @@ type Caller struct {
 
 // SetInventory fills in the rules, certificates and join tokens from a member's responses.
 func (s *State) SetInventory(list *pb.ListResponse, tokens *pb.ListJoinTokensResponse) {
-	s.Certificates, s.JoinTokens = list.GetCertificates(), tokens.GetTokens()
+	s.Certificates = list.GetCertificates()
+	s.JoinTokens = tokens.GetTokens()
 	for _, status := range list.GetLoginRules() {
 		s.Rules = append(s.Rules, status.GetRule())
 	}

@@ -105,7 +105,8 @@ func (c *Certificate) Run(ctx context.Context) {
 	var loggedAt time.Time
 	for first := true; ; first = false {
 		now := c.o.Now()
-		valid, delayed := c.due().Sub(now), c.journal.wait(now)
+		valid := c.due().Sub(now)
+		delayed := c.journal.wait(now)
 		pause := max(valid, delayed)
 		if first && valid <= 0 && delayed > 0 {
 			c.logWaiting(errPostponed, delayed)
@@ -118,7 +119,8 @@ func (c *Certificate) Run(ctx context.Context) {
 			now = c.o.Now()
 			pause = c.journal.wait(now)
 			if err != nil && (err.Error() != logged || now.Sub(loggedAt) >= time.Hour) {
-				logged, loggedAt = err.Error(), now
+				logged = err.Error()
+				loggedAt = now
 				c.logWaiting(err, pause)
 			}
 		}
@@ -141,9 +143,11 @@ func (c *Certificate) due() time.Time {
 }
 
 func (c *Certificate) logWaiting(err error, pause time.Duration) {
-	msg, details := "waiting for a certificate; clients cannot connect until it is issued", map[string]any{}
+	msg := "waiting for a certificate; clients cannot connect until it is issued"
+	details := map[string]any{}
 	if cert := c.current.Load(); cert != nil {
-		msg, details["certificate-ends"] = "waiting for a new certificate; serving the previous one", cert.Leaf.NotAfter
+		msg = "waiting for a new certificate; serving the previous one"
+		details["certificate-ends"] = cert.Leaf.NotAfter
 	}
 	c.o.Log.Warn().Err(err).Str("acme-directory", c.o.Directory).Fields(details).Stringer("next-try-in", pause.Round(time.Second)).Msg(msg)
 }
@@ -154,17 +158,20 @@ const orderTimeout = 5 * time.Minute
 func (c *Certificate) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	j, failures := c.journal, c.journal.Failures
+	j := c.journal
+	failures := c.journal.Failures
 	t := &transport{next: c.client.http, now: c.o.Now}
 	server, err := c.client.login(ctx, c.o, t)
 	if err != nil && !refused(err) && !t.blocked { // an unreachable server does not count the attempt
-		j.NotBefore, j.Written = c.o.Now().Add(backoff(firstPause, c.unreachable)), c.o.Now()
+		j.NotBefore = c.o.Now().Add(backoff(firstPause, c.unreachable))
+		j.Written = c.o.Now()
 		c.unreachable++
 		return err
 	}
 	c.unreachable = 0
 	// Until it succeeds, the attempt counts as refused: the process may not live to see the result.
-	j.Failures, j.NotBefore = failures+1, c.o.Now().Add(backoff(refusedPause, failures))
+	j.Failures = failures + 1
+	j.NotBefore = c.o.Now().Add(backoff(refusedPause, failures))
 	if err == nil {
 		err = j.save(c.o.Now())
 	}
@@ -197,7 +204,9 @@ func (c *Certificate) use(got *issued) {
 	leaf := got.cert.Leaf
 	c.o.Log.Info().Strs("hosts", without(c.o.Hosts, got.omitted)).Str("issuer", leaf.Issuer.CommonName).Time("until", leaf.NotAfter).Msg("obtained a certificate for the client port")
 	j := c.journal
-	j.Failures, j.NotBefore, j.Issued = 0, time.Time{}, 0
+	j.Failures = 0
+	j.NotBefore = time.Time{}
+	j.Issued = 0
 	if err := durable.WriteChecked(filepath.Join(c.o.Dir, certificateFile), got.text, 0o600); err != nil {
 		c.o.Log.Warn().Err(err).Msg("cannot store the new certificate; it is in use, and the next start downloads it again")
 		j.Issued = 1

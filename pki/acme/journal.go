@@ -75,11 +75,15 @@ func openJournal(o Options) *journal {
 	if err != nil || old.Directory != j.Directory {
 		return j
 	}
-	j.Written, j.RetryAfter = old.Written, old.RetryAfter
+	j.Written = old.Written
+	j.RetryAfter = old.RetryAfter
 	if slices.Equal(old.Hosts, j.Hosts) {
-		j.Issued, j.IssuedAt, j.Order = old.Issued, old.IssuedAt, old.Order
+		j.Issued = old.Issued
+		j.IssuedAt = old.IssuedAt
+		j.Order = old.Order
 		if old.Settings == j.Settings {
-			j.Failures, j.NotBefore = max(old.Failures, 0), old.NotBefore
+			j.Failures = max(old.Failures, 0)
+			j.NotBefore = old.NotBefore
 		}
 	}
 	return j

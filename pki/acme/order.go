@@ -38,7 +38,8 @@ func (c *Certificate) obtain(ctx context.Context, server *rfc8555.Client) (*issu
 			j.IssuedAt = c.o.Now()
 			return c.download(ctx, server, order)
 		case order.Status == rfc8555.StatusInvalid: // it has issued nothing
-			j.Order, j.Issued = nil, j.Issued-1
+			j.Order = nil
+			j.Issued--
 			return c.order(ctx, server)
 		default:
 			var got *issued
@@ -71,7 +72,9 @@ func (c *Certificate) order(ctx context.Context, server *rfc8555.Client) (*issue
 		return nil, err
 	}
 	j := c.journal
-	j.Order, j.Issued, j.IssuedAt = &finalizedOrder{URL: order.URI, Hosts: hosts, Key: string(keyPEM)}, j.Issued+1, c.o.Now()
+	j.Order = &finalizedOrder{URL: order.URI, Hosts: hosts, Key: string(keyPEM)}
+	j.Issued++
+	j.IssuedAt = c.o.Now()
 	return c.download(ctx, server, order)
 }
 
@@ -183,5 +186,6 @@ func refused(err error) bool {
 	problem, answered := errors.AsType[*rfc8555.Error](err)
 	_, unproven := errors.AsType[validationError](err)
 	_, orderFailed := errors.AsType[*rfc8555.OrderError](err)
-	return answered && problem.StatusCode < 500 || unproven || orderFailed || errors.Is(err, errUnusable)
+	clientError := answered && problem.StatusCode < 500
+	return clientError || unproven || orderFailed || errors.Is(err, errUnusable)
 }

@@ -59,7 +59,8 @@ func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o 
 		if err := p.answer(ctx, authz, o.Challenge); err != nil {
 			return err
 		}
-		host, port := authz.Identifier.Value, strings.TrimPrefix(DefaultListen(o.Challenge), ":")
+		host := authz.Identifier.Value
+		port := strings.TrimPrefix(DefaultListen(o.Challenge), ":")
 		slow := time.AfterFunc(slowValidation, func() {
 			o.Log.Warn().Str("host", host).Str("port", port).Str("listen-acme", o.Listen).Msg("waiting for the ACME server to validate the challenge on this host")
 		})

@@ -38,7 +38,8 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	t.retryAfter = retryAfter(resp.Header, t.now())
-	t.blocked = resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode >= http.StatusBadRequest && t.retryAfter > 0
+	errorWithRetryAfter := resp.StatusCode >= http.StatusBadRequest && t.retryAfter > 0
+	t.blocked = resp.StatusCode == http.StatusTooManyRequests || errorWithRetryAfter
 	resp.Body = struct {
 		io.Reader
 		io.Closer

@@ -194,7 +194,8 @@ func (a *Authority) window(now time.Time, lifetime time.Duration) (first, last t
 	if now.Before(a.cert.NotBefore) || !now.Before(a.cert.NotAfter) {
 		return first, last, clockError(a.cert, fmt.Sprintf("CA %q", a.cert.Subject.CommonName), now)
 	}
-	first, last = now.Add(-Backdate).Truncate(time.Second), now.Add(lifetime).Truncate(time.Second)
+	first = now.Add(-Backdate).Truncate(time.Second)
+	last = now.Add(lifetime).Truncate(time.Second)
 	if first.Before(a.cert.NotBefore) {
 		first = a.cert.NotBefore
 	}

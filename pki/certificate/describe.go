@@ -91,7 +91,9 @@ func describe(cert *x509.Certificate, now time.Time) Description {
 		d.URIs = append(d.URIs, wording.Printable(u.String()))
 	}
 	if n, err := NameOf(cert); err == nil {
-		d.TrustDomain, d.Member, d.User = n.TrustDomain, n.Member, n.User
+		d.TrustDomain = n.TrustDomain
+		d.Member = n.Member
+		d.User = n.User
 	}
 	return d
 }

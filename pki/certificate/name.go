@@ -114,7 +114,8 @@ func parseName(u *url.URL) (Name, error) {
 	} else if user, ok := strings.CutPrefix(u.Path, "/user/"); ok && CheckUser(user) == nil {
 		n.User = user
 	} else if user, ok := strings.CutPrefix(u.Path, loginPath); ok && CheckUser(user) == nil {
-		n.User, n.Login = user, true
+		n.User = user
+		n.Login = true
 	}
 	if (n.Member == 0 && n.User == "") || !n.spelledAs(u) {
 		return Name{}, malformedName(u)

@@ -16,7 +16,8 @@ import (
 // lifetime, but a new key. The caller has to add CSR and Now.
 func Renewal(cert *x509.Certificate) (Request, error) {
 	r := Request{CN: cert.Subject.CommonName, Lifetime: cert.NotAfter.Sub(cert.NotBefore) - Backdate}
-	server, client := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth), slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
+	server := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+	client := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 	switch {
 	case cert.IsCA:
 		return r, wording.Refuse(ErrRequest, "%q is a CA certificate", cert.Subject.CommonName)

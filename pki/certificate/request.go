@@ -86,7 +86,8 @@ func (a *Authority) planName(req Request, p *plan) error {
 		if len(p.hosts) > 0 || req.Member != 0 {
 			return errors.New("--hosts: a client certificate names a user and no hosts; use --profile server or peer")
 		}
-		n.User, n.Login = req.CN, req.Login
+		n.User = req.CN
+		n.Login = req.Login
 		if err := CheckUser(req.CN); err != nil {
 			return err
 		}

@@ -157,7 +157,9 @@ func (w *watched[T]) get() (T, error) {
 	}
 	switch {
 	case err == nil:
-		w.value, w.seen, w.good = value, seen, true
+		w.value = value
+		w.seen = seen
+		w.good = true
 		return value, nil
 	case w.keepLast && w.good:
 		// While the files are being replaced, certificate and key may not match. The old ones

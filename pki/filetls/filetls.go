@@ -171,7 +171,8 @@ func (f *TLS) PeerClient(uint64) *tls.Config {
 	pool, err := f.peer.pool()
 	if err != nil {
 		// The files became unusable after the start. The dial must fail, with the reason.
-		c.InsecureSkipVerify, c.GetClientCertificate = true, nil
+		c.InsecureSkipVerify = true
+		c.GetClientCertificate = nil
 		c.VerifyConnection = func(tls.ConnectionState) error { return err }
 		return c
 	}
@@ -211,7 +212,8 @@ func (f *TLS) checkAddress(cs tls.ConnectionState, remote net.Addr) error {
 		return certificate.ErrNotPresented
 	}
 	cert := cs.PeerCertificates[0]
-	if _, file := remote.(*net.UnixAddr); file || len(cert.IPAddresses) == 0 && len(cert.DNSNames) == 0 {
+	namesNoHost := len(cert.IPAddresses) == 0 && len(cert.DNSNames) == 0
+	if _, file := remote.(*net.UnixAddr); file || namesNoHost {
 		return nil
 	}
 	host, _, err := net.SplitHostPort(remote.String())

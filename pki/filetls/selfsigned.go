@@ -93,7 +93,8 @@ func (s *selfSigned) get() (*tls.Certificate, error) {
 
 // due reports whether to replace the certificate.
 func (s *selfSigned) due() bool {
-	cert, now := s.value.Leaf, s.now()
+	cert := s.value.Leaf
+	now := s.now()
 	return now.Before(cert.NotBefore) || now.After(cert.NotAfter.Add(-cert.NotAfter.Sub(cert.NotBefore)/12))
 }
 

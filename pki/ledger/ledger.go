@@ -78,7 +78,10 @@ func (l *Ledger) Freeze() (*View, *Changes) {
 		l.draft.revocations = new(version)
 	}
 	changes := l.changes
-	l.view, l.draft, l.changes, l.owned = l.draft, nil, nil, owned{}
+	l.view = l.draft
+	l.draft = nil
+	l.changes = nil
+	l.owned = owned{}
 	return l.view, changes
 }
 
@@ -94,7 +97,8 @@ func (l *Ledger) current() *View {
 func (l *Ledger) openDraft() *View {
 	if l.draft == nil {
 		v := *l.view
-		l.draft, l.changes = &v, newChanges()
+		l.draft = &v
+		l.changes = newChanges()
 	}
 	return l.draft
 }
@@ -197,7 +201,7 @@ func (l *Ledger) addIssued(list []*pb.Issued) bool {
 // dropExpired removes records that expired more than grace before now.
 func (l *Ledger) dropExpired(now int64) bool {
 	tokens := l.dropTokens(now)
-	if now <= grace || l.current().earliest >= now-grace && !l.hasSurplus(now) {
+	if now <= grace || (l.current().earliest >= now-grace && !l.hasSurplus(now)) {
 		return tokens
 	}
 	d := l.openDraft()
@@ -210,7 +214,8 @@ func (l *Ledger) dropExpired(now int64) bool {
 			break
 		}
 		l.dropIssued(i)
-		d.tally, dropped = nil, true
+		d.tally = nil
+		dropped = true
 	}
 	return dropped
 }
@@ -237,7 +242,9 @@ func copyOnce[K comparable, V any](m *map[K]V, owned *bool) {
 	if *owned {
 		return
 	}
-	if *m, *owned = maps.Clone(*m), true; *m == nil {
+	*m = maps.Clone(*m)
+	*owned = true
+	if *m == nil {
 		*m = make(map[K]V)
 	}
 }

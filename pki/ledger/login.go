@@ -52,7 +52,8 @@ func (v *View) LoginRuleStatus(now int64) (list []*pb.LoginRuleStatus) {
 // ChangeLoginRule sets or removes a login rule. Unless the new rule includes the old one, it revokes the
 // certificates of the old one. An error wraps ErrRejected.
 func (l *Ledger) ChangeLoginRule(c *pb.LoginRuleChange) error {
-	next, name := c.GetSet(), cmp.Or(c.GetSet().GetName(), c.GetRemove())
+	next := c.GetSet()
+	name := cmp.Or(c.GetSet().GetName(), c.GetRemove())
 	old := l.current().rules[name]
 	switch {
 	case c.GetNow() <= 0:
@@ -63,7 +64,7 @@ func (l *Ledger) ChangeLoginRule(c *pb.LoginRuleChange) error {
 		return reject("the cluster has reached its limit of %d login rules", maxLoginRules)
 	}
 	l.putRule(name, next)
-	if old == nil || next != nil && next.Includes(old) {
+	if old == nil || (next != nil && next.Includes(old)) {
 		return nil
 	}
 	l.revokeLogins(name, c.GetNow())
@@ -84,7 +85,8 @@ func (l *Ledger) revokeLogins(rule string, now int64) {
 func (l *Ledger) putRule(name string, r *pb.LoginRule) {
 	d := l.openDraft()
 	copyOnce(&d.rules, &l.owned.rules)
-	d.rules[name], l.changes.rules[name] = r, r
+	d.rules[name] = r
+	l.changes.rules[name] = r
 	if r == nil {
 		delete(d.rules, name)
 	}
@@ -128,7 +130,8 @@ func (t *tally) with(list ...*pb.Issued) *tally {
 	for _, i := range list {
 		if login := i.GetLogin(); login != nil {
 			next.records[login.GetRule()]++
-			next.newest, next.earliest = max(next.newest, login.GetNumber()), min(next.earliest, i.GetNotAfter())
+			next.newest = max(next.newest, login.GetNumber())
+			next.earliest = min(next.earliest, i.GetNotAfter())
 		}
 	}
 	return next
@@ -187,8 +190,10 @@ func surplus(list []*pb.Issued, login *pb.Login) *pb.Issued {
 	most := 1
 	for _, i := range list {
 		n := held[string(i.GetLogin().GetCaller())]
-		if n > most || n == most && found != nil && byNumber(i, found) < 0 {
-			found, most = i, n
+		winsTie := n == most && found != nil && byNumber(i, found) < 0
+		if n > most || winsTie {
+			found = i
+			most = n
 		}
 	}
 	return found
@@ -196,14 +201,16 @@ func surplus(list []*pb.Issued, login *pb.Login) *pb.Issued {
 
 // recordLogin adds the certificate of a login, and drops the expired ones of earlier logins.
 func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
-	v, rule := l.current(), r.GetLoginRule()
+	v := l.current()
+	rule := r.GetLoginRule()
 	switch {
 	case len(r.GetIssued()) != 1 || r.GetIssued()[0].GetLogin().GetRule() != rule.GetName():
 		return false, reject("a login records one certificate of its rule")
 	case !proto.Equal(v.rules[rule.GetName()], rule):
 		return false, reject("the rule was changed or removed during the login")
 	}
-	i, all := r.GetIssued()[0], v.droppable(rule.GetName(), now)
+	i := r.GetIssued()[0]
+	all := v.droppable(rule.GetName(), now)
 	if v.Record(i.GetSerial()) != nil { // proposed twice
 		return false, nil
 	}
@@ -227,7 +234,8 @@ func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
 
 func (l *Ledger) dropLogin(i *pb.Issued) {
 	l.dropIssued(i)
-	d, serial := l.openDraft(), string(i.GetSerial())
+	d := l.openDraft()
+	serial := string(i.GetSerial())
 	d.tally = nil
 	if d.revoked[serial] != nil {
 		l.dropRevocation(serial)

@@ -44,7 +44,8 @@ func (v *View) forgetsUsers() bool { return len(v.noted) >= maxNoted }
 
 // Distrusts reports whether a certificate was signed by a CA from before an eviction.
 func (v *View) Distrusts(i *pb.Issued) bool {
-	all, n := v.trust.GetGenerations(), i.GetGeneration()
+	all := v.trust.GetGenerations()
+	n := i.GetGeneration()
 	return n > 0 && n <= uint64(len(all)) && all[n-1].GetDistrusted() != 0
 }
 
@@ -63,7 +64,8 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 	var revoked, newest uint64
 	oldest := uint64(math.MaxUint64)
 	for name, n := range v.noted {
-		oldest, newest = min(oldest, n.GetNumber()), max(newest, n.GetNumber())
+		oldest = min(oldest, n.GetNumber())
+		newest = max(newest, n.GetNumber())
 		if rest, ok := strings.CutPrefix(name, holder); ok && (rest == "" || strings.HasPrefix(rest, separator)) {
 			revoked = max(revoked, n.GetNumber())
 		}
@@ -84,7 +86,8 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 // revocation, a deletion or an eviction would have included if the cluster had known of them.
 func (l *Ledger) revokeLate(list []*pb.Issued, now int64) {
 	for _, i := range list {
-		v, origin := l.current(), i.GetOrigin()
+		v := l.current()
+		origin := i.GetOrigin()
 		status := Valid
 		switch {
 		case v.Record(i.GetSerial()) != nil:

@@ -54,7 +54,8 @@ func (v *View) OriginOf(i *pb.Issued, signer *pb.Host, parent []byte) *pb.Origin
 	case p == nil:
 		o.Untraced = len(parent) > 0
 	case isOf(i, p.GetSubject()): // a renewal
-		o.First, o.Untraced = p.GetOrigin().GetFirst(), p.GetOrigin().GetUntraced()
+		o.First = p.GetOrigin().GetFirst()
+		o.Untraced = p.GetOrigin().GetUntraced()
 		if o.First == nil {
 			var offline bool
 			if o.First, offline = HostOf(p); offline && o.First == nil {
@@ -163,7 +164,8 @@ func (t *tracer) trace(i *pb.Issued) Exposure {
 
 func (t *tracer) isHost(h *pb.Host) bool {
 	same := func(o *pb.Host) bool {
-		return h.GetMember() == o.GetMember() || h.GetName() != "" && h.GetName() == o.GetName()
+		sameName := h.GetName() != "" && h.GetName() == o.GetName()
+		return h.GetMember() == o.GetMember() || sameName
 	}
 	others := t.eviction.GetOthers()
 	evicted := h != nil && same(t.eviction.GetHost())
@@ -174,7 +176,7 @@ func (t *tracer) isHost(h *pb.Host) bool {
 // isAlias compares host keys, or member IDs if the key of h was not recorded.
 func (t *tracer) isAlias(h *pb.Host) bool {
 	return slices.ContainsFunc(t.eviction.GetAliases(), func(a *pb.Host) bool {
-		return h.GetKey() == a.GetKey() || h.GetKey() == "" && h.GetMember() == a.GetMember()
+		return h.GetKey() == a.GetKey() || (h.GetKey() == "" && h.GetMember() == a.GetMember())
 	})
 }
 

@@ -58,7 +58,8 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 	if !hasLimits(r) || v.belowLimits(r, now) {
 		return nil
 	}
-	by, more := r.GetIssued()[0].GetBy(), len(r.GetIssued())
+	by := r.GetIssued()[0].GetBy()
+	more := len(r.GetIssued())
 	u := v.usageFor(by, r.GetWithin(), now)
 	if most := int(r.GetMost()); most > 0 && u.valid+more > most {
 		err := reject("%q had %d certificates issued that have not ended, and %d are possible: ask for shorter lifetimes, or have those revoked that nobody needs", by, u.valid, most)

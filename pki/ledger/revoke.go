@@ -55,7 +55,8 @@ func (v *View) Revoked() map[string]*pb.Revoked {
 // sorted, are rejected, and so are those of a distrusted CA. serials has the exceptions, other than valid logins:
 // whether a certificate with that hexadecimal serial number is valid, whatever its user and CA.
 func (v *View) Revocations() (users []string, serials map[string]bool) {
-	v, serials = v.orEmpty(), map[string]bool{}
+	v = v.orEmpty()
+	serials = map[string]bool{}
 	for _, i := range v.issued.all() {
 		if v.isException(i) {
 			serials[hex.EncodeToString(i.GetSerial())] = true
@@ -106,7 +107,8 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 	}
 	user := l.subjectOf(r.GetUser())
 	for serial, i := range l.current().issued.all() {
-		if i.GetMember() == r.GetMember() && i.GetMember() != 0 || l.logsInAs(i, user) {
+		belongsToMember := i.GetMember() == r.GetMember() && i.GetMember() != 0
+		if belongsToMember || l.logsInAs(i, user) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), now, false) || changed
 		}
 	}

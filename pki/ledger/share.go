@@ -27,7 +27,7 @@ func (v *View) occupancyAt(now int64, caller string) occupancy {
 }
 
 func (v *View) nearlyFullWith(o occupancy) bool {
-	return o.all >= nearlyFull || len(v.rules) > 0 && o.all-o.logins >= nearlyFullForLogins
+	return o.all >= nearlyFull || (len(v.rules) > 0 && o.all-o.logins >= nearlyFullForLogins)
 }
 
 // CheckShare returns an error that wraps ErrRejected if another certificate for a caller would take space that

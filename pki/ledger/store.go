@@ -166,7 +166,8 @@ func Open(tx *bbolt.Tx) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	v.issued, v.revocations = newInventory(issued), new(version)
+	v.issued = newInventory(issued)
+	v.revocations = new(version)
 	return &Ledger{view: v}, nil
 }
 
@@ -197,7 +198,8 @@ func loadTrust(tx *bbolt.Tx, into *pb.Trust) error {
 	if b == nil {
 		return nil
 	}
-	into.Vault, into.Admission = new(pb.Vault), new(pb.Admission)
+	into.Vault = new(pb.Vault)
+	into.Admission = new(pb.Admission)
 	for key, m := range map[string]proto.Message{trustVault: into.Vault, trustAdmission: into.Admission} {
 		raw := b.Get([]byte(key))
 		if err := proto.Unmarshal(raw, m); err != nil || raw == nil {

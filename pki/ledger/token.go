@@ -194,7 +194,8 @@ func (l *Ledger) useToken(u *pb.JoinTokenUse, now int64) (bool, error) {
 		return false, nil
 	}
 	used := proto.CloneOf(t)
-	used.UsedBy, used.Used = u.GetKey(), now
+	used.UsedBy = u.GetKey()
+	used.Used = now
 	l.putToken(used)
 	return true, nil
 }

@@ -93,8 +93,10 @@ func (v *View) trimOrder(now int64) []*pb.Issued {
 // certificate may not have expired by the clocks of other members.
 func (l *Ledger) dropEarly(i *pb.Issued) {
 	l.dropIssued(i)
-	d, serial := l.current(), string(i.GetSerial())
-	revocation, user := d.revoked[serial], d.noted[i.GetSubject()]
+	d := l.current()
+	serial := string(i.GetSerial())
+	revocation := d.revoked[serial]
+	user := d.noted[i.GetSubject()]
 	if revocation == nil || user == nil {
 		return
 	}

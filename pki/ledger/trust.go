@@ -59,7 +59,8 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	for _, g := range next.GetGenerations() {
 		l.changes.generations[g.GetNumber()] = g
 	}
-	l.changes.trust[trustVault], l.changes.trust[trustAdmission] = next.GetVault(), next.GetAdmission()
+	l.changes.trust[trustVault] = next.GetVault()
+	l.changes.trust[trustAdmission] = next.GetAdmission()
 	if c.GetDistrust() {
 		l.revokeTokens(func(*pb.JoinToken) bool { return true }, now) // the evicted host may have created some
 	}
@@ -85,7 +86,8 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 
 func (l *Ledger) markEvicted(m *pb.CertifiedMember) {
 	m = proto.CloneOf(m)
-	m.Evicted, m.HostKey = true, ""
+	m.Evicted = true
+	m.HostKey = ""
 	l.ownMembers()[m.GetId()] = m
 	l.changes.members[m.GetId()] = m
 }
@@ -94,7 +96,8 @@ func (l *Ledger) markEvicted(m *pb.CertifiedMember) {
 // the vault.
 func aged(g *pb.Generation, c *pb.ChangeTrust, now int64) *pb.Generation {
 	g = proto.CloneOf(g)
-	g.SealedPeerKey, g.SealedClientKey = nil, nil
+	g.SealedPeerKey = nil
+	g.SealedClientKey = nil
 	if g.GetNumber() <= c.GetRetire() && g.GetRetired() == 0 {
 		g.Retired = now
 	}
@@ -105,7 +108,8 @@ func aged(g *pb.Generation, c *pb.ChangeTrust, now int64) *pb.Generation {
 }
 
 func checkTrust(c *pb.ChangeTrust, have *pb.Trust, now int64) error {
-	vault, latest := c.GetVault(), uint64(len(have.GetGenerations()))
+	vault := c.GetVault()
+	latest := uint64(len(have.GetGenerations()))
 	switch {
 	case latest == 0:
 		return reject("there are no CAs yet")

@@ -58,7 +58,8 @@ func (k *HostKey) parseMark(line string) {
 	case f[0] == distrustLine:
 		m.generation = max(m.generation, n)
 	case f[0] == distrustKeyLine && len(f) == 4:
-		m.identified, m.keys[f[3]] = max(m.identified, n), true
+		m.identified = max(m.identified, n)
+		m.keys[f[3]] = true
 	case f[0] == replacedKeyLine && len(f) == 4 && !m.keys[f[3]]:
 		m.keys[f[3]] = false
 	}
@@ -109,7 +110,8 @@ func (k *HostKey) Distrust(trustDomain string, generation uint64) error {
 // had. If the eviction is new to this host, all secrets that were replaced before it are distrusted too.
 func (k *HostKey) DistrustKeys(trustDomain string, generation uint64, ids ...[]byte) error {
 	k.mu.Lock()
-	m, add := k.of(trustDomain), map[string]bool{}
+	m := k.of(trustDomain)
+	add := map[string]bool{}
 	for _, id := range ids {
 		if text := hex.EncodeToString(id); !m.keys[text] {
 			add[text] = true

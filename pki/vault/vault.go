@@ -165,6 +165,7 @@ func SameOpeners(a, b []*pb.Opener) bool {
 	order := func(x, y *pb.Opener) int {
 		return cmp.Or(cmp.Compare(x.GetMember(), y.GetMember()), cmp.Compare(x.GetRecipient(), y.GetRecipient()))
 	}
-	a, b = slices.SortedFunc(slices.Values(a), order), slices.SortedFunc(slices.Values(b), order)
+	a = slices.SortedFunc(slices.Values(a), order)
+	b = slices.SortedFunc(slices.Values(b), order)
 	return slices.EqualFunc(a, b, func(x, y *pb.Opener) bool { return proto.Equal(x, y) })
 }

@@ -64,7 +64,9 @@ func (j *verifier) upTo(ca *x509.Certificate) error {
 
 // authority describes the CA that signed.
 func (j *verifier) authority() {
-	ca, name, end := j.by, j.by.cert.Subject.CommonName, j.by.cert.NotAfter.UTC().Format(time.RFC3339)
+	ca := j.by
+	name := j.by.cert.Subject.CommonName
+	end := j.by.cert.NotAfter.UTC().Format(time.RFC3339)
 	switch now := j.Now; {
 	case ca.retired && j.cert.IsCA:
 		j.v.find("signature", Failed, "the cluster has retired this CA: distribute the new CA file to the programs that trust it")

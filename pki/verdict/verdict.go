@@ -175,7 +175,10 @@ func (j *verifier) read(text []byte) bool {
 // purpose tells what the certificate is for.
 func (j *verifier) purpose() {
 	profile, use := purposeOf(j.cert)
-	j.v.Profile, j.v.Holder, j.v.Serial, j.v.Until = profile, wording.Printable(certificate.Holder(j.cert)), certificate.SerialText(j.cert.SerialNumber.Bytes()), j.cert.NotAfter.UTC()
+	j.v.Profile = profile
+	j.v.Holder = wording.Printable(certificate.Holder(j.cert))
+	j.v.Serial = certificate.SerialText(j.cert.SerialNumber.Bytes())
+	j.v.Until = j.cert.NotAfter.UTC()
 	n, err := certificate.NameOf(j.cert)
 	switch {
 	case j.cert.IsCA && j.For != "":
@@ -198,7 +201,8 @@ var usesOf = map[certificate.Profile]string{certificate.ProfileClient: "clients"
 // purposeOf returns the profile of a certificate, and its purpose in words. The profile is "" if the
 // certificate is valid for all profiles. The words are empty if it is valid for none.
 func purposeOf(cert *x509.Certificate) (certificate.Profile, string) {
-	server, client := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth), slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
+	server := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+	client := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 	var p certificate.Profile
 	switch {
 	case len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0, slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny):
@@ -215,10 +219,12 @@ func purposeOf(cert *x509.Certificate) (certificate.Profile, string) {
 
 // dates compares the dates of the certificate with the clocks.
 func (j *verifier) dates() {
-	now, whose := j.Now, "here"
+	now := j.Now
+	whose := "here"
 	if told := j.Cluster.GetNow(); told != 0 {
 		const tolerated = time.Minute
-		now, whose = time.Unix(told, 0), "on the member"
+		now = time.Unix(told, 0)
+		whose = "on the member"
 		if gap := j.Now.Sub(now); gap.Abs() > tolerated {
 			j.v.find("clock", Warning, "this host's clock differs from the member's by %s: synchronize it, or programs on this host may reject valid certificates", wording.Off(gap.Abs()))
 		}
@@ -238,9 +244,11 @@ func (j *verifier) dates() {
 
 // key checks whether a key matches the certificate. The key is in the same file, or in one beside it.
 func (j *verifier) key(text []byte) {
-	content, where := j.Key, j.KeyFile
+	content := j.Key
+	where := j.KeyFile
 	if content == nil && certificate.HasKey(text) {
-		content, where = text, "the same file"
+		content = text
+		where = "the same file"
 	}
 	if content == nil && j.cert.IsCA {
 		return // those who trust a CA do not have its key

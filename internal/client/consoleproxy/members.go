@@ -124,7 +124,8 @@ func (m *members) login(ctx context.Context, rejected string) (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	auth := m.cluster.Auth
-	if auth.Username == "" || m.token != "" && m.token != rejected {
+	hasUsableToken := m.token != "" && m.token != rejected
+	if auth.Username == "" || hasUsableToken {
 		return m.token, nil
 	}
 	body, err := json.Marshal(map[string]string{"name": auth.Username, "password": auth.Password})
@@ -155,13 +156,18 @@ func (m *members) login(ctx context.Context, rejected string) (string, error) {
 // a member is never repeated, since it may be a write; only later requests go to the next member.
 func (m *members) send(r *http.Request, body []byte) (*http.Response, error) {
 	var failures []string
-	first, n := m.current.Load(), int64(len(m.hosts))
+	first := m.current.Load()
+	n := int64(len(m.hosts))
 	for step := range n {
 		i := (first + step) % n
 		var connected atomic.Bool
 		out := r.Clone(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
-		out.URL.Scheme, out.URL.Host, out.Host = m.scheme, m.hosts[i], ""
-		out.Body, out.ContentLength, out.TransferEncoding = http.NoBody, int64(len(body)), nil
+		out.URL.Scheme = m.scheme
+		out.URL.Host = m.hosts[i]
+		out.Host = ""
+		out.Body = http.NoBody
+		out.ContentLength = int64(len(body))
+		out.TransferEncoding = nil
 		if len(body) > 0 {
 			out.Body = io.NopCloser(bytes.NewReader(body))
 		}

@@ -203,7 +203,8 @@ type stored struct {
 // relocate points the files that were moved or copied with the store to their new place.
 func (s Store) relocate(c *stored) {
 	for _, path := range c.files() {
-		from, dir := c.SavedIn, filepath.Dir(*path)
+		from := c.SavedIn
+		dir := filepath.Dir(*path)
 		if from == "" && (filepath.Base(dir) == c.Name || !exists(*path)) {
 			from = filepath.Dir(filepath.Dir(dir)) // if --save-context stored the file
 		}

@@ -124,7 +124,8 @@ func run(ctx context.Context, editor term.Command, file string) error {
 
 // withoutAddedNewline removes the final newline that many editors add. A new value of several lines keeps it.
 func withoutAddedNewline(before, after string) string {
-	if strings.HasSuffix(before, "\n") || before == "" && strings.Count(after, "\n") > 1 {
+	newMultiline := before == "" && strings.Count(after, "\n") > 1
+	if strings.HasSuffix(before, "\n") || newMultiline {
 		return after
 	}
 	if cut, ok := strings.CutSuffix(after, "\r\n"); ok && !strings.HasSuffix(before, "\r") {

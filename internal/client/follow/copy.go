@@ -148,7 +148,8 @@ func (r *replicator) awaitCopy(ctx context.Context, st *conclavepb.FollowStatusR
 		case s.GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_COPYING:
 			return errStateChanged
 		case s.GetCopy() != now.GetCopy() || s.GetMain() != now.GetMain() || s.GetSub() != now.GetSub():
-			now, moved = s, time.Now()
+			now = s
+			moved = time.Now()
 		}
 	}
 	return nil
@@ -231,9 +232,11 @@ func (r *replicator) send(ctx context.Context, part *conclavepb.FollowFeed) erro
 // at the first missing revision. That revision is older than the compaction that removed them at the
 // source, so no client can read it.
 func (c *copier) records(ctx context.Context, st *conclavepb.FollowStatusResponse) error {
-	at, next := c.main+1, uint32(firstTombstoneSub)
+	at := c.main + 1
+	next := uint32(firstTombstoneSub)
 	if c.sub >= firstTombstoneSub && c.sub != lastSub { // an earlier copy was interrupted while deleting them
-		at, next = c.main, c.sub+1
+		at = c.main
+		next = c.sub + 1
 	}
 	if err := c.sendUpTo(ctx, at); err != nil {
 		return err
@@ -290,7 +293,8 @@ func (c *copier) deleteStale(ctx context.Context, at int64, next uint32) error {
 				return err
 			}
 			r := &conclavepb.FollowRecord{Main: at, Sub: next, Deleted: true, Value: value}
-			records, size = append(records, r), size+recordSize(r)
+			records = append(records, r)
+			size += recordSize(r)
 			next++
 		}
 		if err := c.sendRecords(ctx, records); err != nil {

@@ -41,7 +41,8 @@ func (q *eventQueue) add(ctx context.Context, events []*clientv3.Event) error {
 		return err
 	}
 	q.mu.Lock()
-	q.records, q.bytes = append(q.records, records...), q.bytes+size
+	q.records = append(q.records, records...)
+	q.bytes += size
 	full := q.bytes > maxQueuedBytes
 	q.mu.Unlock()
 	wait.Signal(q.added)
@@ -62,7 +63,8 @@ func (q *eventQueue) drain() []*conclavepb.FollowRecord {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	records := q.records
-	q.records, q.bytes = nil, 0
+	q.records = nil
+	q.bytes = 0
 	wait.Signal(q.drained)
 	return records
 }
@@ -84,7 +86,8 @@ func recordsOf(events []*clientv3.Event) (records []*conclavepb.FollowRecord, si
 		if err != nil {
 			return nil, 0, err
 		}
-		records, size = append(records, r), size+recordSize(r)
+		records = append(records, r)
+		size += recordSize(r)
 	}
 	return records, size, nil
 }
@@ -139,7 +142,9 @@ func (r *replicator) sendRevisions(ctx context.Context, after int64, records []*
 			if n > 0 && size+part > maxStepBytes {
 				break
 			}
-			n, size, part = i+1, size+part, 0
+			n = i + 1
+			size += part
+			part = 0
 		}
 		last := records[n-1].GetMain()
 		var err error
@@ -151,7 +156,8 @@ func (r *replicator) sendRevisions(ctx context.Context, after int64, records []*
 		if err != nil {
 			return after, err
 		}
-		after, records = last, records[n:]
+		after = last
+		records = records[n:]
 		r.progress.observeCopy(after)
 	}
 	return after, nil

@@ -67,7 +67,8 @@ func (p *reporter) fprintf(to io.Writer, format string, args ...any) {
 }
 
 func (p *reporter) show() {
-	replicated, newest := p.replicated.Load(), p.newest.Load()
+	replicated := p.replicated.Load()
+	newest := p.newest.Load()
 	lag := max(newest-replicated, 0)
 	p.mu.Lock()
 	first := lag == 0 && !p.caughtUp
@@ -86,7 +87,8 @@ func (p *reporter) update(text string) {
 	switch now := time.Now(); {
 	case p.terminal && now.Sub(p.last) >= term.RedrawInterval:
 		term.Redraw(p.out, text)
-		p.drawn, p.last = true, now
+		p.drawn = true
+		p.last = now
 	case !p.terminal && now.Sub(p.last) >= logInterval:
 		fmt.Fprintln(p.out, p.line(text))
 		p.last = now

@@ -60,7 +60,8 @@ func (r *relay) run(ctx context.Context, cluster *clientv3.Client, stderr io.Wri
 		r.renewers.Go(func() { (&renewer{conn: r.source.conn}).run(drainCtx, r.source.renewals) })
 	}
 	defer r.work.Wait()
-	running, lastWarning := make(map[string]context.CancelFunc), ""
+	running := make(map[string]context.CancelFunc)
+	lastWarning := ""
 	for {
 		addresses, warning := r.findAddresses(ctx, cluster)
 		r.updateStreams(ctx, running, addresses)
@@ -234,7 +235,8 @@ func (s *relayStream) sendHeartbeats(ctx, drainCtx context.Context, abort func()
 		heartbeat := &conclavepb.RelayAnswer{}
 		select {
 		case <-shutdown:
-			shutdown, heartbeat.Leaving = nil, true
+			shutdown = nil
+			heartbeat.Leaving = true
 		case <-tick:
 		case <-drainCtx.Done():
 			return

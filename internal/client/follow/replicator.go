@@ -84,7 +84,9 @@ func newReplicator(o Options) *replicator {
 // connected calls do with both clusters connected.
 func (r *replicator) connected(ctx context.Context, do func() error) error {
 	return source.Connect(ctx, &r.from, &r.to, func(source, dest *clientv3.Client) error {
-		r.source, r.cluster, r.service = source, dest, conclavepb.NewFollowClient(dest.ActiveConnection())
+		r.source = source
+		r.cluster = dest
+		r.service = conclavepb.NewFollowClient(dest.ActiveConnection())
 		return do()
 	})
 }

@@ -162,7 +162,8 @@ func (r *replicator) compareKeys(ctx context.Context, revision int64) error {
 		for _, kv := range dst.Kvs {
 			size += len(kv.Key) + len(kv.Value)
 		}
-		from, limit = end, min(max(compareBytes*len(dst.Kvs)/size, 1), 1024)
+		from = end
+		limit = min(max(compareBytes*len(dst.Kvs)/size, 1), 1024)
 	}
 }
 

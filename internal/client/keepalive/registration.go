@@ -80,7 +80,8 @@ func (r *Registration) Register(ctx context.Context) error {
 		}
 		return exists
 	}
-	r.lease, r.rev = lease, resp.Header.Revision
+	r.lease = lease
+	r.rev = resp.Header.Revision
 	r.Replace = false // later registrations must not overwrite another client's key
 	return nil
 }

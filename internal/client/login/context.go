@@ -30,7 +30,10 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 	due := func() bool {
 		text, _ := os.ReadFile(saved.Cert) // a missing file is replaced too
 		cert, err := certificate.FirstCertificate(text)
-		return force || err != nil || time.Until(cert.NotAfter) < expiryMargin && time.Now().After(certificate.RenewAt(cert))
+		if force || err != nil {
+			return true
+		}
+		return time.Until(cert.NotAfter) < expiryMargin && time.Now().After(certificate.RenewAt(cert))
 	}
 	if !due() {
 		return nil

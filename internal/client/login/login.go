@@ -136,7 +136,7 @@ func (c Cluster) Renew(ctx context.Context, source Source, last *Certificate) (*
 	if err != nil {
 		return nil, err
 	}
-	if resp, err := c.send(ctx, config, &pb.JoinRequest{Check: last.Leaf.Raw}); err != nil || resp.GetCurrent() && bytes.Equal(resp.GetIssued().GetCaPem(), last.CAPEM) {
+	if resp, err := c.send(ctx, config, &pb.JoinRequest{Check: last.Leaf.Raw}); err != nil || (resp.GetCurrent() && bytes.Equal(resp.GetIssued().GetCaPem(), last.CAPEM)) {
 		return last, err
 	}
 	return c.Login(ctx, source)
@@ -166,12 +166,14 @@ func requireMember(cs tls.ConnectionState) error {
 
 // send tries the endpoints in random order, and returns the first response that holds for the whole cluster.
 func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinRequest) (*pb.JoinResponse, error) {
-	backoff, until := wait.Backoff{Min: 200 * time.Millisecond, Max: 2 * time.Second}, time.Now().Add(c.CommandTimeout)
+	backoff := wait.Backoff{Min: 200 * time.Millisecond, Max: 2 * time.Second}
+	until := time.Now().Add(c.CommandTimeout)
 	for {
 		var errs []string
 		transient := false
 		for _, i := range rand.Perm(len(c.Endpoints)) {
-			to, resp := c.Endpoints[i], new(pb.JoinResponse)
+			to := c.Endpoints[i]
+			resp := new(pb.JoinResponse)
 			if !strings.Contains(to, "://") {
 				to = "https://" + to
 			}

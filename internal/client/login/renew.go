@@ -39,7 +39,8 @@ type ExpiryError struct {
 func (e *ExpiryError) Expired() bool { return time.Now().After(e.Cert.NotAfter) }
 
 func (e *ExpiryError) Error() string {
-	name, at := e.Context.Name, e.Cert.NotAfter.UTC().Format(time.RFC3339)
+	name := e.Context.Name
+	at := e.Cert.NotAfter.UTC().Format(time.RFC3339)
 	switch {
 	case e.Expired():
 		return fmt.Sprintf("the certificate of context %q expired at %s", name, at)
@@ -62,7 +63,8 @@ func (c Cluster) renewIfDue(ctx context.Context, saved contexts.Context) error {
 	ownsFiles := saved.Owns(saved.Cert) && saved.Owns(saved.Key)
 	automatic := ownsFiles && notRenewable == nil && otherCA == nil
 
-	left, expiring := time.Until(cert.NotAfter), &ExpiryError{Context: saved, Cert: cert}
+	left := time.Until(cert.NotAfter)
+	expiring := &ExpiryError{Context: saved, Cert: cert}
 	report := certificate.ExpiresSoon(cert, time.Now())
 	if automatic && 0 < left && left <= request.Lifetime/3 {
 		expiring.Cause = c.renew(ctx, saved, cert, request)

@@ -37,7 +37,8 @@ func (s Source) Token(ctx context.Context) (string, error) {
 		return "", errors.New("--id-token-file takes the name of a file, not the token itself")
 	}
 	if s.File != "" {
-		what, read = "--id-token-file "+s.File, s.read
+		what = "--id-token-file " + s.File
+		read = s.read
 	}
 	err := read(ctx, &out)
 	text := strings.TrimSpace(textfile.Text(out.data))
@@ -69,7 +70,10 @@ func (s Source) run(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("no token after %v", commandTimeout))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.Command)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = s.Dir, out, s.Stderr, time.Second
+	cmd.Dir = s.Dir
+	cmd.Stdout = out
+	cmd.Stderr = s.Stderr
+	cmd.WaitDelay = time.Second
 	if err := cmd.Run(); !errors.Is(err, exec.ErrWaitDelay) { // a browser that it started may keep the output open
 		return cmp.Or(context.Cause(ctx), err)
 	}

@@ -50,11 +50,15 @@ func Run(ctx context.Context, o Options) error {
 		return client.ConfigErrorf("%w", err)
 	}
 	if o.Revision > 1 {
-		m.copyRev, m.next, m.resuming = o.Revision-1, o.Revision, true
+		m.copyRev = o.Revision - 1
+		m.next = o.Revision
+		m.resuming = true
 	}
-	from, to := &source.Cluster{Options: o.Source}, &source.Cluster{Options: o.Dest, Name: "destination", FlagPrefix: "--dest-"}
+	from := &source.Cluster{Options: o.Source}
+	to := &source.Cluster{Options: o.Dest, Name: "destination", FlagPrefix: "--dest-"}
 	return source.Connect(ctx, from, to, func(source, dest *clientv3.Client) error {
-		m.source, m.dest = source, dest
+		m.source = source
+		m.dest = dest
 		ctx, cancel := context.WithCancel(ctx)
 		var counting sync.WaitGroup
 		defer counting.Wait()
@@ -116,7 +120,9 @@ func (m *mirror) run(ctx context.Context) error {
 			return fmt.Errorf("%w: --rev %d is too old to resume from; without --rev all keys are copied, but keys deleted since then remain at the destination", err, m.next)
 		case errors.Is(err, rpctypes.ErrCompacted):
 			fmt.Fprintln(m.stderr, "The source was compacted: scanning all its keys for changes")
-			m.copied, m.copyRev, m.cursor = false, 0, ""
+			m.copied = false
+			m.copyRev = 0
+			m.cursor = ""
 			continue
 		case !client.IsUnavailable(err):
 			return m.withResumeHint(err)
@@ -203,7 +209,10 @@ func (m *mirror) copyAll(ctx context.Context) error {
 	if len(m.known) == 0 && m.pass == 1 {
 		fmt.Fprintf(m.stderr, "The source has no keys with the prefix %q yet: waiting for changes\n", m.prefix)
 	}
-	m.copied, m.resuming, m.next, m.previous = true, false, m.copyRev+1, nil
+	m.copied = true
+	m.resuming = false
+	m.next = m.copyRev + 1
+	m.previous = nil
 	return nil
 }
 
@@ -263,7 +272,8 @@ func (m *mirror) watch(ctx context.Context, w *source.Watch) error {
 			if err := m.applyRevision(ctx, events[:n]); err != nil {
 				return err
 			}
-			m.next, events = rev+1, events[n:]
+			m.next = rev + 1
+			events = events[n:]
 		}
 		if time.Since(m.saved) < saveInterval {
 			return nil
@@ -310,13 +320,15 @@ type batch struct {
 // limit.
 func (m *mirror) add(ctx context.Context, b *batch, op clientv3.Op, maxBytes int) error {
 	size := 2*len(op.KeyBytes()) + len(op.ValueBytes()) // the transaction has the key twice
-	full := len(b.ops) == m.maxOps || maxBytes > 0 && b.size+size > maxBytes
+	exceedsBytes := maxBytes > 0 && b.size+size > maxBytes
+	full := len(b.ops) == m.maxOps || exceedsBytes
 	if len(b.ops) > 0 && full {
 		if err := m.write(ctx, b); err != nil {
 			return err
 		}
 	}
-	b.ops, b.size = append(b.ops, op), b.size+size
+	b.ops = append(b.ops, op)
+	b.size += size
 	return nil
 }
 
@@ -341,7 +353,8 @@ func (m *mirror) write(ctx context.Context, b *batch) error {
 		if resp.Header.Revision < m.destRev {
 			return m.destinationRewound(resp.Header.Revision)
 		}
-		m.destRev, done = resp.Header.Revision, resp.Succeeded
+		m.destRev = resp.Header.Revision
+		done = resp.Succeeded
 	}
 	m.written.Add(int64(len(b.ops)))
 	*b = batch{}

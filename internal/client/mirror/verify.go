@@ -47,9 +47,11 @@ func (m *mirror) verify(ctx context.Context) error {
 	if err := m.verifyDestination(callCtx, newest); err != nil {
 		return err
 	}
-	was, mirrored := m.id, max(m.copyRev, m.next-1)
+	was := m.id
+	mirrored := max(m.copyRev, m.next-1)
 	if m.previous != nil {
-		was, mirrored = m.previous.Source, max(mirrored, m.previous.Revision)
+		was = m.previous.Source
+		mirrored = max(mirrored, m.previous.Revision)
 	}
 	switch {
 	case was.ClusterID != 0 && was.ReplacedBy(now):
@@ -145,7 +147,9 @@ func (m *mirror) verifyDigest(ctx context.Context, revision int64, want uint64) 
 // first run may have had a --rev too, so keys may be missing, but only those that are older than
 // all keys that were mirrored.
 func (m *mirror) verifyResume(ctx context.Context) error {
-	oldestFound, newestMissing, missing := int64(math.MaxInt64), int64(0), 0
+	oldestFound := int64(math.MaxInt64)
+	newestMissing := int64(0)
+	missing := 0
 	err := m.eachPage(ctx, 0, func(page []*mvccpb.KeyValue) error {
 		values, err := m.destValues(ctx, page)
 		if err != nil {
@@ -155,7 +159,8 @@ func (m *mirror) verifyResume(ctx context.Context) error {
 			switch value, found := values[m.destKey(kv.Key)]; {
 			case kv.ModRevision >= m.next: // it will be written
 			case !found:
-				newestMissing, missing = max(newestMissing, kv.ModRevision), missing+1
+				newestMissing = max(newestMissing, kv.ModRevision)
+				missing++
 			case !bytes.Equal(value, kv.Value):
 				return m.diverged("its key %q is older than --rev %d and has a different value at the destination, unless it was changed there", kv.Key, m.next)
 			default:
@@ -182,7 +187,8 @@ func (m *mirror) destValues(ctx context.Context, page []*mvccpb.KeyValue) (map[s
 		values[m.destKey(kv.Key)] = nil
 	}
 	found := make(map[string][]byte, len(page))
-	from, end := max(m.destKey(page[0].Key), "\x00"), m.destKey(page[len(page)-1].Key)+"\x00"
+	from := max(m.destKey(page[0].Key), "\x00")
+	end := m.destKey(page[len(page)-1].Key) + "\x00"
 	err := eachPage(ctx, m.dest, from, end, 0, func(kvs []*mvccpb.KeyValue) error {
 		for _, kv := range kvs {
 			if _, wanted := values[string(kv.Key)]; wanted {

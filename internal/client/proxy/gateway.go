@@ -38,7 +38,8 @@ func RunGateway(ctx context.Context, o GatewayOptions) error {
 	}
 	defer ln.Close()
 	g := newGateway(addresses, o.RetryDelay, o.Cluster.Dial, o.Log)
-	g.addr, g.tls = ln.Addr(), o.VerifyTLS
+	g.addr = ln.Addr()
+	g.tls = o.VerifyTLS
 	g.guard = &clusterGuard{cluster: &o.Cluster, log: o.Log, endpoints: func() (usable []string) {
 		for i, e := range g.endpoints {
 			if !e.rejected.Load() {
@@ -145,7 +146,8 @@ func (g *gateway) dialEndpoint(ctx context.Context, e *gatewayEndpoint) net.Conn
 	e.verified.Store(err == nil)
 	rejected := errors.Is(err, errLoop) || errors.Is(err, errUnverified)
 	wasRejected := e.rejected.Swap(rejected)
-	if was := e.failed.Swap(err != nil); was != (err != nil) || rejected && !wasRejected {
+	newlyRejected := rejected && !wasRejected
+	if was := e.failed.Swap(err != nil); was != (err != nil) || newlyRejected {
 		if err != nil {
 			g.log.Warn().Err(err).Str("address", e.address).Stringer("interval", g.retry).Msg("deactivated endpoint")
 			return nil
@@ -198,7 +200,8 @@ func (g *gateway) serve(ctx context.Context, in net.Conn) {
 // because data can no longer be delivered.
 func pipe(to, from net.Conn) {
 	if _, err := io.Copy(to, from); err != nil {
-		_, _ = to.Close(), from.Close()
+		_ = to.Close()
+		_ = from.Close()
 		return
 	}
 	if half, ok := to.(interface{ CloseWrite() error }); ok {

@@ -95,8 +95,11 @@ func newGRPCProxy(o GRPCOptions) (*grpcProxy, error) {
 		return nil, err
 	}
 	// The proxy's login is only for its own requests. Clients authenticate themselves.
-	cfg.Username, cfg.Password, cfg.Token = "", "", ""
-	cfg.AutoSyncInterval, cfg.PermitWithoutStream = o.AutoSyncInterval, o.PermitWithoutStream
+	cfg.Username = ""
+	cfg.Password = ""
+	cfg.Token = ""
+	cfg.AutoSyncInterval = o.AutoSyncInterval
+	cfg.PermitWithoutStream = o.PermitWithoutStream
 	cfg.DialOptions = append(cfg.DialOptions, grpc.WithNoProxy())
 	if o.Cluster.Dialer != nil {
 		cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {

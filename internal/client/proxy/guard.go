@@ -30,10 +30,11 @@ func leadsTo(to netip.AddrPort, listener net.Addr) bool {
 	if !ok || int(to.Port()) != tcp.Port {
 		return false
 	}
-	ip, own := to.Addr().Unmap().WithZone(""), tcp.AddrPort().Addr().Unmap().WithZone("")
+	ip := to.Addr().Unmap().WithZone("")
+	own := tcp.AddrPort().Addr().Unmap().WithZone("")
 	switch {
 	case !own.IsUnspecified():
-		return ip == own || ip.IsUnspecified() && own.IsLoopback() // the unspecified address is dialed as loopback
+		return ip == own || (ip.IsUnspecified() && own.IsLoopback()) // the unspecified address is dialed as loopback
 	case ip.IsLoopback(), ip.IsUnspecified():
 		return true
 	}

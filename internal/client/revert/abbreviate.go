@@ -18,12 +18,14 @@ func Abbreviate(diff []Line) {
 		}
 		a, b := []rune(diff[i-1].Text), []rune(diff[i].Text)
 		head, tail := commonEnds(a, b)
-		diff[i-1].Text, diff[i].Text = omitEnds(a, head, tail), omitEnds(b, head, tail)
+		diff[i-1].Text = omitEnds(a, head, tail)
+		diff[i].Text = omitEnds(b, head, tail)
 	}
 }
 
 func omitEnds(line []rune, head, tail int) string {
-	from, to := max(head-contextRunes, 0), len(line)-max(tail-contextRunes, 0)
+	from := max(head-contextRunes, 0)
+	to := len(line) - max(tail-contextRunes, 0)
 	return omit(line[:from]) + string(line[from:to]) + omit(line[to:])
 }
 

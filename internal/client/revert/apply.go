@@ -51,7 +51,9 @@ type writer struct {
 // valid after an error too.
 func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, error) {
 	w := &writer{plan: p, stepKeys: StepKeys}
-	w.Already, w.Skipped, w.Base = p.Already, maps.Clone(p.Skipped), p.opts.Preview
+	w.Already = p.Already
+	w.Skipped = maps.Clone(p.Skipped)
+	w.Base = p.opts.Preview
 	in := bufio.NewReader(io.NewSectionReader(p.file, 0, math.MaxInt64))
 	var step []Change
 	size := 0
@@ -65,10 +67,12 @@ func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, er
 			if err := w.write(ctx, step); err != nil {
 				return w.Result, err
 			}
-			step, size = step[:0], 0
+			step = step[:0]
+			size = 0
 			progress(i)
 		}
-		step, size = append(step, c), size+c.Size()
+		step = append(step, c)
+		size += c.Size()
 	}
 	err := w.write(ctx, step)
 	if err == nil {

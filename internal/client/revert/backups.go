@@ -184,7 +184,8 @@ func (b *Backups) at(ctx context.Context, o *branch.Branch, target segment.Targe
 		} else if first := windows[next].First; target.Revision == 0 && time.Until(first.Time) > time.Minute {
 			return nil, fmt.Errorf("the next backup is dated in the future, at %s, so a clock was wrong, and the backups cannot be searched by time: specify a revision", first)
 		}
-		w, replayTo = windows[next], segment.Target{Revision: windows[next].First.Revision}
+		w = windows[next]
+		replayTo = segment.Target{Revision: windows[next].First.Revision}
 	}
 	s, err := b.open(ctx, o, w, replayTo)
 	if err != nil {

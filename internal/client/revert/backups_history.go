@@ -88,7 +88,8 @@ func boundary(parent, child *branch.Branch) string {
 // branch replays the windows of one branch. A gap is an error, unless the history has no specific
 // start and continues after it.
 func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Target) (gap error) {
-	reached, windows := o.First, o.Windows()
+	reached := o.First
+	windows := o.Windows()
 	lacks := func(w segment.Window) bool {
 		return w.Broken() && (upTo == segment.Target{} || upTo.Time.After(w.Last.Time))
 	}
@@ -115,7 +116,10 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 		if err := r.window(ctx, o, w, from, upTo); err != nil {
 			return err
 		}
-		if gap, reached, r.started = nil, w.Last.Revision, true; lacks(w) || upTo.Revision > reached {
+		gap = nil
+		reached = w.Last.Revision
+		r.started = true
+		if lacks(w) || upTo.Revision > reached {
 			gap = gapAfter(w.Last)
 		}
 	}
@@ -140,7 +144,7 @@ func (r *replay) window(ctx context.Context, o *branch.Branch, w segment.Window,
 		return err
 	}
 	err = s.cursor.Observe([]byte(r.keys.Key), []byte(r.keys.End), func(at time.Time, e *mvccpb.Event) error {
-		if rev := e.Kv.ModRevision; rev <= start || upTo.Revision > 0 && rev > upTo.Revision {
+		if rev := e.Kv.ModRevision; rev <= start || (upTo.Revision > 0 && rev > upTo.Revision) {
 			return nil // one entry can have several revisions
 		}
 		return r.each(at, e)

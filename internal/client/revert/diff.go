@@ -69,11 +69,15 @@ func edits(a, b []string) (lines []Line) {
 		for i < len(a) && j < len(b) {
 			switch at := i*width + j; {
 			case a[i] == b[j]:
-				lines, i, j = append(lines, Line{' ', a[i]}), i+1, j+1
+				lines = append(lines, Line{' ', a[i]})
+				i++
+				j++
 			case common[at+width] >= common[at+1]:
-				lines, i = append(lines, Line{'-', a[i]}), i+1
+				lines = append(lines, Line{'-', a[i]})
+				i++
 			default:
-				lines, j = append(lines, Line{'+', b[j]}), j+1
+				lines = append(lines, Line{'+', b[j]})
+				j++
 			}
 		}
 	}

@@ -43,7 +43,9 @@ func (c *Cluster) checkProgress(ctx context.Context) error {
 	defer cancel()
 	status, _ := pb.NewMaintenanceClient(c.Client.ActiveConnection()).Status(ctx, &pb.StatusRequest{}) // later versions may require root
 	var minor, patch int
-	if n, _ := fmt.Sscanf(status.GetVersion(), "3.%d.%d", &minor, &patch); n == 2 && (minor < 4 || minor == 4 && patch < 31 || minor == 5 && patch < 13) {
+	parsed, _ := fmt.Sscanf(status.GetVersion(), "3.%d.%d", &minor, &patch)
+	tooOld := minor < 4 || (minor == 4 && patch < 31) || (minor == 5 && patch < 13)
+	if parsed == 2 && tooOld {
 		return fmt.Errorf("etcd %s cannot tell where the history ends; this command requires conclave, or at least etcd 3.4.31 or 3.5.13", status.GetVersion())
 	}
 	return nil

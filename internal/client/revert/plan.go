@@ -154,7 +154,9 @@ func (c *cursor) take(key []byte) (found *mvccpb.KeyValue) {
 func (p *Plan) fill(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	target, preview, current := newCursor(p.opts.Target), newCursor(p.cluster.Scan(ctx, p.opts.Keys, p.opts.Preview)), &cursor{}
+	target := newCursor(p.opts.Target)
+	preview := newCursor(p.cluster.Scan(ctx, p.opts.Keys, p.opts.Preview))
+	current := &cursor{}
 	resumed := p.opts.Current > p.opts.Preview
 	if resumed {
 		current = newCursor(p.cluster.Scan(ctx, p.opts.Keys, p.opts.Current))
@@ -165,7 +167,7 @@ func (p *Plan) fill(ctx context.Context) error {
 			return err // a scan that failed must not be mistaken for one without further keys
 		}
 		first := target.next
-		if first == nil || preview.next != nil && bytes.Compare(preview.next.Key, first.Key) < 0 {
+		if first == nil || (preview.next != nil && bytes.Compare(preview.next.Key, first.Key) < 0) {
 			first = preview.next
 		}
 		if first == nil {
@@ -256,7 +258,8 @@ func (p *Plan) applyLeasePolicy(ctx context.Context, c *Change) error {
 func (c Change) event() *mvccpb.Event {
 	e := &mvccpb.Event{Kv: c.After}
 	if c.After == nil {
-		e.Type, e.Kv = mvccpb.DELETE, &mvccpb.KeyValue{Key: c.Key}
+		e.Type = mvccpb.DELETE
+		e.Kv = &mvccpb.KeyValue{Key: c.Key}
 	}
 	if c.Before != nil {
 		e.PrevKv = &mvccpb.KeyValue{ModRevision: c.Before.ModRevision}

@@ -53,7 +53,8 @@ func (s *Set) writeDir(dir string) error {
 	if err != nil {
 		return errors.Unwrap(err)
 	}
-	names, created := s.names(), map[string]bool{}
+	names := s.names()
+	created := map[string]bool{}
 	for _, name := range names {
 		i, _ := slices.BinarySearch(names, name+"/")
 		isParent := i < len(names) && strings.HasPrefix(names[i], name+"/")
@@ -112,8 +113,11 @@ func (s *Set) walk(root, dir, parent string, linked bool) error {
 	// In a Kubernetes volume, the visible names are links into ..data, which links to ..TIMESTAMP.
 	volume := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "..data" && e.Type() == fs.ModeSymlink })
 	for _, e := range entries {
-		name, path, isLink := e.Name(), filepath.Join(dir, e.Name()), e.Type() == fs.ModeSymlink
-		if slices.Contains(gitFiles, name) || volume && strings.HasPrefix(name, "..") {
+		name := e.Name()
+		path := filepath.Join(dir, e.Name())
+		isLink := e.Type() == fs.ModeSymlink
+		volumeMetadata := volume && strings.HasPrefix(name, "..")
+		if slices.Contains(gitFiles, name) || volumeMetadata {
 			continue
 		}
 		if rest, ok := strings.CutPrefix(name, escaped); ok {

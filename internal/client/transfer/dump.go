@@ -52,7 +52,8 @@ func (d *etcdDump) add(item []byte) error {
 		return fmt.Errorf("entry %d of the etcdctl dump is invalid: its key and value must be in base64", d.entries)
 	}
 	d.hasValues = d.hasValues || len(e.Value) > 0
-	key, lease := string(e.Key), cmp.Or(e.Lease.String(), "0")
+	key := string(e.Key)
+	lease := cmp.Or(e.Lease.String(), "0")
 	if lease == "0" {
 		return d.keys.add(key, string(e.Value))
 	}

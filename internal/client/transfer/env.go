@@ -43,7 +43,8 @@ func (s *Set) decodeEnv(in io.Reader) error {
 				return fmt.Errorf("line %d: %w", line, err)
 			}
 		}
-		text, line = text[len(match[0]):], line+strings.Count(match[0], "\n")
+		text = text[len(match[0]):]
+		line += strings.Count(match[0], "\n")
 	}
 	return nil
 }
@@ -51,7 +52,8 @@ func (s *Set) decodeEnv(in io.Reader) error {
 // encodeEnv uses no escapes, because programs disagree about them. A shell can source the result safely.
 func (s *Set) encodeEnv(out *bufio.Writer) error {
 	for _, name := range s.names() {
-		value, quote := s.Values[name], "'"
+		value := s.Values[name]
+		quote := "'"
 		if envWord.MatchString(value) {
 			quote = ""
 		} else if strings.Contains(value, "'") {

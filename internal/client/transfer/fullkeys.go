@@ -29,7 +29,7 @@ func (s *Set) FullKeys(prefix string) FullKeys {
 
 // Doubles reports whether a key of the import has the prefix twice, or its final slash.
 func (f FullKeys) Doubles(key string) bool {
-	return f.repeats || f.prefix != "" && strings.HasPrefix(key, f.prefix+"/")
+	return f.repeats || (f.prefix != "" && strings.HasPrefix(key, f.prefix+"/"))
 }
 
 // Replacement returns the doubled key that the import writes instead of a key with the prefix, if there is one.

@@ -30,7 +30,8 @@ func (l Location) Ignored(ctx context.Context) (files []string, err error) {
 	}
 	for _, dir := range dirs {
 		found, gitErr := ignoredIn(ctx, root, dir)
-		files, err = append(files, found...), cmp.Or(err, gitErr)
+		files = append(files, found...)
+		err = cmp.Or(err, gitErr)
 	}
 	slices.Sort(files)
 	return slices.Compact(files), err

@@ -113,7 +113,8 @@ func Collect(prefix string, scan revert.Scan, opts Options) (*Set, error) {
 	s := newSet(opts)
 	kv, err := scan()
 	for ; kv != nil; kv, err = scan() {
-		name, value := string(kv.Key[len(prefix):]), string(kv.Value)
+		name := string(kv.Key[len(prefix):])
+		value := string(kv.Value)
 		if kv.Lease == 0 {
 			err = s.add(name, value)
 		} else {
@@ -131,7 +132,8 @@ func (s *Set) Scan(prefix string) revert.Scan {
 	names := s.names()
 	return func() (kv *mvccpb.KeyValue, _ error) {
 		if len(names) > 0 {
-			kv, names = &mvccpb.KeyValue{Key: []byte(prefix + names[0]), Value: []byte(s.Values[names[0]])}, names[1:]
+			kv = &mvccpb.KeyValue{Key: []byte(prefix + names[0]), Value: []byte(s.Values[names[0]])}
+			names = names[1:]
 		}
 		return kv, nil
 	}

@@ -92,7 +92,8 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 	if err == nil {
 		err = t.scan(ctx, c, t.Revision, t.add)
 	}
-	t.HistoryVersions, t.HistoryBytes = t.HistoryVersions-t.Keys, t.HistoryBytes-t.Bytes
+	t.HistoryVersions -= t.Keys
+	t.HistoryBytes -= t.Bytes
 	t.link()
 	return err
 }
@@ -105,7 +106,8 @@ func (t *Tree) scan(ctx context.Context, c *revert.Cluster, revision int64, each
 	if err != nil {
 		return err
 	}
-	next, progress := c.Scan(ctx, keys, revision), t.opts.Progress("key", resp.Count)
+	next := c.Scan(ctx, keys, revision)
+	progress := t.opts.Progress("key", resp.Count)
 	for done := int64(1); ; done++ {
 		kv, err := next()
 		if kv == nil {
@@ -125,7 +127,8 @@ func (t *Tree) add(kv *mvccpb.KeyValue) {
 		t.closeLast()
 	}
 	for t.last.depth < t.opts.Depth && (t.last == &t.Entry || len(t.last.Name) < len(kv.Key)) {
-		name, from := kv.Key, min(len(t.last.Name)+1, len(kv.Key))
+		name := kv.Key
+		from := min(len(t.last.Name)+1, len(kv.Key))
 		if slash := bytes.IndexByte(name[from:], '/'); slash >= 0 {
 			name = name[:from+slash+1]
 		}
@@ -143,7 +146,8 @@ func (e *Entry) contains(key []byte) bool {
 }
 
 func (t *Tree) closeLast() {
-	t.largest, t.last = append(t.largest, t.last), t.last.parent
+	t.largest = append(t.largest, t.last)
+	t.last = t.last.parent
 	if len(t.largest)/2 > t.opts.Limit {
 		t.trim()
 	}

@@ -61,7 +61,8 @@ func (b *grpcBody) nextMessage() error {
 	if err != nil {
 		return err
 	}
-	size, largest := int64(binary.BigEndian.Uint32(prefix[1:])), int64(b.call.opts.MaxMessageBytes)
+	size := int64(binary.BigEndian.Uint32(prefix[1:]))
+	largest := int64(b.call.opts.MaxMessageBytes)
 	b.left = prefixBytes + size
 	if compressed := prefix[0] != 0; compressed || size > largest {
 		size = largest

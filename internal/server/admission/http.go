@@ -100,9 +100,11 @@ func requestCost(r *http.Request, class Class) int64 {
 
 // writeRefusal responds in the form of gRPC's errors, or of the JSON gateway's.
 func (c *Controller) writeRefusal(w http.ResponseWriter, r *http.Request, s *status.Status) {
-	control, header := http.NewResponseController(w), w.Header()
+	control := http.NewResponseController(w)
+	header := w.Header()
 	deadline := time.Now().Add(c.opts.StallTimeout)
-	_, _ = control.SetReadDeadline(deadline), control.SetWriteDeadline(deadline)
+	_ = control.SetReadDeadline(deadline)
+	_ = control.SetWriteDeadline(deadline)
 	if IsGRPC(r) {
 		header.Set("Content-Type", "application/grpc")
 		header.Set("Grpc-Status", strconv.Itoa(int(s.Code())))

@@ -60,7 +60,8 @@ func collect(members []Member, request func(member uint64) (*pb.MemberAdoption, 
 			if err != nil {
 				report = &pb.MemberAdoption{Error: err.Error()}
 			}
-			report.Id, report.Name = m.ID, m.Name
+			report.Id = m.ID
+			report.Name = m.Name
 			reports[i] = report
 		})
 	}

@@ -60,7 +60,7 @@ func (c *call) admit(format byte, size int) {
 		ok = c.raise(&c.work, n)
 	case n <= shortCallBytes:
 		l = &k.shortCalls
-		ok = l.Len() == 0 && c.tryRaise(&c.work, n) || c.raiseExempt(&c.work, n)
+		ok = (l.Len() == 0 && c.tryRaise(&c.work, n)) || c.raiseExempt(&c.work, n)
 	default:
 		l = &k.longCalls
 		ok = l.Len() == 0 && c.tryHold(n)
@@ -161,7 +161,8 @@ func (c *conn) endWait(w *waiter, hold *budget.Hold) []byte {
 		hold.Release()
 	default:
 		call.keepHold(hold)
-		call.admitted, call.receivedAt = w.length, c.checks
+		call.admitted = w.length
+		call.receivedAt = c.checks
 		c.lower(&call.input, int64(max(cap(call.body)-call.admitted, 0)))
 		if call.received {
 			return call.takeBody()
@@ -213,7 +214,8 @@ func (s *stream) admitNext() error {
 	c.mu.Lock()
 	if hold != nil && s.open() {
 		s.keepHold(hold)
-		s.admitted, s.receivedAt = prefix+size, c.checks
+		s.admitted = prefix + size
+		s.receivedAt = c.checks
 		return nil
 	}
 	if hold != nil {

@@ -131,5 +131,8 @@ func (c *call) run() {
 // drop forgets what was to be sent. conn.mu is held.
 func (c *call) drop() {
 	c.pending.Free()
-	c.pending, c.left, c.taken, c.hasStatus = nil, 0, 0, false
+	c.pending = nil
+	c.left = 0
+	c.taken = 0
+	c.hasStatus = false
 }

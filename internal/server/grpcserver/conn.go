@@ -275,7 +275,9 @@ func (c *conn) handleFrame(f http2.Frame) error {
 // countControlFrame counts a frame that carries no request; see maxControlFrames. c.mu is held.
 func (c *conn) countControlFrame() error {
 	if now := c.lastRead.Load(); c.controlFramesAt != c.sent || now-c.controlFramesSince > int64(controlFramePeriod) {
-		c.controlFramesAt, c.controlFramesSince, c.controlFrames = c.sent, now, 0
+		c.controlFramesAt = c.sent
+		c.controlFramesSince = now
+		c.controlFrames = 0
 	}
 	if c.controlFrames++; c.controlFrames > maxControlFrames {
 		return flood("more than %d control frames within %v", maxControlFrames, controlFramePeriod)
@@ -346,7 +348,8 @@ func (c *conn) goAway(code http2.ErrCode, why string, reason error) {
 	defer c.mu.Unlock()
 	c.closeFor(reason)
 	if !c.refuseAll {
-		c.refuseAll, c.final = true, c.last
+		c.refuseAll = true
+		c.final = c.last
 	}
 	c.releaseAcks()
 	_ = c.framer.WriteGoAway(c.final, code, []byte(why))
@@ -382,7 +385,8 @@ func (c *conn) drained() {
 	if !c.draining || c.refuseAll {
 		return
 	}
-	c.refuseAll, c.final = true, c.last
+	c.refuseAll = true
+	c.final = c.last
 	_ = c.framer.WriteGoAway(c.final, http2.ErrCodeNo, nil)
 	if len(c.calls) == 0 {
 		c.closeAfterFlush()

@@ -69,7 +69,8 @@ func (c *conn) resetAt(call *call, t time.Time) {
 
 // expireAt makes sure that expire runs soon after the given age. c.mu is held.
 func (c *conn) expireAt(age int64) {
-	if c.ended || c.expiryAt != 0 && c.expiryAt <= age {
+	alreadyScheduled := c.expiryAt != 0 && c.expiryAt <= age
+	if c.ended || alreadyScheduled {
 		return
 	}
 	c.expiryAt = age
@@ -87,7 +88,8 @@ func (c *conn) expire() {
 	defer c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, next := c.age(), int64(0)
+	now := c.age()
+	next := int64(0)
 	for _, call := range c.calls {
 		switch {
 		case call.expires == 0:

@@ -34,7 +34,8 @@ type headerReader struct {
 }
 
 func (h *headerReader) init(limit uint32, reserve func(int64) error) {
-	h.limit, h.reserve = limit, reserve
+	h.limit = limit
+	h.reserve = reserve
 	h.decoder = hpack.NewDecoder(tableSize, h.add)
 	h.decoder.SetMaxStringLength(int(limit))
 }
@@ -46,7 +47,8 @@ func (h *headerReader) add(f hpack.HeaderField) {
 		return
 	}
 	if f.Name == "grpc-timeout" {
-		h.timeout, h.timed = f.Value, true
+		h.timeout = f.Value
+		h.timed = true
 		return
 	}
 	h.fields = append(h.fields, f)
@@ -54,9 +56,14 @@ func (h *headerReader) add(f hpack.HeaderField) {
 
 // read decodes the block that begins with f. It reads the frames in which the block continues.
 func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, error)) error {
-	h.fields, h.timeout, h.timed, h.size, h.tooLarge = h.fields[:0], "", false, 0, false
+	h.fields = h.fields[:0]
+	h.timeout = ""
+	h.timed = false
+	h.size = 0
+	h.tooLarge = false
 	h.decoder.SetEmitEnabled(true)
-	block, ended := f.HeaderBlockFragment(), f.HeadersEnded()
+	block := f.HeaderBlockFragment()
+	ended := f.HeadersEnded()
 	for taken := uint64(0); ; {
 		// The frames themselves count too: they could be empty, and continue forever.
 		if taken += uint64(len(block)) + fieldOverhead; taken > 2*uint64(h.limit) {
@@ -79,7 +86,8 @@ func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, err
 		if !ok {
 			return http2.ConnectionError(http2.ErrCodeProtocol)
 		}
-		block, ended = c.HeaderBlockFragment(), c.HeadersEnded()
+		block = c.HeaderBlockFragment()
+		ended = c.HeadersEnded()
 	}
 	if h.decoder.Close() != nil {
 		return http2.ConnectionError(http2.ErrCodeCompression)

@@ -73,7 +73,8 @@ func (c *conn) acknowledge(data [8]byte) {
 // releaseAcks puts the responses to pings into the output. c.mu is held.
 func (c *conn) releaseAcks() {
 	c.out = append(c.out, c.acks...)
-	c.acks, c.volume = c.acks[:0], 0
+	c.acks = c.acks[:0]
+	c.volume = 0
 }
 
 func (c *conn) sendAcks() {
@@ -120,7 +121,8 @@ func (c *conn) checkClient() {
 	defer c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	heard, now := c.lastRead.Load(), c.age()
+	heard := c.lastRead.Load()
+	now := c.age()
 	switch silent := time.Duration(now - heard); {
 	case c.ended:
 	case c.lastPing > heard:

@@ -100,16 +100,21 @@ func (c *conn) reserveHeaders(n int64) error {
 // reserve counts a new call, or refuses it. conn.mu is held.
 func (c *call) reserve(headerBytes int64) bool {
 	k := c.conn
-	c.itself.pool, c.input.pool = &k.queuedPool, &k.queuedPool
-	c.work.pool, c.unsent.pool = &k.requestPool, &k.streamPool
+	c.itself.pool = &k.queuedPool
+	c.input.pool = &k.queuedPool
+	c.work.pool = &k.requestPool
+	c.unsent.pool = &k.streamPool
 	c.receivedAt = k.checks
-	n, lacking := callBytes+headerBytes, refusal.Memory
+	n := callBytes + headerBytes
+	lacking := refusal.Memory
 	switch {
 	case c.request.streams():
 		c.itself.pool = &k.streamPool
-		n, lacking = n+streamBytes, refusal.Streams
+		n += streamBytes
+		lacking = refusal.Streams
 	case c.request.method.blocking:
-		c.itself.pool, c.work.pool = &k.streamPool, &k.streamPool
+		c.itself.pool = &k.streamPool
+		c.work.pool = &k.streamPool
 		lacking = refusal.Streams
 	}
 	if !c.raise(&c.itself, n) {

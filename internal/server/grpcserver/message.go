@@ -28,7 +28,8 @@ var (
 
 // sizeOf reads the size of the message at the beginning of b.
 func (c *call) sizeOf(b []byte) (int, error) {
-	size, most := binary.BigEndian.Uint32(b[1:]), c.conn.opts.MaxMessage
+	size := binary.BigEndian.Uint32(b[1:])
+	most := c.conn.opts.MaxMessage
 	if int64(size) > int64(most) {
 		return 0, status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", size, most)
 	}

@@ -47,7 +47,9 @@ type output struct {
 
 func (o *output) init(mu *sync.Mutex) {
 	o.eased.L = mu
-	o.window, o.firstWindow, o.frame = initialWindow, initialWindow, maxFrame
+	o.window = initialWindow
+	o.firstWindow = initialWindow
+	o.frame = maxFrame
 }
 
 // buffer is where the framer writes to.
@@ -84,7 +86,8 @@ func (c *call) encode(room []byte, message any, err error) (encoded, error) {
 	if err != nil {
 		return encoded{}, err
 	}
-	s, compressor := c.conn.Server, c.request.compressor
+	s := c.conn.Server
+	compressor := c.request.compressor
 	if s.opts.Append != nil && compressor == nil {
 		if b, ok := s.opts.Append(append(room, make([]byte, prefix)...), message); ok {
 			binary.BigEndian.PutUint32(b[1:], uint32(len(b)-prefix))
@@ -167,7 +170,8 @@ func (c *conn) setStatus(call *call, s *status.Status, httpCode int) {
 		return
 	}
 	if call.left > 0 {
-		call.hasStatus, call.status = true, s
+		call.hasStatus = true
+		call.status = s
 		return
 	}
 	c.sendStatus(call, s, httpCode)
@@ -247,7 +251,8 @@ func (c *conn) sendPart(call *call, n int) {
 	call.window -= int64(n)
 	c.volume += n
 	call.left -= n
-	call.sentAt, c.dataSentAt = c.checks, c.checks
+	call.sentAt = c.checks
+	c.dataSentAt = c.checks
 	for n > 0 {
 		first := call.pending[0]
 		take := min(n, first.Len()-call.taken)
@@ -256,7 +261,8 @@ func (c *conn) sendPart(call *call, n int) {
 		if call.taken += take; call.taken == first.Len() {
 			first.Free()
 			call.pending[0] = nil
-			call.pending, call.taken = call.pending[1:], 0
+			call.pending = call.pending[1:]
+			call.taken = 0
 		}
 	}
 	if call.left == 0 {

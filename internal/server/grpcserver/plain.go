@@ -70,7 +70,8 @@ func (s *stream) servePlain() {
 }
 
 func (x *exchange) request() (*http.Request, error) {
-	s, p := x.s, x.s.request.plain
+	s := x.s
+	p := x.s.request.plain
 	u, err := url.ParseRequestURI(p.path)
 	if err != nil {
 		return nil, err
@@ -99,9 +100,12 @@ func (x *exchange) request() (*http.Request, error) {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
 	if s.received && len(s.in) == 0 && r.ContentLength <= 0 {
-		r.Body, r.ContentLength = http.NoBody, 0
+		r.Body = http.NoBody
+		r.ContentLength = 0
 	}
-	x.length, x.sized, x.expects = r.ContentLength, r.ContentLength >= 0, strings.EqualFold(r.Header.Get("Expect"), "100-continue")
+	x.length = r.ContentLength
+	x.sized = r.ContentLength >= 0
+	x.expects = strings.EqualFold(r.Header.Get("Expect"), "100-continue")
 	return r.WithContext(context.WithValue(s.call, http.LocalAddrContextKey, s.conn.net.LocalAddr())), nil
 }
 
@@ -119,7 +123,8 @@ func (x *exchange) Read(p []byte) (int, error) {
 
 // take takes what has come of the body.
 func (x *exchange) take(p []byte) (int, error) {
-	s, c := x.s, x.s.conn
+	s := x.s
+	c := x.s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if x.closed {
@@ -138,7 +143,7 @@ func (x *exchange) take(p []byte) (int, error) {
 	x.length -= int64(n)
 	over := s.received && len(s.in) == 0
 	switch {
-	case x.sized && (x.length < 0 || over && x.length > 0):
+	case x.sized && (x.length < 0 || (over && x.length > 0)):
 		return 0, errBodyLength
 	case n > 0:
 		return n, nil
@@ -189,7 +194,8 @@ func (x *exchange) Header() http.Header { return x.header }
 // WriteHeader implements http.ResponseWriter. Informational responses are dropped.
 func (x *exchange) WriteHeader(code int) {
 	if x.written == nil && code >= http.StatusOK {
-		x.code, x.written = code, x.header.Clone()
+		x.code = code
+		x.written = x.header.Clone()
 	}
 }
 
@@ -228,7 +234,8 @@ func (x *exchange) start(body []byte) {
 	if _, ok := h["Date"]; !ok {
 		h.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	}
-	s, c := x.s, x.s.conn
+	s := x.s
+	c := x.s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.open() {

@@ -81,7 +81,9 @@ func (c *conn) parse(fields []hpack.HeaderField) *request {
 		r.malformed = true
 		return r
 	}
-	kind, hosts, authorities := strings.Join(md["content-type"], ","), md["host"], min(len(p.authority), 1)
+	kind := strings.Join(md["content-type"], ",")
+	hosts := md["host"]
+	authorities := min(len(p.authority), 1)
 	if p.authority == "" && len(hosts) == 1 {
 		p.authority = hosts[0]
 	}
@@ -136,7 +138,8 @@ func (c *conn) find(r *request, path string) *rejection {
 func (r *request) noteType(kinds []string) (isGRPC bool) {
 	for _, kind := range kinds {
 		if rest, ok := strings.CutPrefix(kind, grpcType); ok && (rest == "" || rest[0] == '+' || rest[0] == ';') {
-			isGRPC, r.subtype = true, rest[min(1, len(rest)):]
+			isGRPC = true
+			r.subtype = rest[min(1, len(rest)):]
 		}
 	}
 	return isGRPC

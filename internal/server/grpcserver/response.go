@@ -38,7 +38,8 @@ const (
 // limitTable follows the client's setting. Few clients have one, so the entries are simply given up.
 func (a *responseHeaders) limitTable(size uint32) {
 	if size < tableSize && !a.literal {
-		a.literal, a.shrink = true, true
+		a.literal = true
+		a.shrink = true
 	}
 }
 
@@ -137,7 +138,8 @@ func escape(s string) string {
 
 // appendHeaders appends a header block in as many frames as the client's limit asks for.
 func appendHeaders(b []byte, id uint32, block []byte, most int, ended bool) []byte {
-	kind, flags := http2.FrameHeaders, http2.Flags(0)
+	kind := http2.FrameHeaders
+	flags := http2.Flags(0)
 	if ended {
 		flags = http2.FlagHeadersEndStream
 	}
@@ -150,7 +152,8 @@ func appendHeaders(b []byte, id uint32, block []byte, most int, ended bool) []by
 		if len(block) == 0 {
 			return b
 		}
-		kind, flags = http2.FrameContinuation, 0
+		kind = http2.FrameContinuation
+		flags = 0
 	}
 }
 

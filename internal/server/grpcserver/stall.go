@@ -78,7 +78,7 @@ func (c *conn) resetStalledResponses(all bool) {
 		}
 		paced := call.request.method != nil && call.request.method.paced
 		hasRequest := call.hold != nil || call.work.bytes > 0
-		if hasRequest || all && !paced {
+		if hasRequest || (all && !paced) {
 			call.interrupt(refusal.Stalled)
 		}
 	}
@@ -112,7 +112,8 @@ func (c *conn) resetStalledRequests() {
 // whether there are any to count. c.mu is held.
 func (c *conn) countWriteBuffers() bool {
 	if len(c.out) == 0 && c.dataSentAt != c.checks {
-		c.out, c.spare = nil, nil
+		c.out = nil
+		c.spare = nil
 	}
 	n := int64(max(cap(c.out)+cap(c.spare)+c.inWrite-2*idleBuffer, 0))
 	if more := n - c.writeBuffers.Bytes(); more > 0 {

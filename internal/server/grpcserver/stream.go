@@ -45,7 +45,8 @@ func (c *call) openStream() {
 		c.conn.mu.Unlock()
 		return
 	}
-	c.stream, c.running = s, true
+	c.stream = s
+	c.running = true
 	c.conn.streams++
 	c.conn.mu.Unlock()
 	c.conn.start(c)

@@ -129,7 +129,8 @@ func (c *call) appendBody(b []byte) bool {
 // takeBody returns the message for the handler, which counts as running from now on. conn.mu is held.
 func (c *call) takeBody() []byte {
 	b := c.body
-	c.body, c.running = nil, true
+	c.body = nil
+	c.running = true
 	return b
 }
 
@@ -180,7 +181,9 @@ func (c *call) fail(err error) { c.refuse(&rejection{http.StatusOK, statusOf(err
 // capture is an interceptor that only keeps what it is given, for runUnary.
 func capture(ctx context.Context, message any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	c := ctx.(*call)
-	c.message, c.info, c.handler = message, info, handler
+	c.message = message
+	c.info = info
+	c.handler = handler
 	return nil, nil
 }
 

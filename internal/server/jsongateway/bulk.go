@@ -41,7 +41,8 @@ func (c *jsonCounter) Read(p []byte) (int, error) {
 		case c.escaped:
 			c.escaped = false
 		case c.quoted:
-			c.quoted, c.escaped = b != '"', b == '\\'
+			c.quoted = b != '"'
+			c.escaped = b == '\\'
 		default:
 			c.count(b)
 		}
@@ -98,8 +99,8 @@ func reachesList(d protoreflect.MessageDescriptor, seen map[protoreflect.FullNam
 	seen[d.FullName()] = true
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
-		isList := f.IsMap() || f.IsList() && f.Kind() != protoreflect.EnumKind
-		if isList || f.Message() != nil && reachesList(f.Message(), seen) {
+		isList := f.IsMap() || (f.IsList() && f.Kind() != protoreflect.EnumKind)
+		if isList || (f.Message() != nil && reachesList(f.Message(), seen)) {
 			return true
 		}
 	}

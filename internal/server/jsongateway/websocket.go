@@ -68,7 +68,9 @@ func (g *Gateway) serveWebSocket(w http.ResponseWriter, r *http.Request) {
 	g.running.Go(func() { s.ping(g.opts.PingInterval) })
 
 	call := r.Clone(context.WithValue(ctx, inboundKey{}, inbound{ticket: ticket, requests: q}))
-	call.Method, call.Body, call.ContentLength = http.MethodPost, q, -1
+	call.Method = http.MethodPost
+	call.Body = q
+	call.ContentLength = -1
 	call.Header.Set("Content-Type", "application/json")
 	if token := tokenOf(r); token != "" {
 		call.Header.Set("Authorization", bearer+" "+token)

@@ -74,7 +74,8 @@ func newAcceptor(m *Mux, s *socket) *acceptor {
 	}
 	switch s.role {
 	case RoleClient, roleGRPCOnly:
-		a.grpc, a.extra = m.grpc, m.opts.Extra
+		a.grpc = m.grpc
+		a.extra = m.opts.Extra
 	case roleHTTPOnly:
 		a.http = m.http[RoleClient]
 	case RoleMetrics:
@@ -122,7 +123,8 @@ func (a *acceptor) run() {
 			backoff.Reset()
 			limitUnsent(raw)
 			c := newConn(tcpconn.Wrap(raw))
-			c.mux, c.old = a.mux, a.old
+			c.mux = a.mux
+			c.old = a.old
 			if !a.reserveSlot(c) {
 				_ = c.Close()
 				return
@@ -217,7 +219,8 @@ func (a *acceptor) route(c *conn) (*queue, net.Conn, error) {
 	case err != nil:
 		return nil, nil, err
 	case string(first) == debugPreface && a.grpc != nil:
-		c.unread, c.debug = nil, true
+		c.unread = nil
+		c.debug = true
 		return a.grpc, c, nil
 	case first[0] == tlsHandshakeRecord && a.tls != nil:
 		return a.handshake(c)
@@ -282,7 +285,7 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 		a.mux.closeAtExpiry(c, state.PeerCertificates[0].NotAfter)
 		a.mux.certs.add(c, state.PeerCertificates)
 	}
-	if a.http == nil || a.grpc != nil && c.offersOnlyH2() {
+	if a.http == nil || (a.grpc != nil && c.offersOnlyH2()) {
 		return a.grpc, t, nil
 	}
 	return a.http, t, nil

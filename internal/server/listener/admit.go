@@ -39,7 +39,8 @@ var probeRequests = []string{"GET /healt", "GET /livez", "GET /ready"}
 // A refused client gets no HTTP/2 settings. Otherwise a gRPC library would consider the connection
 // successful, and reconnect without backoff.
 func (a *acceptor) admit(c *conn, ready net.Conn, to *queue) (net.Conn, error) {
-	pool, who := a.mux.pool, c.client(to == a.grpc)
+	pool := a.mux.pool
+	who := c.client(to == a.grpc)
 	lacking := pool.establish(c, who)
 	if lacking == "" {
 		return ready, nil

@@ -159,7 +159,7 @@ func (m *Mux) CertificateInvalid(ctx context.Context) bool {
 		return false
 	}
 	chain := info.State.PeerCertificates
-	return !time.Now().Before(chain[0].NotAfter) || m.opts.Revoked != nil && m.opts.Revoked(chain) != nil
+	return !time.Now().Before(chain[0].NotAfter) || (m.opts.Revoked != nil && m.opts.Revoked(chain) != nil)
 }
 
 // revocationInterval is the time between two checks for revoked certificates. A connection may outlive

@@ -60,7 +60,8 @@ func (o *observedConn) Write(p []byte) (int, error) {
 
 func (o *observedConn) Close() error {
 	o.mu.Lock()
-	done, reason := o.done, o.goAwayError()
+	done := o.done
+	reason := o.goAwayError()
 	o.done = true
 	o.mu.Unlock()
 	switch {

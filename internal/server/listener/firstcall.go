@@ -64,7 +64,8 @@ func (m *Mux) routeByFirstCall(c *h2Conn) (net.Conn, error) {
 	if !isHTTP {
 		return replay, nil
 	}
-	c.raw.received, c.raw.sent = nil, nil
+	c.raw.received = nil
+	c.raw.sent = nil
 	_ = c.SetDeadline(time.Time{})
 	c.dispatched.Store(true)
 	_ = c.http.send(context.Background(), replay)

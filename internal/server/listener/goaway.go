@@ -29,7 +29,8 @@ func goAwayTime(chain []*x509.Certificate, now time.Time) time.Time {
 		return time.Time{}
 	}
 	cert := chain[0]
-	left, life := cert.NotAfter.Sub(now), cert.NotAfter.Sub(cert.NotBefore)
+	left := cert.NotAfter.Sub(now)
+	life := cert.NotAfter.Sub(cert.NotBefore)
 	notice := min(life*3/10, left/2)
 	if notice < minNotice {
 		return time.Time{}
@@ -106,15 +107,18 @@ func (f *frameTracker) observe(b []byte) {
 			if http2.FrameType(f.header[3]) == http2.FrameGoAway {
 				f.goAway = append(f.goAway, b[:n]...)
 			}
-			f.rest, b = f.rest-n, b[n:]
+			f.rest -= n
+			b = b[n:]
 			continue
 		}
 		n := copy(f.header[f.have:], b)
-		f.have, b = f.have+n, b[n:]
+		f.have += n
+		b = b[n:]
 		if f.have < frameHeader {
 			return
 		}
-		f.have, f.rest = 0, int(f.header[0])<<16|int(f.header[1])<<8|int(f.header[2])
+		f.have = 0
+		f.rest = int(f.header[0])<<16 | int(f.header[1])<<8 | int(f.header[2])
 		switch http2.FrameType(f.header[3]) {
 		case http2.FrameGoAway:
 			f.goAway = nil

@@ -112,7 +112,8 @@ func (a *acceptor) takeStalled(now time.Time) (stalled *conn) {
 			return nil
 		}
 		if waited > longest {
-			stalled, longest = c, waited
+			stalled = c
+			longest = waited
 		}
 	}
 	if longest <= evictAfter {

@@ -28,14 +28,18 @@ type ExtraProtocol struct {
 func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 	adapt := func(c *tls.Config) *tls.Config {
 		c = c.Clone()
-		c.NextProtos, c.MinVersion = []string{debugProtocol, protoH2, protoHTTP1}, max(c.MinVersion, tls.VersionTLS12)
+		c.NextProtos = []string{debugProtocol, protoH2, protoHTTP1}
+		c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
 		switch a.socket.role {
 		case roleGRPCOnly:
 			c.NextProtos = []string{debugProtocol, protoH2}
 		case RoleDiscovery:
-			c.ClientAuth, c.ClientCAs, c.VerifyConnection, c.VerifyPeerCertificate = tls.NoClientCert, nil, nil, nil
+			c.ClientAuth = tls.NoClientCert
+			c.ClientCAs = nil
+			c.VerifyConnection = nil
+			c.VerifyPeerCertificate = nil
 		}
-		if a.socket.role == RoleConsole || a.mux.opts.CertificateOptional && a.socket.role != RoleMetrics {
+		if a.socket.role == RoleConsole || (a.mux.opts.CertificateOptional && a.socket.role != RoleMetrics) {
 			makeClientCertOptional(c)
 		}
 		return c
@@ -45,7 +49,8 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 	inner := base.GetConfigForClient
 	choose := func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if c, ok := hello.Conn.(*conn); ok {
-			c.protocols, c.serverName = hello.SupportedProtos, hello.ServerName
+			c.protocols = hello.SupportedProtos
+			c.serverName = hello.ServerName
 			c.debug = slices.Contains(c.protocols, debugProtocol)
 			if err := a.awaitReady(c); err != nil {
 				return nil, err

@@ -50,15 +50,18 @@ type Recorder struct {
 
 // Run records a step every Interval, until ctx is done.
 func (r *Recorder) Run(ctx context.Context, sample func() Sample) {
-	last, began := sample(), time.Now()
+	last := sample()
+	began := time.Now()
 	for wait.For(ctx, time.Until(time.Now().Add(settle).Truncate(Interval).Add(Interval))) {
-		s, now := sample(), time.Now()
+		s := sample()
+		now := time.Now()
 		seconds := now.Sub(began).Seconds()
 		r.add(Step{
 			End: now.Round(Interval).Unix(), Size: s.Size, InUse: s.InUse,
 			Reads: s.Reads.since(last.Reads, seconds), Writes: s.Writes.since(last.Writes, seconds),
 		})
-		last, began = s, now
+		last = s
+		began = now
 	}
 }
 

@@ -124,7 +124,8 @@ func (o *observer) watch(what kv.Watch, handle eventHandler) error {
 			return nil
 		}
 		// Authorize the read for each event again, because permissions can change.
-		user, req := auth.FromContext(o.stream.Context()), &pb.WatchCreateRequest{Key: what.Key, RangeEnd: what.End}
+		user := auth.FromContext(o.stream.Context())
+		req := &pb.WatchCreateRequest{Key: what.Key, RangeEnd: what.End}
 		if err := auth.Reauthorize(o.Member.AuthView(), user, pb.Watch_Watch_FullMethodName, req, nil); err != nil {
 			return err
 		}

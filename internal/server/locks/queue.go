@@ -125,7 +125,8 @@ func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []b
 		}
 		return nil, q.clientError(err)
 	}
-	p.header, p.created = resp.Header, resp.Header.Revision
+	p.header = resp.Header
+	p.created = resp.Header.Revision
 	if !resp.Succeeded {
 		p.prev = resp.Responses[0].GetResponseRange().Kvs[0]
 		p.created = p.prev.CreateRevision

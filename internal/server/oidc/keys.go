@@ -71,9 +71,12 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 		keys, err := s.fetch(context.WithoutCancel(ctx), k.rule) // other requests share the result
 		k.mu.Lock()
 		close(k.running)
-		k.running, k.tried, k.err = nil, s.o.Now(), err
+		k.running = nil
+		k.tried = s.o.Now()
+		k.err = err
 		if err == nil {
-			k.keys, k.fetched = keys, k.tried
+			k.keys = keys
+			k.fetched = k.tried
 		} else if errors.Is(err, errNoKeys) { // the issuer has withdrawn them all
 			k.fetched = time.Time{}
 		}

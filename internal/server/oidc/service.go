@@ -89,7 +89,8 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 	d := decision{result: new(pb.LoginResult)}
 	t, err := Parse(text)
 	if err == nil {
-		d.result.Claims, err = t.Claims(), t.CheckTimes(s.o.Now())
+		d.result.Claims = t.Claims()
+		err = t.CheckTimes(s.o.Now())
 	}
 	if err != nil {
 		d.refuse(nil, err)
@@ -117,7 +118,8 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 			case err == nil:
 				return d
 			case d.result.GetVerified(): // the caller must not silently become another user
-				d.result.Reasons, d.noKeys = nil, false
+				d.result.Reasons = nil
+				d.noKeys = false
 				d.refuse(rule, err)
 				return d
 			case errors.Is(err, errSignature) && !refresh:
@@ -146,7 +148,8 @@ func (s *Service) try(ctx context.Context, d *decision, t *Token, rule *pb.Login
 	if err != nil {
 		return err
 	}
-	d.result.Verified, d.result.Claims = true, t.Claims(slices.Sorted(maps.Keys(rule.GetClaims()))...)
+	d.result.Verified = true
+	d.result.Claims = t.Claims(slices.Sorted(maps.Keys(rule.GetClaims()))...)
 	if err := rule.CheckOwner(); err != nil { // stored by version 0.4.0, or restored from its backup
 		return err
 	}
@@ -154,7 +157,9 @@ func (s *Service) try(ctx context.Context, d *decision, t *Token, rule *pb.Login
 	if err := cmp.Or(s.o.Cluster.CheckLoginRule(rule), s.o.Cluster.Ledger().CheckLoginLimits(login, s.o.Now().Unix())); err != nil {
 		return err
 	}
-	d.result.Rule, d.result.User, d.result.Reasons = rule.GetName(), rule.GetUser(), nil
+	d.result.Rule = rule.GetName()
+	d.result.User = rule.GetUser()
+	d.result.Reasons = nil
 	d.caller = ledger.Caller{Name: strings.TrimSuffix("login rule "+rule.GetName()+" for "+t.holder(), " for "), Rule: rule, Login: login}
 	return nil
 }

@@ -93,7 +93,8 @@ func subjectsIn(file string) (subjects []string) {
 // the system, or else the last certificate that the server sends.
 func (p *Port) anchor(c *tls.Config) *x509.Certificate {
 	pair := c.Certificates[0]
-	last, sent := pair.Leaf, x509.NewCertPool()
+	last := pair.Leaf
+	sent := x509.NewCertPool()
 	for _, der := range pair.Certificate[1:] {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {

@@ -52,7 +52,8 @@ func (p *Port) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}
 	switch {
 	case builtInOnly:
-		c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, builtIn.ClientCAs
+		c.ClientAuth = tls.RequireAndVerifyClientCert
+		c.ClientCAs = builtIn.ClientCAs
 		c.VerifyConnection = builtIn.VerifyConnection
 	case p.o.TrustedCAFile == "":
 		p.acceptAnonymous(c, builtIn)
@@ -112,7 +113,8 @@ func (p *Port) hasBuiltInKey(cert *x509.Certificate) bool {
 // acceptAnonymous adds the built-in CAs to settings that request no certificate. An old client may have a certificate
 // that it was never asked for, and now sends it. Package tls would reject that, so it must not verify: see Identify.
 func (p *Port) acceptAnonymous(c, builtIn *tls.Config) {
-	c.ClientAuth, c.ClientCAs = tls.RequestClientCert, builtIn.ClientCAs
+	c.ClientAuth = tls.RequestClientCert
+	c.ClientCAs = builtIn.ClientCAs
 	c.VerifyConnection = func(cs tls.ConnectionState) error { return p.Identify(&cs) }
 }
 

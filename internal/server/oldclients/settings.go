@@ -46,7 +46,7 @@ func (s settings) CAExpiry() (peer, client time.Time) {
 
 // earlier ignores a zero time.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

@@ -81,7 +81,7 @@ func (o *Outbox) Cost(records, size int) int64 {
 
 // TryReserve makes sure that at least n bytes are reserved, if that is possible without waiting.
 func (o *Outbox) TryReserve(n int64) bool {
-	if n == 0 || o.reserved != nil && o.reserved.bytes >= n {
+	if n == 0 || (o.reserved != nil && o.reserved.bytes >= n) {
 		return true
 	}
 	r := o.replaceReservation(n)

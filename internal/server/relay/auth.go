@@ -45,7 +45,9 @@ func (rl *Relay) awaitAuth(ctx context.Context) error {
 	for {
 		changed := rl.Member.Changed()
 		// The auth revision does not change when authentication is enabled or disabled.
-		if local := rl.Member.AuthView(); local.Revision() >= source.GetAuthRevision() && local.Enabled() == source.GetEnabled() || !rl.Active() {
+		local := rl.Member.AuthView()
+		caughtUp := local.Revision() >= source.GetAuthRevision() && local.Enabled() == source.GetEnabled()
+		if caughtUp || !rl.Active() {
 			return nil
 		}
 		select {

@@ -118,7 +118,8 @@ func (rl *Relay) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, erro
 
 // LeaseRenew renews a lease in the source. It retries if the response is lost: renewing twice is safe.
 func (rl *Relay) LeaseRenew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
-	r, resp := &pb.LeaseKeepAliveRequest{ID: id}, new(pb.LeaseKeepAliveResponse)
+	r := &pb.LeaseKeepAliveRequest{ID: id}
+	resp := new(pb.LeaseKeepAliveResponse)
 	if err := rl.Member.Authorize(ctx, pb.Lease_LeaseKeepAlive_FullMethodName, r); err != nil {
 		return nil, err
 	}
@@ -147,7 +148,9 @@ func largeTxn(r *pb.TxnRequest) bool {
 	for _, list := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range list {
 			q := op.GetRequestRange()
-			largeRead := len(q.GetRangeEnd()) > 0 && !q.GetCountOnly() || q != nil && len(list) > smallTxn
+			returnsRange := len(q.GetRangeEnd()) > 0 && !q.GetCountOnly()
+			readInLargeTxn := q != nil && len(list) > smallTxn
+			largeRead := returnsRange || readInLargeTxn
 			if largeRead || largeDelete(op.GetRequestDeleteRange()) || op.GetRequestTxn() != nil {
 				return true
 			}

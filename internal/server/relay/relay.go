@@ -121,7 +121,8 @@ func waitsForCutover(f *member.Following, method string) bool {
 
 // isFence reports whether an error is that of a cluster with the alarm CORRUPT.
 func isFence(err error) bool {
-	s, want := status.Convert(err), status.Convert(rpctypes.ErrGRPCCorrupt)
+	s := status.Convert(err)
+	want := status.Convert(rpctypes.ErrGRPCCorrupt)
 	return s.Code() == want.Code() && s.Message() == want.Message()
 }
 
@@ -203,7 +204,9 @@ func (rl *Relay) awaitRevision(ctx context.Context, revision int64) error {
 func (rl *Relay) replaceHeader(h *pb.ResponseHeader) {
 	if h != nil {
 		own := rl.Member.Header(h.Revision)
-		h.ClusterId, h.MemberId, h.RaftTerm = own.ClusterId, own.MemberId, own.RaftTerm
+		h.ClusterId = own.ClusterId
+		h.MemberId = own.MemberId
+		h.RaftTerm = own.RaftTerm
 	}
 }
 

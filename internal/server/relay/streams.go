@@ -287,7 +287,8 @@ func (r *streams) await(ctx context.Context, q *call) ([]byte, error) {
 
 func (r *streams) awaitStream(ctx context.Context) error {
 	r.mu.Lock()
-	opened, connected := r.opened, len(r.open) > 0
+	opened := r.opened
+	connected := len(r.open) > 0
 	r.mu.Unlock()
 	if connected {
 		return nil
