@@ -11,21 +11,56 @@ import (
 	"github.com/conclave-kv/conclave/raftstore"
 )
 
-// agreeFirstStart waits until a majority of the planned members has the same plan, and writes nothing to the
-// disk before that. A majority is not always enough: no running planned member may reject this one, and a host
-// that has been a member before needs all of them (start.Step.All).
+// agreeFirstStart waits until enough members have recorded which data directory this member starts with,
+// so that two directories can never run under one member ID. It writes nothing to the disk until they are
+// known to have the same plan, that is, the same initial cluster. Later starts skip the agreement.
+//
+// A majority is usually enough. But no running planned member may reject this one, and a host that has been
+// a member before needs all of them (start.Step.All).
 func (g *gate) agreeFirstStart(ctx context.Context) error {
 	defer g.discardIfOlder(ctx)
 	if err := g.checkFirstLogin(); err != nil {
 		return err
 	}
-	agreement := raftstore.FirstStart{
+
+	// Every planned member is told of this start, but not every one counts toward the majority.
+	announcement := g.newFirstStart(ctx)
+	agreement := g.withDecidingMembers(announcement)
+
+	// While a restored member waits, it reports the planned members to hosts that may have no database.
+	g.founding.Store(g.host.Restored() && !g.host.ID.Joining)
+	defer g.founding.Store(false)
+
+	// A database proves an earlier agreement, unless a restore has created it.
+	hasAgreedState := !g.host.Fresh && g.host.Dir.CheckState() == nil && !g.host.Restored()
+	if g.host.ID.Started || hasAgreedState {
+		g.claims.Serve(g.mesh) // other members may still need this one to record their first start
+	} else if err := agreement.Agree(ctx); err != nil {
+		return fmt.Errorf("start of member %s (%s): %w", g.host.ID.Name, hex(g.host.ID.MemberID), g.explainRefusal(err))
+	}
+
+	g.work.Go(func() { announcement.TellAll(g.ctx) })
+	return g.awaitMatchingPeers(ctx)
+}
+
+// newFirstStart describes this member's first start among all planned members.
+func (g *gate) newFirstStart(ctx context.Context) raftstore.FirstStart {
+	var planned []uint64
+	for _, m := range g.host.ID.Members {
+		planned = append(planned, m.ID)
+	}
+
+	// If an earlier cluster may still exist, a mere majority could form a second one beside it.
+	emptyHostNeedsAll := g.step.All && g.host.Fresh
+
+	return raftstore.FirstStart{
 		Mesh:       g.mesh,
 		Claims:     g.claims,
 		Self:       g.host.ID.MemberID,
+		Members:    planned,
 		Instance:   g.host.ID.Instance,
 		Joining:    g.host.ID.Added(),
-		All:        (g.step.All && g.host.Fresh) || g.restorer.restoredByAll(),
+		All:        emptyHostNeedsAll || g.restorer.restoredByAll(),
 		Prepare:    func() error { return g.prepareDirectory(ctx) },
 		Undo:       func() { g.host.Dir.Discard() },
 		ClaimsPath: g.host.Dir.ClaimsPath(),
@@ -35,34 +70,31 @@ func (g *gate) agreeFirstStart(ctx context.Context) error {
 		Waiting: g.status.setMissing,
 		Log:     g.log,
 	}
-	all := agreement
-	for _, m := range g.host.ID.Members {
-		all.Members = append(all.Members, m.ID)
-	}
-	agreement.Members = slices.DeleteFunc(slices.Clone(all.Members), func(id uint64) bool {
-		return id != g.host.ID.MemberID && slices.Contains(g.host.ID.Learners, id)
-	})
-	if slices.Contains(g.host.ID.Learners, g.host.ID.MemberID) { // the others can start without this member
-		agreement.Joining = true
-	}
-	if g.host.ID.Added() {
-		agreement.Members = append(slices.Clone(g.step.Witnesses), g.host.ID.MemberID)
-	}
-	g.founding.Store(g.host.Restored() && !g.host.ID.Joining)
-	defer g.founding.Store(false)
-	// A database proves an earlier agreement, unless a restore has created it.
-	hasAgreedState := !g.host.Fresh && g.host.Dir.CheckState() == nil && !g.host.Restored()
-	if g.host.ID.Started || hasAgreedState {
-		g.claims.Serve(g.mesh)
-	} else if err := agreement.Agree(ctx); err != nil {
-		return fmt.Errorf("start of member %s (%s): %w", g.host.ID.Name, hex(g.host.ID.MemberID), g.explainRefusal(err))
-	}
-	g.work.Go(func() { all.TellAll(g.ctx) })
-	return g.awaitMatchingPeers(ctx)
 }
 
-// prepareDirectory makes the first write to the data directory, unless the evidence has changed while
-// the host waited for the other founders.
+// withDecidingMembers returns a copy of s that has only this member and those whose agreement counts.
+func (g *gate) withDecidingMembers(s raftstore.FirstStart) raftstore.FirstStart {
+	self := g.host.ID.MemberID
+	isLearner := func(id uint64) bool { return slices.Contains(g.host.ID.Learners, id) }
+
+	if g.host.ID.Added() {
+		// The cluster is already running, and the witnesses are its members that record the start.
+		s.Members = append(slices.Clone(g.step.Witnesses), self)
+	} else {
+		// Learners have no vote, and may never start.
+		s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(id uint64) bool {
+			return id != self && isLearner(id)
+		})
+	}
+
+	if isLearner(self) {
+		s.Joining = true // the voters can form the cluster without this member
+	}
+	return s
+}
+
+// prepareDirectory makes the first write to the data directory. The wait for the other members may have
+// been long, so it first checks that the decision to start still holds.
 func (g *gate) prepareDirectory(ctx context.Context) error {
 	if err := g.awaitMatchingPeers(ctx); err != nil {
 		return err
@@ -72,5 +104,6 @@ func (g *gate) prepareDirectory(ctx context.Context) error {
 			return err
 		}
 	}
+
 	return g.host.Dir.Save(g.host.ID)
 }
