@@ -110,7 +110,7 @@ func (c *call) cancel() {
 // begin starts a call whose headers are there. ended: the client sends nothing more.
 func (c *call) begin(ended bool) {
 	switch {
-	case c.request.streams():
+	case c.request.needsStream():
 		c.openStream()
 	case ended:
 		c.fail(errNoMessage)

@@ -49,7 +49,7 @@ func (c *call) setTimeout(timeout string, refused *rejection) *rejection {
 		return refuse(http.StatusBadRequest, codes.Internal, "malformed grpc-timeout: %v", err)
 	case d > 0:
 		c.deadline = time.Now().Add(d)
-	case refused == nil || refused.http == http.StatusOK:
+	case refused == nil || refused.httpStatus == http.StatusOK:
 		return refuse(http.StatusOK, codes.DeadlineExceeded, "%v", context.DeadlineExceeded)
 	}
 	return refused

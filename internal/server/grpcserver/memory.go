@@ -108,7 +108,7 @@ func (c *call) reserve(headerBytes int64) bool {
 	n := callBytes + headerBytes
 	lacking := refusal.Memory
 	switch {
-	case c.request.streams():
+	case c.request.needsStream():
 		c.itself.pool = &k.streamPool
 		n += streamBytes
 		lacking = refusal.Streams
@@ -164,7 +164,7 @@ func (c *call) turnAway(lacking refusal.Resource) {
 	case c.request.plain != nil:
 		_ = k.framer.WriteRSTStream(c.id, http2.ErrCodeRefusedStream)
 		k.removeCall(c)
-	case c.request.streams():
+	case c.request.needsStream():
 		k.setStatus(c, k.opts.Memory.exhaustedStream(), http.StatusOK)
 	default:
 		k.setStatus(c, k.opts.Memory.Exhausted, http.StatusOK)

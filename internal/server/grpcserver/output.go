@@ -123,7 +123,7 @@ func (c *conn) openResponse(call *call) {
 	c.sent++
 	var room [64]byte
 	var block []byte
-	if r := call.request; r.usual() {
+	if r := call.request; r.hasDefaultHeaders() {
 		block = c.answers.open(room[:0])
 	} else {
 		block = appendField(append(c.answers.begin(room[:0]), status200...), "content-type", r.contentType())
@@ -190,7 +190,7 @@ func (c *conn) sendStatus(call *call, s *status.Status, httpCode int) {
 		c.openResponse(call)
 	}
 	switch {
-	case call.opened && s.Code() == codes.OK && call.request.usual():
+	case call.opened && s.Code() == codes.OK && call.request.hasDefaultHeaders():
 		block = c.answers.success(block)
 	case call.opened:
 		block = statusFields(c.answers.begin(block), s)

@@ -17,7 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A request is the meaning of a call's headers. Calls share it, so it never changes.
+// A request holds the parsed headers of a call. A connection caches it for later calls with the same
+// headers, so it must not change after parse has returned it.
 type request struct {
 	fields []hpack.HeaderField
 	method *method
@@ -29,17 +30,18 @@ type request struct {
 	encoding   string              // names the compression of messages; "": there is none
 	compressor encoding.Compressor // for both directions; nil without an encoding
 
-	malformed bool // not HTTP/2
-	refused   *rejection
+	malformed bool       // the headers violate HTTP/2, so the stream is reset
+	refused   *rejection // the headers are valid HTTP/2, but the call fails with this status
 }
 
 const grpcType = "application/grpc"
 
-// usual reports whether the headers of the response are those that responseHeaders abbreviates.
-func (r *request) usual() bool { return r.subtype == "" && r.compressor == nil }
+// hasDefaultHeaders reports whether the response has the default content type and no compression.
+// responseHeaders has a short encoding for that case.
+func (r *request) hasDefaultHeaders() bool { return r.subtype == "" && r.compressor == nil }
 
-// streams reports whether a request that is not refused needs a stream.
-func (r *request) streams() bool { return r.plain != nil || r.method.stream != nil }
+// needsStream reports whether a request that is not refused needs a stream.
+func (r *request) needsStream() bool { return r.plain != nil || r.method.stream != nil }
 
 func (r *request) contentType() string {
 	if r.subtype == "" {
@@ -50,12 +52,12 @@ func (r *request) contentType() string {
 
 // A rejection is the response to a request that is not a call of a method.
 type rejection struct {
-	http int // the status of HTTP
-	why  *status.Status
+	httpStatus int
+	grpcStatus *status.Status
 }
 
-func refuse(http int, code codes.Code, format string, args ...any) *rejection {
-	return &rejection{http, status.Newf(code, format, args...)}
+func refuse(httpStatus int, code codes.Code, format string, args ...any) *rejection {
+	return &rejection{httpStatus: httpStatus, grpcStatus: status.Newf(code, format, args...)}
 }
 
 // pseudo are the pseudo-header fields of a request (RFC 9113, 8.3.1).
@@ -65,66 +67,94 @@ type pseudo struct{ method, scheme, path, authority string }
 // and their precedence are those of grpc-go.
 func (c *conn) parse(fields []hpack.HeaderField) *request {
 	r := &request{fields: fields, ctx: c.base}
-	var p pseudo
-	var badValue *rejection
-	md := make(metadata.MD, len(fields))
-	for i, f := range fields {
-		ok := validField(f)
-		if f.IsPseudo() {
-			ok = ok && p.set(f) && (i == 0 || fields[i-1].IsPseudo())
-		} else if bad := r.note(md, f); bad != nil {
-			badValue = bad
-		}
-		r.malformed = r.malformed || !ok
-	}
-	if r.malformed || p.method == "" || p.scheme == "" || p.path == "" {
-		r.malformed = true
+	p, md, badMetadata := r.readFields()
+	if r.malformed {
 		return r
 	}
-	kind := strings.Join(md["content-type"], ",")
+
+	// A single Host header can replace :authority.
 	hosts := md["host"]
-	authorities := min(len(p.authority), 1)
-	if p.authority == "" && len(hosts) == 1 {
+	authorities := 0
+	if p.authority != "" {
+		authorities = 1
+	} else if len(hosts) == 1 {
 		p.authority = hosts[0]
 	}
-	if c.plain != nil && !strings.HasPrefix(kind, grpcType) {
+
+	contentType := strings.Join(md["content-type"], ",")
+	if c.plain != nil && !strings.HasPrefix(contentType, grpcType) {
 		r.plain = &p
 		return r
 	}
+
+	// As in grpc-go, handlers see the host only as :authority.
 	delete(md, "host")
 	md[":authority"] = []string{p.authority}
 	r.ctx = metadata.NewIncomingContext(c.base, md)
-	isGRPC := r.noteType(md["content-type"])
+
+	isGRPC := r.parseContentType(md["content-type"])
 	switch {
 	case len(hosts) > 1:
 		r.refused = refuse(http.StatusBadRequest, codes.Internal,
 			"num values of :authority: %v, num values of host: %v, both must only have 1 value as per HTTP/2 spec", authorities, len(hosts))
 	case !isGRPC:
-		r.refused = refuse(http.StatusUnsupportedMediaType, codes.InvalidArgument, "invalid gRPC request content-type %q", kind)
-	case badValue != nil:
-		r.refused = badValue
+		r.refused = refuse(http.StatusUnsupportedMediaType, codes.InvalidArgument, "invalid gRPC request content-type %q", contentType)
+	case badMetadata != nil:
+		r.refused = badMetadata
 	case p.authority == "":
 		r.refused = refuse(http.StatusBadRequest, codes.Internal, "no host or :authority header present")
 	case p.method != http.MethodPost:
 		r.refused = refuse(http.StatusMethodNotAllowed, codes.Internal, "Received a HEADERS frame with :method %q which should be POST", p.method)
 	default:
-		r.refused = c.find(r, p.path)
+		r.refused = c.resolveMethod(r, p.path)
 	}
 	return r
 }
 
-// find sets the method that is called, and the compressor.
-func (c *conn) find(r *request, path string) *rejection {
-	if r.method = c.methods[path]; r.method != nil {
-		if r.compressor = encoding.GetCompressor(r.encoding); r.compressor == nil && r.encoding != "" {
-			return refuse(http.StatusOK, codes.Unimplemented, "grpc: Decompressor is not installed for grpc-encoding %q", r.encoding)
+// readFields separates the fields into pseudo-headers and metadata, and sets r.encoding and r.malformed.
+// badMetadata is the rejection for the last value that cannot be decoded, if there is one.
+func (r *request) readFields() (p pseudo, md metadata.MD, badMetadata *rejection) {
+	md = make(metadata.MD, len(r.fields))
+	for i, f := range r.fields {
+		valid := validField(f)
+		if f.IsPseudo() {
+			inOrder := i == 0 || r.fields[i-1].IsPseudo() // pseudo-headers must precede all other fields
+			valid = valid && p.set(f) && inOrder
+		} else if bad := r.addMetadata(md, f); bad != nil {
+			badMetadata = bad
 		}
-		return nil
+		if !valid {
+			r.malformed = true
+		}
 	}
+
+	if p.method == "" || p.scheme == "" || p.path == "" {
+		r.malformed = true
+	}
+	return p, md, badMetadata
+}
+
+// resolveMethod sets r.method and r.compressor, or returns a rejection if the server lacks either.
+func (c *conn) resolveMethod(r *request, path string) *rejection {
+	r.method = c.methods[path]
+	if r.method == nil {
+		return c.refuseUnknownPath(path)
+	}
+
+	r.compressor = encoding.GetCompressor(r.encoding)
+	if r.compressor == nil && r.encoding != "" {
+		return refuse(http.StatusOK, codes.Unimplemented, "grpc: Decompressor is not installed for grpc-encoding %q", r.encoding)
+	}
+	return nil
+}
+
+// refuseUnknownPath returns a rejection that says which part of "/service/method" is wrong.
+func (c *conn) refuseUnknownPath(path string) *rejection {
 	slash := strings.LastIndexByte(path, '/')
 	if path[0] != '/' || slash == 0 {
 		return refuse(http.StatusOK, codes.Unimplemented, "malformed method name: %q", path)
 	}
+
 	service, name := path[1:slash], path[slash+1:]
 	for known := range c.methods {
 		if strings.HasPrefix(known, path[:slash+1]) {
@@ -134,23 +164,47 @@ func (c *conn) find(r *request, path string) *rejection {
 	return refuse(http.StatusOK, codes.Unimplemented, "unknown service %s", service)
 }
 
-// noteType reports whether one of the content types is gRPC's. Options.Codec serves every subtype.
-func (r *request) noteType(kinds []string) (isGRPC bool) {
-	for _, kind := range kinds {
-		if rest, ok := strings.CutPrefix(kind, grpcType); ok && (rest == "" || rest[0] == '+' || rest[0] == ';') {
+// parseContentType reports whether one of the content types is gRPC's, and sets r.subtype: "proto" for
+// "application/grpc+proto". Options.Codec serves every subtype.
+func (r *request) parseContentType(contentTypes []string) (isGRPC bool) {
+	for _, contentType := range contentTypes {
+		suffix, ok := strings.CutPrefix(contentType, grpcType)
+		if !ok {
+			continue
+		}
+
+		switch {
+		case suffix == "":
 			isGRPC = true
-			r.subtype = rest[min(1, len(rest)):]
+			r.subtype = ""
+		case suffix[0] == '+', suffix[0] == ';':
+			isGRPC = true
+			r.subtype = suffix[1:]
 		}
 	}
 	return isGRPC
 }
 
+// set stores a pseudo-header. It returns false if the field is unknown, repeated or empty.
 func (p *pseudo) set(f hpack.HeaderField) bool {
-	to := map[string]*string{":method": &p.method, ":scheme": &p.scheme, ":path": &p.path, ":authority": &p.authority}[f.Name]
-	if to == nil || *to != "" || f.Value == "" {
+	var target *string
+	switch f.Name {
+	case ":method":
+		target = &p.method
+	case ":scheme":
+		target = &p.scheme
+	case ":path":
+		target = &p.path
+	case ":authority":
+		target = &p.authority
+	default:
 		return false
 	}
-	*to = f.Value
+
+	if *target != "" || f.Value == "" {
+		return false
+	}
+	*target = f.Value
 	return true
 }
 
@@ -162,6 +216,8 @@ func validField(f hpack.HeaderField) bool {
 	if strings.ToLower(f.Name) != f.Name || !httpguts.ValidHeaderFieldName(f.Name) || !httpguts.ValidHeaderFieldValue(f.Value) {
 		return false
 	}
+
+	// HTTP/2 forbids the connection-specific headers of HTTP/1.
 	switch f.Name {
 	case "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade":
 		return false
@@ -171,8 +227,8 @@ func validField(f hpack.HeaderField) bool {
 	return true
 }
 
-// note adds a field to the metadata, unless it is gRPC's own.
-func (r *request) note(md metadata.MD, f hpack.HeaderField) *rejection {
+// addMetadata adds a field to md, unless gRPC reserves its name. It stores grpc-encoding in r.encoding.
+func (r *request) addMetadata(md metadata.MD, f hpack.HeaderField) *rejection {
 	value := f.Value
 	switch {
 	case f.Name == "grpc-encoding":
@@ -184,30 +240,39 @@ func (r *request) note(md metadata.MD, f hpack.HeaderField) *rejection {
 	case f.Name == "te", f.Name == "grpc-message-type", f.Name == "grpc-status", f.Name == "grpc-message":
 		return nil
 	case strings.HasSuffix(f.Name, "-bin"):
-		code := base64.RawStdEncoding
-		if len(value)%4 == 0 {
-			code = base64.StdEncoding
-		}
-		b, err := code.DecodeString(value)
+		b, err := decodeBinaryMetadata(value)
 		if err != nil {
 			return refuse(http.StatusBadRequest, codes.Internal, "malformed binary metadata %q in header %q: %v", value, f.Name, err)
 		}
 		value = string(b)
 	}
+
 	md[f.Name] = append(md[f.Name], value)
 	return nil
 }
 
-// handleHeaders begins a call.
+// decodeBinaryMetadata decodes base64 with or without padding, because gRPC allows both.
+func decodeBinaryMetadata(value string) ([]byte, error) {
+	if len(value)%4 == 0 {
+		return base64.StdEncoding.DecodeString(value)
+	}
+	return base64.RawStdEncoding.DecodeString(value)
+}
+
+// handleHeaders reads a header block, and starts or refuses the call that it opens.
 func (c *conn) handleHeaders(f *http2.HeadersFrame) error {
-	id, ended := f.StreamID, f.StreamEnded()
+	// Reading a CONTINUATION frame invalidates f, so copy its values first.
+	id := f.StreamID
+	ended := f.StreamEnded()
 	dependsOnItself := f.HasPriority() && f.Priority.StreamDep == id
-	if id%2 == 0 {
+
+	if id%2 == 0 { // clients must use odd IDs (RFC 9113, 5.1.1)
 		return violation(f, "has an even ID")
 	}
 	if err := c.headers.read(f, c.framer.ReadFrame); err != nil {
 		return err
 	}
+
 	call := &call{conn: c, id: id, received: ended, request: c.headers.request(c.parse)}
 	var invalid error
 	switch {
@@ -216,17 +281,12 @@ func (c *conn) handleHeaders(f *http2.HeadersFrame) error {
 	case dependsOnItself, call.request.malformed:
 		invalid = http2.StreamError{StreamID: id, Code: http2.ErrCodeProtocol}
 	}
-	refused := call.request.refused
-	switch {
-	case !c.headers.timed:
-	case call.request.plain != nil:
-		call.request = call.request.with(hpack.HeaderField{Name: "grpc-timeout", Value: c.headers.timeout})
-	default:
-		refused = call.setTimeout(c.headers.timeout, refused)
-	}
-	if ok, err := c.accept(call, invalid, refused); !ok {
+
+	refused := c.applyTimeoutHeader(call)
+	if accepted, err := c.accept(call, invalid, refused); !accepted {
 		return err
 	}
+
 	if refused != nil {
 		call.refuse(refused)
 		return nil
@@ -235,37 +295,63 @@ func (c *conn) handleHeaders(f *http2.HeadersFrame) error {
 	return nil
 }
 
-// with returns a copy of r that has one more field.
-func (r *request) with(f hpack.HeaderField) *request {
+// applyTimeoutHeader applies grpc-timeout, and returns the call's rejection, if it has one. That header
+// differs from call to call, so headerReader keeps it out of the cached request.
+func (c *conn) applyTimeoutHeader(call *call) *rejection {
+	refused := call.request.refused
+	if !c.headers.timed {
+		return refused
+	}
+
+	if call.request.plain != nil { // an HTTP handler receives it like any other header
+		call.request = call.request.withField(hpack.HeaderField{Name: "grpc-timeout", Value: c.headers.timeout})
+		return refused
+	}
+	return call.setTimeout(c.headers.timeout, refused)
+}
+
+// withField returns a copy of r that has one more field.
+func (r *request) withField(f hpack.HeaderField) *request {
 	more := *r
 	more.fields = append(slices.Clip(r.fields), f)
 	return &more
 }
 
-// badHeaders reports whether a request is refused before it counts as a stream.
+// badHeaders reports whether the rejection is for invalid headers. Such a rejection takes precedence over
+// the limit on concurrent streams. r may be nil.
 func (r *rejection) badHeaders() bool {
-	return r != nil && (r.http == http.StatusBadRequest || r.http == http.StatusUnsupportedMediaType)
+	return r != nil && (r.httpStatus == http.StatusBadRequest || r.httpStatus == http.StatusUnsupportedMediaType)
 }
 
-// accept adds a stream, and reports whether it did. invalid is the stream error of its headers.
+// accept registers the call's stream, and reports whether the caller should go on to start or refuse the call.
+// invalid is the stream error of its headers, if any.
 func (c *conn) accept(call *call, invalid error, refused *rejection) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	// Stream IDs only increase, so headers with an earlier ID can only be trailers.
 	if call.id <= c.last {
-		return false, c.handleTrailers(call.id, call.received && !slices.ContainsFunc(call.request.fields, hpack.HeaderField.IsPseudo))
+		wellFormed := call.received && !slices.ContainsFunc(call.request.fields, hpack.HeaderField.IsPseudo)
+		return false, c.handleTrailers(call.id, wellFormed)
 	}
-	for c.abandoned > maxAbandoned { // for each call, because one read may bring a thousand with their resets
+
+	// Wait while too many handlers of reset streams are still running. This is checked for each call,
+	// because a single read can contain a thousand calls and their resets.
+	for c.abandoned > maxAbandoned {
 		c.eased.Wait()
 	}
-	c.last = call.id // also if the stream is ignored: its other frames are on their way (RFC 9113, 6.8)
+
+	// Record the ID even if the stream is ignored, because its other frames still arrive (RFC 9113, 6.8).
+	c.last = call.id
 	switch {
 	case c.refuseAll:
-		return false, nil // the client knows that it has to make this call elsewhere
+		return false, nil // GOAWAY tells the client to retry on another connection
 	case invalid != nil:
 		return false, invalid
 	case uint32(len(c.calls)) >= c.opts.MaxCalls && !refused.badHeaders():
 		return false, http2.StreamError{StreamID: call.id, Code: http2.ErrCodeRefusedStream}
 	}
+
 	call.window = c.firstWindow
 	c.calls[call.id] = call
 	if refused == nil && !call.reserve(c.headers.bytes) {
@@ -277,8 +363,9 @@ func (c *conn) accept(call *call, invalid error, refused *rejection) (bool, erro
 	return true, nil
 }
 
-// handleTrailers handles headers on a stream that has some. gRPC's clients send no trailers. Those of
-// plain HTTP requests end the body, and are dropped. wellFormed: they look like trailers. c.mu is held.
+// handleTrailers handles a second header block on a stream. gRPC clients send no trailers. Those of a
+// plain HTTP request end its body, and are dropped. wellFormed says that the block ends the stream and
+// has no pseudo-headers. c.mu is held.
 func (c *conn) handleTrailers(id uint32, wellFormed bool) error {
 	call := c.calls[id]
 	switch {

@@ -233,7 +233,7 @@ func (c *call) refuse(r *rejection) {
 	defer k.mu.Unlock()
 	k.handlerReturned(c)
 	if c.open() {
-		k.setStatus(c, r.why, r.http)
+		k.setStatus(c, r.grpcStatus, r.httpStatus)
 	}
 }
 
