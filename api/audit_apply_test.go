@@ -34,7 +34,7 @@ func TestStepRecorder_failures(t *testing.T) {
 		t.Errorf("the log has:\n%s", text)
 	}
 
-	_, err = s.record(t.Context(), steps, func() ([]error, error) { return nil, errors.New("taken without a record") })
+	_, err = s.record(t.Context(), steps, func() ([]error, error) { return nil, errors.New("applied without an audit record") })
 	if !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("with a closed log: %v", err)
 	}

@@ -21,7 +21,7 @@ func TestAudit_snapshotSentLate(t *testing.T) {
 		snap := newFakeSnapshot(1 << 30)
 		f.backend.snapshot = snap
 		f.backend.mu.Unlock()
-		ctx, cancel := context.WithCancel(call(t))
+		ctx, cancel := context.WithCancel(testContext(t))
 		stream, err := c.Snapshot(ctx, &pb.SnapshotRequest{})
 		must(t, err)
 		for range 20 {

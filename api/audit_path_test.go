@@ -21,7 +21,7 @@ func TestAudit_longPath(t *testing.T) {
 	l, err := audit.Open(audit.Options{Output: name, Rotation: logging.Rotation{MaxSize: 1}, Level: audit.Denied, Log: zerolog.Nop()})
 	must(t, err)
 	f := start(t, "http", func(o *Options) { o.Audit = l })
-	req, err := http.NewRequestWithContext(call(t), http.MethodPost, f.urls[0].String()+"/v3/"+strings.Repeat("%01", 20<<10), nil)
+	req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, f.urls[0].String()+"/v3/"+strings.Repeat("%01", 20<<10), nil)
 	must(t, err)
 	req.Header.Set("Origin", "http://elsewhere.example")
 	resp, err := http.DefaultClient.Do(req)
@@ -39,14 +39,14 @@ func TestAudit_longPath(t *testing.T) {
 	for found := false; ; {
 		if !lines.Scan() {
 			if !found {
-				t.Error("it was not recorded")
+				t.Error("the request was not recorded")
 			}
 			break
 		}
 		if strings.Contains(lines.Text(), "elsewhere.example") {
 			found = true
 			if n := len(lines.Text()); n > 8<<10 {
-				t.Errorf("its record has %d bytes", n)
+				t.Errorf("the audit record is too long: %d bytes", n)
 			}
 		}
 	}

@@ -33,18 +33,18 @@ func TestAudit_failsClosed(t *testing.T) {
 	l := auditLog(t, audit.Writes)
 	f := start(t, "http", func(o *Options) { o.Audit = l })
 	c := pb.NewKVClient(f.dialPlain(t))
-	_, err := c.Put(call(t), &pb.PutRequest{Key: []byte("k")})
+	_, err := c.Put(testContext(t), &pb.PutRequest{Key: []byte("k")})
 	must(t, err)
 	must(t, l.Close(t.Context()))
 	before := f.backend.rev
-	_, err = c.Put(call(t), &pb.PutRequest{Key: []byte("k")})
-	want(t, "put", err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
-	_, err = c.Txn(call(t), &pb.TxnRequest{Success: []*pb.RequestOp{putOp(&pb.PutRequest{Key: []byte("k")})}})
-	want(t, "txn", err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
+	_, err = c.Put(testContext(t), &pb.PutRequest{Key: []byte("k")})
+	wantStatus(t, "put", err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
+	_, err = c.Txn(testContext(t), &pb.TxnRequest{Success: []*pb.RequestOp{putOp(&pb.PutRequest{Key: []byte("k")})}})
+	wantStatus(t, "txn", err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
 	if f.backend.rev != before {
-		t.Errorf("a write that is not recorded was done: revision %d, then %d", before, f.backend.rev)
+		t.Errorf("a write was applied without an audit record: revision %d, then %d", before, f.backend.rev)
 	}
-	_, err = c.Range(call(t), &pb.RangeRequest{Key: []byte("k")})
+	_, err = c.Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 	must(t, err)
 }
 
@@ -56,26 +56,26 @@ func TestAudit_readsFailClosed(t *testing.T) {
 	cc := f.dialPlain(t)
 	refused := func(what string, err error) {
 		t.Helper()
-		want(t, what, err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
+		wantStatus(t, what, err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
 	}
-	_, err := pb.NewKVClient(cc).Range(call(t), &pb.RangeRequest{Key: []byte("k")})
+	_, err := pb.NewKVClient(cc).Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 	refused("range", err)
-	parts, err := pb.NewKVClient(cc).RangeStream(call(t), &pb.RangeRequest{Key: []byte("k")})
+	parts, err := pb.NewKVClient(cc).RangeStream(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 	must(t, err)
 	_, err = parts.Recv()
-	refused("range in parts", err)
-	renewals, err := pb.NewLeaseClient(cc).LeaseKeepAlive(call(t))
+	refused("range stream", err)
+	renewals, err := pb.NewLeaseClient(cc).LeaseKeepAlive(testContext(t))
 	must(t, err)
 	must(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
 	_, err = renewals.Recv()
 	refused("renewal", err)
-	watches, err := pb.NewWatchClient(cc).Watch(call(t))
+	watches, err := pb.NewWatchClient(cc).Watch(testContext(t))
 	must(t, err)
 	must(t, watches.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}}))
 	resp, err := watches.Recv()
 	must(t, err)
 	if !resp.GetCanceled() || !strings.Contains(resp.GetCancelReason(), audit.ErrUnavailable.Error()) {
-		t.Errorf("a watch is made: %v", resp)
+		t.Errorf("the watch was not refused: %v", resp)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestAudit_everyMethodHasALevel(t *testing.T) {
 		for _, m := range info.Methods {
 			short := service[strings.LastIndex(service, ".")+1:] + "/" + m.Name
 			if writes := slices.Contains(writes, short); writes == readOnlyMethods["/"+service+"/"+m.Name] {
-				t.Errorf("%s: a write %t, a look %t", short, writes, !writes)
+				t.Errorf("%s is misclassified: want write %t, read-only %t", short, writes, !writes)
 			}
 		}
 	}

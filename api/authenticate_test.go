@@ -50,7 +50,7 @@ func TestAuthenticate_goClientRetriesTemporaryFailures(t *testing.T) {
 		member.ErrTimeout, member.ErrTimeoutLeaderFail, member.ErrTimeoutConnLost, member.ErrTimeoutApply, member.ErrNoLeader,
 		member.ErrLeaderChanged, member.ErrStopped, member.ErrTooManyRequests, member.ErrLoginsBusy, context.DeadlineExceeded,
 	} {
-		if r := watch(call(t), cause); !r.Created || r.Err() != nil {
+		if r := watch(testContext(t), cause); !r.Created || r.Err() != nil {
 			t.Errorf("%v: the watch was canceled: %v", cause, r.Err())
 		}
 		if err := retryableLogin(t.Context(), toGRPC(cause)); !errors.Is(err, toGRPC(cause)) {
@@ -58,10 +58,10 @@ func TestAuthenticate_goClientRetriesTemporaryFailures(t *testing.T) {
 		}
 	}
 	for want, r := range map[error]clientv3.WatchResponse{
-		rpctypes.ErrAuthFailed:         watch(call(t), auth.ErrFailed),
-		toGRPC(member.ErrLoginsSlowed): watch(call(t), member.ErrLoginsSlowed),
-		rpctypes.ErrNoLeader:           watch(clientv3.WithRequireLeader(call(t)), member.ErrNoLeader),
-		rpctypes.ErrTimeout:            watch(call(t), member.ErrTimeout, member.ErrTimeout),
+		rpctypes.ErrAuthFailed:         watch(testContext(t), auth.ErrFailed),
+		toGRPC(member.ErrLoginsSlowed): watch(testContext(t), member.ErrLoginsSlowed),
+		rpctypes.ErrNoLeader:           watch(clientv3.WithRequireLeader(testContext(t)), member.ErrNoLeader),
+		rpctypes.ErrTimeout:            watch(testContext(t), member.ErrTimeout, member.ErrTimeout),
 	} {
 		if !errors.Is(r.Err(), want) {
 			t.Errorf("got %v, want %v", r.Err(), want)

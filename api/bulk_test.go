@@ -89,8 +89,8 @@ func TestBulk_served(t *testing.T) {
 		t.Errorf("invalid encoding: %v", err)
 	}
 	p, _ := f.open(t, "/v3/kv/txn", nil)
-	p.say(`{"success":[` + strings.Repeat("{},", 5000) + `{}]}`)
-	p.hears(`"code":3`, "too many operations")
+	p.send(`{"success":[` + strings.Repeat("{},", 5000) + `{}]}`)
+	p.expect(`"code":3`, "too many operations")
 }
 
 func TestBulk_waitsForMemory(t *testing.T) {

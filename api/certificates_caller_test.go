@@ -19,13 +19,13 @@ import (
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// guarded is a backend with users.
-type guarded struct {
+// fixedAuthBackend is a backend with users.
+type fixedAuthBackend struct {
 	*fakeBackend
 	view *auth.View
 }
 
-func (g guarded) AuthView() *auth.View { return g.view }
+func (g fixedAuthBackend) AuthView() *auth.View { return g.view }
 
 // The issuer learns who requests a certificate, and the limits of a user who may only have some
 // certificates issued.
@@ -46,11 +46,11 @@ func TestCallerOf_quotas(t *testing.T) {
 	must(t, users.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "ci", Right: "issue server *.example.com max 5"}))
 	must(t, users.Enable(nil))
 	view, _ := users.Freeze()
-	service := &certificates{backend: guarded{newFakeBackend(), view}}
+	service := &certificates{backend: fixedAuthBackend{newFakeBackend(), view}}
 	ask := func(user, host string) (by []*conclavepb.Quota, reserved []string, err error) {
 		caller, err := service.callerOf(auth.NewContext(t.Context(), &auth.Identity{User: user}), &conclavepb.IssueRequest{Profile: "server", Cn: host, Hosts: []string{host}})
 		if err == nil && caller.Name != user {
-			t.Errorf("%q asks, and the issuer hears of %q", user, caller.Name)
+			t.Errorf("the caller is %q, but the issuer was passed %q", user, caller.Name)
 		}
 		if caller.Limited != (user != auth.Root) {
 			t.Errorf("%q is limited: %t", user, caller.Limited)
@@ -65,10 +65,10 @@ func TestCallerOf_quotas(t *testing.T) {
 		t.Errorf("quotas %v, %v", within, err)
 	}
 	if !slices.Contains(reserved, "127.0.0.1") {
-		t.Errorf("the hosts of members are not kept from others: %v", reserved)
+		t.Errorf("the members' hosts are not reserved: %v", reserved)
 	}
 	if _, _, err := ask("ci", "web.example.org"); !errors.Is(err, auth.ErrPermissionDenied) {
-		t.Errorf("beyond its right: %v", err)
+		t.Errorf("a host outside the privilege: %v", err)
 	}
 }
 

@@ -19,14 +19,14 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 )
 
-// switched is a backend whose authentication can be switched on and off.
-type switched struct {
+// switchableBackend is a backend whose authentication can be switched on and off.
+type switchableBackend struct {
 	*fakeBackend
 	on   atomic.Bool
 	view *auth.View
 }
 
-func (s *switched) AuthView() *auth.View {
+func (s *switchableBackend) AuthView() *auth.View {
 	if s.on.Load() {
 		return s.view
 	}
@@ -34,7 +34,7 @@ func (s *switched) AuthView() *auth.View {
 }
 
 // Identify accepts one token.
-func (s *switched) Identify(_ context.Context, token string) (*auth.Identity, error) {
+func (s *switchableBackend) Identify(_ context.Context, token string) (*auth.Identity, error) {
 	if token != "good" {
 		return nil, auth.ErrInvalidToken
 	}
@@ -42,11 +42,11 @@ func (s *switched) Identify(_ context.Context, token string) (*auth.Identity, er
 }
 
 // AuthStatus is open to all.
-func (s *switched) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
+func (s *switchableBackend) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
 	return &pb.AuthStatusResponse{Enabled: s.on.Load()}, nil
 }
 
-func newSwitched(t *testing.T) *switched {
+func newSwitchableBackend(t *testing.T) *switchableBackend {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	must(t, err)
@@ -61,17 +61,17 @@ func newSwitched(t *testing.T) *switched {
 	must(t, users.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))
 	must(t, users.Enable(nil))
 	view, _ := users.Freeze()
-	s := &switched{fakeBackend: newFakeBackend(), view: view}
+	s := &switchableBackend{fakeBackend: newFakeBackend(), view: view}
 	s.on.Store(true)
 	return s
 }
 
 // consoleFixture has a client port that requires certificates, and a console port.
-func consoleFixture(t *testing.T) (f *fixture, b *switched, client, console string) {
+func consoleFixture(t *testing.T) (f *fixture, b *switchableBackend, client, console string) {
 	t.Helper()
 	ls, err := Listen(ListenConfig{ClientURLs: parseURLs(t, "https://127.0.0.1:0"), ConsoleURLs: parseURLs(t, "https://127.0.0.1:0")})
 	must(t, err)
-	b = newSwitched(t)
+	b = newSwitchableBackend(t)
 	f = start(t, "https", func(o *Options) {
 		must(t, o.Listeners.Close())
 		o.Listeners = ls
@@ -88,8 +88,8 @@ func (f *fixture) withoutCertificate() *tls.Config {
 	return c
 }
 
-// ask returns the status and the answer, or 0 without a connection.
-func ask(t *testing.T, secure *tls.Config, method, url, body string, header ...string) (int, string) {
+// httpRoundTrip returns the status and the answer, or 0 without a connection.
+func httpRoundTrip(t *testing.T, secure *tls.Config, method, url, body string, header ...string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	must(t, err)
@@ -124,15 +124,15 @@ func TestConsole_bothPorts(t *testing.T) {
 		{"the client port without a certificate", "GET", client + "/console/", nobody, "", 0, ""},
 		{"the console port", "GET", console + "/console/", nobody, "", 200, "console at /console/"},
 		{"the root of the console port", "GET", console + "/", nobody, "", 303, ""},
-		{"figures on the console port", "GET", console + "/metrics", nobody, "", 404, ""},
-		{"nobody reads", "POST", console + "/v3/kv/range", nobody, "", 400, "user name is empty"},
+		{"metrics on the console port", "GET", console + "/metrics", nobody, "", 404, ""},
+		{"an anonymous read", "POST", console + "/v3/kv/range", nobody, "", 400, "user name is empty"},
 		{"a bad token", "POST", console + "/v3/kv/range", nobody, "Authorization: bad", 401, "invalid auth token"},
 		{"a good token", "POST", console + "/v3/kv/range", nobody, "Authorization: good", 200, "header"},
 		{"a certificate", "POST", console + "/v3/kv/range", alice, "", 200, "header"},
 		{"whether authentication is on", "POST", console + "/v3/auth/status", nobody, "", 200, ""},
 		{"a page of another origin", "POST", console + "/v3/kv/range", alice, "Origin: https://evil.example", 403, "another origin"},
 	} {
-		code, out := ask(t, c.tls, c.method, c.url, read, c.header)
+		code, out := httpRoundTrip(t, c.tls, c.method, c.url, read, c.header)
 		if code != c.code || !strings.Contains(out, c.want) {
 			t.Errorf("%s: %d %q, want %d with %q", c.what, code, out, c.code, c.want)
 		}
@@ -140,13 +140,13 @@ func TestConsole_bothPorts(t *testing.T) {
 	b.on.Store(false)
 	for _, path := range []string{"/console/", "/v3/kv/range", "/v3/auth/authenticate", "/"} {
 		for authn, cfg := range map[string]*tls.Config{"nobody": nobody, "alice": alice} {
-			code, out := ask(t, cfg, "POST", console+path, read)
+			code, out := httpRoundTrip(t, cfg, "POST", console+path, read)
 			if code != 403 || !strings.Contains(out, "conclave auth enable") || strings.Count(out, "\n") != 1 {
 				t.Errorf("%s, %s without authentication: %d %q", authn, path, code, out)
 			}
 		}
 	}
-	if code, _ := ask(t, alice, "GET", client+"/console/", ""); code != 200 {
+	if code, _ := httpRoundTrip(t, alice, "GET", client+"/console/", ""); code != 200 {
 		t.Errorf("the client port without authentication: %d", code)
 	}
 }

@@ -49,20 +49,20 @@ func TestDebug_beforeReady(t *testing.T) {
 	f := start(t, "http https", func(o *Options) { o.Ready = ready })
 	for _, withTLS := range []bool{false, true} {
 		cc := f.dialDebug(t, withTLS)
-		r, err := conclavepb.NewDebugClient(cc).Raft(call(t), &conclavepb.RaftReportRequest{})
+		r, err := conclavepb.NewDebugClient(cc).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 		must(t, err)
 		if r.Ready || r.MemberId != "7" || len(r.Troubles) != 1 || !strings.Contains(r.Troubles[0], "not ready") {
 			t.Errorf("report %v", r)
 		}
-		if _, err := pb.NewKVClient(cc).Put(call(t), &pb.PutRequest{Key: []byte("k")}); status.Code(err) != codes.Unavailable {
-			t.Errorf("a put on such a connection: %v", err)
+		if _, err := pb.NewKVClient(cc).Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); status.Code(err) != codes.Unavailable {
+			t.Errorf("a put on a debug connection: %v", err)
 		}
 	}
 	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	early := f.dialPlain(t)
 	_, err := pb.NewKVClient(early).Put(short, &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
-	want(t, "put before ready", err, codes.DeadlineExceeded, "")
+	wantStatus(t, "put before ready", err, codes.DeadlineExceeded, "")
 	secure := make(chan error, 1)
 	go func() {
 		cfg := f.pki.client.Clone()
@@ -84,15 +84,15 @@ func TestDebug_beforeReady(t *testing.T) {
 	}()
 	select {
 	case err := <-secure:
-		t.Fatalf("TLS is answered before ready: %v", err)
+		t.Fatalf("the TLS handshake finished before the member was ready: %v", err)
 	case err := <-web:
-		t.Fatalf("HTTP is answered before ready: %v", err)
+		t.Fatalf("the HTTP request finished before the member was ready: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
 	close(ready)
 	must(t, <-secure)
 	must(t, <-web)
-	_, err = pb.NewKVClient(early).Put(call(t), &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
+	_, err = pb.NewKVClient(early).Put(testContext(t), &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	must(t, err)
 	http.DefaultClient.CloseIdleConnections()
 }

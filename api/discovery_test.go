@@ -10,12 +10,12 @@ import (
 	"testing"
 )
 
-// tokens answers like a discovery service, at its own paths.
-type tokens struct{}
+// fakeDiscovery answers like a discovery service, at its own paths.
+type fakeDiscovery struct{}
 
-func (tokens) Serves(path string) bool { return strings.HasPrefix(path, "/v2/keys/") }
+func (fakeDiscovery) Serves(path string) bool { return strings.HasPrefix(path, "/v2/keys/") }
 
-func (tokens) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (fakeDiscovery) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "%s %s", r.Method, r.FormValue("value"))
 }
 
@@ -38,7 +38,7 @@ func TestListener_discoverySocket(t *testing.T) {
 	f := start(t, "https", func(o *Options) {
 		must(t, o.Listeners.Close())
 		o.Listeners = ls
-		o.Discovery = tokens{}
+		o.Discovery = fakeDiscovery{}
 	})
 	stranger := f.pki.client.Clone()
 	stranger.Certificates = nil
@@ -68,7 +68,7 @@ func TestListener_discoverySocket(t *testing.T) {
 		must(t, err)
 		_ = resp.Body.Close()
 		if got := string(body); c.want == "" || (got != c.want && c.want != fmt.Sprint(resp.StatusCode)) {
-			t.Errorf("%s answers %d %q, want %q", c.url, resp.StatusCode, got, c.want)
+			t.Errorf("%s returned %d %q, want %q", c.url, resp.StatusCode, got, c.want)
 		}
 	}
 }

@@ -115,7 +115,7 @@ func TestFirstCall_connectedWithoutACall(t *testing.T) {
 			began := time.Now()
 			must(t, f.Close())
 			if took := time.Since(began); took > time.Minute {
-				t.Errorf("the server took %v to end", took)
+				t.Errorf("the server took %v to stop", took)
 			}
 		})
 	}

@@ -47,7 +47,7 @@ func TestGateway_slowBodies(t *testing.T) {
 				t.Errorf("%s %s", resp.Status, out)
 			}
 			if _, err := io.Copy(io.Discard, c); err != nil && errors.Is(err, context.DeadlineExceeded) {
-				t.Error("the connection is kept")
+				t.Error("the server did not close the connection")
 			}
 			_ = c.Close()
 			if dripping {
@@ -56,7 +56,7 @@ func TestGateway_slowBodies(t *testing.T) {
 		})
 	}
 	if f.backend.revision() != 1 {
-		t.Error("half a request has written")
+		t.Error("an incomplete request changed the store")
 	}
 }
 

@@ -32,12 +32,12 @@ func TestGuard_attacks(t *testing.T) {
 		{name: "another port of this host", header: []string{"Content-Type: application/json", "Origin: http://localhost:8080", firefox}},
 		{name: "sandboxed frame", header: []string{"Content-Type: text/plain", "Origin: null", firefox}},
 		{name: "empty origin", header: []string{"Content-Type: application/json", "Origin: "}},
-		{name: "browser that tells no origin", header: []string{"Content-Type: text/plain", firefox}},
-		{name: "browser that tells no origin and no type", header: []string{"Content-Type: ", firefox}},
-		{name: "body that names no type", header: []string{"Content-Type: ", "Sec-Fetch-Site: none", firefox}},
+		{name: "browser that sends no origin", header: []string{"Content-Type: text/plain", firefox}},
+		{name: "browser that sends no origin and no content type", header: []string{"Content-Type: ", firefox}},
+		{name: "body without a content type", header: []string{"Content-Type: ", "Sec-Fetch-Site: none", firefox}},
 		{name: "rebound name", plain: true, header: []string{"Content-Type: application/json", "Host: evil.example:2379", "Origin: http://evil.example:2379", firefox}},
 		{name: "rebound name that says same-origin", plain: true, header: []string{"Content-Type: application/json", "Host: evil.example", "Origin: http://evil.example", "Sec-Fetch-Site: same-origin", firefox}},
-		{name: "rebound name, no origin told", plain: true, header: []string{"Content-Type: application/json", "Host: evil.example", firefox}},
+		{name: "rebound name without an origin", plain: true, header: []string{"Content-Type: application/json", "Host: evil.example", firefox}},
 		{name: "WebSocket", method: http.MethodGet, header: []string{"Origin: https://evil.example", "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13", "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=="}},
 		{name: "WebSocket of a rebound name", plain: true, method: http.MethodGet, header: []string{"Host: evil.example", "Origin: http://evil.example", "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13", "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=="}},
 		{name: "PUT", method: http.MethodPut, header: []string{"Content-Type: application/json", "Origin: https://evil.example"}},
@@ -60,13 +60,13 @@ func TestGuard_attacks(t *testing.T) {
 					}
 					resp := f.send(t, c, a.method, "/v3/kv/put", body, a.header...)
 					if code := resp.StatusCode; code != http.StatusForbidden && code != http.StatusMisdirectedRequest && code != http.StatusUnsupportedMediaType {
-						t.Errorf("answered %d: %s", code, resp.text)
+						t.Errorf("status %d: %s", code, resp.text)
 					}
 					if f.backend.revision() != before {
-						t.Error("the page has written")
+						t.Error("the request changed the store")
 					}
 					if o := resp.Header.Get("Access-Control-Allow-Origin"); o != "" {
-						t.Errorf("the page may read the answer: %q", o)
+						t.Errorf("CORS allows the page to read the response: %q", o)
 					}
 				})
 			}
@@ -120,15 +120,15 @@ func TestGuard_letsPass(t *testing.T) {
 		c := f.httpClient(t, false)
 		own := "Origin: " + scheme + "://" + f.addr()
 		for name, header := range map[string][]string{
-			"curl -d":                 {"Content-Type: application/x-www-form-urlencoded", "User-Agent: curl/8.5.0", "Accept: */*"},
-			"python urllib3":          {"Content-Type: ", "User-Agent: python-urllib3/2.0"},
-			"lua-resty-http":          {"Content-Type: ", "User-Agent: lua-resty-http/0.17.1 (Lua) ngx_lua/10025", "Host: etcd.apisix.svc.cluster.local:2379"},
-			"Go":                      {"Content-Type: application/json", "User-Agent: Go-http-client/1.1"},
-			"text":                    {"Content-Type: text/plain"},
-			"own page":                {"Content-Type: application/json; charset=utf-8", own, "Sec-Fetch-Site: same-origin", "User-Agent: Mozilla/5.0"},
-			"own page of old":         {"Content-Type: application/json", own, "User-Agent: Mozilla/5.0"},
-			"own page by name":        {"Content-Type: application/json", "Host: KV.example.com:2379", "Origin: " + scheme + "://KV.example.com:2379", "User-Agent: Mozilla/5.0"},
-			"typed in by its visitor": {"Content-Type: application/json", "Sec-Fetch-Site: none", "User-Agent: Mozilla/5.0"},
+			"curl -d":                {"Content-Type: application/x-www-form-urlencoded", "User-Agent: curl/8.5.0", "Accept: */*"},
+			"python urllib3":         {"Content-Type: ", "User-Agent: python-urllib3/2.0"},
+			"lua-resty-http":         {"Content-Type: ", "User-Agent: lua-resty-http/0.17.1 (Lua) ngx_lua/10025", "Host: etcd.apisix.svc.cluster.local:2379"},
+			"Go":                     {"Content-Type: application/json", "User-Agent: Go-http-client/1.1"},
+			"text":                   {"Content-Type: text/plain"},
+			"own page":               {"Content-Type: application/json; charset=utf-8", own, "Sec-Fetch-Site: same-origin", "User-Agent: Mozilla/5.0"},
+			"own page, old browser":  {"Content-Type: application/json", own, "User-Agent: Mozilla/5.0"},
+			"own page by name":       {"Content-Type: application/json", "Host: KV.example.com:2379", "Origin: " + scheme + "://KV.example.com:2379", "User-Agent: Mozilla/5.0"},
+			"user-initiated request": {"Content-Type: application/json", "Sec-Fetch-Site: none", "User-Agent: Mozilla/5.0"},
 		} {
 			if resp := f.send(t, c, "", "/v3/kv/put", `{"key":"Zm9v"}`, header...); resp.StatusCode != http.StatusOK {
 				t.Errorf("%s over %s: %d %s", name, scheme, resp.StatusCode, resp.text)

@@ -81,7 +81,7 @@ func TestGateway_putAndRange(t *testing.T) {
 				if code, out := f.post(t, c, "/v3beta/kv/range", `{"key":"Zm9v"}`); code != http.StatusOK || !strings.Contains(out, `"kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"YmFy"}],"count":"1"}`) {
 					t.Errorf("range: %d %s", code, out)
 				}
-				testkit.Until(t, "it to be counted as gRPC calls", func() bool {
+				testkit.Until(t, "the requests to be counted as gRPC calls", func() bool {
 					_, out, _ := get(t, http.MethodGet, f.metrics[0].Host, "/metrics")
 					return strings.Contains(out, `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`) &&
 						strings.Contains(out, `etcd_server_client_requests_total{client_api_version="unknown",type="unary"} 2`)
@@ -156,7 +156,7 @@ func TestGateway_carriesTheIdentity(t *testing.T) {
 				t.Errorf("%s at %s is seen as %s at %s: %d %s", name, local, got.name, got.addr, code, out)
 			}
 			if n := len(got.md.Get(ticketKey)); n != 1 {
-				t.Errorf("%d tickets reach the call", n)
+				t.Errorf("the call has %d tickets, want 1", n)
 			}
 			if got.md.Get("authorization")[0] != "Bearer token" || got.md.Get("grpcgateway-accept")[0] != "application/json" {
 				t.Errorf("metadata %v", got.md)
@@ -187,7 +187,7 @@ func TestGateway_ticketsAreOfNoUseElsewhere(t *testing.T) {
 		ended <- code
 	}()
 	<-inside // ticket 1 is good now, and it is alice's
-	ctx := metadata.AppendToOutgoingContext(call(t), ticketKey, "1")
+	ctx := metadata.AppendToOutgoingContext(testContext(t), ticketKey, "1")
 	_, err := pb.NewKVClient(f.dialPlain(t)).Put(ctx, &pb.PutRequest{Key: []byte("k")})
 	must(t, err)
 	if got := <-authn; got.name != "" || got.addr == "" {
@@ -278,10 +278,10 @@ func TestGateway_sizes(t *testing.T) {
 		{"fits", value(max - 100), http.StatusOK, `"revision"`},
 		{"etcd's limit", value(max + 100), http.StatusBadRequest, `{"code":3,"message":"etcdserver: request is too large"}`},
 		{"gRPC's limit", value(max + grpcOverhead), http.StatusTooManyRequests, `{"code":8,"message":"grpc: received message larger than max`},
-		{"ours", value(limit*3/4 + 1000), http.StatusTooManyRequests, `{"code":8,"message":"received message larger than max: JSON of 1056768 bytes`},
-		{"just ours", `{"key":"aw=="` + strings.Repeat(" ", limit-14) + `}`, http.StatusOK, `"revision"`},
-		{"one more", `{"key":"aw=="` + strings.Repeat(" ", limit-13) + `}`, http.StatusTooManyRequests, `larger than max`},
-		{"behind it", `{"key":"aw=="}` + strings.Repeat(" ", limit/2), http.StatusOK, `"revision"`},
+		{"above the gateway's limit", value(limit*3/4 + 1000), http.StatusTooManyRequests, `{"code":8,"message":"received message larger than max: JSON of 1056768 bytes`},
+		{"at the gateway's limit", `{"key":"aw=="` + strings.Repeat(" ", limit-14) + `}`, http.StatusOK, `"revision"`},
+		{"one byte more", `{"key":"aw=="` + strings.Repeat(" ", limit-13) + `}`, http.StatusTooManyRequests, `larger than max`},
+		{"trailing whitespace", `{"key":"aw=="}` + strings.Repeat(" ", limit/2), http.StatusOK, `"revision"`},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			before := f.backend.revision()
@@ -290,7 +290,7 @@ func TestGateway_sizes(t *testing.T) {
 				t.Errorf("%d bytes: %d %.300s", len(s.body), code, out)
 			}
 			if changed := f.backend.revision() != before; changed != (code == http.StatusOK) {
-				t.Errorf("answered %d, and the store has changed: %v", code, changed)
+				t.Errorf("status %d, store changed: %v", code, changed)
 			}
 		})
 	}
@@ -323,13 +323,13 @@ func TestGateway_clientGoes(t *testing.T) {
 		if resp, err := c.Do(req); err == nil { // the error for the canceled call may arrive in time
 			_ = resp.Body.Close()
 			if resp.StatusCode == http.StatusOK {
-				t.Error("answered")
+				t.Error("the canceled request succeeded")
 			}
 		}
 		select {
 		case <-left:
 		case <-time.After(30 * time.Second):
-			t.Error("the call goes on without its client")
+			t.Error("the call is still running after its client disconnected")
 		}
 	}
 }
@@ -351,7 +351,7 @@ func TestClose_letsJSONCallsEnd(t *testing.T) {
 	<-f.ctx.Done()
 	time.AfterFunc(2*httpStopTimeout, func() { close(release) }) // longer than probes may take
 	if c := <-code; c != http.StatusOK {
-		t.Errorf("answered %d", c)
+		t.Errorf("status %d, want 200", c)
 	}
 	must(t, <-closed)
 }

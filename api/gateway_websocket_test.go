@@ -38,15 +38,15 @@ func (f *fixture) open(t *testing.T, path string, o *websocket.DialOptions) (*pa
 	return &page{t: t, conn: conn}, nil
 }
 
-func (p *page) say(messages ...string) {
+func (p *page) send(messages ...string) {
 	p.t.Helper()
 	for _, m := range messages {
 		must(p.t, p.conn.Write(p.t.Context(), websocket.MessageText, []byte(m)))
 	}
 }
 
-// hear returns the next message, or the status with which the connection was closed.
-func (p *page) hear() (string, websocket.StatusCode) {
+// receive returns the next message, or the status with which the connection was closed.
+func (p *page) receive() (string, websocket.StatusCode) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
 	defer cancel()
@@ -57,10 +57,10 @@ func (p *page) hear() (string, websocket.StatusCode) {
 	return string(message), websocket.CloseStatus(err)
 }
 
-// hears fails unless the next message contains the parts.
-func (p *page) hears(parts ...string) {
+// expect fails unless the next message contains the parts.
+func (p *page) expect(parts ...string) {
 	p.t.Helper()
-	m, _ := p.hear()
+	m, _ := p.receive()
 	for _, part := range parts {
 		if !strings.Contains(m, part) {
 			p.t.Errorf("no %s in %q", part, m)
@@ -73,50 +73,50 @@ func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) 
 // Calls of all kinds over WebSockets: a stream in both directions, one with a stream as its
 // answer, and one with a single answer.
 func TestWebSocket_calls(t *testing.T) {
-	l := startLine(t, nil)
+	l := startLockFixture(t, nil)
 	l.lease(t, 1)
 	watch, _ := l.open(t, "/v3/watch", nil)
-	watch.say(`{"create_request":{"key":"YS8x"}}`)
-	watch.hears(`"created":true}}`)
+	watch.send(`{"create_request":{"key":"YS8x"}}`)
+	watch.expect(`"created":true}}`)
 	observe, _ := l.open(t, "/v3/election/observe", nil)
-	observe.say(`{"name":"YQ=="}`)
+	observe.send(`{"name":"YQ=="}`)
 	campaign, _ := l.open(t, "/v3/election/campaign", nil)
-	campaign.say(`{"name":"YQ==","lease":1,"value":"Zmlyc3Q="}`)
-	campaign.hears(`"leader":{"name":"YQ=="`)
-	if m, status := campaign.hear(); m != "" || status != websocket.StatusNormalClosure {
-		t.Errorf("after the answer: %q, %v", m, status)
+	campaign.send(`{"name":"YQ==","lease":1,"value":"Zmlyc3Q="}`)
+	campaign.expect(`"leader":{"name":"YQ=="`)
+	if m, status := campaign.receive(); m != "" || status != websocket.StatusNormalClosure {
+		t.Errorf("after the response: %q, %v", m, status)
 	}
-	observe.hears(`{"result":{"header":{`, b64("first"))
-	watch.hears(`"events":[{"kv":{"key":"YS8x"`)
-	watch.say(`{"create_request":{"key":"YQ==","watch_id":7}}`)
-	watch.hears(`"watch_id":"7","created":true}}`)
-	watch.say(`{"cancel_request":{"watch_id":7}}`)
-	watch.hears(`"watch_id":"7","canceled":true}}`)
+	observe.expect(`{"result":{"header":{`, b64("first"))
+	watch.expect(`"events":[{"kv":{"key":"YS8x"`)
+	watch.send(`{"create_request":{"key":"YQ==","watch_id":7}}`)
+	watch.expect(`"watch_id":"7","created":true}}`)
+	watch.send(`{"cancel_request":{"watch_id":7}}`)
+	watch.expect(`"watch_id":"7","canceled":true}}`)
 	must(t, watch.conn.Close(websocket.StatusNormalClosure, ""))
 
 	alive, _ := l.open(t, "/v3/lease/keepalive", nil)
 	for range 3 {
-		alive.say(`{"ID":5}`)
-		alive.hears(`{"result":{"header":{`, `"ID":"5","TTL":"60"}}`)
+		alive.send(`{"ID":5}`)
+		alive.expect(`{"result":{"header":{`, `"ID":"5","TTL":"60"}}`)
 	}
 	none, _ := l.open(t, "/v3/none", nil)
-	none.say(`{}`)
-	none.hears(`"message":"Not Found"`)
+	none.send(`{}`)
+	none.expect(`"message":"Not Found"`)
 	wrong, _ := l.open(t, "/v3/kv/range", nil)
-	wrong.say(`{"key":`)
-	wrong.hears(`"code":3`)
+	wrong.send(`{"key":`)
+	wrong.expect(`"code":3`)
 }
 
 // A client that closes the WebSocket of a waiting call leaves nothing behind.
 func TestWebSocket_closedWhileWaiting(t *testing.T) {
-	l := startLine(t, nil)
-	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
+	l := startLockFixture(t, nil)
+	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	l.lease(t, 2)
 	p, _ := l.open(t, "/v3/lock/lock", nil)
-	p.say(`{"name":"YQ==","lease":2}`)
-	testkit.Until(t, "its key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
+	p.send(`{"name":"YQ==","lease":2}`)
+	testkit.Until(t, "the waiter's key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
 	must(t, p.conn.Close(websocket.StatusNormalClosure, ""))
-	testkit.Until(t, "its key to go", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1"}) })
+	testkit.Until(t, "the waiter's key to be deleted", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1"}) })
 }
 
 // The caller is the client that opened the connection. A page sends its token in the
@@ -128,12 +128,12 @@ func TestWebSocket_carriesTheIdentity(t *testing.T) {
 	if got := p.conn.Subprotocol(); got != "Bearer" {
 		t.Errorf("subprotocol %q", got)
 	}
-	p.say(`{"key":"Zm9v"}`)
+	p.send(`{"key":"Zm9v"}`)
 	got := <-authn
 	if got.name != "alice" || !slices.Equal(got.md.Get("authorization"), []string{"Bearer sesame.1"}) {
 		t.Errorf("seen as %q with %q", got.name, got.md.Get("authorization"))
 	}
-	p.hears(`"revision":"2"`)
+	p.expect(`"revision":"2"`)
 }
 
 // Pages of other origins get no WebSocket, over http or https.
@@ -153,7 +153,7 @@ func TestWebSocket_foreignOrigin(t *testing.T) {
 			case let && p == nil:
 				t.Errorf("%s, origin %q: %d", scheme, origin, refused.StatusCode)
 			case !let && (p != nil || refused.StatusCode != http.StatusForbidden):
-				t.Errorf("%s, origin %q is let in", scheme, origin)
+				t.Errorf("%s, origin %q was not rejected with 403", scheme, origin)
 			}
 		}
 	}
@@ -166,7 +166,7 @@ func TestWebSocket_largeMessage(t *testing.T) {
 	large := `{"key":"` + strings.Repeat("A", maxJSON(1<<10)) + `"}`
 	// The server may be done before it has received everything.
 	_ = p.conn.Write(t.Context(), websocket.MessageText, []byte(large))
-	if m, status := p.hear(); m != "" || (status != websocket.StatusMessageTooBig && status != -1) {
+	if m, status := p.receive(); m != "" || (status != websocket.StatusMessageTooBig && status != -1) {
 		t.Errorf("a large message: %q, %v", m, status)
 	}
 }
@@ -180,13 +180,13 @@ func TestWebSocket_limits(t *testing.T) {
 	})
 	began := time.Now()
 	silent, _ := f.open(t, "/v3/kv/put", nil)
-	if _, status := silent.hear(); status == websocket.StatusNormalClosure || time.Since(began) < 100*time.Millisecond {
+	if _, status := silent.receive(); status == websocket.StatusNormalClosure || time.Since(began) < 100*time.Millisecond {
 		t.Errorf("without a message: %v after %v", status, time.Since(began))
 	}
 	// A watch without events lasts, unless its client is gone.
 	watch, _ := f.open(t, "/v3/watch", nil)
-	watch.say(`{"create_request":{"key":"YQ=="}}`)
-	watch.hears(`"created":true`)
+	watch.send(`{"create_request":{"key":"YQ=="}}`)
+	watch.expect(`"created":true`)
 	ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
 	defer cancel()
 	if _, _, err := watch.conn.Read(ctx); ctx.Err() == nil { // the error differs if the deadline interrupts a pong
@@ -196,30 +196,30 @@ func TestWebSocket_limits(t *testing.T) {
 	gone, _ := f.open(t, "/v3/watch", &websocket.DialOptions{
 		OnPingReceived: func(context.Context, []byte) bool { return false },
 	})
-	gone.say(`{"create_request":{"key":"YQ=="}}`)
-	gone.hears(`"created":true`)
-	if _, status := gone.hear(); status == websocket.StatusNormalClosure {
+	gone.send(`{"create_request":{"key":"YQ=="}}`)
+	gone.expect(`"created":true`)
+	if _, status := gone.receive(); status == websocket.StatusNormalClosure {
 		t.Errorf("a client that answers no ping: %v", status)
 	}
 }
 
 // A server that stops closes WebSockets. It closes those without a message at once.
 func TestWebSocket_endsAtClose(t *testing.T) {
-	l := startLine(t, func(o *Options) { o.StopTimeout = time.Minute })
-	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
+	l := startLockFixture(t, func(o *Options) { o.StopTimeout = time.Minute })
+	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	l.lease(t, 2)
 	waiting, _ := l.open(t, "/v3/lock/lock", nil)
-	waiting.say(`{"name":"YQ==","lease":2}`)
-	testkit.Until(t, "its key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
+	waiting.send(`{"name":"YQ==","lease":2}`)
+	testkit.Until(t, "the waiter's key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
 	silent, _ := l.open(t, "/v3/watch", nil)
 	watch, _ := l.open(t, "/v3/watch", nil)
-	watch.say(`{"create_request":{"key":"YQ=="}}`)
-	watch.hears(`"created":true`)
+	watch.send(`{"create_request":{"key":"YQ=="}}`)
+	watch.expect(`"created":true`)
 	heard := make(chan string, 3)
 	for _, p := range []*page{waiting, silent, watch} {
 		go func() { // a client reads, or it could not answer that the connection is to end
 			all := ""
-			for m, status := p.hear(); status == -1 && m != ""; m, status = p.hear() {
+			for m, status := p.receive(); status == -1 && m != ""; m, status = p.receive() {
 				all += m
 			}
 			heard <- all
@@ -237,13 +237,13 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 		}
 	}
 	if told < 2 { // the silent one may be told too
-		t.Errorf("%d of two calls were told that the server has stopped", told)
+		t.Errorf("%d of two calls got the error that the server stopped", told)
 	}
 }
 
 // The first line of a watch ends with what clients look for (`created` last).
 func TestGateway_watchCreatedIsLast(t *testing.T) {
-	l := startLine(t, nil)
+	l := startLockFixture(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, l.urls[0].String()+"/v3/watch", strings.NewReader(`{"create_request":{"key":"YQ=="}}`))

@@ -108,6 +108,6 @@ func TestGoAway_streamsLiveOn(t *testing.T) {
 		_, err = watch.Recv()
 	}
 	if left := time.Until(end); left > time.Second { // certificates count whole seconds
-		t.Errorf("the watch ended %v before the certificate: %v", left, err)
+		t.Errorf("the watch closed %v before the certificate expired: %v", left, err)
 	}
 }

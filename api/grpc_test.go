@@ -56,7 +56,7 @@ func TestGRPC_requestsCostNoPings(t *testing.T) {
 	defer conn.Close()
 	const puts = 20
 	for range puts {
-		if _, err := pb.NewKVClient(conn).Put(call(t), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}); err != nil {
+		if _, err := pb.NewKVClient(conn).Put(testContext(t), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -65,6 +65,6 @@ func TestGRPC_requestsCostNoPings(t *testing.T) {
 		t.Fatalf("received %d frames, want at least %d", frames, 3*puts)
 	}
 	if pings != 0 {
-		t.Errorf("%d puts brought %d pings", puts, pings)
+		t.Errorf("%d puts caused %d pings, want none", puts, pings)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // enforcing is a backend that applies the rules of package auth.
 type enforcing struct {
-	*switched
+	*switchableBackend
 	noQuorum error
 }
 
@@ -43,7 +43,7 @@ func (e enforcing) call(ctx context.Context, name string, external bool, method 
 }
 
 func TestHealthChecks_certificateOfNoUser(t *testing.T) {
-	backend := enforcing{switched: newSwitched(t)}
+	backend := enforcing{switchableBackend: newSwitchableBackend(t)}
 	certified := withCertificate(t, false)
 	for _, c := range []struct {
 		method  string
@@ -80,7 +80,7 @@ func TestHealthChecks_readWithoutName(t *testing.T) {
 		{"health", context.DeadlineExceeded, context.DeadlineExceeded},
 		{"other", nil, auth.ErrUserEmpty},
 	} {
-		backend := enforcing{newSwitched(t), c.noQuorum}
+		backend := enforcing{newSwitchableBackend(t), c.noQuorum}
 		err := backend.call(withCertificate(t, false), "", true, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte(c.key)})
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", c.key, err, c.want)

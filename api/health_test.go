@@ -82,10 +82,10 @@ func TestHealth_waitsForAStalledQuorum(t *testing.T) {
 	defer tr.CloseIdleConnections()
 	client := http.Client{Transport: tr, Timeout: 300 * time.Millisecond}
 	if resp, err := client.Get("http://" + f.addr() + "/health"); err == nil {
-		t.Errorf("answered %s instead of waiting", resp.Status)
+		t.Errorf("got %s, want the request to block", resp.Status)
 	}
 	if code, _, _ := get(t, http.MethodGet, f.addr(), "/health?serializable=true"); code != http.StatusOK {
-		t.Errorf("the local form: %d", code)
+		t.Errorf("the serializable check: status %d", code)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestProbes_forms(t *testing.T) {
 		{"failure excluded", func() {}, "/readyz?exclude=linearizable_read", 200, "ok"},
 		{"alive without leader", func() { f.backend.leader.Store(0) }, "/livez", 200, "ok"},
 		{"corrupt", func() { f.backend.onRange.Store(nil); f.backend.raise(pb.AlarmType_CORRUPT) }, "/readyz/data_corruption", 503, "[-]data_corruption failed: alarm activated: CORRUPT"},
-		{"no space is no matter", func() { f.backend.raise(pb.AlarmType_NOSPACE) }, "/readyz", 200, "ok"},
+		{"ready despite NOSPACE", func() { f.backend.raise(pb.AlarmType_NOSPACE) }, "/readyz", 200, "ok"},
 		{"learner", func() { f.backend.raise(); f.backend.learner = true }, "/readyz/non_learner", 503, "[-]non_learner failed: not supported for learner"},
 		{"learner lives", func() {}, "/livez", 200, "ok"},
 	} {

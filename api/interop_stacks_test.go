@@ -128,7 +128,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 	conn, err := grpc.NewClient(calls, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
 	must(t, err)
 	defer func() { _ = conn.Close() }()
-	watch, err := pb.NewWatchClient(conn).Watch(call(t), grpc.WaitForReady(true))
+	watch, err := pb.NewWatchClient(conn).Watch(testContext(t), grpc.WaitForReady(true))
 	must(t, err)
 	web := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, requests)
@@ -136,7 +136,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 	defer web.CloseIdleConnections()
 	f.urls[0].Scheme = "http"
 	for range 3 {
-		_, err := pb.NewKVClient(conn).Put(call(t), &pb.PutRequest{Key: []byte("k"), Value: []byte("v")})
+		_, err := pb.NewKVClient(conn).Put(testContext(t), &pb.PutRequest{Key: []byte("k"), Value: []byte("v")})
 		must(t, err)
 		for _, r := range [][3]string{{"/health", "", `"true"`}, {"/v3/kv/range", `{"key":"aw=="}`, `"dg=="`}} {
 			if code, _, answer := f.ask(t, web, r[0], r[1]); code != http.StatusOK || !strings.Contains(answer, r[2]) {

@@ -67,7 +67,7 @@ func TestLease_keepAliveGoesOn(t *testing.T) {
 	s := newLeaseService(newFakeBackend())
 	must(t, s.LeaseKeepAlive(stream))
 	if len(stream.sent) != 3 || stream.sent[0].TTL != 10 || stream.sent[1].TTL != 0 || stream.sent[2].TTL != 10 {
-		t.Errorf("answers %v", stream.sent)
+		t.Errorf("responses: %v", stream.sent)
 	}
 }
 
@@ -112,11 +112,11 @@ func TestLease_keepAlivesTogether(t *testing.T) {
 	must(t, s.LeaseKeepAlive(stream))
 	s.receive.Wait()
 	if len(stream.sent) != len(ids) {
-		t.Fatalf("%d answers", len(stream.sent))
+		t.Fatalf("got %d responses, want one for each request", len(stream.sent))
 	}
 	for i, resp := range stream.sent {
 		if resp.ID != int64(i) {
-			t.Errorf("answer %d is of lease %d", i, resp.ID)
+			t.Errorf("response %d is for lease %d", i, resp.ID)
 		}
 	}
 }
@@ -138,14 +138,14 @@ func TestLease_keepAlivesBounded(t *testing.T) {
 	s.receive.Wait()
 	// The renewals hold maxRenewing slots. The test allows one more.
 	if n := b.begun.Load(); n > maxRenewing+1 {
-		t.Errorf("%d renewals were under way, want %d at most", n, maxRenewing+1)
+		t.Errorf("%d renewals were in flight, want at most %d", n, maxRenewing+1)
 	}
 }
 
 // A stream of renewals ends if its client requires a leader and there is none.
 func TestLease_keepAliveWantsLeader(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.ElectionTimeout = 20 * time.Millisecond })
-	ctx := metadata.AppendToOutgoingContext(call(t), "hasleader", "true")
+	ctx := metadata.AppendToOutgoingContext(testContext(t), "hasleader", "true")
 	stream, err := pb.NewLeaseClient(f.dialPlain(t)).LeaseKeepAlive(ctx)
 	must(t, err)
 	must(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: 5}))
@@ -153,7 +153,7 @@ func TestLease_keepAliveWantsLeader(t *testing.T) {
 	must(t, err)
 	f.backend.leader.Store(0)
 	_, err = stream.Recv()
-	want(t, "renewals without leader", err, codes.Unavailable, "etcdserver: no leader")
+	wantStatus(t, "renewals without leader", err, codes.Unavailable, "etcdserver: no leader")
 }
 
 // fakeKeepAlive is the stream of a client that renews some leases and then is done.

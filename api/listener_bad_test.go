@@ -23,12 +23,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// endsSoon fails the test when the server keeps c.
-func endsSoon(t *testing.T, what string, c net.Conn) {
+// expectClosed fails the test when the server keeps c.
+func expectClosed(t *testing.T, what string, c net.Conn) {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
 	if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("%s: the server keeps the connection", what)
+		t.Errorf("%s: the server did not close the connection", what)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestListener_wrongSpeakers(t *testing.T) {
 				must(t, err)
 				_, err = io.WriteString(c, say+strings.Repeat("\x00", 64))
 				must(t, err)
-				endsSoon(t, fmt.Sprintf("%.8q", say), c)
+				expectClosed(t, fmt.Sprintf("%.8q", say), c)
 				_ = c.Close()
 			}
 		})
@@ -80,8 +80,8 @@ func TestListener_grpcOfTheOtherKind(t *testing.T) {
 	} {
 		t.Run(scheme, func(t *testing.T) {
 			f := start(t, scheme, nil)
-			if _, err := pb.NewKVClient(f.dialGRPC(t, creds)).Put(call(t), &pb.PutRequest{Key: []byte("k")}); err == nil {
-				t.Error("answered")
+			if _, err := pb.NewKVClient(f.dialGRPC(t, creds)).Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err == nil {
+				t.Error("the put succeeded")
 			}
 		})
 	}
@@ -112,9 +112,9 @@ func TestListener_slowloris(t *testing.T) {
 				}
 			})
 			begin := time.Now()
-			endsSoon(t, name, c)
+			expectClosed(t, name, c)
 			if took := time.Since(begin); took > 20*time.Second {
-				t.Errorf("let go after %s", took)
+				t.Errorf("disconnected only after %s", took)
 			}
 			_ = c.Close()
 			dripping.Wait()
@@ -134,7 +134,7 @@ func TestListener_bodyThatDoesNotCome(t *testing.T) {
 		must(t, err)
 		_, err = io.WriteString(c, head+"Host: localhost\r\nContent-Length: 1000\r\n\r\n{")
 		must(t, err)
-		endsSoon(t, head, c)
+		expectClosed(t, head, c)
 		_ = c.Close()
 	}
 }
@@ -149,7 +149,7 @@ func TestListener_halfOpen(t *testing.T) {
 		_, err = io.WriteString(c, say)
 		must(t, err)
 		must(t, c.(*net.TCPConn).CloseWrite())
-		endsSoon(t, say, c)
+		expectClosed(t, say, c)
 		_ = c.Close()
 	}
 }
@@ -203,7 +203,7 @@ func TestListener_tenThousandSilent(t *testing.T) {
 		t.Errorf("%d goroutines for silent connections", pending)
 	}
 	if worst > 30*time.Second {
-		t.Errorf("an answer took %v", worst)
+		t.Errorf("a request took %v", worst)
 	}
 }
 
@@ -220,5 +220,5 @@ func TestListener_idleConnectionsEnd(t *testing.T) {
 	if resp.StatusCode != http.StatusOK {
 		t.Error(resp.Status)
 	}
-	endsSoon(t, "idle", c)
+	expectClosed(t, "idle", c)
 }

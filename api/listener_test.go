@@ -98,7 +98,7 @@ func (f *fixture) getEverything(t *testing.T, u url.URL, flag, proto string) {
 func TestListener_wrongProtocolOnlyFails(t *testing.T) {
 	plain := start(t, "http", nil)
 	if _, _, out, err := plain.curl(t, "-k", "https://"+plain.addr()+"/version"); err == nil {
-		t.Errorf("a TLS client got an answer from a plaintext port: %s", out)
+		t.Errorf("a TLS client got a response from a plaintext port: %s", out)
 	}
 	testkit.Until(t, "the warning", func() bool {
 		return plain.log.Has(`"level":"warn"`, "rejected connection on client endpoint", "remote-addr", "its URL is http")
@@ -123,7 +123,7 @@ func TestListener_clientWithoutCertificate(t *testing.T) {
 		_ = c.Close()
 	}
 	if err == nil {
-		t.Error("a client without a certificate was let in")
+		t.Error("a client without a certificate was accepted")
 	}
 	testkit.Until(t, "the warning", func() bool {
 		return f.log.Has("rejected connection on client endpoint", `"server-name":"localhost"`, "certificate")
@@ -147,7 +147,7 @@ func TestListener_tellsWhyBesideTalk(t *testing.T) {
 		}
 	}
 	if _, err = c.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "certificate required") {
-		t.Errorf("the client is told %v", err)
+		t.Errorf("got %v, want a certificate required alert", err)
 	}
 }
 
@@ -287,7 +287,7 @@ func TestGHSA6vchq96h7gc3_noHandshake(t *testing.T) {
 			must(t, err)
 			must(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
 			if _, err := io.Copy(io.Discard, c); err != nil && strings.Contains(err.Error(), "timeout") {
-				t.Error("the server keeps the connection")
+				t.Error("the server did not close the connection")
 			}
 		})
 	}
@@ -304,7 +304,7 @@ func TestListener_connectionEndsWithItsCertificate(t *testing.T) {
 	cfg.NextProtos = []string{"h2"}
 	cfg.ServerName = "localhost"
 	var c *tls.Conn
-	testkit.Until(t, "a connection before the certificate ends", func() (ok bool) {
+	testkit.Until(t, "a connection before the certificate expires", func() (ok bool) {
 		cfg.Certificates = []tls.Certificate{f.pki.issue(t, "short", time.Now().Add(3*time.Second))}
 		var err error
 		c, err = tls.Dial("tcp", f.addr(), cfg)
@@ -330,7 +330,7 @@ func TestListener_grpcOnlyAndHTTPOnlySockets(t *testing.T) {
 	})
 	f.putAndGet(t, ls.ClientURLs()[0])
 	if _, _, _, err := f.curl(t, "http://"+ls.ClientURLs()[0].Host+"/version"); err == nil {
-		t.Error("HTTP is answered where only gRPC is served")
+		t.Error("the gRPC-only socket served an HTTP request")
 	}
 	if _, code, _, err := f.curl(t, "http://"+ls.HTTPURLs()[0].Host+"/version"); err != nil || code != "200" {
 		t.Errorf("HTTP socket: %s, %v", code, err)

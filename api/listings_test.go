@@ -45,7 +45,7 @@ func TestListings_waitForUnreadOnes(t *testing.T) {
 		}
 		send(next)
 		if n := o.Memory.Usage().Held[budget.Responses]; n != 0 {
-			t.Errorf("%d bytes are left", n)
+			t.Errorf("%d bytes were not released", n)
 		}
 	})
 }

@@ -17,16 +17,16 @@ import (
 )
 
 // A line is a queue of callers at a server with a real store.
-type line struct {
+type lockFixture struct {
 	*fixture
 	keys      *keyBackend
 	locks     lockpb.LockClient
 	elections lockpb.ElectionClient
 }
 
-func startLine(t *testing.T, change func(*Options)) *line {
+func startLockFixture(t *testing.T, change func(*Options)) *lockFixture {
 	t.Helper()
-	l := &line{keys: newKeyBackend(t)}
+	l := &lockFixture{keys: newKeyBackend(t)}
 	l.fixture = start(t, "http", func(o *Options) {
 		o.Backend = l.keys
 		if change != nil {
@@ -40,7 +40,7 @@ func startLine(t *testing.T, change func(*Options)) *line {
 }
 
 // lease grants lease id.
-func (l *line) lease(t *testing.T, id int64) int64 {
+func (l *lockFixture) lease(t *testing.T, id int64) int64 {
 	t.Helper()
 	_, err := l.keys.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: id, TTL: 60})
 	must(t, err)
@@ -49,7 +49,7 @@ func (l *line) lease(t *testing.T, id int64) int64 {
 
 // lock requests the lock "a", and waits until its key is in the queue. The channel gets the
 // outcome.
-func (l *line) lock(ctx context.Context, t *testing.T, lease int64) <-chan error {
+func (l *lockFixture) lock(ctx context.Context, t *testing.T, lease int64) <-chan error {
 	t.Helper()
 	out := make(chan error, 1)
 	before := len(l.keys.keys(t, "a/"))
@@ -61,45 +61,45 @@ func (l *line) lock(ctx context.Context, t *testing.T, lease int64) <-chan error
 	return out
 }
 
-func soon(t *testing.T, what string, c <-chan error) error {
+func awaitResult(t *testing.T, what string, c <-chan error) error {
 	t.Helper()
 	select {
 	case err := <-c:
 		return err
 	case <-time.After(time.Minute):
-		t.Fatalf("%s: no answer", what)
+		t.Fatalf("%s: timed out", what)
 		return nil
 	}
 }
 
 // Of twenty waiting callers, the first one is next. The others are not even woken.
 func TestQueue_firstComeFirstServed(t *testing.T) {
-	l := startLine(t, nil)
+	l := startLockFixture(t, nil)
 	const callers = 20
 	var outcomes []<-chan error
 	for id := range int64(callers) {
 		outcomes = append(outcomes, l.lock(t.Context(), t, l.lease(t, id+1)))
 		if id == 0 {
-			must(t, soon(t, "the first", outcomes[0]))
+			must(t, awaitResult(t, "the first", outcomes[0]))
 			l.keys.reads.Store(0) // from here on, one read for each caller that waits
 		}
 	}
 	for i := range callers - 1 {
-		testkit.Until(t, "all to wait", func() bool { return l.keys.reads.Load() >= int64(callers-1-i) })
+		testkit.Until(t, "all callers to wait", func() bool { return l.keys.reads.Load() >= int64(callers-1-i) })
 		l.keys.reads.Store(0)
 		_, err := l.locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: fmt.Appendf(nil, "a/%x", i+1)})
 		must(t, err)
-		must(t, soon(t, fmt.Sprint("caller ", i+1), outcomes[i+1]))
+		must(t, awaitResult(t, fmt.Sprint("caller ", i+1), outcomes[i+1]))
 		for j := i + 2; j < callers; j++ {
 			select {
 			case err := <-outcomes[j]:
-				t.Fatalf("caller %d has the lock before caller %d has given it back: %v", j, i+1, err)
+				t.Fatalf("caller %d acquired the lock before caller %d released it: %v", j, i+1, err)
 			default:
 			}
 		}
 		// One read of the queue, and one to check that its own key exists.
 		if n := l.keys.reads.Load(); n > 2 {
-			t.Errorf("%d reads when caller %d gave the lock back: others were woken too", n, i)
+			t.Errorf("%d reads when caller %d released the lock: other callers were woken too", n, i)
 		}
 		l.keys.reads.Store(callers)
 	}
@@ -107,26 +107,26 @@ func TestQueue_firstComeFirstServed(t *testing.T) {
 
 // A caller that gives up in the middle leaves no key, and no lease that was granted for it.
 func TestQueue_giveUp(t *testing.T) {
-	l := startLine(t, nil)
-	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
+	l := startLockFixture(t, nil)
+	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	for name, lease := range map[string]int64{"with a lease": l.lease(t, 2), "without": 0} {
 		ctx, cancel := context.WithCancel(t.Context())
 		waiting := l.lock(ctx, t, lease)
 		behind := l.lock(t.Context(), t, l.lease(t, 3))
 		cancel()
-		want(t, name, soon(t, name, waiting), codes.Canceled, "context canceled")
-		testkit.Until(t, "its key to go", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1", "a/3"}) })
+		wantStatus(t, name, awaitResult(t, name, waiting), codes.Canceled, "context canceled")
+		testkit.Until(t, "the waiter's key to be deleted", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1", "a/3"}) })
 		select {
 		case err := <-behind:
-			t.Errorf("%s: the one behind has got the lock by it: %v", name, err)
+			t.Errorf("%s: the next waiter returned while the lock was held: %v", name, err)
 		default:
 		}
 		_, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: 3})
 		must(t, err)
-		want(t, "the one behind", soon(t, "the one behind", behind), codes.Unknown, "mutex: session is expired")
+		wantStatus(t, "the next waiter", awaitResult(t, "the next waiter", behind), codes.Unknown, "mutex: session is expired")
 	}
 	if _, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: 1001}); err == nil {
-		t.Error("the lease that was granted for the call is still there")
+		t.Error("the lease that was granted for the call was not revoked")
 	}
 	_, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: 2})
 	must(t, err)
@@ -135,8 +135,8 @@ func TestQueue_giveUp(t *testing.T) {
 // If a waiting caller's key is deleted, the caller does not get the lock. It does not get the
 // leadership either, unlike in etcd.
 func TestQueue_placeLost(t *testing.T) {
-	l := startLine(t, nil)
-	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
+	l := startLockFixture(t, nil)
+	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	lost := l.lock(t.Context(), t, l.lease(t, 2))
 	candidate := make(chan error, 1)
 	l.lease(t, 3)
@@ -144,26 +144,26 @@ func TestQueue_placeLost(t *testing.T) {
 		_, err := l.elections.Campaign(t.Context(), &lockpb.CampaignRequest{Name: []byte("a"), Lease: 3})
 		candidate <- err
 	}()
-	testkit.Until(t, "all to wait", func() bool { return len(l.keys.keys(t, "a/")) == 3 })
+	testkit.Until(t, "all callers to wait", func() bool { return len(l.keys.keys(t, "a/")) == 3 })
 	for id := int64(2); id <= 3; id++ {
 		_, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: id})
 		must(t, err)
 	}
-	want(t, "lock", soon(t, "lock", lost), codes.Unknown, "mutex: session is expired")
-	want(t, "campaign", soon(t, "campaign", candidate), codes.Unknown, "election: not leader")
+	wantStatus(t, "lock", awaitResult(t, "lock", lost), codes.Unknown, "mutex: session is expired")
+	wantStatus(t, "campaign", awaitResult(t, "campaign", candidate), codes.Unknown, "election: not leader")
 }
 
 // A server that stops ends waiting calls, and leaves nothing in the queue.
 func TestQueue_endsAtClose(t *testing.T) {
-	l := startLine(t, func(o *Options) { o.StopTimeout = time.Minute })
-	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
+	l := startLockFixture(t, func(o *Options) { o.StopTimeout = time.Minute })
+	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	waiting := l.lock(t.Context(), t, l.lease(t, 2))
 	began := time.Now()
 	must(t, l.Close())
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("it took %v to stop", took)
 	}
-	want(t, "waiting", soon(t, "waiting", waiting), codes.Unavailable, "etcdserver: server stopped")
+	wantStatus(t, "waiting", awaitResult(t, "waiting", waiting), codes.Unavailable, "etcdserver: server stopped")
 	if got := l.keys.keys(t, "a/"); !slices.Equal(got, []string{"a/1"}) {
 		t.Errorf("keys %q", got)
 	}
@@ -171,31 +171,31 @@ func TestQueue_endsAtClose(t *testing.T) {
 
 // Without a leader, calls that require one end, and the others go on waiting.
 func TestQueue_leaderless(t *testing.T) {
-	l := startLine(t, func(o *Options) { o.ElectionTimeout = 10 * time.Millisecond })
-	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
-	patient := l.lock(t.Context(), t, l.lease(t, 2))
-	wanting := l.lock(metadata.AppendToOutgoingContext(t.Context(), "hasleader", "true"), t, l.lease(t, 3))
+	l := startLockFixture(t, func(o *Options) { o.ElectionTimeout = 10 * time.Millisecond })
+	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
+	leaderOptional := l.lock(t.Context(), t, l.lease(t, 2))
+	leaderRequired := l.lock(metadata.AppendToOutgoingContext(t.Context(), "hasleader", "true"), t, l.lease(t, 3))
 	l.keys.leader.Store(0)
-	want(t, "who wants a leader", soon(t, "who wants a leader", wanting), codes.Unavailable, "etcdserver: no leader")
+	wantStatus(t, "with hasleader", awaitResult(t, "with hasleader", leaderRequired), codes.Unavailable, "etcdserver: no leader")
 	l.keys.leader.Store(7)
 	_, err := l.locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: []byte("a/1")})
 	must(t, err)
-	must(t, soon(t, "who does not", patient))
+	must(t, awaitResult(t, "without hasleader", leaderOptional))
 }
 
 // Members with damaged data, or without a vote, keep no queue.
 func TestQueue_unfitMembers(t *testing.T) {
-	l := startLine(t, nil)
+	l := startLockFixture(t, nil)
 	ask := func(code codes.Code, text string) {
 		t.Helper()
 		_, err := l.locks.Lock(t.Context(), &lockpb.LockRequest{Name: []byte("a")})
-		want(t, "lock", err, code, text)
+		wantStatus(t, "lock", err, code, text)
 		_, err = l.elections.Leader(t.Context(), &lockpb.LeaderRequest{Name: []byte("a")})
-		want(t, "leader", err, code, text)
+		wantStatus(t, "leader", err, code, text)
 		stream, err := l.elections.Observe(t.Context(), &lockpb.LeaderRequest{Name: []byte("a")})
 		must(t, err)
 		_, err = stream.Recv()
-		want(t, "observe", err, code, text)
+		wantStatus(t, "observe", err, code, text)
 	}
 	l.keys.damaged.Store(true)
 	ask(codes.DataLoss, "etcdserver: corrupt cluster")
@@ -208,8 +208,8 @@ func TestQueue_unfitMembers(t *testing.T) {
 
 // A call that waits is not logged as slow.
 func TestQueue_notLoggedAsSlow(t *testing.T) {
-	l := startLine(t, func(o *Options) { o.SlowRequest = time.Nanosecond; o.Log = o.Log.Level(1) })
-	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
+	l := startLockFixture(t, func(o *Options) { o.SlowRequest = time.Nanosecond; o.Log = o.Log.Level(1) })
+	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	_, err := l.locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: []byte("a/1")})
 	must(t, err)
 	testkit.Until(t, "the log", func() bool { return l.log.Has("/v3lockpb.Lock/Unlock") })
@@ -220,7 +220,7 @@ func TestQueue_notLoggedAsSlow(t *testing.T) {
 
 // An observer gets the leader's newest value even if history is compacted meanwhile.
 func TestObserve_compactedAway(t *testing.T) {
-	l := startLine(t, nil)
+	l := startLockFixture(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stream, err := l.elections.Observe(ctx, &lockpb.LeaderRequest{Name: []byte("a")})

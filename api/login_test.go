@@ -95,7 +95,7 @@ func TestLoginCertificate_refusedWithoutAuthentication(t *testing.T) {
 
 // The backend authorizes a request some time after its arrival.
 func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
-	backend := newSwitched(t)
+	backend := newSwitchableBackend(t)
 	user := auth.Root
 	backend.on.Store(true)
 	on := backend.view
@@ -110,7 +110,7 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 	manual := arrive(withCertificate(t, false))
 	password := arrive(metadata.NewIncomingContext(withCertificate(t, true), metadata.Pairs("token", "good")))
 	if auth.LacksUser(login, on) || !auth.LacksUser(login, off) || !auth.LacksUser(password, off) || auth.LacksUser(manual, off) {
-		t.Error("disabling authentication must end exactly the requests with the certificate of a login")
+		t.Error("disabling authentication must reject exactly the requests with a login certificate")
 	}
 
 	authn.backend = disabledOnSecondLook{backend}
@@ -120,18 +120,18 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 
 	user = "" // the rule is removed, or its user gets the role root
 	if !auth.LacksUser(login, on) || auth.LacksUser(password, on) {
-		t.Error("the end of a rule must end exactly the requests that its certificate has identified")
+		t.Error("removing a login rule must reject exactly the requests that its certificate authenticated")
 	}
 }
 
 var errAskedBackend = errors.New("the backend decides")
 
 // disabledOnSecondLook is a backend whose authentication is disabled after the first call of AuthView.
-type disabledOnSecondLook struct{ *switched }
+type disabledOnSecondLook struct{ *switchableBackend }
 
 func (b disabledOnSecondLook) AuthView() *auth.View {
 	defer b.on.Store(false)
-	return b.switched.AuthView()
+	return b.switchableBackend.AuthView()
 }
 
 func (disabledOnSecondLook) Authorize(context.Context, string, any) error { return errAskedBackend }

@@ -57,7 +57,7 @@ func TestSnapshot_streamsWithTrailer(t *testing.T) {
 	snap := newFakeSnapshot(3*snapshotBlob + 4096)
 	f.backend.snapshot = snap
 	f.backend.learner = true // learners serve it too
-	stream, err := pb.NewMaintenanceClient(f.dialPlain(t)).Snapshot(call(t), &pb.SnapshotRequest{})
+	stream, err := pb.NewMaintenanceClient(f.dialPlain(t)).Snapshot(testContext(t), &pb.SnapshotRequest{})
 	must(t, err)
 	var sizes []int
 	var data bytes.Buffer
@@ -105,7 +105,7 @@ func TestSnapshot_endsSlowReaders(t *testing.T) {
 			f := start(t, "http", func(o *Options) { o.snapshotPace = tt.pace })
 			snap := newFakeSnapshot(1 << 30)
 			f.backend.snapshot = snap
-			stream, err := pb.NewMaintenanceClient(f.dialPlain(t)).Snapshot(call(t), &pb.SnapshotRequest{})
+			stream, err := pb.NewMaintenanceClient(f.dialPlain(t)).Snapshot(testContext(t), &pb.SnapshotRequest{})
 			must(t, err)
 			select {
 			case <-snap.closed: // while nobody reads
@@ -115,7 +115,7 @@ func TestSnapshot_endsSlowReaders(t *testing.T) {
 			for err == nil {
 				_, err = stream.Recv()
 			}
-			want(t, "stream", err, codes.DeadlineExceeded, tt.text)
+			wantStatus(t, "stream", err, codes.DeadlineExceeded, tt.text)
 		})
 	}
 }
@@ -125,27 +125,27 @@ func TestSnapshot_endsSlowReaders(t *testing.T) {
 func TestSnapshot_tellsWhyItEnds(t *testing.T) {
 	f := start(t, "http", nil)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
-	stream, err := c.Snapshot(call(t), &pb.SnapshotRequest{})
+	stream, err := c.Snapshot(testContext(t), &pb.SnapshotRequest{})
 	must(t, err)
 	_, err = stream.Recv()
-	want(t, "refused", err, codes.ResourceExhausted, "too many snapshots")
+	wantStatus(t, "refused", err, codes.ResourceExhausted, "too many snapshots")
 
 	snap := newFakeSnapshot(10 * snapshotBlob)
 	snap.failAt = 2 * snapshotBlob
 	f.backend.snapshot = snap
-	stream, err = c.Snapshot(call(t), &pb.SnapshotRequest{})
+	stream, err = c.Snapshot(testContext(t), &pb.SnapshotRequest{})
 	must(t, err)
 	var got int
 	for {
 		m, err := stream.Recv()
 		if err != nil {
-			want(t, "given up", err, codes.Aborted, "etcdserver: it was given up")
+			wantStatus(t, "aborted", err, codes.Aborted, "etcdserver: it was given up")
 			break
 		}
 		got += len(m.Blob)
 	}
 	if got != 2*snapshotBlob {
-		t.Errorf("%d bytes before the end", got)
+		t.Errorf("got %d bytes before the error", got)
 	}
 }
 
@@ -154,9 +154,9 @@ func TestSnapshot_nativeForm(t *testing.T) {
 	f := start(t, "http", nil)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
 	for i, ctx := range []context.Context{
-		call(t),
-		metadata.AppendToOutgoingContext(call(t), conclavepb.SnapshotFormKey, "other"),
-		metadata.AppendToOutgoingContext(call(t), conclavepb.SnapshotFormKey, conclavepb.SnapshotNative),
+		testContext(t),
+		metadata.AppendToOutgoingContext(testContext(t), conclavepb.SnapshotFormKey, "other"),
+		metadata.AppendToOutgoingContext(testContext(t), conclavepb.SnapshotFormKey, conclavepb.SnapshotNative),
 	} {
 		f.backend.snapshot = newFakeSnapshot(4096)
 		stream, err := c.Snapshot(ctx, &pb.SnapshotRequest{})
@@ -173,21 +173,21 @@ func TestSnapshot_nativeForm(t *testing.T) {
 func TestHash_learnersRefuse(t *testing.T) {
 	f := start(t, "http", nil)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
-	h, err := c.HashKV(call(t), &pb.HashKVRequest{})
+	h, err := c.HashKV(testContext(t), &pb.HashKVRequest{})
 	must(t, err)
 	if h.Hash != 6 || h.CompactRevision != -1 || h.HashRevision != 1 || h.Header.GetMemberId() != 7 {
 		t.Errorf("HashKV: %v", h)
 	}
-	_, err = c.HashKV(call(t), &pb.HashKVRequest{Revision: 9})
-	want(t, "future", err, codes.OutOfRange, "etcdserver: mvcc: required revision is a future revision")
-	if h, err := c.Hash(call(t), &pb.HashRequest{}); err != nil || h.Hash != 5 {
+	_, err = c.HashKV(testContext(t), &pb.HashKVRequest{Revision: 9})
+	wantStatus(t, "future", err, codes.OutOfRange, "etcdserver: mvcc: required revision is a future revision")
+	if h, err := c.Hash(testContext(t), &pb.HashRequest{}); err != nil || h.Hash != 5 {
 		t.Errorf("Hash: %v, %v", h, err)
 	}
 	f.backend.mu.Lock()
 	f.backend.learner = true
 	f.backend.mu.Unlock()
-	_, err = c.HashKV(call(t), &pb.HashKVRequest{})
-	want(t, "HashKV", err, codes.FailedPrecondition, "etcdserver: rpc not supported for learner")
-	_, err = c.Hash(call(t), &pb.HashRequest{})
-	want(t, "Hash", err, codes.FailedPrecondition, "etcdserver: rpc not supported for learner")
+	_, err = c.HashKV(testContext(t), &pb.HashKVRequest{})
+	wantStatus(t, "HashKV", err, codes.FailedPrecondition, "etcdserver: rpc not supported for learner")
+	_, err = c.Hash(testContext(t), &pb.HashRequest{})
+	wantStatus(t, "Hash", err, codes.FailedPrecondition, "etcdserver: rpc not supported for learner")
 }

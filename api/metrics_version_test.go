@@ -18,7 +18,7 @@ func TestMetrics_longAPIVersions(t *testing.T) {
 	c := pb.NewKVClient(f.dialPlain(t))
 	for i := range 8 {
 		version := strings.Repeat("x", 512<<10) + string(rune('a'+i))
-		ctx := metadata.AppendToOutgoingContext(call(t), rpctypes.MetadataClientAPIVersionKey, version)
+		ctx := metadata.AppendToOutgoingContext(testContext(t), rpctypes.MetadataClientAPIVersionKey, version)
 		_, err := c.Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 		must(t, err)
 	}
@@ -31,6 +31,6 @@ func TestMetrics_longAPIVersions(t *testing.T) {
 		t.Errorf("the metrics have %d bytes", len(body))
 	}
 	if !strings.Contains(string(body), `etcd_server_client_requests_total{client_api_version="unknown",type="unary"} 8`) {
-		t.Error("the calls are not counted as of an unknown version")
+		t.Error("the calls were not counted under the version unknown")
 	}
 }

@@ -37,7 +37,7 @@ func TestKeepalive_anyPing(t *testing.T) {
 			must(t, err)
 			switch frame := frame.(type) {
 			case *http2.GoAwayFrame:
-				t.Fatalf("sent away after %d pings: %s", i, frame.DebugData())
+				t.Fatalf("GOAWAY after %d pings: %s", i, frame.DebugData())
 			case *http2.PingFrame:
 				acked = frame.IsAck()
 			}
@@ -61,7 +61,7 @@ func TestKeepalive_noPings(t *testing.T) {
 			frame, err := h.ReadFrame()
 			if err != nil {
 				if !errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Errorf("with a timeout of %v the connection ends: %v", timeout, err)
+					t.Errorf("with a timeout of %v, the connection was closed: %v", timeout, err)
 				}
 				return false
 			}
@@ -71,9 +71,9 @@ func TestKeepalive_noPings(t *testing.T) {
 		}
 	}
 	if pinged(-1) {
-		t.Error("pinged although that is switched off")
+		t.Error("got a ping although pings are disabled")
 	}
 	if !pinged(time.Minute) {
-		t.Error("not pinged although that is switched on")
+		t.Error("got no ping although pings are enabled")
 	}
 }

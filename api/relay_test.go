@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/member"
 )
 
-// follower is a process that answers requests as the test decides.
-type follower struct {
+// fakeReplicator is a process that answers requests as the test decides.
+type fakeReplicator struct {
 	t      testing.TB
 	stream conclavepb.Relay_ServeClient
 	end    context.CancelFunc
@@ -26,7 +26,7 @@ type follower struct {
 }
 
 // follow makes a member follow another cluster, and connects a process to it.
-func follow(t testing.TB, f *fixture) *follower {
+func follow(t testing.TB, f *fixture) *fakeReplicator {
 	t.Helper()
 	f.backend.following.Store(&member.Following{Name: "the source"})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -37,7 +37,7 @@ func follow(t testing.TB, f *fixture) *follower {
 	if hello.GetMember() != 7 || hello.GetNumber() != 0 {
 		t.Fatalf("the first message is %v", hello)
 	}
-	p := &follower{t: t, stream: stream, end: cancel, asked: make(chan *conclavepb.RelayRequest, 1000)}
+	p := &fakeReplicator{t: t, stream: stream, end: cancel, asked: make(chan *conclavepb.RelayRequest, 1000)}
 	go func() {
 		defer close(p.asked)
 		for {
@@ -52,22 +52,22 @@ func follow(t testing.TB, f *fixture) *follower {
 }
 
 // next returns the next request, which must have that method.
-func (p *follower) next(method string) *conclavepb.RelayRequest {
+func (p *fakeReplicator) next(method string) *conclavepb.RelayRequest {
 	p.t.Helper()
 	select {
 	case q := <-p.asked:
 		if q.GetMethod() != method {
-			p.t.Fatalf("asked for %v, not %s", q, method)
+			p.t.Fatalf("got request %v, want %s", q, method)
 		}
 		return q
 	case <-time.After(time.Minute):
-		p.t.Fatalf("not asked for %s", method)
+		p.t.Fatalf("timed out waiting for a request for %s", method)
 		return nil
 	}
 }
 
 // answer answers in two parts.
-func (p *follower) answer(q *conclavepb.RelayRequest, resp proto.Message) {
+func (p *fakeReplicator) answer(q *conclavepb.RelayRequest, resp proto.Message) {
 	p.t.Helper()
 	data, err := proto.Marshal(resp)
 	must(p.t, err)
@@ -75,7 +75,7 @@ func (p *follower) answer(q *conclavepb.RelayRequest, resp proto.Message) {
 	must(p.t, p.stream.Send(&conclavepb.RelayAnswer{Number: q.GetNumber(), Part: data[1:]}))
 }
 
-func (p *follower) refuse(q *conclavepb.RelayRequest, err error) error {
+func (p *fakeReplicator) refuse(q *conclavepb.RelayRequest, err error) error {
 	s := status.Convert(err)
 	return p.stream.Send(&conclavepb.RelayAnswer{Number: q.GetNumber(), Code: uint32(s.Code()), Message: s.Message()})
 }
@@ -119,12 +119,12 @@ func TestRelay_clientReadsItsOwnWrite(t *testing.T) {
 	var asked pb.PutRequest
 	must(t, proto.Unmarshal(q.GetRequest(), &asked))
 	if string(asked.GetKey()) != "k" || string(asked.GetValue()) != "v" || q.GetTimeoutMs() <= 0 {
-		t.Fatalf("asked for %v in %d ms", &asked, q.GetTimeoutMs())
+		t.Fatalf("got request %v with a timeout of %d ms", &asked, q.GetTimeoutMs())
 	}
 	p.answer(q, &pb.PutResponse{Header: &pb.ResponseHeader{ClusterId: 99, MemberId: 98, RaftTerm: 97, Revision: 5}})
 	select {
 	case a := <-done:
-		t.Fatalf("answered before this member has revision 5: %v, %v", a.resp, a.err)
+		t.Fatalf("the put returned before this member reached revision 5: %v, %v", a.resp, a.err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	f.backend.advance(5)
@@ -134,7 +134,7 @@ func TestRelay_clientReadsItsOwnWrite(t *testing.T) {
 		t.Fatalf("header %v", h)
 	}
 	if f.backend.has("k") {
-		t.Fatal("written here, too")
+		t.Fatal("the relayed put was also applied locally")
 	}
 }
 
@@ -179,7 +179,7 @@ func TestRelay_processThatLeaves(t *testing.T) {
 	p.answer(q, done)
 	must(t, <-first)
 	if q, more := <-p.asked; more {
-		t.Fatalf("asked for more: %v", q)
+		t.Fatalf("the leaving replicator got another request: %v", q)
 	}
 }
 
@@ -201,7 +201,7 @@ func TestRelay_absent(t *testing.T) {
 		must(t, <-put(t, c))
 	}
 	if alone.backend.has("k") {
-		t.Fatal("written where another cluster is followed")
+		t.Fatal("a member that follows another cluster applied the put locally")
 	}
 }
 
@@ -229,9 +229,9 @@ func TestRelay_switch(t *testing.T) {
 	}()
 	select {
 	case err := <-done:
-		t.Fatalf("the client saw the switch: %v", err)
+		t.Fatalf("the put returned before the cutover: %v", err)
 	case err := <-read:
-		t.Fatalf("the client saw the switch: %v", err)
+		t.Fatalf("the read returned before the cutover: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	f.backend.following.Store(nil)
@@ -266,7 +266,7 @@ func TestRelay_readsAskTogether(t *testing.T) {
 	second := p.next(pb.KV_Range_FullMethodName)
 	select {
 	case <-done:
-		t.Fatal("a read has the answer to a question from before it")
+		t.Fatal("a read used a revision that was requested before the read started")
 	case <-time.After(50 * time.Millisecond):
 	}
 	f.backend.advance(3)
@@ -283,12 +283,12 @@ func TestRelay_readsAskTogether(t *testing.T) {
 		}
 	}
 	if questions > many/2 {
-		t.Errorf("%d reads have asked %d times", many, questions)
+		t.Errorf("%d reads sent %d revision requests", many, questions)
 	}
 	if _, err := c.Get(t.Context(), "k", clientv3.WithSerializable()); err != nil {
 		t.Fatal(err)
 	}
 	if len(p.asked) != 0 {
-		t.Error("a serializable read has asked")
+		t.Error("a serializable read was relayed")
 	}
 }

@@ -19,16 +19,16 @@ func TestRequestMemory_renewalsAndStatusPassWithoutAny(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.Memory, o.RequestTimeout, o.GRPCServer = memory, 100*time.Millisecond, false })
 	conn := f.dialPlain(t)
 	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)}
-	_, err := pb.NewKVClient(conn).Put(call(t), put)
+	_, err := pb.NewKVClient(conn).Put(testContext(t), put)
 	must(t, err)
 	for kind := range budget.Kinds {
 		hold := memory.Hold(kind, budget.Client{})
 		hold.Force(memory.Limit())
 	}
-	if _, err := pb.NewKVClient(conn).Put(call(t), put); !errors.Is(err, errTooManyRequests) {
+	if _, err := pb.NewKVClient(conn).Put(testContext(t), put); !errors.Is(err, errTooManyRequests) {
 		t.Errorf("a large put: %v", err)
 	}
-	renewals, err := pb.NewLeaseClient(conn).LeaseKeepAlive(call(t))
+	renewals, err := pb.NewLeaseClient(conn).LeaseKeepAlive(testContext(t))
 	must(t, err)
 	const leases = 1000
 	for range leases {
@@ -38,7 +38,7 @@ func TestRequestMemory_renewalsAndStatusPassWithoutAny(t *testing.T) {
 		_, err = renewals.Recv()
 		must(t, err)
 	}
-	_, err = pb.NewMaintenanceClient(conn).Status(call(t), &pb.StatusRequest{})
+	_, err = pb.NewMaintenanceClient(conn).Status(testContext(t), &pb.StatusRequest{})
 	must(t, err)
 }
 
@@ -64,7 +64,7 @@ func TestRequestMemory_boundsRunningRenewals(t *testing.T) {
 }
 
 func TestRequestMemory_tokenNamesTheClient(t *testing.T) {
-	b := newRuled(t)
+	b := newAuthStoreBackend(t)
 	must(t, b.users.RoleAdd(&pb.AuthRoleAddRequest{Name: auth.Root}))
 	must(t, b.users.UserAdd(&pb.AuthUserAddRequest{Name: auth.Root}))
 	must(t, b.users.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))

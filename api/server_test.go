@@ -40,14 +40,14 @@ func TestServer_clientsWaitUntilReady(t *testing.T) {
 	defer cancel()
 	cc := f.dialPlain(t)
 	_, err := pb.NewKVClient(cc).Put(short, &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
-	want(t, "put before ready", err, codes.DeadlineExceeded, "")
+	wantStatus(t, "put before ready", err, codes.DeadlineExceeded, "")
 	if f.log.Has("ready to serve client requests") {
-		t.Error("said to be ready before it is")
+		t.Error("the server logged that it is ready too early")
 	}
 	close(ready)
-	_, err = pb.NewKVClient(cc).Put(call(t), &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
+	_, err = pb.NewKVClient(cc).Put(testContext(t), &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	must(t, err)
-	testkit.Until(t, "it to say so", func() bool {
+	testkit.Until(t, "the log messages about readiness", func() bool {
 		return f.log.Has("ready to serve client requests", f.addr()) && f.log.Has("serving client traffic insecurely", f.addr())
 	})
 }
@@ -62,7 +62,7 @@ func TestServer_closeWithoutServe(t *testing.T) {
 	must(t, s.Serve()) // returns at once
 	again, err := Listen(ListenConfig{ClientURLs: ls.ClientURLs()})
 	if err != nil {
-		t.Fatalf("Close keeps the address: %v", err)
+		t.Fatalf("Close did not release the address: %v", err)
 	}
 	must(t, again.Close())
 }
@@ -96,7 +96,7 @@ func TestClose_letsRunningCallsEnd(t *testing.T) {
 	<-started
 	closed := make(chan error, 1)
 	go func() { closed <- f.Close() }()
-	testkit.Until(t, "the address to be given back", func() bool {
+	testkit.Until(t, "the address to be released", func() bool {
 		ln, err := net.Listen("tcp", f.addr())
 		if err == nil {
 			_ = ln.Close()
@@ -120,7 +120,7 @@ func TestClose_cutsOffAfterStopTimeout(t *testing.T) {
 	<-started
 	must(t, f.Close())
 	if err := <-result; err == nil {
-		t.Error("a put that never ended succeeded")
+		t.Error("a blocked put succeeded")
 	}
 }
 
@@ -162,7 +162,7 @@ func (fakeIssuer) Issue(context.Context, *conclavepb.IssueRequest) (*conclavepb.
 
 func TestServer_certificatesNotOverPlaintext(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.Certificates = fakeIssuer{} })
-	_, err := conclavepb.NewPKIClient(f.dialPlain(t)).Issue(call(t), &conclavepb.IssueRequest{})
+	_, err := conclavepb.NewPKIClient(f.dialPlain(t)).Issue(testContext(t), &conclavepb.IssueRequest{})
 	if status.Code(err) != codes.PermissionDenied {
 		t.Errorf("a certificate over plaintext: %v", err)
 	}

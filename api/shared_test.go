@@ -79,7 +79,7 @@ func TestSharedConnection(t *testing.T) {
 		}
 		f.ask(t, shared, "/v3/kv/put", `{"key":"bA==","value":"`+large+`"}`)
 		if _, _, answer := f.ask(t, shared, "/v3/kv/range", `{"key":"bA=="}`); !strings.Contains(answer, large) {
-			t.Errorf("%s: a large value came back as %.100s", scheme, answer)
+			t.Errorf("%s: a large value was read back as %.100s", scheme, answer)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"/v3/watch", strings.NewReader(`{"create_request":{"key":"aw=="}}`))
@@ -118,13 +118,13 @@ func TestGzip(t *testing.T) {
 			kv := pb.NewKVClient(f.dialGRPC(t, creds))
 			gzip := grpc.UseCompressor("gzip")
 			value := bytes.Repeat([]byte("value"), 100_000)
-			_, err := kv.Put(call(t), &pb.PutRequest{Key: []byte("k"), Value: value}, gzip)
+			_, err := kv.Put(testContext(t), &pb.PutRequest{Key: []byte("k"), Value: value}, gzip)
 			must(t, err)
-			if got, err := kv.Range(call(t), &pb.RangeRequest{Key: []byte("k")}, gzip); err != nil || !bytes.Equal(got.Kvs[0].Value, value) {
-				t.Errorf("the value did not come back: %v", err)
+			if got, err := kv.Range(testContext(t), &pb.RangeRequest{Key: []byte("k")}, gzip); err != nil || !bytes.Equal(got.Kvs[0].Value, value) {
+				t.Errorf("the value was not read back: %v", err)
 			}
-			_, err = kv.Put(call(t), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 4<<20)}, gzip)
-			want(t, "a small request that decompresses beyond the limit", err, codes.ResourceExhausted, "after decompression larger than max")
+			_, err = kv.Put(testContext(t), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 4<<20)}, gzip)
+			wantStatus(t, "a small request that decompresses beyond the limit", err, codes.ResourceExhausted, "after decompression larger than max")
 		}
 	})
 }

@@ -20,19 +20,19 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// ruled is a backend with users and limits, and authorizes by them.
-type ruled struct {
+// authStoreBackend is a backend with users and limits, and authorizes by them.
+type authStoreBackend struct {
 	*fakeBackend
 	users *auth.Store
 	views []*auth.View // what AuthView returns one after the other; then the newest
 }
 
-func newRuled(t *testing.T) *ruled {
+func newAuthStoreBackend(t *testing.T) *authStoreBackend {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	must(t, err)
 	t.Cleanup(func() { must(t, db.Close()) })
-	b := &ruled{fakeBackend: newFakeBackend()}
+	b := &authStoreBackend{fakeBackend: newFakeBackend()}
 	must(t, db.View(func(tx *bbolt.Tx) (err error) {
 		b.users, err = auth.Open(tx)
 		return err
@@ -40,7 +40,7 @@ func newRuled(t *testing.T) *ruled {
 	return b
 }
 
-func (b *ruled) AuthView() *auth.View {
+func (b *authStoreBackend) AuthView() *auth.View {
 	if len(b.views) == 0 {
 		return b.users.View()
 	}
@@ -49,17 +49,17 @@ func (b *ruled) AuthView() *auth.View {
 	return next
 }
 
-func (b *ruled) Authorize(ctx context.Context, method string, req any) error {
+func (b *authStoreBackend) Authorize(ctx context.Context, method string, req any) error {
 	return auth.Authorize(b.users.View(), auth.FromContext(ctx), method, req, nil)
 }
 
 // Identify knows every token as that of root.
-func (b *ruled) Identify(context.Context, string) (*auth.Identity, error) {
+func (b *authStoreBackend) Identify(context.Context, string) (*auth.Identity, error) {
 	return &auth.Identity{User: auth.Root, Revision: auth.Certified}, nil
 }
 
 // limit sets a limit for a prefix.
-func (b *ruled) limit(t *testing.T, prefix string, l *conclavepb.Limit) *auth.View {
+func (b *authStoreBackend) limit(t *testing.T, prefix string, l *conclavepb.Limit) *auth.View {
 	t.Helper()
 	l.Subject = &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{Prefix: []byte(prefix)}}
 	must(t, b.users.SetLimit(l))
@@ -82,7 +82,7 @@ func serveOne(ctx context.Context, m *meter, req, resp any) error {
 
 // Somebody without a right to keys cannot use up their limit.
 func TestMeter_limitIsForThoseWithRights(t *testing.T) {
-	b := newRuled(t)
+	b := newAuthStoreBackend(t)
 	for _, name := range []string{auth.Root, "ci", "guest"} {
 		must(t, b.users.RoleAdd(&pb.AuthRoleAddRequest{Name: name}))
 		must(t, b.users.UserAdd(&pb.AuthUserAddRequest{Name: name}))
@@ -97,7 +97,7 @@ func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 		must(t, serveOne(as(t, "guest"), m, put, &pb.PutResponse{})) // is refused where it would be carried out
 	}
 	if err := serveOne(as(t, "ci"), m, put, &pb.PutResponse{}); err != nil {
-		t.Errorf("others without a right used up the limit: %v", err)
+		t.Errorf("a user without permission used up the limit: %v", err)
 	}
 	if err := serveOne(as(t, "ci"), m, put, &pb.PutResponse{}); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("beyond the limit: %v", err)
@@ -106,7 +106,7 @@ func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 
 // The bytes of old values count, and only those of keys with the prefix.
 func TestMeter_bytesOfAPrefix(t *testing.T) {
-	b := newRuled(t)
+	b := newAuthStoreBackend(t)
 	b.limit(t, "/jobs/", &conclavepb.Limit{Bytes: 1000})
 	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	long := func(key string) *mvccpb.KeyValue {
@@ -115,18 +115,18 @@ func TestMeter_bytesOfAPrefix(t *testing.T) {
 	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
 	for range 3 {
 		if err := serveOne(t.Context(), m, all, &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{long("/other/1")}}); err != nil {
-			t.Fatalf("the keys of others count: %v", err)
+			t.Fatalf("keys outside the prefix were counted: %v", err)
 		}
 	}
 	must(t, serveOne(t.Context(), m, &pb.PutRequest{Key: []byte("/jobs/1"), PrevKv: true}, &pb.PutResponse{PrevKv: long("/jobs/1")}))
 	if err := serveOne(t.Context(), m, all, nil); status.Code(err) != codes.ResourceExhausted {
-		t.Errorf("after a long old value: %v", err)
+		t.Errorf("after a large previous value: %v", err)
 	}
 }
 
 // A request that has begun before a change of limits does not bring the old ones back.
 func TestMeter_newestLimits(t *testing.T) {
-	b := newRuled(t)
+	b := newAuthStoreBackend(t)
 	old := b.limit(t, "", &conclavepb.Limit{Writes: 1})
 	b.limit(t, "", &conclavepb.Limit{Writes: 2})
 	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
@@ -135,13 +135,13 @@ func TestMeter_newestLimits(t *testing.T) {
 	b.views = []*auth.View{old, old}
 	_ = serveOne(t.Context(), m, put, &pb.PutResponse{})
 	if n := m.limiter.States()[0].GetLimit().GetWrites(); n != 2 {
-		t.Errorf("%d writes are allowed, and not 2", n)
+		t.Errorf("the write limit is %d, want 2", n)
 	}
 }
 
 // Limits with long names that begin alike do not spoil the metrics of the member.
 func TestUseMetrics_limitsWithLongNames(t *testing.T) {
-	b := newRuled(t)
+	b := newAuthStoreBackend(t)
 	for _, end := range []string{"a", "b"} {
 		b.limit(t, "/registry/"+strings.Repeat("long", 20)+end, &conclavepb.Limit{Writes: 1})
 	}

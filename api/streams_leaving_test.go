@@ -16,7 +16,7 @@ func TestStreams_leavingMemberIsStoppedNotLeaderless(t *testing.T) {
 		o.ElectionTimeout = 20 * time.Millisecond
 		o.Leaving = func() bool { return true }
 	})
-	ctx := metadata.AppendToOutgoingContext(call(t), "hasleader", "true")
+	ctx := metadata.AppendToOutgoingContext(testContext(t), "hasleader", "true")
 	client := pb.NewLeaseClient(f.dialPlain(t))
 	open, err := client.LeaseKeepAlive(ctx)
 	must(t, err)

@@ -48,7 +48,7 @@ func TestUse_touches(t *testing.T) {
 	}
 	for _, req := range []any{&pb.LeaseRevokeRequest{}, &pb.StatusRequest{}, &pb.AuthEnableRequest{}, &pb.CompactionRequest{}} {
 		if _, counted := describeUsage(req); counted {
-			t.Errorf("%T may be limited", req)
+			t.Errorf("%T is subject to limits", req)
 		}
 	}
 }
@@ -69,11 +69,11 @@ func TestMeter_withoutAllocation(t *testing.T) {
 	handler := func(context.Context, any) (any, error) { return resp, nil }
 	ctx := t.Context()
 	if n := testing.AllocsPerRun(100, func() { _, _ = m.serve(ctx, req, time.Now(), handler) }); n > 0 {
-		t.Errorf("serving a put takes %v allocations more", n)
+		t.Errorf("metering a put takes %v allocations, want 0", n)
 	}
 	ranged := &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{{Key: []byte("ab"), Value: []byte("c")}}}
 	if n := payloadSize(ranged, nil); n != 3 {
-		t.Errorf("the answer has %d bytes", n)
+		t.Errorf("the payload has %d bytes, want 3", n)
 	}
 }
 
@@ -127,20 +127,20 @@ func TestUseMetrics_othersCountOnce(t *testing.T) {
 		}
 	}
 	if got := m.callers()["others"]; got.Reads != once {
-		t.Errorf("the others have %d reads of %d", got.Reads, once)
+		t.Errorf("the series for other callers has %d reads, want %d", got.Reads, once)
 	}
 }
 
 // conclave top asks all members, also those without a vote, which answer reads.
 func TestUsage_ofALearner(t *testing.T) {
 	if !servedByLearners(&conclavepb.UsageRequest{}) {
-		t.Error("a member without a vote does not say who uses it")
+		t.Error("learners do not serve usage requests")
 	}
 }
 
 // Streams of answers count as reads, and for the user of their token.
 func TestStreamUse(t *testing.T) {
-	b := newRuled(t)
+	b := newAuthStoreBackend(t)
 	must(t, b.users.RoleAdd(&pb.AuthRoleAddRequest{Name: auth.Root}))
 	must(t, b.users.UserAdd(&pb.AuthUserAddRequest{Name: auth.Root}))
 	must(t, b.users.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))

@@ -92,12 +92,12 @@ func TestProposed_onlyRangesAreNot(t *testing.T) {
 		txn  *pb.TxnRequest
 		want bool
 	}{
-		"empty":              {&pb.TxnRequest{}, false},
-		"ranges":             {&pb.TxnRequest{Success: ops(opGet("a")), Failure: ops(opGet("b"))}, false},
-		"a put in failure":   {&pb.TxnRequest{Success: ops(opGet("a")), Failure: ops(opPut("b"))}, true},
-		"a delete":           {&pb.TxnRequest{Success: ops(opDel("a", ""))}, true},
-		"a nested one":       {&pb.TxnRequest{Success: ops(opTxn(nil, nil))}, true},
-		"a nested of ranges": {&pb.TxnRequest{Success: ops(opTxn(ops(opGet("a")), nil))}, true},
+		"empty":            {&pb.TxnRequest{}, false},
+		"ranges":           {&pb.TxnRequest{Success: ops(opGet("a")), Failure: ops(opGet("b"))}, false},
+		"a put in failure": {&pb.TxnRequest{Success: ops(opGet("a")), Failure: ops(opPut("b"))}, true},
+		"a delete":         {&pb.TxnRequest{Success: ops(opDel("a", ""))}, true},
+		"a nested one":     {&pb.TxnRequest{Success: ops(opTxn(nil, nil))}, true},
+		"nested ranges":    {&pb.TxnRequest{Success: ops(opTxn(ops(opGet("a")), nil))}, true},
 	} {
 		if got := !onlyReads(c.txn); got != c.want {
 			t.Errorf("%s: got %v", name, got)
@@ -226,7 +226,7 @@ func TestBranchWrites_agreesWithNaiveModel(t *testing.T) {
 		}
 	}
 	if duplicates < 1000 || duplicates > 19000 {
-		t.Fatalf("%d of 20000 lists have duplicates: the test sees too little", duplicates)
+		t.Fatalf("%d of 20000 lists have duplicates: the inputs are too one-sided", duplicates)
 	}
 }
 

@@ -40,11 +40,11 @@ func TestThrottle_wait(t *testing.T) {
 		t.Errorf("the next round waits %v", got)
 	}
 	if got := c.delay(throttleWatches-1, now); got != 0 {
-		t.Errorf("few wait %v", got)
+		t.Errorf("a few watches wait %v, want 0", got)
 	}
 	now = now.Add(minRoundInterval * 3 / 4)
 	if got := c.delay(throttleWatches, now); got != 0 {
-		t.Errorf("its time has come, and it waits %v", got)
+		t.Errorf("a round that is due waits %v, want 0", got)
 	}
 }
 

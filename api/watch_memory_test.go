@@ -23,14 +23,14 @@ import (
 
 // A smallMember is a server with a real store and little memory.
 type smallMember struct {
-	*line
+	*lockFixture
 	t      *testing.T
 	memory *budget.Budget
 }
 
 func startSmallMember(t *testing.T, limit int64) *smallMember {
 	m := &smallMember{t: t, memory: budget.New(limit)}
-	m.line = startLine(t, func(o *Options) { o.Memory, o.MaxRequestBytes = m.memory, 64<<10 })
+	m.lockFixture = startLockFixture(t, func(o *Options) { o.Memory, o.MaxRequestBytes = m.memory, 64<<10 })
 	m.keys.watches.Scale(func(n int64) int64 { return n / 16 })
 	return m
 }

@@ -43,7 +43,7 @@ func checkDerived(t *testing.T, v *View) {
 }
 
 // writeTogether writes Changes in one transaction.
-func (b *bed) writeTogether(list []*Changes) {
+func (b *fixture) writeTogether(list []*Changes) {
 	must(b.t, b.db.Update(func(tx *bbolt.Tx) error {
 		for _, c := range list {
 			must(b.t, c.WriteUpTo(tx, list[len(list)-1]))
@@ -54,8 +54,8 @@ func (b *bed) writeTogether(list []*Changes) {
 
 func TestView_derivedMatchesRecords(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	b := newBed(t)
-	follower := newBed(t)
+	b := newFixture(t)
+	follower := newFixture(t)
 	n := &naive{roles: map[string][]*authpb.Permission{}, users: map[string][]string{Root: {Root}}}
 	b.enable()
 	b.commit()
@@ -70,9 +70,9 @@ func TestView_derivedMatchesRecords(t *testing.T) {
 			}
 		}
 		b.writeTogether(pending)
-		want := told(t, b.View())
+		want := dumpView(t, b.View())
 		b.Store = b.load()
-		if got := told(t, b.View()); got != want {
+		if got := dumpView(t, b.View()); got != want {
 			t.Fatalf("the file holds\n%s\ninstead of\n%s", got, want)
 		}
 
@@ -87,7 +87,7 @@ func TestView_derivedMatchesRecords(t *testing.T) {
 
 func TestStore_changeDoesNotCopyUsers(t *testing.T) {
 	cost := func(users int) uint64 {
-		b := newBed(t)
+		b := newFixture(t)
 		b.role("shared")
 		add := func(name string) {
 			b.role(name, perm(both, name, ""))
@@ -114,7 +114,7 @@ func TestStore_changeDoesNotCopyUsers(t *testing.T) {
 // The order is part of the stored record, which must be the same on members of all versions.
 func TestRoleGrantPermission_order(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
-	b := newBed(t)
+	b := newFixture(t)
 	want := []*authpb.Permission{perm(read, "7", ""), perm(read, "2", "")}
 	record, err := (&Role{name: "r", perms: want}).encode()
 	must(t, err)
@@ -131,7 +131,7 @@ func TestRoleGrantPermission_order(t *testing.T) {
 }
 
 func TestRoleGrantPermission_largeRole(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("r")
 	b.user("alice", "r")
 	var pending []*Changes

@@ -12,24 +12,24 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// bed is a Store on a file of its own.
-type bed struct {
+// fixture is a Store on a file of its own.
+type fixture struct {
 	*Store
 	t  testing.TB
 	db *bbolt.DB
 }
 
-func newBed(t testing.TB) *bed {
+func newFixture(t testing.TB) *fixture {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
 	must(t, err)
 	t.Cleanup(func() { must(t, db.Close()) })
-	b := &bed{t: t, db: db}
+	b := &fixture{t: t, db: db}
 	b.Store = b.load()
 	return b
 }
 
-func (b *bed) load() (s *Store) {
+func (b *fixture) load() (s *Store) {
 	b.t.Helper()
 	must(b.t, b.db.View(func(tx *bbolt.Tx) (err error) {
 		s, err = Open(tx)
@@ -39,7 +39,7 @@ func (b *bed) load() (s *Store) {
 }
 
 // commit freezes a batch and brings it into the file.
-func (b *bed) commit() {
+func (b *fixture) commit() {
 	b.t.Helper()
 	if _, changes := b.Freeze(); changes != nil {
 		must(b.t, b.db.Update(changes.Write))
@@ -50,7 +50,7 @@ var must = testkit.Must
 
 func hashed(password string) string { return base64.StdEncoding.EncodeToString([]byte(password)) }
 
-func (b *bed) user(name string, roles ...string) {
+func (b *fixture) user(name string, roles ...string) {
 	b.t.Helper()
 	must(b.t, b.UserAdd(&pb.AuthUserAddRequest{Name: name, HashedPassword: hashed("pw")}))
 	for _, r := range roles {
@@ -58,7 +58,7 @@ func (b *bed) user(name string, roles ...string) {
 	}
 }
 
-func (b *bed) role(name string, perms ...*authpb.Permission) {
+func (b *fixture) role(name string, perms ...*authpb.Permission) {
 	b.t.Helper()
 	must(b.t, b.RoleAdd(&pb.AuthRoleAddRequest{Name: name}))
 	for _, p := range perms {
@@ -77,7 +77,7 @@ const (
 )
 
 // enable makes root and has requests need an identity.
-func (b *bed) enable() {
+func (b *fixture) enable() {
 	b.t.Helper()
 	b.user(Root, Root)
 	must(b.t, b.Enable(nil))
@@ -101,7 +101,7 @@ func (l leased) EachAttachedKey(fn func([]byte) bool) {
 }
 
 // may asks as a user of the current state.
-func (b *bed) may(name, method string, req any, leases leased) error {
+func (b *fixture) may(name, method string, req any, leases leased) error {
 	b.t.Helper()
 	return Authorize(b.Current(), b.Current().User(name).Identity(), method, req, leases)
 }

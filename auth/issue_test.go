@@ -26,7 +26,7 @@ func TestIssue_spelling(t *testing.T) {
 
 // TestIssue_whom: a right to issue makes nobody root, nor one who may do more.
 func TestIssue_whom(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	grant := func(role string, rights ...string) {
 		for _, right := range rights {
 			must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: role, Right: right}))
@@ -77,12 +77,12 @@ func TestIssue_whom(t *testing.T) {
 		}
 	}
 	if err := b.may("app-1", conclavepb.PKI_Issue_FullMethodName, &conclavepb.IssueRequest{Profile: "client", Cn: "idle"}, nil); err == nil {
-		t.Error("a user without a right had a certificate issued")
+		t.Error("a user without the privilege may issue a certificate")
 	}
 }
 
 func TestIssue_rootHasNoQuota(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("r")
 	for _, right := range []string{Renew, "issue client alice max 1"} {
 		must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "r", Right: right}))
@@ -101,6 +101,6 @@ func TestIssue_rootHasNoQuota(t *testing.T) {
 	// Rights that were taken between the decision and this are no freedom from quotas.
 	must(t, b.UserRevokeRole(&pb.AuthUserRevokeRoleRequest{Name: "alice", Role: "r"}))
 	if got, err := b.Current().Quotas("alice", alice); !errors.Is(err, ErrPermissionDenied) {
-		t.Errorf("without the right: %v, %v", got, err)
+		t.Errorf("without the privilege: %v, %v", got, err)
 	}
 }

@@ -26,7 +26,7 @@ func ofPrefix(prefix string) *conclavepb.LimitSubject {
 
 // Limits are the same after the state file was opened again. They stay without their users and roles.
 func TestStore_limits(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("apps")
 	b.user("alice")
 	before := b.Current().Revision()
@@ -51,7 +51,7 @@ func TestStore_limits(t *testing.T) {
 	}
 	check("at first", "all keys 4", `prefix "/jobs/" 5`, `each user with the role "apps" 3`, `user "alice" 6`, `user "not a user yet" 2`)
 	if b.Current().Revision() != before {
-		t.Error("a limit changed the revision of users' rights")
+		t.Error("setting a limit changed the auth revision")
 	}
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "alice"}))
 	must(t, b.RoleDelete(&pb.AuthRoleDeleteRequest{Role: "apps"}))
@@ -65,12 +65,12 @@ func TestStore_limits(t *testing.T) {
 	b.commit()
 	check("at the end")
 	if b.View().Limits() != nil {
-		t.Error("without limits, each request looks for them")
+		t.Error("Limits is not nil after the last limit was removed")
 	}
 }
 
 func TestStore_limitsRefused(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	long := strings.Repeat("x", maxName)
 	for i, c := range []struct {
 		limit *conclavepb.Limit
@@ -90,7 +90,7 @@ func TestStore_limitsRefused(t *testing.T) {
 		}
 	}
 	if err := b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: ofUser("a")}); !errors.Is(err, ErrLimitNotFound) {
-		t.Errorf("removing none: %v", err)
+		t.Errorf("removing an unknown limit: %v", err)
 	}
 	for n := range maxLimits - 1 {
 		must(t, b.SetLimit(&conclavepb.Limit{Subject: ofUser(fmt.Sprint(n)), Reads: 1}))

@@ -155,7 +155,7 @@ func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 		}
 	}
 	if allowed != (err == nil) {
-		t.Fatalf("user %s with %v, role %s %v, range [%q, %q): %v, should be possible: %t", user, roles, role, n.roles[role], key, end, err, allowed)
+		t.Fatalf("user %s with %v, role %s %v, range [%q, %q): %v, want success: %t", user, roles, role, n.roles[role], key, end, err, allowed)
 	}
 }
 
@@ -189,13 +189,13 @@ func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 	id := &Identity{User: user, Revision: v.Revision()}
 	err := Authorize(v, id, method, req, leased{})
 	if (err == nil) != (want && exists) || (err != nil && !errors.Is(err, ErrPermissionDenied)) {
-		t.Fatalf("%s of %s with roles %v on [%q, %q): %v, naively %t\nroles: %v", method, user, n.users[user], key, end, err, want, n.roles)
+		t.Fatalf("%s of %s with roles %v on [%q, %q): %v, the model says %t\nroles: %v", method, user, n.users[user], key, end, err, want, n.roles)
 	}
 	return err == nil
 }
 
-// told is all that a View holds, as text.
-func told(t *testing.T, v *View) string {
+// dumpView is all that a View holds, as text.
+func dumpView(t *testing.T, v *View) string {
 	t.Helper()
 	text := fmt.Sprintln(v.enabled, v.revision, v.floor, v.swept, v.Tokens())
 	for _, name := range v.Users() {
@@ -223,7 +223,7 @@ func TestAuthorize_model(t *testing.T) {
 	allowed := 0
 	const rounds = 50
 	for range rounds {
-		b := newBed(t)
+		b := newFixture(t)
 		n := &naive{roles: make(map[string][]*authpb.Permission), users: make(map[string][]string)}
 		b.enable()
 		n.users[Root] = []string{Root}
@@ -237,7 +237,7 @@ func TestAuthorize_model(t *testing.T) {
 			if step%25 == 24 {
 				b.commit()
 				loaded := b.load()
-				if got, want := told(t, loaded.view), told(t, b.view); got != want {
+				if got, want := dumpView(t, loaded.view), dumpView(t, b.view); got != want {
 					t.Fatalf("the file holds\n%s\ninstead of\n%s", got, want)
 				}
 				b.Store = loaded
@@ -250,13 +250,13 @@ func TestAuthorize_model(t *testing.T) {
 		}
 	}
 	if share := float64(allowed) / float64(decisions); share < 0.05 || share > 0.95 {
-		t.Errorf("%.2f of the decisions were yes: the model asks for the wrong things", share)
+		t.Errorf("%.2f of the requests were allowed: the inputs are too one-sided", share)
 	}
 }
 
 // A View that was handed out stays as it is, whatever is done afterwards.
 func TestView_staysAsItIs(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("r", perm(both, "a", "b"))
 	b.user("alice", "r")
 	b.enable()

@@ -16,7 +16,7 @@ import (
 // The right allows only snapshots and backups, goes with the role, and is in the file where etcd does
 // not see it.
 func TestRight_backup(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("backup") // a name gives nothing
 	b.role("r", perm(read, "a", ""))
 	must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "r", Right: Backup}))
@@ -29,7 +29,7 @@ func TestRight_backup(t *testing.T) {
 		before := b.may("named", method, nil, nil)
 		after := b.may("saver", method, nil, nil)
 		if saves := method == pb.Maintenance_Snapshot_FullMethodName || method == conclavepb.Backups_Take_FullMethodName; saves != ((before == nil) != (after == nil)) {
-			t.Errorf("%s: %v, with the right %v", method, before, after)
+			t.Errorf("%s: %v, with the privilege %v", method, before, after)
 		}
 	}
 	must(t, b.db.View(func(tx *bbolt.Tx) error {
@@ -38,7 +38,7 @@ func TestRight_backup(t *testing.T) {
 			var role authpb.Role
 			must(t, proto.Unmarshal(value, &role))
 			if got, err := conclavepb.RightsOf(&role); err != nil || !slices.Equal(got, rights) {
-				t.Errorf("role %s is stored with the rights %v, %v", name, got, err)
+				t.Errorf("role %s is stored with the privileges %v, %v", name, got, err)
 			}
 			if len(role.GetKeyPermission()) != len(rights) {
 				t.Errorf("etcd would see the permissions %v", role.GetKeyPermission())
@@ -54,7 +54,7 @@ func TestRight_backup(t *testing.T) {
 	must(t, snapshot())
 	must(t, b.UserRevokeRole(&pb.AuthUserRevokeRoleRequest{Name: "saver", Role: "r"}))
 	if err := snapshot(); !errors.Is(err, ErrOldRevision) {
-		t.Errorf("with the identity from before the loss: %v", err)
+		t.Errorf("with an identity from before the role was revoked: %v", err)
 	}
 	if err := b.may("saver", pb.Maintenance_Snapshot_FullMethodName, nil, nil); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("without the role: %v", err)
@@ -62,22 +62,22 @@ func TestRight_backup(t *testing.T) {
 	must(t, b.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: "saver", Role: "r"}))
 	must(t, b.RoleRevokeRight(&conclavepb.RevokeRightRequest{Role: "r", Right: Backup}))
 	if err := b.may("saver", pb.Maintenance_Snapshot_FullMethodName, nil, nil); !errors.Is(err, ErrPermissionDenied) {
-		t.Errorf("without the right: %v", err)
+		t.Errorf("without the privilege: %v", err)
 	}
 	if err := b.RoleRevokeRight(&conclavepb.RevokeRightRequest{Role: "r", Right: Backup}); !errors.Is(err, ErrRightNotGranted) {
 		t.Errorf("revoked twice: %v", err)
 	}
 	if err := b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "none", Right: Backup}); !errors.Is(err, ErrRoleNotFound) {
-		t.Errorf("of no role: %v", err)
+		t.Errorf("granting to an unknown role: %v", err)
 	}
 	if CheckRight("everything") == nil || CheckRight("") == nil || CheckRight(Backup) != nil {
-		t.Error("rights are not told from other words")
+		t.Error("CheckRight does not distinguish valid from invalid privileges")
 	}
 }
 
 // The right gives a user certificates of the own name, for the usual time at most.
 func TestRight_renew(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("r")
 	must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "r", Right: Renew}))
 	b.user("alice", "r")

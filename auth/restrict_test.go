@@ -66,13 +66,13 @@ func TestRestrict(t *testing.T) {
 		target, later, want string
 		changes             int
 	}{
-		"later grants are not taken": {"role r READ:a:c; user u p r", "role r READWRITE:a:z backup; role s; user u p r s; user v p", "role r READ:a:c; user u p r", 0},
-		"deletions":                  {"role r; role s; user u p r s; user v p", "role r; user u q", "role r; user u q", 5},
-		"revoked and narrowed":       {"role r READWRITE:a:c READ:d:k WRITE:x:z backup renew", "role r READ:a:c READ:e:f renew", "role r READ:a:c READ:e:f renew", 4},
-		"enabled later":              {"user u p", "user u p; user root q root; on", "user u p; user root q root; on", 1},
-		"root had no role":           {"user root p", "user root q root; on", "user root q root; on", 2},
-		"disabled later":             {"user root p root; on", "user root q", "user root q root; on", 1},
-		"root deleted later":         {"user root p root; on", "role r", "user root p root; on", 1},
+		"later grants are ignored": {"role r READ:a:c; user u p r", "role r READWRITE:a:z backup; role s; user u p r s; user v p", "role r READ:a:c; user u p r", 0},
+		"deletions":                {"role r; role s; user u p r s; user v p", "role r; user u q", "role r; user u q", 5},
+		"revoked and narrowed":     {"role r READWRITE:a:c READ:d:k WRITE:x:z backup renew", "role r READ:a:c READ:e:f renew", "role r READ:a:c READ:e:f renew", 4},
+		"enabled later":            {"user u p", "user u p; user root q root; on", "user u p; user root q root; on", 1},
+		"root had no role":         {"user root p", "user root q root; on", "user root q root; on", 2},
+		"disabled later":           {"user root p root; on", "user root q", "user root q root; on", 1},
+		"root deleted later":       {"user root p root; on", "role r", "user root p root; on", 1},
 	} {
 		s := storeFrom(t, c.target)
 		later := storeFrom(t, c.later).View()

@@ -56,7 +56,7 @@ func nested(t *pb.TxnRequest) *pb.RequestOp {
 // TestRules_matrix asks as a user who may read r/ and write w/, read and write
 // b/, and all from zz on.
 func TestRules_matrix(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("mixed", perm(read, "r/", "r0"), perm(write, "w/", "w0"), perm(both, "b/", "b0"), perm(both, "zz", openEnd), perm(both, "one", ""))
 	b.role("other")
 	b.user("u", "mixed")
@@ -157,7 +157,7 @@ func TestRules_matrix(t *testing.T) {
 		}
 		open := strings.HasSuffix(c.method, "/AuthStatus")
 		if err := Authorize(b.Current(), nil, c.method, c.req, leases); open != (err == nil) {
-			t.Errorf("nobody, %s: %v", c.method, err)
+			t.Errorf("anonymous, %s: %v", c.method, err)
 		}
 		if err := Authorize(b.Current(), &Identity{User: "unknown", Revision: 99}, c.method, c.req, leases); open != (err == nil) {
 			t.Errorf("a user that does not exist, %s: %v", c.method, err)
@@ -181,14 +181,14 @@ func (n named) GetLease() int64 { return n.lease }
 
 // BenchmarkAuthorize_put is the whole decision, with a role of 1,000 ranges.
 func BenchmarkAuthorize_put(b *testing.B) {
-	bed := newBed(b)
-	bed.role("r")
+	f := newFixture(b)
+	f.role("r")
 	for i := range 1000 {
-		must(b, bed.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, fmt.Sprintf("/app/%04d/", i), fmt.Sprintf("/app/%04d0", i))}))
+		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, fmt.Sprintf("/app/%04d/", i), fmt.Sprintf("/app/%04d0", i))}))
 	}
-	bed.user("u", "r")
-	bed.enable()
-	v := bed.Current()
+	f.user("u", "r")
+	f.enable()
+	v := f.Current()
 	id := v.User("u").Identity()
 	put := &pb.PutRequest{Key: []byte("/app/0567/key")}
 	var leases Leases = leased{}
@@ -202,24 +202,24 @@ func BenchmarkAuthorize_put(b *testing.B) {
 
 // BenchmarkStore_grant adds a range to a role of 1,000 that 100 users have.
 func BenchmarkStore_grant(b *testing.B) {
-	bed := newBed(b)
-	bed.role("r")
+	f := newFixture(b)
+	f.role("r")
 	for i := range 1000 {
-		must(b, bed.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, fmt.Sprintf("/app/%04d/", i), fmt.Sprintf("/app/%04d0", i))}))
+		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, fmt.Sprintf("/app/%04d/", i), fmt.Sprintf("/app/%04d0", i))}))
 	}
 	for i := range 100 {
-		bed.user(fmt.Sprintf("u%d", i), "r")
+		f.user(fmt.Sprintf("u%d", i), "r")
 	}
 	for b.Loop() {
-		must(b, bed.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, "/x", "")}))
-		bed.Freeze()
+		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, "/x", "")}))
+		f.Freeze()
 	}
 }
 
 // A decision allocates nothing, whichever it is, except where keys of leases are
 // looked at.
 func TestAuthorize_allocatesNothing(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("r", perm(both, "a", "b"), perm(both, "c", "d"))
 	b.user("u", "r")
 	b.enable()
@@ -255,7 +255,7 @@ func (c *counted) EachLeaseKey(id int64, fn func(key []byte) bool) {
 // A decision about a transaction looks at each key of a lease once, however many puts
 // name the lease, and however deep; and at those of one that may not be written, too.
 func TestAuthorize_leasesOfATransaction(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("r", perm(authpb.Permission_READWRITE, "w/", "w0"))
 	b.user("u", "r")
 	b.enable()
@@ -267,10 +267,10 @@ func TestAuthorize_leasesOfATransaction(t *testing.T) {
 	deep := &pb.TxnRequest{Success: []*pb.RequestOp{nested(puts)}, Failure: []*pb.RequestOp{nested(puts)}}
 	id := b.Current().User("u").Identity()
 	if err := Authorize(b.Current(), id, pb.KV_Txn_FullMethodName, deep, leases); err != nil || leases.seen != 3 {
-		t.Errorf("%v, and %d keys were looked at", err, leases.seen)
+		t.Errorf("error %v after checking %d keys, want nil and 3", err, leases.seen)
 	}
 	deep.Failure = append(deep.Failure, putOp(&pb.PutRequest{Key: []byte("w/9"), Lease: 2}))
 	if err := Authorize(b.Current(), id, pb.KV_Txn_FullMethodName, deep, leases); !errors.Is(err, ErrPermissionDenied) {
-		t.Errorf("with a lease that has a foreign key: %v", err)
+		t.Errorf("with a lease on a key that the user may not write: %v", err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 // TestStore_rules makes changes in order; each says what it answers and what the
 // revision is afterwards, as etcd does.
 func TestStore_rules(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	user := func(name string) func() error {
 		return func() error { return b.UserAdd(&pb.AuthUserAddRequest{Name: name, HashedPassword: hashed("x")}) }
 	}
@@ -99,7 +99,7 @@ func TestStore_rules(t *testing.T) {
 		if i%3 == 0 {
 			b.commit()
 		}
-		if got, want := told(t, b.load().View()), told(t, b.Current()); i%3 == 0 && got != want {
+		if got, want := dumpView(t, b.load().View()), dumpView(t, b.Current()); i%3 == 0 && got != want {
 			t.Fatalf("step %d: the file holds\n%s\ninstead of\n%s", i, got, want)
 		}
 	}
@@ -110,7 +110,7 @@ func TestStore_rules(t *testing.T) {
 
 // Of a user only bcrypt's hash is kept; one without a password gets none.
 func TestStore_passwords(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	must(t, b.UserAdd(&pb.AuthUserAddRequest{Name: "cert", Options: &authpb.UserAddOptions{NoPassword: true}}))
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "cert", HashedPassword: hashed("x")}))
 	if u := b.Current().User("cert"); u.HasPassword() || u.PasswordHash() != nil {
@@ -132,7 +132,7 @@ func TestStore_passwords(t *testing.T) {
 // Open reads etcd's records. They lack our own fields, and may have values that
 // only an older etcd accepted.
 func TestOpen_etcdsRecords(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	put := func(tx *bbolt.Tx, bucket, key string, m proto.Message) {
 		value, err := proto.Marshal(m)
 		must(t, err)
@@ -167,7 +167,7 @@ func TestOpen_etcdsRecords(t *testing.T) {
 
 // Only who is concerned has to identify itself anew.
 func TestIdentity_olderThanTheUsersRights(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.role("r", perm(both, "a", "b"))
 	b.role("other")
 	b.user("u", "r")
@@ -183,7 +183,7 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "other", Perm: perm(both, "x", "")}))
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "v", HashedPassword: hashed("new")}))
 	if err := ask(u); err != nil {
-		t.Errorf("changes of others: %v", err)
+		t.Errorf("after changes to other users: %v", err)
 	}
 	if err := ask(v); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("after a change of the password: %v", err)
@@ -208,6 +208,6 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	}
 	b.user("u", "r")
 	if err := ask(u); !errors.Is(err, ErrOldRevision) {
-		t.Errorf("a user made anew: %v", err)
+		t.Errorf("a recreated user: %v", err)
 	}
 }

@@ -9,17 +9,17 @@ import (
 
 func hash(n int) TokenHash { return TokenHash{byte(n), byte(n >> 8), 1} }
 
-func (b *bed) issue(n int, user string, deadline int64) error {
+func (b *fixture) issue(n int, user string, deadline int64) error {
 	return b.IssueToken(hash(n), Token{User: user, Deadline: deadline}, b.Current().User(user).Credential(), 1)
 }
 
-func (b *bed) has(n int) bool {
+func (b *fixture) has(n int) bool {
 	_, found := b.Current().Token(hash(n))
 	return found
 }
 
 func TestToken_endsWithWhatItStandsFor(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.user("u")
 	b.user("v")
 	if err := b.issue(0, "u", 100); !errors.Is(err, ErrNotEnabled) {
@@ -38,11 +38,11 @@ func TestToken_endsWithWhatItStandsFor(t *testing.T) {
 	}
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "u", HashedPassword: hashed("new")}))
 	if b.has(0) || b.has(2) || !b.has(1) {
-		t.Error("a change of the password ends the user's tokens, and no other")
+		t.Error("changing a password must revoke exactly that user's tokens")
 	}
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "v"}))
 	if b.has(1) || !b.has(3) {
-		t.Error("the deletion of the user ends its tokens, and no other")
+		t.Error("deleting a user must revoke exactly that user's tokens")
 	}
 	must(t, b.Disable(nil))
 	b.commit()
@@ -54,7 +54,7 @@ func TestToken_endsWithWhatItStandsFor(t *testing.T) {
 
 // A login that was checked against an old password gets no token.
 func TestToken_ofAnOldCredential(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.user("u")
 	b.enable()
 	checked := b.Current().User("u").Credential()
@@ -69,25 +69,25 @@ func TestToken_ofAnOldCredential(t *testing.T) {
 }
 
 func TestToken_bounds(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.user("u")
 	b.enable()
 	for n := range maxUserTokens + 50 {
 		must(t, b.issue(n, "u", int64(1000+n)))
 	}
 	if b.Current().Tokens() != maxUserTokens || b.has(49) || !b.has(50) {
-		t.Errorf("%d tokens; the ones that end first have to go", b.Current().Tokens())
+		t.Errorf("%d tokens; those that expire first must be evicted", b.Current().Tokens())
 	}
 	b.RenewTokens([]TokenHash{hash(50), hash(7)}, 90_000, 1)
 	if b.has(7) {
-		t.Error("a token that was gone is back")
+		t.Error("a renewal restored an evicted token")
 	}
 	b.RenewTokens(nil, 0, sweepEvery+1090) // those up to 1090 have expired
 	if b.Current().Tokens() != 1 || !b.has(50) {
 		t.Errorf("%d tokens after those that expired were dropped", b.Current().Tokens())
 	}
 	b.commit()
-	if got, want := told(t, b.load().View()), told(t, b.View()); got != want {
+	if got, want := dumpView(t, b.load().View()), dumpView(t, b.View()); got != want {
 		t.Errorf("the file holds\n%s\ninstead of\n%s", got, want)
 	}
 }

@@ -50,7 +50,7 @@ func TestCloser_stepHangs(t *testing.T) {
 					got = append(got, name)
 				}
 				if !slices.Equal(got, c.want) {
-					t.Errorf("ended %v, want %v", got, c.want)
+					t.Errorf("finished steps %v, want %v", got, c.want)
 				}
 			})
 		})

@@ -20,7 +20,7 @@ func TestDaemon_givesWayWithAnEmptyDirectory(t *testing.T) {
 	}{
 		"a peer has a newer state":  {cause: errOlderState, fresh: true, gone: true},
 		"saved by an earlier start": {cause: errOlderState},
-		"another end":               {cause: errors.New("x"), fresh: true},
+		"another cause":             {cause: errors.New("x"), fresh: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, err := datadir.Open(t.TempDir(), "")
@@ -36,7 +36,7 @@ func TestDaemon_givesWayWithAnEmptyDirectory(t *testing.T) {
 			d := &gate{attempt: &attempt{host: &host.Host{Dir: dir, Fresh: c.fresh}}}
 			d.discardIfOlder(ctx)
 			if _, found, err := dir.Load(); found == c.gone || err != nil {
-				t.Errorf("there is an identity: %t, %v", found, err)
+				t.Errorf("identity found: %t, error %v", found, err)
 			}
 		})
 	}

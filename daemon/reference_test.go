@@ -77,7 +77,7 @@ func describe(t *testing.T) map[string]string {
 	case err := <-ended:
 		t.Fatal(err)
 	case <-time.After(time.Minute):
-		t.Fatal("the member does not serve")
+		t.Fatal("timed out waiting for the member to become ready")
 	}
 	descs := make(chan *prometheus.Desc)
 	go func() { d.served().registry.Describe(descs); close(descs) }()

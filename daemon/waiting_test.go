@@ -113,7 +113,7 @@ func TestConsult_startThatWaits(t *testing.T) {
 	select {
 	case <-log.seen:
 	case <-time.After(time.Minute):
-		t.Error("nobody said that the peer speaks TLS")
+		t.Error("the log does not report that the peer uses TLS")
 	}
 	cancel()
 	if err := <-ended; err != nil {

@@ -60,7 +60,7 @@ func TestHandler_compressed(t *testing.T) {
 			t.Fatalf("%q: %v", name, err)
 		}
 		if plain, err := io.ReadAll(z); err != nil || string(plain) != string(f.plain) {
-			t.Errorf("%q: %v, or another text", name, err)
+			t.Errorf("%q: the decompressed content differs, error %v", name, err)
 		}
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// most is the greatest size of all files together, compressed, in bytes: a console must load
+// maxCompressedBytes is the greatest size of all files together, compressed, in bytes: a console must load
 // quickly, even over a slow line.
-const most = 150_000
+const maxCompressedBytes = 150_000
 
 func TestFiles_small(t *testing.T) {
 	total := 0
@@ -18,13 +18,13 @@ func TestFiles_small(t *testing.T) {
 			continue // index.html once more
 		}
 		if f.kind == "" {
-			t.Errorf("%s: browsers are not told what it is", name)
+			t.Errorf("%s has no content type", name)
 		}
 		total += len(f.packed)
 	}
 	t.Logf("%d bytes compressed", total)
-	if total > most {
-		t.Errorf("the console has %d bytes compressed, more than %d", total, most)
+	if total > maxCompressedBytes {
+		t.Errorf("the console has %d bytes compressed, more than %d", total, maxCompressedBytes)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestFiles_modulesNamed(t *testing.T) {
 
 func TestHandler_idle(t *testing.T) {
 	if n := testing.AllocsPerRun(10, func() { Handler() }); n > 20 {
-		t.Errorf("a member where nobody looks made %v allocations for the console", n)
+		t.Errorf("creating an unused console handler took %v allocations, want at most 20", n)
 	}
 	answer := httptest.NewRecorder()
 	Handler().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, Path, nil))

@@ -39,6 +39,6 @@ func TestCertificateUser(t *testing.T) {
 		}
 	}
 	if CertificateUser("email") != nil {
-		t.Error("an unknown word finds somebody")
+		t.Error("CertificateUser accepts an unknown kind of name")
 	}
 }

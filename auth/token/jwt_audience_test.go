@@ -41,14 +41,14 @@ func TestJWT_audience(t *testing.T) {
 		token string
 		taken bool
 	}{
-		"given out here":      {issue(t, ours, "alice"), true},
-		"for it":              {signed("kv"), true},
-		"for it, too":         {signed([]string{"mail", "kv"}), true},
-		"for another service": {signed("mail"), false},
-		"for nobody":          {signed(nil), false},
-		"for an empty name":   {signed(""), false},
-		"a part of the name":  {signed("k"), false},
-		"not a name":          {signed(5), false},
+		"issued here":           {issue(t, ours, "alice"), true},
+		"for this audience":     {signed("kv"), true},
+		"for several audiences": {signed([]string{"mail", "kv"}), true},
+		"for another service":   {signed("mail"), false},
+		"no audience":           {signed(nil), false},
+		"for an empty name":     {signed(""), false},
+		"a part of the name":    {signed("k"), false},
+		"not a name":            {signed(5), false},
 	} {
 		if id, err := ours.Identify(c.token); (err == nil) != c.taken {
 			t.Errorf("%s: %v, %v", what, id, err)

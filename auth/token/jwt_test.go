@@ -94,7 +94,7 @@ func TestJWT_methods(t *testing.T) {
 					continue
 				}
 				if _, _, err := v.Verify(string(forged)); err == nil {
-					t.Errorf("%s: byte %d may be changed", method, i)
+					t.Errorf("%s: accepted a token with byte %d changed", method, i)
 				}
 			}
 		}
@@ -124,17 +124,17 @@ func TestJWT_forged(t *testing.T) {
 		key    any
 		claims jwt.MapClaims
 	}{
-		"alg none":             {jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, good},
-		"HS with the RSA key":  {jwt.SigningMethodHS256, pub, good},
-		"another method":       {jwt.SigningMethodPS256, key, good},
-		"another key":          {jwt.SigningMethodRS256, other, good},
-		"expired":              {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": 1, "exp": time.Now().Add(-time.Second).Unix()}},
-		"without an end":       {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": 1}},
-		"without a user":       {jwt.SigningMethodRS256, key, jwt.MapClaims{"revision": 1, "exp": later}},
-		"without a revision":   {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "exp": later}},
-		"a user of digits":     {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": 5, "revision": 1, "exp": later}},
-		"a negative revision":  {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": -1, "exp": later}},
-		"not good until later": {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": 1, "exp": later, "nbf": later}},
+		"alg none":            {jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, good},
+		"HS with the RSA key": {jwt.SigningMethodHS256, pub, good},
+		"another method":      {jwt.SigningMethodPS256, key, good},
+		"another key":         {jwt.SigningMethodRS256, other, good},
+		"expired":             {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": 1, "exp": time.Now().Add(-time.Second).Unix()}},
+		"without an expiry":   {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": 1}},
+		"without a user":      {jwt.SigningMethodRS256, key, jwt.MapClaims{"revision": 1, "exp": later}},
+		"without a revision":  {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "exp": later}},
+		"a numeric user":      {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": 5, "revision": 1, "exp": later}},
+		"a negative revision": {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": -1, "exp": later}},
+		"not yet valid":       {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": 1, "exp": later, "nbf": later}},
 	} {
 		text, err := jwt.NewWithClaims(c.method, c.claims).SignedString(c.key)
 		if err != nil {

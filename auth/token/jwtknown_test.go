@@ -37,27 +37,27 @@ func TestJWT_known(t *testing.T) {
 		}
 		j.verify = []byte("another secret") // by which it would be refused
 		if again, err := j.Identify(text); err != nil || again != first {
-			t.Errorf("a token that is known: %v, %v", again, err)
+			t.Errorf("a cached token: %v, %v", again, err)
 		}
 		for _, forged := range []string{text + "x", text[:len(text)-1], ""} {
 			if id, err := j.Identify(forged); err == nil {
-				t.Errorf("%q is %s's token", forged, id.User)
+				t.Errorf("%q was accepted as %s's token", forged, id.User)
 			}
 		}
 		if n := len(j.known.young) + len(j.known.old); n != 1 {
-			t.Errorf("%d tokens are known: also forged ones?", n)
+			t.Errorf("%d tokens are cached, want 1", n)
 		}
 		time.Sleep(time.Minute - time.Nanosecond)
 		if _, err := j.Identify(text); err != nil {
-			t.Errorf("just before its end: %v", err)
+			t.Errorf("just before expiry: %v", err)
 		}
 		time.Sleep(time.Nanosecond)
 		j.verify = j.sign
 		if _, err := j.Identify(text); err == nil {
-			t.Error("it outlives its end")
+			t.Error("an expired token was accepted")
 		}
 		if n := len(j.known.young) + len(j.known.old); n != 0 {
-			t.Errorf("%d tokens are known after their end", n)
+			t.Errorf("%d tokens are still cached after expiry", n)
 		}
 	})
 }
@@ -89,12 +89,12 @@ func TestJWT_knownIsBounded(t *testing.T) {
 		}
 		if i%1000 == 0 {
 			if again, err := j.Identify(used); err != nil || again != id {
-				t.Fatalf("one that is used was forgotten: %v, %v", again, err)
+				t.Fatalf("a token in use was evicted from the cache: %v, %v", again, err)
 			}
 		}
 	}
 	if n := len(j.known.young) + len(j.known.old); n > 2*maxVerified {
-		t.Errorf("%d tokens are known", n)
+		t.Errorf("%d tokens are cached", n)
 	}
 }
 

@@ -23,7 +23,7 @@ func checkSigner(t *testing.T, j *JWT) {
 		return
 	}
 	if user, revision, errVerify := j.Verify(text); err != nil || errVerify != nil || user != "alice" || revision != 7 {
-		t.Errorf("its own token is of %q at %d: %v, %v", user, revision, err, errVerify)
+		t.Errorf("its own token verifies as %q at revision %d: %v, %v", user, revision, err, errVerify)
 	}
 }
 

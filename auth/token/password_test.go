@@ -57,11 +57,11 @@ func TestPasswords_nobodyCostsTheSame(t *testing.T) {
 			t.Errorf("cost %d: %d, %v", cost, got, err)
 		}
 		if err := bcrypt.CompareHashAndPassword(p.nobody, []byte("x")); !errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) {
-			t.Errorf("it is not compared to the end: %v", err)
+			t.Errorf("the dummy hash was not compared in full: %v", err)
 		}
 		for _, password := range []string{"", "x", strings.Repeat("x", 100)} {
 			if ok, err := p.Check(t.Context(), nil, password); ok || err != nil {
-				t.Errorf("%q is a password of nobody: %t, %v", password, ok, err)
+				t.Errorf("%q was not rejected for an unknown user: %t, %v", password, ok, err)
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func TestPasswords_bounds(t *testing.T) {
 	p := NewPasswords(MinCost)
 	occupy(t, p)
 	if _, err := p.Check(t.Context(), nil, "x"); !errors.Is(err, ErrBusy) {
-		t.Errorf("while too many wait: %v", err)
+		t.Errorf("with a full queue: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(auth.WithSource(t.Context(), "10.0.0.1"), 10*time.Millisecond)
 	defer cancel()
@@ -123,7 +123,7 @@ func TestLogins_bcryptOnce(t *testing.T) {
 	n := 0
 	tokens.Range(func(any, any) bool { n++; return true })
 	if n != 1 {
-		t.Errorf("50 logins at once got %d tokens", n)
+		t.Errorf("50 concurrent logins got %d tokens, want 1", n)
 	}
 	occupy(t, p) // no password can be checked any more
 	enter := func(user string, hash []byte, password string) error {
@@ -134,7 +134,7 @@ func TestLogins_bcryptOnce(t *testing.T) {
 		return err
 	}
 	if err := enter("u", hash, "secret"); err != nil {
-		t.Errorf("a login that is known: %v", err)
+		t.Errorf("a cached login: %v", err)
 	}
 	other := append([]byte{}, hash...)
 	other[20] ^= 1
@@ -159,13 +159,13 @@ func TestLogins_bounds(t *testing.T) {
 		}
 	}
 	if len(l.young)+len(l.old) != 0 {
-		t.Error("a wrong password is remembered")
+		t.Error("a wrong password is cached")
 	}
 	for i := range 3 * maxLogins {
 		l.find(loginKey{byte(i), byte(i >> 8), byte(i >> 16)})
 	}
 	if n := len(l.young) + len(l.old); n > 2*maxLogins {
-		t.Errorf("%d logins are remembered", n)
+		t.Errorf("%d logins are cached", n)
 	}
 }
 

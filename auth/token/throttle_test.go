@@ -62,7 +62,7 @@ func TestThrottle_delays(t *testing.T) {
 		}
 		time.Sleep(maxDelay)
 		if waited, err := try(t, th, "root", "10.0.0.1", true); err != nil || waited != 0 {
-			t.Errorf("the right password, when it is due: %v, %v", waited, err)
+			t.Errorf("the correct password after the delay: %v, %v", waited, err)
 		}
 		if len(th.pairs) != 0 {
 			t.Errorf("%d pairs are remembered after the right password", len(th.pairs))
@@ -106,10 +106,10 @@ func TestThrottle_manyAtOnce(t *testing.T) {
 		}
 		work.Wait()
 		if took := time.Since(begun); took > 2*longestWait {
-			t.Errorf("they were held for %v", took)
+			t.Errorf("the logins were blocked for %v", took)
 		}
 		if failed, _, _ := th.Counts(); failed > 9 {
-			t.Errorf("%d passwords were looked at", failed)
+			t.Errorf("%d passwords were checked, want at most 9", failed)
 		}
 	})
 }
@@ -159,10 +159,10 @@ func TestThrottle_bounds(t *testing.T) {
 		}
 		synctest.Wait()
 		if _, err := try(t, th, "root", "b", false); !errors.Is(err, ErrSlowed) {
-			t.Errorf("while too many wait: %v", err)
+			t.Errorf("with a full queue: %v", err)
 		}
 		if waited, err := try(t, th, "root", "c", true); err != nil || waited != 0 {
-			t.Errorf("who is not delayed, while too many wait: %v, %v", waited, err)
+			t.Errorf("a login without earlier failures, with a full queue: %v, %v", waited, err)
 		}
 		work.Wait()
 	})
@@ -190,7 +190,7 @@ func TestThrottle_whoGivesUp(t *testing.T) {
 		defer cancel()
 		begun := time.Now()
 		if _, err := th.Enter(ctx, "root", "a"); !errors.Is(err, ErrSlowed) || time.Since(begun) != 0 {
-			t.Errorf("a deadline before it is due: %v", err)
+			t.Errorf("with a deadline shorter than the delay: %v", err)
 		}
 		ctx, cancel = context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)

@@ -40,7 +40,7 @@ func FuzzParse(tf *testing.F) {
 		if err := db.View(func(tx *bbolt.Tx) (err error) { s, err = auth.Open(tx); return err }); err != nil {
 			t.Fatal(err)
 		}
-		reach(t, s, text, true)
+		applyFile(t, s, text, true)
 		if s.Current().Enabled() != want.Authentication {
 			t.Errorf("authentication is not %t", want.Authentication)
 		}

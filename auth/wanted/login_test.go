@@ -73,7 +73,7 @@ func TestWithLoginRules_steps(t *testing.T) {
 	)
 	withPassword := func(file string) string { return strings.Replace(file, "certificate: true", "password-hash: "+hash, 1) }
 	users := newStore(t)
-	reach(t, users, loginUsers, false)
+	applyFile(t, users, loginUsers, false)
 	present, err := Parse([]byte(withRule("")))
 	if err != nil {
 		t.Fatal(err)

@@ -23,8 +23,8 @@ func TestParse_refuses(t *testing.T) {
 		{"no version", "authentication: on\n", "version is missing"},
 		{"newer", "version: 2\nlimits: {}\n", `line 1: unsupported version "2": this version of conclave supports 1`},
 		{"two documents", head + "---\nusers: []\n", "second YAML document"},
-		{"no switch", "version: 1\n", "authentication is missing"},
-		{"odd switch", "version: 1\nauthentication: maybe\n", `line 2: authentication is "maybe"; it must be on or off`},
+		{"no authentication setting", "version: 1\n", "authentication is missing"},
+		{"invalid authentication setting", "version: 1\nauthentication: maybe\n", `line 2: authentication is "maybe"; it must be on or off`},
 		{"unknown key", head + "user:\n- name: a\n", `line 3: unknown key "user" in the file; valid keys are version, authentication, users, roles, limits`},
 		{"key twice", head + "users: []\nusers: []\n", `line 4: duplicate key "users"`},
 		{"no root", "version: 1\nauthentication: on\n", "requires a user root with the role root"},
@@ -42,30 +42,30 @@ func TestParse_refuses(t *testing.T) {
 		{"plain password without a space", head + "users:\n- {name: a, password:hunter2}\n", "line 4: plaintext passwords are not accepted"},
 		{"hash without a space", head + "users:\n- {name: a, password-hash:" + hash + "}\n", `line 4: a space is missing after "password-hash:"`},
 		{"no hash", head + "users:\n- name: a\n  password-hash: hunter2\n", "line 5: password-hash is not a bcrypt hash"},
-		{"cut hash", head + "users:\n- name: a\n  password-hash: " + hash[:59] + "\n", "line 5: password-hash is not a bcrypt hash"},
-		{"odd hash", head + "users:\n- name: a\n  password-hash: " + hash[:59] + "!\n", "line 5: password-hash is not a bcrypt hash"},
+		{"truncated hash", head + "users:\n- name: a\n  password-hash: " + hash[:59] + "\n", "line 5: password-hash is not a bcrypt hash"},
+		{"invalid hash", head + "users:\n- name: a\n  password-hash: " + hash[:59] + "!\n", "line 5: password-hash is not a bcrypt hash"},
 		{"no such role", head + "users:\n- {name: a, certificate: true, roles: [b]}\n", `line 4: role "b" is not defined under roles`},
 		{"user's role twice", head + "users:\n- {name: a, certificate: true, roles: [root, root]}\n", `line 4: the user has the role "root" twice`},
-		{"odd right", head + "roles:\n- name: a\n  rights: [restore]\n", `line 5: unknown right "restore"; a role can have the rights backup`},
+		{"unknown right", head + "roles:\n- name: a\n  rights: [restore]\n", `line 5: unknown right "restore"; a role can have the rights backup`},
 		{"right twice", head + "roles:\n- name: a\n  rights: [backup, backup]\n", `line 5: the role has the right "backup" twice`},
 		{"two numbers", head + "roles:\n- name: a\n  rights: [issue client x max 1, issue client x max 2]\n", `line 5: the role has the right "issue client x max 2" twice, with different limits`},
 		{"rights of root", head + "roles:\n- name: root\n  rights: [backup]\n", "the role root already has full access"},
 		{"no access", head + "roles:\n- name: a\n  permissions:\n  - key: k\n", "line 6: a permission requires access"},
-		{"odd access", head + "roles:\n- name: a\n  permissions:\n  - {access: all, key: k}\n", `line 6: access is "all"; it must be read or write or readwrite`},
-		{"no place", head + "roles:\n- name: a\n  permissions:\n  - access: read\n", "line 6: a permission requires exactly one of key, prefix and range"},
-		{"two places", head + "roles:\n- name: a\n  permissions:\n  - {access: read, key: a, prefix: a}\n", "requires exactly one of"},
+		{"invalid access", head + "roles:\n- name: a\n  permissions:\n  - {access: all, key: k}\n", `line 6: access is "all"; it must be read or write or readwrite`},
+		{"no key, prefix or range", head + "roles:\n- name: a\n  permissions:\n  - access: read\n", "line 6: a permission requires exactly one of key, prefix and range"},
+		{"key and prefix", head + "roles:\n- name: a\n  permissions:\n  - {access: read, key: a, prefix: a}\n", "requires exactly one of"},
 		{"empty key", head + "roles:\n- name: a\n  permissions:\n  - {access: read, key: ''}\n", "a key must not be empty"},
 		{"range backwards", head + "roles:\n- name: a\n  permissions:\n  - {access: read, range: [b, a]}\n", "line 6: range must be [FIRST, END]"},
 		{"range of one", head + "roles:\n- name: a\n  permissions:\n  - {access: read, range: [b]}\n", "line 6: range must be"},
 		{"same range", head + "roles:\n- name: a\n  permissions:\n  - {access: read, prefix: b}\n  - {access: write, range: [b, c]}\n", `line 7: the role has two permissions on prefix "b"`},
 		{"rights of root", head + "roles:\n- name: root\n  permissions:\n  - {access: read, key: b}\n", "line 4: the role root already has full access"},
-		{"limit for nobody", head + "limits:\n- {reads: 1}\n", "line 4: a limit requires exactly one of user, role and prefix"},
-		{"limit for two", head + "limits:\n- {reads: 1, user: a, prefix: b}\n", "line 4: a limit requires exactly one of"},
+		{"limit without a subject", head + "limits:\n- {reads: 1}\n", "line 4: a limit requires exactly one of user, role and prefix"},
+		{"limit with two subjects", head + "limits:\n- {reads: 1, user: a, prefix: b}\n", "line 4: a limit requires exactly one of"},
 		{"limit without a rate", head + "limits:\n- {user: a}\n", "line 4: a limit requires reads, writes or bytes"},
 		{"limit of 0", head + "limits:\n- {user: a, reads: 0}\n", `line 4: reads is "0"; it must be a positive number`},
-		{"odd bytes", head + "limits:\n- {user: a, bytes: 5 apples}\n", `bytes is "5 apples"`},
+		{"invalid bytes", head + "limits:\n- {user: a, bytes: 5 apples}\n", `bytes is "5 apples"`},
 		{"limit twice", head + "limits:\n- {user: a, reads: 1}\n- {user: a, writes: 1}\n", `line 5: user "a" already has a limit, on line 4`},
-		{"limit of no role", head + "limits:\n- {role: a, reads: 1}\n", `line 4: role "a" is not defined under roles`},
+		{"limit of an unknown role", head + "limits:\n- {role: a, reads: 1}\n", `line 4: role "a" is not defined under roles`},
 		{"limit without a name", head + "limits:\n- {user: '', reads: 1}\n", "line 4: the user of a limit must be 1 to"},
 		{"too long", strings.Repeat("#", MaxFile+1), "larger than 1048576 bytes"},
 	} {
@@ -75,7 +75,7 @@ func TestParse_refuses(t *testing.T) {
 				t.Fatalf("error %v, want one with %q", err, tt.want)
 			}
 			if strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), hash[:20]) || strings.Contains(err.Error(), "\n") {
-				t.Errorf("the error tells a secret, or has several lines: %v", err)
+				t.Errorf("the error contains a secret, or has several lines: %v", err)
 			}
 		})
 	}
@@ -117,6 +117,6 @@ func TestParse_documentation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !s.Authentication || len(s.Users) < 2 || len(s.Roles) == 0 {
-		t.Errorf("the example asks for %+v", s)
+		t.Errorf("the example was parsed as %+v", s)
 	}
 }

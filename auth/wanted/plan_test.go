@@ -31,8 +31,8 @@ func newStore(t *testing.T) (s *auth.Store) {
 	return s
 }
 
-// take applies steps as the log does.
-func take(t *testing.T, s *auth.Store, steps []Step) (texts []string) {
+// applySteps applies steps as the log does.
+func applySteps(t *testing.T, s *auth.Store, steps []Step) (texts []string) {
 	t.Helper()
 	for _, step := range steps {
 		var err error
@@ -68,7 +68,7 @@ func take(t *testing.T, s *auth.Store, steps []Step) (texts []string) {
 		case *conclavepb.RemoveLimitRequest:
 			err = s.RemoveLimit(r)
 		default:
-			t.Fatalf("%T is no request of the log", r)
+			t.Fatalf("unexpected request type %T", r)
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", step.Text, err)
@@ -78,8 +78,8 @@ func take(t *testing.T, s *auth.Store, steps []Step) (texts []string) {
 	return texts
 }
 
-// reach brings a store to a file, and checks that nothing is left to do then.
-func reach(t *testing.T, s *auth.Store, text string, prune bool) []string {
+// applyFile brings a store to a file, and checks that nothing is left to do then.
+func applyFile(t *testing.T, s *auth.Store, text string, prune bool) []string {
 	t.Helper()
 	want, err := Parse([]byte(text))
 	if err != nil {
@@ -89,9 +89,9 @@ func reach(t *testing.T, s *auth.Store, text string, prune bool) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	texts := take(t, s, steps)
+	texts := applySteps(t, s, steps)
 	if again, err := Plan(s.Current(), want, prune); err != nil || len(again) > 0 {
-		t.Errorf("applied a second time there are steps: %v, error %v", again, err)
+		t.Errorf("the second plan is not empty: %v, error %v", again, err)
 	}
 	return texts
 }
@@ -166,10 +166,10 @@ func TestPlan_steps(t *testing.T) {
 	}{
 		{"from nothing", first, false, added},
 		{"changes", second, false, changed},
-		{"removes with prune alone", second, true, pruned},
+		{"removes only with prune", second, true, pruned},
 		{"keeps root", empty, true, []string{`delete user "alice"`, `delete role "app"`, `disable authentication`}},
 	} {
-		if got := reach(t, s, tt.text, tt.prune); !slices.Equal(got, tt.want) {
+		if got := applyFile(t, s, tt.text, tt.prune); !slices.Equal(got, tt.want) {
 			t.Errorf("%s:\n%s\nwant\n%s", tt.name, strings.Join(got, "\n"), strings.Join(tt.want, "\n"))
 		}
 	}
@@ -190,8 +190,8 @@ func TestPlan_resumes(t *testing.T) {
 	}
 	for done := range all {
 		s := newStore(t)
-		take(t, s, all[:done])
-		if got := reach(t, s, first, false); len(got) != len(all)-done {
+		applySteps(t, s, all[:done])
+		if got := applyFile(t, s, first, false); len(got) != len(all)-done {
 			t.Errorf("after %d of %d steps %d are left", done, len(all), len(got))
 		}
 	}
@@ -199,7 +199,7 @@ func TestPlan_resumes(t *testing.T) {
 
 func TestPlan_rootLogin(t *testing.T) {
 	s := newStore(t)
-	reach(t, s, first, false)
+	applyFile(t, s, first, false)
 	want, err := Parse([]byte(strings.Replace(first, "password-hash: "+hash, "certificate: true", 1)))
 	if err != nil {
 		t.Fatal(err)
@@ -215,12 +215,12 @@ func TestPlan_numberOfARight(t *testing.T) {
 	file := func(right string) string {
 		return "version: 1\nauthentication: off\nroles:\n- name: ci\n  rights: [" + right + "]\n"
 	}
-	reach(t, s, file("issue client app-* max 20, issue client db max 1"), false)
-	got := reach(t, s, file("issue client app-* max 5"), false)
+	applyFile(t, s, file("issue client app-* max 20, issue client db max 1"), false)
+	got := applyFile(t, s, file("issue client app-* max 5"), false)
 	if want := []string{`grant role "ci" the right "issue client app-* max 5", replacing "issue client app-* max 20"`}; !slices.Equal(got, want) {
 		t.Errorf("steps %q", got)
 	}
-	reach(t, s, file("issue client app-* max 7"), true)
+	applyFile(t, s, file("issue client app-* max 7"), true)
 	if got := s.Current().Role("ci").Rights(); !slices.Equal(got, []string{"issue client app-* max 7"}) {
 		t.Errorf("the role has the rights %q", got)
 	}

@@ -99,7 +99,7 @@ func TestConnect_passwordStoredWithBOM(t *testing.T) {
 	o := options(serve(t, &fakeMember{password: "\ufeffpw"}))
 	o.Auth = &clientv3.AuthConfig{Username: "root", Password: "pw"}
 	if _, err := o.Connect(); !errors.As(err, new(*ConnectError)) || !errors.Is(err, rpctypes.ErrAuthFailed) {
-		t.Errorf("without a mark: got %v, want a rejected login", err)
+		t.Errorf("without a BOM: got %v, want a rejected login", err)
 	}
 	o.PasswordHadBOM = func() bool { return true }
 	if err := o.Do(func(*clientv3.Client) error { return nil }); err != nil {

@@ -61,7 +61,7 @@ func TestRelay_unverifiedSource(t *testing.T) {
 				t.Errorf("%s: %v", when, err)
 			}
 		}
-		refused("before the comparison")
+		refused("before verification")
 		ctx, broke := context.WithCancel(t.Context())
 		if source.verified.set(ctx); !source.verified.ok() {
 			t.Error("a verified source gets no requests")

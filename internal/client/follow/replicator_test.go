@@ -39,7 +39,7 @@ func TestClusterError_remedies(t *testing.T) {
 		}
 	}
 	if err := f.clusterError(status.Error(codes.Aborted, "")); !errors.Is(err, errStateChanged) {
-		t.Errorf("a step that another process has taken: %v", err)
+		t.Errorf("a step that another replicator already applied: %v", err)
 	}
 }
 

@@ -67,7 +67,7 @@ func TestMirror_lateWrite(t *testing.T) {
 		}
 	}
 	if kv.apply(kv.missed).Succeeded || string(kv.keys["k"].Value) != "new" {
-		t.Errorf("the late write came through: %s", kv.keys["k"].Value)
+		t.Errorf("the late write was applied: %s", kv.keys["k"].Value)
 	}
 }
 

@@ -60,7 +60,7 @@ func TestGateway_endpoints(t *testing.T) {
 	_ = b.Close()
 	for range 5 {
 		if got := send("y"); got != a.Addr().String()+" heard y" {
-			t.Fatalf("answer %q", got)
+			t.Fatalf("got the response %q", got)
 		}
 	}
 	serveEcho(t, b.Addr().String())
@@ -89,9 +89,9 @@ func TestRejectLoop_ownAddress(t *testing.T) {
 		t.Errorf("other addresses: %v", err)
 	}
 	if err := rejectLoop(t.Context(), at, []string{"localhost:23790"}); err == nil {
-		t.Error("the gateway may pass connections on to itself")
+		t.Error("a gateway that forwards to itself was accepted")
 	}
 	if err := rejectLoop(t.Context(), &net.TCPAddr{IP: net.IPv6zero, Port: 23790}, []string{"127.0.0.1:23790"}); err == nil {
-		t.Error("a gateway on all addresses may pass connections on to itself")
+		t.Error("a gateway on all addresses that forwards to itself was accepted")
 	}
 }

@@ -121,7 +121,7 @@ func TestGateway_CVE_2020_15136(t *testing.T) {
 			t.Errorf("%s: the client got %q", name, answer)
 		}
 		if err := g.verifyAll(t.Context()); (err == nil) != c.served {
-			t.Errorf("%s: the start gives %v", name, err)
+			t.Errorf("%s: verification at startup returned %v", name, err)
 		}
 	}
 }

@@ -251,7 +251,7 @@ func TestServer_gracefulStop(t *testing.T) {
 	}
 	close(leave)
 	if err := <-answered; err != nil {
-		t.Errorf("a call that was under way: %v", err)
+		t.Errorf("the call in flight failed: %v", err)
 	}
 	<-stopped
 }
@@ -315,5 +315,5 @@ func TestServer_gracefulStopEndsBesideAClientThatStays(t *testing.T) {
 	if err := w.WritePing(true, drainPing); err != nil {
 		t.Fatal(err)
 	}
-	w.ended()
+	w.awaitClose()
 }

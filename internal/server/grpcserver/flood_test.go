@@ -20,7 +20,7 @@ import (
 )
 
 // A wire is a client that sends any frames.
-type wire struct {
+type rawClient struct {
 	*http2.Framer
 	net.Conn
 	t     testing.TB
@@ -28,14 +28,14 @@ type wire struct {
 	table *hpack.Encoder
 }
 
-func dial(t testing.TB, f *fixture) *wire {
+func dial(t testing.TB, f *fixture) *rawClient {
 	t.Helper()
 	c, err := f.connect(t.Context(), f.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	w := &wire{Framer: http2.NewFramer(c, c), Conn: c, t: t}
+	w := &rawClient{Framer: http2.NewFramer(c, c), Conn: c, t: t}
 	w.table = hpack.NewEncoder(&w.block)
 	_, err = io.WriteString(c, http2.ClientPreface)
 	if err = errors.Join(err, w.WriteSettings()); err != nil {
@@ -45,7 +45,7 @@ func dial(t testing.TB, f *fixture) *wire {
 }
 
 // headers encodes the headers of a call, with more fields if given.
-func (w *wire) headers(method string, more ...hpack.HeaderField) []byte {
+func (w *rawClient) headers(method string, more ...hpack.HeaderField) []byte {
 	w.block.Reset()
 	for _, f := range append([]hpack.HeaderField{
 		{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "http"}, {Name: ":path", Value: method}, {Name: ":authority", Value: "a"},
@@ -58,12 +58,12 @@ func (w *wire) headers(method string, more ...hpack.HeaderField) []byte {
 	return w.block.Bytes()
 }
 
-func (w *wire) begin(id uint32, method string) error {
+func (w *rawClient) begin(id uint32, method string) error {
 	return w.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: w.headers(method), EndHeaders: true})
 }
 
-// ended reads until the server ends the connection, and returns the code that it gives. Zero: none.
-func (w *wire) ended() (code http2.ErrCode) {
+// awaitClose reads until the server ends the connection, and returns the code that it gives. Zero: none.
+func (w *rawClient) awaitClose() (code http2.ErrCode) {
 	w.t.Helper()
 	_ = w.SetReadDeadline(time.Now().Add(time.Minute))
 	for {
@@ -72,7 +72,7 @@ func (w *wire) ended() (code http2.ErrCode) {
 			code = away.ErrCode
 		}
 		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errTimeout(err)) {
-			w.t.Fatal("the server keeps the connection")
+			w.t.Fatal("the server did not close the connection")
 		}
 		if err != nil {
 			return code
@@ -90,20 +90,20 @@ func errTimeout(err error) error {
 // Frames that ask for no work end a connection, whatever they are.
 func TestFlood_endsConnection(t *testing.T) {
 	t.Parallel()
-	for name, send := range map[string]func(w *wire, n uint32) error{
-		"rapid reset": func(w *wire, n uint32) error { // CVE-2023-44487
+	for name, send := range map[string]func(w *rawClient, n uint32) error{
+		"rapid reset": func(w *rawClient, n uint32) error { // CVE-2023-44487
 			return errors.Join(w.begin(2*n+3, talkMethod), w.WriteRSTStream(2*n+3, http2.ErrCodeCancel))
 		},
-		"faults that reset": func(w *wire, n uint32) error { // CVE-2025-8671
+		"faults that reset": func(w *rawClient, n uint32) error { // CVE-2025-8671
 			return errors.Join(w.begin(2*n+3, callMethod), w.WriteRawFrame(http2.FrameWindowUpdate, 0, 2*n+3, make([]byte, 4)))
 		},
-		"pings":           func(w *wire, _ uint32) error { return w.WritePing(false, [8]byte{}) },                      // CVE-2019-9512
-		"settings":        func(w *wire, _ uint32) error { return w.WriteSettings() },                                  // CVE-2019-9515
-		"empty data":      func(w *wire, _ uint32) error { return w.WriteData(1, false, nil) },                         // CVE-2019-9518
-		"priorities":      func(w *wire, _ uint32) error { return w.WritePriority(1, http2.PriorityParam{Weight: 1}) }, // CVE-2019-9513
-		"window updates":  func(w *wire, _ uint32) error { return w.WriteWindowUpdate(1, 1) },
-		"unknown frames":  func(w *wire, _ uint32) error { return w.WriteRawFrame(200, 0, 0, nil) },
-		"headers, no end": func(w *wire, n uint32) error { return w.endlessHeaders(n) }, // CVE-2024-27316
+		"pings":           func(w *rawClient, _ uint32) error { return w.WritePing(false, [8]byte{}) },                      // CVE-2019-9512
+		"settings":        func(w *rawClient, _ uint32) error { return w.WriteSettings() },                                  // CVE-2019-9515
+		"empty data":      func(w *rawClient, _ uint32) error { return w.WriteData(1, false, nil) },                         // CVE-2019-9518
+		"priorities":      func(w *rawClient, _ uint32) error { return w.WritePriority(1, http2.PriorityParam{Weight: 1}) }, // CVE-2019-9513
+		"window updates":  func(w *rawClient, _ uint32) error { return w.WriteWindowUpdate(1, 1) },
+		"unknown frames":  func(w *rawClient, _ uint32) error { return w.WriteRawFrame(200, 0, 0, nil) },
+		"headers, no end": func(w *rawClient, n uint32) error { return w.endlessHeaders(n) }, // CVE-2024-27316
 	} {
 		t.Run(name, func(t *testing.T) {
 			var running atomic.Int32
@@ -121,13 +121,13 @@ func TestFlood_endsConnection(t *testing.T) {
 				}
 			}()
 			done := make(chan http2.ErrCode)
-			go func() { done <- w.ended() }()
+			go func() { done <- w.awaitClose() }()
 			for tick := time.NewTicker(time.Millisecond); ; {
 				select {
 				case code := <-done:
 					tick.Stop()
 					if code != http2.ErrCodeEnhanceYourCalm && code != http2.ErrCodeNo { // the system may lose the last frame
-						t.Errorf("the connection ended with %v", code)
+						t.Errorf("the connection was closed with %v", code)
 					}
 					if most > maxAbandoned+10 {
 						t.Errorf("%d handlers ran at once", most)
@@ -168,7 +168,7 @@ func TestFlood_resetsInOneWrite(t *testing.T) {
 	}
 	close(release)
 	for range calls - maxAbandoned - 1 {
-		await(t, began, "the other handlers, after the first ones have ended")
+		await(t, began, "the other handlers, after the first ones have returned")
 	}
 }
 
@@ -181,7 +181,7 @@ func talkUntilEnd(running *atomic.Int32) talk {
 	}
 }
 
-func (w *wire) endlessHeaders(n uint32) error {
+func (w *rawClient) endlessHeaders(n uint32) error {
 	if n == 0 {
 		return w.WriteHeaders(http2.HeadersFrameParam{StreamID: 3, BlockFragment: w.headers(callMethod)})
 	}
@@ -229,8 +229,8 @@ func TestPings_tooMany(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if code := w.ended(); code != http2.ErrCodeEnhanceYourCalm {
-		t.Errorf("the connection ended with %v", code)
+	if code := w.awaitClose(); code != http2.ErrCodeEnhanceYourCalm {
+		t.Errorf("the connection was closed with %v", code)
 	}
 }
 
@@ -242,13 +242,13 @@ func TestPings_afterAnswers(t *testing.T) {
 	for range 100 {
 		now = now.Add(time.Second)
 		if g.tooEarly(now, true, true, policy) {
-			t.Fatal("a ping after an answer counted")
+			t.Fatal("a ping after a response was counted as too early")
 		}
 	}
 	for n := range maxStrikes + 1 {
 		now = now.Add(time.Second)
 		if g.tooEarly(now, false, true, policy) != (n == maxStrikes) {
-			t.Fatalf("ping %d without an answer before it", n)
+			t.Fatalf("wrong result for ping %d without a preceding response", n)
 		}
 	}
 }
@@ -273,7 +273,7 @@ func TestPings_ofServer(t *testing.T) {
 				}
 			}
 		}
-		w.ended()
+		w.awaitClose()
 	})
 }
 

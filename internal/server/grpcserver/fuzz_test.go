@@ -29,8 +29,8 @@ func startFuzzed(t testing.TB) *fuzzed {
 	return &fuzzed{f, f.client(t)}
 }
 
-// take sends b on a connection of its own. Afterwards the server must answer calls on others.
-func (f *fuzzed) take(t *testing.T, b []byte) {
+// send sends b on a connection of its own. Afterwards the server must answer calls on others.
+func (f *fuzzed) send(t *testing.T, b []byte) {
 	c, err := net.Dial("tcp", f.addr)
 	if err != nil {
 		testkit.SkipHost(t, "no port is free: %v", err)
@@ -40,19 +40,19 @@ func (f *fuzzed) take(t *testing.T, b []byte) {
 	_ = c.(*net.TCPConn).CloseWrite()
 	_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
 	if _, err := io.Copy(io.Discard, c); errors.Is(err, errTimeout(err)) {
-		t.Error("the connection stays open after the client has ended it")
+		t.Error("the connection stays open after the client has closed its side")
 	}
 	if _, err := invoke(t.Context(), f.client, b); err != nil && len(b) < 1<<15 {
 		t.Error("another client: ", err)
 	}
 }
 
-// talks returns what clients send, frame by frame.
-func talks(t testing.TB) (all [][][]byte) {
+// seedFrames returns what clients send, frame by frame.
+func seedFrames(t testing.TB) (all [][][]byte) {
 	for _, method := range []string{callMethod, talkMethod} {
 		var frames [][]byte
 		var sent bytes.Buffer
-		w := &wire{Framer: http2.NewFramer(&sent, nil), t: t}
+		w := &rawClient{Framer: http2.NewFramer(&sent, nil), t: t}
 		w.table = hpack.NewEncoder(&w.block)
 		for _, send := range []func() error{
 			func() error { return w.WriteSettings() },
@@ -77,10 +77,10 @@ func talks(t testing.TB) (all [][][]byte) {
 // FuzzConn searches for bytes that harm the server.
 func FuzzConn(tf *testing.F) {
 	f := testfuzz.New(tf, 100)
-	for _, frames := range talks(f) {
+	for _, frames := range seedFrames(f) {
 		f.Add(slices.Concat(frames...))
 	}
-	f.Fuzz(startFuzzed(f).take)
+	f.Fuzz(startFuzzed(f).send)
 }
 
 // The same without a search, so that each run of the tests tries other bytes: frames are left out,
@@ -89,7 +89,7 @@ func TestConn_anyFrames(t *testing.T) {
 	t.Parallel()
 	tries := testkit.Cases(200, 1000)
 	server := startFuzzed(t)
-	all := talks(t)
+	all := seedFrames(t)
 	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
 	for n := 0; n < tries && !t.Failed(); n++ {
@@ -110,7 +110,7 @@ func TestConn_anyFrames(t *testing.T) {
 				}
 			}
 		}
-		server.take(t, slices.Concat(frames...))
+		server.send(t, slices.Concat(frames...))
 		if t.Failed() {
 			t.Logf("seed %d, try %d: %x", seed, n, slices.Concat(frames...))
 		}

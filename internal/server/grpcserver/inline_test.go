@@ -76,7 +76,7 @@ func TestInline_shareOfCallsOnTheReader(t *testing.T) {
 			}
 		}
 		if here < c.least || here > c.most {
-			t.Errorf("one call in %d takes long: the reader ran %d of %d, want %d to %d", c.longEvery, here, calls, c.least, c.most)
+			t.Errorf("one call in %d is slow: %d of %d ran inline, want %d to %d", c.longEvery, here, calls, c.least, c.most)
 		}
 	}
 }

@@ -163,7 +163,7 @@ func TestMemory_floodIsRefusedWhileOthersPass(t *testing.T) {
 		_, short := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "a"), c, nil)
 		_, long := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "b"), f.client(t), make([]byte, size/4))
 		if err := errors.Join(short, long, roundTrip(openTalk(t.Context(), t, c), 10)); err != nil || time.Since(began) > 0 {
-			t.Errorf("beside the flood: %v after %v", err, time.Since(began))
+			t.Errorf("other calls during the flood: %v after %v", err, time.Since(began))
 		}
 		running := started.Load()
 		if n := refused(); n+started.Load() != calls || n != f.refused.Load() || started.Load() > 2*running {
@@ -364,7 +364,7 @@ func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
 		}
 		time.Sleep(budget.StallTimeout + time.Second)
 		if n := f.stalled.Load(); n != calls || f.held(budget.Requests) > 0 {
-			t.Errorf("%d calls were ended, and %d bytes are held", n, f.held(budget.Requests))
+			t.Errorf("%d calls were canceled, and %d bytes are held", n, f.held(budget.Requests))
 		}
 	})
 }

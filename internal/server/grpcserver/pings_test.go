@@ -22,7 +22,7 @@ func TestPings_answered(t *testing.T) {
 			}
 			if p, ok := frame.(*http2.PingFrame); ok {
 				if !p.IsAck() || p.Data != data {
-					t.Fatalf("answer %v", p)
+					t.Fatalf("unexpected ping frame %v", p)
 				}
 				return
 			}
@@ -33,18 +33,18 @@ func TestPings_answered(t *testing.T) {
 	}
 	await([8]byte{1}) // nothing else makes the server write
 
-	c := f.only(t)
+	c := f.onlyConn(t)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := len(c.out)
 	c.acknowledge([8]byte{2})
 	if len(c.out) != before {
-		t.Error("the answer after a short message does not wait")
+		t.Error("the ACK after a small message was not delayed")
 	}
 	c.volume = fewBytes + 1
 	c.acknowledge([8]byte{3})
 	if got := len(c.out) - before; got != 2*ackSize {
-		t.Errorf("%d bytes of answers after a long message", got)
+		t.Errorf("%d bytes of ACKs after a large message", got)
 	}
 	for range maxAcks + 1 {
 		c.acknowledge([8]byte{4})
@@ -54,8 +54,8 @@ func TestPings_answered(t *testing.T) {
 	}
 }
 
-// only returns the server's one connection.
-func (f *fixture) only(t *testing.T) *conn {
+// onlyConn returns the server's one connection.
+func (f *fixture) onlyConn(t *testing.T) *conn {
 	t.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()

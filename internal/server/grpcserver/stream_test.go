@@ -24,7 +24,7 @@ func await[T any](t *testing.T, c <-chan T, what string) T {
 	case v := <-c:
 		return v
 	case <-ctx.Done():
-		t.Fatal("waited in vain for ", what)
+		t.Fatal("timed out waiting for ", what)
 		panic("unreachable")
 	}
 }
@@ -82,19 +82,19 @@ func TestStream_readerAndSenderBothWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	go func() { _, _ = io.Copy(io.Discard, w.Conn) }()
-	await(t, sent, "the first answer")
+	await(t, sent, "the first response")
 	for range 20 {
 		for range 2 {
 			if err := w.WriteData(1, false, noFields); err != nil {
 				t.Fatal(err)
 			}
-			await(t, read, "the reader, beside a sender without room")
+			await(t, read, "the reader, while the sender is blocked")
 		}
 		for range 2 {
 			if err := w.WriteWindowUpdate(1, prefix+4+size); err != nil { // 4: the field's tag and length
 				t.Fatal(err)
 			}
-			await(t, sent, "the sender, beside a reader without messages")
+			await(t, sent, "the sender, while the reader is blocked")
 		}
 	}
 }

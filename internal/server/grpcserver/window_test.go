@@ -29,7 +29,7 @@ func TestStream_clientMayGoOn(t *testing.T) {
 		}
 		clear(data)
 	}
-	for !f.hasTaken(1, streamWindow) {
+	for !f.hasBuffered(1, streamWindow) {
 		time.Sleep(time.Millisecond) // the reader is not there yet
 	}
 	close(read)
@@ -37,7 +37,7 @@ func TestStream_clientMayGoOn(t *testing.T) {
 	for {
 		frame, err := w.ReadFrame()
 		if err != nil {
-			t.Fatal("nothing was granted: ", err)
+			t.Fatal("no WINDOW_UPDATE: ", err)
 		}
 		if u, ok := frame.(*http2.WindowUpdateFrame); ok && u.StreamID == 1 {
 			return
@@ -45,8 +45,8 @@ func TestStream_clientMayGoOn(t *testing.T) {
 	}
 }
 
-// hasTaken reports whether the server has read so many bytes of a stream.
-func (f *fixture) hasTaken(id uint32, n int) bool {
+// hasBuffered reports whether the server has read so many bytes of a stream.
+func (f *fixture) hasBuffered(id uint32, n int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for c := range f.conns {

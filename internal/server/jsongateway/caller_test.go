@@ -32,6 +32,6 @@ func TestIdentify_withoutTicket(t *testing.T) {
 	}
 	leave()
 	if _, err := Identify(metadata.NewIncomingContext(peer.NewContext(t.Context(), link), ok)); err == nil {
-		t.Error("a ticket is good after the request has ended")
+		t.Error("the ticket is still valid after its request has finished")
 	}
 }

@@ -40,13 +40,13 @@ type echo struct {
 	ended chan error
 }
 
-// over waits until the stream has ended.
-func (e *echo) over(t *testing.T) {
+// awaitEnd waits until the stream has ended.
+func (e *echo) awaitEnd(t *testing.T) {
 	t.Helper()
 	select {
 	case <-e.ended:
 	case <-time.After(30 * time.Second):
-		t.Error("the stream goes on without its client")
+		t.Error("the stream is still running after its client is gone")
 	}
 }
 
@@ -129,7 +129,7 @@ func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options,
 		testkit.Until(t, "the goroutines to exit", func() bool { return runtime.NumGoroutine() <= before })
 		testkit.Until(t, "all memory to be released", func() bool { return a.Memory.Usage().Held == [budget.Kinds]int64{} })
 		if panicked.Load() {
-			t.Error("net/http panicked over a connection")
+			t.Error("net/http logged a panic while serving a connection")
 		}
 	})
 	return c, web.URL
@@ -196,7 +196,7 @@ func TestGateway_streamLasts(t *testing.T) {
 		}
 		testkit.Must(t, <-wrote)
 		cancel()
-		e.over(t)
+		e.awaitEnd(t)
 	})
 }
 
@@ -231,7 +231,7 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 		write(tooLarge) // only now: it ends the call, and with it answers that are not sent yet
 		<-wrote
 		testkit.Must(t, body.Close())
-		e.over(t)
+		e.awaitEnd(t)
 		if !lines.Scan() || !strings.HasPrefix(lines.Text(), `{"error":{"code":8,"message":"received message larger than max`) {
 			t.Errorf("%q, %v", lines.Text(), lines.Err())
 		}
@@ -246,7 +246,7 @@ func TestGateway_stalledReaders(t *testing.T) {
 		resp, err := c.Post(url, "", strings.NewReader(`{"create_request":{}}`))
 		testkit.Must(t, err)
 		defer func() { _ = resp.Body.Close() }()
-		e.over(t)
+		e.awaitEnd(t)
 	})
 }
 

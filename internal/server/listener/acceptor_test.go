@@ -62,13 +62,13 @@ func TestAcceptor_slotsBoundPendingConnections(t *testing.T) {
 	testkit.Until(t, "both slots to be taken", func() bool { return a.slotsTaken.Load() == 2 })
 	client := http.Client{Timeout: 200 * time.Millisecond}
 	if _, err := client.Get("http://" + a.socket.Addr().String() + "/version"); err == nil && time.Since(began) < evictAfter {
-		t.Error("served beyond the bound")
+		t.Error("a request was served although all slots are taken")
 	}
 	for _, c := range silent {
 		_ = c.Close()
 	}
 	client.Timeout = time.Minute
-	testkit.Until(t, "the queue to move on", func() bool {
+	testkit.Until(t, "a request to be served", func() bool {
 		resp, err := client.Get("http://" + a.socket.Addr().String() + "/version")
 		if err == nil {
 			_ = resp.Body.Close()

@@ -52,7 +52,7 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 		return names
 	}
 	if end := first(); !end.IsZero() {
-		t.Errorf("an end without a connection: %v", end)
+		t.Errorf("an expiry is reported without a connection: %v", end)
 	}
 	open("bob", 40*time.Hour)
 	soon := []*conn{open("alice", 20*time.Hour), open("alice", 20*time.Hour)}
@@ -60,7 +60,7 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 		t.Errorf("log: %s", got)
 	}
 	if end := first(); end.Unix() != now.Add(20*time.Hour).Unix() {
-		t.Errorf("the first end is %v", end)
+		t.Errorf("the earliest expiry is %v", end)
 	}
 	if got := overdue(); !slices.Equal(got, []string{"alice"}) { // a quarter is left
 		t.Errorf("overdue: %v", got)
@@ -82,6 +82,6 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 		}
 	}
 	if end := first(); end.Unix() != now.Add(40*time.Hour).Unix() {
-		t.Errorf("after those connections were closed the first end is %v", end)
+		t.Errorf("after those connections were closed, the earliest expiry is %v", end)
 	}
 }

@@ -24,18 +24,18 @@ func TestGoAwayTime(t *testing.T) {
 		at := goAwayTime([]*x509.Certificate{{NotBefore: now.Add(c.left - c.life), NotAfter: now.Add(c.left)}}, now)
 		outOfRange := at.Before(now.Add(c.least)) || at.After(now.Add(c.most))
 		if (c.most == 0 && !at.IsZero()) || (c.most > 0 && outOfRange) {
-			t.Errorf("%v of %v left: told after %v", c.left, c.life, at.Sub(now))
+			t.Errorf("%v of %v left: GOAWAY after %v", c.left, c.life, at.Sub(now))
 		}
 	}
 }
 
-// pieces is a connection that stores what was written.
-type pieces struct {
+// recordingConn is a connection that stores what was written.
+type recordingConn struct {
 	net.Conn
 	got bytes.Buffer
 }
 
-func (p *pieces) Write(b []byte) (int, error) { return p.got.Write(b) }
+func (p *recordingConn) Write(b []byte) (int, error) { return p.got.Write(b) }
 
 // However a server's frames are split into writes, the client gets them whole. It also gets one
 // GOAWAY, which is never inside a header block.
@@ -55,7 +55,7 @@ func TestGoAway_betweenFrames(t *testing.T) {
 			must(t, server.WriteContinuation(1, true, nil))
 		}
 		whole := bytes.Clone(sent.Bytes())
-		out := &pieces{}
+		out := &recordingConn{}
 		p := &goAwayConn{Conn: out}
 		when := rng.IntN(sent.Len() + 1)
 		for told := false; sent.Len() > 0; {
@@ -67,7 +67,7 @@ func TestGoAway_betweenFrames(t *testing.T) {
 			must(t, err)
 		}
 		if p.goAway(); p.due {
-			t.Fatalf("seed %d: the frame is still due", seed)
+			t.Fatalf("seed %d: the GOAWAY was not sent", seed)
 		}
 		var rest bytes.Buffer
 		client := http2.NewFramer(&rest, &out.got)
@@ -100,9 +100,9 @@ func TestGoAway_betweenFrames(t *testing.T) {
 	}
 }
 
-type nowhere struct{ net.Conn }
+type discardConn struct{ net.Conn }
 
-func (nowhere) Write(b []byte) (int, error) { return len(b), nil }
+func (discardConn) Write(b []byte) (int, error) { return len(b), nil }
 
 // BenchmarkGoAwayConn measures an answer on a connection that may get a GOAWAY later.
 func BenchmarkGoAwayConn(b *testing.B) {
@@ -111,7 +111,7 @@ func BenchmarkGoAwayConn(b *testing.B) {
 	must(b, server.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: make([]byte, 30), EndHeaders: true}))
 	must(b, server.WriteData(1, false, make([]byte, 40)))
 	must(b, server.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: make([]byte, 20), EndHeaders: true, EndStream: true}))
-	p := &goAwayConn{Conn: nowhere{}}
+	p := &goAwayConn{Conn: discardConn{}}
 	for b.Loop() {
 		_, _ = p.Write(answer.Bytes())
 	}

@@ -86,7 +86,7 @@ func TestPool_heaviestClientLosesItsNewest(t *testing.T) {
 	connect := func(name string) (c, evicted *conn) {
 		c = &conn{mux: &Mux{}}
 		if !p.enter(c, false) {
-			t.Fatal("no room for a handshake")
+			t.Fatal("the pool refused a handshake")
 		}
 		who := client{Client: budget.Client{Name: name}}
 		if p.establish(c, who) == "" {
@@ -105,7 +105,7 @@ func TestPool_heaviestClientLosesItsNewest(t *testing.T) {
 		}
 	}
 	if len(leaked) != p.establishedLimit() {
-		t.Fatalf("a lone client got %d of %d places", len(leaked), p.establishedLimit())
+		t.Fatalf("a single client got %d of %d connections", len(leaked), p.establishedLimit())
 	}
 	for i := range len(leaked) / 2 {
 		if _, evicted := connect("other"); evicted != leaked[len(leaked)-1-i] {
@@ -170,7 +170,7 @@ func TestPool_closesAnIdleConnectionForTheBuffersOfAnother(t *testing.T) {
 	fleet.Force(400 << 20)
 
 	if !second.transferred(largeTransfer) || get(idle.Conn, "/version") == nil {
-		t.Error("the idle connection did not make room for the second one")
+		t.Error("the idle connection was not closed to free memory for the second one")
 	}
 	second.place.buffers.used = time.Now().Add(time.Hour) // in use, however slow the test is
 	if third.transferred(largeTransfer) || get(third.Conn, "/version") == nil {

@@ -90,7 +90,7 @@ func (p *rejectingPort) expect(t *testing.T, cause Cause, name string, client fu
 	}
 }
 
-func shakeWith(settings *tls.Config) func(net.Conn) {
+func handshakeWith(settings *tls.Config) func(net.Conn) {
 	return func(c net.Conn) { _, _ = tls.Client(c, settings).Read(make([]byte, 1)) }
 }
 
@@ -106,7 +106,7 @@ func TestRejection_causesAndNames(t *testing.T) {
 			settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 				return &leafOf(t, ca, name, lifetime)[0], nil
 			}
-			return shakeWith(settings)
+			return handshakeWith(settings)
 		}
 
 		p.expect(t, CauseExpired, "web", presenting(p.ca, "web", time.Second))
@@ -117,8 +117,8 @@ func TestRejection_causesAndNames(t *testing.T) {
 		p.expect(t, CauseUntrusted, "", presenting(namesake, "stranger", time.Hour))
 		p.expect(t, CauseUntrusted, "", presenting(retiredNamesake, "stranger", time.Hour))
 
-		p.expect(t, CauseNoCertificate, "", shakeWith(&tls.Config{InsecureSkipVerify: true, MaxVersion: version, NextProtos: []string{protoH2}}))
-		p.expect(t, CauseServerCertificate, "", shakeWith(&tls.Config{ServerName: "other", MaxVersion: version}))
+		p.expect(t, CauseNoCertificate, "", handshakeWith(&tls.Config{InsecureSkipVerify: true, MaxVersion: version, NextProtos: []string{protoH2}}))
+		p.expect(t, CauseServerCertificate, "", handshakeWith(&tls.Config{ServerName: "other", MaxVersion: version}))
 	}
 
 	if log := p.log.String(); !strings.Contains(log, `"cause":"expired","cn":"web"`) || strings.Contains(log, "stranger") {
@@ -133,7 +133,7 @@ func leaveAtCertificate(last string) func(net.Conn) {
 			_, _ = io.WriteString(c, last)
 			return c.(*net.TCPConn).CloseWrite()
 		}
-		shakeWith(&tls.Config{InsecureSkipVerify: true, VerifyConnection: leave})(c)
+		handshakeWith(&tls.Config{InsecureSkipVerify: true, VerifyConnection: leave})(c)
 		_, _ = io.Copy(io.Discard, c)
 	}
 }
@@ -155,7 +155,7 @@ func TestRejection_probesAreNotLockouts(t *testing.T) {
 	}
 
 	p.expect(t, CauseOther, "", func(c net.Conn) { _, _ = io.WriteString(c, "GET / HTTP/1.0\r\n\r\n") })
-	p.expect(t, CauseOther, "", shakeWith(&tls.Config{InsecureSkipVerify: true}))
+	p.expect(t, CauseOther, "", handshakeWith(&tls.Config{InsecureSkipVerify: true}))
 }
 
 func TestRejection_logIsBoundedAndNamesEachClient(t *testing.T) {

@@ -35,19 +35,19 @@ func TestSlots_evictByLackOfProgress(t *testing.T) {
 		_, waitsForServer := accept(func(c *conn) { _, _ = c.Read(make([]byte, 1)) })
 		trickling, tricklingClient := accept(func(c *conn) { _, _ = io.Copy(io.Discard, c) })
 		send(waitsForServer)
-		expect(evictAfter, nil, "nobody at first")
+		expect(evictAfter, nil, "no client at first")
 		send(tricklingClient)
 		expect(time.Millisecond, trickling, "the client without a complete hello")
 
 		slow, slowClient := accept(func(c *conn) { _, _ = io.Copy(c, c) })
 		silent, _ := accept(func(c *conn) { _, _ = io.Copy(io.Discard, c) })
 		send(slowClient)
-		expect(stalledAfter, nil, "nobody early while a handshake progresses")
+		expect(stalledAfter, nil, "no client while a handshake progresses")
 		send(slowClient)
-		expect(stalledAfter, nil, "nobody after more progress")
+		expect(stalledAfter, nil, "no client after more progress")
 		expect(time.Millisecond, silent, "the silent client")
 		expect(0, slow, "the client that has stalled")
-		expect(time.Hour, nil, "nobody who waits for the server")
+		expect(time.Hour, nil, "no client that is waiting for the server")
 	})
 }
 

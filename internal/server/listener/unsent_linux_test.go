@@ -27,6 +27,6 @@ func TestLimitUnsent_clientThatDoesNotRead(t *testing.T) {
 	data := make([]byte, 1<<20)
 	_ = server.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 	if n, _ := server.Write(data); n == len(data) {
-		t.Errorf("the kernel has taken all %d bytes", n)
+		t.Errorf("the kernel buffered all %d bytes", n)
 	}
 }

@@ -178,7 +178,7 @@ func TestElection_resign(t *testing.T) {
 		t.Errorf("leader: %v, %v", resp, err)
 	}
 	if _, err := s.Proclaim(t.Context(), &lockpb.ProclaimRequest{Leader: first.Leader}); !errors.Is(err, errNotLeader) {
-		t.Errorf("the old leader proclaims: %v", err)
+		t.Errorf("Proclaim by the old leader: %v", err)
 	}
 }
 

@@ -133,8 +133,8 @@ func (i *issuer) wantRequests(t *testing.T, want ...string) {
 	i.requests = nil
 }
 
-// bed is a Service with its cluster, its clock and an issuer. It starts with the rule "app".
-type bed struct {
+// fixture is a Service with its cluster, its clock and an issuer. It starts with the rule "app".
+type fixture struct {
 	*Service
 	t       *testing.T
 	issuer  *issuer
@@ -147,8 +147,8 @@ type bed struct {
 	lastIssued *pb.IssueRequest
 }
 
-func newBed(t *testing.T) *bed {
-	b := &bed{t: t, issuer: newIssuer(t)}
+func newFixture(t *testing.T) *fixture {
+	b := &fixture{t: t, issuer: newIssuer(t)}
 	view(t, func(tx *bbolt.Tx) (err error) { b.ledger, err = ledger.Open(tx); return err })
 	x := []byte("x")
 	testkit.Must(t, b.apply(ledger.Create(&pb.Generation{Number: 1, TrustDomain: "td", PeerCa: x, PeerCaCross: x, ClientCa: x, SealedPeerKey: x, SealedClientKey: x})))
@@ -165,25 +165,25 @@ func view(t *testing.T, read func(*bbolt.Tx) error) {
 	testkit.Must(t, db.View(read))
 }
 
-func (b *bed) now() time.Time          { return start.Add(time.Duration(b.elapsed.Load())) }
-func (b *bed) advance(d time.Duration) { b.elapsed.Add(int64(d)) }
+func (b *fixture) now() time.Time          { return start.Add(time.Duration(b.elapsed.Load())) }
+func (b *fixture) advance(d time.Duration) { b.elapsed.Add(int64(d)) }
 
-func (b *bed) Ledger() *ledger.View                 { return b.ledger.View() }
-func (b *bed) CheckLoginRule(r *pb.LoginRule) error { return b.userErrors[r.GetUser()] }
+func (b *fixture) Ledger() *ledger.View                 { return b.ledger.View() }
+func (b *fixture) CheckLoginRule(r *pb.LoginRule) error { return b.userErrors[r.GetUser()] }
 
-func (b *bed) ChangeLoginRule(_ context.Context, c *pb.LoginRuleChange) error {
+func (b *fixture) ChangeLoginRule(_ context.Context, c *pb.LoginRuleChange) error {
 	defer b.ledger.Freeze()
 	return b.ledger.ChangeLoginRule(c)
 }
 
-func (b *bed) apply(cmd []byte, err error) error {
+func (b *fixture) apply(cmd []byte, err error) error {
 	testkit.Must(b.t, err)
 	defer b.ledger.Freeze()
 	_, err = b.ledger.Apply(cmd)
 	return err
 }
 
-func (b *bed) issue(_ context.Context, by ledger.Caller, req *pb.IssueRequest) (*pb.IssueResponse, error) {
+func (b *fixture) issue(_ context.Context, by ledger.Caller, req *pb.IssueRequest) (*pb.IssueResponse, error) {
 	if b.issueError != nil {
 		return nil, b.issueError
 	}
@@ -197,7 +197,7 @@ func (b *bed) issue(_ context.Context, by ledger.Caller, req *pb.IssueRequest) (
 
 // setRule sets a rule for the user of the same name, and returns how many certificates that has revoked. Unless
 // it is changed, the rule accepts the tokens of b.token(nil).
-func (b *bed) setRule(name string, change func(*pb.LoginRule)) uint32 {
+func (b *fixture) setRule(name string, change func(*pb.LoginRule)) uint32 {
 	b.t.Helper()
 	rule := &pb.LoginRule{
 		Name: name, User: name, Issuer: b.issuer.url, KeyUrl: b.issuer.url + "/keys", Ca: b.issuer.ca,
@@ -210,17 +210,17 @@ func (b *bed) setRule(name string, change func(*pb.LoginRule)) uint32 {
 }
 
 // claims returns valid claims with changes. A nil value removes a claim.
-func (b *bed) claims(changes object) object {
+func (b *fixture) claims(changes object) object {
 	all := object{"iss": b.issuer.url, "aud": "conclave", "sub": "web", "exp": start.Add(time.Hour).Unix()}
 	maps.Copy(all, changes)
 	maps.DeleteFunc(all, func(_ string, value any) bool { return value == nil })
 	return all
 }
 
-func (b *bed) token(changes object) string { return b.issuer.sign(b.t, b.claims(changes)) }
+func (b *fixture) token(changes object) string { return b.issuer.sign(b.t, b.claims(changes)) }
 
 // login also checks that the response contains no part of the token.
-func (b *bed) login(token string) *pb.JoinResponse {
+func (b *fixture) login(token string) *pb.JoinResponse {
 	b.t.Helper()
 	resp := b.Login(b.t.Context(), &pb.JoinRequest{IdToken: token, Csr: []byte("csr")})
 	text := prototext.Format(resp)
@@ -232,7 +232,7 @@ func (b *bed) login(token string) *pb.JoinResponse {
 	return resp
 }
 
-func (b *bed) wantUser(token, user string) {
+func (b *fixture) wantUser(token, user string) {
 	b.t.Helper()
 	resp := b.login(token)
 	if login := resp.GetLogin(); resp.GetIssued() == nil || resp.GetRefusal() != "" || login.GetUser() != user || len(login.GetReasons()) > 0 {
@@ -241,7 +241,7 @@ func (b *bed) wantUser(token, user string) {
 }
 
 // wantRefused checks the first reason. pki.Joins hides a refusal from the caller only if it has one.
-func (b *bed) wantRefused(token, reason string) *pb.JoinResponse {
+func (b *fixture) wantRefused(token, reason string) *pb.JoinResponse {
 	b.t.Helper()
 	before := len(b.callers)
 	resp := b.login(token)

@@ -24,7 +24,7 @@ func foreignCA(t *testing.T) string {
 }
 
 func TestKeys_withdrawnKeyExpires(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.wantUser(b.token(nil), "app")
 	b.issuer.publish()
 	b.advance(keyLifetime - time.Second)
@@ -36,7 +36,7 @@ func TestKeys_withdrawnKeyExpires(t *testing.T) {
 }
 
 func TestKeys_followRotation(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.wantUser(b.token(nil), "app")
 	for _, id := range []string{"second", "second"} { // some issuers reuse the ID
 		old := b.token(nil)
@@ -50,7 +50,7 @@ func TestKeys_followRotation(t *testing.T) {
 }
 
 func TestKeys_refetchesAreLimited(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	unknown := newSigner(t, "")
 	for n := range 25 {
 		unknown.id = strings.Repeat("k", n+1)
@@ -61,7 +61,7 @@ func TestKeys_refetchesAreLimited(t *testing.T) {
 }
 
 func TestKeys_outage(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.wantUser(b.token(nil), "app")
 	b.issuer.fail(http.StatusServiceUnavailable)
 	b.advance(fetchInterval)
@@ -70,7 +70,7 @@ func TestKeys_outage(t *testing.T) {
 	b.advance(keyLifetime)
 	for range 3 {
 		if !b.wantRefused(b.token(nil), "cannot fetch the issuer's keys").GetElsewhere() {
-			t.Error("no other member would be asked")
+			t.Error("the response does not tell the client to try another member")
 		}
 	}
 	b.issuer.wantRequests(t, "/keys", "/keys", "/keys")
@@ -94,7 +94,7 @@ func (i *issuer) stall() (arrived chan struct{}, release func()) {
 }
 
 func TestKeys_concurrentRequestsShareFetch(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	set := b.keySet(b.Ledger().LoginRule("app"))
 	var entered atomic.Int64 // a request reads the clock once before it waits
 	b.o.Now = func() time.Time { entered.Add(1); return start }
@@ -124,7 +124,7 @@ func TestKeys_concurrentRequestsShareFetch(t *testing.T) {
 
 // An issuer that does not respond must not occupy the slots of all logins.
 func TestKeys_oneRequestWaitsDuringOutage(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	set := b.keySet(b.Ledger().LoginRule("app"))
 	b.issuer.fail(http.StatusBadGateway)
 	b.wantRefused(b.token(nil), "status 502")
@@ -142,7 +142,7 @@ func TestKeys_oneRequestWaitsDuringOutage(t *testing.T) {
 
 // Two Kubernetes clusters have the same issuer name and key ID.
 func TestKeys_perRule(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	second := newIssuer(t)
 	b.setRule("second", func(r *pb.LoginRule) { r.KeyUrl = second.url + "/keys" })
 	b.setRule("db", func(r *pb.LoginRule) { r.Claims["sub"] = "db" })
@@ -160,7 +160,7 @@ func TestKeys_perRule(t *testing.T) {
 }
 
 func TestKeys_changedRuleForgetsThem(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	next := newIssuer(t)
 	b.wantUser(b.token(nil), "app")
 	b.setRule("app", func(r *pb.LoginRule) { r.KeyUrl = next.url + "/keys" })
@@ -177,7 +177,7 @@ func TestKeys_changedRuleForgetsThem(t *testing.T) {
 }
 
 func TestFetch_discovery(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	for _, name := range []string{b.issuer.url, b.issuer.url + "/"} {
 		b.setRule("app", func(r *pb.LoginRule) { r.Issuer, r.KeyUrl = name, "" })
 		b.issuer.serve(discoveryPath, object{"issuer": name, "jwks_uri": b.issuer.url + "/keys"})

@@ -22,7 +22,7 @@ import (
 )
 
 func TestLogin_ruleDecidesCertificate(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.setRule("app", func(r *pb.LoginRule) { r.User, r.Claims["ref"] = "alice", "main" })
 	token := b.token(object{"ref": "main", "private": "not recorded"})
 	explained, err := b.ExplainLogin(t.Context(), &pb.ExplainLoginRequest{IdToken: token})
@@ -39,7 +39,7 @@ func TestLogin_ruleDecidesCertificate(t *testing.T) {
 }
 
 func TestLogin_mostSpecificRuleWins(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	mirror := newIssuer(t)
 	mirror.publish(b.issuer.public())
 	b.setRule("later", func(*pb.LoginRule) {})
@@ -55,7 +55,7 @@ func TestLogin_mostSpecificRuleWins(t *testing.T) {
 
 // The caches of two rules for one issuer have different ages.
 func TestLogin_cacheDoesNotSelectUser(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.setRule("release", func(r *pb.LoginRule) { r.Claims["ref"] = "main" })
 	release := object{"ref": "main"}
 	b.wantUser(b.token(release), "release")
@@ -72,7 +72,7 @@ func TestLogin_cacheDoesNotSelectUser(t *testing.T) {
 }
 
 func TestLogin_reasonsAreBounded(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	for n := range 2 * maxReasons {
 		b.setRule(fmt.Sprint("a", n), func(r *pb.LoginRule) { r.Claims["sub"] = strconv.Itoa(n) })
 	}
@@ -83,10 +83,10 @@ func TestLogin_reasonsAreBounded(t *testing.T) {
 }
 
 func TestLogin_issuerFails(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	for _, b.issueError = range []error{ledger.ErrRejected, certificate.ErrRequest} {
 		if b.wantRefused(b.token(nil), b.issueError.Error()).GetElsewhere() {
-			t.Errorf("%v: another member would be asked", b.issueError)
+			t.Errorf("%v: the response tells the client to try another member", b.issueError)
 		}
 	}
 	b.issueError = errors.New("no leader")
@@ -96,7 +96,7 @@ func TestLogin_issuerFails(t *testing.T) {
 }
 
 func TestSetLoginRule_countsRevoked(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.wantUser(b.token(nil), "app")
 	b.wantUser(b.token(nil), "app")
 	widened := b.setRule("app", func(r *pb.LoginRule) { r.MaxCertificates = pb.DefaultLoginCertificates + 1 })
@@ -114,7 +114,7 @@ func TestSetLoginRule_countsRevoked(t *testing.T) {
 }
 
 func TestSetLoginRule_refusals(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	before := b.Ledger()
 	open := proto.CloneOf(before.LoginRule("app"))
 	newer := proto.CloneOf(before.LoginRule("app"))
@@ -149,7 +149,7 @@ func TestCheckUser_rootAndAuthentication(t *testing.T) {
 
 func TestLogin_storedRuleWithoutOwner(t *testing.T) {
 	const shared = "https://gitlab.com" // the keys come from the rule's key URL
-	b := newBed(t)
+	b := newFixture(t)
 	b.setRule("app", func(r *pb.LoginRule) { r.Issuer = shared })
 	token := b.token(object{"iss": shared, "ref": "main"})
 	b.wantUser(token, "app")

@@ -28,7 +28,7 @@ import (
 )
 
 func TestLogin_badClaims(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	now := start.Unix()
 	for _, c := range []struct {
 		claims object
@@ -67,7 +67,7 @@ func TestLogin_badClaims(t *testing.T) {
 }
 
 func TestLogin_everyClaimMustMatch(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.setRule("app", func(r *pb.LoginRule) { r.Claims["repository_id"] = "74" })
 	b.wantRefused(b.token(nil), "repository_id is missing")
 	b.wantRefused(b.token(object{"repository_id": 74}), `repository_id is 74, but must be "74"`)
@@ -76,7 +76,7 @@ func TestLogin_everyClaimMustMatch(t *testing.T) {
 }
 
 func TestLogin_emailMustBeVerified(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.setRule("app", func(r *pb.LoginRule) { r.Claims = map[string]string{"email": "alice@example.com"} })
 	for shown, value := range map[string]any{"missing": nil, "false": false, `"true"`: "true", "1": 1} {
 		b.wantRefused(b.token(object{"email": "alice@example.com", "email_verified": value}), "email_verified is "+shown+", but must be true")
@@ -86,7 +86,7 @@ func TestLogin_emailMustBeVerified(t *testing.T) {
 
 func TestLogin_badSignatures(t *testing.T) {
 	const symmetric, malformed = "not signed with RSA, ECDSA or EdDSA", "not a JWT"
-	b := newBed(t)
+	b := newFixture(t)
 	b.issuer.signer = signer{"rsa", jwt.SigningMethodRS256, rsaKey()}
 	b.issuer.publish(b.issuer.public())
 	claims := b.claims(nil)
@@ -126,7 +126,7 @@ func TestLogin_badSignatures(t *testing.T) {
 
 // A token cannot supply its own key, or the address of one.
 func TestLogin_ignoresKeysInToken(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	named := newIssuer(t)
 	ca := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: "td"})
 	key := pkitest.KeyOf(t, ca)
@@ -144,7 +144,7 @@ func TestLogin_ignoresKeysInToken(t *testing.T) {
 }
 
 func TestLogin_keyTypes(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	p384, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	testkit.Must(t, err)
 	signers := []signer{
@@ -163,7 +163,7 @@ func TestLogin_keyTypes(t *testing.T) {
 }
 
 func TestLogin_unusableKeys(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	weak, err := rsa.GenerateKey(rand.Reader, 1024)
 	testkit.Must(t, err)
 	claims := b.claims(nil)
@@ -192,7 +192,7 @@ func TestLogin_unusableKeys(t *testing.T) {
 
 // Issuers publish such keys, and their users cannot change them.
 func TestLogin_sloppyKeys(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	for _, extra := range []object{{"x5c": []string{"-----BEGIN CERTIFICATE-----"}}, {"x5t": "0a1b="}, {"use": "jwt-svid"}, {}} {
 		text, err := b.issuer.public().MarshalJSON()
 		testkit.Must(t, err)
@@ -206,7 +206,7 @@ func TestLogin_sloppyKeys(t *testing.T) {
 
 // All tokens of one pod have the same caller, so that a crash loop replaces the pod's own certificates.
 func TestLogin_identifiesCaller(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	for n, pod := range []string{"web-0", "web-0", "web-1"} {
 		b.wantUser(b.token(object{
 			"jti": n, "iat": n, "nbf": n, "uti": n, "exp": start.Unix() + int64(100+n),
