@@ -29,7 +29,7 @@ func TestExemptHealthChecks(t *testing.T) {
 				})
 			}
 			h := exemptHealthChecks(counting(&direct), counting(&admitted))
-			for round := range 2 { // the second shows that finished checks make room
+			for round := range 2 { // the second round shows that finished checks free their slots
 				for range flood {
 					r := httptest.NewRequest(http.MethodGet, c.path, nil)
 					r.ProtoMajor = c.protocol

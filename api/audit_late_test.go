@@ -9,9 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 )
 
-// A snapshot is sent by a goroutine that outlives its call for a moment. It must not write to a
-// finished record, whose memory another request may already use: a denied request would then be
-// recorded as allowed. For the race detector.
+// A snapshot is sent by a goroutine that briefly outlives its call. It must not write to a finished
+// record, whose memory another request may already use: a denied request would then be recorded as
+// allowed. This test relies on the race detector.
 func TestAudit_snapshotSentLate(t *testing.T) {
 	l := auditLog(t, audit.All)
 	f := start(t, "http", func(o *Options) { o.Audit = l })

@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
-// Anybody can send a request that is refused before it becomes a call. Its path and method are
-// recorded with the same length limit as other texts.
+// Any client can send an HTTP request that is refused before it becomes an RPC. Its path and method
+// are recorded with the same length limit as other fields.
 func TestAudit_longPath(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "audit.log")
 	l, err := audit.Open(audit.Options{Output: name, Rotation: logging.Rotation{MaxSize: 1}, Level: audit.Denied, Log: zerolog.Nop()})

@@ -28,7 +28,7 @@ func auditLog(t *testing.T, level audit.Level) *audit.Log {
 	return l
 }
 
-// A request that needs a record is refused if it cannot be recorded. Others are answered.
+// A request that must be audited is refused if it cannot be recorded. Other requests are served.
 func TestAudit_failsClosed(t *testing.T) {
 	l := auditLog(t, audit.Writes)
 	f := start(t, "http", func(o *Options) { o.Audit = l })
@@ -48,7 +48,7 @@ func TestAudit_failsClosed(t *testing.T) {
 	must(t, err)
 }
 
-// The same for reads and streams, where those are recorded.
+// Reads and streams also fail closed if the audit level includes them.
 func TestAudit_readsFailClosed(t *testing.T) {
 	l := auditLog(t, audit.All)
 	f := start(t, "http", func(o *Options) { o.Audit = l })
@@ -79,7 +79,7 @@ func TestAudit_readsFailClosed(t *testing.T) {
 	}
 }
 
-// Every method that is served is in looks, or is recorded as a write.
+// Every served method is either in readOnlyMethods or audited as a write.
 func TestAudit_everyMethodHasALevel(t *testing.T) {
 	writes := []string{
 		"KV/Put", "KV/DeleteRange", "KV/Txn", "KV/Compact", "Lease/LeaseGrant", "Lease/LeaseRevoke",

@@ -10,8 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/server/admission"
 )
 
-// Logins are delayed by source. All addresses that one client can have count as the same
-// source.
+// Logins are throttled by source. All addresses that one client can use count as the same source.
 func TestAuth_sourceOf(t *testing.T) {
 	for addr, want := range map[string]string{
 		"192.0.2.7:4711": "192.0.2.7", "[::ffff:192.0.2.7]:1": "192.0.2.7",

@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/member"
 )
 
-// fakeBackend is a member with one map and no history. If a hook is set, it decides about the
-// call before the map is used.
+// fakeBackend is a member with one map and no history. If a hook is set, it runs first and can block
+// or fail the call.
 type fakeBackend struct {
 	AuthBackend // nil: tests of users run on a real member
 
@@ -32,8 +32,8 @@ type fakeBackend struct {
 	learner   bool
 	hub       *kv.Hub
 
-	snapshot member.Snapshot // nil: refused
-	natives  atomic.Int64    // snapshots asked for in the native form
+	snapshot member.Snapshot // if nil, snapshot requests are refused
+	natives  atomic.Int64    // number of requests for native snapshots
 
 	leader  atomic.Uint64
 	stuck   atomic.Int64 // nanoseconds
@@ -90,7 +90,7 @@ func (b *fakeBackend) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeR
 	return resp, nil
 }
 
-// RangeStream sends each key of the answer as a separate part.
+// RangeStream sends each key of the response as a separate part.
 func (b *fakeBackend) RangeStream(ctx context.Context, r *pb.RangeRequest, send func(*pb.RangeResponse) error) error {
 	resp, err := b.Range(ctx, r)
 	if err != nil {
@@ -169,7 +169,7 @@ func (b *fakeBackend) Downgrade(context.Context, *pb.DowngradeRequest) (*pb.Down
 	return nil, member.ErrDowngradeInProgress
 }
 
-// Alarm raises and clears alarms of the types NOSPACE and CORRUPT for everybody.
+// Alarm raises, clears and lists alarms. It clears an alarm type for all members at once.
 func (b *fakeBackend) Alarm(_ context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -307,12 +307,12 @@ func (b *fakeBackend) FinishUpgrade(ctx context.Context) (*conclavepb.UpgradeSta
 	return b.UpgradeStatus(ctx)
 }
 
-// Anchors returns the anchors of a member with one anchor.
+// Anchors returns a single anchor.
 func (b *fakeBackend) Anchors(_ context.Context, r *conclavepb.AnchorsRequest) (*conclavepb.AnchorsResponse, error) {
 	return &conclavepb.AnchorsResponse{Anchors: []*conclavepb.Anchor{{Seq: r.GetMember(), Hash: make([]byte, 32)}}}, nil
 }
 
-// Following returns what the test has set. The test also sets the revisions.
+// Following returns the value that the test has stored.
 func (b *fakeBackend) Following() *member.Following { return b.following.Load() }
 
 func (b *fakeBackend) AwaitRevision(ctx context.Context, revision int64) error {

@@ -23,7 +23,7 @@ func (emptyBackend) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error
 	return &pb.PutResponse{Header: &pb.ResponseHeader{ClusterId: 1, MemberId: 7, Revision: 2, RaftTerm: 2}}, nil
 }
 
-// plainKV is the same without this package.
+// plainKV serves emptyBackend directly over gRPC, as a baseline.
 type plainKV struct {
 	pb.UnimplementedKVServer
 	emptyBackend

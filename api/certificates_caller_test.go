@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// fixedAuthBackend is a backend with users.
+// fixedAuthBackend is a backend with a fixed set of users.
 type fixedAuthBackend struct {
 	*fakeBackend
 	view *auth.View
@@ -27,8 +27,8 @@ type fixedAuthBackend struct {
 
 func (g fixedAuthBackend) AuthView() *auth.View { return g.view }
 
-// The issuer learns who requests a certificate, and the limits of a user who may only have some
-// certificates issued.
+// The issuer is passed the caller's name, and the caller's quotas if its privilege to issue
+// certificates is limited.
 func TestCallerOf_quotas(t *testing.T) {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	must(t, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// overtakenIssuer issues a certificate while the caller's own is revoked.
+// overtakenIssuer records its calls, so that a test can revoke the caller's certificate during Issue.
 type overtakenIssuer struct {
 	conclavepb.UnimplementedPKIServer
 	issued  int
@@ -31,7 +31,7 @@ func (i *overtakenIssuer) Revoke(_ context.Context, r *conclavepb.RevokeRequest)
 	return new(conclavepb.RevokeResponse), nil
 }
 
-// The connection of a revoked certificate stays open for a moment. It cannot obtain a successor.
+// A connection stays open briefly after its certificate is revoked. It cannot be used to obtain a new one.
 func TestCertificates_revokedCallerGetsNoCertificate(t *testing.T) {
 	issuer := new(overtakenIssuer)
 	service := &certificates{issuer: issuer, backend: newFakeBackend(), revoked: func([]*x509.Certificate) error {

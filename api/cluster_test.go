@@ -78,8 +78,7 @@ func TestCluster_changes(t *testing.T) {
 	}
 }
 
-// A member with damaged data answers no request about keys, but still those about its state and
-// the members.
+// A member with damaged data refuses all requests for keys, but still serves Status and MemberList.
 func TestDamaged_answersNothingAboutKeys(t *testing.T) {
 	f := start(t, "http", nil)
 	f.backend.damaged.Store(true)
@@ -139,7 +138,7 @@ func TestLearner_servesStatusAndItsOwnReads(t *testing.T) {
 	snapshot, err := maintenance.Snapshot(ctx, &pb.SnapshotRequest{})
 	must(t, err)
 	_, err = snapshot.Recv()
-	if status.Code(err) == codes.FailedPrecondition { // it reached the backend
+	if status.Code(err) == codes.FailedPrecondition { // any other error comes from the backend
 		t.Errorf("snapshot: %v", err)
 	}
 }

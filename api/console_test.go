@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 )
 
-// switchableBackend is a backend whose authentication can be switched on and off.
+// switchableBackend is a backend whose authentication can be enabled and disabled.
 type switchableBackend struct {
 	*fakeBackend
 	on   atomic.Bool
@@ -41,7 +41,7 @@ func (s *switchableBackend) Identify(_ context.Context, token string) (*auth.Ide
 	return &auth.Identity{User: auth.Root}, nil
 }
 
-// AuthStatus is open to all.
+// AuthStatus requires no credentials.
 func (s *switchableBackend) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
 	return &pb.AuthStatusResponse{Enabled: s.on.Load()}, nil
 }
@@ -88,7 +88,7 @@ func (f *fixture) withoutCertificate() *tls.Config {
 	return c
 }
 
-// httpRoundTrip returns the status and the answer, or 0 without a connection.
+// httpRoundTrip returns the status and the response body, or 0 and the error if it cannot connect.
 func httpRoundTrip(t *testing.T, secure *tls.Config, method, url, body string, header ...string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
@@ -151,8 +151,8 @@ func TestConsole_bothPorts(t *testing.T) {
 	}
 }
 
-// A WebSocket that was opened while authentication was on must not become an administrator's
-// when authentication goes off.
+// An anonymous WebSocket that was opened while authentication was enabled must not gain full access
+// when authentication is disabled.
 func TestConsole_nobodyStaysNobody(t *testing.T) {
 	f, b, _, console := consoleFixture(t)
 	open := func(path string) *websocket.Conn {

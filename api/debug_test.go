@@ -42,8 +42,7 @@ func (f *fixture) dialDebug(t *testing.T, withTLS bool) *grpc.ClientConn {
 	return cc
 }
 
-// Before the member is ready, it answers only requests for reports. Other clients are answered
-// as soon as it is ready.
+// Until the member is ready, it serves only debug reports. Other clients wait until it is ready.
 func TestDebug_beforeReady(t *testing.T) {
 	ready := make(chan struct{})
 	f := start(t, "http https", func(o *Options) { o.Ready = ready })

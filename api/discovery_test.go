@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// fakeDiscovery answers like a discovery service, at its own paths.
+// fakeDiscovery serves the paths of a discovery service, and echoes each request.
 type fakeDiscovery struct{}
 
 func (fakeDiscovery) Serves(path string) bool { return strings.HasPrefix(path, "/v2/keys/") }
@@ -45,7 +45,7 @@ func TestListener_discoverySocket(t *testing.T) {
 	for _, c := range []struct {
 		url  string
 		tls  *tls.Config
-		want string // the answer; empty: none
+		want string // the body or status code; empty if the request must fail
 	}{
 		{ls.DiscoveryURLs()[0].String() + "/v2/keys/t", stranger, "PUT a"},
 		{ls.DiscoveryURLs()[1].String() + "/v2/keys/t", nil, "PUT a"},

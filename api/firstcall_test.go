@@ -33,7 +33,7 @@ func (f *fixture) onlyHTTP2(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport, Timeout: time.Minute}
 }
 
-// A client that speaks only HTTP/2 gets the same answers as others.
+// A client that supports only HTTP/2 gets the same responses as other clients.
 func TestFirstCall_onlyHTTP2(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) {
@@ -50,8 +50,8 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 			if code, _, answer := f.ask(t, c, "/v3/kv/put", `{"key":"Zm9v","value":"YmFy"}`); code != http.StatusOK {
 				t.Errorf("a first put: %d %s", code, answer)
 			}
-			// More data than a client may send before it has the server's settings, many times
-			// on one connection.
+			// Send several requests on one connection, each larger than a client may send before it receives the
+			// server's settings.
 			large := base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), 500<<10))
 			var all sync.WaitGroup
 			fresh := f.onlyHTTP2(t)
@@ -91,8 +91,8 @@ func (f *fixture) ask(t *testing.T, c *http.Client, path, body string) (code int
 	return resp.StatusCode, resp.Proto, string(text)
 }
 
-// A gRPC client may connect long before its first call. It is connected at once, and the
-// server's stop does not wait for its call.
+// A gRPC client may connect long before its first call. The connection becomes ready immediately,
+// and does not delay the server's shutdown.
 func TestFirstCall_connectedWithoutACall(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) {

@@ -52,7 +52,7 @@ func newTestPKI(t testing.TB) *testPKI {
 	must(t, err)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(pemOf("CERTIFICATE", caDER))
-	var issued atomic.Int64 // handshakes ask for certificates at the same time
+	var issued atomic.Int64 // concurrent handshakes issue certificates
 	p := &testPKI{dir: t.TempDir()}
 	p.issue = func(t testing.TB, cn string, notAfter time.Time) tls.Certificate {
 		t.Helper()
@@ -106,7 +106,7 @@ type fixture struct {
 	metrics []url.URL
 }
 
-// What clients send.
+// Connection prefaces and ALPN protocols that clients send.
 const (
 	preface             = http2.ClientPreface
 	debugPreface        = "DEBUG * CONCLAVE/1.0\r\n\r\n"
@@ -187,8 +187,9 @@ func (f *fixture) etcd(t testing.TB, u url.URL) *clientv3.Client {
 	return c
 }
 
-// trackGoroutines returns a function that waits until all goroutines have exited that the caller starts
-// from now on, directly or not. They inherit a label, which tells them from those of parallel tests.
+// trackGoroutines returns a function that waits for all goroutines that the caller starts from now
+// on, directly or indirectly. They inherit a label, which distinguishes them from those of parallel
+// tests.
 func trackGoroutines(t testing.TB) (await func()) {
 	label := rand.Text()
 	pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("fixture", label)))

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// A client that begins a message and then continues byte by byte, or not at all, gets an answer
-// and is disconnected.
+// A client that starts a request body and then stalls, or sends it byte by byte, gets a timeout
+// response and is disconnected.
 func TestGateway_slowBodies(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.BodyTimeout = 100 * time.Millisecond })
@@ -60,8 +60,8 @@ func TestGateway_slowBodies(t *testing.T) {
 	}
 }
 
-// A client that breaks off in the middle of HTTP/2, or of a pipeline of garbage, leaves nothing
-// behind. The fixture counts the goroutines.
+// A client that pipelines malformed requests, or disconnects in the middle of one, leaks no
+// goroutines. The fixture checks for leaks.
 func TestGateway_pipelinedGarbage(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http https", nil)

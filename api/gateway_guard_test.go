@@ -17,7 +17,7 @@ func TestGuard_attacks(t *testing.T) {
 	const firefox, put = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:60.0) Gecko/20100101 Firefox/60.0", `{"key":"Zm9v"}`
 	attacks := []struct {
 		name   string
-		method string // POST
+		method string // defaults to POST
 		header []string
 		body   string
 		plain  bool // possible over plaintext only
@@ -86,7 +86,7 @@ type answer struct {
 	text string
 }
 
-// send is post with another method.
+// send is like post, but takes the HTTP method.
 func (f *fixture) send(t *testing.T, c *http.Client, method, path, body string, header ...string) answer {
 	t.Helper()
 	if method == "" {
@@ -113,7 +113,7 @@ func (f *fixture) send(t *testing.T, c *http.Client, method, path, body string, 
 	return answer{resp, string(text)}
 }
 
-// Programs may send anything, and pages of the member's own origin may send JSON.
+// Clients other than browsers may send any content type, and same-origin pages may send JSON.
 func TestGuard_letsPass(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		f := start(t, scheme, func(o *Options) { o.Names = []string{"kv.example.com"} })
@@ -158,7 +158,7 @@ func TestGuard_namedOrigins(t *testing.T) {
 	for _, header := range [][]string{
 		{"Origin: https://evil.example", "Content-Type: application/json"},
 		{"Origin: http://console.example.com", "Content-Type: application/json"},
-		{"Origin: " + named, "Content-Type: text/plain"}, // a form of theirs
+		{"Origin: " + named, "Content-Type: text/plain"}, // a form from the allowed origin
 	} {
 		if resp := f.send(t, c, "", "/v3/kv/put", `{"key":"Zm9v"}`, header...); resp.StatusCode < 400 {
 			t.Errorf("%v: %d", header, resp.StatusCode)

@@ -27,8 +27,7 @@ const ticketKey = "conclave-caller"
 // maxJSON returns the gateway's limit for one message.
 func maxJSON(maxRequestBytes int) int { return 2 * (maxRequestBytes + grpcOverhead) }
 
-// httpClient returns a client that speaks to the fixture as a program does, with separate
-// connections for each test. With h2 it offers HTTP/2.
+// httpClient returns a non-browser client for the fixture, with its own connections. With h2 it offers HTTP/2.
 func (f *fixture) httpClient(t *testing.T, h2 bool) *http.Client {
 	t.Helper()
 	tr := &http.Transport{ForceAttemptHTTP2: h2}
@@ -40,7 +39,7 @@ func (f *fixture) httpClient(t *testing.T, h2 bool) *http.Client {
 	return &http.Client{Transport: tr, Timeout: time.Minute}
 }
 
-// post sends body as curl -d does, with further headers. It returns the status and the answer.
+// post sends body as curl -d does, with additional headers. It returns the status and the response body.
 func (f *fixture) post(t *testing.T, c *http.Client, path, body string, header ...string) (int, string) {
 	t.Helper()
 	resp := f.do(t, c, path, strings.NewReader(body), header...)
@@ -106,7 +105,7 @@ func TestGateway_notOnMetricsURL(t *testing.T) {
 	}
 }
 
-// seen is the backend's knowledge of the caller.
+// seen describes a caller as the backend sees it.
 type seen struct {
 	name, addr string
 	md         metadata.MD
@@ -165,7 +164,7 @@ func TestGateway_carriesTheIdentity(t *testing.T) {
 	}
 }
 
-// A gRPC client that sends a ticket does not become the ticket's caller.
+// A gRPC client cannot impersonate a gateway client by sending its ticket.
 func TestGateway_ticketsAreOfNoUseElsewhere(t *testing.T) {
 	f := start(t, "http https", nil)
 	authn := f.observe()
@@ -186,7 +185,7 @@ func TestGateway_ticketsAreOfNoUseElsewhere(t *testing.T) {
 		code, _ := f.post(t, f.httpClient(t, false), "/v3/kv/put", `{"key":"c2xvdw=="}`)
 		ended <- code
 	}()
-	<-inside // ticket 1 is good now, and it is alice's
+	<-inside // ticket 1 is now valid, and belongs to alice
 	ctx := metadata.AppendToOutgoingContext(testContext(t), ticketKey, "1")
 	_, err := pb.NewKVClient(f.dialPlain(t)).Put(ctx, &pb.PutRequest{Key: []byte("k")})
 	must(t, err)
@@ -302,7 +301,7 @@ func (b *fakeBackend) revision() int64 {
 	return b.rev
 }
 
-// A call ends when its HTTP client disconnects.
+// A call is canceled when its HTTP client disconnects.
 func TestGateway_clientGoes(t *testing.T) {
 	for _, h2 := range []bool{false, true} {
 		f := start(t, "https", nil)
@@ -334,7 +333,7 @@ func TestGateway_clientGoes(t *testing.T) {
 	}
 }
 
-// Close lets JSON calls end, like others.
+// Close waits for running JSON calls, as it does for gRPC calls.
 func TestClose_letsJSONCallsEnd(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.StopTimeout = time.Minute })

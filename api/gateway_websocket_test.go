@@ -14,13 +14,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// page is a client of a WebSocket.
+// page is a WebSocket client, such as a web page.
 type page struct {
 	t    *testing.T
 	conn *websocket.Conn
 }
 
-// open opens a WebSocket on a route, or returns the answer with the refusal.
+// open opens a WebSocket on a route. If the server refuses, it returns the HTTP response.
 func (f *fixture) open(t *testing.T, path string, o *websocket.DialOptions) (*page, *http.Response) {
 	t.Helper()
 	if o == nil {
@@ -57,7 +57,7 @@ func (p *page) receive() (string, websocket.StatusCode) {
 	return string(message), websocket.CloseStatus(err)
 }
 
-// expect fails unless the next message contains the parts.
+// expect fails the test unless the next message contains all parts.
 func (p *page) expect(parts ...string) {
 	p.t.Helper()
 	m, _ := p.receive()
@@ -70,8 +70,7 @@ func (p *page) expect(parts ...string) {
 
 func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-// Calls of all kinds over WebSockets: a stream in both directions, one with a stream as its
-// answer, and one with a single answer.
+// WebSockets support bidirectional, server-streaming and unary calls.
 func TestWebSocket_calls(t *testing.T) {
 	l := startLockFixture(t, nil)
 	l.lease(t, 1)
@@ -107,7 +106,7 @@ func TestWebSocket_calls(t *testing.T) {
 	wrong.expect(`"code":3`)
 }
 
-// A client that closes the WebSocket of a waiting call leaves nothing behind.
+// Closing the WebSocket of a waiting Lock call removes its key from the queue.
 func TestWebSocket_closedWhileWaiting(t *testing.T) {
 	l := startLockFixture(t, nil)
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
@@ -164,14 +163,14 @@ func TestWebSocket_largeMessage(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.MaxRequestBytes = 1 << 10 })
 	p, _ := f.open(t, "/v3/kv/put", nil)
 	large := `{"key":"` + strings.Repeat("A", maxJSON(1<<10)) + `"}`
-	// The server may be done before it has received everything.
+	// The server may close the connection before it has received the whole message.
 	_ = p.conn.Write(t.Context(), websocket.MessageText, []byte(large))
 	if m, status := p.receive(); m != "" || (status != websocket.StatusMessageTooBig && status != -1) {
 		t.Errorf("a large message: %q, %v", m, status)
 	}
 }
 
-// Messages have a time limit, and the server notices clients that are gone.
+// The server times out clients that send no message or do not respond to pings.
 func TestWebSocket_limits(t *testing.T) {
 	stalls := testkit.MeasureStalls(t)
 	f := start(t, "http", func(o *Options) {
@@ -183,7 +182,7 @@ func TestWebSocket_limits(t *testing.T) {
 	if _, status := silent.receive(); status == websocket.StatusNormalClosure || time.Since(began) < 100*time.Millisecond {
 		t.Errorf("without a message: %v after %v", status, time.Since(began))
 	}
-	// A watch without events lasts, unless its client is gone.
+	// An idle watch stays open as long as its client responds to pings.
 	watch, _ := f.open(t, "/v3/watch", nil)
 	watch.send(`{"create_request":{"key":"YQ=="}}`)
 	watch.expect(`"created":true`)
@@ -203,7 +202,7 @@ func TestWebSocket_limits(t *testing.T) {
 	}
 }
 
-// A server that stops closes WebSockets. It closes those without a message at once.
+// A stopping server closes its WebSockets, without waiting for those that have sent no message.
 func TestWebSocket_endsAtClose(t *testing.T) {
 	l := startLockFixture(t, func(o *Options) { o.StopTimeout = time.Minute })
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
@@ -217,7 +216,7 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 	watch.expect(`"created":true`)
 	heard := make(chan string, 3)
 	for _, p := range []*page{waiting, silent, watch} {
-		go func() { // a client reads, or it could not answer that the connection is to end
+		go func() { // a client must read to complete the close handshake
 			all := ""
 			for m, status := p.receive(); status == -1 && m != ""; m, status = p.receive() {
 				all += m
@@ -236,12 +235,12 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 			told++
 		}
 	}
-	if told < 2 { // the silent one may be told too
+	if told < 2 { // the silent client may get the error too
 		t.Errorf("%d of two calls got the error that the server stopped", told)
 	}
 }
 
-// The first line of a watch ends with what clients look for (`created` last).
+// Clients expect `created` to be the last field in the first line of a watch.
 func TestGateway_watchCreatedIsLast(t *testing.T) {
 	l := startLockFixture(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())

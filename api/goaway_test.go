@@ -20,8 +20,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// renewing is a program that gets a new certificate each second, valid for nine. It shows the
-// newest one on new connections.
+// renewing returns the TLS settings of a client that gets a new certificate every second, valid for
+// at least nine. It presents the newest one on new connections.
 func (f *fixture) renewing(t *testing.T) *tls.Config {
 	var mu sync.Mutex
 	var cert tls.Certificate
@@ -32,8 +32,8 @@ func (f *fixture) renewing(t *testing.T) *tls.Config {
 		mu.Lock()
 		defer mu.Unlock()
 		if now := time.Now(); !now.Before(renew) {
-			cert = f.pki.issue(t, "alice", now.Add(10*time.Second))
-			renew = now.Add(time.Second) // loses up to a second: certificates have whole ones
+			cert = f.pki.issue(t, "alice", now.Add(10*time.Second)) // expiry times are truncated to seconds
+			renew = now.Add(time.Second)
 		}
 		shown := cert
 		return &shown, nil
@@ -41,7 +41,7 @@ func (f *fixture) renewing(t *testing.T) *tls.Config {
 	return config
 }
 
-// If a program renews its certificate in time, none of its requests fails when a connection's
+// If a client renews its certificate in time, none of its requests fails when a connection's
 // certificate expires, whatever protocol it uses.
 func TestGoAway_noRequestFails(t *testing.T) {
 	testkit.SkipUnlessLong(t)
@@ -86,7 +86,7 @@ func TestGoAway_noRequestFails(t *testing.T) {
 						return
 					}
 					asked.Add(1)
-					time.Sleep(time.Millisecond) // the pace of the load
+					time.Sleep(time.Millisecond) // limits the request rate
 				}
 			})
 		}
@@ -107,7 +107,7 @@ func TestGoAway_streamsLiveOn(t *testing.T) {
 	for err == nil {
 		_, err = watch.Recv()
 	}
-	if left := time.Until(end); left > time.Second { // certificates count whole seconds
+	if left := time.Until(end); left > time.Second { // expiry times are truncated to seconds
 		t.Errorf("the watch closed %v before the certificate expired: %v", left, err)
 	}
 }

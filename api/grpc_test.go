@@ -26,7 +26,7 @@ func (r *recorder) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// pings counts the PING frames received that are not answers (RFC 9113, 4.1, 6.7).
+// pings counts all frames received, and the PING frames that are not ACKs (RFC 9113, 4.1, 6.7).
 func (r *recorder) pings() (frames, pings int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,7 +61,7 @@ func TestGRPC_requestsCostNoPings(t *testing.T) {
 		}
 	}
 	frames, pings := r.pings()
-	if frames < 3*puts { // HEADERS, DATA and HEADERS of each answer
+	if frames < 3*puts { // HEADERS, DATA and HEADERS of each response
 		t.Fatalf("received %d frames, want at least %d", frames, 3*puts)
 	}
 	if pings != 0 {

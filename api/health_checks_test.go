@@ -28,7 +28,7 @@ func (e enforcing) Confirm(ctx context.Context, method string, req any) error {
 	return e.Authorize(ctx, method, req)
 }
 
-// call authorizes a request completely, for a certificate with that name.
+// call runs all authorization checks on a request from a certificate with the given name.
 func (e enforcing) call(ctx context.Context, name string, external bool, method string, req any) error {
 	authn := authenticator{
 		backend:             e,

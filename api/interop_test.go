@@ -13,7 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// etcdctl runs the real one, built by `make interop-programs`.
+// etcdctl runs etcd's own etcdctl, which `make interop-programs` builds.
 func (f *fixture) etcdctl(t *testing.T, endpoint string, args ...string) (string, error) {
 	t.Helper()
 	bin, err := filepath.Abs("../bin/interop/etcdctl")
@@ -76,7 +76,7 @@ func TestEtcdctl_errorTexts(t *testing.T) {
 	}
 }
 
-// TestOpenssl_handshake lets another TLS implementation look at the port.
+// TestOpenssl_handshake checks the handshake against another TLS implementation.
 func TestOpenssl_handshake(t *testing.T) {
 	bin, err := exec.LookPath("openssl")
 	if err != nil {

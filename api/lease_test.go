@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/member"
 )
 
-// The fake member grants every lease, and knows one with the ID 5.
+// LeaseGrant behaves as if only lease 5 existed.
 
 func (b *fakeBackend) LeaseGrant(_ context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	if r.ID == 5 {
@@ -61,7 +61,7 @@ func newLeaseService(b Backend) *leaseService {
 	return &leaseService{backend: b, relay: relay.New(relay.Options{Member: b}), authn: authenticator{backend: b}, receive: &sync.WaitGroup{}}
 }
 
-// The renewal of a lease that does not exist gets an answer, and the stream goes on.
+// Renewing an unknown lease returns a TTL of 0, and the stream stays open.
 func TestLease_keepAliveGoesOn(t *testing.T) {
 	stream := &fakeKeepAlive{ctx: t.Context(), ids: []int64{5, 6, 5}}
 	s := newLeaseService(newFakeBackend())
@@ -121,8 +121,7 @@ func TestLease_keepAlivesTogether(t *testing.T) {
 	}
 }
 
-// A stream's client sends more and more renewals, and none of them ends. No more than the limit
-// are accepted.
+// If renewals block while the client keeps sending more, the server accepts no more than the limit.
 func TestLease_keepAlivesBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	stream := &fakeKeepAlive{ctx: ctx, ids: make([]int64, 10*maxRenewing)}
@@ -142,7 +141,7 @@ func TestLease_keepAlivesBounded(t *testing.T) {
 	}
 }
 
-// A stream of renewals ends if its client requires a leader and there is none.
+// A keep-alive stream is closed if its client requires a leader and there is none.
 func TestLease_keepAliveWantsLeader(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.ElectionTimeout = 20 * time.Millisecond })
 	ctx := metadata.AppendToOutgoingContext(testContext(t), "hasleader", "true")
@@ -156,7 +155,7 @@ func TestLease_keepAliveWantsLeader(t *testing.T) {
 	wantStatus(t, "renewals without leader", err, codes.Unavailable, "etcdserver: no leader")
 }
 
-// fakeKeepAlive is the stream of a client that renews some leases and then is done.
+// fakeKeepAlive is the stream of a client that renews some leases and then closes it.
 type fakeKeepAlive struct {
 	pb.Lease_LeaseKeepAliveServer
 	ctx  context.Context

@@ -23,7 +23,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// expectClosed fails the test when the server keeps c.
+// expectClosed fails the test unless the server closes c within 30 seconds.
 func expectClosed(t *testing.T, what string, c net.Conn) {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
@@ -38,7 +38,7 @@ func TestListener_wrongSpeakers(t *testing.T) {
 	const hello = "\x16\x03\x01\x00\xf8\x01\x00\x00\xf4\x03\x03"
 	for name, port := range map[string]struct {
 		scheme   string
-		only     string // with separate sockets for gRPC and HTTP: which one
+		only     string // which socket to use, if gRPC and HTTP have separate ones
 		speakers []string
 	}{
 		"plaintext": {"http", "", []string{hello}},
@@ -87,8 +87,8 @@ func TestListener_grpcOfTheOtherKind(t *testing.T) {
 	}
 }
 
-// A client that sends a header byte by byte is disconnected after the time for a whole header,
-// on every kind of port.
+// A client that sends a header byte by byte is disconnected when the timeout for the whole header
+// expires, whatever protocol it uses.
 func TestListener_slowloris(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.HandshakeTimeout, o.HeaderTimeout = 300*time.Millisecond, 300*time.Millisecond })
@@ -122,7 +122,7 @@ func TestListener_slowloris(t *testing.T) {
 	}
 }
 
-// The same holds for a client that announces a body and does not send it, whatever the path is.
+// A client that announces a body and does not send it is disconnected, whatever the path is.
 func TestListener_bodyThatDoesNotCome(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.BodyTimeout = 200 * time.Millisecond })
@@ -139,8 +139,7 @@ func TestListener_bodyThatDoesNotCome(t *testing.T) {
 	}
 }
 
-// A client that has closed its own side, or vanishes in the middle of a message, leaves nothing
-// behind.
+// The server closes a connection that its client has half-closed, even in the middle of a message.
 func TestListener_halfOpen(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.HandshakeTimeout, o.HeaderTimeout = time.Hour, time.Hour })
 	for _, say := range []string{"", "PRI", preface, "GET /health HT", "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99\r\n\r\n{"} {

@@ -130,8 +130,8 @@ func TestListener_clientWithoutCertificate(t *testing.T) {
 	})
 }
 
-// gRPC's clients drop a connection when a write fails, even if there is something to read. So
-// the server goes on reading from a refused client until that has read the reason.
+// gRPC clients drop a connection when a write fails, even if there is data to read. So the server
+// keeps reading from a rejected client until the client has read the TLS alert.
 func TestListener_tellsWhyBesideTalk(t *testing.T) {
 	f := start(t, "https", nil)
 	cfg := f.pki.client.Clone()
@@ -154,7 +154,7 @@ func TestListener_tellsWhyBesideTalk(t *testing.T) {
 func TestListener_refusesOldTLS(t *testing.T) {
 	f := start(t, "https", func(o *Options) {
 		inner := o.TLS.Clone()
-		inner.MinVersion = tls.VersionTLS10 // a mistake in the settings
+		inner.MinVersion = tls.VersionTLS10 // a misconfiguration
 		o.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return inner, nil }}
 	})
 	for version, ok := range map[uint16]bool{tls.VersionTLS11: false, tls.VersionTLS12: true, tls.VersionTLS13: true} {
@@ -211,8 +211,8 @@ func (f *fixture) dialGRPC(t *testing.T, creds credentials.TransportCredentials)
 	return cc
 }
 
-// bothProtocols also offers HTTP/1.1, which gRPC libraries do not. So the listener takes the client
-// for a browser.
+// bothProtocols also offers HTTP/1.1, which gRPC libraries do not. So the listener treats the client
+// as a browser.
 type bothProtocols struct{ *tls.Config }
 
 func (b bothProtocols) ClientHandshake(ctx context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
@@ -311,7 +311,7 @@ func TestListener_connectionEndsWithItsCertificate(t *testing.T) {
 		return err == nil
 	})
 	defer func() { _ = c.Close() }()
-	// Empty SETTINGS follow. An error means that the connection has ended already.
+	// Send the preface and an empty SETTINGS frame. An error means that the connection is already closed.
 	_, _ = io.WriteString(c, preface+"\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 	must(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
 	_, err := io.Copy(io.Discard, c)

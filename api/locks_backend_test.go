@@ -14,8 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// keyBackend is a member with a real store. It grants leases with consecutive IDs to callers
-// that name none.
+// keyBackend is a member with a real store. It assigns consecutive lease IDs if requests specify none.
 type keyBackend struct {
 	*fakeBackend
 	store   *kv.Store
@@ -23,7 +22,7 @@ type keyBackend struct {
 
 	mu      sync.Mutex // one batch at a time
 	granted int64
-	reads   atomic.Int64 // ranges, and transactions that only read
+	reads   atomic.Int64 // counts ranges and read-only transactions
 }
 
 func newKeyBackend(t testing.TB) *keyBackend {

@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// A line is a queue of callers at a server with a real store.
+// A lockFixture is a server with a real store, and clients of its lock and election services.
 type lockFixture struct {
 	*fixture
 	keys      *keyBackend
@@ -72,7 +72,7 @@ func awaitResult(t *testing.T, what string, c <-chan error) error {
 	}
 }
 
-// Of twenty waiting callers, the first one is next. The others are not even woken.
+// Waiting callers acquire the lock in order, and each unlock wakes only the next one.
 func TestQueue_firstComeFirstServed(t *testing.T) {
 	l := startLockFixture(t, nil)
 	const callers = 20
@@ -97,7 +97,7 @@ func TestQueue_firstComeFirstServed(t *testing.T) {
 			default:
 			}
 		}
-		// One read of the queue, and one to check that its own key exists.
+		// The next caller reads the queue once, and checks once that its own key exists.
 		if n := l.keys.reads.Load(); n > 2 {
 			t.Errorf("%d reads when caller %d released the lock: other callers were woken too", n, i)
 		}
@@ -105,7 +105,7 @@ func TestQueue_firstComeFirstServed(t *testing.T) {
 	}
 }
 
-// A caller that gives up in the middle leaves no key, and no lease that was granted for it.
+// Canceling a waiting call deletes its key, and revokes the lease if it was granted for the call.
 func TestQueue_giveUp(t *testing.T) {
 	l := startLockFixture(t, nil)
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
@@ -153,7 +153,7 @@ func TestQueue_placeLost(t *testing.T) {
 	wantStatus(t, "campaign", awaitResult(t, "campaign", candidate), codes.Unknown, "election: not leader")
 }
 
-// A server that stops ends waiting calls, and leaves nothing in the queue.
+// A stopping server cancels waiting calls, and deletes their keys.
 func TestQueue_endsAtClose(t *testing.T) {
 	l := startLockFixture(t, func(o *Options) { o.StopTimeout = time.Minute })
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
@@ -169,7 +169,7 @@ func TestQueue_endsAtClose(t *testing.T) {
 	}
 }
 
-// Without a leader, calls that require one end, and the others go on waiting.
+// Without a leader, calls that require one fail, and the others keep waiting.
 func TestQueue_leaderless(t *testing.T) {
 	l := startLockFixture(t, func(o *Options) { o.ElectionTimeout = 10 * time.Millisecond })
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
@@ -183,7 +183,7 @@ func TestQueue_leaderless(t *testing.T) {
 	must(t, awaitResult(t, "without hasleader", leaderOptional))
 }
 
-// Members with damaged data, or without a vote, keep no queue.
+// Learners and members with damaged data refuse lock and election requests.
 func TestQueue_unfitMembers(t *testing.T) {
 	l := startLockFixture(t, nil)
 	ask := func(code codes.Code, text string) {

@@ -34,7 +34,7 @@ func withCertificate(t *testing.T, login bool) context.Context {
 
 func namesRoot(*x509.Certificate) string { return auth.Root }
 
-// Neither the role root nor a password lets the certificate of a login obtain another credential.
+// A certificate from an OIDC login cannot obtain another credential, even if the caller is root.
 func TestLoginCertificate_issuesNothing(t *testing.T) {
 	service := &certificates{issuer: conclavepb.UnimplementedPKIServer{}, backend: newFakeBackend()}
 	for login, want := range map[bool]codes.Code{true: codes.InvalidArgument, false: codes.Unimplemented} {
@@ -70,7 +70,8 @@ func restrictedMethods(t *testing.T) (list []string) {
 	return list
 }
 
-// This holds even before the CA rejects the certificate, and its connection is closed.
+// A login certificate is refused while authentication is disabled, even before the CA rejects it and
+// its connection is closed.
 func TestLoginCertificate_refusedWithoutAuthentication(t *testing.T) {
 	authn := authenticator{backend: newFakeBackend(), certificateUser: namesRoot}
 	for login, want := range map[bool]error{true: auth.ErrUserEmpty, false: nil} {

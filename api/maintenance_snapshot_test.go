@@ -51,7 +51,8 @@ func (s *fakeSnapshot) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// A snapshot is sent in blobs of 32 KiB and a rest, followed by the checksum, without a header.
+// A snapshot is sent in fixed-size blobs and a shorter last one, followed by the checksum. No
+// message has a header.
 func TestSnapshot_streamsWithTrailer(t *testing.T) {
 	f := start(t, "http", nil)
 	snap := newFakeSnapshot(3*snapshotBlob + 4096)
@@ -89,8 +90,8 @@ func TestSnapshot_streamsWithTrailer(t *testing.T) {
 	<-snap.closed
 }
 
-// A client that takes nothing, or too little, is disconnected, and the snapshot is closed. That
-// also holds for a pace that would last for ever.
+// A client that stalls or reads too slowly is disconnected, and the snapshot is closed. There is
+// also a deadline for the whole transfer.
 func TestSnapshot_endsSlowReaders(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -108,7 +109,7 @@ func TestSnapshot_endsSlowReaders(t *testing.T) {
 			stream, err := pb.NewMaintenanceClient(f.dialPlain(t)).Snapshot(testContext(t), &pb.SnapshotRequest{})
 			must(t, err)
 			select {
-			case <-snap.closed: // while nobody reads
+			case <-snap.closed: // the client is not reading
 			case <-time.After(time.Minute):
 				t.Fatal("the snapshot is still open")
 			}
@@ -120,8 +121,7 @@ func TestSnapshot_endsSlowReaders(t *testing.T) {
 	}
 }
 
-// If the member gives a snapshot up, the client gets the reason. The stream then has no
-// trailer.
+// If the member aborts a snapshot, the client gets the reason and no checksum.
 func TestSnapshot_tellsWhyItEnds(t *testing.T) {
 	f := start(t, "http", nil)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
@@ -149,7 +149,7 @@ func TestSnapshot_tellsWhyItEnds(t *testing.T) {
 	}
 }
 
-// A client gets the native form only if it asks for it.
+// A client gets the native format only if it requests it.
 func TestSnapshot_nativeForm(t *testing.T) {
 	f := start(t, "http", nil)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// A client's API version stays in the metrics until the process ends, and is counted before the
+// A client's API version stays in the metrics until the process exits, and is counted before the
 // client is authenticated. So a long one must not be stored.
 func TestMetrics_longAPIVersions(t *testing.T) {
 	f := start(t, "http", nil)

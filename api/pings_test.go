@@ -23,7 +23,7 @@ func framer(t *testing.T, f *fixture) (net.Conn, *http2.Framer) {
 	return conn, h
 }
 
-// Without a least time, a client may ping as often as it likes.
+// Without a minimum interval, a client may ping at any rate.
 func TestKeepalive_anyPing(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.KeepaliveMinTime = -1 })
@@ -45,16 +45,16 @@ func TestKeepalive_anyPing(t *testing.T) {
 	}
 }
 
-// The server sends no pings if it would not wait for the answers.
+// A negative keep-alive timeout disables the server's pings.
 func TestKeepalive_noPings(t *testing.T) {
 	t.Parallel()
 	pinged := func(timeout time.Duration) bool {
 		f := start(t, "http", func(o *Options) { o.KeepaliveInterval, o.KeepaliveTimeout = time.Second, timeout })
 		conn, h := framer(t, f)
-		must(t, h.WritePing(false, [8]byte{})) // the server would first wait for a silent client
+		must(t, h.WritePing(false, [8]byte{})) // the server waits for the client's first frame
 		wait := time.Minute
 		if timeout < 0 {
-			wait = 3 * time.Second // thrice the interval
+			wait = 3 * time.Second // three times the interval
 		}
 		must(t, conn.SetDeadline(time.Now().Add(wait)))
 		for {

@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/member"
 )
 
-// fakeReplicator is a process that answers requests as the test decides.
+// fakeReplicator stands in for "conclave follow". The test decides how it responds to each request.
 type fakeReplicator struct {
 	t      testing.TB
 	stream conclavepb.Relay_ServeClient
@@ -25,7 +25,7 @@ type fakeReplicator struct {
 	asked  chan *conclavepb.RelayRequest
 }
 
-// follow makes a member follow another cluster, and connects a process to it.
+// follow makes a member follow another cluster, and connects a replicator to it.
 func follow(t testing.TB, f *fixture) *fakeReplicator {
 	t.Helper()
 	f.backend.following.Store(&member.Following{Name: "the source"})
@@ -66,7 +66,7 @@ func (p *fakeReplicator) next(method string) *conclavepb.RelayRequest {
 	}
 }
 
-// answer answers in two parts.
+// answer sends a response in two parts.
 func (p *fakeReplicator) answer(q *conclavepb.RelayRequest, resp proto.Message) {
 	p.t.Helper()
 	data, err := proto.Marshal(resp)
@@ -168,7 +168,7 @@ func TestRelay_processThatLeaves(t *testing.T) {
 	for left := false; !left; {
 		second := put(t, c)
 		select {
-		case late := <-p.asked: // the member does not know about it yet
+		case late := <-p.asked: // the member does not know yet that p is leaving
 			p.answer(late, done)
 		case q := <-next.asked:
 			next.answer(q, done)
@@ -183,7 +183,7 @@ func TestRelay_processThatLeaves(t *testing.T) {
 	}
 }
 
-// A client of a member without a follow process is served by another member.
+// A client of a member without a replicator is served by another member.
 func TestRelay_absent(t *testing.T) {
 	t.Parallel()
 	alone := start(t, "http", nil)
@@ -205,7 +205,7 @@ func TestRelay_absent(t *testing.T) {
 	}
 }
 
-// While the followed cluster refuses everything, requests wait. Then this cluster answers them.
+// While the source cluster is fenced, requests wait. After the cutover, this cluster serves them.
 func TestRelay_switch(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", nil)
@@ -222,7 +222,7 @@ func TestRelay_switch(t *testing.T) {
 		must(t, p.refuse(q, rpctypes.ErrGRPCCorrupt))
 		refused[q.GetMethod()] = true
 	}
-	go func() { // they try again from time to time, in case the fence is removed
+	go func() { // the member retries periodically, in case the fence is removed
 		for q := range p.asked {
 			_ = p.refuse(q, rpctypes.ErrGRPCCorrupt) // the test may have ended
 		}
@@ -277,7 +277,7 @@ func TestRelay_readsAskTogether(t *testing.T) {
 		case err := <-done:
 			must(t, err)
 			answered++
-		case q := <-p.asked: // from reads that were counted, but had not come that far
+		case q := <-p.asked: // from reads that had started, but were not waiting yet
 			questions++
 			p.answer(q, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 3}})
 		}

@@ -30,7 +30,7 @@ func (f *fixture) dialPlain(t *testing.T) *grpc.ClientConn {
 	return f.dialGRPC(t, insecure.NewCredentials())
 }
 
-// wantStatus fails unless err has the code and text.
+// wantStatus fails the test unless err has the code and contains the text.
 func wantStatus(t *testing.T, what string, err error, code codes.Code, text string) {
 	t.Helper()
 	if s := status.Convert(err); s.Code() != code || !strings.Contains(s.Message(), text) {
@@ -69,7 +69,7 @@ func TestKV_checksBeforeAsking(t *testing.T) {
 	}
 }
 
-// Every served method has a rule about who may call it. Reflection is not served.
+// Every served method has an authorization rule. Reflection is not served.
 func TestServices_haveRules(t *testing.T) {
 	f := start(t, "http", nil)
 	methods := 0
@@ -154,9 +154,9 @@ func TestMetadata_hasLeader(t *testing.T) {
 	_, err = late.Recv()
 	wantStatus(t, "new stream without leader", err, codes.Unavailable, "etcdserver: no leader")
 
-	_ = f.Close() // ends the stream that did not ask for a leader
+	_ = f.Close() // closes the stream that did not require a leader
 	for err = nil; err == nil; {
-		_, err = survives.Recv() // the first answer says that the service stops
+		_, err = survives.Recv() // the first response reports that the service is stopping
 	}
 	wantStatus(t, "stream at Close", err, codes.Unavailable, "etcdserver: server stopped")
 }

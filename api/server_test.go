@@ -67,7 +67,7 @@ func TestServer_closeWithoutServe(t *testing.T) {
 	must(t, again.Close())
 }
 
-// blockPuts makes puts wait until release is closed or their context ends.
+// blockPuts makes puts wait until release is closed or their context is done.
 func (b *fakeBackend) blockPuts(release <-chan struct{}) (started chan struct{}) {
 	started = make(chan struct{}, 1)
 	f := func(ctx context.Context, _ *pb.PutRequest) error {

@@ -95,7 +95,7 @@ func TestSharedConnection(t *testing.T) {
 	}
 }
 
-// A request body that never arrives is given up on a shared connection too.
+// The body timeout also applies on a shared connection.
 func TestSharedConnection_bodyTimeout(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.GRPCServer, o.BodyTimeout = false, 50*time.Millisecond })
 	c := f.onlyHTTP2(t)

@@ -20,11 +20,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// authStoreBackend is a backend with users and limits, and authorizes by them.
+// authStoreBackend is a backend that takes its users and limits from a real auth.Store.
 type authStoreBackend struct {
 	*fakeBackend
 	users *auth.Store
-	views []*auth.View // what AuthView returns one after the other; then the newest
+	views []*auth.View // AuthView returns these in order, and then the current view
 }
 
 func newAuthStoreBackend(t *testing.T) *authStoreBackend {
@@ -53,7 +53,7 @@ func (b *authStoreBackend) Authorize(ctx context.Context, method string, req any
 	return auth.Authorize(b.users.View(), auth.FromContext(ctx), method, req, nil)
 }
 
-// Identify knows every token as that of root.
+// Identify accepts every token as root's.
 func (b *authStoreBackend) Identify(context.Context, string) (*auth.Identity, error) {
 	return &auth.Identity{User: auth.Root, Revision: auth.Certified}, nil
 }
@@ -71,8 +71,8 @@ func as(t *testing.T, user string) context.Context {
 	return auth.NewContext(t.Context(), &auth.Identity{User: user, Revision: auth.Certified})
 }
 
-// serveOne has a meter serve a request, which gets an answer at once. A request that would have to wait
-// is refused.
+// serveOne passes a request through a meter to a handler that returns resp immediately. A request
+// that would have to wait is refused.
 func serveOne(ctx context.Context, m *meter, req, resp any) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Millisecond)
 	defer cancel()
@@ -80,7 +80,7 @@ func serveOne(ctx context.Context, m *meter, req, resp any) error {
 	return err
 }
 
-// Somebody without a right to keys cannot use up their limit.
+// A user without permission for a prefix cannot use up its rate limit.
 func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 	b := newAuthStoreBackend(t)
 	for _, name := range []string{auth.Root, "ci", "guest"} {
@@ -94,7 +94,7 @@ func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	put := &pb.PutRequest{Key: []byte("/jobs/1")}
 	for range 10 {
-		must(t, serveOne(as(t, "guest"), m, put, &pb.PutResponse{})) // is refused where it would be carried out
+		must(t, serveOne(as(t, "guest"), m, put, &pb.PutResponse{})) // a real backend would deny it
 	}
 	if err := serveOne(as(t, "ci"), m, put, &pb.PutResponse{}); err != nil {
 		t.Errorf("a user without permission used up the limit: %v", err)
@@ -104,7 +104,7 @@ func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 	}
 }
 
-// The bytes of old values count, and only those of keys with the prefix.
+// Previous values count toward a byte limit. Keys outside the prefix do not.
 func TestMeter_bytesOfAPrefix(t *testing.T) {
 	b := newAuthStoreBackend(t)
 	b.limit(t, "/jobs/", &conclavepb.Limit{Bytes: 1000})
@@ -124,7 +124,7 @@ func TestMeter_bytesOfAPrefix(t *testing.T) {
 	}
 }
 
-// A request that has begun before a change of limits does not bring the old ones back.
+// A request that started before the limits changed does not restore the old limits.
 func TestMeter_newestLimits(t *testing.T) {
 	b := newAuthStoreBackend(t)
 	old := b.limit(t, "", &conclavepb.Limit{Writes: 1})
@@ -139,7 +139,7 @@ func TestMeter_newestLimits(t *testing.T) {
 	}
 }
 
-// Limits with long names that begin alike do not spoil the metrics of the member.
+// Limits whose long names share a prefix do not cause duplicate series.
 func TestUseMetrics_limitsWithLongNames(t *testing.T) {
 	b := newAuthStoreBackend(t)
 	for _, end := range []string{"a", "b"} {

@@ -10,7 +10,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// A removed member knows no leader although its cluster has one, so its clients must move instead of giving up.
+// A removed member has no leader although its cluster does, so its clients must fail over instead of
+// giving up.
 func TestStreams_leavingMemberIsStoppedNotLeaderless(t *testing.T) {
 	f := start(t, "http", func(o *Options) {
 		o.ElectionTimeout = 20 * time.Millisecond

@@ -53,7 +53,7 @@ func TestUse_touches(t *testing.T) {
 	}
 }
 
-// withView has one View, as a member does.
+// withView is a backend that always returns the same View.
 type withView struct {
 	*fakeBackend
 	view *auth.View
@@ -61,7 +61,7 @@ type withView struct {
 
 func (b withView) AuthView() *auth.View { return b.view }
 
-// Counting a request takes no memory, so that nobody pays for fairness while nothing waits.
+// Counting a request allocates nothing, so fair queuing is cheap while no request waits.
 func TestMeter_withoutAllocation(t *testing.T) {
 	m := &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}
 	req := any(&pb.PutRequest{Key: []byte("/a/b/c"), Value: []byte("v")})
@@ -77,7 +77,7 @@ func TestMeter_withoutAllocation(t *testing.T) {
 	}
 }
 
-// The number of series is bounded, whatever names clients have, and none falls.
+// The number of series is bounded, whatever names clients have, and the counters for "others" never decrease.
 func TestUseMetrics_bounded(t *testing.T) {
 	m := &usageMetrics{meter: &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}}
 	registry := prometheus.NewPedanticRegistry()
@@ -108,7 +108,7 @@ func TestUseMetrics_bounded(t *testing.T) {
 	}
 }
 
-// A request counts once, also when its caller makes room for others later.
+// A request is counted once, even if its caller is later evicted from the table.
 func TestUseMetrics_othersCountOnce(t *testing.T) {
 	m := &usageMetrics{meter: &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}}
 	now := time.Now()
@@ -131,14 +131,14 @@ func TestUseMetrics_othersCountOnce(t *testing.T) {
 	}
 }
 
-// conclave top asks all members, also those without a vote, which answer reads.
+// conclave top queries all members, including learners, which serve reads.
 func TestUsage_ofALearner(t *testing.T) {
 	if !servedByLearners(&conclavepb.UsageRequest{}) {
 		t.Error("learners do not serve usage requests")
 	}
 }
 
-// Streams of answers count as reads, and for the user of their token.
+// A range stream counts as a read, and a watch is attributed to the user of its token.
 func TestStreamUse(t *testing.T) {
 	b := newAuthStoreBackend(t)
 	must(t, b.users.RoleAdd(&pb.AuthRoleAddRequest{Name: auth.Root}))

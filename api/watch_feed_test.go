@@ -22,7 +22,7 @@ func TestThrottle_wait(t *testing.T) {
 	}{
 		{time.Hour, 1, 0},
 		{0, throttleWatches - 1, 0},
-		{0, throttleWatches, 0}, // a round of so many updates
+		{0, throttleWatches, 0}, // starts a round with this many updates
 		{0, 2 * throttleWatches, 0},
 	} {
 		now = now.Add(step.after)
@@ -74,7 +74,7 @@ func TestThrottle_busy(t *testing.T) {
 			t.Errorf("with rounds that begin %v late the next waits %v", step.late, got)
 		}
 	}
-	c.delay(throttleWatches, now.Add(time.Hour)) // it was stopped
+	c.delay(throttleWatches, now.Add(time.Hour)) // as if the process had been suspended
 	if got := c.interval(); got > 2*minRoundInterval+lateFactor*maxLate/lateRounds {
 		t.Errorf("after one pause rounds are %v apart", got)
 	}
@@ -127,7 +127,7 @@ func TestWatchFeed_throttled(t *testing.T) {
 				expect(throttleWatches, kv.Events, 1, 0)
 			}
 		}
-		// Events that accumulate end the free rounds.
+		// Throttling resumes when events accumulate.
 		put()
 		expect(throttleWatches, kv.Events, 1, minRoundInterval)
 		for _, after := range []time.Duration{0, minRoundInterval} {

@@ -168,7 +168,7 @@ func (c *freezingConn) Read(b []byte) (int, error) {
 
 func TestWatchMemory_frozenClientIsResetAndResumes(t *testing.T) {
 	const keys, size = 48, 256 << 10
-	m := startSmallMember(t, 32<<20) // has room for one response
+	m := startSmallMember(t, 32<<20) // enough for one response
 	m.fill(keys, size)
 	rev := m.deleteAll()
 	frozen, thaw := context.WithCancel(t.Context())

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 )
 
-// Explain finds permissions exactly for the requests that are allowed, and they suffice alone.
+// Explain returns permissions exactly for the allowed requests, and they are a minimal sufficient set.
 func TestExplain_agreesWithTheDecision(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	allowed := 0

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// fixture is a Store on a file of its own.
+// fixture is a Store with its own database file.
 type fixture struct {
 	*Store
 	t  testing.TB
@@ -38,7 +38,7 @@ func (b *fixture) load() (s *Store) {
 	return s
 }
 
-// commit freezes a batch and brings it into the file.
+// commit freezes the pending changes and writes them to the file.
 func (b *fixture) commit() {
 	b.t.Helper()
 	if _, changes := b.Freeze(); changes != nil {
@@ -76,14 +76,14 @@ const (
 	both  = authpb.Permission_READWRITE
 )
 
-// enable makes root and has requests need an identity.
+// enable creates the user root and enables authentication.
 func (b *fixture) enable() {
 	b.t.Helper()
 	b.user(Root, Root)
 	must(b.t, b.Enable(nil))
 }
 
-// leased are the keys of leases, for Authorize.
+// leased maps lease IDs to their keys, for Authorize.
 type leased map[int64][]string
 
 func (l leased) EachLeaseKey(id int64, fn func([]byte) bool) {
@@ -100,7 +100,7 @@ func (l leased) EachAttachedKey(fn func([]byte) bool) {
 	}
 }
 
-// may asks as a user of the current state.
+// may authorizes a request from the named user against the current state.
 func (b *fixture) may(name, method string, req any, leases leased) error {
 	b.t.Helper()
 	return Authorize(b.Current(), b.Current().User(name).Identity(), method, req, leases)

@@ -24,7 +24,7 @@ func TestIssue_spelling(t *testing.T) {
 	}
 }
 
-// TestIssue_whom: a right to issue makes nobody root, nor one who may do more.
+// The privilege to issue certificates does not cover root, or any user with more access than the caller.
 func TestIssue_whom(t *testing.T) {
 	b := newFixture(t)
 	grant := func(role string, rights ...string) {
@@ -59,10 +59,10 @@ func TestIssue_whom(t *testing.T) {
 		{&conclavepb.IssueRequest{Profile: "client", Cn: "app-1", LifetimeSeconds: maxLifetime + 1}, false},
 		{&conclavepb.IssueRequest{Profile: "client", Cn: "operator"}, false},
 		{&conclavepb.IssueRequest{Profile: "client", Cn: "saver"}, false},
-		{&conclavepb.IssueRequest{Profile: "client", Cn: "other"}, false}, // whose quota would be another one
+		{&conclavepb.IssueRequest{Profile: "client", Cn: "other"}, false}, // this user has a separate quota
 		{&conclavepb.IssueRequest{Profile: "client", Cn: Root}, false},
 		{&conclavepb.IssueRequest{Profile: "client", Cn: "admin"}, false},
-		{&conclavepb.IssueRequest{Profile: "client", Cn: "nobody"}, false}, // and root later, perhaps
+		{&conclavepb.IssueRequest{Profile: "client", Cn: "nobody"}, false}, // this user could later be created with the role root
 		{&conclavepb.IssueRequest{Profile: "server", Cn: "web.example.com", Hosts: []string{"web.example.com"}}, true},
 		{&conclavepb.IssueRequest{Profile: "server", Cn: "web.example.com", Hosts: []string{"web.example.com", "example.com"}}, false},
 		{&conclavepb.IssueRequest{Profile: "server", Cn: "web.example.com", Hosts: []string{"*.example.com"}}, false},
@@ -93,12 +93,12 @@ func TestIssue_rootHasNoQuota(t *testing.T) {
 		t.Errorf("while authentication is off: %v, %v", got, err)
 	}
 	b.enable()
-	for _, user := range []string{Root, "alice"} { // who renews
+	for _, user := range []string{Root, "alice"} { // alice renews her own certificate
 		if got, err := b.Current().Quotas(user, alice); got != nil || err != nil {
 			t.Errorf("%s: %v, %v", user, got, err)
 		}
 	}
-	// Rights that were taken between the decision and this are no freedom from quotas.
+	// Losing the privilege between authorization and this call must not lift the quotas.
 	must(t, b.UserRevokeRole(&pb.AuthUserRevokeRoleRequest{Name: "alice", Role: "r"}))
 	if got, err := b.Current().Quotas("alice", alice); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("without the privilege: %v, %v", got, err)

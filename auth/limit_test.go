@@ -24,7 +24,7 @@ func ofPrefix(prefix string) *conclavepb.LimitSubject {
 	return &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{Prefix: []byte(prefix)}}
 }
 
-// Limits are the same after the state file was opened again. They stay without their users and roles.
+// Limits survive reopening the state file, and the deletion of their users and roles.
 func TestStore_limits(t *testing.T) {
 	b := newFixture(t)
 	b.role("apps")
@@ -81,7 +81,7 @@ func TestStore_limitsRefused(t *testing.T) {
 		{&conclavepb.Limit{Subject: ofUser("a")}, ErrLimitEmpty},
 		{&conclavepb.Limit{Subject: ofUser(""), Reads: 1}, ErrUserEmpty},
 		{&conclavepb.Limit{Subject: ofRole("none"), Reads: 1}, ErrRoleNotFound},
-		{&conclavepb.Limit{Subject: ofUser(long), Reads: 1}, ErrNameTooLong}, // the state file has no room for its key
+		{&conclavepb.Limit{Subject: ofUser(long), Reads: 1}, ErrNameTooLong}, // too long for a key in the state file
 		{&conclavepb.Limit{Subject: ofPrefix(long), Reads: 1}, ErrNameTooLong},
 		{&conclavepb.Limit{Subject: ofPrefix(long[10:]), Reads: 1}, nil},
 	} {

@@ -11,8 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// naive is users, roles and permissions as lists, and a check that looks at
-// every permission for every boundary.
+// naive is a reference model. It keeps users, roles and permissions in lists, and checks every
+// permission at every range boundary.
 type naive struct {
 	roles map[string][]*authpb.Permission
 	users map[string][]string
@@ -22,7 +22,7 @@ func (n *naive) permits(user string, want authpb.Permission_Type, key, end strin
 	if slices.Contains(n.users[user], Root) {
 		return true
 	}
-	points := []string{key} // first keys of pieces that are in all or none of each permission
+	points := []string{key} // start keys of segments that each permission covers fully or not at all
 	open := end == openEnd
 	var perms []*authpb.Permission
 	for _, role := range n.users[user] {
@@ -47,7 +47,7 @@ func (n *naive) permits(user string, want authpb.Permission_Type, key, end strin
 			return false
 		}
 	}
-	// Beyond all boundaries only what is open itself is still there.
+	// Only an open-ended permission covers the keys after the last boundary.
 	return !open || slices.ContainsFunc(perms, func(p *authpb.Permission) bool { return string(p.RangeEnd) == openEnd })
 }
 
@@ -84,7 +84,7 @@ func randomRange(rng *rand.Rand) (key, end string) {
 
 func pick(rng *rand.Rand, what string, n int) string { return fmt.Sprintf("%s%d", what, rng.IntN(n)) }
 
-// change makes one random change of both, which have to agree whether it can be.
+// change applies one random change to the model and the store. Both must accept it, or both reject it.
 func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 	user := pick(rng, "u", 6)
 	role := pick(rng, "r", 5)
@@ -159,7 +159,8 @@ func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 	}
 }
 
-// decide compares one random request.
+// decide authorizes one random request, compares the result with the model's, and reports whether it
+// was allowed.
 func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 	user := pick(rng, "u", 6)
 	key, end := randomRange(rng)
@@ -194,7 +195,7 @@ func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 	return err == nil
 }
 
-// dumpView is all that a View holds, as text.
+// dumpView returns the contents of a View as text.
 func dumpView(t *testing.T, v *View) string {
 	t.Helper()
 	text := fmt.Sprintln(v.enabled, v.revision, v.floor, v.swept, v.Tokens())
@@ -254,7 +255,7 @@ func TestAuthorize_model(t *testing.T) {
 	}
 }
 
-// A View that was handed out stays as it is, whatever is done afterwards.
+// A published View is not affected by later changes.
 func TestView_staysAsItIs(t *testing.T) {
 	b := newFixture(t)
 	b.role("r", perm(both, "a", "b"))

@@ -13,11 +13,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// The right allows only snapshots and backups, goes with the role, and is in the file where etcd does
-// not see it.
+// The backup privilege allows only snapshots and backups, and is lost with the role. It is stored in
+// a field that etcd ignores.
 func TestRight_backup(t *testing.T) {
 	b := newFixture(t)
-	b.role("backup") // a name gives nothing
+	b.role("backup") // the role's name grants nothing
 	b.role("r", perm(read, "a", ""))
 	must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "r", Right: Backup}))
 	b.user("named", "backup")
@@ -75,7 +75,7 @@ func TestRight_backup(t *testing.T) {
 	}
 }
 
-// The right gives a user certificates of the own name, for the usual time at most.
+// The renew privilege lets a user obtain certificates for their own name, with at most the default lifetime.
 func TestRight_renew(t *testing.T) {
 	b := newFixture(t)
 	b.role("r")

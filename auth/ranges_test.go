@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// reader takes permissions and ranges out of bytes made by chance.
+// reader decodes permissions and ranges from fuzz input.
 type reader []byte
 
 func (r *reader) byte() byte {
@@ -20,7 +20,7 @@ func (r *reader) byte() byte {
 	return b
 }
 
-// bytes are up to three, so that ranges touch and overlap.
+// bytes returns at most three bytes, so that ranges often touch and overlap.
 func (r *reader) bytes() []byte {
 	n := min(int(r.byte()%4), len(*r))
 	b := (*r)[:n]
@@ -28,8 +28,8 @@ func (r *reader) bytes() []byte {
 	return b
 }
 
-// Merged permissions contain the same ranges as the single ones, compared at every boundary.
-// That holds too where they overlap, touch, have no end, are inverted, or empty.
+// Merged permissions cover the same ranges as the individual ones, compared at every boundary. This
+// includes overlapping, adjacent, open-ended, inverted and empty ranges.
 func FuzzRanges_model(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	const readWrite = string(rune(authpb.Permission_READWRITE))
@@ -42,7 +42,7 @@ func FuzzRanges_model(tf *testing.F) {
 		"\x01" + "\x01b\x01\x00\x00" + "\x01c\x01\x00",                        // open-ended
 		"\x01" + "\x01b\x01\x00" + readWrite + "\x01a\x01\x00",                // open-ended, begins before
 		"\x01" + "\x01b\x01a\x00" + "\x01a\x00",                               // inverted
-		"\x01" + "\x01a\x01c\x00" + "\x01c\x01a",                              // asked for inverted
+		"\x01" + "\x01a\x01c\x00" + "\x01c\x01a",                              // inverted request
 		"\x01" + "\x00\x01\x00\x00" + "\x00\x00",                              // empty key
 		"\x02" + "\x01a\x00\x00" + "\x02a\x00\x00\x00" + "\x01a\x03a\x00\x00", // single keys next to each other
 	} {

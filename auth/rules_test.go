@@ -53,8 +53,8 @@ func nested(t *pb.TxnRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: t}}
 }
 
-// TestRules_matrix asks as a user who may read r/ and write w/, read and write
-// b/, and all from zz on.
+// TestRules_matrix authorizes requests of a user who may read r/, write w/, and both read and write
+// b/ and all keys from zz on.
 func TestRules_matrix(t *testing.T) {
 	b := newFixture(t)
 	b.role("mixed", perm(read, "r/", "r0"), perm(write, "w/", "w0"), perm(both, "b/", "b0"), perm(both, "zz", openEnd), perm(both, "one", ""))
@@ -103,7 +103,7 @@ func TestRules_matrix(t *testing.T) {
 		{pb.Watch_Watch_FullMethodName, &pb.WatchCreateRequest{Key: k("one")}, true},
 		{pb.Watch_Watch_FullMethodName, &pb.WatchCreateRequest{Key: k("one"), RangeEnd: k(openEnd)}, false},
 		{pb.Watch_Watch_FullMethodName, &pb.WatchCreateRequest{Key: k("\x00"), RangeEnd: k(openEnd)}, false},
-		{pb.Watch_Watch_FullMethodName, &pb.WatchRequest{}, false}, // not what the rule is about
+		{pb.Watch_Watch_FullMethodName, &pb.WatchRequest{}, false}, // the wrong request type for the rule
 		{pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{}, true},
 		{pb.Lease_LeaseRevoke_FullMethodName, &pb.LeaseRevokeRequest{ID: 1}, true},
 		{pb.Lease_LeaseRevoke_FullMethodName, &pb.LeaseRevokeRequest{ID: 2}, false},
@@ -179,7 +179,7 @@ func (n named) GetName() []byte { return n.name }
 func (n named) GetKey() []byte  { return n.key }
 func (n named) GetLease() int64 { return n.lease }
 
-// BenchmarkAuthorize_put is the whole decision, with a role of 1,000 ranges.
+// BenchmarkAuthorize_put measures a complete authorization, with a role of 1,000 ranges.
 func BenchmarkAuthorize_put(b *testing.B) {
 	f := newFixture(b)
 	f.role("r")
@@ -200,7 +200,7 @@ func BenchmarkAuthorize_put(b *testing.B) {
 	}
 }
 
-// BenchmarkStore_grant adds a range to a role of 1,000 that 100 users have.
+// BenchmarkStore_grant adds a range to a role that has 1,000 ranges and 100 users.
 func BenchmarkStore_grant(b *testing.B) {
 	f := newFixture(b)
 	f.role("r")
@@ -216,8 +216,7 @@ func BenchmarkStore_grant(b *testing.B) {
 	}
 }
 
-// A decision allocates nothing, whichever it is, except where keys of leases are
-// looked at.
+// Authorize does not allocate, whatever its result, unless it checks the keys of leases.
 func TestAuthorize_allocatesNothing(t *testing.T) {
 	b := newFixture(t)
 	b.role("r", perm(both, "a", "b"), perm(both, "c", "d"))
@@ -239,7 +238,7 @@ func TestAuthorize_allocatesNothing(t *testing.T) {
 	}
 }
 
-// counted counts the keys of leases that are looked at.
+// counted counts the lease keys that Authorize visits.
 type counted struct {
 	leased
 	seen int
@@ -252,8 +251,8 @@ func (c *counted) EachLeaseKey(id int64, fn func(key []byte) bool) {
 	})
 }
 
-// A decision about a transaction looks at each key of a lease once, however many puts
-// name the lease, and however deep; and at those of one that may not be written, too.
+// Authorizing a transaction checks each key of a lease once, however many nested puts use the lease.
+// A second lease with a key that the user may not write is still denied.
 func TestAuthorize_leasesOfATransaction(t *testing.T) {
 	b := newFixture(t)
 	b.role("r", perm(authpb.Permission_READWRITE, "w/", "w0"))

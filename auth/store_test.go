@@ -11,8 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// TestStore_rules makes changes in order; each says what it answers and what the
-// revision is afterwards, as etcd does.
+// TestStore_rules applies changes in order. Each must yield the same error and auth revision as in etcd.
 func TestStore_rules(t *testing.T) {
 	b := newFixture(t)
 	user := func(name string) func() error {
@@ -108,7 +107,7 @@ func TestStore_rules(t *testing.T) {
 	}
 }
 
-// Of a user only bcrypt's hash is kept; one without a password gets none.
+// Only the hash of a password is stored. A user created with NoPassword never gets one.
 func TestStore_passwords(t *testing.T) {
 	b := newFixture(t)
 	must(t, b.UserAdd(&pb.AuthUserAddRequest{Name: "cert", Options: &authpb.UserAddOptions{NoPassword: true}}))
@@ -165,7 +164,7 @@ func TestOpen_etcdsRecords(t *testing.T) {
 	}
 }
 
-// Only who is concerned has to identify itself anew.
+// A change invalidates only the identities of the users that it affects.
 func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	b := newFixture(t)
 	b.role("r", perm(both, "a", "b"))

@@ -9,8 +9,8 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// A step that hangs does not hold up the process. Steps that do not need it still run, and the
-// rest ends with the process.
+// A shutdown step that hangs does not keep the process from exiting. Steps that do not depend on it
+// still run, and the others are skipped.
 func TestCloser_stepHangs(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -9,9 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
-// An empty initial member that yields to a newer state can start again with its directory,
-// even if others had agreed to its start. A member that ends for another reason keeps the
-// claims that the others recorded.
+// A new initial member that stops because a peer has a newer state discards its identity, so that it
+// can start again with the same directory. It keeps the identity if it stops for another reason, or
+// if an earlier start saved it.
 func TestDaemon_givesWayWithAnEmptyDirectory(t *testing.T) {
 	for name, c := range map[string]struct {
 		cause error

@@ -10,7 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
-// A member that is not forming its cluster serves without the ports of side features, and says so.
+// A member that is not forming its cluster starts even if it cannot open the ports of optional
+// features, and reports notices.
 func TestNotices_portCannotBeOpened(t *testing.T) {
 	const address = "127.0.0.1:99999"
 

@@ -41,7 +41,7 @@ func TestRun_portZero(t *testing.T) {
 	}
 }
 
-// A stop may come at any step of a start. The race detector checks that the two share nothing.
+// A member may be stopped at any step of its startup. This test relies on the race detector.
 func TestRun_stoppedWhileStarting(t *testing.T) {
 	cfg := NewConfig()
 	cfg.DataDir = t.TempDir() + "/m"

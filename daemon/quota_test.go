@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The advice may be followed without a thought: the recommended quota leaves room for writes.
+// The advice is always safe to follow: a recommended quota leaves space for writes.
 func TestQuotaAdvice(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {

@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// A joining member receives member tables from before its own addition. Until it is ready, it
-// also accepts the members that its start has found, but no removed ones.
+// A joining member receives member tables from before it was added. Until it is ready, it also
+// accepts the members that it discovered at startup, unless they were removed.
 func TestKnownMember_whileJoining(t *testing.T) {
 	machine, err := fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 64 << 20, Log: zerolog.Nop()})
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// A waiting start logs what it waits for after five seconds, and then with backoff. It
-// begins again when it waits for something else. Once the start is over, it logs nothing.
+// A blocked startup logs what it is waiting for after five seconds, and then with backoff. The
+// backoff is reset when the reason changes. Logging stops when startup is complete.
 func TestWaiting_everMoreRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
@@ -37,7 +37,7 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 		time.Sleep(200 * time.Second)
 		w.setMissing("http://m2:2380")
 		time.Sleep(20 * time.Second)
-		w.setWaiting("a leader") // the same again is nothing new
+		w.setWaiting("a leader") // the same reason does not reset the backoff
 		time.Sleep(30 * time.Second)
 		w.setWaiting("a certificate")
 		time.Sleep(6 * time.Second)
@@ -69,7 +69,7 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 	})
 }
 
-// lines is a log that reports when it has a text.
+// lines is a log writer that closes seen when a line contains want.
 type lines struct {
 	want string
 	seen chan struct{}
@@ -83,8 +83,8 @@ func (l *lines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// A start that waits for long logs what the doctor finds: here a peer that uses TLS while the
-// list says http.
+// A startup that is blocked for a long time logs the doctor's findings. Here a peer uses TLS,
+// although --initial-cluster lists it with http.
 func TestConsult_startThatWaits(t *testing.T) {
 	peer := httptest.NewUnstartedServer(nil)
 	peer.Config.ErrorLog = stdlog.New(io.Discard, "", 0)

@@ -51,7 +51,7 @@ func TestHandler_refused(t *testing.T) {
 	}
 }
 
-// Compressed files arrive whole.
+// Compressed files decompress to their original content.
 func TestHandler_compressed(t *testing.T) {
 	for name, f := range loadFiles() {
 		r := get("GET", Path+name, "Accept-Encoding", "gzip, br")

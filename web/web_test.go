@@ -7,15 +7,15 @@ import (
 	"testing"
 )
 
-// maxCompressedBytes is the greatest size of all files together, compressed, in bytes: a console must load
-// quickly, even over a slow line.
+// maxCompressedBytes limits the total size of all files. The console must load quickly, even over a
+// slow connection.
 const maxCompressedBytes = 150_000
 
 func TestFiles_small(t *testing.T) {
 	total := 0
 	for name, f := range loadFiles() {
 		if name == "" {
-			continue // index.html once more
+			continue // an alias of index.html
 		}
 		if f.kind == "" {
 			t.Errorf("%s has no content type", name)
@@ -28,8 +28,8 @@ func TestFiles_small(t *testing.T) {
 	}
 }
 
-// index.html names all modules, so that the browser requests them at once. Otherwise it finds
-// some only in others, one round trip after the other.
+// index.html lists all modules, so that the browser requests them in parallel. Otherwise each level
+// of imports costs another round trip.
 func TestFiles_modulesNamed(t *testing.T) {
 	files := loadFiles()
 	page := string(files["index.html"].plain)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// One name of the requested kind is the user. Several name nobody: the holder of a
-// second name must not choose between them.
+// The user is the certificate's only name of the requested kind. A certificate with several such
+// names has no user, so that its holder cannot choose between them.
 func TestCertificateUser(t *testing.T) {
 	uri := func(text string) *url.URL {
 		u, err := url.Parse(text)

@@ -9,8 +9,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// With an audience only tokens for it are taken, though others are signed with the
-// same key; without one nobody looks.
+// If an audience is configured, only tokens for that audience are accepted, even if others are
+// signed with the same key. Otherwise the audience is not checked.
 func TestJWT_audience(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "key")
 	key := []byte("a secret of some length")

@@ -13,9 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// Only the bytes that the key has signed are a valid token, whatever header, claims and
-// signature somebody puts together. A signature made with the public key, which everybody
-// knows, is refused too.
+// A token is valid only if the key has signed exactly its bytes, whatever header, claims and
+// signature are combined. An HMAC signature that uses the public key as its secret is refused too.
 func FuzzJWT_forged(tf *testing.F) {
 	f := testfuzz.New(tf, 50)
 	rsaPriv, rsaPub := rsaPair(f)

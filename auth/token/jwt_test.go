@@ -19,7 +19,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// pemPair is a private key and its public one.
+// pemPair returns a private key and its public key in PEM format.
 func pemPair(t testing.TB, key crypto.Signer, err error) (priv, pub []byte) {
 	t.Helper()
 	if err != nil {

@@ -25,8 +25,7 @@ func issue(t testing.TB, j *JWT, user string) string {
 	return text
 }
 
-// A token that is known is not verified again, until it ends, and no other is taken
-// for it.
+// A verified token is cached until it expires, and no other token matches its cache entry.
 func TestJWT_known(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newHMAC(t, time.Minute)
@@ -35,7 +34,7 @@ func TestJWT_known(t *testing.T) {
 		if err != nil || first.User != "alice" || first.Revision != 7 {
 			t.Fatal(first, err)
 		}
-		j.verify = []byte("another secret") // by which it would be refused
+		j.verify = []byte("another secret") // verifying the token again would now fail
 		if again, err := j.Identify(text); err != nil || again != first {
 			t.Errorf("a cached token: %v, %v", again, err)
 		}

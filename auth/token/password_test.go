@@ -48,8 +48,7 @@ func TestPasswords_check(t *testing.T) {
 	}
 }
 
-// A user who does not exist takes what a wrong password takes: the same work of
-// bcrypt.
+// Checking the password of an unknown user takes as much bcrypt work as checking a wrong password.
 func TestPasswords_nobodyCostsTheSame(t *testing.T) {
 	for cost := MinCost; cost <= MinCost+2; cost++ {
 		p := NewPasswords(cost)
@@ -67,7 +66,7 @@ func TestPasswords_nobodyCostsTheSame(t *testing.T) {
 	}
 }
 
-// occupy takes all slots away, and fills the queue of the source "" until the test ends.
+// occupy takes all bcrypt slots, and fills the queue of the source "" until the test ends.
 func occupy(t *testing.T, p *Passwords) {
 	for range p.slots.Seats {
 		if err := p.slots.Begin(t.Context(), fair.Flow{}); err != nil {
@@ -148,7 +147,7 @@ func TestLogins_bcryptOnce(t *testing.T) {
 	}
 }
 
-// A wrong password is not remembered, and memory is bounded.
+// A wrong password is not cached, and the cache is bounded.
 func TestLogins_bounds(t *testing.T) {
 	p := NewPasswords(MinCost)
 	l := NewLogins(p)

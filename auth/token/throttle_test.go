@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// try makes a login and returns how long it had to wait.
+// try attempts a login and returns how long it had to wait.
 func try(t *testing.T, th *Throttle, user, source string, right bool) (waited time.Duration, err error) {
 	t.Helper()
 	begun := time.Now()
@@ -36,8 +36,8 @@ func fail(t *testing.T, th *Throttle, user, source string, times int) {
 	}
 }
 
-// The delays of one pair grow, and touch no other user, and the user from nowhere
-// else.
+// The delay for one pair of user and source grows with each failure. Other users and other sources
+// are not delayed.
 func TestThrottle_delays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
@@ -89,8 +89,7 @@ func TestThrottle_forgets(t *testing.T) {
 	})
 }
 
-// However many logins of a pair are tried at once, three fail before the next one
-// waits, and others are not let in to wait.
+// Concurrent logins of one pair cannot bypass the delays. Those that would wait too long are refused.
 func TestThrottle_manyAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
@@ -114,7 +113,7 @@ func TestThrottle_manyAtOnce(t *testing.T) {
 	})
 }
 
-// Many logins with the right password at once wait for each other, and for nothing.
+// Concurrent logins with the correct password are not delayed.
 func TestThrottle_rightAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
@@ -130,8 +129,7 @@ func TestThrottle_rightAtOnce(t *testing.T) {
 	})
 }
 
-// Memory is bounded, and names made up at random do not make it forget who is
-// delayed.
+// Memory is bounded, and a flood of invented user names does not evict the pairs that are delayed.
 func TestThrottle_bounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
@@ -168,7 +166,7 @@ func TestThrottle_bounds(t *testing.T) {
 	})
 }
 
-// A login that gives up before its password is checked is no failure, and lengthens no delay.
+// A login that is canceled before its password is checked does not count as a failure or increase the delay.
 func TestThrottle_whoGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
@@ -203,7 +201,8 @@ func TestThrottle_whoGivesUp(t *testing.T) {
 	})
 }
 
-// abandon makes a login that ends before its password is checked, and returns how long it had to wait.
+// abandon starts a login and cancels it before its password is checked. It returns how long the
+// login had to wait.
 func abandon(t *testing.T, th *Throttle, password string) time.Duration {
 	t.Helper()
 	begun := time.Now()

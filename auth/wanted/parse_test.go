@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// hash is bcrypt's of "secret", with cost 4.
+// hash is a well-formed bcrypt hash with cost 4.
 const hash = "$2a$04$abcdefghijklmnopqrstuuXxsYHZ9PqjM0mQd3d3bUZTXbdTzqzMK"
 
 const head = "version: 1\nauthentication: off\n"
@@ -109,7 +109,7 @@ roles:
 	}
 }
 
-// The example in the documentation is one that works.
+// The example in the documentation is valid.
 func TestParse_documentation(t *testing.T) {
 	example := testkit.ReadPage(t, "../../docs/auth.md").Blocks("yaml")[0]
 	s, err := Parse([]byte(example))

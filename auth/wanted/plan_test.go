@@ -31,7 +31,7 @@ func newStore(t *testing.T) (s *auth.Store) {
 	return s
 }
 
-// applySteps applies steps as the log does.
+// applySteps applies steps to a store as the state machine does, and returns their descriptions.
 func applySteps(t *testing.T, s *auth.Store, steps []Step) (texts []string) {
 	t.Helper()
 	for _, step := range steps {
@@ -78,7 +78,7 @@ func applySteps(t *testing.T, s *auth.Store, steps []Step) (texts []string) {
 	return texts
 }
 
-// applyFile brings a store to a file, and checks that nothing is left to do then.
+// applyFile plans and applies a file, and checks that a second plan is empty.
 func applyFile(t *testing.T, s *auth.Store, text string, prune bool) []string {
 	t.Helper()
 	want, err := Parse([]byte(text))
@@ -178,7 +178,7 @@ func TestPlan_steps(t *testing.T) {
 	}
 }
 
-// Half of the steps, and then a new plan: as when who applies them is interrupted.
+// If applying a plan is interrupted at any step, a new plan has only the remaining steps.
 func TestPlan_resumes(t *testing.T) {
 	want, err := Parse([]byte(first))
 	if err != nil {
@@ -209,7 +209,7 @@ func TestPlan_rootLogin(t *testing.T) {
 	}
 }
 
-// A right to issue certificates has one number: another one takes its place, as a permission does.
+// Granting an issue privilege with a different maximum replaces the old one, as for permissions.
 func TestPlan_numberOfARight(t *testing.T) {
 	s := newStore(t)
 	file := func(right string) string {

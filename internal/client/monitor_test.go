@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A name that DNS does not know, without asking any.
+// The DNS error is constructed, so that the test needs no resolver.
 func TestHints_unknownName(t *testing.T) {
 	err := &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: "m1.example.com", IsNotFound: true}}
 	c := hints{}.dialFailed("m1.example.com:2379", err)
@@ -24,8 +24,8 @@ func TestHints_unknownName(t *testing.T) {
 	}
 }
 
-// refusing is a connection to a TLS server that has refused the client and gone: writes
-// fail at once, and its alert is read a little later.
+// refusing is a connection to a TLS server that has rejected the client and disconnected. Writes
+// fail immediately, and the server's alert is read a little later.
 type refusing struct{ net.Conn }
 
 type tlsAlert uint8
@@ -39,7 +39,7 @@ func (refusing) Read([]byte) (int, error) {
 	return 0, &net.OpError{Op: "remote error", Err: tlsAlert(116)}
 }
 
-// grpc closes the connection when a write fails, and what the server said is lost.
+// gRPC closes the connection when a write fails, which would lose the server's TLS alert.
 func TestMonitoredConn_readsTheAlertFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		monitor := newMonitor([]string{"m1:2379"}, hints{tls: true, secure: clientv3.SecureConfig{}})

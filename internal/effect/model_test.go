@@ -46,14 +46,14 @@ func randomRequest(r *rand.Rand, now *State) proto.Message {
 	return frequent[r.IntN(len(frequent))]
 }
 
-// A probe is a request, and says whether an Access includes it.
+// A probe is a request, with a function that reports whether an Access allows it.
 type probe struct {
 	method  string
 	request proto.Message
 	in      func(Access) bool
 }
 
-// probes has a request for each right, and for a key in each interval that the bounds can form.
+// probes returns a request for each privilege, and for a key in each interval that the bounds can form.
 func probes() []probe {
 	list := []probe{
 		{etcd.Auth_UserList_FullMethodName, nil, func(a Access) bool { return a.Administer }},
@@ -114,11 +114,11 @@ func (m *model) checkUser(user string) {
 		m.check(user, p.method, p.request, p.in(c.Gained), p.in(c.Lost))
 	}
 	const issue = pb.PKI_Issue_FullMethodName
-	if !hasIssueRight(m.before.Auth, user) && !hasIssueRight(m.after.Auth, user) { // which may cover its own name
+	if !hasIssueRight(m.before.Auth, user) && !hasIssueRight(m.after.Auth, user) { // an issue privilege may cover the user's own name
 		own := &pb.IssueRequest{Profile: "client", Cn: user}
 		m.check(user, issue, own, slices.Contains(c.Gained.Rights, auth.Renew), slices.Contains(c.Lost.Rights, auth.Renew))
 	}
-	if c.Gained.Administer || c.Lost.Administer || c.Deleted { // that says it all
+	if c.Gained.Administer || c.Lost.Administer || c.Deleted { // these imply all other changes
 		return
 	}
 	issuer := find(m.Issuers, func(c IssuerChange) bool { return c.Name == user })

@@ -92,7 +92,7 @@ func (o oracle) administers(user string) bool {
 	return o.may(user, etcd.Auth_UserList_FullMethodName, nil)
 }
 
-// decisions has one for a right, or one for each interval of the keys that the permissions can form.
+// decisions returns one result for a privilege, or one for each key interval that the permissions can form.
 func (o oracle) decisions(user string, q Question) (list []bool) {
 	switch {
 	case q.Certificate != nil:
@@ -203,7 +203,7 @@ func TestWhoCan_agreesWithAuthorize(t *testing.T) {
 	}
 }
 
-// An export applies without a step, and pruning removes only what it reports as omitted.
+// Applying an export changes nothing, and pruning removes only what the export reports as omitted.
 func TestExport_appliesWithoutAStep(t *testing.T) {
 	removed := map[string]int{}
 	for seed := range uint64(seededStates) {

@@ -67,7 +67,7 @@ func TestRemove_keepsFilesOfOthers(t *testing.T) {
 func TestGet_afterTheStoreHasMoved(t *testing.T) {
 	for _, c := range []struct {
 		name           string
-		released, kept bool // the file is that of 0.3.0; the store was copied
+		released, kept bool // released: version 0.3.0 wrote the file; kept: the old store still exists
 	}{{"moved", false, false}, {"copied", false, true}, {"0.3.0 moved", true, false}, {"0.3.0 copied", true, true}} {
 		old := Store{t.TempDir()}
 		moved := Store{t.TempDir()}
@@ -93,7 +93,7 @@ func TestGet_afterTheStoreHasMoved(t *testing.T) {
 	}
 }
 
-// A path into another user's store is not taken for a move.
+// A path into another user's store is not rewritten as if the store had moved.
 func TestGet_keepsPathsIntoAnotherStore(t *testing.T) {
 	s := Store{t.TempDir()}
 	theirs := filepath.Join(t.TempDir(), "contexts", "a", "key.pem")

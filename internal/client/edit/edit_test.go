@@ -30,7 +30,7 @@ func TestNewline_addedByEditor(t *testing.T) {
 }
 
 func TestCheckJSON_onlyBrokenObjectsAndArrays(t *testing.T) {
-	for _, c := range [][3]string{ // before, after, the place of the error
+	for _, c := range [][3]string{ // before, after, the position of the error
 		{"{}", "{\n\"é\": x}", "line 2, column 6"}, {" [1]\n", "", "line 1, column 1"},
 		{"{}", "[]\n", ""}, {"30", "30s", ""}, {"[section]", "[other]", ""}, {"", "{", ""},
 	} {

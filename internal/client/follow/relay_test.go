@@ -51,7 +51,7 @@ func TestRelayStream_stalled(t *testing.T) {
 	})
 }
 
-// No client's write goes to a source before it is verified, or after the connection to it broke.
+// No client write is relayed to a source before it is verified, or after its connection is lost.
 func TestRelay_unverifiedSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := &relaySource{verified: new(verifiedSource)} // without a connection

@@ -28,7 +28,7 @@ type fakeCluster struct {
 	kv     *mvccpb.KeyValue // nil if the key does not exist
 	rev    int64
 	lastID clientv3.LeaseID
-	leases map[clientv3.LeaseID]context.CancelFunc // stop the renewals
+	leases map[clientv3.LeaseID]context.CancelFunc // each stops the renewals of its lease
 }
 
 func newFakeCluster(t *testing.T) (*fakeCluster, Options) {

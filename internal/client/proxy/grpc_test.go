@@ -187,13 +187,14 @@ func TestGRPCProxy_closesRevokedConnections(t *testing.T) {
 	}
 	defer conn.Close()
 	fmt.Fprint(conn, "GET /none HTTP/1.1\r\nHost: proxy\r\n\r\n")
-	_ = conn.SetReadDeadline(time.Now().Add(time.Minute)) // an idle connection stays open for two
+	_ = conn.SetReadDeadline(time.Now().Add(time.Minute)) // the idle timeout is two minutes
 	if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the connection is still open")
 	}
 }
 
-// A member sees only the proxy's certificate, and must not issue others to anonymous clients after an adoption.
+// A member sees only the proxy's certificate. The proxy marks anonymous clients, so that the member
+// issues no certificates to them after an adoption.
 func TestGRPCProxy_reportsAnonymousClients(t *testing.T) {
 	t.Parallel()
 	member := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, in grpc.ServerStream) error {

@@ -40,7 +40,7 @@ func serveGateway(t *testing.T, g *gateway, ln net.Listener) {
 	t.Cleanup(func() { cancel(); running.Wait() })
 }
 
-// exchange sends text, and returns all that comes back.
+// exchange sends text, and returns the complete response.
 func exchange(t *testing.T, address, text string) string {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)

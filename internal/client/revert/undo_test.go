@@ -153,7 +153,7 @@ func TestRevert_isOneRevisionAndCanBeUndone(t *testing.T) {
 		f.apply(f.plan("p/", preview, f.now(), SkipLeased))
 		f.expect("", "p/changed=2 p/created=2 p/rewritten=1 q=2")
 
-		// A target that cannot be read is not an empty one.
+		// An unreadable target is an error, and is not treated as empty.
 		_, err = f.Plan(t.Context(), Options{Keys: Prefix(""), Target: f.Scan(t.Context(), Prefix(""), target), Preview: f.now(), Report: func(Change) error { return nil }})
 		if !errors.Is(err, rpctypes.ErrCompacted) {
 			t.Errorf("a plan for a compacted revision: %v", err)
@@ -287,7 +287,7 @@ func TestApply_knowsWhatToUndo(t *testing.T) {
 		}
 		f.set("a=4 b=2")
 		preview = f.now()
-		f.set("a=1") // as by an earlier attempt
+		f.set("a=1") // as if an earlier attempt had written it
 		if r := f.apply(f.plan("", target, preview, SkipLeased)); r.Base != preview {
 			t.Errorf("resumed with the result %+v, want the base %d", r, preview)
 		}

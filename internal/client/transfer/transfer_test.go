@@ -36,7 +36,7 @@ func parse(format, text string) (values, error) {
 	return s.Values, err
 }
 
-// pieces have a meaning in a path, a shell or one of the formats.
+// pieces are strings with a special meaning in a path, a shell or one of the formats.
 var pieces = []string{
 	"a", "A", "b", "/", "/", "/", ".", "..", ".git", ".GIT", ".gitkeep", "..data", "%", "%%", "%2F", staging, base64Mark, "no", "1.10", "null", "~", "<<",
 	" ", "\t", "\n", "\n", "\r", "\x00", "\x1b", "\x7f", "\xff", "\u0085", "\u00a0", "\u2028", "\ufeff", "\ufffd", "é", "e\u0301", "“", "😀",
@@ -216,7 +216,7 @@ func TestRead_documents(t *testing.T) {
 	}
 }
 
-// Whatever can be read survives JSON and YAML.
+// Any input that can be read survives a round trip through JSON and YAML.
 func FuzzRead(tf *testing.F) {
 	f := testfuzz.New(tf, 1000)
 	for _, d := range documents {

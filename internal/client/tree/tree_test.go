@@ -107,7 +107,7 @@ func (f fixture) compact(revision int64) {
 	}
 }
 
-// measure calls step before each step, with its number.
+// measure runs Measure, and calls step with the number of each phase before it starts.
 func (f fixture) measure(step func(n int)) (string, error) {
 	n := 0
 	tree, err := Measure(f.t.Context(), f.Cluster, Options{Prefix: "a/", Depth: 1, Limit: 9, Progress: func(string, int64) func(int64) {

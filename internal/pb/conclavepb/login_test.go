@@ -58,7 +58,7 @@ func TestLoginRule_invalid(t *testing.T) {
 	refused("private key", func(r *LoginRule) { r.Ca = "-----BEGIN PRIVATE KEY-----\nhunter2" })
 }
 
-// A new field must be added to Includes, or a change of it would revoke nothing.
+// Includes must compare every field, or changing that field would revoke no certificates.
 func TestLoginRule_includesComparesEveryField(t *testing.T) {
 	base := loginRule(func(*LoginRule) {})
 	// After each change, the rule allows something that base does not.

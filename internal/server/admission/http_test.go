@@ -101,7 +101,7 @@ func TestCall_requestsThatGrowDoNotDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture()
 		var running sync.WaitGroup
-		for i := range 2 { // each can grow only if the other makes room in the client's share of 12 MiB
+		for i := range 2 { // each can grow only if the other frees memory in the client's share of 12 MiB
 			running.Go(func() {
 				call := f.newCall(peer.NewContext(t.Context(), &peer.Peer{Addr: HTTPAddr("a")}), "/")
 				defer call.finish()
@@ -120,7 +120,7 @@ func TestCall_requestsThatGrowDoNotDeadlock(t *testing.T) {
 // connResponse is a response whose body and deadlines are those of a connection.
 type connResponse struct {
 	net.Conn
-	blocked bool // as an HTTP/2 connection that cannot send a reset
+	blocked bool // like an HTTP/2 connection that cannot send a reset
 }
 
 func (connResponse) Header() http.Header { return http.Header{} }

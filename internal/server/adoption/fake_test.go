@@ -73,7 +73,7 @@ func (c *fakeCluster) closed() (n int) {
 	return n
 }
 
-// start keeps only the phase, as a restart does.
+// start simulates a restart, which keeps only the phase.
 func (h *fakeHost) start() {
 	h.down = false
 	h.handlers = map[mesh.Kind]mesh.Handler{}

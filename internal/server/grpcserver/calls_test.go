@@ -24,7 +24,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// Messages of all sizes go both ways, below and above each window and each frame.
+// Messages round-trip at sizes just below and above the window and frame limits.
 func TestCall_sizes(t *testing.T) {
 	t.Parallel()
 	for _, short := range []bool{false, true} {
@@ -57,7 +57,7 @@ func TestCall_sizes(t *testing.T) {
 	}
 }
 
-// Many callers share a connection, while some messages are long.
+// Many concurrent calls share a connection, some with large messages.
 func TestCall_manyAtOnce(t *testing.T) {
 	f := start(t, &service{call: echo}, nil)
 	c := f.client(t)
@@ -124,7 +124,7 @@ func TestCall_refused(t *testing.T) {
 		}},
 		"size in a stream": {codes.ResourceExhausted, func() error {
 			s := openTalk(t.Context(), t, c)
-			_ = s.SendMsg(&message{Value: make([]byte, 5<<20)}) // the answer may come first
+			_ = s.SendMsg(&message{Value: make([]byte, 5<<20)}) // the error may arrive before the send completes
 			return s.RecvMsg(new(message))
 		}},
 	} {
@@ -153,7 +153,7 @@ func TestCall_metadata(t *testing.T) {
 		},
 	}, nil)
 	c := f.client(t)
-	for range 3 { // the later ones are remembered
+	for range 3 { // later calls use cached headers
 		ctx := metadata.AppendToOutgoingContext(t.Context(), "a", "1", "a", "2", "b-bin", "\x00\xff")
 		if got, err := invoke(ctx, c, nil); string(got) != `["1" "2"] ["\x00\xff"] ["1" "2"]` {
 			t.Errorf("the handler got %s, %v", got, err)
@@ -171,8 +171,8 @@ func TestCall_metadata(t *testing.T) {
 
 type inner struct{}
 
-// The context of a handler ends with the client's deadline, its cancellation and its connection,
-// and so do contexts that are made from it.
+// A handler's context, and any context derived from it, is done when the client's deadline passes,
+// the client cancels the call, or the connection closes.
 func TestCall_contextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, kind := range []string{"deadline", "cancel", "connection"} {
@@ -223,7 +223,7 @@ func TestCall_contextEnds(t *testing.T) {
 	})
 }
 
-// GracefulStop lets calls end, and clients go elsewhere.
+// GracefulStop waits for running calls to finish.
 func TestServer_gracefulStop(t *testing.T) {
 	entered := make(chan struct{})
 	leave := make(chan struct{})
@@ -247,7 +247,7 @@ func TestServer_gracefulStop(t *testing.T) {
 	select {
 	case <-stopped:
 		t.Error("the server did not wait for a call")
-	case <-time.After(50 * time.Millisecond): // it does wait
+	case <-time.After(50 * time.Millisecond): // still waiting, as expected
 	}
 	close(leave)
 	if err := <-answered; err != nil {
@@ -256,10 +256,11 @@ func TestServer_gracefulStop(t *testing.T) {
 	<-stopped
 }
 
-// The system drops what it has not sent yet when something comes for a socket that is closed. And
-// clients send pings and windows while they read.
+// The kernel discards unsent data if a packet arrives for a closed socket, and clients send pings
+// and window updates while they read. So the server must not close the socket before the client has
+// the response.
 func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
-	const size = 256 << 10 // more than the client's socket takes, and less than the server's
+	const size = 256 << 10 // larger than the client's socket buffer, and smaller than the server's
 	entered := make(chan struct{})
 	leave := make(chan struct{})
 	f := start(t, &service{call: func(context.Context, *message) (*message, error) {
@@ -301,7 +302,7 @@ func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 func TestServer_gracefulStopEndsBesideAClientThatStays(t *testing.T) {
 	f := start(t, &service{}, func(o *Options) { o.CloseTimeout = time.Millisecond })
 	w := dial(t, f)
-	if _, err := w.ReadFrame(); err != nil { // the server has the connection
+	if _, err := w.ReadFrame(); err != nil { // the server has accepted the connection
 		t.Fatal(err)
 	}
 	go f.GracefulStop()

@@ -43,7 +43,7 @@ func TestDifferential(t *testing.T) {
 	}
 }
 
-// A script is the client of a sequence.
+// A script is the client that generates a random sequence of frames.
 type script struct {
 	*rand.Rand
 	twins
@@ -67,7 +67,7 @@ type scripted struct {
 	sent    int    // messages that were begun
 	ended   bool   // by END_STREAM
 	reset   bool
-	ignored bool // it crossed the final GOAWAY
+	ignored bool // it was opened after the final GOAWAY
 }
 
 func newScript(seed uint64, maxCalls uint32) *script {
@@ -209,7 +209,7 @@ func (s *script) add(method string) *scripted {
 	return c
 }
 
-// oneAtATime makes enough calls for handlers to run where the connection is read.
+// oneAtATime makes enough sequential calls for handlers to run inline, on the reader goroutine.
 func (s *script) oneAtATime() {
 	s.notef("%d calls from stream %d on, one at a time", inlineAfter+1, s.next)
 	for range inlineAfter + 1 {
@@ -238,7 +238,7 @@ func (s *script) headers(id uint32, flags http2.Flags, fields []string) []byte {
 	s.block.Reset()
 	for f := range slices.Chunk(fields, 2) {
 		if f[1] != "-" {
-			_ = s.table.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // into memory
+			_ = s.table.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // writing to a buffer cannot fail
 		}
 	}
 	block := s.block.Bytes()
@@ -271,7 +271,7 @@ var (
 	tooLargeHeaders  = []string{"a", strings.Repeat("a", twinHeaders/2), "b", strings.Repeat("a", twinHeaders/2)}
 )
 
-// open begins a call. late: the final GOAWAY has come.
+// open starts a call. If late is set, the final GOAWAY has already arrived.
 func (s *script) open(late bool) []byte {
 	c := s.add(pick(s, callMethod, callMethod, callMethod, talkMethod, talkMethod, listMethod, deafMethod))
 	c.ignored = late
@@ -308,7 +308,7 @@ func framed(format byte, b []byte) []byte {
 	return slices.Concat([]byte{format}, word(uint32(len(b))), b)
 }
 
-// bodies are messages by name, and compressed ones by "gzip " and the name.
+// bodies returns messages by name. The names of compressed ones begin with "gzip ".
 var bodies = sync.OnceValue(func() map[string][]byte {
 	all := map[string][]byte{
 		"bad format": framed(2, nil), "bad encoding": framed(0, []byte{0xff}), "too large": append([]byte{0}, word(twinMessage+1)...),
@@ -321,7 +321,7 @@ var bodies = sync.OnceValue(func() map[string][]byte {
 		b, _ := proto.Marshal(&message{Value: []byte(value)})
 		var packed bytes.Buffer
 		w := gzip.NewWriter(&packed)
-		_, _ = w.Write(b) // into memory
+		_, _ = w.Write(b) // writing to a buffer cannot fail
 		_ = w.Close()
 		all[name] = framed(0, b)
 		all["gzip "+name] = framed(compressed, packed.Bytes())

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
-// A wire is a client that sends any frames.
+// A rawClient is an HTTP/2 client that sends arbitrary frames.
 type rawClient struct {
 	*http2.Framer
 	net.Conn
@@ -62,7 +62,8 @@ func (w *rawClient) begin(id uint32, method string) error {
 	return w.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: w.headers(method), EndHeaders: true})
 }
 
-// awaitClose reads until the server ends the connection, and returns the code that it gives. Zero: none.
+// awaitClose reads until the server closes the connection. It returns the GOAWAY's error code, or
+// zero if there was none.
 func (w *rawClient) awaitClose() (code http2.ErrCode) {
 	w.t.Helper()
 	_ = w.SetReadDeadline(time.Now().Add(time.Minute))
@@ -87,7 +88,7 @@ func errTimeout(err error) error {
 	return io.ErrNoProgress
 }
 
-// Frames that ask for no work end a connection, whatever they are.
+// The server closes a connection that floods it with frames that do no useful work.
 func TestFlood_endsConnection(t *testing.T) {
 	t.Parallel()
 	for name, send := range map[string]func(w *rawClient, n uint32) error{
@@ -126,7 +127,7 @@ func TestFlood_endsConnection(t *testing.T) {
 				select {
 				case code := <-done:
 					tick.Stop()
-					if code != http2.ErrCodeEnhanceYourCalm && code != http2.ErrCodeNo { // the system may lose the last frame
+					if code != http2.ErrCodeEnhanceYourCalm && code != http2.ErrCodeNo { // the kernel may drop the last frame
 						t.Errorf("the connection was closed with %v", code)
 					}
 					if most > maxAbandoned+10 {
@@ -141,7 +142,7 @@ func TestFlood_endsConnection(t *testing.T) {
 	}
 }
 
-// The bound on calls that were reset also holds within one read of the server.
+// The limit on handlers of reset calls also applies if all frames arrive in one read.
 func TestFlood_resetsInOneWrite(t *testing.T) {
 	const calls = 3 * maxAbandoned
 	began := make(chan struct{}, calls)
@@ -155,7 +156,7 @@ func TestFlood_resetsInOneWrite(t *testing.T) {
 	var burst bytes.Buffer
 	w.Framer = http2.NewFramer(&burst, nil)
 	for n := range uint32(calls) {
-		_ = errors.Join(w.begin(2*n+1, talkMethod), w.WriteRSTStream(2*n+1, http2.ErrCodeCancel)) // into memory
+		_ = errors.Join(w.begin(2*n+1, talkMethod), w.WriteRSTStream(2*n+1, http2.ErrCodeCancel)) // writing to a buffer cannot fail
 	}
 	if _, err := burst.WriteTo(w.Conn); err != nil {
 		t.Fatal(err)
@@ -188,7 +189,7 @@ func (w *rawClient) endlessHeaders(n uint32) error {
 	return w.WriteContinuation(3, false, nil)
 }
 
-// A client that never reads makes the server hold little, though it grants any window.
+// The server's memory stays bounded if a client grants the maximum window but never reads.
 func TestFlood_clientThatNeverReads(t *testing.T) {
 	const answer, most = 20 << 10, 100
 	var calls atomic.Int64
@@ -205,7 +206,7 @@ func TestFlood_clientThatNeverReads(t *testing.T) {
 		n := 0
 		for ; n < 100_000; n++ {
 			id := uint32(2*n + 1)
-			_ = w.SetWriteDeadline(time.Now().Add(2 * time.Second)) // a server that does not read
+			_ = w.SetWriteDeadline(time.Now().Add(2 * time.Second)) // the server may stop reading
 			if errors.Join(w.begin(id, callMethod), w.WriteData(id, true, make([]byte, prefix))) != nil {
 				break
 			}
@@ -234,7 +235,7 @@ func TestPings_tooMany(t *testing.T) {
 	}
 }
 
-// Clients ping while they receive data, to measure the line.
+// Clients ping while they receive data, to estimate the bandwidth. These pings are never too early.
 func TestPings_afterAnswers(t *testing.T) {
 	g := pingGuard{}
 	policy := keepalive.EnforcementPolicy{MinTime: time.Hour}

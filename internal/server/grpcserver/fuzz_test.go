@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// A fuzzed server gets any bytes behind a good beginning.
+// fuzzed is a server that gets arbitrary bytes after a valid preface.
 type fuzzed struct {
 	*fixture
 	client *grpc.ClientConn
@@ -29,14 +29,14 @@ func startFuzzed(t testing.TB) *fuzzed {
 	return &fuzzed{f, f.client(t)}
 }
 
-// send sends b on a connection of its own. Afterwards the server must answer calls on others.
+// send writes b to a new connection. Afterwards the server must still serve other connections.
 func (f *fuzzed) send(t *testing.T, b []byte) {
 	c, err := net.Dial("tcp", f.addr)
 	if err != nil {
 		testkit.SkipHost(t, "no port is free: %v", err)
 	}
 	defer c.Close()
-	_, _ = c.Write(append([]byte(http2.ClientPreface), b...)) // the server may end the connection before
+	_, _ = c.Write(append([]byte(http2.ClientPreface), b...)) // the server may close the connection first
 	_ = c.(*net.TCPConn).CloseWrite()
 	_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
 	if _, err := io.Copy(io.Discard, c); errors.Is(err, errTimeout(err)) {
@@ -47,7 +47,7 @@ func (f *fuzzed) send(t *testing.T, b []byte) {
 	}
 }
 
-// seedFrames returns what clients send, frame by frame.
+// seedFrames returns the frames of a unary call and of a streaming call.
 func seedFrames(t testing.TB) (all [][][]byte) {
 	for _, method := range []string{callMethod, talkMethod} {
 		var frames [][]byte
@@ -74,7 +74,7 @@ func seedFrames(t testing.TB) (all [][][]byte) {
 	return all
 }
 
-// FuzzConn searches for bytes that harm the server.
+// FuzzConn searches for input that crashes or blocks the server.
 func FuzzConn(tf *testing.F) {
 	f := testfuzz.New(tf, 100)
 	for _, frames := range seedFrames(f) {
@@ -83,8 +83,8 @@ func FuzzConn(tf *testing.F) {
 	f.Fuzz(startFuzzed(f).send)
 }
 
-// The same without a search, so that each run of the tests tries other bytes: frames are left out,
-// repeated, exchanged and changed.
+// Like FuzzConn, but with new input in each ordinary test run: frames are randomly dropped,
+// repeated, swapped and corrupted.
 func TestConn_anyFrames(t *testing.T) {
 	t.Parallel()
 	tries := testkit.Cases(200, 1000)

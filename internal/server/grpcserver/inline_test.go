@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A handler that runs where its connection is read does not keep others from being served, nor
-// itself from being canceled.
+// A slow inline handler, which runs on the connection's reader goroutine, does not block other calls
+// and can still be canceled.
 func TestInline_longHandler(t *testing.T) {
 	entered := make(chan struct{})
 	leave := make(chan struct{})
@@ -58,7 +58,7 @@ func TestInline_longHandler(t *testing.T) {
 	}
 }
 
-// A few long handlers do not end the quick way for the others, and many hold up the reader seldom.
+// Nearly all calls run inline if few handlers are slow, and nearly none if all are slow.
 func TestInline_shareOfCallsOnTheReader(t *testing.T) {
 	const calls = 10_000
 	for _, c := range []struct{ longEvery, least, most int }{

@@ -24,7 +24,7 @@ import (
 
 const (
 	testLimit   = 32 << 20
-	testShare   = testLimit / 2 / 2 * 3 / 4 // of one client, in one kind
+	testShare   = testLimit / 2 / 2 * 3 / 4 // one client's share of one kind of memory
 	testTimeout = 7 * time.Second
 )
 
@@ -39,7 +39,7 @@ type budgeted struct {
 	stalled atomic.Int64
 }
 
-// withBudget runs a test, and checks that the server then gives back all memory.
+// withBudget runs a test, and checks that the server then releases all memory.
 func withBudget(t *testing.T, s *service, change func(*MemoryOptions), test func(*testing.T, *budgeted)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &budgeted{t: t, budget: budget.New(testLimit)}
@@ -77,7 +77,7 @@ func (f *budgeted) report(_ context.Context, r refusal.Resource) {
 
 func (f *budgeted) held(kind budget.Kind) int64 { return f.budget.Usage().Held[kind] }
 
-// contend lets some time pass in which another client is refused memory.
+// contend simulates another client that is refused memory for the duration d.
 func (f *budgeted) contend(kind budget.Kind, d time.Duration) {
 	hold := f.budget.Hold(kind, budget.Client{Name: "another"})
 	for range d / time.Second {
@@ -86,7 +86,7 @@ func (f *budgeted) contend(kind budget.Kind, d time.Duration) {
 	}
 }
 
-// burst starts n calls. The result waits for them, and returns how many were refused.
+// burst starts n calls. The returned function waits for them, and reports how many were refused.
 func (f *budgeted) burst(c *grpc.ClientConn, n, size int, opts ...grpc.CallOption) func() int64 {
 	var calls sync.WaitGroup
 	var refused atomic.Int64
@@ -123,7 +123,7 @@ func roundTrip(s grpc.ClientStream, size int) error {
 	return s.RecvMsg(new(message))
 }
 
-// The whole burst takes longer than the timeout, but its line keeps moving.
+// The whole burst takes longer than the timeout, but no call is refused because the queue keeps moving.
 func TestMemory_burstIsDelayed(t *testing.T) {
 	for name, c := range map[string]struct {
 		calls, size int
@@ -172,7 +172,7 @@ func TestMemory_floodIsRefusedWhileOthersPass(t *testing.T) {
 	})
 }
 
-// exhaust takes all memory of some kinds, until the result is called.
+// exhaust takes all memory of some kinds, and returns a function that releases it.
 func (f *budgeted) exhaust(kinds ...budget.Kind) func() {
 	holds := make([]budget.Hold, len(kinds))
 	for i, kind := range kinds {
@@ -326,7 +326,8 @@ func TestStall_pacedStreamIsLeftAlone(t *testing.T) {
 	})
 }
 
-// The client grants any window, so the socket is what blocks. Each stream gets its turn only every few timeouts.
+// The client grants the maximum window, so writes block on the socket. Each stream can send only
+// once in several stall timeouts.
 func TestStall_unreadSocket(t *testing.T) {
 	const streams = 40
 	withBudget(t, &service{talk: sendForever}, nil, func(t *testing.T, f *budgeted) {
@@ -351,7 +352,8 @@ func TestStall_unreadSocket(t *testing.T) {
 	})
 }
 
-// The waiting calls of a client that has stopped do not each get the memory for a timeout.
+// All queued calls of a frozen client are canceled together, instead of each holding memory for a
+// full stall timeout.
 func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
 	const calls = 20
 	withBudget(t, &service{call: echo}, nil, func(t *testing.T, f *budgeted) {

@@ -18,11 +18,12 @@ const (
 	byLeniency = "the call or the connection continues, where grpc-go gives up"
 )
 
-// A difference is a case in which the client sees something else than from grpc-go.
+// A difference is a case in which this server behaves differently from grpc-go.
 type difference struct {
 	name, reason string
 	frames       func(s *script) []byte
-	// Parts of how stream 1 ends; "open" if it does not, and "closed" if the connection does.
+	// Substrings of the result of stream 1: its trailers or reset, "open" if it has none, or "closed" if
+	// the connection is closed.
 	own, theirs string
 }
 
@@ -42,7 +43,7 @@ func echoWith(changes ...string) func(*script) []byte {
 	}
 }
 
-// after sends frames in a step of their own before the others.
+// after sends the frames of first in a separate step, and returns those of then.
 func after(first, then func(*script) []byte) func(*script) []byte {
 	return func(s *script) []byte {
 		s.send(first(s), step)
@@ -71,7 +72,7 @@ var permitted = []difference{
 		s.send(s.headers(3, 0, fieldsOf(deafMethod)), step)
 		s.drain()
 		s.send(nil, step)
-		s.next = 5 // the stream to look at
+		s.next = 5 // the stream to check
 		return s.headers(5, 0, fieldsOf(callMethod, "Upper", "case"))
 	}, "open", "PROTOCOL_ERROR"},
 
@@ -95,7 +96,7 @@ var permitted = []difference{
 	}, "grpc-status=13", "closed"},
 }
 
-// Each permitted difference still exists, and is the one that the list says.
+// Each permitted difference still exists, exactly as listed.
 func TestDifferential_permitted(t *testing.T) {
 	for _, d := range permitted {
 		synctest.Test(t, func(t *testing.T) {
@@ -119,8 +120,8 @@ func TestDifferential_permitted(t *testing.T) {
 	}
 }
 
-// A call whose deadline passes between its headers and its message is not executed, also before its stream
-// is reset.
+// A call whose deadline passes between its headers and its message is not executed, even before its
+// stream is reset.
 func TestDeadline_expiredCallIsNotExecuted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScript(0, 100)
@@ -134,7 +135,7 @@ func TestDeadline_expiredCallIsNotExecuted(t *testing.T) {
 	})
 }
 
-// Padding is given back to a stream's window even if no message comes with it.
+// Padding is credited back to a stream's window even if the frame has no data.
 func TestStream_paddingIsGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScript(0, 100)

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// The answer to a ping after a short message waits, so that short calls need no more writes and reads.
-// It comes all the same, and at once while much is sent.
+// The ACK of a ping after a small message is delayed, which saves small calls a write and a read. It
+// is still sent eventually, and immediately after a large message.
 func TestPings_answered(t *testing.T) {
 	f := start(t, &service{call: echo}, nil)
 	w := dial(t, f)

@@ -29,13 +29,13 @@ func await[T any](t *testing.T, c <-chan T, what string) T {
 	}
 }
 
-// The last message of a stream comes in one frame with its end. A handler never sees the end first.
+// If the last message of a stream arrives in a frame with END_STREAM, the handler sees the message before EOF.
 func TestStream_lastMessageBeforeTheEnd(t *testing.T) {
 	began := make(chan struct{})
 	got := make(chan error)
 	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
 		began <- struct{}{}
-		for looks := 1; ; looks++ { // RecvMsg would sleep through the moment
+		for looks := 1; ; looks++ { // poll, because RecvMsg would block and miss the race
 			if b, _, err := ss.(*stream).next(); b != nil || err != nil || ss.Context().Err() != nil {
 				got <- err
 				return nil
@@ -74,7 +74,7 @@ func TestStream_readerAndSenderBothWait(t *testing.T) {
 		return nil
 	}}, nil)
 	w := dial(t, f)
-	// With large frames, as gRPC's library in C has them, room comes in one step.
+	// With large frames, as gRPC's C core uses, the send buffer drains in one step.
 	if err := errors.Join(
 		w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize}, http2.Setting{ID: http2.SettingMaxFrameSize, Val: 1 << 20}),
 		w.WriteWindowUpdate(0, 1<<30), w.begin(1, talkMethod),

@@ -51,10 +51,10 @@ type view struct {
 	Streams  map[uint32]outcome
 	Acks     string // of settings and pings
 	GoAways  string
-	Final    bool // the last GOAWAY of a graceful stop came
-	Failed   bool // a GOAWAY with an error came
+	Final    bool // the last GOAWAY of a graceful stop was received
+	Failed   bool // a GOAWAY with an error was received
 	Closed   bool
-	Executed int32 // unary handlers
+	Executed int32 // number of unary handlers that ran
 }
 
 // A twin is a server with its client.
@@ -72,7 +72,7 @@ type twin struct {
 
 	mu      sync.Mutex
 	view    view
-	reasons []error // of Options.Closed
+	reasons []error // passed to Options.Closed
 }
 
 type twins struct{ own, theirs *twin }
@@ -133,7 +133,7 @@ func (w twins) each(f func(*twin)) {
 	f(w.theirs)
 }
 
-// send sends b to both servers, and waits for all that follows from it.
+// send sends b to both servers, sleeps, and waits until both are idle.
 func (w twins) send(b []byte, wait time.Duration) {
 	if len(b) > 0 {
 		w.each(func(t *twin) { t.out <- b })
@@ -195,7 +195,7 @@ func (t *twin) connect(serve func(net.Conn)) {
 	})
 }
 
-// act does what the first byte of a message says.
+// act runs the behavior that the first byte of a message selects.
 func act(ctx context.Context, m *message) (*message, error) {
 	switch string(m.Value[:min(1, len(m.Value))]) {
 	case "f":
@@ -254,7 +254,7 @@ func repeat(_ any, ss grpc.ServerStream) error {
 	return err
 }
 
-// read notes what the server sends.
+// read records the frames that the server sends.
 func (t *twin) read() {
 	frames := http2.NewFramer(nil, t.conn)
 	frames.ReadMetaHeaders = hpack.NewDecoder(tableSize, nil)
@@ -329,7 +329,7 @@ func (t *twin) note(f http2.Frame) {
 		}
 	}
 	if s.End == deadlineExceeded && s.Bytes == 0 {
-		s.Header = "" // they come with the status, but not with the reset
+		s.Header = "" // headers are sent with the status, but not with the reset
 	}
 	if s != (outcome{}) {
 		v.Streams[id] = s

@@ -9,8 +9,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// A client that has used up its window learns that it may go on, though nothing else makes the
-// server write.
+// A client that has used up its window gets a WINDOW_UPDATE, even if the server has nothing else to write.
 func TestStream_clientMayGoOn(t *testing.T) {
 	read := make(chan struct{})
 	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
@@ -30,7 +29,7 @@ func TestStream_clientMayGoOn(t *testing.T) {
 		clear(data)
 	}
 	for !f.hasBuffered(1, streamWindow) {
-		time.Sleep(time.Millisecond) // the reader is not there yet
+		time.Sleep(time.Millisecond) // the server has not read all frames yet
 	}
 	close(read)
 	_ = w.SetReadDeadline(time.Now().Add(30 * time.Second))
@@ -45,7 +44,7 @@ func TestStream_clientMayGoOn(t *testing.T) {
 	}
 }
 
-// hasBuffered reports whether the server has read so many bytes of a stream.
+// hasBuffered reports whether the server has buffered at least n bytes of a stream.
 func (f *fixture) hasBuffered(id uint32, n int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -22,8 +22,8 @@ func (d *deadlines) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// Once a body has ended, net/http reads the connection itself. A deadline that is set then
-// would cancel each later request on the connection.
+// After the body's EOF, net/http reads the connection itself. A deadline that is set then would
+// cancel each later request on the connection.
 func TestBody_leavesEndedConnectionAlone(t *testing.T) {
 	for _, duplex := range []bool{false, true} {
 		w := &deadlines{ResponseRecorder: httptest.NewRecorder()}

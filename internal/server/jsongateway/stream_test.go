@@ -31,16 +31,16 @@ import (
 
 const maxMessage = 512 << 10
 
-// echo answers each watch request with its ID, until the stream ends. With flood set, it
-// answers the first request without end.
+// echo responds to each watch request with its ID, until the stream is closed. With flood set, it
+// repeats the first response forever.
 type echo struct {
 	pb.UnimplementedWatchServer
 	flood bool
-	later time.Duration // delay of a last answer after the last request
+	later time.Duration // if set, one more response is sent this long after the last request
 	ended chan error
 }
 
-// awaitEnd waits until the stream has ended.
+// awaitEnd waits until the stream's handler has returned.
 func (e *echo) awaitEnd(t *testing.T) {
 	t.Helper()
 	select {
@@ -58,10 +58,10 @@ func (e *echo) Watch(s pb.Watch_WatchServer) (err error) {
 		if err != nil {
 			if errors.Is(err, io.EOF) {
 				if e.later > 0 {
-					time.Sleep(e.later) // the fault: a server that takes its time
+					time.Sleep(e.later) // simulates a slow server
 					_ = s.Send(&pb.WatchResponse{WatchId: 99, Created: true})
 				}
-				<-s.Context().Done() // a watch goes on after the last request
+				<-s.Context().Done() // a watch stays open after the last request
 				return s.Context().Err()
 			}
 			return err
@@ -160,8 +160,8 @@ func eachHTTP(t *testing.T, f func(t *testing.T, h2 bool)) {
 	}
 }
 
-// A stream may last longer than the limits for a message and for a piece of an answer. Both
-// sides may pause, over HTTP/1.1 as well. The stream ends when its client disconnects.
+// A stream may outlast the timeouts for reading a message and for writing a response. Both sides may
+// pause, even over HTTP/1.1. The stream is canceled when its client disconnects.
 func TestGateway_streamLasts(t *testing.T) {
 	const pause = 250 * time.Millisecond // longer than the limits, which must not end the stream
 	limits := Options{BodyTimeout: 30 * time.Millisecond, ResponseTimeout: 30 * time.Millisecond}
@@ -228,7 +228,7 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 			}
 		}
 		testkit.Must(t, <-wrote)
-		write(tooLarge) // only now: it ends the call, and with it answers that are not sent yet
+		write(tooLarge) // not earlier, because it aborts the call and drops unsent responses
 		<-wrote
 		testkit.Must(t, body.Close())
 		e.awaitEnd(t)
@@ -238,7 +238,7 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 	})
 }
 
-// A client that does not take its answer is disconnected, and its call ends.
+// A client that does not read its response is disconnected, and its call is canceled.
 func TestGateway_stalledReaders(t *testing.T) {
 	eachHTTP(t, func(t *testing.T, h2 bool) {
 		e := &echo{flood: true}
@@ -256,7 +256,7 @@ type connResponse struct{ net.Conn }
 func (connResponse) Header() http.Header { return http.Header{} }
 func (connResponse) WriteHeader(int)     {}
 
-// A slow reader gets the whole answer, as long as it reads.
+// A slow client gets the complete response, as long as it keeps reading.
 func TestPacedWriter_slowReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 8 << 20
@@ -280,7 +280,7 @@ func TestPacedWriter_slowReader(t *testing.T) {
 			var n int
 			n, err = io.ReadFull(client, piece)
 			got += n
-			time.Sleep(100 * time.Millisecond) // the fault: all pieces take much longer than one may
+			time.Sleep(100 * time.Millisecond) // in total, much longer than the timeout for one write
 		}
 		if got != size {
 			t.Errorf("read %d bytes: %v", got, err)

@@ -29,7 +29,7 @@ func parseURLs(t testing.TB, raw ...string) []url.URL {
 	return out
 }
 
-// startHTTP serves HTTP on one socket with that many handshake slots.
+// startHTTP serves HTTP on one socket with the given number of handshake slots.
 func startHTTP(t *testing.T, slots int, changes ...func(*Mux)) *acceptor {
 	t.Helper()
 	ls, err := Listen(Config{ClientURLs: parseURLs(t, "http://127.0.0.1:0")})
@@ -78,7 +78,7 @@ func TestAcceptor_slotsBoundPendingConnections(t *testing.T) {
 	client.CloseIdleConnections()
 }
 
-// More silent connections than there are slots keep nobody out.
+// Silent connections do not lock other clients out, even if there are more of them than slots.
 func TestPR22143_noHeaders(t *testing.T) {
 	a := startHTTP(t, 2)
 	for range 3 {

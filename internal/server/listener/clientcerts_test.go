@@ -15,8 +15,8 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// A certificate that expires soon is logged once a day. The first expiry is in the metrics
-// while the certificate's connection is open.
+// A certificate that expires soon is logged once a day. The metrics report the earliest expiry among
+// the open connections.
 func TestClientCerts_expiresSoon(t *testing.T) {
 	var log bytes.Buffer
 	l := newClientCerts(func([]*x509.Certificate) error { return nil }, nil, zerolog.New(&log))
@@ -62,7 +62,7 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 	if end := first(); end.Unix() != now.Add(20*time.Hour).Unix() {
 		t.Errorf("the earliest expiry is %v", end)
 	}
-	if got := overdue(); !slices.Equal(got, []string{"alice"}) { // a quarter is left
+	if got := overdue(); !slices.Equal(got, []string{"alice"}) { // a quarter of its lifetime is left
 		t.Errorf("overdue: %v", got)
 	}
 	soon = append(soon, open("carol", 10*time.Hour), open("dora", 10*time.Hour))

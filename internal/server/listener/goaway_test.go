@@ -37,7 +37,7 @@ type recordingConn struct {
 
 func (p *recordingConn) Write(b []byte) (int, error) { return p.got.Write(b) }
 
-// However a server's frames are split into writes, the client gets them whole. It also gets one
+// However a server's frames are split into writes, the client gets them intact. It also gets a
 // GOAWAY, which is never inside a header block.
 func TestGoAway_betweenFrames(t *testing.T) {
 	for seed := range uint64(2000) {
@@ -73,7 +73,7 @@ func TestGoAway_betweenFrames(t *testing.T) {
 		client := http2.NewFramer(&rest, &out.got)
 		goaways := 0
 		for {
-			frame, err := client.ReadFrame() // which refuses any frame but CONTINUATION amid headers
+			frame, err := client.ReadFrame() // fails on any frame but CONTINUATION inside a header block
 			if errors.Is(err, io.EOF) {
 				break
 			}
@@ -104,7 +104,7 @@ type discardConn struct{ net.Conn }
 
 func (discardConn) Write(b []byte) (int, error) { return len(b), nil }
 
-// BenchmarkGoAwayConn measures an answer on a connection that may get a GOAWAY later.
+// BenchmarkGoAwayConn measures writing a response to a connection that may get a GOAWAY later.
 func BenchmarkGoAwayConn(b *testing.B) {
 	var answer bytes.Buffer
 	server := http2.NewFramer(&answer, nil)

@@ -126,7 +126,8 @@ func TestRejection_causesAndNames(t *testing.T) {
 	}
 }
 
-// leaveAtCertificate is a client that sends last when it has the server's certificate, and disconnects.
+// leaveAtCertificate returns a client that sends the bytes in last after it receives the server's
+// certificate, and then disconnects.
 func leaveAtCertificate(last string) func(net.Conn) {
 	return func(c net.Conn) {
 		leave := func(tls.ConnectionState) error {

@@ -219,7 +219,7 @@ func (b *fixture) claims(changes object) object {
 
 func (b *fixture) token(changes object) string { return b.issuer.sign(b.t, b.claims(changes)) }
 
-// login also checks that the response contains no part of the token.
+// login logs in with a token, and checks that the response contains no part of it.
 func (b *fixture) login(token string) *pb.JoinResponse {
 	b.t.Helper()
 	resp := b.Login(b.t.Context(), &pb.JoinRequest{IdToken: token, Csr: []byte("csr")})

@@ -190,7 +190,7 @@ func TestLogin_unusableKeys(t *testing.T) {
 	b.wantUser(b.token(nil), "app")
 }
 
-// Issuers publish such keys, and their users cannot change them.
+// Slightly malformed keys are accepted: some issuers publish them, and their users cannot change that.
 func TestLogin_sloppyKeys(t *testing.T) {
 	b := newFixture(t)
 	for _, extra := range []object{{"x5c": []string{"-----BEGIN CERTIFICATE-----"}}, {"x5t": "0a1b="}, {"use": "jwt-svid"}, {}} {
@@ -224,7 +224,7 @@ func TestLogin_identifiesCaller(t *testing.T) {
 	}
 }
 
-// Only the tokens that the key has signed are verified, and what is said about any token is short, valid text.
+// Only tokens that the key has signed are verified, and all messages about a token are short, valid text.
 func FuzzParse(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	s := signer{"ed", jwt.SigningMethodEdDSA, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}

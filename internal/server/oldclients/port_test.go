@@ -75,7 +75,7 @@ func issue(t *testing.T, ca pkitest.Company, name string, hosts ...string) tls.C
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw, ca.Cert.Raw}, PrivateKey: key, Leaf: leaf}
 }
 
-// fixture is a Port whose built-in CA is below the old root.
+// fixture is a Port whose built-in CA is an intermediate of the old root CA.
 type fixture struct {
 	*Port
 	root    pkitest.Company

@@ -87,7 +87,7 @@ func TestRelay_silence(t *testing.T) {
 	})
 }
 
-// A forwarded write never reaches the member's own check of its size.
+// The relay checks the size of a write, because a forwarded write bypasses the member's check.
 func TestRelay_requestSize(t *testing.T) {
 	withReplicator(t, allow, func(t *testing.T, rl *Relay, r *replicator) {
 		large := &pb.PutRequest{Key: []byte("kk")}
