@@ -29,6 +29,7 @@ func TestExemptHealthChecks(t *testing.T) {
 				})
 			}
 			h := exemptHealthChecks(counting(&direct), counting(&admitted))
+
 			for round := range 2 { // the second round shows that finished checks free their slots
 				for range flood {
 					r := httptest.NewRequest(http.MethodGet, c.path, nil)
@@ -39,6 +40,7 @@ func TestExemptHealthChecks(t *testing.T) {
 				if d, a := int(direct.Swap(0)), int(admitted.Swap(0)); d != c.want || a != flood-c.want {
 					t.Errorf("%+v, round %d: %d requests were exempt and %d were admitted", c, round, d, a)
 				}
+
 				for range flood {
 					finish <- struct{}{}
 				}

@@ -16,11 +16,13 @@ func TestAudit_snapshotSentLate(t *testing.T) {
 	l := auditLog(t, audit.All)
 	f := start(t, "http", func(o *Options) { o.Audit = l })
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
+
 	for range 50 {
 		f.backend.mu.Lock()
 		snap := newFakeSnapshot(1 << 30)
 		f.backend.snapshot = snap
 		f.backend.mu.Unlock()
+
 		ctx, cancel := context.WithCancel(testContext(t))
 		stream, err := c.Snapshot(ctx, &pb.SnapshotRequest{})
 		must(t, err)
@@ -28,6 +30,7 @@ func TestAudit_snapshotSentLate(t *testing.T) {
 			_, err = stream.Recv()
 			must(t, err)
 		}
+
 		cancel()
 		<-snap.closed
 	}

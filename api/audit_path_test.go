@@ -21,6 +21,7 @@ func TestAudit_longPath(t *testing.T) {
 	l, err := audit.Open(audit.Options{Output: name, Rotation: logging.Rotation{MaxSize: 1}, Level: audit.Denied, Log: zerolog.Nop()})
 	must(t, err)
 	f := start(t, "http", func(o *Options) { o.Audit = l })
+
 	req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, f.urls[0].String()+"/v3/"+strings.Repeat("%01", 20<<10), nil)
 	must(t, err)
 	req.Header.Set("Origin", "http://elsewhere.example")
@@ -30,10 +31,12 @@ func TestAudit_longPath(t *testing.T) {
 	if resp.StatusCode != http.StatusForbidden {
 		t.Fatalf("status %d", resp.StatusCode)
 	}
+
 	must(t, l.Close(t.Context()))
 	file, err := os.Open(name)
 	must(t, err)
 	defer file.Close()
+
 	lines := bufio.NewScanner(file)
 	lines.Buffer(nil, 1<<20)
 	for found := false; ; {

@@ -58,17 +58,20 @@ func TestAudit_readsFailClosed(t *testing.T) {
 		t.Helper()
 		wantStatus(t, what, err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
 	}
+
 	_, err := pb.NewKVClient(cc).Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 	refused("range", err)
 	parts, err := pb.NewKVClient(cc).RangeStream(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 	must(t, err)
 	_, err = parts.Recv()
 	refused("range stream", err)
+
 	renewals, err := pb.NewLeaseClient(cc).LeaseKeepAlive(testContext(t))
 	must(t, err)
 	must(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
 	_, err = renewals.Recv()
 	refused("renewal", err)
+
 	watches, err := pb.NewWatchClient(cc).Watch(testContext(t))
 	must(t, err)
 	must(t, watches.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}}))
@@ -91,6 +94,7 @@ func TestAudit_everyMethodHasALevel(t *testing.T) {
 		"Upgrade/Finish", "Access/Apply", "Backups/Take", "Adoption/Adopt",
 		"Access/GrantRight", "Access/RevokeRight", "Shares/SetLimit", "Shares/RemoveLimit", "Membership/Readmit", "Membership/Resize", "Membership/AcceptCopy", "Follow/Step", "Relay/Serve",
 	}
+
 	f := start(t, "http", func(o *Options) { o.Adoption = conclavepb.UnimplementedAdoptionServer{} })
 	for service, info := range f.grpc.GetServiceInfo() {
 		for _, m := range info.Methods {
@@ -109,6 +113,7 @@ func TestAuditLevel_byRequest(t *testing.T) {
 	}
 	reads := &pb.TxnRequest{Success: []*pb.RequestOp{read}}
 	writes := &pb.TxnRequest{Success: []*pb.RequestOp{read, putOp(&pb.PutRequest{Key: []byte("k")})}}
+
 	for _, c := range []struct {
 		method string
 		req    any

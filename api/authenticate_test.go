@@ -38,6 +38,7 @@ func TestAuthenticate_goClientRetriesTemporaryFailures(t *testing.T) {
 	})
 	must(t, err)
 	defer c.Close()
+
 	watch := func(ctx context.Context, failures ...error) clientv3.WatchResponse {
 		for _, err := range failures {
 			backend.failures <- err
@@ -46,6 +47,7 @@ func TestAuthenticate_goClientRetriesTemporaryFailures(t *testing.T) {
 		defer w.Close()
 		return <-w.Watch(ctx, "k", clientv3.WithCreatedNotify())
 	}
+
 	for _, cause := range []error{
 		member.ErrTimeout, member.ErrTimeoutLeaderFail, member.ErrTimeoutConnLost, member.ErrTimeoutApply, member.ErrNoLeader,
 		member.ErrLeaderChanged, member.ErrStopped, member.ErrTooManyRequests, member.ErrLoginsBusy, context.DeadlineExceeded,
@@ -57,6 +59,7 @@ func TestAuthenticate_goClientRetriesTemporaryFailures(t *testing.T) {
 			t.Errorf("%v: other clients get %v", cause, err)
 		}
 	}
+
 	for want, r := range map[error]clientv3.WatchResponse{
 		rpctypes.ErrAuthFailed:         watch(testContext(t), auth.ErrFailed),
 		toGRPC(member.ErrLoginsSlowed): watch(testContext(t), member.ErrLoginsSlowed),

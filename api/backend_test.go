@@ -173,6 +173,7 @@ func (b *fakeBackend) Downgrade(context.Context, *pb.DowngradeRequest) (*pb.Down
 func (b *fakeBackend) Alarm(_ context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	resp := &pb.AlarmResponse{Header: b.header()}
 	one := &pb.AlarmMember{MemberID: r.MemberID, Alarm: r.Alarm}
 	switch r.Action {
@@ -188,6 +189,7 @@ func (b *fakeBackend) Alarm(_ context.Context, r *pb.AlarmRequest) (*pb.AlarmRes
 			}
 		}
 	}
+
 	return resp, nil
 }
 

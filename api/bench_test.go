@@ -76,6 +76,7 @@ func BenchmarkPut(b *testing.B) {
 						clients = append(clients, f.etcd(b, f.urls[0]))
 					}
 				}
+
 				putInParallel(b, clients, 200)
 			})
 		}
@@ -88,9 +89,11 @@ func putInParallel(b *testing.B, clients []*clientv3.Client, workers int) {
 		_, err := c.Put(ctx, "k", "v")
 		must(b, err)
 	}
+
 	var left atomic.Int64
 	left.Store(int64(b.N))
 	var wg sync.WaitGroup
+
 	b.ReportAllocs()
 	b.ResetTimer()
 	before := cpuSeconds(b)
@@ -105,6 +108,7 @@ func putInParallel(b *testing.B, clients []*clientv3.Client, workers int) {
 		})
 	}
 	wg.Wait()
+
 	b.ReportMetric((cpuSeconds(b)-before)*1e6/float64(b.N), "cpu-µs/op")
 }
 

@@ -73,6 +73,7 @@ func TestBulk_served(t *testing.T) {
 	})}
 	kv := pb.NewKVClient(f.dialPlain(t))
 	c := f.httpClient(t, false)
+
 	for want, change := range []func(){func() {}, func() { txn.Success[39] = opPut("k1") }} {
 		change()
 		text, err := protojson.Marshal(txn)
@@ -84,10 +85,12 @@ func TestBulk_served(t *testing.T) {
 			t.Errorf("request %d: %v; as JSON %d %.200s", want, err, code, answer)
 		}
 	}
+
 	txn.ProtoReflect().SetUnknown([]byte{0xff})
 	if _, err := kv.Txn(t.Context(), txn); status.Code(err) != codes.Internal {
 		t.Errorf("invalid encoding: %v", err)
 	}
+
 	p, _ := f.open(t, "/v3/kv/txn", nil)
 	p.send(`{"success":[` + strings.Repeat("{},", 5000) + `{}]}`)
 	p.expect(`"code":3`, "too many operations")
@@ -99,14 +102,17 @@ func TestBulk_waitsForMemory(t *testing.T) {
 		const many = 1_000_000
 		huge, err := b.admit(t.Context(), many)
 		must(t, err)
+
 		if _, err := b.admit(t.Context(), many); !errors.Is(err, errTooManyRequests) {
 			t.Errorf("without memory: %v", err)
 		}
+
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := b.admit(gone, many); status.Code(err) != codes.Canceled {
 			t.Errorf("canceled: %v", err)
 		}
+
 		done := make(chan error)
 		for range 3 {
 			go func() {

@@ -38,6 +38,7 @@ func TestCallerOf_quotas(t *testing.T) {
 		users, err = auth.Open(tx)
 		return err
 	}))
+
 	for _, name := range []string{auth.Root, "ci"} {
 		must(t, users.RoleAdd(&pb.AuthRoleAddRequest{Name: name}))
 		must(t, users.UserAdd(&pb.AuthUserAddRequest{Name: name}))
@@ -46,6 +47,7 @@ func TestCallerOf_quotas(t *testing.T) {
 	must(t, users.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "ci", Right: "issue server *.example.com max 5"}))
 	must(t, users.Enable(nil))
 	view, _ := users.Freeze()
+
 	service := &certificates{backend: fixedAuthBackend{newFakeBackend(), view}}
 	ask := func(user, host string) (by []*conclavepb.Quota, reserved []string, err error) {
 		caller, err := service.callerOf(auth.NewContext(t.Context(), &auth.Identity{User: user}), &conclavepb.IssueRequest{Profile: "server", Cn: host, Hosts: []string{host}})
@@ -57,9 +59,11 @@ func TestCallerOf_quotas(t *testing.T) {
 		}
 		return caller.Within, caller.Reserved, err
 	}
+
 	if within, _, err := ask(auth.Root, "any"); err != nil || within != nil {
 		t.Errorf("root has the quotas %v, %v", within, err)
 	}
+
 	within, reserved, err := ask("ci", "web.example.com")
 	if err != nil || len(within) != 1 || within[0].GetMax() != 5 {
 		t.Errorf("quotas %v, %v", within, err)
@@ -67,6 +71,7 @@ func TestCallerOf_quotas(t *testing.T) {
 	if !slices.Contains(reserved, "127.0.0.1") {
 		t.Errorf("the members' hosts are not reserved: %v", reserved)
 	}
+
 	if _, _, err := ask("ci", "web.example.org"); !errors.Is(err, auth.ErrPermissionDenied) {
 		t.Errorf("a host outside the privilege: %v", err)
 	}

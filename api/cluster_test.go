@@ -87,19 +87,23 @@ func TestDamaged_answersNothingAboutKeys(t *testing.T) {
 	keys := pb.NewKVClient(cc)
 	cluster := pb.NewClusterClient(cc)
 	maintenance := pb.NewMaintenanceClient(cc)
+
 	const text = "etcdserver: corrupt cluster"
 	_, err := keys.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
 	wantStatus(t, "range", err, codes.DataLoss, text)
 	_, err = keys.Put(ctx, &pb.PutRequest{Key: []byte("k")})
 	wantStatus(t, "put", err, codes.DataLoss, text)
+
 	ranged, err := keys.RangeStream(ctx, &pb.RangeRequest{Key: []byte("k")})
 	must(t, err)
 	_, err = ranged.Recv()
 	wantStatus(t, "range stream", err, codes.DataLoss, text)
+
 	saved, err := maintenance.Snapshot(ctx, &pb.SnapshotRequest{})
 	must(t, err)
 	_, err = saved.Recv()
 	wantStatus(t, "snapshot", err, codes.DataLoss, text)
+
 	_, err = maintenance.Status(ctx, &pb.StatusRequest{})
 	must(t, err)
 	_, err = cluster.MemberList(ctx, &pb.MemberListRequest{})
@@ -111,15 +115,18 @@ func TestLearner_servesStatusAndItsOwnReads(t *testing.T) {
 	f.backend.mu.Lock()
 	f.backend.learner = true
 	f.backend.mu.Unlock()
+
 	cc := f.dialPlain(t)
 	ctx := testContext(t)
 	keys := pb.NewKVClient(cc)
 	cluster := pb.NewClusterClient(cc)
 	maintenance := pb.NewMaintenanceClient(cc)
+
 	_, err := keys.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
 	must(t, err)
 	_, err = maintenance.Status(ctx, &pb.StatusRequest{})
 	must(t, err)
+
 	const text = "etcdserver: rpc not supported for learner"
 	_, err = keys.Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 	wantStatus(t, "range", err, codes.FailedPrecondition, text)
@@ -131,10 +138,12 @@ func TestLearner_servesStatusAndItsOwnReads(t *testing.T) {
 	wantStatus(t, "alarm", err, codes.FailedPrecondition, text)
 	_, err = grpc_health_v1.NewHealthClient(cc).Check(ctx, &grpc_health_v1.HealthCheckRequest{})
 	wantStatus(t, "health", err, codes.FailedPrecondition, text)
+
 	ranged, err := keys.RangeStream(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
 	must(t, err)
 	_, err = ranged.Recv()
 	wantStatus(t, "range stream", err, codes.FailedPrecondition, text)
+
 	snapshot, err := maintenance.Snapshot(ctx, &pb.SnapshotRequest{})
 	must(t, err)
 	_, err = snapshot.Recv()

@@ -21,6 +21,7 @@ func TestCodec_sameBytesAsProtobuf(t *testing.T) {
 	defer s.Close()
 	_, err := s.Create(0, kv.Watch{Key: []byte{0}, End: []byte{0}})
 	must(t, err)
+
 	for i := range 40 {
 		must(t, keys.apply(func(b *kv.Batch) error {
 			for j := range i%4 + 1 {
@@ -37,17 +38,20 @@ func TestCodec_sameBytesAsProtobuf(t *testing.T) {
 			}
 			return nil
 		}))
+
 		for {
 			u, ok, err := s.Next()
 			must(t, err)
 			if !ok {
 				break
 			}
+
 			for _, id := range []int64{0, 1, 1 << 40, -1} {
 				want := &pb.WatchResponse{Header: keys.Header(u.Rev), WatchId: id}
 				for _, e := range u.Events {
 					want.Events = append(want.Events, e.Proto())
 				}
+
 				got, err := c.Marshal(&eventsResponse{header: keys.Header(u.Rev), id: id, events: u.Events})
 				must(t, err)
 				plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(want)

@@ -113,6 +113,7 @@ func TestConsole_bothPorts(t *testing.T) {
 	alice := f.pki.client
 	nobody := f.withoutCertificate()
 	const read = `{"key":"Zm9v"}`
+
 	for _, c := range []struct {
 		what, method, url string
 		tls               *tls.Config
@@ -137,6 +138,7 @@ func TestConsole_bothPorts(t *testing.T) {
 			t.Errorf("%s: %d %q, want %d with %q", c.what, code, out, c.code, c.want)
 		}
 	}
+
 	b.on.Store(false)
 	for _, path := range []string{"/console/", "/v3/kv/range", "/v3/auth/authenticate", "/"} {
 		for authn, cfg := range map[string]*tls.Config{"nobody": nobody, "alice": alice} {
@@ -146,6 +148,7 @@ func TestConsole_bothPorts(t *testing.T) {
 			}
 		}
 	}
+
 	if code, _ := httpRoundTrip(t, alice, "GET", client+"/console/", ""); code != 200 {
 		t.Errorf("the client port without authentication: %d", code)
 	}
@@ -165,11 +168,13 @@ func TestConsole_nobodyStaysNobody(t *testing.T) {
 		}
 		return c
 	}
+
 	watch := open("/v3/watch")
 	renew := open("/v3/lease/keepalive")
 	b.on.Store(false)
 	must(t, watch.Write(t.Context(), websocket.MessageText, []byte(`{"create_request":{"key":"Zm9v"}}`)))
 	must(t, renew.Write(t.Context(), websocket.MessageText, []byte(`{"ID":"1"}`)))
+
 	for what, c := range map[string]*websocket.Conn{"watch": watch, "renewal": renew} {
 		_, answer, err := c.Read(t.Context())
 		if err != nil && !errors.As(err, new(websocket.CloseError)) {

@@ -36,6 +36,7 @@ func (f *fixture) dialDebug(t *testing.T, withTLS bool) *grpc.ClientConn {
 		cfg.NextProtos = []string{debugProtocol}
 		opts = []grpc.DialOption{grpc.WithTransportCredentials(credentials.NewTLS(cfg))}
 	}
+
 	cc, err := grpc.NewClient("passthrough:///"+f.addr(), opts...)
 	must(t, err)
 	t.Cleanup(func() { _ = cc.Close() })
@@ -46,6 +47,7 @@ func (f *fixture) dialDebug(t *testing.T, withTLS bool) *grpc.ClientConn {
 func TestDebug_beforeReady(t *testing.T) {
 	ready := make(chan struct{})
 	f := start(t, "http https", func(o *Options) { o.Ready = ready })
+
 	for _, withTLS := range []bool{false, true} {
 		cc := f.dialDebug(t, withTLS)
 		r, err := conclavepb.NewDebugClient(cc).Raft(testContext(t), &conclavepb.RaftReportRequest{})
@@ -57,11 +59,13 @@ func TestDebug_beforeReady(t *testing.T) {
 			t.Errorf("a put on a debug connection: %v", err)
 		}
 	}
+
 	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	early := f.dialPlain(t)
 	_, err := pb.NewKVClient(early).Put(short, &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	wantStatus(t, "put before ready", err, codes.DeadlineExceeded, "")
+
 	secure := make(chan error, 1)
 	go func() {
 		cfg := f.pki.client.Clone()
@@ -73,6 +77,7 @@ func TestDebug_beforeReady(t *testing.T) {
 		}
 		secure <- err
 	}()
+
 	web := make(chan error, 1)
 	go func() {
 		resp, err := http.Get("http://" + f.addr() + "/version")
@@ -81,6 +86,7 @@ func TestDebug_beforeReady(t *testing.T) {
 		}
 		web <- err
 	}()
+
 	select {
 	case err := <-secure:
 		t.Fatalf("the TLS handshake finished before the member was ready: %v", err)
@@ -88,6 +94,7 @@ func TestDebug_beforeReady(t *testing.T) {
 		t.Fatalf("the HTTP request finished before the member was ready: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
+
 	close(ready)
 	must(t, <-secure)
 	must(t, <-web)

@@ -24,6 +24,7 @@ func nest(depth int) *pb.TxnRequest {
 func TestTxn_depth(t *testing.T) {
 	f := start(t, "http", nil)
 	kv := pb.NewKVClient(f.dialPlain(t))
+
 	for _, c := range []struct {
 		depth int
 		want  codes.Code
@@ -32,12 +33,14 @@ func TestTxn_depth(t *testing.T) {
 			t.Errorf("depth %d: %v, want %v", c.depth, err, c.want)
 		}
 	}
+
 	for _, c := range []struct{ depth, want int }{{100, http.StatusOK}, {129, http.StatusBadRequest}, {20_000, http.StatusBadRequest}} {
 		body := strings.Repeat(`{"success":[{"requestTxn":`, c.depth) + `{}` + strings.Repeat(`}]}`, c.depth)
 		if code, answer := f.post(t, f.httpClient(t, false), "/v3/kv/txn", body); code != c.want {
 			t.Errorf("JSON of depth %d: %d %s, want %d", c.depth, code, answer, c.want)
 		}
 	}
+
 	if _, err := kv.Txn(t.Context(), nest(1)); err != nil {
 		t.Error(err)
 	}

@@ -40,6 +40,7 @@ func TestListener_discoverySocket(t *testing.T) {
 		o.Listeners = ls
 		o.Discovery = fakeDiscovery{}
 	})
+
 	stranger := f.pki.client.Clone()
 	stranger.Certificates = nil
 	for _, c := range []struct {
@@ -56,6 +57,7 @@ func TestListener_discoverySocket(t *testing.T) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, c.url, strings.NewReader("value=a"))
 		must(t, err)
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+
 		transport := &http.Transport{TLSClientConfig: c.tls, DisableKeepAlives: true}
 		resp, err := transport.RoundTrip(req)
 		if err != nil {
@@ -64,6 +66,7 @@ func TestListener_discoverySocket(t *testing.T) {
 			}
 			continue
 		}
+
 		body, err := io.ReadAll(resp.Body)
 		must(t, err)
 		_ = resp.Body.Close()

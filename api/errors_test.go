@@ -28,6 +28,7 @@ func exportedErrors(t *testing.T, dir string) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	must(t, err)
+
 	var names []string
 	for _, file := range files {
 		if strings.HasSuffix(file, "_test.go") || filepath.Base(file) == "deprecated.go" {
@@ -41,6 +42,7 @@ func exportedErrors(t *testing.T, dir string) []string {
 			}
 		}
 	}
+
 	slices.Sort(names)
 	return names
 }

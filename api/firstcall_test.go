@@ -46,10 +46,12 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 					t.Errorf("%s: %s %d %s, want %d %s", path, protocol, code, answer, want, wanted)
 				}
 			}
+
 			c := f.onlyHTTP2(t)
 			if code, _, answer := f.ask(t, c, "/v3/kv/put", `{"key":"Zm9v","value":"YmFy"}`); code != http.StatusOK {
 				t.Errorf("a first put: %d %s", code, answer)
 			}
+
 			// Send several requests on one connection, each larger than a client may send before it receives the
 			// server's settings.
 			large := base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), 500<<10))
@@ -64,6 +66,7 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 				})
 			}
 			all.Wait()
+
 			f.putAndGet(t, f.urls[0])
 		})
 	}
@@ -78,12 +81,14 @@ func (f *fixture) ask(t *testing.T, c *http.Client, path, body string) (code int
 	}
 	req, err := http.NewRequestWithContext(t.Context(), method, u.String(), strings.NewReader(body))
 	must(t, err)
+
 	resp, err := c.Do(req)
 	if err != nil {
 		t.Errorf("%s: %v", path, err)
 		return 0, "", ""
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Errorf("%s: %v", path, err)
@@ -104,6 +109,7 @@ func TestFirstCall_connectedWithoutACall(t *testing.T) {
 			c, err := grpc.NewClient(f.addr(), grpc.WithTransportCredentials(with))
 			must(t, err)
 			defer func() { _ = c.Close() }()
+
 			c.Connect()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
@@ -112,6 +118,7 @@ func TestFirstCall_connectedWithoutACall(t *testing.T) {
 					t.Fatalf("the client is %s", s)
 				}
 			}
+
 			began := time.Now()
 			must(t, f.Close())
 			if took := time.Since(began); took > time.Minute {

@@ -52,6 +52,7 @@ func newTestPKI(t testing.TB) *testPKI {
 	must(t, err)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(pemOf("CERTIFICATE", caDER))
+
 	var issued atomic.Int64 // concurrent handshakes issue certificates
 	p := &testPKI{dir: t.TempDir()}
 	p.issue = func(t testing.TB, cn string, notAfter time.Time) tls.Certificate {
@@ -69,10 +70,12 @@ func newTestPKI(t testing.TB) *testPKI {
 		must(t, err)
 		return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 	}
+
 	hour := time.Now().Add(time.Hour)
 	p.server = &tls.Config{Certificates: []tls.Certificate{p.issue(t, "server", hour)}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert}
 	own := p.issue(t, "alice", hour)
 	p.client = &tls.Config{Certificates: []tls.Certificate{own}, RootCAs: pool}
+
 	keyDER, err := x509.MarshalPKCS8PrivateKey(own.PrivateKey)
 	must(t, err)
 	for name, data := range map[string][]byte{
@@ -123,6 +126,7 @@ func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	t.Helper()
 	awaitGoroutines := trackGoroutines(t)
 	f := &fixture{backend: newFakeBackend(), log: &testkit.Buffer{}}
+
 	cfg := ListenConfig{MetricsURLs: parseURLs(t, "http://127.0.0.1:0")}
 	addr := testkit.Addr(t) // tests bind it again after Close
 	for _, s := range strings.Fields(schemes) {
@@ -130,6 +134,7 @@ func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	}
 	ls, err := Listen(cfg)
 	must(t, err)
+
 	o := Options{
 		Backend: f.backend, Listeners: ls, Registry: prometheus.NewRegistry(),
 		Log: zerolog.New(f.log).Level(zerolog.DebugLevel), StopTimeout: 2 * time.Second, GRPCServer: *grpcGo,
@@ -141,10 +146,12 @@ func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	if change != nil {
 		change(&o)
 	}
+
 	f.Server, err = New(o)
 	must(t, err)
 	f.urls = ls.ClientURLs()
 	f.metrics = ls.MetricsURLs()
+
 	served := make(chan error, 1)
 	go func() { served <- f.Serve() }()
 	t.Cleanup(func() {

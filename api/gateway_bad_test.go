@@ -25,6 +25,7 @@ func TestGateway_slowBodies(t *testing.T) {
 			defer func() { _ = c.Close() }()
 			_, err = io.WriteString(c, "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n{\"key\":\"Zm9v")
 			must(t, err)
+
 			stop := make(chan struct{})
 			var dripping bool
 			if drip < time.Hour {
@@ -39,6 +40,7 @@ func TestGateway_slowBodies(t *testing.T) {
 					}
 				}()
 			}
+
 			must(t, c.SetReadDeadline(time.Now().Add(30*time.Second)))
 			resp, err := http.ReadResponse(bufio.NewReader(c), nil)
 			must(t, err)
@@ -49,12 +51,14 @@ func TestGateway_slowBodies(t *testing.T) {
 			if _, err := io.Copy(io.Discard, c); err != nil && errors.Is(err, context.DeadlineExceeded) {
 				t.Error("the server did not close the connection")
 			}
+
 			_ = c.Close()
 			if dripping {
 				<-stop
 			}
 		})
 	}
+
 	if f.backend.revision() != 1 {
 		t.Error("an incomplete request changed the store")
 	}
@@ -81,6 +85,7 @@ func TestGateway_pipelinedGarbage(t *testing.T) {
 		strings.Repeat("\r\n", 10000),
 		strings.Repeat("\x00", 10000),
 	}
+
 	secure := f.pki.client.Clone()
 	secure.ServerName = "localhost"
 	for i, say := range garbage {
@@ -91,12 +96,14 @@ func TestGateway_pipelinedGarbage(t *testing.T) {
 			if withTLS {
 				c = tls.Client(raw, secure)
 			}
+
 			_, _ = io.WriteString(c, say)
 			must(t, c.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 			_, _ = io.Copy(io.Discard, io.LimitReader(c, int64(i)*100))
 			_ = raw.Close()
 		}
 	}
+
 	if code, out := f.post(t, f.httpClient(t, true), "/v3/kv/range", `{"key":"Zm9v"}`); code != http.StatusOK {
 		t.Errorf("afterwards: %d %s", code, out)
 	}

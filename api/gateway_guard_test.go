@@ -44,6 +44,7 @@ func TestGuard_attacks(t *testing.T) {
 		{name: "gRPC over fetch", header: []string{"Content-Type: application/grpc", "Origin: https://evil.example", "Sec-Fetch-Site: cross-site"}},
 		{name: "gRPC-Web", header: []string{"Content-Type: application/grpc-web+proto", "Origin: https://evil.example"}},
 	}
+
 	for _, scheme := range []string{"http", "https"} {
 		f := start(t, scheme, nil)
 		for _, h2 := range []bool{false, scheme == "https"} {
@@ -58,6 +59,7 @@ func TestGuard_attacks(t *testing.T) {
 					if body == "" {
 						body = put
 					}
+
 					resp := f.send(t, c, a.method, "/v3/kv/put", body, a.header...)
 					if code := resp.StatusCode; code != http.StatusForbidden && code != http.StatusMisdirectedRequest && code != http.StatusUnsupportedMediaType {
 						t.Errorf("status %d: %s", code, resp.text)
@@ -70,6 +72,7 @@ func TestGuard_attacks(t *testing.T) {
 					}
 				})
 			}
+
 			t.Run(fmt.Sprintf("%s, HTTP/2 %v, preflight", scheme, h2), func(t *testing.T) {
 				resp := f.send(t, c, http.MethodOptions, "/v3/kv/put", "", "Origin: https://evil.example",
 					"Access-Control-Request-Method: POST", "Access-Control-Request-Headers: content-type")
@@ -94,6 +97,7 @@ func (f *fixture) send(t *testing.T, c *http.Client, method, path, body string, 
 	}
 	req, err := http.NewRequestWithContext(t.Context(), method, f.urls[len(f.urls)-1].String()+path, strings.NewReader(body))
 	must(t, err)
+
 	for _, line := range header {
 		name, value, _ := strings.Cut(line, ": ")
 		switch {
@@ -105,6 +109,7 @@ func (f *fixture) send(t *testing.T, c *http.Client, method, path, body string, 
 			req.Header.Set(name, value)
 		}
 	}
+
 	resp, err := c.Do(req)
 	must(t, err)
 	defer func() { _ = resp.Body.Close() }()
@@ -119,6 +124,7 @@ func TestGuard_letsPass(t *testing.T) {
 		f := start(t, scheme, func(o *Options) { o.Names = []string{"kv.example.com"} })
 		c := f.httpClient(t, false)
 		own := "Origin: " + scheme + "://" + f.addr()
+
 		for name, header := range map[string][]string{
 			"curl -d":                {"Content-Type: application/x-www-form-urlencoded", "User-Agent: curl/8.5.0", "Accept: */*"},
 			"python urllib3":         {"Content-Type: ", "User-Agent: python-urllib3/2.0"},
@@ -134,6 +140,7 @@ func TestGuard_letsPass(t *testing.T) {
 				t.Errorf("%s over %s: %d %s", name, scheme, resp.StatusCode, resp.text)
 			}
 		}
+
 		for _, path := range []string{"/health", "/metrics", "/version"} {
 			if resp := f.send(t, c, http.MethodGet, path, "", "Origin: https://elsewhere.example", "Sec-Fetch-Site: cross-site"); resp.StatusCode != http.StatusOK || resp.Header.Get("Access-Control-Allow-Origin") != "" {
 				t.Errorf("GET %s: %d %v", path, resp.StatusCode, resp.Header)
@@ -146,15 +153,18 @@ func TestGuard_namedOrigins(t *testing.T) {
 	const named = "https://console.example.com"
 	f := start(t, "https", func(o *Options) { o.Origins = []string{named} })
 	c := f.httpClient(t, false)
+
 	pre := f.send(t, c, http.MethodOptions, "/v3/kv/put", "", "Origin: "+named, "Access-Control-Request-Method: POST", "Sec-Fetch-Site: same-site")
 	if h := pre.Header; pre.StatusCode != http.StatusOK || h.Get("Access-Control-Allow-Origin") != named || h.Get("Vary") != "Origin" ||
 		h.Get("Access-Control-Allow-Headers") != "accept, content-type, authorization" || h.Get("Access-Control-Allow-Methods") != "POST, GET, OPTIONS, PUT, DELETE" {
 		t.Errorf("preflight: %d %v", pre.StatusCode, h)
 	}
+
 	ok := f.send(t, c, "", "/v3/kv/put", `{"key":"Zm9v"}`, "Origin: "+named, "Content-Type: application/json", "Sec-Fetch-Site: same-site")
 	if ok.StatusCode != http.StatusOK || ok.Header.Get("Access-Control-Allow-Origin") != named {
 		t.Errorf("%d %v %s", ok.StatusCode, ok.Header, ok.text)
 	}
+
 	for _, header := range [][]string{
 		{"Origin: https://evil.example", "Content-Type: application/json"},
 		{"Origin: http://console.example.com", "Content-Type: application/json"},

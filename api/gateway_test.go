@@ -74,12 +74,14 @@ func TestGateway_putAndRange(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, HTTP/2 %v", schemes, h2), func(t *testing.T) {
 				f := start(t, schemes, nil)
 				c := f.httpClient(t, h2)
+
 				if code, out := f.post(t, c, "/v3/kv/put", `{"key":"Zm9v","value":"YmFy"}`); code != http.StatusOK || out != `{"header":{"cluster_id":"1","member_id":"7","revision":"2","raft_term":"2"}}` {
 					t.Errorf("put: %d %s", code, out)
 				}
 				if code, out := f.post(t, c, "/v3beta/kv/range", `{"key":"Zm9v"}`); code != http.StatusOK || !strings.Contains(out, `"kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"YmFy"}],"count":"1"}`) {
 					t.Errorf("range: %d %s", code, out)
 				}
+
 				testkit.Until(t, "the requests to be counted as gRPC calls", func() bool {
 					_, out, _ := get(t, http.MethodGet, f.metrics[0].Host, "/metrics")
 					return strings.Contains(out, `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`) &&
@@ -147,6 +149,7 @@ func TestGateway_carriesTheIdentity(t *testing.T) {
 				}
 				return conn, err
 			}
+
 			code, out := f.post(t, c, "/v3/kv/put", `{"key":"Zm9v"}`,
 				"Grpc-Metadata-Conclave-Caller: 1", "Conclave-Caller: 1", "X-Forwarded-For: 10.1.1.1",
 				"Authorization: Bearer token", "Accept: application/json")
@@ -154,6 +157,7 @@ func TestGateway_carriesTheIdentity(t *testing.T) {
 			if code != http.StatusOK || got.name != name || got.addr != local {
 				t.Errorf("%s at %s is seen as %s at %s: %d %s", name, local, got.name, got.addr, code, out)
 			}
+
 			if n := len(got.md.Get(ticketKey)); n != 1 {
 				t.Errorf("the call has %d tickets, want 1", n)
 			}
@@ -168,6 +172,7 @@ func TestGateway_carriesTheIdentity(t *testing.T) {
 func TestGateway_ticketsAreOfNoUseElsewhere(t *testing.T) {
 	f := start(t, "http https", nil)
 	authn := f.observe()
+
 	leave := make(chan struct{})
 	hook := *f.backend.onPut.Load()
 	inside := make(chan struct{})
@@ -180,18 +185,21 @@ func TestGateway_ticketsAreOfNoUseElsewhere(t *testing.T) {
 		return hook(ctx, r)
 	}
 	f.backend.onPut.Store(&block)
+
 	ended := make(chan int, 1)
 	go func() {
 		code, _ := f.post(t, f.httpClient(t, false), "/v3/kv/put", `{"key":"c2xvdw=="}`)
 		ended <- code
 	}()
 	<-inside // ticket 1 is now valid, and belongs to alice
+
 	ctx := metadata.AppendToOutgoingContext(testContext(t), ticketKey, "1")
 	_, err := pb.NewKVClient(f.dialPlain(t)).Put(ctx, &pb.PutRequest{Key: []byte("k")})
 	must(t, err)
 	if got := <-authn; got.name != "" || got.addr == "" {
 		t.Errorf("a client without a certificate is seen as %q at %s", got.name, got.addr)
 	}
+
 	close(leave)
 	if code := <-ended; code != http.StatusOK {
 		t.Error(code)
@@ -220,6 +228,7 @@ func TestGateway_learnerAndLeader(t *testing.T) {
 func TestGateway_sharesMaxStreams(t *testing.T) {
 	const limit = 3
 	f := start(t, "http", func(o *Options) { o.MaxStreams = limit })
+
 	release := make(chan struct{})
 	f.backend.blockPuts(release)
 	inside := make(chan struct{}, limit)
@@ -232,6 +241,7 @@ func TestGateway_sharesMaxStreams(t *testing.T) {
 		return nil
 	}
 	f.backend.onPut.Store(&block)
+
 	ended := make(chan int, limit)
 	for range limit {
 		go func() {
@@ -242,18 +252,21 @@ func TestGateway_sharesMaxStreams(t *testing.T) {
 	for range limit {
 		<-inside
 	}
+
 	impatient := f.httpClient(t, false)
 	impatient.Timeout = 300 * time.Millisecond
 	if resp, err := impatient.Post(f.urls[0].String()+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"Zm9v"}`)); err == nil {
 		_ = resp.Body.Close()
 		t.Errorf("served beyond the limit: %s", resp.Status)
 	}
+
 	close(release)
 	for range limit {
 		if code := <-ended; code != http.StatusOK {
 			t.Error(code)
 		}
 	}
+
 	if code, _ := f.post(t, f.httpClient(t, false), "/v3/kv/range", `{"key":"Zm9v"}`); code != http.StatusOK {
 		t.Error(code)
 	}
@@ -268,6 +281,7 @@ func TestGateway_sizes(t *testing.T) {
 		must(t, err)
 		return string(out)
 	}
+
 	limit := maxJSON(max)
 	for _, s := range []struct {
 		name, body string
@@ -314,10 +328,12 @@ func TestGateway_clientGoes(t *testing.T) {
 			return err
 		}
 		f.backend.onPut.Store(&watched)
+
 		c := f.httpClient(t, h2)
 		ctx, cancel := context.WithCancel(t.Context())
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, f.urls[0].String()+"/v3/kv/put", strings.NewReader(`{"key":"Zm9v"}`))
 		must(t, err)
+
 		go func() { <-started; cancel() }()
 		if resp, err := c.Do(req); err == nil { // the error for the canceled call may arrive in time
 			_ = resp.Body.Close()
@@ -325,6 +341,7 @@ func TestGateway_clientGoes(t *testing.T) {
 				t.Error("the canceled request succeeded")
 			}
 		}
+
 		select {
 		case <-left:
 		case <-time.After(30 * time.Second):
@@ -339,12 +356,14 @@ func TestClose_letsJSONCallsEnd(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.StopTimeout = time.Minute })
 	release := make(chan struct{})
 	started := f.backend.blockPuts(release)
+
 	code := make(chan int, 1)
 	go func() {
 		c, _ := f.post(t, f.httpClient(t, false), "/v3/kv/put", `{"key":"Zm9v"}`)
 		code <- c
 	}()
 	<-started
+
 	closed := make(chan error, 1)
 	go func() { closed <- f.Close() }()
 	<-f.ctx.Done()

@@ -147,6 +147,7 @@ func TestWebSocket_foreignOrigin(t *testing.T) {
 			if origin != "" {
 				header.Set("Origin", origin)
 			}
+
 			p, refused := f.open(t, "/v3/watch", &websocket.DialOptions{HTTPHeader: header})
 			switch {
 			case let && p == nil:
@@ -177,11 +178,13 @@ func TestWebSocket_limits(t *testing.T) {
 		o.BodyTimeout = 100 * time.Millisecond
 		o.IdleTimeout = 200 * time.Millisecond
 	})
+
 	began := time.Now()
 	silent, _ := f.open(t, "/v3/kv/put", nil)
 	if _, status := silent.receive(); status == websocket.StatusNormalClosure || time.Since(began) < 100*time.Millisecond {
 		t.Errorf("without a message: %v after %v", status, time.Since(began))
 	}
+
 	// An idle watch stays open as long as its client responds to pings.
 	watch, _ := f.open(t, "/v3/watch", nil)
 	watch.send(`{"create_request":{"key":"YQ=="}}`)
@@ -192,6 +195,7 @@ func TestWebSocket_limits(t *testing.T) {
 		stalls.SkipAfter(t, 50*time.Millisecond) // a ping must be answered within 100ms
 		t.Errorf("an idle watch: %v", err)
 	}
+
 	gone, _ := f.open(t, "/v3/watch", &websocket.DialOptions{
 		OnPingReceived: func(context.Context, []byte) bool { return false },
 	})
@@ -210,10 +214,12 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 	waiting, _ := l.open(t, "/v3/lock/lock", nil)
 	waiting.send(`{"name":"YQ==","lease":2}`)
 	testkit.Until(t, "the waiter's key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
+
 	silent, _ := l.open(t, "/v3/watch", nil)
 	watch, _ := l.open(t, "/v3/watch", nil)
 	watch.send(`{"create_request":{"key":"YQ=="}}`)
 	watch.expect(`"created":true`)
+
 	heard := make(chan string, 3)
 	for _, p := range []*page{waiting, silent, watch} {
 		go func() { // a client must read to complete the close handshake
@@ -224,11 +230,13 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 			heard <- all
 		}()
 	}
+
 	began := time.Now()
 	must(t, l.Close())
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("it took %v to stop", took)
 	}
+
 	told := 0
 	for range 3 {
 		if strings.Contains(<-heard, "etcdserver: server stopped") {

@@ -49,6 +49,7 @@ func TestGoAway_noRequestFails(t *testing.T) {
 	f := start(t, "https", nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
 	defer cancel()
+
 	web := func(protocol string, config *tls.Config) func() error {
 		config.NextProtos = []string{protocol}
 		transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: protocol == protoH2}
@@ -66,10 +67,12 @@ func TestGoAway_noRequestFails(t *testing.T) {
 			return nil
 		}
 	}
+
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{f.urls[0].String()}, Logger: zap.NewNop(), TLS: f.renewing(t)})
 	must(t, err)
 	defer client.Close()
 	through := pb.NewKVClient(f.dialGRPC(t, bothProtocols{f.renewing(t)}))
+
 	var running sync.WaitGroup
 	for name, ask := range map[string]func() error{
 		"etcd's client": func() error { _, err := client.Put(t.Context(), "k", ""); return err },
@@ -91,6 +94,7 @@ func TestGoAway_noRequestFails(t *testing.T) {
 			})
 		}
 	}
+
 	running.Wait()
 }
 

@@ -54,12 +54,14 @@ func TestGRPC_requestsCostNoPings(t *testing.T) {
 		}))
 	must(t, err)
 	defer conn.Close()
+
 	const puts = 20
 	for range puts {
 		if _, err := pb.NewKVClient(conn).Put(testContext(t), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	frames, pings := r.pings()
 	if frames < 3*puts { // HEADERS, DATA and HEADERS of each response
 		t.Fatalf("received %d frames, want at least %d", frames, 3*puts)

@@ -45,6 +45,7 @@ func (e enforcing) call(ctx context.Context, name string, external bool, method 
 func TestHealthChecks_certificateOfNoUser(t *testing.T) {
 	backend := enforcing{switchableBackend: newSwitchableBackend(t)}
 	certified := withCertificate(t, false)
+
 	for _, c := range []struct {
 		method  string
 		req     any
@@ -65,6 +66,7 @@ func TestHealthChecks_certificateOfNoUser(t *testing.T) {
 				t.Errorf("%s is allowed for %q of the built-in CA", c.method, name)
 			}
 		}
+
 		if backend.call(t.Context(), "", true, c.method, c.req) == nil {
 			t.Errorf("%s is allowed without a certificate", c.method)
 		}

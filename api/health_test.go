@@ -46,6 +46,7 @@ func TestHealth_forms(t *testing.T) {
 		}
 		return nil
 	}
+
 	for _, c := range []struct {
 		name  string
 		setup func()
@@ -97,6 +98,7 @@ func TestProbes_forms(t *testing.T) {
 		}
 		return nil
 	}
+
 	const all = "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\n"
 	for _, c := range []struct {
 		name  string
@@ -134,6 +136,7 @@ func TestHTTP_pathsAndMethods(t *testing.T) {
 	f := start(t, "http", nil)
 	client := f.addr()
 	metrics := f.metrics[0].Host
+
 	for _, c := range []struct {
 		method, host, path string
 		code               int

@@ -106,6 +106,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 	calls := testkit.Addr(t)
 	requests := testkit.Addr(t)
 	dir := f.pki.dir
+
 	var pair []byte
 	for _, name := range []string{"cert.pem", "key.pem"} {
 		b, err := os.ReadFile(filepath.Join(dir, name))
@@ -115,6 +116,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 	config := filepath.Join(dir, "haproxy.cfg")
 	must(t, os.WriteFile(filepath.Join(dir, "client.pem"), pair, 0o600))
 	must(t, os.WriteFile(config, fmt.Appendf(nil, haproxyConfig, calls, requests, f.addr(), dir), 0o600))
+
 	proxy := exec.CommandContext(t.Context(), "/usr/sbin/haproxy", "-db", "-f", config)
 	proxy.Stderr = t.Output()
 	if err := proxy.Start(); err != nil {
@@ -125,16 +127,19 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 		c, err := net.Dial("tcp", requests)
 		return err == nil && c.Close() == nil
 	})
+
 	conn, err := grpc.NewClient(calls, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
 	must(t, err)
 	defer func() { _ = conn.Close() }()
 	watch, err := pb.NewWatchClient(conn).Watch(testContext(t), grpc.WaitForReady(true))
 	must(t, err)
+
 	web := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, requests)
 	}}}
 	defer web.CloseIdleConnections()
 	f.urls[0].Scheme = "http"
+
 	for range 3 {
 		_, err := pb.NewKVClient(conn).Put(testContext(t), &pb.PutRequest{Key: []byte("k"), Value: []byte("v")})
 		must(t, err)
@@ -143,6 +148,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 				t.Errorf("%s: %d %s", r[0], code, answer)
 			}
 		}
+
 		must(t, watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("w")}}}))
 		if got, err := watch.Recv(); !got.GetCreated() {
 			t.Errorf("watch: %v, %v", got, err)

@@ -31,6 +31,7 @@ func (f *fixture) etcdctl(t *testing.T, endpoint string, args ...string) (string
 
 func TestEtcdctl_everyListener(t *testing.T) {
 	f := start(t, "http https", nil)
+
 	for _, u := range f.urls {
 		for _, c := range []struct {
 			args []string
@@ -58,6 +59,7 @@ func TestEtcdctl_errorTexts(t *testing.T) {
 	f := start(t, "http", nil)
 	f.backend.raise(pb.AlarmType_NOSPACE)
 	u := f.urls[0].String()
+
 	for _, c := range []struct {
 		args []string
 		want string
@@ -71,6 +73,7 @@ func TestEtcdctl_errorTexts(t *testing.T) {
 			t.Errorf("%s: %v\n%s", c.args, err, out)
 		}
 	}
+
 	if out, err := f.etcdctl(t, u, "alarm", "list"); err != nil || !strings.Contains(out, "memberID:7") || !strings.Contains(out, "alarm:NOSPACE") {
 		t.Errorf("alarm list: %v\n%s", err, out)
 	}
@@ -82,6 +85,7 @@ func TestOpenssl_handshake(t *testing.T) {
 	if err != nil {
 		t.Fatal("openssl is not installed (Debian: openssl)")
 	}
+
 	f := start(t, "https", nil)
 	d := f.pki.dir
 	for _, c := range []struct {

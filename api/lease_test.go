@@ -104,11 +104,13 @@ func TestLease_keepAlivesTogether(t *testing.T) {
 	for i := range ids {
 		ids[i] = int64(i)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	stream := &fakeKeepAlive{ctx: ctx, ids: ids}
 	together := make(chan struct{})
 	s := newLeaseService(&slowRenewals{Backend: newFakeBackend(), many: together, enough: together})
+
 	must(t, s.LeaseKeepAlive(stream))
 	s.receive.Wait()
 	if len(stream.sent) != len(ids) {

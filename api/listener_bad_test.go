@@ -60,6 +60,7 @@ func TestListener_wrongSpeakers(t *testing.T) {
 			if f.urls = f.opts.Listeners.ClientURLs(); port.only == "HTTP" {
 				f.urls = f.opts.Listeners.HTTPURLs()
 			}
+
 			for _, say := range port.speakers {
 				c, err := net.Dial("tcp", f.addr())
 				must(t, err)
@@ -102,6 +103,7 @@ func TestListener_slowloris(t *testing.T) {
 			c, err := net.Dial("tcp", f.addr())
 			must(t, err)
 			defer func() { _ = c.Close() }()
+
 			var dripping sync.WaitGroup
 			dripping.Go(func() {
 				for i := range len(text) {
@@ -111,11 +113,13 @@ func TestListener_slowloris(t *testing.T) {
 					time.Sleep(15 * time.Millisecond) // the fault: a byte at a time
 				}
 			})
+
 			begin := time.Now()
 			expectClosed(t, name, c)
 			if took := time.Since(begin); took > 20*time.Second {
 				t.Errorf("disconnected only after %s", took)
 			}
+
 			_ = c.Close()
 			dripping.Wait()
 		})
@@ -164,17 +168,20 @@ func TestListener_tenThousandSilent(t *testing.T) {
 	if n < 2000 {
 		testkit.SkipHost(t, "the limit of open files leaves %d connections, fewer than the listener looks at at once", n)
 	}
+
 	f := start(t, "http", nil)
 	before := runtime.NumGoroutine()
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
 	heap := memory.HeapInuse
+
 	silent := make([]net.Conn, 0, n)
 	defer func() {
 		for _, c := range silent {
 			_ = c.Close()
 		}
 	}()
+
 	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
 	defer cancel()
 	var flood sync.WaitGroup
@@ -186,6 +193,7 @@ func TestListener_tenThousandSilent(t *testing.T) {
 			}
 		}
 	})
+
 	worst := time.Duration(0)
 	for range 4 {
 		begin := time.Now()
@@ -194,6 +202,7 @@ func TestListener_tenThousandSilent(t *testing.T) {
 		_ = resp.Body.Close()
 		worst = max(worst, time.Since(begin))
 	}
+
 	flood.Wait()
 	runtime.ReadMemStats(&memory)
 	t.Logf("%d silent connections: answers took at most %v; %d goroutines more, %d KiB of heap more", len(silent), worst,

@@ -157,6 +157,7 @@ func TestListener_refusesOldTLS(t *testing.T) {
 		inner.MinVersion = tls.VersionTLS10 // a misconfiguration
 		o.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return inner, nil }}
 	})
+
 	for version, ok := range map[uint16]bool{tls.VersionTLS11: false, tls.VersionTLS12: true, tls.VersionTLS13: true} {
 		cfg := f.pki.client.Clone()
 		cfg.ServerName = "localhost"
@@ -178,6 +179,7 @@ func TestListener_certificatesChangeWithoutRestart(t *testing.T) {
 		current.Store(o.TLS)
 		o.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current.Load(), nil }}
 	})
+
 	served := func() string {
 		cfg := f.pki.client.Clone()
 		cfg.ServerName = "localhost"
@@ -190,6 +192,7 @@ func TestListener_certificatesChangeWithoutRestart(t *testing.T) {
 		}
 		return c.ConnectionState().PeerCertificates[0].Subject.CommonName
 	}
+
 	for _, name := range []string{"server", "renewed"} {
 		if name != "server" {
 			next := f.pki.server.Clone()
@@ -250,6 +253,7 @@ func TestListener_identityReachesGRPC(t *testing.T) {
 				return nil
 			}
 			f.backend.onPut.Store(&hook)
+
 			cc := f.dialGRPC(t, wrap(f.pki.client.Clone()))
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
@@ -268,6 +272,7 @@ func TestGHSA6vchq96h7gc3_noHandshake(t *testing.T) {
 		o.HandshakeTimeout = 300 * time.Millisecond
 		o.HeaderTimeout = 300 * time.Millisecond
 	})
+
 	for name, bytes := range map[string]string{
 		"nothing":                "",
 		"half a preface":         preface[:10],
@@ -285,12 +290,14 @@ func TestGHSA6vchq96h7gc3_noHandshake(t *testing.T) {
 			defer func() { _ = c.Close() }()
 			_, err = io.WriteString(c, bytes)
 			must(t, err)
+
 			must(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
 			if _, err := io.Copy(io.Discard, c); err != nil && strings.Contains(err.Error(), "timeout") {
 				t.Error("the server did not close the connection")
 			}
 		})
 	}
+
 	t.Run("others are served meanwhile", func(t *testing.T) {
 		t.Parallel()
 		f.putAndGet(t, f.urls[1])
@@ -303,6 +310,7 @@ func TestListener_connectionEndsWithItsCertificate(t *testing.T) {
 	cfg := f.pki.client.Clone()
 	cfg.NextProtos = []string{"h2"}
 	cfg.ServerName = "localhost"
+
 	var c *tls.Conn
 	testkit.Until(t, "a connection before the certificate expires", func() (ok bool) {
 		cfg.Certificates = []tls.Certificate{f.pki.issue(t, "short", time.Now().Add(3*time.Second))}
@@ -311,6 +319,7 @@ func TestListener_connectionEndsWithItsCertificate(t *testing.T) {
 		return err == nil
 	})
 	defer func() { _ = c.Close() }()
+
 	// Send the preface and an empty SETTINGS frame. An error means that the connection is already closed.
 	_, _ = io.WriteString(c, preface+"\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 	must(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
@@ -328,13 +337,16 @@ func TestListener_grpcOnlyAndHTTPOnlySockets(t *testing.T) {
 		must(t, o.Listeners.Close())
 		o.Listeners = ls
 	})
+
 	f.putAndGet(t, ls.ClientURLs()[0])
 	if _, _, _, err := f.curl(t, "http://"+ls.ClientURLs()[0].Host+"/version"); err == nil {
 		t.Error("the gRPC-only socket served an HTTP request")
 	}
+
 	if _, code, _, err := f.curl(t, "http://"+ls.HTTPURLs()[0].Host+"/version"); err != nil || code != "200" {
 		t.Errorf("HTTP socket: %s, %v", code, err)
 	}
+
 	cc, err := grpc.NewClient("passthrough:///"+ls.HTTPURLs()[0].Host, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(t, err)
 	defer func() { _ = cc.Close() }()
@@ -348,11 +360,13 @@ func TestListener_grpcOnlyAndHTTPOnlySockets(t *testing.T) {
 func TestListener_unixSocket(t *testing.T) {
 	path := filepath.Join(testkit.SocketDir(t), "s")
 	u := parseURLs(t, "unix://"+path)
+
 	// A socket file left behind by a process that was killed.
 	stale, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	must(t, err)
 	stale.SetUnlinkOnClose(false)
 	must(t, stale.Close())
+
 	ls, err := Listen(ListenConfig{ClientURLs: u})
 	must(t, err)
 	f := start(t, "http", func(o *Options) {
@@ -360,6 +374,7 @@ func TestListener_unixSocket(t *testing.T) {
 		o.Listeners = ls
 	})
 	f.putAndGet(t, u[0])
+
 	c, err := net.Dial("unix", path)
 	must(t, err)
 	defer func() { _ = c.Close() }()

@@ -21,6 +21,7 @@ func TestListings_waitForUnreadOnes(t *testing.T) {
 			func(_ context.Context, size any) (any, error) {
 				return &pb.AuthUserListResponse{Users: []string{strings.Repeat("x", size.(int))}}, nil
 			})
+
 		unread, err := handler(t.Context(), 1<<20)
 		if err != nil {
 			t.Fatal(err)
@@ -31,6 +32,7 @@ func TestListings_waitForUnreadOnes(t *testing.T) {
 		if _, err := handler(t.Context(), 100); err != nil {
 			t.Errorf("a short listing: %v", err)
 		}
+
 		send := func(resp any) {
 			buffers, err := enc.Marshal(resp)
 			if err != nil {
@@ -38,11 +40,13 @@ func TestListings_waitForUnreadOnes(t *testing.T) {
 			}
 			buffers.Free()
 		}
+
 		time.AfterFunc(time.Second, func() { send(unread) })
 		next, err := handler(t.Context(), 1<<20)
 		if err != nil {
 			t.Fatalf("after the first listing was sent: %v", err)
 		}
+
 		send(next)
 		if n := o.Memory.Usage().Held[budget.Responses]; n != 0 {
 			t.Errorf("%d bytes were not released", n)

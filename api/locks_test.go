@@ -84,12 +84,14 @@ func TestQueue_firstComeFirstServed(t *testing.T) {
 			l.keys.reads.Store(0) // from here on, one read for each caller that waits
 		}
 	}
+
 	for i := range callers - 1 {
 		testkit.Until(t, "all callers to wait", func() bool { return l.keys.reads.Load() >= int64(callers-1-i) })
 		l.keys.reads.Store(0)
 		_, err := l.locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: fmt.Appendf(nil, "a/%x", i+1)})
 		must(t, err)
 		must(t, awaitResult(t, fmt.Sprint("caller ", i+1), outcomes[i+1]))
+
 		for j := i + 2; j < callers; j++ {
 			select {
 			case err := <-outcomes[j]:
@@ -97,6 +99,7 @@ func TestQueue_firstComeFirstServed(t *testing.T) {
 			default:
 			}
 		}
+
 		// The next caller reads the queue once, and checks once that its own key exists.
 		if n := l.keys.reads.Load(); n > 2 {
 			t.Errorf("%d reads when caller %d released the lock: other callers were woken too", n, i)
@@ -113,6 +116,7 @@ func TestQueue_giveUp(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		waiting := l.lock(ctx, t, lease)
 		behind := l.lock(t.Context(), t, l.lease(t, 3))
+
 		cancel()
 		wantStatus(t, name, awaitResult(t, name, waiting), codes.Canceled, "context canceled")
 		testkit.Until(t, "the waiter's key to be deleted", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1", "a/3"}) })
@@ -121,10 +125,12 @@ func TestQueue_giveUp(t *testing.T) {
 			t.Errorf("%s: the next waiter returned while the lock was held: %v", name, err)
 		default:
 		}
+
 		_, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: 3})
 		must(t, err)
 		wantStatus(t, "the next waiter", awaitResult(t, "the next waiter", behind), codes.Unknown, "mutex: session is expired")
 	}
+
 	if _, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: 1001}); err == nil {
 		t.Error("the lease that was granted for the call was not revoked")
 	}
@@ -197,8 +203,10 @@ func TestQueue_unfitMembers(t *testing.T) {
 		_, err = stream.Recv()
 		wantStatus(t, "observe", err, code, text)
 	}
+
 	l.keys.damaged.Store(true)
 	ask(codes.DataLoss, "etcdserver: corrupt cluster")
+
 	l.keys.damaged.Store(false)
 	l.keys.fakeBackend.mu.Lock()
 	l.keys.learner = true
@@ -225,6 +233,7 @@ func TestObserve_compactedAway(t *testing.T) {
 	defer cancel()
 	stream, err := l.elections.Observe(ctx, &lockpb.LeaderRequest{Name: []byte("a")})
 	must(t, err)
+
 	l.lease(t, 1)
 	campaign, err := l.elections.Campaign(ctx, &lockpb.CampaignRequest{Name: []byte("a"), Lease: 1, Value: []byte("first")})
 	must(t, err)
@@ -233,12 +242,14 @@ func TestObserve_compactedAway(t *testing.T) {
 	if string(resp.Kv.Value) != "first" {
 		t.Fatalf("%v", resp)
 	}
+
 	_, err = l.elections.Proclaim(ctx, &lockpb.ProclaimRequest{Leader: campaign.Leader, Value: []byte("second")})
 	must(t, err)
 	must(t, l.keys.apply(func(b *kv.Batch) error {
 		_, err := b.Compact(&pb.CompactionRequest{Revision: b.Rev()}, kv.Full)
 		return err
 	}))
+
 	if resp, err := stream.Recv(); err != nil || string(resp.Kv.Value) != "second" {
 		t.Errorf("%v, %v", resp, err)
 	}

@@ -84,10 +84,12 @@ func TestLoginCertificate_refusedWithoutAuthentication(t *testing.T) {
 				t.Errorf("%s, from a login: %t; call %v, stream %v, message %v", method, login, unary, stream, message)
 			}
 		}
+
 		if err := newWatchAuthorizer(ctx, authn, nil, nil).checkStillAllowed(kv.WatchReport{}, &auth.View{}); !errors.Is(err, want) {
 			t.Errorf("an open watch, from a login: %t; %v", login, err)
 		}
 	}
+
 	_, err := (&keepAlive{leaseService: &leaseService{authn: authn}}).renew(withCertificate(t, true), 1, nil)
 	if !errors.Is(err, auth.ErrUserEmpty) {
 		t.Errorf("the renewal of a lease: %v", err)

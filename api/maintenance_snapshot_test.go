@@ -60,6 +60,7 @@ func TestSnapshot_streamsWithTrailer(t *testing.T) {
 	f.backend.learner = true // learners serve it too
 	stream, err := pb.NewMaintenanceClient(f.dialPlain(t)).Snapshot(testContext(t), &pb.SnapshotRequest{})
 	must(t, err)
+
 	var sizes []int
 	var data bytes.Buffer
 	for rest := snap.size; ; {
@@ -68,12 +69,14 @@ func TestSnapshot_streamsWithTrailer(t *testing.T) {
 		if m.Header != nil || m.Version != version.Storage {
 			t.Errorf("message with header %v and version %q", m.Header, m.Version)
 		}
+
 		if rest == 0 {
 			if sum := sha256.Sum256(data.Bytes()); !bytes.Equal(m.Blob, sum[:]) || m.RemainingBytes != 0 {
 				t.Errorf("trailer %x, want %x", m.Blob, sum)
 			}
 			break
 		}
+
 		rest -= int64(len(m.Blob))
 		if m.RemainingBytes != uint64(rest) {
 			t.Errorf("remaining %d, want %d", m.RemainingBytes, rest)
@@ -81,6 +84,7 @@ func TestSnapshot_streamsWithTrailer(t *testing.T) {
 		sizes = append(sizes, len(m.Blob))
 		data.Write(m.Blob)
 	}
+
 	if len(sizes) != 4 || sizes[0] != 31<<10 || sizes[3] != 4096 {
 		t.Errorf("blobs of %v bytes", sizes)
 	}
@@ -108,11 +112,13 @@ func TestSnapshot_endsSlowReaders(t *testing.T) {
 			f.backend.snapshot = snap
 			stream, err := pb.NewMaintenanceClient(f.dialPlain(t)).Snapshot(testContext(t), &pb.SnapshotRequest{})
 			must(t, err)
+
 			select {
 			case <-snap.closed: // the client is not reading
 			case <-time.After(time.Minute):
 				t.Fatal("the snapshot is still open")
 			}
+
 			for err == nil {
 				_, err = stream.Recv()
 			}
@@ -173,16 +179,19 @@ func TestSnapshot_nativeForm(t *testing.T) {
 func TestHash_learnersRefuse(t *testing.T) {
 	f := start(t, "http", nil)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
+
 	h, err := c.HashKV(testContext(t), &pb.HashKVRequest{})
 	must(t, err)
 	if h.Hash != 6 || h.CompactRevision != -1 || h.HashRevision != 1 || h.Header.GetMemberId() != 7 {
 		t.Errorf("HashKV: %v", h)
 	}
+
 	_, err = c.HashKV(testContext(t), &pb.HashKVRequest{Revision: 9})
 	wantStatus(t, "future", err, codes.OutOfRange, "etcdserver: mvcc: required revision is a future revision")
 	if h, err := c.Hash(testContext(t), &pb.HashRequest{}); err != nil || h.Hash != 5 {
 		t.Errorf("Hash: %v, %v", h, err)
 	}
+
 	f.backend.mu.Lock()
 	f.backend.learner = true
 	f.backend.mu.Unlock()

@@ -22,11 +22,13 @@ func TestMetrics_longAPIVersions(t *testing.T) {
 		_, err := c.Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 		must(t, err)
 	}
+
 	resp, err := http.Get(f.metrics[0].JoinPath("/metrics").String())
 	must(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	must(t, err)
+
 	if len(body) > 1<<20 {
 		t.Errorf("the metrics have %d bytes", len(body))
 	}

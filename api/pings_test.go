@@ -29,6 +29,7 @@ func TestKeepalive_anyPing(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.KeepaliveMinTime = -1 })
 	conn, h := framer(t, f)
 	must(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+
 	const pings = 20
 	for i := range pings {
 		must(t, h.WritePing(false, [8]byte{byte(i)}))
@@ -52,6 +53,7 @@ func TestKeepalive_noPings(t *testing.T) {
 		f := start(t, "http", func(o *Options) { o.KeepaliveInterval, o.KeepaliveTimeout = time.Second, timeout })
 		conn, h := framer(t, f)
 		must(t, h.WritePing(false, [8]byte{})) // the server waits for the client's first frame
+
 		wait := time.Minute
 		if timeout < 0 {
 			wait = 3 * time.Second // three times the interval
@@ -70,6 +72,7 @@ func TestKeepalive_noPings(t *testing.T) {
 			}
 		}
 	}
+
 	if pinged(-1) {
 		t.Error("got a ping although pings are disabled")
 	}

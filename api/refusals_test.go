@@ -38,10 +38,12 @@ func TestRefusals_reachMetricLogAndUsage(t *testing.T) {
 	}
 	f := start(t, "https", func(o *Options) { o.Backend = failingPuts{o.Backend, errs} })
 	client := f.etcd(t, f.urls[0])
+
 	for resource := range errs {
 		if _, err := client.Put(t.Context(), string(resource), ""); err == nil {
 			t.Fatal("the put succeeded")
 		}
+
 		var total dto.Metric
 		must(t, f.meter.refusals.total.WithLabelValues(string(resource)).Write(&total))
 		counted := total.GetCounter().GetValue() == 1
@@ -50,6 +52,7 @@ func TestRefusals_reachMetricLogAndUsage(t *testing.T) {
 			t.Errorf("%s: counted %t, logged %t", resource, counted, logged)
 		}
 	}
+
 	callers, _ := f.meter.usage.Top()
 	if c := callers[0]; c.Of.Name != "alice" || c.Refused != 3 || c.Writes != 1 {
 		t.Errorf("usage: %+v", callers)

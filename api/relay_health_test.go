@@ -22,18 +22,21 @@ func TestRelay_health(t *testing.T) {
 			t.Errorf("%s: %d %q, want %d and %q", path, got, body, code, text)
 		}
 	}
+
 	for _, phase := range []conclavepb.FollowPhase{conclavepb.FollowPhase_FOLLOW_PHASE_COPYING, conclavepb.FollowPhase_FOLLOW_PHASE_LEVEL} {
 		f.backend.following.Store(&member.Following{Name: "old:2379", Phase: phase})
 		expect("/readyz", http.StatusServiceUnavailable, `follows old:2379, and "conclave follow" is not connected`)
 		expect("/health", http.StatusServiceUnavailable, "follows old:2379")
 		expect("/livez", http.StatusOK, "ok")
 	}
+
 	p := follow(t, f)
 	go func() {
 		for q := range p.asked {
 			p.answer(q, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}})
 		}
 	}()
+
 	expect("/readyz", http.StatusOK, "ok")
 	expect("/health", http.StatusOK, "true")
 }

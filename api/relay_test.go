@@ -32,11 +32,13 @@ func follow(t testing.TB, f *fixture) *fakeReplicator {
 	ctx, cancel := context.WithCancel(t.Context())
 	stream, err := conclavepb.NewRelayClient(f.etcd(t, f.urls[0]).ActiveConnection()).Serve(ctx)
 	must(t, err)
+
 	hello, err := stream.Recv()
 	must(t, err)
 	if hello.GetMember() != 7 || hello.GetNumber() != 0 {
 		t.Fatalf("the first message is %v", hello)
 	}
+
 	p := &fakeReplicator{t: t, stream: stream, end: cancel, asked: make(chan *conclavepb.RelayRequest, 1000)}
 	go func() {
 		defer close(p.asked)
@@ -105,6 +107,7 @@ func (b *fakeBackend) has(key string) bool {
 func TestRelay_clientReadsItsOwnWrite(t *testing.T) {
 	f := start(t, "http", nil)
 	p := follow(t, f)
+
 	type answered struct {
 		resp *clientv3.PutResponse
 		err  error
@@ -115,18 +118,21 @@ func TestRelay_clientReadsItsOwnWrite(t *testing.T) {
 		resp, err := c.Put(t.Context(), "k", "v")
 		done <- answered{resp, err}
 	}()
+
 	q := p.next(pb.KV_Put_FullMethodName)
 	var asked pb.PutRequest
 	must(t, proto.Unmarshal(q.GetRequest(), &asked))
 	if string(asked.GetKey()) != "k" || string(asked.GetValue()) != "v" || q.GetTimeoutMs() <= 0 {
 		t.Fatalf("got request %v with a timeout of %d ms", &asked, q.GetTimeoutMs())
 	}
+
 	p.answer(q, &pb.PutResponse{Header: &pb.ResponseHeader{ClusterId: 99, MemberId: 98, RaftTerm: 97, Revision: 5}})
 	select {
 	case a := <-done:
 		t.Fatalf("the put returned before this member reached revision 5: %v, %v", a.resp, a.err)
 	case <-time.After(50 * time.Millisecond):
 	}
+
 	f.backend.advance(5)
 	a := <-done
 	must(t, a.err)
@@ -162,6 +168,7 @@ func TestRelay_processThatLeaves(t *testing.T) {
 	c := f.etcd(t, f.urls[0])
 	first := put(t, c)
 	q := p.next(pb.KV_Put_FullMethodName)
+
 	must(t, p.stream.Send(&conclavepb.RelayAnswer{Leaving: true}))
 	next := follow(t, f)
 	done := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}}
@@ -176,6 +183,7 @@ func TestRelay_processThatLeaves(t *testing.T) {
 		}
 		must(t, <-second)
 	}
+
 	p.answer(q, done)
 	must(t, <-first)
 	if q, more := <-p.asked; more {
@@ -195,6 +203,7 @@ func TestRelay_absent(t *testing.T) {
 			p.answer(q, &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}})
 		}
 	}()
+
 	c := alone.etcd(t, alone.urls[0])
 	c.SetEndpoints(alone.urls[0].String(), served.urls[0].String())
 	for range 4 {
@@ -211,12 +220,14 @@ func TestRelay_switch(t *testing.T) {
 	f := start(t, "http", nil)
 	p := follow(t, f)
 	c := f.etcd(t, f.urls[0])
+
 	done := put(t, c)
 	read := make(chan error, 1)
 	go func() {
 		_, err := c.Get(t.Context(), "k")
 		read <- err
 	}()
+
 	for refused := make(map[string]bool); len(refused) < 2; { // a put, and the request for the read's revision
 		q := <-p.asked
 		must(t, p.refuse(q, rpctypes.ErrGRPCCorrupt))
@@ -227,6 +238,7 @@ func TestRelay_switch(t *testing.T) {
 			_ = p.refuse(q, rpctypes.ErrGRPCCorrupt) // the test may have ended
 		}
 	}()
+
 	select {
 	case err := <-done:
 		t.Fatalf("the put returned before the cutover: %v", err)
@@ -234,6 +246,7 @@ func TestRelay_switch(t *testing.T) {
 		t.Fatalf("the read returned before the cutover: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
+
 	f.backend.following.Store(nil)
 	must(t, <-done)
 	must(t, <-read)
@@ -253,6 +266,7 @@ func TestRelay_readsAskTogether(t *testing.T) {
 		_, err := c.Get(t.Context(), "k")
 		done <- err
 	}
+
 	go read()
 	first := p.next(pb.KV_Range_FullMethodName)
 	for range many - 1 {
@@ -261,6 +275,7 @@ func TestRelay_readsAskTogether(t *testing.T) {
 	testkit.Until(t, "all reads", func() bool {
 		return value(t, f.opts.Registry, "grpc_server_started_total", "unary", "etcdserverpb.KV", "Range") == many
 	})
+
 	p.answer(first, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}})
 	must(t, <-done)
 	second := p.next(pb.KV_Range_FullMethodName)
@@ -269,6 +284,7 @@ func TestRelay_readsAskTogether(t *testing.T) {
 		t.Fatal("a read used a revision that was requested before the read started")
 	case <-time.After(50 * time.Millisecond):
 	}
+
 	f.backend.advance(3)
 	p.answer(second, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 3}})
 	questions := 2
@@ -285,6 +301,7 @@ func TestRelay_readsAskTogether(t *testing.T) {
 	if questions > many/2 {
 		t.Errorf("%d reads sent %d revision requests", many, questions)
 	}
+
 	if _, err := c.Get(t.Context(), "k", clientv3.WithSerializable()); err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ func TestRequestMemory_renewalsAndStatusPassWithoutAny(t *testing.T) {
 	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)}
 	_, err := pb.NewKVClient(conn).Put(testContext(t), put)
 	must(t, err)
+
 	for kind := range budget.Kinds {
 		hold := memory.Hold(kind, budget.Client{})
 		hold.Force(memory.Limit())
@@ -28,6 +29,7 @@ func TestRequestMemory_renewalsAndStatusPassWithoutAny(t *testing.T) {
 	if _, err := pb.NewKVClient(conn).Put(testContext(t), put); !errors.Is(err, errTooManyRequests) {
 		t.Errorf("a large put: %v", err)
 	}
+
 	renewals, err := pb.NewLeaseClient(conn).LeaseKeepAlive(testContext(t))
 	must(t, err)
 	const leases = 1000
@@ -38,6 +40,7 @@ func TestRequestMemory_renewalsAndStatusPassWithoutAny(t *testing.T) {
 		_, err = renewals.Recv()
 		must(t, err)
 	}
+
 	_, err = pb.NewMaintenanceClient(conn).Status(testContext(t), &pb.StatusRequest{})
 	must(t, err)
 }
@@ -49,12 +52,14 @@ func TestRequestMemory_boundsRunningRenewals(t *testing.T) {
 		b := &slowRenewals{Backend: backend, many: make(chan struct{}), enough: make(chan struct{})}
 		s := newLeaseService(b)
 		s.memory = budget.New(1 << 20)
+
 		time.AfterFunc(time.Second, func() {
 			if n := b.begun.Load(); n <= includedRenewals || n*renewalBytes > s.memory.Limit() {
 				t.Errorf("%d renewals run at once", n)
 			}
 			close(b.enough)
 		})
+
 		must(t, s.LeaseKeepAlive(stream))
 		s.receive.Wait()
 		if held := s.memory.Usage().Held[budget.Streams]; held != 0 || len(stream.sent) != maxRenewing {

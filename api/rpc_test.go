@@ -48,6 +48,7 @@ func TestKV_checksBeforeAsking(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.MaxRequestBytes = 1 << 10 })
 	c := pb.NewKVClient(f.dialPlain(t))
 	ctx := testContext(t)
+
 	_, err := c.Put(ctx, &pb.PutRequest{})
 	wantStatus(t, "put", err, codes.InvalidArgument, "etcdserver: key is not provided")
 	_, err = c.Range(ctx, &pb.RangeRequest{Key: []byte("k"), SortOrder: 9})
@@ -56,14 +57,17 @@ func TestKV_checksBeforeAsking(t *testing.T) {
 	wantStatus(t, "delete", err, codes.InvalidArgument, "etcdserver: key is not provided")
 	_, err = c.Txn(ctx, &pb.TxnRequest{Success: ops(opPut("a"), opPut("a"))})
 	wantStatus(t, "txn", err, codes.InvalidArgument, "etcdserver: duplicate key given in txn request")
+
 	_, err = c.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 2<<10)})
 	wantStatus(t, "large put", err, codes.InvalidArgument, "etcdserver: request is too large")
 	_, err = c.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)})
 	wantStatus(t, "huge put", err, codes.ResourceExhausted, "grpc: received message larger than max")
+
 	_, err = c.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Revision: 99})
 	wantStatus(t, "future", err, codes.OutOfRange, "etcdserver: mvcc: required revision is a future revision")
 	_, err = c.Compact(ctx, &pb.CompactionRequest{Revision: 99})
 	wantStatus(t, "compact", err, codes.OutOfRange, "etcdserver: mvcc: required revision is a future revision")
+
 	if f.backend.rev != 1 {
 		t.Errorf("a refused request reached the backend: revision %d", f.backend.rev)
 	}
@@ -93,6 +97,7 @@ func TestMaintenance_alarmsByType(t *testing.T) {
 	f := start(t, "http", nil)
 	f.backend.raise(pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
+
 	for kind, n := range map[pb.AlarmType]int{pb.AlarmType_NONE: 2, pb.AlarmType_CORRUPT: 1} {
 		resp, err := c.Alarm(testContext(t), &pb.AlarmRequest{Alarm: kind, MemberID: 99})
 		must(t, err)
@@ -100,6 +105,7 @@ func TestMaintenance_alarmsByType(t *testing.T) {
 			t.Errorf("%s: %v", kind, resp)
 		}
 	}
+
 	_, err := c.Alarm(testContext(t), &pb.AlarmRequest{Action: 3, Alarm: pb.AlarmType_CORRUPT})
 	wantStatus(t, "action", err, codes.InvalidArgument, "etcdserver: unknown alarm action 3")
 	_, err = c.Alarm(testContext(t), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: 9})
@@ -107,6 +113,7 @@ func TestMaintenance_alarmsByType(t *testing.T) {
 	if n := len(f.backend.alarms); n != 2 {
 		t.Errorf("%d alarms after requests that were refused", n)
 	}
+
 	st, err := c.Status(testContext(t), &pb.StatusRequest{})
 	must(t, err)
 	if st.DbSize != 4096 {
@@ -165,16 +172,19 @@ func TestMetadata_clientAPIVersion(t *testing.T) {
 	f := start(t, "http", nil)
 	c := pb.NewKVClient(f.dialPlain(t))
 	get := &pb.RangeRequest{Key: []byte("k")}
+
 	// grpc's client refuses to send such a value, but others may not.
 	bad := metadata.NewIncomingContext(t.Context(), metadata.Pairs("client-api-version", "\xff"))
 	_, err := (&interceptor{metrics: f.Server.metrics}).metadata(bad, "unary")
 	wantStatus(t, "not UTF-8", err, codes.InvalidArgument, "etcdserver: invalid client api version")
+
 	_, err = c.Range(testContext(t), get)
 	must(t, err)
 	for i := range maxAPIVersions + 5 {
 		_, err = c.Range(metadata.AppendToOutgoingContext(testContext(t), "client-api-version", fmt.Sprint("3.", i)), get)
 		must(t, err)
 	}
+
 	series := gather(t, f.opts.Registry)["etcd_server_client_requests_total"].GetMetric()
 	if n := len(series); n > maxAPIVersions+1 {
 		t.Errorf("client-supplied values created %d series", n)
@@ -222,6 +232,7 @@ func TestMetrics_countCallsAndBytes(t *testing.T) {
 	must(t, err)
 	_, err = c.Put(testContext(t), &pb.PutRequest{})
 	wantStatus(t, "bad put", err, codes.InvalidArgument, "")
+
 	reg := f.opts.Registry
 	for _, m := range []struct {
 		name   string
@@ -240,6 +251,7 @@ func TestMetrics_countCallsAndBytes(t *testing.T) {
 			t.Errorf("%s%v is %v, want %v", m.name, m.labels, v, m.value)
 		}
 	}
+
 	if v := value(t, reg, "etcd_network_client_grpc_received_bytes_total"); v < 1000 {
 		t.Errorf("received %v bytes", v)
 	}

@@ -36,6 +36,7 @@ func TestServer_clientsWaitUntilReady(t *testing.T) {
 	if code, _, _ := get(t, http.MethodGet, f.metrics[0].Host, "/readyz"); code != http.StatusServiceUnavailable {
 		t.Errorf("/readyz before ready: %d", code)
 	}
+
 	short, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	cc := f.dialPlain(t)
@@ -44,6 +45,7 @@ func TestServer_clientsWaitUntilReady(t *testing.T) {
 	if f.log.Has("ready to serve client requests") {
 		t.Error("the server logged that it is ready too early")
 	}
+
 	close(ready)
 	_, err = pb.NewKVClient(cc).Put(testContext(t), &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	must(t, err)
@@ -88,12 +90,14 @@ func TestClose_letsRunningCallsEnd(t *testing.T) {
 	release := make(chan struct{})
 	started := f.backend.blockPuts(release)
 	cc := f.dialPlain(t)
+
 	result := make(chan error, 1)
 	go func() {
 		_, err := pb.NewKVClient(cc).Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
 		result <- err
 	}()
 	<-started
+
 	closed := make(chan error, 1)
 	go func() { closed <- f.Close() }()
 	testkit.Until(t, "the address to be released", func() bool {
@@ -103,6 +107,7 @@ func TestClose_letsRunningCallsEnd(t *testing.T) {
 		}
 		return err == nil
 	})
+
 	close(release)
 	must(t, <-result)
 	must(t, <-closed)
@@ -135,6 +140,7 @@ func TestClose_withConnectionsInEveryState(t *testing.T) {
 		must(t, err)
 		return c
 	}
+
 	dial("")
 	dial(preface[:5])
 	dial("\x16\x03\x01")
@@ -144,6 +150,7 @@ func TestClose_withConnectionsInEveryState(t *testing.T) {
 	must(t, err)
 	f.putAndGet(t, f.urls[0])
 	f.putAndGet(t, f.urls[1])
+
 	begin := time.Now()
 	must(t, f.Close())
 	if took := time.Since(begin); took > 30*time.Second {

@@ -51,6 +51,7 @@ func TestSharedConnection(t *testing.T) {
 		f := start(t, scheme, func(o *Options) { o.GRPCServer, o.HandshakeTimeout = false, 10*time.Minute })
 		base, shared, plain := scheme+"://"+f.addr(), f.onlyHTTP2(t), f.onlyHTTP2(t)
 		rangeOverHTTP(t, shared, base)
+
 		for _, r := range []struct{ method, path, body, header string }{
 			{"GET", "/health?serializable=true", "", ""}, {"GET", "/version", "", ""}, {"HEAD", "/livez", "", ""}, {"GET", "/nothing", "", ""},
 			{"OPTIONS", "/v3/kv/range", "", ""}, {"POST", "/v3/kv/range", "{", ""}, {"POST", "/v3/kv/range", `{"key":"aw=="}`, "Origin: https://other.example"},
@@ -64,11 +65,13 @@ func TestSharedConnection(t *testing.T) {
 				if name, value, ok := strings.Cut(r.header, ": "); ok {
 					req.Header.Set(name, value)
 				}
+
 				resp, err := c.Do(req)
 				must(t, err)
 				body, err := io.ReadAll(resp.Body)
 				must(t, err)
 				must(t, resp.Body.Close())
+
 				resp.Header.Del("Date")
 				resp.Header.Del("Content-Length") // HTTP/2 does not need it
 				got[i] = fmt.Sprintf("%d %v %.200s %v", resp.StatusCode, resp.Header, body, resp.Trailer)
@@ -77,10 +80,12 @@ func TestSharedConnection(t *testing.T) {
 				t.Errorf("%s %s %s %s:\n got %s\nwant %s", scheme, r.method, r.path, r.header, got[0], got[1])
 			}
 		}
+
 		f.ask(t, shared, "/v3/kv/put", `{"key":"bA==","value":"`+large+`"}`)
 		if _, _, answer := f.ask(t, shared, "/v3/kv/range", `{"key":"bA=="}`); !strings.Contains(answer, large) {
 			t.Errorf("%s: a large value was read back as %.100s", scheme, answer)
 		}
+
 		ctx, cancel := context.WithCancel(t.Context())
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"/v3/watch", strings.NewReader(`{"create_request":{"key":"aw=="}}`))
 		must(t, err)
@@ -89,6 +94,7 @@ func TestSharedConnection(t *testing.T) {
 		if line, err := bufio.NewReader(resp.Body).ReadString('\n'); !strings.Contains(line, `"created":true`) {
 			t.Errorf("%s: a watch began with %q, %v", scheme, line, err)
 		}
+
 		rangeOverHTTP(t, shared, base)
 		cancel()
 		_ = resp.Body.Close()

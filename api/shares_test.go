@@ -91,11 +91,13 @@ func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 	must(t, b.users.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "ci", Perm: &authpb.Permission{PermType: authpb.READWRITE, Key: []byte("/jobs/"), RangeEnd: []byte("/jobs0")}}))
 	must(t, b.users.Enable(nil))
 	b.limit(t, "/jobs/", &conclavepb.Limit{Writes: 1})
+
 	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	put := &pb.PutRequest{Key: []byte("/jobs/1")}
 	for range 10 {
 		must(t, serveOne(as(t, "guest"), m, put, &pb.PutResponse{})) // a real backend would deny it
 	}
+
 	if err := serveOne(as(t, "ci"), m, put, &pb.PutResponse{}); err != nil {
 		t.Errorf("a user without permission used up the limit: %v", err)
 	}

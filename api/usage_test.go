@@ -28,6 +28,7 @@ func TestUse_touches(t *testing.T) {
 		inner := &pb.TxnRequest{Failure: []*pb.RequestOp{putOp(&pb.PutRequest{Key: []byte(key)})}}
 		return &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: inner}}}}
 	}
+
 	for i, c := range []struct {
 		req    any
 		prefix string
@@ -46,6 +47,7 @@ func TestUse_touches(t *testing.T) {
 			t.Errorf("case %d, %v: touches %q is %v", i, c.req, c.prefix, !c.want)
 		}
 	}
+
 	for _, req := range []any{&pb.LeaseRevokeRequest{}, &pb.StatusRequest{}, &pb.AuthEnableRequest{}, &pb.CompactionRequest{}} {
 		if _, counted := describeUsage(req); counted {
 			t.Errorf("%T is subject to limits", req)
@@ -82,6 +84,7 @@ func TestUseMetrics_bounded(t *testing.T) {
 	m := &usageMetrics{meter: &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}}
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(m)
+
 	last := map[string]float64{}
 	for round := range 20 {
 		for n := range 300 {
@@ -91,6 +94,7 @@ func TestUseMetrics_bounded(t *testing.T) {
 			}
 			m.meter.usage.Add(time.Now(), shares.Caller{Name: name}, nil, shares.Counts{Reads: uint64(n), Took: time.Second})
 		}
+
 		families, err := registry.Gather()
 		must(t, err)
 		for _, f := range families {
@@ -116,6 +120,7 @@ func TestUseMetrics_othersCountOnce(t *testing.T) {
 		now = now.Add(time.Millisecond)
 		m.meter.usage.Add(now, shares.Caller{Name: name}, nil, shares.Counts{Reads: 1})
 	}
+
 	const once = 1000
 	for n := range once {
 		for often := range labeledCallers {
@@ -126,6 +131,7 @@ func TestUseMetrics_othersCountOnce(t *testing.T) {
 			m.callers()
 		}
 	}
+
 	if got := m.callers()["others"]; got.Reads != once {
 		t.Errorf("the series for other callers has %d reads, want %d", got.Reads, once)
 	}

@@ -61,6 +61,7 @@ func TestTxn_shape(t *testing.T) {
 	key := func(i int) *pb.RequestOp { return opPut(fmt.Sprint("k", i)) }
 	compare := func(k string) *pb.Compare { return &pb.Compare{Key: []byte(k)} }
 	const maxOps = 4
+
 	for name, c := range map[string]struct {
 		txn  *pb.TxnRequest
 		want error
@@ -139,6 +140,7 @@ func TestTxn_duplicateKeys(t *testing.T) {
 			}
 		}
 	}
+
 	both := &pb.TxnRequest{Success: ops(opPut("a")), Failure: ops(opPut("a"))}
 	if err := validateTxn(both, 128); err != nil {
 		t.Errorf("success and failure exclude each other: %v", err)
@@ -183,6 +185,7 @@ func naiveDuplicate(path []*pb.RequestOp) bool {
 				}
 			}
 		}
+
 		if puts > 1 || (puts == 1 && dels > 0) {
 			return true
 		}
@@ -217,6 +220,7 @@ func TestBranchWrites_agreesWithNaiveModel(t *testing.T) {
 		for _, p := range paths(list) {
 			want = want || naiveDuplicate(p)
 		}
+
 		_, err := branchWrites(list)
 		if (err != nil) != want {
 			t.Fatalf("%v: got %v, want duplicate: %v", list, err, want)
@@ -225,6 +229,7 @@ func TestBranchWrites_agreesWithNaiveModel(t *testing.T) {
 			duplicates++
 		}
 	}
+
 	if duplicates < 1000 || duplicates > 19000 {
 		t.Fatalf("%d of 20000 lists have duplicates: the inputs are too one-sided", duplicates)
 	}

@@ -30,11 +30,13 @@ func TestThrottle_wait(t *testing.T) {
 			t.Errorf("step %d: %v", i, got)
 		}
 	}
+
 	for i := 2; i < throttleWatches; i++ {
 		if got := c.delay(2*throttleWatches, now); got != 0 {
 			t.Errorf("update %d of the round waits %v", i, got)
 		}
 	}
+
 	now = now.Add(minRoundInterval / 4)
 	if got := c.delay(throttleWatches, now); got != minRoundInterval*3/4 {
 		t.Errorf("the next round waits %v", got)
@@ -42,6 +44,7 @@ func TestThrottle_wait(t *testing.T) {
 	if got := c.delay(throttleWatches-1, now); got != 0 {
 		t.Errorf("a few watches wait %v, want 0", got)
 	}
+
 	now = now.Add(minRoundInterval * 3 / 4)
 	if got := c.delay(throttleWatches, now); got != 0 {
 		t.Errorf("a round that is due waits %v, want 0", got)
@@ -63,6 +66,7 @@ func TestThrottle_busy(t *testing.T) {
 		}
 		return c.delay(throttleWatches, now)
 	}
+
 	for _, step := range []struct{ late, least, most time.Duration }{
 		{0, minRoundInterval, minRoundInterval},
 		{timerSlack, minRoundInterval, minRoundInterval},
@@ -74,6 +78,7 @@ func TestThrottle_busy(t *testing.T) {
 			t.Errorf("with rounds that begin %v late the next waits %v", step.late, got)
 		}
 	}
+
 	c.delay(throttleWatches, now.Add(time.Hour)) // as if the process had been suspended
 	if got := c.interval(); got > 2*minRoundInterval+lateFactor*maxLate/lateRounds {
 		t.Errorf("after one pause rounds are %v apart", got)

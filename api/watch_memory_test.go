@@ -83,10 +83,12 @@ func TestWatchMemory_delaysEvents(t *testing.T) {
 	m := startSmallMember(t, 64<<20)
 	watch := m.etcd(t, m.urls[0]).Watch(t.Context(), "a/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	<-watch
+
 	release := m.exhaust(budget.Events)
 	m.fill(50, 20<<10)
 	m.awaitContention()
 	release()
+
 	for next := int64(2); next < 52; {
 		resp := <-watch
 		must(t, resp.Err())
@@ -97,6 +99,7 @@ func TestWatchMemory_delaysEvents(t *testing.T) {
 			next++
 		}
 	}
+
 	m.awaitNoEvents()
 }
 
@@ -201,6 +204,7 @@ func TestWatchMemory_leakedWatchesAreRefused(t *testing.T) {
 		resp := <-client.Watch(ctx, key, clientv3.WithCreatedNotify())
 		return resp.Err()
 	}
+
 	must(t, create(t.Context())) // keeps the stream open
 	leak, cancel := context.WithCancel(t.Context())
 	var err error
@@ -210,6 +214,7 @@ func TestWatchMemory_leakedWatchesAreRefused(t *testing.T) {
 	if !errors.Is(err, rpctypes.ErrTooManyRequests) {
 		t.Errorf("the last watch: %v", err)
 	}
+
 	cancel()
 	testkit.Until(t, "the memory of the watches to be free", func() bool { return m.held(budget.Streams) < 256<<10 })
 	must(t, create(t.Context()))
@@ -226,6 +231,7 @@ func TestWatchMemory_resumedWatchesOutlastRefusals(t *testing.T) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{m.addr()}, DialOptions: []grpc.DialOption{dialer}})
 	must(t, err)
 	defer client.Close()
+
 	var watches []clientv3.WatchChan
 	for range 2 { // only one stream of a connection is exempt
 		watcher := clientv3.NewWatcher(client)
@@ -233,11 +239,13 @@ func TestWatchMemory_resumedWatchesOutlastRefusals(t *testing.T) {
 		end := clientv3.WithRange(strings.Repeat("b", includedWatchBytes))
 		watches = append(watches, watcher.Watch(t.Context(), "a/", end))
 	}
+
 	release := m.exhaust(budget.Streams)
 	must(t, (<-conns).Close())
 	testkit.Until(t, "a stream and a watch to be refused", func() bool {
 		return m.log.Has("refused a client", `"streams"`) && (m.log.Has("refused a client", `"memory"`) || m.opts.GRPCServer)
 	})
+
 	release()
 	m.fill(1, 1)
 	for _, watch := range watches {
@@ -277,11 +285,13 @@ func TestObserveMemory_delaysValues(t *testing.T) {
 	must(t, err)
 	_, err = s.Recv()
 	must(t, err)
+
 	release := m.exhaust(budget.Events)
 	m.fill(1, size+1)
 	m.fill(1, size+2)
 	m.awaitContention()
 	release()
+
 	for _, want := range []int{size + 1, size + 2} {
 		if resp, err := s.Recv(); len(resp.GetKv().GetValue()) != want {
 			t.Fatalf("got %d bytes, want %d: %v", len(resp.GetKv().GetValue()), want, err)

@@ -22,11 +22,13 @@ func checkDerived(t *testing.T, v *View) {
 			t.Fatalf("role %s has %q, want %q", name, r.grant, want)
 		}
 	}
+
 	indexed := map[string][]string{}
 	scanned := map[string][]string{}
 	for role, users := range v.usersOf.All() {
 		indexed[role] = users.Keys()
 	}
+
 	for name, u := range v.users.All() {
 		for _, role := range u.roles {
 			scanned[role] = append(scanned[role], name)
@@ -37,6 +39,7 @@ func checkDerived(t *testing.T, v *View) {
 			t.Fatalf("user %+v, want %+v", *u, want)
 		}
 	}
+
 	if !reflect.DeepEqual(indexed, scanned) {
 		t.Fatalf("the users of roles are %v, want %v", indexed, scanned)
 	}
@@ -97,6 +100,7 @@ func TestStore_changeDoesNotCopyUsers(t *testing.T) {
 		for n := range users {
 			add(fmt.Sprint(n))
 		}
+
 		return testkit.AllocatedBy(func() {
 			for n := range 50 {
 				name := fmt.Sprint(n, "-more")
@@ -106,6 +110,7 @@ func TestStore_changeDoesNotCopyUsers(t *testing.T) {
 			}
 		})
 	}
+
 	if few, many := cost(300), cost(3000); many > 2*few {
 		t.Errorf("%d bytes among 300 users, and %d among 3,000", few, many)
 	}

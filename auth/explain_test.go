@@ -24,6 +24,7 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 			roles[role] = append(roles[role], p)
 			all = append(all, p)
 		}
+
 		key, end := randomRange(rng)
 		write := rng.IntN(2) == 0
 		may := func(perms []*authpb.Permission) bool {
@@ -33,10 +34,12 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 			}
 			return g.read.contain([]byte(key), []byte(end))
 		}
+
 		reasons := Explain(roles, write, []byte(key), []byte(end))
 		if want := may(all); want != (reasons != nil) {
 			t.Fatalf("%v: write %t of %q %q is allowed: %t, explained by %v", all, write, key, end, want, reasons)
 		}
+
 		var picked []*authpb.Permission
 		for _, r := range reasons {
 			picked = append(picked, r.Permission)
@@ -44,6 +47,7 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 		if reasons == nil {
 			continue
 		}
+
 		allowed++
 		if !may(picked) {
 			t.Fatalf("%v: %v do not allow write %t of %q %q", all, picked, write, key, end)
@@ -54,6 +58,7 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 			}
 		}
 	}
+
 	if allowed < 1000 {
 		t.Errorf("only %d requests were allowed", allowed)
 	}

@@ -32,6 +32,7 @@ func TestIssue_whom(t *testing.T) {
 			must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: role, Right: right}))
 		}
 	}
+
 	b.role("ci", perm(both, "/app/", "/app0"))
 	grant("ci", "issue client * max 20", "issue server *.example.com max 5")
 	b.role("app", perm(read, "/app/", "/app0"))
@@ -40,6 +41,7 @@ func TestIssue_whom(t *testing.T) {
 	grant("saves", Backup)
 	b.role("also")
 	grant("also", "issue client * max 20")
+
 	b.user("ci", "ci")
 	b.user("app-1", "app")
 	b.user("idle")
@@ -49,6 +51,7 @@ func TestIssue_whom(t *testing.T) {
 	b.user("admin", Root)
 	b.enable()
 	b.commit()
+
 	for _, c := range []struct {
 		r   *conclavepb.IssueRequest
 		may bool
@@ -76,6 +79,7 @@ func TestIssue_whom(t *testing.T) {
 			t.Errorf("%v: quotas %v, %v", c.r, quotas, err)
 		}
 	}
+
 	if err := b.may("app-1", conclavepb.PKI_Issue_FullMethodName, &conclavepb.IssueRequest{Profile: "client", Cn: "idle"}, nil); err == nil {
 		t.Error("a user without the privilege may issue a certificate")
 	}
@@ -88,16 +92,19 @@ func TestIssue_rootHasNoQuota(t *testing.T) {
 		must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "r", Right: right}))
 	}
 	b.user("alice", "r")
+
 	alice := &conclavepb.IssueRequest{Profile: "client", Cn: "alice"}
 	if got, err := b.Current().Quotas("alice", alice); got != nil || err != nil {
 		t.Errorf("while authentication is off: %v, %v", got, err)
 	}
+
 	b.enable()
 	for _, user := range []string{Root, "alice"} { // alice renews her own certificate
 		if got, err := b.Current().Quotas(user, alice); got != nil || err != nil {
 			t.Errorf("%s: %v, %v", user, got, err)
 		}
 	}
+
 	// Losing the privilege between authorization and this call must not lift the quotas.
 	must(t, b.UserRevokeRole(&pb.AuthUserRevokeRoleRequest{Name: "alice", Role: "r"}))
 	if got, err := b.Current().Quotas("alice", alice); !errors.Is(err, ErrPermissionDenied) {

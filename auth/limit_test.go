@@ -34,6 +34,7 @@ func TestStore_limits(t *testing.T) {
 		must(t, b.SetLimit(&conclavepb.Limit{Subject: s, Writes: uint64(i + 1)}))
 	}
 	b.commit()
+
 	check := func(when string, want ...string) {
 		t.Helper()
 		for which, v := range map[string]*View{"memory": b.View(), "the file": b.load().View()} {
@@ -49,16 +50,19 @@ func TestStore_limits(t *testing.T) {
 			}
 		}
 	}
+
 	check("at first", "all keys 4", `prefix "/jobs/" 5`, `each user with the role "apps" 3`, `user "alice" 6`, `user "not a user yet" 2`)
 	if b.Current().Revision() != before {
 		t.Error("setting a limit changed the auth revision")
 	}
+
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "alice"}))
 	must(t, b.RoleDelete(&pb.AuthRoleDeleteRequest{Role: "apps"}))
 	must(t, b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: ofPrefix("")}))
 	must(t, b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: ofUser("not a user yet")}))
 	b.commit()
 	check("after removals", `prefix "/jobs/" 5`, `each user with the role "apps" 3`, `user "alice" 6`)
+
 	for _, s := range []*conclavepb.LimitSubject{ofPrefix("/jobs/"), ofRole("apps"), ofUser("alice")} {
 		must(t, b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: s}))
 	}
@@ -89,15 +93,18 @@ func TestStore_limitsRefused(t *testing.T) {
 			t.Errorf("limit %d: %v, want %v", i, err, c.want)
 		}
 	}
+
 	if err := b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: ofUser("a")}); !errors.Is(err, ErrLimitNotFound) {
 		t.Errorf("removing an unknown limit: %v", err)
 	}
+
 	for n := range maxLimits - 1 {
 		must(t, b.SetLimit(&conclavepb.Limit{Subject: ofUser(fmt.Sprint(n)), Reads: 1}))
 	}
 	if err := b.SetLimit(&conclavepb.Limit{Subject: ofUser("more"), Reads: 1}); !errors.Is(err, ErrTooManyLimits) {
 		t.Errorf("one too many: %v", err)
 	}
+
 	must(t, b.SetLimit(&conclavepb.Limit{Subject: ofUser("7"), Reads: 2}))
 	b.commit()
 }

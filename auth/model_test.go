@@ -22,6 +22,7 @@ func (n *naive) permits(user string, want authpb.Permission_Type, key, end strin
 	if slices.Contains(n.users[user], Root) {
 		return true
 	}
+
 	points := []string{key} // start keys of segments that each permission covers fully or not at all
 	open := end == openEnd
 	var perms []*authpb.Permission
@@ -42,11 +43,13 @@ func (n *naive) permits(user string, want authpb.Permission_Type, key, end strin
 			}
 		}
 	}
+
 	for _, at := range points {
 		if !slices.ContainsFunc(perms, func(p *authpb.Permission) bool { return holds(p, at) }) {
 			return false
 		}
 	}
+
 	// Only an open-ended permission covers the keys after the last boundary.
 	return !open || slices.ContainsFunc(perms, func(p *authpb.Permission) bool { return string(p.RangeEnd) == openEnd })
 }
@@ -91,6 +94,7 @@ func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 	_, isRole := n.roles[role]
 	roles, isUser := n.users[user]
 	key, end := randomRange(rng)
+
 	var err error
 	var allowed bool
 	switch rng.IntN(20) {
@@ -154,6 +158,7 @@ func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 			n.roles[role] = append(slices.DeleteFunc(n.roles[role], func(o *authpb.Permission) bool { return string(o.Key) == key && string(o.RangeEnd) == end }), p)
 		}
 	}
+
 	if allowed != (err == nil) {
 		t.Fatalf("user %s with %v, role %s %v, range [%q, %q): %v, want success: %t", user, roles, role, n.roles[role], key, end, err, allowed)
 	}
@@ -165,6 +170,7 @@ func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 	user := pick(rng, "u", 6)
 	key, end := randomRange(rng)
 	prev := rng.IntN(4) == 0
+
 	var req any
 	var method string
 	var want bool
@@ -186,6 +192,7 @@ func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 		req = &pb.WatchCreateRequest{Key: []byte(key), RangeEnd: []byte(end)}
 		want = n.permits(user, read, key, end)
 	}
+
 	_, exists := n.users[user]
 	id := &Identity{User: user, Revision: v.Revision()}
 	err := Authorize(v, id, method, req, leased{})
@@ -220,6 +227,7 @@ func TestAuthorize_model(t *testing.T) {
 	if testing.Short() {
 		decisions /= 10
 	}
+
 	rng := rand.New(rand.NewPCG(7, 7))
 	allowed := 0
 	const rounds = 50
@@ -228,6 +236,7 @@ func TestAuthorize_model(t *testing.T) {
 		n := &naive{roles: make(map[string][]*authpb.Permission), users: make(map[string][]string)}
 		b.enable()
 		n.users[Root] = []string{Root}
+
 		for step := range 100 {
 			for range 1 + rng.IntN(3) {
 				n.change(t, rng, b.Store)
@@ -235,6 +244,7 @@ func TestAuthorize_model(t *testing.T) {
 			if rng.IntN(3) == 0 {
 				b.commit()
 			}
+
 			if step%25 == 24 {
 				b.commit()
 				loaded := b.load()
@@ -243,6 +253,7 @@ func TestAuthorize_model(t *testing.T) {
 				}
 				b.Store = loaded
 			}
+
 			for range decisions / rounds / 100 {
 				if n.decide(t, rng, b.Current()) {
 					allowed++
@@ -250,6 +261,7 @@ func TestAuthorize_model(t *testing.T) {
 			}
 		}
 	}
+
 	if share := float64(allowed) / float64(decisions); share < 0.05 || share > 0.95 {
 		t.Errorf("%.2f of the requests were allowed: the inputs are too one-sided", share)
 	}
@@ -264,11 +276,13 @@ func TestView_staysAsItIs(t *testing.T) {
 	must(t, b.IssueToken(TokenHash{1}, Token{User: "alice", Deadline: 5}, b.Current().User("alice").Credential(), 1))
 	b.commit()
 	v := b.View()
+
 	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, "c", "d")}))
 	must(t, b.RoleRevokePermission(&pb.AuthRoleRevokePermissionRequest{Role: "r", Key: []byte("a"), RangeEnd: []byte("b")}))
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "alice"}))
 	must(t, b.Disable(nil))
 	b.commit()
+
 	if _, found := v.Token(TokenHash{1}); !v.Enabled() || !found || v.User("alice") == nil || len(v.Role("r").Permissions()) != 1 {
 		t.Errorf("the view changed: %+v", v)
 	}

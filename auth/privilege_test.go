@@ -85,6 +85,7 @@ func TestRight_renew(t *testing.T) {
 	b.user("bob", "none")
 	b.enable()
 	b.commit()
+
 	for _, c := range []struct {
 		user string
 		r    *conclavepb.IssueRequest

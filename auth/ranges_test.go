@@ -48,6 +48,7 @@ func FuzzRanges_model(tf *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := reader(data)
 		n := naive{roles: map[string][]*authpb.Permission{"r": nil}, users: map[string][]string{"u": {"r"}}}
@@ -59,6 +60,7 @@ func FuzzRanges_model(tf *testing.F) {
 			}
 		}
 		n.roles["r"] = perms
+
 		g := grantOf(perms)
 		key, end := r.bytes(), r.bytes()
 		for want, have := range map[authpb.Permission_Type]ranges{read: g.read, write: g.write} {
@@ -69,6 +71,7 @@ func FuzzRanges_model(tf *testing.F) {
 			if explained := Explain(n.roles, want == write, key, end) != nil; explained != permitted {
 				t.Errorf("%v of [%q, %q) with %v is explained: %t", want, key, end, perms, explained)
 			}
+
 			for i, s := range have {
 				if s.empty() || (i > 0 && (have[i-1].hi == "" || have[i-1].hi >= s.lo)) {
 					t.Errorf("%v are merged into %v", perms, have)

@@ -22,6 +22,7 @@ func storeFrom(t *testing.T, statements string) *Store {
 			t.Fatal(err)
 		}
 	}
+
 	for statement := range strings.SplitSeq(statements, ";") {
 		switch w := strings.Fields(statement); w[0] {
 		case "on":
@@ -43,6 +44,7 @@ func storeFrom(t *testing.T, statements string) *Store {
 			}
 		}
 	}
+
 	s.Freeze()
 	return s
 }
@@ -76,11 +78,13 @@ func TestRestrict(t *testing.T) {
 	} {
 		s := storeFrom(t, c.target)
 		later := storeFrom(t, c.later).View()
+
 		changes := s.Restrict(later)
 		got, _ := s.Freeze()
 		if want := summaryOf(storeFrom(t, c.want).View()); summaryOf(got) != want || len(changes) != c.changes {
 			t.Errorf("%s: got %s, want %s; changes %q", name, summaryOf(got), want, changes)
 		}
+
 		for _, u := range got.users.All() {
 			if u.identity.Revision <= later.revision {
 				t.Errorf("%s: signed tokens of %s stay valid", name, u.name)
@@ -106,6 +110,7 @@ func TestAddsNothingTo(t *testing.T) {
 		target := storeFrom(t, newest)
 		between.Restrict(storeFrom(t, newest).View())
 		target.Restrict(storeFrom(t, newest).View())
+
 		if err := c.change(between); err != nil {
 			t.Fatal(err)
 		}

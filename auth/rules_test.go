@@ -27,9 +27,11 @@ func TestRules_everyMethodHasOne(t *testing.T) {
 		}
 		return true
 	})
+
 	if seen < 40 {
 		t.Errorf("only %d methods were found", seen)
 	}
+
 	for method, r := range rules {
 		if r.who == 0 || (r.may != nil && r.who != user && r.privilege == "" && !r.anyPrivilege) {
 			t.Errorf("%s: %+v", method, r)
@@ -62,6 +64,7 @@ func TestRules_matrix(t *testing.T) {
 	b.user("u", "mixed")
 	b.user("nothing")
 	b.enable()
+
 	leases := leased{1: {"b/1", "w/1"}, 2: {"b/1", "r/1"}, 4: {}}
 	k := func(s string) []byte { return []byte(s) }
 	for _, c := range []struct {
@@ -155,6 +158,7 @@ func TestRules_matrix(t *testing.T) {
 		if err := b.may(Root, c.method, c.req, leases); err != nil && c.method != "/some.Other/Method" {
 			t.Errorf("root, %s: %v", c.method, err)
 		}
+
 		open := strings.HasSuffix(c.method, "/AuthStatus")
 		if err := Authorize(b.Current(), nil, c.method, c.req, leases); open != (err == nil) {
 			t.Errorf("anonymous, %s: %v", c.method, err)
@@ -163,6 +167,7 @@ func TestRules_matrix(t *testing.T) {
 			t.Errorf("a user that does not exist, %s: %v", c.method, err)
 		}
 	}
+
 	must(t, b.Disable(nil))
 	if err := Authorize(b.Current(), nil, pb.KV_Compact_FullMethodName, nil, nil); err != nil {
 		t.Errorf("while authentication is off: %v", err)
@@ -222,6 +227,7 @@ func TestAuthorize_allocatesNothing(t *testing.T) {
 	b.role("r", perm(both, "a", "b"), perm(both, "c", "d"))
 	b.user("u", "r")
 	b.enable()
+
 	v := b.Current()
 	id := b.Current().User("u").Identity()
 	for method, req := range map[string]any{
@@ -258,16 +264,19 @@ func TestAuthorize_leasesOfATransaction(t *testing.T) {
 	b.role("r", perm(authpb.Permission_READWRITE, "w/", "w0"))
 	b.user("u", "r")
 	b.enable()
+
 	leases := &counted{leased: leased{1: {"w/1", "w/2", "w/3"}, 2: {"b/1"}}}
 	puts := &pb.TxnRequest{}
 	for range 100 {
 		puts.Success = append(puts.Success, putOp(&pb.PutRequest{Key: []byte("w/9"), Lease: 1}))
 	}
 	deep := &pb.TxnRequest{Success: []*pb.RequestOp{nested(puts)}, Failure: []*pb.RequestOp{nested(puts)}}
+
 	id := b.Current().User("u").Identity()
 	if err := Authorize(b.Current(), id, pb.KV_Txn_FullMethodName, deep, leases); err != nil || leases.seen != 3 {
 		t.Errorf("error %v after checking %d keys, want nil and 3", err, leases.seen)
 	}
+
 	deep.Failure = append(deep.Failure, putOp(&pb.PutRequest{Key: []byte("w/9"), Lease: 2}))
 	if err := Authorize(b.Current(), id, pb.KV_Txn_FullMethodName, deep, leases); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("with a lease on a key that the user may not write: %v", err)

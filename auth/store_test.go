@@ -42,6 +42,7 @@ func TestStore_rules(t *testing.T) {
 	}
 	enable := func() error { return b.Enable(nil) }
 	disable := func() error { return b.Disable(nil) }
+
 	for i, c := range []struct {
 		do       func() error
 		err      error
@@ -95,6 +96,7 @@ func TestStore_rules(t *testing.T) {
 		if !errors.Is(err, c.err) || (err == nil) != (c.err == nil) || b.Current().Revision() != c.revision {
 			t.Fatalf("step %d: %v at revision %d, want %v at %d", i, err, b.Current().Revision(), c.err, c.revision)
 		}
+
 		if i%3 == 0 {
 			b.commit()
 		}
@@ -102,6 +104,7 @@ func TestStore_rules(t *testing.T) {
 			t.Fatalf("step %d: the file holds\n%s\ninstead of\n%s", i, got, want)
 		}
 	}
+
 	if roles := b.Current().User("u").Roles(); len(roles) != 0 {
 		t.Errorf("a deleted role is still granted: %v", roles)
 	}
@@ -137,6 +140,7 @@ func TestOpen_etcdsRecords(t *testing.T) {
 		must(t, err)
 		must(t, tx.Bucket([]byte(bucket)).Put([]byte(key), value))
 	}
+
 	must(t, b.db.Update(func(tx *bbolt.Tx) error {
 		must(t, newChanges().Write(tx))
 		must(t, tx.Bucket(bucketAuth).Put(keyRevision, number(9)))
@@ -147,6 +151,7 @@ func TestOpen_etcdsRecords(t *testing.T) {
 		}})
 		return nil
 	}))
+
 	b.Store = b.load()
 	u := b.View().User("u")
 	if !b.View().Enabled() || b.View().Revision() != 9 || u.Identity().Revision != 9 || !u.HasPassword() {
@@ -157,6 +162,7 @@ func TestOpen_etcdsRecords(t *testing.T) {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
+
 	must(t, b.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketUsers).Put([]byte("bad"), []byte{255}) }))
 	err := b.db.View(func(tx *bbolt.Tx) error { _, err := Open(tx); return err })
 	if !errors.Is(err, errCorrupt) {
@@ -172,12 +178,14 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	b.user("u", "r")
 	b.user("v", "r")
 	b.enable()
+
 	put := &pb.PutRequest{Key: []byte("a")}
 	ask := func(id *Identity) error {
 		return Authorize(b.Current(), id, pb.KV_Put_FullMethodName, put, leased{})
 	}
 	u := b.Current().User("u").Identity()
 	v := b.Current().User("v").Identity()
+
 	b.user("w", "other")
 	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "other", Perm: perm(both, "x", "")}))
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "v", HashedPassword: hashed("new")}))
@@ -187,10 +195,12 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	if err := ask(v); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("after a change of the password: %v", err)
 	}
+
 	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, "x", "")}))
 	if err := ask(u); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("after a change of a role: %v", err)
 	}
+
 	u = b.Current().User("u").Identity()
 	must(t, b.Disable(nil))
 	must(t, b.Enable(nil))
@@ -200,11 +210,13 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	if err := ask(b.Current().User("u").Identity()); err != nil {
 		t.Error(err)
 	}
+
 	u = b.Current().User("u").Identity()
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "u"}))
 	if err := ask(u); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("a deleted user: %v", err)
 	}
+
 	b.user("u", "r")
 	if err := ask(u); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("a recreated user: %v", err)

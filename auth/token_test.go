@@ -25,6 +25,7 @@ func TestToken_endsWithWhatItStandsFor(t *testing.T) {
 	if err := b.issue(0, "u", 100); !errors.Is(err, ErrNotEnabled) {
 		t.Errorf("while authentication is off: %v", err)
 	}
+
 	b.enable()
 	for n, user := range []string{"u", "v", "u", Root} {
 		must(t, b.issue(n, user, 100))
@@ -36,14 +37,17 @@ func TestToken_endsWithWhatItStandsFor(t *testing.T) {
 	if !b.has(0) || !b.has(1) || !b.has(2) || !b.has(3) {
 		t.Fatal("a token is gone after a restart")
 	}
+
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "u", HashedPassword: hashed("new")}))
 	if b.has(0) || b.has(2) || !b.has(1) {
 		t.Error("changing a password must revoke exactly that user's tokens")
 	}
+
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "v"}))
 	if b.has(1) || !b.has(3) {
 		t.Error("deleting a user must revoke exactly that user's tokens")
 	}
+
 	must(t, b.Disable(nil))
 	b.commit()
 	b.Store = b.load()
@@ -78,14 +82,17 @@ func TestToken_bounds(t *testing.T) {
 	if b.Current().Tokens() != maxUserTokens || b.has(49) || !b.has(50) {
 		t.Errorf("%d tokens; those that expire first must be evicted", b.Current().Tokens())
 	}
+
 	b.RenewTokens([]TokenHash{hash(50), hash(7)}, 90_000, 1)
 	if b.has(7) {
 		t.Error("a renewal restored an evicted token")
 	}
+
 	b.RenewTokens(nil, 0, sweepEvery+1090) // those up to 1090 have expired
 	if b.Current().Tokens() != 1 || !b.has(50) {
 		t.Errorf("%d tokens after those that expired were dropped", b.Current().Tokens())
 	}
+
 	b.commit()
 	if got, want := dumpView(t, b.load().View()), dumpView(t, b.View()); got != want {
 		t.Errorf("the file holds\n%s\ninstead of\n%s", got, want)

@@ -25,6 +25,7 @@ func TestRestorableMetrics_fromStats(t *testing.T) {
 		registry.MustRegister(restorableMetrics(func() *conclavepb.RaftReport {
 			return &conclavepb.RaftReport{MemberId: "1", Leader: leader, LeaderSeconds: 9000, Backup: backupReport(stats, backup.Options{Every: time.Hour})}
 		}))
+
 		expect := func(step string, want map[string]float64) {
 			t.Helper()
 			families, err := registry.Gather()
@@ -44,14 +45,18 @@ func TestRestorableMetrics_fromStats(t *testing.T) {
 				t.Errorf("%s: got %v, %v; want %v", step, got, err, want)
 			}
 		}
+
 		unix := float64(now.Unix())
 		want := map[string]float64{"restorable_revision": 7, "restorable_timestamp_seconds": unix - 60, "confirmed_timestamp_seconds": unix - 1, "conflict": 1, "incomplete": 1}
 		expect("leader", want)
+
 		time.Sleep(5 * time.Minute)
 		want["unconfirmed"] = 1
 		expect("five minutes later", want)
+
 		leader = "2"
 		expect("follower", nil)
+
 		leader = "1"
 		stats.Last = backup.Good{}
 		stats.Conflict = ""

@@ -35,16 +35,19 @@ func TestCloser_stepHangs(t *testing.T) {
 						ended <- name
 					}
 				}
+
 				d := &closer{}
 				d.onClose(step("state"))
 				d.onClose(step("log"))
 				d.onCloseIndependent(step("clients"))
+
 				timeout := time.Minute
 				if c.hang != "" {
 					timeout = time.Second
 				}
 				d.close(timeout, zerolog.Nop())
 				close(ended)
+
 				var got []string
 				for name := range ended {
 					got = append(got, name)

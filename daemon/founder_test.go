@@ -16,6 +16,7 @@ func TestBackups_unavailableStopsOnlyFounders(t *testing.T) {
 	c.BackupTo = t.TempDir()
 	c.BackupEncryptTo = []string{filepath.Join(t.TempDir(), "unmounted.pub")}
 	c.InitialClusterState = config.ClusterStateAuto
+
 	for _, joins := range []bool{true, false} {
 		h, err := host.New(c, zerolog.Nop())
 		if err != nil {
@@ -25,6 +26,7 @@ func TestBackups_unavailableStopsOnlyFounders(t *testing.T) {
 		if err := b.checkBackups(t.Context()); err != nil {
 			t.Fatalf("before the decision: %v", err)
 		}
+
 		h.ID.Joining = joins
 		if err := b.checkFounder(t.Context()); (err == nil) != joins {
 			t.Errorf("joins %t: got %v", joins, err)

@@ -31,10 +31,12 @@ func TestDaemon_givesWayWithAnEmptyDirectory(t *testing.T) {
 			if err := dir.Save(datadir.Identity{Format: datadir.Format}); err != nil {
 				t.Fatal(err)
 			}
+
 			ctx, cancel := context.WithCancelCause(t.Context())
 			cancel(c.cause)
 			d := &gate{attempt: &attempt{host: &host.Host{Dir: dir, Fresh: c.fresh}}}
 			d.discardIfOlder(ctx)
+
 			if _, found, err := dir.Load(); found == c.gone || err != nil {
 				t.Errorf("identity found: %t, error %v", found, err)
 			}

@@ -17,11 +17,13 @@ func TestRun_portZero(t *testing.T) {
 	cfg.ListenPeerURLs = MustParseURLs("http://127.0.0.1:0")
 	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
+
 	for range 2 {
 		d, err := New(cfg, zerolog.Nop())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithCancel(t.Context())
 		exited := make(chan error, 1)
 		go func() { exited <- d.Run(ctx) }()
@@ -30,10 +32,12 @@ func TestRun_portZero(t *testing.T) {
 		case err := <-exited:
 			t.Fatal(err)
 		}
+
 		got := slices.Concat(d.served().host.ID.PeerURLs, d.served().host.ID.ClientURLs)
 		if want := []string{"http://" + d.served().peers[0].Addr().String(), d.served().clients.ClientURLs()[0].String()}; !slices.Equal(got, want) {
 			t.Errorf("advertises %q, listens on %q", got, want)
 		}
+
 		cancel()
 		if err := <-exited; err != nil {
 			t.Fatal(err)
@@ -48,6 +52,7 @@ func TestRun_stoppedWhileStarting(t *testing.T) {
 	cfg.ListenPeerURLs = MustParseURLs("http://127.0.0.1:0")
 	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
+
 	for _, step := range []string{"ready to serve", "continuing from the data directory"} {
 		ctx, cancel := context.WithCancel(t.Context())
 		d, err := New(cfg, zerolog.New(io.Discard).Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, msg string) {

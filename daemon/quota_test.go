@@ -8,6 +8,7 @@ import (
 // The advice is always safe to follow: a recommended quota leaves space for writes.
 func TestQuotaAdvice(t *testing.T) {
 	const mib = 1 << 20
+
 	for _, c := range []struct {
 		name               string
 		quota, used, holds int64

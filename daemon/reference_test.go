@@ -56,6 +56,7 @@ func describe(t *testing.T) map[string]string {
 		}
 		return urls
 	}
+
 	cfg := NewConfig()
 	cfg.DataDir = filepath.Join(dir, "data")
 	cfg.AuditLog = filepath.Join(dir, "audit.log")
@@ -68,6 +69,7 @@ func describe(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	ended := make(chan error, 1)
@@ -79,6 +81,7 @@ func describe(t *testing.T) map[string]string {
 	case <-time.After(time.Minute):
 		t.Fatal("timed out waiting for the member to become ready")
 	}
+
 	descs := make(chan *prometheus.Desc)
 	go func() { d.served().registry.Describe(descs); close(descs) }()
 	help := map[string]string{}
@@ -89,6 +92,7 @@ func describe(t *testing.T) map[string]string {
 		}
 		help[found[1]] = found[2]
 	}
+
 	stop()
 	if err := <-ended; err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ func TestKnownMember_whileJoining(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer machine.Close()
+
 	reg := prometheus.NewRegistry()
 	mesh := raftstore.NewMesh(mesh.Config{Self: 4, Log: zerolog.Nop(), Registry: reg})
 	defer mesh.Close()
@@ -32,6 +33,7 @@ func TestKnownMember_whileJoining(t *testing.T) {
 	d.security = &security{attempt: d}
 	d.repairer = &repairer{attempt: d}
 	d.running.Store(member.New(member.Config{ID: 4, Log: zerolog.Nop(), Registry: reg}, mesh, machine))
+
 	table := func(index uint64, ids ...uint64) {
 		conf := &conclavepb.Configuration{}
 		for _, id := range ids {
@@ -40,6 +42,7 @@ func TestKnownMember_whileJoining(t *testing.T) {
 		machine.Configure(index, 1, conf)
 		machine.Publish()
 	}
+
 	check := func(when string, want ...uint64) {
 		t.Helper()
 		for id := uint64(1); id <= 5; id++ {
@@ -52,6 +55,7 @@ func TestKnownMember_whileJoining(t *testing.T) {
 			}
 		}
 	}
+
 	check("before there is a table", 1, 2, 3, 4)
 	table(1, 1, 3)
 	check("with an old table", 1, 2, 3, 4)

@@ -25,6 +25,7 @@ func stopWithDelay(t *testing.T, delay time.Duration, serving bool) (d *Daemon, 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	exited = make(chan error, 1)
@@ -36,6 +37,7 @@ func stopWithDelay(t *testing.T, delay time.Duration, serving bool) (d *Daemon, 
 			t.Fatal(err)
 		}
 	}
+
 	return d, exited
 }
 

@@ -25,12 +25,14 @@ func TestDecide_standbyProbes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := d.assignPorts(ctx); err != nil {
 		t.Fatal(err)
 	}
 	defer d.ports.Close()
+
 	a := d.current.Load()
 	a.host.SetIdentity(datadir.Identity{MemberID: 1, Started: true, Removed: "yesterday"})
 	a.host.Config.ListenMetricsURLs = a.host.Config.ListenClientURLs // a port that is already bound
@@ -38,12 +40,14 @@ func TestDecide_standbyProbes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.host.Dir.Close()
+
 	exited := make(chan error, 1)
 	go func() { exited <- a.decide(ctx) }()
 	defer func() {
 		cancel()
 		t.Log(<-exited)
 	}()
+
 	for path, want := range map[string]int{"/livez": http.StatusOK, "/readyz": http.StatusServiceUnavailable} {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, a.host.Config.ListenMetricsURLs[0].String()+path, nil)
 		if err != nil {

@@ -91,6 +91,7 @@ func TestConsult_startThatWaits(t *testing.T) {
 	peer.StartTLS()
 	defer peer.Close()
 	url := strings.Replace(peer.URL, "https:", "http:", 1)
+
 	cfg := NewConfig()
 	cfg.Name = "m1"
 	cfg.DataDir = t.TempDir() + "/m1"
@@ -99,6 +100,7 @@ func TestConsult_startThatWaits(t *testing.T) {
 	cfg.AdvertisePeerURLs = MustParseURLs("http://127.0.0.1:1")
 	cfg.AdvertiseClientURLs = MustParseURLs("http://127.0.0.1:3")
 	cfg.InitialCluster = "m1=http://127.0.0.1:1,m2=" + url + ",m3=http://127.0.0.1:2"
+
 	log := &lines{want: "m2 (" + url + ") uses TLS: use https", seen: make(chan struct{})}
 	d, err := New(cfg, zerolog.New(log))
 	if err != nil {
@@ -107,6 +109,7 @@ func TestConsult_startThatWaits(t *testing.T) {
 	status := d.current.Load().status
 	status.first = 10 * time.Millisecond
 	status.max = 20 * time.Millisecond
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- d.Run(ctx) }()
@@ -115,6 +118,7 @@ func TestConsult_startThatWaits(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("the log does not report that the peer uses TLS")
 	}
+
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)

@@ -27,6 +27,7 @@ func TestHandler_headers(t *testing.T) {
 		if r.StatusCode != http.StatusOK || !strings.HasPrefix(r.Header.Get("Content-Type"), kind) {
 			t.Errorf("%q: %d %s", path, r.StatusCode, r.Header.Get("Content-Type"))
 		}
+
 		csp := r.Header.Get("Content-Security-Policy")
 		for _, want := range []string{"default-src 'none'", "connect-src 'self'", "frame-ancestors 'none'", "require-trusted-types-for 'script'"} {
 			if !strings.Contains(csp, want) {
@@ -36,6 +37,7 @@ func TestHandler_headers(t *testing.T) {
 		if strings.Contains(csp, "unsafe") || r.Header.Get("X-Content-Type-Options") != "nosniff" || r.Header.Get("Set-Cookie") != "" {
 			t.Errorf("%q: %v", path, r.Header)
 		}
+
 		if again := get("GET", Path+path, "If-None-Match", r.Header.Get("ETag")); again.StatusCode != http.StatusNotModified {
 			t.Errorf("%q again: %d", path, again.StatusCode)
 		}

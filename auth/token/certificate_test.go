@@ -17,6 +17,7 @@ func TestCertificateUser(t *testing.T) {
 		}
 		return u
 	}
+
 	alice := pkix.Name{CommonName: "alice"}
 	a := uri("spiffe://example.com/alice")
 	b := uri("spiffe://example.com/bob")
@@ -38,6 +39,7 @@ func TestCertificateUser(t *testing.T) {
 			t.Errorf("by %s of %v, %v, %v: %q, want %q", c.by, c.cert.Subject, c.cert.URIs, c.cert.DNSNames, got, c.want)
 		}
 	}
+
 	if CertificateUser("email") != nil {
 		t.Error("CertificateUser accepts an unknown kind of name")
 	}

@@ -17,6 +17,7 @@ func TestJWT_audience(t *testing.T) {
 	if err := os.WriteFile(file, key, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	parse := func(more string) *JWT {
 		j, err := Parse("jwt,sign-method=HS256,priv-key=" + file + more)
 		if err != nil {
@@ -26,6 +27,7 @@ func TestJWT_audience(t *testing.T) {
 	}
 	ours := parse(",audience=kv")
 	anybody := parse("")
+
 	signed := func(audience any) string {
 		c := jwt.MapClaims{"username": "alice", "revision": 7, "exp": time.Now().Add(time.Minute).Unix()}
 		if audience != nil {
@@ -37,6 +39,7 @@ func TestJWT_audience(t *testing.T) {
 		}
 		return text
 	}
+
 	for what, c := range map[string]struct {
 		token string
 		taken bool

@@ -22,6 +22,7 @@ func FuzzJWT_forged(tf *testing.F) {
 	edPriv, edPub := edPair(f)
 	secret := []byte(rand.Text()) // each fuzzing process needs its own, or the seeds of another would be valid
 	known := [][]byte{nil, []byte("x"), rsaPub, ecPub, edPub}
+
 	type signer struct {
 		*JWT
 		good string
@@ -34,6 +35,7 @@ func FuzzJWT_forged(tf *testing.F) {
 		}
 		good := issue(f, j, "alice")
 		signers = append(signers, signer{j, good})
+
 		parts := strings.Split(good, ".")
 		var raw [3][]byte
 		for i, p := range parts {
@@ -44,11 +46,13 @@ func FuzzJWT_forged(tf *testing.F) {
 		f.Add(string(raw[0]), string(raw[1]), raw[2], byte(0))
 		f.Add(string(raw[0]), `{"username":"root","revision":1,"exp":99999999999}`, raw[2], byte(1))
 	}
+
 	for i, header := range []string{
 		`{"alg":"none"}`, `{"alg":"HS256","typ":"JWT"}`, `{"alg":"RS256","jwk":{}}`, `{"alg":"hs256"}`, `{"alg":["RS256"]}`, `{"alg":"RS256","alg":"none"}`, `{`, ``,
 	} {
 		f.Add(header, `{"username":"root","revision":18446744073709551615,"exp":99999999999}`, []byte{}, byte(i))
 	}
+
 	f.Fuzz(func(t *testing.T, header, claims string, signature []byte, with byte) {
 		encode := base64.RawURLEncoding.EncodeToString
 		signed := encode([]byte(header)) + "." + encode([]byte(claims))
@@ -58,6 +62,7 @@ func FuzzJWT_forged(tf *testing.F) {
 			t.Fatal(err)
 		}
 		forged = append(forged, signed+"."+encode(mac))
+
 		for _, s := range signers {
 			for _, text := range forged {
 				if id, err := s.Identify(text); err == nil && text != s.good {

@@ -73,6 +73,7 @@ func TestJWT_methods(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		verifiers := []*JWT{signer}
 		if pub != nil {
 			only, err := NewJWT(method, nil, pub, time.Minute)
@@ -84,10 +85,12 @@ func TestJWT_methods(t *testing.T) {
 			}
 			verifiers = append(verifiers, only)
 		}
+
 		for _, v := range verifiers {
 			if user, revision, err := v.Verify(text); err != nil || user != "alice" || revision != 12 {
 				t.Errorf("%s: %q, %d, %v", method, user, revision, err)
 			}
+
 			for i := 0; i < len(text); i += 7 {
 				forged := []byte(text)
 				if forged[i] ^= 1; forged[i] == '.' || text[i] == '.' {
@@ -109,6 +112,7 @@ func TestJWT_forged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key, err := jwt.ParseRSAPrivateKeyFromPEM(priv)
 	if err != nil {
 		t.Fatal(err)
@@ -117,6 +121,7 @@ func TestJWT_forged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	later := time.Now().Add(time.Minute).Unix()
 	good := jwt.MapClaims{"username": "root", "revision": 1, "exp": later}
 	for what, c := range map[string]struct {
@@ -144,6 +149,7 @@ func TestJWT_forged(t *testing.T) {
 			t.Errorf("%s: accepted", what)
 		}
 	}
+
 	text, err := jwt.NewWithClaims(jwt.SigningMethodRS256, good).SignedString(key)
 	if err != nil {
 		t.Fatal(err)
@@ -162,6 +168,7 @@ func TestParse_options(t *testing.T) {
 		}
 		return path
 	}
+
 	priv, pub := ecPair(t, elliptic.P256())
 	_, otherPub := ecPair(t, elliptic.P256())
 	_, largePub := ecPair(t, elliptic.P384())
@@ -169,6 +176,7 @@ func TestParse_options(t *testing.T) {
 	public := write("pub", pub)
 	other := write("other", otherPub)
 	large := write("large", largePub)
+
 	for value, want := range map[string]string{
 		"simple":                                "",
 		"jwt,sign-method=ES256,priv-key=" + key: "",

@@ -34,10 +34,12 @@ func TestJWT_known(t *testing.T) {
 		if err != nil || first.User != "alice" || first.Revision != 7 {
 			t.Fatal(first, err)
 		}
+
 		j.verify = []byte("another secret") // verifying the token again would now fail
 		if again, err := j.Identify(text); err != nil || again != first {
 			t.Errorf("a cached token: %v, %v", again, err)
 		}
+
 		for _, forged := range []string{text + "x", text[:len(text)-1], ""} {
 			if id, err := j.Identify(forged); err == nil {
 				t.Errorf("%q was accepted as %s's token", forged, id.User)
@@ -46,10 +48,12 @@ func TestJWT_known(t *testing.T) {
 		if n := len(j.known.young) + len(j.known.old); n != 1 {
 			t.Errorf("%d tokens are cached, want 1", n)
 		}
+
 		time.Sleep(time.Minute - time.Nanosecond)
 		if _, err := j.Identify(text); err != nil {
 			t.Errorf("just before expiry: %v", err)
 		}
+
 		time.Sleep(time.Nanosecond)
 		j.verify = j.sign
 		if _, err := j.Identify(text); err == nil {
@@ -82,6 +86,7 @@ func TestJWT_knownIsBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 3 * maxVerified {
 		if _, err := j.Identify(issue(t, j, fmt.Sprint(i))); err != nil {
 			t.Fatal(err)
@@ -92,6 +97,7 @@ func TestJWT_knownIsBounded(t *testing.T) {
 			}
 		}
 	}
+
 	if n := len(j.known.young) + len(j.known.old); n > 2*maxVerified {
 		t.Errorf("%d tokens are cached", n)
 	}
@@ -105,6 +111,7 @@ func BenchmarkJWT_identify(b *testing.B) {
 		b.Fatal(err)
 	}
 	text := issue(b, j, "alice")
+
 	b.Run("verified each time", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
@@ -113,6 +120,7 @@ func BenchmarkJWT_identify(b *testing.B) {
 			}
 		}
 	})
+
 	b.Run("known", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {

@@ -35,9 +35,11 @@ func FuzzParse_options(tf *testing.F) {
 	if err := errors.Join(os.WriteFile(dir+"/key", priv, 0o600), os.WriteFile(dir+"/pub", pub, 0o600)); err != nil {
 		f.Fatal(err)
 	}
+
 	for _, seed := range []string{"simple", "jwt,sign-method=HS256,priv-key=key,ttl=1d,audience=a", "jwt,sign-method=EdDSA,priv-key=key,pub-key=pub"} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, value string) {
 		// Key files are only read from dir.
 		j, err := Parse(strings.ReplaceAll(strings.ReplaceAll(value, "/", ""), "-key=", "-key="+dir+"/"))
@@ -59,6 +61,7 @@ func FuzzNewJWT_keyFile(tf *testing.F) {
 		block, _ := pem.Decode(file)
 		f.Add(block.Type, block.Bytes)
 	}
+
 	f.Fuzz(func(t *testing.T, kind string, der []byte) {
 		file := pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 		for _, method := range []string{"ES256", "EdDSA", "RS256"} {
@@ -85,6 +88,7 @@ func FuzzJWT_signedClaims(tf *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(fuzzClaims)
 	f.Add(`{"username":"root","revision":1,"exp":999999999,"nbf":1}`)
 	f.Fuzz(func(t *testing.T, claims string) {
@@ -94,6 +98,7 @@ func FuzzJWT_signedClaims(tf *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		id, err := j.Identify(signed + "." + encode(mac))
 		if err != nil {
 			if claims == fuzzClaims {
@@ -101,6 +106,7 @@ func FuzzJWT_signedClaims(tf *testing.F) {
 			}
 			return
 		}
+
 		var want struct {
 			Username string
 			Revision *uint64

@@ -102,6 +102,7 @@ func TestLogins_bcryptOnce(t *testing.T) {
 	p := NewPasswords(MinCost)
 	l := NewLogins(p)
 	hash := hashOf(t, p, "secret")
+
 	var work sync.WaitGroup
 	var tokens sync.Map
 	for range 50 {
@@ -119,11 +120,13 @@ func TestLogins_bcryptOnce(t *testing.T) {
 		})
 	}
 	work.Wait()
+
 	n := 0
 	tokens.Range(func(any, any) bool { n++; return true })
 	if n != 1 {
 		t.Errorf("50 concurrent logins got %d tokens, want 1", n)
 	}
+
 	occupy(t, p) // no password can be checked any more
 	enter := func(user string, hash []byte, password string) error {
 		login, err := l.Enter(t.Context(), user, hash, password)
@@ -135,6 +138,7 @@ func TestLogins_bcryptOnce(t *testing.T) {
 	if err := enter("u", hash, "secret"); err != nil {
 		t.Errorf("a cached login: %v", err)
 	}
+
 	other := append([]byte{}, hash...)
 	other[20] ^= 1
 	for what, err := range map[string]error{

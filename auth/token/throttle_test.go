@@ -49,17 +49,20 @@ func TestThrottle_delays(t *testing.T) {
 		if waited, err := try(t, th, "root", "10.0.0.1", true); !errors.Is(err, ErrSlowed) || waited != 0 {
 			t.Errorf("a login that is due in 6.4 s: %v after %v", err, waited)
 		}
+
 		for user, source := range map[string]string{"root": "10.0.0.2", "alice": "10.0.0.1", "roo": "t10.0.0.1"} {
 			if waited, err := try(t, th, user, source, true); err != nil || waited != 0 {
 				t.Errorf("%s from %s waited %v, %v", user, source, waited, err)
 			}
 		}
+
 		for range 20 {
 			time.Sleep(maxDelay - longestWait)
 			if waited, err := try(t, th, "root", "10.0.0.1", false); err != nil || waited > longestWait {
 				t.Errorf("after the longest delay: %v, %v", waited, err)
 			}
 		}
+
 		time.Sleep(maxDelay)
 		if waited, err := try(t, th, "root", "10.0.0.1", true); err != nil || waited != 0 {
 			t.Errorf("the correct password after the delay: %v, %v", waited, err)
@@ -67,6 +70,7 @@ func TestThrottle_delays(t *testing.T) {
 		if len(th.pairs) != 0 {
 			t.Errorf("%d pairs are remembered after the right password", len(th.pairs))
 		}
+
 		failed, waited, refused := th.Counts()
 		if failed != 29 || waited != 23 || refused != 1 {
 			t.Errorf("counted %d failures, %d delays, %d refusals", failed, waited, refused)
@@ -104,6 +108,7 @@ func TestThrottle_manyAtOnce(t *testing.T) {
 			})
 		}
 		work.Wait()
+
 		if took := time.Since(begun); took > 2*longestWait {
 			t.Errorf("the logins were blocked for %v", took)
 		}
@@ -137,16 +142,19 @@ func TestThrottle_bounds(t *testing.T) {
 		for i := range 3 * maxPairs {
 			fail(t, th, fmt.Sprint("made up ", i), "a", 1)
 		}
+
 		if n := len(th.pairs); n > maxPairs+1 {
 			t.Errorf("%d pairs are remembered", n)
 		}
 		if waited, err := try(t, th, "root", "a", true); err != nil || waited != 3200*time.Millisecond {
 			t.Errorf("the delay was forgotten: %v, %v", waited, err)
 		}
+
 		for i := range maxDelayed {
 			fail(t, th, fmt.Sprint("made up ", i), "b", freeFailures)
 		}
 		fail(t, th, "root", "b", freeFailures)
+
 		var work sync.WaitGroup
 		for i := range maxDelayed {
 			work.Go(func() {
@@ -156,6 +164,7 @@ func TestThrottle_bounds(t *testing.T) {
 			})
 		}
 		synctest.Wait()
+
 		if _, err := try(t, th, "root", "b", false); !errors.Is(err, ErrSlowed) {
 			t.Errorf("with a full queue: %v", err)
 		}
@@ -174,15 +183,18 @@ func TestThrottle_whoGivesUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := th.Enter(ctx, "root", "a"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
+
 		first.Leave()
 		if failed, _, _ := th.Counts(); failed != 0 || len(th.pairs) != 0 {
 			t.Errorf("%d failures, %d pairs", failed, len(th.pairs))
 		}
+
 		fail(t, th, "root", "a", 7)
 		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -190,11 +202,13 @@ func TestThrottle_whoGivesUp(t *testing.T) {
 		if _, err := th.Enter(ctx, "root", "a"); !errors.Is(err, ErrSlowed) || time.Since(begun) != 0 {
 			t.Errorf("with a deadline shorter than the delay: %v", err)
 		}
+
 		ctx, cancel = context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		if _, err := th.Enter(ctx, "root", "a"); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
+
 		if waited, err := try(t, th, "root", "a", true); err != nil || waited != 600*time.Millisecond {
 			t.Errorf("%v, %v", waited, err)
 		}

@@ -20,6 +20,7 @@ func FuzzParse(tf *testing.F) {
 		f.Fatal(err)
 	}
 	defer db.Close()
+
 	f.Add(first)
 	f.Add(second)
 	f.Add(withRule(""))
@@ -28,6 +29,7 @@ func FuzzParse(tf *testing.F) {
 	f.Add(head + "roles:\n- name: !!binary YWJj\nlimits:\n- {role: abc, reads: 10, bytes: 5MiB}\n- {prefix: '', writes: 1, report-only: true}\n- {user: b, reads: 1}\n")
 	f.Add(head + "users:\n- {name: a, password-hash:" + hash + "}\n")
 	f.Add(head + "users:\n- {name: a password-hash:" + hash + "}\n")
+
 	f.Fuzz(func(t *testing.T, text string) {
 		want, err := Parse([]byte(text))
 		if err != nil {
@@ -36,6 +38,7 @@ func FuzzParse(tf *testing.F) {
 			}
 			return
 		}
+
 		var s *auth.Store
 		if err := db.View(func(tx *bbolt.Tx) (err error) { s, err = auth.Open(tx); return err }); err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ func TestPlan_limits(t *testing.T) {
 			t.Errorf("the steps are %q, want %q", got, want)
 		}
 	}
+
 	check(`
 limits:
 - {user: ci, reads: 100, bytes: 10MiB}
@@ -22,6 +23,7 @@ limits:
 `, false,
 		`add role "app"`, `limit user "ci": 100 reads, 10MiB of keys and values a second`,
 		`limit each user with the role "app": 20 writes a second`, `limit all keys: 1500kB of keys and values a second, only reported`)
+
 	check("limits:\n- {user: ci, reads: 100}\n", false,
 		`limit user "ci": 100 reads a second, replacing user "ci": 100 reads, 10MiB of keys and values a second`)
 	check("", true) // the file says nothing about limits

@@ -72,12 +72,14 @@ func TestWithLoginRules_steps(t *testing.T) {
 		add      = `add user "app", who logs in with a password`
 	)
 	withPassword := func(file string) string { return strings.Replace(file, "certificate: true", "password-hash: "+hash, 1) }
+
 	users := newStore(t)
 	applyFile(t, users, loginUsers, false)
 	present, err := Parse([]byte(withRule("")))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		file  string
 		prune bool
@@ -98,6 +100,7 @@ func TestWithLoginRules_steps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		steps, err := Plan(users.Current(), want, c.prune)
 		var got []string
 		for _, step := range WithLoginRules(steps, present.LoginRules, want, c.prune, 1000) {

@@ -98,6 +98,7 @@ roles:
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if s.Roles[0].Name != "007" {
 		t.Errorf("the name is %q", s.Roles[0].Name)
 	}

@@ -73,6 +73,7 @@ func applySteps(t *testing.T, s *auth.Store, steps []Step) (texts []string) {
 		if err != nil {
 			t.Fatalf("%s: %v", step.Text, err)
 		}
+
 		texts = append(texts, step.Text)
 	}
 	return texts
@@ -142,6 +143,7 @@ func TestPlan_steps(t *testing.T) {
 		`add user "bob", who logs in with a password`,
 		`enable authentication`,
 	}
+
 	changed := []string{
 		`grant role "app" read on prefix "/app/", replacing readwrite`,
 		`change the password of user "root"`,
@@ -150,6 +152,7 @@ func TestPlan_steps(t *testing.T) {
 		`grant user "alice" the role "app"`,
 		`grant user "alice" the role "log"`,
 	}
+
 	pruned := []string{
 		`revoke the role "log" from user "alice"`,
 		`delete user "bob"`,
@@ -157,6 +160,7 @@ func TestPlan_steps(t *testing.T) {
 		`revoke the right "backup" from role "app"`,
 		`delete role "log"`,
 	}
+
 	const empty = "version: 1\nauthentication: off\n"
 	s := newStore(t)
 	for _, tt := range []struct {
@@ -173,6 +177,7 @@ func TestPlan_steps(t *testing.T) {
 			t.Errorf("%s:\n%s\nwant\n%s", tt.name, strings.Join(got, "\n"), strings.Join(tt.want, "\n"))
 		}
 	}
+
 	if err := s.Enable(nil); err != nil {
 		t.Errorf("root is gone: %v", err)
 	}

@@ -64,6 +64,7 @@ func TestMonitor_explainRetries(t *testing.T) {
 	if err := c.explainRetries(context.DeadlineExceeded); err.Error() != "context deadline exceeded" {
 		t.Errorf("without a failed attempt: %v", err)
 	}
+
 	authErr := c.explain(t.Context(), status.Error(codes.Unavailable, NoRelay))
 	for _, last := range []error{context.DeadlineExceeded, authErr} {
 		err := c.explainRetries(last)
@@ -74,6 +75,7 @@ func TestMonitor_explainRetries(t *testing.T) {
 			t.Errorf("explained twice: %v", again)
 		}
 	}
+
 	if err := c.explainRetries(nil); err != nil {
 		t.Errorf("after success: %v", err)
 	}
@@ -87,6 +89,7 @@ func TestMonitor_warnWhenRefusedLater(t *testing.T) {
 	m1, m2 := &endpointState{}, &endpointState{}
 	c.byAddress["m1:2379"] = m1
 	c.byAddress["m2:2379"] = m2
+
 	refusal := &cause{reason: "bad certificate", permanent: true}
 	for i, step := range []struct {
 		to   *endpointState

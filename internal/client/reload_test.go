@@ -39,6 +39,7 @@ func TestConnect_readsTheCAFileAgain(t *testing.T) {
 		served.Store(new(pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileServer, CN: "m1", Hosts: []string{"127.0.0.1"}, Now: time.Now()})))
 		return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Certificate().Raw})
 	}
+
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -46,17 +47,20 @@ func TestConnect_readsTheCAFileAgain(t *testing.T) {
 	o := options("https://" + ln.Addr().String())
 	listener := &oneConnection{Listener: ln}
 	o.TLS.Cacert = pkitest.WriteFile(t, "ca.pem", rotate())
+
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return served.Load(), nil },
 	})))
 	pb.RegisterKVServer(server, &fakeMember{})
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
+
 	cl, err := o.Connect()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+
 	get := func(when string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -72,6 +76,7 @@ func TestConnect_readsTheCAFileAgain(t *testing.T) {
 		}
 		(*listener.last.Load()).Close()
 	}
+
 	get("before the rotation")
 	replace(rotate())
 	get("after the rotation")

@@ -40,6 +40,7 @@ func TestPreview_surprises(t *testing.T) {
 		setRule("ci", "app", "x"), setRule("twin", "app", "x"))
 	s.Certificates = []*pb.CertificateRecord{issued("1", "app", "app", "gone"), issued("2", "bob", "root", "")}
 	s.JoinTokens = []*pb.JoinToken{{Id: []byte{1}, By: "bob", NotAfter: 200, Used: 1}, {Id: []byte{2}, By: "bob", NotAfter: 200}}
+
 	for _, tt := range []struct {
 		request proto.Message
 		want    string // "" for no surprise
@@ -65,6 +66,7 @@ func TestPreview_surprises(t *testing.T) {
 			t.Errorf("%T{%[1]v}: got %q, want %q", tt.request, got, tt.want)
 		}
 	}
+
 	s = &State{Auth: s.Auth, NoInventory: errors.New("no TLS")}
 	if got := surprises(t, s, asRoot, Changes(deleteUser("app"))); !strings.Contains(got, "were not checked: no TLS") {
 		t.Errorf("without the inventory: %q", got)
@@ -78,6 +80,7 @@ func TestCompare_lockout(t *testing.T) {
 	loggedIn := Caller{User: "bob", Password: true, NeedsLogin: true}
 	withoutPassword := &etcd.AuthUserAddRequest{Name: "bob", Options: &authpb.UserAddOptions{NoPassword: true}}
 	recreate := Changes(deleteUser("bob"), withoutPassword, grantRole("bob", "root"))
+
 	for _, tt := range []struct {
 		caller  Caller
 		changes []*pb.AccessChange
@@ -117,6 +120,7 @@ func TestObtainedBy_followsRenewals(t *testing.T) {
 		issued("unrelated", "app", "root", ""), issued("its renewal", "app", "app", "unrelated"),
 		issued("similar name", "db", "dave2", ""),
 	}}
+
 	var got []string
 	obtained, _ := s.ObtainedBy("dave", "")
 	for _, c := range obtained {
@@ -146,6 +150,7 @@ func BenchmarkPreview_3000Users(b *testing.B) {
 	}
 	s := cluster(b, requests...)
 	s.Certificates = certificates
+
 	for name, request := range map[string]proto.Message{
 		"grant-role": grantRole("user1", "root"), "delete": deleteUser("user0"), "grant-permission": permit("r", authpb.WRITE, "a", "b"),
 	} {

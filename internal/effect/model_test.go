@@ -26,6 +26,7 @@ func randomRequest(r *rand.Rand, now *State) proto.Message {
 	key := pick(modelBounds...)
 	end := pick("", pick(modelBounds...), pick(modelBounds...))
 	right := pick(auth.Backup, auth.Renew, "issue client app-* max 1", "issue client app-* max 2", "issue client * max 1")
+
 	frequent := []proto.Message{
 		addUser(user), addRole(role), grantRole(user, role), permit(role, authpb.Permission_Type(r.IntN(3)), key, end),
 		&etcd.AuthUserRevokeRoleRequest{Name: user, Role: pick(role, auth.Root)},
@@ -37,6 +38,7 @@ func randomRequest(r *rand.Rand, now *State) proto.Message {
 		setRule(pick(modelRules...), user, pick("x", "y")), &pb.LoginRuleChange{Remove: pick(modelRules...)},
 		&etcd.AuthDisableRequest{},
 	}
+
 	switch {
 	case !now.Auth.Enabled():
 		return &etcd.AuthEnableRequest{}
@@ -113,11 +115,13 @@ func (m *model) checkUser(user string) {
 	for _, p := range probes() {
 		m.check(user, p.method, p.request, p.in(c.Gained), p.in(c.Lost))
 	}
+
 	const issue = pb.PKI_Issue_FullMethodName
 	if !hasIssueRight(m.before.Auth, user) && !hasIssueRight(m.after.Auth, user) { // an issue privilege may cover the user's own name
 		own := &pb.IssueRequest{Profile: "client", Cn: user}
 		m.check(user, issue, own, slices.Contains(c.Gained.Rights, auth.Renew), slices.Contains(c.Lost.Rights, auth.Renew))
 	}
+
 	if c.Gained.Administer || c.Lost.Administer || c.Deleted { // these imply all other changes
 		return
 	}
@@ -149,12 +153,14 @@ func TestCompare_agreesWithAuthorize(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	now := cluster(t)
 	m := &model{t: t, changes: map[string]int{}}
+
 	for made := 0; made < 1000; {
 		m.request = randomRequest(r, now)
 		after, err := now.After(Changes(m.request))
 		if err != nil {
 			continue
 		}
+
 		made++
 		m.Effect = Compare(now, after, asRoot)
 		m.findings = m.Findings()
@@ -164,8 +170,10 @@ func TestCompare_agreesWithAuthorize(t *testing.T) {
 		for _, rule := range modelRules {
 			m.checkRule(rule)
 		}
+
 		now = &State{Auth: after.Auth, Rules: after.Rules}
 	}
+
 	t.Log(m.changes)
 	if len(m.changes) != 6 {
 		t.Errorf("some kinds of decisions never changed: %v", m.changes)

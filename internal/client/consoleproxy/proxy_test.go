@@ -53,6 +53,7 @@ func post(t *testing.T, p *Proxy, path string, headers ...string) (int, string) 
 	}
 	r.Host = r.Header.Get("Host")
 	r.Close = true
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -61,6 +62,7 @@ func post(t *testing.T, p *Proxy, path string, headers ...string) (int, string) 
 	if len(resp.Cookies()) > 0 {
 		t.Errorf("%s sets a cookie, which other ports would receive", path)
 	}
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +78,7 @@ func TestProxy_access(t *testing.T) {
 		fmt.Fprint(w, r.Header.Get(sessionHeader), r.Header.Get("Cookie"), r.Header.Get("Origin"))
 	}).URL)
 	_, token, _ := strings.Cut(p.Link(), "#")
+
 	for _, c := range [][]string{
 		{"/session"},
 		{"/session", "Conclave-Token", "wrong"},
@@ -93,6 +96,7 @@ func TestProxy_access(t *testing.T) {
 			t.Errorf("%q: %d %s", c, status, text)
 		}
 	}
+
 	var got struct{ Session string }
 	_, text := post(t, p, "/session", "Conclave-Token", token)
 	if err := json.Unmarshal([]byte(text), &got); err != nil || got.Session == "" {
@@ -101,6 +105,7 @@ func TestProxy_access(t *testing.T) {
 	if status, _ := post(t, p, "/session", "Conclave-Token", token); status != http.StatusForbidden {
 		t.Errorf("second use of the token: %d", status)
 	}
+
 	if status, text := post(t, p, "/v3/kv/put", sessionHeader, got.Session, "Origin", "http://"+p.host, "Cookie", "c=d"); status != http.StatusOK || text != "" {
 		t.Errorf("with the session: %d, and the member saw %q", status, text)
 	}
@@ -118,6 +123,7 @@ func TestProxy_flagsSelectTheCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if _, text := post(t, p, "/session", "Conclave-Token", p.token); !strings.Contains(text, `"flags":"`+c.want+`"`) {
 			t.Errorf("%+v: %s", c, text)
 		}
@@ -174,11 +180,13 @@ func TestProxy_forwardsWebSocket(t *testing.T) {
 		line, _ := rw.ReadString('\n')
 		fmt.Fprint(conn, r.URL.RawQuery, line)
 	}).URL)
+
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", p.host)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	fmt.Fprintf(conn, "GET /v3/watch?session=%s HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n", p.session, p.host)
 	in := bufio.NewReader(conn)
 	resp, err := http.ReadResponse(in, nil)
@@ -186,6 +194,7 @@ func TestProxy_forwardsWebSocket(t *testing.T) {
 		t.Fatalf("%v, %v", resp, err)
 	}
 	defer resp.Body.Close()
+
 	fmt.Fprintln(conn, "hello")
 	if line, err := in.ReadString('\n'); line != "hello\n" {
 		t.Errorf("echo: %q, %v", line, err)
@@ -205,10 +214,12 @@ func TestOpenBrowser_passesOnlyAPrivateFile(t *testing.T) {
 	}
 	t.Setenv("PATH", bin)
 	t.Setenv("DISPLAY", "test")
+
 	p := start(t, nil, member(t, nil).URL)
 	if err := p.OpenBrowser(); err != nil {
 		t.Fatal(err)
 	}
+
 	path, err := os.ReadFile(arguments) // waits for the opener
 	if err != nil || strings.Contains(string(path), p.token) {
 		t.Fatalf("arguments: %s, %v", path, err)
@@ -220,6 +231,7 @@ func TestOpenBrowser_passesOnlyAPrivateFile(t *testing.T) {
 	if info, err := os.Stat(string(path)); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the file is not private: %v, %v", info, err)
 	}
+
 	post(t, p, "/session", "Conclave-Token", p.token)
 	if _, err := os.Stat(string(path)); err == nil {
 		t.Error("the file remains after the link was used")

@@ -32,6 +32,7 @@ func TestSave_deletesReplacedFiles(t *testing.T) {
 		Name: "a", DiscoverySRV: "x", CACert: filepath.Join(dir, "kept"), Cert: filepath.Join(dir, "shared"),
 		Key: filepath.Join(dir, "key"), KeyPassphraseFile: filepath.Join(s.Dir, "outside"),
 	}
+
 	err := errors.Join(s.Save(old), s.Save(Context{Name: "b", DiscoverySRV: "x", Cert: old.Cert}))
 	for _, path := range old.files() {
 		err = errors.Join(err, os.WriteFile(*path, nil, 0o600))
@@ -39,6 +40,7 @@ func TestSave_deletesReplacedFiles(t *testing.T) {
 	if err := errors.Join(err, s.Save(Context{Name: "a", DiscoverySRV: "x", CACert: old.CACert})); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, path := range old.files() {
 		if want := *path != old.Key; exists(*path) != want {
 			t.Errorf("%s exists: %t, want %t", *path, !want, want)
@@ -72,6 +74,7 @@ func TestGet_afterTheStoreHasMoved(t *testing.T) {
 		old := Store{t.TempDir()}
 		moved := Store{t.TempDir()}
 		outside := filepath.Join(t.TempDir(), "ca.pem")
+
 		key := filepath.Join("contexts", "a", "key.pem")
 		saved := Context{Name: "a", DiscoverySRV: "x", CACert: outside, Key: filepath.Join(old.Dir, key)}
 		err := errors.Join(old.Save(saved), os.WriteFile(saved.Key, nil, 0o600))
@@ -79,6 +82,7 @@ func TestGet_afterTheStoreHasMoved(t *testing.T) {
 		if text, _ := os.ReadFile(file); !strings.Contains(string(text), saved.Key) {
 			t.Errorf("version 0.3.0 needs absolute paths: %s", text)
 		}
+
 		if c.released {
 			text, _ := json.Marshal(saved)
 			err = errors.Join(err, os.WriteFile(file, text, 0o600))
@@ -86,6 +90,7 @@ func TestGet_afterTheStoreHasMoved(t *testing.T) {
 		if err = errors.Join(err, os.CopyFS(moved.Dir, os.DirFS(old.Dir))); !c.kept {
 			err = errors.Join(err, os.RemoveAll(old.Dir))
 		}
+
 		got, failed := moved.Get("a")
 		if err := errors.Join(err, failed); err != nil || got.Key != filepath.Join(moved.Dir, key) || got.CACert != outside {
 			t.Errorf("%s: %+v, %v", c.name, got, err)

@@ -21,10 +21,12 @@ func FuzzGet(tf *testing.F) {
 	if err != nil || os.MkdirAll(dir, 0o700) != nil {
 		f.Fatalf("cannot create %s: %v", dir, err)
 	}
+
 	f.Add(`{"name":"../other","endpoints":["https://a.example:2379","unix:///run/a@b"],"cacert":"/ca.pem","user":"alice"}`)
 	f.Add(`{"discovery_srv":"example.com","user":"alice:hunter2"}`)
 	f.Add(`{"endpoints":["https://alice:hunter2@a.example:2379"]}`)
 	f.Add(`{"endpoints":["unixadmin:hunter2@a.example:2379"]}`)
+
 	f.Fuzz(func(t *testing.T, text string) {
 		get := func(text string) (Context, string, error) {
 			if err := os.WriteFile(filepath.Join(dir, settingsFile), []byte(text), 0o600); err != nil {
@@ -34,6 +36,7 @@ func FuzzGet(tf *testing.F) {
 			encoded, _ := json.Marshal(c)
 			return c, string(encoded), err
 		}
+
 		c, encoded, err := get(text)
 		if err != nil {
 			if strings.Contains(err.Error(), "hunter2") {
@@ -41,6 +44,7 @@ func FuzzGet(tf *testing.F) {
 			}
 			return
 		}
+
 		if c.Name != "prod" || c.Location() == "" || strings.Contains(c.User, ":") {
 			t.Errorf("accepted %+v", c)
 		}
@@ -49,6 +53,7 @@ func FuzzGet(tf *testing.F) {
 				t.Errorf("accepted the endpoint %q", e)
 			}
 		}
+
 		if _, again, err := get(encoded); err != nil || again != encoded {
 			t.Errorf("%s became %s, %v", encoded, again, err)
 		}

@@ -56,9 +56,11 @@ func TestKey_lostResponse(t *testing.T) {
 			Endpoints: testcluster.Start(t, 1, testcluster.Options{}).Endpoints(), Dialer: testcluster.Dialer(t), CommandTimeout: time.Minute,
 			DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(lose)},
 		}
+
 		dir := t.TempDir()
 		t.Setenv("TMPDIR", dir)
 		t.Setenv("VISUAL", "echo mine >")
+
 		_, err := Key(t.Context(), opts, "k", Editor{})
 		files, _ := filepath.Glob(dir + "/*/value")
 		if err == nil || len(files) != 1 || !strings.Contains(err.Error(), "may or may not") || !strings.Contains(err.Error(), files[0]) {

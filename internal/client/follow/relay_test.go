@@ -31,17 +31,20 @@ func TestRelayStream_stalled(t *testing.T) {
 		b := &beats{}
 		s := &relayStream{Relay_ServeClient: b, lastBeat: time.Now()}
 		go s.sendHeartbeats(t.Context(), ctx, cancel)
+
 		time.Sleep(10 * heartbeatInterval)
 		synctest.Wait()
 		if s.stalled() || ctx.Err() != nil || b.sent.Load() < 9 {
 			t.Fatalf("%d heartbeats in %v, late %t", b.sent.Load(), 10*heartbeatInterval, s.stalled())
 		}
+
 		s.mu.Lock()
 		s.lastBeat = time.Now().Add(-heartbeatTimeout - time.Second)
 		s.mu.Unlock()
 		if !s.stalled() {
 			t.Error("a request is accepted after a stall")
 		}
+
 		before := b.sent.Load()
 		time.Sleep(2 * heartbeatInterval)
 		synctest.Wait()

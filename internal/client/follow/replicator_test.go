@@ -52,6 +52,7 @@ func TestRecordsOf_subRevisions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, want := range []struct {
 		main    int64
 		sub     uint32

@@ -115,6 +115,7 @@ func TestLease_awaitIsCanceled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		expired := errors.New("expired")
 		signals := make(chan os.Signal, 1)
 		block := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
@@ -122,10 +123,12 @@ func TestLease_awaitIsCanceled(t *testing.T) {
 		if err := lease.Await(signals, expired, block); !errors.Is(err, context.Canceled) {
 			t.Errorf("after a signal: %v", err)
 		}
+
 		time.AfterFunc(time.Second, func() { cluster.Revoke(t.Context(), lease.ID) })
 		if err := lease.Await(signals, expired, block); !errors.Is(err, expired) {
 			t.Errorf("after a revocation: %v", err)
 		}
+
 		if err := lease.Release(); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			t.Errorf("releasing a lost lease: %v", err)
 		}
@@ -142,11 +145,13 @@ func TestRegistration_recovers(t *testing.T) {
 		if err := r.Register(t.Context()); !errors.As(err, new(*keyExistsError)) {
 			t.Fatalf("without Replace: %v", err)
 		}
+
 		r.Replace = true
 		if err := r.Register(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		go r.Maintain(t.Context())
+
 		want := func(when, value string) {
 			t.Helper()
 			time.Sleep(3 * retryDelay)
@@ -155,11 +160,14 @@ func TestRegistration_recovers(t *testing.T) {
 				t.Errorf("%s: the value is %q, want %q", when, got, value)
 			}
 		}
+
 		cluster.Revoke(t.Context(), 1)
 		want("after the lease was revoked", "ours")
+
 		cluster.set(foreign)
 		cluster.events <- clientv3.WatchResponse{Events: []*clientv3.Event{{Kv: foreign}}}
 		want("after another client took the key", "theirs")
+
 		cluster.set(nil)
 		want("after the key became free", "ours")
 	})

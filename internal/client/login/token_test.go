@@ -14,6 +14,7 @@ func TestSource_stdinIsSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	usual := os.Stdin
 	parent := os.NewFile(uintptr(pair[0]), "parent")
 	os.Stdin = os.NewFile(uintptr(pair[1]), "child")
@@ -21,10 +22,12 @@ func TestSource_stdinIsSocket(t *testing.T) {
 		_ = os.Stdin.Close()
 		os.Stdin = usual
 	})
+
 	_, err = parent.WriteString("token")
 	if err := errors.Join(err, parent.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	var got strings.Builder
 	if err := (Source{File: "-"}).read(t.Context(), &got); err != nil || got.String() != "token" {
 		t.Errorf("got %q, %v", got.String(), err)

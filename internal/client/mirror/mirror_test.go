@@ -86,6 +86,7 @@ func TestState_survivesRestart(t *testing.T) {
 	if err := first.loadState(file); err != nil {
 		t.Fatal(err)
 	}
+
 	kept := &mvccpb.KeyValue{Key: []byte("app/a"), Value: []byte("new"), ModRevision: 4}
 	first.remember(&mvccpb.KeyValue{Key: kept.Key, Value: []byte("old"), ModRevision: 2})
 	first.remember(&mvccpb.KeyValue{Key: []byte("app/b"), ModRevision: 3})
@@ -96,6 +97,7 @@ func TestState_survivesRestart(t *testing.T) {
 	if err := first.saveState(); err != nil {
 		t.Fatal(err)
 	}
+
 	second := &mirror{prefix: "app/"}
 	if err := second.loadState(file); err != nil {
 		t.Fatal(err)
@@ -103,6 +105,7 @@ func TestState_survivesRestart(t *testing.T) {
 	if got := second.previous; got == nil || got.Source != first.id || got.Revision != 5 || got.Digest != hashOfKey(kept) {
 		t.Errorf("loaded %+v", got)
 	}
+
 	if err := (&mirror{prefix: "other/"}).loadState(file); err == nil {
 		t.Error("the state file of another prefix was accepted")
 	}

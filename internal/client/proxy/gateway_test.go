@@ -19,6 +19,7 @@ func serveEcho(t *testing.T, address string) net.Listener {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = ln.Close() })
+
 	go func() {
 		for {
 			conn, err := ln.Accept()
@@ -32,6 +33,7 @@ func serveEcho(t *testing.T, address string) net.Listener {
 			}()
 		}
 	}()
+
 	return ln
 }
 
@@ -49,6 +51,7 @@ func TestGateway_endpoints(t *testing.T) {
 	a := serveEcho(t, testkit.Addr(t))
 	b := serveEcho(t, testkit.Addr(t))
 	send := startGateway(t, 20*time.Millisecond, a.Addr().String(), b.Addr().String())
+
 	both := func() bool {
 		first := send("x")
 		second := send("x")
@@ -57,12 +60,14 @@ func TestGateway_endpoints(t *testing.T) {
 	if !both() {
 		t.Fatal("two connections went to one endpoint")
 	}
+
 	_ = b.Close()
 	for range 5 {
 		if got := send("y"); got != a.Addr().String()+" heard y" {
 			t.Fatalf("got the response %q", got)
 		}
 	}
+
 	serveEcho(t, b.Addr().String())
 	testkit.Until(t, "the recovered endpoint to get connections", both)
 }

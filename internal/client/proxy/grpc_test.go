@@ -78,6 +78,7 @@ func TestGRPCProxy_httpOnListenAddress(t *testing.T) {
 	sample := httptest.NewTLSServer(nil) // for its certificate
 	sample.Close()
 	roots := sample.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
+
 	for scheme, secure := range map[string]*tls.Config{
 		"http": nil, "https": {Certificates: sample.TLS.Certificates, NextProtos: []string{"h2", "http/1.1"}},
 	} {
@@ -86,21 +87,25 @@ func TestGRPCProxy_httpOnListenAddress(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		stopped := make(chan error, 1)
 		go func() { stopped <- p.run(ctx, ln, nil) }()
+
 		silent, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = silent.Close() })
+
 		// Like curl --http2-prior-knowledge, or a load balancer that offers only h2.
 		onlyH2 := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, Protocols: new(http.Protocols)}
 		onlyH2.Protocols.SetHTTP2(true)
 		onlyH2.Protocols.SetUnencryptedHTTP2(true)
 		wantProxyRoutes(t, &http.Client{Transport: onlyH2}, scheme+"://"+ln.Addr().String())
 		onlyH2.CloseIdleConnections()
+
 		for _, h2 := range []bool{false, true} {
 			transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: h2}
 			wantProxyRoutes(t, &http.Client{Transport: transport}, scheme+"://"+ln.Addr().String())
 			transport.CloseIdleConnections()
+
 			creds := insecure.NewCredentials()
 			if secure != nil {
 				creds = credentials.NewTLS(&tls.Config{RootCAs: roots, NextProtos: map[bool][]string{false: {"h2", "http/1.1"}}[h2]})
@@ -114,6 +119,7 @@ func TestGRPCProxy_httpOnListenAddress(t *testing.T) {
 			}
 			_ = conn.Close()
 		}
+
 		stop()
 		select {
 		case err := <-stopped:
@@ -154,14 +160,17 @@ func TestGRPCProxy_gzip(t *testing.T) {
 	stopped := make(chan error, 1)
 	go func() { stopped <- p.run(ctx, ln, nil) }()
 	defer func() { stop(); <-stopped }()
+
 	conn, err := grpc.NewClient(ln.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.UseCompressor("gzip")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
+
 	if got, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("k")}); got.GetCount() != 7 {
 		t.Errorf("a compressed request: %v, %v", got, err)
 	}
+
 	_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: make([]byte, 4<<20)})
 	if !strings.Contains(status.Convert(err).Message(), "after decompression larger than max") {
 		t.Errorf("a request that decompresses beyond the limit: %v", err)
@@ -174,18 +183,21 @@ func TestGRPCProxy_closesRevokedConnections(t *testing.T) {
 	sample.Close()
 	p := newTestProxy(t, serveReadOnlyMember(t), &tls.Config{Certificates: sample.TLS.Certificates, ClientAuth: tls.RequireAnyClientCert, NextProtos: []string{"http/1.1"}})
 	p.Revoked = func([]*x509.Certificate) error { return errors.New("revoked") }
+
 	ln := loopbackListener(t)
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = p.run(ctx, ln, nil) })
 	defer running.Wait()
 	defer stop()
+
 	roots := sample.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
 	conn, err := tls.Dial("tcp", ln.Addr().String(), &tls.Config{RootCAs: roots, Certificates: sample.TLS.Certificates, NextProtos: []string{"http/1.1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	fmt.Fprint(conn, "GET /none HTTP/1.1\r\nHost: proxy\r\n\r\n")
 	_ = conn.SetReadDeadline(time.Now().Add(time.Minute)) // the idle timeout is two minutes
 	if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
@@ -203,16 +215,19 @@ func TestGRPCProxy_reportsAnonymousClients(t *testing.T) {
 	back := loopbackListener(t)
 	front := loopbackListener(t)
 	p := newTestProxy(t, back.Addr().String(), nil)
+
 	var work sync.WaitGroup
 	t.Cleanup(work.Wait)
 	work.Go(func() { _ = member.Serve(back) })
 	defer member.Stop()
 	work.Go(func() { _ = p.run(t.Context(), front, nil) })
+
 	conn, err := grpc.NewClient(front.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	_, err = conclavepb.NewPKIClient(conn).Issue(t.Context(), new(conclavepb.IssueRequest))
 	if status.Convert(err).Message() != "anonymous: [true]" {
 		t.Error(err)

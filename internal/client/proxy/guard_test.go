@@ -65,6 +65,7 @@ func TestGateway_CVE_2020_15114(t *testing.T) {
 			t.Errorf("a gateway at %s starts with the endpoint %s", c.listen, c.endpoint)
 		}
 	}
+
 	// A name that resolves to the gateway only after the start.
 	ln := loopbackListener(t)
 	const most = 100
@@ -77,6 +78,7 @@ func TestGateway_CVE_2020_15114(t *testing.T) {
 	}
 	g := newGateway([]string{"member.invalid:2379"}, time.Hour, dial, zerolog.Nop())
 	serveGateway(t, g, ln)
+
 	for range 3 {
 		exchange(t, ln.Addr().String(), "x")
 	}
@@ -94,6 +96,7 @@ func TestGateway_CVE_2020_15136(t *testing.T) {
 	trusted.RootCAs.AddCert(member.Certificate())
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
+
 	for name, c := range map[string]struct {
 		conf   *tls.Config
 		at     net.Addr
@@ -114,6 +117,7 @@ func TestGateway_CVE_2020_15136(t *testing.T) {
 		if err := g.verifyAll(t.Context()); err != nil {
 			t.Errorf("%s: an endpoint that is down prevents the start: %v", name, err)
 		}
+
 		up.Store(true)
 		ln := loopbackListener(t)
 		serveGateway(t, g, ln)

@@ -15,6 +15,7 @@ func TestNamespace_confinesRequests(t *testing.T) {
 		nested := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{del}}}}
 		return &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte(key), RangeEnd: []byte(end)}}, Failure: []*pb.RequestOp{nested}}
 	}
+
 	for _, c := range []struct{ prefix, key, end, wantKey, wantEnd string }{
 		{"app/", "a", "", "app/a", ""},
 		{"app/", "a", "b", "app/a", "app/b"},
@@ -27,6 +28,7 @@ func TestNamespace_confinesRequests(t *testing.T) {
 			t.Errorf("prefix %q: got %v, want %v", c.prefix, got, want)
 		}
 	}
+
 	if _, err := newNamespace("app/").rewriterFor("/v3lockpb.Lock/Lock"); status.Code(err) != codes.Unimplemented {
 		t.Errorf("a method whose keys are not rewritten: %v", err)
 	}

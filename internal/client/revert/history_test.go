@@ -31,11 +31,13 @@ func TestCheckProgress_versions(t *testing.T) {
 			pb.RegisterMaintenanceServer(server, &versionServer{version: version})
 			go func() { _ = server.Serve(l) }()
 			defer server.Stop()
+
 			client, err := clientv3.New(clientv3.Config{Endpoints: []string{l.Addr().String()}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer client.Close()
+
 			c := &Cluster{Client: client, Timeout: time.Minute}
 			if err := c.checkProgress(t.Context()); (err != nil) != refused {
 				t.Errorf("got %v, want a refusal: %t", err, refused)

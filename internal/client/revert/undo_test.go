@@ -201,10 +201,12 @@ func TestRevert_leasedKeys(t *testing.T) {
 			f.set(in("@expired=1"), clientv3.WithLease(expired))
 			target := f.set(in("@late=1"), clientv3.WithLease(late))
 			f.set(in("@new=2"), clientv3.WithLease(alive))
+
 			f.revoke(expired)
 			p := f.plan(in("@"), target, f.set(in("@alive @late")), policy)
 			f.revoke(late)
 			f.apply(p)
+
 			f.expect(in("@"), in(want.keys))
 			skipped := map[string]Reason{}
 			for key, reason := range want.skipped {
@@ -234,6 +236,7 @@ func TestRevert_resumes(t *testing.T) {
 		n := int64(*manyKeys)
 		target := f.fill(*manyKeys, StepKeys, strings.Repeat("v", 100))
 		preview := f.set("k/", clientv3.WithPrefix())
+
 		began := time.Now()
 		sent := 0
 		f.around = func(send func() error) error {
@@ -245,14 +248,17 @@ func TestRevert_resumes(t *testing.T) {
 			}
 			return send()
 		}
+
 		r, err := f.plan("k/", target, preview, SkipLeased).Apply(t.Context(), func(int64) {})
 		if !errors.Is(err, rpctypes.ErrNoSpace) || r.Created != 3*StepKeys || r.Missed != 0 {
 			t.Fatalf("result %+v, error %v", r, err)
 		}
+
 		if r = f.apply(f.plan("k/", target, preview, SkipLeased)); r.Already != 3*StepKeys || r.Created != n-r.Already {
 			t.Errorf("resumed with the result %+v", r)
 		}
 		t.Logf("%d keys in %v", n, time.Since(began))
+
 		if p := f.plan("k/", target, f.now(), SkipLeased); p.Writes() != 0 || f.now()-preview != (n+StepKeys-1)/StepKeys {
 			t.Errorf("%+v is left after %d revisions", p.Counts, f.now()-preview)
 		}
@@ -265,6 +271,7 @@ func TestApply_knowsWhatToUndo(t *testing.T) {
 		target := f.set("a=1 b=1")
 		preview := f.set("a=2 b=2")
 		p := f.plan("", target, preview, SkipLeased)
+
 		for _, c := range []struct {
 			errs      []error // of successive attempts
 			uncertain bool
@@ -280,11 +287,13 @@ func TestApply_knowsWhatToUndo(t *testing.T) {
 				t.Errorf("result %+v, error %v", r, err)
 			}
 		}
+
 		f.around = nil
 		theirs := f.set("b=3")
 		if r := f.apply(p); r.Base != theirs || r.Uncertain {
 			t.Errorf("result %+v, want the base %d", r, theirs)
 		}
+
 		f.set("a=4 b=2")
 		preview = f.now()
 		f.set("a=1") // as if an earlier attempt had written it
@@ -314,6 +323,7 @@ func TestHistory_endsAtTheLastRevision(t *testing.T) {
 		second := f.set("p/a=2")
 		third := f.set("q=1 p/a")
 		last := f.set("p/b=1 q=2")
+
 		read := func(keys Keys, first, last int64) (text string, err error) {
 			err = f.History(t.Context(), keys, first, last, func(events []*mvccpb.Event) error {
 				for _, e := range events {
@@ -324,6 +334,7 @@ func TestHistory_endsAtTheLastRevision(t *testing.T) {
 			})
 			return text, err
 		}
+
 		for _, c := range []struct {
 			keys        Keys
 			first, last int64
@@ -339,6 +350,7 @@ func TestHistory_endsAtTheLastRevision(t *testing.T) {
 				t.Errorf("%+v: got %q, %v", c, got, err)
 			}
 		}
+
 		_, err := f.Client.Compact(t.Context(), third)
 		f.check(err)
 		_, err = read(Prefix("p/"), first, last)
@@ -364,6 +376,7 @@ func TestDiff(t *testing.T) {
 			t.Errorf("%q to %q: got %q, want %q", c[0], c[1], text, c[2])
 		}
 	}
+
 	if n := len(Diff(slices.Repeat([]string{"a"}, 50000), slices.Repeat([]string{"b"}, 50000))); n != 100000 {
 		t.Errorf("%d lines for long values", n)
 	}

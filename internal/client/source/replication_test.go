@@ -65,11 +65,13 @@ func TestWithWatch_neverResumes(t *testing.T) {
 	pb.RegisterWatchServer(server, source)
 	go server.Serve(ln)
 	defer server.Stop()
+
 	cl, err := (&client.Options{Endpoints: []string{"http://" + ln.Addr().String()}}).Connect()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+
 	var revisions []int64
 	err = WithWatch(t.Context(), cl, "", func(ctx context.Context, w *Watch) error {
 		return w.Each(ctx, 7, func(resp *pb.WatchResponse) error {

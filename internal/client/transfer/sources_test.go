@@ -65,6 +65,7 @@ func TestDump_omitsOnlyLocks(t *testing.T) {
 		if s := readJSON(t, dump, Options{}); s.Locks != want.locks || s.Leased != want.leased || len(s.Values) != 2-want.locks {
 			t.Errorf("lease %s: got %+v", lease, s)
 		}
+
 		if s := readJSON(t, dump, Options{Locks: true}); len(s.Values) != 2 {
 			t.Errorf("lease %s, with locks: got %+v", lease, s)
 		}
@@ -146,6 +147,7 @@ func TestJSON_streams(t *testing.T) {
 	for i := range 200 {
 		set.Values[fmt.Sprint(i)] = strings.Repeat("x", 10000)
 	}
+
 	var file bytes.Buffer
 	var largest largestWrite
 	testkit.Must(t, Location{Stream, "json"}.Write(set, io.MultiWriter(&file, &largest)))
@@ -153,6 +155,7 @@ func TestJSON_streams(t *testing.T) {
 	if int(largest) > len(text)/10 {
 		t.Errorf("wrote %d of %d bytes at once", largest, len(text))
 	}
+
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	readJSON(t, text, Options{})

@@ -67,6 +67,7 @@ func TestRoundTrip_randomKeysAndValues(t *testing.T) {
 			if format != directory {
 				want[strings.Repeat("long", 300)] = "two\nlines\n"
 			}
+
 			parent := t.TempDir()
 			l := Location{filepath.Join(parent, "out"), format}
 			testkit.Must(t, l.Write(&Set{Values: want}, nil))
@@ -74,6 +75,7 @@ func TestRoundTrip_randomKeysAndValues(t *testing.T) {
 			if err != nil || !maps.Equal(got.Values, want) {
 				t.Fatalf("%s, seed %d: %v\n got %q\nwant %q", format, seed, err, got.Values, want)
 			}
+
 			testkit.Must(t, filepath.Walk(parent, func(path string, info fs.FileInfo, err error) error {
 				if path != parent && (!strings.HasPrefix(path, l.Path) || info.Mode().Perm()&0o077 != 0) {
 					t.Errorf("%s, seed %d: created %q with mode %v", format, seed, path, info.Mode())
@@ -99,6 +101,7 @@ func TestRoundTrip_env(t *testing.T) {
 			}
 			continue
 		}
+
 		if got, err := parse("env", out.String()); err != nil || !maps.Equal(got, values{"NAME": value}) {
 			t.Errorf("%q became %q: %v", value, got, err)
 		}
@@ -106,12 +109,14 @@ func TestRoundTrip_env(t *testing.T) {
 		script.WriteString(out.String() + `printf '%s|' "$NAME"` + "\n")
 		want.WriteString(value + "|")
 	}
+
 	sh := exec.CommandContext(t.Context(), "sh")
 	sh.Dir = t.TempDir()
 	sh.Stdin = strings.NewReader(script.String())
 	if got, err := sh.Output(); err != nil || string(got) != want.String() || accepted < 500 {
 		t.Errorf("the shell read other values from %d files: %v", accepted, err)
 	}
+
 	expectError(t, Location{Stream, "env"}.Write(&Set{Values: values{"db/host": "hunter2"}}, nil), "not a valid variable name")
 }
 
@@ -222,6 +227,7 @@ func FuzzRead(tf *testing.F) {
 	for _, d := range documents {
 		f.Add(d.text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		for from := range formats {
 			want, err := parse(from, text)
@@ -231,6 +237,7 @@ func FuzzRead(tf *testing.F) {
 			if from == "json" && !json.Valid([]byte(textfile.Text([]byte(text)))) {
 				t.Errorf("accepted invalid JSON as %q", want)
 			}
+
 			for _, to := range []string{"json", "yaml"} {
 				var out bytes.Buffer
 				testkit.Must(t, Location{Stream, to}.Write(&Set{Values: want}, &out))
@@ -269,6 +276,7 @@ func TestRead_directories(t *testing.T) {
 			t.Errorf("%s: got %q, %v", words, got.Values, err)
 		}
 	}
+
 	for words, want := range map[string]string{
 		"d/a=1 secret=x d/b>../secret":        "leads out of the directory",
 		"d/a=1 d2/x=x d/b>../d2":              "leads out of the directory",
@@ -288,6 +296,7 @@ func TestRead_directories(t *testing.T) {
 		_, err := Location{"d", directory}.Read(nil, Options{})
 		expectError(t, err, want)
 	}
+
 	tree(t, "d/a=1 d/large=")
 	testkit.Must(t, os.Truncate("d/large", maxSize+1))
 	_, err := Location{"d", directory}.Read(nil, Options{})
@@ -303,6 +312,7 @@ func TestWrite_replacesNothing(t *testing.T) {
 		}))
 		return paths
 	}
+
 	before := list()
 	set := &Set{Values: values{"a": "new", strings.Repeat("x", 256): ""}}
 	for path, want := range map[string]string{
@@ -314,6 +324,7 @@ func TestWrite_replacesNothing(t *testing.T) {
 	if after := list(); after != before {
 		t.Errorf("the files were %s, and are %s", before, after)
 	}
+
 	testkit.Must(t, Location{"repo", directory}.Write(&Set{Values: values{"a": "", "a/": "", "../x": "", ".git/config": ""}}, nil))
 	t.Chdir("repo")
 	if got, want := list(), ". %%.. %%../x %%.git %%.git/config %%a% .git .git/config a a/%% "; got != want {

@@ -48,6 +48,7 @@ func TestTree_levels(t *testing.T) {
 			}
 		}
 		tree.link()
+
 		if got := outline(tree.Entries); got != c.want || tree.Omitted != c.omitted {
 			t.Errorf("%+v: got %s and %d more, want %s and %d more", c.opts, got, tree.Omitted, c.want, c.omitted)
 		}
@@ -129,6 +130,7 @@ func TestMeasure_history(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		f, idle := start(t), func(int) {}
 		f.expect(", history 0:0", idle)
+
 		f.do(clientv3.OpPut("a/x", "1"))
 		f.do(clientv3.OpPut("a/y", "1234567"))
 		second := f.do(clientv3.OpPut("a/x", "22"))
@@ -136,10 +138,12 @@ func TestMeasure_history(t *testing.T) {
 		f.do(clientv3.OpDelete("a/y"))
 		last := f.do(clientv3.OpPut("b", "elsewhere"))
 		f.expect("a/x:1:6, history 4:22", idle)
+
 		f.compact(second)
 		f.expect("a/x:1:6, history 3:18", idle)
 		f.compact(second + 1)
 		f.expect("a/x:1:6, history 2:13", idle)
+
 		f.compact(last - 1) // keeps the deletion at that revision
 		f.expect("a/x:1:6, history 1:3", idle)
 		f.compact(last)

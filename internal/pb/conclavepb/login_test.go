@@ -26,6 +26,7 @@ func TestLoginRule_invalid(t *testing.T) {
 			t.Errorf("error %v, want %q", err, want)
 		}
 	}
+
 	for _, name := range []string{"", "-a", "a b", "a\n", strings.Repeat("a", 64)} {
 		refused("invalid rule name", func(r *LoginRule) { r.Name = name })
 	}
@@ -39,6 +40,7 @@ func TestLoginRule_invalid(t *testing.T) {
 	for _, text := range []string{"web ", "w\u200beb", "w\x00eb", "w\xffeb"} {
 		refused("invisible character", func(r *LoginRule) { r.Claims["sub"] = text })
 	}
+
 	refused("the issuer is required", func(r *LoginRule) { r.Issuer = "" })
 	refused("the audience is required", func(r *LoginRule) { r.Audience = "" })
 	refused("the user is required", func(r *LoginRule) { r.User = "" })
@@ -51,6 +53,7 @@ func TestLoginRule_invalid(t *testing.T) {
 			r.Claims[strconv.Itoa(n)] = "x"
 		}
 	})
+
 	refused("lifetime", func(r *LoginRule) { r.LifetimeSeconds = -1 })
 	refused("lifetime", func(r *LoginRule) { r.LifetimeSeconds = 30*24*60*60 + 1 })
 	refused("max-certificates", func(r *LoginRule) { r.MaxCertificates = LoginCapacity + 1 })
@@ -73,6 +76,7 @@ func TestLoginRule_includesComparesEveryField(t *testing.T) {
 		"key_url":          func(r *LoginRule) { r.KeyUrl = "https://keys.example" },
 		"ca":               func(r *LoginRule) { r.Ca = "other" },
 	}
+
 	fields := base.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		name := string(fields.Get(i).Name())
@@ -80,6 +84,7 @@ func TestLoginRule_includesComparesEveryField(t *testing.T) {
 			t.Errorf("Includes ignores %s", name)
 		}
 	}
+
 	if !base.Includes(base) {
 		t.Error("a rule does not include itself")
 	}

@@ -74,17 +74,20 @@ func TestGRPC_delaysAndThenRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture()
 		conn, _ := f.startGRPC(t)
+
 		time.AfterFunc(f.opts.Timeout+time.Second, f.exhaust(budget.Requests))
 		for _, want := range []error{f.opts.Refusal, nil} {
 			if _, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{}); !errors.Is(err, want) {
 				t.Errorf("got %v, want %v", err, want)
 			}
 		}
+
 		_ = conn.Invoke(t.Context(), "/no/handler", &pb.PutRequest{}, &pb.PutResponse{})
 		synctest.Wait()
 		if held := f.memory.Usage().Held; held != [budget.Kinds]int64{} {
 			t.Errorf("still held: %v", held)
 		}
+
 		f.exhaust(budget.Streams)
 		if err := conn.Invoke(t.Context(), "/watch", &pb.PutRequest{}, &pb.PutResponse{}); status.Code(err) != codes.Unavailable {
 			t.Errorf("a call without memory: %v", err)
@@ -101,10 +104,12 @@ func TestGRPC_closesAStalledConnectionWhenOthersWait(t *testing.T) {
 			if err == nil && kind == budget.Responses {
 				err = call.SendMsg(&pb.PutRequest{})
 			}
+
 			time.Sleep(time.Minute)
 			if err != nil || f.reports.Load() > 0 {
 				t.Fatalf("%v: before others wait: %v, %d reports", kind, err, f.reports.Load())
 			}
+
 			f.contend(t, kind)
 			time.Sleep(budget.StallTimeout)
 			if f.reports.Load() != 1 || s.pool.inUse.Load() != 0 {

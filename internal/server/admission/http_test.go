@@ -68,21 +68,25 @@ func TestHandler_refusesOnlyTheFlood(t *testing.T) {
 			f.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(took) })).ServeHTTP(w, r)
 			return w
 		}
+
 		var running sync.WaitGroup
 		for range flood {
 			running.Go(func() { serve("heavy", "/put", time.Hour) })
 		}
 		synctest.Wait()
 		atOnce := f.reports.Load()
+
 		for path, client := range map[string]string{"/watch": "light", "/health": "heavy", "/renew": "heavy"} {
 			if w := serve(client, path, 0); w.Code != http.StatusOK {
 				t.Errorf("%s of the %s client: %d", path, client, w.Code)
 			}
 		}
+
 		time.Sleep(time.Minute)
 		if delayed := f.reports.Load() - atOnce; atOnce == 0 || delayed != maxWaiting {
 			t.Errorf("refused %d requests at once, and %d after a delay", atOnce, delayed)
 		}
+
 		// A watch costs less than a put, so one may fit into what the flood has left.
 		running.Go(func() { serve("heavy", "/watch", time.Hour) })
 		synctest.Wait()
@@ -90,6 +94,7 @@ func TestHandler_refusesOnlyTheFlood(t *testing.T) {
 		if w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), "too many requests") {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
+
 		running.Wait()
 		if held := f.memory.Usage().Held; held != [budget.Kinds]int64{} {
 			t.Errorf("still held: %v", held)
@@ -148,12 +153,14 @@ func TestHandler_endsOnlyStalledResponsesThatOthersWaitFor(t *testing.T) {
 			if c.contended {
 				f.contend(t, budget.Events)
 			}
+
 			client, server := net.Pipe()
 			ctx := context.WithValue(t.Context(), connKey{}, server)
 			go f.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				_, _ = w.Write(make([]byte, 4*progressBytes))
 				_ = server.Close()
 			})).ServeHTTP(connResponse{server, c.blocked}, httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
+
 			var err error
 			for range 4 {
 				time.Sleep(c.pause)

@@ -34,6 +34,7 @@ func (c *fakeCluster) mustAdopt() {
 
 func TestAdopt_refusalChangesNothing(t *testing.T) {
 	other := pkitest.NewSecret(t)
+
 	for name, tc := range map[string]struct {
 		change func(*fakeCluster)
 		want   string
@@ -95,9 +96,11 @@ func TestAdopt_crashAtEveryStep(t *testing.T) {
 					steps++
 					c.hosts[victim].down = steps >= at
 				}
+
 				if _, err := c.adopt(proof); err == nil && c.created == nil {
 					t.Errorf("member %d, step %d: success without CAs", victim+1, at)
 				}
+
 				crashed = c.hosts[victim].down
 				c.before = func(string) {}
 				c.hosts[victim].start()

@@ -39,6 +39,7 @@ func TestCall_sizes(t *testing.T) {
 				}
 			}
 		})
+
 		c := f.client(t)
 		talk := openTalk(t.Context(), t, c)
 		for _, size := range []int{0, 1, 1000, 1100, 16379, 16384, 16390, 65535, 70000, 600_000, 5 << 20, 0, 7} {
@@ -46,11 +47,13 @@ func TestCall_sizes(t *testing.T) {
 			if got, err := invoke(t.Context(), c, b); err != nil || !bytes.Equal(got, b) {
 				t.Fatalf("call with %d bytes: got %d, %v", size, len(got), err)
 			}
+
 			got := new(message)
 			if err := errors.Join(talk.SendMsg(&message{Value: b}), talk.RecvMsg(got)); err != nil || !bytes.Equal(got.Value, b) {
 				t.Fatalf("stream with %d bytes: got %d, %v", size, len(got.Value), err)
 			}
 		}
+
 		if err := errors.Join(talk.CloseSend(), talk.RecvMsg(new(message))); !errors.Is(err, io.EOF) {
 			t.Fatalf("the end of a stream: %v, want EOF", err)
 		}
@@ -82,6 +85,7 @@ func TestCall_errors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []error{
 		status.Error(codes.NotFound, "plain"), status.Error(codes.Internal, "100 % wörtlich\nline 2"), status.Error(codes.Unknown, long),
 		detailed.Err(), context.Canceled, context.DeadlineExceeded, errors.New("no status"),
@@ -93,12 +97,14 @@ func TestCall_errors(t *testing.T) {
 				return want
 			},
 		}, nil)
+
 		c := f.client(t)
 		_, err := invoke(t.Context(), c, nil)
 		talk := openTalk(t.Context(), t, c)
 		if err := talk.RecvMsg(new(message)); err != nil {
 			t.Fatalf("the message before the error: %v", err)
 		}
+
 		for _, got := range []error{err, talk.RecvMsg(new(message))} {
 			if g, w := status.Convert(got).Proto(), statusOf(want).Proto(); !proto.Equal(g, w) {
 				t.Errorf("got %v, want %v", g, w)
@@ -110,6 +116,7 @@ func TestCall_errors(t *testing.T) {
 func TestCall_refused(t *testing.T) {
 	f := start(t, &service{call: echo, talk: echoes}, func(o *Options) { o.MaxMessage = 1000 })
 	c := f.client(t)
+
 	for name, test := range map[string]struct {
 		code codes.Code
 		call func() error
@@ -132,6 +139,7 @@ func TestCall_refused(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, err, test.code)
 		}
 	}
+
 	if _, err := invoke(t.Context(), c, nil); err != nil {
 		t.Errorf("a call after the refused ones: %v", err)
 	}
@@ -152,6 +160,7 @@ func TestCall_metadata(t *testing.T) {
 			return err
 		},
 	}, nil)
+
 	c := f.client(t)
 	for range 3 { // later calls use cached headers
 		ctx := metadata.AppendToOutgoingContext(t.Context(), "a", "1", "a", "2", "b-bin", "\x00\xff")
@@ -159,6 +168,7 @@ func TestCall_metadata(t *testing.T) {
 			t.Errorf("the handler got %s, %v", got, err)
 		}
 	}
+
 	var header, trailer metadata.MD
 	talk := openTalk(t.Context(), t, c, grpc.Header(&header), grpc.Trailer(&trailer))
 	if err := talk.RecvMsg(new(message)); !errors.Is(err, io.EOF) {
@@ -194,6 +204,7 @@ func TestCall_contextEnds(t *testing.T) {
 				call: func(ctx context.Context, _ *message) (*message, error) { return nil, wait(ctx) },
 				talk: func(ss grpc.ServerStream) error { return wait(ss.Context()) },
 			}, nil)
+
 			for _, stream := range []bool{false, true} {
 				c := f.client(t)
 				ctx, cancel := context.WithCancel(t.Context())
@@ -201,6 +212,7 @@ func TestCall_contextEnds(t *testing.T) {
 					ctx, cancel = context.WithTimeout(t.Context(), 100*time.Millisecond)
 				}
 				defer cancel()
+
 				if stream {
 					openTalk(ctx, t, c)
 				} else {
@@ -209,6 +221,7 @@ func TestCall_contextEnds(t *testing.T) {
 				if err := <-entered; err != nil {
 					t.Fatalf("%s: the context of a new call: %v", kind, err)
 				}
+
 				switch kind {
 				case "cancel":
 					cancel()
@@ -233,12 +246,14 @@ func TestServer_gracefulStop(t *testing.T) {
 		return m, nil
 	}}, nil)
 	c := f.client(t)
+
 	answered := make(chan error, 1)
 	go func() {
 		_, err := invoke(t.Context(), c, nil)
 		answered <- err
 	}()
 	<-entered
+
 	stopped := make(chan struct{})
 	go func() {
 		f.GracefulStop()
@@ -249,6 +264,7 @@ func TestServer_gracefulStop(t *testing.T) {
 		t.Error("the server did not wait for a call")
 	case <-time.After(50 * time.Millisecond): // still waiting, as expected
 	}
+
 	close(leave)
 	if err := <-answered; err != nil {
 		t.Errorf("the call in flight failed: %v", err)
@@ -268,16 +284,19 @@ func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 		<-leave
 		return &message{Value: make([]byte, size)}, nil
 	}}, func(o *Options) { o.CloseTimeout = time.Hour })
+
 	w := dial(t, f)
 	testkit.Must(t, errors.Join(w.Conn.(*net.TCPConn).SetReadBuffer(32<<10), w.SetReadDeadline(time.Now().Add(time.Minute)),
 		w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 2 * size}), w.WriteWindowUpdate(0, 2*size),
 		w.begin(1, callMethod), w.WriteData(1, true, make([]byte, prefix))))
 	<-entered
+
 	stopped := make(chan struct{})
 	go func() {
 		f.GracefulStop()
 		close(stopped)
 	}()
+
 	for got := 0; got < size; {
 		frame, err := w.ReadFrame()
 		if err != nil {
@@ -295,6 +314,7 @@ func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 			testkit.Must(t, w.WriteWindowUpdate(0, frame.Length))
 		}
 	}
+
 	testkit.Must(t, w.Close())
 	<-stopped
 }

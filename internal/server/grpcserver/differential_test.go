@@ -104,6 +104,7 @@ func runSequence(seed uint64) string {
 	maxCalls := []uint32{100, 100, 3, 100, 1}[seed%5]
 	s := newScript(seed, maxCalls)
 	defer s.close()
+
 	switch seed % 5 {
 	case 3:
 		s.tight = true
@@ -117,6 +118,7 @@ func runSequence(seed uint64) string {
 	if seed%5000 == 0 {
 		s.quietWatch()
 	}
+
 	for n := 5 + s.IntN(25); ; n-- {
 		own, theirs := s.own.seen(), s.theirs.seen()
 		over := s.over(own) || s.over(theirs)
@@ -126,12 +128,14 @@ func runSequence(seed uint64) string {
 			// grpc-go sends no GOAWAY for most connection errors.
 			own.Failed, own.Final, theirs.Failed, theirs.Final = false, false, false, false
 		}
+
 		if !reflect.DeepEqual(own, theirs) {
 			return fmt.Sprintf("%s\n    own: %+v\ngrpc-go: %+v", strings.Join(s.log, "\n"), own, theirs)
 		}
 		if reasons := s.own.closedFor(); own.Closed != (len(reasons) == 1) {
 			return fmt.Sprintf("%s\nclosed: %v, with the reasons %v", strings.Join(s.log, "\n"), own.Closed, reasons)
 		}
+
 		if over || n == 0 {
 			return ""
 		}
@@ -164,6 +168,7 @@ func (s *script) move(v view) []byte {
 	if n := len(s.calls); n > 0 {
 		c = s.calls[n-1-s.IntN(min(n, 3))]
 	}
+
 	switch n := s.IntN(100); {
 	case c == nil || n < 30:
 		return s.open(v.Final)
@@ -275,6 +280,7 @@ var (
 func (s *script) open(late bool) []byte {
 	c := s.add(pick(s, callMethod, callMethod, callMethod, talkMethod, talkMethod, listMethod, deafMethod))
 	c.ignored = late
+
 	var changes []string
 	switch n := s.IntN(40); {
 	case n < 3:
@@ -292,11 +298,13 @@ func (s *script) open(late bool) []byte {
 	case n < 24:
 		changes = tooLargeHeaders
 	}
+
 	s.notef("open %d: %s %.80q", c.id, c.method, changes)
 	if c.ended = s.oneIn(20); c.ended {
 		s.notef("  without a body")
 		return s.headers(c.id, http2.FlagHeadersEndStream, fieldsOf(c.method, changes...))
 	}
+
 	b := s.headers(c.id, 0, fieldsOf(c.method, changes...))
 	if !s.oneIn(3) {
 		b = append(b, s.data(c)...)
@@ -335,6 +343,7 @@ func (s *script) data(c *scripted) []byte {
 	unary := c.method == callMethod
 	end := s.oneIn(4) || (c.method != talkMethod && !s.oneIn(4))
 	whole := !s.oneIn(5)
+
 	if len(c.unsent) == 0 && (c.sent == 0 || c.method == talkMethod || s.oneIn(4)) && !s.oneIn(15) {
 		name := pick(s, "empty", "echo", "echo", "echo", "fail", "big", "metadata", "wait", "sleep", "headers", "long")
 		if s.oneIn(50) {
@@ -343,6 +352,7 @@ func (s *script) data(c *scripted) []byte {
 		if c.gzip && !s.oneIn(4) {
 			name = "gzip " + name
 		}
+
 		bad := s.oneIn(10) || (c.gzip && s.oneIn(4))
 		if bad {
 			name = pick(s, "bad format", "bad encoding", "too large", "bad gzip", "cut gzip", "gzip bomb", "gzip echo")
@@ -354,14 +364,17 @@ func (s *script) data(c *scripted) []byte {
 				name = "echo"
 			}
 		}
+
 		s.notef("message on %d: %s", c.id, name)
 		c.unsent = bodies()[name]
 	}
+
 	n := len(c.unsent)
 	if !whole {
 		n = s.IntN(n + 1)
 		end = s.oneIn(8)
 	}
+
 	s.notef("data on %d: %d of %d bytes, end %v", c.id, n, len(c.unsent), end)
 	b := c.unsent[:n]
 	c.unsent = c.unsent[n:]
@@ -412,10 +425,12 @@ func (s *script) odd(c *scripted) []byte {
 		}
 		return append(b, s.open(false)...) // grpc-go's GOAWAY would not count the malformed stream
 	}
+
 	if c.method == deafMethod && !c.ended && s.oneIn(10) {
 		s.notef("more than the window on %d", c.id)
 		return bytes.Repeat(rawFrame(http2.FrameData, 0, c.id, make([]byte, maxFrame)...), streamWindow/maxFrame+1)
 	}
+
 	harmless := [][]byte{
 		rawFrame(200, 0xff, c.id, 1, 2, 3), rawFrame(http2.FramePriority, 0, c.id, 0, 0, 0, 0, 1), rawFrame(http2.FramePriority, 0, s.next+100, 0, 0, 0, 0, 1),
 		rawFrame(http2.FrameSettings, http2.FlagSettingsAck, 0), rawFrame(http2.FramePing, http2.FlagPingAck, 0, 1, 2, 3, 4, 5, 6, 7, 8),
@@ -430,6 +445,7 @@ func (s *script) odd(c *scripted) []byte {
 		rawFrame(http2.FrameRSTStream, 0, 0, word(0)...), rawFrame(http2.FrameRSTStream, 0, c.id, 1), rawFrame(http2.FramePriority, 0, c.id, 1),
 		rawFrame(http2.FrameGoAway, 0, c.id, make([]byte, 8)...), appendFrame(nil, maxFrame+1, http2.FrameData, 0, c.id),
 	}
+
 	b := pick(s, pick(s, harmless, harmless, fatal)...)
 	s.notef("frame %x", b)
 	return b

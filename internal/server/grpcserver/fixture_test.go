@@ -96,9 +96,11 @@ func serveOn(t testing.TB, l net.Listener, s *service, change func(*Options)) *f
 	if change != nil {
 		change(&o)
 	}
+
 	f := &fixture{Server: New(o)}
 	f.RegisterService(s.desc(), s)
 	f.addr = l.Addr().String()
+
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -108,6 +110,7 @@ func serveOn(t testing.TB, l net.Listener, s *service, change func(*Options)) *f
 			go f.Serve(c, nil)
 		}
 	}()
+
 	t.Cleanup(func() {
 		_ = l.Close()
 		f.Stop()

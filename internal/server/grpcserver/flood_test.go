@@ -114,6 +114,7 @@ func TestFlood_endsConnection(t *testing.T) {
 			if err := w.begin(1, talkMethod); err != nil {
 				t.Fatal(err)
 			}
+
 			go func() {
 				for n := range uint32(1 << 20) {
 					if send(w, n) != nil {
@@ -121,6 +122,7 @@ func TestFlood_endsConnection(t *testing.T) {
 					}
 				}
 			}()
+
 			done := make(chan http2.ErrCode)
 			go func() { done <- w.awaitClose() }()
 			for tick := time.NewTicker(time.Millisecond); ; {
@@ -152,6 +154,7 @@ func TestFlood_resetsInOneWrite(t *testing.T) {
 		<-release
 		return nil
 	}}, nil)
+
 	w := dial(t, f)
 	var burst bytes.Buffer
 	w.Framer = http2.NewFramer(&burst, nil)
@@ -161,12 +164,14 @@ func TestFlood_resetsInOneWrite(t *testing.T) {
 	if _, err := burst.WriteTo(w.Conn); err != nil {
 		t.Fatal(err)
 	}
+
 	for range maxAbandoned + 1 {
 		await(t, began, "a handler")
 	}
 	if more := len(began); more > 0 {
 		t.Errorf("%d handlers ran at once", maxAbandoned+1+more)
 	}
+
 	close(release)
 	for range calls - maxAbandoned - 1 {
 		await(t, began, "the other handlers, after the first ones have returned")
@@ -197,10 +202,12 @@ func TestFlood_clientThatNeverReads(t *testing.T) {
 		calls.Add(1)
 		return &message{Value: make([]byte, answer)}, nil
 	}}, func(o *Options) { o.MaxCalls = most })
+
 	w := dial(t, f)
 	if err := errors.Join(w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: maxWindow}), w.WriteWindowUpdate(0, maxWindow-initialWindow)); err != nil {
 		t.Fatal(err)
 	}
+
 	sent := make(chan int)
 	go func() {
 		n := 0
@@ -214,6 +221,7 @@ func TestFlood_clientThatNeverReads(t *testing.T) {
 		sent <- n
 	}()
 	n := <-sent
+
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&m)
@@ -261,6 +269,7 @@ func TestPings_ofServer(t *testing.T) {
 			o.Pings = keepalive.ServerParameters{Time: 10 * time.Millisecond, Timeout: 500 * time.Millisecond}
 		})
 		w := dial(t, f)
+
 		pings := 0
 		for pings < 5 {
 			frame, err := w.ReadFrame()
@@ -274,6 +283,7 @@ func TestPings_ofServer(t *testing.T) {
 				}
 			}
 		}
+
 		w.awaitClose()
 	})
 }
@@ -283,6 +293,7 @@ func TestAnswer_smallTable(t *testing.T) {
 	f := start(t, &service{call: echo}, nil)
 	w := dial(t, f)
 	w.ReadMetaHeaders = hpack.NewDecoder(tableSize, nil)
+
 	var got []string
 	for id := uint32(1); id < 12; id += 2 {
 		if id == 7 { // after some entries were sent
@@ -293,6 +304,7 @@ func TestAnswer_smallTable(t *testing.T) {
 		if err := errors.Join(w.begin(id, callMethod), w.WriteData(id, true, make([]byte, prefix))); err != nil {
 			t.Fatal(err)
 		}
+
 		for ended := false; !ended; {
 			frame, err := w.ReadFrame()
 			if err != nil {
@@ -309,6 +321,7 @@ func TestAnswer_smallTable(t *testing.T) {
 			}
 		}
 	}
+
 	want := slices.Repeat([]string{":status=200", "content-type=application/grpc", "grpc-status=0"}, 6)
 	if !slices.Equal(got, want) {
 		t.Errorf("got the headers %q", got)

@@ -54,6 +54,7 @@ func seedFrames(t testing.TB) (all [][][]byte) {
 		var sent bytes.Buffer
 		w := &rawClient{Framer: http2.NewFramer(&sent, nil), t: t}
 		w.table = hpack.NewEncoder(&w.block)
+
 		for _, send := range []func() error{
 			func() error { return w.WriteSettings() },
 			func() error { return w.begin(1, method) },
@@ -71,6 +72,7 @@ func seedFrames(t testing.TB) (all [][][]byte) {
 		}
 		all = append(all, frames)
 	}
+
 	return all
 }
 
@@ -92,6 +94,7 @@ func TestConn_anyFrames(t *testing.T) {
 	all := seedFrames(t)
 	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
+
 	for n := 0; n < tries && !t.Failed(); n++ {
 		frames := slices.Clone(all[random.IntN(len(all))])
 		for range 1 + random.IntN(4) {
@@ -110,6 +113,7 @@ func TestConn_anyFrames(t *testing.T) {
 				}
 			}
 		}
+
 		server.send(t, slices.Concat(frames...))
 		if t.Failed() {
 			t.Logf("seed %d, try %d: %x", seed, n, slices.Concat(frames...))

@@ -75,6 +75,7 @@ func TestInline_shareOfCallsOnTheReader(t *testing.T) {
 				k.penalizeSlow()
 			}
 		}
+
 		if here < c.least || here > c.most {
 			t.Errorf("one call in %d is slow: %d of %d ran inline, want %d to %d", c.longEvery, here, calls, c.least, c.most)
 		}

@@ -55,6 +55,7 @@ func withBudget(t *testing.T, s *service, change func(*MemoryOptions), test func
 				change(&o.Memory)
 			}
 		})
+
 		test(t, f)
 		f.Stop()
 		if held := f.budget.Usage().Held; held != [budget.Kinds]int64{} {
@@ -142,6 +143,7 @@ func TestMemory_burstIsDelayed(t *testing.T) {
 			if n := refused(); n > 0 {
 				t.Errorf("%s: %d calls were refused", name, n)
 			}
+
 			time.Sleep(time.Second)
 			if held := f.budget.Usage().Held; held != [budget.Kinds]int64{} {
 				t.Errorf("%s: an idle connection holds %v", name, held)
@@ -160,11 +162,13 @@ func TestMemory_floodIsRefusedWhileOthersPass(t *testing.T) {
 		if f.refused.Load() == 0 || f.held(budget.Queued) > testShare {
 			t.Errorf("%d calls were refused at once, and %d bytes wait", f.refused.Load(), f.held(budget.Queued))
 		}
+
 		_, short := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "a"), c, nil)
 		_, long := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "b"), f.client(t), make([]byte, size/4))
 		if err := errors.Join(short, long, roundTrip(openTalk(t.Context(), t, c), 10)); err != nil || time.Since(began) > 0 {
 			t.Errorf("other calls during the flood: %v after %v", err, time.Since(began))
 		}
+
 		running := started.Load()
 		if n := refused(); n+started.Load() != calls || n != f.refused.Load() || started.Load() > 2*running {
 			t.Errorf("%d calls were refused, %d were reported, and %d ran", n, f.refused.Load(), started.Load())
@@ -191,6 +195,7 @@ func TestMemory_oneSmallCallOfEachMethodIsExempt(t *testing.T) {
 		defer f.exhaust(budget.Queued, budget.Requests, budget.Streams)()
 		c := f.client(t)
 		refused := f.burst(c, 3, 5000)
+
 		first := openTalk(t.Context(), t, c)
 		if err := roundTrip(first, 10); err != nil {
 			t.Errorf("the first stream: %v", err)
@@ -201,6 +206,7 @@ func TestMemory_oneSmallCallOfEachMethodIsExempt(t *testing.T) {
 		if err := roundTrip(first, 300_000); status.Code(err) != codes.Unavailable {
 			t.Errorf("a long message: %v", err)
 		}
+
 		if n := refused(); n != 2 {
 			t.Errorf("%d of 3 calls were refused", n)
 		}
@@ -273,6 +279,7 @@ func TestStall_halfSentRequest(t *testing.T) {
 			w := dial(t, f.fixture)
 			err := errors.Join(w.begin(1, method), w.WriteData(1, false, binary.BigEndian.AppendUint32([]byte{0}, 500_000)))
 			time.Sleep(time.Minute) // nobody needs its memory
+
 			for range 5 {
 				err = errors.Join(err, w.WriteData(1, false, []byte{0}))
 				synctest.Wait()
@@ -281,6 +288,7 @@ func TestStall_halfSentRequest(t *testing.T) {
 			if err != nil || f.held(budget.Requests) == 0 {
 				t.Fatalf("%s: a slow request has lost its memory: %v", method, err)
 			}
+
 			f.contend(budget.Requests, 2*time.Second)
 			if f.held(budget.Requests) > 0 || f.stalled.Load() != 1 {
 				t.Errorf("%s: a stalled request holds %d bytes", method, f.held(budget.Requests))
@@ -337,6 +345,7 @@ func TestStall_unreadSocket(t *testing.T) {
 		for id := range uint32(streams) {
 			err = errors.Join(err, w.begin(2*id+1, talkMethod))
 		}
+
 		for range 20 {
 			f.contend(budget.Responses, 2*time.Second)
 			_, failed := io.CopyN(io.Discard, w.Conn, 100_000)
@@ -345,6 +354,7 @@ func TestStall_unreadSocket(t *testing.T) {
 		if buffers := f.held(budget.Connections); err != nil || f.stalled.Load() > 0 || buffers > 4*maxFill {
 			t.Fatalf("a slow reader: %v, with %d resets and %d bytes of write buffers", err, f.stalled.Load(), buffers)
 		}
+
 		f.contend(budget.Responses, budget.StallTimeout+time.Second)
 		if n := f.stalled.Load(); n != streams {
 			t.Errorf("%d streams were reset", n)
@@ -379,6 +389,7 @@ func TestMemory_buffersOfAStream(t *testing.T) {
 		}
 		return err
 	}}
+
 	withBudget(t, deaf, nil, func(t *testing.T, f *budgeted) {
 		s := openTalk(t.Context(), t, f.client(t, grpc.WithStaticStreamWindowSize(initialWindow)))
 		for range 60 {
@@ -386,6 +397,7 @@ func TestMemory_buffersOfAStream(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		time.Sleep(time.Second)
 		if f.held(budget.Queued) < 40*size || f.held(budget.Streams) < streamBytes+maxUnsent/2 {
 			t.Errorf("a stream that is full in both directions holds %v", f.budget.Usage().Held)

@@ -104,6 +104,7 @@ func TestDifferential_permitted(t *testing.T) {
 			defer s.close()
 			s.sendSettings(initialWindow, 1)
 			s.send(d.frames(s), 3*time.Second)
+
 			result := func(v view) string {
 				if v.Closed {
 					return "closed"
@@ -113,6 +114,7 @@ func TestDifferential_permitted(t *testing.T) {
 				}
 				return "open"
 			}
+
 			if own, theirs := result(s.own.seen()), result(s.theirs.seen()); !strings.Contains(own, d.own) || !strings.Contains(theirs, d.theirs) {
 				t.Errorf("%s (%s): own %q, grpc-go %q; want %q and %q", d.name, d.reason, own, theirs, d.own, d.theirs)
 			}

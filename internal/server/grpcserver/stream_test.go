@@ -45,6 +45,7 @@ func TestStream_lastMessageBeforeTheEnd(t *testing.T) {
 			}
 		}
 	}}, nil)
+
 	w := dial(t, f)
 	for id := uint32(1); id < 1000; id += 2 {
 		if err := w.begin(id, talkMethod); err != nil {
@@ -73,6 +74,7 @@ func TestStream_readerAndSenderBothWait(t *testing.T) {
 		}
 		return nil
 	}}, nil)
+
 	w := dial(t, f)
 	// With large frames, as gRPC's C core uses, the send buffer drains in one step.
 	if err := errors.Join(
@@ -83,6 +85,7 @@ func TestStream_readerAndSenderBothWait(t *testing.T) {
 	}
 	go func() { _, _ = io.Copy(io.Discard, w.Conn) }()
 	await(t, sent, "the first response")
+
 	for range 20 {
 		for range 2 {
 			if err := w.WriteData(1, false, noFields); err != nil {

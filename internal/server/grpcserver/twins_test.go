@@ -86,18 +86,21 @@ func newTwins(maxCalls uint32) twins {
 	o.CloseTimeout = time.Second
 	o.Pings = keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}
 	o.ClientPings = keepalive.EnforcementPolicy{MinTime: 5 * time.Second}
+
 	w := twins{new(twin), new(twin)}
 	o.Closed = func(_ net.Addr, reason error) {
 		w.own.mu.Lock()
 		defer w.own.mu.Unlock()
 		w.own.reasons = append(w.own.reasons, reason)
 	}
+
 	own := New(o)
 	theirs := grpc.NewServer(grpc.ForceServerCodecV2(o.Codec), grpc.UnaryInterceptor(o.Unary), grpc.MaxRecvMsgSize(o.MaxMessage),
 		grpc.MaxConcurrentStreams(o.MaxCalls), grpc.MaxHeaderListSize(o.MaxHeaders), grpc.KeepaliveParams(o.Pings),
 		grpc.KeepaliveEnforcementPolicy(o.ClientPings), grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
 		grpc.WaitForHandlers(true), grpc.ReadBufferSize(1<<10), grpc.WriteBufferSize(1<<10))
 	w.own.server, w.theirs.server = own, theirs
+
 	w.own.connect(func(c net.Conn) { own.Serve(c, nil) })
 	w.theirs.connect(func(c net.Conn) {
 		l := &oneConn{conns: make(chan net.Conn, 1), addr: c.LocalAddr()}
@@ -182,10 +185,12 @@ func (t *twin) connect(serve func(net.Conn)) {
 			return ss.Context().Err()
 		}})
 	t.server.RegisterService(d, s)
+
 	client, server := net.Pipe()
 	t.conn = client
 	t.out = make(chan []byte, 16)
 	t.view.Streams = make(map[uint32]outcome)
+
 	t.work.Go(func() { serve(server) })
 	t.work.Go(t.read)
 	t.work.Go(func() {
@@ -216,6 +221,7 @@ func act(ctx context.Context, m *message) (*message, error) {
 		case <-time.After(433 * time.Millisecond):
 		}
 	}
+
 	return m, nil
 }
 
@@ -228,11 +234,13 @@ func (*twin) talk(ss grpc.ServerStream) error {
 		} else if err != nil {
 			return errors.New("a handler may hide the error")
 		}
+
 		if string(m.Value) == "h" {
 			_ = ss.SetHeader(metadata.Pairs("h-bin", "\x00")) // fails after the first response
 			ss.SetTrailer(metadata.Pairs("t", "1"))
 			continue
 		}
+
 		if m, err = act(ss.Context(), m); err == nil {
 			err = ss.SendMsg(m)
 		}
@@ -284,6 +292,7 @@ func (t *twin) note(f http2.Frame) {
 	if s.End != "" {
 		return // clients ignore a stream after its end
 	}
+
 	switch f := f.(type) {
 	case *http2.MetaHeadersFrame:
 		var fields []string
@@ -292,6 +301,7 @@ func (t *twin) note(f http2.Frame) {
 				fields = append(fields, field.Name+"="+field.Value)
 			}
 		}
+
 		slices.Sort(fields)
 		switch text := strings.Join(fields, " "); {
 		case !f.StreamEnded():
@@ -328,6 +338,7 @@ func (t *twin) note(f http2.Frame) {
 			v.GoAways += tooManyPings
 		}
 	}
+
 	if s.End == deadlineExceeded && s.Bytes == 0 {
 		s.Header = "" // headers are sent with the status, but not with the reset
 	}

@@ -16,10 +16,12 @@ func TestStream_clientMayGoOn(t *testing.T) {
 		<-read
 		return ss.RecvMsg(new(message))
 	}}, nil)
+
 	w := dial(t, f)
 	if err := w.begin(1, talkMethod); err != nil {
 		t.Fatal(err)
 	}
+
 	data := make([]byte, maxFrame)
 	binary.BigEndian.PutUint32(data[1:], 5<<20) // a message that is longer than the window
 	for sent := 0; sent < streamWindow; sent += len(data) {
@@ -28,9 +30,11 @@ func TestStream_clientMayGoOn(t *testing.T) {
 		}
 		clear(data)
 	}
+
 	for !f.hasBuffered(1, streamWindow) {
 		time.Sleep(time.Millisecond) // the server has not read all frames yet
 	}
+
 	close(read)
 	_ = w.SetReadDeadline(time.Now().Add(30 * time.Second))
 	for {

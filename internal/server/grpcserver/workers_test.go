@@ -19,17 +19,20 @@ func TestWorkers_idle(t *testing.T) {
 	if n := f.workers.Load(); n != 0 {
 		t.Errorf("%d workers before the first call", n)
 	}
+
 	for i := range 3 {
 		client := f.client(t)
 		_ = openTalk(t.Context(), t, client).RecvMsg(new(message))
 		last := <-calls
 		_ = client.Close()
+
 		for deadline := time.Now().Add(time.Minute); last.Value() != nil; time.Sleep(time.Millisecond) {
 			if runtime.GC(); time.Now().After(deadline) {
 				t.Fatalf("call %d is still in memory", i)
 			}
 		}
 	}
+
 	if n := f.workers.Load(); n != 1 {
 		t.Errorf("%d workers, want 1", n)
 	}

@@ -17,6 +17,7 @@ func TestIdentify_withoutTicket(t *testing.T) {
 	link := &peer.Peer{AuthInfo: authInfo{callers: c}}
 	ticket, leave := c.register(&http.Request{RemoteAddr: "10.0.0.1:1"})
 	ok := metadata.Pairs(ticketKey, ticket)
+
 	for name, md := range map[string]metadata.MD{
 		"none": nil, "unknown": metadata.Pairs(ticketKey, "99"), "two": metadata.Join(ok, metadata.Pairs(ticketKey, "99")),
 	} {
@@ -25,11 +26,13 @@ func TestIdentify_withoutTicket(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	ctx, err := Identify(metadata.NewIncomingContext(peer.NewContext(t.Context(), link), ok))
 	testkit.Must(t, err)
 	if p, _ := peer.FromContext(ctx); p.Addr.String() != "10.0.0.1:1" {
 		t.Errorf("the caller is %v", p)
 	}
+
 	leave()
 	if _, err := Identify(metadata.NewIncomingContext(peer.NewContext(t.Context(), link), ok)); err == nil {
 		t.Error("the ticket is still valid after its request has finished")

@@ -73,6 +73,7 @@ func eachProtocol(t *testing.T, change func(*admission.Options), f func(*testing
 		BodyTimeout: time.Hour, ResponseTimeout: time.Hour, PingInterval: time.Hour,
 		Bulk: BulkOptions{Elements: 1024, MaxTxnOps: 128, ElementBytes: 512},
 	}
+
 	for _, protocol := range []string{"HTTP1", "HTTP2", "WebSocket"} {
 		t.Run(protocol, func(t *testing.T) {
 			a := admissionOptions()
@@ -95,11 +96,13 @@ func (c client) open(t *testing.T, path string, body io.Reader) (io.Reader, erro
 		t.Cleanup(func() { _ = resp.Body.Close() })
 		return resp.Body, nil
 	}
+
 	conn, _, err := websocket.Dial(t.Context(), c.url+path, nil) //nolint:bodyclose // Dial closes it
 	if err != nil {
 		return nil, err
 	}
 	t.Cleanup(func() { _ = conn.CloseNow() })
+
 	w, err := conn.Writer(t.Context(), websocket.MessageText)
 	if err != nil {
 		return nil, err
@@ -179,6 +182,7 @@ func TestRequests_idleStreamHoldsNone(t *testing.T) {
 		for id := 1; id <= messages; id++ {
 			fmt.Fprintf(&body, `{"create_request":{"watch_id":%d,"key":"%s"}}`, id, strings.Repeat("A", id%4*6000))
 		}
+
 		r, err := c.open(t, "/v3/watch", &body)
 		testkit.Must(t, err)
 		responses := json.NewDecoder(r)
@@ -189,6 +193,7 @@ func TestRequests_idleStreamHoldsNone(t *testing.T) {
 				t.Fatalf("got %s, want %s", got, want)
 			}
 		}
+
 		testkit.Until(t, "the requests to be released", func() bool { return c.held(budget.Requests) == 0 })
 	})
 }

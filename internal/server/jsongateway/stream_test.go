@@ -66,6 +66,7 @@ func (e *echo) Watch(s pb.Watch_WatchServer) (err error) {
 			}
 			return err
 		}
+
 		resp := &pb.WatchResponse{WatchId: r.GetCreateRequest().GetWatchId(), Created: true}
 		if e.flood {
 			resp.CancelReason = strings.Repeat("x", 1<<20)
@@ -92,6 +93,7 @@ func startEcho(t *testing.T, e *echo, h2 bool, o Options) (*http.Client, string)
 func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options, a admission.Options) (*http.Client, string) {
 	t.Helper()
 	before := runtime.NumGoroutine()
+
 	to := bufconn.Listen(32 << 10)
 	creds := &gatewayCredentials{TransportCredentials: insecure.NewCredentials()}
 	o.Connect = func(ctx context.Context, info credentials.AuthInfo) (net.Conn, error) {
@@ -102,10 +104,12 @@ func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options,
 	o.MaxMessageBytes = maxMessage
 	g, err := New(o)
 	testkit.Must(t, err)
+
 	server := grpc.NewServer(grpc.Creds(creds), grpc.StreamInterceptor(InterceptStream))
 	register(server)
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(to) }()
+
 	web := httptest.NewUnstartedServer(admission.New(a).Handler(g))
 	web.Config.HTTP2 = &http.HTTP2Config{}
 	web.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { return ctx }
@@ -118,6 +122,7 @@ func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options,
 	} else {
 		web.Start()
 	}
+
 	c := web.Client()
 	t.Cleanup(func() {
 		c.CloseIdleConnections()
@@ -173,6 +178,7 @@ func TestGateway_streamLasts(t *testing.T) {
 		ask, body := io.Pipe()
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, ask)
 		testkit.Must(t, err)
+
 		wrote := make(chan error, 1)
 		go func() {
 			for id := 1; id < 4; id++ {
@@ -184,6 +190,7 @@ func TestGateway_streamLasts(t *testing.T) {
 			}
 			wrote <- body.Close()
 		}()
+
 		resp, err := c.Do(req)
 		testkit.Must(t, err)
 		defer func() { _ = resp.Body.Close() }()
@@ -194,6 +201,7 @@ func TestGateway_streamLasts(t *testing.T) {
 				t.Fatalf("got %q, %v, want %q", line, err, want)
 			}
 		}
+
 		testkit.Must(t, <-wrote)
 		cancel()
 		e.awaitEnd(t)
@@ -208,6 +216,7 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 		blank := strings.Repeat(" ", int(maxJSON(maxMessage))/2)
 		ok := `{"create_request":` + blank + `{"watch_id":1}}`
 		tooLarge := `{"create_request":` + blank + blank + blank + `{"watch_id":2}}`
+
 		ask, body := io.Pipe()
 		defer func() { _ = body.Close() }()
 		wrote := make(chan error, 1)
@@ -217,6 +226,7 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 				wrote <- err
 			}()
 		}
+
 		write(ok + ok + ok)
 		resp, err := c.Post(url, "", ask)
 		testkit.Must(t, err)
@@ -228,6 +238,7 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 			}
 		}
 		testkit.Must(t, <-wrote)
+
 		write(tooLarge) // not earlier, because it aborts the call and drops unsent responses
 		<-wrote
 		testkit.Must(t, body.Close())
@@ -262,6 +273,7 @@ func TestPacedWriter_slowReader(t *testing.T) {
 		const size = 8 << 20
 		client, server := net.Pipe()
 		defer func() { _ = client.Close() }()
+
 		done := make(chan error, 1)
 		go func() {
 			defer func() { _ = server.Close() }()
@@ -273,6 +285,7 @@ func TestPacedWriter_slowReader(t *testing.T) {
 			}
 			done <- err
 		}()
+
 		got := 0
 		piece := make([]byte, 512<<10)
 		var err error
@@ -282,6 +295,7 @@ func TestPacedWriter_slowReader(t *testing.T) {
 			got += n
 			time.Sleep(100 * time.Millisecond) // in total, much longer than the timeout for one write
 		}
+
 		if got != size {
 			t.Errorf("read %d bytes: %v", got, err)
 		}

@@ -60,10 +60,12 @@ func TestAcceptor_slotsBoundPendingConnections(t *testing.T) {
 		silent = append(silent, c)
 	}
 	testkit.Until(t, "both slots to be taken", func() bool { return a.slotsTaken.Load() == 2 })
+
 	client := http.Client{Timeout: 200 * time.Millisecond}
 	if _, err := client.Get("http://" + a.socket.Addr().String() + "/version"); err == nil && time.Since(began) < evictAfter {
 		t.Error("a request was served although all slots are taken")
 	}
+
 	for _, c := range silent {
 		_ = c.Close()
 	}

@@ -28,6 +28,7 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 		l.add(c, []*x509.Certificate{{Subject: pkix.Name{CommonName: cn}, NotBefore: now.Add(-60 * time.Hour), NotAfter: now.Add(left)}})
 		return c
 	}
+
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(l)
 	first := func() time.Time {
@@ -37,6 +38,7 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 		}
 		return time.Unix(int64(families[0].GetMetric()[0].GetGauge().GetValue()), 0)
 	}
+
 	overdue := func() (names []string) {
 		families, err := registry.Gather()
 		if err != nil {
@@ -51,9 +53,11 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 		}
 		return names
 	}
+
 	if end := first(); !end.IsZero() {
 		t.Errorf("an expiry is reported without a connection: %v", end)
 	}
+
 	open("bob", 40*time.Hour)
 	soon := []*conn{open("alice", 20*time.Hour), open("alice", 20*time.Hour)}
 	if got := log.String(); strings.Count(got, "expires soon") != 1 || !strings.Contains(got, `"cn":"alice"`) {
@@ -65,17 +69,20 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 	if got := overdue(); !slices.Equal(got, []string{"alice"}) { // a quarter of its lifetime is left
 		t.Errorf("overdue: %v", got)
 	}
+
 	soon = append(soon, open("carol", 10*time.Hour), open("dora", 10*time.Hour))
 	open("dora", 50*time.Hour)
 	if got := overdue(); !slices.Equal(got, []string{"alice", "carol"}) { // dora has a new one
 		t.Errorf("overdue: %v", got)
 	}
+
 	for n := range maxOverdue + 5 {
 		soon = append(soon, open(fmt.Sprint("many", n), 5*time.Hour))
 	}
 	if got := overdue(); len(got) != maxOverdue || slices.Contains(got, "carol") {
 		t.Errorf("%d series: %v", len(got), got)
 	}
+
 	for _, c := range soon {
 		if err := c.Close(); err != nil {
 			t.Error(err)

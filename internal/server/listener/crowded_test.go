@@ -24,6 +24,7 @@ func TestCrowded_beyondHalfOfTheSlots(t *testing.T) {
 				crowded <- Crowded(c)
 				_, _ = io.Copy(io.Discard, c)
 			}}
+
 			ls, err := Listen(Config{ClientURLs: parseURLs(t, "https://127.0.0.1:0")})
 			must(t, err)
 			m, err := New(Options{
@@ -35,6 +36,7 @@ func TestCrowded_beyondHalfOfTheSlots(t *testing.T) {
 			m.Start()
 			defer m.Close()
 			defer m.StopAccepting()
+
 			for i, want := range []bool{false, false, true} {
 				must(t, tls.Client(dial(t, m.acceptors[0]), config).Handshake())
 				if got := <-crowded; got != want {

@@ -54,6 +54,7 @@ func TestGoAway_betweenFrames(t *testing.T) {
 			must(t, server.WriteContinuation(1, false, nil))
 			must(t, server.WriteContinuation(1, true, nil))
 		}
+
 		whole := bytes.Clone(sent.Bytes())
 		out := &recordingConn{}
 		p := &goAwayConn{Conn: out}
@@ -69,6 +70,7 @@ func TestGoAway_betweenFrames(t *testing.T) {
 		if p.goAway(); p.due {
 			t.Fatalf("seed %d: the GOAWAY was not sent", seed)
 		}
+
 		var rest bytes.Buffer
 		client := http2.NewFramer(&rest, &out.got)
 		goaways := 0
@@ -85,6 +87,7 @@ func TestGoAway_betweenFrames(t *testing.T) {
 				}
 				continue
 			}
+
 			switch f := frame.(type) {
 			case *http2.DataFrame:
 				must(t, client.WriteData(1, false, f.Data()))
@@ -94,6 +97,7 @@ func TestGoAway_betweenFrames(t *testing.T) {
 				must(t, client.WriteContinuation(1, f.HeadersEnded(), f.HeaderBlockFragment()))
 			}
 		}
+
 		if !bytes.Equal(rest.Bytes(), whole) || goaways < 1 {
 			t.Fatalf("seed %d: %d GOAWAY frames, and other frames were changed: %t", seed, goaways, !bytes.Equal(rest.Bytes(), whole))
 		}

@@ -51,6 +51,7 @@ func TestPool_leakedConnections(t *testing.T) {
 				m.opts.Budget = memory
 				m.opts.Refused = func(_ context.Context, r refusal.Resource) { reported.Store(r) }
 			})
+
 			var conns []net.Conn
 			for c := dial(t, a); get(c, "/version") == nil; c = dial(t, a) {
 				conns = append(conns, c)
@@ -61,6 +62,7 @@ func TestPool_leakedConnections(t *testing.T) {
 			if got := reported.Load(); got != lacking {
 				t.Errorf("the refusal was reported as %v", got)
 			}
+
 			var probes []net.Conn
 			for i := range maxProbes + 1 { // these leak too
 				probes = append(probes, dial(t, a))
@@ -69,9 +71,11 @@ func TestPool_leakedConnections(t *testing.T) {
 			if get(probes[0], "/health") == nil {
 				t.Error("health checks are not bounded")
 			}
+
 			for _, c := range conns {
 				must(t, get(c, "/version"))
 			}
+
 			for _, c := range append(conns, probes...) {
 				_ = c.Close()
 			}
@@ -98,6 +102,7 @@ func TestPool_heaviestClientLosesItsNewest(t *testing.T) {
 		}
 		return c, evicted
 	}
+
 	var leaked []*conn
 	for range 40 {
 		if c, _ := connect("leaks"); c != nil {
@@ -107,11 +112,13 @@ func TestPool_heaviestClientLosesItsNewest(t *testing.T) {
 	if len(leaked) != p.establishedLimit() {
 		t.Fatalf("a single client got %d of %d connections", len(leaked), p.establishedLimit())
 	}
+
 	for i := range len(leaked) / 2 {
 		if _, evicted := connect("other"); evicted != leaked[len(leaked)-1-i] {
 			t.Fatalf("connection %d did not replace the newest leaked one", i)
 		}
 	}
+
 	for _, name := range []string{"leaks", "other"} {
 		if c, _ := connect(name); c != nil {
 			t.Errorf("%q evicted a client with an equal share", name)

@@ -12,17 +12,20 @@ func TestLimitUnsent_clientThatDoesNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	client, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
 	_ = client.(*net.TCPConn).SetReadBuffer(maxUnsent)
+
 	server, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer server.Close()
+
 	limitUnsent(server)
 	data := make([]byte, 1<<20)
 	_ = server.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))

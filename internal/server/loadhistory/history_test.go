@@ -15,6 +15,7 @@ func TestRecorder_keepsFifteenMinutesOfRates(t *testing.T) {
 			s := time.Since(began).Seconds()
 			return Sample{Writes: Requests{Count: 1000 + 8*s, Seconds: 2 * s}, Size: 7, InUse: 5}
 		})
+
 		for _, c := range []struct {
 			after time.Duration
 			steps int

@@ -166,17 +166,20 @@ func TestElection_resign(t *testing.T) {
 	name := []byte("a")
 	first, err := s.Campaign(t.Context(), &lockpb.CampaignRequest{Name: name, Value: []byte("first")})
 	testkit.Must(t, err)
+
 	elected := make(chan error, 1)
 	go func() {
 		_, err := s.Campaign(t.Context(), &lockpb.CampaignRequest{Name: name, Value: []byte("second")})
 		elected <- err
 	}()
+
 	_, err = s.Resign(t.Context(), &lockpb.ResignRequest{Leader: first.Leader})
 	testkit.Must(t, err)
 	testkit.Must(t, <-elected)
 	if resp, err := s.Leader(t.Context(), &lockpb.LeaderRequest{Name: name}); err != nil || string(resp.Kv.Value) != "second" {
 		t.Errorf("leader: %v, %v", resp, err)
 	}
+
 	if _, err := s.Proclaim(t.Context(), &lockpb.ProclaimRequest{Leader: first.Leader}); !errors.Is(err, errNotLeader) {
 		t.Errorf("Proclaim by the old leader: %v", err)
 	}

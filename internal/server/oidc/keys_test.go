@@ -98,6 +98,7 @@ func TestKeys_concurrentRequestsShareFetch(t *testing.T) {
 	set := b.keySet(b.Ledger().LoginRule("app"))
 	var entered atomic.Int64 // a request reads the clock once before it waits
 	b.o.Now = func() time.Time { entered.Add(1); return start }
+
 	var requests sync.WaitGroup
 	request := func(ctx context.Context) {
 		requests.Go(func() {
@@ -106,17 +107,20 @@ func TestKeys_concurrentRequestsShareFetch(t *testing.T) {
 			}
 		})
 	}
+
 	arrived, release := b.issuer.stall()
 	defer release()
 	first, leave := context.WithCancel(t.Context())
 	request(first)
 	<-arrived
 	leave() // the others still need the result
+
 	entered.Store(0)
 	for range 8 {
 		request(t.Context())
 	}
 	testkit.Until(t, "all requests wait", func() bool { return entered.Load() >= 8 })
+
 	release()
 	requests.Wait()
 	b.issuer.wantRequests(t, "/keys")
@@ -192,6 +196,7 @@ func TestFetch_refusals(t *testing.T) {
 	defer plain.Close()
 	redirect := http.RedirectHandler(other.url+"/keys", http.StatusFound).ServeHTTP
 	padding := strings.Repeat("x", maxDocument)
+
 	for _, c := range []struct {
 		reason string
 		change func(*issuer)
@@ -214,6 +219,7 @@ func TestFetch_refusals(t *testing.T) {
 			t.Errorf("%d keys, error %v; want %q", len(keys), err, c.reason)
 		}
 	}
+
 	other.wantRequests(t)
 }
 

@@ -61,6 +61,7 @@ func TestLogin_badClaims(t *testing.T) {
 		b.wantRefused(b.token(c.claims), c.reason)
 	}
 	b.issuer.wantRequests(t) // only a token with the right claims causes a fetch
+
 	for _, claims := range []object{nil, {"exp": now + 1}, {"nbf": now + 60}, {"aud": []string{"conclave"}}, {"aud": []string{"other", "conclave"}}} {
 		b.wantUser(b.token(claims), "app")
 	}
@@ -169,6 +170,7 @@ func TestLogin_unusableKeys(t *testing.T) {
 	claims := b.claims(nil)
 	own := b.issuer.key
 	secret := []byte("a secret that the issuer publishes")
+
 	for _, c := range []struct {
 		key           jose.JSONWebKey
 		token, reason string
@@ -185,6 +187,7 @@ func TestLogin_unusableKeys(t *testing.T) {
 		b.issuer.publish(c.key)
 		b.wantRefused(c.token, c.reason)
 	}
+
 	b.advance(keyLifetime)
 	b.issuer.publish(jose.JSONWebKey{Key: own.Public(), Use: "sig", Algorithm: "ES256"})
 	b.wantUser(b.token(nil), "app")
@@ -234,10 +237,12 @@ func FuzzParse(tf *testing.F) {
 	signed := encode([]byte(header)) + "." + encode([]byte(claims))
 	signature, err := s.method.Sign(signed, s.key)
 	testkit.Must(tf, err)
+
 	f.Add(header, claims, encode(signature))
 	f.Add(header, `{"aud":"conclave","sub":"web","email":"a@example.com","exp":1e300,"kubernetes.io":[]}`, encode(signature))
 	f.Add(`{"alg":"RS256","kid":{},"crit":null}`, "null", "")
 	f.Add(`{"alg":"none"}`, claims, "")
+
 	f.Fuzz(func(t *testing.T, header, claims, signature string) {
 		content := encode([]byte(header)) + "." + encode([]byte(claims))
 		token, err := Parse(content + "." + signature)
@@ -247,9 +252,11 @@ func FuzzParse(tf *testing.F) {
 			}
 			return
 		}
+
 		if token.signedBy([]jose.JSONWebKey{s.public()}) == nil && content != signed {
 			t.Error("a changed token is verified")
 		}
+
 		texts := token.Claims("kubernetes.io")
 		for _, err := range []error{token.CheckTimes(start), token.match(rule)} {
 			if err != nil {
@@ -259,6 +266,7 @@ func FuzzParse(tf *testing.F) {
 		if slices.ContainsFunc(texts, func(s string) bool { return len(s) > 4096 || !utf8.ValidString(s) || strings.ContainsAny(s, "\n\x1b") }) {
 			t.Errorf("unsuitable for a log: %q", texts)
 		}
+
 		if bytes.Equal(token.caller("a"), token.caller("b")) {
 			t.Error("two rules share a caller")
 		}

@@ -91,6 +91,7 @@ func newFixture(t *testing.T, verifiesClients bool) *fixture {
 	f.server = issue(t, f.root, "old", "old.example")
 	ca := intermediate(t, f.root, nil)
 	f.builtIn = &fakeCA{Company: ca, server: issue(t, ca, "built-in", "both.example", "new.example")}
+
 	urls := []url.URL{{Scheme: "https", Host: "192.0.2.1:2379"}}
 	o := Options{ClientURLs: urls, AdvertisedURLs: urls, Now: func() time.Time { return f.now }}
 	o.ServerHosts = []string{"192.0.2.1"}
@@ -98,11 +99,13 @@ func newFixture(t *testing.T, verifiesClients bool) *fixture {
 	if verifiesClients {
 		o.TrustedCAFile = pkitest.WriteFile(t, "ca.pem", certificate.EncodeCertificates(f.root.Cert))
 	}
+
 	var err error
 	o.Files, err = filetls.New(filetls.Options{Client: filetls.Port{Source: f, TrustedCAFile: o.TrustedCAFile}, Now: o.Now})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.Port = New(o)
 	f.Use(f.builtIn, nil)
 	return f
@@ -132,6 +135,7 @@ func TestPort_classifiesByIssuer(t *testing.T) {
 		ca := f.builtIn.Company
 		namesake := intermediate(t, f.root, func(c *x509.Certificate) { c.SubjectKeyId = ca.Cert.SubjectKeyId })
 		below := intermediate(t, ca, func(c *x509.Certificate) { c.Subject.CommonName = "below" })
+
 		for name, c := range map[string]struct {
 			cert              tls.Certificate
 			withCA, withoutCA string
@@ -172,6 +176,7 @@ func TestPort_serverCertificate(t *testing.T) {
 			t.Errorf("%q does not get the %s certificate: %v", serverName, want, err)
 		}
 	}
+
 	f.server = issue(t, f.root, "old", "both.example", "0.0.0.0")
 	f.builtIn.pending = true
 	presents("new.example", "old")
@@ -180,6 +185,7 @@ func TestPort_serverCertificate(t *testing.T) {
 	presents("both.example", "old")
 	presents("neither.example", "old")
 	presents("", "built-in")
+
 	f.server = issue(t, f.root, "old", "192.0.2.1")
 	presents("", "old")
 	f.now = f.server.Leaf.NotAfter.Add(time.Second)
@@ -229,6 +235,7 @@ func TestTrack_isBoundedAndForgets(t *testing.T) {
 	for _, ca := range []pkitest.Company{f.root, f.builtIn.Company} {
 		f.Track(address(1), &tls.ConnectionState{PeerCertificates: []*x509.Certificate{issue(t, ca, "app").Leaf}})
 	}
+
 	for n := range 2 * maxClients {
 		closed := f.Track(address(n), nil)
 		closed()
@@ -237,6 +244,7 @@ func TestTrack_isBoundedAndForgets(t *testing.T) {
 	if got := len(f.Clients()); got != maxClients+1 {
 		t.Errorf("%d clients", got)
 	}
+
 	f.now = f.now.Add(retention + time.Second)
 	got := f.Clients()
 	if len(got) != 1 || got[0].GetWay() != "old-ca" || got[0].GetUser() != "app" || got[0].GetConnections() != 1 {
@@ -252,6 +260,7 @@ func TestPort_staysClosedWithoutTheOldCA(t *testing.T) {
 	} {
 		f := newFixture(t, false)
 		change(f)
+
 		none := f.classify(t, tls.Certificate{})
 		old := f.classify(t, issue(t, f.root, "app"))
 		valid := f.classify(t, issue(t, f.builtIn.Company, "app"))

@@ -99,11 +99,13 @@ func TestRelay_requestSize(t *testing.T) {
 				t.Fatalf("over the limit: %v", err)
 			}
 		}
+
 		go func() {
 			<-r.requests // the member's ID
 			body, _ := proto.Marshal(&pb.PutResponse{Header: &pb.ResponseHeader{MemberId: 99, Revision: 5}})
 			r.responses <- &conclavepb.RelayAnswer{Number: (<-r.requests).GetNumber(), Part: body}
 		}()
+
 		resp, err := rl.Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
 		if h := resp.GetHeader(); err != nil || h.GetRevision() != 5 || h.GetMemberId() != 7 {
 			t.Errorf("at the limit: %v, %v", resp, err)
