@@ -169,7 +169,8 @@ func TestHTTP_profilingOnlyWhenAsked(t *testing.T) {
 
 func TestHTTP_commandLineHasNoSecrets(t *testing.T) {
 	f := start(t, "http", func(o *Options) {
-		o.Profiling, o.HideSecrets = true, func([]byte) []byte { return []byte("***") }
+		o.Profiling = true
+		o.HideSecrets = func([]byte) []byte { return []byte("***") }
 	})
 	for _, path := range []string{"/debug/vars", "/debug/pprof/cmdline"} {
 		if _, body, _ := get(t, http.MethodGet, f.addr(), path); strings.Contains(body, os.Args[0]) || !strings.Contains(body, "***") {

@@ -33,7 +33,8 @@ func loopbackListener(t *testing.T) net.Listener {
 }
 
 func serveGateway(t *testing.T, g *gateway, ln net.Listener) {
-	g.addr, g.guard = ln.Addr(), &clusterGuard{cluster: new(client.Options), endpoints: func() []string { return nil }}
+	g.addr = ln.Addr()
+	g.guard = &clusterGuard{cluster: new(client.Options), endpoints: func() []string { return nil }}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { g.run(ctx, ln) })

@@ -128,7 +128,8 @@ func (f fixture) expect(want string, step func(n int)) {
 
 func TestMeasure_history(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		f, idle := start(t), func(int) {}
+		f := start(t)
+		idle := func(int) {}
 		f.expect(", history 0:0", idle)
 
 		f.do(clientv3.OpPut("a/x", "1"))

@@ -253,7 +253,7 @@ func (s *script) headers(id uint32, flags http2.Flags, fields []string) []byte {
 			return append(rawFrame(http2.FrameHeaders, flags, id, block[:cut]...), rawFrame(http2.FrameContinuation, http2.FlagHeadersEndHeaders, id, block[cut:]...)...)
 		}
 	case 1:
-		flags = flags | http2.FlagHeadersPadded | http2.FlagHeadersPriority
+		flags |= http2.FlagHeadersPadded | http2.FlagHeadersPriority
 		block = slices.Concat([]byte{2, 0, 0, 0, 0, 9}, block, []byte{0, 0})
 	}
 	return rawFrame(http2.FrameHeaders, flags|http2.FlagHeadersEndHeaders, id, block...)
@@ -391,7 +391,7 @@ func (s *script) dataFrames(id uint32, b []byte, end bool) (frames []byte) {
 		}
 		if s.oneIn(8) {
 			part = slices.Concat([]byte{3}, part, []byte{0, 0, 0})
-			flags = flags | http2.FlagDataPadded
+			flags |= http2.FlagDataPadded
 		}
 		if frames = append(frames, rawFrame(http2.FrameData, flags, id, part...)...); len(b) == 0 {
 			return frames

@@ -312,7 +312,7 @@ func (t *twin) note(f http2.Frame) {
 			s.End = text
 		}
 	case *http2.DataFrame:
-		s.Bytes = s.Bytes + len(f.Data())
+		s.Bytes += len(f.Data())
 		s.Sum = crc32.Update(s.Sum, crc32.IEEETable, f.Data())
 	case *http2.RSTStreamFrame:
 		// At a deadline, grpc-go's reset races with the handler's status. Clients report both alike.

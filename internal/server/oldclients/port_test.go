@@ -51,7 +51,8 @@ func (f *fakeCA) ClientServer() *tls.Config {
 			return nil, errors.New("no CAs")
 		}
 		c := &tls.Config{Certificates: []tls.Certificate{f.server}, ClientCAs: x509.NewCertPool()}
-		c.ClientAuth, c.Time = tls.RequireAndVerifyClientCert, func() time.Time { return pkitest.Start }
+		c.ClientAuth = tls.RequireAndVerifyClientCert
+		c.Time = func() time.Time { return pkitest.Start }
 		c.ClientCAs.AddCert(f.Cert)
 		c.VerifyConnection = func(cs tls.ConnectionState) error { return f.ClientRevoked(cs.VerifiedChains[0]) }
 		return c, nil
