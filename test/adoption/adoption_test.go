@@ -65,7 +65,8 @@ func TestMembers_addedBeforeAndAfterTheCommand(t *testing.T) {
 			c.hosts = append(c.hosts, h)
 			c.start(h)
 		}
-		before, after := c.newHost(2), c.newHost(3)
+		before := c.newHost(2)
+		after := c.newHost(3)
 		add(before, c.scheme(original))
 		c.prepare(before)
 		c.adopt()

@@ -35,7 +35,8 @@ func (c *cluster) issueOld(name string, template x509.Certificate, issuer *oldCe
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	testkit.Must(c.t, err)
 	template.Subject = pkix.Name{CommonName: name}
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
+	template.NotBefore = time.Now().Add(-time.Hour)
+	template.NotAfter = time.Now().AddDate(1, 0, 0)
 	issued := &oldCertificate{cert: &template, key: key}
 	if issuer == nil {
 		issuer = issued

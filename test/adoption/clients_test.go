@@ -62,7 +62,8 @@ func (c *cluster) connect(with credentials, hosts ...*host) *clientv3.Client {
 	spec := clientv3.ConfigSpec{Endpoints: endpoints(with, hosts...), Secure: with}
 	config, err := clientv3.NewClientConfig(&spec, zap.NewNop())
 	testkit.Must(c.t, err)
-	config.Logger, config.DialOptions = zap.NewNop(), []grpc.DialOption{testproc.ReconnectQuickly}
+	config.Logger = zap.NewNop()
+	config.DialOptions = []grpc.DialOption{testproc.ReconnectQuickly}
 	client, err := clientv3.New(*config)
 	testkit.Must(c.t, err)
 	return client

@@ -87,7 +87,8 @@ func TestEtcd_withSRVRecords(t *testing.T) {
 	c.domain = "cluster.test"
 	next := c.newHost(4)
 	for i, h := range append(c.hosts, next) {
-		h.ip, h.advertised = fmt.Sprint("127.0.0.", 11+i), h.name+"."+c.domain
+		h.ip = fmt.Sprint("127.0.0.", 11+i)
+		h.advertised = h.name + "." + c.domain
 	}
 	const withTLS = " --cacert root/ca.pem --cert root/root.pem --key root/root-key.pem"
 	etcdctl := testproc.Tool(t, "etcdctl") + " put found by-dns --discovery-srv " + c.domain

@@ -56,7 +56,8 @@ func (c *comparison) sameNamed(old *types.Named, new types.Type) bool {
 	var arguments *types.TypeList
 	origin := new
 	if n, ok := new.(*types.Named); ok {
-		arguments, origin = n.TypeArgs(), n.Origin()
+		arguments = n.TypeArgs()
+		origin = n.Origin()
 	}
 	if !c.sameArguments(old.TypeArgs(), arguments) {
 		return false

@@ -113,7 +113,10 @@ func (g *group) useToken(name string) {
 	g.t.Helper()
 	file := g.path(name + "/join.token")
 	g.run("m1", "join-token", "create", "--member", name, "--peer-urls", g.host(name).PeerURL, "--out", file)
-	g.own[name] = func(cfg *daemon.Config) { cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file }
+	g.own[name] = func(cfg *daemon.Config) {
+		cfg.ClusterSecretFile = ""
+		cfg.JoinTokenFile = file
+	}
 }
 
 func TestAdmission_joinToken(t *testing.T) {

@@ -22,7 +22,10 @@ func TestDisaster_restoreFrom(t *testing.T) {
 	g.run("m1", "snapshot", "take")
 	g.wipe("m1 m2 m3")
 
-	g.configure = func(cfg *daemon.Config) { cfg.RestoreFrom, cfg.RestoreCAs = backups, "keep" }
+	g.configure = func(cfg *daemon.Config) {
+		cfg.RestoreFrom = backups
+		cfg.RestoreCAs = "keep"
+	}
 	g.list("m4 m5 m6 m7")
 	g.start("m4 m5 m6 m7")
 	g.awaitData("m4 m5 m6")
@@ -51,7 +54,11 @@ func TestDisaster_restoreOnFewerHosts(t *testing.T) {
 	g.run("m1", "snapshot", "take")
 	g.wipe("m1 m2 m3")
 
-	g.configure = func(cfg *daemon.Config) { cfg.RestoreFrom, cfg.RestoreCAs, cfg.ClusterSize = backups, "keep", 2 }
+	g.configure = func(cfg *daemon.Config) {
+		cfg.RestoreFrom = backups
+		cfg.RestoreCAs = "keep"
+		cfg.ClusterSize = 2
+	}
 	g.list("m1 m2")
 	g.start("m1 m2")
 	g.awaitData("m1 m2")

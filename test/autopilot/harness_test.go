@@ -97,9 +97,12 @@ func newGroupWith(t *testing.T, n int, size uint, builtInCA bool) *group {
 	g.serveDNS("127.0.0.1:" + ports[2])
 	t.Cleanup(func() { _ = g.dns.Close() })
 	g.Cluster = testcluster.New(t, n, testcluster.Options{Secure: builtInCA, ElectionTimeout: election, Log: &g.log, Configure: func(_ int, cfg *daemon.Config) {
-		cfg.InitialCluster, cfg.Dial = "", nil
-		cfg.DiscoveryDNS, cfg.DiscoverySRVServer = usualName+":"+g.peerPort, g.dns.Addr()
-		cfg.ClusterSize, cfg.Autopilot = size, builtInCA
+		cfg.InitialCluster = ""
+		cfg.Dial = nil
+		cfg.DiscoveryDNS = usualName + ":" + g.peerPort
+		cfg.DiscoverySRVServer = g.dns.Addr()
+		cfg.ClusterSize = size
+		cfg.Autopilot = builtInCA
 		if builtInCA { // the host key and the record of the membership beside it are per host
 			cfg.HostKeyFile = g.hostKey(cfg.Name)
 		}
@@ -111,7 +114,8 @@ func newGroupWith(t *testing.T, n int, size uint, builtInCA bool) *group {
 	}})
 	for _, m := range g.Members {
 		scheme, _, _ := strings.Cut(m.PeerURL, ":")
-		m.PeerURL, m.ClientURL = fmt.Sprintf("%s://%s:%s", scheme, address(m), ports[0]), fmt.Sprintf("%s://%s:%s", scheme, address(m), ports[1])
+		m.PeerURL = fmt.Sprintf("%s://%s:%s", scheme, address(m), ports[0])
+		m.ClientURL = fmt.Sprintf("%s://%s:%s", scheme, address(m), ports[1])
 		must(t, os.Mkdir(filepath.Dir(g.hostKey(m.Name)), 0o700))
 	}
 	return g

@@ -87,7 +87,10 @@ func TestNotices_backupsWaitForTheirKey(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	g := newGroup(t, 1, 1)
 	g.form("m1")
-	g.configure = func(c *daemon.Config) { c.BackupTo, c.BackupEncryptTo = g.path("backups"), []string{g.path("key.pub")} }
+	g.configure = func(c *daemon.Config) {
+		c.BackupTo = g.path("backups")
+		c.BackupEncryptTo = []string{g.path("key.pub")}
+	}
 	g.restart("m1")
 	g.awaitOutput("status", false, "--backup-encrypt-to")
 	if _, err := g.try(g.admin, "m1", "snapshot", "take"); err == nil {
@@ -118,8 +121,10 @@ func TestNotices_renamedHost(t *testing.T) {
 	}
 	flag := "old"
 	g.configure = func(c *daemon.Config) {
-		c.DiscoveryDNS, c.DiscoverySRV = "", domain
-		c.AdvertisePeerURLs, c.AdvertiseClientURLs = daemon.MustParseURLs(peerURL(flag)), nil
+		c.DiscoveryDNS = ""
+		c.DiscoverySRV = domain
+		c.AdvertisePeerURLs = daemon.MustParseURLs(peerURL(flag))
+		c.AdvertiseClientURLs = nil
 	}
 	advertises := func(name string) {
 		t.Helper()

@@ -44,7 +44,8 @@ func (g *group) newUser(name string, on host) *user {
 		_, err := g.command("cert", "issue", "--profile", "client", "--cn", name, "--out", dir, "--data-dir", on.Dir, "--host-key-file", g.hostKey(on.Name))
 		return err
 	})
-	cert, key := filepath.Join(dir, name+".pem"), filepath.Join(dir, name+"-key.pem")
+	cert := filepath.Join(dir, name+".pem")
+	key := filepath.Join(dir, name+"-key.pem")
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	must(g.t, err)
 	u.flags = []string{"--cacert", filepath.Join(dir, "ca.pem"), "--cert", cert, "--key", key}

@@ -124,7 +124,9 @@ func TestReplacement_emptyCommandRemovesNobody(t *testing.T) {
 	file := g.path("hosts")
 	g.configure = func(cfg *daemon.Config) {
 		soonDead(cfg)
-		cfg.DiscoveryDNS, cfg.DiscoverySRVServer, cfg.DiscoveryExec = "", "", "cat "+file
+		cfg.DiscoveryDNS = ""
+		cfg.DiscoverySRVServer = ""
+		cfg.DiscoveryExec = "cat " + file
 	}
 	write := func(names string) {
 		text := ""

@@ -19,7 +19,8 @@ import (
 // snapshotVolume copies the data directory of a host that is stopped. rollBack stops the host, and puts the copy back.
 func (g *group) snapshotVolume(name string) (rollBack func()) {
 	g.t.Helper()
-	dir, snapshot := g.host(name).Dir, filepath.Join(g.t.TempDir(), "volume")
+	dir := g.host(name).Dir
+	snapshot := filepath.Join(g.t.TempDir(), "volume")
 	must(g.t, exec.Command("cp", "-a", dir, snapshot).Run())
 	return func() {
 		g.wipe(name)
@@ -47,7 +48,8 @@ func (g *group) refusesRollback(name, reason string) {
 func (g *group) healsRollback(name string) {
 	g.t.Helper()
 	g.awaitDoctor(name, "it sets its data aside")
-	resets, exits := len(g.logged(name, resetText)), -1
+	resets := len(g.logged(name, resetText))
+	exits := -1
 	g.await("the reset of "+name, func() error {
 		stopped := len(g.logged(name, `"message":"stopped"`))
 		if len(g.logged(name, resetText)) > resets {
@@ -55,7 +57,8 @@ func (g *group) healsRollback(name string) {
 		}
 		var err error
 		if stopped > exits {
-			exits, err = stopped, g.host(name).End()
+			exits = stopped
+			err = g.host(name).End()
 			g.start(name)
 		}
 		return errors.Join(errors.New("it still has its data"), err)
@@ -112,7 +115,8 @@ func TestRollback_healsUpToTheLimit(t *testing.T) {
 
 	records, err := os.ReadFile(g.path("audit.log"))
 	must(t, err)
-	audited, logged := strings.Count(string(records), "was rolled back"), len(g.logged("m3", resetText))
+	audited := strings.Count(string(records), "was rolled back")
+	logged := len(g.logged("m3", resetText))
 	if audited != 3 || logged != 3 {
 		t.Errorf("%d resets were audited and %d logged, want 3", audited, logged)
 	}

@@ -58,7 +58,8 @@ func program(t *testing.T) string {
 }
 
 func TestCampaign(t *testing.T) {
-	binary, byLane := program(t), map[int][]plan{}
+	binary := program(t)
+	byLane := map[int][]plan{}
 	for _, p := range plans(t) {
 		byLane[laneOf(p.seed)] = append(byLane[laneOf(p.seed)], p)
 	}
@@ -116,7 +117,8 @@ func report(t *testing.T, r result, dir string, took time.Duration) {
 
 // counts returns a table of the faults by their properties and their outcomes.
 func counts(results []result) string {
-	table, columns := map[string]map[string]int{}, map[string]bool{}
+	table := map[string]map[string]int{}
+	columns := map[string]bool{}
 	for _, r := range results {
 		for i, f := range r.faults {
 			columns[r.outcomes[i]] = true
@@ -133,7 +135,8 @@ func counts(results []result) string {
 		}
 	}
 	var text strings.Builder
-	w, names := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0), append([]string{"faults"}, slices.Sorted(maps.Keys(columns))...)
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	names := append([]string{"faults"}, slices.Sorted(maps.Keys(columns))...)
 	fmt.Fprintln(w, "\t"+strings.Join(names, "\t"))
 	for _, row := range slices.Sorted(maps.Keys(table)) {
 		fmt.Fprint(w, row)

@@ -56,7 +56,7 @@ func (l *load) write(ctx context.Context, m *member, condition *mvccpb.KeyValue)
 func (l *load) record(revision int64, n uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if other, ok := l.written[revision]; ok && other != n || n > l.issued {
+	if other, ok := l.written[revision]; (ok && other != n) || n > l.issued {
 		return wrong("revision %d is write %d, but was write %d", revision, n, other)
 	}
 	l.written[revision] = n
@@ -80,7 +80,8 @@ func (l *load) observe(kv *mvccpb.KeyValue) error {
 
 // checkNewest verifies that a linearizable read is at least as new as every known write.
 func (l *load) checkNewest(ctx context.Context, m *member) error {
-	known, newest := l.known(), map[string]int64{}
+	known := l.known()
+	newest := map[string]int64{}
 	resp, err := m.kv().Range(ctx, &pb.RangeRequest{Key: []byte(loadPrefix), RangeEnd: []byte(loadEnd)})
 	if err != nil {
 		return err
@@ -102,7 +103,8 @@ func (l *load) checkNewest(ctx context.Context, m *member) error {
 // checkHistory verifies that a watch delivers every revision from first to the newest known write.
 func (l *load) checkHistory(first int64) probe {
 	return func(ctx context.Context, m *member) error {
-		next, last := first, int64(0)
+		next := first
+		last := int64(0)
 		for revision := range l.known() {
 			last = max(last, revision)
 		}

@@ -59,7 +59,8 @@ type question func(context.Context, *member) (string, error)
 func (t *template) questions() map[string]question {
 	questions := map[string]question{"users": askUsers, "leases": askLeases, "members": askMembers}
 	if !t.etcd {
-		questions["certificates"], questions["access"] = askCertificates, t.askAccess
+		questions["certificates"] = askCertificates
+		questions["access"] = t.askAccess
 	}
 	return questions
 }

@@ -69,10 +69,12 @@ func newPlan(seed uint64, etcd bool) plan {
 	p := plan{variant: lanes[laneOf(seed)], seed: seed}
 	p.state = pick(r, cold, stopped, killed, killed, running, running)
 	p.victims = pick(r, leader, leader, leader, follower, follower, follower, two, two, three, three, everywhere)
-	p.compares, p.maintenance = r.IntN(2) == 0, pick(r, "", "", "", "compact", "defragment")
+	p.compares = r.IntN(2) == 0
+	p.maintenance = pick(r, "", "", "", "compact", "defragment")
 	p.restarts = r.IntN(5) == 0 || p.state == running
 	if etcd {
-		p.variant, p.victims = variant{size: 3, etcd: true}, pick(r, leader, follower)
+		p.variant = variant{size: 3, etcd: true}
+		p.victims = pick(r, leader, follower)
 	}
 	if p.size == 1 {
 		p.victims = single
@@ -100,7 +102,8 @@ func (p plan) String() string {
 
 // recoverable reports whether a good copy of everything, and the votes of a majority, have survived.
 func (p plan) recoverable() bool {
-	size, faults := p.size, p.faults
+	size := p.size
+	faults := p.faults
 	if size == 1 {
 		return faults[0].Class == otherFile
 	}

@@ -157,14 +157,16 @@ func clientTLS(ca *certificate.Authority, sign func(csr []byte) []byte) *tls.Con
 }
 
 func (t *template) addCertificates(ctx context.Context, ca *certificate.Authority) {
-	client, serial := conclavepb.NewPKIClient(t.members[0].conn), ""
+	client := conclavepb.NewPKIClient(t.members[0].conn)
+	serial := ""
 	issue := func(csr []byte) []byte {
 		resp := got(client.Issue(ctx, &conclavepb.IssueRequest{Profile: "client", Cn: "alice", Csr: csr}))
 		block, _ := pem.Decode(resp.GetCertificatePem())
 		serial = resp.GetSerial()
 		return block.Bytes
 	}
-	t.alice, t.revoked = clientTLS(ca, issue), clientTLS(ca, issue)
+	t.alice = clientTLS(ca, issue)
+	t.revoked = clientTLS(ca, issue)
 	got(client.Revoke(ctx, &conclavepb.RevokeRequest{Serial: serial}))
 }
 
@@ -191,7 +193,9 @@ const leases = 3 // their IDs begin at 1
 // large to stay in memory.
 func (t *template) addKeys(ctx context.Context) {
 	const transactions, keys = 80, 120
-	r, m, live := rand.New(rand.NewPCG(1, 2)), t.members[0], map[string]*mvccpb.KeyValue{}
+	r := rand.New(rand.NewPCG(1, 2))
+	m := t.members[0]
+	live := map[string]*mvccpb.KeyValue{}
 	for id := range int64(leases) {
 		got(pb.NewLeaseClient(m.conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id + 1, TTL: 100000 + id}))
 	}
@@ -206,16 +210,20 @@ func (t *template) addKeys(ctx context.Context) {
 				txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}})
 				continue
 			}
-			e.Kv.Value, e.Kv.Lease = valueOf(r.Uint64(), pick(r, 20, 20, 60, 60, 256, 256, 256, 700, 700, 9000)), max(0, r.Int64N(10)-9+leases)
+			e.Kv.Value = valueOf(r.Uint64(), pick(r, 20, 20, 60, 60, 256, 256, 256, 700, 700, 9000))
+			e.Kv.Lease = max(0, r.Int64N(10)-9+leases)
 			txn.Success = append(txn.Success, putOp(&pb.PutRequest{Key: key, Value: e.Kv.Value, Lease: e.Kv.Lease}))
 		}
 		revision := got(m.kv().Txn(ctx, &txn)).GetHeader().GetRevision()
 		for _, e := range events {
 			delete(live, string(e.Kv.Key))
 			if e.Kv.ModRevision = revision; e.Type == mvccpb.Event_PUT {
-				e.Kv.CreateRevision, e.Kv.Version, live[string(e.Kv.Key)] = revision, 1, e.Kv
+				e.Kv.CreateRevision = revision
+				e.Kv.Version = 1
+				live[string(e.Kv.Key)] = e.Kv
 				if e.PrevKv != nil {
-					e.Kv.CreateRevision, e.Kv.Version = e.PrevKv.CreateRevision, e.PrevKv.Version+1
+					e.Kv.CreateRevision = e.PrevKv.CreateRevision
+					e.Kv.Version = e.PrevKv.Version + 1
 				}
 			}
 		}
@@ -237,7 +245,8 @@ func putOp(put *pb.PutRequest) *pb.RequestOp {
 
 // valueOf returns a value that begins with n, and that can be compressed.
 func valueOf(n uint64, size int) []byte {
-	r, value := rand.New(rand.NewPCG(n, 3)), fmt.Appendf(nil, "%d ", n)
+	r := rand.New(rand.NewPCG(n, 3))
+	value := fmt.Appendf(nil, "%d ", n)
 	for len(value) < size {
 		value = fmt.Appendf(value, `{"account":%d,"amount":1000},`, r.Uint32())
 	}

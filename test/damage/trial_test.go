@@ -72,7 +72,8 @@ func (t *template) run(ctx context.Context, p plan) result {
 		c.floor = (t.compacted + t.lastRevision()) / 2
 	}
 	c.probes = t.probes(c.floor)
-	c.probes["newest writes"], c.probes["watch of writes"] = c.load.checkNewest, c.load.checkHistory(t.lastRevision()+1)
+	c.probes["newest writes"] = c.load.checkNewest
+	c.probes["watch of writes"] = c.load.checkHistory(t.lastRevision() + 1)
 	defer t.shutDown()
 	var unrecovered error
 	err := catch(func() { unrecovered = c.play(ctx) })
@@ -105,7 +106,7 @@ func (c *trial) play(ctx context.Context) error {
 		first = c.findLeader(ctx)
 	}
 	i := slices.Index(c.members, first)
-	if c.plan.victims == follower || c.plan.victims == two && c.plan.seed/8%2 == 0 {
+	if c.plan.victims == follower || (c.plan.victims == two && c.plan.seed/8%2 == 0) {
 		i++
 	}
 	for n := range c.plan.faults {
@@ -232,9 +233,11 @@ func (c *trial) startClients(ctx context.Context) (stop func()) {
 			}
 		})
 	}
-	names, current := slices.Sorted(maps.Keys(c.probes)), c.at(c.lastRevision())
+	names := slices.Sorted(maps.Keys(c.probes))
+	current := c.at(c.lastRevision())
 	for i, m := range c.members {
-		reads, writes := rand.New(rand.NewPCG(c.plan.seed, uint64(10+i))), rand.New(rand.NewPCG(c.plan.seed, uint64(20+i)))
+		reads := rand.New(rand.NewPCG(c.plan.seed, uint64(10+i)))
+		writes := rand.New(rand.NewPCG(c.plan.seed, uint64(20+i)))
 		every(300*time.Millisecond, func() {
 			name := pick(reads, names...)
 			c.try(ctx, m, name, c.probes[name])
@@ -258,7 +261,8 @@ func (c *trial) startClients(ctx context.Context) (stop func()) {
 // await waits until try succeeds, a member has stopped, or an answer was wrong.
 func (c *trial) await(try func() error) error {
 	var final error
-	start, mayStop := time.Now(), !c.plan.recoverable()
+	start := time.Now()
+	mayStop := !c.plan.recoverable()
 	err := testproc.Poll(*timeout, func() error {
 		final = c.each(func(m *member) error {
 			if m.hasExited() {
@@ -406,7 +410,8 @@ func (c *trial) verdict(testErr, unrecovered error) (string, error) {
 	for _, m := range c.members {
 		if unrecovered != nil {
 			err := m.reportsDamage()
-			halted, unrecovered = halted || m.hasExited() || err != nil, errors.Join(unrecovered, err)
+			halted = halted || m.hasExited() || err != nil
+			unrecovered = errors.Join(unrecovered, err)
 			c.readRepairs(m)
 		}
 		if !slices.Contains(c.victims, m) && (m.hasExited() || len(c.repairs[m]) > 0) {

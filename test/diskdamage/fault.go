@@ -133,7 +133,7 @@ func (f *Fault) aim(r *rand.Rand, data []byte, records []Record) int {
 			bucket = pick(r, slices.Sorted(maps.Keys(buckets))...)
 		}
 		rec := pick(r, slices.DeleteFunc(slices.Clone(records), func(rec Record) bool {
-			return rec.Bucket != bucket || f.Among != nil && !f.Among.Match(rec.Value)
+			return rec.Bucket != bucket || (f.Among != nil && !f.Among.Match(rec.Value))
 		})...)
 		return rec.Start + r.IntN(rec.End-rec.Start)
 	case f.Class == StateFile && r.IntN(4) == 0: // the meta pages and the headers of pages are small targets
@@ -174,7 +174,8 @@ func (f *Fault) apply(r *rand.Rand, now Image, earlier []Image) []byte {
 }
 
 func (f *Fault) describe(records []Record, before, after []byte) {
-	f.Destroyed, f.size = map[string]bool{}, len(before)
+	f.Destroyed = map[string]bool{}
+	f.size = len(before)
 	if f.Class != StateFile {
 		return
 	}

@@ -43,7 +43,8 @@ func readContent(path string) (c Content, err error) {
 		return c, err
 	}
 	defer f.Close()
-	chunk, zeros := make([]byte, 128<<10), make([]byte, 128<<10)
+	chunk := make([]byte, 128<<10)
+	zeros := make([]byte, 128<<10)
 	for {
 		n, err := io.ReadFull(f, chunk)
 		if bytes.Equal(chunk[:n], zeros[:n]) && (n == 0 || len(c.Data) > 0) {

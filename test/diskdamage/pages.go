@@ -28,7 +28,8 @@ func LiveRecords(file []byte) (records []Record, err error) {
 	}()
 	const rootAt, txidAt, header, element, branch = 32, 64, 16, 16, 1
 	file = file[:len(file):len(file)]
-	meta, visits := file, 0
+	meta := file
+	visits := 0
 	if le.Uint64(file[pageSize+txidAt:]) > le.Uint64(file[txidAt:]) {
 		meta = file[pageSize:]
 	}

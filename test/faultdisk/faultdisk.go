@@ -71,7 +71,8 @@ func Start(program, backing, mountpoint string, options ...string) (*Disk, error
 		Path: mountpoint, cmd: exec.Command(program, append(options, backing, mountpoint)...),
 		ended: make(chan struct{}), answers: bufio.NewReader(answers), pipe: answers,
 	}
-	d.cmd.Stdout, d.cmd.Stderr = out, &d.errors
+	d.cmd.Stdout = out
+	d.cmd.Stderr = &d.errors
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's Ctrl-C is for us
 	if d.in, err = d.cmd.StdinPipe(); err == nil {
 		err = d.cmd.Start()

@@ -33,7 +33,8 @@ func diagram() []byte {
 	for _, floor := range floors {
 		wide := (width-gap)/len(floor) - gap
 		for i, a := range floor {
-			x, class := gap+i*(wide+gap), "public"
+			x := gap + i*(wide+gap)
+			class := "public"
 			if below("internal", a.dir) {
 				class = "internal"
 			}

@@ -13,7 +13,8 @@ func TestPackages_areDocumented(t *testing.T) { report(t, badDocs(house(t))) }
 // badDocs lists packages whose doc.go is missing or says too little.
 func badDocs(sources []source) []string {
 	var dirs []string
-	docs, hasCode := map[string]string{}, map[string]bool{}
+	docs := map[string]string{}
+	hasCode := map[string]bool{}
 	for _, s := range sources {
 		hasCode[s.dir()] = hasCode[s.dir()] || path.Base(s.name) != "doc.go"
 		if !slices.Contains(dirs, s.dir()) {

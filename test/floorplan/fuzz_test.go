@@ -22,7 +22,7 @@ func badFuzzTargets(sources []source) []string {
 			found := false
 			ast.Inspect(fn, func(n ast.Node) bool {
 				call, ok := n.(*ast.CallExpr)
-				found = found || ok && types.ExprString(call.Fun) == "testfuzz.New"
+				found = found || (ok && types.ExprString(call.Fun) == "testfuzz.New")
 				return !found
 			})
 			if !found {

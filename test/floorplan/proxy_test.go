@@ -17,7 +17,8 @@ var loopbackOnly = map[string]bool{"cmd/conclave/dev": true}
 // proxyUsers lists the uses of Go's default HTTP client, and the gRPC clients in packages that
 // never disable the proxy. Tests and tools are exempt.
 func proxyUsers(sources []source) (bad []string) {
-	clients, direct := map[string]string{}, map[string]bool{}
+	clients := map[string]string{}
+	direct := map[string]bool{}
 	for _, s := range sources {
 		if s.test || s.generated() || slices.Contains(tools, areaOf(s.dir())) {
 			continue

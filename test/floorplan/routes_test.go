@@ -93,7 +93,8 @@ func badRoutes(doc, text, heading string, declared map[string][]string) []string
 	route := ""
 	for line := range strings.SplitSeq(text, "\n") {
 		if strings.HasPrefix(line, "#") {
-			route, seen = strings.TrimLeft(line, "# "), nil
+			route = strings.TrimLeft(line, "# ")
+			seen = nil
 		}
 		if !numbered.MatchString(line) {
 			continue

@@ -21,7 +21,8 @@ var notRun = map[string]string{
 }
 
 func TestSuite_complete(t *testing.T) {
-	exported, used := exportedFunctions(t), usedFunctions(t)
+	exported := exportedFunctions(t)
+	used := usedFunctions(t)
 	for name := range exported {
 		switch reason := notRun[name]; {
 		case !used[name] && reason == "":

@@ -65,7 +65,8 @@ func startMember(t *testing.T, binary string, flags ...string) *member {
 		"--initial-cluster=kube=" + peerURL, "--log-level=warn",
 	}, flags...)...)
 	cmd.Env = []string{"GORACE=" + os.Getenv("GORACE")} // both servers read settings from the environment
-	cmd.Stdout, cmd.Stderr = &log, &log
+	cmd.Stdout = &log
+	cmd.Stderr = &log
 	// A test binary that times out runs no cleanups.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {

@@ -67,7 +67,8 @@ func newStore(t *testing.T, m *member) *store {
 	}
 	s.transformer.set(s.prefixer)
 	s.reads = suite.NewKVRecorder(client.KV, s.lists)
-	client.KV, client.Kubernetes = s.reads, s.lists
+	client.KV = s.reads
+	client.Kubernetes = s.lists
 
 	// Without an interval, the compactor only observes the compactions of store.compact.
 	compactor := etcd3.NewCompactor(m.admin, 0, clock.RealClock{}, nil)

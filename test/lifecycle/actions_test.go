@@ -228,7 +228,13 @@ var actions = []action{
 
 // possible reports whether the model allows the action now.
 func (a *action) possible(m *model, target string) bool {
-	if m.size() == 0 && !strings.HasPrefix(a.name, "form") || m.mixed() && !a.mixed || m.neighbor != nil && !a.beside {
+	if m.size() == 0 && !strings.HasPrefix(a.name, "form") {
+		return false
+	}
+	if m.mixed() && !a.mixed {
+		return false
+	}
+	if m.neighbor != nil && !a.beside {
 		return false
 	}
 	return (a.targets == nil || slices.Contains(a.targets, target)) && a.when(m, target)

@@ -15,12 +15,15 @@ import (
 func (w *world) formByAdoption(transport string) {
 	founders := w.hosts[:3]
 	w.createHosts()
-	w.upgraded, w.ca, w.secret = true, w.newID(), w.newSecret()
+	w.upgraded = true
+	w.ca = w.newID()
+	w.secret = w.newSecret()
 	scheme := "http"
 	var oldFlags, clientFlags []string
 	if transport == "auto-tls" {
 		scheme = "https"
-		oldFlags, clientFlags = []string{"--auto-tls", "--peer-auto-tls"}, []string{"--insecure-skip-tls-verify"}
+		oldFlags = []string{"--auto-tls", "--peer-auto-tls"}
+		clientFlags = []string{"--insecure-skip-tls-verify"}
 	}
 	original := slices.Concat(oldFlags, []string{"--cluster-secret-file=", "--host-key-file="})
 	prepared := slices.Concat(oldFlags, []string{"--adopt-ca"})
@@ -33,7 +36,8 @@ func (w *world) formByAdoption(transport string) {
 	setScheme(founders, scheme)
 	for _, h := range founders {
 		w.giveSecret(h, w.secret)
-		h.member, h.data = true, intact
+		h.member = true
+		h.data = intact
 		w.start(h, original...)
 	}
 	anonymous := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}

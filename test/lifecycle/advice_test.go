@@ -64,7 +64,8 @@ func adviceIn(output string) (advice string) {
 // followDirectoryAdvice does what a member prints when it exits because it cannot use its data directory.
 func (w *world) followDirectoryAdvice(h *host) {
 	out := h.process.Output()
-	h.started, h.data = false, stale
+	h.started = false
+	h.data = stale
 	switch advice := adviceIn(out); {
 	case advice != "":
 		w.follow(h, advice)

@@ -10,13 +10,17 @@ import (
 )
 
 func (w *world) formWithAutopilot(string) {
-	w.autopilot, w.clusterSize, w.target = true, 3, 3
+	w.autopilot = true
+	w.clusterSize = 3
+	w.target = 3
 	w.form("3")
 }
 
 // enableAutopilot restarts the members one by one with the new flags.
 func (w *world) enableAutopilot(string) {
-	w.autopilot, w.clusterSize, w.disks = true, 3, nil
+	w.autopilot = true
+	w.clusterSize = 3
+	w.disks = nil
 	w.seedTarget()
 	w.restartInTurn()
 }

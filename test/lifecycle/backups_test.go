@@ -189,7 +189,8 @@ func (w *world) copyDisks(string) {
 
 // rollBackDisks reverts all members. Only the store can tell them what they have lost.
 func (w *world) rollBackDisks(string) {
-	members, disks := w.all((*host).up), w.disks
+	members := w.all((*host).up)
+	disks := w.disks
 	w.halt(syscall.SIGKILL, w.hosts...)
 	w.leaveBranch()
 	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return disks.writes })

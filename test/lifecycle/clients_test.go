@@ -135,7 +135,8 @@ func (ws *writers) start(hosts []*host) {
 	for _, h := range hosts {
 		all = append(all, func(_ context.Context, key string) (int64, error) { return ws.client.Load().put(h, key) })
 	}
-	ws.hosts, ws.Load = hosts, testproc.StartLoad(writeInterval, all...)
+	ws.hosts = hosts
+	ws.Load = testproc.StartLoad(writeInterval, all...)
 }
 
 func (ws *writers) stop() {

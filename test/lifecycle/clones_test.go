@@ -36,9 +36,12 @@ func (w *world) cloneHosts(originals ...*host) {
 	w.freeze(originals...)
 	for _, h := range originals {
 		c := w.newExtra(h.name + "clone")
-		c.memberName, c.key, c.knows = h.name, h.key, w.cluster.clone()
+		c.memberName = h.name
+		c.key = h.key
+		c.knows = w.cluster.clone()
 		w.sh("cp -a --sparse=always %s %s", h.name, c.name)
-		h.clone, clones = c, append(clones, c)
+		h.clone = c
+		clones = append(clones, c)
 	}
 	w.signal(syscall.SIGCONT, originals...)
 	for _, c := range clones {

@@ -68,7 +68,8 @@ func (w *world) loseFile(target string) {
 	w.start(h)
 	switch part {
 	case "host-key":
-		h.key, w.disks = w.newID(), nil
+		h.key = w.newID()
+		w.disks = nil
 		w.settle()
 		w.newAdmin(h) // succeeds once the new key decrypts the CA keys
 	case "identity":

@@ -70,7 +70,8 @@ func (w *world) restore(size string) {
 // restoreThenFormerDatabase restores the backup, and then starts the new member with the old cluster's database file,
 // and with one from a second restore.
 func (w *world) restoreThenFormerDatabase(string) {
-	old, restored := w.via(nil), w.hosts[0]
+	old := w.via(nil)
+	restored := w.hosts[0]
 	w.awaitIncarnation(old)
 	index := w.raftIndex(old)
 	w.halt(syscall.SIGTERM, old)
@@ -119,12 +120,14 @@ func (w *world) restoreWithRecoveryKey(string) {
 
 // restoreWithRevocations restores the data, but keeps the current CAs, secret and revocations.
 func (w *world) restoreWithRevocations(string) {
-	hosts, source := w.all((*host).up), fmt.Sprint("source", w.newID())
+	hosts := w.all((*host).up)
+	source := fmt.Sprint("source", w.newID())
 	w.halt(syscall.SIGTERM, w.hosts...)
 	w.sh("mv %s %s", hosts[w.step%len(hosts)].dataDir(), source)
 	w.restoreOn(hosts, "--keep-cas", "--revocations-from", source)
 	w.sh("rm -r %s", source)
-	w.auth, w.upgraded = w.auth || w.backup.auth, true
+	w.auth = w.auth || w.backup.auth
+	w.upgraded = true
 	for _, h := range hosts {
 		w.start(h)
 	}
@@ -146,15 +149,20 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 		h.member = false
 	}
 	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return w.backup.writes })
-	w.recoverAdvice, w.backup.diverged, w.disks = "", true, nil
+	w.recoverAdvice = ""
+	w.backup.diverged = true
+	w.disks = nil
 	if w.destination != "" {
-		w.rivals, w.mixedUp = nil, append(w.mixedUp, w.source, w.destination)
+		w.rivals = nil
+		w.mixedUp = append(w.mixedUp, w.source, w.destination)
 	}
 	w.restoredOn(hosts)
 	for _, h := range hosts {
 		out = w.run("", append([]string{"snapshot", "restore", w.backup.file, "--name", h.name, "--data-dir", h.dataDir(),
 			"--initial-cluster", initialCluster(hosts), "--initial-advertise-peer-urls", h.PeerURL}, flags...)...)
-		h.member, h.data, h.knows = true, intact, cluster{}
+		h.member = true
+		h.data = intact
+		h.knows = cluster{}
 		h.plan(hosts, "new")
 	}
 	w.seedTarget()

@@ -37,10 +37,13 @@ func (w *world) form(kind string) {
 	for _, h := range founders {
 		h.previous = strings.HasPrefix(kind, "previous")
 	}
-	w.upgraded, w.ca, w.secret = !w.mixed(), w.newID(), w.newSecret()
+	w.upgraded = !w.mixed()
+	w.ca = w.newID()
+	w.secret = w.newSecret()
 	for _, h := range founders {
 		w.giveSecret(h, w.secret)
-		h.member, h.data = true, intact
+		h.member = true
+		h.data = intact
 		h.plan(founders, "new")
 		w.start(h)
 	}
@@ -75,7 +78,8 @@ func initialCluster(hosts []*host) string {
 }
 
 func (h *host) plan(members []*host, state string) {
-	h.planned, h.peers = members, []string{"--initial-cluster", initialCluster(members), "--initial-cluster-state", state}
+	h.planned = members
+	h.peers = []string{"--initial-cluster", initialCluster(members), "--initial-cluster-state", state}
 }
 
 func (w *world) wipe(h *host) {
@@ -83,7 +87,9 @@ func (w *world) wipe(h *host) {
 	if w.exists(h.dataDir()) {
 		w.sh("rm -r %s", h.dataDir())
 	}
-	h.data, h.hasCopy, h.clone = blank, false, nil
+	h.data = blank
+	h.hasCopy = false
+	h.clone = nil
 }
 
 func (w *world) wipeAllBut(survivor *host) {
@@ -97,16 +103,22 @@ func (w *world) replaceMachine(h *host) {
 	w.wipe(h)
 	w.sh("rm -r %s; mkdir -p %[1]s/etc", h.name)
 	h.former = append(h.former, h.machine)
-	h.machine, h.key, h.record, h.planned, h.peers = w.newID(), w.newID(), nil, nil, nil
+	h.machine = w.newID()
+	h.key = w.newID()
+	h.record = nil
+	h.planned = nil
+	h.peers = nil
 }
 
 // wipeHost reinstalls a host with the same flags, and the current secret if there is one.
 func (w *world) wipeHost(h *host) {
-	planned, peers := h.planned, h.peers
+	planned := h.planned
+	peers := h.peers
 	w.replaceMachine(h)
 	if w.secret != "" && planned != nil {
 		w.giveSecret(h, w.secret)
-		h.planned, h.peers = planned, peers
+		h.planned = planned
+		h.peers = peers
 	}
 }
 
@@ -209,7 +221,9 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	} else {
 		w.halt(syscall.SIGTERM, keeper)
 	}
-	keeper.started, keeper.data, keeper.hasCopy = false, stale, false
+	keeper.started = false
+	keeper.data = stale
+	keeper.hasCopy = false
 	term := w.term()
 	w.halt(syscall.SIGKILL, others...)
 	w.leaveBranch()
@@ -321,14 +335,17 @@ func (w *world) join(h *host, printedFlags bool) {
 		token := h.name + "/etc/join.token"
 		w.sh("rm -f %s %s", h.secretFile(), token)
 		w.ctl("", "join-token", "create", "--member", h.name, "--peer-urls", h.PeerURL, "--out", token)
-		h.planned, h.peers = nil, []string{"--join", w.via(h).PeerURL, "--join-token-file", token}
+		h.planned = nil
+		h.peers = []string{"--join", w.via(h).PeerURL, "--join-token-file", token}
 	} else {
 		w.giveSecret(h, w.secret)
 		if printedFlags || h.planned == nil {
 			h.plan(w.all(func(o *host) bool { return o.member || o == h }), "existing")
 		}
 	}
-	h.member, h.data, h.knows = true, intact, cluster{}
+	h.member = true
+	h.data = intact
+	h.knows = cluster{}
 	w.membershipChanged()
 	if w.autopilot && w.size() > w.target {
 		w.resize(w.size())

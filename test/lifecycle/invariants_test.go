@@ -56,7 +56,8 @@ func (w *world) check() {
 		w.checkCertificates(w.all((*host).up)...)
 		w.checkBackups()
 		for _, h := range w.all((*host).up) {
-			h.knows, h.record = w.cluster.clone(), &record{w.family, w.all((*host).isMember)}
+			h.knows = w.cluster.clone()
+			h.record = &record{w.family, w.all((*host).isMember)}
 		}
 	} else {
 		w.checkHealthReports()
@@ -134,7 +135,7 @@ func (w *world) allVote(c *client, h *host) (uint64, error) {
 func (w *world) levelRaised(c *client, h *host) error {
 	var status struct{ Level, Capable int }
 	err := c.call(h, "conclave/upgrade/status", struct{}{}, &status)
-	if err == nil && (status.Level == 1 || w.upgraded && status.Level != status.Capable) {
+	if err == nil && (status.Level == 1 || (w.upgraded && status.Level != status.Capable)) {
 		err = fmt.Errorf("%s is at feature level %d of %d", h.name, status.Level, status.Capable)
 	}
 	return err
@@ -182,11 +183,12 @@ func (w *world) hasWrites(h *host, writes testproc.Writes) error {
 // checkWrites has made every member apply all changes, so a single acceptance is a violation.
 func (w *world) checkCertificates(up ...*host) {
 	for i, c := range w.certs {
-		h, want := up[(i+w.step)%len(up)], w.cluster.certs[c]
+		h := up[(i+w.step)%len(up)]
+		want := w.cluster.certs[c]
 		if c.branch != "" && !w.auth { // only until authentication is enabled again
 			want = revoked
 		}
-		if want == unspecified || want == orphaned && !w.auth {
+		if want == unspecified || (want == orphaned && !w.auth) {
 			continue
 		}
 		client := w.newClient(c, want == valid)
@@ -197,7 +199,7 @@ func (w *world) checkCertificates(up ...*host) {
 				fail(revocation, "%s accepts %s", h.name, c.file())
 			case want == suspect && rejected(err):
 				w.cluster.certs[c] = revoked
-			case err != nil && (want == valid || !rejected(err) && !errors.Is(err, errDenied)):
+			case err != nil && (want == valid || (!rejected(err) && !errors.Is(err, errDenied))):
 				return fmt.Errorf("%s: %w", c.file(), err)
 			}
 			return nil

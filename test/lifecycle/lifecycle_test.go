@@ -120,13 +120,16 @@ func newSetup(t *testing.T) setup {
 }
 
 func TestLifecycle(t *testing.T) {
-	s, seeds, length := newSetup(t), fixedSeeds, min(*steps, fixedSteps)
+	s := newSetup(t)
+	seeds := fixedSeeds
+	length := min(*steps, fixedSteps)
 	if *replayText != "" {
 		testReplay(t, s, *replayText)
 		return
 	}
 	if *sequences > 0 {
-		seeds, length = nil, *steps
+		seeds = nil
+		length = *steps
 		for i := range uint64(*sequences) {
 			seeds = append(seeds, *first+i)
 		}

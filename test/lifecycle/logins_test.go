@@ -37,7 +37,7 @@ func ifRule(present ...rule) func(*model, string) bool {
 
 // allows reports whether the job of a user and a branch can log in.
 func (m *model) allows(user, branch string) bool {
-	return m.auth && (m.rules[user] == anyBranch || m.rules[user] == mainBranch && branch == "main")
+	return m.auth && (m.rules[user] == anyBranch || (m.rules[user] == mainBranch && branch == "main"))
 }
 
 // changeRule revokes all certificates of a rule that allows less than before.
@@ -81,7 +81,8 @@ func (w *world) token(user, branch string) string {
 
 // loginArgs returns the command that requests c from a member. It has the current CAs.
 func (w *world) loginArgs(c *cert) []string {
-	h, file := w.via(nil), c.user+"-"+c.branch+".jwt"
+	h := w.via(nil)
+	file := c.user + "-" + c.branch + ".jwt"
 	must(os.WriteFile(w.path(file), []byte(w.token(c.user, c.branch)), 0o600))
 	return []string{"cert", "request", "--id-token-file", file, "--out", c.dir, "--endpoints", h.ClientURL, "--cacert", h.dataDir() + "/pki/client-ca.pem"}
 }
@@ -148,7 +149,8 @@ func (w *world) logIn() {
 
 func (w *world) logInAs(user, branch string) {
 	c := w.newCert(user)
-	c.branch, c.ca = branch, w.ca
+	c.branch = branch
+	c.ca = w.ca
 	var issued struct{ Serial string }
 	w.eventually(tokenWorks, func() error {
 		out, err := w.try(append(w.loginArgs(c), "-w", "json")...)
@@ -165,7 +167,8 @@ func (w *world) logInAs(user, branch string) {
 		return err
 	})
 	w.certs = append(w.certs, c)
-	w.cluster.certs[c], w.recorded[c] = valid, true
+	w.cluster.certs[c] = valid
+	w.recorded[c] = true
 }
 
 // signerOf returns the host that issued a certificate. For a login, the cluster chooses it.

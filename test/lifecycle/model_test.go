@@ -48,8 +48,11 @@ type cluster struct {
 }
 
 func (c cluster) clone() cluster {
-	c.certs, c.recorded = maps.Clone(c.certs), maps.Clone(c.recorded)
-	c.everRevoked, c.evicted, c.rules = maps.Clone(c.everRevoked), maps.Clone(c.evicted), maps.Clone(c.rules)
+	c.certs = maps.Clone(c.certs)
+	c.recorded = maps.Clone(c.recorded)
+	c.everRevoked = maps.Clone(c.everRevoked)
+	c.evicted = maps.Clone(c.evicted)
+	c.rules = maps.Clone(c.rules)
 	return c
 }
 
@@ -162,7 +165,8 @@ func (m *model) quorumWithout(h *host) bool {
 func (m *model) membershipChanged() {
 	m.disks = nil
 	for _, h := range m.hosts {
-		h.hasCopy, h.clone = false, nil
+		h.hasCopy = false
+		h.clone = nil
 	}
 }
 
@@ -197,7 +201,8 @@ func (m *model) mark(v validity, matches func(*cert) bool) {
 // issuedOffline adds a certificate that was signed with the data directory of h.
 func (m *model) issuedOffline(c *cert, h *host) {
 	serving := h.up() && m.quorum()
-	c.ca, c.origins = h.knows.ca, []int{h.machine}
+	c.ca = h.knows.ca
+	c.origins = []int{h.machine}
 	if serving {
 		c.ca = m.ca
 	}
@@ -213,9 +218,11 @@ func (m *model) issuedOffline(c *cert, h *host) {
 
 // issuedOnline adds a certificate that member h signed at the request of another certificate.
 func (m *model) issuedOnline(c *cert, h *host, requester *cert) {
-	c.ca, c.origins = m.ca, append(slices.Clone(requester.origins), h.machine)
+	c.ca = m.ca
+	c.origins = append(slices.Clone(requester.origins), h.machine)
 	m.certs = append(m.certs, c)
-	m.cluster.certs[c], m.recorded[c] = valid, m.recorded[requester]
+	m.cluster.certs[c] = valid
+	m.recorded[c] = m.recorded[requester]
 }
 
 func (m *model) evict(h *host) {
@@ -224,8 +231,10 @@ func (m *model) evict(h *host) {
 		return m.cluster.certs[c] != orphaned && slices.ContainsFunc(c.origins, func(o int) bool { return slices.Contains(h.former, o) })
 	})
 	m.mark(revoked, func(c *cert) bool { return m.recorded[c] && slices.Contains(c.origins, h.machine) })
-	m.evicted[h.machine], m.secret = true, ""
-	m.ca, m.oldCAs = m.newID(), true
+	m.evicted[h.machine] = true
+	m.secret = ""
+	m.ca = m.newID()
+	m.oldCAs = true
 	m.evictions++
 }
 
@@ -258,7 +267,11 @@ func (m *model) rewind(to cluster, announced bool) {
 // replaceCAs returns to an earlier state, but with new CAs and the given secret, and without login rules.
 func (m *model) replaceCAs(to cluster, secret string) {
 	m.cluster = to.clone()
-	m.upgraded, m.ca, m.oldCAs, m.secret, m.recoveryKey = true, m.newID(), false, secret, ""
+	m.upgraded = true
+	m.ca = m.newID()
+	m.oldCAs = false
+	m.secret = secret
+	m.recoveryKey = ""
 	m.mark(revoked, func(*cert) bool { return true })
 	clear(m.rules)
 }

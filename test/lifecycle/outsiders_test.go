@@ -26,19 +26,21 @@ func (m *model) mayStart(h *host) bool {
 		return false // two of these could form a quorum of their old cluster
 	}
 	// With autopilot, a removed member responds as a host without data.
-	empty := m.all(func(o *host) bool { return (o == h || o.started) && (o.data == blank || m.autopilot && !o.member) })
+	empty := m.all(func(o *host) bool { return (o == h || o.started) && (o.data == blank || (m.autopilot && !o.member)) })
 	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFound(o, empty) })
 }
 
 // mayFound reports whether h may form a cluster while the empty hosts run. A host with a record
 // needs all hosts that it lists or has recorded to be among them. Others only need enough of their kind.
 func (m *model) mayFound(h *host, empty []*host) bool {
-	listed, founders := h.planned, len(h.planned)/2+1
+	listed := h.planned
+	founders := len(h.planned)/2 + 1
 	switch {
 	case m.autopilot && !h.member: // discovery does not list it
 		return false
 	case m.autopilot:
-		listed, founders = m.all((*host).isMember), m.clusterSize
+		listed = m.all((*host).isMember)
+		founders = m.clusterSize
 	case !slices.Contains(h.peers, "new"):
 		return false
 	}

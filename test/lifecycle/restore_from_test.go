@@ -61,7 +61,8 @@ func (m *model) mayFollowConflict() bool {
 
 // followConflict gets back what the cluster lacks, as its report says.
 func (w *world) followConflict(string) {
-	hosts, conflict := w.all((*host).up), w.awaitConflict()
+	hosts := w.all((*host).up)
+	conflict := w.awaitConflict()
 	w.record("# advice: %s", conflict)
 	remedy := conflictRemedy.FindStringSubmatch(conflict)
 	i := slices.IndexFunc(w.rivals, func(r *shipment) bool { return remedy != nil && r.branch == remedy[2] })
@@ -84,14 +85,17 @@ func (w *world) loseEverything(hosts []*host, want *shipment) {
 	}
 	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return want.writes })
 	w.rewind(want.cluster, true)
-	if w.recoverAdvice, w.disks = "", nil; w.backup != nil {
+	w.recoverAdvice = ""
+	w.disks = nil
+	if w.backup != nil {
 		w.backup.diverged = true
 	}
 	w.restoredOn(hosts)
 	w.seedTarget()
 	for _, h := range hosts {
 		w.giveSecret(h, w.secret)
-		h.data, h.knows = intact, cluster{}
+		h.data = intact
+		h.knows = cluster{}
 		h.plan(hosts, "new")
 	}
 }
@@ -124,7 +128,8 @@ func (w *world) startRestore(hosts []*host, flags ...string) []string {
 			return flags
 		}
 		w.record("# advice: %s", strings.Join(strings.Fields(refusal), " "))
-		isDrill, choice := slices.Contains(w.extras, hosts[0]), candidate.FindStringSubmatch(refusal)
+		isDrill := slices.Contains(w.extras, hosts[0])
+		choice := candidate.FindStringSubmatch(refusal)
 		switch {
 		case isDrill && !slices.Contains(flags, copyFlag) && strings.Contains(refusal, copyFlag):
 			flags = append(flags, copyFlag)
@@ -192,7 +197,8 @@ func (w *world) startStandby(h *host) {
 	w.resize(w.size())
 	w.replaceMachine(h)
 	w.giveSecret(h, w.secret)
-	h.member, h.data = true, intact
+	h.member = true
+	h.data = intact
 	w.start(h)
 	w.await(w.writers.put)
 	h.record = &record{w.family, w.all((*host).isMember)}

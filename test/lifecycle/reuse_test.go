@@ -24,7 +24,9 @@ func (w *world) resetArgs(h *host, flags ...string) []string {
 func (w *world) reset(h *host, flags ...string) {
 	w.halt(syscall.SIGTERM, h)
 	w.run("", append(w.resetArgs(h, flags...), "--yes")...)
-	h.data, h.hasCopy, h.clone = blank, false, nil
+	h.data = blank
+	h.hasCopy = false
+	h.clone = nil
 }
 
 // resetMember is reset with checks of the command's refusal, its warning and what it leaves.

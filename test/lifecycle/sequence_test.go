@@ -36,7 +36,7 @@ func parseSequence(text string) (s sequence, err error) {
 	for part := range strings.SplitSeq(text, ";") {
 		name, target, _ := strings.Cut(strings.TrimSpace(part), " ")
 		i := slices.IndexFunc(actions, func(a action) bool { return a.name == name })
-		if i < 0 || (target != "" || actions[i].targets != nil) && !slices.Contains(actions[i].targets, target) {
+		if i < 0 || ((target != "" || actions[i].targets != nil) && !slices.Contains(actions[i].targets, target)) {
 			return nil, fmt.Errorf("unknown step %q: see the table in actions_test.go", part)
 		}
 		s = append(s, step{&actions[i], target})
@@ -56,18 +56,20 @@ func random(seed uint64, steps int, favored []string) source {
 		steps--
 		var choices []step
 		for i := range actions {
-			a, targets := &actions[i], []string{""}
+			a := &actions[i]
+			targets := []string{""}
 			if a.targets != nil {
 				targets = slices.Clone(a.targets)
 			}
 			weight := a.weight
+			disabledBySeed := (a.enables && seed%3 != 0) || (a.ships && seed%2 != 0) || (a.logsIn && seed%5 > 1)
 			if slices.Contains(favored, a.name) {
 				weight *= 5
-			} else if a.enables && seed%3 != 0 || a.ships && seed%2 != 0 || a.logsIn && seed%5 > 1 {
+			} else if disabledBySeed {
 				continue
 			}
 			targets = slices.DeleteFunc(targets, func(target string) bool { return !a.possible(m, target) })
-			if len(targets) > 0 && (steps >= 0 || a.repairs && !m.quorum()) {
+			if len(targets) > 0 && (steps >= 0 || (a.repairs && !m.quorum())) {
 				choices = append(choices, slices.Repeat([]step{{a, targets[r.IntN(len(targets))]}}, weight)...)
 			}
 		}

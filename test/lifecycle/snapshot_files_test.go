@@ -32,7 +32,7 @@ func (b *backup) state() shipment {
 }
 
 func (m *model) mayRestoreFromFile(cas string) bool {
-	return m.backup != nil && m.allUp() && (cas == newCAs || m.mayKeepCAs() && m.backup.secret != "")
+	return m.backup != nil && m.allUp() && (cas == newCAs || (m.mayKeepCAs() && m.backup.secret != ""))
 }
 
 // mayRestoreFromDirectory requires, with continuous backup, that the store continues all files.
@@ -73,7 +73,8 @@ func (w *world) prepareRestore(want shipment, cas string) []*host {
 
 // restoreSnapshot restores from a file or a directory that must give exactly the state of the newest backup.
 func (w *world) restoreSnapshot(source, cas string) {
-	later, diverged := newestWrite(w.writers.Acknowledged()), w.backup.diverged
+	later := newestWrite(w.writers.Acknowledged())
+	diverged := w.backup.diverged
 	source, flags := w.startFromSnapshot(w.prepareRestore(w.backup.state(), cas), source, cas)
 	switch chosen := slices.Contains(flags, choiceFlag); {
 	case !slices.Contains(flags, casFlag):
@@ -122,7 +123,8 @@ func (w *world) startFromSnapshot(hosts []*host, source, cas string) (_ string, 
 
 // checkSnapshotState verifies that the revision was raised, and that a write from after the backup is gone.
 func (w *world) checkSnapshotState(later testproc.Write) {
-	before, now := newestWrite(w.backup.writes).Revision, newestWrite(w.writers.Acknowledged()).Revision
+	before := newestWrite(w.backup.writes).Revision
+	now := newestWrite(w.writers.Acknowledged()).Revision
 	if now < before+revisionMargin {
 		fail(exactState, "the revision is %d, and was %d before the backup", now, before)
 	}

@@ -29,7 +29,8 @@ func (w *world) newAdmin(h *host) {
 	c := w.newCert("root")
 	w.run("", w.offlineArgs(c, h)...)
 	w.issuedOffline(c, h)
-	w.cluster.certs[c], w.admin = valid, c
+	w.cluster.certs[c] = valid
+	w.admin = c
 	w.writers.use(w.newClient(c, false))
 }
 
@@ -41,7 +42,8 @@ func (w *world) issueOnline(user string) {
 
 func (w *world) issueOffline(target string) {
 	user, name, _ := strings.Cut(target, "@")
-	c, h := w.newCert(user), w.host(name)
+	c := w.newCert(user)
+	h := w.host(name)
 	if h.hasData() {
 		w.run("", w.offlineArgs(c, h)...)
 	} else if _, err := w.try(w.offlineArgs(c, h)...); err != nil {
@@ -52,7 +54,9 @@ func (w *world) issueOffline(target string) {
 
 // renew renews a copy, so that the old certificate can still be checked.
 func (w *world) renew(user string) {
-	old, c, h := w.renewableCert(user), w.newCert(user), w.via(nil)
+	old := w.renewableCert(user)
+	c := w.newCert(user)
+	h := w.via(nil)
 	w.sh("cp -a %s %s", old.dir, c.dir)
 	w.run("", as(c, h, "cert", "renew", "--force", c.file())...)
 	w.issuedOnline(c, h, old)
@@ -70,7 +74,8 @@ func (w *world) refusedRenewal(c *cert) {
 	if c == nil || c.branch != "" || w.mixed() {
 		return
 	}
-	via, renew := w.via(nil), []string{"cert", "renew", "--force", c.file()}
+	via := w.via(nil)
+	renew := []string{"cert", "renew", "--force", c.file()}
 	timers := [][]string{as(w.admin, via, renew...)}
 	for _, h := range w.hosts {
 		if h == via || h.down() { // a stopped member has missed the change
@@ -120,7 +125,8 @@ func (w *world) deleteUserUnseen(user string) {
 	const key = keyPrefix + "watched"
 	w.enableAuth("")
 	w.issueOnline(user)
-	c, h := w.certs[len(w.certs)-1], w.via(nil)
+	c := w.certs[len(w.certs)-1]
+	h := w.via(nil)
 	var watch io.ReadCloser
 	w.eventually(validWorks, func() (err error) {
 		watch, err = w.newClient(c, true).watch(h, key, w.timeout)
@@ -139,7 +145,8 @@ func (w *world) deleteUserUnseen(user string) {
 
 func (w *world) rotateCA(string) {
 	w.ctl("", "cert", "ca", "rotate")
-	w.ca, w.oldCAs = w.newID(), true
+	w.ca = w.newID()
+	w.oldCAs = true
 }
 
 func (w *world) retireCA(string) {
@@ -152,7 +159,8 @@ func (w *world) retireCA(string) {
 }
 
 func (w *world) evict(h *host) {
-	via, id := w.via(h), w.memberID(h)
+	via := w.via(h)
+	id := w.memberID(h)
 	w.listMembers(h)
 	w.newAdmin(via) // the operator's certificate can originate from h
 	w.run(alreadyRemoved, as(w.admin, via, "member", "evict", id, "--yes")...)

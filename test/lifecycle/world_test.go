@@ -136,7 +136,8 @@ func (w *world) eventually(broken invariant, try func() error) {
 func (w *world) command(ctx context.Context, binary string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, binary, args...)
 	// Dozens of processes share the processors, and idle threads of each would spin.
-	cmd.Dir, cmd.Env = w.dir, []string{"PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1", "GOGC=400", "GORACE=" + os.Getenv("GORACE")}
+	cmd.Dir = w.dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1", "GOGC=400", "GORACE=" + os.Getenv("GORACE")}
 	cmd.SysProcAttr = testproc.DieWithParent()
 	return cmd
 }
@@ -176,7 +177,8 @@ func (w *world) program(previous bool) (path, name string) {
 // run repeats a command until it succeeds, as an operator does after a timeout or an election. An
 // attempt that failed can have taken effect: done is the error that a later attempt then gets.
 func (w *world) run(done string, args ...string) (out string) {
-	attempted, uncertain := false, false
+	attempted := false
+	uncertain := false
 	w.eventually(available, func() (err error) {
 		if i := slices.Index(args, "--out"); i >= 0 && attempted {
 			must(os.RemoveAll(w.path(args[i+1])))
@@ -186,7 +188,8 @@ func (w *world) run(done string, args ...string) (out string) {
 		if isDone && uncertain {
 			return nil
 		}
-		attempted, uncertain = true, uncertain || !isDone
+		attempted = true
+		uncertain = uncertain || !isDone
 		return err
 	})
 	return out
@@ -233,7 +236,9 @@ func (w *world) start(h *host, extra ...string) {
 	w.record("%s %s & %s=$!", name, strings.Join(args, " "), h.name)
 	process, err := testproc.Start(w.command(context.Background(), binary, args...), w.path(h.name+".log"))
 	must(err)
-	h.process, h.started, h.discovers = process, true, w.autopilot
+	h.process = process
+	h.started = true
+	h.discovers = w.autopilot
 }
 
 var signalNames = map[syscall.Signal]string{syscall.SIGTERM: "TERM", syscall.SIGKILL: "KILL", syscall.SIGSTOP: "STOP", syscall.SIGCONT: "CONT"}

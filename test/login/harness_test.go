@@ -154,7 +154,8 @@ func (c *cluster) login(file, out string) string {
 
 // refuses checks that a token is refused, and that only root learns the reason.
 func (c *cluster) refuses(token, reason string) {
-	t, s := c.root.t, c.caller()
+	t := c.root.t
+	s := c.caller()
 	t.Helper()
 	file := write(t, s.dir, "token", token)
 	if out := s.fails("the cluster refused the token", c.login(file, "certs")); strings.Contains(out, reason) {
@@ -165,7 +166,8 @@ func (c *cluster) refuses(token, reason string) {
 
 // confines checks that etcdctl, with a user's certificate in a directory, can use only the keys below /app/.
 func (c *cluster) confines(dir, user string) {
-	t, s := c.root.t, c.caller()
+	t := c.root.t
+	s := c.caller()
 	t.Helper()
 	etcdctl := testproc.Tool(t, "etcdctl") + " --endpoints " + c.url + " --cacert " + dir + "/ca.pem --cert " + dir + "/" + user + ".pem --key " + dir + "/" + user + "-key.pem "
 	if out := s.run(etcdctl + "put /app/k " + dir + "; " + etcdctl + "get --print-value-only /app/k"); out != "OK\n"+dir+"\n" {

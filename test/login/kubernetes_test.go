@@ -28,7 +28,8 @@ type apiServer struct {
 
 func startAPIServer(t *testing.T, store *testproc.Member, name string) *apiServer {
 	t.Helper()
-	port, s := testkit.Ports(t, 1)[0], newShell(t)
+	port := testkit.Ports(t, 1)[0]
+	s := newShell(t)
 	url := "https://127.0.0.1:" + port
 	s.run(`openssl genrsa -out sa.key 2048
 		conclave cert ca init --dir ca
@@ -147,7 +148,8 @@ func (a *apiServer) memberFlags() []string {
 
 // startPod runs the sidecar of the recipe until its startup probe succeeds, and returns the application's directory.
 func (a *apiServer) startPod(manifest string, c *cluster) string {
-	t, dir := a.t, a.t.TempDir()
+	t := a.t
+	dir := a.t.TempDir()
 	t.Helper()
 	p := a.create(manifest)
 	sidecar := p.Spec.InitContainers[0]
@@ -155,7 +157,8 @@ func (a *apiServer) startPod(manifest string, c *cluster) string {
 		t.Fatal("the application would wait for the sidecar to exit")
 	}
 	paths := strings.NewReplacer(a.mount(p, sidecar, dir)...)
-	probe, s := paths.Replace(strings.Join(sidecar.StartupProbe.Exec.Command, " ")), newShell(t)
+	probe := paths.Replace(strings.Join(sidecar.StartupProbe.Exec.Command, " "))
+	s := newShell(t)
 	s.fails("no such file", probe)
 	args := adapt(t, paths.Replace(strings.Join(sidecar.Args, " ")), "https://conclave.default.svc:2379", c.url)
 	daemon := testproc.Launch(t, "sidecar", s.dir, s.command("exec conclave "+args)...)
@@ -172,7 +175,8 @@ func TestKubernetes_podRecipe(t *testing.T) {
 	store := testproc.NewCluster(t, 1).Members[0]
 	store.Launch("--cluster-secret-file=")
 	store.AwaitReady()
-	own, other := startAPIServer(t, store, "own"), startAPIServer(t, store, "other")
+	own := startAPIServer(t, store, "own")
+	other := startAPIServer(t, store, "other")
 	own.fails("error: 403", "curl -sSf --noproxy '*' --cacert "+own.ca+" "+own.keys)
 
 	c := startCluster(t, append(own.memberFlags(), "--audit-log=audit.log")...)

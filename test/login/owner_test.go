@@ -31,9 +31,11 @@ func TestOwner_storedRule(t *testing.T) {
 	old := released.All[slices.IndexFunc(released.All, func(r released.Release) bool { return r.Version == "0.4.0" })]
 	old.SkipUnlessSelected(t)
 
-	issuer, members := testissuer.New(t), testproc.NewCluster(t, 1)
+	issuer := testissuer.New(t)
+	members := testproc.NewCluster(t, 1)
 	members.Program = old.Binary(t)
-	c, m := launchCluster(t, members), members.Members[0]
+	c := launchCluster(t, members)
+	m := members.Members[0]
 	set := " login-rule set ci --user app --audience conclave --issuer " + github + " --key-url " + issuer.URL + "/keys" +
 		" --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA) + " ref=main"
 	c.root.fails(noOwner, "conclave"+set)
@@ -89,7 +91,8 @@ func TestRules_refusalsAndWarnings(t *testing.T) {
 // A mock stands in for both issuers. Like them, it omits email_verified.
 func TestEntraAndOkta_recipe(t *testing.T) {
 	testkit.SkipUnlessLong(t)
-	issuer, c := testissuer.New(t), launchCluster(t, testproc.NewCluster(t, 1))
+	issuer := testissuer.New(t)
+	c := launchCluster(t, testproc.NewCluster(t, 1))
 	mock := issuer.URL + " --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA)
 	c.root.run(adapt(t, blocks(t, "login.md", "Entra ID and Okta")[0],
 		"https://login.microsoftonline.com/TENANT_ID/v2.0", mock, "https://example.okta.com", mock))

@@ -50,9 +50,11 @@ func (p *provider) tokenCommand(client, account string) string {
 
 func TestProvider_personRecipe(t *testing.T) {
 	needPrograms(t)
-	p, c := newProvider(t), startCluster(t)
+	p := newProvider(t)
+	c := startCluster(t)
 	p.restart("first")
-	recipe, alice := blocks(t, "login.md", "A person"), c.caller()
+	recipe := blocks(t, "login.md", "A person")
+	alice := c.caller()
 	c.root.run(adapt(t, recipe[0], "https://id.example.com", p.url+" --ca-file "+p.ca))
 	alice.run(adapt(t, recipe[1], "https://m1.example.com:2379", c.url,
 		"step oauth --oidc --bare --provider https://id.example.com --client-id conclave", p.tokenCommand("conclave", "alice")))
@@ -98,7 +100,8 @@ func TestProvider_personRecipe(t *testing.T) {
 // GitHub's issuer cannot run here, so mocks stand in for it and for the runner's token service.
 func TestGitHub_recipe(t *testing.T) {
 	needPrograms(t)
-	issuer, c := testissuer.New(t), startCluster(t)
+	issuer := testissuer.New(t)
+	c := startCluster(t)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer request-token" {
 			w.WriteHeader(http.StatusUnauthorized)

@@ -35,7 +35,8 @@ func (tr *tree) plant(ctx context.Context, p patch) error {
 	if err != nil {
 		return err
 	}
-	patched, overlay := filepath.Join(tr.scratch, "patched"), filepath.Join(tr.scratch, "overlay.json")
+	patched := filepath.Join(tr.scratch, "patched")
+	overlay := filepath.Join(tr.scratch, "overlay.json")
 	list, err := json.Marshal(map[string]any{"Replace": map[string]string{filepath.Join(tr.root, p.file): patched}})
 	if err != nil {
 		return err
@@ -53,7 +54,8 @@ func (tr *tree) plant(ctx context.Context, p patch) error {
 
 func (tr *tree) goCommand(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir, cmd.WaitDelay = filepath.Join(tr.root, dir), time.Second
+	cmd.Dir = filepath.Join(tr.root, dir)
+	cmd.WaitDelay = time.Second
 	cmd.Env = append(cmd.Environ(), "TEST_LONG=1", "TEST_SLOW=")
 	if tr.goflags != "" {
 		cmd.Env = append(cmd.Env, "GOFLAGS="+tr.goflags)
@@ -107,7 +109,9 @@ func (tr *tree) test(ctx context.Context, t try) (testRun, error) {
 // readEvents interprets the output and the exit status of test2json.
 func readEvents(events []byte, exit error) (run testRun, err error) {
 	var running, skipped []string
-	passed, timedOut, output := false, false, map[string][]string{}
+	passed := false
+	timedOut := false
+	output := map[string][]string{}
 	for d := json.NewDecoder(bytes.NewReader(events)); d.More(); {
 		var e struct{ Action, Test, Output string }
 		if err := d.Decode(&e); err != nil {

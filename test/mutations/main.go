@@ -57,7 +57,8 @@ func run(ctx context.Context, o options) error {
 
 	table := tabwriter.NewWriter(o.table, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NAME\tCAUGHT BY\tIN CI\tTIME\tBUG")
-	caught, inCI := 0, 0
+	caught := 0
+	inCI := 0
 	for i, name := range o.names {
 		if ctx.Err() != nil {
 			break

@@ -79,7 +79,8 @@ func parsePatch(text string) (p patch, err error) {
 		count[line[0]]++
 		switch line[0] {
 		case ' ':
-			p.before, p.after = p.before+line[1:], p.after+line[1:]
+			p.before += line[1:]
+			p.after += line[1:]
 		case '-':
 			p.before += line[1:]
 		case '+':

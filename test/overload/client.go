@@ -131,9 +131,11 @@ func withoutEnd(ctx context.Context, data []byte) io.ReadCloser {
 }
 
 func (c *client) post(ctx context.Context, m method, body io.Reader) (*response, error) {
-	path, header := m.jsonPath, http.Header{"Content-Type": {"application/json"}}
+	path := m.jsonPath
+	header := http.Header{"Content-Type": {"application/json"}}
 	if c.protocol == overGRPC {
-		path, header = m.grpcPath, http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
+		path = m.grpcPath
+		header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
 	}
 	if c.token != "" {
 		header.Set("Authorization", c.token)

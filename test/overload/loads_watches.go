@@ -101,7 +101,8 @@ func (j *job) deleteWatched(ctx context.Context) {
 
 // leakWatches creates up to 100,000 watches of a quiet prefix for each client, and cancels none.
 func (j *job) leakWatches(ctx context.Context) {
-	streams, watchesPerStream := 20, 5000
+	streams := 20
+	watchesPerStream := 5000
 	if j.protocol == overWebSocket {
 		watchesPerStream = 1000 // all are sent before the first response is read, so they must fit the socket
 	}

@@ -74,5 +74,5 @@ func isRefusal(err error) bool {
 		return !byClient && !errors.Is(err, errNotConnected) && !errors.Is(err, proto.Error)
 	}
 	overloaded := result.Code() == codes.ResourceExhausted || result.Code() == codes.Unavailable
-	return hasMessage(err, "too many requests") || overloaded && !hasMessage(err, "database space exceeded")
+	return hasMessage(err, "too many requests") || (overloaded && !hasMessage(err, "database space exceeded"))
 }

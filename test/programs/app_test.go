@@ -53,7 +53,9 @@ func (s *site) newApp(program, account string) *app {
 
 	table := manual(t, "programs.md").Section("Permissions and restarts").Text
 	row := strings.Split(find(t, table, `(?m)^\|([^|\n]*`+program+`.*)`), "|")
-	permission, prefix, loads := strings.Trim(row[1], " `"), row[2], strings.TrimSpace(row[3])
+	permission := strings.Trim(row[1], " `")
+	prefix := row[2]
+	loads := strings.TrimSpace(row[3])
 	if loads != "automatically" {
 		a.hook = find(t, table, `(?i)- \*\*`+loads+".*?`(.+?)`")
 	}

@@ -35,7 +35,8 @@ func runIsolated(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "unshare", slices.Concat(namespaces, os.Args, []string{"-isolated"})...)
 	cmd.Env = []string{"PATH=" + path, "CONCLAVE_BINARY=" + binary, "TMPDIR=" + os.TempDir()}
 	cmd.Env = append(cmd.Env, "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData") // for cheap starts
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = testproc.DieWithParent()
 	testkit.Must(t, cmd.Run())
 }
@@ -57,7 +58,8 @@ func newSite(t *testing.T) *site {
 	for i, m := range c.Members {
 		m.IP = fmt.Sprintf("127.0.0.%d", 11+i)
 		m.Host = fmt.Sprintf("m%d.example.com", 1+i)
-		m.ClientPort, m.PeerPort = "2379", "2380"
+		m.ClientPort = "2379"
+		m.PeerPort = "2380"
 	}
 	for _, m := range c.Members {
 		launchMember(m)

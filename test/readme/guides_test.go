@@ -65,7 +65,8 @@ func TestGuide_teamAccess(t *testing.T) {
 // The README and the packaged file have the production guide's settings. In the file they must be comments: an upgrade
 // replaces an unedited file, and must not change what its member does.
 func TestGuide_oneRecipe(t *testing.T) {
-	readme, packaged := readFile(t, "README.md"), readFile(t, "deploy/systemd/conclave.yaml")
+	readme := readFile(t, "README.md")
+	packaged := readFile(t, "deploy/systemd/conclave.yaml")
 	for _, block := range testkit.ReadPage(t, root, production).Blocks("yaml") {
 		for line := range strings.Lines(strings.TrimSpace(block)) {
 			setting := strings.TrimSpace(line)

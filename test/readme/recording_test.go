@@ -39,13 +39,15 @@ func TestRecording(t *testing.T) {
 	if *recordTo == "" {
 		testkit.SkipManual(t, "make record T=recording writes docs/dev.svg")
 	}
-	dir, binary := t.TempDir(), testproc.Binary(t)
+	dir := t.TempDir()
+	binary := testproc.Binary(t)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // dev saves a context
 	began := time.Now()
 	show := func(w *terminal, text string) {
 		w.lines = append(w.lines, said{time.Since(began), strings.ReplaceAll(text, dir, home)})
 	}
-	server, client := &terminal{title: "first terminal"}, &terminal{title: "second terminal"}
+	server := &terminal{title: "first terminal"}
+	client := &terminal{title: "second terminal"}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	dev := exec.CommandContext(ctx, binary, "dev")
@@ -92,7 +94,8 @@ func TestRecording(t *testing.T) {
 func picture(windows ...*terminal) string {
 	const lineHeight, charWidth, margin = 17, 7.25, 14
 	var body strings.Builder
-	y, widest := 0, 0
+	y := 0
+	widest := 0
 	for _, w := range windows {
 		y += 2 * margin
 		fmt.Fprintf(&body, `<text x="%d" y="%d" class="title">%s</text>`+"\n", margin, y, w.title)
@@ -107,7 +110,8 @@ func picture(windows ...*terminal) string {
 				margin, y, class, l.at.Seconds(), html.EscapeString(l.text))
 		}
 	}
-	width, height := int(float64(widest)*charWidth)+2*margin, y+margin
+	width := int(float64(widest)*charWidth) + 2*margin
+	height := y + margin
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %[1]d %[2]d" width="%[1]d" height="%[2]d">
 <style>
 text { font: 12px ui-monospace, Menlo, Consolas, "DejaVu Sans Mono", monospace; fill: #d8dee9 }

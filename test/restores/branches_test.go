@@ -41,7 +41,10 @@ func TestRestoreFrom_timeInParent(t *testing.T) {
 		s.awaitBackup(seen)
 
 		s.destroy(m...)
-		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreTo = s.store, target.Format(time.RFC3339) }
+		s.flags = func(c *daemon.Config) {
+			c.RestoreFrom = s.store
+			c.RestoreTo = target.Format(time.RFC3339)
+		}
 		start(m...)
 		s.wantKeys(root, "a", seen)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -56,7 +59,8 @@ func TestRestoreFrom_timeInParent(t *testing.T) {
 func TestRestoreFrom_rollback(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := startSiteOf(t, 1, false)
-		m, saved := s.Members[0], filepath.Join(t.TempDir(), "saved")
+		m := s.Members[0]
+		saved := filepath.Join(t.TempDir(), "saved")
 		c := s.client(m, "")
 		parent := s.awaitBackup(s.put(c, "a"))
 		m.Stop()
@@ -82,7 +86,9 @@ func TestRestoreFrom_rollback(t *testing.T) {
 				return fmt.Errorf("no choice between two: %w", err)
 			}
 			for _, selector := range ambiguous.Selectors {
-				if facts, err := preview(selector); err != nil || !strings.HasPrefix(selector, parent) && !strings.Contains(facts, fmt.Sprintf("(revision %d), starting", seen)) {
+				facts, err := preview(selector)
+				isParent := strings.HasPrefix(selector, parent)
+				if err != nil || (!isParent && !strings.Contains(facts, fmt.Sprintf("(revision %d), starting", seen))) {
 					return fmt.Errorf("%s: %w", facts, err)
 				}
 			}
@@ -90,7 +96,10 @@ func TestRestoreFrom_rollback(t *testing.T) {
 		})
 		s.destroy(m)
 		old := ambiguous.Selectors[slices.IndexFunc(ambiguous.Selectors, func(id string) bool { return strings.HasPrefix(id, parent) })]
-		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = s.store, old }
+		s.flags = func(c *daemon.Config) {
+			c.RestoreFrom = s.store
+			c.RestoreIncarnation = old
+		}
 		start(m)
 		s.wantKeys(c, "ab", seen)
 		s.awaitBackup(s.put(c, "c"))
@@ -120,7 +129,11 @@ func TestRestoreFrom_secondAttempt(t *testing.T) {
 		s.destroy(m)
 		preview := func(to, cas string, asCopy bool) (string, error) {
 			cfg := m.Config()
-			if cfg.RestoreFrom, cfg.RestoreTo, cfg.RestoreCAs, cfg.RestoreCopy = s.store, to, cas, asCopy; asCopy {
+			cfg.RestoreFrom = s.store
+			cfg.RestoreTo = to
+			cfg.RestoreCAs = cas
+			cfg.RestoreCopy = asCopy
+			if asCopy {
 				cfg.BackupTo = t.TempDir()
 			}
 			facts, _, err := daemon.PreviewRestore(t.Context(), cfg)
@@ -130,7 +143,11 @@ func TestRestoreFrom_secondAttempt(t *testing.T) {
 			t.Errorf("a copy: %s, %v", facts, err)
 		}
 
-		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreTo, c.RestoreCAs = s.store, early, "new" }
+		s.flags = func(c *daemon.Config) {
+			c.RestoreFrom = s.store
+			c.RestoreTo = early
+			c.RestoreCAs = "new"
+		}
 		start(m)
 		s.awaitBackup(restore.Margin)
 		s.destroy(m)

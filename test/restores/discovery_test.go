@@ -31,8 +31,11 @@ func TestRestore_incompleteSRV(t *testing.T) {
 	must(t, dns.Start("127.0.0.1:0"))
 	defer dns.Close()
 	m := testcluster.New(t, 2, testcluster.Options{Log: &s.log, Configure: func(_ int, c *daemon.Config) {
-		c.InitialCluster, c.AdvertisePeerURLs, c.Dial = "", nil, nil
-		c.DiscoverySRV, c.DiscoverySRVServer = "conclave.test", dns.Addr()
+		c.InitialCluster = ""
+		c.AdvertisePeerURLs = nil
+		c.Dial = nil
+		c.DiscoverySRV = "conclave.test"
+		c.DiscoverySRVServer = dns.Addr()
 	}}).Members
 	peerURL := func(m *testcluster.Member) string {
 		return strings.Replace(m.PeerURL, "127.0.0.1", m.Name+".conclave.test", 1)

@@ -36,12 +36,16 @@ func TestRestoreFrom_snapshotFiles(t *testing.T) {
 		newest := s.snapshot(root)
 		s.destroy(m...)
 
-		volume, stale := t.TempDir(), t.TempDir()
+		volume := t.TempDir()
+		stale := t.TempDir()
 		daily := filepath.Join(volume, "daily.db")
 		must(t, os.WriteFile(daily, newest, 0o400))
 		must(t, os.WriteFile(filepath.Join(stale, "daily.db"), old, 0o400))
 		from := func(location string) {
-			s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = location, "keep" }
+			s.flags = func(c *daemon.Config) {
+				c.RestoreFrom = location
+				c.RestoreCAs = "keep"
+			}
 		}
 		s.store = "file://" + t.TempDir() + "?shared=true"
 		from(daily)
@@ -75,7 +79,10 @@ func TestRestoreFrom_snapshotOfEtcd(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		content := testkit.Gunzip(t, "../snapshots/testdata/etcd-3.5/snapshot.db.gz")
 		path := filepath.Join(t.TempDir(), "snapshot")
-		configure := func(_ int, c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = path, "new" }
+		configure := func(_ int, c *daemon.Config) {
+			c.RestoreFrom = path
+			c.RestoreCAs = "new"
+		}
 		var seen int64
 		for range 2 {
 			must(t, os.WriteFile(path, content, 0o600))

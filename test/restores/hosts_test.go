@@ -39,7 +39,9 @@ func startSite(t *testing.T, secure bool) *site { return startSiteOf(t, 3, secur
 func startSiteOf(t *testing.T, size int, secure bool) *site {
 	s := &site{t: t, store: "file://" + t.TempDir() + "?shared=true", flags: func(*daemon.Config) {}}
 	s.Cluster = testcluster.Start(t, size, testcluster.Options{Secure: secure, Log: &s.log, Configure: func(_ int, cfg *daemon.Config) {
-		cfg.BackupTo, cfg.BackupContinuous, cfg.BackupMaxLoss = s.store, true, time.Second
+		cfg.BackupTo = s.store
+		cfg.BackupContinuous = true
+		cfg.BackupMaxLoss = time.Second
 		s.flags(cfg)
 	}})
 	return s
@@ -151,7 +153,10 @@ func TestRestoreFrom_allHosts(t *testing.T) {
 		s.awaitBackup(seen)
 
 		s.destroy(m...)
-		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreTo = s.store, target.Format(time.RFC3339) }
+		s.flags = func(c *daemon.Config) {
+			c.RestoreFrom = s.store
+			c.RestoreTo = target.Format(time.RFC3339)
+		}
 		facts, _, err := daemon.PreviewRestore(t.Context(), m[0].Config())
 		if text := strings.Join(facts, "\n"); err != nil || !strings.Contains(text, "Lost: 2 revisions") || !strings.Contains(text, "CAs are kept") {
 			t.Errorf("dry run: %s, %v", text, err)
@@ -190,7 +195,10 @@ func TestRestoreFrom_majority(t *testing.T) {
 		seen := s.put(s.client(m[0], ""), "a")
 		incarnation := s.awaitBackup(seen)
 		s.destroy(m...)
-		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = s.store, incarnation }
+		s.flags = func(c *daemon.Config) {
+			c.RestoreFrom = s.store
+			c.RestoreIncarnation = incarnation
+		}
 		start(m[0], m[1])
 		next := s.put(s.client(m[0], ""), "b")
 		s.awaitBackup(next) // the cluster has all features without the missing host
@@ -219,7 +227,10 @@ func TestRestoreFrom_lateStart(t *testing.T) {
 		absent := filepath.Join(t.TempDir(), "absent")
 		from := s.store
 		s.store = "file://" + absent + "?shared=true"
-		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = from, incarnation }
+		s.flags = func(c *daemon.Config) {
+			c.RestoreFrom = from
+			c.RestoreIncarnation = incarnation
+		}
 		m[1].Launch()
 		m[2].Launch()
 		testkit.Until(t, "both to have restored", func() bool { return daemon.IsDataDir(m[1].Dir) && daemon.IsDataDir(m[2].Dir) })
@@ -246,7 +257,10 @@ func TestRestoreFrom_withdrawnSecret(t *testing.T) {
 		s.awaitBackup(s.put(root, "b"))
 		s.destroy(m...)
 		for cas, want := range map[string]string{"": "cluster-secret new", "new": "may have been withdrawn"} {
-			s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = s.store, cas }
+			s.flags = func(c *daemon.Config) {
+				c.RestoreFrom = s.store
+				c.RestoreCAs = cas
+			}
 			if _, _, err := daemon.PreviewRestore(t.Context(), m[0].Config()); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("--restore-cas %q: %v", cas, err)
 			}
@@ -257,8 +271,14 @@ func TestRestoreFrom_withdrawnSecret(t *testing.T) {
 // Without continuous backup, or with another secret, the operator must decide about the CAs.
 func TestRestoreFrom_CAsNeedAChoice(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		store, from, cas := t.TempDir(), "", ""
-		configure := func(_ int, c *daemon.Config) { c.BackupTo, c.RestoreFrom, c.RestoreCAs = store, from, cas }
+		store := t.TempDir()
+		from := ""
+		cas := ""
+		configure := func(_ int, c *daemon.Config) {
+			c.BackupTo = store
+			c.RestoreFrom = from
+			c.RestoreCAs = cas
+		}
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: configure})
 		s := &site{Cluster: c, t: t}
 		testkit.Until(t, "a backup", func() bool { found, _ := filepath.Glob(store + "/*.db"); return len(found) > 0 })

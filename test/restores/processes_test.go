@@ -127,7 +127,10 @@ func (d *deployment) run(args ...string) (stdout, stderr string) {
 	d.t.Helper()
 	var out, errs bytes.Buffer
 	cmd := exec.Command(testproc.Binary(d.t), args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = d.Dir, testproc.Environ(), &out, &errs
+	cmd.Dir = d.Dir
+	cmd.Env = testproc.Environ()
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	if err := cmd.Run(); err != nil {
 		d.t.Fatalf("conclave %s: %v: %s", strings.Join(args, " "), err, &errs)
 	}

@@ -16,7 +16,8 @@ import (
 func TestRestoreFrom_hostRemembersSuccessor(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := startSiteOf(t, 1, true)
-		m, old := s.Members[0], s.store
+		m := s.Members[0]
+		old := s.store
 		root := s.client(m, "root")
 		parent := s.awaitBackup(s.put(root, "a"))
 		s.destroy(m)

@@ -14,7 +14,8 @@ func TestRestoreFrom_differentZones(t *testing.T) {
 		s := &site{t: t, store: t.TempDir()}
 		zones := []*time.Location{time.UTC, time.UTC, time.FixedZone("JST", 9*60*60)}
 		s.Cluster = testcluster.New(t, len(zones), testcluster.Options{Configure: func(i int, c *daemon.Config) {
-			c.RestoreFrom, c.RestoreTo = s.store, "2020-01-01 10:41"
+			c.RestoreFrom = s.store
+			c.RestoreTo = "2020-01-01 10:41"
 			c.Now = func() time.Time { return time.Now().In(zones[i]) }
 		}})
 		s.wantRefusal("as 2020-01-01T01:41:00Z", s.Members...)

@@ -59,7 +59,8 @@ func startServer(t *testing.T, programs string) *server {
 	c := testproc.NewCluster(t, 1)
 	m := c.Members[0]
 	program, _ := filepath.Abs(filepath.Join(programs, "etcd")) // Stat fails too
-	c.Program, m.Name = program, "old"
+	c.Program = program
+	m.Name = "old"
 	if _, err := os.Stat(program); err != nil {
 		t.Fatalf("%v; make record T=snapshots gets it", err)
 	}
@@ -81,7 +82,9 @@ func (s *server) ask() (r recording) {
 	s.t.Helper()
 	st, err := s.client.Status(s.ctx, s.endpoint)
 	s.must(err)
-	r.Server, r.Revision, r.Compacted = st.Version, st.Header.Revision, compactedTo
+	r.Server = st.Version
+	r.Revision = st.Header.Revision
+	r.Compacted = compactedTo
 	for _, revision := range []int64{r.Revision, (r.Revision + r.Compacted) / 2} {
 		h, err := s.client.HashKV(s.ctx, s.endpoint, revision)
 		s.must(err)
@@ -108,7 +111,8 @@ func (s *server) ask() (r recording) {
 	s.must(err)
 	roles, err := s.client.RoleList(s.ctx)
 	s.must(err)
-	r.Users, r.Roles = users.Users, roles.Roles
+	r.Users = users.Users
+	r.Roles = roles.Roles
 	return r
 }
 
@@ -140,7 +144,8 @@ func run(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("%s %s: %v\n%s", program, strings.Join(args, " "), err, errs.String())
 	}

@@ -216,7 +216,8 @@ func (a asker) goOn() {
 // snapshot and the state file made of it.
 func sameUsers(t *testing.T, r recording, file string, m *testcluster.Member) {
 	t.Helper()
-	was, is := records(t, file), records(t, filepath.Join(m.Dir, "member", "snap", "db"))
+	was := records(t, file)
+	is := records(t, filepath.Join(m.Dir, "member", "snap", "db"))
 	if !maps.Equal(was, is) {
 		t.Errorf("users and roles\n%q, in the snapshot\n%q", is, was)
 	}

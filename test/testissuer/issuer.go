@@ -40,7 +40,8 @@ func New(t testing.TB) *Issuer {
 	i.Rotate()
 	server := httptest.NewTLSServer(http.HandlerFunc(i.serve))
 	t.Cleanup(server.Close)
-	i.URL, i.CA = server.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+	i.URL = server.URL
+	i.CA = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	return i
 }
 
@@ -67,7 +68,8 @@ func (i *Issuer) Rotate() {
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.key, i.id = key, rand.Text()
+	i.key = key
+	i.id = rand.Text()
 }
 
 // Token returns a token with these claims. It has iss, aud, jti and an exp in an hour, unless the claims set them. A

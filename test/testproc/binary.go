@@ -79,9 +79,11 @@ func Build(program string, env []string, flags ...string) (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", dir, err)
 	}
-	built, path := dir+".out", filepath.Join(dir, filepath.Base(program))
+	built := dir + ".out"
+	path := filepath.Join(dir, filepath.Base(program))
 	cmd := exec.Command("go", append([]string{"build", "-o", built}, flags...)...)
-	cmd.Dir, cmd.Env = filepath.Join(top, program), append(os.Environ(), env...)
+	cmd.Dir = filepath.Join(top, program)
+	cmd.Env = append(os.Environ(), env...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", program, err, out)
 	}

@@ -66,7 +66,8 @@ func (c *Cluster) Add() *Member {
 	if c.NewIP != nil {
 		m.IP = c.NewIP()
 	}
-	m.Host, m.Home = m.IP, filepath.Join(c.Dir, m.Name)
+	m.Host = m.IP
+	m.Home = filepath.Join(c.Dir, m.Name)
 	m.DataDir = filepath.Join(m.Home, "data")
 	if err := os.Mkdir(m.Home, 0o700); err != nil {
 		c.T.Fatal(err)
@@ -116,7 +117,8 @@ func (m *Member) Flags() []string {
 
 // Launch starts the member and does not wait. Further flags override the member's own.
 func (m *Member) Launch(flags ...string) *Program {
-	t, program := m.Cluster.T, m.Cluster.Program
+	t := m.Cluster.T
+	program := m.Cluster.Program
 	t.Helper()
 	if program == "" {
 		program = Binary(t)
@@ -278,7 +280,8 @@ func (c *Cluster) ClientConfig(members ...*Member) clientv3.Config {
 	}
 	config, err := clientv3.NewClientConfig(&spec, zap.NewNop())
 	testkit.Must(c.T, err)
-	config.Logger, config.DialOptions = zap.NewNop(), []grpc.DialOption{ReconnectQuickly}
+	config.Logger = zap.NewNop()
+	config.DialOptions = []grpc.DialOption{ReconnectQuickly}
 	return *config
 }
 

@@ -43,7 +43,8 @@ func (h *Host) Peer() (name, peerURL string) { return h.Name, h.PeerURL }
 func (h *Host) Start() error {
 	args := slices.Concat(h.Args, h.Flags(h.Name, h.DataDir))
 	cmd := exec.Command(h.Program, args...)
-	cmd.Dir, cmd.Env = h.Home, h.Env
+	cmd.Dir = h.Home
+	cmd.Env = h.Env
 
 	process, err := Start(cmd, h.Log)
 	if err != nil {

@@ -137,7 +137,8 @@ func (l *Load) AwaitWrite(t testing.TB, timeout time.Duration) time.Duration {
 // AwaitWrites is AwaitWrite for n writes.
 func (l *Load) AwaitWrites(t testing.TB, timeout time.Duration, n int) (took time.Duration) {
 	t.Helper()
-	before, start := len(l.Acknowledged()), time.Now()
+	before := len(l.Acknowledged())
+	start := time.Now()
 	testkit.UntilNoError(t, timeout, "writes", func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()

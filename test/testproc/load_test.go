@@ -21,7 +21,8 @@ func TestWrites_verify(t *testing.T) {
 	load := c.StartLoad(time.Millisecond)
 	load.AwaitWrites(t, time.Minute, 3)
 	load.Stop()
-	writes, client := load.Acknowledged(), c.Client()
+	writes := load.Acknowledged()
+	client := c.Client()
 	if revision := writes.Verify(t, "intact", client); revision < writes.Revision() {
 		t.Errorf("read at revision %d, after a write at %d", revision, writes.Revision())
 	}

@@ -25,7 +25,8 @@ type Program struct {
 func Launch(t testing.TB, name, dir string, argv ...string) *Program {
 	t.Helper()
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Dir, cmd.Env = dir, Environ()
+	cmd.Dir = dir
+	cmd.Env = Environ()
 	p, err := Start(cmd, filepath.Join(dir, name+".log"))
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +94,9 @@ func Try(dir, stdin string, argv ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), RunTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir, cmd.Stdin, cmd.WaitDelay = dir, strings.NewReader(stdin), time.Second
+	cmd.Dir = dir
+	cmd.Stdin = strings.NewReader(stdin)
+	cmd.WaitDelay = time.Second
 	cmd.Env = append(Environ(), "GOGC=400") // a short command then needs no garbage collection
 	out, err := cmd.CombinedOutput()
 	if err = errors.Join(ctx.Err(), err); err != nil {

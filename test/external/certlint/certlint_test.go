@@ -54,7 +54,8 @@ func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 		{Profile: certificate.ProfileServer, CN: "m1", Hosts: []string{"m1.example.com", "10.0.0.1", "::1"}},
 		{Profile: certificate.ProfilePeer, Member: 7, Hosts: []string{"m1.example.com"}},
 	} {
-		r.CSR, r.Now = csr, now
+		r.CSR = csr
+		r.Now = now
 		cert, err := ca.Issue(r)
 		if err != nil {
 			t.Fatal(err)

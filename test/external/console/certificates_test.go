@@ -45,7 +45,8 @@ func (a *authority) issue(name string, c *x509.Certificate) (*x509.Certificate, 
 	}
 	c.Subject = pkix.Name{CommonName: name}
 	c.SerialNumber = big.NewInt(time.Now().UnixNano())
-	c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+	c.NotBefore = time.Now().Add(-time.Hour)
+	c.NotAfter = time.Now().Add(24 * time.Hour)
 	parent, signer := a.cert, a.key
 	if parent == nil {
 		parent, signer = c, key

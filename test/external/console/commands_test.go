@@ -24,7 +24,8 @@ func (p *page) paste(dir, within string) {
 		p.t.Fatal(err)
 	}
 	cmd := exec.CommandContext(p.t.Context(), "bash", "-c", line)
-	cmd.Dir, cmd.Env = dir, append(testproc.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "XDG_CONFIG_HOME="+dir)
+	cmd.Dir = dir
+	cmd.Env = append(testproc.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "XDG_CONFIG_HOME="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		p.t.Fatalf("%s: %v\n%s", line, err, out)
 	}

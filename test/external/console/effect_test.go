@@ -87,7 +87,8 @@ func TestEffect_sameAsDryRun(t *testing.T) {
 
 func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
 	members, a := launchAsShop(t, testproc.NewCluster(t, 1))
-	m, dir := members[0], t.TempDir()
+	m := members[0]
+	dir := t.TempDir()
 	for _, line := range []string{
 		"user add root --no-password", "user grant-role root root", "user add shop --no-password",
 		"user add dan --no-password", "user grant-role dan root", "auth enable", "cert issue dan --out " + dir,

@@ -16,7 +16,8 @@ func TestLoginRules_shown(t *testing.T) {
 	const markup = `<img src=x onerror="throw 1">`
 	const pod = "system:serviceaccount:shop:checkout"
 	members, a := launchAsShop(t, testproc.NewCluster(t, 1))
-	m, issuer := members[0], testissuer.New(t)
+	m := members[0]
+	issuer := testissuer.New(t)
 	write := func(name, text string) string {
 		if err := os.WriteFile(a.file(name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

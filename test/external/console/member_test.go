@@ -115,7 +115,8 @@ func (m *member) put(keys int, pair func(i int) (key, value string)) {
 		Key   string `json:"key"`
 		Value string `json:"value"`
 	}
-	work, failed := make(chan int), make(chan error, 16)
+	work := make(chan int)
+	failed := make(chan error, 16)
 	for range cap(failed) {
 		go func() {
 			var err error

@@ -60,7 +60,9 @@ func launchShop(t *testing.T) ([]*member, *authority) {
 	c := testproc.NewCluster(t, 3)
 	for i, host := range c.Members { // the pictures show the addresses
 		host.IP = fmt.Sprint("127.0.0.", i+1)
-		host.Host, host.PeerPort, host.ClientPort = host.IP, "2380", "2379"
+		host.Host = host.IP
+		host.PeerPort = "2380"
+		host.ClientPort = "2379"
 	}
 	return launchAsShop(t, c)
 }
@@ -303,7 +305,8 @@ func pack(t testing.TB, shot []byte) []byte {
 		palette = append(palette, most)
 		delete(count, most)
 	}
-	to, index := image.NewPaletted(from.Bounds(), palette), map[color.Color]uint8{}
+	to := image.NewPaletted(from.Bounds(), palette)
+	index := map[color.Color]uint8{}
 	for y := range from.Bounds().Dy() {
 		for x := range from.Bounds().Dx() {
 			c := coarse(from.At(x, y))

@@ -22,12 +22,15 @@ func (bed *testbed) etcdImage() image {
 // realEtcd returns an image of the same layout with etcd's own programs, and the libraries that they need.
 func (bed *testbed) realEtcd() image {
 	bed.t.Helper()
-	i, root := bed.etcdImage(), filepath.Join(bed.t.TempDir(), "rootfs")
+	i := bed.etcdImage()
+	root := filepath.Join(bed.t.TempDir(), "rootfs")
 	bed.check(i.lay(root))
-	i.name, i.root = "", root
+	i.name = ""
+	i.root = root
 	bed.check(os.Remove(filepath.Join(root, "usr/local/bin/conclave")))
 	for _, name := range []string{"etcd", "etcdctl", "etcdutl"} {
-		from, to := testproc.Tool(bed.t, name), filepath.Join(root, "usr/local/bin", name)
+		from := testproc.Tool(bed.t, name)
+		to := filepath.Join(root, "usr/local/bin", name)
 		bed.check(os.Remove(to))
 		bed.check(linkOrCopy(from, to))
 		must(bed.t, "sh", "-c", `ldd "$0" | grep -o '/[^ ]*' | xargs -r cp --parents -t "$1"`, from, root)
@@ -61,7 +64,8 @@ func (bed *testbed) runc(i image, s settings) *running {
 	var config map[string]any
 	bed.check(json.Unmarshal(text, &config))
 	process := config["process"].(map[string]any)
-	process["terminal"], process["args"] = false, i.argv(s.entrypoint, s.args)
+	process["terminal"] = false
+	process["args"] = i.argv(s.entrypoint, s.args)
 	process["env"] = i.Config.Env
 	mounts := config["mounts"].([]any)
 	for at, from := range s.mounts {

@@ -41,7 +41,8 @@ func TestKubeadmRoot_new(t *testing.T) {
 	first.etcdctl("snapshot", "save", "/var/lib/etcd/snapshot.db")
 	first.etcd.stop()
 	second.etcd.stop()
-	data, peer := filepath.Join(first.root, "var/lib/etcd"), "https://"+first.addr+":2380"
+	data := filepath.Join(first.root, "var/lib/etcd")
+	peer := "https://" + first.addr + ":2380"
 	bed.check(os.Rename(data, data+".old"))
 	must(t, testproc.Tool(t, "etcdutl"), "snapshot", "restore", data+".old/snapshot.db", "--data-dir="+data,
 		"--name="+first.name, "--initial-cluster="+first.name+"="+peer, "--initial-advertise-peer-urls="+peer)
@@ -58,7 +59,8 @@ func TestKubeadmRoot_three(t *testing.T) {
 	first := bed.initNode("")
 	nodes := []*node{first, first.join(), first.join()}
 	first.create("one")
-	before, members := first.objects(), first.etcdctl("member", "list")
+	before := first.objects()
+	members := first.etcdctl("member", "list")
 
 	// One member alone is refused, and continues with etcd.
 	first.etcd.stop()
@@ -246,7 +248,8 @@ func (n *node) setImage(name string) {
 func (n *node) startEtcd() {
 	n.t.Helper()
 	pod := n.manifest("etcd")
-	c, i := pod.Containers[0], n.etcdImage()
+	c := pod.Containers[0]
+	i := n.etcdImage()
 	if strings.HasPrefix(c.Image, "registry.k8s.io/etcd:") {
 		i = n.realEtcd()
 	} else if c.Image != i.name {

@@ -62,7 +62,8 @@ func unpack(pattern string) (i image, err error) {
 		return i, err
 	}
 	dir := filepath.Join(scratch, filepath.Base(i.file))
-	i.root, i.spec = filepath.Join(dir, "bundle/rootfs"), filepath.Join(dir, "bundle/config.json")
+	i.root = filepath.Join(dir, "bundle/rootfs")
+	i.spec = filepath.Join(dir, "bundle/config.json")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return i, err
 	}
@@ -94,7 +95,8 @@ func (i image) lay(root string) error {
 		if !info.IsDir() {
 			return linkOrCopy(from, to)
 		}
-		mode, owner := info.Mode(), info.Sys().(*syscall.Stat_t)
+		mode := info.Mode()
+		owner := info.Sys().(*syscall.Stat_t)
 		return errors.Join(os.Mkdir(to, 0o700), os.Chown(to, int(owner.Uid), int(owner.Gid)), os.Chmod(to, mode))
 	})
 }

@@ -171,7 +171,8 @@ func (s *split) open(ctx context.Context, method, path, body string) (io.ReadClo
 // create creates a copy of splitObjects[i] under a new name.
 func (s *split) create(i int, query string) (name string, err error) {
 	s.created++
-	o, name := splitObjects[i], fmt.Sprint("split-", s.created)
+	o := splitObjects[i]
+	name = fmt.Sprint("split-", s.created)
 	body, err := s.open(s.t.Context(), http.MethodPost, o.path+query, fmt.Sprintf(`{"metadata":{"name":%q},%s}`, name, o.fields))
 	if err != nil {
 		return "", err

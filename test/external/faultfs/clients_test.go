@@ -54,7 +54,8 @@ func TestRootBolt_withoutSyncIsLost(t *testing.T) {
 	db, err := bolt.Open(path, 0o600, nil)
 	must(t, err)
 	syncDir(t, d, ".")
-	db.NoSync, db.NoGrowSync = true, true
+	db.NoSync = true
+	db.NoGrowSync = true
 	for n := range 10 {
 		must(t, db.Update(func(tx *bolt.Tx) error { return putBolt(tx, n) }))
 	}

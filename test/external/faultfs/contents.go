@@ -94,7 +94,8 @@ func (c *content) forget(ch *chance) error {
 	if err != nil {
 		return err
 	}
-	now, size := info.Size(), c.size
+	now := info.Size()
+	size := c.size
 	if ch != nil {
 		size = ch.size(c.size, now)
 	}

@@ -90,7 +90,8 @@ func (f *faults) set(command string, args []string, count int64) error {
 		if err != nil || n < 1 {
 			return fmt.Errorf("stop %q: give a number from 1", args[0])
 		}
-		f.stopAt, f.still = count+n, false
+		f.stopAt = count + n
+		f.still = false
 		return nil
 	}
 	return fmt.Errorf("unknown command %q: %w", command, errWords)

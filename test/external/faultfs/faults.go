@@ -57,7 +57,8 @@ func (f *faults) hung(op operation) (hung, hard bool) {
 	hung = f.still
 	for _, h := range f.hangs {
 		if h.concerns(op) {
-			hung, hard = true, hard || h.hard
+			hung = true
+			hard = hard || h.hard
 		}
 	}
 	return hung, hard
@@ -91,7 +92,8 @@ func (d *disk) standStill(op operation) syscall.Errno {
 		if !hard && killed(op) {
 			return syscall.EINTR
 		}
-		changed, gone := d.changed, d.gone
+		changed := d.changed
+		gone := d.gone
 		d.mu.Unlock()
 		select {
 		case <-changed:
@@ -107,7 +109,8 @@ func (d *disk) delay(op operation) syscall.Errno {
 	if d.faults.delays[op.kind] <= 0 {
 		return 0
 	}
-	timer, gone := time.NewTimer(d.faults.delays[op.kind]), d.gone
+	timer := time.NewTimer(d.faults.delays[op.kind])
+	gone := d.gone
 	defer timer.Stop()
 	d.mu.Unlock()
 	defer d.mu.Lock()

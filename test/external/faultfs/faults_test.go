@@ -56,7 +56,8 @@ func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 
 func TestRootHang_untilRelease(t *testing.T) {
 	d := mounted(t)
-	f, other := open(t, d, "f", os.O_CREATE|os.O_RDWR), open(t, d, "other", os.O_CREATE|os.O_RDWR)
+	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
+	other := open(t, d, "other", os.O_CREATE|os.O_RDWR)
 	do(t, d, "hang", "sync", "f")
 	write(t, f, "x", 0)
 	synced := make(chan error, 1)
@@ -204,7 +205,8 @@ func TestRootStop_atTheNthChange(t *testing.T) {
 // The kernel handles locks itself; a second process does not get one.
 func TestRootLock_excludes(t *testing.T) {
 	d := mounted(t)
-	first, second := open(t, d, "lock", os.O_CREATE|os.O_RDWR), open(t, d, "lock", os.O_RDWR)
+	first := open(t, d, "lock", os.O_CREATE|os.O_RDWR)
+	second := open(t, d, "lock", os.O_RDWR)
 	must(t, syscall.Flock(int(first.Fd()), syscall.LOCK_EX|syscall.LOCK_NB))
 	if err := syscall.Flock(int(second.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
 		t.Errorf("a second lock: %v", err)

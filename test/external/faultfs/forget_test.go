@@ -96,7 +96,8 @@ func TestRootCrash_undoesTruncation(t *testing.T) {
 // has the same result.
 func TestRootCrash_seedDecides(t *testing.T) {
 	const blocks = 64
-	old, young := bytes.Repeat([]byte("o"), blocks*blockSize), bytes.Repeat([]byte("y"), blocks*blockSize)
+	old := bytes.Repeat([]byte("o"), blocks*blockSize)
+	young := bytes.Repeat([]byte("y"), blocks*blockSize)
 	crash := func(seed int) string {
 		d := mounted(t, "-forget")
 		f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
@@ -181,7 +182,10 @@ func TestRootCrash_renameIsAtomic(t *testing.T) {
 		do(t, d, "crash", seed)
 		got := read(d, "old")
 		left := names(t, d, ".")
-		if whole := got == "new" && len(left) == 1 || got == "old" && len(left) == 2; !whole || synced && got != "new" {
+		renamed := got == "new" && len(left) == 1
+		unchanged := got == "old" && len(left) == 2
+		consistent := renamed || unchanged
+		if !consistent || (synced && got != "new") {
 			t.Errorf("seed %d, directory synced %t: %q, and the directory holds %q", seed, synced, got, left)
 		}
 		if !synced {

@@ -27,7 +27,8 @@ func (d *disk) mount() error {
 	d.gone = make(chan struct{})
 	root := &node{LoopbackNode: loop.(*fs.LoopbackNode), d: d, gen: d.gen}
 	d.mu.Unlock()
-	timeout, quiet := cached, log.New(io.Discard, "", 0)
+	timeout := cached
+	quiet := log.New(io.Discard, "", 0)
 	server, err := fs.Mount(d.mountpoint, root, &fs.Options{
 		EntryTimeout: &timeout, AttrTimeout: &timeout, Logger: quiet,
 		MountOptions: fuse.MountOptions{

@@ -29,7 +29,7 @@ func (d *disk) record(c change) {
 func (d *disk) syncedNames(ino uint64) {
 	durable := 0
 	for i, c := range d.names {
-		if slices.Contains(c.dirs, ino) || !d.strictNames && c.subject == ino {
+		if slices.Contains(c.dirs, ino) || (!d.strictNames && c.subject == ino) {
 			durable = i + 1
 		}
 	}
@@ -170,7 +170,8 @@ func (d *disk) rename(from, to string) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
-	c, size := change{dirs: []uint64{fromDir, toDir}, subject: subject}, freedBy(to)
+	c := change{dirs: []uint64{fromDir, toDir}, subject: subject}
+	size := freedBy(to)
 	info, err := os.Lstat(to)
 	switch {
 	case err != nil:

@@ -37,7 +37,8 @@ func TestStores_same(t *testing.T) {
 
 func compareStores(t *testing.T, seed uint64) {
 	dir := t.TempDir()
-	etcdPath, conclavePath := filepath.Join(dir, "etcd"), filepath.Join(dir, "conclave")
+	etcdPath := filepath.Join(dir, "etcd")
+	conclavePath := filepath.Join(dir, "conclave")
 	checksummed := seed%2 == 1 && seed != goldenSeed
 	if checksummed {
 		if err := digest.NewFile(conclavePath); err != nil {
@@ -114,7 +115,7 @@ func (p *pair) same(req proto.Message) {
 	p.t.Helper()
 	want, wantErr := p.etcd.do(req)
 	got, gotErr := p.conclave.do(req)
-	if !errors.Is(gotErr, wantErr) || gotErr != nil && wantErr == nil {
+	if !errors.Is(gotErr, wantErr) || (gotErr != nil && wantErr == nil) {
 		p.t.Fatalf("%v\nerror %v, etcd's %v", req, gotErr, wantErr)
 	}
 	if gotErr == nil && !proto.Equal(got, want) {

@@ -48,7 +48,8 @@ func (s *etcdStore) close() error {
 // do performs a request as etcd's apply loop does. Errors are kv's. Compactions
 // are done when it returns, and have no response.
 func (s *etcdStore) do(req proto.Message) (resp proto.Message, err error) {
-	ctx, lg := context.Background(), zap.NewNop()
+	ctx := context.Background()
+	lg := zap.NewNop()
 	switch q := req.(type) {
 	case *pb.RangeRequest:
 		resp, _, err = txn.Range(ctx, lg, s.kv, q, true)

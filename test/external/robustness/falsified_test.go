@@ -200,7 +200,8 @@ func changedLongValue(t *testing.T, h *history) {
 // wrongReadAtRevision changes a read of an earlier revision, which linearization does not examine.
 func wrongReadAtRevision(t *testing.T, h *history) {
 	read := earliest(t, h, func(op *porcupine.Operation) bool {
-		r, response := requestOf(op).Range, responseOf(op)
+		r := requestOf(op).Range
+		response := responseOf(op)
 		return r != nil && r.Revision != 0 && r.Revision < response.Revision && len(response.Range.KVs) > 0
 	})
 	responseOf(read).Range.KVs[0].Value = model.ToValueOrHash("another")

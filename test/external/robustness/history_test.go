@@ -175,13 +175,17 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 	}); err != nil {
 		return err
 	}
-	mix, kv, watch := steadyTraffic{rec.profile.traffic}, traffic.KeyValueHigh, traffic.WatchDefault
+	mix := steadyTraffic{rec.profile.traffic}
+	kv := traffic.KeyValueHigh
+	watch := traffic.WatchDefault
 	p := traffic.RunTrafficLoopParam{
 		QPSLimiter: rec.pace.limiter, IDs: rec.pace, LeaseIDStorage: identity.NewLeaseIDStorage(), Finish: rec.finish,
 		NonUniqueRequestConcurrencyLimiter: traffic.NewConcurrencyLimiter(kv.MaxNonUniqueRequestConcurrency),
 		KeyStore:                           traffic.NewKeyStore(10, "key"), Storage: traffic.NewKubernetesStorage(),
 	}
-	rec.leases.base, rec.leases.maxKeys, rec.leases.notBefore = rec.clients.BaseTime(), 3, map[int64]time.Duration{}
+	rec.leases.base = rec.clients.BaseTime()
+	rec.leases.maxKeys = 3
+	rec.leases.notBefore = map[int64]time.Duration{}
 	if mix.ExpectUniqueRevision() {
 		rec.leases.maxKeys = 1
 	}

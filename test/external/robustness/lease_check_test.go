@@ -71,7 +71,8 @@ func reignsOf(probes []leaseProbe) (reigns []reign) {
 		if first < 0 {
 			continue
 		}
-		r, last := reign{from: run[first].Return}, run[n-1]
+		r := reign{from: run[first].Return}
+		last := run[n-1]
 		for _, p := range run[first:] {
 			r.commit = max(r.commit, p.Return-p.Call)
 		}
@@ -86,7 +87,8 @@ func reignsOf(probes []leaseProbe) (reigns []reign) {
 func (h *leaseHistory) check() error {
 	probes := slices.SortedFunc(slices.Values(h.Probes), func(a, b leaseProbe) int { return cmp.Compare(a.Call, b.Call) })
 	reigns := reignsOf(probes)
-	expired, remaining := 0, 0
+	expired := 0
+	remaining := 0
 	for _, l := range h.Leases {
 		alive, gone := l.observed(probes)
 		if err := cmp.Or(l.checkEarly(gone), l.checkLate(alive, reigns)); err != nil {
@@ -141,7 +143,8 @@ func (l *leaseLife) checkLate(alive time.Duration, reigns []reign) error {
 	if l.Unknown {
 		return nil
 	}
-	granted, renewed := l.Promises[0].Call, l.Promises[len(l.Promises)-1].Return
+	granted := l.Promises[0].Call
+	renewed := l.Promises[len(l.Promises)-1].Return
 	var led, commit time.Duration
 	for _, r := range reigns {
 		within := min(alive, r.until) - max(renewed, r.from)
@@ -152,7 +155,8 @@ func (l *leaseLife) checkLate(alive time.Duration, reigns []reign) error {
 		if r.from <= granted && within > l.TTL+lateInOneTerm+4*r.commit {
 			return fmt.Errorf("expired late under one leader: it existed %v after its last renewal at %v", within, renewed)
 		}
-		led, commit = led+within, r.commit
+		led += within
+		commit = r.commit
 	}
 	if led > leaseBound(l.TTL)+4*commit {
 		return fmt.Errorf("expired late: it existed at %v, after %v with a leader since its last renewal at %v", alive, led, renewed)

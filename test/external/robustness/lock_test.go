@@ -56,7 +56,7 @@ func (h lockHistory) check(healed time.Duration) error {
 			return fmt.Errorf("%s: token %d followed token %d at %v", hold.Lock, hold.Token, before.Token, hold.From)
 		}
 		previous[hold.Lock] = hold
-		recovered = recovered || hold.From > healed && len(hold.Overwritten) > 0
+		recovered = recovered || (hold.From > healed && len(hold.Overwritten) > 0)
 	}
 	switch {
 	case !fenced:
@@ -122,7 +122,8 @@ func (s *scene) writeFenced(hold *lockHold, key []byte) {
 		token, _ := strconv.ParseInt(string(resp.Responses[0].GetResponsePut().GetPrevKv().GetValue()), 10, 64) // 0 for the first write
 		hold.Overwritten = append(hold.Overwritten, token)
 	default:
-		hold.Rejected, hold.RejectedAt = true, at.Return
+		hold.Rejected = true
+		hold.RejectedAt = at.Return
 	}
 }
 

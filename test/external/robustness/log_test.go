@@ -73,7 +73,7 @@ func committedEntries(copies []logCopy) ([]logEntry, error) {
 	var last logEntry
 	for _, c := range copies {
 		for _, e := range c.entries {
-			if e.term > last.term || e.term == last.term && e.index > last.index {
+			if e.term > last.term || (e.term == last.term && e.index > last.index) {
 				last = e
 			}
 		}
@@ -115,7 +115,8 @@ func entryBefore(copies []logCopy, next logEntry) (logEntry, error) {
 		if c.entries[next.index].term == next.term || e.index <= c.commit {
 			return e, nil
 		}
-		only, terms[e.term] = e, true
+		only = e
+		terms[e.term] = true
 	}
 	if len(terms) != 1 {
 		return only, fmt.Errorf("the logs have %d candidates for entry %d", len(terms), next.index-1)

@@ -53,7 +53,8 @@ type permissionHistory struct {
 // and that it neither read nor wrote a revision after the revocation. A local request may come after the
 // revocation, but the rule for revisions applies to it too.
 func (h *permissionHistory) check(healed time.Duration) error {
-	allowed, denied := map[string]bool{}, map[string]bool{}
+	allowed := map[string]bool{}
+	denied := map[string]bool{}
 	for _, r := range h.Requests {
 		if !r.Allowed {
 			denied[r.Kind] = true
@@ -92,7 +93,9 @@ func (h *permissionHistory) forbids(r accessRequest) string {
 }
 
 func TestPermissionChecker_falsifiedHistory(t *testing.T) {
-	before, during, after := span{millis(1), millis(9)}, span{millis(15), millis(25)}, span{millis(21), millis(25)}
+	before := span{millis(1), millis(9)}
+	during := span{millis(15), millis(25)}
+	after := span{millis(21), millis(25)}
 	valid := func() *permissionHistory {
 		h := &permissionHistory{
 			Grants: []permissionGrant{

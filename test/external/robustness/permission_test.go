@@ -73,7 +73,8 @@ func (s *scene) grantAndRevoke() {
 		grant := permissionGrant{access: access{Read: kind != authpb.WRITE, Write: kind != authpb.READ}, From: s.now()}
 		h.Permissions.Grants = append(h.Permissions.Grants, grant)
 	})
-	key, conn := guardedKey(n), s.anyMember()
+	key := guardedKey(n)
+	conn := s.anyMember()
 	write := func() { _, _, _ = timed(s, pb.NewKVClient(conn).Put, &pb.PutRequest{Key: key}) } // only gives watches an event
 	grant := &pb.AuthRoleGrantPermissionRequest{Name: guest, Perm: &authpb.Permission{PermType: kind, Key: key}}
 	if _, _, err := timed(s, pb.NewAuthClient(conn).RoleGrantPermission, grant); err != nil {
@@ -87,7 +88,8 @@ func (s *scene) grantAndRevoke() {
 	if !s.insist(nil, func(member *grpc.ClientConn) error {
 		conn = member
 		resp, revoked, err := timed(s, pb.NewAuthClient(conn).RoleRevokePermission, &pb.AuthRoleRevokePermissionRequest{Role: guest, Key: key})
-		header, at = resp.GetHeader(), revoked
+		header = resp.GetHeader()
+		at = revoked
 		if errors.Is(err, rpctypes.ErrGRPCPermissionNotGranted) { // an earlier attempt took effect
 			var read *pb.RangeResponse
 			read, _, err = timed(s, pb.NewKVClient(conn).Range, &pb.RangeRequest{Key: key})
@@ -98,7 +100,8 @@ func (s *scene) grantAndRevoke() {
 		return
 	}
 	s.record(func(h *coordinationHistory) {
-		h.Permissions.Grants[n].Revoked, h.Permissions.Grants[n].Revision = at.Return, header.GetRevision()
+		h.Permissions.Grants[n].Revoked = at.Return
+		h.Permissions.Grants[n].Revision = header.GetRevision()
 	})
 	write()
 }

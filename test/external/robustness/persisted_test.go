@@ -22,9 +22,11 @@ import (
 // replay them to know the state and the events at every revision.
 func persistedRequests(dirs []string, etcd bool) (*logDecoder, error) {
 	d := newLogDecoder()
-	read, decode := readConclaveLog, d.conclaveEntry
+	read := readConclaveLog
+	decode := d.conclaveEntry
 	if etcd {
-		read, decode = readEtcdLog, d.etcdEntry
+		read = readEtcdLog
+		decode = d.etcdEntry
 	}
 	var copies []logCopy
 	for _, dir := range dirs {
@@ -73,7 +75,8 @@ func (d *logDecoder) conclaveEntry(e logEntry) error {
 		d.skipped++
 		return nil
 	}
-	batch, rest := binary.BigEndian.Uint64(e.data[1+n:]), e.data[1+n+8:]
+	batch := binary.BigEndian.Uint64(e.data[1+n:])
+	rest := e.data[1+n+8:]
 	before := len(d.requests)
 	for len(rest) > 0 {
 		kind := fsm.Kind(rest[0])
@@ -193,7 +196,7 @@ func (d *logDecoder) add(msg proto.Message) (err error) {
 	case *pb.LeaseRevokeRequest:
 		request = revokeRequest(r.ID)
 	}
-	if len(d.noSpace) == 0 || request.Type != model.LeaseGrant && len(putsOf(request)) == 0 {
+	if len(d.noSpace) == 0 || (request.Type != model.LeaseGrant && len(putsOf(request)) == 0) {
 		d.requests = append(d.requests, request)
 	}
 	return err
@@ -226,7 +229,8 @@ func modelPut(r *pb.PutRequest) model.EtcdOperation {
 func modelTxn(r *pb.TxnRequest) (*model.TxnRequest, error) {
 	txn := &model.TxnRequest{}
 	for _, c := range r.Compare {
-		if c.Result != pb.Compare_EQUAL || c.Target != pb.Compare_MOD && c.Target != pb.Compare_VERSION {
+		knownTarget := c.Target == pb.Compare_MOD || c.Target == pb.Compare_VERSION
+		if c.Result != pb.Compare_EQUAL || !knownTarget {
 			return nil, fmt.Errorf("the model has no comparison %v", c)
 		}
 		txn.Conditions = append(txn.Conditions,
@@ -246,7 +250,8 @@ func modelTxn(r *pb.TxnRequest) (*model.TxnRequest, error) {
 			return nil, fmt.Errorf("the model has no operation %v", op)
 		}
 	}
-	txn.OperationsOnSuccess, txn.OperationsOnFailure = slices.Clip(ops[:len(r.Success)]), ops[len(r.Success):]
+	txn.OperationsOnSuccess = slices.Clip(ops[:len(r.Success)])
+	txn.OperationsOnFailure = ops[len(r.Success):]
 	return txn, nil
 }
 

@@ -20,7 +20,8 @@ func pinToRevisions(reports []report.ClientReport, log []model.EtcdRequest) {
 	unclaimed := revisionsByWrite(log)
 	var unknown []*porcupine.Operation
 	for op := range (&history{Reports: reports}).operations {
-		name, response := writeName(requestOf(op)), responseOf(op)
+		name := writeName(requestOf(op))
+		response := responseOf(op)
 		revisions, logged := unclaimed[name]
 		switch {
 		case !logged:

@@ -91,7 +91,8 @@ func (t *table) String() string {
 		n := t.outcomes(check)
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\n", check, n[outcomePass], n[outcomeFailure], n[outcomeTimeout], n[outcomeNotRun])
 	}
-	sizes, totals := map[string][]int{}, map[string]int{}
+	sizes := map[string][]int{}
+	totals := map[string]int{}
 	for _, r := range t.rounds {
 		sizes[r.fault.Name] = append(sizes[r.fault.Name], r.members)
 		for what, n := range r.totals {

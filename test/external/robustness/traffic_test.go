@@ -103,7 +103,8 @@ func (p *pacer) runUntil(ctx context.Context, share float64) error {
 
 // stretch runs f, and meanwhile slows the traffic as it approaches a share of the budget.
 func (p *pacer) stretch(share float64, f func()) {
-	done, start := make(chan struct{}), p.spent()
+	done := make(chan struct{})
+	start := p.spent()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer close(done)
@@ -164,7 +165,8 @@ func repeat(ctx context.Context, c *client.RecordingClient, p traffic.RunTraffic
 func longValues(ctx context.Context, c *client.RecordingClient, p traffic.RunTrafficLoopParam, sharedKey string) {
 	var written []int64 // revisions
 	repeat(ctx, c, p, func(ctx context.Context) error {
-		key, roll := longPrefix+strconv.Itoa(rand.IntN(4)), rand.IntN(10)
+		key := longPrefix + strconv.Itoa(rand.IntN(4))
+		roll := rand.IntN(10)
 		switch {
 		case roll < 2:
 			_, err := c.Get(ctx, longPrefix, clientv3.WithPrefix())
@@ -226,10 +228,12 @@ func (s *shortLeases) run(ctx context.Context, c *client.RecordingClient, p traf
 			keys--
 			id := strconv.Itoa(p.IDs.NewRequestID())
 			_, err = c.PutWithLease(ctx, leasePrefix+id, id, lease)
-		case lease == 0 || now-granted > 400*time.Millisecond && !s.enough.Load():
+		case lease == 0 || (now-granted > 400*time.Millisecond && !s.enough.Load()):
 			var resp *clientv3.LeaseGrantResponse
 			if resp, err = c.LeaseGrant(ctx, 1); err == nil {
-				lease, keys, granted = int64(resp.ID), 1+rand.IntN(s.maxKeys), now
+				lease = int64(resp.ID)
+				keys = 1 + rand.IntN(s.maxKeys)
+				granted = now
 				s.notBefore[lease] = now + time.Duration(resp.TTL)*time.Second
 			}
 		default:

@@ -125,7 +125,8 @@ func validatorError(r validate.Result, examined int) error {
 
 // abortSearchAbove aborts the search while the heap exceeds a size, until stop is called.
 func abortSearchAbove(heap uint64) (stop func()) {
-	done, aborted := make(chan struct{}), false
+	done := make(chan struct{})
+	aborted := false
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
@@ -168,7 +169,8 @@ func responseOf(op *porcupine.Operation) model.MaybeEtcdResponse {
 // of its model. The model allows both outcomes, so choosing one never makes an invalid history valid.
 func (h *history) withKnownOutcomes() []report.ClientReport {
 	applied, unknown := map[string]int{}, map[string]int{} // of requests without a response
-	total, logged := map[string]int{}, map[model.PutOptions]bool{}
+	total := map[string]int{}
+	logged := map[model.PutOptions]bool{}
 	for _, request := range h.Log {
 		applied[signature(request)]++
 		for _, put := range putsOf(request) {
@@ -194,17 +196,19 @@ func (h *history) withKnownOutcomes() []report.ClientReport {
 	for i, r := range h.Reports {
 		reports[i].KeyValue = nil
 		for _, op := range r.KeyValue {
-			request, failure := requestOf(&op), responseOf(&op).Error
+			request := requestOf(&op)
+			failure := responseOf(&op).Error
 			switch s := signature(request); {
 			case failure != "" && request.Type == model.LeaseGrant:
 				continue // no client knows that lease
 			case failure != "" && unapplied(request):
 				continue
-			case failure == "" || s == "" || len(h.Log) == 0 || request.Type == model.Txn && total[s] == 1:
+			case failure == "" || s == "" || len(h.Log) == 0 || (request.Type == model.Txn && total[s] == 1):
 			case applied[s] == 0 || failure == rpctypes.ErrLeaseNotFound.Error():
 				continue
 			case applied[s] == unknown[s]:
-				op.Output, op.Return = model.MaybeEtcdResponse{Persisted: true}, math.MaxInt64
+				op.Output = model.MaybeEtcdResponse{Persisted: true}
+				op.Return = math.MaxInt64
 			}
 			reports[i].KeyValue = append(reports[i].KeyValue, op)
 		}
@@ -259,7 +263,8 @@ func orderByRevision(reports []report.ClientReport) (inversion error) {
 // passed and the writes before it in the log were sent. It ends when a later write is acknowledged.
 // No other lease gets such an operation, so the model rejects its expiry.
 func (h *history) expiries() (expiries report.ClientReport, err error) {
-	writers, stream := map[model.PutOptions]*porcupine.Operation{}, 0
+	writers := map[model.PutOptions]*porcupine.Operation{}
+	stream := 0
 	for op := range h.operations {
 		stream = max(stream, op.ClientId)
 		for _, put := range putsOf(requestOf(op)) {
@@ -272,7 +277,8 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 	}
 	state, _ := model.NewReplay(h.Log).StateForRevision(1)
 	var sent int64
-	ops, open := []porcupine.Operation{}, 0 // those from open on have no end yet
+	ops := []porcupine.Operation{}
+	open := 0 // those from open on have no end yet
 	for _, request := range h.Log {
 		before := state
 		state, _ = state.Step(request)

@@ -27,7 +27,8 @@ func (c *Cluster) Endpoints() []string { return slices.Clone(c.endpoints) }
 // rotated. It uses only the member behind one endpoint, or all members if member is -1.
 func (c *Cluster) Client(t testing.TB, user string, member int) *clientv3.Client {
 	t.Helper()
-	id, endpoints := &identity{user: user}, c.Endpoints()
+	id := &identity{user: user}
+	endpoints := c.Endpoints()
 	if member >= 0 {
 		endpoints = endpoints[member : member+1]
 	}

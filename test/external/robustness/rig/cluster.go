@@ -205,7 +205,8 @@ func leaderAmong(ctx context.Context, members []*member) (leader *member, err er
 				continue
 			}
 			if status.GetRaftTerm() > term {
-				term, leader = status.GetRaftTerm(), nil
+				term = status.GetRaftTerm()
+				leader = nil
 			}
 			if status.GetRaftTerm() == term && status.GetLeader() == status.GetHeader().GetMemberId() {
 				leader = m

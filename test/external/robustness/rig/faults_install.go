@@ -122,7 +122,8 @@ func (c *Cluster) stallSwap(ctx context.Context, m *member) error {
 	if err := errors.Join(m.tell("delay", "sync", 40*time.Millisecond), launch(m)); err != nil {
 		return err
 	}
-	steps, armed := 1+c.random.IntN(14), false
+	steps := 1 + c.random.IntN(14)
+	armed := false
 	err := awaitEach(ctx, "to stop in the install", []*member{m}, func(context.Context, *member) error {
 		if !armed && m.has(intent) {
 			if err := m.tell("stop", steps); err != nil {

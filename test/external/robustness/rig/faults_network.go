@@ -97,7 +97,8 @@ func partitionPartial(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
-	one, lost := []*member{leader}, c.others(leader)[:c.o.Members/2]
+	one := []*member{leader}
+	lost := c.others(leader)[:c.o.Members/2]
 	return c.partition(ctx, append(between(one, lost), between(lost, one)...), func() error {
 		return errors.Join(sleep(ctx, 3*ElectionTimeout), c.hold(ctx))
 	})

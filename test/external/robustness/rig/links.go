@@ -45,7 +45,8 @@ func (c *Cluster) link(server *member, peer string) (string, error) {
 // matters. That is slow on a busy machine, so other connections must not wait for it.
 func (l *links) blocks(findClient func(map[*member]int) *member, server *member, toServer bool) <-chan struct{} {
 	l.mu.Lock()
-	cut, pids := l.cuts != nil, l.pids
+	cut := l.cuts != nil
+	pids := l.pids
 	l.mu.Unlock()
 	if !cut {
 		return nil
@@ -57,7 +58,7 @@ func (l *links) blocks(findClient func(map[*member]int) *member, server *member,
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cuts == nil || client != nil && !l.cuts[d] { // a connection that its client has closed has no owner
+	if l.cuts == nil || (client != nil && !l.cuts[d]) { // a connection that its client has closed has no owner
 		return nil
 	}
 	l.held[d] = true
@@ -82,7 +83,8 @@ func clientFinder(conn net.Conn) func(map[*member]int) *member {
 // members connect from the same IP address, and TLS hides what they say.
 func dialer(conn net.Conn, pids map[*member]int) *member {
 	table, _ := os.ReadFile("/proc/net/tcp") // without it everything is held, and the fault fails
-	local, remote := fmt.Sprintf(":%04X", conn.RemoteAddr().(*net.TCPAddr).Port), fmt.Sprintf(":%04X", conn.LocalAddr().(*net.TCPAddr).Port)
+	local := fmt.Sprintf(":%04X", conn.RemoteAddr().(*net.TCPAddr).Port)
+	remote := fmt.Sprintf(":%04X", conn.LocalAddr().(*net.TCPAddr).Port)
 	for line := range strings.Lines(string(table)) {
 		if !strings.Contains(line, local) {
 			continue
@@ -107,7 +109,10 @@ func dialer(conn net.Conn, pids map[*member]int) *member {
 func (l *links) cut(members []*member, cuts []direction) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cuts, l.held, l.pids, l.healed = map[direction]bool{}, map[direction]bool{}, map[*member]int{}, make(chan struct{})
+	l.cuts = map[direction]bool{}
+	l.held = map[direction]bool{}
+	l.pids = map[*member]int{}
+	l.healed = make(chan struct{})
 	for _, d := range cuts {
 		l.cuts[d] = true
 	}

@@ -114,7 +114,8 @@ func (m *member) exited() error {
 func kill(members ...*member) {
 	var all []*testproc.Process
 	for _, m := range members {
-		all, m.down = append(all, m.Process), true
+		all = append(all, m.Process)
+		m.down = true
 	}
 	testproc.KillAll(all...)
 }

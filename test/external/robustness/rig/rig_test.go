@@ -80,9 +80,11 @@ func inject(t *testing.T, o Options) {
 	var writers []testproc.Writer
 	for _, endpoint := range c.Endpoints() {
 		client := plainClient(t, endpoint)
-		clients, writers = append(clients, client), append(writers, testproc.Put(client, time.Second))
+		clients = append(clients, client)
+		writers = append(writers, testproc.Put(client, time.Second))
 	}
-	ctx, load := t.Context(), testproc.StartLoad(20*time.Millisecond, writers...)
+	ctx := t.Context()
+	load := testproc.StartLoad(20*time.Millisecond, writers...)
 	defer load.Stop()
 	if err := errors.Join(sleep(ctx, 300*time.Millisecond), c.Inject(ctx)); err != nil {
 		t.Fatal(err)

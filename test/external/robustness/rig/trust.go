@@ -73,7 +73,8 @@ func (t *trust) use(ca *certificate.Authority) (changed bool) {
 	if t.ca != nil && t.ca.Certificate().Equal(ca.Certificate()) {
 		return false
 	}
-	t.ca, t.roots = ca, t.roots.Clone()
+	t.ca = ca
+	t.roots = t.roots.Clone()
 	t.roots.AddCert(ca.Certificate())
 	return true
 }
@@ -90,12 +91,13 @@ func (t *trust) forgetOldCAs() {
 func (t *trust) config(id *identity) (*tls.Config, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if id.ca == nil || id.ca != t.ca && !id.pinned {
+	if id.ca == nil || (id.ca != t.ca && !id.pinned) {
 		cert, err := issue(t.ca, certificate.Request{Profile: certificate.ProfileClient, CN: id.user})
 		if err != nil {
 			return nil, err
 		}
-		id.ca, id.cert = t.ca, cert
+		id.ca = t.ca
+		id.cert = cert
 	}
 	return &tls.Config{
 		RootCAs: t.roots, NextProtos: []string{"h2"}, CurvePreferences: []tls.CurveID{tls.X25519},
@@ -150,7 +152,8 @@ func (c *Cluster) certifyEtcd(m *member) error {
 
 // rotateCA replaces both CAs and retires the old ones, which closes every client's connection.
 func rotateCA(ctx context.Context, c *Cluster) error {
-	m, old := c.pick(c.members()), &identity{user: "root", pinned: true}
+	m := c.pick(c.members())
+	old := &identity{user: "root", pinned: true}
 	if _, err := c.trust.config(old); err != nil {
 		return err
 	}
