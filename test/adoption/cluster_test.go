@@ -19,7 +19,7 @@ import (
 
 var all = flag.Bool("all", false, "also run the long tests, which need etcd, BIND and root")
 
-// timeout limits anything that must happen.
+// timeout bounds each wait for an expected event.
 const timeout = time.Minute
 
 func inSuite(t *testing.T) {

@@ -229,7 +229,7 @@ func (c *cluster) doctorOn(h *host) []string {
 	return append([]string{c.program, "doctor", "-w", "json"}, c.flags(h)...)
 }
 
-// checkPasses ends the result of a check that has neither a problem nor a note.
+// checkPasses is the suffix of a check's result if it has neither a problem nor a note.
 const checkPasses = `"state":"ok"}`
 
 // awaitCheck runs doctor until the JSON result of one check has a text. The other checks depend on the machine.

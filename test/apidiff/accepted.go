@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// An acceptance is the lines of differences that are accepted.
+// An acceptance holds the accepted differences, one per line.
 type acceptance []string
 
 // readAccepted reads paragraphs of differences. Each begins with its reason, in
@@ -37,8 +37,7 @@ func readAccepted(file string) (acceptance, error) {
 	return lines, nil
 }
 
-// without returns the differences that are not accepted, and the accepted ones
-// that are none.
+// without returns the differences that are not accepted, and the accepted ones that no longer occur.
 func (a acceptance) without(differences []string) (broken, stale []string) {
 	for _, line := range differences {
 		if !slices.Contains(a, line) {

@@ -10,14 +10,13 @@ import (
 	"strings"
 )
 
-// A module is the packages that others can import, by their paths below the
-// module's own.
+// A module holds the importable packages, by their paths relative to the module.
 type module struct {
 	path     string
 	packages map[string]*types.Package
 }
 
-// below returns the path of a package below that of the module, and of others as it is.
+// below returns a package's path relative to the module. Paths in other modules are unchanged.
 func (m module) below(path string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(path, m.path), "/")
 }
@@ -33,17 +32,16 @@ func (m module) lookup(pkg, name string) types.Object {
 	return nil
 }
 
-// A comparison collects what a user of the old module trips over in the new one.
+// A comparison collects the changes that break users of the old module.
 type comparison struct {
 	old, new module
-	// unnamed has the new type for each old one that users meet but cannot name:
-	// unexported, or below internal/.
+	// unnamed maps old types to new ones, for types that appear in the API but that users cannot name
+	// because they are unexported or internal.
 	unnamed map[*types.Named]types.Type
 	found   map[string]bool
 }
 
-// differences returns one line for each thing that the new module does not allow,
-// in order.
+// differences returns a sorted list with one line for each breaking change.
 func differences(old, new module) []string {
 	c := &comparison{old: old, new: new, unnamed: map[*types.Named]types.Type{}, found: map[string]bool{}}
 	for path, p := range old.packages {
@@ -64,7 +62,7 @@ func (c *comparison) add(name, format string, args ...any) {
 	c.found[name+": "+fmt.Sprintf(format, args...)] = true
 }
 
-// object compares what one exported name stands for.
+// object compares the old and new declarations of an exported name.
 func (c *comparison) object(old, new types.Object) {
 	name := c.old.name(old)
 	if new == nil {
@@ -100,15 +98,14 @@ func kind(o types.Object) string {
 	return "type"
 }
 
-// typed notes a difference if the two types are not the same to a user.
+// typed records a difference if the two types are incompatible.
 func (c *comparison) typed(name string, old, new types.Type) {
 	if !c.same(old, new) {
 		c.add(name, "was %s, is %s", c.old.text(old), c.new.text(new))
 	}
 }
 
-// text is a type with its packages by their paths, and mostly without the names
-// of parameters, which are no part of it.
+// text formats a type with package paths. It omits most parameter names, which are not part of the type.
 func (m module) text(t types.Type) string {
 	t = types.Unalias(t)
 	if s, ok := t.(*types.Signature); ok && s.TypeParams().Len() == 0 {
@@ -200,8 +197,8 @@ func collectFields(t types.Type, names map[string]bool, seen map[types.Type]bool
 	}
 }
 
-// implementations notes added methods, which types of users do not have. They can
-// have no such types where one of the methods was unexported already.
+// implementations reports methods added to an interface, which break users' implementations. An
+// interface that already had an unexported method has no such implementations.
 func (c *comparison) implementations(name string, old, new *types.Interface) {
 	was := map[string]bool{}
 	for m := range old.Methods() {

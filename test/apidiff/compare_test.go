@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// checked makes a module of packages whose files are given, those that others
-// import first. A path with a dot is that of another module.
+// checked type-checks the files and returns them as a module. Dependencies must come first. A path with
+// a dot belongs to another module.
 func checked(t *testing.T, files ...string) module {
 	t.Helper()
 	m := module{path: "m", packages: map[string]*types.Package{}}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// same says whether code that was written for the old type takes the new one.
+// same reports whether code that was written for the old type accepts the new one.
 // Types without a name are compared by their parts.
 func (c *comparison) same(old, new types.Type) bool {
 	old, new = types.Unalias(old), types.Unalias(new)
@@ -50,8 +50,8 @@ func (c *comparison) same(old, new types.Type) bool {
 	return false
 }
 
-// sameNamed finds the type that the old name stands for today. One that users
-// cannot name is paired with the first that takes its place, and compared with it.
+// sameNamed finds the type that the old name now refers to. A type that users cannot name is paired with
+// the first new type found in its position, and compared with that.
 func (c *comparison) sameNamed(old *types.Named, new types.Type) bool {
 	var arguments *types.TypeList
 	origin := new

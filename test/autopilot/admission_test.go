@@ -23,7 +23,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// The cluster has a vacancy. m2 is not listed, and m3 has another secret.
+// The cluster is below its target size. m2 is not listed, and m3 has another secret.
 func TestAdmission_needsListingAndProof(t *testing.T) {
 	g := newGroup(t, 4, 1)
 	g.form("m1")
@@ -36,7 +36,7 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 	g.neverLogged("automatically added")
 	g.awaitLog("m2", "the leader's discovery does not list "+g.host("m2").PeerURL)
 
-	// A certificate that the peer port accepts is no proof either, unless it comes from the secret.
+	// A certificate that the peer port accepts does not admit a host either, unless it derives from the secret.
 	pem := filepath.Join(g.host("m1").Dir, "pki", "peer.pem")
 	pair, err := tls.LoadX509KeyPair(pem, pem)
 	must(t, err)
@@ -165,7 +165,7 @@ func TestAdmission_afterEviction(t *testing.T) {
 	g.start("m5")
 	g.awaitData("m1 m2 m5")
 
-	// It does not help to forget the eviction, which the host key records.
+	// The host is still refused without its host key, which records the eviction.
 	_ = g.host("m3").End() // it may have exited
 	g.wipe("m3")
 	must(t, os.Remove(g.hostKey("m3")))

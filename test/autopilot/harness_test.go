@@ -146,7 +146,7 @@ func (g *group) hosts(names string) (hosts []host) {
 	return hosts
 }
 
-// list replaces the answer of discovery.
+// list sets the hosts that discovery returns.
 func (g *group) list(names string) {
 	g.t.Helper()
 	var records []dnssrv.Record
@@ -158,7 +158,7 @@ func (g *group) list(names string) {
 	must(g.t, g.dns.SetRecords(records))
 }
 
-// seeEveryHost gives a host an answer of discovery that the others do not get.
+// seeEveryHost makes discovery return all hosts, but only to this one.
 func (g *group) seeEveryHost(cfg *daemon.Config) { cfg.DiscoveryDNS = everyName + ":" + g.peerPort }
 
 func (g *group) start(names string) {
@@ -192,7 +192,7 @@ func (g *group) form(names string) {
 	g.adopt(names)
 }
 
-// adopt is form for hosts that have been started.
+// adopt is like form, for hosts that are already running.
 func (g *group) adopt(names string) {
 	g.t.Helper()
 	for _, m := range g.hosts(names) {

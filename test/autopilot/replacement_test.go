@@ -117,7 +117,7 @@ func TestReplacement_badDiscoveryRemovesNobody(t *testing.T) {
 	g.awaitTarget("m1", 3)
 }
 
-// A command that succeeds without output lists nobody.
+// A discovery command that succeeds without output lists no hosts.
 func TestReplacement_emptyCommandRemovesNobody(t *testing.T) {
 	long(t)
 	g := newGroup(t, 3, 3)

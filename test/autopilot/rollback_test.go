@@ -67,7 +67,7 @@ func (g *group) healsRollback(name string) {
 
 const resetText = "set it aside to join under a new ID"
 
-// awaitDoctor waits until the doctor says a text about the next start of a host.
+// awaitDoctor waits until doctor's report on the next start of a host contains a text.
 func (g *group) awaitDoctor(name, text string) {
 	g.t.Helper()
 	ctx := g.t.Context()

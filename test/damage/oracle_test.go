@@ -53,7 +53,7 @@ func judge(err error) error {
 // A probe sends requests to one member. It returns nil, the member's error, or errWrong.
 type probe func(context.Context, *member) error
 
-// A question has an answer that never changes after the template is prepared.
+// A question is a query whose result never changes after the template is prepared.
 type question func(context.Context, *member) (string, error)
 
 func (t *template) questions() map[string]question {

@@ -41,7 +41,7 @@ type template struct {
 
 	history   []*mvccpb.Event // of the keys below dataPrefix, with their previous values
 	compacted int64
-	answers   map[string]string // of the undamaged cluster to the questions
+	answers   map[string]string // the undamaged cluster's response to each question
 }
 
 func got[T any](v T, err error) T {

@@ -41,7 +41,7 @@ func ClassOf(name string) string {
 	return OtherFile
 }
 
-// Fault is one damage to one file.
+// Fault describes one corruption of one file.
 type Fault struct {
 	Seed        uint64
 	Kind, Class string

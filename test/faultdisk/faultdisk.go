@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// answerTimeout bounds one command. A crash unmounts, forgets and mounts.
+// answerTimeout bounds one command. A crash has to unmount, discard data and mount again.
 const answerTimeout = 30 * time.Second
 
 // Available returns why such a disk cannot run here, or nil.
@@ -52,7 +52,7 @@ type Disk struct {
 
 	cmd     *exec.Cmd
 	ended   chan struct{}
-	errors  bytes.Buffer // what the program complained of; to be read after ended
+	errors  bytes.Buffer // the process's stderr; read it only after ended is closed
 	mu      sync.Mutex   // one command at a time
 	in      io.WriteCloser
 	answers *bufio.Reader
@@ -61,7 +61,7 @@ type Disk struct {
 
 // Start mounts backing's files at mountpoint, and creates both if they are missing. The options
 // are those of the program. The caller must Close the Disk. If this process dies first, the
-// program unmounts by itself.
+// program unmounts automatically.
 func Start(program, backing, mountpoint string, options ...string) (*Disk, error) {
 	answers, out, err := os.Pipe()
 	if err != nil {
@@ -73,7 +73,7 @@ func Start(program, backing, mountpoint string, options ...string) (*Disk, error
 	}
 	d.cmd.Stdout = out
 	d.cmd.Stderr = &d.errors
-	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's Ctrl-C is for us
+	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's Ctrl-C must reach only the parent
 	if d.in, err = d.cmd.StdinPipe(); err == nil {
 		err = d.cmd.Start()
 	}
@@ -137,7 +137,7 @@ func (d *Disk) Count() (int64, error) {
 	return strconv.ParseInt(text, 10, 64)
 }
 
-// Stopped says whether the operation given to stop was reached.
+// Stopped reports whether the operation selected by the stop command was reached.
 func (d *Disk) Stopped() (bool, error) {
 	text, err := d.Do("stopped")
 	return text == "true", err
@@ -153,7 +153,7 @@ func (d *Disk) Close() error {
 	select {
 	case <-d.ended:
 	case <-time.After(closeGrace):
-		_ = d.cmd.Process.Kill() // it has ended just now, or does
+		_ = d.cmd.Process.Kill() // fails only if it is already exiting
 		<-d.ended
 		return errors.Join(err, fmt.Errorf("disk %s: not unmounted within %v", d.Path, closeGrace),
 			detach(d.Path))

@@ -8,8 +8,7 @@ import (
 
 func TestFence_keepsClockChanceNetworkOut(t *testing.T) { report(t, badFence(house(t))) }
 
-// badFence lists imports and go statements that would let members come to
-// different results from the same log.
+// badFence lists the imports and go statements that could make members apply the same log with different results.
 func badFence(sources []source) []string {
 	var bad []string
 	for _, s := range sources {
@@ -59,8 +58,8 @@ func TestBadFence_found(t *testing.T) {
 
 func TestLogger_builtOnlyAtTheTop(t *testing.T) { report(t, badLoggers(house(t))) }
 
-// badLoggers lists places that make a logger instead of taking one; cmd,
-// embed, internal/base/logging and what only tests run may.
+// badLoggers lists code that creates a logger instead of accepting one. cmd, embed,
+// internal/base/logging and test-only code are exempt.
 func badLoggers(sources []source) []string {
 	var bad []string
 	for _, s := range sources {

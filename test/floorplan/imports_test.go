@@ -27,7 +27,7 @@ func floorOf(dir string) int {
 	})
 }
 
-// badImports lists the files outside every area, and the imports of product code that do not lead down.
+// badImports lists the files outside every area, and the imports of product code that violate the layering.
 func badImports(sources []source) (bad []string) {
 	for _, s := range sources {
 		from := areaOf(s.dir())
@@ -50,8 +50,7 @@ func badImports(sources []source) (bad []string) {
 	return bad
 }
 
-// badDoors lists third-party imports that come in elsewhere than by their
-// door, or have none.
+// badDoors lists the third-party imports that the doors table does not allow.
 func badDoors(sources []source) []string {
 	var bad []string
 	for _, s := range sources {
@@ -75,7 +74,7 @@ func badDoors(sources []source) []string {
 	return bad
 }
 
-// doorOf finds the door with the longest library that path is under.
+// doorOf returns the entry of doors whose library is the longest prefix of path.
 func doorOf(path string) (door, bool) {
 	var best door
 	for _, d := range doors {

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// kinds are the numbers by which members ask each other, as members of released versions
-// know them. A number is never changed and never used again.
+// kinds lists the numbers of the request types between members. Released versions depend on them, so a
+// number is never changed or reused.
 var kinds = map[string]uint32{
 	"Confirm": 1, "ReadIndex": 2, "Claim": 3, "Forward": 4, "Level": 5, "Change": 6, "Hung": 7,
 	"DefragTurn": 8, "HashKV": 9, "LeaseRenew": 10, "LeaseTTL": 11, "Connected": 12, "Backup": 13, "Join": 14, "Fingerprint": 56,
@@ -27,8 +27,7 @@ var kinds = map[string]uint32{
 
 func TestKinds_keepTheirNumbers(t *testing.T) { report(t, badKinds(house(t), kinds)) }
 
-// badKinds lists constants of type mesh.Kind whose number is not the one in want, or not
-// written out, and those that are declared twice or not at all.
+// badKinds lists the mesh.Kind constants that differ from want, are not literals, are declared twice, or are missing.
 func badKinds(sources []source, want map[string]uint32) []string {
 	var bad []string
 	declared := map[string]string{}
@@ -39,7 +38,7 @@ func badKinds(sources []source, want map[string]uint32) []string {
 		found := kindsIn(s.ast)
 		for _, name := range slices.Sorted(maps.Keys(found)) {
 			where := s.line(found[name].Pos())
-			if path.Base(s.name) != "deprecated.go" { // there stand old names of other packages' kinds
+			if path.Base(s.name) != "deprecated.go" { // that file has old names of other packages' kinds
 				if other, ok := declared[name]; ok {
 					bad = append(bad, fmt.Sprintf("%s: Kind%s is declared in %s already", where, name, other))
 				}
@@ -79,7 +78,7 @@ func kindsIn(file *ast.File) map[string]ast.Expr {
 		for _, spec := range decl.Specs {
 			spec := spec.(*ast.ValueSpec)
 			if spec.Type != nil || len(spec.Values) > 0 {
-				typ = spec.Type // else it repeats the one before
+				typ = spec.Type // otherwise it repeats the previous declaration
 			}
 			if !isMeshKind(file, typ) {
 				continue

@@ -11,14 +11,14 @@ import (
 
 func TestLogLines_haveEachKeyOnce(t *testing.T) { report(t, badLogKeys(house(t))) }
 
-// logKeys are in every line, and fieldMethods give a line more.
+// logKeys appear in every log line. fieldMethods are the logger's methods that add a field.
 var (
 	logKeys      = []string{"level", "ts", "caller", "msg"}
 	fieldMethods = []string{"Any", "Bool", "Dur", "Float64", "Int", "Int64", "Interface", "Str", "Stringer", "Strs", "Time", "Uint32", "Uint64"}
 )
 
-// badLogKeys finds calls of a logger, log.Info().Str("a", x).Msg("b"), that give a key
-// twice, or one that every line has. Readers of JSON would take either.
+// badLogKeys finds logger calls, such as log.Info().Str("a", x).Msg("b"), that set a key twice or set
+// one of logKeys. A JSON parser could pick either value.
 func badLogKeys(sources []source) (out []string) {
 	for _, s := range sources {
 		ast.Inspect(s.ast, func(n ast.Node) bool {
@@ -48,7 +48,7 @@ func badLogKeys(sources []source) (out []string) {
 	return out
 }
 
-// method is the name of the method that is called, "" for other calls.
+// method returns the name of the called method, or "" for other calls.
 func method(call *ast.CallExpr) string {
 	if f, ok := call.Fun.(*ast.SelectorExpr); ok {
 		return f.Sel.Name
@@ -56,7 +56,7 @@ func method(call *ast.CallExpr) string {
 	return ""
 }
 
-// chainKeys are the keys given in the calls before the last one.
+// chainKeys returns the keys that the earlier calls of a chain set.
 func chainKeys(last *ast.CallExpr) (keys []string) {
 	for call := last; ; {
 		f, ok := call.Fun.(*ast.SelectorExpr)
@@ -74,7 +74,7 @@ func chainKeys(last *ast.CallExpr) (keys []string) {
 	}
 }
 
-// fieldKey is the key in a call like Str("key", value), "" for other calls.
+// fieldKey returns the key of a call like Str("key", value), or "" for other calls.
 func fieldKey(call *ast.CallExpr) string {
 	if len(call.Args) != 2 {
 		return ""

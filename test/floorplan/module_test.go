@@ -16,7 +16,7 @@ func TestModule_pathAndPins(t *testing.T) {
 	report(t, badModule(string(text)))
 }
 
-// badModule lists what go.mod must not say.
+// badModule lists the forbidden entries in go.mod.
 func badModule(text string) []string {
 	var bad []string
 	if !strings.HasPrefix(text, "module "+modulePath+"\n") {

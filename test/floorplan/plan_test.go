@@ -29,11 +29,11 @@ var tools = []string{"bench", "internal/testkit", "test"}
 // door names the packages that may import one third-party library.
 type door struct {
 	library  string   // import path, and everything below it
-	packages []string // who may import it; nil means nobody, anyone is everybody
+	packages []string // the allowed importers; nil for none, anyone for all
 	reason   string
 }
 
-// anyone in a door's packages lets every package through.
+// anyone, in door.packages, allows every package to import the library.
 const anyone = "*"
 
 // doors lists every third-party library the module imports directly. The
@@ -89,8 +89,8 @@ var doors = []door{
 // clock, randomness, network or goroutine.
 var fenced = []string{"kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery/registry", "raftstore/fsm"}
 
-// outside lists what the fence keeps out: the path and everything below it,
-// except what inside lists.
+// outside lists the packages that fenced packages must not import, including their subpackages. inside
+// lists the exceptions.
 var (
 	outside = []string{"time", "math/rand", "crypto/rand", "net"}
 	inside  = []string{"net/url", "net/netip"}
@@ -102,7 +102,7 @@ const (
 	maxFuncLines = 70
 )
 
-// pins are versions that must not move by themselves, with the reason.
+// pins lists the dependencies that must not be upgraded without review, with the reason.
 var pins = map[string]struct{ version, reason string }{
 	"github.com/hashicorp/raft":   {"v1.8.0", "raftstore works around this version's behaviour; read its changes first"},
 	"github.com/cloudflare/cfssl": {"v1.6.5", "v1.7 wants a newer Go than go.mod names"},

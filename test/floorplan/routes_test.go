@@ -11,11 +11,10 @@ import (
 	"testing"
 )
 
-// maxSteps is how many files a reader has to open to follow one route.
+// maxSteps is the maximum number of files in a route, which is a guided tour of the code.
 const maxSteps = 10
 
-// guides are the documents whose numbered lists lead a reader through the code, and the
-// heading below which they do.
+// guides lists the documents that contain routes, and the heading of that section.
 var guides = map[string]string{"CONTRIBUTING.md": "## Reader's guide"}
 
 // A step of a route: the file to open, and what to read in it, up to the colon.
@@ -39,8 +38,7 @@ func TestRoutes_lead(t *testing.T) {
 	}
 }
 
-// declarations names what a file declares at its top: functions, types, constants and
-// variables, and methods as Type.Method.
+// declarations returns a file's top-level functions, types, constants and variables, and its methods as Type.Method.
 func declarations(s source) []string {
 	names := []string{}
 	for _, decl := range s.ast.Decls {
@@ -63,7 +61,7 @@ func declarations(s source) []string {
 	return names
 }
 
-// receiver is "Type." for a method, and nothing for a function.
+// receiver returns "Type." for a method, and "" for a function.
 func receiver(d *ast.FuncDecl) string {
 	if d.Recv == nil {
 		return ""
@@ -81,8 +79,8 @@ func receiver(d *ast.FuncDecl) string {
 	return ""
 }
 
-// badRoutes lists steps that name no file, or what the file does not declare, and routes
-// that are long or turn back. declared has the names in each file.
+// badRoutes lists the steps that refer to a missing file or declaration, and the routes that are too
+// long or revisit a file. declared has the names in each file.
 func badRoutes(doc, text, heading string, declared map[string][]string) []string {
 	_, text, found := strings.Cut("\n"+text, "\n"+heading+"\n")
 	if !found {

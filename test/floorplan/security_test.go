@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// advisories are mistakes that were made in etcd, as docs/reference/security.md begins their lines,
-// and the tests that keep conclave from repeating them.
+// advisories maps etcd's security advisories, as docs/reference/security.md names them, to the tests
+// that show that conclave is not affected.
 var advisories = map[string][]string{
 	"CVE-2020-15106, CVE-2020-15112":          {"TestCVE202015106And202015112_craftedLogRecords", "FuzzDecodeEntry", "FuzzFrame", "FuzzAppend"},
 	"CVE-2020-15113":                          {"TestCVE202015113_modesOfDirectories", "TestSecure_filesArePrivate"},
@@ -34,7 +34,7 @@ var advisories = map[string][]string{
 	"CVE-2018-16886 on the gateway":                       {"TestCVE201816886_gatewayHasNoIdentity", "TestGateway_carriesTheIdentity", "TestIdentify_withoutTicket"},
 }
 
-// protections are tests of what else that page promises.
+// protections lists the tests of that page's other guarantees.
 var protections = []string{
 	"TestLoadSecret_permissions",
 	"TestGateway_carriesTheIdentity",

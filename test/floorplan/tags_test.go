@@ -9,8 +9,8 @@ import (
 
 func TestTags_leaveNothingUnchecked(t *testing.T) { report(t, badTags(house(t))) }
 
-// badTags lists files that the linter does not see, or not with the others: it
-// reads the tree once, on Linux and with the tag interop. make race sets the tag race.
+// badTags lists the files whose build constraints hide them from the linter, which runs once, on Linux
+// and with the tag interop. make race sets the tag race.
 func badTags(sources []source) []string {
 	var bad []string
 	for _, s := range sources {

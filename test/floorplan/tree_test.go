@@ -40,12 +40,12 @@ func (s source) imports() []string {
 	return paths
 }
 
-// line is "file:line" of a position in the file.
+// line formats a position as "file:line".
 func (s source) line(pos token.Pos) string {
 	return s.name + ":" + strconv.Itoa(s.set.Position(pos).Line)
 }
 
-// house is every Go file of this module. Do not change what it returns.
+// house returns every Go file of this module. Callers must not modify the result.
 func house(t *testing.T) []source {
 	t.Helper()
 	sources, err := readHouse()
@@ -112,7 +112,7 @@ func parse(name string, text []byte) (source, error) {
 	return source{name: name, test: strings.HasSuffix(name, "_test.go"), lines: lines, set: set, ast: f}, nil
 }
 
-// model is a small tree for testing the rules themselves.
+// model builds a small source tree for testing the rules themselves.
 func model(t *testing.T, files map[string]string) []source {
 	t.Helper()
 	var sources []source
@@ -127,8 +127,7 @@ func model(t *testing.T, files map[string]string) []source {
 	return sources
 }
 
-// covers says whether a name of the tables means dir: itself, or, ending in
-// /..., something below it.
+// covers reports whether a package pattern matches dir. A pattern that ends in /... also matches subdirectories.
 func covers(name, dir string) bool {
 	if top, ok := strings.CutSuffix(name, "/..."); ok {
 		return dir == top || strings.HasPrefix(dir, top+"/")
@@ -145,7 +144,7 @@ func anyCovers(names []string, dir string) bool {
 	return false
 }
 
-// below says whether an import path is library or something below it.
+// below reports whether an import path is library or one of its subpackages.
 func below(library, path string) bool {
 	return path == library || strings.HasPrefix(path, library+"/")
 }
@@ -158,8 +157,7 @@ func report(t *testing.T, violations []string) {
 	}
 }
 
-// expect fails unless the violations are as many as the wanted texts and each
-// holds its own.
+// expect fails the test unless there is one violation for each wanted text, and it contains that text.
 func expect(t *testing.T, got []string, want ...string) {
 	t.Helper()
 	if len(got) != len(want) {

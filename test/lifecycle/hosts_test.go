@@ -170,7 +170,7 @@ func (w *world) refusedInPlace(h *host, path, old, reason string) {
 }
 
 // returnFormerDirectory readmits a member with an empty disk, and then starts it with the disk that it had before.
-// No other member is there to tell it.
+// No other member is running that could tell it that the disk is outdated.
 func (w *world) returnFormerDirectory(h *host) {
 	former := h.dataDir() + ".former"
 	w.halt(syscall.SIGTERM, h)
@@ -206,7 +206,7 @@ func (w *world) rollBack(h *host) {
 }
 
 // rollBackAllBut reverts a majority, which forgets acknowledged writes and continues without them.
-// No Raft prevents that. The remaining member has the only copy: it must keep it, and not serve.
+// Raft cannot prevent that. The remaining member has the only copy: it must keep it, and not serve.
 // It is paused or stopped meanwhile.
 func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	others := w.all(func(h *host) bool { return h.up() && h != keeper })

@@ -33,7 +33,7 @@ var (
 
 var fixedSeeds = []uint64{2}
 
-// fixedSteps is the most steps of a fixed seed, which is the longest sequence of the default run.
+// fixedSteps limits the steps of a fixed seed, which is the longest sequence of the default run.
 const fixedSteps = 12
 
 // regressions are sequences that once failed, or that cover a feature. Unlike seeds, they stay the same

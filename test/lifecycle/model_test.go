@@ -103,7 +103,7 @@ type host struct {
 	runtime
 }
 
-// record is what a host remembers of its cluster, outside the data directory.
+// record is the host record: the cluster membership that a host stores outside the data directory.
 type record struct {
 	family  int
 	members []*host
@@ -160,7 +160,7 @@ func (m *model) quorumWithout(h *host) bool {
 }
 
 // membershipChanged forgets the copies of data directories. Members that are rolled back across a
-// membership change can form a quorum of the old configuration, which no Raft prevents. A clone
+// membership change can form a quorum of the old configuration, which Raft cannot prevent. A clone
 // may no longer find a member that knows of its rejection.
 func (m *model) membershipChanged() {
 	m.disks = nil
@@ -227,7 +227,7 @@ func (m *model) issuedOnline(c *cert, h *host, requester *cert) {
 
 func (m *model) evict(h *host) {
 	m.mark(suspect, func(c *cert) bool { return !m.recorded[c] && m.cluster.certs[c] != orphaned })
-	m.mark(suspect, func(c *cert) bool { // an eviction also goes by name and member ID
+	m.mark(suspect, func(c *cert) bool { // an eviction also matches by name and member ID
 		return m.cluster.certs[c] != orphaned && slices.ContainsFunc(c.origins, func(o int) bool { return slices.Contains(h.former, o) })
 	})
 	m.mark(revoked, func(c *cert) bool { return m.recorded[c] && slices.Contains(c.origins, h.machine) })

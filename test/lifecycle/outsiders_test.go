@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// longerThanSilence exceeds the ten seconds for which hosts without a record wait for silent ones.
+// longerThanSilence exceeds the ten seconds that a host without a host record waits for unresponsive peers.
 const longerThanSilence = 13 * time.Second
 
 // waiting reports whether h was started without data.
@@ -30,8 +30,9 @@ func (m *model) mayStart(h *host) bool {
 	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFound(o, empty) })
 }
 
-// mayFound reports whether h may form a cluster while the empty hosts run. A host with a record
-// needs all hosts that it lists or has recorded to be among them. Others only need enough of their kind.
+// mayFound reports whether h may form a cluster while the empty hosts run. With a host record, all hosts
+// that h lists or has recorded must be empty. Otherwise it only needs enough empty hosts without a
+// record.
 func (m *model) mayFound(h *host, empty []*host) bool {
 	listed := h.planned
 	founders := len(h.planned)/2 + 1

@@ -59,7 +59,7 @@ func (m *model) mayFollowConflict() bool {
 	return m.allUp() && m.rivalIn(m.destination) != nil && !slices.ContainsFunc(m.rivals, unusable) && !slices.Contains(m.mixedUp, m.destination)
 }
 
-// followConflict gets back what the cluster lacks, as its report says.
+// followConflict restores the changes that the cluster lacks, by following the remedy in its report.
 func (w *world) followConflict(string) {
 	hosts := w.all((*host).up)
 	conflict := w.awaitConflict()

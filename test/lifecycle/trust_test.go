@@ -69,7 +69,7 @@ func (w *world) revoke(user string) {
 	w.refusedRenewal(c)
 }
 
-// refusedRenewal runs the renewal timers that were forgotten when a certificate lost its access.
+// refusedRenewal tries to renew certificates that have lost their access, as a forgotten timer would.
 func (w *world) refusedRenewal(c *cert) {
 	if c == nil || c.branch != "" || w.mixed() {
 		return
@@ -108,7 +108,7 @@ func (w *world) enableAuth(string) {
 	w.auth = true
 }
 
-// deleteUser also creates a new user with the same name, whom the old certificates must not name.
+// deleteUser also creates a new user with the same name. The old certificates must not authenticate as that user.
 func (w *world) deleteUser(user string) {
 	w.ctl("user name not found", "user", "delete", user)
 	w.ctl("user name already exists", "user", "add", user, "--no-password")

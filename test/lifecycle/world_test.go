@@ -30,7 +30,7 @@ type world struct {
 	admin          *cert  // the operator's certificate
 	writers        writers
 	transcript     []string
-	listed         string  // the answer of discovery
+	listed         string  // what discovery returns
 	extras         []*host // clones, neighbors and drills
 	neighborAdmin  *cert
 }
@@ -39,7 +39,7 @@ type world struct {
 type setup struct {
 	binary   string
 	releases map[string]string // released binaries, by the target of the action "form"
-	timeout  time.Duration     // for anything that must happen
+	timeout  time.Duration     // for each expected event
 	issuer   *testissuer.Issuer
 }
 

@@ -72,7 +72,7 @@ func measureCapacity(ctx context.Context, t *testing.T, kind overload.FleetKind,
 	if *system == "etcd" {
 		time.Sleep(time.Second) // clients notice an exit before the monitor does
 		stopAndReport(members[0])
-		return // etcd does not make the promise
+		return // etcd does not guarantee this
 	}
 	defer requireSurvival(t, members)
 	testkit.Must(t, fleet.Notify())

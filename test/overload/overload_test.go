@@ -79,7 +79,7 @@ func TestOverload(t *testing.T) {
 	testkit.Must(t, os.WriteFile(filepath.Join(output, "result.md"), []byte(table), 0o600))
 	report := t.Errorf
 	if target.Etcd {
-		report = t.Logf // etcd does not make the promise
+		report = t.Logf // etcd does not guarantee this
 	}
 	for _, m := range members {
 		if m.exits > 0 {

@@ -121,7 +121,7 @@ func (b grpcBody) Read(p []byte) (int, error) {
 // httpError converts a response whose status is not 200.
 func httpError(resp *http.Response) error {
 	defer resp.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // a part describes the error too
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // a partial body still describes the error
 	if resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable {
 		return status.Errorf(codes.Unavailable, "%s: %s", resp.Status, body)
 	}

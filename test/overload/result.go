@@ -30,7 +30,7 @@ type Result struct {
 	Recovered Count // members
 	Writes    Count // of the well-behaved user; an overloaded member may delay or refuse them
 
-	Other []string // broken promises that have no row
+	Other []string // violated guarantees that have no row
 }
 
 // Row is a line of the published table.
@@ -54,7 +54,7 @@ func (r *Result) Rows() []Row {
 	}
 }
 
-// Problems returns the promises that were broken, or that could not be checked.
+// Problems returns the guarantees that were violated, or that could not be checked.
 func (r *Result) Problems() (problems []string) {
 	for _, row := range r.Rows() {
 		if row.promised && (row.Count.Failed > 0 || row.Count.Total == 0) {

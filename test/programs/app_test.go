@@ -176,7 +176,7 @@ func (a *app) renewCommand() string {
 	return replace(a.t, command, find(a.t, command, `(--then '.*')`), then)
 }
 
-// day is to the test's certificates what a day is to those of 90 days.
+// day returns one day, scaled from a 90-day certificate to the lifetime used in the test.
 func day() time.Duration { return *lifetime / 90 }
 
 func (a *app) startTimer() {

@@ -15,8 +15,8 @@ import (
 // example finds the documented command for curl.
 var example = regexp.MustCompile(`(?m)^\s*curl .* -d '([^']*)' https://m1\.example\.com:2379(/\S+)$`)
 
-// The documented request to the JSON gateway, sent by curl to a member as it is
-// but for the address and the certificates, reads the key that the page puts.
+// The documented curl request to the JSON gateway reads the key that the page writes. The test changes
+// only the address and the certificates.
 func TestDocs_curl(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join(root, "docs", "contexts.md"))

@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// `go install ...@VERSION` builds the program from a repository with a tag. Git takes a clone of this
-// repository for the one that the module's path names, and speaks to no other.
+// `go install ...@VERSION` builds the binary from a tagged repository. Git is redirected from the module
+// path to a local clone, and contacts no other repository.
 func TestInstall_fromATag(t *testing.T) {
 	testkit.SkipSlow(t, "compiles everything again, and test/floorplan already rejects what would break go install")
 	dir := t.TempDir()

@@ -19,7 +19,7 @@ var (
 	noAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
-// pages are the Markdown files of the repository.
+// pages returns the Markdown files of the repository.
 func pages(t *testing.T) []string {
 	t.Helper()
 	out, err := exec.Command("git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.md").Output()
@@ -39,7 +39,7 @@ func page(t *testing.T, path string) string {
 	return fence.ReplaceAllString(string(text), "")
 }
 
-// anchors are the headings of a page as web pages of repositories link to them.
+// anchors returns the link anchors that code hosting sites generate for a page's headings.
 func anchors(text string) []string {
 	var out []string
 	for _, h := range heading.FindAllStringSubmatch(text, -1) {
@@ -49,8 +49,7 @@ func anchors(text string) []string {
 	return out
 }
 
-// Every link from one page of the repository to another leads to a file, and to a heading
-// where it names one.
+// Every link between pages points to an existing file and, if it has a fragment, to an existing heading.
 func TestDocs_linksLeadSomewhere(t *testing.T) {
 	checked := 0
 	for _, name := range pages(t) {

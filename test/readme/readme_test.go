@@ -15,8 +15,7 @@ import (
 // root is the top of the repository, seen from this package.
 var root = filepath.Join("..", "..")
 
-// lines are the command lines in the code of a page that start with conclave, each without
-// what a shell would do with it.
+// lines returns the conclave command lines in a page's code, without shell syntax.
 func lines(t *testing.T, name string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, name))
@@ -37,11 +36,11 @@ func lines(t *testing.T, name string) []string {
 	return found
 }
 
-// shell begins what is not the program's: a comment, a pipe, another command, a command to
-// run, words left out, or an explanation behind three blanks.
+// shell matches where conclave's arguments end: at a comment, a pipe, another command, a command to run,
+// an ellipsis, or an explanation after three spaces.
 var shell = regexp.MustCompile(`\s#|\||&&|>|\s--(\s|$)|\s\.\.\.|\s{3,}|;|'`)
 
-// quotedValue is a flag with a time or a command of several words.
+// quotedValue matches a flag whose value has several words, such as a time or a command.
 var quotedValue = regexp.MustCompile(`(--(?:at|since|until|to|restore-to|id-token-command)) '[^']*'`)
 
 // The program accepts every command line in the documentation. The program itself parses each
@@ -51,7 +50,7 @@ func TestDocs_commandsAndFlagsExist(t *testing.T) {
 	t.Parallel()
 	checked := map[string]bool{}
 	for _, name := range pages(t) {
-		if name == "docs/reference/commands.md" { // says what the program says
+		if name == "docs/reference/commands.md" { // generated from the binary's help
 			continue
 		}
 		for _, line := range lines(t, name) {

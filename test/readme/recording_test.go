@@ -19,10 +19,10 @@ import (
 
 var recordTo = flag.String("recording", "", "file that TestRecording writes what the README shows into, as a moving picture")
 
-// home stands in the picture for the directory that the recording was made in.
+// home replaces the recording's temporary directory in the image.
 const home = "/home/me"
 
-// said is a line of a terminal, and when it came.
+// said is a line of terminal output, with the time at which it appeared.
 type said struct {
 	at   time.Duration
 	text string
@@ -34,7 +34,7 @@ type terminal struct {
 	lines []said
 }
 
-// TestRecording does what the first screen of the README says, in real time.
+// TestRecording runs the README's first commands in real time.
 func TestRecording(t *testing.T) {
 	if *recordTo == "" {
 		testkit.SkipManual(t, "make record T=recording writes docs/dev.svg")
@@ -71,7 +71,7 @@ func TestRecording(t *testing.T) {
 	for _, line := range []string{
 		"source conclave-dev/env", "conclave put greeting hello", "conclave get greeting", "conclave status",
 	} {
-		time.Sleep(time.Second) // a person types
+		time.Sleep(time.Second) // simulate the time to type
 		show(client, "$ "+line)
 		command := exec.CommandContext(ctx, "bash", "-c", "source conclave-dev/env && "+line)
 		command.Dir = dir

@@ -55,7 +55,7 @@ func TestRestoreFrom_timeInParent(t *testing.T) {
 	})
 }
 
-// After a rollback both histories can be restored, and the flag that chose one chooses nothing later.
+// After a rollback, both histories can be restored. The flag that selected one does not affect a later restore.
 func TestRestoreFrom_rollback(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := startSiteOf(t, 1, false)
@@ -108,8 +108,8 @@ func TestRestoreFrom_rollback(t *testing.T) {
 	})
 }
 
-// The first restore goes too far back, and replaces the CAs. The second keeps the new CAs, and does not
-// take a role that the first never had for a deleted one, unless the first may have deleted it.
+// The first restore goes too far back, and replaces the CAs. The second keeps the new CAs. It treats a
+// role that the first restored cluster lacks as deleted only if that cluster may have deleted it.
 func TestRestoreFrom_secondAttempt(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := startSiteOf(t, 1, true)

@@ -24,7 +24,7 @@ func (s *site) snapshot(c *clientv3.Client) []byte {
 	return content
 }
 
-// Hosts restore only the same content, whatever its name. The leftover flag then rewinds nothing.
+// All hosts must restore the same content, whatever the file's name. Leaving the flag set causes no rollback.
 func TestRestoreFrom_snapshotFiles(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := startSite(t, true)

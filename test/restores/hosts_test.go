@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
 var must = testkit.Must
 
-// site is some hosts with continuous backup to a shared directory.
+// site is a set of hosts with continuous backup to a shared directory.
 type site struct {
 	*testcluster.Cluster
 	t     *testing.T
@@ -134,8 +134,8 @@ func (s *site) wantRefusal(text string, members ...*testcluster.Member) {
 	}
 }
 
-// A restore to a time waits for all hosts, and keeps the CAs and a later revocation. The flags then
-// neither rewind the running cluster nor the next disaster.
+// A point-in-time restore waits for all hosts, and keeps the CAs and a later revocation. Leaving the
+// flags set rolls back neither the running cluster nor the restore after the next disaster.
 func TestRestoreFrom_allHosts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := startSite(t, true)
@@ -187,7 +187,7 @@ func TestRestoreFrom_allHosts(t *testing.T) {
 	})
 }
 
-// A majority restores a named incarnation, and the late host joins. The name then rewinds nothing.
+// A majority restores a named incarnation, and the late host joins. Leaving the flag set causes no rollback.
 func TestRestoreFrom_majority(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := startSite(t, false)
@@ -216,7 +216,7 @@ func TestRestoreFrom_majority(t *testing.T) {
 	})
 }
 
-// A host that has restored, but starts only after the others have formed the cluster, is let in.
+// A host that has restored, but starts only after the others have formed the cluster, is admitted.
 func TestRestoreFrom_lateStart(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := startSite(t, false)

@@ -88,7 +88,7 @@ func (d *deployment) startS3() (addr string) {
 	return addr
 }
 
-// forward returns an address that leads to another one, except during an outage.
+// forward returns the address of a proxy to another address. The proxy fails during an outage.
 func (d *deployment) forward(to string) string {
 	ln, err := net.Listen("tcp", testkit.Addr(d.t))
 	must(d.t, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// All hosts exit if one of them reads the time in another zone, and each names that reading.
+// If one host interprets the target time in another time zone, all hosts exit and report that interpretation.
 func TestRestoreFrom_differentZones(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		s := &site{t: t, store: t.TempDir()}

@@ -17,13 +17,13 @@ import (
 // that the compaction hides.
 const compactedTo = 17
 
-// The leases: one with many keys, one with the greatest id, one without keys,
-// one whose key went to another one.
+// The leases: one with many keys, one with the highest ID, one without keys, and one whose key was moved
+// to another lease.
 const (
 	leaseMany, leaseGreat, leaseNone, leaseLeft = 0x1234, 1<<63 - 1, 77, 78
 )
 
-// write makes a history in which everything is used that a snapshot has.
+// write creates a history that uses every kind of data in a snapshot.
 func (s *server) write() {
 	s.t.Helper()
 	s.writeKeys()
@@ -33,8 +33,8 @@ func (s *server) write() {
 	s.writeMembers()
 }
 
-// writeKeys writes each case that a compaction can meet: keys that were overwritten,
-// deleted and made again on both sides of it, and a deletion at it.
+// writeKeys covers each case of compaction: keys that are overwritten, deleted and recreated before and
+// after the compacted revision, and a deletion at that revision.
 func (s *server) writeKeys() {
 	s.t.Helper()
 	put := func(key, value string) {
@@ -53,8 +53,8 @@ func (s *server) writeKeys() {
 	}
 	put("a/0", "second")
 	put("a/0", "third")
-	remove("a/1") // before the compaction, for good
-	remove("a/2") // and to be made again after it
+	remove("a/1") // before the compaction, permanently
+	remove("a/2") // recreated after the compaction
 	_, err := s.client.Compact(s.ctx, 9)
 	s.must(err)
 	put("empty", "")
@@ -79,8 +79,7 @@ func (s *server) writeKeys() {
 	put("b/2", "lives")
 }
 
-// transaction makes one revision of several operations, some of them in an inner
-// transaction, and one of them a deletion.
+// transaction writes one revision with several operations, including a nested transaction and a deletion.
 func (s *server) transaction() error {
 	inner := clientv3.OpTxn(
 		[]clientv3.Cmp{clientv3.Compare(clientv3.Version("t/none"), "=", 0)},
@@ -125,7 +124,7 @@ func (s *server) writeLeases() {
 	s.must(err)
 }
 
-// writeUsers makes users and roles; requests need not be authenticated.
+// writeUsers creates users and roles, but leaves authentication disabled.
 func (s *server) writeUsers() {
 	s.t.Helper()
 	withoutPassword := &clientv3.UserAddOptions{NoPassword: true}
@@ -146,7 +145,7 @@ func (s *server) writeUsers() {
 	}
 }
 
-// writeAlarm raises an alarm and takes it back.
+// writeAlarm raises an alarm and disarms it.
 func (s *server) writeAlarm() {
 	s.t.Helper()
 	st, err := s.client.Status(s.ctx, s.endpoint)
@@ -169,8 +168,7 @@ func (s *server) writeMembers() {
 	s.addLearner("http://127.0.0.1:2")
 }
 
-// addLearner waits out the seconds in which a server that was just started takes
-// itself for unhealthy.
+// addLearner retries, because a server considers itself unhealthy for a few seconds after it starts.
 func (s *server) addLearner(url string) (id uint64) {
 	s.t.Helper()
 	for {

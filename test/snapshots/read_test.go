@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/member/offline"
 )
 
-// Read from the file, without a restore, the keys are at every revision those that etcd had.
+// Reading the snapshot file without a restore returns the same keys as etcd did, at every revision.
 func TestRead_ofRealEtcd(t *testing.T) {
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {

@@ -25,10 +25,10 @@ import (
 
 var record = flag.Bool("record", false, "write testdata anew")
 
-// forms are those of `etcdutl snapshot status`.
+// forms lists the output formats of `etcdutl snapshot status`.
 var forms = []string{"simple", "json", "table", "fields"}
 
-// TestRecord_history makes testdata.
+// TestRecord_history generates testdata.
 func TestRecord_history(t *testing.T) {
 	if !*record {
 		testkit.SkipManual(t, "make record T=snapshots rewrites testdata")
@@ -45,7 +45,7 @@ func TestRecord_history(t *testing.T) {
 	}
 }
 
-// server is a real etcd of one member.
+// server is a real single-member etcd.
 type server struct {
 	t        *testing.T
 	ctx      context.Context
@@ -77,7 +77,7 @@ func (s *server) must(err error) {
 	}
 }
 
-// ask has the server tell its state.
+// ask queries the server's state.
 func (s *server) ask() (r recording) {
 	s.t.Helper()
 	st, err := s.client.Status(s.ctx, s.endpoint)
@@ -116,7 +116,7 @@ func (s *server) ask() (r recording) {
 	return r
 }
 
-// save has the version's own etcdctl save a snapshot.
+// save saves a snapshot with the etcdctl of the server's version.
 func (s *server) save() []byte {
 	s.t.Helper()
 	path := filepath.Join(s.t.TempDir(), "snapshot.db")

@@ -16,14 +16,14 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// A recording has a server's answers about the state in its snapshot.
+// A recording holds a server's responses about the state in its snapshot.
 type recording struct {
 	Server    string            `json:"server"`
 	Revision  int64             `json:"revision"`
 	Compacted int64             `json:"compacted"`
 	Hashes    []hash            `json:"hashes"`   // HashKV, the newest revision first
-	AtStart   []keyValue        `json:"at_start"` // all keys at the revision compacted to
-	Events    []event           `json:"events"`   // all since then, as a watch tells them
+	AtStart   []keyValue        `json:"at_start"` // all keys at the compacted revision
+	Events    []event           `json:"events"`   // all later events, as a watch delivers them
 	Leases    []lease           `json:"leases"`   // by id
 	Status    map[string]string `json:"status"`   // what `etcdutl snapshot status -w FORM` prints, by form
 	Users     []string          `json:"users"`    // names
@@ -45,8 +45,7 @@ type keyValue struct {
 	Lease   int64 `json:"lease,omitempty"`
 }
 
-// text is bytes, in JSON as Go quotes them: of any kind, and readable where they
-// can be.
+// text holds arbitrary bytes. It uses Go's quoting in JSON, so that printable bytes stay readable.
 type text string
 
 func (t text) MarshalText() ([]byte, error) {
@@ -107,10 +106,10 @@ func sortLeases(all []lease) {
 	slices.SortFunc(all, func(a, b lease) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// place is the directory of what a server of a minor version left.
+// place returns the testdata directory of an etcd minor version.
 func place(minor string) string { return filepath.Join("testdata", "etcd-"+minor) }
 
-// load returns a recording, and its snapshot as a file of the test's own.
+// load returns a recording, and the path of a temporary copy of its snapshot.
 func load(t *testing.T, minor string) (r recording, file string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(place(minor), "recording.json"))

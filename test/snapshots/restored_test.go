@@ -20,12 +20,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// minors are the versions there are snapshots of.
+// minors lists the etcd versions that have a snapshot in testdata.
 var minors = []string{"3.4", "3.5", "3.6", "3.7"}
 
-// A member restored from a snapshot of etcd's answers what that etcd answered:
-// every key at every revision, the history, its hashes, the leases. So it does
-// after a restart; and it goes on from there.
+// A member restored from an etcd snapshot returns the same keys, history, hashes and leases as that etcd
+// did, also after a restart. It then accepts new writes.
 func TestRestore_ofRealEtcd(t *testing.T) {
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {
@@ -80,7 +79,7 @@ func (r recording) state(revision int64) []keyValue {
 	return out
 }
 
-// asker asks a restored member.
+// asker compares a restored member with a recording.
 type asker struct {
 	t      *testing.T
 	ctx    context.Context
@@ -131,7 +130,7 @@ func (a asker) hashes() {
 	}
 }
 
-// keys compares every revision that is not compacted, and meets one that is.
+// keys compares every readable revision, and checks that reading a compacted one fails.
 func (a asker) keys() {
 	a.t.Helper()
 	for revision := a.r.Compacted; revision <= a.r.Revision; revision++ {
@@ -151,7 +150,7 @@ func (a asker) keys() {
 	}
 }
 
-// events compares what a watch tells of the past.
+// events compares the history that a watch replays.
 func (a asker) events() {
 	a.t.Helper()
 	var got []event
@@ -168,8 +167,8 @@ func (a asker) events() {
 	}
 }
 
-// leases checks that the leases exist with their keys and granted TTLs. Only the time
-// that the member has run is gone from a TTL; a new leader adds up to two seconds.
+// leases checks that the leases exist with their keys and granted TTLs. A remaining TTL is reduced only
+// by the member's uptime; a new leader adds up to two seconds.
 func (a asker) leases() {
 	a.t.Helper()
 	list, err := a.client.Leases(a.ctx)
@@ -193,8 +192,7 @@ func (a asker) leases() {
 	}
 }
 
-// goOn writes more: the next revision follows, and the end of a lease takes its
-// keys along.
+// goOn checks that a new write gets the next revision, and that revoking a lease deletes its keys.
 func (a asker) goOn() {
 	a.t.Helper()
 	put, err := a.client.Put(a.ctx, "a/0", "later")
@@ -213,7 +211,7 @@ func (a asker) goOn() {
 }
 
 // sameUsers compares users, roles and the like, record by record, between the
-// snapshot and the state file made of it.
+// snapshot and the state file restored from it.
 func sameUsers(t *testing.T, r recording, file string, m *testcluster.Member) {
 	t.Helper()
 	was := records(t, file)

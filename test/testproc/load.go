@@ -67,7 +67,7 @@ func StartLoad(pause time.Duration, writers ...Writer) *Load {
 	for i := range writers {
 		l.running.Go(func() {
 			for wait.For(ctx, pause) && ctx.Err() == nil {
-				_ = l.Write(ctx, i) // Failures has it
+				_ = l.Write(ctx, i) // Failures reports the error
 			}
 		})
 	}

@@ -36,8 +36,8 @@ func duration() time.Duration {
 	return cmp.Or(*trustTime, 5*time.Second)
 }
 
-// holder is a user whose program opens new connections when its certificate was replaced, as
-// `conclave cert renew --then` has it done.
+// holder is a client that reconnects after its certificate is replaced, as an application does with
+// `conclave cert renew --then`.
 type holder struct {
 	t      *testing.T
 	urls   []string
@@ -45,7 +45,7 @@ type holder struct {
 	client atomic.Pointer[clientv3.Client]
 }
 
-// renew has a certificate issued, by the one that the holder has, and uses it from then on.
+// renew requests a new certificate with the current one, and switches to it.
 func (h *holder) renew() {
 	h.t.Helper()
 	key, err := certificate.NewKey()
@@ -117,8 +117,8 @@ func (h *holder) awaitExpiryAfter(at time.Time) {
 	})
 }
 
-// Certificates are renewed, both CAs replaced twice, the cluster secret once, and a host is
-// thrown out, while clients write. Nobody is restarted, and no request fails.
+// While clients write, certificates are renewed, both CAs are rotated twice and the cluster secret once,
+// and a host is evicted. No member restarts, and no request fails.
 func TestTrust_replacedUnderLoad(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		lifetime := max(duration()/6, minLifetime)
@@ -192,7 +192,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Logf("%d writes, %d certificates", writes.Load(), len(list.GetCertificates()))
-		// Two a member at the start, at each of three generations, and at each renewal.
+		// A member gets two certificates at the start, for each of three CA generations, and at each renewal.
 		if len(list.GetCertificates()) < 3*2+3*4+2*2 {
 			t.Error("the members' certificates were not renewed meanwhile")
 		}

@@ -12,8 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// Certificates of each profile and their CA keep the rules of the RFCs on certificates.
-// The browsers' rules are for public CAs.
+// The certificates of each profile, and their CA, conform to the RFCs. The browsers' rules apply only to public CAs.
 func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 	rules, err := lint.GlobalRegistry().Filter(lint.FilterOptions{IncludeSources: lint.SourceList{lint.RFC5280, lint.RFC5480, lint.RFC5891, lint.RFC8813}})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// withReaders has alice read everything below /config/, by the role readers.
+// withReaders grants alice read access to /config/ through the role readers.
 func (m *member) withReaders() {
 	m.t.Helper()
 	m.run("user", "add", "alice", "--no-password")
@@ -16,8 +16,8 @@ func (m *member) withReaders() {
 	m.run("user", "grant-role", "alice", "readers")
 }
 
-// Before a role is deleted, the page shows which users lose which rights, and the user must
-// type the cluster's name.
+// Before a role is deleted, the page shows which users lose which permissions, and the user must type
+// the cluster's name.
 func TestAccess_deletedRoleTellsWhoLosesWhat(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.withReaders()
@@ -82,7 +82,7 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 	p.quiet()
 }
 
-// The audit log is found by key, and says so where there is none.
+// The audit log can be searched by key. The page reports if there is no audit log.
 func TestAuditLog_byKey(t *testing.T) {
 	m := launchMembers(t, 1, "http", func(int) []string { return []string{"--audit-log", filepath.Join(t.TempDir(), "audit.log")} })[0].ready()
 	m.run("put", "/config/x", "1")

@@ -15,17 +15,17 @@ import (
 
 // These tests try each row of the two tables about web pages in docs/reference/security.md:
 //
-//	a form or plain text, JSON, a WebSocket, reading answers            TestOrigins_strangersGetNothing
-//	its own name made to point at a member                              TestOrigins_rebinding
-//	to show the console in a frame                                      TestOrigins_frame
+//	a form or plain text, JSON, a WebSocket, reading responses          TestOrigins_strangersGetNothing
+//	DNS rebinding                                                       TestOrigins_rebinding
+//	showing the console in a frame                                      TestOrigins_frame
 //	markup or a script                                                  TestKeys_textStaysText, TestNames_textStaysText
-//	to send what it read elsewhere                                      TestPolicy_nothingLeaves
-//	to take the login                                                   TestSignIn_byPassword
+//	sending data to another server                                      TestPolicy_nothingLeaves
+//	stealing the session                                                TestSignIn_byPassword
 //	calls without a login at --listen-console-urls                      TestSignIn_byPassword
 
 func TestKeys_textStaysText(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
-	stranger := "http://" + testkit.Addr(t) // nobody listens there: the page must not even try
+	stranger := "http://" + testkit.Addr(t) // nothing listens there: the page must not even try
 	for i, markup := range []string{
 		`<img src="` + stranger + `/a" onerror="document.title='taken'">`,
 		`<script>document.title='taken'</script>`,
@@ -52,7 +52,7 @@ func TestKeys_textStaysText(t *testing.T) {
 	p.quiet()
 }
 
-// onlyAsked fails when the page asked somebody else than its member, or has a cookie.
+// onlyAsked fails if the page sent a request to any server but its member, or has a cookie.
 func (p *page) onlyAsked(urls ...string) {
 	p.t.Helper()
 	for _, u := range p.asked() {
@@ -129,13 +129,13 @@ func TestRights_lostWhileLooking(t *testing.T) {
 	p.until("the keys to be gone from the page", func() bool { return !p.has("link", "colour") })
 }
 
-// The console speaks to no member under a name that a stranger has made to point at it.
+// DNS rebinding: the console cannot use a member through a host name that an attacker points at it.
 func TestOrigins_rebinding(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	_, port, _ := strings.Cut(strings.TrimPrefix(m.url, "http://"), ":")
 	b := launchBrowserWith(t, "MAP stranger.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
 	p := b.open(t, "http://stranger.example:"+port+"/console/")
-	p.shows("stranger.example", "is not known to be this member's") // the files are no secret
+	p.shows("stranger.example", "is not known to be this member's") // the static files are public
 	if got := eval[int](p, `fetch('/v3/kv/range', {method: 'POST', headers: {'Content-Type': 'application/json'}, body: '{"key":"AA=="}'}).then(r => r.status)`); got < 400 {
 		t.Errorf("the gateway answers a stranger's name: %d", got)
 	}
@@ -157,7 +157,7 @@ func TestOrigins_frame(t *testing.T) {
 	}
 }
 
-// A script that got into the console would have no way to send anything to others.
+// A script injected into the console cannot send data to other servers.
 func TestPolicy_nothingLeaves(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	var reached atomic.Int64
@@ -190,7 +190,7 @@ func TestPolicy_nothingLeaves(t *testing.T) {
 	}
 }
 
-// Names of users, roles, locks and holders stay text, too.
+// Names of users, roles, locks and holders are not interpreted as markup either.
 func TestNames_textStaysText(t *testing.T) {
 	const markup = `<img src=x onerror=document.title='taken'>`
 	m := launchMembers(t, 1, "http", nil)[0].ready()

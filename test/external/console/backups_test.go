@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The page shows what status shows: the end of continuous backup, and that shipping fails.
+// Like the status command, the page shows how far continuous backup has got, and when uploads fail.
 func TestBackups_restorablePoint(t *testing.T) {
 	store := filepath.Join(t.TempDir(), "store")
 	m := launchMembers(t, 1, "http", func(int) []string {

@@ -17,20 +17,20 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// patience is how long a page may take to show what is expected of it.
+// patience is how long a page may take to show the expected content.
 const patience = 20 * time.Second
 
-// browser is a Chromium with a home of its own: its profile and its certificates are there.
+// browser is a Chromium process with its own home directory for its profile and certificates.
 type browser struct{ ctx context.Context }
 
-// launchBrowser starts Chromium, which speaks to this machine only, whatever it or a page would like.
-// prepare is called with its home before.
+// launchBrowser starts a Chromium that can connect only to this machine. It first calls prepare with the
+// browser's home directory.
 func launchBrowser(t testing.TB, prepare ...func(home string)) *browser {
 	t.Helper()
 	return launchBrowserWith(t, "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost", prepare...)
 }
 
-// launchBrowserWith has the browser find hosts by rules.
+// launchBrowserWith is like launchBrowser, with custom host resolver rules.
 func launchBrowserWith(t testing.TB, hosts string, prepare ...func(home string)) *browser {
 	t.Helper()
 	program, err := exec.LookPath("chromium")
@@ -50,7 +50,7 @@ func launchBrowserWith(t testing.TB, hosts string, prepare ...func(home string))
 		chromedp.Flag("host-resolver-rules", hosts),
 		chromedp.Flag("no-proxy-server", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-quic", true))
 	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox) // without it root cannot start it
+		options = append(options, chromedp.NoSandbox) // required to run Chromium as root
 	}
 	whole, over := context.WithTimeout(context.Background(), 10*time.Minute)
 	t.Cleanup(over)
@@ -64,7 +64,7 @@ func launchBrowserWith(t testing.TB, hosts string, prepare ...func(home string))
 	return &browser{ctx: ctx}
 }
 
-// page is a tab, with what it asked for and complained of.
+// page is a browser tab. It records the tab's requests and errors.
 type page struct {
 	t   testing.TB
 	ctx context.Context
@@ -74,7 +74,7 @@ type page struct {
 	complaints []string // exceptions and errors that no test expects
 }
 
-// open shows an address in a new tab.
+// open loads a URL in a new tab.
 func (b *browser) open(t testing.TB, url string) *page {
 	t.Helper()
 	p := &page{t: t}
@@ -112,14 +112,14 @@ func (p *page) heard(event any) {
 	}
 }
 
-// asked are the URLs that the page has requested so far.
+// asked returns the URLs that the page has requested so far.
 func (p *page) asked() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return append([]string(nil), p.requests...)
 }
 
-// quiet fails when a script of the page failed, or the page tried what its policy forbids.
+// quiet fails the test if a script failed, or the page violated its Content Security Policy.
 func (p *page) quiet() {
 	p.t.Helper()
 	p.mu.Lock()

@@ -73,8 +73,8 @@ func (a *authority) issue(name string, c *x509.Certificate) (*x509.Certificate, 
 
 func (a *authority) file(name string) string { return filepath.Join(a.dir, name) }
 
-// launchMember starts a member that demands certificates, with authentication, root and its password
-// "secret-of-root". The second result is the address of its console for browsers without one.
+// launchMember starts a member that requires client certificates and authentication. Root's password is
+// "secret-of-root". The second result is the console's address for browsers without a certificate.
 func (a *authority) launchMember() (*member, string) {
 	a.t.Helper()
 	a.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
@@ -94,7 +94,7 @@ func (a *authority) launchMember() (*member, string) {
 	return m, console
 }
 
-// client speaks to members as a user.
+// client returns a client that authenticates as a user.
 func (a *authority) client(user string) *http.Client {
 	a.t.Helper()
 	pair, err := tls.LoadX509KeyPair(a.file(user+".pem"), a.file(user+"-key.pem"))
@@ -110,8 +110,8 @@ func (a *authority) client(user string) *http.Client {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}, MaxIdleConnsPerHost: 16}}
 }
 
-// trusted prepares a browser that trusts the CA and has the certificates of the users. It shows the
-// first of them to the members at urls without asking.
+// trusted prepares a browser that trusts the CA and has the users' certificates. It presents the first
+// one to the members at urls without a prompt.
 func (a *authority) trusted(urls []string, users ...string) func(home string) {
 	return func(home string) {
 		a.t.Helper()
@@ -131,8 +131,7 @@ func (a *authority) trusted(urls []string, users ...string) func(home string) {
 	}
 }
 
-// choose writes the profile's own setting of what the policy AutoSelectCertificateForUrls sets for all
-// profiles of a machine.
+// choose writes the per-profile equivalent of the machine-wide policy AutoSelectCertificateForUrls.
 func (a *authority) choose(home string, urls []string) {
 	a.t.Helper()
 	sites := map[string]any{}

@@ -44,7 +44,7 @@ func TestCluster_noQuorum(t *testing.T) {
 	during.quiet()
 }
 
-// Every page shows the health, and follows it.
+// Every page shows the cluster's health, and keeps it up to date.
 func TestCluster_healthOnEveryPage(t *testing.T) {
 	members := launchMembers(t, 3, "http", nil)
 	for _, m := range members {

@@ -31,8 +31,8 @@ func (p *page) paste(dir, within string) {
 	}
 }
 
-// Commands within sentences name the cluster too, also those of the status. What an earlier conclave console
-// has stored for the same address does not count.
+// Commands embedded in text, including the status, also specify the cluster. Settings that an earlier
+// conclave console stored for the same address are ignored.
 func TestCommands_inSentences(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.run("member", "add", "m2", "--learner", "--peer-urls", "http://"+testkit.Addr(t))
@@ -45,7 +45,8 @@ func TestCommands_inSentences(t *testing.T) {
 	p.quiet()
 }
 
-// Behind conclave console, a command reaches the cluster that a variable had selected, in a shell without it.
+// If an environment variable selected the cluster for conclave console, a copied command still reaches
+// that cluster from a shell without the variable.
 func TestCommands_behindProxy(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.run("role", "add", "plain")

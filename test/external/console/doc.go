@@ -25,27 +25,27 @@
 //	has enough contrast, in light and dark                               TestColors_contrast
 //	follows changes, also with a new leader, or when they are too fast   TestKeys_leaderLost, TestKeys_watchFallsBehind
 //	shows text, JSON, YAML, hex and Kubernetes' objects                  TestValues_forms
-//	keeps bytes that are no text, and stays quick with large values      TestValues_bytes
+//	preserves binary data, and stays fast with large values              TestValues_bytes
 //	names Kubernetes' fields as k8s.io/api does (-kubernetes=check)      TestKubernetes_*
 //	finds keys by substring, within limits and permissions               TestSearch_*
 //	previews values, and reads a limited amount for that                 TestPreviews_bounded
 //	refuses invalid JSON, keeps unsaved edits, and edits hex             TestEditor_*
-//	overwrites nobody's change                                           TestKeys_editConflict
-//	shows what changed, and puts an old value back                       TestHistory_putBack
+//	never overwrites a concurrent change                                 TestKeys_editConflict
+//	shows what changed, and restores an old value                        TestHistory_putBack
 //	shows times beside revisions, and the recent changes of a prefix     TestKeys_times, TestChanges_*
 //	shows the sizes that conclave tree shows, in bounded memory          TestSizes_*
-//	shows what a deletion takes, and undoes it                           TestKeys_deletionUndone
+//	shows what a deletion removes, and undoes it                         TestKeys_deletionUndone
 //	restores a deleted key with its lease, or not at all                 TestKeys_undoKeepsLease
 //	shows the result of an action on the screen, and keeps the focus     TestResults_*
-//	grants and revokes rights                                            TestAccess_rights
+//	grants and revokes permissions                                       TestAccess_rights
 //	reverts a prefix to a time                                           TestKeys_revertToTime
 //	tells who holds a lock or leads, and who waits                       TestLeases_revokedHolder
-//	explains rights, and who loses them                                  TestAccess_deletedRoleTellsWhoLosesWhat
+//	explains permissions, and who loses them                             TestAccess_deletedRoleTellsWhoLosesWhat
 //	lists certificates, backups and the audit log                        TestCertificates_revoked, TestAuditLog_*, TestViews_named
-//	has the cluster's name typed before dangerous acts                   TestAccess_*, TestKeys_deletionUndone, TestLeases_*
+//	requires typing the cluster's name before dangerous actions          TestAccess_*, TestKeys_deletionUndone, TestLeases_*
 //	works with the keyboard alone, and has names for screen readers      TestKeyboard_alone, TestViews_named
-//	fits a phone, and the dark                                           TestPictures
+//	supports phone screens and dark mode                                 TestPictures
 //	withstands what docs/reference/security.md lists                               attacks_test.go
-//	is right although a clock is off                                     TestClocks_off
-//	asks a member for nothing while nobody looks                         TestMember_idle
+//	stays correct despite clock skew                                     TestClocks_off
+//	sends no requests after the page is closed                           TestMember_idle
 package console

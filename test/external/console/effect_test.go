@@ -109,7 +109,7 @@ func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
 	p.quiet()
 }
 
-// "Check access" decides in the page, so it is compared with the command.
+// "Check access" is evaluated in the browser, so its result is compared with the command's.
 func TestAccess_checkAgreesWithExplain(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.withReaders()

@@ -12,16 +12,16 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// Elements are found as a screen reader tells them: by role and name. name is a regular
-// expression without case.
+// Elements are located as a screen reader identifies them: by role and name. name is a case-insensitive
+// regular expression.
 
-// all are the elements of a role with a name.
+// all returns the elements with a role and a name.
 func (p *page) all(role, name string) []cdp.BackendNodeID {
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
 	root, err := chromedp.Call(ctx, dom.GetDocument, dom.GetDocumentParams{})
 	if err != nil {
-		return nil // between two pages there is none
+		return nil // there is no document during navigation
 	}
 	found, err := chromedp.Call(ctx, accessibility.QueryAXTree, accessibility.QueryAXTreeParams{NodeID: root.Root.NodeID, Role: role})
 	if err != nil {
@@ -47,14 +47,14 @@ func unquote(v *accessibility.Value) string {
 
 func (p *page) has(role, name string) bool { return len(p.all(role, name)) > 0 }
 
-// on calls a function of JavaScript on the first such element, as soon as there is one.
+// on waits for the first matching element, and calls a JavaScript function on it.
 func (p *page) on(role, name, function string) {
 	p.t.Helper()
 	p.until("a "+role+" named "+name, func() bool {
 		for _, id := range p.all(role, name) {
 			object, err := chromedp.Call(p.ctx, dom.ResolveNode, dom.ResolveNodeParams{BackendNodeID: id})
 			if err != nil {
-				continue // it was shown anew meanwhile
+				continue // the element was rendered again meanwhile
 			}
 			yes := true
 			r, err := chromedp.Call(p.ctx, runtime.CallFunctionOn, runtime.CallFunctionOnParams{
@@ -73,7 +73,7 @@ func (p *page) click(role, name string) {
 	p.on(role, name, `function() { if (this.disabled || !this.isConnected) return false; this.focus(); this.click(); return true; }`)
 }
 
-// fill replaces what is in a field, as typing does.
+// fill replaces the contents of a field, as if the user had typed.
 func (p *page) fill(role, name, text string) {
 	p.t.Helper()
 	p.on(role, name, `function() { if (this.disabled) return false; this.focus(); this.select?.(); return true; }`)

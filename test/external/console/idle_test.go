@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// figure is a metric of a member without labels.
+// figure returns the value of a member's metric that has no labels.
 func (m *member) figure(name string) string {
 	m.t.Helper()
 	r, err := m.api.Get(m.url + "/metrics")
@@ -29,7 +29,7 @@ func (m *member) figure(name string) string {
 	return string(found[1])
 }
 
-// A page asks as long as somebody looks. When it is closed, the member does nothing for it.
+// A page polls only while it is open. After it is closed, it causes no work on the member.
 func TestMember_idle(t *testing.T) {
 	const asked, watchers = "etcd_network_client_grpc_received_bytes_total", "etcd_debugging_mvcc_watcher_total"
 	m := launchMembers(t, 1, "http", nil)[0].ready()
@@ -44,7 +44,7 @@ func TestMember_idle(t *testing.T) {
 	}
 	m.until("the watch to end", func() bool { return m.figure(watchers) == "0" })
 	before = m.figure(asked)
-	time.Sleep(3 * time.Second) // the page would have asked in each of them
+	time.Sleep(3 * time.Second) // an open page would poll in each of these seconds
 	if after := m.figure(asked); after != before {
 		t.Errorf("the member was asked for %s bytes, then for %s, when nobody looked", before, after)
 	}

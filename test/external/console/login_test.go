@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A login that ends while somebody works is asked for again, and the place is kept.
+// When a session expires, the console prompts for a new login and then returns to the same view.
 func TestLogin_endedWhileLooking(t *testing.T) {
 	a := newAuthority(t)
 	m, console := a.launchMember()
@@ -34,7 +34,7 @@ func TestLogin_endedWhileLooking(t *testing.T) {
 	}
 }
 
-// A member that is lost shows within two seconds, also when it is the one whose console this is. The
+// A failed member is reported within two seconds, even if it is the one that serves the console. The
 // test allows for a busy machine.
 func TestCluster_lostMembers(t *testing.T) {
 	const most = 4 * time.Second

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// A rule is followed from its logins to the deletion of its user.
+// The console shows a login rule at each stage, from its logins to the deletion of its user.
 func TestLoginRules_shown(t *testing.T) {
 	const markup = `<img src=x onerror="throw 1">`
 	const pod = "system:serviceaccount:shop:checkout"

@@ -6,13 +6,13 @@ import (
 	"testing"
 )
 
-// common is the browser of all tests that need no certificate. It ends behind the last of them.
+// common is the browser shared by all tests that need no certificate. It exits after the last test.
 var common struct {
 	browser *browser
 	ends    []func()
 }
 
-// lasting is a test whose clean-up waits until all tests have ended.
+// lasting wraps a test, and defers its cleanups until all tests have finished.
 type lasting struct{ testing.TB }
 
 func (lasting) Cleanup(f func()) { common.ends = append(common.ends, f) }

@@ -25,14 +25,14 @@ func conclave(t testing.TB, args ...string) []string {
 type member struct {
 	t      testing.TB
 	name   string
-	url    string // of clients
+	url    string // the client URL
 	dir    string
 	proc   *testproc.Program
 	client []string // flags of client commands
 	api    *http.Client
 }
 
-// launchMembers starts a cluster that answers. flags get the number of the member.
+// launchMembers starts a cluster. flags is called with the number of each member.
 func launchMembers(t testing.TB, n int, scheme string, flags func(i int) []string) []*member {
 	t.Helper()
 	c := testproc.NewCluster(t, n)
@@ -50,7 +50,7 @@ func launchMembers(t testing.TB, n int, scheme string, flags func(i int) []strin
 	return members
 }
 
-// kill ends the member at once.
+// kill kills the member's process.
 func (m *member) kill() { m.proc.Kill() }
 
 // run runs a client command and returns what it prints.
@@ -59,7 +59,7 @@ func (m *member) run(args ...string) string {
 	return strings.TrimSpace(testproc.Run(m.t, "", conclave(m.t, slices.Concat(m.client, args)...)...))
 }
 
-// ready waits until the member answers reads.
+// ready waits until the member serves reads.
 func (m *member) ready() *member {
 	m.t.Helper()
 	testkit.UntilNoError(m.t, patience, m.name+" to serve", func() error {
@@ -108,7 +108,7 @@ func (m *member) post(path string, request, answer any) error {
 	return json.Unmarshal(text, answer)
 }
 
-// put writes keys by transactions of a hundred.
+// put writes keys in transactions of 100.
 func (m *member) put(keys int, pair func(i int) (key, value string)) {
 	m.t.Helper()
 	type put struct {
@@ -144,7 +144,7 @@ func (m *member) put(keys int, pair func(i int) (key, value string)) {
 	}
 }
 
-// until waits for what a member is to say.
+// until polls until ok returns true, and fails the test after a timeout.
 func (m *member) until(what string, ok func() bool) {
 	m.t.Helper()
 	for deadline := time.Now().Add(patience); !ok(); time.Sleep(50 * time.Millisecond) {

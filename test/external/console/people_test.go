@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// tabTo presses Tab until the element with this text or label has the keyboard.
+// tabTo presses Tab until the element with this text or label has the focus.
 func (p *page) tabTo(name string) {
 	p.t.Helper()
 	for range 80 {
@@ -60,10 +60,10 @@ func TestKeyboard_alone(t *testing.T) {
 	p.quiet()
 }
 
-// operated are the roles of what people use, which needs a name to be told by.
+// operated lists the roles of interactive elements, which need an accessible name.
 var operated = []string{"button", "link", "textbox", "searchbox", "combobox", "checkbox", "slider", "spinbutton", "dialog", "image"}
 
-// Every view has its landmarks and one heading, and all that can be used has a name.
+// Every view has its landmarks and one heading, and every interactive element has an accessible name.
 func TestViews_named(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.withReaders()

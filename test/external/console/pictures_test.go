@@ -29,10 +29,10 @@ var (
 	history  = flag.Duration("history", time.Minute, "how long the cluster is under load before its charts are pictured")
 )
 
-// largest is the limit of a picture's size in bytes.
+// largest is the maximum size of a screenshot, in bytes.
 const largest = 200_000
 
-// launchDev starts the cluster of `conclave dev`, which has all that a real one has.
+// launchDev starts a `conclave dev` cluster, which has all features of a real one.
 func launchDev(t *testing.T) (*member, *authority) {
 	t.Helper()
 	dir := t.TempDir()
@@ -93,7 +93,7 @@ func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
 	return members, a
 }
 
-// furnish writes what a small shop might keep.
+// furnish writes the sample data of a small shop.
 func furnish(t *testing.T, m *member) {
 	t.Helper()
 	for _, kv := range [][2]string{
@@ -122,7 +122,7 @@ func furnish(t *testing.T, m *member) {
 	for _, line := range []string{"lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/backup",
 		"elect shop/leader shop-1.example.com", "elect shop/leader shop-2.example.com"} {
 		testproc.Launch(t, "holder", t.TempDir(), conclave(t, slices.Concat(m.client, strings.Fields(line))...)...)
-		time.Sleep(200 * time.Millisecond) // so that they stand in this order
+		time.Sleep(200 * time.Millisecond) // so that they queue in this order
 	}
 }
 
@@ -151,7 +151,7 @@ func TestPictures(t *testing.T) {
 	visit := func(place, text string) *page {
 		p := b.open(t, m.url+"/console/#"+place)
 		p.shows(text)
-		time.Sleep(time.Second) // counts arrive
+		time.Sleep(time.Second) // wait for the counts to load
 		return p
 	}
 	type view struct{ name, place, text string }
@@ -191,7 +191,7 @@ func TestPictures(t *testing.T) {
 	visit("cluster", "writes fail").pictures("cluster-no-quorum")
 }
 
-// bare has pictures of a cluster without anything in it, and of the way in.
+// bare takes screenshots of the sign-in page and of an empty cluster.
 func bare(t *testing.T) {
 	t.Helper()
 	a := newAuthority(t)
@@ -202,12 +202,12 @@ func bare(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	for _, id := range []string{"cluster", "keys", "leases", "access", "certificates", "backups", "audit"} {
 		p := shared(t).open(t, m.url+"/console/#"+id)
-		time.Sleep(2 * time.Second) // the answers are there
+		time.Sleep(2 * time.Second) // wait for the responses
 		p.pictures(id + "-bare")
 	}
 }
 
-// trade reads and writes as a shop does, now more and now less.
+// trade generates reads and writes at a varying rate.
 func trade(m *member, done <-chan struct{}) {
 	begun := time.Now()
 	tick := time.NewTicker(25 * time.Millisecond)
@@ -255,7 +255,7 @@ func (p *page) prefer(scheme string) {
 	}
 }
 
-// picture writes what the page shows as console-NAME.png.
+// picture saves a screenshot as console-NAME.png.
 func (p *page) picture(name string, width int64, scheme string) {
 	p.t.Helper()
 	p.prefer(scheme)
@@ -270,7 +270,7 @@ func (p *page) picture(name string, width int64, scheme string) {
 		p.t.Fatal(err)
 	}
 	small := shot
-	if !*everyWay { // those are to be looked at, and not kept
+	if !*everyWay { // screenshots from -everyway are only for review, so their size does not matter
 		small = pack(p.t, shot)
 	}
 	if len(small) > largest && !*everyWay {
@@ -281,7 +281,7 @@ func (p *page) picture(name string, width int64, scheme string) {
 	}
 }
 
-// pack writes a picture with the colours that a page of text needs.
+// pack encodes a screenshot with a reduced palette, which suffices for text.
 func pack(t testing.TB, shot []byte) []byte {
 	t.Helper()
 	from, err := png.Decode(bytes.NewReader(shot))
@@ -325,7 +325,7 @@ func pack(t testing.TB, shot []byte) []byte {
 	return b.Bytes()
 }
 
-// coarse is the nearest colour whose parts are multiples of four, and white as it is.
+// coarse rounds each channel of a color to a multiple of four. White is unchanged.
 func coarse(c color.Color) color.Color {
 	r, g, b, _ := c.RGBA()
 	step := func(v uint32) uint8 { return uint8(min(255, (v>>8+2)/4*4)) }

@@ -36,7 +36,8 @@ func TestKeys_times(t *testing.T) {
 	p.quiet()
 }
 
-// The changes of a quiet prefix are found behind those of others, back to the compaction, and new ones are added.
+// The changes of a rarely written prefix are found among newer changes of other keys, back to the
+// compaction. New changes appear as they happen.
 func TestChanges_ofPrefix(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
 	m.set("/app/compacted", "1")

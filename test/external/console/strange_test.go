@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// Bytes that are no text, or cannot be seen, are shown as such, and an edit leaves them as they are.
+// Binary and invisible bytes are made visible, and an edit preserves them.
 func TestValues_bytes(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	put := func(key, value []byte) {
@@ -42,7 +42,7 @@ func TestValues_bytes(t *testing.T) {
 	p.quiet()
 }
 
-// No view has a control or direction character of a name, in its text or in a label. Values keep their lines.
+// No view renders a name's control or bidirectional characters, in text or labels. Values keep their line breaks.
 func TestNames_escaped(t *testing.T) {
 	const name, shown = "\u202etoor\x1b\n\u200b", `\xe2\x80\xaetoor\x1b\x0a\xe2\x80\x8b`
 	m := launchMembers(t, 1, "http", func(int) []string {
@@ -78,13 +78,13 @@ func TestNames_escaped(t *testing.T) {
 	p.quiet()
 }
 
-// A page that cannot keep up with the changes reads the keys again, and is right in the end.
+// A page that cannot keep up with the changes reloads the keys, and ends up with the current state.
 func TestKeys_watchFallsBehind(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.run("put", "/fast/first", "1")
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/fast/")
 	p.shows("first", "live")
-	// The page does nothing for as long as the changes take.
+	// Block the page while the changes are written.
 	eval[bool](p, `(async () => {
 		const ask = new XMLHttpRequest();
 		for (let i = 0; i < 60; i++) {
@@ -100,7 +100,7 @@ func TestKeys_watchFallsBehind(t *testing.T) {
 	p.quiet()
 }
 
-// changed opens an address in a page in which a script has run before all others.
+// changed opens a URL in a tab that runs a script before the page's own scripts.
 func (b *browser) changed(t *testing.T, script, url string) *page {
 	t.Helper()
 	p := b.open(t, "about:blank")
@@ -111,13 +111,13 @@ func (b *browser) changed(t *testing.T, script, url string) *page {
 	return p
 }
 
-// The page reports a member's clock that is off. The browser's clock changes nothing.
+// The page reports a member's clock skew. The browser's clock has no effect.
 func TestClocks_off(t *testing.T) {
 	members := launchMembers(t, 2, "http", nil)
 	for _, m := range members {
 		m.ready()
 	}
-	// No test can set the clock of one member. So one answer says that m2's is three seconds ahead.
+	// The test cannot set one member's clock, so it alters a response to put m2 three seconds ahead.
 	p := shared(t).changed(t, `const ask = fetch; fetch = async (...request) => {
 		const answer = await ask(...request);
 		if (!String(request[0]).includes('overview')) return answer;
@@ -127,7 +127,7 @@ func TestClocks_off(t *testing.T) {
 	}`, members[0].url+"/console/#cluster")
 	p.shows("3.000 s ahead")
 	a := newAuthority(t)
-	secure, _ := a.launchMember() // with a certificate for a day
+	secure, _ := a.launchMember() // its certificate is valid for a day
 	late := launchBrowser(t, a.trusted([]string{secure.url}, "root")).changed(t,
 		`const tell = Date.now; Date.now = () => tell() + 1e10;`, secure.url+"/console/#cluster")
 	late.shows("m1")

@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-// field is a field of a protobuf message, with a short text or message in it.
+// field encodes a protobuf field that contains a short string or message.
 func field(n byte, content ...byte) []byte {
 	return append([]byte{n<<3 | 2, byte(len(content))}, content...)
 }
 
-// A value is shown in the forms that fit it.
+// A value is shown in the formats that match its content.
 func TestValues_forms(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	kind := append(field(1, []byte("v1")...), field(2, []byte("ConfigMap")...)...)
@@ -25,7 +25,7 @@ func TestValues_forms(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p := shared(t).open(t, m.url+"/console/#keys?sep=.&prefix=forms.") // a tree by another separator
+	p := shared(t).open(t, m.url+"/console/#keys?sep=.&prefix=forms.") // a hierarchy with a different separator
 	for key, says := range map[string][]string{
 		"json": {"JSON", `  "b": 12345678901234567890,`}, "yaml": {"YAML", "colour: green"}, "text": {"Text", "plain"},
 		"object": {"Kubernetes", "kind: ConfigMap\nmetadata:\n  name: shop-settings\ndata:\n  currency: EUR\n15: future"},
@@ -44,7 +44,7 @@ func TestValues_forms(t *testing.T) {
 	p.quiet()
 }
 
-// The history of a key shows what changed, and puts an older value back.
+// The history of a key shows what changed, and can restore an older value.
 func TestHistory_putBack(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	for _, value := range []string{"one\nsame", "two\nsame", "three\nsame"} {

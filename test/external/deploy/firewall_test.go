@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// The sample rules let members reach each other, and clients the port for clients.
+// The sample rules let members reach each other, and let clients reach the client port.
 func TestFirewallRoot(t *testing.T) {
 	needRoot(t)
 	n := newNetwork(t)

@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// kubeadm creates a cluster from the image, and joins a second node. A snapshot then leads to etcd.
+// kubeadm creates a cluster from the image, and joins a second node. A snapshot then migrates the data to etcd.
 func TestKubeadmRoot_new(t *testing.T) {
 	bed := newTestbed(t)
 	repository, tag, _ := strings.Cut(bed.etcdImage().name, "/etcd:")

@@ -17,11 +17,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// network is a bridge with an address of its own, and pods on it, each a network
-// namespace. Nothing of it is in this process's namespace.
+// network is a bridge with its own address, and one network namespace for each pod. It does not touch
+// this process's namespace.
 type network struct {
 	prefix string
-	hub    string // namespace with the bridge, from where the test asks
+	hub    string // the bridge's namespace, from which the test connects
 	pods   int
 }
 
@@ -45,7 +45,7 @@ func newNetwork(t *testing.T) *network {
 	return n
 }
 
-// space makes a namespace, which is gone when the test ends.
+// space creates a network namespace, which is deleted when the test ends.
 func (n *network) space(t *testing.T, name string) string {
 	t.Helper()
 	must(t, "ip", "netns", "add", n.prefix+name)
@@ -53,7 +53,7 @@ func (n *network) space(t *testing.T, name string) string {
 	return n.prefix + name
 }
 
-// join makes a namespace with the next address.
+// join creates a namespace with the next address.
 func (n *network) join(t *testing.T, name string) (space, addr string) {
 	t.Helper()
 	space = n.space(t, name)
@@ -77,7 +77,7 @@ func connect(t *testing.T, space, addr string) {
 func within(space string, f func() error) error {
 	result := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // and never unlocked: the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so that the thread exits with the goroutine
 		file, err := os.Open(filepath.Join("/run/netns", space))
 		if err != nil {
 			result <- err

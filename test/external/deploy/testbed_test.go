@@ -27,8 +27,8 @@ func newTestbed(t *testing.T) *testbed {
 	if os.Getenv("KUBERNETES") == "" {
 		testkit.SkipForSuite(t, "deploy-test", "needs Kubernetes' programs in the directory $KUBERNETES")
 	}
-	// The kernel kills a program of testproc when the thread that started it exits. within ends
-	// threads, so it must not get this one.
+	// The kernel kills a testproc process when the thread that started it exits. within terminates the
+	// threads that it runs on, so it must not get this one.
 	runtime.LockOSThread()
 	t.Cleanup(runtime.UnlockOSThread)
 	bed := &testbed{t: t, net: newNetwork(t), dir: t.TempDir()}

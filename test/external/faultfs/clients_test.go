@@ -15,11 +15,11 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-// crashes is how often a client's disk crashes in these tests.
+// crashes is the number of disk crashes in each of these tests.
 const crashes = 30
 
-// bbolt maps its file, and writes beside the map. After each crash, with any seed, it opens, is
-// consistent, and has everything that was committed.
+// bbolt reads its file through mmap, but writes it with system calls. After each crash, with any seed,
+// the database opens, is consistent, and has everything that was committed.
 func TestRootBolt_survivesEveryCrash(t *testing.T) {
 	d := mounted(t, "-forget")
 	path := filepath.Join(d.Path, "db")
@@ -31,13 +31,13 @@ func TestRootBolt_survivesEveryCrash(t *testing.T) {
 		}
 		checkBolt(t, db, committed)
 		if seed == 0 {
-			syncDir(t, d, ".") // bbolt leaves that to its user
+			syncDir(t, d, ".") // bbolt does not sync the directory itself
 		}
 		for range 5 {
 			must(t, db.Update(func(tx *bolt.Tx) error { return putBolt(tx, committed) }))
 			committed++
 		}
-		// Nobody may rely on the data of a transaction that never ends.
+		// The data of an uncommitted transaction may be lost.
 		tx, err := db.Begin(true)
 		must(t, err)
 		must(t, putBolt(tx, committed))
@@ -118,7 +118,7 @@ func TestRootWAL_survivesEveryCrash(t *testing.T) {
 		}
 		if seed%5 == 4 {
 			first = max(first, stored-5)
-			must(t, log.DeleteRange(1, first-1)) // durable, as the stores are
+			must(t, log.DeleteRange(1, first-1)) // durable, like the stored entries
 		}
 		if seed%2 == 0 {
 			must(t, log.Close())

@@ -66,8 +66,7 @@ func (c *content) keep(off, n int64) error {
 // keepTail stores the contents that a truncation to size removes.
 func (c *content) keepTail(size int64) error { return c.keep(size, max(c.size-size, 0)) }
 
-// synced records that the present contents are durable. The kernel lets nobody write to a file
-// during its sync.
+// synced records that the current contents are durable. The kernel blocks writes to a file during its sync.
 func (c *content) synced() error {
 	info, err := c.f.Stat()
 	if err == nil {

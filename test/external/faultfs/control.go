@@ -34,7 +34,7 @@ func (d *disk) serve(in io.Reader, out io.Writer) error {
 	return lines.Err()
 }
 
-// errWords: a command has the wrong number of words.
+// errWords means that a command has the wrong number of arguments.
 var errWords = errors.New("see the package's documentation for what this command takes")
 
 // do performs one command.

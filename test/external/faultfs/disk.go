@@ -12,13 +12,13 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// errGone is the error of an operation on a mount that a crash has ended.
+// errGone is returned for an operation on a mount from before a crash.
 const errGone = syscall.EIO
 
 // disk is the state behind the mount. Every change to BACKING holds mu.
 type disk struct {
 	options
-	tree, grave string // below BACKING: the visible files, and unlinked files that may come back
+	tree, grave string // below BACKING: the visible files, and unlinked files that a crash may restore
 
 	mu      sync.Mutex
 	gen     int           // generation of the present mount; operations on older ones fail with errGone
@@ -30,7 +30,7 @@ type disk struct {
 
 	files map[uint64]*content // by inode: files with contents that a crash may lose
 	names []change            // changes of names that a crash may undo, in order
-	dug   int                 // number of graves used so far
+	dug   int                 // number of paths allocated for unlinked files so far
 }
 
 // options are the arguments of the command line.

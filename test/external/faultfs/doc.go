@@ -1,4 +1,4 @@
-// Command faultfs is a file system that delays, fails and forgets.
+// Command faultfs is a file system that injects delays, errors and the loss of unsynced data.
 //
 //	faultfs [-forget] [-strict-names] BACKING MOUNTPOINT
 //
@@ -9,14 +9,14 @@
 // programs. When standard input ends, or on SIGTERM or SIGINT, the program unmounts and exits.
 //
 //	delay sync|write DURATION     each operation of this kind takes that much longer
-//	hang sync|write|all [PATH]    operations of this kind hang; a killed process gets out
-//	hang-hard sync|write|all      the same, but a killed process does not get out
+//	hang sync|write|all [PATH]    operations of this kind hang; a killed process can exit
+//	hang-hard sync|write|all      the same, but a killed process cannot exit
 //	fail sync|write|name ERRNO [N [PATH]]  the next N (0: all) fail with EIO, ENOSPC, ...
 //	space BYTES|off               free space, as reported by statfs and used up by growth
 //	stop N                        the N-th change from now on, and all later ones, hang
 //	stopped                       whether that point was reached: true or false
 //	count                         changes and syncs since the start
-//	release                       end all faults; operations that hang go on
+//	release                       end all faults; hanging operations resume
 //	crash all|SEED                lose data, see below
 //
 // PATH limits a fault to that file, or to everything below that directory. It is relative to

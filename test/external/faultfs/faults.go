@@ -21,13 +21,13 @@ const (
 	kinds
 )
 
-// faults are the present faults, until release.
+// faults are the active faults. The release command clears them.
 type faults struct {
 	delays [kinds]time.Duration
 	hangs  []fault
 	fails  []fault
 	stopAt int64 // the operation with this count and all later changes hang; 0: never
-	still  bool  // that operation has come
+	still  bool  // that operation was reached
 	space  *int64
 }
 
@@ -35,7 +35,7 @@ type faults struct {
 type fault struct {
 	kinds [kinds]bool
 	below string        // "" means everything
-	hard  bool          // hang: even a killed process does not get out
+	hard  bool          // hang: keep blocking even if the process is killed
 	errno syscall.Errno // fail: the error
 	left  int           // fail: how many times; negative: always
 }
@@ -44,7 +44,7 @@ func (f fault) concerns(op operation) bool {
 	return f.kinds[op.kind] && (f.below == "" || op.path == f.below || strings.HasPrefix(op.path, f.below+"/"))
 }
 
-// reach records that the n-th operation has come.
+// reach records that the n-th operation has started.
 func (f *faults) reach(n int64) {
 	if f.stopAt > 0 && n >= f.stopAt {
 		f.still = true
@@ -160,7 +160,7 @@ func (f *faults) fit(size, off, n int64) (int64, syscall.Errno) {
 	return n, 0
 }
 
-// give returns freed space.
+// give adds freed bytes to the available space.
 func (f *faults) give(n int64) {
 	if f.space != nil {
 		*f.space += max(n, 0)

@@ -44,7 +44,7 @@ func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 		t.Errorf("a write took %v", got)
 	}
 	do(t, d, "release")
-	fastest := time.Hour // of ten: the machine may be busy
+	fastest := time.Hour // the best of ten, because the machine may be busy
 	for range 10 {
 		write(t, f, "x", 0)
 		fastest = min(fastest, took(f.Sync))
@@ -72,7 +72,7 @@ func TestRootHang_untilRelease(t *testing.T) {
 	must(t, within(t, "the sync after release", synced))
 }
 
-// A process that is killed during a hanging sync ends. With hang-hard it stays until release.
+// A process that is killed during a hanging sync exits. With hang-hard, it exits only after release.
 func TestRootHang_killedProcess(t *testing.T) {
 	for command, leaves := range map[string]bool{"hang": true, "hang-hard": false} {
 		t.Run(command, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestRootHang_killedProcess(t *testing.T) {
 	}
 }
 
-// settle waits until nothing happens on the disk any more.
+// settle waits until the disk is idle.
 func settle(t *testing.T, d *faultdisk.Disk) {
 	t.Helper()
 	last := int64(-1)
@@ -104,7 +104,7 @@ func settle(t *testing.T, d *faultdisk.Disk) {
 		must(t, err)
 		before := last
 		last = now
-		time.Sleep(50 * time.Millisecond) // between two looks
+		time.Sleep(50 * time.Millisecond) // the polling interval
 		return now == before
 	})
 }

@@ -25,7 +25,7 @@ func inner(h fs.FileHandle) fs.FileHandle {
 // PassthroughFd keeps the kernel from using BACKING directly.
 func (f *file) PassthroughFd() (int, bool) { return 0, false }
 
-// Ioctl would be another way to do so.
+// Ioctl is rejected, because it would also bypass the faults.
 func (f *file) Ioctl(context.Context, uint32, uint64, []byte, []byte) (int32, syscall.Errno) {
 	return 0, syscall.ENOTTY
 }

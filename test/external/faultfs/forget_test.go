@@ -79,7 +79,7 @@ func TestRootCrash_undoesTruncation(t *testing.T) {
 	if got := read(d, "f"); got != text {
 		t.Errorf("%d bytes, %.20q", len(got), got)
 	}
-	// The same by allocating and punching.
+	// Repeat with fallocate and hole punching.
 	f = open(t, d, "f", os.O_RDWR)
 	must(t, syscall.Fallocate(int(f.Fd()), 0, 0, 1<<20))
 	must(t, syscall.Fallocate(int(f.Fd()), allocKeepSize|allocPunch, 0, 8192))
@@ -162,7 +162,7 @@ func TestRootCrash_namesGoBack(t *testing.T) {
 	}
 }
 
-// A rename over another file has happened or not. The sync of the directory makes it durable,
+// A rename over another file is atomic. The sync of the directory makes it durable,
 // and the replaced file is gone.
 func TestRootCrash_renameIsAtomic(t *testing.T) {
 	outcomes := map[string]int{}

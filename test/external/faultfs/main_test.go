@@ -105,7 +105,7 @@ func syncDir(t *testing.T, d *faultdisk.Disk, dir string) {
 	must(t, f.Sync())
 }
 
-// within fails the test unless an event comes in time. The limit is only patience.
+// within waits for an event, and fails the test after a generous timeout.
 func within(t *testing.T, what string, event <-chan error) error {
 	t.Helper()
 	select {

@@ -81,7 +81,7 @@ func (d *disk) identify(path string) (subject, dir uint64, errno syscall.Errno) 
 	return st.Ino, above.Ino, 0
 }
 
-// unlink removes the name of a file. The file can come back.
+// unlink removes the name of a file. A crash can restore it.
 func (d *disk) unlink(path string) syscall.Errno {
 	subject, dir, errno := d.identify(path)
 	if errno != 0 {
@@ -116,13 +116,13 @@ func freedBy(path string) int64 {
 	return st.Size
 }
 
-// dig returns a new place for an unlinked file.
+// dig returns an unused path at which to keep an unlinked file.
 func (d *disk) dig() string {
 	d.dug++
 	return filepath.Join(d.grave, fmt.Sprint(d.dug))
 }
 
-// bury removes a file that cannot come back.
+// bury deletes an unlinked file once a crash can no longer restore it.
 func (d *disk) bury(grave string, ino uint64) {
 	var st syscall.Stat_t
 	last := syscall.Lstat(grave, &st) == nil && st.Nlink == 1

@@ -10,7 +10,7 @@ import (
 // victimWord makes the test binary a program that writes and syncs a file.
 const victimWord = "victim"
 
-// victim writes and syncs without end. It prints a line before each sync.
+// victim writes and syncs in an endless loop. It prints a line before each sync.
 func victim(args []string) int {
 	f, err := os.OpenFile(args[0], os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -30,7 +30,7 @@ func victim(args []string) int {
 	}
 }
 
-// startVictim starts a victim. The channel gets its end.
+// startVictim starts a victim process. The channel receives its exit status.
 func startVictim(t *testing.T, path string) (*exec.Cmd, <-chan error) {
 	t.Helper()
 	self, err := os.Executable()
@@ -39,6 +39,6 @@ func startVictim(t *testing.T, path string) (*exec.Cmd, <-chan error) {
 	must(t, cmd.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	t.Cleanup(func() { _ = cmd.Process.Kill() }) // it may have ended
+	t.Cleanup(func() { _ = cmd.Process.Kill() }) // it may have exited
 	return cmd, ended
 }

@@ -29,11 +29,11 @@ var compare = flag.Bool("grpc-go", false, "test grpc-go's own server too, and pr
 // tolerated lists the rules that the server breaks, with the reason. grpc-go's server breaks all of them,
 // and 17 more.
 var tolerated = map[string]string{
-	// The suite sends requests that are no gRPC. They are answered at once, before the rest comes.
+	// The suite sends non-gRPC requests. The server responds before the rest of the request arrives.
 	"generic/2: Sends a WINDOW_UPDATE frame on half-closed (remote) stream":                                           "answered before",
 	"generic/2: Sends a PRIORITY frame on half-closed (remote) stream":                                                "answered before",
 	"http2/6.9.1: Sends multiple WINDOW_UPDATE frames increasing the flow control window to above 2^31-1 on a stream": "answered before",
-	// Data for a call that has ended is ignored: a client may have sent it before it knew.
+	// Data for a finished call is ignored, because it may have been in flight already.
 	"http2/5.1: half closed (remote): Sends a DATA frame":                                              "ignored",
 	"http2/5.1: closed: Sends a DATA frame after sending RST_STREAM frame":                             "ignored",
 	"http2/5.1: closed: Sends a DATA frame":                                                            "ignored",
@@ -43,8 +43,8 @@ var tolerated = map[string]string{
 	`http2/8.1.2.6: Sends a HEADERS frame with the "content-length" header field which does not equal the sum of the multiple DATA frames payload length`: "not needed",
 }
 
-// attempts is how often a rule has to be broken. The suite waits one second for an answer, and a busy
-// machine may take longer once.
+// attempts is how many times a case must fail to count. The suite waits only one second for a response,
+// which a busy machine can occasionally exceed.
 const attempts = 3
 
 func TestServer_keepsTheStandards(t *testing.T) {

@@ -18,7 +18,7 @@ type conclaveStore struct {
 	queue []*kv.Changes
 }
 
-// openConclave opens or makes the state file of that path.
+// openConclave opens or creates the state file at a path.
 func openConclave(path string) (*conclaveStore, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true})
 	if err != nil {
@@ -28,8 +28,7 @@ func openConclave(path string) (*conclaveStore, error) {
 	return s, s.load()
 }
 
-// load forgets what is in memory. The options are small, so that few requests
-// reach their limits.
+// load discards the in-memory state and reloads it. The limits are low, so that a few requests reach them.
 func (s *conclaveStore) load() error {
 	return s.db.View(func(tx *bbolt.Tx) (err error) {
 		s.kv, err = kv.Open(s.db, tx, kv.Options{PruneStep: 5, MaxInline: 30, HashCompactions: true})
@@ -55,7 +54,7 @@ func (s *conclaveStore) do(req proto.Message) (resp proto.Message, err error) {
 		resp, err = b.Txn(q, kv.Full)
 	case *pb.CompactionRequest:
 		s.freeze(b)
-		if err := s.prune(); err != nil { // etcd has finished the one before
+		if err := s.prune(); err != nil { // etcd has already finished the previous compaction
 			return nil, err
 		}
 		b = s.kv.NewBatch()

@@ -14,14 +14,14 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// How much is compared: this many requests for each seed. Hashes are compared
-// at every readable revision, so their number grows with the square.
+// The size of the test: the number of requests for each seed. Hashes are compared at every readable
+// revision, so the cost grows quadratically.
 const (
 	seeds    = 20
 	requestN = 150
 )
 
-// A pair is both stores, which get the same requests.
+// A pair holds both stores, which receive the same requests.
 type pair struct {
 	t        *testing.T
 	etcd     *etcdStore
@@ -55,9 +55,9 @@ func compareStores(t *testing.T, seed uint64) {
 		req := chance.write()
 		p.write(req)
 		if _, ok := req.(*pb.CompactionRequest); ok {
-			p.hashes() // while nothing or little was removed
+			p.hashes() // before the compaction has pruned much
 		}
-		if chance.rnd.IntN(4) == 0 { // it may have been asked for, or not
+		if chance.rnd.IntN(4) == 0 { // the compaction's hash is computed only sometimes
 			p.must(conclave.hash())
 		}
 		if chance.rnd.IntN(3) == 0 {
@@ -110,7 +110,7 @@ func (p *pair) write(req proto.Message) {
 	p.lines = append(p.lines, line)
 }
 
-// same fails the test unless both stores give the same answer.
+// same fails the test unless both stores return the same response.
 func (p *pair) same(req proto.Message) {
 	p.t.Helper()
 	want, wantErr := p.etcd.do(req)
@@ -134,8 +134,8 @@ func (p *pair) hash(rev int64) (got kv.Hash, ok bool) {
 	return got, err == nil
 }
 
-// hashes compares the hash of every revision: etcd answers for those that can be read,
-// and for the last compactions.
+// hashes compares the hash of every revision. etcd has hashes for the readable revisions and for the
+// latest compactions.
 func (p *pair) hashes() {
 	p.t.Helper()
 	line := &p.lines[len(p.lines)-1]

@@ -26,7 +26,7 @@ type etcdStore struct {
 	lessor  lease.Lessor
 }
 
-// openEtcd opens or makes the state file of that path.
+// openEtcd opens or creates the state file at a path.
 func openEtcd(path string) *etcdStore {
 	cfg := backend.DefaultBackendConfig(zap.NewNop())
 	cfg.Path = path
@@ -76,7 +76,7 @@ func (s *etcdStore) hash(rev int64) (kv.Hash, error) {
 	return kv.Hash{Sum: h.Hash, Revision: h.Revision, CompactRev: h.CompactRevision, CurrentRev: current}, sameError(err)
 }
 
-// sameError gives kv's name to an error of etcd's.
+// sameError maps an etcd error to its equivalent in package kv.
 func sameError(err error) error {
 	for theirs, ours := range map[error]error{
 		mvcc.ErrCompacted:         kv.ErrCompacted,

@@ -46,7 +46,7 @@ func newGoldenLine(req proto.Message, rev int64) (goldenLine, error) {
 	return l, err
 }
 
-// sorted is the message as JSON in one form only: protojson's spacing is random.
+// sorted returns a message as canonical JSON, because protojson randomizes whitespace.
 func sorted(m proto.Message) ([]byte, error) {
 	text, err := protojson.Marshal(m)
 	if err != nil {

@@ -9,11 +9,11 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// unstable is the number of elements from which on Go's sort.Sort, and so the
-// order that etcd gives to equal elements, is unstable.
+// unstable is the length at which sort.Sort stops being stable, so that etcd's order of equal elements
+// becomes unpredictable.
 const unstable = 12
 
-// A requests makes random requests on few keys, so that they meet each other.
+// requests generates random requests. It uses few keys, so that the requests overlap.
 type requests struct {
 	rnd  *rand.Rand
 	keys int
@@ -24,7 +24,7 @@ func (r *requests) key() []byte { return fmt.Appendf(nil, "k%03d", r.rnd.IntN(r.
 
 func (r *requests) value() []byte { return []byte(strings.Repeat("v", r.rnd.IntN(60))) }
 
-// span is one key, a range (which may be empty), or an open end.
+// span returns a single key, a possibly empty range, or an open-ended range.
 func (r *requests) span() (key, end []byte) {
 	switch r.rnd.IntN(6) {
 	case 0:
@@ -37,7 +37,7 @@ func (r *requests) span() (key, end []byte) {
 	return r.key(), nil
 }
 
-// write is a request that changes the store, unless it is refused.
+// write returns a request that changes the store, unless it is rejected.
 func (r *requests) write() proto.Message {
 	switch n := r.rnd.IntN(100); {
 	case n < 45:
@@ -55,7 +55,7 @@ func (r *requests) write() proto.Message {
 	}
 	q := &pb.CompactionRequest{Revision: r.rev() - r.rnd.Int64N(12) + 1}
 	if q.Revision == 0 {
-		q.Revision = 1 // after one at 0, etcd's hash of the newest revision is always that of 0
+		q.Revision = 1 // after a compaction at 0, etcd's hash of the newest revision is always that of 0
 	}
 	return q
 }
@@ -83,7 +83,7 @@ func (r *requests) rangeRequest() *pb.RangeRequest {
 	return q
 }
 
-// put names lease 1, which nobody granted, now and then.
+// put returns a put, which sometimes refers to the nonexistent lease 1.
 func (r *requests) put() *pb.PutRequest {
 	q := &pb.PutRequest{Key: r.key(), PrevKv: r.rnd.IntN(3) == 0}
 	switch r.rnd.IntN(10) {
@@ -127,8 +127,7 @@ func (r *requests) compare() *pb.Compare {
 	return c
 }
 
-// putOnce makes puts of keys that are not in done; none if chance names one
-// that is.
+// putOnce returns a generator of puts. The generator returns nil if its random key is already in done.
 func (r *requests) putOnce(done map[string]bool) func() *pb.RequestOp {
 	return func() *pb.RequestOp {
 		q := r.put()
@@ -140,7 +139,7 @@ func (r *requests) putOnce(done map[string]bool) func() *pb.RequestOp {
 	}
 }
 
-// txn nests to the given depth. write makes its writes, of any depth.
+// txn returns a transaction nested to the given depth. write generates the writes at every level.
 func (r *requests) txn(depth int, write func() *pb.RequestOp) *pb.TxnRequest {
 	q := &pb.TxnRequest{}
 	for range r.rnd.IntN(3) {

@@ -30,7 +30,7 @@ const (
 // callTimeout is short, so that clients keep sending requests to a member that is paused or isolated.
 const callTimeout = 500 * time.Millisecond
 
-// errIncomplete: a history has no violation, but lacks something that its checker must examine.
+// errIncomplete means that a history has no violation, but lacks something that its checker must examine.
 var errIncomplete = errors.New("the history is incomplete")
 
 // TestCoordination checks locks, leases and permissions under each fault.
@@ -53,7 +53,7 @@ func runCoordination(t *testing.T, r *round) {
 	c := rig.Start(t, o)
 	s := startScene(t, c)
 	defer s.stop()
-	// The fault finds leases with and without renewals that only the leader knows.
+	// When the fault begins, some leases have renewals that only the leader knows of, and others have none.
 	sleep(t.Context().Done(), time.Duration(1000+r.choose(2, 1000))*time.Millisecond)
 	r.inject(t, c)
 	s.record(func(h *coordinationHistory) { h.Healed = s.now() })
@@ -100,7 +100,7 @@ func (h *coordinationHistory) check() map[string]error {
 	}
 }
 
-// A scene is the running clients of one round. They use gRPC directly, because etcd's client
+// A scene holds the running clients of one round. They use gRPC directly, because etcd's client
 // repeats some requests.
 type scene struct {
 	ctx     context.Context

@@ -278,7 +278,7 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 	state, _ := model.NewReplay(h.Log).StateForRevision(1)
 	var sent int64
 	ops := []porcupine.Operation{}
-	open := 0 // those from open on have no end yet
+	open := 0 // ops[open:] have no return time yet
 	for _, request := range h.Log {
 		before := state
 		state, _ = state.Step(request)

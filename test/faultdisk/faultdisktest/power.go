@@ -34,7 +34,7 @@ func Forgetful(t *testing.T, top string) *faultdisk.Disk {
 	return disk
 }
 
-// LosePower makes the disk lose them.
+// LosePower discards the disk's unsynced writes.
 func LosePower(t *testing.T, disk *faultdisk.Disk) {
 	t.Helper()
 	if _, err := disk.Do("crash", "all"); err != nil {

@@ -102,10 +102,10 @@ func (f Fault) Available() error {
 	return nil
 }
 
-// errMissed: the fault had no effect this time, and the cluster is intact.
+// errMissed means that the fault had no effect this time, and the cluster is intact.
 var errMissed = errors.New("the fault had no effect")
 
-// attempts is how often a fault is tried whose effect depends on timing.
+// attempts limits the tries of a fault whose effect depends on timing.
 const attempts = 5
 
 // Inject injects the fault once, verifies that it took effect, heals it, and waits until all members
@@ -132,7 +132,7 @@ func (c *Cluster) Inject(ctx context.Context) error {
 	}
 }
 
-// hold lets a fault last.
+// hold waits while a fault is active.
 func (c *Cluster) hold(ctx context.Context) error {
 	return sleep(ctx, max(c.o.Hold, time.Duration(300+c.random.IntN(500))*time.Millisecond))
 }

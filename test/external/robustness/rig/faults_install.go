@@ -116,7 +116,7 @@ func (c *Cluster) stallTransfer(ctx context.Context, m *member) error {
 	return errors.Join(m.awaitFile(ctx, received), sleep(ctx, 50*time.Millisecond))
 }
 
-// stallSwap starts a member, and returns when its disk has stopped between the two ends of the swap.
+// stallSwap starts a member, and returns when its disk hangs in the middle of the database swap.
 func (c *Cluster) stallSwap(ctx context.Context, m *member) error {
 	// The delay lets the polling see the intent before the following steps.
 	if err := errors.Join(m.tell("delay", "sync", 40*time.Millisecond), launch(m)); err != nil {

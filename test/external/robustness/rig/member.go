@@ -144,7 +144,7 @@ func (m *member) stop() error {
 	return nil
 }
 
-// awaitExit waits until the process exits by itself. It calls meanwhile between the checks.
+// awaitExit waits until the process exits on its own. It calls meanwhile between the checks.
 func (m *member) awaitExit(ctx context.Context, meanwhile func(context.Context)) error {
 	m.down = true
 	return await(ctx, m.Name+" to exit", func(ctx context.Context) error {
