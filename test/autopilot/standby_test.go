@@ -19,7 +19,7 @@ func TestStandby_countsAsStarted(t *testing.T) {
 	g.start("m2")
 	g.awaitLog("m2", "the leader's discovery does not list")
 	if wait.Passed(g.host("m2").Daemon.Started()) {
-		t.Error("m2 counts as started, although the cluster has a place for it")
+		t.Error("m2 reported that it has started, although it is still to become a member")
 	}
 
 	g.list("m1 m2 m3 m4")

@@ -21,7 +21,7 @@ func TestReference_diagram(t *testing.T) {
 		}
 	}
 	if have, err := os.ReadFile(path); err != nil || !bytes.Equal(have, picture) {
-		t.Errorf("docs/architecture.svg is not what the floor plan says: run make reference (%v)", err)
+		t.Errorf("docs/architecture.svg is out of date: run make reference (%v)", err)
 	}
 }
 

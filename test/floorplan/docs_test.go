@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestPackages_areDocumented(t *testing.T) { report(t, badDocs(house(t))) }
+func TestPackages_areDocumented(t *testing.T) { report(t, badDocs(moduleSources(t))) }
 
 // badDocs lists packages whose doc.go is missing or says too little.
 func badDocs(sources []source) []string {
@@ -58,7 +58,7 @@ func TestBadDocs_found(t *testing.T) {
 		"member/doc.go: say which goroutines", "web/doc.go: begin the package comment", "internal/x/doc.go with a package comment is missing")
 }
 
-func TestPackages_nameTheirFiles(t *testing.T) { report(t, badFileLists(house(t))) }
+func TestPackages_nameTheirFiles(t *testing.T) { report(t, badFileLists(moduleSources(t))) }
 
 // badFileLists finds the names in the "Files" section of a doc.go that match no file of its package.
 func badFileLists(sources []source) (bad []string) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestFence_keepsClockChanceNetworkOut(t *testing.T) { report(t, badFence(house(t))) }
+func TestFence_keepsClockChanceNetworkOut(t *testing.T) { report(t, badFence(moduleSources(t))) }
 
 // badFence lists the imports and go statements that could make members apply the same log with different results.
 func badFence(sources []source) []string {
@@ -17,7 +17,7 @@ func badFence(sources []source) []string {
 		}
 		for _, path := range s.imports() {
 			if isOutside(path) {
-				bad = append(bad, fmt.Sprintf("%s imports %q: %s decides what agreed commands mean, and every member must decide alike; "+
+				bad = append(bad, fmt.Sprintf("%s imports %q: %s applies committed entries, so it must be deterministic; "+
 					"do it before the log (member, auth/token or pki) and put the result into the command", s.name, path, s.dir()))
 			}
 		}
@@ -56,7 +56,7 @@ func TestBadFence_found(t *testing.T) {
 	})), `auth/a.go imports "net/http"`, "kv/a.go:4 starts a goroutine", `kv/b.go imports "time"`, `kv/b.go imports "math/rand/v2"`)
 }
 
-func TestLogger_builtOnlyAtTheTop(t *testing.T) { report(t, badLoggers(house(t))) }
+func TestLogger_builtOnlyAtTheTop(t *testing.T) { report(t, badLoggers(moduleSources(t))) }
 
 // badLoggers lists code that creates a logger instead of accepting one. cmd, embed,
 // internal/base/logging and test-only code are exempt.

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestFuzzTargets_runMutations(t *testing.T) { report(t, badFuzzTargets(house(t))) }
+func TestFuzzTargets_runMutations(t *testing.T) { report(t, badFuzzTargets(moduleSources(t))) }
 
 // badFuzzTargets lists the fuzz targets that a plain go test would run only on their seeds.
 func badFuzzTargets(sources []source) []string {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestHeaders_hideNoStatement(t *testing.T) { report(t, badHeaders(house(t))) }
+func TestHeaders_hideNoStatement(t *testing.T) { report(t, badHeaders(moduleSources(t))) }
 
 // badHeaders lists the if and switch headers outside of tests whose initial statement assigns nothing that
 // the conditions use. A reader easily misses that such a statement always runs.

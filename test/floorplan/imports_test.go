@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func TestImports_followFloorPlan(t *testing.T) { report(t, badImports(house(t))) }
+func TestImports_followFloorPlan(t *testing.T) { report(t, badImports(moduleSources(t))) }
 
-func TestImports_enterByTheirDoor(t *testing.T) { report(t, badDoors(house(t))) }
+func TestImports_enterByTheirDoor(t *testing.T) { report(t, badDoors(moduleSources(t))) }
 
 // areaOf returns the area that a package directory belongs to.
 func areaOf(dir string) string {
@@ -101,7 +101,7 @@ func TestPlan_namesExistingPackages(t *testing.T) {
 		names = append(names, d.packages...)
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(house(t), func(s source) bool { return anyCovers([]string{name}, s.dir()) || areaOf(s.dir()) == name }) {
+		if !slices.ContainsFunc(moduleSources(t), func(s source) bool { return anyCovers([]string{name}, s.dir()) || areaOf(s.dir()) == name }) {
 			t.Errorf("plan_test.go names %s, which does not exist", name)
 		}
 	}

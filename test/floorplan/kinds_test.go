@@ -25,7 +25,7 @@ var kinds = map[string]uint32{
 	"Snapshot": 0x1000005, "SnapshotChunk": 0x1000006, "SnapshotEnd": 0x1000007, "SnapshotCompare": 0x1000008,
 }
 
-func TestKinds_keepTheirNumbers(t *testing.T) { report(t, badKinds(house(t), kinds)) }
+func TestKinds_keepTheirNumbers(t *testing.T) { report(t, badKinds(moduleSources(t), kinds)) }
 
 // badKinds lists the mesh.Kind constants that differ from want, are not literals, are declared twice, or are missing.
 func badKinds(sources []source, want map[string]uint32) []string {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestLogLines_haveEachKeyOnce(t *testing.T) { report(t, badLogKeys(house(t))) }
+func TestLogLines_haveEachKeyOnce(t *testing.T) { report(t, badLogKeys(moduleSources(t))) }
 
 // logKeys appear in every log line. fieldMethods are the logger's methods that add a field.
 var (
@@ -27,7 +27,7 @@ func badLogKeys(sources []source) (out []string) {
 				return true
 			}
 			twice := func(key string) {
-				out = append(out, fmt.Sprintf("%s: a log line has the key %q twice; name the field by what it is of", s.line(call.Pos()), key))
+				out = append(out, fmt.Sprintf("%s: a log line has the key %q twice; use a more specific field name", s.line(call.Pos()), key))
 			}
 			if key := fieldKey(call); slices.Contains(logKeys, key) && slices.Contains(fieldMethods, method(call)) {
 				twice(key)

@@ -9,7 +9,7 @@ import (
 
 // docs/reference/security.md promises that proxy variables are ignored. Go's default HTTP client and every
 // gRPC client use them unless told otherwise.
-func TestClients_ignoreProxyVariables(t *testing.T) { report(t, proxyUsers(house(t))) }
+func TestClients_ignoreProxyVariables(t *testing.T) { report(t, proxyUsers(moduleSources(t))) }
 
 // loopbackOnly are the packages whose clients connect only to loopback, for which Go uses no proxy.
 var loopbackOnly = map[string]bool{"cmd/conclave/dev": true}

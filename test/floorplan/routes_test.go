@@ -26,7 +26,7 @@ var (
 
 func TestRoutes_lead(t *testing.T) {
 	declared := map[string][]string{}
-	for _, s := range house(t) {
+	for _, s := range moduleSources(t) {
 		declared[s.name] = declarations(s)
 	}
 	for name, heading := range guides {

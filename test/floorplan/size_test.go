@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestSizes_stayReadable(t *testing.T) { report(t, badSizes(house(t))) }
+func TestSizes_stayReadable(t *testing.T) { report(t, badSizes(moduleSources(t))) }
 
 // badSizes lists the files above maxFileLines, and the product's functions above maxFuncLines.
 func badSizes(sources []source) (bad []string) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestTags_leaveNothingUnchecked(t *testing.T) { report(t, badTags(house(t))) }
+func TestTags_leaveNothingUnchecked(t *testing.T) { report(t, badTags(moduleSources(t))) }
 
 // badTags lists the files whose build constraints hide them from the linter, which runs once, on Linux
 // and with the tag interop. make race sets the tag race.

@@ -45,18 +45,18 @@ func (s source) line(pos token.Pos) string {
 	return s.name + ":" + strconv.Itoa(s.set.Position(pos).Line)
 }
 
-// house returns every Go file of this module. Callers must not modify the result.
-func house(t *testing.T) []source {
+// moduleSources returns every Go file of this module. Callers must not modify the result.
+func moduleSources(t *testing.T) []source {
 	t.Helper()
-	sources, err := readHouse()
+	sources, err := readModuleSources()
 	if err != nil {
 		t.Fatalf("read the module: %v", err)
 	}
 	return sources
 }
 
-// readHouse reads the files once for all tests.
-var readHouse = sync.OnceValues(func() ([]source, error) {
+// readModuleSources reads the files once for all tests.
+var readModuleSources = sync.OnceValues(func() ([]source, error) {
 	var sources []source
 	root := filepath.Join("..", "..")
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
@@ -165,7 +165,7 @@ func expect(t *testing.T, got []string, want ...string) {
 	}
 	for i := range want {
 		if !strings.Contains(got[i], want[i]) {
-			t.Errorf("violation %q does not hold %q", got[i], want[i])
+			t.Errorf("violation %q does not contain %q", got[i], want[i])
 		}
 	}
 }

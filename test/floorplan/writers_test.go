@@ -13,7 +13,7 @@ var rawWriters = map[string]string{
 }
 
 // A write that bypasses the digests makes an intact file look damaged at the next start.
-func TestWriters_useDigests(t *testing.T) { report(t, badWriters(house(t), rawWriters)) }
+func TestWriters_useDigests(t *testing.T) { report(t, badWriters(moduleSources(t), rawWriters)) }
 
 // badWriters lists the calls of bbolt's write methods outside package digest. It recognizes them by name
 // and number of arguments, in the files that import bbolt.

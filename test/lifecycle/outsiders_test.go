@@ -27,13 +27,13 @@ func (m *model) mayStart(h *host) bool {
 	}
 	// With autopilot, a removed member responds as a host without data.
 	empty := m.all(func(o *host) bool { return (o == h || o.started) && (o.data == blank || (m.autopilot && !o.member)) })
-	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFound(o, empty) })
+	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFormCluster(o, empty) })
 }
 
-// mayFound reports whether h may form a cluster while the empty hosts run. With a host record, all hosts
+// mayFormCluster reports whether h may form a cluster while the empty hosts run. With a host record, all hosts
 // that h lists or has recorded must be empty. Otherwise it only needs enough empty hosts without a
 // record.
-func (m *model) mayFound(h *host, empty []*host) bool {
+func (m *model) mayFormCluster(h *host, empty []*host) bool {
 	listed := h.planned
 	founders := len(h.planned)/2 + 1
 	switch {

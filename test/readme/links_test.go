@@ -65,7 +65,7 @@ func TestDocs_linksLeadSomewhere(t *testing.T) {
 				to = filepath.Join(filepath.Dir(from), path)
 			}
 			if _, err := os.Stat(to); err != nil {
-				t.Errorf("%s links to %s, which is not there", name, found[1])
+				t.Errorf("%s links to %s, which does not exist", name, found[1])
 				continue
 			}
 			if anchor != "" && !slices.Contains(anchors(page(t, to)), anchor) {

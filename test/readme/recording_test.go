@@ -17,13 +17,13 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-var recordTo = flag.String("recording", "", "file that TestRecording writes what the README shows into, as a moving picture")
+var recordTo = flag.String("recording", "", "file to which TestRecording writes the README's animation")
 
 // home replaces the recording's temporary directory in the image.
 const home = "/home/me"
 
-// said is a line of terminal output, with the time at which it appeared.
-type said struct {
+// outputLine is a line of terminal output, with the time at which it appeared.
+type outputLine struct {
 	at   time.Duration
 	text string
 }
@@ -31,7 +31,7 @@ type said struct {
 // terminal is one of the two windows.
 type terminal struct {
 	title string
-	lines []said
+	lines []outputLine
 }
 
 // TestRecording runs the README's first commands in real time.
@@ -44,7 +44,7 @@ func TestRecording(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // dev saves a context
 	began := time.Now()
 	show := func(w *terminal, text string) {
-		w.lines = append(w.lines, said{time.Since(began), strings.ReplaceAll(text, dir, home)})
+		w.lines = append(w.lines, outputLine{time.Since(began), strings.ReplaceAll(text, dir, home)})
 	}
 	server := &terminal{title: "first terminal"}
 	client := &terminal{title: "second terminal"}

@@ -83,7 +83,7 @@ func TestRestoreFrom_rollback(t *testing.T) {
 		}
 		testkit.UntilNoError(t, time.Minute, "both branches", func() error {
 			if _, err := preview(""); !errors.As(err, &ambiguous) || len(ambiguous.Selectors) != 2 {
-				return fmt.Errorf("no choice between two: %w", err)
+				return fmt.Errorf("want a choice between two branches, got: %w", err)
 			}
 			for _, selector := range ambiguous.Selectors {
 				facts, err := preview(selector)

@@ -63,7 +63,7 @@ func (s *server) writeKeys() {
 	put("a/3", "again")
 	s.must(s.transaction())
 	if at := remove("a/4"); at != compactedTo {
-		s.t.Fatalf("the deletion is at revision %d, and %d is written down", at, compactedTo)
+		s.t.Fatalf("the deletion is at revision %d, want %d", at, compactedTo)
 	}
 	put("a/2", "back")
 	put("a/4", "back")
@@ -89,7 +89,7 @@ func (s *server) transaction() error {
 		Then(clientv3.OpPut("t/outer", "yes"), inner, clientv3.OpPut("t/gone2", "x"), clientv3.OpGet("t/outer")).
 		Else(clientv3.OpPut("t/outer", "no")).Commit()
 	if err == nil && !resp.Succeeded {
-		err = errors.New("the transaction went the other way")
+		err = errors.New("the transaction took the wrong branch")
 	}
 	return err
 }

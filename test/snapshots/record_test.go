@@ -23,7 +23,7 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-var record = flag.Bool("record", false, "write testdata anew")
+var record = flag.Bool("record", false, "regenerate testdata")
 
 // forms lists the output formats of `etcdutl snapshot status`.
 var forms = []string{"simple", "json", "table", "fields"}
@@ -37,7 +37,7 @@ func TestRecord_history(t *testing.T) {
 		t.Run(minor, func(t *testing.T) {
 			server := startServer(t, filepath.Join("..", "..", "bin", programs))
 			server.write()
-			r := server.ask()
+			r := server.queryState()
 			data := server.save()
 			r.Status = status(t, data)
 			keep(t, minor, r, data)
@@ -62,7 +62,7 @@ func startServer(t *testing.T, programs string) *server {
 	c.Program = program
 	m.Name = "old"
 	if _, err := os.Stat(program); err != nil {
-		t.Fatalf("%v; make record T=snapshots gets it", err)
+		t.Fatalf("%v; fetch it with make record T=snapshots", err)
 	}
 	m.Launch("--log-level", "error")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -77,8 +77,8 @@ func (s *server) must(err error) {
 	}
 }
 
-// ask queries the server's state.
-func (s *server) ask() (r recording) {
+// queryState queries the server's state.
+func (s *server) queryState() (r recording) {
 	s.t.Helper()
 	st, err := s.client.Status(s.ctx, s.endpoint)
 	s.must(err)
@@ -165,9 +165,9 @@ func keep(t *testing.T, minor string, r recording, data []byte) {
 		t.Fatal(err)
 	}
 	_, err = w.Write(data)
-	err = errors.Join(err, w.Close(), os.MkdirAll(place(minor), 0o755))
+	err = errors.Join(err, w.Close(), os.MkdirAll(testdataDir(minor), 0o755))
 	for name, content := range map[string][]byte{"recording.json": append(text, '\n'), "snapshot.db.gz": packed.Bytes()} {
-		err = errors.Join(err, os.WriteFile(filepath.Join(place(minor), name), content, 0o644))
+		err = errors.Join(err, os.WriteFile(filepath.Join(testdataDir(minor), name), content, 0o644))
 	}
 	if err != nil {
 		t.Fatal(err)

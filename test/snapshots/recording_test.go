@@ -106,20 +106,20 @@ func sortLeases(all []lease) {
 	slices.SortFunc(all, func(a, b lease) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// place returns the testdata directory of an etcd minor version.
-func place(minor string) string { return filepath.Join("testdata", "etcd-"+minor) }
+// testdataDir returns the testdata directory of an etcd minor version.
+func testdataDir(minor string) string { return filepath.Join("testdata", "etcd-"+minor) }
 
 // load returns a recording, and the path of a temporary copy of its snapshot.
 func load(t *testing.T, minor string) (r recording, file string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(place(minor), "recording.json"))
+	text, err := os.ReadFile(filepath.Join(testdataDir(minor), "recording.json"))
 	if err == nil {
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	data := testkit.Gunzip(t, filepath.Join(place(minor), "snapshot.db.gz"))
+	data := testkit.Gunzip(t, filepath.Join(testdataDir(minor), "snapshot.db.gz"))
 	file = filepath.Join(t.TempDir(), fmt.Sprintf("etcd-%s.db", minor))
 	if err := os.WriteFile(file, data, 0o600); err != nil {
 		t.Fatal(err)

@@ -51,7 +51,7 @@ func TestRestore_ofRealEtcd(t *testing.T) {
 				}
 				m.Launch()
 				m.AwaitReady()
-				newAsker(t, m, r).goOn()
+				newAsker(t, m, r).checkNewWrites()
 			})
 		})
 	}
@@ -79,15 +79,15 @@ func (r recording) state(revision int64) []keyValue {
 	return out
 }
 
-// asker compares a restored member with a recording.
-type asker struct {
+// verifier compares a restored member with a recording.
+type verifier struct {
 	t      *testing.T
 	ctx    context.Context
 	r      recording
 	client *clientv3.Client
 }
 
-func newAsker(t *testing.T, m *testcluster.Member, r recording) asker {
+func newAsker(t *testing.T, m *testcluster.Member, r recording) verifier {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -95,10 +95,10 @@ func newAsker(t *testing.T, m *testcluster.Member, r recording) asker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return asker{t, ctx, r, client}
+	return verifier{t, ctx, r, client}
 }
 
-func (a asker) compareAll() {
+func (a verifier) compareAll() {
 	a.t.Helper()
 	a.hashes()
 	a.keys()
@@ -114,7 +114,7 @@ func (a asker) compareAll() {
 	}
 }
 
-func (a asker) hashes() {
+func (a verifier) hashes() {
 	a.t.Helper()
 	if len(a.r.Hashes) < 2 || a.r.Hashes[0].Revision != a.r.Revision {
 		a.t.Fatalf("hashes %+v of revision %d", a.r.Hashes, a.r.Revision)
@@ -131,7 +131,7 @@ func (a asker) hashes() {
 }
 
 // keys compares every readable revision, and checks that reading a compacted one fails.
-func (a asker) keys() {
+func (a verifier) keys() {
 	a.t.Helper()
 	for revision := a.r.Compacted; revision <= a.r.Revision; revision++ {
 		got, err := a.client.Get(a.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(revision))
@@ -151,7 +151,7 @@ func (a asker) keys() {
 }
 
 // events compares the history that a watch replays.
-func (a asker) events() {
+func (a verifier) events() {
 	a.t.Helper()
 	var got []event
 	watch := a.client.Watch(a.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(a.r.Compacted+1))
@@ -169,7 +169,7 @@ func (a asker) events() {
 
 // leases checks that the leases exist with their keys and granted TTLs. A remaining TTL is reduced only
 // by the member's uptime; a new leader adds up to two seconds.
-func (a asker) leases() {
+func (a verifier) leases() {
 	a.t.Helper()
 	list, err := a.client.Leases(a.ctx)
 	if err != nil {
@@ -192,8 +192,8 @@ func (a asker) leases() {
 	}
 }
 
-// goOn checks that a new write gets the next revision, and that revoking a lease deletes its keys.
-func (a asker) goOn() {
+// checkNewWrites checks that a new write gets the next revision, and that revoking a lease deletes its keys.
+func (a verifier) checkNewWrites() {
 	a.t.Helper()
 	put, err := a.client.Put(a.ctx, "a/0", "later")
 	if err != nil || put.Header.Revision != a.r.Revision+1 {
@@ -205,7 +205,7 @@ func (a asker) goOn() {
 	}
 	for _, key := range many.Keys {
 		if got, err := a.client.Get(a.ctx, string(key)); err != nil || len(got.Kvs) != 0 {
-			a.t.Errorf("key %q after the end of its lease: %v, %v", key, got, err)
+			a.t.Errorf("key %q after its lease was revoked: %v, %v", key, got, err)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (h *holder) renew() {
 		h.t.Fatal(err)
 	}
 	old := h.client.Load()
-	resp, err := conclavepb.NewPKIClient(old.ActiveConnection()).Issue(within(h.t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
+	resp, err := conclavepb.NewPKIClient(old.ActiveConnection()).Issue(testContext(h.t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func (h *holder) write(ctx context.Context, name string, writes *atomic.Int64) {
 		_, err := h.client.Load().Put(once, name, "")
 		cancel()
 		if err != nil {
-			h.t.Errorf("write of %s, after %d of all: %v", name, writes.Load(), err)
+			h.t.Errorf("write of %s failed after %d writes in total: %v", name, writes.Load(), err)
 			return
 		}
 		writes.Add(1)
@@ -97,7 +97,7 @@ func (h *holder) write(ctx context.Context, name string, writes *atomic.Int64) {
 
 // settled returns an error unless every member has a host key, and a certificate of the newest CAs.
 func (h *holder) settled() error {
-	trust, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).Trust(within(h.t), &conclavepb.TrustRequest{})
+	trust, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).Trust(testContext(h.t), &conclavepb.TrustRequest{})
 	for _, m := range trust.GetMembers() {
 		if !m.GetHostKey() || m.GetGeneration() != uint64(len(trust.GetCas())) {
 			return fmt.Errorf("%v", trust)
@@ -110,7 +110,7 @@ func (h *holder) settled() error {
 func (h *holder) awaitExpiryAfter(at time.Time) {
 	h.t.Helper()
 	testkit.Until(h.t, "a member to renew its certificate", func() bool {
-		list, _ := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(within(h.t), &conclavepb.ListRequest{})
+		list, _ := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(testContext(h.t), &conclavepb.ListRequest{})
 		return slices.ContainsFunc(list.GetCertificates(), func(r *conclavepb.CertificateRecord) bool {
 			return r.GetMember() != 0 && r.GetNotAfter() > at.Unix()
 		})
@@ -147,7 +147,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 		}
 		ask := func(what string, do func(context.Context, conclavepb.PKIClient) error) {
 			t.Helper()
-			if err := do(within(t), conclavepb.NewPKIClient(h.client.Load().ActiveConnection())); err != nil {
+			if err := do(testContext(t), conclavepb.NewPKIClient(h.client.Load().ActiveConnection())); err != nil {
 				t.Fatalf("%s: %v", what, err)
 			}
 			t.Logf("%v: %s, after %d writes", time.Since(began).Round(time.Second), what, writes.Load())
@@ -187,7 +187,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 		}
 		stop()
 		writers.Wait()
-		list, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(within(t), &conclavepb.ListRequest{})
+		list, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(testContext(t), &conclavepb.ListRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -199,7 +199,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 	})
 }
 
-func within(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx

@@ -36,7 +36,7 @@ func TestAccess_deletedRoleTellsWhoLosesWhat(t *testing.T) {
 	if left := m.run("role", "list"); strings.Contains(left, "readers") {
 		t.Errorf("the roles are now %s", left)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // A user without permission on all keys starts at those that are readable, and sees no error.
@@ -79,7 +79,7 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 	m.run("user", "revoke-role", "alice", "readers")
 	p.until("the sizes to be hidden", func() bool { return !strings.Contains(p.text(), "17 B") })
 	visit("ask an administrator")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // The audit log can be searched by key. The page reports if there is no audit log.
@@ -92,7 +92,7 @@ func TestAuditLog_byKey(t *testing.T) {
 	if strings.Contains(p.text(), "/other") {
 		t.Error("records about other keys are shown")
 	}
-	p.quiet()
+	p.assertNoErrors()
 	none := launchMembers(t, 1, "http", nil)[0].ready()
 	shared(t).open(t, none.url+"/console/#audit").shows("has no readable audit log")
 }

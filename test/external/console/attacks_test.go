@@ -43,26 +43,26 @@ func TestKeys_textStaysText(t *testing.T) {
 		})
 	}
 	if n := eval[int](p, `document.querySelectorAll('main script, main img, main svg:not(.icon), main a[href^="javascript"], [onerror], [onload]').length`); n != 0 {
-		t.Errorf("%d elements were made of what keys and values say", n)
+		t.Errorf("%d elements were created from markup in keys and values", n)
 	}
 	if title := eval[string](p, `document.title`); strings.Contains(title, "taken") {
 		t.Error("a script in a key or value ran")
 	}
-	p.onlyAsked(m.url)
-	p.quiet()
+	p.assertOnlyRequested(m.url)
+	p.assertNoErrors()
 }
 
-// onlyAsked fails if the page sent a request to any server but its member, or has a cookie.
-func (p *page) onlyAsked(urls ...string) {
+// assertOnlyRequested fails if the page sent a request to any server but its member, or has a cookie.
+func (p *page) assertOnlyRequested(urls ...string) {
 	p.t.Helper()
-	for _, u := range p.asked() {
+	for _, u := range p.requestedURLs() {
 		u = strings.Replace(u, "ws", "http", 1)
 		if !slices.ContainsFunc(urls, func(own string) bool { return strings.HasPrefix(u, own+"/") }) && !strings.HasPrefix(u, "data:") {
 			p.t.Errorf("the page requested %s", u)
 		}
 	}
 	if kept := eval[string](p, `document.cookie + JSON.stringify(localStorage) + JSON.stringify(sessionStorage)`); kept != "{}{}" {
-		p.t.Errorf("the page keeps %s", kept)
+		p.t.Errorf("the page stored %s in the browser", kept)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestOrigins_strangersGetNothing(t *testing.T) {
 	} {
 		script := `(() => { const M = '` + m.url + `', B = '{"key":"c2VjcmV0","value":"b2YtdGhlLWNsdXN0ZXI="}'; return ` + try + `.catch(() => ''); })()`
 		if (name == "JSON" || name == "WebSocket") && eval[string](own, script) == "" {
-			t.Errorf("%s: the console itself gets nothing, so the test shows nothing", name)
+			t.Errorf("%s: the control request from the console failed, so the test proves nothing", name)
 		}
 		if got := eval[string](p, strings.Replace(script, "b2YtdGhlLWNsdXN0ZXI=", "dGFrZW4=", 1)); got != "" {
 			t.Errorf("%s: a page of another origin got %q", name, got)
@@ -137,7 +137,7 @@ func TestOrigins_rebinding(t *testing.T) {
 	p := b.open(t, "http://stranger.example:"+port+"/console/")
 	p.shows("stranger.example", "is not known to be this member's") // the static files are public
 	if got := eval[int](p, `fetch('/v3/kv/range', {method: 'POST', headers: {'Content-Type': 'application/json'}, body: '{"key":"AA=="}'}).then(r => r.status)`); got < 400 {
-		t.Errorf("the gateway answers a stranger's name: %d", got)
+		t.Errorf("the gateway responded to an unknown host name with status %d", got)
 	}
 }
 
@@ -150,10 +150,10 @@ func TestOrigins_frame(t *testing.T) {
 	}))
 	defer stranger.Close()
 	p := shared(t).open(t, stranger.URL)
-	p.until("the frame to be tried", func() bool { return eval[string](p, `document.title`) == "tried" })
-	asked := p.asked()
+	p.until("the frame's request", func() bool { return eval[string](p, `document.title`) == "tried" })
+	asked := p.requestedURLs()
 	if !slices.Contains(asked, m.url+"/console/") || slices.Contains(asked, m.url+"/console/style.css") {
-		t.Errorf("the console is shown in a frame, or none was tried: %v", asked)
+		t.Errorf("the console loaded in a frame, or the frame was never requested: %v", asked)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestPolicy_nothingLeaves(t *testing.T) {
 	}
 	try(shared(t).open(t, stranger.URL))
 	if reached.Load() < 5 {
-		t.Error("a page without the policy reaches nothing either, so the test shows nothing")
+		t.Error("the control page without the policy reached no server, so the test proves nothing")
 	}
 }
 
@@ -205,6 +205,6 @@ func TestNames_textStaysText(t *testing.T) {
 		if n := eval[int](p, `document.querySelectorAll('img, [onerror]').length`); n != 0 || strings.Contains(eval[string](p, `document.title`), "taken") {
 			t.Errorf("%s: a name became markup", at)
 		}
-		p.quiet()
+		p.assertNoErrors()
 	}
 }

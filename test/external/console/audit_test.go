@@ -40,5 +40,5 @@ func TestAuditLog_allMembers(t *testing.T) {
 	members[2].kill()
 	eval[string](p, `location.hash = '#audit?about=alice'`)
 	p.shows("Auth/UserGrantRole", "role readers", "the result is incomplete", "did not respond", "conclave cert list")
-	p.quiet()
+	p.assertNoErrors()
 }

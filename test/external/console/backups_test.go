@@ -52,5 +52,5 @@ func TestBackups_restorablePoint(t *testing.T) {
 	if !eval[bool](p, `document.querySelector("main .notice.bad") !== null && document.querySelector("main .notice.good") === null`) {
 		t.Errorf("the page does not look failed:\n%s", p.text())
 	}
-	p.quiet()
+	p.assertNoErrors()
 }

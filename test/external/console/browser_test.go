@@ -17,8 +17,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// patience is how long a page may take to show the expected content.
-const patience = 20 * time.Second
+// testTimeout is how long a page may take to show the expected content.
+const testTimeout = 20 * time.Second
 
 // browser is a Chromium process with its own home directory for its profile and certificates.
 type browser struct{ ctx context.Context }
@@ -71,14 +71,14 @@ type page struct {
 
 	mu         sync.Mutex
 	requests   []string // URLs
-	complaints []string // exceptions and errors that no test expects
+	pageErrors []string // exceptions and errors that no test expects
 }
 
 // open loads a URL in a new tab.
 func (b *browser) open(t testing.TB, url string) *page {
 	t.Helper()
 	p := &page{t: t}
-	ctx, end := chromedp.NewContext(b.ctx, chromedp.WithListener(p.heard))
+	ctx, end := chromedp.NewContext(b.ctx, chromedp.WithListener(p.handleEvent))
 	t.Cleanup(end)
 	p.ctx = ctx
 	if err := chromedp.Do(ctx, chromedp.EmulateViewport(1280, 800)); err != nil { // the tab lives as long as the context of its first step
@@ -91,7 +91,7 @@ func (b *browser) open(t testing.TB, url string) *page {
 	return p
 }
 
-func (p *page) heard(event any) {
+func (p *page) handleEvent(event any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch e := event.(type) {
@@ -104,34 +104,34 @@ func (p *page) heard(event any) {
 		if e.ExceptionDetails.Exception != nil {
 			text += " " + e.ExceptionDetails.Exception.Description
 		}
-		p.complaints = append(p.complaints, text)
+		p.pageErrors = append(p.pageErrors, text)
 	case *log.EventEntryAdded:
 		if e.Entry.Source == log.EntrySourceSecurity {
-			p.complaints = append(p.complaints, e.Entry.Text)
+			p.pageErrors = append(p.pageErrors, e.Entry.Text)
 		}
 	}
 }
 
-// asked returns the URLs that the page has requested so far.
-func (p *page) asked() []string {
+// requestedURLs returns the URLs that the page has requested so far.
+func (p *page) requestedURLs() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return append([]string(nil), p.requests...)
 }
 
-// quiet fails the test if a script failed, or the page violated its Content Security Policy.
-func (p *page) quiet() {
+// assertNoErrors fails the test if a script failed, or the page violated its Content Security Policy.
+func (p *page) assertNoErrors() {
 	p.t.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.complaints) > 0 {
-		p.t.Errorf("the page complains:\n%s", strings.Join(p.complaints, "\n"))
+	if len(p.pageErrors) > 0 {
+		p.t.Errorf("the page logged errors:\n%s", strings.Join(p.pageErrors, "\n"))
 	}
 }
 
 func (p *page) do(steps ...chromedp.Action[chromedp.Void]) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, testTimeout)
 	defer cancel()
 	if err := chromedp.Do(ctx, steps...); err != nil {
 		p.t.Fatalf("%v; the page shows:\n%s", err, p.text())
@@ -141,7 +141,7 @@ func (p *page) do(steps ...chromedp.Action[chromedp.Void]) {
 // eval returns the value of an expression in the page.
 func eval[T any](p *page, expression string) T {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, testTimeout)
 	defer cancel()
 	v, err := chromedp.Run(ctx, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
 	if err != nil {
@@ -152,7 +152,7 @@ func eval[T any](p *page, expression string) T {
 
 // text returns the visible text of the page.
 func (p *page) text() string {
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, testTimeout)
 	defer cancel()
 	text, err := chromedp.Run(ctx, chromedp.Evaluate[string](`document.body.innerText`))
 	if err != nil {
@@ -164,9 +164,9 @@ func (p *page) text() string {
 // until waits until the page satisfies the condition.
 func (p *page) until(what string, ok func() bool) {
 	p.t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			p.t.Fatalf("not within %v: %s; the page shows:\n%s", patience, what, p.text())
+			p.t.Fatalf("timed out after %v waiting for %s; the page shows:\n%s", testTimeout, what, p.text())
 		}
 	}
 }

@@ -126,13 +126,13 @@ func (a *authority) trusted(urls []string, users ...string) func(home string) {
 			a.tool("pk12util", "-i", a.file(user+".p12"), "-d", "sql:"+store, "-W", "")
 		}
 		if len(users) > 0 {
-			a.choose(home, urls)
+			a.autoSelectCertificate(home, urls)
 		}
 	}
 }
 
-// choose writes the per-profile equivalent of the machine-wide policy AutoSelectCertificateForUrls.
-func (a *authority) choose(home string, urls []string) {
+// autoSelectCertificate writes the per-profile equivalent of the machine-wide policy AutoSelectCertificateForUrls.
+func (a *authority) autoSelectCertificate(home string, urls []string) {
 	a.t.Helper()
 	sites := map[string]any{}
 	for _, u := range urls {

@@ -29,5 +29,5 @@ func TestCluster_refusedClients(t *testing.T) {
 
 	p := shared(t).open(t, m.url+"/console/")
 	p.shows("Healthy: 1 of 1 member", "m1 closed connections for lack of file descriptors", "Most affected: 127.0.0.2", "LimitNOFILE")
-	p.quiet()
+	p.assertNoErrors()
 }

@@ -39,9 +39,9 @@ func TestCluster_noQuorum(t *testing.T) {
 	members[0].kill()
 	during.shows("cannot get the status")
 	if strings.Contains(during.text(), "Healthy") {
-		t.Error("the page still shows its last verdict on the cluster or a member")
+		t.Error("the page still shows a stale health status for the cluster or a member")
 	}
-	during.quiet()
+	during.assertNoErrors()
 }
 
 // Every page shows the cluster's health, and keeps it up to date.
@@ -62,7 +62,7 @@ func TestCluster_healthOnEveryPage(t *testing.T) {
 	p.shows("writes fail")
 	members[0].kill()
 	p.shows("cluster unknown")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // The connections to a frozen member stay open. As soon as the page notices, it stops claiming to be current.
@@ -87,7 +87,7 @@ func TestCluster_frozenMember(t *testing.T) {
 		}
 		signal(t, syscall.SIGCONT, m)
 		p.until("a live list again", current)
-		p.quiet()
+		p.assertNoErrors()
 		p.do(chromedp.Navigate("about:blank"))
 	}
 }
@@ -115,7 +115,7 @@ func TestCluster_history(t *testing.T) {
 			t.Errorf("the first view has no data for %s", chart)
 		}
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // Text has the contrast that WCAG AA requires on each background that it is used on.

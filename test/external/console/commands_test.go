@@ -36,13 +36,13 @@ func (p *page) paste(dir, within string) {
 func TestCommands_inSentences(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.run("member", "add", "m2", "--learner", "--peer-urls", "http://"+testkit.Addr(t))
-	p := shared(t).changed(t, `localStorage.setItem('conclave-proxy', '{"session": "old", "proxy": {"flags": "--context other"}}')`, m.url+"/console/")
+	p := shared(t).openWithScript(t, `localStorage.setItem('conclave-proxy', '{"session": "old", "proxy": {"flags": "--context other"}}')`, m.url+"/console/")
 	here := "conclave --endpoints " + m.url
 	p.shows(here+" auth enable", here+" member remove")
 	p.click("link", "^leases$")
 	p.shows(here + " lock NAME")
 	eval[bool](p, `localStorage.clear(), true`)
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // If an environment variable selected the cluster for conclave console, a copied command still reaches
@@ -61,7 +61,7 @@ func TestCommands_behindProxy(t *testing.T) {
 		t.Errorf("the roles are now %q", left)
 	}
 	eval[bool](p, `localStorage.clear(), true`)
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // A copied command reaches the cluster of the page, and names exactly what the page shows.
@@ -84,5 +84,5 @@ func TestCommands_pasted(t *testing.T) {
 	p = shared(t).open(t, m.url+"/console/#access")
 	p.click("button", "remove the permission")
 	p.shows("there is no equivalent command")
-	p.quiet()
+	p.assertNoErrors()
 }

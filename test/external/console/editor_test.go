@@ -75,7 +75,7 @@ func TestEditor_invalidJSON(t *testing.T) {
 			t.Errorf("%q: %s; want %s", text, got, want)
 		}
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // An edit survives navigation within the console. Leaving the page and Cancel ask first.
@@ -87,7 +87,7 @@ func TestEditor_unsavedChanges(t *testing.T) {
 	p := shared(t).open(t, m.url+"/console/#keys?key=/app/first")
 	p.click("button", "^edit$")
 	if eval[bool](p, leavingAsks) {
-		t.Error("leaving asks although nothing has changed")
+		t.Error("leaving the page prompts although nothing has changed")
 	}
 	p.fill("textbox", "^value$", "draft")
 	for _, navigate := range []func(){
@@ -102,7 +102,7 @@ func TestEditor_unsavedChanges(t *testing.T) {
 		navigate()
 		p.shows("you have unsaved changes")
 		if !eval[bool](p, leavingAsks) {
-			t.Error("leaving does not ask")
+			t.Error("leaving the page with unsaved edits does not prompt")
 		}
 		p.click("button", "^resume /app/first$")
 		p.editing("draft")
@@ -120,7 +120,7 @@ func TestEditor_unsavedChanges(t *testing.T) {
 	p.click("button", "^discard changes$")
 	p.until("the editor to close", func() bool { return p.has("button", "^edit$") })
 	if got := m.value("/app/first"); got != "theirs" || eval[bool](p, leavingAsks) {
-		t.Errorf("after discarding, the value is %q, or leaving still asks", got)
+		t.Errorf("after discarding, the value is %q, or leaving the page still prompts", got)
 	}
 
 	p.click("button", "^new key$")
@@ -128,7 +128,7 @@ func TestEditor_unsavedChanges(t *testing.T) {
 	p.click("link", "^all keys$")
 	p.click("button", "^resume the new key$")
 	p.editing("new draft")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestEditor_hex(t *testing.T) {
@@ -147,5 +147,5 @@ func TestEditor_hex(t *testing.T) {
 	if got := m.value("blob"); got != "\x00\xfe\r\n" {
 		t.Errorf("saved %q", got)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }

@@ -82,7 +82,7 @@ func TestEffect_sameAsDryRun(t *testing.T) {
 	p.shows("the member runs an older version")
 	p.submit()
 	p.shows("changed the roles of alice")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
@@ -106,7 +106,7 @@ func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
 	p.fill("textbox", "cluster name", "shop-production")
 	p.submit()
 	p.shows("deleted user dan", "cert revoke")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // "Check access" is evaluated in the browser, so its result is compared with the command's.

@@ -17,7 +17,7 @@ import (
 
 // all returns the elements with a role and a name.
 func (p *page) all(role, name string) []cdp.BackendNodeID {
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, testTimeout)
 	defer cancel()
 	root, err := chromedp.Call(ctx, dom.GetDocument, dom.GetDocumentParams{})
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// figure returns the value of a member's metric that has no labels.
-func (m *member) figure(name string) string {
+// metricValue returns the value of a member's metric that has no labels.
+func (m *member) metricValue(name string) string {
 	m.t.Helper()
 	r, err := m.api.Get(m.url + "/metrics")
 	if err != nil {
@@ -31,21 +31,21 @@ func (m *member) figure(name string) string {
 
 // A page polls only while it is open. After it is closed, it causes no work on the member.
 func TestMember_idle(t *testing.T) {
-	const asked, watchers = "etcd_network_client_grpc_received_bytes_total", "etcd_debugging_mvcc_watcher_total"
+	const receivedBytes, watchers = "etcd_network_client_grpc_received_bytes_total", "etcd_debugging_mvcc_watcher_total"
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	p := shared(t).open(t, m.url+"/console/#cluster")
 	p.shows("m1")
-	before := m.figure(asked)
-	m.until("the page to ask again", func() bool { return m.figure(asked) != before })
+	before := m.metricValue(receivedBytes)
+	m.until("the page to poll again", func() bool { return m.metricValue(receivedBytes) != before })
 	p.click("link", "^keys$")
-	m.until("the page to watch", func() bool { return m.figure(watchers) == "1" })
+	m.until("the page to watch", func() bool { return m.metricValue(watchers) == "1" })
 	if _, err := chromedp.Call(p.ctx, cdppage.Close, chromedp.Void{}); err != nil {
 		t.Fatal(err)
 	}
-	m.until("the watch to end", func() bool { return m.figure(watchers) == "0" })
-	before = m.figure(asked)
+	m.until("the watch to be canceled", func() bool { return m.metricValue(watchers) == "0" })
+	before = m.metricValue(receivedBytes)
 	time.Sleep(3 * time.Second) // an open page would poll in each of these seconds
-	if after := m.figure(asked); after != before {
-		t.Errorf("the member was asked for %s bytes, then for %s, when nobody looked", before, after)
+	if after := m.metricValue(receivedBytes); after != before {
+		t.Errorf("received bytes rose from %s to %s after the page was closed", before, after)
 	}
 }

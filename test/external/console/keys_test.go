@@ -37,7 +37,7 @@ func TestKeys_firstPageOfMany(t *testing.T) {
 	if work.Responses != 1 || work.Keys < 20 || work.Keys > 100 || work.Values > 0 {
 		t.Errorf("the first page waited for %+v", work)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestKeys_editConflict(t *testing.T) {
@@ -50,11 +50,11 @@ func TestKeys_editConflict(t *testing.T) {
 	p.click("button", "^save")
 	p.shows("another client changed this key")
 	if got := m.run("get", "/config/limit", "--print-value-only"); got != "20" {
-		t.Errorf("the console wrote over another's change: %q", got)
+		t.Errorf("the console overwrote a concurrent change: %q", got)
 	}
 	p.click("button", "overwrite with mine")
 	p.until("the value to be written", func() bool { return m.run("get", "/config/limit", "--print-value-only") == "30" })
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestKeys_deletionUndone(t *testing.T) {
@@ -78,14 +78,14 @@ func TestKeys_deletionUndone(t *testing.T) {
 	p.click("button", "^revert 5 keys")
 	p.shows("reverted 5 keys")
 	if got := m.run("get", "/app/3", "--print-value-only"); got != "value 3" {
-		t.Errorf("brought back as %q", got)
+		t.Errorf("after the undo, got %q", got)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // A revert to a time leaves alone the keys with leases and those that changed after the preview.
 func TestKeys_revertToTime(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
+	m := launchMembers(t, 1, "http", nil)[0].ready().awaitRevisionTimes()
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
 	for _, key := range []string{"changed", "deleted", "raced", "same"} {
 		m.run("put", "/app/"+key, "old")
@@ -129,7 +129,7 @@ func TestKeys_revertToTime(t *testing.T) {
 	if p.shows("reverted 0 keys"); strings.Contains(p.text(), "To undo") {
 		t.Error("a revert that wrote nothing offers an undo")
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestKeys_leaderLost(t *testing.T) {
@@ -161,5 +161,5 @@ func TestKeys_leaderLost(t *testing.T) {
 		return other.post("kv/put", map[string]string{"key": "L2xpdmUvb25l", "value": "MQ=="}, nil) == nil
 	})
 	p.until("the new key on the page", func() bool { return p.has("link", "one") })
-	p.quiet()
+	p.assertNoErrors()
 }

@@ -8,10 +8,10 @@ import (
 )
 
 func TestLeases_revokedHolder(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
+	m := launchMembers(t, 1, "http", nil)[0].ready().awaitRevisionTimes()
 	for _, host := range []string{"host-1", "host-2"} {
 		testproc.Launch(t, host, m.dir, conclave(t, "--endpoints", m.url, "elect", "app/leader", host)...)
-		m.until(host+" to stand", func() bool { return strings.Contains(m.run("get", "--prefix", "app/leader/"), host) })
+		m.until(host+" to campaign", func() bool { return strings.Contains(m.run("get", "--prefix", "app/leader/"), host) })
 	}
 	p := shared(t).open(t, m.url+"/console/#leases")
 	p.shows("app/leader", "election", "host-1")
@@ -22,7 +22,7 @@ func TestLeases_revokedHolder(t *testing.T) {
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^revoke lease$")
 	m.until("host-2 to lead", func() bool { return !strings.Contains(m.run("get", "--prefix", "app/leader/"), "host-1") })
-	p.until("the page to say so", func() bool { return !strings.Contains(p.text(), "host-1") })
+	p.until("the page to show the change of leader", func() bool { return !strings.Contains(p.text(), "host-1") })
 	p.shows("host-2")
-	p.quiet()
+	p.assertNoErrors()
 }

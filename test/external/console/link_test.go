@@ -72,7 +72,7 @@ func TestLink_devToEditedKey(t *testing.T) {
 	if cookies := eval[string](p, `document.cookie`); cookies != "" {
 		t.Errorf("cookies: %s", cookies)
 	}
-	p.quiet()
+	p.assertNoErrors()
 
 	eval[bool](p, `localStorage.clear(), true`) // like another browser
 	p.do(chromedp.Navigate(link))

@@ -45,7 +45,7 @@ func TestCluster_lostMembers(t *testing.T) {
 	p := launchBrowser(t).open(t, members[0].url+"/console/#cluster")
 	p.shows("no problems found", "m3")
 	if colour := eval[string](p, `getComputedStyle(document.querySelector('#state b')).color`); colour != "rgb(171, 35, 48)" {
-		t.Errorf("that authentication is off is said in %s", colour)
+		t.Errorf("the warning that authentication is disabled has the color %s", colour)
 	}
 	lose := func(m *member, says string) {
 		m.kill()
@@ -61,7 +61,7 @@ func TestCluster_lostMembers(t *testing.T) {
 	p.shows("no keys with the prefix /app/")
 	lose(members[0], "m1 is not responding. continue on m2")
 	p.click("link", "^m2$")
-	p.until("the same place at m2", func() bool {
+	p.until("the same view on m2", func() bool {
 		return eval[string](p, "location.href") == members[1].url+"/console/#keys?prefix=%2Fapp%2F"
 	})
 }

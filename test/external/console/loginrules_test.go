@@ -71,7 +71,7 @@ func TestLoginRules_shown(t *testing.T) {
 	eval[string](p, `location.hash = '#certificates?rule=pods'`)
 	p.shows("valid (0)", "revoked (2)")
 	p.lists(".login-rules b", "admins")
-	p.quiet()
+	p.assertNoErrors()
 
 	if *everyWay {
 		for name, place := range map[string]string{"login-rules": "certificates?state=all", "login-audit": "audit?method=conclave-join/"} {
@@ -85,7 +85,7 @@ func TestLoginRules_shown(t *testing.T) {
 // The inventory is as full as logins can make it. All of their certificates expire within the hour.
 func TestLoginRules_manyCertificates(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
-	p := shared(t).changed(t, `const send = fetch, now = Math.floor(Date.now() / 1000);
+	p := shared(t).openWithScript(t, `const send = fetch, now = Math.floor(Date.now() / 1000);
 		window.lists = 0;
 		fetch = async (url, request) => {
 			if (/ca\/status|join-tokens/.test(url)) return Response.json({});
@@ -113,5 +113,5 @@ func TestLoginRules_manyCertificates(t *testing.T) {
 	if n := eval[int](p, `lists`); n != 1 {
 		t.Errorf("the page requested the list %d times", n)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }

@@ -12,15 +12,15 @@ var common struct {
 	ends    []func()
 }
 
-// lasting wraps a test, and defers its cleanups until all tests have finished.
-type lasting struct{ testing.TB }
+// deferredCleanup wraps a test, and defers its cleanups until all tests have finished.
+type deferredCleanup struct{ testing.TB }
 
-func (lasting) Cleanup(f func()) { common.ends = append(common.ends, f) }
+func (deferredCleanup) Cleanup(f func()) { common.ends = append(common.ends, f) }
 
 func shared(t testing.TB) *browser {
 	t.Helper()
 	if common.browser == nil {
-		common.browser = launchBrowser(lasting{t})
+		common.browser = launchBrowser(deferredCleanup{t})
 	}
 	return common.browser
 }

@@ -62,7 +62,7 @@ func (m *member) run(args ...string) string {
 // ready waits until the member serves reads.
 func (m *member) ready() *member {
 	m.t.Helper()
-	testkit.UntilNoError(m.t, patience, m.name+" to serve", func() error {
+	testkit.UntilNoError(m.t, testTimeout, m.name+" to serve", func() error {
 		err := m.post("kv/range", map[string]any{"key": "AA=="}, nil)
 		if err != nil && strings.Contains(err.Error(), "user name is empty") {
 			return nil
@@ -72,8 +72,8 @@ func (m *member) ready() *member {
 	return m
 }
 
-// timed waits until the cluster records the times of revisions.
-func (m *member) timed() *member {
+// awaitRevisionTimes waits until the cluster records the times of revisions.
+func (m *member) awaitRevisionTimes() *member {
 	m.t.Helper()
 	m.until("times to be recorded", func() bool {
 		var r struct {
@@ -147,9 +147,9 @@ func (m *member) put(keys int, pair func(i int) (key, value string)) {
 // until polls until ok returns true, and fails the test after a timeout.
 func (m *member) until(what string, ok func() bool) {
 	m.t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			m.t.Fatalf("not within %v: %s", patience, what)
+			m.t.Fatalf("timed out after %v waiting for %s", testTimeout, what)
 		}
 	}
 }

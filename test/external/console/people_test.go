@@ -17,12 +17,12 @@ func (p *page) tabTo(name string) {
 		at := eval[string](p, `(e => e.getAttribute('aria-label') ?? (e.labels?.[0]?.textContent || e.textContent))(document.activeElement).trim()`)
 		if strings.EqualFold(at, name) {
 			if eval[string](p, `getComputedStyle(document.activeElement).outlineStyle`) == "none" {
-				p.t.Errorf("nobody sees that %q has the keyboard", name)
+				p.t.Errorf("%q has no visible focus indicator", name)
 			}
 			return
 		}
 	}
-	p.t.Fatalf("Tab does not lead to %q; the page shows:\n%s", name, p.text())
+	p.t.Fatalf("Tab never focuses %q; the page shows:\n%s", name, p.text())
 }
 
 // A key is found, changed and deleted without a mouse.
@@ -38,13 +38,13 @@ func TestKeyboard_alone(t *testing.T) {
 	p.tabTo("colour")
 	p.do(chromedp.KeyEvent(kb.ArrowDown))
 	if at := eval[string](p, `document.activeElement.textContent`); at != "size" {
-		t.Errorf("the arrow leads to %q", at)
+		t.Errorf("the arrow key moved the focus to %q", at)
 	}
 	p.do(chromedp.KeyEvent("\r"))
 	p.shows("version")
 	p.tabTo("Edit")
 	p.do(chromedp.KeyEvent("\r"))
-	p.until("the value to have the keyboard", func() bool { return eval[string](p, `document.activeElement.value ?? ''`) == "10" })
+	p.until("the value to have the focus", func() bool { return eval[string](p, `document.activeElement.value ?? ''`) == "10" })
 	p.do(chromedp.KeyEvent("1")) // at the end or at the beginning
 	p.tabTo("Save")
 	p.do(chromedp.KeyEvent("\r"))
@@ -56,12 +56,12 @@ func TestKeyboard_alone(t *testing.T) {
 	p.do(chromedp.KeyEvent("\r"))
 	p.shows("to confirm")
 	p.do(chromedp.KeyEvent(kb.Escape))
-	p.until("Escape to close the question", func() bool { return !p.has("dialog", "") })
-	p.quiet()
+	p.until("Escape to close the dialog", func() bool { return !p.has("dialog", "") })
+	p.assertNoErrors()
 }
 
-// operated lists the roles of interactive elements, which need an accessible name.
-var operated = []string{"button", "link", "textbox", "searchbox", "combobox", "checkbox", "slider", "spinbutton", "dialog", "image"}
+// interactiveRoles lists the roles of interactive elements, which need an accessible name.
+var interactiveRoles = []string{"button", "link", "textbox", "searchbox", "combobox", "checkbox", "slider", "spinbutton", "dialog", "image"}
 
 // Every view has its landmarks and one heading, and every interactive element has an accessible name.
 func TestViews_named(t *testing.T) {
@@ -73,7 +73,7 @@ func TestViews_named(t *testing.T) {
 	for _, at := range []string{"cluster", "keys?prefix=/config/&key=/config/x", "keys?prefix=/config/&key=/config/x&past=1", "keys?prefix=/config/&rev=2",
 		"keys?report=sizes", "keys?report=changes", "leases", "access", "certificates", "backups", "audit"} {
 		p := b.open(t, m.url+"/console/#"+at)
-		p.until(at+" to be there", func() bool {
+		p.until(at+" to load", func() bool {
 			return p.has("heading", "") && p.has("navigation", "console") && p.has("main", "") && !strings.Contains(p.text(), "Loading")
 		})
 		tree, err := chromedp.Call(p.ctx, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{})
@@ -84,18 +84,18 @@ func TestViews_named(t *testing.T) {
 			if n.Ignored || n.Role == nil {
 				continue
 			}
-			for _, role := range operated {
+			for _, role := range interactiveRoles {
 				if unquote(n.Role) == role && (n.Name == nil || strings.TrimSpace(unquote(n.Name)) == "") {
 					t.Errorf("%s: a %s has no name", at, role)
 				}
 			}
 		}
 		if n := eval[int](p, `document.querySelectorAll('h1').length`); n != 1 {
-			t.Errorf("%s: %d headings of the first level", at, n)
+			t.Errorf("%s: got %d top-level headings, want 1", at, n)
 		}
 		if lang := eval[string](p, `document.documentElement.lang`); lang != "en" {
 			t.Errorf("the language is %q", lang)
 		}
-		p.quiet()
+		p.assertNoErrors()
 	}
 }

@@ -25,12 +25,12 @@ import (
 
 var (
 	pictures = flag.String("pictures", "", "directory for pictures of the console")
-	everyWay = flag.Bool("everyway", false, "pictures of all views, in the dark and on a phone's width too, to be looked at")
+	everyWay = flag.Bool("everyway", false, "take screenshots of all views for review, also in dark mode and at phone width")
 	history  = flag.Duration("history", time.Minute, "how long the cluster is under load before its charts are pictured")
 )
 
-// largest is the maximum size of a screenshot, in bytes.
-const largest = 200_000
+// maxPictureBytes is the maximum size of a screenshot, in bytes.
+const maxPictureBytes = 200_000
 
 // launchDev starts a `conclave dev` cluster, which has all features of a real one.
 func launchDev(t *testing.T) (*member, *authority) {
@@ -93,8 +93,8 @@ func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
 	return members, a
 }
 
-// furnish writes the sample data of a small shop.
-func furnish(t *testing.T, m *member) {
+// writeSampleData writes the sample data of a small shop.
+func writeSampleData(t *testing.T, m *member) {
 	t.Helper()
 	for _, kv := range [][2]string{
 		{"/config/shop/currency", "EUR"}, {"/config/shop/languages", `["de","en","fr"]`},
@@ -131,7 +131,7 @@ func TestPictures_bare(t *testing.T) {
 	if !*everyWay {
 		testkit.SkipManual(t, "-everyway takes screenshots of empty pages")
 	}
-	bare(t)
+	captureEmptyViews(t)
 }
 
 func TestPictures(t *testing.T) {
@@ -140,10 +140,10 @@ func TestPictures(t *testing.T) {
 	}
 	members, a := launchShop(t)
 	m := members[0]
-	furnish(t, m)
+	writeSampleData(t, m)
 	m.run("join-token", "create", "--user", "bob", "--out", filepath.Join(t.TempDir(), "bob.token"))
 	done := make(chan struct{})
-	go trade(m, done)
+	go generateLoad(m, done)
 	defer close(done)
 	time.Sleep(*history)
 
@@ -191,8 +191,8 @@ func TestPictures(t *testing.T) {
 	visit("cluster", "writes fail").pictures("cluster-no-quorum")
 }
 
-// bare takes screenshots of the sign-in page and of an empty cluster.
-func bare(t *testing.T) {
+// captureEmptyViews takes screenshots of the sign-in page and of an empty cluster.
+func captureEmptyViews(t *testing.T) {
 	t.Helper()
 	a := newAuthority(t)
 	_, console := a.launchMember()
@@ -207,8 +207,8 @@ func bare(t *testing.T) {
 	}
 }
 
-// trade generates reads and writes at a varying rate.
-func trade(m *member, done <-chan struct{}) {
+// generateLoad generates reads and writes at a varying rate.
+func generateLoad(m *member, done <-chan struct{}) {
 	begun := time.Now()
 	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
@@ -242,7 +242,7 @@ func (p *page) pictures(name string) {
 		p.picture(name+"-dark", 1280, "dark")
 		p.picture(name+"-phone", 360, "light")
 	}
-	p.quiet()
+	p.assertNoErrors()
 	p.do(chromedp.Navigate("about:blank")) // the page stops polling
 }
 
@@ -263,7 +263,7 @@ func (p *page) picture(name string, width int64, scheme string) {
 	p.do(chromedp.EmulateViewport(width, eval[int64](p, `document.documentElement.scrollHeight`))) // the sidebar fills the window
 	time.Sleep(300 * time.Millisecond)                                                             // the page is drawn again
 	if wide := eval[int64](p, `document.documentElement.scrollWidth`); wide > width {
-		p.t.Errorf("%s: the page is %d wide where there are %d", name, wide, width)
+		p.t.Errorf("%s: the page is %d pixels wide, but the window only %d", name, wide, width)
 	}
 	shot, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
 	if err != nil {
@@ -273,8 +273,8 @@ func (p *page) picture(name string, width int64, scheme string) {
 	if !*everyWay { // screenshots from -everyway are only for review, so their size does not matter
 		small = pack(p.t, shot)
 	}
-	if len(small) > largest && !*everyWay {
-		p.t.Errorf("%s has %d bytes, more than %d", name, len(small), largest)
+	if len(small) > maxPictureBytes && !*everyWay {
+		p.t.Errorf("%s has %d bytes, more than %d", name, len(small), maxPictureBytes)
 	}
 	if err := os.WriteFile(filepath.Join(*pictures, "console-"+name+".png"), small, 0o644); err != nil {
 		p.t.Fatal(err)
@@ -291,7 +291,7 @@ func pack(t testing.TB, shot []byte) []byte {
 	count := map[color.Color]int{}
 	for y := range from.Bounds().Dy() {
 		for x := range from.Bounds().Dx() {
-			count[coarse(from.At(x, y))]++
+			count[quantize(from.At(x, y))]++
 		}
 	}
 	palette := color.Palette{}
@@ -309,7 +309,7 @@ func pack(t testing.TB, shot []byte) []byte {
 	index := map[color.Color]uint8{}
 	for y := range from.Bounds().Dy() {
 		for x := range from.Bounds().Dx() {
-			c := coarse(from.At(x, y))
+			c := quantize(from.At(x, y))
 			i, known := index[c]
 			if !known {
 				i = uint8(palette.Index(c))
@@ -325,8 +325,8 @@ func pack(t testing.TB, shot []byte) []byte {
 	return b.Bytes()
 }
 
-// coarse rounds each channel of a color to a multiple of four. White is unchanged.
-func coarse(c color.Color) color.Color {
+// quantize rounds each channel of a color to a multiple of four. White is unchanged.
+func quantize(c color.Color) color.Color {
 	r, g, b, _ := c.RGBA()
 	step := func(v uint32) uint8 { return uint8(min(255, (v>>8+2)/4*4)) }
 	return color.RGBA{step(r), step(g), step(b), 255}

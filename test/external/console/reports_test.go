@@ -16,7 +16,7 @@ func (p *page) lists(selector, want string) {
 }
 
 func TestKeys_times(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
+	m := launchMembers(t, 1, "http", nil)[0].ready().awaitRevisionTimes()
 	m.set("/app/a", "1")
 	var r struct{ Times []string }
 	if err := m.post("conclave/timeline/lookup", map[string]any{"revisions": []int{2}}, &r); err != nil {
@@ -33,13 +33,13 @@ func TestKeys_times(t *testing.T) {
 	p.lists(".history li:last-child summary", "Revision 2: created, version 1 "+written)
 	p.click("button", "^revisions$")
 	p.shows("Selected: revision 3, 20")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // The changes of a rarely written prefix are found among newer changes of other keys, back to the
 // compaction. New changes appear as they happen.
 func TestChanges_ofPrefix(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
+	m := launchMembers(t, 1, "http", nil)[0].ready().awaitRevisionTimes()
 	m.set("/app/compacted", "1")
 	m.set("/app/a", "1")
 	m.set("/app/a", "2")
@@ -63,7 +63,7 @@ func TestChanges_ofPrefix(t *testing.T) {
 	if n := eval[int](p, `document.querySelectorAll('.key-changes li').length`); n != 100 {
 		t.Errorf("%d changes are listed", n)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestSizes_perLevel(t *testing.T) {
@@ -92,7 +92,7 @@ func TestSizes_perLevel(t *testing.T) {
 	if printed := m.run("tree", "--sort-by", "size"); !strings.HasPrefix(printed, shown) {
 		t.Errorf("the page shows\n%s\nbut conclave tree prints\n%s", shown, printed)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // Of many entries, the largest is kept. A page of unexpectedly large values is not read to its end.
@@ -103,15 +103,15 @@ func TestSizes_bounded(t *testing.T) {
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/flat/&report=sizes&previews=0")
 	p.shows("25 kB in 2,500 keys", "the first 100 of 2,500 entries")
 	p.lists(".key-sizes tbody tr:first-child", "0500 1 17 B")
-	p.quiet()
+	p.assertNoErrors()
 
 	// The second page, of 1,000 keys, is replaced by an endless response.
-	p = shared(t).changed(t, `const send = fetch; fetch = (url, request) => request.body?.includes('"limit":"1000"') && !window.endless ?
+	p = shared(t).openWithScript(t, `const send = fetch; fetch = (url, request) => request.body?.includes('"limit":"1000"') && !window.endless ?
 		window.endless = new Response(new ReadableStream({pull: out => out.enqueue(new Uint8Array(1 << 20))})) : send(url, request)`,
 		m.url+"/console/#keys?prefix=/flat/&report=sizes&previews=0")
 	p.shows("25 kB in 2,500 keys")
 	if !eval[bool](p, `Boolean(window.endless)`) {
 		t.Error("the endless response was not requested")
 	}
-	p.quiet()
+	p.assertNoErrors()
 }

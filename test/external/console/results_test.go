@@ -51,7 +51,7 @@ func TestKeys_undoKeepsLease(t *testing.T) {
 	if got := m.run("get", "/lock"); got != "" {
 		t.Errorf("the key has outlived its lease: %s", got)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestResults_errorOnScreen(t *testing.T) {
@@ -74,7 +74,7 @@ func TestResults_errorOnScreen(t *testing.T) {
 			return e.textContent.includes('already exists') && top >= 0 && bottom <= innerHeight;
 		})`)
 	})
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // The focus returns to the button of an action, or moves to its result if the button is gone.
@@ -107,11 +107,11 @@ func TestResults_focusKept(t *testing.T) {
 	p.typeClusterName()
 	p.click("button", "^revoke lease$")
 	p.focuses("Revoked lease")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestAccess_rights(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
+	m := launchMembers(t, 1, "http", nil)[0].ready().awaitRevisionTimes()
 	m.withReaders()
 	p := shared(t).open(t, m.url+"/console/#access")
 
@@ -133,7 +133,7 @@ func TestAccess_rights(t *testing.T) {
 	if !strings.Contains(got, "issue client app-* max 20") || strings.Contains(got, "renew") {
 		t.Errorf("the role is now:\n%s", got)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 func TestCertificates_clientWithoutAccess(t *testing.T) {
@@ -156,7 +156,7 @@ func TestCertificates_clientWithoutAccess(t *testing.T) {
 	p.shows("user billing does not exist")
 	p.click("button", "create token")
 	p.shows("download the token now", "user billing does not exist")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // A number in JavaScript has only 53 bits.
@@ -172,5 +172,5 @@ func TestAuditLog_exactLeaseID(t *testing.T) {
 	p.shows("lease " + hex)
 	p.click("button", "show full record")
 	p.shows(`"lease": "` + decimal)
-	p.quiet()
+	p.assertNoErrors()
 }

@@ -40,7 +40,7 @@ func TestCertificates_revoked(t *testing.T) {
 	}
 	p.click("button", "revoke the certificate of root")
 	p.shows("this change locks you out")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // Behind conclave console, the page knows exactly which certificate is in use.
@@ -49,7 +49,7 @@ func TestCertificates_inUse(t *testing.T) {
 	p.click("link", "^certificates$")
 	p.click("button", "revoke the certificate of root")
 	p.shows("this console uses this certificate", "this change locks you out", "conclave --context dev cert revoke")
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // The command line accepts a join token whose file the browser wrote.
@@ -82,5 +82,5 @@ func TestCertificates_joinToken(t *testing.T) {
 			t.Errorf("quoted as %s, want %s", got, want)
 		}
 	}
-	p.quiet()
+	p.assertNoErrors()
 }

@@ -34,7 +34,7 @@ func TestSearch_bounded(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.put(*searchedKeys-1, func(i int) (string, string) { return fmt.Sprintf("/many/%07d", i), "value" })
 	m.set("/many/z/Needle.txt", "found it")
-	p := shared(t).changed(t, observeRanges, m.url+"/console/#keys?prefix=/many/z")
+	p := shared(t).openWithScript(t, observeRanges, m.url+"/console/#keys?prefix=/many/z")
 	p.fill("searchbox", "^key prefix$", "/many/")
 	p.shows("0000001")
 	eval[bool](p, `window.hold = true`)
@@ -65,7 +65,7 @@ func TestSearch_bounded(t *testing.T) {
 	p.fill("searchbox", "^key prefix$", "/many/0000")
 	p.find("0.0") // not a pattern
 	p.until("no match", func() bool { return strings.Contains(p.text(), `contains "0.0"`) })
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // A user who cannot read all keys finds those in the permitted ranges, each once.
@@ -89,7 +89,7 @@ func TestSearch_withinPermissions(t *testing.T) {
 	if got := eval[string](p, `[...document.querySelectorAll('.keys a')].map(a => a.textContent).join(' ')`); got != "/a/b/db /a/db /single/db /z/db" {
 		t.Errorf("found %s", got)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // Previews follow changes, and read a limited amount.
@@ -100,7 +100,7 @@ func TestPreviews_bounded(t *testing.T) {
 	for i := range 8 {
 		m.set(fmt.Sprint("/large/", i), strings.Repeat("x", 1<<20))
 	}
-	p := shared(t).changed(t, observeRanges, m.url+"/console/#keys?prefix=/small/")
+	p := shared(t).openWithScript(t, observeRanges, m.url+"/console/#keys?prefix=/small/")
 	p.shows(`{ "port": 80 }`, "binary, 2 B")
 	m.set("/small/a", "changed")
 	p.shows("changed")
@@ -113,5 +113,5 @@ func TestPreviews_bounded(t *testing.T) {
 	p.until("all previews", func() bool { return strings.Count(p.text(), "x…") == 8 })
 	p.click("checkbox", "^previews$")
 	p.until("no previews", func() bool { return p.has("link", "^7$") && !strings.Contains(p.text(), "x…") })
-	p.quiet()
+	p.assertNoErrors()
 }

@@ -11,8 +11,8 @@ func TestSignIn_byCertificate(t *testing.T) {
 	m, _ := a.launchMember()
 	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/")
 	p.shows("root (by certificate)", "m1")
-	p.onlyAsked(m.url)
-	p.quiet()
+	p.assertOnlyRequested(m.url)
+	p.assertNoErrors()
 }
 
 func TestSignIn_byPassword(t *testing.T) {
@@ -32,10 +32,10 @@ func TestSignIn_byPassword(t *testing.T) {
 	p.until("a refusal", func() bool { return p.has("alert", "") })
 	sign("secret-of-root")
 	p.shows("root", "sign out", "locks and elections")
-	p.onlyAsked(console)
-	p.quiet()
+	p.assertOnlyRequested(console)
+	p.assertNoErrors()
 	p.do(chromedp.Reload())
-	p.until("to be asked again: the page alone knew the login", func() bool { return p.has("textbox", "^password$") })
+	p.until("a new login prompt, because the session was only in memory", func() bool { return p.has("textbox", "^password$") })
 	m.run("auth", "disable")
 	p.do(chromedp.Reload())
 	p.shows("only while authentication is enabled")

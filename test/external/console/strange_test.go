@@ -39,7 +39,7 @@ func TestValues_bytes(t *testing.T) {
 	if size := eval[int](p, `document.querySelector('.value pre').textContent.length`); size > 1<<17 {
 		t.Errorf("%d characters of a large value are shown at once", size)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // No view renders a name's control or bidirectional characters, in text or labels. Values keep their line breaks.
@@ -75,7 +75,7 @@ func TestNames_escaped(t *testing.T) {
 	p.fill("textbox", "cluster name", "shop")
 	p.on("button", "^delete role", `function() { if (this.type !== 'submit' || this.disabled) return false; this.click(); return true; }`)
 	check("Deleted role " + shown)
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // A page that cannot keep up with the changes reloads the keys, and ends up with the current state.
@@ -97,11 +97,11 @@ func TestKeys_watchFallsBehind(t *testing.T) {
 	m.run("put", "/fast/!", "1")
 	p.shows("changes are arriving too fast to show individually", "6,002 keys")
 	p.until("the newest key", func() bool { return p.has("link", "^!$") })
-	p.quiet()
+	p.assertNoErrors()
 }
 
-// changed opens a URL in a tab that runs a script before the page's own scripts.
-func (b *browser) changed(t *testing.T, script, url string) *page {
+// openWithScript opens a URL in a tab that runs a script before the page's own scripts.
+func (b *browser) openWithScript(t *testing.T, script, url string) *page {
 	t.Helper()
 	p := b.open(t, "about:blank")
 	if _, err := chromedp.Call(p.ctx, cdppage.AddScriptToEvaluateOnNewDocument, cdppage.AddScriptToEvaluateOnNewDocumentParams{Source: script}); err != nil {
@@ -118,7 +118,7 @@ func TestClocks_off(t *testing.T) {
 		m.ready()
 	}
 	// The test cannot set one member's clock, so it alters a response to put m2 three seconds ahead.
-	p := shared(t).changed(t, `const ask = fetch; fetch = async (...request) => {
+	p := shared(t).openWithScript(t, `const ask = fetch; fetch = async (...request) => {
 		const answer = await ask(...request);
 		if (!String(request[0]).includes('overview')) return answer;
 		const told = await answer.json();
@@ -128,14 +128,14 @@ func TestClocks_off(t *testing.T) {
 	p.shows("3.000 s ahead")
 	a := newAuthority(t)
 	secure, _ := a.launchMember() // its certificate is valid for a day
-	late := launchBrowser(t, a.trusted([]string{secure.url}, "root")).changed(t,
+	late := launchBrowser(t, a.trusted([]string{secure.url}, "root")).openWithScript(t,
 		`const tell = Date.now; Date.now = () => tell() + 1e10;`, secure.url+"/console/#cluster")
 	late.shows("m1")
-	late.until("the end of the certificate by the member's clock", func() bool {
+	late.until("the certificate's expiry according to the member's clock", func() bool {
 		text := late.text()
 		return strings.Contains(text, "in 24 hours") || strings.Contains(text, "in 1 day") || strings.Contains(text, "tomorrow")
 	})
 	if strings.Contains(late.text(), "months ago") {
-		t.Error("a certificate ended by the browser's clock")
+		t.Error("a certificate is shown as expired because of the browser's clock")
 	}
 }

@@ -41,7 +41,7 @@ func TestValues_forms(t *testing.T) {
 		p.click("button", "^hex$")
 		p.shows("00000000  ")
 	}
-	p.quiet()
+	p.assertNoErrors()
 }
 
 // The history of a key shows what changed, and can restore an older value.
@@ -57,7 +57,7 @@ func TestHistory_putBack(t *testing.T) {
 	p.click("button", "^restore$")
 	p.shows("restored at revision 5")
 	if got := m.run("get", "/config/x", "--print-value-only"); got != "one\nsame" {
-		t.Errorf("put back %q", got)
+		t.Errorf("the restored value is %q", got)
 	}
-	p.quiet()
+	p.assertNoErrors()
 }

@@ -18,7 +18,7 @@ func TestFirewallRoot(t *testing.T) {
 	n := newNetwork(t)
 	host, addr := n.join(t, "m1")
 	for _, port := range []string{"2379", "2380", "22"} {
-		err := within(host, func() error {
+		err := inNamespace(host, func() error {
 			ln, err := net.Listen("tcp", ":"+port)
 			if err == nil {
 				t.Cleanup(func() { ln.Close() })

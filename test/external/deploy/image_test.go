@@ -24,7 +24,7 @@ func (bed *testbed) realEtcd() image {
 	bed.t.Helper()
 	i := bed.etcdImage()
 	root := filepath.Join(bed.t.TempDir(), "rootfs")
-	bed.check(i.lay(root))
+	bed.check(i.copyInto(root))
 	i.name = ""
 	i.root = root
 	bed.check(os.Remove(filepath.Join(root, "usr/local/bin/conclave")))
@@ -57,7 +57,7 @@ func (bed *testbed) runc(i image, s settings) *running {
 	bed.t.Helper()
 	bundle, err := os.MkdirTemp(bed.dir, "container")
 	bed.check(err)
-	bed.check(i.lay(filepath.Join(bundle, "rootfs")))
+	bed.check(i.copyInto(filepath.Join(bundle, "rootfs")))
 	bed.check(os.WriteFile(filepath.Join(bundle, "rootfs/etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644)) // as engines do
 	text, err := os.ReadFile(i.spec)
 	bed.check(err)
@@ -88,7 +88,7 @@ func (bed *testbed) runc(i image, s settings) *running {
 // await runs a command in the container until it succeeds, and returns its output.
 func (c *running) await(argv ...string) (out string) {
 	c.bed.t.Helper()
-	c.Await(patience, fmt.Sprint("to run ", argv), func() (err error) {
+	c.Await(testTimeout, fmt.Sprint("to run ", argv), func() (err error) {
 		out, err = testproc.Try("", "", append([]string{"runc", "exec", c.id}, argv...)...)
 		return err
 	})
@@ -99,7 +99,7 @@ func (c *running) await(argv ...string) (out string) {
 func (c *running) stop() {
 	c.bed.t.Helper()
 	must(c.bed.t, "runc", "kill", c.id, "TERM")
-	if code := c.AwaitExit(patience); code != 0 {
+	if code := c.AwaitExit(testTimeout); code != 0 {
 		c.bed.t.Errorf("%s has exited with %d", c.Name, code)
 	}
 }

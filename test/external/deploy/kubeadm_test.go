@@ -25,7 +25,7 @@ func TestKubeadmRoot_new(t *testing.T) {
 	repository, tag, _ := strings.Cut(bed.etcdImage().name, "/etcd:")
 	first := bed.initNode(fmt.Sprintf("etcd: {local: {imageRepository: %s, imageTag: %s}}", repository, tag))
 	if command := first.manifest("etcd").Containers[0].Command; !slices.Contains(command, "--feature-gates=InitialCorruptCheck=true") {
-		t.Errorf("kubeadm takes the tag %s for an old etcd: %q", tag, command)
+		t.Errorf("kubeadm treats the tag %s as an old etcd version: %q", tag, command)
 	}
 	first.create("one")
 	second := first.join()
@@ -66,7 +66,7 @@ func TestKubeadmRoot_three(t *testing.T) {
 	first.etcd.stop()
 	first.setImage(bed.etcdImage().name)
 	first.startEtcd()
-	if code := first.etcd.AwaitExit(patience); code == 0 || !strings.Contains(first.etcd.Output(), "The directory is unchanged") {
+	if code := first.etcd.AwaitExit(testTimeout); code == 0 || !strings.Contains(first.etcd.Output(), "The directory is unchanged") {
 		t.Fatalf("beside two members of etcd, conclave has exited with %d", code)
 	}
 	first.setImage(upstream)
@@ -183,14 +183,14 @@ discovery: {file: {kubeConfigPath: /etc/kubernetes/admin.conf}}
 	must(n.t, "sh", "-c", `cd "$0/etc/kubernetes" && cp --parents admin.conf pki/ca.* pki/sa.* pki/front-proxy-ca.* pki/etcd/ca.* "$1/etc/kubernetes"`, n.root, next.root)
 	testproc.Run(n.t, next.root, next.kubeadm("join phase control-plane-prepare certs")...)
 	join := testproc.Launch(n.t, "join", next.root, next.kubeadm("join phase etcd-join")...)
-	join.Await(patience, "to write the manifest", func() error {
+	join.Await(testTimeout, "to write the manifest", func() error {
 		if text, _ := os.ReadFile(next.manifestFile("etcd")); !bytes.HasSuffix(text, []byte("status: {}\n")) {
 			return errors.New("it is not complete")
 		}
 		return nil
 	})
 	next.startEtcd()
-	if join.AwaitExit(patience) != 0 {
+	if join.AwaitExit(testTimeout) != 0 {
 		n.t.Fatal("kubeadm join has failed")
 	}
 	next.awaitProbes()
@@ -208,7 +208,7 @@ func (n *node) kubeadm(line string) []string {
 // kubectl runs a command until it succeeds.
 func (n *node) kubectl(args ...string) (out string) {
 	n.t.Helper()
-	n.api.Await(patience, fmt.Sprint("to serve ", args), func() (err error) {
+	n.api.Await(testTimeout, fmt.Sprint("to serve ", args), func() (err error) {
 		out, err = testproc.Try(n.root, "", n.program("kubectl", append(args, "--kubeconfig=etc/kubernetes/super-admin.conf", "--cache-dir=cache")...)...)
 		return err
 	})
@@ -269,7 +269,7 @@ func (n *node) startEtcd() {
 
 // get requests a URL from the node itself.
 func (n *node) get(url string) (string, error) {
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, kind, addr string) (net.Conn, error) {
+	client := http.Client{Timeout: testTimeout, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, kind, addr string) (net.Conn, error) {
 		return (&network{hub: n.space}).dial(ctx, kind, addr)
 	}}}
 	resp, err := client.Get(url)
@@ -294,7 +294,7 @@ func (n *node) awaitProbes() {
 				get.Port = fmt.Sprint(port.Port)
 			}
 		}
-		n.etcd.Await(patience, "to pass its probes", func() error {
+		n.etcd.Await(testTimeout, "to pass its probes", func() error {
 			_, err := n.get(strings.ToLower(get.Scheme) + "://" + net.JoinHostPort(get.Host, get.Port) + get.Path)
 			return err
 		})
@@ -318,7 +318,7 @@ func (n *node) startAPIServer() {
 	line := strings.ReplaceAll(strings.Join(n.manifest("kube-apiserver").Containers[0].Command, "\n"), "=/etc/", "=etc/")
 	argv := strings.Split(line, "\n")
 	n.api = testproc.Launch(n.t, "kube-apiserver", n.root, n.program(argv[0], argv[1:]...)...)
-	n.api.Await(patience, "to listen", func() error {
+	n.api.Await(testTimeout, "to listen", func() error {
 		conn, err := n.net.dial(n.t.Context(), "tcp", n.addr+":6443")
 		if err == nil {
 			conn.Close()

@@ -82,8 +82,8 @@ func unpack(pattern string) (i image, err error) {
 	return i, err
 }
 
-// lay adds the image's files to a root directory, with their owners and modes. Files that are there stay.
-func (i image) lay(root string) error {
+// copyInto adds the image's files to a root directory, with their owners and modes. Files that are there stay.
+func (i image) copyInto(root string) error {
 	return filepath.Walk(i.root, func(from string, info fs.FileInfo, err error) error {
 		if err != nil {
 			return err

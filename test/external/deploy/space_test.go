@@ -73,8 +73,8 @@ func connect(t *testing.T, space, addr string) {
 	must(t, "ip", "-n", space, "link", "set", "lo", "up")
 }
 
-// within calls f on a thread in a namespace: sockets that f opens belong there.
-func within(space string, f func() error) error {
+// inNamespace calls f on a thread in a namespace: sockets that f opens belong there.
+func inNamespace(space string, f func() error) error {
 	result := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that the thread exits with the goroutine
@@ -95,7 +95,7 @@ func within(space string, f func() error) error {
 
 // dial connects from the hub.
 func (n *network) dial(ctx context.Context, kind, addr string) (conn net.Conn, err error) {
-	err = errors.Join(within(n.hub, func() error {
+	err = errors.Join(inNamespace(n.hub, func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, kind, addr)
 		return err
 	}))

@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// patience is long, because the machine may be busy.
-const patience = 3 * time.Minute
+// testTimeout is long, because the machine may be busy.
+const testTimeout = 3 * time.Minute
 
 // A testbed is a network and a directory for Kubernetes' programs and the release's binary.
 type testbed struct {
@@ -27,7 +27,7 @@ func newTestbed(t *testing.T) *testbed {
 	if os.Getenv("KUBERNETES") == "" {
 		testkit.SkipForSuite(t, "deploy-test", "needs Kubernetes' programs in the directory $KUBERNETES")
 	}
-	// The kernel kills a testproc process when the thread that started it exits. within terminates the
+	// The kernel kills a testproc process when the thread that started it exits. inNamespace terminates the
 	// threads that it runs on, so it must not get this one.
 	runtime.LockOSThread()
 	t.Cleanup(runtime.UnlockOSThread)
@@ -45,5 +45,5 @@ func (bed *testbed) check(err error) {
 
 func (bed *testbed) eventually(what string, condition func() error) {
 	bed.t.Helper()
-	testkit.UntilNoError(bed.t, patience, what, condition)
+	testkit.UntilNoError(bed.t, testTimeout, what, condition)
 }

@@ -66,7 +66,7 @@ func TestRootBolt_withoutSyncIsLost(t *testing.T) {
 	defer db.Close()
 	must(t, db.View(func(tx *bolt.Tx) error {
 		if tx.Bucket([]byte("b")) != nil {
-			t.Error("what was never synced is there after the crash")
+			t.Error("unsynced data survived the crash")
 		}
 		return nil
 	}))

@@ -34,14 +34,14 @@ func (d *disk) serve(in io.Reader, out io.Writer) error {
 	return lines.Err()
 }
 
-// errWords means that a command has the wrong number of arguments.
-var errWords = errors.New("see the package's documentation for what this command takes")
+// errUsage means that a command has the wrong number of arguments.
+var errUsage = errors.New("see the package's documentation for what this command takes")
 
 // do performs one command.
 func (d *disk) do(command string, args []string) (string, error) {
 	if command == "crash" {
 		if len(args) != 1 {
-			return "", errWords
+			return "", errUsage
 		}
 		if args[0] == "all" {
 			return "", d.crash(nil)
@@ -94,7 +94,7 @@ func (f *faults) set(command string, args []string, count int64) error {
 		f.still = false
 		return nil
 	}
-	return fmt.Errorf("unknown command %q: %w", command, errWords)
+	return fmt.Errorf("unknown command %q: %w", command, errUsage)
 }
 
 func (f *faults) setDelay(of, by string) error {

@@ -73,7 +73,7 @@ func (d *disk) enter(op operation) syscall.Errno {
 	defer d.mu.Unlock()
 	d.count++
 	d.faults.reach(d.count)
-	if errno := d.standStill(op); errno != 0 {
+	if errno := d.waitWhileHung(op); errno != 0 {
 		return errno
 	}
 	if errno := d.faults.failure(op); errno != 0 {

@@ -79,8 +79,8 @@ func (f *faults) failure(op operation) syscall.Errno {
 // the kernel reports that only once, and not always.
 const killPoll = 20 * time.Millisecond
 
-// standStill waits, without mu, while the operation must hang.
-func (d *disk) standStill(op operation) syscall.Errno {
+// waitWhileHung waits, without mu, while the operation must hang.
+func (d *disk) waitWhileHung(op operation) syscall.Errno {
 	for {
 		if op.gen != d.gen {
 			return errGone
@@ -160,8 +160,8 @@ func (f *faults) fit(size, off, n int64) (int64, syscall.Errno) {
 	return n, 0
 }
 
-// give adds freed bytes to the available space.
-func (f *faults) give(n int64) {
+// freeSpace adds freed bytes to the available space.
+func (f *faults) freeSpace(n int64) {
 	if f.space != nil {
 		*f.space += max(n, 0)
 	}

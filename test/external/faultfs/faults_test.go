@@ -50,7 +50,7 @@ func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 		fastest = min(fastest, took(f.Sync))
 	}
 	if fastest >= by {
-		t.Errorf("released, a sync still takes %v", fastest)
+		t.Errorf("a sync still takes %v after release", fastest)
 	}
 }
 
@@ -65,11 +65,11 @@ func TestRootHang_untilRelease(t *testing.T) {
 	must(t, other.Sync()) // the fault is limited to f
 	select {
 	case err := <-synced:
-		t.Fatalf("the sync came back: %v", err)
+		t.Fatalf("the sync returned instead of hanging: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
 	do(t, d, "release")
-	must(t, within(t, "the sync after release", synced))
+	must(t, awaitEvent(t, "the sync after release", synced))
 }
 
 // A process that is killed during a hanging sync exits. With hang-hard, it exits only after release.
@@ -85,12 +85,12 @@ func TestRootHang_killedProcess(t *testing.T) {
 			if !leaves {
 				select {
 				case <-ended:
-					t.Fatal("it ended")
+					t.Fatal("the process exited while its sync should hang")
 				case <-time.After(300 * time.Millisecond):
 				}
 				do(t, d, "release")
 			}
-			within(t, "the killed process to end", ended) // with an error: it was killed
+			awaitEvent(t, "the killed process to exit", ended) // with an error: it was killed
 		})
 	}
 }
@@ -99,7 +99,7 @@ func TestRootHang_killedProcess(t *testing.T) {
 func settle(t *testing.T, d *faultdisk.Disk) {
 	t.Helper()
 	last := int64(-1)
-	testkit.Until(t, "the disk to come to rest", func() bool {
+	testkit.Until(t, "the disk to become idle", func() bool {
 		now, err := d.Count()
 		must(t, err)
 		before := last
@@ -115,14 +115,14 @@ func TestRootFail_nextAndAll(t *testing.T) {
 	put := func() error { _, err := f.WriteAt([]byte("x"), 0); return err }
 	do(t, d, "fail", "write", "EIO", 1)
 	if err := put(); !errors.Is(err, syscall.EIO) {
-		t.Errorf("the write that shall fail: %v", err)
+		t.Errorf("write: got %v, want the injected error", err)
 	}
 	must(t, put())
 	do(t, d, "fail", "sync", "EIO")
 	for range 3 {
 		must(t, put())
 		if err := f.Sync(); !errors.Is(err, syscall.EIO) {
-			t.Errorf("a sync, and all shall fail: %v", err)
+			t.Errorf("sync: got %v, want the injected error every time", err)
 		}
 	}
 	do(t, d, "release")
@@ -130,11 +130,11 @@ func TestRootFail_nextAndAll(t *testing.T) {
 	do(t, d, "fail", "name", "ENOSPC", 1, "dir")
 	must(t, os.Mkdir(filepath.Join(d.Path, "other"), 0o700))
 	if err := os.Mkdir(filepath.Join(d.Path, "dir"), 0o700); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("a directory that shall not be made: %v", err)
+		t.Errorf("mkdir: got %v, want the injected error", err)
 	}
 	for _, bad := range []string{"fail sync EWHAT", "fail reading EIO", "space -1", "stop 0", "delay sync soon", "dance", "crash 1", "crash"} {
 		if answer, err := d.Do(bad); err == nil {
-			t.Errorf("%q was answered %q", bad, answer)
+			t.Errorf("invalid command %q returned %q", bad, answer)
 		}
 	}
 }
@@ -148,15 +148,15 @@ func TestRootSpace_isUsedUpAndFreed(t *testing.T) {
 		return int64(st.Bavail) * st.Frsize
 	}
 	if got := free(); got < 10000-4096 || got > 10000 {
-		t.Errorf("statfs tells %d free bytes of 10000", got)
+		t.Errorf("statfs reports %d free bytes of 10000", got)
 	}
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	_, err := f.WriteAt(make([]byte, 12000), 0)
 	if !errors.Is(err, syscall.ENOSPC) || len(read(d, "f")) != 10000 {
-		t.Errorf("12000 bytes into 10000: %v, and the file has %d", err, len(read(d, "f")))
+		t.Errorf("writing 12000 bytes with 10000 free: got %v and a file of %d bytes", err, len(read(d, "f")))
 	}
 	if got := free(); got != 0 {
-		t.Errorf("statfs tells %d free bytes of a full disk", got)
+		t.Errorf("statfs reports %d free bytes on a full disk", got)
 	}
 	write(t, f, "over", 100) // existing bytes can still be overwritten
 	if err := f.Truncate(20000); !errors.Is(err, syscall.ENOSPC) {
@@ -182,14 +182,14 @@ func TestRootStop_atTheNthChange(t *testing.T) {
 		must(t, err)
 		do(t, d, "stop", n)
 		victim, ended := startVictim(t, filepath.Join(d.Path, "f"))
-		testkit.Until(t, "the disk to stand still", func() bool {
+		testkit.Until(t, "the disk to hang", func() bool {
 			stopped, err := d.Stopped()
 			must(t, err)
 			return stopped
 		})
 		settle(t, d)
 		must(t, victim.Process.Kill())
-		within(t, "the victim to end", ended) // it was killed
+		awaitEvent(t, "the victim to exit", ended) // it was killed
 		if after, err := d.Count(); err != nil || after != before+int64(n) {
 			t.Errorf("stop %d: %d changes, %v", n, after-before, err)
 		}
@@ -233,8 +233,8 @@ func TestRootUnmount_always(t *testing.T) {
 		go func() { synced <- f.Sync() }()
 		settle(t, d)
 		must(t, d.Close())
-		if err := within(t, "the sync after the unmount", synced); err == nil {
-			t.Error("a sync that stood still until the disk was gone succeeded")
+		if err := awaitEvent(t, "the sync after the unmount", synced); err == nil {
+			t.Error("a sync that hung until the unmount succeeded")
 		}
 		f.Close()
 		mounts, err := os.ReadFile("/proc/self/mounts")

@@ -149,7 +149,7 @@ func (d *disk) grow(size, to int64) syscall.Errno {
 		return syscall.ENOSPC
 	}
 	if to < size {
-		d.faults.give(size - to)
+		d.faults.freeSpace(size - to)
 		return 0
 	}
 	_, errno := d.faults.fit(size, size, to-size)

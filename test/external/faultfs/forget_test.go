@@ -49,7 +49,7 @@ func TestRootCrash_keepsWhatWasSynced(t *testing.T) {
 			}
 			do(t, d, "crash", 1)
 			if got := read(d, "f"); len(got) != 10000 {
-				t.Errorf("a crash with nothing to forget left %d bytes", len(got))
+				t.Errorf("a crash without unsynced data left %d bytes", len(got))
 			}
 		})
 	}
@@ -121,10 +121,10 @@ func TestRootCrash_seedDecides(t *testing.T) {
 		t.Errorf("%d of %d blocks survived", kept, blocks)
 	}
 	if again := crash(1); again != first {
-		t.Error("the same seed forgets differently")
+		t.Error("the same seed lost different blocks")
 	}
 	if other := crash(2); other == first {
-		t.Error("another seed forgets the same")
+		t.Error("a different seed lost the same blocks")
 	}
 }
 
@@ -150,7 +150,7 @@ func TestRootCrash_namesGoBack(t *testing.T) {
 	must(t, os.Remove(at("gone")))
 	do(t, d, "crash", "all")
 	if got := names(t, d, "."); !slices.Equal(got, []string{"dir"}) {
-		t.Errorf("at the top: %q", got)
+		t.Errorf("in the root directory: %q", got)
 	}
 	if got := names(t, d, "dir"); !slices.Equal(got, []string{"removed", "renamed", "replaced"}) {
 		t.Errorf("in dir: %q", got)

@@ -11,12 +11,12 @@ import (
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
-		complain(err)
+		printError(err)
 		os.Exit(1)
 	}
 }
 
-func complain(err error) { fmt.Fprintln(os.Stderr, "faultfs:", err) }
+func printError(err error) { fmt.Fprintln(os.Stderr, "faultfs:", err) }
 
 func run(args []string) error {
 	var o options
@@ -37,11 +37,11 @@ func run(args []string) error {
 		return err
 	}
 	syscall.Umask(0) // the kernel has applied the umask of the calling process
-	return attend(o)
+	return mountAndServe(o)
 }
 
-// attend mounts the file system. It unmounts when standard input ends or a signal comes.
-func attend(o options) error {
+// mountAndServe mounts the file system. It unmounts when standard input ends or a signal comes.
+func mountAndServe(o options) error {
 	d, err := newDisk(o)
 	if err != nil {
 		return err

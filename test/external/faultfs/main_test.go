@@ -105,14 +105,14 @@ func syncDir(t *testing.T, d *faultdisk.Disk, dir string) {
 	must(t, f.Sync())
 }
 
-// within waits for an event, and fails the test after a generous timeout.
-func within(t *testing.T, what string, event <-chan error) error {
+// awaitEvent waits for an event, and fails the test after a generous timeout.
+func awaitEvent(t *testing.T, what string, event <-chan error) error {
 	t.Helper()
 	select {
 	case err := <-event:
 		return err
 	case <-time.After(20 * time.Second):
-		t.Fatalf("%s: not within 20 s", what)
+		t.Fatalf("timed out after 20 s waiting for %s", what)
 		return nil
 	}
 }

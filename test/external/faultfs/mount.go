@@ -59,6 +59,6 @@ func (d *disk) end() {
 		err = syscall.Unmount(d.mountpoint, syscall.MNT_DETACH)
 	}
 	if err != nil {
-		complain(fmt.Errorf("unmount %s: %w", d.mountpoint, err))
+		printError(fmt.Errorf("unmount %s: %w", d.mountpoint, err))
 	}
 }

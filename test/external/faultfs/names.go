@@ -90,18 +90,18 @@ func (d *disk) unlink(path string) syscall.Errno {
 	size := freedBy(path)
 	defer func() {
 		if errno == 0 {
-			d.faults.give(size)
+			d.faults.freeSpace(size)
 		}
 	}()
 	if !d.forget {
 		errno = errnoOf(syscall.Unlink(path))
 		return errno
 	}
-	grave := d.dig()
+	grave := d.newUnlinkedPath()
 	if errno = errnoOf(os.Rename(path, grave)); errno == 0 {
 		d.record(change{
 			dirs: []uint64{dir}, subject: subject,
-			undo: func() error { return os.Rename(grave, path) }, settle: func() { d.bury(grave, subject) },
+			undo: func() error { return os.Rename(grave, path) }, settle: func() { d.purge(grave, subject) },
 		})
 	}
 	return errno
@@ -116,14 +116,14 @@ func freedBy(path string) int64 {
 	return st.Size
 }
 
-// dig returns an unused path at which to keep an unlinked file.
-func (d *disk) dig() string {
+// newUnlinkedPath returns an unused path at which to keep an unlinked file.
+func (d *disk) newUnlinkedPath() string {
 	d.dug++
 	return filepath.Join(d.grave, fmt.Sprint(d.dug))
 }
 
-// bury deletes an unlinked file once a crash can no longer restore it.
-func (d *disk) bury(grave string, ino uint64) {
+// purge deletes an unlinked file once a crash can no longer restore it.
+func (d *disk) purge(grave string, ino uint64) {
 	var st syscall.Stat_t
 	last := syscall.Lstat(grave, &st) == nil && st.Nlink == 1
 	err := os.Remove(grave)
@@ -132,7 +132,7 @@ func (d *disk) bury(grave string, ino uint64) {
 		delete(d.files, ino)
 	}
 	if err != nil {
-		complain(err)
+		printError(err)
 	}
 }
 
@@ -182,15 +182,15 @@ func (d *disk) rename(from, to string) syscall.Errno {
 	case info.IsDir():
 		c.undo = func() error { return errors.Join(os.Rename(to, from), os.Mkdir(to, info.Mode().Perm())) }
 	default:
-		grave := d.dig()
+		grave := d.newUnlinkedPath()
 		if err := os.Link(to, grave); err != nil {
 			return errnoOf(err)
 		}
 		c.undo = func() error { return errors.Join(os.Rename(to, from), os.Rename(grave, to)) }
-		c.settle = func() { d.bury(grave, replaced) }
+		c.settle = func() { d.purge(grave, replaced) }
 	}
 	if errno = d.move(from, to, c); errno == 0 {
-		d.faults.give(size)
+		d.faults.freeSpace(size)
 	}
 	return errno
 }

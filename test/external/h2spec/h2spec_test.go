@@ -105,7 +105,7 @@ func broken(t *testing.T, serve func(net.Listener)) (rules []string) {
 		rules = append(rules, failed(group)...)
 	}
 	if kept < 100 {
-		t.Fatalf("only %d rules are kept: the server does not answer", kept)
+		t.Fatalf("only %d cases passed: the server is not responding", kept)
 	}
 	return slices.DeleteFunc(rules, func(rule string) bool { return tolerated[rule] != "" })
 }

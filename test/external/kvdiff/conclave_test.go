@@ -60,7 +60,7 @@ func (s *conclaveStore) do(req proto.Message) (resp proto.Message, err error) {
 		b = s.kv.NewBatch()
 		_, err = b.Compact(q, kv.Full) // etcd's store gives no response to compare
 	default:
-		err = fmt.Errorf("conclave does not perform a %T", q)
+		err = fmt.Errorf("unsupported request type %T for conclave", q)
 	}
 	s.freeze(b)
 	return resp, err

@@ -50,18 +50,18 @@ func compareStores(t *testing.T, seed uint64) {
 		t.Fatal(err)
 	}
 	p := &pair{t: t, etcd: openEtcd(etcdPath), conclave: conclave}
-	chance := &requests{rnd: rand.New(rand.NewPCG(seed, 7)), keys: 5 + int(seed)*3, rev: conclave.rev}
+	generator := &requests{rnd: rand.New(rand.NewPCG(seed, 7)), keys: 5 + int(seed)*3, rev: conclave.rev}
 	for i := range requestN {
-		req := chance.write()
+		req := generator.write()
 		p.write(req)
 		if _, ok := req.(*pb.CompactionRequest); ok {
 			p.hashes() // before the compaction has pruned much
 		}
-		if chance.rnd.IntN(4) == 0 { // the compaction's hash is computed only sometimes
+		if generator.rnd.IntN(4) == 0 { // the compaction's hash is computed only sometimes
 			p.must(conclave.hash())
 		}
-		if chance.rnd.IntN(3) == 0 {
-			p.same(chance.rangeRequest())
+		if generator.rnd.IntN(3) == 0 {
+			p.same(generator.rangeRequest())
 		}
 		if i%25 == 10 {
 			p.hashes()

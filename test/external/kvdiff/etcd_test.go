@@ -65,19 +65,19 @@ func (s *etcdStore) do(req proto.Message) (resp proto.Message, err error) {
 			<-done
 		}
 	default:
-		err = fmt.Errorf("etcd does not perform a %T", q)
+		err = fmt.Errorf("unsupported request type %T for etcd", q)
 	}
-	return resp, sameError(err)
+	return resp, toKVError(err)
 }
 
 // hash is etcd's hash of what is visible at rev; 0 is the newest revision.
 func (s *etcdStore) hash(rev int64) (kv.Hash, error) {
 	h, current, err := s.kv.HashStorage().HashByRev(rev)
-	return kv.Hash{Sum: h.Hash, Revision: h.Revision, CompactRev: h.CompactRevision, CurrentRev: current}, sameError(err)
+	return kv.Hash{Sum: h.Hash, Revision: h.Revision, CompactRev: h.CompactRevision, CurrentRev: current}, toKVError(err)
 }
 
-// sameError maps an etcd error to its equivalent in package kv.
-func sameError(err error) error {
+// toKVError maps an etcd error to its equivalent in package kv.
+func toKVError(err error) error {
 	for theirs, ours := range map[error]error{
 		mvcc.ErrCompacted:         kv.ErrCompacted,
 		mvcc.ErrFutureRev:         kv.ErrFutureRevision,

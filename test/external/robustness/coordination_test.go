@@ -177,9 +177,9 @@ func timed[Req, Resp any](s *scene, rpc func(context.Context, Req, ...grpc.CallO
 	return resp, span{call, s.now()}, err
 }
 
-// insist sends a request to one member after another, until it succeeds or fails with the error done.
+// retryOnMembers sends a request to one member after another, until it succeeds or fails with the error done.
 // It reports false if the round ends first.
-func (s *scene) insist(done error, request func(*grpc.ClientConn) error) bool {
+func (s *scene) retryOnMembers(done error, request func(*grpc.ClientConn) error) bool {
 	for i := rand.IntN(len(s.root)); ; i++ {
 		if err := request(s.root[i%len(s.root)]); err == nil || errors.Is(err, done) {
 			return true

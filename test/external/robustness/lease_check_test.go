@@ -51,14 +51,14 @@ type leaseHistory struct {
 	Probes []leaseProbe
 }
 
-// A reign is a time in which one leader is known to have worked.
-type reign struct {
+// A leaderPeriod is a time in which one leader is known to have worked.
+type leaderPeriod struct {
 	from, until time.Duration
 	commit      time.Duration // of its slowest probe
 }
 
-// reignsOf returns the reigns that the probes prove. The probes are ordered by their calls.
-func reignsOf(probes []leaseProbe) (reigns []reign) {
+// leaderPeriodsOf returns the periods that the probes prove. The probes are ordered by their calls.
+func leaderPeriodsOf(probes []leaseProbe) (periods []leaderPeriod) {
 	for len(probes) > 0 {
 		n := 1
 		for n < len(probes) && probes[n].Term == probes[0].Term && probes[n].Return-probes[n-1].Call <= probeGap {
@@ -71,27 +71,27 @@ func reignsOf(probes []leaseProbe) (reigns []reign) {
 		if first < 0 {
 			continue
 		}
-		r := reign{from: run[first].Return}
+		r := leaderPeriod{from: run[first].Return}
 		last := run[n-1]
 		for _, p := range run[first:] {
 			r.commit = max(r.commit, p.Return-p.Call)
 		}
 		r.until = last.Call - termEnd - 2*(last.Return-last.Call)
-		reigns = append(reigns, r)
+		periods = append(periods, r)
 	}
-	return reigns
+	return periods
 }
 
 // check verifies that no lease expired early or later than the bound, and that a lease whose holder
 // kept renewing it did not expire at all.
 func (h *leaseHistory) check() error {
 	probes := slices.SortedFunc(slices.Values(h.Probes), func(a, b leaseProbe) int { return cmp.Compare(a.Call, b.Call) })
-	reigns := reignsOf(probes)
+	periods := leaderPeriodsOf(probes)
 	expired := 0
 	remaining := 0
 	for _, l := range h.Leases {
 		alive, gone := l.observed(probes)
-		if err := cmp.Or(l.checkEarly(gone), l.checkLate(alive, reigns)); err != nil {
+		if err := cmp.Or(l.checkEarly(gone), l.checkLate(alive, periods)); err != nil {
 			return fmt.Errorf("lease %x with a TTL of %v: %w", l.ID, l.TTL, err)
 		}
 		switch {
@@ -102,8 +102,8 @@ func (h *leaseHistory) check() error {
 			expired++
 		}
 	}
-	if remaining > 0 || expired == 0 || len(reigns) == 0 {
-		return fmt.Errorf("%w: %d leases expired and %d remain, in %d terms", errIncomplete, expired, remaining, len(reigns))
+	if remaining > 0 || expired == 0 || len(periods) == 0 {
+		return fmt.Errorf("%w: %d leases expired and %d remain, in %d terms", errIncomplete, expired, remaining, len(periods))
 	}
 	return nil
 }
@@ -139,14 +139,14 @@ func (l *leaseLife) checkEarly(gone time.Duration) error {
 	return nil
 }
 
-func (l *leaseLife) checkLate(alive time.Duration, reigns []reign) error {
+func (l *leaseLife) checkLate(alive time.Duration, periods []leaderPeriod) error {
 	if l.Unknown {
 		return nil
 	}
 	granted := l.Promises[0].Call
 	renewed := l.Promises[len(l.Promises)-1].Return
 	var led, commit time.Duration
-	for _, r := range reigns {
+	for _, r := range periods {
 		within := min(alive, r.until) - max(renewed, r.from)
 		if within <= 0 {
 			continue

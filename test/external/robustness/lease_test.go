@@ -30,7 +30,7 @@ func (s *scene) startLeases(t *testing.T) {
 		t.Fatalf("grant a lease: %v", err)
 	}
 	s.record(func(*coordinationHistory) { kept.Kept = true })
-	s.every(keptTTL/10, func() { s.insist(nil, func(conn *grpc.ClientConn) error { return s.renewLease(conn, kept) }) })
+	s.every(keptTTL/10, func() { s.retryOnMembers(nil, func(conn *grpc.ClientConn) error { return s.renewLease(conn, kept) }) })
 	for _, conn := range s.root {
 		s.every(time.Duration(len(s.root))*25*time.Millisecond, func() { s.probeLeases(conn) })
 	}

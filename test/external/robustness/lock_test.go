@@ -83,7 +83,7 @@ func (s *scene) useLock(name string, ttl int64, overstay bool) {
 	if err != nil {
 		return
 	}
-	defer s.insist(rpctypes.ErrGRPCLeaseNotFound, func(conn *grpc.ClientConn) error {
+	defer s.retryOnMembers(rpctypes.ErrGRPCLeaseNotFound, func(conn *grpc.ClientConn) error {
 		_, _, err := timed(s, pb.NewLeaseClient(conn).LeaseRevoke, &pb.LeaseRevokeRequest{ID: lease.ID})
 		return err
 	})

@@ -85,7 +85,7 @@ func (s *scene) grantAndRevoke() {
 	write()
 	var header *pb.ResponseHeader
 	var at span
-	if !s.insist(nil, func(member *grpc.ClientConn) error {
+	if !s.retryOnMembers(nil, func(member *grpc.ClientConn) error {
 		conn = member
 		resp, revoked, err := timed(s, pb.NewAuthClient(conn).RoleRevokePermission, &pb.AuthRoleRevokePermissionRequest{Role: guest, Key: key})
 		header = resp.GetHeader()

@@ -158,7 +158,7 @@ func TestFaults_failWithoutEffect(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		if try(ctx) == nil {
-			t.Errorf("%s: it counts as injected", name)
+			t.Errorf("%s: the injection succeeded although it had no effect", name)
 		}
 		cancel()
 	}
