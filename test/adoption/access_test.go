@@ -11,10 +11,12 @@ import (
 func TestRevocation_saysWhatRemains(t *testing.T) {
 	inSuite(t)
 	t.Parallel()
+
 	remains := map[transport]string{
 		plaintext: "plaintext access remains", autoTLS: "anonymous TLS access remains", ownCertificates: "old CA remains",
 	}
 	reported := map[transport]string{plaintext: "failed", autoTLS: "failed", ownCertificates: "--client-crl-file"}
+
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := startCluster(t, old)
 		c.asOldClient("conclave user add app --no-password")
@@ -22,15 +24,18 @@ func TestRevocation_saysWhatRemains(t *testing.T) {
 		c.awaitStatus("an old client", func(s *pb.AdoptionStatus) bool {
 			return slices.ContainsFunc(s.Members, func(m *pb.MemberAdoption) bool { return len(m.OldClients) > 0 })
 		})
+
 		warns := func(command string) {
 			if !strings.Contains(c.asNewClient(command), remains[old]) {
 				t.Errorf("%s does not mention %q", command, remains[old])
 			}
 		}
+
 		warns("conclave cert revoke --user app")
 		c.rejects("a revoked certificate", c.newCredentials("app"))
 		c.await("to serve an old client", c.oldCredentials("app"), get)
 		c.awaitCheck(c.newShell("conclave doctor -w json"), "old-clients", reported[old])
+
 		warns("conclave user delete app")
 		warns("conclave member evict m3 --yes")
 	})
@@ -44,6 +49,7 @@ func TestOldClients_needACertificateToChangeTrust(t *testing.T) {
 			t.Parallel()
 			c := startCluster(t, old)
 			c.adoptAndMove()
+
 			changes := []string{
 				"conclave cert issue root --out second",
 				"conclave join-token create --user app",
@@ -54,6 +60,7 @@ func TestOldClients_needACertificateToChangeTrust(t *testing.T) {
 			for _, command := range changes {
 				c.fails("requires https and a client certificate", c.oldShell(command))
 			}
+
 			c.enableAuthentication()
 			for _, command := range changes {
 				c.fails("requires https and a client certificate", c.oldShell("ETCDCTL_USER=root:password "+command))
@@ -75,11 +82,14 @@ func TestCAFile_verifiesNamesAndAddresses(t *testing.T) {
 		c.start(c.hosts...)
 		c.startTraffic()
 		c.adoptAndMove()
+
 		c.asNewClient("conclave cert issue offline --out offline --data-dir m2/data --cluster-secret-file cluster.secret")
 		c.asNewClient("conclave join-token create --user invited")
 		c.retry("", c.shell("conclave cert request --join-token-file invited.token --out invited"))
+
 		users := []string{"app", "offline", "invited"}
 		c.verifyByNameAndAddress(users)
+
 		for _, h := range c.hosts {
 			c.restart(secured, h)
 			user := "after-" + h.name

@@ -32,6 +32,7 @@ func (p *capture) relay(ctx context.Context, h *host) error {
 	}
 	h.relayPort = fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
 	context.AfterFunc(ctx, func() { listener.Close() })
+
 	p.running.Go(func() {
 		for {
 			from, err := listener.Accept()
@@ -43,6 +44,7 @@ func (p *capture) relay(ctx context.Context, h *host) error {
 				from.Close()
 				continue
 			}
+
 			context.AfterFunc(ctx, func() { from.Close() })
 			p.running.Go(func() { p.record(from, to) })
 			p.running.Go(func() { p.record(to, from) })

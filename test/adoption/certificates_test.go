@@ -34,6 +34,7 @@ func (c *cluster) issueOldCertificates(serverIPs ...net.IP) {
 func (c *cluster) issueOld(name string, template x509.Certificate, issuer *oldCertificate) *oldCertificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	testkit.Must(c.t, err)
+
 	template.Subject = pkix.Name{CommonName: name}
 	template.NotBefore = time.Now().Add(-time.Hour)
 	template.NotAfter = time.Now().AddDate(1, 0, 0)
@@ -41,14 +42,17 @@ func (c *cluster) issueOld(name string, template x509.Certificate, issuer *oldCe
 	if issuer == nil {
 		issuer = issued
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, &template, issuer.cert, key.Public(), issuer.key)
 	testkit.Must(c.t, err)
 	issued.cert, err = x509.ParseCertificate(der)
 	testkit.Must(c.t, err)
+
 	chain := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), issuer.chain...)
 	if issuer != issued {
 		issued.chain = chain
 	}
+
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	testkit.Must(c.t, err)
 	c.write(c.path("old/"+name+".crt"), chain)

@@ -138,6 +138,7 @@ func (c *cluster) reconnectTraffic() {
 		old.Close()
 		tr.watching.Wait()
 	}
+
 	tr.watching.Go(func() {
 		ctx := clientv3.WithRequireLeader(client.Ctx())
 		watch := client.Watch(ctx, testproc.KeyPrefix, clientv3.WithPrefix(), clientv3.WithRev(tr.revision+1))
@@ -161,6 +162,7 @@ func (c *cluster) checkTraffic() {
 	tr := c.traffic
 	tr.AwaitWrite(c.t, timeout)
 	writes := tr.Acknowledged()
+
 	testkit.UntilNoError(c.t, timeout, "the watch", func() error {
 		tr.mu.Lock()
 		defer tr.mu.Unlock()
@@ -171,6 +173,7 @@ func (c *cluster) checkTraffic() {
 		}
 		return nil
 	})
+
 	for _, h := range c.hosts {
 		c.awaitServing(h)
 		client := c.connect(c.credentials("app"), h)

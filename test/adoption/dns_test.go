@@ -20,15 +20,18 @@ func isolated(t *testing.T) bool {
 	if os.Getenv(marker) != "" {
 		return true
 	}
+
 	testkit.SkipUnlessLinux(t, "namespaces")
 	if os.Geteuid() != 0 {
 		testkit.SkipHost(t, "needs root for namespaces")
 	}
+
 	const script = `ip link set lo up; echo nameserver 127.0.0.1 >"$0"; mount --bind "$0" /etc/resolv.conf; exec "$@"`
 	cmd := exec.Command("unshare", "--net", "--mount", "sh", "-ec", script, filepath.Join(t.TempDir(), "resolv.conf"),
 		os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$", "-all", "-kubernetes="+*kubernetesDir)
 	cmd.Env = append(os.Environ(), marker+"=1", "CONCLAVE_BINARY="+testproc.Binary(t))
 	cmd.SysProcAttr = testproc.DieWithParent()
+
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
@@ -69,6 +72,7 @@ func (s *nameServer) publish(services ...string) {
 		}
 	}
 	c.write(c.path("zone"), zone)
+
 	if s.process == nil {
 		c.write(c.path("named.conf"), fmt.Appendf(nil, namedConf, c.domain))
 		s.process = testproc.Launch(c.t, "named", c.dir, "named", "-g", "-n", "1", "-c", c.path("named.conf"))

@@ -33,11 +33,14 @@ func TestKill_afterEachStep(t *testing.T) {
 			c.prepare(h)
 			c.killEach()
 		}
+
 		c.awaitReady()
 		c.adopt()
 		c.killEach()
+
 		c.moveClients()
 		c.killEach()
+
 		for _, h := range c.hosts {
 			c.restart(secured, h)
 			c.killEach()
@@ -58,6 +61,7 @@ func (h *host) hasCAs() bool {
 func TestKill_duringTheCommand(t *testing.T) {
 	inSuite(t)
 	t.Parallel()
+
 	// Each function gets the hosts with the leader first.
 	moments := map[string]func([]*host) bool{
 		"leaderClosed":   func(hosts []*host) bool { return hosts[0].hasClosedOldPeers() },
@@ -69,6 +73,7 @@ func TestKill_duringTheCommand(t *testing.T) {
 		"follower": func(hosts []*host) []*host { return hosts[2:] },
 		"all":      func(hosts []*host) []*host { return hosts },
 	}
+
 	forEachTransport(t, func(t *testing.T, old transport) {
 		for moment, reached := range moments {
 			for victim, choose := range victims {
@@ -86,12 +91,14 @@ func (c *cluster) interruptCommand(reached func([]*host) bool, choose func([]*ho
 	c.awaitReady()
 	hosts := c.leaderFirst()
 	command := testproc.Launch(c.t, "adopt", c.dir, c.oldShell(c.adoptCommand())...)
+
 	// The moments are milliseconds apart, and testkit polls too slowly for that.
 	for deadline := time.Now().Add(timeout); !reached(hosts); time.Sleep(200 * time.Microsecond) {
 		if time.Now().After(deadline) {
 			c.t.Fatal("the command did not reach the moment of the kill")
 		}
 	}
+
 	victims := choose(hosts)
 	kill(victims...)
 	for _, h := range hosts {
@@ -100,8 +107,10 @@ func (c *cluster) interruptCommand(reached func([]*host) bool, choose func([]*ho
 	if len(victims) == 1 {
 		c.traffic.AwaitWrite(c.t, timeout)
 	}
+
 	c.start(victims...)
 	c.checkTraffic()
+
 	command.AwaitExit(testproc.RunTimeout)
 	c.adopt()
 	c.moveClients()
@@ -219,21 +228,25 @@ func TestUpgrade_mustBeFinished(t *testing.T) {
 func TestUpgrade_convertedClusterKeepsRunning(t *testing.T) {
 	inSuite(t)
 	t.Parallel()
+
 	c := newCluster(t, ownCertificates, 3)
 	c.program = released.Below(adoptionLevel).Binary(t)
 	c.start(c.hosts...)
+
 	kill(c.hosts...)
 	for _, h := range c.hosts {
 		c.giveSecret(h)
 		h.stage = secured
 		c.launch(h)
 	}
+
 	for _, user := range []string{"root", "app"} {
 		c.asNewClient("conclave cert issue --data-dir m1/data --cluster-secret-file cluster.secret --out " + user + " " + user)
 	}
 	c.moved = true
 	c.startTraffic()
 	c.checkTraffic()
+
 	c.program = testproc.Binary(t)
 	c.restart(secured, c.hosts...)
 	c.checkTraffic()

@@ -163,11 +163,13 @@ func (c *cluster) awaitMembers() {
 		want = append(want, h.peerURL("https"))
 	}
 	slices.Sort(want)
+
 	c.await("to list the hosts", c.credentials("root"), func(ctx context.Context, client *clientv3.Client) error {
 		list, err := client.MemberList(ctx)
 		if err != nil {
 			return err
 		}
+
 		var got []string
 		for _, m := range list.Members {
 			if m.IsLearner {
@@ -175,6 +177,7 @@ func (c *cluster) awaitMembers() {
 			}
 			got = append(got, m.PeerURLs...)
 		}
+
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
 			return fmt.Errorf("the peer URLs are %v, want %v", got, want)

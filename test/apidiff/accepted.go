@@ -17,6 +17,7 @@ func readAccepted(file string) (acceptance, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var lines acceptance
 	reason := false
 	number := 0
@@ -34,6 +35,7 @@ func readAccepted(file string) (acceptance, error) {
 			lines = append(lines, line)
 		}
 	}
+
 	return lines, nil
 }
 

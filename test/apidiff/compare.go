@@ -69,6 +69,7 @@ func (c *comparison) object(old, new types.Object) {
 		c.add(name, "removed")
 		return
 	}
+
 	oldKind, newKind := kind(old), kind(new)
 	if oldKind != newKind && !(oldKind == "func" && newKind == "var") {
 		c.add(name, "was a %s, is a %s", oldKind, newKind)
@@ -78,6 +79,7 @@ func (c *comparison) object(old, new types.Object) {
 		c.defined(name, t.Type().(*types.Named), new.Type())
 		return
 	}
+
 	c.typed(name, old.Type(), new.Type())
 	if was, ok := old.(*types.Const); ok {
 		if is := new.(*types.Const); !constant.Compare(was.Val(), token.EQL, is.Val()) {
@@ -133,6 +135,7 @@ func (c *comparison) defined(name string, old *types.Named, new types.Type) {
 		c.add(name, "has other type parameters")
 		return
 	}
+
 	was, is := old.Underlying(), new.Underlying()
 	switch was := was.(type) {
 	case *types.Struct:
@@ -151,6 +154,7 @@ func (c *comparison) defined(name string, old *types.Named, new types.Type) {
 	default:
 		c.typed(name, was, is)
 	}
+
 	if types.Comparable(old) && !types.Comparable(new) {
 		c.add(name, "was comparable")
 	}
@@ -221,11 +225,13 @@ func (c *comparison) methods(name string, old *types.Named, new types.Type) {
 	if !types.IsInterface(old) {
 		oldAll, newAll = types.NewMethodSet(types.NewPointer(old)), types.NewMethodSet(types.NewPointer(new))
 	}
+
 	for m := range oldAll.Methods() {
 		method := m.Obj().Name()
 		if !m.Obj().Exported() {
 			continue
 		}
+
 		is := newAll.Lookup(nil, method)
 		if is == nil {
 			c.add(name+"."+method, "removed")

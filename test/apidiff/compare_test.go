@@ -17,12 +17,14 @@ func checked(t *testing.T, files ...string) module {
 	m := module{path: "m", packages: map[string]*types.Package{}}
 	all := map[string]*types.Package{}
 	fset := token.NewFileSet()
+
 	for _, text := range files {
 		path, text, _ := strings.Cut(text, ": ")
 		f, err := parser.ParseFile(fset, path, "package p; "+text, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		conf := types.Config{Importer: importing(func(path string) (*types.Package, error) {
 			return all[path], nil
 		})}
@@ -34,6 +36,7 @@ func checked(t *testing.T, files ...string) module {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		all[full] = p
 		if full != path && !strings.HasPrefix(path, "internal/") {
 			m.packages[path] = p
@@ -80,6 +83,7 @@ func TestDifferences_ofOnePackage(t *testing.T) {
 func TestDifferences_ofMoves(t *testing.T) {
 	old := []string{"a: type T struct{ A int }; type U int; func F(*T) U { return 0 }; const C U = 1", `b: import a "m/a"; func G(a.T) {}`}
 	moved := `a/c: type T struct{ A int }; type V int; const C V = 1`
+
 	for _, c := range []struct {
 		name string
 		new  []string

@@ -17,6 +17,7 @@ func load(dir string, flags ...string) (module, error) {
 	if err != nil {
 		return module{}, err
 	}
+
 	all, err := output(dir, "list", "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")
 	if err != nil {
 		return module{}, err
@@ -27,10 +28,12 @@ func load(dir string, flags ...string) (module, error) {
 			args = append(args, p)
 		}
 	}
+
 	compiled, err := output(dir, args...)
 	if err != nil {
 		return module{}, err
 	}
+
 	files := map[string]string{}
 	for line := range strings.Lines(compiled) {
 		p, file, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -37,6 +37,7 @@ func run(r released.Release, file string) error {
 	if err != nil {
 		return err
 	}
+
 	dir, err := os.MkdirTemp("", "apidiff-")
 	if err != nil {
 		return err
@@ -45,6 +46,7 @@ func run(r released.Release, file string) error {
 	if err := r.Extract(dir); err != nil {
 		return err
 	}
+
 	old, err := load(dir, "-trimpath", released.Unoptimized) // as the upgrade tests compile it, so the build cache has it
 	if err != nil {
 		return fmt.Errorf("version %s: %w", r.Version, err)
@@ -53,6 +55,7 @@ func run(r released.Release, file string) error {
 	if err != nil {
 		return err
 	}
+
 	broken, stale := accepted.without(differences(old, new))
 	for _, line := range broken {
 		fmt.Println(line)
@@ -60,6 +63,7 @@ func run(r released.Release, file string) error {
 	for _, line := range stale {
 		fmt.Printf("%s: no such difference: %s\n", file, line)
 	}
+
 	if len(broken) > 0 {
 		return fmt.Errorf("%d differences break programs written against version %s: leave an alias with a Deprecated: line where a name moved, "+
 			"or add the line with its reason to %s if nobody could use what is gone", len(broken), r.Version, file)
@@ -67,6 +71,7 @@ func run(r released.Release, file string) error {
 	if len(stale) > 0 {
 		return fmt.Errorf("%s: remove the differences that no longer occur", file)
 	}
+
 	fmt.Printf("apidiff: %d packages compile for programs written against version %s (%s)\n", len(old.packages), r.Version, r.Commit)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 // Types without a name are compared by their parts.
 func (c *comparison) same(old, new types.Type) bool {
 	old, new = types.Unalias(old), types.Unalias(new)
+
 	switch old := old.(type) {
 	case *types.Named:
 		return c.sameNamed(old, new)
@@ -62,17 +63,20 @@ func (c *comparison) sameNamed(old *types.Named, new types.Type) bool {
 	if !c.sameArguments(old.TypeArgs(), arguments) {
 		return false
 	}
+
 	old = old.Origin()
 	o := old.Obj()
 	if o.Pkg() == nil || !within(o.Pkg().Path(), c.old.path) {
 		n, ok := origin.(*types.Named)
 		return ok && o.Name() == n.Obj().Name() && path(o) == path(n.Obj())
 	}
+
 	pkg := c.old.below(o.Pkg().Path())
 	if o.Exported() && c.old.packages[pkg] != nil {
 		today := c.new.lookup(pkg, o.Name())
 		return today != nil && types.Identical(types.Unalias(today.Type()), origin)
 	}
+
 	if paired := c.unnamed[old]; paired != nil {
 		return types.Identical(paired, origin)
 	}

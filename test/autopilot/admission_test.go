@@ -67,6 +67,7 @@ func (g *group) useOwnCA(revoked string) {
 	g.t.Helper()
 	ca, err := certificate.InitCADir(g.dir, "own", 1000*time.Hour, time.Now())
 	must(g.t, err)
+
 	for _, m := range g.Members {
 		// Connections between loopback addresses come from 127.0.0.1.
 		cert := testcluster.Certify(g.t, ca, certificate.Request{Profile: certificate.ProfilePeer, CN: m.Name, Hosts: []string{address(m).String(), "127.0.0.1"}})
@@ -74,12 +75,14 @@ func (g *group) useOwnCA(revoked string) {
 		must(g.t, err)
 		must(g.t, os.WriteFile(g.path(m.Name+".pem"), certificate.EncodeCertificates(cert.Leaf), 0o600))
 		must(g.t, os.WriteFile(g.path(m.Name+"-key.pem"), key, 0o600))
+
 		if m.PeerURL = strings.Replace(m.PeerURL, "http:", "https:", 1); m.Name == revoked {
 			list, err := ca.RevocationList([]x509.RevocationListEntry{{SerialNumber: cert.Leaf.SerialNumber, RevocationTime: time.Now()}}, time.Now())
 			must(g.t, err)
 			must(g.t, os.WriteFile(g.path("crl.pem"), list, 0o600))
 		}
 	}
+
 	g.configure = func(cfg *daemon.Config) {
 		cfg.Autopilot = true
 		cfg.PeerTLS = daemon.TLSFiles{CertFile: g.path(cfg.Name + ".pem"), KeyFile: g.path(cfg.Name + "-key.pem"), TrustedCAFile: g.path("ca.pem"), ClientCertAuth: true}

@@ -39,6 +39,7 @@ func TestFormation_surplusHostsAreStandbys(t *testing.T) {
 	g.list("m1 m2 m3 m4 m5")
 	g.start("m5 m4 m3 m2 m1")
 	g.adopt("m1 m2 m3")
+
 	// The host that asks first is added. No member logs that if the leader changes meanwhile.
 	learner, waiting := "m4", "m5"
 	g.await("a fourth member", func() error {
@@ -51,6 +52,7 @@ func TestFormation_surplusHostsAreStandbys(t *testing.T) {
 		}
 		return err
 	})
+
 	g.awaitAllMembers("m1 m2 m3 " + learner)
 	g.awaitReport("m1", func(r report) bool { return r.Size == 3 && len(r.Standbys) == 1 && r.Standbys[0] == waiting })
 	g.run(learner, "put", "through", "a standby")

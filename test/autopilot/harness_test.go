@@ -92,10 +92,12 @@ func newGroupWith(t *testing.T, n int, size uint, builtInCA bool) *group {
 	t.Helper()
 	testcluster.RealTime(t, "needs a DNS server, and commands connect through real sockets")
 	t.Parallel()
+
 	ports := testkit.Ports(t, 3)
 	g := &group{t: t, dir: t.TempDir(), peerPort: ports[0], own: map[string]func(*daemon.Config){}}
 	g.serveDNS("127.0.0.1:" + ports[2])
 	t.Cleanup(func() { _ = g.dns.Close() })
+
 	g.Cluster = testcluster.New(t, n, testcluster.Options{Secure: builtInCA, ElectionTimeout: election, Log: &g.log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.InitialCluster = ""
 		cfg.Dial = nil
@@ -112,6 +114,7 @@ func newGroupWith(t *testing.T, n int, size uint, builtInCA bool) *group {
 			}
 		}
 	}})
+
 	for _, m := range g.Members {
 		scheme, _, _ := strings.Cut(m.PeerURL, ":")
 		m.PeerURL = fmt.Sprintf("%s://%s:%s", scheme, address(m), ports[0])

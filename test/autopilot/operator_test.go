@@ -39,11 +39,13 @@ func (g *group) newUser(name string, on host) *user {
 	if g.SecretFile == "" {
 		return u
 	}
+
 	dir := filepath.Join(g.t.TempDir(), name)
 	g.await("a certificate for "+name, func() error {
 		_, err := g.command("cert", "issue", "--profile", "client", "--cn", name, "--out", dir, "--data-dir", on.Dir, "--host-key-file", g.hostKey(on.Name))
 		return err
 	})
+
 	cert := filepath.Join(dir, name+".pem")
 	key := filepath.Join(dir, name+"-key.pem")
 	pair, err := tls.LoadX509KeyPair(cert, key)
@@ -162,6 +164,7 @@ func (g *group) awaitMembers(names string, counts func(member) bool) {
 			if err != nil {
 				return err
 			}
+
 			var got []string
 			for name, e := range members {
 				if counts(e) {

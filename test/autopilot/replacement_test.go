@@ -128,6 +128,7 @@ func TestReplacement_emptyCommandRemovesNobody(t *testing.T) {
 		cfg.DiscoverySRVServer = ""
 		cfg.DiscoveryExec = "cat " + file
 	}
+
 	write := func(names string) {
 		text := ""
 		for _, m := range g.hosts(names) {
@@ -136,13 +137,16 @@ func TestReplacement_emptyCommandRemovesNobody(t *testing.T) {
 		must(t, os.WriteFile(file+".new", []byte(text), 0o600))
 		must(t, os.Rename(file+".new", file))
 	}
+
 	write("m1 m2 m3")
 	g.form("m1 m2 m3")
+
 	write("")
 	g.stop("m3")
 	g.awaitLog("", "m3 is down, and there is no standby")
 	time.Sleep(30 * election)
 	g.neverLogged("automatically removed")
+
 	write("m1 m2")
 	g.awaitAllMembers("m1 m2")
 }

@@ -126,11 +126,14 @@ func TestApply_keepsTheTargetInStep(t *testing.T) {
 		g.awaitTarget("m1", len(list))
 		g.awaitData(names)
 	}
+
 	g.form("m1 m2 m3")
 	g.awaitTarget("m1", 3)
+
 	g.list("m1 m2 m3 m4 m5")
 	g.start("m4 m5")
 	apply("m1 m2 m3 m4 m5")
+
 	// Autopilot would remove the highest names. The removed hosts keep running, and stay listed.
 	apply("m1 m4 m5")
 }

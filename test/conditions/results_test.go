@@ -93,6 +93,7 @@ func clearlyWorse(conclave, etcd result) (measures []string) {
 	if conclave.exits > etcd.exits {
 		measures = append(measures, fmt.Sprintf("exits (%d / %d)", conclave.exits, etcd.exits))
 	}
+
 	return measures
 }
 

@@ -37,6 +37,7 @@ func plans(t *testing.T) (all []plan) {
 	if *faults > 0 {
 		return all
 	}
+
 	for text := range strings.SplitSeq(*seeds, ",") {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
@@ -44,6 +45,7 @@ func plans(t *testing.T) (all []plan) {
 		}
 		all = append(all, newPlan(seed, *etcd != ""))
 	}
+
 	if testing.Short() {
 		return all[:1]
 	}
@@ -63,12 +65,14 @@ func TestCampaign(t *testing.T) {
 	for _, p := range plans(t) {
 		byLane[laneOf(p.seed)] = append(byLane[laneOf(p.seed)], p)
 	}
+
 	var (
 		workers sync.WaitGroup
 		mu      sync.Mutex
 		results []result
 		slots   = make(chan struct{}, *atOnce)
 	)
+
 	for _, lane := range byLane {
 		dir := t.TempDir()
 		workers.Go(func() {
@@ -85,6 +89,7 @@ func TestCampaign(t *testing.T) {
 				t.Errorf("prepare %+v: %v", lane[0].variant, err)
 				return
 			}
+
 			for _, p := range lane {
 				slots <- struct{}{}
 				start := time.Now()
@@ -97,6 +102,7 @@ func TestCampaign(t *testing.T) {
 			}
 		})
 	}
+
 	workers.Wait()
 	t.Logf("%d cases\n%s", len(results), counts(results))
 }
@@ -134,10 +140,12 @@ func counts(results []result) string {
 			}
 		}
 	}
+
 	var text strings.Builder
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	names := append([]string{"faults"}, slices.Sorted(maps.Keys(columns))...)
 	fmt.Fprintln(w, "\t"+strings.Join(names, "\t"))
+
 	for _, row := range slices.Sorted(maps.Keys(table)) {
 		fmt.Fprint(w, row)
 		for _, name := range names {
@@ -145,6 +153,7 @@ func counts(results []result) string {
 		}
 		fmt.Fprintln(w)
 	}
+
 	w.Flush()
 	return text.String()
 }

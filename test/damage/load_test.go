@@ -36,6 +36,7 @@ func (l *load) write(ctx context.Context, m *member, condition *mvccpb.KeyValue)
 	l.issued++
 	n := l.issued
 	l.mu.Unlock()
+
 	txn := &pb.TxnRequest{
 		Success: []*pb.RequestOp{putOp(loadWrite(n))},
 		Failure: []*pb.RequestOp{putOp(&pb.PutRequest{Key: []byte(loadPrefix + "compare failed")})},
@@ -43,6 +44,7 @@ func (l *load) write(ctx context.Context, m *member, condition *mvccpb.KeyValue)
 	if condition != nil {
 		txn.Compare = []*pb.Compare{{Key: condition.Key, Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: condition.Value}}}
 	}
+
 	resp, err := m.kv().Txn(ctx, txn)
 	if err != nil {
 		return err
@@ -86,12 +88,14 @@ func (l *load) checkNewest(ctx context.Context, m *member) error {
 	if err != nil {
 		return err
 	}
+
 	for _, kv := range resp.GetKvs() {
 		if err := l.observe(kv); err != nil {
 			return err
 		}
 		newest[string(kv.Key)] = kv.ModRevision
 	}
+
 	for revision, n := range known {
 		if key := fmt.Sprint(loadPrefix, n%loadKeys); newest[key] < revision {
 			return wrong("%s is at revision %d, but was written at revision %d", key, newest[key], revision)
@@ -111,6 +115,7 @@ func (l *load) checkHistory(first int64) probe {
 		if last == 0 {
 			return nil
 		}
+
 		request := &pb.WatchCreateRequest{Key: []byte(loadPrefix), RangeEnd: []byte(loadEnd), StartRevision: first}
 		return watch(ctx, m, request, func(e *mvccpb.Event) (bool, error) {
 			if e.Kv.ModRevision != next {

@@ -172,6 +172,7 @@ func checkRange(request *pb.RangeRequest, want ...*mvccpb.KeyValue) probe {
 		if err != nil {
 			return err
 		}
+
 		if len(resp.GetKvs()) != len(want) || resp.GetCount() != int64(len(want)) {
 			return wrong("%d keys and the count %d, want %d", len(resp.GetKvs()), resp.GetCount(), len(want))
 		}
@@ -194,6 +195,7 @@ func watch(ctx context.Context, m *member, request *pb.WatchCreateRequest, visit
 		return err
 	}
 	stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}}) // Recv returns its error
+
 	for {
 		resp, err := stream.Recv()
 		switch {
@@ -204,6 +206,7 @@ func watch(ctx context.Context, m *member, request *pb.WatchCreateRequest, visit
 		case resp.GetCanceled():
 			return fmt.Errorf("the watch was canceled: %s", resp.GetCancelReason())
 		}
+
 		for _, e := range resp.GetEvents() {
 			if done, err := visit(e); done || err != nil {
 				return err
@@ -236,10 +239,12 @@ func (t *template) checkSnapshot(floor int64) probe {
 		if err != nil {
 			return err
 		}
+
 		records, err := diskdamage.LiveRecords(file.Bytes())
 		if err != nil {
 			return wrong("%v", err)
 		}
+
 		name := func(kv *mvccpb.KeyValue) string { return fmt.Sprint(string(kv.Key), "@", kv.ModRevision) }
 		found := map[string]*mvccpb.KeyValue{}
 		for _, rec := range records {
@@ -250,6 +255,7 @@ func (t *template) checkSnapshot(floor int64) probe {
 				found[name(kv)] = kv
 			}
 		}
+
 		for _, want := range t.readable(floor) {
 			if kv := found[name(want)]; !proto.Equal(kv, want) {
 				return wrong("%.250v, want %.250v", kv, want)
@@ -270,6 +276,7 @@ func (t *template) probes(floor int64) map[string]probe {
 		"watch":              t.checkWatch(floor),
 		"whole snapshot":     t.checkSnapshot(floor),
 	}
+
 	for name, ask := range t.questions() {
 		probes[name] = func(ctx context.Context, m *member) error {
 			answer, err := ask(ctx, m)

@@ -72,6 +72,7 @@ func newPlan(seed uint64, etcd bool) plan {
 	p.compares = r.IntN(2) == 0
 	p.maintenance = pick(r, "", "", "", "compact", "defragment")
 	p.restarts = r.IntN(5) == 0 || p.state == running
+
 	if etcd {
 		p.variant = variant{size: 3, etcd: true}
 		p.victims = pick(r, leader, follower)
@@ -79,6 +80,7 @@ func newPlan(seed uint64, etcd bool) plan {
 	if p.size == 1 {
 		p.victims = single
 	}
+
 	for range max(1, map[string]int{two: 2, three: 3, everywhere: 3}[p.victims]) {
 		f := diskdamage.Fault{Seed: r.Uint64(), Aimed: r.IntN(2) == 0, Kind: pick(r, flipped, flipped, flipped, diskdamage.Zeroed, diskdamage.Misdirected, diskdamage.Stale, diskdamage.Truncated)}
 		f.Class = pick(r, stateFile, stateFile, stateFile, segment, voteFile, otherFile, otherFile, otherFile)
@@ -93,6 +95,7 @@ func newPlan(seed uint64, etcd bool) plan {
 		}
 		p.faults = append(p.faults, f)
 	}
+
 	return p
 }
 

@@ -52,6 +52,7 @@ func got[T any](v T, err error) T {
 func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	t := &template{variant: v, dir: dir, members: newMembers(v, binary, dir), images: map[*member][]diskdamage.Image{}, answers: map[string]string{}}
 	defer t.shutDown()
+
 	secret := got(vault.NewSecret(time.Now()))
 	must(secret.Write(filepath.Join(dir, "secret")))
 	for _, m := range t.members {
@@ -60,6 +61,7 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	for _, m := range t.members {
 		must(testproc.Poll(*timeout, func() error { _, err := m.get("/readyz"); return err }))
 	}
+
 	if !v.etcd {
 		t.awaitLog("added checksums")
 		var ca *certificate.Authority
@@ -72,11 +74,13 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	} else {
 		t.connect()
 	}
+
 	t.addUsers(ctx)
 	t.addKeys(ctx)
 	if !v.etcd && !v.wholeLog {
 		t.awaitLog("truncated the log")
 	}
+
 	for _, m := range t.members {
 		got(m.kv().Range(ctx, &pb.RangeRequest{Key: []byte(dataPrefix)})) // it has applied everything
 		m.id = got(m.maintenance().Status(ctx, &pb.StatusRequest{})).GetHeader().GetMemberId()
@@ -84,10 +88,12 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	for name, ask := range t.questions() {
 		t.answers[name] = got(ask(ctx, t.members[0]))
 	}
+
 	t.leader = t.findLeader(ctx)
 	// The leader stops last, so that it cannot hand over.
 	halt(syscall.SIGTERM, slices.DeleteFunc(slices.Clone(t.members), func(m *member) bool { return m == t.leader })...)
 	halt(syscall.SIGTERM, t.leader)
+
 	t.takeImages()
 	t.records = got(diskdamage.ReadImage(filepath.Join(dir, "membership")))
 	return t
@@ -196,9 +202,11 @@ func (t *template) addKeys(ctx context.Context) {
 	r := rand.New(rand.NewPCG(1, 2))
 	m := t.members[0]
 	live := map[string]*mvccpb.KeyValue{}
+
 	for id := range int64(leases) {
 		got(pb.NewLeaseClient(m.conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id + 1, TTL: 100000 + id}))
 	}
+
 	for i := range transactions {
 		var txn pb.TxnRequest
 		var events []*mvccpb.Event
@@ -214,6 +222,7 @@ func (t *template) addKeys(ctx context.Context) {
 			e.Kv.Lease = max(0, r.Int64N(10)-9+leases)
 			txn.Success = append(txn.Success, putOp(&pb.PutRequest{Key: key, Value: e.Kv.Value, Lease: e.Kv.Lease}))
 		}
+
 		revision := got(m.kv().Txn(ctx, &txn)).GetHeader().GetRevision()
 		for _, e := range events {
 			delete(live, string(e.Kv.Key))
@@ -228,6 +237,7 @@ func (t *template) addKeys(ctx context.Context) {
 			}
 		}
 		t.history = append(t.history, events...)
+
 		if i == transactions/2 {
 			t.compacted = revision - transactions/4
 			got(m.kv().Compact(ctx, &pb.CompactionRequest{Revision: t.compacted, Physical: true}))

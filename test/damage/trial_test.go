@@ -74,9 +74,11 @@ func (t *template) run(ctx context.Context, p plan) result {
 	c.probes = t.probes(c.floor)
 	c.probes["newest writes"] = c.load.checkNewest
 	c.probes["watch of writes"] = c.load.checkHistory(t.lastRevision() + 1)
+
 	defer t.shutDown()
 	var unrecovered error
 	err := catch(func() { unrecovered = c.play(ctx) })
+
 	r := result{plan: p}
 	outcome, cause := c.verdict(err, unrecovered)
 	for i, f := range p.faults {
@@ -89,6 +91,7 @@ func (t *template) run(ctx context.Context, p plan) result {
 		}
 		r.outcomes = append(r.outcomes, own)
 	}
+
 	if cause != nil {
 		r.detail += fmt.Sprintf("\n  %v", cause)
 	}
@@ -105,6 +108,7 @@ func (c *trial) play(ctx context.Context) error {
 		must(testproc.Poll(*timeout, func() error { return c.each(func(m *member) error { return c.write(ctx, m, nil) }) }))
 		first = c.findLeader(ctx)
 	}
+
 	i := slices.Index(c.members, first)
 	if c.plan.victims == follower || (c.plan.victims == two && c.plan.seed/8%2 == 0) {
 		i++
@@ -112,16 +116,19 @@ func (c *trial) play(ctx context.Context) error {
 	for n := range c.plan.faults {
 		c.victims = append(c.victims, c.members[(i+n)%c.size])
 	}
+
 	stopClients := c.startClients(ctx)
 	defer stopClients()
 	c.damage()
 	c.disturb(ctx)
+
 	if err := c.await(func() error { return c.each(func(m *member) error { return c.write(ctx, m, nil) }) }); err != nil {
 		return err
 	}
 	if err := c.await(c.scrubbedTwice()); err != nil {
 		return err
 	}
+
 	stopClients()
 	err := c.await(func() error { return c.recovered(ctx) })
 	if err == nil && c.plan.restarts {
@@ -129,6 +136,7 @@ func (c *trial) play(ctx context.Context) error {
 		c.start(c.victims)
 		err = c.await(func() error { return c.recovered(ctx) })
 	}
+
 	if err == nil && c.lost {
 		err = c.await(func() error { return c.overwrite(ctx) })
 	}
@@ -161,6 +169,7 @@ func (c *trial) damage() {
 	case killed:
 		halt(syscall.SIGKILL, c.victims...)
 	}
+
 	for i, m := range c.victims {
 		f := &c.plan.faults[i]
 		if inject := func() { must(f.Inject(m.DataDir, c.images[m])) }; state == running {
@@ -172,6 +181,7 @@ func (c *trial) damage() {
 		c.suspect = append(c.suspect, slices.DeleteFunc(c.at(c.lastRevision()), func(kv *mvccpb.KeyValue) bool { return string(kv.Key) != string(dataKey.Find(f.Hit.Value)) })...)
 		c.mu.Unlock()
 	}
+
 	switch state {
 	case cold:
 		c.start(c.members)
@@ -233,6 +243,7 @@ func (c *trial) startClients(ctx context.Context) (stop func()) {
 			}
 		})
 	}
+
 	names := slices.Sorted(maps.Keys(c.probes))
 	current := c.at(c.lastRevision())
 	for i, m := range c.members {
@@ -252,6 +263,7 @@ func (c *trial) startClients(ctx context.Context) (stop func()) {
 			c.write(ctx, m, condition)
 		})
 	}
+
 	return func() {
 		cancel()
 		clients.Wait()
@@ -263,6 +275,7 @@ func (c *trial) await(try func() error) error {
 	var final error
 	start := time.Now()
 	mayStop := !c.plan.recoverable()
+
 	err := testproc.Poll(*timeout, func() error {
 		final = c.each(func(m *member) error {
 			if m.hasExited() {
@@ -275,6 +288,7 @@ func (c *trial) await(try func() error) error {
 			}
 			return c.firstWrong()
 		})
+
 		if final != nil {
 			return nil
 		}
@@ -320,6 +334,7 @@ func (c *trial) recovered(ctx context.Context) error {
 	if err := c.each(func(m *member) error { _, err := m.get("/readyz"); return err }); err != nil {
 		return err
 	}
+
 	c.lost = false
 	hashes := map[string]bool{}
 	err := c.each(func(m *member) error {
@@ -334,12 +349,14 @@ func (c *trial) recovered(ctx context.Context) error {
 		if c.lost {
 			return c.servesTheRest(ctx, m)
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		hash, err := m.maintenance().HashKV(ctx, &pb.HashKVRequest{Revision: slices.Max(slices.Collect(maps.Keys(c.load.known())))})
 		if hashes[fmt.Sprint(hash.GetHash(), hash.GetCompactRevision())] = true; err != nil {
 			return fmt.Errorf("%s: HashKV: %w", m.Name, err)
 		}
+
 		alarms, err := m.maintenance().Alarm(ctx, &pb.AlarmRequest{})
 		if len(hashes) > 1 || len(alarms.GetAlarms()) > 0 {
 			return fmt.Errorf("%s: hashes %v, alarms %v", m.Name, hashes, alarms.GetAlarms())
@@ -349,6 +366,7 @@ func (c *trial) recovered(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return c.each(c.readRepairs)
 }
 
@@ -406,6 +424,7 @@ func (c *trial) verdict(testErr, unrecovered error) (string, error) {
 	if testErr != nil {
 		return broken, testErr
 	}
+
 	halted := false
 	for _, m := range c.members {
 		if unrecovered != nil {
@@ -418,6 +437,7 @@ func (c *trial) verdict(testErr, unrecovered error) (string, error) {
 			return spread, fmt.Errorf("%s was not damaged; repairs %v; %s", m.Name, c.repairs[m], lastLine(m.log()))
 		}
 	}
+
 	switch {
 	case unrecovered == nil && c.lost:
 		return lost, nil

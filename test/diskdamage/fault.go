@@ -74,6 +74,7 @@ func (f *Fault) Inject(dir string, earlier []Image) error {
 	if err != nil {
 		return err
 	}
+
 	r := rand.New(rand.NewPCG(f.Seed, 1))
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(now)), func(name string) bool {
 		return ClassOf(name) != f.Class || len(now[name].Data) == 0
@@ -81,14 +82,17 @@ func (f *Fault) Inject(dir string, earlier []Image) error {
 	if len(names) == 0 {
 		return fmt.Errorf("%s has no file of the class %s", dir, f.Class)
 	}
+
 	records, err := LiveRecords(now[StateFile].Data)
 	if err != nil {
 		return err
 	}
+
 	for attempt := 0; ; attempt++ {
 		if attempt == 200 { // no such page has ever had other contents
 			f.Kind = Zeroed
 		}
+
 		f.File = pick(r, names...)
 		before := now[f.File].Data
 		f.Offset = f.aim(r, before, records)
@@ -132,6 +136,7 @@ func (f *Fault) aim(r *rand.Rand, data []byte, records []Record) int {
 			}
 			bucket = pick(r, slices.Sorted(maps.Keys(buckets))...)
 		}
+
 		rec := pick(r, slices.DeleteFunc(slices.Clone(records), func(rec Record) bool {
 			return rec.Bucket != bucket || (f.Among != nil && !f.Among.Match(rec.Value))
 		})...)
@@ -141,6 +146,7 @@ func (f *Fault) aim(r *rand.Rand, data []byte, records []Record) int {
 	case f.Class == StateFile:
 		return r.IntN(len(bytes.TrimRight(data, "\x00")))
 	}
+
 	return r.IntN(len(data))
 }
 
@@ -152,6 +158,7 @@ func (f *Fault) apply(r *rand.Rand, now Image, earlier []Image) []byte {
 		clear(data[from:to])
 		copy(data[from:to], source[min(at, len(source)):])
 	}
+
 	switch f.Kind {
 	case Flipped:
 		data[f.Offset] ^= 1 << r.IntN(8)
@@ -170,6 +177,7 @@ func (f *Fault) apply(r *rand.Rand, now Image, earlier []Image) []byte {
 	case Truncated:
 		return data[:pick(r, from, f.Offset)]
 	}
+
 	return data
 }
 

@@ -43,6 +43,7 @@ func readContent(path string) (c Content, err error) {
 		return c, err
 	}
 	defer f.Close()
+
 	chunk := make([]byte, 128<<10)
 	zeros := make([]byte, 128<<10)
 	for {
@@ -55,6 +56,7 @@ func readContent(path string) (c Content, err error) {
 			break
 		}
 	}
+
 	if strings.HasSuffix(path, ".wal") {
 		c.Data = bytes.TrimRight(c.Data, "\x00")
 	}

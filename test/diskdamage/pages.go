@@ -26,6 +26,7 @@ func LiveRecords(file []byte) (records []Record, err error) {
 			err = fmt.Errorf("invalid bbolt file: %v", p)
 		}
 	}()
+
 	const rootAt, txidAt, header, element, branch = 32, 64, 16, 16, 1
 	file = file[:len(file):len(file)]
 	meta := file
@@ -33,17 +34,20 @@ func LiveRecords(file []byte) (records []Record, err error) {
 	if le.Uint64(file[pageSize+txidAt:]) > le.Uint64(file[txidAt:]) {
 		meta = file[pageSize:]
 	}
+
 	var walk func(bucket string, page int)
 	walk = func(bucket string, page int) {
 		if visits++; visits > len(file)/header {
 			panic("the pages form a cycle")
 		}
+
 		for i := range int(le.Uint16(file[page+10:])) {
 			at := page + header + i*element
 			if le.Uint16(file[page+8:]) == branch {
 				walk(bucket, int(le.Uint64(file[at+8:]))*pageSize)
 				continue
 			}
+
 			start := at + int(le.Uint32(file[at+4:]))
 			value := start + int(le.Uint32(file[at+8:]))
 			end := value + int(le.Uint32(file[at+12:]))
@@ -58,6 +62,7 @@ func LiveRecords(file []byte) (records []Record, err error) {
 			}
 		}
 	}
+
 	walk("", int(le.Uint64(meta[rootAt:]))*pageSize)
 	return records, nil
 }

@@ -67,6 +67,7 @@ func Start(program, backing, mountpoint string, options ...string) (*Disk, error
 	if err != nil {
 		return nil, err
 	}
+
 	d := &Disk{
 		Path: mountpoint, cmd: exec.Command(program, append(options, backing, mountpoint)...),
 		ended: make(chan struct{}), answers: bufio.NewReader(answers), pipe: answers,
@@ -74,12 +75,14 @@ func Start(program, backing, mountpoint string, options ...string) (*Disk, error
 	d.cmd.Stdout = out
 	d.cmd.Stderr = &d.errors
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's Ctrl-C must reach only the parent
+
 	if d.in, err = d.cmd.StdinPipe(); err == nil {
 		err = d.cmd.Start()
 	}
 	if err = errors.Join(err, out.Close()); err != nil {
 		return nil, errors.Join(fmt.Errorf("start %s: %w", program, err), answers.Close())
 	}
+
 	go func() {
 		_ = d.cmd.Wait() // ProcessState has the outcome
 		close(d.ended)

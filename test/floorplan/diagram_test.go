@@ -30,6 +30,7 @@ func diagram() []byte {
 	const boxHeight, gap, width = 42, 8, 848
 	var body bytes.Buffer
 	y := gap
+
 	for _, floor := range floors {
 		wide := (width-gap)/len(floor) - gap
 		for i, a := range floor {
@@ -43,6 +44,7 @@ func diagram() []byte {
 		}
 		y += boxHeight + gap
 	}
+
 	return fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d">
 <style>
 text { font: 12px sans-serif; text-anchor: middle; fill: #39424e }

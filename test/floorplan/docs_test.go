@@ -24,11 +24,13 @@ func badDocs(sources []source) []string {
 			docs[s.dir()] = s.ast.Doc.Text()
 		}
 	}
+
 	for _, dir := range dirs {
 		if area := areaOf(dir); below("internal", area) && !slices.Contains(dirs, area) {
 			dirs = append(dirs, area)
 		}
 	}
+
 	var bad []string
 	for _, dir := range dirs {
 		doc := docs[dir]

@@ -15,12 +15,14 @@ func badFence(sources []source) []string {
 		if s.test || !anyCovers(fenced, s.dir()) {
 			continue
 		}
+
 		for _, path := range s.imports() {
 			if isOutside(path) {
 				bad = append(bad, fmt.Sprintf("%s imports %q: %s applies committed entries, so it must be deterministic; "+
 					"do it before the log (member, auth/token or pki) and put the result into the command", s.name, path, s.dir()))
 			}
 		}
+
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			if stmt, ok := n.(*ast.GoStmt); ok {
 				bad = append(bad, fmt.Sprintf("%s starts a goroutine: the order of what %s does must come from the log alone; "+
@@ -66,6 +68,7 @@ func badLoggers(sources []source) []string {
 		if s.test || anyCovers([]string{"cmd/conclave/...", "embed", "internal/base/logging", "internal/testkit/testcluster", "bench/..."}, s.dir()) {
 			continue
 		}
+
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			sel, ok := n.(*ast.SelectorExpr)
 			if !ok {

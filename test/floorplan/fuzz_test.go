@@ -19,6 +19,7 @@ func badFuzzTargets(sources []source) []string {
 			if !ok || !s.test || s.dir() == "internal/testkit/testfuzz" || !strings.HasPrefix(fn.Name.Name, "Fuzz") {
 				continue
 			}
+
 			found := false
 			ast.Inspect(fn, func(n ast.Node) bool {
 				call, ok := n.(*ast.CallExpr)

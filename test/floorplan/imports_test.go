@@ -38,6 +38,7 @@ func badImports(sources []source) (bad []string) {
 			bad = append(bad, fmt.Sprintf("%s is in no area: move it to the one that fits (docs/ARCHITECTURE.md)", s.name))
 			continue
 		}
+
 		for _, path := range s.imports() {
 			dir, ours := strings.CutPrefix(path, modulePath+"/")
 			allowed := areaOf(dir) == from || floorOf(areaOf(dir)) > floorOf(from)
@@ -57,10 +58,12 @@ func badDoors(sources []source) []string {
 		if s.test {
 			continue
 		}
+
 		for _, path := range s.imports() {
 			if !strings.Contains(strings.Split(path, "/")[0], ".") || below(modulePath, path) {
 				continue // the standard library, or ours
 			}
+
 			d, ok := doorOf(path)
 			switch {
 			case !ok:

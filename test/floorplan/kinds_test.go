@@ -35,6 +35,7 @@ func badKinds(sources []source, want map[string]uint32) []string {
 		if s.test {
 			continue
 		}
+
 		found := kindsIn(s.ast)
 		for _, name := range slices.Sorted(maps.Keys(found)) {
 			where := s.line(found[name].Pos())
@@ -44,6 +45,7 @@ func badKinds(sources []source, want map[string]uint32) []string {
 				}
 				declared[name] = where
 			}
+
 			number, err := literal(found[name])
 			if err != nil {
 				bad = append(bad, fmt.Sprintf("%s: write the number of Kind%s out: it is the protocol between members", where, name))
@@ -52,6 +54,7 @@ func badKinds(sources []source, want map[string]uint32) []string {
 			}
 		}
 	}
+
 	numbers := map[uint32]string{}
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if _, ok := declared[name]; !ok {
@@ -74,6 +77,7 @@ func kindsIn(file *ast.File) map[string]ast.Expr {
 		if !ok || decl.Tok != token.CONST {
 			continue
 		}
+
 		var typ ast.Expr
 		for _, spec := range decl.Specs {
 			spec := spec.(*ast.ValueSpec)
@@ -83,6 +87,7 @@ func kindsIn(file *ast.File) map[string]ast.Expr {
 			if !isMeshKind(file, typ) {
 				continue
 			}
+
 			for i, name := range spec.Names {
 				if name.Name == "FrameKinds" { // a bound, not a kind
 					continue

@@ -26,12 +26,14 @@ func badLogKeys(sources []source) (out []string) {
 			if !ok {
 				return true
 			}
+
 			twice := func(key string) {
 				out = append(out, fmt.Sprintf("%s: a log line has the key %q twice; use a more specific field name", s.line(call.Pos()), key))
 			}
 			if key := fieldKey(call); slices.Contains(logKeys, key) && slices.Contains(fieldMethods, method(call)) {
 				twice(key)
 			}
+
 			if !slices.Contains([]string{"Msg", "Msgf", "Send"}, method(call)) {
 				return true
 			}

@@ -22,11 +22,13 @@ func badModule(text string) []string {
 	if !strings.HasPrefix(text, "module "+modulePath+"\n") {
 		bad = append(bad, "go.mod: the module is "+modulePath+"; everything below imports that path")
 	}
+
 	for _, line := range strings.Split(text, "\n") {
 		words := strings.Fields(strings.TrimPrefix(strings.TrimSpace(line), "require "))
 		if len(words) < 2 {
 			continue
 		}
+
 		name, version := words[0], words[1]
 		if name == "replace" || name == "exclude" {
 			bad = append(bad, fmt.Sprintf("go.mod: %q: `go install %s/cmd/conclave@VERSION` ignores it, so users would get another build",

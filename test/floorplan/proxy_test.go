@@ -23,6 +23,7 @@ func proxyUsers(sources []source) (bad []string) {
 		if s.test || s.generated() || slices.Contains(tools, areaOf(s.dir())) {
 			continue
 		}
+
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			if e, ok := n.(*ast.SelectorExpr); ok {
 				switch name := fmt.Sprint(e.X, ".", e.Sel); name {
@@ -37,6 +38,7 @@ func proxyUsers(sources []source) (bad []string) {
 			return true
 		})
 	}
+
 	for dir, name := range clients {
 		if !direct[dir] && !loopbackOnly[dir] {
 			bad = append(bad, name+" creates a gRPC client that follows proxy variables: add grpc.WithNoProxy()")

@@ -58,6 +58,7 @@ func declarations(s source) []string {
 			}
 		}
 	}
+
 	return names
 }
 
@@ -87,6 +88,7 @@ func badRoutes(doc, text, heading string, declared map[string][]string) []string
 		return []string{fmt.Sprintf("%s: the heading %q is missing", doc, heading)}
 	}
 	text, _, _ = strings.Cut(text, "\n## ")
+
 	var bad, seen []string
 	route := ""
 	for line := range strings.SplitSeq(text, "\n") {
@@ -97,11 +99,13 @@ func badRoutes(doc, text, heading string, declared map[string][]string) []string
 		if !numbered.MatchString(line) {
 			continue
 		}
+
 		parts := step.FindStringSubmatch(line)
 		if parts == nil {
 			bad = append(bad, fmt.Sprintf("%s, %s: %q: begin the step with its file, the functions to read in it, and a colon", doc, route, line))
 			continue
 		}
+
 		file := parts[1]
 		names, ok := declared[file]
 		switch {
@@ -113,6 +117,7 @@ func badRoutes(doc, text, heading string, declared map[string][]string) []string
 			bad = append(bad, fmt.Sprintf("%s, %s: has more than %d files", doc, route, maxSteps))
 		}
 		seen = append(seen, file)
+
 		for _, name := range quoted.FindAllStringSubmatch(parts[2], -1) {
 			if ok && !slices.Contains(names, name[1]) {
 				bad = append(bad, fmt.Sprintf("%s, %s: %s declares no %s", doc, route, file, name[1]))
@@ -133,12 +138,14 @@ func TestBadRoutes_found(t *testing.T) {
 	for i := range maxSteps {
 		declared[fmt.Sprint("many", i)] = nil
 	}
+
 	text := "# Doc\n1. not a step\n## Routes\nText.\n### One\n1. `a.go` `T.M`, `f` and `c`: good\n2. `b.go`: good\n3. `a.go` `g`: bad\n" +
 		"### Two\n1. `a.go`: good\n2. `c.go` `f`: bad\n3. Read on: bad\n### Three\n"
 	for i := range maxSteps {
 		text += fmt.Sprintf("%d. `many%d`: good\n", i+1, i)
 	}
 	text += "11. `a.go`: bad\n## Other\n1. bad, and not ours\n"
+
 	expect(t, badRoutes("d", text, "## Routes", declared), "One: turns back to a.go", "One: a.go declares no g", "Two: there is no c.go",
 		"begin the step with its file", "Three: has more than 10 files")
 	expect(t, badRoutes("d", text, "## Routs", declared), `the heading "## Routs" is missing`)

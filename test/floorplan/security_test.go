@@ -53,6 +53,7 @@ func TestSecurity_promisesAreTested(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var tests strings.Builder
 	err = filepath.WalkDir(root, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, "_test.go") {
@@ -65,6 +66,7 @@ func TestSecurity_promisesAreTested(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	there := func(what string, names []string) {
 		for _, name := range names {
 			if !strings.Contains(tests.String(), "func "+name+"(") {
@@ -72,6 +74,7 @@ func TestSecurity_promisesAreTested(t *testing.T) {
 			}
 		}
 	}
+
 	there("docs/security.md", protections)
 	for what, names := range advisories {
 		there(what, names)
@@ -79,6 +82,7 @@ func TestSecurity_promisesAreTested(t *testing.T) {
 			t.Errorf("docs/reference/security.md has no line on %s", what)
 		}
 	}
+
 	if lines := strings.Count(string(doc), "\n| CVE-") + strings.Count(string(doc), "\n| GHSA-") + strings.Count(string(doc), "\n| PR "); lines > len(advisories)+1 {
 		t.Errorf("docs/reference/security.md has %d advisories, of which %d have tests", lines, len(advisories))
 	}

@@ -18,11 +18,13 @@ func badSizes(sources []source) (bad []string) {
 		if lines := codeLines(s.lines); lines > maxFileLines {
 			bad = append(bad, fmt.Sprintf("%s has %d lines, the limit is %d: split it by subject", s.name, lines, maxFileLines))
 		}
+
 		for _, decl := range s.ast.Decls {
 			f, ok := decl.(*ast.FuncDecl)
 			if !ok || s.test {
 				continue
 			}
+
 			body := s.lines[s.set.Position(f.Pos()).Line-1 : s.set.Position(f.End()).Line]
 			if lines := codeLines(body); lines > maxFuncLines {
 				bad = append(bad, fmt.Sprintf("%s %s has %d lines, the limit is %d: name its parts and call them", s.name, f.Name, lines, maxFuncLines))

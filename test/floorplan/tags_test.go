@@ -19,11 +19,13 @@ func badTags(sources []source) []string {
 				if !constraint.IsGoBuild(c.Text) {
 					continue
 				}
+
 				expr, err := constraint.Parse(c.Text)
 				if err != nil {
 					bad = append(bad, fmt.Sprintf("%s: %v", s.line(c.Pos()), err))
 					continue
 				}
+
 				expr.Eval(func(tag string) bool {
 					if tag != "linux" && tag != "interop" && tag != "race" {
 						bad = append(bad, fmt.Sprintf("%s: the tag %s is not one that the linter and CI set", s.line(c.Pos()), tag))

@@ -21,10 +21,12 @@ func badWriters(sources []source, allowed map[string]string) (bad []string) {
 	arguments := map[string][]int{
 		"Put": {2}, "Delete": {0, 1}, "CreateBucket": {1}, "CreateBucketIfNotExists": {1}, "DeleteBucket": {1}, "MoveBucket": {3},
 	}
+
 	for _, s := range sources {
 		if s.test || s.dir() == "internal/storage/digest" || allowed[s.name] != "" || !slices.Contains(s.imports(), "go.etcd.io/bbolt") {
 			continue
 		}
+
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			call, ok := n.(*ast.CallExpr)
 			if !ok {

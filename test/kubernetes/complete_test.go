@@ -48,6 +48,7 @@ func exportedFunctions(t *testing.T) map[string]bool {
 	if err != nil {
 		t.Fatalf("list the files of %s: %v", suitePath, err)
 	}
+
 	names := map[string]bool{}
 	for line := range strings.Lines(string(out)) {
 		path := strings.TrimSpace(line)

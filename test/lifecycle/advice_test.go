@@ -114,6 +114,7 @@ func (w *world) follow(h *host, advice string) {
 	case strings.Contains(advice, "empty") || w.evicted[h.machine]:
 		w.prepareToJoin(h)
 	}
+
 	for _, match := range memberCommand.FindAllStringSubmatch(advice, -1) {
 		verb, argument := match[1], match[2]
 		if verb == "remove" {
@@ -123,9 +124,11 @@ func (w *world) follow(h *host, advice string) {
 			w.ctl(alreadyRemoved, "member", "remove", argument)
 			continue
 		}
+
 		if verb == "readmit" && !h.member && strings.Contains(advice, unlistedAlternative) {
 			continue
 		}
+
 		if argument == "" {
 			argument = h.name
 		}
@@ -137,5 +140,6 @@ func (w *world) follow(h *host, advice string) {
 		w.join(h, strings.Contains(advice, "--initial-cluster") || flagsAdvice.MatchString(advice))
 		return
 	}
+
 	fail(available, "the advice has no command that lets %s join: %s", h.name, advice)
 }

@@ -104,6 +104,7 @@ func (w *world) awaitShipped() (r backupReport) {
 	for _, wr := range w.writers.Acknowledged() {
 		newest = max(newest, wr.Revision)
 	}
+
 	var branch string
 	w.eventually(shipping, func() (err error) {
 		if r, err = w.shipperReport(); err != nil {
@@ -118,6 +119,7 @@ func (w *world) awaitShipped() (r backupReport) {
 		}
 		return nil
 	})
+
 	writes := slices.DeleteFunc(w.writers.Acknowledged(), func(wr testproc.Write) bool { return wr.Revision > r.Continuous.Revision })
 	w.shipped = &shipment{cluster: w.cluster.clone(), writes: writes, evictions: w.evictions, store: w.destination, branch: branch}
 	return r

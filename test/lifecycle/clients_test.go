@@ -67,6 +67,7 @@ func (c *client) call(h *host, route string, request, response any) error {
 	if err != nil {
 		return err
 	}
+
 	resp, err := c.Post(h.ClientURL+"/v3/"+route, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("%s: %w", h.name, err)
@@ -75,6 +76,7 @@ func (c *client) call(h *host, route string, request, response any) error {
 	if body, err = io.ReadAll(resp.Body); err != nil {
 		return fmt.Errorf("%s: %w", h.name, err)
 	}
+
 	switch {
 	case resp.StatusCode == http.StatusOK:
 		return json.Unmarshal(body, response)

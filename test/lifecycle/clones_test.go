@@ -33,6 +33,7 @@ func (m *model) hasClone(h *host) bool {
 func (w *world) cloneHosts(originals ...*host) {
 	var clones []*host
 	want := strings.Count(originals[0].process.Output(), rejectionLogged) + len(originals)
+
 	w.freeze(originals...)
 	for _, h := range originals {
 		c := w.newExtra(h.name + "clone")
@@ -44,10 +45,12 @@ func (w *world) cloneHosts(originals ...*host) {
 		clones = append(clones, c)
 	}
 	w.signal(syscall.SIGCONT, originals...)
+
 	for _, c := range clones {
 		w.listOnly(c, clones...)
 	}
 	w.startClones(originals...)
+
 	w.eventually(copyStops, func() error {
 		if got := strings.Count(originals[0].process.Output(), rejectionLogged); got < want {
 			return fmt.Errorf("%s has logged %d rejections of copies, want %d", originals[0].name, got, want)
@@ -61,6 +64,7 @@ func (w *world) startClones(originals ...*host) {
 	for _, h := range originals {
 		w.start(h.clone)
 	}
+
 	w.eventually(copyStops, func() (err error) {
 		w.checkRunning()
 		for _, h := range originals {
@@ -74,6 +78,7 @@ func (w *world) startClones(originals ...*host) {
 		}
 		return err
 	})
+
 	for _, h := range originals {
 		w.printedCommand(h.clone, acceptCommand)
 		w.printedCommand(h.clone, separateCommand)

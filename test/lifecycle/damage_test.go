@@ -66,6 +66,7 @@ func (w *world) loseFile(target string) {
 	w.halt(syscall.SIGKILL, h)
 	w.sh("rm -f %s/%s %s/member/repairs.json", h.name, losable[part], h.dataDir())
 	w.start(h)
+
 	switch part {
 	case "host-key":
 		h.key = w.newID()

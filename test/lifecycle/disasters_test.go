@@ -76,15 +76,18 @@ func (w *world) restoreThenFormerDatabase(string) {
 	index := w.raftIndex(old)
 	w.halt(syscall.SIGTERM, old)
 	w.sh("mv %s former.db", old.database())
+
 	w.restore("1")
 	w.settle()
 	w.awaitIncarnation(restored)
+
 	// A database that is ahead of the log would be refused for that reason. The writers may have added a few entries.
 	for w.raftIndex(restored) < index+20 {
 		w.await(w.writers.put)
 	}
 	w.refusedInPlace(restored, restored.database(), "former.db", "database of another cluster")
 	w.settle()
+
 	w.run("", "snapshot", "restore", w.backup.file, "--name", restored.name, "--data-dir", "scratch",
 		"--initial-cluster", initialCluster([]*host{restored}), "--initial-advertise-peer-urls", restored.PeerURL)
 	w.sh("mv scratch/member/snap/db unused.db; rm -r scratch")
@@ -148,6 +151,7 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 		w.wipe(h)
 		h.member = false
 	}
+
 	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return w.backup.writes })
 	w.recoverAdvice = ""
 	w.backup.diverged = true
@@ -156,6 +160,7 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 		w.rivals = nil
 		w.mixedUp = append(w.mixedUp, w.source, w.destination)
 	}
+
 	w.restoredOn(hosts)
 	for _, h := range hosts {
 		out = w.run("", append([]string{"snapshot", "restore", w.backup.file, "--name", h.name, "--data-dir", h.dataDir(),
@@ -165,6 +170,7 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 		h.knows = cluster{}
 		h.plan(hosts, "new")
 	}
+
 	w.seedTarget()
 	return out
 }
@@ -225,6 +231,7 @@ func (w *world) recoverWith(flags []string) {
 	w.halt(syscall.SIGTERM, w.hosts...)
 	survivors := w.all((*host).hasData)
 	slices.SortStableFunc(survivors, func(a, b *host) int { return cmp.Compare(b.knows.step, a.knows.step) })
+
 	var refusals error
 	for _, h := range survivors {
 		args := append(w.recoverArgs(h), flags...)
@@ -233,6 +240,7 @@ func (w *world) recoverWith(flags []string) {
 				args = append(args, "--survivor", other.dataDir())
 			}
 		}
+
 		out, err := w.try(args...)
 		if err == nil {
 			w.recovered(h, out)
@@ -240,6 +248,7 @@ func (w *world) recoverWith(flags []string) {
 		}
 		refusals = errors.Join(refusals, err)
 	}
+
 	fail(available, "%v", refusals)
 }
 
@@ -251,11 +260,13 @@ func (w *world) recovered(survivor *host, out string) {
 			return slices.DeleteFunc(writes, func(wr testproc.Write) bool { return wr.Revision > complete })
 		})
 	}
+
 	for _, h := range w.hosts {
 		if h != survivor {
 			w.removed(h)
 		}
 	}
+
 	if w.shipped != nil && survivor.knows.step < w.shipped.step {
 		w.leaveBranch()
 	}
@@ -264,5 +275,6 @@ func (w *world) recovered(survivor *host, out string) {
 	if w.recoverAdvice = out; w.backup != nil {
 		w.backup.diverged = true
 	}
+
 	w.start(survivor)
 }

@@ -32,14 +32,17 @@ func (w *world) form(kind string) {
 	if kind == "1" {
 		founders = w.hosts[:1]
 	}
+
 	w.createHosts()
 	w.previousBinary = w.releases[kind]
 	for _, h := range founders {
 		h.previous = strings.HasPrefix(kind, "previous")
 	}
+
 	w.upgraded = !w.mixed()
 	w.ca = w.newID()
 	w.secret = w.newSecret()
+
 	for _, h := range founders {
 		w.giveSecret(h, w.secret)
 		h.member = true
@@ -47,6 +50,7 @@ func (w *world) form(kind string) {
 		h.plan(founders, "new")
 		w.start(h)
 	}
+
 	w.writers.start(w.hosts)
 	w.settle()
 	w.addUsers()
@@ -216,6 +220,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	forgotten := w.writers.Acknowledged()
 	w.checkWrites()
 	w.checkBackups()
+
 	if paused {
 		w.freeze(keeper)
 	} else {
@@ -224,6 +229,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	keeper.started = false
 	keeper.data = stale
 	keeper.hasCopy = false
+
 	term := w.term()
 	w.halt(syscall.SIGKILL, others...)
 	w.leaveBranch()
@@ -231,6 +237,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	for _, h := range others {
 		w.revertDirectory(h)
 	}
+
 	// Until the others have passed the keeper's term, it could win an election and they would stop.
 	for passed := false; !passed; passed = w.term() > term {
 		w.halt(syscall.SIGKILL, others...)
@@ -239,11 +246,13 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 		}
 		w.settle()
 	}
+
 	if paused {
 		w.signal(syscall.SIGCONT, keeper)
 	} else {
 		w.start(keeper)
 	}
+
 	w.eventually(available, func() error {
 		if w.writers.client.Load().read(keeper) == nil {
 			fail(durable, "%s serves again, although the other members have lost writes that it has applied", keeper.name)
@@ -254,6 +263,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 		return nil
 	})
 	keeper.started = false
+
 	kept := strings.Fields(w.run("", "snapshot", "get", keeper.database(), "--prefix", keyPrefix, "--keys-only"))
 	for _, wr := range forgotten {
 		if !slices.Contains(kept, wr.Key) {
@@ -343,6 +353,7 @@ func (w *world) join(h *host, printedFlags bool) {
 			h.plan(w.all(func(o *host) bool { return o.member || o == h }), "existing")
 		}
 	}
+
 	h.member = true
 	h.data = intact
 	h.knows = cluster{}
@@ -350,6 +361,7 @@ func (w *world) join(h *host, printedFlags bool) {
 	if w.autopilot && w.size() > w.target {
 		w.resize(w.size())
 	}
+
 	w.start(h)
 	if w.autopilot && h.record != nil && h.record.family != w.family {
 		w.followMoveAdvice(h)

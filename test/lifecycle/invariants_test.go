@@ -191,6 +191,7 @@ func (w *world) checkCertificates(up ...*host) {
 		if want == unspecified || (want == orphaned && !w.auth) {
 			continue
 		}
+
 		client := w.newClient(c, want == valid)
 		w.eventually(validWorks, func() error {
 			defer client.CloseIdleConnections()
@@ -240,6 +241,7 @@ func (w *world) checkHealthReports() {
 			fail(honest, "/readyz of %s succeeds without a quorum", h.name)
 		}
 	}
+
 	if len(up) == 0 {
 		return
 	}

@@ -127,6 +127,7 @@ func TestLifecycle(t *testing.T) {
 		testReplay(t, s, *replayText)
 		return
 	}
+
 	if *sequences > 0 {
 		seeds = nil
 		length = *steps
@@ -134,11 +135,13 @@ func TestLifecycle(t *testing.T) {
 			seeds = append(seeds, *first+i)
 		}
 	}
+
 	var (
 		running sync.WaitGroup
 		slots   = make(chan struct{}, *atOnce)
 		ran     coverage
 	)
+
 	if *sequences == 0 && !testing.Short() {
 		for name, text := range regressions {
 			if testkit.Long() || slices.Contains(plainRegressions, name) {
@@ -149,6 +152,7 @@ func TestLifecycle(t *testing.T) {
 			seeds = nil
 		}
 	}
+
 	if includesLongRegressions() {
 		for name, text := range longRegressions {
 			slots <- struct{}{}
@@ -158,6 +162,7 @@ func TestLifecycle(t *testing.T) {
 			})
 		}
 	}
+
 	for _, seed := range seeds {
 		slots <- struct{}{}
 		running.Go(func() {
@@ -169,6 +174,7 @@ func TestLifecycle(t *testing.T) {
 			})
 		})
 	}
+
 	running.Wait()
 	ran.check(t, max(*minRuns, requiredRuns()))
 }
@@ -200,6 +206,7 @@ func TestShrink_keepsOnlyTheCause(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	run := func(s sequence) result {
 		has := func(name string) bool { return slices.ContainsFunc(s, func(st step) bool { return st.name == name }) }
 		switch {
@@ -210,6 +217,7 @@ func TestShrink_keepsOnlyTheCause(t *testing.T) {
 		}
 		return result{steps: s}
 	}
+
 	got := shrink(run(long), time.Now().Add(time.Minute), run).steps.String()
 	if want := "form 3; back-up; revoke bob; restore 1"; got != want {
 		t.Errorf("shrunk to %q, want %q", got, want)

@@ -108,6 +108,7 @@ func (w *world) checkTokens(up ...*host) {
 	if !w.logins {
 		return
 	}
+
 	for i, user := range loginUsers {
 		for j, branch := range branches {
 			h := up[(i+j+w.step)%len(up)]
@@ -151,6 +152,7 @@ func (w *world) logInAs(user, branch string) {
 	c := w.newCert(user)
 	c.branch = branch
 	c.ca = w.ca
+
 	var issued struct{ Serial string }
 	w.eventually(tokenWorks, func() error {
 		out, err := w.try(append(w.loginArgs(c), "-w", "json")...)
@@ -159,6 +161,7 @@ func (w *world) logInAs(user, branch string) {
 		}
 		return json.Unmarshal([]byte(out), &issued)
 	})
+
 	w.eventually(available, func() error {
 		signer, err := w.signerOf(issued.Serial)
 		if err == nil {
@@ -166,6 +169,7 @@ func (w *world) logInAs(user, branch string) {
 		}
 		return err
 	})
+
 	w.certs = append(w.certs, c)
 	w.cluster.certs[c] = valid
 	w.recorded[c] = true

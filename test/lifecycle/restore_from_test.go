@@ -38,14 +38,17 @@ func (w *world) restoreFrom(standby *host) {
 		w.startStandby(standby)
 		hosts = append(hosts, standby)
 	}
+
 	if w.step%2 == 0 {
 		w.ctl("", "snapshot", "take")
 	}
 	w.await(w.writers.put)
 	w.awaitShipped()
+
 	w.loseEverything(hosts, w.shipped)
 	w.checkChoice(w.startRestore(hosts, "--restore-from", w.location(w.source)), w.source, w.destination)
 	w.rivals = nil
+
 	if standby != nil { // any of the hosts can be the standby now, and the model has only voters
 		w.await(w.writers.put)
 		w.resize(w.size())
@@ -83,6 +86,7 @@ func (w *world) loseEverything(hosts []*host, want *shipment) {
 	for _, h := range w.hosts {
 		w.wipe(h)
 	}
+
 	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return want.writes })
 	w.rewind(want.cluster, true)
 	w.recoverAdvice = ""
@@ -90,6 +94,7 @@ func (w *world) loseEverything(hosts []*host, want *shipment) {
 	if w.backup != nil {
 		w.backup.diverged = true
 	}
+
 	w.restoredOn(hosts)
 	w.seedTarget()
 	for _, h := range hosts {
@@ -159,6 +164,7 @@ func (w *world) drill(kind string) {
 	w.sh("mkdir -p %s/etc %s", d.name, drillStore)
 	w.giveSecret(d, w.secret)
 	w.listOnly(d, d)
+
 	// With the original's CAs, the drill also tests the certificates and the revocations.
 	flags := append(w.backupFlags(drillStore), "--restore-from", w.location(w.destination), casFlag, keepCAs)
 	if w.autopilot {
@@ -167,21 +173,25 @@ func (w *world) drill(kind string) {
 	if kind == "declared" {
 		flags = append(flags, copyFlag)
 	}
+
 	earlier := w.drillSnapshots()
 	flags = w.startRestore([]*host{d}, flags...)
 	w.checkChoice(flags, w.destination)
 	if declared := slices.Contains(flags, copyFlag); !declared && earlier > 0 {
 		fail(asksToChoose, "a repeated drill did not ask for %s", copyFlag)
 	}
+
 	w.eventually(available, func() error { return w.hasWrites(d, w.shipped.writes) })
 	w.checkTokens(d)
 	w.checkCertificates(d)
+
 	w.eventually(shipping, func() error {
 		if w.drillSnapshots() == earlier {
 			return fmt.Errorf("%s has stored no snapshot", d.name)
 		}
 		return nil
 	})
+
 	w.halt(syscall.SIGKILL, d)
 	w.ctl("", "snapshot", "take") // the cluster examines its store now
 }

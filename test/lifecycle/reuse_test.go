@@ -36,6 +36,7 @@ func (w *world) resetMember(h *host) {
 			fail(durable, "reset does not refuse the running member %s: %s", h.name, out)
 		}
 	}
+
 	knowsOthers := h.up() && w.allUp() && h.planned != nil && slices.Equal(h.planned, w.all((*host).isMember))
 	w.halt(syscall.SIGTERM, h)
 	if knowsOthers || !w.quorum() {
@@ -46,6 +47,7 @@ func (w *world) resetMember(h *host) {
 			return nil
 		})
 	}
+
 	hadRecord := w.exists(h.recordFile())
 	w.reset(h)
 	if w.exists(h.database()) || w.exists(h.recordFile()) != hadRecord {

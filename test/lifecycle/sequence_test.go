@@ -61,6 +61,7 @@ func random(seed uint64, steps int, favored []string) source {
 			if a.targets != nil {
 				targets = slices.Clone(a.targets)
 			}
+
 			weight := a.weight
 			disabledBySeed := (a.enables && seed%3 != 0) || (a.ships && seed%2 != 0) || (a.logsIn && seed%5 > 1)
 			if slices.Contains(favored, a.name) {
@@ -68,11 +69,13 @@ func random(seed uint64, steps int, favored []string) source {
 			} else if disabledBySeed {
 				continue
 			}
+
 			targets = slices.DeleteFunc(targets, func(target string) bool { return !a.possible(m, target) })
 			if len(targets) > 0 && (steps >= 0 || (a.repairs && !m.quorum())) {
 				choices = append(choices, slices.Repeat([]step{{a, targets[r.IntN(len(targets))]}}, weight)...)
 			}
 		}
+
 		if len(choices) == 0 {
 			return step{}, false
 		}
@@ -106,6 +109,7 @@ func play(s setup, next source) (r result) {
 	if err != nil {
 		return result{violation: &violation{testError, err.Error()}}
 	}
+
 	w := newWorld(s, dir)
 	defer func() {
 		p := recover()
@@ -118,6 +122,7 @@ func play(s setup, next source) (r result) {
 				}
 			}
 		}
+
 		if r.violation != nil && *keep {
 			r.logs += "files: " + dir
 		} else {
@@ -127,6 +132,7 @@ func play(s setup, next source) (r result) {
 			panic(p)
 		}
 	}()
+
 	for st, ok := next(&w.model); ok; st, ok = next(&w.model) {
 		r.steps = append(r.steps, st)
 		w.record("# %v", st)
@@ -153,6 +159,7 @@ func shrink(failed result, deadline time.Time, run func(sequence) result) result
 				}
 			}
 			running.Wait()
+
 			i := slices.IndexFunc(results[:], func(r result) bool {
 				return r.violation != nil && r.violation.invariant == failed.violation.invariant
 			})
@@ -160,6 +167,7 @@ func shrink(failed result, deadline time.Time, run func(sequence) result) result
 				end -= atOnce * size
 				continue
 			}
+
 			failed = results[i]
 			end = min(end-(i+1)*size, len(failed.steps)-1)
 		}

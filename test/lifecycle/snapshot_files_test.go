@@ -106,6 +106,7 @@ func (w *world) startFromSnapshot(hosts []*host, source, cas string) (_ string, 
 		if refusal == "" {
 			return source, flags
 		}
+
 		advice := strings.Join(strings.Fields(refusal), " ")
 		w.record("# advice: %s", advice)
 		switch choice := outdatedRemedy.FindStringSubmatch(refusal); {

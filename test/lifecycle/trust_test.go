@@ -127,6 +127,7 @@ func (w *world) deleteUserUnseen(user string) {
 	w.issueOnline(user)
 	c := w.certs[len(w.certs)-1]
 	h := w.via(nil)
+
 	var watch io.ReadCloser
 	w.eventually(validWorks, func() (err error) {
 		watch, err = w.newClient(c, true).watch(h, key, w.timeout)
@@ -134,9 +135,11 @@ func (w *world) deleteUserUnseen(user string) {
 	})
 	defer watch.Close()
 	w.record("# keep a watch of %s open on %s with %s", key, h.name, c.file())
+
 	w.ctl("", "auth", "disable")
 	w.deleteUser(user)
 	w.enableAuth("")
+
 	w.ctl("", "put", key, "secret")
 	if rest, err := io.ReadAll(watch); os.IsTimeout(err) || bytes.Contains(rest, []byte(`"events"`)) {
 		fail(revocation, "%s continues the watch of %s: %s", h.name, c.file(), rest)

@@ -36,6 +36,7 @@ func TestDocs_limits(t *testing.T) {
 			return r.Complete()
 		}
 	}
+
 	tests := map[string]func(int) error{
 		"size of a token": func(n int) error {
 			token := issuer.Token(nil)
@@ -53,11 +54,13 @@ func TestDocs_limits(t *testing.T) {
 		"lifetime of a certificate":          rule(func(r *pb.LoginRule, days int) { r.LifetimeSeconds = int64(days) * 24 * 60 * 60 }),
 		"certificates from logins":           rule(func(r *pb.LoginRule, n int) { r.MaxCertificates = uint32(n) }),
 	}
+
 	section := testkit.ReadPage(t, root, "docs", "limits.md").Section("Logins")
 	rows := regexp.MustCompile(`(?m)^\| (.+) \| ([0-9,]+)`).FindAllStringSubmatch(section.Text, -1)
 	if len(rows) != len(tests) {
 		t.Errorf("%d rows, but %d tests", len(rows), len(tests))
 	}
+
 	for _, row := range rows {
 		limit, err := strconv.Atoi(strings.ReplaceAll(row[2], ",", ""))
 		try := tests[row[1]]

@@ -106,6 +106,7 @@ func (a *apiServer) mount(p pod, c container, dir string) (paths []string) {
 		at := filepath.Join(dir, m.Name)
 		testkit.Must(a.t, os.MkdirAll(at, 0o700))
 		paths = append(paths, m.MountPath, at)
+
 		for _, v := range p.Spec.Volumes {
 			for _, source := range v.Projected.Sources {
 				switch token := source.ServiceAccountToken; {
@@ -156,10 +157,12 @@ func (a *apiServer) startPod(manifest string, c *cluster) string {
 	if sidecar.RestartPolicy != "Always" {
 		t.Fatal("the application would wait for the sidecar to exit")
 	}
+
 	paths := strings.NewReplacer(a.mount(p, sidecar, dir)...)
 	probe := paths.Replace(strings.Join(sidecar.StartupProbe.Exec.Command, " "))
 	s := newShell(t)
 	s.fails("no such file", probe)
+
 	args := adapt(t, paths.Replace(strings.Join(sidecar.Args, " ")), "https://conclave.default.svc:2379", c.url)
 	daemon := testproc.Launch(t, "sidecar", s.dir, s.command("exec conclave "+args)...)
 	daemon.Await(testproc.RunTimeout, "to pass its startup probe", func() error {
@@ -167,6 +170,7 @@ func (a *apiServer) startPod(manifest string, c *cluster) string {
 		return err
 	})
 	t.Cleanup(daemon.Stop)
+
 	return a.mount(p, p.Spec.Containers[0], dir)[1]
 }
 

@@ -102,6 +102,7 @@ func TestGitHub_recipe(t *testing.T) {
 	needPrograms(t)
 	issuer := testissuer.New(t)
 	c := startCluster(t)
+
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer request-token" {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -113,13 +114,17 @@ func TestGitHub_recipe(t *testing.T) {
 		})})
 	}))
 	defer service.Close()
+
 	job := func(id string) *shell {
 		return c.caller("ACTIONS_ID_TOKEN_REQUEST_URL="+service.URL+"?id="+id, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token", "GITHUB_SHA=abc", "no_proxy=*")
 	}
+
 	recipe := blocks(t, "login.md", "GitHub Actions")
 	c.root.run(adapt(t, recipe[0], "https://token.actions.githubusercontent.com", issuer.URL+" --ca-file "+write(t, c.root.dir, "issuer.pem", issuer.CA)))
 	step := adapt(t, recipe[1], "https://m1.example.com:2379", c.url)
+
 	job("987654321").fails("the cluster refused the token", step) // a new repository with the same name
+
 	runner := job("123456789")
 	runner.run(step)
 	runner.run(step) // a self-hosted runner still has the context

@@ -35,6 +35,7 @@ func (tr *tree) plant(ctx context.Context, p patch) error {
 	if err != nil {
 		return err
 	}
+
 	patched := filepath.Join(tr.scratch, "patched")
 	overlay := filepath.Join(tr.scratch, "overlay.json")
 	list, err := json.Marshal(map[string]any{"Replace": map[string]string{filepath.Join(tr.root, p.file): patched}})
@@ -44,6 +45,7 @@ func (tr *tree) plant(ctx context.Context, p patch) error {
 	if err := errors.Join(os.WriteFile(patched, []byte(text), 0o600), os.WriteFile(overlay, list, 0o600)); err != nil {
 		return err
 	}
+
 	goflags, err := tr.goCommand(ctx, ".", "env", "GOFLAGS").Output()
 	if err != nil {
 		return fmt.Errorf("go env: %w", err)
@@ -112,11 +114,13 @@ func readEvents(events []byte, exit error) (run testRun, err error) {
 	passed := false
 	timedOut := false
 	output := map[string][]string{}
+
 	for d := json.NewDecoder(bytes.NewReader(events)); d.More(); {
 		var e struct{ Action, Test, Output string }
 		if err := d.Decode(&e); err != nil {
 			return run, err
 		}
+
 		test, _, subtest := strings.Cut(e.Test, "/")
 		if e.Action == "output" {
 			output[test] = append(output[test], e.Output)
@@ -125,6 +129,7 @@ func readEvents(events []byte, exit error) (run testRun, err error) {
 		if test == "" || subtest || e.Action == "output" {
 			continue
 		}
+
 		running = slices.DeleteFunc(running, func(name string) bool { return name == test })
 		switch e.Action {
 		case "pass":
@@ -138,12 +143,14 @@ func readEvents(events []byte, exit error) (run testRun, err error) {
 			running = append(running, test)
 		}
 	}
+
 	if exit != nil {
 		run.suspects = append(run.suspects, running...)
 	}
 	for _, test := range slices.Concat(run.suspects, skipped, []string{""}) {
 		run.output += strings.Join(output[test], "")
 	}
+
 	switch {
 	case timedOut:
 		return run, errors.New("the tests timed out")

@@ -20,6 +20,7 @@ func TestPatches_apply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range names {
 		p, err := readPatch("testdata", name)
 		if err == nil {
@@ -28,6 +29,7 @@ func TestPatches_apply(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		for _, try := range p.tries {
 			topLevel, _, _ := strings.Cut(try.run, "/")
 			if !slices.ContainsFunc(testsOf(t, try.pkg), regexp.MustCompile(topLevel).MatchString) {
@@ -138,10 +140,12 @@ func TestRun_results(t *testing.T) {
 		{"invalid", "./toy", "-const answer = 42\n", "ERROR", "does not compile"},
 		{"outdated", "./toy", "-answer = 42\n", "ERROR", "matches 0 places"},
 	}
+
 	files := map[string]string{"go.mod": "module toy\n\ngo 1.26\n", "toy/toy.go": toyCode, "toy/toy_test.go": toyTests}
 	for _, c := range cases {
 		files[filepath.Join(patchDir, c.name+".patch")] = "Bug: b\nTry: " + c.tries + "\n+++ b/toy/toy.go\n@@ -3 +3 @@\n" + c.hunk
 	}
+
 	root := t.TempDir()
 	for name, text := range files {
 		path := filepath.Join(root, name)
@@ -149,16 +153,19 @@ func TestRun_results(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	var table, log strings.Builder
 	if err := run(t.Context(), options{root: root, table: &table, log: &log}); err == nil {
 		t.Error("the command succeeded although bugs were not caught")
 	}
+
 	rows := strings.Join(strings.Fields(table.String()), " ")
 	for _, c := range cases {
 		if !strings.Contains(rows, c.name+" "+c.row) || !strings.Contains(log.String(), c.log) {
 			t.Errorf("%s: want %q in the table and %q in the log", c.name, c.row, c.log)
 		}
 	}
+
 	if code, err := os.ReadFile(filepath.Join(root, "toy", "toy.go")); err != nil || string(code) != toyCode {
 		t.Errorf("the working tree has changed: %v", err)
 	}

@@ -64,12 +64,14 @@ func parsePatch(text string) (p patch, err error) {
 			p.file = strings.TrimPrefix(value, "b/")
 		}
 	}
+
 	if p.bug == "" || len(p.tries) == 0 || p.file == "" {
 		return p, errors.New("the patch needs a Bug line, a Try line and a diff")
 	}
 	if strings.HasSuffix(p.file, "_test.go") {
 		return p, errors.New("the patch must not change a test")
 	}
+
 	_, hunk, _ = strings.Cut(hunk, "\n")
 	count := map[byte]int{}
 	for line := range strings.Lines(hunk) {
@@ -89,6 +91,7 @@ func parsePatch(text string) (p patch, err error) {
 			return p, errors.New("the patch must have exactly one hunk")
 		}
 	}
+
 	if max(count['-'], count['+']) != 1 {
 		return p, errors.New("the patch must change exactly one line")
 	}

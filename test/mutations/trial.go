@@ -26,10 +26,12 @@ func hunt(ctx context.Context, clean *tree, p patch) (catch, error) {
 		return catch{}, err
 	}
 	defer os.RemoveAll(scratch)
+
 	buggy := newTree(clean.root, scratch)
 	if err := buggy.plant(ctx, p); err != nil {
 		return catch{}, err
 	}
+
 	var took time.Duration
 	for _, t := range p.tries {
 		run, err := buggy.test(ctx, t)
@@ -58,6 +60,7 @@ func confirm(ctx context.Context, clean, buggy *tree, t try, first testRun) (cat
 		if len(again.suspects) == 0 {
 			continue
 		}
+
 		control, err := clean.test(ctx, t)
 		if err != nil {
 			return catch{}, fmt.Errorf("without the bug: %w", err)
@@ -67,6 +70,7 @@ func confirm(ctx context.Context, clean, buggy *tree, t try, first testRun) (cat
 		}
 		return catch{try: t, test: test, output: again.output}, nil
 	}
+
 	return catch{}, fmt.Errorf("%s failed once, but not when repeated\n%s", strings.Join(first.suspects, ", "), first.output)
 }
 

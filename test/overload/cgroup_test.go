@@ -31,26 +31,31 @@ func newCgroup(t *testing.T, dataDir string, memoryLimit int) (string, error) {
 	if syscall.Statfs(dataDir, &fs) == nil && fs.Type == tmpfsMagic {
 		return "", errors.New("files on a tmpfs would count as memory; set DISK_TMPDIR to a directory on a disk")
 	}
+
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return "", err
 	}
+
 	for _, h := range hierarchies {
 		match := h.entry.FindSubmatch(own)
 		if match == nil {
 			continue
 		}
+
 		dir, err := os.MkdirTemp(filepath.Join(h.mount, string(match[1])), "conclave-overload-") //nolint:usetesting // it is a cgroup, not a temporary directory
 		if err != nil {
 			return "", err
 		}
 		t.Cleanup(func() { testkit.Must(t, testproc.Poll(10*time.Second, func() error { return os.Remove(dir) })) })
+
 		_ = setControl(dir, h.swapFile, 0) // absent without swap accounting
 		if err := setControl(dir, h.limitFile, memoryLimit); err != nil {
 			return "", err
 		}
 		return dir, nil
 	}
+
 	return "", errors.New("the host has no memory cgroups")
 }
 

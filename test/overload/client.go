@@ -41,6 +41,7 @@ func newClient(ctx context.Context, p protocol, url string, config *tls.Config) 
 		MaxIdleConnsPerHost: 1000,
 		HTTP2:               &http.HTTP2Config{MaxReceiveBufferPerStream: receiveWindow, MaxReadFrameSize: 16 << 10},
 	}
+
 	switch p {
 	case overGRPC:
 		c.tls.NextProtos = []string{"h2"}
@@ -49,6 +50,7 @@ func newClient(ctx context.Context, p protocol, url string, config *tls.Config) 
 		c.tls.NextProtos = []string{"h2", "http/1.1"}
 		transport.MaxConnsPerHost = 1
 	}
+
 	c.http = &http.Client{Transport: transport}
 	return c
 }
@@ -104,11 +106,13 @@ func (c *client) sendPart(ctx context.Context, m method, request []byte, begun f
 		}
 		return resp.drain()
 	}
+
 	socket, err := c.upgrade(ctx, m)
 	if err != nil {
 		return err
 	}
 	begun()
+
 	message, err := socket.Writer(ctx, websocket.MessageText)
 	if err != nil {
 		return err
@@ -116,6 +120,7 @@ func (c *client) sendPart(ctx context.Context, m method, request []byte, begun f
 	if _, err := message.Write(part); err != nil {
 		return err
 	}
+
 	_, _, err = socket.Read(ctx)
 	return err
 }
@@ -140,11 +145,13 @@ func (c *client) post(ctx context.Context, m method, body io.Reader) (*response,
 	if c.token != "" {
 		header.Set("Authorization", c.token)
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+path, body)
 	if err != nil {
 		return nil, err
 	}
 	req.Header = header
+
 	resp, err := c.http.Do(req) //nolint:bodyclose // the caller closes the response, or leaks it on purpose
 	switch {
 	case err != nil:

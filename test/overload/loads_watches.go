@@ -80,6 +80,7 @@ func (j *job) deleteWatched(ctx context.Context) {
 			j.record(ctx, err)
 		}
 	})
+
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	for _, stream := range streams {
@@ -90,6 +91,7 @@ func (j *job) deleteWatched(ctx context.Context) {
 			}
 		})
 	}
+
 	c := j.clientOf(ctx, loadUser, overGRPC)
 	request := overGRPC.encode(&pb.DeleteRangeRequest{Key: []byte(prefix), RangeEnd: prefixEnd(prefix)})
 	for range wait.Every(ctx, 100*time.Millisecond) {

@@ -107,12 +107,14 @@ func (m *member) monitor(ctx context.Context, p *testproc.Process) error {
 		if !p.Running() {
 			return fmt.Errorf("exited (%v) after it had used %d MiB", p.Cmd.ProcessState, memory>>20)
 		}
+
 		memory = max(memory, anonymousMemory(p.Pid()))
 		m.peakMemory = max(m.peakMemory, memory)
 		m.peakDescriptors = max(m.peakDescriptors, openDescriptors(p.Pid()))
 		if memory > m.limits.memory {
 			return fmt.Errorf("passed its limit with %d MiB, and was killed", memory>>20)
 		}
+
 		if memory > profileAt {
 			profileAt = memory + m.limits.memory/20
 			wait.Signal(m.nearing)
@@ -147,6 +149,7 @@ func openDescriptors(pid int) int {
 func (m *member) saveProfiles(ctx context.Context, root *tls.Config) {
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: root}, Timeout: 10 * time.Second}
 	defer client.CloseIdleConnections()
+
 	for {
 		select {
 		case <-ctx.Done():

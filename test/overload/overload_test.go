@@ -113,6 +113,7 @@ func formatTable(members []*member, result *overload.Result) string {
 			limit = "GOMEMLIMIT"
 		}
 	}
+
 	var table strings.Builder
 	fmt.Fprintf(&table, "| | %s |\n|---|---|\n", *system)
 	fmt.Fprintf(&table, "| Exits of members | %d |\n", exits)

@@ -76,10 +76,12 @@ func (r *response) next(message proto.Message) error {
 		}
 		return protojson.Unmarshal(line.Result, message)
 	}
+
 	var header [5]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
 		return err
 	}
+
 	data := make([]byte, binary.BigEndian.Uint32(header[1:]))
 	if _, err := io.ReadFull(r, data); err != nil {
 		return err

@@ -36,21 +36,25 @@ func Run(ctx context.Context, t testing.TB, target Target, o Options) *Result {
 	if o.DataMB < 3 {
 		t.Fatalf("the lists need at least 3 MB of data, not %d", o.DataMB)
 	}
+
 	s := startSuite(newCluster(t, target, o.DataMB), selected)
 	result := &Result{}
 	if err := s.runRounds(ctx, plan(o.Seed, selected, len(s.Members), o.Duration), selected); err != nil {
 		t.Errorf("the run ended early: %v", err)
 	}
 	s.writes.Stop()
+
 	for _, l := range selected {
 		s.reviewLoad(result, l)
 	}
+
 	acknowledged := s.writes.Acknowledged()
 	failures := s.writes.Failures()
 	result.Writes = Count{Failed: len(failures), Total: len(failures) + len(acknowledged)}
 	if len(failures) > 0 {
 		t.Logf("the last failure of the well-behaved client: %v", failures[len(failures)-1])
 	}
+
 	for _, w := range s.witnesses {
 		w.verify(result, acknowledged)
 	}
@@ -110,6 +114,7 @@ func (s *suite) runRound(ctx context.Context, r round) error {
 		}
 		jobs = append(jobs, j)
 	}
+
 	s.t.Logf("%s m%d leads; %v", time.Now().Format(time.TimeOnly), leader+1, r)
 	loading, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -120,9 +125,11 @@ func (s *suite) runRound(ctx context.Context, r round) error {
 			}
 		})
 	}
+
 	r.awaitEnd(ctx)
 	cancel()
 	running.Wait()
+
 	if err := s.compact(s.watchedRevision()); err != nil {
 		return fmt.Errorf("compact after a round: %w", err)
 	}

@@ -88,6 +88,7 @@ func (c *cluster) enableAuth() {
 	ctx, cancel := context.WithTimeout(c.t.Context(), recoveryTimeout)
 	defer cancel()
 	admin := c.admins[0]
+
 	prefixes := map[string]string{
 		rootUser: "/", loadUser: loadPrefix, limitedUser: loadPrefix, witnessUser: testproc.KeyPrefix,
 	}
@@ -98,6 +99,7 @@ func (c *cluster) enableAuth() {
 		c.must(admin.RoleGrantPermission(ctx, user, prefix, clientv3.GetPrefixRangeEnd(prefix), readWrite))
 		c.must(admin.UserGrantRole(ctx, user, user))
 	}
+
 	c.must(admin.AuthEnable(ctx))
 	if !c.Etcd {
 		c.Command("role", "grant-right", loadUser, "renew")

@@ -23,10 +23,12 @@ func TestPlan_repeatableAndComplete(t *testing.T) {
 	if len(planned) != len(loads) {
 		t.Errorf("the short plan has %d of %d loads", len(planned), len(loads))
 	}
+
 	long := plan(7, loads, 3, 10*time.Minute)
 	if fmt.Sprint(long[:len(short)]) != fmt.Sprint(short) || fmt.Sprint(plan(8, loads, 3, 0)) == fmt.Sprint(short) {
 		t.Error("the seed alone must decide the first rounds")
 	}
+
 	var total time.Duration
 	for _, r := range long {
 		total += r.length

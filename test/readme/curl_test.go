@@ -27,10 +27,12 @@ func TestDocs_curl(t *testing.T) {
 	if found == nil {
 		t.Fatal("docs/contexts.md has no command for curl")
 	}
+
 	curl, err := exec.LookPath("curl")
 	if err != nil {
 		testkit.SkipHost(t, "curl is not installed")
 	}
+
 	client := startMember(t)
 	testproc.Run(t, "", testproc.Binary(t), "--endpoints", client, "put", "greeting", "hello")
 	out, err := exec.CommandContext(t.Context(), curl, "-sS", "-d", string(found[1]), client+string(found[2])).CombinedOutput()

@@ -20,6 +20,7 @@ import (
 // also after restarts and compactions.
 func TestDevelopers_examples(t *testing.T) {
 	t.Parallel()
+
 	t.Run("go", func(t *testing.T) {
 		t.Parallel()
 		source := saveExample(t, "go", "main.go")
@@ -27,10 +28,12 @@ func TestDevelopers_examples(t *testing.T) {
 		testproc.Run(t, root, "go", "build", "-o", program, source)
 		runExample(t, program)
 	})
+
 	t.Run("python", func(t *testing.T) {
 		t.Parallel()
 		runExample(t, "/usr/bin/python3", "-u", saveExample(t, "python", "main.py"))
 	})
+
 	t.Run("node", func(t *testing.T) {
 		t.Parallel()
 		source := saveExample(t, "js", "main.mjs")
@@ -44,6 +47,7 @@ func TestDevelopers_examples(t *testing.T) {
 		if err := os.Symlink(modules, filepath.Join(filepath.Dir(source), "node_modules")); err != nil {
 			t.Fatal(err)
 		}
+
 		runExample(t, "node", "--no-deprecation", source) // gRPC sends an IP address as the TLS server name
 	})
 }

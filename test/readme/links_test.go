@@ -59,11 +59,13 @@ func TestDocs_linksLeadSomewhere(t *testing.T) {
 			if strings.Contains(path, "://") || strings.HasPrefix(path, "mailto:") {
 				continue
 			}
+
 			checked++
 			to := from
 			if path != "" {
 				to = filepath.Join(filepath.Dir(from), path)
 			}
+
 			if _, err := os.Stat(to); err != nil {
 				t.Errorf("%s links to %s, which does not exist", name, found[1])
 				continue
@@ -73,6 +75,7 @@ func TestDocs_linksLeadSomewhere(t *testing.T) {
 			}
 		}
 	}
+
 	if checked < 50 {
 		t.Errorf("only %d links were found", checked)
 	}

@@ -48,6 +48,7 @@ var quotedValue = regexp.MustCompile(`(--(?:at|since|until|to|restore-to|id-toke
 func TestDocs_commandsAndFlagsExist(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "starts a process for each documented command")
 	t.Parallel()
+
 	checked := map[string]bool{}
 	for _, name := range pages(t) {
 		if name == "docs/reference/commands.md" { // generated from the binary's help
@@ -57,6 +58,7 @@ func TestDocs_commandsAndFlagsExist(t *testing.T) {
 			if checked[line] {
 				continue
 			}
+
 			checked[line] = true
 			argv := slices.Concat([]string{testproc.Binary(t)}, strings.Fields(line)[1:], []string{"--help"})
 			if _, err := testproc.Try("", "", argv...); err != nil {
@@ -64,6 +66,7 @@ func TestDocs_commandsAndFlagsExist(t *testing.T) {
 			}
 		}
 	}
+
 	if len(checked) < 50 {
 		t.Errorf("only %d command lines were found", len(checked))
 	}

@@ -39,15 +39,18 @@ func TestRecording(t *testing.T) {
 	if *recordTo == "" {
 		testkit.SkipManual(t, "make record T=recording writes docs/dev.svg")
 	}
+
 	dir := t.TempDir()
 	binary := testproc.Binary(t)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // dev saves a context
+
 	began := time.Now()
 	show := func(w *terminal, text string) {
 		w.lines = append(w.lines, outputLine{time.Since(began), strings.ReplaceAll(text, dir, home)})
 	}
 	server := &terminal{title: "first terminal"}
 	client := &terminal{title: "second terminal"}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	dev := exec.CommandContext(ctx, binary, "dev")
@@ -58,6 +61,7 @@ func TestRecording(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	show(server, "$ conclave dev")
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
@@ -68,6 +72,7 @@ func TestRecording(t *testing.T) {
 			break
 		}
 	}
+
 	for _, line := range []string{
 		"source conclave-dev/env", "conclave put greeting hello", "conclave get greeting", "conclave status",
 	} {
@@ -83,6 +88,7 @@ func TestRecording(t *testing.T) {
 			show(client, strings.TrimRight(text, "\n"))
 		}
 	}
+
 	cancel()
 	_ = dev.Wait() // it was interrupted
 	if err := os.WriteFile(filepath.Clean(*recordTo), []byte(picture(server, client)), 0o644); err != nil {
@@ -96,6 +102,7 @@ func picture(windows ...*terminal) string {
 	var body strings.Builder
 	y := 0
 	widest := 0
+
 	for _, w := range windows {
 		y += 2 * margin
 		fmt.Fprintf(&body, `<text x="%d" y="%d" class="title">%s</text>`+"\n", margin, y, w.title)
@@ -110,6 +117,7 @@ func picture(windows ...*terminal) string {
 				margin, y, class, l.at.Seconds(), html.EscapeString(l.text))
 		}
 	}
+
 	width := int(float64(widest)*charWidth) + 2*margin
 	height := y + margin
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %[1]d %[2]d" width="%[1]d" height="%[2]d">

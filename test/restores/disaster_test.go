@@ -115,6 +115,7 @@ func TestDisaster(t *testing.T) {
 func (d *deployment) lost(acked testproc.Writes) time.Duration {
 	resp, err := d.client.Get(d.t.Context(), "/", clientv3.WithPrefix())
 	must(d.t, err)
+
 	var newest int64
 	for _, kv := range resp.Kvs {
 		if newest = max(newest, kv.ModRevision); kv.Lease == 0 {
@@ -127,6 +128,7 @@ func (d *deployment) lost(acked testproc.Writes) time.Duration {
 			d.t.Errorf("the lease of %s is missing", kv.Key)
 		}
 	}
+
 	lost := slices.DeleteFunc(slices.Clone(acked), func(w testproc.Write) bool { return w.Revision <= newest })
 	if len(lost) == 0 {
 		return 0
@@ -157,6 +159,7 @@ func (d *deployment) fill(prefix string, n, keys, size int) int64 {
 		})
 	}
 	running.Wait()
+
 	resp, err := d.client.Get(d.t.Context(), "none")
 	must(d.t, err)
 	return resp.Header.Revision

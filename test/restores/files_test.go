@@ -83,6 +83,7 @@ func TestRestoreFrom_snapshotOfEtcd(t *testing.T) {
 			c.RestoreFrom = path
 			c.RestoreCAs = "new"
 		}
+
 		var seen int64
 		for range 2 {
 			must(t, os.WriteFile(path, content, 0o600))
@@ -94,6 +95,7 @@ func TestRestoreFrom_snapshotOfEtcd(t *testing.T) {
 				t.Fatalf("%d keys at revision %d, after revision %d", resp.Count, resp.Header.Revision, seen)
 			}
 			seen = resp.Header.Revision
+
 			_, err = root.Defragment(t.Context(), s.Members[0].ClientURL)
 			must(t, err)
 			content = s.snapshot(root)

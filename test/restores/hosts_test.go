@@ -224,6 +224,7 @@ func TestRestoreFrom_lateStart(t *testing.T) {
 		seen := s.put(s.client(m[0], ""), "a")
 		incarnation := s.awaitBackup(seen)
 		s.destroy(m...)
+
 		absent := filepath.Join(t.TempDir(), "absent")
 		from := s.store
 		s.store = "file://" + absent + "?shared=true"
@@ -231,15 +232,19 @@ func TestRestoreFrom_lateStart(t *testing.T) {
 			c.RestoreFrom = from
 			c.RestoreIncarnation = incarnation
 		}
+
 		m[1].Launch()
 		m[2].Launch()
 		testkit.Until(t, "both to have restored", func() bool { return daemon.IsDataDir(m[1].Dir) && daemon.IsDataDir(m[2].Dir) })
+
 		m[2].Stop()
 		m[0].Launch()
 		testkit.Until(t, "the third to have restored", func() bool { return daemon.IsDataDir(m[0].Dir) })
+
 		must(t, os.Mkdir(absent, 0o700))
 		m[0].AwaitReady()
 		s.awaitBackup(s.put(s.client(m[0], ""), "b"))
+
 		start(m[2])
 		s.wantKeys(s.client(m[2], ""), "ab", seen)
 	})
@@ -252,9 +257,11 @@ func TestRestoreFrom_withdrawnSecret(t *testing.T) {
 		m := s.Members
 		root := s.client(m[0], "root")
 		s.awaitBackup(s.put(root, "a"))
+
 		_, err := conclavepb.NewPKIClient(root.ActiveConnection()).ForgetSecret(t.Context(), &conclavepb.ForgetSecretRequest{})
 		must(t, err)
 		s.awaitBackup(s.put(root, "b"))
+
 		s.destroy(m...)
 		for cas, want := range map[string]string{"": "cluster-secret new", "new": "may have been withdrawn"} {
 			s.flags = func(c *daemon.Config) {
@@ -279,18 +286,22 @@ func TestRestoreFrom_CAsNeedAChoice(t *testing.T) {
 			c.RestoreFrom = from
 			c.RestoreCAs = cas
 		}
+
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: configure})
 		s := &site{Cluster: c, t: t}
 		testkit.Until(t, "a backup", func() bool { found, _ := filepath.Glob(store + "/*.db"); return len(found) > 0 })
 		s.destroy(c.Members...)
+
 		from = store
 		s.wantRefusal("--restore-cas keep", c.Members...)
+
 		cas = "keep"
 		other := testcluster.New(t, 1, testcluster.Options{Secure: true, Configure: configure})
 		s.wantRefusal("cannot keep the built-in CAs", other.Members...)
 		s.wantRefusal("If you have a recovery key", other.Members...)
 		s.wantRefusal("whatever time you restore", other.Members...)
 		s.wantRefusal("Only if you have none of these, or if that secret has leaked", other.Members...)
+
 		cas = "new"
 		start(other.Members...)
 	})

@@ -69,12 +69,14 @@ func (d *deployment) startS3() (addr string) {
 	users := filepath.Join(dir, "users.json")
 	must(d.t, os.WriteFile(users, []byte(`{"identities": [{"name": "anonymous", "actions": ["Admin"]},
 		{"name": "test", "actions": ["Admin"], "credentials": [{"accessKey": "test", "secretKey": "test"}]}]}`), 0o600))
+
 	args := []string{"env", "-i", "TMPDIR=" + d.Dir, *seaweed, "server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=" + dir, "-s3.config=" + users, "-s3.port.iceberg=0", "-volume.max=64",
 		"-master.volumeSizeLimitMB=1024", "-filer.localSocket=" + dir + "/filer.sock", "-s3.localSocket=" + dir + "/s3.sock"}
 	for _, port := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"} {
 		addr = testkit.Addr(d.t)
 		args = append(args, "-"+port+"="+addr[strings.LastIndex(addr, ":")+1:])
 	}
+
 	testproc.Launch(d.t, "weed", d.Dir, args...)
 	testkit.UntilNoError(d.t, 2*time.Minute, "the bucket", func() error {
 		req, err := http.NewRequestWithContext(d.t.Context(), http.MethodPut, "http://"+addr+"/backups", nil)
@@ -93,6 +95,7 @@ func (d *deployment) forward(to string) string {
 	ln, err := net.Listen("tcp", testkit.Addr(d.t))
 	must(d.t, err)
 	d.t.Cleanup(func() { ln.Close() })
+
 	pump := func(to, from net.Conn) {
 		defer to.Close()
 		for buf := make([]byte, 256<<10); ; {
@@ -105,6 +108,7 @@ func (d *deployment) forward(to string) string {
 			}
 		}
 	}
+
 	go func() {
 		for {
 			in, err := ln.Accept()

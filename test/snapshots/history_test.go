@@ -48,6 +48,7 @@ func (s *server) writeKeys() {
 		s.must(err)
 		return resp.Header.Revision
 	}
+
 	for i := range 6 { // revisions 2 to 7
 		put(fmt.Sprintf("a/%d", i), "first")
 	}
@@ -57,6 +58,7 @@ func (s *server) writeKeys() {
 	remove("a/2") // recreated after the compaction
 	_, err := s.client.Compact(s.ctx, 9)
 	s.must(err)
+
 	put("empty", "")
 	put("binary\x00\xff/é", strings.Repeat("\x00\x01\xfe", 9))
 	put("large", strings.Repeat("0123456789abcdef", 600)) // more than two pages
@@ -65,12 +67,14 @@ func (s *server) writeKeys() {
 	if at := remove("a/4"); at != compactedTo {
 		s.t.Fatalf("the deletion is at revision %d, want %d", at, compactedTo)
 	}
+
 	put("a/2", "back")
 	put("a/4", "back")
 	put("a/0", "fourth")
 	remove("a/3")
 	_, err = s.client.Compact(s.ctx, compactedTo, clientv3.WithCompactPhysical())
 	s.must(err)
+
 	s.must(s.transaction())
 	put("b/1", "x")
 	put("b/2", "x")
@@ -101,14 +105,17 @@ func (s *server) writeLeases() {
 		_, err := leases.LeaseGrant(s.ctx, &pb.LeaseGrantRequest{ID: id, TTL: ttl})
 		s.must(err)
 	}
+
 	put := func(key string, id clientv3.LeaseID) {
 		s.t.Helper()
 		_, err := s.client.Put(s.ctx, key, "leased", clientv3.WithLease(id))
 		s.must(err)
 	}
+
 	for i := range 5 {
 		put(fmt.Sprintf("l/%d", i), leaseMany)
 	}
+
 	put("l/great", leaseGreat)
 	put("l/moved", leaseLeft)
 	put("l/moved", leaseMany)
@@ -117,6 +124,7 @@ func (s *server) writeLeases() {
 	s.must(err)
 	_, err = s.client.Delete(s.ctx, "l/4")
 	s.must(err)
+
 	put("l/ends", 79)
 	_, err = s.client.Revoke(s.ctx, 79)
 	s.must(err)

@@ -22,6 +22,7 @@ func TestRead_ofRealEtcd(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer file.Close()
+
 			all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
 			for all.Revision = r.Compacted; all.Revision <= r.Revision; all.Revision++ {
 				got, err := file.Range(all)
@@ -32,11 +33,13 @@ func TestRead_ofRealEtcd(t *testing.T) {
 					t.Errorf("at revision %d\n%+v\nwant\n%+v", all.Revision, newKeyValues(got.Kvs), want)
 				}
 			}
+
 			if all.Revision = r.Compacted - 1; all.Revision > 0 {
 				if _, err := file.Range(all); !errors.Is(err, kv.ErrCompacted) {
 					t.Errorf("before the compaction: %v", err)
 				}
 			}
+
 			for _, want := range r.state(r.Revision) {
 				got, err := file.Range(&pb.RangeRequest{Key: []byte(want.Key)})
 				if err != nil || len(got.Kvs) != 1 || newKeyValue(got.Kvs[0]) != want {

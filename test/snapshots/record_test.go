@@ -85,20 +85,24 @@ func (s *server) queryState() (r recording) {
 	r.Server = st.Version
 	r.Revision = st.Header.Revision
 	r.Compacted = compactedTo
+
 	for _, revision := range []int64{r.Revision, (r.Revision + r.Compacted) / 2} {
 		h, err := s.client.HashKV(s.ctx, s.endpoint, revision)
 		s.must(err)
 		r.Hashes = append(r.Hashes, hash{revision, h.Hash, h.CompactRevision})
 	}
+
 	all, err := s.client.Get(s.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(r.Compacted))
 	s.must(err)
 	r.AtStart = newKeyValues(all.Kvs)
+
 	watch := s.client.Watch(s.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(r.Compacted+1))
 	for len(r.Events) == 0 || r.Events[len(r.Events)-1].Mod < r.Revision {
 		got := <-watch
 		s.must(got.Err())
 		r.Events = append(r.Events, newEvents(got.Events)...)
 	}
+
 	leases, err := s.client.Leases(s.ctx)
 	s.must(err)
 	for _, l := range leases.Leases {
@@ -107,6 +111,7 @@ func (s *server) queryState() (r recording) {
 		r.Leases = append(r.Leases, newLease(ttl))
 	}
 	sortLeases(r.Leases)
+
 	users, err := s.client.UserList(s.ctx)
 	s.must(err)
 	roles, err := s.client.RoleList(s.ctx)
@@ -159,12 +164,14 @@ func keep(t *testing.T, minor string, r recording, data []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var packed bytes.Buffer
 	w, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = w.Write(data)
+
 	err = errors.Join(err, w.Close(), os.MkdirAll(testdataDir(minor), 0o755))
 	for name, content := range map[string][]byte{"recording.json": append(text, '\n'), "snapshot.db.gz": packed.Bytes()} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(testdataDir(minor), name), content, 0o644))

@@ -32,6 +32,7 @@ func TestRestore_ofRealEtcd(t *testing.T) {
 				r, file := load(t, minor)
 				c := testcluster.New(t, 1, testcluster.Options{})
 				m := c.Members[0]
+
 				restored, err := daemon.Restore(daemon.RestoreConfig{
 					Snapshot: file, DataDir: m.Dir, Name: m.Name,
 					InitialCluster: m.Config().InitialCluster, Token: m.Config().InitialClusterToken, PeerURLs: m.PeerURL,
@@ -43,12 +44,14 @@ func TestRestore_ofRealEtcd(t *testing.T) {
 					t.Errorf("restored %+v, want revision %d and %d keys", restored, r.Revision, want)
 				}
 				sameUsers(t, r, file, m)
+
 				for range 2 {
 					m.Launch()
 					m.AwaitReady()
 					newAsker(t, m, r).compareAll()
 					m.Stop()
 				}
+
 				m.Launch()
 				m.AwaitReady()
 				newAsker(t, m, r).checkNewWrites()
@@ -63,6 +66,7 @@ func (r recording) state(revision int64) []keyValue {
 	for _, kv := range r.AtStart {
 		keys[kv.Key] = kv
 	}
+
 	for _, e := range r.Events {
 		switch {
 		case e.Mod > revision:
@@ -72,6 +76,7 @@ func (r recording) state(revision int64) []keyValue {
 			keys[e.Key] = e.keyValue
 		}
 	}
+
 	var out []keyValue
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		out = append(out, keys[key])
@@ -175,6 +180,7 @@ func (a verifier) leases() {
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	var got []lease
 	for _, l := range list.Leases {
 		ttl, err := a.client.TimeToLive(a.ctx, l.ID, clientv3.WithAttachedKeys())
@@ -186,6 +192,7 @@ func (a verifier) leases() {
 		}
 		got = append(got, newLease(ttl))
 	}
+
 	sortLeases(got)
 	if !reflect.DeepEqual(got, a.r.Leases) {
 		a.t.Errorf("leases %+v\nwant %+v", got, a.r.Leases)
@@ -239,6 +246,7 @@ func records(t *testing.T, file string) map[string]string {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	found := map[string]string{}
 	err = db.View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {

@@ -133,6 +133,7 @@ func (c *cluster) interruptConversion() {
 	if first < 0 {
 		return
 	}
+
 	victims := []*member{c.members[first]}
 	if c.KillAll {
 		victims = c.members
@@ -140,6 +141,7 @@ func (c *cluster) interruptConversion() {
 	for _, m := range victims {
 		testkit.Must(c.t, m.proc.Signal(syscall.SIGKILL))
 	}
+
 	for _, m := range victims {
 		m.proc.AwaitExit(stepTimeout)
 		c.t.Logf("killed %s; %s: %t, %s: %t", m.name, stagingDir, m.has(stagingDir), keptDir, m.has(keptDir))

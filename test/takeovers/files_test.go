@@ -29,6 +29,7 @@ func (c *cluster) listFiles(data, wal string) string {
 	if c.WALDir {
 		dirs = append(dirs, wal)
 	}
+
 	var list strings.Builder
 	for _, m := range c.members {
 		describe := func(path string, entry fs.DirEntry, err error) error {
@@ -46,6 +47,7 @@ func (c *cluster) listFiles(data, wal string) string {
 			}
 			return nil
 		}
+
 		for _, dir := range dirs {
 			if err := fs.WalkDir(os.DirFS(filepath.Join(m.home, dir)), ".", describe); err != nil {
 				c.t.Fatalf("%s of %s: %v", dir, m.name, err)

@@ -43,6 +43,7 @@ func newScenario(seed uint64) scenario {
 	if seed%16 == 8 { // three members of 3.7: handshakes with P-521 keys can starve larger or older clusters
 		s.TLS = autoTLS
 	}
+
 	s.StopOrder = random.Perm(s.Members)
 	s.StartOrder = random.Perm(s.Members)
 	if random.IntN(2) == 0 {

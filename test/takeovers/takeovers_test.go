@@ -45,6 +45,7 @@ func runSeeds(t *testing.T, runs uint64, allowedRefusals int64, scenarioOf func(
 			t.Errorf("want at most %d refusals", allowedRefusals)
 		}
 	})
+
 	for seed := *firstSeed; seed < *firstSeed+runs; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -135,6 +136,7 @@ func (c *cluster) listIDs() string {
 			if err != nil {
 				return err
 			}
+
 			var voters []uint64
 			for _, listed := range resp.Members {
 				if listed.IsLearner {
@@ -142,6 +144,7 @@ func (c *cluster) listIDs() string {
 				}
 				voters = append(voters, listed.ID)
 			}
+
 			slices.Sort(voters)
 			fmt.Fprintf(&list, "%s is %x in cluster %x of %x\n", m.name, resp.Header.MemberId, resp.Header.ClusterId, voters)
 			return nil

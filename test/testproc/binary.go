@@ -66,11 +66,13 @@ func Build(program string, env []string, flags ...string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	settings := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", program, os.Getenv("GOFLAGS"), env, flags))
 	dir := filepath.Join(top, "bin", "test", fmt.Sprintf("%x", settings[:6]))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
+
 	lock, err := os.Open(dir)
 	if err != nil {
 		return "", err
@@ -79,6 +81,7 @@ func Build(program string, env []string, flags ...string) (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", dir, err)
 	}
+
 	built := dir + ".out"
 	path := filepath.Join(dir, filepath.Base(program))
 	cmd := exec.Command("go", append([]string{"build", "-o", built}, flags...)...)
@@ -87,6 +90,7 @@ func Build(program string, env []string, flags ...string) (string, error) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", program, err, out)
 	}
+
 	// go build deletes its output before it writes a new one. Other tests may start the binary at that
 	// moment, so they get a hard link, which is replaced atomically.
 	link := dir + ".link"

@@ -212,6 +212,7 @@ func (c *Cluster) Certificate() string {
 	if c.Admin != "" {
 		return c.Admin
 	}
+
 	dir := filepath.Join(c.Dir, "admin")
 	testkit.UntilNoError(c.T, ReadyTimeout, "a client certificate", func() error {
 		err := errors.New("no member has the CAs")
@@ -225,6 +226,7 @@ func (c *Cluster) Certificate() string {
 		}
 		return err
 	})
+
 	c.Admin = dir
 	return dir
 }

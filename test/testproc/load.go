@@ -170,6 +170,7 @@ func (ws Writes) Verify(t testing.TB, what string, client *clientv3.Client, opts
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
+
 	found := make(map[string]int64, len(resp.Kvs))
 	for _, kv := range resp.Kvs {
 		found[string(kv.Key)] = kv.ModRevision
@@ -177,6 +178,7 @@ func (ws Writes) Verify(t testing.TB, what string, client *clientv3.Client, opts
 			t.Errorf("%s: got %v, but the key was written once, with its name as the value", what, kv)
 		}
 	}
+
 	lost := slices.DeleteFunc(slices.Clone(ws), func(w Write) bool { return found[w.Key] == w.Revision })
 	if len(lost) > 0 {
 		t.Errorf("%s: at revision %d, %d of %d acknowledged writes are lost or were applied again; %s was at revision %d and is at %d",

@@ -34,12 +34,14 @@ func Start(cmd *exec.Cmd, log string) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cmd.Stdout = out
 	cmd.Stderr = out
 	cmd.SysProcAttr = DieWithParent()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
+
 	p := &Process{Cmd: cmd, Log: log, offset: info.Size(), exited: make(chan struct{})}
 	go func() {
 		p.Err = cmd.Wait()

@@ -56,16 +56,19 @@ func (h *holder) renew() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	old := h.client.Load()
 	resp, err := conclavepb.NewPKIClient(old.ActiveConnection()).Issue(testContext(h.t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	h.serial = cert.SerialNumber.Text(16)
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(resp.GetCaPem())
 	h.connect(&tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}})
@@ -126,6 +129,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			Secure:    true,
 			Configure: func(_ int, cfg *daemon.Config) { cfg.CertificateLifetime = lifetime },
 		})
+
 		gone := (c.AwaitLeader() + 1) % 3
 		h := &holder{t: t}
 		for i, m := range c.Members {
@@ -134,6 +138,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			}
 		}
 		h.connect(c.ClientTLS("root"))
+
 		began := time.Now()
 		ctx, stop := context.WithCancel(t.Context())
 		var writers sync.WaitGroup
@@ -141,6 +146,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 		for i := range 4 {
 			writers.Go(func() { h.write(ctx, fmt.Sprint("writer/", i), &writes) })
 		}
+
 		at := func(part float64) { // waits for a part of the time, and for the previous step
 			time.Sleep(time.Until(began.Add(time.Duration(part * float64(duration())))))
 			testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.settled)
@@ -152,6 +158,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			}
 			t.Logf("%v: %s, after %d writes", time.Since(began).Round(time.Second), what, writes.Load())
 		}
+
 		rotate := func(ctx context.Context, ca conclavepb.PKIClient) error {
 			_, err := ca.RotateCA(ctx, &conclavepb.RotateCARequest{})
 			return err
@@ -160,6 +167,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			_, err := ca.RetireCA(ctx, &conclavepb.RetireCARequest{Confirmed: true})
 			return err
 		}
+
 		for round := range 2 {
 			at(0.1 + 0.25*float64(round))
 			ask("new CAs", rotate)
@@ -167,11 +175,13 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			h.renew()
 			ask("the CAs before are retired", retire)
 		}
+
 		at(0.55)
 		ask("a new cluster secret", func(ctx context.Context, ca conclavepb.PKIClient) error {
 			_, err := ca.RotateSecret(ctx, &conclavepb.RotateSecretRequest{})
 			return err
 		})
+
 		at(0.65)
 		ask("a host is thrown out", func(ctx context.Context, ca conclavepb.PKIClient) error {
 			_, err := ca.Evict(ctx, &conclavepb.EvictRequest{Member: c.Members[gone].Daemon.ID(), Confirmed: true, Keep: []string{h.serial}})
@@ -180,6 +190,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 		h.renew()
 		at(0.8)
 		ask("the CAs of that host are retired", retire)
+
 		renewedAfter := time.Now().Add(lifetime / 4) // the last step issues certificates too
 		at(1)
 		if duration() > lifetime {
@@ -187,6 +198,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 		}
 		stop()
 		writers.Wait()
+
 		list, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(testContext(t), &conclavepb.ListRequest{})
 		if err != nil {
 			t.Fatal(err)

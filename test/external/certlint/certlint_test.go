@@ -18,6 +18,7 @@ func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	keeps := func(name string, der []byte) {
 		t.Helper()
 		cert, err := x509.ParseCertificate(der)
@@ -30,6 +31,7 @@ func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 			}
 		}
 	}
+
 	now := time.Now()
 	secret, err := vault.NewSecret(now)
 	if err != nil {
@@ -40,6 +42,7 @@ func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 		t.Fatal(err)
 	}
 	keeps("CA", ca.Certificate().Raw)
+
 	key, err := certificate.NewKey()
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +51,7 @@ func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, r := range []certificate.Request{
 		{Profile: certificate.ProfileClient, CN: "alice"},
 		{Profile: certificate.ProfileServer, CN: "m1", Hosts: []string{"m1.example.com", "10.0.0.1", "::1"}},

@@ -21,15 +21,18 @@ func (m *member) withReaders() {
 func TestAccess_deletedRoleTellsWhoLosesWhat(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.withReaders()
+
 	p := shared(t).open(t, m.url+"/console/#access?who=alice&do=write&key=/config/x")
 	p.shows("alice cannot write /config/x")
 	p.on("combobox", "read or write", `function() { this.value = 'read'; this.dispatchEvent(new Event('input', {bubbles: true})); return true; }`)
 	p.shows("alice can read /config/x, through role readers")
+
 	p.click("button", "delete role readers")
 	p.shows("user alice: loses read on [/config/, /config0)", "conclave --endpoints "+m.url+" role delete readers")
 	if !eval[bool](p, `document.querySelector('dialog [type=submit]').disabled`) {
 		t.Error("the role can be deleted without typing the cluster's name")
 	}
+
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^delete role readers$")
 	p.shows("deleted role readers")
@@ -46,6 +49,7 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 	a.issue("alice", &x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	m.withReaders()
 	m.set("/config/limit", "10")
+
 	p := launchBrowser(t, a.trusted([]string{m.url}, "alice")).open(t, m.url+"/console/")
 	calm := func(texts ...string) {
 		t.Helper()
@@ -54,6 +58,7 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 			t.Errorf("the page shows an error:\n%s", p.text())
 		}
 	}
+
 	visit := func(texts ...string) {
 		t.Helper()
 		p.click("link", "^leases$")
@@ -61,19 +66,25 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 		p.click("link", "^keys$")
 		calm(texts...)
 	}
+
 	calm("healthy: 1 of 1")
 	visit("limit", "1 key")
+
 	p.click("button", "^sizes$")
 	calm("15 B in 1 key", "--context NAME")
+
 	m.set("/config/limit", "1000")
 	p.click("button", "^refresh$")
 	calm("17 B in 1 key")
 	p.click("button", "^recent changes$")
 	calm("all changes", "created")
+
 	m.run("role", "grant-permission", "readers", "read", "--prefix", "/services/")
 	visit("you can read:", "/config/", "/services/")
+
 	eval[string](p, `location.hash = '#keys?prefix=/private/'`)
 	p.shows("you do not have permission to read these keys")
+
 	eval[string](p, `location.hash = '#keys?prefix=/config/&report=sizes'`)
 	p.shows("17 B in 1 key", "live")
 	m.run("user", "revoke-role", "alice", "readers")

@@ -34,6 +34,7 @@ func TestKeys_textStaysText(t *testing.T) {
 	} {
 		m.run("put", fmt.Sprintf("/markup/%d%s", i, strings.ReplaceAll(markup, "/", "|")), markup)
 	}
+
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/markup/")
 	p.shows("<img src=", "<script>", "<svg onload", "javascript:")
 	for i := range 4 {
@@ -42,6 +43,7 @@ func TestKeys_textStaysText(t *testing.T) {
 			return strings.Contains(eval[string](p, `document.querySelector('.value pre')?.textContent ?? ''`), "taken")
 		})
 	}
+
 	if n := eval[int](p, `document.querySelectorAll('main script, main img, main svg:not(.icon), main a[href^="javascript"], [onerror], [onload]').length`); n != 0 {
 		t.Errorf("%d elements were created from markup in keys and values", n)
 	}
@@ -72,15 +74,18 @@ func TestOrigins_strangersGetNothing(t *testing.T) {
 	a := newAuthority(t)
 	m, _ := a.launchMember()
 	m.run("put", "secret", "of-the-cluster")
+
 	stranger := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html")
 		fmt.Fprint(w, "<!doctype html><title>stranger</title><p>stranger")
 	}))
 	defer stranger.Close()
+
 	b := launchBrowser(t, a.trusted([]string{m.url}, "root"))
 	own := b.open(t, m.url+"/console/")
 	own.shows("m1")
 	p := b.open(t, stranger.URL)
+
 	for name, try := range map[string]string{
 		"JSON":       `fetch(M+'/v3/kv/put', {method: 'POST', credentials: 'include', headers: {'Content-Type': 'application/json'}, body: B}).then(r => r.text())`,
 		"plain text": `fetch(M+'/v3/kv/put', {method: 'POST', credentials: 'include', mode: 'no-cors', body: B}).then(r => r.text())`,
@@ -102,6 +107,7 @@ func TestOrigins_strangersGetNothing(t *testing.T) {
 			t.Errorf("%s: a page of another origin got %q", name, got)
 		}
 	}
+
 	if got := m.run("get", "secret", "--print-value-only"); got != "of-the-cluster" {
 		t.Errorf("a page of another origin wrote %q", got)
 	}
@@ -116,6 +122,7 @@ func TestRights_lostWhileLooking(t *testing.T) {
 	m.run("role", "add", "reader")
 	m.run("role", "grant-permission", "reader", "read", "/app/", "--prefix")
 	m.run("user", "grant-role", "alice", "reader")
+
 	p := launchBrowser(t, a.trusted([]string{m.url}, "alice")).open(t, m.url+"/console/#keys?prefix=/app/")
 	p.click("link", "colour")
 	p.shows("green")
@@ -124,6 +131,7 @@ func TestRights_lostWhileLooking(t *testing.T) {
 			t.Errorf("a reader is offered a %s of %s", offered[0], offered[1])
 		}
 	}
+
 	m.run("user", "revoke-role", "alice", "reader")
 	p.shows("permission to read")
 	p.until("the keys to be gone from the page", func() bool { return !p.has("link", "colour") })
@@ -166,6 +174,7 @@ func TestPolicy_nothingLeaves(t *testing.T) {
 		w.Header().Set("Access-Control-Allow-Origin", "*")
 	}))
 	defer stranger.Close()
+
 	try := func(p *page) {
 		eval[bool](p, `(async () => {
 			const S = '`+stranger.URL+`/', made = (tag, props) => { const e = Object.assign(document.createElement(tag), props); document.body.append(e); };
@@ -178,12 +187,14 @@ func TestPolicy_nothingLeaves(t *testing.T) {
 			return true;
 		})()`)
 	}
+
 	p := shared(t).open(t, m.url+"/console/")
 	p.shows("m1")
 	try(p)
 	if n := reached.Load(); n != 0 {
 		t.Errorf("a script in the console reached another server %d times", n)
 	}
+
 	try(shared(t).open(t, stranger.URL))
 	if reached.Load() < 5 {
 		t.Error("the control page without the policy reached no server, so the test proves nothing")

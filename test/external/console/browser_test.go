@@ -37,6 +37,7 @@ func launchBrowserWith(t testing.TB, hosts string, prepare ...func(home string))
 	if err != nil {
 		t.Fatal("there is no chromium on PATH: install Debian's package chromium")
 	}
+
 	home, err := os.MkdirTemp("", "conclave-console-") //nolint:usetesting // all tests share the browser
 	if err != nil {
 		t.Fatal(err)
@@ -45,6 +46,7 @@ func launchBrowserWith(t testing.TB, hosts string, prepare ...func(home string))
 	for _, f := range prepare {
 		f(home)
 	}
+
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(program),
 		chromedp.Env("HOME="+home), chromedp.UserDataDir(filepath.Join(home, "profile")),
 		chromedp.Flag("host-resolver-rules", hosts),
@@ -52,6 +54,7 @@ func launchBrowserWith(t testing.TB, hosts string, prepare ...func(home string))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // required to run Chromium as root
 	}
+
 	whole, over := context.WithTimeout(context.Background(), 10*time.Minute)
 	t.Cleanup(over)
 	ctx, stop := chromedp.NewExecAllocator(whole, options...)
@@ -94,6 +97,7 @@ func (b *browser) open(t testing.TB, url string) *page {
 func (p *page) handleEvent(event any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	switch e := event.(type) {
 	case *network.EventRequestWillBeSent:
 		p.requests = append(p.requests, e.Request.URL)

@@ -43,6 +43,7 @@ func (a *authority) issue(name string, c *x509.Certificate) (*x509.Certificate, 
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	c.Subject = pkix.Name{CommonName: name}
 	c.SerialNumber = big.NewInt(time.Now().UnixNano())
 	c.NotBefore = time.Now().Add(-time.Hour)
@@ -51,10 +52,12 @@ func (a *authority) issue(name string, c *x509.Certificate) (*x509.Certificate, 
 	if parent == nil {
 		parent, signer = c, key
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		a.t.Fatal(err)
@@ -64,6 +67,7 @@ func (a *authority) issue(name string, c *x509.Certificate) (*x509.Certificate, 
 			a.t.Fatal(err)
 		}
 	}
+
 	made, err := x509.ParseCertificate(der)
 	if err != nil {
 		a.t.Fatal(err)

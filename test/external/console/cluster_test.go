@@ -69,6 +69,7 @@ func TestCluster_healthOnEveryPage(t *testing.T) {
 func TestCluster_frozenMember(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.set("/a", "1")
+
 	for link, warning := range map[string]string{
 		m.url + "/console/": "m1 is not responding",
 		printedLink(t, t.TempDir(), "--endpoints", m.url, "console", "--no-browser"): "gets no response from the member",
@@ -80,11 +81,13 @@ func TestCluster_frozenMember(t *testing.T) {
 			return strings.Contains(text, "Cluster healthy") && strings.Contains(text, "Live") && !strings.Contains(text, warning)
 		}
 		p.until("a live list", current)
+
 		signal(t, syscall.SIGSTOP, m)
 		p.shows(warning)
 		if text := p.text(); strings.Contains(text, "Live") || !strings.Contains(text, "Cluster unknown") {
 			t.Errorf("while the member is frozen, the page shows:\n%s", text)
 		}
+
 		signal(t, syscall.SIGCONT, m)
 		p.until("a live list again", current)
 		p.assertNoErrors()
@@ -108,6 +111,7 @@ func TestCluster_history(t *testing.T) {
 		points := overview.History.Points
 		return err == nil && len(points) > 0 && points[len(points)-1].Writes > 0
 	})
+
 	p := shared(t).open(t, m.url+"/console/")
 	p.shows("Healthy: 1 of 1")
 	for _, chart := range []string{"requests per second", "mean latency", "database size"} {
@@ -122,6 +126,7 @@ func TestCluster_history(t *testing.T) {
 func TestColors_contrast(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	p := shared(t).open(t, m.url+"/console/")
+
 	for _, scheme := range []string{"light", "dark"} {
 		p.prefer(scheme)
 		weak := eval[[]string](p, `(() => {

@@ -97,12 +97,14 @@ func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
 	}
 	testproc.Run(t, dir, conclave(t, "--endpoints", m.url, "--cacert", "ca.pem", "--cert", "dan.pem", "--key", "dan-key.pem",
 		"cert", "issue", "shop", "--out", "shop")...)
+
 	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/#access")
 	p.click("button", "delete user dan")
 	p.showsDryRun(m, "user delete dan")
 	if *everyWay {
 		p.picture("effect", 1280, "light")
 	}
+
 	p.fill("textbox", "cluster name", "shop-production")
 	p.submit()
 	p.shows("deleted user dan", "cert revoke")

@@ -19,6 +19,7 @@ import (
 func (p *page) all(role, name string) []cdp.BackendNodeID {
 	ctx, cancel := context.WithTimeout(p.ctx, testTimeout)
 	defer cancel()
+
 	root, err := chromedp.Call(ctx, dom.GetDocument, dom.GetDocumentParams{})
 	if err != nil {
 		return nil // there is no document during navigation
@@ -27,6 +28,7 @@ func (p *page) all(role, name string) []cdp.BackendNodeID {
 	if err != nil {
 		return nil
 	}
+
 	want := regexp.MustCompile("(?i)" + name)
 	var ids []cdp.BackendNodeID
 	for _, n := range found.Nodes {

@@ -16,6 +16,7 @@ func TestKeys_firstPageOfMany(t *testing.T) {
 	m.put(*manyKeys, func(i int) (string, string) { return fmt.Sprintf("/many/%07d", i), "value" })
 	p := shared(t).open(t, m.url+"/console/#cluster")
 	p.shows("m1")
+
 	work := eval[struct{ Responses, Keys, Values, Milliseconds int }](p, `new Promise(done => {
 		const main = document.querySelector('main'), send = fetch, began = performance.now();
 		const work = {Responses: 0, Keys: 0, Values: 0};
@@ -33,6 +34,7 @@ func TestKeys_firstPageOfMany(t *testing.T) {
 		}).observe(main, {childList: true, subtree: true});
 		location.hash = '#keys?prefix=/many/';
 	})`)
+
 	t.Logf("%d keys: the first page took %d ms", *manyKeys, work.Milliseconds)
 	if work.Responses != 1 || work.Keys < 20 || work.Keys > 100 || work.Values > 0 {
 		t.Errorf("the first page waited for %+v", work)
@@ -62,6 +64,7 @@ func TestKeys_deletionUndone(t *testing.T) {
 	for i := range 5 {
 		m.run("put", fmt.Sprintf("/app/%d", i), fmt.Sprint("value ", i))
 	}
+
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
 	p.click("button", "delete these keys")
 	p.shows("/app/4", "to confirm")
@@ -71,6 +74,7 @@ func TestKeys_deletionUndone(t *testing.T) {
 	if left := m.run("get", "--prefix", "/app/", "--keys-only"); left != "" {
 		t.Fatalf("left after the deletion: %s", left)
 	}
+
 	p.click("link", "view or restore the deleted keys")
 	p.click("button", "revert to this revision")
 	p.shows("create 5, change 0 and delete 0 keys")
@@ -137,6 +141,7 @@ func TestKeys_leaderLost(t *testing.T) {
 	for _, m := range members {
 		m.ready()
 	}
+
 	leader := 0
 	for i, m := range members {
 		var s struct {
@@ -152,9 +157,11 @@ func TestKeys_leaderLost(t *testing.T) {
 			leader = i
 		}
 	}
+
 	other := members[(leader+1)%3]
 	p := shared(t).open(t, other.url+"/console/#keys?prefix=/live/")
 	p.shows("no keys with the prefix")
+
 	members[leader].kill()
 	other.ready()
 	p.until("a write with the new leader", func() bool {

@@ -83,10 +83,12 @@ func TestKubernetes_fieldTable(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(g.messages)) {
 		messages = append(messages, fmt.Sprintf("  %q: {%s\n  }", name, strings.Join(g.messages[name], ",")))
 	}
+
 	comment := "Generated from k8s.io/api " + kubernetesVersion + ". DO NOT EDIT. " +
 		"In test/external/console, run: go test -run TestKubernetes -kubernetes=write"
 	table := fmt.Sprintf("{\n\"comment\": %q,\n\"kinds\": {\n%s\n},\n\"messages\": {\n%s\n}\n}\n",
 		comment, strings.Join(kinds, ",\n"), strings.Join(messages, ",\n"))
+
 	if *kubernetesMode == "write" {
 		if err := os.WriteFile(kubernetesTable, []byte(table), 0o644); err != nil {
 			t.Fatal(err)
@@ -121,17 +123,20 @@ func (g *tableGenerator) add(name string) {
 		return
 	}
 	g.messages[name] = nil
+
 	dot := strings.LastIndex(name, ".")
 	pkg, message := name[:dot], name[dot+1:]
 	dir := filepath.Join(g.api, strings.ReplaceAll(pkg, ".", "/"))
 	if pkg == "meta.v1" {
 		dir = filepath.Join(g.machinery, "pkg/apis/meta/v1")
 	}
+
 	_, body, found := strings.Cut(readText(g.t, filepath.Join(dir, "generated.proto")), "\nmessage "+message+" {")
 	if !found {
 		g.t.Fatalf("%s has no message %s", dir, message)
 	}
 	body, _, _ = strings.Cut(body, "\n}")
+
 	goFields := g.goFields(dir, message)
 	for _, m := range protoField.FindAllStringSubmatch(body, -1) {
 		label, typ, number := m[1], m[2]+m[3], m[4]
@@ -140,6 +145,7 @@ func (g *tableGenerator) add(name string) {
 		} else if !slices.Contains(leafTypes, typ) {
 			typ = pkg + "." + typ
 		}
+
 		field, ok := goFields[number]
 		if !ok {
 			g.t.Fatalf("the Go type of %s has no field %s", name, number)
@@ -153,6 +159,7 @@ func (g *tableGenerator) add(name string) {
 		case field.omitZero && !strings.Contains(typ, "."):
 			mode = `, "omitzero"`
 		}
+
 		g.messages[name] = append(g.messages[name], fmt.Sprintf("\n    %q: [%q, %q%s]", number, field.name, typ, mode))
 		g.add(typ)
 	}
@@ -169,18 +176,21 @@ func (g *tableGenerator) goFields(dir, name string) map[string]goField {
 	if err != nil {
 		g.t.Fatal(err)
 	}
+
 	fields := map[string]goField{}
 	for _, file := range files {
 		_, body, found := strings.Cut(readText(g.t, file), "\ntype "+name+" struct {\n")
 		if !found {
 			continue
 		}
+
 		body, _, _ = strings.Cut("\n"+body, "\n}")
 		expr, err := parser.ParseExprFrom(token.NewFileSet(), file, "struct {"+body+"\n}", 0)
 		definition, ok := expr.(*ast.StructType)
 		if err != nil || !ok {
 			g.t.Fatalf("parse %s: %v", name, err)
 		}
+
 		for _, f := range definition.Fields.List {
 			if f.Tag == nil {
 				continue
@@ -215,11 +225,13 @@ func TestKubernetes_publishedObjects(t *testing.T) {
 	dir := filepath.Join(kubernetesModule(t, "api"), "testdata", "HEAD")
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	p := shared(t).open(t, m.url+"/console/#keys")
+
 	for _, group := range kubernetesKinds {
 		prefix := "core.v1"
 		if group.apiVersion != "v1" {
 			prefix = strings.ReplaceAll(group.apiVersion, "/", ".")
 		}
+
 		for kind := range strings.FieldsSeq(group.kinds) {
 			file := filepath.Join(dir, prefix+"."+kind)
 			encoded, err := json.Marshal([]byte(readText(t, file+".pb")))
@@ -228,6 +240,7 @@ func TestKubernetes_publishedObjects(t *testing.T) {
 			}
 			decoded := eval[string](p, `Promise.all([import('./kubernetes.js'), import('./api.js')]).then(([k, api]) =>
 				JSON.stringify(k.decodeKubernetes(api.decode(`+string(encoded)+`)), (_, v) => typeof v === 'bigint' ? Number(v) : v))`)
+
 			var got, want any
 			if err := json.Unmarshal([]byte(decoded), &got); err != nil {
 				t.Fatal(err)
@@ -235,6 +248,7 @@ func TestKubernetes_publishedObjects(t *testing.T) {
 			if err := json.Unmarshal([]byte(readText(t, file+".json")), &want); err != nil {
 				t.Fatal(err)
 			}
+
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("%s.pb does not decode to %[1]s.json, but to\n%s", file, decoded)
 			}

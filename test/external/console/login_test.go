@@ -17,15 +17,19 @@ func TestLogin_endedWhileLooking(t *testing.T) {
 		p.fill("textbox", "^password$", password)
 		p.click("button", "^sign in$")
 	}
+
 	p.shows("The session is kept only in this page")
 	signIn("wrong")
 	p.shows("Invalid name or password.")
+
 	signIn("first-password")
 	p.shows("m1", "eve", "Sign out")
+
 	if err := m.post("auth/user/changepw", map[string]string{"name": "eve", "password": "second-password"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	p.shows("Your session has expired.")
+
 	signIn("second-password")
 	p.until("the cluster to be shown again", func() bool { return !strings.Contains(p.text(), "Your session has expired.") })
 	p.shows("m1", "Sign out")
@@ -42,11 +46,13 @@ func TestCluster_lostMembers(t *testing.T) {
 	for _, m := range members {
 		m.ready()
 	}
+
 	p := launchBrowser(t).open(t, members[0].url+"/console/#cluster")
 	p.shows("no problems found", "m3")
 	if colour := eval[string](p, `getComputedStyle(document.querySelector('#state b')).color`); colour != "rgb(171, 35, 48)" {
 		t.Errorf("the warning that authentication is disabled has the color %s", colour)
 	}
+
 	lose := func(m *member, says string) {
 		m.kill()
 		begun := time.Now()
@@ -55,10 +61,12 @@ func TestCluster_lostMembers(t *testing.T) {
 			t.Errorf("%q after %s", says, took)
 		}
 	}
+
 	lose(members[2], "m3 is not responding")
 	p.click("link", "^keys$")
 	p.fill("searchbox", "key prefix", "/app/")
 	p.shows("no keys with the prefix /app/")
+
 	lose(members[0], "m1 is not responding. continue on m2")
 	p.click("link", "^m2$")
 	p.until("the same view on m2", func() bool {

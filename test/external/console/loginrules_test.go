@@ -97,19 +97,23 @@ func TestLoginRules_manyCertificates(t *testing.T) {
 			return Response.json({certificates, login_rules: Array.from({length: 7}, (_, i) => ({certificates: 7000,
 				rule: {name: 'rule' + i, user: 'shop', issuer: 'https://issuer.example', audience: 'conclave', claims: {sub: 's'}, lifetime_seconds: '86400', max_certificates: 10000}}))});
 		}`, m.url+"/console/#certificates")
+
 	p.shows("no certificates are due for renewal", "25 of 49,001", "all logins are refused")
 	p.click("button", "^show more$")
 	p.shows("125 of 49,001")
 	if n := eval[int](p, `document.querySelectorAll('.issued-by').length`); n != 125 {
 		t.Errorf("the page has %d rows of certificates", n)
 	}
+
 	p.click("button", "^7,000 of 10,000$")
 	p.shows("25 of 7,000")
 	p.fill("searchbox", "filter certificates", "web-48993")
 	p.lists(".issued-by", "login rule rule0 for pod web-48993")
+
 	p.fill("searchbox", "filter certificates", "")
 	p.on("combobox", "^login rule$", `function() { this.selectedIndex = 1; this.dispatchEvent(new Event('change')); }`)
 	p.shows("alice", "valid (1)")
+
 	if n := eval[int](p, `lists`); n != 1 {
 		t.Errorf("the page requested the list %d times", n)
 	}

@@ -90,6 +90,7 @@ func (m *member) post(path string, request, answer any) error {
 	if err != nil {
 		return err
 	}
+
 	r, err := m.api.Post(m.url+"/v3/"+path, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return err
@@ -99,6 +100,7 @@ func (m *member) post(path string, request, answer any) error {
 	if err != nil {
 		return err
 	}
+
 	if r.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s: %s", path, r.Status, text)
 	}
@@ -115,6 +117,7 @@ func (m *member) put(keys int, pair func(i int) (key, value string)) {
 		Key   string `json:"key"`
 		Value string `json:"value"`
 	}
+
 	work := make(chan int)
 	failed := make(chan error, 16)
 	for range cap(failed) {
@@ -133,10 +136,12 @@ func (m *member) put(keys int, pair func(i int) (key, value string)) {
 			failed <- err
 		}()
 	}
+
 	for i := 0; i < keys; i += 100 {
 		work <- i
 	}
 	close(work)
+
 	for range cap(failed) {
 		if err := <-failed; err != nil {
 			m.t.Fatal(err)

@@ -32,16 +32,20 @@ func TestKeyboard_alone(t *testing.T) {
 	m.run("put", "/app/size", "10")
 	p := shared(t).open(t, m.url+"/console/")
 	p.shows("m1")
+
 	p.tabTo("Keys")
 	p.do(chromedp.KeyEvent("\r"))
 	p.shows("colour", "size")
+
 	p.tabTo("colour")
 	p.do(chromedp.KeyEvent(kb.ArrowDown))
 	if at := eval[string](p, `document.activeElement.textContent`); at != "size" {
 		t.Errorf("the arrow key moved the focus to %q", at)
 	}
+
 	p.do(chromedp.KeyEvent("\r"))
 	p.shows("version")
+
 	p.tabTo("Edit")
 	p.do(chromedp.KeyEvent("\r"))
 	p.until("the value to have the focus", func() bool { return eval[string](p, `document.activeElement.value ?? ''`) == "10" })
@@ -52,6 +56,7 @@ func TestKeyboard_alone(t *testing.T) {
 	if got := m.run("get", "/app/size", "--print-value-only"); got != "110" && got != "101" {
 		t.Errorf("saved %q", got)
 	}
+
 	p.tabTo("Delete these keys")
 	p.do(chromedp.KeyEvent("\r"))
 	p.shows("to confirm")
@@ -69,6 +74,7 @@ func TestViews_named(t *testing.T) {
 	m.withReaders()
 	m.run("put", "/config/x", `{"a": 1}`)
 	m.run("lease", "grant", "600")
+
 	b := shared(t)
 	for _, at := range []string{"cluster", "keys?prefix=/config/&key=/config/x", "keys?prefix=/config/&key=/config/x&past=1", "keys?prefix=/config/&rev=2",
 		"keys?report=sizes", "keys?report=changes", "leases", "access", "certificates", "backups", "audit"} {
@@ -76,6 +82,7 @@ func TestViews_named(t *testing.T) {
 		p.until(at+" to load", func() bool {
 			return p.has("heading", "") && p.has("navigation", "console") && p.has("main", "") && !strings.Contains(p.text(), "Loading")
 		})
+
 		tree, err := chromedp.Call(p.ctx, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{})
 		if err != nil {
 			t.Fatal(err)
@@ -90,6 +97,7 @@ func TestViews_named(t *testing.T) {
 				}
 			}
 		}
+
 		if n := eval[int](p, `document.querySelectorAll('h1').length`); n != 1 {
 			t.Errorf("%s: got %d top-level headings, want 1", at, n)
 		}

@@ -39,6 +39,7 @@ func launchDev(t *testing.T) (*member, *authority) {
 	dev := testproc.Launch(t, "dev", dir, conclave(t, "dev", "--dir", filepath.Join(dir, "demo"))...)
 	t.Cleanup(dev.Stop)
 	url := awaitMatch(dev, `(?s)\nm1 +\w+ +(https://\S+).*Ctrl-C`)
+
 	a := &authority{t: t, dir: t.TempDir()}
 	for from, to := range map[string]string{"ca.crt": "ca.pem", "root.crt": "root.pem", "root.key": "root-key.pem"} {
 		pem, err := os.ReadFile(filepath.Join(dir, "demo", from))
@@ -49,6 +50,7 @@ func launchDev(t *testing.T) (*member, *authority) {
 			t.Fatal(err)
 		}
 	}
+
 	m := &member{t: t, name: "m1", url: url, api: a.client("root")}
 	m.client = []string{"--command-timeout", "1m", "--dial-timeout", "1m", "--endpoints", m.url, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem")}
 	return m, a
@@ -74,17 +76,20 @@ func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
 	offline := &member{t: t}
 	offline.run("cluster-secret", "new", "--out", a.file("secret"))
 	c.Secret = a.file("secret")
+
 	var members []*member
 	for _, host := range c.Members {
 		host.Launch("--enable-console", "--initial-cluster-token", "shop-production",
 			"--backup-to", filepath.Join(host.Home, "backups"), "--audit-log", filepath.Join(host.Home, "audit.log"))
 		members = append(members, &member{t: t, name: host.Name, url: host.ClientURL(), dir: host.Home, proc: host.Proc})
 	}
+
 	members[0].until("a certificate for root", func() bool {
 		_, err := testproc.Try("", "", conclave(t, "cert", "issue", "--profile", "client", "--cn", "root", "--out", a.dir,
 			"--cluster-secret-file", c.Secret, "--data-dir", c.Members[0].DataDir)...)
 		return err == nil
 	})
+
 	for _, m := range members {
 		m.api = a.client("root")
 		m.client = []string{"--command-timeout", "1m", "--endpoints", m.url, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem")}
@@ -106,19 +111,23 @@ func writeSampleData(t *testing.T, m *member) {
 	} {
 		m.run("put", kv[0], kv[1])
 	}
+
 	m.put(12_000, func(i int) (string, string) {
 		return fmt.Sprint("/products/", 10_000+i), fmt.Sprintf(`{"stock":%d,"price":%d.99}`, i*7%120, i%90)
 	})
+
 	m.run("cert", "issue", "--profile", "client", "--cn", "alice", "--out", t.TempDir())
 	lease := strings.Fields(m.run("lease", "grant", "3600"))[1]
 	for i := range 4 {
 		m.run("put", "--lease", lease, fmt.Sprintf("/services/web/10.0.0.%d", i+11), `{"port":8080}`)
 	}
+
 	for _, line := range []string{"user add root --no-password", "user grant-role root root", "role add shop", "role grant-permission shop readwrite /config/shop/ --prefix",
 		"role add operator", "role grant-permission operator read /config/ --prefix", "role grant-permission operator readwrite /services/ --prefix",
 		"user add alice --no-password", "user grant-role alice shop", "user add bob --no-password", "user grant-role bob operator", "auth enable"} {
 		m.run(strings.Fields(line)...)
 	}
+
 	for _, line := range []string{"lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/backup",
 		"elect shop/leader shop-1.example.com", "elect shop/leader shop-2.example.com"} {
 		testproc.Launch(t, "holder", t.TempDir(), conclave(t, slices.Concat(m.client, strings.Fields(line))...)...)
@@ -212,12 +221,14 @@ func generateLoad(m *member, done <-chan struct{}) {
 	begun := time.Now()
 	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
+
 	for i := 0; ; i++ {
 		select {
 		case <-done:
 			return
 		case <-tick.C:
 		}
+
 		seconds := time.Since(begun).Seconds()
 		demand := 0.6 + 0.2*math.Sin(seconds/70) + 0.1*math.Sin(seconds/19)
 		// Errors are ignored: the pictures include outages.
@@ -265,10 +276,12 @@ func (p *page) picture(name string, width int64, scheme string) {
 	if wide := eval[int64](p, `document.documentElement.scrollWidth`); wide > width {
 		p.t.Errorf("%s: the page is %d pixels wide, but the window only %d", name, wide, width)
 	}
+
 	shot, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
 	if err != nil {
 		p.t.Fatal(err)
 	}
+
 	small := shot
 	if !*everyWay { // screenshots from -everyway are only for review, so their size does not matter
 		small = pack(p.t, shot)
@@ -276,6 +289,7 @@ func (p *page) picture(name string, width int64, scheme string) {
 	if len(small) > maxPictureBytes && !*everyWay {
 		p.t.Errorf("%s has %d bytes, more than %d", name, len(small), maxPictureBytes)
 	}
+
 	if err := os.WriteFile(filepath.Join(*pictures, "console-"+name+".png"), small, 0o644); err != nil {
 		p.t.Fatal(err)
 	}
@@ -288,12 +302,14 @@ func pack(t testing.TB, shot []byte) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	count := map[color.Color]int{}
 	for y := range from.Bounds().Dy() {
 		for x := range from.Bounds().Dx() {
 			count[quantize(from.At(x, y))]++
 		}
 	}
+
 	palette := color.Palette{}
 	for len(palette) < 256 && len(count) > 0 {
 		var most color.Color
@@ -305,6 +321,7 @@ func pack(t testing.TB, shot []byte) []byte {
 		palette = append(palette, most)
 		delete(count, most)
 	}
+
 	to := image.NewPaletted(from.Bounds(), palette)
 	index := map[color.Color]uint8{}
 	for y := range from.Bounds().Dy() {
@@ -318,6 +335,7 @@ func pack(t testing.TB, shot []byte) []byte {
 			to.SetColorIndex(x, y, i)
 		}
 	}
+
 	var b bytes.Buffer
 	if err := (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&b, to); err != nil {
 		t.Fatal(err)

@@ -22,13 +22,16 @@ func TestKeys_times(t *testing.T) {
 	if err := m.post("conclave/timeline/lookup", map[string]any{"revisions": []int{2}}, &r); err != nil {
 		t.Fatal(err)
 	}
+
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
 	written := eval[string](p, `new Date(`+r.Times[0]+`000).toLocaleString('sv')`)
 	p.lists(".keys .revision", "revision 2, "+written)
+
 	m.set("/app/a", "2")
 	p.shows("revision 3, 20")
 	p.click("link", "^a$")
 	p.shows("Created at\nrevision 2\n"+written, "Modified at\nrevision 3\n20")
+
 	p.click("button", "^history$")
 	p.lists(".history li:last-child summary", "Revision 2: created, version 1 "+written)
 	p.click("button", "^revisions$")

@@ -19,25 +19,30 @@ func TestCertificates_revoked(t *testing.T) {
 	m, a := launchDev(t)
 	m.run("cert", "issue", "--profile", "client", "--cn", "alice", "--out", t.TempDir())
 	m.run("cert", "issue", "--profile", "client", "--cn", "zoe", "--lifetime", "24h", "--out", t.TempDir()) // last by name, first by expiry
+
 	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/#certificates?name=alice")
 	p.shows("alice", "no certificates are due for renewal", "active", "conclave --endpoints "+m.url+" cert ca rotate")
+
 	p.click("button", "revoke the certificate of alice")
 	p.shows("conclave --endpoints "+m.url+" cert revoke", "its holder will need a new certificate", "stop working permanently")
 	if strings.Contains(p.text(), "locks you out") {
 		t.Error("the page warns of a lockout for another user's certificate")
 	}
+
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^revoke certificate$")
 	p.shows("revoked the certificate of alice")
 	if list := m.run("cert", "list"); !strings.Contains(list, "revoked") {
 		t.Errorf("the inventory has:\n%s", list)
 	}
+
 	p.fill("searchbox", "filter certificates", "")
 	p.shows("peer")
 	expiries := eval[[]string](p, `[...document.querySelectorAll('[aria-label=Inventory] [data-head=Expires] time')].map(e => e.dateTime)`)
 	if len(expiries) < 7 || !slices.IsSorted(expiries) {
 		t.Errorf("the certificates are not sorted by expiry: %v", expiries)
 	}
+
 	p.click("button", "revoke the certificate of root")
 	p.shows("this change locks you out")
 	p.assertNoErrors()

@@ -76,6 +76,7 @@ func TestSearch_withinPermissions(t *testing.T) {
 	for _, key := range []string{"/a/db", "/a/b/db", "/private/db", "/single/db", "/single/db2", "/z/db"} {
 		m.set(key, "value")
 	}
+
 	for _, line := range []string{
 		"user add alice --no-password", "role add reader", "user grant-role alice reader",
 		"role grant-permission reader read /a/ --prefix", "role grant-permission reader read /a/b/ --prefix",
@@ -84,6 +85,7 @@ func TestSearch_withinPermissions(t *testing.T) {
 	} {
 		m.run(strings.Fields(line)...)
 	}
+
 	p := launchBrowser(t, a.trusted([]string{m.url}, "alice")).open(t, m.url+"/console/#keys?find=db")
 	p.shows("4 matches in 4 keys that you can read")
 	if got := eval[string](p, `[...document.querySelectorAll('.keys a')].map(a => a.textContent).join(' ')`); got != "/a/b/db /a/db /single/db /z/db" {
@@ -100,15 +102,18 @@ func TestPreviews_bounded(t *testing.T) {
 	for i := range 8 {
 		m.set(fmt.Sprint("/large/", i), strings.Repeat("x", 1<<20))
 	}
+
 	p := shared(t).openWithScript(t, observeRanges, m.url+"/console/#keys?prefix=/small/")
 	p.shows(`{ "port": 80 }`, "binary, 2 B")
 	m.set("/small/a", "changed")
 	p.shows("changed")
+
 	p.fill("searchbox", "^key prefix$", "/large/")
 	p.shows("previews paused")
 	if received := eval[int](p, `received`); received > 7<<20 { // five values in base64
 		t.Errorf("the page read %d bytes", received)
 	}
+
 	p.click("button", "^load more previews$")
 	p.until("all previews", func() bool { return strings.Count(p.text(), "x…") == 8 })
 	p.click("checkbox", "^previews$")

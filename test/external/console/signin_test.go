@@ -23,19 +23,24 @@ func TestSignIn_byPassword(t *testing.T) {
 	if without < 400 {
 		t.Errorf("without a login a call got %d", without)
 	}
+
 	sign := func(password string) {
 		p.fill("textbox", "^name$", "root")
 		p.fill("textbox", "^password$", password)
 		p.click("button", "^sign in$")
 	}
+
 	sign("guessed")
 	p.until("a refusal", func() bool { return p.has("alert", "") })
+
 	sign("secret-of-root")
 	p.shows("root", "sign out", "locks and elections")
 	p.assertOnlyRequested(console)
 	p.assertNoErrors()
+
 	p.do(chromedp.Reload())
 	p.until("a new login prompt, because the session was only in memory", func() bool { return p.has("textbox", "^password$") })
+
 	m.run("auth", "disable")
 	p.do(chromedp.Reload())
 	p.shows("only while authentication is enabled")

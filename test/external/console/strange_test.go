@@ -17,14 +17,17 @@ func TestValues_bytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	key := []byte("/odd/\xff\x00\x1b[2J\u202eend")
 	put(key, []byte("red\x00\x07\xfe\u202egreen"))
 	put([]byte("/odd/large"), []byte(strings.Repeat("0123456789abcde\n", 1<<16)))
+
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/odd/")
 	p.shows(`\xff\x00\x1b[2J\xe2\x80\xaeend`, "2 keys")
 	p.click("link", "end$")
 	p.click("button", "^text$")
 	p.shows(`red\x00\x07\xfe\xe2\x80\xaegreen`)
+
 	p.click("button", "^edit$")
 	p.click("button", "^edit as text$")
 	p.fill("textbox", "^value$", `blue\x00\x07\xfe\xe2\x80\xaegreen`)
@@ -34,6 +37,7 @@ func TestValues_bytes(t *testing.T) {
 	if err := m.post("kv/range", map[string][]byte{"key": key}, &got); err != nil || len(got.KVs) != 1 || string(got.KVs[0].Value) != "blue\x00\x07\xfe\u202egreen" {
 		t.Errorf("after the edit: %v %q", err, got.KVs)
 	}
+
 	p.click("link", "^large$")
 	p.shows("showing the first part of 1.0 mib", "show more")
 	if size := eval[int](p, `document.querySelector('.value pre').textContent.length`); size > 1<<17 {
@@ -53,6 +57,7 @@ func TestNames_escaped(t *testing.T) {
 	m.run("user", "grant-role", name, name)
 	m.set("json", "{\"a\": \"\u202eb\"}")
 	m.set("tabs", "a:\n\tb\n")
+
 	p := shared(t).open(t, m.url+"/console/#audit")
 	check := func(texts ...string) {
 		t.Helper()
@@ -61,15 +66,18 @@ func TestNames_escaped(t *testing.T) {
 			t.Errorf("not escaped: %q", raw)
 		}
 	}
+
 	check(shown, "Auth/RoleAdd")
 	eval[string](p, `location.hash = '#keys?key=json'`)
 	check(`"a": "\xe2\x80\xaeb"`)
 	eval[string](p, `location.hash = '#keys?key=tabs'`)
 	check("a:\n\tb")
+
 	p.click("link", "^users and roles$")
 	p.fill("combobox", "^user$", shown)
 	p.fill("textbox", "^key$", "k")
 	check(shown + " cannot read k")
+
 	p.click("button", "^delete role")
 	check("Delete role " + shown)
 	p.fill("textbox", "cluster name", "shop")
@@ -84,6 +92,7 @@ func TestKeys_watchFallsBehind(t *testing.T) {
 	m.run("put", "/fast/first", "1")
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/fast/")
 	p.shows("first", "live")
+
 	// Block the page while the changes are written.
 	eval[bool](p, `(async () => {
 		const ask = new XMLHttpRequest();
@@ -94,6 +103,7 @@ func TestKeys_watchFallsBehind(t *testing.T) {
 		}
 		return ask.status === 200;
 	})()`)
+
 	m.run("put", "/fast/!", "1")
 	p.shows("changes are arriving too fast to show individually", "6,002 keys")
 	p.until("the newest key", func() bool { return p.has("link", "^!$") })
@@ -117,6 +127,7 @@ func TestClocks_off(t *testing.T) {
 	for _, m := range members {
 		m.ready()
 	}
+
 	// The test cannot set one member's clock, so it alters a response to put m2 three seconds ahead.
 	p := shared(t).openWithScript(t, `const ask = fetch; fetch = async (...request) => {
 		const answer = await ask(...request);
@@ -126,6 +137,7 @@ func TestClocks_off(t *testing.T) {
 		return new Response(JSON.stringify(told), answer);
 	}`, members[0].url+"/console/#cluster")
 	p.shows("3.000 s ahead")
+
 	a := newAuthority(t)
 	secure, _ := a.launchMember() // its certificate is valid for a day
 	late := launchBrowser(t, a.trusted([]string{secure.url}, "root")).openWithScript(t,

@@ -25,6 +25,7 @@ func TestValues_forms(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	p := shared(t).open(t, m.url+"/console/#keys?sep=.&prefix=forms.") // a hierarchy with a different separator
 	for key, says := range map[string][]string{
 		"json": {"JSON", `  "b": 12345678901234567890,`}, "yaml": {"YAML", "colour: green"}, "text": {"Text", "plain"},
@@ -38,6 +39,7 @@ func TestValues_forms(t *testing.T) {
 		if colored := eval[bool](p, `!!document.querySelector('.value .syntax-name')`); colored != (key != "text") {
 			t.Errorf("%s has syntax colors: %v", key, colored)
 		}
+
 		p.click("button", "^hex$")
 		p.shows("00000000  ")
 	}

@@ -29,6 +29,7 @@ func TestFirewallRoot(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	text, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", "firewall", "conclave.nft"))
 	if err != nil {
 		t.Fatal(err)
@@ -42,6 +43,7 @@ func TestFirewallRoot(t *testing.T) {
 		}
 		must(t, "ip", "netns", "exec", host, "nft", "-f", file)
 	}
+
 	reach := func(port string, want error) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -54,14 +56,17 @@ func TestFirewallRoot(t *testing.T) {
 			_ = conn.Close()
 		}
 	}
+
 	refused := syscall.ECONNREFUSED
 	load("192.0.2.1", "192.0.2.0/24")
 	reach("2379", refused)
 	reach("2380", refused)
 	reach("22", nil)
+
 	load("192.0.2.1", "10.244.0.0/24")
 	reach("2379", nil)
 	reach("2380", refused)
+
 	load(hubAddr, "192.0.2.0/24")
 	reach("2379", refused)
 	reach("2380", nil)

@@ -155,12 +155,15 @@ kubernetesVersion: v1.34.3
 controlPlaneEndpoint: ADDRESS:6443
 encryptionAlgorithm: ECDSA-P256
 ` + line)
+
 	for _, phase := range []string{"certs all", "kubeconfig admin", "kubeconfig super-admin", "etcd local", "control-plane apiserver"} {
 		testproc.Run(bed.t, n.root, n.kubeadm("init phase "+phase)...)
 	}
+
 	n.startEtcd()
 	n.awaitProbes()
 	n.startAPIServer()
+
 	for _, phase := range []string{"upload-config kubeadm", "bootstrap-token --skip-token-print"} {
 		testproc.Run(bed.t, n.root, n.kubeadm("init phase "+phase)...)
 	}
@@ -180,8 +183,10 @@ controlPlane: {localAPIEndpoint: {advertiseAddress: ADDRESS}}
 nodeRegistration: {name: NAME}
 discovery: {file: {kubeConfigPath: /etc/kubernetes/admin.conf}}
 `)
+
 	must(n.t, "sh", "-c", `cd "$0/etc/kubernetes" && cp --parents admin.conf pki/ca.* pki/sa.* pki/front-proxy-ca.* pki/etcd/ca.* "$1/etc/kubernetes"`, n.root, next.root)
 	testproc.Run(n.t, next.root, next.kubeadm("join phase control-plane-prepare certs")...)
+
 	join := testproc.Launch(n.t, "join", next.root, next.kubeadm("join phase etcd-join")...)
 	join.Await(testTimeout, "to write the manifest", func() error {
 		if text, _ := os.ReadFile(next.manifestFile("etcd")); !bytes.HasSuffix(text, []byte("status: {}\n")) {
@@ -189,6 +194,7 @@ discovery: {file: {kubeConfigPath: /etc/kubernetes/admin.conf}}
 		}
 		return nil
 	})
+
 	next.startEtcd()
 	if join.AwaitExit(testTimeout) != 0 {
 		n.t.Fatal("kubeadm join has failed")
@@ -255,6 +261,7 @@ func (n *node) startEtcd() {
 	} else if c.Image != i.name {
 		n.t.Fatalf("the manifest has the image %s, and the release has %s", c.Image, i.name)
 	}
+
 	mounts := map[string]string{}
 	for _, m := range c.Mounts {
 		for _, v := range pod.Volumes {
@@ -264,6 +271,7 @@ func (n *node) startEtcd() {
 			}
 		}
 	}
+
 	n.etcd = n.runc(i, settings{space: n.space, entrypoint: c.Command, args: c.Args, mounts: mounts})
 }
 

@@ -109,6 +109,7 @@ func parseObjects(text string) ([]*object, error) {
 		if o.raw == nil {
 			continue
 		}
+
 		encoded, err := json.Marshal(o.raw)
 		if err != nil {
 			return nil, err

@@ -61,12 +61,14 @@ func unpack(pattern string) (i image, err error) {
 	if i.file, err = releaseFile(pattern); err != nil {
 		return i, err
 	}
+
 	dir := filepath.Join(scratch, filepath.Base(i.file))
 	i.root = filepath.Join(dir, "bundle/rootfs")
 	i.spec = filepath.Join(dir, "bundle/config.json")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return i, err
 	}
+
 	text, err := testproc.Try(dir, "", "sh", "-c", `tar -xf "$0" && cat index.json`, i.file)
 	var index struct {
 		Manifests [1]struct{ Annotations map[string]string }
@@ -74,6 +76,7 @@ func unpack(pattern string) (i image, err error) {
 	if err := cmp.Or(err, json.Unmarshal([]byte(text), &index)); err != nil {
 		return i, err
 	}
+
 	names := index.Manifests[0].Annotations
 	i.name = names["io.containerd.image.name"]
 	text, err = testproc.Try(dir, "", "sh", "-c", `umoci unpack --image "$0" bundle && chmod 755 bundle && skopeo inspect --config "oci:$0"`,

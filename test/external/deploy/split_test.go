@@ -90,12 +90,14 @@ func newSplit(t *testing.T) (*split, string) {
 	t.Helper()
 	bed := newTestbed(t)
 	s := &split{control: &control{testbed: bed, home: t.TempDir()}, servers: map[string][]string{"": {"https://127.0.0.1:2379"}}}
+
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "scaling.md"))
 	s.check(err)
 	flag := regexp.MustCompile(`(?m)^--etcd-servers-overrides=(.+)$`).FindStringSubmatch(string(page))
 	if flag == nil {
 		t.Fatal("docs/scaling.md has no --etcd-servers-overrides")
 	}
+
 	hosts := []string{"127.0.0.1"}
 	for entry := range strings.SplitSeq(flag[1], ",") {
 		override, servers, _ := strings.Cut(entry, "#")
@@ -107,6 +109,7 @@ func newSplit(t *testing.T) (*split, string) {
 			must(t, "ip", "-n", s.net.hub, "addr", "add", u.Hostname()+"/32", "dev", "lo")
 		}
 	}
+
 	must(t, "sh", "-ec", `cd "$0"
 		"$1" cert ca init --dir ca
 		"$1" cert issue --ca-dir ca --profile server --cn member --hosts "$2" --out member

@@ -24,6 +24,7 @@ func TestRootBolt_survivesEveryCrash(t *testing.T) {
 	d := mounted(t, "-forget")
 	path := filepath.Join(d.Path, "db")
 	committed := 0
+
 	for seed := range crashes {
 		db, err := bolt.Open(path, 0o600, nil)
 		if err != nil {
@@ -33,16 +34,19 @@ func TestRootBolt_survivesEveryCrash(t *testing.T) {
 		if seed == 0 {
 			syncDir(t, d, ".") // bbolt does not sync the directory itself
 		}
+
 		for range 5 {
 			must(t, db.Update(func(tx *bolt.Tx) error { return putBolt(tx, committed) }))
 			committed++
 		}
+
 		// The data of an uncommitted transaction may be lost.
 		tx, err := db.Begin(true)
 		must(t, err)
 		must(t, putBolt(tx, committed))
 		must(t, tx.Rollback())
 		must(t, db.Close())
+
 		do(t, d, "crash", seed)
 	}
 }
@@ -54,6 +58,7 @@ func TestRootBolt_withoutSyncIsLost(t *testing.T) {
 	db, err := bolt.Open(path, 0o600, nil)
 	must(t, err)
 	syncDir(t, d, ".")
+
 	db.NoSync = true
 	db.NoGrowSync = true
 	for n := range 10 {
@@ -61,6 +66,7 @@ func TestRootBolt_withoutSyncIsLost(t *testing.T) {
 	}
 	must(t, db.Close())
 	do(t, d, "crash", "all")
+
 	db, err = bolt.Open(path, 0o600, nil)
 	must(t, err)
 	defer db.Close()
@@ -103,6 +109,7 @@ func TestRootWAL_survivesEveryCrash(t *testing.T) {
 	dir := filepath.Join(d.Path, "wal")
 	must(t, os.Mkdir(dir, 0o700))
 	syncDir(t, d, ".")
+
 	var stored, first uint64 = 0, 1
 	for seed := range crashes {
 		log, err := wal.Open(dir, wal.Options{SegmentBytes: 64 << 10})
@@ -110,16 +117,19 @@ func TestRootWAL_survivesEveryCrash(t *testing.T) {
 			t.Fatalf("crash %d: %v", seed, err)
 		}
 		checkWAL(t, log, first, stored)
+
 		// The last entry is too small to fill a segment. A full one is rotated in the background,
 		// and in an abandoned log that would continue after the crash.
 		for _, size := range append(slices.Repeat([]int{3000}, 10), 8) {
 			must(t, log.StoreLog(entry(stored+1, size)))
 			stored++
 		}
+
 		if seed%5 == 4 {
 			first = max(first, stored-5)
 			must(t, log.DeleteRange(1, first-1)) // durable, like the stored entries
 		}
+
 		if seed%2 == 0 {
 			must(t, log.Close())
 		} else {

@@ -93,11 +93,13 @@ func (c *content) forget(ch *chance) error {
 	if err != nil {
 		return err
 	}
+
 	now := info.Size()
 	size := c.size
 	if ch != nil {
 		size = ch.size(c.size, now)
 	}
+
 	for _, b := range slices.Sorted(maps.Keys(c.was)) {
 		if ch != nil && b*blockSize < now && ch.IntN(2) == 0 {
 			continue // the block reached the disk
@@ -108,6 +110,7 @@ func (c *content) forget(ch *chance) error {
 			return err
 		}
 	}
+
 	// The writes above may have extended the file.
 	return c.f.Truncate(size)
 }

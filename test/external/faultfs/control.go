@@ -52,6 +52,7 @@ func (d *disk) do(command string, args []string) (string, error) {
 		}
 		return "", d.crash(newChance(seed))
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch command {
@@ -60,6 +61,7 @@ func (d *disk) do(command string, args []string) (string, error) {
 	case "stopped":
 		return strconv.FormatBool(d.faults.still), nil
 	}
+
 	if err := d.faults.set(command, args, d.count); err != nil {
 		return "", err
 	}
@@ -71,6 +73,7 @@ func (d *disk) do(command string, args []string) (string, error) {
 // set changes the faults. count is the number of operations so far.
 func (f *faults) set(command string, args []string, count int64) error {
 	args = append(args, "", "", "", "")
+
 	switch command {
 	case "release":
 		*f = faults{}
@@ -94,6 +97,7 @@ func (f *faults) set(command string, args []string, count int64) error {
 		f.still = false
 		return nil
 	}
+
 	return fmt.Errorf("unknown command %q: %w", command, errUsage)
 }
 
@@ -119,10 +123,12 @@ func (f *faults) setFail(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	fail := fault{kinds: on, below: args[3], errno: errnoNamed(args[1]), left: -1}
 	if fail.errno == 0 {
 		return fmt.Errorf("fail: no error is called %q", args[1])
 	}
+
 	if args[2] != "" {
 		n, err := strconv.Atoi(args[2])
 		if err != nil {
@@ -132,6 +138,7 @@ func (f *faults) setFail(args []string) error {
 			fail.left = n
 		}
 	}
+
 	f.fails = append(f.fails, fail)
 	return nil
 }

@@ -85,6 +85,7 @@ func (d *disk) waitWhileHung(op operation) syscall.Errno {
 		if op.gen != d.gen {
 			return errGone
 		}
+
 		hung, hard := d.faults.hung(op)
 		if !hung {
 			return 0
@@ -92,6 +93,7 @@ func (d *disk) waitWhileHung(op operation) syscall.Errno {
 		if !hard && killed(op) {
 			return syscall.EINTR
 		}
+
 		changed := d.changed
 		gone := d.gone
 		d.mu.Unlock()

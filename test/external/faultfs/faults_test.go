@@ -24,6 +24,7 @@ func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 		must(t, do())
 		return time.Since(began)
 	}
+
 	do(t, d, "delay", "sync", by)
 	for name, sync := range map[string]func() error{
 		"fsync": f.Sync, "fdatasync": func() error { return syscall.Fdatasync(int(f.Fd())) },
@@ -33,16 +34,19 @@ func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 			t.Errorf("%s took %v", name, got)
 		}
 	}
+
 	dir, err := os.Open(d.Path)
 	must(t, err)
 	defer dir.Close()
 	if got := took(dir.Sync); got < by {
 		t.Errorf("the sync of a directory took %v", got)
 	}
+
 	do(t, d, "delay", "write", 2*by)
 	if got := took(func() error { _, err := f.WriteAt([]byte("x"), 0); return err }); got < 2*by {
 		t.Errorf("a write took %v", got)
 	}
+
 	do(t, d, "release")
 	fastest := time.Hour // the best of ten, because the machine may be busy
 	for range 10 {
@@ -79,9 +83,11 @@ func TestRootHang_killedProcess(t *testing.T) {
 			d := mounted(t, "-forget")
 			victim, ended := startVictim(t, filepath.Join(d.Path, "f"))
 			testkit.Until(t, "the victim to write", func() bool { return strings.Contains(read(d, "f"), "3\n") })
+
 			do(t, d, command, "sync")
 			settle(t, d)
 			must(t, victim.Process.Kill())
+
 			if !leaves {
 				select {
 				case <-ended:
@@ -113,11 +119,13 @@ func TestRootFail_nextAndAll(t *testing.T) {
 	d := mounted(t)
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	put := func() error { _, err := f.WriteAt([]byte("x"), 0); return err }
+
 	do(t, d, "fail", "write", "EIO", 1)
 	if err := put(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("write: got %v, want the injected error", err)
 	}
 	must(t, put())
+
 	do(t, d, "fail", "sync", "EIO")
 	for range 3 {
 		must(t, put())
@@ -125,13 +133,16 @@ func TestRootFail_nextAndAll(t *testing.T) {
 			t.Errorf("sync: got %v, want the injected error every time", err)
 		}
 	}
+
 	do(t, d, "release")
 	must(t, f.Sync())
+
 	do(t, d, "fail", "name", "ENOSPC", 1, "dir")
 	must(t, os.Mkdir(filepath.Join(d.Path, "other"), 0o700))
 	if err := os.Mkdir(filepath.Join(d.Path, "dir"), 0o700); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("mkdir: got %v, want the injected error", err)
 	}
+
 	for _, bad := range []string{"fail sync EWHAT", "fail reading EIO", "space -1", "stop 0", "delay sync soon", "dance", "crash 1", "crash"} {
 		if answer, err := d.Do(bad); err == nil {
 			t.Errorf("invalid command %q returned %q", bad, answer)
@@ -150,6 +161,7 @@ func TestRootSpace_isUsedUpAndFreed(t *testing.T) {
 	if got := free(); got < 10000-4096 || got > 10000 {
 		t.Errorf("statfs reports %d free bytes of 10000", got)
 	}
+
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	_, err := f.WriteAt(make([]byte, 12000), 0)
 	if !errors.Is(err, syscall.ENOSPC) || len(read(d, "f")) != 10000 {
@@ -158,6 +170,7 @@ func TestRootSpace_isUsedUpAndFreed(t *testing.T) {
 	if got := free(); got != 0 {
 		t.Errorf("statfs reports %d free bytes on a full disk", got)
 	}
+
 	write(t, f, "over", 100) // existing bytes can still be overwritten
 	if err := f.Truncate(20000); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("growing by truncation: %v", err)
@@ -165,11 +178,13 @@ func TestRootSpace_isUsedUpAndFreed(t *testing.T) {
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, 20000); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("growing by allocation: %v", err)
 	}
+
 	must(t, f.Truncate(4000))
 	must(t, f.Truncate(9000))
 	f.Close()
 	must(t, os.Remove(filepath.Join(d.Path, "f")))
 	must(t, os.WriteFile(filepath.Join(d.Path, "g"), make([]byte, 10000), 0o600))
+
 	do(t, d, "space", "off")
 	must(t, os.WriteFile(filepath.Join(d.Path, "h"), make([]byte, 10000), 0o600))
 }
@@ -180,6 +195,7 @@ func TestRootStop_atTheNthChange(t *testing.T) {
 		d := mounted(t, "-forget")
 		before, err := d.Count()
 		must(t, err)
+
 		do(t, d, "stop", n)
 		victim, ended := startVictim(t, filepath.Join(d.Path, "f"))
 		testkit.Until(t, "the disk to hang", func() bool {
@@ -188,11 +204,13 @@ func TestRootStop_atTheNthChange(t *testing.T) {
 			return stopped
 		})
 		settle(t, d)
+
 		must(t, victim.Process.Kill())
 		awaitEvent(t, "the victim to exit", ended) // it was killed
 		if after, err := d.Count(); err != nil || after != before+int64(n) {
 			t.Errorf("stop %d: %d changes, %v", n, after-before, err)
 		}
+
 		do(t, d, "crash", "all")
 		// Create, then write and sync in turn.
 		want := map[int]string{1: "", 2: "", 3: "", 4: "0\n", 5: "0\n", 6: "0\n1\n"}[n]
@@ -221,6 +239,7 @@ func TestRootUnmount_always(t *testing.T) {
 	if err := faultdisk.Available(); err != nil {
 		testkit.SkipHost(t, "cannot mount a faulty disk: %v", err)
 	}
+
 	dir := t.TempDir()
 	mnt := filepath.Join(dir, "mnt")
 	for range 3 {
@@ -228,15 +247,18 @@ func TestRootUnmount_always(t *testing.T) {
 		must(t, err)
 		f, err := os.Create(filepath.Join(mnt, "f"))
 		must(t, err)
+
 		do(t, d, "hang-hard", "sync")
 		synced := make(chan error, 1)
 		go func() { synced <- f.Sync() }()
 		settle(t, d)
+
 		must(t, d.Close())
 		if err := awaitEvent(t, "the sync after the unmount", synced); err == nil {
 			t.Error("a sync that hung until the unmount succeeded")
 		}
 		f.Close()
+
 		mounts, err := os.ReadFile("/proc/self/mounts")
 		must(t, err)
 		if strings.Contains(string(mounts), mnt) {

@@ -111,12 +111,14 @@ func (d *disk) allocate(fd int, off, n int64, mode uint32) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
+
 	end := off + n
 	if mode&allocKeepSize == 0 {
 		if errno := d.grow(size, end); errno != 0 {
 			return errno
 		}
 	}
+
 	if !d.forget {
 		return 0
 	}

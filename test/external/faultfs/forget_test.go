@@ -43,10 +43,12 @@ func TestRootCrash_keepsWhatWasSynced(t *testing.T) {
 			must(t, f.Truncate(10000))
 			must(t, sync(f))
 			f.Close()
+
 			do(t, d, "crash", "all")
 			if got := read(d, "f"); got != "two"+strings.Repeat("\x00", 9997) {
 				t.Errorf("%d bytes, %.10q", len(got), got)
 			}
+
 			do(t, d, "crash", 1)
 			if got := read(d, "f"); len(got) != 10000 {
 				t.Errorf("a crash without unsynced data left %d bytes", len(got))
@@ -72,13 +74,16 @@ func TestRootCrash_undoesTruncation(t *testing.T) {
 	text := strings.Repeat("0123456789", 2000)
 	write(t, f, text, 0)
 	must(t, f.Sync())
+
 	must(t, f.Truncate(5))
 	must(t, f.Truncate(30000))
 	write(t, f, "new", 10000)
+
 	do(t, d, "crash", "all")
 	if got := read(d, "f"); got != text {
 		t.Errorf("%d bytes, %.20q", len(got), got)
 	}
+
 	// Repeat with fallocate and hole punching.
 	f = open(t, d, "f", os.O_RDWR)
 	must(t, syscall.Fallocate(int(f.Fd()), 0, 0, 1<<20))
@@ -86,6 +91,7 @@ func TestRootCrash_undoesTruncation(t *testing.T) {
 	if got := read(d, "f"); len(got) != 1<<20 || strings.Trim(got[:8192], "\x00") != "" {
 		t.Errorf("fallocate made %d bytes, %.10q", len(got), got)
 	}
+
 	do(t, d, "crash", "all")
 	if got := read(d, "f"); got != text {
 		t.Errorf("%d bytes, %.20q", len(got), got)
@@ -107,6 +113,7 @@ func TestRootCrash_seedDecides(t *testing.T) {
 		do(t, d, "crash", seed)
 		return read(d, "f")
 	}
+
 	first := crash(1)
 	kept := 0
 	for b := range blocks {
@@ -120,6 +127,7 @@ func TestRootCrash_seedDecides(t *testing.T) {
 	if kept < blocks/8 || kept > blocks*7/8 {
 		t.Errorf("%d of %d blocks survived", kept, blocks)
 	}
+
 	if again := crash(1); again != first {
 		t.Error("the same seed lost different blocks")
 	}
@@ -139,6 +147,7 @@ func TestRootCrash_namesGoBack(t *testing.T) {
 	}
 	syncDir(t, d, "dir")
 	syncDir(t, d, ".")
+
 	must(t, os.Rename(at("dir/renamed"), at("dir/replaced")))
 	must(t, os.Remove(at("dir/removed")))
 	must(t, os.WriteFile(at("dir/created"), nil, 0o600))
@@ -148,6 +157,7 @@ func TestRootCrash_namesGoBack(t *testing.T) {
 	must(t, os.Symlink("x", at("symlink")))
 	must(t, os.Mkdir(at("gone"), 0o700))
 	must(t, os.Remove(at("gone")))
+
 	do(t, d, "crash", "all")
 	if got := names(t, d, "."); !slices.Equal(got, []string{"dir"}) {
 		t.Errorf("in the root directory: %q", got)
@@ -174,11 +184,13 @@ func TestRootCrash_renameIsAtomic(t *testing.T) {
 			write(t, f, name, 0)
 			must(t, f.Sync())
 		}
+
 		must(t, os.Rename(at("new"), at("old")))
 		synced := seed%2 == 0
 		if synced {
 			syncDir(t, d, ".")
 		}
+
 		do(t, d, "crash", seed)
 		got := read(d, "old")
 		left := names(t, d, ".")
@@ -192,6 +204,7 @@ func TestRootCrash_renameIsAtomic(t *testing.T) {
 			outcomes[got]++
 		}
 	}
+
 	if len(outcomes) != 2 {
 		t.Errorf("without a sync of the directory the outcomes were %v, want both", outcomes)
 	}
@@ -213,6 +226,7 @@ func TestRootCrash_syncOfFileAndItsName(t *testing.T) {
 		write(t, f, "x", 0)
 		must(t, f.Sync())
 		must(t, os.WriteFile(filepath.Join(d.Path, "after"), nil, 0o600))
+
 		do(t, d, "crash", "all")
 		if got := names(t, d, "."); !slices.Equal(got, c.want) {
 			t.Errorf("%v: %q, want %q", c.options, got, c.want)

@@ -29,6 +29,7 @@ func run(args []string) error {
 	if set.NArg() != 2 {
 		return fmt.Errorf("%d arguments: give BACKING and MOUNTPOINT", set.NArg())
 	}
+
 	var err error
 	if o.backing, err = filepath.Abs(set.Arg(0)); err != nil {
 		return err
@@ -36,6 +37,7 @@ func run(args []string) error {
 	if o.mountpoint, err = filepath.Abs(set.Arg(1)); err != nil {
 		return err
 	}
+
 	syscall.Umask(0) // the kernel has applied the umask of the calling process
 	return mountAndServe(o)
 }
@@ -46,6 +48,7 @@ func mountAndServe(o options) error {
 	if err != nil {
 		return err
 	}
+
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
 	if err := d.mount(); err != nil {
@@ -53,6 +56,7 @@ func mountAndServe(o options) error {
 	}
 	defer d.end()
 	fmt.Println("ok")
+
 	served := make(chan error, 1)
 	go func() { served <- d.serve(os.Stdin, os.Stdout) }()
 	select {

@@ -25,6 +25,7 @@ func buildAndRun(m *testing.M) int {
 	if faultdisk.Available() != nil {
 		return m.Run() // the tests say why they are skipped
 	}
+
 	dir, err := os.MkdirTemp("", "faultfs-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -22,11 +22,13 @@ func (d *disk) mount() error {
 	if err != nil {
 		return err
 	}
+
 	d.mu.Lock()
 	d.gen++
 	d.gone = make(chan struct{})
 	root := &node{LoopbackNode: loop.(*fs.LoopbackNode), d: d, gen: d.gen}
 	d.mu.Unlock()
+
 	timeout := cached
 	quiet := log.New(io.Discard, "", 0)
 	server, err := fs.Mount(d.mountpoint, root, &fs.Options{
@@ -38,6 +40,7 @@ func (d *disk) mount() error {
 	if err != nil {
 		return fmt.Errorf("mount %s: %w", d.mountpoint, err)
 	}
+
 	d.server = server
 	return nil
 }

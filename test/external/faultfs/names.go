@@ -87,16 +87,19 @@ func (d *disk) unlink(path string) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
+
 	size := freedBy(path)
 	defer func() {
 		if errno == 0 {
 			d.faults.freeSpace(size)
 		}
 	}()
+
 	if !d.forget {
 		errno = errnoOf(syscall.Unlink(path))
 		return errno
 	}
+
 	grave := d.newUnlinkedPath()
 	if errno = errnoOf(os.Rename(path, grave)); errno == 0 {
 		d.record(change{
@@ -159,6 +162,7 @@ func (d *disk) rename(from, to string) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
+
 	replaced, toDir, errno := d.identify(to)
 	if errno == syscall.ENOENT {
 		var above syscall.Stat_t
@@ -170,6 +174,7 @@ func (d *disk) rename(from, to string) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
+
 	c := change{dirs: []uint64{fromDir, toDir}, subject: subject}
 	size := freedBy(to)
 	info, err := os.Lstat(to)
@@ -189,6 +194,7 @@ func (d *disk) rename(from, to string) syscall.Errno {
 		c.undo = func() error { return errors.Join(os.Rename(to, from), os.Rename(grave, to)) }
 		c.settle = func() { d.purge(grave, replaced) }
 	}
+
 	if errno = d.move(from, to, c); errno == 0 {
 		d.faults.freeSpace(size)
 	}

@@ -135,6 +135,7 @@ func (n *node) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttrIn,
 	if !ok {
 		return n.LoopbackNode.Setattr(ctx, inner(h), in, out)
 	}
+
 	if errno := n.enter(ctx, kindWrite, ""); errno != 0 {
 		return errno
 	}

@@ -59,6 +59,7 @@ func TestServer_keepsTheStandards(t *testing.T) {
 	})
 	defer s.Stop()
 	grpc_health_v1.RegisterHealthServer(s, health.NewServer())
+
 	serve := func(l net.Listener) {
 		for {
 			c, err := l.Accept()
@@ -68,6 +69,7 @@ func TestServer_keepsTheStandards(t *testing.T) {
 			go s.Serve(c, nil)
 		}
 	}
+
 	rules := broken(t, serve)
 	for n := 1; n < attempts && len(rules) > 0; n++ {
 		before := rules

@@ -44,6 +44,7 @@ func (s *conclaveStore) do(req proto.Message) (resp proto.Message, err error) {
 	if q, ok := req.(*pb.RangeRequest); ok {
 		return s.kv.View().Range(q)
 	}
+
 	b := s.kv.NewBatch()
 	switch q := req.(type) {
 	case *pb.PutRequest:
@@ -62,6 +63,7 @@ func (s *conclaveStore) do(req proto.Message) (resp proto.Message, err error) {
 	default:
 		err = fmt.Errorf("unsupported request type %T for conclave", q)
 	}
+
 	s.freeze(b)
 	return resp, err
 }

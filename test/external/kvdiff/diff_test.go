@@ -45,18 +45,21 @@ func compareStores(t *testing.T, seed uint64) {
 			t.Fatal(err)
 		}
 	}
+
 	conclave, err := openConclave(conclavePath)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := &pair{t: t, etcd: openEtcd(etcdPath), conclave: conclave}
 	generator := &requests{rnd: rand.New(rand.NewPCG(seed, 7)), keys: 5 + int(seed)*3, rev: conclave.rev}
+
 	for i := range requestN {
 		req := generator.write()
 		p.write(req)
 		if _, ok := req.(*pb.CompactionRequest); ok {
 			p.hashes() // before the compaction has pruned much
 		}
+
 		if generator.rnd.IntN(4) == 0 { // the compaction's hash is computed only sometimes
 			p.must(conclave.hash())
 		}
@@ -66,6 +69,7 @@ func compareStores(t *testing.T, seed uint64) {
 		if i%25 == 10 {
 			p.hashes()
 		}
+
 		if i%40 == 20 { // a restart, which may come in the middle of a compaction
 			p.must(conclave.flush())
 			p.must(conclave.load())
@@ -75,12 +79,14 @@ func compareStores(t *testing.T, seed uint64) {
 			p.hashes()
 		}
 	}
+
 	p.must(conclave.settle())
 	p.hashes()
 	rev := conclave.rev()
 	hash, _ := p.hash(0)
 	p.must(conclave.db.Close())
 	p.must(p.etcd.close())
+
 	sameFiles(t, etcdPath, conclavePath)
 	if !checksummed { // etcd cannot read those
 		opensBoth(t, etcdPath, conclavePath, rev, hash)
@@ -156,6 +162,7 @@ func opensBoth(t *testing.T, etcdPath, conclavePath string, rev int64, hash kv.H
 	if err := etcd.close(); err != nil {
 		t.Error(err)
 	}
+
 	conclave, err := openConclave(etcdPath)
 	if err != nil {
 		t.Fatal(err)

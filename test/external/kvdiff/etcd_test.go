@@ -50,6 +50,7 @@ func (s *etcdStore) close() error {
 func (s *etcdStore) do(req proto.Message) (resp proto.Message, err error) {
 	ctx := context.Background()
 	lg := zap.NewNop()
+
 	switch q := req.(type) {
 	case *pb.RangeRequest:
 		resp, _, err = txn.Range(ctx, lg, s.kv, q, true)
@@ -67,6 +68,7 @@ func (s *etcdStore) do(req proto.Message) (resp proto.Message, err error) {
 	default:
 		err = fmt.Errorf("unsupported request type %T for etcd", q)
 	}
+
 	return resp, toKVError(err)
 }
 

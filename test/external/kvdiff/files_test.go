@@ -37,6 +37,7 @@ func records(t *testing.T, path string) map[string]string {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	all := map[string]string{}
 	err = db.View(func(tx *bbolt.Tx) error {
 		for _, name := range []string{"key", "meta"} {
@@ -44,6 +45,7 @@ func records(t *testing.T, path string) map[string]string {
 			if bucket == nil {
 				return fmt.Errorf("%s has no bucket %q", path, name)
 			}
+
 			reader := kv.NewRecordReader(tx, &kv.Decompressor{})
 			err := bucket.ForEach(func(k, v []byte) (err error) {
 				if name == "key" {

@@ -20,21 +20,25 @@ func TestStores_keysOnlyDiffersInTheLease(t *testing.T) {
 	}
 	p := &pair{t: t, etcd: openEtcd(filepath.Join(dir, "etcd")), conclave: conclave}
 	defer func() { p.must(p.etcd.close()); p.must(conclave.db.Close()) }()
+
 	p.etcd.lessor.(*lease.FakeLessor).LeaseSet[id] = struct{}{}
 	b := conclave.kv.NewBatch()
 	p.must(b.Grant(id, 600))
 	conclave.freeze(b)
 	p.same(&pb.PutRequest{Key: []byte("k"), Value: []byte("v"), Lease: id})
+
 	p.same(&pb.RangeRequest{Key: []byte("k"), KeysOnly: true, SortTarget: pb.RangeRequest_VALUE})
 	for _, end := range []string{"", "z"} {
 		req := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte(end), KeysOnly: true}
 		if end == "" {
 			req.RangeEnd = nil
 		}
+
 		want, err := p.etcd.do(req)
 		p.must(err)
 		got, err := conclave.do(req)
 		p.must(err)
+
 		theirs := want.(*pb.RangeResponse).Kvs[0]
 		if theirs.Lease != 0 {
 			t.Error("etcd returns the lease: update docs/api.md")

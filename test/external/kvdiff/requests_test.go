@@ -53,6 +53,7 @@ func (r *requests) write() proto.Message {
 			return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r.deleteRange()}}
 		})
 	}
+
 	q := &pb.CompactionRequest{Revision: r.rev() - r.rnd.Int64N(12) + 1}
 	if q.Revision == 0 {
 		q.Revision = 1 // after a compaction at 0, etcd's hash of the newest revision is always that of 0
@@ -65,16 +66,19 @@ func (r *requests) rangeRequest() *pb.RangeRequest {
 	if r.rnd.IntN(2) == 0 {
 		q.Revision = r.rnd.Int64N(r.rev()+3) - 1
 	}
+
 	q.Key, q.RangeEnd = r.span()
 	if r.rnd.IntN(3) == 0 {
 		q.Limit = r.rnd.Int64N(6)
 	}
+
 	if r.rnd.IntN(3) == 0 {
 		q.SortOrder = pb.RangeRequest_SortOrder(r.rnd.IntN(3))
 		if r.keys < unstable {
 			q.SortTarget = pb.RangeRequest_SortTarget(r.rnd.IntN(5))
 		}
 	}
+
 	for _, p := range []*int64{&q.MinModRevision, &q.MaxModRevision, &q.MinCreateRevision, &q.MaxCreateRevision} {
 		if r.rnd.IntN(10) == 0 {
 			*p = r.rnd.Int64N(r.rev() + 2)
@@ -145,6 +149,7 @@ func (r *requests) txn(depth int, write func() *pb.RequestOp) *pb.TxnRequest {
 	for range r.rnd.IntN(3) {
 		q.Compare = append(q.Compare, r.compare())
 	}
+
 	for _, ops := range []*[]*pb.RequestOp{&q.Success, &q.Failure} {
 		for range r.rnd.IntN(4) {
 			var op *pb.RequestOp

@@ -53,11 +53,13 @@ func runCoordination(t *testing.T, r *round) {
 	c := rig.Start(t, o)
 	s := startScene(t, c)
 	defer s.stop()
+
 	// When the fault begins, some leases have renewals that only the leader knows of, and others have none.
 	sleep(t.Context().Done(), time.Duration(1000+r.choose(2, 1000))*time.Millisecond)
 	r.inject(t, c)
 	s.record(func(h *coordinationHistory) { h.Healed = s.now() })
 	close(s.healed)
+
 	for deadline := time.Now().Add(time.Minute); !t.Failed() && !s.decided() && time.Now().Before(deadline); {
 		if r.fault.Name == "move-leader" { // leases must expire while leadership keeps moving
 			r.inject(t, c)
@@ -66,14 +68,17 @@ func runCoordination(t *testing.T, r *round) {
 		}
 	}
 	s.stop()
+
 	h := &s.history
 	data, err := json.Marshal(h)
 	if err := errors.Join(err, os.WriteFile(filepath.Join(r.dir, "coordination.json"), data, 0o600)); err != nil {
 		t.Error(err)
 	}
+
 	for check, err := range h.check() {
 		r.record(t, check, err)
 	}
+
 	r.count("lock acquisitions", len(h.Locks))
 	r.count("leases", len(h.Leases.Leases))
 	r.count("permission grants", len(h.Permissions.Grants))

@@ -23,6 +23,7 @@ func TestValidators_falsifiedHistory(t *testing.T) {
 	if err := recordHistory(t, r, profiles[0], 400).save(r.dir); err != nil {
 		t.Fatal(err)
 	}
+
 	// Only linearization decides whether the other two validators run.
 	illegal := map[string]outcome{checkLinearization: outcomeFailure, checkWatch: outcomeNotRun, checkSerializable: outcomeNotRun}
 	for _, c := range []struct {
@@ -44,6 +45,7 @@ func TestValidators_falsifiedHistory(t *testing.T) {
 			h := mustLoad(t, r.dir)
 			c.falsify(t, h)
 			v := h.validate(searchLimits)
+
 			for check, err := range v.results {
 				want, listed := c.want[check]
 				if !listed {
@@ -56,6 +58,7 @@ func TestValidators_falsifiedHistory(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("early expiry", func(t *testing.T) {
 		h := mustLoad(t, r.dir)
 		for id := range h.NotBefore {
@@ -65,6 +68,7 @@ func TestValidators_falsifiedHistory(t *testing.T) {
 			t.Errorf("got %v, want a failure", err)
 		}
 	})
+
 	t.Run("no log", func(t *testing.T) {
 		h := mustLoad(t, r.dir)
 		h.Log = nil
@@ -73,6 +77,7 @@ func TestValidators_falsifiedHistory(t *testing.T) {
 			t.Errorf("got %v, want only linearization to pass", v.results)
 		}
 	})
+
 	t.Run("limits", func(t *testing.T) {
 		for _, l := range []limits{{time: 10 * time.Millisecond, heap: searchLimits.heap}, {time: time.Hour}} {
 			h := mustLoad(t, r.dir)
@@ -82,6 +87,7 @@ func TestValidators_falsifiedHistory(t *testing.T) {
 			}
 		}
 	})
+
 	t.Run("timeline", func(t *testing.T) {
 		h := mustLoad(t, r.dir)
 		lostWrite(t, h)
@@ -102,6 +108,7 @@ func TestKnownOutcomes_putAndDelete(t *testing.T) {
 			{Type: model.DeleteOperation, Delete: model.DeleteOptions{Key: "b"}},
 		}}}
 	}
+
 	for _, c := range []struct {
 		value, failure string
 		kept           int

@@ -43,6 +43,7 @@ func TestHistory(t *testing.T) {
 	if shortForm() {
 		operations = 1000
 	}
+
 	runRounds(t, workload{
 		checks: []string{checkLog, checkHash, checkExpiry, checkLinearization, checkWatch, checkSerializable},
 		short:  []string{"kill-all", "install"},
@@ -57,16 +58,19 @@ func TestHistory(t *testing.T) {
 					t.Error(err)
 				}
 			}
+
 			began := time.Now()
 			v := h.validate(searchLimits)
 			for check, err := range v.results {
 				r.record(t, check, err)
 			}
+
 			totals := h.totals()
 			t.Logf("%s: %v; validated in %v", p.name, totals, time.Since(began).Round(time.Millisecond))
 			for what, n := range totals {
 				r.count(what, n)
 			}
+
 			if t.Failed() || !v.passed() || *keepFlag {
 				if err := errors.Join(h.save(r.dir), v.save(r.dir)); err != nil {
 					t.Error(err)
@@ -83,6 +87,7 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	pace := &pacer{Provider: identity.NewIDProvider(), limiter: rate.NewLimiter(fullRate, 30), budget: float64(operations) * p.values}
 	rec := &recorder{profile: p, pace: pace, clients: client.NewSet(pace, time.Now()), finish: make(chan struct{})}
 	rec.large = r.fault.PoorLinks
+
 	options := r.options()
 	options.Compact = func(ctx context.Context, revision int64) error {
 		_, err := rec.own.Compact(ctx, revision)
@@ -91,6 +96,7 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	c := rig.Start(t, options)
 	t.Cleanup(func() { keepLogs(t, c, r.dir) })
 	rec.endpoints = c.Endpoints()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	stop := func() {
 		cancel()
@@ -99,19 +105,23 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 		rec.clients.Close()
 	}
 	defer stop()
+
 	if err := rec.start(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if err := pace.runUntil(ctx, 0.2); err != nil {
 		t.Fatal(err)
 	}
+
 	if r.fault.Name != "" {
 		pace.stretch(0.8, func() { r.inject(t, c) })
 	}
+
 	rec.leases.enough.Store(true)
 	if err := errors.Join(pace.runUntil(ctx, max(1, pace.spent()+0.2)), rec.stopWriters(cancel)); err != nil {
 		t.Error(err)
 	}
+
 	late := awaitExpiry(ctx, rec.own)
 	revision, err := rec.writeLast(ctx)
 	if err != nil {
@@ -120,14 +130,17 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 		r.record(t, checkHash, compareHashes(ctx, rec.endpoints, revision))
 		err = rec.awaitEvents(ctx, revision)
 	}
+
 	// The validators decide whether these two checks pass.
 	for check, err := range map[string]error{checkExpiry: late, checkWatch: err} {
 		if err != nil {
 			r.record(t, check, err)
 		}
 	}
+
 	stop()
 	c.Stop()
+
 	log, err := persistedRequests(c.Logs(), options.Etcd != "")
 	r.record(t, checkLog, err)
 	r.count("batches skipped in a later term", log.skipped)
@@ -168,6 +181,7 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 	if rec.own, err = rec.clients.NewClient(rec.endpoints); err != nil {
 		return err
 	}
+
 	// The validators require a read of the empty store, and check its revision.
 	if err := poll(ctx, 10*time.Millisecond, func(ctx context.Context) error {
 		_, err := rec.own.Get(ctx, leasePrefix, clientv3.WithPrefix())
@@ -175,6 +189,7 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 	}); err != nil {
 		return err
 	}
+
 	mix := steadyTraffic{rec.profile.traffic}
 	kv := traffic.KeyValueHigh
 	watch := traffic.WatchDefault
@@ -183,18 +198,21 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 		NonUniqueRequestConcurrencyLimiter: traffic.NewConcurrencyLimiter(kv.MaxNonUniqueRequestConcurrency),
 		KeyStore:                           traffic.NewKeyStore(10, "key"), Storage: traffic.NewKubernetesStorage(),
 	}
+
 	rec.leases.base = rec.clients.BaseTime()
 	rec.leases.maxKeys = 3
 	rec.leases.notBefore = map[int64]time.Duration{}
 	if mix.ExpectUniqueRevision() {
 		rec.leases.maxKeys = 1
 	}
+
 	run := func(wg *sync.WaitGroup, endpoints []string, loop func(*client.RecordingClient)) {
 		c, newErr := rec.clients.NewClient(endpoints)
 		if err = errors.Join(err, newErr); newErr == nil {
 			wg.Go(func() { loop(c) })
 		}
 	}
+
 	rec.seen = make([]atomic.Int64, len(rec.endpoints))
 	for i := range rec.endpoints {
 		run(&rec.watchers, rec.endpoints[i:i+1], func(c *client.RecordingClient) { watchEverything(ctx, c, &rec.seen[i]) })
@@ -204,6 +222,7 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 	if rec.large {
 		run(&rec.writers, rec.endpoints, func(c *client.RecordingClient) { largeValues(ctx, c, p) })
 	}
+
 	return errors.Join(err,
 		traffic.SimulateKeyValueTraffic(ctx, &rec.writers, &kv, rec.endpoints, rec.clients, mix, p),
 		traffic.SimulateWatchTraffic(ctx, &rec.writers, &watch, rec.endpoints, rec.clients, mix, traffic.RunWatchLoopParam{

@@ -66,11 +66,13 @@ func leaderPeriodsOf(probes []leaseProbe) (periods []leaderPeriod) {
 		}
 		run := probes[:n]
 		probes = probes[n:]
+
 		// The first probes may have been committed before the term that their responses name.
 		first := slices.IndexFunc(run, func(p leaseProbe) bool { return p.Call >= run[0].Return })
 		if first < 0 {
 			continue
 		}
+
 		r := leaderPeriod{from: run[first].Return}
 		last := run[n-1]
 		for _, p := range run[first:] {
@@ -87,6 +89,7 @@ func leaderPeriodsOf(probes []leaseProbe) (periods []leaderPeriod) {
 func (h *leaseHistory) check() error {
 	probes := slices.SortedFunc(slices.Values(h.Probes), func(a, b leaseProbe) int { return cmp.Compare(a.Call, b.Call) })
 	periods := leaderPeriodsOf(probes)
+
 	expired := 0
 	remaining := 0
 	for _, l := range h.Leases {
@@ -102,6 +105,7 @@ func (h *leaseHistory) check() error {
 			expired++
 		}
 	}
+
 	if remaining > 0 || expired == 0 || len(periods) == 0 {
 		return fmt.Errorf("%w: %d leases expired and %d remain, in %d terms", errIncomplete, expired, remaining, len(periods))
 	}
@@ -143,6 +147,7 @@ func (l *leaseLife) checkLate(alive time.Duration, periods []leaderPeriod) error
 	if l.Unknown {
 		return nil
 	}
+
 	granted := l.Promises[0].Call
 	renewed := l.Promises[len(l.Promises)-1].Return
 	var led, commit time.Duration
@@ -151,6 +156,7 @@ func (l *leaseLife) checkLate(alive time.Duration, periods []leaderPeriod) error
 		if within <= 0 {
 			continue
 		}
+
 		// An expiry needs two confirmations and a commit, and may wait for the one before it.
 		if r.from <= granted && within > l.TTL+lateInOneTerm+4*r.commit {
 			return fmt.Errorf("expired late under one leader: it existed %v after its last renewal at %v", within, renewed)
@@ -158,6 +164,7 @@ func (l *leaseLife) checkLate(alive time.Duration, periods []leaderPeriod) error
 		led += within
 		commit = r.commit
 	}
+
 	if led > leaseBound(l.TTL)+4*commit {
 		return fmt.Errorf("expired late: it existed at %v, after %v with a leader since its last renewal at %v", alive, led, renewed)
 	}
@@ -193,11 +200,13 @@ func TestLeaseChecker_falsifiedHistory(t *testing.T) {
 		}
 		return 1 + uint64(at/(20*time.Second))
 	}
+
 	for _, h := range []*leaseHistory{probedLeases(millis(7000), moving), probedLeases(millis(23_000), outage)} {
 		if err := h.check(); err != nil {
 			t.Errorf("an expiry within the bound is rejected: %v", err)
 		}
 	}
+
 	valid := func() *leaseHistory { return probedLeases(millis(3200), stable) }
 	rejectForgeries(t, valid, (*leaseHistory).check, []forgery[leaseHistory]{
 		{"lost renewal", "expired early", func(h *leaseHistory) { *h = *probedLeases(millis(2950), moving) }},

@@ -31,9 +31,11 @@ func (s *scene) startLeases(t *testing.T) {
 	}
 	s.record(func(*coordinationHistory) { kept.Kept = true })
 	s.every(keptTTL/10, func() { s.retryOnMembers(nil, func(conn *grpc.ClientConn) error { return s.renewLease(conn, kept) }) })
+
 	for _, conn := range s.root {
 		s.every(time.Duration(len(s.root))*25*time.Millisecond, func() { s.probeLeases(conn) })
 	}
+
 	s.clients.Go(func() {
 		for s.ctx.Err() == nil && sleep(s.healed, 100*time.Millisecond) {
 			s.clients.Go(s.abandonLease)
@@ -68,6 +70,7 @@ func (s *scene) grantLease(ttl time.Duration) (*leaseLife, error) {
 func (s *scene) renewLease(conn *grpc.ClientConn, l *leaseLife) error {
 	var unknown bool
 	s.record(func(*coordinationHistory) { unknown, l.Unknown = l.Unknown, true })
+
 	resp, at, err := timed(s, func(ctx context.Context, id int64, _ ...grpc.CallOption) (*pb.LeaseKeepAliveResponse, error) {
 		stream, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
 		if err != nil {
@@ -81,6 +84,7 @@ func (s *scene) renewLease(conn *grpc.ClientConn, l *leaseLife) error {
 	if err != nil {
 		return err
 	}
+
 	s.record(func(*coordinationHistory) {
 		l.Unknown = unknown
 		if resp.TTL > 0 {

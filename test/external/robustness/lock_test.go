@@ -46,6 +46,7 @@ func (h lockHistory) check(healed time.Duration) error {
 			return fmt.Errorf("%s: holder %d had lost the lock at %v, before %v", hold.Lock, hold.Token, hold.RejectedAt, hold.Until)
 		}
 		fenced = fenced || hold.Rejected
+
 		if hold.Until <= hold.From {
 			continue
 		}
@@ -58,6 +59,7 @@ func (h lockHistory) check(healed time.Duration) error {
 		previous[hold.Lock] = hold
 		recovered = recovered || (hold.From > healed && len(hold.Overwritten) > 0)
 	}
+
 	switch {
 	case !fenced:
 		return fmt.Errorf("%w: no stale holder was fenced off", errIncomplete)
@@ -87,22 +89,26 @@ func (s *scene) useLock(name string, ttl int64, overstay bool) {
 		_, _, err := timed(s, pb.NewLeaseClient(conn).LeaseRevoke, &pb.LeaseRevokeRequest{ID: lease.ID})
 		return err
 	})
+
 	ctx, cancel := context.WithTimeout(s.ctx, 3*time.Second)
 	defer cancel()
 	locked, err := v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("lock/" + name), Lease: lease.ID})
 	if err != nil {
 		return
 	}
+
 	hold := lockHold{Lock: name, From: s.now(), Until: granted.Call + time.Duration(lease.TTL)*time.Second}
 	key, _, err := timed(s, pb.NewKVClient(s.anyMember()).Range, &pb.RangeRequest{Key: locked.Key})
 	if err != nil || len(key.Kvs) == 0 {
 		return
 	}
 	hold.Token = key.Kvs[0].CreateRevision
+
 	s.writeFenced(&hold, locked.Key)
 	for overstay && !hold.Rejected && sleep(s.ctx.Done(), 100*time.Millisecond) {
 		s.writeFenced(&hold, locked.Key)
 	}
+
 	hold.Until = min(hold.Until, s.now())
 	s.record(func(h *coordinationHistory) { h.Locks = append(h.Locks, hold) })
 	// If this fails, revoking the lease releases the lock.

@@ -36,6 +36,7 @@ func readConclaveLog(dir string) (logCopy, error) {
 	if err != nil {
 		return c, err
 	}
+
 	for index := s.First; index <= s.Last; index++ {
 		var l raft.Log
 		if err := s.GetLog(index, &l); errors.Is(err, raft.ErrLogNotFound) {
@@ -43,6 +44,7 @@ func readConclaveLog(dir string) (logCopy, error) {
 		} else if err != nil {
 			return c, err
 		}
+
 		if l.Type != raft.LogCommand {
 			l.Data = nil
 		}
@@ -81,6 +83,7 @@ func committedEntries(copies []logCopy) ([]logEntry, error) {
 	if last.index == 0 {
 		return nil, errors.New("the logs are empty")
 	}
+
 	log := []logEntry{last}
 	for next := last; next.index > 1; {
 		var err error
@@ -90,6 +93,7 @@ func committedEntries(copies []logCopy) ([]logEntry, error) {
 		log = append(log, next)
 	}
 	slices.Reverse(log)
+
 	for _, c := range copies {
 		for index, e := range c.entries {
 			switch kept := index <= last.index && log[index-1].term == e.term; {
@@ -135,6 +139,7 @@ func TestLog_committedBranch(t *testing.T) {
 	}
 	different := from(1, 0, 1, 1)
 	different.entries[1] = logEntry{1, 1, []byte("other")}
+
 	for name, c := range map[string]struct {
 		copies []logCopy
 		want   []uint64 // the terms; nil: an error

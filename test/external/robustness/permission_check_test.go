@@ -67,6 +67,7 @@ func (h *permissionHistory) check(healed time.Duration) error {
 			allowed[r.Kind] = true
 		}
 	}
+
 	for kind := range accessKinds {
 		if !allowed[kind] || !denied[kind] {
 			return fmt.Errorf("%w: no %s was denied, or none was allowed after the fault", errIncomplete, kind)
@@ -96,6 +97,7 @@ func TestPermissionChecker_falsifiedHistory(t *testing.T) {
 	before := span{millis(1), millis(9)}
 	during := span{millis(15), millis(25)}
 	after := span{millis(21), millis(25)}
+
 	valid := func() *permissionHistory {
 		h := &permissionHistory{
 			Grants: []permissionGrant{
@@ -110,11 +112,13 @@ func TestPermissionChecker_falsifiedHistory(t *testing.T) {
 		}
 		return h
 	}
+
 	allow := func(at span, kind string, key int, revision int64) func(*permissionHistory) {
 		return func(h *permissionHistory) {
 			h.Requests = append(h.Requests, accessRequest{at, kind, key, true, revision})
 		}
 	}
+
 	rejectForgeries(t, valid, func(h *permissionHistory) error { return h.check(0) }, []forgery[permissionHistory]{
 		{"early read", "before the grant", allow(before, "get", 0, 40)},
 		{"no grant", "before the grant", allow(during, "watch", 3, 40)},

@@ -41,6 +41,7 @@ func (s *scene) startPermissions(t *testing.T, c *rig.Cluster) {
 	}); err != nil {
 		t.Fatalf("add a user: %v", err)
 	}
+
 	s.every(0, s.grantAndRevoke)
 	kinds := slices.DeleteFunc(slices.Sorted(maps.Keys(accessKinds)), func(kind string) bool { return kind == "watch" })
 	for i := range s.root {
@@ -73,6 +74,7 @@ func (s *scene) grantAndRevoke() {
 		grant := permissionGrant{access: access{Read: kind != authpb.WRITE, Write: kind != authpb.READ}, From: s.now()}
 		h.Permissions.Grants = append(h.Permissions.Grants, grant)
 	})
+
 	key := guardedKey(n)
 	conn := s.anyMember()
 	write := func() { _, _, _ = timed(s, pb.NewKVClient(conn).Put, &pb.PutRequest{Key: key}) } // only gives watches an event
@@ -81,8 +83,10 @@ func (s *scene) grantAndRevoke() {
 		sleep(s.ctx.Done(), 20*time.Millisecond)
 		return // the grant may still take effect after any revocation
 	}
+
 	sleep(s.ctx.Done(), 50*time.Millisecond)
 	write()
+
 	var header *pb.ResponseHeader
 	var at span
 	if !s.retryOnMembers(nil, func(member *grpc.ClientConn) error {
@@ -99,6 +103,7 @@ func (s *scene) grantAndRevoke() {
 	}) {
 		return
 	}
+
 	s.record(func(h *coordinationHistory) {
 		h.Permissions.Grants[n].Revoked = at.Return
 		h.Permissions.Grants[n].Revision = header.GetRevision()
@@ -125,6 +130,7 @@ func sendAccess(ctx context.Context, conn *grpc.ClientConn, kind string, key []b
 	kv := pb.NewKVClient(conn)
 	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}
 	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key}}}
+
 	switch kind {
 	case "get", "serializable get":
 		resp, err = kv.Range(ctx, &pb.RangeRequest{Key: key, Serializable: kind != "get"})
@@ -152,6 +158,7 @@ func watchUntilCanceled(ctx context.Context, conn *grpc.ClientConn, key []byte) 
 	if err := stream.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
 		return 0, err
 	}
+
 	resp, err := stream.Recv()
 	switch {
 	case err != nil:
@@ -161,6 +168,7 @@ func watchUntilCanceled(ctx context.Context, conn *grpc.ClientConn, key []byte) 
 	case resp.Canceled:
 		return 0, errors.New(resp.CancelReason)
 	}
+
 	for ; resp != nil && !resp.Canceled; resp, _ = stream.Recv() { // the events count however the stream ends
 		for _, event := range resp.Events {
 			revision = max(revision, event.Kv.ModRevision)

@@ -28,6 +28,7 @@ func persistedRequests(dirs []string, etcd bool) (*logDecoder, error) {
 		read = readEtcdLog
 		decode = d.etcdEntry
 	}
+
 	var copies []logCopy
 	for _, dir := range dirs {
 		c, err := read(dir)
@@ -36,6 +37,7 @@ func persistedRequests(dirs []string, etcd bool) (*logDecoder, error) {
 		}
 		copies = append(copies, c)
 	}
+
 	log, err := committedEntries(copies)
 	for _, e := range log {
 		if len(e.data) == 0 {
@@ -75,6 +77,7 @@ func (d *logDecoder) conclaveEntry(e logEntry) error {
 		d.skipped++
 		return nil
 	}
+
 	batch := binary.BigEndian.Uint64(e.data[1+n:])
 	rest := e.data[1+n+8:]
 	before := len(d.requests)
@@ -87,6 +90,7 @@ func (d *logDecoder) conclaveEntry(e logEntry) error {
 			}
 			rest = rest[n:]
 		}
+
 		body, n := protowire.ConsumeBytes(rest)
 		if n < 0 {
 			return protowire.ParseError(n)
@@ -96,6 +100,7 @@ func (d *logDecoder) conclaveEntry(e logEntry) error {
 			return err
 		}
 	}
+
 	if len(d.requests) == before {
 		return nil
 	}
@@ -130,9 +135,11 @@ func (d *logDecoder) conclaveRequest(term uint64, kind fsm.Kind, body []byte) er
 	default:
 		return nil // it changes no key
 	}
+
 	if err := proto.Unmarshal(body, msg); err != nil {
 		return err
 	}
+
 	switch r := msg.(type) {
 	case *pb.AlarmRequest:
 		return d.alarm(r, kind == fsm.KindOwnAlarm)
@@ -196,6 +203,7 @@ func (d *logDecoder) add(msg proto.Message) (err error) {
 	case *pb.LeaseRevokeRequest:
 		request = revokeRequest(r.ID)
 	}
+
 	if len(d.noSpace) == 0 || (request.Type != model.LeaseGrant && len(putsOf(request)) == 0) {
 		d.requests = append(d.requests, request)
 	}
@@ -236,6 +244,7 @@ func modelTxn(r *pb.TxnRequest) (*model.TxnRequest, error) {
 		txn.Conditions = append(txn.Conditions,
 			model.EtcdCondition{Key: string(c.Key), ExpectedRevision: c.GetModRevision(), ExpectedVersion: c.GetVersion()})
 	}
+
 	var ops []model.EtcdOperation
 	for _, op := range slices.Concat(r.Success, r.Failure) {
 		switch get, put, del := op.GetRequestRange(), op.GetRequestPut(), op.GetRequestDeleteRange(); {
@@ -250,6 +259,7 @@ func modelTxn(r *pb.TxnRequest) (*model.TxnRequest, error) {
 			return nil, fmt.Errorf("the model has no operation %v", op)
 		}
 	}
+
 	txn.OperationsOnSuccess = slices.Clip(ops[:len(r.Success)])
 	txn.OperationsOnFailure = ops[len(r.Success):]
 	return txn, nil
@@ -267,6 +277,7 @@ func TestLog_onlyAppliedRequests(t *testing.T) {
 	alarm := func(kind fsm.Kind, action pb.AlarmRequest_AlarmAction) request {
 		return request{kind, &pb.AlarmRequest{Action: action, MemberID: 1, Alarm: pb.AlarmType_NOSPACE}}
 	}
+
 	d := newLogDecoder()
 	commitInTerm2 := func(term, batch uint64, requests ...request) error {
 		data := fsm.AppendHeader(nil, term, batch)
@@ -278,6 +289,7 @@ func TestLog_onlyAppliedRequests(t *testing.T) {
 		}
 		return d.conclaveEntry(logEntry{term: 2, data: data})
 	}
+
 	err := errors.Join(
 		commitInTerm2(1, 1, put("a"), put("b")),
 		commitInTerm2(2, 1, put("a"), put("b")),
@@ -287,6 +299,7 @@ func TestLog_onlyAppliedRequests(t *testing.T) {
 		commitInTerm2(2, 5, alarm(fsm.KindAlarm, pb.AlarmRequest_ACTIVATE), alarm(fsm.KindOwnAlarm, pb.AlarmRequest_DEACTIVATE), put("full")),
 		commitInTerm2(2, 6, alarm(fsm.KindAlarm, pb.AlarmRequest_DEACTIVATE), put("d")),
 	)
+
 	var got []string
 	for _, r := range d.requests {
 		if r.LeaseRevoke != nil {
@@ -298,6 +311,7 @@ func TestLog_onlyAppliedRequests(t *testing.T) {
 	if want := []string{"a", "b", "7", "8", "9", "c", "d"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v and error %v, want %v", got, err, want)
 	}
+
 	if commitInTerm2(2, 1, put("a"), put("b")) == nil {
 		t.Error("a batch that is applied twice is accepted")
 	}

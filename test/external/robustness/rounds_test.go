@@ -68,6 +68,7 @@ func runRounds(t *testing.T, w workload) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var faults []rig.Fault
 	for _, r := range rounds {
 		if err := r.fault.Available(); err != nil {
@@ -78,6 +79,7 @@ func runRounds(t *testing.T, w workload) {
 	if *etcdFlag == "" {
 		rig.Build(t, faults...)
 	}
+
 	w.checks = append([]string{checkFault}, w.checks...)
 	results := newTable(t.Name(), w.checks)
 	slots := make(chan struct{}, max(*atOnceFlag, 1))
@@ -90,6 +92,7 @@ func runRounds(t *testing.T, w workload) {
 		})
 	}
 	wg.Wait()
+
 	fmt.Print(results)
 	if err := results.checkTimeouts(); err != nil {
 		t.Error(err)
@@ -108,10 +111,12 @@ func planRounds(w workload) ([]*round, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	seeds, err := selectSeeds(len(faults))
 	if err != nil {
 		return nil, err
 	}
+
 	var rounds []*round
 	for _, seed := range seeds {
 		r := &round{seed: seed, fault: faults[seed%uint64(len(faults))], outcomes: map[string]outcome{}}
@@ -174,6 +179,7 @@ func (r *round) run(t *testing.T, w workload, results *table) {
 	if r.dir, err = os.MkdirTemp(*reportsFlag, fmt.Sprintf("conclave-robustness-%d-", r.seed)); err != nil { //nolint:usetesting // it may outlive the test
 		t.Fatal(err)
 	}
+
 	// This runs last, when the cluster has stopped, and also after t.Fatal.
 	t.Cleanup(func() {
 		timedOut := slices.Contains(slices.Collect(maps.Values(r.outcomes)), outcomeTimeout)
@@ -183,6 +189,7 @@ func (r *round) run(t *testing.T, w workload, results *table) {
 			}
 		}
 		results.add(r, t.Failed())
+
 		if !t.Failed() && !timedOut && !*keepFlag {
 			os.RemoveAll(r.dir)
 			return
@@ -190,6 +197,7 @@ func (r *round) run(t *testing.T, w workload, results *table) {
 		// Not t.Log, which prints nothing for a timeout without -v.
 		fmt.Printf("The report of %s is in %s\nRun the round again, in test/external/robustness:\n  %s\n", t.Name(), r.dir, r.command(t))
 	})
+
 	w.run(t, r)
 }
 

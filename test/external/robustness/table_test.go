@@ -91,6 +91,7 @@ func (t *table) String() string {
 		n := t.outcomes(check)
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\n", check, n[outcomePass], n[outcomeFailure], n[outcomeTimeout], n[outcomeNotRun])
 	}
+
 	sizes := map[string][]int{}
 	totals := map[string]int{}
 	for _, r := range t.rounds {
@@ -99,6 +100,7 @@ func (t *table) String() string {
 			totals[what] += n
 		}
 	}
+
 	fmt.Fprint(w, "\nFAULT\tROUNDS\t1 MEMBER\t3 MEMBERS\t5 MEMBERS\tFAILED\n")
 	for _, fault := range slices.Sorted(maps.Keys(sizes)) {
 		n := map[int]int{}
@@ -107,10 +109,12 @@ func (t *table) String() string {
 		}
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\n", fault, len(sizes[fault]), n[1], n[3], n[5], t.failed[fault])
 	}
+
 	fmt.Fprintln(w)
 	for _, what := range slices.Sorted(maps.Keys(totals)) {
 		fmt.Fprintf(w, "%s\t%d\n", what, totals[what])
 	}
+
 	w.Flush()
 	return b.String()
 }
@@ -120,6 +124,7 @@ func TestTable_timeoutsAreNotPasses(t *testing.T) {
 	add := func(err error) {
 		results.add(&round{members: 3, fault: rig.Fault{Name: "kill"}, outcomes: map[string]outcome{"search": outcomeOf(err)}}, false)
 	}
+
 	for range 48 {
 		add(nil)
 	}
@@ -128,10 +133,12 @@ func TestTable_timeoutsAreNotPasses(t *testing.T) {
 	if err := results.checkTimeouts(); err != nil {
 		t.Errorf("one timeout in 50 rounds: %v", err)
 	}
+
 	add(errTimeout)
 	if results.checkTimeouts() == nil {
 		t.Error("two timeouts in 51 rounds are accepted")
 	}
+
 	got := strings.Join(strings.Fields(results.String()), " ")
 	for _, row := range []string{"search 48 0 2 1", "kill 51 0 51 0 0"} {
 		if !strings.Contains(got, row) {

@@ -177,6 +177,7 @@ func longValues(ctx context.Context, c *client.RecordingClient, p traffic.RunTra
 		case roll == 4:
 			key = sharedKey
 		}
+
 		resp, err := c.Put(ctx, key, longValue(p.IDs.NewRequestID()))
 		if err == nil {
 			written = append(written, resp.Header.Revision)
@@ -222,6 +223,7 @@ func (s *shortLeases) run(ctx context.Context, c *client.RecordingClient, p traf
 	var lease int64
 	var keys int // still to attach
 	var granted time.Duration
+
 	repeat(ctx, c, p, func(ctx context.Context) (err error) {
 		switch now := time.Since(s.base); {
 		case keys > 0:
@@ -265,6 +267,7 @@ func watchEverything(ctx context.Context, c *client.RecordingClient, seen *atomi
 			c.RequestProgress(ctx) // a request that fails only means one notification less
 		}
 	})
+
 	for next := int64(2); ; {
 		for resp := range c.Watch(ctx, "", next, true, true, true) {
 			next = max(next, resp.CompactRevision)
@@ -286,6 +289,7 @@ func compareHashes(ctx context.Context, endpoints []string, revision int64) erro
 		return err
 	}
 	defer c.Close()
+
 	return poll(ctx, 100*time.Millisecond, func(ctx context.Context) error {
 		var hashes []string
 		for _, endpoint := range endpoints {
@@ -295,6 +299,7 @@ func compareHashes(ctx context.Context, endpoints []string, revision int64) erro
 			}
 			hashes = append(hashes, fmt.Sprintf("%08x from revision %d", resp.Hash, resp.CompactRevision))
 		}
+
 		if len(slices.Compact(slices.Clone(hashes))) > 1 {
 			return errors.New("the members' hashes differ: " + strings.Join(hashes, ", "))
 		}

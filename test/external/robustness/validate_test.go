@@ -137,6 +137,7 @@ func abortSearchAbove(heap uint64) (stop func()) {
 			}
 		}
 	})
+
 	return func() {
 		close(done)
 		wg.Wait()
@@ -177,12 +178,14 @@ func (h *history) withKnownOutcomes() []report.ClientReport {
 			logged[put] = true
 		}
 	}
+
 	// etcd's validator assumes that a transaction was applied if any request deleted a key that it
 	// deletes, and then tries it at every later position. A put that the log lacks rules that out.
 	unapplied := func(request model.EtcdRequest) bool {
 		puts := putsOf(request)
 		return len(h.Log) > 0 && len(puts) > 0 && len(request.Txn.Conditions) == 0 && !logged[puts[0]]
 	}
+
 	for op := range h.operations {
 		s := signature(requestOf(op))
 		total[s]++
@@ -192,6 +195,7 @@ func (h *history) withKnownOutcomes() []report.ClientReport {
 			unknown[s]++
 		}
 	}
+
 	reports := slices.Clone(h.Reports)
 	for i, r := range h.Reports {
 		reports[i].KeyValue = nil
@@ -241,6 +245,7 @@ func orderByRevision(reports []report.ClientReport) (inversion error) {
 			byRevision[revision] = append(byRevision[revision], op)
 		}
 	}
+
 	var started int64
 	for _, revision := range slices.Sorted(maps.Keys(byRevision)) {
 		lower := started
@@ -275,6 +280,7 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 			}
 		}
 	}
+
 	state, _ := model.NewReplay(h.Log).StateForRevision(1)
 	var sent int64
 	ops := []porcupine.Operation{}
@@ -289,6 +295,7 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 				ops[open].Return = write.Return
 			}
 		}
+
 		if request.Type != model.LeaseRevoke || len(state.Leases) == len(before.Leases) {
 			continue
 		}
@@ -300,6 +307,7 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 			})
 		}
 	}
+
 	if len(ops) == 0 {
 		err = fmt.Errorf("%w: no lease expired", errNotRun)
 	}
@@ -334,6 +342,7 @@ func (h *history) totals() map[string]int {
 			}
 			continue
 		}
+
 		totals[totalOperations]++
 		if request.Type == model.Range && request.Range.Revision != 0 {
 			totals[totalReadsAtRevision]++
@@ -342,6 +351,7 @@ func (h *history) totals() map[string]int {
 			totals[totalLongValues]++
 		}
 	}
+
 	for _, r := range h.Reports {
 		totals[totalEvents] += r.WatchEventCount()
 	}

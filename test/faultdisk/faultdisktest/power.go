@@ -17,10 +17,12 @@ func Forgetful(t *testing.T, top string) *faultdisk.Disk {
 	if err := faultdisk.Available(); err != nil {
 		testkit.SkipHost(t, "only a disk that forgets what was not synced shows this, and there can be none here: %v", err)
 	}
+
 	binary, err := faultdisk.Build(t.Context(), top, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	home := t.TempDir()
 	disk, err := faultdisk.Start(binary, filepath.Join(home, "backing"), filepath.Join(home, "disk"), "-forget", "-strict-names")
 	if err != nil {

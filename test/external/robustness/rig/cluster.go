@@ -101,6 +101,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.createTrust(); err != nil {
 		return err
 	}
+
 	for range c.o.Members {
 		m, err := c.newMember()
 		if err != nil {
@@ -111,6 +112,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if c.o.Fault.mixed {
 		c.mixVersions()
 	}
+
 	for i, m := range c.slots {
 		m.Args = append(m.Args, "--initial-cluster", initialCluster(c.slots))
 		endpoint, err := c.forward(i)
@@ -119,6 +121,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		}
 		c.endpoints = append(c.endpoints, endpoint)
 	}
+
 	if err := launch(c.slots...); err != nil {
 		return err
 	}
@@ -130,6 +133,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := serve(ctx, c.slots...); err != nil {
 		return err
 	}
+
 	if err := c.enableAuth(ctx); err != nil {
 		return err
 	}
@@ -198,12 +202,14 @@ func leaderAmong(ctx context.Context, members []*member) (leader *member, err er
 		leader = nil
 		var term uint64
 		failure := errors.New("no member leads")
+
 		for _, m := range members {
 			status, err := m.status(ctx)
 			if err != nil {
 				failure = err
 				continue
 			}
+
 			if status.GetRaftTerm() > term {
 				term = status.GetRaftTerm()
 				leader = nil
@@ -212,6 +218,7 @@ func leaderAmong(ctx context.Context, members []*member) (leader *member, err er
 				leader = m
 			}
 		}
+
 		if leader == nil {
 			return failure
 		}
@@ -228,6 +235,7 @@ func (c *Cluster) Stop() {
 		return
 	}
 	c.stopped = true
+
 	members := c.members()
 	for _, m := range members {
 		if err := m.exited(); err != nil {
@@ -235,15 +243,18 @@ func (c *Cluster) Stop() {
 			c.broken = true
 		}
 	}
+
 	if c.o.Etcd != "" && !c.broken {
 		c.stopEtcd(context.Background(), members) // the test's context is canceled before its cleanup
 	}
 	kill(c.all...)
 	c.relays.close()
+
 	for _, m := range c.all {
 		if m.Process == nil {
 			continue
 		}
+
 		text, err := os.ReadFile(m.Log)
 		if err == nil && c.o.Etcd == "" {
 			err = c.keepLog(m)

@@ -116,12 +116,14 @@ func (c *Cluster) Inject(ctx context.Context) error {
 	if f.inject == nil {
 		return errors.New("the cluster was started without a fault")
 	}
+
 	for attempt := 1; ; attempt++ {
 		err := f.inject(ctx, c)
 		missed := errors.Is(err, errMissed) && attempt < attempts
 		if err == nil || missed {
 			err = serve(ctx, c.members()...)
 		}
+
 		if err != nil {
 			c.broken = true
 			return fmt.Errorf("inject %s: %w", f.Name, err)

@@ -30,6 +30,7 @@ func (m *member) setClock(ctx context.Context, offset time.Duration) error {
 	if err := errors.Join(binary.Write(file, binary.NativeEndian, int64(offset/time.Second)), file.Close()); err != nil {
 		return err
 	}
+
 	return awaitEach(ctx, "to show the new time", []*member{m}, func(ctx context.Context, _ *member) error {
 		_, header, err := m.Get("/livez", attemptTimeout)
 		if err != nil {
@@ -50,6 +51,7 @@ func clockJump(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
+
 	jump := oneOf(c, 30*time.Second, time.Hour, 24*time.Hour) * oneOf[time.Duration](c, 1, -1) //nolint:durationcheck // the second factor is a sign
 	for _, offset := range []time.Duration{jump, -jump} {
 		if err := errors.Join(leader.setClock(ctx, offset), c.hold(ctx)); err != nil {
@@ -59,6 +61,7 @@ func clockJump(ctx context.Context, c *Cluster) error {
 	if err := leader.setClock(ctx, 0); err != nil || c.o.Members == 1 {
 		return err
 	}
+
 	next := c.pick(c.others(leader))
 	if err := next.setClock(ctx, oneOf(c, 2*time.Minute, -2*time.Minute)); err != nil {
 		return err

@@ -65,9 +65,11 @@ func hangSyncs(ctx context.Context, members []*member) error {
 		}
 		before[m] = n
 	}
+
 	if err := tellEach(members, "hang", "sync"); err != nil {
 		return err
 	}
+
 	deadline := time.Now().Add(2 * ElectionTimeout)
 	return awaitEach(ctx, "to write", members, func(ctx context.Context, m *member) error {
 		// A member may have hung in a sync that was counted before, so the caller checks the effect.
@@ -94,10 +96,12 @@ func (c *Cluster) powerLoss(ctx context.Context, members ...*member) error {
 	if err := hangSyncs(ctx, members); err != nil {
 		return err
 	}
+
 	// A member that does not wait for the sync has time to acknowledge.
 	if err := errors.Join(sleep(ctx, 100*time.Millisecond), mustKill(members...)); err != nil {
 		return err
 	}
+
 	result := fmt.Errorf("%w: no data was lost", errMissed)
 	for _, m := range members {
 		before, err := diskdamage.ReadImage(m.files)
@@ -112,6 +116,7 @@ func (c *Cluster) powerLoss(ctx context.Context, members ...*member) error {
 			result = nil
 		}
 	}
+
 	if err := c.restartLater(ctx, members...); err != nil {
 		return err
 	}
@@ -205,6 +210,7 @@ func failingDisk(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
+
 	kind, name, errno := "write", "ENOSPC", syscall.ENOSPC
 	if c.random.IntN(2) == 0 {
 		kind, name, errno = "sync", "EIO", syscall.EIO
@@ -212,12 +218,14 @@ func failingDisk(ctx context.Context, c *Cluster) error {
 	if err := m.tell("fail", kind, name); err != nil {
 		return err
 	}
+
 	if err := m.awaitExit(ctx, c.pick(c.members()).nudge); err != nil {
 		return err
 	}
 	if !m.logged(errno.Error()) {
 		return fmt.Errorf("%s has exited without reporting %q", m.Name, errno.Error())
 	}
+
 	// The kernel may drop the data of a failed sync.
 	if err := c.forget(m); err != nil {
 		return err
@@ -239,11 +247,13 @@ func damage(class string) func(context.Context, *Cluster) error {
 		if err := c.keepLog(m); err != nil {
 			return err
 		}
+
 		f := diskdamage.Fault{Seed: c.random.Uint64(), Class: class, Kind: oneOf(c, diskdamage.Flipped, diskdamage.Zeroed)}
 		f.Aimed = class == diskdamage.StateFile && m.hasKeys()
 		if err := f.Inject(m.files, nil); err != nil {
 			return err
 		}
+
 		m.Args = append(m.Args, "--scrub-interval", "500ms")
 		if err := c.restartLater(ctx, m); err != nil {
 			return err
@@ -267,6 +277,7 @@ func (m *member) awaitRepair(ctx context.Context) error {
 	if err := serve(ctx, m); err != nil {
 		return err
 	}
+
 	const repaired = "repaired damaged data"
 	deadline := time.Now().Add(3 * time.Second)
 	err := awaitEach(ctx, "to repair itself", []*member{m}, func(ctx context.Context, _ *member) error {
@@ -279,6 +290,7 @@ func (m *member) awaitRepair(ctx context.Context) error {
 		_, _, err := m.Get("/readyz", attemptTimeout)
 		return err
 	})
+
 	if err == nil && !m.logged(repaired) {
 		err = fmt.Errorf("%w: %s has not repaired anything", errMissed, m.Name)
 	}

@@ -31,6 +31,7 @@ func (c *Cluster) leaveBehind(ctx context.Context) (*member, error) {
 	if err := mustKill(m); err != nil {
 		return nil, err
 	}
+
 	if err := c.keepLog(m); err != nil {
 		return nil, err
 	}
@@ -38,6 +39,7 @@ func (c *Cluster) leaveBehind(ctx context.Context) (*member, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	err = awaitEach(ctx, "to truncate its log", c.others(m), func(ctx context.Context, other *member) error {
 		var first uint64
 		for _, match := range truncation.FindAllStringSubmatch(other.Process.Output(), -1) {
@@ -46,6 +48,7 @@ func (c *Cluster) leaveBehind(ctx context.Context) (*member, error) {
 		if first > log.Last+1 {
 			return c.keepLog(other)
 		}
+
 		other.nudge(ctx)
 		other.nudge(ctx)
 		return fmt.Errorf("it begins at %d, and that of %s ends at %d", first, m.Name, log.Last)
@@ -95,6 +98,7 @@ func installKillLeader(ctx context.Context, c *Cluster) error {
 	if err := c.stallTransfer(ctx, m); err != nil {
 		return err
 	}
+
 	leader, err := leaderAmong(ctx, c.others(m))
 	if err != nil {
 		return err
@@ -102,6 +106,7 @@ func installKillLeader(ctx context.Context, c *Cluster) error {
 	if err := errors.Join(mustKill(leader), m.tell("release")); err != nil {
 		return err
 	}
+
 	if err := c.restartLater(ctx, leader); err != nil {
 		return err
 	}
@@ -122,6 +127,7 @@ func (c *Cluster) stallSwap(ctx context.Context, m *member) error {
 	if err := errors.Join(m.tell("delay", "sync", 40*time.Millisecond), launch(m)); err != nil {
 		return err
 	}
+
 	steps := 1 + c.random.IntN(14)
 	armed := false
 	err := awaitEach(ctx, "to stop in the install", []*member{m}, func(context.Context, *member) error {
@@ -136,6 +142,7 @@ func (c *Cluster) stallSwap(ctx context.Context, m *member) error {
 		}
 		return errors.New("its disk has not stopped")
 	})
+
 	if err == nil && !m.has(intent) {
 		err = fmt.Errorf("%w: the install has ended before the kill", errMissed)
 	}

@@ -25,12 +25,14 @@ func compaction(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
+
 	if _, err := c.compact(ctx, m); err != nil {
 		return err
 	}
 	if err := c.hold(ctx); err != nil {
 		return err
 	}
+
 	revision, err := c.compact(ctx, m)
 	if err != nil {
 		return err
@@ -38,6 +40,7 @@ func compaction(ctx context.Context, c *Cluster) error {
 	if err := c.killAndRestart(ctx, m); err != nil {
 		return err
 	}
+
 	return awaitEach(ctx, "to have compacted", c.members(), func(ctx context.Context, m *member) error {
 		_, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: probe, Revision: revision - 1})
 		if errors.Is(err, rpctypes.ErrGRPCCompacted) {
@@ -94,21 +97,25 @@ func defragmentKill(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
+
 	const copied = diskdamage.StateFile + ".defrag"
 	if err := m.tell("hang", oneOf(c, "write", "sync"), "data/"+copied); err != nil {
 		return err
 	}
+
 	var request sync.WaitGroup
 	defer request.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	request.Go(func() { _, _ = m.maintenance().Defragment(ctx, &pb.DefragmentRequest{}) }) // the kill fails it
+
 	if err := errors.Join(m.awaitFile(ctx, copied), c.hold(ctx)); err != nil {
 		return err
 	}
 	if !m.has(copied) {
 		return errors.New("the defragmentation has ended before the kill")
 	}
+
 	if err := c.interrupt(m); err != nil {
 		return err
 	}
@@ -138,6 +145,7 @@ func upgrade(ctx context.Context, c *Cluster) error {
 	if c.binary == current {
 		return errors.New("the cluster is already upgraded")
 	}
+
 	c.binary = current
 	members := c.members()
 	for _, i := range c.random.Perm(len(members)) {
@@ -150,6 +158,7 @@ func upgrade(ctx context.Context, c *Cluster) error {
 			return err
 		}
 	}
+
 	if err := c.hold(ctx); err != nil {
 		return err
 	}

@@ -75,10 +75,12 @@ func promoteLearner(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
+
 	added, err := c.add(ctx, c.members(), true)
 	if err != nil {
 		return err
 	}
+
 	err = changeMember(ctx, old, added, "promoted", func(e *pb.Member) bool { return e != nil && !e.GetIsLearner() },
 		func(ctx context.Context, cluster pb.ClusterClient, e *pb.Member) error {
 			_, err := cluster.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: e.GetID()})
@@ -87,6 +89,7 @@ func promoteLearner(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
+
 	if err := errors.Join(serve(ctx, added), c.hold(ctx)); err != nil {
 		return err
 	}
@@ -143,12 +146,14 @@ func changeMember(ctx context.Context, via, m *member, result string, done func(
 		if err != nil {
 			return errors.Join(err, via.exited())
 		}
+
 		var entry *pb.Member
 		for _, e := range list.GetMembers() {
 			if slices.Contains(e.GetPeerURLs(), m.PeerURL) {
 				entry = e
 			}
 		}
+
 		if done(entry) {
 			return nil
 		}

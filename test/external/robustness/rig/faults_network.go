@@ -55,6 +55,7 @@ func (c *Cluster) isolate(ctx context.Context, minority []*member, inbound, outb
 	if outbound {
 		cuts = append(cuts, between(minority, majority)...)
 	}
+
 	return c.partition(ctx, cuts, func() error {
 		index, err := commitAmong(ctx, majority)
 		if err != nil {
@@ -63,6 +64,7 @@ func (c *Cluster) isolate(ctx context.Context, minority []*member, inbound, outb
 		if err := c.hold(ctx); err != nil || !inbound {
 			return err
 		}
+
 		return awaitEach(ctx, "to be behind", minority, func(ctx context.Context, m *member) error {
 			status, err := m.status(ctx)
 			if err == nil && status.GetRaftAppliedIndex() >= index {

@@ -51,11 +51,13 @@ func (l *links) blocks(findClient func(map[*member]int) *member, server *member,
 	if !cut {
 		return nil
 	}
+
 	client := findClient(pids)
 	d := direction{server, client}
 	if toServer {
 		d = direction{client, server}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.cuts == nil || (client != nil && !l.cuts[d]) { // a connection that its client has closed has no owner
@@ -85,6 +87,7 @@ func dialer(conn net.Conn, pids map[*member]int) *member {
 	table, _ := os.ReadFile("/proc/net/tcp") // without it everything is held, and the fault fails
 	local := fmt.Sprintf(":%04X", conn.RemoteAddr().(*net.TCPAddr).Port)
 	remote := fmt.Sprintf(":%04X", conn.LocalAddr().(*net.TCPAddr).Port)
+
 	for line := range strings.Lines(string(table)) {
 		if !strings.Contains(line, local) {
 			continue
@@ -93,6 +96,7 @@ func dialer(conn net.Conn, pids map[*member]int) *member {
 		if len(f) < 10 || !strings.HasSuffix(f[1], local) || !strings.HasSuffix(f[2], remote) {
 			continue
 		}
+
 		for m, pid := range pids {
 			fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // the pattern is valid
 			for _, fd := range fds {

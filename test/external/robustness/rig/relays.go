@@ -32,6 +32,7 @@ func (r *relays) listen(dial func(ctx context.Context, client net.Conn) (net.Con
 		return "", err
 	}
 	context.AfterFunc(r.ctx, func() { ln.Close() })
+
 	r.wg.Go(func() {
 		for {
 			client, err := ln.Accept()
@@ -46,6 +47,7 @@ func (r *relays) listen(dial func(ctx context.Context, client net.Conn) (net.Con
 			})
 		}
 	})
+
 	return ln.Addr().String(), nil
 }
 
@@ -55,6 +57,7 @@ func (r *relays) join(client, server net.Conn, pass gate) {
 		server.Close()
 	}
 	defer context.AfterFunc(r.ctx, hangUp)()
+
 	pump := func(from, to net.Conn) {
 		defer hangUp()
 		buf := make([]byte, 32<<10)
@@ -68,6 +71,7 @@ func (r *relays) join(client, server net.Conn, pass gate) {
 			}
 		}
 	}
+
 	r.wg.Go(func() { pump(server, client) })
 	pump(client, server)
 }

@@ -76,6 +76,7 @@ func inject(t *testing.T, o Options) {
 	began := time.Now()
 	c := Start(t, o)
 	started := time.Now()
+
 	var clients []*clientv3.Client
 	var writers []testproc.Writer
 	for _, endpoint := range c.Endpoints() {
@@ -86,20 +87,24 @@ func inject(t *testing.T, o Options) {
 	ctx := t.Context()
 	load := testproc.StartLoad(20*time.Millisecond, writers...)
 	defer load.Stop()
+
 	if err := errors.Join(sleep(ctx, 300*time.Millisecond), c.Inject(ctx)); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("the start took %v, and the fault %v", started.Sub(began).Round(time.Millisecond), time.Since(started).Round(time.Millisecond))
 	load.Stop()
+
 	for _, client := range append(clients, c.Client(t, "root", -1)) {
 		testkit.UntilNoError(t, time.Minute, "a write after the fault", func() error {
 			_, err := testproc.Put(client, time.Second)(ctx, "last")
 			return err
 		})
 	}
+
 	if c.Stop(); o.Etcd != "" {
 		return
 	}
+
 	var log []byte
 	for _, dir := range c.Logs() {
 		survey, err := wal.Examine(dir)
@@ -112,6 +117,7 @@ func inject(t *testing.T, o Options) {
 			}
 		}
 	}
+
 	for _, w := range append(load.Acknowledged(), testproc.Write{Key: "last"}) {
 		if !bytes.Contains(log, []byte(w.Key)) {
 			t.Fatalf("the logs lack the acknowledged key %s", w.Key)
@@ -144,6 +150,7 @@ func TestFaults_failWithoutEffect(t *testing.T) {
 	t.Parallel()
 	c := Start(t, Options{Members: 3})
 	m := c.slots[0]
+
 	for name, try := range map[string]func(context.Context) error{
 		"no fault": c.Inject,
 		"partition": func(ctx context.Context) error {
@@ -162,6 +169,7 @@ func TestFaults_failWithoutEffect(t *testing.T) {
 		}
 		cancel()
 	}
+
 	if err := m.stop(); err != nil {
 		t.Fatal(err)
 	}

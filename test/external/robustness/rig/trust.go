@@ -136,6 +136,7 @@ func (c *Cluster) certifyEtcd(m *member) error {
 	if err != nil {
 		return err
 	}
+
 	for flag, text := range map[string][]byte{
 		"cert-file": certificate.EncodeCertificates(cert.Leaf), "key-file": key,
 		"trusted-ca-file": certificate.EncodeCertificates(c.trust.ca.Certificate()),
@@ -146,6 +147,7 @@ func (c *Cluster) certifyEtcd(m *member) error {
 		}
 		m.Args = append(m.Args, "--"+flag, path, "--peer-"+flag, path)
 	}
+
 	m.Args = append(m.Args, "--peer-client-cert-auth", "--enable-grpc-gateway=false")
 	return nil
 }
@@ -157,6 +159,7 @@ func rotateCA(ctx context.Context, c *Cluster) error {
 	if _, err := c.trust.config(old); err != nil {
 		return err
 	}
+
 	err := await(ctx, "the rotation", func(ctx context.Context) error {
 		_, err := conclavepb.NewPKIClient(m.conn).RotateCA(ctx, &conclavepb.RotateCARequest{})
 		return err
@@ -164,17 +167,20 @@ func rotateCA(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
+
 	if err := await(ctx, "the new CA", func(context.Context) error { return c.loadCA(m) }); err != nil {
 		return err
 	}
 	if err := c.hold(ctx); err != nil {
 		return err
 	}
+
 	renewed, err := c.connect(m, &c.root)
 	if err != nil {
 		return err
 	}
 	defer renewed.Close()
+
 	err = await(ctx, "the retirement", func(ctx context.Context) error {
 		_, err := conclavepb.NewPKIClient(renewed).RetireCA(ctx, &conclavepb.RetireCARequest{Confirmed: true})
 		return err
@@ -183,6 +189,7 @@ func rotateCA(ctx context.Context, c *Cluster) error {
 		return err
 	}
 	c.trust.forgetOldCAs()
+
 	return awaitEach(ctx, "to use only the new CA", c.members(), func(ctx context.Context, m *member) error {
 		if err := c.readAs(ctx, m, &c.root); err != nil {
 			return err
