@@ -68,7 +68,7 @@ func badDoors(sources []source) []string {
 			switch {
 			case !ok:
 				bad = append(bad, fmt.Sprintf("%s imports %s, which has no door: do without it, or name the one package "+
-					"that may speak it in doors (test/floorplan/plan_test.go)", s.name, path))
+					"that may import it in doors (test/floorplan/plan_test.go)", s.name, path))
 			case !anyCovers(d.packages, s.dir()):
 				bad = append(bad, fmt.Sprintf("%s imports %s: %s; its door is %s", s.name, path, d.reason, doorNames(d)))
 			}

@@ -67,7 +67,7 @@ func TestSecurity_promisesAreTested(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	there := func(what string, names []string) {
+	assertTestsExist := func(what string, names []string) {
 		for _, name := range names {
 			if !strings.Contains(tests.String(), "func "+name+"(") {
 				t.Errorf("%s: there is no test %s", what, name)
@@ -75,9 +75,9 @@ func TestSecurity_promisesAreTested(t *testing.T) {
 		}
 	}
 
-	there("docs/security.md", protections)
+	assertTestsExist("docs/security.md", protections)
 	for what, names := range advisories {
-		there(what, names)
+		assertTestsExist(what, names)
 		if !strings.Contains(string(doc), "\n| "+what) {
 			t.Errorf("docs/reference/security.md has no line on %s", what)
 		}

@@ -48,13 +48,13 @@ func TestRestore_ofRealEtcd(t *testing.T) {
 				for range 2 {
 					m.Launch()
 					m.AwaitReady()
-					newAsker(t, m, r).compareAll()
+					newVerifier(t, m, r).compareAll()
 					m.Stop()
 				}
 
 				m.Launch()
 				m.AwaitReady()
-				newAsker(t, m, r).checkNewWrites()
+				newVerifier(t, m, r).checkNewWrites()
 			})
 		})
 	}
@@ -92,7 +92,7 @@ type verifier struct {
 	client *clientv3.Client
 }
 
-func newAsker(t *testing.T, m *testcluster.Member, r recording) verifier {
+func newVerifier(t *testing.T, m *testcluster.Member, r recording) verifier {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -103,116 +103,116 @@ func newAsker(t *testing.T, m *testcluster.Member, r recording) verifier {
 	return verifier{t, ctx, r, client}
 }
 
-func (a verifier) compareAll() {
-	a.t.Helper()
-	a.hashes()
-	a.keys()
-	a.events()
-	a.leases()
-	alarms, err := a.client.AlarmList(a.ctx)
+func (v verifier) compareAll() {
+	v.t.Helper()
+	v.hashes()
+	v.keys()
+	v.events()
+	v.leases()
+	alarms, err := v.client.AlarmList(v.ctx)
 	if err != nil || len(alarms.Alarms) != 0 {
-		a.t.Errorf("alarms %v, %v", alarms, err)
+		v.t.Errorf("alarms %v, %v", alarms, err)
 	}
-	members, err := a.client.MemberList(a.ctx)
+	members, err := v.client.MemberList(v.ctx)
 	if err != nil || len(members.Members) != 1 {
-		a.t.Errorf("members %v, %v", members, err)
+		v.t.Errorf("members %v, %v", members, err)
 	}
 }
 
-func (a verifier) hashes() {
-	a.t.Helper()
-	if len(a.r.Hashes) < 2 || a.r.Hashes[0].Revision != a.r.Revision {
-		a.t.Fatalf("hashes %+v of revision %d", a.r.Hashes, a.r.Revision)
+func (v verifier) hashes() {
+	v.t.Helper()
+	if len(v.r.Hashes) < 2 || v.r.Hashes[0].Revision != v.r.Revision {
+		v.t.Fatalf("hashes %+v of revision %d", v.r.Hashes, v.r.Revision)
 	}
-	for _, want := range a.r.Hashes {
-		got, err := a.client.HashKV(a.ctx, a.client.Endpoints()[0], want.Revision)
+	for _, want := range v.r.Hashes {
+		got, err := v.client.HashKV(v.ctx, v.client.Endpoints()[0], want.Revision)
 		if err != nil {
-			a.t.Fatal(err)
+			v.t.Fatal(err)
 		}
 		if got := (hash{got.HashRevision, got.Hash, got.CompactRevision}); got != want {
-			a.t.Errorf("hash %+v, etcd's %+v", got, want)
+			v.t.Errorf("hash %+v, etcd's %+v", got, want)
 		}
 	}
 }
 
 // keys compares every readable revision, and checks that reading a compacted one fails.
-func (a verifier) keys() {
-	a.t.Helper()
-	for revision := a.r.Compacted; revision <= a.r.Revision; revision++ {
-		got, err := a.client.Get(a.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(revision))
+func (v verifier) keys() {
+	v.t.Helper()
+	for revision := v.r.Compacted; revision <= v.r.Revision; revision++ {
+		got, err := v.client.Get(v.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(revision))
 		if err != nil {
-			a.t.Fatalf("at revision %d: %v", revision, err)
+			v.t.Fatalf("at revision %d: %v", revision, err)
 		}
-		if got, want := newKeyValues(got.Kvs), a.r.state(revision); !slices.Equal(got, want) {
-			a.t.Errorf("at revision %d: keys %+v\nwant %+v", revision, got, want)
+		if got, want := newKeyValues(got.Kvs), v.r.state(revision); !slices.Equal(got, want) {
+			v.t.Errorf("at revision %d: keys %+v\nwant %+v", revision, got, want)
 		}
 	}
-	if _, err := a.client.Get(a.ctx, "a/0", clientv3.WithRev(a.r.Compacted-1)); !errors.Is(err, rpctypes.ErrCompacted) {
-		a.t.Errorf("before the compaction: %v", err)
+	if _, err := v.client.Get(v.ctx, "a/0", clientv3.WithRev(v.r.Compacted-1)); !errors.Is(err, rpctypes.ErrCompacted) {
+		v.t.Errorf("before the compaction: %v", err)
 	}
-	if _, err := a.client.Get(a.ctx, "a/0", clientv3.WithRev(a.r.Revision+1)); !errors.Is(err, rpctypes.ErrFutureRev) {
-		a.t.Errorf("after the newest revision: %v", err)
+	if _, err := v.client.Get(v.ctx, "a/0", clientv3.WithRev(v.r.Revision+1)); !errors.Is(err, rpctypes.ErrFutureRev) {
+		v.t.Errorf("after the newest revision: %v", err)
 	}
 }
 
 // events compares the history that a watch replays.
-func (a verifier) events() {
-	a.t.Helper()
+func (v verifier) events() {
+	v.t.Helper()
 	var got []event
-	watch := a.client.Watch(a.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(a.r.Compacted+1))
-	for len(got) < len(a.r.Events) {
+	watch := v.client.Watch(v.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(v.r.Compacted+1))
+	for len(got) < len(v.r.Events) {
 		resp := <-watch
 		if err := resp.Err(); err != nil || len(resp.Events) == 0 {
-			a.t.Fatalf("watch after %d events: %v, %v", len(got), resp, err)
+			v.t.Fatalf("watch after %d events: %v, %v", len(got), resp, err)
 		}
 		got = append(got, newEvents(resp.Events)...)
 	}
-	if !slices.Equal(got, a.r.Events) {
-		a.t.Errorf("events %+v\nwant %+v", got, a.r.Events)
+	if !slices.Equal(got, v.r.Events) {
+		v.t.Errorf("events %+v\nwant %+v", got, v.r.Events)
 	}
 }
 
 // leases checks that the leases exist with their keys and granted TTLs. A remaining TTL is reduced only
 // by the member's uptime; a new leader adds up to two seconds.
-func (a verifier) leases() {
-	a.t.Helper()
-	list, err := a.client.Leases(a.ctx)
+func (v verifier) leases() {
+	v.t.Helper()
+	list, err := v.client.Leases(v.ctx)
 	if err != nil {
-		a.t.Fatal(err)
+		v.t.Fatal(err)
 	}
 
 	var got []lease
 	for _, l := range list.Leases {
-		ttl, err := a.client.TimeToLive(a.ctx, l.ID, clientv3.WithAttachedKeys())
+		ttl, err := v.client.TimeToLive(v.ctx, l.ID, clientv3.WithAttachedKeys())
 		if err != nil {
-			a.t.Fatal(err)
+			v.t.Fatal(err)
 		}
 		if ttl.TTL > ttl.GrantedTTL+2 || ttl.TTL < ttl.GrantedTTL-50 {
-			a.t.Errorf("lease %x has %d of %d seconds", ttl.ID, ttl.TTL, ttl.GrantedTTL)
+			v.t.Errorf("lease %x has %d of %d seconds", ttl.ID, ttl.TTL, ttl.GrantedTTL)
 		}
 		got = append(got, newLease(ttl))
 	}
 
 	sortLeases(got)
-	if !reflect.DeepEqual(got, a.r.Leases) {
-		a.t.Errorf("leases %+v\nwant %+v", got, a.r.Leases)
+	if !reflect.DeepEqual(got, v.r.Leases) {
+		v.t.Errorf("leases %+v\nwant %+v", got, v.r.Leases)
 	}
 }
 
 // checkNewWrites checks that a new write gets the next revision, and that revoking a lease deletes its keys.
-func (a verifier) checkNewWrites() {
-	a.t.Helper()
-	put, err := a.client.Put(a.ctx, "a/0", "later")
-	if err != nil || put.Header.Revision != a.r.Revision+1 {
-		a.t.Errorf("a put is at revision %d, %v", put.Header.Revision, err)
+func (v verifier) checkNewWrites() {
+	v.t.Helper()
+	put, err := v.client.Put(v.ctx, "a/0", "later")
+	if err != nil || put.Header.Revision != v.r.Revision+1 {
+		v.t.Errorf("a put is at revision %d, %v", put.Header.Revision, err)
 	}
-	many := a.r.Leases[slices.IndexFunc(a.r.Leases, func(l lease) bool { return len(l.Keys) > 1 })]
-	if _, err := a.client.Revoke(a.ctx, clientv3.LeaseID(many.ID)); err != nil {
-		a.t.Fatal(err)
+	many := v.r.Leases[slices.IndexFunc(v.r.Leases, func(l lease) bool { return len(l.Keys) > 1 })]
+	if _, err := v.client.Revoke(v.ctx, clientv3.LeaseID(many.ID)); err != nil {
+		v.t.Fatal(err)
 	}
 	for _, key := range many.Keys {
-		if got, err := a.client.Get(a.ctx, string(key)); err != nil || len(got.Kvs) != 0 {
-			a.t.Errorf("key %q after its lease was revoked: %v, %v", key, got, err)
+		if got, err := v.client.Get(v.ctx, string(key)); err != nil || len(got.Kvs) != 0 {
+			v.t.Errorf("key %q after its lease was revoked: %v, %v", key, got, err)
 		}
 	}
 }

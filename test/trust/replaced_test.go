@@ -151,7 +151,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			time.Sleep(time.Until(began.Add(time.Duration(part * float64(duration())))))
 			testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.settled)
 		}
-		ask := func(what string, do func(context.Context, conclavepb.PKIClient) error) {
+		runStep := func(what string, do func(context.Context, conclavepb.PKIClient) error) {
 			t.Helper()
 			if err := do(testContext(t), conclavepb.NewPKIClient(h.client.Load().ActiveConnection())); err != nil {
 				t.Fatalf("%s: %v", what, err)
@@ -170,26 +170,26 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 
 		for round := range 2 {
 			at(0.1 + 0.25*float64(round))
-			ask("new CAs", rotate)
+			runStep("new CAs", rotate)
 			at(0.2 + 0.25*float64(round))
 			h.renew()
-			ask("the CAs before are retired", retire)
+			runStep("the previous CAs are retired", retire)
 		}
 
 		at(0.55)
-		ask("a new cluster secret", func(ctx context.Context, ca conclavepb.PKIClient) error {
+		runStep("a new cluster secret", func(ctx context.Context, ca conclavepb.PKIClient) error {
 			_, err := ca.RotateSecret(ctx, &conclavepb.RotateSecretRequest{})
 			return err
 		})
 
 		at(0.65)
-		ask("a host is thrown out", func(ctx context.Context, ca conclavepb.PKIClient) error {
+		runStep("a host is evicted", func(ctx context.Context, ca conclavepb.PKIClient) error {
 			_, err := ca.Evict(ctx, &conclavepb.EvictRequest{Member: c.Members[gone].Daemon.ID(), Confirmed: true, Keep: []string{h.serial}})
 			return err
 		})
 		h.renew()
 		at(0.8)
-		ask("the CAs of that host are retired", retire)
+		runStep("the CAs of that host are retired", retire)
 
 		renewedAfter := time.Now().Add(lifetime / 4) // the last step issues certificates too
 		at(1)

@@ -19,7 +19,7 @@ func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	keeps := func(name string, der []byte) {
+	assertConforms := func(name string, der []byte) {
 		t.Helper()
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
@@ -41,7 +41,7 @@ func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keeps("CA", ca.Certificate().Raw)
+	assertConforms("CA", ca.Certificate().Raw)
 
 	key, err := certificate.NewKey()
 	if err != nil {
@@ -63,6 +63,6 @@ func TestCertificates_rulesOfTheRFCs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		keeps(string(r.Profile), cert.Raw)
+		assertConforms(string(r.Profile), cert.Raw)
 	}
 }

@@ -51,7 +51,7 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 	m.set("/config/limit", "10")
 
 	p := launchBrowser(t, a.trusted([]string{m.url}, "alice")).open(t, m.url+"/console/")
-	calm := func(texts ...string) {
+	showsWithoutError := func(texts ...string) {
 		t.Helper()
 		p.shows(texts...)
 		if eval[bool](p, `document.querySelector('.notice.bad') !== null`) {
@@ -62,22 +62,22 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 	visit := func(texts ...string) {
 		t.Helper()
 		p.click("link", "^leases$")
-		calm("locks and elections")
+		showsWithoutError("locks and elections")
 		p.click("link", "^keys$")
-		calm(texts...)
+		showsWithoutError(texts...)
 	}
 
-	calm("healthy: 1 of 1")
+	showsWithoutError("healthy: 1 of 1")
 	visit("limit", "1 key")
 
 	p.click("button", "^sizes$")
-	calm("15 B in 1 key", "--context NAME")
+	showsWithoutError("15 B in 1 key", "--context NAME")
 
 	m.set("/config/limit", "1000")
 	p.click("button", "^refresh$")
-	calm("17 B in 1 key")
+	showsWithoutError("17 B in 1 key")
 	p.click("button", "^recent changes$")
-	calm("all changes", "created")
+	showsWithoutError("all changes", "created")
 
 	m.run("role", "grant-permission", "readers", "read", "--prefix", "/services/")
 	visit("you can read:", "/config/", "/services/")
