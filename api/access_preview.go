@@ -19,6 +19,7 @@ func (s *accessService) Preview(ctx context.Context, r *conclavepb.AccessPreview
 	if err := s.authn.backend.Confirm(ctx, conclavepb.Access_Preview_FullMethodName, r); err != nil {
 		return nil, err
 	}
+
 	me, err := s.Check(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -31,11 +32,13 @@ func (s *accessService) Preview(ctx context.Context, r *conclavepb.AccessPreview
 	if serial := s.authn.callerSerial(ctx); serial != nil {
 		caller.Serial = certificate.SerialText(serial)
 	}
+
 	now := &effect.State{Auth: s.authn.backend.AuthView(), Now: time.Now().Unix()}
 	now.NoInventory = s.readInventory(ctx, now)
 	if s.certificates.available() {
 		now.OldAccess, _ = s.certificates.remainingAccess()
 	}
+
 	findings, err := effect.Preview(now, caller, r.GetChanges())
 	if status.Code(toGRPC(err)) == codes.Unknown {
 		return nil, status.Error(codes.InvalidArgument, err.Error())

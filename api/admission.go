@@ -71,6 +71,7 @@ func classOfPath(path string) admission.Class {
 		"/v3/election/observe", lockpb.Election_Observe_FullMethodName:
 		return admission.LongLived
 	}
+
 	switch {
 	case isHealthPath(path):
 		return admission.Probe

@@ -149,6 +149,7 @@ func recordResponse(r *audit.Record, resp any) {
 	if h, ok := resp.(interface{ GetHeader() *pb.ResponseHeader }); ok {
 		r.Revision = h.GetHeader().GetRevision()
 	}
+
 	switch a := resp.(type) {
 	case *pb.DeleteRangeResponse:
 		r.Facts = append(r.Facts, audit.Fact{Name: "deleted", Value: a.GetDeleted()})
@@ -188,6 +189,7 @@ func (a *auditor) identify(ctx context.Context, id *auth.Identity, r *audit.Reco
 	if chain := callerChain(ctx); len(chain) > 0 {
 		r.Certificate = chain[0]
 	}
+
 	switch {
 	case r.Proof != "": // a login
 	case id != nil && hasToken(ctx):

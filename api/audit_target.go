@@ -209,9 +209,11 @@ func listOps(t *audit.Target, r *pb.TxnRequest, path string) {
 		t.Left++
 		return
 	}
+
 	for _, c := range r.GetCompare() {
 		listOp(t, audit.Op{Kind: "compare", In: path + "if", Key: c.GetKey(), End: c.GetRangeEnd()})
 	}
+
 	for _, branch := range [2]struct {
 		name string
 		ops  []*pb.RequestOp

@@ -92,6 +92,7 @@ func (b *bulk) finishDecoding(ctx context.Context, v any) (hold budget.Hold, err
 	if !isBulk(encoded, m) {
 		return hold, nil
 	}
+
 	r.SetUnknown(nil)
 	if _, txn := m.(*pb.TxnRequest); txn && tooManyOps(encoded, b.maxTxnOps, 0) {
 		return hold, rpctypes.ErrGRPCTooManyOps
@@ -99,6 +100,7 @@ func (b *bulk) finishDecoding(ctx context.Context, v any) (hold budget.Hold, err
 	if hold, err = b.admit(ctx, countElements(encoded, r.Descriptor(), math.MaxInt, 0)); err != nil {
 		return hold, err
 	}
+
 	if err := proto.Unmarshal(encoded, m); err != nil {
 		proto.Reset(m)
 		return hold, status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
@@ -169,6 +171,7 @@ func tooManyOps(txn []byte, allowed, depth int) bool {
 			return true
 		}
 	}
+
 	for number, op, rest := nextField(txn); number != 0; number, op, rest = nextField(rest) {
 		if number == fieldCompare || number > fieldFailure {
 			continue

@@ -143,6 +143,7 @@ func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method stri
 	if err := cmp.Or(c.refuseAnonymous(ctx, method), c.requireTLS(ctx)); err != nil {
 		return nil, err
 	}
+
 	// Authorize against the latest committed state: a certificate outlives the request.
 	if err := c.backend.Confirm(ctx, method, r); err != nil {
 		return nil, err
@@ -150,10 +151,12 @@ func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method stri
 	if c.callerRevoked(ctx) {
 		return nil, errCallerRevoked
 	}
+
 	issues := method == conclavepb.PKI_Issue_FullMethodName || method == conclavepb.PKI_CreateJoinToken_FullMethodName
 	if cert := c.authn.callerCertificate(ctx); issues && cert != nil && certificate.IsLogin(cert) {
 		return nil, issuerError(errLoginIssues)
 	}
+
 	resp, err := call(ctx, r)
 	if _, ofRule := any(resp).(*conclavepb.LoginRuleResponse); ofRule && errors.Is(err, ledger.ErrRejected) { // no certificate was requested
 		return nil, status.Error(codes.InvalidArgument, strings.TrimPrefix(err.Error(), ledger.ErrRejected.Error()+": "))

@@ -157,6 +157,7 @@ func toGRPC(err error) error {
 	if errors.As(err, new(*kv.Damage)) && !errors.Is(err, kv.ErrLost) && !errors.Is(err, kv.ErrNoResponse) {
 		return errDamaged // another member can serve the request
 	}
+
 	for i := range errorTable {
 		if errors.Is(err, errorTable[i].err) {
 			return errorTable[i].grpc
@@ -167,6 +168,7 @@ func toGRPC(err error) error {
 			return status.FromContextError(c).Err()
 		}
 	}
+
 	if _, ok := status.FromError(err); ok {
 		return err
 	}

@@ -164,6 +164,7 @@ func (s *Server) newGRPCServer(i *interceptor, enc *accountingCodec) *grpc.Serve
 	if o.GRPCServer {
 		workers = streamWorkers
 	}
+
 	return grpc.NewServer(
 		grpc.ForceServerCodecV2(admission.Codec{CodecV2: enc}),
 		grpc.Creds(s.admission.Credentials(s.mux.Credentials())),

@@ -60,12 +60,14 @@ func (h *handlers) unhealthy(ctx context.Context, exclude []string, serializable
 			return "ALARM " + name
 		}
 	}
+
 	if err := h.opts.Backend.Repairing(); err != nil && !serializable { // a restart would not help
 		return "DATA DAMAGED:" + err.Error()
 	}
 	if !serializable && h.opts.Backend.Leader() == 0 {
 		return "RAFT NO LEADER"
 	}
+
 	if err := h.read(ctx, serializable); err != nil {
 		return "RANGE ERROR:" + errorText(err)
 	}

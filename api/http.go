@@ -75,6 +75,7 @@ func (h *handlers) client() http.Handler {
 	if h.opts.Profiling {
 		mux.Handle("/debug/pprof/", bounded(profileTimeout, h.profiling()))
 	}
+
 	if h.gateway != nil {
 		mux.Handle("/v3/", h.gateway)
 	}
@@ -83,6 +84,7 @@ func (h *handlers) client() http.Handler {
 		mux.Handle("/new", bounded(responseTimeout, http.HandlerFunc(discoveryDisabled)))
 	}
 	h.mountConsole(mux)
+
 	discovery := h.discovery()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A gRPC client that also offered HTTP/1. grpc's HTTP handler is slower than its own
@@ -92,6 +94,7 @@ func (h *handlers) client() http.Handler {
 			h.grpc.ServeHTTP(w, admission.LimitGRPC(r, h.streams[r.URL.Path]))
 			return
 		}
+
 		if h.opts.Discovery != nil && h.opts.Discovery.Serves(r.URL.Path) {
 			discovery.ServeHTTP(w, r)
 			return

@@ -56,6 +56,7 @@ func (i authenticator) authorizeUnary(ctx context.Context, method string, req an
 		}
 		return ctx, i.requireUser(ctx, method)
 	}
+
 	ctx, err := i.authenticateCall(ctx, method)
 	switch {
 	case err != nil:

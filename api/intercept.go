@@ -118,6 +118,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	if err := i.admit(caller, info.FullMethod, nil, needsLeader); err != nil {
 		return err
 	}
+
 	selfAuthorized := authorizesItself(info.FullMethod)
 	stream := &serverStream{ServerStream: ss, metrics: mm, bulk: i.bulk}
 	if !selfAuthorized {
@@ -128,6 +129,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 			return err
 		}
 	}
+
 	ctx, done := i.streams.add(caller, needsLeader)
 	defer done()
 	stream.ctx = ctx
@@ -137,11 +139,13 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	if !selfAuthorized && !auth.OnState(info.FullMethod) {
 		stream.authorize = func(req any) error { return i.authn.authorize(ctx, info.FullMethod, req) }
 	}
+
 	err = handler(srv, stream)
 	if err != nil {
 		i.authn.logDenial(auth.FromContext(ctx))
 		i.shares.failed(ctx, nil, err)
 	}
+
 	// If this server ended the stream, the handler only knows that its context is done. The
 	// client must get the cause.
 	if cause := context.Cause(ctx); cause != nil && ss.Context().Err() == nil {
@@ -242,6 +246,7 @@ func (i *interceptor) logUnary(ctx context.Context, method string, start time.Ti
 	if !i.debug {
 		log = &i.slowLog
 	}
+
 	e := log.WithLevel(level).
 		Time("start time", start).
 		Str("time spent", took.String()).
@@ -303,6 +308,7 @@ func (s *serverStream) RecvMsg(m any) error {
 		elements, err = s.bulk.finishDecoding(s.ctx, m)
 		elements.Release()
 	}
+
 	if err == nil {
 		s.metrics.msgReceived.Inc()
 		s.record.describe(m)

@@ -76,10 +76,12 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 			k.ended = err
 			return
 		}
+
 		r := newRenewal()
 		if k.ended = k.admit(ctx, r); k.ended != nil {
 			return
 		}
+
 		record := k.audit.startRecord(pb.Lease_LeaseKeepAlive_FullMethodName, req, time.Now())
 		record.coveredByStream(covered)
 		neverBlocks := covered && !k.authn.backend.AuthView().Enabled() && !k.relay.Active()
@@ -90,6 +92,7 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 			r.wait = k.renewAsync(ctx, req.GetID(), record)
 		}
 		covered = true
+
 		last.next <- r
 		last = r
 	}
@@ -176,6 +179,7 @@ func (k *keepAlive) sendAll(ctx context.Context, last *renewal) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+
 		resp, err := last.wait()
 		last.record.finish(ctx, resp, err, toGRPC(err))
 		switch {
@@ -184,6 +188,7 @@ func (k *keepAlive) sendAll(ctx context.Context, last *renewal) error {
 		case err != nil:
 			return err
 		}
+
 		k.release(last)
 		if err := k.Send(resp); err != nil {
 			return err

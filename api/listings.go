@@ -78,6 +78,7 @@ func (l *listings) build(ctx context.Context, caller shares.Caller, hold *budget
 	if jsongateway.CallerOf(ctx) != nil {
 		weight *= jsonWeight
 	}
+
 	for wait.Err() == nil && l.building.Begin(wait, caller.About(nil)) == nil {
 		resp, err := list()
 		size := int64(sizeOf(resp))
@@ -86,11 +87,13 @@ func (l *listings) build(ctx context.Context, caller shares.Caller, hold *budget
 		if err != nil || size < minCountedResponse || need <= hold.Bytes() || hold.TryGrow(need-hold.Bytes()) {
 			return resp, err
 		}
+
 		hold.Release()
 		if errors.Is(hold.Grow(wait, need), budget.ErrTooLarge) {
 			return nil, member.ErrResponseTooLarge
 		}
 	}
+
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}

@@ -54,6 +54,7 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 			return err
 		}
 	}
+
 	snap, err := open(ctx)
 	if err != nil {
 		return err
@@ -62,9 +63,11 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 	if u, ok := snap.(interface{ Unconfirmed() bool }); ok && u.Unconfirmed() {
 		srv.SetTrailer(metadata.Pairs(conclavepb.SnapshotUnconfirmedKey, "true"))
 	}
+
 	var taken atomic.Int64
 	done := make(chan error, 1)
 	s.sending.Go(func() { done <- sendSnapshot(snap, srv, &taken) })
+
 	pace := s.pace
 	tick := time.Tick(pace.within)
 	end := time.After(pace.longest(snap.Size()))
@@ -74,6 +77,7 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 		if err := auth.Reauthorize(s.authorizer.AuthView(), auth.FromContext(ctx), pb.Maintenance_Snapshot_FullMethodName, nil, nil); err != nil {
 			return err
 		}
+
 		select {
 		case <-changed:
 			continue
@@ -85,6 +89,7 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot of %d bytes was not read within %v", snap.Size(), pace.longest(snap.Size()))
 		case <-tick:
 		}
+
 		now := taken.Load()
 		if now-before < pace.least {
 			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot was ended at byte %d of %d: the client took less than %d bytes in %v", now, snap.Size(), pace.least, pace.within)

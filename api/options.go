@@ -172,6 +172,7 @@ func (o Options) withDefaults() (Options, error) {
 	case o.Registry == nil:
 		return o, errors.New("api: Options.Registry is required")
 	}
+
 	if o.Memory == nil {
 		o.Memory = budget.ForProcess()
 	}
@@ -179,6 +180,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.MaxTxnOps = cmp.Or(o.MaxTxnOps, DefaultMaxTxnOps)
 	o.MaxStreams = cmp.Or(o.MaxStreams, DefaultMaxStreams)
 	o.MaxHandshakes = cmp.Or(o.MaxHandshakes, 1024)
+
 	o.KeepaliveMinTime = cmp.Or(o.KeepaliveMinTime, DefaultKeepaliveMinTime)
 	o.KeepaliveInterval = cmp.Or(o.KeepaliveInterval, DefaultKeepaliveInterval)
 	o.KeepaliveTimeout = cmp.Or(o.KeepaliveTimeout, DefaultKeepaliveTimeout)
@@ -187,9 +189,11 @@ func (o Options) withDefaults() (Options, error) {
 	o.BodyTimeout = cmp.Or(o.BodyTimeout, 10*time.Second)
 	o.AnswerTimeout = cmp.Or(o.AnswerTimeout, time.Minute)
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 2*time.Minute)
+
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, member.DefaultElectionTimeout)
 	o.RequestTimeout = cmp.Or(o.RequestTimeout, member.RequestTimeout(o.ElectionTimeout))
 	o.StopTimeout = cmp.Or(o.StopTimeout, o.RequestTimeout)
+
 	o.WatchProgressInterval = cmp.Or(o.WatchProgressInterval, DefaultWatchProgressInterval)
 	o.SlowRequest = cmp.Or(o.SlowRequest, DefaultSlowRequest)
 	o.snapshotPace = cmp.Or(o.snapshotPace, defaultPace)

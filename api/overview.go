@@ -65,11 +65,13 @@ func (s *Server) served(types ...string) (count uint64, took time.Duration) {
 		s.metrics.requests.Collect(series)
 		close(series)
 	}()
+
 	for metric := range series {
 		var m dto.Metric
 		if metric.Write(&m) != nil {
 			continue
 		}
+
 		labels := map[string]string{}
 		for _, l := range m.GetLabel() {
 			labels[l.GetName()] = l.GetValue()

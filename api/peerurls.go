@@ -40,6 +40,7 @@ func peerURL(text string) (string, bool) {
 	if u.User != nil || strings.ContainsAny(text, "?#, ") { // credentials, a query, a fragment, or a separator
 		return "", false
 	}
+
 	switch u.Scheme {
 	case "unix", "unixs":
 		return u.String(), strings.Trim(u.Host+u.Path, "/") != "" // a socket file
@@ -50,6 +51,7 @@ func peerURL(text string) (string, bool) {
 	if u.Path != "" {
 		return "", false
 	}
+
 	host, port, err := net.SplitHostPort(u.Host)
 	if err != nil || host == "" {
 		return "", false

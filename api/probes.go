@@ -60,8 +60,10 @@ func (h *handlers) probe(w http.ResponseWriter, r *http.Request, kind string, ch
 		http.NotFound(w, r)
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(r.Context(), h.opts.RequestTimeout)
 	defer cancel()
+
 	var report strings.Builder
 	failed := false
 	for _, c := range checks {
@@ -74,11 +76,13 @@ func (h *handlers) probe(w http.ResponseWriter, r *http.Request, kind string, ch
 		failed = true
 		fmt.Fprintf(&report, "[-]%s failed: %s\n", c.Name, errorText(err))
 	}
+
 	if failed {
 		h.opts.Log.Error().Str("path", "/"+kind).Str("output", report.String()).Msg("health check failed")
 		http.Error(w, strings.TrimSuffix(report.String(), "\n"), http.StatusServiceUnavailable)
 		return
 	}
+
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if _, verbose := r.URL.Query()["verbose"]; verbose {

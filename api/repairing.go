@@ -28,6 +28,7 @@ func ServeRepairing(ctx context.Context, o Options, reason func() string) error 
 	if err != nil {
 		return err
 	}
+
 	var work sync.WaitGroup
 	var servers []*http.Server
 	for _, role := range []listener.Role{listener.RoleClient, listener.RoleMetrics, listener.RoleDiscovery, listener.RoleConsole} {
@@ -43,13 +44,16 @@ func ServeRepairing(ctx context.Context, o Options, reason func() string) error 
 		servers = append(servers, server)
 		work.Go(func() { _ = server.Serve(mux.HTTP(role)) })
 	}
+
 	work.Go(func() {
 		for c, err := mux.GRPC().Accept(); err == nil; c, err = mux.GRPC().Accept() {
 			_ = c.Close()
 		}
 	})
+
 	mux.Start()
 	<-ctx.Done()
+
 	mux.StopAccepting()
 	for _, server := range servers {
 		_ = server.Close() // its listener is only a queue

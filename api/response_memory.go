@@ -187,6 +187,7 @@ func returnsRecords(r *pb.TxnRequest) bool {
 // appendShort appends the encoding of a message if b has space for it.
 func (s *accountingCodec) appendShort(b []byte, v any) ([]byte, bool) {
 	free := cap(b) - len(b)
+
 	var err error
 	switch m := v.(type) {
 	case *eventsResponse:

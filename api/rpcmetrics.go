@@ -50,6 +50,7 @@ func newRPCMetrics(reg prometheus.Registerer, handling bool) (*rpcMetrics, error
 	vec := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
+
 	m := &rpcMetrics{
 		started:     vec("grpc_server_started_total", "Total number of RPCs started on the server.", method...),
 		handled:     vec("grpc_server_handled_total", "Total number of RPCs completed on the server, regardless of success or failure.", append(method, "grpc_code")...),
@@ -61,6 +62,7 @@ func newRPCMetrics(reg prometheus.Registerer, handling bool) (*rpcMetrics, error
 		methods: make(map[string]func() *methodMetrics),
 	}
 	m.versions.Store(&map[apiVersion]prometheus.Counter{})
+
 	if handling {
 		m.handling = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "grpc_server_handling_seconds",
 			Help: "Histogram of response latency (seconds) of gRPC that had been application-level handled by the server."}, method)
@@ -68,6 +70,7 @@ func newRPCMetrics(reg prometheus.Registerer, handling bool) (*rpcMetrics, error
 			return nil, err
 		}
 	}
+
 	return m, registerAll(reg, m.started, m.handled, m.msgReceived, m.msgSent, m.clientRequests,
 		m.requests, m.watches.events, m.watches.perEvent, m.watches.control, m.watches.progress, m.canceled)
 }

@@ -67,6 +67,7 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Server{opts: o, closed: make(chan struct{}), streams: newStreams(o)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	unknown := &unknownUsers{log: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
@@ -75,6 +76,7 @@ func New(o Options) (*Server, error) {
 		externalCertificate: o.ExternalCertificate, old: o.OldClients, unknownUsers: unknown,
 	}
 	s.meter = newMeter(s.authn, o)
+
 	sockets := listener.Options{
 		Listeners: o.Listeners, TLS: o.TLS, CertificateOptional: o.CertificateOptional, Registry: o.Registry, Log: o.Log,
 		Ready: o.Ready, Revoked: o.Revoked, Extra: o.Guests, InferCloseReasons: o.GRPCServer,
@@ -91,9 +93,11 @@ func New(o Options) (*Server, error) {
 	if s.mux, err = listener.New(sockets); err != nil {
 		return nil, err
 	}
+
 	if s.metrics, err = newRPCMetrics(o.Registry, o.HandlingSeconds); err != nil {
 		return nil, fmt.Errorf("api: register metrics: %w", err)
 	}
+
 	s.relay = relay.New(relay.Options{Member: o.Backend, Timeout: o.RequestTimeout, MaxRequestBytes: o.MaxRequestBytes, ErrorText: errorText, Work: &s.wg})
 	s.admission = s.newAdmission()
 	s.newGRPC()
@@ -110,6 +114,7 @@ func (s *Server) newHTTPServers() error {
 	if err != nil {
 		return fmt.Errorf("api: register metrics: %w", err)
 	}
+
 	if !o.NoGateway {
 		if s.gateway, err = jsongateway.New(jsongateway.Options{
 			Connect: s.mux.Connect, MaxMessageBytes: o.MaxRequestBytes + grpcOverhead, MaxHeaderBytes: listener.MaxHeaderList,
@@ -120,6 +125,7 @@ func (s *Server) newHTTPServers() error {
 		}
 		h.gateway = s.gateway
 	}
+
 	s.http = map[listener.Role]*http.Server{listener.RoleMetrics: s.newHTTP(h.common()), listener.RoleDiscovery: s.newHTTP(h.discovery())}
 	guard := jsongateway.GuardOptions{
 		Origins: o.Origins, Hosts: o.Hosts, Names: o.Names, BodyTimeout: o.BodyTimeout,

@@ -137,6 +137,7 @@ func (s *sharesService) ListLimits(ctx context.Context, r *conclavepb.ListLimits
 func (s *sharesService) Usage(context.Context, *conclavepb.UsageRequest) (*conclavepb.UsageResponse, error) {
 	callers, prefixes := s.meter.usage.Top()
 	resp := &conclavepb.UsageResponse{MemberId: s.header(0).GetMemberId()}
+
 	view := s.meter.authn.backend.AuthView()
 	for _, c := range callers {
 		u := usageOf(c.Counts)
@@ -147,6 +148,7 @@ func (s *sharesService) Usage(context.Context, *conclavepb.UsageRequest) (*concl
 		}
 		resp.Callers = append(resp.Callers, u)
 	}
+
 	for _, p := range prefixes {
 		u := usageOf(p.Counts)
 		u.Prefix = []byte(p.Of)

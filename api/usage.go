@@ -127,11 +127,13 @@ func (s *streamUsage) sent(ctx context.Context, resp any) {
 	if s == nil {
 		return
 	}
+
 	if r, ok := resp.(*pb.WatchResponse); ok && r.GetCreated() && !r.GetCanceled() { // its token was checked just now
 		if known, err := s.meter.authn.authenticateLongLived(ctx); err == nil {
 			s.caller = s.meter.authn.caller(known)
 		}
 	}
+
 	if n := payloadSize(resp, nil); n > 0 {
 		now := time.Now()
 		counts := shares.Counts{BytesOut: uint64(n)}

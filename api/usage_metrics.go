@@ -74,6 +74,7 @@ func (m *usageMetrics) limits() map[string]enforced {
 func (m *usageMetrics) callers() map[string]shares.Counts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	list, _ := m.meter.usage.Top()
 	shown := make(map[string]shares.Counts)
 	seen := make(map[shares.Caller]shares.Counts)
@@ -87,6 +88,7 @@ func (m *usageMetrics) callers() map[string]shares.Counts {
 			own = own.Plus(c.Since(m.seen[c.Of]))
 		}
 	}
+
 	m.others = m.others.Plus(all.Since(m.all).Since(own))
 	m.all = all
 	m.seen = seen

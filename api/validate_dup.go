@@ -50,6 +50,7 @@ func branchWrites(ops []*pb.RequestOp) ([]write, error) {
 			}
 		}
 	}
+
 	slices.SortFunc(own, func(a, b write) int { return order(&a, &b) })
 	ws := merge(mergeAll(runs), own)
 	if len(ws) > 1 && collide(ws) {
@@ -80,6 +81,7 @@ func merge(a, b []write) []write {
 	if len(a) < len(b) {
 		a, b = b, a
 	}
+
 	// Merge from the end, into the free space after a. So a short run costs little more than
 	// finding its positions.
 	n := len(a)

@@ -70,9 +70,11 @@ func (s *watchService) Watch(srv pb.Watch_WatchServer) error {
 	defer w.updates.Close()
 	w.out = outbox.New(srv, s.memory, w.account.owner)
 	defer w.out.Close()
+
 	w.authz = newWatchAuthorizer(srv.Context(), s.authn, s.audit, w.updates)
 	s.log.observe(srv.Context(), w.updates)
 	defer s.open.add(w)()
+
 	ctx, cancel := context.WithCancelCause(srv.Context())
 	defer cancel(nil)
 	s.receive.Go(func() {
@@ -82,6 +84,7 @@ func (s *watchService) Watch(srv pb.Watch_WatchServer) error {
 		}
 		close(w.allReceived)
 	})
+
 	err := w.sendAll(ctx)
 	w.cancelAll(ctx, err)
 	switch cause := context.Cause(ctx); {
@@ -102,6 +105,7 @@ func (w *watchStream) receiveAll(ctx context.Context) error {
 	if err := w.backend.Shown(ctx); err != nil {
 		return toGRPC(err)
 	}
+
 	for {
 		r, err := w.Recv()
 		if errors.Is(err, io.EOF) {
@@ -110,6 +114,7 @@ func (w *watchStream) receiveAll(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		if err := w.updates.AwaitCapacity(ctx); err != nil {
 			return err
 		}
@@ -139,6 +144,7 @@ func (w *watchStream) create(ctx context.Context, r *pb.WatchCreateRequest) erro
 		spec.Key = []byte{0}
 		r.Key = spec.Key
 	}
+
 	switch err := w.authz.create(ctx, r, spec, w.account); {
 	case err == nil:
 	case mustRetry(ctx, r, err):
@@ -171,16 +177,19 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 	tick := time.NewTicker(w.notify + rand.N(max(w.notify/10, 1)))
 	defer tick.Stop()
 	feed := watchFeed{updates: w.updates, progress: tick.C, idle: w.out.Unreserve}
+
 	isJSON := jsongateway.CallerOf(w.Context()) != nil
 	var halfClosed <-chan struct{} // nil once it has been seen closed
 	if isJSON {
 		halfClosed = w.allReceived
 	}
+
 	for changed := w.authn.backend.Changed(); ; {
 		u, ok, err := feed.next(ctx, changed, halfClosed)
 		if err != nil {
 			return err
 		}
+
 		changed = w.authn.backend.Changed()
 		w.authz.reauthorize() // after next: its update may be newer than a change of permissions
 		if ok && !w.updates.Lost(u) {
@@ -188,6 +197,7 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 				return err
 			}
 		}
+
 		if !isJSON || !wait.Passed(halfClosed) {
 			continue
 		}
@@ -206,10 +216,12 @@ func (w *watchStream) sendUpdate(ctx context.Context, u *kv.Update) error {
 	start := time.Now()
 	w.sending.Store(start.UnixNano())
 	defer w.sending.Store(0)
+
 	resp := &w.response
 	defer resp.Reset() // releases the events
 	resp.Header = w.backend.Header(u.Rev)
 	resp.WatchId = u.ID
+
 	switch u.Kind {
 	case kv.Created:
 		resp.Created = true
@@ -232,6 +244,7 @@ func (w *watchStream) sendUpdate(ctx context.Context, u *kv.Update) error {
 		w.times.progress.Observe(time.Since(start).Seconds())
 		return err
 	}
+
 	err := w.out.Send(resp)
 	w.times.control.Observe(time.Since(start).Seconds())
 	return err

@@ -49,8 +49,10 @@ func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, 
 		}
 		ctx = known
 	}
+
 	spec.Owner = auth.FromContext(ctx)
 	spec.Made = time.Now().UnixNano()
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	id, err := w.updates.Create(r.GetWatchId(), spec)
@@ -58,6 +60,7 @@ func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, 
 		account.remove(cost)
 		return err
 	}
+
 	created := kv.WatchReport{ID: id, Key: string(spec.Key), End: string(spec.End), Owner: spec.Owner}
 	if err := w.checkStillAllowed(created, w.authn.backend.AuthView()); err != nil { // permissions have changed since authorize
 		w.cancelWatch(created, err)

@@ -166,6 +166,7 @@ func (w *watchStream) cancelAll(ctx context.Context, err error) {
 	default: // the client ended the stream, or disconnected
 		return
 	}
+
 	for r := range w.updates.Watches() {
 		w.log.cancel(ctx, cause, r, 0, err)
 	}

@@ -23,6 +23,7 @@ func (w *watchStream) sendEvents(ctx context.Context, resp *pb.WatchResponse, u 
 		return err
 	}
 	defer w.out.Unreserve()
+
 	switch {
 	case u.Fragment && size >= w.fragment:
 		err = w.sendFragments(resp, u)
@@ -34,6 +35,7 @@ func (w *watchStream) sendEvents(ctx context.Context, resp *pb.WatchResponse, u 
 	if errors.Is(err, kv.ErrCompacted) || errors.Is(err, kv.ErrLost) { // the next update cancels the watch
 		return nil
 	}
+
 	w.times.sent(events, time.Since(start))
 	return err
 }
@@ -68,6 +70,7 @@ func (w *watchStream) sendLong(resp *pb.WatchResponse, u *kv.Update, size int) e
 func (w *watchStream) sendFragments(resp *pb.WatchResponse, u *kv.Update) error {
 	m := outbox.NewMessage(w.fragment + responseFraming)
 	resp.Fragment = true
+
 	err := u.Each(func(e *kv.Event) error {
 		size := e.FieldSize(fieldEvents)
 		if u.PrevKV {
@@ -87,6 +90,7 @@ func (w *watchStream) sendFragments(resp *pb.WatchResponse, u *kv.Update) error 
 	if err != nil {
 		return err
 	}
+
 	resp.Fragment = false
 	if err := m.Append(resp); err != nil {
 		return err

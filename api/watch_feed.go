@@ -30,6 +30,7 @@ func (f *watchFeed) next(ctx context.Context, changed, halfClosed <-chan struct{
 		} else {
 			f.throttle.left = 0
 		}
+
 		if f.idle != nil {
 			f.idle()
 		}
@@ -94,6 +95,7 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 		c.left--
 		return 0
 	}
+
 	due := c.due
 	c.due = time.Time{}
 	if ready < throttleWatches {
@@ -103,10 +105,12 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 		c.due = next
 		return next.Sub(now)
 	}
+
 	if !due.IsZero() {
 		late := min(max(0, now.Sub(due)-timerSlack), maxLate)
 		c.late += (late - c.late) / lateRounds
 	}
+
 	c.began = now
 	c.left = ready - 1
 	c.waited = !due.IsZero()

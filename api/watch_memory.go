@@ -114,6 +114,7 @@ func (w *watchStream) reserve(ctx context.Context, u *kv.Update, cost int64) (ok
 		// More events may have come by then. Without room for them, the stream would lose its turn.
 		err = w.out.Reserve(ctx, 2*cost)
 	}
+
 	if errors.Is(err, budget.ErrTooLarge) {
 		w.meter.refused(ctx, refusal.Memory)
 		if !w.updates.Lost(*u) { // another watch may have its ID by now

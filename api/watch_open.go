@@ -75,6 +75,7 @@ func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport 
 			if slow {
 				out.Slow++
 			}
+
 			if !slow && !all {
 				continue
 			}
@@ -84,6 +85,7 @@ func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport 
 			}
 		}
 	}
+
 	out.LeftOut += cutWatches(out)
 	return out
 }

@@ -26,6 +26,7 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 	if !v.enabled {
 		return nil
 	}
+
 	r, ok := rules[method]
 	switch {
 	case !ok:
@@ -35,6 +36,7 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 	case id == nil:
 		return ErrUserEmpty
 	}
+
 	u := v.User(id.User)
 	switch {
 	case u == nil && r.who == administrator:
@@ -50,6 +52,7 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 	case r.may == nil:
 		return nil
 	}
+
 	if !r.may(access{view: v, user: u, leases: leases}, req) {
 		return ErrPermissionDenied
 	}

@@ -21,6 +21,7 @@ func Explain(roles map[string][]*authpb.Permission, write bool, key, end []byte)
 	if _, ok := roles[Root]; ok {
 		return []Reason{{Root, rootPermissions[0]}}
 	}
+
 	want := authpb.Permission_READ
 	if write {
 		want = authpb.Permission_WRITE
@@ -33,6 +34,7 @@ func Explain(roles map[string][]*authpb.Permission, write bool, key, end []byte)
 			}
 		}
 	}
+
 	slices.SortFunc(all, func(a, b Reason) int { // the result does not depend on the map's order
 		return cmp.Or(cmp.Compare(string(a.Permission.GetKey()), string(b.Permission.GetKey())), cmp.Compare(a.Role, b.Role))
 	})
@@ -55,6 +57,7 @@ func cover(all []Reason, s span) []Reason {
 				reach = p.hi
 			}
 		}
+
 		if best < 0 {
 			return nil
 		}

@@ -78,6 +78,7 @@ func (c *Changes) WriteUpTo(tx *bbolt.Tx, last *Changes) error {
 			return err
 		}
 	}
+
 	var errs []error
 	put := func(key, value []byte) error { return digest.Put(tx, bucketAuth, key, value) }
 	if c.settings {
@@ -90,6 +91,7 @@ func (c *Changes) WriteUpTo(tx *bbolt.Tx, last *Changes) error {
 	if c.swept {
 		errs = append(errs, put(keySwept, number(uint64(c.view.swept))))
 	}
+
 	for name, u := range c.users {
 		errs = append(errs, writeRecord(tx, bucketUsers, []byte(name), u != nil, u.encode))
 	}

@@ -19,6 +19,7 @@ import (
 func (s *Store) Import(r *conclavepb.FollowUsers) error {
 	now := s.Current()
 	next := &View{enabled: r.GetEnabled(), revision: max(r.GetRevision(), now.revision), floor: now.floor}
+
 	for _, value := range r.GetRoles() {
 		if err := next.importRecord(value, new(authpb.Role), next.loadRole); err != nil {
 			return err
@@ -29,6 +30,7 @@ func (s *Store) Import(r *conclavepb.FollowUsers) error {
 			role.changed = old.changed
 		}
 	}
+
 	for _, value := range r.GetUsers() {
 		if err := next.importRecord(value, new(authpb.User), next.loadUser); err != nil {
 			return err
@@ -42,6 +44,7 @@ func (s *Store) Import(r *conclavepb.FollowUsers) error {
 			}
 		}
 	}
+
 	s.replace(next)
 	return nil
 }
@@ -66,6 +69,7 @@ func (s *Store) replace(next *View) {
 		next.floor = next.revision
 		s.dropTokens(func(Token) bool { return true })
 	}
+
 	for name, old := range now.users.All() {
 		if u := next.User(name); u == nil || u.credential != old.credential {
 			s.dropUser(name)
@@ -75,12 +79,14 @@ func (s *Store) replace(next *View) {
 			s.changes.users[name] = nil
 		}
 	}
+
 	d := s.openDraft()
 	for name := range now.roles.All() {
 		if next.Role(name) == nil {
 			s.changes.roles[name] = nil
 		}
 	}
+
 	d.enabled = next.enabled
 	d.revision = next.revision
 	d.floor = next.floor
@@ -91,6 +97,7 @@ func (s *Store) replace(next *View) {
 		d.derive(u)
 		s.changes.size += len(u.name) + len(u.password) + recordBytes
 	}
+
 	s.changes.settings = true
 	maps.Insert(s.changes.users, d.users.All())
 	maps.Insert(s.changes.roles, d.roles.All())
@@ -105,6 +112,7 @@ func UsersIn(tx *bbolt.Tx) *conclavepb.FollowUsers {
 			r.Revision = binary.BigEndian.Uint64(v)
 		}
 	}
+
 	for _, l := range []struct {
 		bucket []byte
 		to     *[][]byte

@@ -23,6 +23,7 @@ func quotaOf(right string) *conclavepb.Quota {
 	if len(words) != 5 || words[0] != "issue" || words[3] != "max" {
 		return nil
 	}
+
 	q := &conclavepb.Quota{Profile: words[1], Names: words[2]}
 	n, err := strconv.Atoi(words[4])
 	q.Max = uint32(n)
@@ -30,6 +31,7 @@ func quotaOf(right string) *conclavepb.Quota {
 	if !inRange || right != RightToIssue(q) {
 		return nil
 	}
+
 	name := strings.TrimSuffix(q.Names, "*")
 	if q.Profile == "server" {
 		name = strings.TrimPrefix(q.Names, "*.")
@@ -37,6 +39,7 @@ func quotaOf(right string) *conclavepb.Quota {
 			return nil
 		}
 	}
+
 	otherProfile := q.Profile != "server" && q.Profile != "client"
 	if strings.Contains(name, "*") || otherProfile {
 		return nil

@@ -84,6 +84,7 @@ func (s *Store) SetLimit(r *conclavepb.Limit) error {
 	if err := v.checkSubject(r.GetSubject()); err != nil {
 		return err
 	}
+
 	list := slices.Clone(v.limits.All())
 	i, found := slices.BinarySearchFunc(list, subjectKey(r.GetSubject()), compareLimits)
 	switch {
@@ -94,6 +95,7 @@ func (s *Store) SetLimit(r *conclavepb.Limit) error {
 	default:
 		list = slices.Insert(list, i, r)
 	}
+
 	s.putLimits(list, r.GetSubject(), r)
 	return nil
 }

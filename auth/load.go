@@ -33,6 +33,7 @@ func Open(tx *bbolt.Tx) (*Store, error) {
 			}
 		}
 	}
+
 	s := &Store{view: v, tokensOf: make(map[string][]TokenHash)}
 	for _, l := range []struct {
 		bucket []byte
@@ -42,6 +43,7 @@ func Open(tx *bbolt.Tx) (*Store, error) {
 		if b == nil {
 			continue
 		}
+
 		err := b.ForEach(func(k, value []byte) error {
 			if err := l.load(k, value); err != nil {
 				return fmt.Errorf("%w: bucket %s, key %q: %w", errCorrupt, l.bucket, k, err)

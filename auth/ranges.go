@@ -73,6 +73,7 @@ func (r ranges) contain(key, end []byte) bool {
 	if n == 0 {
 		return false
 	}
+
 	hi := r[n-1].hi
 	switch {
 	case hi == "":

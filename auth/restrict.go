@@ -20,6 +20,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 	if next.enabled && !now.enabled {
 		note("authentication stays enabled")
 	}
+
 	for _, name := range now.Roles() {
 		if later.Role(name) == nil {
 			note("role %q stays deleted", name)
@@ -27,6 +28,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 			next.roles.Set(name, now.Role(name).within(later.Role(name), note))
 		}
 	}
+
 	for _, name := range now.Users() {
 		if later.User(name) == nil {
 			if name != Root || !next.enabled {
@@ -34,11 +36,13 @@ func (s *Store) Restrict(later *View) (changes []string) {
 			}
 			continue
 		}
+
 		u := *later.User(name)
 		old := now.User(name)
 		if !bytes.Equal(u.password, old.password) {
 			note("user %q keeps the newer password", name)
 		}
+
 		u.roles = slices.DeleteFunc(slices.Clone(old.roles), func(role string) bool {
 			indispensable := next.enabled && name == Root && role == Root
 			revoked := !slices.Contains(later.User(name).roles, role) && !indispensable
@@ -49,6 +53,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 		})
 		next.setUser(&u)
 	}
+
 	if root := next.User(Root); next.enabled && (root == nil || !slices.Contains(root.roles, Root)) {
 		source := later
 		if later.User(Root) == nil {
@@ -59,6 +64,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 		u.roles = []string{Root}
 		next.setUser(&u)
 	}
+
 	s.replace(next)
 	return changes
 }
@@ -98,6 +104,7 @@ func (r *Role) within(later *Role, note func(string, ...any)) *Role {
 		}
 	}
 	next.grant = grantOf(next.perms)
+
 	for _, p := range later.perms {
 		if r.grant.allows(p) && !next.grant.allows(p) {
 			next.perms = append(slices.DeleteFunc(next.perms, func(o *authpb.Permission) bool { return sameRange(o, p.GetKey(), p.GetRangeEnd()) }), p)
@@ -105,6 +112,7 @@ func (r *Role) within(later *Role, note func(string, ...any)) *Role {
 		}
 	}
 	slices.SortStableFunc(next.perms, byKey)
+
 	for _, right := range later.privileges {
 		if slices.ContainsFunc(r.privileges, func(old string) bool { return old == right || Replaces(right, old) }) {
 			next.privileges = append(next.privileges, right)

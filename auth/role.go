@@ -57,6 +57,7 @@ func (s *Store) RoleGrantPermission(r *pb.AuthRoleGrantPermissionRequest) error 
 	if role == nil {
 		return ErrRoleNotFound
 	}
+
 	next := *role
 	next.perms = slices.Clone(role.perms)
 	perm := &authpb.Permission{PermType: p.GetPermType(), Key: p.GetKey(), RangeEnd: p.GetRangeEnd()}
@@ -66,6 +67,7 @@ func (s *Store) RoleGrantPermission(r *pb.AuthRoleGrantPermissionRequest) error 
 	} else {
 		next.insert(perm)
 	}
+
 	next.changed = s.advance().revision
 	s.putRole(&next)
 	return nil

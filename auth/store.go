@@ -156,6 +156,7 @@ func (s *Store) UserAdd(r *pb.AuthUserAddRequest) error {
 	if s.Current().User(r.GetName()) != nil {
 		return ErrUserExists
 	}
+
 	u := &User{name: r.GetName(), options: cmp.Or(r.GetOptions(), &authpb.UserAddOptions{})}
 	if u.HasPassword() {
 		hash, err := base64.StdEncoding.DecodeString(r.GetHashedPassword())
@@ -164,6 +165,7 @@ func (s *Store) UserAdd(r *pb.AuthUserAddRequest) error {
 		}
 		u.password = hash
 	}
+
 	u.credential = s.advance().revision
 	u.changed = u.credential
 	s.putUser(u)
@@ -194,6 +196,7 @@ func (s *Store) UserChangePassword(r *pb.AuthUserChangePasswordRequest) error {
 	if u == nil {
 		return ErrUserNotFound
 	}
+
 	next := *u
 	next.password = nil
 	if u.HasPassword() {
@@ -203,6 +206,7 @@ func (s *Store) UserChangePassword(r *pb.AuthUserChangePasswordRequest) error {
 		}
 		next.password = hash
 	}
+
 	next.credential = s.advance().revision
 	next.changed = next.credential
 	s.putUser(&next)

@@ -133,11 +133,13 @@ func (v *View) indexRoles(user string, roles []string) {
 	if u := v.User(user); u != nil {
 		before = u.roles
 	}
+
 	for _, role := range missingFrom(before, roles) {
 		users := v.usersOf.Get(role)
 		users.Set(user, struct{}{})
 		v.usersOf.Set(role, users)
 	}
+
 	for _, role := range missingFrom(roles, before) {
 		users := v.usersOf.Get(role)
 		users.Delete(user)

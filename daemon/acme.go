@@ -22,10 +22,12 @@ func (sec *security) orderCertificate() error {
 	if a.Directory == "" {
 		return nil
 	}
+
 	o := acme.Options{
 		Directory: a.Directory, CAFile: a.CAFile, Email: a.Email, EABFile: a.EABFile, Challenge: a.Challenge, Listen: config.ChallengeAddr(a),
 		Dir: filepath.Join(sec.host.Dir.Path, "acme"), Now: sec.host.Now, Log: sec.log,
 	}
+
 	if len(a.Hosts) == 0 {
 		a.Hosts = certificate.HostsOf(sec.host.ID.ClientURLs...)
 	}
@@ -37,9 +39,11 @@ func (sec *security) orderCertificate() error {
 	if len(o.Hosts) == 0 {
 		return errors.New("--acme-directory: no host name for the certificate; set --acme-hosts, or use a host name in --advertise-client-urls")
 	}
+
 	if err := sec.checkChallengePort(o.Listen); err != nil {
 		return err
 	}
+
 	cert, err := acme.New(o)
 	if err != nil {
 		return err

@@ -79,10 +79,12 @@ func (sec *security) certificateUser() func(*x509.Certificate) string {
 	if sec.renewer == nil && !sec.host.Config.ClientTLS.ClientCertAuth {
 		return nil
 	}
+
 	user := token.CertificateUser(cmp.Or(sec.host.Config.ClientCertUser, config.DefaultClientCertUser))
 	if sec.renewer == nil {
 		return user
 	}
+
 	return func(cert *x509.Certificate) string {
 		if !sec.oldClients.IsBuiltIn(cert) {
 			if sec.oldClients.OldCANamesUsers() {
@@ -90,6 +92,7 @@ func (sec *security) certificateUser() func(*x509.Certificate) string {
 			}
 			return ""
 		}
+
 		if !sec.renewer.Names(cert) {
 			return "" // it was issued to an earlier user with this name, or its login rule no longer applies
 		}

@@ -98,6 +98,7 @@ func (sec *security) finishAdoption(ctx context.Context) {
 	if !sec.host.Adopting() && !sec.host.OldPeersClosed() {
 		return
 	}
+
 	for changed := sec.member.Changed(); sec.member.View().Ledger.Trust() == nil; changed = sec.member.Changed() {
 		select {
 		case <-changed:
@@ -105,11 +106,13 @@ func (sec *security) finishAdoption(ctx context.Context) {
 			return
 		}
 	}
+
 	// The transport is still open only if version 0.4.0 or older has converted the other members.
 	if err := sec.closeOldPeers(); err != nil {
 		sec.fail(err)
 		return
 	}
+
 	select {
 	case <-sec.ready: // the member table is up to date
 		sec.mover.publishTLS(ctx)

@@ -39,6 +39,7 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+
 	id := rep.host.Recorded()
 	answer := start.Answer{
 		Status: rep.consent, Cluster: id.Cluster(), Member: id.MemberID, Starts: rep.host.ID.Starts, Copies: rep.gate.rejections(),
@@ -50,9 +51,11 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 		answer.Record = rep.candidate.Record()
 		answer.Revocable = rep.candidate.Revocable()
 	}
+
 	for _, e := range rep.listMembers() {
 		answer.Members = append(answer.Members, bootstrap.Member{ID: e.ID, Name: e.Name, PeerURLs: e.PeerURLs})
 	}
+
 	if m := rep.running.Load(); m != nil && (req.Incarnation == "" || req.Incarnation == answer.Incarnation) {
 		answer.Removed = m.View().Members.Removed(req.Member)
 		answer.Leader = rep.leaderView(r.Context(), m, req)
@@ -63,6 +66,7 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 			answer.Waiting, answer.Standby = rep.admit(m, r, *req.Join)
 		}
 	}
+
 	host.WriteAnswer(w, answer)
 }
 

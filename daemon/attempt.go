@@ -165,6 +165,7 @@ func (a *attempt) start(ctx context.Context) error {
 	logged := map[string]bool{}
 	a.status.diagnose = func(ctx context.Context) { a.runDoctor(ctx, logged) }
 	a.work.Go(func() { a.status.logUntil(ctx, a.ready, a.log) })
+
 	for _, step := range []struct {
 		waitsFor string
 		run      func(context.Context) error
@@ -220,6 +221,7 @@ func (a *attempt) next(err error) *handover {
 	case h.ID.Joining, errors.As(err, new(start.Problem)), a.step.Action == start.Restore && !errors.Is(err, join.ErrClusterExists):
 		return nil
 	}
+
 	// The other founders refused this host. Decide again: they may already be a cluster that expects it under
 	// another ID.
 	return &handover{refusal: err, plan: h.ID.Plan()}
@@ -251,6 +253,7 @@ func (a *attempt) leader() uint64 {
 func (a *attempt) orFatal(ctx context.Context, step func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	stop := make(chan struct{})
 	done := make(chan struct{})
 	go func() {
@@ -261,9 +264,11 @@ func (a *attempt) orFatal(ctx context.Context, step func(context.Context) error)
 		case <-stop:
 		}
 	}()
+
 	err := a.interruptible(ctx, step)
 	close(stop)
 	<-done
+
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
 		return cause
 	}

@@ -107,6 +107,7 @@ func (b *backups) setUp() error {
 	if o.Dir, err = filepath.Abs(b.host.Dir.BackupPath()); err != nil { // the log names the files there
 		return err
 	}
+
 	o.Cluster = b.host.ID.ClusterID
 	o.ID = b.host.ID.MemberID
 	o.Now = b.host.Now
@@ -116,6 +117,7 @@ func (b *backups) setUp() error {
 	if err != nil {
 		return err
 	}
+
 	if !o.Own {
 		b.source.mesh.Handle(kindBackup, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
 			g, err := decodeBackup(payload)
@@ -125,8 +127,10 @@ func (b *backups) setUp() error {
 			return proto.Marshal(encodeBackup(keeper.Heard(g)))
 		})
 	}
+
 	b.reportBackups(keeper, o)
 	b.serveTake(keeper, o.Own)
+
 	b.runBackups(b.scheduling, keeper.Run)
 	b.runBackups(b.scheduling, func(ctx context.Context) {
 		backUpLosses(ctx, b.lostValues, func() { _, _ = keeper.Take(ctx) }) // the keeper logs a failure, and retries

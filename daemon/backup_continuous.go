@@ -27,11 +27,13 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	if err != nil || !listable {
 		return backup.New(o), err
 	}
+
 	tracking := branch.TrackerOptions{Store: store, Member: source, Cluster: o.Cluster, ID: o.ID, Origin: b.host.Recorded().Origin, Now: o.Now, Log: b.log}
 	if !b.host.Config.BackupContinuous {
 		o.Member = trackedSource{source, branch.NewTracker(tracking)}
 		return backup.New(o), nil
 	}
+
 	log := &segmentSource{}
 	s := shipper.New(shipper.Options{
 		Store: store, Member: log, Own: o.Own, MaxLoss: config.BackupMaxLoss(b.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
@@ -42,6 +44,7 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	log.trackedSource = trackedSource{source, branch.NewTracker(tracking)}
 	o.Member = continuedSource{log.trackedSource, s}
 	log.keeper = backup.New(o)
+
 	if !o.Own {
 		b.source.mesh.Handle(kindSegments, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
 			var p shipper.Progress
@@ -51,6 +54,7 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 			return binary.Append(nil, binary.BigEndian, s.Heard(p))
 		})
 	}
+
 	b.shipper.Store(s)
 	b.registerShipper(s)
 	// It runs until the client port is closed, so that its last segment has all changes.

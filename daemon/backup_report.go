@@ -31,10 +31,12 @@ func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 					"so it would bring back the old state: remove --restore-from"
 			}
 		}
+
 		r.Keep = cmp.Or(b.host.Config.BackupKeep, backup.DefaultKeep)
 		r.Continuous = b.continuousReport(s.Last.Name)
 		return r
 	})
+
 	b.registerBackups(keeper, o.Every)
 }
 
@@ -55,11 +57,13 @@ func backupReport(s backup.Stats, o backup.Options) *conclavepb.BackupReport {
 	if s.Failure == "" {
 		s.Waiting = "" // report the local snapshot file only if its upload has failed
 	}
+
 	r := &conclavepb.BackupReport{
 		EverySeconds: o.Every.Seconds(), Own: o.Own, Newest: s.Newest(), AgeSeconds: -1, Failure: s.Failure,
 		RetentionFailure: s.RetentionFailure, RetentionWarning: s.RetentionWarning, Conflict: s.Conflict, Others: s.Others,
 		EncryptedTo: cmp.Or(strings.Join(o.PublicKeys(), ","), "none"), Stored: &conclavepb.StoredBackup{},
 	}
+
 	if at := s.NewestAt(); !at.IsZero() {
 		r.AgeSeconds = time.Since(at).Seconds()
 	}
@@ -83,6 +87,7 @@ func restorableMetrics(report func() *conclavepb.RaftReport) prometheus.Collecto
 		gauge := func(name, help string, value float64, labels prometheus.Labels) {
 			out <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, labels), prometheus.GaugeValue, value)
 		}
+
 		var revision, at, confirmed float64
 		if p := a.Point; p != nil {
 			revision = float64(p.Revision)
@@ -91,6 +96,7 @@ func restorableMetrics(report func() *conclavepb.RaftReport) prometheus.Collecto
 				confirmed = float64(time.Now().Add(-p.Confirmed).Unix())
 			}
 		}
+
 		const standby = " It is 0 on members that do not take the backups."
 		gauge("conclave_backup_restorable_revision", "Newest revision that can be restored from the backups, or 0 if there is none."+standby, revision, nil)
 		gauge("conclave_backup_restorable_timestamp_seconds", "Unix time up to which the backups have all changes, or 0 if there is no backup."+standby, at, nil)

@@ -23,6 +23,7 @@ func (b *backups) serveTake(keeper *backup.Keeper, own bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(b.scheduling, cancel)()
+
 		g, err := keeper.Take(ctx)
 		if err != nil && b.scheduling.Err() != nil {
 			return nil, member.ErrStopped
@@ -31,6 +32,7 @@ func (b *backups) serveTake(keeper *backup.Keeper, own bool) {
 		}
 		return &conclavepb.TakeBackupResponse{Name: g.Name.String(), Revision: g.Name.Revision, Bytes: g.Size}, nil
 	}
+
 	b.source.mesh.Handle(kindTakeBackup, func(ctx context.Context, _ uint64, _ []byte) ([]byte, error) {
 		r, err := here(ctx)
 		if err != nil {
@@ -38,9 +40,11 @@ func (b *backups) serveTake(keeper *backup.Keeper, own bool) {
 		}
 		return proto.Marshal(r)
 	})
+
 	take := func(ctx context.Context) (*conclavepb.TakeBackupResponse, error) {
 		ctx, cancel := context.WithTimeout(ctx, takeTimeout)
 		defer cancel()
+
 		leader := b.source.member.Leader()
 		switch {
 		case own || leader == b.host.ID.MemberID:
@@ -48,6 +52,7 @@ func (b *backups) serveTake(keeper *backup.Keeper, own bool) {
 		case leader == 0:
 			return nil, member.ErrNoLeader
 		}
+
 		answer, err := b.source.mesh.Call(ctx, leader, kindTakeBackup, nil)
 		if failed, ok := errors.AsType[*mesh.CallError](err); ok && failed.Code == mesh.CodeNoHandler {
 			return nil, errors.New("the leader has no --backup-to, or runs a version that cannot take a backup on request")

@@ -20,6 +20,7 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 	a.onClose("data directory", a.closing("data directory", h.Dir.Close))
 	a.status.publishTo(h.Dir.Publish)
 	a.onClose("data directory", func() { a.status.publishTo(nil) })
+
 	if _, err := h.Dir.ResumeRecovery(a.log); err != nil {
 		return err
 	}
@@ -29,12 +30,14 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 	if err := h.CheckAdoption(); err != nil {
 		return err
 	}
+
 	if start.Local(h.Evidence()).Action == start.TakeOver {
 		a.status.setWaiting("the takeover from etcd")
 		if err := h.TakeOver(ctx, host.TakeOverOptions{Listen: a.listenForPeers, Waiting: a.status.setMissing}); err != nil {
 			return err
 		}
 	}
+
 	if h.Config.RestoreFrom != "" {
 		if err := h.Dir.AbortStaged(); err != nil {
 			return err
@@ -43,10 +46,12 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 	if err := h.Load(); err != nil {
 		return err
 	}
+
 	if err := a.repairer.repairFiles(); err != nil {
 		// Readers use the intact copy, and fail themselves if there is none.
 		a.log.Warn().Err(err).Msg("cannot verify or repair a file of the data directory")
 	}
+
 	if h.Config.ForceNewCluster {
 		return recovery.Force(ctx, h)
 	}
@@ -128,17 +133,20 @@ func (a *attempt) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if a.from.damage != nil {
 		e.Dir.Content = start.Damaged
 	}
 	if step := start.Decide(e); step.Action == start.Refuse {
 		return a.refuse(step)
 	}
+
 	if err := a.host.RecordRejection("", nil); err != nil {
 		return err
 	}
 	e.Dir.RejectedAs, e.Discovery, e.Peers = "", start.Discovery{}, nil // the watcher acts on the peers' other reports, such as a removal
 	a.step.Step = start.Decide(e)
+
 	if a.host.Config.RestoreFrom != "" && !a.host.Restored() {
 		a.log.Info().Str("data-dir", a.host.Dir.Path).Msg("ignoring --restore-from: the data directory already has a member")
 	}

@@ -55,15 +55,18 @@ func (a *attempt) maintainZone() {
 	if a.dns == nil {
 		return
 	}
+
 	z := memberZone{attempt: a, last: make(map[string][]netip.Addr)}
 	z.resolveMembers()
 	again := time.Tick(resolveInterval)
 	ready := a.ready
 	var published []dnssrv.Record
+
 	for warned := ""; ; {
 		changed := a.member.Changed()
 		leader := a.member.LeaderChanged()
 		links := a.mesh.Changed()
+
 		records, missing := z.records()
 		if missing != "" && missing != warned {
 			a.log.Warn().Str("reason", missing).Msg("DNS zone has no peer records")
@@ -75,6 +78,7 @@ func (a *attempt) maintainZone() {
 			}
 			published = records
 		}
+
 		select {
 		case <-changed:
 		case <-leader:
@@ -117,6 +121,7 @@ func (z *memberZone) records() (records []dnssrv.Record, missing string) {
 	if len(table) == 0 {
 		return []dnssrv.Record{{Host: z.host.Config.DNSDomain, Unknown: true}}, ""
 	}
+
 	z.links = z.mesh.Peers()
 	z.until = time.Now().Add(resolveTimeout)
 	var members []dnssrv.Member
@@ -127,6 +132,7 @@ func (z *memberZone) records() (records []dnssrv.Record, missing string) {
 		}
 		members = append(members, entry)
 	}
+
 	records, missing = dnssrv.Layout(z.host.Config.DNSDomain, members, z.find)
 	if name := z.host.Config.DiscoverySRVName; name != "" { // clients without the name are served too
 		records = append(records, slices.DeleteFunc(dnssrv.Named(records, name), func(r dnssrv.Record) bool { return r.Service == "" })...)
@@ -135,6 +141,7 @@ func (z *memberZone) records() (records []dnssrv.Record, missing string) {
 		records = slices.DeleteFunc(records, func(r dnssrv.Record) bool { return r.Service != "" })
 		records = append(records, dnssrv.Record{Host: "_tcp." + z.host.Config.DNSDomain, Unknown: true})
 	}
+
 	at, _ := dnssrv.ParseListen(z.host.Config.ListenDNS) // Validate has checked it
 	return append(records, NameServer(at, z.host.Config.DNSDomain)...), missing
 }

@@ -77,10 +77,12 @@ func (sec *security) checkEviction(r *conclavepb.EvictRequest) error {
 			return err
 		}
 	}
+
 	countsForQuorum := listed && votes(target) && !certified.GetEvicted()
 	if !countsForQuorum || target.ID == sec.host.ID.MemberID {
 		return nil
 	}
+
 	peers := sec.mesh.Peers()
 	voters, remaining := 0, 0
 	var down []string
@@ -97,6 +99,7 @@ func (sec *security) checkEviction(r *conclavepb.EvictRequest) error {
 			down = append(down, sec.memberLabel(m.ID))
 		}
 	}
+
 	switch {
 	case 2*remaining < voters:
 		return fmt.Errorf("%w: the eviction would lose the quorum; first start these members, or remove those that are lost: %s",

@@ -31,6 +31,7 @@ func (sec *security) watchExpiry() {
 	if sec.settings == nil {
 		return
 	}
+
 	now := sec.host.Now
 	sec.work.Go(func() {
 		logged := make(map[string]time.Time) // by serial number
@@ -46,6 +47,7 @@ func (sec *security) watchExpiry() {
 				sec.log.Warn().Str("cn", cert.Subject.CommonName).Str("serial", serial).Bool("ca", cert.IsCA).Time("not-after", cert.NotAfter).
 					Msg("a certificate used by this member expires soon and has not been renewed")
 			}
+
 			select {
 			case <-sec.ctx.Done():
 				return
@@ -77,6 +79,7 @@ func (c expiryCollector) Collect(out chan<- prometheus.Metric) {
 	if !ok {
 		return
 	}
+
 	emit := func(what *prometheus.Desc, peer, client time.Time) {
 		for port, end := range map[string]time.Time{"peer": peer, "client": client} {
 			if !end.IsZero() {
@@ -84,6 +87,7 @@ func (c expiryCollector) Collect(out chan<- prometheus.Metric) {
 			}
 		}
 	}
+
 	peer, client := settings.Expiry()
 	emit(certificateExpiryDesc, peer, client)
 	peer, client = settings.CAExpiry()

@@ -53,6 +53,7 @@ func (a *attempt) resolveFirstState(formed bool) (err error) {
 	if a.first.Want != nil {
 		return nil
 	}
+
 	// The process stopped between its first start and the start of the cluster.
 	if !a.host.HasFirstState() {
 		return fmt.Errorf("--data-dir %q was initialized with --first-state or ETCD_ROOT_PASSWORD, and its cluster has not formed yet: pass the same file again, or set the variable", a.host.Dir.Path)

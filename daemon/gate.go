@@ -55,6 +55,7 @@ func (g *gate) authorizePeer(h mesh.Hello) error {
 	if err := g.restorer.checkRestorePeer(h); err != nil {
 		return err
 	}
+
 	i := slices.IndexFunc(g.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From })
 	us, them := datadir.InitialStateOf(g.host.ID.Instance), datadir.InitialStateOf(h.Instance)
 	ours, theirs := us.Hash, them.Hash
@@ -68,12 +69,14 @@ func (g *gate) authorizePeer(h mesh.Hello) error {
 		}
 		return g.checkIncarnation(h)
 	}
+
 	if us.FromEtcd || them.FromEtcd {
 		return g.compareEtcdStates(h)
 	}
 	if g.firstStateDiffers(h) {
 		return g.firstStateError(h)
 	}
+
 	restored := theirs != ""
 	ours = cmp.Or(ours, "started empty")
 	theirs = cmp.Or(theirs, "started empty")
@@ -123,6 +126,7 @@ func (g *gate) checkIncarnation(h mesh.Hello) error {
 	case !founding:
 		return nil
 	}
+
 	err := fmt.Errorf("refusing to form a new cluster: member %s belongs to an existing cluster with the same cluster ID (incarnation %.32q)", g.memberLabel(h.From), h.Incarnation)
 	if !slices.ContainsFunc(g.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From }) {
 		advice := g.rejoinAdvice()

@@ -49,9 +49,11 @@ func (g *gate) awaitMatchingPeers(ctx context.Context) error {
 	if g.host.ID.Added() || g.host.ID.Started {
 		return nil
 	}
+
 	refuses := func(p mesh.PeerStatus) bool {
 		return !connected(p) && errors.Is(p.LastError, mesh.ErrNotMember)
 	}
+
 	report := time.Tick(peerWaitLogInterval)
 	for {
 		changed := g.mesh.Changed()
@@ -60,6 +62,7 @@ func (g *gate) awaitMatchingPeers(ctx context.Context) error {
 		if !g.newerPeers.found() && i < 0 {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-report:

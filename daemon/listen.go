@@ -55,6 +55,7 @@ func (a *attempt) withoutUnavailable(ports api.ListenConfig) api.ListenConfig {
 		*side.urls = slices.DeleteFunc(slices.Clone(*side.urls), func(u url.URL) bool {
 			trial = api.ListenConfig{Listen: ports.Listen}
 			*side.tried = []url.URL{u}
+
 			opened, err := api.Listen(trial)
 			if err != nil {
 				return refusedBySystem(err) && a.doWithoutPort(err) == nil
@@ -97,6 +98,7 @@ func (a *attempt) listenForPeers(ctx context.Context, urls URLs) (all []net.List
 		if config.IsSocket(u) {
 			network, addr = "unix", config.SocketPath(u)
 		}
+
 		ln, err := api.Bind(a.listener(ctx), network, addr)
 		switch {
 		case config.IsSocket(u) && err != nil:
@@ -110,6 +112,7 @@ func (a *attempt) listenForPeers(ctx context.Context, urls URLs) (all []net.List
 		case err != nil:
 			return nil, fmt.Errorf("--listen-peer-urls %s: %w", u.String(), err)
 		}
+
 		if addr, ok := ln.Addr().(*net.TCPAddr); ok && u.Scheme == "http" && !addr.IP.IsLoopback() {
 			a.log.Warn().Stringer("address", addr).Msg("serving peer traffic insecurely; anyone who can reach this port can impersonate a member")
 		}

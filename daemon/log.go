@@ -36,6 +36,7 @@ func (a *attempt) logLeaders() {
 			a.log.Info().Str("previous-leader", hex(last.Leader)).Uint64("term", now.Term).Msg("no leader; writes wait for an election")
 		}
 		last = now
+
 		select {
 		case <-changed:
 		case <-a.ctx.Done():

@@ -36,6 +36,7 @@ func processMetrics(c Config) []prometheus.Collector {
 		}
 		gates.WithLabelValues(g.name, g.stage).Set(value)
 	}
+
 	return []prometheus.Collector{
 		gates,
 		gaugeFunc("os_fd_used", "The number of used file descriptors.", usedFiles),
@@ -55,6 +56,7 @@ func placeholderMetrics() []prometheus.Collector {
 		proxy = "Always 0: this process is not a gRPC proxy."
 		snap  = "Always empty: conclave writes no separate snapshot files."
 	)
+
 	var all []prometheus.Collector
 	counter := func(name, help string) {
 		all = append(all, prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help}))
@@ -69,16 +71,19 @@ func placeholderMetrics() []prometheus.Collector {
 		}
 		all = append(all, c)
 	}
+
 	counter("etcd_debugging_store_expires_total", v2)
 	counter("etcd_debugging_store_watch_requests_total", v2)
 	gauge("etcd_debugging_store_watchers", v2)
 	actions("etcd_debugging_store_reads_total", "getRecursive")
 	actions("etcd_debugging_store_writes_total", "create", "set")
+
 	gauge("etcd_grpc_proxy_cache_hits_total", proxy)
 	gauge("etcd_grpc_proxy_cache_keys_total", proxy)
 	gauge("etcd_grpc_proxy_cache_misses_total", proxy)
 	counter("etcd_grpc_proxy_events_coalescing_total", proxy)
 	gauge("etcd_grpc_proxy_watchers_coalescing_total", proxy)
+
 	for _, name := range []string{
 		"etcd_debugging_snap_save_marshalling_duration_seconds", "etcd_debugging_snap_save_total_duration_seconds", "etcd_snap_fsync_duration_seconds",
 	} {

@@ -68,6 +68,7 @@ func (mv *mover) announceMove(ctx context.Context) error {
 	}
 	mv.log.Info().Strs("from", before).Strs("to", mv.host.ID.PeerURLs).
 		Msg("this member's peer URLs have changed; updating the cluster membership")
+
 	// Members that exchange their addresses each wait for another one to free its own.
 	deadline := time.Now().Add(vacateTimeouts * mv.host.Config.ElectionTimeout)
 	for first := true; ; first = false {
@@ -89,6 +90,7 @@ func (mv *mover) announceMove(ctx context.Context) error {
 			_ = mv.relocate(ctx, before) // fails if another member has taken them; the next start tries again
 			return fmt.Errorf("--initial-advertise-peer-urls %s: another member of the cluster already uses one of these URLs (see conclave member list); specify this member's own URLs", strings.Join(mv.host.ID.PeerURLs, ","))
 		}
+
 		mv.log.Warn().Err(err).Msg("failed to update this member's peer URLs; retrying")
 		if !wait.For(ctx, moveRetryInterval) {
 			return nil
@@ -120,6 +122,7 @@ func (mv *mover) commitMove(ctx context.Context) error {
 	if err := mv.relocate(ctx, mv.host.CurrentURLs(mv.host.ID.PeerURLs)); err != nil {
 		return err
 	}
+
 	return mv.host.Record(func(id *datadir.Identity) {
 		id.PeerURLs = mv.host.ID.PeerURLs
 		id.LeavesPlaintext = mv.host.ID.LeavesPlaintext

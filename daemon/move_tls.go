@@ -62,6 +62,7 @@ func (mv *mover) finishTLSMigration(ctx context.Context) {
 		mv.log.Warn().Strs("peer-urls", self.PeerURLs).
 			Msg("this member accepts only TLS from its peers, but advertises a plaintext peer URL: restart it with the https URL in --initial-advertise-peer-urls")
 	}
+
 	for mv.plainPeers.Load() && ctx.Err() == nil {
 		changed := mv.member.Changed()
 		if slices.ContainsFunc(mv.member.View().Members.All(), func(m fsm.Member) bool { return !config.AllSecure(m.PeerURLs) }) {
@@ -71,6 +72,7 @@ func (mv *mover) finishTLSMigration(ctx context.Context) {
 			}
 			continue
 		}
+
 		mv.plainPeers.Store(false)
 		mv.log.Info().Msg("all members use https for peer traffic; plaintext is now disabled")
 		mv.host.TryRecord(func(id *datadir.Identity) { id.LeavesPlaintext = false },
@@ -87,12 +89,14 @@ func (mv *mover) publishTLS(ctx context.Context) {
 		if config.AllSecure(self.PeerURLs) {
 			return
 		}
+
 		urls := config.SecureURLs(self.PeerURLs)
 		err := mv.relocate(ctx, urls)
 		if err == nil {
 			mv.log.Info().Strs("peer-urls", urls).Msg("updated this member's peer URLs in the cluster")
 			return
 		}
+
 		pause := retry.Next()
 		if pause >= moveRetryInterval { // early failures are normal, because all members do this at the same time
 			mv.log.Warn().Err(err).Msg("failed to update this member's peer URLs; retrying")

@@ -26,16 +26,19 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 	for _, n := range notice.Settings(a.host.Config) {
 		a.post(n)
 	}
+
 	names := a.watchNames()
 	dns := a.watchPeerNames()
 	records := a.watchRecords(names)
 	secret := notice.NewSecret(a.host.Config.ClusterSecretFile, a.host.Dir.Path)
 	a.background(secret.Run)
+
 	return func() []*notice.Notice {
 		all := append(dns.Notices(), a.board.All()...)
 		if !a.isReady() { // the membership and the certificate may be out of date
 			return all
 		}
+
 		if names != nil {
 			all = append(all, names.Notices()...)
 		}
@@ -48,6 +51,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		if a.security.uses != nil {
 			all = append(all, a.security.uses.Notices()...)
 		}
+
 		all = append(all, a.hintNotices(dns)...)
 		all = append(all, secret.Notices()...)
 		all = append(all, notice.ClusterOf(a.machine.View(), a.host.ID).Notices()...)

@@ -75,6 +75,7 @@ func (rep *reporter) overview(ctx context.Context) *conclavepb.OverviewResponse 
 	m := rep.running.Load()
 	entries := m.View().Members.All()
 	reports := queryMembers(ctx, rep, entries, func() doctor.Member { return rep.report(m) }, fetchReport)
+
 	resp := &conclavepb.OverviewResponse{MemberId: hex(rep.host.ID.MemberID), ClusterName: clusterName(rep.host.Config)}
 	own := &conclavepb.RaftReport{ClusterId: hex(rep.host.ID.ClusterID), Incarnation: m.View().Incarnation}
 	for i, e := range entries {
@@ -91,6 +92,7 @@ func (rep *reporter) overview(ctx context.Context) *conclavepb.OverviewResponse 
 			reports[i].Advised = true
 		}
 	}
+
 	resp.Findings = doctor.Findings(ctx, reports)
 	resp.Status = doctor.Summarize(doctor.Observation{Overview: resp, Now: time.Now()})
 	return resp
@@ -138,16 +140,19 @@ func (rep *reporter) memberStats(m *member.Member) *conclavepb.MemberFigures {
 		f.InUse = s.GetDbSizeInUse()
 		f.Quota = s.GetDbSizeQuota()
 	}
+
 	for _, cert := range rep.security.certificatesInUse() {
 		if end := cert.NotAfter.Unix(); !cert.IsCA && (f.CertificateEnds == 0 || end < f.CertificateEnds) {
 			f.CertificateEnds = end
 		}
 	}
+
 	if rep.isReady() { // only then the server exists
 		count, took := rep.server.Writes()
 		f.Writes = count
 		f.WriteSeconds = took.Seconds()
 	}
+
 	if len(rep.host.Config.ListenConsoleURLs) > 0 {
 		f.ConsoleUrls = config.AdvertiseURLs(rep.host.Config.ListenConsoleURLs, config.LocalNetwork()).Strings()
 	}

@@ -40,11 +40,13 @@ func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+
 	w.Header().Set(host.ClusterIDHeader, hex(rep.host.ID.ClusterID))
 	w.Header().Set(host.InstanceHeader, rep.host.ID.Instance)
 	if incarnation := rep.incarnation(); incarnation != "" {
 		w.Header().Set(host.IncarnationHeader, incarnation)
 	}
+
 	var answer any
 	switch r.URL.Path {
 	case "/version":
@@ -87,11 +89,13 @@ func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
+
 	if r.Method != http.MethodGet {
 		w.Header().Set("Allow", http.MethodGet)
 		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
 		return
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(answer)
 }

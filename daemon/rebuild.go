@@ -102,6 +102,7 @@ func (rp *repairer) checkState() (err error) {
 	if !rp.ranBefore {
 		return nil
 	}
+
 	if rp.note, err = rebuild.ReadNote(rp.host.Dir.StatePath()); err != nil {
 		return err
 	}
@@ -109,10 +110,12 @@ func (rp *repairer) checkState() (err error) {
 		rp.unseen = unseen
 		return err
 	}
+
 	missing := rp.host.Dir.CheckState()
 	if missing == nil {
 		return nil
 	}
+
 	log, err := raftstore.Extent(rp.host.Dir.WAL, rp.host.Dir.StatePath())
 	if err != nil || (log.After == 0 && log.Last > 0) {
 		return nil //nolint:nilerr // opening the log reports it
@@ -144,9 +147,11 @@ func (rp *repairer) repair(ctx context.Context) error {
 	if rp.step.Action != start.Repair {
 		return nil
 	}
+
 	stage := rebuild.New(rp.stageOptions())
 	rp.stage.Store(stage)
 	rp.remains.Serve(rp.mesh)
+
 	o := api.Options{Listeners: rp.clients, Registry: rp.registry, Log: rp.log}
 	if s := rp.security.settings; s != nil {
 		o.TLS = s.ClientServer()
@@ -157,6 +162,7 @@ func (rp *repairer) repair(ctx context.Context) error {
 			rp.fail(err)
 		}
 	})
+
 	if err := stage.Run(ctx); err != nil {
 		return err
 	}

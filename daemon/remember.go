@@ -29,6 +29,7 @@ func (a *attempt) rememberCluster() {
 	var members *fsm.Members
 	hadLeader := false
 	ready := a.ready
+
 	for {
 		changed := a.member.Changed()
 		view := a.member.View()
@@ -37,6 +38,7 @@ func (a *attempt) rememberCluster() {
 			hadLeader = true
 			members = nil
 		}
+
 		if !recorded && view.Incarnation != "" {
 			written := a.machine.CommitTwice() == nil // the member gets the same error, and stops
 			a.host.TryRecord(func(id *datadir.Identity) { id.Incarnation, id.StateHasIncarnation = view.Incarnation, written },
@@ -44,6 +46,7 @@ func (a *attempt) rememberCluster() {
 			recorded = true
 			members = nil
 		}
+
 		if view.Level >= fsm.ChecksumLevel && a.host.Recorded().Format < datadir.ChecksumFormat {
 			a.host.TryRecord(func(id *datadir.Identity) { id.Format = datadir.ChecksumFormat },
 				"cannot record the new format in the data directory; retrying")
@@ -54,6 +57,7 @@ func (a *attempt) rememberCluster() {
 		}
 		a.rememberName(view.Members)
 		a.repairer.rememberForRepair(view)
+
 		if path == "" && a.host.OldPeersClosed() { // a pending adoption keeps no host record
 			path = a.host.MembershipPath(a.host.ID.Name)
 		}
@@ -61,6 +65,7 @@ func (a *attempt) rememberCluster() {
 			members = view.Members
 			a.reportRecord(path, a.host.SaveMembership(path, members, hadLeader))
 		}
+
 		select {
 		case <-changed:
 		case <-leaderChanged:

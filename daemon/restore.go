@@ -86,27 +86,32 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 		return err
 	}
 	defer client.Close()
+
 	defer func() {
 		if failed := r.host.Dir.AbortStaged(); failed != nil {
 			err = errors.Join(err, failed)
 		}
 	}()
+
 	r.self = *r.restoring.Load()
 	if r.request, r.invalid = restoreRequest(r.host); !r.request.Time.IsZero() {
 		r.self.Time = r.request.Time.Unix()
 	}
+
 	for logged := ""; ; {
 		r.restoring.Store(new(r.self))
 		next := restore.Decide(r.self, r.askHosts(ctx, client), r.host.Config.RestoreIncarnation != "")
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+
 		waits := next.Action == restore.Wait || (next.Action == restore.List && next.Reason != "")
 		r.missing(next.Reason)
 		if waits && next.Reason != logged && r.self.Phase != restore.Failed {
 			logged = next.Reason
 			r.log.Info().Str("missing", next.Reason).Msg("waiting for the other hosts to restore")
 		}
+
 		if err := r.act(ctx, next, candidate); err != nil {
 			return err
 		}
@@ -143,6 +148,7 @@ func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *jo
 		}
 		return cmp.Or(r.host.Dir.CommitStaged(), fmt.Errorf("the data directory was restored; %w", errAgain))
 	}
+
 	if err != nil {
 		r.failedAt = time.Now()
 		r.self.Phase = restore.Failed

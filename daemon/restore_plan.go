@@ -28,6 +28,7 @@ func restoreRequest(h *host.Host) (r restore.Request, err error) {
 	r.File = config.RestoreFile(c)
 	r.Former = formerCluster(h)
 	r.KeepCAs = func(built restore.Result) (bool, error) { return keepCAs(h, built) }
+
 	if c.RestoreTo != "" {
 		r.Time, r.BadTime = timeline.Parse(c.RestoreTo, h.Now())
 	}
@@ -36,6 +37,7 @@ func restoreRequest(h *host.Host) (r restore.Request, err error) {
 			return r, fmt.Errorf("--restore-key-file: %w", err)
 		}
 	}
+
 	source, err := config.RestoreSource(c)
 	if err != nil {
 		return r, err
@@ -71,6 +73,7 @@ func adviseKey(err error) error {
 func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 	const replace = "pass --restore-cas " + config.RestoreCAsNew + " to replace the CAs, after which all clients need new certificates"
 	const newSecret = "give all hosts a secret from conclave cluster-secret new, and "
+
 	if h.Config.RestoreCAs == config.RestoreCAsNew {
 		if h.HasOtherSecretOf(built.Trust) {
 			return false, errors.New("--cluster-secret-file is not the secret that the cluster had at the end of the backup, so it may have been withdrawn by an eviction or a rotation; " + newSecret + "start again")
@@ -80,6 +83,7 @@ func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 	if h.Config.RestoreCopy && h.Config.RestoreCAs == "" { // its certificates would be valid in the original
 		return false, nil
 	}
+
 	if err := h.CheckSecretOpens(built.Trust); err != nil {
 		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
 			"That is the end of the backup, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
@@ -109,11 +113,13 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 	if err != nil {
 		return nil, nil, adviseKey(err)
 	}
+
 	dir, err := os.MkdirTemp("", "conclave-restore-")
 	if err != nil {
 		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	built, err := plan.Build(ctx, filepath.Join(dir, "db"))
 	if err != nil && built.Trust == nil {
 		return nil, nil, adviseKey(err)
@@ -121,6 +127,7 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 	if err != nil { // only the choice of CAs is missing
 		built.Trust = nil
 	}
+
 	facts, warnings = built.Describe(time.Local)
 	return facts, warnings, err
 }
@@ -150,12 +157,14 @@ func (r *restorer) claimRestore(ctx context.Context) error {
 	if origin := r.host.ID.Origin; from == nil || (origin != nil && origin.Copy) {
 		return nil
 	}
+
 	store, ok, err := config.BackupStore(r.host.Config)
 	if config.Unavailable(err) && r.host.ID.Started {
 		return nil // the backups report it
 	} else if err != nil {
 		return err
 	}
+
 	first := !r.host.ID.Started
 	majority := first && from.ByAgreement() && !r.restoredByAll()
 	if !ok {
@@ -164,6 +173,7 @@ func (r *restorer) claimRestore(ctx context.Context) error {
 		}
 		return nil
 	}
+
 	put := func(ctx context.Context) error {
 		for retry := (wait.Backoff{Min: time.Second, Max: time.Minute}); ; {
 			err := from.Claim.Put(ctx, store)
@@ -176,9 +186,11 @@ func (r *restorer) claimRestore(ctx context.Context) error {
 			}
 		}
 	}
+
 	if majority {
 		return put(ctx)
 	}
+
 	brief, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
 	if !first || from.Claim.Put(brief, store) != nil {

@@ -47,6 +47,7 @@ func (sec *security) loadCertificates(context.Context) error {
 	if sec.sni, err = sec.host.SNITLS(); err != nil {
 		return err
 	}
+
 	if own {
 		hasFiles := sec.host.Config.PeerTLS.Given() || sec.host.Config.ClientTLS.Given()
 		if hasFiles && !sec.host.Config.AdoptCA {
@@ -58,6 +59,7 @@ func (sec *security) loadCertificates(context.Context) error {
 		}
 		return sec.loadOldPeers()
 	}
+
 	if err := sec.orderCertificate(); err != nil {
 		return err
 	}
@@ -73,6 +75,7 @@ func (sec *security) useBuiltInCA() error {
 	if err != nil {
 		return err
 	}
+
 	serverHosts := certificate.HostsOf(slices.Concat(sec.host.ID.ClientURLs, sec.host.ID.PeerURLs, sec.host.Config.ListenClientURLs.Strings(), sec.host.Config.ListenConsoleURLs.Strings())...)
 	if domain := config.SharedDomain(sec.host.Config); domain != "" {
 		serverHosts = append(serverHosts, domain)
@@ -81,6 +84,7 @@ func (sec *security) useBuiltInCA() error {
 		serverHosts = append(append(serverHosts, sec.host.Config.DNSDomain), sec.dnsHosts()...)
 	}
 	serverHosts = append(serverHosts, config.ExtraServerHosts(sec.host.Config, serverHosts)...)
+
 	o.PeerHosts = append(certificate.HostsOf(sec.host.ID.PeerURLs...), sec.dnsHosts()...)
 	o.ServerHosts = serverHosts
 	o.Lifetime = sec.host.Config.CertificateLifetime
@@ -91,6 +95,7 @@ func (sec *security) useBuiltInCA() error {
 		o.RequestJoin = sec.requestJoin
 		o.IsStandby = sec.isSurplus
 	}
+
 	if err := sec.loadOldClients(serverHosts); err != nil {
 		return err
 	}
@@ -99,11 +104,13 @@ func (sec *security) useBuiltInCA() error {
 	}
 	o.Adopting = sec.host.Adopting()
 	o.OldAccess = sec.oldAccess
+
 	renewer, err := pki.NewRenewer(o)
 	if err != nil {
 		return err
 	}
 	sec.settings, sec.renewer = sec.withOldClients(renewer), renewer
+
 	c := sec.host.Config
 	sec.logins = oidc.New(oidc.Options{
 		Cluster: pkiCluster{sec.attempt}, Issue: renewer.Issuer().IssueFor,
@@ -161,10 +168,12 @@ func (sec *security) awaitCertificate(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
+
 	sec.startRenewal()
 	if sec.host.Adopting() {
 		return nil // the client port keeps its old settings until there are CAs
 	}
+
 	for {
 		swapped := r.Swapped()
 		if _, server := r.Expiry(); !server.IsZero() {

@@ -138,17 +138,21 @@ func (a *attempt) awaitReady(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+
 	if err := a.checkRootPassword(); err != nil {
 		return err
 	}
+
 	a.status.setWaiting("the initial corruption check")
 	if err := a.member.CheckAtStart(ctx); err != nil {
 		return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 	}
+
 	a.status.setWaiting("a certificate for the client port")
 	if err := a.security.awaitCertificate(ctx); err != nil {
 		return err
 	}
+
 	pki.ForgetJoined(a.host.Dir.Path)
 	a.markReady()
 	a.security.watchExpiry()
@@ -166,11 +170,13 @@ func (a *attempt) knownToCluster() bool {
 		a.status.setMissing(cmp.Or(a.watcher.waitsFor(), a.unreachablePeers()))
 		return false
 	}
+
 	view := a.member.View()
 	self, ok := view.Members.Get(a.host.ID.MemberID)
 	if ok && self.Name == a.host.ID.Name && view.ClusterVersion != "" {
 		return true
 	}
+
 	if a.first.Want != nil && view.ClusterVersion == "" {
 		a.status.setWaiting("the cluster to apply --first-state")
 		return false

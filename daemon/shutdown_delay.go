@@ -14,10 +14,12 @@ func (a *attempt) runWithDelay(stop context.Context, delay time.Duration) (*hand
 	if delay == 0 {
 		return a.run(stop)
 	}
+
 	var delaying sync.WaitGroup
 	defer delaying.Wait()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(stop))
 	defer cancel()
+
 	log := a.log
 	delaying.Go(func() {
 		defer cancel()
@@ -31,5 +33,6 @@ func (a *attempt) runWithDelay(stop context.Context, delay time.Duration) (*hand
 			wait.For(ctx, delay)
 		}
 	})
+
 	return a.run(ctx)
 }

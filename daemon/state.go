@@ -45,6 +45,7 @@ func (a *attempt) startMesh(context.Context) error {
 			return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 		}
 	}
+
 	a.host.RecordStart()
 	a.gate.claims = claims
 	a.ranBefore = a.host.ID.Started
@@ -53,6 +54,7 @@ func (a *attempt) startMesh(context.Context) error {
 	if restores {
 		a.restorer.restoring.Store(a.restorer.emptyStatus())
 	}
+
 	o := mesh.Config{
 		Self:            a.host.ID.MemberID,
 		ClusterID:       a.host.ID.ClusterID,
@@ -77,16 +79,19 @@ func (a *attempt) startMesh(context.Context) error {
 	a.security.secureMesh(&o)
 	a.mesh = raftstore.NewMesh(o)
 	a.onClose("peer connections", a.mesh.Close)
+
 	a.security.answerJoins()
 	a.security.answerAdoption()
 	a.security.trackCertificates()
 	rebuild.Announce(a.mesh)
 	a.repairer.openRemains()
+
 	removed := a.repairer.formerMembers()
 	a.mesh.KnowRemoved(removed)
 	for _, ln := range a.peers {
 		a.mesh.Serve(ln)
 	}
+
 	peers := make(map[uint64][]string)
 	for _, m := range a.host.ID.Members {
 		if m.ID != a.host.ID.MemberID && !removed(m.ID) && !restores {
@@ -94,6 +99,7 @@ func (a *attempt) startMesh(context.Context) error {
 		}
 	}
 	a.mesh.SetPeers(peers)
+
 	if !restores {
 		a.work.Go(a.watcher.watch)
 	}
@@ -120,6 +126,7 @@ func (a *attempt) openMachine() (*fsm.Machine, error) {
 	if err := a.repairer.checkState(); err != nil {
 		return nil, err
 	}
+
 	machine, err := fsm.Open(fsm.Options{
 		Path: a.host.Dir.StatePath(), Quota: config.StateFileBound(a.host.Config),
 		PruneStep: member.PruneStep(a.host.Config.CompactionBatchLimit), PruneApart: true,
@@ -130,6 +137,7 @@ func (a *attempt) openMachine() (*fsm.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if view := machine.View(); view.Applied == 0 {
 		a.host.RecordRebuild()
 	} else if err := a.host.CheckDatabase(view); err != nil {
@@ -150,6 +158,7 @@ func (a *attempt) recordLogOpened() error {
 func (a *attempt) openState(context.Context) error {
 	a.status.setAdvice("") // the other members have accepted this one
 	a.repairer.opening.Store(a.ranBefore)
+
 	machine, err := a.openMachine()
 	if err != nil {
 		return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
@@ -160,6 +169,7 @@ func (a *attempt) openState(context.Context) error {
 	if err := a.security.checkUnusedCAs(machine.View()); err != nil {
 		return errors.Join(err, machine.Close())
 	}
+
 	a.machine = machine
 	a.checkQuota(machine.Used())
 	a.table.Store(machine)
@@ -169,6 +179,7 @@ func (a *attempt) openState(context.Context) error {
 	a.repairer.opening.Store(true)
 	a.onClose("state file", a.closing("state file", machine.Close))
 	a.mesh.KnowRemoved(func(id uint64) bool { return machine.View().Members.Removed(id) })
+
 	a.member = member.New(a.memberConfig(), a.mesh, machine)
 	a.node, err = raftstore.Open(raftstore.Config{
 		Dir:                    a.host.Dir.WAL,
@@ -202,6 +213,7 @@ func (a *attempt) openState(context.Context) error {
 	}
 	a.onClose("member", a.member.Stop)
 	a.onClose("raft", a.closing("raft", a.node.Close))
+
 	if err := a.recordLogOpened(); err != nil {
 		return err
 	}
@@ -214,6 +226,7 @@ func (a *attempt) runMember() {
 	a.member.Start(a.node)
 	a.running.Store(a.member)
 	a.repairer.assistRepairs()
+
 	a.work.Go(a.logLeaders)
 	a.work.Go(a.watcher.watchRemoval)
 	a.work.Go(a.rememberCluster)
@@ -225,6 +238,7 @@ func (a *attempt) runMember() {
 		}
 		a.security.finishAdoption(a.ctx)
 	})
+
 	a.gate.claims.KnowStarted(func(id uint64) bool {
 		m, ok := a.member.View().Members.Get(id)
 		return ok && m.Name != ""

@@ -97,6 +97,7 @@ func (w *startStatus) setMissing(missing string) {
 func (w *startStatus) logUntil(ctx context.Context, done <-chan struct{}, log zerolog.Logger) {
 	backoff := wait.Backoff{Min: w.first, Max: w.max}
 	pause := backoff.Next()
+
 	for {
 		select {
 		case <-time.After(pause):

@@ -174,16 +174,19 @@ func (w *watcher) evidence() start.Evidence {
 	e.Dir.Cluster.Incarnation = w.incarnation()
 	e.Discovery.URLs = w.host.CurrentURLs(e.Discovery.URLs)
 	e.Running = &start.Running{Ready: w.isReady(), HasLeader: w.leader() != 0, QuorumAt: w.reporter.quorumAt()}
+
 	m := w.running.Load()
 	if m == nil {
 		return e
 	}
+
 	members := m.View().Members
 	peers := w.mesh.Peers()
 	e.Dir.Content = start.Member
 	if len(members.All()) > 0 {
 		e.Dir.Peers = nil
 	}
+
 	for _, p := range members.All() {
 		entry := bootstrap.Member{ID: p.ID, Name: p.Name, PeerURLs: w.host.CurrentURLs(p.PeerURLs)}
 		self := p.ID == e.Dir.Member
@@ -195,6 +198,7 @@ func (w *watcher) evidence() start.Evidence {
 			e.Running.Voters = append(e.Running.Voters, entry)
 		}
 	}
+
 	for _, p := range peers {
 		if errors.Is(p.LastError, mesh.ErrOtherCluster) || errors.Is(p.LastError, certificate.ErrForeign) {
 			e.Running.Foreign = append(e.Running.Foreign, strings.Join(p.URLs, ",")+": "+p.LastError.Error())

@@ -127,6 +127,7 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 	if r.o.ReadOnly {
 		return nil
 	}
+
 	waiting := mirrorFiles(r.o.DataDir, mirrorCatchUp)
 	if len(waiting) > 0 {
 		if err := barrier(ctx, c); err != nil {
@@ -136,12 +137,14 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 			return err
 		}
 	}
+
 	if err := saveRevocations(r.o.DataDir, c.Ledger(), &r.renewals); err != nil {
 		return fmt.Errorf("save the revocations: %w", err)
 	}
 	if err := r.refreshBundle(); err != nil {
 		return fmt.Errorf("save the CAs for clients: %w", err)
 	}
+
 	if err := removeAll(waiting); err != nil {
 		return err
 	}

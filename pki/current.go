@@ -21,10 +21,12 @@ func (r *Renewer) current() *keyring {
 	if p := r.pending.Load(); p != nil && p.adopted == ring && p.trust == t {
 		return &p.keyring
 	}
+
 	known, err := parseTrust(t)
 	if err != nil {
 		return ring // Run logs the error
 	}
+
 	p := &pendingRing{adopted: ring, keyring: keyring{
 		trust: t, known: known, roots: known[len(known)-1],
 		peer: ring.peer, admission: ring.admission, server: ring.server,

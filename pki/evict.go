@@ -23,6 +23,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		err := fmt.Errorf("%w: member %x was asked to throw out itself; ask another one (--endpoints)", certificate.ErrRequest, id)
 		return nil, problem.EvictsItself.Explain(err, "member %x cannot evict itself", id)
 	}
+
 	if box := i.r.cluster.Load(); box != nil && (*box).Capable() {
 		if err := i.r.recordNotes(ctx, *box); err != nil { // what was issued here a moment ago counts too
 			return nil, err
@@ -31,6 +32,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 			return nil, err
 		}
 	}
+
 	var eviction *pb.Eviction
 	var resp *pb.EvictResponse
 	c, err := i.change(ctx, func(d *trustDraft) (err error) {
@@ -41,6 +43,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 				return err
 			}
 		}
+
 		if eviction, resp, err = i.r.planEviction(d.view, req); err != nil {
 			return err
 		}
@@ -48,15 +51,18 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		if m.GetEvicted() || !req.GetConfirmed() {
 			return errUnconfirmed
 		}
+
 		if err := i.r.allHaveHostKeys(d, id); err != nil {
 			return err
 		}
 		if err := i.r.nextCAs(d, nil); err != nil {
 			return err
 		}
+
 		d.change.Distrust = true
 		d.change.Evict = id
 		d.change.Generation.PeerCaCross = nil
+
 		i.r.closeAdmission(d)
 		openers := append([]*pb.Opener{}, i.r.openers(d.trust, d.keys, d.view)...) // nil would mean all of them
 		d.openers = slices.DeleteFunc(openers, func(o *pb.Opener) bool { return o.GetMember() == id })
@@ -65,6 +71,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	if err != nil && err != errUnconfirmed { //nolint:errorlint // it is returned as it is
 		return nil, err
 	}
+
 	if err == nil {
 		i.r.o.Log.Warn().Str("member", fmt.Sprintf("%x", id)).Msg("evicted a member: rotated the CAs and removed the cluster secret")
 	}
@@ -74,6 +81,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 			return nil, fmt.Errorf("member %x is evicted, but some certificates from its host are still valid; run the command again: %w", id, err)
 		}
 	}
+
 	resp.Warnings = append(resp.Warnings, i.remainingAfterEviction(id)...)
 	resp.Trust = i.r.trustStatus(c.Ledger())
 	return resp, nil
@@ -87,9 +95,11 @@ func (r *Renewer) addEviction(ctx context.Context, d *trustDraft, e *pb.Eviction
 		d.change.Generation.Evicted = e.GetAliases()
 		return nil
 	}
+
 	if storesOrigins(c) {
 		d.change.Eviction = &pb.Eviction{Host: e.GetHost(), Keep: e.GetKeep(), Others: e.GetOthers()}
 	}
+
 	// The change erases the member's host key. A second call recognizes its earlier IDs by these revocations.
 	for _, a := range e.GetAliases() {
 		if m, _ := d.view.Certified(a.GetMember()); len(m.GetSerial()) > 0 && m.GetId() != e.GetHost().GetMember() {

@@ -20,6 +20,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 	if err := r.checkAliases(view, req.GetMember(), e.GetAliases()); err != nil {
 		return nil, nil, err
 	}
+
 	if e.GetHost().GetName() == "" {
 		e.Host.Name = ledger.HostName(req.GetName())
 	}
@@ -34,10 +35,12 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 			}
 		}
 	}
+
 	if len(view.LoginRules()) > 0 {
 		resp.Warnings = append(resp.Warnings, "login rules stay in effect: check in conclave login-rule list that none was added or changed from that host. "+
 			"Logins fail until their callers have the new ca.pem. Replace it again after cert ca retire: until then, that host can collect their tokens")
 	}
+
 	inventory := map[string]*pb.Issued{}
 	for _, i := range view.Issued() {
 		inventory[certificate.SerialText(i.GetSerial())] = i
@@ -46,6 +49,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 	if cert, err := x509.ParseCertificate(req.GetCaller()); err == nil && !localcert.Marked(r.o.DataDir, cert) {
 		own = cert.SerialNumber.Text(16)
 	}
+
 	for _, serial := range req.GetKeep() {
 		switch i := inventory[serial]; {
 		case serial == own && i == nil: // see recordKeptCaller
@@ -57,6 +61,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 			e.Keep = append(e.Keep, i.GetSerial())
 		}
 	}
+
 	exposed := view.Exposed(e)
 	if serial := inventory[own].GetSerial(); exposed[string(serial)] == ledger.HostUnknown && !req.GetRevokeOwn() {
 		e.Keep = append(e.Keep, serial) // nothing links it to the host, and the operator holds it
@@ -64,6 +69,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 		resp.Warnings = append(resp.Warnings, fmt.Sprintf("your own certificate (serial %s) may come from that host, and stays valid only because this command uses it. "+
 			"Unless you know that it does not, run the eviction with --revoke-own-certificate", own))
 	}
+
 	survives := func(i *pb.Issued) bool {
 		return len(i.GetSha256()) > 0 && exposed[string(i.GetSerial())] == ledger.NotExposed
 	}
@@ -73,6 +79,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 	if resp.GetOwn() != "" && req.GetConfirmed() && !req.GetRevokeOwn() {
 		return nil, nil, fmt.Errorf("%w: the eviction would revoke the certificate of this request, serial %s: use a certificate issued on another host, or set --keep or --revoke-own-certificate", certificate.ErrRequest, own)
 	}
+
 	for _, c := range validRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetMember() == 0 }) {
 		switch i := inventory[c.GetSerial()]; {
 		case survives(i), slices.Contains(req.GetKeep(), c.GetSerial()):

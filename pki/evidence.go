@@ -24,6 +24,7 @@ func (i *Issuer) Verify(_ context.Context, req *pb.VerifyRequest) (*pb.VerifyRes
 	if box == nil {
 		return nil, errJustFormed
 	}
+
 	view := (*box).Ledger()
 	resp := &pb.VerifyResponse{Now: i.r.o.Now().Unix(), TrustDomain: i.r.trustDomain}
 	if all, err := parseTrust(view.Trust()); err == nil {
@@ -33,6 +34,7 @@ func (i *Issuer) Verify(_ context.Context, req *pb.VerifyRequest) (*pb.VerifyRes
 			}
 		}
 	}
+
 	own := false
 	for _, g := range view.Generations() {
 		for _, ca := range []*pb.RunningCA{{Certificate: g.GetPeerCa(), Peers: true}, {Certificate: g.GetClientCa()}} {
@@ -47,6 +49,7 @@ func (i *Issuer) Verify(_ context.Context, req *pb.VerifyRequest) (*pb.VerifyRes
 	if !own {
 		return resp, nil
 	}
+
 	if err := i.r.revoked(cert); err != nil {
 		resp.Refusal = err.Error()
 		resp.Revoked = view.Revoked()[string(cert.SerialNumber.Bytes())].GetAt()

@@ -38,6 +38,7 @@ func openAuthorities(t *pb.Trust, keys *pb.VaultKeys) (*authorities, error) {
 		if g.GetRetired() != 0 {
 			continue
 		}
+
 		i := slices.IndexFunc(keys.GetGenerations(), func(k *pb.GenerationKeys) bool { return k.GetNumber() == g.GetNumber() })
 		if i < 0 {
 			return nil, fmt.Errorf("the keys of CA generation %d are missing", g.GetNumber())
@@ -46,6 +47,7 @@ func openAuthorities(t *pb.Trust, keys *pb.VaultKeys) (*authorities, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		issuers, err := parseIssuers(g)
 		if err != nil {
 			return nil, err
@@ -56,6 +58,7 @@ func openAuthorities(t *pb.Trust, keys *pb.VaultKeys) (*authorities, error) {
 		}
 		a.valid = append(a.valid, pair{peer, client})
 	}
+
 	if len(a.valid) == 0 {
 		return nil, errors.New("no running CAs")
 	}
@@ -112,6 +115,7 @@ func parseGeneration(g *pb.Generation) (*roots, error) {
 		}
 		*part.into = cert
 	}
+
 	var err error
 	r.issuers, err = parseIssuers(g)
 	return r, err

@@ -30,6 +30,7 @@ func (r *Renewer) ensureHostKey(c TrustCluster) {
 	if r.host.Load() != nil || !mayCreate || !c.Capable() {
 		return
 	}
+
 	k, err := vault.EnsureHostKey(r.o.HostKeyFile, r.o.Now())
 	if err != nil {
 		r.hostKeyFailed = true
@@ -42,6 +43,7 @@ func (r *Renewer) ensureHostKey(c TrustCluster) {
 			Msg("cannot create a host key; continuing with the cluster secret")
 		return
 	}
+
 	r.host.Store(k)
 	ring := r.ring.Load()
 	r.rememberDistrust(ring, ring)

@@ -36,6 +36,7 @@ func (r *Renewer) recordDistrust(previous, ring *keyring) error {
 	if host == nil || r.o.ReadOnly {
 		return nil
 	}
+
 	// A member that replays its log sees earlier states again, so only a higher vault number
 	// proves a replacement.
 	old := previous.secretID()
@@ -45,6 +46,7 @@ func (r *Renewer) recordDistrust(previous, ring *keyring) error {
 			return err
 		}
 	}
+
 	var ids [][]byte
 	var generation uint64
 	for _, g := range ring.known {
@@ -70,10 +72,12 @@ func (r *Renewer) checkStolenCAs(ring *keyring) error {
 	if host == nil {
 		return nil
 	}
+
 	_, cas := host.Marked(r.trustDomain, ring.roots.peer.SubjectKeyId)
 	_, secret := host.Marked(r.trustDomain, ring.secretID())
 	unidentified := host.Unidentified(r.trustDomain) >= ring.roots.generation &&
 		!slices.ContainsFunc(ring.known, func(g *roots) bool { return g.distrusted && g.generation >= host.Unidentified(r.trustDomain) })
+
 	switch {
 	case cas:
 		return wording.Refuse(ErrStolenCAs, "the CAs in --data-dir %s are from before an eviction that %s records, so the evicted host has their keys: "+

@@ -29,6 +29,7 @@ func InspectKeys(dataDir string, k vault.Keychain) (s KeyStatus, err error) {
 	if err != nil {
 		return s, err
 	}
+
 	ring := &keyring{trust: m.GetTrust(), known: known, roots: known[len(known)-1]}
 	current := ring.secretID()
 	replaced := func(id []byte) (marked bool) {
@@ -37,6 +38,7 @@ func InspectKeys(dataDir string, k vault.Keychain) (s KeyStatus, err error) {
 		}
 		return marked
 	}
+
 	s.ClusterHasSecret = current != nil
 	s.Revived = replaced(current)
 	if k.Secret != nil {
@@ -45,11 +47,13 @@ func InspectKeys(dataDir string, k vault.Keychain) (s KeyStatus, err error) {
 		s.SecretReplaced = !s.SecretCurrent && (replaced(id) ||
 			slices.ContainsFunc(known, func(g *roots) bool { return g.peerCross != nil && bytes.Equal(g.peerCross.AuthorityKeyId, id) }))
 	}
+
 	if _, err = k.Open(ring.trust); errors.Is(err, vault.ErrLocked) {
 		return s, nil
 	} else if err != nil {
 		return s, err
 	}
+
 	_, err = vault.Keychain{Host: k.Host}.Open(ring.trust)
 	s.Opens = true
 	s.HostKeyOpens = err == nil

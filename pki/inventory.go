@@ -38,6 +38,7 @@ func records(view *ledger.View, wanted func(*pb.Issued) bool) []*pb.CertificateR
 		if !wanted(i) {
 			continue
 		}
+
 		r := revoked[string(i.GetSerial())]
 		c := &pb.CertificateRecord{
 			Serial: certificate.SerialText(i.GetSerial()), Profile: i.GetProfile(), Subject: i.GetSubject(), NotAfter: i.GetNotAfter(),
@@ -46,6 +47,7 @@ func records(view *ledger.View, wanted func(*pb.Issued) bool) []*pb.CertificateR
 			Watched:  i.GetAt() != 0 && i.GetProfile() == string(certificate.ProfileClient),
 			Rejected: rejected(view, i), LoginRule: i.GetLogin().GetRule(),
 		}
+
 		var offline bool
 		if c.IssuedOn, offline = ledger.HostOf(i); offline {
 			c.By = bySecret
@@ -55,11 +57,13 @@ func records(view *ledger.View, wanted func(*pb.Issued) bool) []*pb.CertificateR
 		}
 		out = append(out, c)
 	}
+
 	for _, r := range revoked {
 		if view.Record(r.GetSerial()) == nil {
 			out = append(out, &pb.CertificateRecord{Serial: certificate.SerialText(r.GetSerial()), NotAfter: r.GetNotAfter(), Revoked: r.GetAt(), Nameless: r.GetNameless()})
 		}
 	}
+
 	slices.SortFunc(out, func(a, b *pb.CertificateRecord) int {
 		return cmp.Or(cmp.Compare(a.GetNotAfter(), b.GetNotAfter()), cmp.Compare(a.GetSerial(), b.GetSerial()))
 	})

@@ -66,16 +66,19 @@ func (r *Renewer) renewalReason(ring *keyring, revoked bool, now time.Time) stri
 func (r *Renewer) renew() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	ring := r.ring.Load()
 	now := r.o.Now()
 	if ring.roots == nil {
 		return nil
 	}
+
 	revoked := r.ownRevoked(ring)
 	reason := r.renewalReason(ring, revoked, now)
 	if reason == "" {
 		return nil
 	}
+
 	if ring.cas == nil {
 		if revoked {
 			why := cmp.Or(r.revoked(ring.peer.leaf()), r.revoked(ring.server.leaf()), errPeersRefuse)
@@ -86,6 +89,7 @@ func (r *Renewer) renew() error {
 		}
 		return r.cannotRenew(ring, now)
 	}
+
 	peer, err := r.issueOwn(ring.cas.peer, certificate.ProfilePeer, r.o.PeerHosts, r.o.Lifetime, peerChain(ring.known)...)
 	if err != nil {
 		return fmt.Errorf("issue this member's peer certificate: %w", err)
@@ -98,6 +102,7 @@ func (r *Renewer) renew() error {
 		r.o.Log.Warn().Err(err).Strs("hosts", r.o.ServerHosts).
 			Msg("clients may reject the server certificate of this member, because it violates the constraints of a parent CA")
 	}
+
 	if err := r.saveCertificates(peer, server); err != nil {
 		return fmt.Errorf("save this member's certificates: %w", err)
 	}
@@ -106,6 +111,7 @@ func (r *Renewer) renew() error {
 	next.server = server
 	next.admission = false
 	r.swap(&next)
+
 	if r.o.ReadOnly {
 		r.o.Log.Debug().Str("reason", reason).Msg("issued a temporary certificate to query peers")
 		return nil

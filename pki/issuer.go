@@ -112,6 +112,7 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 			return nil, err
 		}
 	}
+
 	cert, err := ring.cas.client.Issue(r)
 	if err != nil {
 		return nil, err
@@ -120,6 +121,7 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 	if err != nil {
 		return nil, err
 	}
+
 	cmd, err := recordCommand(c, i.r.signed(c, cert, r.Profile, ring.roots.generation, by), by, r.Now.Unix())
 	if err != nil {
 		return nil, err
@@ -130,6 +132,7 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 	case err != nil:
 		return nil, fmt.Errorf("enter the certificate into the inventory: %w", err)
 	}
+
 	i.r.o.Log.Info().Str("profile", string(r.Profile)).Str("subject", cert.Subject.CommonName).Str("serial", cert.SerialNumber.Text(16)).
 		Time("not-after", cert.NotAfter).Str("by", by.Name).Msg("issued a certificate")
 	return &pb.IssueResponse{

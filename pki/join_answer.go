@@ -80,6 +80,7 @@ func (j *Joins) TLS() (*tls.Config, error) {
 	if ring.roots == nil || ring.server == nil {
 		return nil, errNotReady
 	}
+
 	cred := ring.server
 	by := ring.signerOf(ring.server.leaf())
 	if by == nil || by.distrusted || by.retired {
@@ -92,6 +93,7 @@ func (j *Joins) TLS() (*tls.Config, error) {
 		}
 		by = ring.roots
 	}
+
 	shown := cred.tls
 	shown.Certificate = append([][]byte{shown.Certificate[0], by.clientCA.Raw}, rawOf(by.issuers)...)
 	return &tls.Config{
@@ -121,6 +123,7 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	_ = conn.SetDeadline(time.Now().Add(joinwire.Timeout))
+
 	req := new(pb.JoinRequest)
 	if err := joinwire.Read(conn, maxJoinRequest, req); err != nil {
 		return // a malformed request gets no response
@@ -129,6 +132,7 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 		_ = joinwire.Write(conn, j.serveLogin(ctx, conn, req, members))
 		return
 	}
+
 	select {
 	case j.busy <- struct{}{}:
 		defer func() { <-j.busy }()
@@ -136,7 +140,9 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 		_ = joinwire.Write(conn, elsewhere("the member is busy with %d other join requests", maxJoins))
 		return
 	}
+
 	resp := j.o.Record(ctx, conn.RemoteAddr(), req, func() *pb.JoinResponse { return j.forward(ctx, req, members) })
+
 	level := zerolog.InfoLevel
 	if resp.GetRefusal() != "" {
 		level = zerolog.WarnLevel
@@ -155,6 +161,7 @@ func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, members bool) 
 		}
 		return deny("this is a client port, but the token is for a member: specify a peer URL")
 	}
+
 	self := j.r.o.Member
 	order := []uint64{self}
 	if leader := j.o.Leader(); leader != 0 && leader != self {
@@ -165,6 +172,7 @@ func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, members bool) 
 			order = append(order, m.GetId())
 		}
 	}
+
 	var last *pb.JoinResponse
 	for _, member := range order {
 		resp := j.forwardTo(ctx, member, req)
@@ -229,10 +237,12 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	if req.GetTrustDomain() != j.r.trustDomain {
 		return deny("the token belongs to trust domain %.70q, but this cluster is %s", req.GetTrustDomain(), j.r.trustDomain)
 	}
+
 	use, err := useOf(req)
 	if err != nil {
 		return deny("%v", err)
 	}
+
 	awaitReplication(ctx, *box, func(v *ledger.View) bool { return v.Token(use.GetId()) != nil })
 	t, err := (*box).Ledger().UsableToken(use, now.Unix())
 	switch {
@@ -241,6 +251,7 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	case err != nil:
 		return deny("%s", tokenRefusal(t, err, now))
 	}
+
 	if off := now.Sub(time.Unix(req.GetNow(), 0)); off.Abs() > certificate.Backdate {
 		return deny("the clock of your host is off by %v: synchronize it, then use the token again", off.Abs().Round(time.Second))
 	}
@@ -249,6 +260,7 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		resp.Standby = j.r.o.IsStandby != nil && j.r.o.IsStandby(t.GetPeerUrls())
 		return resp
 	}
+
 	if ring, _, err = j.r.signing(); err != nil { // the token can be newer than the adopted CAs
 		return elsewhere("%v", err)
 	}
@@ -256,6 +268,7 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	if err != nil {
 		return deny("%v", err)
 	}
+
 	if t.GetUsed() == 0 {
 		cmd, err := ledger.UseToken(use, now.Unix())
 		if err == nil {
@@ -267,6 +280,7 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 			return elsewhere("the request was not committed: %v", err)
 		}
 	}
+
 	resp, err := issue(ctx, *box)
 	if err != nil {
 		return elsewhere("%v", err)

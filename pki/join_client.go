@@ -23,6 +23,7 @@ func (a JoinRequest) JoinAsClient(ctx context.Context, out certificate.Output, f
 	if a.Token.user == "" {
 		return nil, wording.Refuse(ErrJoin, "the token is for member %s: start that member with conclave --join-token-file", a.Token.member)
 	}
+
 	if err := durable.MkdirAll(filepath.Dir(out.Cert), 0o700); err != nil {
 		return nil, err
 	}
@@ -31,6 +32,7 @@ func (a JoinRequest) JoinAsClient(ctx context.Context, out certificate.Output, f
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := a.requestCertificate(ctx, key)
 	if errors.Is(err, ErrJoin) {
 		_ = os.Remove(pending) // no longer needed
@@ -38,11 +40,13 @@ func (a JoinRequest) JoinAsClient(ctx context.Context, out certificate.Output, f
 	if err != nil {
 		return nil, err
 	}
+
 	issued := resp.GetIssued()
 	cert, err := certificate.FirstCertificate(issued.GetCertificatePem())
 	if err != nil || !certificate.Matches(cert, key) {
 		return nil, errors.New("the response contains no certificate for this key")
 	}
+
 	keyPEM, err := certificate.EncodeKey(key)
 	if err != nil {
 		return nil, err

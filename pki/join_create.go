@@ -34,12 +34,14 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 	if box == nil || ring.roots == nil || members == nil {
 		return nil, errJustFormed
 	}
+
 	lifetime := JoinTokenLifetime
 	if s := req.GetLifetimeSeconds(); s < 0 || s > int64(MaxJoinTokenLifetime/time.Second) {
 		return nil, fmt.Errorf("%w: --lifetime of %d seconds: use up to %v", certificate.ErrRequest, s, MaxJoinTokenLifetime)
 	} else if s > 0 {
 		lifetime = time.Duration(s) * time.Second
 	}
+
 	now := i.r.o.Now()
 	t := &pb.JoinToken{
 		Id: ledger.TokenID(req.GetKey()), Key: req.GetKey(), User: req.GetUser(),
@@ -51,6 +53,7 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 	if err := i.r.setHolder(t, req, members); err != nil {
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)
 	}
+
 	cmd, err := ledger.CreateToken(t, now.Unix())
 	if err != nil {
 		return nil, err
@@ -58,12 +61,14 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 	if err := (*box).ProposeTrust(ctx, cmd); err != nil {
 		return nil, fmt.Errorf("enter the join token into the ledger: %w", err)
 	}
+
 	resp := &pb.CreateJoinTokenResponse{Token: t, TrustDomain: i.r.trustDomain}
 	for _, g := range i.r.current().known {
 		if !g.retired && !g.distrusted { // the keys of distrusted CAs may be compromised
 			resp.CaKeys = append(resp.CaKeys, caKeyOf(g.clientCA))
 		}
 	}
+
 	for _, m := range members.GetMembers() {
 		urls := m.GetClientUrls()
 		if t.GetMember() != 0 && m.GetName() != "" {
@@ -90,6 +95,7 @@ func (r *Renewer) setHolder(t *pb.JoinToken, req *pb.CreateJoinTokenRequest, mem
 	case len(urls) == 0:
 		return errors.New("--peer-urls: give those with which the member was added to the cluster")
 	}
+
 	for _, m := range members.GetMembers() {
 		if !slices.Equal(slices.Sorted(slices.Values(m.GetPeerUrls())), slices.Sorted(slices.Values(urls))) {
 			continue
@@ -104,6 +110,7 @@ func (r *Renewer) setHolder(t *pb.JoinToken, req *pb.CreateJoinTokenRequest, mem
 			return started(m)
 		}
 	}
+
 	if r.o.Reserve != nil {
 		t.Name = name
 		t.PeerUrls, t.Member, err = r.o.Reserve(urls)

@@ -53,6 +53,7 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 	if m := cluster.GetMembers()[at]; m.GetName() != "" {
 		return nil, started(m)
 	}
+
 	peer := certificate.Request{Profile: certificate.ProfilePeer, Member: t.GetMember(), Hosts: certificate.HostsOf(t.GetPeerUrls()...), CSR: req.GetCsr(), Now: now, Lifetime: j.r.o.Lifetime}
 	server := peer
 	server.Profile = certificate.ProfileServer
@@ -63,6 +64,7 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 	if err := ring.cas.serving.Check(server); err != nil {
 		return nil, err
 	}
+
 	return func(ctx context.Context, c TrustCluster) (*pb.JoinResponse, error) {
 		first, err := ring.cas.peer.Issue(peer)
 		if err != nil {
@@ -72,6 +74,7 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 		if err != nil {
 			return nil, err
 		}
+
 		cmd, err := ledger.Record([]*pb.Issued{
 			j.r.signed(c, first, certificate.ProfilePeer, ring.roots.generation, ledger.Caller{Name: byToken(t)}),
 			j.r.signed(c, second, certificate.ProfileServer, ring.signerOf(second).generation, ledger.Caller{Name: byToken(t)}),
@@ -82,6 +85,7 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 		if err := c.Propose(ctx, cmd); err != nil {
 			return nil, fmt.Errorf("record the certificates in the inventory: %w", err)
 		}
+
 		return &pb.JoinResponse{
 			PeerCertificate: first.Raw, ServerCertificate: second.Raw, Trust: ring.trust,
 			Id: t.GetMember(), Name: t.GetName(), PeerUrls: t.GetPeerUrls(), Cluster: cluster, Token: t.GetId(),

@@ -36,6 +36,7 @@ func (a JoinRequest) JoinAsMember(ctx context.Context, dataDir string) (*pb.Join
 	if have, err := Joined(dataDir); err != nil || (have != nil && string(have.GetToken()) == string(a.Token.id())) {
 		return have, err
 	}
+
 	if err := durable.MkdirAll(dataDir, 0o700); err != nil {
 		return nil, err
 	}
@@ -44,6 +45,7 @@ func (a JoinRequest) JoinAsMember(ctx context.Context, dataDir string) (*pb.Join
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := a.requestCertificate(ctx, key)
 	if errors.Is(err, ErrJoin) {
 		_ = os.Remove(path) // no longer needed
@@ -51,6 +53,7 @@ func (a JoinRequest) JoinAsMember(ctx context.Context, dataDir string) (*pb.Join
 	if err != nil {
 		return nil, err
 	}
+
 	if err := saveJoined(dataDir, key, resp); err != nil {
 		return nil, fmt.Errorf("save the certificates obtained with the join token: %w", err)
 	}
@@ -70,6 +73,7 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 	if err != nil {
 		return err
 	}
+
 	by := serving(known)
 	first := newCredential(key, peer)
 	second := newCredential(key, server, certificate.Intermediates(by.clientCA, by.issuers)...)
@@ -77,9 +81,11 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 	if !forKey || !first.signedBy(known[len(known)-1].peer) || !second.signedBy(by.clientCA) {
 		return errors.New("the certificates in the response do not match the key or the CAs")
 	}
+
 	if err := durable.MkdirAll(filepath.Join(dataDir, mirrorDir), 0o700); err != nil {
 		return err
 	}
+
 	short := proto.CloneOf(resp)
 	short.Trust = nil
 	short.PeerCertificate = nil
@@ -88,6 +94,7 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 	if err != nil {
 		return err
 	}
+
 	if err := first.save(mirrorPath(dataDir, mirrorPeer)); err != nil {
 		return err
 	}

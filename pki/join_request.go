@@ -39,10 +39,12 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 	if a.Dial == nil {
 		a.Dial = new(net.Dialer).DialContext
 	}
+
 	req, err := a.request(key)
 	if err != nil {
 		return nil, err
 	}
+
 	var errs []string
 	wrong := 0 // the errors that a retry cannot fix
 	standby := false
@@ -52,6 +54,7 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 			continue
 		}
 		asked[u] = true
+
 		resp, err := a.requestFrom(ctx, u, req)
 		switch {
 		case err == nil && resp.GetRefusal() == "":
@@ -66,6 +69,7 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 		}
 		errs = append(errs, fmt.Sprintf("%s: %v", u, err))
 	}
+
 	if len(errs) == 0 {
 		return nil, wording.Refuse(ErrJoin, "the token contains no URL: specify an https URL")
 	}

@@ -192,6 +192,7 @@ func ParseJoinToken(content []byte) (*JoinToken, error) {
 	case len(block.Bytes) != ed25519.SeedSize:
 		return nil, errors.New("damaged: invalid key size")
 	}
+
 	t := &JoinToken{
 		key: ed25519.NewKeyFromSeed(block.Bytes), trustDomain: block.Headers["Trust-Domain"],
 		user: block.Headers[headerUser], member: block.Headers[headerMember],
@@ -199,6 +200,7 @@ func ParseJoinToken(content []byte) (*JoinToken, error) {
 	if urls := block.Headers[headerURLs]; urls != "" {
 		t.urls = strings.Split(urls, ",")
 	}
+
 	keys, err := hex.DecodeString(block.Headers[headerCAKeys])
 	for key := range slices.Chunk(keys, sha256.Size) {
 		t.caKeys = append(t.caKeys, string(key))

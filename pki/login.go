@@ -43,6 +43,7 @@ func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinReque
 	case !hasLevel(*box, ledger.LoginLevel): // the leader may not know logins
 		return elsewhere("logins require feature level %d: see conclave upgrade status", ledger.LoginLevel)
 	}
+
 	remote := conn.RemoteAddr()
 	queued, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
@@ -51,6 +52,7 @@ func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinReque
 	}
 	resp := j.o.Record(ctx, remote, req, func() *pb.JoinResponse { return j.forward(ctx, req, false) })
 	j.logins.End()
+
 	login := resp.GetLogin()
 	if resp.GetRefusal() != "" {
 		j.log.Warn().Strs("claims", login.GetClaims()).Str("refusal", resp.GetRefusal()).Stringer("remote-addr", remote).Msg("refused a login")
@@ -59,6 +61,7 @@ func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinReque
 		j.delayRefusal(ctx, conn)
 		resp = deny("the cluster refused the token")
 	}
+
 	resp.Login = new(pb.LoginResult)
 	return resp
 }
@@ -109,10 +112,12 @@ func (r *Renewer) checkLogin(cert *x509.Certificate) error {
 	if !certificate.IsLogin(cert) {
 		return nil
 	}
+
 	var users loginCluster
 	if box := r.cluster.Load(); box != nil {
 		users, _ = (*box).(loginCluster)
 	}
+
 	view := r.view()
 	serial := cert.SerialNumber.Bytes()
 	rule := view.LoginRule(view.Record(serial).GetLogin().GetRule())

@@ -52,6 +52,7 @@ func loadMirror(dataDir string) (*pb.Mirror, error) {
 	if err != nil && !errors.Is(err, durable.ErrDamaged) {
 		return nil, err
 	}
+
 	m := new(pb.Mirror)
 	if err != nil || proto.Unmarshal(b, m) != nil {
 		return nil, fmt.Errorf("%s is damaged: remove the file, and start the member with --cluster-secret-file", path)
@@ -59,6 +60,7 @@ func loadMirror(dataDir string) (*pb.Mirror, error) {
 	if f := m.GetFormat(); f != mirrorFormat && f != mirrorVaultFormat {
 		return nil, fmt.Errorf("%s has format %d, but this version supports formats up to %d: run a newer version of conclave", path, f, mirrorVaultFormat)
 	}
+
 	if m.GetTrust() == nil { // from before the CAs could be replaced
 		m.Trust = &pb.Trust{Generations: []*pb.Generation{m.GetGeneration()}}
 	}
@@ -81,6 +83,7 @@ func saveMirror(dataDir string, member uint64, t *pb.Trust, known []*roots) erro
 	if err := durable.MkdirAll(filepath.Join(dataDir, mirrorDir), 0o700); err != nil {
 		return fmt.Errorf("save the CAs: %w", err)
 	}
+
 	newest := len(known) - 1
 	format := uint64(mirrorFormat)
 	if t.GetVault() != nil {
@@ -90,6 +93,7 @@ func saveMirror(dataDir string, member uint64, t *pb.Trust, known []*roots) erro
 	if err != nil {
 		return fmt.Errorf("save the CAs: %w", err)
 	}
+
 	trusted, err := storedBundle(dataDir, known)
 	if err != nil {
 		return fmt.Errorf("save the CAs: %w", err)

@@ -132,6 +132,7 @@ func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
 	if len(paths) == 0 || r.o.ReadOnly {
 		return nil
 	}
+
 	paths = paths[:min(len(paths), maxNotes)]
 	list, err := r.readNotes(c, paths)
 	if err == nil && storesOrigins(c) {
@@ -144,6 +145,7 @@ func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
 	} else if err != nil {
 		return fmt.Errorf("enter certificates into the inventory: %w", err)
 	}
+
 	for _, i := range list {
 		if c.Ledger().Status(i.GetSerial(), i.GetSubject()) != ledger.Valid {
 			r.o.Log.Warn().Str("subject", i.GetSubject()).Str("serial", certificate.SerialText(i.GetSerial())).
@@ -197,6 +199,7 @@ func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, note
 	if err := barrier(ctx, c); err != nil {
 		return err
 	}
+
 	before := c.Ledger()
 	var list []*pb.Issued
 	for _, note := range notes {
@@ -212,6 +215,7 @@ func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, note
 			list = append(list, i)
 		}
 	}
+
 	revokeLate := func() error {
 		view := c.Ledger()
 		for _, note := range notes {
@@ -228,6 +232,7 @@ func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, note
 		}
 		return nil
 	}
+
 	if err := revokeLate(); err != nil {
 		return err
 	}

@@ -62,6 +62,7 @@ func (r *Renewer) OldAccess() (list []*pb.OldAccess) {
 			latest[a.GetMember()] = a
 		}
 	}
+
 	for _, m := range view.Members() {
 		latest[m.GetId()] = m.GetOldAccess()
 		if m.GetEvicted() {
@@ -69,6 +70,7 @@ func (r *Renewer) OldAccess() (list []*pb.OldAccess) {
 		}
 	}
 	latest[r.o.Member] = r.ownOldAccess()
+
 	for _, id := range slices.Sorted(maps.Keys(latest)) {
 		a := latest[id]
 		remains := isOpen(a) || len(a.GetClientCas()) > 0 || len(a.GetServerCas()) > 0

@@ -30,6 +30,7 @@ func (r *Renewer) checkOwnCA(given *pb.OwnCA, t *pb.Trust) (*certificate.Authori
 	if n := len(given.GetIssuers()); n > ledger.MaxIssuers {
 		return nil, fmt.Errorf("%d CAs are above it, up to %d are possible", n, ledger.MaxIssuers)
 	}
+
 	var certs []*x509.Certificate
 	for _, der := range append([][]byte{given.GetCertificate()}, given.GetIssuers()...) {
 		cert, err := x509.ParseCertificate(der)
@@ -38,6 +39,7 @@ func (r *Renewer) checkOwnCA(given *pb.OwnCA, t *pb.Trust) (*certificate.Authori
 		}
 		certs = append(certs, cert)
 	}
+
 	cert := certs[0]
 	now := r.o.Now()
 	if certificate.IsRoot(cert) {
@@ -48,6 +50,7 @@ func (r *Renewer) checkOwnCA(given *pb.OwnCA, t *pb.Trust) (*certificate.Authori
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := certificate.ParseKeyDER(given.GetKey())
 	if err != nil {
 		return nil, err
@@ -56,6 +59,7 @@ func (r *Renewer) checkOwnCA(given *pb.OwnCA, t *pb.Trust) (*certificate.Authori
 	if err != nil {
 		return nil, err
 	}
+
 	if err := checkSuitable(a, t, now); err != nil {
 		return nil, err
 	}
@@ -80,6 +84,7 @@ func checkSuitable(a *certificate.Authority, t *pb.Trust, now time.Time) error {
 		return problem.CAExpiresSoon.Explain(err, "--ca-dir: CA %q or its issuer expires at %s, but client certificates are valid for %s",
 			name, wording.Time(end), wording.Duration(certificate.ClientLifetime))
 	}
+
 	all, err := parseTrust(t)
 	if err != nil {
 		return err
@@ -88,6 +93,7 @@ func checkSuitable(a *certificate.Authority, t *pb.Trust, now time.Time) error {
 		err := fmt.Errorf("CA %q signs for clients and servers already: go on with conclave cert renew and conclave cert ca retire", name)
 		return problem.CAIsActive.Explain(err, "--ca-dir: CA %q is already active", name)
 	}
+
 	for _, g := range all {
 		for _, old := range []*x509.Certificate{g.clientCA, g.peer} {
 			if bytes.Equal(old.SubjectKeyId, a.Certificate().SubjectKeyId) || bytes.Equal(old.RawSubjectPublicKeyInfo, a.Certificate().RawSubjectPublicKeyInfo) {
@@ -108,10 +114,12 @@ func (r *Renewer) checkConstraints(a *certificate.Authority) error {
 				ca.Subject.CommonName, name)
 		}
 	}
+
 	hosts := slices.Clone(r.o.ServerHosts)
 	for _, m := range r.clusterMembers().GetMembers() {
 		hosts = append(hosts, certificate.HostsOf(m.GetClientUrls()...)...)
 	}
+
 	for _, try := range []struct {
 		what string
 		certificate.Request
@@ -163,6 +171,7 @@ func caWarnings(a *certificate.Authority, now time.Time) (list []string) {
 		list = append(list, fmt.Sprintf("CA %q or one of its issuers expires at %s, in %s (CAs created by conclave are valid for ten years): rotate it before then (conclave cert ca rotate)",
 			a.Certificate().Subject.CommonName, wording.Time(end), wording.Duration(end.Sub(now))))
 	}
+
 	for _, c := range append([]*x509.Certificate{a.Certificate()}, a.Issuers()...) {
 		critical := slices.ContainsFunc(c.Extensions, func(e pkix.Extension) bool { return e.Critical && e.Id.Equal(oidBasicConstraints) })
 		var lacks string

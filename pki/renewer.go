@@ -117,11 +117,13 @@ func NewRenewer(o RenewerOptions) (*Renewer, error) {
 	if err := o.complete(); err != nil {
 		return nil, err
 	}
+
 	certificate.LogTo(o.Log)
 	r := &Renewer{o: o, notePoll: notePollInterval, swapped: make(chan struct{}), certified: make(chan struct{})}
 	if err := r.loadHostKey(); err != nil {
 		return nil, err
 	}
+
 	m, err := loadMirror(o.DataDir)
 	switch {
 	case err == nil:
@@ -132,10 +134,12 @@ func NewRenewer(o RenewerOptions) (*Renewer, error) {
 		return nil, fmt.Errorf("%w: this member has no certificates yet and needs the cluster secret; if the cluster exists, copy its secret from a member; "+
 			"only for a new cluster, generate one with `conclave cluster-secret new`", vault.ErrSecretFile)
 	}
+
 	r.trustDomain = o.Secret.TrustDomain()
 	if err := r.checkSecret(); err != nil {
 		return nil, err
 	}
+
 	c, err := r.issueAdmission()
 	if err != nil {
 		return nil, err
@@ -157,6 +161,7 @@ func (o *RenewerOptions) complete() error {
 	if o.Member == 0 || o.Known == nil {
 		return errors.New("a renewer requires a member ID and a member table")
 	}
+
 	var err error
 	if o.PeerHosts, err = certificate.CleanHosts(o.PeerHosts); err != nil {
 		return fmt.Errorf("--initial-advertise-peer-urls: %w", err)
@@ -181,6 +186,7 @@ func (r *Renewer) resume(m *pb.Mirror) error {
 		return fmt.Errorf("%w %s belongs to trust domain %s, but --data-dir %s belongs to a cluster of trust domain %s: use that cluster's file, or another directory. To use a host key or a recovery key instead, start with --cluster-secret-file=",
 			vault.ErrSecretFile, r.o.SecretFile, s.TrustDomain(), r.o.DataDir, r.trustDomain)
 	}
+
 	ring, err := r.openRing(m.GetTrust())
 	if err != nil {
 		return err
@@ -188,8 +194,10 @@ func (r *Renewer) resume(m *pb.Mirror) error {
 	if err := cmp.Or(r.checkHostKey(ring.trust), r.checkStolenCAs(ring)); err != nil {
 		return err
 	}
+
 	r.rememberDistrust(ring, ring)
 	r.warnRevivedSecret(ring)
+
 	ring.peer = r.loadOwn(mirrorPeer, ring.known, func(g *roots) *x509.Certificate { return g.peer })
 	ring.server = r.loadOwn(mirrorServer, ring.known, func(g *roots) *x509.Certificate { return g.clientCA })
 	if ring.cas == nil && (ring.peer == nil || ring.server == nil) {
@@ -197,6 +205,7 @@ func (r *Renewer) resume(m *pb.Mirror) error {
 	}
 	ring.refreshChain()
 	r.ring.Store(ring)
+
 	if err := r.renew(); err != nil {
 		if ring.peer.usable(r.o.Now()) && ring.server.usable(r.o.Now()) {
 			r.o.Log.Warn().Err(err).Msg("cannot renew the certificates at startup; using the current ones")

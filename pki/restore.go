@@ -42,6 +42,7 @@ func RevokedBy(content []byte, view *ledger.View) (list []*pb.Revoked, signed ti
 	if err != nil {
 		return nil, signed, err
 	}
+
 	var signers []*x509.Certificate
 	for i, block := range blocks {
 		crl, err := x509.ParseRevocationList(block.Bytes)
@@ -53,10 +54,12 @@ func RevokedBy(content []byte, view *ledger.View) (list []*pb.Revoked, signed ti
 			return nil, signed, fmt.Errorf("the list of %.100q is not signed by a CA of the snapshot: it is damaged, belongs to another cluster, or the CAs were replaced after the backup. "+
 				"Pass a newer data directory or snapshot as --revocations-from, or restore without --keep-cas", crl.Issuer.CommonName)
 		}
+
 		signers = append(signers, ca)
 		if signed.IsZero() || crl.ThisUpdate.Before(signed) {
 			signed = crl.ThisUpdate
 		}
+
 		for _, e := range crl.RevokedCertificateEntries {
 			r := &pb.Revoked{Serial: e.SerialNumber.Bytes(), NotAfter: ca.NotAfter.Unix(), At: e.RevocationTime.Unix(), Nameless: e.ReasonCode == reasonAffiliationChanged}
 			if issued := view.Record(r.GetSerial()); issued != nil {
@@ -65,6 +68,7 @@ func RevokedBy(content []byte, view *ledger.View) (list []*pb.Revoked, signed ti
 			list = append(list, r)
 		}
 	}
+
 	for _, ca := range clientCAs(known) {
 		if !slices.ContainsFunc(signers, ca.Equal) {
 			return nil, signed, fmt.Errorf("the file has no list of %.100q, which the snapshot trusts: it is incomplete, or that CA was created after the list or retired after the backup. "+
@@ -98,10 +102,12 @@ func (r *Renewer) lockedError(t *pb.Trust) error {
 	if r.o.Recovery != nil {
 		tried = append(tried, "--recovery-key-file ("+r.o.Recovery.Recipient()+")")
 	}
+
 	cause := "it has no cluster secret, host key or recovery key"
 	if len(tried) > 0 {
 		cause = "they are not encrypted to " + strings.Join(tried, " or ")
 	}
+
 	return wording.Refuse(errors.Join(vault.ErrSecretFile, vault.ErrLocked),
 		"this member has no certificates and cannot decrypt the CA keys in --data-dir %s: %s. Start it with %s. "+
 			"If you have no such key and this directory was restored, restore again without --keep-cas; if the cluster is running, run `conclave member readmit NAME` there, run `conclave reset` here, and start with --initial-cluster-state existing",
@@ -114,6 +120,7 @@ func openerNames(t *pb.Trust) []string {
 	if t.GetVault() == nil {
 		return []string{"the original --cluster-secret-file of the cluster"}
 	}
+
 	for _, o := range t.GetVault().GetOpeners() {
 		switch {
 		case o.GetSecret():
@@ -124,6 +131,7 @@ func openerNames(t *pb.Trust) []string {
 			hosts = append(hosts, fmt.Sprintf("%x", o.GetMember()))
 		}
 	}
+
 	if len(hosts) > 0 {
 		names = append(names, "the --host-key-file of one of the members "+strings.Join(hosts, ", "))
 	}

@@ -21,11 +21,13 @@ func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeR
 	if box == nil {
 		return nil, errJustFormed
 	}
+
 	before := (*box).Ledger()
 	what, err := i.r.toRevoke(req, before)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)
 	}
+
 	if marker := before.Marker(what.GetUser(), rand.Text()); marker != nil && !storesOrigins(*box) {
 		if err := i.r.proposeRevoke(ctx, *box, marker); err != nil {
 			return nil, err
@@ -34,6 +36,7 @@ func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeR
 	if err := i.r.proposeRevoke(ctx, *box, what); err != nil {
 		return nil, err
 	}
+
 	after := (*box).Ledger()
 	resp := &pb.RevokeResponse{
 		Certificates: newlyRevoked(before, after),
@@ -43,6 +46,7 @@ func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeR
 	if what.GetCertificate() != nil {
 		resp.StillValid = i.r.sameHolder(after, req, what.GetCertificate().GetSerial())
 	}
+
 	used := slices.DeleteFunc(after.LoginRules(), func(rule *pb.LoginRule) bool {
 		return rule.GetUser() != what.GetUser() && rule.GetName() != before.Record(what.GetCertificate().GetSerial()).GetLogin().GetRule()
 	})
@@ -127,6 +131,7 @@ func (r *Renewer) toRevoke(req *pb.RevokeRequest, view *ledger.View) (*pb.Revoke
 		}
 		return &pb.Revoke{Member: req.GetMember()}, nil
 	}
+
 	if err := certificate.CheckUser(req.GetUser()); err != nil {
 		return nil, err
 	}
@@ -146,6 +151,7 @@ func (i *Issuer) RevocationList(context.Context, *pb.RevocationListRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
+
 	view := (*box).Ledger()
 	now := i.r.o.Now()
 	list := func(ca *certificate.Authority, of func(profile string) bool) ([]byte, error) {
@@ -164,6 +170,7 @@ func (i *Issuer) RevocationList(context.Context, *pb.RevocationListRequest) (*pb
 		slices.SortFunc(entries, func(a, b x509.RevocationListEntry) int { return a.SerialNumber.Cmp(b.SerialNumber) })
 		return ca.RevocationList(entries, now)
 	}
+
 	resp := &pb.RevocationListResponse{NextUpdate: now.Add(certificate.ListLifetime).Unix()}
 	for _, cas := range slices.Backward(ring.cas.valid) {
 		clients, err := list(cas.client, func(p string) bool { return p != string(certificate.ProfilePeer) })

@@ -38,6 +38,7 @@ func (i *Issuer) RotateCA(ctx context.Context, req *pb.RotateCARequest) (*pb.Tru
 	if err != nil {
 		return nil, err
 	}
+
 	status := i.r.trustStatus(c.Ledger())
 	status.Warnings = warnings
 	i.r.o.Log.Info().Uint64("generation", uint64(len(status.GetCas()))).Msg("rotated the CAs of the cluster")
@@ -50,6 +51,7 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 	if err != nil {
 		return err
 	}
+
 	number := uint64(len(d.trust.GetGenerations())) + 1
 	now := r.o.Now()
 	// The new CAs are valid from the same time as the old ones, since this host's clock may be
@@ -64,6 +66,7 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 			return err
 		}
 	}
+
 	successor, err := present.peer.Cross(peer, now)
 	if err != nil {
 		return fmt.Errorf("cross-sign the peer CA: %w", err)
@@ -73,6 +76,7 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 		PeerCa: peer.Certificate().Raw, ClientCa: client.Certificate().Raw, PeerCaSuccessor: successor.Raw,
 		ClientCaIssuers: rawOf(client.Issuers()),
 	}
+
 	if secret := d.keys.GetSecret(); len(secret) > 0 {
 		s, err := vault.ParseSecret(secret)
 		if err != nil {
@@ -84,6 +88,7 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 		}
 		g.PeerCaCross = cross.Raw
 	}
+
 	keys := &pb.GenerationKeys{Number: number}
 	if keys.PeerKey, err = peer.KeyDER(); err != nil {
 		return err
@@ -91,6 +96,7 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 	if keys.ClientKey, err = client.KeyDER(); err != nil {
 		return err
 	}
+
 	d.keys.Generations = append(d.keys.Generations, keys)
 	d.change.Generation = g
 	return nil
@@ -106,10 +112,12 @@ func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.Ret
 			err := fmt.Errorf("%w: there is one generation of CAs, and nothing to retire; make new ones first (conclave cert ca rotate)", certificate.ErrRequest)
 			return problem.NothingToRetire.Mark(err)
 		}
+
 		resp.Certificates = oldCertificates(d.view, i.r.o.Now())
 		if len(resp.Certificates) > 0 && !req.GetConfirmed() {
 			return errUnconfirmed
 		}
+
 		d.change.Retire = newest - 1
 		d.keys.Generations = slices.DeleteFunc(d.keys.Generations, func(k *pb.GenerationKeys) bool { return k.GetNumber() < newest })
 		return nil
@@ -117,6 +125,7 @@ func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.Ret
 	if err != nil && err != errUnconfirmed { //nolint:errorlint // it is returned as it is
 		return nil, err
 	}
+
 	resp.Trust = i.r.trustStatus(c.Ledger())
 	return resp, nil
 }

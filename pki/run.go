@@ -49,6 +49,7 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 	var lock mirrorLock
 	defer lock.release()
 	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
+
 	for {
 		seen := c.Ledger()
 		could := c.Capable()
@@ -56,6 +57,7 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 		if seen.Trust() != nil && !r.o.ReadOnly {
 			lock.hold(r.o.DataDir)
 		}
+
 		next, err := r.maintainOnce(ctx, c, seen)
 		switch {
 		case ctx.Err() != nil:
@@ -101,6 +103,7 @@ func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger
 	if trust == nil {
 		return formPoll, r.form(ctx, c)
 	}
+
 	r.ensureHostKey(c)
 	if m, _ := view.Certified(r.o.Member); !m.GetEvicted() { // an evicted member exits when it learns of its removal
 		if err := r.checkHostKey(trust); err != nil {
@@ -110,6 +113,7 @@ func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger
 	if err := r.adopt(trust); err != nil {
 		return 0, err
 	}
+
 	// The ledger gets the current certificates even if they cannot be renewed now.
 	renewErr := r.renew()
 	if err := r.certify(ctx, c, view); err != nil {
@@ -118,17 +122,20 @@ func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger
 	if err := r.serveCommands(ctx, c); err != nil {
 		return 0, errors.Join(renewErr, err)
 	}
+
 	r.reportSightings(ctx, c, view)
 	if r.mayReseal(view) {
 		if err := r.maintainVault(ctx, c, view); err != nil {
 			return 0, errors.Join(renewErr, err)
 		}
 	}
+
 	ring := r.ring.Load()
 	if renewErr != nil && ring.cas == nil {
 		r.o.Log.Warn().Err(renewErr).Msg("cannot renew the certificates of this member")
 		return warnInterval, nil
 	}
+
 	next := ring.peer.renewAt
 	if ring.server.renewAt.Before(next) {
 		next = ring.server.renewAt
@@ -149,6 +156,7 @@ func (r *Renewer) form(ctx context.Context, c TrustCluster) error {
 	if r.o.Secret == nil {
 		return fmt.Errorf("%w: the cluster has no certificate authorities and its leader has no cluster secret: start the leader with that file", vault.ErrSecretFile)
 	}
+
 	var g *pb.Generation
 	var err error
 	if had := r.ring.Load().cas; had != nil {
@@ -159,6 +167,7 @@ func (r *Renewer) form(ctx context.Context, c TrustCluster) error {
 	if err != nil {
 		return fmt.Errorf("create the cluster's CAs: %w", err)
 	}
+
 	if had := r.ring.Load().cas; had != nil && c.Capable() {
 		g.ClientCaIssuers = rawOf(had.client.Issuers())
 	}
@@ -169,6 +178,7 @@ func (r *Renewer) form(ctx context.Context, c TrustCluster) error {
 func (r *Renewer) adopt(t *pb.Trust) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	ring := r.ring.Load()
 	if domain := t.GetGenerations()[0].GetTrustDomain(); domain != r.trustDomain {
 		return fmt.Errorf("the cluster's CAs belong to trust domain %s, but this member's --cluster-secret-file %s belongs to %s",
@@ -177,6 +187,7 @@ func (r *Renewer) adopt(t *pb.Trust) error {
 	if ring.trust == t || proto.Equal(ring.trust, t) {
 		return nil
 	}
+
 	next, err := r.openRing(t)
 	if err != nil || (next.keys == nil && next.before(ring)) {
 		return err // a member that joined with a token replays old CAs first, and could not issue itself a certificate of those
@@ -187,6 +198,7 @@ func (r *Renewer) adopt(t *pb.Trust) error {
 		}
 		return err
 	}
+
 	if err := r.saveExternalCAs(next.known); err != nil {
 		return fmt.Errorf("save the old CAs: %w", err)
 	}
@@ -196,12 +208,14 @@ func (r *Renewer) adopt(t *pb.Trust) error {
 	if next.keys == nil {
 		r.o.Log.Warn().Msg("cannot decrypt the CA keys, so this member cannot renew its certificates; start it with the current cluster secret file, or with a host key (--host-key-file)")
 	}
+
 	next.peer = ring.peer
 	next.admission = true
 	if next.signerOf(ring.peer.leaf()) != nil && ring.server != nil && next.signerOf(ring.server.leaf()) != nil {
 		next.server = ring.server
 		next.admission = false
 	}
+
 	r.rememberDistrust(ring, next)
 	next.refreshChain()
 	r.ring.Store(next) // not swapped: connections stay until the own certificate changes
@@ -225,6 +239,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	if ring.admission {
 		return errors.New("this member has no certificate from the cluster's CAs")
 	}
+
 	peer := ring.peer.leaf()
 	server := ring.server.leaf()
 	m, ok := view.Certified(r.o.Member)
@@ -232,6 +247,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	if recorded && c.Capable() { // the ledger then also has the certificate's hash, and the host key
 		recorded = view.InInventory(peer.SerialNumber.Bytes(), peer.Raw) && m.GetHostKey() == r.recipient()
 	}
+
 	var old *pb.OldAccess
 	if hasLevel(c, oldAccessLevel) {
 		old = r.ownOldAccess()
@@ -240,6 +256,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 		r.signalCertified()
 		return nil
 	}
+
 	m = &pb.CertifiedMember{
 		Id: r.o.Member, Generation: ring.signerOf(peer).generation, Serial: peer.SerialNumber.Bytes(), NotAfter: peer.NotAfter.Unix(),
 		OldAccess: old,
@@ -247,6 +264,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	if c.Capable() {
 		m.HostKey = r.recipient()
 	}
+
 	cmd, err := ledger.Certify(m, []*pb.Issued{
 		record(c, peer, certificate.ProfilePeer, m.GetGeneration(), bySelf),
 		record(c, server, certificate.ProfileServer, ring.signerOf(server).generation, bySelf),
@@ -257,6 +275,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	if err := propose(ctx, c.Propose, cmd); err != nil {
 		return fmt.Errorf("record this member's certificate in the inventory: %w", err)
 	}
+
 	r.signalCertified()
 	return nil
 }

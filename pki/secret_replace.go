@@ -20,6 +20,7 @@ func (i *Issuer) RotateSecret(ctx context.Context, _ *pb.RotateSecretRequest) (*
 		if err != nil {
 			return err
 		}
+
 		present, err := openAuthorities(d.trust, d.keys)
 		if err != nil {
 			return err
@@ -28,6 +29,7 @@ func (i *Issuer) RotateSecret(ctx context.Context, _ *pb.RotateSecretRequest) (*
 		if err != nil {
 			return fmt.Errorf("cross-sign the peer CA: %w", err)
 		}
+
 		if d.keys.Secret, err = s.Encode(); err != nil {
 			return err
 		}
@@ -39,11 +41,13 @@ func (i *Issuer) RotateSecret(ctx context.Context, _ *pb.RotateSecretRequest) (*
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range i.r.trustStatus(c.Ledger()).GetMembers() {
 		if !m.GetHostKey() {
 			resp.Members = append(resp.Members, m.GetId())
 		}
 	}
+
 	i.r.o.Log.Info().Msg("rotated the cluster secret; the previous one no longer admits hosts")
 	return resp, nil
 }

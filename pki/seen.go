@@ -39,6 +39,7 @@ func (s *sightings) record(cert *x509.Certificate, now time.Time) {
 		*at = max(*at, now.Unix())
 		return
 	}
+
 	if s.last == nil {
 		s.last = make(map[string]*int64)
 		s.users = make(map[string]bool)
@@ -74,6 +75,7 @@ func (s *sightings) has(user string) bool {
 func (s *sightings) unreported(view *ledger.View, now time.Time) []*pb.Sighting {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.looked.IsZero() { // do not report right after the start
 		s.looked = now
 	}
@@ -81,6 +83,7 @@ func (s *sightings) unreported(view *ledger.View, now time.Time) []*pb.Sighting 
 		return nil
 	}
 	s.looked = now
+
 	hour := int64(seenEvery / time.Second)
 	var out []*pb.Sighting
 	for serial, at := range s.last {
@@ -92,6 +95,7 @@ func (s *sightings) unreported(view *ledger.View, now time.Time) []*pb.Sighting 
 			delete(s.last, serial)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b *pb.Sighting) int { return cmp.Compare(a.GetAt(), b.GetAt()) })
 	return out[:min(len(out), ledger.MaxSightings)]
 }
@@ -102,15 +106,18 @@ func (r *Renewer) reportSightings(ctx context.Context, c TrustCluster, view *led
 	if !c.Capable() {
 		return
 	}
+
 	now := r.o.Now()
 	if ring := r.ring.Load(); !ring.admission && ring.peer != nil && ring.server != nil {
 		r.seen.record(ring.peer.leaf(), now) // presented by this member, not to it
 		r.seen.record(ring.server.leaf(), now)
 	}
+
 	list := r.seen.unreported(view, now)
 	if len(list) == 0 {
 		return
 	}
+
 	cmd, err := ledger.See(list)
 	if err == nil {
 		err = propose(ctx, c.ProposeTrust, cmd)

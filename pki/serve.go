@@ -87,10 +87,12 @@ func (r *Renewer) clientConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 	if p := r.port.Load(); p != nil && p.ring == ring {
 		return p.config, nil
 	}
+
 	pool := x509.NewCertPool()
 	for _, ca := range clientCAs(ring.known) {
 		pool.AddCert(ca)
 	}
+
 	config := &tls.Config{
 		MinVersion:             tls.VersionTLS12,
 		NextProtos:             []string{"h2", "http/1.1"},
@@ -102,6 +104,7 @@ func (r *Renewer) clientConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 		ClientCAs:              pool,
 		VerifyConnection:       r.verifyClient,
 	}
+
 	r.port.Store(&portConfig{ring: ring, config: config})
 	return config, nil
 }
@@ -113,6 +116,7 @@ func (r *Renewer) verifyClient(cs tls.ConnectionState) error {
 	if len(cs.VerifiedChains) == 0 {
 		return wording.Refuse(certificate.ErrNoCertificate, "the client presented no valid certificate: pass a client certificate with --cert and --key (conclave cert issue --profile client)")
 	}
+
 	leaf := cs.VerifiedChains[0][0]
 	n, err := certificate.NameOf(leaf)
 	switch {
@@ -124,6 +128,7 @@ func (r *Renewer) verifyClient(cs tls.ConnectionState) error {
 		!bytes.Equal(leaf.AuthorityKeyId, cs.VerifiedChains[0][1].SubjectKeyId): // the authority key ID is forged
 		return certificate.ForeignError(leaf, r.trustDomain)
 	}
+
 	if n.Login {
 		r.awaitRecord(leaf)
 	}

@@ -27,12 +27,14 @@ func (r *Renewer) maintainVault(ctx context.Context, c TrustCluster, view *ledge
 		r.unsealed = time.Time{}
 		return nil
 	}
+
 	if r.unsealed.IsZero() {
 		r.unsealed = time.Now()
 	}
 	if !c.IsLeader() && time.Since(r.unsealed) < resealDelay {
 		return nil
 	}
+
 	err := r.changeTrust(ctx, c, func(d *trustDraft) error {
 		d.openers = r.resealOpeners(d.trust, d.keys, d.view)
 		return nil
@@ -119,6 +121,7 @@ func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, view *ledger.V
 	if t == nil {
 		return fmt.Errorf("%w: the cluster has just formed", ErrNoIssuer)
 	}
+
 	keys, err := r.keychain().Open(t)
 	if errors.Is(err, vault.ErrLocked) {
 		return fmt.Errorf("%w: %w on this member; ask another one (--endpoints)", ErrNoIssuer, err)
@@ -126,6 +129,7 @@ func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, view *ledger.V
 	if err != nil {
 		return err
 	}
+
 	d := &trustDraft{trust: t, keys: keys, change: new(pb.ChangeTrust), view: view}
 	if t.GetAdmission() == nil {
 		s, err := vault.ParseSecret(keys.GetSecret())
@@ -134,9 +138,11 @@ func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, view *ledger.V
 		}
 		d.change.Admission = &pb.Admission{Ca: s.Admission().Certificate().Raw, Since: r.o.Now().Unix()}
 	}
+
 	if err := edit(d); err != nil {
 		return err
 	}
+
 	if d.openers == nil {
 		d.openers = r.openers(t, keys, view)
 	}
@@ -146,6 +152,7 @@ func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, view *ledger.V
 	if d.change.Vault, err = vault.Seal(t.GetVault().GetNumber()+1, keys, d.openers); err != nil {
 		return err
 	}
+
 	cmd, err := ledger.Change(d.change, r.o.Now().Unix())
 	if err != nil {
 		return err

@@ -39,6 +39,7 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 	for _, r := range validRecords(view, r.o.Now(), func(r *pb.Issued) bool { return r.GetMember() == 0 }) {
 		count[r.GetGeneration()]++
 	}
+
 	all, err := parseTrust(t)
 	if err != nil {
 		return resp
@@ -54,6 +55,7 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 		}
 		resp.Cas = append(resp.Cas, ca)
 	}
+
 	for _, m := range view.Members() {
 		if r.o.Known(m.GetId()) && !m.GetEvicted() {
 			// Operators remove other keys when they see a host key, so it must already open the vault.
@@ -61,6 +63,7 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 			resp.Members = append(resp.Members, &pb.MemberTrust{Id: m.GetId(), Generation: m.GetGeneration(), HostKey: opens})
 		}
 	}
+
 	if a := t.GetAdmission(); a == nil {
 		resp.Secret = t.GetGenerations()[0].GetCreated()
 	} else if len(a.GetCa()) > 0 {

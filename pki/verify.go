@@ -113,6 +113,7 @@ func (r *Renewer) member(cs tls.ConnectionState, use x509.ExtKeyUsage) (certific
 	if len(cs.PeerCertificates) == 0 {
 		return certificate.Name{}, 0, certificate.ErrNotPresented
 	}
+
 	leaf := cs.PeerCertificates[0]
 	n, err := certificate.NameOf(leaf)
 	switch {
@@ -121,6 +122,7 @@ func (r *Renewer) member(cs tls.ConnectionState, use x509.ExtKeyUsage) (certific
 	case n.Member == 0:
 		return certificate.Name{}, 0, wording.Refuse(certificate.ErrWrongHolder, "certificate of %s is not accepted on the peer port: clients use the client port (--listen-client-urls)", n)
 	}
+
 	by, err := r.trusted(leaf, cs.PeerCertificates[1:], use)
 	if err == nil && by == byAdmission {
 		err = r.checkAdopting(leaf)
@@ -137,6 +139,7 @@ func (r *Renewer) trusted(leaf *x509.Certificate, rest []*x509.Certificate, use 
 	if by, err := r.trustedByRunning(ring, leaf, rest, use); by != 0 || err != nil {
 		return by, err
 	}
+
 	admission, err := r.admissionCA(ring, leaf, use)
 	if admission == nil {
 		return 0, err
@@ -145,11 +148,13 @@ func (r *Renewer) trusted(leaf *x509.Certificate, rest []*x509.Certificate, use 
 	if !certificate.IsUnknownAuthority(err) {
 		return byAdmission, err
 	}
+
 	// A member that knows the running CA trusts no other one, even if the admission CA has
 	// certified it.
 	if ring.roots != nil {
 		return 0, certificate.ForeignError(leaf, r.trustDomain)
 	}
+
 	// If the admission CA has certified none of the presented CAs, the search for a path runs into
 	// their length constraint.
 	err = r.chain(leaf, admission, rest, use)
@@ -174,6 +179,7 @@ func (r *Renewer) trustedByRunning(ring *keyring, leaf *x509.Certificate, rest [
 		}
 		return byRunning, err
 	}
+
 	if ring.roots == nil {
 		return 0, nil
 	}

@@ -42,8 +42,10 @@ func NewJWT(method string, priv, pub []byte, ttl time.Duration) (*JWT, error) {
 	if m == nil || m == jwt.SigningMethodNone {
 		return nil, fmt.Errorf("sign-method=%s: supported methods are RS, PS, ES and HS with 256, 384 or 512, and EdDSA", method)
 	}
+
 	j := &JWT{method: m, ttl: ttl, known: newVerified()}
 	j.parser = jwt.NewParser(j.rules()...)
+
 	var err error
 	switch m.(type) {
 	case *jwt.SigningMethodHMAC:
@@ -82,6 +84,7 @@ func setKeys[Private, Public any](j *JWT, priv, pub []byte, private func([]byte)
 	if len(priv) == 0 && len(pub) == 0 {
 		return errNoKey
 	}
+
 	if len(pub) > 0 {
 		text, err := pemfile.First(pub, "PUBLIC KEY", "CERTIFICATE")
 		if err != nil {
@@ -91,6 +94,7 @@ func setKeys[Private, Public any](j *JWT, priv, pub []byte, private func([]byte)
 			return fmt.Errorf("pub-key: %w", err)
 		}
 	}
+
 	if len(priv) == 0 {
 		return nil
 	}
@@ -101,6 +105,7 @@ func setKeys[Private, Public any](j *JWT, priv, pub []byte, private func([]byte)
 	if j.sign, err = private(text); err != nil {
 		return fmt.Errorf("priv-key: %w", err)
 	}
+
 	own := j.sign.(crypto.Signer).Public() // the parsers return no other keys
 	if given, ok := j.verify.(interface{ Equal(crypto.PublicKey) bool }); ok && !given.Equal(own) {
 		return errKeyPair

@@ -50,11 +50,13 @@ func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password s
 	password = password[:min(len(password), maxPassword)]
 	key := l.key(user, hash, password)
 	login := l.find(key)
+
 	select {
 	case login.turn <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
 	if !login.checked {
 		right, err := l.passwords.Check(ctx, hash, password)
 		if err != nil {
@@ -64,6 +66,7 @@ func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password s
 		login.right = right
 		login.checked = true
 	}
+
 	if !login.right {
 		l.forget(key)
 		login.Leave()

@@ -31,6 +31,7 @@ func Parse(value string) (*JWT, error) {
 		}
 		options[name] = v
 	}
+
 	switch kind {
 	case "simple":
 		if rest != "" {
@@ -48,6 +49,7 @@ func parseJWT(options map[string]string) (*JWT, error) {
 	method := ""
 	audience := ""
 	ttl := DefaultJWTTTL
+
 	for name, v := range options {
 		var err error
 		switch name {
@@ -70,6 +72,7 @@ func parseJWT(options map[string]string) (*JWT, error) {
 			return nil, fmt.Errorf("%w: %s=%s: %w", ErrOptions, name, v, err)
 		}
 	}
+
 	j, err := NewJWT(method, priv, pub, ttl)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrOptions, err)

@@ -172,11 +172,13 @@ func keyOf(user, source string) (k pairKey) {
 func (t *Throttle) enterPair(k pairKey) (*pair, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	p := t.pairs[k]
 	if p == nil {
 		p = &pair{key: k, turn: make(chan struct{}, 1)}
 		t.pairs[k] = p
 	}
+
 	switch {
 	case p.element != nil:
 		t.idle[p.class()].Remove(p.element)
@@ -189,6 +191,7 @@ func (t *Throttle) enterPair(k pairKey) (*pair, error) {
 	case p.inside > 0 && time.Until(p.due()) > 0:
 		return nil, ErrSlowed // one is waiting already
 	}
+
 	p.inside++
 	return p, nil
 }
@@ -221,6 +224,7 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 	if left <= 0 {
 		return nil
 	}
+
 	if deadline, bounded := ctx.Deadline(); left > longestWait || (bounded && deadline.Before(due)) {
 		t.refused.Add(1)
 		return ErrSlowed
@@ -232,6 +236,7 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 		t.refused.Add(1)
 		return ErrSlowed
 	}
+
 	t.waited.Add(1)
 	if !wait.For(ctx, left) {
 		return ctx.Err()

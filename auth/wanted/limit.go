@@ -78,6 +78,7 @@ func (p *parser) limit(n *yaml.Node) error {
 			return nil
 		})}
 	}
+
 	number := func(what string, to *uint64, parse func(string) (uint64, error)) field {
 		return field{what, scalar(what, func(n *yaml.Node, value string) (err error) {
 			if *to, err = parse(value); err != nil || *to == 0 {
@@ -87,6 +88,7 @@ func (p *parser) limit(n *yaml.Node) error {
 		})}
 	}
 	decimal := func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 63) }
+
 	err := mapping(n, "a limit",
 		subject("user", func(v string) { l.Subject = &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_User{User: v}} }),
 		subject("role", func(v string) { l.Subject = &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Role{Role: v}} }),
@@ -104,6 +106,7 @@ func (p *parser) limit(n *yaml.Node) error {
 	case l.GetReads()+l.GetWrites()+l.GetBytes() == 0:
 		return fault(n, "a limit requires reads, writes or bytes (per second)")
 	}
+
 	id := "limit " + l.GetSubject().Text()
 	if line, ok := p.names[id]; ok {
 		return fault(n, "%s already has a limit, on line %d", l.GetSubject().Text(), line)

@@ -44,6 +44,7 @@ func (p *parser) loginRule(n *yaml.Node) error {
 	if err != nil {
 		return err
 	}
+
 	if err := r.Complete(); err != nil {
 		return fault(n, "login rule: %v", err)
 	}
@@ -92,6 +93,7 @@ func WithLoginRules(steps []Step, rules []*conclavepb.LoginRule, want *State, pr
 			deleted[r.GetName()] = true
 		}
 	}
+
 	p := &planner{}
 	kept := map[string]*conclavepb.LoginRule{}
 	for _, old := range rules {
@@ -103,6 +105,7 @@ func WithLoginRules(steps []Step, rules []*conclavepb.LoginRule, want *State, pr
 			kept[old.GetName()] = old
 		}
 	}
+
 	p.steps = append(p.steps, steps...)
 	for _, r := range want.LoginRules {
 		old := kept[r.GetName()]

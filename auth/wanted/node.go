@@ -32,12 +32,14 @@ func checkPasted(n *yaml.Node) error {
 		if !found && (isKey || joinedToValue) {
 			odd, found = textfile.RuneAt(child.Value, strings.IndexFunc(child.Value, textfile.IsOdd))
 		}
+
 		if strings.HasPrefix(child.Tag, "!") && !strings.HasPrefix(child.Tag, "!!") {
 			return fault(child, "YAML tags are not supported: put a value that begins with ! in quotes")
 		}
 		if found && child.Style == 0 {
 			return fault(child, "%s", textfile.Advice(odd))
 		}
+
 		if err := checkPasted(child); err != nil {
 			return err
 		}
@@ -62,6 +64,7 @@ func mapping(n *yaml.Node, what string, known ...field) error {
 	if n.Kind != yaml.MappingNode {
 		return fault(n, "%s must be a mapping with the keys: %s", what, keysOf(known))
 	}
+
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
@@ -78,6 +81,7 @@ func mapping(n *yaml.Node, what string, known ...field) error {
 		case seen[key.Value]:
 			return fault(key, "duplicate key %q in %s", key.Value, what)
 		}
+
 		seen[key.Value] = true
 		if err := known[at].read(n.Content[i+1]); err != nil {
 			return err

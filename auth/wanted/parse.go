@@ -47,10 +47,12 @@ func parse(text []byte) (*State, error) {
 	if len(text) > MaxFile {
 		return nil, errTooLong
 	}
+
 	plain := textfile.Text(text)
 	if yaml.Unmarshal([]byte(plain), new(yaml.Node)) != nil { // YAML refuses a tab on an empty line
 		plain = textfile.TrimEnds(plain)
 	}
+
 	var document, more yaml.Node
 	documents := yaml.NewDecoder(strings.NewReader(plain))
 	if err := documents.Decode(&document); errors.Is(err, io.EOF) {
@@ -61,6 +63,7 @@ func parse(text []byte) (*State, error) {
 	if err := documents.Decode(&more); !errors.Is(err, io.EOF) {
 		return nil, errors.New("the file contains a second YAML document after ---; merge them into one")
 	}
+
 	p := parser{names: map[string]int{}}
 	if err := cmp.Or(checkPasted(&document), p.file(document.Content[0])); err != nil {
 		return nil, cmp.Or(textfile.WrongKind(text), err)
@@ -90,6 +93,7 @@ func (p *parser) file(n *yaml.Node) error {
 	if err := checkVersion(n); err != nil { // a newer one may have other keys
 		return err
 	}
+
 	authentication := false
 	err := mapping(n, "the file",
 		field{"version", func(*yaml.Node) error { return nil }},
@@ -111,6 +115,7 @@ func (p *parser) file(n *yaml.Node) error {
 	if err != nil {
 		return err
 	}
+
 	if !authentication {
 		return errors.New("authentication is missing; specify authentication: on, or off")
 	}
@@ -119,6 +124,7 @@ func (p *parser) file(n *yaml.Node) error {
 			return fault(need.at, "role %q is not defined under roles", need.role)
 		}
 	}
+
 	if err := p.checkLoginUsers(); err != nil {
 		return err
 	}
@@ -185,6 +191,7 @@ func (p *parser) user(n *yaml.Node) error {
 			return nil
 		}))},
 	)
+
 	switch {
 	case err != nil:
 		return err
@@ -197,6 +204,7 @@ func (p *parser) user(n *yaml.Node) error {
 	case certificate == u.hasPassword():
 		return fault(n, "user %q requires either a password-hash or password-file, or certificate: true to authenticate only with a certificate of that name", u.Name)
 	}
+
 	slices.Sort(u.Roles)
 	p.state.Users = append(p.state.Users, u)
 	return nil
@@ -230,6 +238,7 @@ func (p *parser) role(n *yaml.Node) error {
 			return nil
 		}))},
 	)
+
 	switch {
 	case err != nil:
 		return err
@@ -238,6 +247,7 @@ func (p *parser) role(n *yaml.Node) error {
 	case r.Name == root && len(r.Permissions)+len(r.Rights) > 0:
 		return fault(n, "the role root already has full access; remove its permissions and rights")
 	}
+
 	p.state.Roles = append(p.state.Roles, r)
 	return nil
 }
@@ -275,6 +285,7 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 			return read(n)
 		}
 	}
+
 	err := mapping(n, "a permission",
 		field{"access", choice(&access, "access", []string{"read", "write", "readwrite"}, accesses)},
 		field{"key", place(text(&key, "key"))},
@@ -299,6 +310,7 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 			return nil
 		})},
 	)
+
 	switch {
 	case err != nil:
 		return nil, err
@@ -309,6 +321,7 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 	case key == "":
 		return nil, fault(n, `a key must not be empty; use prefix: "" for all keys`)
 	}
+
 	p := &authpb.Permission{PermType: access, Key: []byte(key)}
 	if end != "" {
 		p.RangeEnd = []byte(end)

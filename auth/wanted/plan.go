@@ -41,10 +41,12 @@ func Plan(now *auth.View, want *State, prune bool) ([]Step, error) {
 	if err := p.addUsers(); err != nil {
 		return nil, err
 	}
+
 	p.setLimits()
 	if want.Authentication && !now.Enabled() {
 		p.addStep(&pb.AuthEnableRequest{}, "enable authentication")
 	}
+
 	if prune {
 		p.pruneUsers()
 		p.pruneRoles()
@@ -95,6 +97,7 @@ func (p *planner) addRoles() {
 		} else {
 			p.addStep(&pb.AuthRoleAddRequest{Name: r.Name}, "add role %q", r.Name)
 		}
+
 		for _, perm := range r.Permissions {
 			i := find(there, perm)
 			if i >= 0 && there[i].GetPermType() == perm.GetPermType() {
@@ -106,6 +109,7 @@ func (p *planner) addRoles() {
 			}
 			p.addStep(&pb.AuthRoleGrantPermissionRequest{Name: r.Name, Perm: perm}, "grant role %q %s on %s%s", r.Name, accessText(perm), rangeText(perm), was)
 		}
+
 		for _, right := range r.Rights {
 			if slices.Contains(has, right) {
 				continue
@@ -155,6 +159,7 @@ func (p *planner) addUsers() error {
 				p.addStep(&pb.AuthUserChangePasswordRequest{Name: u.Name, HashedPassword: encode(u.Hash)}, "change the password of user %q", u.Name)
 			}
 		}
+
 		for _, role := range u.Roles {
 			if !slices.Contains(has, role) {
 				p.addStep(&pb.AuthUserGrantRoleRequest{User: u.Name, Role: role}, "grant user %q the role %q", u.Name, role)
@@ -205,12 +210,14 @@ func (p *planner) pruneRoles() {
 			p.addStep(&pb.AuthRoleDeleteRequest{Role: name}, "delete role %q", name)
 			continue
 		}
+
 		for _, perm := range p.now.Role(name).Permissions() {
 			if find(p.want.Roles[i].Permissions, perm) < 0 {
 				p.addStep(&pb.AuthRoleRevokePermissionRequest{Role: name, Key: perm.GetKey(), RangeEnd: perm.GetRangeEnd()},
 					"revoke %s on %s from role %q", accessText(perm), rangeText(perm), name)
 			}
 		}
+
 		for _, right := range p.now.Role(name).Rights() {
 			replaced := slices.ContainsFunc(p.want.Roles[i].Rights, func(wanted string) bool { return auth.Replaces(wanted, right) })
 			if !replaced && !slices.Contains(p.want.Roles[i].Rights, right) {

@@ -21,8 +21,10 @@ func (o *Options) HealthyEndpoint(ctx context.Context) (string, error) {
 	if len(o.Endpoints) == 1 {
 		return o.Endpoints[0], nil
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	type result struct {
 		endpoint string
 		err      error
@@ -31,6 +33,7 @@ func (o *Options) HealthyEndpoint(ctx context.Context) (string, error) {
 	for _, ep := range o.Endpoints {
 		go func() { results <- result{ep, o.At(ctx, ep, checkMember)} }()
 	}
+
 	var failed []string
 	var authErr error
 	none := &UnreachableError{Hint: "to use one anyway, specify only that one in --endpoints"}
@@ -40,6 +43,7 @@ func (o *Options) HealthyEndpoint(ctx context.Context) (string, error) {
 			o.printf("Using %s, the first of %d endpoints to respond\n", a.endpoint, len(o.Endpoints))
 			return a.endpoint, nil
 		}
+
 		if slices.ContainsFunc(authErrors, func(r error) bool { return errors.Is(a.err, r) }) {
 			authErr = a.err
 		}
@@ -50,6 +54,7 @@ func (o *Options) HealthyEndpoint(ctx context.Context) (string, error) {
 		}
 		failed = append(failed, fmt.Sprintf("%s (%v)", a.endpoint, a.err))
 	}
+
 	if authErr != nil { // a member is reachable, so the credentials are the problem
 		return "", authErr
 	}
@@ -88,6 +93,7 @@ func (o *Options) Metrics(ctx context.Context, endpoint string) []byte {
 	if err != nil {
 		return nil
 	}
+
 	scheme := "http://"
 	if cfg.TLS != nil {
 		scheme = "https://"
@@ -95,6 +101,7 @@ func (o *Options) Metrics(ctx context.Context, endpoint string) []byte {
 	if !strings.Contains(endpoint, "://") {
 		endpoint = scheme + endpoint
 	}
+
 	transport := &http.Transport{TLSClientConfig: cfg.TLS, DialContext: o.Dial}
 	defer transport.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+"/metrics", nil)
@@ -106,6 +113,7 @@ func (o *Options) Metrics(ctx context.Context, endpoint string) []byte {
 		return nil
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
+
 	text, err := io.ReadAll(io.LimitReader(resp.Body, MaxMetricsBytes))
 	if err != nil || resp.StatusCode != http.StatusOK {
 		return nil

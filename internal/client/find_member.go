@@ -34,6 +34,7 @@ func FindMember(list []*pb.Member, nameOrID string) (*pb.Member, error) {
 			found = append(found, m)
 		}
 	}
+
 	switch {
 	case len(found) > 1:
 		advice := "specify the ID"

@@ -30,6 +30,7 @@ func GrantsOf(ctx context.Context, cl *clientv3.Client, name string) (g Grants, 
 	if slices.Contains(user.Roles, auth.Root) {
 		return Grants{Root: true}, nil
 	}
+
 	for _, name := range user.Roles {
 		role, err := cl.RoleGet(ctx, name)
 		if err != nil {

@@ -84,6 +84,7 @@ func (h hints) dialFailed(address string, err error) *cause {
 		}
 		return &cause{reason: dns.Error(), hint: "correct the name in --endpoints or in DNS"}
 	}
+
 	if addr, ok := errors.AsType[*net.AddrError](err); ok {
 		return &cause{reason: addr.Err, hint: addressHint(address), permanent: true}
 	}
@@ -112,10 +113,12 @@ func (h hints) handshakeFailed(err error) *cause {
 	if c := h.rejected(err); c != nil {
 		return c
 	}
+
 	c := &cause{reason: err.Error(), permanent: true}
 	if verify, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		c.reason = strings.TrimPrefix(verify.Err.Error(), "x509: ")
 	}
+
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		c.hint = "use --cacert to specify the CA that signed the server's certificate"
 		if h.secure.Cacert != "" {
@@ -123,6 +126,7 @@ func (h hints) handshakeFailed(err error) *cause {
 		}
 		return c
 	}
+
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		c.hint = "use a name from the server's certificate in --endpoints, or add this name to --server-cert-hosts " +
 			"on every member (with --cert-file, issue a certificate for this name)"
@@ -131,17 +135,20 @@ func (h hints) handshakeFailed(err error) *cause {
 		}
 		return c
 	}
+
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
 		if invalid.Reason == x509.Expired {
 			c.hint = "renew the server's certificate, or correct this host's clock"
 		}
 		return c
 	}
+
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		c.reason = "the server does not use TLS"
 		c.hint = noTLS
 		return c
 	}
+
 	c.permanent = false
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		c.reason = "the server closed the connection during the TLS handshake"
@@ -160,6 +167,7 @@ func (h hints) rejected(err error) *cause {
 	if alert.Kind() != reflect.Uint8 {
 		return nil
 	}
+
 	number := alert.Uint()
 	c := &cause{reason: "the server rejected the connection: " + op.Err.Error()}
 	aboutCertificates := number == 40 || (42 <= number && number <= 49) || number == 116 // RFC 8446, section 6
@@ -181,6 +189,7 @@ func (h hints) rejected(err error) *cause {
 		c.hint = fmt.Sprintf("--cert %s %s", h.secure.Cert, cmp.Or(defect, unknown))
 		c.mayBeRevoked = defect == ""
 	}
+
 	c.permanent = true
 	return c
 }
@@ -218,6 +227,7 @@ func (h hints) classify(first []byte, err error) *cause {
 			return c
 		}
 	}
+
 	c := &cause{reason: "the server closed the connection without a response", hint: clientPort, closed: true}
 	switch {
 	case !h.tls:

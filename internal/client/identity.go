@@ -114,12 +114,14 @@ func (o *Options) CheckOneCluster(ctx context.Context, endpoints []string) (unkn
 	if len(endpoints) < 2 {
 		return nil, nil
 	}
+
 	ids := make([]Identity, len(endpoints))
 	var wg sync.WaitGroup
 	for i, ep := range endpoints {
 		wg.Go(func() { ids[i] = o.identityAt(ctx, ep) })
 	}
 	wg.Wait()
+
 	for i, id := range ids {
 		if id.ClusterID == 0 {
 			unknown = append(unknown, endpoints[i])
@@ -138,6 +140,7 @@ func (o *Options) CheckOneCluster(ctx context.Context, endpoints []string) (unkn
 func (o *Options) identityAt(ctx context.Context, endpoint string) (id Identity) {
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
+
 	cfg, err := o.Config([]string{endpoint})
 	if err != nil {
 		return id
@@ -148,6 +151,7 @@ func (o *Options) identityAt(ctx context.Context, endpoint string) (id Identity)
 		return id
 	}
 	defer cl.Close() //nolint:errcheck // read-only
+
 	list, err := pb.NewClusterClient(cl.ActiveConnection()).MemberList(ctx, &pb.MemberListRequest{})
 	if err != nil {
 		return id

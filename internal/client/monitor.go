@@ -84,12 +84,14 @@ func (m *Monitor) options(dial DialFunc, creds credentials.TransportCredentials)
 func (m *Monitor) recordResult(to *endpointState, why *cause) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	to.up = why == nil
 	m.everConnected = m.everConnected || to.up
 	hasDefinite := to.cause != nil && !to.cause.provisional
 	if why == nil || !why.provisional || !hasDefinite {
 		to.cause = why
 	}
+
 	permanent := 0
 	connected := false
 	for _, other := range m.byAddress {
@@ -98,6 +100,7 @@ func (m *Monitor) recordResult(to *endpointState, why *cause) {
 			permanent++
 		}
 	}
+
 	switch {
 	case connected:
 		m.warned = false
@@ -120,6 +123,7 @@ func (m *Monitor) dial(ctx context.Context, dial DialFunc, address string) (net.
 		m.byAddress[address] = to
 	}
 	m.mu.Unlock()
+
 	m.recordResult(to, dialing)
 	network := "tcp"
 	if path, ok := strings.CutPrefix(address, "unix:"); ok {
@@ -130,6 +134,7 @@ func (m *Monitor) dial(ctx context.Context, dial DialFunc, address string) (net.
 		m.recordResult(to, m.hints.dialFailed(address, err))
 		return nil, err
 	}
+
 	m.recordResult(to, unresponsive)
 	m.mu.Lock()
 	defer m.mu.Unlock()

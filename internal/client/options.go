@@ -161,6 +161,7 @@ func (o *Options) Config(endpoints []string) (*clientv3.Config, error) {
 	if err != nil {
 		return nil, &ConfigError{err}
 	}
+
 	// filetls accepts more file formats than etcd's client, and has better errors.
 	fromFiles, err := filetls.ClientFiles{
 		Cert: o.TLS.Cert, Key: o.TLS.Key, CACert: o.TLS.Cacert, ServerName: o.TLS.ServerName, Passphrases: o.Passphrases,
@@ -168,6 +169,7 @@ func (o *Options) Config(endpoints []string) (*clientv3.Config, error) {
 	if err != nil {
 		return nil, &ConfigError{err}
 	}
+
 	if o.LocalTLS != nil {
 		fromFiles = o.LocalTLS.Clone()
 	}
@@ -178,6 +180,7 @@ func (o *Options) Config(endpoints []string) (*clientv3.Config, error) {
 			o.Expiring.observe(endpoints, fromFiles)
 		}
 	}
+
 	if !o.Debug {
 		cfg.Logger = zap.NewNop() // it would log each error that the caller reports anyway
 	}

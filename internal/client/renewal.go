@@ -88,6 +88,7 @@ func CheckMayRenew(ctx context.Context, cl *clientv3.Client, r certificate.Reque
 	if err != nil || !state.Enabled {
 		return err
 	}
+
 	caller, err := pb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &pb.AccessCheckRequest{}, WaitForReady)
 	if err != nil {
 		return StripStatus(err)
@@ -96,10 +97,12 @@ func CheckMayRenew(ctx context.Context, cl *clientv3.Client, r certificate.Reque
 	if !caller.GetExists() {
 		return fmt.Errorf("the caller %w, because it is not a user of the cluster", ErrRenewalDenied)
 	}
+
 	grants, err := GrantsOf(ctx, cl, user)
 	if err != nil || grants.Root {
 		return err
 	}
+
 	own := r.Profile == certificate.ProfileClient && r.CN == user
 	allows := func(right string) bool { return (own && right == auth.Renew) || auth.Covers(right, IssueRequest(r)) }
 	switch {

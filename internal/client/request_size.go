@@ -29,6 +29,7 @@ func sizeHints(cfg *clientv3.Config) grpc.UnaryClientInterceptor {
 		if _, raw := req.(*RawMessage); raw {
 			return preventRetry(ctx, err)
 		}
+
 		known := rpctypes.Error(err)
 		switch {
 		case errors.Is(known, rpctypes.ErrRequestTooLarge):
@@ -41,6 +42,7 @@ func sizeHints(cfg *clientv3.Config) grpc.UnaryClientInterceptor {
 		if _, ofServer := errors.AsType[rpctypes.EtcdError](known); ofServer {
 			return err // out of space, or another limit unrelated to the size
 		}
+
 		m, _ := req.(proto.Message)
 		switch size := proto.Size(m); {
 		case size > limit:

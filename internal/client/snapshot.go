@@ -23,6 +23,7 @@ func ReceiveSnapshot(w io.Writer, stream pb.Maintenance_SnapshotClient, progress
 		if err != nil {
 			return version, err
 		}
+
 		version = m.GetVersion()
 		size += int64(len(m.GetBlob()))
 		tail = append(tail, m.GetBlob()...)
@@ -30,11 +31,13 @@ func ReceiveSnapshot(w io.Writer, stream pb.Maintenance_SnapshotClient, progress
 			sum.Write(tail[:n])
 			tail = append(tail[:0], tail[n:]...)
 		}
+
 		if _, err := w.Write(m.GetBlob()); err != nil {
 			return version, err
 		}
 		progress(size, size+int64(m.GetRemainingBytes()))
 	}
+
 	switch {
 	case size%512 != sha256.Size:
 		return version, fmt.Errorf("sha256 checksum not found [bytes: %d]: the stream ended early; save again", size)

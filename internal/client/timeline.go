@@ -39,6 +39,7 @@ func (lookup Lookup) Times(ctx context.Context, revisions []int64) ([]time.Time,
 		if len(resp.GetTimes()) != len(part) {
 			return nil, fmt.Errorf("requested the times of %d revisions, got %d", len(part), len(resp.GetTimes()))
 		}
+
 		for _, second := range resp.GetTimes() {
 			var t time.Time
 			if second != 0 {

@@ -42,6 +42,7 @@ func grantsOf(v *auth.View, u *auth.User) (grants []Grant) {
 					Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
 				})
 			}
+
 			for _, right := range role.Rights() {
 				grants = append(grants, Grant{Role: name, Right: right})
 			}
@@ -77,6 +78,7 @@ func accessBy(grants []Grant) Access {
 			rights = append(rights, g.Right)
 		}
 	}
+
 	slices.Sort(rights)
 	return Access{Read: union(read), Write: union(write), Rights: slices.Compact(rights)}
 }
@@ -114,6 +116,7 @@ func (a Access) String() string {
 	if a.Administer {
 		return "full access"
 	}
+
 	var parts []string
 	readOnly := a.Read.without(a.Write)
 	writeOnly := a.Write.without(a.Read)

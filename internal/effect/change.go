@@ -98,6 +98,7 @@ func (s *State) changeRule(users *auth.View, c *pb.LoginRuleChange) error {
 	name := cmp.Or(c.GetSet().GetName(), c.GetRemove())
 	old := s.rule(name)
 	s.Rules = slices.DeleteFunc(s.Rules, func(r *pb.LoginRule) bool { return r == old })
+
 	if c.GetSet() == nil {
 		if old == nil {
 			return fmt.Errorf("login rule %.70q does not exist: see conclave login-rule list", name)
@@ -105,6 +106,7 @@ func (s *State) changeRule(users *auth.View, c *pb.LoginRuleChange) error {
 		s.ended.rules[name] = true
 		return nil
 	}
+
 	next := proto.CloneOf(c.GetSet())
 	if err := cmp.Or(next.Complete(), users.CheckLoginRule(next)); err != nil {
 		return err
@@ -112,6 +114,7 @@ func (s *State) changeRule(users *auth.View, c *pb.LoginRuleChange) error {
 	if old != nil && !next.Includes(old) {
 		s.ended.rules[name] = true
 	}
+
 	s.Rules = append(s.Rules, next)
 	return nil
 }
@@ -124,6 +127,7 @@ func (s *State) revoke(r *pb.RevokeRequest) error {
 		if err != nil {
 			return fmt.Errorf("not a certificate: %w", err)
 		}
+
 		serial := cert.SerialNumber.Text(16)
 		if s.certificate(serial) == nil { // it was issued offline
 			record := &pb.CertificateRecord{Serial: serial, Subject: cert.Subject.CommonName, NotAfter: cert.NotAfter.Unix()}

@@ -26,6 +26,7 @@ func compareRules(before, after *State) (list []RuleChange) {
 		if c.Worked == c.Works && proto.Equal(old, next) {
 			continue
 		}
+
 		if next == nil || !next.Includes(old) {
 			for _, other := range after.Rules {
 				if other != next && hasOwner(other) && other.AcceptsTokensOf(old) {
@@ -35,6 +36,7 @@ func compareRules(before, after *State) (list []RuleChange) {
 		}
 		list = append(list, c)
 	}
+
 	for _, next := range after.Rules {
 		if before.rule(next.GetName()) == nil {
 			list = append(list, RuleChange{After: next, Works: after.works(next)})
@@ -83,6 +85,7 @@ func (e *Effect) otherCredentials() (list []OtherCredentials) {
 			users[u.Name] = true
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(users)) {
 		u := e.after.Auth.User(name)
 		subject := subjectOf(name)
@@ -123,6 +126,7 @@ func lockoutOf(before, after *State, caller Caller) Lockout {
 	userRevoked := after.ended.revoked[holderOf(own)] || (byCertificate && after.ended.revoked[caller.User])
 	user := after.Auth.User(caller.User)
 	newlyChecked := after.ended.users[caller.User] || !before.Auth.Enabled() // otherwise the login has just worked
+
 	switch {
 	case after.revokes(own), userRevoked, suspended:
 		return CertificateInvalid

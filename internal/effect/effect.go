@@ -60,6 +60,7 @@ func Preview(now *State, caller Caller, changes []*pb.AccessChange) ([]*pb.Acces
 // Compare returns the effect of the changes that led from one state to the other.
 func Compare(before, after *State, caller Caller) *Effect {
 	e := &Effect{before: before, after: after, caller: caller, issuersComplete: true, byRoles: map[string]AccessChange{}}
+
 	all := slices.Concat(before.Auth.Users(), after.Auth.Users())
 	slices.Sort(all)
 	all = slices.Compact(all)
@@ -67,12 +68,14 @@ func Compare(before, after *State, caller Caller) *Effect {
 	changed := slices.DeleteFunc(slices.Clone(all), func(name string) bool {
 		return before.Auth.User(name) == after.Auth.User(name) && !e.enables()
 	})
+
 	for _, name := range changed {
 		e.Users = append(e.Users, e.compareUser(name))
 	}
 	if !e.enables() && !e.disables() {
 		e.Issuers, e.issuersComplete = compareIssuers(before.Auth.Enforced(), after.Auth.Enforced(), all, changed)
 	}
+
 	e.Rules = compareRules(before, after)
 	e.compareCertificates()
 	e.Others = e.otherCredentials()
@@ -106,6 +109,7 @@ func (e *Effect) compareGrants(had, has []Grant) AccessChange {
 	case e.disables():
 		return AccessChange{Gained: fullAccess.without(could)}
 	}
+
 	c := AccessChange{Gained: can.without(could), Lost: could.without(can)}
 	added := except(has, had)
 	var deliberate []Grant
@@ -116,6 +120,7 @@ func (e *Effect) compareGrants(had, has []Grant) AccessChange {
 			deliberate = append(deliberate, old)
 		}
 	}
+
 	taken := accessBy(deliberate).without(accessBy(added))
 	if !taken.Administer { // a former root is meant to keep its other roles
 		c.Remaining = slices.DeleteFunc(except(has, added), func(g Grant) bool { return !g.allowsPartOf(taken) })

@@ -45,10 +45,12 @@ func (e *Effect) Findings() []*pb.AccessFinding {
 		r.access(u)
 	}
 	r.issuers()
+
 	for _, c := range e.Rules {
 		r.rule(c)
 	}
 	r.promoted()
+
 	r.invalidated()
 	r.unrevoked()
 	for _, o := range e.Others {
@@ -60,6 +62,7 @@ func (e *Effect) Findings() []*pb.AccessFinding {
 	for _, user := range slices.Sorted(maps.Keys(e.after.ended.revoked)) {
 		r.unknown(user)
 	}
+
 	r.oldAccess()
 	r.lockout()
 	r.notes()
@@ -114,6 +117,7 @@ func (r *report) access(u UserChange) {
 	case !u.Gained.empty():
 		r.about(u.Name, KindGain, "gains "+u.Gained.String())
 	}
+
 	switch {
 	case u.Lost.Administer:
 		switch kept := grantsOf(r.after.Auth, user); {
@@ -130,6 +134,7 @@ func (r *report) access(u UserChange) {
 	case !u.Lost.empty():
 		r.about(u.Name, KindLoss, "loses "+u.Lost.String())
 	}
+
 	if len(u.Remaining) > 0 {
 		f := r.about(u.Name, KindRemains, "still has access through")
 		f.Details = grantLines(u.Remaining)
@@ -170,6 +175,7 @@ func (r *report) rule(c RuleChange) {
 		const text = "login rule %q and its certificates stop working while user %s has the role root"
 		r.add(KindRule, text, name, c.After.GetUser()).Surprise = true
 	}
+
 	for _, other := range c.StillAcceptedBy {
 		const text = "login rule %q still accepts the same tokens, as user %s"
 		r.add(KindRemains, text, other, r.after.rule(other).GetUser()).Surprise = true
@@ -186,6 +192,7 @@ func ruleText(r *pb.LoginRule) string {
 func (r *report) lockout() {
 	user := r.caller.User
 	grantRoot := command("user", "grant-role", user, "root")
+
 	var why string
 	var commands []string
 	switch r.Lockout {
@@ -214,6 +221,7 @@ func (r *report) lockout() {
 	case LoginRequired:
 		why = "while authentication is disabled, you need a client certificate, and the client port"
 	}
+
 	f := r.add(KindLockout, "this change locks you out: %s", why)
 	f.Surprise = true
 	f.Irreversible = true

@@ -33,16 +33,19 @@ func (r *report) unrevoked() {
 	if len(r.Unrevoked) == 0 {
 		return
 	}
+
 	f := r.add(KindCertificates, "these certificates of deleted users never log in again, "+
 		"but have full access while authentication is disabled")
 	f.Details = r.certificateLines(r.Unrevoked)
 	f.Surprise = true
+
 	inUse := map[string]bool{subjectOf(r.caller.User): true}
 	for _, c := range r.after.Certificates {
 		if r.after.valid(c) || c.GetSerial() == r.caller.Serial {
 			inUse[holderOf(c)] = true
 		}
 	}
+
 	for _, c := range r.Unrevoked {
 		holder := holderOf(c)
 		switch {
@@ -53,6 +56,7 @@ func (r *report) unrevoked() {
 			f.Commands = append(f.Commands, command("cert", "revoke", "--user", holder))
 		}
 	}
+
 	slices.Sort(f.Commands)
 	f.Commands = slices.Compact(f.Commands)
 	if len(f.Commands) > 0 {
@@ -106,6 +110,7 @@ func (r *report) leftByRevocation(o Obtained) {
 		f.Advice = "To replace them, get a new certificate from another administrator, or with the cluster secret; " +
 			"a renewal is not enough. Use it to issue the others again, and then to run cert revoke --issued-by."
 	}
+
 	if len(o.Untraced) > 0 {
 		f := r.about(o.User, KindObtained, "could issue certificates for these names, "+
 			"and the cluster no longer knows who obtained the originals of these renewals")
@@ -114,6 +119,7 @@ func (r *report) leftByRevocation(o Obtained) {
 		f.Advice = "To revoke one, first replace it if it is in use, and then run:"
 		f.Commands = []string{command("cert", "revoke", "SERIAL")}
 	}
+
 	if len(o.JoinTokens) > 0 {
 		f := r.about(o.User, KindObtained, "created join tokens that can still be used")
 		f.Advice = "To revoke them, run:"

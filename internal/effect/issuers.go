@@ -31,6 +31,7 @@ func compareIssuers(before, after *auth.View, all, changed []string) (list []Iss
 		if pairs > maxPairs {
 			return list, false
 		}
+
 		c := IssuerChange{Name: name}
 		for _, subject := range subjects {
 			if subject == name || before.User(subject) == nil || after.User(subject) == nil {

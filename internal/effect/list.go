@@ -46,6 +46,7 @@ func ViewOf(list *pb.AccessListResponse) (*auth.View, error) {
 	for _, role := range list.GetRoles() {
 		errs = append(errs, addListedRole(store, role))
 	}
+
 	for _, user := range list.GetUsers() {
 		options := &authpb.UserAddOptions{NoPassword: !user.GetPassword()}
 		errs = append(errs, store.UserAdd(&etcdserverpb.AuthUserAddRequest{Name: user.GetName(), Options: options}))
@@ -54,6 +55,7 @@ func ViewOf(list *pb.AccessListResponse) (*auth.View, error) {
 			_ = store.UserGrantRole(&etcdserverpb.AuthUserGrantRoleRequest{User: user.GetName(), Role: role})
 		}
 	}
+
 	view, _ := store.Freeze()
 	if list.GetEnabled() {
 		view = view.Enforced()

@@ -49,10 +49,12 @@ func (s *State) lineage() *lineage {
 	for _, c := range s.Certificates {
 		recorded[c.GetSerial()] = c.GetProfile() != ""
 	}
+
 	for _, c := range s.Certificates {
 		if c.GetMember() != 0 || c.GetLoginRule() != "" || c.GetBy() == "" {
 			continue
 		}
+
 		by := subjectOf(requesterOf(c))
 		parent := c.GetRequestedWith()
 		l.children[parent] = append(l.children[parent], c)
@@ -60,6 +62,7 @@ func (s *State) lineage() *lineage {
 			l.requested[by] = append(l.requested[by], c)
 			continue
 		}
+
 		l.renews[c.GetSerial()] = parent
 		if !recorded[parent] {
 			l.untraced[by] = append(l.untraced[by], c)
@@ -81,9 +84,11 @@ func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 			o.Certificates = append(o.Certificates, c)
 		}
 	}
+
 	o.Untraced = slices.DeleteFunc(l.untracedWithinReach(before, user), func(c *pb.CertificateRecord) bool {
 		return traced[c.GetSerial()]
 	})
+
 	for _, t := range l.state.JoinTokens {
 		usable := t.GetUsed() == 0 && t.GetRevoked() == 0 && t.GetNotAfter() > l.state.Now
 		if usable && t.GetBy() == user && !l.state.ended.holders[subjectOf(t.GetUser())] {
@@ -129,9 +134,11 @@ func (l *lineage) descendants(roots []*pb.CertificateRecord, user string) (valid
 			continue
 		}
 		seen[c] = true
+
 		if l.state.valid(c) && holderOf(c) != subjectOf(user) {
 			valid = append(valid, c)
 		}
+
 		queue = append(queue, l.children[c.GetSerial()]...)
 		for _, renewal := range l.untraced[holderOf(c)] {
 			if renewal.GetIssued() >= c.GetIssued() {

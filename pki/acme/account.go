@@ -63,6 +63,7 @@ func accountKey(path string) (crypto.Signer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := certificate.ParseKey(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; remove the file to generate a new key", path, err)
@@ -99,6 +100,7 @@ func (c *client) login(ctx context.Context, o Options, t *transport) (*rfc8555.C
 	if _, err := server.Discover(ctx); err != nil {
 		return nil, err
 	}
+
 	account := &rfc8555.Account{ExternalAccountBinding: c.binding}
 	if o.Email != "" {
 		account.Contact = []string{"mailto:" + o.Email}

@@ -68,12 +68,14 @@ func New(o Options) (*Certificate, error) {
 	if err := durable.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, err
 	}
+
 	o.Hosts = canonical(o.Hosts)
 	c := &Certificate{o: o, wait: wait.For, journal: openJournal(o)}
 	var err error
 	if c.client, err = newClient(o); err != nil {
 		return nil, err
 	}
+
 	text, err := durable.ReadChecked(filepath.Join(o.Dir, certificateFile))
 	if err != nil {
 		return c, ignoreMissing(err)
@@ -83,6 +85,7 @@ func New(o Options) (*Certificate, error) {
 		o.Log.Warn().Err(err).Str("file", filepath.Join(o.Dir, certificateFile)).Msg("the stored certificate is unusable; ordering a new one")
 		return c, nil
 	}
+
 	c.current.Store(cert)
 	c.omitted = omitted
 	return c, nil
@@ -111,6 +114,7 @@ func (c *Certificate) Run(ctx context.Context) {
 		if first && valid <= 0 && delayed > 0 {
 			c.logWaiting(errPostponed, delayed)
 		}
+
 		if pause <= 0 {
 			err := c.renew(ctx)
 			if ctx.Err() != nil {
@@ -124,6 +128,7 @@ func (c *Certificate) Run(ctx context.Context) {
 				c.logWaiting(err, pause)
 			}
 		}
+
 		if !c.wait(ctx, min(pause, longestSleep)) {
 			return
 		}
@@ -158,6 +163,7 @@ const orderTimeout = 5 * time.Minute
 func (c *Certificate) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
+
 	j := c.journal
 	failures := c.journal.Failures
 	t := &transport{next: c.client.http, now: c.o.Now}
@@ -169,6 +175,7 @@ func (c *Certificate) renew(ctx context.Context) error {
 		return err
 	}
 	c.unreachable = 0
+
 	// Until it succeeds, the attempt counts as refused: the process may not live to see the result.
 	j.Failures = failures + 1
 	j.NotBefore = c.o.Now().Add(backoff(refusedPause, failures))
@@ -179,6 +186,7 @@ func (c *Certificate) renew(ctx context.Context) error {
 	if err == nil {
 		got, err = c.obtain(ctx, server)
 	}
+
 	now := c.o.Now()
 	switch {
 	case err == nil:
@@ -191,6 +199,7 @@ func (c *Certificate) renew(ctx context.Context) error {
 	if err != nil && t.retryAfter > 0 {
 		j.RetryAfter = now.Add(jitter(t.retryAfter))
 	}
+
 	if err := j.save(now); err != nil {
 		c.o.Log.Warn().Err(err).Msg("cannot record the result of an ACME order")
 	}

@@ -64,6 +64,7 @@ func openJournal(o Options) *journal {
 		path: filepath.Join(o.Dir, journalFile), Directory: o.Directory, Hosts: slices.Sorted(slices.Values(o.Hosts)),
 		Settings: strings.Join([]string{o.Challenge, o.Listen, o.Email, o.EABFile}, " "),
 	}
+
 	var old journal
 	text, err := durable.ReadChecked(j.path)
 	if err == nil {
@@ -75,6 +76,7 @@ func openJournal(o Options) *journal {
 	if err != nil || old.Directory != j.Directory {
 		return j
 	}
+
 	j.Written = old.Written
 	j.RetryAfter = old.RetryAfter
 	if slices.Equal(old.Hosts, j.Hosts) {

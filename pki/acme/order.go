@@ -47,10 +47,12 @@ func (c *Certificate) obtain(ctx context.Context, server *rfc8555.Client) (*issu
 				return got, nil
 			}
 		}
+
 		if at := j.reissueAt(); c.o.Now().Before(at) {
 			return nil, fmt.Errorf("%w; to stay within the server's rate limits, no other certificate is ordered before %s", err, at.UTC().Format(time.RFC3339))
 		}
 	}
+
 	return c.order(ctx, server)
 }
 
@@ -63,6 +65,7 @@ func (c *Certificate) order(ctx context.Context, server *rfc8555.Client) (*issue
 	if order, err = server.WaitOrder(ctx, order.URI); err != nil {
 		return nil, err
 	}
+
 	key, err := certificate.NewKey()
 	if err != nil {
 		return nil, err
@@ -71,6 +74,7 @@ func (c *Certificate) order(ctx context.Context, server *rfc8555.Client) (*issue
 	if err != nil {
 		return nil, err
 	}
+
 	j := c.journal
 	j.Order = &finalizedOrder{URL: order.URI, Hosts: hosts, Key: string(keyPEM)}
 	j.Issued++
@@ -85,11 +89,13 @@ func (c *Certificate) authorize(ctx context.Context, server *rfc8555.Client) (*r
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var failed []string // addresses that the server could not validate
 	for _, v := range variants(c.o.Hosts, c.required(), dir) {
 		if len(without(v.hosts, failed)) < len(v.hosts) {
 			continue
 		}
+
 		cause := err
 		var order *rfc8555.Order
 		if order, err = server.AuthorizeOrder(ctx, v.identifiers(), v.options()...); rejectsVariant(err) {
@@ -102,6 +108,7 @@ func (c *Certificate) authorize(ctx context.Context, server *rfc8555.Client) (*r
 			failed = append(failed, invalid.host)
 			continue
 		}
+
 		if omitted := without(c.o.Hosts, v.hosts); err == nil && len(omitted) > 0 {
 			c.o.Log.Warn().Err(cause).Strs("hosts", omitted).
 				Msg("the ACME server does not certify these addresses, so the certificate omits them; clients must connect by name")
@@ -127,6 +134,7 @@ func (c *Certificate) download(ctx context.Context, server *rfc8555.Client, orde
 	if err != nil {
 		return nil, err
 	}
+
 	ordered := c.journal.Order
 	got := &issued{omitted: without(c.o.Hosts, ordered.Hosts), text: []byte(c.origin())}
 	if len(got.omitted) > 0 {
@@ -140,6 +148,7 @@ func (c *Certificate) download(ctx context.Context, server *rfc8555.Client, orde
 		got.text = append(got.text, certificate.EncodeCertificates(cert)...)
 	}
 	got.text = append(got.text, ordered.Key...)
+
 	if got.cert, _, err = c.read(got.text); err == nil {
 		err = c.checkIssued(got.cert.Leaf, ordered.Hosts)
 	}

@@ -42,12 +42,14 @@ func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o 
 	if order.Status == rfc8555.StatusReady {
 		return nil // proven before, and the server remembers
 	}
+
 	p := &prover{client: server}
 	end, err := p.listen(ctx, o)
 	if err != nil {
 		return err
 	}
 	defer end()
+
 	for _, url := range order.AuthzURLs {
 		authz, err := server.GetAuthorization(ctx, url)
 		if err != nil {
@@ -59,6 +61,7 @@ func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o 
 		if err := p.answer(ctx, authz, o.Challenge); err != nil {
 			return err
 		}
+
 		host := authz.Identifier.Value
 		port := strings.TrimPrefix(DefaultListen(o.Challenge), ":")
 		slow := time.AfterFunc(slowValidation, func() {
@@ -149,12 +152,14 @@ func (p *prover) listen(ctx context.Context, o Options) (end func(), err error) 
 			o.Listen, err, strings.TrimPrefix(DefaultListen(o.Challenge), ":"))
 	}
 	ln = netutil.LimitListener(ln, descriptors.ProcessLimit().ForMinorPort())
+
 	server := &http.Server{
 		Handler: p, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{rfc8555.ALPNProto}, GetCertificate: p.certificate},
 		// The handshake is all that is asked for.
 		TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){rfc8555.ALPNProto: func(*http.Server, *tls.Conn, http.Handler) {}},
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -33,13 +33,16 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		return nil, errRetryLater
 	}
+
 	resp, err := t.next.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
+
 	t.retryAfter = retryAfter(resp.Header, t.now())
 	errorWithRetryAfter := resp.StatusCode >= http.StatusBadRequest && t.retryAfter > 0
 	t.blocked = resp.StatusCode == http.StatusTooManyRequests || errorWithRetryAfter
+
 	resp.Body = struct {
 		io.Reader
 		io.Closer

@@ -54,6 +54,7 @@ func NewAuthority(o AuthorityOptions) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the CSR of CA %q: %w", o.CN, err)
 	}
+
 	// initca.New would take the lifetime as text, count it from the backdated start and read the host's
 	// clock. So use its policy and its engine, a signer without a certificate, with explicit dates.
 	policy := initca.CAPolicy()
@@ -66,6 +67,7 @@ func NewAuthority(o AuthorityOptions) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create CA %q: %w", o.CN, err)
 	}
+
 	o.Lifetime = cmp.Or(o.Lifetime, CALifetime)
 	if o.Begins.IsZero() {
 		o.Begins = o.Now.Add(-Backdate)
@@ -80,6 +82,7 @@ func NewAuthority(o AuthorityOptions) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign CA %q: %w", o.CN, err)
 	}
+
 	cert, err := parseOne(certPEM)
 	if err != nil {
 		return nil, fmt.Errorf("sign CA %q: %w", o.CN, err)
@@ -172,6 +175,7 @@ func (a *Authority) Cross(other *Authority, now time.Time) (*x509.Certificate, e
 	if err != nil {
 		return nil, err
 	}
+
 	_, last, err := a.window(now, other.cert.NotAfter.Sub(now))
 	if err != nil {
 		return nil, err
@@ -180,6 +184,7 @@ func (a *Authority) Cross(other *Authority, now time.Time) (*x509.Certificate, e
 	if first.Before(a.cert.NotBefore) {
 		first = a.cert.NotBefore
 	}
+
 	block, _ := pem.Decode(request)
 	return a.sign(plan{
 		cn: other.cert.Subject.CommonName, csr: block.Bytes, serial: serial, notBefore: first, notAfter: last,
@@ -212,6 +217,7 @@ func (a *Authority) sign(p plan, profile string) (*x509.Certificate, error) {
 	if p.uri != "" {
 		hosts = append(hosts, p.uri)
 	}
+
 	certPEM, err := a.engine.Sign(signer.SignRequest{
 		Request:   string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: p.csr})),
 		Hosts:     hosts,
@@ -224,6 +230,7 @@ func (a *Authority) sign(p plan, profile string) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign a certificate for %q: %w", p.cn, err)
 	}
+
 	cert, err := parseOne(certPEM)
 	if err != nil {
 		return nil, fmt.Errorf("sign a certificate for %q: %w", p.cn, err)

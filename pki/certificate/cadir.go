@@ -52,6 +52,7 @@ func (d CADir) Init(cn string, lifetime time.Duration, now time.Time) (*Authorit
 	if err := d.checkFree(); err != nil {
 		return nil, err
 	}
+
 	a, err := NewAuthority(AuthorityOptions{CN: cn, Lifetime: lifetime, Now: now})
 	if err != nil {
 		return nil, err
@@ -60,6 +61,7 @@ func (d CADir) Init(cn string, lifetime time.Duration, now time.Time) (*Authorit
 	if err != nil {
 		return nil, err
 	}
+
 	dir := d.Path
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("--dir %s: %w", dir, err)
@@ -130,10 +132,12 @@ func (d CADir) open() (*Authority, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", caCertFile, err)
 	}
+
 	key, err := d.key()
 	if err != nil {
 		return nil, err
 	}
+
 	if certPEM, err = pemfile.Text(certPEM); err != nil {
 		return nil, fmt.Errorf("%s: %w", caCertFile, err)
 	}
@@ -141,6 +145,7 @@ func (d CADir) open() (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", caCertFile, err)
 	}
+
 	a, err := JoinAuthority(cert, key, "")
 	if err != nil {
 		return nil, err

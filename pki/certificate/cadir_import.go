@@ -28,6 +28,7 @@ func (d CADir) Request(cn string) (path string, err error) {
 	if err := d.checkFree(); err != nil {
 		return "", err
 	}
+
 	key, err := NewKey()
 	if err != nil {
 		return "", err
@@ -40,6 +41,7 @@ func (d CADir) Request(cn string) (path string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	if err = durable.MkdirAll(d.Path, 0o700); err == nil {
 		err = writeCA(d.Path, caRequestFile, request, keyPEM)
 	}
@@ -65,6 +67,7 @@ func (d CADir) Import(files []string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var cert *x509.Certificate
 	for _, c := range certs {
 		if Matches(c, key) && (cert == nil || c.NotBefore.After(cert.NotBefore)) {
@@ -75,6 +78,7 @@ func (d CADir) Import(files []string, now time.Time) (*Authority, error) {
 	if cert == nil {
 		return nil, fmt.Errorf("%s: the certificate for %q does not match the key in --dir %s: submit %s to the parent CA", named, certs[0].Subject.CommonName, d.Path, d.request())
 	}
+
 	issuers, err := CheckCA(cert, certs, now, d.request())
 	if err == nil {
 		err = d.checkName(cert)
@@ -86,6 +90,7 @@ func (d CADir) Import(files []string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", named, err)
 	}
+
 	if err := durable.WriteFiles(
 		durable.File{Path: filepath.Join(d.Path, caChainFile), Data: EncodeCertificates(issuers...), Perm: 0o644},
 		durable.File{Path: filepath.Join(d.Path, caCertFile), Data: EncodeCertificates(cert), Perm: 0o644},
@@ -122,10 +127,12 @@ func CheckCA(cert *x509.Certificate, certs []*x509.Certificate, now time.Time, r
 	case IsRoot(cert):
 		return nil, fmt.Errorf("%q is signed by its own key: have another CA sign %s, or make a root with `conclave cert ca init`", name, request)
 	}
+
 	issuers, err := issuersOf(cert, certs)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, c := range append([]*x509.Certificate{cert}, issuers...) {
 		if now.Before(c.NotBefore) {
 			return nil, wording.Refuse(ErrClock, "CA %q is valid from %s, and it is %s here: import it then, or set the clock", c.Subject.CommonName, wording.Time(c.NotBefore), wording.Time(now))
@@ -134,12 +141,14 @@ func CheckCA(cert *x509.Certificate, certs []*x509.Certificate, now time.Time, r
 			return nil, wording.Refuse(ErrClock, "CA %q expired at %s, and it is %s here: have it certified again, or set the clock", c.Subject.CommonName, wording.Time(c.NotAfter), wording.Time(now))
 		}
 	}
+
 	for i, c := range issuers {
 		// Go does not count the last certificate of a chain. Here that one is a CA, too.
 		if c.MaxPathLen >= 0 && i+1 > c.MaxPathLen {
 			return nil, fmt.Errorf("CA %q may have %d CAs below it (pathlen), and %q is one more: have %s signed by a CA above it", c.Subject.CommonName, c.MaxPathLen, name, request)
 		}
 	}
+
 	last := len(issuers) - 1
 	if err := verifyChain(append([]*x509.Certificate{cert}, issuers[:last]...), issuers[last], x509.ExtKeyUsageAny, now); err != nil {
 		return nil, fmt.Errorf("the CAs above %q do not allow it to be one (%w)", name, err)

@@ -42,6 +42,7 @@ func (a *Authority) Allows(leaf *x509.Certificate, p Profile) error {
 	if !a.Intermediate() {
 		return nil
 	}
+
 	chain := append([]*x509.Certificate{leaf}, a.Intermediates()...)
 	uses := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	switch p {
@@ -50,6 +51,7 @@ func (a *Authority) Allows(leaf *x509.Certificate, p Profile) error {
 	case ProfileClient:
 		uses = uses[1:]
 	}
+
 	for _, use := range uses { // verified one by one: Go accepts any one of several
 		// At its expiry the certificate is still valid, and so are all its CAs.
 		if err := verifyChain(chain, a.Root(), use, leaf.NotAfter); err != nil {
@@ -94,6 +96,7 @@ func ParseCertificates(text []byte) (certs []*x509.Certificate, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for i, b := range blocks {
 		if b.Type != pemfile.Certificate {
 			continue
@@ -104,6 +107,7 @@ func ParseCertificates(text []byte) (certs []*x509.Certificate, err error) {
 		}
 		certs = append(certs, cert)
 	}
+
 	if len(certs) == 0 {
 		return nil, pemfile.ErrNoCertificate
 	}
@@ -123,6 +127,7 @@ func issuersOf(cert *x509.Certificate, certs []*x509.Certificate) (issuers []*x5
 		if issuer == nil {
 			break
 		}
+
 		issuers = append(issuers, issuer)
 		if IsRoot(issuer) {
 			return issuers, nil

@@ -59,6 +59,7 @@ func Describe(text []byte, now time.Time) ([]Description, error) {
 	if err != nil && !errors.Is(err, pemfile.ErrNoPEM) {
 		return nil, err
 	}
+
 	var out []Description
 	for _, block := range blocks {
 		if block.Type != pemfile.Certificate {
@@ -70,6 +71,7 @@ func Describe(text []byte, now time.Time) ([]Description, error) {
 		}
 		out = append(out, describe(cert, now))
 	}
+
 	if len(out) == 0 {
 		return nil, errors.New("the file contains no PEM certificate")
 	}
@@ -84,12 +86,14 @@ func describe(cert *x509.Certificate, now time.Time) Description {
 		DaysLeft:    int(math.Floor(cert.NotAfter.Sub(now).Hours() / 24)),
 		Fingerprint: strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(cert.Raw)), " ", ":"), Overdue: ExpiresSoon(cert, now),
 	}
+
 	for _, host := range Hosts(cert) {
 		d.Hosts = append(d.Hosts, wording.Printable(host))
 	}
 	for _, u := range cert.URIs {
 		d.URIs = append(d.URIs, wording.Printable(u.String()))
 	}
+
 	if n, err := NameOf(cert); err == nil {
 		d.TrustDomain = n.TrustDomain
 		d.Member = n.Member
@@ -111,6 +115,7 @@ func usages(cert *x509.Certificate) []string {
 			out = append(out, u.name)
 		}
 	}
+
 	for _, u := range cert.ExtKeyUsage {
 		switch u {
 		case x509.ExtKeyUsageServerAuth:

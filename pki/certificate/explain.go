@@ -52,10 +52,12 @@ func Explain(err error, trustDomain string, now time.Time) error {
 		host         x509.HostnameError
 		alert        *net.OpError
 	)
+
 	var presented *x509.Certificate
 	if errors.As(err, &verification) && len(verification.UnverifiedCertificates) > 0 {
 		presented = verification.UnverifiedCertificates[0]
 	}
+
 	switch {
 	case err == nil || IsExplained(err):
 		return err

@@ -100,6 +100,7 @@ func HostsOf(urls ...string) []string {
 			}
 			continue
 		}
+
 		if err != nil || u.Hostname() == "" || u.Scheme == "unix" {
 			continue
 		}

@@ -48,6 +48,7 @@ func EnsureKey(path string) (crypto.Signer, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+
 	key, err := NewKey()
 	if err != nil {
 		return nil, err

@@ -104,6 +104,7 @@ func parseName(u *url.URL) (Name, error) {
 	if !IsTrustDomain(u.Host) || hasExtras {
 		return Name{}, malformedName(u)
 	}
+
 	n := Name{TrustDomain: u.Host}
 	if hex, ok := strings.CutPrefix(u.Path, "/member/"); ok {
 		id, err := strconv.ParseUint(hex, 16, 64)
@@ -117,6 +118,7 @@ func parseName(u *url.URL) (Name, error) {
 		n.User = user
 		n.Login = true
 	}
+
 	if (n.Member == 0 && n.User == "") || !n.spelledAs(u) {
 		return Name{}, malformedName(u)
 	}

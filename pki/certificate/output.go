@@ -53,6 +53,7 @@ func (o Output) Check(caPEM []byte, force bool) error {
 			}
 		}
 	}
+
 	have, err := os.ReadFile(o.CA)
 	otherCA := err == nil && caPEM != nil && withoutOldCAs(have) != withoutOldCAs(caPEM)
 	switch {

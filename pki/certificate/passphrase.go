@@ -101,6 +101,7 @@ func openBlock(b *pem.Block, phrase []byte) (open *pem.Block, err error) {
 			err = pemfile.ErrDamaged
 		}
 	}()
+
 	if b.Headers["Proc-Type"] != "" {
 		der, err := x509.DecryptPEMBlock(b, phrase) //nolint:staticcheck // weak as it is, people have such files
 		if err == nil {
@@ -111,6 +112,7 @@ func openBlock(b *pem.Block, phrase []byte) (open *pem.Block, err error) {
 		}
 		return &pem.Block{Type: b.Type, Bytes: der}, nil
 	}
+
 	key, _, err := pkcs8.ParsePrivateKey(b.Bytes, phrase)
 	if err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ func ReadPrivate(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	switch {
 	case err != nil:
@@ -29,6 +30,7 @@ func ReadPrivate(path string) ([]byte, error) {
 	case info.Mode().Perm()&0o007 != 0:
 		return nil, fmt.Errorf("accessible by all users (mode %04o): run `chmod 600 %s`, or 640 for a group", info.Mode().Perm(), path)
 	}
+
 	b, err := io.ReadAll(io.LimitReader(f, maxPrivateSize+1))
 	switch {
 	case err != nil:

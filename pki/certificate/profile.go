@@ -69,9 +69,11 @@ func signing() *config.Signing {
 			ClientProvidesSerialNumbers: true,
 		}
 	}
+
 	cross := leaf()
 	cross.Usage = []string{"cert sign", "crl sign"}
 	cross.CAConstraint = config.CAConstraint{IsCA: true, MaxPathLenZero: true}
+
 	return &config.Signing{
 		// An unknown profile gets the fewest uses.
 		Default: leaf("client auth"),

@@ -55,6 +55,7 @@ func ParsePool(content []byte) (pool *x509.CertPool, damaged, err error) {
 	if err := pemfile.RejectSecret(content); err != nil {
 		return nil, nil, err
 	}
+
 	blocks, damaged := pemfile.Blocks(content)
 	pool = x509.NewCertPool()
 	good := 0
@@ -70,6 +71,7 @@ func ParsePool(content []byte) (pool *x509.CertPool, damaged, err error) {
 		pool.AddCert(cert)
 		good++
 	}
+
 	switch {
 	case good > 0:
 		return pool, damaged, nil

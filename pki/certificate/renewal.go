@@ -32,6 +32,7 @@ func Renewal(cert *x509.Certificate) (Request, error) {
 	default:
 		return r, wording.Refuse(ErrRequest, "the certificate of %s is for neither servers nor clients", Holder(cert))
 	}
+
 	if n, err := NameOf(cert); err == nil {
 		r.Member = n.Member
 	}

@@ -65,6 +65,7 @@ func (a *Authority) plan(req Request) (plan, error) {
 	if p.csr, err = p.checkCSR(req.CSR); err != nil {
 		return p, fmt.Errorf("%w: %w", ErrRequest, err)
 	}
+
 	req.Lifetime = cmp.Or(req.Lifetime, req.Profile.lifetime())
 	if err := CheckLifetime(req.Lifetime); err != nil {
 		return p, fmt.Errorf("%w: %w", ErrRequest, err)
@@ -72,6 +73,7 @@ func (a *Authority) plan(req Request) (plan, error) {
 	if p.notBefore, p.notAfter, err = a.window(req.Now, req.Lifetime); err != nil {
 		return p, fmt.Errorf("%w: %w", ErrRequest, err)
 	}
+
 	if p.serial == nil {
 		p.serial, err = NewSerial()
 	}
@@ -104,6 +106,7 @@ func (a *Authority) planName(req Request, p *plan) error {
 	default:
 		return fmt.Errorf("--profile %q: use peer, server or client", req.Profile)
 	}
+
 	if a.trustDomain != "" && (n.Member != 0 || n.User != "") {
 		p.uri = n.URI().String()
 	}
@@ -132,6 +135,7 @@ func (p *plan) checkCSR(b []byte) (der []byte, err error) {
 	if err != nil {
 		return nil, errors.New("CSR: not a PKCS#10 certificate request in DER or PEM form")
 	}
+
 	// The key first: a signature with an RSA key of 100,000 bits takes long to verify.
 	if err := CheckPublicKey(r.PublicKey); err != nil {
 		return nil, fmt.Errorf("CSR: %w", err)
@@ -139,6 +143,7 @@ func (p *plan) checkCSR(b []byte) (der []byte, err error) {
 	if err := r.CheckSignature(); err != nil {
 		return nil, errors.New("CSR: its signature is not by its own key")
 	}
+
 	for _, attr := range r.Subject.Names {
 		if attr.Type.Equal(oidCommonName) && attr.Value != p.cn {
 			return nil, fmt.Errorf("CSR asks for the subject %q: leave it out or make it CN=%s (--cn)", r.Subject, p.cn)
@@ -152,6 +157,7 @@ func (p *plan) checkCSR(b []byte) (der []byte, err error) {
 	if len(r.EmailAddresses) > 0 {
 		return nil, fmt.Errorf("CSR asks for the e-mail address %q: leave it out", r.EmailAddresses[0])
 	}
+
 	var asked []string
 	for _, ip := range r.IPAddresses {
 		asked = append(asked, ip.String())
@@ -160,6 +166,7 @@ func (p *plan) checkCSR(b []byte) (der []byte, err error) {
 	for _, u := range r.URIs {
 		asked = append(asked, u.String())
 	}
+
 	for _, name := range asked {
 		if name != p.uri && !slices.Contains(p.hosts, name) {
 			return nil, fmt.Errorf("CSR asks for the name %q: leave it out or add it to --hosts", name)
@@ -197,6 +204,7 @@ func (p *plan) verify(cert *x509.Certificate) error {
 	if p.uri != "" {
 		want = []string{p.uri}
 	}
+
 	switch {
 	case len(cert.Subject.Names) != 1 || cert.Subject.CommonName != p.cn:
 		return fmt.Errorf("subject is %q", cert.Subject)

@@ -63,11 +63,13 @@ func (r *Revocations) add(der []byte) bool {
 		}
 		return true
 	}
+
 	// The newer parser refuses lists of version 1, which openssl writes by default.
 	old, err := x509.ParseDERCRL(der) //nolint:staticcheck // see above
 	if err != nil {
 		return false
 	}
+
 	var issuer pkix.Name
 	issuer.FillFromRDNSequence(&old.TBSCertList.Issuer)
 	r.issuer(issuer)

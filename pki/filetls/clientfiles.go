@@ -23,6 +23,7 @@ func (f ClientFiles) Config() (*tls.Config, error) {
 	if f == (ClientFiles{Passphrases: f.Passphrases}) {
 		return nil, nil
 	}
+
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: f.ServerName}
 	if f.Cert != "" || f.Key != "" {
 		pair, err := watchPair(pairFiles{"--cert", f.Cert, "--key", f.Key}, f.Passphrases, zerolog.Nop())
@@ -31,6 +32,7 @@ func (f ClientFiles) Config() (*tls.Config, error) {
 		}
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair() }
 	}
+
 	if f.CACert != "" {
 		pool, err := watchPool("--cacert", f.CACert, zerolog.Nop()).get()
 		if err != nil {

@@ -41,16 +41,19 @@ func newSide(prefix, crlFlag string, o Port, all Options) (*side, error) {
 	if len(o.AllowedCNs) > 0 && len(o.AllowedHostnames) > 0 {
 		return nil, fmt.Errorf("%s and %s are mutually exclusive", flag("cert-allowed-cn"), flag("cert-allowed-hostname"))
 	}
+
 	s := &side{o: o}
 	if err := s.readPairs(flag, all); err != nil {
 		return nil, err
 	}
+
 	if o.TrustedCAFile != "" {
 		s.cas = watchPool(flag("trusted-ca-file"), o.TrustedCAFile, all.Log)
 		if _, err := s.cas.get(); err != nil {
 			return nil, err
 		}
 	}
+
 	if o.CRLFile != "" {
 		s.crl = &watched[*certificate.Revocations]{
 			paths: []string{o.CRLFile}, flags: crlFlag,
@@ -75,10 +78,12 @@ func (s *side) readPairs(flag func(string) string, all Options) (err error) {
 		s.dial = s.pair
 		return err
 	}
+
 	own := pairFiles{flag("cert-file"), s.o.CertFile, flag("key-file"), s.o.KeyFile}
 	if s.pair, err = watchPair(own, all.Passphrases, all.Log); err != nil {
 		return err
 	}
+
 	s.dial = s.pair
 	if s.o.ClientCertFile != "" || s.o.ClientKeyFile != "" {
 		dial := pairFiles{flag("client-cert-file"), s.o.ClientCertFile, flag("client-key-file"), s.o.ClientKeyFile}
@@ -103,6 +108,7 @@ func (s *side) check(cs tls.ConnectionState) error {
 	if len(cs.VerifiedChains) == 0 {
 		return certificate.ErrNotPresented
 	}
+
 	leaf := cs.VerifiedChains[0][0]
 	if s.crl != nil {
 		revoked, err := s.crl.get()
@@ -113,6 +119,7 @@ func (s *side) check(cs tls.ConnectionState) error {
 			return err
 		}
 	}
+
 	if cns := s.o.AllowedCNs; len(cns) > 0 && !slices.Contains(cns, leaf.Subject.CommonName) {
 		return wording.Refuse(certificate.ErrWrongHolder, "common name %q of a peer is not allowed: --peer-cert-allowed-cn is %s", leaf.Subject.CommonName, wording.List(cns, 8))
 	}
@@ -147,10 +154,12 @@ type stamp struct {
 func (w *watched[T]) get() (T, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	seen, contents, err := w.read()
 	if err == nil && contents == nil {
 		return w.value, nil
 	}
+
 	var value T
 	if err == nil {
 		value, err = w.load(contents)
@@ -167,6 +176,7 @@ func (w *watched[T]) get() (T, error) {
 		w.log.Warn().Err(err).Msg("the changed certificate files are unusable; serving the previous certificate")
 		return w.value, nil
 	}
+
 	var none T
 	return none, fmt.Errorf("%s %s: %w", w.flags, wording.List(w.paths, len(w.paths)), err)
 }
@@ -183,6 +193,7 @@ func (w *watched[T]) read() (seen []stamp, contents [][]byte, err error) {
 	if w.good && slices.Equal(seen, w.seen) {
 		return seen, nil, nil
 	}
+
 	for _, path := range w.paths {
 		b, err := os.ReadFile(path)
 		if err != nil {

@@ -89,6 +89,7 @@ func New(o Options) (*TLS, error) {
 		o.LookupAddr = net.DefaultResolver.LookupAddr
 	}
 	o.MinVersion = cmp.Or(o.MinVersion, tls.VersionTLS12)
+
 	f := &TLS{o: o}
 	var err error
 	if f.peer, err = newSide("peer-", "--peer-crl-file", o.Peer, o); err != nil {
@@ -126,6 +127,7 @@ func (f *TLS) server(s *side, protos []string, checkAddress bool) *tls.Config {
 		if err != nil {
 			return nil, err
 		}
+
 		each := f.base()
 		each.NextProtos = protos
 		if protos == nil {
@@ -137,6 +139,7 @@ func (f *TLS) server(s *side, protos []string, checkAddress bool) *tls.Config {
 		if !s.auth() {
 			return each, nil
 		}
+
 		if each.ClientCAs, err = s.pool(); err != nil {
 			return nil, err
 		}
@@ -159,12 +162,14 @@ func (f *TLS) PeerClient(uint64) *tls.Config {
 	if f.peer == nil {
 		return nil
 	}
+
 	c := f.base()
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return f.peer.dial() }
 	if f.o.Peer.SelfSigned != nil {
 		c.InsecureSkipVerify = true // there is nothing to verify others' by
 		return c
 	}
+
 	if f.o.Peer.TrustedCAFile == "" {
 		c.ServerName = f.o.PeerServerName
 	}
@@ -176,6 +181,7 @@ func (f *TLS) PeerClient(uint64) *tls.Config {
 		c.VerifyConnection = func(tls.ConnectionState) error { return err }
 		return c
 	}
+
 	c.RootCAs = pool
 	c.VerifyConnection = f.peer.check
 	return c

@@ -55,6 +55,7 @@ func newSelfSigned(flag string, o SelfSigned, now func() time.Time, log zerolog.
 	if err := durable.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
+
 	certPEM, err := durable.ReadChecked(s.path(selfSignedCert))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s: %w", flag, err)
@@ -66,6 +67,7 @@ func newSelfSigned(flag string, o SelfSigned, now func() time.Time, log zerolog.
 	if s.value, err = certificate.ParsePair(certPEM, keyPEM, ""); err == nil && !s.due() {
 		return s.get, nil
 	}
+
 	key, err := certificate.ParseKey(keyPEM)
 	if err != nil {
 		if key, err = s.newKey(); err != nil {
@@ -117,6 +119,7 @@ func (s *selfSigned) renew(key crypto.Signer) error {
 	if err != nil {
 		return err
 	}
+
 	now := s.now()
 	template := &x509.Certificate{
 		SerialNumber: serial,
@@ -132,6 +135,7 @@ func (s *selfSigned) renew(key crypto.Signer) error {
 		return err
 	}
 	template.DNSNames, template.IPAddresses = certificate.SplitHosts(hosts)
+
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		return fmt.Errorf("create a self-signed certificate: %w", err)
@@ -140,6 +144,7 @@ func (s *selfSigned) renew(key crypto.Signer) error {
 	if err != nil {
 		return fmt.Errorf("create a self-signed certificate: %w", err)
 	}
+
 	s.value = &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: cert}
 	s.log.Info().Str("file", s.path(selfSignedCert)).Time("until", cert.NotAfter).Msg("created a self-signed certificate")
 	return durable.WriteChecked(s.path(selfSignedCert), certificate.EncodeCertificates(cert), 0o600)

@@ -49,6 +49,7 @@ func (l *Ledger) Apply(cmd []byte) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	switch k := c.GetKind().(type) {
 	case *pb.LedgerCommand_CreateGeneration:
 		return l.create(k.CreateGeneration.GetGeneration())
@@ -130,6 +131,7 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 	if err := checkIssued(c.GetIssued(), len(cur.trust.GetGenerations())); err != nil {
 		return false, err
 	}
+
 	if cur.members[c.GetMember().GetId()].GetEvicted() {
 		err := reject("member %x was thrown out", c.GetMember().GetId())
 		return false, problem.Evicted.Explain(err, "member %x was evicted", c.GetMember().GetId())
@@ -137,17 +139,20 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 	if l.level >= HostKeyLevel && cur.KeyEvicted(c.GetMember().GetHostKey()) {
 		return false, reject("member %x has the host key of an evicted host", c.GetMember().GetId())
 	}
+
 	if old := cur.members[c.GetMember().GetId()]; l.level >= HostKeyLevel && old.GetHostKey() != c.GetMember().GetHostKey() {
 		if i := cur.withHostKey(old); i != nil { // so that an eviction finds the replaced key
 			l.putIssued(i)
 		}
 	}
+
 	changed := false
 	if m := c.GetMember(); !proto.Equal(cur.members[m.GetId()], m) {
 		l.ownMembers()[m.GetId()] = m
 		l.changes.members[m.GetId()] = m
 		changed = true
 	}
+
 	dropped := l.dropExpired(now)
 	added := l.addIssued(c.GetIssued())
 	return changed || dropped || added, nil
@@ -159,11 +164,13 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 	if err := checkIssued(list, len(l.current().trust.GetGenerations())); err != nil {
 		return false, err
 	}
+
 	dropped := l.dropExpired(now)
 	if r.GetLoginRule() != nil {
 		added, err := l.recordLogin(r, now)
 		return dropped || added, err
 	}
+
 	if hasLimits(r) && len(r.GetWithin()) <= maxQuotas {
 		dropped = l.trim(now) || dropped
 	}
@@ -174,6 +181,7 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 	if err := l.current().checkQuotas(r, now); err != nil {
 		return dropped, err
 	}
+
 	l.revokeLate(list, now)
 	added := l.addIssued(list)
 	return dropped || added, nil
@@ -204,10 +212,12 @@ func (l *Ledger) dropExpired(now int64) bool {
 	if now <= grace || (l.current().earliest >= now-grace && !l.hasSurplus(now)) {
 		return tokens
 	}
+
 	d := l.openDraft()
 	var dropped bool
 	d.earliest, dropped = l.dropRevoked(now)
 	dropped = dropped || tokens
+
 	for i := range d.issued.of(allRecords).Values() {
 		if i.GetNotAfter() >= now-grace {
 			d.earliest = min(d.earliest, i.GetNotAfter())

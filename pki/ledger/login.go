@@ -209,11 +209,13 @@ func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
 	case !proto.Equal(v.rules[rule.GetName()], rule):
 		return false, reject("the rule was changed or removed during the login")
 	}
+
 	i := r.GetIssued()[0]
 	all := v.droppable(rule.GetName(), now)
 	if v.Record(i.GetSerial()) != nil { // proposed twice
 		return false, nil
 	}
+
 	replaced, err := v.replacedBy(i.GetLogin(), all)
 	if err != nil {
 		return false, err
@@ -224,6 +226,7 @@ func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
 	for _, old := range all.expired {
 		l.dropLogin(old)
 	}
+
 	if d := l.openDraft(); d.tally == nil && replaced == nil {
 		d.tally = d.tally.with(append(all.valid, all.revoked...)...)
 	}

@@ -30,11 +30,13 @@ func Replace(tx, newer *bbolt.Tx, now int64) error {
 	if err := next.View().succeeds(old.View(), now); err != nil {
 		return err
 	}
+
 	for _, name := range bucketsOf(tx) {
 		if err := digest.Drop(tx, name); err != nil {
 			return err
 		}
 	}
+
 	for _, name := range bucketsOf(newer) {
 		if err := digest.VerifyBucket(newer, name); err != nil {
 			return err
@@ -70,23 +72,27 @@ func (v *View) succeeds(old *View, now int64) error {
 			return errors.New("its CAs are not those of the snapshot: it belongs to another cluster")
 		}
 	}
+
 	older := func(lacks string, args ...any) error {
 		return fmt.Errorf("it is not newer than the snapshot: it lacks "+lacks, args...)
 	}
 	if len(has) < len(had) || v.trust.GetVault().GetNumber() < old.trust.GetVault().GetNumber() {
 		return older("a change of the CAs or their keys")
 	}
+
 	for _, i := range old.Issued() {
 		if i.GetNotAfter() > now && i.GetLogin() == nil && v.Record(i.GetSerial()) == nil {
 			return older("certificate %x", i.GetSerial())
 		}
 	}
+
 	for _, r := range old.revoked {
 		replacedLogin := old.Record(r.GetSerial()).GetLogin() != nil && v.Record(r.GetSerial()) == nil
 		if r.GetNotAfter() > now && !replacedLogin && v.Status(r.GetSerial(), "") < old.Status(r.GetSerial(), "") {
 			return older("the revocation of certificate %x", r.GetSerial())
 		}
 	}
+
 	for user, n := range old.noted {
 		if v.noted[user].GetNumber() < n.GetNumber() {
 			if what, other := strings.CutPrefix(user, separator); other {

@@ -55,12 +55,14 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 	if v.Distrusts(i) {
 		return Revoked
 	}
+
 	holder := i.GetSubject()
 	if i.GetMember() != 0 {
 		holder = memberKey(i.GetMember())
 	} else if !isOf(i, holder) {
 		return Valid
 	}
+
 	var revoked, newest uint64
 	oldest := uint64(math.MaxUint64)
 	for name, n := range v.noted {
@@ -73,6 +75,7 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 	if revoked == 0 && v.forgetsUsers() {
 		revoked = oldest - 1
 	}
+
 	switch {
 	case revoked == 0, revoked <= known && known <= newest: // a higher one is from a history that the cluster lost
 		return Valid
@@ -96,6 +99,7 @@ func (l *Ledger) revokeLate(list []*pb.Issued, now int64) {
 		case origin.GetOffline():
 			status = v.OfflineStatus(i, origin.GetKnownGeneration())
 		}
+
 		switch status {
 		case Revoked:
 			l.markRevoked(i.GetSerial(), i.GetNotAfter(), now, false)

@@ -139,6 +139,7 @@ func (t *tracer) trace(i *pb.Issued) Exposure {
 	host, offline := HostOf(i)
 	origin := i.GetOrigin()
 	parent := t.view.Record(origin.GetParent())
+
 	switch {
 	case i.GetMember() == t.eviction.GetHost().GetMember(), t.isAlias(&pb.Host{Member: i.GetMember()}):
 		return FromHost

@@ -58,6 +58,7 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 	if !hasLimits(r) || v.belowLimits(r, now) {
 		return nil
 	}
+
 	by := r.GetIssued()[0].GetBy()
 	more := len(r.GetIssued())
 	u := v.usageFor(by, r.GetWithin(), now)
@@ -65,6 +66,7 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 		err := reject("%q had %d certificates issued that have not ended, and %d are possible: ask for shorter lifetimes, or have those revoked that nobody needs", by, u.valid, most)
 		return problem.CertificateQuota.Explain(err, "%q has issued %d certificates that are still valid, and the limit is %d", by, u.valid, most)
 	}
+
 	for n, q := range r.GetWithin() {
 		if u.covered[n]+more <= int(q.GetMax()) {
 			return nil
@@ -73,6 +75,7 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 	if len(u.covered) == 0 {
 		return nil
 	}
+
 	q := r.GetWithin()[0]
 	err := reject("%q had %d %s certificates for %s issued that have not ended, and its right is for %d: wait until one ends, or have one revoked that nobody needs", by, u.covered[0], q.GetProfile(), q.GetNames(), q.GetMax())
 	return problem.CertificateQuota.Explain(err, "%q has issued %d %s certificates for %s that are still valid, and its quota is %d",

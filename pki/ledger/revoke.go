@@ -101,10 +101,12 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 	if err := l.checkRevoke(r, now); err != nil {
 		return false, err
 	}
+
 	changed := l.dropExpired(now)
 	if c := r.GetCertificate(); c != nil {
 		return l.markRevoked(c.GetSerial(), c.GetNotAfter(), now, false) || changed, nil
 	}
+
 	user := l.subjectOf(r.GetUser())
 	for serial, i := range l.current().issued.all() {
 		belongsToMember := i.GetMember() == r.GetMember() && i.GetMember() != 0
@@ -112,6 +114,7 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), now, false) || changed
 		}
 	}
+
 	if user != "" {
 		changed = l.requireInventory(user, false) || changed
 		changed = l.revokeTokens(l.isFor(user), now) || changed
@@ -196,8 +199,10 @@ func (l *Ledger) requireInventory(user string, nameless bool) bool {
 		}
 		nameless = old.GetNameless()
 	}
+
 	d := l.openDraft()
 	copyOnce(&d.noted, &l.owned.noted)
+
 	var oldest *pb.NotedOnly
 	newest := uint64(0)
 	for _, n := range d.noted {
@@ -210,6 +215,7 @@ func (l *Ledger) requireInventory(user string, nameless bool) bool {
 		delete(d.noted, oldest.GetUser())
 		l.changes.noted[oldest.GetUser()] = nil
 	}
+
 	n := &pb.NotedOnly{User: user, Nameless: nameless, Number: newest + 1}
 	d.noted[user] = n
 	l.changes.noted[user] = n
@@ -230,12 +236,14 @@ func (l *Ledger) dropRevoked(now int64) (earliest int64, dropped bool) {
 			expired = append(expired, r)
 		}
 	}
+
 	if l.level >= OriginLevel {
 		slices.SortFunc(expired, func(a, b *pb.Revoked) int {
 			return cmp.Or(cmp.Compare(a.GetNotAfter(), b.GetNotAfter()), bytes.Compare(a.GetSerial(), b.GetSerial()))
 		})
 		expired = expired[:min(len(expired), max(len(l.current().revoked)-keptRevoked, 0))]
 	}
+
 	for _, r := range expired {
 		l.dropRevocation(string(r.GetSerial()))
 	}

@@ -129,6 +129,7 @@ func Open(tx *bbolt.Tx) (*Ledger, error) {
 		rules:    make(map[string]*pb.LoginRule),
 		earliest: math.MaxInt64,
 	}
+
 	issued := make(map[string]*pb.Issued)
 	err := cmp.Or(
 		load(tx, bucketGenerations, func(k []byte, g *pb.Generation) bool {
@@ -166,6 +167,7 @@ func Open(tx *bbolt.Tx) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	v.issued = newInventory(issued)
 	v.revocations = new(version)
 	return &Ledger{view: v}, nil
@@ -241,6 +243,7 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 	if c == nil {
 		return nil
 	}
+
 	for n, g := range c.generations {
 		if err := write(tx, bucketGenerations, number(n), g); err != nil {
 			return err
@@ -256,6 +259,7 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 			return err
 		}
 	}
+
 	return errors.Join(
 		writeAll(tx, bucketIssued, c.issued),
 		writeAll(tx, bucketRevoked, c.revoked),

@@ -161,6 +161,7 @@ func checkToken(t *pb.JoinToken, now int64) error {
 	case len(t.GetPeerUrls()) > maxTokenURLs:
 		return reject("join token with %d peer URLs, up to %d are possible", len(t.GetPeerUrls()), maxTokenURLs)
 	}
+
 	for _, u := range t.GetPeerUrls() {
 		if len(u) > maxTokenURL {
 			return reject("join token with a peer URL of %d bytes, up to %d are possible", len(u), maxTokenURL)

@@ -77,6 +77,7 @@ func (v *View) trimOrder(now int64) []*pb.Issued {
 			list = append(list, i)
 		}
 	}
+
 	rank := make(map[*pb.Issued]int, len(list)) // 1 for the newest of each caller, 0 for those that come last
 	counts := map[string]int{}
 	for _, i := range slices.Backward(list) {
@@ -85,6 +86,7 @@ func (v *View) trimOrder(now int64) []*pb.Issued {
 			rank[i] = counts[i.GetBy()]
 		}
 	}
+
 	slices.SortStableFunc(list, func(a, b *pb.Issued) int { return cmp.Compare(rank[b], rank[a]) })
 	return list
 }

@@ -42,6 +42,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	if err := checkTrust(c, have, now); err != nil {
 		return false, err
 	}
+
 	next := &pb.Trust{Vault: c.GetVault(), Admission: have.GetAdmission()}
 	if c.GetAdmission() != nil {
 		next.Admission = c.GetAdmission()
@@ -54,6 +55,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	} else if c.GetPeerCaCross() != nil {
 		next.Generations[len(next.Generations)-1].PeerCaCross = c.GetPeerCaCross()
 	}
+
 	d := l.openDraft()
 	d.trust = next
 	for _, g := range next.GetGenerations() {
@@ -64,6 +66,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	if c.GetDistrust() {
 		l.revokeTokens(func(*pb.JoinToken) bool { return true }, now) // the evicted host may have created some
 	}
+
 	m := l.current().members[c.GetEvict()]
 	if m == nil && c.GetEviction() != nil { // it never started; only from OriginLevel on
 		m = &pb.CertifiedMember{Id: c.GetEvict()}
@@ -76,6 +79,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 			l.markEvicted(m)
 		}
 	}
+
 	if e := c.GetEviction(); e != nil {
 		for serial := range l.current().Exposed(e) {
 			l.markRevoked([]byte(serial), l.current().Record([]byte(serial)).GetNotAfter(), now, false)
@@ -132,6 +136,7 @@ func checkTrust(c *pb.ChangeTrust, have *pb.Trust, now int64) error {
 	case len(c.GetPeerCaCross()) > maxBlob:
 		return reject("cross-signed peer CA of %d bytes, up to %d are possible", len(c.GetPeerCaCross()), maxBlob)
 	}
+
 	if g := c.GetGeneration(); g != nil {
 		latest++
 		if g.GetNumber() != latest || latest > maxGenerations {
@@ -146,6 +151,7 @@ func checkTrust(c *pb.ChangeTrust, have *pb.Trust, now int64) error {
 	} else if c.GetDistrust() || c.GetEvict() != 0 {
 		return reject("CAs can be distrusted only when there are new ones")
 	}
+
 	if c.GetRetire() >= latest {
 		return reject("CA generation %d cannot be retired, the latest is %d", c.GetRetire(), latest)
 	}

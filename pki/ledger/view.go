@@ -101,6 +101,7 @@ func (v *View) Digest() [sha256.Size]byte {
 		if a := v.trust.GetAdmission(); a != nil {
 			hashMessage(h, a)
 		}
+
 		for _, m := range v.Members() {
 			hashMessage(h, m)
 		}
@@ -113,6 +114,7 @@ func (v *View) Digest() [sha256.Size]byte {
 		for _, user := range slices.Sorted(maps.Keys(v.noted)) {
 			hashMessage(h, v.noted[user])
 		}
+
 		for _, t := range v.Tokens() {
 			hashMessage(h, t)
 		}

@@ -35,6 +35,7 @@ func (c Company) Sign(t *testing.T, key crypto.PublicKey, edit func(*x509.Certif
 	if edit != nil {
 		edit(template)
 	}
+
 	parent := c.Cert
 	if parent == nil {
 		parent = template
@@ -43,6 +44,7 @@ func (c Company) Sign(t *testing.T, key crypto.PublicKey, edit func(*x509.Certif
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)

@@ -136,6 +136,7 @@ func Shake(t testing.TB, client, server *tls.Config) Handshake {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	var h Handshake
 	done := make(chan struct{})
 	go func() {
@@ -146,6 +147,7 @@ func Shake(t testing.TB, client, server *tls.Config) Handshake {
 			return
 		}
 		defer raw.Close()
+
 		_ = raw.SetDeadline(time.Now().Add(10 * time.Second))
 		c := tls.Server(raw, server)
 		if h.ServerErr = c.Handshake(); h.ServerErr == nil {
@@ -153,17 +155,20 @@ func Shake(t testing.TB, client, server *tls.Config) Handshake {
 			_, _ = c.Write([]byte("x"))
 		}
 	}()
+
 	raw, err := net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer raw.Close()
+
 	_ = raw.SetDeadline(time.Now().Add(10 * time.Second))
 	c := tls.Client(raw, client)
 	if h.ClientErr = c.Handshake(); h.ClientErr == nil {
 		h.Client = c.ConnectionState()
 		_, h.ClientErr = c.Read(make([]byte, 1))
 	}
+
 	raw.Close()
 	<-done
 	return h

@@ -53,6 +53,7 @@ func LoadHostKey(path string) (*HostKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--host-key-file %s: %w", path, err)
 	}
+
 	tidy := textfile.Tidy(text)
 	ids, err := age.ParseIdentities(strings.NewReader(tidy))
 	if err != nil || len(ids) != 1 {
@@ -63,6 +64,7 @@ func LoadHostKey(path string) (*HostKey, error) {
 	if !ok {
 		return nil, fmt.Errorf("--host-key-file %s contains an unsupported type of key: move the file away and restart the member to generate a new one", path)
 	}
+
 	k := &HostKey{path: path, identity: id, marks: map[string]*marks{}}
 	for line := range strings.Lines(textfile.Plain(tidy)) {
 		k.parseMark(line)

@@ -70,6 +70,7 @@ func (k *HostKey) appendMarks(lines []string) error {
 	if len(lines) == 0 {
 		return nil
 	}
+
 	f, err := os.OpenFile(k.path, os.O_RDWR|os.O_APPEND, 0)
 	if err != nil {
 		return err
@@ -82,6 +83,7 @@ func (k *HostKey) appendMarks(lines []string) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
+
 	for _, line := range lines {
 		k.parseMark(line)
 	}
@@ -122,6 +124,7 @@ func (k *HostKey) DistrustKeys(trustDomain string, generation uint64, ids ...[]b
 			add[text] = true
 		}
 	}
+
 	var lines []string
 	for _, text := range slices.Sorted(maps.Keys(add)) {
 		lines = append(lines, fmt.Sprintf("%s %s %d %s", distrustKeyLine, trustDomain, generation, text))
@@ -131,6 +134,7 @@ func (k *HostKey) DistrustKeys(trustDomain string, generation uint64, ids ...[]b
 	if err != nil {
 		return err
 	}
+
 	return k.Distrust(trustDomain, generation)
 }
 

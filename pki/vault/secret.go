@@ -164,6 +164,7 @@ func ParseSecret(content []byte) (*Secret, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var blocks []*pem.Block
 	for rest := text; ; {
 		var b *pem.Block
@@ -175,6 +176,7 @@ func ParseSecret(content []byte) (*Secret, error) {
 		}
 		blocks = append(blocks, b)
 	}
+
 	switch {
 	case len(blocks) == 0:
 		return nil, textfile.Explain(content, errors.New("not a cluster secret"), textfile.PEM)
@@ -190,16 +192,19 @@ func ParseSecret(content []byte) (*Secret, error) {
 	case len(blocks[0].Bytes) != sealKeySize:
 		return nil, errors.New("its seal key has the wrong size")
 	}
+
 	s := &Secret{trustDomain: blocks[0].Headers[headerDomain]}
 	if !certificate.IsTrustDomain(s.trustDomain) {
 		return nil, textfile.Explain(content, errors.New("its trust domain is malformed"), textfile.PEM)
 	}
 	copy(s.sealKey[:], blocks[0].Bytes)
+
 	ca, err := certificate.ParseAuthority(blocks[1].Bytes, blocks[2].Bytes, s.trustDomain)
 	if err != nil {
 		return nil, fmt.Errorf("its admission CA is unusable: %w", err)
 	}
 	s.admission = ca
+
 	if blocks[0].Headers[headerSum] != s.checksum() {
 		return nil, errors.New("damaged: checksum mismatch")
 	}

@@ -49,6 +49,7 @@ func (k Keychain) Open(t *pb.Trust) (*pb.VaultKeys, error) {
 	if t.GetVault() == nil {
 		return k.openFirst(t)
 	}
+
 	ids := k.identities()
 	if len(ids) == 0 {
 		return nil, ErrLocked
@@ -60,6 +61,7 @@ func (k Keychain) Open(t *pb.Trust) (*pb.VaultKeys, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the keys of the CAs: %w", err)
 	}
+
 	text, err := io.ReadAll(plain)
 	if err != nil {
 		return nil, fmt.Errorf("open the keys of the CAs: %w", err)
@@ -78,6 +80,7 @@ func (k Keychain) openFirst(t *pb.Trust) (*pb.VaultKeys, error) {
 	if s == nil {
 		return nil, ErrLocked
 	}
+
 	text, err := s.Encode()
 	if err != nil {
 		return nil, err
@@ -110,16 +113,19 @@ func Seal(number uint64, keys *pb.VaultKeys, openers []*pb.Opener) (*pb.Vault, e
 			to = append(to, r)
 			continue
 		}
+
 		s, err := ParseSecret(keys.GetSecret())
 		if err != nil {
 			return nil, err
 		}
 		to = append(to, secretLock{s})
 	}
+
 	plain, err := proto.Marshal(keys)
 	if err != nil {
 		return nil, err
 	}
+
 	var sealed bytes.Buffer
 	w, err := age.Encrypt(&sealed, to...)
 	if err == nil {

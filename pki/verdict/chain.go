@@ -18,6 +18,7 @@ func (j *verifier) signature() {
 		j.v.find("signature", OK, "self-signed: this is the root of the CA for the cluster's clients and servers")
 		return
 	}
+
 	for _, retired := range []bool{false, true} {
 		for i, ca := range j.cas {
 			if ca.retired != retired {
@@ -35,6 +36,7 @@ func (j *verifier) signature() {
 			}
 		}
 	}
+
 	j.v.find("signature", Failed, "%s", j.unsigned())
 }
 
@@ -53,6 +55,7 @@ func (j *verifier) upTo(ca *x509.Certificate) error {
 			latest = c.NotBefore
 		}
 	}
+
 	var err error
 	for _, o.CurrentTime = range []time.Time{j.cert.NotBefore, latest} {
 		if _, err = j.cert.Verify(o); err == nil {
@@ -67,6 +70,7 @@ func (j *verifier) authority() {
 	ca := j.by
 	name := j.by.cert.Subject.CommonName
 	end := j.by.cert.NotAfter.UTC().Format(time.RFC3339)
+
 	switch now := j.Now; {
 	case ca.retired && j.cert.IsCA:
 		j.v.find("signature", Failed, "the cluster has retired this CA: distribute the new CA file to the programs that trust it")
@@ -95,6 +99,7 @@ func (j *verifier) unsigned() string {
 			}
 		}
 	}
+
 	issuer := wording.Printable(last.Issuer.CommonName)
 	for _, ca := range j.cas {
 		if !bytes.Equal(last.RawIssuer, ca.cert.RawSubject) {
@@ -108,9 +113,11 @@ func (j *verifier) unsigned() string {
 		}
 		return fmt.Sprintf("signed by a CA named %q, which is not the trusted CA of that name", issuer)
 	}
+
 	if bytes.Equal(last.RawIssuer, last.RawSubject) {
 		return "self-signed, and not issued by a trusted CA"
 	}
+
 	foreign := fmt.Sprintf("signed by CA %q, which is not trusted here", issuer)
 	if n, err := certificate.NameOf(j.cert); err == nil && j.Cluster != nil {
 		if n.TrustDomain != j.Cluster.GetTrustDomain() {

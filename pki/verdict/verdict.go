@@ -115,6 +115,7 @@ func (j *verifier) trusts() error {
 	if j.Cluster != nil {
 		return nil
 	}
+
 	if err := pemfile.RejectSecret(j.CAs); err != nil {
 		return fmt.Errorf("--cacert: %w", err)
 	}
@@ -124,6 +125,7 @@ func (j *verifier) trusts() error {
 			j.cas = append(j.cas, authority{cert: cert})
 		}
 	}
+
 	switch {
 	case len(j.cas) > 0: // what cannot be read is not trusted
 		return nil
@@ -140,6 +142,7 @@ func (j *verifier) read(text []byte) bool {
 		j.v.find("certificate", Failed, "%v", err)
 		return false
 	}
+
 	others := map[string]string{"PRIVATE KEY": "a private key", "CERTIFICATE REQUEST": "a certificate request", "X509 CRL": "a revocation list", "PUBLIC KEY": "a public key"}
 	for _, b := range blocks {
 		if b.Type != pemfile.Certificate {
@@ -159,6 +162,7 @@ func (j *verifier) read(text []byte) bool {
 	if j.cert != nil {
 		return true
 	}
+
 	has := "no certificate"
 	for kind, words := range others {
 		if strings.HasSuffix(blocks[0].Type, kind) {
@@ -179,6 +183,7 @@ func (j *verifier) purpose() {
 	j.v.Holder = wording.Printable(certificate.Holder(j.cert))
 	j.v.Serial = certificate.SerialText(j.cert.SerialNumber.Bytes())
 	j.v.Until = j.cert.NotAfter.UTC()
+
 	n, err := certificate.NameOf(j.cert)
 	switch {
 	case j.cert.IsCA && j.For != "":
@@ -229,6 +234,7 @@ func (j *verifier) dates() {
 			j.v.find("clock", Warning, "this host's clock differs from the member's by %s: synchronize it, or programs on this host may reject valid certificates", wording.Off(gap.Abs()))
 		}
 	}
+
 	first, last := j.cert.NotBefore, j.cert.NotAfter
 	switch {
 	case now.Before(first):
@@ -250,6 +256,7 @@ func (j *verifier) key(text []byte) {
 		content = text
 		where = "the same file"
 	}
+
 	if content == nil && j.cert.IsCA {
 		return // those who trust a CA do not have its key
 	}
@@ -257,6 +264,7 @@ func (j *verifier) key(text []byte) {
 		j.v.find("key", Unknown, "not checked: specify --key-file")
 		return
 	}
+
 	key, err := j.Passphrases.ParseKey(content)
 	switch {
 	case errors.Is(err, certificate.ErrKeyLocked):
@@ -288,6 +296,7 @@ func (j *verifier) revoked() error {
 		if err != nil {
 			return fmt.Errorf("--crl-file %s: %w", j.ListsIn, err)
 		}
+
 		if lists.Has(j.cert) {
 			j.v.find("revocation", Failed, "revoked by %s: issue a new one", j.ListsIn)
 		} else if due := j.listDue(); !due.IsZero() && j.Now.After(due) {

@@ -20,8 +20,10 @@ func (p *Proxy) OpenBrowser() error {
 	} else if os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "" {
 		return errors.New("there is no graphical display")
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	var err error
 	if p.launcher, err = os.MkdirTemp("", "conclave-console-"); err != nil {
 		return err
@@ -31,6 +33,7 @@ func (p *Proxy) OpenBrowser() error {
 	if err := os.WriteFile(path, []byte(page), 0o600); err != nil {
 		return err
 	}
+
 	cmd := exec.Command(opener, path)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not close the browser
 	if err := cmd.Start(); err != nil {

@@ -46,6 +46,7 @@ func newMembers(cluster client.Options) (*members, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m := &members{cluster: cluster, scheme: "http", token: cfg.Token}
 	if client.UsesTLS(cfg) { // as for other commands, the first endpoint decides for all
 		m.scheme = "https"
@@ -59,6 +60,7 @@ func newMembers(cluster client.Options) (*members, error) {
 		}
 		m.hosts = append(m.hosts, strings.TrimSuffix(e, "/"))
 	}
+
 	if cfg.TLS != nil {
 		cfg.TLS.ServerName = "" // verify the host that is dialed, as gRPC does
 	}
@@ -87,12 +89,14 @@ func (m *members) RoundTrip(r *http.Request) (*http.Response, error) {
 	if m.cluster.Auth == nil || r.Header.Get("Authorization") != "" || r.Header.Get("Sec-Websocket-Protocol") != "" {
 		return m.send(r, body)
 	}
+
 	rejected := ""
 	for retried := false; ; retried = true {
 		token, err := m.login(r.Context(), rejected)
 		if err != nil {
 			return nil, err
 		}
+
 		out := r.Clone(r.Context())
 		if token != "" {
 			out.Header.Set("Authorization", token)
@@ -123,11 +127,13 @@ func rejectsToken(resp *http.Response) bool {
 func (m *members) login(ctx context.Context, rejected string) (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	auth := m.cluster.Auth
 	hasUsableToken := m.token != "" && m.token != rejected
 	if auth.Username == "" || hasUsableToken {
 		return m.token, nil
 	}
+
 	body, err := json.Marshal(map[string]string{"name": auth.Username, "password": auth.Password})
 	if err != nil {
 		return "", err
@@ -141,6 +147,7 @@ func (m *members) login(ctx context.Context, rejected string) (string, error) {
 		return "", err
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
+
 	var result struct{ Token, Message string }
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxErrorBytes)).Decode(&result); err != nil {
 		return "", fmt.Errorf("log in as %s: %s", auth.Username, resp.Status)
@@ -148,6 +155,7 @@ func (m *members) login(ctx context.Context, rejected string) (string, error) {
 	if result.Token == "" && errcode.OfText(result.Message) != errcode.AuthDisabled {
 		return "", fmt.Errorf("log in as %s: %s", auth.Username, result.Message)
 	}
+
 	m.token = result.Token
 	return m.token, nil
 }
@@ -171,10 +179,12 @@ func (m *members) send(r *http.Request, body []byte) (*http.Response, error) {
 		if len(body) > 0 {
 			out.Body = io.NopCloser(bytes.NewReader(body))
 		}
+
 		resp, err := m.transport.RoundTrip(out)
 		if r.Context().Err() == nil && (err != nil || resp.StatusCode == http.StatusServiceUnavailable) {
 			m.current.CompareAndSwap(i, (i+1)%n)
 		}
+
 		if err == nil {
 			return resp, nil
 		}

@@ -77,16 +77,19 @@ func Start(ctx context.Context, o Options) (*Proxy, error) {
 	if o.Context == "" && !selectsCluster.MatchString(o.Flags) { // another shell may have another default
 		o.Flags = strings.TrimSpace("--endpoints " + term.ShellQuote(strings.Join(o.Cluster.Endpoints, ",")) + " " + o.Flags)
 	}
+
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(o.Port)))
 	if err != nil {
 		return nil, fmt.Errorf("serve the console: %w", err)
 	}
+
 	p := &Proxy{o: o, host: l.Addr().String(), members: members, served: make(chan struct{}), token: rand.Text(), session: rand.Text()}
 	ctx, p.cancel = context.WithCancel(ctx) // also closes WebSockets, which the server does not track
 	p.server = &http.Server{
 		Handler: p.guard(p.routes()), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx }, ErrorLog: log.New(io.Discard, "", 0),
 	}
+
 	go func() {
 		defer close(p.served)
 		_ = p.server.Serve(l) // returns on Close
@@ -142,6 +145,7 @@ func (p *Proxy) guard(next http.Handler) http.Handler {
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
+
 		origin := r.Header.Get("Origin")
 		site := r.Header.Get("Sec-Fetch-Site")
 		navigation := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate"

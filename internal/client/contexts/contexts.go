@@ -227,6 +227,7 @@ func (s Store) Get(name string) (Context, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return Context{}, fmt.Errorf("context %q %w; see conclave context list", name, ErrNotFound)
 	}
+
 	var c stored
 	if err == nil {
 		err = json.Unmarshal(text, &c)
@@ -238,6 +239,7 @@ func (s Store) Get(name string) (Context, error) {
 	if err != nil {
 		return Context{}, fmt.Errorf("cannot use context %q in %s: %w", name, path, err)
 	}
+
 	s.relocate(&c)
 	return c.Context, nil
 }
@@ -251,6 +253,7 @@ func (s Store) List() ([]Context, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
+
 	var list []Context
 	for _, e := range entries {
 		if !e.IsDir() {
@@ -275,6 +278,7 @@ func (s Store) Save(c Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, path := range c.files() {
 		if *path == "" {
 			continue
@@ -283,6 +287,7 @@ func (s Store) Save(c Context) error {
 			return err
 		}
 	}
+
 	text, err := json.MarshalIndent(stored{c, s.Dir}, "", "  ")
 	if err != nil {
 		return err
@@ -290,10 +295,12 @@ func (s Store) Save(c Context) error {
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+
 	replaced, _ := s.Get(c.Name) // a new or damaged context has no known files
 	if err := durable.WriteFile(filepath.Join(dir, settingsFile), append(text, '\n'), 0o600); err != nil {
 		return err
 	}
+
 	for _, path := range replaced.files() {
 		if filepath.Dir(*path) == dir && s.unused(*path) {
 			if err := durable.Remove(*path); err != nil {
@@ -363,12 +370,14 @@ func (s Store) Remove(name string) error {
 	if !exists(dir) {
 		return fmt.Errorf("context %q %w; see conclave context list", name, ErrNotFound)
 	}
+
 	others, _ := s.List() // a damaged context must remain removable
 	for _, other := range others {
 		if other.Name != name && slices.ContainsFunc(other.files(), func(path *string) bool { return filepath.Dir(*path) == dir }) {
 			return fmt.Errorf("context %q uses the certificate files of %q: remove it first", other.Name, name)
 		}
 	}
+
 	current, err := s.Current()
 	if err == nil && current == name {
 		err = s.Use("")
@@ -376,5 +385,6 @@ func (s Store) Remove(name string) error {
 	if err != nil {
 		return err
 	}
+
 	return os.RemoveAll(dir)
 }

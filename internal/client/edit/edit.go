@@ -48,6 +48,7 @@ func Key(ctx context.Context, opts *client.Options, key string, editor Editor) (
 	if IsBinary(before) {
 		return 0, errors.New("the value is binary, and an editor could damage it; save it with conclave get --raw, and write it with conclave put")
 	}
+
 	dir, err := os.MkdirTemp("", "conclave-edit-") // also hides the editor's swap and backup files
 	if err != nil {
 		return 0, err
@@ -56,12 +57,14 @@ func Key(ctx context.Context, opts *client.Options, key string, editor Editor) (
 	if err := os.WriteFile(file, []byte(before), 0o600); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))
 	}
+
 	err = editor.edit(ctx, file, before)
 	saved, readErr := os.ReadFile(file)
 	after := withoutAddedNewline(before, string(saved))
 	if err = cmp.Or(err, readErr); err == nil && after != before {
 		revision, err = write(ctx, opts, key, old, after)
 	}
+
 	switch {
 	case err == nil:
 		_ = os.RemoveAll(dir) // a failure must not replace the result
@@ -71,6 +74,7 @@ func Key(ctx context.Context, opts *client.Options, key string, editor Editor) (
 	case readErr == nil:
 		os.Remove(file)
 	}
+
 	if os.Remove(dir) != nil { // an editor that is killed may leave a recovery file
 		err = fmt.Errorf("%w\nThe editor's files are in %s", err, dir)
 	}
@@ -153,12 +157,14 @@ func write(ctx context.Context, opts *client.Options, key string, old *mvccpb.Ke
 	if old != nil {
 		put = clientv3.OpPut(key, value, clientv3.WithIgnoreLease())
 	}
+
 	// After a restore, another value can have the same revision. Comparing it in the transaction would double the request.
 	if now, err := read(ctx, opts, key); err != nil {
 		return 0, fmt.Errorf("cannot write the key: %w", err)
 	} else if !bytes.Equal(now.GetValue(), old.GetValue()) {
 		return 0, errChanged
 	}
+
 	err = opts.Do(func(cl *clientv3.Client) error {
 		ctx, cancel := opts.WithTimeout(ctx)
 		defer cancel()

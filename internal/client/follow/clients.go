@@ -60,6 +60,7 @@ func (r *replicator) checkOtherClients(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	before, err := r.fetchClientStats(ctx, endpoints)
 	if err != nil {
 		return err
@@ -71,6 +72,7 @@ func (r *replicator) checkOtherClients(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var others []string
 	watches := 0
 	for _, ep := range endpoints {
@@ -84,6 +86,7 @@ func (r *replicator) checkOtherClients(ctx context.Context) error {
 	if watches > 1 {
 		others = append(others, fmt.Sprintf("open watch streams, not counting that of \"conclave follow\": %d", watches-1))
 	}
+
 	if len(others) == 0 {
 		return nil
 	}
@@ -142,6 +145,7 @@ func parseClientStats(text string) clientStats {
 		if err != nil {
 			continue
 		}
+
 		if labels, ok := strings.CutPrefix(name, "etcd_server_client_requests_total{"); ok {
 			_, version, _ := strings.Cut(labels, `client_api_version="`)
 			if version, _, _ = strings.Cut(version, `"`); version != clientVersion {

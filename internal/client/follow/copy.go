@@ -52,6 +52,7 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 	if err := r.checkQuota(ctx); err != nil {
 		return err
 	}
+
 	from, err := r.fetchSnapshot(ctx)
 	if err != nil {
 		return err
@@ -65,6 +66,7 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 			return err
 		}
 	}
+
 	c, err := r.newCopy(ctx, st)
 	if err != nil {
 		return err
@@ -74,12 +76,14 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 		return err
 	}
 	c.main, c.sub = st.GetState().GetMain(), st.GetState().GetSub()
+
 	if st.GetRevision() > from.Revision { // another replicator got further before this copy started
 		if c.sub == lastSub {
 			return c.finishCopy(ctx, -1)
 		}
 		return fmt.Errorf("%w: the snapshot is at revision %d, but the new cluster is at %d", errCompacted, from.Revision, st.GetRevision())
 	}
+
 	// Users come first, so that no key is readable without the permissions that the source requires.
 	if err := c.sendUsers(ctx, from); err != nil {
 		return err
@@ -93,6 +97,7 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 	if err := c.finishCopy(ctx, from.Compacted); err != nil {
 		return err
 	}
+
 	r.progress.printf("Copied the source as of revision %d", from.Revision)
 	return nil
 }
@@ -136,6 +141,7 @@ func (r *replicator) awaitCopy(ctx context.Context, st *conclavepb.FollowStatusR
 	if now.GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_COPYING || now.GetCopy() == 0 || now.GetCopy() == r.copies.Load() {
 		return nil
 	}
+
 	for moved := time.Now(); time.Since(moved) < copyStallTimeout; {
 		if !wait.For(ctx, pollInterval) {
 			return ctx.Err()
@@ -285,6 +291,7 @@ func (c *copier) deleteStale(ctx context.Context, at int64, next uint32) error {
 	if len(stale) > 0 && at > c.from.Compacted {
 		return c.diverged("it is missing revisions up to %d that were copied from it", at-1)
 	}
+
 	for len(stale) > 0 {
 		var records []*conclavepb.FollowRecord
 		for size := 0; len(stale) > 0 && size < maxStepBytes; stale = stale[1:] {
@@ -297,6 +304,7 @@ func (c *copier) deleteStale(ctx context.Context, at int64, next uint32) error {
 			size += recordSize(r)
 			next++
 		}
+
 		if err := c.sendRecords(ctx, records); err != nil {
 			return err
 		}

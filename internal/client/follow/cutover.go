@@ -26,6 +26,7 @@ func (r *replicator) cutOver(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
+
 	switch st.GetState().GetPhase() {
 	case conclavepb.FollowPhase_FOLLOW_PHASE_UNSPECIFIED:
 		return fmt.Errorf("%s is not following a cluster: run \"conclave follow %s\" first, and leave it running", &r.to, &r.from)
@@ -42,12 +43,14 @@ func (r *replicator) cutOver(ctx context.Context, force bool) error {
 			return err
 		}
 	}
+
 	if err := r.run(ctx); err != nil {
 		return err
 	}
 	if err := r.checkFence(ctx, st.GetClusterId()); err != nil {
 		return err
 	}
+
 	r.progress.printf("%s now rejects writes. To roll back, provided that nothing was written to the new cluster: stop its members, run\n"+
 		"\"etcdctl --endpoints %s alarm disarm\", and point the clients back to the source. With authentication, run it as root.", &r.from, &r.from)
 	return nil
@@ -61,6 +64,7 @@ func (r *replicator) checkCutover(ctx context.Context, st *conclavepb.FollowStat
 	if newest-st.GetRevision() > maxCutoverLag {
 		return fmt.Errorf("the copy is %d revisions behind the source: wait until \"conclave follow\" reports that it has caught up", newest-st.GetRevision())
 	}
+
 	err = r.compare(ctx)
 	for try := 1; errors.Is(err, errCompacted) && try < compareAttempts && wait.For(ctx, retryDelay); try++ {
 		err = r.compare(ctx)
@@ -72,6 +76,7 @@ func (r *replicator) checkCutover(ctx context.Context, st *conclavepb.FollowStat
 	if err != nil {
 		return err
 	}
+
 	if !force {
 		if err := r.checkOtherClients(ctx); err != nil {
 			return err
@@ -137,6 +142,7 @@ func (r *reconciler) runCutover(ctx context.Context) error {
 		if st.GetState().GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_SWITCHING {
 			return errStateChanged
 		}
+
 		if last == 0 || st.GetRevision() > last {
 			if last, err = r.fence(ctx, st.GetClusterId()); err != nil {
 				return err
@@ -146,6 +152,7 @@ func (r *reconciler) runCutover(ctx context.Context) error {
 		if st.GetRevision() == last {
 			return r.finishCutover(ctx, st, last)
 		}
+
 		if !wait.For(ctx, cutoverPollInterval) {
 			return ctx.Err()
 		}

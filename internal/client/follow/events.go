@@ -40,12 +40,14 @@ func (q *eventQueue) add(ctx context.Context, events []*clientv3.Event) error {
 	if err != nil {
 		return err
 	}
+
 	q.mu.Lock()
 	q.records = append(q.records, records...)
 	q.bytes += size
 	full := q.bytes > maxQueuedBytes
 	q.mu.Unlock()
 	wait.Signal(q.added)
+
 	for full {
 		select {
 		case <-ctx.Done():
@@ -77,6 +79,7 @@ func recordsOf(events []*clientv3.Event) (records []*conclavepb.FollowRecord, si
 		if i > 0 && events[i-1].Kv.ModRevision == r.Main {
 			r.Sub = records[i-1].Sub + 1
 		}
+
 		if ev.Type == clientv3.EventTypeDelete {
 			r.Deleted = true
 			r.Value, err = tombstone(ev.Kv.Key)
@@ -86,6 +89,7 @@ func recordsOf(events []*clientv3.Event) (records []*conclavepb.FollowRecord, si
 		if err != nil {
 			return nil, 0, err
 		}
+
 		records = append(records, r)
 		size += recordSize(r)
 	}
@@ -146,6 +150,7 @@ func (r *replicator) sendRevisions(ctx context.Context, after int64, records []*
 			size += part
 			part = 0
 		}
+
 		last := records[n-1].GetMain()
 		var err error
 		if size > maxRevisionBytes {
@@ -156,6 +161,7 @@ func (r *replicator) sendRevisions(ctx context.Context, after int64, records []*
 		if err != nil {
 			return after, err
 		}
+
 		after = last
 		records = records[n:]
 		r.progress.observeCopy(after)
@@ -174,6 +180,7 @@ func (r *replicator) sendLargeRevision(ctx context.Context, records []*conclavep
 	if err != nil {
 		return err
 	}
+
 	for len(records) > 0 {
 		n := 0
 		for size := 0; n < len(records) && size < maxStepBytes; n++ {
@@ -184,5 +191,6 @@ func (r *replicator) sendLargeRevision(ctx context.Context, records []*conclavep
 		}
 		records = records[n:]
 	}
+
 	return c.finishCopy(ctx, -1)
 }

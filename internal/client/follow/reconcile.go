@@ -57,11 +57,13 @@ func (r *reconciler) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		s := st.GetState()
 		first = cmp.Or(first, s.GetCopy())
 		if s.GetCopy() != first && s.GetCopy() != r.copies.Load() { // another replicator's copy, which also changed the leases
 			return errStateChanged
 		}
+
 		switch s.GetPhase() {
 		case conclavepb.FollowPhase_FOLLOW_PHASE_ENDED:
 			return errCutOver
@@ -76,6 +78,7 @@ func (r *reconciler) run(ctx context.Context) error {
 				return err
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -96,9 +99,11 @@ func (r *reconciler) syncOnce(ctx context.Context, st *conclavepb.FollowStatusRe
 	case newest < st.GetRevision():
 		return r.diverged("it is at revision %d, and revision %d was already copied", newest, st.GetRevision())
 	}
+
 	r.progress.observeSource(newest)
 	r.progress.observeCopy(st.GetRevision())
 	r.progress.show()
+
 	if err := r.syncCompaction(ctx, st, newest); err != nil {
 		return err
 	}
@@ -111,6 +116,7 @@ func (r *reconciler) syncOnce(ctx context.Context, st *conclavepb.FollowStatusRe
 	if err := r.syncUsers(ctx, st, false); err != nil {
 		return err
 	}
+
 	if time.Now().After(r.compareDue) && newest-st.GetRevision() < 1000 {
 		if err := r.compare(ctx); !errors.Is(err, errCompacted) { // otherwise it stays due
 			r.compareDue = time.Now().Add(compareInterval)
@@ -135,10 +141,12 @@ func (r *reconciler) syncCompaction(ctx context.Context, st *conclavepb.FollowSt
 		}
 		return true, nil
 	}
+
 	gone := max(st.GetCompactRevision(), 1)
 	if ok, err := readable(gone); ok || err != nil {
 		return err
 	}
+
 	first := newest
 	for first-gone > 1 {
 		middle := gone + (first-gone)/2
@@ -151,6 +159,7 @@ func (r *reconciler) syncCompaction(ctx context.Context, st *conclavepb.FollowSt
 			gone = middle
 		}
 	}
+
 	if first > st.GetRevision() { // not replicated yet
 		return nil
 	}
@@ -169,12 +178,14 @@ func (r *reconciler) syncLeases(ctx context.Context) error {
 			r.leases[id] = true
 		}
 	}
+
 	callCtx, cancel := r.withTimeout(ctx)
 	defer cancel()
 	list, err := r.source.Leases(callCtx)
 	if err != nil {
 		return r.sourceError(err)
 	}
+
 	src := make(map[int64]bool, len(list.Leases))
 	var unknown []int64
 	for _, l := range list.Leases {
@@ -184,12 +195,14 @@ func (r *reconciler) syncLeases(ctx context.Context) error {
 			unknown = append(unknown, id)
 		}
 	}
+
 	gone := make(map[int64]bool)
 	for id := range r.leases {
 		if !src[id] {
 			gone[id] = true
 		}
 	}
+
 	granted, err := r.leaseTTLs(ctx, unknown)
 	if err != nil {
 		return err
@@ -197,6 +210,7 @@ func (r *reconciler) syncLeases(ctx context.Context) error {
 	if err := r.sendLeases(ctx, 0, granted, gone); err != nil {
 		return err
 	}
+
 	for _, l := range granted {
 		r.leases[l.GetId()] = true
 	}
@@ -210,6 +224,7 @@ func (r *reconciler) syncLeases(ctx context.Context) error {
 func (r *replicator) leaseTTLs(ctx context.Context, ids []int64) (granted []*conclavepb.FollowLease, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	var mu sync.Mutex
 	var work sync.WaitGroup
 	for part := range slices.Chunk(ids, max((len(ids)+leaseWorkers-1)/leaseWorkers, 1)) {
@@ -230,6 +245,7 @@ func (r *replicator) leaseTTLs(ctx context.Context, ids []int64) (granted []*con
 			}
 		})
 	}
+
 	work.Wait()
 	return granted, context.Cause(ctx)
 }
@@ -239,6 +255,7 @@ func (r *replicator) leaseTTLs(ctx context.Context, ids []int64) (granted []*con
 func (r *reconciler) syncUsers(ctx context.Context, st *conclavepb.FollowStatusResponse, last bool) error {
 	callCtx, cancel := r.withTimeout(ctx)
 	defer cancel()
+
 	now, err := r.source.AuthStatus(callCtx)
 	switch old := status.Code(err) == codes.Unimplemented || errcode.Of(err) == errcode.UnknownMethod; {
 	case old && !last && time.Now().Before(r.usersDue):
@@ -253,6 +270,7 @@ func (r *reconciler) syncUsers(ctx context.Context, st *conclavepb.FollowStatusR
 	case max(now.AuthRevision, 1) == st.GetAuthRevision() && now.Enabled == st.GetAuthEnabled():
 		return nil
 	}
+
 	from, err := r.fetchSnapshot(ctx)
 	if err != nil {
 		return err

@@ -60,6 +60,7 @@ func (r *relay) run(ctx context.Context, cluster *clientv3.Client, stderr io.Wri
 		r.renewers.Go(func() { (&renewer{conn: r.source.conn}).run(drainCtx, r.source.renewals) })
 	}
 	defer r.work.Wait()
+
 	running := make(map[string]context.CancelFunc)
 	lastWarning := ""
 	for {
@@ -71,6 +72,7 @@ func (r *relay) run(ctx context.Context, cluster *clientv3.Client, stderr io.Wri
 				fmt.Fprintln(stderr, warning)
 			}
 		}
+
 		pause := memberPollInterval
 		if len(r.missing) > 0 {
 			pause = reconnectDelay
@@ -104,8 +106,10 @@ func (r *relay) findAddresses(ctx context.Context, cl *clientv3.Client) (address
 	ctx, cancel := context.WithTimeout(ctx, memberPollInterval)
 	defer cancel()
 	list, err := cl.MemberList(ctx)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	addresses = slices.Clone(r.cluster.Endpoints)
 	served := make(map[uint64]bool)
 	for address, state := range r.streams {
@@ -117,12 +121,14 @@ func (r *relay) findAddresses(ctx context.Context, cl *clientv3.Client) (address
 	if err != nil {
 		return addresses, fmt.Sprintf("Warning: cannot list the members, so new members cannot relay requests yet: %v", err)
 	}
+
 	var unserved []string
 	missing := make(map[uint64]time.Time)
 	for _, m := range list.Members {
 		if served[m.ID] || m.IsLearner || len(m.ClientURLs) == 0 {
 			continue
 		}
+
 		since, before := r.missing[m.ID]
 		if !before {
 			missing[m.ID] = time.Now()
@@ -138,6 +144,7 @@ func (r *relay) findAddresses(ctx context.Context, cl *clientv3.Client) (address
 			unserved = append(unserved, fmt.Sprintf("%s (%v)", m.Name, cause))
 		}
 	}
+
 	r.missing = missing
 	if len(unserved) > 0 {
 		warning = "Warning: clients cannot write through " + strings.Join(unserved, ", ")
@@ -173,18 +180,22 @@ func (r *relay) serveOnce(ctx context.Context, address string) error {
 		return err
 	}
 	defer cl.Close()
+
 	drainCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(drainTimeout, cancel) })
 	defer stop()
+
 	stream, err := conclavepb.NewRelayClient(cl.ActiveConnection()).Serve(drainCtx, grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
 		return err
 	}
+
 	s := &relayStream{Relay_ServeClient: stream, source: r.source, lastBeat: time.Now()}
 	defer s.calls.Wait()
 	defer cancel()
 	s.calls.Go(func() { s.sendHeartbeats(ctx, drainCtx, cancel) })
+
 	for {
 		req, err := stream.Recv()
 		switch {
@@ -241,6 +252,7 @@ func (s *relayStream) sendHeartbeats(ctx, drainCtx context.Context, abort func()
 		case <-drainCtx.Done():
 			return
 		}
+
 		s.mu.Lock()
 		stalled := time.Since(s.lastBeat) > heartbeatTimeout
 		if !stalled {

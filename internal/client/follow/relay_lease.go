@@ -60,12 +60,14 @@ func (r *renewer) renew(ctx context.Context, req renewal) (data []byte, err erro
 			r.stream = nil
 		}
 	}()
+
 	if r.stream == nil {
 		r.stream, err = r.conn.NewStream(ctx, renewalStream, pb.Lease_LeaseKeepAlive_FullMethodName, grpc.ForceCodecV2(client.RawCodec{}), grpc.WaitForReady(true))
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	if err := r.stream.SendMsg(&client.RawMessage{Data: req.request}); err != nil {
 		return nil, err
 	}

@@ -77,15 +77,18 @@ func (s *relaySource) call(ctx context.Context, req *conclavepb.RelayRequest) ([
 	if !slices.ContainsFunc(relayedServices, func(service string) bool { return strings.HasPrefix(req.GetMethod(), service) }) {
 		return nil, status.Errorf(codes.Unimplemented, "%s is not asked of another cluster", req.GetMethod())
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timer := time.AfterFunc(time.Duration(req.GetTimeoutMs())*time.Millisecond, cancel)
 	defer timer.Stop()
+
 	// A renewal changes no data, and a lease must not expire during a long comparison.
 	if req.GetMethod() != pb.Lease_LeaseKeepAlive_FullMethodName && !s.verified.ok() {
 		wait.For(ctx, unverifiedDelay)
 		return nil, status.Error(codes.Unavailable, client.NoRelay)
 	}
+
 	var resp client.RawMessage
 	var err error
 	if req.GetMethod() == pb.Lease_LeaseKeepAlive_FullMethodName {

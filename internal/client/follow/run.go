@@ -54,6 +54,7 @@ func (r *replicator) run(ctx context.Context) error {
 			lastErr = err.Error()
 			r.progress.fprintf(r.stderr, "Warning: %v; retrying", err)
 		}
+
 		wait.For(ctx, retryDelay)
 	}
 }
@@ -96,6 +97,7 @@ func (r *replicator) advanceOn(ctx context.Context, w *source.Watch) error {
 			return err
 		}
 	}
+
 	// The source may have been replaced since the last connection. Replicate nothing from it, and
 	// relay no write to it, until its history is known to match.
 	if err = r.compare(ctx); err == nil {
@@ -104,6 +106,7 @@ func (r *replicator) advanceOn(ctx context.Context, w *source.Watch) error {
 	if !errors.Is(err, errCompacted) {
 		return err
 	}
+
 	now, err := r.status(ctx)
 	if err != nil || now.GetRevision() > st.GetRevision() { // there was progress, so the gap may be closed
 		return err
@@ -198,6 +201,7 @@ func (r *replicator) proposeStep(ctx context.Context, s *conclavepb.FollowStep) 
 func (r *replicator) clusterError(err error) error {
 	to := &r.to
 	code := errcode.Of(err)
+
 	switch st := status.Convert(err); {
 	case err == nil:
 		return nil

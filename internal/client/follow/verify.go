@@ -45,6 +45,7 @@ func (r *replicator) checkSource(ctx context.Context, st *conclavepb.FollowStatu
 	if err != nil {
 		return 0, r.sourceError(err)
 	}
+
 	recorded := client.Identity{ClusterID: st.GetState().GetSource(), Incarnation: st.GetState().GetIncarnation()}
 	switch {
 	case st.GetState() == nil:
@@ -58,6 +59,7 @@ func (r *replicator) checkSource(ctx context.Context, st *conclavepb.FollowStatu
 	case newest < st.GetRevision() && st.GetState().GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_ENDED:
 		return 0, r.diverged("it is at revision %d, and revision %d was already copied", newest, st.GetRevision())
 	}
+
 	r.id = now
 	return newest, nil
 }
@@ -139,11 +141,13 @@ func (r *replicator) compareKeys(ctx context.Context, revision int64) error {
 		})
 		return resp, err
 	}
+
 	for from, limit := "\x00", compareFirstPage; ; {
 		dst, err := page(r.cluster, from, "\x00", limit)
 		if err != nil {
 			return r.clusterError(err)
 		}
+
 		end := "\x00"
 		if dst.More { // etcd counts the whole range for every page, so keep the range short
 			end = string(dst.Kvs[len(dst.Kvs)-1].Key) + "\x00"
@@ -152,12 +156,14 @@ func (r *replicator) compareKeys(ctx context.Context, revision int64) error {
 		if err != nil {
 			return r.sourceError(err)
 		}
+
 		if src.More || !slices.EqualFunc(dst.Kvs, src.Kvs, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
 			return r.diverged("at revision %d its keys differ from those of the copy", revision)
 		}
 		if !dst.More {
 			return nil
 		}
+
 		size := 1
 		for _, kv := range dst.Kvs {
 			size += len(kv.Key) + len(kv.Value)
@@ -174,6 +180,7 @@ func (r *replicator) verifySnapshot(ctx context.Context, from *offline.Source, r
 	if err != nil {
 		return err
 	}
+
 	err = r.eachKey(ctx, func(k *conclavepb.FollowKey) {
 		if old[string(k.GetKey())] == k.GetMain() {
 			delete(old, string(k.GetKey()))
@@ -182,6 +189,7 @@ func (r *replicator) verifySnapshot(ctx context.Context, from *offline.Source, r
 	if err != nil || len(old) == 0 {
 		return err
 	}
+
 	if st, err := r.status(ctx); err != nil {
 		return err
 	} else if st.GetRevision() != revision {
@@ -201,6 +209,7 @@ func keysAsOf(from *offline.Source, revision int64) (map[string]int64, error) {
 		if err != nil || len(records) == 0 {
 			return keys, err
 		}
+
 		for _, last = range records {
 			var kv mvccpb.KeyValue
 			if err := proto.Unmarshal(last.GetValue(), &kv); err != nil {
@@ -222,6 +231,7 @@ func (r *replicator) eachKey(ctx context.Context, visit func(*conclavepb.FollowK
 	if err != nil {
 		return r.clusterError(err)
 	}
+
 	for {
 		part, err := list.Recv()
 		if errors.Is(err, io.EOF) {

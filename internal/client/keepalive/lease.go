@@ -76,8 +76,10 @@ func (l *Lease) Release() error {
 func (l *Lease) Await(signals <-chan os.Signal, expired error, acquire func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(l.Session.Ctx())
 	defer cancel()
+
 	done := make(chan error, 1)
 	go func() { done <- acquire(ctx) }()
+
 	var cause error
 	select {
 	case err := <-done:
@@ -91,6 +93,7 @@ func (l *Lease) Await(signals <-chan os.Signal, expired error, acquire func(cont
 	case <-l.Lost():
 		cause = expired
 	}
+
 	select {
 	case <-done: //nolint:errcheck // canceled: cause is the result
 	case <-signals:

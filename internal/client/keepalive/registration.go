@@ -52,6 +52,7 @@ func (e *keyExistsError) Error() string {
 func (r *Registration) Register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
+
 	seen, err := r.writableRevision(ctx)
 	if err != nil {
 		return err
@@ -60,6 +61,7 @@ func (r *Registration) Register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	// The comparison detects a concurrent registration.
 	resp, err := r.Client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.Key), "=", seen)).
 		Then(clientv3.OpPut(r.Key, r.Value, clientv3.WithLease(lease.ID))).
@@ -70,6 +72,7 @@ func (r *Registration) Register(ctx context.Context) error {
 		}
 		return err
 	}
+
 	if !resp.Succeeded {
 		exists := &keyExistsError{key: r.Key}
 		for _, kv := range resp.Responses[0].GetResponseRange().GetKvs() {
@@ -80,6 +83,7 @@ func (r *Registration) Register(ctx context.Context) error {
 		}
 		return exists
 	}
+
 	r.lease = lease
 	r.rev = resp.Header.Revision
 	r.Replace = false // later registrations must not overwrite another client's key
@@ -131,6 +135,7 @@ func (r *Registration) awaitLoss(ctx context.Context) string {
 	defer cancel()
 	// Without a connection, Watch and Get block until they are canceled.
 	defer context.AfterFunc(r.lease.Session.Ctx(), cancel)()
+
 	changes := r.Client.Watch(watching, r.Key, clientv3.WithRev(r.rev+1))
 	for {
 		select {
@@ -145,6 +150,7 @@ func (r *Registration) awaitLoss(ctx context.Context) string {
 			if open && resp.Err() == nil {
 				continue
 			}
+
 			// The watch was canceled, for example by a compaction while the cluster was unreachable.
 			if !wait.For(watching, retryDelay) {
 				continue // one of the other cases applies

@@ -27,6 +27,7 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 	if saved.IDTokenCommand == "" {
 		return c.renewIfDue(ctx, saved)
 	}
+
 	due := func() bool {
 		text, _ := os.ReadFile(saved.Cert) // a missing file is replaced too
 		cert, err := certificate.FirstCertificate(text)
@@ -38,6 +39,7 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 	if !due() {
 		return nil
 	}
+
 	lock, err := LockFiles(ctx, saved.Cert)
 	defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
 	if err == nil && due() {
@@ -46,6 +48,7 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 		if _, gone := os.Stat(source.Dir); gone != nil {
 			source.Dir = "/"
 		}
+
 		var got *Certificate
 		if !force {
 			c.TLS.Cacert = saved.CACert
@@ -55,6 +58,7 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 			err = got.Write(certificate.Output{Cert: saved.Cert, Key: saved.Key, CA: saved.CACert}, true)
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("cannot obtain a new certificate for context %q: %w", saved.Name, err)
 	}
@@ -82,12 +86,14 @@ func (c Cluster) Refresher(ctx context.Context, saved contexts.Context, warn fun
 	if saved.IDTokenCommand == "" { // a renewal is not urgent, and a retry would use up the timeout of a short command
 		backoff = wait.Backoff{Min: time.Minute, Max: time.Hour}
 	}
+
 	return func() {
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Now().Before(retryAt) {
 			return
 		}
+
 		if err := c.Refresh(ctx, saved, false); err != nil {
 			retryAt = time.Now().Add(backoff.Next())
 			warn(err)

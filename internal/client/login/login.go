@@ -68,6 +68,7 @@ func (c Cluster) Login(ctx context.Context, source Source) (*Certificate, error)
 	if err != nil {
 		return nil, err
 	}
+
 	req := new(pb.JoinRequest)
 	if req.IdToken, err = source.Token(ctx); err != nil {
 		return nil, err
@@ -79,6 +80,7 @@ func (c Cluster) Login(ctx context.Context, source Source) (*Certificate, error)
 	if req.Csr, err = certificate.NewRequest(key); err != nil {
 		return nil, err
 	}
+
 	resp, err := c.send(ctx, config, req)
 	switch {
 	case err != nil:
@@ -88,6 +90,7 @@ func (c Cluster) Login(ctx context.Context, source Source) (*Certificate, error)
 	case resp.GetRefusal() != "":
 		return nil, explain(req.GetIdToken())
 	}
+
 	got := &Certificate{CertPEM: resp.GetIssued().GetCertificatePem(), CAPEM: resp.GetIssued().GetCaPem()}
 	if got.Leaf, err = certificate.FirstCertificate(got.CertPEM); err != nil || !certificate.Matches(got.Leaf, key) {
 		return nil, errOtherKey
@@ -183,6 +186,7 @@ func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinReque
 			} else if err == nil {
 				err = errors.New(resp.GetRefusal())
 			}
+
 			_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 			permanent := unverified || errors.Is(err, errNotMember) || errors.Is(err, joinwire.ErrURL)
 			transient = transient || !permanent
@@ -191,6 +195,7 @@ func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinReque
 			}
 			errs = append(errs, fmt.Sprintf("%s: %v", to, err))
 		}
+
 		if !transient || time.Now().After(until) || !wait.For(ctx, wait.Jitter(backoff.Next())) {
 			return nil, errors.New("no member could answer the request: " + strings.Join(errs, "; "))
 		}

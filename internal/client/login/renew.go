@@ -115,10 +115,12 @@ func (c Cluster) renewLocked(ctx context.Context, saved contexts.Context, old *x
 	if !old.Equal(saved.Leaf()) {
 		return nil
 	}
+
 	issued, err := c.reissue(ctx, saved, old, r)
 	if err != nil || !old.Equal(saved.Leaf()) { // --save-context --force takes no lock
 		return err
 	}
+
 	cert, err := certificate.FirstCertificate(issued.GetCertificatePem())
 	if err != nil {
 		return err
@@ -126,6 +128,7 @@ func (c Cluster) renewLocked(ctx context.Context, saved contexts.Context, old *x
 	if err := contexts.SetHookPending(saved.Cert, cert); err != nil {
 		return err
 	}
+
 	var files []durable.File
 	if saved.Owns(saved.CACert) { // first, because only another renewal would update it
 		files = append(files, durable.File{Path: saved.CACert, Data: issued.GetCaPem()})
@@ -138,6 +141,7 @@ func (c Cluster) reissue(ctx context.Context, saved contexts.Context, old *x509.
 	if saved.Cert == saved.Key || saved.Cert == saved.CACert || saved.Key == saved.CACert {
 		return nil, errors.New("the certificate, the key and the CA are not in separate files")
 	}
+
 	text, err := os.ReadFile(saved.Key)
 	if err != nil {
 		return nil, err
@@ -149,6 +153,7 @@ func (c Cluster) reissue(ctx context.Context, saved contexts.Context, old *x509.
 	if r.CSR, err = certificate.NewRequest(key); err != nil {
 		return nil, err
 	}
+
 	cl, err := c.connectAs(saved)
 	if err != nil {
 		return nil, err
@@ -156,12 +161,14 @@ func (c Cluster) reissue(ctx context.Context, saved contexts.Context, old *x509.
 	defer cl.Close() //nolint:errcheck // the response tells the outcome
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(override.RenewTimeout, renewTimeout))
 	defer cancel()
+
 	if err := client.CheckMayRenew(ctx, cl, r); errors.Is(err, client.ErrRenewalDenied) {
 		return nil, err // after any other error, the cluster decides
 	}
 	if err := client.CheckRenewable(ctx, cl, old); err != nil {
 		return nil, err
 	}
+
 	resp, err := pb.NewPKIClient(cl.ActiveConnection()).Issue(ctx, client.IssueRequest(r), client.WaitForReady)
 	if err != nil {
 		return nil, client.StripStatus(err)

@@ -40,6 +40,7 @@ func (s Source) Token(ctx context.Context) (string, error) {
 		what = "--id-token-file " + s.File
 		read = s.read
 	}
+
 	err := read(ctx, &out)
 	text := strings.TrimSpace(textfile.Text(out.data))
 	if err == nil {

@@ -54,11 +54,13 @@ func Run(ctx context.Context, o Options) error {
 		m.next = o.Revision
 		m.resuming = true
 	}
+
 	from := &source.Cluster{Options: o.Source}
 	to := &source.Cluster{Options: o.Dest, Name: "destination", FlagPrefix: "--dest-"}
 	return source.Connect(ctx, from, to, func(source, dest *clientv3.Client) error {
 		m.source = source
 		m.dest = dest
+
 		ctx, cancel := context.WithCancel(ctx)
 		var counting sync.WaitGroup
 		defer counting.Wait()
@@ -68,6 +70,7 @@ func Run(ctx context.Context, o Options) error {
 				o.Count(m.written.Load())
 			}
 		})
+
 		err := m.run(ctx)
 		return errors.Join(err, m.saveState())
 	})
@@ -130,6 +133,7 @@ func (m *mirror) run(ctx context.Context) error {
 			fmt.Fprintf(m.stderr, "Warning: %v; retrying\n", err)
 			warned = true
 		}
+
 		wait.For(ctx, retryDelay)
 	}
 }
@@ -166,9 +170,11 @@ func (m *mirror) copyAll(ctx context.Context) error {
 			return err
 		}
 	}
+
 	p := term.NewProgress(m.stderr, "copying")
 	p.Unit = func(n int64) string { return strconv.FormatInt(n, 10) }
 	defer p.Done()
+
 	copied := int64(0)
 	if m.cursor == "" {
 		m.pass++
@@ -182,6 +188,7 @@ func (m *mirror) copyAll(ctx context.Context) error {
 		if m.copyRev == 0 {
 			m.copyRev = page.Header.Revision
 		}
+
 		var b batch
 		for _, kv := range page.Kvs {
 			m.expect(kv.Key)
@@ -194,6 +201,7 @@ func (m *mirror) copyAll(ctx context.Context) error {
 		if err := m.write(ctx, &b); err != nil {
 			return err
 		}
+
 		for _, kv := range page.Kvs {
 			m.remember(kv)
 		}
@@ -203,12 +211,14 @@ func (m *mirror) copyAll(ctx context.Context) error {
 			m.cursor = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
 		}
 	}
+
 	if err := m.deleteStale(ctx); err != nil {
 		return err
 	}
 	if len(m.known) == 0 && m.pass == 1 {
 		fmt.Fprintf(m.stderr, "The source has no keys with the prefix %q yet: waiting for changes\n", m.prefix)
 	}
+
 	m.copied = true
 	m.resuming = false
 	m.next = m.copyRev + 1
@@ -249,6 +259,7 @@ func (m *mirror) deleteStale(ctx context.Context) error {
 	if err := m.write(ctx, &b); err != nil {
 		return err
 	}
+
 	for key, seen := range m.known {
 		if seen.pass != m.pass {
 			m.forget(key)
@@ -263,6 +274,7 @@ func (m *mirror) watch(ctx context.Context, w *source.Watch) error {
 		if len(resp.Events) == 0 {
 			m.next = max(m.next, resp.GetHeader().GetRevision()+1)
 		}
+
 		for events := resp.Events; len(events) > 0; {
 			rev := events[0].Kv.ModRevision
 			n := slices.IndexFunc(events, func(ev *clientv3.Event) bool { return ev.Kv.ModRevision != rev })
@@ -275,6 +287,7 @@ func (m *mirror) watch(ctx context.Context, w *source.Watch) error {
 			m.next = rev + 1
 			events = events[n:]
 		}
+
 		if time.Since(m.saved) < saveInterval {
 			return nil
 		}
@@ -297,6 +310,7 @@ func (m *mirror) applyRevision(ctx context.Context, events []*clientv3.Event) er
 	if err := m.write(ctx, &b); err != nil {
 		return err
 	}
+
 	for _, ev := range events {
 		if ev.Type == clientv3.EventTypeDelete {
 			m.forget(string(ev.Kv.Key))
@@ -339,8 +353,10 @@ func (m *mirror) write(ctx context.Context, b *batch) error {
 	if len(b.ops) == 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
+
 	for done := false; !done; {
 		var unchanged []clientv3.Cmp
 		for _, op := range b.ops {
@@ -353,9 +369,11 @@ func (m *mirror) write(ctx context.Context, b *batch) error {
 		if resp.Header.Revision < m.destRev {
 			return m.destinationRewound(resp.Header.Revision)
 		}
+
 		m.destRev = resp.Header.Revision
 		done = resp.Succeeded
 	}
+
 	m.written.Add(int64(len(b.ops)))
 	*b = batch{}
 	return nil

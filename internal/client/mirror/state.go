@@ -67,6 +67,7 @@ func (m *mirror) loadState(file string) error {
 		}
 		return nil
 	}
+
 	st := state{Prefix: []byte(m.prefix)}
 	raw, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -78,6 +79,7 @@ func (m *mirror) loadState(file string) error {
 			return fmt.Errorf("--state-file %s is not a state file of make-mirror: specify another path", file)
 		}
 	}
+
 	if string(st.Prefix) != m.prefix {
 		return fmt.Errorf("--state-file %s belongs to a mirror of the prefix %q: specify another path", file, st.Prefix)
 	}

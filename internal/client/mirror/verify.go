@@ -47,6 +47,7 @@ func (m *mirror) verify(ctx context.Context) error {
 	if err := m.verifyDestination(callCtx, newest); err != nil {
 		return err
 	}
+
 	was := m.id
 	mirrored := max(m.copyRev, m.next-1)
 	if m.previous != nil {
@@ -59,6 +60,7 @@ func (m *mirror) verify(ctx context.Context) error {
 	case newest < mirrored:
 		return m.diverged("it is at revision %d, and the mirror is at revision %d", newest, mirrored)
 	}
+
 	if err := m.verifyKeys(ctx); err != nil {
 		return err
 	}
@@ -78,6 +80,7 @@ func (m *mirror) verifyDestination(ctx context.Context, sourceRevision int64) er
 				"the mirror would copy its own output, or overwrite and delete its source; specify another cluster, or a --dest-prefix outside of --prefix", m.prefix, m.destPrefix)}
 		}
 	}
+
 	resp, err := m.dest.Get(ctx, max(m.destPrefix, "\x00"), clientv3.WithRange(clientv3.GetPrefixRangeEnd(m.destPrefix)), clientv3.WithCountOnly())
 	switch {
 	case errors.Is(err, rpctypes.ErrPermissionDenied) && !m.prune: // its user may have permissions on single keys only
@@ -104,6 +107,7 @@ func (m *mirror) verifyKeys(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if m.resuming {
 		return m.verifyResume(ctx)
 	}
@@ -115,6 +119,7 @@ func (m *mirror) verifyKeys(ctx context.Context) error {
 	if m.pass == 0 {
 		return nil
 	}
+
 	// No complete revision is left to compare. But a key that has not changed since it was
 	// mirrored must still be the same.
 	return m.eachPage(ctx, 0, func(page []*mvccpb.KeyValue) error {
@@ -155,6 +160,7 @@ func (m *mirror) verifyResume(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("destination: %w", err)
 		}
+
 		for _, kv := range page {
 			switch value, found := values[m.destKey(kv.Key)]; {
 			case kv.ModRevision >= m.next: // it will be written
@@ -169,6 +175,7 @@ func (m *mirror) verifyResume(ctx context.Context) error {
 		}
 		return nil
 	})
+
 	switch {
 	case err != nil:
 		return err

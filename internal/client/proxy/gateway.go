@@ -37,6 +37,7 @@ func RunGateway(ctx context.Context, o GatewayOptions) error {
 		return err
 	}
 	defer ln.Close()
+
 	g := newGateway(addresses, o.RetryDelay, o.Cluster.Dial, o.Log)
 	g.addr = ln.Addr()
 	g.tls = o.VerifyTLS
@@ -48,12 +49,14 @@ func RunGateway(ctx context.Context, o GatewayOptions) error {
 		}
 		return usable
 	}}
+
 	if err := g.verifyAll(ctx); err != nil {
 		return err
 	}
 	if err := g.guard.start(ctx); err != nil {
 		return err
 	}
+
 	o.Log.Info().Str("address", ln.Addr().String()).Strs("endpoints", addresses).Msg("ready to proxy client requests")
 	o.Ready()
 	g.run(ctx, ln)
@@ -95,8 +98,10 @@ func (g *gateway) run(ctx context.Context, ln net.Listener) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()
+
 	g.work.Go(func() { g.retryFailed(ctx) })
 	g.work.Go(func() { g.guard.run(ctx, clusterCheckInterval) })
+
 	for {
 		in, err := ln.Accept()
 		switch {
@@ -129,6 +134,7 @@ func (g *gateway) retryFailed(ctx context.Context) {
 func (g *gateway) dialEndpoint(ctx context.Context, e *gatewayEndpoint) net.Conn {
 	dialCtx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
+
 	var out net.Conn
 	var err error
 	if g.tls != nil && !e.verified.Load() {
@@ -143,6 +149,7 @@ func (g *gateway) dialEndpoint(ctx context.Context, e *gatewayEndpoint) net.Conn
 		}
 		return nil
 	}
+
 	e.verified.Store(err == nil)
 	rejected := errors.Is(err, errLoop) || errors.Is(err, errUnverified)
 	wasRejected := e.rejected.Swap(rejected)

@@ -17,10 +17,12 @@ func (g *gateway) verify(ctx context.Context, address string) error {
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // nothing was sent
+
 	conf := g.tls.Clone()
 	if conf.ServerName == "" {
 		conf.ServerName, _, _ = net.SplitHostPort(address)
 	}
+
 	// With TLS 1.2, a member that requires a client certificate fails the handshake. It requests
 	// one only after its own certificate was verified.
 	requested := false
@@ -28,6 +30,7 @@ func (g *gateway) verify(ctx context.Context, address string) error {
 		requested = true
 		return new(tls.Certificate), nil
 	}
+
 	switch err := tls.Client(conn, conf).HandshakeContext(ctx); {
 	case err == nil, requested:
 		return nil
@@ -56,6 +59,7 @@ func (g *gateway) verifyAll(ctx context.Context) error {
 	if g.tls == nil {
 		return nil
 	}
+
 	var verifying sync.WaitGroup
 	for _, e := range g.endpoints {
 		verifying.Go(func() {
@@ -65,6 +69,7 @@ func (g *gateway) verifyAll(ctx context.Context) error {
 		})
 	}
 	verifying.Wait()
+
 	if slices.ContainsFunc(g.endpoints, func(e *gatewayEndpoint) bool { return !e.rejected.Load() }) {
 		return nil
 	}

@@ -58,12 +58,14 @@ func RunGRPC(ctx context.Context, o GRPCOptions) error {
 		return err
 	}
 	defer p.members.Close()
+
 	addresses, _ := tcpAddresses(o.Cluster.Endpoints) // none if one is a unix socket; loops are also detected for each call
 	ln, err := o.listen(ctx, addresses)
 	if err != nil {
 		return err
 	}
 	defer ln.Close()
+
 	if err := p.guard.start(ctx); err != nil {
 		return err
 	}
@@ -71,6 +73,7 @@ func RunGRPC(ctx context.Context, o GRPCOptions) error {
 	if err != nil {
 		return err
 	}
+
 	o.Log.Info().Str("address", ln.Addr().String()).Strs("endpoints", o.Cluster.Endpoints).Bool("tls", o.TLS != nil).Msg("started gRPC proxy")
 	o.Ready()
 	return p.run(ctx, ln, metrics)
@@ -94,10 +97,12 @@ func newGRPCProxy(o GRPCOptions) (*grpcProxy, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// The proxy's login is only for its own requests. Clients authenticate themselves.
 	cfg.Username = ""
 	cfg.Password = ""
 	cfg.Token = ""
+
 	cfg.AutoSyncInterval = o.AutoSyncInterval
 	cfg.PermitWithoutStream = o.PermitWithoutStream
 	cfg.DialOptions = append(cfg.DialOptions, grpc.WithNoProxy())
@@ -106,6 +111,7 @@ func newGRPCProxy(o GRPCOptions) (*grpcProxy, error) {
 			return o.Cluster.Dialer(ctx, "tcp", address)
 		}))
 	}
+
 	p := &grpcProxy{GRPCOptions: o, namespace: newNamespace(o.Namespace), id: rand.Text()}
 	p.members, err = clientv3.New(*cfg)
 	p.guard = &clusterGuard{cluster: &p.Cluster, log: o.Log, endpoints: func() []string { return p.members.Endpoints() }}
@@ -137,6 +143,7 @@ func (p *grpcProxy) run(ctx context.Context, ln, metrics net.Listener) error {
 	defer p.work.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	server := grpc.NewServer(append(p.serverOptions(), grpc.Creds(mux.Credentials()))...)
 	p.work.Go(func() { p.serveHTTP(ctx, mux.HTTP(listener.RoleClient)) })
 	if metrics != nil {
@@ -146,6 +153,7 @@ func (p *grpcProxy) run(ctx context.Context, ln, metrics net.Listener) error {
 	if p.ResolverPrefix != "" {
 		p.work.Go(func() { p.register(ctx) })
 	}
+
 	p.work.Go(func() {
 		<-ctx.Done()
 		mux.StopAccepting()
@@ -153,6 +161,7 @@ func (p *grpcProxy) run(ctx context.Context, ln, metrics net.Listener) error {
 		defer force.Stop()
 		server.GracefulStop()
 	})
+
 	if err := server.Serve(mux.GRPC()); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 		return err
 	}

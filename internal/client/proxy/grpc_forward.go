@@ -29,12 +29,14 @@ func (p *grpcProxy) forward(_ any, in grpc.ServerStream) error {
 	p.calls.Add(1)
 	p.open.Add(1)
 	defer p.open.Add(-1)
+
 	if slices.Contains(metadata.ValueFromIncomingContext(in.Context(), viaKey), p.id) {
 		return status.Error(codes.FailedPrecondition, "the proxy's endpoints lead back to the proxy: correct its --endpoints")
 	}
 	if err := p.guard.err(); err != nil {
 		return status.Errorf(codes.Unavailable, "the proxy refuses clients: %v", err)
 	}
+
 	method, _ := grpc.MethodFromServerStream(in)
 	if method == pb.Cluster_MemberList_FullMethodName && p.AdvertiseURL != "" {
 		return p.listMembers(in)
@@ -43,6 +45,7 @@ func (p *grpcProxy) forward(_ any, in grpc.ServerStream) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(p.outgoingContext(in.Context()))
 	defer cancel()
 	if strings.HasPrefix(method, "/conclave.") && !hasCertificate(in.Context()) {
@@ -52,6 +55,7 @@ func (p *grpcProxy) forward(_ any, in grpc.ServerStream) error {
 	if err != nil {
 		return err
 	}
+
 	rejected := make(chan error, 1)
 	p.work.Go(func() {
 		if err := forwardRequests(in, out, rewrite); err != nil {
@@ -59,6 +63,7 @@ func (p *grpcProxy) forward(_ any, in grpc.ServerStream) error {
 			cancel()
 		}
 	})
+
 	err = forwardResponses(in, out, rewrite)
 	in.SetTrailer(out.Trailer())
 	select {
@@ -136,6 +141,7 @@ func forwardResponses(in grpc.ServerStream, out grpc.ClientStream, rewrite *rewr
 	if err := in.SendHeader(header); err != nil {
 		return err
 	}
+
 	for {
 		var m client.RawMessage
 		switch err := out.RecvMsg(&m); {
@@ -144,6 +150,7 @@ func forwardResponses(in grpc.ServerStream, out grpc.ClientStream, rewrite *rewr
 		case err != nil:
 			return err
 		}
+
 		if err := rewrite.response(&m); err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ func (p *grpcProxy) register(ctx context.Context) {
 		return
 	}
 	defer cl.Close()
+
 	host, _ := os.Hostname()
 	name, _ := json.Marshal(map[string]string{"name": host}) // encoding strings cannot fail
 	value, _ := json.Marshal(endpointRecord{Addr: p.AdvertiseURL, Metadata: string(name)})
@@ -39,6 +40,7 @@ func (p *grpcProxy) register(ctx context.Context) {
 		Options: keepalive.Options{Client: cl, TTL: p.ResolverTTL, Timeout: p.Cluster.CommandTimeout},
 		Key:     p.ResolverPrefix + "/" + p.AdvertiseURL, Value: string(value), Replace: true, Stderr: cmp.Or(p.Cluster.Stderr, io.Discard),
 	}
+
 	if !r.RegisterWithRetry(ctx) {
 		return
 	}
@@ -60,12 +62,14 @@ func (p *grpcProxy) listMembers(in grpc.ServerStream) error {
 	if err := proto.Unmarshal(req.Data, &r); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(p.outgoingContext(in.Context()), connectTimeout)
 	defer cancel()
 	resp, err := pb.NewClusterClient(p.members.ActiveConnection()).MemberList(ctx, &r, grpc.WaitForReady(true))
 	if err != nil {
 		return err
 	}
+
 	resp.Members = p.proxies(ctx)
 	var m client.RawMessage
 	if err := m.Encode(resp); err != nil {
@@ -84,12 +88,14 @@ func (p *grpcProxy) proxies(ctx context.Context) (all []*pb.Member) {
 			if err != nil || json.Unmarshal(kv.Value, &r) != nil || r.Addr == "" {
 				continue
 			}
+
 			var meta struct{ Name string }
 			text, _ := r.Metadata.(string)
 			_ = json.Unmarshal([]byte(text), &meta) // other metadata has no name
 			all = append(all, &pb.Member{Name: meta.Name, ClientURLs: []string{r.Addr}})
 		}
 	}
+
 	if len(all) == 0 {
 		host, _ := os.Hostname()
 		all = []*pb.Member{{Name: host, ClientURLs: strings.Split(p.AdvertiseURL, ",")}}

@@ -21,6 +21,7 @@ func (p *grpcProxy) listenMetrics(ctx context.Context) (net.Listener, error) {
 	if addr == "" {
 		return nil, nil
 	}
+
 	u, err := url.Parse(addr)
 	if err != nil || u.Host == "" {
 		u = &url.URL{Scheme: "http", Host: addr}
@@ -28,6 +29,7 @@ func (p *grpcProxy) listenMetrics(ctx context.Context) (net.Listener, error) {
 	if u.Scheme != "http" && (u.Scheme != "https" || p.TLS == nil) {
 		return nil, client.ConfigErrorf("invalid --metrics-addr %s: expected http://HOST:PORT, or https://HOST:PORT with --cert-file", addr)
 	}
+
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", u.Host)
 	if err != nil {
 		return nil, fmt.Errorf("--metrics-addr %s: %w", addr, err)

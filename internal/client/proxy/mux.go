@@ -37,6 +37,7 @@ func (p *grpcProxy) newMux(ln net.Listener) (*listener.Mux, error) {
 func (p *grpcProxy) serveHTTP(ctx context.Context, ln net.Listener) {
 	calls := grpc.NewServer(p.serverOptions()...) // a separate server, because GracefulStop does not support ServeHTTP
 	defer calls.Stop()
+
 	routes := p.routes()
 	server := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -57,8 +58,10 @@ func (p *grpcProxy) serveHTTP(ctx context.Context, ln net.Listener) {
 			PingTimeout:          p.KeepAliveTimeout,
 		},
 	}
+
 	listener.ConfigureHTTP(server)
 	p.work.Go(func() { _ = server.Serve(ln) }) // the mux's listener fails only after Shutdown has closed it
+
 	<-ctx.Done()
 	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()

@@ -54,6 +54,7 @@ func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, er
 	w.Already = p.Already
 	w.Skipped = maps.Clone(p.Skipped)
 	w.Base = p.opts.Preview
+
 	in := bufio.NewReader(io.NewSectionReader(p.file, 0, math.MaxInt64))
 	var step []Change
 	size := 0
@@ -62,6 +63,7 @@ func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, er
 		if err := (protodelim.UnmarshalOptions{MaxSize: -1}).UnmarshalFrom(in, e); err != nil {
 			return w.Result, fmt.Errorf("read the planned changes: %w", err)
 		}
+
 		c := ChangeOf(e)
 		if len(step) >= w.stepKeys || size+c.Size() > stepBytes {
 			if err := w.write(ctx, step); err != nil {
@@ -74,6 +76,7 @@ func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, er
 		step = append(step, c)
 		size += c.Size()
 	}
+
 	err := w.write(ctx, step)
 	if err == nil {
 		progress(p.Writes())
@@ -87,6 +90,7 @@ func (w *writer) write(ctx context.Context, step []Change) error {
 	if len(step) == 0 {
 		return nil
 	}
+
 	resp, err := w.commit(ctx, step)
 	var reason Reason
 	switch {
@@ -111,6 +115,7 @@ func (w *writer) write(ctx context.Context, step []Change) error {
 	default:
 		return err
 	}
+
 	if half := len(step) / 2; half > 0 {
 		if err := w.write(ctx, step[:half]); err != nil {
 			return err
@@ -144,6 +149,7 @@ func (w *writer) commit(ctx context.Context, step []Change) (resp *clientv3.TxnR
 			writes = append(writes, clientv3.OpPut(key, string(c.After.Value), clientv3.WithLease(clientv3.LeaseID(c.After.Lease))))
 		}
 	}
+
 	err = w.plan.cluster.retry(ctx, func(ctx context.Context) (err error) {
 		resp, err = w.plan.cluster.Client.Txn(ctx).If(unchanged...).Then(writes...).Else(reads...).Commit()
 		w.Uncertain = err != nil && (w.Uncertain || client.IsUnavailable(err) || ctx.Err() != nil)
@@ -172,6 +178,7 @@ func (w *writer) writeUnchanged(ctx context.Context, step []Change, failed *clie
 			}
 		}
 	}
+
 	if len(rest) == len(step) {
 		return errors.New("the server rejected a transaction although none of its keys has changed")
 	}

@@ -82,12 +82,14 @@ func (b *Backups) list(ctx context.Context) (err error) {
 	if b.tree, err = branch.Read(ctx, b.Store); err != nil {
 		return err
 	}
+
 	b.own = b.tree.Find(b.Cluster)
 	for _, o := range b.tree.Branches { // a rollback without a record leaves the ID in the names unchanged
 		if n := len(o.Snapshots); n > 0 && b.Cluster != "" && o.Snapshots[n-1].Incarnation == b.Cluster {
 			b.own = o
 		}
 	}
+
 	b.head = b.own
 	if b.Named != (backup.Name{}) {
 		if b.head = b.tree.Containing(b.Named); b.head == nil {
@@ -187,10 +189,12 @@ func (b *Backups) at(ctx context.Context, o *branch.Branch, target segment.Targe
 		w = windows[next]
 		replayTo = segment.Target{Revision: windows[next].First.Revision}
 	}
+
 	s, err := b.open(ctx, o, w, replayTo)
 	if err != nil {
 		return nil, err
 	}
+
 	if err = s.cursor.Finish(ctx, replayTo, windows); err == nil {
 		if _, err = s.revisionOf(target); err != nil && outside != nil {
 			err = outside

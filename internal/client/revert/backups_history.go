@@ -48,6 +48,7 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 	if err != nil {
 		return fork, err
 	}
+
 	r := &replay{Backups: b, keys: keys, each: each, after: after}
 	line := b.tree.Lineage(b.tree.Locate(b.head, segment.Target{Time: upTo.Time}))
 	for i := slices.Index(line, first); i > 0; i-- {
@@ -58,6 +59,7 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 		} else if err != nil {
 			return fork, err
 		}
+
 		b.Notef("%s", boundary(parent, child))
 		fork = Fork{Revision: child.First}
 		if child.Cause == branch.Rollback {
@@ -67,6 +69,7 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 			r.after = segment.Target{Revision: child.First}
 		}
 	}
+
 	if err = r.branch(ctx, line[0], upTo); err == nil && !r.started {
 		err = ErrNoChanges
 	}
@@ -93,6 +96,7 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 	lacks := func(w segment.Window) bool {
 		return w.Broken() && (upTo == segment.Target{} || upTo.Time.After(w.Last.Time))
 	}
+
 	for i, w := range windows {
 		from := r.after
 		_, outside := segment.Find([]segment.Window{w}, from)
@@ -109,6 +113,7 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 		case gap != nil:
 			r.Notef("Warning: %v", gap)
 		}
+
 		if outside != nil {
 			from = segment.Target{Revision: w.First.Revision}
 			r.Notef("The backups have the changes after %s.", w.First)
@@ -116,6 +121,7 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 		if err := r.window(ctx, o, w, from, upTo); err != nil {
 			return err
 		}
+
 		gap = nil
 		reached = w.Last.Revision
 		r.started = true
@@ -123,6 +129,7 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 			gap = gapAfter(w.Last)
 		}
 	}
+
 	if gap == nil && r.started && upTo.Revision > reached {
 		gap = gapAfter(segment.Target{Revision: reached})
 	}
@@ -139,10 +146,12 @@ func (r *replay) window(ctx context.Context, o *branch.Branch, w segment.Window,
 		return err
 	}
 	defer s.Close()
+
 	start, err := s.start(ctx, after)
 	if err != nil {
 		return err
 	}
+
 	err = s.cursor.Observe([]byte(r.keys.Key), []byte(r.keys.End), func(at time.Time, e *mvccpb.Event) error {
 		if rev := e.Kv.ModRevision; rev <= start || (upTo.Revision > 0 && rev > upTo.Revision) {
 			return nil // one entry can have several revisions

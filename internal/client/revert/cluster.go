@@ -77,6 +77,7 @@ var anySize = grpc.MaxCallRecvMsgSize(math.MaxInt32)
 func (c *Cluster) Scan(ctx context.Context, keys Keys, revision int64) Scan {
 	request := &pb.RangeRequest{Key: []byte(keys.Key), RangeEnd: []byte(keys.End), Revision: revision}
 	stream, err := pb.NewKVClient(c.Client.ActiveConnection()).RangeStream(ctx, request, anySize)
+
 	var part []*mvccpb.KeyValue
 	return func() (*mvccpb.KeyValue, error) {
 		for len(part) == 0 && err == nil {
@@ -92,6 +93,7 @@ func (c *Cluster) Scan(ctx context.Context, keys Keys, revision int64) Scan {
 		case err != nil:
 			return nil, rpctypes.Error(err)
 		}
+
 		kv := part[0]
 		part = part[1:]
 		return kv, nil

@@ -66,6 +66,7 @@ func edits(a, b []string) (lines []Line) {
 				}
 			}
 		}
+
 		for i < len(a) && j < len(b) {
 			switch at := i*width + j; {
 			case a[i] == b[j]:
@@ -81,5 +82,6 @@ func edits(a, b []string) (lines []Line) {
 			}
 		}
 	}
+
 	return slices.Concat(lines, marked('-', a[i:]), marked('+', b[j:]))
 }

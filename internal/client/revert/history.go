@@ -60,15 +60,18 @@ func (c *Cluster) replay(ctx context.Context, keys Keys, first, last int64, prev
 	if first > last {
 		return nil
 	}
+
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
+
 	// etcd's client would wait forever for a cluster that has gone away.
 	stream, err := pb.NewWatchClient(c.Client.ActiveConnection()).Watch(ctx, anySize)
 	if err != nil {
 		return rpctypes.Error(err)
 	}
+
 	asking.Go(func() {
 		err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{
 			Key: []byte(keys.Key), RangeEnd: []byte(keys.End), StartRevision: first, PrevKv: previous, Fragment: true,
@@ -77,6 +80,7 @@ func (c *Cluster) replay(ctx context.Context, keys Keys, first, last int64, prev
 			err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 		}
 	})
+
 	for reached := int64(0); reached < last; {
 		resp, err := stream.Recv()
 		switch events := resp.GetEvents(); {

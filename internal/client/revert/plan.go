@@ -154,6 +154,7 @@ func (c *cursor) take(key []byte) (found *mvccpb.KeyValue) {
 func (p *Plan) fill(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	target := newCursor(p.opts.Target)
 	preview := newCursor(p.cluster.Scan(ctx, p.opts.Keys, p.opts.Preview))
 	current := &cursor{}
@@ -161,6 +162,7 @@ func (p *Plan) fill(ctx context.Context) error {
 	if resumed {
 		current = newCursor(p.cluster.Scan(ctx, p.opts.Keys, p.opts.Current))
 	}
+
 	out := bufio.NewWriter(p.file)
 	for {
 		if err := cmp.Or(target.err, preview.err, current.err); err != nil {
@@ -173,6 +175,7 @@ func (p *Plan) fill(ctx context.Context) error {
 		if first == nil {
 			break
 		}
+
 		c := Change{Key: first.Key, Before: preview.take(first.Key), After: target.take(first.Key)}
 		now := c.Before
 		if resumed {
@@ -185,6 +188,7 @@ func (p *Plan) fill(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := out.Flush(); err != nil {
 		return spoolError(err)
 	}
@@ -200,8 +204,10 @@ func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, now *m
 		p.Kept++
 		return nil
 	}
+
 	fmt.Fprintln(p.sum, len(c.Key), c.Before.GetModRevision(), len(c.Before.GetValue()), c.After == nil, len(c.After.GetValue()))
 	p.sum.Write(slices.Concat(c.Key, c.Before.GetValue(), c.After.GetValue()))
+
 	if err := p.applyLeasePolicy(ctx, &c); err != nil || same(c.Before, c.After) {
 		return err
 	}
@@ -212,6 +218,7 @@ func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, now *m
 	if c.Skipped == "" && now.GetModRevision() != c.Before.GetModRevision() {
 		c.Skipped = Conflict
 	}
+
 	p.add(c)
 	if c.Skipped == "" {
 		if _, err := protodelim.MarshalTo(out, c.event()); err != nil {
@@ -234,6 +241,7 @@ func (p *Plan) applyLeasePolicy(ctx context.Context, c *Change) error {
 	if lease == 0 || c.Skipped != "" {
 		return nil
 	}
+
 	if _, known := p.alive[lease]; !known {
 		err := p.cluster.retry(ctx, func(ctx context.Context) error {
 			resp, err := p.cluster.Client.TimeToLive(ctx, clientv3.LeaseID(lease))
@@ -244,6 +252,7 @@ func (p *Plan) applyLeasePolicy(ctx context.Context, c *Change) error {
 			return fmt.Errorf("look up lease %x: %w", lease, err)
 		}
 	}
+
 	switch {
 	case p.alive[lease]:
 	case p.opts.Leases == DetachLeased:

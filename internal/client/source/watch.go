@@ -50,6 +50,7 @@ func (w *Watch) open(ctx context.Context, source *clientv3.Client) (err error) {
 	// A plain call first: it reports an unreachable source, where the stream would wait silently.
 	callCtx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
+
 	// etcd's tokens contain a raft index, and a request waits until the member has reached it. After
 	// a restore, a request with the old token would wait indefinitely.
 	if source.Username != "" {
@@ -60,10 +61,12 @@ func (w *Watch) open(ctx context.Context, source *clientv3.Client) (err error) {
 	if _, err := source.Get(callCtx, string(w.key), clientv3.WithCountOnly()); err != nil {
 		return err
 	}
+
 	w.stream, err = pb.NewWatchClient(source.ActiveConnection()).Watch(clientv3.WithRequireLeader(ctx), grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
 		return streamError(err)
 	}
+
 	w.create(&pb.WatchCreateRequest{Key: w.key, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT, pb.WatchCreateRequest_NODELETE}})
 	created, err := w.stream.Recv()
 	if err != nil {

@@ -46,6 +46,7 @@ func (s *Set) writeDir(dir string) error {
 	if i := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() != ".git" }); i >= 0 {
 		return fmt.Errorf("the directory is not empty (it contains %q); choose a new one, so that no old files are mixed with the keys", entries[i].Name())
 	}
+
 	stage := filepath.Join(dir, staging)
 	if err == nil {
 		err = os.Mkdir(stage, 0o700)
@@ -53,6 +54,7 @@ func (s *Set) writeDir(dir string) error {
 	if err != nil {
 		return errors.Unwrap(err)
 	}
+
 	names := s.names()
 	created := map[string]bool{}
 	for _, name := range names {
@@ -62,6 +64,7 @@ func (s *Set) writeDir(dir string) error {
 			return errors.Join(fmt.Errorf("cannot create a file for key %q: %w; if its name is the cause, export to JSON", name, errors.Unwrap(err)), os.RemoveAll(stage))
 		}
 	}
+
 	entries, err = os.ReadDir(stage)
 	for _, e := range entries {
 		if err := os.Rename(filepath.Join(stage, e.Name()), filepath.Join(dir, e.Name())); err != nil {
@@ -110,6 +113,7 @@ func (s *Set) walk(root, dir, parent string, linked bool) error {
 	if err != nil {
 		return err
 	}
+
 	// In a Kubernetes volume, the visible names are links into ..data, which links to ..TIMESTAMP.
 	volume := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "..data" && e.Type() == fs.ModeSymlink })
 	for _, e := range entries {
@@ -120,11 +124,13 @@ func (s *Set) walk(root, dir, parent string, linked bool) error {
 		if slices.Contains(gitFiles, name) || volumeMetadata {
 			continue
 		}
+
 		if rest, ok := strings.CutPrefix(name, escaped); ok {
 			if name, err = url.PathUnescape(strings.TrimSuffix(rest, "%")); err != nil {
 				return fmt.Errorf("%q is left from an interrupted export, or is not percent-encoded after %s", path, escaped)
 			}
 		}
+
 		switch info, err := os.Stat(path); {
 		case err != nil:
 			return err
@@ -142,6 +148,7 @@ func (s *Set) walk(root, dir, parent string, linked bool) error {
 		case info.Size() > maxSize:
 			return fmt.Errorf("%q: %w", path, errTooLarge)
 		}
+
 		value, err := os.ReadFile(path)
 		if err = cmp.Or(err, s.add(parent+name, string(value))); err != nil {
 			return err

@@ -24,11 +24,13 @@ func (s *Set) decodeEnv(in io.Reader) error {
 	if err != nil {
 		return err
 	}
+
 	for line := 1; text != ""; {
 		match := envLine.FindStringSubmatch(text)
 		if match == nil {
 			return fmt.Errorf("line %d: expected NAME=VALUE, with any quotes around the whole value", line)
 		}
+
 		name, value := match[1], match[2]
 		switch odd, pasted := textfile.OddEdge(value); {
 		case pasted:
@@ -43,6 +45,7 @@ func (s *Set) decodeEnv(in io.Reader) error {
 				return fmt.Errorf("line %d: %w", line, err)
 			}
 		}
+
 		text = text[len(match[0]):]
 		line += strings.Count(match[0], "\n")
 	}

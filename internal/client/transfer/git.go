@@ -17,6 +17,7 @@ func (l Location) Ignored(ctx context.Context) (files []string, err error) {
 	if l.Format != directory {
 		return nil, nil
 	}
+
 	root, err := filepath.Abs(l.Path)
 	if err == nil {
 		root, err = filepath.EvalSymlinks(root)
@@ -24,6 +25,7 @@ func (l Location) Ignored(ctx context.Context) (files []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	dirs, err := nestedWorkTrees(root)
 	if inWorkTree(root) {
 		dirs = append(dirs, ".")
@@ -33,6 +35,7 @@ func (l Location) Ignored(ctx context.Context) (files []string, err error) {
 		files = append(files, found...)
 		err = cmp.Or(err, gitErr)
 	}
+
 	slices.Sort(files)
 	return slices.Compact(files), err
 }

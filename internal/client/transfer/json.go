@@ -61,6 +61,7 @@ func (r *jsonReader) document() error {
 	if err != nil {
 		return err
 	}
+
 	if _, err = r.Token(); err == nil {
 		return errSecondValue
 	} else if !errors.Is(err, io.EOF) {
@@ -118,6 +119,7 @@ func (r *jsonReader) addList(name string) error {
 				return r.etcd.add(item)
 			}
 		}
+
 		if items.Len() > 0 {
 			items.WriteByte(',')
 		}

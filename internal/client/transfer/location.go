@@ -88,11 +88,13 @@ func (s *Set) readFile(l Location, in io.Reader) error {
 		defer file.Close()
 		in = file
 	}
+
 	buffered := bufio.NewReaderSize(&limitedReader{in: in}, textfile.HeadSize)
 	head, err := peek(buffered, textfile.HeadSize)
 	if err != nil {
 		return err
 	}
+
 	head = bytes.Clone(head)
 	if err := formats[l.Format].decode(s, buffered); err != nil {
 		return textfile.Naming(err, head, formats[l.Format].kinds...)
@@ -105,6 +107,7 @@ func (l Location) Write(s *Set, stdout io.Writer) error {
 	if l.Format == directory {
 		return s.writeDir(l.Path)
 	}
+
 	encode := func(w io.Writer) error {
 		out := bufio.NewWriter(w)
 		return cmp.Or(formats[l.Format].encode(s, out), out.Flush())
@@ -112,9 +115,11 @@ func (l Location) Write(s *Set, stdout io.Writer) error {
 	if err := encode(&sizeCheck{}); err != nil { // a trial, because a stream cannot be taken back
 		return err
 	}
+
 	if l.Path == Stream {
 		return encode(stdout)
 	}
+
 	err := durable.CreateFileFunc(l.Path, encode, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return errors.New("the file already exists; remove it, or choose another name")

@@ -58,6 +58,7 @@ func (t *textStream) Read(p []byte) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	for n < len(data) {
 		r, size := utf8.DecodeRune(data[n:])
 		if r == utf8.RuneError && size == 1 { // invalid, or complete only in the next call
@@ -70,6 +71,7 @@ func (t *textStream) Read(p []byte) (n int, err error) {
 	} else if n == 0 {
 		return 0, io.EOF
 	}
+
 	t.newlines += countNewlines(data[:n])
 	return t.in.Read(p[:n])
 }

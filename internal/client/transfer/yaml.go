@@ -31,11 +31,13 @@ func (s *Set) decodeYAML(in io.Reader) error {
 	if err != nil {
 		return err
 	}
+
 	if n := s.opts.Document; n > len(documents) {
 		return fmt.Errorf("--document is %d, but the number of YAML documents is %d", n, len(documents))
 	} else if n > 0 {
 		documents = documents[n-1 : n]
 	}
+
 	walker := newYAMLWalker(s, len(text))
 	for _, document := range documents {
 		root := document.Content[0]
@@ -51,6 +53,7 @@ func (s *Set) decodeYAML(in io.Reader) error {
 			return err
 		}
 	}
+
 	if s.isEtcdResponse() { // JSON is also YAML
 		return errors.New("it is a dump of etcdctl get, which can only be read as JSON; set --format json")
 	}

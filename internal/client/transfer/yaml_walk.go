@@ -66,6 +66,7 @@ func (w *yamlWalker) flatten(n *yaml.Node, parent string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		if e.value.Kind == yaml.MappingNode {
 			err = w.flatten(e.value, parent+e.name+"/")
@@ -104,6 +105,7 @@ type entry struct {
 // entries returns the entries of a map, followed by those that it merges.
 func (w *yamlWalker) entries(n *yaml.Node, depth int) ([]entry, error) {
 	w.noteTag(n)
+
 	var own []entry
 	var sources []*yaml.Node
 	for pair := range slices.Chunk(n.Content, 2) {
@@ -111,6 +113,7 @@ func (w *yamlWalker) entries(n *yaml.Node, depth int) ([]entry, error) {
 		if n.Style == yaml.FlowStyle && isOmitted(pair[1]) { // YAML reads {a:1} as one key
 			return nil, atLine(key, errors.New(`expected KEY: VALUE within the braces; write an empty value as ""`))
 		}
+
 		w.noteTag(key)
 		name, err := scalar(key)
 		if err := cmp.Or(err, w.visit(name, depth)); err != nil {
@@ -122,6 +125,7 @@ func (w *yamlWalker) entries(n *yaml.Node, depth int) ([]entry, error) {
 			own = append(own, entry{name, value})
 		}
 	}
+
 	if len(sources) == 0 {
 		return own, nil
 	}
@@ -136,6 +140,7 @@ func (w *yamlWalker) merge(entries []entry, sources []*yaml.Node, depth int) ([]
 	for _, e := range entries {
 		taken[e.name] = true
 	}
+
 	for _, source := range sources {
 		merged, err := w.sourceEntries(resolve(source), depth)
 		if err != nil {
@@ -184,6 +189,7 @@ func (w *yamlWalker) writeJSON(out *strings.Builder, n *yaml.Node, depth int) er
 	case n.Kind == yaml.MappingNode:
 		return w.writeObject(out, n, depth+1)
 	}
+
 	text, err := scalar(n)
 	switch {
 	case isOmitted(n):
@@ -217,6 +223,7 @@ func (w *yamlWalker) writeObject(out *strings.Builder, n *yaml.Node, depth int) 
 	if err != nil {
 		return err
 	}
+
 	seen := map[string]bool{}
 	out.WriteByte('{')
 	for i, e := range entries {
@@ -224,6 +231,7 @@ func (w *yamlWalker) writeObject(out *strings.Builder, n *yaml.Node, depth int) 
 			return atLine(n, fmt.Errorf("duplicate key %q", e.name))
 		}
 		seen[e.name] = true
+
 		if i > 0 {
 			out.WriteByte(',')
 		}
@@ -253,6 +261,7 @@ func scalar(n *yaml.Node) (text string, err error) {
 	default:
 		text = n.Value
 	}
+
 	if err != nil {
 		return "", atLine(n, err)
 	}

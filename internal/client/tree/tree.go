@@ -72,10 +72,12 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 	if t.Revision, err = c.Revision(ctx, keys); err != nil {
 		return err
 	}
+
 	stored := func(kv *mvccpb.KeyValue) {
 		t.HistoryVersions++
 		t.HistoryBytes += size(kv)
 	}
+
 	progress := t.opts.Progress("revision", t.Revision-oldest+1)
 	err = c.Events(ctx, keys, oldest, t.Revision, func(events []*mvccpb.Event) error {
 		for _, e := range events {
@@ -86,12 +88,14 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 		}
 		return nil
 	})
+
 	if err == nil {
 		err = t.scan(ctx, c, oldest, stored)
 	}
 	if err == nil {
 		err = t.scan(ctx, c, t.Revision, t.add)
 	}
+
 	t.HistoryVersions -= t.Keys
 	t.HistoryBytes -= t.Bytes
 	t.link()

@@ -43,6 +43,7 @@ func CallOf(ctx context.Context) *Call {
 // ReserveRequest waits for n more bytes for the request, up to the timeout.
 func (c *Call) ReserveRequest(ctx context.Context, n int64) error {
 	defer c.releaseIfFinished()
+
 	held := c.request.Bytes()
 	// The amounts are upper bounds, which must not make a lone request impossible.
 	total := min(held+n, c.opts.Memory.Largest()/2)
@@ -52,6 +53,7 @@ func (c *Call) ReserveRequest(ctx context.Context, n int64) error {
 	if c.request.TryGrow(total - held) {
 		return nil
 	}
+
 	if held > 0 { // counts as another kind during the wait, or two requests could wait for each other
 		parked := c.opts.Memory.Hold(budget.Queued, c.client)
 		if !parked.TryGrow(held) {
@@ -60,6 +62,7 @@ func (c *Call) ReserveRequest(ctx context.Context, n int64) error {
 		defer parked.Release()
 		c.request.Release()
 	}
+
 	if c.await(ctx, &c.request, total) != nil {
 		return c.refuse(ctx, refusal.Memory)
 	}

@@ -55,18 +55,21 @@ func (b *grpcBody) nextMessage() error {
 		}
 		b.call.ReleaseRequest()
 	}
+
 	stop := b.call.watch(b.call.readStalled)
 	prefix, err := b.in.Peek(prefixBytes)
 	stop()
 	if err != nil {
 		return err
 	}
+
 	size := int64(binary.BigEndian.Uint32(prefix[1:]))
 	largest := int64(b.call.opts.MaxMessageBytes)
 	b.left = prefixBytes + size
 	if compressed := prefix[0] != 0; compressed || size > largest {
 		size = largest
 	}
+
 	b.reserved = size > SmallMessage
 	if b.reserved {
 		if err := b.call.ReserveRequest(b.ctx, grpcRequestCopies*size); err != nil {

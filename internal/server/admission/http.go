@@ -66,10 +66,12 @@ func (c *Controller) Handler(next http.Handler) http.Handler {
 			return
 		}
 		defer call.finish()
+
 		control := http.NewResponseController(w)
 		call.abortRead = func() { _ = control.SetReadDeadline(longAgo) }
 		out := &responseWriter{ResponseWriter: w, control: control, call: call}
 		out.conn, _ = ctx.Value(connKey{}).(net.Conn)
+
 		next.ServeHTTP(out, r.WithContext(context.WithValue(ctx, callKey{}, call)))
 		if r.ProtoMajor == 2 && out.unflushed { // otherwise net/http would wait for the client, with nothing counted
 			out.Flush()
@@ -105,17 +107,20 @@ func (c *Controller) writeRefusal(w http.ResponseWriter, r *http.Request, s *sta
 	deadline := time.Now().Add(c.opts.StallTimeout)
 	_ = control.SetReadDeadline(deadline)
 	_ = control.SetWriteDeadline(deadline)
+
 	if IsGRPC(r) {
 		header.Set("Content-Type", "application/grpc")
 		header.Set("Grpc-Status", strconv.Itoa(int(s.Code())))
 		header.Set("Grpc-Message", s.Message())
 		return
 	}
+
 	if r.ProtoMajor < 2 {
 		header.Set("Connection", "close") // its body is not read
 	}
 	header.Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusTooManyRequests)
+
 	defer c.refusing.Add(-1)
 	if c.refusing.Add(1) <= maxRefusing {
 		_ = json.NewEncoder(w).Encode(map[string]any{"code": int(s.Code()), "message": s.Message()})

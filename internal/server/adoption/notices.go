@@ -16,10 +16,12 @@ func (s *Service) Notices() (all []*pb.Notice) {
 	for _, warning := range r.GetWarnings() {
 		add(health.OldClients.Text(warning))
 	}
+
 	if !s.adopted() {
 		add(s.progress())
 		return all
 	}
+
 	old := r.GetOldAccess()
 	if urls := old.GetHttpUrls(); len(urls) > 0 {
 		add(health.PlaintextClients.New(health.Args{"urls": strings.Join(urls, ", ")}))

@@ -81,6 +81,7 @@ func (s *Service) run(ctx context.Context, proof []byte) error {
 	if err := s.verify(proof, s.challenge); err != nil {
 		return err
 	}
+
 	select {
 	case s.running <- struct{}{}:
 		defer func() { <-s.running }()
@@ -89,6 +90,7 @@ func (s *Service) run(ctx context.Context, proof []byte) error {
 	}
 	s.membership.Lock() // waits for the changes in progress, which have their own timeout
 	defer s.membership.Unlock()
+
 	before, err := s.asLeader(ctx)
 	if err != nil || s.adopted() {
 		return err
@@ -96,10 +98,12 @@ func (s *Service) run(ctx context.Context, proof []byte) error {
 	if err := s.checkReady(ctx, before, proof); err != nil {
 		return err
 	}
+
 	old, err := s.closeAll(ctx, before.Members, proof)
 	if err != nil {
 		return err
 	}
+
 	after, err := s.asLeader(ctx)
 	if err != nil || s.adopted() {
 		return err
@@ -150,6 +154,7 @@ func (s *Service) closeAll(ctx context.Context, members []Member, proof []byte) 
 	if err := s.closeOldPeers(proof); err != nil {
 		return nil, err
 	}
+
 	reports := collect(members, func(member uint64) (report *pb.MemberAdoption, err error) {
 		err = retry(ctx, closeTimeout, func(ctx context.Context) error { // closing a session can interrupt the call
 			report, err = s.call(ctx, member, kindCloseOldPeers, proof)
@@ -157,6 +162,7 @@ func (s *Service) closeAll(ctx context.Context, members []Member, proof []byte) 
 		})
 		return report, err
 	})
+
 	for _, m := range reports {
 		if m.GetError() != "" {
 			return nil, refuse("the adoption has begun, but member %s has not confirmed it: %s\n"+

@@ -36,6 +36,7 @@ func (s *Service) status(ctx context.Context, c Cluster) *pb.AdoptionStatus {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	reports := collect(c.Members, func(member uint64) (*pb.MemberAdoption, error) {
 		report, err := s.call(ctx, member, kindAdoptionReport, nil)
 		if hasCode(err, mesh.CodeNoHandler) { // an older version
@@ -43,6 +44,7 @@ func (s *Service) status(ctx context.Context, c Cluster) *pb.AdoptionStatus {
 		}
 		return report, err
 	})
+
 	status := &pb.AdoptionStatus{Members: reports, Adopted: s.adopted()}
 	if !status.Adopted {
 		status.Obstacles = obstacles(c.Level, reports)
@@ -89,6 +91,7 @@ func obstacles(clusterLevel uint32, reports []*pb.MemberAdoption) (found []strin
 	if clusterLevel < level {
 		found = append(found, levelTooLow)
 	}
+
 	var prepared []*pb.MemberAdoption
 	for _, m := range reports {
 		switch {
@@ -103,10 +106,12 @@ func obstacles(clusterLevel uint32, reports []*pb.MemberAdoption) (found []strin
 			prepared = append(prepared, m)
 		}
 	}
+
 	if domains := trustDomains(prepared); domains != "" {
 		return append(found, "the members have different cluster secrets ("+domains+
 			"): copy one file to all hosts, and restart the members whose file has changed")
 	}
+
 	for i, a := range prepared {
 		for _, b := range prepared[i+1:] {
 			if !slices.Contains(a.GetProved(), b.GetId()) || !slices.Contains(b.GetProved(), a.GetId()) {

@@ -53,6 +53,7 @@ func (c *call) decompressed(size int) {
 func (c *call) admit(format byte, size int) {
 	k := c.conn
 	n := handlerBytes + c.messageBytes(format, size)
+
 	var ok bool
 	var l *line
 	switch {
@@ -65,6 +66,7 @@ func (c *call) admit(format byte, size int) {
 		l = &k.longCalls
 		ok = l.Len() == 0 && c.tryHold(n)
 	}
+
 	switch {
 	case ok:
 		c.admitted = prefix + size
@@ -149,6 +151,7 @@ func (c *call) awaitHold(n int64, timeout time.Duration) *budget.Hold {
 func (c *conn) endWait(w *waiter, hold *budget.Hold) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	call := w.call
 	call.leaveLine()
 	switch {
@@ -208,16 +211,19 @@ func (s *stream) admitNext() error {
 	if size == 0 {
 		return nil
 	}
+
 	s.releaseHold()
 	c.mu.Unlock()
 	hold := s.awaitHold(bytes, c.opts.Memory.Timeout)
 	c.mu.Lock()
+
 	if hold != nil && s.open() {
 		s.keepHold(hold)
 		s.admitted = prefix + size
 		s.receivedAt = c.checks
 		return nil
 	}
+
 	if hold != nil {
 		hold.Release()
 	}

@@ -118,6 +118,7 @@ func (c *conn) exchangePrefaces() error {
 	if err := c.net.SetDeadline(time.Now().Add(c.opts.PrefaceTimeout)); err != nil {
 		return err
 	}
+
 	begin := make([]byte, len(http2.ClientPreface))
 	if _, err := io.ReadFull(c.reader, begin); err != nil {
 		return err
@@ -125,6 +126,7 @@ func (c *conn) exchangePrefaces() error {
 	if string(begin) != http2.ClientPreface {
 		return errNotHTTP2
 	}
+
 	f, err := c.framer.ReadFrame()
 	if err != nil {
 		return err
@@ -132,6 +134,7 @@ func (c *conn) exchangePrefaces() error {
 	if s, ok := f.(*http2.SettingsFrame); !ok || s.IsAck() {
 		return violation(f, "before the client's settings")
 	}
+
 	c.startKeepalive()
 	return errors.Join(c.handleFrame(f), c.net.SetDeadline(time.Time{}))
 }
@@ -210,12 +213,14 @@ func (c *conn) recoverFrom(err error) bool {
 			return true
 		}
 	}
+
 	code := http2.ErrCodeFrameSize
 	if whole, ok := errors.AsType[http2.ConnectionError](err); ok {
 		code = http2.ErrCode(whole)
 	} else if !errors.Is(err, http2.ErrFrameTooLarge) {
 		return false // the connection is broken
 	}
+
 	why := ""
 	if errors.Is(err, errTooManyPings) {
 		why = tooManyPings
@@ -223,6 +228,7 @@ func (c *conn) recoverFrom(err error) bool {
 	if detail := c.framer.ErrorDetail(); detail != nil {
 		err = fmt.Errorf("%w: %w", detail, err)
 	}
+
 	c.goAway(code, why, err)
 	c.flush()
 	c.linger()
@@ -248,11 +254,13 @@ func (c *conn) handleFrame(f http2.Frame) error {
 		}
 		return c.handleData(f)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.countControlFrame(); err != nil {
 		return err
 	}
+
 	switch f := f.(type) {
 	case *http2.WindowUpdateFrame:
 		return c.handleWindowUpdate(f)

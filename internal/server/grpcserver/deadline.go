@@ -88,6 +88,7 @@ func (c *conn) expire() {
 	defer c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	now := c.age()
 	next := int64(0)
 	for _, call := range c.calls {
@@ -104,6 +105,7 @@ func (c *conn) expire() {
 			next = call.expires
 		}
 	}
+
 	c.expiryAt = 0
 	if next != 0 {
 		c.expireAt(next)

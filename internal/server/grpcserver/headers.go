@@ -62,6 +62,7 @@ func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, err
 	h.size = 0
 	h.tooLarge = false
 	h.decoder.SetEmitEnabled(true)
+
 	block := f.HeaderBlockFragment()
 	ended := f.HeadersEnded()
 	for taken := uint64(0); ; {
@@ -75,6 +76,7 @@ func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, err
 		if ended {
 			break
 		}
+
 		if err := h.reserve(2 * (int64(taken) + int64(h.size))); err != nil { // in buffers that double
 			return err
 		}
@@ -89,6 +91,7 @@ func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, err
 		block = c.HeaderBlockFragment()
 		ended = c.HeadersEnded()
 	}
+
 	if h.decoder.Close() != nil {
 		return http2.ConnectionError(http2.ErrCodeCompression)
 	}
@@ -105,12 +108,14 @@ func (h *headerReader) request(parse func([]hpack.HeaderField) *request) *reques
 			return r
 		}
 	}
+
 	r := parse(slices.Clone(h.fields))
 	h.bytes *= copies
 	if h.size > maxKnownSize {
 		h.fields = nil
 		return r
 	}
+
 	h.known = slices.Insert(h.known, 0, r)
 	if len(h.known) > maxKnown {
 		h.known[maxKnown] = nil

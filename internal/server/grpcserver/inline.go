@@ -92,12 +92,14 @@ func (s *sweeper) sweep() bool {
 			s.conns[c] = now
 			continue
 		}
+
 		// The client is idle, or this call is slow.
 		c.swept.Store(false)
 		if now = c.inline.Load(); now != before {
 			c.swept.Store(true) // a call has begun just now
 			continue
 		}
+
 		delete(s.conns, c)
 		if now != nil && c.inline.CompareAndSwap(now, nil) {
 			s.running.Go(func() {

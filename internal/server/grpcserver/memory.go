@@ -105,6 +105,7 @@ func (c *call) reserve(headerBytes int64) bool {
 	c.work.pool = &k.requestPool
 	c.unsent.pool = &k.streamPool
 	c.receivedAt = k.checks
+
 	n := callBytes + headerBytes
 	lacking := refusal.Memory
 	switch {
@@ -117,6 +118,7 @@ func (c *call) reserve(headerBytes int64) bool {
 		c.work.pool = &k.streamPool
 		lacking = refusal.Streams
 	}
+
 	if !c.raise(&c.itself, n) {
 		c.turnAway(lacking)
 		return false
@@ -144,12 +146,14 @@ func (c *call) raiseExempt(ch *charge, n int64) bool {
 	if total > int64(exemptWindows*k.receiveWindow) {
 		return false
 	}
+
 	if !slices.Contains(k.exempt, c) {
 		if !c.takeExemption() {
 			return false
 		}
 		k.exempt = append(k.exempt, c)
 	}
+
 	c.forceRaise(ch, n)
 	return true
 }

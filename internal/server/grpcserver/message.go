@@ -64,6 +64,7 @@ func (c *call) decompress(format byte, b []byte) ([]byte, error) {
 	case c.request.compressor == nil:
 		return nil, status.Error(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
 	}
+
 	r, err := c.request.compressor.Decompress(bytes.NewReader(b))
 	if err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress the message: %v", err)
@@ -71,6 +72,7 @@ func (c *call) decompress(format byte, b []byte) ([]byte, error) {
 	if closer, ok := r.(io.Closer); ok {
 		defer func() { _ = closer.Close() }()
 	}
+
 	most := c.conn.opts.MaxMessage
 	if b, err = io.ReadAll(io.LimitReader(r, int64(most)+1)); err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to read decompressed data: %v", err)
@@ -97,6 +99,7 @@ func compress(with encoding.Compressor, message mem.BufferSlice) (mem.BufferSlic
 		message.Free()
 		return nil, status.Errorf(codes.Internal, "grpc: error while compressing: %v", err)
 	}
+
 	b := out.Bytes()
 	if mem.IsBelowBufferPoolingThreshold(cap(b)) { // such a buffer is never returned to its pool
 		message.Free()

@@ -86,6 +86,7 @@ func (c *call) encode(room []byte, message any, err error) (encoded, error) {
 	if err != nil {
 		return encoded{}, err
 	}
+
 	s := c.conn.Server
 	compressor := c.request.compressor
 	if s.opts.Append != nil && compressor == nil {
@@ -94,10 +95,12 @@ func (c *call) encode(room []byte, message any, err error) (encoded, error) {
 			return encoded{short: b}, nil
 		}
 	}
+
 	long, err := s.opts.Codec.Marshal(message)
 	if err != nil {
 		return encoded{}, status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
+
 	head := make([]byte, prefix)
 	if compressor != nil && long.Len() > 0 && long.Len() <= maxCompressed {
 		head[0] = compressed
@@ -105,6 +108,7 @@ func (c *call) encode(room []byte, message any, err error) (encoded, error) {
 			return encoded{}, err
 		}
 	}
+
 	size := long.Len()
 	if uint64(size) > 1<<32-1 {
 		long.Free()
@@ -121,6 +125,7 @@ func (c *conn) openResponse(call *call) {
 	}
 	call.opened = true
 	c.sent++
+
 	var room [64]byte
 	var block []byte
 	if r := call.request; r.hasDefaultHeaders() {
@@ -134,12 +139,14 @@ func (c *conn) openResponse(call *call) {
 	if call.stream != nil {
 		block = metadataFields(block, call.stream.header)
 	}
+
 	c.out = appendHeaders(c.out, call.id, block, c.frame, false)
 }
 
 // send sends a message, as far as the client's windows allow. c.mu is held.
 func (c *conn) send(call *call, data encoded) {
 	c.openResponse(call)
+
 	n := len(data.short)
 	oneFrame := n > 0 && n <= c.frame && int64(n) <= min(c.window, call.window)
 	if oneFrame && call.left == 0 && len(c.out) < min(maxOutput, c.receiveWindow) {
@@ -151,11 +158,13 @@ func (c *conn) send(call *call, data encoded) {
 		c.dataSentAt = c.checks
 		return
 	}
+
 	if call.left == 0 {
 		c.blocked = append(c.blocked, call)
 		call.sentAt = c.checks
 		c.checkSoon()
 	}
+
 	call.left += data.size()
 	if data.long != nil {
 		call.pending = append(call.pending, data.long...)
@@ -186,9 +195,11 @@ func (c *conn) sendStatus(call *call, s *status.Status, httpCode int) {
 		c.finishPlain(call)
 		return
 	}
+
 	if call.stream != nil && len(call.stream.header) > 0 {
 		c.openResponse(call)
 	}
+
 	switch {
 	case call.opened && s.Code() == codes.OK && call.request.hasDefaultHeaders():
 		block = c.answers.success(block)
@@ -201,6 +212,7 @@ func (c *conn) sendStatus(call *call, s *status.Status, httpCode int) {
 	if call.stream != nil {
 		block = metadataFields(block, call.stream.trailer)
 	}
+
 	c.out = appendHeaders(c.out, call.id, block, c.frame, true)
 	c.statusSent(call)
 }
@@ -227,6 +239,7 @@ func (c *conn) fill() {
 				clear(waiting[:i])
 				return
 			}
+
 			if n := int(min(int64(call.left), int64(c.frame), int64(c.allowance.fill), c.window, call.window)); n > 0 {
 				c.sendPart(call, n)
 				moved = true
@@ -253,6 +266,7 @@ func (c *conn) sendPart(call *call, n int) {
 	call.left -= n
 	call.sentAt = c.checks
 	c.dataSentAt = c.checks
+
 	for n > 0 {
 		first := call.pending[0]
 		take := min(n, first.Len()-call.taken)
@@ -265,6 +279,7 @@ func (c *conn) sendPart(call *call, n int) {
 			call.taken = 0
 		}
 	}
+
 	if call.left == 0 {
 		c.lower(&call.unsent, 0)
 	}
@@ -286,6 +301,7 @@ func (c *conn) flushSoon() {
 func (c *conn) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.soon = false
 	if c.writing {
 		return
@@ -297,15 +313,18 @@ func (c *conn) flush() {
 			c.running.Go(c.flush)
 			break
 		}
+
 		b := c.out
 		c.out, c.spare = c.spare[:0], nil
 		c.inWrite = cap(b)
 		if c.inWrite > idleBuffer {
 			c.checkSoon()
 		}
+
 		c.mu.Unlock()
 		_, err := c.net.Write(b)
 		c.mu.Lock()
+
 		c.inWrite = 0
 		c.keepBuffer(b)
 		if err != nil {
@@ -316,6 +335,7 @@ func (c *conn) flush() {
 			c.eased.Broadcast()
 		}
 	}
+
 	c.writing = false
 	if c.closing && len(c.out) == 0 {
 		// The reader continues until the client closes. If something came for a closed socket, the system

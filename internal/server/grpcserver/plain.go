@@ -52,18 +52,21 @@ func (s *stream) servePlain() {
 			}
 		}
 	}()
+
 	if r, err := x.request(); err != nil {
 		http.Error(x, "Bad Request", http.StatusBadRequest)
 	} else {
 		s.conn.plain.ServeHTTP(x, r)
 	}
 	x.start(nil)
+
 	var trailers []byte
 	for name, values := range x.header {
 		if name, ok := strings.CutPrefix(name, http.TrailerPrefix); ok || slices.Contains(x.written["Trailer"], name) {
 			trailers = plainFields(trailers, http.Header{name: values})
 		}
 	}
+
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
 	s.trailers = trailers
@@ -76,6 +79,7 @@ func (x *exchange) request() (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &http.Request{
 		Method: p.method, URL: u, RequestURI: p.path, Host: p.authority, Proto: "HTTP/2.0", ProtoMajor: 2,
 		Header: make(http.Header), Body: x, ContentLength: -1, RemoteAddr: s.conn.net.RemoteAddr().String(),
@@ -85,6 +89,7 @@ func (x *exchange) request() (*http.Request, error) {
 			r.Header.Add(f.Name, f.Value)
 		}
 	}
+
 	if length := r.Header.Get("Content-Length"); length != "" {
 		n, err := strconv.ParseUint(length, 10, 63)
 		if err != nil {
@@ -92,11 +97,13 @@ func (x *exchange) request() (*http.Request, error) {
 		}
 		r.ContentLength = int64(n)
 	}
+
 	if from, ok := peer.FromContext(s.conn.base); ok {
 		if secure, ok := from.AuthInfo.(credentials.TLSInfo); ok {
 			r.TLS = &secure.State
 		}
 	}
+
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
 	if s.received && len(s.in) == 0 && r.ContentLength <= 0 {
@@ -127,6 +134,7 @@ func (x *exchange) take(p []byte) (int, error) {
 	c := x.s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if x.closed {
 		return 0, http.ErrBodyReadAfterClose
 	}
@@ -135,11 +143,13 @@ func (x *exchange) take(p []byte) (int, error) {
 		c.out = appendHeaders(c.out, s.id, httpStatus(c.answers.begin(nil), http.StatusContinue), c.frame, false)
 		c.flushSoon()
 	}
+
 	n := copy(p, s.in)
 	s.consume(n)
 	if s.releaseWindow(len(s.in)) {
 		c.flushSoon()
 	}
+
 	x.length -= int64(n)
 	over := s.received && len(s.in) == 0
 	switch {
@@ -227,6 +237,7 @@ func (x *exchange) start(body []byte) {
 	}
 	x.started = true
 	x.WriteHeader(http.StatusOK)
+
 	h := x.written
 	if _, ok := h["Content-Type"]; !ok && len(body) > 0 && h.Get("Content-Encoding") == "" {
 		h.Set("Content-Type", http.DetectContentType(body))
@@ -234,6 +245,7 @@ func (x *exchange) start(body []byte) {
 	if _, ok := h["Date"]; !ok {
 		h.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	}
+
 	s := x.s
 	c := x.s.conn
 	c.mu.Lock()

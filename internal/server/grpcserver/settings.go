@@ -24,6 +24,7 @@ func (c *conn) set(s http2.Setting) error {
 	if err := s.Valid(); err != nil {
 		return err
 	}
+
 	switch s.ID {
 	case http2.SettingInitialWindowSize:
 		more := int64(s.Val) - c.firstWindow

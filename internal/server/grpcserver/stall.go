@@ -47,6 +47,7 @@ func (c *conn) check() {
 	if c.ended {
 		return
 	}
+
 	b := c.opts.Memory.Budget
 	if len(c.blocked) > 0 && b.Contended(budget.Responses, budget.Events, budget.Requests) {
 		c.resetStalledResponses(b.Contended(budget.Responses, budget.Events))
@@ -55,9 +56,11 @@ func (c *conn) check() {
 	if hasRequests && b.Contended(budget.Requests, budget.Queued) {
 		c.resetStalledRequests()
 	}
+
 	c.blocked = slices.DeleteFunc(c.blocked, func(call *call) bool { return call.left == 0 })
 	c.trimPools()
 	hasBuffers := c.countWriteBuffers()
+
 	c.checks++
 	c.checkDue = false
 	if hasRequests || hasBuffers || len(c.blocked) > 0 {
@@ -100,6 +103,7 @@ func (c *conn) resetStalledRequests() {
 	if !found || time.Duration(c.age()-c.lastRead.Load()) < budget.StallTimeout {
 		return
 	}
+
 	// The whole client has stopped. Each of its waiting calls would stall in turn.
 	for _, call := range c.calls {
 		if call.waiter != nil && !call.received {

@@ -152,6 +152,7 @@ func (s *stream) receive(m any) error {
 		if s.expired() {
 			return status.FromContextError(context.DeadlineExceeded).Err()
 		}
+
 		b, granted, err := s.next()
 		if granted { // the reader sends it only when something comes, and the client may be waiting
 			s.conn.flush()
@@ -162,6 +163,7 @@ func (s *stream) receive(m any) error {
 		if b != nil {
 			return s.unmarshal(b, m)
 		}
+
 		if err := s.await(s.came); err != nil {
 			return err
 		}
@@ -174,12 +176,14 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if s.admitted == 0 && s.request.method.info.IsClientStream {
 		s.releaseHold() // the handler is done with the previous message
 	}
 	if err := s.admitNext(); err != nil {
 		return nil, false, err
 	}
+
 	if len(s.in) < prefix {
 		switch {
 		case !s.received:
@@ -189,6 +193,7 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 		}
 		return nil, false, io.EOF
 	}
+
 	size, err := s.sizeOf(s.in)
 	switch {
 	case err != nil:

@@ -26,6 +26,7 @@ func (c *conn) handleData(f *http2.DataFrame) error {
 func (c *conn) receive(f *http2.DataFrame) (*call, []byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if f.StreamID > c.last {
 		return nil, nil, violation(f, notOpened)
 	}
@@ -34,11 +35,13 @@ func (c *conn) receive(f *http2.DataFrame) (*call, []byte, error) {
 			return nil, nil, err
 		}
 	}
+
 	// Padding, and data for calls that are gone, use up the window too.
 	if c.taken += int64(f.Length); c.taken >= connWindow/4 {
 		_ = c.framer.WriteWindowUpdate(0, uint32(c.taken))
 		c.taken = 0
 	}
+
 	call := c.calls[f.StreamID]
 	if call == nil || call.hasStatus {
 		return nil, nil, nil // it has ended or crossed the final GOAWAY, and the client does not know yet
@@ -46,6 +49,7 @@ func (c *conn) receive(f *http2.DataFrame) (*call, []byte, error) {
 	if call.received {
 		return nil, nil, http2.StreamError{StreamID: f.StreamID, Code: http2.ErrCodeStreamClosed}
 	}
+
 	call.received = f.StreamEnded()
 	if len(f.Data()) > 0 {
 		call.receivedAt = c.checks
@@ -63,6 +67,7 @@ func (c *call) collect(b []byte) []byte {
 	if c.admitted == 0 && c.waiter == nil && !c.readPrefix(b) {
 		return nil
 	}
+
 	ready := c.received && c.admitted > 0
 	switch {
 	case ready && len(c.body) == 0:
@@ -86,6 +91,7 @@ func (c *call) readPrefix(b []byte) bool {
 	var head [prefix]byte
 	n := copy(head[:], c.body)
 	n += copy(head[n:], b)
+
 	switch {
 	case n == prefix:
 		size, err := c.sizeOf(head[:])
@@ -164,6 +170,7 @@ func (c *call) unmarshalOnly(b []byte, v any) error {
 		if size > len(b)-prefix {
 			return errWithinMessage
 		}
+
 		if err := c.unmarshal(b[:prefix+size], v); err != nil {
 			return err
 		}

@@ -65,6 +65,7 @@ func (b *body) Read(p []byte) (int, error) {
 	if failed := b.failed.Load(); failed != nil {
 		return 0, *failed
 	}
+
 	// Read one byte more than allowed: otherwise an end at the limit looks like a longer
 	// message.
 	if int64(len(p)) > b.left+1 {
@@ -75,6 +76,7 @@ func (b *body) Read(p []byte) (int, error) {
 	if n > 0 && b.due.IsZero() {
 		b.startMessage()
 	}
+
 	b.left -= int64(n)
 	switch {
 	case b.left < 0:
@@ -84,6 +86,7 @@ func (b *body) Read(p []byte) (int, error) {
 		err = errBodySlow
 		b.failed.CompareAndSwap(nil, &err)
 	}
+
 	switch {
 	case errors.Is(err, io.EOF): // from here on net/http notices when the client disconnects
 		b.atEOF = true
@@ -103,6 +106,7 @@ func (b *body) Read(p []byte) (int, error) {
 func (b *body) finish(duplex bool) {
 	closed := io.ErrClosedPipe
 	b.failed.CompareAndSwap(nil, &closed)
+
 	past := time.Unix(1, 0)
 	for !b.mu.TryLock() {
 		_ = b.control.SetReadDeadline(past)
@@ -112,6 +116,7 @@ func (b *body) finish(duplex bool) {
 	if !duplex || b.atEOF {
 		return
 	}
+
 	until := past
 	if errors.Is(*b.failed.Load(), errBodyTooLarge) { // the client is still sending; unless that is read, the client loses the response
 		until = time.Now().Add(time.Second)

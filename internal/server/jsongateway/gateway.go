@@ -100,9 +100,11 @@ func New(o Options) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	g := &Gateway{opts: o, conn: conn, callers: info.callers, limits: limits{maxJSON(o.MaxMessageBytes), o.BodyTimeout, o.ResponseTimeout}}
 	g.draining, g.drain = context.WithCancel(context.Background())
 	g.ctx, g.cancel = context.WithCancel(context.Background())
+
 	g.mux = runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{Marshaler: newMarshaler()}),
 		runtime.WithIncomingHeaderMatcher(metadataOf),
@@ -110,6 +112,7 @@ func New(o Options) (*Gateway, error) {
 		runtime.WithErrorHandler(writeError),
 		runtime.WithStreamErrorHandler(func(ctx context.Context, err error) *status.Status { return status.Convert(limitError(ctx, err)) }),
 	)
+
 	for _, register := range services {
 		if err := register(context.Background(), g.mux, conn); err != nil {
 			_ = conn.Close()
@@ -254,6 +257,7 @@ func limitError(ctx context.Context, err error) error {
 	if refusal := c.requests.refusal.Load(); refusal != nil {
 		return *refusal
 	}
+
 	if c.body == nil {
 		return err
 	}

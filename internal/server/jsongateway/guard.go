@@ -82,6 +82,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if rest, old := strings.CutPrefix(r.URL.Path, "/v3beta/"); old {
 		r.URL.Path = "/v3/" + rest
 	}
+
 	if status, reason := g.refuse(r); reason != "" {
 		g.Log.Warn().Str("remote-addr", r.RemoteAddr).Str("origin", r.Header.Get("Origin")).Str("host", r.Host).
 			Str("path", r.URL.Path).Str("reason", reason).Msg("rejected an HTTP request that a web page may have forged")
@@ -92,6 +93,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]any{"code": int(codes.PermissionDenied), "message": reason}) // as the gateway's errors
 		return
 	}
+
 	g.allow(w.Header(), r.Header.Get("Origin"))
 	if r.Method == http.MethodOptions {
 		w.WriteHeader(http.StatusOK)
@@ -110,6 +112,7 @@ func (g *guard) refuse(r *http.Request) (status int, reason string) {
 	if !mayWrite(r) || !fromBrowser(r) {
 		return 0, ""
 	}
+
 	post := r
 	if r.Method != http.MethodPost { // the origin check would allow these methods as reads
 		post = r.Clone(r.Context())
@@ -119,6 +122,7 @@ func (g *guard) refuse(r *http.Request) (status int, reason string) {
 	if err := g.origins.Check(post); err != nil || (present && origin[0] == "") {
 		return http.StatusForbidden, fmt.Sprintf("request of a page of another origin, %q; name it in --cors to allow it", r.Header.Get("Origin"))
 	}
+
 	if r.TLS == nil && !g.ownHost(host) {
 		return http.StatusMisdirectedRequest, fmt.Sprintf("host %q is not known to be this member's; name it in --host-whitelist or --advertise-client-urls, or use https", host)
 	}

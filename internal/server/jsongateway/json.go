@@ -41,6 +41,7 @@ func (m *marshaler) Marshal(v any) (out []byte, err error) {
 			return m.marshalEvents(r)
 		}
 	}
+
 	if p, ok := v.(proto.Message); ok {
 		out, err = m.MarshalOptions.Marshal(p) // JSONPb would copy it
 	} else {
@@ -49,6 +50,7 @@ func (m *marshaler) Marshal(v any) (out []byte, err error) {
 	if err != nil || !m.spaces {
 		return out, err
 	}
+
 	var b bytes.Buffer
 	b.Grow(len(out))
 	if err := json.Compact(&b, out); err != nil {

@@ -104,6 +104,7 @@ func (q *requests) decode(o protojson.UnmarshalOptions, m proto.Message) (err er
 		q.started.Store(true)
 		return nil
 	}
+
 	q.decoder = nil
 	q.call.ReleaseRequest()
 	if q.stream && q.refusal.Load() != nil {
@@ -125,6 +126,7 @@ func (q *requests) decodeOnly(o protojson.UnmarshalOptions, m proto.Message) err
 	if hasLists(m) {
 		from = counter
 	}
+
 	decode := unmarshalFunc(func(text []byte) error {
 		q.shrink()
 		if counter.elements > freeElements {
@@ -134,6 +136,7 @@ func (q *requests) decodeOnly(o protojson.UnmarshalOptions, m proto.Message) err
 		}
 		return o.Unmarshal(text, m)
 	})
+
 	err := json.NewDecoder(from).Decode(&decode)
 	if counter.refuses() {
 		return q.refuse(rpctypes.ErrGRPCTooManyOps)

@@ -38,12 +38,14 @@ func (s *pacedStream) SendMsg(m any) error {
 	if size <= admission.SmallMessage {
 		return s.send(m)
 	}
+
 	if err := s.call.ReserveResponse(s.Context(), responseWeight*int64(size)); err != nil {
 		return err
 	}
 	if err := s.send(m); err != nil {
 		return err
 	}
+
 	if err := s.call.Outbound.Wait(s.Context()); err != nil {
 		return err // the gateway may still have the message, so the end of the request releases it
 	}

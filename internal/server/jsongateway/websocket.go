@@ -136,10 +136,12 @@ func (s *webSocket) receive(p []byte) (int, error) {
 		s.message = r
 		s.slow.Reset(messagePauses * s.limits.pause)
 	}
+
 	n, err := s.message.Read(p)
 	if err != io.EOF { //nolint:errorlint // a wrapped EOF is the end of the connection, not of the message
 		return n, err
 	}
+
 	s.message = nil
 	s.slow.Stop()
 	s.begun.Store(true)

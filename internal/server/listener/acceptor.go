@@ -72,6 +72,7 @@ func newAcceptor(m *Mux, s *socket) *acceptor {
 		slots: handshakeSlots(m.opts), slotFreed: make(chan struct{}, 1), pending: make(map[*conn]*progress),
 		log: m.opts.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}),
 	}
+
 	switch s.role {
 	case RoleClient, roleGRPCOnly:
 		a.grpc = m.grpc
@@ -84,6 +85,7 @@ func newAcceptor(m *Mux, s *socket) *acceptor {
 	if s.role.servesClients() {
 		a.old = m.opts.Old
 	}
+
 	if s.tls {
 		a.tls = a.tlsConfig(m.opts.TLS)
 	} else if a.old != nil {
@@ -125,6 +127,7 @@ func (a *acceptor) run() {
 			c := newConn(tcpconn.Wrap(raw))
 			c.mux = a.mux
 			c.old = a.old
+
 			if !a.reserveSlot(c) {
 				_ = c.Close()
 				return
@@ -149,6 +152,7 @@ func (a *acceptor) dispatch(c *conn) {
 		_ = c.Close()
 		return
 	}
+
 	c.progress = new(progress)
 	a.pending[c] = c.progress
 	a.mux.wg.Go(func() {
@@ -163,6 +167,7 @@ func (a *acceptor) dispatch(c *conn) {
 			a.reportRejected(c, err)
 			c.lingerAndClose()
 		}
+
 		a.mu.Lock()
 		delete(a.pending, c)
 		a.mu.Unlock()
@@ -191,6 +196,7 @@ func (a *acceptor) negotiate(c *conn) (*queue, net.Conn, error) {
 	if err := c.SetDeadline(time.Now().Add(a.mux.opts.HandshakeTimeout)); err != nil {
 		return nil, nil, err
 	}
+
 	to, ready, err := a.route(c)
 	if err != nil {
 		return nil, nil, err
@@ -198,6 +204,7 @@ func (a *acceptor) negotiate(c *conn) (*queue, net.Conn, error) {
 	if ready, err = a.admit(c, ready, to); err != nil {
 		return nil, nil, err
 	}
+
 	if to == a.grpc {
 		c.track()
 		c.received, c.sent = a.mux.received, a.mux.sent
@@ -212,6 +219,7 @@ func (a *acceptor) route(c *conn) (*queue, net.Conn, error) {
 	if !a.socket.plain {
 		return a.handshake(c)
 	}
+
 	c.progress.beginRead()
 	first, err := c.peek(len(preface), noPreface)
 	c.progress.endRead()
@@ -227,6 +235,7 @@ func (a *acceptor) route(c *conn) (*queue, net.Conn, error) {
 	case first[0] == tlsHandshakeRecord:
 		return nil, nil, errTLSToPlain
 	}
+
 	switch err := a.awaitReady(c); {
 	case err != nil:
 		return nil, nil, err
@@ -270,17 +279,20 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 	if err != nil {
 		return nil, nil, &handshakeError{err, state}
 	}
+
 	if old := a.mux.opts.Old; old != nil {
 		if err := old.Identify(&state); err != nil {
 			return nil, nil, &handshakeError{err, state}
 		}
 	}
 	c.tls.Store(&state)
+
 	if a.extra != nil && state.NegotiatedProtocol == a.extra.Protocol {
 		c.crowded = a.crowded()
 		a.extra.Serve(t)
 		return nil, nil, errServed
 	}
+
 	if len(state.PeerCertificates) > 0 {
 		a.mux.closeAtExpiry(c, state.PeerCertificates[0].NotAfter)
 		a.mux.certs.add(c, state.PeerCertificates)

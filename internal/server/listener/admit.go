@@ -45,6 +45,7 @@ func (a *acceptor) admit(c *conn, ready net.Conn, to *queue) (net.Conn, error) {
 	if lacking == "" {
 		return ready, nil
 	}
+
 	probe := c.debug || a.socket.role == RoleMetrics
 	if !probe && to == a.http {
 		var err error
@@ -52,16 +53,19 @@ func (a *acceptor) admit(c *conn, ready net.Conn, to *queue) (net.Conn, error) {
 			return nil, err
 		}
 	}
+
 	if probe {
 		if evicted := pool.admitProbe(c, who); evicted != nil {
 			evicted.refuse(lacking)
 		}
 		return ready, nil
 	}
+
 	if evicted := pool.displace(c, who); evicted != nil {
 		evicted.refuse(lacking)
 		return ready, nil
 	}
+
 	c.refuse(lacking)
 	return nil, errRefused
 }

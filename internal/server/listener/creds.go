@@ -39,6 +39,7 @@ func (s serverCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials.Au
 		}
 		inner = t.Conn
 	}
+
 	if s.mux.opts.InferCloseReasons {
 		c = &observedConn{Conn: c, mux: s.mux}
 	}

@@ -50,6 +50,7 @@ func (m *Mux) routeByFirstCall(c *h2Conn) (net.Conn, error) {
 	timeout := m.opts.HandshakeTimeout
 	defer context.AfterFunc(m.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })()
 	_ = c.SetReadDeadline(time.Now().Add(timeout / 10)) // a client without a call by then counts as gRPC
+
 	memory := m.opts.Budget.Hold(budget.Connections, c.raw.client(true).Client)
 	defer memory.Release()
 	first, isHTTP, err := readFirstCall(&budgetedConn{Conn: c.Conn, memory: &memory}, m.opts.MaxStreams)
@@ -59,11 +60,13 @@ func (m *Mux) routeByFirstCall(c *h2Conn) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	_ = c.SetDeadline(time.Now().Add(timeout)) // for the rest of gRPC's own handshake
 	replay := &replayConn{Conn: c.Conn, unread: first}
 	if !isHTTP {
 		return replay, nil
 	}
+
 	c.raw.received = nil
 	c.raw.sent = nil
 	_ = c.SetDeadline(time.Time{})
@@ -101,6 +104,7 @@ func readFirstCall(c io.ReadWriter, streams uint32) (first []byte, isHTTP bool, 
 	frames.ReadMetaHeaders = hpack.NewDecoder(4096, nil) // bytes; the default until both sides agree on another size
 	frames.SetMaxReadFrameSize(defaultFrameSize)         // the framer allocates whatever length a frame claims
 	frames.MaxHeaderListSize = MaxHeaderList
+
 	var settings []http2.Setting
 	if streams != math.MaxUint32 {
 		settings = append(settings, http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: streams})
@@ -108,10 +112,12 @@ func readFirstCall(c io.ReadWriter, streams uint32) (first []byte, isHTTP bool, 
 	if err := frames.WriteSettings(settings...); err != nil {
 		return nil, false, err
 	}
+
 	begin := make([]byte, len(preface))
 	if _, err := io.ReadFull(io.TeeReader(c, &seen), begin); err != nil || string(begin) != preface {
 		return seen.Bytes(), false, nil
 	}
+
 	for acked := false; !isHTTP || !acked; {
 		before := seen.Len()
 		frame, err := frames.ReadFrame()
@@ -121,6 +127,7 @@ func readFirstCall(c io.ReadWriter, streams uint32) (first []byte, isHTTP bool, 
 			}
 			return seen.Bytes(), false, nil
 		}
+
 		switch f := frame.(type) {
 		case *http2.SettingsFrame:
 			if f.IsAck() && !acked {

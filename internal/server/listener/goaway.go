@@ -111,12 +111,14 @@ func (f *frameTracker) observe(b []byte) {
 			b = b[n:]
 			continue
 		}
+
 		n := copy(f.header[f.have:], b)
 		f.have += n
 		b = b[n:]
 		if f.have < frameHeader {
 			return
 		}
+
 		f.have = 0
 		f.rest = int(f.header[0])<<16 | int(f.header[1])<<8 | int(f.header[2])
 		switch http2.FrameType(f.header[3]) {
@@ -148,6 +150,7 @@ func ConfigureHTTP(s *http.Server) {
 	s.Protocols.SetHTTP1(true)
 	s.Protocols.SetHTTP2(true)
 	s.Protocols.SetUnencryptedHTTP2(true) // also for h2-only connections, whose TLS net/http does not see
+
 	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		h := httpConn{raw: accepted(c)}
 		if r, replayed := c.(*replayConn); replayed {
@@ -159,6 +162,7 @@ func ConfigureHTTP(s *http.Server) {
 		}
 		return context.WithValue(ctx, httpConn{}, h)
 	}
+
 	next := s.Handler
 	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h, _ := r.Context().Value(httpConn{}).(httpConn)

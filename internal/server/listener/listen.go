@@ -91,11 +91,13 @@ func Listen(cfg Config) (*Listeners, error) {
 	if cfg.Listen == nil {
 		cfg.Listen = net.Listen
 	}
+
 	l := &Listeners{urls: make(map[string]*socket), cfg: cfg}
 	client := RoleClient
 	if len(cfg.HTTPURLs) > 0 {
 		client = roleGRPCOnly
 	}
+
 	for _, g := range []struct {
 		role Role
 		urls []url.URL
@@ -115,6 +117,7 @@ func (l *Listeners) bindAll(r Role, urls []url.URL) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", r.flag(), err)
 		}
+
 		s := shared[network+" "+addr]
 		if s == nil {
 			ln, err := Bind(l.cfg.Listen, network, addr)
@@ -125,6 +128,7 @@ func (l *Listeners) bindAll(r Role, urls []url.URL) error {
 			shared[network+" "+addr] = s
 			l.sockets = append(l.sockets, s)
 		}
+
 		s.tls = s.tls || secure
 		s.plain = s.plain || !secure
 		l.urls[r.flag()+u.String()] = s

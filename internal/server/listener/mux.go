@@ -91,12 +91,14 @@ func New(o Options) (*Mux, error) {
 		sent: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "etcd_network_client_grpc_sent_bytes_total", Help: "The total number of bytes sent to grpc clients."}),
 	}
+
 	for _, s := range o.Listeners.sockets {
 		if s.tls && o.TLS == nil {
 			return nil, errors.New("listener has an https URL, but no certificate is configured")
 		}
 		m.acceptors = append(m.acceptors, newAcceptor(m, s))
 	}
+
 	if err := errors.Join(o.Registry.Register(m.certs), o.Registry.Register(m.received), o.Registry.Register(m.sent)); err != nil {
 		return nil, fmt.Errorf("listener: register metrics: %w", err)
 	}

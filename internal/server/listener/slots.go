@@ -105,6 +105,7 @@ func (a *acceptor) crowded() bool {
 func (a *acceptor) takeStalled(now time.Time) (stalled *conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	var longest time.Duration
 	for c, p := range a.pending {
 		waited := p.waited(now)
@@ -116,6 +117,7 @@ func (a *acceptor) takeStalled(now time.Time) (stalled *conn) {
 			longest = waited
 		}
 	}
+
 	if longest <= evictAfter {
 		return nil
 	}

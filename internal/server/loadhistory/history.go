@@ -99,6 +99,7 @@ func Merge(now time.Time, steps []Step) *conclavepb.History {
 			Size: max(sum.Size, s.Size), InUse: max(sum.InUse, s.InUse),
 		}
 	}
+
 	h := &conclavepb.History{StepSeconds: int32(Interval / time.Second)}
 	for _, end := range slices.Sorted(maps.Keys(sums)) {
 		s := sums[end]

@@ -33,6 +33,7 @@ func (s *electionService) Campaign(ctx context.Context, r *lockpb.CampaignReques
 		return nil, err
 	}
 	defer hold.Release()
+
 	p, err := s.queue.enqueue(ctx, r.GetName(), r.GetLease(), r.GetValue())
 	if err != nil {
 		return nil, err
@@ -43,6 +44,7 @@ func (s *electionService) Campaign(ctx context.Context, r *lockpb.CampaignReques
 			return nil, err
 		}
 	}
+
 	if !p.first {
 		_, err = s.queue.awaitTurn(ctx, p)
 	}
@@ -52,6 +54,7 @@ func (s *electionService) Campaign(ctx context.Context, r *lockpb.CampaignReques
 	case err != nil:
 		return nil, err
 	}
+
 	leader := &lockpb.LeaderKey{Name: r.GetName(), Key: p.key, Rev: p.created, Lease: p.lease}
 	return &lockpb.CampaignResponse{Header: p.header, Leader: leader}, nil
 }

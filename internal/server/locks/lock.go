@@ -28,10 +28,12 @@ func (s *lockService) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.
 		return nil, err
 	}
 	defer hold.Release()
+
 	p, err := s.queue.enqueue(ctx, r.GetName(), r.GetLease(), nil)
 	if err != nil {
 		return nil, err
 	}
+
 	header := p.header
 	if !p.first {
 		header, err = s.queue.awaitTurn(ctx, p)

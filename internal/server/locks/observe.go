@@ -36,8 +36,10 @@ func (s *electionService) Observe(r *lockpb.LeaderRequest, stream lockpb.Electio
 		return err
 	}
 	defer hold.Release()
+
 	o := newObserver(s.queue, r.GetName(), stream)
 	defer o.out.Close()
+
 	for first := true; ; first = false {
 		req := oldestOf(o.prefix)
 		req.Serializable = !first // a later read may use this member's state: a watch has shown what it lacked
@@ -45,6 +47,7 @@ func (s *electionService) Observe(r *lockpb.LeaderRequest, stream lockpb.Electio
 		if err != nil {
 			return o.clientError(err)
 		}
+
 		var leader *lockpb.LeaderResponse
 		if len(resp.Kvs) > 0 {
 			leader = &lockpb.LeaderResponse{Header: resp.Header, Kv: resp.Kvs[0]}
@@ -54,12 +57,14 @@ func (s *electionService) Observe(r *lockpb.LeaderRequest, stream lockpb.Electio
 		if leader == nil {
 			continue
 		}
+
 		if cost := o.out.Cost(1, proto.Size(leader)); !o.out.TryReserve(cost) {
 			if err := o.out.Reserve(stream.Context(), cost); err != nil {
 				return err
 			}
 			continue // the leader's value was garbage during the wait
 		}
+
 		key, from := bytes.Clone(leader.Kv.Key), leader.Header.Revision+1 // the key shares the memory of the value
 		if err := o.send(leader, true); err != nil {
 			return err
@@ -115,6 +120,7 @@ func (o *observer) watch(what kv.Watch, handle eventHandler) error {
 	if _, err := s.Create(0, what); err != nil {
 		return err
 	}
+
 	for {
 		u, err := o.nextUpdate(o.stream.Context(), s)
 		if err != nil {
@@ -123,12 +129,14 @@ func (o *observer) watch(what kv.Watch, handle eventHandler) error {
 		if u.Kind == kv.Canceled {
 			return nil
 		}
+
 		// Authorize the read for each event again, because permissions can change.
 		user := auth.FromContext(o.stream.Context())
 		req := &pb.WatchCreateRequest{Key: what.Key, RangeEnd: what.End}
 		if err := auth.Reauthorize(o.Member.AuthView(), user, pb.Watch_Watch_FullMethodName, req, nil); err != nil {
 			return err
 		}
+
 		for i, e := range u.Events {
 			if more, err := handle(o.Member.Header(u.Rev), e.Proto(), i == len(u.Events)-1); err != nil || !more {
 				return err
@@ -151,6 +159,7 @@ func (o *observer) nextUpdate(ctx context.Context, s *kv.Stream) (kv.Update, err
 		if ok || err != nil {
 			return u, err
 		}
+
 		o.out.Unreserve()
 		select {
 		case <-s.Wake():

@@ -112,6 +112,7 @@ func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []b
 	if err != nil {
 		return nil, err
 	}
+
 	prefix := prefixOf(name)
 	p := &waiter{prefix: prefix, key: fmt.Appendf(nil, "%s%x", prefix, id), lease: id, implicit: implicit}
 	resp, err := q.KV.Txn(ctx, &pb.TxnRequest{
@@ -125,6 +126,7 @@ func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []b
 		}
 		return nil, q.clientError(err)
 	}
+
 	p.header = resp.Header
 	p.created = resp.Header.Revision
 	if !resp.Succeeded {
@@ -169,6 +171,7 @@ func (q *queue) awaitPredecessors(ctx context.Context, p *waiter) (*pb.ResponseH
 		if !p.isIn(resp.Responses[0].GetResponseRange()) {
 			return nil, errKeyDeleted
 		}
+
 		ahead := resp.Responses[1].GetResponseRange().Kvs
 		if len(ahead) == 0 {
 			break
@@ -177,6 +180,7 @@ func (q *queue) awaitPredecessors(ctx context.Context, p *waiter) (*pb.ResponseH
 			return nil, err
 		}
 	}
+
 	resp, err := q.KV.Range(ctx, &pb.RangeRequest{Key: p.key})
 	if err != nil {
 		return nil, err
@@ -197,10 +201,12 @@ func (q *queue) untilDeleted(ctx context.Context, p *waiter, ahead []byte, from 
 			return err
 		}
 	}
+
 	var renew <-chan time.Time
 	if p.implicit {
 		renew = time.Tick(q.renewal)
 	}
+
 	for {
 		u, ok, err := s.Next()
 		switch {
@@ -211,6 +217,7 @@ func (q *queue) untilDeleted(ctx context.Context, p *waiter, ahead []byte, from 
 		case ok:
 			continue
 		}
+
 		select {
 		case <-s.Wake():
 		case <-renew:

@@ -57,6 +57,7 @@ type keySet struct {
 func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSONWebKey, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	within := func(since time.Time, d time.Duration) bool { return s.o.Now().Sub(since).Abs() < d }
 	switch running := k.running; {
 	case within(k.fetched, keyLifetime) && !refresh:
@@ -70,6 +71,7 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 		k.mu.Unlock()
 		keys, err := s.fetch(context.WithoutCancel(ctx), k.rule) // other requests share the result
 		k.mu.Lock()
+
 		close(k.running)
 		k.running = nil
 		k.tried = s.o.Now()
@@ -81,6 +83,7 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 			k.fetched = time.Time{}
 		}
 	}
+
 	if k.err != nil {
 		return nil, fmt.Errorf("%w: %w", errKeys, k.err)
 	}
@@ -96,6 +99,7 @@ var (
 func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JSONWebKey, err error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
+
 	from := source{url: rule.GetKeyUrl(), ca: []byte(rule.GetCa())}
 	switch own := s.o.Credentials; from.url {
 	case "":
@@ -108,6 +112,7 @@ func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JS
 			err = fmt.Errorf("%s is empty", own.CAFile)
 		}
 	}
+
 	var set struct{ Keys []any }
 	if err == nil {
 		err = from.get(ctx, &set)
@@ -115,6 +120,7 @@ func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JS
 	if err != nil {
 		return nil, err
 	}
+
 	ignored := errors.New(`it has no "keys"`)
 	for _, key := range set.Keys { // unusable keys are ignored (RFC 7517, section 5)
 		fields, _ := key.(map[string]any)
@@ -124,6 +130,7 @@ func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JS
 			ignored = fmt.Errorf("key %.100v: %w", fields["kid"], err)
 		}
 	}
+
 	switch {
 	case len(keys) == 0:
 		return nil, fmt.Errorf("%s has %w: %w", from.url, errNoKeys, ignored)
@@ -181,6 +188,7 @@ func (s source) get(ctx context.Context, into any) error {
 		config.RootCAs = x509.NewCertPool()
 		config.RootCAs.AppendCertsFromPEM(s.ca)
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url, nil)
 	if err != nil {
 		return err
@@ -188,6 +196,7 @@ func (s source) get(ctx context.Context, into any) error {
 	if len(s.token) > 0 {
 		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(s.token)))
 	}
+
 	transport := &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSHandshakeTimeout: fetchTimeout}
 	defer transport.CloseIdleConnections()
 	resp, err := transport.RoundTrip(req)
@@ -195,6 +204,7 @@ func (s source) get(ctx context.Context, into any) error {
 		return fmt.Errorf("%s: %w", s.url, err)
 	}
 	defer resp.Body.Close()
+
 	switch code := resp.StatusCode; {
 	case (code == http.StatusUnauthorized || code == http.StatusForbidden) && len(s.token) == 0:
 		return fmt.Errorf("%s: status %d; if it requires a token, set the same URL as the rule's key-url and the members' --login-key-url", s.url, code)

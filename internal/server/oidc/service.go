@@ -96,6 +96,7 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 		d.refuse(nil, err)
 		return d
 	}
+
 	var matching, others []*pb.LoginRule
 	for _, rule := range s.o.Cluster.Ledger().LoginRules() {
 		switch {
@@ -107,6 +108,7 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 		}
 	}
 	slices.SortStableFunc(matching, func(a, b *pb.LoginRule) int { return cmp.Compare(len(b.GetClaims()), len(a.GetClaims())) })
+
 	// An unknown key may be new. But first try the other rules, since the token may be from another cluster with the same issuer name.
 	for _, refresh := range []bool{false, true} {
 		var again []*pb.LoginRule
@@ -130,6 +132,7 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 		}
 		matching = again
 	}
+
 	for _, rule := range others[:min(len(others), maxReasons)] {
 		d.refuse(rule, t.match(rule))
 	}
@@ -148,6 +151,7 @@ func (s *Service) try(ctx context.Context, d *decision, t *Token, rule *pb.Login
 	if err != nil {
 		return err
 	}
+
 	d.result.Verified = true
 	d.result.Claims = t.Claims(slices.Sorted(maps.Keys(rule.GetClaims()))...)
 	if err := rule.CheckOwner(); err != nil { // stored by version 0.4.0, or restored from its backup
@@ -157,6 +161,7 @@ func (s *Service) try(ctx context.Context, d *decision, t *Token, rule *pb.Login
 	if err := cmp.Or(s.o.Cluster.CheckLoginRule(rule), s.o.Cluster.Ledger().CheckLoginLimits(login, s.o.Now().Unix())); err != nil {
 		return err
 	}
+
 	d.result.Rule = rule.GetName()
 	d.result.User = rule.GetUser()
 	d.result.Reasons = nil

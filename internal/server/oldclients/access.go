@@ -53,6 +53,7 @@ func (p *Port) Access() *pb.OldAccess {
 	if p == nil {
 		return nil
 	}
+
 	a := &pb.OldAccess{Member: p.o.Member}
 	for _, u := range p.o.ClientURLs {
 		if !isSecure(u) {
@@ -65,6 +66,7 @@ func (p *Port) Access() *pb.OldAccess {
 		}
 		return a
 	}
+
 	if p.o.TrustedCAFile == "" {
 		a.Anonymous = p.admitsAnonymous() && slices.ContainsFunc(p.o.ClientURLs, isSecure)
 	} else {
@@ -105,6 +107,7 @@ func (p *Port) anchor(c *tls.Config) *x509.Certificate {
 			last = cert
 		}
 	}
+
 	for _, roots := range []*x509.CertPool{c.ClientCAs, nil} {
 		chains, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: sent, CurrentTime: p.o.Now()})
 		if err == nil {

@@ -44,12 +44,14 @@ func (p *Port) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	case oldErr != nil:
 		return builtIn, nil //nolint:nilerr // Warnings reports it, and the other clients do not need the old files
 	}
+
 	if !p.presentsOld(c.Certificates[0].Leaf, builtIn.Certificates[0].Leaf, hello.ServerName) {
 		c.Certificates = builtIn.Certificates
 		if len(c.CipherSuites) > 0 { // they may all be for RSA keys
 			c.CipherSuites = append(c.CipherSuites, builtIn.CipherSuites...)
 		}
 	}
+
 	switch {
 	case builtInOnly:
 		c.ClientAuth = tls.RequireAndVerifyClientCert
@@ -88,11 +90,13 @@ func (p *Port) acceptBothCAs(c, builtIn *tls.Config) {
 	for _, ca := range valid {
 		c.ClientCAs.AddCert(ca)
 	}
+
 	verifyOld := c.VerifyConnection
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
 		if !slices.ContainsFunc(slices.Concat(cs.VerifiedChains...), p.hasBuiltInKey) {
 			return verifyOld(cs)
 		}
+
 		// An old root may also be above the built-in CA. That path must not bypass a revocation.
 		for _, chain := range cs.VerifiedChains {
 			if len(chain) == 2 && slices.ContainsFunc(valid, chain[1].Equal) {
@@ -129,6 +133,7 @@ func (p *Port) Identify(cs *tls.ConnectionState) error {
 		cs.PeerCertificates = nil
 		return nil
 	}
+
 	builtIn, err := p.builtInConfig()
 	if err != nil {
 		return err

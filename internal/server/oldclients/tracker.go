@@ -39,6 +39,7 @@ func (p *Port) Track(remote net.Addr, state *tls.ConnectionState) (closed func()
 	if tcp, ok := remote.(*net.TCPAddr); ok {
 		who.address = tcp.IP.String()
 	}
+
 	switch {
 	case state == nil:
 		who.way = "plaintext"
@@ -52,6 +53,7 @@ func (p *Port) Track(remote net.Addr, state *tls.ConnectionState) (closed func()
 		who.way = "old-ca"
 		who.user = strings.ToValidUTF8(state.PeerCertificates[0].Subject.CommonName, "?")
 	}
+
 	u := p.tracker.open(who, p.o.Now())
 	return sync.OnceFunc(func() { p.tracker.close(u, p.o.Now()) })
 }

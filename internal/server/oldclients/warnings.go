@@ -39,6 +39,7 @@ func (p *Port) Warnings() (warnings []string) {
 	case p.o.AutoTLS && p.Pending():
 		return []string{warnAutoTLS}
 	}
+
 	c, err := p.oldConfig()
 	if err != nil {
 		return []string{fmt.Sprintf("old clients cannot connect with TLS: %v", err)}
@@ -54,6 +55,7 @@ func (p *Port) Warnings() (warnings []string) {
 	case !certificate.IsRoot(p.anchor(c)):
 		warnings = append(warnings, warnUnknownRoot)
 	}
+
 	if p.Pending() && !hasAddress(leaf) {
 		warnings = append(warnings, warnNoSNI)
 	}
@@ -75,6 +77,7 @@ func (p *Port) lostHostWarnings(old *x509.Certificate) []string {
 			hosts = append(hosts, ip.String())
 		}
 	}
+
 	var builtIn x509.Certificate
 	always := []string{"localhost", "127.0.0.1", "::1"}
 	builtIn.DNSNames, builtIn.IPAddresses = certificate.SplitHosts(slices.Concat(p.o.ServerHosts, always))
@@ -82,6 +85,7 @@ func (p *Port) lostHostWarnings(old *x509.Certificate) []string {
 	if len(lost) == 0 {
 		return nil
 	}
+
 	flag := slices.Concat(p.o.ExtraHosts, lost)
 	for i, host := range flag {
 		if _, err := certificate.CleanHosts([]string{host}); err != nil {

@@ -40,6 +40,7 @@ func (rl *Relay) awaitAuth(ctx context.Context) error {
 	case err != nil:
 		return errNotReplicated
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, rl.Timeout)
 	defer cancel()
 	for {
@@ -50,6 +51,7 @@ func (rl *Relay) awaitAuth(ctx context.Context) error {
 		if caughtUp || !rl.Active() {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -23,6 +23,7 @@ func (rl *Relay) Health(ctx context.Context) error {
 	if state.Copying() && rl.streams.connected() {
 		return fmt.Errorf(`this cluster follows %s, and the copy is incomplete: wait until "conclave follow" has caught up`, state.Name)
 	}
+
 	err := errNoStream
 	if !state.Copying() {
 		err = rl.Sync(ctx)

@@ -123,6 +123,7 @@ func (rl *Relay) LeaseRenew(ctx context.Context, id int64) (*pb.LeaseKeepAliveRe
 	if err := rl.Member.Authorize(ctx, pb.Lease_LeaseKeepAlive_FullMethodName, r); err != nil {
 		return nil, err
 	}
+
 	for {
 		err := rl.roundTrip(ctx, pb.Lease_LeaseKeepAlive_FullMethodName, r, resp)
 		switch {
@@ -133,6 +134,7 @@ func (rl *Relay) LeaseRenew(ctx context.Context, id int64) (*pb.LeaseKeepAliveRe
 		case err != nil:
 			return nil, err
 		}
+
 		rl.replaceHeader(resp.GetHeader())
 		return resp, nil
 	}

@@ -86,6 +86,7 @@ func (rl *Relay) roundTrip(ctx context.Context, method string, req, resp proto.M
 	if err != nil {
 		return err
 	}
+
 	fenced, cancel := context.WithTimeoutCause(ctx, fenceTimeout, member.ErrTimeout)
 	defer cancel()
 	for {
@@ -94,6 +95,7 @@ func (rl *Relay) roundTrip(ctx context.Context, method string, req, resp proto.M
 		if state == nil {
 			return errNotFollowing
 		}
+
 		if !waitsForCutover(state, method) {
 			raw, err := rl.try(ctx, method, body)
 			if err == nil {
@@ -103,6 +105,7 @@ func (rl *Relay) roundTrip(ctx context.Context, method string, req, resp proto.M
 				return err
 			}
 		}
+
 		// A fenced cluster refused the request, so it had no effect: try again.
 		select {
 		case <-changed:
@@ -143,6 +146,7 @@ func (rl *Relay) try(ctx context.Context, method string, body []byte) ([]byte, e
 	defer cancel()
 	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
+
 	for {
 		q, err := rl.streams.send(method, body, rl.Timeout)
 		if err == nil {
@@ -154,6 +158,7 @@ func (rl *Relay) try(ctx context.Context, method string, body []byte) ([]byte, e
 		if !errors.Is(err, errNoStream) {
 			return nil, err
 		}
+
 		if err := rl.streams.awaitStream(connecting); err != nil {
 			return nil, err
 		}
@@ -178,6 +183,7 @@ func forward[Q proto.Message, T any, A response[T]](ctx context.Context, rl *Rel
 	if err := rl.Member.Confirm(ctx, method, req); err != nil {
 		return nil, err
 	}
+
 	resp := A(new(T))
 	err := rl.roundTrip(ctx, method, req, resp)
 	if errors.Is(err, errNotFollowing) {
@@ -186,6 +192,7 @@ func forward[Q proto.Message, T any, A response[T]](ctx context.Context, rl *Rel
 	if err != nil {
 		return nil, err
 	}
+
 	if err := rl.awaitRevision(ctx, resp.GetHeader().GetRevision()); err != nil {
 		return nil, err
 	}
@@ -243,6 +250,7 @@ func (rl *Relay) newest(ctx context.Context) (int64, error) {
 		}
 		r := rl.round
 		rl.mu.Unlock()
+
 		select {
 		case <-r.done:
 		case rl.probing <- struct{}{}:
@@ -251,6 +259,7 @@ func (rl *Relay) newest(ctx context.Context) (int64, error) {
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		}
+
 		// The round may have failed because the caller that started it gave up.
 		abandoned := errors.Is(r.err, context.Canceled) || errors.Is(r.err, context.DeadlineExceeded)
 		if !abandoned || ctx.Err() != nil {

@@ -119,11 +119,13 @@ func (rl *Relay) sendRequests(ctx context.Context, s *stream, srv serverStream, 
 	if err := srv.Send(&conclavepb.RelayRequest{Member: rl.Member.Header(0).GetMemberId()}); err != nil {
 		return err
 	}
+
 	for {
 		changed := rl.Member.Changed()
 		if err := authorize(); err != nil {
 			return err
 		}
+
 		if next := rl.streams.next(s); next != nil {
 			if err := srv.Send(next); err != nil {
 				return err
@@ -131,6 +133,7 @@ func (rl *Relay) sendRequests(ctx context.Context, s *stream, srv serverStream, 
 			s.served.Store(true)
 			continue
 		}
+
 		select {
 		case <-s.wake:
 		case <-changed:
@@ -211,10 +214,12 @@ func (r *streams) next(s *stream) *conclavepb.RelayRequest {
 func (r *streams) receiveResponse(s *stream, a *conclavepb.RelayAnswer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	s.lastSeen = time.Now()
 	if a.GetLeaving() {
 		r.drainStream(s)
 	}
+
 	q := s.sent[a.GetNumber()]
 	switch {
 	case q == nil:
@@ -258,9 +263,11 @@ func (r *streams) send(method string, request []byte, timeout time.Duration) (*c
 	if r.waiting >= maxPending || r.bytes+len(request) > maxPendingBytes {
 		return nil, member.ErrTooManyRequests
 	}
+
 	r.number++
 	r.waiting++
 	r.bytes += len(request)
+
 	s := r.open[r.number%uint64(len(r.open))]
 	q := &call{
 		request: &conclavepb.RelayRequest{Number: r.number, Method: method, Request: request, TimeoutMs: timeout.Milliseconds()},
