@@ -41,10 +41,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 			"Logins fail until their callers have the new ca.pem. Replace it again after cert ca retire: until then, that host can collect their tokens")
 	}
 
-	inventory := map[string]*pb.Issued{}
-	for _, i := range view.Issued() {
-		inventory[certificate.SerialText(i.GetSerial())] = i
-	}
+	inventory := inventoryBySerial(view)
 	var own string
 	if cert, err := x509.ParseCertificate(req.GetCaller()); err == nil && !localcert.Marked(r.o.DataDir, cert) {
 		own = cert.SerialNumber.Text(16)
@@ -108,4 +105,13 @@ func (r *Renewer) recordKeptCaller(ctx context.Context, c TrustCluster, req *pb.
 		return fmt.Errorf("%w: --keep %x: this certificate was revoked, or its user was deleted", certificate.ErrRequest, cert.SerialNumber)
 	}
 	return r.proposeRecords(ctx, c, []*pb.Issued{record(c, cert, certificate.ProfileClient, g.generation, bySecret)})
+}
+
+// inventoryBySerial indexes the inventory by serial number, in the text form that requests use.
+func inventoryBySerial(view *ledger.View) map[string]*pb.Issued {
+	inventory := map[string]*pb.Issued{}
+	for _, i := range view.Issued() {
+		inventory[certificate.SerialText(i.GetSerial())] = i
+	}
+	return inventory
 }
