@@ -22,7 +22,9 @@ type anchors struct {
 }
 
 func (a *anchors) begin(l *Log, o Options) {
-	a.log, a.anchor, a.every = l, o.Anchor, cmp.Or(o.AnchorEvery, DefaultAnchorEvery)
+	a.log = l
+	a.anchor = o.Anchor
+	a.every = cmp.Or(o.AnchorEvery, DefaultAnchorEvery)
 	a.soon = make(chan struct{}, 1)
 	a.seq.Store(o.Anchored.Seq)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -18,7 +18,10 @@ func TestRecord_asLine(t *testing.T) {
 	r.Certificate = &x509.Certificate{
 		Subject: pkix.Name{CommonName: "al\"ice"}, SerialNumber: big.NewInt(255), URIs: []*url.URL{{Scheme: "conclave", Host: "d", Path: "/user/alice"}},
 	}
-	r.Remote, r.JSON, r.AuthOff, r.Error = &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 7}, true, true, "bad\nthing"
+	r.Remote = &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 7}
+	r.JSON = true
+	r.AuthOff = true
+	r.Error = "bad\nthing"
 	r.Facts = []Fact{{"lease", int64(5)}, {"urls", []string{"http://a", "http://b"}}, {"n", 3}, {"ok", true}}
 	line := string(c.record(nil, r))
 	want := `{"seq":1,"time":"1970-01-01T00:00:01.000000Z","member":"abc","user":"alice","proof":"token","auth":"off",` +
@@ -37,7 +40,9 @@ func TestRecord_asLine(t *testing.T) {
 func TestRecord_bounded(t *testing.T) {
 	long := strings.Repeat("k", 10*maxKey)
 	r := put(long)
-	r.End, r.User, r.Error = []byte(long), strings.Repeat("\xff", 1<<20), strings.Repeat("e", 1<<20)
+	r.End = []byte(long)
+	r.User = strings.Repeat("\xff", 1<<20)
+	r.Error = strings.Repeat("e", 1<<20)
 	for range 3 * MaxOps {
 		r.Ops = append(r.Ops, Op{Kind: "put", In: "then", Key: []byte(long), End: []byte(long)})
 	}

@@ -164,7 +164,8 @@ func (s *search) back(f io.ReaderAt, end int64) error {
 		}
 		n := min(end, searchBlock)
 		if s.left -= n; s.left < 0 || len(rest) > lookBack {
-			s.over, s.more = true, true
+			s.over = true
+			s.more = true
 			return nil
 		}
 		end -= n
@@ -223,7 +224,8 @@ func (s *search) addIfMatching(line []byte) {
 	}
 	s.found = append(s.found, strings.ToValidUTF8(string(line), "\ufffd"))
 	if len(s.found) == s.Limit {
-		s.over, s.more = true, r.Seq > 1
+		s.over = true
+		s.more = r.Seq > 1
 	}
 }
 

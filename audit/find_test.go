@@ -17,7 +17,8 @@ func numbered(i int) *Record {
 	r := put(fmt.Sprintf("k/%06d", i))
 	r.Time = time.Unix(int64(i), 0)
 	if i%2 == 1 {
-		r.User, r.Decision = "bob", RefusedRight
+		r.User = "bob"
+		r.Decision = RefusedRight
 	}
 	r.Error = strings.Repeat("x", 300)
 	return r
@@ -75,13 +76,15 @@ func TestFind_newestFirst(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, got, want)
 		}
 	}
-	seen, q := 0, Query{Method: "Put"}
+	seen := 0
+	q := Query{Method: "Put"}
 	for pages := 0; pages == 0 || q.Before > 0; pages++ {
 		f, err := l.Find(t.Context(), q)
 		if err != nil || pages > n/MaxFound+2 {
 			t.Fatal(pages, err)
 		}
-		seen, q.Before = seen+len(f.Lines), f.Next
+		seen = seen + len(f.Lines)
+		q.Before = f.Next
 	}
 	if seen != n {
 		t.Errorf("%d records page by page, want %d", seen, n)

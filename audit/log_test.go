@@ -36,7 +36,8 @@ func (h *held) Write(p []byte) (int, error) {
 	defer h.mu.Unlock()
 	switch {
 	case h.half:
-		h.half, h.broken = false, true
+		h.half = false
+		h.broken = true
 		h.text = append(h.text, p[:len(p)/2]...)
 		return len(p) / 2, errBroken
 	case h.broken:
@@ -48,7 +49,8 @@ func (h *held) Write(p []byte) (int, error) {
 func (h *held) set(gate chan struct{}, broken bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.gate, h.broken = gate, broken
+	h.gate = gate
+	h.broken = broken
 }
 func (h *held) string() string {
 	h.mu.Lock()

@@ -65,7 +65,7 @@ func (q *queue) add(r *Record) {
 		q.reserved--
 		q.kept -= r.reserved
 	}
-	if q.closed || !kept && q.full(weight) {
+	if q.closed || (!kept && q.full(weight)) {
 		q.dropped++
 		q.lost++
 		q.mu.Unlock()

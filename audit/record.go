@@ -115,7 +115,9 @@ func (r *Record) weight() int64 {
 // clip shortens long fields to what a line contains, so that the record does not keep the rest in
 // memory.
 func (r *Record) clip() {
-	r.User, r.Method, r.Error = brief(r.User), brief(r.Method), brief(r.Error)
+	r.User = brief(r.User)
+	r.Method = brief(r.Method)
+	r.Error = brief(r.Error)
 	for i, f := range r.Facts {
 		switch v := f.Value.(type) {
 		case string:

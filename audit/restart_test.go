@@ -180,7 +180,8 @@ func TestLog_cutInAFullFile(t *testing.T) {
 	if err := os.WriteFile(name, append(raw, `{"seq":`...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o.Rotation.MaxSize, o.Anchored = 1, m.newest()
+	o.Rotation.MaxSize = 1
+	o.Anchored = m.newest()
 	l = open(t, o)
 	l.Add(put("next"))
 	closeLog(t, l)

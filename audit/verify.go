@@ -73,7 +73,9 @@ func (v *Verifier) loadAnchors(member string) error {
 		return err
 	}
 	if v.known == nil {
-		v.known, v.newest, v.seen = make(map[anchor]Hash), make(map[string]uint64), make(map[string]uint64)
+		v.known = make(map[anchor]Hash)
+		v.newest = make(map[string]uint64)
+		v.seen = make(map[string]uint64)
 	}
 	v.newest[member] = 0
 	for _, h := range heads {
@@ -86,7 +88,8 @@ func (v *Verifier) loadAnchors(member string) error {
 // Read checks the next file. It returns an error only if reading or Anchors fails. Problems lists
 // the faults of the records.
 func (v *Verifier) Read(name string, r io.Reader) error {
-	v.file, v.line = name, 0
+	v.file = name
+	v.line = 0
 	lines := bufio.NewReaderSize(r, 64<<10)
 	for {
 		line, whole, err := readLine(lines)
@@ -130,7 +133,8 @@ func (v *Verifier) problem(format string, args ...any) {
 
 // check checks one line. It returns only errors of Anchors.
 func (v *Verifier) check(line []byte, whole bool) error {
-	l, ok := link{}, false
+	l := link{}
+	ok := false
 	if whole {
 		l, ok = parseLine(line)
 	}
@@ -171,7 +175,7 @@ func (v *Verifier) reportCut() {
 }
 
 func (v *Verifier) follows(l link) bool {
-	return v.last.Seq == 0 || l.Seq == v.last.Seq+1 && l.prev == v.last.hash
+	return v.last.Seq == 0 || (l.Seq == v.last.Seq+1 && l.prev == v.last.hash)
 }
 
 // compare compares a record with the one before it, and with its anchor.

@@ -28,7 +28,7 @@ func TestAdoption_notices(t *testing.T) {
 		}))
 		for _, f := range o.Overview.Findings {
 			shows := f.Note == line || len(f.Problems) > 0
-			if shows != (f.Check == want.Check) || shows && f.State != want.State {
+			if shows != (f.Check == want.Check) || (shows && f.State != want.State) {
 				t.Errorf("%s: %v", code, f)
 			}
 		}

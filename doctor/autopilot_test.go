@@ -14,7 +14,8 @@ import (
 func piloted() *observed {
 	o := newObserved()
 	o.each(func(r *conclavepb.RaftReport) {
-		r.Name, r.Membership = "m"+r.GetMemberId(), member("1", "m1").Raft.GetMembership()
+		r.Name = "m" + r.GetMemberId()
+		r.Membership = member("1", "m1").Raft.GetMembership()
 		r.Autopilot = &conclavepb.AutopilotReport{Size: 3}
 	})
 	return o
@@ -48,7 +49,9 @@ func TestAutopilotAndZones(t *testing.T) {
 		{"below the target size", func(o *observed) {
 			o.each(func(r *conclavepb.RaftReport) { r.Autopilot.Size = 5 })
 			a := o.member("1").Raft.Autopilot
-			a.Waiting, a.LastAction, a.LastActionSeconds = "waiting for more hosts", "promoted m3", 180
+			a.Waiting = "waiting for more hosts"
+			a.LastAction = "promoted m3"
+			a.LastActionSeconds = 180
 		}, Degraded, "autopilot ok: target size 5; waiting for more hosts; promoted m3 3 minutes ago", "autopilot failed"},
 		{"above the target size", func(o *observed) {
 			o.each(func(r *conclavepb.RaftReport) { r.Autopilot.Size = 1 })

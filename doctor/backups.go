@@ -56,11 +56,12 @@ func describePoint(p *restorable.Point) string {
 
 // lastSnapshot warns if nobody saves snapshots of the cluster. Those of one member are enough.
 func lastSnapshot(all []Member) (f Finding) {
-	unsaved, saved := time.Duration(math.MaxInt64), false
+	unsaved := time.Duration(math.MaxInt64)
+	saved := false
 	for _, m := range all {
 		if s := m.Raft.GetUnsavedSeconds(); s > 0 { // older versions do not report it
 			unsaved = min(unsaved, inSeconds(s))
-			saved = saved || !m.Raft.NeverSaved && s <= longUnsaved.Seconds()
+			saved = saved || (!m.Raft.NeverSaved && s <= longUnsaved.Seconds())
 		}
 	}
 	switch {

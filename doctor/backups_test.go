@@ -47,7 +47,8 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 	} {
 		all := []Member{member("1", "m1"), member("2", "m2"), member("3", "m3")}
 		for i, m := range all {
-			m.Raft.UnsavedSeconds, m.Raft.Backup = 60, &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7, Newest: "b"}
+			m.Raft.UnsavedSeconds = 60
+			m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7, Newest: "b"}
 			tt.plant(i, m.Raft)
 		}
 		has := func(got, want string) bool { return (got == "") == (want == "") && strings.Contains(got, want) }
@@ -80,7 +81,8 @@ func TestBackups_doctorAndStatusAgree(t *testing.T) {
 		o := newObserved()
 		var all []Member
 		o.each(func(r *report) {
-			r.LeaderSeconds, r.Backup = 9000, &conclavepb.BackupReport{EverySeconds: 3600, Newest: "b", AgeSeconds: 600}
+			r.LeaderSeconds = 9000
+			r.Backup = &conclavepb.BackupReport{EverySeconds: 3600, Newest: "b", AgeSeconds: 600}
 			r.Backup.Stored = &conclavepb.StoredBackup{Name: "b", Revision: 7, AgeSeconds: 600, ConfirmedSeconds: new(40.0)}
 			tt.plant(r)
 			all = append(all, Member{Raft: r})

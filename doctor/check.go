@@ -198,7 +198,8 @@ func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p
 	var results []Result
 	outcomes := make(chan outcome, len(all)) // buffered, so that a check that times out can still exit
 	for _, c := range all {
-		lacksHost, lacksMember := c.Host != nil && p.Host == nil, c.Here && p.Elsewhere
+		lacksHost := c.Host != nil && p.Host == nil
+		lacksMember := c.Here && p.Elsewhere
 		if c.Readers&reader == 0 || lacksHost || lacksMember {
 			continue
 		}
@@ -252,8 +253,10 @@ func (r *Result) setFinding(f Finding) {
 	case len(f.Problems) > 0:
 		r.State = Failed
 	case f.Unknown != "":
-		r.State, r.Note = Unknown, f.Unknown
+		r.State = Unknown
+		r.Note = f.Unknown
 	case f.Skipped != "":
-		r.State, r.Note = Skipped, f.Skipped
+		r.State = Skipped
+		r.Note = f.Skipped
 	}
 }

@@ -93,7 +93,8 @@ func TestRun_membersFaults(t *testing.T) {
 		}, "", nil},
 		{"backups of the leader fail", func(all []Member) []Member {
 			for _, m := range all {
-				m.Raft.UnsavedSeconds, m.Raft.Backup = 9000, &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 1800, Newest: "b"}
+				m.Raft.UnsavedSeconds = 9000
+				m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 1800, Newest: "b"}
 			}
 			all[1].Raft.Backup.Failure = "the bucket is gone"
 			return all
@@ -106,13 +107,15 @@ func TestRun_membersFaults(t *testing.T) {
 		}, "last-snapshot", []string{"known to m1", "2h0m0s old", "--backup-every 1h0m0s"}},
 		{"one member has no backups of its own", func(all []Member) []Member {
 			for i, m := range all {
-				m.Raft.UnsavedSeconds, m.Raft.Backup = 9000, &conclavepb.BackupReport{EverySeconds: 3600, Own: true, AgeSeconds: float64(60 - 61*i/2), Newest: "b"}
+				m.Raft.UnsavedSeconds = 9000
+				m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, Own: true, AgeSeconds: float64(60 - 61*i/2), Newest: "b"}
 			}
 			return all
 		}, "last-snapshot", []string{"known to m3", "2h30m0s old"}},
 		{"backups are made, and no snapshots saved", func(all []Member) []Member {
 			for _, m := range all {
-				m.Raft.UnsavedSeconds, m.Raft.Backup = 9*24*3600, &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7, Newest: "b"}
+				m.Raft.UnsavedSeconds = 9 * 24 * 3600
+				m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7, Newest: "b"}
 			}
 			return all
 		}, "", nil},
@@ -129,11 +132,13 @@ func TestRun_membersFaults(t *testing.T) {
 			return all
 		}, "member-names", []string{"2 members are named m2", "--name"}},
 		{"one-way firewall", func(all []Member) []Member {
-			all[0].Raft.Peers[1].Outbound, all[0].Raft.Peers[1].Error = false, "i/o timeout"
+			all[0].Raft.Peers[1].Outbound = false
+			all[0].Raft.Peers[1].Error = "i/o timeout"
 			return all
 		}, "both-ways", []string{"m1 cannot reach m3 at http://10.0.0.3:2380", "): allow connections"}},
 		{"DNS cache", func(all []Member) []Member {
-			all[0].Raft.Peers[1].Outbound, all[0].Raft.Peers[1].Error = false, "i/o timeout"
+			all[0].Raft.Peers[1].Outbound = false
+			all[0].Raft.Peers[1].Error = "i/o timeout"
 			for _, m := range all {
 				m.Raft.Membership.Servers[2].PeerUrls = []string{"http://m3.example.com:2380"}
 			}
@@ -150,7 +155,8 @@ func TestRun_membersFaults(t *testing.T) {
 		{"no quorum", func(all []Member) []Member {
 			all[1].Raft.Leader = ""
 			for _, p := range all[1].Raft.Peers {
-				p.Inbound, p.Outbound = false, false
+				p.Inbound = false
+				p.Outbound = false
 			}
 			return all[1:2]
 		}, "leader", []string{"1 of 3 voters", "m1", "m3"}},

@@ -184,7 +184,8 @@ func membership(ctx context.Context, h Host) Finding {
 func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 	known, _ := h.Peers(ctx) // withAnswers has checked the error
 	answers := h.Answers(ctx)
-	formed, here := known.Formed, 0
+	formed := known.Formed
+	here := 0
 	for _, a := range answers {
 		formed = formed || a.State == Serves
 		if a.State == Serves || a.State == Waits {
@@ -262,7 +263,7 @@ func peerCertificates(ctx context.Context, h Host) (f Finding) {
 	var unseen []string
 	answers := h.Answers(ctx)
 	for _, a := range answers {
-		noResponse := slices.Contains([]State{Silent, Hangs, Nowhere}, a.State) || a.State == Closed && !a.Own
+		noResponse := slices.Contains([]State{Silent, Hangs, Nowhere}, a.State) || (a.State == Closed && !a.Own)
 		switch {
 		case strings.HasPrefix(a.URL, "https") && noResponse:
 			unseen = append(unseen, a.Name)
@@ -282,7 +283,8 @@ func peerCertificates(ctx context.Context, h Host) (f Finding) {
 		return f
 	}
 	rest := absent(ctx, h, "no certificate received from "+strings.Join(unseen, ", "))
-	f.Unknown, f.Skipped = rest.Unknown, rest.Skipped
+	f.Unknown = rest.Unknown
+	f.Skipped = rest.Skipped
 	return f
 }
 

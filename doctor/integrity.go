@@ -26,7 +26,8 @@ func integrity(all []Member) (f Finding) {
 		}
 		reports = append(reports, m.Raft)
 		f.memberIntegrity(m.label(), r)
-		lost, keys = max(lost, r.GetLostValues()), append(keys, r.GetLostKeys()...)
+		lost = max(lost, r.GetLostValues())
+		keys = append(keys, r.GetLostKeys()...)
 		current = max(current, r.GetLostValues()-r.GetLostEarlierValues())
 	}
 	if len(reports) == 0 {
@@ -78,7 +79,8 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 	pending := map[string][]string{} // the members, by what their checksums wait for
 	state = OK
 	for _, report := range reports {
-		r, name := report.GetIntegrity(), cmp.Or(report.GetName(), report.GetMemberId())
+		r := report.GetIntegrity()
+		name := cmp.Or(report.GetName(), report.GetMemberId())
 		if !r.GetChecksums() {
 			unprotected = append(unprotected, name)
 		}
@@ -91,7 +93,8 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 			unscrubbed = append(unscrubbed, name)
 		}
 		age = max(age, inSeconds(r.GetScrubbedSeconds()))
-		repairs, lost = repairs+r.GetRecentRepairs(), max(lost, r.GetLostValues())
+		repairs = repairs + r.GetRecentRepairs()
+		lost = max(lost, r.GetLostValues())
 		if !r.GetChecksums() || r.GetRecentRepairs()+r.GetDamagedValues()+r.GetMissingValues()+r.GetLostValues() > 0 || r.GetScrubError() != "" {
 			state = Warning
 		}
@@ -115,9 +118,11 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		parts[0] = "checksums not active" + on(unprotected) + " (" + strings.Join(append(reasons, "docs/damage.md"), "; ") + ")"
 	}
 	if len(disabled) > 0 {
-		parts[1], age = "scrub disabled"+on(disabled), -1
+		parts[1] = "scrub disabled" + on(disabled)
+		age = -1
 	} else if len(unscrubbed) > 0 {
-		parts[1], age = "first scrub pending"+on(unscrubbed), -1
+		parts[1] = "first scrub pending" + on(unscrubbed)
+		age = -1
 	}
 	if repairs > 0 {
 		parts = append(parts, count(int(repairs), "repair")+" in 24 hours")

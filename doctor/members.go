@@ -159,7 +159,8 @@ func dnsName(urls string) string {
 // memberClocks finds the member whose clock differs from most others.
 func memberClocks(all []Member) (f Finding) {
 	for _, m := range all {
-		off, most := 0, 0.0
+		off := 0
+		most := 0.0
 		peers := m.Raft.GetPeers()
 		for _, p := range peers {
 			if skew := math.Abs(p.ClockSkewSeconds) - p.RoundTripSeconds; skew > 1 {
@@ -288,11 +289,13 @@ const maxContactSeconds = 10
 // leader checks whether there is a quorum. Members of older versions do not report about
 // themselves, and count if others are connected to them.
 func leader(all []Member) (f Finding) {
-	servers, there := map[string]*conclavepb.RaftServer{}, map[string]bool{}
+	servers := map[string]*conclavepb.RaftServer{}
+	there := map[string]bool{}
 	for _, s := range newest(all).GetMembership().GetServers() {
 		servers[s.Id] = s
 	}
-	leads, leaderReports := "", false
+	leads := ""
+	leaderReports := false
 	for _, r := range reportsOf(all) {
 		there[r.MemberId] = true
 		leaderReports = leaderReports || r.Leader == r.MemberId
@@ -301,7 +304,8 @@ func leader(all []Member) (f Finding) {
 		}
 		leads = cmp.Or(currentLeader(r), leads)
 	}
-	voters, missing := 0, []string{}
+	voters := 0
+	missing := []string{}
 	for _, s := range votersOf(newest(all)) {
 		voters++
 		if !there[s.Id] {

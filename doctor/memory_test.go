@@ -26,7 +26,8 @@ func TestMemory_statusAndDoctor(t *testing.T) {
 		report.Memory = &conclavepb.RaftMemory{Keys: c.keys, DataBytes: c.data, LimitBytes: c.limit}
 		problems := memories([]Member{{Raft: report}}).Problems
 		o.Overview.Findings = append(o.Overview.Findings, &conclavepb.OverviewFinding{Check: "memory", Problems: problems})
-		status, warning := Summarize(o.Observation), ""
+		status := Summarize(o.Observation)
+		warning := ""
 		for _, d := range status.GetDetails() {
 			if d.GetName() == "memory" {
 				warning = d.GetCondition().GetMessage()

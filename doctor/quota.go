@@ -39,7 +39,9 @@ func quotas(all []Member) (f Finding) {
 	nearlyFull := nearlyFullAt(all)
 	checked := 0
 	for _, m := range all {
-		used, quota, free := m.Figures.GetInUse(), m.Figures.GetQuota(), m.Raft.GetDisk().GetFreeBytes()
+		used := m.Figures.GetInUse()
+		quota := m.Figures.GetQuota()
+		free := m.Raft.GetDisk().GetFreeBytes()
 		if used == 0 {
 			if m.Raft != nil {
 				f.addNote("skipped " + m.label() + ", which did not report its database size")

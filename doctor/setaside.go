@@ -52,7 +52,8 @@ func setAside(ctx context.Context, h Host) (f Finding) {
 	} {
 		names, _ := fs.Glob(os.DirFS(kind.dir), kind.pattern) // the patterns are valid
 		for _, name := range names {
-			path, advice := filepath.Join(kind.dir, name), kind.advice
+			path := filepath.Join(kind.dir, name)
+			advice := kind.advice
 			if advice != asideUnfinished && !allIntact(h.Answers(ctx)) {
 				advice = asideInUse
 			}
@@ -74,7 +75,8 @@ func allIntact(answers []Answer) bool {
 
 // sizeAndAge describes a file, or a directory with its contents.
 func sizeAndAge(path string) string {
-	size, written := int64(0), time.Time{}
+	size := int64(0)
+	written := time.Time{}
 	err := filepath.Walk(path, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() {
 			size += info.Size()

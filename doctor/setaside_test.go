@@ -24,7 +24,8 @@ func (h clusterHost) Answers(context.Context) []Answer { return h.answers }
 func intactAnswers() (all []Answer) {
 	for _, id := range []string{"1", "2", "3"} {
 		m := member(id, "m"+id)
-		m.Raft.Ready, m.Raft.Integrity = true, &conclavepb.IntegrityReport{}
+		m.Raft.Ready = true
+		m.Raft.Integrity = &conclavepb.IntegrityReport{}
 		all = append(all, Answer{Own: id == "2", State: Serves, Member: &m})
 	}
 	return all

@@ -101,7 +101,8 @@ func (s *summary) totals() {
 			s.status.Revision = &revision
 		}
 	}
-	s.status.ClusterId, s.status.Incarnation = s.newest.GetClusterId(), s.newest.GetIncarnation()
+	s.status.ClusterId = s.newest.GetClusterId()
+	s.status.Incarnation = s.newest.GetIncarnation()
 	if memory := s.newest.GetMemory(); memory != nil {
 		s.status.Keys = new(memory.GetKeys())
 	}
@@ -122,7 +123,8 @@ func (s *summary) quorum() {
 		}
 		switch m.GetState() {
 		case Healthy, stateLagging:
-			working, serving = working+1, serving+1
+			working = working + 1
+			serving = serving + 1
 		case stateCorrupt, stateDamaged: // it still votes, but clients need another member
 			working++
 		case Unknown:
@@ -131,7 +133,8 @@ func (s *summary) quorum() {
 			down = append(down, m.GetName())
 		}
 	}
-	up, required := voters-len(down), voters/2+1
+	up := voters - len(down)
+	required := voters/2 + 1
 	switch {
 	case len(s.reports) == 0 || voters == 0:
 		return
@@ -151,7 +154,8 @@ func (s *summary) quorum() {
 func (s *summary) conclude() {
 	st := s.status
 	if len(s.reports) == 0 && s.outage == "" {
-		st.Health, st.Headline = Unknown, "Unknown: no member reported its status"
+		st.Health = Unknown
+		st.Headline = "Unknown: no member reported its status"
 		return
 	}
 	slices.SortStableFunc(st.GetReasons(), func(a, b *conclavepb.StatusReason) int {

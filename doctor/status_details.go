@@ -51,7 +51,8 @@ func (s *summary) certificate() {
 	}
 	end := time.Unix(next.GetFigures().GetCertificateEnds(), 0)
 	left := end.Sub(s.Now)
-	state, text := OK, "next expiry in "+roughly(left)
+	state := OK
+	text := "next expiry in " + roughly(left)
 	if left < expiryWarning {
 		state = Warning
 	}
@@ -106,7 +107,8 @@ func (s *summary) lacksLeaderReport() bool {
 
 // backupLag adds the state of continuous backup.
 func (s *summary) backupLag(c *conclavepb.ContinuousReport) {
-	state, text := Warning, inSeconds(c.LagSeconds).Round(time.Second).String()
+	state := Warning
+	text := inSeconds(c.LagSeconds).Round(time.Second).String()
 	switch {
 	case !c.Shipping:
 		text = "no member is shipping changes"

@@ -103,7 +103,9 @@ func (s *summary) name(id string) string {
 }
 
 func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus {
-	r, f, leader := m.GetRaft(), m.GetFigures(), s.status.GetLeaderId()
+	r := m.GetRaft()
+	f := m.GetFigures()
+	leader := s.status.GetLeaderId()
 	out := &conclavepb.MemberStatus{
 		Id: m.GetId(), Name: cmp.Or(m.GetName(), r.GetName(), m.GetId()), Role: roleVoter, Error: m.GetError(), ClientUrls: m.GetClientUrls(),
 		Version: f.GetVersion(), DbSize: positive(f.GetSize()), DbSizeInUse: positive(f.GetInUse()), DbQuota: positive(f.GetQuota()),
@@ -118,7 +120,8 @@ func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus 
 	learner := m.GetLearner()
 	for _, server := range s.newest.GetMembership().GetServers() {
 		if server.GetId() == m.GetId() {
-			out.PeerUrls, learner = server.GetPeerUrls(), server.GetSuffrage() != roleVoter
+			out.PeerUrls = server.GetPeerUrls()
+			learner = server.GetSuffrage() != roleVoter
 		}
 	}
 	switch {

@@ -35,7 +35,9 @@ func (o *observed) member(id string) *conclavepb.OverviewMember {
 func (o *observed) stop(ids ...string) {
 	for _, id := range ids {
 		m := o.member(id)
-		m.Raft, m.Figures, m.Error = nil, nil, "connection refused"
+		m.Raft = nil
+		m.Figures = nil
+		m.Error = "connection refused"
 	}
 }
 

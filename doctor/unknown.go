@@ -78,7 +78,7 @@ func (p Patient) failing(ctx context.Context, members []Member) (names []string)
 	}
 	known, err := p.Host.Peers(ctx)
 	answers := p.Host.Answers(ctx)
-	if err != nil || !known.exists() && !slices.ContainsFunc(answers, serves) {
+	if err != nil || (!known.exists() && !slices.ContainsFunc(answers, serves)) {
 		return nil
 	}
 	for _, a := range answers {

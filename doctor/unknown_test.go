@@ -36,7 +36,9 @@ func (h fakeHost) Keys() (Keys, error)                      { return h.keys, nil
 func reports(change func(all []Member)) []Member {
 	all := []Member{member("1", "m1"), member("2", "m2"), member("3", "m3")}
 	for i, m := range all {
-		m.Raft.Term, m.Raft.Ready, m.Raft.Cas = 2, true, &conclavepb.CAReport{}
+		m.Raft.Term = 2
+		m.Raft.Ready = true
+		m.Raft.Cas = &conclavepb.CAReport{}
 		all[i].Figures = &conclavepb.MemberFigures{Size: 1 << 20, InUse: 1 << 20, Quota: 1 << 28}
 	}
 	change(all)
@@ -75,19 +77,22 @@ func TestRun_neverPassesUnverified(t *testing.T) {
 		}},
 		"a learner beside voters without levels": {members: reports(func(all []Member) {
 			for i := range all {
-				all[i].Levels, all[i].Raft.Membership.Servers[2].Suffrage = nil, roleLearner
+				all[i].Levels = nil
+				all[i].Raft.Membership.Servers[2].Suffrage = roleLearner
 			}
 			all[2].NoLevels = "rpc not supported for learner"
 		}), passes: true, want: map[string]string{"feature-level": Skipped}},
 		"no free byte": {members: reports(func(all []Member) { all[1].Raft.Disk.FreeBytes = 0 }), want: map[string]string{"member-disks": "failed:m2 is full"}},
 		"quota during a write": {members: reports(func(all []Member) {
-			all[1].Raft.Disk, all[1].Figures.InUse = &conclavepb.RaftDisk{StuckSeconds: 0.01}, 1<<28
+			all[1].Raft.Disk = &conclavepb.RaftDisk{StuckSeconds: 0.01}
+			all[1].Figures.InUse = 1 << 28
 		}), want: map[string]string{"quota": "failed:B quota", "member-disks": OK}},
 		"not ready": {members: reports(func(all []Member) { all[1].Raft.Ready = false }), want: map[string]string{"serving": "failed:m2 is not serving"}},
 		"expired":   {members: reports(func(all []Member) { all[1].Figures.CertificateEnds = 1 }), want: map[string]string{"certificate-ends": "failed:m2 expired"}},
 		"no levels": {members: reports(func(all []Member) {
 			for i := range all {
-				all[i].Levels, all[i].NoLevels = nil, "timeout"
+				all[i].Levels = nil
+				all[i].NoLevels = "timeout"
 			}
 		}), want: map[string]string{"feature-level": "unknown:timeout"}},
 		"leader without a majority": {members: reports(func(all []Member) { all[0].Raft.Peers = nil })[:1], want: map[string]string{"leader": "failed:only if the disks of a majority are permanently lost"}},

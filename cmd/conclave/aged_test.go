@@ -20,7 +20,8 @@ func cmdAged(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: aged DIR")
 	}
 	const life = 1000 * time.Hour
-	dir, issued := ts.MkAbs(args[0]), time.Now().Add(-life/5*4)
+	dir := ts.MkAbs(args[0])
+	issued := time.Now().Add(-life / 5 * 4)
 	ca, err := certificate.InitCADir(dir, "old CA", life, issued)
 	ts.Check(err)
 	for name, request := range map[string]certificate.Request{
@@ -29,7 +30,8 @@ func cmdAged(ts *testscript.TestScript, neg bool, args []string) {
 	} {
 		key, err := certificate.NewKey()
 		ts.Check(err)
-		request.Now, request.Lifetime = issued, life
+		request.Now = issued
+		request.Lifetime = life
 		request.CSR, err = certificate.NewRequest(key)
 		ts.Check(err)
 		cert, err := ca.Issue(request)

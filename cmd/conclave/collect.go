@@ -83,7 +83,8 @@ func (goHeap) Collect() { runtime.GC() }
 func paceCollector(ctx context.Context, memory *budget.Budget) {
 	memory.Manage(goHeap{})
 
-	paces, percent := os.Getenv("GOGC") == "", 100
+	paces := os.Getenv("GOGC") == ""
+	percent := 100
 	if paces {
 		lategc.End()
 		runtime.GC() // the live heap is unknown before the first collection

@@ -218,7 +218,7 @@ func flagHelp(b *strings.Builder, title string, flags []cli.Flag) {
 func flagRows(flags []cli.Flag, row func(string, string)) {
 	for _, f := range flags {
 		doc, ok := f.(cli.DocGenerationFlag)
-		if visible, can := f.(cli.VisibleFlag); !ok || can && !visible.IsVisible() {
+		if visible, can := f.(cli.VisibleFlag); !ok || (can && !visible.IsVisible()) {
 			continue
 		}
 		spelled := "--" + f.Names()[0]

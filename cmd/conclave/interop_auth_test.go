@@ -66,7 +66,8 @@ func TestAuth_sameBytesAsEtcdctl(t *testing.T) {
 	t.Parallel()
 	// Both servers advertise the same URLs, so their ids are equal.
 	const advertise = "http://127.0.0.1:2"
-	theirs, ours := startEtcd(t, advertise), startEtcd(t, advertise)
+	theirs := startEtcd(t, advertise)
+	ours := startEtcd(t, advertise)
 	etcdctl := realTool(t, "etcdctl")
 	patient := words("--dial-timeout=50s --command-timeout=50s") // etcd hashes passwords slowly on a busy machine
 	for i, s := range administration() {

@@ -16,7 +16,8 @@ func TestInterop_autoTLS(t *testing.T) {
 	t.Parallel()
 	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 3, testcluster.Options{AutoTLS: true})
-	etcdctl, url := realTool(t, "etcdctl"), c.Members[1].ClientURL
+	etcdctl := realTool(t, "etcdctl")
+	url := c.Members[1].ClientURL
 	cert := filepath.Join(c.Members[1].Dir, "fixtures", "client", "cert.pem")
 	for _, run := range [][]string{
 		{etcdctl, "--endpoints", strings.Join(c.Endpoints(), ","), "--insecure-skip-tls-verify", "put", "k", "true"},
@@ -25,7 +26,7 @@ func TestInterop_autoTLS(t *testing.T) {
 		{"curl", "-sS", "--cacert", cert, url + "/health"},
 	} {
 		out, err := exec.Command(run[0], run[1:]...).CombinedOutput()
-		if err != nil || !strings.Contains(string(out), "true") && string(out) != "OK\n" {
+		if err != nil || (!strings.Contains(string(out), "true") && string(out) != "OK\n") {
 			t.Errorf("%q: %v\n%s", run, err, out)
 		}
 	}

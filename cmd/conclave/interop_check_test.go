@@ -18,7 +18,8 @@ func TestCheck_asEtcdctl(t *testing.T) {
 		t.Fatalf("put: %+v", got)
 	}
 	for _, line := range []string{"check datascale", "check perf --load huge", "check perf --prefix app/", "check datascale --load=X", "check datascale --prefix app/"} {
-		want, got := call(t, etcdctl, endpoint, "", words(line)...), call(t, "conclave", endpoint, "", words(line)...)
+		want := call(t, etcdctl, endpoint, "", words(line)...)
+		got := call(t, "conclave", endpoint, "", words(line)...)
 		if got.code != want.code || figurePattern.ReplaceAllString(got.stdout, "N") != figurePattern.ReplaceAllString(want.stdout, "N") {
 			t.Errorf("%s: %+v, etcdctl answers %+v", line, got, want)
 		}
@@ -27,10 +28,12 @@ func TestCheck_asEtcdctl(t *testing.T) {
 		return // the rest is a minute of load: make soak T=formats
 	}
 	// A minute each, so both at once. How a busy machine fares is not compared.
-	theirs, ours := startCall(t, etcdctl, endpoint, nil, "check", "perf", "--prefix", "a/"), startCall(t, "conclave", endpoint, nil, "check", "perf", "--prefix", "b/")
+	theirs := startCall(t, etcdctl, endpoint, nil, "check", "perf", "--prefix", "a/")
+	ours := startCall(t, "conclave", endpoint, nil, "check", "perf", "--prefix", "b/")
 	ours.says("Stddev")
 	theirs.says("Stddev")
-	want, got := theirs.end(0), ours.end(0)
+	want := theirs.end(0)
+	got := ours.end(0)
 	verdict := regexp.MustCompile(`(?m)^(PASS: |FAIL: )?(Throughput|Slowest request|Stddev) .*$|^(PASS|FAIL)$`)
 	for name, o := range map[string]outcome{"etcdctl": want, "conclave": got} {
 		lines := verdict.FindAllString(o.stdout, -1)

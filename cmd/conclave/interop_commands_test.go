@@ -92,7 +92,7 @@ func etcdctlCommands(t *testing.T, etcdctl string, before ...string) (all []stri
 	t.Helper()
 	help := call(t, etcdctl, "", "", append(before, "--help")...).stdout
 	found := commandPattern.FindAllStringSubmatch(help, -1)
-	if len(found) == 0 || len(before) > 0 && before[0] == "completion" {
+	if len(found) == 0 || (len(before) > 0 && before[0] == "completion") {
 		return []string{strings.Join(before, " ")}
 	}
 	for _, m := range found {
@@ -168,7 +168,8 @@ var chosenPattern = regexp.MustCompile(`\b([0-9a-f]{16}|[0-9]{16,20})\b|("ttl":|
 func (b *bench) compare(r row) {
 	b.t.Helper()
 	n := 1
-	some, hexes := formats[:2], []string{""}
+	some := formats[:2]
+	hexes := []string{""}
 	if *everyFormat {
 		some, hexes = formats, []string{"", " --hex"}
 	}

@@ -28,9 +28,11 @@ type posted struct {
 func TestGateway_sameAnswersAsEtcd(t *testing.T) {
 	t.Parallel()
 	const advertise = "http://127.0.0.1:2"
-	theirs, ours := startEtcd(t, advertise), startConclave(t, advertise)
+	theirs := startEtcd(t, advertise)
+	ours := startConclave(t, advertise)
 	for i, p := range gatewayRequests() {
-		want, got := p.send(t, theirs), p.send(t, ours)
+		want := p.send(t, theirs)
+		got := p.send(t, ours)
 		if got != want {
 			t.Errorf("step %d: %s\nconclave: %s\netcd:     %s", i, p, got, want)
 		}

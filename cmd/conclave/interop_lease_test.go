@@ -34,7 +34,8 @@ func leaseOf(t *testing.T, program, endpoint string) string {
 
 func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	empty := startEtcd(t, "")
 	id := leaseOf(t, "conclave", endpoint)
 	// One key: etcd tells several in any order.
@@ -88,7 +89,8 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 // the exit code says it too.
 func goneAnswer(t *testing.T, etcdctl, endpoint, line string) {
 	t.Helper()
-	want, got := call(t, etcdctl, endpoint, "", words(line)...), here(endpoint, "", words(line)...)
+	want := call(t, etcdctl, endpoint, "", words(line)...)
+	got := here(endpoint, "", words(line)...)
 	if want.code == 0 {
 		want.code = exit.BadConnection
 	}
@@ -99,7 +101,8 @@ func goneAnswer(t *testing.T, etcdctl, endpoint, line string) {
 
 func TestLeaseKeepAlive_untilRevoked(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	for _, f := range []string{"simple", "json", "fields"} {
 		var got [2]outcome
 		for i, program := range []string{etcdctl, "conclave"} {

@@ -20,7 +20,8 @@ var leaseSuffix = regexp.MustCompile(`/[0-9a-f]{8,16}|/[-A-Za-z0-9+]{14,}`)
 
 func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	for _, line := range []string{
 		"lock", "lock L true", "lock L false", "lock L echo a b", "lock L -- sh -c exit\t7", "lock L -- echo -n x", "lock L /none/such",
 		"elect", "elect E", "elect E a b", "elect E a -l", "lock L true --ttl x",
@@ -78,7 +79,8 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 // the other elects.
 func TestLock_sharedWithEtcdctl(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	for _, pair := range [][2]string{{etcdctl, "conclave"}, {"conclave", etcdctl}} {
 		holder := startCall(t, pair[0], endpoint, nil, "lock", "L")
 		holder.says("L/")
@@ -112,7 +114,8 @@ func TestLock_sharedWithEtcdctl(t *testing.T) {
 // A waiter that is stopped leaves nothing that others would wait for.
 func TestLock_stoppedWaiter(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	holder := startCall(t, "conclave", endpoint, nil, "lock", "L")
 	holder.says("L/")
 	waiter := startCall(t, "conclave", endpoint, nil, "lock", "L", "true")
@@ -150,7 +153,8 @@ func TestLock_fencingToken(t *testing.T) {
 // A lock whose lease is gone ends its command, with all that it has started.
 func TestLock_lostEndsCommand(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	dir := t.TempDir()
 	r := startCall(t, "conclave", endpoint, nil, "lock", "L", "--ttl", "10s", "--", "sh", "-c",
 		`(trap "" TERM; while [ ! -e `+dir+`/stop ]; do sleep 0.1; done) & echo $ETCD_LOCK_KEY; wait`)
@@ -169,7 +173,8 @@ func TestLock_lostEndsCommand(t *testing.T) {
 // holder before does not.
 func TestLocksPage_fencing(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "locks.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -45,7 +45,8 @@ func (l *lab) try(t *testing.T, line string) outcome {
 	}
 	for _, form := range []string{fmt.Sprintf("%x", l.added), strconv.FormatUint(l.added, 10)} {
 		if l.added != 0 {
-			o.stdout, o.errors = strings.ReplaceAll(o.stdout, form, "ID"), strings.ReplaceAll(o.errors, form, "ID")
+			o.stdout = strings.ReplaceAll(o.stdout, form, "ID")
+			o.errors = strings.ReplaceAll(o.errors, form, "ID")
 		}
 	}
 	isJSON := strings.HasPrefix(o.stdout, "{")
@@ -170,7 +171,8 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 		if strings.HasPrefix(line, "member add l") { // an id has the second of the addition in it, and decides the order of lists
 			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 		}
-		want, got := theirs.try(t, line), ours.try(t, line)
+		want := theirs.try(t, line)
+		got := ours.try(t, line)
 		if strings.Contains(line, " -w protobuf") && strings.HasPrefix(line, "member list") {
 			continue // compared by the queries' test, and full of ids here
 		}
@@ -182,7 +184,7 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 	for _, line := range []string{"member add a --peer-urls=b:1", "member add a --peer-urls=http://b", "member add a --peer-urls=http://b:1/x"} {
 		var said bytes.Buffer
 		code := run(append([]string{"--endpoints", ours.endpoint}, strings.Fields(line)...), cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: &said})
-		if want := theirs.try(t, line); code != want.code || !strings.Contains(said.String(), "; ") && !strings.Contains(said.String(), "use ") {
+		if want := theirs.try(t, line); code != want.code || (!strings.Contains(said.String(), "; ") && !strings.Contains(said.String(), "use ")) {
 			t.Errorf("%s\nconclave: %d, %s\netcdctl:  %+v", line, code, said.String(), want)
 		}
 	}

@@ -57,8 +57,9 @@ func TestMakeMirror_asEtcdctl(t *testing.T) {
 		"make-mirror", "make-mirror a b", "make-mirror --dest-prefix a --no-dest-prefix " + startEtcd(t, ""),
 		"make-mirror --max-txn-ops -1 a", "make-mirror --rev x a",
 	} {
-		want, got := call(t, etcdctl, source, "", words(line)...), call(t, "conclave", source, "", words(line)...)
-		if got.code != want.code || want.code == 128 && got.errors != want.errors {
+		want := call(t, etcdctl, source, "", words(line)...)
+		got := call(t, "conclave", source, "", words(line)...)
+		if got.code != want.code || (want.code == 128 && got.errors != want.errors) {
 			t.Errorf("%s: %+v, etcdctl answers %+v", line, got, want)
 		}
 	}

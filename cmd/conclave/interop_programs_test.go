@@ -31,7 +31,8 @@ func TestPrograms_answerAsEtcds(t *testing.T) {
 		"etcdctl get", "etcdctl snapshot save", "etcdutl", "etcdutl --version", "etcdutl snapshot status", "etcdutl snapshot status none",
 	} {
 		argv := strings.Fields(line)
-		want, got := call(t, realTool(t, argv[0]), "", "", argv[1:]...), call(t, argv[0], "", "", argv[1:]...)
+		want := call(t, realTool(t, argv[0]), "", "", argv[1:]...)
+		got := call(t, argv[0], "", "", argv[1:]...)
 		if got.code != want.code {
 			t.Errorf("%s: exit code %d, the real one's is %d (%s %s)", line, got.code, want.code, got.stdout, got.errors)
 		}

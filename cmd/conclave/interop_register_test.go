@@ -62,7 +62,8 @@ func TestRegister_keyOfAnother(t *testing.T) {
 // is free again.
 func TestRegister_keyGoneOrTaken(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	value := func() string { return call(t, etcdctl, endpoint, "", "get", "/s/a", "--print-value-only").stdout }
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "60")
 	r.says("registered under lease ")
@@ -92,7 +93,8 @@ func TestRegister_keyGoneOrTaken(t *testing.T) {
 // A lease that is gone while the command runs is replaced.
 func TestRegister_againAfterLoss(t *testing.T) {
 	t.Parallel()
-	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
+	endpoint := startEtcd(t, "")
+	etcdctl := realTool(t, "etcdctl")
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "10")
 	r.says("registered under lease ")
 	_, rest, _ := strings.Cut(r.stdout.String(), "under lease ")

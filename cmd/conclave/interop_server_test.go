@@ -21,7 +21,8 @@ func startTwin(t *testing.T, program, advertise string, flags ...string) string 
 	t.Helper()
 	c := testproc.NewCluster(t, 1)
 	m := c.Members[0]
-	c.Program, c.Find = program, []string{"--initial-cluster", "m1=http://127.0.0.1:1"}
+	c.Program = program
+	c.Find = []string{"--initial-cluster", "m1=http://127.0.0.1:1"}
 	m.Launch(append(flags, "--advertise-client-urls", cmp.Or(advertise, m.ClientURL()), "--initial-advertise-peer-urls", "http://127.0.0.1:1")...)
 	// The cluster version is written a moment after the start; it is the last entry that etcd adds by itself.
 	awaitClusterVersion(t, m.ClientURL()+"/version")

@@ -44,7 +44,8 @@ func TestSockets_etcdctl(t *testing.T) {
 	var answers [2][]outcome
 	for i, program := range []string{realTool(t, "etcd"), "conclave"} {
 		dir := startOnSockets(t, program, certs)
-		plain, tls := "unix://"+dir+"/plain", "unixs://"+dir+"/tls.sock"
+		plain := "unix://" + dir + "/plain"
+		tls := "unixs://" + dir + "/tls.sock"
 		for deadline := time.Now().Add(time.Minute); call(t, etcdctl, plain, "", "endpoint", "health").code != 0; {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s does not serve", program)

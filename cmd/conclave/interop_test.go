@@ -76,7 +76,8 @@ func call(t *testing.T, program, endpoint, stdin string, args ...string) outcome
 	cmd.Env = childEnv("HOME="+t.TempDir(), "ETCDCTL_ENDPOINTS="+endpoint)
 	cmd.Stdin = strings.NewReader(stdin)
 	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	err := cmd.Run()
 	if _, isExit := errors.AsType[*exec.ExitError](err); err != nil && !isExit {
 		t.Fatalf("%s %q: %v", program, args, err)
@@ -183,7 +184,9 @@ func TestChanges_sameBytesAsEtcdctl(t *testing.T) {
 	t.Parallel()
 	// All servers advertise the same URLs, so their ids are equal.
 	const advertise = "http://127.0.0.1:2"
-	theirs, again, ours := startEtcd(t, advertise), startEtcd(t, advertise), startConclave(t, advertise)
+	theirs := startEtcd(t, advertise)
+	again := startEtcd(t, advertise)
+	ours := startConclave(t, advertise)
 	etcdctl := realTool(t, "etcdctl")
 	for i, s := range changes() {
 		want := call(t, etcdctl, theirs, s.stdin, s.args...)
@@ -228,7 +231,8 @@ func TestQueries_sameBytesAsEtcdctl(t *testing.T) {
 // codes are the same.
 func TestMistakes_sameCodesAsEtcdctl(t *testing.T) {
 	t.Parallel()
-	endpoint, dead := startEtcd(t, ""), "127.0.0.1:"+freePort(t)
+	endpoint := startEtcd(t, "")
+	dead := "127.0.0.1:" + freePort(t)
 	etcdctl := realTool(t, "etcdctl")
 	for _, m := range []struct{ endpoint, line string }{
 		{endpoint, "get a -w toml"}, {endpoint, "compaction ten"}, {endpoint, "move-leader zz"},

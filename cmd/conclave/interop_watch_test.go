@@ -63,7 +63,8 @@ func startCall(t *testing.T, program, endpoint string, env []string, args ...str
 	t.Helper()
 	r := &running{t: t, cmd: exec.Command(program, args...)}
 	r.cmd.Env = append(childEnv("HOME="+t.TempDir(), "ETCDCTL_ENDPOINTS="+endpoint), env...)
-	r.cmd.Stdout, r.cmd.Stderr = &r.stdout, &r.stderr
+	r.cmd.Stdout = &r.stdout
+	r.cmd.Stderr = &r.stderr
 	var err error
 	if r.stdin, err = r.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)

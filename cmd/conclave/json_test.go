@@ -54,7 +54,8 @@ func TestCommands_printJSON(t *testing.T) {
 			if c.Name == "list" && !regexp.MustCompile(`(?m)^conclave `+path+` .*-w table`).MatchString(scripts) {
 				t.Errorf("no script runs conclave %s -w table", path)
 			}
-			direct, background := `^(! )?json `+path+`( |$)`, `conclave -w json `+path+` .*\n(.+\n)*json( \S+\.json)?$`
+			direct := `^(! )?json ` + path + `( |$)`
+			background := `conclave -w json ` + path + ` .*\n(.+\n)*json( \S+\.json)?$`
 			if !slices.Contains(exempt, path) && !regexp.MustCompile(`(?m)`+direct+`|`+background).MatchString(scripts) {
 				t.Errorf("no script checks the JSON output of %s: add the line \"json %[1]s ...\" to testdata/json.txtar", path)
 			}

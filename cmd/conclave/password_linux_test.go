@@ -33,7 +33,7 @@ func TestAskSecret_signal(t *testing.T) {
 			}
 			// Go programs end by themselves at SIGQUIT, with all stacks.
 			how := cmd.ProcessState.Sys().(syscall.WaitStatus)
-			if sent == unix.SIGQUIT && how.ExitStatus() != 2 || sent != unix.SIGQUIT && how.Signal() != sent {
+			if (sent == unix.SIGQUIT && how.ExitStatus() != 2) || (sent != unix.SIGQUIT && how.Signal() != sent) {
 				t.Errorf("ended with %s", cmd.ProcessState)
 			}
 		})

@@ -141,7 +141,8 @@ func ageFiles(t *testing.T) []inputFile {
 }
 
 func pemFiles(t *testing.T) []inputFile {
-	now, key := time.Now(), must(certificate.NewKey())(t)
+	now := time.Now()
+	key := must(certificate.NewKey())(t)
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ca"}, NotAfter: now.Add(time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCRLSign | x509.KeyUsageCertSign,
@@ -149,8 +150,11 @@ func pemFiles(t *testing.T) []inputFile {
 	cert := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))(t)))(t)
 	list := &x509.RevocationList{Number: big.NewInt(1), RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: big.NewInt(1), RevocationTime: now}}}
 	crl := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: must(x509.CreateRevocationList(rand.Reader, list, cert, key))(t)})
-	certPEM, keyPEM := string(certificate.EncodeCertificates(cert)), string(must(certificate.EncodeKey(key))(t))
-	certFile, keyFile, locked := saved(t, certPEM), saved(t, keyPEM), saved(t, string(lockedWith(t, key, "sésame ouvre")))
+	certPEM := string(certificate.EncodeCertificates(cert))
+	keyPEM := string(must(certificate.EncodeKey(key))(t))
+	certFile := saved(t, certPEM)
+	keyFile := saved(t, keyPEM)
+	locked := saved(t, string(lockedWith(t, key, "sésame ouvre")))
 	join := pki.NewJoinToken(must(pki.NewJoinKey())(t), &conclavepb.CreateJoinTokenResponse{Urls: []string{"https://m1:2380"}})
 	caDir := filepath.Join(t.TempDir(), "ca")
 	must(program(t.Context(), "cert", "ca", "init", "--dir", caDir))(t)
@@ -208,7 +212,11 @@ func discoverWith(t *testing.T, path string) (string, error) {
 		}
 	}()
 	o := discovery.NewClusterOptions()
-	o.Token, o.Endpoints, o.CertFile, o.KeyFile, o.CAFile = "token", []string{l.Addr().String()}, path, path, path
+	o.Token = "token"
+	o.Endpoints = []string{l.Addr().String()}
+	o.CertFile = path
+	o.KeyFile = path
+	o.CAFile = path
 	registry := must(discovery.NewCluster(o))(t)
 	defer registry.Close()
 	if _, err := registry.Lookup(ctx, bootstrap.Self{Name: "m1", PeerURLs: []string{"https://192.0.2.1:2380"}}); !reached.Load() {

@@ -20,7 +20,7 @@ func TestTerminal_controlCharacters(t *testing.T) {
 		{"conclave", []string{"snapshot", "status", title}, `\x1b]0;title\x07`},
 		{"etcdctl", []string{"snapshot", "status", title}, title},
 	} {
-		if got := onTerminal(t, t.TempDir(), nil, c.program, c.args...); !strings.Contains(got, c.want) || c.program == "conclave" && strings.Contains(got, title) {
+		if got := onTerminal(t, t.TempDir(), nil, c.program, c.args...); !strings.Contains(got, c.want) || (c.program == "conclave" && strings.Contains(got, title)) {
 			t.Errorf("%s %q printed %q, want %q", c.program, c.args, got, c.want)
 		}
 	}
@@ -43,7 +43,10 @@ func onTerminal(t *testing.T, dir string, env []string, program string, args ...
 	t.Helper()
 	screen, terminal := openTerminal(t)
 	cmd := exec.CommandContext(t.Context(), program, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, childEnv(env...), terminal, terminal
+	cmd.Dir = dir
+	cmd.Env = childEnv(env...)
+	cmd.Stdout = terminal
+	cmd.Stderr = terminal
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -14,10 +14,12 @@ import (
 // without it. Nothing of it is left in plain.
 func TestSnapshotStatus_encrypted(t *testing.T) {
 	plain := unpacked(t, "../../test/snapshots/testdata/etcd-3.6/snapshot.db.gz")
-	dir, temporary := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	temporary := t.TempDir()
 	run := func(args ...string) string {
 		cmd := exec.Command("conclave", append([]string{"snapshot"}, args...)...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "TMPDIR="+temporary)
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), "TMPDIR="+temporary)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			return "exit " + string(out)
@@ -42,7 +44,9 @@ func TestSnapshotStatus_encrypted(t *testing.T) {
 	}
 	defer pipe.Close()
 	get := exec.Command("conclave", "snapshot", "get", "b.db.age", "--prefix", "", "--decrypt-key-file", "backup.key")
-	get.Dir, get.Env, get.Stdout = dir, append(os.Environ(), "TMPDIR="+temporary), pipe
+	get.Dir = dir
+	get.Env = append(os.Environ(), "TMPDIR="+temporary)
+	get.Stdout = pipe
 	if get.Run() == nil {
 		t.Error("writing to a closed pipe succeeded")
 	}

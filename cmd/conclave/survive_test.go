@@ -49,11 +49,13 @@ func watchMember(t *testing.T, env ...string) *watched {
 	if w.err, errEnd, err = os.Pipe(); err != nil {
 		t.Fatal(err)
 	}
-	w.cmd.Stdout, w.cmd.Stderr = outEnd, errEnd
+	w.cmd.Stdout = outEnd
+	w.cmd.Stderr = errEnd
 	if err := w.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	_, _ = outEnd.Close(), errEnd.Close()
+	_ = outEnd.Close()
+	_ = errEnd.Close()
 	go func() {
 		_ = w.cmd.Wait() // ProcessState has the outcome
 		close(w.ended)
@@ -61,7 +63,9 @@ func watchMember(t *testing.T, env ...string) *watched {
 	t.Cleanup(func() {
 		_ = w.cmd.Process.Kill()
 		<-w.ended
-		_, _, _ = w.out.Close(), w.err.Close(), w.notify.Close()
+		_ = w.out.Close()
+		_ = w.err.Close()
+		_ = w.notify.Close()
 	})
 	return w
 }
@@ -115,7 +119,8 @@ func TestServe_readersGone(t *testing.T) {
 	t.Parallel()
 	w := watchMember(t)
 	w.told("READY=1")
-	_, _ = w.out.Close(), w.err.Close()
+	_ = w.out.Close()
+	_ = w.err.Close()
 	w.use(3)
 	w.stop()
 }

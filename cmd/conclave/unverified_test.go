@@ -27,7 +27,8 @@ func TestSnapshotSave_warnsWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 2, testcluster.Options{})
-	endpoint, file := c.Endpoints()[0], filepath.Join(t.TempDir(), "backup.db")
+	endpoint := c.Endpoints()[0]
+	file := filepath.Join(t.TempDir(), "backup.db")
 	if out, err := runAt(t, endpoint, "snapshot", "save", file); err != nil || strings.Contains(out, "Warning") {
 		t.Errorf("with a quorum: %v %s", err, out)
 	}

@@ -36,9 +36,11 @@ func writeTar(w io.Writer, at time.Time, entries []entry) error {
 		h := &tar.Header{Typeflag: tar.TypeReg, Name: e.name, Mode: e.mode, Size: int64(len(text)), ModTime: at, Uid: e.uid, Gid: e.uid, Format: tar.FormatPAX}
 		switch {
 		case e.hard:
-			h.Typeflag, h.Linkname = tar.TypeLink, e.link
+			h.Typeflag = tar.TypeLink
+			h.Linkname = e.link
 		case e.link != "":
-			h.Typeflag, h.Linkname = tar.TypeSymlink, e.link
+			h.Typeflag = tar.TypeSymlink
+			h.Linkname = e.link
 		case e.name[len(e.name)-1] == '/':
 			h.Typeflag = tar.TypeDir
 		}

@@ -152,7 +152,10 @@ func newImage(src source, v variant, b binary) (v1.Image, error) {
 		return nil, err
 	}
 	config = config.DeepCopy()
-	config.OS, config.Architecture, config.Created, config.Config = b.os, b.arch, v1.Time{Time: src.time}, v.config
+	config.OS = b.os
+	config.Architecture = b.arch
+	config.Created = v1.Time{Time: src.time}
+	config.Config = v.config
 	config.Config.ExposedPorts = map[string]struct{}{"2379/tcp": {}, "2380/tcp": {}}
 	config.Config.Labels = map[string]string{
 		"org.opencontainers.image.title":    "conclave",

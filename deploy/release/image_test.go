@@ -42,13 +42,15 @@ func TestImage_publicRoots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names, present := map[string]bool{}, map[string]bool{}
+	names := map[string]bool{}
+	present := map[string]bool{}
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
 			t.Fatal(err)
 		}
-		names[cert.Subject.CommonName], present[string(cert.Raw)] = true, true
+		names[cert.Subject.CommonName] = true
+		present[string(cert.Raw)] = true
 	}
 	for _, name := range []string{"Amazon Root CA 1", "GTS Root R1", "ISRG Root X1"} {
 		if !names[name] {
@@ -96,7 +98,8 @@ func TestImage_layouts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.config.ExposedPorts, c.config.Labels = map[string]struct{}{"2379/tcp": {}, "2380/tcp": {}}, file.Config.Labels
+		c.config.ExposedPorts = map[string]struct{}{"2379/tcp": {}, "2380/tcp": {}}
+		c.config.Labels = file.Config.Labels
 		if !reflect.DeepEqual(file.Config, c.config) {
 			t.Errorf("%s has %+v, want %+v", c.name, file.Config, c.config)
 		}

@@ -20,7 +20,8 @@ func writeSBOM(src source, b binary, out string) error {
 	sum := sha256.Sum256(text)
 	hashes := []cyclonedx.Hash{{Algorithm: cyclonedx.HashAlgoSHA256, Value: hex.EncodeToString(sum[:])}}
 	main := module(b.info.Main.Path, "v"+src.version)
-	main.Type, main.Hashes = cyclonedx.ComponentTypeApplication, &hashes
+	main.Type = cyclonedx.ComponentTypeApplication
+	main.Hashes = &hashes
 	parts := []cyclonedx.Component{module("std", b.info.GoVersion)}
 	for _, m := range b.info.Deps {
 		parts = append(parts, module(m.Path, m.Version))

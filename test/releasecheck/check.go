@@ -62,7 +62,7 @@ func runCheck(ctx context.Context, o options) (err error) {
 	}
 	c := &check{options: o}
 	for _, s := range o.table {
-		if s.Check.Lane != "" && s.Check.Lane != laneCI || slices.Contains(o.only, s.Name) {
+		if (s.Check.Lane != "" && s.Check.Lane != laneCI) || slices.Contains(o.only, s.Name) {
 			c.suites = append(c.suites, o.planned(s))
 		}
 	}
@@ -191,7 +191,8 @@ func cleanCommit(root, untracked string) (string, error) {
 
 func git(root string, args ...string) (string, error) {
 	cmd := exec.Command("git", append([]string{"--no-optional-locks"}, args...)...)
-	cmd.Dir, cmd.Stderr = root, os.Stderr
+	cmd.Dir = root
+	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("git %s: %w", args[0], err)

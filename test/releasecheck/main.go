@@ -35,7 +35,8 @@ func dispatch(ctx context.Context, args []string) error {
 	case command == "run":
 		return runDirectly(ctx, o, args)
 	case command == "check" || command == "full":
-		o.only, o.full = args, command == "full"
+		o.only = args
+		o.full = command == "full"
 		return runCheck(ctx, o)
 	case command == "stage" && len(args) == 2:
 		return runStage(ctx, o, suite{Name: args[0], Run: args[1]})
@@ -47,7 +48,8 @@ func dispatch(ctx context.Context, args []string) error {
 // start, as by nohup, is caught and discarded: otherwise the tests of signals would inherit that, and skip.
 func untilSignal() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
-	stop, discard := make(chan os.Signal, 1), make(chan os.Signal, 1)
+	stop := make(chan os.Signal, 1)
+	discard := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM} {
 		if signal.Ignored(s) {
 			signal.Notify(discard, s)

@@ -102,7 +102,8 @@ func (r repository) check(o options, ran string, patterns ...string) {
 	r.t.Helper()
 	r.write("bin/ran", "")
 	var out strings.Builder
-	o.root, o.out = r.root, &out
+	o.root = r.root
+	o.out = &out
 	if err := runCheck(r.t.Context(), o); err != nil {
 		out.WriteString("error: " + err.Error())
 	}
@@ -146,7 +147,8 @@ func TestRun_recordsEachResult(t *testing.T) {
 func TestRun_afterAFix(t *testing.T) {
 	r := newRepository(t)
 	r.check(suites("a b"), "a1 b", success)
-	before, after := r.head(), r.commit()
+	before := r.head()
+	after := r.commit()
 	r.check(suites("a b", "b"), "b", `^a +ok +`+before, `^b +ok +`+after, success)
 	r.check(suites("a b new", "b"), "b", `^new +NOT RUN`, `error: .* T='new'`)
 	r.check(suites("a b"), "a1", `^a +ok +`+after, success)
@@ -161,7 +163,8 @@ func TestRun_resumesAfterAnInterruption(t *testing.T) {
 		must(t, syscall.Mkfifo(r.path("bin/fifo"), 0o600))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		o.root, o.out = r.root, io.Discard
+		o.root = r.root
+		o.out = io.Discard
 		done := make(chan error, 1)
 		go func() { done <- runCheck(ctx, o) }()
 		fifo, err := os.Open(r.path("bin/fifo"))

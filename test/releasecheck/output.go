@@ -71,14 +71,17 @@ func (r *outputReader) read(line string) {
 }
 
 func (r *outputReader) endTest(name, result, line string) {
-	counter, show := &r.passed, false
+	counter := &r.passed
+	show := false
 	switch result {
 	case "FAIL":
-		counter, show = &r.failed, true
+		counter = &r.failed
+		show = true
 	case "SKIP":
 		s := skip{name, skipMessage(r.logs[name])}
 		r.skips = append(r.skips, s)
-		counter, show = &r.skipped, s.inconclusive()
+		counter = &r.skipped
+		show = s.inconclusive()
 	}
 	if !strings.Contains(name, "/") {
 		*counter++
@@ -99,7 +102,8 @@ func (r *outputReader) endPackage(name, line string) {
 	}
 	fmt.Fprint(r.brief, line)
 	clear(r.logs)
-	r.current, r.noTests = "", false
+	r.current = ""
+	r.noTests = false
 }
 
 func (r *outputReader) printLog(test string) {

@@ -42,7 +42,9 @@ func (s script) run(ctx context.Context, out io.Writer) error {
 		args = append([]string{"nice", "-n", "10"}, args...)
 	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = s.dir, out, out
+	cmd.Dir = s.dir
+	cmd.Stdout = out
+	cmd.Stderr = out
 	// MAKEFLAGS would pass T and -i to a make in the script.
 	cmd.Env = slices.Concat(s.env, []string{"MAKEFLAGS=", "MAKELEVEL=", "TEST_LONG=1", "GOFLAGS=" + goFlags(s.goFlags)})
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

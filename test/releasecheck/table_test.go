@@ -111,7 +111,8 @@ func (s testSources) problems(dir string, args []string) (problems []string) {
 	if len(packages) == 0 {
 		packages = []string{"."}
 	}
-	tests, flags := []string{}, slices.Clone(goTestFlags)
+	tests := []string{}
+	flags := slices.Clone(goTestFlags)
 	for _, pkg := range packages {
 		t, f := s.read(filepath.Join(dir, strings.TrimSuffix(pkg, "...")))
 		tests, flags = append(tests, t...), append(flags, f...)

@@ -58,7 +58,7 @@ func (l *Line) takeFlag(args []string) (int, error) {
 // whether arg is that.
 func (l *Line) takeShort(arg string) bool {
 	flag, ok := l.find(arg[1:2])
-	if !ok || flag.Boolean || l.server() && settings.Known(flag.name) {
+	if !ok || flag.Boolean || (l.server() && settings.Known(flag.name)) {
 		return false
 	}
 	l.Flags = append(l.Flags, settings.Given{Name: flag.name, Value: strings.TrimPrefix(arg[2:], "=")})

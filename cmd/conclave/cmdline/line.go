@@ -86,7 +86,8 @@ func Begin(app *cli.App, args []string) (Line, error) {
 		default:
 			if same := typed.SameWords[arg]; same != nil && len(line.Words) == 0 && app.Command(same[0]) != nil {
 				args = slices.Concat(same, args[i+1:])
-				i, line.former = -1, arg
+				i = -1
+				line.former = arg
 				continue
 			}
 			if err := line.takeWord(arg); err != nil {
@@ -188,8 +189,9 @@ func (l *Line) takeWord(word string) error {
 	case word == "help":
 		l.Help = true
 		return nil
-	case len(l.Words) == 0 && (word == TopicOptions || l.Help && slices.Contains(topics, word)):
-		l.Help, l.Topic = true, word
+	case len(l.Words) == 0 && (word == TopicOptions || (l.Help && slices.Contains(topics, word))):
+		l.Help = true
+		l.Topic = word
 		return nil
 	}
 	var names []string

@@ -89,7 +89,7 @@ func candidates(ctx context.Context, app *cli.App, typed typedLine) ([]candidate
 	if line.Awaits != "" {
 		return valuesOfFlag(ctx, line, line.Awaits, "", typed)
 	}
-	if err != nil || line.Help && line.Leaf() {
+	if err != nil || (line.Help && line.Leaf()) {
 		return nil, true
 	}
 	if strings.HasPrefix(typed.current, "-") && !slices.Contains(typed.before, "--") {
@@ -159,7 +159,8 @@ func valuesOfFlag(ctx context.Context, line cmdline.Line, name, head string, typ
 		name = line.Words[0].Name + " " + name
 	}
 	if choices, ok := flagChoices[name]; ok {
-		out, known = choicesOf(strings.Fields(choices)), true
+		out = choicesOf(strings.Fields(choices))
+		known = true
 	}
 	for i := range out {
 		out[i].text = head + out[i].text

@@ -162,7 +162,7 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 			}
 			next = clientv3.GetPrefixRangeEnd(same)
 		}
-		if next <= from || typed != "" && next >= end {
+		if next <= from || (typed != "" && next >= end) {
 			return out, nil
 		}
 		from = next

@@ -61,10 +61,13 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 			if within {
 				t.before = append(t.before, string(word))
 			}
-			word, within, t.kept = nil, false, 0
+			word = nil
+			within = false
+			t.kept = 0
 			continue
 		case b == '\'' || b == '"':
-			t.quote, opened = b, len(word)
+			t.quote = b
+			opened = len(word)
 		case strings.IndexByte("<>|&;()", b) >= 0:
 			return t, false
 		case b == '~' && !within && (next == "" || next[0] == '/'):
@@ -90,7 +93,8 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 	if len(t.before) == 0 {
 		return t, false
 	}
-	t.before, t.current = t.before[1:], string(word)
+	t.before = t.before[1:]
+	t.current = string(word)
 	return t, true
 }
 

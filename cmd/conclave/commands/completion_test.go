@@ -205,12 +205,14 @@ func TestAskKeys_ofMany(t *testing.T) {
 		{"app/", "app/", "app/"},
 		{"none", "", ""},
 	} {
-		store.requests, store.given = 0, 0
+		store.requests = 0
+		store.given = 0
 		found, err := lookupKeys(t.Context(), cl, c.typed)
 		if err != nil {
 			t.Fatal(err)
 		}
-		first, last := "", ""
+		first := ""
+		last := ""
 		if len(found) > 0 {
 			first, last = found[0].text, found[len(found)-1].text
 		}

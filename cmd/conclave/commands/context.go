@@ -75,14 +75,17 @@ func runContextList(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	infos, rows := []contextInfo{}, [][]string{{"Current", "Name", "Cluster", "User"}}
+	infos := []contextInfo{}
+	rows := [][]string{{"Current", "Name", "Cluster", "User"}}
 	table := term.NewTable(term.Column{Name: "current"}, term.Column{Name: "name"}, term.Column{Name: "cluster", Wrap: true}, term.Column{Name: "user"})
 	for _, saved := range list {
-		mark, user := "", session.SavedIdentity(saved).User
+		mark := ""
+		user := session.SavedIdentity(saved).User
 		if saved.Name == current {
 			mark = "*"
 		}
-		infos, rows = append(infos, contextInfo{Context: saved, Current: mark != ""}), append(rows, []string{mark, saved.Name, saved.Location(), user})
+		infos = append(infos, contextInfo{Context: saved, Current: mark != ""})
+		rows = append(rows, []string{mark, saved.Name, saved.Location(), user})
 		table.Row(mark, saved.Name, strings.ReplaceAll(saved.Location(), ",", " "), user)
 	}
 	session.WarnContextDisabled(c)
@@ -165,7 +168,8 @@ func runContextUse(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	name, text := "", "No context is current."
+	name := ""
+	text := "No context is current."
 	if !c.Bool("none") {
 		name, err = contextName(c)
 		text = fmt.Sprintf("Switched to context %q.", name)

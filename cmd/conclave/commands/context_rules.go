@@ -34,7 +34,8 @@ func administers(path string) bool {
 // withContextRules applies the rules above to commands. before is the path of their parent.
 func withContextRules(commands []*cli.Command, before string) []*cli.Command {
 	for _, command := range commands {
-		path, action := before+command.Name, command.Action
+		path := before + command.Name
+		action := command.Action
 		switch {
 		case slices.Contains(destructive, path):
 			command.Action = func(c *cli.Context) error {

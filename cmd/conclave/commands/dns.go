@@ -104,7 +104,8 @@ func runDNSServe(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	domain, listen := c.String("dns-domain"), c.String("listen-dns")
+	domain := c.String("dns-domain")
+	listen := c.String("listen-dns")
 	records, _ := dnssrv.Layout(domain, members, nil) // the hosts have addresses and one scheme
 	records = dnssrv.Named(records, c.String("discovery-srv-name"))
 	at, err := dnssrv.ParseListen(listen)

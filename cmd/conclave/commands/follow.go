@@ -82,7 +82,8 @@ func runFollow(c *cli.Context) error {
 // sourceLogin returns the credentials for the source. A password file that an editor may have
 // changed has several interpretations; the first one that the source does not reject is used.
 func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, error) {
-	user, path := c.String("source-user"), c.String("source-password-file")
+	user := c.String("source-user")
+	path := c.String("source-password-file")
 	switch {
 	case path == "":
 		return followSource.login(c, "Source Password: ", "source-password-file")
@@ -93,7 +94,8 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 	if err != nil {
 		return nil, exit.Failf(exit.BadArgs, "--source-password-file: %v", err)
 	}
-	passwords, wrong := textfile.Secrets(content), textfile.WrongKind(content)
+	passwords := textfile.Secrets(content)
+	wrong := textfile.WrongKind(content)
 	if len(passwords) == 0 {
 		return nil, exit.Failf(exit.BadArgs, "--source-password-file %s is empty", path)
 	}

@@ -90,7 +90,8 @@ func openLog(c *cli.Context) (log zerolog.Logger, out io.Closer, err error) {
 // gatewayTLS returns the configuration that verifies endpoints, or nil for no verification.
 // Endpoints from DNS need a certificate for the domain, and others one for their own host.
 func gatewayTLS(c *cli.Context, log zerolog.Logger) (*tls.Config, error) {
-	domain, caFile := c.String("discovery-srv"), c.String("trusted-ca-file")
+	domain := c.String("discovery-srv")
+	caFile := c.String("trusted-ca-file")
 	if domain == "" {
 		name, _, _ := strings.Cut(c.String("discovery-dns"), ":")
 		domain = strings.TrimSuffix(name, ".")

@@ -46,7 +46,7 @@ func TestGRPCProxy_ignoredFlags(t *testing.T) {
 		var log strings.Builder
 		log.WriteString(warningsOf(t, "grpc-proxy start "+args))
 		err := checkProxyFlags(flagContext(t, grpcProxyFlags(), strings.Fields(args)...), zerolog.New(&log))
-		if err != nil || !strings.Contains(log.String(), want) || want == "" && log.Len() > 0 {
+		if err != nil || !strings.Contains(log.String(), want) || (want == "" && log.Len() > 0) {
 			t.Errorf("%s: %v, %q; want %q", args, err, log.String(), want)
 		}
 	}

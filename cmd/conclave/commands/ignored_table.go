@@ -20,7 +20,7 @@ type unused struct {
 }
 
 func (u unused) appliesTo(path string) bool {
-	return u.commands == nil && path != "doctor" && path != "reset" || slices.Contains(u.commands, path)
+	return (u.commands == nil && path != "doctor" && path != "reset") || slices.Contains(u.commands, path)
 }
 
 // connectionFlags returns the global flags that configure a connection, without the given ones.

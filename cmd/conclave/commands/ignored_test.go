@@ -72,7 +72,7 @@ func TestReportIgnored_commands(t *testing.T) {
 			if strings.Contains(got, "secret") {
 				t.Errorf("the warning has a secret: %s", got)
 			}
-			if c.want == "" && got != "" || c.want != "" && (!strings.HasPrefix(got, "Warning: ignoring "+c.want) || strings.Count(got, "\n") != 1) {
+			if (c.want == "" && got != "") || (c.want != "" && (!strings.HasPrefix(got, "Warning: ignoring "+c.want) || strings.Count(got, "\n") != 1)) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})

@@ -47,7 +47,8 @@ func makeMirrorCommand() *cli.Command {
 }
 
 func runMakeMirror(c *cli.Context) error {
-	prefix, to := c.String("prefix"), c.String("dest-prefix")
+	prefix := c.String("prefix")
+	to := c.String("dest-prefix")
 	switch {
 	case c.NArg() != 1 || c.Args().First() == "":
 		return exit.Failf(exit.BadArgs, "make-mirror takes one destination argument")

@@ -17,7 +17,8 @@ var notifying = make(chan struct{}, 1)
 
 // NotifySystemd sends a state to systemd, for units of Type=notify. Elsewhere it does nothing.
 func NotifySystemd(state string) error {
-	timeout, result := time.After(notifyTimeout), make(chan error, 1)
+	timeout := time.After(notifyTimeout)
+	result := make(chan error, 1)
 	select {
 	case notifying <- struct{}{}:
 	case <-timeout:

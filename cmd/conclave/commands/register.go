@@ -54,7 +54,8 @@ func runRegister(c *cli.Context) error {
 		if err := r.Register(c.Context); err != nil {
 			return err
 		}
-		signals, child := catchSignals(), c.NArg() > 2
+		signals := catchSignals()
+		child := c.NArg() > 2
 		if !child {
 			// The key must still be released if printing fails; the output stream records the failure.
 			_ = session.PrintResult(c, r.String()+"\n", session.Fields{"key": r.Key, "lease_id": fmt.Sprintf("%016x", r.Lease().ID), "ttl_seconds": r.Lease().TTL})

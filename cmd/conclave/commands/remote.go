@@ -32,8 +32,11 @@ func (r remote) flags() []cli.Flag {
 
 // options returns the connection options, without a login. The endpoints are the first argument.
 func (r remote) options(s *session.Session) (client.Options, error) {
-	o, c := s.Options, s.CLI
-	o.Dialer, o.Auth, o.Endpoints = nil, nil, strings.Split(c.Args().First(), ",")
+	o := s.Options
+	c := s.CLI
+	o.Dialer = nil
+	o.Auth = nil
+	o.Endpoints = strings.Split(c.Args().First(), ",")
 	if slices.Contains(o.Endpoints, "") {
 		return o, exit.Failf(exit.BadArgs, "the %s %q contains an empty endpoint: expected host:port, such as 127.0.0.1:2379", r.name, c.Args().First())
 	}

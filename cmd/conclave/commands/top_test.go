@@ -52,7 +52,8 @@ func TestTopRows_countedAnew(t *testing.T) {
 	one := func(list ...*conclavepb.Usage) map[uint64]*conclavepb.UsageResponse {
 		return map[uint64]*conclavepb.UsageResponse{1: {Callers: list}}
 	}
-	before, after := &conclavepb.Usage{User: "a", Reads: 10, Microseconds: 10}, &conclavepb.Usage{User: "a", Writes: 20, Microseconds: 20}
+	before := &conclavepb.Usage{User: "a", Reads: 10, Microseconds: 10}
+	after := &conclavepb.Usage{User: "a", Writes: 20, Microseconds: 20}
 	rows := topRows(one(before), one(after, &conclavepb.Usage{Reads: 10, Microseconds: 10}), "user", 1)
 	if len(rows) != 1 || rows[0].Reads != 0 || rows[0].Writes != 20 {
 		t.Errorf("the rows are %+v", rows)

@@ -91,7 +91,8 @@ func runDev(c *cli.Context) error {
 	}
 	d.dir = devDir(dir)
 	if c.String("write-out") == "json" {
-		d.json, d.out.w = c.App.Writer, c.App.ErrWriter
+		d.json = c.App.Writer
+		d.out.w = c.App.ErrWriter
 	}
 	cmdline.SetClientLog(c)
 	interrupt := catchInterrupts(c.Context)

@@ -143,7 +143,8 @@ func (d *dev) removeAll(ctx context.Context) error {
 			d.out.line("", "not deleted, because conclave dev did not create it: %s", d.dir.path(e.Name()))
 		}
 	}
-	d.state, d.fresh = devState{}, true
+	d.state = devState{}
+	d.fresh = true
 	return nil
 }
 

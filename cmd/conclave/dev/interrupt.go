@@ -25,7 +25,8 @@ type devInterrupt struct {
 func catchInterrupts(parent context.Context) *devInterrupt {
 	ctx, cancel := context.WithCancel(parent)
 	hurry := make(chan struct{})
-	quit, done := make(chan struct{}), make(chan struct{})
+	quit := make(chan struct{})
+	done := make(chan struct{})
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	if !signal.Ignored(syscall.SIGHUP) { // as under nohup

@@ -62,7 +62,7 @@ func listeningInodes(table string, port int) map[string]bool {
 	found := map[string]bool{}
 	for line := range strings.Lines(table) {
 		f := strings.Fields(line)
-		if len(f) <= inode || f[state] != listening && f[state] != unconnected {
+		if len(f) <= inode || (f[state] != listening && f[state] != unconnected) {
 			continue
 		}
 		_, hex, _ := strings.Cut(f[local], ":")

@@ -32,7 +32,9 @@ func startDevProcess(program string, args []string, log string) (*devProcess, er
 	defer theirs.Close() //nolint:errcheck // likewise
 	cmd := exec.Command(program, args...)
 	cmd.Env = memberEnv(os.Environ())
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, out, out
+	cmd.Stdin = theirs
+	cmd.Stdout = out
+	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(err, ours.Close())

@@ -50,7 +50,7 @@ func contextName(store contexts.Store, dir devDir) (string, error) {
 		switch {
 		case err != nil && !errors.Is(err, contexts.ErrNotFound):
 			return "", err
-		case name != current && (err != nil || c.DevDir != "" && missing(c.DevDir)):
+		case name != current && (err != nil || (c.DevDir != "" && missing(c.DevDir))):
 			return name, nil
 		}
 	}

@@ -26,7 +26,8 @@ func TestRegister_leavesOtherContexts(t *testing.T) {
 	if err := store.Save(contexts.Context{Name: "dev", DiscoverySRV: "dev.example.com"}); err != nil {
 		t.Fatal(err)
 	}
-	first, second := t.TempDir(), t.TempDir()
+	first := t.TempDir()
+	second := t.TempDir()
 	register(first, "dev-2")
 	register(second, "dev-3")
 	register(first, "dev-2")

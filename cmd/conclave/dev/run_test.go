@@ -35,7 +35,8 @@ func startDev(t *testing.T, args ...string) *devRun {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.cmd.Stdout, r.cmd.Stderr = write, write
+	r.cmd.Stdout = write
+	r.cmd.Stderr = write
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -64,7 +64,8 @@ func paragraph(w io.Writer, i int, endpoint, failure string) bool {
 // reportLine writes one line of a paragraph; a further one under the same
 // heading has none.
 func reportLine(w io.Writer, heading, format string, args ...any) {
-	label, text := term.Plain.Text(fmt.Sprintf("  %-9s ", heading)), fmt.Sprintf(format, args...)
+	label := term.Plain.Text(fmt.Sprintf("  %-9s ", heading))
+	text := fmt.Sprintf(format, args...)
 	if heading == "error" || heading == "problems" || heading == "alarms" {
 		label.Color = term.Bad
 	}

@@ -48,7 +48,8 @@ func Members(members []*pb.Member, view *conclavepb.RaftReport) *term.Table {
 	)
 	members = slices.SortedStableFunc(slices.Values(members), func(a, b *pb.Member) int { return strings.Compare(a.GetName(), b.GetName()) })
 	for _, m := range members {
-		role, status := term.Plain.Text("voter"), memberStatus(m, view)
+		role := term.Plain.Text("voter")
+		status := memberStatus(m, view)
 		switch {
 		case m.GetIsLearner():
 			role.Value = "learner"
@@ -97,7 +98,8 @@ func statusTable(list []EndpointStatus) *term.Table {
 	)
 	for _, st := range list {
 		r := (*pb.StatusResponse)(st.Status)
-		id, role := r.GetHeader().GetMemberId(), term.Plain.Text("follower")
+		id := r.GetHeader().GetMemberId()
+		role := term.Plain.Text("follower")
 		switch {
 		case r.GetIsLearner():
 			role.Value = "learner"

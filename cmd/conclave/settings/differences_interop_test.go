@@ -20,11 +20,13 @@ var withEtcd = flag.Bool("differences", false, "run etcd and conclave with each 
 // start runs a server until it is healthy or exits, and returns its client address.
 func (d difference) start(t *testing.T, binary string) (server *testproc.Process, client string) {
 	t.Helper()
-	dir, client := testkit.SocketDir(t), testkit.Addr(t)
+	dir := testkit.SocketDir(t)
+	client = testkit.Addr(t)
 	writeCertificate(t, dir)
 	flags, environ := d.input(t, dir, client, testkit.Addr(t))
 	cmd := exec.Command(binary)
-	cmd.Dir, cmd.Env = dir, append(testproc.Environ(), environ...)
+	cmd.Dir = dir
+	cmd.Env = append(testproc.Environ(), environ...)
 	for _, f := range flags {
 		cmd.Args = append(cmd.Args, "--"+f.Name+"="+f.Value)
 	}

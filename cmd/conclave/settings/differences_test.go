@@ -93,7 +93,8 @@ func TestDifferences_read(t *testing.T) {
 		}
 		flags, environ := d.input(t, dir, "127.0.0.1:2379", "127.0.0.1:2380")
 		s := Read(flags, environ, OwnDefaults)
-		verdict, output := "starts", strings.Join(s.Warnings, "\n")
+		verdict := "starts"
+		output := strings.Join(s.Warnings, "\n")
 		if err := cmp.Or(cmp.Or(s.Refusals()...), s.Config.Validate()); err != nil {
 			verdict, output = "refuses", err.Error()
 		}

@@ -78,7 +78,7 @@ func (s *Settings) chooseDirectory(defaults Defaults) error {
 	if chosen != dirs.own {
 		s.Config.DataDir = chosen
 	}
-	if chosen == dirs.oldImage || chosen == dirs.etcd && defaults == OwnDefaults {
+	if chosen == dirs.oldImage || (chosen == dirs.etcd && defaults == OwnDefaults) {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("using data directory %s, which etcd or etcdutl created: "+
 			"set --data-dir to confirm it or to use another", chosen))
 	}

@@ -19,7 +19,8 @@ func inImage(t *testing.T, dirs []string) {
 	t.Helper()
 	work := t.TempDir()
 	t.Chdir(work)
-	root, images := oldImageDir, imageDirs
+	root := oldImageDir
+	images := imageDirs
 	t.Cleanup(func() { oldImageDir, imageDirs = root, images })
 	oldImageDir, imageDirs = "..", []string{work}
 	for _, dir := range dirs {
@@ -63,7 +64,7 @@ func TestDefaultDirectory_startAndRestore(t *testing.T) {
 					got = refused
 				}
 				hides := strings.Contains(strings.Join(s.Warnings, " "), "holds a member")
-				if got != c.start[defaults] || hides != c.hides || hides && len(s.Hidden) == 0 {
+				if got != c.start[defaults] || hides != c.hides || (hides && len(s.Hidden) == 0) {
 					t.Errorf("defaults %d: a start uses %s, want %s; warnings: %q", defaults, got, c.start[defaults], s.Warnings)
 				}
 				if got, err := RestoreDirectory("m.1", defaults); cmp.Or(got, refused) != c.restore[defaults] {

@@ -82,7 +82,7 @@ func (s *Settings) readFile(path string) error {
 		for key, value := range more {
 			if slices.Contains(restrictions, key) {
 				return fmt.Errorf("--config-file %s: %s follows a --- in the middle of the file, and would be ignored; move it before that line", path, key)
-			} else if slices.Contains(origins, key) || key == "data-dir" && hasData(value.Value) {
+			} else if slices.Contains(origins, key) || (key == "data-dir" && hasData(value.Value)) {
 				s.lostOrigin = fmt.Sprintf("%s follows a --- in the middle of %s; move it before that line", key, path)
 			}
 		}

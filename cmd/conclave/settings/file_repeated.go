@@ -19,9 +19,10 @@ func (f *settingsFile) dropRepeated(mapping *yaml.Node, section string) {
 	}
 	var kept []*yaml.Node
 	for pair := range slices.Chunk(mapping.Content, 2) {
-		key, value := pair[0].Value, pair[1]
+		key := pair[0].Value
+		value := pair[1]
 		critical := isCritical(key) || isCritical(section)
-		if value == last[key] || critical && !isRedundant(value, last[key]) {
+		if value == last[key] || (critical && !isRedundant(value, last[key])) {
 			f.dropRepeated(value, key)
 			kept = append(kept, pair...)
 			continue

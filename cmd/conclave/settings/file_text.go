@@ -37,7 +37,8 @@ var keyWithoutSpace = regexp.MustCompile(`^[\s-]*["']?([A-Za-z0-9_-]+)["']?(:[^\
 // outdented finds a setting that begins before the column of the first one. YAML takes
 // that for the end of the text, and what follows would be ignored.
 func outdented(text string) error {
-	first, column := 0, 0
+	first := 0
+	column := 0
 	for i, full := range strings.Split(text, "\n") {
 		line := strings.TrimRight(textfile.WithoutComment(full), " \t")
 		indent := len(line) - len(strings.TrimLeft(line, " "))
@@ -48,7 +49,8 @@ func outdented(text string) error {
 				return nil
 			}
 		case first == 0:
-			first, column = i+1, indent
+			first = i + 1
+			column = indent
 		case indent < column:
 			return fmt.Errorf("line %d is indented less than line %d, so YAML would ignore it: start all settings in the same column", i+1, first)
 		}

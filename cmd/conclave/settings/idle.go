@@ -26,7 +26,9 @@ func idleText(name string) Flag { return idle(name, func(string) error { return 
 // idleAs is a flag that is parsed like f, whose value is discarded.
 func idleAs(f Flag) Flag {
 	out := idle(f.Name, func(s string) error { return f.set(nil, s) })
-	out.Boolean, out.number, out.duration = f.Boolean, f.number, f.duration
+	out.Boolean = f.Boolean
+	out.number = f.number
+	out.duration = f.duration
 	return out
 }
 
@@ -78,7 +80,7 @@ func idleParts(flag, list string) []string {
 		part = strings.TrimSpace(part)
 		gate, _, _ := strings.Cut(part, "=")
 		idleGate := slices.Contains(idleGates, strings.TrimSpace(gate)) && !strings.HasPrefix(gate, "LeaseCheckpoint")
-		if flag == "log-outputs" && part == journal || flag == "feature-gates" && idleGate {
+		if (flag == "log-outputs" && part == journal) || (flag == "feature-gates" && idleGate) {
 			out = append(out, flag+"="+part)
 		}
 	}

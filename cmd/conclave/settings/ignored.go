@@ -52,7 +52,7 @@ func (s *Settings) changed(names []string) (out []string) {
 func sameEffect(name, value string, c daemon.Config) bool {
 	flag, _ := Named(name)
 	after := c
-	return flag.set == nil || flag.set(&after, value) == nil && reflect.DeepEqual(after, c)
+	return flag.set == nil || (flag.set(&after, value) == nil && reflect.DeepEqual(after, c))
 }
 
 // SetVariables returns the names of a server flag's variables that have a value.
@@ -127,7 +127,7 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 	var lost, shared []string // shared are also for client commands
 	add := func(name, spelled, value string) {
 		isDefault := sameEffect(name, value, daemon.NewConfig()) || value == daemon.DefaultClusterSecretFile || value == "*"
-		isOrigin := slices.Contains(origins, name) && name != "initial-cluster-state" || name == "data-dir" && hasData(value)
+		isOrigin := (slices.Contains(origins, name) && name != "initial-cluster-state") || (name == "data-dir" && hasData(value))
 		if isOrigin && !isDefault && s.given[name] == "" {
 			s.lostOrigin = fmt.Sprintf("with --config-file, the server reads no other flags or variables; move %s into %s", spelled, file)
 		}

@@ -50,7 +50,8 @@ func TestSettings_report(t *testing.T) {
 			t.Fatalf("%+v: %v", c, err)
 		}
 		m, n := s.Report()
-		mistakes, notes := strings.Join(m, "\n"), strings.Join(n, "\n")
+		mistakes := strings.Join(m, "\n")
+		notes := strings.Join(n, "\n")
 		if len(m) != min(len(c.mistake), 1) || !strings.Contains(mistakes, c.mistake) || !strings.Contains(notes, c.note) || strings.Contains(mistakes+notes, "secret") {
 			t.Errorf("%+v: mistakes %q, notes %q", c, m, n)
 		}
@@ -99,7 +100,7 @@ func TestSettings_ignoredOrigin(t *testing.T) {
 		}
 		for _, want := range []string{c.refusal, c.refusalWithData} {
 			_, err := New(nil, []string{"ETCD_CONFIG_FILE=" + path, c.variable})
-			if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
+			if (err != nil) != (want != "") || (err != nil && !strings.Contains(err.Error(), want)) {
 				t.Errorf("%q with %s: got %v, want %q", c.file, c.variable, err, want)
 			}
 			if err := os.MkdirAll(filepath.Join(dir, "member", "snap"), 0o700); err != nil {

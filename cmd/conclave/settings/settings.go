@@ -207,7 +207,8 @@ func lookupEnv(environ []string, flag string) (value, key string, err error) {
 		case value != "":
 			return "", "", fmt.Errorf("%s=%q and %s=%q conflict: unset one of them", key, value, k, v)
 		default:
-			value, key = v, k
+			value = v
+			key = k
 		}
 	}
 	return value, key, nil

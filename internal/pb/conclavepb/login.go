@@ -53,7 +53,7 @@ func (r *LoginRule) Complete() error {
 		return fmt.Errorf("a rule requires 1 to %d claims that identify the caller, such as sub; without one, it would accept every user of the issuer", maxLoginClaims)
 	case strings.Contains(r.GetCa(), "PRIVATE KEY"):
 		return errors.New("the CA contains a private key: specify only certificates")
-	case len(r.GetCa()) > maxLoginCA || r.GetCa() != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(r.GetCa())):
+	case len(r.GetCa()) > maxLoginCA || (r.GetCa() != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(r.GetCa()))):
 		return fmt.Errorf("the CA must be up to %d bytes of certificates in PEM format", maxLoginCA)
 	}
 	err := cmp.Or(CheckIssuerURL("the issuer", r.GetIssuer()), checkText("the audience", r.GetAudience(), maxLoginText), checkText("the user", r.GetUser(), maxLoginUser))

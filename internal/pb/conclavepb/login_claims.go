@@ -63,7 +63,7 @@ func (s sharedIssuer) pins(r *LoginRule, claims []string) bool {
 }
 
 func (s sharedIssuer) pinsOwner(r *LoginRule) bool {
-	return s.pins(r, s.owners) || !s.customSubject && r.GetClaims()["sub"] != ""
+	return s.pins(r, s.owners) || (!s.customSubject && r.GetClaims()["sub"] != "")
 }
 
 // subjectClaims returns the names in GitHub's sub, which has the form name:value:name:value. Colons in the

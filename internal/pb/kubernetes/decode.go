@@ -86,11 +86,13 @@ func split(b []byte) (m message, ok bool) {
 		switch wire {
 		case protowire.VarintType:
 			number, _ := protowire.ConsumeVarint(f.bytes)
-			f.number, f.bytes = int64(number), nil
+			f.number = int64(number)
+			f.bytes = nil
 		case protowire.BytesType:
 			f.bytes, _ = protowire.ConsumeBytes(f.bytes)
 		}
-		m, b = append(m, f), b[size:]
+		m = append(m, f)
+		b = b[size:]
 	}
 	return m, true
 }
@@ -105,12 +107,15 @@ func (m message) get(id protowire.Number) field {
 }
 
 func (m message) decode(names schema, depth int) map[string]any {
-	object, count := map[string]any{}, map[protowire.Number]int{}
+	object := map[string]any{}
+	count := map[protowire.Number]int{}
 	for _, f := range m {
 		count[f.id]++
 	}
 	for _, f := range m {
-		name, typ, mode := names[f.id][0], names[f.id][1], names[f.id][2]
+		name := names[f.id][0]
+		typ := names[f.id][1]
+		mode := names[f.id][2]
 		if typ == "" {
 			name = strconv.Itoa(int(f.id))
 		}

@@ -72,7 +72,8 @@ func (g gap) message(member string) string {
 		text += fmt.Sprintf(": %d in total", g.Records)
 	}
 
-	from, to := g.From.UTC().Format(time.RFC3339), g.To.UTC().Format(time.RFC3339)
+	from := g.From.UTC().Format(time.RFC3339)
+	to := g.To.UTC().Format(time.RFC3339)
 	switch {
 	case g.To.IsZero():
 	case g.From.IsZero():

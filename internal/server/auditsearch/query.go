@@ -67,7 +67,7 @@ func (q *query) match(r *record) (finding, bool) {
 		return finding{}, false
 	}
 
-	selectsTarget := q.About != "" || len(q.Keys.Key) > 0 && len(q.Kinds) > 0
+	selectsTarget := q.About != "" || (len(q.Keys.Key) > 0 && len(q.Kinds) > 0)
 	if selectsTarget && q.wants(Access) && r.omitsSteps() {
 		return finding{Uncertain: "the steps of this apply were not recorded", truncated: true}, true
 	}

@@ -243,7 +243,8 @@ func (s *scanner) advance(r *record) {
 		s.at.RunEnd = time.Time{} // this run logged writes
 	}
 
-	s.at.Seq, s.at.Time = r.Seq, at
+	s.at.Seq = r.Seq
+	s.at.Time = at
 	s.at.AtStart = r.Event == "start"
 	s.at.Late = r.Late
 	s.at.Skipped = false

@@ -202,7 +202,8 @@ func TestMerge_pagesAcrossRotations(t *testing.T) {
 		for i := range sources {
 			if src := &sources[i]; !src.At.Done {
 				p := scanLog(t.Context(), logs[i], q, src.At)
-				src.hits, src.At = p.Hits, p.End
+				src.hits = p.Hits
+				src.At = p.End
 			}
 		}
 		for _, m := range merge(sources, q.Limit) {

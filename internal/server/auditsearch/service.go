@@ -186,7 +186,8 @@ func (s *Service) fill(ctx context.Context, q query, src *source) {
 	case err != nil:
 		src.At = src.At.abandoned(gapUnreachable, "")
 	default:
-		src.hits, src.At = p.Hits, p.End
+		src.hits = p.Hits
+		src.At = p.End
 	}
 }
 

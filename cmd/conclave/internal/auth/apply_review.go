@@ -60,7 +60,8 @@ func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, pla
 // included if its text is among planned.
 func plan(now *effect.State, want *wanted.State, prune bool, planned []string) ([]wanted.Step, error) {
 	masked := *want
-	masked.Users, masked.Limits = slices.Clone(want.Users), nil
+	masked.Users = slices.Clone(want.Users)
+	masked.Limits = nil
 	for i, u := range masked.Users {
 		if u.Hash != "" || u.PasswordFile != "" {
 			masked.Users[i].Hash = "masked"
@@ -86,7 +87,8 @@ func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, wa
 		Commands: []string{"conclave apply --prune -f " + term.ShellQuote(s.CLI.String("file"))},
 	}
 	if s.CLI.String("prune-tracked") == "chart:" { // the reader has only the log of the chart's Job
-		prunable.Advice, prunable.Commands = "To remove all of that, set the Helm chart's value auth.prune=true.", nil
+		prunable.Advice = "To remove all of that, set the Helm chart's value auth.prune=true."
+		prunable.Commands = nil
 	}
 	pruned := map[string]bool{}
 	for _, step := range steps {

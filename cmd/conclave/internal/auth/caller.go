@@ -69,12 +69,16 @@ func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, o
 	case err != nil:
 		return "", client.StripStatus(err)
 	}
-	user, proof, exists := me.GetUser(), "a certificate", me.GetExists()
+	user := me.GetUser()
+	proof := "a certificate"
+	exists := me.GetExists()
 	if me.GetToken() {
 		proof = "a token"
 	}
 	if login := s.Auth; user == "" && login != nil && login.Username != "" { // which counts once authentication is on
-		user, proof, exists = login.Username, "a password, which is not checked while authentication is disabled", true
+		user = login.Username
+		proof = "a password, which is not checked while authentication is disabled"
+		exists = true
 	}
 	switch {
 	case user == "":
@@ -110,7 +114,8 @@ func canceledWatches(s *session.Session, cl *clientv3.Client) string {
 				silent = append(silent, term.Escape(m.Name))
 				return
 			}
-			anonymous, denied = anonymous+n.GetAnonymous(), denied+n.GetDenied()
+			anonymous = anonymous + n.GetAnonymous()
+			denied = denied + n.GetDenied()
 		})
 	}
 	all.Wait()

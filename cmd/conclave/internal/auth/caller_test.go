@@ -15,7 +15,8 @@ import (
 
 // etcd cannot identify the caller, but the login names it.
 func TestPrintCaller_withoutAccessService(t *testing.T) {
-	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
+	listener := bufconn.Listen(1 << 16)
+	server := grpc.NewServer()
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
 	dial := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })

@@ -22,7 +22,8 @@ import (
 
 // DenialRemedies says what the user of a denied command lacks. It reads only that user's own roles.
 func DenialRemedies(line cmdline.Line) []problem.Remedy {
-	s, a := session.Last(line.App), actionOf(line)
+	s := session.Last(line.App)
+	a := actionOf(line)
 	hint := session.Caller(line.App) + " lacks permission"
 	request := s.Denied()
 	issue, _ := request.(*conclavepb.IssueRequest)

@@ -35,7 +35,8 @@ func (a action) onKeys() bool {
 // needs returns the access that a command on keys requires. It must have an argument.
 func (a action) needs() []keyAccess {
 	key, end := a.keys()
-	read, write := keyAccess{key: key, end: end}, keyAccess{key: key, end: end, write: true}
+	read := keyAccess{key: key, end: end}
+	write := keyAccess{key: key, end: end, write: true}
 	switch {
 	case slices.Contains(readCommands, a.command), a.command == "elect" && a.has("listen"):
 		return []keyAccess{read}
@@ -47,12 +48,14 @@ func (a action) needs() []keyAccess {
 
 // keys returns the range that a command on keys uses.
 func (a action) keys() (key, end string) {
-	key, prefix := a.args[0], a.has("prefix")
+	key = a.args[0]
+	prefix := a.has("prefix")
 	switch a.command {
 	case "tree":
 		prefix = true
 	case "lock", "elect":
-		key, prefix = key+"/", true
+		key = key + "/"
+		prefix = true
 	case "import", "export":
 		prefix = true
 		if key != "" {

@@ -37,13 +37,14 @@ func certificateAsked(c *cli.Context) *conclavepb.IssueRequest {
 // explainIssue reports why a user may or may not issue a certificate.
 func (b *roleCache) explainIssue(user string, r userRoles, req *conclavepb.IssueRequest) (text string, allowed bool, err error) {
 	what := term.Escapef("issue a %s certificate for %s", req.GetProfile(), req.GetCn())
-	by, own := "", req.GetProfile() == "client" && req.GetCn() == user
+	by := ""
+	own := req.GetProfile() == "client" && req.GetCn() == user
 	for _, role := range r.names() {
 		if role == auth.Root {
 			return term.Escapef("allowed: user %s may %s\n\tby role %s\n", user, what, role), true, nil
 		}
 		for _, right := range rightsOf(r[role]) {
-			if auth.Covers(right, req) || own && right == auth.Renew {
+			if auth.Covers(right, req) || (own && right == auth.Renew) {
 				by += term.Escapef("\tby role %s: right %s\n", role, right)
 			}
 		}

@@ -60,12 +60,14 @@ func (r userRoles) explainKeys(user string, needs []keyAccess) (text string, all
 
 // nearest describes the permission that comes closest to allowing an access.
 func (r userRoles) nearest(need keyAccess) string {
-	text, permissions := "the user has no permissions on keys", r.permissions()
+	text := "the user has no permissions on keys"
+	permissions := r.permissions()
 	var best []int
 	for _, role := range r.names() {
 		for _, p := range permissions[role] {
 			if score := closeness(p, need); slices.Compare(score, best) > 0 {
-				best, text = score, term.Escapef("nearest permission: %s (role %s)", grantText(p), role)
+				best = score
+				text = term.Escapef("nearest permission: %s (role %s)", grantText(p), role)
 				if len(p.GetRangeEnd()) == 0 && need.below(string(p.GetKey())) {
 					text += ", which is a single key, granted without --prefix"
 				}
@@ -79,13 +81,14 @@ func (r userRoles) nearest(need keyAccess) string {
 // match, whether it has the required type, and last by brevity. A leading slash is ignored, since it is easily missed.
 func closeness(p *authpb.Permission, need keyAccess) []int {
 	key, end := string(p.GetKey()), string(p.GetRangeEnd())
-	have, want := strings.TrimPrefix(key, "/"), strings.TrimPrefix(need.key, "/")+"/"
+	have := strings.TrimPrefix(key, "/")
+	want := strings.TrimPrefix(need.key, "/") + "/"
 	var common, contains, sameType int
 	for common < min(len(have), len(want)) && have[common] == want[common] {
 		common++
 	}
 	endsAfter := end == openEnd || need.key < end
-	if key == need.key || key < need.key && endsAfter {
+	if key == need.key || (key < need.key && endsAfter) {
 		contains = 1
 	}
 	if t := p.GetPermType(); t == authpb.READWRITE || (t == authpb.WRITE) == need.write {

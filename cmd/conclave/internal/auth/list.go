@@ -41,7 +41,8 @@ func userTable(app *cli.App, names []string, details *conclavepb.AccessListRespo
 }
 
 func roleTable(app *cli.App, names []string, details *conclavepb.AccessListResponse) printing.Report {
-	users, access := map[string][]string{}, map[string][]string{}
+	users := map[string][]string{}
+	access := map[string][]string{}
 	for _, u := range details.GetUsers() {
 		for _, role := range u.GetRoles() {
 			users[role] = append(users[role], u.GetName())

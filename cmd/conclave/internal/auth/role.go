@@ -138,7 +138,8 @@ func runRoleRevoke(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	role, given := c.Args().Get(0), c.Args().Get(1)
+	role := c.Args().Get(0)
+	given := c.Args().Get(1)
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		change := preview.Of(&pb.AuthRoleRevokePermissionRequest{Role: role, Key: []byte(key), RangeEnd: []byte(end)})
 		return change.Run(s, cl, func(ctx context.Context) error {
@@ -161,7 +162,8 @@ const openEnd = "\x00"
 // permissionRange reads KEY [ENDKEY] with --prefix and --from-key. An empty key
 // stands for the first there is, since a permission on none is refused.
 func permissionRange(c *cli.Context, args []string) (key, end string, err error) {
-	prefix, fromKey := c.Bool("prefix"), c.Bool("from-key")
+	prefix := c.Bool("prefix")
+	fromKey := c.Bool("from-key")
 	switch {
 	case prefix && fromKey && len(args) == 1:
 		return "", "", errors.New("--from-key and --prefix flags are mutually exclusive")

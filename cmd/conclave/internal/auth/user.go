@@ -149,7 +149,8 @@ func runUserPasswd(c *cli.Context) error {
 }
 
 func runUserGrantRole(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-	name, role := s.CLI.Args().Get(0), s.CLI.Args().Get(1)
+	name := s.CLI.Args().Get(0)
+	role := s.CLI.Args().Get(1)
 	return preview.Of(&pb.AuthUserGrantRoleRequest{User: name, Role: role}).Run(s, cl, func(ctx context.Context) error {
 		resp, err := cl.UserGrantRole(ctx, name, role)
 		if err != nil {
@@ -160,7 +161,8 @@ func runUserGrantRole(_ context.Context, s *session.Session, cl *clientv3.Client
 }
 
 func runUserRevokeRole(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-	name, role := s.CLI.Args().Get(0), s.CLI.Args().Get(1)
+	name := s.CLI.Args().Get(0)
+	role := s.CLI.Args().Get(1)
 	return preview.Of(&pb.AuthUserRevokeRoleRequest{Name: name, Role: role}).Run(s, cl, func(ctx context.Context) error {
 		resp, err := cl.UserRevokeRole(ctx, name, role)
 		if err != nil {

@@ -121,7 +121,9 @@ func runCertIssue(c *cli.Context) error {
 	}
 	if toStdout && asJSON {
 		result := job.result(got)
-		result["certificate_pem"], result["key_pem"], result["ca_pem"] = string(got.certPEM), string(keyPEM), string(got.caPEM)
+		result["certificate_pem"] = string(got.certPEM)
+		result["key_pem"] = string(keyPEM)
+		result["ca_pem"] = string(got.caPEM)
 		return session.PrintResult(c, "", result)
 	}
 	if toStdout {
@@ -262,7 +264,9 @@ func newCertJob(c *cli.Context) (*certJob, error) {
 
 // signer selects the signer.
 func (j *certJob) signer() (func(certificate.Request) (issued, error), error) {
-	keyFile, dataDir, caDir := j.keyFile(), j.c.String("data-dir"), j.c.String("ca-dir")
+	keyFile := j.keyFile()
+	dataDir := j.c.String("data-dir")
+	caDir := j.c.String("ca-dir")
 	switch {
 	case caDir != "" && (keyFile != "" || dataDir != ""):
 		return nil, exit.Failf(exit.BadArgs, "--ca-dir cannot be used with --cluster-secret-file or --data-dir: specify only one signing CA")
@@ -311,7 +315,8 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 				return err
 			}
 		}
-		j.signers, j.localDir = s.Endpoints, s.LocalDataDir
+		j.signers = s.Endpoints
+		j.localDir = s.LocalDataDir
 		issuer := pb.NewPKIClient(cl.ActiveConnection())
 		if j.renews != nil {
 			if err := j.renewalError(client.CheckRenewable(ctx, cl, j.renews)); err != nil {
@@ -355,7 +360,8 @@ func issueError(r certificate.Request, err error) error {
 func (j *certJob) result(got issued) session.Fields {
 	result := session.Fields{"profile": j.request.Profile, "name": j.request.CN, "expires_at": printing.Time(got.notAfter)}
 	if cert, err := certificate.FirstCertificate(got.certPEM); err == nil {
-		result["name"], result["serial"] = cert.Subject.CommonName, cert.SerialNumber.Text(16)
+		result["name"] = cert.Subject.CommonName
+		result["serial"] = cert.SerialNumber.Text(16)
 	}
 	return result
 }
@@ -374,14 +380,16 @@ func (j *certJob) endpoints() string {
 
 // Report prints the names of the files and how to use them.
 func (j *certJob) Report(got issued) {
-	w, o := j.c.App.Writer, j.out
+	w := j.c.App.Writer
+	o := j.out
 	who := cmp.Or(j.request.CN, "member "+j.c.String("member-id"))
 	if abs, err := filepath.Abs(filepath.Dir(o.Cert)); err == nil {
 		o = certificate.OutputPaths(abs, strings.TrimSuffix(filepath.Base(o.Cert), ".pem"))
 	}
 	if session.WantsJSON(j.c) {
 		result := j.result(got)
-		result["certificate_file"], result["ca_file"] = o.Cert, o.CA
+		result["certificate_file"] = o.Cert
+		result["ca_file"] = o.CA
 		if j.c.String("csr") == "" {
 			result["key_file"] = o.Key
 		}

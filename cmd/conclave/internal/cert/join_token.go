@@ -100,7 +100,8 @@ func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJ
 	if err != nil {
 		return nil, ExplainError(err)
 	}
-	token, end := pki.NewJoinToken(key, r), time.Unix(r.GetToken().GetNotAfter(), 0)
+	token := pki.NewJoinToken(key, r)
+	end := time.Unix(r.GetToken().GetNotAfter(), 0)
 	if f.Path != "-" {
 		return r, token.Write(f.Path, end)
 	}
@@ -116,15 +117,22 @@ func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJ
 
 // PrintUsage says how to use the file.
 func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error {
-	token, end := r.GetToken(), time.Unix(r.GetToken().GetNotAfter(), 0).UTC()
+	token := r.GetToken()
+	end := time.Unix(r.GetToken().GetNotAfter(), 0).UTC()
 	own, _ := session.SelectedContext(f.CLI) // only for its name
-	wrote, file, transfer := f.Path, f.Path, "copy it to"
+	wrote := f.Path
+	file := f.Path
+	transfer := "copy it to"
 	if f.Path == "-" {
-		wrote, file, transfer = "to standard output", "join.token", "save it as join.token, with mode 0600, on"
+		wrote = "to standard output"
+		file = "join.token"
+		transfer = "save it as join.token, with mode 0600, on"
 	}
-	whom, use := "user "+token.GetUser(), "conclave cert request --join-token-file "+term.ShellQuote(file)+" --save-context "+cmp.Or(own.Name, "default")
+	whom := "user " + token.GetUser()
+	use := "conclave cert request --join-token-file " + term.ShellQuote(file) + " --save-context " + cmp.Or(own.Name, "default")
 	if token.GetUser() == "" {
-		whom, use = "member "+token.GetName(), term.ShellJoin([]string{"conclave", "--join-token-file", file, "--name", token.GetName()})
+		whom = "member " + token.GetName()
+		use = term.ShellJoin([]string{"conclave", "--join-token-file", file, "--name", token.GetName()})
 		if urls := r.GetUrls(); len(urls) > 0 {
 			use = strings.Replace(use, "conclave", "conclave --join "+urls[0], 1)
 		}
@@ -135,7 +143,9 @@ func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error 
 }
 
 func runJoinTokenCreate(c *cli.Context) error {
-	user, member, urls := c.String("user"), c.String("member"), c.String("peer-urls")
+	user := c.String("user")
+	member := c.String("member")
+	urls := c.String("peer-urls")
 	switch {
 	case (user == "") == (member == ""):
 		return exit.Failf(exit.BadArgs, "join-token create requires exactly one of --user NAME and --member NAME")
@@ -199,7 +209,9 @@ func runJoinTokenList(ctx context.Context, s *session.Session, cl *clientv3.Clie
 func tokenRows(list []*pb.JoinToken, now time.Time) [][]string {
 	rows := [][]string{{"Token", "For", "Valid until", "Created by", "Status"}}
 	for _, t := range list {
-		whom, by, state := "user "+t.GetUser(), "", ""
+		whom := "user " + t.GetUser()
+		by := ""
+		state := ""
 		if t.GetUser() == "" {
 			whom = "member " + t.GetName()
 		}

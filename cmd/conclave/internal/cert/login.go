@@ -104,7 +104,8 @@ func (l *certLogin) once(ctx context.Context) error {
 	}
 	job.Report(issued{certPEM: got.CertPEM, notAfter: got.Leaf.NotAfter})
 	l.noteSeveralCAs(job.out.CA, got.CAPEM)
-	l.last, l.hookPending = got, true
+	l.last = got
+	l.hookPending = true
 	return l.runLoginHook()
 }
 

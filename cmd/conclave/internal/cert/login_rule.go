@@ -182,8 +182,10 @@ func loginRuleTables(list []*pb.LoginRuleStatus) ([][]string, *term.Table) {
 	)
 	for _, status := range list {
 		r := status.GetRule()
-		valid, limit := strconv.Itoa(int(status.GetCertificates())), strconv.Itoa(int(r.GetMaxCertificates()))
-		lifetime, claims := time.Duration(r.GetLifetimeSeconds())*time.Second, strings.Join(r.ClaimList(), " ")
+		valid := strconv.Itoa(int(status.GetCertificates()))
+		limit := strconv.Itoa(int(r.GetMaxCertificates()))
+		lifetime := time.Duration(r.GetLifetimeSeconds()) * time.Second
+		claims := strings.Join(r.ClaimList(), " ")
 		rows = append(rows, []string{r.GetName(), r.GetUser(), valid, limit, lifetime.String(), r.GetIssuer(), r.GetAudience(), claims})
 		t.Row(r.GetName(), r.GetUser(), valid+" of "+limit, printing.Span(lifetime), r.GetIssuer(), r.GetAudience(), claims)
 	}

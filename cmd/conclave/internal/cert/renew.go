@@ -63,7 +63,8 @@ func runCertRenew(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		r.file, r.key = selected.Cert, cmp.Or(r.key, selected.Key)
+		r.file = selected.Cert
+		r.key = cmp.Or(r.key, selected.Key)
 		if selected.IDTokenCommand != "" && !c.Bool("daemon") {
 			return r.loginAgain(selected.CACert)
 		}

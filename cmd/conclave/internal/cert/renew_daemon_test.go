@@ -13,7 +13,8 @@ import (
 
 func TestKeepRenewed_schedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		transient, fatal := errors.New("unreachable"), exit.Failf(exit.BadArgs, "not a certificate")
+		transient := errors.New("unreachable")
+		fatal := exit.Failf(exit.BadArgs, "not a certificate")
 		steps := []struct {
 			dueIn time.Duration
 			err   error
@@ -22,7 +23,8 @@ func TestKeepRenewed_schedule(t *testing.T) {
 		last := time.Now()
 		err := keepRenewed(t.Context(), io.Discard, renewBackoff(), func() (time.Time, error) {
 			step := steps[len(delays)]
-			delays, last = append(delays, time.Since(last)), time.Now()
+			delays = append(delays, time.Since(last))
+			last = time.Now()
 			return last.Add(step.dueIn), step.err
 		})
 		want := []time.Duration{0, 10 * time.Minute, time.Minute, 2 * time.Minute, time.Hour, time.Minute, time.Second}

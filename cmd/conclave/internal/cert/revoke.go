@@ -101,7 +101,8 @@ func explainUnmatched(ctx context.Context, cl *clientv3.Client, user string) str
 
 // revokeRequest returns the request for the command line, which must name exactly one thing.
 func revokeRequest(c *cli.Context) (*pb.RevokeRequest, error) {
-	user, member := c.String("user"), c.String("member")
+	user := c.String("user")
+	member := c.String("member")
 	given := c.NArg()
 	for _, s := range []string{user, member, c.String("issued-by")} {
 		if s != "" {

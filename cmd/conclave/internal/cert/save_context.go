@@ -30,7 +30,8 @@ func saveContextFlag() cli.Flag {
 // planContext checks --save-context before anything is issued, and directs the files into the
 // context's directory unless --out is set. tokenURLs are those of a join token, if one is used.
 func (j *certJob) planContext(tokenURLs []string) error {
-	c, name := j.c, j.c.String(saveContext)
+	c := j.c
+	name := j.c.String(saveContext)
 	if !c.IsSet(saveContext) {
 		return nil
 	}
@@ -86,7 +87,8 @@ func (j *certJob) clusterLocation(tokenURLs []string) (at contexts.Context, err 
 // addOtherMembers adds the other voters to a context that has the URLs of this host's member, so that it works while
 // that member is down. If the member does not respond, the context stays as it is.
 func (j *certJob) addOtherMembers() {
-	saved, dataDir := j.context, j.memberDir()
+	saved := j.context
+	dataDir := j.memberDir()
 	if saved.UsesDNS() || dataDir == "" || !pki.MemberRuns(dataDir) {
 		return
 	}
@@ -117,7 +119,8 @@ func (j *certJob) storeContext() (err error) {
 	}
 	if j.localDir != "" {
 		if urls := host.LocalMember(j.localDir); len(urls) > 0 { // otherwise the default endpoint stays
-			j.context.Endpoints, j.advertised = urls, true
+			j.context.Endpoints = urls
+			j.advertised = true
 		}
 	}
 	if j.advertised {

@@ -47,7 +47,9 @@ func certificateTable(list []*pb.CertificateRecord, names printing.Names, now ti
 		return cmp.Or(cmp.Compare(a.GetNotAfter()/hour, b.GetNotAfter()/hour), cmp.Compare(nameOf(a), nameOf(b)), cmp.Compare(a.GetProfile(), b.GetProfile()))
 	})
 	for _, r := range list {
-		name, host, seen := nameOf(r), r.GetIssuedOn().GetName(), relative(r.GetSeen(), now)
+		name := nameOf(r)
+		host := r.GetIssuedOn().GetName()
+		seen := relative(r.GetSeen(), now)
 		if id := r.GetIssuedOn().GetMember(); host == "" && id != 0 {
 			host = names.Of(id)
 		}
@@ -70,7 +72,8 @@ func tokenTable(list []*pb.JoinToken, now time.Time) *term.Table {
 		term.Column{Name: "expires"}, term.Column{Name: "created by", Drop: 1},
 	)
 	for _, token := range list {
-		whom, status := "user "+token.GetUser(), term.Good.Text("unused")
+		whom := "user " + token.GetUser()
+		status := term.Good.Text("unused")
 		if token.GetUser() == "" {
 			whom = "member " + token.GetName()
 		}
@@ -107,7 +110,8 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 		}
 		members.Row(names.Of(m.GetId()), m.GetGeneration(), key)
 	}
-	secret, recovery := "none; hosts join with a token", "none"
+	secret := "none; hosts join with a token"
+	recovery := "none"
 	if t.GetSecret() != 0 {
 		secret = "accepted for joining, created " + relative(t.GetSecret(), now)
 	}

@@ -105,7 +105,8 @@ func runSecretRotate(c *cli.Context) error {
 			return fmt.Errorf("the cluster has a new secret, but --out %s cannot be written: %w; run the command again with another file", out, err)
 		}
 		text := fmt.Sprintf("wrote %s: the new secret of the cluster (mode 0600); the previous secret no longer admits hosts\n", out)
-		members, names := []string{}, s.Names(cl) // IDs, except on a terminal
+		members := []string{}
+		names := s.Names(cl) // IDs, except on a terminal
 		for _, id := range r.GetMembers() {
 			members = append(members, names.Of(id))
 		}

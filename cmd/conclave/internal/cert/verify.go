@@ -82,7 +82,8 @@ func readKeyFor(c *cli.Context, text []byte, e *verdict.Evidence) (err error) {
 		return nil
 	}
 	if key, err := readCertFile(c, beside); err == nil { // the file is optional
-		e.Key, e.KeyFile = key, beside
+		e.Key = key
+		e.KeyFile = beside
 	}
 	return nil
 }

@@ -101,7 +101,8 @@ type result struct {
 // write puts keys with all clients while more returns true. It calls take for each result, from one
 // goroutine.
 func (k *check) write(ctx context.Context, keySize, valueSize int, more func() bool, take func(result)) {
-	keys, results := make(chan string, len(k.clients)), make(chan result, len(k.clients))
+	keys := make(chan string, len(k.clients))
+	results := make(chan result, len(k.clients))
 	go func() {
 		defer close(keys)
 		for key := make([]byte, keySize); more(); {
@@ -139,7 +140,8 @@ func (k *check) clean() error {
 		defer cancel()
 		return do(ctx)
 	}
-	cl, out := k.clients[0], session.Notes(k.CLI)
+	cl := k.clients[0]
+	out := session.Notes(k.CLI)
 	var rev int64
 	err := step(func(ctx context.Context) error {
 		deleted, err := cl.Delete(ctx, k.prefix, clientv3.WithPrefix())

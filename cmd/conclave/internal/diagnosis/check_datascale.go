@@ -45,7 +45,9 @@ func runCheckDatascale(c *cli.Context) error {
 		}
 		fmt.Fprintf(session.Notes(c), "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n",
 			load.keys, 2*scaleHalf, load.clients)
-		failed, done, left := map[string]int{}, int64(0), load.keys
+		failed := map[string]int{}
+		done := int64(0)
+		left := load.keys
 		p := term.NewProgress(c.App.ErrWriter, "writing")
 		k.write(ctx, scaleHalf, scaleHalf, func() bool { left--; return left >= 0 }, func(r result) {
 			if r.err != nil {

@@ -64,7 +64,8 @@ func runCheckPerf(c *cli.Context) error {
 
 // paced returns a function that returns true rate times per second, until end.
 func paced(ctx context.Context, rate int, end time.Time) func() bool {
-	pause, next := time.Second/time.Duration(rate), time.Now()
+	pause := time.Second / time.Duration(rate)
+	next := time.Now()
 	return func() bool {
 		if late := time.Now().Add(-perfCatchUp); next.Before(late) {
 			next = late
@@ -103,20 +104,24 @@ func (s *perfStats) deviation() float64 {
 
 // printResults prints each result in etcdctl's format.
 func (k *check) printResults(s perfStats, rate float64, target int) error {
-	out, good := session.Notes(k.CLI), !k.printErrors(s.errors)
+	out := session.Notes(k.CLI)
+	good := !k.printErrors(s.errors)
 	report := func(ok bool, pass, fail string, value any) {
 		text := pass
 		if !ok {
-			text, good = fail, false
+			text = fail
+			good = false
 		}
 		fmt.Fprintf(out, text+"\n", value)
 	}
 	report(rate/float64(target) > 0.9, "PASS: Throughput is %d writes/s", "FAIL: Throughput too low: %d writes/s", int(rate)+1)
 	report(s.slowest <= 0.5, "PASS: Slowest request took %fs", "Slowest request took too long: %fs", s.slowest)
 	report(s.deviation() <= 0.1, "PASS: Stddev is %fs", "Stddev too high: %fs", s.deviation())
-	verdict, failure := "PASS\n", error(nil)
+	verdict := "PASS\n"
+	failure := error(nil)
 	if !good {
-		verdict, failure = "FAIL\n", exit.ErrSilent
+		verdict = "FAIL\n"
+		failure = exit.ErrSilent
 	}
 	return cmp.Or(failure, session.PrintTextOrJSON(k.CLI, verdict, session.Fields{
 		"passed": good, "writes_per_second": rate, "slowest_seconds": s.slowest, "stddev_seconds": s.deviation(),

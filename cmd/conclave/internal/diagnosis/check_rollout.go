@@ -66,7 +66,8 @@ func observeMember(ctx context.Context, metricsURL string) rolloutMember {
 // checkRollout returns why a rollout must not start. The chart's conclave.checkRollout applies
 // the same rule to upgrades.
 func checkRollout(all []rolloutMember, allowMore, restarts bool) error {
-	members, lastReady := 0, -1
+	members := 0
+	lastReady := -1
 	for i, m := range all {
 		members = max(members, m.members)
 		if m.ready {

@@ -101,7 +101,8 @@ func raftReport(s *session.Session, endpoint string) printing.RaftAnswer {
 	if err != nil {
 		text, advised := describeFailure(err)
 		if repair := repairProgress(s, endpoint, err); repair != "" {
-			text, advised = repair, true
+			text = repair
+			advised = true
 		}
 		return printing.RaftAnswer{Endpoint: endpoint, Error: text, Advised: advised}
 	}

@@ -109,8 +109,11 @@ func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
 	p := &patient{givenSRV: srvFlags(c)}
 	if server != nil {
 		server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
-		p.settings, p.host = server, daemon.Examine(ctx, server.Config, c.Bool("elsewhere"))
-		p.Host, p.Elsewhere, p.Patient.Members = p.host, c.Bool("elsewhere"), p.host.Members
+		p.settings = server
+		p.host = daemon.Examine(ctx, server.Config, c.Bool("elsewhere"))
+		p.Host = p.host
+		p.Elsewhere = c.Bool("elsewhere")
+		p.Patient.Members = p.host.Members
 		if !endpoints {
 			return p, nil
 		}
@@ -169,7 +172,7 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 	if !server.GivenBesides(append(clients, "key-passphrase-file")...) && asClient(c, endpoints) {
 		return nil, nil
 	}
-	if server.GivenBesides(clients...) || server.GivenBesides(size) && !onlyEndpoints(c) {
+	if server.GivenBesides(clients...) || (server.GivenBesides(size) && !onlyEndpoints(c)) {
 		return server, nil
 	}
 	return nil, nil
@@ -199,7 +202,7 @@ func asClient(c *cli.Context, endpoints bool) bool {
 	if _, err := os.Stat(daemon.DefaultClusterSecretFile); err == nil {
 		return typed && !endpoints
 	}
-	return typed || !c.Bool("elsewhere") && session.SetVariables(credentials...) != nil
+	return typed || (!c.Bool("elsewhere") && session.SetVariables(credentials...) != nil)
 }
 
 // onlyEndpoints reports whether endpoints were typed, and no other way to members.

@@ -32,7 +32,8 @@ var discoveryFlags = []string{"discovery-dns", "discovery-srv", "discovery-srv-n
 // newDoctorSession returns a session for the endpoints. With onlyEndpoints it ignores
 // discoveryFlags, which may be meant as server flags.
 func newDoctorSession(c *cli.Context, onlyEndpoints bool) (*session.Session, error) {
-	g, explicit := cmdline.Globals(c), c.IsSet("command-timeout")
+	g := cmdline.Globals(c)
+	explicit := c.IsSet("command-timeout")
 	if err := cmdline.ApplyEnvironment(c); err != nil {
 		return nil, err
 	}
@@ -201,7 +202,8 @@ func otherEndpoints(s *session.Session, reports []doctor.Member, known map[strin
 	}
 	for _, m := range list.Members {
 		if !known[fmt.Sprintf("%x", m.ID)] && len(m.ClientURLs) > 0 && !slices.ContainsFunc(m.ClientURLs, queried) {
-			urls, listed = append(urls, m.ClientURLs[0]), append(listed, m)
+			urls = append(urls, m.ClientURLs[0])
+			listed = append(listed, m)
 		}
 	}
 	return urls, listed

@@ -40,7 +40,10 @@ func TestWithoutCandidates(t *testing.T) {
 func TestReplacesEtcd(t *testing.T) {
 	server := httptest.NewServer(nil)
 	defer server.Close()
-	empty, used, listens, silent := t.TempDir(), t.TempDir(), server.Listener.Addr().String(), "127.0.0.1:0"
+	empty := t.TempDir()
+	used := t.TempDir()
+	listens := server.Listener.Addr().String()
+	silent := "127.0.0.1:0"
 	if err := os.MkdirAll(filepath.Join(used, "member", "identity.json"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,8 @@ func etcdStatus(ctx context.Context, s *connections, endpoint string) (*conclave
 	}
 	o := doctor.Observation{Overview: &conclavepb.OverviewResponse{}, Now: time.Now()}
 	membership := &conclavepb.RaftMembership{}
-	reports, errs := make([]doctor.Member, len(list.Members)), make([]error, len(list.Members))
+	reports := make([]doctor.Member, len(list.Members))
+	errs := make([]error, len(list.Members))
 	var wg sync.WaitGroup
 	for i, m := range list.Members {
 		suffrage := "voter"
@@ -51,9 +52,11 @@ func etcdStatus(ctx context.Context, s *connections, endpoint string) (*conclave
 		case errs[i] == nil:
 			member.Raft.Membership = membership
 		case isDenied(errs[i]):
-			member.Error, o.Running = statusFailure(errs[i]), append(o.Running, member.GetId())
+			member.Error = statusFailure(errs[i])
+			o.Running = append(o.Running, member.GetId())
 		default:
-			member.Error, silent = statusFailure(errs[i]), append(silent, member.GetId())
+			member.Error = statusFailure(errs[i])
+			silent = append(silent, member.GetId())
 		}
 	}
 	o.Overview.Findings = doctor.Findings(ctx, reports)

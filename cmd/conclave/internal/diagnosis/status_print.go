@@ -154,7 +154,8 @@ func printDetails(w io.Writer, app *cli.App, details []*conclavepb.StatusDetail)
 
 // clusterDetails returns the lines for the fields of the status itself.
 func clusterDetails(s *conclavepb.ClusterStatus) []*conclavepb.StatusDetail {
-	cluster, leader := cmp.Or(s.GetClusterId(), doctor.Unknown), cmp.Or(s.GetLeader(), "none")
+	cluster := cmp.Or(s.GetClusterId(), doctor.Unknown)
+	leader := cmp.Or(s.GetLeader(), "none")
 	if s.GetClusterName() != "" {
 		cluster = s.GetClusterName() + " (" + cluster + ")"
 	}
@@ -182,7 +183,8 @@ func statusColor(state string) term.Color {
 
 // databaseText returns the part of the database that is in use, which counts against the quota.
 func databaseText(m *conclavepb.MemberStatus) string {
-	used, quota := m.GetDbSizeInUse(), m.GetDbQuota()
+	used := m.GetDbSizeInUse()
+	quota := m.GetDbQuota()
 	switch {
 	case used == 0:
 		return ""

@@ -109,7 +109,8 @@ func covers(status *conclavepb.ClusterStatus, endpoints []string) bool {
 	for _, m := range status.GetMembers() {
 		for _, u := range m.GetClientUrls() {
 			_, address, _ := strings.Cut(u, "://")
-			listed[u], listed[address] = true, true
+			listed[u] = true
+			listed[address] = true
 		}
 	}
 	return !slices.ContainsFunc(endpoints, func(e string) bool { return !listed[e] })

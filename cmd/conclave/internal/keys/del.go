@@ -39,7 +39,8 @@ func delOp(c *cli.Context) (clientv3.Op, error) {
 	if c.NArg() == 0 || c.NArg() > 2 {
 		return clientv3.Op{}, errors.New("del command needs one argument as key and an optional argument as range_end")
 	}
-	prefix, fromKey := c.Bool("prefix"), c.Bool("from-key")
+	prefix := c.Bool("prefix")
+	fromKey := c.Bool("from-key")
 	if prefix && fromKey {
 		return clientv3.Op{}, errPrefixAndFromKey
 	}

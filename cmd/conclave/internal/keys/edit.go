@@ -65,7 +65,8 @@ func runEdit(c *cli.Context) error {
 // askEditAgain fails after Ctrl-C or Ctrl-D.
 func askEditAgain(ctx context.Context, c *cli.Context) (bool, error) {
 	fmt.Fprint(c.App.ErrWriter, "Edit again? If not, the value is written as it is. [Y/n] ")
-	input, answers := session.Stdin(c), make(chan string, 1)
+	input := session.Stdin(c)
+	answers := make(chan string, 1)
 	go func() { // a read cannot be canceled, so after a signal this lasts until the process exits
 		defer close(answers)
 		if line, err := input.ReadLine(); err == nil {

@@ -29,7 +29,8 @@ func runExport(c *cli.Context) error {
 		return err
 	}
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		cluster, keys := &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}, revert.Prefix(prefix)
+		cluster := &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
+		keys := revert.Prefix(prefix)
 		rev, err := cluster.Revision(c.Context, keys)
 		if err != nil {
 			return err

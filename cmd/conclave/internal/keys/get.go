@@ -72,7 +72,8 @@ var notWithRaw = []string{"prefix", "from-key", "keys-only", "count-only", "deco
 
 // NewGetRequest reads the flags, and key [range_end].
 func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
-	prefix, fromKey := c.Bool("prefix"), c.Bool("from-key")
+	prefix := c.Bool("prefix")
+	fromKey := c.Bool("from-key")
 	var usage error
 	switch {
 	case len(args) == 0, len(args) > 2:

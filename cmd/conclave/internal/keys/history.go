@@ -89,7 +89,8 @@ func runHistory(c *cli.Context) (err error) {
 		return exit.Failf(exit.BadArgs, "--until is before --since")
 	}
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		j.Session, j.cluster = s, &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
+		j.Session = s
+		j.cluster = &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
 		b, err := findBackups(s, cl)
 		if b != nil {
 			err = j.runWithBackups(b)
@@ -120,7 +121,8 @@ func (j *historyJob) finish() error {
 
 // runWithBackups prints from the backups what the cluster has compacted or never had, and the rest from the cluster.
 func (j *historyJob) runWithBackups(b *backups) error {
-	after, upTo := revert.Beginning, segment.Target{Time: j.until}
+	after := revert.Beginning
+	upTo := segment.Target{Time: j.until}
 	if rev := j.CLI.Int64("rev"); rev > 0 {
 		after = segment.Target{Revision: max(rev-1, 1)} // revision 1 is the empty store
 	} else if !j.since.IsZero() {
@@ -282,7 +284,9 @@ func (j *historyJob) addEvent(at time.Time, e *mvccpb.Event) error {
 
 // printEvent prints one change. at is zero if its time is unknown.
 func (j *historyJob) printEvent(at time.Time, e *mvccpb.Event) error {
-	change, verb, values := revert.ChangeOf(e), "changed", !j.CLI.Bool("keys-only")
+	change := revert.ChangeOf(e)
+	verb := "changed"
+	values := !j.CLI.Bool("keys-only")
 	if change.After == nil {
 		verb = "deleted"
 	} else if e.Kv.Version == 1 {

@@ -79,8 +79,9 @@ func runImport(c *cli.Context) error {
 	}
 	j := &importJob{planJob: job, from: from, set: set, full: set.FullKeys(prefix)}
 	j.KeepOthers = !c.Bool("prune")
-	j.values = j.values || !c.IsSet("values") && !c.Bool("yes")
-	j.resume, j.Report = j.resumeLine, j.check
+	j.values = j.values || (!c.IsSet("values") && !c.Bool("yes"))
+	j.resume = j.resumeLine
+	j.Report = j.check
 	return j.run(c, j.preview)
 }
 
@@ -107,7 +108,8 @@ func (j *importJob) preview(ctx context.Context) (*revert.Plan, error) {
 
 // check lists a change, unless it is a reason to refuse the import.
 func (j *importJob) check(change revert.Change) error {
-	key, limit := string(change.Key), cmp.Or(j.MaxSendBytes, defaultRequestBytes)
+	key := string(change.Key)
+	limit := cmp.Or(j.MaxSendBytes, defaultRequestBytes)
 	switch {
 	case change.Skipped != "":
 	case change.Size() > limit: // the server would refuse only after the keys before it are written
@@ -123,9 +125,11 @@ func (j *importJob) check(change revert.Change) error {
 }
 
 func (j *importJob) fullKeysAdvice(doubled string) string {
-	flags, effect := j.sourceFlags(), "imports them, and deletes nothing"
+	flags := j.sourceFlags()
+	effect := "imports them, and deletes nothing"
 	if j.CLI.Bool("dry-run") {
-		flags, effect = append(flags, "--dry-run"), "previews their import"
+		flags = append(flags, "--dry-run")
+		effect = "previews their import"
 	}
 	return fmt.Sprintf("the prefix is added to each name in the source, so %q becomes %q\n"+
 		"If the names are full keys, this command %s:\n  %s",

@@ -18,14 +18,16 @@ const maxLeaseDetails = 100
 func leaseTable(ctx context.Context, cl *clientv3.Client, leases []clientv3.LeaseStatus) printing.Report {
 	t := term.NewTable(term.Column{Name: "id"}, term.Column{Name: "ttl", Right: true, OmitEmpty: true}, term.Column{Name: "expires", OmitEmpty: true})
 	for _, l := range leases {
-		ttl, expires := "", ""
+		ttl := ""
+		expires := ""
 		if len(leases) <= maxLeaseDetails {
 			r, err := cl.TimeToLive(ctx, l.ID)
 			if err == nil && r.TTL < 0 {
 				continue // it has expired since it was listed
 			}
 			if err == nil {
-				ttl, expires = fmt.Sprintf("%ds", r.GrantedTTL), "in "+printing.Span(time.Duration(r.TTL)*time.Second)
+				ttl = fmt.Sprintf("%ds", r.GrantedTTL)
+				expires = "in " + printing.Span(time.Duration(r.TTL)*time.Second)
 			}
 		}
 		t.Row(fmt.Sprintf("%016x", l.ID), ttl, expires)

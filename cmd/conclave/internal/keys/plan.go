@@ -71,7 +71,8 @@ func newPlanJob(c *cli.Context, key string, keys revert.Keys) (*planJob, error) 
 // run connects, and applies the plan that preview has described.
 func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Plan, error)) error {
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		j.Session, j.cluster = s, &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
+		j.Session = s
+		j.cluster = &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
 		plan, err := preview(c.Context)
 		if err != nil {
 			return err
@@ -154,9 +155,11 @@ func (j *planJob) describe(c revert.Change) printing.Report {
 	} else if c.After == nil {
 		verb = "delete"
 	}
-	fields, line := changeFields(verb, c, j.values), verb+" "+visibleLine(Readable(c.Key))
+	fields := changeFields(verb, c, j.values)
+	line := verb + " " + visibleLine(Readable(c.Key))
 	if c.Skipped != "" {
-		fields["skipped"], line = c.Skipped, fmt.Sprintf("skip   %s (%s)", Readable(c.Key), skipReasons[c.Skipped].text)
+		fields["skipped"] = c.Skipped
+		line = fmt.Sprintf("skip   %s (%s)", Readable(c.Key), skipReasons[c.Skipped].text)
 	}
 	withDiff := j.values && c.Skipped == ""
 	if !withDiff {
@@ -183,7 +186,9 @@ func (j *planJob) endList() error {
 	if j.listed > j.printed {
 		fmt.Fprintf(j.notes, "... and %d more; --limit 0 lists all\n", j.listed-j.printed)
 	}
-	j.listed, j.printed, j.held = 0, 0, nil
+	j.listed = 0
+	j.printed = 0
+	j.held = nil
 	return nil
 }
 

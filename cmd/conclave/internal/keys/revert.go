@@ -72,7 +72,8 @@ func runRevert(c *cli.Context) error {
 
 // noteSiblings makes the preview look for a key such as /shop-eu/a, which the prefix /shop includes.
 func (j *revertJob) noteSiblings() {
-	prefix, list := j.key, j.Report
+	prefix := j.key
+	list := j.Report
 	if prefix == "" || strings.ContainsAny(prefix[len(prefix)-1:], "/-_.:") {
 		return
 	}

@@ -17,7 +17,8 @@ import (
 func visibleDiff(before, after []string) []revert.Line {
 	lines := revert.Diff(foldFinalNewline(before, after), foldFinalNewline(after, before))
 	// A removed line is ambiguous if it was not merely moved, and an added one looks like it; and vice versa.
-	texts, looks := map[revert.Line]bool{}, map[revert.Line]bool{}
+	texts := map[revert.Line]bool{}
+	looks := map[revert.Line]bool{}
 	for _, line := range lines {
 		texts[line] = true
 		looks[revert.Line{Mark: line.Mark, Text: appearance(line.Text)}] = true

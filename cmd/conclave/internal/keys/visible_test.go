@@ -33,7 +33,8 @@ func TestVisibleDiff_quotesWhatLooksAlike(t *testing.T) {
 func TestVisibleDiff_finalNewlineOfCreatedOrDeletedKey(t *testing.T) {
 	for value, want := range map[string]string{"db1": `db1`, "db1\n": `"db1\n"`, "a\nb\n": `"b\n"`, "\n": `"\n"`} {
 		lines := strings.Split(value, "\n")
-		created, deleted := visibleDiff(nil, lines), visibleDiff(lines, nil)
+		created := visibleDiff(nil, lines)
+		deleted := visibleDiff(lines, nil)
 
 		last := len(created) - 1
 		if created[last].Text != want || deleted[last].Text != want {

@@ -156,6 +156,7 @@ func (w *watcher) runFor(ctx context.Context, command []string, h *etcdserverpb.
 		fmt.Sprintf("ETCD_WATCH_EVENT_TYPE=%q", ev.Type),
 		fmt.Sprintf("ETCD_WATCH_KEY=%q", ev.Kv.GetKey()),
 		fmt.Sprintf("ETCD_WATCH_VALUE=%q", ev.Kv.GetValue()))
-	cmd.Stdout, cmd.Stderr = cmdline.Stream(w.out), w.errOut
+	cmd.Stdout = cmdline.Stream(w.out)
+	cmd.Stderr = w.errOut
 	return cmd.Run()
 }

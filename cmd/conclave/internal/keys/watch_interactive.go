@@ -24,7 +24,8 @@ func (w *watcher) runInteractive(ctx context.Context, c *cli.Context, env watchE
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	in := session.Stdin(c)
-	lines, ended := make(chan string), make(chan error, 1)
+	lines := make(chan string)
+	ended := make(chan error, 1)
 	go func() { ended <- readLines(ctx, in, lines) }()
 	failed := make(chan error, 1)
 	for {

@@ -37,7 +37,7 @@ func TestCompareMembers(t *testing.T) {
 		for _, p := range missing {
 			more = append(more, p.Name)
 		}
-		if strings.Join(less, " ") != c.surplus || strings.Join(more, " ") != c.missing || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
+		if strings.Join(less, " ") != c.surplus || strings.Join(more, " ") != c.missing || (err == nil) != (c.err == "") || (err != nil && !strings.Contains(err.Error(), c.err)) {
 			t.Errorf("%s: surplus %q, missing %q, %v; want %q, %q, %q", c.desired, less, more, err, c.surplus, c.missing, c.err)
 		}
 	}

@@ -69,7 +69,8 @@ func runMemberEvict(c *cli.Context) error {
 		if err != nil {
 			return exit.With(exit.BadArgs, err)
 		}
-		request.Member, request.Name = m.GetID(), m.GetName()
+		request.Member = m.GetID()
+		request.Name = m.GetName()
 		if cl, err = connectToOthers(s, cl, m.GetID()); err != nil {
 			return err
 		}
@@ -134,7 +135,8 @@ func explainEviction(err error) error {
 // removed, as in a cluster of two. If m were cut off first, they could not commit its removal.
 func removalNeedsItsVote(members []*etcdpb.Member, m *etcdpb.Member, down []string) bool {
 	votes := func(o *etcdpb.Member) bool { return !o.GetIsLearner() && o.GetName() != "" }
-	voters, others := 0, 0
+	voters := 0
+	others := 0
 	for _, o := range members {
 		if !votes(o) {
 			continue
@@ -222,7 +224,9 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 		ctx, cancel := s.Timeout()
 		defer cancel()
 		request := proto.CloneOf(request)
-		request.Confirmed, request.Keep, request.RevokeOwn = true, keep, request.GetRevokeOwn() || own != ""
+		request.Confirmed = true
+		request.Keep = keep
+		request.RevokeOwn = request.GetRevokeOwn() || own != ""
 		return pb.NewPKIClient(cl.ActiveConnection()).Evict(ctx, request, client.WaitForReady)
 	}
 	keep := request.GetKeep()
@@ -245,7 +249,8 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 			return fmt.Errorf("the cluster has new CAs, but the revocation of your own certificate (serial %s) is not confirmed: %w; "+
 				"check it and its renewals with conclave cert list, and the member with conclave member list", own, cert.ExplainError(err))
 		}
-		last.Revoked, last.Ended = append(r.GetRevoked(), last.GetRevoked()...), r.GetEnded()
+		last.Revoked = append(r.GetRevoked(), last.GetRevoked()...)
+		last.Ended = r.GetEnded()
 		last.AlreadyEvicted = r.GetAlreadyEvicted()
 		r = last
 	}
@@ -260,9 +265,11 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 
 // evictedText reports a finished eviction, and the next steps.
 func evictedText(app *cli.App, name string, r *pb.EvictResponse) string {
-	result, next := "Evicted "+name+". The cluster has new CAs and no cluster secret.", "next: "
+	result := "Evicted " + name + ". The cluster has new CAs and no cluster secret."
+	next := "next: "
 	if r.GetAlreadyEvicted() {
-		result, next = "Already evicted: "+name+". The CAs and the cluster secret are unchanged.", "next: unless you have done so since the eviction, "
+		result = "Already evicted: " + name + ". The CAs and the cluster secret are unchanged."
+		next = "next: unless you have done so since the eviction, "
 	}
 	text := fmt.Sprintf("%s Certificates revoked: %d.\n", result, len(r.GetRevoked())+len(r.GetEnded()))
 	if r.GetOwn() != "" {

@@ -44,9 +44,12 @@ func serveStatus(t *testing.T, id uint64) (endpoint string) {
 }
 
 func TestMemberEvict_asksAnotherMember(t *testing.T) {
-	app, none := cli.NewApp(), flag.NewFlagSet("", flag.ContinueOnError)
+	app := cli.NewApp()
+	none := flag.NewFlagSet("", flag.ContinueOnError)
 	top := cli.NewContext(app, none, cli.NewContext(app, none, nil))
-	first, second, third := serveStatus(t, 1), serveStatus(t, 2), serveStatus(t, 3)
+	first := serveStatus(t, 1)
+	second := serveStatus(t, 2)
+	third := serveStatus(t, 3)
 	for name, c := range map[string]struct{ endpoints, want []string }{
 		"several": {[]string{first, second, third}, []string{first, second}},
 		"alone":   {[]string{third}, []string{third}}, // which then says what to do
@@ -73,7 +76,8 @@ func TestMemberEvict_asksAnotherMember(t *testing.T) {
 
 func TestEvict_removesFirstIfTheQuorumNeedsTheMember(t *testing.T) {
 	m := []*etcdpb.Member{{ID: 1, Name: "m1"}, {ID: 2, Name: "m2"}, {ID: 3, Name: "m3"}, {ID: 4, Name: "m4"}}
-	learner, unstarted := &etcdpb.Member{ID: 5, Name: "m5", IsLearner: true}, &etcdpb.Member{ID: 6}
+	learner := &etcdpb.Member{ID: 5, Name: "m5", IsLearner: true}
+	unstarted := &etcdpb.Member{ID: 6}
 	for name, c := range map[string]struct {
 		members []*etcdpb.Member // the first one is evicted
 		down    []string

@@ -99,7 +99,8 @@ func runMemberAdd(c *cli.Context) error {
 		}
 		return exit.With(exit.BadArgs, errors.New(text))
 	}
-	name, list := c.Args().First(), c.String("peer-urls")
+	name := c.Args().First()
+	list := c.String("peer-urls")
 	if list == "" {
 		return errNoPeerURLs
 	}

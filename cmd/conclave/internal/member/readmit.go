@@ -77,7 +77,7 @@ func resolveReadmit(ctx context.Context, cl *clientv3.Client, arg string) (targe
 		}
 	}
 	switch {
-	case uses[arg] > 0 || name == "" && len(arg) < minIDDigits:
+	case uses[arg] > 0 || (name == "" && len(arg) < minIDDigits):
 		return arg, arg
 	case name != "" && uses[name] == 1:
 		return name, name

@@ -89,14 +89,18 @@ func runRecover(c *cli.Context) error {
 // recoverConfig returns the part of the member's configuration that is needed to contact its peers.
 func recoverConfig(c *cli.Context) daemon.Config {
 	cfg := daemon.NewConfig()
-	cfg.DataDir, cfg.WalDir = c.String("data-dir"), c.String("wal-dir")
+	cfg.DataDir = c.String("data-dir")
+	cfg.WalDir = c.String("wal-dir")
 	cfg.ClusterSecretFile = c.String("cluster-secret-file")
-	cfg.PeerTLS.CertFile, cfg.PeerTLS.KeyFile = c.String("peer-cert-file"), c.String("peer-key-file")
+	cfg.PeerTLS.CertFile = c.String("peer-cert-file")
+	cfg.PeerTLS.KeyFile = c.String("peer-key-file")
 	cfg.KeyPassphraseFile = string(session.Passphrases(c))
 	cfg.PeerTLS.AutoTLS = c.Bool("peer-auto-tls")
 	cfg.PeerTLS.TrustedCAFile = c.String("peer-trusted-ca-file")
-	cfg.DiscoverySRV, cfg.DiscoverySRVServer = c.String("discovery-srv"), c.String("discovery-srv-server")
-	cfg.DiscoveryDNS, cfg.DiscoveryExec = c.String("discovery-dns"), c.String("discovery-exec")
+	cfg.DiscoverySRV = c.String("discovery-srv")
+	cfg.DiscoverySRVServer = c.String("discovery-srv-server")
+	cfg.DiscoveryDNS = c.String("discovery-dns")
+	cfg.DiscoveryExec = c.String("discovery-exec")
 	if cfg.DiscoveryDNS != "" || cfg.DiscoveryExec != "" { // only a founder needs --cluster-size
 		cfg.InitialClusterState = "existing"
 	}

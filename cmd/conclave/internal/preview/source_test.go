@@ -61,7 +61,8 @@ func (slowEtcd) RoleGet(_ context.Context, r *pb.AuthRoleGetRequest) (*pb.AuthRo
 
 // connect returns a session with a command timeout of five seconds.
 func connect(t *testing.T, users int, stderr *strings.Builder) (*session.Session, *clientv3.Client) {
-	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
+	listener := bufconn.Listen(1 << 16)
+	server := grpc.NewServer()
 	pb.RegisterAuthServer(server, slowEtcd{users: users})
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)

@@ -28,14 +28,17 @@ func (s *Session) Command(words ...string) string {
 // ConnectionFlags returns the global flags that select the session's cluster and user. Unless they are for
 // anyShell, they omit what the variables of this shell supply.
 func (s *Session) ConnectionFlags(anyShell bool) (words []string) {
-	flags, g := FlagSettings(s.CLI), cmdline.Globals(s.CLI)
+	flags := FlagSettings(s.CLI)
+	g := cmdline.Globals(s.CLI)
 	if s.Settings.Name != "" {
 		words = append(words, "--context", s.Settings.Name)
 	} else if defaultContext(s.CLI) != "" { // a pasted command must not fall back to it
-		flags, anyShell = s.Settings, true
+		flags = s.Settings
+		anyShell = true
 	}
 	if s.ownCert {
-		flags.Cert, flags.Key = s.TLS.Cert, s.TLS.Key
+		flags.Cert = s.TLS.Cert
+		flags.Key = s.TLS.Key
 	}
 	if flags.User != "" {
 		flags.User = s.Identity.User

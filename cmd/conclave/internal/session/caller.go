@@ -75,7 +75,8 @@ func SavedIdentity(saved contexts.Context) Identity {
 func (s *Session) identify() {
 	saved, _ := SelectedContext(s.CLI) // EffectiveSettings has read it
 	s.Identity = IdentityOf(s.CLI, saved)
-	own, variables := SavedIdentity(saved), SetVariables("cert", "key", "user", "auth-jwt-token")
+	own := SavedIdentity(saved)
+	variables := SetVariables("cert", "key", "user", "auth-jwt-token")
 	replaced := own.Source != "" && (own.User != s.Identity.User || own.User == "")
 	first := s.CLI.App.Metadata[sessionKey] == nil // some commands connect twice
 	if first && replaced && slices.Contains(variables, s.Identity.Source) {
@@ -85,7 +86,11 @@ func (s *Session) identify() {
 
 // UseCertificate replaces the session's client certificate, also in the commands that messages recommend.
 func (s *Session) UseCertificate(cert, key string) {
-	s.TLS.Cert, s.TLS.Key, s.Settings.Cert, s.Settings.Key, s.ownCert = cert, key, cert, key, true
+	s.TLS.Cert = cert
+	s.TLS.Key = key
+	s.Settings.Cert = cert
+	s.Settings.Key = key
+	s.ownCert = true
 	name, _ := s.Settings.Certificate()
 	if s.Auth == nil {
 		s.Identity = Identity{name, cert}

@@ -52,7 +52,8 @@ func SelectedContext(c *cli.Context) (contexts.Context, error) {
 	if c.App.Name != cmdline.Conclave {
 		return contexts.Context{}, nil
 	}
-	store, name := contexts.Default(), cmdline.Global(c, globals.Context)
+	store := contexts.Default()
+	name := cmdline.Global(c, globals.Context)
 	var err error
 	switch root := cmdline.Globals(c); {
 	case root.IsSet(globals.Context):
@@ -101,16 +102,22 @@ func EffectiveSettings(c *cli.Context) (contexts.Context, error) {
 		return s, redirected(variable, from, s)
 	}
 	if s.Endpoints == nil && !s.UsesDNS() {
-		s.Endpoints, s.DiscoverySRV, s.DiscoveryDNS = from.Endpoints, from.DiscoverySRV, from.DiscoveryDNS
-		s.DiscoverySRVName, s.DiscoverySRVServer = cmp.Or(s.DiscoverySRVName, from.DiscoverySRVName), cmp.Or(s.DiscoverySRVServer, from.DiscoverySRVServer)
+		s.Endpoints = from.Endpoints
+		s.DiscoverySRV = from.DiscoverySRV
+		s.DiscoveryDNS = from.DiscoveryDNS
+		s.DiscoverySRVName = cmp.Or(s.DiscoverySRVName, from.DiscoverySRVName)
+		s.DiscoverySRVServer = cmp.Or(s.DiscoverySRVServer, from.DiscoverySRVServer)
 	}
 	if s.Endpoints == nil && !s.UsesDNS() {
 		s.Endpoints = endpointsFlag(c)
 	}
 	if s.Cert == "" && s.Key == "" { // they belong together
-		s.Cert, s.Key = from.Cert, from.Key
+		s.Cert = from.Cert
+		s.Key = from.Key
 	}
-	s.Name, s.CACert, s.User = from.Name, cmp.Or(s.CACert, from.CACert), cmp.Or(s.User, from.User)
+	s.Name = from.Name
+	s.CACert = cmp.Or(s.CACert, from.CACert)
+	s.User = cmp.Or(s.User, from.User)
 	s.KeyPassphraseFile = cmp.Or(s.KeyPassphraseFile, from.KeyPassphraseFile)
 	return s, nil
 }
@@ -147,7 +154,8 @@ func UnusedContext(app *cli.App) string {
 	if !ok || s.Settings.Name != "" || app.Name != cmdline.Conclave || app.Metadata[explicitOnly] != nil {
 		return ""
 	}
-	name, variable := defaultContext(s.CLI), locationVariable(s.CLI)
+	name := defaultContext(s.CLI)
+	variable := locationVariable(s.CLI)
 	if name == "" || variable == "" {
 		return ""
 	}

@@ -28,7 +28,8 @@ const clientPort = "2379"
 // findEndpoints sets the endpoints from --discovery-srv or --discovery-dns, or else from --endpoints.
 // Discovered hosts are dialed through the same resolver, so that --discovery-srv-server also resolves them.
 func (s *Session) findEndpoints() error {
-	domain, server := s.Settings.DiscoverySRV, s.Settings.DiscoverySRVServer
+	domain := s.Settings.DiscoverySRV
+	server := s.Settings.DiscoverySRVServer
 	if domain != "" && s.Settings.DiscoveryDNS != "" {
 		return exit.Failf(exit.BadArgs, "--discovery-srv and --discovery-dns are both set, by flags or variables: use only one")
 	}
@@ -136,7 +137,8 @@ func PreferDNS(c *cli.Context, saved contexts.Context, known config.Discovery) c
 	}
 	for _, at := range candidates {
 		at.DiscoverySRVServer = cmp.Or(c.String("discovery-srv-server"), known.Server)
-		s.Settings, s.Endpoints = at, nil
+		s.Settings = at
+		s.Endpoints = nil
 		if !at.UsesDNS() || s.findEndpoints() != nil {
 			continue
 		}
@@ -144,7 +146,10 @@ func PreferDNS(c *cli.Context, saved contexts.Context, known config.Discovery) c
 		downgrades := first.Scheme == "https" &&
 			slices.ContainsFunc(s.Endpoints, func(u string) bool { return strings.HasPrefix(u, "http://") })
 		if !downgrades && saved.Overlaps(contexts.Context{Endpoints: s.Endpoints}) {
-			at.Name, at.CACert, at.Cert, at.Key = saved.Name, saved.CACert, saved.Cert, saved.Key
+			at.Name = saved.Name
+			at.CACert = saved.CACert
+			at.Cert = saved.Cert
+			at.Key = saved.Key
 			return at
 		}
 	}

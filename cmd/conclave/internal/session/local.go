@@ -35,7 +35,7 @@ func (s *Session) UseLocalMember() error {
 		return nil
 	}
 	cfg, ok := localSettings(s.CLI)
-	if !ok || cfg.ClientTLS.Given() && !cfg.AdoptCA {
+	if !ok || (cfg.ClientTLS.Given() && !cfg.AdoptCA) {
 		return nil
 	}
 	urls := host.LocalMember(cfg.DataDir)
@@ -76,7 +76,9 @@ func (s *Session) unconfigured() bool {
 }
 
 func (s *Session) actAsRoot(urls []string, secure *tls.Config) {
-	s.Endpoints, s.Settings.Endpoints, s.LocalTLS = urls, urls, secure
+	s.Endpoints = urls
+	s.Settings.Endpoints = urls
+	s.LocalTLS = secure
 	s.Identity = Identity{"root", "the member on this host"}
 }
 

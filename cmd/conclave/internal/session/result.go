@@ -66,5 +66,5 @@ func Notes(c *cli.Context) io.Writer {
 // Tabular reports whether one of etcdctl's lists is to be printed as conclave's own table: on a
 // terminal, or with --write-out table, which etcdctl rejects for it.
 func (s *Session) Tabular() bool {
-	return s.OnScreen() || s.CLI.App.Name == cmdline.Conclave && s.CLI.String("write-out") == "table"
+	return s.OnScreen() || (s.CLI.App.Name == cmdline.Conclave && s.CLI.String("write-out") == "table")
 }

@@ -97,7 +97,8 @@ const clusterPage = 256
 func scanCluster(s *session.Session, cl *clientv3.Client) revert.Scan {
 	unread := revert.Prefix(s.CLI.String("prefix"))
 	var page []*mvccpb.KeyValue
-	rev, more := int64(0), true
+	rev := int64(0)
+	more := true
 	return func() (*mvccpb.KeyValue, error) {
 		if len(page) == 0 && more {
 			ctx, cancel := s.Timeout()
@@ -133,7 +134,7 @@ type difference struct {
 // compareKeys compares the next keys of both sides: their order, and whether they differ.
 func compareKeys(a, b *mvccpb.KeyValue) (d difference, differs bool) {
 	switch {
-	case b == nil || a != nil && bytes.Compare(a.Key, b.Key) < 0:
+	case b == nil || (a != nil && bytes.Compare(a.Key, b.Key) < 0):
 		return difference{"removed", a.Key, a, nil}, true
 	case a == nil || bytes.Compare(a.Key, b.Key) > 0:
 		return difference{"added", b.Key, nil, b}, true

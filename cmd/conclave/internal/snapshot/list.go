@@ -84,7 +84,8 @@ func runSnapshotList(c *cli.Context) error {
 	newest := map[backup.Name]bool{}
 	for _, b := range from.tree.Branches {
 		if n := len(b.Snapshots); n > 0 {
-			windows, newest[b.Snapshots[n-1].Name] = append(windows, continuousWindows(b)...), true
+			windows = append(windows, continuousWindows(b)...)
+			newest[b.Snapshots[n-1].Name] = true
 		}
 	}
 	out := make([]printing.Backup, 0, len(list))

@@ -115,7 +115,8 @@ func runSnapshotRestore(c *cli.Context) error {
 
 // restoreTarget returns the data directory to create. A dry run needs none.
 func restoreTarget(c *cli.Context) (string, error) {
-	dataDir, name := c.String("data-dir"), c.String("name")
+	dataDir := c.String("data-dir")
+	name := c.String("name")
 	switch {
 	case dataDir != "" || c.Bool("dry-run"):
 		return dataDir, nil
@@ -168,7 +169,8 @@ func printInvalidated(w io.Writer, list []*conclavepb.Issued) {
 	slices.Sort(names)
 	more := ""
 	if n := len(names) - maxNamed; n > 0 {
-		names, more = names[:maxNamed], fmt.Sprintf(" and %d more", n)
+		names = names[:maxNamed]
+		more = fmt.Sprintf(" and %d more", n)
 	}
 	fmt.Fprintf(w, "The new cluster creates its own CAs, and has no login rules. Issue new certificates (conclave cert issue) for these holders, or restore with --keep-cas: %s%s\n", strings.Join(names, ", "), more)
 }

@@ -27,7 +27,8 @@ func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), 
 			return nil, exit.Failf(exit.BadArgs, "--%s requires --keep-cas: without it the cluster gets new CAs and rejects all existing certificates", flag)
 		}
 	}
-	cfg.CRLFile, cfg.RevocationsFrom = c.String("crl-file"), c.String("revocations-from")
+	cfg.CRLFile = c.String("crl-file")
+	cfg.RevocationsFrom = c.String("revocations-from")
 	if cfg.RevocationsFrom == "" {
 		return func() {}, nil
 	}
@@ -43,7 +44,8 @@ func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), 
 
 // printKeptCAs says which credentials a restore with --keep-cas makes valid again.
 func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs) {
-	out, warn := session.Notes(c), c.App.ErrWriter
+	out := session.Notes(c)
+	warn := c.App.ErrWriter
 	switch {
 	case cfg.NewCAs:
 		return

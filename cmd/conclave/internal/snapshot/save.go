@@ -28,7 +28,8 @@ func runSnapshotSave(c *cli.Context) error {
 }
 
 func saveSnapshot(s *session.Session, path string) error {
-	out, errOut := s.CLI.App.Writer, s.CLI.App.ErrWriter
+	out := s.CLI.App.Writer
+	errOut := s.CLI.App.ErrWriter
 	file, err := openSnapshotFile(path, out, errOut)
 	if err != nil {
 		return err

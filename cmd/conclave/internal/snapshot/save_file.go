@@ -34,7 +34,7 @@ func openSnapshotFile(path string, stdout, errOut io.Writer) (*snapshotFile, err
 	switch {
 	case path == "": // a variable that is not set
 		return nil, errors.New("the file name is empty: specify a file, or - for standard output")
-	case path == "-" || err == nil && isFile(stdout, info):
+	case path == "-" || (err == nil && isFile(stdout, info)):
 		return &snapshotFile{Writer: stdout}, nil
 	case err == nil && info.IsDir():
 		return nil, fmt.Errorf("%s is a directory: specify a file", path)

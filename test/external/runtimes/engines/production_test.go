@@ -32,7 +32,8 @@ func TestSystemd_productionGuide(t *testing.T) {
 	for _, name := range []string{"m1", "m2", "m3"} {
 		p.members = append(p.members, installPackage(t, name))
 	}
-	first, last := p.members[0], p.members[2]
+	first := p.members[0]
+	last := p.members[2]
 	bucket := p.createBucket()
 	p.publishRecords()
 	p.formCluster()

@@ -27,7 +27,8 @@ func awaitBootWithoutQuorum(t *testing.T, h *hosts.Host, unit string) {
 
 // Two hosts form a cluster from a static list. One of them then boots alone, and its member is ready only once the other is back.
 func TestSystemd_bootWithoutQuorum(t *testing.T) {
-	first, second := installPackage(t, "m1"), installPackage(t, "m2")
+	first := installPackage(t, "m1")
+	second := installPackage(t, "m2")
 	first.Run(documented(t, "docs/production.md", "cluster-secret new") + "cp -p /etc/conclave/cluster.secret /share")
 	second.Run("mv /share/cluster.secret /etc/conclave")
 	for _, h := range []*hosts.Host{first, second} {

@@ -71,7 +71,8 @@ func (h *Host) Boot() {
 	pidFile := filepath.Join(h.dir, "pid")
 	argv := runc("create", "--bundle", h.dir, "--pid-file", pidFile, h.id())
 	create := exec.Command(argv[0], argv[1:]...)
-	create.Stdout, create.Stderr = console, console
+	create.Stdout = console
+	create.Stderr = console
 	if err := create.Run(); err != nil {
 		h.t.Fatal(refused(err))
 	}

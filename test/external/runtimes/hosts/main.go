@@ -76,7 +76,8 @@ func supervise(downloads []func() error) (err error) {
 	argv := slices.Concat([]string{"--pdeathsig=KILL"}, unshare, os.Args)
 	tests := exec.CommandContext(ctx, "setpriv", argv...)
 	tests.Env = append(os.Environ(), workVariable+"="+dir)
-	tests.Stdout, tests.Stderr = os.Stdout, os.Stderr
+	tests.Stdout = os.Stdout
+	tests.Stderr = os.Stderr
 	return tests.Run()
 }
 

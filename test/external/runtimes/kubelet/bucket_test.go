@@ -61,7 +61,8 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	key, q := strings.TrimPrefix(r.URL.Path, "/backups/"), r.URL.Query()
+	key := strings.TrimPrefix(r.URL.Path, "/backups/")
+	q := r.URL.Query()
 	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body))) //nolint:gosec // see above
 	w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 	switch {

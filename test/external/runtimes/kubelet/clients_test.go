@@ -81,7 +81,8 @@ func (r *release) writeDuring(clients []*clientv3.Client, action func()) (longes
 	var until time.Time
 	for _, w := range writes {
 		if waited := w.Ended.Sub(previous[w.Writer]); waited > longest {
-			longest, until = waited, w.Ended
+			longest = waited
+			until = w.Ended
 		}
 		previous[w.Writer] = w.Ended
 	}
