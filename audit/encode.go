@@ -27,6 +27,7 @@ func appendRecord(b []byte, r *Record) []byte {
 	if r.JSON {
 		b = append(b, `,"via":"json"`...)
 	}
+
 	b = appendText(b, "rpc", r.Method)
 	b = appendRange(b, r.Key, r.End)
 	b = appendOps(b, r)
@@ -36,6 +37,7 @@ func appendRecord(b []byte, r *Record) []byte {
 	if r.Revision != 0 {
 		b = appendInt(b, "revision", r.Revision)
 	}
+
 	b = appendText(b, "decision", string(r.Decision))
 	b = appendText(b, "code", r.Code)
 	if r.Error != "" {
@@ -76,6 +78,7 @@ func appendOps(b []byte, r *Record) []byte {
 		}
 		b = append(b, ']')
 	}
+
 	if r.Left > 0 {
 		b = appendInt(b, "more_ops", int64(r.Left))
 	}

@@ -23,6 +23,7 @@ func TestRecord_asLine(t *testing.T) {
 	r.AuthOff = true
 	r.Error = "bad\nthing"
 	r.Facts = []Fact{{"lease", int64(5)}, {"urls", []string{"http://a", "http://b"}}, {"n", 3}, {"ok", true}}
+
 	line := string(c.record(nil, r))
 	want := `{"seq":1,"time":"1970-01-01T00:00:01.000000Z","member":"abc","user":"alice","proof":"token","auth":"off",` +
 		`"certificate_cn":"al\"ice","certificate_uri":"conclave://d/user/alice","certificate_serial":"ff","remote":"10.0.0.1:7","via":"json",` +
@@ -36,7 +37,7 @@ func TestRecord_asLine(t *testing.T) {
 	}
 }
 
-// However much a request names, its record is bounded, and says what it leaves out.
+// The record of a large request is truncated, and reports how much was omitted.
 func TestRecord_bounded(t *testing.T) {
 	long := strings.Repeat("k", 10*maxKey)
 	r := put(long)
@@ -46,12 +47,14 @@ func TestRecord_bounded(t *testing.T) {
 	for range 3 * MaxOps {
 		r.Ops = append(r.Ops, Op{Kind: "put", In: "then", Key: []byte(long), End: []byte(long)})
 	}
+
 	r.clip()
 	c := chain{member: "abc"}
 	line := c.record(nil, r)
 	if len(line) >= lookBack || len(line) >= maxLine {
 		t.Errorf("the line has %d bytes", len(line))
 	}
+
 	var got struct {
 		Key      []byte     `json:"key"`
 		KeyBytes int        `json:"key_bytes"`
@@ -81,7 +84,7 @@ func TestParseLevel_words(t *testing.T) {
 	}
 }
 
-// A clock far from now does no harm to the form.
+// An extreme timestamp does not break the record format.
 func TestRecord_strangeTime(t *testing.T) {
 	c := chain{member: "abc"}
 	r := put("k")

@@ -56,12 +56,14 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 	if l == nil || l.files == nil {
 		return Found{}, ErrNoFile
 	}
+
 	select {
 	case l.searching <- struct{}{}:
 		defer func() { <-l.searching }()
 	case <-ctx.Done():
 		return Found{}, ctx.Err()
 	}
+
 	if q.Limit <= 0 || q.Limit > MaxFound {
 		q.Limit = MaxFound
 	}
@@ -69,6 +71,7 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 	if err := s.read(l.output); err != nil {
 		return Found{}, err
 	}
+
 	// The old files are listed after the present one was read. If that is rotated meanwhile, it
 	// is read twice, but each of its records is returned once.
 	old, err := l.files.Old()
@@ -80,6 +83,7 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 			err = nil // removed, or compressed just now
 		}
 	}
+
 	if !s.more {
 		s.last = 0
 	}
@@ -132,6 +136,7 @@ func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, at int64) {
 	if from >= size {
 		return r, size
 	}
+
 	skip := max(0, from-1) // a line that begins at from has its newline before it
 	b := bufio.NewReader(io.NewSectionReader(f, skip, min(size-skip, 2*lookBack)))
 	at = skip
@@ -142,6 +147,7 @@ func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, at int64) {
 		}
 		at += int64(len(cut))
 	}
+
 	for { // a crash leaves lines that are cut
 		line, err := b.ReadBytes('\n')
 		if err != nil {
@@ -162,18 +168,21 @@ func (s *search) back(f io.ReaderAt, end int64) error {
 		if err := s.ctx.Err(); err != nil {
 			return err
 		}
+
 		n := min(end, searchBlock)
 		if s.left -= n; s.left < 0 || len(rest) > lookBack {
 			s.over = true
 			s.more = true
 			return nil
 		}
+
 		end -= n
 		block := make([]byte, n, n+int64(len(rest)))
 		if _, err := f.ReadAt(block, end); err != nil {
 			return err
 		}
 		rest = append(block, rest...)
+
 		for !s.over {
 			i := bytes.LastIndexByte(rest, '\n')
 			if i < 0 {
@@ -183,6 +192,7 @@ func (s *search) back(f io.ReaderAt, end int64) error {
 			rest = rest[:i]
 		}
 	}
+
 	if !s.over {
 		s.addIfMatching(rest)
 	}
@@ -218,10 +228,12 @@ func (s *search) addIfMatching(line []byte) {
 		s.over = true
 		return
 	}
+
 	s.last = r.Seq
 	if !s.matches(&r) {
 		return
 	}
+
 	s.found = append(s.found, strings.ToValidUTF8(string(line), "\ufffd"))
 	if len(s.found) == s.Limit {
 		s.over = true

@@ -40,7 +40,8 @@ func keysOf(t *testing.T, f Found) (keys []string) {
 func TestFind_newestFirst(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "searches a large log sequentially")
 	t.Parallel()
-	const n = 10_000 // some MiB, in files of one
+
+	const n = 10_000 // several MiB, rotated at 1 MiB
 	l := open(t, options(filepath.Join(t.TempDir(), "audit.log"), &memory{}))
 	defer closeLog(t, l)
 	for i := range n {
@@ -50,6 +51,7 @@ func TestFind_newestFirst(t *testing.T) {
 		}
 	}
 	testkit.Until(t, "written", func() bool { return l.Stats().Written == n+1 })
+
 	for name, c := range map[string]struct {
 		q    Query
 		want []int
@@ -68,6 +70,7 @@ func TestFind_newestFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(name, err)
 		}
+
 		var want []string
 		for _, i := range c.want {
 			want = append(want, fmt.Sprintf("k/%06d", i))
@@ -76,6 +79,7 @@ func TestFind_newestFirst(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, got, want)
 		}
 	}
+
 	seen := 0
 	q := Query{Method: "Put"}
 	for pages := 0; pages == 0 || q.Before > 0; pages++ {
@@ -103,7 +107,7 @@ func TestFind_noFile(t *testing.T) {
 	}
 }
 
-// A line that a crash has cut hides none of those behind it.
+// A line truncated by a crash does not hide the following records.
 func TestFind_behindCutLine(t *testing.T) {
 	text := "{\"seq\":4}\n{\"seq\":5,\"ti\n{\"seq\":5}\n"
 	if r, at := firstFrom(strings.NewReader(text), 3, int64(len(text))); r.Seq != 5 || text[at:] != "{\"seq\":5}\n" {

@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
-// memory is a cluster that remembers anchors.
+// memory stores anchors in memory, in place of a cluster.
 type memory struct {
 	mu    sync.Mutex
 	heads []Head
@@ -73,7 +73,7 @@ func put(key string) *Record {
 	}
 }
 
-// written is a log of records of these keys, between a start and a stop, and its
+// written writes a log with a start event, one record per key and a stop event. It returns the path and the
 // lines.
 func written(t testing.TB, m *memory, keys ...string) (name string, lines []string) {
 	t.Helper()

@@ -87,6 +87,7 @@ func Open(o Options) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--audit-log %q: %w", o.Output, err)
 	}
+
 	l := &Log{
 		level: o.Level, failClosed: o.FailClosed, queue: newQueue(), sink: &timeoutSink{sink: s, timeout: stallTimeout}, log: o.Log,
 		chain: chain{Head: found.Head, member: fmt.Sprintf("%x", o.Member)}, stop: make(chan struct{}),
@@ -95,6 +96,7 @@ func Open(o Options) (*Log, error) {
 	if f, ok := s.(*fileSink); ok {
 		l.files = f.File
 	}
+
 	if o.Anchored.Seq > found.Seq {
 		l.chain.Head = o.Anchored
 		if found.named {
@@ -106,6 +108,7 @@ func Open(o Options) (*Log, error) {
 		l.line = append(l.line, '\n')
 		o.Log.Warn().Msg("the last line of the audit log is incomplete, probably after a crash; continuing on a new line")
 	}
+
 	facts := []Fact{{"version", o.Version}, {"level", o.Level.String()}, {"fail_closed", o.FailClosed}}
 	beginsLate := o.Restarted && l.chain.Seq == 0
 	if beginsLate || o.Interrupted {
@@ -244,11 +247,13 @@ func (l *Log) last(records uint64) {
 func (l *Log) drain() {
 	var dropped uint64
 	l.records, dropped = l.queue.drain(l.records)
+
 	n := uint64(0)
 	if dropped > 0 {
 		l.line = l.chain.event(l.line, time.Now(), eventDropped, Fact{"records", int64(dropped)})
 		n++
 	}
+
 	for i := range l.records {
 		l.line = l.chain.record(l.line, &l.records[i])
 		n++
@@ -260,6 +265,7 @@ func (l *Log) drain() {
 			n = 0
 		}
 	}
+
 	if l.persist(n) {
 		l.queue.settle()
 	}
@@ -286,6 +292,7 @@ func (l *Log) flush(records uint64) error {
 	if len(l.line) == 0 {
 		return nil
 	}
+
 	n, err := l.sink.Write(l.line)
 	l.line = append(l.line[:0], l.line[n:]...)
 	if err != nil {
@@ -299,11 +306,13 @@ func (l *Log) flush(records uint64) error {
 			return err
 		}
 	}
+
 	if l.failed {
 		l.failed = false
 		l.queue.fail(false)
 		l.log.Info().Msg("the audit log is writable again")
 	}
+
 	l.written.Add(records)
 	head := l.chain.Head
 	l.head.Store(&head)

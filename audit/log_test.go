@@ -14,12 +14,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// held is an output that takes nothing while it is held, or fails.
+// faultySink is an output whose writes can block or fail.
 type held struct {
 	mu     sync.Mutex
-	gate   chan struct{} // closed: it goes on
+	gate   chan struct{} // writes block until it is closed
 	broken bool
-	half   bool // it writes half of what it is given, and fails
+	half   bool // the next write is partial, and fails
 	text   []byte
 }
 
@@ -32,6 +32,7 @@ func (h *held) Write(p []byte) (int, error) {
 	if gate != nil {
 		<-gate
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
@@ -61,7 +62,7 @@ func (h *held) Rotated() bool { return false }
 func (h *held) Sync() error   { return nil }
 func (h *held) Close() error  { return nil }
 
-// on makes a log on an output of the test's own, with room for some records.
+// newTestLog creates a log with a fake output and custom queue limits.
 func on(t *testing.T, h *held, failClosed bool, bound func(*queue)) *Log {
 	t.Helper()
 	l := &Log{level: All, failClosed: failClosed, queue: newQueue(), sink: h, chain: chain{member: "abc"}, stop: make(chan struct{})}
@@ -72,13 +73,15 @@ func on(t *testing.T, h *held, failClosed bool, bound func(*queue)) *Log {
 	return l
 }
 
-// Records without room are counted, in the log too, and no request waits.
+// If the queue is full, records are dropped without blocking requests. The stats and the log report their
+// number.
 func TestLog_dropsAndSaysSo(t *testing.T) {
 	gate := make(chan struct{})
 	h := &held{gate: gate}
 	l := on(t, h, false, func(q *queue) { q.records = 4 })
 	l.Add(put("a"))
 	testkit.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
+
 	for range 10 {
 		if err := ask(l, "b"); err != nil {
 			t.Fatal(err)
@@ -87,6 +90,7 @@ func TestLog_dropsAndSaysSo(t *testing.T) {
 	if s := l.Stats(); s.Dropped != 6 || s.Waiting != 4 {
 		t.Errorf("%+v", s)
 	}
+
 	h.set(nil, false)
 	close(gate)
 	closeLog(t, l)
@@ -98,7 +102,7 @@ func TestLog_dropsAndSaysSo(t *testing.T) {
 	}
 }
 
-// ask is a request that is recorded if it is let in.
+// sendRequest simulates a request, which is recorded if it is admitted.
 func ask(l *Log, key string) error {
 	r := put(key)
 	err := l.Admit(context.Background(), r)
@@ -108,8 +112,7 @@ func ask(l *Log, key string) error {
 	return err
 }
 
-// With fail-closed no request is let in whose record would have no place, and each
-// that was let in has its record.
+// With fail-closed, requests are rejected while the queue is full, and every admitted request is recorded.
 func TestLog_failsClosed(t *testing.T) {
 	t.Parallel()
 	for name, bound := range map[string]func(q *queue){
@@ -118,6 +121,7 @@ func TestLog_failsClosed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			gate := make(chan struct{})
 			h := &held{gate: gate}
 			l := on(t, h, true, bound)
@@ -125,7 +129,8 @@ func TestLog_failsClosed(t *testing.T) {
 				t.Fatal(err)
 			}
 			testkit.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
-			var under []*Record // way, without a record yet
+
+			var under []*Record // admitted, but not recorded yet
 			for range 4 {
 				r := put("b")
 				if err := errors.Join(l.Admit(t.Context(), r), l.Admit(t.Context(), r)); err != nil {
@@ -133,18 +138,22 @@ func TestLog_failsClosed(t *testing.T) {
 				}
 				under = append(under, r)
 			}
+
 			if err := ask(l, "c"); !errors.Is(err, ErrUnavailable) {
 				t.Errorf("let in one more than there is room: %v", err)
 			}
+
 			ended, cancel := context.WithCancel(t.Context())
 			cancel()
 			if err := l.Admit(ended, put("c")); !errors.Is(err, context.Canceled) {
 				t.Errorf("a request that has ended: %v", err)
 			}
+
 			for _, r := range under {
 				r.User = "somebody with a longer name"
 				l.Add(r)
 			}
+
 			h.set(nil, false)
 			close(gate)
 			testkit.Until(t, "room", func() bool { return ask(l, "d") == nil })
@@ -152,6 +161,7 @@ func TestLog_failsClosed(t *testing.T) {
 			if n := strings.Count(h.string(), `"rpc"`); n != 6 || l.Stats().Dropped != 0 {
 				t.Errorf("%d records, %+v", n, l.Stats())
 			}
+
 			if err := ask(l, "e"); !errors.Is(err, ErrUnavailable) {
 				t.Errorf("let in after the end: %v", err)
 			}
@@ -159,12 +169,11 @@ func TestLog_failsClosed(t *testing.T) {
 	}
 }
 
-// While nothing can be written requests are refused at once; what was written in
-// part is completed, and nothing is lost.
+// While writes fail, requests are rejected at once. A partial write is completed later, and no record is lost.
 func TestLog_brokenOutput(t *testing.T) {
 	t.Parallel()
 	h := &held{half: true}
-	l := on(t, h, true, func(*queue) {}) // it is not for want of room
+	l := on(t, h, true, func(*queue) {}) // the queue is not the limit
 	if err := ask(l, "a"); err != nil {
 		t.Fatal(err)
 	}
@@ -193,8 +202,7 @@ func TestLog_anchors(t *testing.T) {
 	}
 }
 
-// Without a cluster that takes it, an anchor is tried again, and the end waits no
-// longer than it is given.
+// A failed anchor is retried, and Close respects its deadline.
 func TestLog_anchorFails(t *testing.T) {
 	o := options(filepath.Join(t.TempDir(), "audit.log"), &memory{})
 	var mu sync.Mutex
@@ -214,7 +222,7 @@ func TestLog_anchorFails(t *testing.T) {
 	}
 }
 
-// order notes what is done to an output, and to the cluster.
+// order records the sequence of calls to the output and the cluster.
 type order struct {
 	held
 	did []string
@@ -227,7 +235,7 @@ func (o *order) note(what string) {
 }
 func (o *order) Sync() error { o.note("sync"); return nil }
 
-// The log syncs records before it anchors them: a crash must not look like a cut.
+// The log syncs records before it anchors them: a crash must not look like truncation.
 func TestLog_syncsBeforeAnchors(t *testing.T) {
 	out := &order{}
 	l := &Log{level: All, queue: newQueue(), sink: out, chain: chain{member: "abc"}, stop: make(chan struct{})}

@@ -58,6 +58,7 @@ func (q *queue) full(weight int64) bool {
 func (q *queue) add(r *Record) {
 	r.clip()
 	weight := r.weight()
+
 	q.mu.Lock()
 	q.offered++
 	kept := r.reserved > 0
@@ -65,16 +66,19 @@ func (q *queue) add(r *Record) {
 		q.reserved--
 		q.kept -= r.reserved
 	}
+
 	if q.closed || (!kept && q.full(weight)) {
 		q.dropped++
 		q.lost++
 		q.mu.Unlock()
 		return
 	}
+
 	q.list = append(q.list, *r)
 	q.bytes += weight
 	first := len(q.list) == 1
 	q.mu.Unlock()
+
 	if first {
 		wait.Signal(q.ready)
 	}
@@ -84,6 +88,7 @@ func (q *queue) add(r *Record) {
 func (q *queue) reservePlace(ctx context.Context, r *Record) error {
 	r.clip()
 	weight := r.weight()
+
 	var timeout <-chan time.Time
 	for {
 		room, err := q.tryReserve(weight)
@@ -93,6 +98,7 @@ func (q *queue) reservePlace(ctx context.Context, r *Record) error {
 			}
 			return err
 		}
+
 		if timeout == nil {
 			timeout = time.After(stallTimeout)
 		}

@@ -118,6 +118,7 @@ func (r *Record) clip() {
 	r.User = brief(r.User)
 	r.Method = brief(r.Method)
 	r.Error = brief(r.Error)
+
 	for i, f := range r.Facts {
 		switch v := f.Value.(type) {
 		case string:
@@ -132,6 +133,7 @@ func (r *Record) clip() {
 			r.Facts[i].Value = list
 		}
 	}
+
 	r.Key, r.End = r.cut("key_bytes", r.Key), r.cut("range_end_bytes", r.End)
 	if len(r.Ops) > MaxOps {
 		r.Left += len(r.Ops) - MaxOps

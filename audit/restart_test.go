@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// A restart goes on where the file ends, and over a line that a crash has cut.
+// After a restart, the chain continues from the last complete record, even if a crash truncated the last line.
 func TestLog_goesOn(t *testing.T) {
 	var m memory
 	name, _ := written(t, &m, "a")
@@ -27,11 +27,13 @@ func TestLog_goesOn(t *testing.T) {
 	if err := os.WriteFile(name, append(raw, `{"seq":4,"ti`...), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 2 {
 		l := open(t, options(name, &m))
 		l.Add(put("b"))
 		closeLog(t, l)
 	}
+
 	text, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
@@ -45,8 +47,7 @@ func TestLog_goesOn(t *testing.T) {
 	}
 }
 
-// A log that lost its end goes on behind what the cluster remembers, so that it
-// still shows.
+// A truncated log continues after the cluster's newest anchor, so the gap stays detectable.
 func TestLog_cutBetweenStarts(t *testing.T) {
 	var m memory
 	name, lines := written(t, &m, "a", "b", "c")
@@ -71,6 +72,7 @@ func TestOpen_refusesOtherFiles(t *testing.T) {
 			t.Errorf("opened a file with %q: %v", content, err)
 		}
 	}
+
 	other := filepath.Join(t.TempDir(), "audit.log")
 	l := open(t, options(other, &memory{}))
 	defer closeLog(t, l)
@@ -82,12 +84,13 @@ func TestOpen_refusesOtherFiles(t *testing.T) {
 	}
 }
 
-// A pipe or a device has no end at which the last record could be.
+// The last record cannot be read back from a pipe or a device.
 func TestOpen_refusesPipesAndDevices(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, want := range map[string]error{pipe: errNotFile, os.DevNull: nil} {
 		done := make(chan error, 1)
 		go func() {
@@ -97,6 +100,7 @@ func TestOpen_refusesPipesAndDevices(t *testing.T) {
 			}
 			done <- err
 		}()
+
 		select {
 		case err := <-done:
 			if !errors.Is(err, want) {
@@ -108,14 +112,15 @@ func TestOpen_refusesPipesAndDevices(t *testing.T) {
 	}
 }
 
-// The chain goes on across files, each is anchored when it is finished, and a start
-// finds the end of the chain in the newest file that has one.
+// The chain continues across files, and each file is anchored when it is rotated. A restart finds the last
+// record in the newest file that is not empty.
 func TestLog_rotates(t *testing.T) {
 	var m memory
 	name := filepath.Join(t.TempDir(), "audit.log")
 	o := options(name, &m)
 	o.Rotation.Compress = true
 	l := open(t, o)
+
 	key := strings.Repeat("k", 200)
 	for range 4000 { // some 600 bytes each
 		l.Add(put(key))
@@ -125,6 +130,7 @@ func TestLog_rotates(t *testing.T) {
 		return err == nil && len(old) >= 2 && m.newest().Seq > 0
 	})
 	closeLog(t, l)
+
 	if err := os.Truncate(name, 0); err != nil { // a crash right after a rotation
 		t.Fatal(err)
 	}
@@ -136,6 +142,7 @@ func TestLog_rotates(t *testing.T) {
 	if !strings.HasSuffix(old[0], ".gz") {
 		t.Errorf("not compressed: %v", old)
 	}
+
 	raw, err := readEnd(old[len(old)-1])
 	if err != nil {
 		t.Fatal(err)
@@ -147,6 +154,7 @@ func TestLog_rotates(t *testing.T) {
 	m.heads = slices.DeleteFunc(m.heads, func(h Head) bool { return h.Seq > finished.Seq })
 	o.Anchored = m.newest()
 	closeLog(t, open(t, o))
+
 	v := &Verifier{Anchors: m.of}
 	for _, f := range append(old, name) {
 		r, err := OpenRecords(f)
@@ -162,7 +170,7 @@ func TestLog_rotates(t *testing.T) {
 	}
 }
 
-// The rest of a line that was cut belongs to its file, however full that is.
+// A truncated line is terminated in its own file, even if that file is due for rotation.
 func TestLog_cutInAFullFile(t *testing.T) {
 	var m memory
 	name := filepath.Join(t.TempDir(), "audit.log")
@@ -173,6 +181,7 @@ func TestLog_cutInAFullFile(t *testing.T) {
 		l.Add(put(strings.Repeat("k", 200)))
 	}
 	closeLog(t, l)
+
 	raw, err := os.ReadFile(name)
 	if err != nil || len(raw) < 1<<20 {
 		t.Fatal(len(raw), err)
@@ -180,11 +189,13 @@ func TestLog_cutInAFullFile(t *testing.T) {
 	if err := os.WriteFile(name, append(raw, `{"seq":`...), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	o.Rotation.MaxSize = 1
 	o.Anchored = m.newest()
 	l = open(t, o)
 	l.Add(put("next"))
 	closeLog(t, l)
+
 	old, err := filepath.Glob(filepath.Join(filepath.Dir(name), "audit-*"))
 	if err != nil || len(old) != 1 {
 		t.Fatal(old, err)
@@ -197,6 +208,7 @@ func TestLog_cutInAFullFile(t *testing.T) {
 		}
 		texts = append(texts, string(raw))
 	}
+
 	if v, sum := verify(t, m.of, texts...); len(v.Problems) > 0 || len(v.Notes) != 1 || sum.Anchored != sum.Last {
 		t.Errorf("%v, %v, %+v", v.Problems, v.Notes, sum)
 	}

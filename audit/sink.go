@@ -54,6 +54,7 @@ func openSink(o Options) (sink, end, error) {
 		s, err := dialSyslog()
 		return s, end{}, err
 	}
+
 	if err := checkFile(o.Output); err != nil {
 		return nil, end{}, err
 	}
@@ -61,6 +62,7 @@ func openSink(o Options) (sink, end, error) {
 	if err != nil {
 		return nil, end{}, err
 	}
+
 	e, err := endOf(o.Output, file)
 	if err != nil {
 		return nil, end{}, errors.Join(err, file.Close())
@@ -143,6 +145,7 @@ func lastRecord(raw []byte) (end, error) {
 	e := end{named: true}
 	whole := raw[:bytes.LastIndexByte(raw, '\n')+1]
 	e.torn = len(whole) < len(raw)
+
 	for rest := whole; len(rest) > 0; {
 		rest = rest[:len(rest)-1]
 		from := bytes.LastIndexByte(rest, '\n') + 1
@@ -152,6 +155,7 @@ func lastRecord(raw []byte) (end, error) {
 		}
 		rest = rest[:from]
 	}
+
 	// Only the first record can be torn without a record before it. A crash may leave zeros.
 	begin := bytes.Trim(raw, "\x00")
 	if len(whole) > 0 || !bytes.HasPrefix([]byte(lineStart), begin[:min(len(begin), len(lineStart))]) {
@@ -167,12 +171,14 @@ func readEnd(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
+
 	if s, ok := f.(io.Seeker); ok {
 		if size, err := s.Seek(0, io.SeekEnd); err == nil {
 			_, _ = s.Seek(max(0, size-lookBack), io.SeekStart)
 		}
 		return io.ReadAll(f)
 	}
+
 	var kept []byte
 	buf := make([]byte, lookBack)
 	for {

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// listen is a system log of the test's own.
+// listen starts a fake syslog server.
 func listen(t *testing.T, path string) *net.UnixConn {
 	t.Helper()
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -35,19 +35,21 @@ func receive(t *testing.T, conn *net.UnixConn) string {
 	return string(buf[:n])
 }
 
-// Lines are messages as syslog(3) sends them, also after the log was restarted; a line that it
-// can never take does not hold up the others.
+// Lines are sent in the format of syslog(3), also after the server restarts. An oversized line does not block
+// the others.
 func TestSyslog_messages(t *testing.T) {
 	path := filepath.Join(testkit.SocketDir(t), "log")
 	server := listen(t, path)
 	before := syslogSockets
 	syslogSockets = []string{path}
 	defer func() { syslogSockets = before }()
+
 	s, err := dialSyslog()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	if n, err := s.Write([]byte("{\"seq\":1}\n{\"seq\":2}\n")); n != 20 || err != nil {
 		t.Fatal(n, err)
 	}
@@ -57,10 +59,12 @@ func TestSyslog_messages(t *testing.T) {
 			t.Errorf("sent %q", m)
 		}
 	}
+
 	server.Close()
 	if n, err := s.Write([]byte("{\"seq\":3}\n")); n != 0 || err == nil {
 		t.Errorf("wrote %d, %v to nobody", n, err)
 	}
+
 	server = listen(t, path+"2")
 	s.paths = []string{path + "2"}
 	long := strings.Repeat("x", 16<<20) + "\n"

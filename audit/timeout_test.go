@@ -10,9 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// An output that takes nothing is one that cannot be written: requests that need a
-// record are refused, the log ends when it is asked to, and nothing is written twice
-// or left out when the output goes on.
+// A blocked output counts as a write failure: requests that need a record are rejected, and Close still
+// returns. No record is duplicated or lost when the output recovers.
 func TestLog_stalledOutput(t *testing.T) {
 	t.Parallel()
 	gate := make(chan struct{})

@@ -68,15 +68,18 @@ func (v *Verifier) loadAnchors(member string) error {
 	if _, asked := v.newest[member]; asked || v.Anchors == nil {
 		return nil
 	}
+
 	heads, err := v.Anchors(member)
 	if err != nil {
 		return err
 	}
+
 	if v.known == nil {
 		v.known = make(map[anchor]Hash)
 		v.newest = make(map[string]uint64)
 		v.seen = make(map[string]uint64)
 	}
+
 	v.newest[member] = 0
 	for _, h := range heads {
 		v.known[anchor{member, h.Seq}] = h.Hash
@@ -147,6 +150,7 @@ func (v *Verifier) check(line []byte, whole bool) error {
 		v.cut = &Problem{v.file, v.line, what}
 		return nil
 	}
+
 	// A crash can leave an incomplete line. The next record is then a start, and continues the chain.
 	cleanRestart := l.Event == eventStart && l.sound && v.follows(l)
 	if v.cut != nil && cleanRestart {
@@ -154,9 +158,11 @@ func (v *Verifier) check(line []byte, whole bool) error {
 		v.cut = nil
 	}
 	v.reportCut()
+
 	if err := v.loadAnchors(l.Member); err != nil {
 		return err
 	}
+
 	v.records++
 	v.compare(l)
 	v.last = l
@@ -196,10 +202,12 @@ func (v *Verifier) compare(l link) {
 	default:
 		v.problem("record %d does not follow from record %d, which was edited", l.Seq, v.last.Seq)
 	}
+
 	if !l.sound {
 		v.problem("record %d was edited: hash mismatch", l.Seq)
 		return
 	}
+
 	if hash, known := v.known[anchor{l.Member, l.Seq}]; known {
 		if hash != l.hash {
 			v.problem("record %d does not match its anchor in the cluster: all records up to here may have been rewritten", l.Seq)
@@ -226,12 +234,14 @@ func (v *Verifier) End() Summary {
 			v.Problems = append(v.Problems, *c)
 		}
 	}
+
 	v.line = 0
 	for _, member := range slices.Sorted(maps.Keys(v.newest)) {
 		if newest, last := v.newest[member], v.seen[member]; newest > last {
 			v.problem("the log is truncated: the cluster has an anchor for record %d of member %s, but the last record here is %d", newest, member, last)
 		}
 	}
+
 	if v.records == 0 {
 		v.problem("no records found")
 	} else if v.Anchors != nil && v.covered == 0 {

@@ -12,11 +12,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// Every way of changing a log is found, and said where it is.
+// Each kind of tampering is detected, and reported with its position.
 func TestVerifier_findsChanges(t *testing.T) {
 	var m memory
 	_, lines := written(t, &m, "a", "b", "c", "d") // records 2 to 5, between start and stop
 	whole := strings.Join(lines, "") + "\n"
+
 	edit := func(i int, old, now string) string {
 		out := slices.Clone(lines)
 		if !strings.Contains(out[i], old) {
@@ -28,6 +29,7 @@ func TestVerifier_findsChanges(t *testing.T) {
 	without := func(i, n int) string { return strings.Join(slices.Delete(slices.Clone(lines), i, i+n), "") + "\n" }
 	swapped := slices.Clone(lines)
 	swapped[2], swapped[3] = swapped[3], swapped[2]
+
 	for name, c := range map[string]struct{ text, want string }{
 		"nothing":           {whole, ""},
 		"a user":            {edit(2, "alice", "mallory"), "a:3: record 3 was edited"},
@@ -65,21 +67,24 @@ func TestVerifier_findsChanges(t *testing.T) {
 	}
 }
 
-// A chain that was written anew passes without the cluster's anchors, and fails with them.
+// A rewritten chain passes without the cluster's anchors, and fails with them.
 func TestVerifier_rewrittenChain(t *testing.T) {
 	var m memory
 	written(t, &m, "a", "b")
 	var other memory
 	_, forged := written(t, &other, "a", "x")
 	text := strings.Join(forged, "") + "\n"
+
 	if v, _ := verify(t, nil, text); len(v.Problems) > 0 {
 		t.Errorf("without the cluster: %v", v.Problems)
 	}
+
 	v, _ := verify(t, m.of, text)
 	if got := fmt.Sprint(v.Problems); !strings.Contains(got, "record 4 does not match its anchor") {
 		t.Errorf("with the cluster: %v", got)
 	}
-	// Nor does it help to be somebody else.
+
+	// Changing the member ID does not avoid detection.
 	text = resealed(t, strings.ReplaceAll(text, `"member":"abc"`, `"member":"abd"`))
 	v, _ = verify(t, func(member string) ([]Head, error) {
 		if member == "abc" {
@@ -92,7 +97,7 @@ func TestVerifier_rewrittenChain(t *testing.T) {
 	}
 }
 
-// resealed makes a chain of lines that were changed.
+// resealed recomputes the hash chain of edited lines.
 func resealed(t *testing.T, text string) string {
 	t.Helper()
 	var out strings.Builder
@@ -119,8 +124,7 @@ func TestChain_hashIsOfTheLine(t *testing.T) {
 	}
 }
 
-// FuzzVerifier has it read anything: it neither fails nor finds records in order in
-// what is none.
+// FuzzVerifier checks that arbitrary input neither crashes the verifier nor passes as a valid log.
 func FuzzVerifier(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	c := chain{member: "abc"}

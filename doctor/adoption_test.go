@@ -19,6 +19,7 @@ func TestAdoption_notices(t *testing.T) {
 			r.Name = "m" + r.MemberId
 			r.Notices = []*conclavepb.Notice{{Code: code, Message: "text"}}
 		}
+
 		o := newObserved()
 		o.each(post)
 		o.Overview.Findings = Findings(t.Context(), reports(func(all []Member) {
@@ -26,12 +27,14 @@ func TestAdoption_notices(t *testing.T) {
 				post(m.Raft)
 			}
 		}))
+
 		for _, f := range o.Overview.Findings {
 			shows := f.Note == line || len(f.Problems) > 0
 			if shows != (f.Check == want.Check) || (shows && f.State != want.State) {
 				t.Errorf("%s: %v", code, f)
 			}
 		}
+
 		status := Summarize(o.Observation)
 		details := ""
 		for _, d := range status.Details {

@@ -139,6 +139,7 @@ func (s *summary) standbys(a *conclavepb.AutopilotReport) {
 	for _, name := range a.GetStandbys() {
 		names = append(names, printable(name))
 	}
+
 	switch n := len(names); {
 	case n == 0:
 		s.detail(label, None, "none")

@@ -91,12 +91,14 @@ func TestAutopilotAndZones(t *testing.T) {
 			for _, m := range o.Overview.GetMembers() {
 				all = append(all, Member{Raft: m.GetRaft(), Err: m.GetError()})
 			}
+
 			results := Run(t.Context(), Command, Patient{Members: func(context.Context) []Member { return all }})
 			name, state, _ := strings.Cut(c.check, " ")
 			r := results[slices.IndexFunc(results, func(r Result) bool { return r.Check == name })]
 			if r.State != state {
 				t.Errorf("got %+v, want %s", r, state)
 			}
+
 			o.Overview.Findings = slices.DeleteFunc(Findings(t.Context(), all), func(f *conclavepb.OverviewFinding) bool { return f.GetCheck() != name })
 			s := Summarize(o.Observation)
 			if s.GetHealth() != c.health || !slices.ContainsFunc(s.GetDetails(), func(d *conclavepb.StatusDetail) bool {

@@ -36,6 +36,7 @@ func describePoint(p *restorable.Point) string {
 	if p == nil {
 		return "no stored backup is known"
 	}
+
 	text := "restorable to " + roughly(p.Age) + " ago"
 	if p.Age < time.Second {
 		text = "restorable to now"
@@ -43,6 +44,7 @@ func describePoint(p *restorable.Point) string {
 	if p.Revision > 0 {
 		text += fmt.Sprintf(" (revision %d)", p.Revision)
 	}
+
 	switch {
 	case p.Confirmation == restorable.ByCommand:
 		return text + "; a command's backups cannot be confirmed"

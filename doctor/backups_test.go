@@ -15,6 +15,7 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 		c.MaxLossSeconds = 5
 		return func(_ int, r *report) { r.Backup.Continuous = c }
 	}
+
 	for name, tt := range map[string]struct {
 		plant                  func(i int, r *report)
 		problem, skipped, note string
@@ -51,6 +52,7 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 			m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7, Newest: "b"}
 			tt.plant(i, m.Raft)
 		}
+
 		has := func(got, want string) bool { return (got == "") == (want == "") && strings.Contains(got, want) }
 		if f := backups(all); !has(strings.Join(f.Problems, "\n"), tt.problem) || !has(f.Skipped, tt.skipped) || !strings.Contains(f.Note, tt.note) {
 			t.Errorf("%s: %+v", name, f)
@@ -87,11 +89,13 @@ func TestBackups_doctorAndStatusAgree(t *testing.T) {
 			tt.plant(r)
 			all = append(all, Member{Raft: r})
 		})
+
 		var check Result
 		f := backups(all)
 		if check.setFinding(f); check.State != tt.check || !strings.HasPrefix(f.Note, tt.text) {
 			t.Errorf("%s: the check is %+v", name, check)
 		}
+
 		status := Summarize(o.Observation)
 		line := status.Details[slices.IndexFunc(status.Details, func(d *conclavepb.StatusDetail) bool { return d.Name == "backup" })]
 		if status.Health != tt.health || line.State != tt.line || line.Text != tt.text {

@@ -191,10 +191,12 @@ func Run(ctx context.Context, reader Reader, p Patient) []Result {
 func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p Patient) []Result {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	type outcome struct {
 		at      int
 		finding Finding
 	}
+
 	var results []Result
 	outcomes := make(chan outcome, len(all)) // buffered, so that a check that times out can still exit
 	for _, c := range all {
@@ -203,6 +205,7 @@ func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p
 		if c.Readers&reader == 0 || lacksHost || lacksMember {
 			continue
 		}
+
 		at := len(results)
 		timedOut := health.HostCheckTimedOut
 		if c.Host == nil {
@@ -212,6 +215,7 @@ func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p
 		results[at].Add(timedOut.New(health.Args{"limit": limit})) // until its outcome arrives
 		go func() { outcomes <- outcome{at, c.run(ctx, p)} }()
 	}
+
 	for range results {
 		select {
 		case o := <-outcomes:

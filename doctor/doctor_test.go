@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
-// member is a healthy member of three, as it tells of itself.
+// member returns the report of a healthy member in a cluster of three.
 func member(id, name string) Member {
 	raft := &conclavepb.RaftReport{
 		MemberId: id, Name: name, Role: "follower", AppliedIndex: 7, Leader: "1",
@@ -169,6 +169,7 @@ func TestRun_membersFaults(t *testing.T) {
 					failed[r.Check] = strings.Join(r.Problems, "\n")
 				}
 			}
+
 			if c.check == "" != (len(failed) == 0) || len(failed) > 1 {
 				t.Errorf("failed: %v", failed)
 			}
@@ -181,7 +182,7 @@ func TestRun_membersFaults(t *testing.T) {
 	}
 }
 
-// space is a host with little of it.
+// host is a fake host that reports its disk space.
 type host struct {
 	Host
 	spaces []Space
@@ -217,6 +218,7 @@ func TestRun_hangs(t *testing.T) {
 			{Name: "member hangs", Readers: Command, Members: endpoints},
 			{Name: "not read", Readers: Debug, Host: func(context.Context, Host) Finding { return Finding{} }},
 		}
+
 		got := run(t.Context(), 300*time.Millisecond, all, Command, Patient{Host: host{}, Members: func(context.Context) []Member { <-never; return []Member{member("1", "m1")} }})
 		if len(got) != 3 || !strings.Contains(got[2].Problems[0], "a member is down") {
 			t.Fatalf("%+v", got)

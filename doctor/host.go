@@ -192,6 +192,7 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 			here++
 		}
 	}
+
 	refusals := map[string][]Answer{} // by error text
 	for _, a := range answers {
 		if a.NoReport != "" {
@@ -215,9 +216,11 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 		case Serves, Waits, Scheme, Distrust, Nowhere: // other checks report these
 		}
 	}
+
 	for _, text := range slices.Sorted(maps.Keys(refusals)) {
 		f.Add(rejection(refusals[text]))
 	}
+
 	if len(answers) > 0 {
 		f.Note = fmt.Sprintf("%d of %d members are running", here, len(answers))
 	}
@@ -240,6 +243,7 @@ func rejection(answers []Answer) health.Condition {
 func service(ctx context.Context, h Host) (f Finding) {
 	known, _ := h.Peers(ctx) // withAnswers has checked the error
 	answers := h.Answers(ctx)
+
 	switch {
 	case slices.ContainsFunc(answers, serves):
 	case asEtcd(h) != nil:
@@ -279,6 +283,7 @@ func peerCertificates(ctx context.Context, h Host) (f Finding) {
 			f.Add(health.PeerCertificateOverdue.New(a.args()))
 		}
 	}
+
 	if len(unseen) == 0 {
 		return f
 	}
@@ -356,6 +361,7 @@ func clock(ctx context.Context, h Host) (f Finding) {
 			off = append(off, fmt.Sprintf("%s (%s)", a.Name, a.Skew.Round(time.Second)))
 		}
 	}
+
 	switch {
 	case !slices.ContainsFunc(h.Answers(ctx), func(a Answer) bool { return !a.Own }):
 		return Finding{Skipped: "there is no other member to compare with"}

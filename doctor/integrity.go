@@ -33,6 +33,7 @@ func integrity(all []Member) (f Finding) {
 	if len(reports) == 0 {
 		return Finding{Skipped: "no member reports on checksums"}
 	}
+
 	if lost > 0 {
 		slices.Sort(keys)
 		kind := health.ValuesLost
@@ -42,6 +43,7 @@ func integrity(all []Member) (f Finding) {
 		named := cmp.Or(strings.Join(slices.Compact(keys), ", "), "the members' logs name the keys")
 		f.Add(kind.New(health.Args{"values": count(int(lost), "value"), "keys": named}))
 	}
+
 	f.Note, _, _ = describeIntegrity(reports)
 	return f
 }
@@ -59,6 +61,7 @@ func (f *Finding) memberIntegrity(name string, r *conclavepb.IntegrityReport) {
 	case n > 0:
 		f.Add(health.ValuesDamaged.New(health.Args{"member": name, "values": count(n, "damaged value")}))
 	}
+
 	waited := r.GetRunningSeconds()
 	if r.ScrubbedSeconds != nil {
 		waited = r.GetScrubbedSeconds()
@@ -78,6 +81,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 	var repairs, lost int64
 	pending := map[string][]string{} // the members, by what their checksums wait for
 	state = OK
+
 	for _, report := range reports {
 		r := report.GetIntegrity()
 		name := cmp.Or(report.GetName(), report.GetMemberId())
@@ -92,6 +96,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		} else if r.ScrubbedSeconds == nil {
 			unscrubbed = append(unscrubbed, name)
 		}
+
 		age = max(age, inSeconds(r.GetScrubbedSeconds()))
 		repairs = repairs + r.GetRecentRepairs()
 		lost = max(lost, r.GetLostValues())
@@ -99,6 +104,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 			state = Warning
 		}
 	}
+
 	on := func(names []string) string {
 		if len(names) == len(reports) {
 			return ""
@@ -106,6 +112,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		slices.Sort(names)
 		return " on " + strings.Join(names, ", ")
 	}
+
 	parts := []string{"checksums active", "last scrub " + roughly(age) + " ago"}
 	if len(unprotected) > 0 {
 		var reasons []string
@@ -117,6 +124,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		}
 		parts[0] = "checksums not active" + on(unprotected) + " (" + strings.Join(append(reasons, "docs/damage.md"), "; ") + ")"
 	}
+
 	if len(disabled) > 0 {
 		parts[1] = "scrub disabled" + on(disabled)
 		age = -1
@@ -124,6 +132,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		parts[1] = "first scrub pending" + on(unscrubbed)
 		age = -1
 	}
+
 	if repairs > 0 {
 		parts = append(parts, count(int(repairs), "repair")+" in 24 hours")
 	}

@@ -30,6 +30,7 @@ func TestIntegrity(t *testing.T) {
 			all = append(all, Member{Raft: &conclavepb.RaftReport{Name: name, Integrity: r}})
 		}
 		c.change(all[1].Raft.Integrity)
+
 		f := integrity(all)
 		problems := strings.Join(f.Problems, "\n")
 		if !strings.Contains(f.Note, c.note) || !strings.Contains(problems, c.problem) || (problems == "") != (c.problem == "") {

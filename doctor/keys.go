@@ -37,6 +37,7 @@ func secret(ctx context.Context, h Host) (f Finding) {
 	if !ok {
 		return Finding{Skipped: "this host does not report its keys"}
 	}
+
 	k, err := keyHost.Keys()
 	switch {
 	case err != nil:
@@ -46,6 +47,7 @@ func secret(ctx context.Context, h Host) (f Finding) {
 	case !k.HasCAs:
 		return Finding{Skipped: "the data directory has no CAs yet"}
 	}
+
 	// The data directory of a stopped member may be older than its secret file.
 	serves := slices.ContainsFunc(h.Answers(ctx), func(a Answer) bool { return a.Own && a.State == Serves })
 	switch stale := k.SecretReplaced || serves; {
@@ -60,6 +62,7 @@ func secret(ctx context.Context, h Host) (f Finding) {
 	default:
 		f.Add(health.SecretForgotten.New(health.Args{"path": k.SecretFile, "key": k.HostKeyFile}))
 	}
+
 	if k.Revived {
 		f.Add(health.SecretRevived.New(nil))
 	}

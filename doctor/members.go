@@ -74,6 +74,7 @@ func endpoints(all []Member) (f Finding) {
 			f.Add(health.EndpointDown.New(health.Args{"endpoint": m.At, "error": m.Err}))
 		}
 	}
+
 	f.Note = fmt.Sprintf("%d queried, all responded", len(all))
 	if silent > 0 {
 		f.Note += fmt.Sprintf("; %d run etcd or an older version and report no details", silent)
@@ -123,10 +124,12 @@ func links(all []Member) (f Finding) {
 			byID[m.Raft.MemberId] = m
 		}
 	}
+
 	where := map[string]string{}
 	for _, s := range newest(all).GetMembership().GetServers() {
 		where[s.Id] = strings.Join(s.PeerUrls, ",")
 	}
+
 	for _, m := range all {
 		for _, p := range m.Raft.GetPeers() {
 			other, runs := byID[p.Id]
@@ -192,6 +195,7 @@ func memberDisks(all []Member) (f Finding) {
 			f.Add(health.DiskStalled.New(health.Args{"member": m.label(), "seconds": fmt.Sprintf("%.1f", disk.StuckSeconds)}))
 		}
 	}
+
 	for _, alarm := range newest(all).GetAlarms() {
 		if strings.HasPrefix(alarm, "NOSPACE") {
 			f.Add(spaceAlarm(alarm, all))
@@ -242,6 +246,7 @@ func levels(all []Member) Finding {
 			best = m.Levels
 		}
 	}
+
 	var f Finding
 	switch {
 	case best == nil:
@@ -294,6 +299,7 @@ func leader(all []Member) (f Finding) {
 	for _, s := range newest(all).GetMembership().GetServers() {
 		servers[s.Id] = s
 	}
+
 	leads := ""
 	leaderReports := false
 	for _, r := range reportsOf(all) {
@@ -304,6 +310,7 @@ func leader(all []Member) (f Finding) {
 		}
 		leads = cmp.Or(currentLeader(r), leads)
 	}
+
 	voters := 0
 	missing := []string{}
 	for _, s := range votersOf(newest(all)) {
@@ -312,10 +319,12 @@ func leader(all []Member) (f Finding) {
 			missing = append(missing, calledServer(s))
 		}
 	}
+
 	// A leader that has just lost its majority still reports itself as the leader.
 	if leaderReports && voters-len(missing) <= voters/2 {
 		leads = ""
 	}
+
 	switch {
 	case voters == 0:
 		f.Unknown = "not checked: no member knows the membership yet"

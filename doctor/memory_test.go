@@ -24,6 +24,7 @@ func TestMemory_statusAndDoctor(t *testing.T) {
 		report := o.member("2").GetRaft()
 		report.Name = "m2"
 		report.Memory = &conclavepb.RaftMemory{Keys: c.keys, DataBytes: c.data, LimitBytes: c.limit}
+
 		problems := memories([]Member{{Raft: report}}).Problems
 		o.Overview.Findings = append(o.Overview.Findings, &conclavepb.OverviewFinding{Check: "memory", Problems: problems})
 		status := Summarize(o.Observation)
@@ -33,6 +34,7 @@ func TestMemory_statusAndDoctor(t *testing.T) {
 				warning = d.GetCondition().GetMessage()
 			}
 		}
+
 		if len(problems) != c.problems || status.GetHealth() != c.health || warning != c.warning {
 			t.Errorf("%s: doctor finds %q; status is %s with the warning %q", name, problems, status.GetHealth(), warning)
 		}

@@ -48,11 +48,13 @@ func quotas(all []Member) (f Finding) {
 			}
 			continue
 		}
+
 		checked++
 		holds := LargestState(m.Figures.GetSize(), free)
 		if free == 0 { // not measured during a write; the quota can still be checked
 			holds = math.MaxInt64
 		}
+
 		switch {
 		case holds == 0: // deleting keys cannot help
 			f.Add(health.NoSpaceForCopy.New(health.Args{"member": m.label()}))
@@ -73,6 +75,7 @@ func quotas(all []Member) (f Finding) {
 			f.Note = fmt.Sprintf("the disk of %s fits a database of %s, less than the quota of %s", m.label(), sizeText(holds), sizeText(quota))
 		}
 	}
+
 	if checked == 0 {
 		f.Unknown = "no member reported its database size"
 	}

@@ -39,6 +39,7 @@ func setAside(ctx context.Context, h Host) (f Finding) {
 			data, wal = s.Path, filepath.Join(s.Path, "member", "wal")
 		}
 	}
+
 	snap := filepath.Join(data, "member", "snap")
 	walParent, walName := filepath.Dir(wal), regexp.QuoteMeta(filepath.Base(wal)) // also quotes for fs.Glob
 	for _, kind := range []struct{ dir, pattern, advice string }{

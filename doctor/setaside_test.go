@@ -53,6 +53,7 @@ func TestSetAside_listsEachKind(t *testing.T) {
 	if f := setAside(t.Context(), h); f.Note != "" {
 		t.Fatalf("files in use, or not of this member, are listed: %s", f.Note)
 	}
+
 	files := map[string]string{
 		"d[1]/member/snap/db.damaged": asideRepaired, "d[1]/member/snap/db.salvaged": asideScratch,
 		"d[1]/member/snap/damaged-values.jsonl": asideValues, "d[1]/member/snap/damaged-values.jsonl.1": asideValues,
@@ -62,6 +63,7 @@ func TestSetAside_listsEachKind(t *testing.T) {
 		"d[1]/before-recover-c1": asideRecovered, "d[1]/before-recover-c1-2": asideRecovered, "w[1].before-recover-c1": asideRecovered,
 		"d[1]/member.restore": asideUnfinished, "w[1].restore": asideUnfinished, "d[1]/recover.part": asideUnfinished, "w[1].recover": asideUnfinished,
 	}
+
 	var want []string
 	for name, advice := range files {
 		writeOld(t, root, name)
@@ -71,6 +73,7 @@ func TestSetAside_listsEachKind(t *testing.T) {
 		writeOld(t, root, name+"/a", name+"/sub/b")
 		want = append(want, root+"/"+name+" (3.0 kB, last written 3 days ago): "+advice)
 	}
+
 	f := setAside(t.Context(), h)
 	for _, line := range want {
 		if !strings.Contains(f.Note, line) {
@@ -86,6 +89,7 @@ func TestSetAside_listsEachKind(t *testing.T) {
 func TestSetAside_keptWhileNeeded(t *testing.T) {
 	root := t.TempDir()
 	writeOld(t, root, "member/snap/db.damaged", "member/snap/db.salvaged", "member/wal/log-damaged/0.wal", "member.etcd/db", "before-recover-c1/db")
+
 	for name, plant := range map[string]func([]Answer){
 		"not a member":     func(all []Answer) { all[1].Own = false },
 		"stopped":          func(all []Answer) { all[1] = Answer{Own: true, State: Closed} },
@@ -102,6 +106,7 @@ func TestSetAside_keptWhileNeeded(t *testing.T) {
 			t.Errorf("%s: %s", name, note)
 		}
 	}
+
 	if f := setAside(t.Context(), host{spaces: []Space{{Flag: "data-dir", Path: root, Err: fs.ErrPermission}}}); f.Unknown == "" {
 		t.Errorf("an inaccessible directory: %+v", f)
 	}

@@ -116,6 +116,7 @@ func (s *summary) quorum() {
 		if m.GetRole() == roleLearner {
 			continue
 		}
+
 		voters++
 		if s.diskStalled(m.GetId()) {
 			stalled = append(stalled, m.GetName())
@@ -133,6 +134,7 @@ func (s *summary) quorum() {
 			down = append(down, m.GetName())
 		}
 	}
+
 	up := voters - len(down)
 	required := voters/2 + 1
 	switch {
@@ -147,6 +149,7 @@ func (s *summary) quorum() {
 	case unknown > 0:
 		return
 	}
+
 	s.status.FailuresTolerated = new(int32(max(0, min(working-required, serving-1))))
 }
 
@@ -158,6 +161,7 @@ func (s *summary) conclude() {
 		st.Headline = "Unknown: no member reported its status"
 		return
 	}
+
 	slices.SortStableFunc(st.GetReasons(), func(a, b *conclavepb.StatusReason) int {
 		return slices.Index(severity, a.GetHealth()) - slices.Index(severity, b.GetHealth())
 	})
@@ -169,12 +173,14 @@ func (s *summary) conclude() {
 		st.Headline = "Unavailable: writes fail, " + cmp.Or(s.outage, st.GetReasons()[0].GetCondition().GetMessage())
 		return
 	}
+
 	healthy := 0
 	for _, m := range st.GetMembers() {
 		if m.GetState() == Healthy {
 			healthy++
 		}
 	}
+
 	st.Headline = fmt.Sprintf("%s%s: %d of %s", strings.ToUpper(st.GetHealth()[:1]), st.GetHealth()[1:], healthy, count(len(st.GetMembers()), "member"))
 	switch n := int(st.GetFailuresTolerated()); {
 	case st.FailuresTolerated == nil:

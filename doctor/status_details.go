@@ -40,6 +40,7 @@ func (s *summary) certificate() {
 			next = m
 		}
 	}
+
 	switch {
 	case next != nil:
 	case s.status.Keys == nil || s.status.Revision == nil: // members that report both also report certificates
@@ -49,6 +50,7 @@ func (s *summary) certificate() {
 		s.detail(label, None, "none")
 		return
 	}
+
 	end := time.Unix(next.GetFigures().GetCertificateEnds(), 0)
 	left := end.Sub(s.Now)
 	state := OK
@@ -70,6 +72,7 @@ func (s *summary) backup() {
 		s.savedSnapshot()
 		return
 	}
+
 	state := OK
 	switch s.results["last-snapshot"].State {
 	case Failed:
@@ -77,6 +80,7 @@ func (s *summary) backup() {
 	case Unknown:
 		state = Unknown
 	}
+
 	line := s.detail("Backup", state, describePoint(a.Point))
 	if a.Point == nil {
 		line.State = Warning
@@ -86,6 +90,7 @@ func (s *summary) backup() {
 			line.State = Unknown
 		}
 	}
+
 	switch c := a.Continuous; {
 	case c == nil:
 	case !c.Shipping && s.lacksLeaderReport(): // only the leader knows what it has shipped
@@ -134,6 +139,7 @@ func (s *summary) savedSnapshot() {
 			saved = append(saved, r.GetUnsavedSeconds())
 		}
 	}
+
 	state := OK
 	if len(s.withCode(health.SnapshotOverdue)) > 0 {
 		state = Warning
@@ -168,6 +174,7 @@ func (s *summary) alarms() {
 		}
 		s.writesFail("alarm "+text, health.AlarmBlocksWrites.New(health.Args{"alarm": text}))
 	}
+
 	switch {
 	case s.newest == nil:
 		s.detail(label, Unknown, notReported)

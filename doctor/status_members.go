@@ -117,6 +117,7 @@ func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus 
 	if end := f.GetCertificateEnds(); end != 0 {
 		out.CertificateExpires = timestamp(time.Unix(end, 0))
 	}
+
 	learner := m.GetLearner()
 	for _, server := range s.newest.GetMembership().GetServers() {
 		if server.GetId() == m.GetId() {
@@ -132,6 +133,7 @@ func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus 
 	case leader != "" && currentLeader(r) == leader:
 		out.Role = roleFollower
 	}
+
 	if r != nil {
 		commit := r.GetAppliedIndex()
 		for _, other := range s.reports {
@@ -139,6 +141,7 @@ func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus 
 		}
 		out.Lag = new(int64(commit - r.GetAppliedIndex()))
 	}
+
 	out.State = s.state(m, out.GetLag())
 	return out
 }

@@ -58,6 +58,7 @@ func TestSummarize_health(t *testing.T) {
 		troubled = "Degraded: 3 of 3 members, tolerates 1 failure"
 		noLeader = "Unavailable: writes fail, no leader"
 	)
+
 	for _, c := range []struct {
 		name            string
 		plant           func(*observed)
@@ -132,6 +133,7 @@ func TestSummarize_health(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			o := newObserved()
 			c.plant(o)
+
 			s := Summarize(o.Observation)
 			var codes []string
 			for _, r := range s.GetReasons() {
@@ -148,6 +150,7 @@ func TestSummarize_details(t *testing.T) {
 	notShipping := func(r *conclavepb.RaftReport) {
 		r.Backup = &conclavepb.BackupReport{EverySeconds: 3600, Continuous: &conclavepb.ContinuousReport{}}
 	}
+
 	for _, c := range []struct {
 		plant func(*observed)
 		want  string
@@ -179,6 +182,7 @@ func TestSummarize_details(t *testing.T) {
 	} {
 		o := newObserved()
 		c.plant(o)
+
 		var lines []string
 		for _, d := range Summarize(o.Observation).GetDetails() {
 			lines = append(lines, d.GetName()+" "+d.GetState()+": "+d.GetText())

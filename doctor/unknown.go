@@ -76,11 +76,13 @@ func (p Patient) failing(ctx context.Context, members []Member) (names []string)
 	if len(names) > 0 || p.Host == nil || p.Host.Settings() != nil {
 		return names
 	}
+
 	known, err := p.Host.Peers(ctx)
 	answers := p.Host.Answers(ctx)
 	if err != nil || (!known.exists() && !slices.ContainsFunc(answers, serves)) {
 		return nil
 	}
+
 	for _, a := range answers {
 		down := !serves(a) && (!a.Own || !slices.ContainsFunc(answers, serves))
 		if (down || a.NoReport != "") && !slices.Contains(names, a.Name) {
@@ -115,6 +117,7 @@ func (p Patient) incomplete(ctx context.Context, members []Member, f Finding) Fi
 		f.Unknown = cmp.Or(f.Unknown, "no report from "+strings.Join(names, ", ")+"; no problem found on the other members")
 		return f
 	}
+
 	reported := func(s *conclavepb.RaftServer) bool {
 		return slices.ContainsFunc(members, func(m Member) bool { return m.Raft.GetMemberId() == s.GetId() })
 	}
@@ -124,6 +127,7 @@ func (p Patient) incomplete(ctx context.Context, members []Member, f Finding) Fi
 			names = append(names, cmp.Or(s.GetName(), s.GetId()))
 		}
 	}
+
 	switch {
 	case len(names) == 0:
 	case !slices.ContainsFunc(votersOf(newest(members)), reported):

@@ -49,6 +49,7 @@ func reports(change func(all []Member)) []Member {
 func TestRun_neverPassesUnverified(t *testing.T) {
 	broken := errors.New("broken")
 	stopped := []Answer{{Name: "m1", Own: true, State: Closed}, {Name: "m2", State: Closed}}
+
 	for name, c := range map[string]struct {
 		host    Host
 		members []Member
@@ -106,6 +107,7 @@ func TestRun_neverPassesUnverified(t *testing.T) {
 			if Passed(results) != c.passes {
 				t.Errorf("passed: %v, with %+v", !c.passes, results)
 			}
+
 			got := map[string]Result{}
 			for _, r := range results {
 				got[r.Check] = r

@@ -58,6 +58,7 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+
 	h.Set("Cache-Control", "no-cache") // a member may be upgraded at any time
 	h.Set("ETag", f.tag)
 	h.Set("Vary", "Accept-Encoding")
@@ -65,6 +66,7 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
+
 	h.Set("Content-Type", f.kind)
 	body := f.plain
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
@@ -83,6 +85,7 @@ func loadFiles() map[string]file {
 		sum := sha256.Sum256(plain)
 		files[name] = file{plain: plain, packed: pack(plain), kind: mime.TypeByExtension(path.Ext(name)), tag: `"` + hex.EncodeToString(sum[:8]) + `"`}
 	}
+
 	add("kubernetesfields.js", []byte("export const {kinds, messages} = "+kubernetes.Fields)) // older browsers cannot import JSON
 	err := fs.WalkDir(static, "static", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -98,6 +101,7 @@ func loadFiles() map[string]file {
 	if err != nil {
 		panic("web: read an embedded file: " + err.Error()) // the files are part of the program
 	}
+
 	files[""] = files["index.html"]
 	return files
 }

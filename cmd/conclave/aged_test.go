@@ -13,29 +13,33 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// cmdAged makes a CA, a server's and a client's certificate in a directory, as they are when
-// four fifths of their lives are over.
+// cmdAged creates a CA, a server certificate and a client certificate in a directory, each at 80% of its
+// lifetime.
 func cmdAged(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: aged DIR")
 	}
+
 	const life = 1000 * time.Hour
 	dir := ts.MkAbs(args[0])
 	issued := time.Now().Add(-life / 5 * 4)
 	ca, err := certificate.InitCADir(dir, "old CA", life, issued)
 	ts.Check(err)
+
 	for name, request := range map[string]certificate.Request{
 		"server": {Profile: certificate.ProfileServer, CN: "server", Hosts: []string{"127.0.0.1"}},
 		"client": {Profile: certificate.ProfileClient, CN: "client"},
 	} {
 		key, err := certificate.NewKey()
 		ts.Check(err)
+
 		request.Now = issued
 		request.Lifetime = life
 		request.CSR, err = certificate.NewRequest(key)
 		ts.Check(err)
 		cert, err := ca.Issue(request)
 		ts.Check(err)
+
 		keyPEM, err := certificate.EncodeKey(key)
 		ts.Check(err)
 		ts.Check(certificate.OutputPaths(dir, name).Write(certificate.EncodeCertificates(cert), keyPEM, certificate.EncodeCertificates(ca.Certificate()), true))

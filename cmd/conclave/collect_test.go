@@ -35,6 +35,7 @@ func TestPaceCollector_followsTheHeap(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
 	work.Go(func() { paceCollector(ctx, memory) })
+
 	set := func() uint64 {
 		now := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 		metrics.Read(now)
@@ -49,11 +50,13 @@ func TestPaceCollector_followsTheHeap(t *testing.T) {
 			runtime.GC()
 		}
 	}
+
 	await("a small heap", func(p uint64) bool { return p > 200 })
 	held := make([]byte, 400<<20)
 	await("a large heap", func(p uint64) bool { return p < 60 })
 	await("the budget to learn of it", func(uint64) bool { return memory.Usage().Own >= 400<<20 })
 	held[0] = 1
+
 	cancel()
 	work.Wait()
 	if p := set(); p != 100 {

@@ -18,6 +18,7 @@ func cmdZone(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: zone VAR RECORD...")
 	}
+
 	const origin = "example.test"
 	var records []dnssrv.Record
 	for _, arg := range args[1:] {
@@ -26,11 +27,13 @@ func cmdZone(ts *testscript.TestScript, neg bool, args []string) {
 			records = append(records, dnssrv.Record{Host: left + "." + origin, Addr: netip.MustParseAddr(right)})
 			continue
 		}
+
 		host, portText, _ := strings.Cut(right, ":")
 		port, err := strconv.ParseUint(portText, 10, 16)
 		ts.Check(err)
 		records = append(records, dnssrv.Record{Service: left, Host: host + "." + origin, Port: uint16(port)})
 	}
+
 	server, err := dnssrv.NewServer(origin, records, zerolog.Nop())
 	ts.Check(err)
 	ts.Check(server.Start("127.0.0.1:0"))

@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// unbundled has the files of a bundle.
+// readBundle returns the files of a bundle by name.
 func unbundled(t *testing.T, path string) map[string]string {
 	t.Helper()
 	file, err := os.Open(path)
@@ -28,6 +28,7 @@ func unbundled(t *testing.T, path string) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out := map[string]string{}
 	for archive := tar.NewReader(packed); ; {
 		header, err := archive.Next()
@@ -37,6 +38,7 @@ func unbundled(t *testing.T, path string) map[string]string {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		text, err := io.ReadAll(archive)
 		if err != nil {
 			t.Fatal(err)
@@ -45,25 +47,28 @@ func unbundled(t *testing.T, path string) map[string]string {
 	}
 }
 
-// A bundle has what a bug report needs, from a member's settings as from an endpoint,
-// and neither secrets nor what users store.
+// A bundle contains the files for a bug report, but no secrets or user data, with server settings or with an
+// endpoint.
 func TestDoctor_bundle(t *testing.T) {
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log")
 	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.LogOutputs = []string{log} }})
 	m := c.Members[0]
+
 	conclave := func(args ...string) (int, string) {
 		var out bytes.Buffer
 		code := run(args, cmdline.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
 		return code, out.String()
 	}
+
 	if code, text := conclave("--endpoints", m.ClientURL, "put", "a-users-key", "a-users-value"); code != 0 {
 		t.Fatal(text)
 	}
 	if err := os.WriteFile(log, []byte("a line of the log with pass-word and token-of-ours\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, tc := range map[string]struct {
 		args  []string
 		files []string
@@ -80,6 +85,7 @@ func TestDoctor_bundle(t *testing.T) {
 		if !strings.Contains(text, "Wrote "+bundle) {
 			t.Fatalf("%s: %s", name, text)
 		}
+
 		files := unbundled(t, bundle)
 		for _, f := range tc.files {
 			if files[f] == "" {
@@ -93,6 +99,7 @@ func TestDoctor_bundle(t *testing.T) {
 				}
 			}
 		}
+
 		if code, text := conclave(append([]string{"doctor", "--bundle", bundle}, tc.args...)...); code != 1 || !strings.Contains(text, "already exists") {
 			t.Errorf("%s: a second bundle of that name: %d %s", name, code, text)
 		}

@@ -87,12 +87,14 @@ func overview(b *strings.Builder) {
 			row(s.line, s.about)
 		}
 	})
+
 	b.WriteString("\nCommands:\n")
 	table(b, func(row func(string, string)) {
 		for _, g := range groups {
 			row(g.title, strings.ReplaceAll(g.commands, " ", ", "))
 		}
 	})
+
 	b.WriteString("\nMore:\n")
 	table(b, func(row func(string, string)) {
 		row("conclave COMMAND --help", "Show a command's flags and examples")
@@ -168,6 +170,7 @@ func commandHelp(b *strings.Builder, app *cli.App, words []*cli.Command) {
 	for _, w := range words {
 		names = append(names, w.Name)
 	}
+
 	c := words[len(words)-1]
 	fmt.Fprintf(b, "%s\n\n", c.Usage)
 	if len(c.Subcommands) > 0 {
@@ -175,6 +178,7 @@ func commandHelp(b *strings.Builder, app *cli.App, words []*cli.Command) {
 		table(b, func(row func(string, string)) { leaves(c.Subcommands, "", row) })
 		return
 	}
+
 	fmt.Fprintf(b, "Usage: %s\n", strings.TrimSpace(strings.Join(names, " ")+" [flags] "+c.ArgsUsage))
 	path := strings.Join(names[1:], " ")
 	if lines := examples[path]; len(lines) > 0 {
@@ -186,6 +190,7 @@ func commandHelp(b *strings.Builder, app *cli.App, words []*cli.Command) {
 	if c.Description != "" {
 		fmt.Fprintf(b, "\n%s\n", c.Description)
 	}
+
 	flagHelp(b, "Flags", c.Flags)
 	switch {
 	case slices.Contains(localCommands, path):
@@ -221,12 +226,14 @@ func flagRows(flags []cli.Flag, row func(string, string)) {
 		if visible, can := f.(cli.VisibleFlag); !ok || (can && !visible.IsVisible()) {
 			continue
 		}
+
 		spelled := "--" + f.Names()[0]
 		for _, short := range f.Names()[1:] {
 			if len(short) == 1 { // the others are earlier spellings
 				spelled = "-" + short + ", " + spelled
 			}
 		}
+
 		usage := doc.GetUsage()
 		if doc.TakesValue() {
 			spelled += " " + valueName(f, f.Names()[0])

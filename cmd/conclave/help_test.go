@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-// The first screen is one, on the smallest terminal there usually is, and has all commands.
+// The overview fits an 80x24 terminal and lists all commands.
 func TestHelp_firstScreen(t *testing.T) {
 	var b strings.Builder
 	overview(&b)
@@ -25,11 +25,13 @@ func TestHelp_firstScreen(t *testing.T) {
 			t.Errorf("too wide: %s", line)
 		}
 	}
+
 	var grouped []string
 	for _, g := range groups {
 		grouped = append(grouped, strings.Fields(g.commands)...)
 	}
 	slices.Sort(grouped)
+
 	var all []string
 	for _, c := range newProgram(cmdline.Conclave, cmdline.Streams{}).Commands {
 		if !c.Hidden {
@@ -37,6 +39,7 @@ func TestHelp_firstScreen(t *testing.T) {
 		}
 	}
 	slices.Sort(all)
+
 	if !slices.Equal(grouped, all) {
 		t.Errorf("the groups in help.go have %v,\nand there are %v", grouped, all)
 	}
@@ -50,6 +53,7 @@ func TestHelp_examples(t *testing.T) {
 			t.Errorf("examples.go has none for conclave %s: add a line that a newcomer would type", path)
 		}
 		used++
+
 		for _, example := range examples[path] {
 			words := slices.DeleteFunc(strings.Fields(example), func(w string) bool { return strings.ContainsAny(w[:1], "<>") })
 			line, err := cmdline.Arrange(newProgram(cmdline.Conclave, cmdline.Streams{}), words[1:])
@@ -60,6 +64,7 @@ func TestHelp_examples(t *testing.T) {
 			}
 		}
 	})
+
 	if used != len(examples) {
 		t.Errorf("examples.go has %d commands, and there are %d", len(examples), used)
 	}

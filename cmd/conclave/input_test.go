@@ -85,6 +85,7 @@ func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "runs every command with many inputs")
 	enterJunkDir(t)
 	endpoint := refusingEndpoint(t, status.Error(codes.FailedPrecondition, "refused by the test"))
+
 	runs := 0
 	try := func(words []string, args ...string) {
 		runs++
@@ -93,6 +94,7 @@ func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
 			t.Errorf("conclave %s:\n%s", strings.Join(args, " "), got)
 		}
 	}
+
 	app := newProgram(cmdline.Conclave, cmdline.Streams{})
 	eachCommand(app.Commands, nil, func(words []string, c *cli.Command) {
 		bounded := !slices.Contains(unbounded, words[0])
@@ -100,6 +102,7 @@ func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
 		for range min(2, strings.Count(c.ArgsUsage, "<")) {
 			args = append(args, "k")
 		}
+
 		flags := c.Flags
 		if words[0] == "get" {
 			flags = slices.Concat(flags, app.Flags)
@@ -117,6 +120,7 @@ func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
 				}
 			}
 		}
+
 		most := len(args) + 1
 		if words[0] == "del" { // it pauses before it deletes a range
 			most = 1
@@ -127,6 +131,7 @@ func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
 			}
 		}
 	})
+
 	if runs < 300 {
 		t.Errorf("only %d command lines were tried", runs)
 	}
@@ -172,11 +177,13 @@ func TestDurations_everyFlagTakesDays(t *testing.T) {
 			}
 		}
 	})
+
 	enterJunkDir(t)
 	file := "backup-every: 1d\nauth-token-ttl: 5m\nelection-timeout: 2s\nself-signed-cert-validity: 2y\n"
 	if err := os.WriteFile("c.yaml", []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := settings.New([]settings.Given{{Name: "config-file", Value: "c.yaml"}}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -190,6 +197,7 @@ func TestHints_deniedAndTimedOut(t *testing.T) {
 	enterJunkDir(t)
 	denied := refusingEndpoint(t, status.Error(codes.PermissionDenied, "etcdserver: permission denied"))
 	slow := refusingEndpoint(t, status.Error(codes.DeadlineExceeded, "context deadline exceeded"))
+
 	for _, tt := range []struct {
 		endpoint string
 		args     []string

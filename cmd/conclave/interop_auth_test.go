@@ -23,6 +23,7 @@ func administration() []step {
 	} {
 		add(line)
 	}
+
 	for _, f := range append([]string{"json --hex"}, formats...) {
 		for _, line := range []string{
 			"role add r", "role add r", "role get role0", "role get root", "role get none", "role list",
@@ -37,6 +38,7 @@ func administration() []step {
 		}
 		steps = append(steps, step{"secret\n", words("user passwd user0 --interactive=false -w " + f)})
 	}
+
 	for _, line := range []string{
 		"user add", "user add :pw", "user add a b", "user delete", "user get", "user list x", "user passwd", "user grant-role u", "user revoke-role u",
 		"role add", "role delete", "role get", "role list x", "role grant-permission r read", "role grant-permission r own k",
@@ -46,7 +48,8 @@ func administration() []step {
 	} {
 		add(line)
 	}
-	// Empty words, for all keys.
+
+	// An empty key selects all keys.
 	for _, args := range [][]string{
 		{"role", "grant-permission", "role0", "read", "", "--prefix"}, {"role", "grant-permission", "role0", "read", "", "--from-key"},
 		{"role", "grant-permission", "role0", "read", ""}, {"role", "get", "role0"}, {"role", "revoke-permission", "role0", "", "--prefix"},
@@ -55,7 +58,8 @@ func administration() []step {
 		steps = append(steps, step{"", args})
 	}
 	steps = append(steps, step{"piped\n", words("user add piped --interactive=false")})
-	// The role root is made by enabling.
+
+	// auth enable creates the root role.
 	for _, line := range []string{"role delete root", "auth enable", "--user root:rootpw role get root", "--user root:rootpw auth disable", "user delete root", "auth enable"} {
 		add(line)
 	}

@@ -19,6 +19,7 @@ func TestInterop_autoTLS(t *testing.T) {
 	etcdctl := realTool(t, "etcdctl")
 	url := c.Members[1].ClientURL
 	cert := filepath.Join(c.Members[1].Dir, "fixtures", "client", "cert.pem")
+
 	for _, run := range [][]string{
 		{etcdctl, "--endpoints", strings.Join(c.Endpoints(), ","), "--insecure-skip-tls-verify", "put", "k", "true"},
 		{etcdctl, "--endpoints", strings.TrimPrefix(url, "https://"), "--insecure-transport=false", "--insecure-skip-tls-verify", "get", "k"},
@@ -30,6 +31,7 @@ func TestInterop_autoTLS(t *testing.T) {
 			t.Errorf("%q: %v\n%s", run, err, out)
 		}
 	}
+
 	if out, err := exec.Command(etcdctl, "--endpoints", url, "--command-timeout", "2s", "get", "k").CombinedOutput(); err == nil {
 		t.Errorf("verified by nothing: %s", out)
 	}

@@ -9,7 +9,7 @@ import (
 
 var figurePattern = regexp.MustCompile(`-?[0-9]+(\.[0-9]+)?(s| MB| writes/s)`)
 
-// Checks of one etcd print the same as etcdctl's but for the figures.
+// Against the same etcd, check prints the same as etcdctl, except for the numbers.
 func TestCheck_asEtcdctl(t *testing.T) {
 	t.Parallel()
 	etcdctl := realTool(t, "etcdctl")
@@ -17,6 +17,7 @@ func TestCheck_asEtcdctl(t *testing.T) {
 	if got := call(t, etcdctl, endpoint, "", "put", "app/mine", "x"); got.code != 0 {
 		t.Fatalf("put: %+v", got)
 	}
+
 	for _, line := range []string{"check datascale", "check perf --load huge", "check perf --prefix app/", "check datascale --load=X", "check datascale --prefix app/"} {
 		want := call(t, etcdctl, endpoint, "", words(line)...)
 		got := call(t, "conclave", endpoint, "", words(line)...)
@@ -24,16 +25,19 @@ func TestCheck_asEtcdctl(t *testing.T) {
 			t.Errorf("%s: %+v, etcdctl answers %+v", line, got, want)
 		}
 	}
+
 	if !*everyFormat {
 		return // the rest is a minute of load: make soak T=formats
 	}
-	// A minute each, so both at once. How a busy machine fares is not compared.
+
+	// Each takes a minute, so they run concurrently. The measured performance is not compared.
 	theirs := startCall(t, etcdctl, endpoint, nil, "check", "perf", "--prefix", "a/")
 	ours := startCall(t, "conclave", endpoint, nil, "check", "perf", "--prefix", "b/")
 	ours.says("Stddev")
 	theirs.says("Stddev")
 	want := theirs.end(0)
 	got := ours.end(0)
+
 	verdict := regexp.MustCompile(`(?m)^(PASS: |FAIL: )?(Throughput|Slowest request|Stddev) .*$|^(PASS|FAIL)$`)
 	for name, o := range map[string]outcome{"etcdctl": want, "conclave": got} {
 		lines := verdict.FindAllString(o.stdout, -1)

@@ -22,11 +22,11 @@ type row struct {
 	line   string
 	stdin  string
 	before []string
-	// asks: both run it on one server, whose answer may change by itself.
+	// asks runs both clients against one server, whose response may change over time.
 	asks bool
-	// soon: only as text, and with either version, since etcd lowers that by itself at some moment.
+	// soon compares only the text format, and accepts either version, because etcd lowers it asynchronously.
 	soon bool
-	// in names the test that does it instead, where this takes more than a line.
+	// in names the test that covers the command, if one line is not enough.
 	in string
 	// differs: see differences.
 	differs bool
@@ -108,6 +108,7 @@ var everyFormat = flag.Bool("everyformat", false, "compare commands in every for
 func TestCommands_sameInEveryFormat(t *testing.T) {
 	t.Parallel()
 	etcdctl := realTool(t, "etcdctl")
+
 	var listed []string
 	for _, r := range rows {
 		listed = append(listed, r.command)
@@ -117,6 +118,7 @@ func TestCommands_sameInEveryFormat(t *testing.T) {
 			t.Errorf("etcdctl %s is not in the table", command)
 		}
 	}
+
 	const advertise = "http://127.0.0.1:2"
 	b := &bench{t: t, etcdctl: etcdctl, theirs: startEtcd(t, advertise), ours: startEtcd(t, advertise), file: filepath.Join(t.TempDir(), "saved.db")}
 	for _, r := range rows {
@@ -137,7 +139,7 @@ type bench struct {
 	t                     *testing.T
 	etcdctl, theirs, ours string
 	file                  string
-	tests                 string // the source of all
+	tests                 string // the source code of all tests
 }
 
 // hasTest checks that a test of that name exists.
@@ -176,6 +178,7 @@ func (b *bench) compare(r row) {
 	if r.soon {
 		some, hexes = formats[:1], []string{""}
 	}
+
 	for _, f := range some {
 		for _, hex := range hexes {
 			if n++; ownTable(r.line, f) {
@@ -186,6 +189,7 @@ func (b *bench) compare(r row) {
 				sameAnswer(b.t, b.etcdctl, b.theirs, line)
 				continue
 			}
+
 			want := b.try(r, b.theirs, line, func(args []string) outcome { return call(b.t, b.etcdctl, b.theirs, r.stdin, args...) })
 			got := b.try(r, b.ours, line, func(args []string) outcome { return here(b.ours, r.stdin, args...) })
 			if f == "protobuf" && strings.HasPrefix(r.command, "lease ") && got.stdout != "" && want.stdout != "" {
@@ -205,7 +209,7 @@ func (b *bench) compare(r row) {
 func (b *bench) try(r row, endpoint, line string, run func(args []string) outcome) outcome {
 	b.t.Helper()
 	for _, before := range r.before {
-		call(b.t, b.etcdctl, endpoint, "", words(before)...) // the comparison shows if it did not do
+		call(b.t, b.etcdctl, endpoint, "", words(before)...) // a failure shows up in the comparison
 	}
 	if strings.Contains(line, "LEASE") {
 		line = strings.ReplaceAll(line, "LEASE", leaseOf(b.t, b.etcdctl, endpoint))

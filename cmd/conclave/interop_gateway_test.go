@@ -43,13 +43,14 @@ func (p posted) String() string {
 	return fmt.Sprintf("%s %s %q %.200q", p.method, p.path, p.header, p.body)
 }
 
-// send returns the answer as text, without what tells one run from another.
+// send returns the response as text, without the parts that vary between runs.
 func (p posted) send(t *testing.T, endpoint string) string {
 	t.Helper()
 	method := p.method
 	if method == "" {
 		method = http.MethodPost
 	}
+
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+endpoint+p.path, strings.NewReader(p.body))
 	if err != nil {
 		t.Fatal(err)
@@ -59,6 +60,7 @@ func (p posted) send(t *testing.T, endpoint string) string {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
 		req.Header.Set(name, value)
 	}
+
 	client := http.Client{
 		Timeout:       20 * time.Second,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -68,6 +70,7 @@ func (p posted) send(t *testing.T, endpoint string) string {
 		return fmt.Sprintf("%T", err)
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)

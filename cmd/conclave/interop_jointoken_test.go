@@ -11,12 +11,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A certificate that was had by a join token serves etcdctl.
+// etcdctl can use a certificate that was obtained with a join token.
 func TestInterop_joinToken(t *testing.T) {
 	t.Parallel()
 	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 	dir := t.TempDir()
+
 	run := func(line string) string {
 		t.Helper()
 		args := words(strings.ReplaceAll(line, "DIR", dir))
@@ -29,9 +30,11 @@ func TestInterop_joinToken(t *testing.T) {
 	as := func(user string) string {
 		return " --endpoints " + strings.Join(c.Endpoints(), ",") + " --cacert DIR/ca.pem --cert DIR/" + user + ".pem --key DIR/" + user + "-key.pem "
 	}
+
 	run("conclave cert issue --profile client --cn root --cluster-secret-file " + c.SecretFile + " --data-dir " + c.Members[0].Dir + " --out DIR")
 	run("conclave" + as("root") + "join-token create --user alice --out DIR/alice.token")
 	run("conclave cert request --join-token-file DIR/alice.token --out " + filepath.Join(dir, "alice"))
+
 	etcdctl := realTool(t, "etcdctl") + strings.ReplaceAll(as("alice"), "DIR", dir+"/alice")
 	run(etcdctl + "put k v")
 	if got := run(etcdctl + "get k"); got != "k\nv\n" {

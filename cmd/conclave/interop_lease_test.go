@@ -38,10 +38,11 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 	etcdctl := realTool(t, "etcdctl")
 	empty := startEtcd(t, "")
 	id := leaseOf(t, "conclave", endpoint)
-	// One key: etcd tells several in any order.
+	// Only one key, because etcd lists them in random order.
 	if got := call(t, "conclave", endpoint, "", "put", "b c", "v", "--lease", id); got.code != 0 {
 		t.Fatalf("%+v", got)
 	}
+
 	for _, f := range formats {
 		for _, hex := range []string{"", " --hex"} {
 			for _, q := range []string{"timetolive %s", "timetolive %s --keys", "list", "keep-alive --once %s"} {
@@ -59,6 +60,7 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 			}
 		}
 	}
+
 	for _, line := range []string{
 		"lease grant", "lease grant x", "lease grant 1 2", "lease grant 99999999999999", "lease revoke", "lease revoke zz", "lease revoke 77",
 		"lease timetolive", "lease timetolive zz", "lease keep-alive", "lease keep-alive zz", "lease keep-alive --once 77",
@@ -66,6 +68,7 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 	} {
 		sameAnswer(t, etcdctl, endpoint, line)
 	}
+
 	for _, f := range []string{"simple", "json", "fields", "table"} {
 		var got [2]outcome
 		for i, program := range []string{etcdctl, "conclave"} {
@@ -75,6 +78,7 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 			grant := call(t, program, endpoint, "", "lease", "grant", "50", "-w", f)
 			got[i].stdout += regexp.MustCompile(`[0-9a-f]{16,}`).ReplaceAllString(grant.stdout, "ID") + grant.errors + fmt.Sprint(grant.code)
 		}
+
 		strip := regexp.MustCompile(`ID|[0-9]{16,}`)
 		for i := range got {
 			got[i].stdout = strip.ReplaceAllString(got[i].stdout, "N")
@@ -85,8 +89,7 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 	}
 }
 
-// goneAnswer compares what the programs print of a lease that is gone. Of conclave
-// the exit code says it too.
+// goneAnswer compares the output for a missing lease. conclave also reports it in the exit code.
 func goneAnswer(t *testing.T, etcdctl, endpoint, line string) {
 	t.Helper()
 	want := call(t, etcdctl, endpoint, "", words(line)...)
@@ -103,6 +106,7 @@ func TestLeaseKeepAlive_untilRevoked(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	etcdctl := realTool(t, "etcdctl")
+
 	for _, f := range []string{"simple", "json", "fields"} {
 		var got [2]outcome
 		for i, program := range []string{etcdctl, "conclave"} {
@@ -112,6 +116,7 @@ func TestLeaseKeepAlive_untilRevoked(t *testing.T) {
 			if got := call(t, etcdctl, endpoint, "", "lease", "revoke", id); got.code != 0 {
 				t.Fatalf("%+v", got)
 			}
+
 			// The next renewal would be minutes later.
 			got[i] = r.end(syscall.SIGKILL)
 			got[i].stdout = regexp.MustCompile(`[0-9a-f]{16,}`).ReplaceAllString(got[i].stdout, "ID")

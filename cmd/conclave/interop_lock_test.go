@@ -22,6 +22,7 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	etcdctl := realTool(t, "etcdctl")
+
 	for _, line := range []string{
 		"lock", "lock L true", "lock L false", "lock L echo a b", "lock L -- sh -c exit\t7", "lock L -- echo -n x", "lock L /none/such",
 		"elect", "elect E", "elect E a b", "elect E a -l", "lock L true --ttl x",
@@ -30,6 +31,7 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 		for i := range args {
 			args[i] = strings.ReplaceAll(args[i], "\t", " ")
 		}
+
 		want := call(t, etcdctl, endpoint, "", args...)
 		got := call(t, "conclave", endpoint, "", args...)
 		if line == "lock L true --ttl x" {
@@ -42,6 +44,7 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 			t.Errorf("%s\nconclave: %+v\netcdctl:  %+v", line, got, want)
 		}
 	}
+
 	for _, line := range []string{"lock L", "lock L -w fields", "lock L -w table", "elect E me", "elect E me -w fields", "elect E me -w table",
 		"lock L -w json", "elect E me -w json", "lock L -w protobuf", "elect E me -w protobuf"} {
 		var got [2]outcome
@@ -59,12 +62,14 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 				got[i].stdout = ""
 				continue
 			}
+
 			r.says("\n")
 			got[i] = r.end(syscall.SIGINT)
 			got[i].stdout = regexp.MustCompile(`"key":"[^"]*"|(_revision|"revision|"lease)":\d+`).ReplaceAllString(got[i].stdout, "N")
 			got[i].stdout = leaseSuffix.ReplaceAllString(got[i].stdout, "/ID")
 			got[i].stdout = regexp.MustCompile(`(Revision"|Lease") : \d+`).ReplaceAllString(got[i].stdout, "$1 : N")
 		}
+
 		if got[0] != got[1] {
 			t.Errorf("%s\nconclave: %+v\netcdctl:  %+v", line, got[1], got[0])
 		}
@@ -116,6 +121,7 @@ func TestLock_stoppedWaiter(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	etcdctl := realTool(t, "etcdctl")
+
 	holder := startCall(t, "conclave", endpoint, nil, "lock", "L")
 	holder.says("L/")
 	waiter := startCall(t, "conclave", endpoint, nil, "lock", "L", "true")
@@ -123,6 +129,7 @@ func TestLock_stoppedWaiter(t *testing.T) {
 		return strings.Count(call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", "L/").stdout, "L/")
 	}
 	testkit.Until(t, "the expected output", func() bool { return keys() == 2 })
+
 	if got := waiter.end(syscall.SIGINT); got.code != exit.Failed || got.errors != "Error: context canceled" {
 		t.Errorf("waiter: %+v", got)
 	}
@@ -150,7 +157,7 @@ func TestLock_fencingToken(t *testing.T) {
 	}
 }
 
-// A lock whose lease is gone ends its command, with all that it has started.
+// Losing the lease kills the lock's command and its child processes.
 func TestLock_lostEndsCommand(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
@@ -169,12 +176,12 @@ func TestLock_lostEndsCommand(t *testing.T) {
 	}
 }
 
-// The example of fencing in docs/locks.md: a holder writes, and what was a
-// holder before does not.
+// In the fencing example of docs/locks.md, the current holder can write, and a former holder cannot.
 func TestLocksPage_fencing(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	etcdctl := realTool(t, "etcdctl")
+
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "locks.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -184,11 +191,13 @@ func TestLocksPage_fencing(t *testing.T) {
 	if !ok {
 		t.Fatal("docs/locks.md has no example of fencing")
 	}
+
 	holder := call(t, "conclave", endpoint, "", "lock", "report", "--", "sh", "-c", script)
 	if holder.stdout != "SUCCESS\n\nOK\n" || holder.code != 0 {
 		t.Errorf("holder: %+v", holder)
 	}
 	call(t, etcdctl, endpoint, "", "del", "report/last")
+
 	// A holder that was paused: the lock is lost and taken while it sleeps.
 	paused := call(t, "conclave", endpoint, "", "lock", "report", "--", "sh", "-c",
 		`conclave del "$ETCD_LOCK_KEY" >/dev/null; conclave lock report -- true;`+script)

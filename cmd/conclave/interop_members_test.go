@@ -23,7 +23,7 @@ import (
 type lab struct {
 	run      func(endpoint, stdin string, args ...string) outcome
 	endpoint string
-	added    uint64 // the newest member's id; ids follow the time
+	added    uint64 // the newest member's ID, which depends on the time
 }
 
 // try runs a command; ID in it is the newest member's.
@@ -33,10 +33,12 @@ func (l *lab) try(t *testing.T, line string) outcome {
 	for _, word := range words(line) {
 		args = append(args, strings.ReplaceAll(word, "ID", fmt.Sprintf("%x", l.added)))
 	}
+
 	o := l.run(l.endpoint, "", args...)
 	if strings.HasPrefix(line, "member add l") {
 		l.find(t)
 	}
+
 	if o.code == 0 && strings.Contains(line, "protobuf") {
 		o.stdout = l.decoded(t, line, o.stdout)
 	}
@@ -49,6 +51,7 @@ func (l *lab) try(t *testing.T, line string) outcome {
 			o.errors = strings.ReplaceAll(o.errors, form, "ID")
 		}
 	}
+
 	isJSON := strings.HasPrefix(o.stdout, "{")
 	o.stdout = fillPattern.ReplaceAllString(o.stdout, "·") // ids differ in length, so padding must not decide the order
 	if !isJSON {
@@ -57,7 +60,7 @@ func (l *lab) try(t *testing.T, line string) outcome {
 	return o
 }
 
-// inOrder undoes that members are listed by id, and ids differ between the labs.
+// inOrder sorts the members, which are listed by IDs that differ between the servers.
 func inOrder(text string) string {
 	var fields map[string]any
 	decoder := json.NewDecoder(strings.NewReader(text))
@@ -72,6 +75,7 @@ func inOrder(text string) string {
 			return sorted.String()
 		}
 	}
+
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		if list, ok := strings.CutPrefix(line, "ETCD_INITIAL_CLUSTER="); ok {
@@ -124,6 +128,7 @@ func (l *lab) decoded(t *testing.T, line, text string) string {
 	default:
 		msg = &pb.MoveLeaderResponse{}
 	}
+
 	if err := proto.Unmarshal([]byte(text), msg); err != nil {
 		t.Fatalf("%s: %v", line, err)
 	}
@@ -144,6 +149,7 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 	}
 	theirs := &lab{run: etcdctl, endpoint: startEtcd(t, advertise)}
 	ours := &lab{run: here, endpoint: startEtcd(t, advertise)}
+
 	var lines []string
 	for i, f := range formats {
 		for j, hex := range []string{"", " --hex"} {
@@ -159,6 +165,7 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 			)
 		}
 	}
+
 	lines = append(lines,
 		"member add", "member add a", "member add a b --peer-urls=http://a:1", "member add a http://b:1",
 		"member remove", "member remove zz", "member remove 1 2", "member remove 1",
@@ -167,8 +174,9 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 		"move-leader", "move-leader 1 2", "move-leader 1",
 		"member list --consistency s",
 	)
+
 	for _, line := range lines {
-		if strings.HasPrefix(line, "member add l") { // an id has the second of the addition in it, and decides the order of lists
+		if strings.HasPrefix(line, "member add l") { // IDs depend on the current second, and determine the list order
 			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 		}
 		want := theirs.try(t, line)
@@ -180,7 +188,8 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 			t.Errorf("%s\nconclave: %+v\netcdctl:  %+v", line, got, want)
 		}
 	}
-	// Ours say what to write instead, which the comparison leaves out.
+
+	// conclave's errors add a hint, so the texts are not compared.
 	for _, line := range []string{"member add a --peer-urls=b:1", "member add a --peer-urls=http://b", "member add a --peer-urls=http://b:1/x"} {
 		var said bytes.Buffer
 		code := run(append([]string{"--endpoints", ours.endpoint}, strings.Fields(line)...), cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: &said})

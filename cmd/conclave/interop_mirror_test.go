@@ -11,12 +11,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// Of the same source, conclave and etcdctl make the same mirror, from the first keys on and
-// from a revision. They refuse the same arguments.
+// conclave and etcdctl produce the same mirror, with a full copy or from a revision. They reject the same
+// arguments.
 func TestMakeMirror_asEtcdctl(t *testing.T) {
 	t.Parallel()
 	etcdctl := realTool(t, "etcdctl")
 	source := startEtcd(t, "")
+
 	do := func(endpoint, line string) string {
 		t.Helper()
 		got := call(t, etcdctl, endpoint, "", words(line)...)
@@ -25,9 +26,11 @@ func TestMakeMirror_asEtcdctl(t *testing.T) {
 		}
 		return got.stdout
 	}
+
 	for i := range 5 {
 		do(source, fmt.Sprintf("put app/%d/app/ %d", i, i))
 	}
+
 	for _, flags := range []string{"", "--prefix app/", "--prefix app/ --no-dest-prefix", "--prefix app/ --dest-prefix to/", "--rev 4", "--rev 1 --max-txn-ops 1"} {
 		var mirrors []string
 		var running []*running
@@ -36,6 +39,7 @@ func TestMakeMirror_asEtcdctl(t *testing.T) {
 			mirrors = append(mirrors, to)
 			running = append(running, startCall(t, program, source, nil, append(words("make-mirror "+flags), to)...))
 		}
+
 		// The last change shows that those before it have come.
 		if got := call(t, etcdctl, source, "\nput app/1/app/ changed\nput app/last x\ndel app/2/app/\n\n\n", "txn"); got.code != 0 {
 			t.Fatalf("txn: %+v", got)
@@ -47,12 +51,14 @@ func TestMakeMirror_asEtcdctl(t *testing.T) {
 		if want, got := do(mirrors[0], all), do(mirrors[1], all); got != want {
 			t.Errorf("%q: conclave has mirrored\n%s\netcdctl\n%s", flags, got, want)
 		}
+
 		for _, r := range running {
 			r.end(syscall.SIGINT)
 		}
 		do(source, "del app/last")
 		do(source, "put app/2/app/ 2")
 	}
+
 	for _, line := range []string{
 		"make-mirror", "make-mirror a b", "make-mirror --dest-prefix a --no-dest-prefix " + startEtcd(t, ""),
 		"make-mirror --max-txn-ops -1 a", "make-mirror --rev x a",

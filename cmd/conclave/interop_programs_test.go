@@ -13,8 +13,7 @@ import (
 // digitsPattern is the part of a version that may differ.
 var digitsPattern = regexp.MustCompile(`3\.7\.\d+|[0-9a-f]{9}|Not provided.*|unknown.*`)
 
-// Under the names of etcd's programs the program begins its answers as they do, ends with
-// their exit codes, and has their commands.
+// Under the names of etcd's binaries, the output starts with the same text, and the exit codes are the same.
 func TestPrograms_answerAsEtcds(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{"etcd --version", "etcdctl version", "etcdutl version"} {
@@ -26,6 +25,7 @@ func TestPrograms_answerAsEtcds(t *testing.T) {
 			t.Errorf("%s: %+v, the real one answers %+v", line, got, want)
 		}
 	}
+
 	for _, line := range []string{
 		"etcd foo", "etcd --nonsense", "etcd --help", "etcdctl", "etcdctl foo", "etcdctl help", "etcdctl --version", "etcdctl --nonsense get a",
 		"etcdctl get", "etcdctl snapshot save", "etcdutl", "etcdutl --version", "etcdutl snapshot status", "etcdutl snapshot status none",
@@ -46,14 +46,16 @@ func TestPrograms_haveEtcdsCommands(t *testing.T) {
 	t.Parallel()
 	without := map[string]string{
 		"etcdctl": " help options ",
-		"etcdutl": " help defrag migrate ", // these say what there is instead
+		"etcdutl": " help defrag migrate ", // these print an alternative
 	}
+
 	for program, missing := range without {
 		help := call(t, realTool(t, program), "", "", "--help").stdout
 		found := commandPattern.FindAllStringSubmatch(help, -1)
 		if len(found) < 5 {
 			t.Fatalf("no commands in %s", help)
 		}
+
 		for _, m := range found {
 			if strings.Contains(missing, " "+m[1]+" ") {
 				continue

@@ -58,20 +58,23 @@ func TestRegister_keyOfAnother(t *testing.T) {
 	first.end(syscall.SIGINT)
 }
 
-// A key that somebody else deletes comes back, and one that is taken over when it
-// is free again.
+// A deleted key is registered again. A key that another client overwrote is registered again once it is
+// deleted.
 func TestRegister_keyGoneOrTaken(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	etcdctl := realTool(t, "etcdctl")
 	value := func() string { return call(t, etcdctl, endpoint, "", "get", "/s/a", "--print-value-only").stdout }
+
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "60")
 	r.says("registered under lease ")
+
 	call(t, etcdctl, endpoint, "", "del", "/s/a")
 	testkit.Until(t, "the expected output", func() bool { return value() == "addr\n" })
 	testkit.Until(t, "the expected output", func() bool {
 		return strings.Contains(r.stderr.String(), "Warning: the registration of /s/a was lost (lease ")
 	})
+
 	call(t, etcdctl, endpoint, "", "put", "/s/a", "other")
 	testkit.Until(t, "the expected output", func() bool { return strings.Contains(r.stderr.String(), "was taken over (lease ") })
 	testkit.Until(t, "the expected output", func() bool {
@@ -80,8 +83,10 @@ func TestRegister_keyGoneOrTaken(t *testing.T) {
 	if got := value(); got != "other\n" {
 		t.Errorf("somebody else's is now %q", got)
 	}
+
 	call(t, etcdctl, endpoint, "", "del", "/s/a")
 	testkit.Until(t, "the expected output", func() bool { return value() == "addr\n" })
+
 	if got := r.end(syscall.SIGINT); got.code != 0 {
 		t.Errorf("got %+v", got)
 	}
@@ -95,8 +100,10 @@ func TestRegister_againAfterLoss(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	etcdctl := realTool(t, "etcdctl")
+
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "10")
 	r.says("registered under lease ")
+
 	_, rest, _ := strings.Cut(r.stdout.String(), "under lease ")
 	id := rest[:16]
 	if got := call(t, etcdctl, endpoint, "", "lease", "revoke", id); got.code != 0 {
@@ -107,6 +114,7 @@ func TestRegister_againAfterLoss(t *testing.T) {
 	if want := "Warning: the registration of /s/a was lost (lease " + id + "); registering it again\n"; !strings.HasPrefix(r.stderr.String(), want) {
 		t.Errorf("said %q, want %q", r.stderr.String(), want)
 	}
+
 	if got := r.end(syscall.SIGINT); got.code != 0 {
 		t.Errorf("got %+v", got)
 	}

@@ -40,6 +40,7 @@ func TestSockets_etcdctl(t *testing.T) {
 			t.Fatalf("%s: %v: %s", line, err, out)
 		}
 	}
+
 	etcdctl := realTool(t, "etcdctl")
 	var answers [2][]outcome
 	for i, program := range []string{realTool(t, "etcd"), "conclave"} {
@@ -51,6 +52,7 @@ func TestSockets_etcdctl(t *testing.T) {
 				t.Fatalf("%s does not serve", program)
 			}
 		}
+
 		for _, step := range []struct{ endpoint, line string }{
 			{plain, "put k v"}, {plain, "get k"}, {tls, "get k --cacert " + certs + "/ca.pem"}, {tls, "put k2 v2 --cacert " + certs + "/ca.pem"},
 			{tls, "get k --insecure-skip-tls-verify"}, {tls, "get k --command-timeout 1s"}, {plain, "get --prefix k -w json --print-value-only"},
@@ -59,6 +61,7 @@ func TestSockets_etcdctl(t *testing.T) {
 			got.errors = "" // names the file
 			answers[i] = append(answers[i], got)
 		}
+
 		if program != "conclave" {
 			continue // etcd 3.7.3 listens for metrics at another address: it drops the path
 		}
@@ -67,6 +70,7 @@ func TestSockets_etcdctl(t *testing.T) {
 			t.Errorf("%s: livez on a socket file: %q, %v", program, out, err)
 		}
 	}
+
 	for i, want := range answers[0] {
 		if answers[1][i] != want {
 			t.Errorf("step %d: conclave answers %+v, etcd %+v", i, answers[1][i], want)

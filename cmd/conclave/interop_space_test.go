@@ -35,6 +35,7 @@ func TestEtcdctl_fullCompactDisarm(t *testing.T) {
 	etcdctl := realTool(t, "etcdctl")
 	endpoint := startWithQuota(t, 13*4096)
 	do := func(words ...string) outcome { t.Helper(); return call(t, etcdctl, endpoint, "", words...) }
+
 	page := strings.Repeat("b", 4096)
 	full := false
 	for range 20 {
@@ -46,6 +47,7 @@ func TestEtcdctl_fullCompactDisarm(t *testing.T) {
 	if !full {
 		t.Fatal("20 pages fit into 13")
 	}
+
 	if r := do("alarm", "list"); !strings.Contains(r.stdout, "alarm:NOSPACE") {
 		t.Errorf("alarms: %+v", r)
 	}
@@ -55,6 +57,7 @@ func TestEtcdctl_fullCompactDisarm(t *testing.T) {
 	if r := do("put", "small", "x"); !strings.Contains(r.errors, exceeded) {
 		t.Errorf("a put while there is an alarm: %+v", r)
 	}
+
 	for _, line := range []string{"del none", "compact " + newest(t, etcdctl, endpoint) + " --physical", "defrag"} {
 		if r := do(words(line)...); r.code != 0 {
 			t.Errorf("%s: %+v", line, r)
@@ -79,9 +82,8 @@ func newest(t *testing.T, etcdctl, endpoint string) string {
 	return ""
 }
 
-// Filled to the quota again and again, with keys and with history, a member never
-// needs anybody: deletes and compactions pass when it is full, and then it takes
-// writes again.
+// A member recovers automatically each time it reaches its quota: deletes and compactions succeed while it is
+// full, and then it accepts writes again.
 func TestEtcdctl_fillAndFreeAtRandom(t *testing.T) {
 	t.Parallel()
 	etcdctl := realTool(t, "etcdctl")
@@ -92,6 +94,7 @@ func TestEtcdctl_fillAndFreeAtRandom(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	rng := rand.New(rand.NewPCG(1, 2))
 	for round := range 4 {
 		keys := 1 + rng.IntN(100)
@@ -107,6 +110,7 @@ func TestEtcdctl_fillAndFreeAtRandom(t *testing.T) {
 				t.Fatalf("round %d: never full", round)
 			}
 		}
+
 		for n := range keys {
 			if rng.IntN(3) > 0 {
 				continue
@@ -118,6 +122,7 @@ func TestEtcdctl_fillAndFreeAtRandom(t *testing.T) {
 		if r := do("del", "key/", "--prefix"); r.code != 0 {
 			t.Fatalf("round %d: deletes in a full store: %+v", round, r)
 		}
+
 		if r := do("compact", newest(t, etcdctl, endpoint)); r.code != 0 {
 			t.Fatalf("round %d: a compaction in a full store: %+v", round, r)
 		}
@@ -126,6 +131,7 @@ func TestEtcdctl_fillAndFreeAtRandom(t *testing.T) {
 				t.Fatalf("round %d: %+v", round, r)
 			}
 		}
+
 		for deadline := time.Now().Add(time.Minute); do("put", "again", "x").code != 0; time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("round %d: no writes a minute after there was space: %+v", round, do("endpoint", "status", "-w", "table"))

@@ -23,8 +23,7 @@ func TestLock_commandHasTheTerminal(t *testing.T) {
 	}
 }
 
-// A command that is stopped as by Ctrl-Z stops conclave, which a shell then lets go
-// on with the command.
+// Suspending the child, as Ctrl-Z does, also suspends conclave. fg resumes both.
 func TestLock_stoppedAndContinued(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
@@ -38,6 +37,7 @@ echo "status $?"
 	if err := os.WriteFile(path, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	got := call(t, "script", endpoint, "typed\n", "-qec", "bash "+path, "/dev/null")
 	for _, want := range []string{"stopped 148", "resumed with typed", "status 3"} {
 		if !strings.Contains(got.stdout, want) {
@@ -46,8 +46,7 @@ echo "status $?"
 	}
 }
 
-// A cluster that does not answer does not keep a command from being ended before
-// it holds anything.
+// A signal terminates a command that is still waiting for an unresponsive cluster.
 func TestHold_endedBeforeItHolds(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{"lock L true", "elect E me", "register K v"} {
@@ -55,11 +54,13 @@ func TestHold_endedBeforeItHolds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r := startCall(t, "conclave", l.Addr().String(), nil, append(words(line), "--command-timeout", "60s")...)
-		conn, err := l.Accept() // and say nothing
+		conn, err := l.Accept() // and never respond
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := r.end(syscall.SIGINT)
 		if status, ok := r.cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGINT {
 			t.Errorf("%s ended by %s: %+v", line, r.cmd.ProcessState, got)

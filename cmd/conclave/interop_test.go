@@ -85,8 +85,7 @@ func call(t *testing.T, program, endpoint, stdin string, args ...string) outcome
 	return seen(stdout.String(), stderr.String(), cmd.ProcessState.ExitCode())
 }
 
-// here is call for conclave without a process of its own, which takes most of the time
-// of a short command.
+// here is like call, but runs conclave in this process, which is much faster.
 func here(endpoint, stdin string, args ...string) outcome {
 	var stdout, stderr bytes.Buffer
 	name := cmdline.Conclave
@@ -107,7 +106,7 @@ var ownJSONPattern = regexp.MustCompile(`(^| )(auth (enable|disable)|compaction|
 // rewordedPattern matches the errors for which the binary prints etcdctl's text only under that name.
 var rewordedPattern = regexp.MustCompile(`is not a valid number|bad TTL|no member has the name`)
 
-// seen is an outcome without what differs from call to call.
+// seen returns an outcome without the parts that vary between calls.
 func seen(stdout, stderr string, code int) outcome {
 	out := tookPattern.ReplaceAllString(causePattern.ReplaceAllString(stdout, ""), "TOOK")
 	if out != stdout && strings.Contains(out, "─") {
@@ -141,6 +140,7 @@ func changes() []step {
 	add("from stdin\n", "put", "c")
 	add("", "put", "bin", "\x01é\n")
 	add("", "put", "a", "--ignore-value")
+
 	for _, f := range formats {
 		for _, hex := range []string{"--hex=false", "--hex"} {
 			add("", "put", "a", "x"+f, "--prev-kv", "-w", f, hex)
@@ -156,6 +156,7 @@ func changes() []step {
 			add("", "del", "none", "-w", f, hex)
 		}
 	}
+
 	for _, line := range []string{
 		"get a b", "get a c --print-value-only", "get a --print-value-only -w json", "get a --count-only",
 		"get a --count-only -w fields", "get --prefix a --limit 1 -w json", "get --order=DESCEND --sort-by=MODIFY --from-key a",
@@ -168,6 +169,7 @@ func changes() []step {
 	} {
 		add("", words(line)...)
 	}
+
 	for _, text := range []string{
 		"", "nonsense\n", "value(\"a\") = \"x\n", "mod(\"a\") = \"x\"\n", "size(\"a\") = \"1\"\n",
 		"\nnonsense a\n\n\n", "\nget\n\n\n", "\nput a --frobnicate b\n\n\n", "\nget a --prefix --from-key\n\n\n", "value(\"a\") = \"1\"\n\n",
@@ -204,6 +206,7 @@ func TestQueries_sameBytesAsEtcdctl(t *testing.T) {
 	endpoint := startEtcd(t, "")
 	etcdctl := realTool(t, "etcdctl")
 	dead := "127.0.0.1:" + freePort(t)
+
 	var lines []string
 	for _, f := range formats {
 		for _, hex := range []string{"", " --hex"} {
@@ -216,9 +219,11 @@ func TestQueries_sameBytesAsEtcdctl(t *testing.T) {
 		}
 	}
 	lines = append(lines, "member list --consistency s", "endpoint hashkv --rev 99")
+
 	for _, line := range lines {
 		sameAnswer(t, etcdctl, endpoint, line)
 	}
+
 	for _, line := range []string{
 		"get a --command-timeout 300ms", "endpoint health --command-timeout 300ms", "endpoint health --command-timeout=300ms -w json",
 		"endpoint hashkv --command-timeout 300ms", "endpoint hashkv --command-timeout 300ms -w json", "endpoint status --command-timeout 300ms", "endpoint status --command-timeout 300ms -w json", "member list --command-timeout 300ms",
@@ -249,10 +254,9 @@ func TestMistakes_sameCodesAsEtcdctl(t *testing.T) {
 	}
 }
 
-// sameAnswer compares the programs on one line. The state may move between two
-// calls (the size of the file does, by itself, and the time that a lease has), so
-// etcdctl is asked before and after, again while it says neither what conclave does
-// nor the same twice.
+// sameAnswer compares the output of both clients for a command line. The database size and lease TTLs change
+// over time, so etcdctl runs before and after conclave. This repeats until the outputs match or etcdctl's is
+// stable.
 func sameAnswer(t *testing.T, etcdctl, endpoint, line string) {
 	t.Helper()
 	for range 10 {

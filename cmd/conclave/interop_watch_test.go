@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 )
 
-// running is a client program that goes on until it is stopped.
+// running is a client process that runs until it is stopped.
 type running struct {
 	t      *testing.T
 	cmd    *exec.Cmd
@@ -42,7 +42,7 @@ func (b *lockedBuffer) Write(p []byte) (int, error) {
 	return b.data.Write(p)
 }
 
-// written is closed when there is more than now.
+// written returns a channel that the next write closes.
 func (b *lockedBuffer) written() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -69,6 +69,7 @@ func startCall(t *testing.T, program, endpoint string, env []string, args ...str
 	if r.stdin, err = r.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -135,6 +136,7 @@ func TestWatch_sameBytesAsEtcdctl(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	prepare(t, endpoint)
+
 	type session struct {
 		env, args []string
 		last      string // what the end of the output has
@@ -147,6 +149,7 @@ func TestWatch_sameBytesAsEtcdctl(t *testing.T) {
 		{[]string{"ETCDCTL_WATCH_KEY=last"}, []string{"watch", "--rev", "2"}, "end"},
 		{[]string{"ETCDCTL_WATCH_KEY=a", "ETCDCTL_WATCH_RANGE_END=z"}, []string{"watch", "--rev", "2", "--", "sh", "-c", showEvent}, `"last" "end"`},
 	}
+
 	for _, f := range []string{"simple", "json", "fields", "protobuf"} {
 		for _, hex := range []string{"--hex=false", "--hex"} {
 			last := "end"
@@ -161,6 +164,7 @@ func TestWatch_sameBytesAsEtcdctl(t *testing.T) {
 			sessions = append(sessions, session{nil, []string{"watch", "", "--prefix", "--rev", "2", "--prev-kv", "-w", f, hex}, last})
 		}
 	}
+
 	for _, s := range sessions {
 		var got [2]outcome
 		for i, program := range []string{realTool(t, "etcdctl"), "conclave"} {
@@ -181,6 +185,7 @@ func TestWatch_sameEndsAsEtcdctl(t *testing.T) {
 	prepare(t, endpoint)
 	etcdctl := realTool(t, "etcdctl")
 	call(t, etcdctl, endpoint, "", "compaction", "4")
+
 	for _, s := range []struct{ env, line string }{
 		{"", "watch a --rev 2"}, {"", "watch a --rev 2 -w json"}, {"", "watch a --rev 2 -w fields"},
 		{"", "watch b a --rev 5"}, {"", "watch a --rev 5 -w table"}, {"", "watch a --rev 5 -- false"},
@@ -193,6 +198,7 @@ func TestWatch_sameEndsAsEtcdctl(t *testing.T) {
 		for i := range args {
 			args[i] = strings.ReplaceAll(args[i], "\t", " ")
 		}
+
 		want := startCall(t, etcdctl, endpoint, []string{s.env}, args...).end(0)
 		got := startCall(t, "conclave", endpoint, []string{s.env}, args...).end(0)
 		if got.code != want.code || got.stdout != want.stdout || (got.errors != want.errors && !strings.Contains(s.line, "--rev x")) {
@@ -205,6 +211,7 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	prepare(t, endpoint)
+
 	for _, lines := range [][]string{
 		{"watch a --rev 2 --prev-kv\n", "progress\n"},
 		{"watch 'a' \"b\" --rev 5 -- sh -c '" + showEvent + "'\n", "progress\n"},
@@ -218,17 +225,18 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.says("\n4\n"[:2])
+
 			asking := make(chan struct{})
 			go func() {
 				defer close(asking)
-				// A server answers only when all watches have caught up: so it is asked
-				// until the answer came and nobody reads any more.
+				// The server responds only once all watches have caught up, so repeat the request until stdin is closed.
 				for again := time.NewTicker(50 * time.Millisecond); ; <-again.C {
 					if _, err := io.WriteString(r.stdin, lines[1]); err != nil {
 						return
 					}
 				}
 			}()
+
 			r.says("progress notify: ")
 			_ = r.stdin.Close()
 			<-asking
@@ -237,10 +245,12 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 			got[i].stdout, _, _ = strings.Cut(got[i].stdout, "progress notify: 8\n")
 			stderr[i] = r.stderr.String()
 		}
+
 		if got[0] != got[1] || stderr[0] != stderr[1] {
 			t.Errorf("%q\nconclave: %+v %s\netcdctl:  %+v %s", lines, got[1], stderr[1], got[0], stderr[0])
 		}
 	}
+
 	for _, line := range []string{"watch a --frobnicate\n", "watch a --\n", ""} {
 		want := call(t, realTool(t, "etcdctl"), endpoint, line, "watch", "-i")
 		if got := call(t, "conclave", endpoint, line, "watch", "-i"); got.code != want.code {
@@ -249,7 +259,7 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 	}
 }
 
-// etcdctl's variables have conclave's names as well, which go first.
+// The CONCLAVE_ variables take precedence over their ETCDCTL_ equivalents.
 func TestWatch_ownVariables(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")

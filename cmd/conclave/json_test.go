@@ -42,6 +42,7 @@ func TestCommands_printJSON(t *testing.T) {
 			scripts += string(text)
 		}
 	}
+
 	exempt := slices.Concat(regexp.MustCompile(`,\s`).Split(etcdFormats, -1), noResult)
 	var walk func(prefix string, commands []*cli.Command)
 	walk = func(prefix string, commands []*cli.Command) {
@@ -51,6 +52,7 @@ func TestCommands_printJSON(t *testing.T) {
 			if c.Hidden || len(c.Subcommands) > 0 {
 				continue
 			}
+
 			if c.Name == "list" && !regexp.MustCompile(`(?m)^conclave `+path+` .*-w table`).MatchString(scripts) {
 				t.Errorf("no script runs conclave %s -w table", path)
 			}
@@ -79,6 +81,7 @@ func cmdJSON(ts *testscript.TestScript, neg bool, args []string) {
 			ts.Fatalf("the command claims to ignore --write-out")
 		}
 	}
+
 	text := ts.ReadFile(source)
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		var value any
@@ -109,10 +112,12 @@ func checkConvention(value any) error {
 		}
 		return false
 	}
+
 	for name, v := range object {
 		if name == "header" { // etcd's
 			continue
 		}
+
 		list = append(list, v)
 		text, _ := v.(string)
 		number, _ := v.(float64)
@@ -132,6 +137,7 @@ func checkConvention(value any) error {
 			return fmt.Errorf("%s has no snake_case form", name)
 		}
 	}
+
 	for _, v := range list {
 		if err := checkConvention(v); err != nil {
 			return err

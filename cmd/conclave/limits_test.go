@@ -34,7 +34,7 @@ func TestLimits_commands(t *testing.T) {
 		}
 	}
 	set := []string{"limits", "set", "--user", "c\x1bi", "--reads", "5", "--bytes", "10MiB"}
-	for deadline := time.Now().Add(time.Minute); ; { // until the level of a new cluster is agreed
+	for deadline := time.Now().Add(time.Minute); ; { // until the feature level of the new cluster is committed
 		out, err := run(set...)
 		if err == nil {
 			break

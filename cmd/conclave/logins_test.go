@@ -17,12 +17,14 @@ func cmdIssuer(t *testing.T) func(*testscript.TestScript, bool, []string) {
 		if neg {
 			ts.Fatalf("usage: issuer FILE:CLAIM=VALUE,...")
 		}
+
 		issuer := testissuer.New(t)
 		ts.Setenv("ISSUER", issuer.URL)
 		files := map[string]string{
 			"issuer.pem": issuer.CA,
 			"users.yaml": strings.NewReplacer("$ISSUER_CA", strings.ReplaceAll(issuer.CA, "\n", `\n`), "$ISSUER", issuer.URL).Replace(ts.ReadFile("users.yaml")),
 		}
+
 		for _, arg := range args {
 			file, list, _ := strings.Cut(arg, ":")
 			claims := map[string]any{}
@@ -32,6 +34,7 @@ func cmdIssuer(t *testing.T) func(*testscript.TestScript, bool, []string) {
 			}
 			files[file] = issuer.Token(claims)
 		}
+
 		for name, text := range files {
 			ts.Check(os.WriteFile(ts.MkAbs(name), []byte(text), 0o600))
 		}

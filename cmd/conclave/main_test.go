@@ -162,7 +162,7 @@ func cmdSays(ts *testscript.TestScript, neg bool, args []string) {
 	pattern, err := regexp.Compile(args[0])
 	ts.Check(err)
 	said := func() bool {
-		_ = ts.Exec(args[1], args[2:]...) // what it says counts
+		_ = ts.Exec(args[1], args[2:]...) // only the output matters
 		return pattern.MatchString(ts.ReadFile("stdout"))
 	}
 	if !repeat(said) {
@@ -215,7 +215,7 @@ func cmdExitCode(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// cmdProbes asks a metrics URL, without a certificate, what kubelet does.
+// cmdProbes sends the kubelet's probes to a metrics URL, without a certificate.
 func cmdProbes(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: probes URL")

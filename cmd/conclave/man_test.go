@@ -23,6 +23,7 @@ func manPage() string {
 	for _, s := range signatures {
 		item(s.line, s.about)
 	}
+
 	b.WriteString(".SH COMMANDS\n")
 	var sections func(cmds []*cli.Command, before string)
 	sections = func(cmds []*cli.Command, before string) {
@@ -42,8 +43,10 @@ func manPage() string {
 		}
 	}
 	sections(app.Commands, "")
+
 	b.WriteString(".SH GLOBAL FLAGS\nThese apply to all commands that connect to a cluster. They can also be set in the environment:\n.B \\-\\-endpoints\nis CONCLAVE_ENDPOINTS or ETCDCTL_ENDPOINTS.\n")
 	flagRows(app.Flags, item)
+
 	b.WriteString(".SH SERVER FLAGS\nThey can also be set in the environment:\n.B \\-\\-data\\-dir\nis CONCLAVE_DATA_DIR or ETCD_DATA_DIR.\n")
 	group := ""
 	for _, f := range settings.Flags() {
@@ -60,8 +63,7 @@ func manPage() string {
 	return b.String()
 }
 
-// roff is text as man shows it unchanged: a dot or a quote at the start of a line would be a
-// request.
+// roff escapes text for a man page, where a leading dot or quote would start a directive.
 func roff(text string) string {
 	lines := strings.Split(strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text), "\n")
 	for i, line := range lines {

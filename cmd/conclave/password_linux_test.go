@@ -14,24 +14,25 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// A program that ends at a password prompt leaves a terminal that shows what is
-// typed, and ends as the signal would have it.
+// A signal at the password prompt restores the terminal's echo, and then terminates the process as usual.
 func TestAskSecret_signal(t *testing.T) {
 	for _, sent := range []unix.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT} {
 		t.Run(sent.String(), func(t *testing.T) {
 			if signal.Ignored(sent) {
 				testkit.SkipHost(t, "the tests were started with %v ignored, as by nohup, and conclave keeps to that", sent)
 			}
+
 			_, terminal := openTerminal(t)
 			cmd := askAt(t, terminal)
 			if err := cmd.Process.Signal(sent); err != nil {
 				t.Fatal(err)
 			}
-			_ = cmd.Wait() // its state counts
+			_ = cmd.Wait() // only ProcessState matters
+
 			if !showsInput(t, terminal) {
 				t.Error("the terminal does not show what is typed")
 			}
-			// Go programs end by themselves at SIGQUIT, with all stacks.
+			// On SIGQUIT, the Go runtime prints all stacks and exits with 2.
 			how := cmd.ProcessState.Sys().(syscall.WaitStatus)
 			if (sent == unix.SIGQUIT && how.ExitStatus() != 2) || (sent != unix.SIGQUIT && how.Signal() != sent) {
 				t.Errorf("ended with %s", cmd.ProcessState)
@@ -40,7 +41,7 @@ func TestAskSecret_signal(t *testing.T) {
 	}
 }
 
-// The signals that keys send go the same way.
+// The same applies to signals from the keyboard.
 func TestAskSecret_controlC(t *testing.T) {
 	keys, terminal := openTerminal(t)
 	cmd := askAt(t, terminal)
@@ -67,10 +68,12 @@ func askAt(t *testing.T, terminal *os.File) *exec.Cmd {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
+
 	if text, err := bufio.NewReader(said).ReadString(':'); err != nil {
 		t.Fatalf("it asked nothing: %q, %v", text, err)
 	}
@@ -88,6 +91,7 @@ func openTerminal(t *testing.T) (keys, terminal *os.File) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = keys.Close() })
+
 	number, err := unix.IoctlGetUint32(int(keys.Fd()), unix.TIOCGPTN)
 	if err != nil {
 		t.Fatal(err)
@@ -95,6 +99,7 @@ func openTerminal(t *testing.T) (keys, terminal *os.File) {
 	if err := unix.IoctlSetPointerInt(int(keys.Fd()), unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	terminal, err = os.OpenFile("/dev/pts/"+strconv.Itoa(int(number)), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -43,12 +43,14 @@ func dispatch(line cmdline.Line, std cmdline.Streams) error {
 	if !line.Leaf() {
 		return printHelp(std.Out, line)
 	}
+
 	if fips140.Enforced() && line.Words[0].Name != "version" {
 		return config.ErrFIPSOnly
 	}
 	if err := checkRepeated(line); err != nil {
 		return err
 	}
+
 	commands.ReportIgnored(line)
 	out := cmdline.NewOutput(std.Out)
 	app.Writer = out

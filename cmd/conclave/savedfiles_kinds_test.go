@@ -109,6 +109,7 @@ func inputFiles(t *testing.T) []inputFile {
 		}},
 		passwordFile(),
 	}
+
 	return append(append(append(files, ageFiles(t)...), pemFiles(t)...), s3Files(t)...)
 }
 
@@ -117,6 +118,7 @@ func ageFiles(t *testing.T) []inputFile {
 	testkit.Must(t, err)
 	var encrypted bytes.Buffer
 	testkit.Must(t, must(backup.Encrypt(&encrypted, must(backup.ParseRecipients([]string{public}))(t)))(t).Close())
+
 	return []inputFile{
 		{name: "backup key", text: key, quotable: agePart, read: func(_ *testing.T, path string) (string, error) {
 			_, err := backup.Decrypt(bufio.NewReader(bytes.NewReader(encrypted.Bytes())), path)
@@ -150,11 +152,13 @@ func pemFiles(t *testing.T) []inputFile {
 	cert := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))(t)))(t)
 	list := &x509.RevocationList{Number: big.NewInt(1), RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: big.NewInt(1), RevocationTime: now}}}
 	crl := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: must(x509.CreateRevocationList(rand.Reader, list, cert, key))(t)})
+
 	certPEM := string(certificate.EncodeCertificates(cert))
 	keyPEM := string(must(certificate.EncodeKey(key))(t))
 	certFile := saved(t, certPEM)
 	keyFile := saved(t, keyPEM)
 	locked := saved(t, string(lockedWith(t, key, "sésame ouvre")))
+
 	join := pki.NewJoinToken(must(pki.NewJoinKey())(t), &conclavepb.CreateJoinTokenResponse{Urls: []string{"https://m1:2380"}})
 	caDir := filepath.Join(t.TempDir(), "ca")
 	must(program(t.Context(), "cert", "ca", "init", "--dir", caDir))(t)
@@ -164,6 +168,7 @@ func pemFiles(t *testing.T) []inputFile {
 			return accepted, err
 		}
 	}
+
 	return []inputFile{
 		{name: "certificate", text: certPEM, own: ownPEM, read: client(func(p string) filetls.ClientFiles { return filetls.ClientFiles{Cert: p, Key: keyFile} })},
 		{name: "key", text: keyPEM, own: ownPEM, read: client(func(p string) filetls.ClientFiles { return filetls.ClientFiles{Cert: certFile, Key: p} })},
@@ -202,6 +207,7 @@ func discoverWith(t *testing.T, path string) (string, error) {
 	defer stop()
 	l := must(new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"))(t)
 	defer l.Close()
+
 	go func() {
 		if conn, err := l.Accept(); err == nil {
 			first := make([]byte, 1)
@@ -211,12 +217,14 @@ func discoverWith(t *testing.T, path string) (string, error) {
 			_ = conn.Close()
 		}
 	}()
+
 	o := discovery.NewClusterOptions()
 	o.Token = "token"
 	o.Endpoints = []string{l.Addr().String()}
 	o.CertFile = path
 	o.KeyFile = path
 	o.CAFile = path
+
 	registry := must(discovery.NewCluster(o))(t)
 	defer registry.Close()
 	if _, err := registry.Lookup(ctx, bootstrap.Self{Name: "m1", PeerURLs: []string{"https://192.0.2.1:2380"}}); !reached.Load() {
@@ -234,6 +242,7 @@ func s3Files(t *testing.T) []inputFile {
 		w.WriteHeader(http.StatusForbidden)
 	}))
 	t.Cleanup(store.Close)
+
 	const keys = "[default]\naws_access_key_id = KEYID\naws_secret_access_key = s3cret\n"
 	bundle := string(certificate.EncodeCertificates(store.Certificate()))
 	list := func(t *testing.T, keyFile, caFile string) (string, error) {
@@ -249,6 +258,7 @@ func s3Files(t *testing.T) []inputFile {
 		}
 		return "", err
 	}
+
 	return []inputFile{
 		{name: "S3 credentials", text: keys, quotable: "s3cret", read: func(t *testing.T, path string) (string, error) { return list(t, path, saved(t, bundle)) }},
 		{name: "S3 CA bundle", text: bundle, own: ownPEM, read: func(t *testing.T, path string) (string, error) { return list(t, saved(t, keys), path) }},
@@ -272,6 +282,7 @@ func passwordFile() inputFile {
 	return inputFile{name: "password", text: "mot de passé\n", read: func(t *testing.T, path string) (string, error) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
+
 		server := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
 			stop()
 			return io.ErrClosedPipe
@@ -280,6 +291,7 @@ func passwordFile() inputFile {
 		pb.RegisterAuthServer(server, &onePassword{})
 		l := must(new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"))(t)
 		go func() { _ = server.Serve(l) }()
+
 		at := l.Addr().String()
 		_, err := program(ctx, "--endpoints", "http://"+at, "follow", "--source-user", "root", "--source-password-file", path, at)
 		if ctx.Err() != nil {

@@ -51,6 +51,7 @@ func TestSavedFiles(t *testing.T) {
 	_, err := w.Write(bytes.Repeat([]byte("text\n"), 100))
 	testkit.Must(t, err)
 	testkit.Must(t, w.Close())
+
 	wrongKinds := map[string]string{
 		"gzip-compressed":     zipped.String(),
 		"encrypted with age":  string(pem.EncodeToMemory(&pem.Block{Type: "AGE ENCRYPTED FILE", Bytes: []byte("age-encryption.org/v1\n")})),
@@ -60,6 +61,7 @@ func TestSavedFiles(t *testing.T) {
 		"an environment file": "# etcd\nETCD_NAME=m1\nETCD_PASSWORD=hunter2\n",
 		"a PEM certificate":   "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
 	}
+
 	for _, in := range inputFiles(t) {
 		t.Run(in.name, func(t *testing.T) {
 			read := func(content string) (string, error) { return in.read(t, saved(t, content)) }
@@ -74,6 +76,7 @@ func TestSavedFiles(t *testing.T) {
 					}
 				}
 			}
+
 			for kind, content := range wrongKinds {
 				if kind == in.own {
 					continue
@@ -82,6 +85,7 @@ func TestSavedFiles(t *testing.T) {
 					t.Errorf("%s: %v", kind, err)
 				}
 			}
+
 			if in.quotable != "" {
 				if _, err := read(strings.Replace(in.text, in.quotable, "“"+in.quotable+"”", 1)); err == nil || !strings.Contains(err.Error(), "a curly quote") {
 					t.Errorf("curly quotes: %v", err)

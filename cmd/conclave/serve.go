@@ -40,11 +40,13 @@ func serve(cfg daemon.Config, warnings []string) error {
 	if err != nil {
 		return err
 	}
+
 	out, err := logging.Open(cfg.LogOutputs, rotation)
 	if err != nil {
 		return err
 	}
 	defer out.Close() //nolint:errcheck // nothing is left to tell it to
+
 	var names logging.Names
 	log := logging.NewWithNames(level, format, out, &names)
 	logStart(log, cfg, format)
@@ -53,11 +55,13 @@ func serve(cfg daemon.Config, warnings []string) error {
 	}
 	// grpc's log is about clients' connections and headers.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, logging.DebugLines(log)))
+
 	d, err := daemon.New(cfg, log)
 	if err != nil {
 		return err
 	}
 	names.Use(d.MemberName)
+
 	caught, err := runUntilSignal(d, log)
 	if err != nil {
 		log.WithLevel(zerolog.FatalLevel).Err(err).Msg("server stopped with an error")
@@ -124,6 +128,7 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+
 	var caught os.Signal
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -146,12 +151,15 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 			}
 		}
 	})
+
 	wg.Go(func() { paceCollector(ctx, d.Memory()) })
 	wg.Go(func() { followLimit(ctx, d.Memory(), os.DirFS("/"), log) })
+
 	// Not waited for: it hangs where the member does, which is then to be killed.
 	running, ended := context.WithCancel(context.Background())
 	defer ended()
 	go answerWatchdog(running, d.Alive)
+
 	err := d.Run(ctx)
 	cancel()
 	wg.Wait()

@@ -25,6 +25,7 @@ func startMember(t *testing.T) (*exec.Cmd, *bufio.Scanner) {
 		t.Fatal(err)
 	}
 	defer socket.Close()
+
 	cmd := exec.Command("conclave", "--data-dir", filepath.Join(dir, "data"), "--cluster-secret-file=",
 		"--listen-client-urls", "http://127.0.0.1:0", "--advertise-client-urls", "http://127.0.0.1:1",
 		"--listen-peer-urls", "http://127.0.0.1:0", "--initial-advertise-peer-urls", "http://127.0.0.1:1")
@@ -34,10 +35,12 @@ func startMember(t *testing.T) (*exec.Cmd, *bufio.Scanner) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
+
 	if err := socket.SetReadDeadline(time.Now().Add(30 * time.Second)); err != nil {
 		t.Fatal(err)
 	}

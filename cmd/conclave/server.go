@@ -26,10 +26,12 @@ func runServer(line cmdline.Line, std cmdline.Streams) error {
 			return printServerVersion(std.Out, line.App.Name)
 		}
 	}
+
 	settings := settings.Read(line.Flags, os.Environ(), cmdline.DefaultsOf(line.App.Name))
 	if refusals := settings.Refusals(); len(refusals) > 0 {
 		return refusals[0]
 	}
+
 	if line.App.Name == cmdline.Conclave { // tools that start etcd on a terminal read its JSON
 		settings.UseDefaultLogFormat()
 	}
@@ -37,11 +39,13 @@ func runServer(line cmdline.Line, std cmdline.Streams) error {
 	if err := settings.Config.Validate(); err != nil {
 		return err
 	}
+
 	daemon.KeepFilesPrivate()
 	raiseTimerSlack()
 	if settings.Config.RestoreDryRun {
 		return previewRestore(settings.Config)
 	}
+
 	mistakes, notes := settings.Report()
 	return serve(settings.Config, append(notes, mistakes...))
 }

@@ -20,9 +20,11 @@ func TestServe_raisesTimerSlack(t *testing.T) {
 		}
 		return time.ParseDuration(strings.TrimSpace(string(text)) + "ns")
 	}
+
 	if own, _ := slackOf(os.Getppid()); own != defaultSlack || runtime.GOMAXPROCS(0) == 1 {
 		testkit.SkipHost(t, "needs CAP_SYS_NICE, the default timer slack and two processors")
 	}
+
 	cmd, _ := startMember(t)
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/task", cmd.Process.Pid))
 	if err != nil {
@@ -33,6 +35,7 @@ func TestServe_raisesTimerSlack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if got, err := slackOf(threads[1]); err != nil || got != timerSlack {
 		t.Errorf("the timer slack is %v, want %v; error: %v", got, timerSlack, err)
 	}

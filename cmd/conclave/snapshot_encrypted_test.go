@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 )
 
-// An encrypted snapshot is read as a plain one with the key, and says what is missing
-// without it. Nothing of it is left in plain.
+// An encrypted snapshot can be read with its key, and the error asks for a missing key. No plaintext copy is
+// left.
 func TestSnapshotStatus_encrypted(t *testing.T) {
 	plain := unpacked(t, "../../test/snapshots/testdata/etcd-3.6/snapshot.db.gz")
 	dir := t.TempDir()
@@ -26,18 +26,21 @@ func TestSnapshotStatus_encrypted(t *testing.T) {
 		}
 		return string(out)
 	}
+
 	public, ok := strings.CutPrefix(run("keygen"), "Public key: ")
 	if !ok {
 		t.Fatal(public)
 	}
 	encryptFile(t, plain, filepath.Join(dir, "b.db.age"), strings.TrimSpace(public))
 	run("keygen", "--out", "other.key")
+
 	for _, word := range []string{"status", "hashkv"} {
 		want := run(word, plain)
 		if got := run(word, "b.db.age", "--decrypt-key-file", "backup.key"); got != want || strings.HasPrefix(want, "exit") {
 			t.Errorf("%s: %s, and of the plain file %s", word, got, want)
 		}
 	}
+
 	closed, pipe, err := os.Pipe() // as with | head
 	if err != nil || closed.Close() != nil {
 		t.Fatal(err)
@@ -50,9 +53,11 @@ func TestSnapshotStatus_encrypted(t *testing.T) {
 	if get.Run() == nil {
 		t.Error("writing to a closed pipe succeeded")
 	}
+
 	if got := run("restore", "b.db.age", "--decrypt-key-file", "backup.key", "--data-dir", "d"); !strings.HasPrefix(got, "Snapshot restored to d") {
 		t.Error(got)
 	}
+
 	for want, args := range map[string][]string{
 		"b.db.age is encrypted: specify the key with --decrypt-key-file FILE\n": {"status", "b.db.age"},
 		"b.db.age: encrypted with a different key than the one in other.key\n":  {"status", "b.db.age", "--decrypt-key-file", "other.key"},
@@ -63,6 +68,7 @@ func TestSnapshotStatus_encrypted(t *testing.T) {
 			t.Errorf("%v: %s", args, got)
 		}
 	}
+
 	if left, err := os.ReadDir(temporary); err != nil || len(left) > 0 {
 		t.Errorf("left: %v, %v", left, err)
 	}
@@ -78,6 +84,7 @@ func encryptFile(t *testing.T, from, to, public string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := os.Create(to)
 	if err != nil {
 		t.Fatal(err)
@@ -86,6 +93,7 @@ func encryptFile(t *testing.T, from, to, public string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := w.Write(data); err != nil {
 		t.Fatal(err)
 	}

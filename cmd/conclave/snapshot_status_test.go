@@ -28,7 +28,7 @@ func TestSnapshotStatus_ofRealEtcd(t *testing.T) {
 	}
 }
 
-// unpacked is a file of the test's own of what another holds, packed by gzip.
+// unpacked decompresses a gzip file into a temporary file, and returns its path.
 func unpacked(t *testing.T, path string) string {
 	t.Helper()
 	data := testkit.Gunzip(t, path)

@@ -30,6 +30,7 @@ func awaitStatus(t *testing.T, flags string, code int, texts ...string) string {
 		}
 		return nil
 	})
+
 	for line := range strings.Lines(out.String()) {
 		if len(line) > 81 && line[0] != '{' {
 			t.Errorf("wider than the terminal: %s", line)

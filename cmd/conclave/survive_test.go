@@ -24,7 +24,7 @@ type watched struct {
 	ended    chan struct{}
 }
 
-// watchMember starts a member that says much, and records everything on its standard output.
+// watchMember starts a member with debug logging, and a full audit log on standard output.
 func watchMember(t *testing.T, env ...string) *watched {
 	t.Helper()
 	dir := testkit.SocketDir(t)
@@ -32,16 +32,19 @@ func watchMember(t *testing.T, env ...string) *watched {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w := &watched{t: t, endpoint: "http://127.0.0.1:" + ports[0], ended: make(chan struct{})}
 	peer := "http://127.0.0.1:" + ports[1]
 	if w.notify, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(dir, "notify"), Net: "unixgram"}); err != nil {
 		t.Fatal(err)
 	}
+
 	w.cmd = exec.Command("conclave", "--data-dir", filepath.Join(dir, "data"), "--cluster-secret-file=",
 		"--log-level", "debug", "--audit-log", "-", "--audit-level", "all",
 		"--listen-client-urls", w.endpoint, "--advertise-client-urls", w.endpoint,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
 	w.cmd.Env = append(childEnv("NOTIFY_SOCKET="+filepath.Join(dir, "notify")), env...)
+
 	var outEnd, errEnd *os.File
 	if w.out, outEnd, err = os.Pipe(); err != nil {
 		t.Fatal(err)
@@ -51,11 +54,13 @@ func watchMember(t *testing.T, env ...string) *watched {
 	}
 	w.cmd.Stdout = outEnd
 	w.cmd.Stderr = errEnd
+
 	if err := w.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	_ = outEnd.Close()
 	_ = errEnd.Close()
+
 	go func() {
 		_ = w.cmd.Wait() // ProcessState has the outcome
 		close(w.ended)
@@ -87,7 +92,7 @@ func (w *watched) told(want string) {
 	}
 }
 
-// use has the member answer clients, who cause records and lines.
+// use sends client requests, which produce audit records and log lines.
 func (w *watched) use(times int) {
 	w.t.Helper()
 	large := strings.Repeat("k", 8<<10) // fills a pipe within some records
@@ -98,7 +103,7 @@ func (w *watched) use(times int) {
 	}
 }
 
-// stop asks the member to end, which it has to by that signal.
+// stop signals the member, and checks that the signal terminates it.
 func (w *watched) stop() {
 	w.t.Helper()
 	if err := w.cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -114,7 +119,7 @@ func (w *watched) stop() {
 	}
 }
 
-// A log pipe may end before the member does.
+// The member keeps running after its log pipe is closed.
 func TestServe_readersGone(t *testing.T) {
 	t.Parallel()
 	w := watchMember(t)
@@ -125,7 +130,7 @@ func TestServe_readersGone(t *testing.T) {
 	w.stop()
 }
 
-// A reader that takes nothing keeps neither clients nor the end of the member waiting.
+// A stalled log reader blocks neither clients nor shutdown.
 func TestServe_readersStall(t *testing.T) {
 	testkit.SkipUnlessLinux(t, "shrinks pipes with F_SETPIPE_SZ")
 	t.Parallel()
@@ -135,7 +140,7 @@ func TestServe_readersStall(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := raw.Control(func(fd uintptr) { // the least there is; the kernel may refuse, and more is needed then
+		if err := raw.Control(func(fd uintptr) { // the minimum; if the kernel refuses, the pipe fills later
 			_, _, _ = syscall.Syscall(syscall.SYS_FCNTL, fd, 1031, 4096)
 		}); err != nil {
 			t.Fatal(err)
@@ -176,7 +181,7 @@ func TestWatchdogInterval_ofThisProcess(t *testing.T) {
 	}
 }
 
-// The services that stand alone outlive who reads their log, too.
+// The standalone services also survive a closed log pipe.
 func TestServices_readersGone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -188,6 +193,7 @@ func TestServices_readersGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, args := range [][]string{
 		{"discovery", "serve", "--data-file", filepath.Join(dir, "db"), "--listen-discovery-urls", "http://127.0.0.1:" + ports[0]},
 		{"dns", "serve", "--dns-domain", "conclave.test", "--hosts", hosts, "--listen-dns", "127.0.0.1:" + ports[1]},
@@ -196,6 +202,7 @@ func TestServices_readersGone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		cmd := exec.Command("conclave", args...)
 		cmd.Stderr = stderr
 		_ = reader.Close()
@@ -203,14 +210,16 @@ func TestServices_readersGone(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = stderr.Close()
+
 		for begun := time.Now(); time.Since(begun) < time.Minute; time.Sleep(10 * time.Millisecond) {
 			if conn, err := net.Dial("tcp", "127.0.0.1:"+ports[i]); err == nil {
 				_ = conn.Close()
 				break
 			}
 		}
-		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended, which Wait tells
-		if err := cmd.Wait(); err != nil {      // its first line comes before it looks at signals
+
+		_ = cmd.Process.Signal(syscall.SIGTERM) // Wait reports an earlier exit
+		if err := cmd.Wait(); err != nil {      // it logs a line before it handles the signal
 			t.Errorf("%s %s ended with %v", args[0], args[1], err)
 		}
 	}

@@ -33,6 +33,7 @@ func writeTar(w io.Writer, at time.Time, entries []entry) error {
 				return err
 			}
 		}
+
 		h := &tar.Header{Typeflag: tar.TypeReg, Name: e.name, Mode: e.mode, Size: int64(len(text)), ModTime: at, Uid: e.uid, Gid: e.uid, Format: tar.FormatPAX}
 		switch {
 		case e.hard:
@@ -44,6 +45,7 @@ func writeTar(w io.Writer, at time.Time, entries []entry) error {
 		case e.name[len(e.name)-1] == '/':
 			h.Typeflag = tar.TypeDir
 		}
+
 		if err := t.WriteHeader(h); err != nil {
 			return err
 		}
@@ -76,6 +78,7 @@ func writeArchive(src source, b binary, out string) error {
 	if err != nil {
 		return err
 	}
+
 	entries = append(entries, entry{name: name + "/conclave", mode: 0o755, from: b.path})
 	if b.os == "linux" {
 		entries = append(entries, entry{name: name + "/systemd/", mode: 0o755})
@@ -91,6 +94,7 @@ func writeArchive(src source, b binary, out string) error {
 			entries = append(entries, entry{name: path.Join(name, "systemd", filepath.Base(f)), mode: mode, from: f})
 		}
 	}
+
 	return writeCompressed(filepath.Join(out, name+".tar.gz"), gzip.BestCompression, src.time, entries)
 }
 

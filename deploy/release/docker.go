@@ -16,6 +16,7 @@ func writeDockerManifest(to layout.Path, index v1.ImageIndex, name string) error
 	if err != nil {
 		return err
 	}
+
 	var all tarball.Manifest
 	for i, listed := range list.Manifests {
 		image, err := index.Image(listed.Digest)
@@ -26,6 +27,7 @@ func writeDockerManifest(to layout.Path, index v1.ImageIndex, name string) error
 		if err != nil {
 			return err
 		}
+
 		tag := name
 		if i > 0 {
 			tag += "-" + listed.Platform.Architecture
@@ -36,6 +38,7 @@ func writeDockerManifest(to layout.Path, index v1.ImageIndex, name string) error
 		}
 		all = append(all, described)
 	}
+
 	text, err := json.Marshal(all)
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ func TestImage_dockerFormat(t *testing.T) {
 	if err := writeImage(src, ownImage(src), []binary{amd, arm}, t.TempDir(), out); err != nil {
 		t.Fatal(err)
 	}
+
 	for arch, reference := range map[string]string{"amd64": "localhost/conclave:1.2.3", "arm64": "localhost/conclave:1.2.3-arm64"} {
 		tag, err := name.NewTag(reference)
 		if err != nil {
@@ -26,6 +27,7 @@ func TestImage_dockerFormat(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if config, err := image.ConfigFile(); err != nil || config.Architecture != arch {
 			t.Errorf("%s has %+v, %v; want %s", reference, config, err, arch)
 		}

@@ -42,6 +42,7 @@ func ownImage(src source) variant {
 			Volumes:    map[string]struct{}{"/var/lib/conclave": {}},
 		},
 	}
+
 	for _, name := range etcdNames {
 		v.after = append(v.after, entry{name: "usr/bin/" + name, mode: 0o777, link: "conclave"})
 	}
@@ -66,6 +67,7 @@ func etcdImage(src source) variant {
 			WorkingDir: "/var/lib/etcd/",
 		},
 	}
+
 	// A new volume gets its owner from the image. Services that used Bitnami's image mount one of these, as user 1001.
 	v.after = append(v.after,
 		entry{name: "bitnami/", mode: 0o755, uid: 1001},
@@ -91,6 +93,7 @@ func writeImage(src source, v variant, binaries []binary, work, out string) erro
 			Platform: &v1.Platform{OS: b.os, Architecture: b.arch},
 		}})
 	}
+
 	dir := filepath.Join(work, v.file)
 	path, err := layout.Write(dir, empty.Index)
 	if err != nil {
@@ -102,6 +105,7 @@ func writeImage(src source, v variant, binaries []binary, work, out string) erro
 	})); err != nil {
 		return err
 	}
+
 	if err := writeDockerManifest(path, index, v.name+":"+v.tag); err != nil {
 		return err
 	}
@@ -130,6 +134,7 @@ func newImage(src source, v variant, b binary) (v1.Image, error) {
 		{name: "var/", mode: 0o755},
 		{name: "var/lib/", mode: 0o755},
 	}, v.after)
+
 	var content bytes.Buffer
 	if err := writeTar(&content, src.time, entries); err != nil {
 		return nil, err
@@ -140,6 +145,7 @@ func newImage(src source, v variant, b binary) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	image, err = mutate.Append(image, mutate.Addendum{Layer: layer, History: v1.History{
 		Created: v1.Time{Time: src.time}, CreatedBy: "make release",
@@ -147,6 +153,7 @@ func newImage(src source, v variant, b binary) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	config, err := image.ConfigFile()
 	if err != nil {
 		return nil, err
@@ -173,6 +180,7 @@ func writeLayout(src source, dir, to string) error {
 		if err != nil || path == dir {
 			return err
 		}
+
 		name, err := filepath.Rel(dir, path)
 		if err != nil {
 			return err
@@ -187,6 +195,7 @@ func writeLayout(src source, dir, to string) error {
 	if err != nil {
 		return err
 	}
+
 	f, err := os.Create(to)
 	if err != nil {
 		return err

@@ -26,6 +26,7 @@ func TestImage_publicRoots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	files := mutate.Extract(image)
 	defer files.Close()
 	archive := tar.NewReader(files)
@@ -42,6 +43,7 @@ func TestImage_publicRoots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	names := map[string]bool{}
 	present := map[string]bool{}
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
@@ -52,6 +54,7 @@ func TestImage_publicRoots(t *testing.T) {
 		names[cert.Subject.CommonName] = true
 		present[string(cert.Raw)] = true
 	}
+
 	for _, name := range []string{"Amazon Root CA 1", "GTS Root R1", "ISRG Root X1"} {
 		if !names[name] {
 			t.Errorf("%s is missing", name)
@@ -90,6 +93,7 @@ func TestImage_layouts(t *testing.T) {
 		if name := c.variant.name + ":" + c.variant.tag; name != c.name {
 			t.Errorf("the name is %s, want %s", name, c.name)
 		}
+
 		image, err := newImage(src, c.variant, b)
 		if err != nil {
 			t.Fatal(err)
@@ -98,11 +102,13 @@ func TestImage_layouts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		c.config.ExposedPorts = map[string]struct{}{"2379/tcp": {}, "2380/tcp": {}}
 		c.config.Labels = file.Config.Labels
 		if !reflect.DeepEqual(file.Config, c.config) {
 			t.Errorf("%s has %+v, want %+v", c.name, file.Config, c.config)
 		}
+
 		files := list(t, mutate.Extract(image))
 		for _, want := range append(c.files, "tmp dtrwxrwxrwx 0", "etc/ssl/certs/ca-certificates.crt -rw-r--r-- 0",
 			"usr/share/doc/conclave/copyright -rw-r--r-- 0", "usr/share/doc/conclave/THIRD-PARTY-LICENSES -rw-r--r-- 0") {
@@ -120,6 +126,7 @@ func TestEtcdArchive_layout(t *testing.T) {
 	if err := writeEtcdArchive(src, b, out); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := os.Open(filepath.Join(out, "conclave_1.2.3_etcd-v3.8.9-linux-arm64.tar.gz"))
 	if err != nil {
 		t.Fatal(err)
@@ -129,6 +136,7 @@ func TestEtcdArchive_layout(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const dir = "etcd-v3.8.9-linux-arm64"
 	want := []string{
 		dir + " drwxr-xr-x 0", dir + "/LICENSE -rw-r--r-- 0", dir + "/THIRD-PARTY-LICENSES -rw-r--r-- 0",

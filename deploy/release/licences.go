@@ -28,6 +28,7 @@ func licences(src source, b binary) ([]byte, error) {
 	if len(b.info.Deps) == 0 {
 		return out.Bytes(), nil
 	}
+
 	args := []string{"mod", "download", "-json"}
 	for _, m := range b.info.Deps {
 		args = append(args, m.Path+"@"+m.Version)
@@ -38,6 +39,7 @@ func licences(src source, b binary) ([]byte, error) {
 	if err != nil {
 		return nil, explain(err)
 	}
+
 	for dec := json.NewDecoder(bytes.NewReader(list)); dec.More(); {
 		var m struct{ Path, Version, Dir string }
 		if err := dec.Decode(&m); err != nil {
@@ -57,6 +59,7 @@ func addLicences(out *bytes.Buffer, title, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	found := false
 	for _, f := range files {
 		if f.IsDir() || !licencePattern.MatchString(f.Name()) {
@@ -69,6 +72,7 @@ func addLicences(out *bytes.Buffer, title, dir string) error {
 		found = true
 		fmt.Fprintf(out, "==== %s: %s\n\n%s\n", title, f.Name(), text)
 	}
+
 	if !found {
 		return fmt.Errorf("%s has no licence in %s", title, dir)
 	}

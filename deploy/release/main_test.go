@@ -14,8 +14,7 @@ import (
 	"testing"
 )
 
-// The same commit gives the same files, wherever it lies, and anybody with openssl and
-// sha256sum can verify them.
+// A commit produces identical files in any directory, and they can be verified with openssl and sha256sum.
 func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	first := smallTree(t)
 	second := filepath.Join(t.TempDir(), "elsewhere")
@@ -52,7 +51,7 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	run(t, outs[0], "openssl", "dgst", "-sha256", "-verify", public, "-signature", "SHA256SUMS.sig", "SHA256SUMS")
 	run(t, outs[0], "sha256sum", "--check", "--strict", "SHA256SUMS")
 
-	// An earlier release does not stay in the way, and files of others do.
+	// An earlier release in the output directory is replaced, and unrelated files are kept.
 	other := filepath.Join(outs[0], "notes.txt")
 	if err := os.WriteFile(other, nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -100,6 +99,7 @@ func TestCompletions_forEachName(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var got []string
 		for _, c := range contents {
 			got = append(got, c.Destination)
@@ -113,7 +113,7 @@ func TestCompletions_forEachName(t *testing.T) {
 	}
 }
 
-// smallTree is a repository with what a release is made of, and a program that is soon built.
+// smallTree creates a repository with the inputs of a release, and a trivial main package.
 func smallTree(t *testing.T) string {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "tree")
@@ -133,6 +133,7 @@ func smallTree(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
+
 	if err := os.CopyFS(filepath.Join(root, "deploy", "systemd"), os.DirFS(filepath.Join("..", "systemd"))); err != nil {
 		t.Fatal(err)
 	}
@@ -144,19 +145,21 @@ func smallTree(t *testing.T) string {
 		t.Fatal(err)
 	}
 	run(t, "", "cp", "-RL", filepath.Join("..", "kubernetes"), filepath.Join(root, "deploy"))
+
 	run(t, root, "git", "init", "-q")
 	run(t, root, "git", "add", ".")
 	run(t, root, "git", "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-q", "-m", "all of it")
 	return root
 }
 
-// newKey makes a key, and returns the files of both halves.
+// newKey generates a key pair, and returns the paths of both files.
 func newKey(t *testing.T) (private, public string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	private, public = filepath.Join(dir, "key.pem"), filepath.Join(dir, "public.pem")
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
@@ -167,6 +170,7 @@ func newKey(t *testing.T) (private, public string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for path, block := range map[string]*pem.Block{private: {Type: "PRIVATE KEY", Bytes: secret}, public: {Type: "PUBLIC KEY", Bytes: open}} {
 		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)

@@ -49,6 +49,7 @@ func (s source) readManual() (entries []entry, err error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if path.Ext(name) == ".md" {
 			text = relativeLink.ReplaceAllFunc(text, func(link []byte) []byte {
 				parts := relativeLink.FindStringSubmatch(string(link))
@@ -59,6 +60,7 @@ func (s source) readManual() (entries []entry, err error) {
 				return []byte("](" + repository + "/blob/main/" + target + parts[2] + ")")
 			})
 		}
+
 		entries = append(entries, entry{name: name, mode: 0o644, text: text})
 	}
 	return entries, nil

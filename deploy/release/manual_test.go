@@ -18,11 +18,13 @@ func TestManual_inPackagesAndArchives(t *testing.T) {
 	if err := os.WriteFile(b.path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, write := range []func(source, binary, string) error{writeArchive, writeEtcdArchive, writePackages} {
 		if err := write(src, b, out); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	want := []string{"README.md", "CHANGELOG.md", "docs/recovery.md", "deploy/firewall/conclave.nft", "deploy/monitoring/alerts.yaml", "deploy/kubernetes/chart/templates/_pod.tpl"}
 	if err := fs.WalkDir(os.DirFS(src.root), "docs", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() && d.Name() != "conclave.1" && !strings.HasPrefix(d.Name(), ".") {
@@ -32,6 +34,7 @@ func TestManual_inPackagesAndArchives(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	for list, dir := range map[string]string{
 		"tar -tf conclave_1.2.3_linux_amd64.tar.gz":             "conclave_1.2.3_linux_amd64/",
 		"tar -tf conclave_1.2.3_etcd-v3.8.9-linux-amd64.tar.gz": "etcd-v3.8.9-linux-amd64/",
@@ -44,6 +47,7 @@ func TestManual_inPackagesAndArchives(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", list, err, files)
 		}
+
 		for _, name := range want {
 			if !strings.Contains(string(files), dir+name+"\n") {
 				t.Errorf("%s: no %s", list, dir+name)
@@ -61,6 +65,7 @@ func TestManual_linksToSourceLeadToRepository(t *testing.T) {
 	for _, e := range manual {
 		all.Write(e.text)
 	}
+
 	for link, want := range map[string]bool{
 		"](../test/":                           false,
 		"](../internal/":                       false,

@@ -84,16 +84,19 @@ func writePackages(src source, b binary, out string) error {
 			file(b.notices, "/usr/share/doc/conclave/"+noticesName, 0o644),
 			file(filepath.Join(src.root, "docs", "reference", "conclave.1"), "/usr/share/man/man1/conclave.1", 0o644),
 		}
+
 		manual, err := manualFor(src, filepath.Dir(b.path))
 		if err != nil {
 			return err
 		}
 		info.Contents = append(info.Contents, manual...)
+
 		shells, err := completionsFor(src, "conclave", format, filepath.Dir(b.path))
 		if err != nil {
 			return err
 		}
 		info.Contents = append(info.Contents, shells...)
+
 		for _, u := range units {
 			c := file(filepath.Join(src.root, "deploy", "systemd", u.name), u.to+u.name, u.mode)
 			if u.to == "/etc/conclave/" {
@@ -101,6 +104,7 @@ func writePackages(src source, b binary, out string) error {
 			}
 			info.Contents = append(info.Contents, c)
 		}
+
 		scripts := filepath.Join(src.root, "deploy", "release", "scripts")
 		info.Scripts = nfpm.Scripts{
 			PostInstall: filepath.Join(scripts, "postinstall.sh"),
@@ -124,6 +128,7 @@ func writeLinks(src source, work, out string) error {
 		if format == "deb" {
 			replaceService(info, src)
 		}
+
 		for _, name := range etcdNames {
 			info.Contents = append(info.Contents, &files.Content{Source: "conclave", Destination: "/usr/bin/" + name, Type: files.TypeSymlink})
 			if name == "etcd" { // the server has no commands
@@ -135,6 +140,7 @@ func writeLinks(src source, work, out string) error {
 			}
 			info.Contents = append(info.Contents, shells...)
 		}
+
 		if err := writePackage(info, format, filepath.Join(out, "conclave-etcd-compat_"+src.version+"_all."+format)); err != nil {
 			return err
 		}

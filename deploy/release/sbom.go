@@ -17,18 +17,22 @@ func writeSBOM(src source, b binary, out string) error {
 	if err != nil {
 		return err
 	}
+
 	sum := sha256.Sum256(text)
 	hashes := []cyclonedx.Hash{{Algorithm: cyclonedx.HashAlgoSHA256, Value: hex.EncodeToString(sum[:])}}
 	main := module(b.info.Main.Path, "v"+src.version)
 	main.Type = cyclonedx.ComponentTypeApplication
 	main.Hashes = &hashes
+
 	parts := []cyclonedx.Component{module("std", b.info.GoVersion)}
 	for _, m := range b.info.Deps {
 		parts = append(parts, module(m.Path, m.Version))
 	}
+
 	bom := cyclonedx.NewBOM()
 	bom.Metadata = &cyclonedx.Metadata{Timestamp: src.time.Format(time.RFC3339), Component: &main}
 	bom.Components = &parts
+
 	f, err := os.Create(filepath.Join(out, src.name(b.os+"_"+b.arch)+".cdx.json"))
 	if err != nil {
 		return err

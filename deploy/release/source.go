@@ -29,6 +29,7 @@ func readSource(root string) (source, error) {
 	if err != nil {
 		return s, err
 	}
+
 	for name, version := range map[string]*string{"Conclave": &s.version, "EtcdServer": &s.etcd} {
 		found := regexp.MustCompile(`(?m)^(?:const |\t)` + name + ` += "(\d+\.\d+\.\d+)"$`).FindSubmatch(text)
 		if found == nil {
@@ -36,6 +37,7 @@ func readSource(root string) (source, error) {
 		}
 		*version = string(found[1])
 	}
+
 	epoch := os.Getenv("SOURCE_DATE_EPOCH")
 	if epoch == "" {
 		out, err := exec.Command("git", "-C", root, "log", "-1", "--format=%ct").Output()
@@ -44,6 +46,7 @@ func readSource(root string) (source, error) {
 		}
 		epoch = strings.TrimSpace(string(out))
 	}
+
 	seconds, err := strconv.ParseInt(epoch, 10, 64)
 	if err != nil {
 		return s, fmt.Errorf("SOURCE_DATE_EPOCH=%q is not a valid number of seconds", epoch)
@@ -78,6 +81,7 @@ func build(src source, work, target string) (binary, error) {
 	if !ok {
 		return binary{}, fmt.Errorf("target %q: expected OS/ARCH, such as linux/amd64", target)
 	}
+
 	b := binary{os: system, arch: arch, path: filepath.Join(work, system+"-"+arch)}
 	b.notices = b.path + "-" + noticesName
 	if given != "" {
@@ -85,6 +89,7 @@ func build(src source, work, target string) (binary, error) {
 	} else if err := compile(src, b); err != nil {
 		return b, err
 	}
+
 	info, err := buildinfo.ReadFile(b.path)
 	if err != nil {
 		return b, err
@@ -93,6 +98,7 @@ func build(src source, work, target string) (binary, error) {
 	if err := src.check(info.Main.Version); err != nil {
 		return b, err
 	}
+
 	text, err := licences(src, b)
 	if err != nil {
 		return b, err

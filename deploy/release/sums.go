@@ -24,6 +24,7 @@ func readKey(file string) (*ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the signing key: %w", err)
 	}
+
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if key, err := x509.ParseECPrivateKey(block.Bytes); err == nil {
 			return key, nil
@@ -43,6 +44,7 @@ func writeSums(out string, key *ecdsa.PrivateKey) error {
 	if err != nil {
 		return err
 	}
+
 	var sums strings.Builder
 	for _, f := range files {
 		text, err := os.ReadFile(f)
@@ -52,15 +54,18 @@ func writeSums(out string, key *ecdsa.PrivateKey) error {
 		fmt.Fprintf(&sums, "%x  %s\n", sha256.Sum256(text), filepath.Base(f))
 		fmt.Println(f)
 	}
+
 	path := filepath.Join(out, sumsName)
 	if err := os.WriteFile(path, []byte(sums.String()), 0o644); err != nil {
 		return err
 	}
 	fmt.Println(path)
+
 	if key == nil {
 		fmt.Printf("%s is not signed: no key was specified. Set RELEASE_KEY=FILE\n", path)
 		return nil
 	}
+
 	digest := sha256.Sum256([]byte(sums.String()))
 	// Without a source of chance the signature is the same each time (RFC 6979).
 	sig, err := key.Sign(nil, digest[:], crypto.SHA256)

@@ -96,6 +96,7 @@ func runCheck(ctx context.Context, o options) (err error) {
 func (c *check) runLanes(ctx context.Context, lanes map[string][]suite) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+
 	runLane := func(lane string) {
 		for _, s := range lanes[lane] {
 			if ctx.Err() != nil {
@@ -106,12 +107,14 @@ func (c *check) runLanes(ctx context.Context, lanes map[string][]suite) error {
 			}
 		}
 	}
+
 	runLane(laneFirst)
 	var running sync.WaitGroup
 	for _, lane := range parallelLanes {
 		running.Go(func() { runLane(lane) })
 	}
 	running.Wait()
+
 	if errors.Is(context.Cause(ctx), context.Canceled) {
 		return errors.New("interrupted")
 	}

@@ -26,6 +26,7 @@ func dispatch(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	o := options{root: ".", table: suites, out: os.Stdout}
 	command, args := args[0], args[1:]
 	switch {

@@ -107,11 +107,13 @@ func (r repository) check(o options, ran string, patterns ...string) {
 	if err := runCheck(r.t.Context(), o); err != nil {
 		out.WriteString("error: " + err.Error())
 	}
+
 	text, err := os.ReadFile(r.path("bin/ran"))
 	must(r.t, err)
 	if got := strings.Join(strings.Fields(string(text)), " "); got != ran {
 		r.t.Errorf("these suites ran: %q, want %q", got, ran)
 	}
+
 	for _, pattern := range patterns {
 		if !regexp.MustCompile("(?m)" + pattern).MatchString(out.String()) {
 			r.t.Errorf("%s does not match:\n%s", pattern, &out)
@@ -284,6 +286,7 @@ ok  	example.com/empty	0.1s [no tests to run]
     --- SKIP: TestB/two (0.00s)
 ok  	example.com/last	0.1s
 `
+
 	want := []skip{{"example.com/empty", "no tests to run"}, {"TestA", ""}, {"TestB/one", "first reason"}, {"TestB/two", "second reason"}}
 	if got, err := readOutput(strings.NewReader(log), io.Discard); !slices.Equal(got.skips, want) {
 		t.Errorf("got %q (%v), want %q", got.skips, err, want)
@@ -308,11 +311,13 @@ panic: test timed out
 FAIL	example.com/a	0.1s
     indented by another program
 `
+
 	var brief strings.Builder
 	got, err := readOutput(strings.NewReader(log), &brief)
 	if err != nil || got.passed != 1 || got.failed != 1 || got.skipped != 1 {
 		t.Errorf("got %+v (%v), want one test with each result", got, err)
 	}
+
 	for _, want := range []string{"wrong value", "in two lines", "last words", "panic:", "FAIL\texample.com/a", "another program"} {
 		if !strings.Contains(brief.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, &brief)
@@ -321,6 +326,7 @@ FAIL	example.com/a	0.1s
 	if strings.Contains(brief.String(), "noise") {
 		t.Errorf("the output has the log of a test that passed:\n%s", &brief)
 	}
+
 	// The release check reads the brief output of CI.
 	if again, _ := readOutput(strings.NewReader(brief.String()), io.Discard); !slices.Equal(again.skips, got.skips) {
 		t.Errorf("the brief output has the skips %q, want %q", again.skips, got.skips)

@@ -83,6 +83,7 @@ func (r *outputReader) endTest(name, result, line string) {
 		counter = &r.skipped
 		show = s.inconclusive()
 	}
+
 	if !strings.Contains(name, "/") {
 		*counter++
 	}

@@ -107,6 +107,7 @@ func (c *check) report() (string, error) {
 	var text strings.Builder
 	var notes, open []string
 	fmt.Fprintf(&text, "make %s at commit %s\n\n", c.target(), c.commit)
+
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SUITE\tRESULT\tCOMMIT\tTIME\tSKIPS\tLOG\tSIZE")
 	for _, s := range c.suites {
@@ -120,11 +121,13 @@ func (c *check) report() (string, error) {
 			fmt.Fprintf(table, "%s\t%s\t-\t-\t-\t-\t-\n", name, status)
 			continue
 		}
+
 		size := cmp.Or(strings.Join(r.Variables, " "), "full")
 		fmt.Fprintf(table, "%s\t%s\t%.8s\t%v\t%d\t%s\t%s\n", name, status, r.Commit, r.took(), len(r.Skips), r.Log, size)
 		notes = append(notes, c.notesOn(r)...)
 	}
 	_ = table.Flush() // it writes to memory
+
 	if len(notes) > 0 {
 		fmt.Fprintf(&text, "\n%s\n", strings.Join(notes, "\n"))
 	}

@@ -41,6 +41,7 @@ func (s script) run(ctx context.Context, out io.Writer) error {
 	if s.lowPriority {
 		args = append([]string{"nice", "-n", "10"}, args...)
 	}
+
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir = s.dir
 	cmd.Stdout = out
@@ -50,10 +51,12 @@ func (s script) run(ctx context.Context, out io.Writer) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = killAfter
+
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	err := cmd.Wait()
+
 	// After SIGTERM, a nested releasecheck needs time to stop its own process group.
 	if ctx.Err() != nil {
 		time.Sleep(time.Second)
@@ -77,6 +80,7 @@ func runDirectly(ctx context.Context, o options, names []string) error {
 	if len(names) == 0 {
 		return errors.New("set T to one or more suites: make help lists them")
 	}
+
 	var suites []suite
 	for _, name := range names {
 		selected := o.table.selectedBy(name)
@@ -85,6 +89,7 @@ func runDirectly(ctx context.Context, o options, names []string) error {
 		}
 		suites = append(suites, selected...)
 	}
+
 	var failures []error
 	for _, s := range suites {
 		fmt.Fprintf(o.out, "=== suite %s\n", s.Name)

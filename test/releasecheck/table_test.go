@@ -27,11 +27,13 @@ func TestTable_isConsistent(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(top, s.Name)); err == nil {
 			t.Errorf("make %s would do nothing, because a file has that name", s.Name)
 		}
+
 		isTest := s.Group == "soak" || s.Group == "interop" || s.Check.Lane != ""
 		hasLane := s.Check.Lane == laneFirst || s.Check.Lane == laneCI || slices.Contains(parallelLanes, s.Check.Lane)
 		if isTest && (!hasLane || s.Check.Limit <= 0) {
 			t.Errorf("%s needs a lane and a limit in the release check", s.Name)
 		}
+
 		for name := range s.Sizes {
 			if !strings.Contains(s.Run, "$"+name) {
 				t.Errorf("%s does not use %s", s.Name, name)
@@ -111,6 +113,7 @@ func (s testSources) problems(dir string, args []string) (problems []string) {
 	if len(packages) == 0 {
 		packages = []string{"."}
 	}
+
 	tests := []string{}
 	flags := slices.Clone(goTestFlags)
 	for _, pkg := range packages {
@@ -120,6 +123,7 @@ func (s testSources) problems(dir string, args []string) (problems []string) {
 			problems = append(problems, pkg+" does not exist")
 		}
 	}
+
 	for i, arg := range args {
 		if arg == "-args" {
 			break // flags of a package that the tests import
@@ -154,6 +158,7 @@ func alternatives(pattern string) (all []string) {
 			return append(alternatives(pattern[:i]), alternatives(pattern[i+1:])...)
 		}
 	}
+
 	at := innerGroup.FindStringSubmatchIndex(pattern)
 	if at == nil {
 		return []string{pattern}

@@ -27,10 +27,12 @@ func (l *Line) takeFlag(args []string) (int, error) {
 		l.Help = true
 		return 1, nil
 	}
+
 	flag, ok := l.find(name)
 	if !ok && !strings.HasPrefix(spelled, "--") && l.takeShort(args[0]) {
 		return 1, nil
 	}
+
 	switch {
 	case !ok && l.last() == doctorWord:
 		l.Rest = append(l.Rest, args[0])
@@ -50,6 +52,7 @@ func (l *Line) takeFlag(args []string) (int, error) {
 		}
 		return 0, exit.Failf(l.usageCode(), "flag needs an argument: %s", spelled)
 	}
+
 	l.Flags = append(l.Flags, settings.Given{Name: flag.name, Value: args[1]})
 	return 2, nil
 }
@@ -120,6 +123,7 @@ func (l *Line) unknownFlag(spelled, name string) error {
 			names = append(names, f.Names()[0])
 		}
 	}
+
 	if !l.server() {
 		if own := runningWords[l.last()]; own != "" && len(l.Rest) > 1 {
 			return exit.Failf(exit.Failed, "unknown flag: %s for %q; put the command to run after --, as in %s %s -- ls -l", spelled, l.path(), l.path(), own)
@@ -129,6 +133,7 @@ func (l *Line) unknownFlag(spelled, name string) error {
 		}
 		return exit.Failf(exit.Failed, "unknown flag: %s for %q%s", spelled, l.path(), typed.DidYouMean(name, "--", names))
 	}
+
 	names = append(names, settings.Names()...)
 	hint := typed.DidYouMean(name, "--", names)
 	if hint == "" {

@@ -54,6 +54,7 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 		if len(names) > 0 && !slices.Contains(names, name) {
 			continue
 		}
+
 		given := root.IsSet(name)
 		for _, prefix := range globals.Prefixes {
 			key := globals.Variable(prefix, name)
@@ -61,6 +62,7 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 			if value == "" {
 				continue
 			}
+
 			parsable, invalid := canonical(c.App, f, value)
 			if given && invalid == nil && asGiven(root.Value(name)) == parsable {
 				continue // it may also be from here, by an earlier call
@@ -69,6 +71,7 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 				fmt.Fprintf(c.App.ErrWriter, "Warning: %s is set, but --%s on the command line takes precedence\n", key, name)
 				continue
 			}
+
 			if invalid != nil {
 				return exit.Failf(exit.BadArgs, "invalid value %q for %s: %w", value, key, invalid)
 			}
@@ -76,6 +79,7 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 				fmt.Fprintf(c.App.ErrWriter, "Warning: ignoring %s: it must be positive\n", key)
 				continue
 			}
+
 			if err := root.Set(name, parsable); err != nil {
 				return exit.Failf(exit.BadArgs, "invalid value %q for %s: %w", value, key, err)
 			}

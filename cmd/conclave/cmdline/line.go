@@ -68,6 +68,7 @@ func Begin(app *cli.App, args []string) (Line, error) {
 		if err := line.checkPasted(arg); err != nil {
 			return line, err
 		}
+
 		switch {
 		case arg == "--":
 			if line.Leaf() && line.last() == WatchWord {
@@ -95,6 +96,7 @@ func Begin(app *cli.App, args []string) (Line, error) {
 			}
 		}
 	}
+
 	return line, nil
 }
 
@@ -194,6 +196,7 @@ func (l *Line) takeWord(word string) error {
 		l.Topic = word
 		return nil
 	}
+
 	var names []string
 	var byPrefix []*cli.Command
 	for _, c := range l.Children() {
@@ -209,6 +212,7 @@ func (l *Line) takeWord(word string) error {
 		}
 		names = append(names, c.Name)
 	}
+
 	if len(byPrefix) == 1 && word != "" {
 		l.add(byPrefix[0])
 		return nil
@@ -241,6 +245,7 @@ func (l *Line) unknownWord(word string, names []string) error {
 			return exit.Failf(exit.Failed, "unknown command %q for %q; to start the server, run without a command: conclave [flags]", word, l.path())
 		}
 	}
+
 	hint := typed.DidYouMean(word, "", names)
 	if instead := typed.KubectlWords[l.path()+" "+word]; instead != "" {
 		hint = "; did you mean " + instead + "?"

@@ -49,6 +49,7 @@ func canonical(app *cli.App, f cli.Flag, value string) (string, error) {
 		_, err = strconv.ParseUint(value, 0, 64)
 		advice = "must be a non-negative integer"
 	}
+
 	switch {
 	case err == nil:
 		return value, nil

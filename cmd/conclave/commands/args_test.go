@@ -59,7 +59,7 @@ func TestArrange_order(t *testing.T) {
 	}
 }
 
-// A flag behind a command to run is most likely that command's.
+// A flag after the name of a child command is probably meant for that command.
 func TestArrange_flagOfAnother(t *testing.T) {
 	_, arranged := testApp(t)
 	for given, want := range map[string]string{
@@ -97,6 +97,7 @@ func TestArrange_oneKindPerFlag(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	kinds := map[string]bool{}
 	for _, f := range line.Candidates() {
 		for _, name := range f.Names() {
@@ -107,6 +108,7 @@ func TestArrange_oneKindPerFlag(t *testing.T) {
 			kinds[name] = flag.Boolean
 		}
 	}
+
 	for _, name := range settings.Taken() {
 		flag, _ := settings.Named(name)
 		if kind, seen := kinds[name]; seen && kind != flag.Boolean {
@@ -170,6 +172,7 @@ func FuzzArrange(tf *testing.F) {
 	for _, seed := range []string{"get\nfoo\n--prefix", "-w\n=", "--\n--", "-=x", "put\n-\n--lease", "---x", "endpoint\n--cluster\nhelp", "-é\nget"} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		args := strings.Split(text, "\n")
 		out := new(bytes.Buffer)
@@ -180,6 +183,7 @@ func FuzzArrange(tf *testing.F) {
 			}
 			return
 		}
+
 		argv := line.Argv()
 		end := slices.Index(argv, "--")
 		if !slices.Equal(argv[end+1:], line.Rest) {
@@ -194,7 +198,7 @@ func FuzzArrange(tf *testing.F) {
 	})
 }
 
-// Hyphens and quotes that pages put into what is copied from them are named.
+// Errors identify typographic dashes and quotes pasted from a web page.
 func TestArrange_copiedFromAPage(t *testing.T) {
 	for _, tt := range []struct {
 		args []string
@@ -210,6 +214,7 @@ func TestArrange_copiedFromAPage(t *testing.T) {
 			t.Errorf("%q: got %v, want %s", tt.args, err, tt.want)
 		}
 	}
+
 	line, err := cmdline.Arrange(newApp(cmdline.Streams{}), []string{"put", "k", "– a word"})
 	if err != nil || len(line.Rest) != 2 {
 		t.Errorf("a value with a dash: %v, %v", line.Rest, err)

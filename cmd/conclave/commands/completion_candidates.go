@@ -51,18 +51,21 @@ func runCandidates(c *cli.Context) error {
 	if err != nil {
 		return exit.ErrSilent
 	}
+
 	shell := c.Args().First()
 	typed, ok := readTyped(shell, string(line), c.Args().Get(1))
 	if !ok {
 		return exit.ErrSilent
 	}
 	typed.program = c.App.Name
+
 	ctx, cancel := context.WithTimeout(c.Context, cmp.Or(override.CompletionTime, candidatesTime))
 	defer cancel()
 	found, known := candidates(ctx, c.App, typed)
 	if !known {
 		return exit.ErrSilent
 	}
+
 	var out strings.Builder
 	for _, f := range found {
 		if !strings.HasPrefix(f.text, typed.current) || !term.IsPrintable(f.text) {
@@ -78,6 +81,7 @@ func runCandidates(c *cli.Context) error {
 			out.WriteString(word + "\n")
 		}
 	}
+
 	_, err = io.WriteString(c.App.Writer, out.String())
 	return err
 }
@@ -92,6 +96,7 @@ func candidates(ctx context.Context, app *cli.App, typed typedLine) ([]candidate
 	if err != nil || (line.Help && line.Leaf()) {
 		return nil, true
 	}
+
 	if strings.HasPrefix(typed.current, "-") && !slices.Contains(typed.before, "--") {
 		if flag, value, ok := strings.Cut(typed.current, "="); ok {
 			typed.current = value
@@ -102,6 +107,7 @@ func candidates(ctx context.Context, app *cli.App, typed typedLine) ([]candidate
 	if line.Leaf() {
 		return argumentCandidates(ctx, line, typed)
 	}
+
 	var out []candidate
 	for _, c := range line.Children() {
 		if !c.Hidden {
@@ -118,6 +124,7 @@ func flagCandidates(line cmdline.Line) []candidate {
 	if n := len(line.Words); n > 0 {
 		flags = slices.Concat(line.Words[n-1].Flags, flags)
 	}
+
 	var out []candidate
 	add := func(name, usage string) {
 		text := "--" + name
@@ -125,6 +132,7 @@ func flagCandidates(line cmdline.Line) []candidate {
 			out = append(out, candidate{text, usage})
 		}
 	}
+
 	for _, f := range flags {
 		if visible, can := f.(cli.VisibleFlag); can && !visible.IsVisible() {
 			continue
@@ -133,6 +141,7 @@ func flagCandidates(line cmdline.Line) []candidate {
 			add(f.Names()[0], doc.GetUsage())
 		}
 	}
+
 	if len(line.Words) == 0 && cmdline.Serves(line.App.Name) {
 		for _, f := range settings.Flags() {
 			add(f.Name, f.Usage)
@@ -208,6 +217,7 @@ func names(ctx context.Context, taker string, typed typedLine) ([]candidate, boo
 		}
 		return out, true
 	}
+
 	for _, l := range lookups {
 		if !l.takes.MatchString(taker) {
 			continue

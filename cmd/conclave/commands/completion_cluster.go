@@ -31,6 +31,7 @@ func queryCluster(ctx context.Context, typed typedLine, query lookup) []candidat
 	if !line.Leaf() {                           // only global flags so far
 		line.Words = []*cli.Command{app.Command("get")}
 	}
+
 	answer := make(chan []candidate, 1)
 	line.Words[len(line.Words)-1].Action = func(c *cli.Context) error {
 		session.KeepCertificate(c) // a token command may open a browser
@@ -42,6 +43,7 @@ func queryCluster(ctx context.Context, typed typedLine, query lookup) []candidat
 			return err
 		})
 	}
+
 	go func() {
 		defer close(answer)
 		_ = app.RunContext(ctx, line.Argv()) // without an answer there are no candidates
@@ -135,6 +137,7 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 		if err != nil {
 			return nil, err
 		}
+
 		level := ""
 		for _, kv := range resp.Kvs {
 			key := string(kv.Key)
@@ -151,6 +154,7 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 		if !resp.More {
 			return out, nil
 		}
+
 		next := string(resp.Kvs[len(resp.Kvs)-1].Key) + "\x00"
 		if level != "" {
 			next = clientv3.GetPrefixRangeEnd(level)
@@ -162,6 +166,7 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 			}
 			next = clientv3.GetPrefixRangeEnd(same)
 		}
+
 		if next <= from || (typed != "" && next >= end) {
 			return out, nil
 		}

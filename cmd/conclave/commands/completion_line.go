@@ -29,6 +29,7 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 	var word []byte
 	var within bool // a word
 	var opened int  // where in word the quote was opened
+
 	for i := 0; i < len(line); i++ {
 		b := line[i]
 		next := line[i+1:]
@@ -84,6 +85,7 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 		}
 		within = true
 	}
+
 	if t.quote != 0 {
 		t.kept = opened
 	}
@@ -93,6 +95,7 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 	if len(t.before) == 0 {
 		return t, false
 	}
+
 	t.before = t.before[1:]
 	t.current = string(word)
 	return t, true

@@ -115,6 +115,7 @@ func TestFlagChoices_inHelp(t *testing.T) {
 	for _, f := range settings.Flags() {
 		usages[f.Name] = f.Usage
 	}
+
 	add := func(path string, c *cli.Command) {
 		for _, f := range c.Flags {
 			usage := f.(cli.DocGenerationFlag).GetUsage()
@@ -125,6 +126,7 @@ func TestFlagChoices_inHelp(t *testing.T) {
 	app := newApp(cmdline.Streams{})
 	add("", &cli.Command{Flags: app.Flags})
 	eachCommand("", app.Commands, add)
+
 	for name, choices := range flagChoices {
 		for _, c := range strings.Fields(choices) {
 			if !strings.Contains(usages[name], c) {
@@ -159,7 +161,7 @@ func TestQuoted_staysText(t *testing.T) {
 	}
 }
 
-// countedKeys is a cluster with sorted keys, which counts what it is asked.
+// countedKeys is a fake store with sorted keys, which counts requests and returned keys.
 type countedKeys struct {
 	clientv3.KV
 	keys            []string
@@ -186,7 +188,7 @@ func (k *countedKeys) Get(_ context.Context, from string, opts ...clientv3.OpOpt
 	return (*clientv3.GetResponse)(resp), nil
 }
 
-// Of a million keys a few are read, and what all have in common is still right.
+// Completion reads only a few of a million keys, and still finds their common prefix.
 func TestAskKeys_ofMany(t *testing.T) {
 	store := &countedKeys{}
 	for i := range 500_000 {
@@ -195,6 +197,7 @@ func TestAskKeys_ofMany(t *testing.T) {
 	store.keys = append(store.keys, "app", "app/", "zoo/a/b", "zoo/a/c", "zoo/b", "mz", "\xff\xff")
 	slices.Sort(store.keys)
 	cl := &clientv3.Client{KV: store}
+
 	for _, c := range []struct{ typed, first, same string }{
 		{"", "app", ""},
 		{"a", "app", "app"},
@@ -211,6 +214,7 @@ func TestAskKeys_ofMany(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		first := ""
 		last := ""
 		if len(found) > 0 {
@@ -232,6 +236,7 @@ func TestCandidates_coverAllNames(t *testing.T) {
 	other := regexp.MustCompile(`^--(source-|dest-|new-user)|-(file|url)$|^--(key|name|preview-id|discovery-srv-name|resolver-prefix|experimental-leasing-prefix)$|^filename|=peerURL|\|`)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
+
 	check := func(path, taker string) {
 		if !takesName.MatchString(taker) || other.MatchString(taker) || flagChoices[strings.TrimPrefix(taker, "--")] != "" {
 			return
@@ -241,6 +246,7 @@ func TestCandidates_coverAllNames(t *testing.T) {
 			t.Errorf("%s: completion offers nothing for %s; add it to lookups", path, taker)
 		}
 	}
+
 	eachCommand("", All(), func(path string, c *cli.Command) {
 		for _, m := range argumentPattern.FindAllStringSubmatch(c.ArgsUsage, -1) {
 			if c.Name != "add" {

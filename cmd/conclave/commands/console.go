@@ -35,6 +35,7 @@ func runConsole(c *cli.Context) error {
 	if port := c.Int("port"); port < 0 || port > 65535 {
 		return exit.Failf(exit.BadArgs, "--port %d: must be from 0 to 65535", port)
 	}
+
 	s, err := session.New(c)
 	if err != nil {
 		return err
@@ -43,6 +44,7 @@ func runConsole(c *cli.Context) error {
 	if err := s.Do(func(cl *clientv3.Client) error { return s.AwaitConnection(c.Context, cl) }); err != nil {
 		return err
 	}
+
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	proxy, err := consoleproxy.Start(ctx, consoleproxy.Options{Cluster: s.Options, Port: c.Int("port"), Context: s.Settings.Name, Flags: term.ShellJoin(s.ConnectionFlags(true))})
@@ -52,17 +54,20 @@ func runConsole(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(c.App.ErrWriter, "Serving the console for %s. Press Ctrl-C to stop.\nThis link works once:\n", s.Settings.Location())
 	link := proxy.Link()
 	if err := s.Print.Report(printing.Report{Text: printing.Plain(link + "\n"), Value: session.Fields{"url": link}}); err != nil {
 		_ = proxy.Close() // the first error matters
 		return err
 	}
+
 	if !c.Bool("no-browser") {
 		if err := proxy.OpenBrowser(); err != nil {
 			fmt.Fprintf(c.App.ErrWriter, "Cannot open a browser (%v); open the link yourself.\n", err)
 		}
 	}
+
 	<-ctx.Done()
 	return proxy.Close()
 }

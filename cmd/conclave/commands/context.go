@@ -70,11 +70,13 @@ func runContextList(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	list, damaged := contexts.Default().List()
 	current, err := contexts.Default().Current()
 	if err != nil {
 		return err
 	}
+
 	infos := []contextInfo{}
 	rows := [][]string{{"Current", "Name", "Cluster", "User"}}
 	table := term.NewTable(term.Column{Name: "current"}, term.Column{Name: "name"}, term.Column{Name: "cluster", Wrap: true}, term.Column{Name: "user"})
@@ -88,6 +90,7 @@ func runContextList(c *cli.Context) error {
 		rows = append(rows, []string{mark, saved.Name, saved.Location(), user})
 		table.Row(mark, saved.Name, strings.ReplaceAll(saved.Location(), ",", " "), user)
 	}
+
 	session.WarnContextDisabled(c)
 	return errors.Join(damaged, s.Print.Report(printing.Report{
 		Text: func(w io.Writer) error {
@@ -110,6 +113,7 @@ func runContextShow(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var saved contexts.Context
 	switch c.NArg() {
 	case 0:
@@ -125,6 +129,7 @@ func runContextShow(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if set := session.SetVariables("discovery-srv", "discovery-dns", "endpoints"); set != nil {
 		session.Warn(c, set[0]+" is set, and takes precedence over the context's endpoints")
 	}
@@ -168,6 +173,7 @@ func runContextUse(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	name := ""
 	text := "No context is current."
 	if !c.Bool("none") {
@@ -182,6 +188,7 @@ func runContextUse(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	session.WarnContextDisabled(c)
 	return s.Print.Report(printing.Report{Text: printing.Plain(text + "\n"), Value: session.Fields{"current": name}})
 }
@@ -194,6 +201,7 @@ func runContextAdd(c *cli.Context) error {
 	if c.IsSet("password") || c.IsSet("auth-jwt-token") {
 		return exit.Failf(exit.BadArgs, "a context does not store passwords or tokens: pass only --user, and commands will prompt for the password")
 	}
+
 	s, err := newContextSession(c)
 	if err != nil {
 		return err
@@ -201,6 +209,7 @@ func runContextAdd(c *cli.Context) error {
 	if err := cmdline.ApplyEnvironment(c); err != nil {
 		return err
 	}
+
 	saved := session.FlagSettings(c)
 	saved.Name = name
 	if err := saved.Check(); err != nil {
@@ -215,6 +224,7 @@ func runContextAdd(c *cli.Context) error {
 			session.Warn(c, fmt.Sprintf("--%s %q is empty; write that file again, and the context will use it", f.Flag, f.Value))
 		}
 	}
+
 	if err := session.CheckNewContext(name, c.Bool("force")); err != nil {
 		return err
 	}
@@ -225,6 +235,7 @@ func runContextAdd(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	session.WarnContextDisabled(c)
 	return reportContext(s, contextInfo{Context: saved}, printing.Plain(message+"\n"))
 }

@@ -50,6 +50,7 @@ func withContextRules(commands []*cli.Command, before string) []*cli.Command {
 				return action(c)
 			}
 		}
+
 		if action != nil && administers(path) {
 			command.Action = session.WithLocalAdmin(command.Action)
 		}

@@ -49,17 +49,20 @@ func runDiscoveryServe(c *cli.Context) error {
 	if err != nil {
 		return exit.Failf(exit.BadArgs, "--listen-discovery-urls: %w", err)
 	}
+
 	out, lines, err := openLog(c)
 	if err != nil {
 		return err
 	}
 	defer lines.Close() //nolint:errcheck // there is nowhere to log it
+
 	files, err := filetls.New(filetls.Options{
 		Client: filetls.Port{CertFile: c.String("cert-file"), KeyFile: c.String("key-file")}, Passphrases: session.Passphrases(c), Log: out,
 	})
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	o := discoveryService{URLs: urls, TLS: files.ClientServer(), DataFile: c.String("data-file"), TokenTTL: c.Duration("discovery-token-ttl"), Log: out}
 	for _, u := range urls {
 		switch {
@@ -69,6 +72,7 @@ func runDiscoveryServe(c *cli.Context) error {
 			return exit.Failf(exit.BadArgs, "--listen-discovery-urls %s requires --cert-file and --key-file", u.String())
 		}
 	}
+
 	ctx, stop := session.Interruptible(c)
 	defer stop()
 	return serveDiscovery(ctx, o)

@@ -35,6 +35,7 @@ func serveDiscovery(ctx context.Context, o discoveryService) error {
 		return fmt.Errorf("--data-file: %w", err)
 	}
 	defer file.Close() //nolint:errcheck // every change is already on disk
+
 	listeners := make([]net.Listener, len(o.URLs))
 	for i, u := range o.URLs {
 		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", u.Host)
@@ -47,11 +48,13 @@ func serveDiscovery(ctx context.Context, o discoveryService) error {
 			listeners[i] = tls.NewListener(ln, o.TLS)
 		}
 	}
+
 	server := &http.Server{
 		Handler:           discovery.NewService(file, o.TokenTTL, o.Log),
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 20 * time.Second, WriteTimeout: 2 * time.Minute, IdleTimeout: 2 * time.Minute,
 		MaxHeaderBytes: 16 << 10, ErrorLog: log.New(logging.DebugLines(o.Log), "", 0),
 	}
+
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	failed := make(chan error, len(listeners))
@@ -62,6 +65,7 @@ func serveDiscovery(ctx context.Context, o discoveryService) error {
 		}
 		o.Log.Info().Str("url", u.String()).Str("data-file", o.DataFile).Msg("serving discovery; request a token at /new?size=3")
 	}
+
 	select {
 	case err = <-failed:
 	case <-ctx.Done():

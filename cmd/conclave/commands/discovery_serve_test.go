@@ -20,17 +20,20 @@ func TestServeDiscovery_servesAtTheLoggedURL(t *testing.T) {
 	o := discoveryService{
 		URLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}, DataFile: filepath.Join(t.TempDir(), "db"), TokenTTL: time.Hour, Log: zerolog.New(logWriter),
 	}
+
 	done := make(chan error, 1)
 	go func() {
 		err := serveDiscovery(ctx, o)
 		_ = logWriter.CloseWithError(err)
 		done <- err
 	}()
+
 	var line struct{ URL string }
 	if err := json.NewDecoder(logs).Decode(&line); err != nil {
 		t.Fatal(err)
 	}
 	_ = logs.Close() // later lines are dropped
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, line.URL+"/new?size=3", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -40,6 +43,7 @@ func TestServeDiscovery_servesAtTheLoggedURL(t *testing.T) {
 	} else if _ = resp.Body.Close(); resp.StatusCode != http.StatusOK {
 		t.Errorf("%s: %s", line.URL, resp.Status)
 	}
+
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)

@@ -25,6 +25,7 @@ const hostsUsage = "file with one host per line: NAME ADDRESS [PEER-PORT [CLIENT
 func dnsCommand() *cli.Command {
 	domain := &cli.StringFlag{Name: "dns-domain", Usage: "domain of the records, such as etcd.example.com"}
 	plain := &cli.BoolFlag{Name: "plaintext", Usage: "the hosts in --hosts will run without TLS"}
+
 	return &cli.Command{
 		Name:  "dns",
 		Usage: "Serve or print DNS records for cluster discovery",
@@ -100,10 +101,12 @@ func runDNSServe(c *cli.Context) error {
 	case c.String("listen-dns") == "":
 		return exit.Failf(exit.BadArgs, "--listen-dns is required: specify the address to listen on, such as 10.0.0.1:53, or :53 for all addresses")
 	}
+
 	members, err := listedHosts(c)
 	if err != nil {
 		return err
 	}
+
 	domain := c.String("dns-domain")
 	listen := c.String("listen-dns")
 	records, _ := dnssrv.Layout(domain, members, nil) // the hosts have addresses and one scheme
@@ -112,20 +115,24 @@ func runDNSServe(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	out, lines, err := openLog(c)
 	if err != nil {
 		return err
 	}
 	defer lines.Close() //nolint:errcheck // there is nowhere to log it
+
 	server, err := dnssrv.NewServer(domain, append(records, daemon.NameServer(at, domain)...), out)
 	if err != nil {
 		return err
 	}
+
 	ctx, stop := session.Interruptible(c)
 	defer stop()
 	if err := server.Listen(listen); err != nil {
 		return err
 	}
+
 	out.Info().Str("address", server.Addr()).Str("domain", domain).Int("hosts", len(members)).
 		Msg("serving DNS; start the hosts with --discovery-srv")
 	<-ctx.Done()
@@ -136,6 +143,7 @@ func runDNSZone(c *cli.Context) error {
 	if err := checkDNSArgs(c); err != nil {
 		return err
 	}
+
 	print, ok := dnssrv.Printers[c.String("output")]
 	if !ok {
 		return exit.Failf(exit.BadArgs, "--output %q: use %s", c.String("output"), strings.Join(slices.Sorted(maps.Keys(dnssrv.Printers)), ", "))
@@ -143,6 +151,7 @@ func runDNSZone(c *cli.Context) error {
 	if session.JSONFlag(c) && !c.IsSet("output") {
 		print = dnssrv.PrintJSON
 	}
+
 	var members []dnssrv.Member
 	var err error
 	switch {
@@ -156,6 +165,7 @@ func runDNSZone(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	domain := c.String("dns-domain")
 	var missing error
 	records, lack := dnssrv.Layout(domain, members, func(_ dnssrv.Member, host string) []netip.Addr {
@@ -171,6 +181,7 @@ func runDNSZone(c *cli.Context) error {
 	if missing != nil {
 		return fmt.Errorf("dns zone: %w", missing)
 	}
+
 	return print(c.App.Writer, domain, dnssrv.Named(records, c.String("discovery-srv-name")))
 }
 

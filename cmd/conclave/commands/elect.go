@@ -40,11 +40,13 @@ func runElect(c *cli.Context) error {
 	case c.NArg() == 2 && listen:
 		return exit.Failf(exit.BadArgs, "proposal given but -l is set")
 	}
+
 	return withLeaseOptions(c, electTTL, func(s *session.Session, o keepalive.Options) error {
 		lease, err := keepalive.Grant(c.Context, o)
 		if err != nil {
 			return err
 		}
+
 		signals := catchSignals()
 		e := concurrency.NewElection(lease.Session, c.Args().First())
 		if listen {
@@ -84,6 +86,7 @@ func campaign(s *session.Session, lease *keepalive.Lease, e *concurrency.Electio
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	resp, err := lease.Session.Client().Get(ctx, e.Key())
@@ -93,6 +96,7 @@ func campaign(s *session.Session, lease *keepalive.Lease, e *concurrency.Electio
 	if err := s.Print.Get(resp); err != nil {
 		return err
 	}
+
 	select {
 	case <-signals:
 		return nil

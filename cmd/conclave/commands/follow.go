@@ -55,10 +55,12 @@ func runFollow(c *cli.Context) error {
 	if c.Bool("force") && !c.Bool("cut-over") {
 		return exit.Failf(exit.BadArgs, "--force requires --cut-over")
 	}
+
 	s, err := session.New(c)
 	if err != nil {
 		return err
 	}
+
 	o := follow.Options{Cluster: s.Options, Stdout: c.App.Writer, Stderr: c.App.ErrWriter, JSON: session.WantsJSON(c)}
 	if o.Source, err = followSource.options(s); err != nil {
 		return err
@@ -71,6 +73,7 @@ func runFollow(c *cli.Context) error {
 			return exit.Failf(exit.BadArgs, "%s is also in --endpoints: pass the source as the argument, and the new cluster with --endpoints", ep)
 		}
 	}
+
 	return untilStopped(c, func(ctx context.Context) error {
 		if c.Bool("cut-over") {
 			return follow.CutOver(ctx, o, c.Bool("force"))
@@ -90,15 +93,18 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 	case user == "":
 		return nil, exit.Failf(exit.BadArgs, "--source-password-file requires --source-user, such as root")
 	}
+
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, exit.Failf(exit.BadArgs, "--source-password-file: %v", err)
 	}
+
 	passwords := textfile.Secrets(content)
 	wrong := textfile.WrongKind(content)
 	if len(passwords) == 0 {
 		return nil, exit.Failf(exit.BadArgs, "--source-password-file %s is empty", path)
 	}
+
 	passwords = slices.DeleteFunc(passwords, func(p string) bool { return !utf8.ValidString(p) }) // gRPC cannot send those
 	for i, password := range passwords {
 		source.Auth = &clientv3.AuthConfig{Username: user, Password: password}
@@ -113,5 +119,6 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 			return source.Auth, nil // the next connection reports any other failure
 		}
 	}
+
 	return nil, exit.Failf(exit.BadArgs, "--source-password-file %s has no valid password: %w", path, cmp.Or(wrong, textfile.CheckEncoding(content)))
 }

@@ -96,6 +96,7 @@ func gatewayTLS(c *cli.Context, log zerolog.Logger) (*tls.Config, error) {
 		name, _, _ := strings.Cut(c.String("discovery-dns"), ":")
 		domain = strings.TrimSuffix(name, ".")
 	}
+
 	if c.Bool("insecure-discovery") {
 		if domain == "" {
 			log.Warn().Msg("--insecure-discovery has no effect without --discovery-srv or --discovery-dns")
@@ -107,6 +108,7 @@ func gatewayTLS(c *cli.Context, log zerolog.Logger) (*tls.Config, error) {
 	if caFile == "" && (domain == "" || c.Bool("insecure-discovery")) {
 		return nil, nil
 	}
+
 	conf, err := filetls.ClientFiles{CACert: caFile, ServerName: domain}.Config()
 	if err != nil {
 		return nil, exit.With(exit.BadArgs, errors.New(strings.ReplaceAll(err.Error(), "--cacert", "--trusted-ca-file")))

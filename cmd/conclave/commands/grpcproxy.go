@@ -105,12 +105,14 @@ func runGRPCProxy(c *cli.Context) error {
 		if err != nil {
 			return exit.With(exit.BadArgs, err)
 		}
+
 		if d := c.Duration("dial-keepalive-time"); d > 0 {
 			o.Cluster.KeepAliveTime = d
 		}
 		if d := c.Duration("dial-keepalive-timeout"); d > 0 {
 			o.Cluster.KeepAliveTimeout = d
 		}
+
 		return proxy.RunGRPC(ctx, proxy.GRPCOptions{
 			Options:              o,
 			TLS:                  secure,
@@ -148,6 +150,7 @@ func proxyTLS(c *cli.Context, log zerolog.Logger) (_ *tls.Config, revoked func([
 	default:
 		return nil, nil, nil
 	}
+
 	options := filetls.Options{Client: side, Passphrases: session.Passphrases(c), Log: log}
 	for flag, version := range map[string]*uint16{"tls-min-version": &options.MinVersion, "tls-max-version": &options.MaxVersion} {
 		switch given := c.String(flag); given {
@@ -166,6 +169,7 @@ func proxyTLS(c *cli.Context, log zerolog.Logger) (_ *tls.Config, revoked func([
 	if options.CipherSuites, err = (daemon.Config{CipherSuites: c.StringSlice("listen-cipher-suites")}).CipherSuiteIDs(); err != nil {
 		return nil, nil, errors.New(strings.ReplaceAll(err.Error(), "--cipher-suites", "--listen-cipher-suites"))
 	}
+
 	files, err := filetls.New(options)
 	if err != nil {
 		return nil, nil, err

@@ -44,11 +44,13 @@ func ignoredBy(c *cli.Context, path string) (out []string) {
 			out = append(out, settings.Ignoring(names, why))
 		}
 	}
+
 	for _, r := range unusedFlags {
 		if r.appliesTo(path) && (r.when == nil || r.when(c)) {
 			add(givenFlags(c, r.flags), r.why)
 		}
 	}
+
 	if most, ok := usedArguments[path]; ok && c.NArg() > most.count {
 		var extra []string
 		for _, arg := range c.Args().Slice()[most.count:] {
@@ -56,6 +58,7 @@ func ignoredBy(c *cli.Context, path string) (out []string) {
 		}
 		add(extra, most.why)
 	}
+
 	add(unreadVariables(c, path), "this command does not read the server's settings; pass them as flags")
 	return out
 }

@@ -68,6 +68,7 @@ func TestReportIgnored_commands(t *testing.T) {
 			if key, value, ok := strings.Cut(c.env, "="); ok {
 				t.Setenv(key, value)
 			}
+
 			got := warningsOf(t, c.args)
 			if strings.Contains(got, "secret") {
 				t.Errorf("the warning has a secret: %s", got)
@@ -90,6 +91,7 @@ func TestReportIgnored_tablesMatchCommands(t *testing.T) {
 		}
 	}
 	walk("", All())
+
 	for _, row := range append(slices.Clone(unusedFlags), unused{commands: slices.Collect(maps.Keys(usedArguments))}) {
 		for _, path := range row.commands {
 			command := leaves[path]

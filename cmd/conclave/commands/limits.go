@@ -152,6 +152,7 @@ func runLimitsList(c *cli.Context) error {
 		if err != nil {
 			return explainLimitsError(err)
 		}
+
 		var text strings.Builder
 		table := [][]string{{"limit", "delayed", "refused"}}
 		list := []listedLimit{}
@@ -167,6 +168,7 @@ func runLimitsList(c *cli.Context) error {
 			subject := l.GetLimit().GetSubject().Text()
 			screen.Row(subject, strings.TrimPrefix(limit, subject+": "), l.GetDelayed(), l.GetRefused())
 		}
+
 		return s.Print.Report(printing.Report{
 			Text: printing.Plain(text.String()), Screen: printing.List(screen, "No limits."), Table: table, Value: printing.Regular(list),
 		})

@@ -68,6 +68,7 @@ func underLock(s *session.Session, lease *keepalive.Lease, signals <-chan os.Sig
 	if err := lease.Await(signals, concurrency.ErrSessionExpired, m.Lock); err != nil {
 		return err
 	}
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	resp, err := lease.Session.Client().Get(ctx, m.Key())
@@ -77,6 +78,7 @@ func underLock(s *session.Session, lease *keepalive.Lease, signals <-chan os.Sig
 	if len(resp.Kvs) == 0 {
 		return errors.New("lock lost on init")
 	}
+
 	if c.NArg() == 1 {
 		if err := s.Print.Get(resp); err != nil {
 			return err
@@ -88,6 +90,7 @@ func underLock(s *session.Session, lease *keepalive.Lease, signals <-chan os.Sig
 			return errors.New("session expired")
 		}
 	}
+
 	err = session.RunChild(c, c.Args().Tail(), signals, lease.Lost(),
 		"ETCD_LOCK_KEY="+m.Key(),
 		fmt.Sprintf("ETCD_LOCK_REV=%d", m.Header().GetRevision()),

@@ -61,10 +61,12 @@ func runMakeMirror(c *cli.Context) error {
 	case !c.Bool("no-dest-prefix") && to == "":
 		to = prefix
 	}
+
 	s, err := session.New(c)
 	if err != nil {
 		return err
 	}
+
 	o := mirror.Options{
 		Source: s.Options, Prefix: prefix, DestPrefix: to, Prune: c.Bool("prune"),
 		StateFile: c.String("state-file"), MaxTxnOps: int(c.Uint("max-txn-ops")), Stderr: c.App.ErrWriter,
@@ -76,11 +78,13 @@ func runMakeMirror(c *cli.Context) error {
 	if o.Dest.Auth, err = mirrorDest.login(c, "Destination Password: ", "dest-password"); err != nil {
 		return err
 	}
+
 	if o.Revision, err = s.Revision(); err != nil {
 		return err
 	}
 	if c.IsSet("at") {
 		o.Revision++
 	}
+
 	return untilStopped(c, func(ctx context.Context) error { return mirror.Run(ctx, o) })
 }

@@ -24,6 +24,7 @@ func NotifySystemd(state string) error {
 	case <-timeout:
 		return os.ErrDeadlineExceeded
 	}
+
 	go func() {
 		_, err := systemd.SdNotify(false, state)
 		<-notifying

@@ -49,26 +49,31 @@ func runRegister(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return withLeaseOptions(c, ttl, func(_ *session.Session, o keepalive.Options) error {
 		r := &keepalive.Registration{Options: o, Key: c.Args().Get(0), Value: c.Args().Get(1), Replace: c.Bool("replace"), Stderr: c.App.ErrWriter}
 		if err := r.Register(c.Context); err != nil {
 			return err
 		}
+
 		signals := catchSignals()
 		child := c.NArg() > 2
 		if !child {
 			// The key must still be released if printing fails; the output stream records the failure.
 			_ = session.PrintResult(c, r.String()+"\n", session.Fields{"key": r.Key, "lease_id": fmt.Sprintf("%016x", r.Lease().ID), "ttl_seconds": r.Lease().TTL})
 		}
+
 		ctx, cancel := context.WithCancel(c.Context)
 		var maintaining sync.WaitGroup
 		maintaining.Go(func() { r.Maintain(ctx) })
+
 		var err error
 		if child {
 			err = session.RunChild(c, c.Args().Slice()[2:], signals, nil)
 		} else {
 			<-signals
 		}
+
 		cancel()
 		maintaining.Wait()
 		return releaseLease(c, r.Lease(), err, child, nil) // a lost lease has deleted the key too

@@ -77,6 +77,7 @@ func (d *dev) pause(ctx context.Context, answers []error) error {
 	if !errors.Is(context.Cause(ctx), errDevLate) {
 		return ctx.Err()
 	}
+
 	for i, m := range d.state.Members {
 		switch {
 		case answers == nil:
@@ -96,6 +97,7 @@ func (d *dev) connect(ca *certificate.Authority) error {
 	if err != nil {
 		return fmt.Errorf("issue a client certificate: %w", err)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Certificate())
 	for _, m := range d.state.Members {
@@ -124,6 +126,7 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 	if err != nil {
 		return none, err
 	}
+
 	cert, err := ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: devUser, CSR: request, Now: time.Now()})
 	if err != nil {
 		return none, err
@@ -133,10 +136,12 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 			break
 		}
 	}
+
 	keyPEM, err := certificate.EncodeKey(key)
 	if err != nil {
 		return none, err
 	}
+
 	certPEM := certificate.EncodeCertificates(cert)
 	err = errors.Join(
 		durable.WriteFile(d.dir.caPath(), certificate.EncodeCertificates(ca.Certificate()), 0o600),

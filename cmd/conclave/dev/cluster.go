@@ -64,10 +64,12 @@ func (c *devCluster) start(name string, dir devDir, args []string) error {
 	if err := os.Rename(m.log, dir.oldLogPath(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	p, err := startDevProcess(m.program, m.args, m.log)
 	if err != nil {
 		return err
 	}
+
 	m.pid.Store(int64(p.pid))
 	c.members = append(c.members, m)
 	c.mu.Lock()
@@ -99,12 +101,14 @@ func (c *devCluster) restartOnExit(m *devMember, p *devProcess) {
 			return
 		case <-p.exited:
 		}
+
 		if time.Since(p.started) > devSettled {
 			failures = 0
 		}
 		failures++
 		c.out.line(m.name, "%s", p.describeExit())
 		c.out.line("", "last log message: %s", lastMessage(m.log))
+
 		var err error
 		if p, err = c.restart(m, failures); p == nil {
 			if err != nil {

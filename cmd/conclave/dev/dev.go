@@ -85,6 +85,7 @@ func runDev(c *cli.Context) error {
 	if c.String("dir") == "" {
 		return exit.Failf(exit.BadArgs, "--dir is empty: specify a directory, or omit the flag to use ./%s", devDefaultDir)
 	}
+
 	dir, err := filepath.Abs(c.String("dir"))
 	if err != nil {
 		return exit.Failf(exit.BadArgs, "--dir %q: %w", c.String("dir"), err)
@@ -94,6 +95,7 @@ func runDev(c *cli.Context) error {
 		d.json = c.App.Writer
 		d.out.w = c.App.ErrWriter
 	}
+
 	cmdline.SetClientLog(c)
 	interrupt := catchInterrupts(c.Context)
 	defer interrupt.release()
@@ -139,6 +141,7 @@ func (d *dev) close(interrupt *devInterrupt) (err error) {
 	if d.lock != nil {
 		err = errors.Join(err, d.lock.Unlock(), d.dir.removeIfEmpty())
 	}
+
 	if d.cluster != nil {
 		d.out.line("stopped", "data is kept in %s: run the same command to resume, or add --reset to start from scratch", d.dir)
 	}

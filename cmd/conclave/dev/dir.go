@@ -74,6 +74,7 @@ func (d *dev) openDir(ctx context.Context) error {
 	if real, err := filepath.EvalSymlinks(string(d.dir)); err == nil {
 		d.dir = devDir(real)
 	}
+
 	lock, err := durable.Lock(string(d.dir))
 	if errors.Is(err, durable.ErrInUse) {
 		return fmt.Errorf("--dir: %w: another conclave dev is running there; use it, stop it with Ctrl-C, or specify another --dir", err)
@@ -82,6 +83,7 @@ func (d *dev) openDir(ctx context.Context) error {
 		return fmt.Errorf("--dir %s: %w", d.dir, err)
 	}
 	d.lock = lock
+
 	d.state, err = loadDevState(d.dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -117,6 +119,7 @@ func (d *dev) removeAll(ctx context.Context) error {
 	if stray := d.awaitStrays(ctx); stray != nil {
 		return fmt.Errorf("--reset: %s is a member of this cluster and is still running; stop it first", stray)
 	}
+
 	for _, path := range d.dir.made(d.state.Members) {
 		if path == d.dir.programPath() { // this process may be running from it; prepare replaces it
 			continue
@@ -133,6 +136,7 @@ func (d *dev) removeAll(ctx context.Context) error {
 			return fmt.Errorf("--reset: %w", err)
 		}
 	}
+
 	d.out.line("reset", "deleted the cluster of %s in %s", printing.Count(len(d.state.Members), "member"), d.dir)
 	entries, err := os.ReadDir(string(d.dir))
 	if err != nil {
@@ -143,6 +147,7 @@ func (d *dev) removeAll(ctx context.Context) error {
 			d.out.line("", "not deleted, because conclave dev did not create it: %s", d.dir.path(e.Name()))
 		}
 	}
+
 	d.state = devState{}
 	d.fresh = true
 	return nil
@@ -155,6 +160,7 @@ func (d *dev) choosePorts(ctx context.Context) error {
 		d.out.line("directory", "%s, resuming the existing cluster of %s", d.dir, printing.Count(len(d.state.Members), "member"))
 		return d.awaitPorts(ctx)
 	}
+
 	n := cmp.Or(d.members, devDefaultMembers)
 	state, detours, err := chooseDevState(n, freeTCP, freeUDP)
 	if err != nil {
@@ -164,6 +170,7 @@ func (d *dev) choosePorts(ctx context.Context) error {
 	if err := d.state.save(d.dir); err != nil {
 		return fmt.Errorf("--dir %s: %w", d.dir, err)
 	}
+
 	d.out.line("directory", "%s, starting a new cluster of %s", d.dir, printing.Count(n, "member"))
 	if n%2 == 0 {
 		d.out.line("members", "%d members tolerate the loss of %d, the same as %d: use an odd number", n, (n-1)/2, n-1)
@@ -223,6 +230,7 @@ func (d *dev) copyProgram() (err error) {
 	if same, err := sameFile(own, d.dir.programPath()); err != nil || same {
 		return err
 	}
+
 	if err := os.MkdirAll(d.dir.binPath(), 0o700); err != nil {
 		return err
 	}
@@ -231,6 +239,7 @@ func (d *dev) copyProgram() (err error) {
 		return err
 	}
 	defer from.Close() //nolint:errcheck // only read
+
 	// A rename, not a write into the file: an old copy may still run.
 	tmp := d.dir.programPath() + ".new"
 	to, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o700)

@@ -27,11 +27,13 @@ func catchInterrupts(parent context.Context) *devInterrupt {
 	hurry := make(chan struct{})
 	quit := make(chan struct{})
 	done := make(chan struct{})
+
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
 		signal.Notify(signals, syscall.SIGHUP)
 	}
+
 	go func() {
 		defer close(done)
 		var first time.Time
@@ -51,6 +53,7 @@ func catchInterrupts(parent context.Context) *devInterrupt {
 			}
 		}
 	}()
+
 	return &devInterrupt{ctx: ctx, hurry: hurry, release: func() {
 		signal.Stop(signals)
 		close(quit)

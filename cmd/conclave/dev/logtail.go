@@ -45,6 +45,7 @@ func lastMessageOf(tail string) string {
 	if last == "" {
 		return "none (the log is empty)"
 	}
+
 	var fields map[string]any
 	if json.Unmarshal([]byte(last), &fields) != nil {
 		return clip(last)
@@ -53,6 +54,7 @@ func lastMessageOf(tail string) string {
 	if e, ok := fields["error"]; ok {
 		words += fmt.Sprintf(": %v", e)
 	}
+
 	var rest []string
 	for key, value := range fields {
 		if !slices.Contains([]string{"level", "ts", "caller", "msg", "error"}, key) {

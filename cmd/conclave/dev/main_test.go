@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// TestMain builds the program, whose members dev runs, and has it found by its name.
+// TestMain builds the binary and adds it to PATH.
 func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
 
 func buildAndRun(m *testing.M) int {
@@ -19,6 +19,7 @@ func buildAndRun(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
+
 	binary, err := testproc.FindBinary()
 	if err == nil {
 		err = os.Setenv("PATH", filepath.Dir(binary)+string(filepath.ListSeparator)+os.Getenv("PATH"))
@@ -27,6 +28,7 @@ func buildAndRun(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+
 	if err := os.Setenv("XDG_CONFIG_HOME", filepath.Join(dir, "config")); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

@@ -42,12 +42,14 @@ func (d *dev) show(ctx context.Context) error {
 	if err := durable.WriteFile(d.dir.envPath(), []byte(d.env()), 0o600); err != nil {
 		return fmt.Errorf("--dir %s: %w", d.dir, err)
 	}
+
 	if d.json != nil {
 		return json.NewEncoder(d.json).Encode(map[string]any{
 			"dir": d.dir, "endpoints": d.state.clientURLs(), "context": d.context, "console_url": d.console.Link(),
 			"cacert": d.dir.caPath(), "cert": d.dir.certPath(), "key": d.dir.keyPath(),
 		})
 	}
+
 	d.out.write("\n" + d.table(leader) + "\n")
 	if d.context != "" {
 		d.out.line("context", "%s; use it with --context %[1]s, or run: conclave context use %[1]s", d.context)

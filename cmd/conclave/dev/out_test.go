@@ -18,7 +18,7 @@ func TestDevFlags_withoutContext(t *testing.T) {
 	}
 }
 
-// The env file is read by a shell, so a shell judges it.
+// The env file is tested by sourcing it in a real shell.
 func TestDevEnv_readByShell(t *testing.T) {
 	dir := devDir(filepath.Join(t.TempDir(), `it's "odd" $HOME`))
 	if err := os.Mkdir(string(dir), 0o700); err != nil {
@@ -28,6 +28,7 @@ func TestDevEnv_readByShell(t *testing.T) {
 	if err := os.WriteFile(dir.envPath(), []byte(d.env()), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	out, err := exec.Command("sh", "-c", `. `+term.ShellQuote(dir.envPath())+` && env`).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)

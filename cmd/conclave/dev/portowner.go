@@ -41,6 +41,7 @@ func findPortOwner(port int) (portOwner, bool) {
 	if len(inodes) == 0 {
 		return portOwner{}, false
 	}
+
 	links, _ := filepath.Glob("/proc/[0-9]*/fd/*") // fails only for a malformed pattern
 	for _, link := range links {
 		target, _ := os.Readlink(link) // empty if it was closed meanwhile

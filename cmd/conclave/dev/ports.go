@@ -46,6 +46,7 @@ func (d devDetour) String() string {
 func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, detours []devDetour, err error) {
 	both := func(port int) bool { return free(port) && freeForDNS(port) }
 	pair := func(port int) bool { return free(port) && free(port+1) }
+
 	find := func(usual int, use string, ok func(int) bool) (int, error) {
 		for i := range devPortTries {
 			port := usual + i*devPortStep
@@ -62,10 +63,12 @@ func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, de
 		}
 		return 0, fmt.Errorf("no free port for %s: tried %d, and %d more in steps of %d", use, usual, devPortTries-1, devPortStep)
 	}
+
 	s.Format = devStateFormat
 	if s.DNSPort, err = find(devDNSPort, "DNS", both); err != nil {
 		return s, nil, err
 	}
+
 	for i := range n {
 		m := devMemberState{Name: devMemberName(i)}
 		if m.ClientPort, err = find(devClientPorts[i], "clients of "+m.Name, pair); err != nil {

@@ -72,17 +72,20 @@ func TestTaker_thisProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close() //nolint:errcheck // likewise
+
 	tcp, udp := l.Addr().(*net.TCPAddr).Port, c.LocalAddr().(*net.UDPAddr).Port
 	if freeTCP(tcp) || freeUDP(udp) {
 		t.Error("a port in use counts as free")
 	}
+
 	if _, err := os.Stat("/proc/net/tcp"); err != nil {
-		return // takers are known on Linux only
+		return // port owners can only be found on Linux
 	}
 	own, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, port := range []int{tcp, udp} {
 		who, ok := findPortOwner(port)
 		if !ok || who.pid != os.Getpid() || !who.runs(own) {
@@ -92,6 +95,7 @@ func TestTaker_thisProcess(t *testing.T) {
 			t.Errorf("taker is called %s", who)
 		}
 	}
+
 	l.Close() //nolint:errcheck // asked again below
 	if who, ok := findPortOwner(tcp); ok {
 		t.Errorf("a closed port is taken by %s", who)

@@ -24,12 +24,14 @@ func startDevProcess(program string, args []string, log string) (*devProcess, er
 	if err != nil {
 		return nil, err
 	}
-	defer out.Close()              //nolint:errcheck // the process has its own handle
+	defer out.Close() //nolint:errcheck // the process has its own handle
+
 	theirs, ours, err := os.Pipe() // the lifeline
 	if err != nil {
 		return nil, err
 	}
 	defer theirs.Close() //nolint:errcheck // likewise
+
 	cmd := exec.Command(program, args...)
 	cmd.Env = memberEnv(os.Environ())
 	cmd.Stdin = theirs
@@ -39,6 +41,7 @@ func startDevProcess(program string, args []string, log string) (*devProcess, er
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
+
 	p := &devProcess{pid: cmd.Process.Pid, started: time.Now(), exited: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()

@@ -41,6 +41,7 @@ func contextName(store contexts.Store, dir devDir) (string, error) {
 			return c.Name, nil
 		}
 	}
+
 	current, err := store.Current()
 	if err != nil {
 		return "", err

@@ -23,14 +23,17 @@ func TestRegister_leavesOtherContexts(t *testing.T) {
 			t.Errorf("the current context changed from %q to %q", before, after)
 		}
 	}
+
 	if err := store.Save(contexts.Context{Name: "dev", DiscoverySRV: "dev.example.com"}); err != nil {
 		t.Fatal(err)
 	}
+
 	first := t.TempDir()
 	second := t.TempDir()
 	register(first, "dev-2")
 	register(second, "dev-3")
 	register(first, "dev-2")
+
 	if err := errors.Join(store.Use("dev-2"), os.Remove(first), os.Remove(second)); err != nil {
 		t.Fatal(err)
 	}

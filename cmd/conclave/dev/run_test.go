@@ -38,10 +38,12 @@ func startDev(t *testing.T, args ...string) *devRun {
 	r.cmd.Stdout = write
 	r.cmd.Stderr = write
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	write.Close() //nolint:errcheck // dev has it
+
 	go func() {
 		defer read.Close() //nolint:errcheck // only read
 		for scan := bufio.NewScanner(read); scan.Scan(); {
@@ -50,8 +52,9 @@ func startDev(t *testing.T, args ...string) *devRun {
 		close(r.lines)
 		r.ended <- r.cmd.Wait()
 	}()
+
 	t.Cleanup(func() {
-		_ = r.cmd.Process.Kill() // its members follow
+		_ = r.cmd.Process.Kill() // its members then exit too
 		for range r.lines {      // until the reader is done
 		}
 		if t.Failed() {
@@ -81,7 +84,7 @@ func (r *devRun) await(pattern string) []string {
 	}
 }
 
-// finish reads the rest and returns how dev ended.
+// finish reads the remaining output and returns dev's exit error.
 func (r *devRun) finish() error {
 	r.t.Helper()
 	timeout := time.After(devPatience)
@@ -154,8 +157,7 @@ func gone(t *testing.T, pids []int) {
 	}
 }
 
-// zombie reports whether a process has ended, and nobody has asked how: a
-// container's first process may not ask for those it inherits.
+// zombie reports whether a process has exited but was not reaped. A container's PID 1 may not reap orphans.
 func zombie(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	_, rest, _ := strings.Cut(string(stat), ") ")
@@ -179,14 +181,15 @@ func shell(t *testing.T, etcdctl, line string) string {
 	return string(out)
 }
 
-// newDevDir makes a directory in which dev finds its choice of ports already
-// made: the usual ones may be another test's, or a user's.
+// newDevDir creates a dev directory with preselected ports, because another test or a user may have the
+// default ones.
 func newDevDir(t *testing.T) devDir {
 	t.Helper()
 	real, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	distance := 10 * rand.IntN(80) // from the usual ones, in either direction
 	free := func(port int) bool {
 		away := port%10000 - devClientPorts[0]
@@ -196,6 +199,7 @@ func newDevDir(t *testing.T) devDir {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := devDir(filepath.Join(real, "a dev's")) // pasted lines need quotes
 	if err := os.Mkdir(string(dir), 0o700); err != nil {
 		t.Fatal(err)

@@ -121,12 +121,14 @@ func checkInterrupt(t *testing.T, r *devRun, context string) {
 		}
 		return leader != nil
 	})
+
 	if err := r.cmd.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.finish(); err != nil {
 		t.Errorf("after Ctrl-C dev ends with %v", err)
 	}
+
 	stops := regexp.MustCompile(`(?m)^m(\d) +stopped in `).FindAllStringSubmatch(r.said(), -1)
 	if len(stops) != 3 || stops[2][1] != leader[1] {
 		t.Errorf("stopped %q; want three, the last m%s, which leads", stops, leader[1])
@@ -151,8 +153,8 @@ func checkTakenPort(t *testing.T, dir devDir) {
 	}
 }
 
-// listenSoon listens where a process that was killed did a moment ago: it counts
-// as a zombie while its last threads still hold the port.
+// listenSoon retries listening on the port of a killed process, which is already a zombie while its last
+// threads still hold the port.
 func listenSoon(t *testing.T, addr string) net.Listener {
 	t.Helper()
 	look := time.NewTicker(10 * time.Millisecond)
@@ -168,8 +170,8 @@ func listenSoon(t *testing.T, addr string) net.Listener {
 	}
 }
 
-// checkReset lets dev find something of somebody else, and fail before it
-// could make a new cluster on the usual ports.
+// checkReset adds an unrelated file, so that dev fails before it can create a new cluster on the default
+// ports.
 func checkReset(t *testing.T, dir devDir) {
 	mine := dir.path("notes")
 	if err := os.WriteFile(mine, []byte("mine"), 0o600); err != nil {

@@ -65,6 +65,7 @@ func (s devState) check() error {
 	if s.Format != devStateFormat || len(s.Members) < 1 || len(s.Members) > devMaxMembers {
 		return errors.New("it is not a conclave dev state file")
 	}
+
 	seen := map[int]bool{}
 	for i, m := range s.Members {
 		if m.Name != devMemberName(i) {

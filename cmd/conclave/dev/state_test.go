@@ -51,6 +51,7 @@ func TestDevState_strange(t *testing.T) {
 			if err := os.WriteFile(dir.statePath(), []byte(c.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			_, err := loadDevState(dir)
 			if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), dir.statePath()) {
 				t.Errorf("error %v\nwant one with %q and the file", err, c.want)

@@ -44,6 +44,7 @@ func (p *fieldsPrinter) Auth(m authMessage, _ string) error {
 	case *pb.AuthUserGetResponse, *pb.AuthUserListResponse, *pb.AuthStatusResponse:
 		return p.refuse()
 	}
+
 	p.header(m.GetHeader())
 	switch m := m.(type) {
 	case *pb.AuthRoleGetResponse:

@@ -27,6 +27,7 @@ func (p *tablePrinter) RaftReports(list []RaftAnswer) error {
 					connected++
 				}
 			}
+
 			row = []string{
 				a.Endpoint, r.MemberId, r.Name, r.Role, fmt.Sprint(r.Ready), fmt.Sprint(r.Term), r.Leader,
 				fmt.Sprintf("%d-%d", r.Log.GetFirstIndex(), r.Log.GetLastIndex()), fmt.Sprint(r.Log.GetDurableIndex()),
@@ -36,6 +37,7 @@ func (p *tablePrinter) RaftReports(list []RaftAnswer) error {
 		}
 		rows = append(rows, row)
 	}
+
 	return writeTable(p.out, raftHeader, rows)
 }
 
@@ -83,11 +85,13 @@ func printReport(w io.Writer, r *conclavepb.RaftReport) {
 		ready = ", not ready"
 	}
 	reportLine(w, "member", "%s of cluster %s, %s%s", called(r, r.MemberId), r.ClusterId, r.Role, ready)
+
 	heading := "problems"
 	for _, t := range r.Troubles {
 		reportLine(w, heading, "%s", t)
 		heading = ""
 	}
+
 	vote := "has not voted"
 	if r.VotedFor != "" {
 		vote = fmt.Sprintf("voted for %s in term %d", called(r, r.VotedFor), r.VotedTerm)
@@ -96,12 +100,14 @@ func printReport(w io.Writer, r *conclavepb.RaftReport) {
 	if !stopped {
 		printLeader(w, r)
 	}
+
 	printLog(w, r)
 	printMembers(w, "members", r, r.Membership)
 	printMembers(w, "committed", r, r.AgreedMembership)
 	if stopped {
 		return
 	}
+
 	printPeers(w, r)
 	if in := r.Install; in.GetReceivingFrom() != "" {
 		reportLine(w, "install", "receiving the snapshot at entry %d from %s: %s of %s", in.ReceivingIndex, called(r, in.ReceivingFrom), BytesText(in.ReceivingBytes), BytesText(in.TotalBytes))
@@ -109,6 +115,7 @@ func printReport(w io.Writer, r *conclavepb.RaftReport) {
 	if r.Install.GetSending() {
 		reportLine(w, "install", "sending a snapshot to another member")
 	}
+
 	d := r.Disk
 	text := fmt.Sprintf("write latency p50 %s, p99 %s; %s free", span(d.GetSyncP50Seconds()), span(d.GetSyncP99Seconds()), BytesText(d.GetFreeBytes()))
 	if d.GetStuckSeconds() > 0 {
@@ -175,6 +182,7 @@ func printPeers(w io.Writer, r *conclavepb.RaftReport) {
 		case p.Outbound:
 			parts = []string{"outbound only for " + span(p.ConnectedSeconds)}
 		}
+
 		if p.RoundTripSeconds > 0 {
 			parts = append(parts, "round trip "+span(p.RoundTripSeconds), clock(p.ClockSkewSeconds))
 		}
@@ -184,6 +192,7 @@ func printPeers(w io.Writer, r *conclavepb.RaftReport) {
 		if p.Error != "" {
 			parts = append(parts, p.Error)
 		}
+
 		reportLine(w, heading, "%s %s", called(r, p.Id), strings.Join(parts, ", "))
 		heading = ""
 	}

@@ -61,10 +61,12 @@ func addRegular(text json.RawMessage, parent string, extra []field) (json.RawMes
 	if text[0] != '{' && text[0] != '[' {
 		return text, nil
 	}
+
 	in := json.NewDecoder(bytes.NewReader(text))
 	if _, err := in.Token(); err != nil {
 		return nil, err
 	}
+
 	var fields []field
 	for in.More() {
 		f := field{name: parent}
@@ -75,6 +77,7 @@ func addRegular(text json.RawMessage, parent string, extra []field) (json.RawMes
 			}
 			f.name, _ = name.(string)
 		}
+
 		err := in.Decode(&f.value)
 		if err == nil {
 			f.value, err = addRegular(f.value, f.name, nil)
@@ -84,6 +87,7 @@ func addRegular(text json.RawMessage, parent string, extra []field) (json.RawMes
 		}
 		fields = append(fields, f)
 	}
+
 	var parts [][]byte
 	if text[0] == '[' {
 		for _, f := range fields {
@@ -91,6 +95,7 @@ func addRegular(text json.RawMessage, parent string, extra []field) (json.RawMes
 		}
 		return slices.Concat([]byte("["), bytes.Join(parts, []byte(",")), []byte("]")), nil
 	}
+
 	for _, f := range fields {
 		if added, ok := regularField(f, parent); ok && !slices.ContainsFunc(fields, func(f field) bool { return f.name == added.name }) {
 			fields = append(fields, added)
@@ -109,6 +114,7 @@ func regularField(f field, parent string) (field, bool) {
 	isNumber := json.Unmarshal(f.value, &number) == nil
 	var at time.Time
 	var token []byte
+
 	switch {
 	case parent == "claims": // the names are a user's
 		return f, false

@@ -46,6 +46,7 @@ func Members(members []*pb.Member, view *conclavepb.RaftReport) *term.Table {
 		term.Column{Name: "name"}, term.Column{Name: "id"}, term.Column{Name: "role"}, term.Column{Name: "status"},
 		term.Column{Name: "client urls", Wrap: true, Drop: 1}, term.Column{Name: "peer urls", Wrap: true, Drop: 2},
 	)
+
 	members = slices.SortedStableFunc(slices.Values(members), func(a, b *pb.Member) int { return strings.Compare(a.GetName(), b.GetName()) })
 	for _, m := range members {
 		role := term.Plain.Text("voter")
@@ -96,6 +97,7 @@ func statusTable(list []EndpointStatus) *term.Table {
 		term.Column{Name: "term", Right: true, Drop: 5}, term.Column{Name: "index", Right: true, Drop: 1},
 		term.Column{Name: "errors", Wrap: true, OmitEmpty: true},
 	)
+
 	for _, st := range list {
 		r := (*pb.StatusResponse)(st.Status)
 		id := r.GetHeader().GetMemberId()
@@ -106,6 +108,7 @@ func statusTable(list []EndpointStatus) *term.Table {
 		case r.GetLeader() == id:
 			role = term.Bold.Text("leader")
 		}
+
 		quota := ""
 		if r.GetDbSizeQuota() > 0 {
 			quota = BytesText(r.GetDbSizeQuota())

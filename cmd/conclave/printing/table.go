@@ -46,6 +46,7 @@ func writeTable(w io.Writer, header []string, rows [][]string) error {
 			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
 		}
 	}
+
 	var b strings.Builder
 	b.WriteString(rule(widths, "┌", "┬", "┐"))
 	b.WriteString(tableRow(heads, widths, centre))
@@ -56,6 +57,7 @@ func writeTable(w io.Writer, header []string, rows [][]string) error {
 		b.WriteString(tableRow(row, widths, right))
 	}
 	b.WriteString(rule(widths, "└", "┴", "┘"))
+
 	_, err := fmt.Fprint(w, b.String())
 	return err
 }

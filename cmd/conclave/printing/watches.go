@@ -43,6 +43,7 @@ func (p *simplePrinter) WatchReports(list []WatchAnswer) error {
 		if !paragraph(p.Out, i, a.Endpoint, a.Error) {
 			continue
 		}
+
 		r := a.Report
 		reportLine(p.Out, "watches", "%d, %d of them slow", r.Total, r.Slow)
 		for _, w := range r.Watches {

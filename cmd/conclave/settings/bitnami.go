@@ -46,6 +46,7 @@ func (s *Settings) readBitnami(environ []string, hasFile bool) {
 			s.refuse(fmt.Errorf("Bitnami's etcd image would read %s, but conclave does not: set ETCD_CONFIG_FILE=%[1]s, or remove the file", path)) //nolint:staticcheck // a name
 		}
 	}
+
 	s.Config.RootPassword = getenv(environ, rootPassword)
 	if path := getenv(environ, rootPassword+"_FILE"); path != "" {
 		var err error
@@ -53,6 +54,7 @@ func (s *Settings) readBitnami(environ []string, hasFile bool) {
 			s.refuse(fmt.Errorf("%s_FILE: %w", rootPassword, err))
 		}
 	}
+
 	none := getenv(environ, allowNone)
 	if none != "" && !isYes(none) && s.Config.RootPassword == "" {
 		s.refuse(fmt.Errorf("%s=%s requires authentication, but %s is empty: set the password, or unset %[1]s", allowNone, none, rootPassword))

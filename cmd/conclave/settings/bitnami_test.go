@@ -21,6 +21,7 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	defer func(volume, configs string) { bitnamiVolume, bitnamiConfigs = volume, configs }(bitnamiVolume, bitnamiConfigs)
 	for _, c := range []struct {
 		env, password, refusal string
@@ -61,6 +62,7 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 	} {
 		bitnamiVolume = map[bool]string{true: dir}[c.mounted]
 		bitnamiConfigs = map[bool]string{true: dir}[c.configured]
+
 		s, err := New(nil, strings.Fields(strings.ReplaceAll(c.env, "DIR/", dir+"/")))
 		switch {
 		case err != nil && (c.refusal == "" || !strings.Contains(err.Error(), c.refusal)), err == nil && c.refusal != "":
@@ -106,6 +108,7 @@ func TestBitnami_directoriesOfTheImage(t *testing.T) {
 		if err := os.WriteFile(mountTable, []byte("/dev/vda "+root+c.mount+" ext4 rw 0 0\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := New(nil, []string{allowNone + "=yes"}); (err != nil) != c.refused {
 			t.Errorf("%+v: got %v", c, err)
 		}

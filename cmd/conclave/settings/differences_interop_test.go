@@ -24,17 +24,20 @@ func (d difference) start(t *testing.T, binary string) (server *testproc.Process
 	client = testkit.Addr(t)
 	writeCertificate(t, dir)
 	flags, environ := d.input(t, dir, client, testkit.Addr(t))
+
 	cmd := exec.Command(binary)
 	cmd.Dir = dir
 	cmd.Env = append(testproc.Environ(), environ...)
 	for _, f := range flags {
 		cmd.Args = append(cmd.Args, "--"+f.Name+"="+f.Value)
 	}
+
 	server, err := testproc.Start(cmd, filepath.Join(dir, "output"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(server.Kill)
+
 	testkit.UntilNoError(t, time.Minute, binary+" is healthy or exits", func() error {
 		if server.ExitsWithin(50 * time.Millisecond) {
 			return nil
@@ -49,6 +52,7 @@ func TestDifferences_servers(t *testing.T) {
 	if !*withEtcd {
 		testkit.SkipForSuite(t, "etcd-settings", "starts two servers for each line")
 	}
+
 	for i, d := range readDifferences(t) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
@@ -59,6 +63,7 @@ func TestDifferences_servers(t *testing.T) {
 				t.Errorf("%q: etcd exits:\n%s", d.settings, testproc.Tail(etcd.Output(), 3))
 			}
 			etcd.Kill()
+
 			conclave, _ := d.start(t, testproc.Binary(t))
 			if conclave.Running() != (d.verdict == "starts") || !strings.Contains(conclave.Output(), d.message) {
 				t.Errorf("%q: want: %s with %q, got:\n%s", d.settings, d.verdict, d.message, conclave.Output())

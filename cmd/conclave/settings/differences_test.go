@@ -52,6 +52,7 @@ func (d difference) input(t *testing.T, dir, client, peer string) (flags []Given
 		"listen-peer-urls": "http://$PEER", "initial-advertise-peer-urls": "http://$PEER",
 		"name": "m",
 	}
+
 	var file []string
 	for _, setting := range d.settings {
 		switch {
@@ -68,6 +69,7 @@ func (d difference) input(t *testing.T, dir, client, peer string) (flags []Given
 			file = append(file, setting)
 		}
 	}
+
 	useFile := len(file) > 0
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		flags = append(flags, Given{Name: name, Value: expand(values[name])})
@@ -76,6 +78,7 @@ func (d difference) input(t *testing.T, dir, client, peer string) (flags []Given
 	if !useFile {
 		return flags, environ
 	}
+
 	path := filepath.Join(own, "etcd.yaml")
 	if err := os.WriteFile(path, []byte(expand(strings.Join(file, "\n"))), 0o600); err != nil {
 		t.Fatal(err)
@@ -87,10 +90,12 @@ func TestDifferences_read(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	writeCertificate(t, dir)
+
 	for _, d := range readDifferences(t) {
 		if d.verdict == "exits" {
 			continue
 		}
+
 		flags, environ := d.input(t, dir, "127.0.0.1:2379", "127.0.0.1:2380")
 		s := Read(flags, environ, OwnDefaults)
 		verdict := "starts"
@@ -111,6 +116,7 @@ func writeCertificate(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "m"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
@@ -118,6 +124,7 @@ func writeCertificate(t *testing.T, dir string) {
 	}
 	certDER, certErr := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	keyDER, keyErr := x509.MarshalPKCS8PrivateKey(key)
+
 	write := func(name, kind string, der []byte) error {
 		return os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600)
 	}

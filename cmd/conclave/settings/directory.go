@@ -73,6 +73,7 @@ func (s *Settings) chooseDirectory(defaults Defaults) error {
 	if s.Config.DataDir != "" {
 		return nil
 	}
+
 	dirs := defaultDirsOf(cmp.Or(s.Config.Name, config.DefaultName))
 	chosen := dirs.choose(defaults)
 	if chosen != dirs.own {
@@ -82,6 +83,7 @@ func (s *Settings) chooseDirectory(defaults Defaults) error {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("using data directory %s, which etcd or etcdutl created: "+
 			"set --data-dir to confirm it or to use another", chosen))
 	}
+
 	s.Hidden = dirs.hiddenBy(chosen)
 	for _, hidden := range s.Hidden {
 		if hidden == dirs.oldImage && !hasData(chosen) {

@@ -35,6 +35,7 @@ func inImage(t *testing.T, dirs []string) {
 func TestDefaultDirectory_startAndRestore(t *testing.T) {
 	const own, etcd, old, refused = "m.1.conclave", "m.1.etcd", "../m.1.etcd", "refused"
 	type byName [2]string // as conclave, and under etcd's names
+
 	for name, c := range map[string]struct {
 		dirs           []string
 		start, restore byName
@@ -67,9 +68,11 @@ func TestDefaultDirectory_startAndRestore(t *testing.T) {
 				if got != c.start[defaults] || hides != c.hides || (hides && len(s.Hidden) == 0) {
 					t.Errorf("defaults %d: a start uses %s, want %s; warnings: %q", defaults, got, c.start[defaults], s.Warnings)
 				}
+
 				if got, err := RestoreDirectory("m.1", defaults); cmp.Or(got, refused) != c.restore[defaults] {
 					t.Errorf("defaults %d: a restore uses %q (%v), want %s", defaults, got, err, c.restore[defaults])
 				}
+
 				s = Read(nil, []string{"ETCD_NAME=m.1", "ETCD_DATA_DIR=d"}, defaults)
 				if s.Config.DataDir != "d" || len(s.Warnings)+len(s.Refusals()) > 0 {
 					t.Errorf("with --data-dir: %s, %q, %v", s.Config.DataDir, s.Warnings, s.Refusals())

@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// etcdLines are etcd's flags of 3.7 with values as people have them in scripts, unit files
-// and manifests, then those of 3.4 to 3.6 that are gone. A value that starts with ! is
-// refused, in the words behind it. Some need others, which stand beside them.
+// etcdLines has the flags of etcd 3.7 with typical values, then the removed flags of 3.4 to 3.6. Text after !
+// is the expected error. Flags that depend on each other share a line.
 const etcdLines = `
 name=m1
 data-dir=/var/lib/etcd
@@ -171,6 +170,7 @@ func TestServerFlags_linesOfEtcd(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for line := range strings.SplitSeq(strings.TrimSpace(etcdLines), "\n") {
 		line, refusal, refused := strings.Cut(line, " !")
 		var flags []Given
@@ -178,6 +178,7 @@ func TestServerFlags_linesOfEtcd(t *testing.T) {
 			name, value, _ := strings.Cut(arg, "=")
 			flags = append(flags, Given{Name: name, Value: value})
 		}
+
 		s, err := New(flags, nil)
 		if err == nil {
 			err = s.Config.Validate()
@@ -193,7 +194,7 @@ func TestServerFlags_linesOfEtcd(t *testing.T) {
 	}
 }
 
-// All that changes nothing is in one line, also where several flags and gates do.
+// One warning lists all flags and feature gates that have no effect.
 func TestServerSettings_oneLineForWhatChangesNothing(t *testing.T) {
 	t.Parallel()
 	s, err := New([]Given{
@@ -213,7 +214,7 @@ func TestServerSettings_oneLineForWhatChangesNothing(t *testing.T) {
 	}
 }
 
-// Files of etcd write durations in nanoseconds, where they change nothing too.
+// Durations in nanoseconds, as in etcd's files, are also accepted for settings that have no effect.
 func TestServerFile_idleDurations(t *testing.T) {
 	t.Parallel()
 	s, err := fromFile(t, "raft-read-timeout: 5000000000\nbackend-batch-interval: 100000000\nunsafe-no-fsync: no\nforce-new-cluster: no\nbackend-batch-limit: 10_000\n")

@@ -59,6 +59,7 @@ func (s *Settings) readFile(path string) error {
 	if err != nil {
 		return fmt.Errorf("--config-file: %w", err)
 	}
+
 	f := &settingsFile{path: path, text: textfile.Text(data), to: s}
 	if err := textfile.CheckEncoding(data); err != nil {
 		return fmt.Errorf("--config-file %s: %w", path, cmp.Or(wrongKind(data), err))
@@ -66,6 +67,7 @@ func (s *Settings) readFile(path string) error {
 	if yaml.Unmarshal([]byte(f.text), new(yaml.Node)) != nil { // YAML refuses a tab on an empty line
 		f.text = textfile.TrimEnds(f.text)
 	}
+
 	// Nodes keep each value as it was written.
 	var keys, more map[string]yaml.Node
 	documents := yaml.NewDecoder(strings.NewReader(f.text))
@@ -75,6 +77,7 @@ func (s *Settings) readFile(path string) error {
 	if err := wrongKind(data); err != nil && !slices.ContainsFunc(slices.Collect(maps.Keys(keys)), isFileKey) {
 		return fmt.Errorf("--config-file %s: %w", path, err) // it is valid YAML only by accident
 	}
+
 	if err := documents.Decode(&more); !errors.Is(err, io.EOF) && (err != nil || len(more) > 0) {
 		if err := outdented(f.text); err != nil {
 			return fmt.Errorf("--config-file %s: %w", path, err)
@@ -88,6 +91,7 @@ func (s *Settings) readFile(path string) error {
 		}
 		s.ignore(path+": ignoring the settings after a --- in the middle of the file; move them before it", true)
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		if err := f.setKey(key, keys[key]); err != nil {
 			s.refuse(fmt.Errorf("--config-file %s: %w", path, err))
@@ -135,6 +139,7 @@ func (f *settingsFile) setKey(key string, value yaml.Node) error {
 	if lower := strings.ToLower(key); isFileKey(lower) { // etcd ignores the case
 		key = lower
 	}
+
 	var discovery struct{ Token string }
 	if strings.EqualFold(key, "discovery-config") && (value.Decode(&discovery) != nil || discovery.Token != "") {
 		f.to.lostOrigin = "discovery-config is not supported: " +
@@ -142,6 +147,7 @@ func (f *settingsFile) setKey(key string, value yaml.Node) error {
 		f.to.ignore(f.to.lostOrigin, true)
 		return nil
 	}
+
 	if section, ok := fileSections[key]; ok {
 		return f.setSection(key, section, value)
 	}
@@ -156,12 +162,14 @@ func (f *settingsFile) setSection(name string, section map[string]string, value 
 	if value.Tag == nullTag {
 		return nil
 	}
+
 	var keys map[string]yaml.Node
 	if err := value.Decode(&keys); err != nil && value.Kind == yaml.MappingNode {
 		return fmt.Errorf("%s: %w", name, explainYAML(f.text, err))
 	} else if err != nil {
 		return fmt.Errorf("%s: must contain indented keys such as cert-file (line %d)", name, value.Line)
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		flagName, ok := section[strings.ToLower(key)]
 		if !ok {
@@ -185,15 +193,18 @@ func (f *settingsFile) unknownKey(key string, value yaml.Node, section string, k
 		odd, _ := textfile.RuneAt(key, strings.IndexFunc(key, textfile.IsOdd))
 		return fmt.Errorf("%s%s: %s", place(f.text, 1, odd), strings.TrimFunc(key, textfile.IsOdd), textfile.Advice(odd))
 	}
+
 	written, err := f.flagText(Flag{}, &value)
 	if err != nil && (len(value.Content) > 0 || value.Alias != nil) {
 		written = "a section"
 	}
+
 	where := ""
 	if section != "" {
 		where = " in " + section
 	}
 	text := fmt.Sprintf("%s: ignoring unknown key %s%s%s", f.path, key, where, typed.DidYouMean(key, "", known))
+
 	// Any other key there may restrict access, as allowed-cn does for etcd's clients.
 	if slices.Contains(restrictions, section) && key != "skip-client-san-verification" && !requestsNothing(written) {
 		f.to.unknownRestrictions = append(f.to.unknownRestrictions, unknownRestriction{meantInSection(section, key), written, text})

@@ -13,10 +13,12 @@ func (f *settingsFile) dropRepeated(mapping *yaml.Node, section string) {
 	if mapping.Kind != yaml.MappingNode {
 		return
 	}
+
 	last := map[string]*yaml.Node{}
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		last[pair[0].Value] = pair[1]
 	}
+
 	var kept []*yaml.Node
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		key := pair[0].Value

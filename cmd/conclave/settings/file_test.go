@@ -20,7 +20,7 @@ func fromFile(t *testing.T, text string) (*Settings, error) {
 	return New([]Given{{Name: "config-file", Value: path}}, nil)
 }
 
-// Names are text, whatever YAML would take them for.
+// Names are read as strings, even if they look like another YAML type.
 func TestServerFile_textStays(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"007", "1.10", "0x1f", "0o17", "1e3", "1_000", "yes", "no", "on", "true", "null", "Null", ".inf", "2026-01-02", "12:30:45", "+1"} {
@@ -40,7 +40,7 @@ func TestServerFile_textStays(t *testing.T) {
 	}
 }
 
-// Where there is no text, YAML's forms count, those of etcd's files too.
+// Settings other than strings accept YAML's notations, and those of etcd's files.
 func TestServerFile_valuesOfOtherKinds(t *testing.T) {
 	t.Parallel()
 	s, err := fromFile(t, `
@@ -59,6 +59,7 @@ name: ""
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := s.Config
 	if c.MaxTxnOps != 1000 || c.SnapshotCount != 10000 || c.QuotaBackendBytes != 1<<28 || c.CorruptCheckTime != 15*time.Second ||
 		c.CompactHashCheckTime != 90*time.Second || !c.EnablePprof || c.PreVote {
@@ -67,6 +68,7 @@ name: ""
 	if c.WalDir+c.DiscoverySRV+c.DataDir+c.Name != "" {
 		t.Errorf("what has no value has one: %+v", c)
 	}
+
 	if s, err := fromFile(t, `{"name": null, "max-txn-ops": 5}`); err != nil || s.Config.Name != "" {
 		t.Errorf("a null of JSON: %v, %v", s, err)
 	}
@@ -117,7 +119,7 @@ func encode16(order binary.AppendByteOrder, units []uint16) []byte {
 	return out
 }
 
-// A character that a copy from a page brings along is named with its place and the remedy.
+// The error for a character pasted from a web page has its position and the remedy.
 func TestServerFile_copiedFromAPage(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, text, want string }{
@@ -146,11 +148,13 @@ func TestServerFile_copiedFromAPage(t *testing.T) {
 			t.Errorf("%s: got %v\nwant %s", tt.name, err, tt.want)
 		}
 	}
+
 	several, err := fromFile(t, "---\nname: m1\n---\nmax-txn-ops: 5\n")
 	if err != nil || len(several.Warnings) != 2 || !strings.Contains(several.Warnings[1], "ignoring the settings after") {
 		t.Errorf("several documents: %v, %v", several, err)
 	}
-	// Names and paths have what characters they like.
+
+	// Names and paths may contain such characters.
 	s, err := fromFile(t, "name: m–1 # “so”\ndata-dir: /srv/Bob’s data\n")
 	if err != nil || s.Config.Name != "m–1" || s.Config.DataDir != "/srv/Bob’s data" {
 		t.Errorf("got %v, %v", s, err)
@@ -182,6 +186,7 @@ func TestServerFile_durationWithoutUnit(t *testing.T) {
 		if !flag.duration {
 			continue
 		}
+
 		for value, warns := range map[string]bool{"300": true, "5_000": true, "86400000": true, "0": false, "100000000": false, "300ns": false, "300s": false} {
 			s, err := fromFile(t, flag.Name+": "+value+"\n")
 			if err != nil {

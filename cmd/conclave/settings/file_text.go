@@ -66,6 +66,7 @@ func explainYAML(text string, parseErr error) error {
 		indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
 		setting := keyWithoutSpace.FindStringSubmatch(line)
 		odd := strings.IndexFunc(line, textfile.IsOdd)
+
 		switch {
 		case strings.HasPrefix(strings.TrimSpace(line), "```") || strings.HasPrefix(strings.TrimSpace(line), "~~~"):
 			return fmt.Errorf("line %d: %s is a Markdown code fence: delete this line and the closing fence", i+1, strings.TrimSpace(line)[:3])
@@ -78,6 +79,7 @@ func explainYAML(text string, parseErr error) error {
 			return fmt.Errorf("line %d: expected %s: followed by a space and the value", i+1, setting[1])
 		}
 	}
+
 	said := strings.Join(strings.Fields(parseErr.Error()), " ")
 	return fmt.Errorf("%s; write each setting as KEY: VALUE on its own line, indented only within a section", said)
 }

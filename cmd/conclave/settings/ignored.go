@@ -100,6 +100,7 @@ func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
 	}
 	name = strings.TrimLeft(strings.ToLower(strings.ReplaceAll(name, "_", "-")), "-")
 	resembles := func(flag string) bool { return typed.Misspells(name, flag) }
+
 	switch {
 	case requestsNothing(value):
 		s.ignore(text, mistake)
@@ -131,6 +132,7 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 		if isOrigin && !isDefault && s.given[name] == "" {
 			s.lostOrigin = fmt.Sprintf("with --config-file, the server reads no other flags or variables; move %s into %s", spelled, file)
 		}
+
 		switch {
 		case sameEffect(name, value, s.Config):
 		case name == "restore-dry-run" && !isDefault:
@@ -145,6 +147,7 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 			lost = append(lost, spelled)
 		}
 	}
+
 	for _, f := range flags {
 		add(f.Name, "--"+f.Name, f.Value)
 	}
@@ -153,6 +156,7 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 			add(name, key, getenv(environ, key))
 		}
 	}
+
 	if len(lost) > 0 {
 		s.ignore(Ignoring(lost, "with --config-file, the server reads no other flags or variables; move these settings into "+file), true)
 	}

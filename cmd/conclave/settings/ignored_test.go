@@ -38,6 +38,7 @@ func TestSettings_report(t *testing.T) {
 			name, value, _ := strings.Cut(flag, "=")
 			flags = append(flags, Given{Name: name, Value: value})
 		}
+
 		if c.file != "" {
 			path := filepath.Join(t.TempDir(), "conclave.yaml")
 			if err := os.WriteFile(path, []byte(c.file), 0o600); err != nil {
@@ -45,10 +46,12 @@ func TestSettings_report(t *testing.T) {
 			}
 			flags = append(flags, Given{Name: "config-file", Value: path})
 		}
+
 		s, err := New(flags, strings.Fields(c.env))
 		if err != nil {
 			t.Fatalf("%+v: %v", c, err)
 		}
+
 		m, n := s.Report()
 		mistakes := strings.Join(m, "\n")
 		notes := strings.Join(n, "\n")
@@ -75,6 +78,7 @@ func TestSettings_ignoredOrigin(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(used, "member", "snap"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct{ file, variable, refusal, refusalWithData string }{
 		{variable: "CONCLAVE_RESTORE_FROM=/backups", refusal: "move CONCLAVE_RESTORE_FROM into"},
 		{variable: "ETCD_DISCOVERY_SRV=example.com", refusal: "move ETCD_DISCOVERY_SRV into"},
@@ -98,6 +102,7 @@ func TestSettings_ignoredOrigin(t *testing.T) {
 		if err := os.WriteFile(path, []byte("data-dir: "+dir+"\n"+c.file), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, want := range []string{c.refusal, c.refusalWithData} {
 			_, err := New(nil, []string{"ETCD_CONFIG_FILE=" + path, c.variable})
 			if (err != nil) != (want != "") || (err != nil && !strings.Contains(err.Error(), want)) {

@@ -45,6 +45,7 @@ func setGates(c *daemon.Config, list string) error {
 		if name == "" {
 			continue
 		}
+
 		on, err := strconv.ParseBool(value)
 		switch {
 		case name == "InitialCorruptCheck" && err == nil:

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// etcdLines has every flag that etcd tells of, so that new ones show up here.
+// etcdLines must cover every flag in etcd's help, so that new flags are noticed.
 func TestServerFlags_allOfEtcds(t *testing.T) {
 	t.Parallel()
 	help, err := exec.Command("../../../bin/interop/etcd", "--help").CombinedOutput()

@@ -69,6 +69,7 @@ func Read(flags []Given, environ []string, defaults Defaults) *Settings {
 		s.refuse(err) // the file is unusable, so no setting is known
 		return s
 	}
+
 	file, _ := configFile(flags, environ) // read has checked it
 	s.File = file
 	s.checkRestrictions()
@@ -77,6 +78,7 @@ func Read(flags []Given, environ []string, defaults Defaults) *Settings {
 	s.refuse(s.checkOrigin())
 	s.refuse(s.checkV2(environ))
 	s.adjust()
+
 	if len(s.meaningless) > 0 {
 		s.ignore(meaninglessWarning(s.meaningless), false)
 	}
@@ -123,6 +125,7 @@ func (s *Settings) read(flags []Given, environ []string) error {
 	if err != nil {
 		return err
 	}
+
 	if file != "" {
 		s.Warnings = append(s.Warnings, "loaded server configuration from "+file+
 			"; other command line flags and environment variables will be ignored if provided")
@@ -133,6 +136,7 @@ func (s *Settings) read(flags []Given, environ []string) error {
 		s.advertiseListeners()
 		return nil
 	}
+
 	for _, f := range flags {
 		flag, _ := Named(f.Name)
 		if earlier, ok := s.given[f.Name]; ok && earlier != f.Value && f.Name != "feature-gates" { // which accumulates
@@ -142,6 +146,7 @@ func (s *Settings) read(flags []Given, environ []string) error {
 			s.refuse(flagError(flag, f.Value, err))
 		}
 	}
+
 	for _, name := range Taken() {
 		s.refuse(s.readVariable(environ, name))
 	}
@@ -163,11 +168,13 @@ func (s *Settings) set(flag Flag, value string) error {
 	if flag.set == nil {
 		return nil
 	}
+
 	before := s.Config
 	if err := flag.set(&s.Config, value); err != nil {
 		s.Config = before // so that the value causes no further refusals
 		return err
 	}
+
 	if flag.meaningless && value != "" {
 		s.meaningless = append(s.meaningless, flag.Name)
 	}
@@ -233,6 +240,7 @@ func (s *Settings) readVariable(environ []string, name string) error {
 	if value == "" || name == "version" {
 		return nil
 	}
+
 	if flag, given := s.given[name]; given {
 		if flag == value { // units hand the variables of their EnvironmentFile= on as flags
 			return nil
@@ -243,6 +251,7 @@ func (s *Settings) readVariable(environ []string, name string) error {
 		s.ignore(Ignoring([]string{key}, "the v2 API is not available, as in etcd 3.6"), false)
 		return nil
 	}
+
 	flag, _ := Named(name)
 	if err := s.set(flag, value); err != nil {
 		if ns, ok := errors.AsType[*notSupported](err); ok {
@@ -264,6 +273,7 @@ func (s *Settings) warnUnknown(environ []string) {
 	for _, f := range globals.Flags() {
 		known = append(known, globals.Variable("CONCLAVE_", f.Names()[0]))
 	}
+
 	for _, kv := range environ {
 		key, value, _ := strings.Cut(kv, "=")
 		server := strings.HasPrefix(key, "ETCD_") || strings.HasPrefix(key, "CONCLAVE_")
@@ -301,6 +311,7 @@ func (s *Settings) UseDefaultSecret(path string) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return
 	}
+
 	withSecret := s.Config
 	withSecret.ClusterSecretFile = path
 	ownCertificates := (s.Config.ClientTLS.Given() || s.Config.PeerTLS.Given()) && !s.Config.SelfSigned()

@@ -136,10 +136,12 @@ func TestServerSettings_threeWays(t *testing.T) {
 		environ = append(environ, globals.Variable(serverPrefixes[len(environ)%2], f.Name)+"="+value)
 		file.WriteString(f.Name + ": '" + value + "'\n")
 	}
+
 	path := filepath.Join(t.TempDir(), "conclave.yaml")
 	if err := os.WriteFile(path, []byte(file.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for way, input := range map[string]struct {
 		flags   []Given
 		environ []string
@@ -170,8 +172,8 @@ func TestServerSettings_warnings(t *testing.T) {
 	}
 }
 
-// Kubernetes tells every container of the Services there are. Flags whose names end as
-// its variables do are flags nevertheless, and mistakes in them are told.
+// The Service variables that Kubernetes injects are ignored. Settings with a similar suffix still apply, and
+// typos in them are reported.
 func TestServerSettings_variablesOfServices(t *testing.T) {
 	t.Parallel()
 	var environ []string
@@ -183,6 +185,7 @@ func TestServerSettings_variablesOfServices(t *testing.T) {
 			environ = append(environ, service+v)
 		}
 	}
+
 	s, err := New(nil, environ)
 	if err != nil {
 		t.Fatal(err)
@@ -190,6 +193,7 @@ func TestServerSettings_variablesOfServices(t *testing.T) {
 	if len(s.Warnings) > 0 || !reflect.DeepEqual(s.Config, daemon.NewConfig()) {
 		t.Errorf("warnings %q, settings %+v", s.Warnings, s.Config)
 	}
+
 	s, err = New(nil, []string{"CONCLAVE_SOCKET_REUSE_PORT=true", "ETCD_SOCKET_REUS_PORT=true"})
 	if err != nil {
 		t.Fatal(err)
@@ -205,10 +209,12 @@ func TestServerSettings_unknownKeys(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := New([]Given{{Name: "config-file", Value: path}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	said := strings.Join(s.Warnings, "\n")
 	for _, want := range []string{"ignoring unknown key proxy", "nme; did you mean name?", "reuse-prt in socket-options; did you mean reuse-port?"} {
 		if !strings.Contains(said, want) {
@@ -255,8 +261,8 @@ func TestRefusedFlags_documented(t *testing.T) {
 	}
 }
 
-// The secret in its usual place is used where it is, also where it cannot be read:
-// then the start fails, rather than do without.
+// The default secret file is used if it exists. If it is unreadable, the start fails instead of continuing
+// without it.
 func TestServerSettings_defaultSecret(t *testing.T) {
 	dir := t.TempDir()
 	secret := filepath.Join(dir, "cluster.secret")
@@ -264,6 +270,7 @@ func TestServerSettings_defaultSecret(t *testing.T) {
 	if err := os.WriteFile(secret, nil, 0o600); err != nil || plain != nil {
 		t.Fatal(err, plain)
 	}
+
 	for _, tt := range []struct {
 		name, path, want string
 		flags            []Given
@@ -284,6 +291,7 @@ func TestServerSettings_defaultSecret(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			s.UseDefaultSecret(tt.path)
 			if got := s.Config.ClusterSecretFile; got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
@@ -292,7 +300,7 @@ func TestServerSettings_defaultSecret(t *testing.T) {
 	}
 }
 
-// Names of earlier etcds mean what the flags mean that took their place.
+// The flag names of older etcd versions are aliases of their replacements.
 func TestServerSettings_experimentalNames(t *testing.T) {
 	s, err := New([]Given{
 		{Name: "experimental-watch-progress-notify-interval", Value: "5s"}, {Name: "experimental-compaction-batch-limit", Value: "7"},
@@ -309,8 +317,7 @@ func TestServerSettings_experimentalNames(t *testing.T) {
 	}
 }
 
-// A default is shown as it can be given: giving it changes nothing. Some flags say in
-// words what happens without them.
+// Passing a flag's documented default changes nothing. Some defaults are only described in prose.
 func TestFlags_defaultsCanBeGiven(t *testing.T) {
 	inWords := []string{
 		"data-dir", "discovery-srv-server", "initial-cluster", "initial-advertise-peer-urls", "advertise-client-urls", "cluster-secret-file",
@@ -319,11 +326,13 @@ func TestFlags_defaultsCanBeGiven(t *testing.T) {
 		"backup-every", "backup-keep", "backup-credentials-source", "backup-max-loss", // given without --backup-to they are refused
 		"auto-compaction-retention",
 	}
+
 	given := 0
 	for _, f := range Flags() {
 		if f.Default == "" || slices.Contains(inWords, f.Name) {
 			continue
 		}
+
 		c := *defaults()
 		if err := f.set(&c, f.Default); err != nil {
 			t.Errorf("--%s %s: %v", f.Name, f.Default, err)
@@ -333,6 +342,7 @@ func TestFlags_defaultsCanBeGiven(t *testing.T) {
 		}
 		given++
 	}
+
 	if given < 40 {
 		t.Errorf("only %d flags show a default", given)
 	}

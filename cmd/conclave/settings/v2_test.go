@@ -22,6 +22,7 @@ func TestSettings_v2Keys(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(wal, "0000000000000000-0000000000000000.wal"), log, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	const loss = "has keys of the v2 API"
 	for _, place := range []string{"data-dir: " + dir, "wal-dir: " + wal} {
 		if _, err := fromFile(t, place+"\nenable-v2: true"); err == nil || !strings.Contains(err.Error(), loss) {
@@ -31,6 +32,7 @@ func TestSettings_v2Keys(t *testing.T) {
 			t.Errorf("%s, without the v2 API: %v", place, err)
 		}
 	}
+
 	s, err := New(nil, []string{"ETCD_DATA_DIR=" + dir, "ETCD_ENABLE_V2=true"})
 	if err != nil {
 		t.Fatal(err)

@@ -46,18 +46,21 @@ func DidYouMean(word, prefix string, candidates []string) string {
 	if len(word) > maxNearWord {
 		return ""
 	}
+
 	best, distance := "", 1+max(1, len(word)/3)
 	for _, c := range slices.Sorted(slices.Values(candidates)) {
 		if d := editDistance(word, c); d < distance {
 			best, distance = c, d
 		}
 	}
+
 	if best == "" && len(word) > 2 {
 		i := slices.IndexFunc(candidates, func(c string) bool { return strings.Contains(c, word) })
 		if i >= 0 {
 			best = candidates[i]
 		}
 	}
+
 	if best == "" {
 		return ""
 	}
@@ -80,6 +83,7 @@ func editDistance(a, b string) int {
 	for j := range len(b) + 1 {
 		rows[0][j] = j
 	}
+
 	for i := 1; i <= len(a); i++ {
 		for j := 1; j <= len(b); j++ {
 			cost := 1

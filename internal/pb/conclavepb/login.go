@@ -41,9 +41,11 @@ func (r *LoginRule) Complete() error {
 	if !loginRuleName.MatchString(r.GetName()) {
 		return fmt.Errorf("invalid rule name %.70q: use up to 63 letters, digits and ._@-, starting with a letter or digit", r.GetName())
 	}
+
 	r.LifetimeSeconds = cmp.Or(r.GetLifetimeSeconds(), int64(DefaultLoginLifetime.Seconds()))
 	r.Ca = strings.TrimSpace(r.GetCa()) // a difference would revoke certificates
 	r.MaxCertificates = cmp.Or(r.GetMaxCertificates(), DefaultLoginCertificates)
+
 	switch {
 	case r.GetLifetimeSeconds() < 0 || r.GetLifetimeSeconds() > int64(maxLoginLifetime.Seconds()):
 		return errors.New("the lifetime must be from 1s to 30d")
@@ -56,6 +58,7 @@ func (r *LoginRule) Complete() error {
 	case len(r.GetCa()) > maxLoginCA || (r.GetCa() != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(r.GetCa()))):
 		return fmt.Errorf("the CA must be up to %d bytes of certificates in PEM format", maxLoginCA)
 	}
+
 	err := cmp.Or(CheckIssuerURL("the issuer", r.GetIssuer()), checkText("the audience", r.GetAudience(), maxLoginText), checkText("the user", r.GetUser(), maxLoginUser))
 	if r.GetKeyUrl() != "" {
 		err = cmp.Or(err, CheckIssuerURL("the key URL", r.GetKeyUrl()))

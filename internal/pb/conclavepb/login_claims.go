@@ -103,6 +103,7 @@ func (r *LoginRule) Warnings() (list []string) {
 	warn := func(format string, args ...any) {
 		list = append(list, fmt.Sprintf("login rule %q: ", r.GetName())+fmt.Sprintf(format, args...))
 	}
+
 	if err := r.CheckOwner(); err != nil {
 		warn("%v", err)
 	}
@@ -112,6 +113,7 @@ func (r *LoginRule) Warnings() (list []string) {
 	if strings.Contains(r.GetAudience(), "*") {
 		warn("* is not a wildcard: the audience must be exactly %q", r.GetAudience())
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(r.GetClaims())) {
 		if value := r.GetClaims()[name]; strings.Contains(value, "*") {
 			warn("* is not a wildcard: the claim %q must be exactly %q", name, value)

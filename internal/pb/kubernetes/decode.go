@@ -44,6 +44,7 @@ func YAML(value []byte) (text, kind string, ok bool) {
 	if !ok {
 		return "", "", false
 	}
+
 	envelope, _ := split(value)
 	meta, _ := split(envelope.get(1).bytes)
 	apiVersion, kind := string(meta.get(1).bytes), string(meta.get(2).bytes)
@@ -51,12 +52,14 @@ func YAML(value []byte) (text, kind string, ok bool) {
 	if !ok || kind == "" {
 		return "", "", false
 	}
+
 	names, known := table().Messages[table().Kinds[apiVersion+" "+kind]]
 	if !known {
 		names = schema{1: {"metadata", "meta.v1.ObjectMeta"}}
 	}
 	object := fields.decode(names, 0)
 	object["apiVersion"], object["kind"] = apiVersion, kind
+
 	var out strings.Builder
 	encoder := yaml.NewEncoder(&out)
 	encoder.SetIndent(2)
@@ -81,6 +84,7 @@ func split(b []byte) (m message, ok bool) {
 		if size < 0 {
 			return nil, false
 		}
+
 		_, _, tagSize := protowire.ConsumeTag(b)
 		f := field{id: id, wire: wire, bytes: b[tagSize:size]}
 		switch wire {
@@ -91,6 +95,7 @@ func split(b []byte) (m message, ok bool) {
 		case protowire.BytesType:
 			f.bytes, _ = protowire.ConsumeBytes(f.bytes)
 		}
+
 		m = append(m, f)
 		b = b[size:]
 	}
@@ -112,6 +117,7 @@ func (m message) decode(names schema, depth int) map[string]any {
 	for _, f := range m {
 		count[f.id]++
 	}
+
 	for _, f := range m {
 		name := names[f.id][0]
 		typ := names[f.id][1]
@@ -119,6 +125,7 @@ func (m message) decode(names schema, depth int) map[string]any {
 		if typ == "" {
 			name = strconv.Itoa(int(f.id))
 		}
+
 		if mode == "map" {
 			entry, _ := split(f.bytes)
 			if object[name] == nil {
@@ -127,6 +134,7 @@ func (m message) decode(names schema, depth int) map[string]any {
 			object[name].(map[string]any)[string(entry.get(1).bytes)] = entry.get(2).decode(typ, depth)
 			continue
 		}
+
 		value := f.decode(typ, depth)
 		switch inner, isObject := value.(map[string]any); {
 		case value == nil, mode == "omitzero" && f.number == 0 && len(f.bytes) == 0:
@@ -153,10 +161,12 @@ func (f field) decode(typ string, depth int) any {
 	case typ == "string", typ == "" && utf8.Valid(f.bytes) && !bytes.ContainsFunc(f.bytes, unicode.IsControl):
 		return string(f.bytes)
 	}
+
 	m, isMessage := split(f.bytes)
 	if typ == "bytes" || !isMessage || depth > maxDepth {
 		return base64.StdEncoding.EncodeToString(f.bytes)
 	}
+
 	switch typ {
 	case "meta.v1.Time", "meta.v1.MicroTime":
 		if len(m) == 0 {

@@ -53,6 +53,7 @@ func runApply(c *cli.Context) error {
 	if c.IsSet("prune-tracked") && (c.String("prune-tracked") == "" || c.Bool("prune")) {
 		return exit.Failf(exit.BadArgs, "--prune-tracked requires a prefix, and cannot be used with --prune")
 	}
+
 	text, err := session.ReadInput(c, name, wanted.MaxFile+1) // one more byte detects a file that is too long
 	if err != nil {
 		return exit.With(exit.BadArgs, fmt.Errorf("-f: %w", err))
@@ -61,6 +62,7 @@ func runApply(c *cli.Context) error {
 	if err != nil {
 		return exit.Failf(exit.InvalidInput, "-f %s: %w", name, err)
 	}
+
 	passwords := map[string]string{}
 	for _, u := range state.Users {
 		if u.PasswordFile == "" {
@@ -70,6 +72,7 @@ func runApply(c *cli.Context) error {
 			return exit.Failf(exit.InvalidInput, "-f %s: the password-file of user %q: %w", name, u.Name, err)
 		}
 	}
+
 	warnWildcards(c, state)
 	request := &conclavepb.AccessApplyRequest{File: text, Passwords: passwords, Prune: c.Bool("prune")}
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
@@ -97,9 +100,11 @@ func (a *application) run(want *wanted.State) error {
 		}
 		a.tracked = planTracked(now.Auth, want, prefix)
 	}
+
 	if cmdline.Strict(c.App) && !c.Bool("check") {
 		return a.sendAndPrint()
 	}
+
 	planned, err := a.send(true)
 	if err != nil {
 		return err
@@ -109,10 +114,12 @@ func (a *application) run(want *wanted.State) error {
 	if a.dryRun {
 		return a.printDryRun(planned)
 	}
+
 	asked, err := a.confirm()
 	if err != nil {
 		return err
 	}
+
 	if err := a.sendAndPrint(); err != nil {
 		return err
 	}
@@ -201,11 +208,13 @@ func (a *application) printSteps(w io.Writer, steps []string) error {
 		_, err := fmt.Fprintln(w, "Nothing to do:", why)
 		return err
 	}
+
 	for _, step := range steps {
 		if _, err := term.Fprintf(w, "%s\n", step); err != nil {
 			return err
 		}
 	}
+
 	end := "%s applied\n"
 	if a.dryRun {
 		end = "%s to apply; nothing was changed\n"

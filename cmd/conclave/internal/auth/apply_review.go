@@ -32,11 +32,13 @@ func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, pla
 	if err != nil {
 		return review{err: err}
 	}
+
 	steps, err := plan(now, want, s.CLI.Bool("prune"), planned)
 	if err != nil {
 		return review{err: err}
 	}
 	steps = append(steps, tracked...)
+
 	var change preview.Change
 	for _, step := range steps {
 		change.Requests = append(change.Requests, step.Request)
@@ -45,6 +47,7 @@ func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, pla
 	if err != nil {
 		return review{err: err}
 	}
+
 	r.beyond, r.err = beyondFile(s, cl, after, want)
 	if len(steps) > 0 {
 		r.effect, err = change.Findings(s, cl)
@@ -81,6 +84,7 @@ func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, wa
 	if err != nil {
 		return nil, err
 	}
+
 	prunable := &conclavepb.AccessFinding{
 		Text: "the cluster has more than the file declares; --prune would also", Surprise: true,
 		Advice:   "To remove all of that, run:",
@@ -90,6 +94,7 @@ func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, wa
 		prunable.Advice = "To remove all of that, set the Helm chart's value auth.prune=true."
 		prunable.Commands = nil
 	}
+
 	pruned := map[string]bool{}
 	for _, step := range steps {
 		prunable.Details = append(prunable.Details, step.Text)
@@ -97,6 +102,7 @@ func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, wa
 			pruned[c.GetRemove()] = true
 		}
 	}
+
 	rules := &conclavepb.AccessFinding{
 		Text: "the cluster has login rules, which --prune keeps because the file has no section login-rules", Surprise: true,
 		Advice: "Add them to the file, or run:",
@@ -107,6 +113,7 @@ func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, wa
 			rules.Commands = append(rules.Commands, "conclave login-rule remove "+term.ShellQuote(rule.GetName()))
 		}
 	}
+
 	limits, err := limitsBeyond(s, cl, want)
 	prunable.Details = append(prunable.Details, limits...)
 	empty := func(f *conclavepb.AccessFinding) bool { return len(f.GetDetails()) == 0 }

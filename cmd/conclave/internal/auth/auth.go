@@ -75,6 +75,7 @@ func dryRunEnable(ctx context.Context, s *session.Session, cl *clientv3.Client) 
 	if status.Enabled {
 		return preview.PrintDryRun(s.CLI, "Authentication is already enabled\n")
 	}
+
 	obstacle := ""
 	findings, err := enabling().Findings(s, cl)
 	if errors.Is(err, rpctypes.ErrUserNotFound) {

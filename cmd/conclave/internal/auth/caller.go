@@ -37,10 +37,12 @@ func subject(ctx context.Context, s *session.Session, cl *clientv3.Client, out i
 	if given == "" {
 		return printCaller(ctx, s, cl, out)
 	}
+
 	name, _, colon := strings.Cut(given, ":")
 	if !colon {
 		return given, nil
 	}
+
 	if all, err := cl.UserList(ctx); err == nil {
 		switch {
 		case slices.Contains(all.Users, given):
@@ -51,6 +53,7 @@ func subject(ctx context.Context, s *session.Session, cl *clientv3.Client, out i
 		}
 		return "", rpctypes.ErrUserNotFound
 	}
+
 	if me, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady); err == nil && me.GetUser() == given {
 		return given, nil
 	}
@@ -69,6 +72,7 @@ func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, o
 	case err != nil:
 		return "", client.StripStatus(err)
 	}
+
 	user := me.GetUser()
 	proof := "a certificate"
 	exists := me.GetExists()
@@ -80,6 +84,7 @@ func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, o
 		proof = "a password, which is not checked while authentication is disabled"
 		exists = true
 	}
+
 	switch {
 	case user == "":
 		fmt.Fprintln(out, "the caller is anonymous: there is no token, and no certificate that names a user")
@@ -101,6 +106,7 @@ func canceledWatches(s *session.Session, cl *clientv3.Client) string {
 	if err != nil {
 		return fmt.Sprintf("open watches were not counted: %v\n", err)
 	}
+
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	var anonymous, denied int64
@@ -119,6 +125,7 @@ func canceledWatches(s *session.Session, cl *clientv3.Client) string {
 		})
 	}
 	all.Wait()
+
 	text := ""
 	if anonymous > 0 {
 		text += fmt.Sprintf("open watches of anonymous clients: %d would be canceled\n", anonymous)

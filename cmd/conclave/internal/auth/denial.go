@@ -27,6 +27,7 @@ func DenialRemedies(line cmdline.Line) []problem.Remedy {
 	hint := session.Caller(line.App) + " lacks permission"
 	request := s.Denied()
 	issue, _ := request.(*conclavepb.IssueRequest)
+
 	switch {
 	case line.Words[0].Name == "tree" && len(line.Rest) == 0:
 		hint += missingAccess(s, a.needs())
@@ -59,6 +60,7 @@ func actionOf(line cmdline.Line) action {
 	for _, word := range line.Words {
 		words = append(words, word.Name)
 	}
+
 	a := action{command: strings.Join(words, " "), args: line.Rest}
 	switch a.command {
 	case "get", "del":
@@ -69,6 +71,7 @@ func actionOf(line cmdline.Line) action {
 	default:
 		a.args = a.args[:min(len(a.args), 1)]
 	}
+
 	for _, f := range line.Flags {
 		name := f.Name
 		if name == "l" {

@@ -105,12 +105,14 @@ func (e *explanation) find(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	explain := func(s *session.Session, cl *clientv3.Client, user string) error {
 		b := newRoleCache(s, cl)
 		r, err := b.of(user)
 		if err != nil {
 			return err
 		}
+
 		var text string
 		var ok bool
 		if certificate := certificateAsked(c); certificate != nil {
@@ -121,6 +123,7 @@ func (e *explanation) find(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+
 		e.user = user
 		e.text.WriteString(text)
 		if !ok {
@@ -128,12 +131,14 @@ func (e *explanation) find(c *cli.Context) error {
 		}
 		return nil
 	}
+
 	login := ""
 	err = session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if status, err := cl.AuthStatus(ctx); err == nil && !status.Enabled {
 			e.disabled = true
 			session.Warn(c, "authentication is disabled, so permissions are not enforced; this result applies once it is enabled")
 		}
+
 		user, err := subject(ctx, s, cl, &e.text)
 		if errors.Is(err, errLoginRequired) {
 			login = user
@@ -147,6 +152,7 @@ func (e *explanation) find(c *cli.Context) error {
 	if err != nil || login == "" {
 		return err
 	}
+
 	if err := cmdline.Globals(c).Set("user", c.String("user")); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}

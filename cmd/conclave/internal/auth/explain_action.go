@@ -66,6 +66,7 @@ func (a action) keys() (key, end string) {
 			end = a.args[1]
 		}
 	}
+
 	if prefix {
 		end = clientv3.GetPrefixRangeEnd(key)
 	} else if a.has("from-key") {

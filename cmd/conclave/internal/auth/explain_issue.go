@@ -49,12 +49,14 @@ func (b *roleCache) explainIssue(user string, r userRoles, req *conclavepb.Issue
 			}
 		}
 	}
+
 	denied := func(why string) (string, bool, error) {
 		return term.Escapef("denied: user %s may not %s: %s\n", user, what, why), false, nil
 	}
 	if by == "" {
 		return denied(term.Escapef("none of its roles (%s) has a right that covers it", strings.Join(r.names(), ", ")))
 	}
+
 	if req.GetProfile() == "client" && !own {
 		why, err := b.escalation(r, req)
 		if err != nil {
@@ -106,6 +108,7 @@ func (r userRoles) lacks(other userRoles) string {
 	for _, role := range r {
 		own = append(own, rightsOf(role)...)
 	}
+
 	for _, name := range other.names() {
 		if name == auth.Root {
 			return "has the role root"

@@ -23,6 +23,7 @@ func parseQuestion(c *cli.Context) (question, error) {
 	if certificateAsked(c) != nil {
 		return nil, nil // needs the roles of more than one user
 	}
+
 	a, err := parseAction(c)
 	switch {
 	case err != nil:
@@ -51,6 +52,7 @@ func parseAction(c *cli.Context) (action, error) {
 	if len(args) == 1 && slices.Contains(auth.Rights, args[0]) {
 		return action{command: args[0]}, nil
 	}
+
 	var words []string
 	for command := (&cli.Command{Subcommands: c.App.Commands}); len(command.Subcommands) > 0; args = args[1:] {
 		if len(args) == 0 {
@@ -61,6 +63,7 @@ func parseAction(c *cli.Context) (action, error) {
 		}
 		words = append(words, command.Name)
 	}
+
 	unset := func(flag string) bool { return !c.Bool(flag) }
 	a := action{strings.Join(words, " "), args, slices.DeleteFunc(slices.Clone(actionFlags), unset)}
 	if a.command == "tree" && len(args) == 0 {

@@ -48,6 +48,7 @@ func roleTable(app *cli.App, names []string, details *conclavepb.AccessListRespo
 			users[role] = append(users[role], u.GetName())
 		}
 	}
+
 	for _, r := range details.GetRoles() {
 		for _, p := range r.GetPermissions() {
 			access[r.GetName()] = append(access[r.GetName()], accessText(p))
@@ -57,6 +58,7 @@ func roleTable(app *cli.App, names []string, details *conclavepb.AccessListRespo
 	if details != nil {
 		access[auth.Root] = []string{"full access"}
 	}
+
 	t := term.NewTable(term.Column{Name: "name"}, term.Column{Name: "users", Wrap: true, OmitEmpty: details == nil}, term.Column{Name: "permissions", Wrap: true, OmitEmpty: details == nil})
 	for _, name := range names {
 		t.Row(name, strings.Join(users[name], ", "), strings.Join(access[name], ", "))
@@ -73,6 +75,7 @@ func accessText(p *conclavepb.AccessPermission) string {
 	if p.GetWrite() {
 		verb += "write"
 	}
+
 	switch key, end := string(p.GetKey()), string(p.GetRangeEnd()); {
 	case end == "":
 		return verb + " " + key

@@ -24,6 +24,7 @@ func newPassword(c *cli.Context, user string) (string, error) {
 		}
 		return line, nil
 	}
+
 	first, err := session.AskSecret(c, fmt.Sprintf("Password of %s: ", user))
 	switch {
 	case err != nil && first == "":
@@ -31,6 +32,7 @@ func newPassword(c *cli.Context, user string) (string, error) {
 	case first == "":
 		return "", errors.New("empty password")
 	}
+
 	again, err := session.AskSecret(c, fmt.Sprintf("Type password of %s again for confirmation: ", user))
 	switch {
 	case err != nil && again == "":

@@ -112,6 +112,7 @@ func runRoleGrant(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	role := c.Args().First()
 	warnWildcard(c, role, key, "use --prefix")
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
@@ -138,6 +139,7 @@ func runRoleRevoke(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	role := c.Args().Get(0)
 	given := c.Args().Get(1)
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
@@ -147,6 +149,7 @@ func runRoleRevoke(c *cli.Context) error {
 			if err != nil {
 				return err
 			}
+
 			what := "key " + given
 			if end != "" {
 				what = "range " + rangeText(given, end)

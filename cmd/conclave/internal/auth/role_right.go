@@ -56,6 +56,7 @@ func changeRight(c *cli.Context, request proto.Message, done string, send func(c
 	if err := auth.CheckRight(right); err != nil {
 		return exit.With(exit.BadArgs, fmt.Errorf("%q: %w", right, err))
 	}
+
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		return preview.Of(request).Run(s, cl, func(ctx context.Context) error {
 			_, err := send(ctx, conclavepb.NewAccessClient(cl.ActiveConnection()))
@@ -67,6 +68,7 @@ func changeRight(c *cli.Context, request proto.Message, done string, send func(c
 			case err != nil:
 				return client.StripStatus(err)
 			}
+
 			return s.Print.Report(printing.Report{
 				Text:  func(w io.Writer) error { _, err := term.Fprintf(w, done, role, right); return err },
 				Value: session.Fields{"role": role, "right": right},

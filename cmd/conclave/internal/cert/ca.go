@@ -152,6 +152,7 @@ func trustText(t *pb.TrustResponse, next string) string {
 		}
 		fmt.Fprintln(&b)
 	}
+
 	for _, m := range t.GetMembers() {
 		key := "has a host key"
 		if !m.GetHostKey() {
@@ -159,16 +160,19 @@ func trustText(t *pb.TrustResponse, next string) string {
 		}
 		fmt.Fprintf(&b, "member %x: certificate from CA %d; %s\n", m.GetId(), m.GetGeneration(), key)
 	}
+
 	secret := "none; hosts join with a token (conclave join-token create)"
 	if t.GetSecret() != 0 {
 		secret = "accepted for joining, created " + formatTime(t.GetSecret())
 	}
 	fmt.Fprintf(&b, "cluster secret file: %s\n", secret)
+
 	recovery := "none"
 	if t.GetRecoveryKey() != 0 {
 		recovery = "created " + formatTime(t.GetRecoveryKey())
 	}
 	fmt.Fprintf(&b, "recovery key: %s\n", recovery)
+
 	if next != "" {
 		fmt.Fprintln(&b, next)
 	}

@@ -61,6 +61,7 @@ func runCAAdopt(ctx context.Context, s *session.Session, cl *clientv3.Client) er
 	if err != nil {
 		return explainAdoption(err)
 	}
+
 	request := new(pb.AdoptRequest)
 	text := "The cluster already uses the built-in CA.\n"
 	if !before.GetAdopted() {
@@ -69,6 +70,7 @@ func runCAAdopt(ctx context.Context, s *session.Session, cl *clientv3.Client) er
 		}
 		text = "The cluster has adopted the built-in CA.\n"
 	}
+
 	// The time spent at the prompt does not count, and the default timeout is too short.
 	ctx, cancel := context.WithTimeout(s.CLI.Context, max(s.CommandTimeout, adoption.Timeout))
 	defer cancel()
@@ -79,6 +81,7 @@ func runCAAdopt(ctx context.Context, s *session.Session, cl *clientv3.Client) er
 	for _, warning := range after.GetWarnings() {
 		session.Warn(s.CLI, term.Escape(warning))
 	}
+
 	result := session.Fields{"adopted": true, "already_adopted": before.GetAdopted()}
 	servesOld := slices.ContainsFunc(after.GetMembers(), func(m *pb.MemberAdoption) bool { return m.GetOldAccess() != nil })
 	if !before.GetAdopted() || servesOld {
@@ -96,6 +99,7 @@ func confirmAdoption(c *cli.Context, found *pb.AdoptionStatus) ([]byte, error) {
 	if err := adoption.CheckObstacles(found); err != nil {
 		return nil, err
 	}
+
 	path := c.String("cluster-secret-file")
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) { // LoadSecret would advise generating a new one
 		return nil, exit.Failf(exit.BadArgs, "--cluster-secret-file %s: no such file; pass the file that the members use", path)
@@ -104,6 +108,7 @@ func confirmAdoption(c *cli.Context, found *pb.AdoptionStatus) ([]byte, error) {
 	if err != nil {
 		return nil, exit.With(exit.BadArgs, err)
 	}
+
 	for _, m := range found.GetMembers() {
 		if m.GetTrustDomain() != secret.TrustDomain() {
 			return nil, fmt.Errorf("--cluster-secret-file %s belongs to trust domain %s, but the members' secret belongs to %s: "+
@@ -113,6 +118,7 @@ func confirmAdoption(c *cli.Context, found *pb.AdoptionStatus) ([]byte, error) {
 			session.Warn(c, term.Escape(m.GetName()+": "+warning))
 		}
 	}
+
 	fmt.Fprint(c.App.ErrWriter, adoptionEffect)
 	if err := session.Confirm(c, "adopt the built-in CA"); err != nil {
 		return nil, err

@@ -81,6 +81,7 @@ func runRecoveryKeyNew(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	mayBeActive := false
 	register := requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
 		var sentTo peer.Peer
@@ -88,6 +89,7 @@ func runRecoveryKeyNew(c *cli.Context) error {
 		mayBeActive = err == nil || mayHaveApplied(sentTo, err)
 		return t, err
 	}, fmt.Sprintf("wrote %s (mode 0600): keep it offline, away from backups", out))
+
 	switch err = register(c); {
 	case err == nil:
 		return nil

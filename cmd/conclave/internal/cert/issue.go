@@ -101,6 +101,7 @@ func runCertIssue(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	asJSON := session.JSONFlag(c)
 	if err := job.planContext(nil); err != nil {
 		return err
@@ -109,16 +110,19 @@ func runCertIssue(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	toStdout := c.String("out") == "-"
 	if !toStdout {
 		if err := job.out.Check(nil, c.Bool("force")); err != nil {
 			return err
 		}
 	}
+
 	got, keyPEM, err := job.issue(sign)
 	if err != nil {
 		return err
 	}
+
 	if toStdout && asJSON {
 		result := job.result(got)
 		result["certificate_pem"] = string(got.certPEM)
@@ -130,6 +134,7 @@ func runCertIssue(c *cli.Context) error {
 		_, err := c.App.Writer.Write(slices.Concat(got.certPEM, keyPEM, got.caPEM))
 		return err
 	}
+
 	if err := job.out.Write(got.certPEM, keyPEM, got.caPEM, c.Bool("force")); err != nil {
 		return err
 	}
@@ -167,6 +172,7 @@ func (j *certJob) issue(sign func(certificate.Request) (issued, error)) (got iss
 		}
 		return got, nil, err
 	}
+
 	key, err := certificate.NewKey()
 	if err != nil {
 		return got, nil, err
@@ -174,6 +180,7 @@ func (j *certJob) issue(sign func(certificate.Request) (issued, error)) (got iss
 	if j.request.CSR, err = certificate.NewRequest(key); err != nil {
 		return got, nil, err
 	}
+
 	if got, err = sign(j.request); err != nil {
 		return got, nil, err
 	}
@@ -233,10 +240,12 @@ func newCertJob(c *cli.Context) (*certJob, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	job := &certJob{c: c, request: certificate.Request{Profile: profile, CN: c.String("cn"), Lifetime: c.Duration("lifetime")}}
 	job.connect = func(do func(context.Context, *session.Session, *clientv3.Client) error) error {
 		return session.WithClient(c, do)
 	}
+
 	if job.request.Lifetime != 0 {
 		// Requests to a cluster use whole seconds, where 0 selects the default.
 		if err := certificate.CheckLifetime(job.request.Lifetime); err != nil {
@@ -251,6 +260,7 @@ func newCertJob(c *cli.Context) (*certJob, error) {
 			return nil, err
 		}
 	}
+
 	name := cmp.Or(job.request.CN, c.String("member-id"))
 	if name == "" {
 		return nil, fmt.Errorf("a name is required, as in conclave cert issue alice")
@@ -267,6 +277,7 @@ func (j *certJob) signer() (func(certificate.Request) (issued, error), error) {
 	keyFile := j.keyFile()
 	dataDir := j.c.String("data-dir")
 	caDir := j.c.String("ca-dir")
+
 	switch {
 	case caDir != "" && (keyFile != "" || dataDir != ""):
 		return nil, exit.Failf(exit.BadArgs, "--ca-dir cannot be used with --cluster-secret-file or --data-dir: specify only one signing CA")
@@ -386,6 +397,7 @@ func (j *certJob) Report(got issued) {
 	if abs, err := filepath.Abs(filepath.Dir(o.Cert)); err == nil {
 		o = certificate.OutputPaths(abs, strings.TrimSuffix(filepath.Base(o.Cert), ".pem"))
 	}
+
 	if session.WantsJSON(j.c) {
 		result := j.result(got)
 		result["certificate_file"] = o.Cert
@@ -399,17 +411,20 @@ func (j *certJob) Report(got issued) {
 		_ = session.PrintResult(j.c, "", result) // the output stream records a failure
 		return
 	}
+
 	if csr := j.c.String("csr"); csr != "" {
 		fmt.Fprintf(w, "wrote %s and %s: %s certificate of %q for the key in %s, valid until %s\n",
 			o.Cert, filepath.Base(o.CA), j.request.Profile, who, csr, got.notAfter.UTC().Format(time.RFC3339))
 		return
 	}
+
 	fmt.Fprintf(w, "wrote %s, %s and %s: %s certificate of %q, valid until %s\n",
 		o.Cert, filepath.Base(o.Key), filepath.Base(o.CA), j.request.Profile, who, got.notAfter.UTC().Format(time.RFC3339))
 	if j.context != nil {
 		fmt.Fprintln(w, j.saved)
 		return
 	}
+
 	trusted := cmp.Or(j.trusted, o.CA)
 	use := []string{"--endpoints", j.endpoints(), "--cacert", o.CA, "--cert", o.Cert, "--key", o.Key, "endpoint", "health"}
 	switch j.request.Profile {

@@ -29,6 +29,7 @@ func expandIssueArgs(c *cli.Context) error {
 			return err
 		}
 	}
+
 	switch {
 	case c.IsSet("profile"):
 		return nil

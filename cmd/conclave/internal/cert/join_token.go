@@ -95,16 +95,19 @@ func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJ
 	if err != nil {
 		return nil, err
 	}
+
 	f.Request.Key, _ = key.Public().(ed25519.PublicKey)
 	r, err := pb.NewPKIClient(cl.ActiveConnection()).CreateJoinToken(ctx, f.Request, client.WaitForReady)
 	if err != nil {
 		return nil, ExplainError(err)
 	}
+
 	token := pki.NewJoinToken(key, r)
 	end := time.Unix(r.GetToken().GetNotAfter(), 0)
 	if f.Path != "-" {
 		return r, token.Write(f.Path, end)
 	}
+
 	text, err := token.Encode(end)
 	if err == nil && f.asJSON {
 		return r, session.PrintResult(f.CLI, "", session.Fields{"token_id": hex.EncodeToString(r.GetToken().GetId()), "expires_at": printing.Time(end), "token_pem": string(text)})
@@ -120,6 +123,7 @@ func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error 
 	token := r.GetToken()
 	end := time.Unix(r.GetToken().GetNotAfter(), 0).UTC()
 	own, _ := session.SelectedContext(f.CLI) // only for its name
+
 	wrote := f.Path
 	file := f.Path
 	transfer := "copy it to"
@@ -128,6 +132,7 @@ func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error 
 		file = "join.token"
 		transfer = "save it as join.token, with mode 0600, on"
 	}
+
 	whom := "user " + token.GetUser()
 	use := "conclave cert request --join-token-file " + term.ShellQuote(file) + " --save-context " + cmp.Or(own.Name, "default")
 	if token.GetUser() == "" {
@@ -137,6 +142,7 @@ func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error 
 			use = strings.Replace(use, "conclave", "conclave --join "+urls[0], 1)
 		}
 	}
+
 	_, err := term.Fprintf(w, "wrote %s: join token %x for %s, usable once until %s\nuse it: %s the other host, and run there:\n%s\n",
 		wrote, token.GetId(), whom, end.Format(time.RFC3339), transfer, use)
 	return err
@@ -155,6 +161,7 @@ func runJoinTokenCreate(c *cli.Context) error {
 	if l := c.Duration("lifetime"); l < time.Second || l > pki.MaxJoinTokenLifetime {
 		return exit.Failf(exit.BadArgs, "--lifetime %v: must be from 1s to %v", l, pki.MaxJoinTokenLifetime)
 	}
+
 	f := TokenFile{CLI: c, Path: c.String("out"), asJSON: session.JSONFlag(c), Request: &pb.CreateJoinTokenRequest{
 		User: user, Member: member, LifetimeSeconds: int64(c.Duration("lifetime") / time.Second),
 	}}
@@ -171,6 +178,7 @@ func runJoinTokenCreate(c *cli.Context) error {
 		if err := checkDefaultOut(s, "join token"); err != nil {
 			return err
 		}
+
 		r, err := f.Create(ctx, cl)
 		if err != nil {
 			return err
@@ -180,6 +188,7 @@ func runJoinTokenCreate(c *cli.Context) error {
 		} else {
 			warnNoAccess(ctx, c, cl, user, 0)
 		}
+
 		if f.Path == "-" {
 			return f.PrintUsage(c.App.ErrWriter, r)
 		}
@@ -218,6 +227,7 @@ func tokenRows(list []*pb.JoinToken, now time.Time) [][]string {
 		if t.GetBy() != "" {
 			by = "by " + t.GetBy()
 		}
+
 		switch {
 		case t.GetRevoked() != 0:
 			state = "revoked " + formatTime(t.GetRevoked())
@@ -239,11 +249,13 @@ func runJoinTokenRevoke(c *cli.Context) error {
 	if c.NArg() != 1 || err != nil || len(id) == 0 {
 		return exit.Failf(exit.BadArgs, "join-token revoke requires one token ID, as conclave join-token list prints it")
 	}
+
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		r, err := pb.NewPKIClient(cl.ActiveConnection()).RevokeJoinToken(ctx, &pb.RevokeJoinTokenRequest{Id: id}, client.WaitForReady)
 		if err != nil {
 			return ExplainError(err)
 		}
+
 		rows := tokenRows([]*pb.JoinToken{r.GetToken()}, time.Now())
 		return s.Print.Report(printing.Report{
 			Text: func(w io.Writer) error {

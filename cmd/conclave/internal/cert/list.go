@@ -34,10 +34,12 @@ func certListCommand() *cli.Command {
 			if err != nil {
 				return withoutPKI(err)
 			}
+
 			if s.CLI.IsSet("cn") {
 				keepName(r, s.CLI.String("cn"))
 			}
 			warnOverdue(s, r.GetCertificates())
+
 			rows := certificateRows(r.GetCertificates())
 			return s.Print.Report(printing.Report{
 				Text: rowLines(rows, func(row []string) string {
@@ -176,6 +178,7 @@ func certCRLCommand() *cli.Command {
 				if err != nil {
 					return withoutPKI(err)
 				}
+
 				if asJSON {
 					return session.PrintResult(c, "", session.Fields{"crl_pem": string(r.GetCrlPem()), "next_update_at": formatTime(r.GetNextUpdate())})
 				}

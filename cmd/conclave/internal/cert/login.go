@@ -49,12 +49,14 @@ func runCertLogin(c *cli.Context) (err error) {
 	if l.source, err = tokenSource(c); err != nil {
 		return err
 	}
+
 	session.KeepCertificate(c)
 	ctx, stop := session.Interruptible(c)
 	defer stop()
 	if !c.Bool("daemon") {
 		return l.once(ctx)
 	}
+
 	if c.IsSet(saveContext) {
 		return exit.Failf(exit.BadArgs, "--daemon cannot be used with --save-context: a context with --id-token-command logs in again automatically")
 	}
@@ -73,10 +75,12 @@ func (l *certLogin) once(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	job := &certJob{c: c, request: certificate.Request{Profile: certificate.ProfileClient}, signers: s.Endpoints}
 	if err := job.planContext(nil); err != nil {
 		return err
 	}
+
 	got, err := login.Cluster{Options: s.Options}.Renew(ctx, l.source, l.last)
 	switch {
 	case errors.Is(err, login.ErrNoCA):
@@ -86,12 +90,14 @@ func (l *certLogin) once(ctx context.Context) error {
 	case got == l.last:
 		return l.runLoginHook()
 	}
+
 	job.request.CN = got.Leaf.Subject.CommonName // the rule decides the user, and so the names of the files
 	l.name = cmp.Or(l.name, job.request.CN)
 	job.out = certificate.OutputPaths(c.String("out"), l.name)
 	if err := job.planContext(nil); err != nil {
 		return err
 	}
+
 	if err := got.Write(job.out, c.Bool("force") || c.Bool("daemon")); err != nil {
 		return err
 	}
@@ -102,6 +108,7 @@ func (l *certLogin) once(ctx context.Context) error {
 	if err := job.storeContext(); err != nil {
 		return err
 	}
+
 	job.Report(issued{certPEM: got.CertPEM, notAfter: got.Leaf.NotAfter})
 	l.noteSeveralCAs(job.out.CA, got.CAPEM)
 	l.last = got

@@ -70,6 +70,7 @@ func ruleOf(c *cli.Context) (*pb.LoginRule, error) {
 	if c.NArg() == 0 || c.Duration("lifetime") < time.Second || c.Uint("max-certificates") == 0 {
 		return nil, errors.New("login-rule set requires a name, and a positive --lifetime and --max-certificates")
 	}
+
 	r := &pb.LoginRule{
 		Name: c.Args().First(), User: c.String("user"), Issuer: c.String("issuer"), Audience: c.String("audience"), Claims: map[string]string{},
 		LifetimeSeconds: int64(c.Duration("lifetime") / time.Second), MaxCertificates: uint32(min(c.Uint("max-certificates"), math.MaxUint32)),
@@ -82,6 +83,7 @@ func ruleOf(c *cli.Context) (*pb.LoginRule, error) {
 		}
 		r.Claims[name] = value
 	}
+
 	if c.IsSet("ca-file") {
 		text, err := readCertFile(c, c.String("ca-file"))
 		if r.Ca = textfile.Tidy(text); err != nil || r.Ca == "" {
@@ -96,6 +98,7 @@ func runLoginRuleSet(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	warnAboutRule(c, rule)
 	warnAboutSlash(c, rule.GetIssuer())
 	return session.WithNamedUser(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
@@ -201,16 +204,19 @@ func runLoginRuleExplain(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
 		ctx, cancel := context.WithTimeout(c.Context, s.CommandTimeout+joinwire.Timeout) // the member may wait for an issuer
 		defer cancel()
 		if err := s.AwaitConnection(ctx, cl); err != nil {
 			return err
 		}
+
 		r, err := pb.NewPKIClient(cl.ActiveConnection()).ExplainLogin(ctx, &pb.ExplainLoginRequest{IdToken: token}, client.WaitForReady)
 		if err != nil {
 			return ExplainError(err)
 		}
+
 		lines := []string{fmt.Sprintf("Accepted by login rule %q, as user %q.", r.GetRule(), r.GetUser())}
 		if r.GetRule() == "" {
 			lines = append([]string{"Refused:"}, r.GetReasons()...)

@@ -32,6 +32,7 @@ func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user
 	if own, err := client.GrantsOf(ctx, cl, caller.GetUser()); err != nil || !own.Root {
 		return // asking about another user would leave a denial in the audit log
 	}
+
 	const prefix = "the certificate will give no access to keys, because user %q "
 	switch grants, err := client.GrantsOf(ctx, cl, user); {
 	case errors.Is(err, rpctypes.ErrUserNotFound):

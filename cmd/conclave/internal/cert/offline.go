@@ -51,12 +51,14 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 	if j.request.Profile == certificate.ProfilePeer && j.request.Member == 0 {
 		return nil, exit.Failf(exit.BadArgs, "--member-id is required for a peer certificate; see conclave member list")
 	}
+
 	behind := j.awaitMember(pki.CatchUp, dataDir)
 	if j.request.Profile == certificate.ProfilePeer {
 		ca, err := pki.PeerAuthority(dataDir, keys)
 		j.offlineCA = ca
 		return j.recording(dataDir, behind, signWith(ca)), err
 	}
+
 	ca, err := pki.ClientAuthority(dataDir, keys)
 	if err != nil {
 		return nil, err
@@ -87,6 +89,7 @@ func (j *certJob) recording(dataDir string, behind error, sign func(certificate.
 		if err != nil {
 			return got, err
 		}
+
 		cert, err := certificate.FirstCertificate(got.certPEM)
 		if err == nil {
 			err = pki.NoteReplacement(dataDir, r.Profile, cert, j.replacedSerial())
@@ -97,6 +100,7 @@ func (j *certJob) recording(dataDir string, behind error, sign func(certificate.
 			got.unrecorded = true
 			return got, nil
 		}
+
 		if err = behind; err == nil {
 			err = j.awaitMember(pki.AwaitNotes, dataDir)
 		}

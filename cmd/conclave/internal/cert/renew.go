@@ -72,6 +72,7 @@ func runCertRenew(c *cli.Context) error {
 	if c.NArg() > 1 || r.file == "" {
 		return exit.Failf(exit.BadArgs, "cert renew requires one file, such as conclave cert renew alice.pem, or a context with a certificate")
 	}
+
 	ctx, stop := session.Interruptible(c)
 	defer stop()
 	if !c.Bool("daemon") {
@@ -88,12 +89,14 @@ func (r *certRenewal) loginAgain(caFile string) error {
 	if err != nil {
 		return err
 	}
+
 	s.TLS.Cert = r.file
 	old, _ := os.ReadFile(r.file) // only for a warning
 	before, _ := certificate.FirstCertificate(old)
 	if err := s.RefreshCertificate(true); err != nil {
 		return err
 	}
+
 	text, _ := os.ReadFile(r.file) // it was just written
 	cert, err := certificate.FirstCertificate(text)
 	if err != nil {
@@ -102,6 +105,7 @@ func (r *certRenewal) loginAgain(caFile string) error {
 	if user := cert.Subject.CommonName; before != nil && user != before.Subject.CommonName {
 		session.Warn(r.c, fmt.Sprintf("the login rules have changed: the certificate is now for user %q, not %q", user, before.Subject.CommonName))
 	}
+
 	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(cert.NotAfter)), true, cert)
 	caPEM, _ := os.ReadFile(caFile) // only for a note
 	r.noteSeveralCAs(caFile, caPEM)

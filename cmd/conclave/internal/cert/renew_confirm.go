@@ -29,11 +29,13 @@ func (r *certRenewal) confirm(j *certJob, dataDir string, cert *x509.Certificate
 	if isVerdict(err) {
 		return err
 	}
+
 	if pki.KnowsRevocations(dataDir) && pki.MemberRuns(dataDir) {
 		if err = j.awaitMember(pki.CatchUp, dataDir); err == nil {
 			return pki.CheckRenewable(dataDir, cert)
 		}
 	}
+
 	// The member rejects a temporary certificate if root's were ever revoked, and CatchUp needs a writable directory.
 	if r.ca() != "" && !errors.Is(err, context.DeadlineExceeded) {
 		holder := client.Options{
@@ -44,6 +46,7 @@ func (r *certRenewal) confirm(j *certJob, dataDir string, cert *x509.Certificate
 			return err
 		}
 	}
+
 	return fmt.Errorf("cannot renew the certificate of %s: no member with a quorum confirmed that it is not revoked: %w\n"+
 		"Retry when the member in --data-dir runs and has a quorum. To create a new one without a quorum, "+
 		"run conclave cert issue with the same --data-dir and --%s",
@@ -61,6 +64,7 @@ func (r *certRenewal) confirmed(j *certJob, dataDir string, sign func(certificat
 		if err := j.renewalError(r.confirm(j, dataDir, j.renews)); err != nil {
 			return issued{}, err
 		}
+
 		got, err := sign(request)
 		if err != nil {
 			return got, err
@@ -70,6 +74,7 @@ func (r *certRenewal) confirmed(j *certJob, dataDir string, sign func(certificat
 				return issued{}, err
 			}
 		}
+
 		// A revocation may have come in between; the new key is then discarded.
 		if err := r.confirm(j, dataDir, j.renews); !errors.Is(err, certificate.ErrForeign) {
 			return got, j.renewalError(err)

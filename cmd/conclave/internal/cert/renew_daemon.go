@@ -34,6 +34,7 @@ func keepRenewed(ctx context.Context, stderr io.Writer, backoff wait.Backoff, re
 			delay = backoff.Next()
 			fmt.Fprintf(stderr, "Error: %v; trying again in %v\n", err, delay)
 		}
+
 		if !wait.For(ctx, delay) {
 			return nil
 		}

@@ -44,10 +44,12 @@ func runCertRequest(c *cli.Context) error {
 	case c.String("join-token-file") == "" || c.String("out") == "":
 		return exit.Failf(exit.BadArgs, "cert request requires --join-token-file FILE (from conclave join-token create), --id-token-file FILE or --id-token-command COMMAND, and --out DIRECTORY")
 	}
+
 	token, err := pki.LoadJoinToken(c.String("join-token-file"))
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	job := &certJob{c: c, request: certificate.Request{Profile: certificate.ProfileClient, CN: token.User()}, out: certificate.OutputPaths(c.String("out"), token.User())}
 	ask := pki.JoinRequest{Token: token, Dial: dnssrv.System{}.DialContext}
 	if c.IsSet("endpoints") {
@@ -58,6 +60,7 @@ func runCertRequest(c *cli.Context) error {
 			ask.URLs = append(ask.URLs, e)
 		}
 	}
+
 	endpoints := ask.URLs // the advertised ones may be unreachable from here
 	if endpoints == nil {
 		endpoints = token.URLs()
@@ -68,10 +71,12 @@ func runCertRequest(c *cli.Context) error {
 	if err := job.out.Check(nil, c.Bool("force")); err != nil {
 		return err
 	}
+
 	resp, err := ask.JoinAsClient(c.Context, job.out, c.Bool("force"))
 	if err != nil {
 		return fmt.Errorf("--join-token-file %s: %w", c.String("join-token-file"), err)
 	}
+
 	if err := job.storeContext(); err != nil {
 		return err
 	}

@@ -63,6 +63,7 @@ func runCertRevoke(c *cli.Context) error {
 				return fmt.Errorf("--member: %w", err)
 			}
 		}
+
 		change := preview.Of(request)
 		change.Reported = append([]string{effect.KindOldAccess}, reportedByRevoke...)
 		return change.Run(s, cl, func(ctx context.Context) error {
@@ -70,12 +71,14 @@ func runCertRevoke(c *cli.Context) error {
 			if err != nil {
 				return ExplainError(err)
 			}
+
 			if r.GetUnmatched() {
 				fmt.Fprintln(c.App.ErrWriter, "Warning:", explainUnmatched(ctx, cl, request.GetUser()))
 			}
 			for _, text := range r.GetWarnings() {
 				session.Warn(c, term.Escape(text))
 			}
+
 			return s.Print.Report(printing.Report{
 				Text:  printing.Plain(revokedText(c.App, request, r)),
 				Table: certificateRows(r.GetCertificates()),
@@ -112,6 +115,7 @@ func revokeRequest(c *cli.Context) (*pb.RevokeRequest, error) {
 	if given != 1 {
 		return nil, errors.New("cert revoke requires exactly one of: a serial number, a certificate file, --user NAME, --member ID, --issued-by NAME")
 	}
+
 	switch {
 	case user != "":
 		return &pb.RevokeRequest{User: user}, nil
@@ -123,6 +127,7 @@ func revokeRequest(c *cli.Context) (*pb.RevokeRequest, error) {
 		}
 		return &pb.RevokeRequest{}, nil // the ID is looked up in the cluster
 	}
+
 	what := c.Args().First()
 	if _, err := os.Stat(what); err == nil {
 		text, err := readCertFile(c, what)
@@ -135,6 +140,7 @@ func revokeRequest(c *cli.Context) (*pb.RevokeRequest, error) {
 		}
 		return &pb.RevokeRequest{Certificate: cert.Raw}, nil
 	}
+
 	serial, ok := ParseSerial(what)
 	if !ok {
 		return nil, fmt.Errorf("%q is neither a file nor a hexadecimal serial number from conclave cert list", what)
@@ -168,12 +174,14 @@ func revokedText(app *cli.App, request *pb.RevokeRequest, resp *pb.RevokeRespons
 	case len(resp.GetCertificates()) == 0:
 		b.WriteString("already revoked: nothing changed\n")
 	}
+
 	if others := resp.GetStillValid(); len(others) > 0 {
 		fmt.Fprintf(&b, "Other certificates of the same holder, such as renewals, are still valid:\n%s", FormatList(others))
 		if others[0].GetProfile() == string(certificate.ProfileClient) {
 			b.WriteString("If the key was stolen, revoke them too: by serial number, or all at once with --user.\n")
 		}
 	}
+
 	for _, rule := range resp.GetLoginRules() {
 		fmt.Fprintf(&b, "Login rule %q lets the caller obtain a new certificate. To prevent that, run: %s\n",
 			rule, session.CommandLine(app, "login-rule", "remove", rule))

@@ -35,6 +35,7 @@ func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
+
 	change := preview.Change{Reported: reportedByRevoke, Extra: left}
 	for _, serial := range serials {
 		change.Requests = append(change.Requests, &pb.RevokeRequest{Serial: serial})
@@ -42,6 +43,7 @@ func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
 	if err := r.refuseLockout(change); err != nil {
 		return err
 	}
+
 	return change.Run(s, cl, func(context.Context) error {
 		err := r.revokeAll()
 		text := revokedLines(r.revoked.GetCertificates())

@@ -41,6 +41,7 @@ func (j *certJob) planContext(tokenURLs []string) error {
 	if err := session.CheckNewContext(name, c.Bool("force")); err != nil {
 		return err
 	}
+
 	if !c.IsSet("out") {
 		dir, err := contexts.Default().FilesDir(name)
 		if err != nil {
@@ -48,6 +49,7 @@ func (j *certJob) planContext(tokenURLs []string) error {
 		}
 		j.out = certificate.OutputPaths(dir, j.request.CN)
 	}
+
 	at, err := j.clusterLocation(tokenURLs)
 	if err != nil {
 		return err
@@ -92,12 +94,14 @@ func (j *certJob) addOtherMembers() {
 	if saved.UsesDNS() || dataDir == "" || !pki.MemberRuns(dataDir) {
 		return
 	}
+
 	holder := client.Options{TLS: clientv3.SecureConfig{Cacert: saved.CACert, Cert: saved.Cert, Key: saved.Key}}
 	_ = j.askMember(dataDir, holder, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
 		list, err := cl.MemberList(ctx, clientv3.WithSerializable())
 		if err != nil {
 			return err
 		}
+
 		for _, m := range list.Members {
 			if pki.Adopted(dataDir) {
 				m.ClientURLs = joinwire.SecureURLs(m.ClientURLs)
@@ -117,6 +121,7 @@ func (j *certJob) storeContext() (err error) {
 	if j.context == nil {
 		return nil
 	}
+
 	if j.localDir != "" {
 		if urls := host.LocalMember(j.localDir); len(urls) > 0 { // otherwise the default endpoint stays
 			j.context.Endpoints = urls
@@ -127,6 +132,7 @@ func (j *certJob) storeContext() (err error) {
 		*j.context = session.PreferDNS(j.c, *j.context, host.RecordedDiscovery(j.memberDir()))
 		j.addOtherMembers()
 	}
+
 	if j.saved, err = session.SaveContext(*j.context); err != nil {
 		return fmt.Errorf("the certificate is in %s, but the context was not saved: %w; save it with conclave context add", filepath.Dir(j.out.Cert), err)
 	}

@@ -36,16 +36,19 @@ func certificateTable(list []*pb.CertificateRecord, names printing.Names, now ti
 		term.Column{Name: "last seen", Drop: 3}, term.Column{Name: "issued by", Wrap: true, Drop: 2},
 		term.Column{Name: "issued on", Drop: 4}, term.Column{Name: "serial"},
 	)
+
 	nameOf := func(r *pb.CertificateRecord) string {
 		if isMembers(r) {
 			return names.Of(r.GetMember())
 		}
 		return r.GetSubject()
 	}
+
 	const hour = int64(time.Hour / time.Second)
 	list = slices.SortedStableFunc(slices.Values(list), func(a, b *pb.CertificateRecord) int {
 		return cmp.Or(cmp.Compare(a.GetNotAfter()/hour, b.GetNotAfter()/hour), cmp.Compare(nameOf(a), nameOf(b)), cmp.Compare(a.GetProfile(), b.GetProfile()))
 	})
+
 	for _, r := range list {
 		name := nameOf(r)
 		host := r.GetIssuedOn().GetName()
@@ -71,6 +74,7 @@ func tokenTable(list []*pb.JoinToken, now time.Time) *term.Table {
 		term.Column{Name: "id"}, term.Column{Name: "for", Wrap: true}, term.Column{Name: "status"},
 		term.Column{Name: "expires"}, term.Column{Name: "created by", Drop: 1},
 	)
+
 	for _, token := range list {
 		whom := "user " + token.GetUser()
 		status := term.Good.Text("unused")
@@ -101,6 +105,7 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 		color := cmp.Or(map[string]term.Color{"active": term.Good, "retired": term.Faint}[state], term.Warn)
 		cas.Row(ca.GetGeneration(), color.Text(state), relative(ca.GetCreated(), now), relative(ca.GetNotAfter(), now), ca.GetCertificates(), ca.GetRoot())
 	}
+
 	members := term.NewTable(term.Column{Name: "member"}, term.Column{Name: "ca"}, term.Column{Name: "host key", Wrap: true})
 	byName := func(a, b *pb.MemberTrust) int { return cmp.Compare(names.Of(a.GetId()), names.Of(b.GetId())) }
 	for _, m := range slices.SortedFunc(slices.Values(t.GetMembers()), byName) {
@@ -110,6 +115,7 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 		}
 		members.Row(names.Of(m.GetId()), m.GetGeneration(), key)
 	}
+
 	secret := "none; hosts join with a token"
 	recovery := "none"
 	if t.GetSecret() != 0 {
@@ -121,6 +127,7 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 	if next != "" {
 		next = "\n" + next + "\n"
 	}
+
 	return cmp.Or(cas.Print(w), term.Fprint(w, "\n"), members.Print(w),
 		term.Fprint(w, "\nCluster secret: ", secret, "\nRecovery key:   ", recovery, "\n", next))
 }

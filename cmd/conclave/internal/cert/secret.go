@@ -75,6 +75,7 @@ func runSecretNew(c *cli.Context) error {
 		text := fmt.Sprintf("%s already exists: secret of the trust domain %s\n", out, have.TrustDomain())
 		return session.PrintResult(c, text, session.Fields{"file": out, "created": false, "trust_domain": have.TrustDomain()})
 	}
+
 	secret, err := vault.NewSecret(time.Now())
 	if err != nil {
 		return err
@@ -82,6 +83,7 @@ func runSecretNew(c *cli.Context) error {
 	if err := secret.Write(out); err != nil {
 		return err
 	}
+
 	text := fmt.Sprintf("wrote %s: secret of the new trust domain %s (mode 0600)\n", out, secret.TrustDomain())
 	text += "use it: copy it over a channel you trust to every member of the new cluster, as " + config.DefaultClusterSecretFile + " or its --cluster-secret-file\n"
 	return session.PrintResult(c, text, session.Fields{"file": out, "created": true, "trust_domain": secret.TrustDomain()})

@@ -32,6 +32,7 @@ func runCertShow(c *cli.Context) error {
 	if c.NArg() == 0 {
 		return exit.Failf(exit.BadArgs, "cert show requires a file, such as conclave cert show admin.pem")
 	}
+
 	format := c.String("write-out")
 	if session.WantsJSON(c) {
 		format = "json"
@@ -39,6 +40,7 @@ func runCertShow(c *cli.Context) error {
 	if format != "simple" && format != "json" && format != "" {
 		return exit.Failf(exit.BadFeature, "--write-out %s: cert show supports only simple and json", format)
 	}
+
 	var all []certificate.Description
 	for i, path := range c.Args().Slice() {
 		text, err := readCertFile(c, path)
@@ -50,6 +52,7 @@ func runCertShow(c *cli.Context) error {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 		all = append(all, list...)
+
 		if format == "json" {
 			continue
 		}
@@ -60,6 +63,7 @@ func runCertShow(c *cli.Context) error {
 			printCert(c.App.Writer, d)
 		}
 	}
+
 	if format == "json" {
 		return json.NewEncoder(c.App.Writer).Encode(printing.Regular(all))
 	}
@@ -76,6 +80,7 @@ func printCert(w io.Writer, d certificate.Description) {
 			fmt.Fprint(w, term.Sprintf(w, "%-13s %s\n", name+":", value))
 		}
 	}
+
 	line("Subject", d.Subject)
 	line("Issuer", d.Issuer)
 	line("Trust domain", d.TrustDomain)
@@ -91,6 +96,7 @@ func printCert(w io.Writer, d certificate.Description) {
 	line("Usage", strings.Join(d.Usage, ", "))
 	line("Key", d.Key)
 	line("Valid from", d.NotBefore.Format(time.RFC3339))
+
 	left := printing.Count(d.DaysLeft, "day") + " left"
 	if d.DaysLeft < 0 {
 		left = "expired"

@@ -49,6 +49,7 @@ func runCertVerify(c *cli.Context) error {
 			return exit.With(exit.BadArgs, err)
 		}
 	}
+
 	text, err := readCertFile(c, c.Args().First())
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
@@ -56,6 +57,7 @@ func runCertVerify(c *cli.Context) error {
 	if err := readKeyFor(c, text, &e); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	s, err := gatherEvidence(c, text, &e)
 	if err != nil {
 		return err
@@ -64,6 +66,7 @@ func runCertVerify(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	if err := s.Print.Report(verdictReport(c.Args().First(), v)); err != nil || v.Good {
 		return err
 	}
@@ -100,6 +103,7 @@ func gatherEvidence(c *cli.Context, text []byte, e *verdict.Evidence) (*session.
 		}
 		return s, queryCluster(s, text, e)
 	}
+
 	if err := cmdline.ApplyEnvironment(c, "write-out", "hex", "cacert"); err != nil {
 		return nil, err
 	}

@@ -51,6 +51,7 @@ func runAuditVerify(c *cli.Context) error {
 	if c.NArg() == 0 {
 		return exit.Failf(exit.BadArgs, "audit verify: no file specified; list the files of one member's audit log, oldest first")
 	}
+
 	// Ask the cluster only if a flag says so: the environment may be that of a shell for other
 	// commands.
 	compared := slices.ContainsFunc([]string{"endpoints", "discovery-srv", "discovery-dns", "context"}, cmdline.Globals(c).IsSet)
@@ -66,6 +67,7 @@ func runAuditVerify(c *cli.Context) error {
 	if format != "simple" && format != "json" {
 		return exit.Failf(exit.BadFeature, "--write-out %s: audit verify supports only simple and json", format)
 	}
+
 	v := &audit.Verifier{}
 	if compared {
 		cl, err := s.Connect()
@@ -75,11 +77,13 @@ func runAuditVerify(c *cli.Context) error {
 		defer cl.Close() //nolint:errcheck // the process exits next
 		v.Anchors = func(member string) ([]audit.Head, error) { return auditAnchors(s, cl, member) }
 	}
+
 	for _, name := range c.Args().Slice() {
 		if err := readAudit(v, name); err != nil {
 			return err
 		}
 	}
+
 	sum := v.End()
 	r := auditReport{Records: sum.Records, First: sum.First, Last: sum.Last, Compared: compared, Anchored: sum.Anchored, Problems: texts(v.Problems), Notes: texts(v.Notes)}
 	if format == "json" {
@@ -115,6 +119,7 @@ func auditAnchors(s *session.Session, cl *clientv3.Client, member string) ([]aud
 	if err != nil {
 		return nil, nil
 	}
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	r, err := conclavepb.NewAuditClient(cl.ActiveConnection()).Anchors(ctx, &conclavepb.AnchorsRequest{Member: id}, client.WaitForReady)
@@ -124,6 +129,7 @@ func auditAnchors(s *session.Session, cl *clientv3.Client, member string) ([]aud
 	if err != nil {
 		return nil, fmt.Errorf("fetch the audit anchors of member %s: %w", member, client.StripStatus(err))
 	}
+
 	heads := make([]audit.Head, 0, len(r.GetAnchors()))
 	for _, a := range r.GetAnchors() {
 		h := audit.Head{Seq: a.GetSeq()}
@@ -150,6 +156,7 @@ func (r *auditReport) print(c *cli.Context) error {
 	if len(r.Problems) > 0 {
 		return nil
 	}
+
 	text := fmt.Sprintf("ok: %d records, seq %d..%d, ", r.Records, r.First, r.Last)
 	if r.Compared {
 		text += fmt.Sprintf("anchored up to seq %d", r.Anchored)

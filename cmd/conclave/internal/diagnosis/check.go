@@ -53,10 +53,12 @@ func withCheck(c *cli.Context, n int, do func(context.Context, *check) error) er
 	if c.NArg() > 0 || k.prefix == "" {
 		return exit.Failf(exit.BadArgs, "%s takes no arguments, and requires a non-empty --prefix: all keys with the prefix are deleted afterwards", c.Command.Name)
 	}
+
 	var err error
 	if k.Session, err = session.New(c); err != nil {
 		return err
 	}
+
 	defer func() {
 		for _, cl := range k.clients {
 			_ = cl.Close() // no further requests
@@ -69,6 +71,7 @@ func withCheck(c *cli.Context, n int, do func(context.Context, *check) error) er
 		}
 		k.clients = append(k.clients, cl)
 	}
+
 	if err := k.requireEmptyPrefix(); err != nil {
 		return err
 	}
@@ -114,6 +117,7 @@ func (k *check) write(ctx context.Context, keySize, valueSize int, more func() b
 			}
 		}
 	}()
+
 	var wg sync.WaitGroup
 	value := string(make([]byte, valueSize))
 	for _, cl := range k.clients {
@@ -127,6 +131,7 @@ func (k *check) write(ctx context.Context, keySize, valueSize int, more func() b
 			}
 		})
 	}
+
 	go func() { wg.Wait(); close(results) }()
 	for r := range results {
 		take(r)
@@ -140,6 +145,7 @@ func (k *check) clean() error {
 		defer cancel()
 		return do(ctx)
 	}
+
 	cl := k.clients[0]
 	out := session.Notes(k.CLI)
 	var rev int64
@@ -151,6 +157,7 @@ func (k *check) clean() error {
 		rev = deleted.Header.Revision
 		return nil
 	})
+
 	if err == nil && k.CLI.Bool("auto-compact") {
 		fmt.Fprintf(out, "Compacting with revision %d\n", rev)
 		if err = step(func(ctx context.Context) error {
@@ -160,6 +167,7 @@ func (k *check) clean() error {
 			fmt.Fprintf(out, "Compacted with revision %d\n", rev)
 		}
 	}
+
 	if err != nil || !k.CLI.Bool("auto-defrag") {
 		return err
 	}

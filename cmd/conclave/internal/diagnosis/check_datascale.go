@@ -43,6 +43,7 @@ func runCheckDatascale(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+
 		fmt.Fprintf(session.Notes(c), "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n",
 			load.keys, 2*scaleHalf, load.clients)
 		failed := map[string]int{}
@@ -57,10 +58,12 @@ func runCheckDatascale(c *cli.Context) error {
 			p.Update(done*2*scaleHalf, int64(load.keys)*2*scaleHalf)
 		})
 		p.Done()
+
 		after, err := k.memory("after")
 		if err := errors.Join(err, k.clean(), ctx.Err()); err != nil {
 			return err
 		}
+
 		if k.printErrors(failed) {
 			return cmp.Or(session.PrintTextOrJSON(c, "", session.Fields{"passed": false}), exit.ErrSilent)
 		}

@@ -44,6 +44,7 @@ func runCheckPerf(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return withCheck(c, load.clients, func(ctx context.Context, k *check) error {
 		start := time.Now()
 		var s perfStats
@@ -54,6 +55,7 @@ func runCheckPerf(c *cli.Context) error {
 			p.Update(int64(s.n)*(perfKey+perfValue), total)
 		})
 		p.Done()
+
 		rate := float64(s.n) / time.Since(start).Seconds()
 		if err := errors.Join(k.clean(), ctx.Err()); err != nil {
 			return err
@@ -114,9 +116,11 @@ func (k *check) printResults(s perfStats, rate float64, target int) error {
 		}
 		fmt.Fprintf(out, text+"\n", value)
 	}
+
 	report(rate/float64(target) > 0.9, "PASS: Throughput is %d writes/s", "FAIL: Throughput too low: %d writes/s", int(rate)+1)
 	report(s.slowest <= 0.5, "PASS: Slowest request took %fs", "Slowest request took too long: %fs", s.slowest)
 	report(s.deviation() <= 0.1, "PASS: Stddev is %fs", "Stddev too high: %fs", s.deviation())
+
 	verdict := "PASS\n"
 	failure := error(nil)
 	if !good {

@@ -74,6 +74,7 @@ func checkRollout(all []rolloutMember, allowMore, restarts bool) error {
 			lastReady = i
 		}
 	}
+
 	switch {
 	case members == 0:
 		return fmt.Errorf("no member responded at %s or the other URLs, so the rollout could not be checked: see \"kubectl get pods\"; if no member can start, use \"helm upgrade\" with the previous values instead of a rollback", all[0].url)
@@ -82,6 +83,7 @@ func checkRollout(all []rolloutMember, allowMore, restarts bool) error {
 	case !restarts || lastReady < 0:
 		return nil
 	}
+
 	// Pods after the last ready one are replaced first, and the rollout waits until they are ready.
 	var down []string
 	for _, m := range all[:lastReady] {

@@ -35,6 +35,7 @@ func TestCheckRollout_judges(t *testing.T) {
 			}
 			all = append(all, m)
 		}
+
 		err := checkRollout(all, c.allowMore, !c.noRestart)
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%+v: %v", c, err)

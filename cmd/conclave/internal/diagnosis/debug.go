@@ -53,10 +53,12 @@ func runDebugRaft(c *cli.Context) error {
 	if c.String("wal-dir") != "" {
 		return exit.Failf(exit.BadArgs, "--wal-dir requires --data-dir")
 	}
+
 	s, targets, err := session.NewWithTargets(c)
 	if err != nil {
 		return err
 	}
+
 	reports := mapParallel(targets, func(ep string) printing.RaftAnswer { return raftReport(s, ep) })
 	if err := s.Print.RaftReports(reports); err != nil {
 		return err

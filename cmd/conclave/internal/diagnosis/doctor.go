@@ -63,34 +63,40 @@ func runDoctor(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(c.Context) // doctor.Run sets the deadline
 	defer cancel()
 	p, err := newPatient(ctx, c)
 	if err != nil {
 		return err
 	}
+
 	results := p.examine(ctx)
 	cancel()
 	if p.settings != nil {
 		results = p.withInput(results, refusedInput(c, p.settings))
 	}
+
 	report := doctorReport(c.App, p.explainDenial(results))
 	results = withConnection(c.App, results)
 	report.Value = results // programs get every check
 	if err := local.Print.Report(report); err != nil {
 		return err
 	}
+
 	if p.host == nil && !c.IsSet("endpoints") && mayBeEtcd(p.Patient.Members(ctx)) {
 		fmt.Fprintln(c.App.ErrWriter, noTakeoverChecks)
 	}
 	p.noteLocalWait(c)
 	p.noteUnknownUser(c)
+
 	if path := c.String("bundle"); path != "" {
 		if err := p.writeBundle(c.Context, path, results); err != nil {
 			return err
 		}
 		fmt.Fprintf(c.App.ErrWriter, "Wrote %s\n", path)
 	}
+
 	if refusals := refusedInput(c, p.settings); len(refusals) > 0 {
 		return exit.With(exit.Code(refusals[0]), exit.ErrSilent)
 	}
@@ -106,6 +112,7 @@ func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &patient{givenSRV: srvFlags(c)}
 	if server != nil {
 		server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
@@ -118,6 +125,7 @@ func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
 			return p, nil
 		}
 	}
+
 	if p.client, err = newDoctorSession(c, p.host != nil || c.IsSet("endpoints")); err != nil {
 		return nil, err
 	}
@@ -135,6 +143,7 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 	if server := session.ContainerSettings(c); server != nil && !endpoints && len(flags) == 0 {
 		return server, nil
 	}
+
 	server := settings.Read(flags, os.Environ(), settings.OwnDefaults)
 	takesOver := !c.Bool("elsewhere") && (probe.TakesOver(server.Config) || len(bypassedEtcds(server)) > 0)
 	if refusals := refusedInput(c, server); len(refusals) > 0 {
@@ -146,6 +155,7 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 	if slices.Contains(flags, packagedFile) {
 		return server, useServiceCredentials(c, server, session.PackagedEnvironment)
 	}
+
 	// These are client flags too, so a client's shell may have them as variables.
 	const size = "max-request-bytes"
 	clients := append([]string{size}, discoveryFlags...)
@@ -166,6 +176,7 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 		fmt.Fprintf(c.App.ErrWriter, "Note: the member on this host does not use %s, so only the endpoints are checked. To check that file, pass --config-file.\n", session.PackagedSettings)
 		return nil, nil
 	}
+
 	if takesOver && nothingGiven { // etcd runs in this directory with its defaults
 		return server, nil
 	}

@@ -35,6 +35,7 @@ func (p *patient) writeBundle(ctx context.Context, path string, results []doctor
 	if err != nil {
 		return err
 	}
+
 	out, err := os.OpenFile(filepath.Clean(path), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("--bundle %s already exists: choose another file name", path)
@@ -43,6 +44,7 @@ func (p *patient) writeBundle(ctx context.Context, path string, results []doctor
 		return fmt.Errorf("--bundle: %w", err)
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
+
 	packed := gzip.NewWriter(out)
 	archive := tar.NewWriter(packed)
 	for _, f := range files {
@@ -68,6 +70,7 @@ func (p *patient) collect(ctx context.Context, results []doctor.Result) ([]bundl
 		}
 		files = append(files, bundleFile{name, text})
 	}
+
 	var metrics func(context.Context, string) []byte
 	if p.client != nil {
 		metrics = p.client.Metrics
@@ -79,6 +82,7 @@ func (p *patient) collect(ctx context.Context, results []doctor.Result) ([]bundl
 			files = append(files, bundleFile{fmt.Sprintf("metrics-%d.txt", i+1), append([]byte("# of "+members[i].At+"\n"), text...)})
 		}
 	}
+
 	if p.settings == nil {
 		return files, nil
 	}
@@ -88,6 +92,7 @@ func (p *patient) collect(ctx context.Context, results []doctor.Result) ([]bundl
 			files = append(files, bundleFile{fmt.Sprintf("log-%d.txt", i+1), daemon.WithoutKeys(text)})
 		}
 	}
+
 	for i := range files {
 		files[i].text = p.settings.Config.WithoutSecrets(files[i].text)
 	}
@@ -104,12 +109,14 @@ func logTail(path string) []byte {
 		return nil
 	}
 	defer file.Close() //nolint:errcheck // read-only
+
 	_, err = file.Seek(-logTailBytes, io.SeekEnd)
 	cut := err == nil // an error: it is shorter
 	text, err := io.ReadAll(io.LimitReader(file, logTailBytes))
 	if err != nil {
 		return nil
 	}
+
 	if _, rest, found := strings.Cut(string(text), "\n"); cut && found {
 		return []byte(rest)
 	}

@@ -37,6 +37,7 @@ func newDoctorSession(c *cli.Context, onlyEndpoints bool) (*session.Session, err
 	if err := cmdline.ApplyEnvironment(c); err != nil {
 		return nil, err
 	}
+
 	if !explicit {
 		if err := g.Set("command-timeout", doctorTimeout.String()); err != nil {
 			return nil, err
@@ -49,6 +50,7 @@ func newDoctorSession(c *cli.Context, onlyEndpoints bool) (*session.Session, err
 			}
 		}
 	}
+
 	s, err := session.FromFlags(c)
 	if err == nil {
 		err = s.UseLocalMember()
@@ -68,6 +70,7 @@ func memberReports(s *session.Session) func(context.Context) []doctor.Member {
 		for _, m := range reports {
 			known[m.Raft.GetMemberId()] = true
 		}
+
 		urls, listed := otherEndpoints(s, reports, known)
 		others := queryAll(s, urls)
 		for i, m := range others {
@@ -136,6 +139,7 @@ func queryAll(s *session.Session, endpoints []string) []doctor.Member {
 				return err
 			}) == nil
 		})
+
 		answer := raftReport(s, ep)
 		status.Wait()
 		m := doctor.Member{At: ep, Raft: answer.Report, Figures: size, Err: trimDialError(answer.Error), Advised: answer.Advised, Endings: s.Expiring.For(ep)}
@@ -145,6 +149,7 @@ func queryAll(s *session.Session, endpoints []string) []doctor.Member {
 		if answer.Report == nil || !answer.Report.Ready || answer.Report.Leader == "" {
 			return m
 		}
+
 		_ = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error { // an older member has no levels
 			levels, err := conclavepb.NewUpgradeClient(cl.ActiveConnection()).Status(ctx, &conclavepb.UpgradeStatusRequest{})
 			m.Levels = levels
@@ -187,12 +192,14 @@ func otherEndpoints(s *session.Session, reports []doctor.Member, known map[strin
 		return nil, nil
 	}
 	defer cl.Close() //nolint:errcheck // no further requests
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	list, err := cl.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
 		return nil, nil // the endpoints have said why
 	}
+
 	queried := func(url string) bool {
 		_, address, _ := strings.Cut(url, "://")
 		return slices.ContainsFunc(reports, func(m doctor.Member) bool {
@@ -200,6 +207,7 @@ func otherEndpoints(s *session.Session, reports []doctor.Member, known map[strin
 			return (m.At == url || m.At == address) && !another
 		})
 	}
+
 	for _, m := range list.Members {
 		if !known[fmt.Sprintf("%x", m.ID)] && len(m.ClientURLs) > 0 && !slices.ContainsFunc(m.ClientURLs, queried) {
 			urls = append(urls, m.ClientURLs[0])

@@ -22,6 +22,7 @@ func TestWithoutCandidates(t *testing.T) {
 		}}
 	}
 	silent := doctor.Member{Err: "connection refused"}
+
 	for name, c := range map[string]struct {
 		all  []doctor.Member
 		want int
@@ -69,6 +70,7 @@ func TestExplainUnresolved_onlyRunningMembers(t *testing.T) {
 	} {
 		peer := doctor.Member{Raft: &conclavepb.RaftReport{Peers: []*conclavepb.RaftPeer{{Id: "b", Inbound: c.connected}}}}
 		listed := &etcdserverpb.Member{ID: 0xb, Name: "m2"}
+
 		got := explainUnresolved(doctor.Member{At: "https://m2:2379", Err: c.failure}, listed, []doctor.Member{peer})
 		if got.Advised != c.want || (got.Err != c.failure) != c.want {
 			t.Errorf("%+v: got %+v", c, got)

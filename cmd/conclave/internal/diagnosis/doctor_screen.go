@@ -28,6 +28,7 @@ func showResults(w io.Writer, app *cli.App, results []doctor.Result) error {
 	for _, r := range results {
 		width = max(width, len(r.Check))
 	}
+
 	var err error
 	var counts []string
 	for _, state := range []string{doctor.OK, doctor.Skipped, doctor.Warning, doctor.Unknown, doctor.Failed} {
@@ -42,6 +43,7 @@ func showResults(w io.Writer, app *cli.App, results []doctor.Result) error {
 			err = cmp.Or(err, showResult(w, app, r, width))
 		}
 	}
+
 	slices.Reverse(counts)
 	verdict := term.Good.Text("No problems found")
 	if slices.ContainsFunc(results, func(r doctor.Result) bool { return r.State == doctor.Failed }) {

@@ -17,11 +17,13 @@ func TestShowResults_wraps(t *testing.T) {
 		{Check: "memory", State: doctor.Unknown, Note: "no report"},
 		{Check: "shown-certificates", State: doctor.OK, Note: long + "\nsecond line"},
 	}
+
 	for _, width := range []int{80, 100} {
 		var out strings.Builder
 		if err := showResults(term.NewScreen(&out, width, false), nil, results); err != nil {
 			t.Fatal(err)
 		}
+
 		for line := range strings.SplitSeq(out.String(), "\n") {
 			if len(line) > width {
 				t.Errorf("longer than %d columns: %s", width, line)

@@ -23,6 +23,7 @@ func repairProgress(s *session.Session, endpoint string, failure error) string {
 	if err != nil {
 		return ""
 	}
+
 	url := endpoint
 	switch {
 	case strings.Contains(endpoint, "://"):
@@ -31,6 +32,7 @@ func repairProgress(s *session.Session, endpoint string, failure error) string {
 	default:
 		url = "http://" + endpoint
 	}
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(url, "/")+"/health", nil)
@@ -42,6 +44,7 @@ func repairProgress(s *session.Session, endpoint string, failure error) string {
 		return ""
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
+
 	var health struct {
 		Reason string `json:"reason"`
 	}

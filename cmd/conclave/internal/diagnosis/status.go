@@ -49,6 +49,7 @@ func runStatus(c *cli.Context) error {
 	case c.Duration("interval") <= 0:
 		return exit.Failf(exit.BadArgs, "--interval must be greater than 0")
 	}
+
 	s, err := session.New(c)
 	if err == nil {
 		err = s.UseLocalMember()
@@ -56,6 +57,7 @@ func runStatus(c *cli.Context) error {
 	if err != nil {
 		return unknownHealth(err)
 	}
+
 	if !c.IsSet("command-timeout") {
 		s.CommandTimeout = statusTimeout
 	}
@@ -65,6 +67,7 @@ func runStatus(c *cli.Context) error {
 	if c.Bool("watch") {
 		return unknownHealth(watchStatus(c, members))
 	}
+
 	status, err := hostStatus(c.Context, members)
 	if err == nil {
 		err = s.Print.Report(statusReport(status, members))
@@ -72,6 +75,7 @@ func runStatus(c *cli.Context) error {
 	if err != nil {
 		return unknownHealth(err)
 	}
+
 	s.WarnExpiring(s.Endpoints)
 	return healthError(status.GetHealth())
 }
@@ -103,11 +107,13 @@ func watchStatus(c *cli.Context, s *connections) error {
 		ctx, restore = term.UntilQuit(ctx, c.App.Reader)
 		defer restore()
 	}
+
 	for {
 		status, err := hostStatus(ctx, s)
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
+
 		if s.OnScreen() {
 			term.Clear(c.App.Writer)
 		}

@@ -24,6 +24,7 @@ func etcdStatus(ctx context.Context, s *connections, endpoint string) (*conclave
 	if err != nil {
 		return nil, err
 	}
+
 	o := doctor.Observation{Overview: &conclavepb.OverviewResponse{}, Now: time.Now()}
 	membership := &conclavepb.RaftMembership{}
 	reports := make([]doctor.Member, len(list.Members))
@@ -42,6 +43,7 @@ func etcdStatus(ctx context.Context, s *connections, endpoint string) (*conclave
 		wg.Go(func() { reports[i], errs[i] = etcdReport(ctx, s, m, urls) })
 	}
 	wg.Wait()
+
 	var silent []string
 	for i, m := range list.Members {
 		member := &conclavepb.OverviewMember{
@@ -59,6 +61,7 @@ func etcdStatus(ctx context.Context, s *connections, endpoint string) (*conclave
 			silent = append(silent, member.GetId())
 		}
 	}
+
 	o.Overview.Findings = doctor.Findings(ctx, reports)
 	status := doctor.Summarize(o)
 	if status.GetHealth() == doctor.Unavailable && len(silent) > 0 {
@@ -88,6 +91,7 @@ func etcdReport(ctx context.Context, s *connections, m *pb.Member, urls []string
 			status, err = pb.NewMaintenanceClient(cl.ActiveConnection()).Status(ctx, &pb.StatusRequest{})
 			return err
 		})
+
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			err = fmt.Errorf("no response within %s", s.CommandTimeout)
@@ -114,6 +118,7 @@ func translateStatus(name string, status *pb.StatusResponse) doctor.Member {
 	if status.GetLeader() != 0 {
 		r.Leader = printing.ID(status.GetLeader())
 	}
+
 	for _, text := range status.GetErrors() {
 		if match := alarmPattern.FindStringSubmatch(text); match != nil {
 			id, _ := strconv.ParseUint(match[1], 10, 64) // 0 if it is left out
@@ -121,6 +126,7 @@ func translateStatus(name string, status *pb.StatusResponse) doctor.Member {
 			r.Corrupt = r.GetCorrupt() || match[2] == pb.AlarmType_CORRUPT.String() // in etcd, it stops all members
 		}
 	}
+
 	return doctor.Member{Raft: r, Figures: &conclavepb.MemberFigures{
 		Version: status.GetVersion(), Revision: h.GetRevision(),
 		Size: status.GetDbSize(), InUse: status.GetDbSizeInUse(), Quota: status.GetDbSizeQuota(),

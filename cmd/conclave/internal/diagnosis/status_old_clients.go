@@ -28,6 +28,7 @@ func oldClientDetails(status *conclavepb.AdoptionStatus, err error) (details []*
 	add := func(state, text string) {
 		details = append(details, &conclavepb.StatusDetail{Name: "old-client", Label: "Old client", State: state, Text: text})
 	}
+
 	if err != nil {
 		add(doctor.Unknown, statusFailure(err))
 	}
@@ -39,6 +40,7 @@ func oldClientDetails(status *conclavepb.AdoptionStatus, err error) (details []*
 			add(doctor.Warning, m.GetName()+": "+describeOldClient(c))
 		}
 	}
+
 	if len(details) == 0 {
 		add(doctor.None, "none in the last hour, or since the members started")
 	}

@@ -24,10 +24,12 @@ func queryStatus(ctx context.Context, s *connections) (*conclavepb.ClusterStatus
 	if _, err := s.Config(s.Endpoints); err != nil {
 		return nil, err
 	}
+
 	status := bestStatus(ctx, s, s.Endpoints, "")
 	if status.GetHealth() != doctor.Unavailable {
 		return status, nil
 	}
+
 	// The endpoints may be cut off from a majority that still works.
 	var others []string
 	for _, m := range status.GetMembers() {
@@ -54,6 +56,7 @@ const othersWait = 300 * time.Millisecond
 func bestStatus(ctx context.Context, s *connections, endpoints []string, clusterID string) *conclavepb.ClusterStatus {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	type result struct {
 		status            *conclavepb.ClusterStatus
 		failure, endpoint string
@@ -69,6 +72,7 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 			results <- result{status: status, endpoint: endpoint}
 		}()
 	}
+
 	var best result
 	var failures []string
 	var enough <-chan time.Time
@@ -79,6 +83,7 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		case <-enough:
 			return best.status
 		}
+
 		switch {
 		case r.status == nil:
 			failures = append(failures, r.failure)
@@ -91,11 +96,13 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		case accepts(r.status), best.status.GetHealth() != doctor.Unavailable, len(best.status.GetMembers()) == 0:
 			best = r
 		}
+
 		i := slices.Index(pending, r.endpoint)
 		if pending = slices.Delete(pending, i, i+1); enough == nil && accepts(best.status) && covers(best.status, pending) {
 			enough = time.After(othersWait)
 		}
 	}
+
 	if best.status == nil {
 		slices.Sort(failures)
 		return doctor.Unobserved(failures...)
@@ -140,6 +147,7 @@ func statusAt(ctx context.Context, s *connections, endpoint string) (*conclavepb
 		}
 		return err
 	})
+
 	switch {
 	case overview.GetStatus() != nil:
 		return overview.GetStatus(), nil

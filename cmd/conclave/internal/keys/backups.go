@@ -42,11 +42,13 @@ func findBackups(s *session.Session, cl *clientv3.Client) (*backups, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--backup-from: %w", err)
 	}
+
 	b := &backups{revert.Backups{Named: name, KeyFile: s.CLI.String("decrypt-key-file")}}
 	if b.Store, err = branch.StoreOf(store, strings.Replace(s.CLI.String("backup-from"), "/"+name.String(), "", 1)); err != nil {
 		return nil, fmt.Errorf("--backup-from: %w", err)
 	}
 	b.Notef = func(format string, args ...any) { fmt.Fprintf(s.Stderr, format+"\n", args...) }
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	if b.Cluster, err = client.BackupBranch(ctx, cl); err != nil {

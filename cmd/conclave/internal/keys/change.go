@@ -70,12 +70,14 @@ func printDiff(flags *cli.Context, w io.Writer, c revert.Change) error {
 	if from, to := c.Before.GetLease(), c.After.GetLease(); from != to {
 		out = append(out, fmt.Sprintf("    lease: %s -> %s\n", leaseText(from), leaseText(to)))
 	}
+
 	before := valueLines(flags, c.Before)
 	after := valueLines(flags, c.After)
 	diff := visibleDiff(before, after)
 	if term.IsScreen(w) {
 		revert.Abbreviate(diff)
 	}
+
 	for _, line := range diff {
 		text := string(line.Mark) + " " + line.Text
 		if line.Mark == revert.Omitted {

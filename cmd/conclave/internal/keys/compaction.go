@@ -43,10 +43,12 @@ func runCompaction(c *cli.Context) error {
 			return fmt.Errorf("invalid revision %q: specify an integer, such as 42, or a time with --at", c.Args().First())
 		}
 	}
+
 	var opts []clientv3.CompactOption
 	if c.Bool("physical") {
 		opts = append(opts, clientv3.WithCompactPhysical())
 	}
+
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if !at.IsZero() {
 			if rev, err = s.RevisionAt(ctx, client.Timeline(cl), at); err != nil {

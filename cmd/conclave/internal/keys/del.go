@@ -44,6 +44,7 @@ func delOp(c *cli.Context) (clientv3.Op, error) {
 	if prefix && fromKey {
 		return clientv3.Op{}, errPrefixAndFromKey
 	}
+
 	key, opts := prefixOrFromKey(c.Args().First(), prefix, fromKey)
 	if c.NArg() > 1 {
 		if prefix || fromKey {
@@ -54,6 +55,7 @@ func delOp(c *cli.Context) (clientv3.Op, error) {
 			waitBeforeRange(c)
 		}
 	}
+
 	opts = appendOptions(opts, c, "prev-kv")
 	return clientv3.OpDelete(key, opts...), nil
 }

@@ -38,10 +38,12 @@ func runEdit(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	editor := term.Command{Stdin: c.App.Reader, Stdout: c.App.Writer, Stderr: c.App.ErrWriter}
 	if !term.IsTerminal(editor.Stdout) { // a program reads the result
 		editor.Stdout = editor.Stderr
 	}
+
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	invalid := func(problem error) (again bool, err error) {
@@ -51,10 +53,12 @@ func runEdit(c *cli.Context) error {
 		}
 		return askEditAgain(ctx, c)
 	}
+
 	revision, err := edit.Key(ctx, &s.Options, key, edit.Editor{Command: editor, Invalid: invalid})
 	if err != nil {
 		return err
 	}
+
 	text := fmt.Sprintf("Wrote %s at revision %d.\n", Readable([]byte(key)), revision)
 	if revision == 0 {
 		text = "No changes; the key was not written.\n"
@@ -65,6 +69,7 @@ func runEdit(c *cli.Context) error {
 // askEditAgain fails after Ctrl-C or Ctrl-D.
 func askEditAgain(ctx context.Context, c *cli.Context) (bool, error) {
 	fmt.Fprint(c.App.ErrWriter, "Edit again? If not, the value is written as it is. [Y/n] ")
+
 	input := session.Stdin(c)
 	answers := make(chan string, 1)
 	go func() { // a read cannot be canceled, so after a signal this lasts until the process exits
@@ -73,6 +78,7 @@ func askEditAgain(ctx context.Context, c *cli.Context) (bool, error) {
 			answers <- strings.ToLower(strings.TrimSpace(line))
 		}
 	}()
+
 	select {
 	case answer, ok := <-answers:
 		if ok {

@@ -40,16 +40,19 @@ func runExport(c *cli.Context) error {
 		} else if chosen > 0 {
 			rev = chosen
 		}
+
 		set, err := transfer.Collect(prefix, cluster.Scan(c.Context, keys, rev), transfer.Options{Locks: c.Bool("include-locks")})
 		if err != nil {
 			return fmt.Errorf("cannot export %q at revision %d: %w", prefix, rev, err)
 		}
 		warnOmitted(c, set)
+
 		if err := to.Write(set, c.App.Writer); err != nil {
 			return fmt.Errorf("cannot export to %q: %w", to.Path, err)
 		} else if to.Path == transfer.Stream {
 			return nil
 		}
+
 		if to.IsMisnamed() && !c.IsSet("format") {
 			session.Warn(c, fmt.Sprintf("%q is a directory, with one file per key; for a single file, use a name that ends with .json, .yaml or .env", to.Path))
 		}

@@ -90,10 +90,12 @@ func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
 	if usage != nil {
 		return GetRequest{}, exit.With(exit.BadArgs, usage)
 	}
+
 	serializable, err := session.Serializable(c)
 	if err != nil {
 		return GetRequest{}, err
 	}
+
 	key, opts := prefixOrFromKey(args[0], prefix, fromKey)
 	if len(args) == 2 {
 		opts = append(opts, clientv3.WithRange(args[1]))
@@ -101,6 +103,7 @@ func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
 	if serializable {
 		opts = append(opts, clientv3.WithSerializable())
 	}
+
 	sort, err := sortOption(c)
 	if err != nil {
 		return GetRequest{}, err
@@ -138,6 +141,7 @@ func runGet(c *cli.Context, req GetRequest) error {
 	if c.IsSet("backup-from") && target == (segment.Target{}) {
 		return exit.Failf(exit.BadArgs, "--backup-from requires --at or --rev")
 	}
+
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		get := func(ctx context.Context, lookup client.Lookup, kv clientv3.KV, stream bool) error {
 			req, err := req.Resolve(ctx, s, lookup)
@@ -150,10 +154,12 @@ func runGet(c *cli.Context, req GetRequest) error {
 			}
 			return PrintGet(s, resp)
 		}
+
 		b, err := findBackups(s, cl)
 		if err != nil {
 			return err
 		}
+
 		if own, err := b.inCluster(c.Context, target); err != nil {
 			return err
 		} else if own {
@@ -179,12 +185,14 @@ func PrintGet(s *session.Session, resp *clientv3.GetResponse) error {
 		_, err := s.CLI.App.Writer.Write(resp.Kvs[0].Value)
 		return err
 	}
+
 	if s.CLI.Bool("count-only") && s.CLI.String("write-out") != "fields" {
 		return exit.Failf(exit.BadArgs, "--count-only is only for `--write-out=fields`")
 	}
 	if s.CLI.Bool("print-value-only") && !printing.ValuesOnly(s.Print) {
 		return exit.Failf(exit.BadArgs, "print-value-only is only for `--write-out=simple`")
 	}
+
 	if printing.IsSimple(s.Print) && !s.CLI.Bool("hex") {
 		for _, kv := range resp.Kvs {
 			if text, ok := decoded(s.CLI, kv.Value); ok {

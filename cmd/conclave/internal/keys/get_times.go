@@ -39,6 +39,7 @@ func (r *GetRequest) readRevisions(c *cli.Context) (err error) {
 	if rev := c.Int64("rev"); rev > 0 {
 		r.Opts = append(r.Opts, clientv3.WithRev(rev))
 	}
+
 	revisions := map[string]int64{}
 	for _, f := range revisionFilters {
 		if !c.IsSet(f.flag) {
@@ -50,6 +51,7 @@ func (r *GetRequest) readRevisions(c *cli.Context) (err error) {
 			r.Opts = append(r.Opts, f.option(max(rev, 0)))
 			continue
 		}
+
 		filter := timedFilter{option: f.option}
 		if filter.at, err = timeline.Parse(c.String(f.flag), time.Now()); err != nil {
 			return exit.Failf(exit.Failed, "--%s takes a revision or a time: %w", f.flag, err)
@@ -59,6 +61,7 @@ func (r *GetRequest) readRevisions(c *cli.Context) (err error) {
 		}
 		r.filters = append(r.filters, filter)
 	}
+
 	for _, kind := range []string{"create", "mod"} {
 		lo, hi := revisions["min-"+kind+"-rev"], revisions["max-"+kind+"-rev"]
 		if hi > 0 && lo > hi {

@@ -80,6 +80,7 @@ func runHistory(c *cli.Context) (err error) {
 	if j.until, err = optionalTime(c, "until"); err != nil {
 		return err
 	}
+
 	switch {
 	case c.IsSet("rev") && (c.IsSet("since") || c.Int64("rev") <= 0):
 		return exit.Failf(exit.BadArgs, "--rev must be positive, and cannot be combined with --since")
@@ -88,6 +89,7 @@ func runHistory(c *cli.Context) (err error) {
 	case c.IsSet("until") && j.until.Before(j.since):
 		return exit.Failf(exit.BadArgs, "--until is before --since")
 	}
+
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
 		j.Session = s
 		j.cluster = &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
@@ -128,6 +130,7 @@ func (j *historyJob) runWithBackups(b *backups) error {
 	} else if !j.since.IsZero() {
 		after.Time = j.since
 	}
+
 	starts, err := b.InCluster(j.CLI.Context, after)
 	if err != nil {
 		return err
@@ -136,18 +139,21 @@ func (j *historyJob) runWithBackups(b *backups) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := j.Timeout()
 	defer cancel()
 	kept, err := client.Timeline(j.cluster.Client)(ctx, &conclavepb.LookupRequest{})
 	if err != nil {
 		return err
 	}
+
 	compacted := kept.GetCompactRevision()
 	timed := func(t time.Time) bool { return kept.GetEarliestTime() != 0 && t.Unix() >= kept.GetEarliestTime() }
 	uncompacted := compacted == 0 || j.CLI.Int64("rev") > compacted || timed(j.since)
 	if starts && ends && uncompacted {
 		return j.run()
 	}
+
 	last := int64(0) // of the cluster's part
 	if ends && (j.until.IsZero() || timed(j.until)) {
 		upTo = segment.Target{Revision: max(compacted, 1)}
@@ -155,6 +161,7 @@ func (j *historyJob) runWithBackups(b *backups) error {
 			return err
 		}
 	}
+
 	var fork revert.Fork
 	err = b.use(func() (err error) {
 		fork, err = b.History(j.CLI.Context, j.keys, after, upTo, j.addEvent)
@@ -215,12 +222,14 @@ func (j *historyJob) revisions() (first, last int64, err error) {
 	if last, err = j.lastRevision(ctx); err != nil {
 		return 0, 0, err
 	}
+
 	if first = j.CLI.Int64("rev"); first > last {
 		return 0, 0, fmt.Errorf("--rev %d is after the last revision, %d", first, last)
 	}
 	if j.since.IsZero() {
 		return first, last, nil
 	}
+
 	first, err = j.RevisionAt(ctx, lookup, j.since)
 	if errors.Is(err, timeline.ErrTooEarly) {
 		if resp, err := lookup(ctx, &conclavepb.LookupRequest{}); err == nil && resp.GetCompactRevision() == 0 {
@@ -292,11 +301,13 @@ func (j *historyJob) printEvent(at time.Time, e *mvccpb.Event) error {
 	} else if e.Kv.Version == 1 {
 		verb = "created"
 	}
+
 	fields := changeFields(verb, change, values)
 	fields["revision"] = e.Kv.ModRevision
 	if !at.IsZero() {
 		fields["written_at"] = printing.Time(at)
 	}
+
 	text := func(w io.Writer, when string) error {
 		if at.IsZero() {
 			when = "unknown"
@@ -310,6 +321,7 @@ func (j *historyJob) printEvent(at time.Time, e *mvccpb.Event) error {
 		}
 		return printDiff(j.CLI, w, change)
 	}
+
 	return j.Print.Report(printing.Report{
 		Text:   func(w io.Writer) error { return text(w, printing.Time(at)) },
 		Screen: func(w io.Writer) error { return text(w, timeline.Format(at.Local())) },

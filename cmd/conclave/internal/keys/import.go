@@ -63,10 +63,12 @@ func runImport(c *cli.Context) error {
 	case c.IsSet("document") && (c.Int("document") < 1 || from.Format != "yaml"):
 		return exit.Failf(exit.BadArgs, "--document must be positive, and requires a YAML file")
 	}
+
 	job, err := newPlanJob(c, prefix, revert.Prefix(prefix))
 	if err != nil {
 		return err
 	}
+
 	set, err := from.Read(c.App.Reader, transfer.Options{Locks: c.Bool("include-locks"), Document: c.Int("document")})
 	if errors.Is(err, transfer.ErrInvalidJSON) && from.Path == transfer.Stream && !c.IsSet("format") {
 		err = fmt.Errorf("%w; if the input is not JSON, set --format to yaml or env", err)
@@ -77,6 +79,7 @@ func runImport(c *cli.Context) error {
 	if set.Partial && c.Bool("prune") {
 		return fmt.Errorf("cannot import %q with --prune: %s", from.Path, partialDump)
 	}
+
 	j := &importJob{planJob: job, from: from, set: set, full: set.FullKeys(prefix)}
 	j.KeepOthers = !c.Bool("prune")
 	j.values = j.values || (!c.IsSet("values") && !c.Bool("yes"))
@@ -90,11 +93,13 @@ func (j *importJob) preview(ctx context.Context) (*revert.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	fmt.Fprintf(j.notes, "Importing into %q would create %d, change %d and delete %s.\n", j.key, plan.Created, plan.Changed, printing.Count(plan.Deleted, "key"))
 	j.result["kept"] = plan.Kept
 	if plan.Kept > 0 {
 		fmt.Fprintf(j.notes, "Keeping %s that the source lacks; see --prune.\n", printing.Count(plan.Kept, "key"))
 	}
+
 	warnOmitted(j.CLI, j.set)
 	if j.set.Partial {
 		session.Warn(j.CLI, partialDump)

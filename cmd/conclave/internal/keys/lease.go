@@ -132,11 +132,13 @@ func keepAlive(ctx context.Context, s *session.Session, cl *clientv3.Client, id 
 				return err
 			}
 		}
+
 		// The channel also closes if the server has not responded for a while.
 		if alive, err = leaseAlive(s, cl, id); err != nil {
 			return exit.Failf(exit.BadConnection, "cannot renew lease %016x: %w", id, err)
 		}
 	}
+
 	if !printing.IsSimple(s.Print) {
 		return exit.Failf(exit.BadConnection, "lease %016x expired or revoked", id)
 	}

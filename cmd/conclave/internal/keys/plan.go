@@ -78,10 +78,12 @@ func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Pla
 			return err
 		}
 		defer plan.Close()
+
 		if j.id = plan.ID(); c.IsSet("preview-id") && c.String("preview-id") != j.id {
 			return errors.New("nothing was written, because the differences are not those of the preview: the cluster was restored, " +
 				"or the files of an import have changed. For a new preview, run the original command again")
 		}
+
 		if plan.Already > 0 {
 			fmt.Fprintf(j.notes, "Already %sed: %s.\n", j.verb, printing.Count(plan.Already, "key"))
 		}
@@ -89,6 +91,7 @@ func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Pla
 		if plan.Writes() == 0 || c.Bool("dry-run") {
 			return j.finish(revert.Result{Counts: plan.Counts}, nil)
 		}
+
 		if err := session.Confirm(c, j.verb+" "+printing.Count(plan.Writes(), "key")); err != nil {
 			return err
 		}
@@ -155,12 +158,14 @@ func (j *planJob) describe(c revert.Change) printing.Report {
 	} else if c.After == nil {
 		verb = "delete"
 	}
+
 	fields := changeFields(verb, c, j.values)
 	line := verb + " " + visibleLine(Readable(c.Key))
 	if c.Skipped != "" {
 		fields["skipped"] = c.Skipped
 		line = fmt.Sprintf("skip   %s (%s)", Readable(c.Key), skipReasons[c.Skipped].text)
 	}
+
 	withDiff := j.values && c.Skipped == ""
 	if !withDiff {
 		c = revert.Change{} // so that a held report does not keep the values
@@ -195,15 +200,18 @@ func (j *planJob) endList() error {
 func (j *planJob) apply(plan *revert.Plan) error {
 	ctx, stop := session.Interruptible(j.CLI)
 	defer stop()
+
 	bar := term.NewProgress(io.Discard, "")
 	if plan.Writes() > revert.StepKeys {
 		fmt.Fprintf(j.notes, "If the %s is interrupted, resume it with:\n  %s\n", j.verb, j.resume())
 		bar = term.NewProgress(j.Stderr, "Writing")
 		bar.Unit = func(n int64) string { return printing.Count(n, "key") }
 	}
+
 	result, err := plan.Apply(ctx, func(done int64) { bar.Update(done, plan.Writes()) })
 	bar.Done()
 	err = cmp.Or(err, j.endList())
+
 	fmt.Fprintf(j.notes, "Created %d, changed %d and deleted %s.\n", result.Created, result.Changed, printing.Count(result.Deleted, "key"))
 	if result.Missed > 0 {
 		j.describeSkipped(result.Skipped)
@@ -211,6 +219,7 @@ func (j *planJob) apply(plan *revert.Plan) error {
 	if ctx.Err() != nil && err != nil {
 		err = errors.New("interrupted")
 	}
+
 	base := strconv.FormatInt(result.Base, 10)
 	switch {
 	case result.Uncertain:
@@ -224,6 +233,7 @@ func (j *planJob) apply(plan *revert.Plan) error {
 	case err != nil:
 		return j.finish(result, fmt.Errorf("the %s failed before its first write: %w", j.verb, err))
 	}
+
 	if err != nil {
 		err = fmt.Errorf("the %s is incomplete: %w\nTo resume it, run:\n  %s", j.verb, err, j.resume())
 	}

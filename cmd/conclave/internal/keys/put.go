@@ -43,6 +43,7 @@ func putOp(c *cli.Context) (clientv3.Op, error) {
 	case ignoreValue && c.NArg() > 1:
 		return clientv3.Op{}, errors.New("put command needs only 1 argument when 'ignore-value' is set")
 	}
+
 	value := c.Args().Get(1)
 	if c.NArg() == 1 && !ignoreValue {
 		data, err := io.ReadAll(c.App.Reader)
@@ -51,6 +52,7 @@ func putOp(c *cli.Context) (clientv3.Op, error) {
 		}
 		value = string(data)
 	}
+
 	id, err := leaseID(c.String("lease"))
 	if err != nil {
 		return clientv3.Op{}, err

@@ -59,12 +59,14 @@ func runRevert(c *cli.Context) error {
 	case c.IsSet("to-rev") && j.toRev <= 0:
 		return exit.Failf(exit.BadArgs, "--to-rev must be positive")
 	}
+
 	if j.to, err = optionalTime(c, "to"); err != nil {
 		return err
 	}
 	if j.planJob, err = newPlanJob(c, c.Args().First(), keys); err != nil {
 		return err
 	}
+
 	j.resume = j.resumeCommand
 	j.noteSiblings()
 	return j.run(c, j.preview)
@@ -94,6 +96,7 @@ func (j *revertJob) plan(ctx context.Context) (plan *revert.Plan, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	target := segment.Target{Time: j.to, Revision: j.toRev}
 	if own, err := b.inCluster(ctx, target); err != nil {
 		return nil, err
@@ -108,6 +111,7 @@ func (j *revertJob) plan(ctx context.Context) (plan *revert.Plan, err error) {
 			return nil, suggestBackups(err)
 		}
 	}
+
 	err = b.withState(j.CLI, target, func(state *revert.State) (err error) {
 		j.byTime = !j.to.IsZero() && b.Branched()
 		if err = j.findTarget(state.Lookup); err == nil {
@@ -136,10 +140,12 @@ func (j *revertJob) preview(ctx context.Context) (*revert.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	j.result["target_revision"] = j.toRev
 	if j.sibling != nil {
 		session.Warn(j.CLI, fmt.Sprintf("the prefix %q also includes keys such as %q; to exclude them, use %q", j.key, j.sibling, j.key+"/"))
 	}
+
 	if plan.Writes() == 0 {
 		fmt.Fprintf(j.notes, "Nothing to write in order to revert to revision %d.\n", j.toRev)
 		if !j.CLI.Bool("prefix") && strings.HasSuffix(j.Keys.Key, "/") {

@@ -45,12 +45,14 @@ func runTree(c *cli.Context) error {
 	case order != "name" && order != "size":
 		return exit.Failf(exit.BadArgs, "invalid --sort-by %q: use name or size", order)
 	}
+
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
 		opts.Progress = func(noun string, total int64) func(int64) {
 			bar := term.NewProgress(s.Stderr, "Reading")
 			bar.Unit = func(n int64) string { return printing.Count(n, noun) }
 			return func(done int64) { bar.Update(done, total) }
 		}
+
 		t, err := tree.Measure(c.Context, &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}, opts)
 		if term.IsTerminal(s.Stderr) {
 			term.Redraw(s.Stderr, "")
@@ -58,6 +60,7 @@ func runTree(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+
 		ctx, cancel := s.Timeout()
 		defer cancel()
 		db, _ := pb.NewMaintenanceClient(cl.ActiveConnection()).Status(ctx, &pb.StatusRequest{}) // optional: etcd allows only root
@@ -83,6 +86,7 @@ func treeReport(t *tree.Tree, db *pb.StatusResponse) printing.Report {
 		}
 	}
 	list(t.Entries, "")
+
 	return printing.Report{
 		Text: printing.Plain(lines.String()), Screen: printing.List(table, "No keys found."), Table: table.Cells(),
 		Value: struct {

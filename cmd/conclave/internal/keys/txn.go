@@ -48,6 +48,7 @@ func runTxn(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	t, err := readTxn(c)
 	if err != nil {
 		if exit.Code(err) == exit.Failed {
@@ -55,11 +56,13 @@ func runTxn(c *cli.Context) error {
 		}
 		return err
 	}
+
 	cl, err := s.Connect()
 	if err != nil {
 		return err
 	}
 	defer cl.Close() //nolint:errcheck // the process exits next
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	resp, err := cl.Txn(ctx).If(t.compares...).Then(t.success...).Else(t.failures...).Commit()
@@ -86,6 +89,7 @@ func readTxn(c *cli.Context) (transaction, error) {
 			return err
 		}
 	}
+
 	for _, block := range []struct {
 		name, prompt string
 		take         func(string) error
@@ -101,6 +105,7 @@ func readTxn(c *cli.Context) (transaction, error) {
 		if c.Bool("interactive") {
 			fmt.Fprintln(session.Notes(c), block.prompt)
 		}
+
 		err := readBlock(in, block.take)
 		if errors.Is(err, io.EOF) {
 			return t, fmt.Errorf("%w: the transaction is incomplete in its %s; terminate each of the three blocks with an empty line, even if the block is empty", err, block.name)

@@ -16,6 +16,7 @@ func FuzzTxn_line(tf *testing.F) {
 	for _, seed := range []string{`put "a b\x00" 'c "d' --lease=1`, `mod("key") > "0"`, "value(`k`) != \"\\u00e9\"", `lease("k") = "694d"`} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, line string) {
 		words, _ := splitQuoted(line)
 		var quoted []string
@@ -25,6 +26,7 @@ func FuzzTxn_line(tf *testing.F) {
 		if again, err := splitQuoted(strings.Join(quoted, " ")); err != nil || !slices.Equal(again, words) {
 			t.Errorf("%q became %q, %v", words, again, err)
 		}
+
 		literal := utf8.ValidString(line) && !strings.ContainsAny(line, "\\\r") // Go's rules for quotes change nothing
 		if c, err := parseCompare(line); err == nil && literal && !strings.Contains(line, string(c.KeyBytes())) {
 			t.Errorf("compares the key %q", c.KeyBytes())

@@ -20,6 +20,7 @@ func parseRequest(c *cli.Context, line string) (clientv3.Op, error) {
 	if err != nil || len(args) < 2 {
 		return clientv3.Op{}, fmt.Errorf("invalid txn compare request: %s; use put, get or del with a key, and close all quotes", line)
 	}
+
 	var found clientv3.Op
 	var collect opSink = func(_ *cli.Context, op clientv3.Op) error {
 		found = op
@@ -33,6 +34,7 @@ func parseRequest(c *cli.Context, line string) (clientv3.Op, error) {
 		}),
 	})
 	app.Flags = nil
+
 	request, err := cmdline.Arrange(app, args)
 	if err != nil || len(request.Words) == 0 || request.Help {
 		return clientv3.Op{}, fmt.Errorf("invalid txn request: %s; use put, get or del with their flags", line)
@@ -49,6 +51,7 @@ func splitQuoted(line string) ([]string, error) {
 		if line == "" {
 			return words, nil
 		}
+
 		var word string
 		switch line[0] {
 		case '"':
@@ -93,6 +96,7 @@ func parseCompare(line string) (clientv3.Cmp, error) {
 	if !ok {
 		return clientv3.Cmp{}, fmt.Errorf(`malformed comparison: %s; got %s(%q) %s %q; use the form mod("key") > "0"`, line, target, key, op, value)
 	}
+
 	left, ok := compareTargets[target]
 	if !ok {
 		return clientv3.Cmp{}, fmt.Errorf("malformed comparison: %s (unknown target %s); use create, mod, version, value or lease", line, target)
@@ -100,6 +104,7 @@ func parseCompare(line string) (clientv3.Cmp, error) {
 	if !strings.Contains("|=|!=|<|>|", "|"+op+"|") {
 		return clientv3.Cmp{}, fmt.Errorf("malformed comparison: %s (unknown operator %s; use =, !=, < or >)", line, op)
 	}
+
 	right, err := compareValue(target, value)
 	if err != nil {
 		return clientv3.Cmp{}, fmt.Errorf("invalid txn compare request: %s; use a number instead of %q", line, value)

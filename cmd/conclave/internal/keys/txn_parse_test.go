@@ -45,6 +45,7 @@ func TestParseCompare_targets(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", line, have, want)
 		}
 	}
+
 	for _, line := range []string{
 		``, `mod`, `mod("k" = "1"`, `mod("k") "1"`, `mod("k") = 1`, `mod("k") = "x"`, `mod("k") = "1" or`, `size("k") = "1"`, `mod("k") == "1"`, `mod(k) = "1"`,
 	} {

@@ -23,6 +23,7 @@ func visibleDiff(before, after []string) []revert.Line {
 		texts[line] = true
 		looks[revert.Line{Mark: line.Mark, Text: appearance(line.Text)}] = true
 	}
+
 	opposite := map[byte]byte{'-': '+', '+': '-'}
 	for i, line := range lines {
 		mark, changed := opposite[line.Mark]

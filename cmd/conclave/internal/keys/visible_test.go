@@ -24,6 +24,7 @@ func TestVisibleDiff_quotesWhatLooksAlike(t *testing.T) {
 		for _, line := range visibleDiff(strings.Split(c[0], "\n"), strings.Split(c[1], "\n")) {
 			got += string(line.Mark) + line.Text
 		}
+
 		if got != c[2] {
 			t.Errorf("%q to %q: got %s, want %s", c[0], c[1], got, c[2])
 		}

@@ -58,6 +58,7 @@ func runWatch(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var req watchRequest
 	if !c.Bool("interactive") {
 		if req, err = newWatchRequest(c, env); err != nil {
@@ -67,6 +68,7 @@ func runWatch(c *cli.Context) error {
 			req.keepPosition()
 		}
 	}
+
 	// --command-timeout does not apply to a watch.
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		ctx, cancel := context.WithCancel(c.Context)
@@ -76,6 +78,7 @@ func runWatch(c *cli.Context) error {
 				fmt.Fprintf(c.App.ErrWriter, "Still trying to watch: %v\n", cmdline.ErrorText(c.App, err))
 			}
 		}()
+
 		w := &watcher{session: s, client: cl, print: s.Print, out: c.App.Writer, errOut: c.App.ErrWriter}
 		if c.Bool("interactive") {
 			return w.runInteractive(ctx, c, env)
@@ -108,6 +111,7 @@ func (w *watcher) run(ctx context.Context, req watchRequest) error {
 		}
 		req.opts = append(req.opts, clientv3.WithRev(rev+1))
 	}
+
 	for resp := range w.client.Watch(clientv3.WithRequireLeader(ctx), req.key, req.opts...) {
 		if u, ok := errors.AsType[*client.UnreachableError](resp.Err()); ok {
 			return u
@@ -115,6 +119,7 @@ func (w *watcher) run(ctx context.Context, req watchRequest) error {
 		if req.hideProgress && resp.IsProgressNotify() {
 			continue
 		}
+
 		// A watch has its reason only as text.
 		if resp.Canceled && errcode.Of(resp.Err()) == errcode.PermissionDenied {
 			keys := clientv3.OpGet(req.key, req.opts...)
@@ -123,6 +128,7 @@ func (w *watcher) run(ctx context.Context, req watchRequest) error {
 		if err := w.show(&resp); err != nil {
 			return err
 		}
+
 		if len(req.command) == 0 {
 			continue
 		}

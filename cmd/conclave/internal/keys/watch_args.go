@@ -69,6 +69,7 @@ func newWatchRequest(c *cli.Context, env watchEnv) (watchRequest, error) {
 			return req, errWatchNoCommand
 		}
 	}
+
 	if env.key != "" {
 		if len(args) > 0 {
 			return req, errWatchConflict
@@ -81,6 +82,7 @@ func newWatchRequest(c *cli.Context, env watchEnv) (watchRequest, error) {
 	if len(args) == 0 || len(args) > 2 {
 		return req, errWatchArgs
 	}
+
 	req.key = args[0]
 	req.opts = []clientv3.OpOption{clientv3.WithRev(c.Int64("rev"))}
 	if len(args) == 2 {
@@ -90,6 +92,7 @@ func newWatchRequest(c *cli.Context, env watchEnv) (watchRequest, error) {
 		req.opts = append(req.opts, clientv3.WithRange(args[1]))
 	}
 	req.opts = appendOptions(req.opts, c, "prefix", "prev-kv", "progress-notify")
+
 	var err error
 	req.at, err = session.At(c)
 	return req, err

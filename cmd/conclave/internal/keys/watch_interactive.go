@@ -23,10 +23,12 @@ func (w *watcher) runInteractive(ctx context.Context, c *cli.Context, env watchE
 	defer watches.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	in := session.Stdin(c)
 	lines := make(chan string)
 	ended := make(chan error, 1)
 	go func() { ended <- readLines(ctx, in, lines) }()
+
 	failed := make(chan error, 1)
 	for {
 		var line string
@@ -37,6 +39,7 @@ func (w *watcher) runInteractive(ctx context.Context, c *cli.Context, env watchE
 		case err := <-failed:
 			return err
 		}
+
 		req, err := w.runLine(ctx, c, env, line)
 		if err != nil {
 			return err

@@ -85,12 +85,14 @@ func (m *memberChange) run(timeout time.Duration) (*clientv3.MemberListResponse,
 		if err == nil {
 			continue
 		}
+
 		if !isTransient(err) {
 			return nil, err
 		}
 		if time.Now().After(deadline) {
 			return nil, fmt.Errorf("timed out after --wait %s: %w", timeout, err)
 		}
+
 		if err.Error() != m.lastReason {
 			m.lastReason = err.Error()
 			fmt.Fprintf(m.CLI.App.ErrWriter, "waiting: %s\n", m.lastReason)
@@ -124,6 +126,7 @@ func (m *memberChange) changeOne() (list *clientv3.MemberListResponse, changed b
 	if list, err = m.client.MemberList(ctx); err != nil {
 		return nil, false, err
 	}
+
 	surplus, missing, err := compareMembers(list.Members, m.desired)
 	if err == nil {
 		m.automatic, err = m.setTarget(ctx, countVoters(list), len(surplus))
@@ -138,6 +141,7 @@ func (m *memberChange) changeOne() (list *clientv3.MemberListResponse, changed b
 	case m.automatic && countVoters(list) < len(m.desired):
 		return nil, false, fmt.Errorf("the cluster has %d of %d voters, and %w", countVoters(list), len(m.desired), errNotAdded)
 	}
+
 	for _, e := range list.Members {
 		if e.GetName() == "" && !e.GetIsLearner() {
 			return nil, false, fmt.Errorf("the member at %s %w", strings.Join(e.GetPeerURLs(), ","), errNotStarted)
@@ -146,6 +150,7 @@ func (m *memberChange) changeOne() (list *clientv3.MemberListResponse, changed b
 	if len(missing) == 0 {
 		return list, false, nil
 	}
+
 	added, err := m.client.MemberAdd(ctx, missing[0].PeerURLs)
 	if err != nil {
 		return nil, false, fmt.Errorf("add %s: %w", missing[0].Name, err)
@@ -161,6 +166,7 @@ func (m *memberChange) setTarget(ctx context.Context, voters, surplus int) (auto
 	if status.Code(err) == codes.Unimplemented { // etcd
 		return false, nil
 	}
+
 	current := int(report.GetAutopilot().GetSize())
 	if current == 0 {
 		if report.GetAutopilot() != nil && surplus > 0 {
@@ -168,6 +174,7 @@ func (m *memberChange) setTarget(ctx context.Context, voters, surplus int) (auto
 		}
 		return false, err
 	}
+
 	size := len(m.desired)
 	switch {
 	case surplus > 0:
@@ -240,6 +247,7 @@ func compareMembers(have []*pb.Member, desired []bootstrap.Peer) (surplus []*pb.
 			surplus = append(surplus, e)
 		}
 	}
+
 	if len(missing) == len(desired) {
 		return nil, nil, fmt.Errorf("none of the listed members is in this cluster, which has %s: check the list and --endpoints", formatMembers(have))
 	}
@@ -249,6 +257,7 @@ func compareMembers(have []*pb.Member, desired []bootstrap.Peer) (surplus []*pb.
 				p.Name, strings.Join(have[i].GetPeerURLs(), ","), strings.Join(p.PeerURLs, ","), have[i].GetID())
 		}
 	}
+
 	slices.SortFunc(surplus, func(a, b *pb.Member) int { return autopilot.CompareNames(b.GetName(), a.GetName()) })
 	slices.SortFunc(missing, func(a, b bootstrap.Peer) int { return autopilot.CompareNames(a.Name, b.Name) })
 	return surplus, missing, nil

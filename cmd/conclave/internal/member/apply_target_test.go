@@ -31,11 +31,13 @@ func TestMemberApply_removalNeedsTarget(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(ln) }()
 	defer func() { server.Stop(); <-done }()
+
 	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{ln.Addr().String()}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+
 	for surplus, want := range []error{nil, errNoTarget} {
 		if _, err := (&memberChange{client: cl}).setTarget(t.Context(), 3, surplus); !errors.Is(err, want) {
 			t.Errorf("%d surplus voters: %v, want %v", surplus, err, want)

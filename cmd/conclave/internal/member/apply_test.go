@@ -17,6 +17,7 @@ func TestCompareMembers(t *testing.T) {
 		member("m1", "http://a:1", false), member("m2", "http://b:1", false), member("", "http://c:1", false),
 		member("m9", "http://i:1", false), member("m10", "http://j:1", false), member("m11", "http://k:1", true),
 	}
+
 	for _, c := range []struct{ desired, surplus, missing, err string }{
 		{"m1=http://A:1,m2=http://b:1,m3=http://c:1,m9=http://i:1,m10=http://j:1", "", "", ""},
 		{"m1=http://a:1,m2=http://b:1,m3=http://c:1", "m10 m9", "", ""},
@@ -29,6 +30,7 @@ func TestCompareMembers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		surplus, missing, err := compareMembers(have, desired)
 		var less, more []string
 		for _, e := range surplus {

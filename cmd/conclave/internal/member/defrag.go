@@ -34,6 +34,7 @@ func runDefrag(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	failed := false
 	for i, ep := range targets {
 		start := time.Now()
@@ -44,6 +45,7 @@ func runDefrag(c *cli.Context) error {
 		})
 		done()
 		took := time.Since(start)
+
 		if err != nil {
 			failed = true
 			p := session.Explain(c.App, err)
@@ -51,9 +53,11 @@ func runDefrag(c *cli.Context) error {
 			session.PrintProblem(c.App.ErrWriter, c.App, "", p)
 			continue
 		}
+
 		text := fmt.Sprintf("Finished defragmenting etcd member[%s]. took %s\n", ep, took)
 		_ = session.PrintTextOrJSON(c, text, session.Fields{"endpoint": ep, "took_seconds": took.Seconds()}) // the output stream records a failure
 	}
+
 	if failed {
 		return exit.ErrSilent
 	}

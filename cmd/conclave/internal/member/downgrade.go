@@ -35,6 +35,7 @@ func downgradeAction(name string, action clientv3.DowngradeAction, target bool) 
 		case !target && n > 0:
 			return exit.Failf(exit.BadArgs, "downgrade %s command accepts no arguments", name)
 		}
+
 		return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 			resp, err := cl.Downgrade(ctx, action, c.Args().First())
 			if err != nil {

@@ -23,6 +23,7 @@ func runEndpointHealth(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	s.Expiring = client.NewExpiringCerts(s.TLS)
 	configs := make([]*clientv3.Config, len(targets))
 	for i, ep := range targets {
@@ -30,12 +31,14 @@ func runEndpointHealth(c *cli.Context) error {
 			return err
 		}
 	}
+
 	results := make([]printing.EndpointHealth, len(targets))
 	var wg sync.WaitGroup
 	for i, cfg := range configs {
 		wg.Go(func() { results[i] = checkHealth(s, cfg, targets[i]) })
 	}
 	wg.Wait()
+
 	if err := s.Print.EndpointHealth(results); err != nil {
 		return err
 	}
@@ -56,6 +59,7 @@ func checkHealth(s *session.Session, cfg *clientv3.Config, endpoint string) prin
 		return printing.EndpointHealth{Endpoint: endpoint, Error: cmdline.ErrorText(s.CLI.App, err)}
 	}
 	defer cl.Close() //nolint:errcheck // no further requests
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	start := time.Now()
@@ -65,6 +69,7 @@ func checkHealth(s *session.Session, cfg *clientv3.Config, endpoint string) prin
 		h.Error = cmdline.ErrorText(s.CLI.App, err)
 		return h
 	}
+
 	resp, err := cl.AlarmList(ctx)
 	switch {
 	case err != nil:

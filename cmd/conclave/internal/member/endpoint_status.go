@@ -18,10 +18,12 @@ func runEndpointStatus(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	list, failed := queryEach(s, targets, "status", func(ctx context.Context, cl *clientv3.Client, ep string) (printing.EndpointStatus, error) {
 		resp, err := cl.Status(ctx, ep)
 		return printing.EndpointStatus{Endpoint: ep, Status: resp}, err
 	})
+
 	if s.OnScreen() && len(list) > 0 {
 		if cl, err := s.ConnectTo([]string{list[0].Endpoint}); err == nil {
 			names := s.Names(cl)
@@ -31,6 +33,7 @@ func runEndpointStatus(c *cli.Context) error {
 			}
 		}
 	}
+
 	if err := s.Print.EndpointStatus(list); err != nil {
 		return err
 	}

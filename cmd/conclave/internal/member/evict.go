@@ -52,6 +52,7 @@ func runMemberEvict(c *cli.Context) error {
 		}
 		request.Keep = append(request.Keep, serial)
 	}
+
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		list, err := cl.MemberList(ctx)
 		if client.IsUnavailable(err) {
@@ -61,6 +62,7 @@ func runMemberEvict(c *cli.Context) error {
 		if err != nil {
 			return client.StripStatus(err)
 		}
+
 		// The member may have been removed already: its host still has the keys of the CAs.
 		m, err := client.FindMember(list.Members, c.Args().First())
 		if errors.Is(err, client.ErrNoMember) {
@@ -71,19 +73,23 @@ func runMemberEvict(c *cli.Context) error {
 		}
 		request.Member = m.GetID()
 		request.Name = m.GetName()
+
 		if cl, err = connectToOthers(s, cl, m.GetID()); err != nil {
 			return err
 		}
 		defer cl.Close() //nolint:errcheck // the process exits next
+
 		plan, err := pb.NewPKIClient(cl.ActiveConnection()).Evict(ctx, request, client.WaitForReady)
 		if err != nil {
 			return explainEviction(err)
 		}
+
 		down := client.Unresponsive(cl, list.Members, m.GetID())
 		fmt.Fprint(c.App.ErrWriter, evictionText(c.App, client.MemberLabel(m), plan, down))
 		if err := confirmEviction(c, m, plan.GetOwn()); err != nil {
 			return err
 		}
+
 		transferLeadership(s, cl, list.Members, m)
 		if removalNeedsItsVote(list.Members, m, down) {
 			return removeAndEvict(s, cl, m, request, plan.GetOwn())
@@ -202,10 +208,12 @@ func transferLeadership(s *session.Session, cl *clientv3.Client, members []*etcd
 		if m.GetID() == from.GetID() || len(m.GetClientURLs()) == 0 || len(from.GetClientURLs()) == 0 {
 			continue
 		}
+
 		status, err := cl.Status(ctx, m.GetClientURLs()[0])
 		if err != nil {
 			continue
 		}
+
 		if status.Leader == from.GetID() {
 			if there, err := s.ConnectTo(from.GetClientURLs()); err == nil {
 				_, _ = there.MoveLeader(ctx, m.GetID())
@@ -229,6 +237,7 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 		request.RevokeOwn = request.GetRevokeOwn() || own != ""
 		return pb.NewPKIClient(cl.ActiveConnection()).Evict(ctx, request, client.WaitForReady)
 	}
+
 	keep := request.GetKeep()
 	if own != "" {
 		keep = append(slices.Clone(keep), own)
@@ -237,12 +246,14 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 	if err != nil {
 		return cert.ExplainError(err)
 	}
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	var removal error
 	if listed := len(m.GetPeerURLs()) > 0; listed {
 		removal = removeEvicted(ctx, cl, m.GetID())
 	}
+
 	if own != "" {
 		last, err := send(request.GetKeep())
 		if err != nil {
@@ -254,6 +265,7 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 		last.AlreadyEvicted = r.GetAlreadyEvicted()
 		r = last
 	}
+
 	if removal != nil {
 		return fmt.Errorf("the host has lost its access, but is still in the member list: %w; remove it with conclave member remove %x", client.StripStatus(removal), m.GetID())
 	}
@@ -311,6 +323,7 @@ func evictionText(app *cli.App, name string, plan *pb.EvictResponse, down []stri
 		fmt.Fprintf(&b, "These members do not respond. Start them first, or reset and readmit them afterwards (conclave reset, %s): %s\n",
 			session.CommandLine(app, "member", "readmit"), strings.Join(down, ", "))
 	}
+
 	if list := plan.GetRevoked(); len(list) > 0 {
 		fmt.Fprintf(&b, "These certificates will be revoked: they were or may have been issued on that host, or were requested with such a certificate. Issue replacements on another host, or keep one with --keep SERIAL:\n%s", cert.FormatList(list))
 	}
@@ -320,12 +333,14 @@ func evictionText(app *cli.App, name string, plan *pb.EvictResponse, down []stri
 	if list := plan.GetRenew(); len(list) > 0 {
 		fmt.Fprintf(&b, "These certificates stay valid. Until their holders replace ca.pem, the evicted host can impersonate a member to them:\n%s", cert.FormatList(list))
 	}
+
 	if own := plan.GetOwn(); own != "" {
 		fmt.Fprintf(&b, "Warning: your own certificate, which this command uses (serial %s), will be revoked.\n", own)
 	}
 	for _, text := range plan.GetWarnings() {
 		fmt.Fprintf(&b, "Warning: %s.\n", text)
 	}
+
 	fmt.Fprintf(&b, "Certificates that are not in %s will be rejected, such as those issued offline just now, or after a backup that was restored.\n",
 		session.CommandLine(app, "cert", "list"))
 	b.WriteString("The cluster cannot replace other secrets that were on the host: keys of user certificates, keys for --auth-token jwt, backup credentials, passwords.\n")

@@ -50,6 +50,7 @@ func TestMemberEvict_asksAnotherMember(t *testing.T) {
 	first := serveStatus(t, 1)
 	second := serveStatus(t, 2)
 	third := serveStatus(t, 3)
+
 	for name, c := range map[string]struct{ endpoints, want []string }{
 		"several": {[]string{first, second, third}, []string{first, second}},
 		"alone":   {[]string{third}, []string{third}}, // which then says what to do
@@ -62,6 +63,7 @@ func TestMemberEvict_asksAnotherMember(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		beside, err := connectToOthers(s, cl, 3)
 		if err != nil {
 			t.Fatal(err)
@@ -69,6 +71,7 @@ func TestMemberEvict_asksAnotherMember(t *testing.T) {
 		if got := beside.Endpoints(); !slices.Equal(got, c.want) {
 			t.Errorf("%s: asks %q, want %q", name, got, c.want)
 		}
+
 		_ = beside.Close()
 		_ = cl.Close()
 	}
@@ -78,6 +81,7 @@ func TestEvict_removesFirstIfTheQuorumNeedsTheMember(t *testing.T) {
 	m := []*etcdpb.Member{{ID: 1, Name: "m1"}, {ID: 2, Name: "m2"}, {ID: 3, Name: "m3"}, {ID: 4, Name: "m4"}}
 	learner := &etcdpb.Member{ID: 5, Name: "m5", IsLearner: true}
 	unstarted := &etcdpb.Member{ID: 6}
+
 	for name, c := range map[string]struct {
 		members []*etcdpb.Member // the first one is evicted
 		down    []string

@@ -99,6 +99,7 @@ func runMemberAdd(c *cli.Context) error {
 		}
 		return exit.With(exit.BadArgs, errors.New(text))
 	}
+
 	name := c.Args().First()
 	list := c.String("peer-urls")
 	if list == "" {
@@ -108,12 +109,14 @@ func runMemberAdd(c *cli.Context) error {
 	if err := token.Check(); err != nil {
 		return exit.With(exit.BadArgs, fmt.Errorf("--join-token: %w", err))
 	}
+
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if token.Path != "" {
 			if err := token.CheckSupported(ctx, cl); err != nil {
 				return err
 			}
 		}
+
 		add := cl.MemberAdd
 		if c.Bool("learner") {
 			add = cl.MemberAddAsLearner
@@ -125,6 +128,7 @@ func runMemberAdd(c *cli.Context) error {
 		if err := s.Print.MemberAdd(resp); err != nil {
 			return err
 		}
+
 		defer s.NoteAutopilot(ctx, cl)
 		create := session.CommandLine(c.App, "join-token", "create", "--member", name, "--peer-urls="+list)
 		if token.Path != "" {
@@ -139,10 +143,12 @@ func runMemberAdd(c *cli.Context) error {
 			}
 			return token.PrintUsage(hints, r)
 		}
+
 		if printing.IsSimple(s.Print) {
 			_, err = fmt.Fprintf(c.App.Writer, "\nETCD_NAME=%q\nETCD_INITIAL_CLUSTER=%q\nETCD_INITIAL_ADVERTISE_PEER_URLS=%q\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n",
 				name, initialCluster(resp.Members, resp.Member.GetID(), name), list)
 		}
+
 		// The hint is left out if the cluster has no CA of its own, or the caller lacks permission.
 		if t, trustErr := conclavepb.NewPKIClient(cl.ActiveConnection()).Trust(ctx, &conclavepb.TrustRequest{}); trustErr == nil && t.GetSecret() == 0 {
 			fmt.Fprintf(c.App.ErrWriter, "This cluster has no cluster secret, so %s needs a join token. Create one with: %s\n", name, create)

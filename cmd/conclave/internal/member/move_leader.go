@@ -30,6 +30,7 @@ func runMoveLeader(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var unreachable error
 	for _, ep := range s.Endpoints {
 		moved, err := moveLeaderFrom(s, ep, c.Args().First())
@@ -41,6 +42,7 @@ func runMoveLeader(c *cli.Context) error {
 			return err
 		}
 	}
+
 	if unreachable != nil {
 		return unreachable
 	}
@@ -56,10 +58,12 @@ func moveLeaderFrom(s *session.Session, endpoint, nameOrID string) (moved bool, 
 		return false, err
 	}
 	defer cl.Close() //nolint:errcheck // no further requests
+
 	status, err := cl.Status(ctx, endpoint)
 	if err != nil || status.Header.GetMemberId() != status.Leader {
 		return false, err
 	}
+
 	target, err := s.MemberID(ctx, cl, nameOrID)
 	if err != nil {
 		return false, err
@@ -68,6 +72,7 @@ func moveLeaderFrom(s *session.Session, endpoint, nameOrID string) (moved bool, 
 	if err != nil {
 		return false, err
 	}
+
 	if s.OnScreen() {
 		names := s.Names(cl)
 		return true, session.PrintResult(s.CLI, "Leadership transferred from "+names.Of(status.Leader)+" to "+names.Of(target)+"\n", nil)

@@ -39,6 +39,7 @@ func runMemberReadmit(c *cli.Context) error {
 		if err != nil {
 			return explainReadmit(ctx, cl, target, err)
 		}
+
 		members := "NAME=URL,... (see conclave member list)"
 		if list, err := cl.MemberList(ctx); err == nil {
 			members = initialCluster(list.Members, r.GetAdded(), name)
@@ -52,6 +53,7 @@ func runMemberReadmit(c *cli.Context) error {
 			Value: printing.Regular(r),
 		})
 	})
+
 	if _, unreachable := errors.AsType[*client.UnreachableError](err); unreachable {
 		return fmt.Errorf("%w; %s", err, readmitNeedsQuorum)
 	}
@@ -69,6 +71,7 @@ func resolveReadmit(ctx context.Context, cl *clientv3.Client, arg string) (targe
 	if err != nil {
 		return arg, arg // the request fails too
 	}
+
 	uses := map[string]int{}
 	for _, m := range list.Members {
 		uses[m.GetName()]++
@@ -76,6 +79,7 @@ func resolveReadmit(ctx context.Context, cl *clientv3.Client, arg string) (targe
 			name = m.GetName()
 		}
 	}
+
 	switch {
 	case uses[arg] > 0 || (name == "" && len(arg) < minIDDigits):
 		return arg, arg
@@ -112,10 +116,12 @@ func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err e
 	default:
 		return client.StripStatus(err)
 	}
+
 	list, listErr := cl.MemberList(ctx, clientv3.WithSerializable())
 	if listErr != nil {
 		return client.StripStatus(err)
 	}
+
 	var all, same []string
 	for _, m := range list.Members {
 		all = append(all, m.GetName())
@@ -124,6 +130,7 @@ func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err e
 		}
 	}
 	slices.Sort(all)
+
 	switch {
 	case code == codes.NotFound:
 		return fmt.Errorf("%w: %q; the members are %s. To add a host that is not listed, as after a recovery or a restore, use conclave member add", client.StripStatus(err), name, strings.Join(all, ", "))

@@ -52,6 +52,7 @@ func runRecover(c *cli.Context) error {
 	if c.String("data-dir") == "" {
 		return exit.Failf(exit.BadArgs, "--data-dir is required: specify the data directory of the surviving member")
 	}
+
 	out := session.Notes(c)
 	p := term.NewProgress(c.App.ErrWriter, "copying")
 	end := sync.OnceFunc(p.Done)
@@ -64,12 +65,14 @@ func runRecover(c *cli.Context) error {
 		return session.Stdin(c).Confirm(fmt.Sprintf("Continue only if the other members are permanently lost. Create a new cluster with %s as its only member? Type yes: ", r.Name),
 			"standard input is not a terminal; pass --yes if the other members are permanently lost")
 	}}
+
 	daemon.KeepFilesPrivate()
 	r, err := daemon.Recover(c.Context, recoverConfig(c), options, zerolog.Nop())
 	end()
 	if err != nil {
 		return err
 	}
+
 	if r.Finished {
 		fmt.Fprintln(out, "Completed an interrupted recovery.")
 	}
@@ -92,11 +95,13 @@ func recoverConfig(c *cli.Context) daemon.Config {
 	cfg.DataDir = c.String("data-dir")
 	cfg.WalDir = c.String("wal-dir")
 	cfg.ClusterSecretFile = c.String("cluster-secret-file")
+
 	cfg.PeerTLS.CertFile = c.String("peer-cert-file")
 	cfg.PeerTLS.KeyFile = c.String("peer-key-file")
 	cfg.KeyPassphraseFile = string(session.Passphrases(c))
 	cfg.PeerTLS.AutoTLS = c.Bool("peer-auto-tls")
 	cfg.PeerTLS.TrustedCAFile = c.String("peer-trusted-ca-file")
+
 	cfg.DiscoverySRV = c.String("discovery-srv")
 	cfg.DiscoverySRVServer = c.String("discovery-srv-server")
 	cfg.DiscoveryDNS = c.String("discovery-dns")
@@ -104,6 +109,7 @@ func recoverConfig(c *cli.Context) daemon.Config {
 	if cfg.DiscoveryDNS != "" || cfg.DiscoveryExec != "" { // only a founder needs --cluster-size
 		cfg.InitialClusterState = "existing"
 	}
+
 	there := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	if cfg.ClusterSecretFile == "" && there(filepath.Join(cfg.DataDir, "pki")) && there(daemon.DefaultClusterSecretFile) {
 		cfg.ClusterSecretFile = daemon.DefaultClusterSecretFile
@@ -129,6 +135,7 @@ func printRecoveryPlan(w io.Writer, r daemon.Recovery) {
 		fmt.Fprintf(w, "No acknowledged write up to revision %d is missing. Writes %s may be missing; those that this member has, up to revision %d, are kept.\n", r.Agreed, from, r.Last)
 		fmt.Fprintln(w, "Revocations, evictions, deleted users, removed login rules and secret rotations from that period may be missing too: repeat them after the recovery.")
 	}
+
 	fmt.Fprintf(w, "The new cluster starts at revision %d. All earlier revisions are compacted, which forces clients to resynchronize.\n", r.Revision)
 	if r.Warning != "" {
 		fmt.Fprintln(w, r.Warning, "Another survivor may have these values; if there is one, consider recovering from it instead.")

@@ -45,20 +45,24 @@ func runReset(c *cli.Context) error {
 	case o.ForgetSuccessor && !o.KeepData:
 		return exit.Failf(exit.BadArgs, "--forget-successor requires --keep-data; to set the data aside, pass neither")
 	}
+
 	server, err := resetSettings(c)
 	if err != nil {
 		return err
 	}
 	server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
+
 	o.Confirm = func(p reset.Plan) error {
 		printResetPlan(c, p)
 		return session.Confirm(c, "reset this member")
 	}
+
 	daemon.KeepFilesPrivate()
 	p, err := reset.Run(c.Context, server.Config, o)
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case p.Empty():
 		printResetPlan(c, p)
@@ -80,6 +84,7 @@ func resetSettings(c *cli.Context) (*settings.Settings, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if c.IsSet("data-dir") && c.String("data-dir") == "" {
 		return nil, exit.Failf(exit.BadArgs, "--data-dir is empty: specify the member's data directory")
 	}
@@ -90,6 +95,7 @@ func resetSettings(c *cli.Context) (*settings.Settings, error) {
 				"specify the directory in one place", dir.flag, c.String(dir.flag))
 		}
 	}
+
 	// A client's shell may have these as variables.
 	if len(flags) > 0 || server.GivenBesides("max-request-bytes", "discovery-srv", "discovery-srv-name", "discovery-srv-server", "discovery-dns") {
 		return server, nil
@@ -114,6 +120,7 @@ func printResetPlan(c *cli.Context, p reset.Plan) {
 	default:
 		say("A reset of member %s (%x) of cluster %x will:", p.Member.Name, p.Member.MemberID, p.Member.ClusterID)
 	}
+
 	if p.Aside.Data != "" {
 		say("  move the data to %s", p.Aside.Data)
 	}
@@ -123,6 +130,7 @@ func printResetPlan(c *cli.Context, p reset.Plan) {
 	for _, path := range p.Forget {
 		say("  delete %s", path)
 	}
+
 	for _, path := range p.Records {
 		say("The host still remembers its cluster in %s, unless you pass --forget-cluster.", path)
 	}

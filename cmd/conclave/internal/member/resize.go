@@ -48,6 +48,7 @@ func runMemberResize(c *cli.Context) error {
 			return err
 		}
 	}
+
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
 		ctx, cancel := s.Timeout()
 		defer cancel()
@@ -55,6 +56,7 @@ func runMemberResize(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+
 		if tolerated := (size - 1) / 2; tolerated == 0 {
 			session.Warn(c, "a cluster with fewer than 3 voters tolerates no failure.")
 		} else if size%2 == 0 {
@@ -65,6 +67,7 @@ func runMemberResize(c *cli.Context) error {
 				return err
 			}
 		}
+
 		return s.Print.Report(printing.Report{
 			Text:  printing.Plain(fmt.Sprintf("Set the target size to %d (was %d).\n", r.GetSize(), r.GetPrevious())),
 			Table: [][]string{{"Size", "Previous"}, {fmt.Sprint(r.GetSize()), fmt.Sprint(r.GetPrevious())}},
@@ -102,6 +105,7 @@ func awaitSize(s *session.Session, cl *clientv3.Client, size int, timeout time.D
 		case !isTransient(err):
 			return err
 		}
+
 		if time.Now().After(deadline) {
 			return fmt.Errorf("the target size is %d, but after --wait %s: %w; conclave status shows what autopilot is waiting for", size, timeout, err)
 		}

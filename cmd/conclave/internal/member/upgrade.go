@@ -50,6 +50,7 @@ func upgradeAction(name string, call func(context.Context, conclavepb.UpgradeCli
 		if err != nil {
 			return client.StripStatus(err)
 		}
+
 		summary := upgradeSummary(s.CLI.App, r, name == "finish")
 		err = s.Print.Report(printing.Report{
 			Text:   printing.Plain(upgradeText(r, summary)),
@@ -57,6 +58,7 @@ func upgradeAction(name string, call func(context.Context, conclavepb.UpgradeCli
 			Screen: func(w io.Writer) error { return showUpgrade(w, r, summary) },
 			Value:  printing.Regular(r),
 		})
+
 		if older := olderMembers(r); err == nil && name == "finish" && len(older) > 0 {
 			return fmt.Errorf("the upgrade is not finished: upgrade %s first", strings.Join(older, ", "))
 		}

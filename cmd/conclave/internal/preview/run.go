@@ -50,6 +50,7 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 		}
 		return PrintDryRun(s.CLI, Text(s, findings)+Text(s, c.Extra))
 	}
+
 	var findings []*pb.AccessFinding
 	var unknown error
 	if !cmdline.Strict(s.CLI.App) {
@@ -58,11 +59,13 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 		defer cancel()
 		findings, unknown = source{s: s, cl: cl, quick: true}.findings(ctx, c.Requests)
 	}
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	if err := do(ctx); err != nil {
 		return err
 	}
+
 	WarnUnknown(s.CLI, unknown)
 	for _, f := range findings {
 		f.Surprise = f.GetSurprise() || slices.Contains(c.Surprising, f.GetKind())
@@ -102,6 +105,7 @@ func Warn(s *session.Session, findings []*pb.AccessFinding) {
 		}
 		fmt.Fprint(s.CLI.App.ErrWriter, "Warning: ", text(s, f))
 	}
+
 	if similar > maxSimilar {
 		session.Warn(s.CLI, fmt.Sprintf("omitted %d more warnings about lost or remaining access", similar-maxSimilar))
 	}

@@ -58,14 +58,17 @@ func (from source) findings(ctx context.Context, requests []proto.Message) ([]*p
 	if from.quick && !slices.ContainsFunc(requests, canSurprise) {
 		return nil, nil
 	}
+
 	resp, err := call(ctx, from, from.access().Preview, r)
 	if !errors.Is(err, errors.ErrUnsupported) {
 		return resp.GetFindings(), err
 	}
+
 	now, err := from.state(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	findings, err := effect.Preview(now, from.caller(ctx, r.GetLoginUser()), r.GetChanges())
 	switch { // as the server would report them
 	case errors.Is(err, auth.ErrUserNotFound):

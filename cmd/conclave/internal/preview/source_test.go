@@ -105,6 +105,7 @@ func TestRun_proceedsWithOrWithoutTheEffect(t *testing.T) {
 			var stderr strings.Builder
 			var left time.Duration
 			s, cl := connect(t, users, &stderr)
+
 			err := replaceRead.Run(s, cl, func(ctx context.Context) error {
 				deadline, _ := ctx.Deadline()
 				left = time.Until(deadline)

@@ -24,6 +24,7 @@ func (from source) listOneByOne(ctx context.Context, api etcdserverpb.AuthClient
 	} else if err != nil {
 		return nil, err
 	}
+
 	users, usersErr := call(ctx, from, api.UserList, &etcdserverpb.AuthUserListRequest{})
 	roles, rolesErr := call(ctx, from, api.RoleList, &etcdserverpb.AuthRoleListRequest{})
 	if err := cmp.Or(usersErr, rolesErr); err != nil {
@@ -32,6 +33,7 @@ func (from source) listOneByOne(ctx context.Context, api etcdserverpb.AuthClient
 	if n := len(users.GetUsers()) + len(roles.GetRoles()); from.quick && n > maxQuickRequests {
 		return nil, fmt.Errorf("this server needs a request for each of its %d users and roles, which only --dry-run makes", n)
 	}
+
 	list := &pb.AccessListResponse{Enabled: status.GetEnabled()}
 	for _, name := range users.GetUsers() {
 		user, err := call(ctx, from, api.UserGet, &etcdserverpb.AuthUserGetRequest{Name: name})
@@ -41,6 +43,7 @@ func (from source) listOneByOne(ctx context.Context, api etcdserverpb.AuthClient
 			return nil, err
 		}
 	}
+
 	for _, name := range roles.GetRoles() {
 		role, err := call(ctx, from, api.RoleGet, &etcdserverpb.AuthRoleGetRequest{Role: name})
 		if err == nil {

@@ -43,6 +43,7 @@ func (s *Session) ConnectionFlags(anyShell bool) (words []string) {
 	if flags.User != "" {
 		flags.User = s.Identity.User
 	}
+
 	needed := func(flag string) bool { return anyShell || cmdline.Source(s.CLI, flag) == "" }
 	for _, f := range flags.Settings() {
 		if abs, err := filepath.Abs(f.Value); f.IsFile && anyShell && err == nil {
@@ -52,6 +53,7 @@ func (s *Session) ConnectionFlags(anyShell bool) (words []string) {
 			words = append(words, "--"+f.Flag, bootstrap.HideUsers(f.Value))
 		}
 	}
+
 	for _, flag := range []string{"insecure-discovery", "insecure-transport", "insecure-skip-tls-verify"} {
 		if g.IsSet(flag) && needed(flag) {
 			words = append(words, fmt.Sprintf("--%s=%t", flag, g.Bool(flag)))

@@ -25,11 +25,13 @@ func inSession(t *testing.T, current, env, flags string, do func(*Session)) stri
 		key, value, _ := strings.Cut(kv, "=")
 		t.Setenv("CONCLAVE_"+key, value)
 	}
+
 	store := contexts.Default()
 	if err := errors.Join(store.Save(contexts.Context{Name: "prod", Endpoints: []string{"p:1"}, User: "alice"}),
 		store.Save(contexts.Context{Name: "staging", Endpoints: []string{"s:1"}}), store.Use(current)); err != nil {
 		t.Fatal(err)
 	}
+
 	var stderr strings.Builder
 	app := cmdline.NewApp(cmdline.Streams{In: strings.NewReader("secret\n"), Err: &stderr}, []*cli.Command{
 		{Name: "context", Subcommands: []*cli.Command{{Name: "list"}}},
@@ -42,6 +44,7 @@ func inSession(t *testing.T, current, env, flags string, do func(*Session)) stri
 			return err
 		}},
 	})
+
 	if err := app.Run(strings.Fields("conclave " + flags + " status")); err != nil {
 		t.Fatal(err)
 	}

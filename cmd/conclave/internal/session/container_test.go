@@ -28,6 +28,7 @@ func TestMemberSettings_dataDirectory(t *testing.T) {
 		if server := memberSettings(app, strings.Split(c.command, " "), strings.Fields(c.environ)); server != nil {
 			got = server.Config.DataDir
 		}
+
 		if got != c.want {
 			t.Errorf("%s %s: the data directory is %q, want %q", c.environ, c.command, got, c.want)
 		}

@@ -52,6 +52,7 @@ func SelectedContext(c *cli.Context) (contexts.Context, error) {
 	if c.App.Name != cmdline.Conclave {
 		return contexts.Context{}, nil
 	}
+
 	store := contexts.Default()
 	name := cmdline.Global(c, globals.Context)
 	var err error
@@ -65,6 +66,7 @@ func SelectedContext(c *cli.Context) (contexts.Context, error) {
 			return contexts.Context{}, exit.With(exit.BadArgs, err)
 		}
 	}
+
 	selected, err := store.Get(name)
 	return selected, exit.With(exit.BadArgs, err)
 }
@@ -101,6 +103,7 @@ func EffectiveSettings(c *cli.Context) (contexts.Context, error) {
 	if variable := locationVariable(c); variable != "" && from.Name != "" && !from.Overlaps(s) {
 		return s, redirected(variable, from, s)
 	}
+
 	if s.Endpoints == nil && !s.UsesDNS() {
 		s.Endpoints = from.Endpoints
 		s.DiscoverySRV = from.DiscoverySRV
@@ -111,6 +114,7 @@ func EffectiveSettings(c *cli.Context) (contexts.Context, error) {
 	if s.Endpoints == nil && !s.UsesDNS() {
 		s.Endpoints = endpointsFlag(c)
 	}
+
 	if s.Cert == "" && s.Key == "" { // they belong together
 		s.Cert = from.Cert
 		s.Key = from.Key

@@ -19,10 +19,12 @@ func TestNew_contextPrecedence(t *testing.T) {
 		t.Setenv("ETCDCTL_"+name, "")
 	}
 	t.Setenv("CONCLAVE_PASSWORD", "pw")
+
 	store := contexts.Default()
 	if err := errors.Join(store.Save(contexts.Context{Name: "a", Endpoints: []string{"a:1"}, Cert: "/c", Key: "/k", User: "alice"}), store.Use("a")); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct{ line, want string }{
 		{"conclave get", "a:1 /c /k alice"},
 		{"conclave --user bob --cert /other get", "a:1 /other  bob"},
@@ -51,6 +53,7 @@ func TestNew_contextPrecedence(t *testing.T) {
 				return nil
 			},
 		}})
+
 		words := strings.Fields(c.line)
 		app.Name = words[0]
 		if err := app.Run(words); err != nil || got != c.want {

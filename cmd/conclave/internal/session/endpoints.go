@@ -33,6 +33,7 @@ func (s *Session) findEndpoints() error {
 	if domain != "" && s.Settings.DiscoveryDNS != "" {
 		return exit.Failf(exit.BadArgs, "--discovery-srv and --discovery-dns are both set, by flags or variables: use only one")
 	}
+
 	if !s.Settings.UsesDNS() {
 		if server != "" {
 			return exit.Failf(exit.BadArgs, "--discovery-srv-server %q requires --discovery-srv or --discovery-dns: specify the name to look up", server)
@@ -44,6 +45,7 @@ func (s *Session) findEndpoints() error {
 		s.useLocalAdmin()
 		return nil
 	}
+
 	resolver, err := dnssrv.NewResolver(dnssrv.ResolverOptions{Server: server})
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
@@ -53,6 +55,7 @@ func (s *Session) findEndpoints() error {
 	if domain == "" {
 		return s.findAddresses(ctx, resolver)
 	}
+
 	found, err := dnssrv.ClientEndpoints(ctx, resolver, domain, s.Settings.DiscoverySRVName)
 	if err != nil {
 		return err
@@ -64,12 +67,14 @@ func (s *Session) findEndpoints() error {
 		// eavesdropping.
 		return nil
 	}
+
 	// Certificate flags imply TLS. With etcdctl's default, a DNS response could downgrade the
 	// connection to plaintext.
 	if s.CLI.Bool("insecure-discovery") && (!s.hasCertificates() || s.CLI.IsSet("insecure-discovery")) {
 		s.Endpoints = found.Plain
 		return nil
 	}
+
 	for _, ep := range found.Plain {
 		fmt.Fprintf(s.CLI.App.ErrWriter, "ignoring discovered insecure endpoint %q\n", ep)
 	}
@@ -87,11 +92,13 @@ func (s *Session) findAddresses(ctx context.Context, resolver *dnssrv.Resolver) 
 	if err := peerlist.CheckName(name, clientPort); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+
 	host, port := peerlist.Split(name)
 	list, err := peerlist.DNS(resolver.LookupPublished, net.JoinHostPort(host, cmp.Or(port, clientPort)))(ctx)
 	if err != nil {
 		return fmt.Errorf("--discovery-dns %s: %w", name, err)
 	}
+
 	scheme := "http://"
 	wantsTLS := s.hasCertificates() || !s.TLS.InsecureTransport || s.TLS.InsecureSkipVerify
 	if wantsTLS || !s.CLI.Bool("insecure-discovery") {
@@ -115,9 +122,11 @@ func PreferDNS(c *cli.Context, saved contexts.Context, known config.Discovery) c
 	if err != nil {
 		return saved
 	}
+
 	s := &Session{CLI: c, Options: client.Options{
 		Endpoints: saved.Endpoints, TLS: clientv3.SecureConfig{Cacert: saved.CACert, Cert: saved.Cert, Key: saved.Key}, CommandTimeout: dnsNameTimeout,
 	}}
+
 	var name, domain string
 	if known.Flag == "discovery-srv" || known.Flag == "discovery-dns" {
 		name, _ = peerlist.Split(known.Value)
@@ -131,10 +140,12 @@ func PreferDNS(c *cli.Context, saved contexts.Context, known config.Discovery) c
 	if net.ParseIP(first.Hostname()) == nil { // a cluster with its own token reports that as its name
 		_, domain, _ = strings.Cut(first.Hostname(), ".")
 	}
+
 	candidates := []contexts.Context{{DiscoverySRV: name, DiscoverySRVName: known.SRVName}, {DiscoverySRV: domain}}
 	if name != "" {
 		candidates = append(candidates, contexts.Context{DiscoveryDNS: net.JoinHostPort(name, cmp.Or(first.Port(), clientPort))})
 	}
+
 	for _, at := range candidates {
 		at.DiscoverySRVServer = cmp.Or(c.String("discovery-srv-server"), known.Server)
 		s.Settings = at
@@ -142,6 +153,7 @@ func PreferDNS(c *cli.Context, saved contexts.Context, known config.Discovery) c
 		if !at.UsesDNS() || s.findEndpoints() != nil {
 			continue
 		}
+
 		// After an adoption, the records may still be those of the old clients.
 		downgrades := first.Scheme == "https" &&
 			slices.ContainsFunc(s.Endpoints, func(u string) bool { return strings.HasPrefix(u, "http://") })

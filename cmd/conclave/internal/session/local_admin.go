@@ -80,16 +80,19 @@ func (s *Session) openLocalAdmin(address string) (*host.Admin, error) {
 		return nil, fmt.Errorf("no member with the built-in CA is serving from %s; see conclave status. "+
 			"While it is stopped, cert issue works with --data-dir and --cluster-secret-file", cfg.DataDir)
 	}
+
 	credential, err := host.NewAdmin(cfg)
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	if !credential.NeededAt(ctx, address) {
 		credential.Close()
 		return nil, fmt.Errorf("the member in %s does not respond at https://%s; use a context", cfg.DataDir, address)
 	}
+
 	fmt.Fprintf(s.Stderr, "Acting as root through the member on this host (%s).\n", term.Escape(cfg.DataDir))
 	return credential, nil
 }

@@ -70,6 +70,7 @@ func expiryAdvice(c *cli.Context, e *login.ExpiryError) string {
 	case !e.Expired():
 		return "\nRenew it before then:\n  conclave --context " + saved.Name + " cert renew"
 	}
+
 	if len(saved.Endpoints) > 0 {
 		save += " --endpoints " + term.ShellQuote(strings.Join(saved.Endpoints, ","))
 	}
@@ -92,6 +93,7 @@ func signerFlags(c *cli.Context, e *login.ExpiryError) []string {
 	if err := pki.CheckRenewable(member.DataDir, e.Cert); err != nil && !errors.Is(err, certificate.ErrRevoked) {
 		return placeholders
 	}
+
 	// Either key may be outdated, as the secret is after a rotation. cert issue tries both.
 	var keys []string
 	if _, err := vault.LoadSecret(member.ClusterSecretFile); err == nil {

@@ -46,6 +46,7 @@ func FromFlags(c *cli.Context) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Session{CLI: c, Settings: effective, Options: client.Options{
 		Passphrases:      certificate.Passphrases(effective.KeyPassphraseFile),
 		DialTimeout:      c.Duration("dial-timeout"),
@@ -63,11 +64,13 @@ func FromFlags(c *cli.Context) (*Session, error) {
 	if s.Auth, err = authFlags(c, effective.User); err != nil {
 		return nil, err
 	}
+
 	s.identify()
 	s.recordDenials()
 	s.recordCancelReasons()
 	remember(c, sessionKey, s)
 	s.PasswordHadBOM = Stdin(c).HadBOM
+
 	if s.Print, err = newPrinter(c); err != nil {
 		return nil, err
 	}
@@ -143,12 +146,14 @@ func (s *Session) ClientURLs() ([]string, error) {
 		return nil, err
 	}
 	defer cl.Close() //nolint:errcheck // read-only
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	members, err := cl.MemberList(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("failed to fetch endpoints from etcd cluster member list: %w", err)
 	}
+
 	var out []string
 	for _, m := range members.Members {
 		if len(m.ClientURLs) == 0 {

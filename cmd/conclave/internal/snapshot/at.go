@@ -28,6 +28,7 @@ func snapshotAt(c *cli.Context, arg string, at time.Time) (plain string, done fu
 	} else if s.tree == nil {
 		return s.open(c, nil)
 	}
+
 	choice, err := s.choose()
 	if err != nil {
 		if at.IsZero() || !continuous(s.snapshots()) {
@@ -35,6 +36,7 @@ func snapshotAt(c *cli.Context, arg string, at time.Time) (plain string, done fu
 		}
 		return "", nil, err
 	}
+
 	target := segment.Target{Time: at}
 	b := s.tree.Locate(choice.Head, target)
 	if b != choice.Head {
@@ -43,6 +45,7 @@ func snapshotAt(c *cli.Context, arg string, at time.Time) (plain string, done fu
 	if at.IsZero() || !continuous(b.Snapshots) {
 		return s.open(c, b)
 	}
+
 	if plain, done, err = s.replay(c, b, target); err != nil {
 		err = fmt.Errorf("incarnation %s in %s: %w\nTo read a single backup, append its name to the location (see conclave snapshot list)", b.ID, s.path, err)
 	}
@@ -56,10 +59,12 @@ func (s source) replay(c *cli.Context, b *branch.Branch, target segment.Target) 
 	if err != nil {
 		return "", nil, err
 	}
+
 	dir, done, err := term.TempDir()
 	if err != nil {
 		return "", nil, err
 	}
+
 	plain = filepath.Join(dir, "db")
 	cursor, err := restore.Open(c.Context, segment.Reader{Store: s.tree.Objects(), KeyFile: c.String("decrypt-key-file")}, w, target, plain)
 	if err == nil {

@@ -51,11 +51,13 @@ func runSnapshotDiff(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	before, done, err := scanFile(s, c.Args().First())
 	if err != nil {
 		return err
 	}
 	defer done()
+
 	if c.NArg() == 2 {
 		after, done, err := scanFile(s, c.Args().Get(1))
 		if err != nil {
@@ -64,6 +66,7 @@ func runSnapshotDiff(c *cli.Context) error {
 		defer done()
 		return printDiff(s, before, after)
 	}
+
 	s, err = session.New(c)
 	if err != nil {
 		return err
@@ -99,6 +102,7 @@ func scanCluster(s *session.Session, cl *clientv3.Client) revert.Scan {
 	var page []*mvccpb.KeyValue
 	rev := int64(0)
 	more := true
+
 	return func() (*mvccpb.KeyValue, error) {
 		if len(page) == 0 && more {
 			ctx, cancel := s.Timeout()
@@ -114,6 +118,7 @@ func scanCluster(s *session.Session, cl *clientv3.Client) revert.Scan {
 				unread.Key = string(page[len(page)-1].Key) + "\x00"
 			}
 		}
+
 		if len(page) == 0 {
 			return nil, nil
 		}
@@ -151,6 +156,7 @@ func printDiff(s *session.Session, before, after revert.Scan) error {
 	if prefix := s.CLI.String("prefix"); prefix != "" && bothEmpty {
 		return fmt.Errorf("nothing was compared: neither side has a key with the prefix %q", prefix)
 	}
+
 	for {
 		if err := errors.Join(errA, errB, s.CLI.Context.Err()); err != nil {
 			return err
@@ -158,6 +164,7 @@ func printDiff(s *session.Session, before, after revert.Scan) error {
 		if a == nil && b == nil {
 			return result
 		}
+
 		d, differs := compareKeys(a, b)
 		if differs {
 			result = errDiffers
@@ -165,6 +172,7 @@ func printDiff(s *session.Session, before, after revert.Scan) error {
 				return err
 			}
 		}
+
 		if d.Before != nil {
 			a, errA = before()
 		}
@@ -183,6 +191,7 @@ func printDifference(s *session.Session, d difference) error {
 			}
 		}
 	}
+
 	return s.Print.Report(printing.Report{
 		Text: func(w io.Writer) error {
 			marks := map[string]string{"added": "+", "removed": "-", "changed": "~"}

@@ -24,6 +24,7 @@ var errCorrupt = errors.New("the backup is corrupt")
 func (s source) fetch(c *cli.Context, b *branch.Branch) (plain string, done func(), err error) {
 	ctx, stop := session.Interruptible(c)
 	defer stop()
+
 	candidates := []backup.Stored{{Name: s.name}}
 	if b != nil {
 		candidates = b.Snapshots
@@ -33,6 +34,7 @@ func (s source) fetch(c *cli.Context, b *branch.Branch) (plain string, done func
 		if next.Incomplete {
 			session.Warn(c, "it lacks values that the cluster had lost. An earlier backup may have them; see conclave snapshot list.")
 		}
+
 		plain, done, err = readBackup(ctx, c, s.store, next.Name)
 		laterChanges := b != nil && len(b.Segments) > 0 && b.End.Revision > next.Revision
 		if err == nil && laterChanges {
@@ -40,11 +42,13 @@ func (s source) fetch(c *cli.Context, b *branch.Branch) (plain string, done func
 			fmt.Fprintf(c.App.ErrWriter, "Warning: this snapshot lacks the later changes in %s, up to %s. To read the newest restorable state, use conclave snapshot get with --at %s\n",
 				s.path, b.End, segment.Target{Time: windows[len(windows)-1].Last.Time})
 		}
+
 		if !errors.Is(err, errCorrupt) || i == 0 {
 			break
 		}
 		fmt.Fprintf(c.App.ErrWriter, "%v; trying the previous backup\n", err)
 	}
+
 	if err != nil {
 		return "", nil, fmt.Errorf("%s: %w", s.path, err)
 	}
@@ -81,11 +85,13 @@ func readOnce(ctx context.Context, c *cli.Context, store backup.Store, name back
 		return "", nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	defer stored.Close()
+
 	*from = trackedReader{Reader: stored}
 	content, _, err := decrypted(c, name.String(), from)
 	if err != nil {
 		return "", nil, err
 	}
+
 	plain, done, err = temporarySnapshot(name.String(), content)
 	switch {
 	case err != nil && (from.err != nil || errors.Is(err, syscall.ENOSPC)):
@@ -93,6 +99,7 @@ func readOnce(ctx context.Context, c *cli.Context, store backup.Store, name back
 	case err != nil:
 		return "", nil, fmt.Errorf("%w: %w", errCorrupt, err)
 	}
+
 	if _, err := offline.InspectSnapshot(plain); err != nil {
 		done()
 		return "", nil, fmt.Errorf("%w: %s: %w", errCorrupt, name, err)

@@ -40,6 +40,7 @@ func runSnapshotGet(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := session.NewLocal(c)
 	if err != nil {
 		return err
@@ -49,6 +50,7 @@ func runSnapshotGet(c *cli.Context) error {
 		return err
 	}
 	defer done()
+
 	if req, err = req.Resolve(c.Context, s, fileTimeline(file)); err != nil {
 		return fmt.Errorf("%s: %w", c.Args().First(), err)
 	}
@@ -70,6 +72,7 @@ func openKeys(c *cli.Context, path string, at time.Time, needsLog bool) (file *o
 	if err != nil {
 		return nil, nil, err
 	}
+
 	behind, err := datadir.LogAhead(plain)
 	if behind != nil {
 		var newer *offline.SnapshotFile
@@ -79,6 +82,7 @@ func openKeys(c *cli.Context, path string, at time.Time, needsLog bool) (file *o
 			return newer, done, nil
 		}
 	}
+
 	if err != nil {
 		err = fmt.Errorf("cannot add the newest writes from the member's log to %s: %w", path, err)
 		if needsLog {

@@ -33,6 +33,7 @@ func runSnapshotHashKV(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := session.NewLocal(c)
 	if err != nil {
 		return err
@@ -42,6 +43,7 @@ func runSnapshotHashKV(c *cli.Context) error {
 		return err
 	}
 	defer done()
+
 	rev := c.Int64("rev")
 	if !at.IsZero() {
 		file, err := offline.OpenSnapshotFile(path)
@@ -53,6 +55,7 @@ func runSnapshotHashKV(c *cli.Context) error {
 			return err
 		}
 	}
+
 	h, err := offline.HashSnapshot(path, rev)
 	if err != nil {
 		return err

@@ -58,6 +58,7 @@ func describeTree(out io.Writer, tree *branch.Tree) {
 			}
 		}
 	}
+
 	if choice, err := tree.Choose(branch.Request{Manual: true}); err != nil {
 		fmt.Fprintf(out, "Warning: a restore would stop with this error: %v\n", err)
 	} else {
@@ -70,6 +71,7 @@ func runSnapshotList(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	from := source{path: c.Args().First()}
 	if from.store, _, err = session.StoreAccess(c).Find(from.path); err != nil {
 		return err
@@ -77,9 +79,11 @@ func runSnapshotList(c *cli.Context) error {
 	if err := from.list(c); err != nil {
 		return err
 	}
+
 	list := from.snapshots()
 	segment.Catalog{Snapshots: list}.Sort()
 	slices.SortStableFunc(list, func(a, b backup.Stored) int { return cmp.Compare(a.Cluster, b.Cluster) })
+
 	var windows []segment.Window
 	newest := map[backup.Name]bool{}
 	for _, b := range from.tree.Branches {
@@ -88,6 +92,7 @@ func runSnapshotList(c *cli.Context) error {
 			newest[b.Snapshots[n-1].Name] = true
 		}
 	}
+
 	out := make([]printing.Backup, 0, len(list))
 	for _, b := range list {
 		out = append(out, printing.Backup{
@@ -99,9 +104,11 @@ func runSnapshotList(c *cli.Context) error {
 			out[len(out)-1].Keys = new(segment.KeyList(b.Keys))
 		}
 	}
+
 	if err := s.Print.Backups(out); err != nil {
 		return err
 	}
+
 	if files := from.describeFiles(); files != "" {
 		session.PrintMessage(c.App.ErrWriter, "Note: ", files)
 	} else if len(list) == 0 {

@@ -76,6 +76,7 @@ func temporarySnapshot(path string, from io.Reader) (plain string, done func(), 
 	if err != nil {
 		return "", nil, err
 	}
+
 	plain = filepath.Join(dir, strings.TrimSuffix(filepath.Base(path), ".age"))
 	to, err := os.OpenFile(plain, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err == nil {
@@ -85,6 +86,7 @@ func temporarySnapshot(path string, from io.Reader) (plain string, done func(), 
 	if err == nil {
 		return plain, done, nil
 	}
+
 	done()
 	if errors.Is(err, syscall.ENOSPC) {
 		err = fmt.Errorf("%w; set TMPDIR to a directory with enough free space", err)

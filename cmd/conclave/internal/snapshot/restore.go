@@ -69,10 +69,12 @@ func runSnapshotRestore(c *cli.Context) error {
 	if err := branch.CheckSelector(c.String("restore-incarnation")); err != nil {
 		return err
 	}
+
 	dataDir, err := restoreTarget(c)
 	if err != nil {
 		return err
 	}
+
 	name := c.String("name")
 	cfg := daemon.RestoreConfig{
 		DataDir:        dataDir,
@@ -87,11 +89,13 @@ func runSnapshotRestore(c *cli.Context) error {
 		Log:            zerolog.Nop(),
 		Warn:           func(text string) { session.Warn(c, text) },
 	}
+
 	release, err := revocationSources(c, &cfg)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	from, err := findSource(c, c.Args().First())
 	if err != nil {
 		return err
@@ -99,6 +103,7 @@ func runSnapshotRestore(c *cli.Context) error {
 	if cfg.Backup, err = planRestore(c, from); err != nil {
 		return err
 	}
+
 	if c.Bool("dry-run") {
 		return previewRestore(c, cfg.Backup)
 	}
@@ -135,6 +140,7 @@ func restoreAndReport(c *cli.Context, cfg daemon.RestoreConfig) error {
 	if err != nil {
 		return err
 	}
+
 	if r.Backup != nil {
 		printBuilt(c, *r.Backup)
 	}
@@ -148,6 +154,7 @@ func restoreAndReport(c *cli.Context, cfg daemon.RestoreConfig) error {
 				"If this restore was a trial, move %[2]s away", hidden, cfg.DataDir))
 		}
 	}
+
 	printInvalidated(session.Notes(c), r.Ended())
 	printKeptCAs(c, cfg, r.CAs)
 	return session.PrintTextOrJSON(c, "", session.Fields{

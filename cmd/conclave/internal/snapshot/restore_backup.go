@@ -29,10 +29,12 @@ func planRestore(c *cli.Context, s source) (*restore.Plan, error) {
 	} else if s.tree == nil {
 		return nil, nil
 	}
+
 	snapshots := s.snapshots()
 	if asked < 0 && !continuous(snapshots) && !slices.ContainsFunc(snapshots, func(b backup.Stored) bool { return b.Incomplete }) {
 		return nil, nil
 	}
+
 	r := restore.Request{
 		Request: branch.Request{Selector: c.String("restore-incarnation"), To: c.String("restore-to"), Copy: c.Bool("restore-copy"), Manual: true},
 		KeyFile: c.String("decrypt-key-file"), Margin: c.Uint64("bump-revision"),
@@ -45,6 +47,7 @@ func planRestore(c *cli.Context, s source) (*restore.Plan, error) {
 	if continuous(snapshots) || selected {
 		r.Margin = cmp.Or(r.Margin, restore.Margin)
 	}
+
 	plan, err := restore.ChooseIn(s.tree, r)
 	return &plan, err
 }

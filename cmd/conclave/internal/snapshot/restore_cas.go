@@ -27,6 +27,7 @@ func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), 
 			return nil, exit.Failf(exit.BadArgs, "--%s requires --keep-cas: without it the cluster gets new CAs and rejects all existing certificates", flag)
 		}
 	}
+
 	cfg.CRLFile = c.String("crl-file")
 	cfg.RevocationsFrom = c.String("revocations-from")
 	if cfg.RevocationsFrom == "" {
@@ -36,6 +37,7 @@ func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), 
 		cfg.RevocationsFrom = dir
 		return func() {}, c.Set("revocations-from", dir) // printKeptCAs names the source
 	}
+
 	if cfg.RevocationsFrom, done, err = localSnapshot(c, cfg.RevocationsFrom); err != nil {
 		return nil, fmt.Errorf("--revocations-from: %w", err)
 	}
@@ -68,6 +70,7 @@ func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs)
 			"Hint:    to keep them, restore again into an empty directory with --revocations-from (a newer data directory or snapshot)\n"+
 			"         or --crl-file (from `conclave cert crl`) before the first start. Otherwise start all members, then repeat those commands.")
 	}
+
 	if cfg.CRLFile != "" {
 		fmt.Fprintln(warn, "Warning: login rules are not restored, because a CRL cannot say which of them were removed.")
 	}

@@ -37,6 +37,7 @@ func saveSnapshot(s *session.Session, path string) error {
 	if err := checkProtect(s.CLI, file); err != nil {
 		return file.finish(err)
 	}
+
 	version, err := fetchSnapshot(s, file)
 	if err == nil && s.CLI.IsSet(protectFlag) {
 		err = protectEarlier(s.CLI, file)
@@ -44,6 +45,7 @@ func saveSnapshot(s *session.Session, path string) error {
 	if err = file.finish(err); err != nil {
 		return err
 	}
+
 	server := ""
 	if version != "" {
 		server = "Server version " + version + "\n"
@@ -64,6 +66,7 @@ func fetchSnapshot(s *session.Session, w io.Writer) (version string, err error) 
 	if err != nil {
 		return "", err
 	}
+
 	cl, err := s.ConnectTo([]string{endpoint})
 	if err != nil {
 		return "", err
@@ -72,6 +75,7 @@ func fetchSnapshot(s *session.Session, w io.Writer) (version string, err error) 
 	if err := s.AwaitConnection(s.CLI.Context, cl); err != nil {
 		return "", err
 	}
+
 	if s.CLI.IsSet("command-timeout") {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.CLI.Duration("command-timeout"))
@@ -80,10 +84,12 @@ func fetchSnapshot(s *session.Session, w io.Writer) (version string, err error) 
 	if s.CLI.Bool("native") {
 		ctx = metadata.AppendToOutgoingContext(ctx, conclavepb.SnapshotFormKey, conclavepb.SnapshotNative)
 	}
+
 	stream, err := pb.NewMaintenanceClient(cl.ActiveConnection()).Snapshot(ctx, &pb.SnapshotRequest{})
 	if err != nil {
 		return "", err
 	}
+
 	p := term.NewProgress(s.CLI.App.ErrWriter, "saving")
 	version, err = client.ReceiveSnapshot(w, stream, p.Update)
 	p.Done()

@@ -44,6 +44,7 @@ func openSnapshotFile(path string, stdout, errOut io.Writer) (*snapshotFile, err
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
+
 	if path, err = followLinks(path); err != nil {
 		return nil, err
 	}
@@ -99,6 +100,7 @@ func (s *snapshotFile) finish(err error) error {
 	if s.file == nil {
 		return err
 	}
+
 	if err == nil {
 		// Pipes and most devices have nothing to sync.
 		if err = s.file.Sync(); s.path == "" && errors.Is(err, syscall.EINVAL) {
@@ -109,6 +111,7 @@ func (s *snapshotFile) finish(err error) error {
 	if s.path == "" {
 		return err
 	}
+
 	if err == nil {
 		err = os.Rename(s.part, s.path)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
-// blobs is a server that streams these, and then ends with err.
+// blobs is a fake snapshot stream that returns each chunk, and then err.
 type blobs struct {
 	grpc.ClientStream
 	list [][]byte
@@ -34,12 +34,13 @@ func (b *blobs) Recv() (*pb.SnapshotResponse, error) {
 	return m, nil
 }
 
-// A file gets its name only when it is whole: what lacks the checksum at the end,
-// or does not fit it, leaves nothing, and a file of that name as it was.
+// The file is renamed only when complete. A missing or wrong checksum leaves no partial file, and keeps an
+// existing file.
 func TestSaveSnapshot_wholeOrNothing(t *testing.T) {
 	data := bytes.Repeat([]byte{7}, 1024)
 	sum := sha256.Sum256(data)
 	cut := errors.New("the server gave it up")
+
 	for name, tt := range map[string]struct {
 		stream blobs
 		want   string // of the error; empty: saved
@@ -55,11 +56,13 @@ func TestSaveSnapshot_wholeOrNothing(t *testing.T) {
 		if err := os.WriteFile(path, []byte("before"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		version, err := saveStream(path, &tt.stream)
 		content, readErr := os.ReadFile(path)
 		if readErr != nil {
 			t.Fatal(readErr)
 		}
+
 		switch {
 		case tt.want == "" && (err != nil || version != "3.7.0" || !bytes.Equal(content, append(bytes.Clone(data), sum[:]...))):
 			t.Errorf("%s: %d bytes, version %q, %v", name, len(content), version, err)
@@ -82,8 +85,7 @@ func saveStream(path string, stream *blobs) (version string, err error) {
 	return version, file.finish(err)
 }
 
-// A snapshot takes the place of a file only: a pipe gets it, and a link stays one,
-// also where it leads to nothing yet.
+// Only regular files are replaced. A pipe is written to, and a symlink is followed, even a dangling one.
 func TestSaveSnapshot_pipesAndLinks(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -94,11 +96,13 @@ func TestSaveSnapshot_pipesAndLinks(t *testing.T) {
 		os.Symlink("old", at("link")), os.Symlink("sub/new", at("ahead")), os.Symlink("pipe", at("to-pipe")), os.Symlink("loop", at("loop"))); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, reads := range map[string]string{"pipe": "pipe", "to-pipe": "pipe", "link": "old", "ahead": "sub/new"} {
 		before, err := os.Lstat(at(name))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := make(chan []byte, 1)
 		read := func() {
 			content, _ := os.ReadFile(at(reads))
@@ -113,6 +117,7 @@ func TestSaveSnapshot_pipesAndLinks(t *testing.T) {
 		if reads != "pipe" {
 			read()
 		}
+
 		if content := <-got; !bytes.Equal(content, whole) {
 			t.Errorf("%s: %d bytes arrived", name, len(content))
 		}
@@ -120,6 +125,7 @@ func TestSaveSnapshot_pipesAndLinks(t *testing.T) {
 			t.Errorf("%s was %v and is %v, %v", name, before.Mode(), after.Mode(), err)
 		}
 	}
+
 	for path, want := range map[string]string{
 		at("sub"): "is a directory: specify a file", at("loop"): "too many levels of symbolic links", "": "the file name is empty",
 	} {

@@ -60,15 +60,18 @@ func runSnapshotStatus(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	path, done, err := localSnapshot(c, c.Args().First())
 	if err != nil {
 		return err
 	}
 	defer done()
+
 	found, err := offline.InspectSnapshot(path)
 	if err != nil {
 		return err
 	}
+
 	err = s.Print.SnapshotStatus(printing.SnapshotStatus{
 		Hash: found.Hash, Revision: found.Revision, TotalKey: found.Keys, TotalSize: found.Size, Version: found.Version,
 	})

@@ -30,15 +30,18 @@ func runSnapshotTake(c *cli.Context) error {
 		if err := s.AwaitConnection(ctx, cl); err != nil {
 			return err
 		}
+
 		if c.IsSet("command-timeout") {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, c.Duration("command-timeout"))
 			defer cancel()
 		}
+
 		r, err := conclavepb.NewBackupsClient(cl.ActiveConnection()).Take(ctx, &conclavepb.TakeBackupRequest{})
 		if err != nil {
 			return err
 		}
+
 		name, _ := backup.ParseName(r.Name)
 		err = session.PrintResult(c, fmt.Sprintf("Backup of revision %d stored as %s\n", r.Revision, r.Name),
 			session.Fields{"name": r.Name, "revision": r.Revision, "size": r.Bytes, "incomplete": name.Incomplete})

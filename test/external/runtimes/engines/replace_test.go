@@ -50,17 +50,20 @@ func TestReplace_compose(t *testing.T) {
 	for n, image := range []string{realEtcd, etcdImage, etcdImage} {
 		h.WriteFile("compose.yaml", strings.ReplaceAll(etcdServices, "IMAGE", image))
 		h.Run("docker compose up --wait")
+
 		keys = append(keys, fmt.Sprint("k", n))
 		for _, service := range []string{"flags", "path", "variables"} {
 			etcdctl := "docker compose exec " + service + " etcdctl "
 			h.Run(etcdctl + "put " + keys[n] + " v")
 			expect(t, h, etcdctl+"get --prefix k", strings.Join(keys, "\nv\n")+"\nv")
 		}
+
 		if image == realEtcd {
 			for container, flags := range map[string]string{"etcd-path-1": "-name s1", "etcd-variables-1": ""} {
 				h.Until(timeout, documented(t, "docs/replace-etcd.md", "docker run", "CONTAINER", container, "FLAGS", flags))
 			}
 		}
+
 		h.Run("docker compose stop --timeout 60")
 		expect(t, h, "docker wait $(docker compose ps --all --quiet)", "0\n0\n0")
 	}
@@ -110,11 +113,13 @@ func TestReplace_talosCommand(t *testing.T) {
 			--initial-advertise-peer-urls=https://127.0.0.1:2380`
 		etcdctl = "docker exec member etcdctl --endpoints=https://127.0.0.1:2379 --cacert=/pki/crt --cert=/pki/crt --key=/pki/key "
 	)
+
 	h := startDockerWithEtcd(t)
 	h.Run(selfSigned + "; install -d -m 700 -o 60 -g 60 data pki; install -m 400 -o 60 -g 60 key crt pki")
 	h.Run(run + realEtcd + command + initial)
 	h.Until(timeout, etcdctl+"put k v")
 	removeMember(t, h)
+
 	h.Run(run + etcdImage + command)
 	h.Until(timeout, etcdctl+"get k | grep -x v")
 	removeMember(t, h)

@@ -68,10 +68,12 @@ func (h *Host) spec() object {
 	} else {
 		args = append(args, "catatonit", "-P")
 	}
+
 	var namespaces []object
 	for _, kind := range []string{"pid", "ipc", "uts", "mount", "cgroup", "network"} {
 		namespaces = append(namespaces, object{"type": kind})
 	}
+
 	path := "/usr/local/bin:/usr/sbin:/usr/bin:/opt/containers/bin:/opt/kubernetes/bin"
 	return object{
 		"ociVersion": "1.0.2",
@@ -98,10 +100,12 @@ func (h *Host) mounts() []object {
 	mount := func(destination, kind, source string, options ...string) object {
 		return object{"destination": destination, "type": kind, "source": source, "options": options}
 	}
+
 	cgroups := "cgroup" // the version that has the machine's controllers
 	if h.systemd {
 		cgroups = "cgroup2" // systemd 257 does not boot with version 1
 	}
+
 	mounts := []object{
 		mount("/proc", "proc", "proc"),
 		mount("/dev", "tmpfs", "tmpfs", "mode=755"),

@@ -51,6 +51,7 @@ func prepareFolders(dir string) error {
 			return err
 		}
 	}
+
 	if err := os.Mkdir(filepath.Join(dir, "share"), 0o755); err != nil {
 		return err
 	}
@@ -59,6 +60,7 @@ func prepareFolders(dir string) error {
 			"-targets=linux/"+runtime.GOARCH+"="+*binary, "-out="+filepath.Join(dir, "dist"))
 		return err
 	}
+
 	given, err := filepath.Abs(*dist)
 	if err != nil {
 		return err

@@ -39,10 +39,12 @@ type Host struct {
 func Start(t testing.TB, options Options) *Host {
 	t.Helper()
 	skipUnlessEnabled(t)
+
 	dir, err := os.MkdirTemp(work(), options.Name+"-") //nolint:usetesting // the run removes work() even after a crash
 	h := &Host{Name: options.Name, Addr: nextAddr(), t: t, dir: dir, systemd: options.Systemd}
 	h.check(err)
 	t.Cleanup(func() { h.check(os.RemoveAll(dir)) })
+
 	h.createBundle()
 	t.Cleanup(func() {
 		if h.init == nil {
@@ -53,6 +55,7 @@ func Start(t testing.TB, options Options) *Host {
 		}
 		h.stop(syscall.SIGKILL)
 	})
+
 	h.Boot()
 	return h
 }

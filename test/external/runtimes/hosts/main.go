@@ -58,13 +58,16 @@ func supervise(downloads []func() error) (err error) {
 	if _, err := run(append(unshare, "runc", "--version")...); err != nil {
 		return fmt.Errorf("the suite needs Linux, root, runc and the permission to create namespaces: %w", err)
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	defer stop()
+
 	dir, err := os.MkdirTemp("", "conclave-runtimes-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, removeCgroups(filepath.Base(dir)), os.RemoveAll(dir)) }()
+
 	if err := prepareFolders(dir); err != nil {
 		return err
 	}
@@ -73,6 +76,7 @@ func supervise(downloads []func() error) (err error) {
 			return err
 		}
 	}
+
 	argv := slices.Concat([]string{"--pdeathsig=KILL"}, unshare, os.Args)
 	tests := exec.CommandContext(ctx, "setpriv", argv...)
 	tests.Env = append(os.Environ(), workVariable+"="+dir)
@@ -94,6 +98,7 @@ func removeCgroups(name string) error {
 			}
 			return nil
 		})
+
 		for _, path := range slices.Backward(found) {
 			err = errors.Join(err, os.Remove(path))
 		}

@@ -38,6 +38,7 @@ func (r *release) serveBucket() string {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	listener, err := net.Listen("tcp", hosts.Gateway+":0")
 	if err != nil {
 		r.t.Fatal(err)
@@ -47,6 +48,7 @@ func (r *release) serveBucket() string {
 	mux.HandleFunc("/credentials", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"AccessKeyId": %q, "SecretAccessKey": "s", "Token": "t", "Expiration": "2100-01-01T00:00:00Z"}`, accessKey)
 	})
+
 	server := &httptest.Server{
 		Listener: listener,
 		Config:   &http.Server{Handler: mux},
@@ -59,12 +61,15 @@ func (r *release) serveBucket() string {
 
 func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	key := strings.TrimPrefix(r.URL.Path, "/backups/")
 	q := r.URL.Query()
 	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body))) //nolint:gosec // see above
 	w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+
 	switch {
 	case err != nil || !strings.Contains(r.Header.Get("Authorization"), "Credential="+accessKey+"/"):
 		w.WriteHeader(http.StatusForbidden)

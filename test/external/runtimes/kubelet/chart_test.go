@@ -10,6 +10,7 @@ import (
 func TestChart(t *testing.T) {
 	n := startCluster(t)
 	running := make(chan struct{}, 4) // as many as fit on two cores, whatever -parallel is
+
 	for name, scenario := range map[string]func(*release){
 		"lifeCycle":         lifeCycle,
 		"withoutAutopilot":  withoutAutopilot,

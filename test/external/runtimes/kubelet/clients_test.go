@@ -20,6 +20,7 @@ func (r *release) clientTLS(user string) *tls.Config {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(bundle)
 	return &tls.Config{

@@ -26,11 +26,13 @@ func rollouts(r *release) {
 	r.install("")
 	members := r.awaitMembers(3)
 	clients := r.connect(9)
+
 	for i := range 2 * *upgrades {
 		if i == *upgrades {
 			r.cacheDNS()
 			r.t.Log("DNS responses are now cached for 30 seconds")
 		}
+
 		longest := r.writeDuring(clients, func() {
 			r.upgrade(fmt.Sprint("--set podAnnotations.rollout=", i))
 			r.expect("kubectl get pods -o jsonpath={..annotations.rollout}", fmt.Sprint(i, i, i))
@@ -41,6 +43,7 @@ func rollouts(r *release) {
 		}
 		r.expectNoRestarts()
 	}
+
 	r.Until(timeout, "kubectl exec conclave-0 -- conclave status")
 	r.expectMembers(members)
 }
@@ -50,6 +53,7 @@ func overloadPods(r *release) {
 	if strings.Contains(r.Run("stat --file-system --format=%T /var/lib/volumes"), "tmpfs") {
 		r.t.Fatal("the members' files would count as memory: set TMPDIR to a folder on a disk")
 	}
+
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1500 << 20)) // bounds the clients' garbage
 	r.install("--set resources.limits.memory=512Mi")
 	target := overload.Target{
@@ -60,6 +64,7 @@ func overloadPods(r *release) {
 		urls := testproc.URLs{ClientURL: "https://" + addr + ":2379", MetricsURL: "http://" + addr + ":2381"}
 		target.Members = append(target.Members, urls)
 	}
+
 	result := overload.Run(r.t.Context(), r.t, target, overload.Options{Seed: 1, DataMB: 100})
 	for _, row := range result.Rows() {
 		r.t.Logf("%s: %v", row.Title, row.Count)

@@ -155,6 +155,7 @@ func rendered(r *release) {
 	r.Run(r.documented("cluster-secret new") + r.documented("cert ca init") + "cp ca/ca.pem ca.crt")
 	r.admin = r.login("root", r.Run("cat root-password"))
 	password := r.Run("cat password")
+
 	apply := func(prefix string) {
 		r.t.Helper()
 		r.WriteFile("values.yaml", `
@@ -164,12 +165,15 @@ auth: {enabled: true, prefix: `+prefix+`}`)
 		r.Run(r.documented("helm template"))
 		r.awaitJobs()
 	}
+
 	apply("/app/")
 	r.Run(r.client("put k v"))
 	r.Run(r.client("user add operator --no-password"))
 	members := r.awaitMembers(3)
+
 	apply("/")
 	r.Run(r.as("app", password, "put /other v"))
+
 	apply("/app/")
 	r.Run(r.as("app", password, "put /app/k v"))
 	r.refused(r.as("app", password, "put /other v"), "permission denied")

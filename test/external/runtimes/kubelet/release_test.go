@@ -39,11 +39,13 @@ func (n node) newRelease(t *testing.T) *release {
 		node: node{n.Session(t, profile)}, t: t, namespace: namespace, scheme: "https",
 		admin: "CONCLAVE_CACERT=admin.pem CONCLAVE_CERT=admin.pem CONCLAVE_KEY=admin.pem",
 	}
+
 	r.Run(`ln -s /src/deploy .
 		cp ~/.kube/config kubeconfig
 		kubectl config set-context --current --namespace $NAMESPACE
 		kubectl create namespace $NAMESPACE
 		kubectl label namespace $NAMESPACE pod-security.kubernetes.io/enforce=restricted`)
+
 	t.Cleanup(func() {
 		if t.Failed() {
 			r.logPods()

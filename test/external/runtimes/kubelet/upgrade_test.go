@@ -29,11 +29,13 @@ func fromLastRelease(r *release) {
 	r.Run("helm install conclave ~/released-chart --set image.repository=localhost/released" + small + wait)
 	r.seed()
 	members := r.awaitMembers(3)
+
 	expectImage := func(want string) {
 		r.t.Helper()
 		r.expectMembers(members)
 		r.expect(`kubectl get pod conclave-{0..2} -o json | jq -r '.items[].spec.containers[].image' | cut -d: -f1 | uniq`, want)
 	}
+
 	r.writeDuring(r.connect(1), func() {
 		r.upgrade("--set image.repository=localhost/conclave")
 		expectImage("localhost/conclave")
@@ -43,5 +45,6 @@ func fromLastRelease(r *release) {
 		r.Run(r.client("upgrade finish"))
 		expectImage("localhost/conclave")
 	})
+
 	r.Until(timeout, "kubectl exec conclave-0 -- conclave status | grep '^Nodes: .*node node .* 3 of 3 voters'")
 }
