@@ -87,7 +87,7 @@ func TestFind_newestFirst(t *testing.T) {
 		if err != nil || pages > n/MaxFound+2 {
 			t.Fatal(pages, err)
 		}
-		seen = seen + len(f.Lines)
+		seen += len(f.Lines)
 		q.Before = f.Next
 	}
 	if seen != n {

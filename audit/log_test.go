@@ -15,7 +15,7 @@ import (
 )
 
 // faultySink is an output whose writes can block or fail.
-type held struct {
+type faultySink struct {
 	mu     sync.Mutex
 	gate   chan struct{} // writes block until it is closed
 	broken bool
@@ -25,7 +25,7 @@ type held struct {
 
 var errBroken = errors.New("no space left")
 
-func (h *held) Write(p []byte) (int, error) {
+func (h *faultySink) Write(p []byte) (int, error) {
 	h.mu.Lock()
 	gate := h.gate
 	h.mu.Unlock()
@@ -47,23 +47,23 @@ func (h *held) Write(p []byte) (int, error) {
 	h.text = append(h.text, p...)
 	return len(p), nil
 }
-func (h *held) set(gate chan struct{}, broken bool) {
+func (h *faultySink) set(gate chan struct{}, broken bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.gate = gate
 	h.broken = broken
 }
-func (h *held) string() string {
+func (h *faultySink) string() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return string(h.text)
 }
-func (h *held) Rotated() bool { return false }
-func (h *held) Sync() error   { return nil }
-func (h *held) Close() error  { return nil }
+func (h *faultySink) Rotated() bool { return false }
+func (h *faultySink) Sync() error   { return nil }
+func (h *faultySink) Close() error  { return nil }
 
 // newTestLog creates a log with a fake output and custom queue limits.
-func on(t *testing.T, h *held, failClosed bool, bound func(*queue)) *Log {
+func newTestLog(t *testing.T, h *faultySink, failClosed bool, bound func(*queue)) *Log {
 	t.Helper()
 	l := &Log{level: All, failClosed: failClosed, queue: newQueue(), sink: h, chain: chain{member: "abc"}, stop: make(chan struct{})}
 	bound(l.queue)
@@ -77,13 +77,13 @@ func on(t *testing.T, h *held, failClosed bool, bound func(*queue)) *Log {
 // number.
 func TestLog_dropsAndSaysSo(t *testing.T) {
 	gate := make(chan struct{})
-	h := &held{gate: gate}
-	l := on(t, h, false, func(q *queue) { q.records = 4 })
+	h := &faultySink{gate: gate}
+	l := newTestLog(t, h, false, func(q *queue) { q.records = 4 })
 	l.Add(put("a"))
 	testkit.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
 
 	for range 10 {
-		if err := ask(l, "b"); err != nil {
+		if err := sendRequest(l, "b"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -103,7 +103,7 @@ func TestLog_dropsAndSaysSo(t *testing.T) {
 }
 
 // sendRequest simulates a request, which is recorded if it is admitted.
-func ask(l *Log, key string) error {
+func sendRequest(l *Log, key string) error {
 	r := put(key)
 	err := l.Admit(context.Background(), r)
 	if err == nil {
@@ -123,23 +123,23 @@ func TestLog_failsClosed(t *testing.T) {
 			t.Parallel()
 
 			gate := make(chan struct{})
-			h := &held{gate: gate}
-			l := on(t, h, true, bound)
-			if err := ask(l, "a"); err != nil {
+			h := &faultySink{gate: gate}
+			l := newTestLog(t, h, true, bound)
+			if err := sendRequest(l, "a"); err != nil {
 				t.Fatal(err)
 			}
 			testkit.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
 
-			var under []*Record // admitted, but not recorded yet
+			var admitted []*Record // admitted, but not recorded yet
 			for range 4 {
 				r := put("b")
 				if err := errors.Join(l.Admit(t.Context(), r), l.Admit(t.Context(), r)); err != nil {
 					t.Fatal(err)
 				}
-				under = append(under, r)
+				admitted = append(admitted, r)
 			}
 
-			if err := ask(l, "c"); !errors.Is(err, ErrUnavailable) {
+			if err := sendRequest(l, "c"); !errors.Is(err, ErrUnavailable) {
 				t.Errorf("let in one more than there is room: %v", err)
 			}
 
@@ -149,20 +149,20 @@ func TestLog_failsClosed(t *testing.T) {
 				t.Errorf("a request that has ended: %v", err)
 			}
 
-			for _, r := range under {
+			for _, r := range admitted {
 				r.User = "somebody with a longer name"
 				l.Add(r)
 			}
 
 			h.set(nil, false)
 			close(gate)
-			testkit.Until(t, "room", func() bool { return ask(l, "d") == nil })
+			testkit.Until(t, "room", func() bool { return sendRequest(l, "d") == nil })
 			closeLog(t, l)
 			if n := strings.Count(h.string(), `"rpc"`); n != 6 || l.Stats().Dropped != 0 {
 				t.Errorf("%d records, %+v", n, l.Stats())
 			}
 
-			if err := ask(l, "e"); !errors.Is(err, ErrUnavailable) {
+			if err := sendRequest(l, "e"); !errors.Is(err, ErrUnavailable) {
 				t.Errorf("let in after the end: %v", err)
 			}
 		})
@@ -172,14 +172,14 @@ func TestLog_failsClosed(t *testing.T) {
 // While writes fail, requests are rejected at once. A partial write is completed later, and no record is lost.
 func TestLog_brokenOutput(t *testing.T) {
 	t.Parallel()
-	h := &held{half: true}
-	l := on(t, h, true, func(*queue) {}) // the queue is not the limit
-	if err := ask(l, "a"); err != nil {
+	h := &faultySink{half: true}
+	l := newTestLog(t, h, true, func(*queue) {}) // the queue is not the limit
+	if err := sendRequest(l, "a"); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Until(t, "a refusal", func() bool { return errors.Is(ask(l, "b"), ErrUnavailable) })
+	testkit.Until(t, "a refusal", func() bool { return errors.Is(sendRequest(l, "b"), ErrUnavailable) })
 	h.set(nil, false)
-	testkit.Until(t, "a yes", func() bool { return ask(l, "c") == nil })
+	testkit.Until(t, "a yes", func() bool { return sendRequest(l, "c") == nil })
 	closeLog(t, l)
 	v, sum := verify(t, nil, h.string())
 	if s := l.Stats(); len(v.Problems) > 0 || s.Dropped > 0 || s.Failures == 0 || s.Written != sum.Records {
@@ -224,7 +224,7 @@ func TestLog_anchorFails(t *testing.T) {
 
 // order records the sequence of calls to the output and the cluster.
 type order struct {
-	held
+	faultySink
 	did []string
 }
 

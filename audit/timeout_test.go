@@ -15,9 +15,9 @@ import (
 func TestLog_stalledOutput(t *testing.T) {
 	t.Parallel()
 	gate := make(chan struct{})
-	h := &held{}
+	h := &faultySink{}
 	stalls := &timeoutSink{sink: h, timeout: 50 * time.Millisecond}
-	l := on(t, h, true, func(*queue) {})
+	l := newTestLog(t, h, true, func(*queue) {})
 	closeLog(t, l)
 	l = &Log{level: All, failClosed: true, queue: newQueue(), sink: stalls, chain: l.chain, stop: make(chan struct{})}
 	l.head.Store(&Head{})
@@ -25,18 +25,18 @@ func TestLog_stalledOutput(t *testing.T) {
 	l.writer.Go(l.write)
 
 	h.set(gate, false)
-	if err := ask(l, "a"); err != nil {
+	if err := sendRequest(l, "a"); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Until(t, "requests are refused", func() bool { return errors.Is(ask(l, "b"), ErrUnavailable) })
+	testkit.Until(t, "requests are refused", func() bool { return errors.Is(sendRequest(l, "b"), ErrUnavailable) })
 	h.set(nil, false)
 	close(gate)
-	testkit.Until(t, "requests are taken again", func() bool { return ask(l, "c") == nil })
+	testkit.Until(t, "requests are taken again", func() bool { return sendRequest(l, "c") == nil })
 	testkit.Until(t, "the records are written", func() bool { return strings.Contains(h.string(), "Yw==") })
 
 	h.set(make(chan struct{}), false) // for ever
 	// On a busy machine the last write may have timed out, too.
-	testkit.Until(t, "another request is taken", func() bool { return ask(l, "d") == nil })
+	testkit.Until(t, "another request is taken", func() bool { return sendRequest(l, "d") == nil })
 	ended := make(chan error, 1)
 	go func() { ended <- l.Close(context.Background()) }()
 	select {

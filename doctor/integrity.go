@@ -98,7 +98,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		}
 
 		age = max(age, inSeconds(r.GetScrubbedSeconds()))
-		repairs = repairs + r.GetRecentRepairs()
+		repairs += r.GetRecentRepairs()
 		lost = max(lost, r.GetLostValues())
 		if !r.GetChecksums() || r.GetRecentRepairs()+r.GetDamagedValues()+r.GetMissingValues()+r.GetLostValues() > 0 || r.GetScrubError() != "" {
 			state = Warning

@@ -124,8 +124,8 @@ func (s *summary) quorum() {
 		}
 		switch m.GetState() {
 		case Healthy, stateLagging:
-			working = working + 1
-			serving = serving + 1
+			working++
+			serving++
 		case stateCorrupt, stateDamaged: // it still votes, but clients need another member
 			working++
 		case Unknown:

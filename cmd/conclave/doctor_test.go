@@ -17,7 +17,7 @@ import (
 )
 
 // readBundle returns the files of a bundle by name.
-func unbundled(t *testing.T, path string) map[string]string {
+func readBundle(t *testing.T, path string) map[string]string {
 	t.Helper()
 	file, err := os.Open(path)
 	if err != nil {
@@ -86,7 +86,7 @@ func TestDoctor_bundle(t *testing.T) {
 			t.Fatalf("%s: %s", name, text)
 		}
 
-		files := unbundled(t, bundle)
+		files := readBundle(t, bundle)
 		for _, f := range tc.files {
 			if files[f] == "" {
 				t.Errorf("%s: no %s in the bundle", name, f)

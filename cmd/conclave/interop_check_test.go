@@ -33,8 +33,8 @@ func TestCheck_asEtcdctl(t *testing.T) {
 	// Each takes a minute, so they run concurrently. The measured performance is not compared.
 	theirs := startCall(t, etcdctl, endpoint, nil, "check", "perf", "--prefix", "a/")
 	ours := startCall(t, "conclave", endpoint, nil, "check", "perf", "--prefix", "b/")
-	ours.says("Stddev")
-	theirs.says("Stddev")
+	ours.awaitOutput("Stddev")
+	theirs.awaitOutput("Stddev")
 	want := theirs.end(0)
 	got := ours.end(0)
 

@@ -112,7 +112,7 @@ func TestLeaseKeepAlive_untilRevoked(t *testing.T) {
 		for i, program := range []string{etcdctl, "conclave"} {
 			id := leaseOf(t, etcdctl, endpoint)
 			r := startCall(t, program, endpoint, nil, "lease", "keep-alive", id, "-w", f)
-			r.says("1000")
+			r.awaitOutput("1000")
 			if got := call(t, etcdctl, endpoint, "", "lease", "revoke", id); got.code != 0 {
 				t.Fatalf("%+v", got)
 			}

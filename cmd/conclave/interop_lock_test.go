@@ -57,13 +57,13 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 				continue
 			}
 			if strings.HasSuffix(line, "protobuf") { // ids and revisions in binary
-				r.says(line[strings.IndexAny(line, "LE"):][:1] + "/")
+				r.awaitOutput(line[strings.IndexAny(line, "LE"):][:1] + "/")
 				got[i] = r.end(syscall.SIGINT)
 				got[i].stdout = ""
 				continue
 			}
 
-			r.says("\n")
+			r.awaitOutput("\n")
 			got[i] = r.end(syscall.SIGINT)
 			got[i].stdout = regexp.MustCompile(`"key":"[^"]*"|(_revision|"revision|"lease)":\d+`).ReplaceAllString(got[i].stdout, "N")
 			got[i].stdout = leaseSuffix.ReplaceAllString(got[i].stdout, "/ID")
@@ -88,7 +88,7 @@ func TestLock_sharedWithEtcdctl(t *testing.T) {
 	etcdctl := realTool(t, "etcdctl")
 	for _, pair := range [][2]string{{etcdctl, "conclave"}, {"conclave", etcdctl}} {
 		holder := startCall(t, pair[0], endpoint, nil, "lock", "L")
-		holder.says("L/")
+		holder.awaitOutput("L/")
 		waiter := startCall(t, pair[1], endpoint, nil, "lock", "L", "--", "echo", "got it")
 		testkit.Until(t, "the expected output", func() bool {
 			return strings.Count(call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", "L/").stdout, "L/") == 2
@@ -105,10 +105,10 @@ func TestLock_sharedWithEtcdctl(t *testing.T) {
 
 		observer := startCall(t, pair[0], endpoint, nil, "elect", "-l", "E")
 		leader := startCall(t, pair[1], endpoint, nil, "elect", "E", "first")
-		observer.says("\nfirst\n")
+		observer.awaitOutput("\nfirst\n")
 		leader.end(syscall.SIGINT)
 		leader = startCall(t, pair[1], endpoint, nil, "elect", "E", "second")
-		observer.says("\nsecond\n")
+		observer.awaitOutput("\nsecond\n")
 		leader.end(syscall.SIGINT)
 		if got := observer.end(syscall.SIGINT); got.code != 0 || got.errors != "" {
 			t.Errorf("observer: %+v", got)
@@ -123,7 +123,7 @@ func TestLock_stoppedWaiter(t *testing.T) {
 	etcdctl := realTool(t, "etcdctl")
 
 	holder := startCall(t, "conclave", endpoint, nil, "lock", "L")
-	holder.says("L/")
+	holder.awaitOutput("L/")
 	waiter := startCall(t, "conclave", endpoint, nil, "lock", "L", "true")
 	keys := func() int {
 		return strings.Count(call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", "L/").stdout, "L/")
@@ -165,7 +165,7 @@ func TestLock_lostEndsCommand(t *testing.T) {
 	dir := t.TempDir()
 	r := startCall(t, "conclave", endpoint, nil, "lock", "L", "--ttl", "10s", "--", "sh", "-c",
 		`(trap "" TERM; while [ ! -e `+dir+`/stop ]; do sleep 0.1; done) & echo $ETCD_LOCK_KEY; wait`)
-	r.says("\n")
+	r.awaitOutput("\n")
 	id := fmt.Sprintf("%016s", strings.TrimSpace(r.stdout.String()[len("L/"):]))
 	if got := call(t, etcdctl, endpoint, "", "lease", "revoke", id); got.code != 0 {
 		t.Fatalf("revoke: %+v", got)

@@ -34,19 +34,19 @@ func TestRegister_untilSignal(t *testing.T) {
 	endpoint := startEtcd(t, "")
 	w := startCall(t, "conclave", endpoint, nil, "watch", "--prefix", "/s/", "--rev", "1", "--", "sh", "-c", `echo "$ETCD_WATCH_EVENT_TYPE"`)
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr")
-	w.says(`"PUT"`)
-	r.says("/s/a registered under lease ")
+	w.awaitOutput(`"PUT"`)
+	r.awaitOutput("/s/a registered under lease ")
 	if got := r.end(syscall.SIGTERM); got.code != 0 || got.errors != "" {
 		t.Errorf("got %+v", got)
 	}
-	w.says(`"DELETE"`)
+	w.awaitOutput(`"DELETE"`)
 }
 
 func TestRegister_keyOfAnother(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	first := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "first")
-	first.says("registered")
+	first.awaitOutput("registered")
 	got := call(t, "conclave", endpoint, "", "register", "/s/a", "second", "true")
 	if want := `Error: key "/s/a" already exists, under lease `; got.code != exit.Failed || !strings.HasPrefix(got.errors, want) {
 		t.Errorf("got %+v, want %s", got, want)
@@ -67,7 +67,7 @@ func TestRegister_keyGoneOrTaken(t *testing.T) {
 	value := func() string { return call(t, etcdctl, endpoint, "", "get", "/s/a", "--print-value-only").stdout }
 
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "60")
-	r.says("registered under lease ")
+	r.awaitOutput("registered under lease ")
 
 	call(t, etcdctl, endpoint, "", "del", "/s/a")
 	testkit.Until(t, "the expected output", func() bool { return value() == "addr\n" })
@@ -102,7 +102,7 @@ func TestRegister_againAfterLoss(t *testing.T) {
 	etcdctl := realTool(t, "etcdctl")
 
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "10")
-	r.says("registered under lease ")
+	r.awaitOutput("registered under lease ")
 
 	_, rest, _ := strings.Cut(r.stdout.String(), "under lease ")
 	id := rest[:16]

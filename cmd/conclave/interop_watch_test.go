@@ -82,8 +82,8 @@ func startCall(t *testing.T, program, endpoint string, env []string, args ...str
 	return r
 }
 
-// says waits until the program has printed text.
-func (r *running) says(text string) {
+// awaitOutput waits until the program has printed text.
+func (r *running) awaitOutput(text string) {
 	r.t.Helper()
 	for limit := time.After(2 * time.Minute); ; {
 		written := r.stdout.written()
@@ -169,7 +169,7 @@ func TestWatch_sameBytesAsEtcdctl(t *testing.T) {
 		var got [2]outcome
 		for i, program := range []string{realTool(t, "etcdctl"), "conclave"} {
 			r := startCall(t, program, endpoint, s.env, s.args...)
-			r.says(s.last)
+			r.awaitOutput(s.last)
 			got[i] = r.end(syscall.SIGKILL)
 		}
 		if got[0] != got[1] {
@@ -224,7 +224,7 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 			if _, err := io.WriteString(r.stdin, lines[0]); err != nil {
 				t.Fatal(err)
 			}
-			r.says("\n4\n"[:2])
+			r.awaitOutput("\n4\n"[:2])
 
 			asking := make(chan struct{})
 			go func() {
@@ -237,7 +237,7 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 				}
 			}()
 
-			r.says("progress notify: ")
+			r.awaitOutput("progress notify: ")
 			_ = r.stdin.Close()
 			<-asking
 			_ = r.stdin.Close()
@@ -265,7 +265,7 @@ func TestWatch_ownVariables(t *testing.T) {
 	endpoint := startEtcd(t, "")
 	prepare(t, endpoint)
 	r := startCall(t, "conclave", endpoint, []string{"CONCLAVE_WATCH_KEY=last", "ETCDCTL_WATCH_KEY=a"}, "watch", "--rev", "1")
-	r.says("end\n")
+	r.awaitOutput("end\n")
 	if got := r.end(syscall.SIGKILL); got.stdout != "PUT\nlast\nend\n" {
 		t.Errorf("got %q", got.stdout)
 	}

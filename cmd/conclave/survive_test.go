@@ -75,8 +75,8 @@ func watchMember(t *testing.T, env ...string) *watched {
 	return w
 }
 
-// told waits until the supervisor has received a state.
-func (w *watched) told(want string) {
+// awaitState waits until the supervisor has received a state.
+func (w *watched) awaitState(want string) {
 	w.t.Helper()
 	if err := w.notify.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		w.t.Fatal(err)
@@ -123,7 +123,7 @@ func (w *watched) stop() {
 func TestServe_readersGone(t *testing.T) {
 	t.Parallel()
 	w := watchMember(t)
-	w.told("READY=1")
+	w.awaitState("READY=1")
 	_ = w.out.Close()
 	_ = w.err.Close()
 	w.use(3)
@@ -146,7 +146,7 @@ func TestServe_readersStall(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.told("READY=1")
+	w.awaitState("READY=1")
 	w.use(10)
 	w.stop()
 }
@@ -154,14 +154,14 @@ func TestServe_readersStall(t *testing.T) {
 func TestServe_answersWatchdog(t *testing.T) {
 	t.Parallel()
 	w := watchMember(t, "WATCHDOG_USEC=200000")
-	w.told("READY=1")
+	w.awaitState("READY=1")
 	for range 5 {
-		w.told("WATCHDOG=1")
+		w.awaitState("WATCHDOG=1")
 	}
 	if err := w.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	w.told("STOPPING=1")
+	w.awaitState("STOPPING=1")
 	<-w.ended
 }
 

@@ -23,8 +23,8 @@ type devRun struct {
 	ended chan error
 }
 
-// devPatience bounds each wait of a test, on a slow and busy machine.
-const devPatience = time.Minute
+// testTimeout bounds each wait of a test, on a slow and busy machine.
+const testTimeout = time.Minute
 
 // startDev starts dev in a process group of its own, like a shell, so that
 // what is left of it can be killed when the test ends.
@@ -67,7 +67,7 @@ func startDev(t *testing.T, args ...string) *devRun {
 // await reads what dev prints until a line matches, and returns the match.
 func (r *devRun) await(pattern string) []string {
 	r.t.Helper()
-	timeout := time.After(devPatience)
+	timeout := time.After(testTimeout)
 	for {
 		select {
 		case line, ok := <-r.lines:
@@ -87,7 +87,7 @@ func (r *devRun) await(pattern string) []string {
 // finish reads the remaining output and returns dev's exit error.
 func (r *devRun) finish() error {
 	r.t.Helper()
-	timeout := time.After(devPatience)
+	timeout := time.After(testTimeout)
 	for {
 		select {
 		case line, ok := <-r.lines:
@@ -141,7 +141,7 @@ func gone(t *testing.T, pids []int) {
 	t.Helper()
 	look := time.NewTicker(10 * time.Millisecond)
 	defer look.Stop()
-	for deadline := time.Now().Add(devPatience); ; <-look.C {
+	for deadline := time.Now().Add(testTimeout); ; <-look.C {
 		running := 0
 		for _, pid := range pids {
 			if syscall.Kill(pid, 0) == nil && !zombie(pid) {

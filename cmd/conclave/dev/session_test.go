@@ -159,7 +159,7 @@ func listenSoon(t *testing.T, addr string) net.Listener {
 	t.Helper()
 	look := time.NewTicker(10 * time.Millisecond)
 	defer look.Stop()
-	for deadline := time.Now().Add(devPatience); ; <-look.C {
+	for deadline := time.Now().Add(testTimeout); ; <-look.C {
 		l, err := net.Listen("tcp", addr)
 		if err == nil {
 			return l

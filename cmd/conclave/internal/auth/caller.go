@@ -120,8 +120,8 @@ func canceledWatches(s *session.Session, cl *clientv3.Client) string {
 				silent = append(silent, term.Escape(m.Name))
 				return
 			}
-			anonymous = anonymous + n.GetAnonymous()
-			denied = denied + n.GetDenied()
+			anonymous += n.GetAnonymous()
+			denied += n.GetDenied()
 		})
 	}
 	all.Wait()

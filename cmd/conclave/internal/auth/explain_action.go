@@ -54,7 +54,7 @@ func (a action) keys() (key, end string) {
 	case "tree":
 		prefix = true
 	case "lock", "elect":
-		key = key + "/"
+		key += "/"
 		prefix = true
 	case "import", "export":
 		prefix = true
