@@ -167,7 +167,8 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 			next = clientv3.GetPrefixRangeEnd(same)
 		}
 
-		if next <= from || (typed != "" && next >= end) {
+		pastPrefix := typed != "" && next >= end
+		if next <= from || pastPrefix {
 			return out, nil
 		}
 		from = next

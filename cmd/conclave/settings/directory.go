@@ -79,7 +79,8 @@ func (s *Settings) chooseDirectory(defaults Defaults) error {
 	if chosen != dirs.own {
 		s.Config.DataDir = chosen
 	}
-	if chosen == dirs.oldImage || (chosen == dirs.etcd && defaults == OwnDefaults) {
+	inheritedFromEtcd := chosen == dirs.oldImage || (chosen == dirs.etcd && defaults == OwnDefaults)
+	if inheritedFromEtcd {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("using data directory %s, which etcd or etcdutl created: "+
 			"set --data-dir to confirm it or to use another", chosen))
 	}

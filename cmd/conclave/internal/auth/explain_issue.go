@@ -44,7 +44,8 @@ func (b *roleCache) explainIssue(user string, r userRoles, req *conclavepb.Issue
 			return term.Escapef("allowed: user %s may %s\n\tby role %s\n", user, what, role), true, nil
 		}
 		for _, right := range rightsOf(r[role]) {
-			if auth.Covers(right, req) || (own && right == auth.Renew) {
+			renewsOwn := own && right == auth.Renew
+			if auth.Covers(right, req) || renewsOwn {
 				by += term.Escapef("\tby role %s: right %s\n", role, right)
 			}
 		}
