@@ -69,7 +69,7 @@ func TestRecord_bounded(t *testing.T) {
 		t.Errorf("%d bytes of key of %d, end %d, %d operations and %d more", len(got.Key), got.KeyBytes, got.EndBytes, len(got.Ops), got.More)
 	}
 	if w := r.weight(); w > 1<<21 {
-		t.Errorf("it keeps %d bytes", w)
+		t.Errorf("the record retains %d bytes", w)
 	}
 }
 

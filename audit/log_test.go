@@ -140,13 +140,13 @@ func TestLog_failsClosed(t *testing.T) {
 			}
 
 			if err := sendRequest(l, "c"); !errors.Is(err, ErrUnavailable) {
-				t.Errorf("let in one more than there is room: %v", err)
+				t.Errorf("full queue: got %v, want ErrUnavailable", err)
 			}
 
 			ended, cancel := context.WithCancel(t.Context())
 			cancel()
 			if err := l.Admit(ended, put("c")); !errors.Is(err, context.Canceled) {
-				t.Errorf("a request that has ended: %v", err)
+				t.Errorf("canceled request: got %v", err)
 			}
 
 			for _, r := range admitted {
@@ -163,7 +163,7 @@ func TestLog_failsClosed(t *testing.T) {
 			}
 
 			if err := sendRequest(l, "e"); !errors.Is(err, ErrUnavailable) {
-				t.Errorf("let in after the end: %v", err)
+				t.Errorf("request after Close: got %v, want ErrUnavailable", err)
 			}
 		})
 	}
@@ -179,7 +179,7 @@ func TestLog_brokenOutput(t *testing.T) {
 	}
 	testkit.Until(t, "a refusal", func() bool { return errors.Is(sendRequest(l, "b"), ErrUnavailable) })
 	h.set(nil, false)
-	testkit.Until(t, "a yes", func() bool { return sendRequest(l, "c") == nil })
+	testkit.Until(t, "a request is admitted", func() bool { return sendRequest(l, "c") == nil })
 	closeLog(t, l)
 	v, sum := verify(t, nil, h.string())
 	if s := l.Stats(); len(v.Problems) > 0 || s.Dropped > 0 || s.Failures == 0 || s.Written != sum.Records {

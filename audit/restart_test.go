@@ -107,7 +107,7 @@ func TestOpen_refusesPipesAndDevices(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		case <-time.After(30 * time.Second):
-			t.Errorf("%s: it waits", name)
+			t.Errorf("%s: Open or Close is blocked", name)
 		}
 	}
 }

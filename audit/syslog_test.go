@@ -62,7 +62,7 @@ func TestSyslog_messages(t *testing.T) {
 
 	server.Close()
 	if n, err := s.Write([]byte("{\"seq\":3}\n")); n != 0 || err == nil {
-		t.Errorf("wrote %d, %v to nobody", n, err)
+		t.Errorf("write to a closed server: got %d, %v", n, err)
 	}
 
 	server = listen(t, path+"2")

@@ -45,7 +45,7 @@ func TestLog_stalledOutput(t *testing.T) {
 			t.Errorf("closed with %v", err)
 		}
 	case <-time.After(30 * time.Second):
-		t.Fatal("the log does not end while its output takes nothing")
+		t.Fatal("Close hangs while the output is blocked")
 	}
 	v, _ := verify(t, nil, h.string())
 	if len(v.Problems) > 0 {

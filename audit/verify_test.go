@@ -139,7 +139,7 @@ func FuzzVerifier(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v, sum := verify(t, func(string) ([]Head, error) { return []Head{head}, nil }, string(data))
 		if len(v.Problems) == 0 && !strings.Contains(string(data), hex.EncodeToString(head.Hash[:])) {
-			t.Errorf("nothing is wrong with %q: %+v", data, sum)
+			t.Errorf("no problem reported for %q: %+v", data, sum)
 		}
 	})
 }

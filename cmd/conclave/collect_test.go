@@ -60,7 +60,7 @@ func TestPaceCollector_followsTheHeap(t *testing.T) {
 	cancel()
 	work.Wait()
 	if p := set(); p != 100 {
-		t.Errorf("left at %d %%", p)
+		t.Errorf("GOGC was not restored: %d %%", p)
 	}
 }
 

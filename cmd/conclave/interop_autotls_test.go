@@ -33,6 +33,6 @@ func TestInterop_autoTLS(t *testing.T) {
 	}
 
 	if out, err := exec.Command(etcdctl, "--endpoints", url, "--command-timeout", "2s", "get", "k").CombinedOutput(); err == nil {
-		t.Errorf("verified by nothing: %s", out)
+		t.Errorf("an untrusted certificate was accepted: %s", out)
 	}
 }

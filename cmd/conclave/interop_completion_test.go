@@ -75,7 +75,7 @@ func TestCompletion_inShells(t *testing.T) {
 				t.Errorf("%v, arguments:\n%s\nwant:\n%s\nthe terminal had:\n%q", err, got, want.String(), said.stdout)
 			}
 			if _, err := os.Stat(filepath.Join(dir, "ran")); err == nil {
-				t.Error("something in a key was run")
+				t.Error("the shell executed part of a key")
 			}
 		})
 	}

@@ -81,7 +81,7 @@ func TestRegister_keyGoneOrTaken(t *testing.T) {
 		return strings.Contains(r.stderr.String(), `cannot register /s/a yet: key "/s/a" already exists`)
 	})
 	if got := value(); got != "other\n" {
-		t.Errorf("somebody else's is now %q", got)
+		t.Errorf("the other client's value changed to %q", got)
 	}
 
 	call(t, etcdctl, endpoint, "", "del", "/s/a")

@@ -45,7 +45,7 @@ func TestEtcdctl_fullCompactDisarm(t *testing.T) {
 		}
 	}
 	if !full {
-		t.Fatal("20 pages fit into 13")
+		t.Fatal("20 pages did not exceed a quota of 13 pages")
 	}
 
 	if r := do("alarm", "list"); !strings.Contains(r.stdout, "alarm:NOSPACE") {

@@ -97,7 +97,7 @@ func (r *running) awaitOutput(text string) {
 		}
 		break
 	}
-	r.t.Fatalf("%q never said %q: %q, %q", r.cmd.Args, text, r.stdout.String(), r.stderr.String())
+	r.t.Fatalf("%q never printed %q: %q, %q", r.cmd.Args, text, r.stdout.String(), r.stderr.String())
 }
 
 // end stops the program with a signal, or waits for it if that is 0.

@@ -75,7 +75,7 @@ func askAt(t *testing.T, terminal *os.File) *exec.Cmd {
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 
 	if text, err := bufio.NewReader(said).ReadString(':'); err != nil {
-		t.Fatalf("it asked nothing: %q, %v", text, err)
+		t.Fatalf("no password prompt: %q, %v", text, err)
 	}
 	if showsInput(t, terminal) {
 		t.Error("the terminal shows what is typed at the prompt")

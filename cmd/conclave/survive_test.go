@@ -112,7 +112,7 @@ func (w *watched) stop() {
 	select {
 	case <-w.ended:
 	case <-time.After(time.Minute):
-		w.t.Fatal("the member has not ended a minute after SIGTERM")
+		w.t.Fatal("the member has not exited a minute after SIGTERM")
 	}
 	if status := w.cmd.ProcessState.Sys().(syscall.WaitStatus); !status.Signaled() || status.Signal() != syscall.SIGTERM {
 		w.t.Errorf("the process ended with %v", w.cmd.ProcessState)

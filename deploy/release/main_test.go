@@ -80,7 +80,7 @@ func TestRelease_refusals(t *testing.T) {
 	root := smallTree(t)
 	out := filepath.Join(t.TempDir(), "dist")
 	if err := release(root, out, nil, filepath.Join(root, "LICENSE"), projectRegistry); err == nil || !strings.Contains(err.Error(), "contains no PEM-encoded ECDSA key; generate one with: openssl") {
-		t.Errorf("a key that is none: %v", err)
+		t.Errorf("invalid key: %v", err)
 	}
 	run(t, root, "git", "tag", "v1.3.0")
 	if err := release(root, out, []string{"linux/amd64"}, "", projectRegistry); err == nil || !strings.Contains(err.Error(), "the tag v1.3.0, but internal/base/version says 1.2.3") {

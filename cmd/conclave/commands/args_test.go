@@ -116,7 +116,7 @@ func TestArrange_oneKindPerFlag(t *testing.T) {
 		}
 	}
 	if !kinds["keys-only"] || kinds["endpoints"] {
-		t.Error("kinds are not told apart at all")
+		t.Error("want --keys-only to be boolean, and --endpoints to take a value")
 	}
 }
 
@@ -139,7 +139,7 @@ func TestServerFlags_distinct(t *testing.T) {
 	seen := map[string]bool{}
 	for _, name := range settings.Taken() {
 		if seen[name] {
-			t.Errorf("--%s stands twice", name)
+			t.Errorf("--%s is listed twice", name)
 		}
 		seen[name] = true
 	}
@@ -179,7 +179,7 @@ func FuzzArrange(tf *testing.F) {
 		line, err := cmdline.Arrange(newApp(cmdline.Streams{In: strings.NewReader(""), Out: out, Err: out}), args)
 		if err != nil {
 			if err.Error() == "" {
-				t.Error("an error without words")
+				t.Error("the error message is empty")
 			}
 			return
 		}

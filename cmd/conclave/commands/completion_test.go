@@ -31,7 +31,7 @@ func complete(t *testing.T, shell, line string) (out string, files bool) {
 	app := newApp(cmdline.Streams{In: strings.NewReader(line), Out: &stdout, Err: &stderr})
 	err := app.RunContext(t.Context(), []string{"conclave", Candidates, shell, bashBreaks})
 	if stderr.Len() > 0 {
-		t.Errorf("%s: it said %q", line, stderr.String())
+		t.Errorf("%s: unexpected output %q", line, stderr.String())
 	}
 	return strings.Join(strings.Fields(stdout.String()), " "), err != nil
 }
@@ -156,7 +156,7 @@ func TestQuoted_staysText(t *testing.T) {
 	}
 	for _, s := range []string{"a\nb", "a\x1b[2J", "a\tb", "\xff", "a\u202eb", "a\x00"} {
 		if term.IsPrintable(s) {
-			t.Errorf("%q is taken for text", s)
+			t.Errorf("%q was accepted as text", s)
 		}
 	}
 }

@@ -89,10 +89,10 @@ func TestTaker_thisProcess(t *testing.T) {
 	for _, port := range []int{tcp, udp} {
 		who, ok := findPortOwner(port)
 		if !ok || who.pid != os.Getpid() || !who.runs(own) {
-			t.Errorf("taker of %d: %+v, %v; want process %d, %s", port, who, ok, os.Getpid(), own)
+			t.Errorf("owner of port %d: %+v, %v; want process %d, %s", port, who, ok, os.Getpid(), own)
 		}
 		if !strings.Contains(who.String(), fmt.Sprintf("process %d (", os.Getpid())) {
-			t.Errorf("taker is called %s", who)
+			t.Errorf("the port owner is described as %s", who)
 		}
 	}
 

@@ -96,7 +96,7 @@ func (r *devRun) finish() error {
 			}
 			r.seen = append(r.seen, line)
 		case <-timeout:
-			r.t.Fatal("dev does not end")
+			r.t.Fatal("dev did not exit")
 		}
 	}
 }

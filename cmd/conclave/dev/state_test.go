@@ -89,7 +89,7 @@ func TestLastWords_forms(t *testing.T) {
 		{strings.Repeat("x", 2*maxWords), strings.Repeat("x", maxWords) + "..."},
 	} {
 		if got := lastMessageOf(c.log); got != c.want {
-			t.Errorf("last words of %q: %q, want %q", c.log, got, c.want)
+			t.Errorf("last log message of %q: %q, want %q", c.log, got, c.want)
 		}
 	}
 }
@@ -100,9 +100,9 @@ func TestLastWords_longLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := lastMessage(path); got != "the end" {
-		t.Errorf("last words %q", got)
+		t.Errorf("last log message: %q", got)
 	}
 	if got := lastMessage(path + ".none"); !strings.Contains(got, "cannot read the log") {
-		t.Errorf("last words of no file: %q", got)
+		t.Errorf("last log message of a missing file: %q", got)
 	}
 }

@@ -189,7 +189,7 @@ func TestServerFlags_linesOfEtcd(t *testing.T) {
 		case !refused && err != nil:
 			t.Errorf("--%s: %v", line, err)
 		case !refused && len(s.Warnings) > 1:
-			t.Errorf("--%s is worth %q", line, s.Warnings)
+			t.Errorf("--%s causes too many warnings: %q", line, s.Warnings)
 		}
 	}
 }

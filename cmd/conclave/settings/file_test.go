@@ -66,7 +66,7 @@ name: ""
 		t.Errorf("got %+v", c)
 	}
 	if c.WalDir+c.DiscoverySRV+c.DataDir+c.Name != "" {
-		t.Errorf("what has no value has one: %+v", c)
+		t.Errorf("null or empty settings have values: %+v", c)
 	}
 
 	if s, err := fromFile(t, `{"name": null, "max-txn-ops": 5}`); err != nil || s.Config.Name != "" {

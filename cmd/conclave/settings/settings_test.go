@@ -338,7 +338,7 @@ func TestFlags_defaultsCanBeGiven(t *testing.T) {
 			t.Errorf("--%s %s: %v", f.Name, f.Default, err)
 		}
 		if !reflect.DeepEqual(c, *defaults()) {
-			t.Errorf("--%s %s is not what a member has without it", f.Name, f.Default)
+			t.Errorf("--%s %s differs from the actual default", f.Name, f.Default)
 		}
 		given++
 	}

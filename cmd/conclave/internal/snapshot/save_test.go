@@ -70,7 +70,7 @@ func TestSaveSnapshot_wholeOrNothing(t *testing.T) {
 			t.Errorf("%s: %d bytes, %v", name, len(content), err)
 		}
 		if _, err := os.Stat(path + ".part"); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%s: the part is left: %v", name, err)
+			t.Errorf("%s: the .part file was not removed: %v", name, err)
 		}
 	}
 }
