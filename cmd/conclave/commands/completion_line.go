@@ -44,16 +44,12 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 		case t.quote == '\'':
 			word = append(word, b)
 		case b == '$' && next != "" && !strings.ContainsRune(" \t\"/", rune(next[0])):
-			m := variablePattern.FindStringSubmatch(line[i:])
-			if m == nil {
-				return t, false
-			}
-			value, ok := os.LookupEnv(m[1] + m[2])
+			value, length, ok := expandVariable(line[i:])
 			if !ok {
 				return t, false
 			}
 			word = append(word, value...)
-			i += len(m[0]) - 1
+			i += length - 1
 		case b == '`':
 			return t, false
 		case t.quote != 0:
@@ -99,6 +95,16 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 	t.before = t.before[1:]
 	t.current = string(word)
 	return t, true
+}
+
+// expandVariable returns the value of the $NAME or ${NAME} that begins text, and the length of that reference.
+func expandVariable(text string) (value string, length int, ok bool) {
+	m := variablePattern.FindStringSubmatch(text)
+	if m == nil {
+		return "", 0, false
+	}
+	value, ok = os.LookupEnv(m[1] + m[2])
+	return value, len(m[0]), ok
 }
 
 // escapes reports whether a backslash in these quotes is one for the shell.
