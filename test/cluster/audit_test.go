@@ -25,8 +25,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// audited starts members that record at a level, each into its own file, whose
-// name is that of the first with its index.
+// audited starts n members with an audit log at the given level. file returns the path of a member's log.
 func audited(t *testing.T, n int, level string, opts testcluster.Options) (c *testcluster.Cluster, file func(i int) string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -44,7 +43,7 @@ func audited(t *testing.T, n int, level string, opts testcluster.Options) (c *te
 	return testcluster.Start(t, n, opts), file
 }
 
-// recorded are the records of a file, as fields.
+// recorded returns the parsed records of an audit log, and its raw text.
 func recorded(t *testing.T, name string) (out []map[string]any, text string) {
 	t.Helper()
 	raw, err := os.ReadFile(name)
@@ -61,8 +60,8 @@ func recorded(t *testing.T, name string) (out []map[string]any, text string) {
 	return out, string(raw)
 }
 
-// has reports whether there is a record with these fields: name and text in turn, as
-// fmt prints it, and - for a field that must not be there.
+// has reports whether a record has all the given fields, which are name/value pairs. Values are compared as fmt
+// prints them, and "-" means that the field must be absent.
 func has(records []map[string]any, fields ...string) bool {
 	for _, r := range records {
 		fits := true
@@ -87,8 +86,8 @@ const (
 	secretPassword = "the-password-of-carol"
 )
 
-// Each request is recorded once it is answered: who, how that was proven, from
-// where, what about, and what became of it. Values and secrets are not.
+// Each completed request is recorded with its user, authentication method, client address, target and result.
+// Values and secrets are not recorded.
 func TestAudit_whatIsRecorded(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c, file := audited(t, 1, "all", testcluster.Options{})
@@ -254,8 +253,7 @@ func TestAudit_levels(t *testing.T) {
 	}
 }
 
-// Every member holds the anchors of every other one, over restarts and leaders, and
-// only administrators are told.
+// Members store each other's audit anchors across restarts and leader changes. Only administrators can read them.
 func TestAudit_anchoredByAll(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c, file := audited(t, 3, "writes", testcluster.Options{})
@@ -306,8 +304,7 @@ func TestAudit_anchoredByAll(t *testing.T) {
 	})
 }
 
-// With conclave's own certificates a record names the holder, whether or not there
-// are users.
+// With the built-in CA, a record names the certificate's holder, whether or not users exist.
 func TestAudit_certificates(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c, file := audited(t, 1, "writes", testcluster.Options{Secure: true})
@@ -340,7 +337,7 @@ func TestAudit_certificates(t *testing.T) {
 	})
 }
 
-// Records distinguish signed tokens from those that the members remember.
+// Records distinguish signed tokens from tokens that the members store.
 func TestAudit_jwt(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		key := filepath.Join(t.TempDir(), "key")

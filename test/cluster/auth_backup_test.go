@@ -18,8 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A user whose role has the right backup can save snapshots on every member. If the user loses
-// the role during a download, the download ends.
+// A user whose role has the backup privilege can save snapshots on every member. If the user loses the role during
+// a download, the download is aborted.
 func TestAuth_backupRight(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 2, testcluster.Options{})
@@ -46,7 +46,7 @@ func TestAuth_backupRight(t *testing.T) {
 		}
 		grant := &conclavepb.GrantRightRequest{Role: "savers", Right: "backup"}
 		access := conclavepb.NewAccessClient(root.ActiveConnection())
-		for { // until the level of a new cluster is agreed
+		for { // until the new cluster has committed its feature level
 			_, err := access.GrantRight(ctx, grant)
 			if err == nil {
 				break
@@ -73,7 +73,7 @@ func TestAuth_backupRight(t *testing.T) {
 		if _, err := root.UserRevokeRole(ctx, "poor", "savers"); err != nil {
 			t.Fatal(err)
 		}
-		// The member applies it before it answers this; what it sent before is on its way.
+		// The member applies the revocation before it responds to this request. Earlier chunks may still be in flight.
 		if _, err := userClient(t, "root", c.Members[1].ClientURL).UserGet(ctx, "poor"); err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +83,7 @@ func TestAuth_backupRight(t *testing.T) {
 	})
 }
 
-// snapshot reads one to its end.
+// snapshot downloads a complete snapshot and discards it.
 func snapshot(ctx context.Context, c *clientv3.Client) error {
 	r, err := c.Snapshot(ctx)
 	if err != nil {

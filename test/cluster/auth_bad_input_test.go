@@ -18,9 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// Some requests that etcd accepts, or that end its process, are refused here: names that do not
-// fit the state file, and passwords longer than bcrypt reads. (TestAuth_badInputAsEtcd compares what both
-// refuse.)
+// Some requests that etcd accepts, or that crash it, are refused here: names that do not fit the state file, and
+// passwords longer than bcrypt reads. (TestAuth_badInputAsEtcd compares what both refuse.)
 func TestAuth_badInput(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -69,7 +68,7 @@ func TestAuth_badInput(t *testing.T) {
 	})
 }
 
-// setUpRoot makes root, and turns authentication on.
+// setUpRoot creates the root user and enables authentication.
 func setUpRoot(t *testing.T, conn *grpc.ClientConn) {
 	t.Helper()
 	ctx := within(t)
@@ -85,7 +84,7 @@ func setUpRoot(t *testing.T, conn *grpc.ClientConn) {
 	}
 }
 
-// readsWith asks for a key with a token, over gRPC and JSON; both must agree.
+// readsWith reads a key with a token, over gRPC and JSON; both must agree.
 func readsWith(t *testing.T, url, token string) codes.Code {
 	t.Helper()
 	_, err := pb.NewKVClient(raw(t, url)).Range(bearing(within(t), token), &pb.RangeRequest{Key: []byte("a/1")})
@@ -96,7 +95,7 @@ func readsWith(t *testing.T, url, token string) codes.Code {
 	return status.Code(err)
 }
 
-// deletes a user, as root.
+// deletes removes a user, authenticated as root.
 func deletes(t *testing.T, url, user string) {
 	t.Helper()
 	conn := raw(t, url)
@@ -145,7 +144,7 @@ func TestAuth_badSignedTokens(t *testing.T) {
 			t.Errorf("a token of nobody: %v", code)
 		}
 		good := login(t, raw(t, url), "alice")
-		for range 2 { // the second time it is known
+		for range 2 { // the second verification uses the cache
 			if code := readsWith(t, url, good); code != codes.OK {
 				t.Errorf("alice's: %v", code)
 			}
@@ -163,7 +162,7 @@ func TestAuth_badSignedTokens(t *testing.T) {
 	})
 }
 
-// A token ends with its user, also when another one of that name comes.
+// Deleting a user invalidates its token, even if a new user gets the same name.
 func TestAuth_tokenOfADeletedUser(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})

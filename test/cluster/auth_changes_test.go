@@ -13,9 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A watch ends when the right to what it shows is lost, or the password of its user
-// is replaced, and shows nothing of what comes afterwards; other changes do not
-// touch it.
+// A watch is canceled when its user loses read permission or gets a new password, and delivers no later events.
+// Other auth changes do not affect it.
 func TestAuth_watchEndsWithTheRight(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -76,8 +75,7 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 	})
 }
 
-// Writers and changes of their rights race; what each write was answered is what
-// all members have.
+// Writes race with permission changes. Every member must store exactly the writes that were acknowledged.
 func TestAuth_membersDecideAlike(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})

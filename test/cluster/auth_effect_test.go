@@ -78,7 +78,7 @@ func (r *effectRun) issue(user string) {
 	r.hold(resp.GetCertificatePem(), keyPEM, "")
 }
 
-// identifies reports whether the member takes a new connection with the certificate for its user.
+// identifies reports whether the member authenticates a new connection as the certificate's user.
 func (r *effectRun) identifies(h *heldCertificate) bool {
 	config := r.tls.Clone()
 	config.Certificates = []tls.Certificate{h.pair}
@@ -95,7 +95,7 @@ func (r *effectRun) identifies(h *heldCertificate) bool {
 	return json.NewDecoder(resp.Body).Decode(&caller) == nil && caller.User != ""
 }
 
-// change previews a request, makes it, and compares each certificate with the preview. It reports whether the
+// change previews a request, sends it, and compares each certificate with the preview. It reports whether the
 // member accepted the request.
 func (r *effectRun) change(method string, request proto.Message) bool {
 	previewed := request

@@ -19,18 +19,17 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// authStep is a request of somebody, with whatever a client may put into it.
+// authStep is a request, possibly invalid, and the identity that sends it.
 type authStep struct {
 	method string
 	req    proto.Message
-	as     string // a user whose token is shown, or what is shown instead
+	as     string // the user whose token is sent, or a literal token
 }
 
-// notUTF8 stands, in names, for bytes that are no UTF-8; it is replaced when the
-// request is encoded.
+// notUTF8 is a placeholder in names. It is replaced with invalid UTF-8 when the request is encoded.
 const notUTF8 = "@@"
 
-// encodedBytes sends bytes as they are, under the name of protobuf.
+// encodedBytes is a gRPC codec that poses as protobuf and passes bytes through unchanged.
 type encodedBytes struct{}
 
 func (encodedBytes) Name() string                  { return "proto" }
@@ -40,9 +39,9 @@ func (encodedBytes) Unmarshal(b []byte, v any) error {
 	return nil
 }
 
-// badAuth lists requests, most of them bad, in an order in which each finds the users and roles
-// that it needs. Names are empty, long, blank or no UTF-8. Ranges are inverted, empty, open,
-// adjacent or overlap. Other requests grant to nobody, add names in use, or show invalid tokens.
+// badAuth lists requests, most of them bad, in an order in which each finds the users and roles that it needs.
+// Names are empty, long, blank or invalid UTF-8. Ranges are inverted, empty, open, adjacent or overlap. Other
+// requests grant to unknown users or roles, add names in use, or send invalid tokens.
 func badAuth() (steps []authStep) {
 	add := func(as, method string, reqs ...proto.Message) {
 		for _, r := range reqs {
@@ -95,8 +94,7 @@ func badAuth() (steps []authStep) {
 	return steps
 }
 
-// plainly is a connection that tries nothing again, as etcd's client does after
-// "invalid auth token".
+// plainly returns a connection that never retries, unlike etcd's client after "invalid auth token".
 func plainly(t *testing.T, m *member) *grpc.ClientConn {
 	t.Helper()
 	conn, err := grpc.NewClient(m.IP+":"+m.ClientPort, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -107,7 +105,7 @@ func plainly(t *testing.T, m *member) *grpc.ClientConn {
 	return conn
 }
 
-// authSays makes a step at a server: the code and text it answers, or what it says.
+// authSays sends a step to a server, and returns the response, or the error's code and message, as text.
 func authSays(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
@@ -130,7 +128,7 @@ func authSays(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 	var answer []byte
 	if err := conn.Invoke(ctx, s.method, bytes.ReplaceAll(body, []byte(notUTF8), []byte("\xff\xfe")), &answer, grpc.ForceCodec(encodedBytes{})); err != nil {
 		text := grpcstatus.Convert(err).Message()
-		if rest, ofGRPC := strings.CutPrefix(text, "grpc: "); ofGRPC { // which says it in words of its version
+		if rest, ofGRPC := strings.CutPrefix(text, "grpc: "); ofGRPC { // the wording depends on the gRPC version
 			_, text, _ = strings.Cut(rest, ": ")
 		}
 		return fmt.Sprint(grpcstatus.Code(err), " ", text)
@@ -149,7 +147,7 @@ func authSays(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 	return "done"
 }
 
-// Bad requests about users and rights are answered by conclave as by etcd.
+// conclave and etcd respond identically to invalid auth requests.
 func TestAuth_badInputAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)

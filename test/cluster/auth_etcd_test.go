@@ -12,14 +12,14 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// command is one of etcdctl's, with what is typed.
+// command is an etcdctl command line and its input.
 type command struct {
 	typed string
-	line  string // parts are separated by blanks
+	line  string // space-separated arguments
 }
 
-// rbac is the walkthrough of users and roles, then what is refused, then what
-// goes on when rights and users change, and the end.
+// rbac is a walkthrough of users and roles: setup, denied requests, changes to permissions and users, and
+// teardown.
 var rbac = []command{
 	{"", "auth status"},
 	{"", "auth enable"}, // without root
@@ -60,8 +60,7 @@ var rbac = []command{
 // noise matches the client's log lines, which have times and addresses.
 var noise = regexp.MustCompile(`(?m)^\{"level".*\n`)
 
-// TestAuth_asEtcd gives the walkthrough to conclave and to etcd, with real
-// etcdctl, and compares all that is printed.
+// TestAuth_asEtcd runs the walkthrough against conclave and etcd with the real etcdctl, and compares the output.
 func TestAuth_asEtcd(t *testing.T) {
 	t.Parallel()
 	etcdctl := realTool(t, "etcdctl")
@@ -90,8 +89,7 @@ func TestAuth_asEtcd(t *testing.T) {
 		"permission denied", "user name is empty", "invalid auth management", "authentication failed", "SUCCESS", "AuthRevision", "Authentication Disabled")
 }
 
-// Users log in on the other side of a snapshot, with the same rights, whichever
-// program saved it and whichever restored it.
+// Users and their permissions survive a snapshot, whether conclave or etcd saves or restores it.
 func TestAuth_crossesInSnapshots(t *testing.T) {
 	t.Parallel()
 	etcdctl := realTool(t, "etcdctl")

@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// setUpBoss makes root and boss, who both have the role root.
+// setUpBoss creates root and boss, who both have the role root.
 func setUpBoss(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	for _, user := range []string{"root", "boss"} {
@@ -34,8 +34,8 @@ func setUpBoss(t *testing.T, c *clientv3.Client) {
 	}
 }
 
-// afterRevocation has boss do something on a member that was cut off when the role root
-// was taken from boss, and that hears of the others again while it waits for them.
+// afterRevocation revokes the root role from boss while the third member is partitioned. It then calls do, heals
+// the partition once that member has received the request, and returns the result.
 func afterRevocation(t *testing.T, c *testcluster.Cluster, reader *http.Client, root *clientv3.Client, do func() error) error {
 	t.Helper()
 	started := func() float64 { return metricSumBy(t, reader, c.Members[2], "grpc_server_started_total") }
@@ -87,7 +87,7 @@ func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
 		for _, m := range c.Members {
 			root.SetEndpoints(m.ClientURL)
 			testkit.Until(t, "the member to know that authentication is on", func() bool {
-				_, err := root.Get(within(t), "k") // as nobody while it comes to know
+				_, err := root.Get(within(t), "k") // treated as anonymous until the member has applied the change
 				return err == nil
 			})
 		}

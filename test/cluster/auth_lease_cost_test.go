@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// nestedPuts are 64 times 64 puts of further keys under a lease, in 64 transactions.
+// nestedPuts returns 64 transactions that each put 64 new keys under a lease.
 func nestedPuts(prefix string, lease clientv3.LeaseID) (outer []clientv3.Op) {
 	for i := range 64 {
 		var inner []clientv3.Op
@@ -23,8 +23,7 @@ func nestedPuts(prefix string, lease clientv3.LeaseID) (outer []clientv3.Op) {
 	return outer
 }
 
-// processorTime is how long this process has computed. Unlike the clock, it stands still while the
-// process waits for a processor or a disk.
+// processorTime returns the CPU time of this process. Unlike wall time, it excludes waits for a CPU or a disk.
 func processorTime(t *testing.T) time.Duration {
 	t.Helper()
 	var usage syscall.Rusage
@@ -34,9 +33,9 @@ func processorTime(t *testing.T) time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// A user who attaches keys to a lease needs permission to write the keys that it has. This is
-// checked once for each lease of a transaction, not for each put, because everybody waits while
-// it is applied. The test measures the whole process, so it must not run in parallel.
+// A user who attaches keys to a lease needs permission to write the keys already attached. This is checked once
+// for each lease of a transaction, not for each put, because all other requests wait while it is applied. The test
+// measures the whole process, so it must not run in parallel.
 func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 	testcluster.RealTime(t, "measures how long computation delays a put")
 	c := testcluster.Start(t, 1, testcluster.Options{})
@@ -55,7 +54,7 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 	putThrough(t, root, "other", "")
 	sent := make(chan error, 1)
 	began := time.Now()
-	go func() { // which writes nothing
+	go func() { // the comparison fails, so nothing is written
 		_, err := alice.Txn(within(t)).If(clientv3.Compare(clientv3.Version("a/none"), ">", 0)).Then(nestedPuts("a/x/", lease.ID)...).Commit()
 		sent <- err
 	}()

@@ -21,14 +21,14 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// from is a connection that comes from an address of this host.
+// from returns a connection with the given local source address.
 func from(t *testing.T, address, url string) *grpc.ClientConn {
 	t.Helper()
 	dial := testcluster.DialerFrom(t, netip.MustParseAddr(address))
 	return raw(t, url, grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))
 }
 
-// guess tries wrong passwords of a user until that is refused, and then the right one.
+// guess tries wrong passwords until logins are throttled, and then tries the correct one.
 func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 	wrong := func(i int) error {
 		if i == 1 {
@@ -62,7 +62,7 @@ func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 		t.Errorf("%s: %d guesses in %v, then %v", user, n, took, err)
 	}
 	_, err = testcluster.NewClient(t, clientv3.Config{Endpoints: []string{url}, Username: user, Password: user, DialTimeout: 500 * time.Millisecond})
-	if err == nil && time.Since(last) < time.Second { // or else it may be due
+	if err == nil && time.Since(last) < time.Second { // otherwise the delay may have passed
 		t.Errorf("%s is let in before the next login is due", user)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// awaitAnswer asks for a key of this member's own state until the answer has a code.
+// awaitAnswer repeats a serializable read until it returns the wanted status code.
 func awaitAnswer(t *testing.T, conn *grpc.ClientConn, token string, want codes.Code) (err error) {
 	t.Helper()
 	ask := &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}
@@ -30,8 +30,7 @@ func awaitAnswer(t *testing.T, conn *grpc.ClientConn, token string, want codes.C
 	return err
 }
 
-// A member that is cut off does not notice when users lose rights. It answers with the rights
-// it knows for a limited time only.
+// A partitioned member cannot learn that permissions were revoked, so it serves reads only for a limited time.
 func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -82,7 +81,7 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 		}
 		refused := postStream(t, nil, follower.ClientURL+watchPath, admin, watchRangeJSON("a/", "a0"))
 		refused.says("no leader")
-		refused.ends() // so that the client asks again, perhaps another member
+		refused.ends() // so that the client retries, possibly at another member
 		if r, err := pb.NewMaintenanceClient(conn).Status(bearing(within(t), admin), &pb.StatusRequest{}); err != nil || r.Leader != 0 {
 			t.Errorf("how the member is: %v, %v", r, err)
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// Three members decide random requests of users with random roles alike. Decisions about single
-// keys equal those of a plain search through all permissions.
+// Three members authorize random requests identically, for users with random roles. Decisions about single keys
+// equal those of a linear search through all permissions.
 func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "compares many requests, one after the other")
 	testcluster.Run(t, func(t *testing.T) {
@@ -122,7 +122,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 				t.Fatalf("%s [%q, %q): %v", user, from, to, decided)
 			}
 			yes := decided[0] == codes.OK
-			// Of a range a look at its first key tells only why not.
+			// For a range, checking the first key can only prove that access must be denied.
 			if yes != want && (to == "" || yes) {
 				t.Fatalf("%s [%q, %q), prev_kv %t: allowed %t, and its permissions are %v", user, from, to, prev, yes, perms[user])
 			}

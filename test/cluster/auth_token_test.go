@@ -21,7 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A token that is used lasts, on all members; one that is not ends.
+// A token in use stays valid on all members. An idle token expires.
 func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		const ttl = 4 // seconds
@@ -38,7 +38,7 @@ func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 			if err := use(n%3, token); err != nil {
 				t.Fatalf("after %v of use: %v", time.Since(begun), err)
 			}
-			time.Sleep(100 * time.Millisecond) // what is shown is that time passes
+			time.Sleep(100 * time.Millisecond) // time must pass beyond the TTL
 		}
 		if err := use(1, idle); status.Code(err) != codes.Unauthenticated {
 			t.Errorf("a token that nobody used: %v", err)
@@ -51,8 +51,8 @@ func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 	})
 }
 
-// With JWT members that have the public key verify what another has signed. A token
-// ends when its user's rights change, and no other's do.
+// A member with only the public key verifies JWTs that another member signed. A token becomes invalid when its
+// user's permissions change, but not when another user's do.
 func TestAuth_jwt(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -119,8 +119,7 @@ func TestAuth_jwt(t *testing.T) {
 	})
 }
 
-// Tokens are good on every member, also after all of them were restarted, and until
-// the user's password changes.
+// Tokens are valid on every member, even after a full restart, until the user's password changes.
 func TestAuth_tokensLast(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -158,7 +157,7 @@ func TestAuth_tokensLast(t *testing.T) {
 		for _, m := range c.Members {
 			err := put(m)
 			if status.Convert(err).Message() == rpctypes.ErrAuthOldRevision.Error() {
-				continue // the member had not heard of the change; those that applied the put had
+				continue // this member had not applied the change yet, but the put was checked when it was applied
 			}
 			if status.Code(err) != codes.Unauthenticated {
 				t.Errorf("with a token of the old password: %v", err)

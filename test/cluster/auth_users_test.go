@@ -29,8 +29,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// Of users and roles there are root; alice, who may read and write a/ and read
-// shared; and poor, who may do nothing. Their passwords are their names.
+// setUpUsers creates three users: root; alice, who may read and write a/ and read shared; and poor, who has no
+// permissions. Each password is the user's name.
 func setUpUsers(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	ctx := within(t)
@@ -58,9 +58,8 @@ func setUpUsers(t *testing.T, c *clientv3.Client) {
 	do(err)
 }
 
-// setUpUsersOn does it, and returns when every member enforces it: one that has not
-// heard of it yet takes no notice of a token, which then is refused where it does
-// matter.
+// setUpUsersOn calls setUpUsers, and waits until every member enforces authentication. A lagging member would
+// ignore a token, and the request would then be rejected.
 func setUpUsersOn(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	setUpUsers(t, client(t, c.Members[0].ClientURL))
@@ -71,7 +70,7 @@ func setUpUsersOn(t *testing.T, c *testcluster.Cluster) {
 	}
 }
 
-// userClient is etcd's client of a user.
+// userClient returns an etcd client that is logged in as user.
 func userClient(t *testing.T, user string, endpoints ...string) *clientv3.Client {
 	t.Helper()
 	return userClientWith(t, user, nil, endpoints...)
@@ -142,7 +141,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// raw is a connection without anything that helps.
+// raw returns a plain gRPC connection, without the retries and logins of etcd's client.
 func raw(t *testing.T, url string, options ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
 	defaults := []grpc.DialOption{testcluster.DialOption(t), grpc.WithTransportCredentials(insecure.NewCredentials())}
@@ -180,7 +179,7 @@ func services(visit func(method string, d protoreflect.MethodDescriptor)) {
 	})
 }
 
-// askAny makes any call with an empty request, or one about the key k.
+// askAny calls a method with an empty request, or with a request for the key k.
 func askAny(ctx context.Context, conn *grpc.ClientConn, method string, d protoreflect.MethodDescriptor) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
@@ -206,7 +205,7 @@ func askAny(ctx context.Context, conn *grpc.ClientConn, method string, d protore
 		}
 		return errors.New(resp.CancelReason)
 	}
-	if err := stream.SendMsg(req); err != nil && !errors.Is(err, io.EOF) { // io.EOF: it was refused already, RecvMsg tells why
+	if err := stream.SendMsg(req); err != nil && !errors.Is(err, io.EOF) { // on io.EOF, RecvMsg returns the server's error
 		return err
 	}
 	if !d.IsStreamingClient() {
@@ -221,8 +220,7 @@ func askAny(ctx context.Context, conn *grpc.ClientConn, method string, d protore
 	return err
 }
 
-// TestAuth_everyCallIsDecided makes every call of every service, as nobody and as a
-// user who has no rights.
+// TestAuth_everyCallIsDecided calls every method of every service, anonymously and as a user without permissions.
 func TestAuth_everyCallIsDecided(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -239,7 +237,7 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 			free := slices.ContainsFunc(open, func(name string) bool { return strings.HasSuffix(method, name) })
 			err := askAny(within(t), conn, method, d)
 			if status.Code(err) == codes.Unimplemented {
-				return // a service that is not on
+				return // the service is not enabled
 			}
 			asked++
 			denied := err != nil && strings.Contains(err.Error(), "user name is empty")
@@ -262,7 +260,7 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 	})
 }
 
-// post makes a call of the JSON gateway.
+// post sends a request to the JSON gateway.
 func post(t *testing.T, settings *tls.Config, url, path, token, body string) (code int, answer string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(within(t), http.MethodPost, url+path, strings.NewReader(body))
@@ -360,8 +358,7 @@ func TestAuth_gatewayNamesWithColons(t *testing.T) {
 	})
 }
 
-// With a certificate, its common name is the user, over gRPC and JSON alike; with a
-// token as well, the token counts.
+// A certificate's common name identifies the user, over gRPC and JSON. A token takes precedence over it.
 func TestAuth_certificateNames(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
@@ -393,7 +390,7 @@ func TestAuth_certificateNames(t *testing.T) {
 		if code, answer := post(t, c.ClientTLS("root"), url, rangePath, token, getA); code != http.StatusForbidden {
 			t.Errorf("root's certificate with a token of poor: %d %s", code, answer)
 		}
-		// A change of the user's rights needs no new proof: the certificate is one.
+		// A client with a certificate does not have to authenticate again when its permissions change.
 		if _, err := root.UserGrantRole(ctx, "poor", "a"); err != nil {
 			t.Fatal(err)
 		}

@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// The leader stops while the store is absent and logs are truncated. The next leader has the changes,
+// The leader stops while the backup store is unavailable and logs are truncated. The next leader has the changes,
 // so the first snapshot and the segments restore the same keys as the cluster has.
 func TestBackup_continuous(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
@@ -115,7 +115,7 @@ func TestBackup_continuous(t *testing.T) {
 	})
 }
 
-// Hosts that have lost everything restore with their usual flags, however they find each other.
+// Hosts that have lost everything restore with their usual flags, with any discovery method.
 func TestRestoreFrom_discovery(t *testing.T) {
 	testcluster.RealTime(t, "needs DNS and discovery services")
 	t.Parallel()

@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// The leader makes the backups in a directory that all members see, and the others know
-// of them. Where each member has its own, all make some.
+// With a shared directory, only the leader takes backups, and the other members know of them. With separate
+// directories, every member takes its own.
 func TestBackup_sharedAndOwn(t *testing.T) {
 	for name, shared := range map[string]bool{"shared": true, "own": false} {
 		t.Run(name, func(t *testing.T) {

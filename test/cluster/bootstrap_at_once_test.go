@@ -17,12 +17,11 @@ import (
 
 var starts = flag.Int("starts", 1, "how often TestForming_atOnce starts a cluster of each size")
 
-// asks matches what tells an operator to do something.
+// asks matches log messages that tell the operator to take action.
 var asks = regexp.MustCompile(`(?i)\bconclave (member|snapshot|cert|alarm|debug)|\b(remove|restore|replace|give|start|run) (it|them|the|a|an|another|with)\b`)
 
-// Members that are started together on empty directories form a cluster without a
-// warning that asks for anything, and each learns with which directory the others
-// started, however late.
+// Members started simultaneously on empty directories form a cluster without any warning that calls for action.
+// Each eventually records the data directories of the others.
 func TestForming_atOnce(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{3, 5, 7} {
@@ -53,7 +52,7 @@ func TestForming_atOnce(t *testing.T) {
 	}
 }
 
-// knowsDirectories returns why a member has not recorded the starts of n members.
+// knowsDirectories returns an error unless the member has recorded the first start of n members.
 func knowsDirectories(m *member, n int) error {
 	raw, err := os.ReadFile(filepath.Join(m.DataDir, "member", "claims.json"))
 	if err != nil {
@@ -69,12 +68,12 @@ func knowsDirectories(m *member, n int) error {
 	return nil
 }
 
-// warningsOf are the texts of what a member has logged above info.
+// warningsOf returns the messages that a member has logged above info level.
 func warningsOf(m *member) (texts []string) {
 	for line := range strings.Lines(m.Proc.Output()) {
 		var entry struct{ Level, Msg, Error string }
 		if err := json.Unmarshal([]byte(line), &entry); err != nil {
-			texts = append(texts, line) // an error's line, or a crash
+			texts = append(texts, line) // an error message or a crash
 		} else if entry.Level != "info" && entry.Level != "debug" {
 			texts = append(texts, entry.Msg+": "+entry.Error)
 		}

@@ -11,10 +11,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// With --initial-cluster-state auto one command line forms a cluster and joins one. Two
-// new members are a majority of the three listed ones, and must not form a cluster
-// beside the first, which has one. A host whose member was removed comes back with what
-// is left of it.
+// With --initial-cluster-state auto one command line forms a cluster and joins one. Two new members are a majority
+// of the three listed ones, and must not form a cluster of their own while the first member already has one. A
+// host whose member was removed rejoins despite its leftover data.
 func TestAuto_formsAndJoins(t *testing.T) {
 	for name, o := range map[string]testcluster.Options{"plaintext": {}, "cluster secret": {Secure: true}} {
 		t.Run(name, func(t *testing.T) {

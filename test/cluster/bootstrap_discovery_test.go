@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// Any running cluster is a registry of etcd's v3 discovery protocol.
+// Any running cluster can serve as the registry for etcd's v3 discovery protocol.
 func TestDiscovery_throughCluster(t *testing.T) {
 	testcluster.RealTime(t, "needs a discovery service")
 	t.Parallel()

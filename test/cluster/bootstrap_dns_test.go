@@ -21,7 +21,7 @@ import (
 
 const ownDomain = "conclave.test"
 
-// resolverFor makes a resolver that asks one DNS server.
+// resolverFor returns a resolver that queries one DNS server.
 func resolverFor(t *testing.T, server string) *dnssrv.Resolver {
 	t.Helper()
 	r, err := dnssrv.NewResolver(dnssrv.ResolverOptions{Server: server})
@@ -44,8 +44,8 @@ func awaitPublished(t *testing.T, r *dnssrv.Resolver, service string, count int)
 	})
 }
 
-// The members answer DNS for their cluster: all of them for members, the live ones for
-// clients, who verify them by these names. One that is added finds the others so.
+// Members serve DNS for their cluster. Peer records list all members, and client records only the live ones, under
+// names that pass TLS verification. A new member discovers its peers through these records.
 func TestDNS_followsMembers(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
@@ -97,8 +97,8 @@ func TestDNS_followsMembers(t *testing.T) {
 	awaitPublished(t, r, "etcd-client-ssl", 4)
 }
 
-// Members that are known by names in their own domain take its DNS over from the server
-// of their first start, and find each other again when all of them were stopped.
+// Members with names in the cluster's own domain take over its DNS from the server that they bootstrapped with,
+// and find each other after a full restart.
 func TestDNS_ofTheirOwnNames(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()

@@ -101,7 +101,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 	})
 }
 
-// Two empty hosts form no cluster beside a third that runs and does not accept them.
+// Two empty hosts do not form a cluster while a third one is running and rejects them.
 func TestFounding_rejectedByPlannedMember(t *testing.T) {
 	for name, test := range map[string]struct {
 		secure bool
@@ -119,7 +119,7 @@ func TestFounding_rejectedByPlannedMember(t *testing.T) {
 				}
 				for _, m := range c.Members[1:] {
 					destroy(t, m)
-					m.Dir = filepath.Join(t.TempDir(), "data") // a new host, which remembers nothing
+					m.Dir = filepath.Join(t.TempDir(), "data") // a new host, without a host record
 				}
 				a, b := c.Members[1], c.Members[2]
 				a.Launch()
@@ -134,7 +134,7 @@ func TestFounding_rejectedByPlannedMember(t *testing.T) {
 	}
 }
 
-// A planned member that accepts connections and hangs is not absent.
+// A planned member that accepts connections and hangs does not count as absent.
 func TestFounding_plannedMemberHangs(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.New(t, 3, testcluster.Options{})
@@ -158,7 +158,7 @@ func TestFounding_plannedMemberHangs(t *testing.T) {
 	})
 }
 
-// Hosts that have been members form a cluster only all together.
+// Former members form a new cluster only if all of them take part.
 func TestFounding_formerMembersNeedAll(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
@@ -196,7 +196,7 @@ func TestFounding_formerPeerRuns(t *testing.T) {
 		founder.Launch()
 		notFounded(t, founder, "conclave member readmit "+founder.Name)
 
-		// Silence changes nothing. Only the operator's deletion of the record does.
+		// The start is refused even if the former peer is down, until the operator deletes the host record.
 		later.Stop()
 		founder.Launch()
 		record := filepath.Join(filepath.Dir(config.HostKeyFile(founder.Config())), "membership", founder.Name+".json")
@@ -207,7 +207,7 @@ func TestFounding_formerPeerRuns(t *testing.T) {
 	})
 }
 
-// A member that joined later meets a new cluster with the IDs of its own.
+// A member that joined later is refused by a new cluster that reuses the IDs of its old one.
 func TestFounding_otherIncarnationIsRefused(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})

@@ -21,8 +21,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// firstChanges is how many changes of users and roles writeFirstState asks for. Switching
-// authentication on is none.
+// firstChanges is the number of user and role changes in the file of writeFirstState. Enabling authentication does
+// not count.
 const firstChanges = 7
 
 // writeFirstState writes a --first-state whose users have their names as passwords.
@@ -52,10 +52,10 @@ roles:
 	return path
 }
 
-// firstLog is a log that says which member first wrote a text.
+// firstLog is a log writer that reports which member first logged a text.
 type firstLog struct {
 	text  string
-	first chan string // with room for one
+	first chan string // capacity 1
 }
 
 func (l *firstLog) Write(p []byte) (int, error) {
@@ -73,7 +73,7 @@ func (l *firstLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// checkFirstState looks whether the cluster has exactly what the file asks for, made once.
+// checkFirstState checks that the cluster matches the file, and that the file was applied exactly once.
 func checkFirstState(t *testing.T, m *testcluster.Member) {
 	t.Helper()
 	root := userClient(t, "root", m.ClientURL)
@@ -133,7 +133,7 @@ func TestFirstState_leaderEnds(t *testing.T) {
 	}
 }
 
-// intrude tries to write without being anybody.
+// intrude tries to write without authenticating.
 func intrude(ctx context.Context, t *testing.T, cl *clientv3.Client) {
 	for ctx.Err() == nil {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
@@ -169,7 +169,7 @@ func TestFirstState_differs(t *testing.T) {
 					t.Errorf("a member ended with %v, want %q", err, tt.want)
 				}
 				for _, m := range c.Members {
-					_ = m.End() // the other one may have ended for the same reason
+					_ = m.End() // the other one may have exited for the same reason
 					if _, err := os.Stat(filepath.Join(m.Dir, "member")); !os.IsNotExist(err) {
 						t.Errorf("%s wrote something: %v", m.Name, err)
 					}
@@ -179,8 +179,8 @@ func TestFirstState_differs(t *testing.T) {
 	}
 }
 
-// Once a cluster has begun, its later changes stay at every start, whether the file says
-// something else or is gone.
+// After the first start, the file is ignored: later changes survive a restart, even if the file differs or is
+// missing.
 func TestFirstState_laterStarts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := writeFirstState(t, "")

@@ -8,14 +8,13 @@ import (
 	"testing"
 )
 
-// moments are log messages of a member on its way into a new cluster.
+// moments are the log messages that mark the stages of forming a cluster.
 var moments = []string{
 	"found the initial members", "established connection with peer", "replayed the log",
 	"entering follower state", "issued this member's certificates", "ready to serve client requests",
 }
 
-// A member, or all of them, killed at any moment of a first start need only be
-// started again.
+// If one or all members are killed at any stage of the first start, a restart is enough to recover.
 func TestForming_interrupted(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -40,8 +39,8 @@ func TestForming_interrupted(t *testing.T) {
 	}
 }
 
-// A start that was interrupted before it agreed with anybody leaves a directory
-// that a later start, even of another plan, can use.
+// If a start is interrupted before it agrees on a plan with any peer, a later start can reuse the directory, even
+// with a different plan.
 func TestForming_abandoned(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)

@@ -11,18 +11,16 @@ import (
 	"testing"
 )
 
-// lan is a bridge with hosts on it, each a network namespace of its own. Nothing
-// of it is in this process's namespace, so that tests beside each other have the
-// same addresses: those of etcd's clustering guide.
+// lan is a bridge that connects hosts, each in its own network namespace. It does not use this process's
+// namespace, so parallel tests can all use the addresses of etcd's clustering guide.
 type lan struct {
-	dir    string // of the hosts' files
-	prefix string // of the namespaces' names
-	hub    *host  // serves names to the others
+	dir    string // holds the hosts' files
+	prefix string // prefix of the namespace names
+	hub    *host  // runs the DNS server
 	hosts  []*host
 }
 
-// host is one of them: an address, a working directory, and in it an /etc and a
-// /var/lib of its own.
+// host is a host on a lan. Its working directory holds its private /etc and /var/lib.
 type host struct {
 	space, name, addr, home string
 	client                  string // port
@@ -31,13 +29,13 @@ type host struct {
 // hubAddr is where the name server listens.
 const hubAddr = "10.0.1.1"
 
-// enter runs a command with the files of a host, whose working directory comes
-// first. The namespace of mounts is the command's own.
+// enter is a script that runs a command with a host's files, in a private mount namespace. $0 is the host's
+// working directory.
 const enter = `mount --bind "$0/etc" /etc && mount --bind "$0/lib" /var/lib && exec "$@"`
 
 var lans atomic.Int32
 
-// newLAN makes the namespaces; they and their links are gone when the test ends.
+// newLAN creates the namespaces and their links, and removes them when the test ends.
 func newLAN(t *testing.T, n int) *lan {
 	t.Helper()
 	ip := installed(t, "ip")
@@ -64,7 +62,7 @@ func (l *lan) addHost(t *testing.T) *host {
 	return h
 }
 
-// newHost makes a host's namespace and files.
+// newHost creates a host's namespace and files.
 func (l *lan) newHost(t *testing.T, name, addr string) *host {
 	t.Helper()
 	h := &host{space: l.prefix + name, name: name, addr: addr, home: filepath.Join(l.dir, name)}
@@ -92,7 +90,7 @@ func (h *host) connect(t *testing.T) {
 	must(t, "", "ip", "-n", h.space, "link", "set", "lo", "up")
 }
 
-// in is a command line that runs on the host.
+// in wraps a command line so that it runs on the host.
 func (h *host) in(argv ...string) []string {
 	return append([]string{"ip", "netns", "exec", h.space, "sh", "-c", enter, h.home}, argv...)
 }
@@ -101,7 +99,7 @@ func (h *host) in(argv ...string) []string {
 func TestNamespacesRoot_twoFlagsFormTheCluster(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
-	const otherPort = "4001" // the second host's, by its record
+	const otherPort = "4001" // the second host's client port, set by its DNS record
 	w := newWire(t, func(i int) string { return []string{"2379", otherPort, "2379"}[i] })
 	first := w.hosts[0]
 	var want []string

@@ -51,8 +51,7 @@ func TestForming_knot(t *testing.T) {
 	form(t, g, [3]int{2, 0, 1}, 0)
 }
 
-// form starts the members in an order, each when the one before can do no more
-// without it.
+// form starts the members in the given order, each once the previous ones can make no further progress.
 func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
 	first := g.Members[order[0]]
 	second := g.Members[order[1]]
@@ -72,7 +71,7 @@ func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
 		if err != nil {
 			t.Fatalf("put while the third member is late: %v", err)
 		}
-		time.Sleep(50 * time.Millisecond) // a client's pace
+		time.Sleep(50 * time.Millisecond) // paces the writes
 	}
 	third.Launch()
 	third.AwaitReady()

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Tutorials about etcd form a cluster in six ways, each a script of testdata/tutorials: with conclave in place of
-// etcd and nothing else changed they work, and both clients with them.
+// Each script in testdata/tutorials forms a cluster in one of six ways that etcd tutorials describe. They must
+// work with both clients, with no change except conclave in place of etcd.
 func TestTutorialsRoot_scripts(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
@@ -46,11 +46,11 @@ func TestLocalAdminRoot_scripts(t *testing.T) {
 	}
 }
 
-// run runs a script on the hosts, whose /usr/local/bin is tools: a path, which may begin with a
-// host's working directory as $0.
+// run runs a script on the hosts. tools is the directory to use as /usr/local/bin, and may start with $0 for the
+// host's working directory.
 func (l *lan) run(t *testing.T, script, tools string, env ...string) {
 	t.Helper()
-	// The script is the first process of a namespace, with which its servers end.
+	// The script is PID 1 of its namespace, so its servers are killed when it exits.
 	argv := append([]string{
 		"env", "HOSTS=" + l.dir, "SPACES=" + l.prefix, `ENTER=mount --bind "` + tools + `" /usr/local/bin && ` + enter,
 		"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
@@ -75,7 +75,7 @@ func scripts(t *testing.T) string {
 	return dir
 }
 
-// tutorialTools is the /usr/local/bin of the tutorials' hosts.
+// tutorialTools returns the /usr/local/bin of the tutorials' hosts.
 func tutorialTools(t *testing.T) string {
 	t.Helper()
 	self, err := os.Executable()

@@ -23,7 +23,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// companyCA makes a CA for a cluster, and the root of a company that has certified it.
+// companyCA generates a cluster CA and the company root that signed it.
 func companyCA(t *testing.T) (*conclavepb.OwnCA, *x509.Certificate) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -78,8 +78,8 @@ func companyCA(t *testing.T) (*conclavepb.OwnCA, *x509.Certificate) {
 	return own, root
 }
 
-// Clients that trust only the root of their company use every member, also one that joined
-// by a token and one that was started again.
+// Clients that trust only their company's root can use every member, including one that joined with a token and
+// one that was restarted.
 func TestTrust_companyRoot(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "m4.token")

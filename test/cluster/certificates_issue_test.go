@@ -60,7 +60,7 @@ func TestSecure_issueDecidesNames(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		// Odd names are names like others, and stay one user.
+		// A name with special characters still identifies exactly one user.
 		for _, user := range []string{"a/b", "../root", "bob@example.com", "o'neil", "ü 名", "a%2Fb", "conclave://x/user/root"} {
 			resp, err := issuer.Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: plain})
 			if err != nil {
@@ -80,14 +80,14 @@ func TestSecure_issueDecidesNames(t *testing.T) {
 	})
 }
 
-// plainClients has members serve clients without TLS.
+// plainClients configures a member to serve clients without TLS.
 func plainClients(_ int, cfg *daemon.Config) {
 	plain := strings.Replace(cfg.ListenClientURLs.String(), "https:", "http:", 1)
 	cfg.ListenClientURLs = daemon.MustParseURLs(plain)
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 }
 
-// Nobody gets certificates over plaintext, not even from a member that serves keys there.
+// Certificates are never issued over plaintext, even by a member that serves keys that way.
 func TestSecure_issueNotOverPlaintext(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: plainClients})

@@ -29,7 +29,7 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// The life of the certificates of a cluster, by hand: with etcd and cfssl, and with conclave.
+// Compares the manual work over the certificate lifecycle of a cluster: with etcd and cfssl, and with conclave.
 // docs/reference/measurements.md has the table that this test prints.
 func TestCertificates_byHand(t *testing.T) {
 	t.Parallel()
@@ -70,12 +70,12 @@ func TestCertificates_byHand(t *testing.T) {
 type operation struct {
 	title                     string
 	commands, files, restarts int
-	hosts                     map[string]bool // where something was typed
+	hosts                     map[string]bool // hosts on which commands were run
 	took                      time.Duration
-	requests, failed          int64 // of the program that works meanwhile
+	requests, failed          int64 // of the background load
 }
 
-// figures is the row's part for one system.
+// figures formats one system's cells of the table row.
 func (o *operation) figures() string {
 	return fmt.Sprintf("%d | %d | %d | %d", o.commands, len(o.hosts), o.files, o.restarts)
 }
@@ -94,25 +94,25 @@ func total(steps []*operation) *operation {
 	return sum
 }
 
-// effort returns the figures that differ from run to run.
+// effort returns the measurements that differ from run to run.
 func (o *operation) effort() string {
 	return fmt.Sprintf("%.1f s, %d of %d requests failed", o.took.Seconds(), o.failed, o.requests)
 }
 
-// operator runs a script of testdata/certificates: the hosts are directories, and it asks
-// here for what runs on them.
+// operator runs a script in testdata/certificates. Hosts are directories, and the operator starts and stops their
+// processes when the script requests it.
 type operator struct {
 	t       *testing.T
 	program string
 	dir     string
-	admin   string // directory of the certificate by which members are asked
+	admin   string // directory of the certificate used to query members
 	address map[string]string
 	client  string // port
 	running map[string]*process
 	loads   map[string]*certifiedLoad
 
 	steps []*operation
-	began time.Time // of the last one
+	began time.Time // start of the current step
 }
 
 var certifiedHosts = []string{"ops", "m1", "m2", "m3", "m4", "app", "bob"}
@@ -130,7 +130,7 @@ func newOperator(t *testing.T, program, admin string) *operator {
 	return o
 }
 
-// run runs the script and does what it asks for, until it ends.
+// run runs the script and handles its requests until it exits.
 func (o *operator) run(script string) []*operation {
 	t := o.t
 	t.Helper()
@@ -157,7 +157,7 @@ func (o *operator) run(script string) []*operation {
 		t.Fatal(err)
 	}
 	_ = ask.Close()
-	_ = answers.Close() // the script has its own
+	_ = answers.Close() // the script has its own copies of both
 	lines := bufio.NewScanner(asked)
 	for lines.Scan() {
 		word, rest, _ := strings.Cut(lines.Text(), " ")
@@ -224,7 +224,7 @@ func (o *operator) do(word, rest string) {
 	}
 }
 
-// step ends the one before.
+// step finishes the current step and starts the next one.
 func (o *operator) step(title string) {
 	now := time.Now()
 	if len(o.steps) > 0 {
@@ -250,7 +250,7 @@ func (o *operator) start(host string) {
 	o.running[host] = launch(o.t, host, filepath.Join(o.dir, host), "sh", "-c", `set -a; . ./settings; exec "$0"`, o.program)
 }
 
-// healthy waits until every member that runs serves, as a person does between two restarts.
+// healthy waits until all running members serve, as an operator would between restarts.
 func (o *operator) healthy() {
 	o.t.Helper()
 	for _, p := range o.running {
@@ -271,7 +271,7 @@ func (o *operator) healthy() {
 	}
 }
 
-// dial makes a client of the files of a host.
+// dial returns a client that uses a host's certificate files.
 func (o *operator) dial(dir, name string, members ...string) *clientv3.Client {
 	o.t.Helper()
 	file := func(name string) string { return filepath.Join(o.dir, dir, name) }
@@ -295,7 +295,7 @@ func (o *operator) dial(dir, name string, members ...string) *clientv3.Client {
 	return client
 }
 
-// certifiedLoad is a program that writes all the time with its certificate.
+// certifiedLoad is a client that writes continuously with its certificate.
 type certifiedLoad struct {
 	o                *operator
 	name             string
@@ -308,9 +308,9 @@ type certifiedLoad struct {
 
 func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 	o.t.Helper()
-	l := &certifiedLoad{o: o, name: name, patience: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // etcdctl's for a command
+	l := &certifiedLoad{o: o, name: name, patience: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // etcdctl's default
 	if name == "bob" {
-		l.patience = 500 * time.Millisecond // he will be refused
+		l.patience = 500 * time.Millisecond // this client will be rejected
 	}
 	ctx, cancel := context.WithCancel(o.t.Context())
 	var writers sync.WaitGroup
@@ -345,7 +345,7 @@ func (l *certifiedLoad) write() {
 	}
 }
 
-// reload has the program go on with the files that are there now.
+// reload reconnects with the current certificate files.
 func (l *certifiedLoad) reload() {
 	l.o.t.Helper()
 	next := l.o.dial(l.name, l.name, "m1", "m2")
@@ -355,7 +355,7 @@ func (l *certifiedLoad) reload() {
 	l.client = next
 }
 
-// await waits until requests are served, or refused, one after the other.
+// await waits until several consecutive requests all succeed or, if served is false, all fail.
 func (l *certifiedLoad) await(served bool) {
 	l.o.t.Helper()
 	testkit.UntilNoError(l.o.t, serveTimeout, fmt.Sprintf("%s to be served: %t", l.name, served), func() error {

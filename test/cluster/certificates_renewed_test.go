@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// etcdctl copies keys to a cluster with a certificate that ends every few seconds and is
-// renewed in time. It ends at the first request that fails; none does.
+// etcdctl copies keys to a cluster with a certificate that expires every few seconds and is renewed in time.
+// etcdctl exits on the first failed request, so none may fail.
 func TestRenewed_etcdctlUnderLoad(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, true)

@@ -16,8 +16,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// A restored cluster has CAs of its own, unless it is to keep those of the snapshot; these do
-// not come back on a host that knows that somebody else may have their keys.
+// A restored cluster gets new CAs unless it is told to keep those of the snapshot. A host that knows that their
+// keys may be compromised does not restore them.
 func TestTrust_restoredCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})

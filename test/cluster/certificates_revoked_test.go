@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// openConnection is a connection that is open, with one answer read from it.
+// openConnection opens a connection and reads one response from it.
 func openConnection(t *testing.T, addr string, cfg *tls.Config) *tls.Conn {
 	t.Helper()
 	conn, err := testcluster.DialTLS(t, addr, cfg)
@@ -39,15 +39,14 @@ func openConnection(t *testing.T, addr string, cfg *tls.Config) *tls.Conn {
 	return conn
 }
 
-// open tells whether a connection lives, as far as half a second shows.
+// open reports whether a connection stays open until the timeout.
 func open(conn *tls.Conn, patience time.Duration) bool {
 	_ = conn.SetReadDeadline(time.Now().Add(patience))
 	_, err := io.Copy(io.Discard, conn)
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// Connections of a revoked certificate end on every listener of every member, and no
-// new ones come.
+// Revoking a certificate closes its connections on every listener of every member, and new ones are rejected.
 func TestRevoked_offEveryListener(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		metrics := testkit.Ports(t, 3)
@@ -106,8 +105,7 @@ func TestRevoked_offEveryListener(t *testing.T) {
 	})
 }
 
-// handshakeAgain opens a connection and waits for an answer: with TLS 1.3 a refusal comes
-// after the handshake.
+// handshakeAgain opens a connection and waits for a response: with TLS 1.3 a refusal comes after the handshake.
 func handshakeAgain(t *testing.T, addr string, cfg *tls.Config) error {
 	conn, err := testcluster.DialTLS(t, addr, cfg)
 	if err != nil {
@@ -121,14 +119,14 @@ func handshakeAgain(t *testing.T, addr string, cfg *tls.Config) error {
 	return err
 }
 
-// A member whose certificate was revoked makes itself another and stays, also when it
-// was away meanwhile.
+// A member whose certificate is revoked issues itself a new one and stays in the cluster, even if it was down at
+// the time.
 func TestRevoked_memberComesBack(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		awaitLevel(t, c)
 		admin := secureClient(t, c, "root")
-		admin.SetEndpoints(c.Members[0].ClientURL) // the one that stays
+		admin.SetEndpoints(c.Members[0].ClientURL) // this member keeps running
 		authority := conclavepb.NewPKIClient(admin.ActiveConnection())
 		for i, m := range c.Members[1:] {
 			id := m.Daemon.ID()
@@ -155,7 +153,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 				launchAll(m)
 			}
 			putThrough(t, admin, m.Name, "after")
-			// It answers from its own state when that has the write.
+			// The member serves the read once it has applied the write.
 			own := dialer(t, c)(m.ClientURL)
 			if resp, err := own.Get(within(t), m.Name); err != nil || len(resp.Kvs) != 1 {
 				t.Fatalf("%s after its certificate was revoked: %v, %v", m.Name, resp, err)
@@ -194,7 +192,7 @@ func TestRevoked_nameOfADeletedUser(t *testing.T) {
 			t.Errorf("the certificate of the deleted user: %v", err)
 		}
 
-		// A watch ends too, although it never sees a state in which authentication is on and the user is missing.
+		// A watch is canceled too, although it never sees a state in which authentication is on and the user is missing.
 		addUser("bob")
 		events := secureClient(t, c, "bob").Watch(ctx, "x", clientv3.WithCreatedNotify())
 		must(nil, new(<-events).Err())

@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// Clients reach a member by names that only its operator knows, such as a load
-// balancer's. A restart with other names has the certificate issued anew.
+// Clients reach a member by names that only its operator knows, such as a load balancer's. A restart with other
+// names reissues the certificate.
 func TestServerCertHosts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		name := "lb.example.com"

@@ -23,7 +23,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// serves tells whether a port serves somebody with that certificate.
+// serves reports whether a port accepts a client with the given certificate.
 func serves(t *testing.T, url string, config *tls.Config) bool {
 	client := testcluster.HTTPClient(t, config)
 	client.Timeout = time.Minute
@@ -35,8 +35,7 @@ func serves(t *testing.T, url string, config *tls.Config) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// The disk, the host key and the secret file of a host that was thrown out, copied before,
-// open no port of any member.
+// Copies of an evicted host's disk, host key and secret file give no access to any port of any member.
 func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})

@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// useBed is a cluster whose clients have certificates for 200 seconds.
+// useBed is a cluster whose clients have certificates valid for 200 seconds.
 type useBed struct {
 	*testcluster.Cluster
 	t    *testing.T
@@ -141,7 +141,7 @@ func TestCertificateUse_attention(t *testing.T) {
 		b.wantOverdue("cron", "replica", "stale")
 
 		time.Sleep(50 * time.Second)
-		b.connect(0, newStale).Close() // its timer
+		b.connect(0, newStale).Close() // the renewal job uses the new certificate
 		for _, m := range b.Members {
 			m.Stop()
 			m.Launch()

@@ -50,7 +50,7 @@ func TestKeepalive_flagsAtZero(t *testing.T) {
 					t.Fatal("the server pings")
 				}
 				if acked++; acked == 20 {
-					readFor(3 * time.Second) // thrice the interval
+					readFor(3 * time.Second) // three times the interval
 				}
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// databaseTimeout is for PostgreSQL to start, copy or take over on a busy machine.
+// databaseTimeout allows PostgreSQL to start, replicate or fail over on a busy machine.
 const databaseTimeout = 2 * time.Minute
 
 var patroniAll = flag.Bool("patroni", false, "TestPatroni_failover has all scenarios, not only the first")
@@ -22,7 +22,7 @@ var patroniAll = flag.Bool("patroni", false, "TestPatroni_failover has all scena
 type patroniBed struct {
 	*group
 	*databases
-	enabled bool // authentication
+	enabled bool // whether authentication is enabled
 }
 
 func (b *patroniBed) admin(line ...string) {
@@ -57,8 +57,8 @@ func newPatroniBed(t *testing.T, enabled bool) *patroniBed {
 	return b
 }
 
-// Patroni, which follows the cluster by a watch of the JSON gateway, goes on to fail over
-// after what ends watches.
+// Patroni watches the cluster through the JSON gateway. It must still fail over after events that cancel its
+// watch.
 func TestPatroni_failover(t *testing.T) {
 	t.Parallel()
 	scenarios := []struct {
@@ -90,7 +90,7 @@ func TestPatroni_failover(t *testing.T) {
 	}
 }
 
-// revokeAndGrant takes Patroni its right for as long as it takes all members to know.
+// revokeAndGrant revokes Patroni's permission, and grants it again once all members have applied the revocation.
 func (b *patroniBed) revokeAndGrant() {
 	b.admin("role", "revoke-permission", "databases", "--prefix", "/service/")
 	for _, m := range b.Members {

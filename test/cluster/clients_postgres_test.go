@@ -29,7 +29,7 @@ type databases struct {
 	nodes []*database
 }
 
-// database is one of them, with the Patroni that looks after it.
+// database is a PostgreSQL server and the Patroni that manages it.
 type database struct {
 	of                   *databases
 	name, addr           string
@@ -38,8 +38,8 @@ type database struct {
 	proc                 *process
 }
 
-// patroniSettings has what Patroni needs to know. The times are as short as it allows
-// for a quick failover; fsync is off, as no machine fails here.
+// patroniSettings is Patroni's configuration. Timeouts are as short as it allows, for a quick failover. fsync is
+// off because no machine crashes.
 const patroniSettings = `scope: demo
 namespace: /service/
 name: %[1]s
@@ -60,8 +60,8 @@ postgresql:
   parameters: {unix_socket_directories: %[5]s, fsync: "off", shared_buffers: 16MB, max_connections: 20}
 `
 
-// startDatabases starts two of them; etcd3 is Patroni's section about the cluster, and
-// files are copied for it.
+// startDatabases starts two servers. etcd3 is that section of Patroni's configuration, and files are copied for it
+// to use.
 func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 	t.Helper()
 	installed(t, "patroni")
@@ -70,13 +70,13 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 	if d.as, err = user.Current(); err != nil {
 		t.Fatal(err)
 	}
-	if d.as.Uid == "0" { // whom PostgreSQL refuses
+	if d.as.Uid == "0" { // PostgreSQL refuses to run as root
 		if d.as, err = user.Lookup("postgres"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	d.dir = t.TempDir()
-	if err := os.Chmod(filepath.Dir(d.dir), 0o711); err != nil { // else it is closed to others
+	if err := os.Chmod(filepath.Dir(d.dir), 0o711); err != nil { // otherwise other users cannot enter it
 		t.Fatal(err)
 	}
 	for _, from := range files {
@@ -106,7 +106,7 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 	return d
 }
 
-// own gives everything to the user that runs the databases.
+// own creates the database user the owner of all files.
 func (d *databases) own() {
 	uid, _ := strconv.Atoi(d.as.Uid)
 	gid, _ := strconv.Atoi(d.as.Gid)
@@ -127,28 +127,28 @@ func (n *database) launch() {
 	if os.Geteuid() == 0 {
 		argv = append([]string{installed(n.of.t, "setpriv"), "--reuid", n.of.as.Uid, "--regid", n.of.as.Gid, "--clear-groups", "--pdeathsig", "KILL", "--"}, argv...)
 	}
-	n.of.t.Cleanup(func() { n.endServer() }) // after the end of its Patroni
+	n.of.t.Cleanup(func() { n.endServer() }) // runs after its Patroni has exited
 	n.proc = launch(n.of.t, n.name, n.home, argv...)
 }
 
-// end ends Patroni and its server at once, as the loss of their host would.
+// end kills Patroni and its server at once, as the loss of their host would.
 func (n *database) end() {
 	n.proc.Kill()
 	n.endServer()
 }
 
-// endServer ends the server, which is no child of Patroni, and waits for it.
+// endServer stops the server, which is not a child of Patroni, and waits for it to exit.
 func (n *database) endServer() {
 	text, err := os.ReadFile(filepath.Join(n.data, "postmaster.pid"))
 	if err != nil {
-		return // it does not run
+		return // not running
 	}
 	line, _, _ := strings.Cut(string(text), "\n")
 	pid, err := strconv.Atoi(line)
 	if command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err != nil || !strings.Contains(string(command), n.data) {
 		return
 	}
-	_ = syscall.Kill(pid, syscall.SIGQUIT) // its processes end without ado
+	_ = syscall.Kill(pid, syscall.SIGQUIT) // immediate shutdown
 	testkit.UntilNoError(n.of.t, 15*time.Second, n.name+" to end", func() error {
 		if syscall.Kill(pid, 0) == nil {
 			return fmt.Errorf("process %d runs", pid)
@@ -177,7 +177,7 @@ func (n *database) sql(statement string) (string, error) {
 	return strings.TrimSpace(out), err
 }
 
-// primary waits for a server that takes writes, among those that run.
+// primary waits until one of the running servers accepts writes, and returns it.
 func (d *databases) primary(within time.Duration, what string) *database {
 	d.t.Helper()
 	var found *database
@@ -200,7 +200,7 @@ func (d *databases) primary(within time.Duration, what string) *database {
 	return found
 }
 
-// follows waits until the other server has what the primary has, and Patroni knows it.
+// follows waits until the other server has caught up with the primary, and Patroni knows it.
 func (d *databases) follows(primary *database) *database {
 	d.t.Helper()
 	other := d.nodes[0]

@@ -42,7 +42,7 @@ func TestConsole_passwordWithoutCertificate(t *testing.T) {
 	})
 }
 
-// One answer has the state of all members, even if one of them is gone.
+// The overview reports the state of all members, even if one is down.
 func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})

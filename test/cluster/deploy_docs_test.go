@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
-// An operator types what the pages of docs/ say, in their order, on three hosts and a fourth: a released cluster is
-// installed, upgraded, given users, has a host replaced, and is restored. A command that a page no longer has fails too.
+// Runs the commands in docs/ in order, on three hosts and a spare: install a release, upgrade, add users, replace
+// a host, and restore. The test also fails if a page no longer contains a command.
 func TestOperatorRoot_commandsOfThePages(t *testing.T) {
 	t.Parallel()
 	needRoot(t)

@@ -20,8 +20,8 @@ var (
 	debian   = flag.String("debian", "", "directory with a clean Debian for TestPackageRoot; it makes one without")
 )
 
-// The package on clean hosts: with the secret and the unit three of them are a cluster over mutual TLS, the unit runs
-// under a real systemd, and removing the package keeps the data.
+// Installs the package on clean hosts. With the secret and the unit, three of them form a cluster over mutual TLS.
+// The unit runs under a real systemd, and removing the package keeps the data.
 func TestPackageRoot(t *testing.T) {
 	if !*packages {
 		testkit.SkipForSuite(t, "packages", "takes minutes")

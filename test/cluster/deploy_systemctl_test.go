@@ -21,10 +21,9 @@ import (
 // run on the hosts of a lan.
 const systemctl = "systemctl"
 
-// runSystemctl does what people are asked to type: `daemon-reload`, `stop NAME`, and `start NAME`
-// for a service of Type=notify, which returns when the service says that it is ready, or of
-// Type=oneshot, when it has ended. `enable --now --no-block NAME` is the same: scripts do not wait
-// for it. Limits and restarts are systemd's own affair.
+// runSystemctl emulates the documented commands: `daemon-reload`, `stop NAME` and `start NAME`. start returns when
+// a Type=notify service reports readiness, or a Type=oneshot service exits. `enable --now --no-block NAME` acts
+// like start; scripts do not wait for it. Limits and restarts are not emulated.
 func runSystemctl(args []string) error {
 	if len(args) == 4 && slices.Equal(args[:3], []string{"enable", "--now", "--no-block"}) {
 		args = []string{"start", args[3]}
@@ -41,7 +40,7 @@ func runSystemctl(args []string) error {
 	if err != nil {
 		return err
 	}
-	service := service{unit: unit, pid: pidFile(args[1]), socket: "@" + args[1]} // each host has its own names
+	service := service{unit: unit, pid: pidFile(args[1]), socket: "@" + args[1]} // abstract socket names are per host
 	if service.env, err = environmentFile(unit["EnvironmentFile"]); err != nil {
 		return err
 	}
@@ -65,12 +64,12 @@ func runSystemctl(args []string) error {
 type service struct {
 	unit   map[string]string
 	env    []string
-	pid    string // file with its process
+	pid    string // path of the PID file
 	socket string
 	user   *syscall.Credential // nil: root
 }
 
-// prepare makes the directories of the state, and runs what is to run before.
+// prepare creates the state directories and runs ExecStartPre.
 func (s *service) prepare() error {
 	if name := s.unit["User"]; name != "" {
 		found, err := user.Lookup(name)
@@ -92,7 +91,7 @@ func (s *service) prepare() error {
 			}
 		}
 	}
-	// The hyphen says that it may fail, the plus that root runs it.
+	// The prefix "-" allows the command to fail, and "+" runs it as root.
 	line, optional := strings.CutPrefix(s.unit["ExecStartPre"], "-")
 	line, asRoot := strings.CutPrefix(line, "+")
 	if line == "" {
@@ -125,7 +124,7 @@ func (s *service) command(line string) (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// awaitReady starts the service, and returns when it says that it is ready or has ended.
+// awaitReady starts the service, and returns when it reports readiness or exits.
 func (s *service) awaitReady() error {
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: s.socket, Net: "unixgram"})
 	if err != nil {
@@ -158,7 +157,7 @@ func (s *service) awaitReady() error {
 
 func pidFile(name string) string { return filepath.Join("/var/lib", name+".pid") }
 
-// stopService returns when the process has ended.
+// stopService returns when the process has exited.
 func stopService(name string) error {
 	text, err := os.ReadFile(pidFile(name))
 	if err != nil {
@@ -179,7 +178,7 @@ func stopService(name string) error {
 	return fmt.Errorf("process %d of %s does not end", pid, name)
 }
 
-// findUnit returns the settings of a unit's file, the operator's before the package's.
+// findUnit returns the settings in a unit file. The operator's file takes precedence over the package's.
 func findUnit(name string) (map[string]string, error) {
 	var text []byte
 	var err error
@@ -213,8 +212,8 @@ func environmentFile(path string) (env []string, err error) {
 	return env, err
 }
 
-// execWords splits a command line as systemd.service(5) has it: quotes hold words together,
-// a backslash takes the next character as it is, and ${NAME} is a variable.
+// execWords splits a command line as described in systemd.service(5): quotes group words, a backslash escapes the
+// next character, and ${NAME} is a variable.
 func execWords(line string, env []string) ([]string, error) {
 	var out []string
 	var word strings.Builder

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// systemd itself finds nothing to say about the units, with the programs where the packages put them.
+// systemd verifies the units without warnings, with the binaries at their packaged paths.
 func TestUnits_verified(t *testing.T) {
 	root := t.TempDir()
 	from := filepath.Join("..", "..", "deploy", "systemd")

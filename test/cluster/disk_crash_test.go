@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// Power fails on the leader's host, again and again, then on all hosts at once.
-// Data that was not synced is lost, wholly or in part. Acknowledged writes are not.
+// Power fails on the leader's host, repeatedly, then on all hosts at once. Data that was not synced is lost,
+// wholly or in part. Acknowledged writes are not.
 func TestDiskRoot_crashForgetsNothingAcknowledged(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -21,9 +21,9 @@ func TestDiskRoot_crashForgetsNothingAcknowledged(t *testing.T) {
 		options []string
 	}{
 		{"conclave", func(*testing.T) string { return conclave }, []string{"-forget"}},
-		// Names need the sync of their directory, as POSIX has it.
+		// A directory entry is durable only after the directory is synced, as in POSIX.
 		{"conclaveStrictNames", func(*testing.T) string { return conclave }, []string{"-forget", "-strict-names"}},
-		// The same trial for etcd: what fails for both is the trial's fault.
+		// etcd is the control: if both fail, the test is at fault.
 		{"etcd", func(t *testing.T) string { ofEtcd(t); return realTool(t, "etcd") }, []string{"-forget"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestDiskRoot_crashForgetsNothingAcknowledged(t *testing.T) {
 	}
 }
 
-// forget crashes a member's disk: all that was not synced goes, or some.
+// forget crashes a member's disk, which loses some or all unsynced data.
 func (g *diskGroup) forget(m *member, random *rand.Rand) {
 	g.T.Helper()
 	if random.IntN(3) == 0 {
@@ -55,7 +55,7 @@ func (g *diskGroup) forget(m *member, random *rand.Rand) {
 func crashLeader(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand) {
 	t.Helper()
 	leader := g.AwaitLeader()
-	l.AwaitWrite(t, outageLimit) // a write is on its way when it dies
+	l.AwaitWrite(t, outageLimit) // so that a write is in flight at the crash
 	leader.Proc.Kill()
 	g.forget(leader, random)
 	l.AwaitWrite(t, outageLimit)

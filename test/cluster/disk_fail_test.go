@@ -4,10 +4,9 @@ package cluster_test
 
 import "testing"
 
-// A write or sync that the disk refuses ends the process, with one line that
-// names the file or directory: what it holds in memory and what is on the disk
-// may differ now. The others go on. When the disk is back, without what was not
-// synced, the member is too.
+// A failed write or sync makes the process exit, because memory and disk may now differ. It prints one line that
+// names the file or directory, and the other members continue. Once the disk works again, without its unsynced
+// data, the member rejoins.
 func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 	t.Parallel()
 	random := seeds(t)

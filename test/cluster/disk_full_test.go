@@ -23,9 +23,8 @@ import (
 // and a state file that grows by doubling.
 const fullDisk = 512 << 20
 
-// Two of three disks run full. Writes are refused, as etcd refuses them, while
-// there is still room; reads and deletes go on, nobody ends, and when there is
-// room again writes do too, without anybody having to say so.
+// Two of three disks fill up. Writes are rejected with etcd's error before space runs out. Reads and deletes still
+// work, no member exits, and writes resume automatically once space is freed.
 func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)

@@ -12,9 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// The leader's disk does not answer any more. Another member leads, writes go
-// on, the stuck one says that it is not alive, and ends with one line that names
-// the disk. When the disk is well it comes back.
+// The leader's disk hangs. Another member takes over and writes continue. The stuck member fails its liveness
+// check, and exits with one line that names the disk. It rejoins once the disk works.
 func TestDiskRoot_leaderHangs(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
@@ -36,7 +35,7 @@ func TestDiskRoot_leaderHangs(t *testing.T) {
 	sameOnDisk(t, g.group)
 }
 
-// A follower's disk hangs: nobody else notices.
+// A hung disk on a follower does not affect the other members.
 func TestDiskRoot_followerHangs(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
@@ -54,8 +53,8 @@ func TestDiskRoot_followerHangs(t *testing.T) {
 	sameOnDisk(t, g.group)
 }
 
-// A disk that does not even let go of a process that ends: its connections stay
-// open, and nobody answers on them. The others must not wait for it.
+// The disk hangs so hard that the process cannot exit, and its connections stay open but silent. The other members
+// must not wait for it.
 func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
@@ -73,12 +72,12 @@ func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
 	sameOnDisk(t, g.group)
 }
 
-// notAlive fails while /livez is good.
+// notAlive returns an error unless /livez reports a failure.
 func notAlive(m *member) error {
 	client := http.Client{Timeout: time.Second}
 	resp, err := client.Get(m.ClientURL() + "/livez")
 	if err != nil {
-		return fmt.Errorf("/livez does not answer: %w", err) // it has ended
+		return fmt.Errorf("/livez does not answer: %w", err) // the process has exited
 	}
 	resp.Body.Close()
 	if resp.StatusCode == http.StatusOK {

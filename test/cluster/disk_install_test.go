@@ -24,9 +24,8 @@ import (
 
 var installCrashes = flag.Int("installcrashes", 3, "how many steps of an install TestDiskRoot_installCrash... crashes at, spread over all; 0: every one")
 
-// The power fails at one step of an install: at a write, sync or rename on the
-// member's disk, counted from its start. It starts again, has everything, and
-// nothing is mixed up.
+// Power fails at each step of a snapshot install: a write, sync or rename on the member's disk, counted from its
+// start. After a restart, the member's data must be complete and consistent.
 func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 	t.Parallel()
 	random := seeds(t)
@@ -52,7 +51,7 @@ func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 	sameOnDisk(t, g.group)
 }
 
-// laggard is a member that needs an install, as often as it is reset.
+// laggard is a member that needs a snapshot install after each reset.
 type laggard struct {
 	g     *diskGroup
 	m     *member
@@ -60,8 +59,7 @@ type laggard struct {
 	acked testproc.Writes
 }
 
-// behind stops a member and has the others write until their log no longer
-// reaches back to it.
+// behind stops a member, and writes until the others have truncated the log entries that it needs.
 func behind(t *testing.T, g *diskGroup) *laggard {
 	t.Helper()
 	l := g.StartLoad(briskLoad)
@@ -115,7 +113,7 @@ func (b *laggard) reset(t *testing.T) {
 	})
 }
 
-// count has the member catch up once and counts the changes of its disk.
+// count lets the member catch up once, and returns the number of changes to its disk.
 func (b *laggard) count(t *testing.T) int {
 	t.Helper()
 	b.reset(t)
@@ -134,7 +132,7 @@ func (b *laggard) count(t *testing.T) int {
 // installedWords is in the log of a member that has received another's state.
 const installedWords = "installed"
 
-// crashAt has the power fail at the k-th change.
+// crashAt simulates a power failure at the k-th change to the disk.
 func (b *laggard) crashAt(t *testing.T, k int, random *rand.Rand) {
 	t.Helper()
 	b.reset(t)
@@ -162,8 +160,8 @@ func (b *laggard) put(t *testing.T, key string) {
 	b.acked = append(b.acked, testproc.Write{Key: key, Revision: resp.Header.Revision})
 }
 
-// awaitStop waits until the disk stands still; false when the member serves
-// without having come so far.
+// awaitStop waits until the disk has stopped at the crash point. It returns false if the member becomes ready
+// first.
 func (b *laggard) awaitStop(t *testing.T, disk *faultdisk.Disk) (stopped bool) {
 	t.Helper()
 	testkit.UntilNoError(t, serveTimeout, b.m.Name+" to come to a stop", func() error {

@@ -32,14 +32,13 @@ var faultfsBinary = sync.OnceValues(func() (string, error) {
 // diskGroup is a group whose members have a disk each.
 type diskGroup struct {
 	*group
-	binary  string // of the disks
+	binary  string // path of faultfs
 	options []string
 	disks   []*faultdisk.Disk
 	clients []*clientv3.Client
 }
 
-// newDiskGroup lays out three members of a program with their data on disks of
-// test/external/faultfs, without starting them.
+// newDiskGroup configures three members with their data on test/external/faultfs disks, without starting them.
 func newDiskGroup(t *testing.T, program string, options ...string) *diskGroup {
 	t.Helper()
 	needRoot(t)
@@ -75,8 +74,7 @@ func (g *diskGroup) mount(m *member) *faultdisk.Disk {
 	return d
 }
 
-// replace gives a member that does not run its disk anew, after what happens to
-// its files in between.
+// replace remounts the disk of a stopped member, and calls between while it is unmounted.
 func (g *diskGroup) replace(m *member, between func()) {
 	g.T.Helper()
 	if err := g.disks[g.index(m)].Close(); err != nil {
@@ -88,7 +86,7 @@ func (g *diskGroup) replace(m *member, between func()) {
 
 func (g *diskGroup) index(m *member) int { return slices.Index(g.Members, m) }
 
-// startDisks makes such a cluster whose members all serve.
+// startDisks starts a diskGroup, and waits until all members serve.
 func startDisks(t *testing.T, program string, options ...string) *diskGroup {
 	t.Helper()
 	g := newDiskGroup(t, program, options...)
@@ -97,7 +95,7 @@ func startDisks(t *testing.T, program string, options ...string) *diskGroup {
 	return g
 }
 
-// disk gives a member's disk a command.
+// disk sends a command to a member's disk.
 func (g *diskGroup) disk(m *member, command string, args ...any) {
 	g.T.Helper()
 	if _, err := g.disks[g.index(m)].Do(command, args...); err != nil {
@@ -105,13 +103,13 @@ func (g *diskGroup) disk(m *member, command string, args ...any) {
 	}
 }
 
-// client is the one that knows this member only.
+// client returns the client that connects only to m.
 func (g *diskGroup) client(m *member) *clientv3.Client { return g.clients[g.index(m)] }
 
-// other is a member that is not this one.
+// other returns a member other than the given one.
 func (g *diskGroup) other(than *member) *member { return g.Others(than)[0] }
 
-// back starts a member again when its disk is well.
+// back restarts a member after its disk has recovered.
 func back(t *testing.T, g *diskGroup, l *testproc.Load, m *member) {
 	t.Helper()
 	acked := l.Acknowledged()
@@ -121,7 +119,7 @@ func back(t *testing.T, g *diskGroup, l *testproc.Load, m *member) {
 	acked.Verify(t, m.Name+" after its return", g.client(m), clientv3.WithSerializable())
 }
 
-// seeds gives what disks forget, and prints where it begins.
+// seeds returns the random source that decides what disks lose, and logs its seed.
 func seeds(t *testing.T) *rand.Rand {
 	t.Helper()
 	seed := *diskSeed

@@ -29,15 +29,14 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// fault is a mistake of an operator's life, made in the settings of the first member
-// or around it.
+// fault is a typical operator mistake in the first member's configuration or environment.
 type fault struct {
 	name  string
 	opts  testcluster.Options
 	plant func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config)
-	check string   // that names the cause
-	words []string // of its problem
-	// start: a start is refused with the same words.
+	check string   // the check that must report it
+	words []string // expected in the check's problem
+	// start is set if starting the member must fail with the same words.
 	start bool
 }
 
@@ -205,7 +204,7 @@ func newToken(t *testing.T, size int) string {
 	return strings.TrimSpace(string(text))
 }
 
-// registers has a member register as it would at its start.
+// registers registers a member with the discovery service, as its start would.
 func registers(t *testing.T, address string, m *testcluster.Member) {
 	t.Helper()
 	source, err := discovery.NewURL(discovery.URLOptions{Address: address})
@@ -268,7 +267,7 @@ func hostFaults() []fault {
 	}}
 }
 
-// listens takes the port of a URL.
+// listens occupies the port of a URL.
 func listens(t *testing.T, url string) net.Listener {
 	t.Helper()
 	return testcluster.Listen(t, url[strings.Index(url, "//")+2:])
@@ -343,7 +342,7 @@ func otherSecret(t *testing.T) string {
 	return path
 }
 
-// answers waits until a member listens for its peers.
+// answers waits until a member listens on its peer port.
 func answers(t *testing.T, m *testcluster.Member) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, m.Name+" to listen", func() error {
@@ -355,7 +354,7 @@ func answers(t *testing.T, m *testcluster.Member) {
 	})
 }
 
-// clientCertificate gives the client port a certificate of one day, for a host.
+// clientCertificate configures the client port with a certificate for host that is valid for one day.
 func clientCertificate(t *testing.T, cfg *daemon.Config, from time.Time, host string) {
 	t.Helper()
 	dir := t.TempDir()

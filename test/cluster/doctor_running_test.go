@@ -25,7 +25,7 @@ func TestDoctor_faultsOfACluster(t *testing.T) {
 				lost.DataDir = t.TempDir()
 				check := "membership"
 				words := `already started as "m1"`
-				if secure { // they know the certificate that it had
+				if secure { // the peers remember its previous certificate
 					check = "members"
 					words = "its data was lost"
 				}
@@ -48,8 +48,7 @@ func TestDoctor_faultsOfACluster(t *testing.T) {
 	}
 }
 
-// awaitFinding runs the doctor until a check says the words: members notice a fault after
-// a while.
+// awaitFinding reruns the doctor until a check reports the words, because members take a while to notice a fault.
 func awaitFinding(t *testing.T, cfg daemon.Config, check string, words ...string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {

@@ -32,8 +32,8 @@ func examineFrom(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Resul
 	return doctor.Run(ctx, doctor.Command, doctor.Patient{Host: e, Elsewhere: elsewhere, Members: e.Members})
 }
 
-// healthy runs the doctor until it finds nothing wrong, and returns what it says then: a
-// new cluster raises its feature level a moment later.
+// healthy reruns the doctor until it finds no problem, and returns those results. A new cluster needs a moment to
+// raise its feature level.
 func healthy(t *testing.T, cfg daemon.Config, elsewhere bool) (results []doctor.Result) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, "a report without problems", func() error {
@@ -45,7 +45,7 @@ func healthy(t *testing.T, cfg daemon.Config, elsewhere bool) (results []doctor.
 	return results
 }
 
-// problems are the lines of all checks that failed or could not run, with their names.
+// problems returns the lines of all checks that failed or could not run, with their names.
 func problems(results []doctor.Result) string {
 	var out []string
 	for _, r := range results {
@@ -59,8 +59,8 @@ func problems(results []doctor.Result) string {
 	return strings.Join(out, "\n")
 }
 
-// Nothing is wrong with a cluster before its first start, nor while it serves, nor
-// with a member that is stopped in between; and the doctor changes none of that.
+// The doctor finds no problem before the first start, while the cluster serves, or on a stopped member, and it
+// changes nothing.
 func TestDoctor_healthy(t *testing.T) {
 	for name, opts := range map[string]testcluster.Options{"plain": {}, "secure": {Secure: true}, "auto-tls": {AutoTLS: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestDoctor_healthy(t *testing.T) {
 	}
 }
 
-// The doctor takes no place in a registry: there a member registers when it starts.
+// The doctor does not register with the discovery service. Only a starting member does.
 func TestDoctor_registersNobody(t *testing.T) {
 	testcluster.RealTime(t, "needs a discovery service")
 	t.Parallel()
@@ -106,7 +106,7 @@ func TestDoctor_registersNobody(t *testing.T) {
 	}
 }
 
-// A host that is no member finds the cluster by each kind of settings.
+// On a host that is not a member, the doctor finds the cluster with each kind of configuration.
 func TestDoctor_fromElsewhere(t *testing.T) {
 	testcluster.RealTime(t, "needs a discovery service")
 	t.Parallel()

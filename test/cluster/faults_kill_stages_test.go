@@ -28,16 +28,16 @@ var (
 	stageSeed   = flag.Uint64("stageseed", 0, "of TestStages; 0: a new one")
 )
 
-// stageCheck is after how many rounds everything is compared.
+// stageCheck is the number of rounds between full comparisons.
 const stageCheck = 4
 
-// stages kills members in the middle of something, under load.
+// stages kills members in the middle of an operation, under load.
 type stages struct {
 	t       *testing.T
 	g       *group
 	rng     *rand.Rand
 	clients []*clientv3.Client
-	hits    map[string]int // by stage: how often it was really under way
+	hits    map[string]int // by stage, how many kills actually interrupted it
 }
 
 // Members die in the middle of a batch, a commit, a compaction, and a
@@ -79,14 +79,14 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 	sameOnDisk(t, s.g)
 }
 
-// round begins something, kills in the middle of it, and starts again.
+// round starts an operation, kills members during it, and restarts them.
 func (s *stages) round(l *testproc.Load, round int) {
 	l.AwaitWrite(s.t, outageLimit)
 	victims := s.victims()
 	first := victims[0]
 	stage := []string{"batch", "commit", "compaction", "defragmentation"}[round%4]
 	switch stage {
-	case "commit": // one begins a tenth of a second after the first change
+	case "commit": // a commit starts 100 ms after the first change
 		time.Sleep(time.Duration(s.rng.IntN(110)) * time.Millisecond)
 	case "compaction":
 		s.fill(200)
@@ -132,14 +132,14 @@ func (s *stages) restart(killed []*member) {
 	}
 }
 
-// victims are one member, two, or all.
+// victims picks one member, two, or all.
 func (s *stages) victims() []*member {
 	all := slices.Clone(s.g.Members)
 	s.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all[:1+s.rng.IntN(len(all))]
 }
 
-// fill writes n large values over and over the same keys.
+// fill writes n large values, repeatedly overwriting the same keys.
 func (s *stages) fill(n int) {
 	client := s.g.Client()
 	value := string(bytes.Repeat([]byte{byte('a' + s.rng.IntN(26))}, 50<<10))
@@ -148,7 +148,7 @@ func (s *stages) fill(n int) {
 		_, err := client.Put(ctx, fmt.Sprintf("fill/%d", i%40), value)
 		cancel()
 		if err != nil {
-			s.t.Logf("fill: %v", err) // what matters is in load
+			s.t.Logf("fill: %v", err) // only the load's writes are verified
 		}
 	}
 }
@@ -168,14 +168,14 @@ func (s *stages) compact() {
 
 func defragFile(m *member) string { return filepath.Join(m.DataDir, "member", "snap", "db.defrag") }
 
-// defragment returns when it is somewhere in the middle, or nearly done.
+// defragment starts a defragmentation, and returns while it is in progress or nearly done.
 func (s *stages) defragment(m *member) {
 	client := m.Client()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = client.Defragment(ctx, m.ClientURL()) // it does not get to an answer
+		_, _ = client.Defragment(ctx, m.ClientURL()) // the member is killed before it responds
 	}()
 	s.t.Cleanup(func() { cancel(); <-ended })
 	testkit.UntilNoError(s.t, serveTimeout, "a defragmentation to begin", func() error {
@@ -190,7 +190,7 @@ func (s *stages) defragment(m *member) {
 	time.Sleep(time.Duration(s.rng.IntN(150)) * time.Millisecond)
 }
 
-// check compares all members, and takes the keys of the load away.
+// check compares all members, and deletes the load's keys.
 func (s *stages) check(acked testproc.Writes) {
 	for i, m := range s.g.Members {
 		m.AwaitReady()
@@ -205,7 +205,7 @@ func (s *stages) check(acked testproc.Writes) {
 	}
 	var want *clientv3.HashKVResponse
 	for i, m := range s.g.Members {
-		if _, err := s.clients[i].Get(ctx, "nothing"); err != nil { // and so it has that revision
+		if _, err := s.clients[i].Get(ctx, "nothing"); err != nil { // a linearizable read makes the member catch up
 			s.t.Fatal(err)
 		}
 		h, err := s.clients[i].HashKV(ctx, m.ClientURL(), resp.Header.Revision)

@@ -23,12 +23,12 @@ var (
 	blackouts = flag.Int("blackouts", 1, "how often TestKill ends all members at once")
 )
 
-// outageLimit is how soon after the leader's end a write must succeed. The test
-// prints the usual time; bench failover compares it with etcd's.
+// outageLimit is how soon after the leader dies a write must succeed. The test prints the usual time; bench
+// failover compares it with etcd's.
 const outageLimit = 15 * time.Second
 
-// The leader dies again and again while clients write, then everybody dies at
-// once. No acknowledged write is lost and no member's revision goes back.
+// The leader dies repeatedly while clients write, then all members die at once. No acknowledged write is lost and
+// no member's revision goes back.
 func TestKill_leaderAgainAndAgainThenAll(t *testing.T) {
 	t.Parallel()
 	g := newGroupOnDisk(t, 3, true)
@@ -60,13 +60,13 @@ func killLeaders(t *testing.T, g *group, l *testproc.Load) {
 	var outages []time.Duration
 	for range *kills {
 		leader := g.AwaitLeader()
-		l.AwaitWrite(t, outageLimit) // a write is on its way when it dies
+		l.AwaitWrite(t, outageLimit) // so that a write is in flight at the kill
 		leader.Proc.Kill()
 		outages = append(outages, l.AwaitWrite(t, outageLimit))
 		acked := l.Acknowledged()
 		leader.Launch()
 		leader.AwaitReady()
-		// A linearizable read on it has succeeded, so its own state has all.
+		// A linearizable read on it has succeeded, so it has caught up.
 		acked.Verify(t, leader.Name+" after its return", leader.Client(), clientv3.WithSerializable())
 		if t.Failed() {
 			t.FailNow()
@@ -104,12 +104,12 @@ func killAll(t *testing.T, g *group, l *testproc.Load) {
 	}
 }
 
-// sameOnDisk stops all members and has etcd's tool compare their histories.
+// sameOnDisk stops all members and compares their histories with etcd's tool.
 func sameOnDisk(t *testing.T, g *group) {
 	t.Helper()
-	g.AwaitReady() // and so each has everything
+	g.AwaitReady() // so all members have caught up
 	stopAll(g)
-	// A write whose client gave up may reach those that stop last only.
+	// A write whose client gave up may reach only the members that stop last.
 	common := int64(math.MaxInt64)
 	for _, m := range g.Members {
 		_, revision := hashOnDisk(t, m, 0)
@@ -123,8 +123,8 @@ func sameOnDisk(t *testing.T, g *group) {
 	}
 }
 
-// hashOnDisk is etcd's hash of a stopped member's history up to a revision, 0
-// for the newest, and the revision it is of.
+// hashOnDisk returns etcd's hash of a stopped member's history up to a revision (0 for the latest), and the
+// revision that was hashed.
 func hashOnDisk(t *testing.T, m *member, revision int64) (hash uint32, at int64) {
 	t.Helper()
 	out := must(t, m.Home, conclave, "snapshot", "hashkv", filepath.Join(m.DataDir, "member", "snap", "db"),

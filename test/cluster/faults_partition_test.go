@@ -56,7 +56,7 @@ func (r *register) write(ctx context.Context, c *clientv3.Client) {
 	}
 }
 
-// read checks one linearizable read; it returns false when there was none.
+// read checks one linearizable read; it returns false if the read failed.
 func (r *register) read(ctx context.Context, c *clientv3.Client) (ok bool, err error) {
 	least := r.acked.Load()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -84,7 +84,7 @@ func TestCluster_partitionRounds(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) { partitionRounds(t, *seed, *seed+uint64(n)) })
 }
 
-// partitionRounds plays the rounds of the seeds from first to before end.
+// partitionRounds runs one round for each seed in [first, end).
 func partitionRounds(t *testing.T, first, end uint64) {
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: 200 * time.Millisecond})
 	c.SetLinks(memnet.Link{Latency: time.Millisecond})
@@ -202,8 +202,8 @@ func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client
 	awaitEqualHistory(t, c)
 }
 
-// A leader that is cut off and does not know it yet confirms no read: what the
-// others agree on meanwhile must never be missed.
+// A partitioned leader that has not stepped down yet must not serve linearizable reads, which could miss what the
+// majority commits.
 func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})

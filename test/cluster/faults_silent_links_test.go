@@ -58,7 +58,7 @@ func (w *wire) ctl(h *host, args ...string) (string, error) {
 	return output(h.home, "", h.in(append(argv, args...)...)...)
 }
 
-// leader is the host whose member says that it leads.
+// leader returns the host whose member says that it leads.
 func (w *wire) leader() *host {
 	w.t.Helper()
 	var leader *host
@@ -74,16 +74,16 @@ func (w *wire) leader() *host {
 	return leader
 }
 
-// nowhere is a hardware address nobody has.
+// nowhere is an unused MAC address.
 const nowhere = "02:00:00:00:00:ee"
 
-// drop has what one host sends to another vanish without a trace.
+// drop silently drops all packets from one host to another.
 func (w *wire) drop(from, to *host) {
 	w.t.Helper()
 	must(w.t, "", "ip", "-n", from.space, "neigh", "replace", to.addr, "lladdr", nowhere, "dev", "eth0", "nud", "permanent")
 }
 
-// heal ends all drops.
+// heal undoes all calls of drop.
 func (w *wire) heal() {
 	w.t.Helper()
 	for _, h := range w.hosts {
@@ -95,8 +95,8 @@ func (w *wire) heal() {
 // several election timeouts.
 const spareTime = 5 * time.Second
 
-// Links drop packets in one direction or both. Members that reach a majority go on, and when
-// the links work again, all members do.
+// Links drop packets in one direction or both. Members that reach a majority continue, and when the links work
+// again, all members do.
 func TestNamespacesRoot_silentLinks(t *testing.T) {
 	t.Parallel()
 	needRoot(t)

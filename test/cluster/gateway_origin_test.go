@@ -12,8 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// browser sends a request as a browser does that was told to show root's certificate
-// to this member, and returns the status of the answer.
+// browser sends a request like a browser that presents root's certificate, and returns the response status.
 func browser(t *testing.T, settings *tls.Config, method, url, body string, headers map[string]string) int {
 	t.Helper()
 	req, err := http.NewRequestWithContext(within(t), method, url, strings.NewReader(body))
@@ -34,7 +33,7 @@ func browser(t *testing.T, settings *tls.Config, method, url, body string, heade
 	return resp.StatusCode
 }
 
-// with adds headers to what a browser of today sends of itself.
+// with returns the default headers of a modern browser, plus the given ones.
 func with(agent string, headers ...string) map[string]string {
 	all := map[string]string{"User-Agent": agent, "Accept-Language": "en-US,en;q=0.5", "Accept-Encoding": "gzip, deflate, br"}
 	for _, h := range headers {
@@ -44,10 +43,9 @@ func with(agent string, headers ...string) map[string]string {
 	return all
 }
 
-// A page of another origin, in a browser that has root's certificate and shows it
-// without asking, can do what pages can: send plain text, send a form, open a
-// WebSocket, and ask beforehand. None of it is let in and nothing is written, whatever
-// of its origin the browser tells. The member's own pages and programs are let in.
+// A cross-origin page runs in a browser that presents root's certificate automatically. Its plain text posts,
+// forms, WebSockets and preflight requests are all rejected and write nothing, whichever origin headers the
+// browser sends. Same-origin pages and non-browser clients are accepted.
 func TestGateway_otherOriginWithCertificate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		const (

@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// ownRoutes are those of conclave itself that change nothing when they get an empty
-// object, with what a user without rights is answered.
+// ownRoutes maps conclave's own routes to the status that a user without permissions gets. An empty request to
+// them changes nothing.
 var ownRoutes = map[string]int{
 	"access/check": http.StatusOK, "access/list": http.StatusForbidden, "access/watches": http.StatusForbidden, "access/apply": http.StatusForbidden,
 	"access/grant-right": http.StatusForbidden, "access/revoke-right": http.StatusForbidden, "access/preview": http.StatusForbidden,
@@ -25,7 +25,7 @@ var ownRoutes = map[string]int{
 	"upgrade/status": http.StatusOK, "upgrade/finish": http.StatusForbidden, "timeline/lookup": http.StatusOK,
 }
 
-// Each route keeps the rule of its method.
+// Each route enforces the access rule of its gRPC method.
 func TestGateway_ownRoutesKeepRules(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		ports := testkit.Ports(t, 2)
@@ -70,7 +70,7 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 				t.Errorf("%s over plaintext: %d %s", route, code, out)
 			}
 		}
-		// Over TLS a password proves as much as a certificate.
+		// Over TLS, a password grants the same access as a certificate.
 		bare := c.ClientTLS("root")
 		bare.Certificates = nil
 		for user, want := range map[string]int{"root": http.StatusOK, "poor": http.StatusForbidden} {

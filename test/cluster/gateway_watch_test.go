@@ -21,13 +21,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// posted is the answer to a plain POST, which is read as it comes.
+// posted is the streamed response to a POST.
 type posted struct {
 	t     *testing.T
-	lines chan string // closed at the end of the answer
+	lines chan string // closed at the end of the response
 }
 
-// postStream makes a call of the JSON gateway whose answer lasts.
+// postStream starts a streaming call to the JSON gateway.
 func postStream(t *testing.T, settings *tls.Config, url, token, body string) *posted {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -74,7 +74,7 @@ func (p *posted) says(text string) {
 	}
 }
 
-// ends fails unless the answer ends without another line.
+// ends fails unless the response ends without another line.
 func (p *posted) ends() {
 	p.t.Helper()
 	select {
@@ -87,7 +87,7 @@ func (p *posted) ends() {
 	}
 }
 
-// watchRangeJSON asks for a watch on all keys from key up to end.
+// watchRangeJSON returns a request to watch all keys from key up to end.
 func watchRangeJSON(key, end string) string {
 	b := base64.StdEncoding.EncodeToString
 	return fmt.Sprintf(`{"create_request":{"key":%q,"range_end":%q}}`, b([]byte(key)), b([]byte(end)))
@@ -95,8 +95,8 @@ func watchRangeJSON(key, end string) string {
 
 const watchPath = "/v3/watch"
 
-// A client like Patroni reads events and nothing else. When the server has ended all
-// watches of its request, the answer ends, and the client asks again.
+// A client like Patroni reads only events. Once all of its watches are canceled, the server closes the response,
+// so that the client retries.
 func TestGateway_watchAnswerEnds(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -143,7 +143,7 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 		right(revoke)
 		revoked.says("permission denied")
 		revoked.ends()
-		both.says("permission denied") // and goes on with the other watch
+		both.says("permission denied") // the other watch continues
 		refused := postStream(t, nil, url+watchPath, login(t, conn, "alice"), one)
 		refused.says("permission denied")
 		refused.ends()
@@ -162,7 +162,7 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 	})
 }
 
-// A change of rights that leaves a user what a watch shows ends nothing.
+// A permission change does not cancel a watch whose keys the user can still read.
 func TestGateway_watchKeepsItsRight(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -195,8 +195,8 @@ func TestGateway_watchKeepsItsRight(t *testing.T) {
 	})
 }
 
-// A client's certificate still counts when authentication is enabled: watches of a user who has
-// the right go on, over JSON and gRPC.
+// When authentication is enabled, existing JSON and gRPC watches continue if the certificate's user has read
+// permission.
 func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
@@ -236,8 +236,7 @@ func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 	})
 }
 
-// Over gRPC and WebSockets a client can ask for another watch: the stream goes on
-// without any, as in etcd.
+// gRPC and WebSocket streams stay open without any watch, as in etcd, because the client can create another one.
 func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -279,7 +278,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 			}
 		}
 
-		// A gRPC client that has nothing more to ask is not sent away either.
+		// The stream also stays open after a gRPC client has closed its sending side.
 		quiet, cancel := context.WithCancel(bearing(ctx, token))
 		if stream, err = pb.NewWatchClient(conn).Watch(quiet); err != nil {
 			t.Fatal(err)
@@ -298,7 +297,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 		select {
 		case err := <-ended:
 			t.Errorf("the stream has ended: %v", err)
-		case <-time.After(200 * time.Millisecond): // what must not happen has no condition to wait for
+		case <-time.After(200 * time.Millisecond): // there is no condition to wait for, since nothing should happen
 		}
 		cancel()
 		if err := <-ended; errors.Is(err, io.EOF) {
@@ -307,7 +306,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 	})
 }
 
-// A client that speaks only HTTP/2 is known by its certificate like any other.
+// A client that speaks only HTTP/2 is identified by its certificate like any other.
 func TestGateway_certificateOverOnlyHTTP2(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// socketTalk is a conversation over a WebSocket, as text.
+// socketTalk records a transcript of a WebSocket session.
 type socketTalk struct {
 	t    *testing.T
 	ctx  context.Context
@@ -41,8 +41,7 @@ func (s *socketTalk) say(message string) {
 	}
 }
 
-// hear takes a message, and writes it down without what differs from server to
-// server.
+// hear reads a message and records it, without server-specific fields.
 func (s *socketTalk) hear() {
 	s.t.Helper()
 	_, message, err := s.conn.Read(s.ctx)
@@ -63,8 +62,8 @@ func (s *socketTalk) hear() {
 	fmt.Fprintf(&s.said, "  %s\n", text)
 }
 
-// A watch and a keep-alive over WebSockets are answered as by etcd. The other
-// calls are not: there etcd waits for more until the client goes.
+// Watches and keep-alives over WebSockets get the same responses as from etcd. Other calls differ, because etcd
+// waits for more input until the client disconnects.
 func TestWebSocket_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)

@@ -39,7 +39,7 @@ func runWithBinary(m *testing.M) int {
 
 var trialsOfEtcd = flag.Bool("etcd", false, "tries faults of disks and what Kubernetes relies on with etcd too: what fails for both is the trial's fault")
 
-// ofEtcd skips a trial of conclave that is made with etcd for the trial's own sake.
+// ofEtcd marks a control run against etcd, which only validates the test itself and is skipped by default.
 func ofEtcd(t *testing.T) {
 	t.Helper()
 	if !*trialsOfEtcd {
@@ -61,7 +61,7 @@ func installed(t *testing.T, name string) string {
 	return ""
 }
 
-// needRoot ends a test that only root can run.
+// needRoot fails the test unless it runs as root.
 func needRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -71,7 +71,7 @@ func needRoot(t testing.TB) {
 
 var loopbacks atomic.Uint32
 
-// loopback is an address of this host for one member.
+// loopback returns an address of this host for one member.
 func loopback() string {
 	n := loopbacks.Add(1)
 	return fmt.Sprintf("127.%d.%d.%d", 64+os.Getpid()%64, os.Getpid()/64%250+1, n%250+1)

@@ -28,7 +28,7 @@ func withAll() []clientv3.OpOption {
 // and then the member does not have to wait.
 func smallWindow() grpc.DialOption { return grpc.WithStaticStreamWindowSize(64 << 10) }
 
-// within bounds what takes no time at all unless the machine is busy.
+// within returns a context whose timeout is long enough for a quick request on a busy machine.
 func within(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)

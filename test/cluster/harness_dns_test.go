@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// zone is the text of example.com behind its head; see zone.srv and zone.a.
+// zone holds the records of example.com, without the zone file's header; see zone.srv and zone.a.
 type zone struct{ text strings.Builder }
 
 // srv adds a record of a service, such as _etcd-server-ssl._tcp. Targets are
@@ -24,7 +24,7 @@ func (z *zone) srv(service, target, port string) {
 // a adds an address.
 func (z *zone) a(host, addr string) { fmt.Fprintf(&z.text, "%s IN A %s\n", host, addr) }
 
-// text of a zone file; the serial number tells reloads apart.
+// file returns the text of the zone file. The serial number distinguishes reloads.
 func (z *zone) file(serial int) string {
 	return fmt.Sprintf("$ORIGIN example.com.\n$TTL 1\n@ IN SOA ns hostmaster %d 60 10 3600 1\n@ IN NS ns\nns IN A 127.0.0.1\n%s",
 		serial, z.text.String())
@@ -37,8 +37,8 @@ type nameServer struct {
 	proc *process
 }
 
-// bind9 serves a zone on an address and port of its own. Words in front of the
-// command, if any, run it elsewhere (ip netns exec NAME).
+// bind9 serves a zone on an address and port of its own. front is an optional command prefix, such as "ip netns
+// exec NAME".
 func bind9(t *testing.T, z *zone, addr, port string, front ...string) *nameServer {
 	t.Helper()
 	s := &nameServer{addr: net.JoinHostPort(addr, port), dir: t.TempDir()}
@@ -57,7 +57,7 @@ zone "example.com" { type primary; file "example.com.zone"; };
 	return s
 }
 
-// knot is bind9 by another maker.
+// knot is like bind9, but runs Knot DNS.
 func knot(t *testing.T, z *zone, addr, port string) *nameServer {
 	t.Helper()
 	s := &nameServer{addr: net.JoinHostPort(addr, port), dir: t.TempDir()}

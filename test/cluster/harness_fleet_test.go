@@ -109,7 +109,7 @@ func (f *fleet) unplug(h *host) {
 	must(f.t, "", "ip", "-n", h.space, "link", "set", "eth0", "down")
 }
 
-// shutDown, crash and powerOff are the ways in which a host ends.
+// shutDown, crash and powerOff are the ways in which a host goes down.
 func (f *fleet) shutDown(h *host) { f.procs[h].Stop(); f.unplug(h) }
 func (f *fleet) crash(h *host)    { f.procs[h].Kill(); f.unplug(h) }
 func (f *fleet) powerOff(h *host) { f.unplug(h); f.procs[h].Kill() }
@@ -298,7 +298,7 @@ func (w *fleetWriters) resolve(ctx context.Context, c *clientv3.Client) {
 	for range wait.Every(ctx, time.Second) {
 		addrs, err := w.f.resolver().LookupHost(ctx, fleetName+".")
 		if err != nil {
-			continue // the last answer stays in use
+			continue // keep the previous addresses
 		}
 		for i, addr := range addrs {
 			addrs[i] = "https://" + net.JoinHostPort(addr, "2379")

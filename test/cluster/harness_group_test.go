@@ -30,7 +30,7 @@ var (
 
 const serveTimeout = testproc.ReadyTimeout
 
-// newGroup lays out n members without starting them. Each has its own address, as DNS records need.
+// newGroup configures n members without starting them. Each has its own address, as DNS records need.
 func newGroup(t *testing.T, n int, secure bool) *group {
 	t.Helper()
 	g := &group{T: t, Dir: t.TempDir(), Program: conclave, NewIP: loopback}
@@ -69,7 +69,7 @@ func start(t *testing.T, n int, secure bool) *group {
 	return g
 }
 
-// newSecret makes a cluster secret file in dir.
+// newSecret creates a cluster secret file in dir.
 func newSecret(t *testing.T, dir string) string {
 	t.Helper()
 	path := filepath.Join(dir, "cluster.secret")
@@ -92,7 +92,7 @@ func zoneOf(g *group) *zone {
 	return z
 }
 
-// findByDNS has the members find each other by DNS.
+// findByDNS configures the members to discover each other through DNS.
 func findByDNS(g *group, server *nameServer) {
 	g.Find = []string{"--discovery-srv", "example.com", "--discovery-srv-server", server.addr}
 	for _, m := range g.Members {

@@ -17,18 +17,17 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// firstRoom is how many bytes of data a server takes before it says that it
-// takes more, on a stream and on all of a connection.
+// firstRoom is HTTP/2's initial flow-control window in bytes, for a stream and for the connection.
 const firstRoom = 65535
 
-// A rawConn is a connection to a gRPC server whose client does what no library
-// would: it lets the server send nothing but headers, and does not read them.
+// A rawConn is a misbehaving gRPC client connection: its flow-control window lets the server send only headers,
+// and it does not read them.
 type rawConn struct {
 	t    *testing.T
 	conn net.Conn
 	fr   *http2.Framer
 	next uint32
-	room map[uint32]int // that the server has left, by stream; 0: of all
+	room map[uint32]int // remaining send window by stream; 0 is the connection
 }
 
 func dialRaw(t *testing.T, endpoint string) *rawConn {
@@ -102,8 +101,8 @@ func (c *rawConn) data(stream uint32, data []byte) {
 	c.room[stream] -= len(data)
 }
 
-// flood sends a message up to n times, as the server gives leave to, and returns
-// how often. It ends early when the server has given none for two seconds.
+// flood sends a message up to n times, as flow control allows, and returns the number sent. It gives up when the
+// window stays closed for two seconds.
 func (c *rawConn) flood(stream uint32, msg proto.Message, n int) (sent int) {
 	c.t.Helper()
 	body, err := proto.Marshal(msg)
@@ -112,7 +111,7 @@ func (c *rawConn) flood(stream uint32, msg proto.Message, n int) (sent int) {
 	}
 	data := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(body))), body...)
 	updates := make(chan http2.WindowUpdateFrame, 16)
-	go func() { // ends with the connection
+	go func() { // exits when the connection closes
 		defer close(updates)
 		for {
 			f, err := c.fr.ReadFrame()
@@ -149,8 +148,7 @@ func (c *rawConn) flood(stream uint32, msg proto.Message, n int) (sent int) {
 	return sent
 }
 
-// reset ends the connection as the death of a machine's process does: at once,
-// with what was sent to it unread.
+// reset closes the connection abruptly, with unread data, as a crashed client would.
 func (c *rawConn) reset() {
 	c.t.Helper()
 	if err := c.conn.(*net.TCPConn).SetLinger(0); err != nil {

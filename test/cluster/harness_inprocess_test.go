@@ -15,7 +15,7 @@ import (
 // inProcess is a system of daemons in this process, with the production wiring.
 type inProcess struct{ *testcluster.Cluster }
 
-// startInProcess makes a cluster of three with certificates of its own CA.
+// startInProcess starts three members that use the built-in CA.
 func startInProcess(t *testing.T) *inProcess {
 	t.Helper()
 	return &inProcess{Cluster: testcluster.Start(t, 3, testcluster.Options{

@@ -22,8 +22,8 @@ const (
 	lightLoad = 40 * time.Millisecond
 )
 
-// watchRevision reads a member's own state until the test ends, also across its restarts. Its revision
-// must never go back. A read waits for the connection, so it is among the first after a restart.
+// watchRevision reads a member's local state until the test ends, also across its restarts. Its revision must
+// never go back. A read waits for the connection, so it is among the first after a restart.
 func watchRevision(t *testing.T, m *member) {
 	client := m.Client()
 	var running sync.WaitGroup

@@ -9,14 +9,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// processes is a system of processes.
+// processes is a system whose members run as separate processes.
 type processes struct {
 	*group
 	flags []string
 }
 
-// startProcesses makes a cluster of three of a program: conclave, or etcd, which
-// takes the same flags.
+// startProcesses starts three members of conclave or of etcd, which takes the same flags.
 func startProcesses(t *testing.T, program string) *processes {
 	t.Helper()
 	s := &processes{group: newGroup(t, 3, false), flags: []string{

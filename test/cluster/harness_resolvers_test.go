@@ -237,7 +237,7 @@ func (c *srvCluster) awaitHealthy(when string) {
 func (c *srvCluster) awaitStatusText(when, want string, from *host, flags ...string) {
 	c.t.Helper()
 	testkit.UntilNoError(c.t, srvTimeout, "the status "+when, func() error {
-		out, _ := from.runConclave(append([]string{"status"}, flags...)...) // the text has the verdict
+		out, _ := from.runConclave(append([]string{"status"}, flags...)...) // only the output is checked
 		if !strings.Contains(out, want) {
 			return fmt.Errorf("no %q in\n%s", want, out)
 		}

@@ -4,7 +4,7 @@ package cluster_test
 
 import "testing"
 
-// The suite is right about what kube-apiserver relies on: etcd passes it.
+// etcd passes the suite too, which validates its assumptions about what kube-apiserver relies on.
 func TestKube_contractOfEtcd(t *testing.T) {
 	t.Parallel()
 	ofEtcd(t)

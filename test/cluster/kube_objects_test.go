@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/client/v3/kubernetes"
 )
 
-// kubeHealth: any error is bad, an empty answer is not.
+// kubeHealth checks the health probe, which accepts an empty response but no error.
 func kubeHealth(k *kube) {
 	resp, err := k.KV.Get(k.ctx, "/registry/health")
 	k.ok(err)
@@ -23,7 +23,7 @@ func kubeHealth(k *kube) {
 	}
 }
 
-// kubeGet: the newest, an older one, and none.
+// kubeGet reads the latest revision of an object, an older one, and a missing object.
 func kubeGet(k *kube) {
 	first := k.create("a", "1")
 	second := k.put("a", "2", first)
@@ -41,8 +41,7 @@ func kubeGet(k *kube) {
 	}
 }
 
-// kubeListInPages: all pages are of the revision of the first one, whatever is
-// written between them.
+// kubeListInPages checks that all pages reflect the revision of the first one, despite writes in between.
 func kubeListInPages(k *kube) {
 	const objects, page = 25, 10
 	for i := range objects {
@@ -106,8 +105,8 @@ func kubeCountAndKeys(k *kube) {
 	}
 }
 
-// kubeCreateOnce: of many apiservers that create an object, one does; the others
-// are shown what is there.
+// kubeCreateOnce checks that exactly one of several concurrent creates succeeds. The others get the existing
+// object.
 func kubeCreateOnce(k *kube) {
 	const apiservers = 6
 	answers := make([]kubernetes.PutResponse, apiservers)
@@ -142,8 +141,8 @@ func kubeCreateOnce(k *kube) {
 	}
 }
 
-// kubeUpdate: only from the newest revision; the put of the transaction names
-// the revision too.
+// kubeUpdate checks that an update succeeds only from the latest revision, and that the nested put response has
+// the new revision.
 func kubeUpdate(k *kube) {
 	first := k.create("a", "1")
 	second := k.put("a", "2", first)
@@ -164,7 +163,7 @@ func kubeUpdate(k *kube) {
 	}
 }
 
-// kubeDelete: the delete of the transaction has a header of its own.
+// kubeDelete checks conditional deletes. The nested delete response must have its own header.
 func kubeDelete(k *kube) {
 	first := k.create("a", "1")
 	second := k.put("a", "2", first)
@@ -187,8 +186,8 @@ func kubeDelete(k *kube) {
 	}
 }
 
-// kubeRevisions: each transaction that writes has the next revision, one that
-// writes nothing has none, and every member reads what was acknowledged.
+// kubeRevisions checks that only transactions that write increment the revision, and that every member reads
+// acknowledged writes.
 func kubeRevisions(k *kube) {
 	var readers []*kubernetes.Client
 	for i := range 3 {
@@ -214,7 +213,7 @@ func kubeRevisions(k *kube) {
 	}
 }
 
-// object is one of the case's own.
+// object reads an object under the test case's prefix.
 func (k *kube) object(name any) *mvccpb.KeyValue {
 	k.t.Helper()
 	resp, err := k.Kubernetes.Get(k.ctx, k.key(name), kubernetes.GetOptions{})
@@ -224,7 +223,7 @@ func (k *kube) object(name any) *mvccpb.KeyValue {
 	return resp.KV
 }
 
-// kubeFuture: a read at a future revision has an error of its own.
+// kubeFuture checks that a read at a future revision returns its specific error.
 func kubeFuture(k *kube) {
 	now := k.create("a", "1")
 	_, err := k.KV.Get(k.ctx, k.key("a"), clientv3.WithRev(now+1000))
@@ -239,7 +238,7 @@ func kubeFuture(k *kube) {
 	}
 }
 
-// kubeFeatures: kube-apiserver looks at the version before it asks for progress.
+// kubeFeatures checks the version, from which kube-apiserver decides whether to request watch progress.
 func kubeFeatures(k *kube) {
 	cfg := k.sys.config()
 	for _, e := range cfg.Endpoints {
@@ -257,8 +256,8 @@ func kubeFeatures(k *kube) {
 	}
 }
 
-// kubeLargeObjects: 1.4 MiB are written, watched, and listed many at a
-// time; more than a server takes is refused as such.
+// kubeLargeObjects writes, watches and lists objects of 1.4 MiB. An oversized request must be rejected as too
+// large.
 func kubeLargeObjects(k *kube) {
 	const objects = 8
 	before := k.now()

@@ -67,7 +67,7 @@ func recipeSTM(k *kube) {
 	}
 }
 
-// session is one of a client of these members.
+// session returns a session on a new client of the given members.
 func (k *kube) session(members ...int) *concurrency.Session {
 	k.t.Helper()
 	s, err := concurrency.NewSession(k.dial(members...).Client, concurrency.WithTTL(10), concurrency.WithContext(k.ctx))
@@ -76,11 +76,11 @@ func (k *kube) session(members ...int) *concurrency.Session {
 	return s
 }
 
-// recipeMutex: one at a time, through any member.
+// recipeMutex checks mutual exclusion among clients of different members.
 func recipeMutex(k *kube) {
 	const holders, turns = 3, 8
 	var wg sync.WaitGroup
-	count := 0 // guarded by the mutex under test; the race detector looks too
+	count := 0 // guarded by the mutex under test; the race detector checks that too
 	var mu sync.Mutex
 	inside := 0
 	for h := range holders {
@@ -97,8 +97,8 @@ func recipeMutex(k *kube) {
 				}
 				count++
 				mu.Unlock()
-				// The read makes it linearizable: without any operation it is about the
-				// member's own state, with etcd too.
+				// The read makes the transaction linearizable. Without any operation it would use the member's local state, as in
+				// etcd.
 				resp, err := k.Txn(k.ctx).If(m.IsOwner()).Then(clientv3.OpGet(m.Key())).Commit()
 				if err != nil || !resp.Succeeded {
 					k.t.Errorf("the holder is not the owner: %v, %v", resp, err)
@@ -119,7 +119,7 @@ func recipeMutex(k *kube) {
 	}
 }
 
-// recipeElection: the next one leads when the leader resigns or its session ends.
+// recipeElection: the next candidate leads when the leader resigns or its session ends.
 func recipeElection(k *kube) {
 	var all []*concurrency.Election
 	var sessions []*concurrency.Session
@@ -156,7 +156,7 @@ func recipeElection(k *kube) {
 	lead("third")
 }
 
-// recipeEndpoints: services find each other by etcd's naming.
+// recipeEndpoints: services find each other by etcd's naming package.
 func recipeEndpoints(k *kube) {
 	m, err := endpoints.NewManager(k.Client.Client, k.prefix+"service")
 	k.ok(err)
@@ -180,7 +180,7 @@ func recipeEndpoints(k *kube) {
 	if want := []string{fmt.Sprintf("%d %s", endpoints.Add, name(2)), fmt.Sprintf("%d %s", endpoints.Delete, name(1))}; !slices.Equal(got, want) {
 		k.t.Errorf("the watch saw %v, want %v", got, want)
 	}
-	testkit.UntilNoError(k.t, kubeLimit, "the list", func() error { // of any member's own state
+	testkit.UntilNoError(k.t, kubeLimit, "the list", func() error { // the list is a serializable read, so it may lag
 		list, err := m.List(k.ctx)
 		if err == nil && (len(list) != 1 || list[name(2)].Addr != "10.0.0.2:80") {
 			err = fmt.Errorf("%v", list)
@@ -189,8 +189,8 @@ func recipeEndpoints(k *kube) {
 	})
 }
 
-// recipeLeasing: a client that caches keys under a lease never answers with an
-// old one after another such client has written.
+// recipeLeasing: a client that caches keys under a lease never returns a stale value after another such client has
+// written.
 func recipeLeasing(k *kube) {
 	const rounds = 20
 	var kvs []clientv3.KV
@@ -217,10 +217,9 @@ func recipeLeasing(k *kube) {
 	}
 }
 
-// recipeOrdering: reads of the members' own states, through all of them in turn,
-// never go back.
+// recipeOrdering checks that serializable reads across all members never go back in revision.
 func recipeOrdering(k *kube) {
-	// etcd's function gives up after 16 answers of members that lag, in its whole life. So each read has its own.
+	// etcd's handler gives up after a total of 16 stale responses, so each read gets a new one.
 	var lags ordering.OrderViolationFunc
 	kv := ordering.NewKV(k.KV, func(op clientv3.Op, resp clientv3.OpResponse, before int64) error { return lags(op, resp, before) })
 	last := int64(0)

@@ -39,7 +39,7 @@ func startReflector(k *kube) *reflector {
 	return r
 }
 
-// errFalse: a watch showed what is not so.
+// errFalse means that a watch delivered inconsistent data.
 var errFalse = errors.New("a watch showed what is not so")
 
 func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) error {
@@ -68,8 +68,8 @@ func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) er
 	return errors.New("the watch has ended")
 }
 
-// stop ends the reflector once it has everything, and returns how often it
-// listed. Its cache must equal the server's list.
+// stop stops the reflector once it has caught up, and returns how often it listed. Its cache must equal the
+// server's list.
 func (r *reflector) stop(k *kube) (lists int) {
 	k.t.Helper()
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})

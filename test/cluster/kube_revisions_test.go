@@ -21,13 +21,12 @@ import (
 // compactKey is the key by which apiservers agree which one compacts, and to which revision.
 const compactKey = "compact_rev_key"
 
-// A compactor compacts as each apiserver does every five minutes. Of all that know
-// the key's version, one can raise it, and compacts to the revision of its previous
-// round.
+// A compactor compacts as each apiserver does every five minutes. Only one compactor can increment the key's
+// version, and that one compacts to the revision of its previous round.
 type compactor struct {
 	client   *kubernetes.Client
-	version  int64 // of the key, as known
-	revision int64 // of the round before
+	version  int64 // last known version of compactKey
+	revision int64 // revision of the previous round
 }
 
 // round returns the revision that was compacted to, 0 if another apiserver was
@@ -56,9 +55,8 @@ func (c *compactor) round(ctx context.Context) (int64, error) {
 	return to, err
 }
 
-// kubeCompaction: three apiservers race to compact, one of them does in each
-// round; what is older then is gone, for reads, lists and watches, and what is
-// not older is not.
+// kubeCompaction lets three apiservers race to compact, and exactly one wins each round. Reads, lists and watches
+// then fail below the compacted revision, and succeed from it on.
 func kubeCompaction(k *kube) {
 	const rounds = 5
 	compactions := k.Watch(k.ctx, compactKey, clientv3.WithRev(k.now()+1))
@@ -123,7 +121,7 @@ func kubeCompaction(k *kube) {
 	}
 }
 
-// gone fails unless kube-apiserver takes an error for a compaction.
+// gone fails unless kube-apiserver would recognize err as a compaction error.
 func (k *kube) gone(what string, err error) {
 	k.t.Helper()
 	if !errors.Is(err, rpctypes.ErrCompacted) || !strings.Contains(err.Error(), "mvcc: required revision has been compacted") {
@@ -131,8 +129,8 @@ func (k *kube) gone(what string, err error) {
 	}
 }
 
-// kubeLease: events share a lease, which nobody renews or revokes. At its end,
-// not before, they go in one revision, and the watch sees each with what it was.
+// kubeLease attaches events to one lease that is never renewed or revoked. When it expires, and no earlier, they
+// are deleted in one revision, and the watch reports each with its previous value.
 func kubeLease(k *kube) {
 	const objects, ttl = 1000, 4
 	before := k.now()
@@ -181,7 +179,7 @@ func kubeLease(k *kube) {
 	}
 }
 
-// kubeRangeStream: the parts of a stream are a list.
+// kubeRangeStream checks that the merged parts of a stream equal a list.
 func kubeRangeStream(k *kube) {
 	const objects = 3000
 	k.fill(objects, 1000)
@@ -209,7 +207,7 @@ func kubeRangeStream(k *kube) {
 	}
 }
 
-// fill makes n objects of a size.
+// fill creates n objects of a size.
 func (k *kube) fill(n, size int) {
 	k.t.Helper()
 	value := string(make([]byte, size))

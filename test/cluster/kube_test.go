@@ -17,19 +17,19 @@ import (
 // system is a running cluster of three members, of conclave or of etcd. Both send watches
 // a progress notification every kubeProgress.
 type system interface {
-	// config is that of a client that knows these members, or all.
+	// config returns a client configuration for the given members, or for all if none is given.
 	config(members ...int) clientv3.Config
-	// leader is the index of the member that leads, -1 while none does.
+	// leader returns the leader's index, or -1 if there is none.
 	leader() int
 	// end stops a member.
 	end(member int)
-	// begin starts it again and returns at once.
+	// begin restarts a member without waiting for it.
 	begin(member int)
 }
 
 const (
 	kubeProgress = 200 * time.Millisecond
-	// kubeLimit bounds each case. Some make hundreds of writes in a row, beside the other tests.
+	// kubeLimit bounds each case. Some make hundreds of writes in a row, in parallel with other tests.
 	kubeLimit = 3 * time.Minute
 )
 
@@ -90,7 +90,7 @@ func kubeContract(t *testing.T, sys system) {
 	}
 }
 
-// dial makes a client as kube-apiserver does, of these members or of all.
+// dial creates a client as kube-apiserver does, of these members or of all.
 func (k *kube) dial(members ...int) *kubernetes.Client {
 	k.t.Helper()
 	return k.dialWith(k.sys.config(members...))
@@ -110,7 +110,7 @@ func (k *kube) dialWith(cfg clientv3.Config) *kubernetes.Client {
 	return c
 }
 
-// ok fails at once where there is an error.
+// ok fails the test immediately if err is not nil.
 func (k *kube) ok(err error) {
 	k.t.Helper()
 	if err != nil {
@@ -118,10 +118,10 @@ func (k *kube) ok(err error) {
 	}
 }
 
-// key is one of the case's own.
+// key returns a key under the test case's prefix.
 func (k *kube) key(name any) string { return k.prefix + fmt.Sprint(name) }
 
-// create makes an object and returns its revision.
+// create creates an object and returns its revision.
 func (k *kube) create(name any, value string) int64 {
 	k.t.Helper()
 	return k.put(name, value, 0)
@@ -149,7 +149,7 @@ func (k *kube) remove(name any, at int64) int64 {
 	return resp.Revision
 }
 
-// now is the current revision, as kube-apiserver asks for it.
+// now returns the current revision, as kube-apiserver asks for it.
 func (k *kube) now() int64 {
 	k.t.Helper()
 	resp, err := k.KV.Get(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithLimit(1))
@@ -165,7 +165,7 @@ func (k *kube) watch(after int64, more ...clientv3.OpOption) clientv3.WatchChan 
 	return k.Watch(clientv3.WithRequireLeader(k.ctx), k.prefix, opts...)
 }
 
-// events takes n events of a watch.
+// events receives n events from a watch.
 func (k *kube) events(ch clientv3.WatchChan, n int) (all []*clientv3.Event) {
 	k.t.Helper()
 	for len(all) < n {

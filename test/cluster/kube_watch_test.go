@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// kubeWatch: what happened after a list is seen, each with what was there before
-// it; a deletion has the key and the revision only.
+// kubeWatch checks that a watch reports every change after a list, with the previous value. A delete event has
+// only the key and the revision.
 func kubeWatch(k *kube) {
 	k.create("before", "x")
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
@@ -72,8 +72,8 @@ func kubeWatchesOfOneStream(k *kube) {
 			k.t.Errorf("watch %d saw %v", r, ev)
 		}
 	}
-	// Nothing is owed to anybody, so that progress of all may be asked for, until
-	// the member with the watches has heard of the last revision.
+	// No events are pending, so each watch must respond to a progress request. Repeat until the member has applied the
+	// last revision.
 	last := k.create("none", "v")
 	for level := int64(0); level < last && !k.t.Failed(); {
 		k.ok(k.RequestProgress(ctx))
@@ -87,7 +87,7 @@ func kubeWatchesOfOneStream(k *kube) {
 	}
 }
 
-// A cacher is the part of a watch cache that knows how far it is.
+// A cacher is the part of a watch cache that tracks its revision.
 type cacher struct {
 	mu       sync.Mutex
 	revision int64 // everything up to it was seen
@@ -106,8 +106,7 @@ func newCacher(list kubernetes.ListResponse) *cacher {
 	return c
 }
 
-// note takes a response in; it fails if one was told of progress before it got
-// the events.
+// note applies a watch response. It returns an error if a progress notification overtook events.
 func (c *cacher) note(resp clientv3.WatchResponse) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,7 +132,7 @@ func (c *cacher) note(resp clientv3.WatchResponse) error {
 	return nil
 }
 
-// reach notes how far the cache is. Held: mu.
+// reach advances the cache's revision. The caller must hold mu.
 func (c *cacher) reach(revision int64) {
 	if revision > c.revision {
 		c.revision = revision
@@ -142,8 +141,7 @@ func (c *cacher) reach(revision int64) {
 	}
 }
 
-// at returns how far the cache is, and a channel that is closed when that
-// changes.
+// at returns the cache's revision, and a channel that is closed when that changes.
 func (c *cacher) at() (int64, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,9 +163,8 @@ func (c *cacher) differs(list kubernetes.ListResponse) error {
 	return nil
 }
 
-// kubeRequestProgress: a consistent list from the cache asks for the revision,
-// and then for progress every 100 ms until the cache has it; meanwhile others
-// write.
+// kubeRequestProgress emulates a consistent list from the cache during writes: it gets the current revision, and
+// requests progress every 100 ms until the cache reaches it.
 func kubeRequestProgress(k *kube) {
 	const lists, writers = 20, 4
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
@@ -184,7 +181,7 @@ func kubeRequestProgress(k *kube) {
 			}
 		}
 	})
-	// The watch sees what the first ones write, and nothing of the second ones'.
+	// The watch covers the first prefix, but not the second.
 	for _, prefix := range []string{k.prefix, "/registry/elsewhere/"} {
 		end := k.write(prefix, writers)
 		var longest time.Duration
@@ -204,8 +201,7 @@ func kubeRequestProgress(k *kube) {
 	}
 }
 
-// write has n clients write below a prefix until the end is called. When it
-// returns they do.
+// write starts n clients that write under a prefix until end is called. It returns once they are writing.
 func (k *kube) write(prefix string, n int) (end func()) {
 	var wg, started sync.WaitGroup
 	stop := make(chan struct{})
@@ -234,8 +230,8 @@ func (k *kube) write(prefix string, n int) (end func()) {
 	return func() { close(stop); wg.Wait() }
 }
 
-// kubeBookmarks: watches that ask for it are told of progress by themselves, as
-// long as nothing happens to them; others are told of events only.
+// kubeBookmarks checks that idle watches get periodic progress notifications if they requested them. Other watches
+// get only events.
 func kubeBookmarks(k *kube) {
 	before := k.now()
 	ch := k.watch(before)
@@ -271,8 +267,7 @@ func kubeBookmarks(k *kube) {
 	}
 }
 
-// kubeSlowWatcher: one that does not read loses nothing, and keeps nobody from
-// writing and reading.
+// kubeSlowWatcher checks that a watcher that stops reading loses no events and blocks no other client.
 func kubeSlowWatcher(k *kube) {
 	const objects = 2000
 	before := k.now()
@@ -299,8 +294,7 @@ func kubeSlowWatcher(k *kube) {
 	}
 }
 
-// kubeNoLeader: a watch that asked for a leader ends when there is none, one
-// that did not goes on afterwards.
+// kubeNoLeader checks that losing the leader cancels a watch that requires one. Other watches continue afterwards.
 func kubeNoLeader(k *kube) {
 	survivor := (awaitLeader(k) + 1) % 3
 	c := k.dial(survivor)
@@ -354,9 +348,8 @@ func awaitLeader(k *kube) (leader int) {
 	return leader
 }
 
-// kubeMemberDies: with three endpoints the end of any of them is a short pause.
-// Watches go on where they were, or end and are followed by a list, as in
-// kube-apiserver.
+// kubeMemberDies checks that losing any one of three endpoints causes only a short pause. Watches resume, or are
+// canceled and followed by a new list, as in kube-apiserver.
 func kubeMemberDies(k *kube) {
 	for _, name := range []string{"leader", "follower"} {
 		k.t.Run(name, func(t *testing.T) {
@@ -380,7 +373,7 @@ func memberDies(k *kube, victim int) {
 			resp, err := k.Kubernetes.OptimisticPut(k.ctx, key, []byte("v"), acked[key], kubernetes.PutOptions{GetOnFailure: true})
 			switch {
 			case err != nil:
-				return err // may have happened: the next attempt shows it
+				return err // the write may have been applied; the next attempt finds out
 			case !resp.Succeeded && resp.KV == nil:
 				return fmt.Errorf("%s is gone", key)
 			case !resp.Succeeded:

@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A rejectedRequest is a request that must change nothing, and its answer.
+// A rejectedRequest is a request that must change nothing, and its expected error.
 type rejectedRequest struct {
 	name string
 	req  proto.Message
@@ -60,7 +60,7 @@ func then(ops ...*pb.RequestOp) *pb.TxnRequest { return &pb.TxnRequest{Success: 
 
 func otherwise(ops ...*pb.RequestOp) *pb.TxnRequest { return &pb.TxnRequest{Failure: ops} }
 
-// puts are n different ones.
+// puts returns puts of n different keys.
 func puts(n int) (ops []*pb.RequestOp) {
 	for i := range n {
 		ops = append(ops, putKeyOp(fmt.Sprint("many-", i)))
@@ -68,7 +68,7 @@ func puts(n int) (ops []*pb.RequestOp) {
 	return ops
 }
 
-// deep is n transactions in each other around a put.
+// deep returns a put nested in n transactions.
 func deep(n int) *pb.RequestOp {
 	op := putKeyOp("deep")
 	for range n {
@@ -77,8 +77,8 @@ func deep(n int) *pb.RequestOp {
 	return op
 }
 
-// refusals are for a store at revision 12 with the keys a and b, compacted at
-// 10, and the default limits.
+// refusals returns invalid requests for a store at revision 12 with the keys a and b, compacted at 10, and the
+// default limits.
 func refusals() []rejectedRequest {
 	bad := codes.InvalidArgument
 	k := []byte("a")
@@ -160,7 +160,7 @@ func sendKV(ctx context.Context, kv pb.KVClient, req proto.Message) (resp proto.
 	return nil, fmt.Errorf("no RPC for a %T", req)
 }
 
-// prepare brings a new store to what refusals are for.
+// prepare brings a new store into the state that refusals assumes.
 func prepare(t *testing.T, kv pb.KVClient) {
 	t.Helper()
 	for i := range 11 {
@@ -174,7 +174,7 @@ func prepare(t *testing.T, kv pb.KVClient) {
 	}
 }
 
-// contents is everything that a client can see of the store.
+// contents returns everything that a client can see of the store.
 func contents(t *testing.T, kv pb.KVClient) string {
 	t.Helper()
 	resp, err := kv.Range(within(t), &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
@@ -233,7 +233,7 @@ func TestKV_limitsAreInclusive(t *testing.T) {
 	})
 }
 
-// rawCodec sends bytes as they are, under the name of protobuf.
+// rawCodec is a gRPC codec that poses as protobuf and passes bytes through unchanged.
 type rawCodec struct{}
 
 func (rawCodec) Name() string                  { return "proto" }
@@ -245,7 +245,7 @@ func (rawCodec) Unmarshal(b []byte, v any) error {
 
 var _ encoding.Codec = rawCodec{}
 
-// Bytes that are no request are refused, and the member goes on.
+// Malformed requests are rejected, and the member keeps serving.
 func TestKV_malformedRequests(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -254,7 +254,7 @@ func TestKV_malformedRequests(t *testing.T) {
 		kv := pb.NewKVClient(cl.ActiveConnection())
 		prepare(t, kv)
 		before := contents(t, kv)
-		circle := []byte{} // a transaction in itself until it is as long as may be
+		circle := []byte{} // transactions nested up to the size limit
 		for len(circle) < 1<<20 {
 			inner := append(appendLen([]byte{0x22}, len(circle)), circle...) // RequestOp.request_txn
 			circle = append(appendLen([]byte{0x12}, len(inner)), inner...)   // TxnRequest.success

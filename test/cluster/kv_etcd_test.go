@@ -19,9 +19,8 @@ import (
 // rawSteps is how many requests each server is given, valid or not.
 const rawSteps = 3000
 
-// The same requests, with whatever a client may put into them, get the same
-// answers from etcd and from conclave: code, text and every byte but the ids and
-// the term of the header. Streams merge to the same.
+// Random requests, valid or not, get identical responses and errors from etcd and conclave, except for the IDs and
+// term in the header. Streams are compared after merging.
 func TestKV_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
@@ -76,8 +75,7 @@ func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 	}
 }
 
-// rawAnswer returns a server's answer to a request as text, and its revision
-// unless the server refused.
+// rawAnswer returns a server's response to a request as text, and its revision unless the server refused.
 func rawAnswer(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (text string, rev int64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
@@ -139,12 +137,12 @@ func streamed(ctx context.Context, kv pb.KVClient, r *pb.RangeRequest) (*pb.Rang
 // outermost is the depth to which transactions nest.
 const outermost = 2
 
-// wild makes requests with something wrong now and then.
+// wild generates random requests, some of them invalid.
 type wild struct {
 	rnd *rand.Rand
-	rev int64 // newest
-	// Nested transactions put or delete: etcd does not notice a key that one of
-	// them puts and a later one beside it deletes, conclave does.
+	rev int64 // latest revision
+	// Nested transactions either put or delete. Unlike conclave, etcd does not detect that one puts a key and a later
+	// sibling deletes it.
 	putting bool
 }
 
@@ -167,7 +165,7 @@ func (w *wild) end() []byte {
 	return nil
 }
 
-// oldRev is mostly one that can be read.
+// oldRev returns a revision that is usually readable.
 func (w *wild) oldRev() int64 {
 	switch w.rnd.IntN(12) {
 	case 0:
@@ -191,7 +189,7 @@ func (w *wild) request() (req proto.Message, stream bool) {
 	case n < 65:
 		r := w.get()
 		if r.SortTarget != pb.RangeRequest_KEY && r.SortOrder == pb.RangeRequest_NONE {
-			r.SortTarget = pb.RangeRequest_KEY // where etcd's stream loses keys
+			r.SortTarget = pb.RangeRequest_KEY // otherwise etcd's stream loses keys
 		}
 		return r, true
 	case n < 98:
@@ -214,7 +212,7 @@ func (w *wild) get() *pb.RangeRequest {
 	if w.one(40) {
 		r.SortOrder = pb.RangeRequest_SortOrder(w.rnd.IntN(6) - 1)
 		r.SortTarget = pb.RangeRequest_SortTarget(w.rnd.IntN(8) - 1)
-		r.RangeEnd = nil // etcd's order of equal ones is its own
+		r.RangeEnd = nil // etcd orders ties differently
 	}
 	for _, f := range []*int64{&r.MinModRevision, &r.MaxModRevision, &r.MinCreateRevision, &r.MaxCreateRevision} {
 		if w.one(25) {

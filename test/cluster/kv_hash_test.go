@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// The hash at each revision is etcd's, before a compaction there and after it.
+// The hash at each revision equals etcd's, before and after a compaction at that revision.
 func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 	t.Parallel()
 	ours, _, theirs, _ := besideEtcd(t)

@@ -40,7 +40,7 @@ func fill(t *testing.T, c *clientv3.Client, n, size int) {
 	}
 }
 
-// merged receives a stream to its end.
+// merged reads a complete stream and merges its parts.
 func merged(t *testing.T, stream pb.KV_RangeStreamClient) (all *pb.RangeResponse, parts int) {
 	t.Helper()
 	all = &pb.RangeResponse{}
@@ -59,7 +59,7 @@ func merged(t *testing.T, stream pb.KV_RangeStreamClient) (all *pb.RangeResponse
 	}
 }
 
-// A stream merges to what a range answers, through etcd's client and without it.
+// A merged stream equals the Range response, with and without etcd's client.
 func TestRangeStream_mergesToRange(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -154,7 +154,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cl := client(t, c.Endpoints()...)
 		fill(t, cl, keys, value)
-		// Windows that do not grow: what they hold is the client's.
+		// Use fixed flow-control windows, because the client's buffers count toward the measured heap.
 		reader, err := grpc.NewClient(strings.TrimPrefix(c.Endpoints()[0], "http://"), testcluster.DialOption(t),
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithInitialWindowSize(64<<10), grpc.WithInitialConnWindowSize(4<<20))
@@ -187,7 +187,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Half of them read on, at the revision they began with.
+		// Half of them resume reading, at the revision they began with.
 		for _, s := range streams[:readers/2] {
 			all, _ := merged(t, s)
 			if len(all.Kvs) != keys-10 { // without the part received above
@@ -209,8 +209,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 	})
 }
 
-// heapInUse is how much is in use, in bytes, after what pools keep was let go: it
-// takes two collections.
+// heapInUse returns the heap in use, in bytes. It collects garbage twice, to empty the pools.
 func heapInUse() int64 {
 	runtime.GC()
 	runtime.GC()

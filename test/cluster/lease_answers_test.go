@@ -22,8 +22,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// A leaseTalk is a conversation about leases, as text. Ids that the server chose
-// and times that pass are left out.
+// A leaseTalk records lease requests and responses as text, without server-chosen IDs and elapsed times.
 type leaseTalk struct {
 	t      *testing.T
 	ctx    context.Context
@@ -67,7 +66,7 @@ func (l *leaseTalk) revoke(id int64) {
 
 func (l *leaseTalk) left(what string, id int64) {
 	r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})
-	slices.SortFunc(r.GetKeys(), bytes.Compare) // etcd tells them in any order
+	slices.SortFunc(r.GetKeys(), bytes.Compare) // etcd returns them in any order
 	left := fmt.Sprint(r.GetTTL())
 	if ms := r.GetGrantedTTL() - r.GetTTL(); ms >= 0 && ms < 30 && r.GetTTL() > 0 {
 		left = "most of it"
@@ -102,8 +101,8 @@ func (l *leaseTalk) put(key string, lease int64) error {
 	return err
 }
 
-// putExpiring puts a key under a new lease of 2 s, and returns the lease. On a slow machine the lease can
-// expire before the put. Such an attempt changes no revision, so it is forgotten and repeated.
+// putExpiring puts a key under a new lease of 2 s, and returns the lease. On a slow machine the lease can expire
+// before the put. Such an attempt changes no revision, so it is discarded and repeated.
 func (l *leaseTalk) putExpiring(key string) int64 {
 	for said := len(l.lines); ; l.lines = l.lines[:said] {
 		began := time.Now()
@@ -123,7 +122,7 @@ func (l *leaseTalk) count() int {
 	return len(r.Leases)
 }
 
-// play asks for what makes no sense, among what does.
+// play sends a mix of valid and invalid requests, and returns the transcript.
 func (l *leaseTalk) play() []string {
 	l.t.Helper()
 	for _, ttl := range []int64{-1, 0, 1, 2, 3, math.MinInt64, 9_000_000_000, 9_000_000_001, math.MaxInt64} {
@@ -162,8 +161,7 @@ func (l *leaseTalk) play() []string {
 	return l.lines
 }
 
-// Leases with ids and times of every kind are answered as by etcd: granted,
-// refused, renewed, revoked, expired.
+// Leases with all kinds of IDs and TTLs are granted, refused, renewed, revoked and expired as in etcd.
 func TestLease_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
@@ -180,8 +178,8 @@ func TestLease_answersAsEtcd(t *testing.T) {
 	compareTalks(t, got, want)
 }
 
-// While a user's CORRUPT alarm is raised, leases are neither made nor ended, by
-// nobody and not by time either; they are renewed.
+// During a CORRUPT alarm raised by a user, leases can be renewed, but they cannot be granted or revoked and do not
+// expire.
 func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 	t.Parallel()
 	for _, ttl := range []int64{2, 6, 20} {
@@ -250,8 +248,7 @@ func compareTalks(t *testing.T, got, want []string) {
 	t.Logf("both say\n%s", strings.Join(got, "\n"))
 }
 
-// A member without a majority answers what it cannot know about leases as
-// etcd's does, code and text.
+// A member without a quorum fails lease requests with the same codes and messages as etcd.
 func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 	t.Parallel()
 	var said [2][]string
@@ -264,7 +261,7 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 		l.grant(7, 1000)
 		g.Members[1].Proc.Kill()
 		g.Members[2].Proc.Kill()
-		// Until it knows that it has no leader, its answers may be of any kind.
+		// The responses are unpredictable until the member notices that it has no leader.
 		client := g.Members[0].Client()
 		testkit.UntilNoError(t, serveTimeout, "the member to be without leader", func() error {
 			st, err := client.Status(l.ctx, g.Members[0].ClientURL())

@@ -27,7 +27,7 @@ func TestLeaseFault_leaderPaused(t *testing.T) {
 	b.verdict(others[0])
 }
 
-// All members end at once: time without them counts for nobody.
+// All members are killed at once. The downtime does not count against any lease.
 func TestLeaseFault_allKilled(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
@@ -40,8 +40,8 @@ func TestLeaseFault_allKilled(t *testing.T) {
 	b.verdict(others[0])
 }
 
-// A leader whose disk is slow goes on leading, or does not; renewals go on. The
-// clients wait for as long as the leases last by the members' clock.
+// Renewals continue while the leader's disk is slow, whether or not it stays the leader. The clients keep trying
+// for as long as the members consider the leases valid.
 func TestDiskRoot_leasesOfASlowLeader(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
@@ -49,13 +49,13 @@ func TestDiskRoot_leasesOfASlowLeader(t *testing.T) {
 	others := g.Others(leader)
 	b := newLeaseBed(t, g.group, (*leaseBed).renewAgain, others...)
 	const sync = 400 * time.Millisecond
-	b.slow = 4 * sync // an entry that just left and one of its own, each behind a sync that is under way
+	b.slow = 4 * sync // the previous entry and the revocation each wait for a running sync and their own
 	g.disk(leader, "delay", "sync", sync)
 	b.verdict(others[0])
 	g.disk(leader, "release")
 }
 
-// A leader whose disk hangs is replaced, and ends.
+// A leader whose disk hangs is replaced, and exits.
 func TestDiskRoot_leasesOfAHungLeader(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)

@@ -19,18 +19,18 @@ import (
 
 const (
 	keptLeases = 1000 // renewed all the time
-	leftLeases = 300  // renewed by nobody
-	// leaseLate is how late a lease may end beside the time without a leader: a
-	// look every 250 ms, 1,000 ends a second, and what a busy machine takes.
+	leftLeases = 300  // never renewed
+	// leaseLate is how late a lease may expire, excluding time without a leader. It allows for a check every 250 ms,
+	// 1,000 expiries per second, and a busy machine.
 	leaseLate = 2 * time.Second
 	// leaseChange is the time that each change of the leader may add.
 	leaseChange = 3 * time.Second
-	// outageOfLeases is a write that takes so long that there was no leader.
+	// outageOfLeases is the write latency above which the cluster counts as leaderless.
 	outageOfLeases = time.Second
 )
 
-// leaseTTL is the TTL of the n-th lease, from 5 to 15 seconds, or to 9 for those
-// that nobody renews, so that the test ends.
+// leaseTTL returns the TTL of the n-th lease, from 5 to 15 seconds, or to 9 for those that nobody renews, so that
+// the test ends.
 func leaseTTL(n int, kept bool) time.Duration {
 	if kept {
 		return time.Duration(5+n%11) * time.Second
@@ -43,18 +43,17 @@ type leaseKey struct {
 	key         string
 	id          clientv3.LeaseID
 	ttl         time.Duration
-	from, until time.Time // the grant was sent and answered
+	from, until time.Time // when the grant was sent and acknowledged
 	revision    int64
 	givenUp     atomic.Bool // by the client
 }
 
-// renewable says whether a client that renews each third of the TTL could keep the
-// lease through a time without a leader. etcd's gives it up when there is no answer
-// for a TTL by its own clock, though the members count no such time.
+// renewable reports whether a client that renews every third of the TTL can keep the lease through an outage.
+// etcd's client gives up after one TTL without a response, although the members do not count that time.
 func (l *leaseKey) renewable(outage time.Duration) bool { return outage < l.ttl*2/3-time.Second }
 
-// leaseBed is leases, the key of each, and a watch of those, through two members
-// to whom nothing happens.
+// leaseBed holds leases with one key each, and a watch on those keys. It connects to two members that the fault
+// does not affect.
 type leaseBed struct {
 	t          *testing.T
 	ctx        context.Context
@@ -62,12 +61,12 @@ type leaseBed struct {
 	kept, left []*leaseKey
 	renewed    atomic.Int64
 	outage     atomic.Int64  // how long writes waited for a leader, in nanoseconds
-	writing    atomic.Int64  // when the write that is under way began, in nanoseconds; 0: none is
-	slow       time.Duration // what a slow disk adds to the end of a lease
+	writing    atomic.Int64  // start of the write in flight, in nanoseconds, or 0
+	slow       time.Duration // how much a slow disk may delay an expiry
 	term       uint64
 
 	mu   sync.Mutex
-	gone map[string]time.Time // when the watch saw it
+	gone map[string]time.Time // when the watch saw each key's deletion
 }
 
 // newLeaseBed grants the leases, renews those that are kept, and writes now and
@@ -86,8 +85,8 @@ func newLeaseBed(t *testing.T, g *group, renew func(*leaseBed, *leaseKey), throu
 	return b
 }
 
-// grant grants leases, and tells of each as soon as it is there: on a busy machine
-// all of them together may take longer than the shortest one lasts.
+// grant grants leases and reports each one immediately, because on a busy machine granting all of them may take
+// longer than the shortest TTL.
 func (b *leaseBed) grant(prefix string, n int, kept bool, granted func(*leaseKey)) []*leaseKey {
 	b.t.Helper()
 	all := make([]*leaseKey, n)
@@ -130,7 +129,7 @@ func (b *leaseBed) raftTerm(m *member) uint64 {
 	return s.RaftTerm
 }
 
-// renew renews a lease over the stream that all share.
+// renew renews a lease over the shared keep-alive stream.
 func (b *leaseBed) renew(l *leaseKey) {
 	ch, err := b.client.KeepAlive(b.ctx, l.id)
 	if err != nil {
@@ -145,8 +144,8 @@ func (b *leaseBed) renew(l *leaseKey) {
 	}
 }
 
-// renewAgain renews a lease each third of its TTL, over a stream each, and does
-// not give up by a clock of its own as etcd's client does.
+// renewAgain renews a lease every third of its TTL, on a new stream each time. Unlike etcd's client, it never
+// gives up.
 func (b *leaseBed) renewAgain(l *leaseKey) {
 	for b.ctx.Err() == nil {
 		if _, err := b.client.KeepAliveOnce(b.ctx, l.id); errors.Is(err, rpctypes.ErrLeaseNotFound) {
@@ -162,7 +161,7 @@ func (b *leaseBed) renewAgain(l *leaseKey) {
 	}
 }
 
-// watch notes when keys go.
+// watch records when keys are deleted.
 func (b *leaseBed) watch() {
 	for resp := range b.client.Watch(b.ctx, "l/", clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithRev(1)) {
 		if err := resp.Err(); err != nil && b.ctx.Err() == nil {
@@ -176,23 +175,23 @@ func (b *leaseBed) watch() {
 	}
 }
 
-// write writes again and again, to see for how long there is no leader.
+// write writes continuously, to measure the time without a leader.
 func (b *leaseBed) write() {
 	for b.ctx.Err() == nil {
 		began := time.Now()
 		b.writing.Store(began.UnixNano())
 		ctx, cancel := context.WithTimeout(b.ctx, 10*time.Second)
-		_, _ = b.client.Put(ctx, "other", "v") // what counts is how long it takes
+		_, _ = b.client.Put(ctx, "other", "v") // only the latency matters
 		cancel()
 		if took := time.Since(began); took > outageOfLeases {
 			b.outage.Add(int64(took))
 		}
 		b.writing.Store(0)
-		time.Sleep(50 * time.Millisecond) // leaves the machine to the members
+		time.Sleep(50 * time.Millisecond) // leaves CPU time for the members
 	}
 }
 
-// leaderless is how long writes waited for a leader so far.
+// leaderless returns how long writes waited for a leader so far.
 func (b *leaseBed) leaderless() time.Duration {
 	waited := time.Duration(b.outage.Load())
 	if began := b.writing.Load(); began != 0 {
@@ -203,8 +202,8 @@ func (b *leaseBed) leaderless() time.Duration {
 	return waited
 }
 
-// verdict waits until the leases that nobody renews have ended, and looks at when
-// they did; the others must be there.
+// verdict waits for the unrenewed leases to expire, and checks their expiry times. The renewed leases must still
+// exist.
 func (b *leaseBed) verdict(witness *member) {
 	b.t.Helper()
 	testkit.UntilNoError(b.t, time.Minute, "leases that nobody renews to end", func() error {

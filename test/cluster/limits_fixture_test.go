@@ -36,7 +36,7 @@ type capped struct {
 	http *http.Client
 }
 
-// newCapped lays out a cluster of one member without starting it.
+// newCapped configures a cluster of one member without starting it.
 func newCapped(t *testing.T) *capped {
 	t.Helper()
 	c := &capped{member: newGroup(t, 1, false).Members[0], t: t, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}

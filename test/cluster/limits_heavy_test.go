@@ -15,11 +15,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// heavyBatches of 4096 keys are enough for what costs a time per key to be felt.
+// heavyBatches is the number of batches of 4096 keys. The default makes per-key costs noticeable.
 var heavyBatches = flag.Int("heavybatches", 12, "batches of 4096 keys that TestCluster_heavyRequests writes, three times")
 
-// fillHeavy puts the keys heavy/0000000 and so on, 64 times 64 in a transaction,
-// which is the most that --max-txn-ops lets be.
+// fillHeavy puts the keys heavy/0000000 and so on, 64 times 64 in a transaction, which is the most that
+// --max-txn-ops allows.
 func fillHeavy(t *testing.T, c *clientv3.Client, n int) {
 	t.Helper()
 	for i := 0; i < n; i += 64 * 64 {
@@ -37,9 +37,8 @@ func fillHeavy(t *testing.T, c *clientv3.Client, n int) {
 	}
 }
 
-// However expensive some clients' requests are to apply, no member stands for election, and
-// other clients' puts go on. The timeout is long because three members in one process, on few
-// busy processors, starve each other.
+// However expensive some clients' requests are to apply, no member stands for election, and other clients' puts
+// continue. The timeout is long because three members in one process, on few busy processors, starve each other.
 func TestCluster_heavyRequests(t *testing.T) {
 	testcluster.RealTime(t, "checks that computation causes no election, and fake time stands still during computation")
 	testkit.SkipUnlessLong(t)

@@ -53,12 +53,11 @@ func (c *stalling) Close() error {
 	return c.Conn.Close()
 }
 
-// longValue is the length of each of the values of withLongAnswers, and longKeys how many
-// there are.
+// longValue and longKeys are the size and the number of the values that withLongAnswers writes.
 const longValue, longKeys = 1 << 20, 24
 
-// withLongAnswers starts a member with keys that make a long answer, from "large" to
-// "largf", and returns how much it counts of its answers.
+// withLongAnswers starts a member whose range from "large" to "largf" yields a large response. It also returns a
+// function that reports the response bytes that the member accounts for.
 func withLongAnswers(t *testing.T) (m *testcluster.Member, cli *clientv3.Client, counted func() float64) {
 	t.Helper()
 	m = testcluster.Start(t, 1, testcluster.Options{}).Members[0]
@@ -69,8 +68,8 @@ func withLongAnswers(t *testing.T) (m *testcluster.Member, cli *clientv3.Client,
 	return m, cli, func() float64 { return metricSum(t, m, "conclave_answers_bytes") }
 }
 
-// A long answer counts towards the limit until its client has received it or has gone. A client
-// that does not read one does not delay short answers.
+// A large response counts towards the limit until its client has received it or has gone. A client that does not
+// read one does not delay short responses.
 func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	testcluster.RealTime(t, "fills real sockets")
 	m, cli, counted := withLongAnswers(t)
@@ -80,7 +79,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 			t.Fatalf("a read of all: %v", err)
 		}
 	}
-	percent := debug.SetGCPercent(-1) // gRPC gives it back, not the collector
+	percent := debug.SetGCPercent(-1) // gRPC must release the memory, not the garbage collector
 	readAll()
 	testkit.Until(t, "an answer that was taken to be forgotten", func() bool { return counted() == 0 })
 	// An election's own reads do not count, since they are not sent.
@@ -122,13 +121,12 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	}
 	calls.Wait()
 	testkit.Until(t, "answers whose client has gone to be forgotten", func() bool {
-		runtime.GC() // gRPC does not give them back; the collector does
+		runtime.GC() // here the garbage collector releases the memory, not gRPC
 		return counted() == 0
 	})
 }
 
-// A long answer to a JSON client counts towards the limit until the client has received it or
-// has gone.
+// A large response to a JSON client counts towards the limit until the client has received it or has gone.
 func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 	testcluster.RealTime(t, "fills real sockets")
 	testkit.SkipIfShort(t, "makes two answers of many MiB of JSON")

@@ -43,7 +43,7 @@ func putAtOnce(t *testing.T, c *clientv3.Client) (refused error) {
 	return refused
 }
 
-// beyond has a user send puts until one is refused by a limit. It returns the error.
+// beyond sends puts until one is refused by a limit. It returns the error.
 func beyond(t *testing.T, c *clientv3.Client) (refused error) {
 	t.Helper()
 	testkit.Until(t, "a put beyond the limit to be refused", func() bool {
@@ -53,7 +53,7 @@ func beyond(t *testing.T, c *clientv3.Client) (refused error) {
 	return refused
 }
 
-// A limit holds on every member, for its user alone, and also after a restart.
+// A limit is enforced on every member, only for its user, and survives a restart.
 func TestLimits_onACluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -127,7 +127,7 @@ func TestLimits_onACluster(t *testing.T) {
 	})
 }
 
-// A member says who used it, and for what.
+// A member reports usage by user and by key prefix.
 func TestUsage_ofAMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})

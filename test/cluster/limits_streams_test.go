@@ -32,8 +32,7 @@ func cancelWatch(id int64) *pb.WatchRequest {
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}}
 }
 
-// quiet starts a cluster of one and returns a client, and how many goroutines
-// there are when nothing else goes on.
+// quiet starts a single member, and returns a client and the idle goroutine count.
 func quiet(t *testing.T) (c *testcluster.Cluster, cl *clientv3.Client, goroutines int) {
 	t.Helper()
 	c = testcluster.Start(t, 1, testcluster.Options{})
@@ -42,8 +41,8 @@ func quiet(t *testing.T) (c *testcluster.Cluster, cl *clientv3.Client, goroutine
 	return c, cl, busyGoroutines()
 }
 
-// Clients that watch and never read hold bounded memory, keep nobody from
-// writing or watching, and leave nothing behind when they are gone.
+// Clients that watch and never read use bounded memory, block no other client, and leak nothing when they
+// disconnect.
 func TestWatch_clientsThatNeverRead(t *testing.T) {
 	testcluster.RealTime(t, "fills and resets real sockets")
 	c, cl, before := quiet(t)
@@ -86,9 +85,9 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 	}
 	grown := heapInUse() - start
 	t.Logf("%d streams with %d watches hold %d KiB after %d MiB of events, %d goroutines", streams, watches, grown>>10, puts*size>>20, runtime.NumGoroutine()-before)
-	// Each has one response in hand: 256 KiB of records, the values before them,
-	// and the encoding of both, whose buffer is the next power of two. All together
-	// have 128 MiB of records that wait. The store itself has grown too, by its values.
+	// Each stream holds one response: 256 KiB of records, their previous values, and the encoding of both, whose
+	// buffer is the next power of two. All streams share 128 MiB of queued records. The store itself has grown too, by
+	// its values.
 	if limit := int64(streams*(2*(256<<10)+1<<20) + 128<<20 + 64<<20); grown > limit {
 		t.Errorf("%d KiB more of heap, and %d KiB are allowed", grown>>10, limit>>10)
 	}
@@ -105,8 +104,8 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 	goroutinesBack(t, before)
 }
 
-// A client that renews without reading is not served beyond what fits the
-// connection, and leaves nothing behind.
+// A client that sends keep-alives without reading is served only until the connection's buffers are full, and
+// leaks nothing.
 func TestLease_clientsThatNeverRead(t *testing.T) {
 	testcluster.RealTime(t, "fills and resets real sockets")
 	const clients = 20
@@ -120,7 +119,7 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 	for range clients {
 		raw := dialRaw(t, c.Endpoints()[0])
 		id := raw.open(keepAliveMethod)
-		for range 4000 { // 15 bytes each: what a server takes before it reads
+		for range 4000 { // 15 bytes each, which fits the initial flow-control window
 			raw.send(id, &pb.LeaseKeepAliveRequest{ID: int64(lease.ID)})
 		}
 		conns = append(conns, raw)
@@ -144,8 +143,7 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 	goroutinesBack(t, before)
 }
 
-// A client that goes on asking and takes no answer is not read any more after a
-// while, so that answers do not pile up.
+// The server stops reading from a client that keeps sending and never reads, so that responses do not pile up.
 func TestStreams_floods(t *testing.T) {
 	testcluster.RealTime(t, "fills and resets real sockets")
 	c, cl, before := quiet(t)
@@ -166,7 +164,7 @@ func TestStreams_floods(t *testing.T) {
 			const n = 100_000
 			raw := dialRaw(t, c.Endpoints()[0])
 			id := raw.open(x.method)
-			if x.method == watchMethod { // without one, progress requests have no answer
+			if x.method == watchMethod { // without a watch, progress requests have no response
 				raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k")}))
 			}
 			taken := raw.flood(id, x.msg, n)
@@ -250,8 +248,8 @@ func TestStreams_garbage(t *testing.T) {
 	goroutinesBack(t, before)
 }
 
-// Ten thousand creations sent at once are all answered, in order, and so are
-// their cancellations, and ten thousand of both in turn.
+// A burst of 10,000 watch creations gets its responses in order. So do their cancellations, and 10,000 alternating
+// creations and cancellations.
 func TestWatch_bursts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		_, cl, before := quiet(t)

@@ -118,7 +118,7 @@ func limitOfOperations(c *capped) {
 		p.expect(1, txnRoute, repeated(128, get), "")
 		p.expect(1, txnRoute, repeated(129, get), tooManyOps)
 		p.expect(1, txnRoute, repeated(64, txnOp(repeated(65, get))), tooManyOps)
-		if p.json { // protojson may add a blank to each operation
+		if p.json { // protojson may add a space to each operation
 			flood.Success = flood.Success[:900_000]
 		}
 		p.expect(16, txnRoute, flood, tooManyOps)
@@ -146,7 +146,7 @@ func limitOfOperations(c *capped) {
 	sockets.Wait()
 }
 
-// No list of these requests is too long, so only their memory stops them.
+// These requests exceed no limit on list length, so only the memory limit stops them.
 func limitOfBulkRequests(c *capped) {
 	empty := repeated(8, txnOp(repeated(36, txnOp(repeated(36, txnOp(repeated(36, &pb.RequestOp{})))))))
 	c.start(512, "GOMEMLIMIT=512MiB").both(func(p protocol) {
@@ -292,7 +292,7 @@ func (p protocol) watch(r *pb.WatchRequest) next {
 	return receive
 }
 
-// 16 watches that read nothing are owed 1 GiB. Later ones ask for the previous values of deletions.
+// 16 watches that read nothing have a backlog of 1 GiB. Later ones ask for the previous values of deletions.
 func limitOfSlowWatches(c *capped) {
 	const keys = 128
 	c.start(700).both(func(p protocol) {

@@ -79,7 +79,7 @@ func countOf(ctx context.Context, cl *clientv3.Client, prefix string) int64 {
 	return resp.Count
 }
 
-// leaderOf is the index of the member that leads.
+// leaderOf returns the index of the member that leads.
 func leaderOf(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client) (lead int) {
 	t.Helper()
 	testkit.Until(t, "a leader", func() bool {
@@ -95,7 +95,7 @@ func leaderOf(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client) 
 	return lead
 }
 
-// An observer sees no value that is proclaimed after it has lost the right to.
+// An observer sees no value that is proclaimed after it loses read permission.
 func TestLocks_observerLosesTheRight(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})

@@ -27,7 +27,7 @@ const lockRounds = 4
 type held struct {
 	t   *testing.T
 	dir string
-	mu  sync.Mutex // appends to the list
+	mu  sync.Mutex // guards appends to the list
 }
 
 // script notes the create revision of the lock's key, and that nobody else holds
@@ -105,8 +105,8 @@ func (h *held) contenders() []contender {
 	return []contender{byProgram(conclave), byProgram(realTool(h.t, "etcdctl")), byMutex, byService}
 }
 
-// conclave lock, etcdctl lock, a mutex of etcd's client and the Lock service, each
-// on every member, hold one lock in turns, in the order in which they asked.
+// conclave lock, etcdctl lock, a mutex of etcd's client and the Lock service, each on every member, acquire one
+// lock in the order of their requests.
 func TestLocks_mixedClients(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)

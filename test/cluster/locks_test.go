@@ -24,8 +24,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// A talk is a conversation with one server about locks and elections, as text
-// that is the same for all servers that answer alike.
+// A talk records one server's responses to lock and election requests, as text that can be compared between
+// servers.
 type talk struct {
 	t         *testing.T
 	ctx       context.Context
@@ -39,7 +39,7 @@ type talk struct {
 func newTalk(t *testing.T, m *member) *talk {
 	t.Helper()
 	client := m.Client()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // includes the wait for the other server's talk
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // includes the wait for the other server's requests
 	t.Cleanup(cancel)
 	conn := client.ActiveConnection()
 	return &talk{
@@ -48,7 +48,7 @@ func newTalk(t *testing.T, m *member) *talk {
 	}
 }
 
-// lease grants one with an id, so that keys have the same names everywhere.
+// lease grants a lease with a fixed ID, so that keys have the same names on both servers.
 func (k *talk) lease(id int64) {
 	k.t.Helper()
 	_, err := pb.NewLeaseClient(k.client.ActiveConnection()).LeaseGrant(k.ctx, &pb.LeaseGrantRequest{ID: id, TTL: 600})
@@ -57,20 +57,19 @@ func (k *talk) lease(id int64) {
 	}
 }
 
-// note writes down an answer.
+// note records a response.
 func (k *talk) note(what string, resp proto.Message, err error) {
 	k.t.Helper()
 	fmt.Fprintf(&k.said, "%s: %s\n", what, toldBy(k.t, resp, err))
 }
 
-// toldBy is an answer as text: code, text and details of an error, or what it
-// says but for ids and term in the header.
+// toldBy formats an error's code, message and details, or a response without the IDs and term in its header.
 func toldBy(t *testing.T, resp proto.Message, err error) string {
 	t.Helper()
 	if err != nil {
 		s := grpcstatus.Convert(err)
 		if s.Code() == codes.Canceled || s.Code() == codes.DeadlineExceeded {
-			return s.Code().String() // the client's words, not the server's
+			return s.Code().String() // the message comes from the client, not the server
 		}
 		return fmt.Sprintf("%v %q %v", s.Code(), s.Message(), s.Details())
 	}
@@ -132,8 +131,8 @@ func (k *talk) resign(l *lockpb.LeaderKey) {
 	k.note(fmt.Sprintf("resign %s", l.GetKey()), resp, err)
 }
 
-// later makes a call that waits; what it is answered is written down by the
-// function returned. It has its key in the queue when later returns.
+// later starts a blocking call, and returns once its key is in the queue. The returned function records the
+// response.
 func (k *talk) later(ctx context.Context, what, key string, call func(context.Context) (proto.Message, error)) (answered func()) {
 	k.t.Helper()
 	type answer struct {
@@ -167,7 +166,7 @@ func (k *talk) laterCampaign(ctx context.Context, name string, lease int64, valu
 	})
 }
 
-// await waits until so many keys have a prefix.
+// await waits until the given number of keys have the prefix.
 func (k *talk) await(prefix string, keys int64) {
 	k.t.Helper()
 	testkit.UntilNoError(k.t, serveTimeout, fmt.Sprintf("%d keys below %q", keys, prefix), func() error {
@@ -179,7 +178,7 @@ func (k *talk) await(prefix string, keys int64) {
 	})
 }
 
-// keys writes down what is below a prefix.
+// keys records the keys under a prefix.
 func (k *talk) keys(prefix string) {
 	k.t.Helper()
 	resp, err := k.client.Get(k.ctx, prefix, clientv3.WithPrefix())
@@ -214,7 +213,7 @@ func (k *talk) curl(path string, body any) map[string]any {
 	return answer
 }
 
-// sameTalk lets both servers have the same conversation.
+// sameTalk sends the same requests to both servers, and compares the responses.
 func sameTalk(t *testing.T, ours, theirs *talk, play func(*talk)) {
 	t.Helper()
 	play(ours)
@@ -234,7 +233,7 @@ func sameTalk(t *testing.T, ours, theirs *talk, play func(*talk)) {
 	}
 }
 
-// Every call of the two services is answered as by etcd, through gRPC.
+// Over gRPC, the Lock and Election services respond to every call as etcd's do.
 func TestLocks_answerAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
@@ -250,7 +249,7 @@ func TestLocks_answerAsEtcd(t *testing.T) {
 
 func playLocks(k *talk) {
 	k.lock("a", 1)
-	k.lock("a", 1) // one lease is one holder
+	k.lock("a", 1) // the same lease counts as the same holder
 	second := k.laterLock(k.ctx, "a", 2)
 	third := k.laterLock(k.ctx, "a", 3)
 	k.keys("a/")
@@ -265,7 +264,7 @@ func playLocks(k *talk) {
 	k.lock("n\x00\xff/", 4)
 	k.keys("n")
 
-	// One in the middle gives up: its key goes, and nobody gets the lock by it.
+	// A waiter in the middle of the queue cancels. Its key is deleted, and the lock does not change hands.
 	k.lock("b", 5)
 	ctx, cancel := context.WithCancel(k.ctx)
 	gone := k.laterLock(ctx, "b", 6)
@@ -275,7 +274,7 @@ func playLocks(k *talk) {
 	k.await("b/", 2)
 	k.unlock("b/5")
 	last()
-	// So does one with a deadline, before which the test must see its key.
+	// The same for a waiter that times out. The test must see its key before the deadline.
 	ctx, cancel = context.WithTimeout(k.ctx, 5*time.Second)
 	gone = k.laterLock(ctx, "b", 8)
 	gone()
@@ -291,7 +290,7 @@ func playLocks(k *talk) {
 	k.revoke(9)
 	expired()
 	k.keys("b/")
-	// Without a lease there is a new one.
+	// A request without a lease is granted a new one.
 	held := k.lockWithout("c")
 	ttl, err := k.client.TimeToLive(k.ctx, leaseOfKey(k.t, held))
 	if err != nil || ttl.GrantedTTL != 60 || ttl.TTL < 50 {
@@ -299,7 +298,7 @@ func playLocks(k *talk) {
 	}
 }
 
-// lockWithout locks without a lease, and gives back the key.
+// lockWithout locks without a lease, and returns the key.
 func (k *talk) lockWithout(name string) string {
 	k.t.Helper()
 	resp, err := k.locks.Lock(k.ctx, &lockpb.LockRequest{Name: []byte(name)})
@@ -351,10 +350,10 @@ func playElections(k *talk) {
 	next()
 	again()
 	k.leader("e")
-	k.resign(l) // not any more
+	k.resign(l) // no longer the leader
 	k.proclaim(l, "not any more")
 	k.keys("e/")
-	// Wrong keys of leaders.
+	// Invalid leader keys.
 	k.proclaim(&lockpb.LeaderKey{Name: []byte("e"), Key: []byte("e/c"), Rev: 1, Lease: 12}, "x")
 	k.proclaim(&lockpb.LeaderKey{Name: []byte("e"), Key: []byte("e/nonsense"), Rev: 1, Lease: 12}, "x")
 	k.proclaim(&lockpb.LeaderKey{}, "x")
@@ -366,7 +365,7 @@ func playElections(k *talk) {
 	k.leader("e")
 	k.leader("")
 	free := k.campaign("f", 14, "")
-	free.Lease = 999 // there is none
+	free.Lease = 999 // no such lease
 	k.proclaim(free, "x")
 	k.resign(free)
 	k.leader("f")
@@ -384,7 +383,7 @@ func (k *talk) awaitValue(key, value string) {
 	})
 }
 
-// observe hears of nobody, leaders, their values, and those after them.
+// observe records what an observer sees: no leader, then leaders, their values and their successors.
 func (k *talk) observe() {
 	k.t.Helper()
 	ctx, cancel := context.WithCancel(k.ctx)

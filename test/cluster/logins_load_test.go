@@ -196,7 +196,7 @@ func TestLogins_manyPods(t *testing.T) {
 	}
 }
 
-// cpuTime returns what all members have used. Unlike a duration, it hardly depends on other processes.
+// cpuTime returns the CPU time of all members. Unlike a duration, it hardly depends on other processes.
 func (g *loginGroup) cpuTime() (sum time.Duration) {
 	for _, m := range g.Members {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.Proc.Pid()))

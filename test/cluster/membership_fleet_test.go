@@ -33,7 +33,7 @@ func (f *fleet) resize(size string) {
 		"member", "resize", size, "--wait", "2m")...)
 }
 
-// pick returns the leader if it is among the hosts and is asked for, and otherwise another of them.
+// pick returns the leader if leader is set and it is among the hosts, and otherwise another host.
 func (f *fleet) pick(hosts []*host, leader bool) (_ *host, role string) {
 	f.t.Helper()
 	for _, h := range hosts {
@@ -49,8 +49,8 @@ func (f *fleet) pick(hosts []*host, leader bool) (_ *host, role string) {
 type replacement struct {
 	how      string
 	end      func(*fleet, *host)
-	leader   bool // of the hosts that are left to replace
-	newFirst bool // the new host is a learner before the old one ends
+	leader   bool // prefer the leader among the remaining hosts
+	newFirst bool // the new host is a learner before the old one goes down
 }
 
 // replaceAll replaces each host once. The reported time begins at the start of the new host.

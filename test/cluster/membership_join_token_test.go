@@ -21,7 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// writeToken has a cluster make a join token, and writes its file.
+// writeToken creates a join token and writes it to a file.
 func writeToken(t *testing.T, client *clientv3.Client, path string, req *conclavepb.CreateJoinTokenRequest) {
 	t.Helper()
 	key, err := pki.NewJoinKey()
@@ -38,8 +38,8 @@ func writeToken(t *testing.T, client *clientv3.Client, path string, req *conclav
 	}
 }
 
-// A fourth member joins by a token, without the cluster secret, starts again without the
-// token, and answers holders of others.
+// A fourth member joins with a token instead of the cluster secret, restarts without the token, and can redeem
+// other tokens.
 func TestJoinToken_fourthMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "m4.token")
@@ -62,7 +62,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 		}
 		putThrough(t, own, "k", "v")
 
-		// A thief of the token has nothing now.
+		// The used token is worthless if stolen.
 		thief := filepath.Join(t.TempDir(), "data")
 		token, err := pki.LoadJoinToken(file)
 		if err != nil {
@@ -82,7 +82,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			t.Fatalf("after a restart: %v, %v", got, err)
 		}
 
-		// It makes itself new certificates, as those do that have the secret.
+		// The member renews its own certificates, like members that have the secret.
 		authority := conclavepb.NewPKIClient(own.ActiveConnection())
 		id := m.Daemon.ID()
 		valid := func() (serials []string) {
@@ -109,7 +109,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 		if token, err = pki.LoadJoinToken(file); err != nil {
 			t.Fatal(err)
 		}
-		// Asked at the new member alone.
+		// Redeem the token at the new member only.
 		text, err := os.ReadFile(file)
 		if err != nil || !strings.Contains(string(text), m.ClientURL) {
 			t.Fatalf("the token does not name %s: %v", m.ClientURL, err)
@@ -137,8 +137,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 	})
 }
 
-// A start that ends before the member has started is repeated with what it has, also
-// when the token has ended meanwhile.
+// An interrupted join resumes from its stored state, even if the token is no longer valid.
 func TestJoinToken_interrupted(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "m2.token")

@@ -18,15 +18,14 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// pauseLimit is how long writes may pause while members come and go: less than the cluster would take to
+// pauseLimit is how long writes may pause while members are added and removed: less than the cluster would take to
 // notice that it has no leader. The election timeout is long, so that a busy machine stays below the limit.
 const (
 	pauseLimit   = 3500 * time.Millisecond
 	longElection = "--election-timeout=4000"
 )
 
-// steady is clients that write through one member without pause; none of their
-// writes may fail.
+// steady is a continuous write load through one member. None of its writes may fail.
 type steady struct {
 	*testproc.Load
 	t      *testing.T
@@ -43,7 +42,7 @@ func newSteady(t *testing.T, m *member) *steady {
 	return s
 }
 
-// look reports the longest pause since the look before.
+// look checks the longest pause in writes since the previous call.
 func (s *steady) look(what string) {
 	s.t.Helper()
 	var longest time.Duration
@@ -62,8 +61,7 @@ func (s *steady) look(what string) {
 	}
 }
 
-// retryEtcdctl runs etcdctl on a member until it is no longer told that the cluster
-// is unhealthy, or a learner behind, as kubeadm does.
+// retryEtcdctl retries etcdctl while it reports an unhealthy cluster or a lagging learner, as kubeadm does.
 func retryEtcdctl(m *member, args ...string) string {
 	m.Cluster.T.Helper()
 	var out string
@@ -80,7 +78,7 @@ func retryEtcdctl(m *member, args ...string) string {
 
 var settingLine = regexp.MustCompile(`(?m)^ETCD_([A-Z_]+)="(.*)"$`)
 
-// addMember has etcdctl add a member and starts it with what etcdctl prints.
+// addMember adds a member with etcdctl, and starts it with the settings that etcdctl prints.
 func addMember(t *testing.T, m *member, learner bool) *member {
 	t.Helper()
 	added := m.Cluster.Add()
@@ -102,7 +100,7 @@ func addMember(t *testing.T, m *member, learner bool) *member {
 
 var idPattern = regexp.MustCompile(`(?m)^([0-9a-f]+), `)
 
-// hexID is the member's id as etcdctl prints it.
+// hexID returns the member's ID as etcdctl prints it.
 func hexID(m *member, through *member) string {
 	m.Cluster.T.Helper()
 	out := through.Run(realTool(m.Cluster.T, "etcdctl"), "member", "list")
@@ -130,9 +128,8 @@ func awaitVoters(t *testing.T, g *group) {
 	})
 }
 
-// etcdctl grows a cluster from one member to three, then to five, one of them first
-// a learner, and shrinks it to three without the leader. Meanwhile no write fails or
-// waits long, and all are there in the end.
+// etcdctl grows a cluster from one member to three, then to five, one of them first a learner, and shrinks it to
+// three without the leader. Meanwhile no write fails or waits long, and none is lost.
 func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 1, true)
@@ -159,8 +156,7 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	awaitVoters(t, g)
 	s.look("one more")
 
-	// Leadership goes to the third, which then is removed as the leader, by its
-	// own hand; then the last one that came.
+	// Move leadership to the third member, which then removes itself. Then remove the newest member.
 	etcdctl := realTool(t, "etcdctl")
 	gone := g.Members[2]
 	testkit.UntilNoError(t, serveTimeout, "leadership to move", func() error {
@@ -228,7 +224,7 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 		s.Acknowledged().Verify(t, m.Name, m.Client())
 	}
 	sameMemberList(g)
-	// The dead one comes back, and its error says that it was removed.
+	// The dead member restarts, and its error says that it was removed.
 	refusal(t, dead.Launch(), "permanently removed from the cluster", "member m3 ("+id+")")
 	if _, err := os.Stat(dead.DataDir); err != nil {
 		t.Errorf("its directory: %v", err)
@@ -238,18 +234,18 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 // drill is one call of etcdctl on both clusters.
 type drill struct {
 	args  []string
-	retry bool // while the cluster is too young
+	retry bool // retry while the cluster is too new to accept the change
 	want  string
 }
 
-// parade is a cluster that etcdctl is tried on.
+// parade is a cluster that the test runs etcdctl against.
 type parade struct {
 	*group
 	ids map[string]string // of members, by name
 }
 
-// run calls etcdctl on the first member. NAME.id in args stands for an id,
-// NAME.peer for a peer URL; in the output the reverse.
+// run calls etcdctl on the first member. NAME.id in args stands for an ID, NAME.peer for a peer URL; in the output
+// the reverse.
 func (p *parade) run(t *testing.T, d drill) string {
 	t.Helper()
 	args := slices.Clone(d.args)
@@ -293,7 +289,7 @@ func (p *parade) anonymous(out string) string {
 	}
 	out = memberPattern.ReplaceAllString(clusterPattern.ReplaceAllString(out, "cluster ID"), "Member ")
 	lines := strings.Split(out, "\n")
-	slices.Sort(lines) // members are listed by id
+	slices.Sort(lines) // members are listed by ID
 	for i, line := range lines {
 		if list, ok := strings.CutPrefix(line, "ETCD_INITIAL_CLUSTER="); ok {
 			pairs := strings.Split(strings.Trim(list, `"`), ",")
@@ -306,8 +302,8 @@ func (p *parade) anonymous(out string) string {
 
 func drillOf(want, text string) drill { return drill{args: strings.Fields(text), want: want} }
 
-// early are calls to a member that has just started: for five seconds nobody
-// comes and no voter goes.
+// early returns commands for a member that has just started. For five seconds it refuses to add members or remove
+// voters.
 func early() []drill {
 	return []drill{
 		drillOf("unhealthy cluster", "member add early --peer-urls=http://127.0.0.1:1"),
@@ -316,8 +312,7 @@ func early() []drill {
 	}
 }
 
-// drills is a session of member commands against three members; the later ones
-// see what the earlier ones did.
+// drills returns a sequence of member commands for three members. Each builds on the previous ones.
 func drills() []drill {
 	line := drillOf
 	patient := line("added as learner", "member add l1 --learner --peer-urls=http://127.0.0.1:2")
@@ -354,7 +349,7 @@ func drills() []drill {
 	}
 }
 
-// Real etcdctl gets the same answers from conclave as from etcd.
+// Real etcdctl gets the same responses from conclave as from etcd.
 func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	t.Parallel()
 	ours := &parade{group: newGroup(t, 3, false)}
@@ -396,8 +391,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	// One of three is down: nobody else can leave, and nobody can come, until the
-	// dead one is removed.
+	// With one of three members down, no other member can be removed or added until the dead one is removed.
 	for _, p := range both {
 		p.Members[2].Proc.Stop()
 		testkit.UntilNoError(t, 10*time.Second, "the stop to be noticed", func() error {
@@ -418,7 +412,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	}
 }
 
-// lead has a member become the leader.
+// lead transfers leadership to m.
 func (p *parade) lead(t *testing.T, m *member) {
 	t.Helper()
 	var endpoints []string

@@ -23,7 +23,7 @@ func readmit(ctx context.Context, cl *clientv3.Client, name string) (*conclavepb
 	return conclavepb.NewMembershipClient(cl.ActiveConnection()).Readmit(ctx, &conclavepb.ReadmitRequest{Name: name})
 }
 
-// through is a client of one member, whatever certificates that has.
+// through returns a client of one member, with the TLS settings that it needs.
 func through(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) *clientv3.Client {
 	t.Helper()
 	if !strings.HasPrefix(m.ClientURL, "https") || c.SecretFile != "" {
@@ -32,7 +32,7 @@ func through(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) *clien
 	return clientWith(t, &tls.Config{InsecureSkipVerify: true}, m.ClientURL)
 }
 
-// refusedReadmission fails unless it is refused with a text.
+// refusedReadmission checks that readmitting the member fails with an error that contains why.
 func refusedReadmission(t *testing.T, cl *clientv3.Client, name, why string) {
 	t.Helper()
 	if r, err := readmit(within(t), cl, name); err == nil || !strings.Contains(err.Error(), why) {
@@ -40,8 +40,8 @@ func refusedReadmission(t *testing.T, cl *clientv3.Client, name, why string) {
 	}
 }
 
-// A host that lost its disk is refused, until it was readmitted. Then the very start that
-// formed the cluster joins it under a new id.
+// A host that lost its disk is refused until it is readmitted. Its original command line then joins the cluster
+// under a new ID.
 func TestReadmit_lostDisk(t *testing.T) {
 	for name, o := range map[string]testcluster.Options{"plaintext": {}, "cluster secret": {Secure: true}, "self-signed": {AutoTLS: true}, "certificates": withCertificates(t)} {
 		t.Run(name, func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestReadmit_lostDisk(t *testing.T) {
 				refusedReadmission(t, cl, "", "no member has or had that name")
 				destroy(t, lost)
 				refusedStart(t, lost, "member remove", `was already started as "m3"`, "conclave member readmit m3")
-				if left, _ := os.ReadDir(lost.Dir); len(left) > 0 && !o.AutoTLS { // whose certificates are there
+				if left, _ := os.ReadDir(lost.Dir); len(left) > 0 && !o.AutoTLS { // auto-TLS leaves its certificates
 					t.Errorf("the refused start left %v", left)
 				}
 				var r *conclavepb.ReadmitResponse
@@ -103,7 +103,7 @@ var discoveryMethods = map[string]func(*testing.T, *testcluster.Cluster) func(*d
 	},
 }
 
-// The same holds whichever way the first start found its peers.
+// Readmission works with every discovery method.
 func TestReadmit_foundPeers(t *testing.T) {
 	testcluster.RealTime(t, "needs DNS and discovery services")
 	t.Parallel()
@@ -130,7 +130,7 @@ func TestReadmit_foundPeers(t *testing.T) {
 	}
 }
 
-// awaitVotes waits until so many members have a vote: an added one serves before.
+// awaitVotes waits for the given number of voters. A new member serves before it can vote.
 func awaitVotes(t *testing.T, cl *clientv3.Client, want int) {
 	t.Helper()
 	testkit.Until(t, fmt.Sprint(want, " members to have a vote"), func() bool {
@@ -144,11 +144,11 @@ func awaitVotes(t *testing.T, cl *clientv3.Client, want int) {
 				voters++
 			}
 		}
-		return voters == want && r.AgreedMembership == nil // which would be another one
+		return voters == want && r.AgreedMembership == nil // set only while a change is uncommitted
 	})
 }
 
-// Each host loses its disk once. The last one knows only outdated ids of the others.
+// Each host loses its disk once. The last one knows only outdated IDs of the others.
 func TestReadmit_allInTurn(t *testing.T) {
 	for name, o := range map[string]testcluster.Options{"plaintext": {}, "cluster secret": {Secure: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -167,9 +167,8 @@ func TestReadmit_allInTurn(t *testing.T) {
 	}
 }
 
-// An interrupted step continues when it is repeated. That is the readmission between its two
-// changes, or the start, while no member is reachable, or too few to join. The host's first
-// list of members may be long out of date.
+// Repeating an interrupted step resumes it. This covers a readmission interrupted between its two changes, and a
+// start that reaches no member, or too few to join. The host's initial member list may be long out of date.
 func TestReadmit_interrupted(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		first := ""
@@ -213,7 +212,7 @@ func TestReadmit_interrupted(t *testing.T) {
 			t.Fatalf("%x has joined, and not %x", lost.Daemon.ID(), id)
 		}
 
-		for _, readmitted := range []bool{false, true} { // once more since the start was interrupted
+		for _, readmitted := range []bool{false, true} { // whether it was readmitted again after the interrupted start
 			left := filepath.Join(lost.Dir, "member", "identity.json")
 			text, err := os.ReadFile(left)
 			if err != nil {
@@ -238,8 +237,8 @@ func TestReadmit_interrupted(t *testing.T) {
 	})
 }
 
-// Hosts that lost their data find each other, but not their old cluster, where the last
-// member was recovered alone. They form no second one, and join when they were added.
+// Hosts that lost their data find each other, but not their old cluster, where the last member was recovered
+// alone. They do not form a second cluster, and join once they are added.
 func TestReadmit_afterRecovery(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})

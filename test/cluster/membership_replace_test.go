@@ -49,8 +49,7 @@ func TestReplaceDead_flag(t *testing.T) {
 	})
 }
 
-// A voter that the leader alone has lost is alive: the other members are connected with
-// it, and nobody takes its place.
+// A voter that only the leader cannot reach is not replaced, because other members are still connected to it.
 func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		said := newWaitFor("is still connected to it")

@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// dialer makes clients of a cluster, secure or not.
+// dialer returns a function that creates clients of a cluster, with TLS if needed.
 func dialer(t *testing.T, c *testcluster.Cluster) func(endpoints ...string) *clientv3.Client {
 	if c.SecretFile == "" {
 		return func(endpoints ...string) *clientv3.Client { return client(t, endpoints...) }
@@ -29,7 +29,7 @@ func dialer(t *testing.T, c *testcluster.Cluster) func(endpoints ...string) *cli
 	return func(endpoints ...string) *clientv3.Client { return clientWith(t, settings, endpoints...) }
 }
 
-// clientWith makes a client with these certificates.
+// clientWith creates a client with these certificates.
 func clientWith(t *testing.T, settings *tls.Config, endpoints ...string) *clientv3.Client {
 	t.Helper()
 	cl, err := testcluster.NewClient(t, clientv3.Config{Endpoints: endpoints, TLS: settings, DialTimeout: time.Minute})
@@ -73,8 +73,8 @@ func idOf(t *testing.T, client *clientv3.Client, m *testcluster.Member) uint64 {
 	return 0
 }
 
-// A cluster of one grows to three and is left by its first member, in plain text
-// and with the built-in CA; everything is there at the end.
+// A cluster grows from one member to three and then removes the first, without losing data. It runs in plaintext
+// and with the built-in CA.
 func TestMembership_growAndLeave(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprintf("secure=%v", secure), func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestMembership_growAndLeave(t *testing.T) {
 				if err != nil || resp.Count != 102 {
 					t.Fatalf("%d keys, %v", resp.Count, err)
 				}
-				// It does not come back.
+				// The removed member cannot rejoin.
 				first.Launch()
 				if err := first.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") || !strings.Contains(err.Error(), "conclave member add") {
 					t.Fatalf("started again: %v", err)
@@ -152,8 +152,7 @@ func TestMembership_removedWhileServing(t *testing.T) {
 	})
 }
 
-// A member that was off while it was removed learns it from its peers, and its
-// start fails.
+// A member that was down while it was removed learns it from its peers, and its start fails.
 func TestMembership_removedWhileOff(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprintf("secure=%v", secure), func(t *testing.T) {
@@ -177,8 +176,8 @@ func TestMembership_removedWhileOff(t *testing.T) {
 	}
 }
 
-// A learner joins, serves its own reads, is promoted, and a wiped one is refused
-// with the way back.
+// A learner joins, serves serializable reads, and is promoted. Once wiped, it is refused with instructions for
+// rejoining.
 func TestMembership_learner(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -197,7 +196,7 @@ func TestMembership_learner(t *testing.T) {
 			t.Errorf("linearizable read: %v", err)
 		}
 		until(t, "promote", func(ctx context.Context) error { return second(cl.MemberPromote(ctx, added.Member.ID)) })
-		until(t, "write through the promoted one", func(ctx context.Context) error { // once it has heard of it
+		until(t, "write through the promoted one", func(ctx context.Context) error { // succeeds once it has applied the promotion
 			_, err := own.Put(ctx, "k", "v")
 			return err
 		})
@@ -229,7 +228,7 @@ func TestMembership_refusedJoins(t *testing.T) {
 		if _, err := cl.MemberAdd(within(t), []string{m.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
-		other := c.Extend() // in the list of m now, and not in the cluster
+		other := c.Extend() // now in m's initial member list, but not in the cluster
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "member count is unequal") || strings.Contains(err.Error(), "\n") {
 			t.Fatalf("one too many: %v", err)
@@ -239,8 +238,7 @@ func TestMembership_refusedJoins(t *testing.T) {
 	})
 }
 
-// A joining member that is stopped again and again gets there with the same
-// command.
+// A join that is interrupted repeatedly still completes with the same command.
 func TestMembership_interruptedJoin(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -254,7 +252,7 @@ func TestMembership_interruptedJoin(t *testing.T) {
 		}
 		for i := range 15 {
 			m.Launch()
-			time.Sleep(time.Duration(i*7) * time.Millisecond) // the length of the fault
+			time.Sleep(time.Duration(i*7) * time.Millisecond) // varies when the join is interrupted
 			m.Stop()
 		}
 		launchAll(m)
@@ -265,8 +263,8 @@ func TestMembership_interruptedJoin(t *testing.T) {
 	})
 }
 
-// A member that comes back at another address tells the cluster itself; and a
-// cluster whose members all have moved finds itself by the list of one start.
+// A member that restarts at a new address updates its own peer URL. If all members have moved, they find each
+// other through the member list passed at startup.
 func TestMembership_moved(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
@@ -363,8 +361,7 @@ func awaitURL(t *testing.T, cl *clientv3.Client, m *testcluster.Member) {
 	t.Fatalf("%s is not known at %s: %s", m.Name, m.PeerURL, seen)
 }
 
-// A leader that was cut off does not say what it cannot know: that a member is
-// not there.
+// A partitioned leader must not return "member not found", because its member list may be stale.
 func TestMembership_cutOffLeaderRefusesNothing(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -381,7 +378,7 @@ func TestMembership_cutOffLeaderRefusesNothing(t *testing.T) {
 		c.Heal()
 		until(t, "the answer of a leader that leads", func(ctx context.Context) error {
 			_, err := cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
-			for err != nil && strings.Contains(err.Error(), "request timed out") && ctx.Err() == nil { // sent amid the change of leader
+			for err != nil && strings.Contains(err.Error(), "request timed out") && ctx.Err() == nil { // sent during the leader change
 				_, err = cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
 			}
 			if err != nil && strings.Contains(err.Error(), "member not found") {

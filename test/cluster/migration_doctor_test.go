@@ -45,7 +45,7 @@ func TestDoctor_beforeTakeover(t *testing.T) {
 				return slices.Concat(strings.Fields("env "+variables), []string{conclave, "doctor"}, m.Flags(), flags)
 			}
 
-			// etcd ignores the first list of members by now.
+			// etcd ignores the initial member list by now.
 			doctorSays(t, m.Home, doctor("", "--initial-cluster", "gone="+m.PeerURL()),
 				"2 of 2 members", "runs etcd "+version, "ok ports", "skipped etcd-data requires a stopped etcd")
 			doctorSays(t, m.Home, doctor("", "--data-dir", "empty"), "failed membership etcd is running at")

@@ -26,8 +26,7 @@ var (
 	followRounds = flag.Int("followrounds", 1, "how often TestFollow kills the source, a member and the process that follows")
 )
 
-// A move is an etcd that is written to, a new cluster, and the process that has the one
-// follow the other.
+// A move is a migration: a source etcd under load, a new cluster, and the replicator between them.
 type move struct {
 	t           *testing.T
 	source, new *group
@@ -49,7 +48,7 @@ func newMove(t *testing.T, sources int) *move {
 	return m
 }
 
-// launch starts a member that soon needs the whole state when it is away.
+// launch starts a member with a short log, so that it needs a snapshot after a brief downtime.
 func (m *move) launch(n *member) {
 	n.Launch("--snapshot-count", "100", "--snapshot-catchup-entries", "20")
 }
@@ -69,7 +68,7 @@ func (m *move) argv(more ...string) []string {
 
 func (m *move) follow() { m.process = launch(m.t, "follow", m.new.Dir, m.argv()...) }
 
-// level waits until the new cluster has what the source has now.
+// level waits until the new cluster has caught up with the source.
 func (m *move) level() {
 	m.t.Helper()
 	there := m.source.Client()
@@ -102,12 +101,12 @@ func limited(t *testing.T) context.Context {
 	return ctx
 }
 
-// A followLoad writes to the source in all ways.
+// A followLoad sends all kinds of writes to the source.
 type followLoad struct {
 	client  *clientv3.Client
 	stop    context.CancelFunc
-	acked   chan int64         // the newest revision that somebody was told, when it ended
-	lasting []clientv3.LeaseID // leases that have not ended; to be read then
+	acked   chan int64         // receives the last acknowledged revision when the load stops
+	lasting []clientv3.LeaseID // unexpired leases; read only after the load stops
 
 	granting      sync.Mutex // held while a short lease is granted
 	noShortLeases bool
@@ -148,7 +147,7 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 		key := func() string { return fmt.Sprintf("busy/%02d", rng.IntN(60)) }
 		var header *pb.ResponseHeader
 		switch n := rng.IntN(100); {
-		case n < 3: // which ends while it is followed
+		case n < 3: // a short lease, which expires during replication
 			l.granting.Lock()
 			if !l.noShortLeases {
 				if r, err := l.client.Grant(short, 2); err == nil {
@@ -208,7 +207,7 @@ func (m *move) fill(keys int) {
 	}
 }
 
-// large makes a revision that is too long for one entry, out of keys with long names.
+// large writes a revision that is too large for one log entry, out of keys with long names.
 func (m *move) large() {
 	client := m.source.Client()
 	name := "large/" + strings.Repeat("x", 1000)
@@ -268,7 +267,7 @@ func (m *move) same(when string) {
 	}
 }
 
-// disturb kills everybody once while there are writes.
+// disturb kills each kind of process once, under write load.
 func (m *move) disturb(round int) {
 	m.process.Kill()
 	// Only a new snapshot has the keys that were written and compacted meanwhile.
@@ -335,7 +334,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 	}
 	cutOver := time.Now()
 	broken := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
-	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the switch
+	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the cut-over
 	broken.Kill()
 	out := testproc.Retry(t, m.new.Dir, "", m.argv("--cut-over", "--force")...) // a gap may have to be closed first
 	contains(t, "the cut-over", out, "Cutover complete", "alarm disarm")

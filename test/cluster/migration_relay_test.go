@@ -22,11 +22,11 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// A relayed is a new cluster whose clients write to an etcd.
+// A relayed is a new cluster that relays its clients' writes to an etcd.
 type relayed struct {
 	t            *testing.T
 	source, here *group
-	follows      []string // the command line
+	follows      []string // the replicator's command line
 	process      *process
 }
 
@@ -42,7 +42,7 @@ func newRelayed(t *testing.T, flags ...string) *relayed {
 	return r
 }
 
-// follow starts the process and waits until each member can write.
+// follow starts the replicator and waits until each member can write.
 func (r *relayed) follow() {
 	r.t.Helper()
 	r.process = launch(r.t, "follow", r.here.Dir, r.follows...)
@@ -58,7 +58,7 @@ func (r *relayed) follow() {
 	}
 }
 
-// Clients of a cluster that follows an etcd see one cluster, whichever side they ask.
+// Clients of a cluster that follows an etcd see one cluster, whichever side they connect to.
 func TestRelay_oneCluster(t *testing.T) {
 	t.Parallel()
 	r := newRelayed(t)
@@ -75,7 +75,7 @@ func TestRelay_oneCluster(t *testing.T) {
 	t.Run("objects", func(t *testing.T) { r.updatesObjects(t, append(here, there)) })
 }
 
-// readsNewest reads what was acknowledged a moment ago, anywhere.
+// readsNewest checks that a write acknowledged on either side is immediately readable on both.
 func (r *relayed) readsNewest(t *testing.T, there *clientv3.Client, here []*clientv3.Client) {
 	all := append([]*clientv3.Client{there}, here...)
 	for i := range 60 {
@@ -93,7 +93,7 @@ func (r *relayed) readsNewest(t *testing.T, there *clientv3.Client, here []*clie
 	}
 }
 
-// writesLikeEtcd compares what the new cluster answers with what the source has.
+// writesLikeEtcd compares the new cluster's responses with the source's state.
 func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 	ctx := t.Context()
 	for _, v := range []string{"1", "2"} {
@@ -128,7 +128,7 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 		t.Errorf("a lease that there is not: %v", err)
 	}
 	long := strings.Repeat("x", 1<<20)
-	for i := range 5 { // an answer in many parts
+	for i := range 5 { // a response in many parts
 		if _, err := here.Put(ctx, fmt.Sprint("long/", i), long); err != nil {
 			t.Fatal(err)
 		}
@@ -138,8 +138,7 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 	}
 }
 
-// renews keeps a lease for longer than it lasts, through the new cluster, and then lets
-// it end.
+// renews keeps a lease alive beyond its TTL through the new cluster, and then lets it expire.
 func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 	const seconds = 6 // the client renews after a third, which leaves time for a busy machine
 	lease, err := here.Grant(t.Context(), seconds)
@@ -175,7 +174,7 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 	}
 }
 
-// locks has clients of both sides take one lock, and then lead in turn.
+// locks checks that clients of both clusters take turns in one lock and one election.
 func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 	var work sync.WaitGroup
 	holders := 0
@@ -195,7 +194,7 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 					t.Error(err)
 					return
 				}
-				if holders++; holders != 1 { // the race detector of those who run it
+				if holders++; holders != 1 { // the race detector checks this too
 					t.Error("two have the lock")
 				}
 				rounds++
@@ -222,8 +221,8 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 	}
 }
 
-// updatesObjects counts as kube-apiserver would: it writes if the object is still the one
-// that it has read, and else gets the newer one in the same request.
+// updatesObjects increments a counter as kube-apiserver updates objects: a transaction writes if the object is
+// unchanged, and otherwise returns the newer one.
 func (r *relayed) updatesObjects(t *testing.T, clients []*clientv3.Client) {
 	const each = 10
 	var work sync.WaitGroup
@@ -273,8 +272,8 @@ func drain(l *testproc.Load) {
 	l.Stop()
 }
 
-// Amid writes the process that brings them to the source is killed, and the new cluster
-// takes the source's place: no write is lost or done twice, and nobody sees the switch.
+// Under write load, the replicator is killed, and later the new cluster takes over from the source. No write is
+// lost or duplicated, and clients do not notice the cut-over.
 func TestRelay_killedAndSwitched(t *testing.T) {
 	t.Parallel()
 	r := newRelayed(t)
@@ -318,8 +317,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	}
 }
 
-// With authentication the source's users have their rights on the new cluster, from the
-// moment on in which they were told.
+// The new cluster enforces the source's users and permissions as soon as a change to them is acknowledged.
 func TestRelay_users(t *testing.T) {
 	t.Parallel()
 	r := newRelayed(t, "--source-user", "root")

@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A member of etcd goes on alone where the learner beside it has never started.
+// A single etcd voter can be taken over even if its learner has never started.
 func TestTakeOver_beforeTheLearnerStarts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.New(t, 1, testcluster.Options{})

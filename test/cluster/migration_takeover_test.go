@@ -11,9 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
-// Members of etcd that were stopped go on as conclave's, from their directories and
-// with their flags: history, leases, users and ids are the same. Their files are kept,
-// and lead back.
+// Stopped etcd members restart as conclave members with the same directories and flags. History, leases, users and
+// IDs are preserved. etcd's files are kept, and allow a rollback.
 func TestTakeOver_stoppedMembers(t *testing.T) {
 	t.Parallel()
 	ours, theirs := kinds(t)
@@ -72,7 +71,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 		t.Error(err)
 	}
 	stopAll(g)
-	g.Launch() // from its own files
+	g.Launch() // from the converted files
 	g.AwaitReady()
 	stopAll(g)
 
@@ -88,8 +87,8 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	}
 }
 
-// An etcd that was killed has writes in its log alone. Its directory is left as it is,
-// and the advice helps.
+// A killed etcd has writes that are only in its log. Its directory is left unchanged, and the advice in the error
+// works.
 func TestTakeOver_killedMember(t *testing.T) {
 	t.Parallel()
 	ours, theirs := kinds(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// repeatedKeys are the keys of a JSON object that stand in it more than once.
+// repeatedKeys returns the keys of a JSON object that occur more than once.
 func repeatedKeys(line string) (twice []string, err error) {
 	d := json.NewDecoder(strings.NewReader(line))
 	if _, err := d.Token(); err != nil {
@@ -43,7 +43,7 @@ func TestLogs_peerOff(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 3, testcluster.Options{Log: &log, Configure: func(_ int, cfg *daemon.Config) {
-			cfg.CompactHashCheckTime = 20 * time.Millisecond // repeated until all members answer
+			cfg.CompactHashCheckTime = 20 * time.Millisecond // repeated until all members respond
 		}})
 		first := c.AwaitLeader()
 		leader := c.Members[first]

@@ -19,8 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// etcdsNames are metrics of etcd that dashboards and alerts rely on, of what
-// conclave has a part for.
+// etcdsNames are the etcd metrics that dashboards and alerts rely on, and that apply to conclave.
 var etcdsNames = strings.Fields(`
 	etcd_cluster_version etcd_server_id etcd_server_version etcd_server_go_version
 	etcd_server_has_leader etcd_server_is_leader etcd_server_is_learner etcd_server_leader_changes_seen_total
@@ -49,9 +48,9 @@ var etcdsNames = strings.Fields(`
 	etcd_disk_wal_write_duration_seconds etcd_disk_backend_snapshot_duration_seconds etcd_snap_db_save_total_duration_seconds
 	etcd_debugging_disk_backend_commit_write_duration_seconds os_fd_used os_fd_limit
 	process_resident_memory_bytes go_goroutines
-	etcd_debugging_store_reads_total etcd_debugging_store_writes_total`) // of etcd when it has made a snapshot
+	etcd_debugging_store_reads_total etcd_debugging_store_writes_total`) // etcd exports these after a snapshot
 
-// rareNames are metrics of etcd's that appear when something has happened.
+// rareNames are etcd metrics that appear only after certain events.
 var rareNames = strings.Fields(`
 	etcd_network_peer_sent_failures_total etcd_network_peer_received_failures_total etcd_network_disconnected_peers_total
 	etcd_network_snapshot_send_success etcd_network_snapshot_send_failures etcd_network_snapshot_send_total_duration_seconds
@@ -98,7 +97,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 			t.Errorf("conclave has no %s", name)
 		}
 	}
-	byItself := func(labels, _ string) bool { return strings.Contains(labels, `op="Cluster`) } // at any time
+	byItself := func(labels, _ string) bool { return strings.Contains(labels, `op="Cluster`) } // background operations
 	for _, name := range sameCounts {
 		got := ours[name].counts
 		want := theirs[name].counts
@@ -122,7 +121,7 @@ func failedCalls(all map[string]series) map[string]string {
 	return counts
 }
 
-// sameCounts are metrics whose numbers the work of used makes the same in both.
+// sameCounts are the metrics that must have equal values in conclave and etcd after the same workload.
 var sameCounts = strings.Fields(`etcd_server_apply_duration_seconds etcd_mvcc_put_total etcd_mvcc_delete_total etcd_mvcc_txn_total
 	etcd_disk_backend_defrag_duration_seconds etcd_disk_backend_snapshot_duration_seconds
 	etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds`)
@@ -132,13 +131,12 @@ type series struct {
 	kind   string
 	seen   map[string]bool   // label names
 	bounds []string          // of the buckets of a histogram
-	counts map[string]string // by labels; of a histogram how many there are
+	counts map[string]string // values by labels; for a histogram, the sample count
 }
 
 func (s series) labels() []string { return slices.Sorted(maps.Keys(s.seen)) }
 
-// usedSeries has a cluster do some of everything and returns the leader's metrics, of
-// which some do not come at once.
+// usedSeries runs a mixed workload and returns the leader's metrics, waiting for those that appear late.
 func usedSeries(t *testing.T, g *group) map[string]series {
 	t.Helper()
 	leader := g.AwaitLeader()
@@ -166,7 +164,7 @@ func usedSeries(t *testing.T, g *group) map[string]series {
 	return all
 }
 
-// useEverything asks one member for all kinds of things.
+// useEverything sends all kinds of requests to one member.
 func useEverything(ctx context.Context, t *testing.T, g *group, client *clientv3.Client, url string) {
 	t.Helper()
 	must := func(_ any, err error) {
@@ -208,7 +206,7 @@ func useEverything(ctx context.Context, t *testing.T, g *group, client *clientv3
 var sample = regexp.MustCompile(`^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})? (.*)`)
 var label = regexp.MustCompile(`([a-zA-Z_][a-zA-Z0-9_]*)="(?:[^"\\]|\\.)*"`)
 
-// scrape asks all URLs and parses the last answer.
+// scrape fetches all URLs and parses the last response.
 func scrape(t *testing.T, urls ...string) map[string]series {
 	t.Helper()
 	var text []byte

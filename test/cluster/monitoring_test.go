@@ -86,7 +86,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	awaitResults(t, address, 3, `ALERTS{alertname=~"ConclaveMemberDown|ConclaveQuorumAtRisk"}`)
 }
 
-// hasData asks Prometheus, and fails where the answer is empty or no number.
+// hasData queries Prometheus, and returns an error if the result is empty or NaN.
 func hasData(ctx context.Context, address, query string) error {
 	values, err := queryNumbers(ctx, address, query)
 	if err == nil && len(values) == 0 {

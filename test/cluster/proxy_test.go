@@ -22,8 +22,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// startProxy starts a proxy, by the name by which etcd's users know it, in front of a
-// cluster, and returns where it listens.
+// startProxy starts a proxy in front of a cluster, using etcd's name for the command, and returns its address.
 func startProxy(g *group, kind string, flags ...string) string {
 	g.T.Helper()
 	etcd := filepath.Join(g.T.TempDir(), "etcd")
@@ -54,7 +53,7 @@ func dialAt(t *testing.T, cfg clientv3.Config, at string) *clientv3.Client {
 	return client
 }
 
-// Clients of a proxy are served by whichever members are there, conclave's or etcd's.
+// A proxy routes clients to the members that are up, for both conclave and etcd.
 func TestProxy_members(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{conclave, realTool(t, "etcd")} {
@@ -69,7 +68,7 @@ func TestProxy_members(t *testing.T) {
 			watch := client.Watch(clientv3.WithRequireLeader(t.Context()), "watched")
 			away := g.Members[0]
 			away.Proc.Kill()
-			for i := range 6 { // two in three members are there
+			for i := range 6 { // two of three members are up
 				key := fmt.Sprint("without one/", i)
 				testkit.UntilNoError(t, time.Minute, name+" to write without a member", func() error {
 					ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -95,8 +94,7 @@ func TestProxy_members(t *testing.T) {
 	}
 }
 
-// proxyServes asks for what a proxy may spoil: many streams, long answers, and clients that
-// have ended their side.
+// proxyServes checks what a proxy could break: many streams, large responses, and half-closed streams.
 func proxyServes(t *testing.T, client *clientv3.Client) {
 	const streams = 1000
 	watches := pb.NewWatchClient(client.ActiveConnection())
@@ -144,7 +142,7 @@ func proxyServes(t *testing.T, client *clientv3.Client) {
 	}
 }
 
-// A gRPC proxy shows a part of the keys, has clients log in, and says how it is.
+// A gRPC proxy serves a key namespace, passes logins through, and reports its health.
 func TestProxy_grpc(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, false)
@@ -184,7 +182,7 @@ func TestProxy_grpc(t *testing.T) {
 	}
 }
 
-// The proxy's clients do not get the rights of its certificate.
+// The proxy's clients do not get the permissions of its certificate.
 func TestProxy_certificate(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, true)

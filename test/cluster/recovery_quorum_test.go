@@ -45,9 +45,8 @@ func recovered(t *testing.T, m *testcluster.Member, o daemon.RecoverOptions) dae
 	return r
 }
 
-// Two of three disks are destroyed under load, at a moment when the third member may be
-// behind: it writes again, and what it lacks was written after the revision and the time
-// that were named.
+// Two of three disks are destroyed under load, while the third member may lag. After recovery it accepts writes,
+// and any lost write is newer than the reported revision and time.
 func TestRecover_twoOfThreeDisks(t *testing.T) {
 	const writeLimit = 10 * time.Second
 	for seed := range *recoveries {
@@ -120,7 +119,7 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes
 	}
 }
 
-// While a majority answers there is nothing to recover, and nothing changes.
+// Recovery is refused, and changes nothing, while a majority responds.
 func TestRecover_refusedWithQuorum(t *testing.T) {
 	for name, options := range map[string]testcluster.Options{"secret": {Secure: true}, "self-signed": {AutoTLS: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -141,7 +140,7 @@ func TestRecover_refusedWithQuorum(t *testing.T) {
 	}
 }
 
-// Where the names of the others cannot be resolved, nobody knows whether they are there.
+// If the other members' names do not resolve, recovery cannot tell whether they are running.
 func TestRecover_namesUnknown(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
@@ -176,7 +175,8 @@ func TestRecover_namesUnknown(t *testing.T) {
 	}
 }
 
-// Of several survivors the newest is taken: the other one names it, running or not.
+// Recovery must use the most recent survivor. On an older one, the error names the newer one, whether or not it is
+// running.
 func TestRecover_newerSurvivor(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 5, testcluster.Options{})
@@ -210,8 +210,8 @@ func TestRecover_newerSurvivor(t *testing.T) {
 	})
 }
 
-// Members that come back stop and say why; with an empty directory one joins. Client
-// certificates stay good.
+// Old members that restart after a recovery exit with an explanation, and can join with an empty directory. Client
+// certificates stay valid.
 func TestRecover_oldMembersStop(t *testing.T) {
 	for name, o := range map[string]testcluster.Options{"plaintext": {}, "cluster secret": {Secure: true}, "self-signed": {AutoTLS: true}, "certificates": withCertificates(t)} {
 		t.Run(name, func(t *testing.T) {
@@ -253,8 +253,7 @@ func TestRecover_oldMembersStop(t *testing.T) {
 	}
 }
 
-// Users, roles and leases are as before, and time in which nobody served counts for no
-// lease.
+// Recovery preserves users, roles and leases. The downtime does not count against any lease.
 func TestRecover_usersAndLeases(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -315,8 +314,8 @@ func TestRecover_usersAndLeases(t *testing.T) {
 	})
 }
 
-// A member that was only cut off is recovered by mistake: the others had their quorum all
-// the time, go on, and say which one has to go. They do so even if they learn of it amid an election.
+// A member that was only partitioned is recovered by mistake. The others never lost their quorum, so they keep
+// running and log which cluster must be stopped, even if they learn of it during an election.
 func TestRecover_byMistake(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		said := newWaitFor("but this cluster has had a quorum since")
@@ -361,7 +360,7 @@ func TestRecover_byMistake(t *testing.T) {
 	})
 }
 
-// waitFor is a log that tells when a text comes.
+// waitFor is a log writer that signals when a text appears.
 type waitFor struct {
 	text  string
 	found chan struct{}
@@ -377,7 +376,7 @@ func (w *waitFor) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// recover keeps the old data directory whole: a member can start from it.
+// recover keeps the old data directory intact: a member can start from it.
 func TestRecover_wayBack(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})

@@ -67,7 +67,7 @@ func (s *site) giveSecret(m *member, file string) {
 	s.check(os.WriteFile(secretOf(m), text, 0o600))
 }
 
-// serverFlags are the flags of a member, with no secret unless more has one.
+// serverFlags returns the flags of a member, with no secret unless more has one.
 func (s *site) serverFlags(m *member, more ...string) []string {
 	flags := m.Flags()
 	at := slices.Index(flags, "--cluster-secret-file")
@@ -135,7 +135,7 @@ func (s *site) issue(user string, key ...string) {
 	})
 }
 
-// awaitHostKeys waits until the host key of every member opens the CAs on its disk.
+// awaitHostKeys waits until the host key of every member decrypts the CAs on its disk.
 func (s *site) awaitHostKeys() {
 	s.T.Helper()
 	for _, m := range s.Members {
@@ -167,7 +167,8 @@ func (s *site) works(user string) {
 	s.retry(user, "put", "written", "again")
 }
 
-// rejects checks that a serving cluster rejects a user's certificate, and not merely the user its CA.
+// rejects checks that a serving cluster rejects a user's certificate, as opposed to the client rejecting the
+// cluster's CA.
 func (s *site) rejects(user string) {
 	s.T.Helper()
 	ca, err := os.ReadFile(filepath.Join(s.Members[0].DataDir, "pki", "client-ca.pem"))

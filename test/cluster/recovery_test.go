@@ -52,7 +52,7 @@ func recoveryRows(t *testing.T) map[string][]string {
 	command := regexp.MustCompile("`conclave ([^`]+)`")
 	for i, line := range strings.Split(table, "\n") {
 		if i < 2 {
-			continue // the head
+			continue // the header row
 		}
 		name := strings.TrimSpace(strings.Split(line, "|")[1])
 		if _, twice := rows[name]; twice {
@@ -129,8 +129,7 @@ func lostHostKey(s *site) {
 	s.works("root")
 }
 
-// encryptedBackup restarts the first member with a new backup key, and waits for a backup that
-// this key opens.
+// encryptedBackup restarts the first member with a new backup key, and waits for a backup that this key decrypts.
 func (s *site) encryptedBackup(keyFile string) {
 	s.T.Helper()
 	public := regexp.MustCompile(`age1\w+`).FindString(s.run("snapshot", "keygen", "--out", keyFile))

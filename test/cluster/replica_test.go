@@ -182,8 +182,8 @@ func refusesWrites(t *testing.T, voter, replica *clientv3.Client) {
 	}
 }
 
-// keepAliveStatus returns the server's answer to a keep-alive. KeepAliveOnce returns io.EOF instead if
-// the server refuses the stream before the request is sent.
+// keepAliveStatus returns the server's response to a keep-alive. KeepAliveOnce returns io.EOF instead if the
+// server refuses the stream before the request is sent.
 func keepAliveStatus(ctx context.Context, cl *clientv3.Client, id clientv3.LeaseID) error {
 	stream, err := pb.NewLeaseClient(cl.ActiveConnection()).LeaseKeepAlive(ctx)
 	if err != nil {

@@ -61,7 +61,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	if !strings.Contains(away.Proc.Output(), "installed a snapshot from the leader") {
 		t.Error("it caught up without an install, and this shows nothing")
 	}
-	got := 0.0 // from both peers, with all that they said besides
+	got := 0.0 // bytes from both peers, including other traffic
 	for _, count := range scrape(t, away.ClientURL()+"/metrics")["etcd_network_peer_received_bytes_total"].counts {
 		bytes, err := strconv.ParseFloat(count, 64)
 		if err != nil {

@@ -18,13 +18,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// metricSum adds up the series of a metric that a member shows.
+// metricSum adds up the series of a metric that a member exports.
 func metricSum(t *testing.T, m *testcluster.Member, name string) float64 {
 	t.Helper()
 	return metricSumBy(t, testcluster.HTTPClient(t, nil), m, name)
 }
 
-// metricSumBy is metricSum by a client that a secure member knows.
+// metricSumBy is like metricSum, but uses the given HTTP client, for members that require TLS.
 func metricSumBy(t *testing.T, client *http.Client, m *testcluster.Member, name string) float64 {
 	t.Helper()
 	resp, err := client.Get(m.ClientURL + "/metrics")
@@ -82,7 +82,7 @@ func (l *putLoad) end() {
 	l.wg.Wait()
 }
 
-// during is how many puts a second succeed while f runs, and the longest.
+// during returns the puts per second and the highest latency while f runs.
 func (l *putLoad) during(f func()) (rate float64, worst time.Duration) {
 	before := l.puts.Load()
 	start := time.Now()
@@ -91,8 +91,8 @@ func (l *putLoad) during(f func()) (rate float64, worst time.Duration) {
 	return float64(l.puts.Load()-before) / time.Since(start).Seconds(), time.Duration(l.worst.Load())
 }
 
-// A member that was away for more than the log holds gets the leader's state
-// while writes go on, and is level with the others then.
+// A member that has fallen behind the truncated log receives the leader's snapshot under write load, and catches
+// up.
 func TestCluster_installUnderLoad(t *testing.T) {
 	testcluster.RealTime(t, "compares rates of writes")
 	testkit.SkipUnlessLong(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// copyMember is another process's member: the same identity, from a copy of the data
-// directory as it is now, on ports of its own.
+// copyMember returns a member with the same identity as m, a copy of its current data directory, and different
+// ports.
 func copyMember(m *member) *member {
 	t := m.Cluster.T
 	t.Helper()
@@ -26,7 +26,7 @@ func copyMember(m *member) *member {
 	if err := os.CopyFS(c.DataDir, os.DirFS(m.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	// CopyFS makes files that all may read; keys must not be.
+	// CopyFS creates world-readable files, but keys must be private.
 	err := filepath.WalkDir(c.Home, func(path string, d os.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -60,10 +60,9 @@ func cloneHostKey(m *member) []string {
 	return []string{"--host-key-file", path}
 }
 
-// Two processes with one identity could vote twice. While the member runs, a
-// copy of its data directory ends its start by itself, told where the member is,
-// and the member notices nothing. The copy stays rejected after the member
-// is dead, until an operator accepts it.
+// Two processes with one identity could vote twice. While the member runs, a process started from a copy of its
+// data directory exits with the member's address, and the member is unaffected. The copy stays rejected after the
+// member is dead, until an operator accepts it.
 func TestCopied_oneOfTwoRuns(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -77,7 +76,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 				awaitCertificates(g)
 			}
 			original := g.Members[2]
-			original.Proc.Stop() // so that the copy is a whole one
+			original.Proc.Stop() // so that the copy is consistent
 			twin := copyMember(original)
 			ownHost := cloneHostKey(twin)
 			original.Launch()
@@ -118,7 +117,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 	}
 }
 
-// A member that is killed and started again at once is not taken for a copy.
+// A member that is killed and started again at once is not mistaken for a copy.
 func TestCopied_quickRestarts(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)

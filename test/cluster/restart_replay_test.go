@@ -9,9 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A member lets clients in only when it is level. Its log may end with acknowledged
-// entries that no later entry shows to be committed, and a read from its own state
-// must not return an older state than an earlier answer.
+// A member accepts clients only once it has caught up. Its log may end with acknowledged entries that no later
+// entry shows to be committed, and a serializable read must not return an older state than an earlier response.
 func TestMember_readyIsLevel(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -25,7 +24,7 @@ func TestMember_readyIsLevel(t *testing.T) {
 				t.Fatal(err)
 			}
 			m.Stop()
-			// The state file is behind after a crash; here as far as it can be.
+			// After a crash the state file lags behind the log. Deleting it is the extreme case.
 			if err := os.Remove(filepath.Join(m.Dir, "member", "snap", "db")); err != nil {
 				t.Fatal(err)
 			}

@@ -14,8 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A write under way while its leader stops is answered by the next leader's
-// term: nobody sees an error, and it is applied once.
+// A write in flight when the leader stops completes under the next leader, without an error, and is applied once.
 func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -112,7 +111,7 @@ func TestCluster_restartKeepsEverything(t *testing.T) {
 	})
 }
 
-// A member whose data directory was lost must not vote again under its id.
+// A member whose data directory was lost must not vote again under its ID.
 func TestCluster_wipedMemberIsRefused(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -135,7 +134,7 @@ func TestCluster_wipedMemberIsRefused(t *testing.T) {
 	})
 }
 
-// Nor must one that lost its state and its log, and kept the rest.
+// A member that lost only its database and its log is refused too.
 func TestCluster_lostStateIsRefused(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
@@ -150,7 +149,7 @@ func TestCluster_lostStateIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, empty := range []bool{false, true} {
-			if empty { // as good as none
+			if empty { // an empty file counts as missing
 				if err := os.WriteFile(filepath.Join(m.Dir, "member", "snap", "db"), nil, 0o600); err != nil {
 					t.Fatal(err)
 				}
@@ -166,8 +165,7 @@ func TestCluster_lostStateIsRefused(t *testing.T) {
 	})
 }
 
-// A member whose first start ended while the state file was made, because the disk was
-// full perhaps, starts again.
+// A member can restart if its first start failed while creating the state file, for example on a full disk.
 func TestCluster_startThatMadeAnEmptyFile(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.New(t, 1, testcluster.Options{})
@@ -197,7 +195,7 @@ func TestCluster_startThatMadeAnEmptyFile(t *testing.T) {
 	})
 }
 
-// Any start order, one of them late.
+// A member that starts after the others have formed the cluster catches up.
 func TestCluster_lateMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.New(t, 3, testcluster.Options{})

@@ -33,7 +33,7 @@ func refusal(t *testing.T, p *process, parts ...string) {
 	t.Logf("%s", strings.Join(lines, "\n"))
 }
 
-// untouched fails when there is anything in what would be a data directory.
+// untouched fails if dir contains anything.
 func untouched(t *testing.T, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -45,8 +45,8 @@ func untouched(t *testing.T, dir string) {
 	}
 }
 
-// A member whose data directory was lost might vote twice under its id. It is
-// refused, with the way back; the others go on.
+// A member whose data directory was lost might vote twice under its ID. It is refused, with instructions for
+// rejoining, and the others continue.
 func TestWiped_isRefused(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -94,7 +94,7 @@ func TestWiped_isRefused(t *testing.T) {
 	}
 }
 
-// One witness is enough.
+// One peer that remembers the member is enough to refuse it.
 func TestWiped_oneWitness(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)

@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// The attacks on rights fail with signed tokens, too.
+// The attacks on permissions fail with signed tokens, too.
 func TestAdvisories_withSignedTokens(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		key := filepath.Join(t.TempDir(), "key")
@@ -98,9 +98,8 @@ func TestGHSA5x4gq5rc36jp_weakCiphers(t *testing.T) {
 	})
 }
 
-// Passwords could be read on debug pages (CVE-2021-28235) and in logs
-// (GHSA-528j-9r78-wffx), tokens in logs (PR 20941, PR 21993). Here they are nowhere:
-// not in any log line, page, or file, the replicated log among them.
+// Passwords could be read on debug pages (CVE-2021-28235) and in logs (GHSA-528j-9r78-wffx), tokens in logs (PR
+// 20941, PR 21993). They must not appear in any log line, page or file, including the raft log.
 func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer

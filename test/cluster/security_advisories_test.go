@@ -23,8 +23,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// The tests here are named after advisories about etcd, and make the attack in each
-// of the ways in which clients ask.
+// The tests here are named after advisories about etcd, and reproduce each one with every protocol and
+// authentication method.
 
 // attacked is a member with the users of setUpUsers, on which authentication is on.
 type attacked struct {
@@ -35,14 +35,14 @@ type attacked struct {
 	conns map[string]*grpc.ClientConn
 }
 
-// newAttacked makes one, with a value of --auth-token.
+// newAttacked starts the member with the given value of --auth-token.
 func newAttacked(t *testing.T, tokens string) *attacked {
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) { cfg.AuthToken = tokens }})
 	setUpUsers(t, secureClient(t, c, "admin"))
 	return &attacked{t: t, c: c, url: c.Members[0].ClientURL, certs: map[string]*tls.Config{}, conns: map[string]*grpc.ClientConn{}}
 }
 
-// cert is the TLS setting of a certificate of that name.
+// cert returns a TLS configuration with a certificate for name.
 func (a *attacked) cert(name string) *tls.Config {
 	if a.certs[name] == nil {
 		a.certs[name] = a.c.ClientTLS(name)
@@ -63,8 +63,8 @@ func (a *attacked) conn(name string) *grpc.ClientConn {
 	return a.conns[name]
 }
 
-// ways are how a user asks: with a token or a certificate, over gRPC or JSON. The
-// certificate beside a token is of nobody's name.
+// ways returns the ways to send a request: with a token or a certificate, over gRPC or JSON. With a token, the
+// certificate names no existing user.
 func (a *attacked) ways() map[string]func(user, method, path string, req proto.Message) (answer string, err error) {
 	overGRPC := func(ctx context.Context, cert, method string, req proto.Message) (string, error) {
 		resp := answerOf(a.t, method)
@@ -95,7 +95,7 @@ func (a *attacked) ways() map[string]func(user, method, path string, req proto.M
 	}
 }
 
-// answerOf makes the message that a method answers with.
+// answerOf returns an empty response message for a method.
 func answerOf(t *testing.T, method string) (resp proto.Message) {
 	t.Helper()
 	services(func(m string, d protoreflect.MethodDescriptor) {
@@ -109,7 +109,7 @@ func answerOf(t *testing.T, method string) (resp proto.Message) {
 	return resp
 }
 
-// call is a request by both of its names.
+// call is a request with its gRPC method and JSON path.
 type call struct {
 	method, path string
 	req          proto.Message
@@ -120,7 +120,7 @@ var (
 	kvPut = func(r *pb.PutRequest) call { return call{pb.KV_Put_FullMethodName, "/v3/kv/put", r} }
 )
 
-// refused makes calls of a user in all ways, which must be denied.
+// refused checks that the calls are denied to user, however they are sent.
 func (a *attacked) refused(user string, calls ...call) {
 	a.t.Helper()
 	for way, ask := range a.ways() {
@@ -132,7 +132,7 @@ func (a *attacked) refused(user string, calls ...call) {
 	}
 }
 
-// allowed makes calls that must be answered.
+// allowed checks that the calls succeed for user.
 func (a *attacked) allowed(user string, calls ...call) {
 	a.t.Helper()
 	for way, ask := range a.ways() {
@@ -144,7 +144,7 @@ func (a *attacked) allowed(user string, calls ...call) {
 	}
 }
 
-// asRoot makes a call that has to work.
+// asRoot sends a call as root, and checks that it succeeds.
 func (a *attacked) asRoot(c call) {
 	a.t.Helper()
 	if _, err := a.ways()["certificate"]("root", c.method, c.path, c.req); err != nil {
@@ -170,7 +170,7 @@ func inside(r *pb.TxnRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}
 }
 
-// A nested transaction reached keys that its user had no right to.
+// A nested transaction reached keys that its user had no permission for.
 func TestCVE202633343_nestedTransaction(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		nestedTransaction(newAttacked(t, "simple"))
@@ -245,8 +245,8 @@ func leaseTimeToLive(a *attacked) {
 	a.allowed("root", ask(true))
 }
 
-// Leases, alarms, compactions and the list of members needed no authentication. The
-// first remedy then kept ordinary users from finding the members.
+// Leases, alarms, compactions and the list of members needed no authentication. The first fix then kept ordinary
+// users from finding the members.
 func TestCVE202633413_callsWithoutAuthentication(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		callsWithoutAuthentication(newAttacked(t, "simple"))
@@ -273,7 +273,7 @@ func callsWithoutAuthentication(a *attacked) {
 	}
 	a.refused("alice", admin...)
 	a.allowed("poor", user...)
-	for _, c := range append(admin, user...) { // with a certificate of no user
+	for _, c := range append(admin, user...) { // with a certificate of an unknown user
 		err := a.conn("stranger").Invoke(within(a.t), c.method, c.req, answerOf(a.t, c.method))
 		if text := status.Convert(err).Message(); !strings.Contains(text, "permission denied") && !strings.Contains(text, "user name not found") {
 			a.t.Errorf("%s of a stranger: %v", c.method, err)
@@ -307,7 +307,7 @@ func openEndedWatch(a *attacked) {
 	}
 }
 
-// watch is the first answer to the making of a watch, as text.
+// watch creates a watch, and returns the first response as text.
 func (a *attacked) watch(cert, token string, r *pb.WatchCreateRequest) string {
 	a.t.Helper()
 	ctx := within(a.t)
@@ -328,7 +328,7 @@ func (a *attacked) watch(cert, token string, r *pb.WatchCreateRequest) string {
 	return resp.String()
 }
 
-// watchJSON is the same of the gateway.
+// watchJSON is like watch, but uses the JSON gateway.
 func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) string {
 	a.t.Helper()
 	ctx, cancel := context.WithCancel(within(a.t)) // the stream stays open
@@ -355,7 +355,7 @@ func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) strin
 	return line
 }
 
-// The JSON gateway used the server's own certificate, and so had the rights of a user.
+// The JSON gateway used the server's own certificate, and so had the permissions of a user.
 func TestCVE201816886_gatewayHasNoIdentity(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		a := newAttacked(t, "simple")
@@ -415,7 +415,7 @@ func TestCVE20181098_pageOfAnotherOrigin(t *testing.T) {
 	})
 }
 
-// There was no least length of passwords.
+// There was no minimum password length.
 func TestCVE202015115_leastLengthOfPasswords(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthMinPasswordLength = 8 }})

@@ -29,21 +29,20 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// secureClient is a client with a certificate of its own.
+// secureClient returns a client with a certificate of its own.
 func secureClient(t *testing.T, c *testcluster.Cluster, user string) *clientv3.Client {
 	t.Helper()
 	return clientWith(t, c.ClientTLS(user), c.Endpoints()...)
 }
 
-// forger signs what conclave itself never would, with a CA key read from a file
-// or made up.
+// forger signs certificates that conclave itself never would, with a CA key read from a file or newly generated.
 type forger struct {
 	ca  *x509.Certificate
 	key any
 }
 
-// admissionForger has the admission CA of a cluster secret: what somebody can
-// sign who has the file, and no member's disk.
+// admissionForger signs with the admission CA of a cluster secret, like someone who has the secret file but no
+// member's disk.
 func admissionForger(t *testing.T, secretFile string) forger {
 	t.Helper()
 	rest, err := os.ReadFile(secretFile)
@@ -96,7 +95,7 @@ func freshKey(t *testing.T) *ecdsa.PrivateKey {
 	return key
 }
 
-// sign makes a certificate for both uses with that common name and URI.
+// sign issues a client and server certificate with that common name and URI.
 func (f forger) sign(t *testing.T, cn, uri string) tls.Certificate {
 	t.Helper()
 	key := freshKey(t)
@@ -117,9 +116,8 @@ func (f forger) sign(t *testing.T, cn, uri string) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der, f.ca.Raw}, PrivateKey: key}
 }
 
-// knock asks for /version at an https URL and returns the status, 0 where the
-// connection does not get that far. It does not verify the server: the tests
-// are about what the server accepts.
+// knock requests /version at an https URL and returns the status, or 0 if the connection fails. It does not verify
+// the server: the tests are about what the server accepts.
 func knock(t *testing.T, base string, cfg *tls.Config) (status int, reason error) {
 	t.Helper()
 	cfg = cfg.Clone()
@@ -191,7 +189,7 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 	})
 }
 
-// The peer port is for members of the table, by the peer CA.
+// The peer port accepts only current members with a certificate from the peer CA.
 func TestSecure_peerPortRefuses(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
@@ -225,9 +223,8 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 				t.Errorf("%s: served with status %d", name, status)
 			}
 		}
-		// With the secret file alone, somebody can show an admission certificate of a
-		// member that is certified already, or of none. It passes the handshake only
-		// to get the reason why nothing is served.
+		// The secret file alone can sign an admission certificate for an already certified or unknown member. It passes
+		// the handshake, but only gets an error that explains the refusal.
 		for name, id := range map[string]uint64{"certified member, admission": two, "unknown, admission": 0xbad} {
 			status, err := knock(t, one.PeerURL, showing(admission.sign(t, "member", memberURI(domain, id))))
 			if status != http.StatusForbidden {
@@ -244,8 +241,7 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 func TestSecure_filesArePrivate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-		// The log's files have the mode its library gives them; they are in a
-		// directory that is closed.
+		// The log library sets the mode of its own files, but their directory is private.
 		inLog := filepath.Join(c.Members[0].Dir, "member", "wal") + string(filepath.Separator)
 		err := filepath.WalkDir(c.Members[0].Dir, func(path string, d os.DirEntry, err error) error {
 			if err != nil {
@@ -290,8 +286,8 @@ func keyMaterial(t *testing.T, path string) []string {
 	}
 }
 
-// Nothing secret is logged, at any level, through a whole life: formation,
-// refused strangers, an issued certificate, a stop and a start.
+// No secret is logged at any level while a cluster forms, rejects unknown clients, issues a certificate, and
+// restarts.
 func TestSecure_noSecretInLogs(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer

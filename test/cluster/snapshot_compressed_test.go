@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// Members compress values, or not, side by side. Their snapshots in etcd's form are saved by etcdctl and
-// restored by etcdutl, and the native ones by conclave. All have the same hash.
+// Members with and without value compression run in one cluster. Their snapshots in etcd's format are saved by
+// etcdctl and restored by etcdutl, and the native ones by conclave. All have the same hash.
 func TestSnapshot_compressedValues(t *testing.T) {
 	t.Parallel()
 	ours, theirs := kinds(t)

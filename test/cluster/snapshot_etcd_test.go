@@ -22,7 +22,7 @@ import (
 // kind is a program and its tools.
 type kind struct {
 	server        string
-	save, restore []string // command lines without what follows
+	save, restore []string // command prefixes
 }
 
 func kinds(t *testing.T) (ours, theirs kind) {
@@ -32,14 +32,14 @@ func kinds(t *testing.T) (ours, theirs kind) {
 		kind{realTool(t, "etcd"), []string{etcdctl, "snapshot", "save"}, []string{etcdutl, "snapshot", "restore"}}
 }
 
-// groupOf lays out members of a program.
+// groupOf configures members of a program.
 func groupOf(t *testing.T, k kind, n int) *group {
 	g := newGroup(t, n, false)
 	g.Program = k.server
 	return g
 }
 
-// restoreAll makes the data directories of a group from a file.
+// restoreAll creates the data directories of a group from a file.
 func restoreAll(g *group, k kind, file string, more ...string) {
 	g.T.Helper()
 	var all []string
@@ -53,13 +53,13 @@ func restoreAll(g *group, k kind, file string, more ...string) {
 	}
 }
 
-// hashes are of the history of all members, which must agree.
+// hashAt returns the hash of the history at a revision, which must be equal on all members.
 func hashAt(g *group, revision int64) string {
 	g.T.Helper()
 	var first string
 	for i, m := range g.Members {
 		client := m.Client()
-		if _, err := client.Get(g.T.Context(), "x"); err != nil { // it is level then
+		if _, err := client.Get(g.T.Context(), "x"); err != nil { // makes the member catch up
 			g.T.Fatal(err)
 		}
 		resp, err := client.HashKV(g.T.Context(), client.Endpoints()[0], revision)
@@ -160,8 +160,7 @@ func listLeases(g *group) string {
 	return strings.Join(all, "; ")
 }
 
-// Snapshots cross both ways: what conclave saved, etcd's tools restore, and the
-// other way round; history and leases are the same before and after, and go on.
+// etcd's tools restore conclave's snapshots, and vice versa. History and leases are preserved, and keep working.
 func TestSnapshot_crossesBothWays(t *testing.T) {
 	t.Parallel()
 	ours, theirs := kinds(t)
@@ -197,7 +196,7 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			stopAll(from)
 			sameStatus(t, file)
 			etcdutl := realTool(t, "etcdutl")
-			must(t, from.Dir, "cp", file, file+".copy") // which hashkv writes to
+			must(t, from.Dir, "cp", file, file+".copy") // hashkv modifies its file
 			offline := strings.ReplaceAll(must(t, from.Dir, etcdutl, "hashkv", file+".copy"), " ", "")
 			if !strings.HasPrefix(before, "hash "+strings.Split(offline, ",")[0]+" ") {
 				t.Errorf("etcdutl hashkv of the file: %s, the members: %s", offline, before)
@@ -232,8 +231,7 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 	}
 }
 
-// Saving and restoring show on a terminal how far they are, with bytes and rate,
-// and nowhere else: no control characters in a log.
+// Save and restore show progress, with bytes and rate, only on a terminal, so that logs get no control characters.
 func TestSnapshot_progressOnTerminals(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, false)
@@ -257,7 +255,7 @@ func TestSnapshot_progressOnTerminals(t *testing.T) {
 			t.Errorf("on a terminal: %q", drawn)
 		}
 	}
-	// A text that does not fit into a line would be drawn again and again.
+	// A text that does not fit into a line would be drawn repeatedly.
 	at := " --endpoints " + g.Members[0].ClientURL()
 	drawn := must(t, g.Dir, installed(t, "script"), "-qec", "stty cols 40; "+conclave+" snapshot save "+file+at+"; "+conclave+" defrag"+at, "/dev/null")
 	if !regexp.MustCompile(`\rsaving 100% [^\r]{10,27}\x1b`).MatchString(drawn) || !strings.Contains(drawn, "\rdefragmenting 1 of 1: ") {
@@ -277,7 +275,7 @@ func sameStatus(t *testing.T, file string) {
 	}
 }
 
-// saved is a snapshot of a member that has something, and its hash.
+// saved returns a snapshot of a member with some data, and its hash.
 func saved(t *testing.T, k kind, seed uint64) (file, hash string) {
 	t.Helper()
 	from := groupOf(t, k, 1)
@@ -291,9 +289,8 @@ func saved(t *testing.T, k kind, seed uint64) (file, hash string) {
 	return file, hash
 }
 
-// The ids, the revision and the compaction are those that etcd's tool gives, and
-// the history from there on is etcd's. The same holds when conclave starts in directories
-// that etcd's tool made.
+// The IDs, the revision and the compaction match a restore by etcdutl, and the later history matches etcd's. The
+// same holds when conclave starts in directories that etcdutl restored.
 func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 	t.Parallel()
 	ours, theirs := kinds(t)
@@ -320,7 +317,7 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 	}
 }
 
-// authAnswers returns the answers of a restored group to a client.
+// authAnswers sends a fixed series of requests to a restored group, and returns the responses as text.
 func authAnswers(g *group) (out []string) {
 	g.T.Helper()
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }

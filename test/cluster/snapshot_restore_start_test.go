@@ -54,7 +54,7 @@ func inDNS(t *testing.T, members []*testcluster.Member, more ...dnssrv.Record) s
 	return server.Addr()
 }
 
-// byDNS leaves a member's configuration nothing but the domain.
+// byDNS configures a member with only the discovery domain.
 func byDNS(cfg *daemon.Config, server string) {
 	cfg.Name = ""
 	cfg.InitialCluster = ""
@@ -64,10 +64,10 @@ func byDNS(cfg *daemon.Config, server string) {
 	cfg.AdvertiseClientURLs = nil
 	cfg.DiscoverySRV = "conclave.test"
 	cfg.DiscoverySRVServer = server
-	cfg.Dial = nil // which would not know the names
+	cfg.Dial = nil // the test dialer cannot resolve these names
 }
 
-// inName is a member's peer URL as inDNS publishes it.
+// inName returns a member's peer URL as inDNS publishes it.
 func inName(m *testcluster.Member) string {
 	return strings.Replace(m.PeerURL, "127.0.0.1", m.Name+".conclave.test", 1)
 }
@@ -144,7 +144,7 @@ func refusedStart(t *testing.T, m *testcluster.Member, never string, parts ...st
 	}
 }
 
-// replace has the cluster take a member anew, as the refusals of its start advise.
+// replace removes a member and adds it again, as its startup error advises.
 func replace(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) {
 	t.Helper()
 	cl := client(t, c.Members[0].ClientURL)
@@ -157,8 +157,8 @@ func replace(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) {
 	launchAll(m)
 }
 
-// One member that was restored as a cluster of its own does not begin beside the
-// others that its settings name. Its advice depends on whether these serve.
+// A member restored as a single-member cluster refuses to start if its configuration lists other members. The
+// advice depends on whether those are serving.
 func TestRestore_aloneAmongOthers(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := smallSnapshot(t)
@@ -192,7 +192,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 	})
 }
 
-// The same by DNS, after a restore without URLs: what is advised has those of DNS.
+// The same with DNS discovery, after a restore without URLs. The advice uses the URLs from DNS.
 func TestRestore_aloneByDNS(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
@@ -219,8 +219,7 @@ func TestRestore_aloneByDNS(t *testing.T) {
 	refusedStart(t, lost, "peer-urls=http://localhost", "--discovery-srv conclave.test lists m1=", "conclave member readmit m3")
 }
 
-// Where the usual settings name a registry the others are not known, but that there
-// are some.
+// A single restored member refuses to start with --discovery.
 func TestRestore_aloneBesideRegistry(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := smallSnapshot(t)
@@ -239,8 +238,8 @@ func TestRestore_aloneBesideRegistry(t *testing.T) {
 	})
 }
 
-// Members that were restored together and wait for each other hold nothing that one of
-// them could be given: where its settings name others, it has to be restored for these.
+// Restored members that are still waiting for each other have no newer data. So a member whose configuration lists
+// different peers is told to restore again for those peers.
 func TestRestore_otherMembersNamed(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := smallSnapshot(t)
@@ -273,8 +272,8 @@ func TestRestore_otherMembersNamed(t *testing.T) {
 	})
 }
 
-// A member of a cluster that was restored once, and runs, loses its disk: the way
-// back keeps what the others hold.
+// A member of a running, previously restored cluster loses its disk. The advice must preserve the other members'
+// data.
 func TestRestore_laterLossOfOneMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := smallSnapshot(t)
@@ -287,7 +286,7 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 		lost.Stop()
 		for _, c := range []struct {
 			again func()
-			way   string // a pattern
+			way   string // regular expression for the advice
 		}{
 			{func() {}, "conclave member readmit m3"},
 			// Either side may refuse the other first. m3 itself cannot know whether the others have served clients.
@@ -310,8 +309,7 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 	})
 }
 
-// A cluster of one may be restored without a word about its URLs, as many guides do,
-// and be started with them.
+// A single member can be restored without URL flags, as in many guides, and then started with them.
 func TestRestore_oneMemberWithoutURLs(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := smallSnapshot(t)

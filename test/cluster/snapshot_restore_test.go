@@ -40,7 +40,7 @@ func save(t *testing.T, client *clientv3.Client) string {
 	return path
 }
 
-// restore makes a member's data directory from a snapshot.
+// restore creates a member's data directory from a snapshot.
 func restore(t *testing.T, m *testcluster.Member, file string, bump uint64) daemon.Restored {
 	t.Helper()
 	cfg := m.Config()
@@ -54,7 +54,7 @@ func restore(t *testing.T, m *testcluster.Member, file string, bump uint64) daem
 	return r
 }
 
-// smallSnapshot is a snapshot of a cluster of one that holds a few keys.
+// smallSnapshot returns a snapshot of a cluster of one that holds a few keys.
 func smallSnapshot(t *testing.T) string {
 	t.Helper()
 	c := testcluster.Start(t, 1, testcluster.Options{})
@@ -67,8 +67,8 @@ func smallSnapshot(t *testing.T) string {
 	return save(t, cl)
 }
 
-// A cluster that was restored works, keeps its state over a restart, and gives
-// it to a member that is added later: the restored keys are in no log.
+// A cluster that was restored works, keeps its state over a restart, and sends it to a member that is added later:
+// the restored keys are in no log.
 func TestRestore_laterMemberGetsEverything(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := smallSnapshot(t)
@@ -101,7 +101,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 		if equal, state := c.Equal(); !equal {
 			t.Error(state)
 		}
-		// A learner gives snapshots too.
+		// A learner serves snapshots too.
 		c2 := testcluster.New(t, 1, testcluster.Options{})
 		if r := restore(t, c2.Members[0], save(t, client(t, added.ClientURL)), 0); r.Revision != 21 {
 			t.Errorf("of the learner: %+v", r)
@@ -125,8 +125,7 @@ func TestRestore_firstElectionDoesNotWait(t *testing.T) {
 	})
 }
 
-// A client that asks for a snapshot and does not read it holds up neither writes
-// nor the end of the member.
+// A client that requests a snapshot and does not read it blocks neither writes nor shutdown.
 func TestSnapshot_stalledReader(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
@@ -186,8 +185,8 @@ func TestRestore_interrupted(t *testing.T) {
 	})
 }
 
-// First members that begin with different states do not form a cluster, whether
-// one of them has another snapshot or none.
+// Initial members that begin with different states do not form a cluster, whether one of them has another snapshot
+// or none.
 func TestRestore_differentStatesRefuse(t *testing.T) {
 	for _, name := range []string{"empty", "bumped"} {
 		t.Run(name, func(t *testing.T) {
@@ -201,8 +200,7 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 				for _, m := range c.Members {
 					m.Launch()
 				}
-				// Which one hears of the other first is chance; the other may then wait
-				// for a peer that is gone.
+				// Either member may detect the mismatch first. The other may then wait for a peer that has exited.
 				other, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
 				if err == nil || !strings.Contains(err.Error(), "not restored from the same snapshot") {
 					t.Errorf("the first to end said %v", err)
@@ -212,15 +210,14 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 					t.Errorf("%s serves", other.Name)
 				default:
 				}
-				_ = other.End() // it may have been told too
+				_ = other.End() // it may have detected the mismatch too
 			})
 		})
 	}
 }
 
-// With the same cluster secret the CAs are those of before, so that certificates
-// of clients stay good; and the members get certificates anew, though their ids
-// had some.
+// A restore with the same cluster secret keeps the CAs, so client certificates stay valid. Members get new
+// certificates, although their IDs already had some.
 func TestRestore_clientCertificatesStayGood(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})

@@ -15,7 +15,7 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		client := dialer(t, c)(c.Members[0].ClientURL)
-		// The member names an age, at some moment between question and answer.
+		// The member reports an age, measured at some point between request and response.
 		saved := func() (earliest, latest time.Time) {
 			t.Helper()
 			asked := time.Now()

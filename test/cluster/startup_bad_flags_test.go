@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// solo is a cluster of one, the smallest that shows a correct command to work.
+// solo is a single-member cluster, which is enough to show that a command works.
 type solo struct {
 	*member
 	dns   string
@@ -44,10 +44,10 @@ func newSolo(t *testing.T) *solo {
 // setting is a flag with its value.
 type setting struct{ name, value string }
 
-// line is a command line in the making.
+// line is a command line under construction.
 type line []setting
 
-// set replaces or adds flags; an empty value takes one away.
+// set replaces or adds flags; an empty value removes the flag.
 func (l line) set(pairs ...string) line {
 	out := slices.Clone(l)
 	for i := 0; i < len(pairs); i += 2 {
@@ -73,7 +73,7 @@ func (l line) argv() []string {
 	return argv
 }
 
-// static is a correct command with the list of peers.
+// static returns a correct command with the list of peers.
 func (s *solo) static() line {
 	peer := "https://" + s.IP + ":" + s.PeerPort
 	client := "https://" + s.IP + ":" + s.ClientPort
@@ -94,18 +94,17 @@ func (s *solo) plain() line {
 	return l
 }
 
-// byDNS turns a command to the records of a service name's suffix.
+// byDNS switches a command line to DNS discovery, with the given service name suffix.
 func (s *solo) byDNS(l line, suffix string) line {
 	return l.set("initial-cluster", "", "discovery-srv", "example.com", "discovery-srv-name", suffix,
 		"discovery-srv-server", s.dns, "discovery-timeout", "2s")
 }
 
-// badInput is a command that is refused, and the one that works instead; nil
-// where that is shown by another one of the same kind.
+// badInput is a command that is refused, and its corrected form. The latter is nil if a similar case covers it.
 type badInput struct {
 	name      string
 	bad, good line
-	want      []string // in the one line that says so
+	want      []string // expected in the error line
 }
 
 func TestBadInput_oneLineAndAnotherTry(t *testing.T) {

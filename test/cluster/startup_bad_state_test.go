@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
-// fingerprint is every file below dir with its content.
+// fingerprint describes every file below dir and its content.
 func fingerprint(t *testing.T, dir string) string {
 	t.Helper()
 	var out strings.Builder
@@ -33,7 +33,7 @@ func fingerprint(t *testing.T, dir string) string {
 	return out.String()
 }
 
-// unchanged runs what must leave a directory as it was.
+// unchanged checks that do does not modify dir.
 func unchanged(t *testing.T, dir string, do func()) {
 	t.Helper()
 	before := fingerprint(t, dir)
@@ -43,7 +43,7 @@ func unchanged(t *testing.T, dir string, do func()) {
 	}
 }
 
-// A clock that is far off is not here: pki tests it with clocks of its own.
+// Clock skew is tested in package pki, with fake clocks.
 
 func TestBadInput_portTaken(t *testing.T) {
 	t.Parallel()
@@ -105,8 +105,7 @@ func TestBadInput_dataDirOfNewerVersion(t *testing.T) {
 	s.works(t, s.static())
 }
 
-// A directory of one cluster brought to the addresses of another is refused,
-// and still good where it belongs.
+// A data directory is refused at the addresses of another cluster, and still works in its own.
 func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -175,8 +174,8 @@ func TestBadInput_anotherSecret(t *testing.T) {
 	sameMemberList(g)
 }
 
-// The remedy in the error for a damaged copy of the CAs is enough. The member makes the copy
-// and its certificates anew from its state, before the others would let it in.
+// The remedy in the error for a damaged copy of the CAs is enough. The member recreates the copy and its
+// certificates from its state, before the others would accept it.
 func TestBadInput_damagedMirror(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, true)
@@ -227,7 +226,7 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 	}
 }
 
-// domain is the trust domain of a secret file.
+// domain returns the trust domain of a secret file.
 func domain(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -241,8 +240,7 @@ func domain(t *testing.T, path string) string {
 	return after[:16]
 }
 
-// An unresolvable name is named and waited for: once it is published, the same
-// process goes on.
+// A member logs an unresolvable name and waits. Once the name is published, it continues without a restart.
 func TestDiscovery_waitsForAName(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(g *group, z *zone){

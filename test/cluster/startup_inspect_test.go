@@ -195,7 +195,7 @@ func TestInspect_legitimateWork(t *testing.T) {
 	}
 }
 
-// A database that cannot be read is unknown, so that the start goes on to repair it.
+// An unreadable database is treated as unknown, so that startup proceeds to repair it.
 func TestInspect_unreadableDatabase(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		h := newLoneHost(t)

@@ -21,7 +21,7 @@ func says(t *testing.T, log *testkit.Buffer, texts ...string) {
 	}
 }
 
-// A start that waits logs the reason again and again.
+// A start that waits logs the reason repeatedly.
 func TestStart_saysWhatItWaitsFor(t *testing.T) {
 	t.Run("the other first members", func(t *testing.T) {
 		testcluster.Run(t, func(t *testing.T) {
@@ -52,8 +52,8 @@ func TestStart_saysWhatItWaitsFor(t *testing.T) {
 	})
 }
 
-// If all first members start with --initial-cluster-state existing, there is no cluster to
-// join. Each soon ends and says what to do.
+// If all initial members start with --initial-cluster-state existing, there is no cluster to join. Each soon exits
+// and says what to do.
 func TestStart_allJoinNobody(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.New(t, 2, testcluster.Options{})

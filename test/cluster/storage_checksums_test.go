@@ -40,7 +40,7 @@ func TestRebuild_keepsChecksums(t *testing.T) {
 	})
 }
 
-// A cluster without checksums says what they wait for.
+// A cluster without checksums reports why they are still pending.
 func TestChecksums_pending(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialCorruptCheck = false }})

@@ -51,10 +51,9 @@ func rot(t *testing.T, m *member) {
 	}
 }
 
-// A member with one wrong byte does not come to serve, with etcd's words. With
-// the check at the start off it is found after a compaction: one alarm, of that
-// member, which answers nothing about keys while the others go on. It is
-// rebuilt as its log says, and then all is well.
+// A member with one corrupt byte refuses to start, with etcd's message. With the initial check disabled, the
+// corruption is found after a compaction: one alarm is raised for that member, which rejects KV requests while the
+// others continue. Rebuilding it as its log advises fixes the cluster.
 func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
@@ -87,7 +86,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		t.Errorf("the member did not say %q", want)
 	}
 
-	for _, m := range g.Members[:2] { // whoever leads looks often
+	for _, m := range g.Members[:2] { // either may lead, so both check frequently
 		m.Proc.Stop()
 	}
 	g.Launch("--feature-gates", "InitialCorruptCheck=false", "--compact-hash-check-time", "200ms")

@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// wasted has a cluster write and compact until most of its state files is free.
+// wasted writes and compacts until the state files are mostly free space.
 func wasted(t *testing.T, g *group) {
 	t.Helper()
 	client := g.Client()
@@ -52,9 +52,8 @@ func wasted(t *testing.T, g *group) {
 	}
 }
 
-// etcdctl and conclave defragment a cluster under load and say the same; puts
-// do not wait for it. etcdutl reads the resulting file, and defragments it when
-// the member is off; the member starts from that.
+// etcdctl and conclave defragment a cluster under load with the same output; puts do not wait for it. etcdutl
+// reads the resulting file, and defragments it when the member is stopped; the member starts from that.
 func TestDefrag_toolsAndLoad(t *testing.T) {
 	t.Parallel()
 	g := newGroupOnDisk(t, 3, false)
@@ -103,7 +102,7 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	}
 }
 
-// measureSyncs writes and syncs a file in dir again and again. stop returns the longest time that this took.
+// measureSyncs writes and syncs a file in dir repeatedly. stop returns the longest time that this took.
 func measureSyncs(t *testing.T, dir string) (stop func() time.Duration) {
 	t.Helper()
 	file, err := os.OpenFile(filepath.Join(dir, "syncs"), os.O_CREATE|os.O_WRONLY|os.O_SYNC, 0o600)
@@ -129,10 +128,10 @@ func measureSyncs(t *testing.T, dir string) (stop func() time.Duration) {
 	return stop
 }
 
-// spread is how long puts took.
+// spread summarizes put latencies.
 type spread struct{ median, p99, worst time.Duration }
 
-// latencies has one client put while do runs, and until there are enough to judge by.
+// latencies measures one client's puts while do runs, and until it has enough samples.
 func latencies(t *testing.T, g *group, do func()) spread {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

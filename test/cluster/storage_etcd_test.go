@@ -18,8 +18,7 @@ import (
 // steps is how many requests the two servers are given.
 const steps = 400
 
-// besideEtcd starts a member of conclave and one of etcd, each alone, to be given
-// the same requests in plaintext.
+// besideEtcd starts single-member clusters of conclave and etcd, in plaintext, for comparison.
 func besideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *process) {
 	t.Helper()
 	s = newSolo(t)
@@ -36,8 +35,8 @@ func besideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *proc
 	return s, ours, their, theirs
 }
 
-// The same requests give the same answers and the same history on disk as with
-// a real etcd, and etcd's own tool reads our snapshot.
+// The same requests give the same responses and the same history on disk as with a real etcd, and etcd's own tool
+// reads our snapshot.
 func TestDataDirectory_equalsEtcds(t *testing.T) {
 	t.Parallel()
 	s, ours, their, theirs := besideEtcd(t)
@@ -95,8 +94,8 @@ func snapshotStatus(t *testing.T, etcdutl, file string) etcdutlStatus {
 	return s
 }
 
-// randomRequest makes a request over few keys, so that they meet, or now and
-// then a compaction to the given revision.
+// randomRequest returns a request on a small set of keys, so that requests overlap, or now and then a compaction
+// to the given revision.
 func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
 	key := func() string { return string([]byte{byte('a' + rng.IntN(6)), byte('0' + rng.IntN(4))}) }
 	put := func() clientv3.Op {
@@ -129,8 +128,7 @@ func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
 	return clientv3.OpTxn([]clientv3.Cmp{cmp}, []clientv3.Op{put(), get()}, []clientv3.Op{del(), get()}), 0
 }
 
-// perform sends a request and returns the answer as text, without what tells
-// one cluster from another.
+// perform sends a request and returns the response as text, without cluster-specific fields.
 func perform(t testing.TB, client *clientv3.Client, op clientv3.Op, compact int64) string {
 	t.Helper()
 	var msg proto.Message
@@ -168,7 +166,7 @@ func answer(resp clientv3.OpResponse, op clientv3.Op) proto.Message {
 	return (*pb.RangeResponse)(resp.Get())
 }
 
-// anonymous is the answer with the revision alone in its header.
+// anonymous returns the response with only the revision in its header.
 func anonymous(t testing.TB, text []byte) string {
 	t.Helper()
 	var fields map[string]any
@@ -180,7 +178,7 @@ func anonymous(t testing.TB, text []byte) string {
 		t.Fatalf("an answer without a header: %s", text)
 	}
 	fields["header"] = map[string]any{"revision": header["revision"]}
-	out, err := json.Marshal(fields) // in the order of names
+	out, err := json.Marshal(fields) // sorts the keys
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -70,7 +70,7 @@ func TestRecover_valueLostAtAnEntry(t *testing.T) {
 	})
 }
 
-// A member has given up a value, and has not heard that the value is lost. Then a copy turns up on its disk.
+// A member has given up a value, and has not learned that the value is lost. Then a copy appears on its disk.
 func TestRebuild_givenUpValueStaysAway(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		m, intact := loseAtEntry(t)

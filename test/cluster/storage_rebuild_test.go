@@ -60,7 +60,7 @@ func httpStatus(t *testing.T, url string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-// A member whose database is unusable takes another member's, and keeps its ID.
+// A member whose database is unusable fetches another member's, and keeps its ID.
 func TestRebuild_fromAPeer(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		log := new(testkit.Buffer)

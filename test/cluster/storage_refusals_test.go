@@ -33,8 +33,8 @@ func TestRebuild_logAndDatabaseLost(t *testing.T) {
 	})
 }
 
-// A member in the repair stage gives nothing to a removed one. A member that has diverged is not repaired,
-// even if the record of that is lost with its vote.
+// A member in the repair stage sends no data to a removed one. A member that has diverged is not repaired, even if
+// the record of that is lost with its vote.
 func TestRebuild_removedAndDiverged(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		log := new(testkit.Buffer)

@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// Members with self-signed certificates find together, serve clients that do not
-// verify them, and come back. One of them has certificates of its own for clients.
+// Members with self-signed certificates form a cluster, serve clients that skip verification, and restart. One of
+// them uses a user-provided certificate on its client port.
 func TestAutoTLS_cluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		files := ownCertificate(t)
@@ -28,7 +28,7 @@ func TestAutoTLS_cluster(t *testing.T) {
 				cfg.ClientTLS = daemon.TLSFiles{AutoTLS: true, CertFile: files("s.pem"), KeyFile: files("s-key.pem")}
 			}
 		}})
-		unverified := &tls.Config{InsecureSkipVerify: true} // there is nothing to verify by
+		unverified := &tls.Config{InsecureSkipVerify: true} // there is no CA to verify against
 		put := func(key string) {
 			t.Helper()
 			for _, m := range c.Members {
@@ -127,7 +127,7 @@ func ownCertificate(t *testing.T) func(name string) string {
 	return func(name string) string { return filepath.Join(dir, name) }
 }
 
-// withCertificates has members speak TLS with certificates that somebody else made.
+// withCertificates configures members to use TLS with externally issued certificates.
 func withCertificates(t *testing.T) testcluster.Options {
 	file := ownCertificate(t)
 	return testcluster.Options{AutoTLS: true, Configure: func(_ int, cfg *daemon.Config) {

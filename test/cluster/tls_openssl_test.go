@@ -13,8 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// Another TLS implementation must accept our chains and be treated as we treat
-// ourselves.
+// OpenSSL must accept our certificate chains, and be subject to the same rules as our own clients.
 func TestTLS_openssl(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, true)
@@ -26,10 +25,10 @@ func TestTLS_openssl(t *testing.T) {
 	t.Run("foreignMember", func(t *testing.T) { testForeignSecret(t, g) })
 }
 
-// pkiFile is a file of the member's certificates.
+// pkiFile returns the path of a file in the member's pki directory.
 func pkiFile(m *member, name string) string { return filepath.Join(m.DataDir, "pki", name) }
 
-// awaitCertificates waits until every member has its certificates of the running CAs.
+// awaitCertificates waits until every member has its certificates from the current CAs.
 func awaitCertificates(g *group) {
 	g.T.Helper()
 	for _, m := range g.Members {
@@ -45,8 +44,7 @@ func awaitCertificates(g *group) {
 	}
 }
 
-// testVerify has openssl check each chain for what it is for, and refuse it
-// for what it is not.
+// testVerify checks that openssl accepts each chain for its intended purpose, and rejects it for others.
 func testVerify(t *testing.T, g *group) {
 	openssl := installed(t, "openssl")
 	admin := g.Certificate()
@@ -79,7 +77,7 @@ func testVerify(t *testing.T, g *group) {
 	}
 }
 
-// ask connects with openssl, says an HTTP request and returns what came back.
+// ask sends an HTTP request through openssl, and returns the output.
 func ask(t *testing.T, addr, path string, flags ...string) (string, error) {
 	t.Helper()
 	argv := append([]string{installed(t, "openssl"), "s_client", "-connect", addr, "-verify_return_error", "-ign_eof"}, flags...)
@@ -131,10 +129,9 @@ func testPeerPort(t *testing.T, g *group) {
 	}
 }
 
-// refused fails unless the TLS handshake ends with an alert from the other side
-// and not one byte of an answer. With TLS 1.3 the client sends its request before it
-// can know that it is refused: where that meets a closed socket, the reset may
-// overtake the alert, and the client is asked again.
+// refused checks that the TLS handshake fails with an alert from the server, and without any response data. With
+// TLS 1.3 the client sends its request before it sees the rejection, so a TCP reset may overtake the alert. In
+// that case the attempt is repeated.
 func refused(t *testing.T, what, addr string, flags []string) {
 	t.Helper()
 	const reset = "write:errno=104"
@@ -166,8 +163,7 @@ func testCurl(t *testing.T, g *group) {
 	}
 }
 
-// testForeignSecret: a certificate of another cluster's client CA opens no port
-// here.
+// testForeignSecret checks that every port rejects a certificate from another cluster's client CA.
 func testForeignSecret(t *testing.T, g *group) {
 	theirs := start(t, 1, true)
 	dir := theirs.Certificate()

@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// Certificates of a CA of one's own serve conclave and a real etcd alike, with
-// the same flags.
+// Certificates from a user-provided CA work with the same flags in conclave and etcd.
 func TestOwnCertificates_sameFlagsAsEtcd(t *testing.T) {
 	t.Parallel()
 	for name, program := range map[string]string{"conclave": conclave, "etcd": realTool(t, "etcd")} {
@@ -45,7 +44,7 @@ func launchWith(m *member, program string, own ...string) {
 	m.Proc = launch(m.Cluster.T, m.Name, m.Home, append(argv, own...)...)
 }
 
-// A member with certificates of one's own joins a running cluster of such.
+// A member joins a running cluster that uses user-provided certificates.
 func TestOwnCertificates_join(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 2, true)
@@ -65,14 +64,13 @@ func TestOwnCertificates_join(t *testing.T) {
 	sameMemberList(g)
 }
 
-// issueOwn makes the CA, and from it a certificate for each port and for the
-// client.
+// issueOwn creates the CA, and from it a certificate for each port and for the client.
 func issueOwn(t *testing.T, g *group) {
 	t.Helper()
 	ca := filepath.Join(g.Dir, "ca")
 	must(t, g.Dir, conclave, "cert", "ca", "init", "--dir", ca)
 	for _, m := range g.Members {
-		// Members compare where a peer comes from: on loopback, 127.0.0.1.
+		// Members verify a peer's source address, which is 127.0.0.1 on loopback.
 		for _, profile := range []string{"server", "peer"} {
 			must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", profile, "--cn", m.Name,
 				"--hosts", m.IP+",127.0.0.1", "--out", filepath.Join(m.Home, profile))

@@ -10,13 +10,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// toTLS starts three members that speak http to each other, and returns how one is
-// made to speak https at its next start.
+// toTLS starts three members with http peer URLs, and returns a function that switches one to https at its next
+// start.
 func toTLS(t *testing.T, log *testkit.Buffer, more func(*daemon.Config)) (c *testcluster.Cluster, change func(*testcluster.Member)) {
 	t.Helper()
 	file := ownCertificate(t)
 	c = testcluster.Start(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
-		cfg.InitialCluster = strings.ReplaceAll(cfg.InitialCluster, "https://", "http://") // nobody has changed the flag
+		cfg.InitialCluster = strings.ReplaceAll(cfg.InitialCluster, "https://", "http://") // the flag keeps its old value
 		if cfg.ListenPeerURLs[0].Scheme == "https" {
 			cfg.PeerTLS = daemon.TLSFiles{CertFile: file("s.pem"), KeyFile: file("s-key.pem"), TrustedCAFile: file("ca.pem"), ClientCertAuth: true}
 		}
@@ -39,7 +39,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 		for i, m := range c.Members {
 			m.Stop()
 			change(m)
-			writeThrough(t, c.Members[(i+1)%3], m.Name) // by the two others
+			writeThrough(t, c.Members[(i+1)%3], m.Name) // the other two form the quorum
 			launchAll(m)
 			writeThrough(t, m, m.Name+" again")
 			if i == 1 { // in the middle of the change
@@ -58,7 +58,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 				t.Errorf("%s has %v", m.Name, m.PeerURLs)
 			}
 		}
-		// Somebody gives a member an http URL: nobody dials it.
+		// If a member's peer URL is changed back to http, no peer dials it.
 		if _, err := kv.MemberUpdate(within(t), list.Members[0].ID, []string{"http://127.0.0.1:1"}); err != nil {
 			t.Fatal(err)
 		}
@@ -88,8 +88,8 @@ func TestPeers_fromHTTPToHTTPSTogether(t *testing.T) {
 	})
 }
 
-// With etcd the URL is changed first, by member update, and the flags of a restart that
-// tell it mean nothing.
+// etcd's procedure works too: member update changes the URL first, and the advertised URL at the restart is
+// ignored.
 func TestPeers_fromHTTPToHTTPSAsWithEtcd(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)

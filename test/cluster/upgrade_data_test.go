@@ -255,7 +255,7 @@ func (c *releasedCluster) state() string {
 	return state
 }
 
-// verify checks the data, the certificates, and that each kind of key still opens the CA.
+// verify checks the data, the certificates, and that each kind of key still decrypts the CA.
 func (c *releasedCluster) verify(stage string) {
 	c.T.Helper()
 	if got := c.state(); got != c.want {

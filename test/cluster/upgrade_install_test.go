@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
-// A member that was away too long gets the state from a leader of another version. Members of
-// 0.1.0 cannot resume a transfer.
+// A member that has fallen too far behind gets a snapshot from a leader of another version. Members of 0.1.0
+// cannot resume a transfer.
 func TestReleased_installs(t *testing.T) {
 	t.Parallel()
 	released.Each(t, installAcrossVersions)

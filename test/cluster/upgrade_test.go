@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// A running cluster of released members is upgraded member by member under a load of
-// writes, goes back in the same way, and forward again for good.
+// A cluster of a released version goes through a rolling upgrade, a rolling rollback and a final upgrade, all
+// under write load.
 func TestReleased_upgradeAndBack(t *testing.T) {
 	t.Parallel()
 	released.Each(t, upgradeAndBack)
@@ -26,7 +26,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 	g.Program = old
 	g.Launch()
 	g.AwaitReady()
-	g.Program = conclave // credentials are the same of both
+	g.Program = conclave // both versions use the same credentials
 	writes := g.StartLoad(lightLoad)
 	for round, program := range []string{conclave, old, conclave} {
 		for _, m := range g.Members {
@@ -64,7 +64,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		acked.Verify(t, m.Name, m.Client())
 		return
 	}
-	// There is no way back, which the released program says and does no harm.
+	// A rollback is no longer possible. The released binary reports that, and damages nothing.
 	if code := m.Launch().AwaitExit(time.Minute); code == 0 || !strings.Contains(m.Proc.Output(), "newer version") {
 		t.Errorf("the released program on a newer state: exit status %d\n%s", code, tail(m.Proc.Output(), 3))
 	}
@@ -91,8 +91,8 @@ func converts(members ...*member) {
 	}
 }
 
-// hostKeysAndNewCAs checks that the hosts of a cluster got keys of their own, and that CAs of
-// the released program can be replaced.
+// hostKeysAndNewCAs checks that the hosts of a cluster got keys of their own, and that CAs of the released version
+// can be replaced.
 func hostKeysAndNewCAs(t *testing.T, g *group) {
 	t.Helper()
 	testkit.UntilNoError(t, serveTimeout, "a key for each host", func() error {
@@ -114,8 +114,8 @@ func hostKeysAndNewCAs(t *testing.T, g *group) {
 	})
 }
 
-// A released member is the only one whose disk is left. Today's program makes a cluster
-// of it, and one of the others that was only off stops when it comes back.
+// Only one member of a released version survives. The current version recovers a cluster from it, and an old
+// member that was merely down exits when it restarts.
 func TestReleased_recovered(t *testing.T) {
 	t.Parallel()
 	released.Each(t, recoverReleased)

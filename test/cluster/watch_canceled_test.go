@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// watchStream is a stream of watches that a test reads when it wants to.
+// watchStream is a stream of watches that a test reads on demand.
 type watchStream struct {
 	t *testing.T
 	pb.Watch_WatchClient
@@ -34,7 +34,7 @@ func openWatches(ctx context.Context, t *testing.T, conn *grpc.ClientConn) watch
 	return watchStream{t, stream}
 }
 
-// create makes a watch, and reads the answer.
+// create creates a watch, and reads the response.
 func (w watchStream) create(r *pb.WatchCreateRequest) *pb.WatchResponse {
 	w.t.Helper()
 	w.ask(r)
@@ -98,8 +98,8 @@ func explained(t *testing.T, by *http.Client, m *testcluster.Member, log *testki
 	})
 }
 
-// A client that does not read is listed with how far it is behind. When history is
-// compacted before it goes on its watch ends, and the log and the metrics say why.
+// A client that does not read is listed with its lag. If history is compacted before it resumes, its watch is
+// canceled, and the log and metrics give the reason.
 func TestWatches_slowClient(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
@@ -169,7 +169,7 @@ func TestWatches_slowClient(t *testing.T) {
 	})
 }
 
-// A watch ends with the right to see its keys, and with the password that its user had.
+// A watch is canceled when its user loses read permission or gets a new password.
 func TestWatches_lostRight(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
@@ -200,8 +200,8 @@ func TestWatches_lostRight(t *testing.T) {
 	})
 }
 
-// When the certificate of a client is revoked, all of its watches end at once. They are
-// counted, and the log has some of them and the number of the others.
+// When the certificate of a client is revoked, all of its watches are canceled at once. They are counted, and the
+// log has some of them and the number of the others.
 func TestWatches_revokedCertificate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
@@ -225,7 +225,7 @@ func TestWatches_revokedCertificate(t *testing.T) {
 		}
 		by := testcluster.HTTPClient(t, c.ClientTLS("root"))
 		explained(t, by, c.Members[0], &log, "certificate", watches, map[string]any{"user": "alice"})
-		c.Stop() // which ends the period of the log
+		c.Stop() // flushes the log's summary
 		if n := strings.Count(log.String(), `"canceled a watch"`); n != 20 {
 			t.Errorf("%d lines", n)
 		}

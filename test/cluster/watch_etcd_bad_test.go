@@ -17,7 +17,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 )
 
-// A badWatch is a conversation of requests that no client of sense makes.
+// A badWatch sends invalid watch requests and records the responses.
 type badWatch struct {
 	t      *testing.T
 	client *clientv3.Client
@@ -82,7 +82,7 @@ func (b *badWatch) play() []string {
 	}
 	b.open()
 	a, z := []byte("a"), []byte("z")
-	b.create(&pb.WatchCreateRequest{Key: z}) // 0
+	b.create(&pb.WatchCreateRequest{Key: z}) // watch ID 0
 	for _, start := range []int64{-1, math.MinInt64, 4, 1} {
 		b.create(&pb.WatchCreateRequest{Key: a, StartRevision: start})
 		if start > 0 {
@@ -101,8 +101,8 @@ func (b *badWatch) play() []string {
 	for _, id := range []int64{77, -77, math.MaxInt64 - 1, 12, 12} {
 		b.cancel(id)
 	}
-	b.send(&pb.WatchRequest{})                                                 // asks for nothing
-	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{}}) // passed over: a watch starts in the future
+	b.send(&pb.WatchRequest{})                                                 // an empty request
+	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{}}) // ignored: a watch starts in the future
 	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{}})
 	b.take("cancel 0 by saying nothing")
 	for _, id := range []int64{-5, 100} {
@@ -113,7 +113,7 @@ func (b *badWatch) play() []string {
 	if err := b.stream.CloseSend(); err != nil {
 		b.t.Fatal(err)
 	}
-	b.put("\xff") // which the range from z on sees alone
+	b.put("\xff") // only the open-ended range from z matches
 	b.take("after the client's end")
 	b.garbage("etcdserverpb.Watch/Watch")
 	b.garbage("etcdserverpb.Lease/LeaseKeepAlive")
@@ -121,7 +121,7 @@ func (b *badWatch) play() []string {
 	return b.lines
 }
 
-// rawBytes sends bytes as they are, under the name of protobuf.
+// rawBytes is a gRPC codec that poses as protobuf and passes bytes through unchanged.
 type rawBytes struct{}
 
 func (rawBytes) Name() string                  { return "proto" }
@@ -131,7 +131,7 @@ func (rawBytes) Unmarshal(data []byte, v any) error {
 	return nil
 }
 
-// garbage sends what is no request on streams of a method.
+// garbage sends malformed messages on streams of a method.
 func (b *badWatch) garbage(method string) {
 	b.t.Helper()
 	for _, body := range [][]byte{{0xff}, {0, 0}, {0x0a, 0x7f, 1}, {0x0b, 0x0b}, {0x0a, 0x02, 0x0a, 0x05}} {
@@ -149,7 +149,7 @@ func (b *badWatch) garbage(method string) {
 	}
 }
 
-// burst has n watches made at once, and canceled, without waiting for answers.
+// burst creates and cancels n watches without waiting for responses.
 func (b *badWatch) burst(n int64) {
 	b.t.Helper()
 	b.open()
@@ -178,8 +178,7 @@ func (b *badWatch) burst(n int64) {
 	b.lines = append(b.lines, fmt.Sprintf("%d were made and canceled", n))
 }
 
-// Requests on streams that make no sense are answered as by etcd, or as silently
-// passed over.
+// Invalid stream requests get the same response as from etcd, or are ignored as in etcd.
 func TestWatch_badInputAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)

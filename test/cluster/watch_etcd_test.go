@@ -39,7 +39,7 @@ func (w *rawWatch) create(r *pb.WatchCreateRequest, answers int) {
 	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}, answers)
 }
 
-// send sends a request and takes the answers that it must have.
+// send sends a request and reads the expected number of responses.
 func (w *rawWatch) send(r *pb.WatchRequest, answers int) {
 	w.t.Helper()
 	fmt.Fprintf(&w.said, "%v\n", prototext.MarshalOptions{}.Format(r))
@@ -71,7 +71,7 @@ func (w *rawWatch) take(answers int) {
 	}
 }
 
-// do performs an operation and takes the answers of the watches.
+// do performs an operation and reads the responses of the watches.
 func (w *rawWatch) do(op clientv3.Op, answers int) {
 	w.t.Helper()
 	if _, err := w.client.Do(w.t.Context(), op); err != nil {
@@ -80,8 +80,8 @@ func (w *rawWatch) do(op clientv3.Op, answers int) {
 	w.take(answers)
 }
 
-// playWatches returns one conversation about watches, as text. A message that the server
-// splits has parts of at most part bytes.
+// playWatches runs a fixed series of watch requests, and returns the transcript. A message that the server splits
+// has parts of at most part bytes.
 func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 	w := openWatch(t, client)
 	for i := range 6 {
@@ -96,11 +96,11 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 	w.create(&pb.WatchCreateRequest{Key: []byte("x"), WatchId: 3}, 1)
 	w.create(&pb.WatchCreateRequest{Key: []byte("x"), WatchId: 3}, 1)
 	w.create(&pb.WatchCreateRequest{Key: []byte("y")}, 1)
-	w.create(&pb.WatchCreateRequest{Key: []byte("y")}, 1) // 4: 3 is taken
+	w.create(&pb.WatchCreateRequest{Key: []byte("y")}, 1) // gets ID 4, because 3 is in use
 	w.create(&pb.WatchCreateRequest{RangeEnd: []byte{0}, StartRevision: 4, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT}}, 2)
 	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}, 1)
 	w.do(clientv3.OpPut("y", "1"), 0)
-	for range 2 { // the order of the watches is any
+	for range 2 { // the watches may respond in any order
 		resp, err := w.stream.Recv()
 		if err != nil || len(resp.Events) != 1 {
 			t.Fatalf("%v, %v", resp, err)
@@ -120,7 +120,7 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 		w.do(clientv3.OpPut("f", strings.Repeat(fmt.Sprint(i), 700_000)), 0)
 	}
 	w.create(&pb.WatchCreateRequest{Key: []byte("f"), StartRevision: 9, Fragment: true, WatchId: 20}, 1)
-	for parts := 0; parts < 5; { // how many to a response is the server's to choose
+	for parts := 0; parts < 5; { // the server chooses the number of events per response
 		resp, err := w.stream.Recv()
 		if err != nil || resp.WatchId != 20 || len(resp.Events) == 0 || proto.Size(resp) > part {
 			t.Fatalf("%d events of watch %d, %d bytes, %v", len(resp.Events), resp.WatchId, proto.Size(resp), err)
@@ -130,12 +130,11 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 	return w.said.String()
 }
 
-// Watches of one stream are answered as by etcd: created, refused, canceled,
-// replayed, filtered, compacted.
+// Watches of one stream behave as in etcd: created, refused, canceled, replayed, filtered, compacted.
 func TestWatch_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
-	// Etcd notes that a watch wants parts after it has begun, which may be too late.
+	// etcd records a watch's fragment option only after starting the watch, which may be too late.
 	got := playWatches(t, s.Client(), 2<<20)
 	want := playWatches(t, their.Client(), 4<<20)
 	if got != want {

@@ -19,13 +19,12 @@ import (
 )
 
 const (
-	lateReaders = 10              // clients that read 5 MB each, again and again
+	lateReaders = 10              // clients that read 5 MB each, repeatedly
 	lateRounds  = 20              // events, and progress after each
-	lateBound   = 2 * time.Second // for the slowest answer, on a busy machine
+	lateBound   = 2 * time.Second // for the slowest response, on a busy machine
 )
 
-// secureBesideEtcd starts a member of conclave and one of etcd behind the same
-// certificates.
+// secureBesideEtcd starts a member of conclave and one of etcd with the same certificates.
 func secureBesideEtcd(t *testing.T) (ours, theirs *solo) {
 	t.Helper()
 	ours = newSolo(t)
@@ -36,20 +35,20 @@ func secureBesideEtcd(t *testing.T) (ours, theirs *solo) {
 	home := t.TempDir()
 	theirs.DataDir = filepath.Join(home, "data")
 	line := theirs.plain().set("listen-client-urls", theirs.ClientURL(), "advertise-client-urls", theirs.ClientURL(),
-		"cert-file", pkiFile(ours.member, "server.pem"), "key-file", pkiFile(ours.member, "server.pem"), // which holds both
+		"cert-file", pkiFile(ours.member, "server.pem"), "key-file", pkiFile(ours.member, "server.pem"), // the file has the certificate and the key
 		"trusted-ca-file", pkiFile(ours.member, "client-ca.pem"), "client-cert-auth", "true")
 	argv := append([]string{realTool(t, "etcd")}, line.argv()[1:]...)
 	launch(t, "etcd", home, argv...).AwaitOutput(serveTimeout, "ready to serve client requests")
 	return ours, theirs
 }
 
-// lateness is how long progress and events took, each sorted.
+// lateness holds the sorted latencies of progress notifications and events.
 type lateness struct {
 	progress, events []time.Duration
-	read             int64 // MB by the readers meanwhile
+	read             int64 // MB that the readers received meanwhile
 }
 
-// measureLate reads much from a server and measures what else it says meanwhile.
+// measureLate measures watch latencies while a server is under heavy read load.
 func measureLate(t *testing.T, s *solo) (l lateness) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -130,7 +129,7 @@ func (w *lateWatch) create(key string) {
 	}
 }
 
-// receive hands answers on until the stream ends.
+// receive forwards responses until the stream ends.
 func (w *lateWatch) receive() {
 	defer close(w.answers)
 	for {
@@ -146,8 +145,8 @@ func (w *lateWatch) receive() {
 	}
 }
 
-// until asks for progress every tenth of a second, since etcd does not answer
-// while a watch is behind, and waits for an answer of a kind.
+// until waits for a matching response. It requests progress every 100 ms, because etcd ignores the request while a
+// watch lags.
 func (w *lateWatch) until(ctx context.Context, wanted func(*pb.WatchResponse) bool) {
 	w.t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -172,8 +171,8 @@ func (w *lateWatch) until(ctx context.Context, wanted func(*pb.WatchResponse) bo
 	}
 }
 
-// Progress and events are not late while many large answers are on their way
-// over TLS: no later than etcd's, or than a bound.
+// While many large responses are in flight over TLS, the latency of events and progress notifications stays within
+// etcd's, or within a fixed bound.
 func TestWatch_notLateUnderReads(t *testing.T) {
 	ours, theirs := secureBesideEtcd(t)
 	got := measureLate(t, ours)

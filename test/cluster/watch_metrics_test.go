@@ -19,7 +19,7 @@ import (
 
 var watchSample = regexp.MustCompile(`(?m)^etcd_debugging_mvcc_((?:watch_stream|watcher|slow_watcher|events|pending_events)_total) (\S+)$`)
 
-// watchFigures are a member's figures of watches, as text.
+// watchFigures returns a member's watch metrics as text.
 func watchFigures(t *testing.T, m *member) string {
 	t.Helper()
 	resp, err := http.Get(m.ClientURL() + "/metrics")
@@ -39,8 +39,7 @@ func watchFigures(t *testing.T, m *member) string {
 	return strings.Join(all, ", ")
 }
 
-// The figures of watches are etcd's while they are made, given events, read
-// history, and end.
+// Watch metrics match etcd's as watches are created, receive events, replay history, and are canceled.
 func TestMetrics_watchesAsEtcds(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
