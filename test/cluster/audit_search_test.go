@@ -23,7 +23,7 @@ func TestAuditSearch_incompleteMembers(t *testing.T) {
 		cl := client(t, c.Members[0].ClientURL)
 		expect := func(since int64, want string) {
 			t.Helper()
-			resp, err := conclavepb.NewAuditClient(cl.ActiveConnection()).Search(within(t), &conclavepb.AuditSearchRequest{Since: since})
+			resp, err := conclavepb.NewAuditClient(cl.ActiveConnection()).Search(testContext(t), &conclavepb.AuditSearchRequest{Since: since})
 			var reasons []string
 			for _, gap := range resp.GetGaps() {
 				reasons = append(reasons, gap.GetReason())
@@ -45,7 +45,7 @@ func TestAuditSearch_incompleteMembers(t *testing.T) {
 		expect(0, "level enabled_later")
 		expect(enabled, "")
 
-		status, err := cl.Status(within(t), c.Members[2].ClientURL)
+		status, err := cl.Status(testContext(t), c.Members[2].ClientURL)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +53,7 @@ func TestAuditSearch_incompleteMembers(t *testing.T) {
 		expect(enabled, "unreachable")
 
 		time.Sleep(10 * time.Second)
-		if _, err := cl.MemberRemove(within(t), status.Header.MemberId); err != nil {
+		if _, err := cl.MemberRemove(testContext(t), status.Header.MemberId); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Minute) // for an anchor

@@ -25,8 +25,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// audited starts n members with an audit log at the given level. file returns the path of a member's log.
-func audited(t *testing.T, n int, level string, opts testcluster.Options) (c *testcluster.Cluster, file func(i int) string) {
+// startAudited starts n members with an audit log at the given level. file returns the path of a member's log.
+func startAudited(t *testing.T, n int, level string, opts testcluster.Options) (c *testcluster.Cluster, file func(i int) string) {
 	t.Helper()
 	dir := t.TempDir()
 	file = func(i int) string { return filepath.Join(dir, fmt.Sprintf("audit%d.log", i)) }
@@ -43,8 +43,8 @@ func audited(t *testing.T, n int, level string, opts testcluster.Options) (c *te
 	return testcluster.Start(t, n, opts), file
 }
 
-// recorded returns the parsed records of an audit log, and its raw text.
-func recorded(t *testing.T, name string) (out []map[string]any, text string) {
+// readAuditLog returns the parsed records of an audit log, and its raw text.
+func readAuditLog(t *testing.T, name string) (out []map[string]any, text string) {
 	t.Helper()
 	raw, err := os.ReadFile(name)
 	if err != nil {
@@ -90,9 +90,9 @@ const (
 // Values and secrets are not recorded.
 func TestAudit_whatIsRecorded(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		c, file := audited(t, 1, "all", testcluster.Options{})
+		c, file := startAudited(t, 1, "all", testcluster.Options{})
 		url := c.Members[0].ClientURL
-		ctx := within(t)
+		ctx := testContext(t)
 		open := client(t, url)
 		must := func(err error) {
 			t.Helper()
@@ -117,15 +117,15 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		must(err)
 		_, err = alice.Put(ctx, "b/1", secretValue)
 		if err == nil {
-			t.Fatal("alice writes what she may not")
+			t.Fatal("alice's put succeeded without permission")
 		}
 		_, err = alice.Txn(ctx).Then(clientv3.OpPut("b/2", secretValue)).Commit()
 		if err == nil {
-			t.Fatal("alice writes in a transaction what she may not")
+			t.Fatal("alice's transaction succeeded without permission")
 		}
 		_, err = client(t, url).Get(ctx, "a/1")
 		if err == nil {
-			t.Fatal("nobody reads")
+			t.Fatal("an anonymous read succeeded")
 		}
 		grant, err := alice.Grant(ctx, 60)
 		must(err)
@@ -140,7 +140,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		login, err := root.Authenticate(ctx, "carol", secretPassword)
 		must(err)
 		if _, err := root.Authenticate(ctx, "carol", "not "+secretPassword); err == nil {
-			t.Fatal("a wrong password logs in")
+			t.Fatal("a login with a wrong password succeeded")
 		}
 		watch, stop := context.WithCancel(ctx)
 		for _, key := range []string{"a/w", "b/w"} {
@@ -170,7 +170,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		must(resp.Body.Close())
 		c.Stop()
 
-		records, text := recorded(t, file(0))
+		records, text := readAuditLog(t, file(0))
 		for _, secret := range []string{secretValue, secretPassword, token, "no-such-token"} {
 			if strings.Contains(text, secret) || strings.Contains(text, b64(secret)) {
 				t.Errorf("%q is in the log", secret)
@@ -208,7 +208,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		}
 		for _, r := range records {
 			if _, call := r["rpc"]; call && !strings.HasPrefix(fmt.Sprint(r["remote"]), "127.0.0.1:") {
-				t.Errorf("a request from %v", r["remote"])
+				t.Errorf("unexpected remote address %v", r["remote"])
 			}
 		}
 		if t.Failed() {
@@ -226,11 +226,11 @@ func TestAudit_levels(t *testing.T) {
 	} {
 		t.Run(level, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
-				c, file := audited(t, 1, level, testcluster.Options{})
+				c, file := startAudited(t, 1, level, testcluster.Options{})
 				url := c.Members[0].ClientURL
 				setUpUsers(t, client(t, url))
 				alice := userClient(t, "alice", url)
-				ctx := within(t)
+				ctx := testContext(t)
 				for _, op := range []clientv3.Op{
 					clientv3.OpPut("a/1", "v"), clientv3.OpGet("a/1"), clientv3.OpGet("b"),
 					clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpGet("a/1")}, nil), clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpPut("a/1", "v")}, nil),
@@ -238,7 +238,7 @@ func TestAudit_levels(t *testing.T) {
 					_, _ = alice.Do(ctx, op)
 				}
 				c.Stop()
-				records, text := recorded(t, file(0))
+				records, text := readAuditLog(t, file(0))
 				for what, want := range wants {
 					method, decision, _ := strings.Cut(what, " ")
 					if has(records, "rpc", "/etcdserverpb."+method, "decision", decision) != want {
@@ -256,9 +256,9 @@ func TestAudit_levels(t *testing.T) {
 // Members store each other's audit anchors across restarts and leader changes. Only administrators can read them.
 func TestAudit_anchoredByAll(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		c, file := audited(t, 3, "writes", testcluster.Options{})
+		c, file := startAudited(t, 3, "writes", testcluster.Options{})
 		setUpUsersOn(t, c)
-		ctx := within(t)
+		ctx := testContext(t)
 		id := c.Members[1].Daemon.ID()
 		if _, err := userClient(t, "alice", c.Members[1].ClientURL).Put(ctx, "a/1", "v"); err != nil {
 			t.Fatal(err)
@@ -299,7 +299,7 @@ func TestAudit_anchoredByAll(t *testing.T) {
 		}
 		as := metadata.AppendToOutgoingContext(ctx, "token", login.Token)
 		if r, err := conclavepb.NewAuditClient(cc).Anchors(as, &conclavepb.AnchorsRequest{Member: id}); err == nil {
-			t.Errorf("alice is told %v", r)
+			t.Errorf("alice is not an administrator, but got %v", r)
 		}
 	})
 }
@@ -307,9 +307,9 @@ func TestAudit_anchoredByAll(t *testing.T) {
 // With the built-in CA, a record names the certificate's holder, whether or not users exist.
 func TestAudit_certificates(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		c, file := audited(t, 1, "writes", testcluster.Options{Secure: true})
+		c, file := startAudited(t, 1, "writes", testcluster.Options{Secure: true})
 		alice := secureClient(t, c, "alice")
-		ctx := within(t)
+		ctx := testContext(t)
 		if _, err := alice.Put(ctx, "a/1", "v"); err != nil {
 			t.Fatal(err)
 		}
@@ -321,7 +321,7 @@ func TestAudit_certificates(t *testing.T) {
 			t.Fatalf("poor puts: %d", code)
 		}
 		c.Stop()
-		records, text := recorded(t, file(0))
+		records, text := readAuditLog(t, file(0))
 		for _, want := range [][]string{
 			{"key", b64("a/1"), "user", "alice", "proof", "certificate", "certificate_cn", "alice", "auth", "off"},
 			{"key", b64("a/2"), "user", "alice", "proof", "certificate", "certificate_cn", "alice", "auth", "-", "decision", "allowed"},
@@ -332,7 +332,7 @@ func TestAudit_certificates(t *testing.T) {
 			}
 		}
 		if !strings.Contains(text, `"certificate_uri":"conclave://`) || !strings.Contains(text, `"certificate_serial":"`) {
-			t.Error("the certificate is not told apart")
+			t.Error("the record does not identify the certificate")
 		}
 	})
 }
@@ -344,15 +344,15 @@ func TestAudit_jwt(t *testing.T) {
 		if err := os.WriteFile(key, []byte("a-key-that-nobody-else-has-0123456789"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		c, file := audited(t, 1, "writes", testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
+		c, file := startAudited(t, 1, "writes", testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
 			cfg.AuthToken = "jwt,sign-method=HS256,priv-key=" + key
 		}})
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
-		if _, err := userClient(t, "alice", c.Members[0].ClientURL).Put(within(t), "a/1", "v"); err != nil {
+		if _, err := userClient(t, "alice", c.Members[0].ClientURL).Put(testContext(t), "a/1", "v"); err != nil {
 			t.Fatal(err)
 		}
 		c.Stop()
-		records, text := recorded(t, file(0))
+		records, text := readAuditLog(t, file(0))
 		if !has(records, "key", b64("a/1"), "user", "alice", "proof", "jwt", "decision", "allowed") || strings.Contains(text, "eyJ") {
 			t.Errorf("recorded\n%s", text)
 		}

@@ -24,7 +24,7 @@ func TestAuth_backupRight(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 2, testcluster.Options{})
 		setUpUsersOn(t, c)
-		ctx := within(t)
+		ctx := testContext(t)
 		root := userClient(t, "root", c.Members[0].ClientURL)
 		for _, key := range []string{"1", "2", "3", "4", "5", "6", "7", "8"} {
 			if _, err := root.Put(ctx, key, strings.Repeat("x", 1<<20)); err != nil {
@@ -35,7 +35,7 @@ func TestAuth_backupRight(t *testing.T) {
 		for i, m := range c.Members {
 			members[i] = userClient(t, "poor", m.ClientURL)
 			if err := snapshot(ctx, members[i]); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-				t.Fatalf("without the right: %v", err)
+				t.Fatalf("without the privilege: %v", err)
 			}
 		}
 		if _, err := root.RoleAdd(ctx, "savers"); err != nil {
@@ -57,7 +57,7 @@ func TestAuth_backupRight(t *testing.T) {
 		}
 		for _, member := range members {
 			if err := snapshot(ctx, member); err != nil {
-				t.Fatalf("with the right: %v", err)
+				t.Fatalf("with the privilege: %v", err)
 			}
 		}
 
@@ -78,7 +78,7 @@ func TestAuth_backupRight(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := readAll(stream); status.Code(err) != codes.PermissionDenied {
-			t.Errorf("a snapshot goes on after the loss of the right: %v", err)
+			t.Errorf("the download was not denied after the privilege was revoked: %v", err)
 		}
 	})
 }

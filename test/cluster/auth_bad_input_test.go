@@ -29,7 +29,7 @@ func TestAuth_badInput(t *testing.T) {
 		huge := strings.Repeat("n", 32769)
 		secret := strings.Repeat("p", 73)
 		add := func(name, password string) error {
-			return second(users.UserAdd(within(t), &pb.AuthUserAddRequest{Name: name, Password: password}))
+			return second(users.UserAdd(testContext(t), &pb.AuthUserAddRequest{Name: name, Password: password}))
 		}
 		if err := add("alice", secret[:72]); err != nil {
 			t.Fatal(err)
@@ -39,30 +39,30 @@ func TestAuth_badInput(t *testing.T) {
 			want string
 		}{
 			"huge user":        {add(huge, "p"), "name is longer"},
-			"huge role":        {second(users.RoleAdd(within(t), &pb.AuthRoleAddRequest{Name: huge})), "name is longer"},
+			"huge role":        {second(users.RoleAdd(testContext(t), &pb.AuthRoleAddRequest{Name: huge})), "name is longer"},
 			"long password":    {add("bob", secret), "longer than 72 bytes"},
-			"to be changed so": {second(users.UserChangePassword(within(t), &pb.AuthUserChangePasswordRequest{Name: "alice", Password: secret})), "longer than 72 bytes"},
+			"to be changed so": {second(users.UserChangePassword(testContext(t), &pb.AuthUserChangePasswordRequest{Name: "alice", Password: secret})), "longer than 72 bytes"},
 		} {
 			if status.Code(c.err) != codes.InvalidArgument || !strings.Contains(c.err.Error(), c.want) {
 				t.Errorf("%s: %v", what, c.err)
 			}
 		}
 		if code, answer := post(t, nil, url, "/v3/auth/user/add", "", "{\"name\":\"\xff\xfe\",\"password\":\"p\"}"); code != http.StatusBadRequest {
-			t.Errorf("a name that is no UTF-8, in JSON: %d %s", code, answer)
+			t.Errorf("a name that is not valid UTF-8, in JSON: %d %s", code, answer)
 		}
 		setUpRoot(t, conn)
 		for password, want := range map[string]codes.Code{secret[:72]: codes.OK, secret: codes.OK, secret[:71]: codes.InvalidArgument} {
-			_, err := users.Authenticate(within(t), &pb.AuthenticateRequest{Name: "alice", Password: password})
+			_, err := users.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "alice", Password: password})
 			if status.Code(err) != want {
 				t.Errorf("a password of %d bytes: %v", len(password), err)
 			}
 		}
 		for _, name := range []string{huge, "\x00", ""} {
-			if _, err := users.Authenticate(within(t), &pb.AuthenticateRequest{Name: name, Password: "p"}); status.Code(err) != codes.InvalidArgument {
+			if _, err := users.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: name, Password: "p"}); status.Code(err) != codes.InvalidArgument {
 				t.Errorf("a login as %.5q: %v", name, err)
 			}
 		}
-		if r, err := users.UserList(bearing(within(t), login(t, conn, "root")), &pb.AuthUserListRequest{}); err != nil || len(r.Users) != 2 {
+		if r, err := users.UserList(withToken(testContext(t), login(t, conn, "root")), &pb.AuthUserListRequest{}); err != nil || len(r.Users) != 2 {
 			t.Errorf("%v, %v", r, err)
 		}
 	})
@@ -71,7 +71,7 @@ func TestAuth_badInput(t *testing.T) {
 // setUpRoot creates the root user and enables authentication.
 func setUpRoot(t *testing.T, conn *grpc.ClientConn) {
 	t.Helper()
-	ctx := within(t)
+	ctx := testContext(t)
 	users := pb.NewAuthClient(conn)
 	for _, err := range []error{
 		second(users.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: "root"})),
@@ -87,7 +87,7 @@ func setUpRoot(t *testing.T, conn *grpc.ClientConn) {
 // readsWith reads a key with a token, over gRPC and JSON; both must agree.
 func readsWith(t *testing.T, url, token string) codes.Code {
 	t.Helper()
-	_, err := pb.NewKVClient(raw(t, url)).Range(bearing(within(t), token), &pb.RangeRequest{Key: []byte("a/1")})
+	_, err := pb.NewKVClient(raw(t, url)).Range(withToken(testContext(t), token), &pb.RangeRequest{Key: []byte("a/1")})
 	code, answer := post(t, nil, url, rangePath, token, getA)
 	if (err == nil) != (code == http.StatusOK) || (err != nil && !strings.Contains(answer, status.Convert(err).Message())) {
 		t.Errorf("gRPC says %v, JSON %d %s", err, code, answer)
@@ -95,11 +95,11 @@ func readsWith(t *testing.T, url, token string) codes.Code {
 	return status.Code(err)
 }
 
-// deletes removes a user, authenticated as root.
-func deletes(t *testing.T, url, user string) {
+// deleteUser removes a user, authenticated as root.
+func deleteUser(t *testing.T, url, user string) {
 	t.Helper()
 	conn := raw(t, url)
-	if _, err := pb.NewAuthClient(conn).UserDelete(bearing(within(t), login(t, conn, "root")), &pb.AuthUserDeleteRequest{Name: user}); err != nil {
+	if _, err := pb.NewAuthClient(conn).UserDelete(withToken(testContext(t), login(t, conn, "root")), &pb.AuthUserDeleteRequest{Name: user}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -141,7 +141,7 @@ func TestAuth_badSignedTokens(t *testing.T) {
 			}
 		}
 		if code := readsWith(t, url, sign(jwt.SigningMethodHS256, key, "nobody", "kv", later)); code != codes.PermissionDenied {
-			t.Errorf("a token of nobody: %v", code)
+			t.Errorf("token of an unknown user: %v", code)
 		}
 		good := login(t, raw(t, url), "alice")
 		for range 2 { // the second verification uses the cache
@@ -155,9 +155,9 @@ func TestAuth_badSignedTokens(t *testing.T) {
 		if code := readsWith(t, other.Members[0].ClientURL, good); code != codes.Unauthenticated {
 			t.Errorf("in another cluster: %v", code)
 		}
-		deletes(t, url, "alice")
+		deleteUser(t, url, "alice")
 		if code := readsWith(t, url, good); code != codes.PermissionDenied {
-			t.Errorf("of a user who is gone: %v", code)
+			t.Errorf("token of a deleted user: %v", code)
 		}
 	})
 }
@@ -172,12 +172,12 @@ func TestAuth_tokenOfADeletedUser(t *testing.T) {
 		if code := readsWith(t, url, token); code != codes.OK {
 			t.Fatal(code)
 		}
-		deletes(t, url, "alice")
+		deleteUser(t, url, "alice")
 		if code := readsWith(t, url, token); code != codes.Unauthenticated {
 			t.Errorf("%v", code)
 		}
 		conn := raw(t, url)
-		root := bearing(within(t), login(t, conn, "root"))
+		root := withToken(testContext(t), login(t, conn, "root"))
 		_, err := pb.NewAuthClient(conn).UserAdd(root, &pb.AuthUserAddRequest{Name: "alice", Password: "alice"})
 		if err == nil {
 			_, err = pb.NewAuthClient(conn).UserGrantRole(root, &pb.AuthUserGrantRoleRequest{User: "alice", Role: "a"})
@@ -186,10 +186,10 @@ func TestAuth_tokenOfADeletedUser(t *testing.T) {
 			t.Fatal(err)
 		}
 		if code := readsWith(t, url, token); code != codes.Unauthenticated {
-			t.Errorf("of another alice: %v", code)
+			t.Errorf("old token after alice was recreated: %v", code)
 		}
 		if code := readsWith(t, url, login(t, conn, "alice")); code != codes.OK {
-			t.Errorf("the other alice's: %v", code)
+			t.Errorf("token of the recreated alice: %v", code)
 		}
 	})
 }

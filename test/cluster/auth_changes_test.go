@@ -19,7 +19,7 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		setUpUsersOn(t, c)
-		ctx := within(t)
+		ctx := testContext(t)
 		root := userClient(t, "root", c.Members[0].ClientURL)
 		other := c.Members[2].ClientURL
 		for reason, take := range map[string]func() error{
@@ -32,10 +32,10 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 			}
 			alice := userClient(t, "alice", other)
 			if r := <-alice.Watch(ctx, "a/", clientv3.WithFromKey()); !strings.Contains(fmt.Sprint(r.Err()), "permission denied") {
-				t.Fatalf("a watch beyond the right: %v", r.Err())
+				t.Fatalf("watch outside the permitted range: %v", r.Err())
 			}
 			conn := raw(t, other)
-			watch, err := pb.NewWatchClient(conn).Watch(bearing(ctx, login(t, conn, "alice")))
+			watch, err := pb.NewWatchClient(conn).Watch(withToken(ctx, login(t, conn, "alice")))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -69,7 +69,7 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 				t.Fatal(err)
 			}
 			if r := next(); !r.Canceled || len(r.Events) != 0 || !strings.Contains(r.CancelReason, reason) {
-				t.Errorf("after the loss: %v; want %s", r, reason)
+				t.Errorf("after losing access: %v; want %s", r, reason)
 			}
 		}
 	})
@@ -97,7 +97,7 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 					default:
 					}
 					key := fmt.Sprintf("a/%d-%d", i, n)
-					_, err := pb.NewKVClient(conn).Put(bearing(t.Context(), token), &pb.PutRequest{Key: []byte(key)})
+					_, err := pb.NewKVClient(conn).Put(withToken(t.Context(), token), &pb.PutRequest{Key: []byte(key)})
 					mu.Lock()
 					switch text := status.Convert(err).Message(); {
 					case err == nil:
@@ -112,17 +112,17 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 			})
 		}
 		for range 30 {
-			if _, err := root.UserRevokeRole(within(t), "alice", "a"); err != nil {
+			if _, err := root.UserRevokeRole(testContext(t), "alice", "a"); err != nil {
 				t.Error(err)
 			}
-			if _, err := root.UserGrantRole(within(t), "alice", "a"); err != nil {
+			if _, err := root.UserGrantRole(testContext(t), "alice", "a"); err != nil {
 				t.Error(err)
 			}
 		}
 		close(done)
 		work.Wait()
 		for _, m := range c.Members {
-			r, err := userClient(t, "root", m.ClientURL).Get(within(t), "a/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
+			r, err := userClient(t, "root", m.ClientURL).Get(testContext(t), "a/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -139,7 +139,7 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 			t.Error(state)
 		}
 		if len(written) == 0 || denied == 0 {
-			t.Errorf("%d writes, %d denied: the race shows nothing", len(written), denied)
+			t.Errorf("%d writes, %d denied: the test needs some of each", len(written), denied)
 		}
 		t.Logf("%d writes, %d denied", len(written), denied)
 	})

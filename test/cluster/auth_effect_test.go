@@ -73,7 +73,7 @@ func (r *effectRun) issue(user string) {
 	r.must(err)
 	keyPEM, err := certificate.EncodeKey(key)
 	r.must(err)
-	resp, err := conclavepb.NewPKIClient(r.root).Issue(within(r.t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: csr})
+	resp, err := conclavepb.NewPKIClient(r.root).Issue(testContext(r.t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: csr})
 	r.must(err)
 	r.hold(resp.GetCertificatePem(), keyPEM, "")
 }
@@ -83,7 +83,7 @@ func (r *effectRun) identifies(h *heldCertificate) bool {
 	config := r.tls.Clone()
 	config.Certificates = []tls.Certificate{h.pair}
 	config.GetClientCertificate = nil
-	req, err := http.NewRequestWithContext(within(r.t), http.MethodPost, r.url+"/v3/conclave/access/check", strings.NewReader("{}"))
+	req, err := http.NewRequestWithContext(testContext(r.t), http.MethodPost, r.url+"/v3/conclave/access/check", strings.NewReader("{}"))
 	r.must(err)
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := testcluster.HTTPClient(r.t, config).Transport.RoundTrip(req)
@@ -106,8 +106,8 @@ func (r *effectRun) change(method string, request proto.Message) bool {
 		previewed = &conclavepb.LoginRuleChange{Remove: request.GetName()}
 	}
 	question := &conclavepb.AccessPreviewRequest{Changes: effect.Changes(previewed)}
-	preview, predicted := conclavepb.NewAccessClient(r.root).Preview(within(r.t), question)
-	err := r.root.Invoke(within(r.t), method, request, &emptypb.Empty{})
+	preview, predicted := conclavepb.NewAccessClient(r.root).Preview(testContext(r.t), question)
+	err := r.root.Invoke(testContext(r.t), method, request, &emptypb.Empty{})
 	if (err == nil) != (predicted == nil) {
 		r.t.Fatalf("%s {%v}: error %v, but in the preview %v", method, request, err, predicted)
 	}
@@ -148,7 +148,7 @@ func (r *effectRun) step(random *rand.Rand) {
 			Claims: map[string]string{"sub": rule}, MaxCertificates: 100 + random.Uint32N(2),
 		}}
 		if r.change(conclavepb.PKI_SetLoginRule_FullMethodName, set) {
-			got, err := r.login.Login(within(r.t), oidclogin.Source{File: r.file(r.issuer.Token(map[string]any{"sub": rule}))})
+			got, err := r.login.Login(testContext(r.t), oidclogin.Source{File: r.file(r.issuer.Token(map[string]any{"sub": rule}))})
 			r.must(err)
 			r.hold(got.CertPEM, got.KeyPEM, rule)
 		}

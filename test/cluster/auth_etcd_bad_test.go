@@ -94,8 +94,8 @@ func badAuth() (steps []authStep) {
 	return steps
 }
 
-// plainly returns a connection that never retries, unlike etcd's client after "invalid auth token".
-func plainly(t *testing.T, m *member) *grpc.ClientConn {
+// dialWithoutRetries returns a connection that never retries, unlike etcd's client after "invalid auth token".
+func dialWithoutRetries(t *testing.T, m *member) *grpc.ClientConn {
 	t.Helper()
 	conn, err := grpc.NewClient(m.IP+":"+m.ClientPort, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -105,8 +105,8 @@ func plainly(t *testing.T, m *member) *grpc.ClientConn {
 	return conn
 }
 
-// authSays sends a step to a server, and returns the response, or the error's code and message, as text.
-func authSays(t *testing.T, conn *grpc.ClientConn, s authStep) string {
+// authResponse sends a step to a server, and returns the response, or the error's code and message, as text.
+func authResponse(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	defer cancel()
@@ -150,13 +150,13 @@ func authSays(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 // conclave and etcd respond identically to invalid auth requests.
 func TestAuth_badInputAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
-	a := plainly(t, s.member)
-	b := plainly(t, their.member)
+	s, _, their, _ := startBesideEtcd(t)
+	a := dialWithoutRetries(t, s.member)
+	b := dialWithoutRetries(t, their.member)
 	refused := 0
 	for i, step := range badAuth() {
-		got := authSays(t, a, step)
-		want := authSays(t, b, step)
+		got := authResponse(t, a, step)
+		want := authResponse(t, b, step)
 		if got != want {
 			t.Errorf("step %d: %s %v of %.20q\nconclave: %s\netcd:     %s", i, step.method, step.req, step.as, got, want)
 		}

@@ -22,14 +22,14 @@ import (
 func setUpBoss(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	for _, user := range []string{"root", "boss"} {
-		if _, err := c.UserAdd(within(t), user, user); err != nil {
+		if _, err := c.UserAdd(testContext(t), user, user); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.UserGrantRole(within(t), user, "root"); err != nil {
+		if _, err := c.UserGrantRole(testContext(t), user, "root"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.AuthEnable(within(t)); err != nil {
+	if _, err := c.AuthEnable(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -40,13 +40,13 @@ func afterRevocation(t *testing.T, c *testcluster.Cluster, reader *http.Client, 
 	t.Helper()
 	started := func() float64 { return metricSumBy(t, reader, c.Members[2], "grpc_server_started_total") }
 	c.Isolate(2)
-	if _, err := root.UserRevokeRole(within(t), "boss", "root"); err != nil {
+	if _, err := root.UserRevokeRole(testContext(t), "boss", "root"); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
 	before := started()
 	go func() { done <- do() }()
-	testkit.Until(t, "the member to take the call", func() bool { return started() > before })
+	testkit.Until(t, "the member to receive the request", func() bool { return started() > before })
 	c.Heal()
 	return <-done
 }
@@ -59,19 +59,19 @@ func TestAuth_revokedAdministratorChangesNoMembers(t *testing.T) {
 		root := userClient(t, "root", c.Members[0].ClientURL, c.Members[1].ClientURL)
 		conn := raw(t, c.Members[2].ClientURL)
 		boss := login(t, conn, "boss")
-		before, err := root.MemberList(within(t))
+		before, err := root.MemberList(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
 		err = afterRevocation(t, c, testcluster.HTTPClient(t, nil), root, func() error {
-			_, err := pb.NewClusterClient(conn).MemberRemove(bearing(within(t), boss), &pb.MemberRemoveRequest{ID: before.Header.MemberId})
+			_, err := pb.NewClusterClient(conn).MemberRemove(withToken(testContext(t), boss), &pb.MemberRemoveRequest{ID: before.Header.MemberId})
 			return err
 		})
 		if !errors.Is(rpctypes.Error(err), rpctypes.ErrAuthOldRevision) {
-			t.Errorf("to remove a member: %v", err)
+			t.Errorf("removing a member: %v", err)
 		}
 		root.SetEndpoints(c.Members[1].ClientURL)
-		if r, err := root.MemberList(within(t)); err != nil || len(r.Members) != 3 {
+		if r, err := root.MemberList(testContext(t)); err != nil || len(r.Members) != 3 {
 			t.Errorf("%v, %v", r, err)
 		}
 	})
@@ -87,13 +87,13 @@ func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
 		for _, m := range c.Members {
 			root.SetEndpoints(m.ClientURL)
 			testkit.Until(t, "the member to know that authentication is on", func() bool {
-				_, err := root.Get(within(t), "k") // treated as anonymous until the member has applied the change
+				_, err := root.Get(testContext(t), "k") // treated as anonymous until the member has applied the change
 				return err == nil
 			})
 		}
 		root.SetEndpoints(c.Members[0].ClientURL, c.Members[1].ClientURL)
 		boss.SetEndpoints(c.Members[2].ClientURL)
-		if _, err := boss.Get(within(t), "k"); err != nil {
+		if _, err := boss.Get(testContext(t), "k"); err != nil {
 			t.Fatal(err)
 		}
 		csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, freshKey(t))
@@ -103,11 +103,11 @@ func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
 		reader := testcluster.HTTPClient(t, c.ClientTLS("root"))
 		t.Cleanup(reader.CloseIdleConnections)
 		err = afterRevocation(t, c, reader, root, func() error {
-			_, err := conclavepb.NewPKIClient(boss.ActiveConnection()).Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
+			_, err := conclavepb.NewPKIClient(boss.ActiveConnection()).Issue(testContext(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
 			return err
 		})
 		if status.Code(err) != codes.PermissionDenied {
-			t.Errorf("to issue a certificate of root: %v", err)
+			t.Errorf("issuing a certificate for root: %v", err)
 		}
 	})
 }

@@ -23,8 +23,8 @@ func nestedPuts(prefix string, lease clientv3.LeaseID) (outer []clientv3.Op) {
 	return outer
 }
 
-// processorTime returns the CPU time of this process. Unlike wall time, it excludes waits for a CPU or a disk.
-func processorTime(t *testing.T) time.Duration {
+// processCPUTime returns the CPU time of this process. Unlike wall time, it excludes waits for a CPU or a disk.
+func processCPUTime(t *testing.T) time.Duration {
 	t.Helper()
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
@@ -42,12 +42,12 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 	setUpUsersOn(t, c)
 	alice := userClient(t, "alice", c.Endpoints()...)
 	root := userClient(t, "root", c.Endpoints()...)
-	lease, err := alice.Grant(within(t), 3600)
+	lease, err := alice.Grant(testContext(t), 3600)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 10 {
-		if _, err := root.Txn(within(t)).Then(nestedPuts(fmt.Sprintf("a/%d/", i), lease.ID)...).Commit(); err != nil {
+		if _, err := root.Txn(testContext(t)).Then(nestedPuts(fmt.Sprintf("a/%d/", i), lease.ID)...).Commit(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -55,7 +55,7 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 	sent := make(chan error, 1)
 	began := time.Now()
 	go func() { // the comparison fails, so nothing is written
-		_, err := alice.Txn(within(t)).If(clientv3.Compare(clientv3.Version("a/none"), ">", 0)).Then(nestedPuts("a/x/", lease.ID)...).Commit()
+		_, err := alice.Txn(testContext(t)).If(clientv3.Compare(clientv3.Version("a/none"), ">", 0)).Then(nestedPuts("a/x/", lease.ID)...).Commit()
 		sent <- err
 	}()
 	worst := time.Duration(0)
@@ -66,11 +66,11 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 			done = true
 		default:
 		}
-		at := processorTime(t)
-		if _, err := root.Put(within(t), "other", ""); err != nil {
+		at := processCPUTime(t)
+		if _, err := root.Put(testContext(t), "other", ""); err != nil {
 			t.Errorf("root's put: %v", err)
 		}
-		worst = max(worst, processorTime(t)-at)
+		worst = max(worst, processCPUTime(t)-at)
 	}
 	t.Logf("the longest of root's puts took %v of processor time", worst)
 	if worst > time.Second {

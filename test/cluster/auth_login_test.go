@@ -63,7 +63,7 @@ func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 	}
 	_, err = testcluster.NewClient(t, clientv3.Config{Endpoints: []string{url}, Username: user, Password: user, DialTimeout: 500 * time.Millisecond})
 	if err == nil && time.Since(last) < time.Second { // otherwise the delay may have passed
-		t.Errorf("%s is let in before the next login is due", user)
+		t.Errorf("%s logged in before the delay had passed", user)
 	}
 }
 

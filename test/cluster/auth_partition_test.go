@@ -17,12 +17,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// awaitAnswer repeats a serializable read until it returns the wanted status code.
-func awaitAnswer(t *testing.T, conn *grpc.ClientConn, token string, want codes.Code) (err error) {
+// awaitReadCode repeats a serializable read until it returns the wanted status code.
+func awaitReadCode(t *testing.T, conn *grpc.ClientConn, token string, want codes.Code) (err error) {
 	t.Helper()
 	ask := &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}
 	testkit.UntilNoError(t, time.Minute, "a serializable read", func() error {
-		if _, err = pb.NewKVClient(conn).Range(bearing(within(t), token), ask); status.Code(err) != want {
+		if _, err = pb.NewKVClient(conn).Range(withToken(testContext(t), token), ask); status.Code(err) != want {
 			return fmt.Errorf("got %v, want %v", status.Convert(err), want)
 		}
 		return nil
@@ -42,18 +42,18 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 		conn := raw(t, follower.ClientURL)
 		alice := login(t, conn, "alice")
 		admin := login(t, conn, "root")
-		awaitAnswer(t, conn, alice, codes.OK)
+		awaitReadCode(t, conn, alice, codes.OK)
 
 		cut := time.Now()
 		c.Isolate(follower.Index)
-		if _, err := root.UserRevokeRole(within(t), "alice", "a"); err != nil {
+		if _, err := root.UserRevokeRole(testContext(t), "alice", "a"); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := root.Get(within(t), "a/1"); err != nil || len(r.Kvs) != 0 {
+		if r, err := root.Get(testContext(t), "a/1"); err != nil || len(r.Kvs) != 0 {
 			t.Fatal(r, err)
 		}
 
-		err := awaitAnswer(t, conn, alice, codes.Unavailable)
+		err := awaitReadCode(t, conn, alice, codes.Unavailable)
 		if took := time.Since(cut); took < 10*electionTimeout || took > 13*electionTimeout {
 			t.Errorf("the member served reads for %v, want 10 to 13 election timeouts", took)
 		}
@@ -62,12 +62,12 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 		}
 
 		for _, token := range []string{alice, admin} {
-			_, err := pb.NewKVClient(conn).Txn(bearing(within(t), token), &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{
+			_, err := pb.NewKVClient(conn).Txn(withToken(testContext(t), token), &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{
 				RequestRange: &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}}}}})
 			if !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
 				t.Errorf("a transaction: %v", err)
 			}
-			watch, err := pb.NewWatchClient(conn).Watch(bearing(within(t), token))
+			watch, err := pb.NewWatchClient(conn).Watch(withToken(testContext(t), token))
 			if err == nil {
 				err = watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("a/1"), StartRevision: 1}}})
 			}
@@ -82,12 +82,12 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 		refused := postStream(t, nil, follower.ClientURL+watchPath, admin, watchRangeJSON("a/", "a0"))
 		refused.says("no leader")
 		refused.ends() // so that the client retries, possibly at another member
-		if r, err := pb.NewMaintenanceClient(conn).Status(bearing(within(t), admin), &pb.StatusRequest{}); err != nil || r.Leader != 0 {
-			t.Errorf("how the member is: %v, %v", r, err)
+		if r, err := pb.NewMaintenanceClient(conn).Status(withToken(testContext(t), admin), &pb.StatusRequest{}); err != nil || r.Leader != 0 {
+			t.Errorf("member status: %v, %v", r, err)
 		}
 
 		c.Heal()
-		awaitAnswer(t, conn, admin, codes.OK)
-		awaitAnswer(t, conn, alice, codes.PermissionDenied)
+		awaitReadCode(t, conn, admin, codes.OK)
+		awaitReadCode(t, conn, alice, codes.PermissionDenied)
 	})
 }

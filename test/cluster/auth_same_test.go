@@ -49,7 +49,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 		of := map[string][]*authpb.Permission{}    // by role
 		for r := range roles {
 			role := fmt.Sprint("r", r)
-			_, err := admin.RoleAdd(within(t), role)
+			_, err := admin.RoleAdd(testContext(t), role)
 			check(err)
 			for range grants {
 				from, to := span()
@@ -57,7 +57,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 					continue
 				}
 				kind := authpb.Permission_Type(rng.IntN(3))
-				_, err := admin.RoleGrantPermission(within(t), role, from, to, clientv3.PermissionType(kind))
+				_, err := admin.RoleGrantPermission(testContext(t), role, from, to, clientv3.PermissionType(kind))
 				check(err)
 				of[role] = append(of[role], &authpb.Permission{PermType: kind, Key: []byte(from), RangeEnd: []byte(to)})
 			}
@@ -65,9 +65,9 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 		for u := range users {
 			user := fmt.Sprint("u", u)
 			role := fmt.Sprint("r", u%roles)
-			_, err := admin.UserAdd(within(t), user, user)
+			_, err := admin.UserAdd(testContext(t), user, user)
 			check(err)
-			_, err = admin.UserGrantRole(within(t), user, role)
+			_, err = admin.UserGrantRole(testContext(t), user, role)
 			check(err)
 			perms[user] = of[role]
 		}
@@ -93,19 +93,19 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 			prev := rng.IntN(3) == 0
 			from, to := span()
 			ask, want := func(kv pb.KVClient) error {
-				_, err := kv.Range(bearing(within(t), tokens[user]), &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(to)})
+				_, err := kv.Range(withToken(testContext(t), tokens[user]), &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(to)})
 				return err
 			}, permits(user, authpb.READ, from)
 			switch rng.IntN(3) {
 			case 0:
 				ask, to = func(kv pb.KVClient) error {
-					_, err := kv.Put(bearing(within(t), tokens[user]), &pb.PutRequest{Key: []byte(from), PrevKv: prev})
+					_, err := kv.Put(withToken(testContext(t), tokens[user]), &pb.PutRequest{Key: []byte(from), PrevKv: prev})
 					return err
 				}, ""
 				want = permits(user, authpb.WRITE, from) && (!prev || permits(user, authpb.READ, from))
 			case 1:
 				ask = func(kv pb.KVClient) error {
-					_, err := kv.DeleteRange(bearing(within(t), tokens[user]), &pb.DeleteRangeRequest{Key: []byte(from), RangeEnd: []byte(to), PrevKv: prev})
+					_, err := kv.DeleteRange(withToken(testContext(t), tokens[user]), &pb.DeleteRangeRequest{Key: []byte(from), RangeEnd: []byte(to), PrevKv: prev})
 					return err
 				}
 				want = permits(user, authpb.WRITE, from) && (!prev || permits(user, authpb.READ, from))
@@ -131,7 +131,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 			}
 		}
 		if allowed < requests/20 || allowed > requests*19/20 {
-			t.Errorf("%d of %d were allowed: the test asks for the wrong things", allowed, requests)
+			t.Errorf("%d of %d were allowed: the random requests are too one-sided", allowed, requests)
 		}
 		t.Logf("%d of %d were allowed", allowed, requests)
 	})

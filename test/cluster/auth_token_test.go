@@ -31,7 +31,7 @@ func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 		token := login(t, conns[0], "alice")
 		idle := login(t, conns[0], "poor")
 		use := func(i int, token string) error {
-			_, err := pb.NewKVClient(conns[i]).Range(bearing(within(t), token), &pb.RangeRequest{Key: []byte("a/1")})
+			_, err := pb.NewKVClient(conns[i]).Range(withToken(testContext(t), token), &pb.RangeRequest{Key: []byte("a/1")})
 			return err
 		}
 		for begun, n := time.Now(), 0; time.Since(begun) < 3*ttl*time.Second; n++ {
@@ -41,7 +41,7 @@ func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 			time.Sleep(100 * time.Millisecond) // time must pass beyond the TTL
 		}
 		if err := use(1, idle); status.Code(err) != codes.Unauthenticated {
-			t.Errorf("a token that nobody used: %v", err)
+			t.Errorf("idle token: %v", err)
 		}
 
 		time.Sleep((ttl + 1) * time.Second)
@@ -84,7 +84,7 @@ func TestAuth_jwt(t *testing.T) {
 		signer := raw(t, c.Members[0].ClientURL)
 		token := login(t, signer, "alice")
 		put := func(i int) error {
-			_, err := pb.NewKVClient(raw(t, c.Members[i].ClientURL)).Put(bearing(within(t), token), &pb.PutRequest{Key: []byte("a/1")})
+			_, err := pb.NewKVClient(raw(t, c.Members[i].ClientURL)).Put(withToken(testContext(t), token), &pb.PutRequest{Key: []byte("a/1")})
 			return err
 		}
 		for i := range c.Members {
@@ -92,10 +92,10 @@ func TestAuth_jwt(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := pb.NewAuthClient(raw(t, c.Members[1].ClientURL)).Authenticate(within(t), &pb.AuthenticateRequest{Name: "alice", Password: "alice"}); err == nil {
-			t.Error("a member without a private key signs")
+		if _, err := pb.NewAuthClient(raw(t, c.Members[1].ClientURL)).Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "alice", Password: "alice"}); err == nil {
+			t.Error("a member without a private key issued a token")
 		}
-		root := bearing(within(t), login(t, signer, "root"))
+		root := withToken(testContext(t), login(t, signer, "root"))
 		auth := pb.NewAuthClient(signer)
 		if _, err := auth.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "poor", Password: "new"}); err != nil {
 			t.Fatal(err)
@@ -114,7 +114,7 @@ func TestAuth_jwt(t *testing.T) {
 			}
 		}
 		if token = login(t, signer, "alice"); put(2) != nil {
-			t.Error("a new token is of no use")
+			t.Error("the new token was rejected")
 		}
 	})
 }
@@ -126,10 +126,10 @@ func TestAuth_tokensLast(t *testing.T) {
 		setUpUsersOn(t, c)
 		token := login(t, raw(t, c.Members[0].ClientURL), "alice")
 		if again := login(t, raw(t, c.Members[0].ClientURL), "alice"); again != token {
-			t.Error("who logs in again gets the token there is")
+			t.Error("a second login did not return the existing token")
 		}
 		put := func(m *testcluster.Member) error {
-			_, err := pb.NewKVClient(raw(t, m.ClientURL)).Put(bearing(within(t), token), &pb.PutRequest{Key: []byte("a/1")})
+			_, err := pb.NewKVClient(raw(t, m.ClientURL)).Put(withToken(testContext(t), token), &pb.PutRequest{Key: []byte("a/1")})
 			return err
 		}
 		for _, m := range c.Members {
@@ -145,13 +145,13 @@ func TestAuth_tokensLast(t *testing.T) {
 			}
 		}
 		root := userClient(t, "root", c.Members[1].ClientURL)
-		if _, err := root.RoleAdd(within(t), "unrelated"); err != nil {
+		if _, err := root.RoleAdd(testContext(t), "unrelated"); err != nil {
 			t.Fatal(err)
 		}
 		if err := put(c.Members[2]); err != nil {
 			t.Errorf("after an unrelated change: %v", err)
 		}
-		if _, err := root.UserChangePassword(within(t), "alice", "alice"); err != nil {
+		if _, err := root.UserChangePassword(testContext(t), "alice", "alice"); err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range c.Members {

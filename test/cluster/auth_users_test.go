@@ -33,7 +33,7 @@ import (
 // permissions. Each password is the user's name.
 func setUpUsers(t *testing.T, c *clientv3.Client) {
 	t.Helper()
-	ctx := within(t)
+	ctx := testContext(t)
 	do := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -64,7 +64,7 @@ func setUpUsersOn(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	setUpUsers(t, client(t, c.Members[0].ClientURL))
 	for _, m := range c.Members {
-		if r, err := client(t, m.ClientURL).AuthStatus(within(t)); err != nil || !r.Enabled {
+		if r, err := client(t, m.ClientURL).AuthStatus(testContext(t)); err != nil || !r.Enabled {
 			t.Fatalf("%s: authentication is off: %v, %v", m.ClientURL, r, err)
 		}
 	}
@@ -91,7 +91,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		setUpUsersOn(t, c)
-		ctx := within(t)
+		ctx := testContext(t)
 		for i, m := range c.Members {
 			alice := userClient(t, "alice", m.ClientURL)
 			if _, err := alice.Put(ctx, fmt.Sprintf("a/%d", i), "v", clientv3.WithPrevKV()); err != nil {
@@ -156,14 +156,14 @@ func raw(t *testing.T, url string, options ...grpc.DialOption) *grpc.ClientConn 
 // login returns a token.
 func login(t *testing.T, conn *grpc.ClientConn, user string) string {
 	t.Helper()
-	r, err := pb.NewAuthClient(conn).Authenticate(within(t), &pb.AuthenticateRequest{Name: user, Password: user})
+	r, err := pb.NewAuthClient(conn).Authenticate(testContext(t), &pb.AuthenticateRequest{Name: user, Password: user})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return r.Token
 }
 
-func bearing(ctx context.Context, token string) context.Context {
+func withToken(ctx context.Context, token string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, token)
 }
 
@@ -179,8 +179,8 @@ func services(visit func(method string, d protoreflect.MethodDescriptor)) {
 	})
 }
 
-// askAny calls a method with an empty request, or with a request for the key k.
-func askAny(ctx context.Context, conn *grpc.ClientConn, method string, d protoreflect.MethodDescriptor) error {
+// callMethod calls a method with an empty request, or with a request for the key k.
+func callMethod(ctx context.Context, conn *grpc.ClientConn, method string, d protoreflect.MethodDescriptor) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	req := dynamicpb.NewMessage(d.Input())
@@ -235,27 +235,27 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 				return
 			}
 			free := slices.ContainsFunc(open, func(name string) bool { return strings.HasSuffix(method, name) })
-			err := askAny(within(t), conn, method, d)
+			err := callMethod(testContext(t), conn, method, d)
 			if status.Code(err) == codes.Unimplemented {
 				return // the service is not enabled
 			}
 			asked++
 			denied := err != nil && strings.Contains(err.Error(), "user name is empty")
 			if want := !free; denied != want {
-				t.Errorf("%s of nobody: %v", method, err)
+				t.Errorf("%s as an anonymous client: %v", method, err)
 			}
-			err = askAny(bearing(within(t), poor), conn, method, d)
+			err = callMethod(withToken(testContext(t), poor), conn, method, d)
 			denied = err != nil && strings.Contains(err.Error(), "permission denied")
 			may := slices.ContainsFunc(anyUser, func(name string) bool { return strings.HasSuffix(method, name) })
 			if want := !free && !may; denied != want {
-				t.Errorf("%s of a user without rights: %v", method, err)
+				t.Errorf("%s as a user without permissions: %v", method, err)
 			}
-			if err := askAny(bearing(within(t), "forged"), conn, method, d); !free && (err == nil || !strings.Contains(err.Error(), "invalid auth token")) {
-				t.Errorf("%s with a token that is none: %v", method, err)
+			if err := callMethod(withToken(testContext(t), "forged"), conn, method, d); !free && (err == nil || !strings.Contains(err.Error(), "invalid auth token")) {
+				t.Errorf("%s with an invalid token: %v", method, err)
 			}
 		})
 		if asked < 42 {
-			t.Errorf("%d calls were made", asked)
+			t.Errorf("only %d methods were called", asked)
 		}
 	})
 }
@@ -263,7 +263,7 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 // post sends a request to the JSON gateway.
 func post(t *testing.T, settings *tls.Config, url, path, token, body string) (code int, answer string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(within(t), http.MethodPost, url+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, url+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -353,7 +353,7 @@ func TestAuth_gatewayNamesWithColons(t *testing.T) {
 			t.Errorf("a put: %d %s", code, answer)
 		}
 		if code, answer := post(t, nil, url, rangePath, token, getB); code != http.StatusForbidden {
-			t.Errorf("a key without a right: %d %s", code, answer)
+			t.Errorf("a key without permission: %d %s", code, answer)
 		}
 	})
 }
@@ -364,7 +364,7 @@ func TestAuth_certificateNames(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		url := c.Members[0].ClientURL
 		setUpUsers(t, secureClient(t, c, "whoever"))
-		ctx := within(t)
+		ctx := testContext(t)
 		alice := secureClient(t, c, "alice")
 		if _, err := alice.Put(ctx, "a/1", "v"); err != nil {
 			t.Fatal(err)
@@ -373,7 +373,7 @@ func TestAuth_certificateNames(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := secureClient(t, c, "stranger").Get(ctx, "a/1"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-			t.Errorf("a certificate of no user: %v", err)
+			t.Errorf("a certificate of an unknown user: %v", err)
 		}
 		root := secureClient(t, c, "root")
 		if _, err := root.UserList(ctx); err != nil {
@@ -381,7 +381,7 @@ func TestAuth_certificateNames(t *testing.T) {
 		}
 		for user, want := range map[string]int{"alice": http.StatusOK, "poor": http.StatusForbidden, "stranger": http.StatusForbidden} {
 			if code, answer := post(t, c.ClientTLS(user), url, rangePath, "", getA); code != want {
-				t.Errorf("JSON of %s: %d %s", user, code, answer)
+				t.Errorf("JSON request as %s: %d %s", user, code, answer)
 			}
 		}
 		_, answer := post(t, c.ClientTLS("root"), url, "/v3/auth/authenticate", "", `{"name":"poor","password":"poor"}`)
@@ -412,7 +412,7 @@ func TestAuth_certificateURIs(t *testing.T) {
 		}
 		admin := secureClient(t, c, "admin")
 		user := certificate.URIs[0].String()
-		if _, err := admin.UserAddWithOptions(within(t), user, "", &clientv3.UserAddOptions{NoPassword: true}); err != nil {
+		if _, err := admin.UserAddWithOptions(testContext(t), user, "", &clientv3.UserAddOptions{NoPassword: true}); err != nil {
 			t.Fatal(err)
 		}
 		setUpUsers(t, admin)
@@ -420,24 +420,24 @@ func TestAuth_certificateURIs(t *testing.T) {
 			t.Errorf("a user without a role: %d %s", code, answer)
 		}
 		root := pb.NewAuthClient(secureClient(t, c, "nobody").ActiveConnection())
-		token, err := root.Authenticate(within(t), &pb.AuthenticateRequest{Name: "root", Password: "root"})
+		token, err := root.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "root", Password: "root"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := root.UserGrantRole(bearing(within(t), token.Token), &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil {
+		if _, err := root.UserGrantRole(withToken(testContext(t), token.Token), &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := secureClient(t, c, "poor").Put(within(t), "a/1", "v"); err != nil {
+		if _, err := secureClient(t, c, "poor").Put(testContext(t), "a/1", "v"); err != nil {
 			t.Errorf("the user that the URI names: %v", err)
 		}
 		if code, answer := post(t, c.ClientTLS("poor"), c.Members[0].ClientURL, rangePath, "", getA); code != http.StatusOK {
 			t.Errorf("JSON: %d %s", code, answer)
 		}
-		if _, err := secureClient(t, c, "alice").Put(within(t), "a/1", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+		if _, err := secureClient(t, c, "alice").Put(testContext(t), "a/1", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 			t.Errorf("a common name: %v", err)
 		}
 		// The certificates of a deleted user do not log in as the next user with that name.
-		ctx := bearing(within(t), token.Token)
+		ctx := withToken(testContext(t), token.Token)
 		_, deleted := root.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: user})
 		_, added := root.UserAdd(ctx, &pb.AuthUserAddRequest{Name: user, Password: "new"})
 		if _, err := root.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil || deleted != nil || added != nil {

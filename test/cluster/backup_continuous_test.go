@@ -65,16 +65,16 @@ func TestBackup_continuous(t *testing.T) {
 		cl := survivors[0]
 		revision := int64(0)
 		write := func() {
-			lease, err := cl.Grant(within(t), 600)
+			lease, err := cl.Grant(testContext(t), 600)
 			must(err)
 			for i := range 20 {
-				r, err := cl.Put(within(t), fmt.Sprint("key", i%7), fmt.Sprint(revision), clientv3.WithLease(lease.ID))
+				r, err := cl.Put(testContext(t), fmt.Sprint("key", i%7), fmt.Sprint(revision), clientv3.WithLease(lease.ID))
 				must(err)
 				revision = r.Header.Revision
 			}
 		}
 		report := func(cl *clientv3.Client) *conclavepb.RaftReport {
-			r, _ := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
+			r, _ := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 			return r
 		}
 		write()
@@ -100,13 +100,13 @@ func TestBackup_continuous(t *testing.T) {
 		must(cursor.Advance(t.Context(), segment.Target{}))
 		got, err := cursor.HashKV(revision)
 		must(err)
-		want, err := cl.HashKV(within(t), cl.Endpoints()[0], revision)
+		want, err := cl.HashKV(testContext(t), cl.Endpoints()[0], revision)
 		if must(err); got.Sum != want.Hash {
 			t.Errorf("the restored keys have the hash %x, the cluster's %x", got.Sum, want.Hash)
 		}
 		for _, cl := range survivors { // one of them forwards the request
 			write()
-			r, err := conclavepb.NewBackupsClient(cl.ActiveConnection()).Take(within(t), &conclavepb.TakeBackupRequest{})
+			r, err := conclavepb.NewBackupsClient(cl.ActiveConnection()).Take(testContext(t), &conclavepb.TakeBackupRequest{})
 			must(err)
 			if _, err := os.Stat(filepath.Join(dir, r.Name)); err != nil || r.Revision != revision {
 				t.Errorf("a backup at revision %d: %v, %v", revision, r, err)
@@ -137,7 +137,7 @@ func TestRestoreFrom_discovery(t *testing.T) {
 				launchAll(c.Members...)
 				return client(t, c.Endpoints()...)
 			}
-			put, err := start().Put(within(t), "k", "v")
+			put, err := start().Put(testContext(t), "k", "v")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -153,7 +153,7 @@ func TestRestoreFrom_discovery(t *testing.T) {
 				destroy(t, m)
 			}
 			from = dir
-			if got, err := start().Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || got.Header.Revision < replay.Margin {
+			if got, err := start().Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 || got.Header.Revision < replay.Margin {
 				t.Errorf("got %v, %v", got, err)
 			}
 		})

@@ -28,7 +28,7 @@ func TestBackup_sharedAndOwn(t *testing.T) {
 				for _, m := range c.Members {
 					debug := conclavepb.NewDebugClient(connect(m.ClientURL).ActiveConnection())
 					testkit.Until(t, m.Name+" knows a backup", func() bool {
-						r, err := debug.Raft(within(t), &conclavepb.RaftReportRequest{})
+						r, err := debug.Raft(testContext(t), &conclavepb.RaftReportRequest{})
 						if err != nil || r.Backup.GetAgeSeconds() < 0 || filepath.IsAbs(r.Backup.GetNewest()) {
 							return false
 						}
@@ -41,7 +41,7 @@ func TestBackup_sharedAndOwn(t *testing.T) {
 					files, err = filepath.Glob(filepath.Join(dir, "?", "*.db"))
 				}
 				if want := map[bool]int{true: 1, false: 3}[shared]; err != nil || len(files) != want || len(newest) != want {
-					t.Errorf("there are %v, %v; members know %v", files, err, newest)
+					t.Errorf("backup files %v, error %v; members report %v", files, err, newest)
 				}
 				for _, f := range files {
 					restored := daemon.RestoreConfig{Snapshot: f, DataDir: t.TempDir(), Name: "m", InitialCluster: "m=http://localhost:1", PeerURLs: "http://localhost:1"}

@@ -17,8 +17,8 @@ import (
 
 var starts = flag.Int("starts", 1, "how often TestForming_atOnce starts a cluster of each size")
 
-// asks matches log messages that tell the operator to take action.
-var asks = regexp.MustCompile(`(?i)\bconclave (member|snapshot|cert|alarm|debug)|\b(remove|restore|replace|give|start|run) (it|them|the|a|an|another|with)\b`)
+// callsForAction matches log messages that tell the operator to take action.
+var callsForAction = regexp.MustCompile(`(?i)\bconclave (member|snapshot|cert|alarm|debug)|\b(remove|restore|replace|give|start|run) (it|them|the|a|an|another|with)\b`)
 
 // Members started simultaneously on empty directories form a cluster without any warning that calls for action.
 // Each eventually records the data directories of the others.
@@ -35,7 +35,7 @@ func TestForming_atOnce(t *testing.T) {
 				}
 				for _, m := range g.Members {
 					for _, line := range warningsOf(m) {
-						if asks.MatchString(line) {
+						if callsForAction.MatchString(line) {
 							t.Errorf("round %d, %s: %s", round, m.Name, line)
 						}
 					}
@@ -63,7 +63,7 @@ func knowsDirectories(m *member, n int) error {
 		return err
 	}
 	if len(known) != n {
-		return fmt.Errorf("it knows %d of %d", len(known), n)
+		return fmt.Errorf("recorded %d of %d members", len(known), n)
 	}
 	return nil
 }

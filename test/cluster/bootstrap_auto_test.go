@@ -30,7 +30,7 @@ func TestAuto_formsAndJoins(t *testing.T) {
 					t.Helper()
 					until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 					m.AwaitReady()
-					if r, err := dialer(t, c)(m.ClientURL).Get(within(t), "k"); err != nil || len(r.Kvs) != 1 {
+					if r, err := dialer(t, c)(m.ClientURL).Get(testContext(t), "k"); err != nil || len(r.Kvs) != 1 {
 						t.Errorf("%s reads %v, %v", m.Name, r, err)
 					}
 				}
@@ -39,7 +39,7 @@ func TestAuto_formsAndJoins(t *testing.T) {
 				gone := added[1]
 				until(t, "remove "+gone.Name, func(ctx context.Context) error { return second(cl.MemberRemove(ctx, gone.Daemon.ID())) })
 				if err := gone.AwaitEnd(); err != nil {
-					t.Fatalf("the removed member ended with %v", err)
+					t.Fatalf("the removed member exited with %v", err)
 				}
 				gone.Launch()
 				join(gone)

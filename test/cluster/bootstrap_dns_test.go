@@ -36,9 +36,9 @@ func resolverFor(t *testing.T, server string) *dnssrv.Resolver {
 func awaitPublished(t *testing.T, r *dnssrv.Resolver, service string, count int) {
 	t.Helper()
 	testkit.Until(t, service+" to have other records", func() bool {
-		found, err := r.LookupSRV(within(t), service, ownDomain)
+		found, err := r.LookupSRV(testContext(t), service, ownDomain)
 		return err == nil && len(found) == count && !slices.ContainsFunc(found, func(s dnssrv.SRV) bool {
-			_, err := r.LookupHost(within(t), s.Target)
+			_, err := r.LookupHost(testContext(t), s.Target)
 			return err != nil
 		})
 	})
@@ -64,7 +64,7 @@ func TestDNS_followsMembers(t *testing.T) {
 	r := resolverFor(t, "127.0.0.1:"+ports[1])
 	awaitPublished(t, r, "etcd-client-ssl", 3)
 	awaitPublished(t, r, "etcd-server-ssl", 3)
-	found, err := dnssrv.ClientEndpoints(within(t), r, ownDomain, "")
+	found, err := dnssrv.ClientEndpoints(testContext(t), r, ownDomain, "")
 	if err != nil || len(found.TLS) != 3 || !strings.HasPrefix(found.TLS[0], "https://m1.conclave.test:") {
 		t.Fatalf("found %v, %v", found, err)
 	}
@@ -74,7 +74,7 @@ func TestDNS_followsMembers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := cl.Put(within(t), "k", endpoint); err != nil {
+		if _, err := cl.Put(testContext(t), "k", endpoint); err != nil {
 			t.Errorf("%s: %v", endpoint, err)
 		}
 		_ = cl.Close()
@@ -138,7 +138,7 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 		r := resolverFor(t, at)
 		awaitPublished(t, r, "etcd-server", 3)
 		awaitPublished(t, r, "etcd-client", 3)
-		found, err := r.LookupSRV(within(t), "etcd-server", ownDomain)
+		found, err := r.LookupSRV(testContext(t), "etcd-server", ownDomain)
 		if err != nil || found[0].Target != "m1."+ownDomain {
 			t.Errorf("found %v, %v", found, err)
 		}

@@ -22,26 +22,26 @@ import (
 // incarnationOf waits until the cluster of a member has an incarnation ID, and returns it.
 func incarnationOf(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) (id string) {
 	t.Helper()
-	upgrade := conclavepb.NewUpgradeClient(through(t, c, m).ActiveConnection())
+	upgrade := conclavepb.NewUpgradeClient(memberClient(t, c, m).ActiveConnection())
 	testkit.Until(t, "an incarnation ID", func() bool {
-		status, _ := upgrade.Status(within(t), &conclavepb.UpgradeStatusRequest{})
+		status, _ := upgrade.Status(testContext(t), &conclavepb.UpgradeStatusRequest{})
 		id = status.GetIncarnation()
 		return len(id) == 32
 	})
 	return id
 }
 
-// awaitLevel waits until all members have the feature level of a new cluster, which brings the
+// awaitFeatureLevel waits until all members have the feature level of a new cluster, which brings the
 // incarnation ID. Members serve clients before that, but refuse newer kinds of requests.
-func awaitLevel(t *testing.T, c *testcluster.Cluster) {
+func awaitFeatureLevel(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	for _, m := range c.Members {
 		incarnationOf(t, c, m)
 	}
 }
 
-// notFounded fails if a member becomes ready, or exits with an error that lacks want.
-func notFounded(t *testing.T, m *testcluster.Member, want string) {
+// wantNoCluster fails if a member becomes ready, or exits with an error that lacks want.
+func wantNoCluster(t *testing.T, m *testcluster.Member, want string) {
 	t.Helper()
 	ready := m.Daemon.Ready()
 	ended := make(chan struct{})
@@ -68,7 +68,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 		if other := incarnationOf(t, c, c.Members[1]); other != first {
 			t.Errorf("the members have the IDs %s and %s", first, other)
 		}
-		if _, err := through(t, c, m).Put(within(t), "k", strings.Repeat("value ", 1000)); err != nil {
+		if _, err := memberClient(t, c, m).Put(testContext(t), "k", strings.Repeat("value ", 1000)); err != nil {
 			t.Fatal(err)
 		}
 		c.Stop()
@@ -76,7 +76,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 		if again := incarnationOf(t, c, m); again != first {
 			t.Errorf("a restart changed the ID from %s to %s", first, again)
 		}
-		snapshot := save(t, through(t, c, m))
+		snapshot := save(t, memberClient(t, c, m))
 		seen := map[string]string{first: "first start"}
 		changed := func(by string) {
 			id := incarnationOf(t, c, m)
@@ -184,9 +184,9 @@ func TestFounding_formerPeerRuns(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
 		founder := c.Members[0]
-		cl := through(t, c, founder)
+		cl := memberClient(t, c, founder)
 		later := c.Extend()
-		if _, err := cl.MemberAdd(within(t), []string{later.PeerURL}); err != nil {
+		if _, err := cl.MemberAdd(testContext(t), []string{later.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
 		launchAll(later)
@@ -194,7 +194,7 @@ func TestFounding_formerPeerRuns(t *testing.T) {
 		c.Members = c.Members[:1]
 		defer later.Stop()
 		founder.Launch()
-		notFounded(t, founder, "conclave member readmit "+founder.Name)
+		wantNoCluster(t, founder, "conclave member readmit "+founder.Name)
 
 		// The start is refused even if the former peer is down, until the operator deletes the host record.
 		later.Stop()
@@ -214,7 +214,7 @@ func TestFounding_otherIncarnationIsRefused(t *testing.T) {
 		founder := c.Members[0]
 		incarnationOf(t, c, founder)
 		later := c.Extend()
-		if _, err := through(t, c, founder).MemberAdd(within(t), []string{later.PeerURL}); err != nil {
+		if _, err := memberClient(t, c, founder).MemberAdd(testContext(t), []string{later.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
 		launchAll(later)
@@ -224,7 +224,7 @@ func TestFounding_otherIncarnationIsRefused(t *testing.T) {
 		launchAll(founder)
 		incarnationOf(t, c, founder)
 		later.Launch()
-		notFounded(t, later, "was restored or formed again")
+		wantNoCluster(t, later, "was restored or formed again")
 	})
 }
 

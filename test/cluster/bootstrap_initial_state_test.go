@@ -77,19 +77,19 @@ func (l *firstLog) Write(p []byte) (int, error) {
 func checkFirstState(t *testing.T, m *testcluster.Member) {
 	t.Helper()
 	root := userClient(t, "root", m.ClientURL)
-	status, err := root.AuthStatus(within(t))
+	status, err := root.AuthStatus(testContext(t))
 	if err != nil || !status.Enabled || status.AuthRevision != 1+firstChanges {
 		t.Fatalf("%s: authentication is %v, want on and revision %d; error %v", m.Name, status, 1+firstChanges, err)
 	}
-	users, err := root.UserList(within(t))
+	users, err := root.UserList(testContext(t))
 	if err != nil || !slices.Equal(users.Users, []string{"alice", "root"}) {
 		t.Errorf("%s: users are %v, error %v", m.Name, users, err)
 	}
-	limits, err := conclavepb.NewSharesClient(root.ActiveConnection()).ListLimits(within(t), &conclavepb.ListLimitsRequest{})
+	limits, err := conclavepb.NewSharesClient(root.ActiveConnection()).ListLimits(testContext(t), &conclavepb.ListLimitsRequest{})
 	if err != nil || len(limits.GetLimits()) != 1 || limits.GetLimits()[0].GetLimit().GetReads() != 1000 {
 		t.Errorf("%s: limits are %v, error %v", m.Name, limits, err)
 	}
-	if _, err := userClient(t, "alice", m.ClientURL).Put(within(t), "a/1", m.Name); err != nil {
+	if _, err := userClient(t, "alice", m.ClientURL).Put(testContext(t), "a/1", m.Name); err != nil {
 		t.Errorf("%s: alice may not write: %v", m.Name, err)
 	}
 }
@@ -103,11 +103,11 @@ func TestFirstState_leaderEnds(t *testing.T) {
 				file := writeFirstState(t, "")
 				log := &firstLog{text: when, first: make(chan string, 1)}
 				c := testcluster.New(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
-				ctx, cancel := context.WithCancel(within(t))
+				ctx, cancel := context.WithCancel(testContext(t))
 				var intruders sync.WaitGroup
 				for _, m := range c.Members {
 					cl := client(t, m.ClientURL)
-					intruders.Go(func() { intrude(ctx, t, cl) })
+					intruders.Go(func() { writeAnonymously(ctx, t, cl) })
 					m.Launch()
 				}
 				var leader *testcluster.Member
@@ -115,7 +115,7 @@ func TestFirstState_leaderEnds(t *testing.T) {
 				case name := <-log.first:
 					leader = c.Members[slices.IndexFunc(c.Members, func(m *testcluster.Member) bool { return m.Name == name })]
 				case <-ctx.Done():
-					t.Fatalf("no member says %q", when)
+					t.Fatalf("no member logged %q", when)
 				}
 				leader.Stop()
 				for _, m := range c.Members {
@@ -133,8 +133,8 @@ func TestFirstState_leaderEnds(t *testing.T) {
 	}
 }
 
-// intrude tries to write without authenticating.
-func intrude(ctx context.Context, t *testing.T, cl *clientv3.Client) {
+// writeAnonymously tries to write without authenticating.
+func writeAnonymously(ctx context.Context, t *testing.T, cl *clientv3.Client) {
 	for ctx.Err() == nil {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
 		if _, err := cl.Put(attempt, "intruder", "was here"); err == nil {
@@ -166,7 +166,7 @@ func TestFirstState_differs(t *testing.T) {
 				}
 				_, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
 				if err == nil || !strings.Contains(err.Error(), tt.want) {
-					t.Errorf("a member ended with %v, want %q", err, tt.want)
+					t.Errorf("a member exited with %v, want %q", err, tt.want)
 				}
 				for _, m := range c.Members {
 					_ = m.End() // the other one may have exited for the same reason
@@ -189,7 +189,7 @@ func TestFirstState_laterStarts(t *testing.T) {
 		launchAll(c.Members...)
 		m := c.Members[0]
 		checkFirstState(t, m)
-		if _, err := userClient(t, "root", m.ClientURL).UserDelete(within(t), "alice"); err != nil {
+		if _, err := userClient(t, "root", m.ClientURL).UserDelete(testContext(t), "alice"); err != nil {
 			t.Fatal(err)
 		}
 		m.Stop()
@@ -197,7 +197,7 @@ func TestFirstState_laterStarts(t *testing.T) {
 			t.Fatal(err)
 		}
 		launchAll(m)
-		users, err := userClient(t, "root", m.ClientURL).UserList(within(t))
+		users, err := userClient(t, "root", m.ClientURL).UserList(testContext(t))
 		if err != nil || !slices.Equal(users.Users, []string{"root"}) {
 			t.Errorf("users are %v, error %v", users, err)
 		}
@@ -225,7 +225,7 @@ func TestFirstState_refusesBadFiles(t *testing.T) {
 				c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
 				c.Members[0].Launch()
 				if err := c.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "--first-state") {
-					t.Errorf("the start ends with %v, want --first-state and %q", err, tt.want)
+					t.Errorf("the start failed with %v, want --first-state and %q", err, tt.want)
 				}
 				if _, err := os.Stat(c.Members[0].Dir); !os.IsNotExist(err) {
 					t.Errorf("something was written: %v", err)
@@ -238,14 +238,14 @@ func TestFirstState_refusesBadFiles(t *testing.T) {
 func TestApply_runningCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
-		awaitLevel(t, c)
+		awaitFeatureLevel(t, c)
 		text, err := os.ReadFile(writeFirstState(t, ""))
 		if err != nil {
 			t.Fatal(err)
 		}
 		url := c.Members[0].ClientURL
 		apply := func(cl *clientv3.Client, r *conclavepb.AccessApplyRequest) (int, error) {
-			resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(within(t), r)
+			resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(testContext(t), r)
 			return len(resp.GetSteps()), err
 		}
 		anybody := client(t, url)
@@ -264,7 +264,7 @@ func TestApply_runningCluster(t *testing.T) {
 		}
 		for name, cl := range map[string]*clientv3.Client{"alice": userClient(t, "alice", url), "anybody": anybody} {
 			if _, err := apply(cl, &conclavepb.AccessApplyRequest{File: text, DryRun: true}); err == nil {
-				t.Errorf("%s may apply", name)
+				t.Errorf("%s was allowed to apply the file", name)
 			}
 		}
 	})

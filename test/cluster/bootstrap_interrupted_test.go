@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// moments are the log messages that mark the stages of forming a cluster.
-var moments = []string{
+// formingStages are the log messages that mark the stages of forming a cluster.
+var formingStages = []string{
 	"found the initial members", "established connection with peer", "replayed the log",
 	"entering follower state", "issued this member's certificates", "ready to serve client requests",
 }
@@ -21,7 +21,7 @@ func TestForming_interrupted(t *testing.T) {
 		name    string
 		victims int
 	}{{"one", 1}, {"all", 3}} {
-		for _, moment := range moments {
+		for _, moment := range formingStages {
 			t.Run(c.name+" "+moment, func(t *testing.T) {
 				g := newGroup(t, 3, true)
 				g.Launch()

@@ -60,7 +60,7 @@ func (l *lan) run(t *testing.T, script, tools string, env ...string) {
 		t.Errorf("exit code %d", code)
 		for _, h := range append(l.hosts, l.hub) {
 			if log, err := os.ReadFile(h.home + ".log"); err == nil {
-				t.Logf("%s said last:\n%s", h.name, tail(string(log), 10))
+				t.Logf("last output of %s:\n%s", h.name, tail(string(log), 10))
 			}
 		}
 	}

@@ -92,10 +92,10 @@ func TestACME_stepCA(t *testing.T) {
 			}
 			checkTrusted(t, m)
 
-			first := shown(t, m)
+			first := servedCertificate(t, m)
 			renewed := func() error {
-				if bytes.Equal(shown(t, m), first) {
-					return errors.New("the certificate is the same")
+				if bytes.Equal(servedCertificate(t, m), first) {
+					return errors.New("the certificate was not renewed")
 				}
 				return nil
 			}
@@ -104,12 +104,12 @@ func TestACME_stepCA(t *testing.T) {
 
 			// A member that starts while step-ca is down uses its stored certificate.
 			s.proc.Kill()
-			first = shown(t, m)
+			first = servedCertificate(t, m)
 			m.Proc.Stop()
 			start()
 			m.Proc.AwaitOutput(serveTimeout, "ready to serve client requests")
-			if !bytes.Equal(shown(t, m), first) {
-				t.Error("the certificate from before is not shown")
+			if !bytes.Equal(servedCertificate(t, m), first) {
+				t.Error("the member does not present its stored certificate")
 			}
 			s.launch(t)
 			testkit.UntilNoError(t, 2*time.Minute, "a new certificate", renewed)
@@ -132,8 +132,8 @@ func checkTrusted(t *testing.T, m *member) {
 	}
 }
 
-// shown returns the certificate that the member presents to clients, which may have expired.
-func shown(t *testing.T, m *member) []byte {
+// servedCertificate returns the certificate that the member presents to clients, which may have expired.
+func servedCertificate(t *testing.T, m *member) []byte {
 	t.Helper()
 	config := m.Cluster.ClientConfig().TLS
 	config.InsecureSkipVerify = true

@@ -91,11 +91,11 @@ func TestTrust_companyRoot(t *testing.T) {
 				cfg.InitialClusterState = daemon.ClusterStateNew
 			}
 		}})
-		awaitLevel(t, c)
+		awaitFeatureLevel(t, c)
 		own, root := companyCA(t)
 		cl := clientWith(t, c.ClientTLS("root"), c.Endpoints()...)
 		ca := func() conclavepb.PKIClient { return conclavepb.NewPKIClient(cl.ActiveConnection()) }
-		if _, err := ca().RotateCA(within(t), &conclavepb.RotateCARequest{ClientCa: own}); err != nil {
+		if _, err := ca().RotateCA(testContext(t), &conclavepb.RotateCARequest{ClientCa: own}); err != nil {
 			t.Fatal(err)
 		}
 		key, err := certificate.NewKey()
@@ -106,7 +106,7 @@ func TestTrust_companyRoot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		issued, err := ca().Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
+		issued, err := ca().Issue(testContext(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +118,7 @@ func TestTrust_companyRoot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ca().RetireCA(within(t), &conclavepb.RetireCARequest{Confirmed: true}); err != nil {
+		if _, err := ca().RetireCA(testContext(t), &conclavepb.RetireCARequest{Confirmed: true}); err != nil {
 			t.Fatal(err)
 		}
 		trusts := x509.NewCertPool()

@@ -55,14 +55,14 @@ func TestSecure_issueDecidesNames(t *testing.T) {
 			"huge request": {Profile: "client", Cn: "bob", Csr: make([]byte, 1<<20)},
 			"garbage":      {Profile: "client", Cn: "bob", Csr: []byte("garbage")},
 		} {
-			_, err := issuer.Issue(within(t), req)
+			_, err := issuer.Issue(testContext(t), req)
 			if status.Code(err) != codes.InvalidArgument {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
 		// A name with special characters still identifies exactly one user.
 		for _, user := range []string{"a/b", "../root", "bob@example.com", "o'neil", "ü 名", "a%2Fb", "conclave://x/user/root"} {
-			resp, err := issuer.Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: plain})
+			resp, err := issuer.Issue(testContext(t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: plain})
 			if err != nil {
 				t.Errorf("%q: %v", user, err)
 				continue
@@ -73,7 +73,7 @@ func TestSecure_issueDecidesNames(t *testing.T) {
 				t.Errorf("%q: %v, CN %q, URIs %v", user, err, cert.Subject.CommonName, cert.URIs)
 			}
 			shown := tls.Certificate{Certificate: [][]byte{block.Bytes}, PrivateKey: key}
-			if code, err := knock(t, c.Members[0].ClientURL, showing(shown)); code != http.StatusOK {
+			if code, err := probeVersion(t, c.Members[0].ClientURL, withClientCerts(shown)); code != http.StatusOK {
 				t.Errorf("%q is refused: %d, %v", user, code, err)
 			}
 		}

@@ -55,7 +55,7 @@ func TestCertificates_byHand(t *testing.T) {
 	ours = append(ours, total(ours))
 	etcds = append(etcds, total(etcds))
 	for i, o := range ours {
-		row := fmt.Sprintf("| %s | %s | %s |", o.title, etcds[i].figures(), o.figures())
+		row := fmt.Sprintf("| %s | %s | %s |", o.title, etcds[i].tableCells(), o.tableCells())
 		t.Logf("%s\netcd: %s; conclave: %s", row, etcds[i].effort(), o.effort())
 		if !strings.Contains(string(docs), row) {
 			t.Errorf("docs/reference/measurements.md has no row\n%s", row)
@@ -75,8 +75,8 @@ type operation struct {
 	requests, failed          int64 // of the background load
 }
 
-// figures formats one system's cells of the table row.
-func (o *operation) figures() string {
+// tableCells formats one system's cells of the table row.
+func (o *operation) tableCells() string {
 	return fmt.Sprintf("%d | %d | %d | %d", o.commands, len(o.hosts), o.files, o.restarts)
 }
 
@@ -220,7 +220,7 @@ func (o *operator) do(word, rest string) {
 	case "refused":
 		o.loads[rest].await(false)
 	default:
-		o.t.Fatalf("the script asks for %q", word)
+		o.t.Fatalf("unknown request from the script: %q", word)
 	}
 }
 
@@ -299,7 +299,7 @@ func (o *operator) dial(dir, name string, members ...string) *clientv3.Client {
 type certifiedLoad struct {
 	o                *operator
 	name             string
-	patience         time.Duration
+	timeout          time.Duration
 	requests, failed atomic.Int64
 
 	using  sync.RWMutex
@@ -308,9 +308,9 @@ type certifiedLoad struct {
 
 func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 	o.t.Helper()
-	l := &certifiedLoad{o: o, name: name, patience: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // etcdctl's default
+	l := &certifiedLoad{o: o, name: name, timeout: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // etcdctl's default
 	if name == "bob" {
-		l.patience = 500 * time.Millisecond // this client will be rejected
+		l.timeout = 500 * time.Millisecond // this client will be rejected
 	}
 	ctx, cancel := context.WithCancel(o.t.Context())
 	var writers sync.WaitGroup
@@ -333,14 +333,14 @@ func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 func (l *certifiedLoad) write() {
 	l.using.RLock()
 	defer l.using.RUnlock()
-	ctx, cancel := context.WithTimeout(context.Background(), l.patience)
+	ctx, cancel := context.WithTimeout(context.Background(), l.timeout)
 	defer cancel()
 	_, err := l.client.Put(ctx, l.name, "")
 	l.requests.Add(1)
 	if err != nil {
 		l.failed.Add(1)
 		if l.name == "app" {
-			l.o.t.Logf("a request of the program failed: %v", err)
+			l.o.t.Logf("a request of the application failed: %v", err)
 		}
 	}
 }
@@ -363,7 +363,7 @@ func (l *certifiedLoad) await(served bool) {
 		failed := l.failed.Load()
 		testkit.UntilNoError(l.o.t, serveTimeout, l.name+" to ask", func() error {
 			if l.requests.Load() < requests+4 {
-				return errors.New("it has not")
+				return errors.New("too few requests so far")
 			}
 			return nil
 		})

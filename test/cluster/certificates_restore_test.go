@@ -30,7 +30,7 @@ func TestTrust_restoredCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		issued, err := conclavepb.NewPKIClient(admin.ActiveConnection()).Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "alice", Csr: csr})
+		issued, err := conclavepb.NewPKIClient(admin.ActiveConnection()).Issue(testContext(t), &conclavepb.IssueRequest{Profile: "client", Cn: "alice", Csr: csr})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,16 +59,16 @@ func TestTrust_restoredCluster(t *testing.T) {
 		}
 		fresh, r := again(true)
 		if len(r.Ended()) != 1 || r.Ended()[0].GetSubject() != "alice" {
-			t.Errorf("certificates that end: %v", r.Ended())
+			t.Errorf("certificates that the restore invalidates: %v", r.Ended())
 		}
 		launchAll(fresh.Members[0])
 		if serves(t, fresh.Members[0].ClientURL, alice) || !serves(t, fresh.Members[0].ClientURL, fresh.ClientTLS("alice")) {
-			t.Error("new CAs: the certificate of before is let in, or one of now is not")
+			t.Error("new CAs: the old certificate is accepted, or a new one is rejected")
 		}
 		kept, r := again(false)
 		launchAll(kept.Members[0])
 		if len(r.Ended()) != 0 || !serves(t, kept.Members[0].ClientURL, alice) {
-			t.Errorf("kept CAs: the certificate of before is not let in (%v)", r.Ended())
+			t.Errorf("kept CAs: the old certificate is rejected (%v)", r.Ended())
 		}
 
 		evicted, _ := again(false)

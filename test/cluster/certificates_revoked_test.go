@@ -40,8 +40,8 @@ func openConnection(t *testing.T, addr string, cfg *tls.Config) *tls.Conn {
 }
 
 // open reports whether a connection stays open until the timeout.
-func open(conn *tls.Conn, patience time.Duration) bool {
-	_ = conn.SetReadDeadline(time.Now().Add(patience))
+func open(conn *tls.Conn, timeout time.Duration) bool {
+	_ = conn.SetReadDeadline(time.Now().Add(timeout))
 	_, err := io.Copy(io.Discard, conn)
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
@@ -57,7 +57,7 @@ func TestRevoked_offEveryListener(t *testing.T) {
 				cfg.ListenClientHTTPURLs = daemon.MustParseURLs("https://127.0.0.1:" + split[0])
 			}
 		}})
-		awaitLevel(t, c)
+		awaitFeatureLevel(t, c)
 		alice := c.ClientTLS("alice")
 		bob := c.ClientTLS("bob")
 		h2 := func(cfg *tls.Config) *tls.Config {
@@ -85,21 +85,21 @@ func TestRevoked_offEveryListener(t *testing.T) {
 		}
 		admin := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection())
 		began := time.Now()
-		if _, err := admin.Revoke(within(t), &conclavepb.RevokeRequest{Certificate: alice.Certificates[0].Certificate[0]}); err != nil {
+		if _, err := admin.Revoke(testContext(t), &conclavepb.RevokeRequest{Certificate: alice.Certificates[0].Certificate[0]}); err != nil {
 			t.Fatal(err)
 		}
 		for i, conn := range hers {
 			if open(conn, time.Minute) {
-				t.Errorf("%s serves on", ports[i].addr)
+				t.Errorf("%s kept the connection open", ports[i].addr)
 			}
 		}
-		t.Logf("all connections ended after %v", time.Since(began).Round(time.Millisecond))
+		t.Logf("all connections closed after %v", time.Since(began).Round(time.Millisecond))
 		for i, conn := range his {
 			if !open(conn, 10*time.Millisecond) {
-				t.Errorf("%s: the connection of another user ended", ports[i].addr)
+				t.Errorf("%s: the connection of another user was closed", ports[i].addr)
 			}
 			if err := handshakeAgain(t, ports[i].addr, alice); err == nil {
-				t.Errorf("%s lets the revoked certificate in", ports[i].addr)
+				t.Errorf("%s accepts the revoked certificate", ports[i].addr)
 			}
 		}
 	})
@@ -124,7 +124,7 @@ func handshakeAgain(t *testing.T, addr string, cfg *tls.Config) error {
 func TestRevoked_memberComesBack(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-		awaitLevel(t, c)
+		awaitFeatureLevel(t, c)
 		admin := secureClient(t, c, "root")
 		admin.SetEndpoints(c.Members[0].ClientURL) // this member keeps running
 		authority := conclavepb.NewPKIClient(admin.ActiveConnection())
@@ -132,7 +132,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 			id := m.Daemon.ID()
 			away := i == 1
 			testkit.Until(t, "the certificate of "+m.Name+" to be in the inventory", func() bool {
-				list, err := authority.List(within(t), &conclavepb.ListRequest{})
+				list, err := authority.List(testContext(t), &conclavepb.ListRequest{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -146,7 +146,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 			if away {
 				m.Stop()
 			}
-			if _, err := authority.Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
+			if _, err := authority.Revoke(testContext(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
 				t.Fatal(err)
 			}
 			if away {
@@ -155,7 +155,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 			putThrough(t, admin, m.Name, "after")
 			// The member serves the read once it has applied the write.
 			own := dialer(t, c)(m.ClientURL)
-			if resp, err := own.Get(within(t), m.Name); err != nil || len(resp.Kvs) != 1 {
+			if resp, err := own.Get(testContext(t), m.Name); err != nil || len(resp.Kvs) != 1 {
 				t.Fatalf("%s after its certificate was revoked: %v, %v", m.Name, resp, err)
 			}
 		}
@@ -168,7 +168,7 @@ func TestRevoked_nameOfADeletedUser(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		root := secureClient(t, c, "root")
 		alice := secureClient(t, c, "alice")
-		ctx := within(t)
+		ctx := testContext(t)
 		must := func(_ any, err error) {
 			t.Helper()
 			if err != nil {

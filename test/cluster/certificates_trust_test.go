@@ -47,7 +47,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 		}
 		ca := conclavepb.NewPKIClient(admin.ActiveConnection())
 		keys := vault.Keychain{}
-		testkit.Until(t, "the host has a key that opens those of the CAs", func() (ok bool) {
+		testkit.Until(t, "the host key to decrypt the CA keys", func() (ok bool) {
 			if host, err := vault.LoadHostKey(gone.HostKeyFile()); err == nil {
 				keys.Host = host
 				_, err = pki.ClientAuthority(gone.Dir, keys)
@@ -84,10 +84,10 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 		with("its own certificate", own)
 		remaining := slices.DeleteFunc(slices.Clone(c.Members), func(m *testcluster.Member) bool { return m == gone })
 		if !serves(t, remaining[0].ClientURL, stolen["root, by the stolen CA"]) || !serves(t, remaining[0].PeerURL, stolen["its own certificate"]) {
-			t.Fatal("what was stolen opens no port before the eviction either")
+			t.Fatal("the stolen credentials do not work even before the eviction")
 		}
 		// The eviction revokes the caller's certificate too, so its connection may close before the response.
-		_, err = ca.Evict(within(t), &conclavepb.EvictRequest{Member: ids[gone.Index], Confirmed: true, RevokeOwn: true})
+		_, err = ca.Evict(testContext(t), &conclavepb.EvictRequest{Member: ids[gone.Index], Confirmed: true, RevokeOwn: true})
 		if err != nil && status.Code(err) != codes.Unavailable {
 			t.Fatal(err)
 		}
@@ -116,7 +116,7 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 		ca := conclavepb.NewPKIClient(admin.ActiveConnection())
 		downID := down.Daemon.ID()
 		evict := func(confirmed bool, want string) bool {
-			_, err := ca.Evict(within(t), &conclavepb.EvictRequest{Member: stolen.Daemon.ID(), Confirmed: confirmed, RevokeOwn: true})
+			_, err := ca.Evict(testContext(t), &conclavepb.EvictRequest{Member: stolen.Daemon.ID(), Confirmed: confirmed, RevokeOwn: true})
 			return err != nil && strings.Contains(err.Error(), want)
 		}
 		down.Stop()
@@ -125,13 +125,13 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 			t.Fatal("a confirmed eviction was not refused with the name of the stopped member")
 		}
 		testkit.Until(t, "the removal of the stopped member", func() bool {
-			_, err := admin.MemberRemove(within(t), downID)
+			_, err := admin.MemberRemove(testContext(t), downID)
 			return err == nil
 		})
 		if !evict(true, "run conclave member remove") {
 			t.Fatal("one of two voters was evicted before its removal")
 		}
-		if _, err := admin.Put(within(t), "k", "v"); err != nil {
+		if _, err := admin.Put(testContext(t), "k", "v"); err != nil {
 			t.Error(err)
 		}
 	})
@@ -153,7 +153,7 @@ func TestRecover_takesTheCAsFromTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		testkit.Until(t, "a recovery key", func() bool {
-			_, err := ca.SetRecoveryKey(within(t), &conclavepb.SetRecoveryKeyRequest{Recipient: key.Recipient()})
+			_, err := ca.SetRecoveryKey(testContext(t), &conclavepb.SetRecoveryKeyRequest{Recipient: key.Recipient()})
 			return err == nil
 		})
 		c.Stop()

@@ -20,45 +20,45 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// useBed is a cluster whose clients have certificates valid for 200 seconds.
-type useBed struct {
+// useFixture is a cluster whose clients have certificates valid for 200 seconds.
+type useFixture struct {
 	*testcluster.Cluster
 	t    *testing.T
 	root *tls.Config
 }
 
-func newUseBed(t *testing.T) useBed {
+func newUseFixture(t *testing.T) useFixture {
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 	time.Sleep(5 * time.Second) // for the newest feature level
-	return useBed{c, t, c.ClientTLS("root")}
+	return useFixture{c, t, c.ClientTLS("root")}
 }
 
-func (b useBed) check(err error) {
+func (b useFixture) check(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-func (b useBed) connect(member int, as *tls.Config) *clientv3.Client {
+func (b useFixture) connect(member int, as *tls.Config) *clientv3.Client {
 	cl := clientWith(b.t, as, b.Members[member].ClientURL)
-	_, err := cl.Get(within(b.t), "key")
+	_, err := cl.Get(testContext(b.t), "key")
 	b.check(err)
 	return cl
 }
 
-func (b useBed) admin() conclavepb.PKIClient {
+func (b useFixture) admin() conclavepb.PKIClient {
 	return conclavepb.NewPKIClient(b.connect(0, b.root).ActiveConnection())
 }
 
 // issue requests a certificate from the first member.
-func (b useBed) issue(as *tls.Config, user string) *tls.Config {
+func (b useFixture) issue(as *tls.Config, user string) *tls.Config {
 	cl := b.connect(0, as)
 	defer cl.Close()
 
 	key := freshKey(b.t)
 	req := &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: pkitest.NewRequest(b.t, key), LifetimeSeconds: 200}
-	resp, err := conclavepb.NewPKIClient(cl.ActiveConnection()).Issue(within(b.t), req)
+	resp, err := conclavepb.NewPKIClient(cl.ActiveConnection()).Issue(testContext(b.t), req)
 	b.check(err)
 
 	block, _ := pem.Decode(resp.GetCertificatePem())
@@ -66,9 +66,9 @@ func (b useBed) issue(as *tls.Config, user string) *tls.Config {
 }
 
 // wantOverdue checks the list, the metric and the status of the first member.
-func (b useBed) wantOverdue(want ...string) []*conclavepb.CertificateRecord {
+func (b useFixture) wantOverdue(want ...string) []*conclavepb.CertificateRecord {
 	b.t.Helper()
-	list, err := b.admin().List(within(b.t), &conclavepb.ListRequest{NeedsAttention: true})
+	list, err := b.admin().List(testContext(b.t), &conclavepb.ListRequest{NeedsAttention: true})
 	b.check(err)
 	var listed []string
 	for _, r := range list.GetCertificates() {
@@ -95,8 +95,8 @@ func (b useBed) wantOverdue(want ...string) []*conclavepb.CertificateRecord {
 	return list.GetCertificates()
 }
 
-func (b useBed) wantWarning(t *testing.T) {
-	overview, err := conclavepb.NewOverviewClient(b.connect(0, b.root).ActiveConnection()).Show(within(t), &conclavepb.OverviewRequest{})
+func (b useFixture) wantWarning(t *testing.T) {
+	overview, err := conclavepb.NewOverviewClient(b.connect(0, b.root).ActiveConnection()).Show(testContext(t), &conclavepb.OverviewRequest{})
 	b.check(err)
 
 	var found []health.Condition
@@ -109,7 +109,7 @@ func (b useBed) wantWarning(t *testing.T) {
 // The clients connect to other members than the one that renews and reports.
 func TestCertificateUse_attention(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		b := newUseBed(t)
+		b := newUseFixture(t)
 		certs := map[string]*tls.Config{}
 		for _, user := range []string{"cron", "healthy", "stale", "restarted", "replica", "unused"} {
 			certs[user] = b.issue(b.root, user)
@@ -148,7 +148,7 @@ func TestCertificateUse_attention(t *testing.T) {
 			m.AwaitReady()
 		}
 		for _, r := range b.wantOverdue("cron", "replica", "stale") {
-			_, err := b.admin().Revoke(within(t), &conclavepb.RevokeRequest{Serial: r.GetSerial()})
+			_, err := b.admin().Revoke(testContext(t), &conclavepb.RevokeRequest{Serial: r.GetSerial()})
 			b.check(err)
 		}
 		b.wantOverdue()
@@ -184,7 +184,7 @@ func TestCertificateUse_twoHosts(t *testing.T) {
 
 func TestCertificateUse_rotation(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		b := newUseBed(t)
+		b := newUseFixture(t)
 		certs := map[string]*tls.Config{}
 		for _, user := range []string{"api", "web", "cron", "spare"} {
 			certs[user] = b.issue(b.root, user)
@@ -193,7 +193,7 @@ func TestCertificateUse_rotation(t *testing.T) {
 		b.connect(2, certs["web"])
 		b.connect(1, certs["cron"]).Close()
 
-		_, err := b.admin().RotateCA(within(t), &conclavepb.RotateCARequest{})
+		_, err := b.admin().RotateCA(testContext(t), &conclavepb.RotateCARequest{})
 		b.check(err)
 		b.issue(certs["api"], "api")
 		b.issue(certs["web"], "web")
@@ -202,9 +202,9 @@ func TestCertificateUse_rotation(t *testing.T) {
 
 		expect := func(warnings int, want map[string]string) {
 			t.Helper()
-			trust, err := b.admin().Trust(within(t), &conclavepb.TrustRequest{})
+			trust, err := b.admin().Trust(testContext(t), &conclavepb.TrustRequest{})
 			b.check(err)
-			retire, err := b.admin().RetireCA(within(t), &conclavepb.RetireCARequest{})
+			retire, err := b.admin().RetireCA(testContext(t), &conclavepb.RetireCARequest{})
 			b.check(err)
 
 			for _, list := range [][]*conclavepb.CertificateRecord{trust.GetOldCertificates(), retire.GetCertificates()} {

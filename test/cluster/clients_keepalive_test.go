@@ -44,10 +44,10 @@ func TestKeepalive_flagsAtZero(t *testing.T) {
 			}
 			switch frame := frame.(type) {
 			case *http2.GoAwayFrame:
-				t.Fatalf("sent away: %s", frame.DebugData())
+				t.Fatalf("received GOAWAY: %s", frame.DebugData())
 			case *http2.PingFrame:
 				if !frame.IsAck() {
-					t.Fatal("the server pings")
+					t.Fatal("the server sent a ping")
 				}
 				if acked++; acked == 20 {
 					readFor(3 * time.Second) // three times the interval

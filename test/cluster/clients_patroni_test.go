@@ -18,21 +18,21 @@ const databaseTimeout = 2 * time.Minute
 
 var patroniAll = flag.Bool("patroni", false, "TestPatroni_failover has all scenarios, not only the first")
 
-// patroniBed is Patroni on three members, with a certificate that names the user patroni.
-type patroniBed struct {
+// patroniFixture is Patroni on three members, with a certificate that names the user patroni.
+type patroniFixture struct {
 	*group
 	*databases
 	enabled bool // whether authentication is enabled
 }
 
-func (b *patroniBed) admin(line ...string) {
+func (b *patroniFixture) admin(line ...string) {
 	b.group.T.Helper()
 	b.Members[0].Run(conclave, line...)
 }
 
-func newPatroniBed(t *testing.T, enabled bool) *patroniBed {
+func newPatroniFixture(t *testing.T, enabled bool) *patroniFixture {
 	t.Helper()
-	b := &patroniBed{group: start(t, 3, true), enabled: enabled}
+	b := &patroniFixture{group: start(t, 3, true), enabled: enabled}
 	// The certificate of these tests is admin's.
 	for _, line := range []string{
 		"user add root --no-password", "user grant-role root root", "user add admin --no-password", "user grant-role admin root",
@@ -64,19 +64,19 @@ func TestPatroni_failover(t *testing.T) {
 	scenarios := []struct {
 		name    string
 		enabled bool
-		disturb func(*patroniBed)
+		disturb func(*patroniFixture)
 	}{
-		{"rightRevokedAndGranted", true, (*patroniBed).revokeAndGrant},
-		{"authEnabled", false, func(b *patroniBed) { b.admin("auth", "enable") }},
-		{"memberLost", true, (*patroniBed).loseMember},
-		{"quorumLostAndBack", true, (*patroniBed).loseQuorum},
+		{"rightRevokedAndGranted", true, (*patroniFixture).revokeAndGrant},
+		{"authEnabled", false, func(b *patroniFixture) { b.admin("auth", "enable") }},
+		{"memberLost", true, (*patroniFixture).loseMember},
+		{"quorumLostAndBack", true, (*patroniFixture).loseQuorum},
 	}
 	if !*patroniAll {
 		scenarios = scenarios[:1]
 	}
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
-			b := newPatroniBed(t, s.enabled)
+			b := newPatroniFixture(t, s.enabled)
 			primary := b.primary(databaseTimeout, "a first primary")
 			b.follows(primary)
 			s.disturb(b)
@@ -91,7 +91,7 @@ func TestPatroni_failover(t *testing.T) {
 }
 
 // revokeAndGrant revokes Patroni's permission, and grants it again once all members have applied the revocation.
-func (b *patroniBed) revokeAndGrant() {
+func (b *patroniFixture) revokeAndGrant() {
 	b.admin("role", "revoke-permission", "databases", "--prefix", "/service/")
 	for _, m := range b.Members {
 		if out, err := m.Ctl(conclave, "role", "get", "databases"); err != nil || strings.Contains(out, "/service/") {
@@ -101,11 +101,11 @@ func (b *patroniBed) revokeAndGrant() {
 	b.admin("role", "grant-permission", "databases", "--prefix", "readwrite", "/service/")
 }
 
-func (b *patroniBed) loseMember() {
+func (b *patroniFixture) loseMember() {
 	b.Members[1].Proc.Kill()
 }
 
-func (b *patroniBed) loseQuorum() {
+func (b *patroniFixture) loseQuorum() {
 	b.Members[1].Proc.Kill()
 	b.Members[2].Proc.Kill()
 	testkit.UntilNoError(b.group.T, databaseTimeout, "the primary to step down", func() error {
@@ -115,7 +115,7 @@ func (b *patroniBed) loseQuorum() {
 				return err
 			}
 			if state != "t" {
-				return fmt.Errorf("%s takes writes", n.name)
+				return fmt.Errorf("%s still accepts writes", n.name)
 			}
 		}
 		return nil

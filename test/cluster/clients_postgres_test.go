@@ -149,9 +149,9 @@ func (n *database) endServer() {
 		return
 	}
 	_ = syscall.Kill(pid, syscall.SIGQUIT) // immediate shutdown
-	testkit.UntilNoError(n.of.t, 15*time.Second, n.name+" to end", func() error {
+	testkit.UntilNoError(n.of.t, 15*time.Second, n.name+" to exit", func() error {
 		if syscall.Kill(pid, 0) == nil {
-			return fmt.Errorf("process %d runs", pid)
+			return fmt.Errorf("process %d is still running", pid)
 		}
 		return nil
 	})
@@ -165,7 +165,7 @@ func (n *database) is(role string) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s is no %s: %s", n.name, role, resp.Status)
+		return fmt.Errorf("%s is not a %s: %s", n.name, role, resp.Status)
 	}
 	return nil
 }
@@ -178,10 +178,10 @@ func (n *database) sql(statement string) (string, error) {
 }
 
 // primary waits until one of the running servers accepts writes, and returns it.
-func (d *databases) primary(within time.Duration, what string) *database {
+func (d *databases) primary(timeout time.Duration, what string) *database {
 	d.t.Helper()
 	var found *database
-	testkit.UntilNoError(d.t, within, what, func() error {
+	testkit.UntilNoError(d.t, timeout, what, func() error {
 		var err error
 		for _, n := range d.nodes {
 			if !n.proc.Running() {

@@ -29,7 +29,7 @@ func TestConsole_passwordWithoutCertificate(t *testing.T) {
 		}
 		setUpUsers(t, secureClient(t, c, "root"))
 		if code, out := post(t, nobody, console, "/v3/conclave/overview/show", "", "{}"); code == http.StatusOK {
-			t.Errorf("nobody is told of the members: %s", out)
+			t.Errorf("an anonymous client got the member list: %s", out)
 		}
 		code, answer := post(t, nobody, console, "/v3/auth/authenticate", "", `{"name":"root","password":"root"}`)
 		var login struct{ Token string }
@@ -70,7 +70,7 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 		if len(o.Members) != 3 {
 			t.Fatalf("members: %+v", o.Members)
 		}
-		testkit.UntilNoError(t, time.Minute, "the figures of all members", func() error {
+		testkit.UntilNoError(t, time.Minute, "the stats of all members", func() error {
 			for _, m := range show().Members {
 				if m.Error != "" || m.Figures.Version == "" || m.Figures.Ends == "" {
 					return fmt.Errorf("%+v", m)
@@ -95,7 +95,7 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 				return
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("a member was stopped: %+v", o)
+				t.Fatalf("the overview does not report the stopped member: %+v", o)
 			}
 		}
 	})

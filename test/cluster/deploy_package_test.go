@@ -58,7 +58,7 @@ func TestPackageRoot(t *testing.T) {
 		vm := launch(t, "vm", dir, "env", "ROOT="+root, "PACKAGES="+dist, "WORK="+t.TempDir(), filepath.Join(scripts(t), "..", "vm", "boot.sh"))
 		finish(t, vm)
 		if !strings.Contains(vm.Output(), "GUEST PASSED") {
-			t.Error("the guest did not come to its end")
+			t.Error("the guest script did not finish")
 		}
 	})
 }

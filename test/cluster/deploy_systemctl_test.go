@@ -34,7 +34,7 @@ func runSystemctl(args []string) error {
 	case len(args) == 2 && args[0] == "stop":
 		return stopService(args[1])
 	case len(args) != 2 || args[0] != "start":
-		return fmt.Errorf("%q is not known here", args)
+		return fmt.Errorf("unsupported command %q", args)
 	}
 	unit, err := findUnit(args[1])
 	if err != nil {
@@ -57,7 +57,7 @@ func runSystemctl(args []string) error {
 	case "notify":
 		return service.awaitReady()
 	}
-	return fmt.Errorf("Type=%s is not known here", unit["Type"])
+	return fmt.Errorf("unsupported Type=%s", unit["Type"])
 }
 
 // service is one start of a unit.
@@ -142,7 +142,7 @@ func (s *service) awaitReady() error {
 		return err
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- errors.Join(errors.New("the service has ended"), cmd.Wait()); conn.Close() }()
+	go func() { ended <- errors.Join(errors.New("the service has exited"), cmd.Wait()); conn.Close() }()
 	state := make([]byte, 1024)
 	for {
 		n, err := conn.Read(state)
@@ -175,7 +175,7 @@ func stopService(name string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("process %d of %s does not end", pid, name)
+	return fmt.Errorf("process %d of %s did not exit", pid, name)
 }
 
 // findUnit returns the settings in a unit file. The operator's file takes precedence over the package's.
@@ -218,34 +218,34 @@ func execWords(line string, env []string) ([]string, error) {
 	var out []string
 	var word strings.Builder
 	quote := rune(0)
-	within := false
+	inWord := false
 	runes := []rune(line)
 	for i := 0; i < len(runes); i++ {
 		switch r := runes[i]; {
 		case r == '\\' && i+1 < len(runes):
 			i++
 			word.WriteRune(runes[i])
-			within = true
+			inWord = true
 		case r == quote && quote != 0:
 			quote = 0
 		case quote == 0 && (r == '"' || r == '\''):
 			quote = r
-			within = true
+			inWord = true
 		case quote == 0 && r == ' ':
-			if within {
+			if inWord {
 				out = append(out, word.String())
 			}
 			word.Reset()
-			within = false
+			inWord = false
 		default:
 			word.WriteRune(r)
-			within = true
+			inWord = true
 		}
 	}
 	if quote != 0 {
-		return nil, fmt.Errorf("a quote has no end in %q", line)
+		return nil, fmt.Errorf("unterminated quote in %q", line)
 	}
-	if within {
+	if inWord {
 		out = append(out, word.String())
 	}
 	for i, w := range out {

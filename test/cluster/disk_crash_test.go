@@ -24,10 +24,10 @@ func TestDiskRoot_crashForgetsNothingAcknowledged(t *testing.T) {
 		// A directory entry is durable only after the directory is synced, as in POSIX.
 		{"conclaveStrictNames", func(*testing.T) string { return conclave }, []string{"-forget", "-strict-names"}},
 		// etcd is the control: if both fail, the test is at fault.
-		{"etcd", func(t *testing.T) string { ofEtcd(t); return realTool(t, "etcd") }, []string{"-forget"}},
+		{"etcd", func(t *testing.T) string { skipUnlessEtcdControl(t); return realTool(t, "etcd") }, []string{"-forget"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			random := seeds(t)
+			random := seededRand(t)
 			g := startDisks(t, c.program(t), c.options...)
 			l := g.StartLoad(briskLoad)
 			for range *diskCrashes {
@@ -82,7 +82,7 @@ func crashAll(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand) {
 	g.AwaitReady()
 	for i, m := range g.Members {
 		if at := acked.Verify(t, m.Name+" after the restart", g.clients[i]); at < highest {
-			t.Errorf("%s answers at revision %d, and %d was acknowledged", m.Name, at, highest)
+			t.Errorf("%s responds at revision %d, but %d was acknowledged", m.Name, at, highest)
 		}
 	}
 	if t.Failed() {

@@ -9,7 +9,7 @@ import "testing"
 // data, the member rejoins.
 func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 	t.Parallel()
-	random := seeds(t)
+	random := seededRand(t)
 	g := startDisks(t, conclave, "-forget")
 	l := g.StartLoad(lightLoad) // each error strikes a write in flight
 	for _, c := range []struct {
@@ -32,7 +32,7 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 		refusal(t, failing.Proc, failing.DataDir, "input/output error")
 		l.AwaitWrite(t, outageLimit)
 		g.forget(failing, random)
-		back(t, g, l, failing)
+		restartAfterFault(t, g, l, failing)
 		if t.Failed() {
 			t.FailNow()
 		}

@@ -48,7 +48,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	t.Logf("refused after %d MiB", len(acked))
 	for _, m := range g.Members {
 		if !m.Proc.Running() {
-			t.Errorf("%s has ended: %s", m.Name, m.Proc.Cmd.ProcessState)
+			t.Errorf("%s has exited: %s", m.Name, m.Proc.Cmd.ProcessState)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		resp, err := g.client(m).Get(ctx, "full/", clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -74,7 +74,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	}
 	g.disk(small, "space", "off")
 	g.disk(second, "space", "off")
-	testkit.UntilNoError(t, serveTimeout, "writes on a disk with room again", func() error {
+	testkit.UntilNoError(t, serveTimeout, "writes to resume after space is freed", func() error {
 		return put(t, client, "after", "x")
 	})
 	sameOnDisk(t, g.group)

@@ -24,12 +24,12 @@ func TestDiskRoot_leaderHangs(t *testing.T) {
 		g.disk(stuck, "hang", "sync")
 		t.Logf("round %d: next write %v after the hang", round, l.AwaitWrite(t, outageLimit).Round(time.Millisecond))
 		g.AwaitLeader(g.Others(stuck)...)
-		testkit.UntilNoError(t, serveTimeout, stuck.Name+" to say that it is not alive", func() error { return notAlive(stuck) })
+		testkit.UntilNoError(t, serveTimeout, stuck.Name+" to fail its liveness check", func() error { return notAlive(stuck) })
 		if !stuck.Proc.Running() {
-			t.Errorf("%s said so only when it ended", stuck.Name)
+			t.Errorf("%s did not fail its liveness check before it exited", stuck.Name)
 		}
 		refusal(t, stuck.Proc, stuck.DataDir, "disk")
-		back(t, g, l, stuck)
+		restartAfterFault(t, g, l, stuck)
 	}
 	l.Stop()
 	sameOnDisk(t, g.group)
@@ -46,9 +46,9 @@ func TestDiskRoot_followerHangs(t *testing.T) {
 	l.AwaitWrite(t, outageLimit)
 	refusal(t, stuck.Proc, stuck.DataDir, "disk")
 	if now := g.AwaitLeader(); now != leader {
-		t.Errorf("%s leads, %s did, and only %s had trouble", now.Name, leader.Name, stuck.Name)
+		t.Errorf("the leader is %s, was %s, although only %s had a fault", now.Name, leader.Name, stuck.Name)
 	}
-	back(t, g, l, stuck)
+	restartAfterFault(t, g, l, stuck)
 	l.Stop()
 	sameOnDisk(t, g.group)
 }
@@ -67,7 +67,7 @@ func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
 	l.AwaitWrite(t, outageLimit)
 	g.disk(stuck, "release")
 	refusal(t, stuck.Proc, stuck.DataDir, "disk")
-	back(t, g, l, stuck)
+	restartAfterFault(t, g, l, stuck)
 	l.Stop()
 	sameOnDisk(t, g.group)
 }

@@ -28,11 +28,11 @@ var installCrashes = flag.Int("installcrashes", 3, "how many steps of an install
 // start. After a restart, the member's data must be complete and consistent.
 func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 	t.Parallel()
-	random := seeds(t)
+	random := seededRand(t)
 	g := newDiskGroup(t, conclave, "-forget")
 	g.Launch("--snapshot-count", "100", "--snapshot-catchup-entries", "10")
 	g.AwaitReady()
-	b := behind(t, g)
+	b := newLaggingMember(t, g)
 	steps := b.count(t)
 	stride := 1
 	if *installCrashes > 0 {
@@ -51,21 +51,21 @@ func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 	sameOnDisk(t, g.group)
 }
 
-// laggard is a member that needs a snapshot install after each reset.
-type laggard struct {
+// laggingMember is a member that needs a snapshot install after each reset.
+type laggingMember struct {
 	g     *diskGroup
 	m     *member
 	saved string // what its disk held when it stopped
 	acked testproc.Writes
 }
 
-// behind stops a member, and writes until the others have truncated the log entries that it needs.
-func behind(t *testing.T, g *diskGroup) *laggard {
+// newLaggingMember stops a member, and writes until the others have truncated the log entries that it needs.
+func newLaggingMember(t *testing.T, g *diskGroup) *laggingMember {
 	t.Helper()
 	l := g.StartLoad(briskLoad)
 	l.AwaitWrites(t, outageLimit, 80)
 	leader := g.AwaitLeader()
-	b := &laggard{g: g, m: g.other(leader)}
+	b := &laggingMember{g: g, m: g.other(leader)}
 	b.m.Proc.Stop()
 	status, err := g.client(leader).Status(t.Context(), leader.ClientURL())
 	if err != nil {
@@ -99,10 +99,10 @@ func firstIndex(m *member) (first uint64) {
 	return first
 }
 
-func (b *laggard) backing() string { return filepath.Join(b.m.Home, "backing") }
+func (b *laggingMember) backing() string { return filepath.Join(b.m.Home, "backing") }
 
 // reset puts the member's disk back to where it was when it needed an install.
-func (b *laggard) reset(t *testing.T) {
+func (b *laggingMember) reset(t *testing.T) {
 	t.Helper()
 	b.m.Proc.Kill()
 	b.g.replace(b.m, func() {
@@ -114,7 +114,7 @@ func (b *laggard) reset(t *testing.T) {
 }
 
 // count lets the member catch up once, and returns the number of changes to its disk.
-func (b *laggard) count(t *testing.T) int {
+func (b *laggingMember) count(t *testing.T) int {
 	t.Helper()
 	b.reset(t)
 	b.m.Launch()
@@ -133,7 +133,7 @@ func (b *laggard) count(t *testing.T) int {
 const installedWords = "installed"
 
 // crashAt simulates a power failure at the k-th change to the disk.
-func (b *laggard) crashAt(t *testing.T, k int, random *rand.Rand) {
+func (b *laggingMember) crashAt(t *testing.T, k int, random *rand.Rand) {
 	t.Helper()
 	b.reset(t)
 	b.put(t, fmt.Sprintf("k/step/%05d", k))
@@ -149,7 +149,7 @@ func (b *laggard) crashAt(t *testing.T, k int, random *rand.Rand) {
 }
 
 // put writes one more key that the member must get.
-func (b *laggard) put(t *testing.T, key string) {
+func (b *laggingMember) put(t *testing.T, key string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -162,7 +162,7 @@ func (b *laggard) put(t *testing.T, key string) {
 
 // awaitStop waits until the disk has stopped at the crash point. It returns false if the member becomes ready
 // first.
-func (b *laggard) awaitStop(t *testing.T, disk *faultdisk.Disk) (stopped bool) {
+func (b *laggingMember) awaitStop(t *testing.T, disk *faultdisk.Disk) (stopped bool) {
 	t.Helper()
 	testkit.UntilNoError(t, serveTimeout, b.m.Name+" to come to a stop", func() error {
 		var err error

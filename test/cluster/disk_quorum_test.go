@@ -27,10 +27,10 @@ func wantSpaceAlarms(t *testing.T, alarms int, members ...*testcluster.Member) {
 
 	for _, m := range members {
 		cl := client(t, m.ClientURL)
-		if _, err := cl.Put(within(t), "k", "v"); !errors.Is(err, want) {
+		if _, err := cl.Put(testContext(t), "k", "v"); !errors.Is(err, want) {
 			t.Fatalf("a put through %s: %v, want %v", m.Name, err, want)
 		}
-		if list, err := cl.AlarmList(within(t)); err != nil || len(list.Alarms) != alarms {
+		if list, err := cl.AlarmList(testContext(t)); err != nil || len(list.Alarms) != alarms {
 			t.Fatalf("the alarms of %s: %v, %v, want %d", m.Name, list, err, alarms)
 		}
 	}
@@ -72,9 +72,9 @@ func TestFullDisks_leaderHandsOver(t *testing.T) {
 		awaitStatus(t, leader, "to count toward the quorum")
 
 		cl := client(t, leader.ClientURL)
-		status, err := client(t, full.ClientURL).Get(within(t), "k")
+		status, err := client(t, full.ClientURL).Get(testContext(t), "k")
 		testkit.Must(t, err)
-		if _, err := cl.MoveLeader(within(t), status.Header.MemberId); !errors.Is(err, rpctypes.ErrBadLeaderTransferee) {
+		if _, err := cl.MoveLeader(testContext(t), status.Header.MemberId); !errors.Is(err, rpctypes.ErrBadLeaderTransferee) {
 			t.Errorf("a transfer to the full member: %v", err)
 		}
 	})

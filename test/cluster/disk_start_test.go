@@ -80,7 +80,7 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 // that, a disk that was filled gets free space again.
 func awaitSettledDisk(t *testing.T, m *member) {
 	t.Helper()
-	converts(m)
+	awaitChecksums(m)
 	dir := fmt.Sprintf("/proc/%d/fd", m.Proc.Pid())
 	testkit.UntilNoError(t, serveTimeout, m.Name+" to close its deleted files", func() error {
 		fds, err := os.ReadDir(dir)

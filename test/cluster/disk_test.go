@@ -109,8 +109,8 @@ func (g *diskGroup) client(m *member) *clientv3.Client { return g.clients[g.inde
 // other returns a member other than the given one.
 func (g *diskGroup) other(than *member) *member { return g.Others(than)[0] }
 
-// back restarts a member after its disk has recovered.
-func back(t *testing.T, g *diskGroup, l *testproc.Load, m *member) {
+// restartAfterFault restarts a member after its disk has recovered.
+func restartAfterFault(t *testing.T, g *diskGroup, l *testproc.Load, m *member) {
 	t.Helper()
 	acked := l.Acknowledged()
 	g.disk(m, "release")
@@ -119,8 +119,8 @@ func back(t *testing.T, g *diskGroup, l *testproc.Load, m *member) {
 	acked.Verify(t, m.Name+" after its return", g.client(m), clientv3.WithSerializable())
 }
 
-// seeds returns the random source that decides what disks lose, and logs its seed.
-func seeds(t *testing.T) *rand.Rand {
+// seededRand returns the random source that decides what disks lose, and logs its seed.
+func seededRand(t *testing.T) *rand.Rand {
 	t.Helper()
 	seed := *diskSeed
 	if seed == 0 {

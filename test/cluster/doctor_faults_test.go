@@ -68,13 +68,13 @@ func refusesToStart(t *testing.T, cfg daemon.Config, words []string) {
 	}
 	for _, w := range words {
 		if err == nil || !strings.Contains(err.Error(), w) {
-			t.Errorf("a start does not say %q: %v", w, err)
+			t.Errorf("the startup error lacks %q: %v", w, err)
 		}
 	}
 }
 
-// named fails unless a check has found a problem with all the words in it.
-func named(t *testing.T, results []doctor.Result, check string, words ...string) {
+// wantFinding fails unless a check has found a problem with all the words in it.
+func wantFinding(t *testing.T, results []doctor.Result, check string, words ...string) {
 	t.Helper()
 	if !finds(results, check, words...) {
 		t.Errorf("%s does not say %q; problems:\n%s", check, words, problems(results))
@@ -163,7 +163,7 @@ func listFaults() []fault {
 			cfg.InitialCluster = ""
 			cfg.Discovery = newToken(t, 2)
 			for _, m := range c.Members[1:] {
-				registers(t, cfg.Discovery, m)
+				registerMember(t, cfg.Discovery, m)
 			}
 		},
 	}, {
@@ -204,8 +204,8 @@ func newToken(t *testing.T, size int) string {
 	return strings.TrimSpace(string(text))
 }
 
-// registers registers a member with the discovery service, as its start would.
-func registers(t *testing.T, address string, m *testcluster.Member) {
+// registerMember registers a member with the discovery service, as its start would.
+func registerMember(t *testing.T, address string, m *testcluster.Member) {
 	t.Helper()
 	source, err := discovery.NewURL(discovery.URLOptions{Address: address})
 	if err != nil {
@@ -220,13 +220,13 @@ func hostFaults() []fault {
 	return []fault{{
 		name: "port taken", start: true, check: "ports", words: []string{"--listen-client-urls", "already in use"},
 		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
-			listens(t, c.Members[0].ClientURL)
+			occupyPort(t, c.Members[0].ClientURL)
 		},
 	}, {
 		name: "DNS port taken", start: true, check: "ports", words: []string{"--listen-dns", "already in use"},
 		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			port := testkit.Ports(t, 1)[0]
-			listens(t, "http://127.0.0.1:"+port)
+			occupyPort(t, "http://127.0.0.1:"+port)
 			cfg.ListenDNS = "127.0.0.1:" + port
 			cfg.DNSDomain = "example.com"
 		},
@@ -249,7 +249,7 @@ func hostFaults() []fault {
 		},
 	}, {
 		name: "process that hangs", check: "members", words: []string{"m2", "accepts connections but does not respond"},
-		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) { listens(t, c.Members[1].PeerURL) },
+		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) { occupyPort(t, c.Members[1].PeerURL) },
 	}, {
 		name: "clock", check: "this-clock", words: []string{"this host's clock is out of sync", "timedatectl"},
 		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
@@ -259,7 +259,7 @@ func hostFaults() []fault {
 					http.Error(w, "this member is starting", http.StatusServiceUnavailable)
 				}))
 				_ = server.Listener.Close()
-				server.Listener = listens(t, m.PeerURL)
+				server.Listener = occupyPort(t, m.PeerURL)
 				server.Start()
 				t.Cleanup(server.Close)
 			}
@@ -267,8 +267,8 @@ func hostFaults() []fault {
 	}}
 }
 
-// listens occupies the port of a URL.
-func listens(t *testing.T, url string) net.Listener {
+// occupyPort occupies the port of a URL.
+func occupyPort(t *testing.T, url string) net.Listener {
 	t.Helper()
 	return testcluster.Listen(t, url[strings.Index(url, "//")+2:])
 }
@@ -279,7 +279,7 @@ func certificateFaults() []fault {
 		name: "wrong secret", opts: secure, check: "shown-certificates", words: []string{"m2", "--cluster-secret-file must be the same file"},
 		plant: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			c.Members[1].Launch()
-			answers(t, c.Members[1])
+			awaitPeerPort(t, c.Members[1])
 			cfg.ClusterSecretFile = otherSecret(t)
 		},
 	}, {
@@ -299,7 +299,7 @@ func certificateFaults() []fault {
 		name: "plaintext, and the others speak TLS", opts: secure, check: "shown-certificates", words: []string{"m2", "uses TLS", "https"},
 		plant: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			c.Members[1].Launch()
-			answers(t, c.Members[1])
+			awaitPeerPort(t, c.Members[1])
 			cfg.ClusterSecretFile = ""
 			cfg.InitialCluster = strings.ReplaceAll(cfg.InitialCluster, "https", "http")
 			for _, urls := range []*daemon.URLs{&cfg.ListenPeerURLs, &cfg.AdvertisePeerURLs, &cfg.ListenClientURLs, &cfg.AdvertiseClientURLs} {
@@ -311,7 +311,7 @@ func certificateFaults() []fault {
 		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
 			server := httptest.NewUnstartedServer(http.NotFoundHandler())
 			_ = server.Listener.Close()
-			server.Listener = listens(t, c.Members[1].PeerURL)
+			server.Listener = occupyPort(t, c.Members[1].PeerURL)
 			server.Start()
 			t.Cleanup(server.Close)
 		},
@@ -342,8 +342,8 @@ func otherSecret(t *testing.T) string {
 	return path
 }
 
-// answers waits until a member listens on its peer port.
-func answers(t *testing.T, m *testcluster.Member) {
+// awaitPeerPort waits until a member listens on its peer port.
+func awaitPeerPort(t *testing.T, m *testcluster.Member) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, m.Name+" to listen", func() error {
 		conn, err := testcluster.Dial(t, m.PeerURL[strings.Index(m.PeerURL, "//")+2:])

@@ -57,13 +57,13 @@ func TestDoctor_behindNAT(t *testing.T) {
 		other := startBehindNAT(t)
 		cfg := m.Config()
 		cfg.ListenPeerURLs = other.Config().ListenPeerURLs
-		named(t, examine(t, cfg), "shown-certificates", "trust domain")
+		wantFinding(t, examine(t, cfg), "shown-certificates", "trust domain")
 
 		m.Stop()
 		results := examine(t, m.Config())
-		named(t, results, "service", "not serving")
+		wantFinding(t, results, "service", "not serving")
 		if finds(results, "members") {
-			t.Errorf("a stopped member is taken for a fault of the network:\n%s", problems(results))
+			t.Errorf("a stopped member is mistaken for a network fault:\n%s", problems(results))
 		}
 	})
 }
@@ -77,7 +77,7 @@ func TestStatus_behindNAT(t *testing.T) {
 		}
 
 		connect := func(secure *tls.Config) error {
-			conn, err := local.LocalDialer(t.Context(), cfg, secure)(within(t), "tcp", publicAddress+":2379")
+			conn, err := local.LocalDialer(t.Context(), cfg, secure)(testContext(t), "tcp", publicAddress+":2379")
 			if err != nil {
 				return err
 			}
@@ -90,7 +90,7 @@ func TestStatus_behindNAT(t *testing.T) {
 
 		secure.RootCAs = x509.NewCertPool()
 		if connect(secure) == nil {
-			t.Error("a server with an untrusted certificate was taken for the member")
+			t.Error("a server with an untrusted certificate was mistaken for the member")
 		}
 	})
 }
@@ -113,7 +113,7 @@ func TestDoctor_hostOfAReplacedCluster(t *testing.T) {
 				c.Members[0].Stop()
 
 				verdict := []string{"its peers belong to a different cluster", "conclave reset", "keep the old data"}
-				named(t, examine(t, old), "membership", verdict...)
+				wantFinding(t, examine(t, old), "membership", verdict...)
 				refusesToStart(t, old, verdict)
 			})
 		})
@@ -131,7 +131,7 @@ func TestDoctor_certificateLacksARecordedHost(t *testing.T) {
 		cfg := c.Members[0].Config()
 		cfg.ListenClientURLs = nil
 		cfg.AdvertiseClientURLs = nil
-		named(t, examine(t, cfg), "certificate-files", "is not valid for m1.example.com")
+		wantFinding(t, examine(t, cfg), "certificate-files", "is not valid for m1.example.com")
 	})
 }
 
@@ -148,7 +148,7 @@ func TestDoctor_asRoot(t *testing.T) {
 		healthy(t, m.Config(), false) // the member runs as root
 
 		m.Stop()
-		named(t, examine(t, m.Config()), "data-directory", "user 12345", "permission denied")
+		wantFinding(t, examine(t, m.Config()), "data-directory", "user 12345", "permission denied")
 	})
 }
 
@@ -166,7 +166,7 @@ func TestDoctor_slowLinks(t *testing.T) {
 
 		dropPackets(&cfg, func(address string) bool { return strings.HasSuffix(c.Members[2].PeerURL, address) })
 		results := examine(t, cfg)
-		named(t, results, "members", "m3", "is unreachable")
+		wantFinding(t, results, "members", "m3", "is unreachable")
 		if found := problems(results); strings.Contains(found, "timed out after") {
 			t.Errorf("with a silent member:\n%s", found)
 		}
@@ -199,7 +199,7 @@ func TestStatus_slowLinksAndADeadMember(t *testing.T) {
 				defer cl.Close()
 
 				begun := time.Now()
-				overview, err := conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(within(t), &conclavepb.OverviewRequest{})
+				overview, err := conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(testContext(t), &conclavepb.OverviewRequest{})
 				if took := time.Since(begun); err != nil || took > link.limit {
 					t.Fatalf("the status took %s: %v", took, err)
 				}

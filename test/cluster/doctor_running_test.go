@@ -56,7 +56,7 @@ func awaitFinding(t *testing.T, cfg daemon.Config, check string, words ...string
 			return
 		}
 	}
-	named(t, examine(t, cfg), check, words...)
+	wantFinding(t, examine(t, cfg), check, words...)
 }
 
 // The doctor recognizes the data directory of another cluster, even if its members have the

@@ -68,7 +68,7 @@ func TestDoctor_healthy(t *testing.T) {
 				c := testcluster.New(t, 3, opts)
 				healthy(t, c.Members[0].Config(), false)
 				if _, err := os.Stat(c.Members[0].Dir); !errors.Is(err, fs.ErrNotExist) {
-					t.Errorf("the doctor has made the data directory: %v", err)
+					t.Errorf("the doctor created the data directory: %v", err)
 				}
 				launchAll(c.Members...)
 				for _, r := range healthy(t, c.Members[0].Config(), false) {
@@ -113,7 +113,7 @@ func TestDoctor_fromElsewhere(t *testing.T) {
 	c := testcluster.New(t, 3, testcluster.Options{})
 	token := newToken(t, 3)
 	for _, m := range c.Members {
-		registers(t, token, m)
+		registerMember(t, token, m)
 		m.Launch()
 	}
 	for _, m := range c.Members {

@@ -73,7 +73,7 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 	t.Logf("%d rounds, %d acknowledged writes, hit in the middle: %v", *stageRounds, acks, s.hits)
 	for _, stage := range []string{"compaction", "defragmentation"} {
 		if *stageRounds >= 12 && s.hits[stage] == 0 {
-			t.Errorf("no %s was under way when a member was killed", stage)
+			t.Errorf("no %s was in progress when a member was killed", stage)
 		}
 	}
 	sameOnDisk(t, s.g)

@@ -93,7 +93,7 @@ func killAll(t *testing.T, g *group, l *testproc.Load) {
 		own := acked.Verify(t, m.Name+" by itself", m.Client(), clientv3.WithSerializable())
 		agreed := acked.Verify(t, m.Name+" after the restart", m.Client())
 		if own < highest || agreed < highest {
-			t.Errorf("%s answers at revisions %d and %d, and %d was acknowledged", m.Name, own, agreed, highest)
+			t.Errorf("%s responds at revisions %d and %d, but %d was acknowledged", m.Name, own, agreed, highest)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

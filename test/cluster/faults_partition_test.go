@@ -181,7 +181,7 @@ func cut(c *testcluster.Cluster, rng *rand.Rand) {
 // value, then compares their histories.
 func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client, registers []*register) {
 	t.Helper()
-	ctx := within(t)
+	ctx := testContext(t)
 	for i := range clients {
 		for _, r := range registers {
 			for {
@@ -193,7 +193,7 @@ func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client
 					break
 				}
 				if ctx.Err() != nil {
-					t.Fatalf("member %d does not answer after healing", i)
+					t.Fatalf("member %d does not respond after healing", i)
 				}
 				time.Sleep(time.Millisecond)
 			}
@@ -216,15 +216,15 @@ func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 		if resp, err := clients[old].Get(ctx, "k"); err == nil {
 			t.Fatalf("a leader without a majority confirmed a read: %v", resp.Kvs)
 		}
-		if _, err := clients[old].Get(within(t), "k", clientv3.WithSerializable()); err != nil {
+		if _, err := clients[old].Get(testContext(t), "k", clientv3.WithSerializable()); err != nil {
 			t.Fatalf("serializable read without a majority: %v", err)
 		}
-		if _, err := clients[(old+1)%3].Put(within(t), "k", "new"); err != nil {
+		if _, err := clients[(old+1)%3].Put(testContext(t), "k", "new"); err != nil {
 			t.Fatalf("write through the majority: %v", err)
 		}
 		read := make(chan string, 1)
 		go func() {
-			resp, err := clients[old].Get(within(t), "k")
+			resp, err := clients[old].Get(testContext(t), "k")
 			if err != nil {
 				read <- err.Error()
 				return

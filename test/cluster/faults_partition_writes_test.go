@@ -21,7 +21,7 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 		putThrough(t, clients[0], "k", "v")
 		lead := c.AwaitLeader()
 		f := (lead + 1) % 3
-		before, err := clients[lead].Status(within(t), clients[lead].Endpoints()[0])
+		before, err := clients[lead].Status(testContext(t), clients[lead].Endpoints()[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +35,7 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 			work.Go(func() {
 				for n := 0; ctx.Err() == nil; n++ {
 					began := time.Now()
-					_, err := clients[f].Put(within(t), fmt.Sprintf("%d-%d", w, n), "v")
+					_, err := clients[f].Put(testContext(t), fmt.Sprintf("%d-%d", w, n), "v")
 					mu.Lock()
 					done++
 					longest = max(longest, time.Since(began))
@@ -65,7 +65,7 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 		until("writes", func() bool { return written() >= 100 })
 		c.Isolate(f)
 		until("the follower knows no leader", func() bool {
-			status, err := clients[f].Status(within(t), clients[f].Endpoints()[0])
+			status, err := clients[f].Status(testContext(t), clients[f].Endpoints()[0])
 			return err == nil && status.Leader == 0
 		})
 		c.Heal()
@@ -73,13 +73,13 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 		until("writes again", func() bool { return written() >= cut+100 })
 		stop()
 		work.Wait()
-		after, err := clients[lead].Status(within(t), clients[lead].Endpoints()[0])
+		after, err := clients[lead].Status(testContext(t), clients[lead].Endpoints()[0])
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("%d writes, the longest took %v; term %d, then %d", done, longest, before.RaftTerm, after.RaftTerm)
 		if failed > 0 {
-			t.Errorf("%d writes got no outcome, though the cluster was whole again long before their time was up", failed)
+			t.Errorf("%d writes failed, although the partition healed long before their deadline", failed)
 		}
 	})
 }

@@ -69,7 +69,7 @@ func (w *wire) leader() *host {
 				return nil
 			}
 		}
-		return errors.New("nobody says that it leads")
+		return errors.New("no member is the leader")
 	})
 	return leader
 }
@@ -129,7 +129,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 			cut := time.Now()
 			writer := others[1]
 			value := "after " + c.name
-			testkit.UntilNoError(t, outageLimit, "a write beside the cut link", func() error {
+			testkit.UntilNoError(t, outageLimit, "a write while the link is cut", func() error {
 				_, err := w.ctl(writer, "put", "x", value)
 				return err
 			})
@@ -137,12 +137,12 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 			for ; c.spared && time.Since(cut) < spareTime; time.Sleep(200 * time.Millisecond) {
 				for _, h := range []*host{leader, writer} {
 					if _, err := w.ctl(h, "put", "x", value); err != nil {
-						t.Errorf("a majority has its leader, and %v", err)
+						t.Errorf("request failed although a majority reaches the leader: %v", err)
 					}
 				}
 			}
 			if out, err := w.ctl(leader, "get", "x", "--print-value-only"); err == nil && out != value+"\n" {
-				t.Errorf("the old leader reads %q, and %q was acknowledged", out, value)
+				t.Errorf("the old leader reads %q, but %q was acknowledged", out, value)
 			} else if c.spared && err != nil {
 				t.Errorf("a leader with a majority: %v", err)
 			}
@@ -152,7 +152,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 				testkit.UntilNoError(t, serveTimeout, h.name+" to serve again", func() error {
 					out, err := w.ctl(h, "get", "x", "--print-value-only")
 					if err == nil && out != value+"\n" {
-						t.Errorf("%s reads %q, and %q was acknowledged", h.name, out, value)
+						t.Errorf("%s reads %q, but %q was acknowledged", h.name, out, value)
 					}
 					return err
 				})

@@ -99,13 +99,13 @@ func TestSlowLinks_readDoesNotWaitForALargePut(t *testing.T) {
 		putThrough(t, writer, "small", "v")
 		written := make(chan error, 1)
 		go func() {
-			_, err := writer.Put(within(t), "large", strings.Repeat("x", 1_000_000))
+			_, err := writer.Put(testContext(t), "large", strings.Repeat("x", 1_000_000))
 			written <- err
 		}()
 		time.Sleep(5 * time.Millisecond)
 
 		start := time.Now()
-		_, err := reader.Get(within(t), "small")
+		_, err := reader.Get(testContext(t), "small")
 		if took := time.Since(start); err != nil || took > time.Second {
 			t.Errorf("the read took %v: %v", took, err)
 		}
@@ -131,7 +131,7 @@ func TestSlowSyncs_steadyPutsTakeTwoSyncs(t *testing.T) {
 		for i := range 60 {
 			puts.Go(func() {
 				start := time.Now()
-				_, err := clients[i%3].Put(within(t), "k", "v")
+				_, err := clients[i%3].Put(testContext(t), "k", "v")
 				if took := time.Since(start); err != nil || took > 2*syncTime+100*time.Millisecond {
 					t.Errorf("put %d took %v: %v", i, took, err)
 				}

@@ -16,7 +16,7 @@ func termOfPut(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) (ter
 	t.Helper()
 	cl := dialer(t, c)(m.ClientURL)
 	testkit.UntilNoError(t, time.Minute, "a put", func() error {
-		resp, err := cl.Put(within(t), "k", "v")
+		resp, err := cl.Put(testContext(t), "k", "v")
 		if err == nil {
 			term = resp.Header.RaftTerm
 		}

@@ -15,7 +15,7 @@ import (
 // browser sends a request like a browser that presents root's certificate, and returns the response status.
 func browser(t *testing.T, settings *tls.Config, method, url, body string, headers map[string]string) int {
 	t.Helper()
-	req, err := http.NewRequestWithContext(within(t), method, url, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(testContext(t), method, url, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestGateway_otherOriginWithCertificate(t *testing.T) {
 		cert := c.ClientTLS("root")
 		keys := func() int64 {
 			t.Helper()
-			r, err := secureClient(t, c, "root").Get(within(t), "", clientv3.WithPrefix(), clientv3.WithCountOnly())
+			r, err := secureClient(t, c, "root").Get(testContext(t), "", clientv3.WithPrefix(), clientv3.WithCountOnly())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -40,7 +40,7 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 		url := c.Members[0].ClientURL
 		for route, want := range ownRoutes {
 			if code, out := post(t, c.ClientTLS("poor"), url, "/v3/conclave/"+route, "", "{}"); code != want {
-				t.Errorf("%s as a user without rights: %d %s, want %d", route, code, out, want)
+				t.Errorf("%s as a user without permissions: %d %s, want %d", route, code, out, want)
 			}
 		}
 		code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/certificates/list", "", "{}")
@@ -79,7 +79,7 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 			}
 		}
 		if code, out := post(t, bare, console, "/v3/conclave/certificates/list", "", "{}"); code == http.StatusOK {
-			t.Errorf("the inventory as nobody: %s", out)
+			t.Errorf("the inventory as an anonymous client: %s", out)
 		}
 		for _, route := range []string{"ca/rotate", "secret/rotate", "certificates/rotate", "certificates/evict"} {
 			if code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/"+route, "", "{}"); code != http.StatusNotFound {
@@ -92,7 +92,7 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 // Root can read a member's audit log through that member. If it has none, the error says so.
 func TestGateway_auditRecords(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		c, _ := audited(t, 1, "writes", testcluster.Options{})
+		c, _ := startAudited(t, 1, "writes", testcluster.Options{})
 		url := c.Members[0].ClientURL
 		for _, key := range []string{"a", "b"} {
 			putThrough(t, client(t, url), key, "v")

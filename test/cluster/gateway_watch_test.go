@@ -67,10 +67,10 @@ func (p *posted) says(text string) {
 	select {
 	case line, more := <-p.lines:
 		if !more || !strings.Contains(line, text) {
-			p.t.Fatalf("the answer goes on with %q (ended %t), want %q", line, !more, text)
+			p.t.Fatalf("the next line is %q (stream closed: %t), want %q", line, !more, text)
 		}
 	case <-time.After(time.Minute):
-		p.t.Fatalf("the answer has no %q", text)
+		p.t.Fatalf("the response has no %q", text)
 	}
 }
 
@@ -80,10 +80,10 @@ func (p *posted) ends() {
 	select {
 	case line, more := <-p.lines:
 		if more {
-			p.t.Fatalf("the answer goes on: %s", line)
+			p.t.Fatalf("unexpected line in the response: %s", line)
 		}
 	case <-time.After(time.Minute):
-		p.t.Fatal("the answer does not end, though no event can come any more")
+		p.t.Fatal("the response stays open, although no more events can arrive")
 	}
 }
 
@@ -108,9 +108,9 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 		}
 		anonymous := postStream(t, nil, url+watchPath, "", watchRangeJSON("a/", "a0"))
 		anonymous.says(`"created":true`)
-		count, err := conclavepb.NewAccessClient(raw(t, url)).Watches(within(t), &conclavepb.AccessWatchesRequest{})
+		count, err := conclavepb.NewAccessClient(raw(t, url)).Watches(testContext(t), &conclavepb.AccessWatchesRequest{})
 		if err != nil || count.GetAnonymous() != 1 || count.GetDenied() != 0 {
-			t.Errorf("watches that will end: %v, %v", count, err)
+			t.Errorf("watches that will be canceled: %v, %v", count, err)
 		}
 		setUpUsers(t, client(t, url))
 		anonymous.says("user name is empty")
@@ -126,7 +126,7 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 		}
 		right := func(change func(context.Context, string, string, string) error) {
 			t.Helper()
-			if err := change(within(t), "a", "a/", "a0"); err != nil {
+			if err := change(testContext(t), "a", "a/", "a0"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -152,7 +152,7 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 		changed := watch(one)
 		putThrough(t, root, "shared", "v")
 		both.says(`"events"`)
-		if _, err := root.UserChangePassword(within(t), "alice", "alice"); err != nil {
+		if _, err := root.UserChangePassword(testContext(t), "alice", "alice"); err != nil {
 			t.Fatal(err)
 		}
 		for _, p := range []*posted{changed, both} {
@@ -171,7 +171,7 @@ func TestGateway_watchKeepsItsRight(t *testing.T) {
 		root := userClient(t, "root", url)
 		p := postStream(t, nil, url+watchPath, login(t, raw(t, url), "alice"), watchRangeJSON("a/", "a0"))
 		p.says(`"created":true`)
-		ctx := within(t)
+		ctx := testContext(t)
 		read := clientv3.PermissionType(clientv3.PermRead)
 		for i, change := range []func() error{
 			func() error { return second(root.RoleGrantPermission(ctx, "a", "a/", "a0", read)) }, // less than before
@@ -207,7 +207,7 @@ func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 			watches[user] = postStream(t, c.ClientTLS(user), url+watchPath, "", watchRangeJSON("a/", "a0"))
 			watches[user].says(`"created":true`)
 		}
-		ctx, cancel := context.WithCancel(within(t))
+		ctx, cancel := context.WithCancel(testContext(t))
 		defer cancel()
 		overGRPC := secureClient(t, c, "alice").Watch(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		if r := <-overGRPC; !r.Created {
@@ -225,7 +225,7 @@ func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 			watches[user].says("permission denied")
 			watches[user].ends()
 		}
-		if _, err := secureClient(t, c, "root").Put(within(t), "a/lead/1", "new"); err != nil {
+		if _, err := secureClient(t, c, "root").Put(testContext(t), "a/lead/1", "new"); err != nil {
 			t.Fatal(err)
 		}
 		watches["alice"].says(`"events"`)
@@ -241,11 +241,11 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
-		ctx := within(t)
+		ctx := testContext(t)
 		setUpUsers(t, client(t, url))
 		conn := raw(t, url)
 		token := login(t, conn, "alice")
-		stream, err := pb.NewWatchClient(conn).Watch(bearing(ctx, token))
+		stream, err := pb.NewWatchClient(conn).Watch(withToken(ctx, token))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -279,7 +279,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 		}
 
 		// The stream also stays open after a gRPC client has closed its sending side.
-		quiet, cancel := context.WithCancel(bearing(ctx, token))
+		quiet, cancel := context.WithCancel(withToken(ctx, token))
 		if stream, err = pb.NewWatchClient(conn).Watch(quiet); err != nil {
 			t.Fatal(err)
 		}

@@ -13,15 +13,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// socketTalk records a transcript of a WebSocket session.
-type socketTalk struct {
+// socketTranscript records a transcript of a WebSocket session.
+type socketTranscript struct {
 	t    *testing.T
 	ctx  context.Context
 	conn *websocket.Conn
 	said strings.Builder
 }
 
-func openSocket(t *testing.T, m *member, path string) *socketTalk {
+func openSocket(t *testing.T, m *member, path string) *socketTranscript {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	t.Cleanup(cancel)
@@ -30,10 +30,10 @@ func openSocket(t *testing.T, m *member, path string) *socketTalk {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.CloseNow() })
-	return &socketTalk{t: t, ctx: ctx, conn: conn}
+	return &socketTranscript{t: t, ctx: ctx, conn: conn}
 }
 
-func (s *socketTalk) say(message string) {
+func (s *socketTranscript) say(message string) {
 	s.t.Helper()
 	fmt.Fprintln(&s.said, message)
 	if err := s.conn.Write(s.ctx, websocket.MessageText, []byte(message)); err != nil {
@@ -41,8 +41,8 @@ func (s *socketTalk) say(message string) {
 	}
 }
 
-// hear reads a message and records it, without server-specific fields.
-func (s *socketTalk) hear() {
+// recordMessage reads a message and records it, without server-specific fields.
+func (s *socketTranscript) recordMessage() {
 	s.t.Helper()
 	_, message, err := s.conn.Read(s.ctx)
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *socketTalk) hear() {
 // waits for more input until the client disconnects.
 func TestWebSocket_answersAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
+	s, _, their, _ := startBesideEtcd(t)
 	play := func(m *member) string {
 		client := m.Client()
 		w := openSocket(t, m, "/v3/watch")
@@ -75,32 +75,32 @@ func TestWebSocket_answersAsEtcd(t *testing.T) {
 			`{"create_request":{"key":"Yg==","range_end":"YQ=="}}`, `{"create_request":{"key":"YQ==","watch_id":5}}`,
 		} {
 			w.say(create)
-			w.hear()
+			w.recordMessage()
 		}
 		w.say(`{"cancel_request":{"watch_id":"0"}}`)
-		w.hear()
+		w.recordMessage()
 		for i := range 2 {
 			if _, err := client.Put(t.Context(), "a1", fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
 			}
-			w.hear()
+			w.recordMessage()
 		}
 		w.say(`{"progress_request":{}}`)
-		w.hear()
+		w.recordMessage()
 		if _, err := client.Delete(t.Context(), "a1"); err != nil {
 			t.Fatal(err)
 		}
-		w.hear()
+		w.recordMessage()
 
 		id := clientv3.LeaseID(77)
 		k := openSocket(t, m, "/v3/lease/keepalive")
-		newTalk(t, m).lease(int64(id))
+		newLockTranscript(t, m).lease(int64(id))
 		for range 2 {
 			k.say(`{"ID":"77"}`)
-			k.hear()
+			k.recordMessage()
 		}
 		k.say(`{"ID":78}`)
-		k.hear()
+		k.recordMessage()
 		return w.said.String() + k.said.String()
 	}
 	got := play(s.member)

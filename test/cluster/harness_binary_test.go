@@ -39,8 +39,8 @@ func runWithBinary(m *testing.M) int {
 
 var trialsOfEtcd = flag.Bool("etcd", false, "tries faults of disks and what Kubernetes relies on with etcd too: what fails for both is the trial's fault")
 
-// ofEtcd marks a control run against etcd, which only validates the test itself and is skipped by default.
-func ofEtcd(t *testing.T) {
+// skipUnlessEtcdControl marks a control run against etcd, which only validates the test itself and is skipped by default.
+func skipUnlessEtcdControl(t *testing.T) {
 	t.Helper()
 	if !*trialsOfEtcd {
 		testkit.SkipForSuite(t, "trials", "checks the test itself against etcd, and needs -etcd")
@@ -65,7 +65,7 @@ func installed(t *testing.T, name string) string {
 func needRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Fatal("this test makes network namespaces, which only root may; run make interop as root")
+		t.Fatal("this test needs root to create network namespaces; run make interop as root")
 	}
 }
 

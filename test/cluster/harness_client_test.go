@@ -28,8 +28,8 @@ func withAll() []clientv3.OpOption {
 // and then the member does not have to wait.
 func smallWindow() grpc.DialOption { return grpc.WithStaticStreamWindowSize(64 << 10) }
 
-// within returns a context whose timeout is long enough for a quick request on a busy machine.
-func within(t *testing.T) context.Context {
+// testContext returns a context whose timeout is long enough for a quick request on a busy machine.
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
@@ -38,7 +38,7 @@ func within(t *testing.T) context.Context {
 // putThrough writes a key, or fails the test.
 func putThrough(t *testing.T, cl *clientv3.Client, key, value string) {
 	t.Helper()
-	if _, err := cl.Put(within(t), key, value); err != nil {
+	if _, err := cl.Put(testContext(t), key, value); err != nil {
 		t.Fatal(err)
 	}
 }

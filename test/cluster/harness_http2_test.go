@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// firstRoom is HTTP/2's initial flow-control window in bytes, for a stream and for the connection.
-const firstRoom = 65535
+// initialWindow is HTTP/2's initial flow-control window in bytes, for a stream and for the connection.
+const initialWindow = 65535
 
 // A rawConn is a misbehaving gRPC client connection: its flow-control window lets the server send only headers,
 // and it does not read them.
@@ -44,7 +44,7 @@ func dialRaw(t *testing.T, endpoint string) *rawConn {
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {
 		t.Fatal(err)
 	}
-	c := &rawConn{t: t, conn: conn, fr: http2.NewFramer(conn, conn), next: 1, room: map[uint32]int{0: firstRoom}}
+	c := &rawConn{t: t, conn: conn, fr: http2.NewFramer(conn, conn), next: 1, room: map[uint32]int{0: initialWindow}}
 	if err := c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0}); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func (c *rawConn) open(method string) uint32 {
 	c.t.Helper()
 	id := c.next
 	c.next += 2
-	c.room[id] = firstRoom
+	c.room[id] = initialWindow
 	var block bytes.Buffer
 	enc := hpack.NewEncoder(&block)
 	for _, f := range [][2]string{
@@ -73,7 +73,7 @@ func (c *rawConn) open(method string) uint32 {
 	return id
 }
 
-// send sends messages on a stream, within firstRoom.
+// send sends messages on a stream, within initialWindow.
 func (c *rawConn) send(stream uint32, msgs ...proto.Message) {
 	c.t.Helper()
 	var data []byte
@@ -172,8 +172,8 @@ func busyGoroutines() int {
 	return 1 + bytes.Count(stacks, []byte("\n\ngoroutine ")) - bytes.Count(stacks, []byte("grpcserver.(*Server).nextCall("))
 }
 
-// goroutinesBack waits until there are no more busy goroutines than before.
-func goroutinesBack(t *testing.T, before int) {
+// awaitGoroutines waits until there are no more busy goroutines than before.
+func awaitGoroutines(t *testing.T, before int) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); busyGoroutines() > before; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {

@@ -7,6 +7,6 @@ import "testing"
 // etcd passes the suite too, which validates its assumptions about what kube-apiserver relies on.
 func TestKube_contractOfEtcd(t *testing.T) {
 	t.Parallel()
-	ofEtcd(t)
+	skipUnlessEtcdControl(t)
 	kubeContract(t, startProcesses(t, realTool(t, "etcd")))
 }

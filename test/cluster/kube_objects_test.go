@@ -37,7 +37,7 @@ func kubeGet(k *kube) {
 	resp, err := k.Kubernetes.Get(k.ctx, k.key("none"), kubernetes.GetOptions{})
 	k.ok(err)
 	if resp.KV != nil || resp.Revision != second {
-		k.t.Errorf("none: %+v, want the revision %d", resp, second)
+		k.t.Errorf("missing object: %+v, want the revision %d", resp, second)
 	}
 }
 
@@ -125,18 +125,18 @@ func kubeCreateOnce(k *kube) {
 	winner := -1
 	for i, a := range answers {
 		if a.Succeeded && winner >= 0 {
-			k.t.Fatalf("%d and %d created it", winner, i)
+			k.t.Fatalf("both %d and %d created the object", winner, i)
 		}
 		if a.Succeeded {
 			winner = i
 		}
 	}
 	if winner < 0 {
-		k.t.Fatal("nobody created it")
+		k.t.Fatal("no client created the object")
 	}
 	for i, a := range answers {
 		if i != winner && (a.KV == nil || string(a.KV.Value) != strconv.Itoa(winner) || a.KV.ModRevision != answers[winner].Revision || a.Revision < answers[winner].Revision) {
-			k.t.Errorf("%d was shown %+v, and %d created it at %d", i, a, winner, answers[winner].Revision)
+			k.t.Errorf("client %d got %+v, but client %d created the object at revision %d", i, a, winner, answers[winner].Revision)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func kubeUpdate(k *kube) {
 	k.ok(err)
 	put := resp.Responses[0].GetResponsePut()
 	if !resp.Succeeded || put.GetHeader().GetRevision() != second+1 || resp.Header.Revision != second+1 {
-		k.t.Errorf("the transaction's answer is %v", resp)
+		k.t.Errorf("the transaction's response is %v", resp)
 	}
 	if kv := k.object("a"); kv.Version != 3 || kv.CreateRevision != first || kv.ModRevision != second+1 {
 		k.t.Errorf("%v after three writes", kv)
@@ -201,13 +201,13 @@ func kubeRevisions(k *kube) {
 		}
 		last = next
 		if late, err := k.Kubernetes.OptimisticPut(k.ctx, k.key("a"), nil, 1, kubernetes.PutOptions{}); err != nil || late.Succeeded || late.Revision != last {
-			k.t.Errorf("what wrote nothing: %+v, %v", late, err)
+			k.t.Errorf("transaction without writes: %+v, %v", late, err)
 		}
 		for m, c := range readers {
 			resp, err := c.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{})
 			k.ok(err)
 			if resp.Revision < last || resp.KV == nil || resp.KV.ModRevision != last {
-				k.t.Errorf("member %d answers %+v after revision %d was acknowledged", m, resp, last)
+				k.t.Errorf("member %d returned %+v after revision %d was acknowledged", m, resp, last)
 			}
 		}
 	}

@@ -63,7 +63,7 @@ func recipeSTM(k *kube) {
 		versions += kv.Version - 1
 	}
 	if sum != accounts*each || versions != 2*workers*moves {
-		k.t.Errorf("%d is there after %d writes, want %d after %d", sum, versions, accounts*each, 2*workers*moves)
+		k.t.Errorf("the total is %d after %d writes, want %d after %d", sum, versions, accounts*each, 2*workers*moves)
 	}
 }
 
@@ -93,7 +93,7 @@ func recipeMutex(k *kube) {
 				}
 				mu.Lock()
 				if inside++; inside != 1 {
-					k.t.Errorf("%d hold the lock", inside)
+					k.t.Errorf("%d clients hold the lock", inside)
 				}
 				count++
 				mu.Unlock()
@@ -210,7 +210,7 @@ func recipeLeasing(k *kube) {
 				resp, err := kv.Get(k.ctx, key)
 				k.ok(err)
 				if len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != want {
-					k.t.Fatalf("round %d: client %d answers %v", n, i, resp.Kvs)
+					k.t.Fatalf("round %d: client %d returned %v", n, i, resp.Kvs)
 				}
 			}
 		}

@@ -39,8 +39,8 @@ func startReflector(k *kube) *reflector {
 	return r
 }
 
-// errFalse means that a watch delivered inconsistent data.
-var errFalse = errors.New("a watch showed what is not so")
+// errInconsistentWatch means that a watch delivered inconsistent data.
+var errInconsistentWatch = errors.New("a watch delivered inconsistent data")
 
 func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) error {
 	once, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -61,7 +61,7 @@ func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) er
 			return err
 		}
 		if err := cache.note(resp); err != nil {
-			k.t.Error(errors.Join(errFalse, err))
+			k.t.Error(errors.Join(errInconsistentWatch, err))
 			return err
 		}
 	}
@@ -74,11 +74,11 @@ func (r *reflector) stop(k *kube) (lists int) {
 	k.t.Helper()
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
 	k.ok(err)
-	testkit.UntilNoError(k.t, kubeLimit, "the reflector to have everything", func() error {
+	testkit.UntilNoError(k.t, kubeLimit, "the reflector to catch up", func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.cache == nil {
-			return errors.New("it has nothing")
+			return errors.New("the reflector has no cache yet")
 		}
 		return r.cache.differs(list)
 	})
@@ -104,7 +104,7 @@ func (k *kube) awaitFresh(ctx context.Context, cache *cacher, want int64, began 
 		case <-tick.C:
 			k.ok(k.RequestProgress(ctx))
 		case <-limit:
-			k.t.Fatalf("the cache is at revision %d and %d was asked for, %v ago", at, want, time.Since(began))
+			k.t.Fatalf("the cache is at revision %d, want %d; waited %v", at, want, time.Since(began))
 		}
 	}
 }

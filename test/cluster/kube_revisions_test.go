@@ -43,7 +43,7 @@ func (c *compactor) round(ctx context.Context) (int64, error) {
 	if !resp.Succeeded {
 		found := resp.Responses[0].GetResponseRange().Kvs
 		if len(found) != 1 {
-			return 0, fmt.Errorf("the transaction found no %s of version %d, and no other", compactKey, c.version)
+			return 0, fmt.Errorf("the transaction did not find %s at version %d or any other", compactKey, c.version)
 		}
 		c.version = found[0].Version
 		return 0, nil
@@ -86,7 +86,7 @@ func kubeCompaction(k *kube) {
 				k.t.Fatalf("round %d: apiserver %d knows version %d, want %d", n, i, c.version, before+1)
 			}
 			if done[i] > 0 {
-				won = won + 1
+				won++
 				compacted = done[i]
 			}
 		}
@@ -111,7 +111,7 @@ func kubeCompaction(k *kube) {
 	k.gone("the same compaction again", err)
 	resp, open := <-k.watch(old - 1)
 	if !open || resp.CompactRevision != compacted || !resp.Canceled {
-		k.t.Errorf("a watch from %d got %+v, want an end for the compaction at %d", old, resp, compacted)
+		k.t.Errorf("a watch from %d got %+v, want a cancellation for the compaction at %d", old, resp, compacted)
 	}
 	k.gone("a watch", resp.Err())
 	for _, ev := range k.events(k.watch(compacted-1), int(at-compacted+1)/2) { // each round writes twice, this key once
@@ -125,7 +125,7 @@ func kubeCompaction(k *kube) {
 func (k *kube) gone(what string, err error) {
 	k.t.Helper()
 	if !errors.Is(err, rpctypes.ErrCompacted) || !strings.Contains(err.Error(), "mvcc: required revision has been compacted") {
-		k.t.Errorf("%s: %v, want that it was compacted", what, err)
+		k.t.Errorf("%s: %v, want a compaction error", what, err)
 	}
 }
 
@@ -157,7 +157,7 @@ func kubeLease(k *kube) {
 		resp = <-ch
 	}
 	if lived := time.Since(granted); lived < ttl*time.Second {
-		k.t.Errorf("the lease has ended %v after it was asked for", lived)
+		k.t.Errorf("the lease expired only %v after it was requested", lived)
 	}
 	if len(resp.Events) != objects {
 		k.t.Fatalf("%d events in one response, want %d: %v", len(resp.Events), objects, resp.Err())
@@ -167,7 +167,7 @@ func kubeLease(k *kube) {
 	for _, ev := range resp.Events {
 		seen[string(ev.Kv.Key)] = true
 		if ev.Type != mvccpb.Event_DELETE || ev.Kv.ModRevision != end || string(ev.PrevKv.GetValue()) != strings.TrimPrefix(string(ev.Kv.Key), k.prefix) || ev.PrevKv.GetLease() != int64(lease.ID) {
-			k.t.Fatalf("%v, want a deletion at %d with what was there", ev, end)
+			k.t.Fatalf("%v, want a deletion at %d with the previous value", ev, end)
 		}
 	}
 	n, err := k.Kubernetes.Count(k.ctx, k.prefix, kubernetes.CountOptions{})

@@ -157,7 +157,7 @@ func (c *cacher) differs(list kubernetes.ListResponse) error {
 	}
 	for _, kv := range list.Kvs {
 		if got := c.objects[string(kv.Key)]; got != kv.ModRevision {
-			return fmt.Errorf("%s is cached at %d, and at %d", kv.Key, got, kv.ModRevision)
+			return fmt.Errorf("%s is cached at %d, but listed at %d", kv.Key, got, kv.ModRevision)
 		}
 	}
 	return nil
@@ -191,13 +191,13 @@ func kubeRequestProgress(k *kube) {
 		}
 		end()
 		cache.mu.Lock()
-		k.t.Logf("writes to %s: %d consistent lists, the longest after %v; so far progress was told %d times", prefix, lists, longest.Round(time.Millisecond), cache.answers)
+		k.t.Logf("writes to %s: %d consistent lists, the longest after %v; %d progress notifications so far", prefix, lists, longest.Round(time.Millisecond), cache.answers)
 		cache.mu.Unlock()
 	}
 	stop()
 	cached.Wait()
 	if cache.answers == 0 {
-		k.t.Error("nobody told of progress")
+		k.t.Error("no progress notification arrived")
 	}
 }
 
@@ -254,7 +254,7 @@ func kubeBookmarks(k *kube) {
 	}
 	created := k.create("a", "v")
 	if resp := <-plain; len(resp.Events) != 1 || resp.Events[0].Kv.ModRevision != created {
-		k.t.Errorf("the watch that asked for nothing got %+v", resp)
+		k.t.Errorf("the watch without progress notifications got %+v", resp)
 	}
 	for {
 		resp := <-ch
@@ -301,8 +301,8 @@ func kubeNoLeader(k *kube) {
 	before := k.now()
 	opts := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithRev(before + 1), clientv3.WithCreatedNotify()}
 	strict := c.Watch(clientv3.WithRequireLeader(k.ctx), k.prefix, opts...)
-	patient := c.Watch(k.ctx, k.prefix, opts...)
-	for _, ch := range []clientv3.WatchChan{strict, patient} {
+	tolerant := c.Watch(k.ctx, k.prefix, opts...)
+	for _, ch := range []clientv3.WatchChan{strict, tolerant} {
 		if resp := <-ch; !resp.Created {
 			k.t.Fatalf("%+v", resp)
 		}
@@ -314,13 +314,13 @@ func kubeNoLeader(k *kube) {
 	}
 	resp, open := <-strict
 	if open && !errors.Is(resp.Err(), rpctypes.ErrNoLeader) {
-		k.t.Errorf("without a leader the watch was told %+v, %v", resp, resp.Err())
+		k.t.Errorf("without a leader the watch got %+v, %v", resp, resp.Err())
 	}
 	if !open {
-		k.t.Error("without a leader the watch has ended without a word")
+		k.t.Error("without a leader the watch closed with no error")
 	}
 	if _, err := c.KV.Get(clientv3.WithRequireLeader(k.ctx), k.prefix); !errors.Is(err, rpctypes.ErrNoLeader) {
-		k.t.Errorf("a read that asks for a leader: %v", err)
+		k.t.Errorf("a read that requires a leader: %v", err)
 	}
 	for i := range 3 {
 		if i != survivor {
@@ -331,7 +331,7 @@ func kubeNoLeader(k *kube) {
 		_, err := c.Put(k.ctx, k.key("a"), "v")
 		return err
 	})
-	if ev := <-patient; len(ev.Events) == 0 || string(ev.Events[0].Kv.Key) != k.key("a") {
+	if ev := <-tolerant; len(ev.Events) == 0 || string(ev.Events[0].Kv.Key) != k.key("a") {
 		k.t.Errorf("the other watch got %+v", ev)
 	}
 }
@@ -341,7 +341,7 @@ func awaitLeader(k *kube) (leader int) {
 	k.t.Helper()
 	testkit.UntilNoError(k.t, kubeLimit, "a leader", func() error {
 		if leader = k.sys.leader(); leader < 0 {
-			return errors.New("nobody leads")
+			return errors.New("no leader")
 		}
 		return nil
 	})
@@ -404,5 +404,5 @@ func memberDies(k *kube, victim int) {
 		write(n % 10)
 	}
 	lists := r.stop(k)
-	k.t.Logf("the first write took %v; %d lists by who watched", first.Round(time.Millisecond), lists)
+	k.t.Logf("the first write took %v; the reflector listed %d times", first.Round(time.Millisecond), lists)
 }

@@ -165,11 +165,11 @@ func prepare(t *testing.T, kv pb.KVClient) {
 	t.Helper()
 	for i := range 11 {
 		key := []byte{"ab"[i%2]}
-		if _, err := kv.Put(within(t), &pb.PutRequest{Key: key, Value: fmt.Append(nil, i)}); err != nil {
+		if _, err := kv.Put(testContext(t), &pb.PutRequest{Key: key, Value: fmt.Append(nil, i)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := kv.Compact(within(t), &pb.CompactionRequest{Revision: 10}); err != nil {
+	if _, err := kv.Compact(testContext(t), &pb.CompactionRequest{Revision: 10}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -177,7 +177,7 @@ func prepare(t *testing.T, kv pb.KVClient) {
 // contents returns everything that a client can see of the store.
 func contents(t *testing.T, kv pb.KVClient) string {
 	t.Helper()
-	resp, err := kv.Range(within(t), &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
+	resp, err := kv.Range(testContext(t), &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,7 +192,7 @@ func TestKV_refusals(t *testing.T) {
 		prepare(t, kv)
 		before := contents(t, kv)
 		for _, r := range refusals() {
-			_, err := sendKV(within(t), kv, r.req)
+			_, err := sendKV(testContext(t), kv, r.req)
 			if s := status.Convert(err); s.Code() != r.code || s.Message() != r.text {
 				t.Errorf("%s: %v %q, want %v %q", r.name, s.Code(), s.Message(), r.code, r.text)
 			}
@@ -223,11 +223,11 @@ func TestKV_limitsAreInclusive(t *testing.T) {
 			"transaction of none":  &pb.TxnRequest{},
 			"a nested one of none": then(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{}}),
 		} {
-			if _, err := sendKV(within(t), kv, req); err != nil {
+			if _, err := sendKV(testContext(t), kv, req); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		if _, err := kv.Txn(within(t), then(puts(201)...)); status.Convert(err).Message() != tooMany {
+		if _, err := kv.Txn(testContext(t), then(puts(201)...)); status.Convert(err).Message() != tooMany {
 			t.Errorf("one more than --max-txn-ops: %v", err)
 		}
 	})
@@ -274,7 +274,7 @@ func TestKV_malformedRequests(t *testing.T) {
 		} {
 			for _, method := range []string{pb.KV_Range_FullMethodName, pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName, pb.KV_Txn_FullMethodName, pb.KV_Compact_FullMethodName} {
 				var answer []byte
-				err := conn.Invoke(within(t), method, body, &answer, grpc.ForceCodec(rawCodec{}))
+				err := conn.Invoke(testContext(t), method, body, &answer, grpc.ForceCodec(rawCodec{}))
 				if err == nil || strings.Contains(err.Error(), "panic") {
 					t.Errorf("%s to %s: %v, %d bytes", name, method, err, len(answer))
 				}
@@ -283,7 +283,7 @@ func TestKV_malformedRequests(t *testing.T) {
 		if now := contents(t, kv); now != before {
 			t.Errorf("%s became %s", before, now)
 		}
-		if _, err := cl.Put(within(t), "after", "v"); err != nil {
+		if _, err := cl.Put(testContext(t), "after", "v"); err != nil {
 			t.Error(err)
 		}
 	})

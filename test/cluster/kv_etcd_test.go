@@ -23,16 +23,16 @@ const rawSteps = 3000
 // term in the header. Streams are compared after merging.
 func TestKV_answersAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
+	s, _, their, _ := startBesideEtcd(t)
 	a := pb.NewKVClient(s.Client().ActiveConnection())
 	b := pb.NewKVClient(their.Client().ActiveConnection())
 	const seed = 41
-	w := &wild{rnd: rand.New(rand.NewPCG(seed, seed)), rev: 1}
+	w := &requestGenerator{rnd: rand.New(rand.NewPCG(seed, seed)), rev: 1}
 	refused := 0
 	for i := range rawSteps {
 		req, stream := w.request()
-		got, rev := rawAnswer(t, a, req, stream)
-		want, _ := rawAnswer(t, b, req, stream)
+		got, rev := rawResponse(t, a, req, stream)
+		want, _ := rawResponse(t, b, req, stream)
 		if got != want {
 			t.Fatalf("step %d of seed %d: stream %t, %T %v\nconclave: %s\netcd:     %s", i, seed, stream, req, req, got, want)
 		}
@@ -42,14 +42,14 @@ func TestKV_answersAsEtcd(t *testing.T) {
 		w.rev = max(w.rev, rev)
 	}
 	if refused < rawSteps/20 || refused > rawSteps/2 {
-		t.Errorf("%d of %d requests were refused: the test sees too little", refused, rawSteps)
+		t.Errorf("%d of %d requests were refused: the random requests are too one-sided", refused, rawSteps)
 	}
 }
 
 // With keys_only, conclave returns a key's lease, and etcd 3.7 does not. All else is the same.
 func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
+	s, _, their, _ := startBesideEtcd(t)
 	const id = 77
 	var answers []*pb.RangeResponse
 	for _, conn := range []*grpc.ClientConn{s.Client().ActiveConnection(), their.Client().ActiveConnection()} {
@@ -75,8 +75,8 @@ func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 	}
 }
 
-// rawAnswer returns a server's response to a request as text, and its revision unless the server refused.
-func rawAnswer(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (text string, rev int64) {
+// rawResponse returns a server's response to a request as text, and its revision unless the server refused.
+func rawResponse(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (text string, rev int64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	defer cancel()
@@ -137,8 +137,8 @@ func streamed(ctx context.Context, kv pb.KVClient, r *pb.RangeRequest) (*pb.Rang
 // outermost is the depth to which transactions nest.
 const outermost = 2
 
-// wild generates random requests, some of them invalid.
-type wild struct {
+// requestGenerator generates random requests, some of them invalid.
+type requestGenerator struct {
 	rnd *rand.Rand
 	rev int64 // latest revision
 	// Nested transactions either put or delete. Unlike conclave, etcd does not detect that one puts a key and a later
@@ -146,16 +146,16 @@ type wild struct {
 	putting bool
 }
 
-func (w *wild) one(in int) bool { return w.rnd.IntN(in) == 0 }
+func (w *requestGenerator) one(in int) bool { return w.rnd.IntN(in) == 0 }
 
-func (w *wild) key() []byte {
+func (w *requestGenerator) key() []byte {
 	if w.one(150) {
 		return nil
 	}
 	return fmt.Appendf(nil, "k%02d", w.rnd.IntN(60))
 }
 
-func (w *wild) end() []byte {
+func (w *requestGenerator) end() []byte {
 	switch w.rnd.IntN(6) {
 	case 0:
 		return []byte{0}
@@ -166,7 +166,7 @@ func (w *wild) end() []byte {
 }
 
 // oldRev returns a revision that is usually readable.
-func (w *wild) oldRev() int64 {
+func (w *requestGenerator) oldRev() int64 {
 	switch w.rnd.IntN(12) {
 	case 0:
 		return w.rnd.Int64N(w.rev + 4)
@@ -178,7 +178,7 @@ func (w *wild) oldRev() int64 {
 	return 0
 }
 
-func (w *wild) request() (req proto.Message, stream bool) {
+func (w *requestGenerator) request() (req proto.Message, stream bool) {
 	switch n := w.rnd.IntN(100); {
 	case n < 25:
 		return w.put(), false
@@ -198,7 +198,7 @@ func (w *wild) request() (req proto.Message, stream bool) {
 	return &pb.CompactionRequest{Revision: w.rev - w.rnd.Int64N(20) + 2, Physical: w.one(2)}, false
 }
 
-func (w *wild) get() *pb.RangeRequest {
+func (w *requestGenerator) get() *pb.RangeRequest {
 	r := &pb.RangeRequest{
 		Key: w.key(), RangeEnd: w.end(), Revision: w.oldRev(),
 		KeysOnly: w.one(4), CountOnly: w.one(8), Serializable: w.one(3),
@@ -222,7 +222,7 @@ func (w *wild) get() *pb.RangeRequest {
 	return r
 }
 
-func (w *wild) put() *pb.PutRequest {
+func (w *requestGenerator) put() *pb.PutRequest {
 	r := &pb.PutRequest{Key: w.key(), PrevKv: w.one(3), IgnoreValue: w.one(15), IgnoreLease: w.one(15)}
 	if !r.IgnoreValue || w.one(5) {
 		r.Value = make([]byte, w.rnd.IntN(40))
@@ -233,7 +233,7 @@ func (w *wild) put() *pb.PutRequest {
 	return r
 }
 
-func (w *wild) deletion() *pb.DeleteRangeRequest {
+func (w *requestGenerator) deletion() *pb.DeleteRangeRequest {
 	r := &pb.DeleteRangeRequest{Key: w.key(), PrevKv: w.one(2)}
 	if w.one(8) {
 		r.RangeEnd = w.end()
@@ -241,7 +241,7 @@ func (w *wild) deletion() *pb.DeleteRangeRequest {
 	return r
 }
 
-func (w *wild) compare() *pb.Compare {
+func (w *requestGenerator) compare() *pb.Compare {
 	c := &pb.Compare{Key: w.key(), Result: pb.Compare_CompareResult(w.rnd.IntN(4)), Target: pb.Compare_CompareTarget(w.rnd.IntN(5))}
 	if w.one(20) {
 		c.Result = 9
@@ -266,7 +266,7 @@ func (w *wild) compare() *pb.Compare {
 	return c
 }
 
-func (w *wild) txn(depth int) *pb.TxnRequest {
+func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 	r := &pb.TxnRequest{}
 	if depth == outermost {
 		w.putting = w.one(2)
@@ -287,7 +287,7 @@ func (w *wild) txn(depth int) *pb.TxnRequest {
 	return r
 }
 
-func (w *wild) op(depth int) *pb.RequestOp {
+func (w *requestGenerator) op(depth int) *pb.RequestOp {
 	writes := depth == outermost
 	switch n := w.rnd.IntN(20); {
 	case n == 0 && w.one(4):

@@ -12,7 +12,7 @@ import (
 // The hash at each revision equals etcd's, before and after a compaction at that revision.
 func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 	t.Parallel()
-	ours, _, theirs, _ := besideEtcd(t)
+	ours, _, theirs, _ := startBesideEtcd(t)
 	clients := []*clientv3.Client{ours.Client(), theirs.Client()}
 	hash := func(c *clientv3.Client, rev int64) string {
 		h, err := c.HashKV(t.Context(), c.Endpoints()[0], rev)

@@ -34,7 +34,7 @@ func fill(t *testing.T, c *clientv3.Client, n, size int) {
 			ops = append(ops, clientv3.OpPut(fmt.Sprintf("key-%06d", i), value))
 			i++
 		}
-		if _, err := c.Txn(within(t)).Then(ops...).Commit(); err != nil {
+		if _, err := c.Txn(testContext(t)).Then(ops...).Commit(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -66,7 +66,7 @@ func TestRangeStream_mergesToRange(t *testing.T) {
 		cl := client(t, c.Endpoints()...)
 		fill(t, cl, 5000, 300)
 		old := int64(20) // the 1,900th key and so on are not there yet
-		if _, err := cl.Delete(within(t), "key-000100", clientv3.WithRange("key-000200")); err != nil {
+		if _, err := cl.Delete(testContext(t), "key-000100", clientv3.WithRange("key-000200")); err != nil {
 			t.Fatal(err)
 		}
 		raw := pb.NewKVClient(cl.ActiveConnection())
@@ -85,11 +85,11 @@ func TestRangeStream_mergesToRange(t *testing.T) {
 		} {
 			r := proto.Clone(all).(*pb.RangeRequest)
 			change(r)
-			want, err := raw.Range(within(t), r)
+			want, err := raw.Range(testContext(t), r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			stream, err := raw.RangeStream(within(t), r)
+			stream, err := raw.RangeStream(testContext(t), r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -98,7 +98,7 @@ func TestRangeStream_mergesToRange(t *testing.T) {
 					name, parts, len(got.Kvs), got.Header, got.Count, len(want.Kvs), want.Header, want.Count)
 			}
 		}
-		chunks, err := cl.GetStream(within(t), "key", clientv3.WithPrefix())
+		chunks, err := cl.GetStream(testContext(t), "key", clientv3.WithPrefix())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +115,7 @@ func TestRangeStream_refusals(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cl := client(t, c.Endpoints()...)
 		fill(t, cl, 300, 10)
-		if _, err := cl.Compact(within(t), 3); err != nil {
+		if _, err := cl.Compact(testContext(t), 3); err != nil {
 			t.Fatal(err)
 		}
 		k := []byte("k")
@@ -133,7 +133,7 @@ func TestRangeStream_refusals(t *testing.T) {
 			"future":      {&pb.RangeRequest{Key: k, Revision: 99}, codes.OutOfRange, "etcdserver: mvcc: required revision is a future revision"},
 			"compacted":   {&pb.RangeRequest{Key: k, Revision: 2}, codes.OutOfRange, "etcdserver: mvcc: required revision has been compacted"},
 		} {
-			stream, err := pb.NewKVClient(cl.ActiveConnection()).RangeStream(within(t), x.r)
+			stream, err := pb.NewKVClient(cl.ActiveConnection()).RangeStream(testContext(t), x.r)
 			if err != nil {
 				t.Fatalf("%s: refused before the first receive: %v", name, err)
 			}
@@ -183,7 +183,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 		if grown := heapInUse() - before; grown > readers*4<<20 {
 			t.Errorf("%d stalled readers of %d MiB hold %d MiB", readers, keys*value>>20, grown>>20)
 		}
-		resp, err := other.Put(within(t), "last", "v")
+		resp, err := other.Put(testContext(t), "last", "v")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -194,7 +194,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 				t.Errorf("%d keys", len(all.Kvs))
 			}
 		}
-		if _, err := other.Compact(within(t), resp.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
+		if _, err := other.Compact(testContext(t), resp.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
 			t.Fatal(err)
 		}
 		for _, s := range streams[readers/2:] {

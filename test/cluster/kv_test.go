@@ -11,7 +11,7 @@ import (
 func TestCluster_writeOneReadAll(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		ctx := within(t)
+		ctx := testContext(t)
 		for i, m := range c.Members {
 			key := fmt.Sprintf("key-%d", i)
 			if _, err := client(t, m.ClientURL).Put(ctx, key, "value"); err != nil {

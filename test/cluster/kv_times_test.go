@@ -19,7 +19,7 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		lookup := func(m *testcluster.Member, r *conclavepb.LookupRequest) (*conclavepb.LookupResponse, error) {
-			return conclavepb.NewTimelineClient(client(t, m.ClientURL).ActiveConnection()).Lookup(within(t), r)
+			return conclavepb.NewTimelineClient(client(t, m.ClientURL).ActiveConnection()).Lookup(testContext(t), r)
 		}
 		leader := c.Members[c.AwaitLeader()]
 		other := c.Members[(leader.Index+1)%3]
@@ -30,7 +30,7 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 		var revisions, from, to []int64
 		write := func() {
 			from = append(from, time.Now().Unix())
-			r, err := client(t, other.ClientURL).Put(within(t), "k", "v")
+			r, err := client(t, other.ClientURL).Put(testContext(t), "k", "v")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -22,8 +22,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// A leaseTalk records lease requests and responses as text, without server-chosen IDs and elapsed times.
-type leaseTalk struct {
+// A leaseTranscript records lease requests and responses as text, without server-chosen IDs and elapsed times.
+type leaseTranscript struct {
 	t      *testing.T
 	ctx    context.Context
 	c      pb.LeaseClient
@@ -32,15 +32,15 @@ type leaseTalk struct {
 	lines  []string
 }
 
-func newLeaseTalk(t *testing.T, client *clientv3.Client) *leaseTalk {
+func newLeaseTranscript(t *testing.T, client *clientv3.Client) *leaseTranscript {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	conn := client.ActiveConnection()
-	return &leaseTalk{t: t, ctx: ctx, c: pb.NewLeaseClient(conn), kv: pb.NewKVClient(conn), alarms: pb.NewMaintenanceClient(conn)}
+	return &leaseTranscript{t: t, ctx: ctx, c: pb.NewLeaseClient(conn), kv: pb.NewKVClient(conn), alarms: pb.NewMaintenanceClient(conn)}
 }
 
-func (l *leaseTalk) say(what string, err error, answer string, args ...any) {
+func (l *leaseTranscript) say(what string, err error, answer string, args ...any) {
 	text := fmt.Sprintf(answer, args...)
 	if err != nil {
 		s := grpcstatus.Convert(err)
@@ -49,7 +49,7 @@ func (l *leaseTalk) say(what string, err error, answer string, args ...any) {
 	l.lines = append(l.lines, what+": "+text)
 }
 
-func (l *leaseTalk) grant(id, ttl int64) int64 {
+func (l *leaseTranscript) grant(id, ttl int64) int64 {
 	r, err := l.c.LeaseGrant(l.ctx, &pb.LeaseGrantRequest{ID: id, TTL: ttl})
 	given := fmt.Sprint(r.GetID())
 	if id == 0 && r.GetID() > 0 {
@@ -59,12 +59,12 @@ func (l *leaseTalk) grant(id, ttl int64) int64 {
 	return r.GetID()
 }
 
-func (l *leaseTalk) revoke(id int64) {
+func (l *leaseTranscript) revoke(id int64) {
 	r, err := l.c.LeaseRevoke(l.ctx, &pb.LeaseRevokeRequest{ID: id})
 	l.say(fmt.Sprintf("revoke %d", id), err, "revision %d", r.GetHeader().GetRevision())
 }
 
-func (l *leaseTalk) left(what string, id int64) {
+func (l *leaseTranscript) left(what string, id int64) {
 	r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})
 	slices.SortFunc(r.GetKeys(), bytes.Compare) // etcd returns them in any order
 	left := fmt.Sprint(r.GetTTL())
@@ -75,7 +75,7 @@ func (l *leaseTalk) left(what string, id int64) {
 }
 
 // renew renews leases on one stream, and then closes it.
-func (l *leaseTalk) renew(ids ...int64) {
+func (l *leaseTranscript) renew(ids ...int64) {
 	l.t.Helper()
 	stream, err := l.c.LeaseKeepAlive(l.ctx)
 	if err != nil {
@@ -95,7 +95,7 @@ func (l *leaseTalk) renew(ids ...int64) {
 	l.lines = append(l.lines, fmt.Sprint("after the client's end: ", errors.Is(err, io.EOF)))
 }
 
-func (l *leaseTalk) put(key string, lease int64) error {
+func (l *leaseTranscript) put(key string, lease int64) error {
 	r, err := l.kv.Put(l.ctx, &pb.PutRequest{Key: []byte(key), Lease: lease})
 	l.say("put under a lease", err, "revision %d", r.GetHeader().GetRevision())
 	return err
@@ -103,7 +103,7 @@ func (l *leaseTalk) put(key string, lease int64) error {
 
 // putExpiring puts a key under a new lease of 2 s, and returns the lease. On a slow machine the lease can expire
 // before the put. Such an attempt changes no revision, so it is discarded and repeated.
-func (l *leaseTalk) putExpiring(key string) int64 {
+func (l *leaseTranscript) putExpiring(key string) int64 {
 	for said := len(l.lines); ; l.lines = l.lines[:said] {
 		began := time.Now()
 		id := l.grant(0, 2)
@@ -113,7 +113,7 @@ func (l *leaseTalk) putExpiring(key string) int64 {
 	}
 }
 
-func (l *leaseTalk) count() int {
+func (l *leaseTranscript) count() int {
 	l.t.Helper()
 	r, err := l.c.LeaseLeases(l.ctx, &pb.LeaseLeasesRequest{})
 	if err != nil {
@@ -123,7 +123,7 @@ func (l *leaseTalk) count() int {
 }
 
 // play sends a mix of valid and invalid requests, and returns the transcript.
-func (l *leaseTalk) play() []string {
+func (l *leaseTranscript) play() []string {
 	l.t.Helper()
 	for _, ttl := range []int64{-1, 0, 1, 2, 3, math.MinInt64, 9_000_000_000, 9_000_000_001, math.MaxInt64} {
 		l.grant(0, ttl)
@@ -147,7 +147,7 @@ func (l *leaseTalk) play() []string {
 	// This one and those with a TTL of up to 3 s expire. Some may have done so already.
 	const lasting = 4
 	short := l.putExpiring("e")
-	testkit.UntilNoError(l.t, time.Minute, "leases to end", func() error {
+	testkit.UntilNoError(l.t, time.Minute, "leases to expire", func() error {
 		if n := l.count(); n > lasting {
 			return fmt.Errorf("%d leases", n)
 		}
@@ -164,18 +164,18 @@ func (l *leaseTalk) play() []string {
 // Leases with all kinds of IDs and TTLs are granted, refused, renewed, revoked and expired as in etcd.
 func TestLease_answersAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
+	s, _, their, _ := startBesideEtcd(t)
 	var got, want []string
 	done := make(chan struct{})
-	a := newLeaseTalk(t, s.Client())
-	b := newLeaseTalk(t, their.Client())
+	a := newLeaseTranscript(t, s.Client())
+	b := newLeaseTranscript(t, their.Client())
 	go func() {
 		defer close(done)
 		want = b.play()
 	}()
 	got = a.play()
 	<-done
-	compareTalks(t, got, want)
+	compareTranscripts(t, got, want)
 }
 
 // During a CORRUPT alarm raised by a user, leases can be renewed, but they cannot be granted or revoked and do not
@@ -183,11 +183,11 @@ func TestLease_answersAsEtcd(t *testing.T) {
 func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 	t.Parallel()
 	for _, ttl := range []int64{2, 6, 20} {
-		s, _, their, _ := besideEtcd(t)
-		got := newLeaseTalk(t, s.Client())
-		want := newLeaseTalk(t, their.Client())
+		s, _, their, _ := startBesideEtcd(t)
+		got := newLeaseTranscript(t, s.Client())
+		want := newLeaseTranscript(t, their.Client())
 		if got.underCorruptAlarm(ttl) && want.underCorruptAlarm(ttl) {
-			compareTalks(t, got.lines, want.lines)
+			compareTranscripts(t, got.lines, want.lines)
 			return
 		}
 		t.Logf("a lease of %d s may have expired before the alarm was raised", ttl)
@@ -197,7 +197,7 @@ func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 
 // underCorruptAlarm lets the TTL of a lease pass during an alarm. It returns false if the machine was too
 // slow to raise the alarm within that TTL.
-func (l *leaseTalk) underCorruptAlarm(ttl int64) bool {
+func (l *leaseTranscript) underCorruptAlarm(ttl int64) bool {
 	set := func(action pb.AlarmRequest_AlarmAction) {
 		l.t.Helper()
 		if _, err := l.alarms.Alarm(l.ctx, &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT, MemberID: 1}); err != nil {
@@ -215,16 +215,16 @@ func (l *leaseTalk) underCorruptAlarm(ttl int64) bool {
 	l.grant(9, 1000)
 	l.revoke(7)
 	l.renew(7)
-	testkit.UntilNoError(l.t, serveTimeout, "a lease to be over", func() error {
+	testkit.UntilNoError(l.t, serveTimeout, "a lease to expire", func() error {
 		r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: 8})
 		if err == nil && r.TTL > 0 {
-			err = fmt.Errorf("it has %d s", r.TTL)
+			err = fmt.Errorf("the lease has %d s left", r.TTL)
 		}
 		return err
 	})
 	l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
 	set(pb.AlarmRequest_DEACTIVATE)
-	testkit.UntilNoError(l.t, serveTimeout, "the lease to end", func() error {
+	testkit.UntilNoError(l.t, serveTimeout, "the lease to expire", func() error {
 		if n := l.count(); n > 1 {
 			return fmt.Errorf("%d leases", n)
 		}
@@ -235,17 +235,17 @@ func (l *leaseTalk) underCorruptAlarm(ttl int64) bool {
 	return true
 }
 
-func compareTalks(t *testing.T, got, want []string) {
+func compareTranscripts(t *testing.T, got, want []string) {
 	t.Helper()
 	if len(got) != len(want) {
-		t.Errorf("conclave says %d things, etcd %d", len(got), len(want))
+		t.Errorf("got %d responses from conclave, %d from etcd", len(got), len(want))
 	}
 	for i := range min(len(got), len(want)) {
 		if got[i] != want[i] {
 			t.Errorf("conclave: %s\netcd:     %s", got[i], want[i])
 		}
 	}
-	t.Logf("both say\n%s", strings.Join(got, "\n"))
+	t.Logf("both responded with\n%s", strings.Join(got, "\n"))
 }
 
 // A member without a quorum fails lease requests with the same codes and messages as etcd.
@@ -257,7 +257,7 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 		g.Program = program
 		g.Launch()
 		g.AwaitReady()
-		l := newLeaseTalk(t, g.Members[0].Client())
+		l := newLeaseTranscript(t, g.Members[0].Client())
 		l.grant(7, 1000)
 		g.Members[1].Proc.Kill()
 		g.Members[2].Proc.Kill()
@@ -266,7 +266,7 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 		testkit.UntilNoError(t, serveTimeout, "the member to be without leader", func() error {
 			st, err := client.Status(l.ctx, g.Members[0].ClientURL())
 			if err == nil && st.Leader != 0 {
-				err = errors.New("it has one")
+				err = errors.New("the member still has a leader")
 			}
 			return err
 		})
@@ -275,10 +275,10 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 		l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
 		said[i] = l.lines
 	}
-	compareTalks(t, said[0], said[1])
+	compareTranscripts(t, said[0], said[1])
 }
 
-func (l *leaseTalk) renewOnce(id int64) {
+func (l *leaseTranscript) renewOnce(id int64) {
 	l.t.Helper()
 	stream, err := l.c.LeaseKeepAlive(l.ctx)
 	if err == nil {

@@ -15,7 +15,7 @@ func TestLeaseFault_leaderPaused(t *testing.T) {
 	g := start(t, 3, false)
 	leader := g.AwaitLeader()
 	others := g.Others(leader)
-	b := newLeaseBed(t, g, (*leaseBed).renew, others...)
+	b := newLeaseFixture(t, g, (*leaseFixture).renew, others...)
 	if err := leader.Proc.Pause(); err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func TestLeaseFault_leaderPaused(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader.AwaitReady()
-	b.verdict(others[0])
+	b.verifyExpiry(others[0])
 }
 
 // All members are killed at once. The downtime does not count against any lease.
@@ -32,12 +32,12 @@ func TestLeaseFault_allKilled(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
 	others := g.Others(g.AwaitLeader())
-	b := newLeaseBed(t, g, (*leaseBed).renewAgain, others...)
+	b := newLeaseFixture(t, g, (*leaseFixture).renewAgain, others...)
 	g.Kill()
 	time.Sleep(6 * time.Second) // longer than the shortest TTL
 	g.Launch()
 	g.AwaitReady()
-	b.verdict(others[0])
+	b.verifyExpiry(others[0])
 }
 
 // Renewals continue while the leader's disk is slow, whether or not it stays the leader. The clients keep trying
@@ -47,11 +47,11 @@ func TestDiskRoot_leasesOfASlowLeader(t *testing.T) {
 	g := startDisks(t, conclave)
 	leader := g.AwaitLeader()
 	others := g.Others(leader)
-	b := newLeaseBed(t, g.group, (*leaseBed).renewAgain, others...)
+	b := newLeaseFixture(t, g.group, (*leaseFixture).renewAgain, others...)
 	const sync = 400 * time.Millisecond
 	b.slow = 4 * sync // the previous entry and the revocation each wait for a running sync and their own
 	g.disk(leader, "delay", "sync", sync)
-	b.verdict(others[0])
+	b.verifyExpiry(others[0])
 	g.disk(leader, "release")
 }
 
@@ -61,8 +61,8 @@ func TestDiskRoot_leasesOfAHungLeader(t *testing.T) {
 	g := startDisks(t, conclave)
 	leader := g.AwaitLeader()
 	others := g.Others(leader)
-	b := newLeaseBed(t, g.group, (*leaseBed).renew, others...)
+	b := newLeaseFixture(t, g.group, (*leaseFixture).renew, others...)
 	g.disk(leader, "hang", "sync")
-	b.verdict(others[0])
+	b.verifyExpiry(others[0])
 	g.disk(leader, "release")
 }

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	keptLeases = 1000 // renewed all the time
-	leftLeases = 300  // never renewed
+	keptLeases      = 1000 // renewed all the time
+	unrenewedLeases = 300  // never renewed
 	// leaseLate is how late a lease may expire, excluding time without a leader. It allows for a check every 250 ms,
 	// 1,000 expiries per second, and a busy machine.
 	leaseLate = 2 * time.Second
@@ -52,9 +52,9 @@ type leaseKey struct {
 // etcd's client gives up after one TTL without a response, although the members do not count that time.
 func (l *leaseKey) renewable(outage time.Duration) bool { return outage < l.ttl*2/3-time.Second }
 
-// leaseBed holds leases with one key each, and a watch on those keys. It connects to two members that the fault
+// leaseFixture holds leases with one key each, and a watch on those keys. It connects to two members that the fault
 // does not affect.
-type leaseBed struct {
+type leaseFixture struct {
 	t          *testing.T
 	ctx        context.Context
 	client     *clientv3.Client
@@ -69,25 +69,25 @@ type leaseBed struct {
 	gone map[string]time.Time // when the watch saw each key's deletion
 }
 
-// newLeaseBed grants the leases, renews those that are kept, and writes now and
+// newLeaseFixture grants the leases, renews those that are kept, and writes now and
 // then, through these members.
-func newLeaseBed(t *testing.T, g *group, renew func(*leaseBed, *leaseKey), through ...*member) *leaseBed {
+func newLeaseFixture(t *testing.T, g *group, renew func(*leaseFixture, *leaseKey), through ...*member) *leaseFixture {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	var work sync.WaitGroup
 	t.Cleanup(func() { cancel(); work.Wait() })
-	b := &leaseBed{t: t, ctx: ctx, client: g.Client(through...), gone: map[string]time.Time{}}
+	b := &leaseFixture{t: t, ctx: ctx, client: g.Client(through...), gone: map[string]time.Time{}}
 	b.term = b.raftTerm(through[0])
 	work.Go(b.watch)
 	work.Go(b.write)
 	b.kept = b.grant("l/kept/", keptLeases, true, func(l *leaseKey) { work.Go(func() { renew(b, l) }) })
-	b.left = b.grant("l/left/", leftLeases, false, func(*leaseKey) {})
+	b.left = b.grant("l/left/", unrenewedLeases, false, func(*leaseKey) {})
 	return b
 }
 
 // grant grants leases and reports each one immediately, because on a busy machine granting all of them may take
 // longer than the shortest TTL.
-func (b *leaseBed) grant(prefix string, n int, kept bool, granted func(*leaseKey)) []*leaseKey {
+func (b *leaseFixture) grant(prefix string, n int, kept bool, granted func(*leaseKey)) []*leaseKey {
 	b.t.Helper()
 	all := make([]*leaseKey, n)
 	var wg sync.WaitGroup
@@ -120,7 +120,7 @@ func (b *leaseBed) grant(prefix string, n int, kept bool, granted func(*leaseKey
 	return all
 }
 
-func (b *leaseBed) raftTerm(m *member) uint64 {
+func (b *leaseFixture) raftTerm(m *member) uint64 {
 	b.t.Helper()
 	s, err := b.client.Status(b.ctx, m.ClientURL())
 	if err != nil {
@@ -130,7 +130,7 @@ func (b *leaseBed) raftTerm(m *member) uint64 {
 }
 
 // renew renews a lease over the shared keep-alive stream.
-func (b *leaseBed) renew(l *leaseKey) {
+func (b *leaseFixture) renew(l *leaseKey) {
 	ch, err := b.client.KeepAlive(b.ctx, l.id)
 	if err != nil {
 		b.t.Error(err)
@@ -146,10 +146,10 @@ func (b *leaseBed) renew(l *leaseKey) {
 
 // renewAgain renews a lease every third of its TTL, on a new stream each time. Unlike etcd's client, it never
 // gives up.
-func (b *leaseBed) renewAgain(l *leaseKey) {
+func (b *leaseFixture) renewAgain(l *leaseKey) {
 	for b.ctx.Err() == nil {
 		if _, err := b.client.KeepAliveOnce(b.ctx, l.id); errors.Is(err, rpctypes.ErrLeaseNotFound) {
-			b.t.Errorf("%s: its lease of %v is not there any more", l.key, l.ttl)
+			b.t.Errorf("%s: its lease of %v no longer exists", l.key, l.ttl)
 			return
 		} else if err == nil {
 			b.renewed.Add(1)
@@ -162,7 +162,7 @@ func (b *leaseBed) renewAgain(l *leaseKey) {
 }
 
 // watch records when keys are deleted.
-func (b *leaseBed) watch() {
+func (b *leaseFixture) watch() {
 	for resp := range b.client.Watch(b.ctx, "l/", clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithRev(1)) {
 		if err := resp.Err(); err != nil && b.ctx.Err() == nil {
 			b.t.Errorf("the watch has ended: %v", err)
@@ -176,7 +176,7 @@ func (b *leaseBed) watch() {
 }
 
 // write writes continuously, to measure the time without a leader.
-func (b *leaseBed) write() {
+func (b *leaseFixture) write() {
 	for b.ctx.Err() == nil {
 		began := time.Now()
 		b.writing.Store(began.UnixNano())
@@ -192,7 +192,7 @@ func (b *leaseBed) write() {
 }
 
 // leaderless returns how long writes waited for a leader so far.
-func (b *leaseBed) leaderless() time.Duration {
+func (b *leaseFixture) leaderless() time.Duration {
 	waited := time.Duration(b.outage.Load())
 	if began := b.writing.Load(); began != 0 {
 		if takes := time.Since(time.Unix(0, began)); takes > outageOfLeases {
@@ -202,11 +202,11 @@ func (b *leaseBed) leaderless() time.Duration {
 	return waited
 }
 
-// verdict waits for the unrenewed leases to expire, and checks their expiry times. The renewed leases must still
+// verifyExpiry waits for the unrenewed leases to expire, and checks their expiry times. The renewed leases must still
 // exist.
-func (b *leaseBed) verdict(witness *member) {
+func (b *leaseFixture) verifyExpiry(witness *member) {
 	b.t.Helper()
-	testkit.UntilNoError(b.t, time.Minute, "leases that nobody renews to end", func() error {
+	testkit.UntilNoError(b.t, time.Minute, "unrenewed leases to expire", func() error {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		n := 0
@@ -216,7 +216,7 @@ func (b *leaseBed) verdict(witness *member) {
 			}
 		}
 		if n > 0 {
-			return fmt.Errorf("%d of %d are there", n, len(b.left))
+			return fmt.Errorf("%d of %d remain", n, len(b.left))
 		}
 		return nil
 	})
@@ -229,11 +229,11 @@ func (b *leaseBed) verdict(witness *member) {
 	for _, l := range b.left {
 		gone := b.gone[l.key]
 		if lived := gone.Sub(l.from); lived < l.ttl {
-			b.t.Errorf("%s went %v after its lease of %v was asked for", l.key, lived, l.ttl)
+			b.t.Errorf("%s was deleted %v after its lease of %v was requested", l.key, lived, l.ttl)
 		}
 		over := gone.Sub(l.until) - l.ttl
 		if latest = max(latest, over); over > late {
-			b.t.Errorf("%s went %v after the end of its lease of %v, %v are allowed", l.key, over, l.ttl, late)
+			b.t.Errorf("%s was deleted %v after the expiry of its lease of %v, %v are allowed", l.key, over, l.ttl, late)
 		}
 	}
 	resp, err := b.client.Get(b.ctx, "l/kept/", clientv3.WithPrefix())
@@ -257,6 +257,6 @@ func (b *leaseBed) verdict(witness *member) {
 			b.t.Errorf("%s, of a lease of %v that was renewed, is gone", l.key, l.ttl)
 		}
 	}
-	b.t.Logf("%d renewals; %d changes of the leader, %v without one, for which a client gave up %d leases; leases ended up to %v late, of %v that are allowed",
+	b.t.Logf("%d renewals; %d changes of the leader, %v without one, for which a client gave up %d leases; leases expired up to %v late, of %v that are allowed",
 		b.renewed.Load(), changes, outage.Round(time.Millisecond), excused, latest.Round(time.Millisecond), late.Round(time.Millisecond))
 }

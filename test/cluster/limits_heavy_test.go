@@ -31,7 +31,7 @@ func fillHeavy(t *testing.T, c *clientv3.Client, n int) {
 			}
 			outer = append(outer, clientv3.OpTxn(nil, inner, nil))
 		}
-		if _, err := c.Txn(within(t)).Then(outer...).Commit(); err != nil {
+		if _, err := c.Txn(testContext(t)).Then(outer...).Commit(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -50,7 +50,7 @@ func TestCluster_heavyRequests(t *testing.T) {
 	other := client(t, c.Members[(lead+1)%3].ClientURL)
 	terms := func() (out []uint64) {
 		for _, m := range c.Members {
-			status, err := cli.Status(within(t), m.ClientURL)
+			status, err := cli.Status(testContext(t), m.ClientURL)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -63,18 +63,18 @@ func TestCluster_heavyRequests(t *testing.T) {
 	l := startLoad(t, other, 4)
 	passes := clientv3.Compare(clientv3.ModRevision("heavy/"), ">", 0).WithPrefix()
 	rate, worst := l.during(func() {
-		_, err := other.Txn(within(t)).If(slices.Repeat([]clientv3.Cmp{passes}, 128)...).Then(clientv3.OpPut("x", "")).Commit()
+		_, err := other.Txn(testContext(t)).If(slices.Repeat([]clientv3.Cmp{passes}, 128)...).Then(clientv3.OpPut("x", "")).Commit()
 		if !errors.Is(err, rpctypes.ErrTooManyOps) {
 			t.Errorf("128 compares with all keys: %v", err)
 		}
-		resp, err := cli.Txn(within(t)).If(passes).Then(clientv3.OpPut("x", ""), clientv3.OpGet("heavy/", clientv3.WithPrefix(),
+		resp, err := cli.Txn(testContext(t)).If(passes).Then(clientv3.OpPut("x", ""), clientv3.OpGet("heavy/", clientv3.WithPrefix(),
 			clientv3.WithSort(clientv3.SortByValue, clientv3.SortDescend))).Commit()
 		if err != nil || len(resp.Responses[1].GetResponseRange().Kvs) != heavyKeys {
 			t.Errorf("a read of all keys in a transaction: %v", err)
 		}
 		for _, opts := range [][]clientv3.OpOption{{clientv3.WithPrefix()}, {clientv3.WithPrefix(), clientv3.WithPrevKV()}} {
 			rev := resp.Header.Revision
-			gone, err := other.Delete(within(t), "heavy/", opts...)
+			gone, err := other.Delete(testContext(t), "heavy/", opts...)
 			if err != nil || gone.Deleted != int64(heavyKeys) || gone.Header.Revision <= rev {
 				t.Errorf("a deletion of all keys: %v", err)
 			}
@@ -85,7 +85,7 @@ func TestCluster_heavyRequests(t *testing.T) {
 		t.Errorf("terms %v, before %v", after, before)
 	}
 	// Longer than anything above takes, and far less than 128 compares would.
-	if t.Logf("%.0f puts/s beside it, the longest %v", rate, worst); worst > 5*time.Second {
+	if t.Logf("%.0f puts/s concurrently, the longest %v", rate, worst); worst > 5*time.Second {
 		t.Errorf("the longest put took %v", worst)
 	}
 	l.end()

@@ -53,12 +53,12 @@ func (c *stalling) Close() error {
 	return c.Conn.Close()
 }
 
-// longValue and longKeys are the size and the number of the values that withLongAnswers writes.
+// longValue and longKeys are the size and the number of the values that startWithLargeValues writes.
 const longValue, longKeys = 1 << 20, 24
 
-// withLongAnswers starts a member whose range from "large" to "largf" yields a large response. It also returns a
+// startWithLargeValues starts a member whose range from "large" to "largf" yields a large response. It also returns a
 // function that reports the response bytes that the member accounts for.
-func withLongAnswers(t *testing.T) (m *testcluster.Member, cli *clientv3.Client, counted func() float64) {
+func startWithLargeValues(t *testing.T) (m *testcluster.Member, cli *clientv3.Client, counted func() float64) {
 	t.Helper()
 	m = testcluster.Start(t, 1, testcluster.Options{}).Members[0]
 	cli = client(t, m.ClientURL)
@@ -72,22 +72,22 @@ func withLongAnswers(t *testing.T) (m *testcluster.Member, cli *clientv3.Client,
 // read one does not delay short responses.
 func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	testcluster.RealTime(t, "fills real sockets")
-	m, cli, counted := withLongAnswers(t)
+	m, cli, counted := startWithLargeValues(t)
 	readAll := func() {
 		t.Helper()
-		if resp, err := cli.Get(within(t), "large", clientv3.WithPrefix()); err != nil || len(resp.Kvs) != longKeys {
+		if resp, err := cli.Get(testContext(t), "large", clientv3.WithPrefix()); err != nil || len(resp.Kvs) != longKeys {
 			t.Fatalf("a read of all: %v", err)
 		}
 	}
 	percent := debug.SetGCPercent(-1) // gRPC must release the memory, not the garbage collector
 	readAll()
-	testkit.Until(t, "an answer that was taken to be forgotten", func() bool { return counted() == 0 })
+	testkit.Until(t, "a received response to be released", func() bool { return counted() == 0 })
 	// An election's own reads do not count, since they are not sent.
 	putThrough(t, cli, "office/1", strings.Repeat("x", longValue))
-	if _, err := lockpb.NewElectionClient(cli.ActiveConnection()).Leader(within(t), &lockpb.LeaderRequest{Name: []byte("office")}); err != nil {
+	if _, err := lockpb.NewElectionClient(cli.ActiveConnection()).Leader(testContext(t), &lockpb.LeaderRequest{Name: []byte("office")}); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Until(t, "what an election read to be forgotten", func() bool { return counted() == 0 })
+	testkit.Until(t, "an election's reads to be released", func() bool { return counted() == 0 })
 	debug.SetGCPercent(percent)
 
 	u, err := url.Parse(m.ClientURL)
@@ -110,17 +110,17 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 			defer cancel()
 			_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("large"), RangeEnd: []byte("largf")})
 			if err == nil {
-				t.Error("an answer came through")
+				t.Error("the stalled client received a response")
 			}
 		})
 	}
-	testkit.Until(t, "two answers to be counted", func() bool { n := counted(); return n >= 2*longValue*longKeys && n < 2.1*longValue*longKeys })
+	testkit.Until(t, "two responses to be counted", func() bool { n := counted(); return n >= 2*longValue*longKeys && n < 2.1*longValue*longKeys })
 	readAll()
 	if err := conn.Close(); err != nil {
 		t.Fatal(err)
 	}
 	calls.Wait()
-	testkit.Until(t, "answers whose client has gone to be forgotten", func() bool {
+	testkit.Until(t, "a disconnected client's responses to be released", func() bool {
 		runtime.GC() // here the garbage collector releases the memory, not gRPC
 		return counted() == 0
 	})
@@ -130,11 +130,11 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 	testcluster.RealTime(t, "fills real sockets")
 	testkit.SkipIfShort(t, "makes two answers of many MiB of JSON")
-	m, _, counted := withLongAnswers(t)
+	m, _, counted := startWithLargeValues(t)
 	all := func() *http.Response {
 		t.Helper()
 		body := `{"key":"bGFyZ2U=","range_end":"bGFyZ2Y="}`
-		req, err := http.NewRequestWithContext(within(t), http.MethodPost, m.ClientURL+"/v3/kv/range", strings.NewReader(body))
+		req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, m.ClientURL+"/v3/kv/range", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -150,11 +150,11 @@ func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 	if err != nil || len(text) < longValue*longKeys {
 		t.Fatalf("%d bytes of JSON: %v", len(text), err)
 	}
-	testkit.Until(t, "an answer that was taken to be forgotten", func() bool { return counted() == 0 })
+	testkit.Until(t, "a received response to be released", func() bool { return counted() == 0 })
 	stalled := all()
 	if n := counted(); n < longValue*longKeys {
-		t.Errorf("%v bytes are counted of an answer that nobody reads", n)
+		t.Errorf("only %v bytes are counted for an unread response", n)
 	}
 	stalled.Body.Close()
-	testkit.Until(t, "an answer whose client has gone to be forgotten", func() bool { return counted() == 0 })
+	testkit.Until(t, "a disconnected client's response to be released", func() bool { return counted() == 0 })
 }

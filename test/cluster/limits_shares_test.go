@@ -31,7 +31,7 @@ func putAtOnce(t *testing.T, c *clientv3.Client) (refused error) {
 	errs := make(chan error)
 	for range 5 {
 		go func() {
-			_, err := c.Put(within(t), "jobs/ci/1", "v")
+			_, err := c.Put(testContext(t), "jobs/ci/1", "v")
 			errs <- err
 		}()
 	}
@@ -43,8 +43,8 @@ func putAtOnce(t *testing.T, c *clientv3.Client) (refused error) {
 	return refused
 }
 
-// beyond sends puts until one is refused by a limit. It returns the error.
-func beyond(t *testing.T, c *clientv3.Client) (refused error) {
+// putUntilLimited sends puts until one is refused by a limit. It returns the error.
+func putUntilLimited(t *testing.T, c *clientv3.Client) (refused error) {
 	t.Helper()
 	testkit.Until(t, "a put beyond the limit to be refused", func() bool {
 		refused = putAtOnce(t, c)
@@ -60,16 +60,16 @@ func TestLimits_onACluster(t *testing.T) {
 		setUpBoss(t, client(t, c.Members[0].ClientURL))
 		root := userClient(t, "root", c.Endpoints()...)
 		for _, do := range []func() error{
-			func() error { _, err := root.UserAdd(within(t), "ci", "ci"); return err },
-			func() error { _, err := root.UserGrantRole(within(t), "ci", "root"); return err },
+			func() error { _, err := root.UserAdd(testContext(t), "ci", "ci"); return err },
+			func() error { _, err := root.UserGrantRole(testContext(t), "ci", "root"); return err },
 		} {
 			if err := do(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		shares := conclavepb.NewSharesClient(root.ActiveConnection())
-		testkit.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
-			_, err := shares.SetLimit(within(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1})
+		testkit.Until(t, "a limit to be set, once the feature level is committed", func() bool {
+			_, err := shares.SetLimit(testContext(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1})
 			if err != nil && !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
 				t.Fatal(err)
 			}
@@ -77,14 +77,14 @@ func TestLimits_onACluster(t *testing.T) {
 		})
 		check := func(m *testcluster.Member) {
 			t.Helper()
-			err := beyond(t, userClient(t, "ci", m.ClientURL))
+			err := putUntilLimited(t, userClient(t, "ci", m.ClientURL))
 			const want = `etcdserver: too many requests: user "ci" may have 1 writes a second on each member`
 			if !strings.Contains(err.Error(), want) || status.Code(err) != codes.ResourceExhausted {
 				t.Errorf("%s refused with %s %v", m.Name, status.Code(err), err)
 			}
 			boss := userClient(t, "boss", m.ClientURL)
 			for range 20 {
-				if _, err := boss.Put(within(t), "k", "v"); err != nil {
+				if _, err := boss.Put(testContext(t), "k", "v"); err != nil {
 					t.Errorf("%s: a put of another user: %v", m.Name, err)
 				}
 			}
@@ -96,32 +96,32 @@ func TestLimits_onACluster(t *testing.T) {
 		launchAll(c.Members[2])
 		check(c.Members[2])
 
-		if _, err := shares.SetLimit(within(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1, ReportOnly: true}); err != nil {
+		if _, err := shares.SetLimit(testContext(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1, ReportOnly: true}); err != nil {
 			t.Fatal(err)
 		}
 		ci := userClient(t, "ci", c.Members[0].ClientURL)
 		at := conclavepb.NewSharesClient(userClient(t, "root", c.Members[0].ClientURL).ActiveConnection())
 		reporting := func() *conclavepb.LimitState {
-			r, err := at.ListLimits(within(t), &conclavepb.ListLimitsRequest{})
+			r, err := at.ListLimits(testContext(t), &conclavepb.ListLimitsRequest{})
 			if err != nil || len(r.GetLimits()) != 1 || !r.GetLimits()[0].GetLimit().GetReportOnly() {
 				return nil
 			}
 			return r.GetLimits()[0]
 		}
 		testkit.Until(t, "the member to have the changed limit", func() bool { return reporting() != nil })
-		testkit.Until(t, "a limit that only reports to count", func() bool {
+		testkit.Until(t, "a report-only limit to count a request", func() bool {
 			if err := putAtOnce(t, ci); err != nil {
-				t.Fatalf("a limit that only reports refused: %v", err)
+				t.Fatalf("a report-only limit rejected a request: %v", err)
 			}
 			return reporting().GetRefused() > 0
 		})
-		if _, err := shares.RemoveLimit(within(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); err != nil {
+		if _, err := shares.RemoveLimit(testContext(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := shares.RemoveLimit(within(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); status.Code(err) != codes.NotFound {
+		if _, err := shares.RemoveLimit(testContext(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); status.Code(err) != codes.NotFound {
 			t.Errorf("removing it again: %v", err)
 		}
-		if _, err := conclavepb.NewSharesClient(ci.ActiveConnection()).Usage(within(t), &conclavepb.UsageRequest{}); err != nil {
+		if _, err := conclavepb.NewSharesClient(ci.ActiveConnection()).Usage(testContext(t), &conclavepb.UsageRequest{}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -136,18 +136,18 @@ func TestUsage_ofAMember(t *testing.T) {
 		for n := range 10 {
 			putThrough(t, alice, fmt.Sprint("/jobs/a/", n), "12345")
 		}
-		if _, err := bob.Get(within(t), "/jobs/a/", clientv3.WithPrefix()); err != nil {
+		if _, err := bob.Get(testContext(t), "/jobs/a/", clientv3.WithPrefix()); err != nil {
 			t.Fatal(err)
 		}
 		var seen atomic.Int64
-		ctx, cancel := context.WithCancel(within(t))
+		ctx, cancel := context.WithCancel(testContext(t))
 		defer cancel()
 		for r := range bob.Watch(ctx, "/jobs/", clientv3.WithPrefix(), clientv3.WithRev(1)) {
 			if seen.Add(int64(len(r.Events))) >= 10 {
 				break
 			}
 		}
-		r, err := conclavepb.NewSharesClient(alice.ActiveConnection()).Usage(within(t), &conclavepb.UsageRequest{})
+		r, err := conclavepb.NewSharesClient(alice.ActiveConnection()).Usage(testContext(t), &conclavepb.UsageRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -178,15 +178,15 @@ func TestRestore_keepsLimits(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cl := client(t, c.Endpoints()...)
 		limit := &conclavepb.Limit{Subject: limitOf("ci"), Reads: 7}
-		testkit.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
-			_, err := conclavepb.NewSharesClient(cl.ActiveConnection()).SetLimit(within(t), limit)
+		testkit.Until(t, "a limit to be set, once the feature level is committed", func() bool {
+			_, err := conclavepb.NewSharesClient(cl.ActiveConnection()).SetLimit(testContext(t), limit)
 			return err == nil
 		})
 		file := save(t, cl)
 		restored := testcluster.New(t, 1, testcluster.Options{})
 		restore(t, restored.Members[0], file, 0)
 		launchAll(restored.Members[0])
-		r, err := conclavepb.NewSharesClient(client(t, restored.Endpoints()...).ActiveConnection()).ListLimits(within(t), &conclavepb.ListLimitsRequest{})
+		r, err := conclavepb.NewSharesClient(client(t, restored.Endpoints()...).ActiveConnection()).ListLimits(testContext(t), &conclavepb.ListLimitsRequest{})
 		if err != nil || len(r.GetLimits()) != 1 || !proto.Equal(r.GetLimits()[0].GetLimit(), limit) {
 			t.Errorf("the restored cluster has %v, %v", r, err)
 		}

@@ -32,8 +32,8 @@ func cancelWatch(id int64) *pb.WatchRequest {
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}}
 }
 
-// quiet starts a single member, and returns a client and the idle goroutine count.
-func quiet(t *testing.T) (c *testcluster.Cluster, cl *clientv3.Client, goroutines int) {
+// startIdle starts a single member, and returns a client and the idle goroutine count.
+func startIdle(t *testing.T) (c *testcluster.Cluster, cl *clientv3.Client, goroutines int) {
 	t.Helper()
 	c = testcluster.Start(t, 1, testcluster.Options{})
 	cl = client(t, c.Endpoints()...)
@@ -45,7 +45,7 @@ func quiet(t *testing.T) (c *testcluster.Cluster, cl *clientv3.Client, goroutine
 // disconnect.
 func TestWatch_clientsThatNeverRead(t *testing.T) {
 	testcluster.RealTime(t, "fills and resets real sockets")
-	c, cl, before := quiet(t)
+	c, cl, before := startIdle(t)
 	const streams, watches, puts, size = 100, 20, 1000, 20 << 10
 	start := heapInUse()
 	var conns []*rawConn
@@ -71,7 +71,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 				}
 				seen += len(r.Events)
 			case <-time.After(time.Minute):
-				t.Fatalf("%d events of %d came", seen, n)
+				t.Fatalf("received %d of %d events", seen, n)
 			}
 		}
 	}
@@ -101,7 +101,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 	cancel()
 	for range events {
 	}
-	goroutinesBack(t, before)
+	awaitGoroutines(t, before)
 }
 
 // A client that sends keep-alives without reading is served only until the connection's buffers are full, and
@@ -109,8 +109,8 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 func TestLease_clientsThatNeverRead(t *testing.T) {
 	testcluster.RealTime(t, "fills and resets real sockets")
 	const clients = 20
-	c, cl, before := quiet(t)
-	lease, err := cl.Grant(within(t), 600)
+	c, cl, before := startIdle(t)
+	lease, err := cl.Grant(testContext(t), 600)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 		conns = append(conns, raw)
 	}
 	for range 20 {
-		if r, err := cl.KeepAliveOnce(within(t), lease.ID); err != nil || r.TTL != 600 {
+		if r, err := cl.KeepAliveOnce(testContext(t), lease.ID); err != nil || r.TTL != 600 {
 			t.Fatalf("another client renews: %v, %v", r, err)
 		}
 	}
@@ -137,16 +137,16 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 	for _, raw := range conns {
 		raw.reset()
 	}
-	if _, err := cl.Revoke(within(t), lease.ID); err != nil {
+	if _, err := cl.Revoke(testContext(t), lease.ID); err != nil {
 		t.Fatal(err)
 	}
-	goroutinesBack(t, before)
+	awaitGoroutines(t, before)
 }
 
 // The server stops reading from a client that keeps sending and never reads, so that responses do not pile up.
 func TestStreams_floods(t *testing.T) {
 	testcluster.RealTime(t, "fills and resets real sockets")
-	c, cl, before := quiet(t)
+	c, cl, before := startIdle(t)
 	start := heapInUse()
 	for i, x := range []struct {
 		what, method string
@@ -168,11 +168,11 @@ func TestStreams_floods(t *testing.T) {
 				raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k")}))
 			}
 			taken := raw.flood(id, x.msg, n)
-			t.Logf("%d were taken", taken)
+			t.Logf("the server accepted %d requests", taken)
 			if taken == n {
-				t.Errorf("all %d were taken", n)
+				t.Errorf("the server accepted all %d requests", n)
 			}
-			if _, err := cl.Put(within(t), "k", x.what); err != nil {
+			if _, err := cl.Put(testContext(t), "k", x.what); err != nil {
 				t.Fatalf("meanwhile: %v", err)
 			}
 			if grown := heapInUse() - start; grown > 16<<20 {
@@ -181,19 +181,19 @@ func TestStreams_floods(t *testing.T) {
 			raw.reset()
 		})
 	}
-	goroutinesBack(t, before)
+	awaitGoroutines(t, before)
 }
 
 // An invalid request ends its stream, and an invalid frame its connection. Other clients do not
 // notice, and nothing is left behind.
 func TestStreams_garbage(t *testing.T) {
 	testcluster.RealTime(t, "resets real sockets")
-	c, cl, before := quiet(t)
+	c, cl, before := startIdle(t)
 	for _, method := range []string{watchMethod, keepAliveMethod} {
 		for name, body := range map[string][]byte{
 			"no protobuf": []byte("\xff\xff\xff\xff garbage"), "truncated": {0x0a, 0x7f, 1}, "field 0": {0, 0}, "group": {0x0b, 0x0b, 0x0b},
 		} {
-			stream, err := cl.ActiveConnection().NewStream(within(t), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method, grpc.ForceCodec(rawCodec{}))
+			stream, err := cl.ActiveConnection().NewStream(testContext(t), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method, grpc.ForceCodec(rawCodec{}))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -239,23 +239,23 @@ func TestStreams_garbage(t *testing.T) {
 			if err := spoil(raw, id); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
-			if _, err := cl.Put(within(t), "k", name); err != nil {
+			if _, err := cl.Put(testContext(t), "k", name); err != nil {
 				t.Fatalf("after %s: %v", name, err)
 			}
 			raw.reset()
 		}
 	}
-	goroutinesBack(t, before)
+	awaitGoroutines(t, before)
 }
 
 // A burst of 10,000 watch creations gets its responses in order. So do their cancellations, and 10,000 alternating
 // creations and cancellations.
 func TestWatch_bursts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		_, cl, before := quiet(t)
+		_, cl, before := startIdle(t)
 		start := heapInUse()
 		const n = 10_000
-		ctx, cancel := context.WithCancel(within(t))
+		ctx, cancel := context.WithCancel(testContext(t))
 		defer cancel()
 		stream, err := pb.NewWatchClient(cl.ActiveConnection()).Watch(ctx)
 		if err != nil {
@@ -313,7 +313,7 @@ func TestWatch_bursts(t *testing.T) {
 		}
 		done()
 		cancel()
-		goroutinesBack(t, before)
+		awaitGoroutines(t, before)
 		if grown := heapInUse() - start; grown > 8<<20 {
 			t.Errorf("%d KiB of heap are left", grown>>10)
 		}

@@ -27,17 +27,17 @@ func TestLocks_leaderChange(t *testing.T) {
 		locks := lockpb.NewLockClient(conn)
 		elections := lockpb.NewElectionClient(conn)
 		lease := func() int64 {
-			granted, err := cl.Grant(within(t), 600)
+			granted, err := cl.Grant(testContext(t), 600)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return int64(granted.ID)
 		}
-		first, err := locks.Lock(within(t), &lockpb.LockRequest{Name: []byte("l"), Lease: lease()})
+		first, err := locks.Lock(testContext(t), &lockpb.LockRequest{Name: []byte("l"), Lease: lease()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		observed, err := elections.Observe(within(t), &lockpb.LeaderRequest{Name: []byte("l")})
+		observed, err := elections.Observe(testContext(t), &lockpb.LeaderRequest{Name: []byte("l")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +50,7 @@ func TestLocks_leaderChange(t *testing.T) {
 		}
 		got := make(chan answer, 1)
 		second := lease()
-		ctx := within(t)
+		ctx := testContext(t)
 		go func() {
 			resp, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("l"), Lease: second})
 			got <- answer{resp, err}
@@ -58,7 +58,7 @@ func TestLocks_leaderChange(t *testing.T) {
 		testkit.Until(t, "two in the queue", func() bool { return countOf(ctx, cl, "l/") == 2 })
 
 		c.Members[lead].Stop()
-		if _, err := locks.Unlock(within(t), &lockpb.UnlockRequest{Key: first.Key}); err != nil {
+		if _, err := locks.Unlock(testContext(t), &lockpb.UnlockRequest{Key: first.Key}); err != nil {
 			t.Fatal(err)
 		}
 		a := <-got
@@ -84,7 +84,7 @@ func leaderOf(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client) 
 	t.Helper()
 	testkit.Until(t, "a leader", func() bool {
 		for i, m := range c.Members {
-			status, err := clients[i].Status(within(t), m.ClientURL)
+			status, err := clients[i].Status(testContext(t), m.ClientURL)
 			if err == nil && status.Leader == status.Header.MemberId {
 				lead = i
 				return true
@@ -100,16 +100,16 @@ func TestLocks_observerLosesTheRight(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
-		ctx := within(t)
+		ctx := testContext(t)
 		root := userClient(t, "root", c.Members[0].ClientURL)
 		conn := raw(t, c.Members[0].ClientURL)
 		elections := lockpb.NewElectionClient(conn)
-		as := bearing(ctx, login(t, conn, "root"))
+		as := withToken(ctx, login(t, conn, "root"))
 		led, err := elections.Campaign(as, &lockpb.CampaignRequest{Name: []byte("a"), Value: []byte("first")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		observed, err := elections.Observe(bearing(ctx, login(t, conn, "alice")), &lockpb.LeaderRequest{Name: []byte("a")})
+		observed, err := elections.Observe(withToken(ctx, login(t, conn, "alice")), &lockpb.LeaderRequest{Name: []byte("a")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -124,7 +124,7 @@ func TestLocks_observerLosesTheRight(t *testing.T) {
 		}
 		resp, err := observed.Recv()
 		if s := status.Convert(err); s.Code() != codes.PermissionDenied {
-			t.Errorf("after the loss: %v, %v", resp, err)
+			t.Errorf("after the revocation: %v, %v", resp, err)
 		}
 	})
 }
@@ -134,12 +134,12 @@ func TestLocks_waiterLosesThePermission(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
-		ctx := within(t)
+		ctx := testContext(t)
 		conn := raw(t, c.Members[0].ClientURL)
 		root := userClient(t, "root", c.Members[0].ClientURL)
 		locks := lockpb.NewLockClient(conn)
-		asRoot := bearing(ctx, login(t, conn, "root"))
-		asAlice := bearing(ctx, login(t, conn, "alice"))
+		asRoot := withToken(ctx, login(t, conn, "root"))
+		asAlice := withToken(ctx, login(t, conn, "alice"))
 		queued := func() int64 {
 			resp, err := root.Get(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 			if err != nil {

@@ -46,7 +46,7 @@ func (h *held) hold(client *clientv3.Client, key string) {
 	}
 	resp, err := client.Get(h.t.Context(), key)
 	if err != nil || len(resp.Kvs) != 1 {
-		h.t.Errorf("the key of a lock that is held: %v, %v", resp, err)
+		h.t.Errorf("reading the key of the held lock: %v, %v", resp, err)
 		return
 	}
 	h.note(list + fmt.Sprintln(resp.Kvs[0].CreateRevision))
@@ -137,7 +137,7 @@ func TestLocks_mixedClients(t *testing.T) {
 			t.Fatalf("held twice: %s", list)
 		}
 		if created <= last {
-			t.Errorf("who came at revision %d was served after who came at %d", created, last)
+			t.Errorf("the waiter from revision %d got the lock after the waiter from revision %d", created, last)
 		}
 		last = created
 		turns++

@@ -24,9 +24,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// A talk records one server's responses to lock and election requests, as text that can be compared between
+// A lockTranscript records one server's responses to lock and election requests, as text that can be compared between
 // servers.
-type talk struct {
+type lockTranscript struct {
 	t         *testing.T
 	ctx       context.Context
 	url       string
@@ -36,20 +36,20 @@ type talk struct {
 	said      strings.Builder
 }
 
-func newTalk(t *testing.T, m *member) *talk {
+func newLockTranscript(t *testing.T, m *member) *lockTranscript {
 	t.Helper()
 	client := m.Client()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // includes the wait for the other server's requests
 	t.Cleanup(cancel)
 	conn := client.ActiveConnection()
-	return &talk{
+	return &lockTranscript{
 		t: t, ctx: ctx, url: m.ClientURL(), client: client,
 		locks: lockpb.NewLockClient(conn), elections: lockpb.NewElectionClient(conn),
 	}
 }
 
 // lease grants a lease with a fixed ID, so that keys have the same names on both servers.
-func (k *talk) lease(id int64) {
+func (k *lockTranscript) lease(id int64) {
 	k.t.Helper()
 	_, err := pb.NewLeaseClient(k.client.ActiveConnection()).LeaseGrant(k.ctx, &pb.LeaseGrantRequest{ID: id, TTL: 600})
 	if err != nil {
@@ -58,13 +58,13 @@ func (k *talk) lease(id int64) {
 }
 
 // note records a response.
-func (k *talk) note(what string, resp proto.Message, err error) {
+func (k *lockTranscript) note(what string, resp proto.Message, err error) {
 	k.t.Helper()
-	fmt.Fprintf(&k.said, "%s: %s\n", what, toldBy(k.t, resp, err))
+	fmt.Fprintf(&k.said, "%s: %s\n", what, formatResponse(k.t, resp, err))
 }
 
-// toldBy formats an error's code, message and details, or a response without the IDs and term in its header.
-func toldBy(t *testing.T, resp proto.Message, err error) string {
+// formatResponse formats an error's code, message and details, or a response without the IDs and term in its header.
+func formatResponse(t *testing.T, resp proto.Message, err error) string {
 	t.Helper()
 	if err != nil {
 		s := grpcstatus.Convert(err)
@@ -93,39 +93,39 @@ func toldBy(t *testing.T, resp proto.Message, err error) string {
 	return compact.String()
 }
 
-func (k *talk) lock(name string, lease int64) *lockpb.LockResponse {
+func (k *lockTranscript) lock(name string, lease int64) *lockpb.LockResponse {
 	k.t.Helper()
 	resp, err := k.locks.Lock(k.ctx, &lockpb.LockRequest{Name: []byte(name), Lease: lease})
 	k.note(fmt.Sprintf("lock %.20q %d", name, lease), resp, err)
 	return resp
 }
 
-func (k *talk) unlock(key string) {
+func (k *lockTranscript) unlock(key string) {
 	k.t.Helper()
 	resp, err := k.locks.Unlock(k.ctx, &lockpb.UnlockRequest{Key: []byte(key)})
 	k.note(fmt.Sprintf("unlock %q", key), resp, err)
 }
 
-func (k *talk) leader(name string) {
+func (k *lockTranscript) leader(name string) {
 	k.t.Helper()
 	resp, err := k.elections.Leader(k.ctx, &lockpb.LeaderRequest{Name: []byte(name)})
 	k.note(fmt.Sprintf("leader %q", name), resp, err)
 }
 
-func (k *talk) campaign(name string, lease int64, value string) *lockpb.LeaderKey {
+func (k *lockTranscript) campaign(name string, lease int64, value string) *lockpb.LeaderKey {
 	k.t.Helper()
 	resp, err := k.elections.Campaign(k.ctx, &lockpb.CampaignRequest{Name: []byte(name), Lease: lease, Value: []byte(value)})
 	k.note(fmt.Sprintf("campaign %q %d %.20q", name, lease, value), resp, err)
 	return resp.GetLeader()
 }
 
-func (k *talk) proclaim(l *lockpb.LeaderKey, value string) {
+func (k *lockTranscript) proclaim(l *lockpb.LeaderKey, value string) {
 	k.t.Helper()
 	resp, err := k.elections.Proclaim(k.ctx, &lockpb.ProclaimRequest{Leader: l, Value: []byte(value)})
 	k.note(fmt.Sprintf("proclaim %s %q", l.GetKey(), value), resp, err)
 }
 
-func (k *talk) resign(l *lockpb.LeaderKey) {
+func (k *lockTranscript) resign(l *lockpb.LeaderKey) {
 	k.t.Helper()
 	resp, err := k.elections.Resign(k.ctx, &lockpb.ResignRequest{Leader: l})
 	k.note(fmt.Sprintf("resign %s", l.GetKey()), resp, err)
@@ -133,7 +133,7 @@ func (k *talk) resign(l *lockpb.LeaderKey) {
 
 // later starts a blocking call, and returns once its key is in the queue. The returned function records the
 // response.
-func (k *talk) later(ctx context.Context, what, key string, call func(context.Context) (proto.Message, error)) (answered func()) {
+func (k *lockTranscript) later(ctx context.Context, what, key string, call func(context.Context) (proto.Message, error)) (answered func()) {
 	k.t.Helper()
 	type answer struct {
 		resp proto.Message
@@ -152,14 +152,14 @@ func (k *talk) later(ctx context.Context, what, key string, call func(context.Co
 	}
 }
 
-func (k *talk) laterLock(ctx context.Context, name string, lease int64) func() {
+func (k *lockTranscript) laterLock(ctx context.Context, name string, lease int64) func() {
 	k.t.Helper()
 	return k.later(ctx, fmt.Sprintf("waited for lock %q %d", name, lease), fmt.Sprintf("%s/%x", name, lease), func(ctx context.Context) (proto.Message, error) {
 		return k.locks.Lock(ctx, &lockpb.LockRequest{Name: []byte(name), Lease: lease})
 	})
 }
 
-func (k *talk) laterCampaign(ctx context.Context, name string, lease int64, value string) func() {
+func (k *lockTranscript) laterCampaign(ctx context.Context, name string, lease int64, value string) func() {
 	k.t.Helper()
 	return k.later(ctx, fmt.Sprintf("waited to lead %q %d", name, lease), fmt.Sprintf("%s/%x", name, lease), func(ctx context.Context) (proto.Message, error) {
 		return k.elections.Campaign(ctx, &lockpb.CampaignRequest{Name: []byte(name), Lease: lease, Value: []byte(value)})
@@ -167,7 +167,7 @@ func (k *talk) laterCampaign(ctx context.Context, name string, lease int64, valu
 }
 
 // await waits until the given number of keys have the prefix.
-func (k *talk) await(prefix string, keys int64) {
+func (k *lockTranscript) await(prefix string, keys int64) {
 	k.t.Helper()
 	testkit.UntilNoError(k.t, serveTimeout, fmt.Sprintf("%d keys below %q", keys, prefix), func() error {
 		resp, err := k.client.Get(k.ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -179,14 +179,14 @@ func (k *talk) await(prefix string, keys int64) {
 }
 
 // keys records the keys under a prefix.
-func (k *talk) keys(prefix string) {
+func (k *lockTranscript) keys(prefix string) {
 	k.t.Helper()
 	resp, err := k.client.Get(k.ctx, prefix, clientv3.WithPrefix())
 	k.note("keys of "+prefix, (*pb.RangeResponse)(resp), err)
 }
 
 // curl posts JSON to the gateway.
-func (k *talk) curl(path string, body any) map[string]any {
+func (k *lockTranscript) curl(path string, body any) map[string]any {
 	k.t.Helper()
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -213,15 +213,15 @@ func (k *talk) curl(path string, body any) map[string]any {
 	return answer
 }
 
-// sameTalk sends the same requests to both servers, and compares the responses.
-func sameTalk(t *testing.T, ours, theirs *talk, play func(*talk)) {
+// compareLockTranscripts sends the same requests to both servers, and compares the responses.
+func compareLockTranscripts(t *testing.T, ours, theirs *lockTranscript, play func(*lockTranscript)) {
 	t.Helper()
 	play(ours)
 	play(theirs)
 	got := strings.Split(ours.said.String(), "\n")
 	want := strings.Split(theirs.said.String(), "\n")
 	if len(got) != len(want) {
-		t.Errorf("%d answers, want %d", len(got), len(want))
+		t.Errorf("%d responses, want %d", len(got), len(want))
 	}
 	for i := range min(len(got), len(want)) {
 		if got[i] != want[i] {
@@ -236,8 +236,8 @@ func sameTalk(t *testing.T, ours, theirs *talk, play func(*talk)) {
 // Over gRPC, the Lock and Election services respond to every call as etcd's do.
 func TestLocks_answerAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
-	sameTalk(t, newTalk(t, s.member), newTalk(t, their.member), func(k *talk) {
+	s, _, their, _ := startBesideEtcd(t)
+	compareLockTranscripts(t, newLockTranscript(t, s.member), newLockTranscript(t, their.member), func(k *lockTranscript) {
 		for id := int64(1); id <= 30; id++ {
 			k.lease(id)
 		}
@@ -247,7 +247,7 @@ func TestLocks_answerAsEtcd(t *testing.T) {
 	})
 }
 
-func playLocks(k *talk) {
+func playLocks(k *lockTranscript) {
 	k.lock("a", 1)
 	k.lock("a", 1) // the same lease counts as the same holder
 	second := k.laterLock(k.ctx, "a", 2)
@@ -299,7 +299,7 @@ func playLocks(k *talk) {
 }
 
 // lockWithout locks without a lease, and returns the key.
-func (k *talk) lockWithout(name string) string {
+func (k *lockTranscript) lockWithout(name string) string {
 	k.t.Helper()
 	resp, err := k.locks.Lock(k.ctx, &lockpb.LockRequest{Name: []byte(name)})
 	if err != nil {
@@ -319,14 +319,14 @@ func leaseOfKey(t *testing.T, key string) (id clientv3.LeaseID) {
 	return id
 }
 
-func (k *talk) revoke(id int64) {
+func (k *lockTranscript) revoke(id int64) {
 	k.t.Helper()
 	if _, err := k.client.Revoke(k.ctx, clientv3.LeaseID(id)); err != nil {
 		k.t.Fatal(err)
 	}
 }
 
-func playElections(k *talk) {
+func playElections(k *lockTranscript) {
 	k.leader("e")
 	l := k.campaign("e", 11, "one")
 	k.leader("e")
@@ -372,7 +372,7 @@ func playElections(k *talk) {
 	k.observe()
 }
 
-func (k *talk) awaitValue(key, value string) {
+func (k *lockTranscript) awaitValue(key, value string) {
 	k.t.Helper()
 	testkit.UntilNoError(k.t, serveTimeout, "the value "+value, func() error {
 		resp, err := k.client.Get(k.ctx, key)
@@ -384,7 +384,7 @@ func (k *talk) awaitValue(key, value string) {
 }
 
 // observe records what an observer sees: no leader, then leaders, their values and their successors.
-func (k *talk) observe() {
+func (k *lockTranscript) observe() {
 	k.t.Helper()
 	ctx, cancel := context.WithCancel(k.ctx)
 	defer cancel()
@@ -392,25 +392,25 @@ func (k *talk) observe() {
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	hear := func() {
+	recordMessage := func() {
 		k.t.Helper()
 		resp, err := stream.Recv()
 		k.note("observed", resp, err)
 	}
 	l := k.campaign("o", 15, "first")
-	hear()
+	recordMessage()
 	k.proclaim(l, "second")
-	hear()
+	recordMessage()
 	k.proclaim(l, "third")
-	hear()
+	recordMessage()
 	next := k.laterCampaign(k.ctx, "o", 16, "waits")
 	k.resign(l)
 	next()
-	hear()
+	recordMessage()
 	k.revoke(16)
 	k.await("o/", 0)
 	k.campaign("o", 17, "last")
-	hear()
+	recordMessage()
 	second, err := k.elections.Observe(ctx, &lockpb.LeaderRequest{Name: []byte("o")})
 	if err != nil {
 		k.t.Fatal(err)
@@ -418,10 +418,10 @@ func (k *talk) observe() {
 	resp, err := second.Recv()
 	k.note("observed by another", resp, err)
 	cancel()
-	hear()
+	recordMessage()
 }
 
-func playRefusals(k *talk) {
+func playRefusals(k *lockTranscript) {
 	k.lock("r", 1000) // no such lease
 	k.lock("r", -1)
 	k.campaign("r", 1000, "x")
@@ -438,9 +438,9 @@ func playRefusals(k *talk) {
 // The same through curl.
 func TestLocks_answerAsEtcdInJSON(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
+	s, _, their, _ := startBesideEtcd(t)
 	b64 := base64.StdEncoding.EncodeToString
-	sameTalk(t, newTalk(t, s.member), newTalk(t, their.member), func(k *talk) {
+	compareLockTranscripts(t, newLockTranscript(t, s.member), newLockTranscript(t, their.member), func(k *lockTranscript) {
 		for id := int64(1); id <= 3; id++ {
 			k.lease(id)
 		}

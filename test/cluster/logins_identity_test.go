@@ -43,7 +43,7 @@ login-rules: [{name: web, user: app, issuer: %q, ca: %q, audience: conclave, cla
 	to.Endpoints = []string{c.Members[0].ClientURL}
 	to.TLS.Cacert = file(string(certificate.EncodeCertificates(ca.Certificate())))
 	to.CommandTimeout = time.Minute
-	got, err := to.Login(within(t), oidclogin.Source{File: file(issuer.Token(map[string]any{"sub": "web"}))})
+	got, err := to.Login(testContext(t), oidclogin.Source{File: file(issuer.Token(map[string]any{"sub": "web"}))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ login-rules: [{name: web, user: app, issuer: %q, ca: %q, audience: conclave, cla
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
 	config.RootCAs.AddCert(ca.Certificate())
 	access := conclavepb.NewAccessClient(clientWith(t, config, c.Members[0].ClientURL).ActiveConnection())
-	if resp, err := access.Check(within(t), &conclavepb.AccessCheckRequest{}); err != nil || resp.GetUser() != "app" {
+	if resp, err := access.Check(testContext(t), &conclavepb.AccessCheckRequest{}); err != nil || resp.GetUser() != "app" {
 		t.Errorf("the caller is %q, error %v; want app", resp.GetUser(), err)
 	}
 }

@@ -98,7 +98,7 @@ func (f *loginFixture) token(subject string) oidclogin.Source {
 func (f *loginFixture) set(rule *conclavepb.LoginRule) {
 	f.t.Helper()
 	testkit.UntilNoError(f.t, time.Minute, "a login rule", func() error {
-		_, err := f.pki.SetLoginRule(within(f.t), &conclavepb.SetLoginRuleRequest{Rule: rule})
+		_, err := f.pki.SetLoginRule(testContext(f.t), &conclavepb.SetLoginRuleRequest{Rule: rule})
 		return err
 	})
 }
@@ -106,12 +106,12 @@ func (f *loginFixture) set(rule *conclavepb.LoginRule) {
 // catchUp waits until the follower has applied all changes.
 func (f *loginFixture) catchUp() {
 	f.t.Helper()
-	f.ok(clientWith(f.t, f.ClientTLS("root"), f.follower).Get(within(f.t), "k"))
+	f.ok(clientWith(f.t, f.ClientTLS("root"), f.follower).Get(testContext(f.t), "k"))
 }
 
 func (f *loginFixture) logIn(subject string) *oidclogin.Certificate {
 	f.t.Helper()
-	got, err := f.to.Login(within(f.t), f.token(subject))
+	got, err := f.to.Login(testContext(f.t), f.token(subject))
 	f.ok(got, err)
 	return got
 }
@@ -132,7 +132,7 @@ func (f *loginFixture) rejects(when, subject string, c *oidclogin.Certificate) {
 	if serves(f.t, f.follower, f.settings(c)) {
 		f.t.Errorf("%s, the certificate is accepted", when)
 	}
-	if _, err := f.to.Login(within(f.t), f.token(subject)); !errors.Is(err, oidclogin.ErrRefused) {
+	if _, err := f.to.Login(testContext(f.t), f.token(subject)); !errors.Is(err, oidclogin.ErrRefused) {
 		f.t.Errorf("%s, a login returns %v", when, err)
 	}
 }
@@ -158,13 +158,13 @@ func loginCreatesNoCredential(f *loginFixture) {
 		rule.AllowRoot = user == "root"
 		f.set(rule)
 		cl := clientWith(f.t, f.settings(f.logIn(user)), f.follower)
-		f.ok(cl.Put(within(f.t), "/app/k", "v"))
-		if _, err := cl.Put(within(f.t), "/other", "v"); (err == nil) != rule.GetAllowRoot() {
+		f.ok(cl.Put(testContext(f.t), "/app/k", "v"))
+		if _, err := cl.Put(testContext(f.t), "/other", "v"); (err == nil) != rule.GetAllowRoot() {
 			f.t.Errorf("%s writes outside /app/: %v", user, err)
 		}
 		service := conclavepb.NewPKIClient(cl.ActiveConnection())
-		_, issueErr := service.Issue(within(f.t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: csr})
-		_, tokenErr := service.CreateJoinToken(within(f.t), &conclavepb.CreateJoinTokenRequest{User: user, Key: make([]byte, ed25519.PublicKeySize)})
+		_, issueErr := service.Issue(testContext(f.t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: csr})
+		_, tokenErr := service.CreateJoinToken(testContext(f.t), &conclavepb.CreateJoinTokenRequest{User: user, Key: make([]byte, ed25519.PublicKeySize)})
 		if issueErr == nil || !strings.Contains(issueErr.Error(), "issued for an OIDC token") {
 			f.t.Errorf("%s requests a certificate: %v", user, issueErr)
 		}
@@ -175,7 +175,7 @@ func loginCreatesNoCredential(f *loginFixture) {
 }
 
 func loginEndsWithItsRule(f *loginFixture) {
-	ctx := within(f.t)
+	ctx := testContext(f.t)
 	rule := loginRule(f.issuer, "job")
 	f.set(rule)
 	got := f.logIn("job")
@@ -223,7 +223,7 @@ func loginFollowsRotation(f *loginFixture) {
 		f.t.Helper()
 		// A member that has not applied a change yet, or does not have a certificate from the new CA, causes a retry.
 		testkit.UntilNoError(f.t, time.Minute, when, func() error {
-			got, err := f.to.Renew(within(f.t), f.token("sidecar"), last)
+			got, err := f.to.Renew(testContext(f.t), f.token("sidecar"), last)
 			if err == nil && want && got == last {
 				err = errors.New("the certificate is kept")
 			}
@@ -243,9 +243,9 @@ func loginFollowsRotation(f *loginFixture) {
 	last.Leaf.NotBefore = time.Now().Add(-23 * time.Hour)
 	last.Leaf.NotAfter = time.Now().Add(time.Hour)
 	renews("when it is due", true)
-	f.ok(f.pki.Revoke(within(f.t), &conclavepb.RevokeRequest{Certificate: last.Leaf.Raw}))
+	f.ok(f.pki.Revoke(testContext(f.t), &conclavepb.RevokeRequest{Certificate: last.Leaf.Raw}))
 	renews("after a revocation", true)
-	f.ok(f.pki.RotateCA(within(f.t), &conclavepb.RotateCARequest{}))
+	f.ok(f.pki.RotateCA(testContext(f.t), &conclavepb.RotateCARequest{}))
 	renews("after a rotation", true)
 	rule := loginRule(f.issuer, "operator") // the certificate of f.root is about to become invalid
 	rule.User = "root"
@@ -253,11 +253,11 @@ func loginFollowsRotation(f *loginFixture) {
 	f.set(rule)
 	operator := conclavepb.NewPKIClient(clientWith(f.t, f.settings(f.logIn("operator")), f.follower).ActiveConnection())
 	testkit.UntilNoError(f.t, time.Minute, "the retirement", func() error {
-		_, err := operator.RetireCA(within(f.t), &conclavepb.RetireCARequest{Confirmed: true})
+		_, err := operator.RetireCA(testContext(f.t), &conclavepb.RetireCARequest{Confirmed: true})
 		return err
 	})
 	testkit.Until(f.t, "the first CA no longer verifies the member", func() bool {
-		_, err := f.to.Login(within(f.t), f.token("nobody"))
+		_, err := f.to.Login(testContext(f.t), f.token("nobody"))
 		return strings.Contains(err.Error(), "current ca.pem")
 	})
 	renews("after the retirement", true) // so that its ca.pem loses the first CA
@@ -265,7 +265,7 @@ func loginFollowsRotation(f *loginFixture) {
 	both := f.to
 	both.Stderr = &warnings
 	last.Leaf.NotAfter = time.Now()
-	if f.ok(both.Renew(within(f.t), f.token("sidecar"), last)); !strings.Contains(warnings.String(), "has a CA that this cluster does not use") {
+	if f.ok(both.Renew(testContext(f.t), f.token("sidecar"), last)); !strings.Contains(warnings.String(), "has a CA that this cluster does not use") {
 		f.t.Errorf("the retired CA in --cacert causes the warning %q", warnings.String())
 	}
 	last.Leaf.NotAfter = time.Now()
@@ -304,7 +304,7 @@ func TestLogins_onlyToMembers(t *testing.T) {
 		}()
 		to := loginOptions(caFile, server.Addr().String())
 		to.CommandTimeout = 0
-		_, err = to.Login(within(t), f.token("job"))
+		_, err = to.Login(testContext(t), f.token("job"))
 		server.Close()
 		if sent := <-received > 0; sent != (c.name == "a member") || err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: sent is %v, and the error %v", c.name, sent, err)

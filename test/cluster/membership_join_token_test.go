@@ -29,7 +29,7 @@ func writeToken(t *testing.T, client *clientv3.Client, path string, req *conclav
 		t.Fatal(err)
 	}
 	req.Key, _ = key.Public().(ed25519.PublicKey)
-	resp, err := conclavepb.NewPKIClient(client.ActiveConnection()).CreateJoinToken(within(t), req)
+	resp, err := conclavepb.NewPKIClient(client.ActiveConnection()).CreateJoinToken(testContext(t), req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func writeToken(t *testing.T, client *clientv3.Client, path string, req *conclav
 func TestJoinToken_fourthMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "m4.token")
-		c, log := audited(t, 3, "writes", testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
+		c, log := startAudited(t, 3, "writes", testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 			if i == 3 {
 				cfg.ClusterSecretFile = ""
 				cfg.JoinTokenFile = file
@@ -69,7 +69,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		members := token.ID()
-		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(within(t), thief); !errors.Is(err, pki.ErrJoin) {
+		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(testContext(t), thief); !errors.Is(err, pki.ErrJoin) {
 			t.Errorf("a second use of the token: %v", err)
 		}
 
@@ -78,7 +78,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		launchAll(m)
-		if got, err := own.Get(within(t), "k"); err != nil || got.Count != 1 {
+		if got, err := own.Get(testContext(t), "k"); err != nil || got.Count != 1 {
 			t.Fatalf("after a restart: %v, %v", got, err)
 		}
 
@@ -86,7 +86,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 		authority := conclavepb.NewPKIClient(own.ActiveConnection())
 		id := m.Daemon.ID()
 		valid := func() (serials []string) {
-			list, err := authority.List(within(t), &conclavepb.ListRequest{})
+			list, err := authority.List(testContext(t), &conclavepb.ListRequest{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -98,7 +98,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			return serials
 		}
 		first := valid()
-		if _, err := authority.Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
+		if _, err := authority.Revoke(testContext(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Until(t, fmt.Sprint("a certificate that replaces ", first), func() bool { return len(valid()) > 0 })
@@ -115,14 +115,14 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			t.Fatalf("the token does not name %s: %v", m.ClientURL, err)
 		}
 		out := certificate.OutputPaths(t.TempDir(), "alice")
-		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token, URLs: []string{m.ClientURL}}).JoinAsClient(within(t), out, false); err != nil {
+		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token, URLs: []string{m.ClientURL}}).JoinAsClient(testContext(t), out, false); err != nil {
 			t.Fatal(err)
 		}
 
 		c.Stop()
 		var told []map[string]any
 		for i := range c.Members {
-			records, _ := recorded(t, log(i))
+			records, _ := readAuditLog(t, log(i))
 			told = append(told, records...)
 		}
 		for _, want := range [][]string{
@@ -150,7 +150,7 @@ func TestJoinToken_interrupted(t *testing.T) {
 				cfg.InitialClusterState = daemon.ClusterStateNew
 			}
 		}})
-		awaitLevel(t, c)
+		awaitFeatureLevel(t, c)
 		cl := secureClient(t, c, "root")
 		m := c.Extend()
 		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
@@ -159,7 +159,7 @@ func TestJoinToken_interrupted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(within(t), m.Dir); err != nil {
+		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(testContext(t), m.Dir); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Remove(file); err != nil {

@@ -117,7 +117,7 @@ func hexID(m *member, through *member) string {
 // as a voter everywhere.
 func awaitVoters(t *testing.T, g *group) {
 	t.Helper()
-	testkit.UntilNoError(t, serveTimeout, "all names everywhere", func() error {
+	testkit.UntilNoError(t, serveTimeout, "all members to list all names", func() error {
 		for _, m := range g.Members {
 			out, err := m.Ctl(realTool(t, "etcdctl"), "member", "list")
 			if n := strings.Count(out, ", started, "); err != nil || n != len(g.Members) || strings.Contains(out, ", true") {
@@ -143,7 +143,7 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 		s.look("one more, " + m.Name)
 	}
 	learner := addMember(t, first, true)
-	testkit.UntilNoError(t, serveTimeout, "the learner to read by itself", func() error {
+	testkit.UntilNoError(t, serveTimeout, "the learner to serve a read", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		_, err := learner.Client().Get(ctx, "k/", clientv3.WithSerializable(), clientv3.WithCountOnly())
@@ -174,13 +174,13 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	}
 	s.look("the leader removed")
 	if code := gone.Proc.AwaitExit(serveTimeout); code != 0 {
-		t.Errorf("the removed leader ended with %d", code)
+		t.Errorf("the removed leader exited with %d", code)
 	}
 	contains(t, gone.Name, gone.Proc.Output(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
 	last := g.Members[4]
 	retryEtcdctl(first, "member", "remove", hexID(last, first))
 	if code := last.Proc.AwaitExit(serveTimeout); code != 0 {
-		t.Errorf("the removed member ended with %d", code)
+		t.Errorf("the removed member exited with %d", code)
 	}
 	s.look("another one removed")
 	refusal(t, last.Launch(), "--data-dir", last.DataDir, "permanently removed", "conclave member add "+last.Name)
@@ -231,22 +231,22 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 	}
 }
 
-// drill is one call of etcdctl on both clusters.
-type drill struct {
+// etcdctlStep is one call of etcdctl on both clusters.
+type etcdctlStep struct {
 	args  []string
 	retry bool // retry while the cluster is too new to accept the change
 	want  string
 }
 
-// parade is a cluster that the test runs etcdctl against.
-type parade struct {
+// etcdctlCluster is a cluster that the test runs etcdctl against.
+type etcdctlCluster struct {
 	*group
 	ids map[string]string // of members, by name
 }
 
 // run calls etcdctl on the first member. NAME.id in args stands for an ID, NAME.peer for a peer URL; in the output
 // the reverse.
-func (p *parade) run(t *testing.T, d drill) string {
+func (p *etcdctlCluster) run(t *testing.T, d etcdctlStep) string {
 	t.Helper()
 	args := slices.Clone(d.args)
 	for i := range args {
@@ -278,7 +278,7 @@ var (
 	warningLine    = regexp.MustCompile(`(?m)^\{.*\n`)
 )
 
-func (p *parade) anonymous(out string) string {
+func (p *etcdctlCluster) anonymous(out string) string {
 	out = warningLine.ReplaceAllString(out, "") // the client's own log
 	for name, id := range p.ids {
 		out = strings.ReplaceAll(out, id, name+".id")
@@ -300,28 +300,30 @@ func (p *parade) anonymous(out string) string {
 	return strings.Join(lines, "\n")
 }
 
-func drillOf(want, text string) drill { return drill{args: strings.Fields(text), want: want} }
+func etcdctlStepOf(want, text string) etcdctlStep {
+	return etcdctlStep{args: strings.Fields(text), want: want}
+}
 
-// early returns commands for a member that has just started. For five seconds it refuses to add members or remove
+// earlySteps returns commands for a member that has just started. For five seconds it refuses to add members or remove
 // voters.
-func early() []drill {
-	return []drill{
-		drillOf("unhealthy cluster", "member add early --peer-urls=http://127.0.0.1:1"),
-		drillOf("unhealthy cluster", "member add early --learner --peer-urls=http://127.0.0.1:1"),
-		drillOf("unhealthy cluster", "member remove m2.id"),
+func earlySteps() []etcdctlStep {
+	return []etcdctlStep{
+		etcdctlStepOf("unhealthy cluster", "member add early --peer-urls=http://127.0.0.1:1"),
+		etcdctlStepOf("unhealthy cluster", "member add early --learner --peer-urls=http://127.0.0.1:1"),
+		etcdctlStepOf("unhealthy cluster", "member remove m2.id"),
 	}
 }
 
-// drills returns a sequence of member commands for three members. Each builds on the previous ones.
-func drills() []drill {
-	line := drillOf
-	patient := line("added as learner", "member add l1 --learner --peer-urls=http://127.0.0.1:2")
-	patient.retry = true
-	return []drill{
+// etcdctlSteps returns a sequence of member commands for three members. Each builds on the previous ones.
+func etcdctlSteps() []etcdctlStep {
+	line := etcdctlStepOf
+	addWithRetry := line("added as learner", "member add l1 --learner --peer-urls=http://127.0.0.1:2")
+	addWithRetry.retry = true
+	return []etcdctlStep{
 		line("member not found", "member promote 1234"),
 		line("can only promote a learner member", "member promote m2.id"),
 		line("started", "member list"),
-		patient,
+		addWithRetry,
 		line("too many learner members", "member add l2 --learner --peer-urls=http://127.0.0.1:3"),
 		line("Peer URLs already exists", "member add twin --peer-urls=m1.peer"),
 		line("in sync with leader", "member promote l1.id"),
@@ -352,10 +354,10 @@ func drills() []drill {
 // Real etcdctl gets the same responses from conclave as from etcd.
 func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	t.Parallel()
-	ours := &parade{group: newGroup(t, 3, false)}
-	theirs := &parade{group: newGroup(t, 3, false)}
+	ours := &etcdctlCluster{group: newGroup(t, 3, false)}
+	theirs := &etcdctlCluster{group: newGroup(t, 3, false)}
 	theirs.Program = realTool(t, "etcd")
-	both := []*parade{ours, theirs}
+	both := []*etcdctlCluster{ours, theirs}
 	for _, p := range both {
 		p.Launch()
 	}
@@ -367,25 +369,25 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 			p.ids[m.Name] = hexID(m, p.Members[0])
 		}
 	}
-	said := map[*parade][]string{}
+	said := map[*etcdctlCluster][]string{}
 	for _, p := range both {
 		p.Members[0].Proc.Stop()
 		p.Members[0].Launch()
 		p.Members[0].AwaitReady()
-		for _, d := range early() {
+		for _, d := range earlySteps() {
 			said[p] = append(said[p], p.run(t, d))
 		}
 		p.lead(t, p.Members[0])
 	}
-	compare := func(d drill, got, want string) {
+	compare := func(d etcdctlStep, got, want string) {
 		if got != want || !strings.Contains(got, d.want) {
 			t.Errorf("%s: want %q in\nconclave: %s\netcd:     %s", strings.Join(d.args, " "), d.want, got, want)
 		}
 	}
-	for i, d := range early() {
+	for i, d := range earlySteps() {
 		compare(d, said[ours][i], said[theirs][i])
 	}
-	for _, d := range drills() {
+	for _, d := range etcdctlSteps() {
 		compare(d, ours.run(t, d), theirs.run(t, d))
 	}
 	if t.Failed() {
@@ -402,7 +404,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 			return nil
 		})
 	}
-	for _, d := range []drill{
+	for _, d := range []etcdctlStep{
 		{args: []string{"member", "add", "v3", "--peer-urls=http://127.0.0.1:8"}, want: "unhealthy cluster"},
 		{args: []string{"member", "remove", "m2.id"}, want: "unhealthy cluster"},
 		{args: []string{"member", "remove", "m3.id"}, want: "removed from"},
@@ -413,7 +415,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 }
 
 // lead transfers leadership to m.
-func (p *parade) lead(t *testing.T, m *member) {
+func (p *etcdctlCluster) lead(t *testing.T, m *member) {
 	t.Helper()
 	var endpoints []string
 	for _, each := range p.Members {

@@ -23,8 +23,8 @@ func readmit(ctx context.Context, cl *clientv3.Client, name string) (*conclavepb
 	return conclavepb.NewMembershipClient(cl.ActiveConnection()).Readmit(ctx, &conclavepb.ReadmitRequest{Name: name})
 }
 
-// through returns a client of one member, with the TLS settings that it needs.
-func through(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) *clientv3.Client {
+// memberClient returns a client of one member, with the TLS settings that it needs.
+func memberClient(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) *clientv3.Client {
 	t.Helper()
 	if !strings.HasPrefix(m.ClientURL, "https") || c.SecretFile != "" {
 		return dialer(t, c)(m.ClientURL)
@@ -35,7 +35,7 @@ func through(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) *clien
 // refusedReadmission checks that readmitting the member fails with an error that contains why.
 func refusedReadmission(t *testing.T, cl *clientv3.Client, name, why string) {
 	t.Helper()
-	if r, err := readmit(within(t), cl, name); err == nil || !strings.Contains(err.Error(), why) {
+	if r, err := readmit(testContext(t), cl, name); err == nil || !strings.Contains(err.Error(), why) {
 		t.Errorf("readmit %q: %v, %v; want %q", name, r, err, why)
 	}
 }
@@ -48,7 +48,7 @@ func TestReadmit_lostDisk(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, o)
 				lost := c.Members[2]
-				cl := through(t, c, c.Members[0])
+				cl := memberClient(t, c, c.Members[0])
 				putThrough(t, cl, "k", "v")
 				old := idOf(t, cl, lost)
 				refusedReadmission(t, cl, "m3", "the member runs")
@@ -66,9 +66,9 @@ func TestReadmit_lostDisk(t *testing.T) {
 				})
 				launchAll(lost)
 				if id := idOf(t, cl, lost); r.Removed != old || id != r.Added || id == old || lost.Daemon.ID() != id {
-					t.Errorf("%x was %x, and is %x: %v", lost.Daemon.ID(), old, id, r)
+					t.Errorf("listed ID %x, old ID %x, running ID %x: %v", lost.Daemon.ID(), old, id, r)
 				}
-				if list, err := cl.MemberList(within(t)); err != nil || len(list.Members) != 3 {
+				if list, err := cl.MemberList(testContext(t)); err != nil || len(list.Members) != 3 {
 					t.Errorf("%v, %v", list, err)
 				}
 				awaitEqualHistory(t, c)
@@ -80,7 +80,7 @@ func TestReadmit_lostDisk(t *testing.T) {
 // discoveryMethods set up a way to find peers for a cluster, and return what configures a member for it.
 var discoveryMethods = map[string]func(*testing.T, *testcluster.Cluster) func(*daemon.Config){
 	"SRV records": func(t *testing.T, c *testcluster.Cluster) func(*daemon.Config) {
-		server := inDNS(t, c.Members)
+		server := publishInDNS(t, c.Members)
 		return func(cfg *daemon.Config) {
 			cfg.InitialCluster = ""
 			cfg.Dial = nil
@@ -121,9 +121,9 @@ func TestReadmit_foundPeers(t *testing.T) {
 			cl := client(t, c.Members[0].ClientURL)
 			until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, "m3")) })
 			launchAll(lost)
-			list, err := cl.MemberList(within(t))
+			list, err := cl.MemberList(testContext(t))
 			if err != nil || len(list.Members) != 3 || lost.Daemon.ID() == old {
-				t.Errorf("%x is %x, and the members are %v, %v", old, lost.Daemon.ID(), list, err)
+				t.Errorf("old ID %x, new ID %x, members %v, %v", old, lost.Daemon.ID(), list, err)
 			}
 			awaitEqualHistory(t, c)
 		})
@@ -134,7 +134,7 @@ func TestReadmit_foundPeers(t *testing.T) {
 func awaitVotes(t *testing.T, cl *clientv3.Client, want int) {
 	t.Helper()
 	testkit.Until(t, fmt.Sprint(want, " members to have a vote"), func() bool {
-		r, err := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
+		r, err := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func TestReadmit_allInTurn(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, o)
 				for i, lost := range c.Members {
-					cl := through(t, c, c.Members[(i+1)%3])
+					cl := memberClient(t, c, c.Members[(i+1)%3])
 					destroy(t, lost)
 					until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, lost.Name)) })
 					launchAll(lost)
@@ -194,7 +194,7 @@ func TestReadmit_interrupted(t *testing.T) {
 			var r *conclavepb.ReadmitResponse
 			var err error
 			testkit.Until(t, "the others to notice that m3 is gone", func() bool {
-				r, err = readmit(within(t), cl, "m3")
+				r, err = readmit(testContext(t), cl, "m3")
 				return err == nil || !strings.Contains(err.Error(), "the member runs")
 			})
 			if err != nil || r.Removed != removed || r.Added == removed {
@@ -209,7 +209,7 @@ func TestReadmit_interrupted(t *testing.T) {
 		c.Heal()
 		lost.AwaitReady()
 		if lost.Daemon.ID() != id {
-			t.Fatalf("%x has joined, and not %x", lost.Daemon.ID(), id)
+			t.Fatalf("joined with ID %x, want %x", lost.Daemon.ID(), id)
 		}
 
 		for _, readmitted := range []bool{false, true} { // whether it was readmitted again after the interrupted start
@@ -231,7 +231,7 @@ func TestReadmit_interrupted(t *testing.T) {
 			}
 			launchAll(lost)
 			if lost.Daemon.ID() != id {
-				t.Fatalf("%x has joined, and not %x", lost.Daemon.ID(), id)
+				t.Fatalf("joined with ID %x, want %x", lost.Daemon.ID(), id)
 			}
 		}
 	})
@@ -259,7 +259,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 				t.Errorf("%s said %v", m.Name, err)
 			}
 			if left, _ := os.ReadDir(m.Dir); len(left) > 0 {
-				t.Errorf("%s has begun a cluster", m.Name)
+				t.Errorf("%s has formed a cluster", m.Name)
 			}
 		}
 		for _, m := range lost {

@@ -31,7 +31,7 @@ func TestReplaceDead_flag(t *testing.T) {
 		launchAll(standby)
 		dead.Stop()
 		testkit.Until(t, "the learner to have a vote", func() bool {
-			list, err := cl.MemberList(within(t))
+			list, err := cl.MemberList(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -44,7 +44,7 @@ func TestReplaceDead_flag(t *testing.T) {
 		})
 		dead.Launch()
 		if err := dead.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
-			t.Errorf("the dead member has come back: %v", err)
+			t.Errorf("the replaced member was not refused as removed: %v", err)
 		}
 	})
 }
@@ -67,9 +67,9 @@ func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 		select {
 		case <-said.found:
 		case <-time.After(time.Minute):
-			t.Fatal("nobody says why the voter stays")
+			t.Fatal("no member logged why the voter is not replaced")
 		}
-		list, err := client(t, c.Members[lead].ClientURL).MemberList(within(t))
+		list, err := client(t, c.Members[lead].ClientURL).MemberList(testContext(t))
 		if err != nil || len(list.Members) != 4 {
 			t.Errorf("the members are %v, %v", list, err)
 		}

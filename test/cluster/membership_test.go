@@ -44,7 +44,7 @@ func clientWith(t *testing.T, settings *tls.Config, endpoints ...string) *client
 func until(t *testing.T, what string, change func(context.Context) error) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
-		err := change(within(t))
+		err := change(testContext(t))
 		if err == nil {
 			return
 		}
@@ -60,7 +60,7 @@ func until(t *testing.T, what string, change func(context.Context) error) {
 // idOf finds a member by its peer URL.
 func idOf(t *testing.T, client *clientv3.Client, m *testcluster.Member) uint64 {
 	t.Helper()
-	resp, err := client.MemberList(within(t))
+	resp, err := client.MemberList(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,18 +90,18 @@ func TestMembership_growAndLeave(t *testing.T) {
 					m := c.Extend()
 					until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 					launchAll(m)
-					if _, err := dial(m.ClientURL).Put(within(t), "by "+m.Name, "v"); err != nil {
+					if _, err := dial(m.ClientURL).Put(testContext(t), "by "+m.Name, "v"); err != nil {
 						t.Fatal(err)
 					}
 				}
 				stays := dial(c.Members[1].ClientURL, c.Members[2].ClientURL)
-				if _, err := stays.MemberRemove(within(t), idOf(t, cl, first)); err != nil {
+				if _, err := stays.MemberRemove(testContext(t), idOf(t, cl, first)); err != nil {
 					t.Fatal(err)
 				}
 				if err := first.AwaitEnd(); err != nil {
-					t.Fatalf("the removed member ended with %v", err)
+					t.Fatalf("the removed member exited with %v", err)
 				}
-				resp, err := stays.Get(within(t), "", withAll()...)
+				resp, err := stays.Get(testContext(t), "", withAll()...)
 				if err != nil || resp.Count != 102 {
 					t.Fatalf("%d keys, %v", resp.Count, err)
 				}
@@ -124,7 +124,7 @@ func TestMembership_removedWhileServing(t *testing.T) {
 		leaves := c.Members[2]
 		admin := client(t, stays.ClientURL)
 		app := client(t, leaves.ClientURL)
-		ctx := within(t)
+		ctx := testContext(t)
 		events := app.Watch(ctx, "after", clientv3.WithRev(1), clientv3.WithCreatedNotify())
 		<-events
 		failed := make(chan error, 1)
@@ -183,16 +183,16 @@ func TestMembership_learner(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cl := client(t, c.Members[0].ClientURL)
 		m := c.Extend()
-		added, err := cl.MemberAddAsLearner(within(t), []string{m.PeerURL})
+		added, err := cl.MemberAddAsLearner(testContext(t), []string{m.PeerURL})
 		if err != nil {
 			t.Fatal(err)
 		}
 		launchAll(m)
 		own := client(t, m.ClientURL)
-		if _, err := own.Get(within(t), "k", clientv3.WithSerializable()); err != nil {
+		if _, err := own.Get(testContext(t), "k", clientv3.WithSerializable()); err != nil {
 			t.Errorf("serializable read: %v", err)
 		}
-		if _, err := own.Get(within(t), "k"); err == nil || !strings.Contains(err.Error(), "rpc not supported for learner") {
+		if _, err := own.Get(testContext(t), "k"); err == nil || !strings.Contains(err.Error(), "rpc not supported for learner") {
 			t.Errorf("linearizable read: %v", err)
 		}
 		until(t, "promote", func(ctx context.Context) error { return second(cl.MemberPromote(ctx, added.Member.ID)) })
@@ -225,13 +225,13 @@ func TestMembership_refusedJoins(t *testing.T) {
 		if _, err := os.Stat(m.Dir); !os.IsNotExist(err) {
 			t.Errorf("a refused start left its directory: %v", err)
 		}
-		if _, err := cl.MemberAdd(within(t), []string{m.PeerURL}); err != nil {
+		if _, err := cl.MemberAdd(testContext(t), []string{m.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
 		other := c.Extend() // now in m's initial member list, but not in the cluster
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "member count is unequal") || strings.Contains(err.Error(), "\n") {
-			t.Fatalf("one too many: %v", err)
+			t.Fatalf("with an extra member in the list: %v", err)
 		}
 		c.Drop(other)
 		launchAll(m)
@@ -247,7 +247,7 @@ func TestMembership_interruptedJoin(t *testing.T) {
 			putThrough(t, cl, fmt.Sprint(i), strings.Repeat("v", 1000))
 		}
 		m := c.Extend()
-		if _, err := cl.MemberAdd(within(t), []string{m.PeerURL}); err != nil {
+		if _, err := cl.MemberAdd(testContext(t), []string{m.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 15 {
@@ -256,7 +256,7 @@ func TestMembership_interruptedJoin(t *testing.T) {
 			m.Stop()
 		}
 		launchAll(m)
-		resp, err := client(t, m.ClientURL).Get(within(t), "", withAll()...)
+		resp, err := client(t, m.ClientURL).Get(testContext(t), "", withAll()...)
 		if err != nil || resp.Count != 200 {
 			t.Fatalf("%d keys, %v", resp.Count, err)
 		}
@@ -305,7 +305,7 @@ func TestMembership_movedBack(t *testing.T) {
 		one.ExchangeURLs(other)
 		launchAll(one)
 		testkit.Until(t, "a placeholder URL", func() bool {
-			resp, err := cl.MemberList(within(t))
+			resp, err := cl.MemberList(testContext(t))
 			return err == nil && strings.Contains(fmt.Sprint(resp.Members), ".invalid")
 		})
 		one.Stop()
@@ -334,7 +334,7 @@ func TestMembership_movedTooLate(t *testing.T) {
 		one.Stop()
 		one.ExchangeURLs(other)
 		launchAll(c.Members[0], other)
-		if _, err := cl.MemberUpdate(within(t), id, []string{"http://127.0.0.1:" + testkit.Ports(t, 1)[0]}); err != nil {
+		if _, err := cl.MemberUpdate(testContext(t), id, []string{"http://127.0.0.1:" + testkit.Ports(t, 1)[0]}); err != nil {
 			t.Fatal(err)
 		}
 		launchAll(one)
@@ -347,7 +347,7 @@ func awaitURL(t *testing.T, cl *clientv3.Client, m *testcluster.Member) {
 	t.Helper()
 	var seen string
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		resp, err := cl.MemberList(within(t))
+		resp, err := cl.MemberList(testContext(t))
 		if err != nil {
 			continue
 		}
@@ -376,7 +376,7 @@ func TestMembership_cutOffLeaderRefusesNothing(t *testing.T) {
 			t.Fatalf("the cut off leader says %v", err)
 		}
 		c.Heal()
-		until(t, "the answer of a leader that leads", func(ctx context.Context) error {
+		until(t, "a response from the current leader", func(ctx context.Context) error {
 			_, err := cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
 			for err != nil && strings.Contains(err.Error(), "request timed out") && ctx.Err() == nil { // sent during the leader change
 				_, err = cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})

@@ -37,7 +37,7 @@ func TestFollow_restoredEtcd(t *testing.T) {
 		mirrored: launch(t, "mirror", source.Dir, conclave, "--endpoints", etcd.ClientURL(), "make-mirror", endpointsOf(mirrored)),
 	}
 	kept := func(g *group) error {
-		got, err := g.Members[0].Client().Get(limited(t), "p", clientv3.WithSerializable())
+		got, err := g.Members[0].Client().Get(serveContext(t), "p", clientv3.WithSerializable())
 		if err == nil && (len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "kept") {
 			return fmt.Errorf("p is %v", got.Kvs)
 		}
@@ -45,7 +45,7 @@ func TestFollow_restoredEtcd(t *testing.T) {
 	}
 	for g := range copiers {
 		testkit.UntilNoError(t, time.Minute, "the copy", func() error { return kept(g) })
-		converts(g.Members...)
+		awaitChecksums(g.Members...)
 	}
 	etcd.Proc.Kill()
 	restored := filepath.Join(source.Dir, "restored")
@@ -87,7 +87,7 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	mirror := launch(t, "mirror", source.Dir, append(asRoot, "make-mirror", endpointsOf(mirrored))...)
 	copyOf := mirrored.Members[0].Client()
 	testkit.UntilNoError(t, time.Minute, "the copy", func() error {
-		got, err := copyOf.Get(limited(t), "p")
+		got, err := copyOf.Get(serveContext(t), "p")
 		if err == nil && got.Count == 0 {
 			err = fmt.Errorf("no key at revision %d", got.Header.Revision)
 		}

@@ -75,7 +75,7 @@ func (m *move) level() {
 	clients := []*clientv3.Client{m.new.Members[0].Client(), m.new.Members[1].Client(), m.new.Members[2].Client()}
 	var want int64
 	testkit.UntilNoError(m.t, time.Minute, "the source's revision", func() error {
-		got, err := there.Get(limited(m.t), "x")
+		got, err := there.Get(serveContext(m.t), "x")
 		if err == nil {
 			want = got.Header.Revision
 		}
@@ -83,7 +83,7 @@ func (m *move) level() {
 	})
 	testkit.UntilNoError(m.t, 2*time.Minute, "the new cluster to have it", func() error {
 		for i, c := range clients {
-			got, err := c.Get(limited(m.t), "x", clientv3.WithSerializable())
+			got, err := c.Get(serveContext(m.t), "x", clientv3.WithSerializable())
 			if err != nil {
 				return err
 			}
@@ -95,7 +95,7 @@ func (m *move) level() {
 	})
 }
 
-func limited(t *testing.T) context.Context {
+func serveContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	t.Cleanup(cancel)
 	return ctx
@@ -119,12 +119,12 @@ func (l *followLoad) endShortLeases(t *testing.T) {
 	l.noShortLeases = true
 	l.granting.Unlock()
 	testkit.UntilNoError(t, time.Minute, "the short leases to expire", func() error {
-		all, err := l.client.Leases(limited(t))
+		all, err := l.client.Leases(serveContext(t))
 		if err != nil {
 			return err
 		}
 		for _, lease := range all.Leases {
-			if ttl, err := l.client.TimeToLive(limited(t), lease.ID); err != nil || ttl.GrantedTTL < 600 {
+			if ttl, err := l.client.TimeToLive(serveContext(t), lease.ID); err != nil || ttl.GrantedTTL < 600 {
 				return errors.Join(fmt.Errorf("lease %x is left", lease.ID), err)
 			}
 		}
@@ -198,11 +198,11 @@ func (m *move) fill(keys int) {
 		for i := from; i < min(from+100, keys); i++ {
 			ops = append(ops, clientv3.OpPut(fmt.Sprintf("many/%07d", i), fmt.Sprint("value of ", i)))
 		}
-		if _, err := client.Txn(limited(m.t)).Then(ops...).Commit(); err != nil {
+		if _, err := client.Txn(serveContext(m.t)).Then(ops...).Commit(); err != nil {
 			m.t.Fatal(err)
 		}
 	}
-	if _, err := client.Delete(limited(m.t), "many/00000", clientv3.WithPrefix()); err != nil {
+	if _, err := client.Delete(serveContext(m.t), "many/00000", clientv3.WithPrefix()); err != nil {
 		m.t.Fatal(err)
 	}
 }
@@ -216,11 +216,11 @@ func (m *move) large() {
 		for i := range 100 {
 			ops = append(ops, clientv3.OpPut(fmt.Sprint(name, from+i), ""))
 		}
-		if _, err := client.Txn(limited(m.t)).Then(ops...).Commit(); err != nil {
+		if _, err := client.Txn(serveContext(m.t)).Then(ops...).Commit(); err != nil {
 			m.t.Fatal(err)
 		}
 	}
-	if r, err := client.Delete(limited(m.t), "large/", clientv3.WithPrefix()); err != nil || r.Deleted != 3000 {
+	if r, err := client.Delete(serveContext(m.t), "large/", clientv3.WithPrefix()); err != nil || r.Deleted != 3000 {
 		m.t.Fatal(r, err)
 	}
 }
@@ -230,17 +230,17 @@ func (m *move) same(when string) {
 	m.t.Helper()
 	there := m.source.Members[0]
 	client := there.Client()
-	want, err := client.Get(limited(m.t), "\x00", clientv3.WithFromKey())
+	want, err := client.Get(serveContext(m.t), "\x00", clientv3.WithFromKey())
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	hash, err := client.HashKV(limited(m.t), there.ClientURL(), 0)
+	hash, err := client.HashKV(serveContext(m.t), there.ClientURL(), 0)
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	for _, n := range m.new.Members {
 		here := n.Client()
-		got, err := here.Get(limited(m.t), "\x00", clientv3.WithFromKey())
+		got, err := here.Get(serveContext(m.t), "\x00", clientv3.WithFromKey())
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -254,7 +254,7 @@ func (m *move) same(when string) {
 				break
 			}
 		}
-		ours, err := here.HashKV(limited(m.t), n.ClientURL(), 0)
+		ours, err := here.HashKV(serveContext(m.t), n.ClientURL(), 0)
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -272,14 +272,14 @@ func (m *move) disturb(round int) {
 	m.process.Kill()
 	// Only a new snapshot has the keys that were written and compacted meanwhile.
 	client := m.source.Client()
-	gone, err := client.Delete(limited(m.t), fmt.Sprintf("many/%04d", round+1), clientv3.WithPrefix())
+	gone, err := client.Delete(serveContext(m.t), fmt.Sprintf("many/%04d", round+1), clientv3.WithPrefix())
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	if _, err := client.Put(limited(m.t), fmt.Sprintf("many/%07d", (round+1)*1000), "again"); err != nil {
+	if _, err := client.Put(serveContext(m.t), fmt.Sprintf("many/%07d", (round+1)*1000), "again"); err != nil {
 		m.t.Fatal(err)
 	}
-	if _, err := client.Compact(limited(m.t), gone.Header.Revision+1); err != nil && !strings.Contains(err.Error(), "compacted") {
+	if _, err := client.Compact(serveContext(m.t), gone.Header.Revision+1); err != nil && !strings.Contains(err.Error(), "compacted") {
 		m.t.Fatal(err)
 	}
 	away := m.new.Members[round%3]
@@ -312,12 +312,12 @@ func TestFollow_livingEtcd(t *testing.T) {
 			t.Fatal(out, err)
 		}
 	}
-	lease, err := client.Grant(limited(t), 600)
+	lease, err := client.Grant(serveContext(t), 600)
 	if err != nil {
 		t.Fatal(err)
 	}
 	granted := time.Now()
-	if _, err := client.Put(limited(t), "session", "1", clientv3.WithLease(lease.ID)); err != nil {
+	if _, err := client.Put(serveContext(t), "session", "1", clientv3.WithLease(lease.ID)); err != nil {
 		t.Fatal(err)
 	}
 	m.write()
@@ -330,7 +330,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 	}
 	m.load.endShortLeases(t)
 	if out, err := output(m.new.Dir, "", m.argv("--cut-over")...); err == nil || !strings.Contains(out, "other clients") {
-		t.Fatalf("the source has a client that writes, and was cut over: %s", out)
+		t.Fatalf("the cut-over was not refused although a client writes to the source: %s", out)
 	}
 	cutOver := time.Now()
 	broken := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
@@ -339,18 +339,18 @@ func TestFollow_livingEtcd(t *testing.T) {
 	out := testproc.Retry(t, m.new.Dir, "", m.argv("--cut-over", "--force")...) // a gap may have to be closed first
 	contains(t, "the cut-over", out, "Cutover complete", "alarm disarm")
 	if code := m.process.AwaitExit(serveTimeout); code != 0 {
-		t.Errorf("the process that follows ended with %d", code)
+		t.Errorf("the replicator exited with %d", code)
 	}
 	m.load.stop()
 	acked := <-m.load.acked
 	m.same("after the cut-over")
 	for _, id := range m.load.lasting {
-		if ttl, err := m.new.Members[2].Client().TimeToLive(limited(t), id); err != nil || ttl.GrantedTTL != 700 || ttl.TTL < 600 {
+		if ttl, err := m.new.Members[2].Client().TimeToLive(serveContext(t), id); err != nil || ttl.GrantedTTL != 700 || ttl.TTL < 600 {
 			t.Errorf("a lease of %d that was granted for 700 s: %v, %v", len(m.load.lasting), ttl, err)
 			break
 		}
 	}
-	ttl, err := m.new.Members[0].Client().TimeToLive(limited(t), lease.ID)
+	ttl, err := m.new.Members[0].Client().TimeToLive(serveContext(t), lease.ID)
 	lost := int64(time.Since(cutOver).Seconds()) + 2 // the TTL starts again at the cut-over
 	if err != nil || ttl.TTL < 600-lost || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
 		t.Errorf("the lease has %d of %d s (%v)", ttl.TTL, ttl.GrantedTTL, err)
@@ -361,7 +361,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 	}
 	m.new.AwaitReady()
 	m.same("after a restart of all")
-	got, err := m.new.Members[1].Client().Put(limited(t), "here", "1")
+	got, err := m.new.Members[1].Client().Put(serveContext(t), "here", "1")
 	if err != nil || got.Header.Revision <= acked {
 		t.Errorf("a write to the new cluster: %v, %v, after %d was acknowledged", got, err, acked)
 	}

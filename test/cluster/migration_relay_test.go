@@ -125,7 +125,7 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 		t.Errorf("the source is not compacted: %v", err)
 	}
 	if _, err := here.Put(ctx, "w/c", "x", clientv3.WithLease(99)); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
-		t.Errorf("a lease that there is not: %v", err)
+		t.Errorf("nonexistent lease: %v", err)
 	}
 	long := strings.Repeat("x", 1<<20)
 	for i := range 5 { // a response in many parts
@@ -134,7 +134,7 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 		}
 	}
 	if gone, err := here.Delete(ctx, "long/", clientv3.WithPrefix(), clientv3.WithPrevKV()); err != nil || len(gone.PrevKvs) != 5 || string(gone.PrevKvs[4].Value) != long {
-		t.Errorf("a long answer: %v", err)
+		t.Errorf("a large response: %v", err)
 	}
 }
 
@@ -156,7 +156,7 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 	}
 	for end := time.Now().Add((seconds + 1) * time.Second); time.Now().Before(end); {
 		if _, open := <-renewals; !open {
-			t.Fatal("the lease ended while it was renewed")
+			t.Fatal("the lease expired while it was renewed")
 		}
 	}
 	if ttl, err := here.TimeToLive(t.Context(), lease.ID, clientv3.WithAttachedKeys()); err != nil || ttl.TTL < 1 || len(ttl.Keys) != 1 {
@@ -167,10 +167,10 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 	select {
 	case <-watch:
 	case <-time.After(serveTimeout):
-		t.Fatal("the lease does not end")
+		t.Fatal("the lease did not expire")
 	}
 	if got, err := here.Get(t.Context(), "leased"); err != nil || got.Count != 0 {
-		t.Fatalf("the key of a lease that has ended: %v, %v", got, err)
+		t.Fatalf("the key of a lease that has expired: %v, %v", got, err)
 	}
 }
 
@@ -195,7 +195,7 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 					return
 				}
 				if holders++; holders != 1 { // the race detector checks this too
-					t.Error("two have the lock")
+					t.Error("two clients hold the lock")
 				}
 				rounds++
 				holders--
@@ -208,7 +208,7 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 				return
 			}
 			if got, err := election.Leader(t.Context()); err != nil || string(got.Kvs[0].Value) != fmt.Sprint(i) {
-				t.Errorf("%d leads, and the leader is %v (%v)", i, got, err)
+				t.Errorf("client %d won the election, but the leader is %v (%v)", i, got, err)
 			}
 			if err := election.Resign(t.Context()); err != nil {
 				t.Error(err)
@@ -251,7 +251,7 @@ func (r *relayed) updatesObjects(t *testing.T, clients []*clientv3.Client) {
 	}
 	work.Wait()
 	if got, err := clients[0].Get(t.Context(), "object"); err != nil || string(got.Kvs[0].Value) != fmt.Sprint(each*len(clients)) {
-		t.Errorf("%d writes have counted to %v (%v)", each*len(clients), got, err)
+		t.Errorf("after %d writes the counter is %v (%v)", each*len(clients), got, err)
 	}
 }
 
@@ -288,7 +288,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	w.Acknowledged().Verify(t, "killed", client)
 	for _, err := range w.Failures() {
 		if !errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost) {
-			t.Errorf("the process was killed: %v", err)
+			t.Errorf("unexpected error after the replicator was killed: %v", err)
 		}
 	}
 
@@ -300,7 +300,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	drain(w)
 	w.Acknowledged().Verify(t, "stopped", client)
 	if failed := w.Failures(); len(failed) > 0 {
-		t.Errorf("%d writes have failed because the process was started anew: %v", len(failed), failed[0])
+		t.Errorf("%d writes have failed because the replicator was restarted: %v", len(failed), failed[0])
 	}
 
 	w = r.write()
@@ -310,10 +310,10 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	drain(w)
 	w.Acknowledged().Verify(t, "switched", client)
 	if failed := w.Failures(); len(failed) > 0 {
-		t.Errorf("%d clients have seen the switch: %v", len(failed), failed[0])
+		t.Errorf("%d writes failed during the cut-over: %v", len(failed), failed[0])
 	}
 	if got, err := r.source.Members[0].Client().Put(t.Context(), "late", "x"); !errors.Is(err, rpctypes.ErrCorrupt) {
-		t.Errorf("the source takes writes: %v, %v", got, err)
+		t.Errorf("the source still accepts writes: %v, %v", got, err)
 	}
 }
 
@@ -342,7 +342,7 @@ func TestRelay_users(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := r.here.Members[0].Client().Put(t.Context(), "a/b", "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
-		t.Fatalf("nobody writes after authentication was enabled: %v, %v", got, err)
+		t.Fatalf("anonymous write after authentication was enabled: %v, %v", got, err)
 	}
 	root := r.as("root", "right")
 	if _, err := root.UserAdd(t.Context(), "alice", "wonder"); err != nil {
@@ -372,16 +372,16 @@ func TestRelay_users(t *testing.T) {
 		t.Fatalf("%v, %v", got, err)
 	}
 	if _, err := alice.Put(t.Context(), "b", "1"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Errorf("a write without the right: %v", err)
+		t.Errorf("a write without permission: %v", err)
 	}
 	if _, err := alice.UserAdd(t.Context(), "eve", "x"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Errorf("a user made without the right: %v", err)
+		t.Errorf("adding a user without permission: %v", err)
 	}
 	if _, err := root.UserRevokeRole(t.Context(), "alice", "some"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := alice.Put(t.Context(), "a/b", "2"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Errorf("a write after the right was taken: %v", err)
+		t.Errorf("a write after the permission was revoked: %v", err)
 	}
 }
 

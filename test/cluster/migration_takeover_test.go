@@ -65,7 +65,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	if after := facts(); after != before {
 		t.Errorf("taken over:\n%s\nbefore:\n%s", after, before)
 	}
-	converts(g.Members...)
+	awaitChecksums(g.Members...)
 	sameMemberList(g)
 	if _, err := m.Client().Put(t.Context(), "key", "of conclave"); err != nil {
 		t.Error(err)

@@ -57,7 +57,7 @@ func TestLogs_peerOff(t *testing.T) {
 		failed := failures()
 		offID := fmt.Sprintf("%x", off.Daemon.ID())
 		off.Stop()
-		if _, err := client.Compact(within(t), 2); err != nil {
+		if _, err := client.Compact(testContext(t), 2); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Until(t, "50 failed attempts to reach the peer", func() bool {
@@ -95,7 +95,7 @@ func TestLogs_peerOff(t *testing.T) {
 		c.Stop()
 		for line := range strings.Lines(log.String()) {
 			if twice, err := repeatedKeys(line); err != nil || len(twice) > 0 {
-				t.Errorf("%q stand twice, or %v, in %s", twice, err, line)
+				t.Errorf("duplicate keys %q, error %v, in %s", twice, err, line)
 			}
 		}
 	})

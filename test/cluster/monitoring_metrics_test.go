@@ -19,8 +19,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// etcdsNames are the etcd metrics that dashboards and alerts rely on, and that apply to conclave.
-var etcdsNames = strings.Fields(`
+// etcdMetricNames are the etcd metrics that dashboards and alerts rely on, and that apply to conclave.
+var etcdMetricNames = strings.Fields(`
 	etcd_cluster_version etcd_server_id etcd_server_version etcd_server_go_version
 	etcd_server_has_leader etcd_server_is_leader etcd_server_is_learner etcd_server_leader_changes_seen_total
 	etcd_server_proposals_committed_total etcd_server_proposals_applied_total etcd_server_proposals_pending
@@ -85,7 +85,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 			t.Errorf("%s has buckets up to %v, etcd's up to %v", name, got.bounds, want.bounds)
 		}
 	}
-	for _, name := range etcdsNames {
+	for _, name := range etcdMetricNames {
 		for who, all := range map[string]map[string]series{"conclave": ours, "etcd": theirs} {
 			if _, there := all[name]; !there {
 				t.Errorf("%s has no %s", who, name)
@@ -97,12 +97,12 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 			t.Errorf("conclave has no %s", name)
 		}
 	}
-	byItself := func(labels, _ string) bool { return strings.Contains(labels, `op="Cluster`) } // background operations
+	isBackground := func(labels, _ string) bool { return strings.Contains(labels, `op="Cluster`) } // background operations
 	for _, name := range sameCounts {
 		got := ours[name].counts
 		want := theirs[name].counts
-		maps.DeleteFunc(got, byItself)
-		maps.DeleteFunc(want, byItself)
+		maps.DeleteFunc(got, isBackground)
+		maps.DeleteFunc(want, isBackground)
 		if !maps.Equal(got, want) {
 			t.Errorf("%s after the same work: %v, etcd's %v", name, got, want)
 		}
@@ -154,7 +154,7 @@ func usedSeries(t *testing.T, g *group) map[string]series {
 	var all map[string]series
 	testkit.UntilNoError(t, serveTimeout, "all metrics of the leader", func() error {
 		all = scrape(t, leader.ClientURL()+"/health", leader.ClientURL()+"/metrics")
-		for _, name := range etcdsNames {
+		for _, name := range etcdMetricNames {
 			if _, there := all[name]; !there {
 				return fmt.Errorf("no %s", name)
 			}
@@ -182,7 +182,7 @@ func useEverything(ctx context.Context, t *testing.T, g *group, client *clientv3
 	must(client.Get(ctx, "k"))
 	must(client.Txn(ctx).Then(clientv3.OpPut("a", "1"), clientv3.OpGet("a")).Commit())
 	if _, err := client.Put(ctx, "none", "", clientv3.WithIgnoreValue()); err == nil {
-		t.Error("the value of no key was kept")
+		t.Error("a put with ignore_value succeeded on a missing key")
 	}
 	must(client.Delete(ctx, "a"))
 	lease, err := client.Grant(ctx, 60)

@@ -86,7 +86,7 @@ func TestProxy_members(t *testing.T) {
 					t.Errorf("%s: a watch got %v, %v", name, resp, resp.Err())
 				}
 			case <-time.After(30 * time.Second):
-				t.Errorf("%s: a watch has heard nothing since a member has gone", name)
+				t.Errorf("%s: the watch got no event after a member stopped", name)
 			}
 			away.Launch()
 			away.AwaitReady()
@@ -124,7 +124,7 @@ func proxyServes(t *testing.T, client *clientv3.Client) {
 	}
 	for i, w := range open {
 		if resp, err := w.Recv(); err != nil || len(resp.GetEvents()) != 1 {
-			t.Fatalf("watch %d of %d, whose client has ended its side: %v, %v", i, streams, resp, err)
+			t.Fatalf("watch %d of %d, on a half-closed stream: %v, %v", i, streams, resp, err)
 		}
 	}
 	cancel()
@@ -135,7 +135,7 @@ func proxyServes(t *testing.T, client *clientv3.Client) {
 		}
 	}
 	if got, err := client.Get(t.Context(), "long/", clientv3.WithPrefix()); err != nil || got.Count != 12 || string(got.Kvs[11].Value) != long {
-		t.Errorf("an answer of 12 MiB: %v", err)
+		t.Errorf("a response of 12 MiB: %v", err)
 	}
 	if _, err := client.Delete(t.Context(), "long/", clientv3.WithPrefix()); err != nil {
 		t.Fatal(err)
@@ -158,10 +158,10 @@ func TestProxy_grpc(t *testing.T) {
 		t.Fatalf("%v, %v", txn, err)
 	}
 	if got, err := part.Get(t.Context(), "\x00", clientv3.WithFromKey()); err != nil || got.Count != 1 {
-		t.Errorf("all keys of the part: %v, %v", got, err)
+		t.Errorf("all keys of the namespace: %v, %v", got, err)
 	}
 	if got, err := all.Get(t.Context(), "part/k"); err != nil || got.Count != 1 {
-		t.Errorf("a key of the part: %v, %v", got, err)
+		t.Errorf("a key of the namespace: %v, %v", got, err)
 	}
 	if list, err := part.MemberList(t.Context()); err != nil || len(list.Members) != 1 || len(list.Members[0].ClientURLs) != 1 || list.Members[0].ClientURLs[0] != part.Endpoints()[0] {
 		t.Errorf("members: %v, %v", list, err)
@@ -174,11 +174,11 @@ func TestProxy_grpc(t *testing.T) {
 		g.Members[0].Run(conclave, args...)
 	}
 	if _, err := part.Put(t.Context(), "k", "2"); !errors.Is(err, rpctypes.ErrUserEmpty) {
-		t.Errorf("nobody writes: %v", err)
+		t.Errorf("anonymous write: %v", err)
 	}
 	root := dialAt(t, clientv3.Config{Username: "root", Password: "right"}, part.Endpoints()[0])
 	if _, err := root.Put(t.Context(), "k", "3"); err != nil {
-		t.Errorf("root writes: %v", err)
+		t.Errorf("write as root: %v", err)
 	}
 }
 
@@ -195,7 +195,7 @@ func TestProxy_certificate(t *testing.T) {
 	}
 	g.Members[0].Run(conclave, "auth", "enable")
 	if out, err := g.Members[0].Ctl(conclave, "put", "k", "2"); err != nil {
-		t.Fatalf("the certificate is root's: %s", out)
+		t.Fatalf("direct write with root's certificate: %s", out)
 	}
 	if got, err := client.Put(t.Context(), "k", "3"); !errors.Is(err, rpctypes.ErrInvalidAuthToken) {
 		t.Errorf("a client that has not logged in writes: %v, %v", got, err)

@@ -85,11 +85,11 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes
 	r := recovered(t, m, daemon.RecoverOptions{})
 	launchAll(m)
 	cl := client(t, m.ClientURL)
-	put, err := cl.Put(within(t), "after", "")
+	put, err := cl.Put(testContext(t), "after", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := cl.Get(within(t), "", clientv3.WithPrefix(), clientv3.WithKeysOnly())
+	got, err := cl.Get(testContext(t), "", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,14 +151,14 @@ func TestRecover_namesUnknown(t *testing.T) {
 		cfg.DiscoverySRV = "conclave.test"
 		cfg.DiscoverySRVServer = server
 	}})
-	server = inDNS(t, c.Members)
+	server = publishInDNS(t, c.Members)
 	launchAll(c.Members...)
 	m := c.Members[0]
 	m.Stop()
 	forgotten := m.Config() // the data directory has the domain and the server
 	forgotten.DiscoverySRV = ""
 	forgotten.DiscoverySRVServer = ""
-	server = inDNS(t, nil)
+	server = publishInDNS(t, nil)
 	for _, step := range []struct {
 		cfg  daemon.Config
 		skip bool
@@ -201,10 +201,10 @@ func TestRecover_newerSurvivor(t *testing.T) {
 		refusal(daemon.RecoverOptions{Survivors: []string{newer.Dir}}, newer.Dir)
 		r := recovered(t, newer, daemon.RecoverOptions{Survivors: []string{older.Dir}})
 		if r.Whole {
-			t.Error("two logs of five are called whole")
+			t.Error("a recovery from two of five logs is reported as complete")
 		}
 		launchAll(newer)
-		if got, err := client(t, newer.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 {
+		if got, err := client(t, newer.ClientURL).Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 {
 			t.Errorf("got %v, %v", got, err)
 		}
 	})
@@ -220,22 +220,22 @@ func TestRecover_oldMembersStop(t *testing.T) {
 				m := c.Members[0]
 				old := c.Members[1]
 				last := c.Members[2]
-				cl := through(t, c, m)
+				cl := memberClient(t, c, m)
 				putThrough(t, cl, "k", "v")
 				c.Stop()
 				r := recovered(t, m, daemon.RecoverOptions{})
 				if r.ClusterID == r.OldCluster || r.MemberID == r.OldMember {
-					t.Errorf("old ids: %+v", r)
+					t.Errorf("old IDs: %+v", r)
 				}
 				launchAll(m)
 				old.Launch()
 				if err := old.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), "member add m2") {
 					t.Errorf("the old member said %v", err)
 				}
-				if got, err := cl.Get(within(t), "k"); err != nil || len(got.Kvs) != 1 {
+				if got, err := cl.Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 {
 					t.Fatalf("got %v, %v", got, err)
 				}
-				if _, err := cl.MemberAdd(within(t), []string{old.PeerURL}); err != nil {
+				if _, err := cl.MemberAdd(testContext(t), []string{old.PeerURL}); err != nil {
 					t.Fatal(err)
 				}
 				c.Members = c.Members[:2]
@@ -263,9 +263,9 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		grant := func(key string) clientv3.LeaseID {
 			t.Helper()
 			alice := userClient(t, "alice", m.ClientURL)
-			lease, err := alice.Grant(within(t), ttl)
+			lease, err := alice.Grant(testContext(t), ttl)
 			if err == nil {
-				_, err = alice.Put(within(t), key, "v", clientv3.WithLease(lease.ID))
+				_, err = alice.Put(testContext(t), key, "v", clientv3.WithLease(lease.ID))
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -274,7 +274,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		}
 		left := func(id clientv3.LeaseID) int64 {
 			t.Helper()
-			r, err := userClient(t, "root", m.ClientURL).TimeToLive(within(t), id, clientv3.WithAttachedKeys())
+			r, err := userClient(t, "root", m.ClientURL).TimeToLive(testContext(t), id, clientv3.WithAttachedKeys())
 			if err != nil || len(r.Keys) != 1 || r.GrantedTTL != ttl {
 				t.Fatalf("the lease has %+v, %v", r, err)
 			}
@@ -284,11 +284,11 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		renewed := grant("a/renewed")
 		time.Sleep(10 * time.Second) // each poll would log in
 		testkit.Until(t, "time of the leases to pass", func() bool { return left(kept) <= ttl-10 })
-		if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(within(t), renewed); err != nil {
+		if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(testContext(t), renewed); err != nil {
 			t.Fatal(err)
 		}
 		// A majority has the renewal. After a linearizable read, the survivor has it too.
-		if _, err := userClient(t, "alice", m.ClientURL).Get(within(t), "a/renewed"); err != nil {
+		if _, err := userClient(t, "alice", m.ClientURL).Get(testContext(t), "a/renewed"); err != nil {
 			t.Fatal(err)
 		}
 		c.Stop()
@@ -299,16 +299,16 @@ func TestRecover_usersAndLeases(t *testing.T) {
 			t.Errorf("the leases have %d and %d seconds left", a, b)
 		}
 		alice := userClient(t, "alice", m.ClientURL)
-		if got, err := alice.Get(within(t), "a/kept"); err != nil || len(got.Kvs) != 1 {
+		if got, err := alice.Get(testContext(t), "a/kept"); err != nil || len(got.Kvs) != 1 {
 			t.Errorf("alice got %v, %v", got, err)
 		}
-		if _, err := alice.Put(within(t), "shared", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-			t.Errorf("alice may write what she may only read: %v", err)
+		if _, err := alice.Put(testContext(t), "shared", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+			t.Errorf("alice's write to a read-only key: %v", err)
 		}
-		if _, err := client(t, m.ClientURL).Get(within(t), "a/kept"); err == nil {
+		if _, err := client(t, m.ClientURL).Get(testContext(t), "a/kept"); err == nil {
 			t.Error("authentication is off")
 		}
-		if r, err := userClient(t, "root", m.ClientURL).UserList(within(t)); err != nil || !slices.Equal(r.Users, []string{"alice", "poor", "root"}) {
+		if r, err := userClient(t, "root", m.ClientURL).UserList(testContext(t)); err != nil || !slices.Equal(r.Users, []string{"alice", "poor", "root"}) {
 			t.Errorf("the users are %v, %v", r, err)
 		}
 	})
@@ -328,7 +328,7 @@ func TestRecover_byMistake(t *testing.T) {
 		c.Cut(1, 2)
 		for _, m := range c.Members[1:] {
 			cl := client(t, m.ClientURL)
-			for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
+			for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 				status, err := cl.Status(ctx, m.ClientURL)
 				if err != nil {
 					t.Fatalf("%s still knows a leader: %v", m.Name, err)
@@ -344,16 +344,16 @@ func TestRecover_byMistake(t *testing.T) {
 		case <-waits.found:
 		case <-said.found: // an earlier election has proved that the cluster continued
 		case <-time.After(time.Minute):
-			t.Fatal("nobody waits for the end of the election")
+			t.Fatal("no member waited for the election to finish")
 		}
 		c.Heal()
 		select {
 		case <-said.found:
 		case <-time.After(time.Minute):
-			t.Fatal("nobody says that there are two clusters")
+			t.Fatal("no member logged that there are two clusters")
 		}
 		for _, m := range c.Members[1:] {
-			if _, err := client(t, m.ClientURL).Put(within(t), "k", "v"); err != nil {
+			if _, err := client(t, m.ClientURL).Put(testContext(t), "k", "v"); err != nil {
 				t.Errorf("%s: %v", m.Name, err)
 			}
 		}

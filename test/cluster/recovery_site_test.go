@@ -266,6 +266,6 @@ func (s *site) diagnoses(flags []string, state, check, text string) {
 				return nil
 			}
 		}
-		return fmt.Errorf("it says:\n%s", out)
+		return fmt.Errorf("doctor output:\n%s", out)
 	})
 }

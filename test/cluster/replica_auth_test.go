@@ -18,7 +18,7 @@ import (
 // loses her role. She gets the role back.
 func enforcesPermissions(t *testing.T, root, alice *clientv3.Client) {
 	t.Helper()
-	ctx := within(t)
+	ctx := testContext(t)
 	readsLatest(t, root, alice, "a/1")
 	for kind, read := range linearizableReads {
 		if _, err := read(ctx, alice, "b"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
@@ -54,31 +54,31 @@ func TestReplica_password(t *testing.T) {
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
 		root := userClient(t, "root", c.Members[0].ClientURL)
 		alice := userClient(t, "alice", m.ClientURL)
-		if _, err := client(t, m.ClientURL).Get(within(t), "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+		if _, err := client(t, m.ClientURL).Get(testContext(t), "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 			t.Errorf("a read without a user: %v", err)
 		}
 		enforcesPermissions(t, root, alice)
 
-		if _, err := root.UserChangePassword(within(t), "alice", "another password"); err != nil {
+		if _, err := root.UserChangePassword(testContext(t), "alice", "another password"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := alice.Get(within(t), "a/1"); err == nil {
+		if _, err := alice.Get(testContext(t), "a/1"); err == nil {
 			t.Error("the previous password and its token are still accepted")
 		}
 
 		// A partitioned replica cannot learn of revocations, so it stops serving serializable reads too.
 		conn := raw(t, m.ClientURL)
 		token := login(t, conn, "root")
-		awaitAnswer(t, conn, token, codes.OK)
+		awaitReadCode(t, conn, token, codes.OK)
 		c.Isolate(m.Index)
-		awaitAnswer(t, conn, token, codes.Unavailable)
+		awaitReadCode(t, conn, token, codes.Unavailable)
 	})
 }
 
 func TestReplica_certificate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: serveAsLearner})
-		awaitLevel(t, c)
+		awaitFeatureLevel(t, c)
 		m := addLearner(t, c)
 		root := clientWith(t, c.ClientTLS("root"), c.Members[0].ClientURL)
 		setUpUsers(t, root)
@@ -89,7 +89,7 @@ func TestReplica_certificate(t *testing.T) {
 		addr := daemon.MustParseURLs(m.ClientURL)[0].Host
 		conn := openConnection(t, addr, settings)
 		revoke := &conclavepb.RevokeRequest{Certificate: settings.Certificates[0].Certificate[0]}
-		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(within(t), revoke); err != nil {
+		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(testContext(t), revoke); err != nil {
 			t.Fatal(err)
 		}
 		if open(conn, time.Minute) || handshakeAgain(t, addr, settings) == nil {

@@ -63,7 +63,7 @@ func readsLatest(t *testing.T, writer, reader *clientv3.Client, key string) {
 	t.Helper()
 	for kind, read := range linearizableReads {
 		putThrough(t, writer, key, kind)
-		if resp, err := read(within(t), reader, key); err != nil || len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != kind {
+		if resp, err := read(testContext(t), reader, key); err != nil || len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != kind {
 			t.Fatalf("%s: got %v, %v", kind, resp, err)
 		}
 	}
@@ -124,7 +124,7 @@ func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
 				url := addLearner(t, c).ClientURL
 				voter := client(t, c.Members[0].ClientURL)
 				replica := client(t, url)
-				ctx := within(t)
+				ctx := testContext(t)
 				watch := createdWatch(ctx, t, replica, "a/1")
 				putThrough(t, voter, "a/1", "first")
 				wantEvent(t, watch, "first")
@@ -156,7 +156,7 @@ func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
 
 func refusesWrites(t *testing.T, voter, replica *clientv3.Client) {
 	t.Helper()
-	ctx := within(t)
+	ctx := testContext(t)
 	write := clientv3.OpPut("refused", "v")
 	lease, err := voter.Grant(ctx, 600)
 	if err != nil {
@@ -197,11 +197,11 @@ func TestReplica_offByDefault(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		learner := client(t, addLearner(t, testcluster.Start(t, 1, testcluster.Options{})).ClientURL)
 		for kind, read := range linearizableReads {
-			if _, err := read(within(t), learner, "k"); !refusedByLearner(err) {
+			if _, err := read(testContext(t), learner, "k"); !refusedByLearner(err) {
 				t.Errorf("%s: got %v", kind, err)
 			}
 		}
-		if resp := <-learner.Watch(within(t), "k"); !refusedByLearner(resp.Err()) {
+		if resp := <-learner.Watch(testContext(t), "k"); !refusedByLearner(resp.Err()) {
 			t.Errorf("watch: got %v", resp.Err())
 		}
 	})
@@ -217,7 +217,7 @@ func TestReplica_healthAndMaintenance(t *testing.T) {
 		}
 		wantHTTP(t, url+"/readyz", http.StatusServiceUnavailable)
 		replica := client(t, url)
-		ctx := within(t)
+		ctx := testContext(t)
 		health := grpc_health_v1.NewHealthClient(raw(t, url))
 		stream, err := health.Watch(ctx, &grpc_health_v1.HealthCheckRequest{})
 		if err != nil {
@@ -245,14 +245,14 @@ func TestReplica_clientEndpoints(t *testing.T) {
 		replicaURL := addLearner(t, c).ClientURL
 
 		only := client(t, replicaURL)
-		if err := only.Sync(within(t)); !refusedByLearner(err) || !slices.Equal(only.Endpoints(), []string{replicaURL}) {
+		if err := only.Sync(testContext(t)); !refusedByLearner(err) || !slices.Equal(only.Endpoints(), []string{replicaURL}) {
 			t.Errorf("a client of the replica has %v after a sync: %v", only.Endpoints(), err)
 		}
 		both := client(t, replicaURL, voterURL)
 		for range 4 { // the client retries a refused write on the voter
 			readsLatest(t, both, both, "k")
 		}
-		if err := both.Sync(within(t)); err != nil || !slices.Equal(both.Endpoints(), []string{voterURL}) {
+		if err := both.Sync(testContext(t)); err != nil || !slices.Equal(both.Endpoints(), []string{voterURL}) {
 			t.Errorf("a client of both members has %v after a sync: %v", both.Endpoints(), err)
 		}
 	})
@@ -265,8 +265,8 @@ func TestReplica_partitioned(t *testing.T) {
 		voter := client(t, c.Members[0].ClientURL)
 		replica := client(t, m.ClientURL)
 		readsLatest(t, voter, replica, "k")
-		waiting := createdWatch(within(t), t, replica, "k")
-		strict := createdWatch(clientv3.WithRequireLeader(within(t)), t, replica, "k")
+		waiting := createdWatch(testContext(t), t, replica, "k")
+		strict := createdWatch(clientv3.WithRequireLeader(testContext(t)), t, replica, "k")
 
 		c.Isolate(m.Index)
 		putThrough(t, voter, "k", "unseen")
@@ -299,10 +299,10 @@ func TestReplica_partitionedWithLeader(t *testing.T) {
 			c.Cut(other.Index, m.Index)
 		}
 		readsFail(t, replica, "k") // begins before the leader steps down
-		testkit.UntilNoError(t, time.Minute, "a write under a new leader", func() error { return second(majority.Put(within(t), "k", "unseen")) })
+		testkit.UntilNoError(t, time.Minute, "a write under a new leader", func() error { return second(majority.Put(testContext(t), "k", "unseen")) })
 		readsFail(t, replica, "k")
 		c.Heal()
-		testkit.UntilNoError(t, time.Minute, "the replica to find the new leader", func() error { return second(replica.Get(within(t), "k")) })
+		testkit.UntilNoError(t, time.Minute, "the replica to find the new leader", func() error { return second(replica.Get(testContext(t), "k")) })
 		readsLatest(t, majority, replica, "k")
 	})
 }
@@ -315,7 +315,7 @@ func TestReplica_removed(t *testing.T) {
 		replica := client(t, m.ClientURL)
 		readsLatest(t, voter, replica, "k")
 		c.Isolate(m.Index) // so that it does not learn of its removal
-		if _, err := voter.MemberRemove(within(t), m.Daemon.ID()); err != nil {
+		if _, err := voter.MemberRemove(testContext(t), m.Daemon.ID()); err != nil {
 			t.Fatal(err)
 		}
 		putThrough(t, voter, "k", "unseen")
@@ -366,7 +366,7 @@ func TestReplica_promotion(t *testing.T) {
 				if deadAfter == 0 {
 					// The leader would promote it after one election timeout.
 					for end := time.Now().Add(3 * electionTimeout); time.Now().Before(end); time.Sleep(electionTimeout / 4) {
-						if _, err := replica.Put(within(t), "k", "v"); !refusedByLearner(err) {
+						if _, err := replica.Put(testContext(t), "k", "v"); !refusedByLearner(err) {
 							t.Fatalf("put: got %v, want etcd's error for learners", err)
 						}
 					}
@@ -403,7 +403,7 @@ func TestReplica_leftRunningDuringRestore(t *testing.T) {
 
 		replica.Stop()
 		launchAll(voters...)
-		if got, err := client(t, c.Endpoints()...).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "saved" {
+		if got, err := client(t, c.Endpoints()...).Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "saved" {
 			t.Errorf("got %v, %v", got, err)
 		}
 	})

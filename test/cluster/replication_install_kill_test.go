@@ -59,7 +59,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	launch(away)
 	away.AwaitReady()
 	if !strings.Contains(away.Proc.Output(), "installed a snapshot from the leader") {
-		t.Error("it caught up without an install, and this shows nothing")
+		t.Error("the member caught up without a snapshot install, so the test proves nothing")
 	}
 	got := 0.0 // bytes from both peers, including other traffic
 	for _, count := range scrape(t, away.ClientURL()+"/metrics")["etcd_network_peer_received_bytes_total"].counts {
@@ -74,7 +74,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	if rest := state.Size() - kept.Size(); got < float64(rest/2) || got > float64(rest+received*2/3) {
-		t.Errorf("%.0f MiB of %d came after the restart", got/(1<<20), state.Size()>>20)
+		t.Errorf("%.0f MiB of %d were received after the restart", got/(1<<20), state.Size()>>20)
 	}
 	if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 		t.Errorf("%v %s", err, out)

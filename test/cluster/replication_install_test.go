@@ -62,7 +62,7 @@ func startLoad(t *testing.T, c *clientv3.Client, workers int) *putLoad {
 		l.wg.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
 				start := time.Now()
-				if _, err := c.Put(within(t), fmt.Sprintf("small-%d-%d", w, n%100), strings.Repeat("v", 200)); err != nil {
+				if _, err := c.Put(testContext(t), fmt.Sprintf("small-%d-%d", w, n%100), strings.Repeat("v", 200)); err != nil {
 					t.Errorf("put: %v", err)
 					return
 				}
@@ -107,7 +107,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	for w := range 4 {
 		wg.Go(func() {
 			for n := range 52 {
-				if _, err := cli.Put(within(t), fmt.Sprintf("large-%d-%d", w, n%4), large); err != nil {
+				if _, err := cli.Put(testContext(t), fmt.Sprintf("large-%d-%d", w, n%4), large); err != nil {
 					t.Errorf("put: %v", err)
 					return
 				}
@@ -125,7 +125,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	t.Logf("puts a second: %.0f before, %.0f during the install, %.0f after it with one member more; longest %v, %v, %v",
 		alone, with, after, worstAlone, worstWith, worstAfter)
 	if with < after/4 {
-		t.Errorf("the install takes the writes from %.0f to %.0f a second", after, with)
+		t.Errorf("the install reduces writes from %.0f to %.0f a second", after, with)
 	}
 	l.end()
 	awaitEqualHistory(t, c)
@@ -134,9 +134,9 @@ func TestCluster_installUnderLoad(t *testing.T) {
 		sent += metricSum(t, m, "etcd_network_snapshot_send_success")
 	}
 	if sent < 1 {
-		t.Error("nobody counted the install")
+		t.Error("no member's metrics count the install")
 	}
-	if _, err := client(t, away.ClientURL).Put(within(t), "after", "v"); err != nil {
+	if _, err := client(t, away.ClientURL).Put(testContext(t), "after", "v"); err != nil {
 		t.Errorf("put through the member: %v", err)
 	}
 }

@@ -34,7 +34,7 @@ func TestMember_readyIsLevel(t *testing.T) {
 				t.Fatal(err)
 			}
 			if after < before {
-				t.Fatalf("clients are let in at revision %d, and saw %d before", after, before)
+				t.Fatalf("the member serves at revision %d, but clients saw %d before", after, before)
 			}
 		}
 	})

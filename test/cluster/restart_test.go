@@ -32,7 +32,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 			}
 			wg.Go(func() {
 				for n := 0; ctx.Err() == nil; n++ {
-					if _, err := clients[i].Put(within(t), fmt.Sprintf("%d-%d", i, n), "v"); err != nil {
+					if _, err := clients[i].Put(testContext(t), fmt.Sprintf("%d-%d", i, n), "v"); err != nil {
 						t.Errorf("put through %s: %v", c.Members[i].Name, err)
 						return
 					}
@@ -62,7 +62,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 				select {
 				case <-progress:
 				case <-tooLate:
-					t.Fatal("writes do not go on")
+					t.Fatal("writes did not resume")
 				}
 			}
 		}
@@ -70,7 +70,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 		stop()
 		wg.Wait()
 		launchAll(c.Members[leader])
-		resp, err := clients[leader].Get(within(t), "", withAll()...)
+		resp, err := clients[leader].Get(testContext(t), "", withAll()...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func TestCluster_restartKeepsEverything(t *testing.T) {
 		for i := range 30 {
 			putThrough(t, clients[i%3], fmt.Sprint(i%7), fmt.Sprint(i))
 		}
-		before, err := clients[0].Get(within(t), "", withAll()...)
+		before, err := clients[0].Get(testContext(t), "", withAll()...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +100,7 @@ func TestCluster_restartKeepsEverything(t *testing.T) {
 		}
 		for i, m := range c.Members {
 			m.AwaitReady()
-			after, err := clients[i].Get(within(t), "", withAll()...)
+			after, err := clients[i].Get(testContext(t), "", withAll()...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -128,7 +128,7 @@ func TestCluster_wipedMemberIsRefused(t *testing.T) {
 		if _, err := os.Stat(wiped.Dir); !os.IsNotExist(err) {
 			t.Fatalf("a refused start left its directory: %v", err)
 		}
-		if _, err := client(t, c.Members[0].ClientURL).Put(within(t), "k", "v"); err != nil {
+		if _, err := client(t, c.Members[0].ClientURL).Put(testContext(t), "k", "v"); err != nil {
 			t.Fatalf("the others: %v", err)
 		}
 	})
@@ -159,7 +159,7 @@ func TestCluster_lostStateIsRefused(t *testing.T) {
 				t.Fatalf("state file empty: %v; got %v", empty, err)
 			}
 		}
-		if _, err := client(t, c.Members[0].ClientURL).Put(within(t), "k", "v"); err != nil {
+		if _, err := client(t, c.Members[0].ClientURL).Put(testContext(t), "k", "v"); err != nil {
 			t.Fatalf("the others: %v", err)
 		}
 	})
@@ -179,7 +179,7 @@ func TestCluster_startThatMadeAnEmptyFile(t *testing.T) {
 		}
 		fresh := strings.Replace(string(raw), `"started": true`, `"started": false`, 1)
 		if fresh == string(raw) {
-			t.Fatalf("it has not started: %s", raw)
+			t.Fatalf("the member is not marked as started: %s", raw)
 		}
 		for _, err := range []error{
 			durable.WriteFile(identity, []byte(fresh), 0o600),
@@ -204,7 +204,7 @@ func TestCluster_lateMember(t *testing.T) {
 		c.Members[2].AwaitReady()
 		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
 		launchAll(c.Members[1])
-		resp, err := client(t, c.Members[1].ClientURL).Get(within(t), "k")
+		resp, err := client(t, c.Members[1].ClientURL).Get(testContext(t), "k")
 		if err != nil || len(resp.Kvs) != 1 {
 			t.Fatalf("the late member read %v, %v", resp, err)
 		}

@@ -18,7 +18,7 @@ const refusalTimeout = 30 * time.Second
 func refusal(t *testing.T, p *process, parts ...string) {
 	t.Helper()
 	if code := p.AwaitExit(refusalTimeout); code == 0 || code == -1 {
-		t.Errorf("%s ended with %s, not an exit code of its own", p.Name, p.Cmd.ProcessState)
+		t.Errorf("%s exited with %s, want a nonzero exit code", p.Name, p.Cmd.ProcessState)
 	}
 	var lines []string
 	for line := range strings.Lines(p.Output()) {

@@ -50,7 +50,7 @@ func TestCVE20181099_dnsRebinding(t *testing.T) {
 			if headers["Upgrade"] != "" {
 				method = http.MethodGet
 			}
-			req, err := http.NewRequestWithContext(within(t), method, url+"/v3/kv/put", strings.NewReader(putA))
+			req, err := http.NewRequestWithContext(testContext(t), method, url+"/v3/kv/put", strings.NewReader(putA))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -67,8 +67,8 @@ func TestCVE20181099_dnsRebinding(t *testing.T) {
 				t.Errorf("%v: %s", headers, resp.Status)
 			}
 		}
-		if r, err := client(t, url).Get(within(t), "a/1"); err != nil || len(r.Kvs) != 0 {
-			t.Errorf("a page has written: %v, %v", r, err)
+		if r, err := client(t, url).Get(testContext(t), "a/1"); err != nil || len(r.Kvs) != 0 {
+			t.Errorf("the page's write was not blocked: %v, %v", r, err)
 		}
 	})
 }
@@ -83,15 +83,15 @@ func TestGHSA5x4gq5rc36jp_weakCiphers(t *testing.T) {
 			cfg.CipherSuites = suites
 			return cfg
 		}
-		if status, err := knock(t, one.ClientURL, with(tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256)); status != http.StatusOK {
-			t.Errorf("a strong one: %d, %v", status, err)
+		if status, err := probeVersion(t, one.ClientURL, with(tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256)); status != http.StatusOK {
+			t.Errorf("a strong cipher: %d, %v", status, err)
 		}
 		weak := []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA}
 		for _, s := range tls.InsecureCipherSuites() {
 			weak = append(weak, s.ID)
 		}
 		for _, suite := range weak {
-			if status, err := knock(t, one.ClientURL, with(suite)); err == nil {
+			if status, err := probeVersion(t, one.ClientURL, with(suite)); err == nil {
 				t.Errorf("%s: served with status %d", tls.CipherSuiteName(suite), status)
 			}
 		}
@@ -112,23 +112,23 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 		cl := pb.NewAuthClient(conn)
 		setUpUsers(t, client(t, url))
 		secrets := []string{"first-secret-of-eve", "second-secret-of-eve", "wrong-secret-of-eve"}
-		root := bearing(within(t), login(t, conn, "root"))
+		root := withToken(testContext(t), login(t, conn, "root"))
 		if _, err := cl.UserAdd(root, &pb.AuthUserAddRequest{Name: "eve", Password: secrets[0]}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := cl.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "eve", Password: secrets[1]}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := cl.Authenticate(within(t), &pb.AuthenticateRequest{Name: "eve", Password: secrets[2]}); err == nil {
-			t.Fatal("a wrong password is right")
+		if _, err := cl.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "eve", Password: secrets[2]}); err == nil {
+			t.Fatal("a wrong password was accepted")
 		}
-		resp, err := cl.Authenticate(within(t), &pb.AuthenticateRequest{Name: "eve", Password: secrets[1]})
+		resp, err := cl.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "eve", Password: secrets[1]})
 		if err != nil {
 			t.Fatal(err)
 		}
 		secrets = append(secrets, resp.Token)
-		_, _ = cl.UserList(bearing(within(t), resp.Token), &pb.AuthUserListRequest{})
-		_, _ = cl.UserList(bearing(within(t), "x"+resp.Token), &pb.AuthUserListRequest{})
+		_, _ = cl.UserList(withToken(testContext(t), resp.Token), &pb.AuthUserListRequest{})
+		_, _ = cl.UserList(withToken(testContext(t), "x"+resp.Token), &pb.AuthUserListRequest{})
 		found := func(where, text string) {
 			t.Helper()
 			for _, s := range secrets {
@@ -151,7 +151,7 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 		}
 		c.Stop()
 		if !strings.Contains(log.String(), "request stats") || !strings.Contains(log.String(), "authentication failed") {
-			t.Error("the log does not tell what was asked")
+			t.Error("the log does not record the requests")
 		}
 		found("the log", log.String())
 		files := 0

@@ -67,7 +67,7 @@ func (a *attacked) conn(name string) *grpc.ClientConn {
 // certificate names no existing user.
 func (a *attacked) ways() map[string]func(user, method, path string, req proto.Message) (answer string, err error) {
 	overGRPC := func(ctx context.Context, cert, method string, req proto.Message) (string, error) {
-		resp := answerOf(a.t, method)
+		resp := newResponseFor(a.t, method)
 		err := a.conn(cert).Invoke(ctx, method, req, resp)
 		return protojson.Format(resp), err
 	}
@@ -81,10 +81,10 @@ func (a *attacked) ways() map[string]func(user, method, path string, req proto.M
 	const nobody = "nobody"
 	return map[string]func(user, method, path string, req proto.Message) (string, error){
 		"token": func(user, method, _ string, req proto.Message) (string, error) {
-			return overGRPC(bearing(within(a.t), login(a.t, a.conn(nobody), user)), nobody, method, req)
+			return overGRPC(withToken(testContext(a.t), login(a.t, a.conn(nobody), user)), nobody, method, req)
 		},
 		"certificate": func(user, method, _ string, req proto.Message) (string, error) {
-			return overGRPC(within(a.t), user, method, req)
+			return overGRPC(testContext(a.t), user, method, req)
 		},
 		"token, JSON": func(user, _, path string, req proto.Message) (string, error) {
 			return overJSON(login(a.t, a.conn(nobody), user), nobody, path, req)
@@ -95,8 +95,8 @@ func (a *attacked) ways() map[string]func(user, method, path string, req proto.M
 	}
 }
 
-// answerOf returns an empty response message for a method.
-func answerOf(t *testing.T, method string) (resp proto.Message) {
+// newResponseFor returns an empty response message for a method.
+func newResponseFor(t *testing.T, method string) (resp proto.Message) {
 	t.Helper()
 	services(func(m string, d protoreflect.MethodDescriptor) {
 		if m == method {
@@ -274,12 +274,12 @@ func callsWithoutAuthentication(a *attacked) {
 	a.refused("alice", admin...)
 	a.allowed("poor", user...)
 	for _, c := range append(admin, user...) { // with a certificate of an unknown user
-		err := a.conn("stranger").Invoke(within(a.t), c.method, c.req, answerOf(a.t, c.method))
+		err := a.conn("stranger").Invoke(testContext(a.t), c.method, c.req, newResponseFor(a.t, c.method))
 		if text := status.Convert(err).Message(); !strings.Contains(text, "permission denied") && !strings.Contains(text, "user name not found") {
-			a.t.Errorf("%s of a stranger: %v", c.method, err)
+			a.t.Errorf("%s as an unknown user: %v", c.method, err)
 		}
 		if code, answer := post(a.t, a.cert("stranger"), a.url, c.path, "", protojson.Format(c.req)); code == http.StatusOK {
-			a.t.Errorf("%s of a stranger: %s", c.path, answer)
+			a.t.Errorf("%s as an unknown user: %s", c.path, answer)
 		}
 	}
 }
@@ -310,9 +310,9 @@ func openEndedWatch(a *attacked) {
 // watch creates a watch, and returns the first response as text.
 func (a *attacked) watch(cert, token string, r *pb.WatchCreateRequest) string {
 	a.t.Helper()
-	ctx := within(a.t)
+	ctx := testContext(a.t)
 	if token != "" {
-		ctx = bearing(ctx, token)
+		ctx = withToken(ctx, token)
 	}
 	watch, err := pb.NewWatchClient(a.conn(cert)).Watch(ctx)
 	if err == nil {
@@ -331,7 +331,7 @@ func (a *attacked) watch(cert, token string, r *pb.WatchCreateRequest) string {
 // watchJSON is like watch, but uses the JSON gateway.
 func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) string {
 	a.t.Helper()
-	ctx, cancel := context.WithCancel(within(a.t)) // the stream stays open
+	ctx, cancel := context.WithCancel(testContext(a.t)) // the stream stays open
 	defer cancel()
 	body := protojson.Format(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url+"/v3/watch", strings.NewReader(body))
@@ -360,7 +360,7 @@ func TestCVE201816886_gatewayHasNoIdentity(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		a := newAttacked(t, "simple")
 		for header, value := range map[string]string{"Grpc-Metadata-Conclave-Caller": "1", "Conclave-Caller": "1", "Grpc-Metadata-Grpcgateway-Accept": "x", "X": "x"} {
-			req, err := http.NewRequestWithContext(within(t), http.MethodPost, a.url+"/v3/auth/user/list", strings.NewReader("{}"))
+			req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, a.url+"/v3/auth/user/list", strings.NewReader("{}"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -391,7 +391,7 @@ func TestCVE20181098_pageOfAnotherOrigin(t *testing.T) {
 			{"Sec-Fetch-Site": "cross-site", "Content-Type": "application/x-www-form-urlencoded"},
 			{"Origin": "null", "Content-Type": "application/json"},
 		} {
-			req, err := http.NewRequestWithContext(within(t), http.MethodPost, a.url+"/v3/kv/put", strings.NewReader(putA))
+			req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, a.url+"/v3/kv/put", strings.NewReader(putA))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -409,8 +409,8 @@ func TestCVE20181098_pageOfAnotherOrigin(t *testing.T) {
 				t.Errorf("%v: %s", headers, resp.Status)
 			}
 		}
-		if r, err := secureClient(t, a.c, "root").Get(within(t), "a/1"); err != nil || len(r.Kvs) != 0 {
-			t.Errorf("a page has written: %v, %v", r, err)
+		if r, err := secureClient(t, a.c, "root").Get(testContext(t), "a/1"); err != nil || len(r.Kvs) != 0 {
+			t.Errorf("the page's write was not blocked: %v, %v", r, err)
 		}
 	})
 }
@@ -421,13 +421,13 @@ func TestCVE202015115_leastLengthOfPasswords(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthMinPasswordLength = 8 }})
 		cl := client(t, c.Members[0].ClientURL)
 		for password, want := range map[string]bool{"": false, "1234567": false, "12345678": true} {
-			_, err := cl.UserAdd(within(t), "u"+password, password)
+			_, err := cl.UserAdd(testContext(t), "u"+password, password)
 			if (err == nil) != want || (err != nil && !strings.Contains(err.Error(), "--auth-min-password-length")) {
 				t.Errorf("%q: %v", password, err)
 			}
 		}
-		if _, err := cl.UserChangePassword(within(t), "u12345678", "short"); err == nil {
-			t.Error("a short password took the place of one that is long enough")
+		if _, err := cl.UserChangePassword(testContext(t), "u12345678", "short"); err == nil {
+			t.Error("a change to a password that is too short was accepted")
 		}
 	})
 }

@@ -116,9 +116,9 @@ func (f forger) sign(t *testing.T, cn, uri string) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der, f.ca.Raw}, PrivateKey: key}
 }
 
-// knock requests /version at an https URL and returns the status, or 0 if the connection fails. It does not verify
+// probeVersion requests /version at an https URL and returns the status, or 0 if the connection fails. It does not verify
 // the server: the tests are about what the server accepts.
-func knock(t *testing.T, base string, cfg *tls.Config) (status int, reason error) {
+func probeVersion(t *testing.T, base string, cfg *tls.Config) (status int, reason error) {
 	t.Helper()
 	cfg = cfg.Clone()
 	cfg.InsecureSkipVerify = true
@@ -137,7 +137,7 @@ func knock(t *testing.T, base string, cfg *tls.Config) (status int, reason error
 	return resp.StatusCode, nil
 }
 
-func showing(certs ...tls.Certificate) *tls.Config {
+func withClientCerts(certs ...tls.Certificate) *tls.Config {
 	return &tls.Config{Certificates: certs, MaxVersion: tls.VersionTLS13}
 }
 
@@ -161,7 +161,7 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 		domain := peerCA.TrustDomain()
 		one := c.Members[0]
 		user := c.ClientTLS("root")
-		if status, err := knock(t, one.ClientURL, user); status != http.StatusOK {
+		if status, err := probeVersion(t, one.ClientURL, user); status != http.StatusOK {
 			t.Fatalf("a user's certificate: %d, %v", status, err)
 		}
 		ending := testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
@@ -169,20 +169,20 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 		admission := admissionForger(t, c.SecretFile)
 		rootURI := "conclave://" + domain + "/user/root"
 		for name, cfg := range map[string]*tls.Config{
-			"no certificate":       showing(),
+			"no certificate":       withClientCerts(),
 			"TLS 1.0":              upTo(user, tls.VersionTLS10),
 			"TLS 1.1":              upTo(user, tls.VersionTLS11),
-			"member":               showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
-			"server":               showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "root", Hosts: []string{"root"}})),
-			"user by the peer CA":  showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
-			"member by client CA":  showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
-			"expired":              showing(ending),
-			"admission":            showing(admission.sign(t, "member", memberURI(domain, one.Daemon.ID()))),
-			"user by admission CA": showing(admission.sign(t, "root", rootURI)),
-			"another trust domain": showing(admissionForger(t, otherSecret(t)).sign(t, "root", rootURI)),
-			"a CA of that name":    showing(strangerForger(t, clientCA.Certificate()).sign(t, "root", rootURI)),
+			"member":               withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
+			"server":               withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "root", Hosts: []string{"root"}})),
+			"user by the peer CA":  withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
+			"member by client CA":  withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
+			"expired":              withClientCerts(ending),
+			"admission":            withClientCerts(admission.sign(t, "member", memberURI(domain, one.Daemon.ID()))),
+			"user by admission CA": withClientCerts(admission.sign(t, "root", rootURI)),
+			"another trust domain": withClientCerts(admissionForger(t, otherSecret(t)).sign(t, "root", rootURI)),
+			"a CA of that name":    withClientCerts(strangerForger(t, clientCA.Certificate()).sign(t, "root", rootURI)),
 		} {
-			if status, err := knock(t, one.ClientURL, cfg); err == nil {
+			if status, err := probeVersion(t, one.ClientURL, cfg); err == nil {
 				t.Errorf("%s: served with status %d", name, status)
 			}
 		}
@@ -198,40 +198,40 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 		one := c.Members[0]
 		two := c.Members[1].Daemon.ID()
 		member := func(ca *certificate.Authority, id uint64) *tls.Config {
-			return showing(testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
+			return withClientCerts(testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
 		}
-		if status, err := knock(t, one.PeerURL, member(peerCA, two)); status != http.StatusOK {
+		if status, err := probeVersion(t, one.PeerURL, member(peerCA, two)); status != http.StatusOK {
 			t.Fatalf("a member's certificate: %d, %v", status, err)
 		}
 		admission := admissionForger(t, c.SecretFile)
 		grpc := member(peerCA, two)
 		grpc.NextProtos = []string{"h2"}
 		for name, cfg := range map[string]*tls.Config{
-			"no certificate":       showing(),
+			"no certificate":       withClientCerts(),
 			"TLS 1.2":              upTo(member(peerCA, two), tls.VersionTLS12),
 			"gRPC":                 grpc,
 			"user":                 c.ClientTLS("root"),
 			"member by client CA":  member(clientCA, two),
-			"user by the peer CA":  showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
-			"server":               showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: two, Hosts: []string{"127.0.0.1"}})),
-			"user, admission":      showing(admission.sign(t, "root", "conclave://"+domain+"/user/root")),
-			"another trust domain": showing(admissionForger(t, otherSecret(t)).sign(t, "member", memberURI(domain, two))),
-			"a CA of that name":    showing(strangerForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, two))),
-			"two names in one":     showing(admission.sign(t, "member", memberURI(domain, two)+"?"+domain)),
+			"user by the peer CA":  withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
+			"server":               withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: two, Hosts: []string{"127.0.0.1"}})),
+			"user, admission":      withClientCerts(admission.sign(t, "root", "conclave://"+domain+"/user/root")),
+			"another trust domain": withClientCerts(admissionForger(t, otherSecret(t)).sign(t, "member", memberURI(domain, two))),
+			"a CA of that name":    withClientCerts(strangerForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, two))),
+			"two names in one":     withClientCerts(admission.sign(t, "member", memberURI(domain, two)+"?"+domain)),
 		} {
-			if status, err := knock(t, one.PeerURL, cfg); err == nil {
+			if status, err := probeVersion(t, one.PeerURL, cfg); err == nil {
 				t.Errorf("%s: served with status %d", name, status)
 			}
 		}
 		// The secret file alone can sign an admission certificate for an already certified or unknown member. It passes
 		// the handshake, but only gets an error that explains the refusal.
 		for name, id := range map[string]uint64{"certified member, admission": two, "unknown, admission": 0xbad} {
-			status, err := knock(t, one.PeerURL, showing(admission.sign(t, "member", memberURI(domain, id))))
+			status, err := probeVersion(t, one.PeerURL, withClientCerts(admission.sign(t, "member", memberURI(domain, id))))
 			if status != http.StatusForbidden {
 				t.Errorf("%s: status %d, %v", name, status, err)
 			}
 		}
-		if _, err := secureClient(t, c, "root").Put(within(t), "still", "here"); err != nil {
+		if _, err := secureClient(t, c, "root").Put(testContext(t), "still", "here"); err != nil {
 			t.Error(err)
 		}
 	})
@@ -293,11 +293,11 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
 		one := c.Members[0]
-		if _, err := secureClient(t, c, "root").Put(within(t), "secret-key", "secret-value"); err != nil {
+		if _, err := secureClient(t, c, "root").Put(testContext(t), "secret-key", "secret-value"); err != nil {
 			t.Fatal(err)
 		}
-		_, _ = knock(t, one.ClientURL, showing())
-		_, _ = knock(t, one.PeerURL, showing())
+		_, _ = probeVersion(t, one.ClientURL, withClientCerts())
+		_, _ = probeVersion(t, one.PeerURL, withClientCerts())
 		one.Stop()
 		launchAll(one)
 		secrets := []string{"secret-value"}
@@ -310,7 +310,7 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 		}
 		text := log.String()
 		if !strings.Contains(text, "issued this member's certificates") {
-			t.Fatal("the log is not what it should be")
+			t.Fatal("the log lacks expected messages")
 		}
 		for _, s := range secrets {
 			if strings.Contains(text, s) {
@@ -329,7 +329,7 @@ func TestSecure_halfOpenConnections(t *testing.T) {
 	var dialer net.Dialer
 	for _, base := range []string{one.ClientURL, one.PeerURL} {
 		for range 1500 {
-			conn, err := dialer.DialContext(within(t), "tcp", strings.TrimPrefix(base, "https://"))
+			conn, err := dialer.DialContext(testContext(t), "tcp", strings.TrimPrefix(base, "https://"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -339,14 +339,14 @@ func TestSecure_halfOpenConnections(t *testing.T) {
 	}
 	peerCA, _ := c.Authorities()
 	member := testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})
-	for base, cfg := range map[string]*tls.Config{one.ClientURL: c.ClientTLS("root"), one.PeerURL: showing(member)} {
+	for base, cfg := range map[string]*tls.Config{one.ClientURL: c.ClientTLS("root"), one.PeerURL: withClientCerts(member)} {
 		begin := time.Now()
-		status, err := knock(t, base, cfg)
+		status, err := probeVersion(t, base, cfg)
 		if took := time.Since(begin); status != http.StatusOK || took > 20*time.Second {
 			t.Errorf("%s: status %d after %v, %v", base, status, took, err)
 		}
 	}
-	if _, err := secureClient(t, c, "root").Put(within(t), "a", "b"); err != nil {
+	if _, err := secureClient(t, c, "root").Put(testContext(t), "a", "b"); err != nil {
 		t.Error(err)
 	}
 }

@@ -91,7 +91,7 @@ func awaitStoredVersion(m *member) {
 	testkit.UntilNoError(m.Cluster.T, serveTimeout, m.Name+" to store the version of its data", func() error {
 		status, err := client.Status(m.Cluster.T.Context(), client.Endpoints()[0])
 		if err == nil && status.StorageVersion != "3.7.0" {
-			err = fmt.Errorf("it says %q", status.StorageVersion)
+			err = fmt.Errorf("the storage version is %q", status.StorageVersion)
 		}
 		return err
 	})
@@ -186,7 +186,7 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			awaitStoredVersion(last)
 			out := must(t, from.Dir, append(tt.from.save, file, "--endpoints", last.ClientURL())...)
 			if !strings.Contains(out, "Snapshot saved at "+file) || !strings.Contains(out, "Server version 3.7.0") {
-				t.Errorf("saving says %s", out)
+				t.Errorf("output of save: %s", out)
 			}
 			before := hashAt(from, 0)
 			leases := listLeases(from)
@@ -307,7 +307,7 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 		restoreAll(g, k, file, "--bump-revision", "1000000", "--mark-compacted")
 		g.Launch()
 		g.AwaitReady()
-		answers[i] = authAnswers(g)
+		answers[i] = restoredResponses(g)
 		stopAll(g)
 	}
 	for i := range answers[0] {
@@ -317,8 +317,8 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 	}
 }
 
-// authAnswers sends a fixed series of requests to a restored group, and returns the responses as text.
-func authAnswers(g *group) (out []string) {
+// restoredResponses sends a fixed series of requests to a restored group, and returns the responses as text.
+func restoredResponses(g *group) (out []string) {
 	g.T.Helper()
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	client := g.Members[0].Client()

@@ -23,9 +23,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// inDNS publishes members as m1.conclave.test and so on, and returns the server's
+// publishInDNS publishes members as m1.conclave.test and so on, and returns the server's
 // address.
-func inDNS(t *testing.T, members []*testcluster.Member, more ...dnssrv.Record) string {
+func publishInDNS(t *testing.T, members []*testcluster.Member, more ...dnssrv.Record) string {
 	t.Helper()
 	records := more
 	for _, m := range members {
@@ -67,8 +67,8 @@ func byDNS(cfg *daemon.Config, server string) {
 	cfg.Dial = nil // the test dialer cannot resolve these names
 }
 
-// inName returns a member's peer URL as inDNS publishes it.
-func inName(m *testcluster.Member) string {
+// dnsPeerURL returns a member's peer URL as publishInDNS publishes it.
+func dnsPeerURL(m *testcluster.Member) string {
 	return strings.Replace(m.PeerURL, "127.0.0.1", m.Name+".conclave.test", 1)
 }
 
@@ -80,11 +80,11 @@ func TestRestore_startedByDNS(t *testing.T) {
 	file := smallSnapshot(t)
 	var server string
 	c := testcluster.New(t, 2, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { byDNS(cfg, server) }})
-	server = inDNS(t, c.Members)
+	server = publishInDNS(t, c.Members)
 	for _, m := range c.Members {
 		_, err := daemon.Restore(daemon.RestoreConfig{
-			Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: inName(m),
-			InitialCluster: "m1=" + inName(c.Members[0]) + ",m2=" + inName(c.Members[1]),
+			Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: dnsPeerURL(m),
+			InitialCluster: "m1=" + dnsPeerURL(c.Members[0]) + ",m2=" + dnsPeerURL(c.Members[1]),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +99,7 @@ func TestRestore_startedByDNS(t *testing.T) {
 		}
 		for _, m := range c.Members {
 			m.AwaitReady()
-			if got, err := client(t, m.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 {
+			if got, err := client(t, m.ClientURL).Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 {
 				t.Errorf("%s: got %v, %v", m.Name, got, err)
 			}
 		}
@@ -131,7 +131,7 @@ func refusedStart(t *testing.T, m *testcluster.Member, never string, parts ...st
 	m.Launch()
 	err := m.AwaitEnd()
 	if err == nil {
-		t.Fatalf("%s has ended without an error", m.Name)
+		t.Fatalf("%s has exited without an error", m.Name)
 	}
 	t.Log(err)
 	for _, part := range parts {
@@ -179,7 +179,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 			}
 		}
 		alone()
-		named(t, examine(t, lost.Config()), "membership", "was restored for a cluster of m3=http://localhost:2380", "conclave member readmit m3")
+		wantFinding(t, examine(t, lost.Config()), "membership", "was restored for a cluster of m3=http://localhost:2380", "conclave member readmit m3")
 		refusedStart(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
 			"conclave member readmit m3")
 		others := c.Members[:2]
@@ -199,14 +199,14 @@ func TestRestore_aloneByDNS(t *testing.T) {
 	file := smallSnapshot(t)
 	var server string
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { byDNS(cfg, server) }})
-	server = inDNS(t, c.Members)
+	server = publishInDNS(t, c.Members)
 	var all []string
 	for _, m := range c.Members {
-		all = append(all, m.Name+"="+inName(m))
+		all = append(all, m.Name+"="+dnsPeerURL(m))
 	}
 	lost := c.Members[2]
 	for _, m := range c.Members {
-		cfg := daemon.RestoreConfig{Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: inName(m), InitialCluster: strings.Join(all, ",")}
+		cfg := daemon.RestoreConfig{Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: dnsPeerURL(m), InitialCluster: strings.Join(all, ",")}
 		if m == lost {
 			cfg.PeerURLs = "http://localhost:2380"
 			cfg.InitialCluster = m.Name + "=http://localhost:2380"
@@ -255,7 +255,7 @@ func TestRestore_otherMembersNamed(t *testing.T) {
 		first := c.Members[0]
 		second := c.Members[1]
 		first.Launch()
-		testkit.Until(t, "the first member to tell of the others", func() bool {
+		testkit.Until(t, "the first member to report the others", func() bool {
 			resp, err := testcluster.HTTPClient(t, nil).Get(first.PeerURL + "/members")
 			if err != nil {
 				return false
@@ -325,7 +325,7 @@ func TestRestore_oneMemberWithoutURLs(t *testing.T) {
 		launchAll(m)
 		cl := clientWith(t, c.ClientTLS("alice"), c.Endpoints()...)
 		testkit.Until(t, "the new peer URL", func() bool {
-			list, err := cl.MemberList(within(t))
+			list, err := cl.MemberList(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}

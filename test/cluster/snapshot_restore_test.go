@@ -104,7 +104,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 		// A learner serves snapshots too.
 		c2 := testcluster.New(t, 1, testcluster.Options{})
 		if r := restore(t, c2.Members[0], save(t, client(t, added.ClientURL)), 0); r.Revision != 21 {
-			t.Errorf("of the learner: %+v", r)
+			t.Errorf("the learner's snapshot: %+v", r)
 		}
 	})
 }
@@ -154,7 +154,7 @@ func TestSnapshot_stalledReader(t *testing.T) {
 			_, err = stream.Recv()
 		}
 		if errors.Is(err, io.EOF) {
-			t.Error("the stream ended as if it were whole")
+			t.Error("the stream ended as if it were complete")
 		}
 	})
 }
@@ -175,7 +175,7 @@ func TestRestore_interrupted(t *testing.T) {
 		}
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "interrupted `conclave snapshot restore`") {
-			t.Fatalf("a start on what is left: %v", err)
+			t.Fatalf("starting on the partial directory: %v", err)
 		}
 		restore(t, m, file, 0)
 		launchAll(m)
@@ -203,7 +203,7 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 				// Either member may detect the mismatch first. The other may then wait for a peer that has exited.
 				other, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
 				if err == nil || !strings.Contains(err.Error(), "not restored from the same snapshot") {
-					t.Errorf("the first to end said %v", err)
+					t.Errorf("the first member to exit returned %v", err)
 				}
 				select {
 				case <-other.Daemon.Ready():

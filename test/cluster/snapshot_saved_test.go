@@ -19,7 +19,7 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 		saved := func() (earliest, latest time.Time) {
 			t.Helper()
 			asked := time.Now()
-			r, err := conclavepb.NewDebugClient(client.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
+			r, err := conclavepb.NewDebugClient(client.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -28,9 +28,9 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 		}
 		before := time.Now()
 		if earliest, _ := saved(); !earliest.Before(before) {
-			t.Errorf("nobody has saved a snapshot, and it was saved at %v", earliest)
+			t.Errorf("no snapshot was saved, but the member reports one at %v", earliest)
 		}
-		snapshot, err := client.Snapshot(within(t))
+		snapshot, err := client.Snapshot(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}

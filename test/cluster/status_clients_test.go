@@ -21,7 +21,7 @@ func openRefusedStreams(t *testing.T, m *testcluster.Member) {
 	t.Helper()
 	conn := raw(t, m.ClientURL)
 	defer conn.Close()
-	ctx := bearing(within(t), login(t, conn, "alice"))
+	ctx := withToken(testContext(t), login(t, conn, "alice"))
 
 	everything := m.Daemon.Memory().Hold(budget.Streams, budget.Client{})
 	everything.Force(1 << 50)
@@ -36,7 +36,7 @@ func openRefusedStreams(t *testing.T, m *testcluster.Member) {
 
 func overviewFor(t *testing.T, cl *clientv3.Client) *conclavepb.OverviewResponse {
 	t.Helper()
-	overview, err := conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(within(t), &conclavepb.OverviewRequest{})
+	overview, err := conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(testContext(t), &conclavepb.OverviewRequest{})
 	testkit.Must(t, err)
 	return overview
 }
@@ -54,7 +54,7 @@ func TestStatus_refusedClients(t *testing.T) {
 			root := userClient(t, "root", m.ClientURL)
 
 			hidden := overviewFor(t, poor)
-			report, err := conclavepb.NewDebugClient(poor.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
+			report, err := conclavepb.NewDebugClient(poor.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 			testkit.Must(t, err)
 			if text := hidden.String() + report.String(); strings.Contains(text, "alice") || len(hidden.Status.ClientTrouble) != 1 {
 				t.Errorf("an ordinary user gets %s", text)

@@ -18,7 +18,7 @@ import (
 func TestStatus_lockedOutClients(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-		awaitLevel(t, c)
+		awaitFeatureLevel(t, c)
 		m := c.Members[0]
 		root := secureClient(t, c, "root")
 
@@ -46,7 +46,7 @@ func TestStatus_lockedOutClients(t *testing.T) {
 
 		alice := c.ClientTLS("alice")
 		revocation := &conclavepb.RevokeRequest{Certificate: alice.Certificates[0].Certificate[0]}
-		_, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(within(t), revocation)
+		_, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(testContext(t), revocation)
 		testkit.Must(t, err)
 
 		time.Sleep(2 * time.Minute)

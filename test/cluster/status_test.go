@@ -29,7 +29,7 @@ func TestStatus_anotherMemberAtTheAddress(t *testing.T) {
 			fmt.Fprint(w, `{"raft": {"member_id": "1", "cluster_id": "2", "ready": true}}`)
 		}))
 		c := testcluster.Start(t, 1, testcluster.Options{})
-		if _, err := client(t, c.Endpoints()...).MemberAddAsLearner(within(t), []string{"http://" + other.Addr().String()}); err != nil {
+		if _, err := client(t, c.Endpoints()...).MemberAddAsLearner(testContext(t), []string{"http://" + other.Addr().String()}); err != nil {
 			t.Fatal(err)
 		}
 		awaitStatus(t, c.Members[0], "another member responds at its address")

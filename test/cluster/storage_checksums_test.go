@@ -30,7 +30,7 @@ func TestRebuild_keepsChecksums(t *testing.T) {
 		for _, m := range c.Members[:2] {
 			m.AwaitReady()
 			cli := client(t, m.ClientURL)
-			if got, err := cli.Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || !integrityOf(t, cli).GetChecksums() {
+			if got, err := cli.Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 || !integrityOf(t, cli).GetChecksums() {
 				t.Errorf("%s: %v, %v, %v", m.Name, got, err, integrityOf(t, cli))
 			}
 		}
@@ -66,10 +66,10 @@ func TestRebuild_refusesRemovedMembers(t *testing.T) {
 		removed := c.Members[2]
 		cli := client(t, m.ClientURL)
 		id := removed.Daemon.ID()
-		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
 		removed.Stop()
 		testkit.UntilNoError(t, time.Minute, "the removal", func() error {
-			_, err := cli.MemberRemove(within(t), id)
+			_, err := cli.MemberRemove(testContext(t), id)
 			if raw, _ := os.ReadFile(filepath.Join(m.Dir, "member", "identity.json")); !strings.Contains(string(raw), "former_members") {
 				return errors.Join(err, errors.New("it is not recorded"))
 			}

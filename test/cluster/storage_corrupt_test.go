@@ -23,9 +23,9 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// rot changes a byte of a value in a stopped member's state file. The value gets a valid checksum, as
+// corruptValue changes a byte of a value in a stopped member's state file. The value gets a valid checksum, as
 // after a fault in memory, so only a comparison with other members finds it.
-func rot(t *testing.T, m *member) {
+func corruptValue(t *testing.T, m *member) {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(m.DataDir, "member", "snap", "db"), 0o600, &bbolt.Options{Timeout: time.Second})
 	if err != nil {
@@ -75,15 +75,15 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	}
 	id := status.Header.MemberId
 	bad.AwaitReady()
-	converts(g.Members...)
+	awaitChecksums(g.Members...)
 	bad.Proc.Stop()
-	rot(t, bad)
+	corruptValue(t, bad)
 
 	if code := bad.Launch().AwaitExit(serveTimeout); code != 1 {
 		t.Errorf("exit code %d", code)
 	}
 	if want := fmt.Sprintf("%016x found data inconsistency with peers", id); !strings.Contains(bad.Proc.Output(), want) {
-		t.Errorf("the member did not say %q", want)
+		t.Errorf("the member did not log %q", want)
 	}
 
 	for _, m := range g.Members[:2] { // either may lead, so both check frequently
@@ -121,7 +121,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		_, err := client.MemberRemove(ctx, id)
 		return err
 	})
-	testkit.UntilNoError(t, serveTimeout, "the end of the alarm", func() error {
+	testkit.UntilNoError(t, serveTimeout, "the alarm to clear", func() error {
 		resp, err := client.AlarmList(ctx)
 		if err == nil && len(resp.Alarms) > 0 {
 			err = fmt.Errorf("alarms %v", resp.Alarms)
@@ -135,11 +135,11 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	}
 	bad.Launch("--initial-cluster-state", "existing")
 	bad.AwaitReady()
-	holdsSame(ctx, t, g)
+	wantEqualHashes(ctx, t, g)
 }
 
-// holdsSame compares the hashes of all members.
-func holdsSame(ctx context.Context, t *testing.T, g *group) {
+// wantEqualHashes compares the hashes of all members.
+func wantEqualHashes(ctx context.Context, t *testing.T, g *group) {
 	t.Helper()
 	sums := map[uint32]bool{}
 	first, err := g.Members[0].Client().Get(ctx, "nothing")

@@ -20,8 +20,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// wasted writes and compacts until the state files are mostly free space.
-func wasted(t *testing.T, g *group) {
+// fragmentDatabases writes and compacts until the state files are mostly free space.
+func fragmentDatabases(t *testing.T, g *group) {
 	t.Helper()
 	client := g.Client()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -59,7 +59,7 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	g := newGroupOnDisk(t, 3, false)
 	g.Launch()
 	g.AwaitReady()
-	wasted(t, g)
+	fragmentDatabases(t, g)
 	took := regexp.MustCompile(`took [^ \n]+`)
 	quiet := latencies(t, g, func() { time.Sleep(3 * time.Second) })
 	slowestSync := measureSyncs(t, g.Dir)
@@ -71,7 +71,7 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 			t.Errorf("conclave says %q, etcdctl %q, %v", ours, theirs, err)
 		}
 	})
-	t.Logf("puts: %v without, %v beside defragmenting three members twice", quiet, busy)
+	t.Logf("puts: %v at baseline, %v while defragmenting three members twice", quiet, busy)
 	// Other tests share the disk. On the leader and on a follower, a put can wait for an earlier sync and its own.
 	if disk := slowestSync(); busy.worst > max(10*quiet.worst, time.Second)+4*disk {
 		t.Errorf("a put took %v, and the slowest sync of the disk %v", busy.worst, disk)
@@ -86,14 +86,14 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 		}
 	}
 	if out, err := g.Members[0].Ctl(conclave, "--endpoints", "127.0.0.1:1", "--command-timeout", "1s", "defrag"); err == nil || !strings.Contains(out, "Failed to defragment etcd member[127.0.0.1:1]. took ") {
-		t.Errorf("a member that is off: %q, %v", out, err)
+		t.Errorf("a stopped member: %q, %v", out, err)
 	}
 	sameOnDisk(t, g)
 	m := g.Members[0]
 	before, _ := hashOnDisk(t, m, 0)
 	must(t, m.Home, realTool(t, "etcdutl"), "defrag", "--data-dir", m.DataDir)
 	if after, _ := hashOnDisk(t, m, 0); after != before {
-		t.Errorf("etcdutl made %d of %d", after, before)
+		t.Errorf("got %d after etcdutl's defragmentation, want %d", after, before)
 	}
 	g.Launch()
 	g.AwaitReady()

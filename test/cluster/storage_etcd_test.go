@@ -18,8 +18,8 @@ import (
 // steps is how many requests the two servers are given.
 const steps = 400
 
-// besideEtcd starts single-member clusters of conclave and etcd, in plaintext, for comparison.
-func besideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *process) {
+// startBesideEtcd starts single-member clusters of conclave and etcd, in plaintext, for comparison.
+func startBesideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *process) {
 	t.Helper()
 	s = newSolo(t)
 	ours = launch(t, "one", s.Home, s.plain().set("bcrypt-cost", "4").argv()...)
@@ -39,7 +39,7 @@ func besideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *proc
 // reads our snapshot.
 func TestDataDirectory_equalsEtcds(t *testing.T) {
 	t.Parallel()
-	s, ours, their, theirs := besideEtcd(t)
+	s, ours, their, theirs := startBesideEtcd(t)
 	a := s.Client()
 	b := their.Client()
 	rng := rand.New(rand.NewPCG(3, 7))
@@ -175,7 +175,7 @@ func anonymous(t testing.TB, text []byte) string {
 	}
 	header, ok := fields["header"].(map[string]any)
 	if !ok {
-		t.Fatalf("an answer without a header: %s", text)
+		t.Fatalf("a response without a header: %s", text)
 	}
 	fields["header"] = map[string]any{"revision": header["revision"]}
 	out, err := json.Marshal(fields) // sorts the keys

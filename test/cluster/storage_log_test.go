@@ -48,7 +48,7 @@ func TestLogRepair_atStart(t *testing.T) {
 					m.Stop()
 					flipInLog(t, m, damage.text)
 					launchAll(m)
-					got, err := client(t, m.ClientURL).Get(within(t), "k")
+					got, err := client(t, m.ClientURL).Get(testContext(t), "k")
 					if err != nil || string(got.Kvs[0].Value) != "amount=1000" || log.Count("repaired damaged data", `"kind":"`+damage.kind) != 1 {
 						t.Fatalf("%s: %v, %v", damage.kind, got, err)
 					}

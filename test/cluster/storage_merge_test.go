@@ -27,7 +27,7 @@ func TestMerge_allMembersDamaged(t *testing.T) {
 				putThrough(t, cli, fmt.Sprintf("merge/%02d", i), value(i))
 			}
 		}
-		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
 		c.Stop()
 		for i, m := range c.Members {
 			data, err := os.ReadFile(databaseOf(m))
@@ -46,7 +46,7 @@ func TestMerge_allMembersDamaged(t *testing.T) {
 		}
 		for _, m := range c.Members {
 			m.AwaitReady()
-			got, err := client(t, m.ClientURL).Get(within(t), "merge/", clientv3.WithPrefix())
+			got, err := client(t, m.ClientURL).Get(testContext(t), "merge/", clientv3.WithPrefix())
 			if err != nil || len(got.Kvs) != keys {
 				t.Fatalf("%s: %v, %v", m.Name, got, err)
 			}

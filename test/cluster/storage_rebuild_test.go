@@ -50,7 +50,7 @@ func writeUntilTruncated(t *testing.T, c *testcluster.Cluster, log *testkit.Buff
 }
 
 func httpStatus(t *testing.T, url string) (int, string) {
-	req, _ := http.NewRequestWithContext(within(t), http.MethodGet, url, nil)
+	req, _ := http.NewRequestWithContext(testContext(t), http.MethodGet, url, nil)
 	resp, err := testcluster.HTTPClient(t, nil).Do(req)
 	if err != nil {
 		return 0, err.Error()
@@ -78,7 +78,7 @@ func TestRebuild_fromAPeer(t *testing.T) {
 		truncations := func() int { return log.Count(`"log-of":"`+m.Name, "truncated the log") }
 		before := truncations()
 		testkit.Until(t, "the log to leave the copy behind", func() bool {
-			_, err := cli.Put(within(t), "k", "v")
+			_, err := cli.Put(testContext(t), "k", "v")
 			return err == nil && truncations() >= before+2 // the first may end where the copy does
 		})
 		for i, damage := range []func() error{
@@ -107,7 +107,7 @@ func TestRebuild_waitsForAPeer(t *testing.T) {
 		log := new(testkit.Buffer)
 		c := testcluster.Start(t, 2, testcluster.Options{Configure: shortLog, Log: log})
 		cli := client(t, c.Members[0].ClientURL)
-		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
 		c.Stop()
 		m := c.Members[0]
 		if err := os.Remove(databaseOf(m)); err != nil {
@@ -151,7 +151,7 @@ func TestRebuild_fromTheLog(t *testing.T) {
 	}
 	repair = true
 	launchAll(m)
-	if got, err := client(t, m.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || log.Count("repaired damaged data", "the log of this member") != 1 {
+	if got, err := client(t, m.ClientURL).Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 || log.Count("repaired damaged data", "the log of this member") != 1 {
 		t.Fatalf("got %v, %v", got, err)
 	}
 }
@@ -163,7 +163,7 @@ func TestRebuild_withoutASource(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: shortLog, Log: log})
 		m := c.Members[0]
 		cli := client(t, m.ClientURL)
-		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
 		m.Stop()
 		// Only the meta pages stay. One more page can hold a complete earlier state, which a merge would find.
 		if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
@@ -236,7 +236,7 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 				value := strings.Repeat(rand.Text(), 400)
 				all := client(t, c.Endpoints()...)
 				putThrough(t, all, "account", value)
-				writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(within(t), key, "v"); return err })
+				writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(testContext(t), key, "v"); return err })
 				awaitIdleFiles(t, c, all)
 				first := -1
 				testkit.Until(t, "a leader", func() bool { first = c.Leader(); return first >= 0 })
@@ -244,7 +244,7 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 					flipInPlace(t, c.Members[(first+i)%tt.members], value)
 				}
 				leader := c.Members[first]
-				resp, err := client(t, leader.ClientURL).Txn(within(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).
+				resp, err := client(t, leader.ClientURL).Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).
 					Then(clientv3.OpPut("result", "equal")).Else(clientv3.OpPut("result", "different")).Commit()
 				if code := rpctypes.Error(err); err == nil || (!errors.Is(code, rpctypes.ErrStopped) && status.Code(err) != codes.Unavailable) {
 					t.Fatalf("the halted leader responded with %v, %v", resp, err)
@@ -263,7 +263,7 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 					for _, kv := range got.Kvs {
 						result = fmt.Sprintf("%s/%d", kv.Value, kv.Version)
 					}
-					account, err := cli.Get(within(t), "account")
+					account, err := cli.Get(testContext(t), "account")
 					missedDataLoss := want == "" && status.Code(err) != codes.DataLoss
 					if result != want || missedDataLoss || (want != "" && (err != nil || string(account.Kvs[0].Value) != value)) {
 						t.Errorf("%s has the result %q, want %q; reading the value: %v", m.Name, result, want, err)
@@ -290,10 +290,10 @@ func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 		value := strings.Repeat(rand.Text(), 400)
 		cli := client(t, m.ClientURL)
 		putThrough(t, cli, "account", value)
-		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
 		awaitIdleFiles(t, c, cli)
 		flipInPlace(t, m, value)
-		if _, err := cli.Txn(within(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).Then(clientv3.OpDelete("account")).Commit(); err == nil {
+		if _, err := cli.Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).Then(clientv3.OpDelete("account")).Commit(); err == nil {
 			t.Fatal("the transaction has a result")
 		}
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false") {
@@ -313,7 +313,7 @@ func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 			t.Fatal(err)
 		}
 		launchAll(m)
-		if _, err := client(t, m.ClientURL).Get(within(t), "account"); status.Code(err) != codes.DataLoss {
+		if _, err := client(t, m.ClientURL).Get(testContext(t), "account"); status.Code(err) != codes.DataLoss {
 			t.Errorf("with the record: %v", err)
 		}
 	})

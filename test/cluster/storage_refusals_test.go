@@ -45,7 +45,7 @@ func TestRebuild_removedAndDiverged(t *testing.T) {
 		id := removed.Daemon.ID()
 		cli := client(t, m.ClientURL)
 		removed.Stop()
-		testkit.Until(t, "the removal", func() bool { _, err := cli.MemberRemove(within(t), id); return err == nil })
+		testkit.Until(t, "the removal", func() bool { _, err := cli.MemberRemove(testContext(t), id); return err == nil })
 		c.Stop()
 		flipInLog(t, m, "CurrentTerm")
 		m.Launch()

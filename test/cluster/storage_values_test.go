@@ -37,9 +37,9 @@ func startWithValues(t *testing.T, n int, configure func(*daemon.Config), keys .
 	for _, key := range keys {
 		putThrough(t, cli, key, valueOnDisk(key))
 	}
-	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
 	for _, m := range c.Members {
-		if _, err := client(t, m.ClientURL).Defragment(within(t), m.ClientURL); err != nil { // leaves one copy of each value
+		if _, err := client(t, m.ClientURL).Defragment(testContext(t), m.ClientURL); err != nil { // leaves one copy of each value
 			t.Fatal(err)
 		}
 	}
@@ -58,7 +58,7 @@ func flipValue(t *testing.T, m *testcluster.Member, key string) {
 
 func integrityOf(t *testing.T, cli *clientv3.Client) *conclavepb.IntegrityReport {
 	t.Helper()
-	r, err := conclavepb.NewDebugClient(cli.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
+	r, err := conclavepb.NewDebugClient(cli.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestValues_scrubRepairsThreeMembers(t *testing.T) {
 			cli := client(t, m.ClientURL)
 			// The response of a write reads the value, too.
 			flipValue(t, m, keys[i])
-			if got, err := cli.Put(within(t), keys[i], "new", clientv3.WithPrevKV()); err != nil || string(got.PrevKv.Value) != valueOnDisk(keys[i]) {
+			if got, err := cli.Put(testContext(t), keys[i], "new", clientv3.WithPrevKV()); err != nil || string(got.PrevKv.Value) != valueOnDisk(keys[i]) {
 				t.Errorf("%s: %.100v, %v", m.Name, got, err)
 			}
 			testkit.Until(t, "a completed scrub", func() bool { r := integrityOf(t, cli); return r.ScrubbedSeconds != nil && r.GetRecentRepairs() == 1 })
@@ -111,7 +111,7 @@ func TestValues_withoutAutoRepair(t *testing.T) {
 // cancelReasonOf watches the history of a key until the watch is canceled. etcd's client drops the reason.
 func cancelReasonOf(t *testing.T, cli *clientv3.Client, key string) string {
 	t.Helper()
-	stream, err := pb.NewWatchClient(cli.ActiveConnection()).Watch(within(t))
+	stream, err := pb.NewWatchClient(cli.ActiveConnection()).Watch(testContext(t))
 	if err == nil {
 		err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key), StartRevision: 1}}})
 	}
@@ -129,11 +129,11 @@ func cancelReasonOf(t *testing.T, cli *clientv3.Client, key string) string {
 // root's client.
 func hidesLostKeys(t *testing.T, cli *clientv3.Client) (root *clientv3.Client) {
 	t.Helper()
-	_, err1 := cli.UserAdd(within(t), "alice", "password")
-	_, err2 := cli.UserAdd(within(t), "root", "password")
-	_, err3 := cli.RoleAdd(within(t), "root")
-	_, err4 := cli.UserGrantRole(within(t), "root", "root")
-	_, err5 := cli.AuthEnable(within(t))
+	_, err1 := cli.UserAdd(testContext(t), "alice", "password")
+	_, err2 := cli.UserAdd(testContext(t), "root", "password")
+	_, err3 := cli.RoleAdd(testContext(t), "root")
+	_, err4 := cli.UserGrantRole(testContext(t), "root", "root")
+	_, err5 := cli.AuthEnable(testContext(t))
 	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		t.Fatal(err)
 	}
@@ -171,15 +171,15 @@ func TestValues_lostEverywhere(t *testing.T) {
 			m.AwaitReady()
 			cli := client(t, m.ClientURL)
 			testkit.Until(t, "the loss", func() bool { r := integrityOf(t, cli); return r.GetLostValues() == 1 && r.GetMissingValues() == 0 })
-			_, err := cli.Txn(within(t)).If(clientv3.Compare(clientv3.Value("a"), "=", "x")).Then(clientv3.OpPut("b", "x")).Commit()
+			_, err := cli.Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("a"), "=", "x")).Then(clientv3.OpPut("b", "x")).Commit()
 			if status.Code(err) != codes.DataLoss || !strings.Contains(err.Error(), `key "a"`) {
 				t.Errorf("a transaction on %s: %v", m.Name, err)
 			}
-			if got, err := cli.Get(within(t), "b"); err != nil || string(got.Kvs[0].Value) != valueOnDisk("b") {
+			if got, err := cli.Get(testContext(t), "b"); err != nil || string(got.Kvs[0].Value) != valueOnDisk("b") {
 				t.Errorf("another key on %s: %v", m.Name, err)
 			}
 		}
-		if _, err := cli.HashKV(within(t), c.Members[0].ClientURL, 0); status.Code(err) != codes.DataLoss || strings.Contains(err.Error(), `"a"`) {
+		if _, err := cli.HashKV(testContext(t), c.Members[0].ClientURL, 0); status.Code(err) != codes.DataLoss || strings.Contains(err.Error(), `"a"`) {
 			t.Errorf("a hash, which must not name the key: %v", err)
 		}
 		if reason := cancelReasonOf(t, cli, "a"); !strings.Contains(reason, `key "a"`) {
@@ -190,17 +190,17 @@ func TestValues_lostEverywhere(t *testing.T) {
 		}
 		cli = hidesLostKeys(t, cli)
 		before := integrityOf(t, cli).GetLostEarlierValues()
-		put, err := cli.Put(within(t), "a", "new")
+		put, err := cli.Put(testContext(t), "a", "new")
 		if after := integrityOf(t, cli).GetLostEarlierValues(); before != 0 || after != 1 {
 			t.Errorf("lost earlier values: %d before the key was overwritten, %d afterwards", before, after)
 		}
 		if err == nil {
-			_, err = cli.Compact(within(t), put.Header.Revision, clientv3.WithCompactPhysical())
+			_, err = cli.Compact(testContext(t), put.Header.Revision, clientv3.WithCompactPhysical())
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		snapshot, err := cli.Snapshot(within(t))
+		snapshot, err := cli.Snapshot(testContext(t))
 		if err == nil {
 			_, err = io.Copy(io.Discard, snapshot)
 		}

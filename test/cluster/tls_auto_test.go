@@ -36,7 +36,7 @@ func TestAutoTLS_cluster(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if _, err := kv.Put(within(t), key, m.Name); err != nil {
+				if _, err := kv.Put(testContext(t), key, m.Name); err != nil {
 					t.Fatalf("%s: %v", m.Name, err)
 				}
 				_ = kv.Close()
@@ -91,15 +91,15 @@ func TestAutoTLS_clientCertificates(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				cluster := testcluster.Start(t, 1, testcluster.Options{AutoTLS: true, Configure: func(_ int, cfg *daemon.Config) { cfg.ClientTLS = c.tls }})
 				url := cluster.Members[0].ClientURL
-				if status, err := knock(t, url, showing()); (status == http.StatusOK) != c.open {
+				if status, err := probeVersion(t, url, withClientCerts()); (status == http.StatusOK) != c.open {
 					t.Errorf("without a certificate: %d, %v", status, err)
 				}
 				pair, err := tls.LoadX509KeyPair(files("s.pem"), files("s-key.pem"))
 				if err != nil {
 					t.Fatal(err)
 				}
-				if status, err := knock(t, url, showing(pair)); status != http.StatusOK {
-					t.Errorf("with one: %d, %v", status, err)
+				if status, err := probeVersion(t, url, withClientCerts(pair)); status != http.StatusOK {
+					t.Errorf("with a certificate: %d, %v", status, err)
 				}
 			})
 		})

@@ -49,7 +49,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 		}
 		awaitLog(t, log, allSpeakTLS, 3)
 		kv := client(t, c.Endpoints()...)
-		list, err := kv.MemberList(within(t))
+		list, err := kv.MemberList(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +59,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 			}
 		}
 		// If a member's peer URL is changed back to http, no peer dials it.
-		if _, err := kv.MemberUpdate(within(t), list.Members[0].ID, []string{"http://127.0.0.1:1"}); err != nil {
+		if _, err := kv.MemberUpdate(testContext(t), list.Members[0].ID, []string{"http://127.0.0.1:1"}); err != nil {
 			t.Fatal(err)
 		}
 		awaitLog(t, log, "its peer URL uses http, but this member requires TLS for peers", 2)
@@ -112,7 +112,7 @@ func TestPeers_fromHTTPToHTTPSAsWithEtcd(t *testing.T) {
 
 func writeThrough(t *testing.T, m *testcluster.Member, key string) {
 	t.Helper()
-	if _, err := client(t, m.ClientURL).Put(within(t), key, "x"); err != nil {
+	if _, err := client(t, m.ClientURL).Put(testContext(t), key, "x"); err != nil {
 		t.Fatalf("through %s: %v", m.Name, err)
 	}
 }

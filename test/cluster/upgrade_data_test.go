@@ -64,7 +64,7 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 		return nil
 	})
 	if r.Level < fsm.ChecksumLevel {
-		converts(c.Members...)
+		awaitChecksums(c.Members...)
 	}
 	c.redeem(conclave, "erin")
 	stopAll(c.group)
@@ -82,7 +82,7 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 	c.revoked = []string{"bob"}
 	c.token = "" // a restore deletes discovery tokens
 	c.restart(conclave, c.Members...)
-	converts(c.Members...)
+	awaitChecksums(c.Members...)
 	c.verify("after restoring the release's backup")
 }
 

@@ -95,7 +95,7 @@ func TestErrors_detailReachesTheClient(t *testing.T) {
 	} {
 		follow := conclavepb.NewFollowClient(dialAt(t, clientv3.Config{}, at).ActiveConnection())
 		testkit.UntilNoError(t, time.Minute, "the detail from "+name, func() error {
-			_, err := follow.Step(within(t), begin)
+			_, err := follow.Step(testContext(t), begin)
 			if details := status.Convert(err).Details(); len(details) != 1 || errcode.Of(err) != problem.FollowNotEmpty {
 				return fmt.Errorf("got the details %v of: %w", details, err)
 			}

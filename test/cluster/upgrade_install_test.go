@@ -49,7 +49,7 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 			away.AwaitReady()
 			if said := away.Proc.Output(); !strings.Contains(said, "installed a snapshot from the leader") &&
 				!strings.Contains(said, "installed a state from the leader") { // as released versions log it
-				t.Error("it caught up without an install, and this shows nothing")
+				t.Error("the member caught up without a snapshot install, so the test proves nothing")
 			}
 			if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 				t.Errorf("%v %s", err, out)

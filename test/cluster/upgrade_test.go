@@ -47,7 +47,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 	}
 	g.Members[1].Retry("nothing to finish", conclave, "upgrade", "status")
 	if r.Level < fsm.ChecksumLevel {
-		converts(g.Members...) // under load
+		awaitChecksums(g.Members...) // under load
 	}
 	hostKeysAndNewCAs(t, g)
 	writes.Stop()
@@ -66,7 +66,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 	}
 	// A rollback is no longer possible. The released binary reports that, and damages nothing.
 	if code := m.Launch().AwaitExit(time.Minute); code == 0 || !strings.Contains(m.Proc.Output(), "newer version") {
-		t.Errorf("the released program on a newer state: exit status %d\n%s", code, tail(m.Proc.Output(), 3))
+		t.Errorf("the released binary on a newer state: exit status %d\n%s", code, tail(m.Proc.Output(), 3))
 	}
 	g.Program = conclave
 	m.Launch()
@@ -84,8 +84,8 @@ func awaitUpgradedMembers(m *member, r released.Release) {
 	m.Retry(fmt.Sprintf("level %d is active: %s", r.Level, want), conclave, "upgrade", "status")
 }
 
-// converts waits until the members' current processes have added checksums to their databases.
-func converts(members ...*member) {
+// awaitChecksums waits until the members' current processes have added checksums to their databases.
+func awaitChecksums(members ...*member) {
 	for _, m := range members {
 		m.Proc.AwaitOutput(serveTimeout, "added checksums to the database")
 	}
@@ -144,7 +144,7 @@ func recoverReleased(t *testing.T, r released.Release) {
 	survivor.Launch()
 	survivor.AwaitReady()
 	if r.Level < fsm.ChecksumLevel {
-		converts(survivor)
+		awaitChecksums(survivor)
 	}
 	if revision := acked.Verify(t, survivor.Name, survivor.Client()); revision < highest+1e9 {
 		t.Errorf("clients that saw revision %d are given %d", highest, revision)

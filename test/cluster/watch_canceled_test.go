@@ -71,9 +71,9 @@ func (w watchStream) canceled() *pb.WatchResponse {
 	}
 }
 
-// explained checks that canceled watches are counted, and that the log has a line with
+// wantCancelLogged checks that canceled watches are counted, and that the log has a line with
 // the fields.
-func explained(t *testing.T, by *http.Client, m *testcluster.Member, log *testkit.Buffer, cause string, count float64, fields map[string]any) {
+func wantCancelLogged(t *testing.T, by *http.Client, m *testcluster.Member, log *testkit.Buffer, cause string, count float64, fields map[string]any) {
 	t.Helper()
 	testkit.Until(t, "the log says why: "+cause, func() bool {
 		for line := range strings.Lines(log.String()) {
@@ -114,7 +114,7 @@ func TestWatches_slowClient(t *testing.T) {
 		value := strings.Repeat("v", 10_000)
 		var last int64
 		for i := range revisions {
-			r, err := cl.Put(within(t), fmt.Sprintf("key-%03d", i), value)
+			r, err := cl.Put(testContext(t), fmt.Sprintf("key-%03d", i), value)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,7 +122,7 @@ func TestWatches_slowClient(t *testing.T) {
 		}
 		var slow *conclavepb.WatchReport
 		testkit.Until(t, "the watch is listed as slow", func() bool {
-			r, err := conclavepb.NewDebugClient(conn).Watches(within(t), &conclavepb.WatchesReportRequest{})
+			r, err := conclavepb.NewDebugClient(conn).Watches(testContext(t), &conclavepb.WatchesReportRequest{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -139,32 +139,32 @@ func TestWatches_slowClient(t *testing.T) {
 			slow.Lag < revisions/4 || slow.Revision+slow.Lag != last || slow.WaitingBytes == 0 || slow.AgeSeconds <= 0 {
 			t.Errorf("%v", slow)
 		}
-		r, err := conclavepb.NewDebugClient(conn).Watches(within(t), &conclavepb.WatchesReportRequest{All: true})
+		r, err := conclavepb.NewDebugClient(conn).Watches(testContext(t), &conclavepb.WatchesReportRequest{All: true})
 		if err != nil || len(r.Watches) != 2 || r.Watches[1].State != "live" || r.Watches[1].Lag != 0 {
 			t.Errorf("all: %v, %v", r, err)
 		}
-		if _, err := cl.Compact(within(t), last); err != nil {
+		if _, err := cl.Compact(testContext(t), last); err != nil {
 			t.Fatal(err)
 		}
 		if resp := stream.canceled(); resp.GetCompactRevision() != last {
 			t.Errorf("%v", resp)
 		}
-		explained(t, testcluster.HTTPClient(t, nil), m, &log, "slow", 1, map[string]any{"key": "key-", "range-end": "key.", "compact-revision": last, "level": "info"})
+		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "slow", 1, map[string]any{"key": "key-", "range-end": "key.", "compact-revision": last, "level": "info"})
 		stream.create(&pb.WatchCreateRequest{Key: []byte("a\x00\""), StartRevision: 1})
 		stream.canceled()
-		explained(t, testcluster.HTTPClient(t, nil), m, &log, "compacted", 1, map[string]any{"key": `a\x00\"`, "revision": 0, "compact-revision": last})
+		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "compacted", 1, map[string]any{"key": `a\x00\"`, "revision": 0, "compact-revision": last})
 		if !strings.Contains(log.String(), `"message":"a watch fell behind`) {
-			t.Error("the log does not tell that the watch fell behind")
+			t.Error("the log does not report that the watch fell behind")
 		}
 		if strings.Contains(log.String(), value[:100]) {
 			t.Error("the log has values")
 		}
 		if hidden := string(daemon.WithoutKeys([]byte(log.String()))); strings.Contains(hidden, "key-") || strings.Contains(hidden, `a\\x00`) {
-			t.Error("keys are left in a log that is to leave the host")
+			t.Error("the redacted log still contains keys")
 		}
 		c.Stop()
 		if !strings.Contains(log.String(), `"key":"other","revision":`) || !strings.Contains(log.String(), `"cause":"stopped"`) {
-			t.Error("the log does not tell that the other watch ended with the member")
+			t.Error("the log does not report that the shutdown canceled the other watch")
 		}
 	})
 }
@@ -178,23 +178,23 @@ func TestWatches_lostRight(t *testing.T) {
 		setUpUsers(t, client(t, m.ClientURL))
 		conn := raw(t, m.ClientURL)
 		root := userClient(t, "root", m.ClientURL)
-		stream := openWatches(bearing(within(t), login(t, conn, "alice")), t, conn)
+		stream := openWatches(withToken(testContext(t), login(t, conn, "alice")), t, conn)
 		stream.create(&pb.WatchCreateRequest{Key: []byte("shared")})
 		stream.create(&pb.WatchCreateRequest{Key: []byte("a/1")})
-		if _, err := root.RoleRevokePermission(within(t), "a", "shared", ""); err != nil {
+		if _, err := root.RoleRevokePermission(testContext(t), "a", "shared", ""); err != nil {
 			t.Fatal(err)
 		}
 		stream.canceled()
-		explained(t, testcluster.HTTPClient(t, nil), m, &log, "denied", 1, map[string]any{"key": "shared", "range-end": nil, "user": "alice"})
-		if _, err := root.UserChangePassword(within(t), "alice", "another"); err != nil {
+		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "denied", 1, map[string]any{"key": "shared", "range-end": nil, "user": "alice"})
+		if _, err := root.UserChangePassword(testContext(t), "alice", "another"); err != nil {
 			t.Fatal(err)
 		}
 		stream.canceled()
-		explained(t, testcluster.HTTPClient(t, nil), m, &log, "credentials", 1, map[string]any{"key": "a/1", "user": "alice"})
+		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "credentials", 1, map[string]any{"key": "a/1", "user": "alice"})
 		for user, want := range map[string]codes.Code{"poor": codes.PermissionDenied, "root": codes.OK} {
-			_, err := conclavepb.NewDebugClient(conn).Watches(bearing(within(t), login(t, conn, user)), &conclavepb.WatchesReportRequest{})
+			_, err := conclavepb.NewDebugClient(conn).Watches(withToken(testContext(t), login(t, conn, user)), &conclavepb.WatchesReportRequest{})
 			if status.Code(err) != want {
-				t.Errorf("%s asks for the watches: %v", user, err)
+				t.Errorf("%s lists the watches: %v", user, err)
 			}
 		}
 	})
@@ -206,10 +206,10 @@ func TestWatches_revokedCertificate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
-		awaitLevel(t, c)
+		awaitFeatureLevel(t, c)
 		alice := secureClient(t, c, "alice")
 		root := secureClient(t, c, "root")
-		stream := openWatches(within(t), t, alice.ActiveConnection())
+		stream := openWatches(testContext(t), t, alice.ActiveConnection())
 		const watches = 1000
 		for i := range watches {
 			stream.ask(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)})
@@ -217,20 +217,20 @@ func TestWatches_revokedCertificate(t *testing.T) {
 		for range watches {
 			stream.created()
 		}
-		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(within(t), &conclavepb.RevokeRequest{User: "alice"}); err != nil {
+		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(testContext(t), &conclavepb.RevokeRequest{User: "alice"}); err != nil {
 			t.Fatal(err)
 		}
 		if resp, err := stream.Recv(); err == nil {
 			t.Fatalf("%v", resp)
 		}
 		by := testcluster.HTTPClient(t, c.ClientTLS("root"))
-		explained(t, by, c.Members[0], &log, "certificate", watches, map[string]any{"user": "alice"})
+		wantCancelLogged(t, by, c.Members[0], &log, "certificate", watches, map[string]any{"user": "alice"})
 		c.Stop() // flushes the log's summary
 		if n := strings.Count(log.String(), `"canceled a watch"`); n != 20 {
 			t.Errorf("%d lines", n)
 		}
 		if !strings.Contains(log.String(), fmt.Sprintf(`"count":%d,"message":"canceled more watches"`, watches-20)) {
-			t.Error("the log does not tell how many there were")
+			t.Error("the log does not report the number of canceled watches")
 		}
 	})
 }

@@ -168,7 +168,7 @@ func (b *badWatch) burst(n int64) {
 		for i := range n {
 			r, err := b.stream.Recv()
 			if err != nil || r.WatchId != i || r.Created != created || r.Canceled == created {
-				b.t.Fatalf("answer %d of a burst: %v, %v", i, r, err)
+				b.t.Fatalf("response %d of a burst: %v, %v", i, r, err)
 			}
 		}
 	}
@@ -181,10 +181,10 @@ func (b *badWatch) burst(n int64) {
 // Invalid stream requests get the same response as from etcd, or are ignored as in etcd.
 func TestWatch_badInputAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
+	s, _, their, _ := startBesideEtcd(t)
 	var said [2][]string
 	for i, client := range []*clientv3.Client{s.Client(), their.Client()} {
 		said[i] = (&badWatch{t: t, client: client}).play()
 	}
-	compareTalks(t, said[0], said[1])
+	compareTranscripts(t, said[0], said[1])
 }

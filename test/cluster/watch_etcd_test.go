@@ -133,7 +133,7 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 // Watches of one stream behave as in etcd: created, refused, canceled, replayed, filtered, compacted.
 func TestWatch_answersAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
+	s, _, their, _ := startBesideEtcd(t)
 	// etcd records a watch's fragment option only after starting the watch, which may be too late.
 	got := playWatches(t, s.Client(), 2<<20)
 	want := playWatches(t, their.Client(), 4<<20)

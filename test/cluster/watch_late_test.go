@@ -185,7 +185,7 @@ func TestWatch_notLateUnderReads(t *testing.T) {
 		t.Logf("%s: median %v, at most %v; etcd: %v, %v (readers got %d MB, %d MB)", x.what,
 			x.ours[last/2], x.ours[last], x.theirs[last/2], x.theirs[last], got.read, want.read)
 		if limit := max(lateBound, 2*x.theirs[last]); x.ours[last] > limit {
-			t.Errorf("%s came %v late, and %v are allowed", x.what, x.ours[last], limit)
+			t.Errorf("%s took %v, want at most %v", x.what, x.ours[last], limit)
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 
 var watchSample = regexp.MustCompile(`(?m)^etcd_debugging_mvcc_((?:watch_stream|watcher|slow_watcher|events|pending_events)_total) (\S+)$`)
 
-// watchFigures returns a member's watch metrics as text.
-func watchFigures(t *testing.T, m *member) string {
+// watchMetrics returns a member's watch metrics as text.
+func watchMetrics(t *testing.T, m *member) string {
 	t.Helper()
 	resp, err := http.Get(m.ClientURL() + "/metrics")
 	if err != nil {
@@ -42,14 +42,14 @@ func watchFigures(t *testing.T, m *member) string {
 // Watch metrics match etcd's as watches are created, receive events, replay history, and are canceled.
 func TestMetrics_watchesAsEtcds(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
+	s, _, their, _ := startBesideEtcd(t)
 	for _, m := range []*member{s.member, their.member} {
 		client := m.Client()
 		shows := func(what string, events, streams, watchers int) {
 			t.Helper()
 			want := fmt.Sprintf("events %d, pending_events 0, slow_watcher 0, watch_stream %d, watcher %d", events, streams, watchers)
 			testkit.UntilNoError(t, serveTimeout, what+" on "+m.ClientURL(), func() error {
-				if got := watchFigures(t, m); got != want {
+				if got := watchMetrics(t, m); got != want {
 					return fmt.Errorf("%s; want %s", got, want)
 				}
 				return nil

@@ -25,7 +25,7 @@ func TestRequireLeader_rollingRestart(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		c.SetLinks(memnet.Link{Latency: 20 * time.Millisecond})
 		cl := client(t, c.Endpoints()...)
-		ctx := clientv3.WithRequireLeader(within(t))
+		ctx := clientv3.WithRequireLeader(testContext(t))
 
 		var watches []clientv3.WatchChan
 		for range 3 {
@@ -99,7 +99,7 @@ var leaderCalls = map[string]func(ctx context.Context, t *testing.T, url string)
 func isolateUntilLeaderless(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) {
 	t.Helper()
 	kv := pb.NewKVClient(raw(t, m.ClientURL)) // etcd's client would retry
-	ctx := clientv3.WithRequireLeader(within(t))
+	ctx := clientv3.WithRequireLeader(testContext(t))
 
 	c.Isolate(m.Index)
 	for {
@@ -120,7 +120,7 @@ func TestRequireLeader_waitsOnlyForShortElection(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, testcluster.Options{})
 				m := c.Members[(c.AwaitLeader()+1)%3]
-				ctx := clientv3.WithRequireLeader(within(t))
+				ctx := clientv3.WithRequireLeader(testContext(t))
 
 				isolateUntilLeaderless(t, c, m)
 				time.AfterFunc(10*time.Millisecond, c.Heal)

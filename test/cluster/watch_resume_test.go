@@ -18,20 +18,20 @@ import (
 // expired and an automatic compaction has passed that revision.
 func churnUntilCompacted(t *testing.T, cl *clientv3.Client, pause time.Duration) {
 	t.Helper()
-	lease, err := cl.Grant(within(t), 2)
+	lease, err := cl.Grant(testContext(t), 2)
 	testkit.Must(t, err)
-	_, err = cl.Put(within(t), "/nodes/leased", "v", clientv3.WithLease(lease.ID))
+	_, err = cl.Put(testContext(t), "/nodes/leased", "v", clientv3.WithLease(lease.ID))
 	testkit.Must(t, err)
 
 	var expired int64
 	for i := range 600 {
 		for _, prefix := range []string{"/a/", "/jobs/", "/z/"} {
 			putThrough(t, cl, fmt.Sprint(prefix, i), "v")
-			_, err := cl.Delete(within(t), fmt.Sprint(prefix, i-1))
+			_, err := cl.Delete(testContext(t), fmt.Sprint(prefix, i-1))
 			testkit.Must(t, err)
 		}
 
-		resp, err := cl.Get(within(t), "/nodes/leased", clientv3.WithRev(expired))
+		resp, err := cl.Get(testContext(t), "/nodes/leased", clientv3.WithRev(expired))
 		if errors.Is(err, rpctypes.ErrCompacted) {
 			return
 		}
@@ -65,7 +65,7 @@ func TestWatch_quietOnesSurviveCompactionsAndRestarts(t *testing.T) {
 			"/prefix/new": watch("/prefix/", clientv3.WithPrefix()),
 			"/missing":    watch("/missing"),
 		}
-		fresh, err := cl.Put(within(t), "/fresh", "old")
+		fresh, err := cl.Put(testContext(t), "/fresh", "old")
 		testkit.Must(t, err)
 		awaitEqualHistory(t, c)
 		watches["/fresh"] = watch("/fresh")
@@ -85,7 +85,7 @@ func TestWatch_quietOnesSurviveCompactionsAndRestarts(t *testing.T) {
 			wantOnePut(t, responses, key, "new")
 		}
 
-		missed := <-cl.Watch(within(t), "/nodes/", clientv3.WithPrefix(), clientv3.WithRev(fresh.Header.Revision))
+		missed := <-cl.Watch(testContext(t), "/nodes/", clientv3.WithPrefix(), clientv3.WithRev(fresh.Header.Revision))
 		if !errors.Is(missed.Err(), rpctypes.ErrCompacted) {
 			t.Errorf("a watch that has missed expired keys got %+v", missed)
 		}
