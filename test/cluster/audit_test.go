@@ -231,12 +231,14 @@ func TestAudit_levels(t *testing.T) {
 				setUpUsers(t, client(t, url))
 				alice := userClient(t, "alice", url)
 				ctx := testContext(t)
+
 				for _, op := range []clientv3.Op{
 					clientv3.OpPut("a/1", "v"), clientv3.OpGet("a/1"), clientv3.OpGet("b"),
 					clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpGet("a/1")}, nil), clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpPut("a/1", "v")}, nil),
 				} {
 					_, _ = alice.Do(ctx, op)
 				}
+
 				c.Stop()
 				records, text := readAuditLog(t, file(0))
 				for what, want := range wants {
@@ -260,12 +262,14 @@ func TestAudit_anchoredByAll(t *testing.T) {
 		setUpUsersOn(t, c)
 		ctx := testContext(t)
 		id := c.Members[1].Daemon.ID()
+
 		if _, err := userClient(t, "alice", c.Members[1].ClientURL).Put(ctx, "a/1", "v"); err != nil {
 			t.Fatal(err)
 		}
 		c.Members[1].Stop()
 		launchAll(c.Members[1])
 		c.Members[1].Stop()
+
 		for _, i := range []int{0, 2} {
 			root := userClient(t, "root", c.Members[i].ClientURL)
 			v := &audit.Verifier{Anchors: func(member string) ([]audit.Head, error) {
@@ -276,6 +280,7 @@ func TestAudit_anchoredByAll(t *testing.T) {
 				}
 				return heads, err
 			}}
+
 			f, err := os.Open(file(1))
 			if err != nil {
 				t.Fatal(err)
@@ -288,6 +293,7 @@ func TestAudit_anchoredByAll(t *testing.T) {
 				t.Errorf("member %d: %v, %+v", i, v.Problems, sum)
 			}
 		}
+
 		cc, err := grpc.NewClient(strings.TrimPrefix(c.Members[0].ClientURL, "http://"), testcluster.DialOption(t), grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
 			t.Fatal(err)
@@ -297,6 +303,7 @@ func TestAudit_anchoredByAll(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		as := metadata.AppendToOutgoingContext(ctx, "token", login.Token)
 		if r, err := conclavepb.NewAuditClient(cc).Anchors(as, &conclavepb.AnchorsRequest{Member: id}); err == nil {
 			t.Errorf("alice is not an administrator, but got %v", r)
@@ -310,6 +317,7 @@ func TestAudit_certificates(t *testing.T) {
 		c, file := startAudited(t, 1, "writes", testcluster.Options{Secure: true})
 		alice := secureClient(t, c, "alice")
 		ctx := testContext(t)
+
 		if _, err := alice.Put(ctx, "a/1", "v"); err != nil {
 			t.Fatal(err)
 		}
@@ -320,6 +328,7 @@ func TestAudit_certificates(t *testing.T) {
 		if code, _ := post(t, c.ClientTLS("poor"), c.Members[0].ClientURL, "/v3/kv/put", "", `{"key":"`+b64("a/3")+`"}`); code != http.StatusForbidden {
 			t.Fatalf("poor puts: %d", code)
 		}
+
 		c.Stop()
 		records, text := readAuditLog(t, file(0))
 		for _, want := range [][]string{
@@ -347,10 +356,12 @@ func TestAudit_jwt(t *testing.T) {
 		c, file := startAudited(t, 1, "writes", testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
 			cfg.AuthToken = "jwt,sign-method=HS256,priv-key=" + key
 		}})
+
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
 		if _, err := userClient(t, "alice", c.Members[0].ClientURL).Put(testContext(t), "a/1", "v"); err != nil {
 			t.Fatal(err)
 		}
+
 		c.Stop()
 		records, text := readAuditLog(t, file(0))
 		if !has(records, "key", b64("a/1"), "user", "alice", "proof", "jwt", "decision", "allowed") || strings.Contains(text, "eyJ") {

@@ -26,6 +26,7 @@ func TestAuth_badInput(t *testing.T) {
 		url := c.Members[0].ClientURL
 		conn := raw(t, url)
 		users := pb.NewAuthClient(conn)
+
 		huge := strings.Repeat("n", 32769)
 		secret := strings.Repeat("p", 73)
 		add := func(name, password string) error {
@@ -34,6 +35,7 @@ func TestAuth_badInput(t *testing.T) {
 		if err := add("alice", secret[:72]); err != nil {
 			t.Fatal(err)
 		}
+
 		for what, c := range map[string]struct {
 			err  error
 			want string
@@ -47,9 +49,11 @@ func TestAuth_badInput(t *testing.T) {
 				t.Errorf("%s: %v", what, c.err)
 			}
 		}
+
 		if code, answer := post(t, nil, url, "/v3/auth/user/add", "", "{\"name\":\"\xff\xfe\",\"password\":\"p\"}"); code != http.StatusBadRequest {
 			t.Errorf("a name that is not valid UTF-8, in JSON: %d %s", code, answer)
 		}
+
 		setUpRoot(t, conn)
 		for password, want := range map[string]codes.Code{secret[:72]: codes.OK, secret: codes.OK, secret[:71]: codes.InvalidArgument} {
 			_, err := users.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "alice", Password: password})
@@ -62,6 +66,7 @@ func TestAuth_badInput(t *testing.T) {
 				t.Errorf("a login as %.5q: %v", name, err)
 			}
 		}
+
 		if r, err := users.UserList(withToken(testContext(t), login(t, conn, "root")), &pb.AuthUserListRequest{}); err != nil || len(r.Users) != 2 {
 			t.Errorf("%v, %v", r, err)
 		}
@@ -113,11 +118,13 @@ func TestAuth_badSignedTokens(t *testing.T) {
 		if err := os.WriteFile(file, key, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
 			cfg.AuthToken = "jwt,sign-method=HS256,audience=kv,priv-key=" + file
 		}})
 		url := c.Members[0].ClientURL
 		setUpUsers(t, client(t, url))
+
 		now := time.Now()
 		sign := func(method jwt.SigningMethod, with any, user, audience string, end time.Time) string {
 			text, err := jwt.NewWithClaims(method, jwt.MapClaims{"username": user, "revision": uint64(1 << 40), "exp": end.Unix(), "aud": audience}).SignedString(with)
@@ -126,6 +133,7 @@ func TestAuth_badSignedTokens(t *testing.T) {
 			}
 			return text
 		}
+
 		later := now.Add(time.Hour)
 		none := jwt.UnsafeAllowNoneSignatureType
 		for what, token := range map[string]string{
@@ -143,18 +151,21 @@ func TestAuth_badSignedTokens(t *testing.T) {
 		if code := readsWith(t, url, sign(jwt.SigningMethodHS256, key, "nobody", "kv", later)); code != codes.PermissionDenied {
 			t.Errorf("token of an unknown user: %v", code)
 		}
+
 		good := login(t, raw(t, url), "alice")
 		for range 2 { // the second verification uses the cache
 			if code := readsWith(t, url, good); code != codes.OK {
 				t.Errorf("alice's: %v", code)
 			}
 		}
+
 		// A restored cluster has the same key and users, and its auth revision may be lower.
 		other := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthToken = c.Members[0].Config().AuthToken }})
 		setUpUsers(t, client(t, other.Members[0].ClientURL))
 		if code := readsWith(t, other.Members[0].ClientURL, good); code != codes.Unauthenticated {
 			t.Errorf("in another cluster: %v", code)
 		}
+
 		deleteUser(t, url, "alice")
 		if code := readsWith(t, url, good); code != codes.PermissionDenied {
 			t.Errorf("token of a deleted user: %v", code)
@@ -168,14 +179,17 @@ func TestAuth_tokenOfADeletedUser(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
 		setUpUsers(t, client(t, url))
+
 		token := login(t, raw(t, url), "alice")
 		if code := readsWith(t, url, token); code != codes.OK {
 			t.Fatal(code)
 		}
+
 		deleteUser(t, url, "alice")
 		if code := readsWith(t, url, token); code != codes.Unauthenticated {
 			t.Errorf("%v", code)
 		}
+
 		conn := raw(t, url)
 		root := withToken(testContext(t), login(t, conn, "root"))
 		_, err := pb.NewAuthClient(conn).UserAdd(root, &pb.AuthUserAddRequest{Name: "alice", Password: "alice"})
@@ -185,6 +199,7 @@ func TestAuth_tokenOfADeletedUser(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if code := readsWith(t, url, token); code != codes.Unauthenticated {
 			t.Errorf("old token after alice was recreated: %v", code)
 		}

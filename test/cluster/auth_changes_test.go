@@ -22,6 +22,7 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 		ctx := testContext(t)
 		root := userClient(t, "root", c.Members[0].ClientURL)
 		other := c.Members[2].ClientURL
+
 		for reason, take := range map[string]func() error{
 			"permission denied":  func() error { return second(root.RoleRevokePermission(ctx, "a", "a/", "a0")) },
 			"invalid auth token": func() error { return second(root.UserChangePassword(ctx, "alice", "alice")) },
@@ -30,10 +31,12 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			alice := userClient(t, "alice", other)
 			if r := <-alice.Watch(ctx, "a/", clientv3.WithFromKey()); !strings.Contains(fmt.Sprint(r.Err()), "permission denied") {
 				t.Fatalf("watch outside the permitted range: %v", r.Err())
 			}
+
 			conn := raw(t, other)
 			watch, err := pb.NewWatchClient(conn).Watch(withToken(ctx, login(t, conn, "alice")))
 			if err != nil {
@@ -47,12 +50,14 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 				}
 				return r
 			}
+
 			if err := watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("a/"), RangeEnd: []byte("a0")}}}); err != nil {
 				t.Fatal(err)
 			}
 			if r := next(); !r.Created || r.Canceled {
 				t.Fatal(r)
 			}
+
 			if _, err := root.RoleGrantPermission(ctx, "a", "more", "", clientv3.PermissionType(clientv3.PermRead)); err != nil {
 				t.Fatal(err)
 			}
@@ -62,6 +67,7 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 			if r := next(); len(r.Events) != 1 {
 				t.Fatal(r)
 			}
+
 			if err := take(); err != nil {
 				t.Fatal(err)
 			}
@@ -81,6 +87,7 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		setUpUsersOn(t, c)
 		root := userClient(t, "root", c.Members[0].ClientURL)
+
 		done := make(chan struct{})
 		var work sync.WaitGroup
 		var mu sync.Mutex
@@ -96,6 +103,7 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 						return
 					default:
 					}
+
 					key := fmt.Sprintf("a/%d-%d", i, n)
 					_, err := pb.NewKVClient(conn).Put(withToken(t.Context(), token), &pb.PutRequest{Key: []byte(key)})
 					mu.Lock()
@@ -111,6 +119,7 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 				}
 			})
 		}
+
 		for range 30 {
 			if _, err := root.UserRevokeRole(testContext(t), "alice", "a"); err != nil {
 				t.Error(err)
@@ -121,6 +130,7 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 		}
 		close(done)
 		work.Wait()
+
 		for _, m := range c.Members {
 			r, err := userClient(t, "root", m.ClientURL).Get(testContext(t), "a/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 			if err != nil {
@@ -138,6 +148,7 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 		if equal, state := c.Equal(); !equal {
 			t.Error(state)
 		}
+
 		if len(written) == 0 || denied == 0 {
 			t.Errorf("%d writes, %d denied: the test needs some of each", len(written), denied)
 		}

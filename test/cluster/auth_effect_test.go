@@ -105,12 +105,14 @@ func (r *effectRun) change(method string, request proto.Message) bool {
 	case *conclavepb.RemoveLoginRuleRequest:
 		previewed = &conclavepb.LoginRuleChange{Remove: request.GetName()}
 	}
+
 	question := &conclavepb.AccessPreviewRequest{Changes: effect.Changes(previewed)}
 	preview, predicted := conclavepb.NewAccessClient(r.root).Preview(testContext(r.t), question)
 	err := r.root.Invoke(testContext(r.t), method, request, &emptypb.Empty{})
 	if (err == nil) != (predicted == nil) {
 		r.t.Fatalf("%s {%v}: error %v, but in the preview %v", method, request, err, predicted)
 	}
+
 	says := func(kind, text string) bool {
 		return slices.ContainsFunc(preview.GetFindings(), func(f *conclavepb.AccessFinding) bool {
 			return f.GetKind() == kind && strings.Contains(f.GetText()+strings.Join(f.GetDetails(), ""), text)
@@ -127,6 +129,7 @@ func (r *effectRun) change(method string, request proto.Message) bool {
 		case says(effect.KindRule, `"`+h.rule+`" starts working`):
 			h.suspended = false
 		}
+
 		if works := r.identifies(h); works != (!invalid && !h.suspended) {
 			r.t.Fatalf("%s {%v}: certificate %s works: %t, despite the preview %v", method, request, h.serial(), works, preview)
 		}
@@ -138,6 +141,7 @@ func (r *effectRun) change(method string, request proto.Message) bool {
 func (r *effectRun) step(random *rand.Rand) {
 	user := []string{"app", "web"}[random.IntN(2)]
 	rule := []string{"ci", "pods"}[random.IntN(2)]
+
 	switch random.IntN(14) {
 	case 0, 1, 2:
 		r.change(pb.Auth_UserAdd_FullMethodName, &pb.AuthUserAddRequest{Name: user, Options: &authpb.UserAddOptions{NoPassword: true}})
@@ -174,9 +178,11 @@ func TestPreview_agreesWithMemberOnCertificates(t *testing.T) {
 	testcluster.RealTime(t, "needs an OIDC issuer")
 	t.Parallel()
 	testkit.SkipSlowUnderRace(t, "tries every certificate after each change")
+
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 	root := secureClient(t, c, "root")
 	setUpUsers(t, root)
+
 	r := &effectRun{
 		t: t, url: c.Members[0].ClientURL, tls: c.ClientTLS("root"), root: root.ActiveConnection(),
 		issuer: testissuer.New(t), seen: map[string]int{},
@@ -185,10 +191,12 @@ func TestPreview_agreesWithMemberOnCertificates(t *testing.T) {
 	r.login.Endpoints = []string{r.url}
 	r.login.CommandTimeout = time.Minute
 	r.login.TLS.Cacert = r.file(string(certificate.EncodeCertificates(ca.Certificate())))
+
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 120 {
 		r.step(random)
 	}
+
 	t.Log(r.seen)
 	if len(r.seen) != 5 {
 		t.Errorf("not every way in which a certificate stops working has occurred: %v", r.seen)

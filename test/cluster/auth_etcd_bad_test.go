@@ -48,6 +48,7 @@ func badAuth() (steps []authStep) {
 			steps = append(steps, authStep{method, r, as})
 		}
 	}
+
 	long := strings.Repeat("n", 1000)
 	names := []string{"", " ", "a/b", "\x00", "root\x00", "ä", long, notUTF8}
 	for _, name := range names {
@@ -59,6 +60,7 @@ func badAuth() (steps []authStep) {
 		add("", pb.Auth_RoleGet_FullMethodName, &pb.AuthRoleGetRequest{Role: name})
 		add("", pb.Auth_UserChangePassword_FullMethodName, &pb.AuthUserChangePasswordRequest{Name: name, Password: ""})
 	}
+
 	for _, r := range [][2]string{{"", ""}, {"", "\x00"}, {"", "a"}, {"b", "a"}, {"b", "b"}, {"a", "b"}, {"b", "c"}, {"a", "b"}, {"a", "c"}, {"b", "\x00"}, {"b", ""}, {"\x00", "\x00"}, {"\xff", "\xff\x00"}} {
 		key, end := []byte(r[0]), []byte(r[1])
 		for _, role := range []string{" ", "none", ""} {
@@ -68,6 +70,7 @@ func badAuth() (steps []authStep) {
 	}
 	add("", pb.Auth_RoleGrantPermission_FullMethodName, &pb.AuthRoleGrantPermissionRequest{Name: " "}, &pb.AuthRoleGrantPermissionRequest{Name: "none"})
 	add("", pb.Auth_RoleGet_FullMethodName, &pb.AuthRoleGetRequest{Role: " "})
+
 	add("", pb.Auth_AuthEnable_FullMethodName, &pb.AuthEnableRequest{})
 	add("", pb.Auth_Authenticate_FullMethodName, &pb.AuthenticateRequest{Name: " ", Password: "p"})
 	add("", pb.Auth_UserAdd_FullMethodName, &pb.AuthUserAddRequest{Name: "root", Password: "root"}, &pb.AuthUserAddRequest{Name: "alice", Password: "alice"})
@@ -75,15 +78,18 @@ func badAuth() (steps []authStep) {
 	add("", pb.Auth_UserGrantRole_FullMethodName, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}, &pb.AuthUserGrantRoleRequest{User: "alice", Role: "used"})
 	add("", pb.Auth_RoleGrantPermission_FullMethodName, &pb.AuthRoleGrantPermissionRequest{Name: "used", Perm: &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: []byte("k")}})
 	add("", pb.Auth_AuthEnable_FullMethodName, &pb.AuthEnableRequest{}, &pb.AuthEnableRequest{})
+
 	for _, login := range []*pb.AuthenticateRequest{{}, {Name: "root"}, {Name: "nobody", Password: "x"}, {Name: "alice", Password: strings.Repeat("x", 1000)}, {Name: notUTF8, Password: notUTF8}} {
 		add("", pb.Auth_Authenticate_FullMethodName, login)
 	}
+
 	get := &pb.RangeRequest{Key: []byte("k")}
 	for _, who := range []string{"", "alice", "root", "forged", "forged.1", "root.1", "Bearer x", strings.Repeat("x", 4000), "eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QifQ."} {
 		add(who, pb.KV_Range_FullMethodName, get, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("a")}, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte{0}})
 		add(who, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("a")})
 		add(who, pb.Auth_UserList_FullMethodName, &pb.AuthUserListRequest{})
 	}
+
 	add("root", pb.Auth_UserDelete_FullMethodName, &pb.AuthUserDeleteRequest{Name: "root"}, &pb.AuthUserDeleteRequest{Name: "nobody"}, &pb.AuthUserDeleteRequest{})
 	add("root", pb.Auth_UserRevokeRole_FullMethodName, &pb.AuthUserRevokeRoleRequest{Name: "root", Role: "root"})
 	add("root", pb.Auth_RoleDelete_FullMethodName, &pb.AuthRoleDeleteRequest{Role: "root"}, &pb.AuthRoleDeleteRequest{Role: "none"}, &pb.AuthRoleDeleteRequest{}, &pb.AuthRoleDeleteRequest{Role: "used"})
@@ -110,6 +116,7 @@ func authResponse(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	defer cancel()
+
 	token := s.as
 	if s.as == "root" || s.as == "alice" {
 		r, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: s.as, Password: s.as})
@@ -121,6 +128,7 @@ func authResponse(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 	if token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, token)
 	}
+
 	body, err := proto.Marshal(s.req)
 	if err != nil {
 		t.Fatal(err)
@@ -133,6 +141,7 @@ func authResponse(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 		}
 		return fmt.Sprint(grpcstatus.Code(err), " ", text)
 	}
+
 	switch s.method {
 	case pb.Auth_RoleGet_FullMethodName:
 		r := &pb.AuthRoleGetResponse{}
@@ -153,6 +162,7 @@ func TestAuth_badInputAsEtcd(t *testing.T) {
 	s, _, their, _ := startBesideEtcd(t)
 	a := dialWithoutRetries(t, s.member)
 	b := dialWithoutRetries(t, their.member)
+
 	refused := 0
 	for i, step := range badAuth() {
 		got := authResponse(t, a, step)
@@ -164,6 +174,7 @@ func TestAuth_badInputAsEtcd(t *testing.T) {
 			refused++
 		}
 	}
+
 	if refused < 100 {
 		t.Errorf("only %d requests were refused", refused)
 	}

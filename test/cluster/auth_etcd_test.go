@@ -65,11 +65,13 @@ func TestAuth_asEtcd(t *testing.T) {
 	t.Parallel()
 	etcdctl := realTool(t, "etcdctl")
 	ours, theirs := kinds(t)
+
 	var said [2][]string
 	for i, k := range []kind{ours, theirs} {
 		g := groupOf(t, k, 1)
 		g.Launch("--bcrypt-cost", "4")
 		g.AwaitReady()
+
 		for _, c := range rbac {
 			argv := append([]string{etcdctl, "--endpoints", g.Members[0].ClientURL()}, strings.Split(c.line, " ")...)
 			out, err := output(g.Dir, c.typed, argv...)
@@ -80,6 +82,7 @@ func TestAuth_asEtcd(t *testing.T) {
 			said[i] = append(said[i], how+noise.ReplaceAllString(out, ""))
 		}
 	}
+
 	for i, c := range rbac {
 		if said[0][i] != said[1][i] {
 			t.Errorf("%s\nconclave %s\netcd     %s", c.line, said[0][i], said[1][i])
@@ -94,6 +97,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 	t.Parallel()
 	etcdctl := realTool(t, "etcdctl")
 	ours, theirs := kinds(t)
+
 	for _, tt := range []struct {
 		name     string
 		from, to kind
@@ -103,6 +107,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 				out, err := output(g.Dir, "", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", g.Members[0].ClientURL()}, strings.Split(line, " ")...)...)
 				return noise.ReplaceAllString(out, ""), err
 			}
+
 			from := groupOf(t, tt.from, 1)
 			from.Launch("--bcrypt-cost", "4")
 			from.AwaitReady()
@@ -115,6 +120,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 					t.Fatal(line, out, err)
 				}
 			}
+
 			look := []string{
 				"--user=root:rootpw user list", "--user=root:rootpw role list", "--user=root:rootpw user get alice --detail", "--user=root:rootpw auth status",
 				"--user=root:rootpw get secret", "--user=alice:pw get app/ --prefix", "--user=alice:pw put app/2 z", "--user=alice:pw get secret",
@@ -127,10 +133,12 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 				}
 				return all
 			}
+
 			file := filepath.Join(from.Dir, "backup.db")
 			must(t, from.Dir, slices.Concat(tt.from.save, []string{file, "--endpoints", from.Members[0].ClientURL(), "--user=root:rootpw"})...)
 			before := told(from)
 			stopAll(from)
+
 			to := groupOf(t, tt.to, 1)
 			restoreAll(to, tt.to, file)
 			to.Launch("--bcrypt-cost", "4")
@@ -138,11 +146,13 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 				_, err := ctl(to, "--user=root:rootpw get secret")
 				return err
 			})
+
 			for i, after := range told(to) {
 				if after != before[i] {
 					t.Errorf("before:\n%s\nafter:\n%s", before[i], after)
 				}
 			}
+
 			for _, line := range []string{"--user=root:rootpw user passwd alice:pw2", "--user=root:rootpw role revoke-permission app shared", "--user=root:rootpw user add bob:pw"} {
 				if out, err := output(to.Dir, "pw2\n", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", to.Members[0].ClientURL()}, strings.Split(strings.ReplaceAll(line, "alice:pw2", "alice --interactive=false"), " ")...)...); err != nil {
 					t.Error(line, out, err)

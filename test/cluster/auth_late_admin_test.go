@@ -63,6 +63,7 @@ func TestAuth_revokedAdministratorChangesNoMembers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = afterRevocation(t, c, testcluster.HTTPClient(t, nil), root, func() error {
 			_, err := pb.NewClusterClient(conn).MemberRemove(withToken(testContext(t), boss), &pb.MemberRemoveRequest{ID: before.Header.MemberId})
 			return err
@@ -70,6 +71,7 @@ func TestAuth_revokedAdministratorChangesNoMembers(t *testing.T) {
 		if !errors.Is(rpctypes.Error(err), rpctypes.ErrAuthOldRevision) {
 			t.Errorf("removing a member: %v", err)
 		}
+
 		root.SetEndpoints(c.Members[1].ClientURL)
 		if r, err := root.MemberList(testContext(t)); err != nil || len(r.Members) != 3 {
 			t.Errorf("%v, %v", r, err)
@@ -84,6 +86,7 @@ func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
 		setUpBoss(t, secureClient(t, c, "root"))
 		root := secureClient(t, c, "root")
 		boss := secureClient(t, c, "boss")
+
 		for _, m := range c.Members {
 			root.SetEndpoints(m.ClientURL)
 			testkit.Until(t, "the member to know that authentication is on", func() bool {
@@ -91,17 +94,20 @@ func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
 				return err == nil
 			})
 		}
+
 		root.SetEndpoints(c.Members[0].ClientURL, c.Members[1].ClientURL)
 		boss.SetEndpoints(c.Members[2].ClientURL)
 		if _, err := boss.Get(testContext(t), "k"); err != nil {
 			t.Fatal(err)
 		}
+
 		csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, freshKey(t))
 		if err != nil {
 			t.Fatal(err)
 		}
 		reader := testcluster.HTTPClient(t, c.ClientTLS("root"))
 		t.Cleanup(reader.CloseIdleConnections)
+
 		err = afterRevocation(t, c, reader, root, func() error {
 			_, err := conclavepb.NewPKIClient(boss.ActiveConnection()).Issue(testContext(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
 			return err

@@ -38,10 +38,12 @@ func processCPUTime(t *testing.T) time.Duration {
 // measures the whole process, so it must not run in parallel.
 func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 	testcluster.RealTime(t, "measures how long computation delays a put")
+
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	setUpUsersOn(t, c)
 	alice := userClient(t, "alice", c.Endpoints()...)
 	root := userClient(t, "root", c.Endpoints()...)
+
 	lease, err := alice.Grant(testContext(t), 3600)
 	if err != nil {
 		t.Fatal(err)
@@ -52,12 +54,14 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 		}
 	}
 	putThrough(t, root, "other", "")
+
 	sent := make(chan error, 1)
 	began := time.Now()
 	go func() { // the comparison fails, so nothing is written
 		_, err := alice.Txn(testContext(t)).If(clientv3.Compare(clientv3.Version("a/none"), ">", 0)).Then(nestedPuts("a/x/", lease.ID)...).Commit()
 		sent <- err
 	}()
+
 	worst := time.Duration(0)
 	for done := false; !done; {
 		select {
@@ -72,6 +76,7 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 		}
 		worst = max(worst, processCPUTime(t)-at)
 	}
+
 	t.Logf("the longest of root's puts took %v of processor time", worst)
 	if worst > time.Second {
 		t.Errorf("a put of another client waited for %v of processor time", worst)

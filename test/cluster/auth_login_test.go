@@ -38,6 +38,7 @@ func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 			}
 			return fmt.Errorf("%d %s", code, answer)
 		}
+
 		limit := time.Minute
 		if i >= 8 { // the ninth guess is delayed by 3.2 s, and a delay beyond the deadline is refused
 			limit = 2 * time.Second
@@ -50,6 +51,7 @@ func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 		}
 		return err
 	}
+
 	begun := time.Now()
 	n := 0
 	var err error
@@ -61,6 +63,7 @@ func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 	if took := time.Since(begun); n < 5 || n > 10 || took < 300*time.Millisecond || status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "too many failed logins") {
 		t.Errorf("%s: %d guesses in %v, then %v", user, n, took, err)
 	}
+
 	_, err = testcluster.NewClient(t, clientv3.Config{Endpoints: []string{url}, Username: user, Password: user, DialTimeout: 500 * time.Millisecond})
 	if err == nil && time.Since(last) < time.Second { // otherwise the delay may have passed
 		t.Errorf("%s logged in before the delay had passed", user)
@@ -74,17 +77,20 @@ func TestAuth_failedLoginsAreDelayed(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
 		setUpUsers(t, client(t, url))
+
 		guesser := from(t, "127.0.0.1", url)
 		var work sync.WaitGroup
 		for _, user := range []string{"root", "nobody"} {
 			work.Go(func() { guess(t, guesser, url, user) })
 		}
 		work.Wait()
+
 		for conn, user := range map[*grpc.ClientConn]string{from(t, "127.0.0.2", url): "root", guesser: "alice"} {
 			if login(t, conn, user) == "" {
 				t.Error(user)
 			}
 		}
+
 		resp, err := testcluster.HTTPClient(t, nil).Get(url + "/metrics")
 		if err != nil {
 			t.Fatal(err)

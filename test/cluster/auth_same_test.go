@@ -26,6 +26,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 		const users, roles, grants, requests = 5, 4, 4, 400
 		rng := rand.New(rand.NewPCG(11, 11))
 		c := testcluster.Start(t, 3, testcluster.Options{})
+
 		key := func() string {
 			return strings.Repeat(string(rune('a'+rng.IntN(3))), 1+rng.IntN(2)) + fmt.Sprint(rng.IntN(3))
 		}
@@ -38,6 +39,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 			}
 			return from, to
 		}
+
 		admin := client(t, c.Members[0].ClientURL)
 		check := func(err error) {
 			t.Helper()
@@ -45,6 +47,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		perms := map[string][]*authpb.Permission{} // by user
 		of := map[string][]*authpb.Permission{}    // by role
 		for r := range roles {
@@ -62,6 +65,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 				of[role] = append(of[role], &authpb.Permission{PermType: kind, Key: []byte(from), RangeEnd: []byte(to)})
 			}
 		}
+
 		for u := range users {
 			user := fmt.Sprint("u", u)
 			role := fmt.Sprint("r", u%roles)
@@ -71,11 +75,13 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 			check(err)
 			perms[user] = of[role]
 		}
+
 		setUpUsersOn(t, c)
 		tokens := map[string]string{}
 		for user := range perms {
 			tokens[user] = login(t, raw(t, c.Members[0].ClientURL), user)
 		}
+
 		permits := func(user string, want authpb.Permission_Type, k string) bool {
 			return slices.ContainsFunc(perms[user], func(p *authpb.Permission) bool {
 				from, to := string(p.Key), string(p.RangeEnd)
@@ -83,15 +89,18 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 				return inside && (p.PermType == want || p.PermType == authpb.READWRITE)
 			})
 		}
+
 		var members []pb.KVClient
 		for _, m := range c.Members {
 			members = append(members, pb.NewKVClient(raw(t, m.ClientURL)))
 		}
+
 		allowed := 0
 		for range requests {
 			user := fmt.Sprint("u", rng.IntN(users))
 			prev := rng.IntN(3) == 0
 			from, to := span()
+
 			ask, want := func(kv pb.KVClient) error {
 				_, err := kv.Range(withToken(testContext(t), tokens[user]), &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(to)})
 				return err
@@ -110,17 +119,20 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 				}
 				want = permits(user, authpb.WRITE, from) && (!prev || permits(user, authpb.READ, from))
 			}
+
 			var decided [3]codes.Code
 			var work sync.WaitGroup
 			for i, kv := range members {
 				work.Go(func() { decided[i] = status.Code(ask(kv)) })
 			}
 			work.Wait()
+
 			disagree := decided[0] != decided[1] || decided[1] != decided[2]
 			unexpectedCode := decided[0] != codes.OK && decided[0] != codes.PermissionDenied
 			if disagree || unexpectedCode {
 				t.Fatalf("%s [%q, %q): %v", user, from, to, decided)
 			}
+
 			yes := decided[0] == codes.OK
 			// For a range, checking the first key can only prove that access must be denied.
 			if yes != want && (to == "" || yes) {
@@ -130,6 +142,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 				allowed++
 			}
 		}
+
 		if allowed < requests/20 || allowed > requests*19/20 {
 			t.Errorf("%d of %d were allowed: the random requests are too one-sided", allowed, requests)
 		}

@@ -59,6 +59,7 @@ func TestAuth_jwt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		write := func(name, kind string, der []byte, err error) string {
 			t.Helper()
 			path := filepath.Join(t.TempDir(), name)
@@ -70,10 +71,12 @@ func TestAuth_jwt(t *testing.T) {
 			}
 			return path
 		}
+
 		der, err := x509.MarshalPKCS8PrivateKey(key)
 		private := write("key.pem", "PRIVATE KEY", der, err)
 		der, err = x509.MarshalPKIXPublicKey(key.Public())
 		public := write("pub.pem", "PUBLIC KEY", der, err)
+
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
 			cfg.AuthToken = "jwt,sign-method=ES256,pub-key=" + public
 			if i == 0 {
@@ -83,6 +86,7 @@ func TestAuth_jwt(t *testing.T) {
 		setUpUsersOn(t, c)
 		signer := raw(t, c.Members[0].ClientURL)
 		token := login(t, signer, "alice")
+
 		put := func(i int) error {
 			_, err := pb.NewKVClient(raw(t, c.Members[i].ClientURL)).Put(withToken(testContext(t), token), &pb.PutRequest{Key: []byte("a/1")})
 			return err
@@ -92,9 +96,11 @@ func TestAuth_jwt(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if _, err := pb.NewAuthClient(raw(t, c.Members[1].ClientURL)).Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "alice", Password: "alice"}); err == nil {
 			t.Error("a member without a private key issued a token")
 		}
+
 		root := withToken(testContext(t), login(t, signer, "root"))
 		auth := pb.NewAuthClient(signer)
 		if _, err := auth.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "poor", Password: "new"}); err != nil {
@@ -105,6 +111,7 @@ func TestAuth_jwt(t *testing.T) {
 				t.Errorf("after a change of another user: %v", err)
 			}
 		}
+
 		if _, err := auth.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "alice", Password: "alice"}); err != nil {
 			t.Fatal(err)
 		}
@@ -113,6 +120,7 @@ func TestAuth_jwt(t *testing.T) {
 				t.Errorf("after a change of the password: %v", err)
 			}
 		}
+
 		if token = login(t, signer, "alice"); put(2) != nil {
 			t.Error("the new token was rejected")
 		}
@@ -124,10 +132,12 @@ func TestAuth_tokensLast(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		setUpUsersOn(t, c)
+
 		token := login(t, raw(t, c.Members[0].ClientURL), "alice")
 		if again := login(t, raw(t, c.Members[0].ClientURL), "alice"); again != token {
 			t.Error("a second login did not return the existing token")
 		}
+
 		put := func(m *testcluster.Member) error {
 			_, err := pb.NewKVClient(raw(t, m.ClientURL)).Put(withToken(testContext(t), token), &pb.PutRequest{Key: []byte("a/1")})
 			return err
@@ -137,6 +147,7 @@ func TestAuth_tokensLast(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		c.Stop()
 		launchAll(c.Members...)
 		for _, m := range c.Members {
@@ -144,6 +155,7 @@ func TestAuth_tokensLast(t *testing.T) {
 				t.Errorf("after a restart: %v", err)
 			}
 		}
+
 		root := userClient(t, "root", c.Members[1].ClientURL)
 		if _, err := root.RoleAdd(testContext(t), "unrelated"); err != nil {
 			t.Fatal(err)
@@ -151,6 +163,7 @@ func TestAuth_tokensLast(t *testing.T) {
 		if err := put(c.Members[2]); err != nil {
 			t.Errorf("after an unrelated change: %v", err)
 		}
+
 		if _, err := root.UserChangePassword(testContext(t), "alice", "alice"); err != nil {
 			t.Fatal(err)
 		}

@@ -40,12 +40,14 @@ func setUpUsers(t *testing.T, c *clientv3.Client) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, user := range []string{"root", "alice", "poor"} {
 		_, err := c.UserAdd(ctx, user, user)
 		do(err)
 	}
 	_, err := c.UserGrantRole(ctx, "root", "root")
 	do(err)
+
 	_, err = c.RoleAdd(ctx, "a")
 	do(err)
 	_, err = c.RoleGrantPermission(ctx, "a", "a/", "a0", clientv3.PermissionType(clientv3.PermReadWrite))
@@ -54,6 +56,7 @@ func setUpUsers(t *testing.T, c *clientv3.Client) {
 	do(err)
 	_, err = c.UserGrantRole(ctx, "alice", "a")
 	do(err)
+
 	_, err = c.AuthEnable(ctx)
 	do(err)
 }
@@ -92,6 +95,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		setUpUsersOn(t, c)
 		ctx := testContext(t)
+
 		for i, m := range c.Members {
 			alice := userClient(t, "alice", m.ClientURL)
 			if _, err := alice.Put(ctx, fmt.Sprintf("a/%d", i), "v", clientv3.WithPrevKV()); err != nil {
@@ -100,6 +104,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 			if r, err := alice.Get(ctx, "a/", clientv3.WithPrefix()); err != nil || len(r.Kvs) != i+1 {
 				t.Fatal(r, err)
 			}
+
 			for what, err := range map[string]error{
 				"put":     second(alice.Put(ctx, "b", "v")),
 				"shared":  second(alice.Put(ctx, "shared", "v")),
@@ -113,6 +118,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 					t.Errorf("%s through %s: %v", what, m.Name, err)
 				}
 			}
+
 			if _, err := client(t, m.ClientURL).Get(ctx, "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 				t.Errorf("nobody: %v", err)
 			}
@@ -121,6 +127,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 				t.Errorf("a wrong password: %v", err)
 			}
 		}
+
 		root := userClient(t, "root", c.Endpoints()...)
 		if r, err := root.Get(ctx, "", clientv3.WithPrefix()); err != nil || len(r.Kvs) != 3 {
 			t.Errorf("root sees %v, %v", r, err)
@@ -129,6 +136,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 			t.Errorf("%v, %v", r, err)
 		}
 		awaitEqualHistory(t, c)
+
 		root = userClient(t, "root", c.Members[0].ClientURL) // another member could apply the change earlier
 		if _, err := root.AuthDisable(ctx); err != nil {
 			t.Error(err)
@@ -183,6 +191,7 @@ func services(visit func(method string, d protoreflect.MethodDescriptor)) {
 func callMethod(ctx context.Context, conn *grpc.ClientConn, method string, d protoreflect.MethodDescriptor) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
+
 	req := dynamicpb.NewMessage(d.Input())
 	if key := d.Input().Fields().ByName("key"); key != nil && key.Kind() == protoreflect.BytesKind {
 		req.Set(key, protoreflect.ValueOfBytes([]byte("k")))
@@ -190,10 +199,12 @@ func callMethod(ctx context.Context, conn *grpc.ClientConn, method string, d pro
 	if !d.IsStreamingClient() && !d.IsStreamingServer() {
 		return conn.Invoke(ctx, method, req, dynamicpb.NewMessage(d.Output()))
 	}
+
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
 	if err != nil {
 		return err
 	}
+
 	if method == pb.Watch_Watch_FullMethodName {
 		create := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}}
 		if err := stream.SendMsg(create); err != nil && !errors.Is(err, io.EOF) {
@@ -205,6 +216,7 @@ func callMethod(ctx context.Context, conn *grpc.ClientConn, method string, d pro
 		}
 		return errors.New(resp.CancelReason)
 	}
+
 	if err := stream.SendMsg(req); err != nil && !errors.Is(err, io.EOF) { // on io.EOF, RecvMsg returns the server's error
 		return err
 	}
@@ -213,6 +225,7 @@ func callMethod(ctx context.Context, conn *grpc.ClientConn, method string, d pro
 			return err
 		}
 	}
+
 	err = stream.RecvMsg(dynamicpb.NewMessage(d.Output()))
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -227,6 +240,7 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
 		conn := raw(t, c.Members[0].ClientURL)
 		poor := login(t, conn, "poor")
+
 		open := []string{"/Check", "Health/List", "/AuthStatus", "/Authenticate"}
 		anyUser := []string{"Txn", "LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList", "Timeline/Lookup", "Alarm", "Maintenance/Status", "Upgrade/Status", "Overview/Show", "Raft", "Proclaim", "Resign"}
 		asked := 0
@@ -234,6 +248,7 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 			if strings.HasPrefix(method, "/grpc.health.v1.Health/Watch") {
 				return
 			}
+
 			free := slices.ContainsFunc(open, func(name string) bool { return strings.HasSuffix(method, name) })
 			err := callMethod(testContext(t), conn, method, d)
 			if status.Code(err) == codes.Unimplemented {
@@ -244,6 +259,7 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 			if want := !free; denied != want {
 				t.Errorf("%s as an anonymous client: %v", method, err)
 			}
+
 			err = callMethod(withToken(testContext(t), poor), conn, method, d)
 			denied = err != nil && strings.Contains(err.Error(), "permission denied")
 			may := slices.ContainsFunc(anyUser, func(name string) bool { return strings.HasSuffix(method, name) })
@@ -254,6 +270,7 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 				t.Errorf("%s with an invalid token: %v", method, err)
 			}
 		})
+
 		if asked < 42 {
 			t.Errorf("only %d methods were called", asked)
 		}
@@ -271,11 +288,13 @@ func post(t *testing.T, settings *tls.Config, url, path, token, body string) (co
 	if token != "" {
 		req.Header.Set("Authorization", token)
 	}
+
 	resp, err := testcluster.HTTPClient(t, settings).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -295,12 +314,14 @@ func TestAuth_gateway(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
 		setUpUsers(t, client(t, url))
+
 		code, answer := post(t, nil, url, "/v3/auth/authenticate", "", `{"name":"alice","password":"alice"}`)
 		_, token, found := strings.Cut(answer, `"token":"`)
 		token, _, _ = strings.Cut(token, `"`)
 		if code != http.StatusOK || !found {
 			t.Fatal(code, answer)
 		}
+
 		for _, c := range []struct {
 			path, token, body string
 			code              int
@@ -321,6 +342,7 @@ func TestAuth_gateway(t *testing.T) {
 				t.Errorf("%s %s: %d %s", c.path, c.body, code, answer)
 			}
 		}
+
 		resp, err := testcluster.HTTPClient(t, nil).Get(url + "/health")
 		if err != nil || resp.StatusCode != http.StatusOK {
 			t.Errorf("/health: %v, %v", resp, err)
@@ -334,6 +356,7 @@ func TestAuth_gatewayNamesWithColons(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
+
 		for _, call := range [][2]string{
 			{"/v3/auth/role/add", `{"name":"kube:r"}`},
 			{"/v3/auth/role/grant", `{"name":"kube:r","perm":{"permType":"READWRITE","key":"YS8x"}}`},
@@ -345,10 +368,12 @@ func TestAuth_gatewayNamesWithColons(t *testing.T) {
 				t.Errorf("%s: %d %s", call[0], code, answer)
 			}
 		}
+
 		setUpUsers(t, client(t, url))
 		_, answer := post(t, nil, url, "/v3/auth/authenticate", "", `{"name":"system:masters","password":"pass:word"}`)
 		_, token, _ := strings.Cut(answer, `"token":"`)
 		token, _, _ = strings.Cut(token, `"`)
+
 		if code, answer := post(t, nil, url, "/v3/kv/put", token, putA); code != http.StatusOK {
 			t.Errorf("a put: %d %s", code, answer)
 		}
@@ -365,6 +390,7 @@ func TestAuth_certificateNames(t *testing.T) {
 		url := c.Members[0].ClientURL
 		setUpUsers(t, secureClient(t, c, "whoever"))
 		ctx := testContext(t)
+
 		alice := secureClient(t, c, "alice")
 		if _, err := alice.Put(ctx, "a/1", "v"); err != nil {
 			t.Fatal(err)
@@ -375,21 +401,25 @@ func TestAuth_certificateNames(t *testing.T) {
 		if _, err := secureClient(t, c, "stranger").Get(ctx, "a/1"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 			t.Errorf("a certificate of an unknown user: %v", err)
 		}
+
 		root := secureClient(t, c, "root")
 		if _, err := root.UserList(ctx); err != nil {
 			t.Error(err)
 		}
+
 		for user, want := range map[string]int{"alice": http.StatusOK, "poor": http.StatusForbidden, "stranger": http.StatusForbidden} {
 			if code, answer := post(t, c.ClientTLS(user), url, rangePath, "", getA); code != want {
 				t.Errorf("JSON request as %s: %d %s", user, code, answer)
 			}
 		}
+
 		_, answer := post(t, c.ClientTLS("root"), url, "/v3/auth/authenticate", "", `{"name":"poor","password":"poor"}`)
 		_, token, _ := strings.Cut(answer, `"token":"`)
 		token, _, _ = strings.Cut(token, `"`)
 		if code, answer := post(t, c.ClientTLS("root"), url, rangePath, token, getA); code != http.StatusForbidden {
 			t.Errorf("root's certificate with a token of poor: %d %s", code, answer)
 		}
+
 		// A client with a certificate does not have to authenticate again when its permissions change.
 		if _, err := root.UserGrantRole(ctx, "poor", "a"); err != nil {
 			t.Fatal(err)
@@ -410,6 +440,7 @@ func TestAuth_certificateURIs(t *testing.T) {
 		if err != nil || len(certificate.URIs) != 1 || certificate.Subject.CommonName != "poor" {
 			t.Fatalf("%v, %v", certificate, err)
 		}
+
 		admin := secureClient(t, c, "admin")
 		user := certificate.URIs[0].String()
 		if _, err := admin.UserAddWithOptions(testContext(t), user, "", &clientv3.UserAddOptions{NoPassword: true}); err != nil {
@@ -419,6 +450,7 @@ func TestAuth_certificateURIs(t *testing.T) {
 		if code, answer := post(t, c.ClientTLS("poor"), c.Members[0].ClientURL, rangePath, "", getA); code != http.StatusForbidden {
 			t.Errorf("a user without a role: %d %s", code, answer)
 		}
+
 		root := pb.NewAuthClient(secureClient(t, c, "nobody").ActiveConnection())
 		token, err := root.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "root", Password: "root"})
 		if err != nil {
@@ -427,6 +459,7 @@ func TestAuth_certificateURIs(t *testing.T) {
 		if _, err := root.UserGrantRole(withToken(testContext(t), token.Token), &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := secureClient(t, c, "poor").Put(testContext(t), "a/1", "v"); err != nil {
 			t.Errorf("the user that the URI names: %v", err)
 		}
@@ -436,6 +469,7 @@ func TestAuth_certificateURIs(t *testing.T) {
 		if _, err := secureClient(t, c, "alice").Put(testContext(t), "a/1", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 			t.Errorf("a common name: %v", err)
 		}
+
 		// The certificates of a deleted user do not log in as the next user with that name.
 		ctx := withToken(testContext(t), token.Token)
 		_, deleted := root.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: user})

@@ -34,10 +34,12 @@ func TestBackup_continuous(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		private, public, err := backup.NewKey(time.Now())
 		must(err)
 		must(os.WriteFile(key, []byte(private), 0o600))
 		must(os.Mkdir(dir, 0o700))
+
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
 			cfg.BackupTo = "file://" + dir + "?shared=true"
 			cfg.BackupEncryptTo = []string{public}
@@ -46,10 +48,12 @@ func TestBackup_continuous(t *testing.T) {
 			cfg.SnapshotCount = 1
 			cfg.SnapshotCatchUpEntries = 1
 		}})
+
 		destination, _, err := backup.OpenStore(dir, "")
 		must(err)
 		store, err := segment.StoreOf(destination)
 		must(err)
+
 		var window segment.Window
 		restorable := func(revision int64) {
 			testkit.Until(t, fmt.Sprint("revision ", revision, " is restorable"), func() bool {
@@ -59,11 +63,13 @@ func TestBackup_continuous(t *testing.T) {
 			})
 		}
 		restorable(1)
+
 		leader := c.AwaitLeader()
 		connect := dialer(t, c)
 		survivors := []*clientv3.Client{connect(c.Members[(leader+1)%3].ClientURL), connect(c.Members[(leader+2)%3].ClientURL)}
 		cl := survivors[0]
 		revision := int64(0)
+
 		write := func() {
 			lease, err := cl.Grant(testContext(t), 600)
 			must(err)
@@ -77,23 +83,28 @@ func TestBackup_continuous(t *testing.T) {
 			r, _ := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 			return r
 		}
+
 		write()
 		restorable(revision)
+
 		must(os.Rename(dir, away))
 		write()
 		testkit.Until(t, "the logs are truncated", func() bool {
 			return report(survivors[0]).GetLog().GetFirstIndex() >= window.Last.Index && report(survivors[1]).GetLog().GetFirstIndex() >= window.Last.Index
 		})
+
 		c.Members[leader].Stop()
 		write()
 		testkit.Until(t, "the new leader reports the failure", func() bool {
 			return report(survivors[0]).GetBackup().GetContinuous().GetFailure()+report(survivors[1]).GetBackup().GetContinuous().GetFailure() != ""
 		})
+
 		must(os.Rename(away, dir))
 		restorable(revision)
 		if len(window.Bases) != 1 || window.First.Revision != 1 {
 			t.Fatalf("the window begins at %v, and has %d snapshots", window.First, len(window.Bases))
 		}
+
 		cursor, err := replay.Open(t.Context(), segment.Reader{Store: store, KeyFile: key}, window, segment.Target{}, filepath.Join(parent, "db"))
 		must(err)
 		defer cursor.Close()
@@ -104,6 +115,7 @@ func TestBackup_continuous(t *testing.T) {
 		if must(err); got.Sum != want.Hash {
 			t.Errorf("the restored keys have the hash %x, the cluster's %x", got.Sum, want.Hash)
 		}
+
 		for _, cl := range survivors { // one of them forwards the request
 			write()
 			r, err := conclavepb.NewBackupsClient(cl.ActiveConnection()).Take(testContext(t), &conclavepb.TakeBackupRequest{})
@@ -119,6 +131,7 @@ func TestBackup_continuous(t *testing.T) {
 func TestRestoreFrom_discovery(t *testing.T) {
 	testcluster.RealTime(t, "needs DNS and discovery services")
 	t.Parallel()
+
 	for name, method := range discoveryMethods {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -132,15 +145,18 @@ func TestRestoreFrom_discovery(t *testing.T) {
 				cfg.BackupMaxLoss = time.Second
 				cfg.RestoreFrom = from
 			}})
+
 			find = method(t, c)
 			start := func() *clientv3.Client {
 				launchAll(c.Members...)
 				return client(t, c.Endpoints()...)
 			}
+
 			put, err := start().Put(testContext(t), "k", "v")
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			source, err := config.RestoreSource(config.Config{RestoreFrom: dir})
 			if err != nil {
 				t.Fatal(err)
@@ -149,6 +165,7 @@ func TestRestoreFrom_discovery(t *testing.T) {
 				plan, err := replay.Choose(t.Context(), replay.Request{Stores: []branch.Store{{Store: source}}})
 				return err == nil && plan.Window.Last.Index > 0 && plan.Window.Last.Revision >= put.Header.Revision
 			})
+
 			for _, m := range c.Members {
 				destroy(t, m)
 			}

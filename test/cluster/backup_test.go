@@ -23,6 +23,7 @@ func TestBackup_sharedAndOwn(t *testing.T) {
 						cfg.BackupTo = filepath.Join(dir, fmt.Sprint(i))
 					}
 				}})
+
 				connect := dialer(t, c)
 				newest := map[string]int{}
 				for _, m := range c.Members {
@@ -36,6 +37,7 @@ func TestBackup_sharedAndOwn(t *testing.T) {
 						return true
 					})
 				}
+
 				files, err := filepath.Glob(filepath.Join(dir, "*.db"))
 				if !shared {
 					files, err = filepath.Glob(filepath.Join(dir, "?", "*.db"))
@@ -43,6 +45,7 @@ func TestBackup_sharedAndOwn(t *testing.T) {
 				if want := map[bool]int{true: 1, false: 3}[shared]; err != nil || len(files) != want || len(newest) != want {
 					t.Errorf("backup files %v, error %v; members report %v", files, err, newest)
 				}
+
 				for _, f := range files {
 					restored := daemon.RestoreConfig{Snapshot: f, DataDir: t.TempDir(), Name: "m", InitialCluster: "m=http://localhost:1", PeerURLs: "http://localhost:1"}
 					if _, err := daemon.Restore(restored); err != nil {

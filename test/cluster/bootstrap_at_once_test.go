@@ -30,6 +30,7 @@ func TestForming_atOnce(t *testing.T) {
 				g := newGroup(t, size, false)
 				g.Launch()
 				g.AwaitReady()
+
 				for _, m := range g.Members {
 					testkit.UntilNoError(t, serveTimeout, m.Name+" to know the directories of all", func() error { return knowsDirectories(m, size) })
 				}
@@ -40,6 +41,7 @@ func TestForming_atOnce(t *testing.T) {
 						}
 					}
 				}
+
 				stopAll(g)
 				if t.Failed() {
 					return

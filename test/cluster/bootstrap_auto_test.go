@@ -22,10 +22,12 @@ func TestAuto_formsAndJoins(t *testing.T) {
 				c := testcluster.Start(t, 1, o)
 				cl := dialer(t, c)(c.Members[0].ClientURL)
 				putThrough(t, cl, "k", "v")
+
 				added := []*testcluster.Member{c.Extend(), c.Extend()}
 				for _, m := range added {
 					m.Launch()
 				}
+
 				join := func(m *testcluster.Member) {
 					t.Helper()
 					until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
@@ -36,6 +38,7 @@ func TestAuto_formsAndJoins(t *testing.T) {
 				}
 				join(added[0])
 				join(added[1])
+
 				gone := added[1]
 				until(t, "remove "+gone.Name, func(ctx context.Context) error { return second(cl.MemberRemove(ctx, gone.Daemon.ID())) })
 				if err := gone.AwaitEnd(); err != nil {
@@ -46,6 +49,7 @@ func TestAuto_formsAndJoins(t *testing.T) {
 			})
 		})
 	}
+
 	t.Run("at once", func(t *testing.T) {
 		testcluster.Run(t, func(t *testing.T) {
 			testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialClusterState = daemon.ClusterStateAuto }})
@@ -63,8 +67,10 @@ func TestAuto_otherCluster(t *testing.T) {
 				cfg.InitialCluster = list
 			}
 		}}
+
 		c := testcluster.Start(t, 2, auto)
 		other := testcluster.Start(t, 1, testcluster.Options{})
+
 		gone := c.Members[1]
 		until(t, "remove "+gone.Name, func(ctx context.Context) error {
 			_, err := dialer(t, c)(c.Members[0].ClientURL).MemberRemove(ctx, gone.Daemon.ID())
@@ -73,10 +79,12 @@ func TestAuto_otherCluster(t *testing.T) {
 		if err := gone.AwaitEnd(); err != nil {
 			t.Fatal(err)
 		}
+
 		until(t, "add "+gone.Name, func(ctx context.Context) error {
 			_, err := dialer(t, other)(other.Members[0].ClientURL).MemberAdd(ctx, []string{gone.PeerURL})
 			return err
 		})
+
 		list = "x=" + other.Members[0].PeerURL + "," + gone.Name + "=" + gone.PeerURL
 		gone.Launch()
 		if err := gone.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains a removed member of another cluster") {

@@ -102,6 +102,7 @@ func TestDNS_followsMembers(t *testing.T) {
 func TestDNS_ofTheirOwnNames(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
+
 	at := "127.0.0.1:" + testkit.Ports(t, 1)[0]
 	formed := false
 	inDomain := func(peerURL, name string) string { return strings.Replace(peerURL, "127.0.0.1", name+"."+ownDomain, 1) }
@@ -116,6 +117,7 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 			cfg.ListenDNS = at
 		}
 	}})
+
 	var hosts strings.Builder
 	for _, m := range c.Members {
 		fmt.Fprintln(&hosts, m.Name, strings.NewReplacer("http://", "", ":", " ").Replace(m.PeerURL), m.ClientURL[strings.LastIndex(m.ClientURL, ":")+1:])
@@ -125,6 +127,7 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	records, _ := dnssrv.Layout(ownDomain, members, nil)
+
 	first, err := dnssrv.NewServer(ownDomain, records, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
@@ -133,6 +136,7 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = first.Close() })
+
 	for range 2 {
 		launchAll(c.Members...)
 		r := resolverFor(t, at)
@@ -142,6 +146,7 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 		if err != nil || found[0].Target != "m1."+ownDomain {
 			t.Errorf("found %v, %v", found, err)
 		}
+
 		c.Stop()
 		_ = first.Close()
 		formed = true

@@ -68,6 +68,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 		if other := incarnationOf(t, c, c.Members[1]); other != first {
 			t.Errorf("the members have the IDs %s and %s", first, other)
 		}
+
 		if _, err := memberClient(t, c, m).Put(testContext(t), "k", strings.Repeat("value ", 1000)); err != nil {
 			t.Fatal(err)
 		}
@@ -76,6 +77,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 		if again := incarnationOf(t, c, m); again != first {
 			t.Errorf("a restart changed the ID from %s to %s", first, again)
 		}
+
 		snapshot := save(t, memberClient(t, c, m))
 		seen := map[string]string{first: "first start"}
 		changed := func(by string) {
@@ -85,6 +87,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 			}
 			seen[id] = by
 		}
+
 		for _, by := range []string{"second formation", "restore", "second restore"} {
 			for _, e := range c.Members {
 				if destroy(t, e); by != "second formation" {
@@ -94,6 +97,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 			launchAll(c.Members...)
 			changed(by)
 		}
+
 		c.Stop()
 		recovered(t, m, daemon.RecoverOptions{})
 		launchAll(m)
@@ -117,10 +121,12 @@ func TestFounding_rejectedByPlannedMember(t *testing.T) {
 				if change = test.change; test.secure {
 					c.SecretFile = otherSecret(t)
 				}
+
 				for _, m := range c.Members[1:] {
 					destroy(t, m)
 					m.Dir = filepath.Join(t.TempDir(), "data") // a new host, without a host record
 				}
+
 				a, b := c.Members[1], c.Members[2]
 				a.Launch()
 				b.Launch()
@@ -141,6 +147,7 @@ func TestFounding_plannedMemberHangs(t *testing.T) {
 		hung := testcluster.Listen(t, strings.TrimPrefix(c.Members[2].PeerURL, "http://"))
 		c.Members[0].Launch()
 		c.Members[1].Launch()
+
 		for range 3 { // so one of the two has given up on its first attempt
 			conn, err := hung.Accept()
 			if err != nil {
@@ -148,11 +155,13 @@ func TestFounding_plannedMemberHangs(t *testing.T) {
 			}
 			defer conn.Close()
 		}
+
 		for _, m := range c.Members[:2] {
 			if _, err := os.Stat(filepath.Join(m.Dir, "member")); err == nil {
 				t.Errorf("%s has begun to form a cluster", m.Name)
 			}
 		}
+
 		hung.Close()
 		c.Members[0].AwaitReady()
 	})
@@ -236,6 +245,7 @@ func TestFounding_predecessorIsRefused(t *testing.T) {
 		incarnationOf(t, c, c.Members[0])
 		later := addLearner(t, c)
 		file := save(t, client(t, c.Members[0].ClientURL))
+
 		c.Stop()
 		c.Members = c.Members[:3]
 		t.Cleanup(later.Stop)
@@ -244,6 +254,7 @@ func TestFounding_predecessorIsRefused(t *testing.T) {
 			restore(t, m, file, 0)
 		}
 		launchAll(c.Members[:2]...)
+
 		later.Launch()
 		testkit.Until(t, "the refusal", func() bool { return strings.Contains(log.String(), "is left from before the restore") })
 		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")

@@ -35,6 +35,7 @@ func writeFirstState(t *testing.T, more string) (path string) {
 		}
 		return string(h)
 	}
+
 	path = filepath.Join(t.TempDir(), "first.yaml")
 	text := `version: 1
 authentication: on
@@ -103,6 +104,7 @@ func TestFirstState_leaderEnds(t *testing.T) {
 				file := writeFirstState(t, "")
 				log := &firstLog{text: when, first: make(chan string, 1)}
 				c := testcluster.New(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
+
 				ctx, cancel := context.WithCancel(testContext(t))
 				var intruders sync.WaitGroup
 				for _, m := range c.Members {
@@ -110,6 +112,7 @@ func TestFirstState_leaderEnds(t *testing.T) {
 					intruders.Go(func() { writeAnonymously(ctx, t, cl) })
 					m.Launch()
 				}
+
 				var leader *testcluster.Member
 				select {
 				case name := <-log.first:
@@ -117,6 +120,7 @@ func TestFirstState_leaderEnds(t *testing.T) {
 				case <-ctx.Done():
 					t.Fatalf("no member logged %q", when)
 				}
+
 				leader.Stop()
 				for _, m := range c.Members {
 					if m != leader {
@@ -124,6 +128,7 @@ func TestFirstState_leaderEnds(t *testing.T) {
 						checkFirstState(t, m)
 					}
 				}
+
 				launchAll(leader)
 				checkFirstState(t, leader)
 				cancel()
@@ -164,10 +169,12 @@ func TestFirstState_differs(t *testing.T) {
 				for _, m := range c.Members {
 					m.Launch()
 				}
+
 				_, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
 				if err == nil || !strings.Contains(err.Error(), tt.want) {
 					t.Errorf("a member exited with %v, want %q", err, tt.want)
 				}
+
 				for _, m := range c.Members {
 					_ = m.End() // the other one may have exited for the same reason
 					if _, err := os.Stat(filepath.Join(m.Dir, "member")); !os.IsNotExist(err) {
@@ -189,14 +196,17 @@ func TestFirstState_laterStarts(t *testing.T) {
 		launchAll(c.Members...)
 		m := c.Members[0]
 		checkFirstState(t, m)
+
 		if _, err := userClient(t, "root", m.ClientURL).UserDelete(testContext(t), "alice"); err != nil {
 			t.Fatal(err)
 		}
+
 		m.Stop()
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}
 		launchAll(m)
+
 		users, err := userClient(t, "root", m.ClientURL).UserList(testContext(t))
 		if err != nil || !slices.Equal(users.Users, []string{"root"}) {
 			t.Errorf("users are %v, error %v", users, err)
@@ -222,6 +232,7 @@ func TestFirstState_refusesBadFiles(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
+
 				c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
 				c.Members[0].Launch()
 				if err := c.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "--first-state") {
@@ -243,11 +254,13 @@ func TestApply_runningCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		url := c.Members[0].ClientURL
 		apply := func(cl *clientv3.Client, r *conclavepb.AccessApplyRequest) (int, error) {
 			resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(testContext(t), r)
 			return len(resp.GetSteps()), err
 		}
+
 		anybody := client(t, url)
 		const steps = firstChanges + 2 // a limit, and authentication
 		for _, tt := range []struct {
@@ -259,6 +272,7 @@ func TestApply_runningCluster(t *testing.T) {
 			}
 		}
 		checkFirstState(t, c.Members[0])
+
 		if n, err := apply(userClient(t, "root", url), &conclavepb.AccessApplyRequest{File: text, Prune: true}); err != nil || n != 0 {
 			t.Errorf("a second time: %d steps, error %v", n, err)
 		}

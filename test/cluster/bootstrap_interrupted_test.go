@@ -26,12 +26,14 @@ func TestForming_interrupted(t *testing.T) {
 				g := newGroup(t, 3, true)
 				g.Launch()
 				g.Members[0].Proc.AwaitOutput(serveTimeout, moment)
+
 				for _, m := range g.Members[:c.victims] {
 					m.Proc.Kill()
 				}
 				for _, m := range g.Members[:c.victims] {
 					m.Launch()
 				}
+
 				g.AwaitReady()
 				sameMemberList(g)
 			})

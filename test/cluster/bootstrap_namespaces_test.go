@@ -99,9 +99,11 @@ func (h *host) in(argv ...string) []string {
 func TestNamespacesRoot_twoFlagsFormTheCluster(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
+
 	const otherPort = "4001" // the second host's client port, set by its DNS record
 	w := newWire(t, func(i int) string { return []string{"2379", otherPort, "2379"}[i] })
 	first := w.hosts[0]
+
 	var want []string
 	for _, h := range w.hosts {
 		want = append(want, fmt.Sprintf(", started, %s, https://%s.example.com:2380, %s, false", h.name, h.name, h.clientURL()))
@@ -112,6 +114,7 @@ func TestNamespacesRoot_twoFlagsFormTheCluster(t *testing.T) {
 			}
 		}
 	}
+
 	for _, h := range w.hosts {
 		list, err := w.ctl(h, "member", "list")
 		contains(t, "member list", list, want...)
@@ -119,6 +122,7 @@ func TestNamespacesRoot_twoFlagsFormTheCluster(t *testing.T) {
 			t.Errorf("%d members, %v:\n%s", n, err, list)
 		}
 	}
+
 	for _, program := range []string{w.etcdctl, conclave} {
 		argv := append([]string{program, "--discovery-srv", "example.com"}, w.credentials...)
 		out := must(t, first.home, first.in(append(argv, "get", "last", "--print-value-only")...)...)
@@ -126,6 +130,7 @@ func TestNamespacesRoot_twoFlagsFormTheCluster(t *testing.T) {
 			t.Errorf("%s --discovery-srv reads %q", program, out)
 		}
 	}
+
 	w.procs[0].Stop()
 	// A member that was part of the cluster has its certificates and its peers in
 	// its data directory.

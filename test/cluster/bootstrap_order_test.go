@@ -19,6 +19,7 @@ func TestForming_anyOrder(t *testing.T) {
 	g := newGroup(t, 3, true)
 	server := onLoopback(t, zoneOf(g))
 	findByDNS(g, server)
+
 	for i, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			g.T = t
@@ -34,6 +35,7 @@ func TestForming_anyOrder(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			pause := time.Duration(0)
 			if i == 0 {
 				pause = *late
@@ -57,10 +59,12 @@ func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
 	second := g.Members[order[1]]
 	third := g.Members[order[2]]
 	first.Proc, second.Proc, third.Proc = nil, nil, nil
+
 	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
 	second.Launch()
 	first.AwaitReady()
 	second.AwaitReady()
+
 	until := time.Now().Add(pause)
 	clients := g.Client(first, second)
 	writes := 0
@@ -73,9 +77,11 @@ func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
 		}
 		time.Sleep(50 * time.Millisecond) // paces the writes
 	}
+
 	third.Launch()
 	third.AwaitReady()
 	sameMemberList(g)
+
 	for _, m := range g.Members {
 		out, err := m.Ctl(realTool(t, "etcdctl"), "get", "before", "--print-value-only")
 		if want := fmt.Sprintf("%d\n", writes-1); err != nil || out != want {

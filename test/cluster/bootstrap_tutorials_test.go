@@ -14,6 +14,7 @@ import (
 func TestTutorialsRoot_scripts(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
+
 	tools := tutorialTools(t)
 	for _, c := range []struct{ name, script, server string }{
 		{"files", "files", "conclave"},

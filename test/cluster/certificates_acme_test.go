@@ -32,9 +32,11 @@ func newStepCA(t *testing.T, dir, addr string) *stepCA {
 	openssl := installed(t, "openssl")
 	must(t, dir, openssl, "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "root-key.pem", "-out", "root.pem", "-days", "30",
 		"-subj", "/CN=Example Root", "-config", "/dev/null", "-addext", "basicConstraints=critical,CA:TRUE", "-addext", "keyUsage=critical,keyCertSign,cRLSign")
+
 	must(t, dir, conclave, "cert", "ca", "init", "--dir", "ca", "--csr", "--cn", "conclave at Example")
 	must(t, dir, openssl, "x509", "-req", "-in", "ca/ca.csr", "-CA", "root.pem", "-CAkey", "root-key.pem", "-CAcreateserial", "-days", "30", "-copy_extensions", "copy", "-out", "signed.pem")
 	must(t, dir, conclave, "cert", "ca", "import", "--dir", "ca", "signed.pem", "root.pem")
+
 	lifetimes := map[string]string{"minTLSCertDuration": "5s", "defaultTLSCertDuration": "20s", "maxTLSCertDuration": "24h"}
 	config, err := json.Marshal(map[string]any{
 		"root": "root.pem", "crt": "ca/ca.pem", "key": "ca/ca-key.pem", "address": s.addr, "dnsNames": []string{addr},

@@ -35,6 +35,7 @@ func companyCA(t *testing.T) (*conclavepb.OwnCA, *x509.Certificate) {
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(certificate.CALifetime),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
+
 	sign := func(template, parent *x509.Certificate, public any) *x509.Certificate {
 		der, err := x509.CreateCertificate(rand.Reader, template, parent, public, key)
 		if err != nil {
@@ -47,6 +48,7 @@ func companyCA(t *testing.T) (*conclavepb.OwnCA, *x509.Certificate) {
 		return cert
 	}
 	root := sign(template, template, key.Public())
+
 	dir := certificate.CADir{Path: filepath.Join(t.TempDir(), "ca")}
 	path, err := dir.Request("conclave at the company")
 	if err != nil {
@@ -61,12 +63,14 @@ func companyCA(t *testing.T) (*conclavepb.OwnCA, *x509.Certificate) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	template.SerialNumber = big.NewInt(2)
 	template.Subject = asked.Subject
 	signed := filepath.Join(t.TempDir(), "signed.pem")
 	if err := os.WriteFile(signed, certificate.EncodeCertificates(sign(template, root, asked.PublicKey), root), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	ca, err := dir.Import([]string{signed}, time.Now())
 	if err != nil {
 		t.Fatal(err)

@@ -32,11 +32,13 @@ func TestSecure_issueDecidesNames(t *testing.T) {
 			}
 			return der
 		}
+
 		plain := csr(x509.CertificateRequest{})
 		isCA, err := asn1.Marshal(struct{ CA bool }{true})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		issuer := conclavepb.NewPKIClient(secureClient(t, c, "bob").ActiveConnection())
 		for name, req := range map[string]*conclavepb.IssueRequest{
 			"peer profile":    {Profile: "peer", Cn: "m", Hosts: []string{"h"}, Csr: plain},
@@ -60,6 +62,7 @@ func TestSecure_issueDecidesNames(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+
 		// A name with special characters still identifies exactly one user.
 		for _, user := range []string{"a/b", "../root", "bob@example.com", "o'neil", "ü 名", "a%2Fb", "conclave://x/user/root"} {
 			resp, err := issuer.Issue(testContext(t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: plain})
@@ -67,11 +70,13 @@ func TestSecure_issueDecidesNames(t *testing.T) {
 				t.Errorf("%q: %v", user, err)
 				continue
 			}
+
 			block, _ := pem.Decode(resp.CertificatePem)
 			cert, err := x509.ParseCertificate(block.Bytes)
 			if err != nil || cert.Subject.CommonName != user || len(cert.URIs) != 1 || cert.IsCA {
 				t.Errorf("%q: %v, CN %q, URIs %v", user, err, cert.Subject.CommonName, cert.URIs)
 			}
+
 			shown := tls.Certificate{Certificate: [][]byte{block.Bytes}, PrivateKey: key}
 			if code, err := probeVersion(t, c.Members[0].ClientURL, withClientCerts(shown)); code != http.StatusOK {
 				t.Errorf("%q is refused: %d, %v", user, code, err)

@@ -33,6 +33,7 @@ import (
 // docs/reference/measurements.md has the table that this test prints.
 func TestCertificates_byHand(t *testing.T) {
 	t.Parallel()
+
 	var etcds, ours []*operation
 	t.Run("systems", func(t *testing.T) {
 		t.Run("etcd", func(t *testing.T) {
@@ -48,10 +49,12 @@ func TestCertificates_byHand(t *testing.T) {
 	if t.Failed() || len(etcds) != len(ours) { // only one system has run
 		return
 	}
+
 	docs, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "measurements.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ours = append(ours, total(ours))
 	etcds = append(etcds, total(etcds))
 	for i, o := range ours {
@@ -61,6 +64,7 @@ func TestCertificates_byHand(t *testing.T) {
 			t.Errorf("docs/reference/measurements.md has no row\n%s", row)
 		}
 	}
+
 	if all := ours[len(ours)-1]; all.failed > 0 {
 		t.Errorf("%d requests to conclave failed", all.failed)
 	}
@@ -139,6 +143,7 @@ func (o *operator) run(script string) []*operation {
 		link(t, realTool(t, name), filepath.Join(tools, name))
 	}
 	link(t, conclave, filepath.Join(tools, "conclave"))
+
 	asked, ask := pipe(t)
 	answers, answer := pipe(t)
 	cmd := exec.CommandContext(t.Context(), "bash", script+".sh")
@@ -148,6 +153,7 @@ func (o *operator) run(script string) []*operation {
 	for h, address := range o.address {
 		cmd.Env = append(cmd.Env, "address_"+h+"="+address)
 	}
+
 	said := &strings.Builder{}
 	cmd.ExtraFiles = []*os.File{ask, answers}
 	cmd.Stdout = said
@@ -158,12 +164,14 @@ func (o *operator) run(script string) []*operation {
 	}
 	_ = ask.Close()
 	_ = answers.Close() // the script has its own copies of both
+
 	lines := bufio.NewScanner(asked)
 	for lines.Scan() {
 		word, rest, _ := strings.Cut(lines.Text(), " ")
 		o.do(word, rest)
 		fmt.Fprintln(answer, "ok")
 	}
+
 	o.step("-")
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("%s.sh: %v\n%s", script, err, tail(said.String(), 30))
@@ -283,11 +291,13 @@ func (o *operator) dial(dir, name string, members ...string) *clientv3.Client {
 	if err != nil {
 		o.t.Fatal(err)
 	}
+
 	cfg := clientv3.Config{DialTimeout: 5 * time.Second, Logger: zap.NewNop(), TLS: &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}}
 	cfg.TLS.RootCAs.AppendCertsFromPEM(ca)
 	for _, m := range members {
 		cfg.Endpoints = append(cfg.Endpoints, "https://"+o.address[m]+":"+o.client)
 	}
+
 	client, err := clientv3.New(cfg)
 	if err != nil {
 		o.t.Fatal(err)
@@ -312,6 +322,7 @@ func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 	if name == "bob" {
 		l.timeout = 500 * time.Millisecond // this client will be rejected
 	}
+
 	ctx, cancel := context.WithCancel(o.t.Context())
 	var writers sync.WaitGroup
 	for range 2 {
@@ -322,6 +333,7 @@ func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 			}
 		})
 	}
+
 	o.t.Cleanup(func() {
 		cancel()
 		writers.Wait()

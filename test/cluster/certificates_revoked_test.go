@@ -60,11 +60,13 @@ func TestRevoked_offEveryListener(t *testing.T) {
 		awaitFeatureLevel(t, c)
 		alice := c.ClientTLS("alice")
 		bob := c.ClientTLS("bob")
+
 		h2 := func(cfg *tls.Config) *tls.Config {
 			cfg = cfg.Clone()
 			cfg.NextProtos = []string{"h2"}
 			return cfg
 		}
+
 		type port struct {
 			addr string
 			form func(*tls.Config) *tls.Config
@@ -78,11 +80,13 @@ func TestRevoked_offEveryListener(t *testing.T) {
 				ports = append(ports, port{addr, same})
 			}
 		}
+
 		var hers, his []*tls.Conn
 		for _, p := range ports {
 			hers = append(hers, openConnection(t, p.addr, p.form(alice)))
 			his = append(his, openConnection(t, p.addr, p.form(bob)))
 		}
+
 		admin := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection())
 		began := time.Now()
 		if _, err := admin.Revoke(testContext(t), &conclavepb.RevokeRequest{Certificate: alice.Certificates[0].Certificate[0]}); err != nil {
@@ -94,6 +98,7 @@ func TestRevoked_offEveryListener(t *testing.T) {
 			}
 		}
 		t.Logf("all connections closed after %v", time.Since(began).Round(time.Millisecond))
+
 		for i, conn := range his {
 			if !open(conn, 10*time.Millisecond) {
 				t.Errorf("%s: the connection of another user was closed", ports[i].addr)
@@ -128,6 +133,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 		admin := secureClient(t, c, "root")
 		admin.SetEndpoints(c.Members[0].ClientURL) // this member keeps running
 		authority := conclavepb.NewPKIClient(admin.ActiveConnection())
+
 		for i, m := range c.Members[1:] {
 			id := m.Daemon.ID()
 			away := i == 1
@@ -143,6 +149,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 				}
 				return false
 			})
+
 			if away {
 				m.Stop()
 			}
@@ -152,6 +159,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 			if away {
 				launchAll(m)
 			}
+
 			putThrough(t, admin, m.Name, "after")
 			// The member serves the read once it has applied the write.
 			own := dialer(t, c)(m.ClientURL)

@@ -18,6 +18,7 @@ func TestServerCertHosts(t *testing.T) {
 			cfg.ServerCertHosts = []string{name, "192.0.2.1"}
 		}})
 		m := c.Members[0]
+
 		handshake := func(as string) error {
 			config := c.ClientTLS("alice")
 			config.ServerName = as
@@ -27,11 +28,13 @@ func TestServerCertHosts(t *testing.T) {
 			}
 			return err
 		}
+
 		for _, as := range []string{name, "192.0.2.1"} {
 			if err := handshake(as); err != nil {
 				t.Errorf("%s: %v", as, err)
 			}
 		}
+
 		name = "other.example.com"
 		m.Stop()
 		launchAll(m)

@@ -111,6 +111,7 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 		asked := c.Members[leader]
 		stolen := c.Members[(leader+1)%3]
 		down := c.Members[(leader+2)%3]
+
 		admin := secureClient(t, c, "root")
 		admin.SetEndpoints(asked.ClientURL)
 		ca := conclavepb.NewPKIClient(admin.ActiveConnection())
@@ -119,11 +120,13 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 			_, err := ca.Evict(testContext(t), &conclavepb.EvictRequest{Member: stolen.Daemon.ID(), Confirmed: confirmed, RevokeOwn: true})
 			return err != nil && strings.Contains(err.Error(), want)
 		}
+
 		down.Stop()
 		testkit.Until(t, "a refusal with one of three members down", func() bool { return evict(false, "would lose the quorum") })
 		if !evict(true, down.Name) {
 			t.Fatal("a confirmed eviction was not refused with the name of the stopped member")
 		}
+
 		testkit.Until(t, "the removal of the stopped member", func() bool {
 			_, err := admin.MemberRemove(testContext(t), downID)
 			return err == nil
@@ -131,6 +134,7 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 		if !evict(true, "run conclave member remove") {
 			t.Fatal("one of two voters was evicted before its removal")
 		}
+
 		if _, err := admin.Put(testContext(t), "k", "v"); err != nil {
 			t.Error(err)
 		}
@@ -146,20 +150,24 @@ func TestRecover_takesTheCAsFromTheLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ca := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection())
 		mirror := filepath.Join(m.Dir, "pki", "mirror.pb")
 		outdated, err := os.ReadFile(mirror)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		testkit.Until(t, "a recovery key", func() bool {
 			_, err := ca.SetRecoveryKey(testContext(t), &conclavepb.SetRecoveryKeyRequest{Recipient: key.Recipient()})
 			return err == nil
 		})
+
 		c.Stop()
 		if err := os.WriteFile(mirror, outdated, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		recovered(t, m, daemon.RecoverOptions{})
 		if _, err := pki.ClientAuthority(m.Dir, vault.Keychain{Recovery: key}); err != nil {
 			t.Error(err)

@@ -21,6 +21,7 @@ func TestKeepalive_flagsAtZero(t *testing.T) {
 			cfg.KeepAliveInterval = time.Second
 			cfg.KeepAliveTimeout = 0
 		}})
+
 		raw := dialRaw(t, c.Members[0].ClientURL)
 		for i := range 20 {
 			time.Sleep(time.Microsecond) // no two real pings arrive in the same nanosecond
@@ -28,11 +29,13 @@ func TestKeepalive_flagsAtZero(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		readFor := func(d time.Duration) {
 			if err := raw.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		readFor(time.Minute)
 		for acked := 0; ; {
 			frame, err := raw.fr.ReadFrame()
@@ -42,6 +45,7 @@ func TestKeepalive_flagsAtZero(t *testing.T) {
 				}
 				return
 			}
+
 			switch frame := frame.(type) {
 			case *http2.GoAwayFrame:
 				t.Fatalf("received GOAWAY: %s", frame.DebugData())

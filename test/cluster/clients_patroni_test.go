@@ -44,9 +44,11 @@ func newPatroniFixture(t *testing.T, enabled bool) *patroniFixture {
 	if enabled {
 		b.admin("auth", "enable")
 	}
+
 	dir := filepath.Join(b.group.Dir, "patroni")
 	must(t, b.group.Dir, conclave, "cert", "issue", "--profile", "client", "--cn", "patroni",
 		"--cluster-secret-file", b.Secret, "--data-dir", b.Members[0].DataDir, "--out", dir)
+
 	var hosts []string
 	for _, m := range b.Members {
 		hosts = append(hosts, m.IP+":"+m.ClientPort)
@@ -74,14 +76,17 @@ func TestPatroni_failover(t *testing.T) {
 	if !*patroniAll {
 		scenarios = scenarios[:1]
 	}
+
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			b := newPatroniFixture(t, s.enabled)
 			primary := b.primary(databaseTimeout, "a first primary")
 			b.follows(primary)
+
 			s.disturb(b)
 			primary = b.primary(databaseTimeout, "a primary after the disturbance")
 			other := b.follows(primary)
+
 			primary.end()
 			if next := b.primary(databaseTimeout, "the other server to take over"); next != other {
 				t.Errorf("%s is the primary, not %s", next.name, other.name)
@@ -108,6 +113,7 @@ func (b *patroniFixture) loseMember() {
 func (b *patroniFixture) loseQuorum() {
 	b.Members[1].Proc.Kill()
 	b.Members[2].Proc.Kill()
+
 	testkit.UntilNoError(b.group.T, databaseTimeout, "the primary to step down", func() error {
 		for _, n := range b.nodes {
 			state, err := n.sql("select pg_is_in_recovery()")
@@ -120,6 +126,7 @@ func (b *patroniFixture) loseQuorum() {
 		}
 		return nil
 	})
+
 	b.Members[1].Launch()
 	b.Members[2].Launch()
 	b.Members[1].AwaitReady()

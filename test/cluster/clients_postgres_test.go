@@ -75,6 +75,7 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 			t.Fatal(err)
 		}
 	}
+
 	d.dir = t.TempDir()
 	if err := os.Chmod(filepath.Dir(d.dir), 0o711); err != nil { // otherwise other users cannot enter it
 		t.Fatal(err)
@@ -86,6 +87,7 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 		}
 		writeFile(t, filepath.Join(d.dir, filepath.Base(from)), string(text))
 	}
+
 	for i := range 2 {
 		n := &database{of: d, name: fmt.Sprintf("pg%d", i+1), addr: loopback()}
 		n.port = freePort(t)
@@ -99,6 +101,7 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 			n.name, n.addr, n.port, n.rest, n.home, strings.ReplaceAll(etcd3, "DIR", d.dir), postgresBin))
 		d.nodes = append(d.nodes, n)
 	}
+
 	d.own()
 	for _, n := range d.nodes {
 		n.launch()
@@ -197,6 +200,7 @@ func (d *databases) primary(timeout time.Duration, what string) *database {
 		}
 		return err
 	})
+
 	return found
 }
 

@@ -21,16 +21,19 @@ func TestConsole_passwordWithoutCertificate(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
 			cfg.ListenConsoleURLs = daemon.MustParseURLs(console)
 		}})
+
 		nobody := c.ClientTLS("root").Clone()
 		nobody.Certificates = nil
 		nobody.GetClientCertificate = nil
 		if code, out := post(t, nobody, console, "/v3/kv/range", "", `{"key":"YQ=="}`); code != http.StatusForbidden || !strings.Contains(out, "conclave auth enable") {
 			t.Errorf("without authentication: %d %s", code, out)
 		}
+
 		setUpUsers(t, secureClient(t, c, "root"))
 		if code, out := post(t, nobody, console, "/v3/conclave/overview/show", "", "{}"); code == http.StatusOK {
 			t.Errorf("an anonymous client got the member list: %s", out)
 		}
+
 		code, answer := post(t, nobody, console, "/v3/auth/authenticate", "", `{"name":"root","password":"root"}`)
 		var login struct{ Token string }
 		if err := json.Unmarshal([]byte(answer), &login); err != nil || login.Token == "" {
@@ -46,6 +49,7 @@ func TestConsole_passwordWithoutCertificate(t *testing.T) {
 func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+
 		type overview struct {
 			Members []struct {
 				Name, Error string
@@ -59,6 +63,7 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 				Problems []string
 			}
 		}
+
 		show := func() (o overview) {
 			code, out := post(t, c.ClientTLS("root"), c.Members[0].ClientURL, "/v3/conclave/overview/show", "", "{}")
 			if err := json.Unmarshal([]byte(out), &o); code != http.StatusOK || err != nil {
@@ -66,6 +71,7 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 			}
 			return o
 		}
+
 		o := show()
 		if len(o.Members) != 3 {
 			t.Fatalf("members: %+v", o.Members)
@@ -78,6 +84,7 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 			}
 			return nil
 		})
+
 		c.Members[2].Stop()
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 			o = show()
@@ -91,6 +98,7 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 			for _, f := range o.Findings {
 				told = told || strings.Contains(strings.Join(f.Problems, "\n"), "start that member if it is stopped")
 			}
+
 			if lost == 1 && told {
 				return
 			}

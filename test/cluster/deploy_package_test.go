@@ -27,6 +27,7 @@ func TestPackageRoot(t *testing.T) {
 		testkit.SkipForSuite(t, "packages", "takes minutes")
 	}
 	needRoot(t)
+
 	dir := t.TempDir()
 	root := *debian
 	dist := filepath.Join(dir, "dist")
@@ -34,11 +35,13 @@ func TestPackageRoot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	finish(t, launch(t, "release", dir, "env", "--chdir", program, "go", "run", ".", "-out", dist, "-targets", "linux/"+runtime.GOARCH))
 	if root == "" {
 		root = filepath.Join(dir, "debian")
 		finish(t, launch(t, "debootstrap", dir, installed(t, "debootstrap"), "--variant=minbase", "--include=systemd,iproute2", "bookworm", root))
 	}
+
 	t.Run("threeHosts", func(t *testing.T) {
 		self, err := os.Executable()
 		if err != nil {
@@ -50,7 +53,9 @@ func TestPackageRoot(t *testing.T) {
 			"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
 			"unshare", "--mount", "--pid", "--fork", "--kill-child", "bash", "-c", "cd "+scripts(t)+" && . ./package.sh"))
 	})
+
 	t.Run("replacesEtcd", func(t *testing.T) { replacesEtcd(t, root, dist) })
+
 	t.Run("systemd", func(t *testing.T) {
 		if runtime.GOARCH != "amd64" {
 			testkit.SkipHost(t, "the virtual machine is one of amd64")

@@ -36,6 +36,7 @@ func runSystemctl(args []string) error {
 	case len(args) != 2 || args[0] != "start":
 		return fmt.Errorf("unsupported command %q", args)
 	}
+
 	unit, err := findUnit(args[1])
 	if err != nil {
 		return err
@@ -47,6 +48,7 @@ func runSystemctl(args []string) error {
 	if err := service.prepare(); err != nil {
 		return err
 	}
+
 	switch unit["Type"] {
 	case "oneshot":
 		cmd, err := service.command(unit["ExecStart"])
@@ -80,6 +82,7 @@ func (s *service) prepare() error {
 		gid, _ := strconv.Atoi(found.Gid)
 		s.user = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}
+
 	for name := range strings.FieldsSeq(s.unit["StateDirectory"]) {
 		dir := filepath.Join("/var/lib", name)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -91,12 +94,14 @@ func (s *service) prepare() error {
 			}
 		}
 	}
+
 	// The prefix "-" allows the command to fail, and "+" runs it as root.
 	line, optional := strings.CutPrefix(s.unit["ExecStartPre"], "-")
 	line, asRoot := strings.CutPrefix(line, "+")
 	if line == "" {
 		return nil
 	}
+
 	cmd, err := s.command(line)
 	if err != nil {
 		return err
@@ -131,6 +136,7 @@ func (s *service) awaitReady() error {
 		return err
 	}
 	defer conn.Close()
+
 	cmd, err := s.command(s.unit["ExecStart"])
 	if err != nil {
 		return err
@@ -141,6 +147,7 @@ func (s *service) awaitReady() error {
 	if err := os.WriteFile(s.pid, []byte(strconv.Itoa(cmd.Process.Pid)), 0o600); err != nil {
 		return err
 	}
+
 	ended := make(chan error, 1)
 	go func() { ended <- errors.Join(errors.New("the service has exited"), cmd.Wait()); conn.Close() }()
 	state := make([]byte, 1024)
@@ -242,12 +249,14 @@ func execWords(line string, env []string) ([]string, error) {
 			inWord = true
 		}
 	}
+
 	if quote != 0 {
 		return nil, fmt.Errorf("unterminated quote in %q", line)
 	}
 	if inWord {
 		out = append(out, word.String())
 	}
+
 	for i, w := range out {
 		for _, kv := range env {
 			key, value, _ := strings.Cut(kv, "=")
@@ -255,6 +264,7 @@ func execWords(line string, env []string) ([]string, error) {
 		}
 		out[i] = w
 	}
+
 	if len(out) == 0 {
 		return nil, errors.New("ExecStart= is empty")
 	}

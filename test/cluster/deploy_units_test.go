@@ -17,16 +17,19 @@ func TestUnits_verified(t *testing.T) {
 		t.Fatal(err)
 	}
 	must(t, "", "cp", filepath.Join(from, "..", "release", "scripts", "etcd-compat", "etcd.service"), units)
+
 	targets, err := filepath.Glob("/usr/lib/systemd/system/*.target")
 	if err != nil || len(targets) == 0 {
 		t.Fatalf("no targets of systemd: %v", err)
 	}
 	must(t, "", append([]string{"cp", "--target-directory=" + units}, targets...)...)
+
 	for to, program := range map[string]string{
 		"usr/bin/conclave": conclave, "usr/bin/etcd": "/bin/true", "usr/lib/conclave/backup": filepath.Join(from, "backup"),
 	} {
 		must(t, "", "install", "-D", program, filepath.Join(root, to))
 	}
+
 	argv := []string{installed(t, "systemd-analyze"), "verify", "--root=" + root}
 	for _, pattern := range []string{"*.service", "*.timer"} {
 		files, err := filepath.Glob(filepath.Join(units, pattern))
@@ -37,6 +40,7 @@ func TestUnits_verified(t *testing.T) {
 			argv = append(argv, filepath.Base(f))
 		}
 	}
+
 	if out := must(t, "", argv...); out != "" {
 		t.Error(out)
 	}

@@ -29,11 +29,13 @@ func TestDiskRoot_crashForgetsNothingAcknowledged(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			random := seededRand(t)
 			g := startDisks(t, c.program(t), c.options...)
+
 			l := g.StartLoad(briskLoad)
 			for range *diskCrashes {
 				crashLeader(t, g, l, random)
 			}
 			l.Stop()
+
 			for range *diskCrashes {
 				crashAll(t, g, g.StartLoad(briskLoad), random)
 			}
@@ -75,9 +77,11 @@ func crashAll(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand) {
 	for _, m := range g.Members {
 		g.forget(m, random)
 	}
+
 	l.Stop()
 	acked := l.Acknowledged()
 	highest := acked.Revision()
+
 	g.Launch()
 	g.AwaitReady()
 	for i, m := range g.Members {

@@ -12,6 +12,7 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 	random := seededRand(t)
 	g := startDisks(t, conclave, "-forget")
 	l := g.StartLoad(lightLoad) // each error strikes a write in flight
+
 	for _, c := range []struct {
 		name, kind, below string
 		leader            bool
@@ -26,17 +27,20 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 		if !c.leader {
 			failing = g.other(failing)
 		}
+
 		t.Logf("%s: %s", c.name, failing.Name)
 		l.AwaitWrite(t, outageLimit)
 		g.disk(failing, "fail", c.kind, "EIO", 1, c.below)
 		refusal(t, failing.Proc, failing.DataDir, "input/output error")
 		l.AwaitWrite(t, outageLimit)
+
 		g.forget(failing, random)
 		restartAfterFault(t, g, l, failing)
 		if t.Failed() {
 			t.FailNow()
 		}
 	}
+
 	l.Stop()
 	sameOnDisk(t, g.group)
 }

@@ -32,6 +32,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	second := g.other(small)
 	g.disk(small, "space", fullDisk)
 	g.disk(second, "space", fullDisk)
+
 	value := strings.Repeat("x", 1<<20)
 	var acked []string
 	var refusal error
@@ -46,6 +47,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 		t.Fatalf("after %d MiB: %v, want %v", len(acked), refusal, rpctypes.ErrNoSpace)
 	}
 	t.Logf("refused after %d MiB", len(acked))
+
 	for _, m := range g.Members {
 		if !m.Proc.Running() {
 			t.Errorf("%s has exited: %s", m.Name, m.Proc.Cmd.ProcessState)
@@ -57,11 +59,13 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 			t.Errorf("%s: %v, %v; %d values were acknowledged", m.Name, resp, err, len(acked))
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if _, err := client.Delete(ctx, acked[0]); err != nil {
 		t.Errorf("a delete on a full disk: %v", err)
 	}
+
 	testkit.UntilNoError(t, 20*time.Second, "an alarm that etcd's tools show", func() error {
 		resp, err := client.AlarmList(ctx)
 		if err == nil && (len(resp.Alarms) != 2 || resp.Alarms[0].Alarm != etcdserverpb.AlarmType_NOSPACE) {
@@ -72,6 +76,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	if said := regexp.MustCompile(`the disk of \S*` + small.Name + `\S* has \d+ bytes free`); !said.MatchString(small.Proc.Output()) {
 		t.Errorf("%s does not say which disk is full, and how full", small.Name)
 	}
+
 	g.disk(small, "space", "off")
 	g.disk(second, "space", "off")
 	testkit.UntilNoError(t, serveTimeout, "writes to resume after space is freed", func() error {

@@ -18,12 +18,14 @@ func TestDiskRoot_leaderHangs(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
 	l := g.StartLoad(lightLoad)
+
 	for round := range *diskHangs {
 		stuck := g.AwaitLeader()
 		l.AwaitWrite(t, outageLimit)
 		g.disk(stuck, "hang", "sync")
 		t.Logf("round %d: next write %v after the hang", round, l.AwaitWrite(t, outageLimit).Round(time.Millisecond))
 		g.AwaitLeader(g.Others(stuck)...)
+
 		testkit.UntilNoError(t, serveTimeout, stuck.Name+" to fail its liveness check", func() error { return notAlive(stuck) })
 		if !stuck.Proc.Running() {
 			t.Errorf("%s did not fail its liveness check before it exited", stuck.Name)
@@ -31,6 +33,7 @@ func TestDiskRoot_leaderHangs(t *testing.T) {
 		refusal(t, stuck.Proc, stuck.DataDir, "disk")
 		restartAfterFault(t, g, l, stuck)
 	}
+
 	l.Stop()
 	sameOnDisk(t, g.group)
 }

@@ -33,18 +33,21 @@ func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 	g.Launch("--snapshot-count", "100", "--snapshot-catchup-entries", "10")
 	g.AwaitReady()
 	b := newLaggingMember(t, g)
+
 	steps := b.count(t)
 	stride := 1
 	if *installCrashes > 0 {
 		stride = max(1, steps / *installCrashes)
 	}
 	t.Logf("an install takes %d changes of the disk, from the member's start until it serves; crashing at every %d.", steps, stride)
+
 	for k := 1 + random.IntN(stride); k <= steps; k += stride {
 		b.crashAt(t, k, random)
 		if t.Failed() {
 			t.Fatalf("with the crash at step %d", k)
 		}
 	}
+
 	b.reset(t)
 	b.m.Launch()
 	b.m.AwaitReady()
@@ -64,6 +67,7 @@ func newLaggingMember(t *testing.T, g *diskGroup) *laggingMember {
 	t.Helper()
 	l := g.StartLoad(briskLoad)
 	l.AwaitWrites(t, outageLimit, 80)
+
 	leader := g.AwaitLeader()
 	b := &laggingMember{g: g, m: g.other(leader)}
 	b.m.Proc.Stop()
@@ -71,6 +75,7 @@ func newLaggingMember(t *testing.T, g *diskGroup) *laggingMember {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	testkit.UntilNoError(t, 2*time.Minute, "the logs to be truncated", func() error {
 		for _, m := range g.Members {
 			if first := firstIndex(m); m != b.m && first <= status.RaftIndex+truncationMargin {
@@ -79,6 +84,7 @@ func newLaggingMember(t *testing.T, g *diskGroup) *laggingMember {
 		}
 		return nil
 	})
+
 	l.Stop()
 	b.acked = l.Acknowledged()
 	b.saved = filepath.Join(g.Dir, "saved")

@@ -41,6 +41,7 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	m := newGroup(t, 1, true).Members[0]
 	dir := mountSmallDisk(m, 256)
+
 	start := func(pages int64) (ready bool) {
 		defer os.Remove(leaveFree(t, dir, pages))
 		p := m.Launch("--audit-log", filepath.Join(dir, "audit.log"))
@@ -50,6 +51,7 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 			}
 			return nil
 		})
+
 		if !ready {
 			refusal(t, p, "the disk is full")
 		}
@@ -59,6 +61,7 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 		}
 		return ready
 	}
+
 	for pages := int64(0); !start(pages); pages += 1 + pages/8*(1+pages/16) {
 	}
 	m.Launch()
@@ -66,6 +69,7 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 	if err := put(t, m.Client(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
+
 	m.Proc.Stop()
 	for pages := int64(0); !start(pages); pages += 1 + pages/8*(1+pages/16) {
 	}
@@ -104,6 +108,7 @@ func TestDiskRoot_electionOnAFullDisk(t *testing.T) {
 	}
 	g.Launch()
 	g.AwaitReady()
+
 	leader := g.AwaitLeader()
 	for _, m := range g.Members {
 		if m != leader {
@@ -111,6 +116,7 @@ func TestDiskRoot_electionOnAFullDisk(t *testing.T) {
 			leaveFree(t, dirs[m], 0)
 		}
 	}
+
 	leader.Proc.Kill()
 	leader.Launch() // so that the second of them finds a majority for its pre-vote
 	for _, m := range g.Members {

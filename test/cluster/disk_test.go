@@ -49,6 +49,7 @@ func newDiskGroup(t *testing.T, program string, options ...string) *diskGroup {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	g := &diskGroup{group: newGroup(t, 3, false), binary: binary, options: options}
 	g.Program = program
 	for i, m := range g.Members {

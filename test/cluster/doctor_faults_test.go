@@ -107,6 +107,7 @@ func listFaults() []fault {
 		cfg.DiscoverySRV = "example.com"
 		cfg.DiscoverySRVServer = server.Addr()
 	}
+
 	member := func(host, addr string) dnssrv.Record {
 		r := dnssrv.Record{Host: host + ".example.com", Service: "_etcd-server._tcp", Port: 2380}
 		if addr != "" {
@@ -114,6 +115,7 @@ func listFaults() []fault {
 		}
 		return r
 	}
+
 	return []fault{{
 		name: "doubled URL in the list", start: true, check: "peers", words: []string{"duplicate url"},
 		plant: func(_ *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
@@ -192,6 +194,7 @@ func newToken(t *testing.T, size int) string {
 		server.Close()
 		_ = file.Close()
 	})
+
 	resp, err := testcluster.HTTPClient(t, nil).Get(fmt.Sprintf("%s/new?size=%d", server.URL, size))
 	if err != nil {
 		t.Fatal(err)
@@ -367,6 +370,7 @@ func clientCertificate(t *testing.T, cfg *daemon.Config, from time.Time, host st
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg.ClientTLS.CertFile = filepath.Join(dir, "cert.pem")
 	cfg.ClientTLS.KeyFile = filepath.Join(dir, "key.pem")
 	for path, text := range map[string][]byte{cfg.ClientTLS.CertFile: certificate.EncodeCertificates(cert.Leaf), cfg.ClientTLS.KeyFile: key} {
@@ -374,6 +378,7 @@ func clientCertificate(t *testing.T, cfg *daemon.Config, from time.Time, host st
 			t.Fatal(err)
 		}
 	}
+
 	for _, urls := range []*daemon.URLs{&cfg.ListenClientURLs, &cfg.AdvertiseClientURLs} {
 		*urls = daemon.MustParseURLs(strings.ReplaceAll(urls.String(), "http:", "https:"))
 	}

@@ -70,6 +70,7 @@ func TestDoctor_healthy(t *testing.T) {
 				if _, err := os.Stat(c.Members[0].Dir); !errors.Is(err, fs.ErrNotExist) {
 					t.Errorf("the doctor created the data directory: %v", err)
 				}
+
 				launchAll(c.Members...)
 				for _, r := range healthy(t, c.Members[0].Config(), false) {
 					optional := slices.Contains([]string{"last-snapshot", "memory", "autopilot", "zones", "nodes"}, r.Check) // not in use, or no limit
@@ -77,6 +78,7 @@ func TestDoctor_healthy(t *testing.T) {
 						t.Errorf("%s is %s: %s", r.Check, r.State, r.Note)
 					}
 				}
+
 				c.Members[0].Stop()
 				healthy(t, c.Members[0].Config(), false)
 				launchAll(c.Members[0])
@@ -110,6 +112,7 @@ func TestDoctor_registersNobody(t *testing.T) {
 func TestDoctor_fromElsewhere(t *testing.T) {
 	testcluster.RealTime(t, "needs a discovery service")
 	t.Parallel()
+
 	c := testcluster.New(t, 3, testcluster.Options{})
 	token := newToken(t, 3)
 	for _, m := range c.Members {
@@ -119,10 +122,12 @@ func TestDoctor_fromElsewhere(t *testing.T) {
 	for _, m := range c.Members {
 		m.AwaitReady()
 	}
+
 	list := daemon.NewConfig()
 	list.InitialCluster = c.Members[0].Config().InitialCluster
 	registry := daemon.NewConfig()
 	registry.Discovery = token
+
 	for name, cfg := range map[string]daemon.Config{"list": list, "registry": registry} {
 		results := healthy(t, cfg, true)
 		leads := false

@@ -50,6 +50,7 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 		seed = uint64(time.Now().UnixNano())
 	}
 	t.Logf("seed %d", seed)
+
 	s := &stages{t: t, g: newGroupOnDisk(t, 3, false), rng: rand.New(rand.NewPCG(seed, 1)), hits: map[string]int{}}
 	s.g.Launch()
 	s.g.AwaitReady()
@@ -57,6 +58,7 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 		s.clients = append(s.clients, m.Client())
 		watchRevision(t, m)
 	}
+
 	l := s.g.StartLoad(briskLoad)
 	acks := 0
 	for round := 1; round <= *stageRounds && !t.Failed(); round++ {
@@ -69,6 +71,7 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 			l = s.g.StartLoad(briskLoad)
 		}
 	}
+
 	l.Stop()
 	t.Logf("%d rounds, %d acknowledged writes, hit in the middle: %v", *stageRounds, acks, s.hits)
 	for _, stage := range []string{"compaction", "defragmentation"} {
@@ -84,6 +87,7 @@ func (s *stages) round(l *testproc.Load, round int) {
 	l.AwaitWrite(s.t, outageLimit)
 	victims := s.victims()
 	first := victims[0]
+
 	stage := []string{"batch", "commit", "compaction", "defragmentation"}[round%4]
 	switch stage {
 	case "commit": // a commit starts 100 ms after the first change
@@ -97,6 +101,7 @@ func (s *stages) round(l *testproc.Load, round int) {
 		s.fill(100)
 		s.defragment(first)
 	}
+
 	s.hits["all"]++
 	s.g.Kill(victims...)
 	if _, err := os.Stat(defragFile(first)); stage == "defragmentation" && err == nil {
@@ -121,6 +126,7 @@ func (s *stages) restart(killed []*member) {
 	for _, m := range killed {
 		m.AwaitReady()
 	}
+
 	for m, f := range copies {
 		info, err := f.Stat()
 		if err != nil {
@@ -178,6 +184,7 @@ func (s *stages) defragment(m *member) {
 		_, _ = client.Defragment(ctx, m.ClientURL()) // the member is killed before it responds
 	}()
 	s.t.Cleanup(func() { cancel(); <-ended })
+
 	testkit.UntilNoError(s.t, serveTimeout, "a defragmentation to begin", func() error {
 		select {
 		case <-ended:
@@ -197,12 +204,14 @@ func (s *stages) check(acked testproc.Writes) {
 		acked.Verify(s.t, m.Name, s.clients[i])
 		acked.Verify(s.t, m.Name+" by itself", s.clients[i], clientv3.WithSerializable())
 	}
+
 	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
 	defer cancel()
 	resp, err := s.clients[0].Get(ctx, "nothing")
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	var want *clientv3.HashKVResponse
 	for i, m := range s.g.Members {
 		if _, err := s.clients[i].Get(ctx, "nothing"); err != nil { // a linearizable read makes the member catch up
@@ -219,6 +228,7 @@ func (s *stages) check(acked testproc.Writes) {
 			s.t.Errorf("%s has the hash %v, %s %v", m.Name, h, s.g.Members[0].Name, want)
 		}
 	}
+
 	alarms, err := s.clients[0].AlarmList(ctx)
 	if err != nil || len(alarms.Alarms) > 0 {
 		s.t.Errorf("alarms %v, %v", alarms, err)

@@ -34,6 +34,7 @@ func TestKill_leaderAgainAndAgainThenAll(t *testing.T) {
 	g := newGroupOnDisk(t, 3, true)
 	g.Launch()
 	g.AwaitReady()
+
 	etcdctl := realTool(t, "etcdctl")
 	for _, m := range g.Members {
 		if out, err := m.Ctl(etcdctl, "put", "through", m.Name); err != nil || out != "OK\n" {
@@ -45,6 +46,7 @@ func TestKill_leaderAgainAndAgainThenAll(t *testing.T) {
 			}
 		}
 	}
+
 	for _, m := range g.Members {
 		watchRevision(t, m)
 	}
@@ -63,6 +65,7 @@ func killLeaders(t *testing.T, g *group, l *testproc.Load) {
 		l.AwaitWrite(t, outageLimit) // so that a write is in flight at the kill
 		leader.Proc.Kill()
 		outages = append(outages, l.AwaitWrite(t, outageLimit))
+
 		acked := l.Acknowledged()
 		leader.Launch()
 		leader.AwaitReady()
@@ -72,6 +75,7 @@ func killLeaders(t *testing.T, g *group, l *testproc.Load) {
 			t.FailNow()
 		}
 	}
+
 	if len(outages) == 0 {
 		return
 	}
@@ -87,6 +91,7 @@ func killAll(t *testing.T, g *group, l *testproc.Load) {
 	l.Stop()
 	acked := l.Acknowledged()
 	highest := acked.Revision()
+
 	g.Launch()
 	g.AwaitReady()
 	for _, m := range g.Members {
@@ -96,6 +101,7 @@ func killAll(t *testing.T, g *group, l *testproc.Load) {
 			t.Errorf("%s responds at revisions %d and %d, but %d was acknowledged", m.Name, own, agreed, highest)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	resp, err := g.Members[0].Client().Put(ctx, "last", "")

@@ -89,11 +89,13 @@ func partitionRounds(t *testing.T, first, end uint64) {
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: 200 * time.Millisecond})
 	c.SetLinks(memnet.Link{Latency: time.Millisecond})
 	clients := perMember(t, c)
+
 	registers := make([]*register, 4)
 	for i := range registers {
 		registers[i] = &register{key: fmt.Sprintf("register-%d", i)}
 		putThrough(t, clients[0], registers[i].key, fmt.Sprintf("%020d", 0))
 	}
+
 	for seed := first; seed < end; seed++ {
 		reads, err := partitionRound(c, clients, registers, rand.New(rand.NewPCG(seed, 0)))
 		if err != nil {
@@ -120,6 +122,7 @@ func perMember(t *testing.T, c *testcluster.Cluster) []*clientv3.Client {
 func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, registers []*register, rng *rand.Rand) (reads int64, err error) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
+
 	var work sync.WaitGroup
 	var checked atomic.Int64
 	failed := make(chan error, 1)
@@ -130,6 +133,7 @@ func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, register
 				r.write(ctx, clients[via.IntN(len(clients))])
 			}
 		})
+
 		reader := clients[i%len(clients)]
 		work.Go(func() {
 			for wait.For(ctx, time.Millisecond) {
@@ -146,12 +150,14 @@ func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, register
 			}
 		})
 	}
+
 	for range 1 + rng.IntN(3) {
 		cut(c, rng)
 		time.Sleep(time.Duration(50+rng.IntN(400)) * time.Millisecond)
 		c.Heal()
 		time.Sleep(time.Duration(rng.IntN(150)) * time.Millisecond)
 	}
+
 	stop()
 	work.Wait()
 	select {
@@ -199,6 +205,7 @@ func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client
 			}
 		}
 	}
+
 	awaitEqualHistory(t, c)
 }
 
@@ -209,6 +216,7 @@ func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		clients := perMember(t, c)
 		putThrough(t, clients[0], "k", "old")
+
 		old := c.AwaitLeader()
 		c.Isolate(old)
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
@@ -219,9 +227,11 @@ func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 		if _, err := clients[old].Get(testContext(t), "k", clientv3.WithSerializable()); err != nil {
 			t.Fatalf("serializable read without a majority: %v", err)
 		}
+
 		if _, err := clients[(old+1)%3].Put(testContext(t), "k", "new"); err != nil {
 			t.Fatalf("write through the majority: %v", err)
 		}
+
 		read := make(chan string, 1)
 		go func() {
 			resp, err := clients[old].Get(testContext(t), "k")
@@ -231,6 +241,7 @@ func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 			}
 			read <- string(resp.Kvs[0].Value)
 		}()
+
 		c.Heal()
 		if got := <-read; got != "new" {
 			t.Fatalf("the healed leader read %q", got)

@@ -19,12 +19,14 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 		c.SetLinks(memnet.Link{Latency: 5 * time.Millisecond}) // so that time passes during the writes
 		clients := perMember(t, c)
 		putThrough(t, clients[0], "k", "v")
+
 		lead := c.AwaitLeader()
 		f := (lead + 1) % 3
 		before, err := clients[lead].Status(testContext(t), clients[lead].Endpoints()[0])
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, stop := context.WithCancel(context.Background())
 		var work sync.WaitGroup
 		var mu sync.Mutex
@@ -47,11 +49,13 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 				}
 			})
 		}
+
 		written := func() int {
 			mu.Lock()
 			defer mu.Unlock()
 			return done
 		}
+
 		// until does not end the test, because the writers still run.
 		until := func(what string, is func() bool) {
 			t.Helper()
@@ -62,17 +66,20 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 				}
 			}
 		}
+
 		until("writes", func() bool { return written() >= 100 })
 		c.Isolate(f)
 		until("the follower knows no leader", func() bool {
 			status, err := clients[f].Status(testContext(t), clients[f].Endpoints()[0])
 			return err == nil && status.Leader == 0
 		})
+
 		c.Heal()
 		cut := written()
 		until("writes again", func() bool { return written() >= cut+100 })
 		stop()
 		work.Wait()
+
 		after, err := clients[lead].Status(testContext(t), clients[lead].Endpoints()[0])
 		if err != nil {
 			t.Fatal(err)

@@ -36,6 +36,7 @@ func newWire(t *testing.T, clientPort func(i int) string) *wire {
 		}
 	}
 	bind9(t, z, hubAddr, "53", w.hub.in()...)
+
 	secret := newSecret(t, t.TempDir())
 	for _, h := range w.hosts {
 		w.procs = append(w.procs, launch(t, h.name, h.home, h.in(conclave, "--discovery-srv", "example.com", "--cluster-secret-file", secret)...))
@@ -43,6 +44,7 @@ func newWire(t *testing.T, clientPort func(i int) string) *wire {
 	for _, p := range w.procs {
 		p.AwaitOutput(serveTimeout, "serving client traffic securely")
 	}
+
 	home := w.hosts[0].home
 	must(t, home, conclave, "cert", "issue", "--profile", "client", "--cn", "admin", "--cluster-secret-file", secret,
 		"--data-dir", filepath.Join(home, "default.conclave"))
@@ -100,6 +102,7 @@ const spareTime = 5 * time.Second
 func TestNamespacesRoot_silentLinks(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
+
 	w := newWire(t, func(int) string { return "2379" })
 	for _, c := range []struct {
 		name string
@@ -125,6 +128,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 			if _, err := w.ctl(leader, "put", "x", before); err != nil {
 				t.Fatal(err)
 			}
+
 			c.cut(leader, others[0], others[1])
 			cut := time.Now()
 			writer := others[1]
@@ -134,6 +138,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 				return err
 			})
 			t.Logf("a write succeeded %v after the cut", time.Since(cut).Round(10*time.Millisecond))
+
 			for ; c.spared && time.Since(cut) < spareTime; time.Sleep(200 * time.Millisecond) {
 				for _, h := range []*host{leader, writer} {
 					if _, err := w.ctl(h, "put", "x", value); err != nil {
@@ -141,11 +146,13 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 					}
 				}
 			}
+
 			if out, err := w.ctl(leader, "get", "x", "--print-value-only"); err == nil && out != value+"\n" {
 				t.Errorf("the old leader reads %q, but %q was acknowledged", out, value)
 			} else if c.spared && err != nil {
 				t.Errorf("a leader with a majority: %v", err)
 			}
+
 			w.heal()
 			healed := time.Now()
 			for _, h := range w.hosts {
@@ -160,9 +167,11 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 			t.Logf("all members serve %v after the link is back", time.Since(healed).Round(10*time.Millisecond))
 		})
 	}
+
 	for _, p := range w.procs {
 		p.Stop()
 	}
+
 	var hashes []string
 	for _, h := range w.hosts {
 		hashes = append(hashes, must(t, h.home, conclave, "snapshot", "hashkv", "default.conclave/member/snap/db", "-w", "json"))

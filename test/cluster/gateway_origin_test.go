@@ -59,6 +59,7 @@ func TestGateway_otherOriginWithCertificate(t *testing.T) {
 		crossFetch := []string{"Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: no-cors", "Sec-Fetch-Dest: empty"}
 		crossForm := []string{"Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: navigate", "Sec-Fetch-Dest: document", "Sec-Fetch-User: ?1", "Upgrade-Insecure-Requests: 1"}
 		upgrade := []string{"Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13", "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=="}
+
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		setUpUsers(t, secureClient(t, c, "admin"))
 		url := c.Members[0].ClientURL
@@ -71,6 +72,7 @@ func TestGateway_otherOriginWithCertificate(t *testing.T) {
 			}
 			return r.Count
 		}
+
 		for name, r := range map[string]struct {
 			method, path, body string
 			headers            map[string]string
@@ -100,6 +102,7 @@ func TestGateway_otherOriginWithCertificate(t *testing.T) {
 		if n := keys(); n != 0 {
 			t.Errorf("%d keys were written", n)
 		}
+
 		own := []string{"Origin: " + url, "Sec-Fetch-Site: same-origin", "Content-Type: application/json"}
 		for name, r := range map[string]struct {
 			method, body string

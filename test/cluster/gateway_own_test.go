@@ -38,11 +38,13 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 		}})
 		setUpUsers(t, secureClient(t, c, "root"))
 		url := c.Members[0].ClientURL
+
 		for route, want := range ownRoutes {
 			if code, out := post(t, c.ClientTLS("poor"), url, "/v3/conclave/"+route, "", "{}"); code != want {
 				t.Errorf("%s as a user without permissions: %d %s, want %d", route, code, out, want)
 			}
 		}
+
 		code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/certificates/list", "", "{}")
 		var list struct {
 			Certificates []struct{ Serial, Subject string }
@@ -50,11 +52,13 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 		if err := json.Unmarshal([]byte(out), &list); code != http.StatusOK || err != nil || len(list.Certificates) == 0 {
 			t.Errorf("the inventory as root: %d %s", code, out)
 		}
+
 		const alice = `{"name":"alice","password":true,"roles":["a"]}`
 		const a = `{"name":"a","permissions":[{"key":"YS8=","range_end":"YTA=","read":true,"write":true},{"key":"c2hhcmVk","read":true}]}`
 		if code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/access/list", "", "{}"); code != http.StatusOK || !strings.Contains(out, alice) || !strings.Contains(out, a) {
 			t.Errorf("users and roles as root: %d %s", code, out)
 		}
+
 		signIn := func(user string) string {
 			_, answer := post(t, nil, plain, "/v3/auth/authenticate", "", `{"name":"`+user+`","password":"`+user+`"}`)
 			_, token, _ := strings.Cut(answer, `"token":"`)
@@ -65,11 +69,13 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 		if code, out := post(t, nil, plain, "/v3/auth/user/list", token, "{}"); code != http.StatusOK {
 			t.Fatalf("users with a token over plaintext: %d %s", code, out)
 		}
+
 		for _, route := range []string{"certificates/list", "ca/status", "join-tokens/list", "certificates/revocation-list"} {
 			if code, out := post(t, nil, plain, "/v3/conclave/"+route, token, "{}"); code != http.StatusForbidden || !strings.Contains(out, "TLS") {
 				t.Errorf("%s over plaintext: %d %s", route, code, out)
 			}
 		}
+
 		// Over TLS, a password grants the same access as a certificate.
 		bare := c.ClientTLS("root")
 		bare.Certificates = nil
@@ -81,6 +87,7 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 		if code, out := post(t, bare, console, "/v3/conclave/certificates/list", "", "{}"); code == http.StatusOK {
 			t.Errorf("the inventory as an anonymous client: %s", out)
 		}
+
 		for _, route := range []string{"ca/rotate", "secret/rotate", "certificates/rotate", "certificates/evict"} {
 			if code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/"+route, "", "{}"); code != http.StatusNotFound {
 				t.Errorf("%s: %d %s", route, code, out)
@@ -97,6 +104,7 @@ func TestGateway_auditRecords(t *testing.T) {
 		for _, key := range []string{"a", "b"} {
 			putThrough(t, client(t, url), key, "v")
 		}
+
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 			code, out := post(t, nil, url, "/v3/conclave/audit/records", "", `{"key":"`+b64("a")+`","method":"KV/Put"}`)
 			var found struct{ Records []string }
@@ -110,6 +118,7 @@ func TestGateway_auditRecords(t *testing.T) {
 				t.Fatal(out)
 			}
 		}
+
 		none := testcluster.Start(t, 1, testcluster.Options{})
 		if code, out := post(t, nil, none.Members[0].ClientURL, "/v3/conclave/audit/records", "", "{}"); code != http.StatusBadRequest || !strings.Contains(out, "--audit-log") {
 			t.Errorf("without an audit log: %d %s", code, out)

@@ -38,11 +38,13 @@ func postStream(t *testing.T, settings *tls.Config, url, token, body string) *po
 	if token != "" {
 		req.Header.Set("Authorization", token)
 	}
+
 	resp, err := testcluster.HTTPClient(t, settings).Do(req)
 	if err != nil {
 		cancel()
 		t.Fatal(err)
 	}
+
 	p := &posted{t: t, lines: make(chan string)}
 	go func() {
 		defer close(p.lines)
@@ -169,8 +171,10 @@ func TestGateway_watchKeepsItsRight(t *testing.T) {
 		url := c.Members[0].ClientURL
 		setUpUsers(t, client(t, url))
 		root := userClient(t, "root", url)
+
 		p := postStream(t, nil, url+watchPath, login(t, raw(t, url), "alice"), watchRangeJSON("a/", "a0"))
 		p.says(`"created":true`)
+
 		ctx := testContext(t)
 		read := clientv3.PermissionType(clientv3.PermRead)
 		for i, change := range []func() error{
@@ -202,17 +206,20 @@ func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		url := c.Members[0].ClientURL
 		admin := secureClient(t, c, "whoever")
+
 		watches := map[string]*posted{}
 		for _, user := range []string{"alice", "poor", "stranger"} {
 			watches[user] = postStream(t, c.ClientTLS(user), url+watchPath, "", watchRangeJSON("a/", "a0"))
 			watches[user].says(`"created":true`)
 		}
+
 		ctx, cancel := context.WithCancel(testContext(t))
 		defer cancel()
 		overGRPC := secureClient(t, c, "alice").Watch(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		if r := <-overGRPC; !r.Created {
 			t.Fatal(r)
 		}
+
 		putThrough(t, admin, "a/lead/1", "old")
 		watches["alice"].says(`"events"`)
 		watches["poor"].says(`"events"`)
@@ -220,11 +227,13 @@ func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 		<-overGRPC
 		observed := postStream(t, c.ClientTLS("alice"), url+"/v3/election/observe", "", `{"name":"YS9sZWFk"}`) // a/lead
 		observed.says(`"value":"b2xk"`)
+
 		setUpUsers(t, admin)
 		for _, user := range []string{"poor", "stranger"} {
 			watches[user].says("permission denied")
 			watches[user].ends()
 		}
+
 		if _, err := secureClient(t, c, "root").Put(testContext(t), "a/lead/1", "new"); err != nil {
 			t.Fatal(err)
 		}
@@ -311,6 +320,7 @@ func TestGateway_certificateOverOnlyHTTP2(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		setUpUsers(t, secureClient(t, c, "whoever"))
+
 		for user, want := range map[string]int{"alice": http.StatusOK, "poor": http.StatusForbidden} {
 			var only http.Protocols
 			only.SetHTTP2(true)
@@ -319,6 +329,7 @@ func TestGateway_certificateOverOnlyHTTP2(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != want || resp.ProtoMajor != 2 {
 				t.Errorf("%s: %s %s, %v", user, resp.Proto, resp.Status, err)
 			}

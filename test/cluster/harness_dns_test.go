@@ -84,6 +84,7 @@ zone:
   - domain: example.com
     file: example.com.zone
 `, s.dir, addr, port, filepath.Join(s.dir, "db")))
+
 	s.proc = launch(t, "knotd", s.dir, installed(t, "knotd"), "-c", conf)
 	s.proc.AwaitOutput(30*time.Second, "[example.com.] loaded", "server started")
 	return s

@@ -128,16 +128,19 @@ func (h *host) dataDir() string { return filepath.Join(h.home, "lib", "conclave"
 func (f *fleet) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
 	own, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
 		return nil, err
 	}
 	defer own.Close()
+
 	hub, err := os.Open(filepath.Join("/run/netns", f.hub.space))
 	if err != nil {
 		return nil, err
 	}
 	defer hub.Close()
+
 	if err := unix.Setns(int(hub.Fd()), unix.CLONE_NEWNET); err != nil {
 		return nil, err
 	}
@@ -147,6 +150,7 @@ func (f *fleet) dial(ctx context.Context, network, addr string) (net.Conn, error
 			panic(err)
 		}
 	}()
+
 	// A parallel attempt for the other address family would run on another thread.
 	return (&net.Dialer{Resolver: f.resolver(), FallbackDelay: -1}).DialContext(ctx, network, addr)
 }
@@ -163,6 +167,7 @@ func (f *fleet) formed() {
 	for _, h := range f.listed {
 		f.procs[h].AwaitOutput(fleetTimeout, "serving client traffic securely")
 	}
+
 	must(f.t, f.hub.home, conclave, "cert", "issue", "admin", "--cluster-secret-file", f.secret, "--data-dir", f.listed[0].dataDir())
 	file := func(name string) string { return filepath.Join(f.hub.home, name) }
 	config, err := clientv3.NewClientConfig(&clientv3.ConfigSpec{
@@ -173,6 +178,7 @@ func (f *fleet) formed() {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	f.config = *config
 	f.observers = map[string]*clientv3.Client{}
 	f.config.Logger = zap.NewNop()

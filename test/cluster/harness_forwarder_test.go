@@ -24,6 +24,7 @@ func forward(t *testing.T, listen, target string) *forwarder {
 	ln := testcluster.Listen(t, listen)
 	dial := testcluster.Dialer(t)
 	f := &forwarder{Listener: ln}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() {
@@ -36,11 +37,13 @@ func forward(t *testing.T, listen, target string) *forwarder {
 				_ = from.Close()
 				continue
 			}
+
 			to, err := dial(ctx, "tcp", target)
 			if err != nil {
 				_ = from.Close()
 				continue
 			}
+
 			closeBoth := func() { _, _ = from.Close(), to.Close() }
 			context.AfterFunc(ctx, closeBoth)
 			quota := f.quota.Load()
@@ -52,6 +55,7 @@ func forward(t *testing.T, listen, target string) *forwarder {
 			work.Go(func() { pass(to, from) })
 		}
 	})
+
 	t.Cleanup(func() {
 		cancel()
 		_ = ln.Close()

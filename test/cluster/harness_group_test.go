@@ -111,6 +111,7 @@ func sameMemberList(g *group) {
 		if err != nil {
 			g.T.Fatal(err)
 		}
+
 		text := fmt.Sprintf("cluster %x:", list.Header.ClusterId)
 		for _, each := range list.Members {
 			text += fmt.Sprintf(" %x %s %v %v", each.ID, each.Name, each.PeerURLs, each.ClientURLs)

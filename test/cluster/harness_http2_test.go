@@ -41,6 +41,7 @@ func dialRaw(t *testing.T, endpoint string) *rawConn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
+
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {
 		t.Fatal(err)
 	}
@@ -57,6 +58,7 @@ func (c *rawConn) open(method string) uint32 {
 	id := c.next
 	c.next += 2
 	c.room[id] = initialWindow
+
 	var block bytes.Buffer
 	enc := hpack.NewEncoder(&block)
 	for _, f := range [][2]string{
@@ -67,6 +69,7 @@ func (c *rawConn) open(method string) uint32 {
 			c.t.Fatal(err)
 		}
 	}
+
 	if err := c.fr.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block.Bytes(), EndHeaders: true}); err != nil {
 		c.t.Fatal(err)
 	}
@@ -110,6 +113,7 @@ func (c *rawConn) flood(stream uint32, msg proto.Message, n int) (sent int) {
 		c.t.Fatal(err)
 	}
 	data := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(body))), body...)
+
 	updates := make(chan http2.WindowUpdateFrame, 16)
 	go func() { // exits when the connection closes
 		defer close(updates)
@@ -131,6 +135,7 @@ func (c *rawConn) flood(stream uint32, msg proto.Message, n int) (sent int) {
 		for range updates {
 		}
 	})
+
 	for ; sent < n; sent++ {
 		for c.room[0] < len(data) || c.room[stream] < len(data) {
 			select {

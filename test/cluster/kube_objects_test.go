@@ -47,6 +47,7 @@ func kubeListInPages(k *kube) {
 	for i := range objects {
 		k.create(fmt.Sprintf("%02d", i), "old")
 	}
+
 	var kept []string
 	var revision int64
 	start := k.prefix
@@ -59,6 +60,7 @@ func kubeListInPages(k *kube) {
 		if now := k.now(); resp.Header.Revision != now {
 			k.t.Errorf("page %d has the revision %d in its header, the current one is %d", n, resp.Header.Revision, now)
 		}
+
 		for _, kv := range resp.Kvs {
 			kept = append(kept, strings.TrimPrefix(string(kv.Key), k.prefix)+"="+string(kv.Value))
 		}
@@ -68,12 +70,14 @@ func kubeListInPages(k *kube) {
 		if !resp.More {
 			break
 		}
+
 		last := resp.Kvs[len(resp.Kvs)-1]
 		start = string(last.Key) + "\x00"
 		k.put(strings.TrimPrefix(string(last.Key), k.prefix), "new", last.ModRevision)
 		k.create(fmt.Sprintf("%02d-between", 10*n+15), "new")
 		k.remove(fmt.Sprintf("%02d", 10*n+12), k.object(fmt.Sprintf("%02d", 10*n+12)).ModRevision)
 	}
+
 	for i := range objects {
 		if want := fmt.Sprintf("%02d=old", i); i >= len(kept) || kept[i] != want {
 			k.t.Fatalf("the pages hold %v", kept)
@@ -89,10 +93,12 @@ func kubeCountAndKeys(k *kube) {
 	for i := range objects {
 		k.create(fmt.Sprintf("%02d", i), "value")
 	}
+
 	n, err := k.Kubernetes.Count(k.ctx, k.prefix, kubernetes.CountOptions{})
 	if err != nil || n != objects {
 		k.t.Errorf("count: %d, %v", n, err)
 	}
+
 	resp, err := k.KV.Get(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	k.ok(err)
 	if len(resp.Kvs) != objects || resp.Count != objects {
@@ -122,6 +128,7 @@ func kubeCreateOnce(k *kube) {
 		})
 	}
 	wg.Wait()
+
 	winner := -1
 	for i, a := range answers {
 		if a.Succeeded && winner >= 0 {
@@ -134,6 +141,7 @@ func kubeCreateOnce(k *kube) {
 	if winner < 0 {
 		k.t.Fatal("no client created the object")
 	}
+
 	for i, a := range answers {
 		if i != winner && (a.KV == nil || string(a.KV.Value) != strconv.Itoa(winner) || a.KV.ModRevision != answers[winner].Revision || a.Revision < answers[winner].Revision) {
 			k.t.Errorf("client %d got %+v, but client %d created the object at revision %d", i, a, winner, answers[winner].Revision)
@@ -167,11 +175,13 @@ func kubeUpdate(k *kube) {
 func kubeDelete(k *kube) {
 	first := k.create("a", "1")
 	second := k.put("a", "2", first)
+
 	late, err := k.Kubernetes.OptimisticDelete(k.ctx, k.key("a"), first, kubernetes.DeleteOptions{GetOnFailure: true})
 	k.ok(err)
 	if late.Succeeded || late.KV == nil || late.KV.ModRevision != second || late.Revision != second {
 		k.t.Errorf("a delete from an old revision: %+v", late)
 	}
+
 	for n, succeeds := range []bool{true, false} {
 		resp, err := k.Txn(k.ctx).If(clientv3.Compare(clientv3.ModRevision(k.key("a")), "=", second)).
 			Then(clientv3.OpDelete(k.key("a"))).Else(clientv3.OpGet(k.key("a"))).Commit()
@@ -193,6 +203,7 @@ func kubeRevisions(k *kube) {
 	for i := range 3 {
 		readers = append(readers, k.dial(i))
 	}
+
 	last := k.create("a", "0")
 	for i := range 20 {
 		next := k.put("a", strconv.Itoa(i), last)
@@ -200,6 +211,7 @@ func kubeRevisions(k *kube) {
 			k.t.Fatalf("revision %d after %d", next, last)
 		}
 		last = next
+
 		if late, err := k.Kubernetes.OptimisticPut(k.ctx, k.key("a"), nil, 1, kubernetes.PutOptions{}); err != nil || late.Succeeded || late.Revision != last {
 			k.t.Errorf("transaction without writes: %+v, %v", late, err)
 		}
@@ -266,11 +278,13 @@ func kubeLargeObjects(k *kube) {
 	for i := range objects {
 		k.create(fmt.Sprintf("%02d", i), string(value))
 	}
+
 	for i, ev := range k.events(ch, objects) {
 		if !bytes.Equal(ev.Kv.Value, value) {
 			k.t.Errorf("event %d has %d bytes", i, len(ev.Kv.Value))
 		}
 	}
+
 	resp, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
 	k.ok(err)
 	for _, kv := range resp.Kvs {
@@ -281,10 +295,12 @@ func kubeLargeObjects(k *kube) {
 	if len(resp.Kvs) != objects {
 		k.t.Errorf("%d objects", len(resp.Kvs))
 	}
+
 	_, err = k.Kubernetes.OptimisticPut(k.ctx, k.key("huge"), bytes.Repeat([]byte("x"), 1600<<10), 0, kubernetes.PutOptions{})
 	if !errors.Is(err, rpctypes.ErrRequestTooLarge) {
 		k.t.Errorf("1,600 KiB: %v", err)
 	}
+
 	_, err = k.Delete(k.ctx, k.prefix, clientv3.WithPrefix())
 	k.ok(err)
 }

@@ -24,6 +24,7 @@ func recipeSTM(k *kube) {
 	for i := range accounts {
 		k.create(i, strconv.Itoa(each))
 	}
+
 	var wg sync.WaitGroup
 	for w := range workers {
 		c := k.dial(w % 3)
@@ -53,6 +54,7 @@ func recipeSTM(k *kube) {
 		})
 	}
 	wg.Wait()
+
 	sum := 0
 	versions := int64(0)
 	for i := range accounts {
@@ -83,6 +85,7 @@ func recipeMutex(k *kube) {
 	count := 0 // guarded by the mutex under test; the race detector checks that too
 	var mu sync.Mutex
 	inside := 0
+
 	for h := range holders {
 		m := concurrency.NewMutex(k.session(h), k.key("lock"))
 		wg.Go(func() {
@@ -91,18 +94,21 @@ func recipeMutex(k *kube) {
 					k.t.Error(err)
 					return
 				}
+
 				mu.Lock()
 				if inside++; inside != 1 {
 					k.t.Errorf("%d clients hold the lock", inside)
 				}
 				count++
 				mu.Unlock()
+
 				// The read makes the transaction linearizable. Without any operation it would use the member's local state, as in
 				// etcd.
 				resp, err := k.Txn(k.ctx).If(m.IsOwner()).Then(clientv3.OpGet(m.Key())).Commit()
 				if err != nil || !resp.Succeeded {
 					k.t.Errorf("the holder is not the owner: %v, %v", resp, err)
 				}
+
 				mu.Lock()
 				inside--
 				mu.Unlock()
@@ -113,6 +119,7 @@ func recipeMutex(k *kube) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if count != holders*turns {
 		k.t.Errorf("the lock was held %d times, want %d", count, holders*turns)
@@ -127,6 +134,7 @@ func recipeElection(k *kube) {
 		sessions = append(sessions, k.session(i))
 		all = append(all, concurrency.NewElection(sessions[i], k.key("office")))
 	}
+
 	seen := concurrency.NewElection(k.session(), k.key("office")).Observe(k.ctx)
 	lead := func(want string) {
 		k.t.Helper()
@@ -134,10 +142,12 @@ func recipeElection(k *kube) {
 			k.t.Fatalf("%v leads, want %s", resp.Kvs, want)
 		}
 	}
+
 	k.ok(all[0].Campaign(k.ctx, "first"))
 	lead("first")
 	k.ok(all[0].Proclaim(k.ctx, "first, again"))
 	lead("first, again")
+
 	elected := make(chan error, 1)
 	go func() { elected <- all[1].Campaign(k.ctx, "second") }()
 	testkit.UntilNoError(k.t, kubeLimit, "a second candidate", func() error {
@@ -147,9 +157,11 @@ func recipeElection(k *kube) {
 		}
 		return err
 	})
+
 	k.ok(all[0].Resign(k.ctx))
 	k.ok(<-elected)
 	lead("second")
+
 	go func() { elected <- all[2].Campaign(k.ctx, "third") }()
 	k.ok(sessions[1].Close())
 	k.ok(<-elected)
@@ -162,11 +174,13 @@ func recipeEndpoints(k *kube) {
 	k.ok(err)
 	name := func(n int) string { return fmt.Sprintf("%sservice/%d", k.prefix, n) }
 	k.ok(m.AddEndpoint(k.ctx, name(1), endpoints.Endpoint{Addr: "10.0.0.1:80"}))
+
 	updates, err := m.NewWatchChannel(k.ctx)
 	k.ok(err)
 	if first := <-updates; len(first) != 1 || first[0].Endpoint.Addr != "10.0.0.1:80" {
 		k.t.Fatalf("the watch began with %+v", first)
 	}
+
 	k.ok(m.Update(k.ctx, []*endpoints.UpdateWithOpts{
 		endpoints.NewAddUpdateOpts(name(2), endpoints.Endpoint{Addr: "10.0.0.2:80"}),
 		endpoints.NewDeleteUpdateOpts(name(1)),
@@ -180,6 +194,7 @@ func recipeEndpoints(k *kube) {
 	if want := []string{fmt.Sprintf("%d %s", endpoints.Add, name(2)), fmt.Sprintf("%d %s", endpoints.Delete, name(1))}; !slices.Equal(got, want) {
 		k.t.Errorf("the watch saw %v, want %v", got, want)
 	}
+
 	testkit.UntilNoError(k.t, kubeLimit, "the list", func() error { // the list is a serializable read, so it may lag
 		list, err := m.List(k.ctx)
 		if err == nil && (len(list) != 1 || list[name(2)].Addr != "10.0.0.2:80") {
@@ -200,11 +215,13 @@ func recipeLeasing(k *kube) {
 		k.t.Cleanup(stop)
 		kvs = append(kvs, kv)
 	}
+
 	key := k.key("a")
 	for n := range rounds {
 		want := strconv.Itoa(n)
 		_, err := kvs[n%2].Put(k.ctx, key, want)
 		k.ok(err)
+
 		for i, kv := range kvs {
 			for range 2 { // the second is cached
 				resp, err := kv.Get(k.ctx, key)
@@ -244,6 +261,7 @@ func recipeNamespace(k *kube) {
 	watcher := namespace.NewWatcher(k.Watcher, k.prefix)
 	lease := namespace.NewLease(k.Lease, k.prefix)
 	ch := watcher.Watch(k.ctx, "", clientv3.WithPrefix())
+
 	granted, err := lease.Grant(k.ctx, 60)
 	k.ok(err)
 	_, err = kv.Put(k.ctx, "a", "1", clientv3.WithLease(granted.ID))
@@ -253,11 +271,13 @@ func recipeNamespace(k *kube) {
 	if !resp.Succeeded || string(resp.Responses[1].GetResponseRange().Kvs[0].Key) != "a" {
 		k.t.Errorf("%v", resp)
 	}
+
 	for i, ev := range k.events(ch, 2) {
 		if want := []string{"a", "b"}[i]; string(ev.Kv.Key) != want {
 			k.t.Errorf("event %d is of %s", i, ev.Kv.Key)
 		}
 	}
+
 	left, err := lease.TimeToLive(k.ctx, granted.ID, clientv3.WithAttachedKeys())
 	if err != nil || len(left.Keys) != 1 || string(left.Keys[0]) != "a" {
 		k.t.Errorf("%+v, %v", left, err)
@@ -265,6 +285,7 @@ func recipeNamespace(k *kube) {
 	if kv := k.object("b"); string(kv.Value) != "2" {
 		k.t.Errorf("%v", kv)
 	}
+
 	_, err = lease.Revoke(k.ctx, granted.ID)
 	k.ok(err)
 	if ev := k.events(ch, 1)[0]; string(ev.Kv.Key) != "a" || ev.Type != clientv3.EventTypeDelete {

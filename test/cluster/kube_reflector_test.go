@@ -49,11 +49,13 @@ func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) er
 	if err != nil {
 		return err
 	}
+
 	cache := newCacher(list)
 	r.mu.Lock()
 	r.cache = cache
 	r.lists++
 	r.mu.Unlock()
+
 	ctx, cancel = context.WithCancel(ctx)
 	defer cancel()
 	for resp := range c.Watch(ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(list.Revision+1), clientv3.WithPrevKV(), clientv3.WithProgressNotify()) {

@@ -38,6 +38,7 @@ func (c *compactor) round(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	to := c.revision
 	c.revision = resp.Header.Revision
 	if !resp.Succeeded {
@@ -48,6 +49,7 @@ func (c *compactor) round(ctx context.Context) (int64, error) {
 		c.version = found[0].Version
 		return 0, nil
 	}
+
 	if c.version++; to == 0 {
 		return 0, nil
 	}
@@ -64,6 +66,7 @@ func kubeCompaction(k *kube) {
 	for i := range 3 {
 		all = append(all, &compactor{client: k.dial(i)})
 	}
+
 	at := k.create("a", "0")
 	old := at
 	compacted := int64(0)
@@ -80,6 +83,7 @@ func kubeCompaction(k *kube) {
 			})
 		}
 		wg.Wait()
+
 		won := 0
 		for i, c := range all {
 			if c.version != before+1 {
@@ -93,11 +97,13 @@ func kubeCompaction(k *kube) {
 		if n > 0 && won != 1 {
 			k.t.Fatalf("round %d: %d apiservers have compacted", n, won)
 		}
+
 		if ev := k.events(compactions, 1)[0]; ev.Kv.Version != before+1 {
 			k.t.Errorf("round %d: the watch saw %v", n, ev)
 		}
 		at = k.put("a", strconv.Itoa(n+1), at)
 	}
+
 	_, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{Revision: old})
 	k.gone("a list", err)
 	_, err = k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{Revision: old, Limit: 500, Continue: k.key("a") + "\x00"})
@@ -107,8 +113,10 @@ func kubeCompaction(k *kube) {
 	if resp, err := k.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{Revision: compacted}); err != nil || resp.KV == nil {
 		k.t.Errorf("a read at the compaction, %d: %+v, %v", compacted, resp, err)
 	}
+
 	_, err = k.Compact(k.ctx, compacted)
 	k.gone("the same compaction again", err)
+
 	resp, open := <-k.watch(old - 1)
 	if !open || resp.CompactRevision != compacted || !resp.Canceled {
 		k.t.Errorf("a watch from %d got %+v, want a cancellation for the compaction at %d", old, resp, compacted)
@@ -135,12 +143,14 @@ func kubeLease(k *kube) {
 	const objects, ttl = 1000, 4
 	before := k.now()
 	ch := k.watch(before)
+
 	granted := time.Now()
 	lease, err := k.Grant(k.ctx, ttl)
 	k.ok(err)
 	if lease.ID <= 0 || lease.TTL != ttl {
 		k.t.Errorf("%+v", lease)
 	}
+
 	var batches []clientv3.Op // in one transaction, so that a slow disk is done within the TTL
 	for i := 0; i < objects; {
 		var ops []clientv3.Op
@@ -152,6 +162,7 @@ func kubeLease(k *kube) {
 	_, err = k.Txn(k.ctx).Then(batches...).Commit()
 	k.ok(err)
 	puts := k.events(ch, objects)
+
 	resp := <-ch
 	for resp.IsProgressNotify() {
 		resp = <-ch
@@ -162,6 +173,7 @@ func kubeLease(k *kube) {
 	if len(resp.Events) != objects {
 		k.t.Fatalf("%d events in one response, want %d: %v", len(resp.Events), objects, resp.Err())
 	}
+
 	end := puts[len(puts)-1].Kv.ModRevision + 1
 	seen := map[string]bool{}
 	for _, ev := range resp.Events {
@@ -170,6 +182,7 @@ func kubeLease(k *kube) {
 			k.t.Fatalf("%v, want a deletion at %d with the previous value", ev, end)
 		}
 	}
+
 	n, err := k.Kubernetes.Count(k.ctx, k.prefix, kubernetes.CountOptions{})
 	if err != nil || n != 0 || len(seen) != objects {
 		k.t.Errorf("%d objects are left, %d were deleted, %v", n, len(seen), err)
@@ -185,6 +198,7 @@ func kubeRangeStream(k *kube) {
 	k.fill(objects, 1000)
 	want, err := k.KV.Get(k.ctx, k.prefix, clientv3.WithPrefix())
 	k.ok(err)
+
 	parts, err := k.GetStream(k.ctx, k.prefix, clientv3.WithPrefix())
 	k.ok(err)
 	got := &pb.RangeResponse{}
@@ -202,6 +216,7 @@ func kubeRangeStream(k *kube) {
 		}
 		proto.Merge(got, p.RangeResponse)
 	}
+
 	if want.Header.MemberId, got.Header.MemberId = 0, 0; !proto.Equal(got, (*pb.RangeResponse)(want)) || got.Count != objects || got.More {
 		k.t.Errorf("the stream has %d keys, count %d, %v; the list %d keys, count %d, %v", len(got.Kvs), got.Count, got.Header, len(want.Kvs), want.Count, want.Header)
 	}
@@ -229,15 +244,18 @@ func kubeRangeStreamCompacted(k *kube) {
 	cfg := k.sys.config(0)
 	cfg.DialOptions = append(cfg.DialOptions, smallWindow())
 	c := k.dialWith(cfg)
+
 	stream, err := pb.NewKVClient(c.ActiveConnection()).RangeStream(k.ctx, &pb.RangeRequest{Key: []byte(k.prefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(k.prefix))})
 	k.ok(err)
 	if _, err := stream.Recv(); err != nil {
 		k.t.Fatal(err)
 	}
+
 	resp, err := c.Put(k.ctx, k.key("more"), "v")
 	k.ok(err)
 	_, err = c.Compact(k.ctx, resp.Header.Revision, clientv3.WithCompactPhysical())
 	k.ok(err)
+
 	for err == nil {
 		_, err = stream.Recv()
 	}
@@ -245,6 +263,7 @@ func kubeRangeStreamCompacted(k *kube) {
 		k.t.Fatal("the stream has ended as if nothing had been compacted")
 	}
 	k.gone("the stream", rpctypes.Error(err))
+
 	_, err = k.Delete(k.ctx, k.prefix, clientv3.WithPrefix())
 	k.ok(err)
 }

@@ -83,6 +83,7 @@ func kubeContract(t *testing.T, sys system) {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), kubeLimit)
 			defer cancel()
+
 			k := &kube{t: t, ctx: ctx, sys: sys, prefix: "/registry/" + c.name + "/"}
 			k.Client = k.dial()
 			c.run(k)

@@ -23,11 +23,13 @@ func kubeWatch(k *kube) {
 	k.create("before", "x")
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
 	k.ok(err)
+
 	first := k.create("a", "1")
 	ch := k.watch(list.Revision) // one from history, the others live
 	second := k.put("a", "2", first)
 	third := k.remove("a", second)
 	fourth := k.create("a", "3")
+
 	want := []struct {
 		kind                 mvccpb.Event_EventType
 		value, prev          string
@@ -57,6 +59,7 @@ func kubeWatchesOfOneStream(k *kube) {
 	watch := func(r int) {
 		chans = append(chans, k.Watch(ctx, k.key(r)+"/", clientv3.WithPrefix(), clientv3.WithRev(before+1), clientv3.WithPrevKV()))
 	}
+
 	for r := range resources / 2 {
 		watch(r)
 	}
@@ -67,11 +70,13 @@ func kubeWatchesOfOneStream(k *kube) {
 	for r := resources / 2; r < resources; r++ {
 		watch(r)
 	}
+
 	for r, ch := range chans {
 		if ev := k.events(ch, 1)[0]; ev.Kv.ModRevision != revisions[r] || string(ev.Kv.Key) != k.key(fmt.Sprintf("%d/x", r)) {
 			k.t.Errorf("watch %d saw %v", r, ev)
 		}
 	}
+
 	// No events are pending, so each watch must respond to a progress request. Repeat until the member has applied the
 	// last revision.
 	last := k.create("none", "v")
@@ -110,6 +115,7 @@ func newCacher(list kubernetes.ListResponse) *cacher {
 func (c *cacher) note(resp clientv3.WatchResponse) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if resp.IsProgressNotify() {
 		if c.answers++; resp.Header.Revision < c.progress {
 			return fmt.Errorf("progress went back from %d to %d", c.progress, resp.Header.Revision)
@@ -118,6 +124,7 @@ func (c *cacher) note(resp clientv3.WatchResponse) error {
 		c.reach(c.progress)
 		return nil
 	}
+
 	last := int64(0)
 	for _, ev := range resp.Events {
 		if ev.Kv.ModRevision <= c.progress || ev.Kv.ModRevision < last {
@@ -170,6 +177,7 @@ func kubeRequestProgress(k *kube) {
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
 	k.ok(err)
 	cache := newCacher(list)
+
 	ctx := clientv3.WithRequireLeader(k.ctx)
 	watching, stop := context.WithCancel(ctx)
 	ch := k.Watch(watching, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(list.Revision+1), clientv3.WithPrevKV()) // without bookmarks
@@ -181,6 +189,7 @@ func kubeRequestProgress(k *kube) {
 			}
 		}
 	})
+
 	// The watch covers the first prefix, but not the second.
 	for _, prefix := range []string{k.prefix, "/registry/elsewhere/"} {
 		end := k.write(prefix, writers)
@@ -194,6 +203,7 @@ func kubeRequestProgress(k *kube) {
 		k.t.Logf("writes to %s: %d consistent lists, the longest after %v; %d progress notifications so far", prefix, lists, longest.Round(time.Millisecond), cache.answers)
 		cache.mu.Unlock()
 	}
+
 	stop()
 	cached.Wait()
 	if cache.answers == 0 {
@@ -212,6 +222,7 @@ func (k *kube) write(prefix string, n int) (end func()) {
 				k.t.Error(err)
 			}
 		}
+
 		started.Add(1)
 		wg.Go(func() {
 			put(0)
@@ -226,6 +237,7 @@ func (k *kube) write(prefix string, n int) (end func()) {
 			}
 		})
 	}
+
 	started.Wait()
 	return func() { close(stop); wg.Wait() }
 }
@@ -237,6 +249,7 @@ func kubeBookmarks(k *kube) {
 	ch := k.watch(before)
 	plain := k.Watch(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(before+1))
 	other := "/registry/other/"
+
 	for n := range 3 {
 		put, err := k.Put(k.ctx, other+strconv.Itoa(n), "v")
 		k.ok(err)
@@ -252,6 +265,7 @@ func kubeBookmarks(k *kube) {
 			}
 		}
 	}
+
 	created := k.create("a", "v")
 	if resp := <-plain; len(resp.Events) != 1 || resp.Events[0].Kv.ModRevision != created {
 		k.t.Errorf("the watch without progress notifications got %+v", resp)
@@ -273,6 +287,7 @@ func kubeSlowWatcher(k *kube) {
 	before := k.now()
 	slow := k.dial().Watch(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(before+1), clientv3.WithPrevKV())
 	quick := k.watch(before)
+
 	value := string(make([]byte, 2000))
 	var wg sync.WaitGroup
 	for w := range 20 {
@@ -286,6 +301,7 @@ func kubeSlowWatcher(k *kube) {
 		})
 	}
 	wg.Wait()
+
 	k.events(quick, objects)
 	for i, ev := range k.events(slow, objects) {
 		if ev.Kv.ModRevision != before+int64(i)+1 || (ev.PrevKv == nil) != (ev.Kv.Version == 1) {
@@ -307,11 +323,13 @@ func kubeNoLeader(k *kube) {
 			k.t.Fatalf("%+v", resp)
 		}
 	}
+
 	for i := range 3 {
 		if i != survivor {
 			k.sys.end(i)
 		}
 	}
+
 	resp, open := <-strict
 	if open && !errors.Is(resp.Err(), rpctypes.ErrNoLeader) {
 		k.t.Errorf("without a leader the watch got %+v, %v", resp, resp.Err())
@@ -322,6 +340,7 @@ func kubeNoLeader(k *kube) {
 	if _, err := c.KV.Get(clientv3.WithRequireLeader(k.ctx), k.prefix); !errors.Is(err, rpctypes.ErrNoLeader) {
 		k.t.Errorf("a read that requires a leader: %v", err)
 	}
+
 	for i := range 3 {
 		if i != survivor {
 			k.sys.begin(i)
@@ -384,9 +403,11 @@ func memberDies(k *kube, victim int) {
 			return nil
 		})
 	}
+
 	for n := range 20 {
 		write(n % 10)
 	}
+
 	k.sys.end(victim)
 	began := time.Now()
 	write(0)
@@ -394,6 +415,7 @@ func memberDies(k *kube, victim int) {
 	for n := range 40 {
 		write(n % 10)
 	}
+
 	k.sys.begin(victim)
 	testkit.UntilNoError(k.t, kubeLimit, "the member's return", func() error {
 		cfg := k.sys.config(victim)
@@ -403,6 +425,7 @@ func memberDies(k *kube, victim int) {
 	for n := range 20 {
 		write(n % 10)
 	}
+
 	lists := r.stop(k)
 	k.t.Logf("the first write took %v; the reflector listed %d times", first.Round(time.Millisecond), lists)
 }

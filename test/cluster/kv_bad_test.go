@@ -208,6 +208,7 @@ func TestKV_limitsAreInclusive(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.MaxTxnOps = 200 }})
 		kv := pb.NewKVClient(client(t, c.Endpoints()...).ActiveConnection())
+
 		for name, req := range map[string]proto.Message{
 			"--max-txn-ops":        then(puts(200)...),
 			"nested":               then(append(puts(197), nested(putKeyOp("x"), putKeyOp("y")))...),
@@ -227,6 +228,7 @@ func TestKV_limitsAreInclusive(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+
 		if _, err := kv.Txn(testContext(t), then(puts(201)...)); status.Convert(err).Message() != tooMany {
 			t.Errorf("one more than --max-txn-ops: %v", err)
 		}
@@ -254,6 +256,7 @@ func TestKV_malformedRequests(t *testing.T) {
 		kv := pb.NewKVClient(cl.ActiveConnection())
 		prepare(t, kv)
 		before := contents(t, kv)
+
 		circle := []byte{} // transactions nested up to the size limit
 		for len(circle) < 1<<20 {
 			inner := append(appendLen([]byte{0x22}, len(circle)), circle...) // RequestOp.request_txn
@@ -262,6 +265,7 @@ func TestKV_malformedRequests(t *testing.T) {
 				break
 			}
 		}
+
 		for name, body := range map[string][]byte{
 			"cut length":     {0x0a, 0x05, 'k'},
 			"cut varint":     {0x18, 0xff},
@@ -280,6 +284,7 @@ func TestKV_malformedRequests(t *testing.T) {
 				}
 			}
 		}
+
 		if now := contents(t, kv); now != before {
 			t.Errorf("%s became %s", before, now)
 		}

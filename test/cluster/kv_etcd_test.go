@@ -26,6 +26,7 @@ func TestKV_answersAsEtcd(t *testing.T) {
 	s, _, their, _ := startBesideEtcd(t)
 	a := pb.NewKVClient(s.Client().ActiveConnection())
 	b := pb.NewKVClient(their.Client().ActiveConnection())
+
 	const seed = 41
 	w := &requestGenerator{rnd: rand.New(rand.NewPCG(seed, seed)), rev: 1}
 	refused := 0
@@ -41,6 +42,7 @@ func TestKV_answersAsEtcd(t *testing.T) {
 		}
 		w.rev = max(w.rev, rev)
 	}
+
 	if refused < rawSteps/20 || refused > rawSteps/2 {
 		t.Errorf("%d of %d requests were refused: the random requests are too one-sided", refused, rawSteps)
 	}
@@ -50,6 +52,7 @@ func TestKV_answersAsEtcd(t *testing.T) {
 func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := startBesideEtcd(t)
+
 	const id = 77
 	var answers []*pb.RangeResponse
 	for _, conn := range []*grpc.ClientConn{s.Client().ActiveConnection(), their.Client().ActiveConnection()} {
@@ -64,6 +67,7 @@ func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 		}
 		answers = append(answers, whole, merged)
 	}
+
 	for i, got := range answers[:2] {
 		want := answers[2+i].Kvs[0]
 		if want.Lease != 0 {
@@ -80,6 +84,7 @@ func rawResponse(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	defer cancel()
+
 	var resp interface {
 		proto.Message
 		GetHeader() *pb.ResponseHeader
@@ -105,6 +110,7 @@ func rawResponse(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (
 		s := grpcstatus.Convert(err)
 		return fmt.Sprintf("%v %q", s.Code(), s.Message()), 0
 	}
+
 	h := resp.GetHeader()
 	h.ClusterId = 0
 	h.MemberId = 0
@@ -203,6 +209,7 @@ func (w *requestGenerator) get() *pb.RangeRequest {
 		Key: w.key(), RangeEnd: w.end(), Revision: w.oldRev(),
 		KeysOnly: w.one(4), CountOnly: w.one(8), Serializable: w.one(3),
 	}
+
 	if w.one(3) {
 		r.Limit = w.rnd.Int64N(30) - 1
 	}
@@ -214,6 +221,7 @@ func (w *requestGenerator) get() *pb.RangeRequest {
 		r.SortTarget = pb.RangeRequest_SortTarget(w.rnd.IntN(8) - 1)
 		r.RangeEnd = nil // etcd orders ties differently
 	}
+
 	for _, f := range []*int64{&r.MinModRevision, &r.MaxModRevision, &r.MinCreateRevision, &r.MaxCreateRevision} {
 		if w.one(25) {
 			*f = w.rnd.Int64N(w.rev + 2)
@@ -250,6 +258,7 @@ func (w *requestGenerator) compare() *pb.Compare {
 	if w.one(4) {
 		c.RangeEnd = w.end()
 	}
+
 	n := w.rnd.Int64N(w.rev + 2)
 	switch w.rnd.IntN(6) { // may be of another kind than the target
 	case 0:
@@ -271,6 +280,7 @@ func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 	if depth == outermost {
 		w.putting = w.one(2)
 	}
+
 	for range w.rnd.IntN(3) {
 		r.Compare = append(r.Compare, w.compare())
 	}
@@ -279,6 +289,7 @@ func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 			*list = append(*list, w.op(depth))
 		}
 	}
+
 	if w.one(60) {
 		for range 128 {
 			r.Failure = append(r.Failure, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: w.key()}}})
@@ -303,6 +314,7 @@ func (w *requestGenerator) op(depth int) *pb.RequestOp {
 	case n < 11 && depth > 0:
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: w.txn(depth - 1)}}
 	}
+
 	if !writes && !w.putting {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: w.get()}}
 	}

@@ -14,6 +14,7 @@ func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 	t.Parallel()
 	ours, _, theirs, _ := startBesideEtcd(t)
 	clients := []*clientv3.Client{ours.Client(), theirs.Client()}
+
 	hash := func(c *clientv3.Client, rev int64) string {
 		h, err := c.HashKV(t.Context(), c.Endpoints()[0], rev)
 		if err != nil {
@@ -21,6 +22,7 @@ func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 		}
 		return fmt.Sprintf("%d at %d, compacted %d, of %d", h.Hash, h.HashRevision, h.CompactRevision, h.Header.Revision)
 	}
+
 	same := func(when string) {
 		t.Helper()
 		for rev := range int64(9) {
@@ -29,6 +31,7 @@ func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 			}
 		}
 	}
+
 	for _, c := range clients {
 		for _, op := range []clientv3.Op{
 			clientv3.OpPut("key0", "1"), clientv3.OpPut("key0", "2"), clientv3.OpDelete("key0"),
@@ -39,8 +42,10 @@ func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 			}
 		}
 	}
+
 	before := hash(clients[0], 4)
 	same("before")
+
 	for _, rev := range []int64{4, 6} {
 		for _, c := range clients {
 			if _, err := c.Compact(t.Context(), rev, clientv3.WithCompactPhysical()); err != nil {

@@ -69,6 +69,7 @@ func TestRangeStream_mergesToRange(t *testing.T) {
 		if _, err := cl.Delete(testContext(t), "key-000100", clientv3.WithRange("key-000200")); err != nil {
 			t.Fatal(err)
 		}
+
 		raw := pb.NewKVClient(cl.ActiveConnection())
 		all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
 		for name, change := range map[string]func(*pb.RangeRequest){
@@ -85,6 +86,7 @@ func TestRangeStream_mergesToRange(t *testing.T) {
 		} {
 			r := proto.Clone(all).(*pb.RangeRequest)
 			change(r)
+
 			want, err := raw.Range(testContext(t), r)
 			if err != nil {
 				t.Fatal(err)
@@ -98,6 +100,7 @@ func TestRangeStream_mergesToRange(t *testing.T) {
 					name, parts, len(got.Kvs), got.Header, got.Count, len(want.Kvs), want.Header, want.Count)
 			}
 		}
+
 		chunks, err := cl.GetStream(testContext(t), "key", clientv3.WithPrefix())
 		if err != nil {
 			t.Fatal(err)
@@ -118,6 +121,7 @@ func TestRangeStream_refusals(t *testing.T) {
 		if _, err := cl.Compact(testContext(t), 3); err != nil {
 			t.Fatal(err)
 		}
+
 		k := []byte("k")
 		for name, x := range map[string]struct {
 			r    *pb.RangeRequest
@@ -154,6 +158,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cl := client(t, c.Endpoints()...)
 		fill(t, cl, keys, value)
+
 		// Use fixed flow-control windows, because the client's buffers count toward the measured heap.
 		reader, err := grpc.NewClient(strings.TrimPrefix(c.Endpoints()[0], "http://"), testcluster.DialOption(t),
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -162,6 +167,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = reader.Close() })
+
 		before := heapInUse()
 		var streams []pb.KV_RangeStreamClient
 		for range readers {
@@ -176,6 +182,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 			}
 			streams = append(streams, stream)
 		}
+
 		other := client(t, c.Endpoints()...)
 		for i := range 200 {
 			putThrough(t, other, fmt.Sprint("other-", i), "v")
@@ -187,6 +194,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		// Half of them resume reading, at the revision they began with.
 		for _, s := range streams[:readers/2] {
 			all, _ := merged(t, s)
@@ -194,6 +202,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 				t.Errorf("%d keys", len(all.Kvs))
 			}
 		}
+
 		if _, err := other.Compact(testContext(t), resp.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
 			t.Fatal(err)
 		}

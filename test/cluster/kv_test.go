@@ -12,11 +12,13 @@ func TestCluster_writeOneReadAll(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		ctx := testContext(t)
+
 		for i, m := range c.Members {
 			key := fmt.Sprintf("key-%d", i)
 			if _, err := client(t, m.ClientURL).Put(ctx, key, "value"); err != nil {
 				t.Fatalf("put through %s: %v", m.Name, err)
 			}
+
 			for _, o := range c.Members {
 				resp, err := client(t, o.ClientURL).Get(ctx, key)
 				if err != nil {

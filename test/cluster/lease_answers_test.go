@@ -131,6 +131,7 @@ func (l *leaseTranscript) play() []string {
 	for _, id := range []int64{7, 7, -7, -7, math.MinInt64, math.MaxInt64, 0x7000000000000000} {
 		l.grant(id, 100)
 	}
+
 	l.put("b", 7)
 	l.put("a", 7)
 	l.put("c", -7)
@@ -139,11 +140,13 @@ func (l *leaseTranscript) play() []string {
 		l.left(fmt.Sprint(id), id)
 	}
 	l.renew(7, -7, 12345, 0, -1, 7, math.MaxInt64)
+
 	for _, id := range []int64{0, -1, 12345, 7, 7, -7} {
 		l.revoke(id)
 	}
 	l.renew(7)
 	l.left("one revoked", 7)
+
 	// This one and those with a TTL of up to 3 s expire. Some may have done so already.
 	const lasting = 4
 	short := l.putExpiring("e")
@@ -153,6 +156,7 @@ func (l *leaseTranscript) play() []string {
 		}
 		return nil
 	})
+
 	l.left("one expired", short)
 	l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
 	l.put("f", short)
@@ -204,6 +208,7 @@ func (l *leaseTranscript) underCorruptAlarm(ttl int64) bool {
 			l.t.Fatal(err)
 		}
 	}
+
 	l.grant(7, 1000)
 	began := time.Now()
 	l.grant(8, ttl)
@@ -212,6 +217,7 @@ func (l *leaseTranscript) underCorruptAlarm(ttl int64) bool {
 	if time.Since(began) >= time.Duration(ttl)*time.Second {
 		return false
 	}
+
 	l.grant(9, 1000)
 	l.revoke(7)
 	l.renew(7)
@@ -223,6 +229,7 @@ func (l *leaseTranscript) underCorruptAlarm(ttl int64) bool {
 		return err
 	})
 	l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
+
 	set(pb.AlarmRequest_DEACTIVATE)
 	testkit.UntilNoError(l.t, serveTimeout, "the lease to expire", func() error {
 		if n := l.count(); n > 1 {
@@ -257,10 +264,12 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 		g.Program = program
 		g.Launch()
 		g.AwaitReady()
+
 		l := newLeaseTranscript(t, g.Members[0].Client())
 		l.grant(7, 1000)
 		g.Members[1].Proc.Kill()
 		g.Members[2].Proc.Kill()
+
 		// The responses are unpredictable until the member notices that it has no leader.
 		client := g.Members[0].Client()
 		testkit.UntilNoError(t, serveTimeout, "the member to be without leader", func() error {
@@ -270,11 +279,13 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 			}
 			return err
 		})
+
 		l.left("7", 7)
 		l.renewOnce(7)
 		l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
 		said[i] = l.lines
 	}
+
 	compareTranscripts(t, said[0], said[1])
 }
 

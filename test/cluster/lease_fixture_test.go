@@ -102,6 +102,7 @@ func (b *leaseFixture) grant(prefix string, n int, kept bool, granted func(*leas
 				}
 				l.id = resp.ID
 				l.until = time.Now()
+
 				put, err := b.client.Put(b.ctx, l.key, "v", clientv3.WithLease(l.id))
 				if err != nil {
 					b.t.Error(err)
@@ -113,6 +114,7 @@ func (b *leaseFixture) grant(prefix string, n int, kept bool, granted func(*leas
 			}
 		})
 	}
+
 	wg.Wait()
 	if b.t.Failed() {
 		b.t.FailNow()
@@ -220,9 +222,11 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 		}
 		return nil
 	})
+
 	changes := b.raftTerm(witness) - b.term
 	outage := b.leaderless()
 	late := leaseLate + b.slow + time.Duration(changes)*leaseChange + outage
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var latest time.Duration
@@ -236,6 +240,7 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 			b.t.Errorf("%s was deleted %v after the expiry of its lease of %v, %v are allowed", l.key, over, l.ttl, late)
 		}
 	}
+
 	resp, err := b.client.Get(b.ctx, "l/kept/", clientv3.WithPrefix())
 	if err != nil {
 		b.t.Fatal(err)
@@ -244,6 +249,7 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 	for _, kv := range resp.Kvs {
 		there[string(kv.Key)] = kv.ModRevision
 	}
+
 	excused := 0
 	for _, l := range b.kept {
 		if l.givenUp.Load() && !l.renewable(outage) {
@@ -257,6 +263,7 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 			b.t.Errorf("%s, of a lease of %v that was renewed, is gone", l.key, l.ttl)
 		}
 	}
+
 	b.t.Logf("%d renewals; %d changes of the leader, %v without one, for which a client gave up %d leases; leases expired up to %v late, of %v that are allowed",
 		b.renewed.Load(), changes, outage.Round(time.Millisecond), excused, latest.Round(time.Millisecond), late.Round(time.Millisecond))
 }

@@ -71,8 +71,10 @@ func (c *capped) start(most int, settings ...string) *capped {
 			argv = append(argv, s)
 		}
 	}
+
 	p := launch(c.t, c.Name, c.Home, append(append(argv, conclave), flags...)...)
 	c.Proc = p
+
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for tick := time.Tick(10 * time.Millisecond); p.Running(); <-tick {
@@ -89,6 +91,7 @@ func (c *capped) start(most int, settings ...string) *capped {
 		p.Kill()
 		watching.Wait()
 	})
+
 	c.AwaitReady()
 	return c
 }
@@ -149,12 +152,14 @@ func (p protocol) prepare(r route, req proto.Message) func(context.Context) next
 		}
 		return func(ctx context.Context) next { return p.post(ctx, r.path, body) }
 	}
+
 	body, err := proto.Marshal(req)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	encoded := req.ProtoReflect().New()
 	encoded.SetUnknown(body)
+
 	return func(ctx context.Context) next {
 		s, err := p.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, r.method)
 		if err != nil {
@@ -179,6 +184,7 @@ func (p protocol) post(ctx context.Context, path string, body []byte) next {
 	if err != nil {
 		return func(proto.Message) error { return err }
 	}
+
 	context.AfterFunc(ctx, func() { _ = resp.Body.Close() })
 	d := json.NewDecoder(resp.Body)
 	return func(m proto.Message) error {
@@ -186,6 +192,7 @@ func (p protocol) post(ctx context.Context, path string, body []byte) next {
 			_, err := io.Copy(io.Discard, resp.Body)
 			return err
 		}
+
 		type failure struct {
 			Code    codes.Code
 			Message string
@@ -198,6 +205,7 @@ func (p protocol) post(ctx context.Context, path string, body []byte) next {
 		if err := d.Decode(&line); err != nil {
 			return err
 		}
+
 		switch {
 		case line.Error != nil:
 			return grpcstatus.Error(line.Error.Code, line.Error.Message)
@@ -213,11 +221,13 @@ func (p protocol) expect(n int, r route, req proto.Message, texts ...string) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), 2*time.Minute)
 	defer cancel()
+
 	send := p.prepare(r, req)
 	results := make(chan error, n)
 	for range n {
 		go func() { results <- send(ctx)(nil) }()
 	}
+
 	for range n {
 		err := <-results
 		matches := false

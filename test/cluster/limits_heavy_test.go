@@ -43,11 +43,13 @@ func TestCluster_heavyRequests(t *testing.T) {
 	testcluster.RealTime(t, "checks that computation causes no election, and fake time stands still during computation")
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "writes many records on each member")
+
 	heavyKeys := *heavyBatches * 64 * 64
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: 5 * time.Second})
 	lead := c.AwaitLeader()
 	cli := client(t, c.Members[lead].ClientURL)
 	other := client(t, c.Members[(lead+1)%3].ClientURL)
+
 	terms := func() (out []uint64) {
 		for _, m := range c.Members {
 			status, err := cli.Status(testContext(t), m.ClientURL)
@@ -58,6 +60,7 @@ func TestCluster_heavyRequests(t *testing.T) {
 		}
 		return out
 	}
+
 	fillHeavy(t, cli, heavyKeys)
 	before := terms()
 	l := startLoad(t, other, 4)
@@ -67,11 +70,13 @@ func TestCluster_heavyRequests(t *testing.T) {
 		if !errors.Is(err, rpctypes.ErrTooManyOps) {
 			t.Errorf("128 compares with all keys: %v", err)
 		}
+
 		resp, err := cli.Txn(testContext(t)).If(passes).Then(clientv3.OpPut("x", ""), clientv3.OpGet("heavy/", clientv3.WithPrefix(),
 			clientv3.WithSort(clientv3.SortByValue, clientv3.SortDescend))).Commit()
 		if err != nil || len(resp.Responses[1].GetResponseRange().Kvs) != heavyKeys {
 			t.Errorf("a read of all keys in a transaction: %v", err)
 		}
+
 		for _, opts := range [][]clientv3.OpOption{{clientv3.WithPrefix()}, {clientv3.WithPrefix(), clientv3.WithPrevKV()}} {
 			rev := resp.Header.Revision
 			gone, err := other.Delete(testContext(t), "heavy/", opts...)
@@ -81,6 +86,7 @@ func TestCluster_heavyRequests(t *testing.T) {
 			fillHeavy(t, cli, heavyKeys)
 		}
 	})
+
 	if after := terms(); !slices.Equal(after, before) {
 		t.Errorf("terms %v, before %v", after, before)
 	}
@@ -88,6 +94,7 @@ func TestCluster_heavyRequests(t *testing.T) {
 	if t.Logf("%.0f puts/s concurrently, the longest %v", rate, worst); worst > 5*time.Second {
 		t.Errorf("the longest put took %v", worst)
 	}
+
 	l.end()
 	awaitEqualHistory(t, c)
 }

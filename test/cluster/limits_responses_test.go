@@ -130,6 +130,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 	testcluster.RealTime(t, "fills real sockets")
 	testkit.SkipIfShort(t, "makes two answers of many MiB of JSON")
+
 	m, _, counted := startWithLargeValues(t)
 	all := func() *http.Response {
 		t.Helper()
@@ -144,6 +145,7 @@ func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 		}
 		return resp
 	}
+
 	taken := all()
 	text, err := io.ReadAll(taken.Body)
 	taken.Body.Close()
@@ -151,6 +153,7 @@ func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 		t.Fatalf("%d bytes of JSON: %v", len(text), err)
 	}
 	testkit.Until(t, "a received response to be released", func() bool { return counted() == 0 })
+
 	stalled := all()
 	if n := counted(); n < longValue*longKeys {
 		t.Errorf("only %v bytes are counted for an unread response", n)

@@ -133,12 +133,14 @@ func TestUsage_ofAMember(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		alice := secureClient(t, c, "alice")
 		bob := secureClient(t, c, "bob")
+
 		for n := range 10 {
 			putThrough(t, alice, fmt.Sprint("/jobs/a/", n), "12345")
 		}
 		if _, err := bob.Get(testContext(t), "/jobs/a/", clientv3.WithPrefix()); err != nil {
 			t.Fatal(err)
 		}
+
 		var seen atomic.Int64
 		ctx, cancel := context.WithCancel(testContext(t))
 		defer cancel()
@@ -147,6 +149,7 @@ func TestUsage_ofAMember(t *testing.T) {
 				break
 			}
 		}
+
 		r, err := conclavepb.NewSharesClient(alice.ActiveConnection()).Usage(testContext(t), &conclavepb.UsageRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -158,6 +161,7 @@ func TestUsage_ofAMember(t *testing.T) {
 			}
 			return r.GetCallers()[i]
 		}
+
 		if a := of("alice"); a.GetWrites() != 10 || a.GetBytesIn() != 10*uint64(len("/jobs/a/012345")) {
 			t.Errorf("alice, who put ten keys, is counted as %v", a)
 		}

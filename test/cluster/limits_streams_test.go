@@ -47,6 +47,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 	testcluster.RealTime(t, "fills and resets real sockets")
 	c, cl, before := startIdle(t)
 	const streams, watches, puts, size = 100, 20, 1000, 20 << 10
+
 	start := heapInUse()
 	var conns []*rawConn
 	for range streams {
@@ -57,6 +58,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 		}
 		conns = append(conns, raw)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	events := cl.Watch(ctx, "k", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
@@ -75,6 +77,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 			}
 		}
 	}
+
 	<-events // created
 	value := strings.Repeat("v", size)
 	for i := range puts {
@@ -83,6 +86,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 			await(i + 1)
 		}
 	}
+
 	grown := heapInUse() - start
 	t.Logf("%d streams with %d watches hold %d KiB after %d MiB of events, %d goroutines", streams, watches, grown>>10, puts*size>>20, runtime.NumGoroutine()-before)
 	// Each stream holds one response: 256 KiB of records, their previous values, and the encoding of both, whose
@@ -91,6 +95,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 	if limit := int64(streams*(2*(256<<10)+1<<20) + 128<<20 + 64<<20); grown > limit {
 		t.Errorf("%d KiB more of heap, and %d KiB are allowed", grown>>10, limit>>10)
 	}
+
 	for i, raw := range conns {
 		if i%2 == 0 {
 			raw.reset()
@@ -114,6 +119,7 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	start := heapInUse()
 	var conns []*rawConn
 	for range clients {
@@ -124,16 +130,19 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 		}
 		conns = append(conns, raw)
 	}
+
 	for range 20 {
 		if r, err := cl.KeepAliveOnce(testContext(t), lease.ID); err != nil || r.TTL != 600 {
 			t.Fatalf("another client renews: %v, %v", r, err)
 		}
 	}
+
 	grown := heapInUse() - start
 	t.Logf("%d streams hold %d KiB, %d goroutines", clients, grown>>10, runtime.NumGoroutine()-before)
 	if grown > 24<<20 {
 		t.Errorf("%d KiB more of heap", grown>>10)
 	}
+
 	for _, raw := range conns {
 		raw.reset()
 	}
@@ -148,6 +157,7 @@ func TestStreams_floods(t *testing.T) {
 	testcluster.RealTime(t, "fills and resets real sockets")
 	c, cl, before := startIdle(t)
 	start := heapInUse()
+
 	for i, x := range []struct {
 		what, method string
 		msg          proto.Message
@@ -161,17 +171,20 @@ func TestStreams_floods(t *testing.T) {
 			if i > 0 {
 				testkit.SkipUnlessLong(t) // each waits until the server has stopped reading
 			}
+
 			const n = 100_000
 			raw := dialRaw(t, c.Endpoints()[0])
 			id := raw.open(x.method)
 			if x.method == watchMethod { // without a watch, progress requests have no response
 				raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k")}))
 			}
+
 			taken := raw.flood(id, x.msg, n)
 			t.Logf("the server accepted %d requests", taken)
 			if taken == n {
 				t.Errorf("the server accepted all %d requests", n)
 			}
+
 			if _, err := cl.Put(testContext(t), "k", x.what); err != nil {
 				t.Fatalf("meanwhile: %v", err)
 			}
@@ -181,6 +194,7 @@ func TestStreams_floods(t *testing.T) {
 			raw.reset()
 		})
 	}
+
 	awaitGoroutines(t, before)
 }
 
@@ -189,6 +203,7 @@ func TestStreams_floods(t *testing.T) {
 func TestStreams_garbage(t *testing.T) {
 	testcluster.RealTime(t, "resets real sockets")
 	c, cl, before := startIdle(t)
+
 	for _, method := range []string{watchMethod, keepAliveMethod} {
 		for name, body := range map[string][]byte{
 			"no protobuf": []byte("\xff\xff\xff\xff garbage"), "truncated": {0x0a, 0x7f, 1}, "field 0": {0, 0}, "group": {0x0b, 0x0b, 0x0b},
@@ -206,6 +221,7 @@ func TestStreams_garbage(t *testing.T) {
 				t.Errorf("%s, %s: %v", method, name, err)
 			}
 		}
+
 		for name, spoil := range map[string]func(raw *rawConn, id uint32) error{
 			"a message longer than any": func(raw *rawConn, id uint32) error {
 				return raw.fr.WriteData(id, false, []byte{0, 0xff, 0xff, 0xff, 0xff, 1})
@@ -236,6 +252,7 @@ func TestStreams_garbage(t *testing.T) {
 			if method == watchMethod {
 				raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k"), StartRevision: 1}))
 			}
+
 			if err := spoil(raw, id); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -245,6 +262,7 @@ func TestStreams_garbage(t *testing.T) {
 			raw.reset()
 		}
 	}
+
 	awaitGoroutines(t, before)
 }
 
@@ -261,6 +279,7 @@ func TestWatch_bursts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		sent := make(chan error, 1)
 		burst := func(request func(i int64) []*pb.WatchRequest) {
 			go func() {
@@ -275,6 +294,7 @@ func TestWatch_bursts(t *testing.T) {
 				sent <- nil
 			}()
 		}
+
 		expect := func(what string, i int64, created, canceled bool) {
 			t.Helper()
 			r, err := stream.Recv()
@@ -282,15 +302,18 @@ func TestWatch_bursts(t *testing.T) {
 				t.Fatalf("%s %d: %v, %v", what, i, r, err)
 			}
 		}
+
 		done := func() {
 			t.Helper()
 			if err := <-sent; err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		key := func(i int64) *pb.WatchRequest {
 			return createWatch(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "w%d", i), RangeEnd: fmt.Appendf(nil, "w%d0", i)})
 		}
+
 		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{key(i)} })
 		for i := range int64(n) {
 			expect("creation", i, true, false)
@@ -301,17 +324,20 @@ func TestWatch_bursts(t *testing.T) {
 		if perWatch > 2048 {
 			t.Errorf("a watch takes %d bytes of heap", perWatch)
 		}
+
 		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{cancelWatch(i), cancelWatch(i + 5*n)} })
 		for i := range int64(n) {
 			expect("cancellation", i, false, true)
 		}
 		done()
+
 		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{key(n + i), cancelWatch(n + i)} })
 		for i := range int64(n) {
 			expect("creation", n+i, true, false)
 			expect("cancellation", n+i, false, true)
 		}
 		done()
+
 		cancel()
 		awaitGoroutines(t, before)
 		if grown := heapInUse() - start; grown > 8<<20 {

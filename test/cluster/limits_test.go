@@ -124,10 +124,12 @@ func limitOfOperations(c *capped) {
 		p.expect(16, txnRoute, flood, tooManyOps)
 		p.expect(16, txnRoute, repeated(1, txnOp(flood)), tooManyOps)
 	})
+
 	body, err := protojson.Marshal(flood)
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	var sockets sync.WaitGroup
 	for range 8 {
 		sockets.Go(func() {
@@ -212,6 +214,7 @@ func limitOfAllResponses(c *capped) {
 		var calls sync.WaitGroup
 		defer calls.Wait()
 		defer cancel()
+
 		const stalled = `conclave_refusals_total{resource="stalled"}`
 		resetBefore := c.metric(stalled)
 		previous := txnOf(16, func(i int) *pb.RequestOp {
@@ -225,12 +228,14 @@ func limitOfAllResponses(c *capped) {
 				calls.Go(func() { load.send(ctx) })
 			}
 		}
+
 		testkit.UntilNoError(c.t, time.Minute, "responses to use up their memory", func() error {
 			if n := c.metric("conclave_answers_bytes"); n < 128*mebibyte {
 				return fmt.Errorf("%v bytes", n)
 			}
 			return nil
 		})
+
 		p.expect(1, rangeRoute, &pb.RangeRequest{Key: []byte("absent")}, "")
 		testkit.Until(c.t, "unread responses to be reset", func() bool { return c.metric(stalled) > resetBefore })
 	})
@@ -300,10 +305,12 @@ func limitOfSlowWatches(c *capped) {
 			p.watch(watchOf(true))
 		}
 	})
+
 	c.fill(keys, mebibyte/4)
 	for i := range keys {
 		protocol{capped: c}.expect(1, deleteRoute, &pb.DeleteRangeRequest{Key: keyOf(i)}, "")
 	}
+
 	deletions := watchOf(true)
 	deletions.GetCreateRequest().StartRevision = 1
 	deletions.GetCreateRequest().Filters = []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT}
@@ -312,6 +319,7 @@ func limitOfSlowWatches(c *capped) {
 			p.watch(deletions)
 		}
 	})
+
 	receive := protocol{capped: c}.watch(deletions)
 	for n := 0; n < keys; {
 		var r pb.WatchResponse
@@ -378,6 +386,7 @@ func limitOfTokens(c *capped) {
 	if code, text := c.start(150, "--enable-discovery").get("/new?size=65"); code != http.StatusBadRequest {
 		c.t.Errorf("a token for 65 members: %d %s", code, text)
 	}
+
 	create := func() string {
 		code, url := c.get("/new?size=64")
 		if code != http.StatusOK {
@@ -385,6 +394,7 @@ func limitOfTokens(c *capped) {
 		}
 		return strings.TrimSpace(strings.TrimPrefix(url, c.ClientURL())) + "/_config/size"
 	}
+
 	oldest := create()
 	var clients sync.WaitGroup
 	for range 63 {
@@ -395,6 +405,7 @@ func limitOfTokens(c *capped) {
 		})
 	}
 	clients.Wait()
+
 	for _, want := range []int{http.StatusOK, http.StatusNotFound} {
 		if code, text := c.get(oldest); code != want {
 			c.t.Errorf("the oldest token: %d %s, want %d", code, text, want)

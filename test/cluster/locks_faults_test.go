@@ -104,6 +104,7 @@ func TestLocks_observerLosesTheRight(t *testing.T) {
 		root := userClient(t, "root", c.Members[0].ClientURL)
 		conn := raw(t, c.Members[0].ClientURL)
 		elections := lockpb.NewElectionClient(conn)
+
 		as := withToken(ctx, login(t, conn, "root"))
 		led, err := elections.Campaign(as, &lockpb.CampaignRequest{Name: []byte("a"), Value: []byte("first")})
 		if err != nil {
@@ -116,12 +117,14 @@ func TestLocks_observerLosesTheRight(t *testing.T) {
 		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Value) != "first" {
 			t.Fatalf("%v, %v", resp, err)
 		}
+
 		if _, err := root.RoleRevokePermission(ctx, "a", "a/", "a0"); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := elections.Proclaim(as, &lockpb.ProclaimRequest{Leader: led.Leader, Value: []byte("not to be seen")}); err != nil {
 			t.Fatal(err)
 		}
+
 		resp, err := observed.Recv()
 		if s := status.Convert(err); s.Code() != codes.PermissionDenied {
 			t.Errorf("after the revocation: %v, %v", resp, err)
@@ -140,6 +143,7 @@ func TestLocks_waiterLosesThePermission(t *testing.T) {
 		locks := lockpb.NewLockClient(conn)
 		asRoot := withToken(ctx, login(t, conn, "root"))
 		asAlice := withToken(ctx, login(t, conn, "alice"))
+
 		queued := func() int64 {
 			resp, err := root.Get(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 			if err != nil {
@@ -147,6 +151,7 @@ func TestLocks_waiterLosesThePermission(t *testing.T) {
 			}
 			return resp.Count
 		}
+
 		held, err := locks.Lock(asRoot, &lockpb.LockRequest{Name: []byte("a")})
 		if err != nil {
 			t.Fatal(err)
@@ -160,12 +165,14 @@ func TestLocks_waiterLosesThePermission(t *testing.T) {
 			go func() { results <- second(locks.Lock(asAlice, &lockpb.LockRequest{Name: []byte("a"), Lease: id})) }()
 		}
 		testkit.Until(t, "two waiters", func() bool { return queued() == 3 })
+
 		if _, err := root.RoleRevokePermission(ctx, "a", "a/", "a0"); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := locks.Unlock(asRoot, &lockpb.UnlockRequest{Key: held.Key}); err != nil {
 			t.Fatal(err)
 		}
+
 		for range 2 {
 			if err := <-results; status.Convert(err).Message() != "etcdserver: revision of auth store is old" {
 				t.Fatalf("a waiter without the permission: %v", err)

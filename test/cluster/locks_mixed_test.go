@@ -79,6 +79,7 @@ func (h *held) contenders() []contender {
 			return err
 		}
 	}
+
 	byMutex := func(_ *member, client *clientv3.Client) error {
 		s, err := concurrency.NewSession(client)
 		if err != nil {
@@ -92,6 +93,7 @@ func (h *held) contenders() []contender {
 		h.hold(client, m.Key())
 		return m.Unlock(h.t.Context())
 	}
+
 	byService := func(_ *member, client *clientv3.Client) error {
 		locks := lockpb.NewLockClient(client.ActiveConnection())
 		resp, err := locks.Lock(h.t.Context(), &lockpb.LockRequest{Name: []byte("shared")})
@@ -102,6 +104,7 @@ func (h *held) contenders() []contender {
 		_, err = locks.Unlock(h.t.Context(), &lockpb.UnlockRequest{Key: resp.Key})
 		return err
 	}
+
 	return []contender{byProgram(conclave), byProgram(realTool(h.t, "etcdctl")), byMutex, byService}
 }
 
@@ -111,6 +114,7 @@ func TestLocks_mixedClients(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
 	h := &held{t: t, dir: t.TempDir()}
+
 	var running sync.WaitGroup
 	for _, m := range g.Members {
 		for i, take := range h.contenders() {
@@ -125,10 +129,12 @@ func TestLocks_mixedClients(t *testing.T) {
 		}
 	}
 	running.Wait()
+
 	list, err := os.ReadFile(filepath.Join(h.dir, "list"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	last := 0
 	turns := 0
 	for line := range bytes.Lines(list) {
@@ -142,6 +148,7 @@ func TestLocks_mixedClients(t *testing.T) {
 		last = created
 		turns++
 	}
+
 	if want := len(g.Members) * len(h.contenders()) * lockRounds; turns != want {
 		t.Errorf("the lock was held %d times, want %d", turns, want)
 	}

@@ -73,6 +73,7 @@ func formatResponse(t *testing.T, resp proto.Message, err error) string {
 		}
 		return fmt.Sprintf("%v %q %v", s.Code(), s.Message(), s.Details())
 	}
+
 	if h, ok := resp.(interface{ GetHeader() *pb.ResponseHeader }); ok && h.GetHeader() != nil {
 		header := h.GetHeader()
 		if header.ClusterId == 0 || header.MemberId == 0 || header.RaftTerm == 0 {
@@ -82,6 +83,7 @@ func formatResponse(t *testing.T, resp proto.Message, err error) string {
 		header.MemberId = 0
 		header.RaftTerm = 0
 	}
+
 	text, err := protojson.Marshal(resp)
 	if err != nil {
 		t.Fatal(err)
@@ -196,6 +198,7 @@ func (k *lockTranscript) curl(path string, body any) map[string]any {
 	if err != nil {
 		k.t.Fatal(err)
 	}
+
 	out = strings.ReplaceAll(out, "\u00a0", " ") // protobuf writes either
 	at := len(out) - 3
 	var answer map[string]any
@@ -205,6 +208,7 @@ func (k *lockTranscript) curl(path string, body any) map[string]any {
 	if header, ok := answer["header"].(map[string]any); ok {
 		answer["header"] = header["revision"]
 	}
+
 	again, err := json.Marshal(answer)
 	if err != nil {
 		k.t.Fatal(err)
@@ -336,16 +340,19 @@ func playElections(k *lockTranscript) {
 	k.leader("e")
 	k.proclaim(l, "three")
 	k.leader("e")
+
 	next := k.laterCampaign(k.ctx, "e", 12, "next")
 	again := k.laterCampaign(k.ctx, "e", 12, "again") // the same candidate
 	k.awaitValue("e/c", "again")
 	k.leader("e")
 	k.keys("e/")
+
 	ctx, cancel := context.WithCancel(k.ctx)
 	gone := k.laterCampaign(ctx, "e", 13, "gone")
 	cancel()
 	gone()
 	k.await("e/", 2)
+
 	k.resign(l)
 	next()
 	again()
@@ -353,6 +360,7 @@ func playElections(k *lockTranscript) {
 	k.resign(l) // no longer the leader
 	k.proclaim(l, "not any more")
 	k.keys("e/")
+
 	// Invalid leader keys.
 	k.proclaim(&lockpb.LeaderKey{Name: []byte("e"), Key: []byte("e/c"), Rev: 1, Lease: 12}, "x")
 	k.proclaim(&lockpb.LeaderKey{Name: []byte("e"), Key: []byte("e/nonsense"), Rev: 1, Lease: 12}, "x")
@@ -364,11 +372,13 @@ func playElections(k *lockTranscript) {
 	k.resign(nil)
 	k.leader("e")
 	k.leader("")
+
 	free := k.campaign("f", 14, "")
 	free.Lease = 999 // no such lease
 	k.proclaim(free, "x")
 	k.resign(free)
 	k.leader("f")
+
 	k.observe()
 }
 
@@ -397,26 +407,31 @@ func (k *lockTranscript) observe() {
 		resp, err := stream.Recv()
 		k.note("observed", resp, err)
 	}
+
 	l := k.campaign("o", 15, "first")
 	recordMessage()
 	k.proclaim(l, "second")
 	recordMessage()
 	k.proclaim(l, "third")
 	recordMessage()
+
 	next := k.laterCampaign(k.ctx, "o", 16, "waits")
 	k.resign(l)
 	next()
 	recordMessage()
+
 	k.revoke(16)
 	k.await("o/", 0)
 	k.campaign("o", 17, "last")
 	recordMessage()
+
 	second, err := k.elections.Observe(ctx, &lockpb.LeaderRequest{Name: []byte("o")})
 	if err != nil {
 		k.t.Fatal(err)
 	}
 	resp, err := second.Recv()
 	k.note("observed by another", resp, err)
+
 	cancel()
 	recordMessage()
 }
@@ -444,6 +459,7 @@ func TestLocks_answerAsEtcdInJSON(t *testing.T) {
 		for id := int64(1); id <= 3; id++ {
 			k.lease(id)
 		}
+
 		type m = map[string]any
 		k.curl("/v3/lock/lock", m{"name": b64([]byte("a")), "lease": "1"})
 		waiting := k.laterLock(k.ctx, "a", 2)
@@ -453,6 +469,7 @@ func TestLocks_answerAsEtcdInJSON(t *testing.T) {
 		k.curl("/v3/lock/lock", m{"name": "%%%"})
 		k.curl("/v3/lock/unlock", m{})
 		k.curl("/v3/lock/trylock", m{})
+
 		k.curl("/v3/election/leader", m{"name": b64([]byte("e"))})
 		l := k.curl("/v3/election/campaign", m{"name": b64([]byte("e")), "lease": "3", "value": b64([]byte("v"))})["leader"]
 		k.curl("/v3/election/leader", m{"name": b64([]byte("e"))})

@@ -21,6 +21,7 @@ import (
 func TestLogin_ignoresClientCertUser(t *testing.T) {
 	testcluster.RealTime(t, "needs an OIDC issuer")
 	t.Parallel()
+
 	file := func(text string) string {
 		path := filepath.Join(t.TempDir(), "file")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -28,6 +29,7 @@ func TestLogin_ignoresClientCertUser(t *testing.T) {
 		}
 		return path
 	}
+
 	issuer := testissuer.New(t)
 	users := file(fmt.Sprintf(`version: 1
 authentication: on
@@ -38,6 +40,7 @@ login-rules: [{name: web, user: app, issuer: %q, ca: %q, audience: conclave, cla
 		cfg.FirstState = users
 		cfg.ClientCertUser = "uri"
 	}})
+
 	_, ca := c.Authorities()
 	var to oidclogin.Cluster
 	to.Endpoints = []string{c.Members[0].ClientURL}
@@ -47,6 +50,7 @@ login-rules: [{name: web, user: app, issuer: %q, ca: %q, audience: conclave, cla
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pair, err := tls.X509KeyPair(got.CertPEM, got.KeyPEM)
 	if err != nil {
 		t.Fatal(err)

@@ -245,9 +245,11 @@ func (g *loginGroup) flood(connections int) (refused *atomic.Int64, stop func())
 		g.T.Fatal(err)
 	}
 	config.CurvePreferences = []tls.CurveID{tls.X25519} // leaves more of the CPU to the members
+
 	ctx, cancel := context.WithCancel(g.T.Context())
 	tokens := g.badTokens()
 	refused = new(atomic.Int64)
+
 	var workers sync.WaitGroup
 	for w := range connections {
 		workers.Go(func() {
@@ -284,6 +286,7 @@ func TestLogins_flood(t *testing.T) {
 	if *loginFlood == 0 {
 		testkit.SkipForSuite(t, "logins", "uses all processors")
 	}
+
 	g := startLoginGroup(t, "web")
 	term := g.term()
 	cl := g.Client()
@@ -293,10 +296,12 @@ func TestLogins_flood(t *testing.T) {
 		}
 		return err
 	}
+
 	for range 3 {
 		g.timed("ten writes, without a flood", tenWrites)
 		g.timed("all members renew, without a flood", g.renewMembers)
 	}
+
 	began := time.Now()
 	refused, stop := g.flood(*loginFlood)
 	defer stop()
@@ -310,6 +315,7 @@ func TestLogins_flood(t *testing.T) {
 		}
 		g.timed("a good login", func() error { _, err := g.logIn("web", pod); return err })
 	}
+
 	joiner := g.Add()
 	g.Members[0].Retry("", conclave, "member", "add", joiner.Name, "--learner", "--peer-urls", joiner.PeerURL(), "--join-token", "member.token")
 	g.timed("a member's join token", func() error {
@@ -319,6 +325,7 @@ func TestLogins_flood(t *testing.T) {
 		}
 		return err
 	})
+
 	took := time.Since(began)
 	fetches := g.issuer.Fetches.Load()
 	t.Logf("%d bad tokens were refused in %v, with %d requests for the issuer's keys", refused.Load(), took.Round(time.Millisecond), fetches)

@@ -152,16 +152,19 @@ func loginCreatesNoCredential(f *loginFixture) {
 	f.ok(key, err)
 	csr, err := certificate.NewRequest(key)
 	f.ok(csr, err)
+
 	for _, user := range []string{"app", "root"} {
 		rule := loginRule(f.issuer, user)
 		rule.User = user
 		rule.AllowRoot = user == "root"
 		f.set(rule)
+
 		cl := clientWith(f.t, f.settings(f.logIn(user)), f.follower)
 		f.ok(cl.Put(testContext(f.t), "/app/k", "v"))
 		if _, err := cl.Put(testContext(f.t), "/other", "v"); (err == nil) != rule.GetAllowRoot() {
 			f.t.Errorf("%s writes outside /app/: %v", user, err)
 		}
+
 		service := conclavepb.NewPKIClient(cl.ActiveConnection())
 		_, issueErr := service.Issue(testContext(f.t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: csr})
 		_, tokenErr := service.CreateJoinToken(testContext(f.t), &conclavepb.CreateJoinTokenRequest{User: user, Key: make([]byte, ed25519.PublicKeySize)})
@@ -219,6 +222,7 @@ func loginEndsWithItsRule(f *loginFixture) {
 func loginFollowsRotation(f *loginFixture) {
 	f.set(loginRule(f.issuer, "sidecar"))
 	last := f.logIn("sidecar")
+
 	renews := func(when string, want bool) {
 		f.t.Helper()
 		// A member that has not applied a change yet, or does not have a certificate from the new CA, causes a retry.
@@ -238,20 +242,24 @@ func loginFollowsRotation(f *loginFixture) {
 		})
 		testkit.Until(f.t, when+", the certificate works", func() bool { return serves(f.t, f.follower, f.settings(last)) })
 	}
+
 	f.catchUp()
 	renews("without a change", false)
 	last.Leaf.NotBefore = time.Now().Add(-23 * time.Hour)
 	last.Leaf.NotAfter = time.Now().Add(time.Hour)
 	renews("when it is due", true)
+
 	f.ok(f.pki.Revoke(testContext(f.t), &conclavepb.RevokeRequest{Certificate: last.Leaf.Raw}))
 	renews("after a revocation", true)
 	f.ok(f.pki.RotateCA(testContext(f.t), &conclavepb.RotateCARequest{}))
 	renews("after a rotation", true)
+
 	rule := loginRule(f.issuer, "operator") // the certificate of f.root is about to become invalid
 	rule.User = "root"
 	rule.AllowRoot = true
 	f.set(rule)
 	operator := conclavepb.NewPKIClient(clientWith(f.t, f.settings(f.logIn("operator")), f.follower).ActiveConnection())
+
 	testkit.UntilNoError(f.t, time.Minute, "the retirement", func() error {
 		_, err := operator.RetireCA(testContext(f.t), &conclavepb.RetireCARequest{Confirmed: true})
 		return err
@@ -261,6 +269,7 @@ func loginFollowsRotation(f *loginFixture) {
 		return strings.Contains(err.Error(), "current ca.pem")
 	})
 	renews("after the retirement", true) // so that its ca.pem loses the first CA
+
 	var warnings strings.Builder
 	both := f.to
 	both.Stderr = &warnings
@@ -268,6 +277,7 @@ func loginFollowsRotation(f *loginFixture) {
 	if f.ok(both.Renew(testContext(f.t), f.token("sidecar"), last)); !strings.Contains(warnings.String(), "has a CA that this cluster does not use") {
 		f.t.Errorf("the retired CA in --cacert causes the warning %q", warnings.String())
 	}
+
 	last.Leaf.NotAfter = time.Now()
 	renews("when it has expired after the retirement", true)
 }
@@ -276,10 +286,12 @@ func loginFollowsRotation(f *loginFixture) {
 func TestLogins_onlyToMembers(t *testing.T) {
 	testcluster.RealTime(t, "needs an OIDC issuer")
 	t.Parallel()
+
 	f := &loginFixture{t: t, issuer: testissuer.New(t), Cluster: testcluster.Start(t, 1, testcluster.Options{Secure: true})}
 	_, ca := f.Authorities()
 	_, foreign := testcluster.Start(t, 1, testcluster.Options{Secure: true}).Authorities()
 	caFile := f.file(string(certificate.EncodeCertificates(ca.Certificate())))
+
 	for _, c := range []struct {
 		name, host, want string
 		ca               *certificate.Authority
@@ -293,6 +305,7 @@ func TestLogins_onlyToMembers(t *testing.T) {
 		shown := testcluster.Certify(t, c.ca, certificate.Request{Profile: certificate.ProfileServer, CN: c.host, Hosts: []string{c.host}, Member: c.member})
 		server, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{shown}, NextProtos: []string{joinwire.Protocol}})
 		f.ok(server, err)
+
 		received := make(chan int, 1)
 		go func() {
 			defer close(received)
@@ -302,10 +315,12 @@ func TestLogins_onlyToMembers(t *testing.T) {
 				received <- n
 			}
 		}()
+
 		to := loginOptions(caFile, server.Addr().String())
 		to.CommandTimeout = 0
 		_, err = to.Login(testContext(t), f.token("job"))
 		server.Close()
+
 		if sent := <-received > 0; sent != (c.name == "a member") || err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: sent is %v, and the error %v", c.name, sent, err)
 		}

@@ -60,6 +60,7 @@ func (f *fleet) replaceAll(w *fleetWriters, steps ...replacement) {
 	for _, r := range steps {
 		old, role := f.pick(left, r.leader)
 		left = slices.DeleteFunc(left, func(h *host) bool { return h == old })
+
 		fresh := f.addHost(f.t)
 		began := time.Now()
 		order := "after"
@@ -67,12 +68,14 @@ func (f *fleet) replaceAll(w *fleetWriters, steps ...replacement) {
 			order = "before"
 			f.awaitStatus(f.boot(fresh))
 		}
+
 		r.end(f, old)
 		f.unlist(old)
 		if !r.newFirst {
 			began = time.Now()
 			f.boot(fresh)
 		}
+
 		f.awaitVoters(f.listed...)
 		w.report(fmt.Sprintf("a new host starts %s %s of a %s", order, r.how, role), time.Since(began))
 	}
@@ -161,14 +164,17 @@ func TestFleetRoot_dualStack(t *testing.T) {
 		fmt.Fprintf(&z.text, "conclave IN AAAA %s\n", ipv6(h))
 	}, autopilotByDNS...)
 	must(t, "", "ip", "-n", f.hub.space, "addr", "add", ipv6(f.hub)+"/64", "dev", "eth0", "nodad")
+
 	for range 2 {
 		f.boot(f.addHost(t))
 	}
 	for _, h := range f.listed { // four addresses respond
 		f.procs[h].AwaitOutput(fleetTimeout, "2 of 3 hosts are present")
 	}
+
 	f.boot(f.addHost(t))
 	f.formed()
+
 	w := f.startWriters()
 	f.replaceAll(w, replacement{"kill -9", (*fleet).crash, true, false})
 	w.verify(f.listed...)
@@ -200,6 +206,7 @@ func TestFleetRoot_addressesChange(t *testing.T) {
 	f.form()
 	w := f.startWriters()
 	ids := f.awaitVoters(f.listed...)
+
 	for _, step := range []struct {
 		name  string
 		addrs [3]int
@@ -218,6 +225,7 @@ func TestFleetRoot_addressesChange(t *testing.T) {
 		}
 		must(t, "", "ip", "-n", f.hub.space, "neigh", "flush", "dev", "eth0")
 		f.list(f.listed...)
+
 		began := time.Now()
 		for _, h := range f.listed {
 			f.start(h)
@@ -227,11 +235,13 @@ func TestFleetRoot_addressesChange(t *testing.T) {
 		}
 		w.report("all members restart with "+step.name+" addresses", time.Since(began))
 	}
+
 	// The default name for this host's address now belongs to another member.
 	began := time.Now()
 	f.wipe(f.listed[2])
 	f.awaitVoters(f.listed...)
 	w.report("a host restarts with an empty disk", time.Since(began))
+
 	_, list := f.awaitStatus(f.listed[0])
 	names := map[string]bool{}
 	for _, m := range list.Members {

@@ -151,10 +151,12 @@ func TestJoinToken_interrupted(t *testing.T) {
 			}
 		}})
 		awaitFeatureLevel(t, c)
+
 		cl := secureClient(t, c, "root")
 		m := c.Extend()
 		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
+
 		token, err := pki.LoadJoinToken(file)
 		if err != nil {
 			t.Fatal(err)
@@ -162,6 +164,7 @@ func TestJoinToken_interrupted(t *testing.T) {
 		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(testContext(t), m.Dir); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}

@@ -204,13 +204,16 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 	g.Launch(longElection)
 	g.AwaitReady()
 	awaitCertificates(g)
+
 	first := g.Members[0]
 	dead := g.Members[2]
 	s := newSteady(t, first)
+
 	dead.Proc.Kill()
 	id := hexID(dead, first)
 	retryEtcdctl(first, "member", "remove", id)
 	s.look("the dead one removed")
+
 	g.Members = g.Members[:2]
 	fresh := g.Add()
 	fresh.Host = fresh.Name + ".example.com"
@@ -219,11 +222,13 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 	fresh.Launch("--initial-cluster-state", "existing", longElection)
 	fresh.AwaitReady()
 	s.look("the new one added")
+
 	s.Stop()
 	for _, m := range g.Members {
 		s.Acknowledged().Verify(t, m.Name, m.Client())
 	}
 	sameMemberList(g)
+
 	// The dead member restarts, and its error says that it was removed.
 	refusal(t, dead.Launch(), "permanently removed from the cluster", "member m3 ("+id+")")
 	if _, err := os.Stat(dead.DataDir); err != nil {
@@ -257,6 +262,7 @@ func (p *etcdctlCluster) run(t *testing.T, d etcdctlStep) string {
 			args[i] = strings.ReplaceAll(args[i], m.Name+".peer", m.PeerURL())
 		}
 	}
+
 	var out string
 	testkit.UntilNoError(t, 30*time.Second, strings.Join(args, " "), func() error {
 		var err error
@@ -266,6 +272,7 @@ func (p *etcdctlCluster) run(t *testing.T, d etcdctlStep) string {
 		}
 		return nil
 	})
+
 	if m := regexp.MustCompile(`Member +([0-9a-f]+) added`).FindStringSubmatch(out); m != nil {
 		p.ids[args[2]] = m[1]
 	}
@@ -288,6 +295,7 @@ func (p *etcdctlCluster) anonymous(out string) string {
 		out = strings.ReplaceAll(out, m.ClientURL(), m.Name+".client")
 	}
 	out = memberPattern.ReplaceAllString(clusterPattern.ReplaceAllString(out, "cluster ID"), "Member ")
+
 	lines := strings.Split(out, "\n")
 	slices.Sort(lines) // members are listed by ID
 	for i, line := range lines {
@@ -319,6 +327,7 @@ func etcdctlSteps() []etcdctlStep {
 	line := etcdctlStepOf
 	addWithRetry := line("added as learner", "member add l1 --learner --peer-urls=http://127.0.0.1:2")
 	addWithRetry.retry = true
+
 	return []etcdctlStep{
 		line("member not found", "member promote 1234"),
 		line("can only promote a learner member", "member promote m2.id"),
@@ -358,6 +367,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	theirs := &etcdctlCluster{group: newGroup(t, 3, false)}
 	theirs.Program = realTool(t, "etcd")
 	both := []*etcdctlCluster{ours, theirs}
+
 	for _, p := range both {
 		p.Launch()
 	}
@@ -369,6 +379,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 			p.ids[m.Name] = hexID(m, p.Members[0])
 		}
 	}
+
 	said := map[*etcdctlCluster][]string{}
 	for _, p := range both {
 		p.Members[0].Proc.Stop()
@@ -379,6 +390,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 		}
 		p.lead(t, p.Members[0])
 	}
+
 	compare := func(d etcdctlStep, got, want string) {
 		if got != want || !strings.Contains(got, d.want) {
 			t.Errorf("%s: want %q in\nconclave: %s\netcd:     %s", strings.Join(d.args, " "), d.want, got, want)
@@ -393,6 +405,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	if t.Failed() {
 		return
 	}
+
 	// With one of three members down, no other member can be removed or added until the dead one is removed.
 	for _, p := range both {
 		p.Members[2].Proc.Stop()
@@ -404,6 +417,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 			return nil
 		})
 	}
+
 	for _, d := range []etcdctlStep{
 		{args: []string{"member", "add", "v3", "--peer-urls=http://127.0.0.1:8"}, want: "unhealthy cluster"},
 		{args: []string{"member", "remove", "m2.id"}, want: "unhealthy cluster"},

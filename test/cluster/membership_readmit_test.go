@@ -51,20 +51,24 @@ func TestReadmit_lostDisk(t *testing.T) {
 				cl := memberClient(t, c, c.Members[0])
 				putThrough(t, cl, "k", "v")
 				old := idOf(t, cl, lost)
+
 				refusedReadmission(t, cl, "m3", "the member runs")
 				refusedReadmission(t, cl, "m4", "no member has or had that name")
 				refusedReadmission(t, cl, "", "no member has or had that name")
+
 				destroy(t, lost)
 				refusedStart(t, lost, "member remove", `was already started as "m3"`, "conclave member readmit m3")
 				if left, _ := os.ReadDir(lost.Dir); len(left) > 0 && !o.AutoTLS { // auto-TLS leaves its certificates
 					t.Errorf("the refused start left %v", left)
 				}
+
 				var r *conclavepb.ReadmitResponse
 				until(t, "readmit", func(ctx context.Context) (err error) {
 					r, err = readmit(ctx, cl, "m3")
 					return err
 				})
 				launchAll(lost)
+
 				if id := idOf(t, cl, lost); r.Removed != old || id != r.Added || id == old || lost.Daemon.ID() != id {
 					t.Errorf("listed ID %x, old ID %x, running ID %x: %v", lost.Daemon.ID(), old, id, r)
 				}
@@ -107,6 +111,7 @@ var discoveryMethods = map[string]func(*testing.T, *testcluster.Cluster) func(*d
 func TestReadmit_foundPeers(t *testing.T) {
 	testcluster.RealTime(t, "needs DNS and discovery services")
 	t.Parallel()
+
 	for name, way := range discoveryMethods {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -114,13 +119,16 @@ func TestReadmit_foundPeers(t *testing.T) {
 			c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { find(cfg) }})
 			find = way(t, c)
 			launchAll(c.Members...)
+
 			lost := c.Members[2]
 			old := lost.Daemon.ID()
 			destroy(t, lost)
 			refusedStart(t, lost, "member remove", "conclave member readmit m3")
+
 			cl := client(t, c.Members[0].ClientURL)
 			until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, "m3")) })
 			launchAll(lost)
+
 			list, err := cl.MemberList(testContext(t))
 			if err != nil || len(list.Members) != 3 || lost.Daemon.ID() == old {
 				t.Errorf("old ID %x, new ID %x, members %v, %v", old, lost.Daemon.ID(), list, err)
@@ -244,12 +252,14 @@ func TestReadmit_afterRecovery(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		survivor := c.Members[0]
 		lost := c.Members[1:]
+
 		for _, m := range lost {
 			destroy(t, m)
 		}
 		survivor.Stop()
 		recovered(t, survivor, daemon.RecoverOptions{})
 		launchAll(survivor)
+
 		for _, m := range lost {
 			m.Launch()
 		}
@@ -262,6 +272,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 				t.Errorf("%s has formed a cluster", m.Name)
 			}
 		}
+
 		for _, m := range lost {
 			until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 			launchAll(m)

@@ -16,6 +16,7 @@ func TestRemoved_resetAndDoctor(t *testing.T) {
 	g.Find = []string{"--initial-cluster", g.InitialCluster(), "--cluster-size", "3"}
 	g.Launch()
 	g.AwaitReady()
+
 	first := g.Members[0]
 	running := g.Members[1]
 	stopped := g.Members[2]
@@ -23,6 +24,7 @@ func TestRemoved_resetAndDoctor(t *testing.T) {
 	first.Retry("removed", conclave, "member", "remove", stopped.Name)
 	first.Retry("removed", conclave, "member", "remove", running.Name)
 	running.Proc.AwaitExit(serveTimeout)
+
 	for _, m := range []*member{running, stopped} {
 		for command, wrong := range map[string]string{"doctor": "use another directory", "reset": "conclave recover"} {
 			out, _ := testproc.Try(g.Dir, "", append([]string{conclave, command}, m.Flags()...)...)

@@ -24,11 +24,13 @@ func TestReplaceDead_flag(t *testing.T) {
 		cl := client(t, c.Members[0].ClientURL)
 		dead := c.Members[2]
 		standby := c.Extend()
+
 		until(t, "add a learner", func(ctx context.Context) error {
 			_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
 			return err
 		})
 		launchAll(standby)
+
 		dead.Stop()
 		testkit.Until(t, "the learner to have a vote", func() bool {
 			list, err := cl.MemberList(testContext(t))
@@ -42,6 +44,7 @@ func TestReplaceDead_flag(t *testing.T) {
 			}
 			return false
 		})
+
 		dead.Launch()
 		if err := dead.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
 			t.Errorf("the replaced member was not refused as removed: %v", err)
@@ -55,12 +58,14 @@ func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 		said := newWaitFor("is still connected to it")
 		c := testcluster.Start(t, 3, testcluster.Options{Log: said, Configure: replaceDeadSoon})
 		cl := client(t, c.Members[0].ClientURL)
+
 		standby := c.Extend()
 		until(t, "add a learner", func(ctx context.Context) error {
 			_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
 			return err
 		})
 		launchAll(standby)
+
 		lead := c.AwaitLeader()
 		lost := (lead + 1) % 3
 		c.Cut(lead, lost)
@@ -69,6 +74,7 @@ func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Fatal("no member logged why the voter is not replaced")
 		}
+
 		list, err := client(t, c.Members[lead].ClientURL).MemberList(testContext(t))
 		if err != nil || len(list.Members) != 4 {
 			t.Errorf("the members are %v, %v", list, err)

@@ -86,6 +86,7 @@ func TestMembership_growAndLeave(t *testing.T) {
 				for i := range 100 {
 					putThrough(t, cl, fmt.Sprintf("k%d", i), "v")
 				}
+
 				for range 2 {
 					m := c.Extend()
 					until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
@@ -94,6 +95,7 @@ func TestMembership_growAndLeave(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
+
 				stays := dial(c.Members[1].ClientURL, c.Members[2].ClientURL)
 				if _, err := stays.MemberRemove(testContext(t), idOf(t, cl, first)); err != nil {
 					t.Fatal(err)
@@ -101,10 +103,12 @@ func TestMembership_growAndLeave(t *testing.T) {
 				if err := first.AwaitEnd(); err != nil {
 					t.Fatalf("the removed member exited with %v", err)
 				}
+
 				resp, err := stays.Get(testContext(t), "", withAll()...)
 				if err != nil || resp.Count != 102 {
 					t.Fatalf("%d keys, %v", resp.Count, err)
 				}
+
 				// The removed member cannot rejoin.
 				first.Launch()
 				if err := first.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") || !strings.Contains(err.Error(), "conclave member add") {
@@ -161,12 +165,15 @@ func TestMembership_removedWhileOff(t *testing.T) {
 				cl := dialer(t, c)(c.Members[0].ClientURL)
 				off := c.Members[2]
 				id := idOf(t, cl, off)
+
 				off.Stop()
 				until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
+
 				off.Launch()
 				if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
 					t.Fatalf("started: %v", err)
 				}
+
 				off.Launch()
 				if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "(recorded at ") {
 					t.Fatalf("started again: %v", err)
@@ -188,6 +195,7 @@ func TestMembership_learner(t *testing.T) {
 			t.Fatal(err)
 		}
 		launchAll(m)
+
 		own := client(t, m.ClientURL)
 		if _, err := own.Get(testContext(t), "k", clientv3.WithSerializable()); err != nil {
 			t.Errorf("serializable read: %v", err)
@@ -195,11 +203,13 @@ func TestMembership_learner(t *testing.T) {
 		if _, err := own.Get(testContext(t), "k"); err == nil || !strings.Contains(err.Error(), "rpc not supported for learner") {
 			t.Errorf("linearizable read: %v", err)
 		}
+
 		until(t, "promote", func(ctx context.Context) error { return second(cl.MemberPromote(ctx, added.Member.ID)) })
 		until(t, "write through the promoted one", func(ctx context.Context) error { // succeeds once it has applied the promotion
 			_, err := own.Put(ctx, "k", "v")
 			return err
 		})
+
 		m.Stop()
 		if err := os.RemoveAll(m.Dir); err != nil {
 			t.Fatal(err)
@@ -216,6 +226,7 @@ func TestMembership_refusedJoins(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cl := client(t, c.Members[0].ClientURL)
+
 		m := c.Extend()
 		m.Launch()
 		err := m.AwaitEnd()
@@ -225,6 +236,7 @@ func TestMembership_refusedJoins(t *testing.T) {
 		if _, err := os.Stat(m.Dir); !os.IsNotExist(err) {
 			t.Errorf("a refused start left its directory: %v", err)
 		}
+
 		if _, err := cl.MemberAdd(testContext(t), []string{m.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
@@ -233,6 +245,7 @@ func TestMembership_refusedJoins(t *testing.T) {
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "member count is unequal") || strings.Contains(err.Error(), "\n") {
 			t.Fatalf("with an extra member in the list: %v", err)
 		}
+
 		c.Drop(other)
 		launchAll(m)
 	})
@@ -246,15 +259,18 @@ func TestMembership_interruptedJoin(t *testing.T) {
 		for i := range 200 {
 			putThrough(t, cl, fmt.Sprint(i), strings.Repeat("v", 1000))
 		}
+
 		m := c.Extend()
 		if _, err := cl.MemberAdd(testContext(t), []string{m.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
+
 		for i := range 15 {
 			m.Launch()
 			time.Sleep(time.Duration(i*7) * time.Millisecond) // varies when the join is interrupted
 			m.Stop()
 		}
+
 		launchAll(m)
 		resp, err := client(t, m.ClientURL).Get(testContext(t), "", withAll()...)
 		if err != nil || resp.Count != 200 {
@@ -270,11 +286,13 @@ func TestMembership_moved(t *testing.T) {
 		skipRaftAddressRace(t)
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		cl := perMember(t, c)
+
 		one := c.Members[2]
 		one.Stop()
 		one.Relocate()
 		launchAll(one)
 		awaitURL(t, cl[0], one)
+
 		c.Stop()
 		for _, m := range c.Members {
 			m.Relocate()
@@ -283,6 +301,7 @@ func TestMembership_moved(t *testing.T) {
 		for _, m := range c.Members {
 			awaitURL(t, cl[0], m)
 		}
+
 		c.Stop()
 		one.ExchangeURLs(c.Members[1])
 		launchAll(c.Members...)
@@ -300,6 +319,7 @@ func TestMembership_movedBack(t *testing.T) {
 		cl := perMember(t, c)[0]
 		one := c.Members[1]
 		other := c.Members[2]
+
 		one.Stop()
 		other.Stop()
 		one.ExchangeURLs(other)
@@ -308,6 +328,7 @@ func TestMembership_movedBack(t *testing.T) {
 			resp, err := cl.MemberList(testContext(t))
 			return err == nil && strings.Contains(fmt.Sprint(resp.Members), ".invalid")
 		})
+
 		one.Stop()
 		one.ExchangeURLs(other)
 		launchAll(one, other)
@@ -324,6 +345,7 @@ func TestMembership_movedTooLate(t *testing.T) {
 		one := c.Members[1]
 		other := c.Members[2]
 		id := idOf(t, cl, one)
+
 		c.Stop()
 		one.ExchangeURLs(other)
 		one.Launch()
@@ -331,12 +353,14 @@ func TestMembership_movedTooLate(t *testing.T) {
 			identity, _ := os.ReadFile(filepath.Join(one.Dir, "member", "identity.json"))
 			return strings.Contains(string(identity), `"moving"`)
 		})
+
 		one.Stop()
 		one.ExchangeURLs(other)
 		launchAll(c.Members[0], other)
 		if _, err := cl.MemberUpdate(testContext(t), id, []string{"http://127.0.0.1:" + testkit.Ports(t, 1)[0]}); err != nil {
 			t.Fatal(err)
 		}
+
 		launchAll(one)
 		awaitURL(t, cl, one)
 	})
@@ -368,6 +392,7 @@ func TestMembership_cutOffLeaderRefusesNothing(t *testing.T) {
 		leader := c.AwaitLeader()
 		cl := client(t, c.Members[leader].ClientURL)
 		putThrough(t, cl, "k", "v")
+
 		c.Isolate(leader)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -375,6 +400,7 @@ func TestMembership_cutOffLeaderRefusesNothing(t *testing.T) {
 		if err == nil || strings.Contains(err.Error(), "member not found") {
 			t.Fatalf("the cut off leader says %v", err)
 		}
+
 		c.Heal()
 		until(t, "a response from the current leader", func(ctx context.Context) error {
 			_, err := cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})

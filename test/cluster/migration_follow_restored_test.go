@@ -23,15 +23,18 @@ func TestFollow_restoredEtcd(t *testing.T) {
 	source.Program = realTool(t, "etcd")
 	source.Launch()
 	source.AwaitReady()
+
 	etcd := source.Members[0]
 	snapshot := filepath.Join(source.Dir, "old.db")
 	run := func(argv ...string) {
 		t.Helper()
 		must(t, source.Dir, argv...)
 	}
+
 	run(conclave, "--endpoints", etcd.ClientURL(), "put", "p", "old")
 	run(conclave, "--endpoints", etcd.ClientURL(), "snapshot", "save", snapshot)
 	run(conclave, "--endpoints", etcd.ClientURL(), "put", "p", "kept")
+
 	copiers := map[*group]*process{
 		copied:   launch(t, "follow", source.Dir, conclave, "--endpoints", endpointsOf(copied), "follow", etcd.ClientURL()),
 		mirrored: launch(t, "mirror", source.Dir, conclave, "--endpoints", etcd.ClientURL(), "make-mirror", endpointsOf(mirrored)),
@@ -43,15 +46,18 @@ func TestFollow_restoredEtcd(t *testing.T) {
 		}
 		return err
 	}
+
 	for g := range copiers {
 		testkit.UntilNoError(t, time.Minute, "the copy", func() error { return kept(g) })
 		awaitChecksums(g.Members...)
 	}
+
 	etcd.Proc.Kill()
 	restored := filepath.Join(source.Dir, "restored")
 	run(realTool(t, "etcdutl"), "snapshot", "restore", snapshot, "--data-dir", restored, "--bump-revision", "1000", "--mark-compacted",
 		"--name", etcd.Name, "--initial-cluster", etcd.Name+"="+etcd.PeerURL(), "--initial-advertise-peer-urls", etcd.PeerURL())
 	etcd.Launch("--data-dir", restored)
+
 	for g, p := range copiers {
 		p.AwaitOutput(time.Minute, "was restored, replaced or rolled back")
 		if code := p.AwaitExit(time.Minute); code != 1 {
@@ -73,17 +79,20 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	snapshot := filepath.Join(source.Dir, "old.db")
 	etcd.Launch("--bcrypt-cost=4")
 	source.AwaitReady()
+
 	asRoot := []string{conclave, "--endpoints", etcd.ClientURL(), "--user", "root:right"}
 	run := func(argv ...string) {
 		t.Helper()
 		must(t, source.Dir, argv...)
 	}
+
 	run(append(asRoot, "user", "add", "root:right")...)
 	run(append(asRoot, "auth", "enable")...)
 	run(append(asRoot, "snapshot", "save", snapshot)...)
 	for range 10 { // the token must name a higher raft index than the restored member has
 		run(append(asRoot, "put", "p", "lost")...)
 	}
+
 	mirror := launch(t, "mirror", source.Dir, append(asRoot, "make-mirror", endpointsOf(mirrored))...)
 	copyOf := mirrored.Members[0].Client()
 	testkit.UntilNoError(t, time.Minute, "the copy", func() error {
@@ -93,6 +102,7 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 		}
 		return err
 	})
+
 	etcd.Proc.Kill()
 	restored := filepath.Join(source.Dir, "restored")
 	run(realTool(t, "etcdutl"), "snapshot", "restore", snapshot, "--data-dir", restored,

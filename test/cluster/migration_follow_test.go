@@ -73,6 +73,7 @@ func (m *move) level() {
 	m.t.Helper()
 	there := m.source.Client()
 	clients := []*clientv3.Client{m.new.Members[0].Client(), m.new.Members[1].Client(), m.new.Members[2].Client()}
+
 	var want int64
 	testkit.UntilNoError(m.t, time.Minute, "the source's revision", func() error {
 		got, err := there.Get(serveContext(m.t), "x")
@@ -81,6 +82,7 @@ func (m *move) level() {
 		}
 		return err
 	})
+
 	testkit.UntilNoError(m.t, 2*time.Minute, "the new cluster to have it", func() error {
 		for i, c := range clients {
 			got, err := c.Get(serveContext(m.t), "x", clientv3.WithSerializable())
@@ -146,6 +148,7 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 		short, cancel := context.WithTimeout(ctx, 2*time.Second)
 		key := func() string { return fmt.Sprintf("busy/%02d", rng.IntN(60)) }
 		var header *pb.ResponseHeader
+
 		switch n := rng.IntN(100); {
 		case n < 3: // a short lease, which expires during replication
 			l.granting.Lock()
@@ -182,6 +185,7 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 				header = r.Header
 			}
 		}
+
 		cancel()
 		if header != nil {
 			acked = max(acked, header.Revision)
@@ -238,6 +242,7 @@ func (m *move) same(when string) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
+
 	for _, n := range m.new.Members {
 		here := n.Client()
 		got, err := here.Get(serveContext(m.t), "\x00", clientv3.WithFromKey())
@@ -254,6 +259,7 @@ func (m *move) same(when string) {
 				break
 			}
 		}
+
 		ours, err := here.HashKV(serveContext(m.t), n.ClientURL(), 0)
 		if err != nil {
 			m.t.Fatal(err)
@@ -282,12 +288,14 @@ func (m *move) disturb(round int) {
 	if _, err := client.Compact(serveContext(m.t), gone.Header.Revision+1); err != nil && !strings.Contains(err.Error(), "compacted") {
 		m.t.Fatal(err)
 	}
+
 	away := m.new.Members[round%3]
 	away.Proc.Kill()
 	m.follow()
 	time.Sleep(time.Duration(rand.IntN(700)) * time.Millisecond) // anywhere in the copy
 	m.process.Kill()
 	m.follow()
+
 	broken := m.source.Members[round%len(m.source.Members)]
 	broken.Proc.Kill()
 	broken.Launch()
@@ -304,6 +312,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 	if *followRounds > 1 {
 		sources = 3
 	}
+
 	m := newMove(t, sources)
 	m.fill(*followKeys)
 	client := m.source.Client()
@@ -312,6 +321,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 			t.Fatal(out, err)
 		}
 	}
+
 	lease, err := client.Grant(serveContext(t), 600)
 	if err != nil {
 		t.Fatal(err)
@@ -320,6 +330,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 	if _, err := client.Put(serveContext(t), "session", "1", clientv3.WithLease(lease.ID)); err != nil {
 		t.Fatal(err)
 	}
+
 	m.write()
 	m.follow()
 	m.process.AwaitOutput(time.Minute, "Caught up with the source")
@@ -328,10 +339,12 @@ func TestFollow_livingEtcd(t *testing.T) {
 	for round := range *followRounds {
 		m.disturb(round)
 	}
+
 	m.load.endShortLeases(t)
 	if out, err := output(m.new.Dir, "", m.argv("--cut-over")...); err == nil || !strings.Contains(out, "other clients") {
 		t.Fatalf("the cut-over was not refused although a client writes to the source: %s", out)
 	}
+
 	cutOver := time.Now()
 	broken := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
 	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the cut-over
@@ -341,6 +354,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 	if code := m.process.AwaitExit(serveTimeout); code != 0 {
 		t.Errorf("the replicator exited with %d", code)
 	}
+
 	m.load.stop()
 	acked := <-m.load.acked
 	m.same("after the cut-over")
@@ -350,11 +364,13 @@ func TestFollow_livingEtcd(t *testing.T) {
 			break
 		}
 	}
+
 	ttl, err := m.new.Members[0].Client().TimeToLive(serveContext(t), lease.ID)
 	lost := int64(time.Since(cutOver).Seconds()) + 2 // the TTL starts again at the cut-over
 	if err != nil || ttl.TTL < 600-lost || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
 		t.Errorf("the lease has %d of %d s (%v)", ttl.TTL, ttl.GrantedTTL, err)
 	}
+
 	for _, n := range m.new.Members {
 		n.Proc.Kill()
 		m.launch(n)

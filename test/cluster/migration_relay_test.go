@@ -101,6 +101,7 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 			t.Fatal(err)
 		}
 	}
+
 	put, err := here.Put(ctx, "w/a", "3", clientv3.WithPrevKV())
 	if err != nil || string(put.PrevKv.Value) != "2" || put.PrevKv.Version != 2 {
 		t.Fatalf("put: %v, %v", put, err)
@@ -109,6 +110,7 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 	if err != nil || put.Header.ClusterId != status.Header.ClusterId || put.Header.MemberId != status.Header.MemberId {
 		t.Errorf("a put is answered by %v, and the member is %v (%v)", put.Header, status.Header, err)
 	}
+
 	txn, err := here.Txn(ctx).If(clientv3.Compare(clientv3.Value("w/a"), "=", "3")).
 		Then(clientv3.OpPut("w/b", "new"), clientv3.OpGet("w/", clientv3.WithPrefix()), clientv3.OpDelete("w/a", clientv3.WithPrevKV())).Commit()
 	if err != nil || !txn.Succeeded || len(txn.Responses[1].GetResponseRange().Kvs) != 2 || txn.Responses[2].GetResponseDeleteRange().Deleted != 1 {
@@ -118,15 +120,18 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 	if err != nil || gone.Deleted != 1 || string(gone.PrevKvs[0].Key) != "w/b" {
 		t.Fatalf("delete: %v, %v", gone, err)
 	}
+
 	if _, err := here.Compact(ctx, put.Header.Revision+1); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := there.Get(ctx, "w/a", clientv3.WithRev(put.Header.Revision)); !errors.Is(err, rpctypes.ErrCompacted) {
 		t.Errorf("the source is not compacted: %v", err)
 	}
+
 	if _, err := here.Put(ctx, "w/c", "x", clientv3.WithLease(99)); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
 		t.Errorf("nonexistent lease: %v", err)
 	}
+
 	long := strings.Repeat("x", 1<<20)
 	for i := range 5 { // a response in many parts
 		if _, err := here.Put(ctx, fmt.Sprint("long/", i), long); err != nil {
@@ -148,6 +153,7 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 	if _, err := here.Put(t.Context(), "leased", "1", clientv3.WithLease(lease.ID)); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	renewals, err := here.KeepAlive(ctx, lease.ID)
@@ -162,6 +168,7 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 	if ttl, err := here.TimeToLive(t.Context(), lease.ID, clientv3.WithAttachedKeys()); err != nil || ttl.TTL < 1 || len(ttl.Keys) != 1 {
 		t.Fatalf("the lease that is renewed: %v, %v", ttl, err)
 	}
+
 	watch := there.Watch(t.Context(), "leased")
 	cancel()
 	select {
@@ -187,6 +194,7 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 				return
 			}
 			defer session.Close()
+
 			mutex := concurrency.NewMutex(session, "lock")
 			election := concurrency.NewElection(session, "lead")
 			for range 5 {
@@ -203,6 +211,7 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 					t.Error(err)
 				}
 			}
+
 			if err := election.Campaign(t.Context(), fmt.Sprint(i)); err != nil {
 				t.Error(err)
 				return
@@ -215,6 +224,7 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 			}
 		})
 	}
+
 	work.Wait()
 	if rounds != 5*len(clients) {
 		t.Errorf("the lock was held %d times", rounds)
@@ -249,6 +259,7 @@ func (r *relayed) updatesObjects(t *testing.T, clients []*clientv3.Client) {
 			}
 		})
 	}
+
 	work.Wait()
 	if got, err := clients[0].Get(t.Context(), "object"); err != nil || string(got.Kvs[0].Value) != fmt.Sprint(each*len(clients)) {
 		t.Errorf("after %d writes the counter is %v (%v)", each*len(clients), got, err)
@@ -326,6 +337,7 @@ func TestRelay_users(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.follows = append(r.follows, "--source-password-file", password)
+
 	there := r.source.Members[0].Client()
 	for _, change := range []func(context.Context) error{
 		func(ctx context.Context) error { _, err := there.UserAdd(ctx, "root", "right"); return err },
@@ -336,6 +348,7 @@ func TestRelay_users(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r.follow()
 	nobody := r.here.Client()
 	if _, err := nobody.AuthEnable(t.Context()); err != nil {
@@ -344,6 +357,7 @@ func TestRelay_users(t *testing.T) {
 	if got, err := r.here.Members[0].Client().Put(t.Context(), "a/b", "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 		t.Fatalf("anonymous write after authentication was enabled: %v, %v", got, err)
 	}
+
 	root := r.as("root", "right")
 	if _, err := root.UserAdd(t.Context(), "alice", "wonder"); err != nil {
 		t.Fatal(err)
@@ -357,6 +371,7 @@ func TestRelay_users(t *testing.T) {
 	if _, err := root.UserGrantRole(t.Context(), "alice", "some"); err != nil {
 		t.Fatal(err)
 	}
+
 	alice := r.as("alice", "wonder")
 	lease, err := alice.Grant(t.Context(), 60)
 	if err != nil {
@@ -371,12 +386,14 @@ func TestRelay_users(t *testing.T) {
 	if got, err := alice.Get(t.Context(), "a/b"); err != nil || got.Count != 1 {
 		t.Fatalf("%v, %v", got, err)
 	}
+
 	if _, err := alice.Put(t.Context(), "b", "1"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 		t.Errorf("a write without permission: %v", err)
 	}
 	if _, err := alice.UserAdd(t.Context(), "eve", "x"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 		t.Errorf("adding a user without permission: %v", err)
 	}
+
 	if _, err := root.UserRevokeRole(t.Context(), "alice", "some"); err != nil {
 		t.Fatal(err)
 	}

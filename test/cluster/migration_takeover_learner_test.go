@@ -24,12 +24,14 @@ func TestTakeOver_beforeTheLearnerStarts(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		launchAll(m)
 		cl := client(t, c.Endpoints()...)
 		got, err := cl.Get(t.Context(), "a")
 		if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "2" || got.Kvs[0].Version != 2 || got.Header.Revision != 4 {
 			t.Errorf("got %v, %v", got, err)
 		}
+
 		list, err := cl.MemberList(t.Context())
 		if err != nil || len(list.Members) != 2 || list.Header.ClusterId != 0x47590d9ca0aed558 || list.Header.MemberId != 0x5acfcab1007cb67b {
 			t.Errorf("members %v, %v", list, err)

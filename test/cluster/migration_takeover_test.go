@@ -202,11 +202,13 @@ func TestTakeOver_killedCluster(t *testing.T) {
 	}
 	g.AwaitReady()
 	g.Members[0].Run(conclave, "put", "key", "acknowledged")
+
 	var before []string
 	for _, m := range g.Members {
 		m.Proc.Kill()
 		before = append(before, fingerprint(t, m.DataDir+"/member/snap"))
 	}
+
 	g.Program = ours.server
 	g.Launch()
 	for i, m := range g.Members {
@@ -215,6 +217,7 @@ func TestTakeOver_killedCluster(t *testing.T) {
 		}
 		contains(t, m.Name, m.Proc.Output(), "The directory is unchanged; start etcd on it once more")
 	}
+
 	for _, program := range []string{theirs.server, ours.server} {
 		g.Program = program
 		g.Launch()

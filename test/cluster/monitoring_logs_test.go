@@ -18,6 +18,7 @@ func repeatedKeys(line string) (twice []string, err error) {
 	if _, err := d.Token(); err != nil {
 		return nil, err
 	}
+
 	seen := map[string]bool{}
 	for d.More() {
 		key, err := d.Token()
@@ -29,6 +30,7 @@ func repeatedKeys(line string) (twice []string, err error) {
 		} else {
 			seen[name] = true
 		}
+
 		var value json.RawMessage
 		if err := d.Decode(&value); err != nil {
 			return nil, err
@@ -51,11 +53,13 @@ func TestLogs_peerOff(t *testing.T) {
 		off := c.Members[(first+2)%3]
 		client := client(t, leader.ClientURL) // a client does not repeat a compaction that it sent to the stopped member
 		putThrough(t, client, "a", "b")
+
 		const sends = "etcd_network_peer_sent_failures_total"
 		failures := func() float64 { return metricSum(t, leader, sends) + metricSum(t, follower, sends) } // either may lead later
 		began := len(log.String())
 		failed := failures()
 		offID := fmt.Sprintf("%x", off.Daemon.ID())
+
 		off.Stop()
 		if _, err := client.Compact(testContext(t), 2); err != nil {
 			t.Fatal(err)
@@ -64,6 +68,7 @@ func TestLogs_peerOff(t *testing.T) {
 			time.Sleep(time.Second) // reading the metrics is expensive
 			return failures() >= failed+50
 		})
+
 		text := log.String()[began:]
 		named := false
 		type message struct {
@@ -71,6 +76,7 @@ func TestLogs_peerOff(t *testing.T) {
 			Member         string `json:"log-of"`
 		}
 		times := map[message]int{}
+
 		for line := range strings.Lines(text) {
 			var m message
 			if err := json.Unmarshal([]byte(line), &m); err != nil {
@@ -87,11 +93,13 @@ func TestLogs_peerOff(t *testing.T) {
 		if !named {
 			t.Errorf("no line names the stopped peer:\n%s", text)
 		}
+
 		began = len(log.String())
 		launchAll(off)
 		testkit.Until(t, "a line that the peer is back", func() bool {
 			return strings.Contains(log.String()[began:], "established connection with peer")
 		})
+
 		c.Stop()
 		for line := range strings.Lines(log.String()) {
 			if twice, err := repeatedKeys(line); err != nil || len(twice) > 0 {

@@ -69,6 +69,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 		g.AwaitReady()
 		scraped[program] = usedSeries(t, g)
 	}
+
 	ours, theirs := scraped[conclave], scraped[realTool(t, "etcd")]
 	for name, got := range ours {
 		if strings.HasPrefix(name, "conclave_") || strings.HasPrefix(name, "raft_") || strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_") {
@@ -85,6 +86,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 			t.Errorf("%s has buckets up to %v, etcd's up to %v", name, got.bounds, want.bounds)
 		}
 	}
+
 	for _, name := range etcdMetricNames {
 		for who, all := range map[string]map[string]series{"conclave": ours, "etcd": theirs} {
 			if _, there := all[name]; !there {
@@ -97,6 +99,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 			t.Errorf("conclave has no %s", name)
 		}
 	}
+
 	isBackground := func(labels, _ string) bool { return strings.Contains(labels, `op="Cluster`) } // background operations
 	for _, name := range sameCounts {
 		got := ours[name].counts
@@ -107,6 +110,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 			t.Errorf("%s after the same work: %v, etcd's %v", name, got, want)
 		}
 	}
+
 	if got, want := failedCalls(ours), failedCalls(theirs); len(want) == 0 || !maps.Equal(got, want) {
 		t.Errorf("failed calls after the same work: %v, etcd's %v", got, want)
 	}
@@ -143,6 +147,7 @@ func usedSeries(t *testing.T, g *group) map[string]series {
 	client := leader.Client()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	useEverything(ctx, t, g, client, leader.ClientURL())
 	status, err := client.Status(ctx, leader.ClientURL())
 	if err != nil {
@@ -151,6 +156,7 @@ func usedSeries(t *testing.T, g *group) map[string]series {
 	if _, err := client.MemberPromote(ctx, status.Header.MemberId); err == nil {
 		t.Error("a voter was promoted")
 	}
+
 	var all map[string]series
 	testkit.UntilNoError(t, serveTimeout, "all metrics of the leader", func() error {
 		all = scrape(t, leader.ClientURL()+"/health", leader.ClientURL()+"/metrics")
@@ -173,29 +179,34 @@ func useEverything(ctx context.Context, t *testing.T, g *group, client *clientv3
 			t.Fatal(err)
 		}
 	}
+
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
 	events := client.Watch(watching, "k", clientv3.WithCreatedNotify())
 	<-events
 	must(client.Put(ctx, "k", "v"))
 	<-events
+
 	must(client.Get(ctx, "k"))
 	must(client.Txn(ctx).Then(clientv3.OpPut("a", "1"), clientv3.OpGet("a")).Commit())
 	if _, err := client.Put(ctx, "none", "", clientv3.WithIgnoreValue()); err == nil {
 		t.Error("a put with ignore_value succeeded on a missing key")
 	}
 	must(client.Delete(ctx, "a"))
+
 	lease, err := client.Grant(ctx, 60)
 	must(lease, err)
 	must(client.Put(ctx, "l", "v", clientv3.WithLease(lease.ID)))
 	must(client.KeepAliveOnce(ctx, lease.ID))
 	must(client.Revoke(ctx, lease.ID))
 	must(client.Compact(ctx, 3))
+
 	must(client.RoleAdd(ctx, "r"))
 	must(client.UserAdd(ctx, "u", "p"))
 	must(client.UserGrantRole(ctx, "u", "r"))
 	must(client.UserDelete(ctx, "u"))
 	must(client.RoleDelete(ctx, "r"))
+
 	snapshot, err := client.Snapshot(ctx)
 	must(snapshot, err)
 	must(io.Copy(io.Discard, snapshot))
@@ -221,16 +232,19 @@ func scrape(t *testing.T, urls ...string) map[string]series {
 			t.Fatal(err)
 		}
 	}
+
 	all := map[string]series{}
 	for line := range strings.Lines(string(text)) {
 		if fields := strings.Fields(line); len(fields) == 4 && fields[1] == "TYPE" {
 			all[fields[2]] = series{kind: fields[3], seen: map[string]bool{}, counts: map[string]string{}}
 			continue
 		}
+
 		parts := sample.FindStringSubmatch(line)
 		if parts == nil || line[0] == '#' {
 			continue
 		}
+
 		name := parts[1]
 		if _, known := all[name]; !known {
 			for _, part := range []string{"_bucket", "_sum", "_count"} {
@@ -241,6 +255,7 @@ func scrape(t *testing.T, urls ...string) map[string]series {
 		if !known {
 			continue
 		}
+
 		if parts[1] == name || parts[1] == name+"_count" {
 			s.counts[parts[2]] = parts[3]
 		}

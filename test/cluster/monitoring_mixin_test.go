@@ -102,6 +102,7 @@ func (m mixin) checkHealthy(t *testing.T, g *group, address string) {
 	defer load.Stop()
 	ctx, closeStreams := context.WithCancel(t.Context())
 	defer closeStreams()
+
 	var clients []*clientv3.Client
 	for _, member := range g.Members {
 		client := member.Client()
@@ -115,9 +116,11 @@ func (m mixin) checkHealthy(t *testing.T, g *group, address string) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, selector := range m.selectors() {
 		awaitResults(t, address, 3, "count by (instance) ("+selector+")")
 	}
+
 	zeroIsHealthy := regexp.MustCompile(`grpc_code|_failed_|_pending|leader_changes`)
 	for _, query := range m.panels {
 		results := 3
@@ -133,6 +136,7 @@ func (m mixin) checkHealthy(t *testing.T, g *group, address string) {
 		}
 		awaitResults(t, address, results, "("+query+")"+condition)
 	}
+
 	// The alerts name the peer, so each member must measure both of the others.
 	awaitResults(t, address, 6, `etcd_network_peer_round_trip_time_seconds_count{To!=""} > 0`)
 	for _, conditions := range m.alerts {
@@ -140,6 +144,7 @@ func (m mixin) checkHealthy(t *testing.T, g *group, address string) {
 			awaitResults(t, address, 0, condition)
 		}
 	}
+
 	// A client that leaves must not count as a failed request.
 	for _, client := range clients {
 		client.Close()

@@ -106,6 +106,7 @@ func queryNumbers(ctx context.Context, address, query string) (values []any, _ e
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	var answer struct {
 		Error string
 		Data  struct {
@@ -118,6 +119,7 @@ func queryNumbers(ctx context.Context, address, query string) (values []any, _ e
 	if answer.Error != "" {
 		return nil, errors.New(answer.Error)
 	}
+
 	for _, r := range answer.Data.Result {
 		if r.Value[1] != "NaN" {
 			values = append(values, r.Value[1])

@@ -61,10 +61,12 @@ func TestProxy_members(t *testing.T) {
 		g.Program = program
 		g.Launch()
 		g.AwaitReady()
+
 		for _, kind := range []string{"gateway", "grpc-proxy"} {
 			client := dialAt(t, clientv3.Config{}, startProxy(g, kind))
 			name := filepath.Base(program) + " behind " + kind
 			t.Run(name, func(t *testing.T) { proxyServes(t, client) })
+
 			watch := client.Watch(clientv3.WithRequireLeader(t.Context()), "watched")
 			away := g.Members[0]
 			away.Proc.Kill()
@@ -77,6 +79,7 @@ func TestProxy_members(t *testing.T) {
 					return err
 				})
 			}
+
 			if _, err := client.Put(t.Context(), "watched", "x"); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -88,6 +91,7 @@ func TestProxy_members(t *testing.T) {
 			case <-time.After(30 * time.Second):
 				t.Errorf("%s: the watch got no event after a member stopped", name)
 			}
+
 			away.Launch()
 			away.AwaitReady()
 		}
@@ -101,6 +105,7 @@ func proxyServes(t *testing.T, client *clientv3.Client) {
 	open := make([]grpc.BidiStreamingClient[pb.WatchRequest, pb.WatchResponse], 0, streams)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	for range streams {
 		w, err := watches.Watch(ctx)
 		if err == nil {
@@ -114,11 +119,13 @@ func proxyServes(t *testing.T, client *clientv3.Client) {
 		}
 		open = append(open, w)
 	}
+
 	for _, w := range open {
 		if resp, err := w.Recv(); err != nil || !resp.GetCreated() {
 			t.Fatalf("%v, %v", resp, err)
 		}
 	}
+
 	if _, err := client.Put(ctx, "many", "1"); err != nil {
 		t.Fatal(err)
 	}
@@ -128,6 +135,7 @@ func proxyServes(t *testing.T, client *clientv3.Client) {
 		}
 	}
 	cancel()
+
 	long := strings.Repeat("x", 1<<20)
 	for i := range 12 {
 		if _, err := client.Put(t.Context(), fmt.Sprint("long/", i), long); err != nil {
@@ -150,6 +158,7 @@ func TestProxy_grpc(t *testing.T) {
 	metrics += ":" + freePort(t)
 	part := dialAt(t, clientv3.Config{}, startProxy(g, "grpc-proxy", "--namespace", "part/", "--metrics-addr", "http://"+metrics))
 	all := g.Members[0].Client()
+
 	if _, err := all.Put(t.Context(), "parts", "not in it"); err != nil {
 		t.Fatal(err)
 	}
@@ -163,6 +172,7 @@ func TestProxy_grpc(t *testing.T) {
 	if got, err := all.Get(t.Context(), "part/k"); err != nil || got.Count != 1 {
 		t.Errorf("a key of the namespace: %v, %v", got, err)
 	}
+
 	if list, err := part.MemberList(t.Context()); err != nil || len(list.Members) != 1 || len(list.Members[0].ClientURLs) != 1 || list.Members[0].ClientURLs[0] != part.Endpoints()[0] {
 		t.Errorf("members: %v, %v", list, err)
 	}
@@ -170,6 +180,7 @@ func TestProxy_grpc(t *testing.T) {
 	if err != nil || resp.StatusCode != http.StatusOK {
 		t.Errorf("health: %v, %v", resp, err)
 	}
+
 	for _, args := range [][]string{{"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}, {"auth", "enable"}} {
 		g.Members[0].Run(conclave, args...)
 	}

@@ -55,6 +55,7 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 				rng := rand.New(rand.NewPCG(uint64(seed), 16))
 				c := testcluster.Start(t, 3, testcluster.Options{})
 				c.SetLinks(memnet.Link{Latency: time.Millisecond}) // so that writes are in flight when members stop
+
 				var writers []testproc.Writer
 				for _, cl := range perMember(t, c) {
 					writers = append(writers, testproc.Put(cl, time.Second))
@@ -62,11 +63,13 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 				load := testproc.StartLoad(time.Millisecond, writers...)
 				defer load.Stop()
 				load.AwaitWrites(t, writeLimit, 1+rng.IntN(500))
+
 				survivor := rng.IntN(3)
 				if seed%2 == 0 {
 					c.Isolate(survivor)
 					load.AwaitWrites(t, writeLimit, 1+rng.IntN(500))
 				}
+
 				for i, m := range c.Members {
 					if i != survivor {
 						destroy(t, m)
@@ -75,6 +78,7 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 				c.Members[survivor].Stop()
 				load.Stop()
 				c.Heal()
+
 				checkRecovered(t, c.Members[survivor], load.Acknowledged())
 			})
 		})
@@ -89,6 +93,7 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := cl.Get(testContext(t), "", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
 		t.Fatal(err)
@@ -97,6 +102,7 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes
 	for _, kv := range got.Kvs {
 		there[string(kv.Key)] = true
 	}
+
 	missing := 0
 	for _, w := range written {
 		if w.Revision >= put.Header.Revision {
@@ -113,6 +119,7 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes
 			t.Errorf("%s was acknowledged at %v and is missing; only writes from %v on may be", w.Key, w.Ended, r.AgreedAt)
 		}
 	}
+
 	t.Logf("%d writes, %d missing; complete to %d, kept to %d", len(written), missing, r.Agreed, r.Last)
 	if len(written) == 0 || r.Agreed < 2 || r.Last < r.Agreed {
 		t.Errorf("%d writes, recovered %+v", len(written), r)
@@ -144,6 +151,7 @@ func TestRecover_refusedWithQuorum(t *testing.T) {
 func TestRecover_namesUnknown(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
+
 	var server string
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
 		cfg.InitialCluster = ""
@@ -153,12 +161,14 @@ func TestRecover_namesUnknown(t *testing.T) {
 	}})
 	server = publishInDNS(t, c.Members)
 	launchAll(c.Members...)
+
 	m := c.Members[0]
 	m.Stop()
 	forgotten := m.Config() // the data directory has the domain and the server
 	forgotten.DiscoverySRV = ""
 	forgotten.DiscoverySRVServer = ""
 	server = publishInDNS(t, nil)
+
 	for _, step := range []struct {
 		cfg  daemon.Config
 		skip bool
@@ -185,6 +195,7 @@ func TestRecover_newerSurvivor(t *testing.T) {
 		for _, m := range c.Members[2:] {
 			destroy(t, m)
 		}
+
 		older := c.Members[0]
 		newer := c.Members[1]
 		refusal := func(o daemon.RecoverOptions, want ...string) {
@@ -196,9 +207,11 @@ func TestRecover_newerSurvivor(t *testing.T) {
 				}
 			}
 		}
+
 		refusal(daemon.RecoverOptions{}, newer.PeerURL, `stop it, and recover on its host instead: run "conclave recover"`)
 		newer.Stop()
 		refusal(daemon.RecoverOptions{Survivors: []string{newer.Dir}}, newer.Dir)
+
 		r := recovered(t, newer, daemon.RecoverOptions{Survivors: []string{older.Dir}})
 		if r.Whole {
 			t.Error("a recovery from two of five logs is reported as complete")
@@ -222,12 +235,14 @@ func TestRecover_oldMembersStop(t *testing.T) {
 				last := c.Members[2]
 				cl := memberClient(t, c, m)
 				putThrough(t, cl, "k", "v")
+
 				c.Stop()
 				r := recovered(t, m, daemon.RecoverOptions{})
 				if r.ClusterID == r.OldCluster || r.MemberID == r.OldMember {
 					t.Errorf("old IDs: %+v", r)
 				}
 				launchAll(m)
+
 				old.Launch()
 				if err := old.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), "member add m2") {
 					t.Errorf("the old member said %v", err)
@@ -235,6 +250,7 @@ func TestRecover_oldMembersStop(t *testing.T) {
 				if got, err := cl.Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 {
 					t.Fatalf("got %v, %v", got, err)
 				}
+
 				if _, err := cl.MemberAdd(testContext(t), []string{old.PeerURL}); err != nil {
 					t.Fatal(err)
 				}
@@ -242,6 +258,7 @@ func TestRecover_oldMembersStop(t *testing.T) {
 				old.Dir += "-anew"
 				old.Launch() // by the command it was first started with
 				old.AwaitReady()
+
 				m.Stop()
 				last.Launch()
 				defer last.Stop()
@@ -259,6 +276,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		setUpUsersOn(t, c)
 		m := c.Members[0]
+
 		const ttl = 600
 		grant := func(key string) clientv3.LeaseID {
 			t.Helper()
@@ -272,6 +290,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 			}
 			return lease.ID
 		}
+
 		left := func(id clientv3.LeaseID) int64 {
 			t.Helper()
 			r, err := userClient(t, "root", m.ClientURL).TimeToLive(testContext(t), id, clientv3.WithAttachedKeys())
@@ -280,6 +299,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 			}
 			return r.TTL
 		}
+
 		kept := grant("a/kept")
 		renewed := grant("a/renewed")
 		time.Sleep(10 * time.Second) // each poll would log in
@@ -291,6 +311,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		if _, err := userClient(t, "alice", m.ClientURL).Get(testContext(t), "a/renewed"); err != nil {
 			t.Fatal(err)
 		}
+
 		c.Stop()
 		recovered(t, m, daemon.RecoverOptions{})
 		launchAll(m)
@@ -298,6 +319,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		if a, b := left(kept), left(renewed); a > ttl-6 || b <= ttl-6 {
 			t.Errorf("the leases have %d and %d seconds left", a, b)
 		}
+
 		alice := userClient(t, "alice", m.ClientURL)
 		if got, err := alice.Get(testContext(t), "a/kept"); err != nil || len(got.Kvs) != 1 {
 			t.Errorf("alice got %v, %v", got, err)
@@ -321,10 +343,12 @@ func TestRecover_byMistake(t *testing.T) {
 		said := newWaitFor("but this cluster has had a quorum since")
 		waits := newWaitFor("this member stops unless a leader is elected")
 		c := testcluster.Start(t, 3, testcluster.Options{Log: io.MultiWriter(said, waits)})
+
 		c.Isolate(0)
 		c.Members[0].Stop()
 		recovered(t, c.Members[0], daemon.RecoverOptions{})
 		launchAll(c.Members[0])
+
 		c.Cut(1, 2)
 		for _, m := range c.Members[1:] {
 			cl := client(t, m.ClientURL)
@@ -338,6 +362,7 @@ func TestRecover_byMistake(t *testing.T) {
 				}
 			}
 		}
+
 		c.Heal()
 		c.Cut(1, 2)
 		select {
@@ -346,12 +371,14 @@ func TestRecover_byMistake(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Fatal("no member waited for the election to finish")
 		}
+
 		c.Heal()
 		select {
 		case <-said.found:
 		case <-time.After(time.Minute):
 			t.Fatal("no member logged that there are two clusters")
 		}
+
 		for _, m := range c.Members[1:] {
 			if _, err := client(t, m.ClientURL).Put(testContext(t), "k", "v"); err != nil {
 				t.Errorf("%s: %v", m.Name, err)
@@ -461,6 +488,7 @@ func TestForceNewCluster_once(t *testing.T) {
 		c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ForceNewCluster = force }})
 		launchAll(c.Members...)
 		before := c.Members[0].Daemon.ID()
+
 		force = true
 		m := c.Members[0]
 		m.Stop()
@@ -468,6 +496,7 @@ func TestForceNewCluster_once(t *testing.T) {
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "has not lost its quorum") {
 			t.Errorf("with a majority: %v", err)
 		}
+
 		c.Stop()
 		var ids []uint64
 		for range 2 {
@@ -478,6 +507,7 @@ func TestForceNewCluster_once(t *testing.T) {
 		if ids[0] == before || ids[1] != ids[0] {
 			t.Errorf("ids %x, then %x", before, ids)
 		}
+
 		empty := c.Members[1]
 		empty.Dir += "-empty"
 		empty.Launch()

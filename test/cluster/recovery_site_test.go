@@ -32,8 +32,10 @@ func newSite(t *testing.T, n int) *site {
 		s.boot(m, "--cluster-secret-file", secretOf(m))
 	}
 	s.awaitHostKeys() // until the feature level is raised, a certificate does not record its host
+
 	s.issue("root", "--cluster-secret-file", s.Secret)
 	s.retry("root", "put", "k", "v")
+
 	s.retry("root", "recovery-key", "new", "--out", "recovery.key")
 	key, err := vault.LoadRecoveryKey(s.path("recovery.key"))
 	s.check(err)
@@ -43,6 +45,7 @@ func newSite(t *testing.T, n int) *site {
 			return err
 		})
 	}
+
 	s.ran = nil
 	return s
 }

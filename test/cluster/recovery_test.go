@@ -48,12 +48,14 @@ func recoveryRows(t *testing.T) map[string][]string {
 	}
 	_, table, _ := strings.Cut(string(text), "\n| Case |")
 	table, _, _ = strings.Cut(table, "\n\n")
+
 	rows := map[string][]string{}
 	command := regexp.MustCompile("`conclave ([^`]+)`")
 	for i, line := range strings.Split(table, "\n") {
 		if i < 2 {
 			continue // the header row
 		}
+
 		name := strings.TrimSpace(strings.Split(line, "|")[1])
 		if _, twice := rows[name]; twice {
 			t.Errorf("two rows are named %s", name)
@@ -255,10 +257,12 @@ func lostAllKeys(s *site) {
 func lostAllDisksWithCRL(s *site) {
 	s.retry("root", "cert", "issue", "--profile", "client", "--cn", "alice", "--out", "alice")
 	s.backup()
+
 	s.retry("root", "cert", "issue", "--profile", "client", "--cn", "bob", "--out", "bob")
 	s.retry("root", "cert", "revoke", "alice/alice.pem")
 	s.retry("root", "cert", "revoke", "--user", "bob")
 	writeFile(s.T, s.path("good.crl"), s.retry("root", "cert", "crl"))
+
 	s.retry("root", "cert", "ca", "rotate")
 	testkit.UntilNoError(s.T, serveTimeout, "a list of the new CA", func() error {
 		lists := s.retry("root", "cert", "crl")
@@ -268,10 +272,12 @@ func lostAllDisksWithCRL(s *site) {
 		}
 		return nil
 	})
+
 	s.loseDisks(s.Members...)
 	s.refusesToRestore("backup.db", "not signed by a CA of the snapshot", "--keep-cas", "--crl-file", "rotated.crl")
 	s.refusesToRestore("backup.db", "not a certificate revocation list", "--keep-cas", "--crl-file", "root/ca.pem")
 	s.refusesToRestore("backup.db", "requires --keep-cas", "--crl-file", "good.crl")
+
 	contains(s.T, "restore", s.restore("backup.db", "--keep-cas", "--crl-file", "good.crl"), "added: 2", "are undone")
 	s.bootAll()
 	s.works("root")

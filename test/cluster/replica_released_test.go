@@ -17,12 +17,14 @@ func TestReplica_releasedLeader(t *testing.T) {
 		g.Program = r.Binary(t)
 		g.Launch()
 		g.AwaitReady()
+
 		leader := g.Members[0]
 		m := g.Add()
 		voter := leader.Client()
 		until(t, "add a learner", func(ctx context.Context) error {
 			return second(voter.MemberAddAsLearner(ctx, []string{m.PeerURL()}))
 		})
+
 		g.Program = conclave
 		m.Launch("--initial-cluster-state", "existing", "--serve-as-learner")
 		m.AwaitReady()
@@ -31,10 +33,12 @@ func TestReplica_releasedLeader(t *testing.T) {
 				t.Errorf("%v: %v %s", command, err, out)
 			}
 		}
+
 		setUpUsers(t, voter)
 		root := userClient(t, "root", leader.ClientURL())
 		alice := userClient(t, "alice", m.ClientURL())
 		enforcesPermissions(t, root, alice)
+
 		leader.Proc.Stop()
 		readsFail(t, alice, "a/1")
 	})

@@ -162,6 +162,7 @@ func refusesWrites(t *testing.T, voter, replica *clientv3.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for what, err := range map[string]error{
 		"put":           second(replica.Do(ctx, write)),
 		"delete":        second(replica.Delete(ctx, "a/1")),
@@ -216,6 +217,7 @@ func TestReplica_healthAndMaintenance(t *testing.T) {
 			wantHTTP(t, url+path, http.StatusOK)
 		}
 		wantHTTP(t, url+"/readyz", http.StatusServiceUnavailable)
+
 		replica := client(t, url)
 		ctx := testContext(t)
 		health := grpc_health_v1.NewHealthClient(raw(t, url))
@@ -223,6 +225,7 @@ func TestReplica_healthAndMaintenance(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for what, err := range map[string]error{
 			"gRPC health check": second(health.Check(ctx, &grpc_health_v1.HealthCheckRequest{})),
 			"gRPC health watch": second(stream.Recv()),
@@ -294,6 +297,7 @@ func TestReplica_partitionedWithLeader(t *testing.T) {
 		majority := client(t, others[0].ClientURL, others[1].ClientURL)
 		replica := client(t, m.ClientURL)
 		readsLatest(t, majority, replica, "k")
+
 		for _, other := range others {
 			c.Cut(other.Index, leader)
 			c.Cut(other.Index, m.Index)
@@ -301,6 +305,7 @@ func TestReplica_partitionedWithLeader(t *testing.T) {
 		readsFail(t, replica, "k") // begins before the leader steps down
 		testkit.UntilNoError(t, time.Minute, "a write under a new leader", func() error { return second(majority.Put(testContext(t), "k", "unseen")) })
 		readsFail(t, replica, "k")
+
 		c.Heal()
 		testkit.UntilNoError(t, time.Minute, "the replica to find the new leader", func() error { return second(replica.Get(testContext(t), "k")) })
 		readsLatest(t, majority, replica, "k")
@@ -314,12 +319,14 @@ func TestReplica_removed(t *testing.T) {
 		voter := client(t, c.Members[0].ClientURL)
 		replica := client(t, m.ClientURL)
 		readsLatest(t, voter, replica, "k")
+
 		c.Isolate(m.Index) // so that it does not learn of its removal
 		if _, err := voter.MemberRemove(testContext(t), m.Daemon.ID()); err != nil {
 			t.Fatal(err)
 		}
 		putThrough(t, voter, "k", "unseen")
 		readsFail(t, replica, "k")
+
 		c.Heal()
 		readsFail(t, replica, "k")
 		if err := m.AwaitEnd(); err != nil {
@@ -361,6 +368,7 @@ func TestReplica_promotion(t *testing.T) {
 				m := addLearner(t, c)
 				voter := client(t, c.Members[0].ClientURL)
 				replica := client(t, m.ClientURL)
+
 				removed := c.Members[1].Daemon.ID()
 				until(t, "remove a voter", func(ctx context.Context) error { return second(voter.MemberRemove(ctx, removed)) })
 				if deadAfter == 0 {
@@ -372,6 +380,7 @@ func TestReplica_promotion(t *testing.T) {
 					}
 					until(t, "promote", func(ctx context.Context) error { return second(voter.MemberPromote(ctx, m.Daemon.ID())) })
 				}
+
 				until(t, "write through the promoted replica", func(ctx context.Context) error { return second(replica.Put(ctx, "k", "v")) })
 			})
 		})

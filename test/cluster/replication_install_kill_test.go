@@ -25,6 +25,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 		launch(m)
 	}
 	g.AwaitReady()
+
 	away := g.Members[2]
 	away.Proc.Stop()
 	client := g.Client(g.Members[:2]...)
@@ -38,6 +39,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	}
 	put(0, 160)
 	awaitTruncation(g.Members[:2])
+
 	const received = 30 << 20
 	part := filepath.Join(away.DataDir, "member", "snap", "db.part")
 	peers.limit(&byteQuota{limit: 2 * received}) // so the transfer cannot complete, however late the kill is
@@ -49,11 +51,13 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 		}
 		return err
 	})
+
 	away.Proc.Kill()
 	kept, err := os.Stat(part)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	peers.limit(nil)
 	put(160, 165)
 	launch(away)
@@ -61,6 +65,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	if !strings.Contains(away.Proc.Output(), "installed a snapshot from the leader") {
 		t.Error("the member caught up without a snapshot install, so the test proves nothing")
 	}
+
 	got := 0.0 // bytes from both peers, including other traffic
 	for _, count := range scrape(t, away.ClientURL()+"/metrics")["etcd_network_peer_received_bytes_total"].counts {
 		bytes, err := strconv.ParseFloat(count, 64)
@@ -76,6 +81,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	if rest := state.Size() - kept.Size(); got < float64(rest/2) || got > float64(rest+received*2/3) {
 		t.Errorf("%.0f MiB of %d were received after the restart", got/(1<<20), state.Size()>>20)
 	}
+
 	if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 		t.Errorf("%v %s", err, out)
 	}

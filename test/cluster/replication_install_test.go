@@ -32,6 +32,7 @@ func metricSumBy(t *testing.T, client *http.Client, m *testcluster.Member, name 
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	sum := 0.0
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
 		line := lines.Text()
@@ -58,6 +59,7 @@ func startLoad(t *testing.T, c *clientv3.Client, workers int) *putLoad {
 	l := &putLoad{}
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop
+
 	for w := range workers {
 		l.wg.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
@@ -73,6 +75,7 @@ func startLoad(t *testing.T, c *clientv3.Client, workers int) *putLoad {
 			}
 		})
 	}
+
 	t.Cleanup(l.end)
 	return l
 }
@@ -97,10 +100,12 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	testcluster.RealTime(t, "compares rates of writes")
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "writes some 200 MiB on each member")
+
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	lead := c.AwaitLeader()
 	away := c.Members[(lead+1)%3]
 	cli := client(t, c.Members[lead].ClientURL)
+
 	away.Stop()
 	large := strings.Repeat("x", 1<<20)
 	var wg sync.WaitGroup
@@ -115,6 +120,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 		})
 	}
 	wg.Wait()
+
 	l := startLoad(t, cli, 8)
 	alone, worstAlone := l.during(func() { time.Sleep(time.Second) }) // only for the log
 	with, worstWith := l.during(func() {
@@ -127,6 +133,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	if with < after/4 {
 		t.Errorf("the install reduces writes from %.0f to %.0f a second", after, with)
 	}
+
 	l.end()
 	awaitEqualHistory(t, c)
 	sent := 0.0
@@ -136,6 +143,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	if sent < 1 {
 		t.Error("no member's metrics count the install")
 	}
+
 	if _, err := client(t, away.ClientURL).Put(testContext(t), "after", "v"); err != nil {
 		t.Errorf("put through the member: %v", err)
 	}

@@ -26,6 +26,7 @@ func copyMember(m *member) *member {
 	if err := os.CopyFS(c.DataDir, os.DirFS(m.DataDir)); err != nil {
 		t.Fatal(err)
 	}
+
 	// CopyFS creates world-readable files, but keys must be private.
 	err := filepath.WalkDir(c.Home, func(path string, d os.DirEntry, err error) error {
 		if err != nil {
@@ -39,6 +40,7 @@ func copyMember(m *member) *member {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.Proc = nil
 	return &c
 }

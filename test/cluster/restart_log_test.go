@@ -47,9 +47,11 @@ func TestRestart_databaseOfAnotherCluster(t *testing.T) {
 			m.Stop()
 			dirs = append(dirs, dir)
 		}
+
 		if err := os.Rename(dirs[0].StatePath(), dirs[1].StatePath()); err != nil {
 			t.Fatal(err)
 		}
+
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "is the database of another cluster") {
 			t.Errorf("the start: %v", err)
@@ -69,11 +71,13 @@ func TestRestart_foreignDatabaseWithoutIncarnation(t *testing.T) {
 			c.Stop()
 			return c.Members[0]
 		}
+
 		other := halfFounded()
 		m := halfFounded()
 		if err := os.Rename(datadir.At(other.Dir, "").StatePath(), datadir.At(m.Dir, "").StatePath()); err != nil {
 			t.Fatal(err)
 		}
+
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "it does not list this member") {
 			t.Errorf("the start: %v", err)
@@ -89,11 +93,13 @@ func TestRestart_forgottenWALDir(t *testing.T) {
 		if r, err := datadir.Inspect(m.Dir, ""); err != nil || len(r.Troubles) > 0 {
 			t.Errorf("as a survivor: %v, %v", r, err)
 		}
+
 		wal = ""
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "last ran with --wal-dir") {
 			t.Errorf("the start: %v", err)
 		}
+
 		wal = filepath.Join(t.TempDir(), "mistyped")
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "check --wal-dir") {

@@ -23,11 +23,13 @@ func TestMember_readyIsLevel(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			m.Stop()
 			// After a crash the state file lags behind the log. Deleting it is the extreme case.
 			if err := os.Remove(filepath.Join(m.Dir, "member", "snap", "db")); err != nil {
 				t.Fatal(err)
 			}
+
 			launchAll(m)
 			after, _, err := m.Daemon.HashKV()
 			if err != nil {

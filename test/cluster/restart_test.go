@@ -20,6 +20,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		clients := perMember(t, c)
 		leader := c.AwaitLeader()
+
 		ctx, stop := context.WithCancel(context.Background())
 		defer stop()
 		var wg sync.WaitGroup
@@ -46,6 +47,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 				}
 			})
 		}
+
 		c.Members[leader].Stop()
 		awaitMore := func(more int) {
 			mu.Lock()
@@ -66,9 +68,11 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 				}
 			}
 		}
+
 		awaitMore(50)
 		stop()
 		wg.Wait()
+
 		launchAll(c.Members[leader])
 		resp, err := clients[leader].Get(testContext(t), "", withAll()...)
 		if err != nil {
@@ -94,6 +98,7 @@ func TestCluster_restartKeepsEverything(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		c.Stop()
 		for _, m := range c.Members {
 			m.Launch()
@@ -120,6 +125,7 @@ func TestCluster_wipedMemberIsRefused(t *testing.T) {
 		if err := os.RemoveAll(wiped.Dir); err != nil {
 			t.Fatal(err)
 		}
+
 		wiped.Launch()
 		err := wiped.AwaitEnd()
 		if err == nil || !strings.Contains(err.Error(), "with another data directory") || !strings.Contains(err.Error(), "conclave member readmit") {
@@ -128,6 +134,7 @@ func TestCluster_wipedMemberIsRefused(t *testing.T) {
 		if _, err := os.Stat(wiped.Dir); !os.IsNotExist(err) {
 			t.Fatalf("a refused start left its directory: %v", err)
 		}
+
 		if _, err := client(t, c.Members[0].ClientURL).Put(testContext(t), "k", "v"); err != nil {
 			t.Fatalf("the others: %v", err)
 		}
@@ -148,6 +155,7 @@ func TestCluster_lostStateIsRefused(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(m.Dir, "member", "snap"), 0o700); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, empty := range []bool{false, true} {
 			if empty { // an empty file counts as missing
 				if err := os.WriteFile(filepath.Join(m.Dir, "member", "snap", "db"), nil, 0o600); err != nil {
@@ -159,6 +167,7 @@ func TestCluster_lostStateIsRefused(t *testing.T) {
 				t.Fatalf("state file empty: %v; got %v", empty, err)
 			}
 		}
+
 		if _, err := client(t, c.Members[0].ClientURL).Put(testContext(t), "k", "v"); err != nil {
 			t.Fatalf("the others: %v", err)
 		}
@@ -172,6 +181,7 @@ func TestCluster_startThatMadeAnEmptyFile(t *testing.T) {
 		m := c.Members[0]
 		launchAll(m)
 		m.Stop()
+
 		identity := filepath.Join(m.Dir, "member", "identity.json")
 		raw, err := os.ReadFile(identity)
 		if err != nil {
@@ -181,6 +191,7 @@ func TestCluster_startThatMadeAnEmptyFile(t *testing.T) {
 		if fresh == string(raw) {
 			t.Fatalf("the member is not marked as started: %s", raw)
 		}
+
 		for _, err := range []error{
 			durable.WriteFile(identity, []byte(fresh), 0o600),
 			os.RemoveAll(filepath.Join(m.Dir, "member", "wal")), os.Mkdir(filepath.Join(m.Dir, "member", "wal"), 0o700),
@@ -190,6 +201,7 @@ func TestCluster_startThatMadeAnEmptyFile(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		launchAll(m)
 		putThrough(t, client(t, m.ClientURL), "k", "v")
 	})

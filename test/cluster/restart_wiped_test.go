@@ -63,6 +63,7 @@ func TestWiped_isRefused(t *testing.T) {
 				awaitCertificates(g)
 			}
 			clients := g.Client(g.Members[0], g.Members[1])
+
 			// Twice: the second refusal must not have been weakened by the first, nor
 			// by a restart of the others in between.
 			for range 2 {
@@ -73,13 +74,16 @@ func TestWiped_isRefused(t *testing.T) {
 				if err := os.RemoveAll(wiped.DataDir); err != nil {
 					t.Fatal(err)
 				}
+
 				refusal(t, wiped.Launch(), c.parts...)
 				untouched(t, wiped.DataDir)
+
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				if _, err := clients.Put(ctx, "k", "v"); err != nil {
 					t.Errorf("the others: %v", err)
 				}
 				cancel()
+
 				for _, m := range g.Members[:2] {
 					m.Proc.Stop()
 				}

@@ -40,6 +40,7 @@ func TestCVE20181099_dnsRebinding(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
+
 		for _, headers := range []map[string]string{
 			{"Origin": "http://evil.example", "Content-Type": "application/json", "Sec-Fetch-Site": "same-origin"},
 			{"Origin": "http://evil.example", "Content-Type": "application/json"},
@@ -58,6 +59,7 @@ func TestCVE20181099_dnsRebinding(t *testing.T) {
 			for name, value := range headers {
 				req.Header.Set(name, value)
 			}
+
 			resp, err := testcluster.HTTPClient(t, nil).Do(req)
 			if err != nil {
 				t.Fatal(err)
@@ -67,6 +69,7 @@ func TestCVE20181099_dnsRebinding(t *testing.T) {
 				t.Errorf("%v: %s", headers, resp.Status)
 			}
 		}
+
 		if r, err := client(t, url).Get(testContext(t), "a/1"); err != nil || len(r.Kvs) != 0 {
 			t.Errorf("the page's write was not blocked: %v, %v", r, err)
 		}
@@ -83,9 +86,11 @@ func TestGHSA5x4gq5rc36jp_weakCiphers(t *testing.T) {
 			cfg.CipherSuites = suites
 			return cfg
 		}
+
 		if status, err := probeVersion(t, one.ClientURL, with(tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256)); status != http.StatusOK {
 			t.Errorf("a strong cipher: %d, %v", status, err)
 		}
+
 		weak := []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA}
 		for _, s := range tls.InsecureCipherSuites() {
 			weak = append(weak, s.ID)
@@ -111,6 +116,7 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 		conn := raw(t, url)
 		cl := pb.NewAuthClient(conn)
 		setUpUsers(t, client(t, url))
+
 		secrets := []string{"first-secret-of-eve", "second-secret-of-eve", "wrong-secret-of-eve"}
 		root := withToken(testContext(t), login(t, conn, "root"))
 		if _, err := cl.UserAdd(root, &pb.AuthUserAddRequest{Name: "eve", Password: secrets[0]}); err != nil {
@@ -119,6 +125,7 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 		if _, err := cl.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "eve", Password: secrets[1]}); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := cl.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "eve", Password: secrets[2]}); err == nil {
 			t.Fatal("a wrong password was accepted")
 		}
@@ -129,6 +136,7 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 		secrets = append(secrets, resp.Token)
 		_, _ = cl.UserList(withToken(testContext(t), resp.Token), &pb.AuthUserListRequest{})
 		_, _ = cl.UserList(withToken(testContext(t), "x"+resp.Token), &pb.AuthUserListRequest{})
+
 		found := func(where, text string) {
 			t.Helper()
 			for _, s := range secrets {
@@ -137,6 +145,7 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 				}
 			}
 		}
+
 		for _, page := range []string{"/debug/vars", "/debug/requests", "/debug/events", "/debug/pprof/goroutine?debug=2", "/debug/pprof/cmdline", "/metrics"} {
 			answer, err := testcluster.HTTPClient(t, nil).Get(url + page)
 			if err != nil {
@@ -149,11 +158,13 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 			_ = answer.Body.Close()
 			found(page, string(text))
 		}
+
 		c.Stop()
 		if !strings.Contains(log.String(), "request stats") || !strings.Contains(log.String(), "authentication failed") {
 			t.Error("the log does not record the requests")
 		}
 		found("the log", log.String())
+
 		files := 0
 		err = filepath.WalkDir(c.Members[0].Dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {

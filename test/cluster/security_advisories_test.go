@@ -71,6 +71,7 @@ func (a *attacked) ways() map[string]func(user, method, path string, req proto.M
 		err := a.conn(cert).Invoke(ctx, method, req, resp)
 		return protojson.Format(resp), err
 	}
+
 	overJSON := func(token, cert, path string, req proto.Message) (string, error) {
 		code, answer := post(a.t, a.cert(cert), a.url, path, token, protojson.Format(req))
 		if code != http.StatusOK {
@@ -78,6 +79,7 @@ func (a *attacked) ways() map[string]func(user, method, path string, req proto.M
 		}
 		return answer, nil
 	}
+
 	const nobody = "nobody"
 	return map[string]func(user, method, path string, req proto.Message) (string, error){
 		"token": func(user, method, _ string, req proto.Message) (string, error) {
@@ -271,8 +273,10 @@ func callsWithoutAuthentication(a *attacked) {
 		{pb.Maintenance_Status_FullMethodName, "/v3/maintenance/status", &pb.StatusRequest{}},
 		{pb.Cluster_MemberList_FullMethodName, "/v3/cluster/member/list", &pb.MemberListRequest{}},
 	}
+
 	a.refused("alice", admin...)
 	a.allowed("poor", user...)
+
 	for _, c := range append(admin, user...) { // with a certificate of an unknown user
 		err := a.conn("stranger").Invoke(testContext(a.t), c.method, c.req, newResponseFor(a.t, c.method))
 		if text := status.Convert(err).Message(); !strings.Contains(text, "permission denied") && !strings.Contains(text, "user name not found") {
@@ -333,6 +337,7 @@ func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) strin
 	a.t.Helper()
 	ctx, cancel := context.WithCancel(testContext(a.t)) // the stream stays open
 	defer cancel()
+
 	body := protojson.Format(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url+"/v3/watch", strings.NewReader(body))
 	if err != nil {
@@ -341,6 +346,7 @@ func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) strin
 	if token != "" {
 		req.Header.Set("Authorization", token)
 	}
+
 	client := testcluster.HTTPClient(a.t, a.cert(cert))
 	defer client.CloseIdleConnections()
 	resp, err := client.Do(req)
@@ -348,6 +354,7 @@ func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) strin
 		a.t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	line, err := bufio.NewReader(resp.Body).ReadString('\n')
 	if err != nil {
 		a.t.Fatal(err)
@@ -366,6 +373,7 @@ func TestCVE201816886_gatewayHasNoIdentity(t *testing.T) {
 			}
 			req.Header.Set("Content-Type", "application/json")
 			req.Header.Set(header, value)
+
 			client := testcluster.HTTPClient(t, a.cert("poor"))
 			resp, err := client.Do(req)
 			if err != nil {
@@ -398,6 +406,7 @@ func TestCVE20181098_pageOfAnotherOrigin(t *testing.T) {
 			for name, value := range headers {
 				req.Header.Set(name, value)
 			}
+
 			client := testcluster.HTTPClient(t, a.cert("root"))
 			resp, err := client.Do(req)
 			if err != nil {
@@ -409,6 +418,7 @@ func TestCVE20181098_pageOfAnotherOrigin(t *testing.T) {
 				t.Errorf("%v: %s", headers, resp.Status)
 			}
 		}
+
 		if r, err := secureClient(t, a.c, "root").Get(testContext(t), "a/1"); err != nil || len(r.Kvs) != 0 {
 			t.Errorf("the page's write was not blocked: %v, %v", r, err)
 		}

@@ -49,12 +49,14 @@ func admissionForger(t *testing.T, secretFile string) forger {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var f forger
 	for {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil {
 			return f
 		}
+
 		switch block.Type {
 		case "CERTIFICATE":
 			f.ca, err = x509.ParseCertificate(block.Bytes)
@@ -164,10 +166,12 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 		if status, err := probeVersion(t, one.ClientURL, user); status != http.StatusOK {
 			t.Fatalf("a user's certificate: %d, %v", status, err)
 		}
+
 		ending := testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
 		time.Sleep(time.Until(ending.Leaf.NotAfter.Add(time.Second)))
 		admission := admissionForger(t, c.SecretFile)
 		rootURI := "conclave://" + domain + "/user/root"
+
 		for name, cfg := range map[string]*tls.Config{
 			"no certificate":       withClientCerts(),
 			"TLS 1.0":              upTo(user, tls.VersionTLS10),
@@ -197,12 +201,14 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 		domain := peerCA.TrustDomain()
 		one := c.Members[0]
 		two := c.Members[1].Daemon.ID()
+
 		member := func(ca *certificate.Authority, id uint64) *tls.Config {
 			return withClientCerts(testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
 		}
 		if status, err := probeVersion(t, one.PeerURL, member(peerCA, two)); status != http.StatusOK {
 			t.Fatalf("a member's certificate: %d, %v", status, err)
 		}
+
 		admission := admissionForger(t, c.SecretFile)
 		grpc := member(peerCA, two)
 		grpc.NextProtos = []string{"h2"}
@@ -223,6 +229,7 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 				t.Errorf("%s: served with status %d", name, status)
 			}
 		}
+
 		// The secret file alone can sign an admission certificate for an already certified or unknown member. It passes
 		// the handshake, but only gets an error that explains the refusal.
 		for name, id := range map[string]uint64{"certified member, admission": two, "unknown, admission": 0xbad} {
@@ -231,6 +238,7 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 				t.Errorf("%s: status %d, %v", name, status, err)
 			}
 		}
+
 		if _, err := secureClient(t, c, "root").Put(testContext(t), "still", "here"); err != nil {
 			t.Error(err)
 		}
@@ -241,12 +249,14 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 func TestSecure_filesArePrivate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+
 		// The log library sets the mode of its own files, but their directory is private.
 		inLog := filepath.Join(c.Members[0].Dir, "member", "wal") + string(filepath.Separator)
 		err := filepath.WalkDir(c.Members[0].Dir, func(path string, d os.DirEntry, err error) error {
 			if err != nil {
 				return err
 			}
+
 			info, err := d.Info()
 			if errors.Is(err, os.ErrNotExist) { // a temporary file of the running member
 				return nil
@@ -270,6 +280,7 @@ func keyMaterial(t *testing.T, path string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out []string
 	for {
 		var block *pem.Block
@@ -279,6 +290,7 @@ func keyMaterial(t *testing.T, path string) []string {
 		if block.Type == "CERTIFICATE" {
 			continue
 		}
+
 		text := string(pem.EncodeToMemory(&pem.Block{Type: "X", Bytes: block.Bytes}))
 		lines := strings.Split(strings.TrimSpace(text), "\n")
 		// Not the first line of a key: all keys of a kind begin alike.
@@ -293,6 +305,7 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
 		one := c.Members[0]
+
 		if _, err := secureClient(t, c, "root").Put(testContext(t), "secret-key", "secret-value"); err != nil {
 			t.Fatal(err)
 		}
@@ -300,6 +313,7 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 		_, _ = probeVersion(t, one.PeerURL, withClientCerts())
 		one.Stop()
 		launchAll(one)
+
 		secrets := []string{"secret-value"}
 		for _, path := range []string{c.SecretFile, filepath.Join(one.Dir, "pki", "peer.pem"), filepath.Join(one.Dir, "pki", "server.pem")} {
 			lines := keyMaterial(t, path)
@@ -308,6 +322,7 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 			}
 			secrets = append(secrets, lines...)
 		}
+
 		text := log.String()
 		if !strings.Contains(text, "issued this member's certificates") {
 			t.Fatal("the log lacks expected messages")
@@ -324,8 +339,10 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 func TestSecure_halfOpenConnections(t *testing.T) {
 	testcluster.RealTime(t, "uses up real descriptors")
 	t.Parallel()
+
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 	one := c.Members[0]
+
 	var dialer net.Dialer
 	for _, base := range []string{one.ClientURL, one.PeerURL} {
 		for range 1500 {
@@ -337,6 +354,7 @@ func TestSecure_halfOpenConnections(t *testing.T) {
 			_, _ = conn.Write([]byte("\x16\x03\x01\x02\x00\x01"))
 		}
 	}
+
 	peerCA, _ := c.Authorities()
 	member := testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})
 	for base, cfg := range map[string]*tls.Config{one.ClientURL: c.ClientTLS("root"), one.PeerURL: withClientCerts(member)} {
@@ -346,6 +364,7 @@ func TestSecure_halfOpenConnections(t *testing.T) {
 			t.Errorf("%s: status %d after %v, %v", base, status, took, err)
 		}
 	}
+
 	if _, err := secureClient(t, c, "root").Put(testContext(t), "a", "b"); err != nil {
 		t.Error(err)
 	}

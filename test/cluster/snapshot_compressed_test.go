@@ -22,6 +22,7 @@ func TestSnapshot_compressedValues(t *testing.T) {
 	from.Members[1].Launch()
 	from.Members[2].Launch()
 	from.AwaitReady()
+
 	packs := from.Members[0]
 	packs.Retry(fmt.Sprint("Feature level ", fsm.NewestLevel), conclave, "upgrade", "status")
 	client := from.Members[1].Client()
@@ -32,6 +33,7 @@ func TestSnapshot_compressedValues(t *testing.T) {
 		}
 	}
 	hash := hashAt(from, 0)
+
 	plain := filepath.Join(t.TempDir(), "plain.db")
 	native := filepath.Join(t.TempDir(), "native.db")
 	must(t, packs.Home, append(append([]string{}, theirs.save...), plain, "--endpoints", packs.ClientURL())...)
@@ -41,6 +43,7 @@ func TestSnapshot_compressedValues(t *testing.T) {
 	if errA != nil || errB != nil || b.Size() > a.Size()/3 {
 		t.Errorf("%d bytes in etcd's form, %d in the native one, %v, %v", a.Size(), b.Size(), errA, errB)
 	}
+
 	stopAll(from)
 	for _, to := range []struct {
 		kind

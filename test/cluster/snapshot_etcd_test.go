@@ -66,6 +66,7 @@ func hashAt(g *group, revision int64) string {
 		if err != nil {
 			g.T.Fatal(err)
 		}
+
 		text := fmt.Sprintf("hash %d at %d, compacted %d", resp.Hash, resp.HashRevision, resp.CompactRevision)
 		if i == 0 {
 			first = text
@@ -144,6 +145,7 @@ func listLeases(g *group) string {
 	if err != nil {
 		g.T.Fatal(err)
 	}
+
 	var all []string
 	for _, l := range list.Leases {
 		ttl, err := client.TimeToLive(g.T.Context(), l.ID, clientv3.WithAttachedKeys())
@@ -156,6 +158,7 @@ func listLeases(g *group) string {
 		slices.SortFunc(ttl.Keys, bytes.Compare)
 		all = append(all, fmt.Sprintf("%x of %d: %q", ttl.ID, ttl.GrantedTTL, ttl.Keys))
 	}
+
 	slices.Sort(all)
 	return strings.Join(all, "; ")
 }
@@ -238,6 +241,7 @@ func TestSnapshot_progressOnTerminals(t *testing.T) {
 	if _, err := g.Members[0].Client().Put(t.Context(), "key", strings.Repeat("v", 1<<20)); err != nil {
 		t.Fatal(err)
 	}
+
 	file := filepath.Join(g.Dir, "backup.db")
 	for _, tt := range []struct{ verb, command string }{
 		{"saving", conclave + " snapshot save " + file + " --endpoints " + g.Members[0].ClientURL()},
@@ -247,6 +251,7 @@ func TestSnapshot_progressOnTerminals(t *testing.T) {
 		if strings.ContainsAny(plain, "\r\x1b") || strings.Contains(plain, tt.verb) {
 			t.Errorf("into a pipe: %q", plain)
 		}
+
 		if err := os.RemoveAll(filepath.Join(g.Dir, "restored")); err != nil {
 			t.Fatal(err)
 		}
@@ -255,6 +260,7 @@ func TestSnapshot_progressOnTerminals(t *testing.T) {
 			t.Errorf("on a terminal: %q", drawn)
 		}
 	}
+
 	// A text that does not fit into a line would be drawn repeatedly.
 	at := " --endpoints " + g.Members[0].ClientURL()
 	drawn := must(t, g.Dir, installed(t, "script"), "-qec", "stty cols 40; "+conclave+" snapshot save "+file+at+"; "+conclave+" defrag"+at, "/dev/null")
@@ -298,6 +304,7 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 	g := newGroup(t, 3, false)
 	mixed := ours
 	mixed.restore = theirs.restore
+
 	var answers [3][]string
 	for i, k := range []kind{ours, theirs, mixed} {
 		g.Program = k.server
@@ -310,6 +317,7 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 		answers[i] = restoredResponses(g)
 		stopAll(g)
 	}
+
 	for i := range answers[0] {
 		if answers[0][i] != answers[1][i] || answers[2][i] != answers[1][i] {
 			t.Errorf("conclave: %s\netcd:     %s\nconclave after etcdutl: %s", answers[0][i], answers[1][i], answers[2][i])
@@ -329,6 +337,7 @@ func restoredResponses(g *group) (out []string) {
 	for _, m := range list.Members {
 		say("member %x of %x: %s %v", m.ID, list.Header.ClusterId, m.Name, m.PeerURLs)
 	}
+
 	all, err := client.Get(g.T.Context(), "", clientv3.WithPrefix())
 	say("all: %v %v", all.Kvs, err)
 	revision := all.Header.Revision
@@ -336,6 +345,7 @@ func restoredResponses(g *group) (out []string) {
 		_, err := client.Get(g.T.Context(), "last", clientv3.WithRev(at))
 		say("at %d: %v", at, err)
 	}
+
 	put, err := client.Put(g.T.Context(), "new", "value")
 	if err != nil {
 		g.T.Fatal(err)
@@ -343,6 +353,7 @@ func restoredResponses(g *group) (out []string) {
 	say("put at %d, before it %d", put.Header.Revision, revision)
 	say("%s", hashAt(g, 0))
 	say("%s", hashAt(g, revision))
+
 	if _, err := client.Compact(g.T.Context(), revision+1, clientv3.WithCompactPhysical()); err != nil {
 		g.T.Fatal(err)
 	}

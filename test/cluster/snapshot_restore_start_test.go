@@ -43,6 +43,7 @@ func publishInDNS(t *testing.T, members []*testcluster.Member, more ...dnssrv.Re
 			records = append(records, dnssrv.Record{Host: host, Service: service, Port: uint16(port)})
 		}
 	}
+
 	server, err := dnssrv.NewServer("conclave.test", records, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
@@ -77,10 +78,12 @@ func dnsPeerURL(m *testcluster.Member) string {
 func TestRestore_startedByDNS(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
+
 	file := smallSnapshot(t)
 	var server string
 	c := testcluster.New(t, 2, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { byDNS(cfg, server) }})
 	server = publishInDNS(t, c.Members)
+
 	for _, m := range c.Members {
 		_, err := daemon.Restore(daemon.RestoreConfig{
 			Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: dnsPeerURL(m),
@@ -90,6 +93,7 @@ func TestRestore_startedByDNS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for round := range 3 {
 		for _, m := range c.Members {
 			if round == 2 { // as earlier versions left it
@@ -165,6 +169,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		lost := c.Members[2]
 		lost.Stop()
+
 		alone := func() {
 			t.Helper()
 			if err := os.RemoveAll(lost.Dir); err != nil {
@@ -178,15 +183,18 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		alone()
 		wantFinding(t, examine(t, lost.Config()), "membership", "was restored for a cluster of m3=http://localhost:2380", "conclave member readmit m3")
 		refusedStart(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
 			"conclave member readmit m3")
+
 		others := c.Members[:2]
 		for _, m := range others {
 			m.Stop()
 		}
 		refusedStart(t, lost, "member readmit", "None of the other members is serving", "start it first", "--initial-cluster m1=")
+
 		launchAll(others...)
 		replace(t, c, lost)
 	})
@@ -196,6 +204,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 func TestRestore_aloneByDNS(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
+
 	file := smallSnapshot(t)
 	var server string
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { byDNS(cfg, server) }})
@@ -204,6 +213,7 @@ func TestRestore_aloneByDNS(t *testing.T) {
 	for _, m := range c.Members {
 		all = append(all, m.Name+"="+dnsPeerURL(m))
 	}
+
 	lost := c.Members[2]
 	for _, m := range c.Members {
 		cfg := daemon.RestoreConfig{Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: dnsPeerURL(m), InitialCluster: strings.Join(all, ",")}
@@ -215,6 +225,7 @@ func TestRestore_aloneByDNS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	launchAll(c.Members[:2]...)
 	refusedStart(t, lost, "peer-urls=http://localhost", "--discovery-srv conclave.test lists m1=", "conclave member readmit m3")
 }
@@ -252,6 +263,7 @@ func TestRestore_otherMembersNamed(t *testing.T) {
 		for _, m := range c.Members {
 			restore(t, m, file, 0)
 		}
+
 		first := c.Members[0]
 		second := c.Members[1]
 		first.Launch()
@@ -263,8 +275,10 @@ func TestRestore_otherMembersNamed(t *testing.T) {
 			_ = resp.Body.Close()
 			return resp.StatusCode == http.StatusOK
 		})
+
 		wrong = "m1=" + first.PeerURL + ",m2=" + second.PeerURL
 		refusedStart(t, second, "member add", "None of the other members is serving", "conclave snapshot restore")
+
 		wrong = ""
 		second.Launch()
 		first.AwaitReady()
@@ -282,6 +296,7 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 			restore(t, m, file, 0)
 		}
 		launchAll(c.Members...)
+
 		lost := c.Members[2]
 		lost.Stop()
 		for _, c := range []struct {
@@ -298,6 +313,7 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.again()
+
 			lost.Launch()
 			said := fmt.Sprint(lost.AwaitEnd())
 			restoresAll := strings.Contains(strings.ReplaceAll(said, "if none has, run `conclave snapshot restore`", ""), "snapshot restore")
@@ -305,6 +321,7 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 				t.Errorf("m3 says %q, want %q and no restore", said, c.way)
 			}
 		}
+
 		replace(t, c, lost)
 	})
 }
@@ -322,6 +339,7 @@ func TestRestore_oneMemberWithoutURLs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		launchAll(m)
 		cl := clientWith(t, c.ClientTLS("alice"), c.Endpoints()...)
 		testkit.Until(t, "the new peer URL", func() bool {

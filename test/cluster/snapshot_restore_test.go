@@ -79,6 +79,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 				t.Errorf("restored %+v", r)
 			}
 		}
+
 		for range 2 {
 			launchAll(c.Members...)
 			got, err := client(t, c.Endpoints()...).Get(t.Context(), "k")
@@ -89,11 +90,13 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 				m.Stop()
 			}
 		}
+
 		launchAll(c.Members...)
 		cl := client(t, c.Endpoints()...)
 		added := c.Extend()
 		until(t, "add a learner", func(ctx context.Context) error { return second(cl.MemberAddAsLearner(ctx, []string{added.PeerURL})) })
 		launchAll(added)
+
 		testkit.Until(t, "the added member to reach revision 21", func() bool {
 			revision, _, err := added.Daemon.HashKV()
 			return err == nil && revision == 21
@@ -101,6 +104,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 		if equal, state := c.Equal(); !equal {
 			t.Error(state)
 		}
+
 		// A learner serves snapshots too.
 		c2 := testcluster.New(t, 1, testcluster.Options{})
 		if r := restore(t, c2.Members[0], save(t, client(t, added.ClientURL)), 0); r.Revision != 21 {
@@ -136,6 +140,7 @@ func TestSnapshot_stalledReader(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		stream, err := pb.NewMaintenanceClient(raw(t, c.Members[0].ClientURL, smallWindow())).Snapshot(t.Context(), &pb.SnapshotRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -144,11 +149,13 @@ func TestSnapshot_stalledReader(t *testing.T) {
 		if err != nil || first.RemainingBytes < 3<<20 {
 			t.Fatalf("%d bytes remain, %v", first.GetRemainingBytes(), err)
 		}
+
 		for i := range 200 { // 12 MiB, past what is mapped of a small file
 			if _, err := cl.Put(t.Context(), fmt.Sprint(i%64), value); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		c.Members[0].Stop()
 		for err == nil {
 			_, err = stream.Recv()
@@ -166,6 +173,7 @@ func TestRestore_interrupted(t *testing.T) {
 		file := smallSnapshot(t)
 		c := testcluster.New(t, 1, testcluster.Options{})
 		m := c.Members[0]
+
 		left := filepath.Join(m.Dir, "member.restore", "snap")
 		if err := os.MkdirAll(left, 0o700); err != nil {
 			t.Fatal(err)
@@ -173,10 +181,12 @@ func TestRestore_interrupted(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(left, "db"), []byte("half"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "interrupted `conclave snapshot restore`") {
 			t.Fatalf("starting on the partial directory: %v", err)
 		}
+
 		restore(t, m, file, 0)
 		launchAll(m)
 		if got, err := client(t, c.Endpoints()...).Get(t.Context(), "k"); err != nil || len(got.Kvs) != 1 {
@@ -197,6 +207,7 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 				if name == "bumped" {
 					restore(t, c.Members[1], file, 1000)
 				}
+
 				for _, m := range c.Members {
 					m.Launch()
 				}
@@ -205,6 +216,7 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), "not restored from the same snapshot") {
 					t.Errorf("the first member to exit returned %v", err)
 				}
+
 				select {
 				case <-other.Daemon.Ready():
 					t.Errorf("%s serves", other.Name)
@@ -226,12 +238,14 @@ func TestRestore_clientCertificatesStayGood(t *testing.T) {
 		if _, err := cl.Put(t.Context(), "k", "v"); err != nil {
 			t.Fatal(err)
 		}
+
 		file := save(t, cl)
 		c.Stop()
 		for _, m := range c.Members {
 			m.Dir += "-restored"
 			restore(t, m, file, 0)
 		}
+
 		launchAll(c.Members...)
 		got, err := clientWith(t, settings, c.Endpoints()...).Get(t.Context(), "k")
 		if err != nil || len(got.Kvs) != 1 {

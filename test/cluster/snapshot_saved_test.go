@@ -15,6 +15,7 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		client := dialer(t, c)(c.Members[0].ClientURL)
+
 		// The member reports an age, measured at some point between request and response.
 		saved := func() (earliest, latest time.Time) {
 			t.Helper()
@@ -26,10 +27,12 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 			age := time.Duration(r.UnsavedSeconds * float64(time.Second))
 			return asked.Add(-age), time.Now().Add(-age)
 		}
+
 		before := time.Now()
 		if earliest, _ := saved(); !earliest.Before(before) {
 			t.Errorf("no snapshot was saved, but the member reports one at %v", earliest)
 		}
+
 		snapshot, err := client.Snapshot(testContext(t))
 		if err != nil {
 			t.Fatal(err)
@@ -38,6 +41,7 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = snapshot.Close()
+
 		testkit.Until(t, "the snapshot to count", func() bool {
 			_, latest := saved()
 			return !latest.Before(before)

@@ -24,6 +24,7 @@ func newSolo(t *testing.T) *solo {
 	g := newGroup(t, 2, true)
 	s := &solo{member: g.Members[0], other: g.Members[1]}
 	s.Name = "one"
+
 	z := &zone{}
 	z.a("one", s.IP)
 	z.a("alias", s.IP)
@@ -37,6 +38,7 @@ func newSolo(t *testing.T) *solo {
 	z.srv("_etcd-server-ssl-gone._tcp", "one", s.PeerPort)
 	z.srv("_etcd-server-ssl-gone._tcp", "nowhere", s.PeerPort)
 	z.srv("_etcd-server-plain._tcp", "one", s.PeerPort)
+
 	s.dns = onLoopback(t, z).addr
 	return s
 }
@@ -117,6 +119,7 @@ func TestBadInput_oneLineAndAnotherTry(t *testing.T) {
 			if c.good != nil {
 				s.works(t, c.good)
 			}
+
 			if err := os.RemoveAll(s.DataDir); err != nil {
 				t.Fatal(err)
 			}
@@ -141,6 +144,7 @@ func (s *solo) badRecords() []badInput {
 	plain := s.plain()
 	good := s.byDNS(static, "one")
 	named := good.set("initial-advertise-peer-urls", "https://one.example.com:"+s.PeerPort)
+
 	return []badInput{
 		{"noRecord", s.byDNS(static, "none"), good,
 			[]string{"_etcd-server-ssl-none._tcp.example.com", "--discovery-timeout 2s", "publish one for each member", "--discovery-srv"}},
@@ -177,6 +181,7 @@ func (s *solo) badSecrets(t *testing.T) []badInput {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	open := writeFile(t, filepath.Join(s.Cluster.Dir, "open.secret"), string(text))
 	if err := os.Chmod(open, 0o644); err != nil {
 		t.Fatal(err)
@@ -184,6 +189,7 @@ func (s *solo) badSecrets(t *testing.T) []badInput {
 	cut := writeFile(t, filepath.Join(s.Cluster.Dir, "cut.secret"), string(text[:len(text)/2]))
 	none := filepath.Join(s.Cluster.Dir, "no.secret")
 	list := "one=http://" + s.IP + ":" + s.PeerPort
+
 	return []badInput{
 		{"worldReadable", static.set("cluster-secret-file", open), static, []string{"--cluster-secret-file " + open, "mode 0644", "chmod 600 " + open}},
 		{"noSecretFile", static.set("cluster-secret-file", none), static, []string{"--cluster-secret-file " + none, "no such file", "conclave cluster-secret new"}},
@@ -209,6 +215,7 @@ func (s *solo) badWords() []badInput {
 	for _, name := range []string{"o ne", "o=ne", "o,ne", strings.Repeat("n", 300)} {
 		all = append(all, badInput{"name " + name[:4], good.set("name", name), nil, []string{"--name"}})
 	}
+
 	for _, c := range []struct{ flag, value, want string }{
 		{"listen-peer-urls", s.IP + ":" + s.PeerPort, "scheme://host:port"},
 		{"listen-peer-urls", "https://" + s.IP, "add the port"},
@@ -231,6 +238,7 @@ func (s *solo) badWords() []badInput {
 	} {
 		all = append(all, badInput{c.flag + " " + c.value, good.set(c.flag, c.value), nil, []string{c.flag, c.want}})
 	}
+
 	all[len(all)-1].good = good
 	return all
 }

@@ -84,6 +84,7 @@ func TestBadInput_dataDirOfNewerVersion(t *testing.T) {
 	t.Parallel()
 	s := newSolo(t)
 	s.works(t, s.static())
+
 	path := filepath.Join(s.DataDir, "member", "identity.json")
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -96,9 +97,11 @@ func TestBadInput_dataDirOfNewerVersion(t *testing.T) {
 	if err := durable.WriteChecked(path, []byte(newer), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	unchanged(t, s.DataDir, func() {
 		refusal(t, launch(t, "one", s.Home, s.static().argv()...), fmt.Sprintf("--data-dir %q", s.DataDir), "newer version", "format 99", "start it with that version")
 	})
+
 	if err := durable.WriteChecked(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -127,6 +130,7 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 				}
 				g.AwaitReady()
 			}
+
 			form("a")
 			stopAll(g)
 			if err := os.Rename(moved.DataDir, kept); err != nil {
@@ -135,16 +139,19 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 			for _, m := range g.Members[:2] {
 				os.RemoveAll(m.DataDir)
 			}
+
 			if c.secret {
 				g.Secret = newSecret(t, t.TempDir())
 			}
 			g.Dir = t.TempDir()
 			g.Admin = ""
 			form("b")
+
 			moved.Proc.Stop()
 			own := moved.DataDir
 			moved.DataDir = kept
 			refusal(t, moved.Launch("--initial-cluster-token", "a"), c.want...)
+
 			moved.DataDir = own
 			moved.Launch("--initial-cluster-token", "b")
 			moved.AwaitReady()
@@ -205,6 +212,7 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 			g := start(t, 1, secure)
 			m := g.Members[0]
 			m.Proc.Stop()
+
 			again := func(more ...string) *process {
 				return launch(t, m.Name, m.Home, append([]string{conclave, "--name", m.Name, "--data-dir", m.DataDir}, more...)...)
 			}
@@ -214,12 +222,14 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 					refusal(t, again("--cluster-secret-file", secret), "--cluster-secret-file "+secret, m.DataDir, "--adopt-ca", "--cluster-secret-file=")
 					return
 				}
+
 				must(t, g.Dir, conclave, "cert", "ca", "init", "--dir", "ca")
 				must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", "ca", "--profile", "server", "--cn", "own", "--hosts", m.IP, "--out", ".")
 				cert := filepath.Join(g.Dir, "own.pem")
 				key := filepath.Join(g.Dir, "own-key.pem")
 				refusal(t, again("--cert-file", cert, "--key-file", key), "certificate flags", m.DataDir, "remove the flags")
 			})
+
 			m.Launch()
 			m.AwaitReady()
 		})
@@ -264,9 +274,11 @@ func TestDiscovery_waitsForAName(t *testing.T) {
 			change(g, early)
 			server := onLoopback(t, early)
 			findByDNS(g, server)
+
 			first := g.Members[0].Launch()
 			missing := map[string]string{"name": "m2.example.com, listed in", "record": "--initial-advertise-peer-urls", "zone": "no SRV record"}
 			first.AwaitOutput(serveTimeout, "waiting for peer discovery", missing[name])
+
 			server.publish(t, zoneOf(g), 2)
 			first.AwaitOutput(serveTimeout, "found the initial members")
 			g.Members[1].Launch()
@@ -299,6 +311,7 @@ func TestDiscovery_movedMember(t *testing.T) {
 	findByDNS(g, server)
 	g.Launch()
 	g.AwaitReady()
+
 	for round, m := range g.Members {
 		m.Proc.Stop()
 		m.IP = loopback()
@@ -306,6 +319,7 @@ func TestDiscovery_movedMember(t *testing.T) {
 		m.Launch()
 		m.AwaitReady()
 	}
+
 	// No member has the address at which the cluster was formed.
 	g.AwaitReady()
 	sameMemberList(g)

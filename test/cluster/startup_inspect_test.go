@@ -143,10 +143,12 @@ func TestInspect_startDoctorAndRecoverNameTheSameCause(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				h := newLoneHost(t)
 				tt.mistake(h)
+
 				diagnosed, _ := errors.AsType[startpkg.Problem](h.diagnose())
 				if !strings.Contains(diagnosed.Reason, tt.want) || len(diagnosed.Remedies) == 0 {
 					t.Fatalf("the doctor: %v", h.diagnose())
 				}
+
 				h.Launch()
 				started := h.AwaitEnd()
 				_, recovered := daemon.Recover(t.Context(), h.Config(), daemon.RecoverOptions{}, zerolog.Nop())
@@ -185,6 +187,7 @@ func TestInspect_legitimateWork(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				h := newLoneHost(t)
 				work(h)
+
 				h.check(h.diagnose())
 				_, err := daemon.Examine(t.Context(), h.Config(), false).Membership(t.Context())
 				h.check(err)

@@ -31,6 +31,7 @@ func TestStart_saysWhatItWaitsFor(t *testing.T) {
 			says(t, &log, "not serving yet: waiting for the other initial members", "1 of 3 members are reachable, 2 are required; missing ", c.Members[1].PeerURL+" (dial: ")
 		})
 	})
+
 	t.Run("a leader", func(t *testing.T) {
 		testcluster.Run(t, func(t *testing.T) {
 			var log testkit.Buffer
@@ -40,6 +41,7 @@ func TestStart_saysWhatItWaitsFor(t *testing.T) {
 			says(t, &log, "not serving yet: waiting for a leader", `"missing":"`+c.Members[1].PeerURL+" (dial: ")
 		})
 	})
+
 	t.Run("a member to join", func(t *testing.T) {
 		testcluster.Run(t, func(t *testing.T) {
 			var log testkit.Buffer

@@ -48,10 +48,12 @@ func TestStatus_configuredAfterTheFirstStart(t *testing.T) {
 				cfg.InitialCluster = ""
 			}
 		}})
+
 		m := c.Members[0]
 		m.Stop()
 		configured = true
 		launchAll(m)
+
 		awaitStatus(t, m, "formed a cluster of its own before --initial-cluster was set")
 		if urls, _ := local.ClientURLs(m.Dir); !slices.Equal(urls, []string{moved}) {
 			t.Errorf("commands on this host would use %q", urls)

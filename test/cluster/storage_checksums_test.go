@@ -20,10 +20,12 @@ func TestRebuild_keepsChecksums(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Log: log})
 		testkit.Until(t, "checksums", func() bool { return log.Count("added checksums") == 3 })
 		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
+
 		c.Stop()
 		if err := errors.Join(os.Truncate(databaseOf(c.Members[0]), 2*4096), os.Remove(databaseOf(c.Members[1]))); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, m := range c.Members[:2] {
 			m.Launch()
 		}
@@ -34,6 +36,7 @@ func TestRebuild_keepsChecksums(t *testing.T) {
 				t.Errorf("%s: %v, %v, %v", m.Name, got, err, integrityOf(t, cli))
 			}
 		}
+
 		if n := log.Count("added checksums"); n != 3 {
 			t.Errorf("%d databases were rebuilt without checksums", n-3)
 		}
@@ -67,6 +70,7 @@ func TestRebuild_refusesRemovedMembers(t *testing.T) {
 		cli := client(t, m.ClientURL)
 		id := removed.Daemon.ID()
 		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
+
 		removed.Stop()
 		testkit.UntilNoError(t, time.Minute, "the removal", func() error {
 			_, err := cli.MemberRemove(testContext(t), id)
@@ -75,12 +79,14 @@ func TestRebuild_refusesRemovedMembers(t *testing.T) {
 			}
 			return nil
 		})
+
 		c.Stop()
 		if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
 			t.Fatal(err)
 		}
 		m.Launch()
 		testkit.Until(t, "the repair stage", func() bool { return log.Count("not serving clients until it is repaired") > 0 })
+
 		told := func() int { return log.Count(`"log-of":"`+removed.Name, "removed from the cluster") }
 		removed.Launch()
 		testkit.Until(t, "the refusal", func() bool { return told() > 0 })

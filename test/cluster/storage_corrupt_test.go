@@ -31,6 +31,7 @@ func corruptValue(t *testing.T, m *member) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		k, v := tx.Bucket(kv.BucketKey).Cursor().Last()
 		v, err := kv.NewRecordReader(tx, &kv.Decompressor{}).Plain(k, v, nil)
@@ -38,6 +39,7 @@ func corruptValue(t *testing.T, m *member) {
 		if err := errors.Join(err, proto.Unmarshal(v, &rec)); err != nil {
 			return err
 		}
+
 		w, err := kv.NewRecordWriter(tx, nil)
 		if err != nil {
 			return err
@@ -46,6 +48,7 @@ func corruptValue(t *testing.T, m *member) {
 		changed, err := proto.Marshal(&rec)
 		return errors.Join(err, w.Put(slices.Clone(k), changed), w.Flush())
 	})
+
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}

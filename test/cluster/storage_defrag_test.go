@@ -26,6 +26,7 @@ func fragmentDatabases(t *testing.T, g *group) {
 	client := g.Client()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
+
 	var last int64
 	for i := range 400 {
 		resp, err := client.Put(ctx, fmt.Sprintf("fill/%d", i%20), string(bytes.Repeat([]byte{byte('a' + i%26)}, 100<<10)))
@@ -37,6 +38,7 @@ func fragmentDatabases(t *testing.T, g *group) {
 	if _, err := client.Compact(ctx, last, clientv3.WithCompactPhysical()); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range g.Members {
 		own := m.Client()
 		testkit.UntilNoError(t, 20*time.Second, m.Name+" to free its pages", func() error {
@@ -60,6 +62,7 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	g.Launch()
 	g.AwaitReady()
 	fragmentDatabases(t, g)
+
 	took := regexp.MustCompile(`took [^ \n]+`)
 	quiet := latencies(t, g, func() { time.Sleep(3 * time.Second) })
 	slowestSync := measureSyncs(t, g.Dir)
@@ -71,11 +74,13 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 			t.Errorf("conclave says %q, etcdctl %q, %v", ours, theirs, err)
 		}
 	})
+
 	t.Logf("puts: %v at baseline, %v while defragmenting three members twice", quiet, busy)
 	// Other tests share the disk. On the leader and on a follower, a put can wait for an earlier sync and its own.
 	if disk := slowestSync(); busy.worst > max(10*quiet.worst, time.Second)+4*disk {
 		t.Errorf("a put took %v, and the slowest sync of the disk %v", busy.worst, disk)
 	}
+
 	for _, m := range g.Members {
 		st, err := m.Client().Status(t.Context(), m.ClientURL())
 		if err != nil {
@@ -85,9 +90,11 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 			t.Errorf("%s has %d bytes, %d in use", m.Name, st.DbSize, st.DbSizeInUse)
 		}
 	}
+
 	if out, err := g.Members[0].Ctl(conclave, "--endpoints", "127.0.0.1:1", "--command-timeout", "1s", "defrag"); err == nil || !strings.Contains(out, "Failed to defragment etcd member[127.0.0.1:1]. took ") {
 		t.Errorf("a stopped member: %q, %v", out, err)
 	}
+
 	sameOnDisk(t, g)
 	m := g.Members[0]
 	before, _ := hashOnDisk(t, m, 0)
@@ -95,6 +102,7 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	if after, _ := hashOnDisk(t, m, 0); after != before {
 		t.Errorf("got %d after etcdutl's defragmentation, want %d", after, before)
 	}
+
 	g.Launch()
 	g.AwaitReady()
 	if entries, err := os.ReadDir(filepath.Join(m.DataDir, "member", "snap")); err != nil || len(entries) != 1 {
@@ -109,6 +117,7 @@ func measureSyncs(t *testing.T, dir string) (stop func() time.Duration) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	longest := make(chan time.Duration, 1)
 	go func() {
@@ -123,6 +132,7 @@ func measureSyncs(t *testing.T, dir string) (stop func() time.Duration) {
 		}
 		longest <- worst
 	}()
+
 	stop = sync.OnceValue(func() time.Duration { cancel(); return <-longest })
 	t.Cleanup(func() { stop() })
 	return stop
@@ -150,9 +160,11 @@ func latencies(t *testing.T, g *group, do func()) spread {
 			time.Sleep(time.Millisecond)
 		}
 	}()
+
 	do()
 	cancel()
 	<-ended
+
 	slices.Sort(all)
 	if t.Failed() {
 		t.FailNow()

@@ -42,6 +42,7 @@ func TestDataDirectory_equalsEtcds(t *testing.T) {
 	s, ours, their, theirs := startBesideEtcd(t)
 	a := s.Client()
 	b := their.Client()
+
 	rng := rand.New(rand.NewPCG(3, 7))
 	revision := int64(1)
 	for i := range steps {
@@ -55,9 +56,11 @@ func TestDataDirectory_equalsEtcds(t *testing.T) {
 			revision = got.Header.Revision
 		}
 	}
+
 	must(t, s.Home, conclave, "--endpoints", a.Endpoints()[0], "snapshot", "save", "ours.db")
 	theirs.Stop()
 	ours.Stop()
+
 	etcdutl := realTool(t, "etcdutl")
 	ourFile := filepath.Join(s.Home, "ours.db")
 	theirFile := filepath.Join(their.DataDir, "member", "snap", "db")
@@ -69,6 +72,7 @@ func TestDataDirectory_equalsEtcds(t *testing.T) {
 			t.Errorf("etcdutl hashkv %s of our file: %s, of etcd's: %s", rev, got, want)
 		}
 	}
+
 	got := snapshotStatus(t, etcdutl, ourFile)
 	want := snapshotStatus(t, etcdutl, theirFile)
 	if got != want {
@@ -105,6 +109,7 @@ func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
 		}
 		return clientv3.OpPut(key(), fmt.Sprint(rng.IntN(1000)), opts...)
 	}
+
 	del := func() clientv3.Op {
 		opts := []clientv3.OpOption{clientv3.WithPrevKV()}
 		if rng.IntN(3) == 0 {
@@ -113,6 +118,7 @@ func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
 		return clientv3.OpDelete(key(), opts...)
 	}
 	get := func() clientv3.Op { return clientv3.OpGet(key()[:1], clientv3.WithPrefix()) }
+
 	switch n := rng.IntN(20); {
 	case n == 0 && now > 20:
 		return clientv3.Op{}, now - int64(rng.IntN(10))
@@ -123,6 +129,7 @@ func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
 	case n < 14:
 		return get(), 0
 	}
+
 	// One key is put at most once in a transaction: etcd refuses more.
 	cmp := clientv3.Compare(clientv3.ModRevision(key()), ">", rng.Int64N(now+1))
 	return clientv3.OpTxn([]clientv3.Cmp{cmp}, []clientv3.Op{put(), get()}, []clientv3.Op{del(), get()}), 0
@@ -147,6 +154,7 @@ func perform(t testing.TB, client *clientv3.Client, op clientv3.Op, compact int6
 	if err != nil {
 		return err.Error()
 	}
+
 	text, err := protojson.Marshal(msg)
 	if err != nil {
 		t.Fatal(err)
@@ -193,6 +201,7 @@ func TestDataDirectory_startsEtcd(t *testing.T) {
 	const keys = 20
 	ours := launch(t, "one", s.Home, s.plain().argv()...)
 	ours.AwaitOutput(serveTimeout, "ready to serve client requests")
+
 	var last *clientv3.PutResponse
 	var err error
 	for i := range keys {
@@ -200,15 +209,18 @@ func TestDataDirectory_startsEtcd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ours.AwaitOutput(serveTimeout, "added checksums to the database")
 	must(t, s.Home, conclave, "--endpoints", s.Client().Endpoints()[0], "snapshot", "save", "ours.db")
 	ours.Stop()
+
 	restored := filepath.Join(t.TempDir(), "data")
 	peer := "http://" + s.IP + ":" + s.PeerPort
 	must(t, s.Home, realTool(t, "etcdutl"), "snapshot", "restore", "ours.db",
 		"--data-dir", restored, "--name", "one", "--initial-cluster", "one="+peer, "--initial-advertise-peer-urls", peer)
 	etcd := launch(t, "etcd", s.Home, append([]string{realTool(t, "etcd")}, s.plain().set("data-dir", restored).argv()[1:]...)...)
 	etcd.AwaitOutput(serveTimeout, "ready to serve client requests")
+
 	resp, err := s.Client().Get(t.Context(), "k", clientv3.WithPrefix())
 	if err != nil || len(resp.Kvs) != keys {
 		t.Fatalf("etcd reads %v, %v", resp, err)

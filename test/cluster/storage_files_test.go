@@ -31,9 +31,11 @@ func TestDamage_smallFiles(t *testing.T) {
 					}
 					return err
 				})
+
 				m.Stop()
 				good := flipSmallFiles(t, m.Dir)
 				launchAll(m)
+
 				for path, want := range good {
 					got, err := os.ReadFile(path)
 					if filepath.Base(path) == "identity.json" { // each start adds its ID, and is counted
@@ -44,6 +46,7 @@ func TestDamage_smallFiles(t *testing.T) {
 						t.Errorf("%s was not restored: %v", path, err)
 					}
 				}
+
 				text, err := os.ReadFile(filepath.Join(m.Dir, "member", "repairs.json"))
 				if !bytes.Contains(text, fmt.Appendf(nil, `"totals":{"file":%d}`, len(good))) {
 					t.Errorf("want %d repairs, got %s, %v", len(good), text, err)
@@ -67,6 +70,7 @@ func flipSmallFiles(t *testing.T, dir string) map[string][]byte {
 		case err != nil || d.IsDir() || strings.HasPrefix(d.Name(), ".") || d.Name() == "repairs.json":
 			return err
 		}
+
 		if good[path], err = os.ReadFile(path); len(good[path]) == 0 {
 			return errors.Join(err, fmt.Errorf("%s is empty", path))
 		}
@@ -74,6 +78,7 @@ func flipSmallFiles(t *testing.T, dir string) map[string][]byte {
 		flipped[len(flipped)/2] ^= 1
 		return os.WriteFile(path, flipped, 0o600)
 	})
+
 	if err != nil || len(good) < 4 {
 		t.Fatalf("%d files, %v", len(good), err)
 	}

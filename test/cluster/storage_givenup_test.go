@@ -31,18 +31,21 @@ func loseAtEntry(t *testing.T) (m *testcluster.Member, intact []byte) {
 			shortLog(i, cfg)
 		}
 	}})
+
 	m = c.Members[0]
 	value := strings.Repeat(rand.Text(), 400)
 	cli := client(t, m.ClientURL)
 	putThrough(t, cli, "account", value)
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
 	awaitIdleFiles(t, c, cli)
+
 	intact, err := os.ReadFile(databaseOf(m))
 	flipInPlace(t, m, value)
 	_, refused := cli.Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).Then(clientv3.OpPut("result", "was equal")).Commit()
 	if err != nil || refused == nil || m.AwaitEnd() == nil {
 		t.Fatalf("the member did not halt: %v, %v", err, refused)
 	}
+
 	halted, err := os.ReadFile(databaseOf(m))
 	repair = true
 	launchAll(m)

@@ -22,6 +22,7 @@ func flipInLog(t *testing.T, m *testcluster.Member, text string) {
 		if at < 0 {
 			continue
 		}
+
 		file, err := os.OpenFile(name, os.O_WRONLY, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -44,6 +45,7 @@ func TestLogRepair_atStart(t *testing.T) {
 				c := testcluster.Start(t, size, testcluster.Options{Log: log})
 				m := c.Members[(c.AwaitLeader()+1)%size]
 				putThrough(t, client(t, m.ClientURL), "k", "amount=1000")
+
 				for _, damage := range []struct{ text, kind string }{{"amount=1000", "log"}, {"CurrentTerm", "vote"}} {
 					m.Stop()
 					flipInLog(t, m, damage.text)
@@ -53,6 +55,7 @@ func TestLogRepair_atStart(t *testing.T) {
 						t.Fatalf("%s: %v, %v", damage.kind, got, err)
 					}
 				}
+
 				if n := log.Count("readmit"); n > 0 {
 					t.Errorf("%d lines advise replacing the member", n)
 				}
@@ -73,10 +76,12 @@ func TestLogRepair_whileRunning(t *testing.T) {
 			t.Helper()
 			putThrough(t, client(t, m.ClientURL), value, value)
 		}
+
 		put("before the restart")
 		m.Stop()
 		launchAll(m)
 		put("in memory")
+
 		for _, damage := range []struct{ text, repair string }{
 			{"in memory", "from its intact entries and from memory"}, {"before the restart", "truncated the log"}, {"CurrentTerm", "log-meta"},
 		} {
@@ -84,6 +89,7 @@ func TestLogRepair_whileRunning(t *testing.T) {
 			testkit.Until(t, "the repair of "+damage.text, func() bool { return log.Count("repaired damaged data", damage.repair) == 1 })
 			put("after " + damage.repair)
 		}
+
 		if n := log.Count("stopping this member for a repair"); n > 0 {
 			t.Errorf("the member stopped %d times", n)
 		}

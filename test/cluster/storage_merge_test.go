@@ -19,6 +19,7 @@ func TestMerge_allMembersDamaged(t *testing.T) {
 		log := new(testkit.Buffer)
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: shortLog, Log: log})
 		testkit.Until(t, "checksums", func() bool { return log.Count("added checksums to the database") == 3 })
+
 		cli := client(t, c.Members[0].ClientURL)
 		const keys = 30
 		value := func(i int) string { return strings.Repeat(fmt.Sprintf("%02d", i), 100) }
@@ -28,6 +29,7 @@ func TestMerge_allMembersDamaged(t *testing.T) {
 			}
 		}
 		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
+
 		c.Stop()
 		for i, m := range c.Members {
 			data, err := os.ReadFile(databaseOf(m))
@@ -41,6 +43,7 @@ func TestMerge_allMembersDamaged(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for _, m := range c.Members {
 			m.Launch()
 		}
@@ -56,6 +59,7 @@ func TestMerge_allMembersDamaged(t *testing.T) {
 				}
 			}
 		}
+
 		awaitEqualHistory(t, c)
 		if log.Count("repaired damaged data") != 3 || log.Count("repaired damaged data", "intact parts") == 0 {
 			t.Error("expected three repairs, and a merge among them")

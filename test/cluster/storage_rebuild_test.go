@@ -68,12 +68,14 @@ func TestRebuild_fromAPeer(t *testing.T) {
 		m := c.Members[(c.AwaitLeader()+1)%3]
 		id := m.Daemon.ID()
 		path := databaseOf(m)
+
 		m.Stop()
 		stale, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		launchAll(m)
+
 		cli := secureClient(t, c, "root")
 		truncations := func() int { return log.Count(`"log-of":"`+m.Name, "truncated the log") }
 		before := truncations()
@@ -81,6 +83,7 @@ func TestRebuild_fromAPeer(t *testing.T) {
 			_, err := cli.Put(testContext(t), "k", "v")
 			return err == nil && truncations() >= before+2 // the first may end where the copy does
 		})
+
 		for i, damage := range []func() error{
 			func() error { return os.WriteFile(path, stale, 0o600) }, // as after a fallback to the older meta page
 			func() error { return os.Truncate(path, 2*4096) },
@@ -91,6 +94,7 @@ func TestRebuild_fromAPeer(t *testing.T) {
 			if err := damage(); err != nil {
 				t.Fatal(err)
 			}
+
 			launchAll(m)
 			awaitEqualHistory(t, c)
 			aside, err := os.Stat(path + ".damaged")
@@ -108,11 +112,13 @@ func TestRebuild_waitsForAPeer(t *testing.T) {
 		c := testcluster.Start(t, 2, testcluster.Options{Configure: shortLog, Log: log})
 		cli := client(t, c.Members[0].ClientURL)
 		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
+
 		c.Stop()
 		m := c.Members[0]
 		if err := os.Remove(databaseOf(m)); err != nil {
 			t.Fatal(err)
 		}
+
 		m.Launch()
 		testkit.Until(t, "/readyz to give the reason", func() bool {
 			code, body := httpStatus(t, m.ClientURL+"/readyz")
@@ -121,6 +127,7 @@ func TestRebuild_waitsForAPeer(t *testing.T) {
 		if code, body := httpStatus(t, m.ClientURL+"/livez"); code != http.StatusOK || !m.Daemon.Alive(t.Context()) {
 			t.Errorf("/livez: %d %s", code, body)
 		}
+
 		c.Members[1].Launch()
 		m.AwaitReady()
 		c.Members[1].AwaitReady()
@@ -132,6 +139,7 @@ func TestRebuild_waitsForAPeer(t *testing.T) {
 func TestRebuild_fromTheLog(t *testing.T) {
 	testcluster.RealTime(t, "checks that the member keeps a port that the kernel has assigned")
 	t.Parallel()
+
 	log := new(testkit.Buffer)
 	repair := true
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
@@ -140,15 +148,18 @@ func TestRebuild_fromTheLog(t *testing.T) {
 	}})
 	m := c.Members[0]
 	putThrough(t, client(t, m.ClientURL), "k", "v")
+
 	m.Stop()
 	if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
 		t.Fatal(err)
 	}
+
 	repair = false
 	m.Launch()
 	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false. Restart it without that flag. Keep this data directory") {
 		t.Fatalf("without repairs: %v", err)
 	}
+
 	repair = true
 	launchAll(m)
 	if got, err := client(t, m.ClientURL).Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 || log.Count("repaired damaged data", "the log of this member") != 1 {
@@ -164,11 +175,13 @@ func TestRebuild_withoutASource(t *testing.T) {
 		m := c.Members[0]
 		cli := client(t, m.ClientURL)
 		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
+
 		m.Stop()
 		// Only the meta pages stay. One more page can hold a complete earlier state, which a merge would find.
 		if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
 			t.Fatal(err)
 		}
+
 		m.Launch()
 		err := m.AwaitEnd()
 		if err == nil || !strings.Contains(err.Error(), "there is no other member") || !strings.Contains(err.Error(), "conclave snapshot restore") || strings.Contains(err.Error(), "readmit") {
@@ -210,16 +223,19 @@ func flipInPlace(t *testing.T, m *testcluster.Member, value string) {
 	if err != nil || !bytes.Contains(raw, []byte(value)) {
 		t.Fatalf("the database of %s lacks the value: %v", m.Name, err)
 	}
+
 	mapped, err := syscall.Mmap(int(file.Fd()), 0, len(raw), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for at := bytes.Index(raw, []byte(value)); at >= 0; at = bytes.Index(raw, []byte(value)) {
 		at = (at + 7) &^ 7
 		word := binary.NativeEndian.Uint64(raw[at:])
 		atomic.CompareAndSwapUint64((*uint64)(unsafe.Pointer(&mapped[at])), word, word^1)
 		raw[at] ^= 1
 	}
+
 	if err := syscall.Munmap(mapped); err != nil {
 		t.Fatal(err)
 	}
@@ -238,17 +254,20 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 				putThrough(t, all, "account", value)
 				writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(testContext(t), key, "v"); return err })
 				awaitIdleFiles(t, c, all)
+
 				first := -1
 				testkit.Until(t, "a leader", func() bool { first = c.Leader(); return first >= 0 })
 				for i := tt.damaged - 1; i >= 0; i-- { // the leader last, so that it cannot repair the value before
 					flipInPlace(t, c.Members[(first+i)%tt.members], value)
 				}
+
 				leader := c.Members[first]
 				resp, err := client(t, leader.ClientURL).Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).
 					Then(clientv3.OpPut("result", "equal")).Else(clientv3.OpPut("result", "different")).Commit()
 				if code := rpctypes.Error(err); err == nil || (!errors.Is(code, rpctypes.ErrStopped) && status.Code(err) != codes.Unavailable) {
 					t.Fatalf("the halted leader responded with %v, %v", resp, err)
 				}
+
 				want := map[bool]string{true: "equal/1"}[tt.damaged < tt.members] // with a lost value, the transaction fails
 				for _, m := range c.Members {
 					cli := client(t, m.ClientURL)
@@ -259,6 +278,7 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 						got, err = cli.Get(ctx, "result")
 						return err
 					})
+
 					result := ""
 					for _, kv := range got.Kvs {
 						result = fmt.Sprintf("%s/%d", kv.Value, kv.Version)
@@ -269,6 +289,7 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 						t.Errorf("%s has the result %q, want %q; reading the value: %v", m.Name, result, want, err)
 					}
 				}
+
 				if log.Count(`"log-of":"`+leader.Name, "stopping this member for a repair") != 1 {
 					t.Error("the leader did not halt once")
 				}
@@ -286,12 +307,14 @@ func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 			shortLog(i, cfg)
 			cfg.AutoRepair = repair
 		}})
+
 		m := c.Members[0]
 		value := strings.Repeat(rand.Text(), 400)
 		cli := client(t, m.ClientURL)
 		putThrough(t, cli, "account", value)
 		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
 		awaitIdleFiles(t, c, cli)
+
 		flipInPlace(t, m, value)
 		if _, err := cli.Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).Then(clientv3.OpDelete("account")).Commit(); err == nil {
 			t.Fatal("the transaction has a result")
@@ -299,6 +322,7 @@ func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false") {
 			t.Fatalf("without repairs: %v", err)
 		}
+
 		path := databaseOf(m) + ".halt"
 		note, err := durable.ReadChecked(path)
 		if err := errors.Join(err, durable.RemoveChecked(path)); err != nil {
@@ -309,6 +333,7 @@ func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
 			t.Fatalf("without the record: %v", err)
 		}
+
 		if err := durable.WriteChecked(path, note, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -33,11 +33,13 @@ func startWithValues(t *testing.T, n int, configure func(*daemon.Config), keys .
 		configure(cfg)
 	}})
 	testkit.Until(t, "checksums", func() bool { return log.Count("added checksums") == n })
+
 	cli := client(t, c.Members[0].ClientURL)
 	for _, key := range keys {
 		putThrough(t, cli, key, valueOnDisk(key))
 	}
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(testContext(t), key, "v"); return err })
+
 	for _, m := range c.Members {
 		if _, err := client(t, m.ClientURL).Defragment(testContext(t), m.ClientURL); err != nil { // leaves one copy of each value
 			t.Fatal(err)
@@ -69,11 +71,13 @@ func TestValues_scrubRepairsThreeMembers(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		keys := []string{"a", "b", "c"}
 		c, log := startWithValues(t, 3, func(cfg *daemon.Config) { cfg.ScrubInterval = 100 * time.Millisecond }, keys...)
+
 		for i, m := range c.Members {
 			flipValue(t, m, keys[i])
 		}
 		testkit.Until(t, "three repairs", func() bool { return log.Count("repaired damaged data", `"kind":"values"`) == 3 })
 		awaitEqualHistory(t, c)
+
 		for i, m := range c.Members {
 			cli := client(t, m.ClientURL)
 			// The response of a write reads the value, too.
@@ -91,12 +95,14 @@ func TestValues_withoutAutoRepair(t *testing.T) {
 		c, _ := startWithValues(t, 2, func(cfg *daemon.Config) { cfg.AutoRepair = false }, "a")
 		leader := c.AwaitLeader()
 		m := c.Members[leader]
+
 		flipValue(t, m, "a")
 		watch := client(t, m.ClientURL).Watch(t.Context(), "a", clientv3.WithRev(1))
 		testkit.Until(t, "an unready follower", func() bool {
 			code, body := httpStatus(t, m.ClientURL+"/readyz")
 			return code == http.StatusServiceUnavailable && strings.Contains(body, "--auto-repair=false") && c.Leader() != leader
 		})
+
 		if code, body := httpStatus(t, m.ClientURL+"/livez"); code != http.StatusOK {
 			t.Errorf("/livez: %d %s", code, body)
 		}
@@ -137,6 +143,7 @@ func hidesLostKeys(t *testing.T, cli *clientv3.Client) (root *clientv3.Client) {
 	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		t.Fatal(err)
 	}
+
 	for want, user := range []string{"alice", "root"} {
 		as, err := testcluster.NewClient(t, clientv3.Config{Endpoints: cli.Endpoints(), Username: user, Password: "password"})
 		if err != nil {
@@ -157,6 +164,7 @@ func TestValues_lostEverywhere(t *testing.T) {
 		for _, m := range c.Members {
 			flipValue(t, m, "a")
 		}
+
 		for _, m := range c.Members[:2] {
 			m.Launch()
 		}
@@ -166,6 +174,7 @@ func TestValues_lostEverywhere(t *testing.T) {
 		if r := integrityOf(t, cli); r.GetMissingValues() != 1 || r.GetLostValues() != 0 {
 			t.Fatalf("while a member is down: %v", r)
 		}
+
 		c.Members[2].Launch()
 		for _, m := range c.Members {
 			m.AwaitReady()
@@ -179,6 +188,7 @@ func TestValues_lostEverywhere(t *testing.T) {
 				t.Errorf("another key on %s: %v", m.Name, err)
 			}
 		}
+
 		if _, err := cli.HashKV(testContext(t), c.Members[0].ClientURL, 0); status.Code(err) != codes.DataLoss || strings.Contains(err.Error(), `"a"`) {
 			t.Errorf("a hash, which must not name the key: %v", err)
 		}
@@ -188,6 +198,7 @@ func TestValues_lostEverywhere(t *testing.T) {
 		if keys := integrityOf(t, cli).GetLostKeys(); len(keys) != 1 || !strings.HasPrefix(keys[0], `"a"`) {
 			t.Errorf("the report names %q", keys)
 		}
+
 		cli = hidesLostKeys(t, cli)
 		before := integrityOf(t, cli).GetLostEarlierValues()
 		put, err := cli.Put(testContext(t), "a", "new")
@@ -200,6 +211,7 @@ func TestValues_lostEverywhere(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		snapshot, err := cli.Snapshot(testContext(t))
 		if err == nil {
 			_, err = io.Copy(io.Discard, snapshot)

@@ -28,6 +28,7 @@ func TestAutoTLS_cluster(t *testing.T) {
 				cfg.ClientTLS = daemon.TLSFiles{AutoTLS: true, CertFile: files("s.pem"), KeyFile: files("s-key.pem")}
 			}
 		}})
+
 		unverified := &tls.Config{InsecureSkipVerify: true} // there is no CA to verify against
 		put := func(key string) {
 			t.Helper()
@@ -42,11 +43,13 @@ func TestAutoTLS_cluster(t *testing.T) {
 				_ = kv.Close()
 			}
 		}
+
 		put("a")
 		c.Stop()
 		for _, m := range c.Members {
 			m.Launch()
 		}
+
 		for _, m := range c.Members {
 			m.AwaitReady()
 			if _, err := os.Stat(filepath.Join(m.Dir, "pki")); err == nil {
@@ -65,6 +68,7 @@ func TestAutoTLS_cluster(t *testing.T) {
 			}
 		}
 		put("b")
+
 		m := c.Extend()
 		kv, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{c.Members[0].ClientURL}, TLS: unverified})
 		if err != nil {
@@ -94,6 +98,7 @@ func TestAutoTLS_clientCertificates(t *testing.T) {
 				if status, err := probeVersion(t, url, withClientCerts()); (status == http.StatusOK) != c.open {
 					t.Errorf("without a certificate: %d, %v", status, err)
 				}
+
 				pair, err := tls.LoadX509KeyPair(files("s.pem"), files("s-key.pem"))
 				if err != nil {
 					t.Fatal(err)

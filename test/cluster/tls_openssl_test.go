@@ -52,6 +52,7 @@ func testVerify(t *testing.T, g *group) {
 		return output(g.Dir, "", openssl, "verify", "-x509_strict", "-check_ss_sig", "-purpose", purpose,
 			"-no-CApath", "-no-CAstore", "-CAfile", ca, "-untrusted", file, file)
 	}
+
 	var good, bad [][3]string
 	client := filepath.Join(admin, "admin.pem")
 	for _, m := range g.Members {
@@ -65,6 +66,7 @@ func testVerify(t *testing.T, g *group) {
 		bad = append(bad, [3]string{clientCA, peer, "sslclient"}, [3]string{peerCA, client, "sslclient"},
 			[3]string{peerCA, server, "sslserver"}, [3]string{clientCA, client, "sslserver"})
 	}
+
 	for _, c := range good {
 		if out, err := verify(c[0], c[1], c[2]); err != nil || !strings.HasSuffix(strings.TrimSpace(out), ": OK") {
 			t.Errorf("verify %s with %s as %s: %v\n%s", c[1], c[0], c[2], err, out)
@@ -116,11 +118,13 @@ func testPeerPort(t *testing.T, g *group) {
 		peer := pkiFile(other, "peer.pem")
 		server := pkiFile(other, "server.pem")
 		base := append([]string{"-tls1_3"}, trust...)
+
 		out, err := ask(t, addr, "/version", append(base, "-cert", peer, "-key", peer)...)
 		contains(t, "with another member's certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"conclave":`)
 		if err != nil {
 			t.Errorf("with another member's certificate: %v", err)
 		}
+
 		refused(t, "without a certificate", addr, base)
 		refused(t, "with a client's certificate", addr,
 			append(base, "-cert", filepath.Join(admin, "admin.pem"), "-key", filepath.Join(admin, "admin-key.pem")))

@@ -95,16 +95,19 @@ func checkOwn(t *testing.T, g *group) {
 	ca := filepath.Join(g.Admin, "ca.pem")
 	openssl := installed(t, "openssl")
 	own := []string{"-cert", filepath.Join(g.Admin, "admin.pem"), "-key", filepath.Join(g.Admin, "admin-key.pem")}
+
 	for _, m := range g.Members {
 		for _, cert := range []string{filepath.Join(m.Home, "server", m.Name+".pem"), filepath.Join(m.Home, "peer", m.Name+".pem")} {
 			must(t, g.Dir, openssl, "verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", ca, cert)
 		}
+
 		addr := net.JoinHostPort(m.IP, m.ClientPort)
 		base := []string{"-tls1_3", "-CAfile", ca, "-verify_ip", m.IP}
 		out, err := ask(t, addr, "/version", append(base, own...)...)
 		if err != nil || !strings.Contains(out, "HTTP/1.1 200") {
 			t.Errorf("with a certificate: %v\n%s", err, out)
 		}
+
 		refused(t, "without a certificate", addr, base)
 		refused(t, "peer port without a certificate", net.JoinHostPort(m.IP, m.PeerPort), base)
 		if out, err := m.Ctl(realTool(t, "etcdctl"), "put", "k", m.Name); err != nil || out != "OK\n" {

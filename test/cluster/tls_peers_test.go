@@ -36,6 +36,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 		skipRaftAddressRace(t)
 		log := &testkit.Buffer{}
 		c, change := toTLS(t, log, nil)
+
 		for i, m := range c.Members {
 			m.Stop()
 			change(m)
@@ -47,6 +48,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 				launchAll(m)
 			}
 		}
+
 		awaitLog(t, log, allSpeakTLS, 3)
 		kv := client(t, c.Endpoints()...)
 		list, err := kv.MemberList(testContext(t))
@@ -58,11 +60,13 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 				t.Errorf("%s has %v", m.Name, m.PeerURLs)
 			}
 		}
+
 		// If a member's peer URL is changed back to http, no peer dials it.
 		if _, err := kv.MemberUpdate(testContext(t), list.Members[0].ID, []string{"http://127.0.0.1:1"}); err != nil {
 			t.Fatal(err)
 		}
 		awaitLog(t, log, "its peer URL uses http, but this member requires TLS for peers", 2)
+
 		one := c.Members[0]
 		one.Stop()
 		one.PeerURL = strings.Replace(one.PeerURL, "https://", "http://", 1)

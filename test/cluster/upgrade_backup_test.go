@@ -30,6 +30,7 @@ func continueReleasedBackup(t *testing.T, r released.Release) {
 	m := g.Members[0]
 	store := filepath.Join(g.Dir, "backups")
 	flags := []string{"--backup-to", store, "--backup-continuous", "--backup-max-loss", "1s"}
+
 	want := ""
 	for i, step := range []struct {
 		program string
@@ -47,6 +48,7 @@ func continueReleasedBackup(t *testing.T, r released.Release) {
 		if out, err := m.Ctl(conclave, "get", "--prefix", "k", "--keys-only"); err != nil || strings.Join(strings.Fields(out), "") != want {
 			t.Fatalf("step %d: keys %q, want %q: %v", i, out, want, err)
 		}
+
 		key := fmt.Sprint("k", i)
 		m.Run(conclave, "put", key, "v")
 		want += key
@@ -62,6 +64,7 @@ func continueReleasedBackup(t *testing.T, r released.Release) {
 			}
 			return err
 		})
+
 		m.Proc.Stop()
 	}
 }

@@ -102,6 +102,7 @@ func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 	c.Secret = c.path("cluster.secret")
 	c.Admin = c.path("admin")
 	must(t, c.Dir, old, "cluster-secret", "new", "--out", c.Secret)
+
 	c.Program = old
 	for _, m := range c.Members {
 		m.Launch(c.flags(m)...)
@@ -109,6 +110,7 @@ func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 	testproc.Retry(t, c.Dir, "", old, "cert", "issue", "--profile", "client", "--cn", "admin",
 		"--cluster-secret-file", c.Secret, "--data-dir", c.Members[0].DataDir, "--out", c.Admin)
 	c.AwaitReady()
+
 	testkit.UntilNoError(t, serveTimeout, "a key for each host", func() error {
 		out, err := c.Members[0].Ctl(old, "cert", "ca", "status")
 		if err == nil && strings.Count(out, "its host has a key of its own")+strings.Count(out, "has a host key") != len(c.Members) {
@@ -186,9 +188,11 @@ func (c *releasedCluster) populate() {
 			c.T.Fatal(err)
 		}
 	}
+
 	grantLeases(c.group)
 	c.discover(http.MethodPut, c.Members[0], "value=7")
 	c.token = c.discover(http.MethodGet, c.Members[0], "")
+
 	for _, line := range []string{
 		"user add app --no-password", "role add backups", "user grant-role app backups", "role grant-right backups backup",
 		"role grant-permission backups --prefix read /pods/", "limits set --user app --reads 123",
@@ -197,11 +201,13 @@ func (c *releasedCluster) populate() {
 	} {
 		c.run(c.old, strings.Fields(line)...)
 	}
+
 	plain, errPlain := os.Stat(c.path("plain.db"))
 	native, errNative := os.Stat(c.path("native.db"))
 	if errPlain != nil || errNative != nil || native.Size() > plain.Size()/3 {
 		c.T.Fatalf("the values are not compressed: %v, %v, %v, %v", plain, native, errPlain, errNative)
 	}
+
 	c.issue(c.old, "bob")
 	c.run(c.old, "cert", "revoke", c.path("bob", "bob.pem"))
 	c.valid = nil
@@ -233,11 +239,13 @@ func (c *releasedCluster) discover(method string, m *member, form string) string
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.Close = true
+
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		c.T.Fatal(err)
 	}
 	defer response.Body.Close()
+
 	body, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode >= 300 {
 		c.T.Fatalf("%s %s: %s %s %v", method, url, response.Status, body, err)
@@ -261,6 +269,7 @@ func (c *releasedCluster) verify(stage string) {
 	if got := c.state(); got != c.want {
 		c.T.Errorf("%s the state is\n%s\nwant\n%s", stage, got, c.want)
 	}
+
 	first := c.Members[0]
 	for flag, file := range map[string]string{
 		"--cluster-secret-file": c.Secret, "--host-key-file": c.path(first.Name, "host.key"), "--recovery-key-file": c.path("recovery.key"),
@@ -270,12 +279,14 @@ func (c *releasedCluster) verify(stage string) {
 		must(c.T, c.Dir, c.Program, "cert", "issue", "--profile", "client", "--cn", user, flag, file, "--data-dir", first.DataDir, "--out", c.path(user))
 		c.valid = append(c.valid, user)
 	}
+
 	for i, user := range c.valid {
 		m := c.Members[i%len(c.Members)]
 		if err := c.readAs(user, m); err != nil {
 			c.T.Errorf("%s %s rejects %s: %v", stage, m.Name, user, err)
 		}
 	}
+
 	for _, m := range c.Members {
 		if c.token != "" && c.discover(http.MethodGet, m, "") != c.token {
 			c.T.Errorf("%s %s does not serve the discovery token %s", stage, m.Name, c.token)

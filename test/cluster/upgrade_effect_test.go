@@ -18,6 +18,7 @@ func TestReleased_commandsComputeEffects(t *testing.T) {
 		g.Program = r.Binary(t)
 		g.Launch()
 		g.AwaitReady()
+
 		m := g.Members[0]
 		m.Retry("wrote", conclave, "cert", "issue", "dave", "--out", "dave")
 		caller := "dave"
@@ -27,12 +28,14 @@ func TestReleased_commandsComputeEffects(t *testing.T) {
 			flags := []string{"--endpoints", m.ClientURL(), "--cacert", "dave/ca.pem", "--cert", stem + ".pem", "--key", stem + "-key.pem"}
 			testproc.Retry(t, g.Dir, want, slices.Concat([]string{conclave}, flags, args)...)
 		}
+
 		says("created", "user", "add", "dave", "--no-password")
 		says("created", "role", "add", "readers")
 		says("granted", "user", "grant-role", "dave", "readers")
 		says("updated", "role", "grant-permission", "readers", "read", "k")
 		says("user dave: loses read on k", "role", "grant-permission", "readers", "write", "k", "--dry-run")
 		says("the user root does not exist", "auth", "enable", "--dry-run")
+
 		if r.Level < 4 { // it does not record who requested a certificate
 			return
 		}

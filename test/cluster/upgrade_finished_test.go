@@ -83,10 +83,12 @@ func rollbackScript(t *testing.T, m *member, r released.Release) string {
 	}
 	_, section, _ := strings.Cut(string(page), "\n## Roll back\n")
 	section, _, _ = strings.Cut(section, "\n## ")
+
 	var script strings.Builder
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		script.WriteString(strings.Replace(block[1], unknownRestoreFlags[r.Version], "", 1))
 	}
+
 	return strings.NewReplacer(
 		"conclave reset", conclave+" reset "+strings.Join(m.Flags(), " "),
 		"old/conclave", r.Binary(t),

@@ -35,6 +35,7 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 				m.Launch(short...)
 			}
 			g.AwaitReady()
+
 			away.Proc.Stop()
 			client := g.Client(g.Members[:2]...)
 			value := strings.Repeat("x", 20<<10)
@@ -44,6 +45,7 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 				}
 			}
 			awaitTruncation(g.Members[:2])
+
 			g.Program = c.receiver
 			away.Launch(short...)
 			away.AwaitReady()
@@ -51,6 +53,7 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 				!strings.Contains(said, "installed a state from the leader") { // as released versions log it
 				t.Error("the member caught up without a snapshot install, so the test proves nothing")
 			}
+
 			if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 				t.Errorf("%v %s", err, out)
 			}

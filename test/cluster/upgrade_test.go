@@ -26,6 +26,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 	g.Program = old
 	g.Launch()
 	g.AwaitReady()
+
 	g.Program = conclave // both versions use the same credentials
 	writes := g.StartLoad(lightLoad)
 	for round, program := range []string{conclave, old, conclave} {
@@ -41,6 +42,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		}
 		g.Members[0].Retry("Healthy: 3 of 3 members", conclave, "status")
 	}
+
 	awaitUpgradedMembers(g.Members[1], r)
 	if out, err := g.Members[2].Ctl(conclave, "upgrade", "finish"); err != nil || !strings.Contains(out, fmt.Sprintf("level %d is active", fsm.NewestLevel)) {
 		t.Errorf("upgrade finish: %v %s", err, out)
@@ -50,11 +52,13 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		awaitChecksums(g.Members...) // under load
 	}
 	hostKeysAndNewCAs(t, g)
+
 	writes.Stop()
 	acked := writes.Acknowledged()
 	for _, m := range g.Members {
 		acked.Verify(t, m.Name, m.Client())
 	}
+
 	m := g.Members[0]
 	m.Proc.Stop()
 	g.Program = old
@@ -64,10 +68,12 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		acked.Verify(t, m.Name, m.Client())
 		return
 	}
+
 	// A rollback is no longer possible. The released binary reports that, and damages nothing.
 	if code := m.Launch().AwaitExit(time.Minute); code == 0 || !strings.Contains(m.Proc.Output(), "newer version") {
 		t.Errorf("the released binary on a newer state: exit status %d\n%s", code, tail(m.Proc.Output(), 3))
 	}
+
 	g.Program = conclave
 	m.Launch()
 	m.AwaitReady()
@@ -102,6 +108,7 @@ func hostKeysAndNewCAs(t *testing.T, g *group) {
 		}
 		return err
 	})
+
 	if out, err := g.Members[0].Ctl(conclave, "cert", "ca", "rotate"); err != nil || !strings.Contains(out, "CA 2: active") {
 		t.Errorf("new CAs: %v %s", err, out)
 	}
@@ -126,31 +133,37 @@ func recoverReleased(t *testing.T, r released.Release) {
 	g.Program = r.Binary(t)
 	g.Launch()
 	g.AwaitReady()
+
 	writes := g.StartLoad(briskLoad)
 	writes.AwaitWrites(t, serveTimeout, 100)
 	writes.Stop()
 	acked := writes.Acknowledged()
 	highest := acked.Revision()
+
 	survivor := g.Members[0]
 	off := g.Members[1]
 	if _, err := survivor.Client().UserAdd(t.Context(), "alice", "secret"); err != nil {
 		t.Fatal(err)
 	}
 	survivor.AwaitReady() // with everything that was acknowledged
+
 	g.Kill()
 	out := must(t, g.Dir, conclave, "recover", "--data-dir", survivor.DataDir, "--cluster-secret-file", g.Secret, "--yes")
 	contains(t, "recover", out, "acknowledged write", "is now member")
+
 	g.Program = conclave
 	survivor.Launch()
 	survivor.AwaitReady()
 	if r.Level < fsm.ChecksumLevel {
 		awaitChecksums(survivor)
 	}
+
 	if revision := acked.Verify(t, survivor.Name, survivor.Client()); revision < highest+1e9 {
 		t.Errorf("clients that saw revision %d are given %d", highest, revision)
 	}
 	if users, err := survivor.Client().UserList(t.Context()); err != nil || len(users.Users) != 1 {
 		t.Errorf("the users are %v, %v", users, err)
 	}
+
 	refusal(t, off.Launch(), "was recovered without it", "member add "+off.Name)
 }

@@ -81,6 +81,7 @@ func wantCancelLogged(t *testing.T, by *http.Client, m *testcluster.Member, log 
 			if json.Unmarshal([]byte(line), &got) != nil || got["message"] != "canceled a watch" || got["cause"] != cause {
 				continue
 			}
+
 			for name, want := range fields {
 				if fmt.Sprint(got[name]) != fmt.Sprint(want) {
 					t.Fatalf("%s is %v, want %v: %s", name, got[name], want, line)
@@ -93,6 +94,7 @@ func wantCancelLogged(t *testing.T, by *http.Client, m *testcluster.Member, log 
 		}
 		return false
 	})
+
 	testkit.Until(t, fmt.Sprintf("%v watches are counted as %s", count, cause), func() bool {
 		return metricSumBy(t, by, m, fmt.Sprintf("conclave_watches_canceled_total{cause=%q}", cause)) == count
 	})
@@ -107,9 +109,11 @@ func TestWatches_slowClient(t *testing.T) {
 		m := c.Members[0]
 		cl := client(t, m.ClientURL)
 		conn := raw(t, m.ClientURL, smallWindow())
+
 		stream := openWatches(t.Context(), t, conn)
 		stream.create(&pb.WatchCreateRequest{Key: []byte("key-"), RangeEnd: []byte("key.")})
 		openWatches(t.Context(), t, raw(t, m.ClientURL)).create(&pb.WatchCreateRequest{Key: []byte("other")})
+
 		const revisions = 200
 		value := strings.Repeat("v", 10_000)
 		var last int64
@@ -120,6 +124,7 @@ func TestWatches_slowClient(t *testing.T) {
 			}
 			last = r.Header.Revision
 		}
+
 		var slow *conclavepb.WatchReport
 		testkit.Until(t, "the watch is listed as slow", func() bool {
 			r, err := conclavepb.NewDebugClient(conn).Watches(testContext(t), &conclavepb.WatchesReportRequest{})
@@ -135,6 +140,7 @@ func TestWatches_slowClient(t *testing.T) {
 			slow = r.Watches[0]
 			return true
 		})
+
 		if string(slow.Key) != "key-" || string(slow.RangeEnd) != "key." || slow.State != "behind" || !strings.HasPrefix(slow.RemoteAddr, "127.0.0.1:") ||
 			slow.Lag < revisions/4 || slow.Revision+slow.Lag != last || slow.WaitingBytes == 0 || slow.AgeSeconds <= 0 {
 			t.Errorf("%v", slow)
@@ -143,6 +149,7 @@ func TestWatches_slowClient(t *testing.T) {
 		if err != nil || len(r.Watches) != 2 || r.Watches[1].State != "live" || r.Watches[1].Lag != 0 {
 			t.Errorf("all: %v, %v", r, err)
 		}
+
 		if _, err := cl.Compact(testContext(t), last); err != nil {
 			t.Fatal(err)
 		}
@@ -150,9 +157,11 @@ func TestWatches_slowClient(t *testing.T) {
 			t.Errorf("%v", resp)
 		}
 		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "slow", 1, map[string]any{"key": "key-", "range-end": "key.", "compact-revision": last, "level": "info"})
+
 		stream.create(&pb.WatchCreateRequest{Key: []byte("a\x00\""), StartRevision: 1})
 		stream.canceled()
 		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "compacted", 1, map[string]any{"key": `a\x00\"`, "revision": 0, "compact-revision": last})
+
 		if !strings.Contains(log.String(), `"message":"a watch fell behind`) {
 			t.Error("the log does not report that the watch fell behind")
 		}
@@ -162,6 +171,7 @@ func TestWatches_slowClient(t *testing.T) {
 		if hidden := string(daemon.WithoutKeys([]byte(log.String()))); strings.Contains(hidden, "key-") || strings.Contains(hidden, `a\\x00`) {
 			t.Error("the redacted log still contains keys")
 		}
+
 		c.Stop()
 		if !strings.Contains(log.String(), `"key":"other","revision":`) || !strings.Contains(log.String(), `"cause":"stopped"`) {
 			t.Error("the log does not report that the shutdown canceled the other watch")
@@ -178,19 +188,23 @@ func TestWatches_lostRight(t *testing.T) {
 		setUpUsers(t, client(t, m.ClientURL))
 		conn := raw(t, m.ClientURL)
 		root := userClient(t, "root", m.ClientURL)
+
 		stream := openWatches(withToken(testContext(t), login(t, conn, "alice")), t, conn)
 		stream.create(&pb.WatchCreateRequest{Key: []byte("shared")})
 		stream.create(&pb.WatchCreateRequest{Key: []byte("a/1")})
+
 		if _, err := root.RoleRevokePermission(testContext(t), "a", "shared", ""); err != nil {
 			t.Fatal(err)
 		}
 		stream.canceled()
 		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "denied", 1, map[string]any{"key": "shared", "range-end": nil, "user": "alice"})
+
 		if _, err := root.UserChangePassword(testContext(t), "alice", "another"); err != nil {
 			t.Fatal(err)
 		}
 		stream.canceled()
 		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "credentials", 1, map[string]any{"key": "a/1", "user": "alice"})
+
 		for user, want := range map[string]codes.Code{"poor": codes.PermissionDenied, "root": codes.OK} {
 			_, err := conclavepb.NewDebugClient(conn).Watches(withToken(testContext(t), login(t, conn, user)), &conclavepb.WatchesReportRequest{})
 			if status.Code(err) != want {
@@ -209,6 +223,7 @@ func TestWatches_revokedCertificate(t *testing.T) {
 		awaitFeatureLevel(t, c)
 		alice := secureClient(t, c, "alice")
 		root := secureClient(t, c, "root")
+
 		stream := openWatches(testContext(t), t, alice.ActiveConnection())
 		const watches = 1000
 		for i := range watches {
@@ -217,6 +232,7 @@ func TestWatches_revokedCertificate(t *testing.T) {
 		for range watches {
 			stream.created()
 		}
+
 		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(testContext(t), &conclavepb.RevokeRequest{User: "alice"}); err != nil {
 			t.Fatal(err)
 		}
@@ -225,6 +241,7 @@ func TestWatches_revokedCertificate(t *testing.T) {
 		}
 		by := testcluster.HTTPClient(t, c.ClientTLS("root"))
 		wantCancelLogged(t, by, c.Members[0], &log, "certificate", watches, map[string]any{"user": "alice"})
+
 		c.Stop() // flushes the log's summary
 		if n := strings.Count(log.String(), `"canceled a watch"`); n != 20 {
 			t.Errorf("%d lines", n)

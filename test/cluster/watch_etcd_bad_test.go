@@ -80,6 +80,7 @@ func (b *badWatch) play() []string {
 	if _, err := b.client.Compact(b.t.Context(), 5); err != nil {
 		b.t.Fatal(err)
 	}
+
 	b.open()
 	a, z := []byte("a"), []byte("z")
 	b.create(&pb.WatchCreateRequest{Key: z}) // watch ID 0
@@ -89,15 +90,18 @@ func (b *badWatch) play() []string {
 			b.take("compacted")
 		}
 	}
+
 	for _, end := range [][]byte{{'a'}, {'A'}, {}, {0}, {0xff}} {
 		b.create(&pb.WatchCreateRequest{Key: z, RangeEnd: end})
 	}
 	b.create(&pb.WatchCreateRequest{Key: a, RangeEnd: []byte("a\x00"), StartRevision: math.MaxInt64})
 	b.create(&pb.WatchCreateRequest{Key: []byte{0xff, 0xff}, RangeEnd: []byte{0}, StartRevision: 7})
+
 	for _, id := range []int64{100, 100, -5, -5, math.MaxInt64, math.MaxInt64, math.MinInt64} {
 		b.create(&pb.WatchCreateRequest{Key: z, WatchId: id})
 	}
 	b.create(&pb.WatchCreateRequest{Key: z, Filters: []pb.WatchCreateRequest_FilterType{0, 0, 1, 1, 7, -1}})
+
 	for _, id := range []int64{77, -77, math.MaxInt64 - 1, 12, 12} {
 		b.cancel(id)
 	}
@@ -109,12 +113,14 @@ func (b *badWatch) play() []string {
 		b.cancel(id)
 		b.take(fmt.Sprint("cancel ", id))
 	}
+
 	b.create(&pb.WatchCreateRequest{Key: z, WatchId: 100})
 	if err := b.stream.CloseSend(); err != nil {
 		b.t.Fatal(err)
 	}
 	b.put("\xff") // only the open-ended range from z matches
 	b.take("after the client's end")
+
 	b.garbage("etcdserverpb.Watch/Watch")
 	b.garbage("etcdserverpb.Lease/LeaseKeepAlive")
 	b.burst(10_000)
@@ -164,6 +170,7 @@ func (b *badWatch) burst(n int64) {
 		}
 		sent <- err
 	}()
+
 	for _, created := range []bool{true, false} {
 		for i := range n {
 			r, err := b.stream.Recv()
@@ -172,6 +179,7 @@ func (b *badWatch) burst(n int64) {
 			}
 		}
 	}
+
 	if err := <-sent; err != nil {
 		b.t.Fatal(err)
 	}

@@ -56,6 +56,7 @@ func (w *rawWatch) take(answers int) {
 		if err != nil {
 			w.t.Fatalf("%v after\n%s", err, w.said.String())
 		}
+
 		resp.Header.MemberId = 0
 		resp.Header.ClusterId = 0
 		resp.Header.RaftTerm = 0
@@ -63,6 +64,7 @@ func (w *rawWatch) take(answers int) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
+
 		if len(text) > 2000 {
 			text = text[:100]
 		}
@@ -88,6 +90,7 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 		w.do(clientv3.OpPut(fmt.Sprint("a", i%2), fmt.Sprint(i)), 0)
 	}
 	w.do(clientv3.OpDelete("a1"), 0) // revision 8
+
 	w.create(&pb.WatchCreateRequest{Key: []byte("a0")}, 1)
 	w.create(&pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("b"), StartRevision: 3, PrevKv: true}, 2)
 	w.create(&pb.WatchCreateRequest{Key: []byte("b"), RangeEnd: []byte("a")}, 1)
@@ -98,6 +101,7 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 	w.create(&pb.WatchCreateRequest{Key: []byte("y")}, 1)
 	w.create(&pb.WatchCreateRequest{Key: []byte("y")}, 1) // gets ID 4, because 3 is in use
 	w.create(&pb.WatchCreateRequest{RangeEnd: []byte{0}, StartRevision: 4, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT}}, 2)
+
 	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}, 1)
 	w.do(clientv3.OpPut("y", "1"), 0)
 	for range 2 { // the watches may respond in any order
@@ -107,15 +111,18 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 		}
 	}
 	w.do(clientv3.OpPut("x", "1"), 1)
+
 	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 3}}}, 1)
 	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 77}}}, 0)
 	w.do(clientv3.OpPut("x", "2"), 0)
 	w.create(&pb.WatchCreateRequest{Key: []byte("z"), StartRevision: 1000}, 1)
+
 	if _, err := client.Compact(t.Context(), 8); err != nil {
 		t.Fatal(err)
 	}
 	w.create(&pb.WatchCreateRequest{Key: []byte("a1"), StartRevision: 7}, 2)
 	w.create(&pb.WatchCreateRequest{Key: []byte("a1"), StartRevision: 8, PrevKv: true}, 2) // the deletion
+
 	for i := range 5 {
 		w.do(clientv3.OpPut("f", strings.Repeat(fmt.Sprint(i), 700_000)), 0)
 	}

@@ -53,12 +53,14 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+
 	writer := s.Client()
 	for i := range 5 {
 		if _, err := writer.Put(ctx, "big"+string(rune('0'+i)), strings.Repeat("v", 1<<20)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	var readers sync.WaitGroup
 	var read, begun atomic.Int64
 	ctx, stop := context.WithCancel(ctx)
@@ -81,6 +83,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	}
 	defer readers.Wait()
 	defer stop()
+
 	var err error
 	testkit.UntilNoError(t, time.Minute, "all readers to read", func() error {
 		if begun.Load() < lateReaders {
@@ -89,6 +92,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 		return nil
 	})
 	read.Store(0)
+
 	w := &lateWatch{t: t, answers: make(chan *pb.WatchResponse)}
 	if w.stream, err = pb.NewWatchClient(s.Client().ActiveConnection()).Watch(ctx); err != nil {
 		t.Fatal(err)
@@ -96,6 +100,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	w.create("k")
 	readers.Go(w.receive)
 	<-w.answers // created
+
 	for range lateRounds {
 		put, err := writer.Put(ctx, "k", "v")
 		if err != nil {
@@ -104,10 +109,12 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 		begin := time.Now()
 		w.until(ctx, func(r *pb.WatchResponse) bool { return len(r.Events) > 0 })
 		l.events = append(l.events, time.Since(begin))
+
 		begin = time.Now()
 		w.until(ctx, func(r *pb.WatchResponse) bool { return len(r.Events) == 0 && r.Header.Revision >= put.Header.Revision })
 		l.progress = append(l.progress, time.Since(begin))
 	}
+
 	l.read = read.Load()
 	slices.Sort(l.progress)
 	slices.Sort(l.events)
@@ -151,10 +158,12 @@ func (w *lateWatch) until(ctx context.Context, wanted func(*pb.WatchResponse) bo
 	w.t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		if err := w.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{}}); err != nil {
 			w.t.Fatal(err)
 		}
+
 		for again := false; !again; {
 			select {
 			case r, ok := <-w.answers:

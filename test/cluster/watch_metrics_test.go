@@ -55,22 +55,26 @@ func TestMetrics_watchesAsEtcds(t *testing.T) {
 				return nil
 			})
 		}
+
 		shows("at the start", 0, 0, 0)
 		w := openWatch(t, client)
 		for i := range 3 {
 			w.create(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)}, 1)
 		}
 		shows("three watches", 0, 1, 3)
+
 		for range 2 {
 			w.do(clientv3.OpPut("k1", "v"), 1)
 		}
 		shows("two events", 2, 1, 3)
 		w.create(&pb.WatchCreateRequest{Key: []byte("k1"), StartRevision: 2}, 2)
 		shows("history", 4, 1, 4)
+
 		w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 0}}}, 1)
 		other := openWatch(t, client)
 		other.create(&pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l")}, 1)
 		shows("another stream", 4, 2, 4)
+
 		for _, stream := range []*rawWatch{w, other} {
 			stream.end()
 		}
