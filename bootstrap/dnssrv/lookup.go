@@ -87,14 +87,15 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 	}
 	p.strict = strict
 
-	var worst error
-	failed := false
+	var reportErr error
+	inconclusive := false
 	for _, name := range p.names(host) {
-		given := name == dns.Fqdn(host)
+		exactName := name == dns.Fqdn(host)
 		// A single label is short for a name in a search domain. As a top-level domain it does not replace that
 		// name, and many private resolvers fail when asked for it.
-		topLevel := given && !strings.Contains(host, ".")
-		if strict && failed && (!given || topLevel) {
+		topLevel := exactName && !strings.Contains(host, ".")
+		// In strict mode, a server failure must not let a later search domain supply a different host.
+		if strict && inconclusive && (!exactName || topLevel) {
 			continue
 		}
 
@@ -103,22 +104,22 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 			return addrs, nil
 		}
 
-		failed = failed || (undecided(err) && !topLevel)
+		inconclusive = inconclusive || (undecided(err) && !topLevel)
 		// After a server failure the name may still exist, so report that first. Otherwise report the error
 		// for the name as it was given.
-		preferred := errors.Is(err, ErrUnavailable) || given
-		if worst == nil || (preferred && !errors.Is(worst, ErrUnavailable)) {
-			worst = err
+		preferred := errors.Is(err, ErrUnavailable) || exactName
+		if reportErr == nil || (preferred && !errors.Is(reportErr, ErrUnavailable)) {
+			reportErr = err
 		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
 
-	if worst == nil {
-		worst = &LookupError{Name: host, Reason: "not a host name", Err: ErrNotFound}
+	if reportErr == nil {
+		reportErr = &LookupError{Name: host, Reason: "not a host name", Err: ErrNotFound}
 	}
-	return nil, worst
+	return nil, reportErr
 }
 
 // names lists the absolute names to try for host.
@@ -130,7 +131,7 @@ func (p policy) names(host string) []string {
 }
 
 // addresses asks for A and AAAA at once. If one query fails or is slow, the
-// addresses from the other one still count, except as policy.strict says.
+// addresses from the other one are still returned. In strict mode, an inconclusive A query fails the lookup.
 func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -140,9 +141,9 @@ func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error
 	p.found = hasAddresses.Done()
 
 	type result struct {
-		records []dns.RR
-		err     error
-		needed  bool
+		records  []dns.RR
+		err      error
+		required bool
 	}
 	results := make(chan result, 2)
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
@@ -155,20 +156,22 @@ func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error
 			results <- result{records, err, p.strict && qtype == dns.TypeA}
 		}()
 	}
+
 	var found []netip.Addr
-	var failed, incomplete error
+	var queryErr, requiredErr error
 	for range 2 {
 		res := <-results
-		if res.needed && undecided(res.err) {
-			incomplete = res.err
+		if res.required && undecided(res.err) {
+			requiredErr = res.err
 		}
 		found = append(found, addrsOf(res.records)...)
-		if res.err != nil && (failed == nil || errors.Is(res.err, ErrUnavailable)) {
-			failed = res.err
+		if res.err != nil && (queryErr == nil || errors.Is(res.err, ErrUnavailable)) {
+			queryErr = res.err
 		}
 	}
-	if len(found) == 0 || incomplete != nil {
-		return nil, cmp.Or(incomplete, failed)
+
+	if len(found) == 0 || requiredErr != nil {
+		return nil, cmp.Or(requiredErr, queryErr)
 	}
 	return inOrder(found), nil
 }
