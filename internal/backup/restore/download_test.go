@@ -54,7 +54,7 @@ func (o *outage) OpenObject(ctx context.Context, name string) (io.ReadCloser, er
 	return nil, fs.ErrNotExist
 }
 
-// A restore outlasts a short outage. After a long one it fails, and does not settle for less.
+// A restore survives a short outage. After a long one it fails, and does not fall back to an older state.
 func TestBuild_unavailableStore(t *testing.T) {
 	s, _ := threeSegments(t)
 	newer := s.snapshot(45)
@@ -72,6 +72,9 @@ func TestBuild_unavailableStore(t *testing.T) {
 
 					plan.From.Store = store
 					r, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db"))
+
+					// The outage must have been triggered, and only the long one may fail the restore.
+					// In neither case may the restore skip an object or suggest an older state.
 					suggestsOlderState := err != nil && strings.Contains(err.Error(), "restorable")
 					if store.until.IsZero() || (err != nil) != (lasts == time.Hour) || suggestsOlderState || r.Unknown != "" || len(r.Skipped) > 0 {
 						t.Errorf("%s at %s for %v: %v; unknown: %q; skipped: %v", kind, store.object, lasts, err, r.Unknown, r.Skipped)
