@@ -26,7 +26,7 @@ const (
 	valuesBatch = 32      // records that are read at once
 )
 
-// ErrNoDigests means that nothing in the member's own file can prove a state complete. Other members
+// ErrNoDigests means that the member's own file has no checksums to verify a state against. Other members
 // cannot change that.
 var ErrNoDigests = errors.New("the database has no readable checksums")
 
@@ -58,7 +58,7 @@ type merge struct {
 	version *version
 	sources []source // the first one is the version
 
-	meta   []item                            // the proved meta bucket
+	meta   []item                            // the verified meta bucket
 	index  uint64                            // its position in the log
 	lost   map[string]*kv.Damage             // its lost values, by ID
 	newest map[uint64]map[uint64][idLen]byte // for a compaction, the last record of each key
@@ -71,8 +71,8 @@ type merge struct {
 }
 
 // Run writes and syncs a state file that matches all digests of one version of the damaged file,
-// if possible the newest. A record of which only the head is left anywhere gets a placeholder, and so does
-// a value that is lost or given up, even if a copy turns up. After an error there is no new file.
+// if possible the newest. A record gets a placeholder if no source has its value. It also gets one if its
+// value was declared lost or Options.GaveUp selects it, even if a copy exists. On error, no new file is left.
 func Run(ctx context.Context, o Options) error {
 	own, err := open(ctx, o.State)
 	if err != nil {
@@ -92,7 +92,7 @@ func Run(ctx context.Context, o Options) error {
 		others = append(others, remote(o.Mesh, peer, 0, failed), remote(o.Mesh, peer, 1, failed))
 	}
 
-	var first error
+	var firstErr error
 	for _, v := range own.versions {
 		if v.buckets[digest.TotalBucket] == nil {
 			continue
@@ -105,21 +105,22 @@ func Run(ctx context.Context, o Options) error {
 		if err == nil {
 			return nil
 		}
-		if stop := errors.Join(durable.Remove(o.Out), ctx.Err()); stop != nil {
-			return stop
+		if fatalErr := errors.Join(durable.Remove(o.Out), ctx.Err()); fatalErr != nil {
+			return fatalErr
 		}
-		first = cmp.Or(first, err)
+		firstErr = cmp.Or(firstErr, err)
 	}
 
-	if first == nil {
+	if firstErr == nil {
 		return ErrNoDigests
 	}
 	for _, peer := range slices.Sorted(maps.Keys(failed)) {
-		first = fmt.Errorf("%w; %w", first, failed[peer])
+		firstErr = fmt.Errorf("%w; %w", firstErr, failed[peer])
 	}
-	return first
+	return firstErr
 }
 
+// run writes m.version to the output file, one row of the digest table at a time.
 func (m *merge) run(ctx context.Context) (err error) {
 	table, err := m.table(ctx)
 	if err != nil {
@@ -154,7 +155,7 @@ func (m *merge) run(ctx context.Context) (err error) {
 	}
 	defer func() {
 		if m.tx != nil {
-			_ = m.tx.Rollback() // it may have ended
+			_ = m.tx.Rollback() // it may already be committed
 		}
 		err = errors.Join(err, m.db.Close())
 	}()
@@ -174,6 +175,7 @@ func (m *merge) run(ctx context.Context) (err error) {
 	return m.db.Sync()
 }
 
+// proveBucket returns the rows of a bucket, combined from the sources so that they match the digest want.
 func (m *merge) proveBucket(ctx context.Context, name string, want digest.Sum) ([]item, error) {
 	rows, ok := m.bucket(ctx, name, want.Minus(digest.Empty()), nil)
 	if !ok {
@@ -182,12 +184,13 @@ func (m *merge) proveBucket(ctx context.Context, name string, want digest.Sum) (
 	return rows, nil
 }
 
-// writeRow writes what a row of the table covers, and checks that the new file has the same row.
+// writeRow writes the bucket or block of revisions that a row of the digest table covers, and verifies
+// its digest in the new file.
 func (m *merge) writeRow(ctx context.Context, row item) (err error) {
 	want, ok := digest.Decode(row.Value)
 	if bucket, isBucket := digest.BucketOf(row.Key); ok && isBucket {
 		err = m.writeBucket(ctx, bucket, want)
-	} else if ok && len(row.Key) == 9 {
+	} else if ok && len(row.Key) == 9 { // a prefix byte and a 64-bit block number
 		err = m.writeBlock(ctx, binary.BigEndian.Uint64(row.Key[1:]), want)
 	}
 	if err != nil {
@@ -213,6 +216,8 @@ func (m *merge) writeBucket(ctx context.Context, bucket []byte, want digest.Sum)
 	if err != nil || string(bucket) != bucketMeta {
 		return err
 	}
+
+	// The meta bucket lists the values that were declared lost. writeRecord needs them.
 	lost, err := kv.LostIn(m.tx) // the table lists all buckets before the first block
 	for _, d := range lost {
 		m.lost[string(d.ID)] = d
@@ -247,13 +252,13 @@ func (m *merge) writeBlock(ctx context.Context, block uint64, want digest.Sum) e
 func (m *merge) writeRecord(id []byte, best item) (err error) {
 	w := m.records
 	lost := m.lost[string(id)]
-	givenUp := m.GaveUp != nil && m.GaveUp(id, m.index)
+	abandoned := m.GaveUp != nil && m.GaveUp(id, m.index)
 	switch {
 	case lost != nil:
 		return w.PutPlaceholder(lost)
-	case best.Good && !givenUp:
+	case best.Good && !abandoned:
 		return w.Put(id, best.Value)
-	case best.Key == nil || (bytes.Equal(id, m.Needed) && !givenUp):
+	case best.Key == nil || (bytes.Equal(id, m.Needed) && !abandoned):
 		return fmt.Errorf("found no readable copy of a value at revision %d", mainOf(id))
 	}
 
@@ -266,7 +271,7 @@ func (m *merge) writeRecord(id []byte, best item) (err error) {
 	return w.PutPlaceholder(&kv.Damage{Kind: kv.MissingValue, ID: id, Head: head})
 }
 
-// withoutValue returns the head of a plain record.
+// withoutValue returns an uncompressed record with its value removed.
 func withoutValue(plain []byte) ([]byte, error) {
 	var record mvccpb.KeyValue
 	if err := proto.Unmarshal(plain, &record); err != nil {
