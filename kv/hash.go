@@ -42,10 +42,10 @@ const hashRetries = 5
 // compactions it returns the hash from before the compaction, if Options.HashCompactions is
 // set and the state was Small. Errors: ErrCompacted, ErrFutureRevision, ErrCorrupt, ErrLost.
 func (s *Store) HashKV(rev int64) (Hash, error) {
-	rest := func() error { return nil }
-	h, found, due := s.hashes.find(rev)
-	if due != nil {
-		if err := s.HashCompaction(rest); err != nil {
+	throttle := func() error { return nil }
+	h, found, pendingHash := s.hashes.find(rev)
+	if pendingHash != nil {
+		if err := s.HashCompaction(throttle); err != nil {
 			return Hash{}, err
 		}
 		h, found, _ = s.hashes.find(rev)
@@ -54,28 +54,28 @@ func (s *Store) HashKV(rev int64) (Hash, error) {
 		h.CurrentRev = s.View().rev
 		return h, nil
 	}
-	return s.HashKVThrottled(rev, rest)
+	return s.HashKVThrottled(rev, throttle)
 }
 
 // HashKVThrottled hashes the present records up to revision rev, and ignores those that a
 // compaction removed. Members compare these hashes, and some members may have joined after the
-// compaction. To limit its load, it calls rest after each thousand records or MiB,
-// outside of any transaction, and stops if rest returns an error. Errors as for HashKV.
-func (s *Store) HashKVThrottled(rev int64, rest func() error) (Hash, error) {
+// compaction. To limit its load, it calls throttle after each thousand records or MiB,
+// outside of any transaction, and stops if throttle returns an error. Errors as for HashKV.
+func (s *Store) HashKVThrottled(rev int64, throttle func() error) (Hash, error) {
 	for try := 0; ; try++ {
 		v := s.View()
-		h, err := v.hashKV(rev, rest)
+		h, err := v.hashKV(rev, throttle)
 		if err == nil && s.View().compactRev != v.compactRev {
 			err = ErrCompacted
 		}
-		gone := rev > 0 && rev < s.View().compactRev
-		if !errors.Is(err, ErrCompacted) || try == hashRetries || gone {
+		revCompacted := rev > 0 && rev < s.View().compactRev
+		if !errors.Is(err, ErrCompacted) || try == hashRetries || revCompacted {
 			return h, err
 		}
 	}
 }
 
-func (v *View) hashKV(rev int64, rest func() error) (Hash, error) {
+func (v *View) hashKV(rev int64, throttle func() error) (Hash, error) {
 	at, err := v.readRev(rev)
 	if err != nil {
 		return Hash{}, err
@@ -84,13 +84,14 @@ func (v *View) hashKV(rev int64, rest func() error) (Hash, error) {
 	if v.count(span{}, at) == 0 {
 		h.keepAt = v.compactRev
 	}
-	return h.all(rest)
+	return h.all(throttle)
 }
 
-func (h *hasher) all(rest func() error) (Hash, error) {
+// all hashes the records in the file, then those that are not yet written to it.
+func (h *hasher) all(throttle func() error) (Hash, error) {
 	h.sum.Write(bucketKey)
 	pending := h.v.st.pending() // load it before the file is read
-	if err := h.file(rest); err != nil {
+	if err := h.file(throttle); err != nil {
 		return Hash{}, err
 	}
 	for _, c := range pending {
@@ -121,14 +122,14 @@ type hasher struct {
 }
 
 // file hashes the records in the file, in transactions of bounded length.
-func (h *hasher) file(rest func() error) error {
+func (h *hasher) file(throttle func() error) error {
 	for more := true; more; {
 		err := h.v.st.read(func(tx *bbolt.Tx) (err error) {
 			more, err = h.chunk(tx)
 			return err
 		})
 		if err == nil && more {
-			err = rest()
+			err = throttle()
 		}
 		if err != nil {
 			return err
@@ -137,6 +138,7 @@ func (h *hasher) file(rest func() error) error {
 	return nil
 }
 
+// chunk hashes the next batch of records after h.last, and reports whether more remain.
 func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 	from := h.last
 	if from.main > 0 {
@@ -144,21 +146,23 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 	}
 
 	records := h.v.st.reader(tx)
-	left := stepRecords(tx, from)
+	remaining := stepRecords(tx, from)
 	size := 0
 	err = h.walker.walk(tx, from, h.v.st.check, func(r revision, id, stored []byte) (bool, error) {
 		if r.main > h.at {
 			return false, nil
 		}
-		if more = left == 0 || size >= chunkBytes; more {
+		if more = remaining == 0 || size >= chunkBytes; more {
 			return false, errEnough
 		}
 
 		h.ahead.Reach(stored)
 		enc, err := records.plain(r, stored, h.buf)
+		// Reuse the buffer, unless enc points into the database file.
 		if err == nil && !isSuffix(enc, stored) {
 			h.buf = enc
 		}
+		// A corrupt value does not matter if its record is not part of the hash.
 		if d := valueDamageIn(err); d != nil && !h.covers(r, d.Key) {
 			enc = d.Head
 			err = nil
@@ -167,7 +171,7 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 			return false, err
 		}
 
-		left--
+		remaining--
 		size += len(enc)
 		return true, h.feed(r, id, enc)
 	})
