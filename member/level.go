@@ -57,17 +57,20 @@ func (m *Member) checkFounded(ctx context.Context, kind fsm.Kind) error {
 // members support. An existing cluster keeps its level until FinishUpgrade, so that each member can be rolled
 // back to its previous version.
 func (m *Member) raiseLevel() {
-	m.repeatOnChange(func() (again time.Duration, done bool) {
+	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
 		view := m.View()
 		level := view.Members.Capable()
 
 		// Only an imported state that has kept its checksums is at this level without an incarnation ID.
 		imported := view.Level >= fsm.IncarnationLevel && view.Incarnation == ""
-		founding := m.cfg.Founding || imported
-		highest := level > 0 && level <= view.Level
-		if view.Level > fsm.FirstLevel && (!founding || highest) {
+		newCluster := m.cfg.Founding || imported
+		atMaxLevel := level > 0 && level <= view.Level
+
+		// Stop if only FinishUpgrade may raise the level, or if it cannot go higher.
+		if view.Level > fsm.FirstLevel && (!newCluster || atMaxLevel) {
 			return 0, true
 		}
+		// Wait until all members support a higher level and this member is the leader.
 		if level <= view.Level || m.Leader() != m.cfg.ID {
 			return 0, false
 		}
@@ -80,11 +83,11 @@ func (m *Member) raiseLevel() {
 }
 
 func (m *Member) proposeLevel(level uint32) error {
-	raise := &conclavepb.FeatureLevel{Level: level}
+	req := &conclavepb.FeatureLevel{Level: level}
 	if level >= fsm.IncarnationLevel {
-		raise.Incarnation = newIncarnation()
+		req.Incarnation = newIncarnation()
 	}
-	err := m.proposeOwn(m.ctx, fsm.KindFeatureLevel, raise)
+	err := m.proposeOwn(m.ctx, fsm.KindFeatureLevel, req)
 	if err == nil {
 		m.cfg.Log.Info().Uint32("feature-level", level).Msg("raised the feature level")
 	}
