@@ -63,42 +63,45 @@ func bucketsOf(tx *bbolt.Tx) (names [][]byte) {
 
 // succeeds returns an error unless v is old, or a later state of it.
 func (v *View) succeeds(old *View, now int64) error {
-	had, has := old.Generations(), v.Generations()
-	if len(has) == 0 {
+	oldCAs, newCAs := old.Generations(), v.Generations()
+	if len(newCAs) == 0 {
 		return errors.New("it has no CAs")
 	}
-	for i := range min(len(had), len(has)) {
-		if !bytes.Equal(had[i].GetPeerCa(), has[i].GetPeerCa()) {
+	for i := range min(len(oldCAs), len(newCAs)) {
+		if !bytes.Equal(oldCAs[i].GetPeerCa(), newCAs[i].GetPeerCa()) {
 			return errors.New("its CAs are not those of the snapshot: it belongs to another cluster")
 		}
 	}
 
-	older := func(lacks string, args ...any) error {
-		return fmt.Errorf("it is not newer than the snapshot: it lacks "+lacks, args...)
+	staleError := func(missing string, args ...any) error {
+		return fmt.Errorf("it is not newer than the snapshot: it lacks "+missing, args...)
 	}
-	if len(has) < len(had) || v.trust.GetVault().GetNumber() < old.trust.GetVault().GetNumber() {
-		return older("a change of the CAs or their keys")
+	if len(newCAs) < len(oldCAs) || v.trust.GetVault().GetNumber() < old.trust.GetVault().GetNumber() {
+		return staleError("a change of the CAs or their keys")
 	}
 
+	// Every unexpired certificate must still be recorded, except those issued by a login.
 	for _, i := range old.Issued() {
 		if i.GetNotAfter() > now && i.GetLogin() == nil && v.Record(i.GetSerial()) == nil {
-			return older("certificate %x", i.GetSerial())
+			return staleError("certificate %x", i.GetSerial())
 		}
 	}
 
+	// No revocation of an unexpired certificate may be lost or weakened. A higher Status is stricter.
 	for _, r := range old.revoked {
 		replacedLogin := old.Record(r.GetSerial()).GetLogin() != nil && v.Record(r.GetSerial()) == nil
 		if r.GetNotAfter() > now && !replacedLogin && v.Status(r.GetSerial(), "") < old.Status(r.GetSerial(), "") {
-			return older("the revocation of certificate %x", r.GetSerial())
+			return staleError("the revocation of certificate %x", r.GetSerial())
 		}
 	}
 
+	// Revocations by name must be at least as recent. Names that start with separator are not users.
 	for user, n := range old.noted {
 		if v.noted[user].GetNumber() < n.GetNumber() {
-			if what, other := strings.CutPrefix(user, separator); other {
-				return older("the revocation of %s", what)
+			if subject, notUser := strings.CutPrefix(user, separator); notUser {
+				return staleError("the revocation of %s", subject)
 			}
-			return older("the revocation of user %q", user)
+			return staleError("the revocation of user %q", user)
 		}
 	}
 	return nil
@@ -112,6 +115,7 @@ func AddRevoked(tx *bbolt.Tx, list []*pb.Revoked) error {
 		return err
 	}
 	for _, r := range list {
+		// A revocation has no CA generation, so pass generation 1 of 1, which is always valid.
 		if err := checkCertificate(r.GetSerial(), r.GetNotAfter(), 1, 1); err != nil {
 			return err
 		}
