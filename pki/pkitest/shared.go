@@ -7,7 +7,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// Outsider is a dialler that looks at nothing and shows cert, if any.
+// Outsider returns a TLS client configuration that skips server verification and presents cert, if any.
 func Outsider(cert ...tls.Certificate) *tls.Config {
 	return &tls.Config{InsecureSkipVerify: true, Certificates: cert}
 }
