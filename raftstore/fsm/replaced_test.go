@@ -36,9 +36,9 @@ func TestReplaced_copyGoesOn(t *testing.T) {
 	defer closeMachine(t, m)
 	feed(t, m, "a", 1, 50)
 	commit(t, m)
-	was := hashOf(t, m)
+	wantHash := hashOf(t, m)
 
-	before, err := m.Backup()
+	oldBackup, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,33 +49,33 @@ func TestReplaced_copyGoesOn(t *testing.T) {
 
 	// The last commit to the new file has replaced a few pages, which Size still counts.
 	if _, inUse, err := m.Size(); err != nil || m.Used() > inUse || m.Used() < inUse-16<<10 {
-		t.Errorf("%d bytes in use, %d used, %v", inUse, m.Used(), err)
+		t.Errorf("Size() reports %d bytes in use, Used() = %d, error %v; want Used() at most 16 KiB lower", inUse, m.Used(), err)
 	}
 
-	after, err := m.Backup()
+	newBackup, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
 	}
 	m.file.Load().minPinned = 1 << 20
 	bulk(t, m, 51, 200)
-	if _, err := after.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) {
-		t.Errorf("the copy of the new file: %v", err)
+	if _, err := newBackup.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) {
+		t.Errorf("the backup of the new file: %v", err)
 	}
 
 	path := filepath.Join(t.TempDir(), "copy")
-	data, err := io.ReadAll(before)
-	if err := errors.Join(err, os.WriteFile(path, data, 0o600), before.Close(), old.Close()); err != nil {
+	data, err := io.ReadAll(oldBackup)
+	if err := errors.Join(err, os.WriteFile(path, data, 0o600), oldBackup.Close(), old.Close()); err != nil {
 		t.Fatal(err)
 	}
 
 	c := openMachine(t, path)
 	defer closeMachine(t, c)
-	if now := hashOf(t, c); now != was {
-		t.Errorf("the copy of the old file hashes to %s, the state was %s", now, was)
+	if gotHash := hashOf(t, c); gotHash != wantHash {
+		t.Errorf("the backup of the old file hashes to %s, want %s", gotHash, wantHash)
 	}
 }
 
-// Copies end independently of each other while Close waits for them.
+// Backups can be aborted while Close waits for them.
 func TestReplaced_closeBlocksNoCopy(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	feed(t, m, "a", 1, 50)
@@ -95,7 +95,7 @@ func TestReplaced_closeBlocksNoCopy(t *testing.T) {
 	go func() { closed <- old.Close() }()
 	select {
 	case err := <-closed:
-		t.Fatalf("closed while two copies are open: %v", err)
+		t.Fatalf("closed while two backups are open: %v", err)
 	case <-time.After(100 * time.Millisecond):
 	}
 
@@ -106,12 +106,12 @@ func TestReplaced_closeBlocksNoCopy(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(30 * time.Second):
-		t.Fatal("Close and EndBackups wait for each other")
+		t.Fatal("Close and EndBackups are deadlocked")
 	}
 	closeMachine(t, m)
 }
 
-// Ending the copies of the replaced file frees its space, and does not affect copies of the new
+// Aborting the backups of the replaced file frees its space, and does not affect backups of the new
 // one.
 func TestReplaced_endsItsCopies(t *testing.T) {
 	dir := t.TempDir()
@@ -120,21 +120,21 @@ func TestReplaced_endsItsCopies(t *testing.T) {
 	feed(t, m, "a", 1, 50)
 	commit(t, m)
 
-	before, err := m.Backup()
+	oldBackup, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer before.Close()
+	defer oldBackup.Close()
 
 	old, err := defragment(m, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
-	after, err := m.Backup()
+	newBackup, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer after.Close()
+	defer newBackup.Close()
 	if left := deletedFiles(t, dir); len(left) == 0 {
 		t.Error("the old file is gone while it is read")
 	}
@@ -147,10 +147,10 @@ func TestReplaced_endsItsCopies(t *testing.T) {
 		t.Errorf("still open: %v", left)
 	}
 
-	if _, err := before.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) || !strings.Contains(err.Error(), "that is enough") {
-		t.Errorf("the copy of the old file: %v", err)
+	if _, err := oldBackup.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) || !strings.Contains(err.Error(), "that is enough") {
+		t.Errorf("the backup of the old file: %v", err)
 	}
-	if _, err := io.ReadAll(after); err != nil {
-		t.Errorf("the copy of the new file: %v", err)
+	if _, err := io.ReadAll(newBackup); err != nil {
+		t.Errorf("the backup of the new file: %v", err)
 	}
 }
