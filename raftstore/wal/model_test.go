@@ -28,11 +28,11 @@ type model struct {
 	pending *model
 	reset   bool // the pending state is from a Reset
 
-	mu    sync.Mutex  // guards the fields that the disk's hooks use
-	live  *memoryDisk // disk; an earlier process may still use an earlier one
-	dice  *rand.Rand  // used by the hooks
-	after *memoryDisk // what the crash left
-	fuse  int         // disk operations until the crash; 0: none is planned
+	mu            sync.Mutex  // guards the fields that the disk's hooks use
+	live          *memoryDisk // disk; an earlier process may still use an earlier one
+	hookRNG       *rand.Rand  // used by the hooks
+	after         *memoryDisk // disk image after the crash
+	opsUntilCrash int         // disk operations until the crash; 0: none is planned
 }
 
 // next returns the disk as a crash left it, nil if there was none.
@@ -46,20 +46,20 @@ func (m *model) crashed(disk *memoryDisk) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.after = disk
-	m.fuse = 0
+	m.opsUntilCrash = 0
 }
 
-// hook is asked before each disk operation.
+// hook returns the callback that runs before each disk operation. It injects latency and the scheduled crash.
 func (m *model) hook(disk *memoryDisk) func(string) time.Duration {
 	return func(string) time.Duration {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if m.fuse > 0 && disk == m.live {
-			if m.fuse--; m.fuse == 0 {
-				m.after = disk.crash(m.dice.IntN(2) == 0)
+		if m.opsUntilCrash > 0 && disk == m.live {
+			if m.opsUntilCrash--; m.opsUntilCrash == 0 {
+				m.after = disk.crash(m.hookRNG.IntN(2) == 0)
 			}
 		}
-		return time.Duration(m.dice.IntN(5)) * time.Millisecond
+		return time.Duration(m.hookRNG.IntN(5)) * time.Millisecond
 	}
 }
 
@@ -81,8 +81,8 @@ func (m *model) open() {
 	m.store = openMemory(m.t, m.disk, true)
 }
 
-// holds reports whether a disk's log has the entries that the model has, at least up to durable.
-func (m *model) holds(disk Disk, durable uint64) error {
+// verifyDisk checks that a disk's log has the entries that the model has, at least up to durable.
+func (m *model) verifyDisk(disk Disk, durable uint64) error {
 	first, last, err := bounds(disk)
 	if err != nil {
 		return err
@@ -109,24 +109,25 @@ func (m *model) holds(disk Disk, durable uint64) error {
 	return nil
 }
 
-// restart takes what the crash left, checks it, and opens it.
+// restart verifies the disk image from the crash against the model, and reopens the log.
 func (m *model) restart() {
 	next := m.next()
 	durable := m.store.Durable()
-	mark := uint64(0)
+	storedStart := uint64(0)
 	if raw, _ := next.Get(keyStart); len(raw) == 8 {
-		mark = binary.LittleEndian.Uint64(raw)
+		storedStart = binary.LittleEndian.Uint64(raw)
 	}
 
 	reset := m.pending != nil && m.pending.reset
 	var err error
-	if !reset || mark != m.start { // opening finishes a Reset whose mark was written
-		err = m.holds(next, durable)
+	if !reset || storedStart != m.start { // opening finishes a Reset whose start index was written
+		err = m.verifyDisk(next, durable)
 	}
-	if m.pending != nil && (err != nil || (reset && mark != m.start)) {
+	// An interrupted removal may not have reached the disk. Compare with the state before it.
+	if m.pending != nil && (err != nil || (reset && storedStart != m.start)) {
 		m.logs = m.pending.logs
 		m.start = m.pending.start
-		err = m.holds(next, min(durable, m.end()))
+		err = m.verifyDisk(next, min(durable, m.end()))
 	}
 	if err != nil {
 		m.t.Fatalf("after a crash: %v", err)
@@ -160,7 +161,7 @@ func (m *model) restartIfCrashed(err error) bool {
 func (m *model) step() {
 	s := m.store
 	switch m.rng.IntN(12) {
-	case 0, 1, 2, 3:
+	case 0, 1, 2, 3: // an append
 		logs := entries(m.end()+1, m.end()+1+m.rng.Uint64N(5), m.term)
 		if m.rng.IntN(8) == 0 {
 			logs[0].Type = raft.LogConfiguration
@@ -196,12 +197,12 @@ func (m *model) step() {
 			m.restartIfCrashed(s.DeleteRange(lo, hi))
 			m.pending = nil
 		}
-	case 6:
+	case 6: // a flush
 		want := m.end()
 		if !m.restartIfCrashed(s.Flush(nil)) && s.Durable() < want {
 			m.t.Fatalf("flushed, and %d of %d are durable", s.Durable(), want)
 		}
-	case 7:
+	case 7: // a wait for durability
 		if index := s.Durable() + m.rng.Uint64N(3); index <= m.end() {
 			m.restartIfCrashed(s.AwaitDurable(index, nil))
 		}
@@ -223,24 +224,24 @@ func (m *model) step() {
 	case 9:
 		if m.rng.IntN(4) == 0 { // an orderly stop
 			m.mu.Lock()
-			m.fuse = 0 // a crash that came already stays
+			m.opsUntilCrash = 0 // cancel a scheduled crash that has not happened yet
 			m.mu.Unlock()
 			if m.next() == nil {
 				must(m.t, s.Close())
 				m.crashed(m.disk.crash(false))
-				if err := m.holds(m.next(), m.end()); err != nil {
+				if err := m.verifyDisk(m.next(), m.end()); err != nil {
 					m.t.Fatalf("after Close: %v", err)
 				}
 			}
 			m.restart()
 		}
-	case 10:
+	case 10: // schedule a crash
 		m.mu.Lock()
-		if m.fuse == 0 && m.after == nil {
-			m.fuse = 1 + m.rng.IntN(4)
+		if m.opsUntilCrash == 0 && m.after == nil {
+			m.opsUntilCrash = 1 + m.rng.IntN(4)
 		}
 		m.mu.Unlock()
-	case 11:
+	case 11: // let background writes run
 		time.Sleep(time.Duration(m.rng.IntN(8)) * time.Millisecond)
 		if m.next() != nil {
 			m.restart()
@@ -263,7 +264,7 @@ func (m *model) check() {
 		m.t.Fatalf("entry %d is %v, not %v: %v", want.Index, got, *want, err)
 	}
 	if m.store.Durable() > m.end() {
-		m.t.Fatalf("%d is durable of %d", m.store.Durable(), m.end())
+		m.t.Fatalf("durable index %d is beyond the last index %d", m.store.Durable(), m.end())
 	}
 }
 
@@ -272,7 +273,7 @@ func (m *model) check() {
 func TestLog_model(t *testing.T) {
 	for seed := range uint64(300) {
 		synctest.Test(t, func(t *testing.T) {
-			m := &model{t: t, rng: rand.New(rand.NewPCG(seed, 1)), dice: rand.New(rand.NewPCG(seed, 2)), disk: newMemoryDisk(), term: 1}
+			m := &model{t: t, rng: rand.New(rand.NewPCG(seed, 1)), hookRNG: rand.New(rand.NewPCG(seed, 2)), disk: newMemoryDisk(), term: 1}
 			m.open()
 			m.store.cache.limit = 10 * sizeOverhead // most reads are from the disk
 			for range 200 {
