@@ -14,7 +14,7 @@ import (
 
 // command is an etcdctl command line and its input.
 type command struct {
-	typed string
+	stdin string
 	line  string // space-separated arguments
 }
 
@@ -66,7 +66,7 @@ func TestAuth_asEtcd(t *testing.T) {
 	etcdctl := realTool(t, "etcdctl")
 	ours, theirs := kinds(t)
 
-	var said [2][]string
+	var outputs [2][]string
 	for i, k := range []kind{ours, theirs} {
 		g := groupOf(t, k, 1)
 		g.Launch("--bcrypt-cost", "4")
@@ -74,21 +74,21 @@ func TestAuth_asEtcd(t *testing.T) {
 
 		for _, c := range rbac {
 			argv := append([]string{etcdctl, "--endpoints", g.Members[0].ClientURL()}, strings.Split(c.line, " ")...)
-			out, err := output(g.Dir, c.typed, argv...)
-			how := "done: "
+			out, err := output(g.Dir, c.stdin, argv...)
+			outcome := "done: "
 			if err != nil {
-				how = "failed: "
+				outcome = "failed: "
 			}
-			said[i] = append(said[i], how+noise.ReplaceAllString(out, ""))
+			outputs[i] = append(outputs[i], outcome+noise.ReplaceAllString(out, ""))
 		}
 	}
 
 	for i, c := range rbac {
-		if said[0][i] != said[1][i] {
-			t.Errorf("%s\nconclave %s\netcd     %s", c.line, said[0][i], said[1][i])
+		if outputs[0][i] != outputs[1][i] {
+			t.Errorf("%s\nconclave %s\netcd     %s", c.line, outputs[0][i], outputs[1][i])
 		}
 	}
-	contains(t, "etcdctl", strings.Join(said[0], ""), "Role root created", "User user0 created", "Authentication Enabled", "OK", "foo\nbar",
+	contains(t, "etcdctl", strings.Join(outputs[0], ""), "Role root created", "User user0 created", "Authentication Enabled", "OK", "foo\nbar",
 		"permission denied", "user name is empty", "invalid auth management", "authentication failed", "SUCCESS", "AuthRevision", "Authentication Disabled")
 }
 
@@ -121,13 +121,13 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 				}
 			}
 
-			look := []string{
+			probes := []string{
 				"--user=root:rootpw user list", "--user=root:rootpw role list", "--user=root:rootpw user get alice --detail", "--user=root:rootpw auth status",
 				"--user=root:rootpw get secret", "--user=alice:pw get app/ --prefix", "--user=alice:pw put app/2 z", "--user=alice:pw get secret",
 				"--user=alice:no get app/1", "--user=cert:pw get app/1", "get app/1",
 			}
-			told := func(g *group) (all []string) {
-				for _, line := range look {
+			runProbes := func(g *group) (all []string) {
+				for _, line := range probes {
 					out, _ := ctl(g, line)
 					all = append(all, line+": "+out)
 				}
@@ -136,7 +136,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 
 			file := filepath.Join(from.Dir, "backup.db")
 			must(t, from.Dir, slices.Concat(tt.from.save, []string{file, "--endpoints", from.Members[0].ClientURL(), "--user=root:rootpw"})...)
-			before := told(from)
+			before := runProbes(from)
 			stopAll(from)
 
 			to := groupOf(t, tt.to, 1)
@@ -147,7 +147,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 				return err
 			})
 
-			for i, after := range told(to) {
+			for i, after := range runProbes(to) {
 				if after != before[i] {
 					t.Errorf("before:\n%s\nafter:\n%s", before[i], after)
 				}

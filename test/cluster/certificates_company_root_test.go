@@ -59,15 +59,15 @@ func companyCA(t *testing.T) (*conclavepb.OwnCA, *x509.Certificate) {
 		t.Fatal(err)
 	}
 	block, _ := pem.Decode(text)
-	asked, err := x509.ParseCertificateRequest(block.Bytes)
+	caRequest, err := x509.ParseCertificateRequest(block.Bytes)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	template.SerialNumber = big.NewInt(2)
-	template.Subject = asked.Subject
+	template.Subject = caRequest.Subject
 	signed := filepath.Join(t.TempDir(), "signed.pem")
-	if err := os.WriteFile(signed, certificate.EncodeCertificates(sign(template, root, asked.PublicKey), root), 0o600); err != nil {
+	if err := os.WriteFile(signed, certificate.EncodeCertificates(sign(template, root, caRequest.PublicKey), root), 0o600); err != nil {
 		t.Fatal(err)
 	}
 
@@ -96,12 +96,16 @@ func TestTrust_companyRoot(t *testing.T) {
 			}
 		}})
 		awaitFeatureLevel(t, c)
+
+		// Rotate to a client CA that the company root has signed.
 		own, root := companyCA(t)
 		cl := clientWith(t, c.ClientTLS("root"), c.Endpoints()...)
 		ca := func() conclavepb.PKIClient { return conclavepb.NewPKIClient(cl.ActiveConnection()) }
 		if _, err := ca().RotateCA(testContext(t), &conclavepb.RotateCARequest{ClientCa: own}); err != nil {
 			t.Fatal(err)
 		}
+
+		// Issue a client certificate from the new CA.
 		key, err := certificate.NewKey()
 		if err != nil {
 			t.Fatal(err)
@@ -122,29 +126,34 @@ func TestTrust_companyRoot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
+		// Retire the old CA, and connect with only the company root as trust anchor.
 		if _, err := ca().RetireCA(testContext(t), &conclavepb.RetireCARequest{Confirmed: true}); err != nil {
 			t.Fatal(err)
 		}
-		trusts := x509.NewCertPool()
-		trusts.AddCert(root)
-		config := &tls.Config{RootCAs: trusts, Certificates: []tls.Certificate{pair}}
-		reaches := func(m *testcluster.Member) {
+		rootPool := x509.NewCertPool()
+		rootPool.AddCert(root)
+		config := &tls.Config{RootCAs: rootPool, Certificates: []tls.Certificate{pair}}
+		awaitServing := func(m *testcluster.Member) {
 			t.Helper()
 			testkit.Until(t, m.Name+" serves a client that trusts only the root", func() bool { return serves(t, m.ClientURL, config) })
 		}
 		for _, m := range c.Members {
-			reaches(m)
+			awaitServing(m)
 		}
 
+		// Add a member with a join token.
 		cl = clientWith(t, config, c.Endpoints()...)
 		m := c.Extend()
 		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
 		launchAll(m)
-		reaches(m)
+		awaitServing(m)
+
+		// Restart a member.
 		c.Members[0].Stop()
 		launchAll(c.Members[0])
-		reaches(c.Members[0])
+		awaitServing(c.Members[0])
 		putThrough(t, cl, "k", "v")
 	})
 }
