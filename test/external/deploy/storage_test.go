@@ -69,3 +69,43 @@ func TestChart_orphanedPods(t *testing.T) {
 		}
 	}
 }
+
+// Without the StatefulSet, the ConfigMap shows that an upgrade renames the cluster.
+func TestChart_orphanedRename(t *testing.T) {
+	t.Parallel()
+	config := stored("ConfigMap", "conclave", upgrade(t, nil).config.raw)
+	renamed := values{"fullnameOverride": "other"}
+
+	_, err := renderAs(t, "shop", renamed, config)
+	if err == nil || !strings.Contains(err.Error(), "set fullnameOverride=conclave") {
+		t.Errorf("a new name: got %v, want a refusal", err)
+	}
+
+	unrelated := stored("ConfigMap", "settings", nil)
+	if _, err := renderAs(t, "shop", values{"fullnameOverride": "conclave"}, config, unrelated); err != nil {
+		t.Errorf("the same name: %v", err)
+	}
+
+	if _, err := renderAs(t, "another", renamed, config); err != nil {
+		t.Errorf("another release: %v", err)
+	}
+}
+
+// A size without a unit is refused, unless the StatefulSet already has it.
+func TestChart_sizeWithoutUnit(t *testing.T) {
+	t.Parallel()
+	tiny := values{"storage": values{"size": "30"}}
+	set := upgrade(t, nil).set
+
+	for name, now := range map[string][]*object{"an installation": nil, "an upgrade": {set}} {
+		if _, err := render(t, tiny, now...); err == nil || !strings.Contains(err.Error(), "only 30 bytes") {
+			t.Errorf("%s: got %v, want a refusal", name, err)
+		}
+	}
+
+	claim := set.raw["spec"].(values)["volumeClaimTemplates"].([]any)[0].(values)
+	merge(claim, values{"spec": values{"resources": values{"requests": values{"storage": "30"}}}})
+	if _, err := render(t, tiny, set); err != nil {
+		t.Errorf("an unchanged size: %v", err)
+	}
+}

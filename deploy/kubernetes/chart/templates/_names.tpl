@@ -18,7 +18,8 @@ on .Chart.Name: an alias alone must not rename an existing cluster, which would 
 
 {{/*
 Fails if the name is too long, or if this upgrade creates the StatefulSet while it deletes one that no
-instance of this chart has claimed: see name/claimed/first/claim.yaml.
+instance of this chart has claimed: see name/claimed/first/claim.yaml. The ConfigMap identifies a cluster
+whose StatefulSet was deleted, as for larger volumes.
 */}}
 {{- define "conclave.checkName" -}}
 {{- $name := include "conclave.fullname" . -}}
@@ -26,10 +27,19 @@ instance of this chart has claimed: see name/claimed/first/claim.yaml.
   {{- fail (printf "the name %s is longer than 52 characters, the limit for a StatefulSet: use a shorter release name, or set fullnameOverride" $name) -}}
 {{- end -}}
 {{- if and .Release.IsUpgrade (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) -}}
+  {{- $clusters := list -}}
   {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+    {{- $app := dig "spec" "selector" "matchLabels" "app.kubernetes.io/name" "" . -}}
+    {{- if eq $app "conclave" }}{{ $clusters = append $clusters . }}{{ end -}}
+  {{- end -}}
+  {{- range (lookup "v1" "ConfigMap" .Release.Namespace "").items -}}
+    {{- $app := dig "metadata" "labels" "app.kubernetes.io/name" "" . -}}
+    {{- if and (eq $app "conclave") (dig "data" "initial-cluster" "" .) }}{{ $clusters = append $clusters . }}{{ end -}}
+  {{- end -}}
+
+  {{- range $clusters -}}
     {{- $ours := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name -}}
-    {{- $members := eq (dig "spec" "selector" "matchLabels" "app.kubernetes.io/name" "" .) "conclave" -}}
-    {{- if and $ours $members (not (hasKey $.Release (printf "conclave/%s" .metadata.name))) -}}
+    {{- if and $ours (not (hasKey $.Release (printf "conclave/%s" .metadata.name))) -}}
       {{- fail (printf "this upgrade renames the StatefulSet %s to %s, which would start empty: set fullnameOverride=%[1]s" .metadata.name $name) -}}
     {{- end -}}
   {{- end -}}

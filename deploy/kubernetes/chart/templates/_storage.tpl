@@ -18,6 +18,19 @@
 {{- $bytes -}}
 {{- end }}
 
+{{/* Fails if storage.size seems to lack its unit. A StatefulSet may keep such a size, because some provisioners round it up. */}}
+{{- define "conclave.checkSize" -}}
+{{- $size := .Values.storage.size -}}
+{{- $bytes := include "conclave.bytes" $size -}}
+{{- if lt (int64 $bytes) 1048576 -}}
+  {{- $exists := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .) -}}
+  {{- $kept := include "conclave.bytes" (include "conclave.storage" . | fromJson).size -}}
+  {{- if not (and $exists (eq $kept $bytes)) -}}
+    {{- fail (printf "storage.size: %v is only %s bytes: use a quantity such as 30Gi" $size $bytes) -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* The steps that remain until the claims and the StatefulSet have the values of storage. */}}
 {{- define "conclave.storageNotes" -}}
 {{- $name := include "conclave.fullname" . -}}

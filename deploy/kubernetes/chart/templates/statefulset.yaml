@@ -1,4 +1,5 @@
 {{- include "conclave.checkName" . }}
+{{- include "conclave.checkSize" . }}
 {{- $pod := include "conclave.member" . }}
 {{- include "conclave.checkMember" (list . $pod) }}
 {{- include "conclave.checkRollout" (list . (include "conclave.podChecksum" .)) }}
