@@ -19,19 +19,23 @@ func TestChart_autopilot(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
+
 		r := decode(t, "conclave", text)
 		if args := r.set.pod().Containers[0].Args; slices.Contains(args, "--autopilot") != want {
 			t.Errorf("%s: autopilot should be %t: %v", name, want, args)
 		}
 		return r.config
 	}
+
 	on := check("an installation", nil, true)
 	off := check("an installation of an old image", tag("v0.2.0-rc1"), false)
 	check("an installation of an unknown image", tag("latest"), false)
+
 	check("an upgrade without autopilot", nil, false, off)
 	check("an upgrade with autopilot", tag("latest"), true, on)
 	check("a downgrade", tag("0.2.0"), false, on)
 	check("an opt-out", values{"autopilot": false}, false, on)
+
 	if _, err := render(t, values{"autopilot": true, "image": values{"tag": "0.2.0"}}); err == nil || !strings.Contains(err.Error(), "does not support it") {
 		t.Errorf("autopilot with an old image: %v", err)
 	}

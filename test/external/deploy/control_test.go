@@ -62,22 +62,23 @@ func (c *control) create(manifests string) {
 	c.kubectl("create", "--filename=created.yaml")
 }
 
-// control is an API server of Kubernetes, whose store is a member of conclave.
+// control is a Kubernetes API server that stores its data in a conclave member.
 type control struct {
 	*testbed
 	home string
 	api  *http.Client
 }
 
-// token is an administrator's of the API server.
+// token is the bearer token of the API server's administrator.
 const token = "token"
 
-// startControl runs the programs in the directory that KUBERNETES names.
+// startControl starts an API server and its store. KUBERNETES names the directory with the Kubernetes binaries.
 func startControl(t *testing.T) *control {
 	t.Helper()
 	bed := newTestbed(t)
 	c := &control{testbed: bed, home: filepath.Join(bed.dir, "control")}
 	bed.check(os.Mkdir(c.home, 0o755))
+
 	must(t, "sh", "-c", `cd "$0" && openssl genrsa -out sa.key 2048 && openssl rsa -in sa.key -pubout -out sa.pub`, c.home)
 	c.write("tokens.csv", token+`,admin,1,"system:masters"`+"\n")
 	c.write("config", `apiVersion: v1
@@ -87,11 +88,13 @@ users: [{name: u, user: {token: "`+token+`"}}]
 contexts: [{name: x, context: {cluster: c, user: u}}]
 current-context: x
 `)
+
 	etcd := c.store()
 	c.serve("kube-apiserver", "--etcd-servers=https://127.0.0.1:2379", "--etcd-cafile="+etcd.CAFile, "--etcd-certfile="+etcd.CertFile, "--etcd-keyfile="+etcd.KeyFile,
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=sa.pub", "--service-account-signing-key-file=sa.key",
 		"--service-cluster-ip-range=10.96.0.0/16", "--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--cert-dir=certs",
 		"--bind-address=127.0.0.1", "--advertise-address="+hubAddr)
+
 	c.api = &http.Client{Transport: &http.Transport{DialContext: bed.net.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	t.Cleanup(c.api.CloseIdleConnections)
 	c.eventually("the API server", func() error { return c.get("/readyz", nil) })
@@ -107,11 +110,13 @@ func (c *control) get(path string, response any) error {
 	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "https://127.0.0.1:6443"+path, nil)
 	c.check(err)
 	req.Header.Set("Authorization", "Bearer "+token)
+
 	resp, err := c.api.Do(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(resp.Body)
 	switch {
 	case err != nil:
@@ -138,30 +143,33 @@ func (c *control) write(name, text string) {
 	c.check(os.WriteFile(filepath.Join(c.home, name), []byte(text), 0o600))
 }
 
-// external has kubeadm's settings for an etcd that it does not run.
+// external holds kubeadm's settings for an external etcd.
 type external struct {
 	CAFile   string `yaml:"caFile"`
 	CertFile string `yaml:"certFile"`
 	KeyFile  string `yaml:"keyFile"`
 }
 
-// store runs a member, and makes the certificates that the sample for kubeadm wants, by
-// the commands in it.
+// store starts a member, and issues the API server's client certificate with the command
+// in the kubeadm sample.
 func (c *control) store() external {
 	c.t.Helper()
 	sample := filepath.Join("..", "..", "..", "deploy", "kubernetes", "kubeadm.yaml")
 	absolute, err := filepath.Abs(sample)
 	c.check(err)
 	must(c.t, c.here("kubeadm", "config", "validate", "--config", absolute)...)
+
 	text, err := os.ReadFile(sample)
 	c.check(err)
 	var config struct {
 		Etcd struct{ External external }
 	}
 	c.check(yaml.Unmarshal(text, &config))
+
 	must(c.t, c.binary, "cluster-secret", "new", "--out", filepath.Join(c.home, "store.secret"))
 	c.serve(c.binary, "--name=m1", "--data-dir=store", "--cluster-secret-file=store.secret", "--initial-advertise-peer-urls=https://127.0.0.1:2380",
 		"--advertise-client-urls=https://127.0.0.1:2379")
+
 	found := regexp.MustCompile(`conclave (cert issue .*)`).FindSubmatch(text)
 	if found == nil {
 		c.t.Fatalf("%s has no command for the certificate", sample)
@@ -171,14 +179,16 @@ func (c *control) store() external {
 		_, err := testproc.Try(c.home, "", append([]string{c.binary}, issue...)...)
 		return err
 	})
-	e, issued := config.Etcd.External, map[string]string{}
+
+	e := config.Etcd.External
+	issued := map[string]string{}
 	for _, line := range regexp.MustCompile(`(?m)^#   (apiserver/\S+) +(/\S+)$`).FindAllSubmatch(text, -1) {
 		issued[string(line[2])] = string(line[1])
 	}
 	return external{issued[e.CAFile], issued[e.CertFile], issued[e.KeyFile]}
 }
 
-// here is a command line in the hub's namespace, from which nothing else can be reached.
+// here returns a command line that runs a program in the hub's isolated network namespace.
 func (c *control) here(program string, args ...string) []string {
 	if !filepath.IsAbs(program) {
 		program = filepath.Join(os.Getenv("KUBERNETES"), program)

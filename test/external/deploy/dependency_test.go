@@ -19,7 +19,8 @@ import (
 // parentChart returns a chart named shop that depends on a chart once for each alias.
 func parentChart(t *testing.T, chart string, aliases ...string) string {
 	t.Helper()
-	dir, text := t.TempDir(), "apiVersion: v2\nname: shop\nversion: 1.0.0\ndependencies:\n"
+	dir := t.TempDir()
+	text := "apiVersion: v2\nname: shop\nversion: 1.0.0\ndependencies:\n"
 	for _, alias := range aliases {
 		text += fmt.Sprintf("- {name: conclave, version: '*', alias: %s, condition: %[1]s.enabled}\n", alias)
 	}
@@ -36,11 +37,13 @@ func parentChart(t *testing.T, chart string, aliases ...string) string {
 // install or upgrade, for which these objects exist.
 func objectsOf(t *testing.T, verb, chart string, v values, now ...*object) ([]*object, error) {
 	t.Helper()
-	args, url := []string{"template", "shop", chart}, ""
+	args := []string{"template", "shop", chart}
+	url := ""
 	if verb != "template" {
 		server := httptest.NewServer(existing(now))
 		defer server.Close()
-		args, url = append(args, fmt.Sprint("--is-upgrade=", verb == "upgrade"), "--dry-run=server", "--disable-openapi-validation"), server.URL
+		args = append(args, fmt.Sprint("--is-upgrade=", verb == "upgrade"), "--dry-run=server", "--disable-openapi-validation")
+		url = server.URL
 	}
 	text, err := helm(t, url, v, args...)
 	if err != nil {
@@ -107,7 +110,9 @@ func TestChart_dependencies(t *testing.T) {
 	all := mustRender(t, "upgrade", parent, values{
 		"global": values{"team": "shop"}, "a": values{"enabled": true}, "b": values{"nameOverride": "etcd"}, "c": values{"fullnameOverride": "store"}, "d": values{"enabled": false},
 	}, storedSet("shop-etcd")) // the other two are new
-	seen, sets := map[string]bool{}, []string{}
+
+	seen := map[string]bool{}
+	sets := []string{}
 	for _, o := range all {
 		if seen[o.Kind+o.Metadata.Name] {
 			t.Errorf("there are two of %s %s", o.Kind, o.Metadata.Name)
@@ -116,6 +121,7 @@ func TestChart_dependencies(t *testing.T) {
 			continue
 		}
 		sets = append(sets, o.Metadata.Name)
+
 		for _, s := range all {
 			labels := o.template().Metadata.Labels
 			if s.Kind == "Service" && selects(s, labels) != (strings.TrimSuffix(s.Metadata.Name, "-peers") == o.Metadata.Name) {
@@ -123,6 +129,7 @@ func TestChart_dependencies(t *testing.T) {
 			}
 		}
 	}
+
 	if slices.Sort(sets); !slices.Equal(sets, []string{"shop", "shop-etcd", "store"}) {
 		t.Errorf("the StatefulSets are %v", sets)
 	}
@@ -134,24 +141,28 @@ func TestChart_generatesSecrets(t *testing.T) {
 	v := values{"auth": values{"enabled": true}}
 	first := mustRender(t, "install", chartDir, v)
 	secrets := secretsOf(t, first)
+
 	if _, err := vault.ParseSecret(secrets["shop"]["cluster.secret"]); err != nil {
 		t.Error(err)
 	}
 	if p := secrets["shop-passwords"]; len(p["password"]) != 32 || len(p["root-password"]) != 32 || slices.Equal(p["password"], p["root-password"]) {
 		t.Errorf("the passwords are %q", p)
 	}
+
 	files, roots := secrets["shop-server-cert"], x509.NewCertPool()
 	roots.AppendCertsFromPEM(files["ca.crt"])
 	pair, err := tls.X509KeyPair(files["tls.crt"], files["tls.key"])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const peers = "shop-peers.default.svc.cluster.local"
 	for _, name := range []string{"shop.default.svc", "localhost", peers, "shop-0." + peers, "shop-8." + peers} {
 		if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: name}); err != nil {
 			t.Error(err)
 		}
 	}
+
 	for verb, now := range map[string][]*object{"template": nil, "upgrade": first} {
 		if got := slices.Collect(maps.Keys(secretsOf(t, mustRender(t, verb, chartDir, v, now...)))); !slices.Equal(got, []string{"shop-users"}) {
 			t.Errorf("helm %s renders the Secrets %v", verb, got)
@@ -162,8 +173,10 @@ func TestChart_generatesSecrets(t *testing.T) {
 // These cases run with deploy-test, not with chart-test.
 func TestGuards_chart(t *testing.T) {
 	t.Parallel()
-	secret, claim := stored("Secret", "shop", nil), stored("PersistentVolumeClaim", "data-shop-4", nil)
+	secret := stored("Secret", "shop", nil)
+	claim := stored("PersistentVolumeClaim", "data-shop-4", nil)
 	etcdClaim := stored("PersistentVolumeClaim", "data-shop-0", values{"metadata": values{"labels": values{"app.kubernetes.io/name": "etcd"}}})
+
 	auth := func(more values) values {
 		v := values{"auth": values{"enabled": true}}
 		merge(v, values{"auth": more})
@@ -174,7 +187,9 @@ func TestGuards_chart(t *testing.T) {
 		merge(v, values{"restore": more})
 		return v
 	}
-	installed, two := mustRender(t, "install", chartDir, auth(nil)), parentChart(t, chartDir, "a", "b")
+
+	installed := mustRender(t, "install", chartDir, auth(nil))
+	two := parentChart(t, chartDir, "a", "b")
 	for name, c := range map[string]struct {
 		chart  string
 		values values
@@ -218,6 +233,7 @@ func TestGuards_chart(t *testing.T) {
 		if err != nil {
 			got = err.Error()
 		}
+
 		if !strings.Contains(got, c.want) || (err == nil) != strings.HasPrefix(c.want, "[") {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
@@ -229,10 +245,12 @@ func TestChart_keepsReleasedNames(t *testing.T) {
 	t.Parallel()
 	released := t.TempDir()
 	must(t, "sh", "-c", `git -C ../../.. archive 95359ceb:deploy/kubernetes/chart | tar -x -C "$0"`, released)
+
 	v := values{"etcd": values{
 		"clientSecret": "c", "image": values{"tag": "0.3.0"}, "serviceAccount": values{"create": true}, "backup": values{"schedules": values{"daily": "@daily"}},
 		"jobs": values{"resources": values{"requests": values{"cpu": "1"}}}, // the name of a Job has a hash of its pod
 	}}
+
 	names := func(chart string) (lines []string) {
 		for _, o := range mustRender(t, "install", parentChart(t, chart, "etcd"), v, stored("Secret", "shop", nil)) {
 			spec, _ := o.raw["spec"].(values)
@@ -244,6 +262,7 @@ func TestChart_keepsReleasedNames(t *testing.T) {
 		}
 		return lines
 	}
+
 	if got, want := names(chartDir), names(released); !slices.Equal(got, want) || len(want) == 0 {
 		t.Errorf("now:\n%s\nin 0.3.0:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

@@ -16,6 +16,7 @@ func TestChart_documentedPods(t *testing.T) {
 	if len(pods) < 2 {
 		t.Fatalf("found only %d pods in the docs", len(pods))
 	}
+
 	for _, p := range pods {
 		compare := func(of, want values, fields ...string) {
 			got, _ := of["securityContext"].(values)
@@ -25,6 +26,7 @@ func TestChart_documentedPods(t *testing.T) {
 				}
 			}
 		}
+
 		spec := p.raw["spec"].(values)
 		compare(spec, member.SecurityContext, "runAsNonRoot", "seccompProfile")
 		for _, list := range []string{"initContainers", "containers"} {
@@ -42,12 +44,14 @@ func documentedPods(t *testing.T) (pods []*object) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	manifest := regexp.MustCompile("apiVersion: v1\nkind: Pod\n[^`]*")
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, found := range manifest.FindAllString(string(text), -1) {
 			objects, err := parseObjects(found)
 			if err != nil {

@@ -106,6 +106,7 @@ func pairs() []combination {
 			}
 		}
 	}
+
 	var all []combination
 	for len(missing) > 0 {
 		chosen := map[int]int{missing[0].f: missing[0].a, missing[0].g: missing[0].b}
@@ -114,6 +115,7 @@ func pairs() []combination {
 			b, hasG := chosen[p.g]
 			return hasF && hasG && a == p.a && b == p.b
 		}
+
 		c := combination{name: "conclave", values: values{}}
 		for f, alternatives := range factors {
 			if _, fixed := chosen[f]; !fixed {
@@ -126,6 +128,7 @@ func pairs() []combination {
 			}
 			merge(c.values, alternatives[chosen[f]])
 		}
+
 		if name, ok := c.values[releaseName].(string); ok {
 			c.name = name
 			delete(c.values, releaseName)
@@ -221,8 +224,10 @@ func TestChart_factorsCoverSchema(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	delete(top.Properties, "global") // Helm passes it to every subchart
 	all := pairs()
+
 	var walk func(string, schema)
 	walk = func(prefix string, s schema) {
 		for name, child := range s.Properties {
@@ -242,6 +247,7 @@ func TestChart_pairs(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			r := c.render(t)
 			r.all = append(r.all, c.rollbackHooks(t)...)
+
 			args := strings.Join(r.set.pod().Containers[0].Args, " ")
 			if strings.Contains(args, "--backup-credentials-") != strings.Contains(args, "--backup-to=s3:") {
 				t.Errorf("members need credentials exactly if they back up to S3: %s", args)
@@ -252,14 +258,16 @@ func TestChart_pairs(t *testing.T) {
 			if strings.Contains(args, "--login-key-") != (c.get("serviceAccountLogin") == true) {
 				t.Errorf("members get a token only on request: %s", args)
 			}
+
 			seen := map[string]bool{}
 			for _, o := range r.all {
 				id := o.Kind + "/" + o.Metadata.Name
-				if limit := map[string]int{"CronJob": 52, "Job": 63, "Service": 63}[o.Kind]; seen[id] || limit > 0 && len(o.Metadata.Name) > limit {
+				if limit := map[string]int{"CronJob": 52, "Job": 63, "Service": 63}[o.Kind]; seen[id] || (limit > 0 && len(o.Metadata.Name) > limit) {
 					t.Errorf("%s: the name is too long or not unique", id)
 				}
 				seen[id] = true
 			}
+
 			for _, o := range r.all {
 				if o.template() != nil {
 					t.Run(o.Kind, func(t *testing.T) {
@@ -286,10 +294,12 @@ func checkFiles(t *testing.T, o *object) {
 	for _, m := range container.VolumeMounts {
 		mounted = append(mounted, m.Name)
 	}
+
 	slices.Sort(volumes)
 	if slices.Sort(mounted); !slices.Equal(volumes, mounted) {
 		t.Errorf("volumes %v, but mounts %v", volumes, mounted)
 	}
+
 	words := slices.Clone(container.Args)
 	for _, e := range container.Env {
 		words = append(words, e.Value)
@@ -311,6 +321,7 @@ func checkReferences(t *testing.T, c combination, o *object, created map[string]
 		if claim := v.PersistentVolumeClaim; claim != nil && !created["PersistentVolumeClaim/"+claim.ClaimName] && !slices.Contains(named, claim.ClaimName) {
 			t.Errorf("unknown claim %s", claim.ClaimName)
 		}
+
 		want := map[string]string{
 			"secret": cmp.Or(c.text("clusterSecret"), c.fullname()), "backup": c.text("backup.credentialsSecret"), "client": c.text("clientSecret"), "store": "store-ca",
 			"restore-key": c.text("restore.keySecret"), "users": c.fullname() + "-users", "passwords": c.passwordSecret(), "server-cert": c.text("auth.tlsSecret"),
@@ -322,6 +333,7 @@ func checkReferences(t *testing.T, c combination, o *object, created map[string]
 			t.Errorf("volume %s has the Secret %q, want %q", v.Name, v.Secret.SecretName, want)
 		}
 	}
+
 	want := c.text("serviceAccount.name")
 	if c.get("serviceAccount.create") == true && o.Kind == "StatefulSet" { // a hook would run before the account exists
 		if want = c.fullname(); !created["ServiceAccount/"+want] {
@@ -346,6 +358,7 @@ func checkSettings(t *testing.T, c combination, o, set *object) {
 		"priorityClassName":  "",
 	}
 	merge(want, c.values)
+
 	got := values{
 		"podSecurityContext": pod.SecurityContext, "securityContext": container.SecurityContext, "imagePullSecrets": pod.ImagePullSecrets,
 		"nodeSelector": pod.NodeSelector, "tolerations": pod.Tolerations, "priorityClassName": pod.PriorityClassName,
@@ -357,11 +370,13 @@ func checkSettings(t *testing.T, c combination, o, set *object) {
 	} else {
 		merge(want, values{"podAnnotations": values{"cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes": "conclave-tmp"}})
 	}
+
 	for key, value := range got {
 		if encode(t, value) != encode(t, want[key]) {
 			t.Errorf("%s is %v, want %v", key, value, want[key])
 		}
 	}
+
 	if container.Resources["requests"] == nil && want["limits"] == nil {
 		t.Error("without a request, the pod gets almost no CPU on a busy node")
 	}

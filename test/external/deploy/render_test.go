@@ -80,6 +80,7 @@ func TestChart_refuses(t *testing.T) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
+
 	if _, err := renderAs(t, strings.Repeat("n", 53), nil); err == nil || !strings.Contains(err.Error(), "longer than 52") {
 		t.Errorf("a long release name: %v", err)
 	}
@@ -154,7 +155,8 @@ func TestManifests_current(t *testing.T) {
 		t.Fatal(err)
 	}
 	source := regexp.MustCompile(`(?m)^---\n# Source: (.*)\n`)
-	files, documents := map[string]string{}, source.Split(all, -1)[1:]
+	files := map[string]string{}
+	documents := source.Split(all, -1)[1:]
 	for i, found := range source.FindAllStringSubmatch(all, -1) {
 		if files[found[1]] != "" {
 			files[found[1]] += "\n---\n"
@@ -197,6 +199,7 @@ func TestChart_serviceAccountLogin(t *testing.T) {
 			t.Errorf("%s is not in %v", want, args)
 		}
 	}
+
 	const sources = `[{"serviceAccountToken":{"path":"token"}},{"configMap":{"items":[{"key":"ca.crt","path":"ca.crt"}],"name":"kube-root-ca.crt"}}]`
 	for _, o := range r.all {
 		text := encode(t, o.raw)

@@ -16,6 +16,7 @@ func TestChart_withoutHelm(t *testing.T) {
 		if len(r.jobs) != 2 || len(r.hooks)+len(r.rollback) > 0 {
 			t.Fatalf("want two Jobs and no hooks, have %v", r.kinds)
 		}
+
 		for _, job := range r.jobs {
 			if seen[job.Metadata.Name] {
 				t.Errorf("%s keeps its name with another image", job.Metadata.Name)
@@ -29,6 +30,7 @@ func TestChart_withoutHelm(t *testing.T) {
 			}
 		}
 	}
+
 	installed := upgrade(t, values{"clientSecret": "c"}, stored("Secret", "conclave", nil))
 	if expires(installed.jobs[0]) {
 		t.Error("the Job could disappear while Helm waits for it")
@@ -49,7 +51,8 @@ func TestChart_argoCDSeesHooks(t *testing.T) {
 		changed := values{}
 		merge(changed, c.base)
 		merge(changed, c.change)
-		before, after := upgrade(t, c.base), upgrade(t, changed)
+		before := upgrade(t, c.base)
+		after := upgrade(t, changed)
 
 		if before.without(t, "Job") == after.without(t, "Job") {
 			t.Errorf("%v changes only hooks", c.change)
@@ -102,6 +105,7 @@ func TestChart_previousAccess(t *testing.T) {
 	tracked := string(secretsOf(t, upgrade(t, values{"auth": values{"enabled": true}}).all)["conclave-users"]["users.yaml"])
 	const revokes, prunes, keeps = `"--prune-tracked=chart:"]`, `"--prune"]`, `users.yaml"]`
 	const refuses = "set auth.prune"
+
 	for name, c := range map[string]struct {
 		before, tag string
 		auth        values
@@ -121,6 +125,7 @@ func TestChart_previousAccess(t *testing.T) {
 		c.auth["enabled"] = true
 		data := values{"users.yaml": base64.StdEncoding.EncodeToString([]byte(c.before))}
 		before := stored("Secret", "conclave-users", values{"data": data})
+
 		got, err := render(t, values{"auth": c.auth, "image": values{"tag": c.tag}}, before)
 		if err != nil {
 			got = err.Error()

@@ -12,7 +12,8 @@ import (
 func installed(set *object, pods string) []*object {
 	now := []*object{set}
 	for i, state := range pods {
-		meta, ready := values{"name": fmt.Sprint("conclave-", i)}, "True"
+		meta := values{"name": fmt.Sprint("conclave-", i)}
+		ready := "True"
 		switch state {
 		case '-':
 			ready = "False"
@@ -31,10 +32,12 @@ func installed(set *object, pods string) []*object {
 // An upgrade is refused exactly if the pods that it restarts would lose the quorum.
 func TestChart_upgradeKeepsQuorum(t *testing.T) {
 	t.Parallel()
-	debug, sets := []any{"--log-level=debug"}, map[int]*object{}
+	debug := []any{"--log-level=debug"}
+	sets := map[int]*object{}
 	for _, n := range []int{1, 3, 5} {
 		sets[n] = upgrade(t, values{"replicas": n}).set
 	}
+
 	for _, c := range []struct {
 		pods    string
 		values  values
@@ -54,7 +57,7 @@ func TestChart_upgradeKeepsQuorum(t *testing.T) {
 		{"-++++", values{"extraArgs": debug, "replicas": 3, "clientSecret": "c"}, true},
 	} {
 		_, err := render(t, c.values, installed(sets[len(c.pods)], c.pods)...)
-		if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "would lose the quorum") {
+		if (err != nil) != c.refused || (err != nil && !strings.Contains(err.Error(), "would lose the quorum")) {
 			t.Errorf("pods %s, values %v: %v", c.pods, c.values, err)
 		}
 	}
@@ -75,11 +78,12 @@ func TestChart_shrinkWaitsForGrowth(t *testing.T) {
 // Every revision has the hooks for a rollback to it: it removes further members, or refuses them.
 func TestChart_rollbackHooks(t *testing.T) {
 	for _, v := range []values{nil, {"clientSecret": "c"}, {"updateStrategy": "OnDelete"}, {"updateStrategy": "OnDelete", "clientSecret": "c"}} {
-		removes, refuses := false, false
+		removes := false
+		refuses := false
 		for _, job := range upgrade(t, v, stored("Secret", "conclave", nil)).rollback {
 			args := job.pod().Containers[0].Args
 			removes = removes || slices.Contains(args, "--remove-only")
-			refuses = refuses || slices.Contains(args, "rollout") && !slices.Contains(args, "--allow-more-members")
+			refuses = refuses || (slices.Contains(args, "rollout") && !slices.Contains(args, "--allow-more-members"))
 		}
 		if removes == refuses || removes != (v["clientSecret"] != nil) {
 			t.Errorf("%v: removes members: %t, refuses them: %t", v, removes, refuses)

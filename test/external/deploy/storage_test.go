@@ -50,6 +50,7 @@ func TestChart_storageNotes(t *testing.T) {
 func TestChart_orphanedPods(t *testing.T) {
 	t.Parallel()
 	config := upgrade(t, nil).config
+
 	for _, c := range []struct {
 		pods    string
 		values  values

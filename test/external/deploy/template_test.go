@@ -26,6 +26,7 @@ func helm(t *testing.T, server string, v values, args ...string) (string, error)
 	if err != nil {
 		t.Fatalf("%v: make interop T=chart-test installs helm", err)
 	}
+
 	home := t.TempDir()
 	config := filepath.Join(home, "config")
 	text := "apiVersion: v1\nkind: Config\n"
@@ -35,10 +36,12 @@ func helm(t *testing.T, server string, v values, args ...string) (string, error)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	given, err := json.Marshal(v)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var problems bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), program, append(args, "--namespace=default", "--values=-")...)
 	cmd.Env, cmd.Stdin, cmd.Stderr = []string{"HOME=" + home, "KUBECONFIG=" + config, "GOGC=400"}, bytes.NewReader(given), &problems
@@ -82,6 +85,7 @@ func existing(now []*object) http.Handler {
 		"/version": values{"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
 		"/api":     values{"versions": []string{"v1"}},
 	}
+
 	var groups []values
 	for api, names := range kinds {
 		version := strings.TrimPrefix(strings.TrimPrefix(api, "/apis/"), "/api/")
@@ -89,11 +93,13 @@ func existing(now []*object) http.Handler {
 			only := values{"groupVersion": version, "version": "v1"}
 			groups = append(groups, values{"name": group, "versions": []values{only}, "preferredVersion": only})
 		}
+
 		var resources []values
 		for _, kind := range names {
 			plural := strings.Replace(strings.ToLower(kind)+"s", "cys", "cies", 1)
 			resources = append(resources, values{"name": plural, "kind": kind, "namespaced": true, "verbs": []string{"get", "list"}})
-			path, items := api+"/namespaces/default/"+plural, []any{}
+			path := api + "/namespaces/default/" + plural
+			items := []any{}
 			for _, o := range now {
 				if o.Kind == kind {
 					items = append(items, o.raw)
@@ -105,6 +111,7 @@ func existing(now []*object) http.Handler {
 		responses[api] = values{"groupVersion": version, "resources": resources}
 	}
 	responses["/apis"] = values{"groups": groups}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		response, found := responses[r.URL.Path]
 		if !found {
@@ -135,6 +142,7 @@ func decode(t *testing.T, name, text string) *release {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
+
 	r := &release{all: all}
 	for _, o := range all {
 		r.kinds = append(r.kinds, o.Kind)
@@ -159,6 +167,7 @@ func decode(t *testing.T, name, text string) *release {
 				r.jobs = append(r.jobs, o)
 			}
 		}
+
 		if o.Metadata.Labels["app.kubernetes.io/instance"] != name {
 			t.Errorf("%s %s has no label of its release", o.Kind, o.Metadata.Name)
 		}
