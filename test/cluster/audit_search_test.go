@@ -90,7 +90,7 @@ func TestAuditSearch_logDisabledForAWhile(t *testing.T) {
 			since, until int64
 			gaps         int
 		}{{0, 0, 1}, {during, during + 1, 1}, {0, before, 0}, {after, 0, 0}} {
-			resp, err := search.Search(within(t), &conclavepb.AuditSearchRequest{Since: period.since, Until: period.until})
+			resp, err := search.Search(testContext(t), &conclavepb.AuditSearchRequest{Since: period.since, Until: period.until})
 			if err != nil || len(resp.GetGaps()) != period.gaps {
 				t.Errorf("%+v: gaps %v, error %v", period, resp.GetGaps(), err)
 			}

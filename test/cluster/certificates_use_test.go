@@ -158,7 +158,7 @@ func TestCertificateUse_attention(t *testing.T) {
 // What one host of a user does must not hide the certificate of another.
 func TestCertificateUse_twoHosts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		b := newUseBed(t)
+		b := newUseFixture(t)
 		first := b.issue(b.root, "pair")
 		copied := b.issue(b.root, "copy")
 
