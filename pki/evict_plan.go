@@ -42,17 +42,17 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 	}
 
 	inventory := inventoryBySerial(view)
-	var own string
+	var callerSerial string
 	if cert, err := x509.ParseCertificate(req.GetCaller()); err == nil && !localcert.Marked(r.o.DataDir, cert) {
-		own = cert.SerialNumber.Text(16)
+		callerSerial = cert.SerialNumber.Text(16)
 	}
 
 	for _, serial := range req.GetKeep() {
 		switch i := inventory[serial]; {
-		case serial == own && i == nil: // see recordKeptCaller
+		case serial == callerSerial && i == nil: // see recordKeptCaller
 		case i == nil:
 			return nil, nil, fmt.Errorf("%w: --keep %s: the inventory has no certificate with this serial number; see conclave cert list", certificate.ErrRequest, serial)
-		case i.GetMember() != 0, serial != own && len(i.GetSha256()) == 0, view.Revoked()[string(i.GetSerial())].GetAt() != 0:
+		case i.GetMember() != 0, serial != callerSerial && len(i.GetSha256()) == 0, view.Revoked()[string(i.GetSerial())].GetAt() != 0:
 			return nil, nil, fmt.Errorf("%w: --keep %s: this certificate cannot be kept, because it is revoked, belongs to a member, or was recorded without its hash", certificate.ErrRequest, serial)
 		default:
 			e.Keep = append(e.Keep, i.GetSerial())
@@ -60,21 +60,21 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 	}
 
 	exposed := view.Exposed(e)
-	if serial := inventory[own].GetSerial(); exposed[string(serial)] == ledger.HostUnknown && !req.GetRevokeOwn() {
+	if serial := inventory[callerSerial].GetSerial(); exposed[string(serial)] == ledger.HostUnknown && !req.GetRevokeOwn() {
 		e.Keep = append(e.Keep, serial) // nothing links it to the host, and the operator holds it
 		exposed = view.Exposed(e)
 		resp.Warnings = append(resp.Warnings, fmt.Sprintf("your own certificate (serial %s) may come from that host, and stays valid only because this command uses it. "+
-			"Unless you know that it does not, run the eviction with --revoke-own-certificate", own))
+			"Unless you know that it does not, run the eviction with --revoke-own-certificate", callerSerial))
 	}
 
 	survives := func(i *pb.Issued) bool {
 		return len(i.GetSha256()) > 0 && exposed[string(i.GetSerial())] == ledger.NotExposed
 	}
-	if !survives(inventory[own]) && !slices.Contains(req.GetKeep(), own) {
-		resp.Own = own
+	if !survives(inventory[callerSerial]) && !slices.Contains(req.GetKeep(), callerSerial) {
+		resp.Own = callerSerial
 	}
 	if resp.GetOwn() != "" && req.GetConfirmed() && !req.GetRevokeOwn() {
-		return nil, nil, fmt.Errorf("%w: the eviction would revoke the certificate of this request, serial %s: use a certificate issued on another host, or set --keep or --revoke-own-certificate", certificate.ErrRequest, own)
+		return nil, nil, fmt.Errorf("%w: the eviction would revoke the certificate of this request, serial %s: use a certificate issued on another host, or set --keep or --revoke-own-certificate", certificate.ErrRequest, callerSerial)
 	}
 
 	for _, c := range validRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetMember() == 0 }) {

@@ -20,33 +20,33 @@ func (i *Issuer) Verify(_ context.Context, req *pb.VerifyRequest) (*pb.VerifyRes
 	if err != nil {
 		return nil, fmt.Errorf("%w: not a certificate: %w", certificate.ErrRequest, err)
 	}
-	box := i.r.cluster.Load()
-	if box == nil {
+	cluster := i.r.cluster.Load()
+	if cluster == nil {
 		return nil, errJustFormed
 	}
 
-	view := (*box).Ledger()
+	view := (*cluster).Ledger()
 	resp := &pb.VerifyResponse{Now: i.r.o.Now().Unix(), TrustDomain: i.r.trustDomain}
-	if all, err := parseTrust(view.Trust()); err == nil {
-		for _, root := range trustedByClients(all) {
-			if !slices.ContainsFunc(clientCAs(all), root.Equal) {
+	if generations, err := parseTrust(view.Trust()); err == nil {
+		for _, root := range trustedByClients(generations) {
+			if !slices.ContainsFunc(clientCAs(generations), root.Equal) {
 				resp.ClientRoots = append(resp.ClientRoots, root.Raw)
 			}
 		}
 	}
 
-	own := false
+	signedByCluster := false
 	for _, g := range view.Generations() {
 		for _, ca := range []*pb.RunningCA{{Certificate: g.GetPeerCa(), Peers: true}, {Certificate: g.GetClientCa()}} {
 			ca.Generation = g.GetNumber()
 			ca.Retired = g.GetRetired() != 0
 			resp.Authorities = append(resp.Authorities, ca)
 			if parsed, err := x509.ParseCertificate(ca.GetCertificate()); err == nil {
-				own = own || cert.CheckSignatureFrom(parsed) == nil
+				signedByCluster = signedByCluster || cert.CheckSignatureFrom(parsed) == nil
 			}
 		}
 	}
-	if !own {
+	if !signedByCluster {
 		return resp, nil
 	}
 

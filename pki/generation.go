@@ -151,13 +151,13 @@ func trustedByClients(known []*roots) []*x509.Certificate {
 func (g *roots) clientExpiry() time.Time { return earliestExpiry(g.clientCA, g.issuers) }
 
 func earliestExpiry(ca *x509.Certificate, issuers []*x509.Certificate) time.Time {
-	end := ca.NotAfter
+	expiry := ca.NotAfter
 	for _, c := range issuers {
-		if c.NotAfter.Before(end) {
-			end = c.NotAfter
+		if c.NotAfter.Before(expiry) {
+			expiry = c.NotAfter
 		}
 	}
-	return end
+	return expiry
 }
 
 // clientCAs returns the valid client CAs: the newest first, and last the one that signed the

@@ -81,11 +81,11 @@ func (r *Renewer) renew() error {
 
 	if ring.cas == nil {
 		if revoked {
-			why := cmp.Or(r.revoked(ring.peer.leaf()), r.revoked(ring.server.leaf()), errPeersRefuse)
-			if errors.Is(why, errEvicted) {
-				return why
+			revocationErr := cmp.Or(r.revoked(ring.peer.leaf()), r.revoked(ring.server.leaf()), errPeersRefuse)
+			if errors.Is(revocationErr, errEvicted) {
+				return revocationErr
 			}
-			return fmt.Errorf("%w; this member cannot decrypt the CA keys to issue a new certificate: start it with the current --cluster-secret-file", why)
+			return fmt.Errorf("%w; this member cannot decrypt the CA keys to issue a new certificate: start it with the current --cluster-secret-file", revocationErr)
 		}
 		return r.cannotRenew(ring, now)
 	}
@@ -156,13 +156,13 @@ func (r *Renewer) cannotRenew(ring *keyring, now time.Time) error {
 	if fresh(ring.peer) && fresh(ring.server) {
 		return nil // only the hosts changed, and the current certificates still work
 	}
-	what := "are missing"
-	end := ""
+	condition := "are missing"
+	expiry := ""
 	if ring.peer != nil {
-		what = "must be renewed before "
-		end = ring.peer.leaf().NotAfter.UTC().Format(time.RFC3339)
+		condition = "must be renewed before "
+		expiry = ring.peer.leaf().NotAfter.UTC().Format(time.RFC3339)
 	}
-	return fmt.Errorf("%w: this member's certificates %s%s, which requires the cluster secret: start the member with that file", vault.ErrSecretFile, what, end)
+	return fmt.Errorf("%w: this member's certificates %s%s, which requires the cluster secret: start the member with that file", vault.ErrSecretFile, condition, expiry)
 }
 
 // peerCertificate returns the current peer certificate. It replaces an admission certificate that is

@@ -73,12 +73,12 @@ func (i *Issuer) IssueFor(ctx context.Context, by ledger.Caller, req *pb.IssueRe
 // get a certificate from the old CAs.
 func (i *Issuer) signAndRecord(ctx context.Context, r certificate.Request, by ledger.Caller) (*pb.IssueResponse, error) {
 	for tries := 1; ; tries++ {
-		ring, box, err := i.r.signing()
+		ring, cluster, err := i.r.signing()
 		if err != nil {
 			return nil, err
 		}
-		resp, err := i.signWith(ctx, ring, *box, r, by)
-		if newest, _ := (*box).Ledger().Generation(); err != nil || newest.GetNumber() == ring.roots.generation || tries == changeTries {
+		resp, err := i.signWith(ctx, ring, *cluster, r, by)
+		if newest, _ := (*cluster).Ledger().Generation(); err != nil || newest.GetNumber() == ring.roots.generation || tries == changeTries {
 			return resp, err
 		}
 	}
@@ -86,19 +86,19 @@ func (i *Issuer) signAndRecord(ctx context.Context, r certificate.Request, by le
 
 // signing returns the newest CAs that this member knows, with their keys.
 func (r *Renewer) signing() (*keyring, *TrustCluster, error) {
-	box := r.cluster.Load()
-	if box != nil {
-		if t := (*box).Ledger().Trust(); t != nil {
+	cluster := r.cluster.Load()
+	if cluster != nil {
+		if t := (*cluster).Ledger().Trust(); t != nil {
 			if err := r.adopt(t); err != nil {
 				return nil, nil, err
 			}
 		}
 	}
 	ring := r.ring.Load()
-	if ring.cas == nil || box == nil {
+	if ring.cas == nil || cluster == nil {
 		return nil, nil, fmt.Errorf("%w: it cannot open the keys of the CAs, or the cluster has just formed; ask another member", ErrNoIssuer)
 	}
-	return ring, box, nil
+	return ring, cluster, nil
 }
 
 func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r certificate.Request, by ledger.Caller) (*pb.IssueResponse, error) {
@@ -170,7 +170,7 @@ func (r *Renewer) checkReserved(by ledger.Caller, req certificate.Request) error
 	}
 	// Some clients compare the common name if the other names are only addresses.
 	for _, host := range append(hosts, strings.ToLower(req.CN)) {
-		if slices.ContainsFunc(slices.Concat(by.Reserved, r.o.ServerHosts, r.o.PeerHosts), func(own string) bool { return sameHost(own, host) }) {
+		if slices.ContainsFunc(slices.Concat(by.Reserved, r.o.ServerHosts, r.o.PeerHosts), func(memberHost string) bool { return sameHost(memberHost, host) }) {
 			return fmt.Errorf("%w: clients know a member by the name %q: only root may have a certificate of it issued", certificate.ErrRequest, host)
 		}
 	}
@@ -179,8 +179,8 @@ func (r *Renewer) checkReserved(by ledger.Caller, req certificate.Request) error
 
 // sameHost reports whether a name of a member, perhaps a wildcard such as *.example.com, matches
 // a host.
-func sameHost(own, host string) bool {
-	own, err := certificate.CleanHost(own)
+func sameHost(memberHost, host string) bool {
+	memberHost, err := certificate.CleanHost(memberHost)
 	_, domain, _ := strings.Cut(host, ".")
-	return err == nil && (own == host || own == "*."+domain)
+	return err == nil && (memberHost == host || memberHost == "*."+domain)
 }

@@ -82,8 +82,8 @@ func (j *Joins) TLS() (*tls.Config, error) {
 	}
 
 	cred := ring.server
-	by := ring.signerOf(ring.server.leaf())
-	if by == nil || by.distrusted || by.retired {
+	signer := ring.signerOf(ring.server.leaf())
+	if signer == nil || signer.distrusted || signer.retired {
 		var err error
 		if ring, _, err = j.r.signing(); err != nil {
 			return nil, err
@@ -91,14 +91,14 @@ func (j *Joins) TLS() (*tls.Config, error) {
 		if cred, err = j.newest(ring); err != nil {
 			return nil, err
 		}
-		by = ring.roots
+		signer = ring.roots
 	}
 
-	shown := cred.tls
-	shown.Certificate = append([][]byte{shown.Certificate[0], by.clientCA.Raw}, rawOf(by.issuers)...)
+	presented := cred.tls
+	presented.Certificate = append([][]byte{presented.Certificate[0], signer.clientCA.Raw}, rawOf(signer.issuers)...)
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{JoinProtocol}, SessionTicketsDisabled: true,
-		Time: j.r.o.Now, Certificates: []tls.Certificate{shown},
+		Time: j.r.o.Now, Certificates: []tls.Certificate{presented},
 	}, nil
 }
 
@@ -117,7 +117,7 @@ func (j *Joins) newest(ring *keyring) (*credential, error) {
 
 // Serve answers the one request on a connection after its handshake, and closes the connection.
 // members is true on the peer port, and false on the client port.
-func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
+func (j *Joins) Serve(ctx context.Context, conn net.Conn, peerPort bool) {
 	defer conn.Close() //nolint:errcheck // the exchange is over
 	ctx, cancel := context.WithTimeout(ctx, joinwire.Timeout)
 	defer cancel()
@@ -129,7 +129,7 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 		return // a malformed request gets no response
 	}
 	if len(req.GetCheck()) > 0 || req.GetIdToken() != "" {
-		_ = joinwire.Write(conn, j.serveLogin(ctx, conn, req, members))
+		_ = joinwire.Write(conn, j.serveLogin(ctx, conn, req, peerPort))
 		return
 	}
 
@@ -141,7 +141,7 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 		return
 	}
 
-	resp := j.o.Record(ctx, conn.RemoteAddr(), req, func() *pb.JoinResponse { return j.forward(ctx, req, members) })
+	resp := j.o.Record(ctx, conn.RemoteAddr(), req, func() *pb.JoinResponse { return j.forward(ctx, req, peerPort) })
 
 	level := zerolog.InfoLevel
 	if resp.GetRefusal() != "" {
@@ -154,9 +154,9 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 
 // forward sends a request to the leader. If the leader cannot issue the certificate, this member
 // tries, and then each other one.
-func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, members bool) *pb.JoinResponse {
-	if req.GetMember() != members {
-		if members {
+func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, peerPort bool) *pb.JoinResponse {
+	if req.GetMember() != peerPort {
+		if peerPort {
 			return deny("this is a peer port, but the token is for a client: specify a client URL")
 		}
 		return deny("this is a client port, but the token is for a member: specify a peer URL")
@@ -173,18 +173,18 @@ func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, members bool) 
 		}
 	}
 
-	var last *pb.JoinResponse
+	var refusal *pb.JoinResponse
 	for _, member := range order {
 		resp := j.forwardTo(ctx, member, req)
 		if !resp.GetElsewhere() || resp.GetStandby() {
 			return resp
 		}
 		// A decision about a login comes first. Another error in its place would reveal that a rule has matched.
-		if last == nil || (last.GetLogin() == nil && (member == self || resp.GetLogin() != nil)) {
-			last = resp
+		if refusal == nil || (refusal.GetLogin() == nil && (member == self || resp.GetLogin() != nil)) {
+			refusal = resp
 		}
 	}
-	return last
+	return refusal
 }
 
 func (j *Joins) forwardTo(ctx context.Context, member uint64, req *pb.JoinRequest) *pb.JoinResponse {
@@ -226,9 +226,9 @@ func elsewhere(format string, args ...any) *pb.JoinResponse {
 // answer checks a request in full, then binds the token to it through the log, and then signs.
 func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinResponse {
 	ring := j.r.ring.Load()
-	box := j.r.cluster.Load()
+	cluster := j.r.cluster.Load()
 	now := j.r.o.Now()
-	if ring.cas == nil || box == nil {
+	if ring.cas == nil || cluster == nil {
 		return elsewhere("member %x cannot sign certificates yet", j.r.o.Member)
 	}
 	if req.GetIdToken() != "" && j.o.Login != nil {
@@ -243,8 +243,8 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		return deny("%v", err)
 	}
 
-	awaitReplication(ctx, *box, func(v *ledger.View) bool { return v.Token(use.GetId()) != nil })
-	t, err := (*box).Ledger().UsableToken(use, now.Unix())
+	awaitReplication(ctx, *cluster, func(v *ledger.View) bool { return v.Token(use.GetId()) != nil })
+	t, err := (*cluster).Ledger().UsableToken(use, now.Unix())
 	switch {
 	case t != nil && (!joinSignedBy(t.GetKey(), req) || (t.GetMember() != 0) != req.GetMember()): // the caller learns nothing about the token
 		return deny("the request is not signed by the token's key: copy the token file again")
@@ -252,8 +252,8 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		return deny("%s", tokenRefusal(t, err, now))
 	}
 
-	if off := now.Sub(time.Unix(req.GetNow(), 0)); off.Abs() > certificate.Backdate {
-		return deny("the clock of your host is off by %v: synchronize it, then use the token again", off.Abs().Round(time.Second))
+	if skew := now.Sub(time.Unix(req.GetNow(), 0)); skew.Abs() > certificate.Backdate {
+		return deny("the clock of your host is off by %v: synchronize it, then use the token again", skew.Abs().Round(time.Second))
 	}
 	if waiting := j.requestJoin(t); waiting != "" {
 		resp := elsewhere("%s", waiting)
@@ -272,16 +272,16 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	if t.GetUsed() == 0 {
 		cmd, err := ledger.UseToken(use, now.Unix())
 		if err == nil {
-			err = (*box).ProposeTrust(ctx, cmd)
+			err = (*cluster).ProposeTrust(ctx, cmd)
 		}
 		if errors.Is(err, ledger.ErrRejected) {
-			return deny("%s", tokenRefusal((*box).Ledger().Token(use.GetId()), err, now))
+			return deny("%s", tokenRefusal((*cluster).Ledger().Token(use.GetId()), err, now))
 		} else if err != nil {
 			return elsewhere("the request was not committed: %v", err)
 		}
 	}
 
-	resp, err := issue(ctx, *box)
+	resp, err := issue(ctx, *cluster)
 	if err != nil {
 		return elsewhere("%v", err)
 	}
@@ -310,10 +310,10 @@ func useOf(req *pb.JoinRequest) (*pb.JoinTokenUse, error) {
 }
 
 // awaitReplication waits up to replicationTimeout until the ledger has something.
-func awaitReplication(ctx context.Context, c Cluster, has func(*ledger.View) bool) {
+func awaitReplication(ctx context.Context, c Cluster, replicated func(*ledger.View) bool) {
 	ctx, cancel := context.WithTimeout(ctx, replicationTimeout)
 	defer cancel()
-	for changed := c.Changed(); !has(c.Ledger()) && ctx.Err() == nil; changed = c.Changed() {
+	for changed := c.Changed(); !replicated(c.Ledger()) && ctx.Err() == nil; changed = c.Changed() {
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -324,19 +324,19 @@ func awaitReplication(ctx context.Context, c Cluster, has func(*ledger.View) boo
 // tokenRefusal describes why the ledger rejected a token. t may be nil.
 func tokenRefusal(t *pb.JoinToken, err error, now time.Time) string {
 	id := hex.EncodeToString(t.GetId())
-	again := "create a new one with conclave join-token create"
-	stamp := func(s int64) string { return time.Unix(s, 0).UTC().Format(time.RFC3339) }
+	remedy := "create a new one with conclave join-token create"
+	formatTime := func(s int64) string { return time.Unix(s, 0).UTC().Format(time.RFC3339) }
 	switch {
 	case errors.Is(err, ledger.ErrTokenUnknown):
-		return "unknown join token (tokens are deleted some time after they expire): " + again
+		return "unknown join token (tokens are deleted some time after they expire): " + remedy
 	case errors.Is(err, ledger.ErrTokenRevoked):
-		return fmt.Sprintf("join token %s was revoked: %s", id, again)
+		return fmt.Sprintf("join token %s was revoked: %s", id, remedy)
 	case errors.Is(err, ledger.ErrTokenUsed):
-		return fmt.Sprintf("join token %s was already used at %s for another key: if that was not you, have an administrator %s, and %s", id, stamp(t.GetUsed()), stolenTokenRemedy(t), again)
+		return fmt.Sprintf("join token %s was already used at %s for another key: if that was not you, have an administrator %s, and %s", id, formatTime(t.GetUsed()), stolenTokenRemedy(t), remedy)
 	case errors.Is(err, ledger.ErrTokenExpired):
-		return fmt.Sprintf("join token %s expired at %s (the current time is %s): %s", id, stamp(t.GetNotAfter()), stamp(now.Unix()), again)
+		return fmt.Sprintf("join token %s expired at %s (the current time is %s): %s", id, formatTime(t.GetNotAfter()), formatTime(now.Unix()), remedy)
 	case errors.Is(err, ledger.ErrTokenEarly):
-		return fmt.Sprintf("join token %s was created at %s, but the current time is %s: the clock of a member is off", id, stamp(t.GetCreated()), stamp(now.Unix()))
+		return fmt.Sprintf("join token %s was created at %s, but the current time is %s: the clock of a member is off", id, formatTime(t.GetCreated()), formatTime(now.Unix()))
 	}
 	return err.Error()
 }

@@ -33,8 +33,8 @@ func (a JoinRequest) JoinAsMember(ctx context.Context, dataDir string) (*pb.Join
 	if a.Token.user != "" {
 		return nil, wording.Refuse(ErrJoin, "the token is for a client, user %q: use it with conclave cert request", a.Token.user)
 	}
-	if have, err := Joined(dataDir); err != nil || (have != nil && string(have.GetToken()) == string(a.Token.id())) {
-		return have, err
+	if stored, err := Joined(dataDir); err != nil || (stored != nil && string(stored.GetToken()) == string(a.Token.id())) {
+		return stored, err
 	}
 
 	if err := durable.MkdirAll(dataDir, 0o700); err != nil {
@@ -74,11 +74,11 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 		return err
 	}
 
-	by := serving(known)
-	first := newCredential(key, peer)
-	second := newCredential(key, server, certificate.Intermediates(by.clientCA, by.issuers)...)
-	forKey := certificate.Matches(peer, key) && certificate.Matches(server, key)
-	if !forKey || !first.signedBy(known[len(known)-1].peer) || !second.signedBy(by.clientCA) {
+	serverCAs := serving(known)
+	peerCred := newCredential(key, peer)
+	serverCred := newCredential(key, server, certificate.Intermediates(serverCAs.clientCA, serverCAs.issuers)...)
+	matchKey := certificate.Matches(peer, key) && certificate.Matches(server, key)
+	if !matchKey || !peerCred.signedBy(known[len(known)-1].peer) || !serverCred.signedBy(serverCAs.clientCA) {
 		return errors.New("the certificates in the response do not match the key or the CAs")
 	}
 
@@ -86,19 +86,19 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 		return err
 	}
 
-	short := proto.CloneOf(resp)
-	short.Trust = nil
-	short.PeerCertificate = nil
-	short.ServerCertificate = nil
-	b, err := proto.Marshal(short)
+	stripped := proto.CloneOf(resp)
+	stripped.Trust = nil
+	stripped.PeerCertificate = nil
+	stripped.ServerCertificate = nil
+	b, err := proto.Marshal(stripped)
 	if err != nil {
 		return err
 	}
 
-	if err := first.save(mirrorPath(dataDir, mirrorPeer)); err != nil {
+	if err := peerCred.save(mirrorPath(dataDir, mirrorPeer)); err != nil {
 		return err
 	}
-	if err := second.save(mirrorPath(dataDir, mirrorServer)); err != nil {
+	if err := serverCred.save(mirrorPath(dataDir, mirrorServer)); err != nil {
 		return err
 	}
 	if err := durable.WriteChecked(mirrorPath(dataDir, mirrorJoined), b, 0o600); err != nil {
@@ -112,7 +112,7 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 func Joined(dataDir string) (*pb.JoinResponse, error) {
 	path := mirrorPath(dataDir, mirrorJoined)
 	b, err := durable.ReadChecked(path)
-	if _, mirror := loadMirror(dataDir); errors.Is(err, fs.ErrNotExist) || errors.Is(mirror, ErrNoMirror) {
+	if _, mirrorErr := loadMirror(dataDir); errors.Is(err, fs.ErrNotExist) || errors.Is(mirrorErr, ErrNoMirror) {
 		return nil, nil
 	}
 	resp := new(pb.JoinResponse)

@@ -46,14 +46,14 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 	}
 
 	var errs []string
-	wrong := 0 // the errors that a retry cannot fix
+	permanentErrs := 0 // the errors that a retry cannot fix
 	standby := false
-	asked := map[string]bool{"": true}
+	tried := map[string]bool{"": true}
 	for _, u := range slices.Concat(a.URLs, a.Token.urls) {
-		if asked[u] {
+		if tried[u] {
 			continue
 		}
-		asked[u] = true
+		tried[u] = true
 
 		resp, err := a.requestFrom(ctx, u, req)
 		switch {
@@ -65,7 +65,7 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 			err = errors.New(resp.GetRefusal())
 			standby = standby || resp.GetStandby()
 		case errors.Is(err, certificate.ErrForeign), errors.Is(err, certificate.ErrClock):
-			wrong++
+			permanentErrs++
 		}
 		errs = append(errs, fmt.Sprintf("%s: %v", u, err))
 	}
@@ -74,7 +74,7 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 		return nil, wording.Refuse(ErrJoin, "the token contains no URL: specify an https URL")
 	}
 	text := "no member issued a certificate: " + strings.Join(errs, "; ")
-	if wrong == len(errs) {
+	if permanentErrs == len(errs) {
 		return nil, wording.Refuse(ErrJoin, "%s", text)
 	}
 	if standby {
@@ -113,14 +113,14 @@ func (a JoinRequest) verify(cs tls.ConnectionState) error {
 		return certificate.ErrNotPresented
 	}
 	leaf := cs.PeerCertificates[0]
-	at := slices.IndexFunc(cs.PeerCertificates, func(c *x509.Certificate) bool { return c.IsCA && slices.Contains(a.Token.caKeys, string(caKeyOf(c))) })
-	n, err := certificate.NameOf(leaf)
-	ofCluster := err == nil && n.TrustDomain == a.Token.trustDomain && n.Member != 0
-	if at < 0 || !ofCluster {
+	caIndex := slices.IndexFunc(cs.PeerCertificates, func(c *x509.Certificate) bool { return c.IsCA && slices.Contains(a.Token.caKeys, string(caKeyOf(c))) })
+	name, err := certificate.NameOf(leaf)
+	ofCluster := err == nil && name.TrustDomain == a.Token.trustDomain && name.Member != 0
+	if caIndex < 0 || !ofCluster {
 		return wording.Refuse(certificate.ErrForeign, "the token was created by another cluster, or the CAs were replaced since: create a new token on this cluster (conclave join-token create)")
 	}
 	roots := x509.NewCertPool()
-	roots.AddCert(cs.PeerCertificates[at])
+	roots.AddCert(cs.PeerCertificates[caIndex])
 	_, err = leaf.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: a.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	return err
 }

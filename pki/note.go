@@ -172,8 +172,8 @@ func (r *Renewer) readNotes(c TrustCluster, paths []string) (list []*pb.Issued, 
 			continue
 		}
 
-		serials, known, _ := strings.Cut(filepath.Base(path), ".") // earlier versions wrote none
-		i.Origin = &pb.Origin{Host: host, Offline: true, KnownGeneration: parseGenerationNumber(known)}
+		serials, generation, _ := strings.Cut(filepath.Base(path), ".") // earlier versions wrote none
+		i.Origin = &pb.Origin{Host: host, Offline: true, KnownGeneration: parseGenerationNumber(generation)}
 
 		_, replaced, _ := strings.Cut(serials, "_")
 		if serial, err := hex.DecodeString(replaced); err == nil {
@@ -220,8 +220,8 @@ func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, note
 		view := c.Ledger()
 		for _, note := range notes {
 			serial := note.GetSerial()
-			late := view.OfflineStatus(note, note.GetOrigin().GetKnownGeneration())
-			missed := late == ledger.Revoked || (late == ledger.UserDeleted && view.Record(serial) != nil)
+			status := view.OfflineStatus(note, note.GetOrigin().GetKnownGeneration())
+			missed := status == ledger.Revoked || (status == ledger.UserDeleted && view.Record(serial) != nil)
 			// An eviction spares what was recorded before it, and the revocation of a user does not.
 			spared := before.Record(serial) != nil && view.Distrusts(note)
 			if missed && !spared && view.Revoked()[string(serial)] == nil {

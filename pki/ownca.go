@@ -26,13 +26,13 @@ func OwnCA(a *certificate.Authority) (*pb.OwnCA, error) {
 
 // checkOwnCA returns the operator's own CA for certificates of clients and servers. It returns an
 // error if the cluster cannot use it.
-func (r *Renewer) checkOwnCA(given *pb.OwnCA, t *pb.Trust) (*certificate.Authority, error) {
-	if n := len(given.GetIssuers()); n > ledger.MaxIssuers {
+func (r *Renewer) checkOwnCA(ownCA *pb.OwnCA, t *pb.Trust) (*certificate.Authority, error) {
+	if n := len(ownCA.GetIssuers()); n > ledger.MaxIssuers {
 		return nil, fmt.Errorf("%d CAs are above it, up to %d are possible", n, ledger.MaxIssuers)
 	}
 
 	var certs []*x509.Certificate
-	for _, der := range append([][]byte{given.GetCertificate()}, given.GetIssuers()...) {
+	for _, der := range append([][]byte{ownCA.GetCertificate()}, ownCA.GetIssuers()...) {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
 			return nil, errors.New("one of its certificates is damaged: import them again (conclave cert ca import)")
@@ -51,7 +51,7 @@ func (r *Renewer) checkOwnCA(given *pb.OwnCA, t *pb.Trust) (*certificate.Authori
 		return nil, err
 	}
 
-	key, err := certificate.ParseKeyDER(given.GetKey())
+	key, err := certificate.ParseKeyDER(ownCA.GetKey())
 	if err != nil {
 		return nil, err
 	}
@@ -79,22 +79,22 @@ func checkSuitable(a *certificate.Authority, t *pb.Trust, now time.Time) error {
 	if len(a.Certificate().SubjectKeyId) == 0 {
 		return fmt.Errorf("the certificate of CA %q has no subjectKeyIdentifier, by which members know who signed what: have its ca.csr signed with one", name)
 	}
-	if end := earliestExpiry(a.Certificate(), a.Issuers()); end.Before(now.Add(certificate.ClientLifetime)) {
-		err := fmt.Errorf("CA %q, or one above it, ends at %s, and a client's certificate is good for %s: have its ca.csr signed for longer, and import that", name, wording.Time(end), wording.Duration(certificate.ClientLifetime))
+	if expiry := earliestExpiry(a.Certificate(), a.Issuers()); expiry.Before(now.Add(certificate.ClientLifetime)) {
+		err := fmt.Errorf("CA %q, or one above it, ends at %s, and a client's certificate is good for %s: have its ca.csr signed for longer, and import that", name, wording.Time(expiry), wording.Duration(certificate.ClientLifetime))
 		return problem.CAExpiresSoon.Explain(err, "--ca-dir: CA %q or its issuer expires at %s, but client certificates are valid for %s",
-			name, wording.Time(end), wording.Duration(certificate.ClientLifetime))
+			name, wording.Time(expiry), wording.Duration(certificate.ClientLifetime))
 	}
 
-	all, err := parseTrust(t)
+	generations, err := parseTrust(t)
 	if err != nil {
 		return err
 	}
-	if all[len(all)-1].clientCA.Equal(a.Certificate()) { // the answer to an earlier request was lost
+	if generations[len(generations)-1].clientCA.Equal(a.Certificate()) { // the answer to an earlier request was lost
 		err := fmt.Errorf("CA %q signs for clients and servers already: go on with conclave cert renew and conclave cert ca retire", name)
 		return problem.CAIsActive.Explain(err, "--ca-dir: CA %q is already active", name)
 	}
 
-	for _, g := range all {
+	for _, g := range generations {
 		for _, old := range []*x509.Certificate{g.clientCA, g.peer} {
 			if bytes.Equal(old.SubjectKeyId, a.Certificate().SubjectKeyId) || bytes.Equal(old.RawSubjectPublicKeyInfo, a.Certificate().RawSubjectPublicKeyInfo) {
 				return fmt.Errorf("CA %q has the key of CA generation %d of this cluster: make one with a new key (conclave cert ca init --csr)", name, g.generation)
@@ -120,20 +120,20 @@ func (r *Renewer) checkConstraints(a *certificate.Authority) error {
 		hosts = append(hosts, certificate.HostsOf(m.GetClientUrls()...)...)
 	}
 
-	for _, try := range []struct {
+	for _, probe := range []struct {
 		what string
 		certificate.Request
 	}{
 		{"clients, with their user names as a URI of " + r.trustDomain, certificate.Request{Profile: certificate.ProfileClient, CN: "user"}},
 		{"members, with the hosts " + wording.List(hosts, 8), certificate.Request{Profile: certificate.ProfileServer, Member: r.o.Member, Hosts: hosts}},
 	} {
-		try.Now = r.o.Now()
-		c, err := issueCredential(a, try.Request)
+		probe.Now = r.o.Now()
+		c, err := issueCredential(a, probe.Request)
 		if err != nil {
 			return err
 		}
-		if err := a.Allows(c.leaf(), try.Profile); err != nil {
-			return fmt.Errorf("CA %q, or one above it, forbids the certificates of %s (%w): have its ca.csr signed without such limits (nameConstraints, extendedKeyUsage)", name, try.what, err)
+		if err := a.Allows(c.leaf(), probe.Profile); err != nil {
+			return fmt.Errorf("CA %q, or one above it, forbids the certificates of %s (%w): have its ca.csr signed without such limits (nameConstraints, extendedKeyUsage)", name, probe.what, err)
 		}
 	}
 	return nil
@@ -167,28 +167,28 @@ func limitsSubjects(ca *x509.Certificate) bool {
 
 func caWarnings(a *certificate.Authority, now time.Time) (list []string) {
 	// The day allows for the time until the CA was signed and imported.
-	if end := earliestExpiry(a.Certificate(), a.Issuers()); end.Before(now.Add(certificate.CALifetime - 24*time.Hour)) {
+	if expiry := earliestExpiry(a.Certificate(), a.Issuers()); expiry.Before(now.Add(certificate.CALifetime - 24*time.Hour)) {
 		list = append(list, fmt.Sprintf("CA %q or one of its issuers expires at %s, in %s (CAs created by conclave are valid for ten years): rotate it before then (conclave cert ca rotate)",
-			a.Certificate().Subject.CommonName, wording.Time(end), wording.Duration(end.Sub(now))))
+			a.Certificate().Subject.CommonName, wording.Time(expiry), wording.Duration(expiry.Sub(now))))
 	}
 
 	for _, c := range append([]*x509.Certificate{a.Certificate()}, a.Issuers()...) {
 		critical := slices.ContainsFunc(c.Extensions, func(e pkix.Extension) bool { return e.Critical && e.Id.Equal(oidBasicConstraints) })
-		var lacks string
+		var missing string
 		switch {
 		case !critical:
-			lacks = "critical basicConstraints"
+			missing = "critical basicConstraints"
 		case c.KeyUsage == 0:
-			lacks = "keyUsage"
+			missing = "keyUsage"
 		case len(c.SubjectKeyId) == 0:
-			lacks = "subjectKeyIdentifier"
+			missing = "subjectKeyIdentifier"
 		case len(c.AuthorityKeyId) == 0 && !certificate.IsRoot(c):
-			lacks = "authorityKeyIdentifier"
+			missing = "authorityKeyIdentifier"
 		default:
 			continue
 		}
 		list = append(list, fmt.Sprintf("the certificate of CA %q has no %s: strict clients, such as Python 3.13, reject the certificates that it issues",
-			c.Subject.CommonName, lacks))
+			c.Subject.CommonName, missing))
 	}
 	return list
 }

@@ -17,49 +17,49 @@ import (
 // Revoke revokes certificates. Errors wrap ErrRequest or ErrNoIssuer, or are those of
 // TrustCluster.ProposeTrust.
 func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeResponse, error) {
-	box := i.r.cluster.Load()
-	if box == nil {
+	cluster := i.r.cluster.Load()
+	if cluster == nil {
 		return nil, errJustFormed
 	}
 
-	before := (*box).Ledger()
-	what, err := i.r.toRevoke(req, before)
+	before := (*cluster).Ledger()
+	revocation, err := i.r.toRevoke(req, before)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)
 	}
 
-	if marker := before.Marker(what.GetUser(), rand.Text()); marker != nil && !storesOrigins(*box) {
-		if err := i.r.proposeRevoke(ctx, *box, marker); err != nil {
+	if marker := before.Marker(revocation.GetUser(), rand.Text()); marker != nil && !storesOrigins(*cluster) {
+		if err := i.r.proposeRevoke(ctx, *cluster, marker); err != nil {
 			return nil, err
 		}
 	}
-	if err := i.r.proposeRevoke(ctx, *box, what); err != nil {
+	if err := i.r.proposeRevoke(ctx, *cluster, revocation); err != nil {
 		return nil, err
 	}
 
-	after := (*box).Ledger()
+	after := (*cluster).Ledger()
 	resp := &pb.RevokeResponse{
 		Certificates: newlyRevoked(before, after),
-		Unmatched:    what.GetUser() != "" && !i.r.knowsUser(after, what.GetUser()),
+		Unmatched:    revocation.GetUser() != "" && !i.r.knowsUser(after, revocation.GetUser()),
 	}
 	resp.Warnings, _ = i.RemainingAccess()
-	if what.GetCertificate() != nil {
-		resp.StillValid = i.r.sameHolder(after, req, what.GetCertificate().GetSerial())
+	if revocation.GetCertificate() != nil {
+		resp.StillValid = i.r.sameHolder(after, req, revocation.GetCertificate().GetSerial())
 	}
 
-	used := slices.DeleteFunc(after.LoginRules(), func(rule *pb.LoginRule) bool {
-		return rule.GetUser() != what.GetUser() && rule.GetName() != before.Record(what.GetCertificate().GetSerial()).GetLogin().GetRule()
+	affectedRules := slices.DeleteFunc(after.LoginRules(), func(rule *pb.LoginRule) bool {
+		return rule.GetUser() != revocation.GetUser() && rule.GetName() != before.Record(revocation.GetCertificate().GetSerial()).GetLogin().GetRule()
 	})
 	for _, rule := range after.LoginRules() {
-		if slices.ContainsFunc(used, rule.AcceptsTokensOf) {
+		if slices.ContainsFunc(affectedRules, rule.AcceptsTokensOf) {
 			resp.LoginRules = append(resp.LoginRules, rule.GetName())
 		}
 	}
 	return resp, nil
 }
 
-func (r *Renewer) proposeRevoke(ctx context.Context, c TrustCluster, what *pb.Revoke) error {
-	cmd, err := ledger.Revoke(what, r.o.Now().Unix())
+func (r *Renewer) proposeRevoke(ctx context.Context, c TrustCluster, revocation *pb.Revoke) error {
+	cmd, err := ledger.Revoke(revocation, r.o.Now().Unix())
 	if err != nil {
 		return err
 	}
@@ -74,12 +74,12 @@ func revocationOf(i *pb.Issued) *pb.Revoke {
 }
 
 func newlyRevoked(before, after *ledger.View) []*pb.CertificateRecord {
-	had := map[string]bool{}
+	alreadyRevoked := map[string]bool{}
 	for serial, r := range before.Revoked() {
-		had[certificate.SerialText([]byte(serial))] = r.GetAt() != 0
+		alreadyRevoked[certificate.SerialText([]byte(serial))] = r.GetAt() != 0
 	}
 	revoked := records(after, func(i *pb.Issued) bool { return after.Revoked()[string(i.GetSerial())] != nil })
-	return slices.DeleteFunc(revoked, func(c *pb.CertificateRecord) bool { return c.GetRevoked() == 0 || had[c.GetSerial()] })
+	return slices.DeleteFunc(revoked, func(c *pb.CertificateRecord) bool { return c.GetRevoked() == 0 || alreadyRevoked[c.GetSerial()] })
 }
 
 // knowsUser reports whether this member has any evidence of a certificate of the user.
@@ -97,9 +97,9 @@ func (r *Renewer) sameHolder(view *ledger.View, req *pb.RevokeRequest, serial []
 	profile := view.Record(serial).GetProfile()
 	subject := view.Record(serial).GetSubject()
 	if cert, err := x509.ParseCertificate(req.GetCertificate()); err == nil && profile == "" {
-		like, _ := certificate.Renewal(cert) // without a profile it matches nothing
-		profile = string(like.Profile)
-		subject = like.CN
+		renewal, _ := certificate.Renewal(cert) // without a profile it matches nothing
+		profile = string(renewal.Profile)
+		subject = renewal.CN
 	}
 	return validRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetProfile() == profile && c.GetSubject() == subject })
 }
@@ -147,17 +147,17 @@ const (
 // RevocationList returns signed revocation lists, one for each valid CA. A revoked certificate
 // that is not in the inventory is in all of them.
 func (i *Issuer) RevocationList(context.Context, *pb.RevocationListRequest) (*pb.RevocationListResponse, error) {
-	ring, box, err := i.r.signing()
+	ring, cluster, err := i.r.signing()
 	if err != nil {
 		return nil, err
 	}
 
-	view := (*box).Ledger()
+	view := (*cluster).Ledger()
 	now := i.r.o.Now()
-	list := func(ca *certificate.Authority, of func(profile string) bool) ([]byte, error) {
+	signCRL := func(ca *certificate.Authority, coversProfile func(profile string) bool) ([]byte, error) {
 		var entries []x509.RevocationListEntry
 		for serial, r := range view.Revoked() {
-			if p := view.Record([]byte(serial)).GetProfile(); (p != "" && !of(p)) || longExpired(r.GetNotAfter(), now) {
+			if p := view.Record([]byte(serial)).GetProfile(); (p != "" && !coversProfile(p)) || longExpired(r.GetNotAfter(), now) {
 				continue
 			}
 			e := x509.RevocationListEntry{SerialNumber: new(big.Int).SetBytes(r.GetSerial()), RevocationTime: time.Unix(r.GetAt(), 0), ReasonCode: reasonUnspecified}
@@ -173,11 +173,11 @@ func (i *Issuer) RevocationList(context.Context, *pb.RevocationListRequest) (*pb
 
 	resp := &pb.RevocationListResponse{NextUpdate: now.Add(certificate.ListLifetime).Unix()}
 	for _, cas := range slices.Backward(ring.cas.valid) {
-		clients, err := list(cas.client, func(p string) bool { return p != string(certificate.ProfilePeer) })
+		clients, err := signCRL(cas.client, func(p string) bool { return p != string(certificate.ProfilePeer) })
 		if err != nil {
 			return nil, err
 		}
-		peers, err := list(cas.peer, func(p string) bool { return p == string(certificate.ProfilePeer) })
+		peers, err := signCRL(cas.peer, func(p string) bool { return p == string(certificate.ProfilePeer) })
 		if err != nil {
 			return nil, err
 		}

@@ -52,7 +52,7 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 
 	for {
 		seen := c.Ledger()
-		could := c.Capable()
+		wasCapable := c.Capable()
 		level := levelOf(c)
 		if seen.Trust() != nil && !r.o.ReadOnly {
 			lock.hold(r.o.DataDir)
@@ -70,19 +70,19 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 			wait.For(ctx, delay+rand.N(delay/4))
 		default:
 			retry.Reset()
-			r.awaitWork(ctx, c, seen, could, level, next)
+			r.awaitWork(ctx, c, seen, wasCapable, level, next)
 		}
 	}
 }
 
 // awaitLedger returns when the ledger differs from seen, when Capable differs from could, or
 // after timeout.
-func awaitLedger(ctx context.Context, c TrustCluster, seen *ledger.View, could bool, timeout time.Duration) {
+func awaitLedger(ctx context.Context, c TrustCluster, seen *ledger.View, wasCapable bool, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for ctx.Err() == nil {
 		changed := c.Changed()
-		if c.Ledger() != seen || c.Capable() != could {
+		if c.Ledger() != seen || c.Capable() != wasCapable {
 			return
 		}
 		select {
@@ -159,8 +159,8 @@ func (r *Renewer) form(ctx context.Context, c TrustCluster) error {
 
 	var g *pb.Generation
 	var err error
-	if had := r.ring.Load().cas; had != nil {
-		g, err = r.o.Secret.FirstGeneration(1, had.peer, had.client, r.o.Now())
+	if restored := r.ring.Load().cas; restored != nil {
+		g, err = r.o.Secret.FirstGeneration(1, restored.peer, restored.client, r.o.Now())
 	} else {
 		g, err = r.o.Secret.NewGeneration(1, r.o.Now())
 	}
@@ -168,8 +168,8 @@ func (r *Renewer) form(ctx context.Context, c TrustCluster) error {
 		return fmt.Errorf("create the cluster's CAs: %w", err)
 	}
 
-	if had := r.ring.Load().cas; had != nil && c.Capable() {
-		g.ClientCaIssuers = rawOf(had.client.Issuers())
+	if restored := r.ring.Load().cas; restored != nil && c.Capable() {
+		g.ClientCaIssuers = rawOf(restored.client.Issuers())
 	}
 	return r.proposeFirst(ctx, c, g)
 }
@@ -248,18 +248,18 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 		recorded = view.InInventory(peer.SerialNumber.Bytes(), peer.Raw) && m.GetHostKey() == r.recipient()
 	}
 
-	var old *pb.OldAccess
+	var oldAccess *pb.OldAccess
 	if hasLevel(c, oldAccessLevel) {
-		old = r.ownOldAccess()
+		oldAccess = r.ownOldAccess()
 	}
-	if recorded && proto.Equal(m.GetOldAccess(), old) {
+	if recorded && proto.Equal(m.GetOldAccess(), oldAccess) {
 		r.signalCertified()
 		return nil
 	}
 
 	m = &pb.CertifiedMember{
 		Id: r.o.Member, Generation: ring.signerOf(peer).generation, Serial: peer.SerialNumber.Bytes(), NotAfter: peer.NotAfter.Unix(),
-		OldAccess: old,
+		OldAccess: oldAccess,
 	}
 	if c.Capable() {
 		m.HostKey = r.recipient()

@@ -134,9 +134,9 @@ func (r *Renewer) member(cs tls.ConnectionState, use x509.ExtKeyUsage) (certific
 }
 
 // trusted returns by which CA a member's certificate is trusted.
-func (r *Renewer) trusted(leaf *x509.Certificate, rest []*x509.Certificate, use x509.ExtKeyUsage) (trust, error) {
+func (r *Renewer) trusted(leaf *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) (trust, error) {
 	ring := r.current()
-	if by, err := r.trustedByRunning(ring, leaf, rest, use); by != 0 || err != nil {
+	if by, err := r.trustedByRunning(ring, leaf, intermediates, use); by != 0 || err != nil {
 		return by, err
 	}
 
@@ -157,7 +157,7 @@ func (r *Renewer) trusted(leaf *x509.Certificate, rest []*x509.Certificate, use 
 
 	// If the admission CA has certified none of the presented CAs, the search for a path runs into
 	// their length constraint.
-	err = r.chain(leaf, admission, rest, use)
+	err = r.chain(leaf, admission, intermediates, use)
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
 	chainTooLong := ok && invalid.Reason == x509.TooManyIntermediates
 	if certificate.IsUnknownAuthority(err) || chainTooLong {
@@ -168,7 +168,7 @@ func (r *Renewer) trusted(leaf *x509.Certificate, rest []*x509.Certificate, use 
 
 // trustedByRunning checks whether the running CA, or an earlier one, signed a member's
 // certificate. It returns 0 without an error if none did.
-func (r *Renewer) trustedByRunning(ring *keyring, leaf *x509.Certificate, rest []*x509.Certificate, use x509.ExtKeyUsage) (trust, error) {
+func (r *Renewer) trustedByRunning(ring *keyring, leaf *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) (trust, error) {
 	for _, g := range slices.Backward(ring.known) {
 		err := r.chain(leaf, g.peer, nil, use)
 		if certificate.IsUnknownAuthority(err) {
@@ -183,7 +183,7 @@ func (r *Renewer) trustedByRunning(ring *keyring, leaf *x509.Certificate, rest [
 	if ring.roots == nil {
 		return 0, nil
 	}
-	latest := latestOf(ring.roots.peer, rest)
+	latest := latestOf(ring.roots.peer, intermediates)
 	if latest == nil {
 		return 0, nil
 	}
@@ -214,14 +214,14 @@ func (r *Renewer) admissionCA(ring *keyring, leaf *x509.Certificate, use x509.Ex
 }
 
 // chain verifies leaf up to root at the present time.
-func (r *Renewer) chain(leaf, root *x509.Certificate, between []*x509.Certificate, use x509.ExtKeyUsage) error {
+func (r *Renewer) chain(leaf, root *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) error {
 	now := r.o.Now()
 	o := x509.VerifyOptions{
 		Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(),
 		CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use},
 	}
 	o.Roots.AddCert(root)
-	for _, c := range between {
+	for _, c := range intermediates {
 		o.Intermediates.AddCert(c)
 	}
 	_, err := leaf.Verify(o)

@@ -95,7 +95,7 @@ func (c *Claims) Claim(id uint64, instance string) error { return c.record(id, i
 // member may have become known in other ways since.
 func (c *Claims) Note(id uint64, instance string) error { return c.record(id, instance, true) }
 
-func (c *Claims) record(id uint64, instance string, settled bool) error {
+func (c *Claims) record(id uint64, instance string, majorityRecorded bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.check(id, instance); err != nil {
@@ -104,7 +104,7 @@ func (c *Claims) record(id uint64, instance string, settled bool) error {
 	if _, ok := c.known[id]; ok {
 		return nil
 	}
-	if !settled && c.started != nil && c.started(id) {
+	if !majorityRecorded && c.started != nil && c.started(id) {
 		return claimed(id)
 	}
 	c.known[id] = instance

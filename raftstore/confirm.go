@@ -53,50 +53,50 @@ func (n *Node) beginConfirm(term, asker uint64) (index uint64, others []uint64, 
 func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, need int) error {
 	first := n.confirmFirst.Load()
 	answers := make(chan mesh.Answer, len(others))
-	yes, waiting, asked := 0, 0, 0
-	forget := make([]func(), 0, len(others))
+	confirmed, pending, contacted := 0, 0, 0
+	cancels := make([]func(), 0, len(others))
 
-	ask := func(enough int) {
-		for ; asked < len(others) && yes+waiting < enough; asked++ {
-			id := others[(first+uint64(asked))%uint64(len(others))]
+	requestUpTo := func(target int) {
+		for ; contacted < len(others) && confirmed+pending < target; contacted++ {
+			id := others[(first+uint64(contacted))%uint64(len(others))]
 			f, err := n.cfg.Mesh.StartCall(id, KindConfirm, confirmation(term), n.cfg.ElectionTimeout, answers)
 			if err == nil {
-				forget = append(forget, f)
-				waiting++
+				cancels = append(cancels, f)
+				pending++
 			}
 		}
 	}
 	defer func() {
-		for _, f := range forget {
+		for _, f := range cancels {
 			f()
 		}
 	}()
 
-	late := n.confirmLate.After(n.cfg.ElectionTimeout / 100)
-	var over <-chan struct{} // nil until it is late: most responses come before, and then need no timer
-	for ask(need); yes < need && waiting > 0; {
+	slow := n.confirmLate.After(n.cfg.ElectionTimeout / 100)
+	var timedOut <-chan struct{} // nil until it is late: most responses come before, and then need no timer
+	for requestUpTo(need); confirmed < need && pending > 0; {
 		select {
 		case a := <-answers:
-			waiting--
+			pending--
 			if a.Err == nil && confirms(a.Payload, term) {
-				yes++
+				confirmed++
 			}
-			ask(need)
-		case <-late:
-			limit, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
-			forget = append(forget, cancel)
-			late = nil
-			over = limit.Done()
+			requestUpTo(need)
+		case <-slow:
+			timeoutCtx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
+			cancels = append(cancels, cancel)
+			slow = nil
+			timedOut = timeoutCtx.Done()
 			n.confirmFirst.CompareAndSwap(first, first+uint64(need))
-			ask(len(others) + need)
-		case <-over:
+			requestUpTo(len(others) + need)
+		case <-timedOut:
 			return errDeposed
 		case <-n.ctx.Done():
 			return ErrStopped
 		}
 	}
 
-	if yes < need {
+	if confirmed < need {
 		return errDeposed
 	}
 	return nil

@@ -106,26 +106,26 @@ func (s FirstStart) TellAll(ctx context.Context) {
 		return // cannot happen: the message has only scalar fields
 	}
 
-	told := map[uint64]bool{s.Self: true}
+	notified := map[uint64]bool{s.Self: true}
 	retry := wait.Backoff{Min: claimRetry, Max: claimRetryMost}
 	for {
 		changed := s.Mesh.Changed()
 		for _, id := range s.Members {
-			if told[id] {
+			if notified[id] {
 				continue
 			}
 			err := s.claimAt(ctx, id, payload)
 			var refused *mesh.CallError
 			alreadyClaimed := errors.As(err, &refused) && refused.Code == codeClaimed
 			if err == nil || alreadyClaimed {
-				told[id] = true
+				notified[id] = true
 			}
 			if refused != nil {
 				s.Log.Debug().Str("remote-peer-id", string(serverID(id))).Err(err).Msg("a peer has not recorded this member's data directory")
 			}
 		}
 
-		if len(told) >= len(s.Members) {
+		if len(notified) >= len(s.Members) {
 			return
 		}
 		select {
@@ -249,24 +249,24 @@ func connected(p mesh.PeerStatus) bool { return p.Inbound || p.Outbound }
 // member's start, or when so many peers have another plan that too few are left.
 func (s FirstStart) countReached(peers []mesh.PeerStatus) (reached int, missing []string, err error) {
 	reached = 1
-	var strangers []string
+	var mismatched []string
 	for _, p := range peers {
 		switch objection := objects(p); {
 		case connected(p):
 			reached++
 			continue
 		case errors.Is(p.LastError, mesh.ErrOtherCluster), s.hopeless(p.LastError):
-			strangers = append(strangers, fmt.Sprintf("%s: %v", strings.Join(p.URLs, ","), p.LastError))
+			mismatched = append(mismatched, fmt.Sprintf("%s: %v", strings.Join(p.URLs, ","), p.LastError))
 		case objection != nil:
 			return 0, nil, objection
 		case !s.Joining && s.rejects(p.LastError):
-			strangers = append(strangers, p.WhyMissing())
+			mismatched = append(mismatched, p.WhyMissing())
 		}
 		missing = append(missing, p.WhyMissing())
 	}
 
-	if len(s.Members)-len(strangers) < s.needed() {
-		return 0, nil, fmt.Errorf("%w: %s", ErrNoAgreement, strings.Join(strangers, "; "))
+	if len(s.Members)-len(mismatched) < s.needed() {
+		return 0, nil, fmt.Errorf("%w: %s", ErrNoAgreement, strings.Join(mismatched, "; "))
 	}
 	return reached, missing, nil
 }

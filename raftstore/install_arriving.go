@@ -78,15 +78,15 @@ func (in *installer) receiveOffer(p *mesh.Peer, f mesh.Frame) {
 
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for _, other := range []*incomingSnapshot{in.current, in.next} {
-		if other == nil {
+	for _, existing := range []*incomingSnapshot{in.current, in.next} {
+		if existing == nil {
 			continue
 		}
-		if other.peer.ID() == p.ID() && other.offer.ID == f.ID { // the same frame again
+		if existing.peer.ID() == p.ID() && existing.offer.ID == f.ID { // the same frame again
 			a.cancel(errNewerSnapshot)
 			return
 		}
-		if other.final || other.req.Term > req.Term {
+		if existing.final || existing.req.Term > req.Term {
 			a.cancel(errNewerSnapshot)
 			p.Refuse(f, mesh.CodeBusy, "another snapshot is being installed")
 			return

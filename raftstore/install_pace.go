@@ -67,8 +67,8 @@ func (w writeTimes) mean() float64 { return w.seconds / max(w.count, 1) }
 
 // age reduces the weight of earlier writes.
 func (w *writeTimes) age() {
-	if left := max(w.count*paceMemory, min(w.count, paceLeast)); left > 0 {
-		w.count, w.seconds = left, w.seconds*left/w.count
+	if weight := max(w.count*paceMemory, min(w.count, paceLeast)); weight > 0 {
+		w.count, w.seconds = weight, w.seconds*weight/w.count
 	}
 }
 
@@ -78,14 +78,14 @@ func (p *installPace) reserve(n int) time.Duration {
 	defer p.mu.Unlock()
 
 	now := time.Now()
-	switch passed := now.Sub(p.round); {
-	case passed >= paceForget:
+	switch elapsed := now.Sub(p.round); {
+	case elapsed >= paceForget:
 		p.rate = paceFirst
 		p.round = now
 		p.sent = 0
 		p.last = 0
 		p.beside = writeTimes{}
-	case passed >= paceSend+paceRest:
+	case elapsed >= paceSend+paceRest:
 		p.adapt()
 		p.round, p.sent, p.last = now, 0, p.sent
 	}
@@ -93,8 +93,8 @@ func (p *installPace) reserve(n int) time.Duration {
 	if earliest := now.Add(-paceSlack); p.next.Before(earliest) {
 		p.next = earliest
 	}
-	if rest := p.round.Add(paceSend); !p.next.Before(rest) {
-		p.next = rest.Add(max(p.next.Sub(rest), paceRest))
+	if pauseStart := p.round.Add(paceSend); !p.next.Before(pauseStart) {
+		p.next = pauseStart.Add(max(p.next.Sub(pauseStart), paceRest))
 	}
 
 	wait := max(p.next.Sub(now), 0)
@@ -106,10 +106,10 @@ func (p *installPace) reserve(n int) time.Duration {
 // chunks returns how many chunks may be sent without an answer, but no more than most. It is half
 // of what the last round sent. That is enough for long round trips, and a slow network still
 // answers within a second.
-func (p *installPace) chunks(most int) int {
+func (p *installPace) chunks(limit int) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return min(max(p.last/2/chunkBytes, chunksAtOnce), most)
+	return min(max(p.last/2/chunkBytes, chunksAtOnce), limit)
 }
 
 // adapt sets the rate for the next round.
@@ -129,17 +129,17 @@ func (p *installPace) wrote(began time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	took := time.Since(began)
-	at := began.Sub(p.round)
-	if at < 0 { // in the round before
-		at += paceSend + paceRest
+	intoRound := began.Sub(p.round)
+	if intoRound < 0 { // in the round before
+		intoRound += paceSend + paceRest
 	}
 	switch {
-	case at >= paceForget: // no install is sent
+	case intoRound >= paceForget: // no install is sent
 		p.alone.age()
 		p.alone.add(took)
-	case at < paceSend:
+	case intoRound < paceSend:
 		p.beside.add(took)
-	case at >= paceSend+paceSettle && at < paceSend+paceRest:
+	case intoRound >= paceSend+paceSettle && intoRound < paceSend+paceRest:
 		p.alone.add(took)
 	}
 }

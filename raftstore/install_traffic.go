@@ -20,9 +20,9 @@ type progress struct {
 	start, next time.Time
 }
 
-func newProgress(log zerolog.Logger, what, peer string, total int64) *progress {
+func newProgress(log zerolog.Logger, operation, peer string, total int64) *progress {
 	now := time.Now()
-	p := &progress{log: log.With().Str("peer", peer).Logger(), what: what, total: total, start: now, next: now.Add(progressEvery)}
+	p := &progress{log: log.With().Str("peer", peer).Logger(), what: operation, total: total, start: now, next: now.Add(progressEvery)}
 	p.line("begin")
 	return p
 }
@@ -40,11 +40,11 @@ func (p *progress) add(n int) {
 }
 
 func (p *progress) line(stage string) {
-	share := 100.0
+	percent := 100.0
 	if p.total > 0 {
-		share = float64(p.done) / float64(p.total) * 100
+		percent = float64(p.done) / float64(p.total) * 100
 	}
-	event := p.log.Info().Int64("bytes", p.done).Int64("total-bytes", p.total).Float64("percent", share)
+	event := p.log.Info().Int64("bytes", p.done).Int64("total-bytes", p.total).Float64("percent", percent)
 	if took := time.Since(p.start); p.done > 0 && took > 0 {
 		event = event.Int64("bytes-per-second", int64(float64(p.done)/took.Seconds()))
 	}
@@ -67,30 +67,30 @@ type snapshotCounters struct {
 	done, failed *prometheus.CounterVec
 }
 
-func newSnapshotCounters(reg prometheus.Registerer, verb, peer string) snapshotCounters {
+func newSnapshotCounters(reg prometheus.Registerer, verb, peerLabel string) snapshotCounters {
 	opts := func(name, help string) prometheus.CounterOpts {
 		return prometheus.CounterOpts{Namespace: "etcd", Subsystem: "network", Name: "snapshot_" + verb + "_" + name, Help: help}
 	}
 	return snapshotCounters{
-		under: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts(opts("inflights_total", "Number of snapshot transfers in progress.")), []string{peer})),
+		under: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts(opts("inflights_total", "Number of snapshot transfers in progress.")), []string{peerLabel})),
 		seconds: prom.Register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "etcd", Subsystem: "network", Name: "snapshot_" + verb + "_total_duration_seconds",
 			Help: "Duration of successful snapshot transfers in seconds. For the sender, it includes the installation.",
 			// 0.1 s to 51 s, as etcd has them.
 			Buckets: prometheus.ExponentialBuckets(0.1, 2, 10),
-		}, []string{peer})),
-		done:   prom.Register(reg, prometheus.NewCounterVec(opts("success", "Total number of successful snapshot transfers."), []string{peer})),
-		failed: prom.Register(reg, prometheus.NewCounterVec(opts("failures", "Total number of failed snapshot transfers."), []string{peer})),
+		}, []string{peerLabel})),
+		done:   prom.Register(reg, prometheus.NewCounterVec(opts("success", "Total number of successful snapshot transfers."), []string{peerLabel})),
+		failed: prom.Register(reg, prometheus.NewCounterVec(opts("failures", "Total number of failed snapshot transfers."), []string{peerLabel})),
 	}
 }
 
 // begin counts an install. The caller calls end with its outcome.
-func (w snapshotCounters) begin(peer string) (end func(whole bool)) {
+func (w snapshotCounters) begin(peer string) (end func(succeeded bool)) {
 	start := time.Now()
 	w.under.WithLabelValues(peer).Inc()
-	return func(whole bool) {
+	return func(succeeded bool) {
 		w.under.WithLabelValues(peer).Dec()
-		if !whole {
+		if !succeeded {
 			w.failed.WithLabelValues(peer).Inc()
 			return
 		}

@@ -72,9 +72,9 @@ func (in *instance) stop() error {
 	in.stopping.Do(func() {
 		in.DeregisterObserver(in.observer)
 		close(in.quit)
-		ending := in.Shutdown()
+		shutdown := in.Shutdown()
 		in.transport.abandon()
-		in.stopped = ending.Error()
+		in.stopped = shutdown.Error()
 		in.end()
 	})
 	return in.stopped
@@ -108,7 +108,7 @@ func (l local) SilentLeader() raft.ServerAddress {
 }
 
 // Voter returns wanted if it is a voter in the newest membership, otherwise any other voter.
-func (l local) Voter(wanted string) string {
+func (l local) Voter(preferred string) string {
 	r := l.node.raft()
 	if r == nil {
 		return ""
@@ -118,7 +118,7 @@ func (l local) Voter(wanted string) string {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
-		if voter = string(s.ID); voter == wanted {
+		if voter = string(s.ID); voter == preferred {
 			break
 		}
 	}

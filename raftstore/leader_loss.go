@@ -34,18 +34,18 @@ type refusal struct{ candidate, term uint64 }
 // election.
 func (n *Node) followLeaderLoss() {
 	var tried Leadership
-	var last uint64 // leader
+	var lastLeader uint64 // leader
 	for {
 		connections := n.cfg.Mesh.Changed()
 		lead, changed := n.Leadership()
 		if lead.Leader != 0 {
-			last = lead.Leader
+			lastLeader = lead.Leader
 			n.forgetRefusal(lead.Term)
 		}
 
-		if v := n.leaderLoss(lead, last); lead != tried && v != nil && n.awaitElectionSlot(lead, v, changed) {
+		if loss := n.leaderLoss(lead, lastLeader); lead != tried && loss != nil && n.awaitElectionSlot(lead, loss, changed) {
 			tried = lead
-			n.cfg.Log.Info().Str("leader", string(serverID(last))).Uint64("term", lead.Term).Str("reason", v.why).
+			n.cfg.Log.Info().Str("leader", string(serverID(lastLeader))).Uint64("term", lead.Term).Str("reason", loss.why).
 				Msg("starting an election immediately")
 			n.raft().transport.standForElection()
 		}
@@ -64,7 +64,7 @@ func (n *Node) followLeaderLoss() {
 //   - The leader has resigned, because its disk hangs or its entries do not arrive.
 //   - This member has refused a candidate because of its log. The candidate has ended the last
 //     leader's term, and cannot win.
-func (n *Node) leaderLoss(lead Leadership, last uint64) *leaderLoss {
+func (n *Node) leaderLoss(lead Leadership, lastLeader uint64) *leaderLoss {
 	switch {
 	case lead.Leader == n.cfg.Self:
 		return nil
@@ -73,7 +73,7 @@ func (n *Node) leaderLoss(lead Leadership, last uint64) *leaderLoss {
 		if r == nil || r.term != lead.Term || n.votedIn(lead.Term) {
 			return nil
 		}
-		return &leaderLoss{"a candidate's log is behind this member's", []uint64{r.candidate, last}}
+		return &leaderLoss{"a candidate's log is behind this member's", []uint64{r.candidate, lastLeader}}
 	}
 
 	if resigned := n.resigned.Load(); resigned != nil && *resigned == lead {
@@ -108,9 +108,9 @@ func (n *Node) forgetRefusal(term uint64) {
 
 // awaitElectionSlot waits for this member's turn to stand for election. It returns false if the cluster
 // has a leader again, or if this member has no vote or already stands.
-func (n *Node) awaitElectionSlot(lead Leadership, v *leaderLoss, changed <-chan struct{}) bool {
+func (n *Node) awaitElectionSlot(lead Leadership, loss *leaderLoss, changed <-chan struct{}) bool {
 	ids := voters(n.configuration())
-	ids = slices.DeleteFunc(ids, func(id uint64) bool { return slices.Contains(v.not, id) })
+	ids = slices.DeleteFunc(ids, func(id uint64) bool { return slices.Contains(loss.not, id) })
 	slices.Sort(ids)
 	slot := slices.Index(ids, n.cfg.Self)
 	if slot < 0 {
@@ -121,8 +121,8 @@ func (n *Node) awaitElectionSlot(lead Leadership, v *leaderLoss, changed <-chan 
 	for {
 		select {
 		case <-timer.C:
-			if left := n.raft().transport.campaign.rivalTimeLeft(lead.Term + 1); left > 0 {
-				timer.Reset(left)
+			if remaining := n.raft().transport.campaign.rivalTimeLeft(lead.Term + 1); remaining > 0 {
+				timer.Reset(remaining)
 				continue
 			}
 
@@ -130,8 +130,8 @@ func (n *Node) awaitElectionSlot(lead Leadership, v *leaderLoss, changed <-chan 
 			isCandidate := n.raft().State() == raft.Candidate
 			return !isCandidate && n.leadership() == lead && n.leaderLoss(lead, lead.Leader) != nil
 		case <-changed:
-			var now Leadership
-			if now, changed = n.Leadership(); now != lead {
+			var current Leadership
+			if current, changed = n.Leadership(); current != lead {
 				return false
 			}
 		case <-n.ctx.Done():
@@ -185,7 +185,7 @@ func (n *Node) excludedBy() []uint64 {
 }
 
 // wantedBy reports whether enough of the members in ids would vote for this one.
-func (n *Node) wantedBy(ids []uint64, enough int) bool {
+func (n *Node) wantedBy(ids []uint64, needed int) bool {
 	last := raft.Log{Index: n.logs.Start(), Term: firstTerm} // if the log is empty, as after a restore
 	if index, err := n.logs.LastIndex(); err != nil || (index > 0 && n.logs.GetLog(index, &last) != nil) {
 		return false
@@ -208,12 +208,12 @@ func (n *Node) wantedBy(ids []uint64, enough int) bool {
 	}
 
 	for range ids {
-		if enough <= 0 {
+		if needed <= 0 {
 			break
 		}
 		if <-granted {
-			enough--
+			needed--
 		}
 	}
-	return enough <= 0
+	return needed <= 0
 }

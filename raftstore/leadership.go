@@ -58,14 +58,14 @@ func (l *leadership) wake() { wait.Signal(l.events) }
 
 func (l *leadership) run() {
 	for {
-		now := l.refresh()
-		if now.Leader != 0 {
+		lead := l.refresh()
+		if lead.Leader != 0 {
 			l.node.raft().transport.campaign.ended()
 		}
 
-		mustOpen := now.Leader == l.node.cfg.Self && l.node.openTerm.Load() != now.Term && l.node.votes()
+		mustOpen := lead.Leader == l.node.cfg.Self && l.node.openTerm.Load() != lead.Term && l.node.votes()
 		if mustOpen && l.openingTerm.CompareAndSwap(false, true) {
-			l.opening.Go(func() { l.openTerm(now.Term) })
+			l.opening.Go(func() { l.openTerm(lead.Term) })
 		}
 		select {
 		case <-l.events:
@@ -77,21 +77,21 @@ func (l *leadership) run() {
 
 // refresh announces the leadership if it has changed.
 func (l *leadership) refresh() Leadership {
-	now := l.node.leadership()
+	lead := l.node.leadership()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now == l.current {
-		return now
+	if lead == l.current {
+		return lead
 	}
-	if now.Leader != 0 && l.current.Leader != now.Leader {
+	if lead.Leader != 0 && l.current.Leader != lead.Leader {
 		l.changes.Add(1)
 	}
-	if l.current.Leader != now.Leader {
+	if l.current.Leader != lead.Leader {
 		l.since = time.Now()
 	}
-	l.current = now
+	l.current = lead
 	l.announce()
-	return now
+	return lead
 }
 
 // known returns the announced leadership, and when the leader last changed or was lost.
@@ -172,8 +172,8 @@ func (n *Node) LeaderChanges() uint64 { return n.leaders.changes.Load() }
 // it never has, it counts from the start. A vote for a candidate does not count as contact, because the
 // candidate may lack a majority.
 func (n *Node) Silence() time.Duration {
-	now, since := n.leaders.known()
-	switch now.Leader {
+	lead, since := n.leaders.known()
+	switch lead.Leader {
 	case 0:
 		return time.Since(since)
 	case n.cfg.Self:

@@ -136,9 +136,9 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 
 	own := &damagedLog{Survey: s, cause: s.Damage, term: s.Uint64(keyCurrentTerm), voteLost: s.ListLost, fetched: map[uint64]*raft.Log{}}
 	own.alone = len(r.Mesh.Peers()) == 0
-	if at := r.Synced; at != nil {
-		own.covered, own.coveredTerm = at.Position()
-		if index, conf := at.Membership(); conf != nil {
+	if synced := r.Synced; synced != nil {
+		own.covered, own.coveredTerm = synced.Position()
+		if index, conf := synced.Membership(); conf != nil {
 			own.membership = index
 			own.alone = len(conf.Servers) == 1 && conf.Servers[0].Id == r.Self
 			own.members = encodeConfiguration(conf)
@@ -146,10 +146,10 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 	}
 	own.alone = own.alone && s.First <= own.covered+1 // the entries in between may have added members
 
-	used := uint64(0)
+	maxEntryTerm := uint64(0)
 	for index := s.First; index <= s.Last; index++ {
 		term, intact := s.Term(index)
-		used = max(used, term)
+		maxEntryTerm = max(maxEntryTerm, term)
 		if !own.alone || !intact || index <= own.covered {
 			continue
 		}
@@ -164,13 +164,13 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 	case own.cause == nil && behind: // the whole log may be an older copy, with an older vote
 		own.voteLost = true
 		own.cause = fmt.Errorf("%w: state at index %d, log at %d", ErrLogBehindState, own.covered, s.Last)
-	case used > own.term && !own.voteLost:
+	case maxEntryTerm > own.term && !own.voteLost:
 		own.voteLost = true
-		own.cause = outdatedTerm(own.term, used)
+		own.cause = outdatedTerm(own.term, maxEntryTerm)
 	}
 
-	own.voteFits = !s.ListLost && own.term >= max(used, own.coveredTerm, 1)
-	own.term = max(own.term, used, own.coveredTerm)
+	own.voteFits = !s.ListLost && own.term >= max(maxEntryTerm, own.coveredTerm, 1)
+	own.term = max(own.term, maxEntryTerm, own.coveredTerm)
 	own.endKnown = s.Complete && !behind
 	r.own = own
 	return own, nil
@@ -288,26 +288,26 @@ func (r *LogRepair) fill(ctx context.Context, own *damagedLog) *newLog {
 
 // fetch asks all peers for the entries from first to last that the member lacks, newest first, and adds
 // them to fetched. It reports whether it has all of them now.
-func (r *LogRepair) fetch(ctx context.Context, first, last uint64, has func(uint64) bool, anchors func(uint64) []entryID, fetched map[uint64]*raft.Log) bool {
+func (r *LogRepair) fetch(ctx context.Context, first, last uint64, hasEntry func(uint64) bool, anchors func(uint64) []entryID, fetched map[uint64]*raft.Log) bool {
 	for ; last >= first; last-- {
-		if has(last) {
+		if hasEntry(last) {
 			continue
 		}
 
 		req := entriesRequest{Anchors: anchors(last), First: last, Last: last}
-		for req.First > first && !has(req.First-1) {
+		for req.First > first && !hasEntry(req.First-1) {
 			req.First--
 		}
 
 		for _, p := range r.Mesh.Peers() {
-			if has(last) || len(req.Anchors) == 0 {
+			if hasEntry(last) || len(req.Anchors) == 0 {
 				break
 			}
 			for _, l := range r.entries(ctx, p.ID, req) {
 				fetched[l.Index] = l
 			}
 		}
-		if !has(last) {
+		if !hasEntry(last) {
 			return false
 		}
 	}
@@ -316,14 +316,14 @@ func (r *LogRepair) fetch(ctx context.Context, first, last uint64, has func(uint
 
 // copyFromPeer returns a copy of a peer's log that has all that this member may have acknowledged.
 func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog, error) {
-	all := r.statuses(ctx)
-	peer, status, err := r.chooseSource(own, all)
+	statuses := r.statuses(ctx)
+	peer, status, err := r.chooseSource(own, statuses)
 	termPlausible := !own.voteLost || own.voteFits
 	byMajority := errors.Is(err, errNeedsLeader) && termPlausible && len(own.members.Servers) > 0
 	if byMajority {
-		if _, _, err = newestLog(r.Self, own.members, all); err == nil { // no leader counts on this member any more
-			all = r.statuses(ctx)
-			peer, status, err = newestLog(r.Self, own.members, all)
+		if _, _, err = newestLog(r.Self, own.members, statuses); err == nil { // no leader counts on this member any more
+			statuses = r.statuses(ctx)
+			peer, status, err = newestLog(r.Self, own.members, statuses)
 		}
 		if committed := own.committed(); err == nil && status.Last.Index < committed {
 			err = fmt.Errorf("%w, and no complete log has the committed entry %d", errNeedsLeader, committed)
@@ -335,7 +335,7 @@ func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog,
 
 	term := max(own.term, status.Last.Term)
 	if byMajority && own.voteLost {
-		for _, s := range all {
+		for _, s := range statuses {
 			term = max(term, s.Term)
 		}
 	}
@@ -346,14 +346,14 @@ func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog,
 	}
 
 	copied := map[uint64]*raft.Log{}
-	has := func(index uint64) bool { return copied[index] != nil }
+	isCopied := func(index uint64) bool { return copied[index] != nil }
 	anchors := func(index uint64) []entryID {
 		if next := copied[index+1]; next != nil {
 			return []entryID{status.Last, idOf(next)}
 		}
 		return []entryID{status.Last}
 	}
-	if first > status.Last.Index || !r.fetch(ctx, first, status.Last.Index, has, anchors, copied) {
+	if first > status.Last.Index || !r.fetch(ctx, first, status.Last.Index, isCopied, anchors, copied) {
 		return nil, fmt.Errorf("waiting for entries %d to %d from member %s", first, status.Last.Index, hexID(peer))
 	}
 
@@ -379,10 +379,10 @@ func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog,
 }
 
 // chooseSource returns a peer whose log this member may copy, or an error that says what it waits for.
-func (r *LogRepair) chooseSource(own *damagedLog, all map[uint64]logStatus) (uint64, logStatus, error) {
-	waiting := errNeedsLeader
-	for _, peer := range slices.Sorted(maps.Keys(all)) {
-		s := all[peer]
+func (r *LogRepair) chooseSource(own *damagedLog, statuses map[uint64]logStatus) (uint64, logStatus, error) {
+	waitErr := errNeedsLeader
+	for _, peer := range slices.Sorted(maps.Keys(statuses)) {
+		s := statuses[peer]
 		leads := s.Leads && s.Last.Term == s.Term
 		switch {
 		case s.Repairing || s.Last.Index == 0 || s.Last.Term < own.term:
@@ -396,34 +396,34 @@ func (r *LogRepair) chooseSource(own *damagedLog, all map[uint64]logStatus) (uin
 			if slices.ContainsFunc(s.Settled.Servers, func(o raft.Server) bool { return o.ID == serverID(r.Self) }) {
 				r.Mesh.SetPeers(peerURLs(s.Settled, r.Self))
 			}
-			if waiting = boundsTerm(r.Self, s, all); waiting == nil {
+			if waitErr = boundsTerm(r.Self, s, statuses); waitErr == nil {
 				return peer, s, nil
 			}
 		}
 	}
 
-	return 0, logStatus{}, waiting
+	return 0, logStatus{}, waitErr
 }
 
 // newestLog returns the voter with the most up-to-date log. It returns an error unless all other members
 // have responded, none of them leads, and a majority of the voters knows where their logs end.
-func newestLog(self uint64, members raft.Configuration, all map[uint64]logStatus) (peer uint64, newest logStatus, err error) {
+func newestLog(self uint64, members raft.Configuration, statuses map[uint64]logStatus) (peer uint64, newest logStatus, err error) {
 	for _, id := range slices.Sorted(maps.Keys(peerURLs(members, self))) {
-		if s, ok := all[id]; !ok {
+		if s, ok := statuses[id]; !ok {
 			return 0, logStatus{}, fmt.Errorf("%w, and member %s does not respond", errNeedsLeader, hexID(id))
 		} else if s.Leads {
 			return 0, logStatus{}, errNeedsLeader
 		}
 	}
 
-	known := 0
+	completeLogs := 0
 	ids := voters(members)
 	for _, id := range ids {
-		s := all[id]
+		s := statuses[id]
 		if id == self || s.Last.Index == 0 {
 			continue
 		}
-		known++
+		completeLogs++
 		order := cmp.Or(cmp.Compare(s.Last.Term, newest.Last.Term), cmp.Compare(s.Last.Index, newest.Last.Index))
 		if order > 0 || (order == 0 && newest.Repairing) {
 			peer = id
@@ -431,7 +431,7 @@ func newestLog(self uint64, members raft.Configuration, all map[uint64]logStatus
 		}
 	}
 
-	if known <= len(ids)/2 {
+	if completeLogs <= len(ids)/2 {
 		return 0, logStatus{}, fmt.Errorf("%w, and no majority of the voters has a complete log", errNeedsLeader)
 	}
 	return peer, newest, nil
@@ -449,17 +449,17 @@ func changesMembership(after uint64, peer logStatus, copied map[uint64]*raft.Log
 }
 
 // boundsTerm returns an error unless the responses prove that self was never in a later term than leader.
-func boundsTerm(self uint64, leader logStatus, all map[uint64]logStatus) error {
+func boundsTerm(self uint64, leader logStatus, statuses map[uint64]logStatus) error {
 	var missing []string
-	known := 0
+	knownTerms := 0
 	ids := voters(leader.Settled)
 	for _, id := range ids {
-		switch s, ok := all[id]; {
+		switch s, ok := statuses[id]; {
 		case id == self || (s.VoteLost && s.Term <= leader.Term):
 		case !ok || s.Term > leader.Term || s.Membership != leader.Membership:
 			missing = append(missing, hexID(id))
 		default:
-			known++
+			knownTerms++
 		}
 	}
 
@@ -467,7 +467,7 @@ func boundsTerm(self uint64, leader logStatus, all map[uint64]logStatus) error {
 		return fmt.Errorf("this member has lost its vote, and needs the terms of all other voters: waiting for %s; "+
 			"if a member is permanently lost, remove it with \"conclave member remove\"", strings.Join(missing, ", "))
 	}
-	if known <= len(ids)/2 {
+	if knownTerms <= len(ids)/2 {
 		return errors.New("this member has lost its vote, and no majority of the voters knows its term")
 	}
 	return nil

@@ -74,11 +74,11 @@ func answerEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, 
 		return nil, err
 	}
 
-	has := func(id entryID) bool {
+	hasAnchor := func(id entryID) bool {
 		var l raft.Log
 		return id.Index >= req.Last && read(id.Index, &l) == nil && idOf(&l) == id
 	}
-	anchor := slices.IndexFunc(req.Anchors, has)
+	anchor := slices.IndexFunc(req.Anchors, hasAnchor)
 	if anchor < 0 {
 		return nil, nil
 	}
@@ -95,7 +95,7 @@ func answerEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, 
 		answer.Entries = append(answer.Entries, l)
 	}
 
-	if !has(req.Anchors[anchor]) { // a leader has replaced entries meanwhile
+	if !hasAnchor(req.Anchors[anchor]) { // a leader has replaced entries meanwhile
 		return nil, nil
 	}
 	return encodeAppend(nil, &answer), nil

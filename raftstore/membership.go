@@ -206,31 +206,31 @@ func (n *Node) Change(ctx context.Context, prev uint64, c Change) (uint64, error
 func (n *Node) requestChange(r *instance, prev uint64, conf *conclavepb.Configuration, c Change) (raft.IndexFuture, error) {
 	id := serverID(c.ID)
 	timeout := n.cfg.ElectionTimeout
-	known := serverOf(conf, c.ID)
+	existing := serverOf(conf, c.ID)
 
 	urls := c.PeerURLs
-	if c.Op == OpPromote && known != nil {
-		urls = known.PeerUrls
+	if c.Op == OpPromote && existing != nil {
+		urls = existing.PeerUrls
 	}
 	address := raft.ServerAddress(strings.Join(urls, ","))
-	if c.Op == OpPromote && known != nil && known.Pending {
+	if c.Op == OpPromote && existing != nil && existing.Pending {
 		// The mark has no meaning for a voter. It stays, because removing it would change the
 		// address, which the library's replication reads while its main loop writes it.
 		address += pendingMark
 	}
 
 	switch {
-	case c.Op == OpAdd && known == nil:
+	case c.Op == OpAdd && existing == nil:
 		return r.AddNonvoter(id, address+pendingMark, prev, timeout), nil
-	case c.Op == OpAddLearner && known == nil:
+	case c.Op == OpAddLearner && existing == nil:
 		return r.AddNonvoter(id, address, prev, timeout), nil
-	case known == nil || c.Op == OpAdd || c.Op == OpAddLearner:
+	case existing == nil || c.Op == OpAdd || c.Op == OpAddLearner:
 		return nil, fmt.Errorf("%w: member %x", ErrMembershipChanged, c.ID)
 	case c.Op == OpPromote:
 		return r.AddVoter(id, address, prev, timeout), nil
-	case c.Op == OpUpdate && known.Pending:
+	case c.Op == OpUpdate && existing.Pending:
 		return r.AddNonvoter(id, address+pendingMark, prev, timeout), nil
-	case c.Op == OpUpdate && known.Learner:
+	case c.Op == OpUpdate && existing.Learner:
 		return r.AddNonvoter(id, address, prev, timeout), nil
 	case c.Op == OpUpdate:
 		return r.AddVoter(id, address, prev, timeout), nil

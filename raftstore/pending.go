@@ -60,10 +60,10 @@ func (n *Node) ownProgress() Progress {
 }
 
 func (n *Node) handleProgress(context.Context, uint64, []byte) ([]byte, error) {
-	l := n.ownProgress()
+	own := n.ownProgress()
 	return proto.Marshal(&conclavepb.Level{
-		Term: l.Term, LastIndex: l.LastIndex, CommitIndex: l.CommitIndex, Applied: l.Applied, LowSpace: l.LowSpace,
-		Zone: l.Zone, LeaderPriority: l.LeaderPriority,
+		Term: own.Term, LastIndex: own.LastIndex, CommitIndex: own.CommitIndex, Applied: own.Applied, LowSpace: own.LowSpace,
+		Zone: own.Zone, LeaderPriority: own.LeaderPriority,
 	})
 }
 
@@ -82,18 +82,18 @@ func (n *Node) followPending() {
 	for {
 		index, conf, committed := n.members.now()
 		lead, changed := n.Leadership()
-		var again <-chan time.Time
+		var poll <-chan time.Time
 		if pending := firstPending(conf); pending != nil && lead.Leader == n.cfg.Self {
 			if n.readyFor(conf, pending.Id) {
 				n.promote(index, pending.Id)
 			}
-			again = time.After(pendingPoll)
+			poll = time.After(pendingPoll)
 		}
 
 		select {
 		case <-committed:
 		case <-changed:
-		case <-again:
+		case <-poll:
 		case <-n.ctx.Done():
 			return
 		}
@@ -139,14 +139,14 @@ func (n *Node) readyFor(conf *conclavepb.Configuration, added uint64) bool {
 		go func() { answers <- answer{id, n.caughtUp(n.ctx, id, bound)} }()
 	}
 
-	have := 0
+	caughtUpVoters := 0
 	for range ids {
 		a := <-answers
 		if a.caughtUp {
-			have++
+			caughtUpVoters++
 		} else if a.id == added {
 			return false
 		}
 	}
-	return have > len(ids)/2
+	return caughtUpVoters > len(ids)/2
 }

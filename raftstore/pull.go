@@ -34,9 +34,9 @@ func Fetch(ctx context.Context, m *Mesh, peer, atLeast uint64, state string) (*R
 	if err != nil {
 		return nil, err
 	}
-	opening, cancel := context.WithTimeout(ctx, pullOpenTimeout)
+	openCtx, cancel := context.WithTimeout(ctx, pullOpenTimeout)
 	defer cancel()
-	answer, err := m.Call(opening, peer, kindPullOpen, request)
+	answer, err := m.Call(openCtx, peer, kindPullOpen, request)
 	if err != nil {
 		return nil, err
 	}
@@ -74,8 +74,8 @@ func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.Fi
 	var sum uint32
 
 	for {
-		call, cancel := context.WithTimeout(ctx, pullTimeout(size))
-		answer, err := m.Call(call, peer, kindPullRead, binary.BigEndian.AppendUint64(nil, uint64(written)))
+		callCtx, cancel := context.WithTimeout(ctx, pullTimeout(size))
+		answer, err := m.Call(callCtx, peer, kindPullRead, binary.BigEndian.AppendUint64(nil, uint64(written)))
 		cancel()
 		if err != nil {
 			return err

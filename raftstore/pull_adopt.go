@@ -69,17 +69,17 @@ func checkNotDiverged(logs *wal.Log, state string) error {
 // previous state or the new one.
 //
 // Adopt changes nothing if r does not continue the entries that this member has committed.
-func Adopt(dir, state string, r *Replacement, log zerolog.Logger) (aside string, err error) {
+func Adopt(dir, state string, r *Replacement, log zerolog.Logger) (damagedPath string, err error) {
 	logs, err := wal.Open(dir, wal.Options{Logger: log})
 	if err != nil {
 		return "", err
 	}
-	aside, err = adopt(logs, state, r, nil)
-	return aside, errors.Join(err, logs.Close())
+	damagedPath, err = adopt(logs, state, r, nil)
+	return damagedPath, errors.Join(err, logs.Close())
 }
 
 // adopt is Adopt for an open log. It calls after as perform does.
-func adopt(logs *wal.Log, state string, r *Replacement, after func(string)) (aside string, err error) {
+func adopt(logs *wal.Log, state string, r *Replacement, afterStep func(string)) (damagedPath string, err error) {
 	history := r.history.with(termHistory{entrySpan(r.Index, r.Term)})
 	if err := errors.Join(checkNotDiverged(logs, state), continues(logs, r.Index, history)); err != nil {
 		return "", err
@@ -88,7 +88,7 @@ func adopt(logs *wal.Log, state string, r *Replacement, after func(string)) (asi
 	s := &swap{state: state, log: logs, term: r.Term, intent: intent{Index: r.Index, Term: r.Term}}
 	steps := []step{
 		{"stage the file", func() error { return os.Rename(r.Path, state+stagedSuffix) }},
-		{"keep the damaged file", func() (err error) { aside, err = keepDamaged(state); return err }},
+		{"keep the damaged file", func() (err error) { damagedPath, err = keepDamaged(state); return err }},
 	}
 	if r.Index+1 == logs.Begin() || termAt(logs, r.Index) == r.Term {
 		steps = append(steps, s.steps()[:2]...) // only the file is replaced
@@ -97,10 +97,10 @@ func adopt(logs *wal.Log, state string, r *Replacement, after func(string)) (asi
 		steps = append(append(steps, s.announce()...), s.steps()...)
 	}
 
-	if err := perform(steps, after); err != nil {
+	if err := perform(steps, afterStep); err != nil {
 		return "", fmt.Errorf("replace %s: %w", state, err)
 	}
-	return aside, storeHistory(logs, r.Index, history)
+	return damagedPath, storeHistory(logs, r.Index, history)
 }
 
 // continues returns an error unless a state at index with the given history can take the place of the
@@ -145,27 +145,27 @@ func (s *swap) measure() error {
 
 // keepDamaged gives the state file a second name, in place of an earlier damaged file. It returns that
 // name, or "" if there is nothing to keep.
-func keepDamaged(state string) (aside string, err error) {
+func keepDamaged(state string) (damagedPath string, err error) {
 	info, err := os.Stat(state)
 	isEmpty := err == nil && info.Size() == 0
 	if errors.Is(err, fs.ErrNotExist) || isEmpty {
 		return "", nil
 	}
-	aside = state + damagedSuffix
-	if err := errors.Join(err, durable.Remove(aside)); err != nil {
+	damagedPath = state + damagedSuffix
+	if err := errors.Join(err, durable.Remove(damagedPath)); err != nil {
 		return "", err
 	}
-	if os.Link(state, aside) == nil {
-		return aside, nil
+	if os.Link(state, damagedPath) == nil {
+		return damagedPath, nil
 	}
-	return aside, os.Rename(state, aside) // no hard links; after a crash, the missing file is repaired
+	return damagedPath, os.Rename(state, damagedPath) // no hard links; after a crash, the missing file is repaired
 }
 
 // SetAside removes a damaged state file whose log has all entries, so that the next start replays them.
 // It returns where it keeps the file, "" if there was none.
-func SetAside(state string) (aside string, err error) {
-	if aside, err = keepDamaged(state); err != nil {
+func SetAside(state string) (damagedPath string, err error) {
+	if damagedPath, err = keepDamaged(state); err != nil {
 		return "", err
 	}
-	return aside, errors.Join(durable.Remove(state), (&swap{state: state}).syncDir())
+	return damagedPath, errors.Join(durable.Remove(state), (&swap{state: state}).syncDir())
 }

@@ -96,9 +96,9 @@ func (p *pulls) answerOpen(ctx context.Context, from uint64, payload []byte) ([]
 		return nil, errors.Join(err, content.Close())
 	}
 
-	open, end := context.WithCancel(n.ctx)
-	source := &pullSource{content: content, end: end, idle: time.AfterFunc(pullIdle, end)}
-	context.AfterFunc(open, source.close)
+	sourceCtx, cancel := context.WithCancel(n.ctx)
+	source := &pullSource{content: content, end: cancel, idle: time.AfterFunc(pullIdle, cancel)}
+	context.AfterFunc(sourceCtx, source.close)
 	p.replace(from, source)
 
 	n.cfg.Log.Info().Str("peer", string(serverID(from))).Uint64("index", meta.Index).Int64("bytes", meta.Size).

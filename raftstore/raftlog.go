@@ -76,18 +76,18 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 		}
 	}
 
-	missed := 0
-	if shown := zerologLevel(level); shown != zerolog.DebugLevel {
+	suppressed := 0
+	if outputLevel := zerologLevel(level); outputLevel != zerolog.DebugLevel {
 		if l.known(fields) {
 			level = hclog.Debug
-		} else if more, ok := l.repeats.Due(key, burst, time.Now()); !ok {
+		} else if count, ok := l.repeats.Due(key, burst, time.Now()); !ok {
 			return
 		} else {
-			missed = more
+			suppressed = count
 		}
 	}
 
-	l.write(level, msg, fields, missed)
+	l.write(level, msg, fields, suppressed)
 }
 
 // known reports whether a line only says that a peer is starting, stopping or not connected. The mesh
@@ -95,7 +95,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 func (l *raftLogger) known(fields []any) bool {
 	return slices.ContainsFunc(fields, func(f any) bool {
 		err, ok := f.(error)
-		if refused, is := errors.AsType[*mesh.CallError](err); is && refused.Code == mesh.CodeNoHandler {
+		if refused, isCallErr := errors.AsType[*mesh.CallError](err); isCallErr && refused.Code == mesh.CodeNoHandler {
 			return true
 		}
 		return ok && errors.Is(err, mesh.ErrUnreachable)
@@ -103,7 +103,7 @@ func (l *raftLogger) known(fields []any) bool {
 }
 
 // write writes a line. It renames repeated keys, because readers of JSON use only one of them.
-func (l *raftLogger) write(level hclog.Level, msg string, fields []any, missed int) {
+func (l *raftLogger) write(level hclog.Level, msg string, fields []any, suppressed int) {
 	event := l.log.WithLevel(zerologLevel(level)).Str("logger", l.name)
 	taken := map[string]bool{"level": true, "ts": true, "caller": true, "msg": true, "logger": true, "repeated": true}
 	for i := 0; i+1 < len(fields); i += 2 {
@@ -114,8 +114,8 @@ func (l *raftLogger) write(level hclog.Level, msg string, fields []any, missed i
 		taken[name] = true
 		event = event.Str(name, text(fields[i+1]))
 	}
-	if missed > 0 {
-		event = event.Int("repeated", missed)
+	if suppressed > 0 {
+		event = event.Int("repeated", suppressed)
 	}
 	event.Msg(cmp.Or(completeLines[msg], msg))
 }

@@ -165,8 +165,8 @@ func (e *raftEntry) report(v float32) {
 	series := e.series.Load()
 	if series == nil {
 		e.once.Do(func() {
-			made := e.factory()
-			e.series.Store(&made)
+			metric := e.factory()
+			e.series.Store(&metric)
 		})
 		series = e.series.Load()
 	}

@@ -108,13 +108,13 @@ func (r *readRounds) join() *readRound {
 // gather briefly waits for reads to join the next round. reads and took are the size and duration of the
 // previous round. The wait is measured from the first read that joins.
 func (r *readRounds) gather(reads int, took time.Duration) {
-	var first time.Duration
+	var firstReadWait time.Duration
 	if reads >= gatherSome {
-		first = gatherFirst
+		firstReadWait = gatherFirst
 	}
-	wanted := r.sizes.Begin(reads)
-	if r.awaitJoined(1, first) {
-		r.awaitJoined(wanted, wait.RoundLimit(reads, took))
+	target := r.sizes.Begin(reads)
+	if r.awaitJoined(1, firstReadWait) {
+		r.awaitJoined(target, wait.RoundLimit(reads, took))
 	}
 }
 
@@ -136,12 +136,12 @@ func (r *readRounds) awaitJoined(reads int, limit time.Duration) bool {
 	r.wanted = reads
 	r.mu.Unlock()
 
-	late := time.NewTimer(limit)
-	defer late.Stop()
+	timeout := time.NewTimer(limit)
+	defer timeout.Stop()
 	select {
 	case <-enough:
 		return true
-	case <-late.C:
+	case <-timeout.C:
 	case <-r.node.ctx.Done():
 	}
 
@@ -156,8 +156,8 @@ func (r *readRounds) awaitJoined(reads int, limit time.Duration) bool {
 func (r *readRounds) confirmAlone(ctx context.Context) error {
 	err := r.confirmAtOnce(ctx)
 	if err != nil {
-		waits, cancel := context.WithTimeout(ctx, r.node.cfg.RequestTimeout)
-		err = r.confirmRound(waits)
+		roundCtx, cancel := context.WithTimeout(ctx, r.node.cfg.RequestTimeout)
+		err = r.confirmRound(roundCtx)
 		cancel()
 	}
 	if round := r.startNext(); round != nil {
@@ -217,7 +217,7 @@ func (r *readRounds) run(round *readRound) {
 func (r *readRounds) confirmRound(ctx context.Context) error {
 	for {
 		lead, changed := r.node.Leadership()
-		known := r.node.guard.index()
+		ownCommit := r.node.guard.index()
 		term := r.node.Term()
 		index, err := r.confirmedIndex(ctx, lead, term)
 		if err == nil {
@@ -226,7 +226,7 @@ func (r *readRounds) confirmRound(ctx context.Context) error {
 			}
 			// A leader's commit index is never behind this member's, and is at an entry of its term.
 			// Otherwise the logs have diverged, and the leader's next append stops this member.
-			if index >= known && r.node.guard.newest().Term >= term {
+			if index >= ownCommit && r.node.guard.newest().Term >= term {
 				return nil
 			}
 			err = errUnmatched

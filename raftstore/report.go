@@ -113,13 +113,13 @@ func (n *Node) role(in *instance, newest *conclavepb.Configuration) string {
 }
 
 // logReport describes the log. disk says whether it may read from the disk.
-func (n *Node) logReport(disk bool) *conclavepb.RaftLog {
+func (n *Node) logReport(mayReadDisk bool) *conclavepb.RaftLog {
 	first, last, bytes := n.logs.Span()
 	r := &conclavepb.RaftLog{
 		FirstIndex: first, LastIndex: last, Bytes: bytes,
 		DurableIndex: n.logs.Durable(), StartIndex: n.logs.Start(),
 	}
-	if disk {
+	if mayReadDisk {
 		r.Segments = segments(n.cfg.Dir)
 		r.LastTerm = termAt(n.logs, last)
 	}

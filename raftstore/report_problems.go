@@ -20,40 +20,40 @@ const farBehind = 1000
 
 // troubles returns sentences about what is wrong, the worst first.
 func troubles(r *conclavepb.RaftReport, peers []mesh.PeerStatus, election time.Duration) []string {
-	var out []string
-	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	var problems []string
+	add := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 
 	if r.Role == roleRemoved {
-		say("this member was removed from the cluster: to reuse its host, run \"conclave member add\", " +
+		add("this member was removed from the cluster: to reuse its host, run \"conclave member add\", " +
 			"then run \"conclave reset\" on that host, and start it with --initial-cluster-state existing")
 	}
 	if r.Disk.StuckSeconds > 0 && r.Disk.StuckSeconds >= election.Seconds()/stuckShare {
-		say("disk stuck: a write to the log has been blocked for %s", seconds(r.Disk.StuckSeconds))
+		add("disk stuck: a write to the log has been blocked for %s", seconds(r.Disk.StuckSeconds))
 	}
 
 	voters, missing := voterTroubles(r, peers)
 	switch {
 	case r.Role == roleRemoved:
 	case r.Role == roleJoining:
-		say("no log entries received yet: waiting for the leader of the cluster that this member was added to%s", unreachable(missing))
+		add("no log entries received yet: waiting for the leader of the cluster that this member was added to%s", unreachable(missing))
 	case r.Leader == "":
-		out = append(out, noLeader(r, voters, missing))
+		problems = append(problems, noLeader(r, voters, missing))
 	case r.Leader != r.MemberId && r.ContactSeconds > election.Seconds():
-		say("no contact with leader %s for %s", r.Leader, seconds(r.ContactSeconds))
+		add("no contact with leader %s for %s", r.Leader, seconds(r.ContactSeconds))
 	case len(missing) > 0:
-		say("%d of %d voters unreachable: %s", len(missing), voters, strings.Join(missing, ", "))
+		add("%d of %d voters unreachable: %s", len(missing), voters, strings.Join(missing, ", "))
 	}
 
 	if r.AgreedMembership != nil {
-		say("a membership change is in the log but not committed yet")
+		add("a membership change is in the log but not committed yet")
 	}
 	if r.Install.GetReceivingFrom() != "" {
-		say("log behind: receiving a snapshot from %s, %s of %s", r.Install.ReceivingFrom, humanize.Bytes(uint64(r.Install.ReceivingBytes)), humanize.Bytes(uint64(r.Install.TotalBytes)))
+		add("log behind: receiving a snapshot from %s, %s of %s", r.Install.ReceivingFrom, humanize.Bytes(uint64(r.Install.ReceivingBytes)), humanize.Bytes(uint64(r.Install.TotalBytes)))
 	}
 	if r.CommitIndex > r.AppliedIndex+farBehind {
-		say("%d committed entries are not applied yet", r.CommitIndex-r.AppliedIndex)
+		add("%d committed entries are not applied yet", r.CommitIndex-r.AppliedIndex)
 	}
-	return out
+	return problems
 }
 
 // noLeader returns the reason why there is no leader, as far as this member knows it.
@@ -78,21 +78,21 @@ func unreachable(missing []string) string {
 
 // voterTroubles counts the voters, and describes those that are not connected to this member.
 func voterTroubles(r *conclavepb.RaftReport, peers []mesh.PeerStatus) (voters int, missing []string) {
-	known := map[string]mesh.PeerStatus{}
+	byID := map[string]mesh.PeerStatus{}
 	for _, p := range peers {
-		known[hexID(p.ID)] = p
+		byID[hexID(p.ID)] = p
 	}
 	for _, s := range r.Membership.GetServers() {
 		if s.Suffrage != suffrageVoter {
 			continue
 		}
 		voters++
-		p := known[s.Id]
+		p := byID[s.Id]
 		if s.Id == r.MemberId || connected(p) {
 			continue
 		}
-		who := cmp.Or(s.Name, s.Id)
-		missing = append(missing, fmt.Sprintf("%s (%s)", who, peerTrouble(p.LastError)))
+		name := cmp.Or(s.Name, s.Id)
+		missing = append(missing, fmt.Sprintf("%s (%s)", name, peerTrouble(p.LastError)))
 	}
 	return voters, missing
 }

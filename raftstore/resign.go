@@ -35,17 +35,17 @@ func (n *Node) tellVoters(kind mesh.Kind, term uint64) {
 	ids := n.otherVoters()
 	unread := make(chan mesh.Answer, len(ids))
 	for _, id := range ids {
-		if forget, err := n.cfg.Mesh.StartCall(id, kind, confirmation(term), n.cfg.ElectionTimeout, unread); err == nil {
-			forget()
+		if cancel, err := n.cfg.Mesh.StartCall(id, kind, confirmation(term), n.cfg.ElectionTimeout, unread); err == nil {
+			cancel()
 		}
 	}
 }
 
 // answerHung records that the leader has resigned, so that followLeaderLoss replaces it.
 func (n *Node) answerHung(from uint64, payload []byte) ([]byte, bool) {
-	var told conclavepb.Confirm
+	var msg conclavepb.Confirm
 	lead := n.leadership()
-	if proto.Unmarshal(payload, &told) == nil && lead.Leader == from && lead.Term == told.Term {
+	if proto.Unmarshal(payload, &msg) == nil && lead.Leader == from && lead.Term == msg.Term {
 		n.resigned.Store(&lead)
 		n.leaders.wakeWaiters()
 	}

@@ -66,19 +66,19 @@ func (s snapshotStore) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 
 	synced, _ := s.machine.Synced().Position()
-	held := s.holds.retain(synced) // the snapshot is of that position or a later one
+	hold := s.holds.retain(synced) // the snapshot is of that position or a later one
 	snapshot, err := s.machine.Snapshot()
 	if err != nil {
-		s.holds.release(held, false)
+		s.holds.release(hold, false)
 		release()
 		return nil, nil, fmt.Errorf("open a snapshot of the state: %w", err)
 	}
 
 	meta := metaOf(snapshot)
 	meta.Size = snapshot.Size()
-	s.holds.sized(held, meta.Size)
+	s.holds.sized(hold, meta.Size)
 	return meta, newSnapshotReader(snapshot, func(read bool) {
-		s.holds.release(held, read)
+		s.holds.release(hold, read)
 		release()
 	}), nil
 }

@@ -62,12 +62,12 @@ func (c *campaign) recordReply(reply raft.RPCResponse) {
 // granted still binds it, and for a candidate that stands in the same term.
 func (c *campaign) awaitTurn(term uint64, quit <-chan struct{}) error {
 	c.mu.Lock()
-	bound := time.Until(c.promised.Add(c.election / campaignShare))
+	promiseRemaining := time.Until(c.promised.Add(c.election / campaignShare))
 	c.mu.Unlock()
 
-	for left := max(bound, c.rivalTimeLeft(term)); left > 0; left = c.rivalTimeLeft(term) {
+	for remaining := max(promiseRemaining, c.rivalTimeLeft(term)); remaining > 0; remaining = c.rivalTimeLeft(term) {
 		select {
-		case <-time.After(left):
+		case <-time.After(remaining):
 		case <-quit:
 			return errTransportClosed
 		}

@@ -108,14 +108,14 @@ func (t *Transport) inboxOf(peer uint64) *inbox {
 func (in *inbox) feed() {
 	t := in.transport
 	for {
-		var a inboundMessage
+		var msg inboundMessage
 		select {
-		case a = <-in.queue:
+		case msg = <-in.queue:
 		case <-t.done:
 			return
 		}
 		reply := make(chan raft.RPCResponse, 1)
-		rpc, err := in.open(a)
+		rpc, err := in.open(msg)
 		if err == nil {
 			rpc.RespChan = reply
 			select {
@@ -126,12 +126,12 @@ func (in *inbox) feed() {
 		} else {
 			reply <- raft.RPCResponse{Error: err}
 		}
-		if !a.Answered() {
-			in.bytes.Add(-int64(len(a.Payload)))
+		if !msg.Answered() {
+			in.bytes.Add(-int64(len(msg.Payload)))
 			continue
 		}
 
-		pending := pendingReply{id: a.ID, size: len(a.Payload), vote: voteTerm(rpc.Command), reply: reply}
+		pending := pendingReply{id: msg.ID, size: len(msg.Payload), vote: voteTerm(rpc.Command), reply: reply}
 		answers := in.answers
 		if args, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 			pending.prev = args.PrevLogEntry
@@ -152,15 +152,15 @@ var errStale = errors.New("raftstore: raft was busy for too long")
 
 // open decodes a message. It refuses one that has waited too long, or that names another sender
 // than the peer. After a divergence it refuses all.
-func (in *inbox) open(a inboundMessage) (raft.RPC, error) {
+func (in *inbox) open(msg inboundMessage) (raft.RPC, error) {
 	if in.transport.guard.err() != nil {
 		return raft.RPC{}, ErrDiverged
 	}
-	if time.Since(a.at) > staleAfter {
+	if time.Since(msg.at) > staleAfter {
 		return raft.RPC{}, errStale
 	}
 
-	command, err := decodeRequest(a.Kind, a.Payload)
+	command, err := decodeRequest(msg.Kind, msg.Payload)
 	if err != nil {
 		return raft.RPC{}, err
 	}
@@ -171,7 +171,7 @@ func (in *inbox) open(a inboundMessage) (raft.RPC, error) {
 
 	switch c := command.(type) {
 	case *raft.AppendEntriesRequest:
-		if err := in.prepareAppend(c, a.Payload); err != nil {
+		if err := in.prepareAppend(c, msg.Payload); err != nil {
 			return raft.RPC{}, err
 		}
 	// The next two cases change a request so that it passes two checks of the library. All other
@@ -263,7 +263,7 @@ func (t *Transport) skipConflicts(reply raft.RPCResponse, prev uint64) {
 }
 
 // respond sends raft's answers in order. It calls settled before each, and ends if that fails.
-func (in *inbox) respond(answers <-chan pendingReply, settled func(last uint64) error) {
+func (in *inbox) respond(answers <-chan pendingReply, awaitDurable func(last uint64) error) {
 	t := in.transport
 	for {
 		var pending pendingReply
@@ -275,7 +275,7 @@ func (in *inbox) respond(answers <-chan pendingReply, settled func(last uint64) 
 
 		select {
 		case reply := <-pending.reply:
-			if settled(pending.last) != nil {
+			if awaitDurable(pending.last) != nil {
 				return // the log has failed, or the transport is closed
 			}
 			t.campaign.recordReply(reply)

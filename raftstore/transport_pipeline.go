@@ -60,13 +60,13 @@ type pipeline struct {
 
 // AppendEntriesPipeline starts a pipeline. It ends with its Close or its first failure.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
-	r, err := t.peer(id)
+	peer, err := t.peer(id)
 	if err != nil {
 		return nil, err
 	}
 	p := &pipeline{
 		transport: t,
-		peer:      r,
+		peer:      peer,
 		yielded:   make(chan raft.AppendFuture, pipelineDepth),
 		failed:    make(chan struct{}),
 		freed:     make(chan struct{}, 1),
@@ -137,8 +137,8 @@ func (p *pipeline) reserve(f *appendFuture) error {
 			return p.err
 		}
 
-		few := len(p.sent)+len(p.yielded) < pipelineDepth
-		if few && (len(p.sent) == 0 || p.bytes+f.size <= pipelineLimit) {
+		belowDepth := len(p.sent)+len(p.yielded) < pipelineDepth
+		if belowDepth && (len(p.sent) == 0 || p.bytes+f.size <= pipelineLimit) {
 			f.start = time.Now()
 			p.sent = append(p.sent, f)
 			p.bytes += f.size

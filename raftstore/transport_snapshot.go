@@ -149,9 +149,9 @@ func (s *outgoingSnapshot) sendChunks() error {
 		}
 	}()
 
-	more := func() bool { return !s.ended || len(s.read) > 0 }
-	for more() || len(s.under) > 0 {
-		for more() && len(s.under) < s.transport.mesh.snapshots.pace.chunks(s.atOnce) {
+	hasUnsent := func() bool { return !s.ended || len(s.read) > 0 }
+	for hasUnsent() || len(s.under) > 0 {
+		for hasUnsent() && len(s.under) < s.transport.mesh.snapshots.pace.chunks(s.atOnce) {
 			if err := s.sendChunk(); err != nil {
 				return err
 			}
@@ -177,10 +177,10 @@ func (s *outgoingSnapshot) sendChunk() error {
 		return err
 	}
 
-	turn := time.NewTimer(s.transport.mesh.snapshots.pace.reserve(n))
-	defer turn.Stop()
+	paceTimer := time.NewTimer(s.transport.mesh.snapshots.pace.reserve(n))
+	defer paceTimer.Stop()
 	select {
-	case <-turn.C:
+	case <-paceTimer.C:
 	case a := <-s.answers:
 		return s.answered(a)
 	case <-s.transport.leaving:
@@ -220,8 +220,8 @@ func (s *outgoingSnapshot) await(answers chan mesh.Answer) ([]byte, error) {
 		}
 		stall.Reset(answerAfter)
 		select { // the peer may have answered the install before
-		case all := <-s.answers:
-			return nil, s.answered(all)
+		case installAnswer := <-s.answers:
+			return nil, s.answered(installAnswer)
 		case <-stall.C:
 			return nil, a.Err
 		}

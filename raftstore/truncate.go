@@ -98,9 +98,9 @@ func (t *truncation) truncateIfDue() error {
 	}
 	t.done = synced
 
-	_, _, left := n.logs.Span()
+	_, _, remainingBytes := n.logs.Span()
 	n.cfg.Log.Info().Uint64("first-index", keep).Uint64("last-index", last).Uint64("state-index", synced).
-		Int64("bytes", left).Msg("truncated the log")
+		Int64("bytes", remainingBytes).Msg("truncated the log")
 	return nil
 }
 

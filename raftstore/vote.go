@@ -158,9 +158,9 @@ func (n *Node) beginTerm(in *instance, term uint64) (candidate []byte) {
 
 // answerStanding records the announcement of a candidate.
 func (n *Node) answerStanding(_ uint64, payload []byte) ([]byte, bool) {
-	var told conclavepb.Confirm
-	if proto.Unmarshal(payload, &told) == nil {
-		n.raft().transport.campaign.recordRival(told.Term, n.electionTime())
+	var msg conclavepb.Confirm
+	if proto.Unmarshal(payload, &msg) == nil {
+		n.raft().transport.campaign.recordRival(msg.Term, n.electionTime())
 	}
 	return nil, true
 }

@@ -29,7 +29,7 @@ type getPair func() (*tls.Certificate, error)
 
 // newSide reads the files of one port, whose flags begin with prefix. It returns nil for a plaintext
 // port.
-func newSide(prefix, crlFlag string, o Port, all Options) (*side, error) {
+func newSide(prefix, crlFlag string, o Port, shared Options) (*side, error) {
 	flag := func(name string) string { return "--" + prefix + name }
 	hasFiles := o.CertFile != "" || o.KeyFile != ""
 	if o.SelfSigned == nil && o.Source == nil && !hasFiles {
@@ -43,12 +43,12 @@ func newSide(prefix, crlFlag string, o Port, all Options) (*side, error) {
 	}
 
 	s := &side{o: o}
-	if err := s.readPairs(flag, all); err != nil {
+	if err := s.readPairs(flag, shared); err != nil {
 		return nil, err
 	}
 
 	if o.TrustedCAFile != "" {
-		s.cas = watchPool(flag("trusted-ca-file"), o.TrustedCAFile, all.Log)
+		s.cas = watchPool(flag("trusted-ca-file"), o.TrustedCAFile, shared.Log)
 		if _, err := s.cas.get(); err != nil {
 			return nil, err
 		}
@@ -67,27 +67,27 @@ func newSide(prefix, crlFlag string, o Port, all Options) (*side, error) {
 }
 
 // readPairs reads the certificates of this port, or creates a self-signed one.
-func (s *side) readPairs(flag func(string) string, all Options) (err error) {
+func (s *side) readPairs(flag func(string) string, shared Options) (err error) {
 	if s.o.Source != nil {
 		s.pair = s.o.Source.Certificate
 		s.dial = s.pair
 		return nil
 	}
 	if s.o.SelfSigned != nil {
-		s.pair, err = newSelfSigned(flag("auto-tls"), *s.o.SelfSigned, all.Now, all.Log)
+		s.pair, err = newSelfSigned(flag("auto-tls"), *s.o.SelfSigned, shared.Now, shared.Log)
 		s.dial = s.pair
 		return err
 	}
 
-	own := pairFiles{flag("cert-file"), s.o.CertFile, flag("key-file"), s.o.KeyFile}
-	if s.pair, err = watchPair(own, all.Passphrases, all.Log); err != nil {
+	serverFiles := pairFiles{flag("cert-file"), s.o.CertFile, flag("key-file"), s.o.KeyFile}
+	if s.pair, err = watchPair(serverFiles, shared.Passphrases, shared.Log); err != nil {
 		return err
 	}
 
 	s.dial = s.pair
 	if s.o.ClientCertFile != "" || s.o.ClientKeyFile != "" {
-		dial := pairFiles{flag("client-cert-file"), s.o.ClientCertFile, flag("client-key-file"), s.o.ClientKeyFile}
-		s.dial, err = watchPair(dial, all.Passphrases, all.Log)
+		clientFiles := pairFiles{flag("client-cert-file"), s.o.ClientCertFile, flag("client-key-file"), s.o.ClientKeyFile}
+		s.dial, err = watchPair(clientFiles, shared.Passphrases, shared.Log)
 	}
 	return err
 }

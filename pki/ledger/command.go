@@ -32,9 +32,9 @@ func Record(issued []*pb.Issued, now int64) ([]byte, error) {
 // RecordWithin is Record with the limits of the user who issues the certificates. The command is
 // rejected if none of the quotas has room, or if the user would have more than most valid
 // certificates. No quotas and a most of 0 mean no limit. It needs feature level 4.
-func RecordWithin(issued []*pb.Issued, quotas []*pb.Quota, most uint32, now int64) ([]byte, error) {
+func RecordWithin(issued []*pb.Issued, quotas []*pb.Quota, limit uint32, now int64) ([]byte, error) {
 	return encode(&pb.LedgerCommand{Now: now, Kind: &pb.LedgerCommand_RecordIssued{
-		RecordIssued: &pb.RecordIssued{Issued: issued, Within: quotas, Most: most},
+		RecordIssued: &pb.RecordIssued{Issued: issued, Within: quotas, Most: limit},
 	}})
 }
 

@@ -182,18 +182,18 @@ func byNumber(a, b *pb.Issued) int {
 // crash loop loses its own earlier certificates. No caller loses its newest one: if each would have only one,
 // surplus returns nil.
 func surplus(list []*pb.Issued, login *pb.Login) *pb.Issued {
-	held := map[string]int{string(login.GetCaller()): 1}
+	countByCaller := map[string]int{string(login.GetCaller()): 1}
 	for _, i := range list {
-		held[string(i.GetLogin().GetCaller())]++
+		countByCaller[string(i.GetLogin().GetCaller())]++
 	}
 	var found *pb.Issued
-	most := 1
+	maxCount := 1
 	for _, i := range list {
-		n := held[string(i.GetLogin().GetCaller())]
-		winsTie := n == most && found != nil && byNumber(i, found) < 0
-		if n > most || winsTie {
+		n := countByCaller[string(i.GetLogin().GetCaller())]
+		winsTie := n == maxCount && found != nil && byNumber(i, found) < 0
+		if n > maxCount || winsTie {
 			found = i
-			most = n
+			maxCount = n
 		}
 	}
 	return found

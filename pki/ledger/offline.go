@@ -63,21 +63,21 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 		return Valid
 	}
 
-	var revoked, newest uint64
+	var revokedIn, newest uint64
 	oldest := uint64(math.MaxUint64)
 	for name, n := range v.noted {
 		oldest = min(oldest, n.GetNumber())
 		newest = max(newest, n.GetNumber())
-		if rest, ok := strings.CutPrefix(name, holder); ok && (rest == "" || strings.HasPrefix(rest, separator)) {
-			revoked = max(revoked, n.GetNumber())
+		if suffix, ok := strings.CutPrefix(name, holder); ok && (suffix == "" || strings.HasPrefix(suffix, separator)) {
+			revokedIn = max(revokedIn, n.GetNumber())
 		}
 	}
-	if revoked == 0 && v.forgetsUsers() {
-		revoked = oldest - 1
+	if revokedIn == 0 && v.forgetsUsers() {
+		revokedIn = oldest - 1
 	}
 
 	switch {
-	case revoked == 0, revoked <= known && known <= newest: // a higher one is from a history that the cluster lost
+	case revokedIn == 0, revokedIn <= known && known <= newest: // a higher one is from a history that the cluster lost
 		return Valid
 	case v.noted[holder].GetNameless():
 		return UserDeleted

@@ -36,8 +36,8 @@ func HostOf(i *pb.Issued) (h *pb.Host, offline bool) {
 	if o := i.GetOrigin(); o != nil {
 		return o.GetHost(), o.GetOffline()
 	}
-	if rest, ok := strings.CutPrefix(i.GetBy(), byOfflineOn); ok {
-		hex, name, _ := strings.Cut(rest, " ")
+	if idAndName, ok := strings.CutPrefix(i.GetBy(), byOfflineOn); ok {
+		hex, name, _ := strings.Cut(idAndName, " ")
 		if id, err := strconv.ParseUint(hex, 16, 64); err == nil {
 			return &pb.Host{Member: id, Name: name}, true
 		}

@@ -43,7 +43,7 @@ func (v *View) usageFor(by string, quotas []*pb.Quota, now int64) usage {
 func (v *View) belowLimits(r *pb.RecordIssued, now int64) bool {
 	by := r.GetIssued()[0].GetBy()
 	n := v.issued.unexpired(requestsBy(by), now).Len() + v.issued.unexpired(loginsBy(by), now).Len() + len(r.GetIssued())
-	if most := int(r.GetMost()); most > 0 && n > most {
+	if limit := int(r.GetMost()); limit > 0 && n > limit {
 		return false
 	}
 	return len(r.GetWithin()) == 0 || slices.ContainsFunc(r.GetWithin(), func(q *pb.Quota) bool { return n <= int(q.GetMax()) })
@@ -59,16 +59,16 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 		return nil
 	}
 
-	by := r.GetIssued()[0].GetBy()
-	more := len(r.GetIssued())
-	u := v.usageFor(by, r.GetWithin(), now)
-	if most := int(r.GetMost()); most > 0 && u.valid+more > most {
-		err := reject("%q had %d certificates issued that have not ended, and %d are possible: ask for shorter lifetimes, or have those revoked that nobody needs", by, u.valid, most)
-		return problem.CertificateQuota.Explain(err, "%q has issued %d certificates that are still valid, and the limit is %d", by, u.valid, most)
+	caller := r.GetIssued()[0].GetBy()
+	requested := len(r.GetIssued())
+	u := v.usageFor(caller, r.GetWithin(), now)
+	if limit := int(r.GetMost()); limit > 0 && u.valid+requested > limit {
+		err := reject("%q had %d certificates issued that have not ended, and %d are possible: ask for shorter lifetimes, or have those revoked that nobody needs", caller, u.valid, limit)
+		return problem.CertificateQuota.Explain(err, "%q has issued %d certificates that are still valid, and the limit is %d", caller, u.valid, limit)
 	}
 
 	for n, q := range r.GetWithin() {
-		if u.covered[n]+more <= int(q.GetMax()) {
+		if u.covered[n]+requested <= int(q.GetMax()) {
 			return nil
 		}
 	}
@@ -77,7 +77,7 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 	}
 
 	q := r.GetWithin()[0]
-	err := reject("%q had %d %s certificates for %s issued that have not ended, and its right is for %d: wait until one ends, or have one revoked that nobody needs", by, u.covered[0], q.GetProfile(), q.GetNames(), q.GetMax())
+	err := reject("%q had %d %s certificates for %s issued that have not ended, and its right is for %d: wait until one ends, or have one revoked that nobody needs", caller, u.covered[0], q.GetProfile(), q.GetNames(), q.GetMax())
 	return problem.CertificateQuota.Explain(err, "%q has issued %d %s certificates for %s that are still valid, and its quota is %d",
-		by, u.covered[0], q.GetProfile(), q.GetNames(), q.GetMax())
+		caller, u.covered[0], q.GetProfile(), q.GetNames(), q.GetMax())
 }

@@ -152,10 +152,10 @@ func (l *Ledger) subjectOf(user string) string {
 	if !strings.Contains(user, ":") { // a revocation calls this for each record, and parsing is slow
 		return user
 	}
-	own := func(u *url.URL) bool {
+	inTrustDomain := func(u *url.URL) bool {
 		return slices.ContainsFunc(l.current().trust.GetGenerations(), func(g *pb.Generation) bool { return g.GetTrustDomain() == u.Host })
 	}
-	if u, err := url.Parse(user); err == nil && u.Scheme == "conclave" && l.level >= LoginLevel && own(u) {
+	if u, err := url.Parse(user); err == nil && u.Scheme == "conclave" && l.level >= LoginLevel && inTrustDomain(u) {
 		if subject, ok := strings.CutPrefix(u.Path, "/user/"); ok && subject != "" {
 			return subject
 		}
@@ -192,8 +192,8 @@ func (l *Ledger) markRevoked(serial []byte, notAfter, at int64, nameless bool) b
 // exist: with the cluster secret one can issue certificates that the cluster never hears of.
 // It starts a new revocation generation; below OriginLevel, only if the user's entry changes.
 func (l *Ledger) requireInventory(user string, nameless bool) bool {
-	old, again := l.current().noted[user]
-	if again && (nameless || !old.GetNameless()) {
+	old, exists := l.current().noted[user]
+	if exists && (nameless || !old.GetNameless()) {
 		if l.level < OriginLevel {
 			return false
 		}
@@ -211,7 +211,7 @@ func (l *Ledger) requireInventory(user string, nameless bool) bool {
 			oldest = n
 		}
 	}
-	if len(d.noted) >= maxNoted && (!again || l.level < OriginLevel) {
+	if len(d.noted) >= maxNoted && (!exists || l.level < OriginLevel) {
 		delete(d.noted, oldest.GetUser())
 		l.changes.noted[oldest.GetUser()] = nil
 	}

@@ -15,8 +15,8 @@ const (
 )
 
 // sealContext binds a sealed CA key to its trust domain and generation.
-func sealContext(what, trustDomain string, generation uint64) string {
-	return fmt.Sprintf("key of the %s, generation %d, trust domain %s", what, generation, trustDomain)
+func sealContext(purpose, trustDomain string, generation uint64) string {
+	return fmt.Sprintf("key of the %s, generation %d, trust domain %s", purpose, generation, trustDomain)
 }
 
 // NewGeneration creates the running CAs of a cluster, with sealed private keys. The leader proposes
@@ -54,19 +54,19 @@ func (s *Secret) FirstGeneration(number uint64, peer, client *certificate.Author
 }
 
 // NewClusterCA creates a running CA. what is SealPeerCA or SealClientCA.
-func NewClusterCA(what, trustDomain string, number uint64, now, begins time.Time) (*certificate.Authority, error) {
+func NewClusterCA(purpose, trustDomain string, number uint64, now, notBefore time.Time) (*certificate.Authority, error) {
 	return certificate.NewAuthority(certificate.AuthorityOptions{
-		CN:          fmt.Sprintf("conclave %s %s generation %d", what, trustDomain, number),
+		CN:          fmt.Sprintf("conclave %s %s generation %d", purpose, trustDomain, number),
 		TrustDomain: trustDomain,
 		Now:         now,
-		Begins:      begins,
+		Begins:      notBefore,
 	})
 }
 
-func (s *Secret) sealCA(what string, number uint64, ca *certificate.Authority) ([]byte, error) {
+func (s *Secret) sealCA(purpose string, number uint64, ca *certificate.Authority) ([]byte, error) {
 	der, err := ca.KeyDER()
 	if err != nil {
 		return nil, err
 	}
-	return s.Seal(sealContext(what, s.trustDomain, number), der)
+	return s.Seal(sealContext(purpose, s.trustDomain, number), der)
 }

@@ -46,22 +46,22 @@ func (k *HostKey) of(trustDomain string) *marks {
 
 // parseMark reads one line, and ignores it if it is not a record. The caller holds mu.
 func (k *HostKey) parseMark(line string) {
-	f := strings.Fields(line)
-	if len(f) < 3 {
+	fields := strings.Fields(line)
+	if len(fields) < 3 {
 		return
 	}
-	n, err := strconv.ParseUint(f[2], 10, 64)
+	generation, err := strconv.ParseUint(fields[2], 10, 64)
 	if err != nil {
 		return
 	}
-	switch m := k.of(f[1]); {
-	case f[0] == distrustLine:
-		m.generation = max(m.generation, n)
-	case f[0] == distrustKeyLine && len(f) == 4:
-		m.identified = max(m.identified, n)
-		m.keys[f[3]] = true
-	case f[0] == replacedKeyLine && len(f) == 4 && !m.keys[f[3]]:
-		m.keys[f[3]] = false
+	switch m := k.of(fields[1]); {
+	case fields[0] == distrustLine:
+		m.generation = max(m.generation, generation)
+	case fields[0] == distrustKeyLine && len(fields) == 4:
+		m.identified = max(m.identified, generation)
+		m.keys[fields[3]] = true
+	case fields[0] == replacedKeyLine && len(fields) == 4 && !m.keys[fields[3]]:
+		m.keys[fields[3]] = false
 	}
 }
 
@@ -115,19 +115,19 @@ func (k *HostKey) DistrustKeys(trustDomain string, generation uint64, ids ...[]b
 	m := k.of(trustDomain)
 	add := map[string]bool{}
 	for _, id := range ids {
-		if text := hex.EncodeToString(id); !m.keys[text] {
-			add[text] = true
+		if hexID := hex.EncodeToString(id); !m.keys[hexID] {
+			add[hexID] = true
 		}
 	}
-	for text, distrusted := range m.keys {
+	for hexID, distrusted := range m.keys {
 		if !distrusted && len(add) > 0 {
-			add[text] = true
+			add[hexID] = true
 		}
 	}
 
 	var lines []string
-	for _, text := range slices.Sorted(maps.Keys(add)) {
-		lines = append(lines, fmt.Sprintf("%s %s %d %s", distrustKeyLine, trustDomain, generation, text))
+	for _, hexID := range slices.Sorted(maps.Keys(add)) {
+		lines = append(lines, fmt.Sprintf("%s %s %d %s", distrustKeyLine, trustDomain, generation, hexID))
 	}
 	err := k.appendMarks(lines)
 	k.mu.Unlock()

@@ -69,7 +69,7 @@ func (j *verifier) upTo(ca *x509.Certificate) error {
 func (j *verifier) authority() {
 	ca := j.by
 	name := j.by.cert.Subject.CommonName
-	end := j.by.cert.NotAfter.UTC().Format(time.RFC3339)
+	expiry := j.by.cert.NotAfter.UTC().Format(time.RFC3339)
 
 	switch now := j.Now; {
 	case ca.retired && j.cert.IsCA:
@@ -77,13 +77,13 @@ func (j *verifier) authority() {
 	case ca.retired:
 		j.v.find("signature", Failed, "signed by CA %q, which the cluster has retired: issue a new certificate", name)
 	case now.After(ca.cert.NotAfter):
-		j.v.find("signature", Failed, "signed by CA %q, which expired at %s: its certificates are no longer valid", name, end)
+		j.v.find("signature", Failed, "signed by CA %q, which expired at %s: its certificates are no longer valid", name, expiry)
 	case j.Cluster != nil && !j.cert.IsCA && ca.peers != (j.v.Profile == certificate.ProfilePeer):
 		j.v.find("signature", Failed, "signed by CA %q, which issues certificates for %s only: the members reject it", name, map[bool]string{true: "peer connections", false: "clients and servers"}[ca.peers])
 	case ca.newer:
 		j.v.find("signature", Warning, "signed by CA %q, which was replaced and is trusted until it is retired: renew the certificate", name)
 	case certificate.ExpiresSoon(ca.cert, now):
-		j.v.find("signature", Warning, "signed by CA %q, which expires at %s, in %s: replace the CA before then", name, end, wording.Duration(ca.cert.NotAfter.Sub(now)))
+		j.v.find("signature", Warning, "signed by CA %q, which expires at %s, in %s: replace the CA before then", name, expiry, wording.Duration(ca.cert.NotAfter.Sub(now)))
 	default:
 		j.v.find("signature", OK, "signed by CA %q", name)
 	}
@@ -130,12 +130,12 @@ func (j *verifier) unsigned() string {
 
 // listDue returns when the next revocation list of the certificate's issuer is due, the zero time
 // if the list does not say.
-func (j *verifier) listDue() (due time.Time) {
+func (j *verifier) listDue() (nextUpdate time.Time) {
 	blocks, _ := pemfile.Blocks(j.Lists) // which have been read
 	for _, b := range blocks {
-		if list, err := x509.ParseRevocationList(b.Bytes); err == nil && bytes.Equal(list.RawIssuer, j.cert.RawIssuer) && list.NextUpdate.After(due) {
-			due = list.NextUpdate
+		if list, err := x509.ParseRevocationList(b.Bytes); err == nil && bytes.Equal(list.RawIssuer, j.cert.RawIssuer) && list.NextUpdate.After(nextUpdate) {
+			nextUpdate = list.NextUpdate
 		}
 	}
-	return due
+	return nextUpdate
 }

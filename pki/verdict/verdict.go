@@ -121,7 +121,7 @@ func (j *verifier) trusts() error {
 	}
 	blocks, err := pemfile.Blocks(j.CAs)
 	for _, b := range blocks {
-		if cert, damaged := x509.ParseCertificate(b.Bytes); b.Type == pemfile.Certificate && damaged == nil {
+		if cert, parseErr := x509.ParseCertificate(b.Bytes); b.Type == pemfile.Certificate && parseErr == nil {
 			j.cas = append(j.cas, authority{cert: cert})
 		}
 	}
@@ -143,19 +143,19 @@ func (j *verifier) read(text []byte) bool {
 		return false
 	}
 
-	others := map[string]string{"PRIVATE KEY": "a private key", "CERTIFICATE REQUEST": "a certificate request", "X509 CRL": "a revocation list", "PUBLIC KEY": "a public key"}
+	descriptions := map[string]string{"PRIVATE KEY": "a private key", "CERTIFICATE REQUEST": "a certificate request", "X509 CRL": "a revocation list", "PUBLIC KEY": "a public key"}
 	for _, b := range blocks {
 		if b.Type != pemfile.Certificate {
 			continue
 		}
-		cert, damaged := x509.ParseCertificate(b.Bytes)
+		cert, parseErr := x509.ParseCertificate(b.Bytes)
 		switch {
-		case damaged != nil && j.cert == nil:
+		case parseErr != nil && j.cert == nil:
 			j.v.find("certificate", Failed, "damaged or truncated: copy the file again")
 			return false
 		case j.cert == nil:
 			j.cert = cert
-		case damaged == nil:
+		case parseErr == nil:
 			j.chain = append(j.chain, cert)
 		}
 	}
@@ -163,16 +163,16 @@ func (j *verifier) read(text []byte) bool {
 		return true
 	}
 
-	has := "no certificate"
-	for kind, words := range others {
+	contents := "no certificate"
+	for kind, description := range descriptions {
 		if strings.HasSuffix(blocks[0].Type, kind) {
-			has = words + " but no certificate"
+			contents = description + " but no certificate"
 		}
 	}
 	if err != nil {
-		has += ", and " + err.Error()
+		contents += ", and " + err.Error()
 	}
-	j.v.find("certificate", Failed, "the file contains %s", has)
+	j.v.find("certificate", Failed, "the file contains %s", contents)
 	return false
 }
 
@@ -225,26 +225,26 @@ func purposeOf(cert *x509.Certificate) (certificate.Profile, string) {
 // dates compares the dates of the certificate with the clocks.
 func (j *verifier) dates() {
 	now := j.Now
-	whose := "here"
-	if told := j.Cluster.GetNow(); told != 0 {
+	clockLocation := "here"
+	if memberTime := j.Cluster.GetNow(); memberTime != 0 {
 		const tolerated = time.Minute
-		now = time.Unix(told, 0)
-		whose = "on the member"
-		if gap := j.Now.Sub(now); gap.Abs() > tolerated {
-			j.v.find("clock", Warning, "this host's clock differs from the member's by %s: synchronize it, or programs on this host may reject valid certificates", wording.Off(gap.Abs()))
+		now = time.Unix(memberTime, 0)
+		clockLocation = "on the member"
+		if skew := j.Now.Sub(now); skew.Abs() > tolerated {
+			j.v.find("clock", Warning, "this host's clock differs from the member's by %s: synchronize it, or programs on this host may reject valid certificates", wording.Off(skew.Abs()))
 		}
 	}
 
-	first, last := j.cert.NotBefore, j.cert.NotAfter
+	notBefore, notAfter := j.cert.NotBefore, j.cert.NotAfter
 	switch {
-	case now.Before(first):
-		j.v.find("dates", Failed, "not valid before %s, and it is %s %s: the clock of this host or of the issuing host is off by %s", wording.Time(first), wording.Time(now), whose, wording.Off(first.Sub(now)))
-	case now.After(last):
-		j.v.find("dates", Failed, "expired at %s, and it is %s %s: issue a new one, or synchronize the clock if it is wrong", wording.Time(last), wording.Time(now), whose)
+	case now.Before(notBefore):
+		j.v.find("dates", Failed, "not valid before %s, and it is %s %s: the clock of this host or of the issuing host is off by %s", wording.Time(notBefore), wording.Time(now), clockLocation, wording.Off(notBefore.Sub(now)))
+	case now.After(notAfter):
+		j.v.find("dates", Failed, "expired at %s, and it is %s %s: issue a new one, or synchronize the clock if it is wrong", wording.Time(notAfter), wording.Time(now), clockLocation)
 	case certificate.ExpiresSoon(j.cert, now):
-		j.v.find("dates", Warning, "expires at %s, in %s: renew it", wording.Time(last), wording.Duration(last.Sub(now)))
+		j.v.find("dates", Warning, "expires at %s, in %s: renew it", wording.Time(notAfter), wording.Duration(notAfter.Sub(now)))
 	default:
-		j.v.find("dates", OK, "valid until %s", wording.Time(last))
+		j.v.find("dates", OK, "valid until %s", wording.Time(notAfter))
 	}
 }
 
@@ -299,8 +299,8 @@ func (j *verifier) revoked() error {
 
 		if lists.Has(j.cert) {
 			j.v.find("revocation", Failed, "revoked by %s: issue a new one", j.ListsIn)
-		} else if due := j.listDue(); !due.IsZero() && j.Now.After(due) {
-			j.v.find("revocation", Warning, "not revoked by %s, but the list has been out of date since %s: fetch a new one", j.ListsIn, due.UTC().Format(time.RFC3339))
+		} else if nextUpdate := j.listDue(); !nextUpdate.IsZero() && j.Now.After(nextUpdate) {
+			j.v.find("revocation", Warning, "not revoked by %s, but the list has been out of date since %s: fetch a new one", j.ListsIn, nextUpdate.UTC().Format(time.RFC3339))
 		} else {
 			j.v.find("revocation", OK, "not revoked by %s", j.ListsIn)
 		}

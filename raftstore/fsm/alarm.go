@@ -105,7 +105,7 @@ func (a *Alarms) activate(e Alarm) (*Alarms, error) {
 }
 
 // deactivate clears an alarm. A member can clear only an own alarm.
-func (a *Alarms) deactivate(e Alarm) (next *Alarms, done bool) {
+func (a *Alarms) deactivate(e Alarm) (next *Alarms, cleared bool) {
 	i, found := a.find(e.Type, e.Member)
 	if !found || (e.Own && !a.list[i].Own) {
 		return a, false
@@ -181,10 +181,10 @@ func Puts(r *pb.TxnRequest) bool {
 // write replaces the content of etcd's bucket by these alarms.
 func (a *Alarms) write(tx *bbolt.Tx) error {
 	bucket := tx.Bucket(bucketAlarm)
-	var gone [][]byte
+	var staleKeys [][]byte
 	err := bucket.ForEach(func(k, v []byte) error {
 		if e, err := readAlarm(k, v); err != nil || !slices.Contains(a.list, e) {
-			gone = append(gone, bytes.Clone(k))
+			staleKeys = append(staleKeys, bytes.Clone(k))
 		}
 		return nil
 	})
@@ -192,7 +192,7 @@ func (a *Alarms) write(tx *bbolt.Tx) error {
 		return err
 	}
 
-	for _, k := range gone {
+	for _, k := range staleKeys {
 		if err := digest.Delete(tx, bucketAlarm, k); err != nil {
 			return err
 		}

@@ -69,11 +69,11 @@ func (a *Anchors) add(e Anchor) (*Anchors, []anchorChange) {
 	changes := []anchorChange{{Anchor: e}}
 	list, known := next.of[e.Member]
 	if !known && len(next.of) >= maxAnchored {
-		out := next.longestSilent()
-		for _, gone := range next.of[out] {
-			changes = append(changes, anchorChange{gone, true})
+		evicted := next.longestSilent()
+		for _, anchor := range next.of[evicted] {
+			changes = append(changes, anchorChange{anchor, true})
 		}
-		delete(next.of, out)
+		delete(next.of, evicted)
 	}
 
 	for len(list) >= maxAnchors {
@@ -89,9 +89,9 @@ func (a *Anchors) add(e Anchor) (*Anchors, []anchorChange) {
 func (a *Anchors) longestSilent() (member uint64) {
 	oldest := uint64(0)
 	for id, list := range a.of {
-		if at := list[len(list)-1].Index; oldest == 0 || at < oldest {
+		if index := list[len(list)-1].Index; oldest == 0 || index < oldest {
 			member = id
-			oldest = at
+			oldest = index
 		}
 	}
 	return member
@@ -108,7 +108,7 @@ func (m *Machine) applyAnchor(index uint64, body []byte) Result {
 	}
 	copy(e.Hash[:], r.Hash)
 
-	if newest, there := m.anchors.Newest(e.Member); there && e.Seq <= newest.Seq {
+	if newest, ok := m.anchors.Newest(e.Member); ok && e.Seq <= newest.Seq {
 		if e.Seq == newest.Seq && e.Hash == newest.Hash {
 			return Result{}
 		}

@@ -42,9 +42,9 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 		m.fatal(index, err)
 	}
 
-	wanted := m.sink.Wants(e.batch)
+	wantResults := m.sink.Wants(e.batch)
 	if e.term != term {
-		if wanted {
+		if wantResults {
 			m.deliveries = append(m.deliveries, delivery{batch: e.batch, term: e.term, skipped: true})
 		}
 		return
@@ -52,24 +52,24 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 
 	first := len(m.results)
 	timed := m.timed()
-	_, before := m.revisions()
+	_, revBefore := m.revisions()
 	for {
 		tasks := m.nextTasks(index, &e)
 		if len(tasks) == 0 {
 			break
 		}
 		for i := range tasks {
-			result := m.apply(index, &tasks[i], wanted)
+			result := m.apply(index, &tasks[i], wantResults)
 			m.stats.countRequest(tasks[i].kind, result.Err)
-			if wanted {
+			if wantResults {
 				m.results = append(m.results, result)
 			}
 		}
 		clear(tasks) // requests may be large
 	}
 
-	m.recordTime(timed, before, appended/1e9)
-	if wanted {
+	m.recordTime(timed, revBefore, appended/1e9)
+	if wantResults {
 		m.deliveries = append(m.deliveries, delivery{batch: e.batch, term: e.term, first: first, end: len(m.results)})
 	}
 	if m.changed.mark != nil {
@@ -78,7 +78,7 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 }
 
 // apply applies one request. It dispatches on the kind of the request.
-func (m *Machine) apply(index uint64, t *task, wanted bool) Result {
+func (m *Machine) apply(index uint64, t *task, wantResults bool) Result {
 	req := &t.request
 	if err := m.checkFollowing(req.kind); err != nil {
 		return Result{Err: err}
@@ -86,7 +86,7 @@ func (m *Machine) apply(index uint64, t *task, wanted bool) Result {
 
 	switch req.kind {
 	case KindPut, KindDeleteRange, KindTxn, KindCompact:
-		return m.applyKeyRequest(index, t, wanted)
+		return m.applyKeyRequest(index, t, wantResults)
 	case KindLeaseGrant, KindLeaseRevoke, KindLeaseClock, KindLeaseExpire:
 		return m.applyLeases(index, req)
 	case KindTermOpen:

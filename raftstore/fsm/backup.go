@@ -76,7 +76,9 @@ func (m *Machine) Backup() (b *Backup, err error) {
 
 // EndBackups ends all copies that clients are reading. They get ErrBackupEnded with why as the
 // text. Copies for other members continue. Safe for concurrent use.
-func (m *Machine) EndBackups(why string) { m.file.Load().backups.end(nil, (*Backup).forClient, why) }
+func (m *Machine) EndBackups(reason string) {
+	m.file.Load().backups.end(nil, (*Backup).forClient, reason)
+}
 
 func (f *stateFile) backup() (*Backup, error) {
 	tx, file, err := f.beginCopy()
@@ -135,8 +137,8 @@ func (b *Backup) Read(p []byte) (n int, err error) {
 		return 0, io.EOF
 	}
 
-	if rest := b.length - b.next; int64(len(p)) > rest {
-		p = p[:rest]
+	if remaining := b.length - b.next; int64(len(p)) > remaining {
+		p = p[:remaining]
 	}
 	if b.plain != nil {
 		n, err = b.plain.Read(p)
@@ -157,7 +159,7 @@ func (b *Backup) Close() error {
 
 // release ends the read transaction, so that its pages can be used again. If why is given,
 // a later Read returns it.
-func (b *Backup) release(why error) error {
+func (b *Backup) release(cause error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.tx == nil {
@@ -167,7 +169,7 @@ func (b *Backup) release(why error) error {
 	b.tx = nil
 	b.head = nil
 	b.plain = nil
-	b.why = why
+	b.why = cause
 	close(b.released)
 	return err
 }
@@ -208,14 +210,14 @@ func (s *backups) oldest(db *bbolt.DB) *Backup {
 }
 
 // end ends the copies of db that match.
-func (s *backups) end(db *bbolt.DB, matches func(*Backup) bool, why string) {
+func (s *backups) end(db *bbolt.DB, matches func(*Backup) bool, reason string) {
 	s.mu.Lock()
 	open := slices.Clone(s.open)
 	s.mu.Unlock()
 	for _, b := range open {
 		if (db == nil || b.db == db) && matches(b) {
 			s.remove(b)
-			_ = b.release(fmt.Errorf("%w: %s", ErrBackupEnded, why)) // it only rolls back a read transaction
+			_ = b.release(fmt.Errorf("%w: %s", ErrBackupEnded, reason)) // it only rolls back a read transaction
 		}
 	}
 }
@@ -223,9 +225,9 @@ func (s *backups) end(db *bbolt.DB, matches func(*Backup) bool, why string) {
 func (b *Backup) forClient() bool { return !b.install.Load() }
 
 // endAll ends all copies of db, including any that are opened during the call.
-func (s *backups) endAll(db *bbolt.DB, why string) {
+func (s *backups) endAll(db *bbolt.DB, reason string) {
 	for s.oldest(db) != nil {
-		s.end(db, func(*Backup) bool { return true }, why)
+		s.end(db, func(*Backup) bool { return true }, reason)
 	}
 }
 
@@ -246,14 +248,14 @@ func (f *stateFile) makeWay(bytes int64) {
 	if oldest == nil {
 		return
 	}
-	size, _, kept, err := f.pages()
+	size, _, pinned, err := f.pages()
 	if err != nil {
 		return // a closed file has no copies, and the commit reports damage
 	}
 	limit := max(f.minPinned, oldest.size/2)
-	if kept > limit && oldest.forClient() {
-		why := fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", kept>>20, limit>>20)
-		f.backups.end(db, func(b *Backup) bool { return b == oldest }, why)
+	if pinned > limit && oldest.forClient() {
+		reason := fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", pinned>>20, limit>>20)
+		f.backups.end(db, func(b *Backup) bool { return b == oldest }, reason)
 	}
 	if f.headroom(size) < 2*bytes+commitRoom {
 		f.backups.endAll(db, "the state file has to be mapped anew, which waits for readers; ask again")

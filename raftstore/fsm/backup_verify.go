@@ -30,7 +30,7 @@ func (b *Backup) step(s *fileScan) (more bool, err error) {
 }
 
 // scan runs a whole scan of the copy. It calls rest between the steps.
-func (b *Backup) scan(s *fileScan, rest func() error) (err error) {
+func (b *Backup) scan(s *fileScan, throttle func() error) (err error) {
 	for more := true; more && err == nil; {
 		err = b.with(func(tx *bbolt.Tx) (err error) {
 			s.tx = tx
@@ -38,7 +38,7 @@ func (b *Backup) scan(s *fileScan, rest func() error) (err error) {
 			return err
 		})
 		if err == nil {
-			err = rest()
+			err = throttle()
 		}
 	}
 	return err

@@ -56,7 +56,7 @@ func (m *Machine) Convert() (*Defrag, error) {
 // Fingerprint returns the fingerprint of the new file as of the mark at a log index. Step must have copied
 // everything before the mark was proposed, and must not be called again before Fingerprint. The rest is as
 // for Machine.Fingerprint.
-func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, err error) {
+func (d *Defrag) Fingerprint(index uint64, throttle func() error) (sum Fingerprint, err error) {
 	if err := d.m.commitApplied(); err != nil {
 		return sum, err
 	}
@@ -65,18 +65,18 @@ func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, 
 		return sum, err
 	}
 
-	at := slices.IndexFunc(sets, func(c *changeSet) bool { return c.mark != nil && c.at.index == index })
-	if at < 0 || len(d.names) > 0 {
+	markPos := slices.IndexFunc(sets, func(c *changeSet) bool { return c.mark != nil && c.at.index == index })
+	if markPos < 0 || len(d.names) > 0 {
 		return sum, errNoMark
 	}
-	d.later = sets[at+1:]
-	if err := d.writeSynced(sets[:at+1]); err != nil {
+	d.later = sets[markPos+1:]
+	if err := d.writeSynced(sets[:markPos+1]); err != nil {
 		return sum, err
 	}
 
 	err = boltfile.View(d.to, func(tx *bbolt.Tx) (err error) {
-		with := func(step func(*bbolt.Tx) error) error { return step(tx) }
-		sum, err = fingerprintOf(sets[at].mark.view, with, func() error { return errors.Join(d.follow(), rest()) })
+		withTx := func(step func(*bbolt.Tx) error) error { return step(tx) }
+		sum, err = fingerprintOf(sets[markPos].mark.view, withTx, func() error { return errors.Join(d.follow(), throttle()) })
 		return err
 	})
 	return sum, err

@@ -182,12 +182,12 @@ func (d *Defrag) createBuckets(from, to *bbolt.Tx) error {
 			return d.copyDictionaries(to, b)
 		}
 
-		made, err := digest.Create(to, name)
+		bucket, err := digest.Create(to, name)
 		if err != nil {
 			return err
 		}
 		d.names = append(d.names, bytes.Clone(name))
-		return made.SetSequence(b.Sequence())
+		return bucket.SetSequence(b.Sequence())
 	})
 }
 
@@ -237,15 +237,15 @@ func (d *Defrag) copyNext() (copied int, err error) {
 
 // write writes change sets to the new file, and calls more, which may be nil, in the same transaction. With
 // learn, the file may get a new dictionary. write does not sync the file.
-func (d *Defrag) write(sets []*changeSet, learn bool, more func(*bbolt.Tx) error) error {
+func (d *Defrag) write(sets []*changeSet, learn bool, extra func(*bbolt.Tx) error) error {
 	return boltfile.Update(d.to, func(tx *bbolt.Tx) error {
 		if err := d.values.Begin(tx, learn); err != nil {
 			return err
 		}
-		if err := writeSets(tx, sets, d.values); err != nil || more == nil {
+		if err := writeSets(tx, sets, d.values); err != nil || extra == nil {
 			return err
 		}
-		return more(tx)
+		return extra(tx)
 	})
 }
 
@@ -331,9 +331,9 @@ func (d *Defrag) complete() error {
 
 	var at position
 	err = d.write(sets, false, func(tx *bbolt.Tx) error {
-		var index uint64 // the name of the saved index, which stays valid
+		var indexName uint64 // the name of the saved index, which stays valid
 		err := f.view(func(from *bbolt.Tx) error {
-			index = from.Bucket(bucketCluster).Sequence()
+			indexName = from.Bucket(bucketCluster).Sequence()
 			return sameDigests(from, tx)
 		})
 		if err != nil {
@@ -343,7 +343,7 @@ func (d *Defrag) complete() error {
 		if at, err = loadPosition(tx); err != nil {
 			return err
 		}
-		return errors.Join(tx.Bucket(bucketCluster).SetSequence(index), f.index.mark(tx))
+		return errors.Join(tx.Bucket(bucketCluster).SetSequence(indexName), f.index.mark(tx))
 	})
 	if err != nil {
 		return err
@@ -425,7 +425,7 @@ func (r *Replaced) Close() error {
 }
 
 // EndBackups ends the copies of this file that are being read, as Machine.EndBackups ends all.
-func (r *Replaced) EndBackups(why string) { r.copies.end(r.db, (*Backup).forClient, why) }
+func (r *Replaced) EndBackups(reason string) { r.copies.end(r.db, (*Backup).forClient, reason) }
 
 // Abort removes the new file, unless Finish has put it in place. It may be called again.
 func (d *Defrag) Abort() error {

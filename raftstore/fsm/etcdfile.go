@@ -76,11 +76,11 @@ func (f *EtcdFile) load(tx *bbolt.Tx) error {
 		}
 	}
 
-	gone := tx.Bucket(bucketMembersRemoved)
-	if gone == nil {
+	removed := tx.Bucket(bucketMembersRemoved)
+	if removed == nil {
 		return nil
 	}
-	return gone.ForEach(func(k, _ []byte) error {
+	return removed.ForEach(func(k, _ []byte) error {
 		id, err := strconv.ParseUint(string(k), 16, 64)
 		if err != nil {
 			return boltfile.Damagef("removed member %q has an invalid ID", k)

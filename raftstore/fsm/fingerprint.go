@@ -22,15 +22,15 @@ type Fingerprint struct {
 
 // fingerprintOf reads a whole file, which is at the position of view. with runs one guarded step in the file's
 // transaction. rest is called between steps.
-func fingerprintOf(view *View, with func(func(*bbolt.Tx) error) error, rest func() error) (Fingerprint, error) {
+func fingerprintOf(view *View, withTx func(func(*bbolt.Tx) error) error, throttle func() error) (Fingerprint, error) {
 	if view.Following.Copying() {
 		return Fingerprint{}, ErrCopying
 	}
 	p := fingerprinter{keys: view.KV, Fingerprint: Fingerprint{Buckets: map[string]uint64{}}}
-	for next := p.otherBuckets; !p.done; next = p.nextKeys {
-		err := with(next)
+	for step := p.otherBuckets; !p.done; step = p.nextKeys {
+		err := withTx(step)
 		if err == nil && !p.done {
-			err = rest()
+			err = throttle()
 		}
 		if err != nil {
 			return Fingerprint{}, err

@@ -93,7 +93,7 @@ func (m *Machine) checkFollowing(kind Kind) error {
 	case KindPut, KindDeleteRange, KindTxn, KindCompact, KindLeaseGrant, KindLeaseRevoke, KindLeaseClock, KindLeaseExpire:
 		return ErrFollowing
 	}
-	if _, changes := authOps[kind]; changes {
+	if _, isAuthChange := authOps[kind]; isAuthChange {
 		return ErrFollowing
 	}
 	return nil
@@ -155,9 +155,9 @@ func (m *Machine) setFollowing(next Following) {
 	before := m.following
 	m.following = &next
 	if before != nil {
-		heard := *before
-		heard.Newest = next.Newest
-		if heard == next {
+		onlyNewestChanged := *before
+		onlyNewestChanged.Newest = next.Newest
+		if onlyNewestChanged == next {
 			return
 		}
 	}
@@ -245,8 +245,8 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 	if n := len(records); n > 0 && f.Copying() {
 		f.main, f.sub = records[n-1].Main, records[n-1].Sub
 	}
-	if at := r.GetCompact(); at > 0 && !f.Copying() {
-		if _, err := m.batch.Compact(&pb.CompactionRequest{Revision: at}, kv.None); err != nil && !errors.Is(err, kv.ErrCompacted) {
+	if compactRev := r.GetCompact(); compactRev > 0 && !f.Copying() {
+		if _, err := m.batch.Compact(&pb.CompactionRequest{Revision: compactRev}, kv.None); err != nil && !errors.Is(err, kv.ErrCompacted) {
 			return err
 		}
 	}

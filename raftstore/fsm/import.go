@@ -90,12 +90,12 @@ var imported = []string{"key", "meta"}
 // path, which must hold bbolt's pages only, without etcd's checksum after them. Import removes
 // the old cluster's members, with their alarms and certificates, and all login tokens. It keeps
 // the keys with their history, leases, users and roles. Errors: ErrNotSnapshot.
-func Import(path string, o ImportOptions) (found Imported, err error) {
+func Import(path string, o ImportOptions) (result Imported, err error) {
 	err = editSnapshot(path, func(tx *bbolt.Tx) error {
-		if found.Predecessor = loadIncarnation(tx); found.Predecessor != "" {
+		if result.Predecessor = loadIncarnation(tx); result.Predecessor != "" {
 			at, _ := loadPosition(tx) // fails if etcd has used the file since; rewrite replaces the position
-			found.Branch = loadBranch(tx)
-			found.Index = at.index
+			result.Branch = loadBranch(tx)
+			result.Index = at.index
 		}
 
 		err := o.rewrite(tx)
@@ -106,37 +106,37 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 			return err
 		}
 		ended, err := ledger.Forget(tx)
-		found.ended = &ended
+		result.ended = &ended
 		return err
 	})
 	if err != nil {
-		return found, err
+		return result, err
 	}
 
 	f, l, err := openFile(path, 0, 0, kv.Options{}, NewestLevel) // as the member will do
 	if err != nil {
-		return found, notSnapshot(path, err)
+		return result, notSnapshot(path, err)
 	}
 	view := f.keys.View()
-	found.Revision = view.Rev()
-	found.Keys = view.Len()
+	result.Revision = view.Rev()
+	result.Keys = view.Len()
 
-	var values unreadable
+	var damaged unreadable
 	err = f.view(func(tx *bbolt.Tx) error {
-		found.Auth = auth.EnabledIn(tx)
-		found.Origin, values, err = originOf(tx, o.Salted)
+		result.Auth = auth.EnabledIn(tx)
+		result.Origin, damaged, err = originOf(tx, o.Salted)
 		return notSnapshot(path, err)
 	})
 
 	compacted := map[string][]byte{} // no read reaches these records, so their heads can stand in for them
-	values = slices.DeleteFunc(values, func(d *kv.Damage) bool {
+	damaged = slices.DeleteFunc(damaged, func(d *kv.Damage) bool {
 		if _, err := view.ReadRecord(d.ID, d.Key); errors.Is(err, kv.ErrCompacted) {
 			compacted[string(d.ID)] = d.Head
 		}
 		return compacted[string(d.ID)] != nil
 	})
-	if len(values) > 0 {
-		found.Warning = "These values are damaged or lost, and requests for them will fail: " + NameValues(values) +
+	if len(damaged) > 0 {
+		result.Warning = "These values are damaged or lost, and requests for them will fail: " + NameValues(damaged) +
 			". Overwrite or delete the keys, then compact the history. To read a value from a backup: conclave snapshot get FILE KEY"
 	}
 
@@ -146,7 +146,7 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 	if err = errors.Join(err, f.close()); err == nil && len(compacted) > 0 {
 		err = RestoreLost(path, compacted)
 	}
-	return found, err
+	return result, err
 }
 
 func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
@@ -159,7 +159,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 		}
 	}
 
-	before, err := loadLevel(tx, NewestLevel) // of the old cluster
+	oldLevel, err := loadLevel(tx, NewestLevel) // of the old cluster
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 		return fmt.Errorf("%w: it was taken during the initial copy of %s and is incomplete", ErrNotSnapshot, f.Name)
 	}
 
-	if err := keepHostKeys(tx, before); err != nil {
+	if err := keepHostKeys(tx, oldLevel); err != nil {
 		return err
 	}
 	for _, name := range [][]byte{bucketMembers, bucketMembersRemoved, bucketCluster, bucketOwn, bucketAnchors, bucketFollowing, pruned.Bucket} {
@@ -185,7 +185,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 	}
 	packed := tx.Bucket(kv.BucketDictionaries) != nil
 	return errors.Join(
-		createBuckets(tx), levelFor(tx, packed, before), ledger.CreateBuckets(tx), ledger.ForgetMembers(tx), auth.ForgetTokens(tx), registry.Forget(tx),
+		createBuckets(tx), levelFor(tx, packed, oldLevel), ledger.CreateBuckets(tx), ledger.ForgetMembers(tx), auth.ForgetTokens(tx), registry.Forget(tx),
 		suspendTimes(tx), o.bump(tx), keepAlarms(tx, members), members.write(tx), at.write(tx),
 	)
 }
@@ -210,18 +210,18 @@ func (o ImportOptions) bump(tx *bbolt.Tx) error {
 
 // keepAlarms removes the alarms of all ids that are not members.
 func keepAlarms(tx *bbolt.Tx, members *Members) error {
-	var gone [][]byte
+	var staleKeys [][]byte
 	c := tx.Bucket(bucketAlarm).Cursor()
 	for k, _ := c.First(); k != nil; k, _ = c.Next() {
 		var a pb.AlarmMember
 		if err := proto.Unmarshal(k, &a); err == nil {
-			if _, stays := members.Get(a.GetMemberID()); stays {
+			if _, isMember := members.Get(a.GetMemberID()); isMember {
 				continue
 			}
 		}
-		gone = append(gone, k)
+		staleKeys = append(staleKeys, k)
 	}
-	for _, k := range gone {
+	for _, k := range staleKeys {
 		if err := digest.Delete(tx, bucketAlarm, k); err != nil {
 			return err
 		}

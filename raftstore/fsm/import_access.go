@@ -20,17 +20,17 @@ func KeepRevocations(path, later string) (changes []string, err error) {
 // KeepSuccessorRevocations is KeepRevocations for the state of a cluster that has replaced the
 // snapshot's, and may have other CAs. beside says that this cluster came from an earlier state than the
 // snapshot. The caller has then applied the newest state of the snapshot's own cluster first.
-func KeepSuccessorRevocations(path, later string, beside bool) (changes []string, err error) {
-	return keepRevocations(path, later, true, beside)
+func KeepSuccessorRevocations(path, later string, forked bool) (changes []string, err error) {
+	return keepRevocations(path, later, true, forked)
 }
 
-func keepRevocations(path, later string, successor, beside bool) (changes []string, err error) {
-	err = viewSnapshot(later, func(from *bbolt.Tx) error {
+func keepRevocations(path, laterPath string, successor, forked bool) (changes []string, err error) {
+	err = viewSnapshot(laterPath, func(laterTx *bbolt.Tx) error {
 		return editLedger(path, func(tx *bbolt.Tx) error {
-			if changes, err = restrictUsers(tx, from, beside); err != nil {
+			if changes, err = restrictUsers(tx, laterTx, forked); err != nil {
 				return err
 			}
-			revoked, err := replaceLedger(tx, from, successor)
+			revoked, err := replaceLedger(tx, laterTx, successor)
 			if revoked > 0 {
 				changes = append(changes, fmt.Sprintf("certificates that stay revoked: %d", revoked))
 			}
@@ -40,19 +40,19 @@ func keepRevocations(path, later string, successor, beside bool) (changes []stri
 	return changes, err
 }
 
-func restrictUsers(tx, from *bbolt.Tx, beside bool) (changes []string, err error) {
+func restrictUsers(tx, laterTx *bbolt.Tx, forked bool) (changes []string, err error) {
 	users, err := auth.Open(tx)
 	if err != nil {
 		return nil, err
 	}
-	later, err := auth.Open(from)
+	later, err := auth.Open(laterTx)
 	if err != nil {
 		return nil, err
 	}
-	if beside && later.View().AddsNothingTo(users.View()) {
+	if forked && later.View().AddsNothingTo(users.View()) {
 		return nil, nil
 	}
-	if changes = users.Restrict(later.View()); beside && len(changes) > 0 {
+	if changes = users.Restrict(later.View()); forked && len(changes) > 0 {
 		changes = append(changes, "users or roles were changed after an earlier restore, so all access that the newest cluster lacks counts as removed")
 	}
 	_, records := users.Freeze()
@@ -60,12 +60,12 @@ func restrictUsers(tx, from *bbolt.Tx, beside bool) (changes []string, err error
 }
 
 // replaceLedger returns how many revocations it has added.
-func replaceLedger(tx, from *bbolt.Tx, successor bool) (added int, err error) {
+func replaceLedger(tx, laterTx *bbolt.Tx, successor bool) (added int, err error) {
 	old, err := ledger.Open(tx)
 	if err != nil {
 		return 0, err
 	}
-	later, err := ledger.Open(from)
+	later, err := ledger.Open(laterTx)
 	if err != nil || later.View().Trust() == nil {
 		return 0, err
 	}
@@ -81,5 +81,5 @@ func replaceLedger(tx, from *bbolt.Tx, successor bool) (added int, err error) {
 			return 0, err
 		}
 	}
-	return added, ledger.Replace(tx, from, math.MaxInt64) // whatever the later one lacks has expired
+	return added, ledger.Replace(tx, laterTx, math.MaxInt64) // whatever the later one lacks has expired
 }

@@ -22,11 +22,11 @@ func incomplete(tx *bbolt.Tx) (bool, error) {
 
 // MakeBackup is MakeNative, except that from IncompleteLevel on it accepts lost values. The copy then keeps
 // its checksums and placeholders, so that no program can mistake a lost value for an empty one.
-func (b *Backup) MakeBackup(rest func() error) error {
+func (b *Backup) MakeBackup(throttle func() error) error {
 	form := formNative
 	err := b.with(func(tx *bbolt.Tx) error {
-		lacks, err := incomplete(tx)
-		if lacks {
+		lacksValues, err := incomplete(tx)
+		if lacksValues {
 			form = formStored
 		}
 		return err
@@ -34,16 +34,16 @@ func (b *Backup) MakeBackup(rest func() error) error {
 	if err != nil {
 		return err
 	}
-	return b.rewrite(form, form, rest)
+	return b.rewrite(form, form, throttle)
 }
 
 // Incomplete reports whether a copy of MakeBackup lacks values.
-func Incomplete(path string) (lacks bool, err error) {
+func Incomplete(path string) (lacksValues bool, err error) {
 	err = viewSnapshot(path, func(tx *bbolt.Tx) (err error) {
-		lacks, err = incomplete(tx)
+		lacksValues, err = incomplete(tx)
 		return err
 	})
-	return lacks, err
+	return lacksValues, err
 }
 
 // RestoreLost applies kv.RestoreLost to the snapshot at path.

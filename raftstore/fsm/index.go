@@ -119,15 +119,15 @@ func (x *savedIndex) follow(sets []*changeSet) {
 
 // checkAll checks all leaves that were not read yet. It calls rest periodically, and stops if that returns an
 // error. Errors: ErrCorrupt, kv.ErrClosed, that of rest.
-func (x *savedIndex) checkAll(rest func() error) error {
-	if found := x.found.Load(); found != nil {
-		return *found
+func (x *savedIndex) checkAll(throttle func() error) error {
+	if damage := x.found.Load(); damage != nil {
+		return *damage
 	}
 	u := x.unread.Load()
 	if u == nil {
 		return nil
 	}
-	if err := u.CheckAll(rest); boltfile.IsDamage(err) {
+	if err := u.CheckAll(throttle); boltfile.IsDamage(err) {
 		return corrupt(u.path, err)
 	} else if err != nil {
 		return err
@@ -290,9 +290,9 @@ func (m *Machine) IndexDue() bool {
 // SaveIndex saves the index of the keys beside the state file, for the next start. name is a random
 // number. SaveIndex calls rest periodically, and stops if that returns an error. Only one goroutine at a
 // time may call it. Errors: ErrReplaced, that of rest.
-func (m *Machine) SaveIndex(name uint64, rest func() error) error {
+func (m *Machine) SaveIndex(name uint64, throttle func() error) error {
 	f := m.file.Load()
-	err := f.saveIndex(m, name, rest)
+	err := f.saveIndex(m, name, throttle)
 	if err != nil {
 		_ = os.Remove(f.path + indexSuffix + partSuffix) // the next one would replace it
 		return fmt.Errorf("save the index of %s: %w", f.path, err)
@@ -300,7 +300,7 @@ func (m *Machine) SaveIndex(name uint64, rest func() error) error {
 	return nil
 }
 
-func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error {
+func (f *stateFile) saveIndex(m *Machine, name uint64, throttle func() error) error {
 	f.collect(true, m.maxMeanwhile)
 	defer f.collect(false, 0)
 
@@ -317,7 +317,7 @@ func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error 
 		return err
 	}
 
-	file, length, err := writeIndex(f.path+indexSuffix+partSuffix, encodeIndexHead(name), view.KV, rest)
+	file, length, err := writeIndex(f.path+indexSuffix+partSuffix, encodeIndexHead(name), view.KV, throttle)
 	if err != nil {
 		return err
 	}
@@ -379,7 +379,7 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 }
 
 // writeIndex writes an index to a new file, and syncs it periodically.
-func writeIndex(path string, head []byte, v *kv.View, rest func() error) (file *os.File, length int64, err error) {
+func writeIndex(path string, head []byte, v *kv.View, throttle func() error) (file *os.File, length int64, err error) {
 	file, err = os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, 0, err
@@ -395,7 +395,7 @@ func writeIndex(path string, head []byte, v *kv.View, rest func() error) (file *
 			if err := file.Sync(); err != nil {
 				return err
 			}
-			return rest()
+			return throttle()
 		})
 	}
 	if err != nil {

@@ -20,8 +20,8 @@ const lightFrom = 512 << 20
 // skipsLeaves reports whether the file is large and has a saved index.
 func (f *stateFile) skipsLeaves() bool {
 	info, err := os.Stat(f.path)
-	_, noIndex := os.Stat(f.path + indexSuffix)
-	return err == nil && noIndex == nil && info.Size() >= lightFrom
+	_, indexErr := os.Stat(f.path + indexSuffix)
+	return err == nil && indexErr == nil && info.Size() >= lightFrom
 }
 
 // removeIndex follows the discovery of a damaged page. The next start then reads all leaves, and fails.
@@ -36,8 +36,8 @@ type unreadLeaves struct {
 
 // CheckPages checks the pages that the start has skipped. It calls rest periodically, and stops if that
 // returns an error. Errors: ErrCorrupt, kv.ErrClosed, that of rest.
-func (m *Machine) CheckPages(rest func() error) error {
-	return m.read(func(f *stateFile) error { return f.index.checkAll(rest) })
+func (m *Machine) CheckPages(throttle func() error) error {
+	return m.read(func(f *stateFile) error { return f.index.checkAll(throttle) })
 }
 
 // pages implements kv.PagesAhead for a stateFile.

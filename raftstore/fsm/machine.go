@@ -179,9 +179,9 @@ func Open(o Options) (*Machine, error) {
 func (m *Machine) SetSink(s Sink) { m.sink = s }
 
 // reportStep tells a test which step has been done on the files.
-func (m *Machine) reportStep(what string) {
+func (m *Machine) reportStep(step string) {
 	if m.after != nil {
-		m.after(what)
+		m.after(step)
 	}
 }
 
@@ -210,9 +210,9 @@ func (m *Machine) beginApply() {
 	if m.applyHeld {
 		return
 	}
-	if room := m.file.Load().queue.full(m.maxBacklog); room != nil {
+	if drained := m.file.Load().queue.full(m.maxBacklog); drained != nil {
 		m.pauses.Warn().Int64("bytes", m.Backlog()).Msg("the disk cannot keep up with database writes; pausing apply")
-		<-room
+		<-drained
 	}
 	m.applying.Lock()
 	m.applyHeld = true
@@ -299,12 +299,12 @@ func (m *Machine) Publish() {
 // notifyWatches passes the applied changes on to the watches. If the state was replaced or
 // hidden since the last call, the watches read the changes from the history instead.
 func (m *Machine) notifyWatches(view *View, keys *kv.Changes) {
-	covered := m.covered || m.hidden
+	mustReset := m.covered || m.hidden
 	m.covered = false
 	m.hidden = m.following.Copying()
 	switch {
 	case m.hidden:
-	case covered:
+	case mustReset:
 		m.hub.Reset(view.KV)
 	case keys != nil:
 		m.hub.Publish(view.KV, keys)
@@ -337,7 +337,7 @@ func (m *Machine) publishView() *View {
 
 // Pending reports in some whether any change waits for Commit, and in due whether there are so
 // many that Commit should be called at once. Safe for concurrent use.
-func (m *Machine) Pending() (some, due bool) {
+func (m *Machine) Pending() (queued, urgent bool) {
 	records, bytes := m.file.Load().queue.size()
 	return records > 0, records >= dueRecords || bytes >= m.dueBytes
 }
@@ -345,7 +345,7 @@ func (m *Machine) Pending() (some, due bool) {
 // CommitDue calls Commit if Pending reports that it is due. It is for replaying a log, when the
 // committer does not run.
 func (m *Machine) CommitDue() error {
-	if _, due := m.Pending(); due {
+	if _, urgent := m.Pending(); urgent {
 		return m.Commit()
 	}
 	return nil
@@ -393,16 +393,16 @@ func (m *Machine) HashKV(revision int64) (h kv.Hash, err error) {
 
 // HashCompaction computes the hash at the newest compaction, unless that is done. It calls rest as
 // HashKVThrottled does. Safe for concurrent use.
-func (m *Machine) HashCompaction(rest func() error) error {
-	return m.read(func(f *stateFile) error { return f.keys.HashCompaction(rest) })
+func (m *Machine) HashCompaction(throttle func() error) error {
+	return m.read(func(f *stateFile) error { return f.keys.HashCompaction(throttle) })
 }
 
 // HashKVThrottled returns the hash of the history up to a revision, for comparing members. It runs
 // in the background of other work: it calls rest periodically, which may sleep, and ends if rest
 // returns an error.
-func (m *Machine) HashKVThrottled(revision int64, rest func() error) (h kv.Hash, err error) {
+func (m *Machine) HashKVThrottled(revision int64, throttle func() error) (h kv.Hash, err error) {
 	err = m.read(func(f *stateFile) error {
-		h, err = f.keys.HashKVThrottled(revision, rest)
+		h, err = f.keys.HashKVThrottled(revision, throttle)
 		return err
 	})
 	return h, err

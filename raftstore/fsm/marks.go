@@ -70,7 +70,7 @@ func (k *mark) keep(f *stateFile) {
 
 	k.file = f
 	k.backup = b
-	k.read = func(rest func() error) (Fingerprint, error) { return fingerprintOf(k.view, b.with, rest) }
+	k.read = func(throttle func() error) (Fingerprint, error) { return fingerprintOf(k.view, b.with, throttle) }
 	if b.size <= f.readAtMark {
 		sum, err := k.read(func() error { return nil })
 		k.close()
@@ -101,7 +101,7 @@ func (k *mark) close() {
 // The Machine must have expected and applied the mark. Fingerprint calls rest periodically, and
 // stops if that returns an error. Safe for concurrent use. Errors: ErrCopying,
 // ErrBackupEnded, kv.ErrCorrupt.
-func (m *Machine) Fingerprint(index uint64, rest func() error) (Fingerprint, error) {
+func (m *Machine) Fingerprint(index uint64, throttle func() error) (Fingerprint, error) {
 	if err := m.commitApplied(); err != nil {
 		return Fingerprint{}, err
 	}
@@ -113,7 +113,7 @@ func (m *Machine) Fingerprint(index uint64, rest func() error) (Fingerprint, err
 		return Fingerprint{}, errNoMark
 	}
 	defer k.close()
-	sum, err := k.read(rest)
+	sum, err := k.read(throttle)
 	return sum, m.noteDamage(k.file, err)
 }
 

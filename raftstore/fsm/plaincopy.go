@@ -63,10 +63,14 @@ func (c *plainCopy) Read(p []byte) (n int, err error) {
 // must come before Size and Read. It reads the whole file, and calls rest periodically; an error
 // of rest ends it. It fails if a value is damaged, missing or lost, and names the keys. Errors:
 // ErrBackupEnded, kv.ErrCorrupt, kv.ErrLost.
-func (b *Backup) MakePlain(rest func() error) error { return b.rewrite(formLength, formPlain, rest) }
+func (b *Backup) MakePlain(throttle func() error) error {
+	return b.rewrite(formLength, formPlain, throttle)
+}
 
 // MakeNative is MakePlain, except that compressed values stay as they are. Only conclave can read those.
-func (b *Backup) MakeNative(rest func() error) error { return b.rewrite(formNative, formNative, rest) }
+func (b *Backup) MakeNative(throttle func() error) error {
+	return b.rewrite(formNative, formNative, throttle)
+}
 
 // omitsBucket reports whether a file without checksums has a bucket that a copy in a form leaves out.
 func omitsBucket(tx *bbolt.Tx, form recordForm) bool {
@@ -74,7 +78,7 @@ func omitsBucket(tx *bbolt.Tx, form recordForm) bool {
 	return decompresses || tx.Bucket(pruned.Bucket) != nil
 }
 
-func (b *Backup) rewrite(measured, written recordForm, rest func() error) error {
+func (b *Backup) rewrite(measured, written recordForm, throttle func() error) error {
 	var c *plainCopy
 	err := b.with(func(tx *bbolt.Tx) error {
 		if b.checksummed || omitsBucket(tx, written) {
@@ -87,7 +91,7 @@ func (b *Backup) rewrite(measured, written recordForm, rest func() error) error 
 		return err
 	}
 
-	if err = b.scan(c.scan, rest); err == nil {
+	if err = b.scan(c.scan, throttle); err == nil {
 		err = c.scan.lacking()
 	}
 	if err != nil {

@@ -88,9 +88,9 @@ func (m *Machine) ReadValue(id, key []byte) (record []byte, err error) {
 // RestoreValues overwrites damaged or missing values with verified records, by ID, and syncs the file. It
 // returns how many of them were not intact, and the file that keeps the damaged bytes, if there were
 // any. Safe for concurrent use.
-func (m *Machine) RestoreValues(records map[string][]byte) (restored int, aside string, err error) {
+func (m *Machine) RestoreValues(records map[string][]byte) (restored int, evidencePath string, err error) {
 	ids := slices.Collect(maps.Keys(records))
-	aside, err = m.rewrite(ids, func(tx *bbolt.Tx, id string) error {
+	evidencePath, err = m.rewrite(ids, func(tx *bbolt.Tx, id string) error {
 		repaired, err := kv.RepairValue(tx, []byte(id), records[id])
 		if repaired {
 			restored++
@@ -100,17 +100,17 @@ func (m *Machine) RestoreValues(records map[string][]byte) (restored int, aside 
 	if err != nil {
 		return 0, "", err
 	}
-	return restored, aside, nil
+	return restored, evidencePath, nil
 }
 
 // MarkMissing replaces damaged values by placeholders, and syncs the file. It returns the file that keeps
 // the damaged bytes. Safe for concurrent use.
-func (m *Machine) MarkMissing(ids []string) (aside string, err error) {
+func (m *Machine) MarkMissing(ids []string) (evidencePath string, err error) {
 	return m.rewrite(ids, func(*bbolt.Tx, string) error { return nil })
 }
 
 // rewrite sets the damaged values among ids aside, and then calls change for each ID, in one transaction.
-func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) error) (aside string, err error) {
+func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) error) (evidencePath string, err error) {
 	f := m.file.Load()
 	f.commits.Lock()
 	defer f.commits.Unlock()
@@ -126,7 +126,7 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 	}
 	f.makeWay(0)
 
-	left := map[string]error{}
+	remainingDamage := map[string]error{}
 	err = f.update(func(tx *bbolt.Tx, check spanCheck) error {
 		var evidence []damagedRecord
 		for _, id := range ids {
@@ -147,11 +147,11 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 				evidence = append(evidence, damagedRecord{Key: fmt.Sprintf("%q", key), Revision: rev, Record: old})
 			}
 			if stored := tx.Bucket(kv.BucketKey).Get([]byte(id)); stored != nil {
-				left[id] = kv.VerifyRecord([]byte(id), stored)
+				remainingDamage[id] = kv.VerifyRecord([]byte(id), stored)
 			}
 		}
 
-		if aside, err = keepRecords(f.path, evidence); err != nil {
+		if evidencePath, err = keepRecords(f.path, evidence); err != nil {
 			return err
 		}
 		return f.index.mark(tx)
@@ -162,13 +162,13 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 
 	f.measure()
 	for _, id := range ids {
-		if d, ok := errors.AsType[*kv.Damage](left[id]); ok {
+		if d, ok := errors.AsType[*kv.Damage](remainingDamage[id]); ok {
 			m.findings.note(d)
 		} else {
 			m.findings.forget(id)
 		}
 	}
-	return aside, nil
+	return evidencePath, nil
 }
 
 // damagedRecord is a line of the file that keeps damaged values.

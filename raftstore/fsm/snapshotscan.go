@@ -46,10 +46,10 @@ func (s *Snapshot) Scan(key, end []byte) (*SnapshotScan, error) {
 		samples, err = sampleKeys(tx, s.sampleEvery)
 		return err
 	})
-	open := len(end) == 1 && end[0] == 0
-	samples = slices.DeleteFunc(samples, func(at []byte) bool {
-		pastEnd := !open && bytes.Compare(at, end) >= 0
-		return bytes.Compare(at, key) <= 0 || pastEnd
+	unbounded := len(end) == 1 && end[0] == 0
+	samples = slices.DeleteFunc(samples, func(sample []byte) bool {
+		pastEnd := !unbounded && bytes.Compare(sample, end) >= 0
+		return bytes.Compare(sample, key) <= 0 || pastEnd
 	})
 	slices.SortFunc(samples, bytes.Compare)
 	for i := scanSamples; i < len(samples); i += scanSamples {

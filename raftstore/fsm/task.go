@@ -19,7 +19,7 @@ type task struct {
 func (m *Machine) nextTasks(index uint64, e *entry) []task {
 	var keys [len(m.tasks)][]byte
 	n := 0
-	known := 0
+	keyCount := 0
 	for ; n < len(m.tasks); n++ {
 		t := &m.tasks[n]
 		var ok bool
@@ -33,14 +33,14 @@ func (m *Machine) nextTasks(index uint64, e *entry) []task {
 
 		m.decodeKeys(index, t)
 		if key := firstKey(t.msg); len(key) > 0 {
-			keys[known] = key
-			known++
+			keys[keyCount] = key
+			keyCount++
 		}
 	}
 
-	if known > 1 {
+	if keyCount > 1 {
 		m.beginBatch()
-		m.batch.Prefetch(keys[:known])
+		m.batch.Prefetch(keys[:keyCount])
 	}
 	return m.tasks[:n]
 }

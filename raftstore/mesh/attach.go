@@ -83,8 +83,8 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	p.instance = s.instance
 	p.starts = s.starts
 	p.skew = s.skew
-	back := p.since.IsZero()
-	if back {
+	wasDisconnected := p.since.IsZero()
+	if wasDisconnected {
 		p.since = time.Now()
 	}
 	if p.in != nil && p.out != nil {
@@ -105,7 +105,7 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 		old.close(errReplaced)
 	}
 	p.mesh.notifyChanged()
-	if back {
+	if wasDisconnected {
 		p.logConnected(s.direction())
 	}
 	return nil, nil
@@ -135,9 +135,9 @@ func (p *Peer) detach(s *session, cause error) {
 
 	*slot = nil
 	p.failPendingLocked()
-	gone := p.in == nil && p.out == nil
+	disconnected := p.in == nil && p.out == nil
 	removed := p.removed
-	if gone {
+	if disconnected {
 		p.since = time.Time{}
 		p.mesh.metrics.setActive(p, false)
 	}
@@ -146,7 +146,7 @@ func (p *Peer) detach(s *session, cause error) {
 	if removed {
 		return
 	}
-	p.noteEnd(fmt.Errorf("connection %s: %w", s.direction(), cause), gone)
+	p.noteEnd(fmt.Errorf("connection %s: %w", s.direction(), cause), disconnected)
 }
 
 // noteLoss is called when a replaced connection ended before all frames on it had
@@ -163,25 +163,25 @@ func (m *Mesh) anyAlive(duplicates []*session) bool {
 	timer := time.NewTimer(m.cfg.ElectionTimeout / 2)
 	defer timer.Stop()
 
-	signs := make([]<-chan struct{}, len(duplicates))
+	responded := make([]<-chan struct{}, len(duplicates))
 	for i, s := range duplicates {
-		signs[i] = s.probe()
+		responded[i] = s.probe()
 	}
 
-	late := false
+	timedOut := false
 	for i, s := range duplicates {
-		if !late {
+		if !timedOut {
 			select {
-			case <-signs[i]:
+			case <-responded[i]:
 			case <-s.done:
 			case <-timer.C:
-				late = true
+				timedOut = true
 			case <-m.ctx.Done():
 				return true
 			}
 		}
 		select {
-		case <-signs[i]:
+		case <-responded[i]:
 			return true
 		default:
 		}

@@ -58,12 +58,12 @@ func (m *Mesh) Call(ctx context.Context, peer uint64, kind Kind, payload []byte)
 // StartCall sends a call without blocking, even if the peer's queue is full. The response or the failure goes
 // to answers, which must have room for it. A caller that stops waiting must call cancel. If StartCall returns
 // an error, nothing was sent.
-func (m *Mesh) StartCall(peer uint64, kind Kind, payload []byte, limit time.Duration, answers chan Answer) (cancel func(), err error) {
+func (m *Mesh) StartCall(peer uint64, kind Kind, payload []byte, timeout time.Duration, answers chan Answer) (cancel func(), err error) {
 	p := m.Peer(peer)
 	if p == nil {
 		return nil, fmt.Errorf("%w: %x is not a peer", ErrUnreachable, peer)
 	}
-	id, f, err := p.newCall(kind, payload, limit, answers)
+	id, f, err := p.newCall(kind, payload, timeout, answers)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (m *Mesh) StartCall(peer uint64, kind Kind, payload []byte, limit time.Dura
 }
 
 // newCall makes the frame of a call whose answer goes to answers.
-func (p *Peer) newCall(kind Kind, payload []byte, limit time.Duration, answers chan Answer) (id uint64, f *outFrame, err error) {
+func (p *Peer) newCall(kind Kind, payload []byte, timeout time.Duration, answers chan Answer) (id uint64, f *outFrame, err error) {
 	id = p.mesh.lastID.Add(1)
 	if len(payload) > MaxPayload {
 		return id, nil, ErrTooLarge
@@ -83,7 +83,7 @@ func (p *Peer) newCall(kind Kind, payload []byte, limit time.Duration, answers c
 	if err := p.addPending(id, &pendingRequest{answers: answers, counted: true}); err != nil {
 		return id, nil, err
 	}
-	f = newOutFrame(frameRequest, id, kind, limit, len(payload))
+	f = newOutFrame(frameRequest, id, kind, timeout, len(payload))
 	f.b = append(f.b, payload...)
 	if err := f.seal(); err != nil {
 		p.Cancel(id)

@@ -63,11 +63,11 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 // when it is time to dial the connection that replaces it. It replaces an old session itself, once the
 // peer accepts the main settings.
 func (s *session) awaitEnd(ctx context.Context) bool {
-	var due <-chan time.Time
+	var renew <-chan time.Time
 	if !s.renewAt.IsZero() {
 		timer := time.NewTimer(time.Until(s.renewAt))
 		defer timer.Stop()
-		due = timer.C
+		renew = timer.C
 	}
 
 	var retry <-chan time.Time
@@ -81,7 +81,7 @@ func (s *session) awaitEnd(ctx context.Context) bool {
 			if next, err := s.mesh.dialWith(ctx, s.peer, s.target, mainTLS); err == nil {
 				return next.awaitEnd(ctx)
 			}
-		case <-due:
+		case <-renew:
 			return true
 		case <-s.ended:
 			return false
@@ -202,16 +202,16 @@ func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 // renewal returns when a connection must be replaced, so that a new one is ready when the earlier of its two
 // certificates expires. Zero means never. That includes a certificate that expires within a second, because a
 // replacement would already be in use.
-func renewal(now time.Time, h handshake, before time.Duration) time.Time {
-	end := h.expires
-	if end.IsZero() || (!h.ends.IsZero() && h.ends.Before(end)) {
-		end = h.ends
+func renewal(now time.Time, h handshake, maxLead time.Duration) time.Time {
+	earliestExpiry := h.expires
+	if earliestExpiry.IsZero() || (!h.ends.IsZero() && h.ends.Before(earliestExpiry)) {
+		earliestExpiry = h.ends
 	}
-	left := end.Sub(now)
-	if end.IsZero() || left < time.Second {
+	remaining := earliestExpiry.Sub(now)
+	if earliestExpiry.IsZero() || remaining < time.Second {
 		return time.Time{}
 	}
-	return end.Add(-min(left/4, before))
+	return earliestExpiry.Add(-min(remaining/4, maxLead))
 }
 
 // openSession makes a dialled connection a session that can be attached.
@@ -231,19 +231,19 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 	conn := raw
 	var state *tls.ConnectionState
 	if settings != nil {
-		secured := tls.Client(raw, clientSettings(settings, addr))
-		if err := secured.HandshakeContext(ctx); err != nil {
+		tlsConn := tls.Client(raw, clientSettings(settings, addr))
+		if err := tlsConn.HandshakeContext(ctx); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil, handshake{}, errors.New("closed by the peer during the TLS handshake; check whether the peer listens on http")
 			}
 			return nil, handshake{}, err
 		}
-		now := secured.ConnectionState()
-		if now.NegotiatedProtocol != ALPN {
+		negotiated := tlsConn.ConnectionState()
+		if negotiated.NegotiatedProtocol != ALPN {
 			return nil, handshake{}, errProtocol
 		}
-		conn = secured
-		state = &now
+		conn = tlsConn
+		state = &negotiated
 	}
 
 	s := newSession(m, raw, conn, nil)

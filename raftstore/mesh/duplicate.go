@@ -34,19 +34,19 @@ func (m *Mesh) checkDuplicate(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	against, with := 0, 0
+	refusing, accepting := 0, 0
 	for _, p := range m.peers {
 		p.mu.Lock()
 		switch {
 		case !p.duplicate.IsZero() && time.Since(p.duplicate) >= m.times.Duplicate:
-			against++
+			refusing++
 		case p.in != nil || p.out != nil:
-			with++
+			accepting++
 		}
 		p.mu.Unlock()
 	}
 
-	if against == 0 || against < with {
+	if refusing == 0 || refusing < accepting {
 		return
 	}
 	select {

@@ -33,9 +33,9 @@ func (s *session) retire() bool {
 // flushEnd flushes. If the session is retired, it first writes this side's final frame.
 func (s *session) flushEnd(bw *bufio.Writer) error {
 	s.mu.Lock()
-	last := s.handover.retired && !s.handover.said
+	mustSendEnd := s.handover.retired && !s.handover.said
 	s.mu.Unlock()
-	if !last {
+	if !mustSendEnd {
 		return bw.Flush()
 	}
 
@@ -54,9 +54,9 @@ func (s *session) flushEnd(bw *bufio.Writer) error {
 
 	s.mu.Lock()
 	s.handover.said = true
-	over := s.handover.heard
+	complete := s.handover.heard
 	s.mu.Unlock()
-	if over {
+	if complete {
 		s.close(errRetired)
 	}
 	return nil
@@ -65,9 +65,9 @@ func (s *session) flushEnd(bw *bufio.Writer) error {
 func (s *session) receiveEnd() {
 	s.mu.Lock()
 	s.handover.heard = true
-	over := s.handover.said
+	complete := s.handover.said
 	s.mu.Unlock()
-	if over {
+	if complete {
 		s.close(errRetired)
 	}
 }
@@ -111,10 +111,10 @@ func (s *session) probe() <-chan struct{} {
 		s.probed = make(chan struct{})
 		s.asked = time.Since(s.mesh.start)
 	}
-	sign := s.probed
+	pong := s.probed
 	s.mu.Unlock()
 	s.ping()
-	return sign
+	return pong
 }
 
 // receivePong notes the answer to a ping that was sent at that time.

@@ -131,15 +131,15 @@ func (p *Peer) hints(ctx context.Context) (hints []netip.Addr) {
 
 	peers := p.mesh.Peers()
 	found := make([]netip.Addr, len(peers))
-	var asked sync.WaitGroup
+	var lookups sync.WaitGroup
 	for i, other := range peers {
 		if other.ID == p.id {
 			found[i] = other.Addr
 		} else if via := p.mesh.Peer(other.ID); via != nil && via.listed() {
-			asked.Go(func() { found[i] = via.locate(ctx, p.id) })
+			lookups.Go(func() { found[i] = via.locate(ctx, p.id) })
 		}
 	}
-	asked.Wait()
+	lookups.Wait()
 
 	for _, ip := range found {
 		// Loopback and link-local addresses mean something else on each host.

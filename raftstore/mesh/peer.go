@@ -136,8 +136,8 @@ func (p *Peer) noteFailure(err error) {
 	if p.mesh.ctx.Err() != nil {
 		return
 	}
-	if missed, ok := p.downs.Due(stableText(err), 1, time.Now()); ok {
-		p.logFailure(err, missed)
+	if suppressed, ok := p.downs.Due(stableText(err), 1, time.Now()); ok {
+		p.logFailure(err, suppressed)
 	}
 }
 
@@ -152,27 +152,27 @@ func mayBeStarting(err error) bool {
 	return declined || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 }
 
-func (p *Peer) logFailure(err error, missed int) {
-	line := p.mesh.cfg.Log.Warn
+func (p *Peer) logFailure(err error, suppressed int) {
+	newEvent := p.mesh.cfg.Log.Warn
 	if time.Since(p.mesh.created) < startGrace && mayBeStarting(err) {
-		line = p.mesh.cfg.Log.Info
+		newEvent = p.mesh.cfg.Log.Info
 	}
-	event := line().Str("remote-peer-id", p.text).Err(err)
-	if missed > 0 {
-		event = event.Int("repeated", missed)
+	event := newEvent().Str("remote-peer-id", p.text).Err(err)
+	if suppressed > 0 {
+		event = event.Int("repeated", suppressed)
 	}
 	event.Msg("connection with peer failed")
 }
 
 // noteEnd records why a connection closed. It does not log a close by the peer, because the peer is dialed
 // again at once, and a failure of that is logged.
-func (p *Peer) noteEnd(cause error, gone bool) {
+func (p *Peer) noteEnd(cause error, disconnected bool) {
 	p.setLastError(cause)
-	if p.mesh.ctx.Err() != nil || !gone || errors.Is(cause, errClosedByPeer) {
+	if p.mesh.ctx.Err() != nil || !disconnected || errors.Is(cause, errClosedByPeer) {
 		return
 	}
-	if missed, ok := p.downs.Due("ended", 1, time.Now()); ok {
-		p.logFailure(cause, missed)
+	if suppressed, ok := p.downs.Due("ended", 1, time.Now()); ok {
+		p.logFailure(cause, suppressed)
 	}
 }
 
@@ -186,14 +186,14 @@ func (p *Peer) setLastError(err error) {
 // logConnected logs that a disconnected peer has connected. The next failure is logged at once again, unless
 // the peer is flapping.
 func (p *Peer) logConnected(direction string) {
-	missed, ok := p.ups.Due("", flapping, time.Now())
+	suppressed, ok := p.ups.Due("", flapping, time.Now())
 	if !ok {
 		return
 	}
 	p.downs.Forget()
 	event := p.mesh.cfg.Log.Info().Str("remote-peer-id", p.text).Str("direction", direction)
-	if missed > 0 {
-		event = event.Int("repeated", missed)
+	if suppressed > 0 {
+		event = event.Int("repeated", suppressed)
 	}
 	event.Msg("established connection with peer")
 }

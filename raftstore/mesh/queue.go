@@ -117,9 +117,9 @@ func (q *sendQueue) popBatch() []*outFrame {
 		n++
 	}
 	batch = append(batch, q.bulk.frames[:n]...)
-	left := copy(q.bulk.frames, q.bulk.frames[n:])
-	clear(q.bulk.frames[left:])
-	q.bulk.frames = q.bulk.frames[:left]
+	remaining := copy(q.bulk.frames, q.bulk.frames[n:])
+	clear(q.bulk.frames[remaining:])
+	q.bulk.frames = q.bulk.frames[:remaining]
 	q.bulk.bytes -= size
 
 	if q.waiting != nil && len(batch) > 0 {

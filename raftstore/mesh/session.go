@@ -179,9 +179,9 @@ func (s *session) handleFrame(f Frame) {
 		if len(f.Payload) == 16 && !s.isBulk() { // there it would measure the queue
 			sent := time.Duration(binary.BigEndian.Uint64(f.Payload))
 			s.receivePong(sent)
-			trip := time.Since(s.mesh.start) - sent
-			theirs := time.Unix(0, int64(binary.BigEndian.Uint64(f.Payload[8:])))
-			s.peer.noteRoundTrip(trip, time.Until(theirs)+trip/2)
+			roundTrip := time.Since(s.mesh.start) - sent
+			peerClock := time.Unix(0, int64(binary.BigEndian.Uint64(f.Payload[8:])))
+			s.peer.noteRoundTrip(roundTrip, time.Until(peerClock)+roundTrip/2)
 		}
 	case frameProgress:
 		s.peer.receiveProgress(f.ID)

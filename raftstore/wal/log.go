@@ -296,14 +296,14 @@ func (s *Log) GetLog(index uint64, log *raft.Log) error {
 	for {
 		s.mu.RLock()
 		cached := s.cache.get(index)
-		held := s.holds(index)
-		cuts := s.tailRemovals
+		inLog := s.holds(index)
+		removalsBefore := s.tailRemovals
 		s.mu.RUnlock()
 		if cached != nil {
 			*log = *cached
 			return nil
 		}
-		if !held {
+		if !inLog {
 			return raft.ErrLogNotFound
 		}
 
@@ -313,10 +313,10 @@ func (s *Log) GetLog(index uint64, log *raft.Log) error {
 		}
 
 		s.mu.RLock()
-		held = s.holds(index) && !s.closed
-		replaced := s.tailRemovals != cuts
+		inLog = s.holds(index) && !s.closed
+		replaced := s.tailRemovals != removalsBefore
 		s.mu.RUnlock()
-		if !held { // removed meanwhile
+		if !inLog { // removed meanwhile
 			return raft.ErrLogNotFound
 		}
 		if replaced { // by another entry, which may not be on the disk yet

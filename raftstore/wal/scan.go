@@ -25,8 +25,8 @@ const WayBack = `replace this member: run "conclave member readmit NAME" on the 
 	`If the quorum is permanently lost, run "conclave recover" on an intact member, or restore a backup`
 
 // damaged returns the error for a file of the log that differs from what was written.
-func damaged(path string, offset int64, what string) error {
-	return problem.Remedied(problem.UnusableLog, &damageError{path, offset, what}, problem.Do(WayBack))
+func damaged(path string, offset int64, reason string) error {
+	return problem.Remedied(problem.UnusableLog, &damageError{path, offset, reason}, problem.Do(WayBack))
 }
 
 // damageError is an ErrCorrupt in one file.

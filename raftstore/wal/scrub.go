@@ -79,15 +79,15 @@ func (s segment) scrub(path string, pace func(int) error) error {
 	defer file.Close()
 	defer dropCache(file) // reads fill the cache with large folios, and each later append would dirty a whole one
 
-	found, err := file.Stat()
+	onDisk, err := file.Stat()
 	if err != nil {
 		return err
 	}
-	if used, err := s.file.Stat(); err == nil && !os.SameFile(found, used) {
+	if opened, err := s.file.Stat(); err == nil && !os.SameFile(onDisk, opened) {
 		return damaged(path, 0, "the file was replaced")
 	}
-	if !s.full() && found.Size() < int64(s.SizeLimit) {
-		return damaged(path, found.Size(), "the file is truncated")
+	if !s.full() && onDisk.Size() < int64(s.SizeLimit) {
+		return damaged(path, onDisk.Size(), "the file is truncated")
 	}
 
 	reader := bufio.NewReaderSize(pacedReader{io.LimitReader(file, s.end), pace}, scanBuffer)
@@ -191,12 +191,12 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 		}
 	}
 
-	how := "rewrote the file from its intact entries and from memory"
+	action := "rewrote the file from its intact entries and from memory"
 	kept := slices.Clone(f.segments[:slices.IndexFunc(f.segments, func(o segment) bool { return o.ID == bad.ID })])
 	if first > bad.MinIndex {
 		s.dropHead(first)
 		kept = nil
-		how = fmt.Sprintf("truncated the log through entry %d, which the database has", first-1)
+		action = fmt.Sprintf("truncated the log through entry %d, which the database has", first-1)
 	}
 
 	id, err := f.list.reserve()
@@ -212,7 +212,7 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 	if err := f.replace(append(kept, written), 0); err != nil {
 		return "", errors.Join(err, written.file.Close())
 	}
-	return how, nil
+	return action, nil
 }
 
 // readIntact is GetLog without failing the log.

@@ -53,8 +53,8 @@ func (w *Space) Left() int64 { return w.left.Load() }
 // lowSpaceEvery, and returns the last result otherwise. An error of the check counts as not low.
 func (w *Space) Low() bool {
 	now := int64(time.Since(w.base)) + 1
-	at := w.looked.Load()
-	fresh := at > 0 && now-at < int64(lowSpaceEvery)
+	lastCheck := w.looked.Load()
+	fresh := lastCheck > 0 && now-lastCheck < int64(lowSpaceEvery)
 	if w.free == nil || fresh || !w.looking.CompareAndSwap(false, true) {
 		return w.low.Load()
 	}

@@ -200,8 +200,8 @@ func (s *Survey) GetLog(index uint64, l *raft.Log) error {
 // keeps the settings, except the given ones. A crash leaves either the new log or the damaged one.
 // Rewrite returns the directory in which it has kept the damaged files, "" if there are none. The
 // Survey is outdated afterwards.
-func (s *Survey) Rewrite(first, last uint64, read func(uint64, *raft.Log) error, settings ...Setting) (aside string, err error) {
-	aside = setAside(s.dir, s.damaged...)
+func (s *Survey) Rewrite(first, last uint64, read func(uint64, *raft.Log) error, settings ...Setting) (damagedDir string, err error) {
+	damagedDir = setAside(s.dir, s.damaged...)
 	next := listContent{NextSegmentID: s.nextID + 1, Stable: maps.Clone(s.list.kept.Stable), Closed: true}
 	for _, set := range append(settings, Setting{keyStart, binary.LittleEndian.AppendUint64(nil, first-1)}) {
 		next.Stable[string(set.Key)] = set.Value
@@ -234,5 +234,5 @@ func (s *Survey) Rewrite(first, last uint64, read func(uint64, *raft.Log) error,
 			err = errors.Join(err, os.Remove(filepath.Join(s.dir, info.fileName())))
 		}
 	}
-	return aside, errors.Join(err, durable.SyncDir(s.dir))
+	return damagedDir, errors.Join(err, durable.SyncDir(s.dir))
 }

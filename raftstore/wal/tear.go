@@ -110,17 +110,17 @@ func flippedBit(entry []byte, offset int64) bool {
 		return false
 	}
 	difference := binary.LittleEndian.Uint32(entry) ^ crc32.Checksum(entry[entryChecksum:], castagnoli)
-	at := int64(-1)
+	flippedByte := int64(-1)
 	if bits.OnesCount32(difference) == 1 {
-		at = 0 // in the checksum itself
+		flippedByte = 0 // in the checksum itself
 	}
-	for bit, effect := 8*int64(len(entry))-1, uint32(1); at < 0 && bit >= 8*entryChecksum; bit-- {
+	for bit, effect := 8*int64(len(entry))-1, uint32(1); flippedByte < 0 && bit >= 8*entryChecksum; bit-- {
 		if effect = effect>>1 ^ crc32.Castagnoli*(effect&1); effect == difference {
-			at = bit / 8
+			flippedByte = bit / 8
 		}
 	}
-	from := (offset+at)/sector*sector - offset
-	return at >= 0 && len(bytes.TrimRight(entry[max(from, 0):min(from+sector, int64(len(entry)))], "\x00")) > 0
+	sectorStart := (offset+flippedByte)/sector*sector - offset
+	return flippedByte >= 0 && len(bytes.TrimRight(entry[max(sectorStart, 0):min(sectorStart+sector, int64(len(entry)))], "\x00")) > 0
 }
 
 // committed reports whether the last bytes can be a commit frame. They must look like one, and
@@ -143,8 +143,8 @@ const laterEffort = 1 << 30
 // already on stable storage. It searches after the frames whose positions are certain.
 func (t *tear) checkLater() error {
 	s := t.scan
-	effort := int64(0)
-	for at := max(s.sure-s.end, 0); at+frameHeaderLen <= int64(len(t.rest)) && effort < laterEffort; at += frameHeaderLen {
+	decodedBytes := int64(0)
+	for at := max(s.sure-s.end, 0); at+frameHeaderLen <= int64(len(t.rest)) && decodedBytes < laterEffort; at += frameHeaderLen {
 		kind, size, ok := parseFrame([frameHeaderLen]byte(t.rest[at:]))
 		if !ok || kind != frameEntry || at+frameHeaderLen+size > int64(len(t.rest)) {
 			continue
@@ -155,7 +155,7 @@ func (t *tear) checkLater() error {
 			return damaged(s.path, s.end, fmt.Sprintf("entries from %d on are missing, but entry %d was written when %d was on stable storage",
 				s.next, l.Index, synced))
 		}
-		effort += size
+		decodedBytes += size
 	}
 	return nil
 }

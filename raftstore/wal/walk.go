@@ -39,8 +39,8 @@ type place struct {
 // walkSegment walks the content of a segment whose first entry is base.
 func walkSegment(data []byte, base uint64) *segmentWalk {
 	w := &segmentWalk{data: data, base: base}
-	if rest := trimZeros(data); len(rest) > 0 {
-		w.used = int64(len(trimZeros(rest[:len(rest)-1])))
+	if trimmed := trimZeros(data); len(trimmed) > 0 {
+		w.used = int64(len(trimZeros(trimmed[:len(trimmed)-1])))
 	}
 	at := w.follow()
 	if !w.complete {
@@ -143,14 +143,14 @@ func (w *segmentWalk) damagedCommit(at int64) bool {
 // resume searches for the run of batches that continues to the end of the data, after the position
 // was lost at from. The entries before that run count as damaged.
 func (w *segmentWalk) resume(from int64) {
-	for at, effort := from+frameHeaderLen, int64(0); at < w.used && effort < laterEffort; at += frameHeaderLen {
+	for at, decodedBytes := from+frameHeaderLen, int64(0); at < w.used && decodedBytes < laterEffort; at += frameHeaderLen {
 		kind, size, _ := w.frame(at)
 		if kind != frameEntry {
 			continue
 		}
-		effort += min(size, w.used-at)
-		_, index, first := w.entry(at)
-		if !first || index <= w.next() || index-w.next() > uint64(at-from)/frameHeaderLen {
+		decodedBytes += min(size, w.used-at)
+		_, index, beginsBatch := w.entry(at)
+		if !beginsBatch || index <= w.next() || index-w.next() > uint64(at-from)/frameHeaderLen {
 			continue
 		}
 
@@ -161,7 +161,7 @@ func (w *segmentWalk) resume(from int64) {
 			w.complete = sealed || end+frameHeaderLen <= int64(len(w.data))
 			return
 		}
-		effort += stopped - end
+		decodedBytes += stopped - end
 		at = max(at, end-frameHeaderLen)
 	}
 }
