@@ -42,7 +42,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 	}
 
 	inventory := inventoryBySerial(view)
-	var callerSerial string
+	var callerSerial string // stays empty if the caller presented no certificate, or the local one of this host
 	if cert, err := x509.ParseCertificate(req.GetCaller()); err == nil && !localcert.Marked(r.o.DataDir, cert) {
 		callerSerial = cert.SerialNumber.Text(16)
 	}

@@ -178,8 +178,8 @@ func serving(known []*roots) *roots {
 	return known[slices.IndexFunc(known, func(r *roots) bool { return !r.retired })]
 }
 
-// maxSuccessors bounds the chain of successor CAs that a member shows, and accepts. It is for
-// hosts that were off while the CAs were replaced.
+// maxSuccessors bounds the chain of successor CAs that a member presents and accepts. Hosts that were
+// down while the CAs were replaced need that chain.
 const maxSuccessors = 8
 
 // peerChain returns the certificates that follow a member's peer certificate. They link the current peer

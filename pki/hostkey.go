@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// loadHostKey reads the host key where there is one.
+// loadHostKey reads the host key. A missing file is not an error.
 func (r *Renewer) loadHostKey() error {
 	if r.o.HostKeyFile == "" {
 		return nil
@@ -23,7 +23,7 @@ func (r *Renewer) loadHostKey() error {
 	return err
 }
 
-// ensureHostKey creates the host key once all members know host keys. If the file cannot be
+// ensureHostKey creates the host key once all members support host keys. If the file cannot be
 // written, the member continues with the cluster secret.
 func (r *Renewer) ensureHostKey(c TrustCluster) {
 	mayCreate := r.o.HostKeyFile != "" && !r.o.ReadOnly && !r.hostKeyFailed

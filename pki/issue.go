@@ -156,6 +156,7 @@ func (r *Renewer) cannotRenew(ring *keyring, now time.Time) error {
 	if fresh(ring.peer) && fresh(ring.server) {
 		return nil // only the hosts changed, and the current certificates still work
 	}
+
 	condition := "are missing"
 	expiry := ""
 	if ring.peer != nil {
@@ -172,11 +173,14 @@ func (r *Renewer) peerCertificate() (*tls.Certificate, error) {
 	if !ring.admission || !ring.peer.due(r.o.Now()) {
 		return &ring.peer.tls, nil
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// Check again: a concurrent handshake may have replaced the certificate.
 	if ring = r.ring.Load(); !ring.admission || !ring.peer.due(r.o.Now()) {
 		return &ring.peer.tls, nil
 	}
+
 	c, err := r.issueAdmission()
 	if err != nil {
 		return nil, err

@@ -94,6 +94,7 @@ func (r *Renewer) signing() (*keyring, *TrustCluster, error) {
 			}
 		}
 	}
+
 	ring := r.ring.Load()
 	if ring.cas == nil || cluster == nil {
 		return nil, nil, fmt.Errorf("%w: it cannot open the keys of the CAs, or the cluster has just formed; ask another member", ErrNoIssuer)

@@ -45,7 +45,7 @@ type Joins struct {
 	own      atomic.Pointer[joinOwn]
 }
 
-// joinOwn is a certificate of the newest client CA that is shown only to holders of tokens.
+// joinOwn caches a server certificate from the newest client CA, which is presented only to token holders.
 type joinOwn struct {
 	ring *keyring
 	cred *credential
@@ -116,11 +116,12 @@ func (j *Joins) newest(ring *keyring) (*credential, error) {
 }
 
 // Serve answers the one request on a connection after its handshake, and closes the connection.
-// members is true on the peer port, and false on the client port.
+// peerPort is true on the peer port, and false on the client port.
 func (j *Joins) Serve(ctx context.Context, conn net.Conn, peerPort bool) {
 	defer conn.Close() //nolint:errcheck // the exchange is over
 	ctx, cancel := context.WithTimeout(ctx, joinwire.Timeout)
 	defer cancel()
+	// A deadline in the past interrupts a blocked read or write.
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	_ = conn.SetDeadline(time.Now().Add(joinwire.Timeout))
 
@@ -297,6 +298,7 @@ func (j *Joins) requestJoin(t *pb.JoinToken) (waiting string) {
 	return j.r.o.RequestJoin(t.GetMember(), t.GetName(), t.GetPeerUrls())
 }
 
+// useOf returns the record that binds the request's token to the public key of its CSR.
 func useOf(req *pb.JoinRequest) (*pb.JoinTokenUse, error) {
 	if len(req.GetCsr()) > certificate.MaxCSR {
 		return nil, errors.New("CSR: too long")
@@ -309,7 +311,7 @@ func useOf(req *pb.JoinRequest) (*pb.JoinTokenUse, error) {
 	return &pb.JoinTokenUse{Id: req.GetToken(), Key: key[:]}, nil
 }
 
-// awaitReplication waits up to replicationTimeout until the ledger has something.
+// awaitReplication waits up to replicationTimeout for the ledger to satisfy replicated.
 func awaitReplication(ctx context.Context, c Cluster, replicated func(*ledger.View) bool) {
 	ctx, cancel := context.WithTimeout(ctx, replicationTimeout)
 	defer cancel()

@@ -127,5 +127,5 @@ func Joined(dataDir string) (*pb.JoinResponse, error) {
 
 // ForgetJoined deletes what Joined returns. It is called once the member has started.
 func ForgetJoined(dataDir string) {
-	_ = durable.RemoveChecked(mirrorPath(dataDir, mirrorJoined)) // mostly there is none
+	_ = durable.RemoveChecked(mirrorPath(dataDir, mirrorJoined)) // usually the file does not exist
 }

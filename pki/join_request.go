@@ -112,6 +112,7 @@ func (a JoinRequest) verify(cs tls.ConnectionState) error {
 	if len(cs.PeerCertificates) == 0 {
 		return certificate.ErrNotPresented
 	}
+
 	leaf := cs.PeerCertificates[0]
 	caIndex := slices.IndexFunc(cs.PeerCertificates, func(c *x509.Certificate) bool { return c.IsCA && slices.Contains(a.Token.caKeys, string(caKeyOf(c))) })
 	name, err := certificate.NameOf(leaf)
@@ -119,6 +120,7 @@ func (a JoinRequest) verify(cs tls.ConnectionState) error {
 	if caIndex < 0 || !ofCluster {
 		return wording.Refuse(certificate.ErrForeign, "the token was created by another cluster, or the CAs were replaced since: create a new token on this cluster (conclave join-token create)")
 	}
+
 	roots := x509.NewCertPool()
 	roots.AddCert(cs.PeerCertificates[caIndex])
 	_, err = leaf.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: a.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})

@@ -172,7 +172,7 @@ func (r *Renewer) readNotes(c TrustCluster, paths []string) (list []*pb.Issued, 
 			continue
 		}
 
-		serials, generation, _ := strings.Cut(filepath.Base(path), ".") // earlier versions wrote none
+		serials, generation, _ := strings.Cut(filepath.Base(path), ".") // earlier versions wrote no generation
 		i.Origin = &pb.Origin{Host: host, Offline: true, KnownGeneration: parseGenerationNumber(generation)}
 
 		_, replaced, _ := strings.Cut(serials, "_")
@@ -210,7 +210,7 @@ func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, note
 			i.By = ""
 			i.At = 0
 		}
-		// No command marks one certificate as nameless. Outside the inventory it stays so.
+		// No command marks a single certificate as UserDeleted. It keeps that status if it stays out of the inventory.
 		if before.OfflineStatus(note, note.GetOrigin().GetKnownGeneration()) != ledger.UserDeleted {
 			list = append(list, i)
 		}

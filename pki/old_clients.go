@@ -84,7 +84,7 @@ func (r *Renewer) OldAccess() (list []*pb.OldAccess) {
 // isOpen reports whether a member admits clients without any certificate.
 func isOpen(a *pb.OldAccess) bool { return len(a.GetHttpUrls()) > 0 || a.GetAnonymous() }
 
-// oldWays are the ways in that no revocation closes. Each text takes the names of the members.
+// oldWays are the kinds of access that no revocation ends. Each text is a format for the names of the members.
 var oldWays = []struct {
 	allows func(*pb.OldAccess) bool
 	text   string

@@ -165,6 +165,7 @@ func limitsSubjects(ca *x509.Certificate) bool {
 	return false
 }
 
+// caWarnings warns of a CA chain that expires early, or that lacks extensions which strict clients require.
 func caWarnings(a *certificate.Authority, now time.Time) (list []string) {
 	// The day allows for the time until the CA was signed and imported.
 	if expiry := earliestExpiry(a.Certificate(), a.Issuers()); expiry.Before(now.Add(certificate.CALifetime - 24*time.Hour)) {

@@ -47,6 +47,7 @@ func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeR
 		resp.StillValid = i.r.sameHolder(after, req, revocation.GetCertificate().GetSerial())
 	}
 
+	// Report the login rules through which the holder could obtain a new certificate.
 	affectedRules := slices.DeleteFunc(after.LoginRules(), func(rule *pb.LoginRule) bool {
 		return rule.GetUser() != revocation.GetUser() && rule.GetName() != before.Record(revocation.GetCertificate().GetSerial()).GetLogin().GetRule()
 	})

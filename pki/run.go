@@ -75,7 +75,7 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 	}
 }
 
-// awaitLedger returns when the ledger differs from seen, when Capable differs from could, or
+// awaitLedger returns when the ledger differs from seen, when Capable differs from wasCapable, or
 // after timeout.
 func awaitLedger(ctx context.Context, c TrustCluster, seen *ledger.View, wasCapable bool, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -99,7 +99,7 @@ type trustDraft struct {
 	view    *ledger.View
 }
 
-// changeTries bounds how often a change is attempted if others come first.
+// changeTries bounds the attempts at a change that conflicts with concurrent ones.
 const changeTries = 10
 
 // changeTrust proposes the change that edit makes. It may call edit several times, each time with

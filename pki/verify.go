@@ -183,6 +183,7 @@ func (r *Renewer) trustedByRunning(ring *keyring, leaf *x509.Certificate, interm
 	if ring.roots == nil {
 		return 0, nil
 	}
+	// The CAs may have been replaced while this member was down. The presented chain then proves the successor.
 	latest := latestOf(ring.roots.peer, intermediates)
 	if latest == nil {
 		return 0, nil
@@ -203,11 +204,12 @@ func (r *Renewer) admissionCA(ring *keyring, leaf *x509.Certificate, use x509.Ex
 		}
 		return r.o.Secret.Admission().Certificate(), nil
 	}
+
 	if s := r.o.Secret; s != nil && !bytes.Equal(s.Admission().Certificate().Raw, current.GetCa()) && r.chain(leaf, s.Admission().Certificate(), nil, use) == nil {
 		return nil, wording.Refuse(certificate.ErrForeign, "the cluster secret of %s is no longer accepted, because it was rotated or forgotten: start it with the current file, or with a join token (conclave join-token create)", certificate.Holder(leaf))
 	}
 	ca, err := x509.ParseCertificate(current.GetCa())
-	if err != nil { // there is none
+	if err != nil { // the cluster has no admission CA
 		return nil, certificate.ForeignError(leaf, r.trustDomain)
 	}
 	return ca, nil
@@ -224,6 +226,7 @@ func (r *Renewer) chain(leaf, root *x509.Certificate, intermediates []*x509.Cert
 	for _, c := range intermediates {
 		o.Intermediates.AddCert(c)
 	}
+
 	_, err := leaf.Verify(o)
 	if err == nil || certificate.IsUnknownAuthority(err) {
 		return err

@@ -24,8 +24,8 @@ var ErrClaimed = errors.New("member was started with another data directory befo
 // permanent. Claims is safe for concurrent use.
 type Claims struct {
 	mu      sync.Mutex
-	path    string // empty: not kept yet
-	known   map[uint64]string
+	path    string               // empty until Keep is called
+	known   map[uint64]string    // the instance of the data directory, by member ID
 	started func(id uint64) bool // see KnowStarted; may be nil
 }
 
@@ -107,6 +107,7 @@ func (c *Claims) record(id uint64, instance string, majorityRecorded bool) error
 	if !majorityRecorded && c.started != nil && c.started(id) {
 		return claimed(id)
 	}
+
 	c.known[id] = instance
 	if err := c.store(); err != nil {
 		delete(c.known, id) // only a claim on the disk counts

@@ -56,6 +56,7 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 	confirmed, pending, contacted := 0, 0, 0
 	cancels := make([]func(), 0, len(others))
 
+	// requestUpTo contacts more voters until the confirmations and the pending calls add up to target.
 	requestUpTo := func(target int) {
 		for ; contacted < len(others) && confirmed+pending < target; contacted++ {
 			id := others[(first+uint64(contacted))%uint64(len(others))]
@@ -73,7 +74,7 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 	}()
 
 	slow := n.confirmLate.After(n.cfg.ElectionTimeout / 100)
-	var timedOut <-chan struct{} // nil until it is late: most responses come before, and then need no timer
+	var timedOut <-chan struct{} // nil until slow fires: most responses arrive earlier, and need no timer
 	for requestUpTo(need); confirmed < need && pending > 0; {
 		select {
 		case a := <-answers:
@@ -88,7 +89,7 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 			slow = nil
 			timedOut = timeoutCtx.Done()
 			n.confirmFirst.CompareAndSwap(first, first+uint64(need))
-			requestUpTo(len(others) + need)
+			requestUpTo(len(others) + need) // all remaining voters
 		case <-timedOut:
 			return errDeposed
 		case <-n.ctx.Done():

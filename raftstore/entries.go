@@ -51,6 +51,7 @@ func (n *Node) retained(keep uint64) uint64 {
 	return retainFrom(n.logs, keep, n.cfg.Retain(), n.logs.Space().Left())
 }
 
+// retainFrom lowers keep toward wanted, as far as retainBytes and the free disk space allow. A wanted of 0 retains nothing.
 func retainFrom(log shrinkable, keep, wanted uint64, free int64) uint64 {
 	if wanted == 0 || free < retainFree {
 		return keep

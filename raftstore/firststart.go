@@ -144,7 +144,7 @@ func (s FirstStart) message(recorded bool) ([]byte, error) {
 
 func (s FirstStart) quorum() int {
 	if s.Joining {
-		return 1 + (len(s.Members)-1)/2 + 1
+		return 1 + (len(s.Members)-1)/2 + 1 // this member, and a majority of the others
 	}
 	return len(s.Members)/2 + 1
 }
@@ -248,7 +248,7 @@ func connected(p mesh.PeerStatus) bool { return p.Inbound || p.Outbound }
 // countReached counts the members that are reached. It fails when a peer objects to this
 // member's start, or when so many peers have another plan that too few are left.
 func (s FirstStart) countReached(peers []mesh.PeerStatus) (reached int, missing []string, err error) {
-	reached = 1
+	reached = 1 // this member
 	var mismatched []string
 	for _, p := range peers {
 		switch objection := objects(p); {
@@ -325,7 +325,7 @@ func (s FirstStart) recordStart(ctx context.Context, needed int) (recorded bool,
 			case errors.As(err, &refused) && refused.Code == codeClaimed:
 				return recorded, fmt.Errorf("%w: %s", ErrClaimed, refused.Text)
 			case !errors.Is(err, mesh.ErrUnreachable) && !errors.Is(err, mesh.ErrBusy):
-				recorded = true
+				recorded = true // the outcome is unknown, so the peer may have recorded it
 			}
 		}
 		if len(granted) >= needed {

@@ -106,6 +106,7 @@ func (in *installer) receiveOffer(p *mesh.Peer, f mesh.Frame) {
 
 // receivePiece queues a chunk or an end frame. A sender has at most mostAtOnce chunks in progress.
 func (in *installer) receivePiece(p *mesh.Peer, f mesh.Frame) {
+	// Every piece begins with the 8-byte ID of its install.
 	if len(f.Payload) < 8 || len(f.Payload) > chunkHead+chunkBytes {
 		p.Refuse(f, mesh.CodeFailed, "malformed piece of a snapshot")
 		return

@@ -51,7 +51,7 @@ func (s *outgoingSnapshot) askKept() error {
 	if refused := (*mesh.CallError)(nil); errors.As(err, &refused) {
 		return nil // an earlier version, or sendChunks fails for the same reason
 	}
-	if err == nil && len(answer) >= 12 {
+	if err == nil && len(answer) >= 12 { // a uint64 and a uint32
 		s.kept = binary.BigEndian.Uint64(answer)
 		s.atOnce = int(min(binary.BigEndian.Uint32(answer[8:]), mostAtOnce))
 	}
@@ -118,6 +118,7 @@ func (s *outgoingSnapshot) comparePieces() error {
 		h := hashPiece(p.data)
 		hashes = append(hashes, h[:]...)
 	}
+
 	answer, err := s.compare(hashes)
 	if err != nil {
 		return err
@@ -140,6 +141,7 @@ func openPart(path string) (file *os.File, kept int64, err error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, 0, err
 	}
+
 	if file, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 		return nil, 0, err
 	}
@@ -183,8 +185,8 @@ func (s *snapshotReceiver) compare(f mesh.Frame) error {
 	return s.advance()
 }
 
-// pieceAt reads a piece of the part that was there before. It returns nothing if the part ends
-// earlier. The result is valid until the next call.
+// pieceAt reads a piece that an earlier attempt has received. It returns nil if that attempt did not
+// get so far. The result is valid until the next call.
 func (s *snapshotReceiver) pieceAt(offset int64) ([]byte, error) {
 	size := min(chunkBytes, s.a.req.Size-offset)
 	if size <= 0 || offset+size > s.kept {

@@ -19,7 +19,7 @@ const (
 	// paceFloor is the lowest rate. The leader's log cannot be truncated during an install, so the install
 	// must finish even if writes suffer. At this rate, 30 GiB take an hour.
 	paceFloor = 8 << 20
-	// paceSend and paceRest are the parts of a round.
+	// A round sends for paceSend, and then pauses for paceRest.
 	paceSend = 850 * time.Millisecond
 	paceRest = 150 * time.Millisecond
 	// paceSettle is how long after the last byte writes count as undisturbed.
@@ -52,7 +52,7 @@ type installPace struct {
 	last  int       // bytes in the round before
 
 	beside writeTimes // of writes while an install is sent at the present rate
-	alone  writeTimes // of writes while it rests, and before it began
+	alone  writeTimes // of writes while it pauses, and before it began
 }
 
 // writeTimes has the number of writes and the seconds that they took.
@@ -93,6 +93,7 @@ func (p *installPace) reserve(n int) time.Duration {
 	if earliest := now.Add(-paceSlack); p.next.Before(earliest) {
 		p.next = earliest
 	}
+	// Send nothing during the pause at the end of the round.
 	if pauseStart := p.round.Add(paceSend); !p.next.Before(pauseStart) {
 		p.next = pauseStart.Add(max(p.next.Sub(pauseStart), paceRest))
 	}
@@ -103,9 +104,8 @@ func (p *installPace) reserve(n int) time.Duration {
 	return wait
 }
 
-// chunks returns how many chunks may be sent without an answer, but no more than most. It is half
-// of what the last round sent. That is enough for long round trips, and a slow network still
-// answers within a second.
+// chunks returns how many chunks may be unacknowledged, up to limit. It is half of what the last round
+// sent. That is enough for long round trips, and a slow network still responds within a second.
 func (p *installPace) chunks(limit int) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

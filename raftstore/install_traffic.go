@@ -62,7 +62,7 @@ type snapshotTraffic struct {
 
 // snapshotCounters counts the installs in one direction, how long they took, and how they ended.
 type snapshotCounters struct {
-	under        *prometheus.GaugeVec
+	under        *prometheus.GaugeVec // transfers in progress
 	seconds      *prometheus.HistogramVec
 	done, failed *prometheus.CounterVec
 }

@@ -20,7 +20,7 @@ type instance struct {
 	transport *Transport
 	observer  *raft.Observer
 	quit      chan struct{}   // closed before raft is stopped
-	ended     context.Context // until raft has stopped
+	ended     context.Context // canceled when raft has stopped
 	end       context.CancelFunc
 	stopping  sync.Once
 	stopped   error // set by stopping
@@ -107,7 +107,7 @@ func (l local) SilentLeader() raft.ServerAddress {
 	return leader
 }
 
-// Voter returns wanted if it is a voter in the newest membership, otherwise any other voter.
+// Voter returns preferred if it is a voter in the newest membership, otherwise any other voter.
 func (l local) Voter(preferred string) string {
 	r := l.node.raft()
 	if r == nil {

@@ -33,8 +33,8 @@ type refusal struct{ candidate, term uint64 }
 // The loss of the leader's host or of a link cannot be detected at once. In that case raft's timers start the
 // election.
 func (n *Node) followLeaderLoss() {
-	var tried Leadership
-	var lastLeader uint64 // leader
+	var tried Leadership  // this member stands only once for each leadership
+	var lastLeader uint64 // kept while there is no leader
 	for {
 		connections := n.cfg.Mesh.Changed()
 		lead, changed := n.Leadership()
@@ -116,6 +116,7 @@ func (n *Node) awaitElectionSlot(lead Leadership, loss *leaderLoss, changed <-ch
 	if slot < 0 {
 		return false
 	}
+
 	timer := time.NewTimer(time.Duration(slot) * n.cfg.ElectionTimeout / electionSlots)
 	defer timer.Stop()
 	for {
@@ -184,7 +185,7 @@ func (n *Node) excludedBy() []uint64 {
 	return ids
 }
 
-// wantedBy reports whether enough of the members in ids would vote for this one.
+// wantedBy requests pre-votes from the members in ids, and reports whether at least needed of them grant one.
 func (n *Node) wantedBy(ids []uint64, needed int) bool {
 	last := raft.Log{Index: n.logs.Start(), Term: firstTerm} // if the log is empty, as after a restore
 	if index, err := n.logs.LastIndex(); err != nil || (index > 0 && n.logs.GetLog(index, &last) != nil) {

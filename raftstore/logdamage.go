@@ -21,12 +21,14 @@ func (n *Node) ScrubLog(pace func(bytes int) error, repair bool) (repaired strin
 	if !repair || !errors.Is(damage, wal.ErrCorrupt) {
 		return "", damage
 	}
+
 	select {
 	case n.instances <- struct{}{}: // so that no install replaces the state meanwhile
 		defer func() { <-n.instances }()
 	case <-n.ctx.Done():
 		return "", ErrStopped
 	}
+
 	synced, _ := n.cfg.Machine.Synced().Position()
 	return n.logs.Repair(damage, min(synced, n.raft().AppliedIndex())) // see truncation
 }
@@ -40,6 +42,8 @@ func (l guardedLog) GetLog(index uint64, entry *raft.Log) error {
 	if !errors.Is(err, wal.ErrCorrupt) {
 		return err
 	}
+
+	// processLogs is the function of hashicorp/raft that would panic.
 	var caller [1]uintptr
 	frame, _ := runtime.CallersFrames(caller[:runtime.Callers(2, caller[:])]).Next()
 	if strings.HasSuffix(frame.Function, ".processLogs") {

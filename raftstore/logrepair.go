@@ -259,6 +259,7 @@ func (r *LogRepair) replace(own *damagedLog, next *newLog) (done repairlog.Repai
 		done.Kind = repairlog.Vote
 		settings = append(settings, wal.Setting{Key: keyLastVoteTerm, Value: term}, wal.Setting{Key: keyLastVoteCand, Value: unknownCandidate})
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.own = nil

@@ -173,6 +173,7 @@ func Open(cfg Config) (*Node, error) {
 		}
 	}
 	logs.WriteBehind(cfg.Fatal)
+
 	n, err := open(cfg, logs)
 	if err != nil {
 		return nil, errors.Join(err, logs.Close())
@@ -215,7 +216,7 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 		return nil, err
 	}
 
-	n.handleCalls() // peers are connected already, and ask at once
+	n.handleCalls() // peers are already connected, and may call immediately
 	n.namePeers(n.configuration())
 	n.installs = newInstaller(n)
 	for _, run := range []func(){
@@ -302,6 +303,7 @@ func (n *Node) close() error {
 	if err := n.handOver(); err != nil {
 		n.cfg.Log.Warn().Err(err).Msg("failed to transfer leadership before shutdown")
 	}
+
 	n.cancel()
 	n.work.Wait()
 	n.instances <- struct{}{}
@@ -309,6 +311,7 @@ func (n *Node) close() error {
 	err := n.raft().stop()
 	n.leaders.opening.Wait()
 	n.reads.stop()
+
 	if d := n.guard.diverged.Load(); d != nil {
 		err = errors.Join(err, n.applyUpTo(d.Committed))
 	}

@@ -16,8 +16,8 @@ type nodeMetrics struct {
 	slowReads   prometheus.Counter
 	failedReads prometheus.Counter
 	diskFree    prometheus.Gauge
-	slowApply   time.Duration // Config.SlowApply
-	tell        func(took time.Duration)
+	slowApply   time.Duration            // Config.SlowApply
+	tell        func(took time.Duration) // Config.Applied
 	log         zerolog.Logger
 }
 

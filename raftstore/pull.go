@@ -81,6 +81,7 @@ func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.Fi
 			return err
 		}
 
+		// The last 4 bytes are the CRC-32C of the copy so far. An empty chunk ends the copy.
 		chunk := answer[:max(0, len(answer)-4)]
 		sum = crc32.Update(sum, castagnoli, chunk)
 		written += int64(len(chunk))

@@ -78,7 +78,7 @@ func Adopt(dir, state string, r *Replacement, log zerolog.Logger) (damagedPath s
 	return damagedPath, errors.Join(err, logs.Close())
 }
 
-// adopt is Adopt for an open log. It calls after as perform does.
+// adopt is Adopt for an open log. It passes afterStep to perform.
 func adopt(logs *wal.Log, state string, r *Replacement, afterStep func(string)) (damagedPath string, err error) {
 	history := r.history.with(termHistory{entrySpan(r.Index, r.Term)})
 	if err := errors.Join(checkNotDiverged(logs, state), continues(logs, r.Index, history)); err != nil {

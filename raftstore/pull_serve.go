@@ -153,6 +153,7 @@ func (s *pullSource) read(offset uint64) ([]byte, error) {
 	if s.content == nil || offset != s.offset {
 		return nil, errNoPull
 	}
+
 	s.idle.Stop()
 	chunk, err := io.ReadAll(io.LimitReader(s.content, pullChunk))
 	if err != nil || len(chunk) == 0 {
@@ -161,6 +162,7 @@ func (s *pullSource) read(offset uint64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.idle.Reset(pullIdle)
 	s.offset += uint64(len(chunk))
 	s.sum = crc32.Update(s.sum, castagnoli, chunk)

@@ -66,6 +66,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 		return
 	}
 
+	// Repetitions are counted by message and, if the line names one, by peer.
 	fields := append(slices.Clone(l.args), args...)
 	key := msg
 	burst := logBurst

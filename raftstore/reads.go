@@ -160,6 +160,7 @@ func (r *readRounds) confirmAlone(ctx context.Context) error {
 		err = r.confirmRound(roundCtx)
 		cancel()
 	}
+
 	if round := r.startNext(); round != nil {
 		go r.run(round)
 	} else {
@@ -278,6 +279,7 @@ func (r *readRounds) awaitApplied(ctx context.Context, index uint64) error {
 	reached := make(chan struct{})
 	r.waits[index] = append(r.waits[index], reached)
 	r.mu.Unlock()
+
 	select {
 	case <-reached:
 		return nil

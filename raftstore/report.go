@@ -42,6 +42,7 @@ func (n *Node) Report(name func(id uint64) string) *conclavepb.RaftReport {
 		newest = conf
 	}
 	stateIndex, stateTerm := n.cfg.Machine.Synced().Position()
+
 	r := &conclavepb.RaftReport{
 		MemberId:      hexID(n.cfg.Self),
 		Name:          name(n.cfg.Self),
@@ -62,6 +63,7 @@ func (n *Node) Report(name func(id uint64) string) *conclavepb.RaftReport {
 		Zone:           n.cfg.Zone,
 		LeaderPriority: n.cfg.LeaderPriority,
 	}
+
 	if contact := in.LastContact(); lead.Leader != n.cfg.Self && !contact.IsZero() {
 		r.ContactSeconds = time.Since(contact).Seconds()
 	}
@@ -73,6 +75,7 @@ func (n *Node) Report(name func(id uint64) string) *conclavepb.RaftReport {
 	if stuck == 0 {
 		r.VotedFor, r.VotedTerm = votedFor(n.logs)
 	}
+
 	peers := n.cfg.Mesh.Peers()
 	for _, p := range peers {
 		peer := peerReport(p, in.transport.commits.acked(p.ID))
@@ -82,6 +85,7 @@ func (n *Node) Report(name func(id uint64) string) *conclavepb.RaftReport {
 		}
 		r.Peers = append(r.Peers, peer)
 	}
+
 	r.Troubles = troubles(r, peers, n.cfg.ElectionTimeout)
 	return r
 }
@@ -112,7 +116,7 @@ func (n *Node) role(in *instance, newest *conclavepb.Configuration) string {
 	}
 }
 
-// logReport describes the log. disk says whether it may read from the disk.
+// logReport describes the log. Without mayReadDisk, it omits the fields that require disk access.
 func (n *Node) logReport(mayReadDisk bool) *conclavepb.RaftLog {
 	first, last, bytes := n.logs.Span()
 	r := &conclavepb.RaftLog{

@@ -14,11 +14,10 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// farBehind is how many committed entries may wait to be applied before a report names that as a
-// trouble.
+// farBehind is how many committed entries may wait to be applied before a report lists that as a problem.
 const farBehind = 1000
 
-// troubles returns sentences about what is wrong, the worst first.
+// troubles describes the member's problems, the most severe first.
 func troubles(r *conclavepb.RaftReport, peers []mesh.PeerStatus, election time.Duration) []string {
 	var problems []string
 	add := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }

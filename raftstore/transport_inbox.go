@@ -114,6 +114,7 @@ func (in *inbox) feed() {
 		case <-t.done:
 			return
 		}
+
 		reply := make(chan raft.RPCResponse, 1)
 		rpc, err := in.open(msg)
 		if err == nil {
@@ -262,7 +263,7 @@ func (t *Transport) skipConflicts(reply raft.RPCResponse, prev uint64) {
 	}
 }
 
-// respond sends raft's answers in order. It calls settled before each, and ends if that fails.
+// respond sends raft's responses in order. It calls awaitDurable before each, and returns if that fails.
 func (in *inbox) respond(answers <-chan pendingReply, awaitDurable func(last uint64) error) {
 	t := in.transport
 	for {

@@ -150,6 +150,7 @@ func (s *outgoingSnapshot) sendChunks() error {
 	}()
 
 	hasUnsent := func() bool { return !s.ended || len(s.read) > 0 }
+	// Fill the window of unacknowledged chunks, then wait for the oldest.
 	for hasUnsent() || len(s.under) > 0 {
 		for hasUnsent() && len(s.under) < s.transport.mesh.snapshots.pace.chunks(s.atOnce) {
 			if err := s.sendChunk(); err != nil {

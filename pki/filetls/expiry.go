@@ -48,7 +48,8 @@ func (s *side) lastCA() (last *x509.Certificate) {
 	if err != nil {
 		return nil
 	}
-	blocks, _ := pemfile.Blocks(text) // what is damaged is not trusted
+
+	blocks, _ := pemfile.Blocks(text) // damaged blocks are not trusted, so they are skipped
 	for _, b := range blocks {
 		if cert, err := x509.ParseCertificate(b.Bytes); err == nil && (last == nil || cert.NotAfter.After(last.NotAfter)) {
 			last = cert

@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
-// side is one port: its files, each read again when changed.
+// side holds the TLS files of one port. Each file is reloaded when it changes.
 type side struct {
 	o    Port
 	pair getPair                            // presented when accepting
@@ -103,7 +103,7 @@ func (s *side) pool() (*x509.CertPool, error) {
 	return s.cas.get()
 }
 
-// check judges a connection whose chain Go has verified.
+// check applies the CRL and the allowed names to a connection whose chain crypto/tls has verified.
 func (s *side) check(cs tls.ConnectionState) error {
 	if len(cs.VerifiedChains) == 0 {
 		return certificate.ErrNotPresented
@@ -135,13 +135,13 @@ type watched[T any] struct {
 	paths    []string
 	flags    string // for messages
 	load     func(contents [][]byte) (T, error)
-	keepLast bool // on a failed reading serve the last good value, and warn
+	keepLast bool // if a reload fails, warn and serve the last good value
 	log      zerolog.Logger
 
 	mu    sync.Mutex
-	seen  []stamp
+	seen  []stamp // of the files that value was loaded from
 	value T
-	good  bool
+	good  bool // value was loaded at least once
 }
 
 // stamp identifies a version of a file.
@@ -150,7 +150,7 @@ type stamp struct {
 	size  int64
 }
 
-// get returns the value as of the present files. Errors name flag and file.
+// get returns the value, and reloads it first if a file has changed. Errors name the flag and the file.
 func (w *watched[T]) get() (T, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -30,8 +30,8 @@ func Record(issued []*pb.Issued, now int64) ([]byte, error) {
 }
 
 // RecordWithin is Record with the limits of the user who issues the certificates. The command is
-// rejected if none of the quotas has room, or if the user would have more than most valid
-// certificates. No quotas and a most of 0 mean no limit. It needs feature level 4.
+// rejected if all of the quotas are exhausted, or if the user would have more than limit valid
+// certificates. Empty quotas and a limit of 0 restrict nothing. It needs feature level 4.
 func RecordWithin(issued []*pb.Issued, quotas []*pb.Quota, limit uint32, now int64) ([]byte, error) {
 	return encode(&pb.LedgerCommand{Now: now, Kind: &pb.LedgerCommand_RecordIssued{
 		RecordIssued: &pb.RecordIssued{Issued: issued, Within: quotas, Most: limit},

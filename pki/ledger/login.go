@@ -63,6 +63,7 @@ func (l *Ledger) ChangeLoginRule(c *pb.LoginRuleChange) error {
 	case old == nil && len(l.current().rules) >= maxLoginRules:
 		return reject("the cluster has reached its limit of %d login rules", maxLoginRules)
 	}
+
 	l.putRule(name, next)
 	if old == nil || (next != nil && next.Includes(old)) {
 		return nil
@@ -182,10 +183,11 @@ func byNumber(a, b *pb.Issued) int {
 // crash loop loses its own earlier certificates. No caller loses its newest one: if each would have only one,
 // surplus returns nil.
 func surplus(list []*pb.Issued, login *pb.Login) *pb.Issued {
-	countByCaller := map[string]int{string(login.GetCaller()): 1}
+	countByCaller := map[string]int{string(login.GetCaller()): 1} // includes the new login
 	for _, i := range list {
 		countByCaller[string(i.GetLogin().GetCaller())]++
 	}
+
 	var found *pb.Issued
 	maxCount := 1
 	for _, i := range list {

@@ -63,6 +63,7 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 		return Valid
 	}
 
+	// Find the generation of the holder's latest revocation. The entries from Marker count too.
 	var revokedIn, newest uint64
 	oldest := uint64(math.MaxUint64)
 	for name, n := range v.noted {
@@ -73,7 +74,7 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 		}
 	}
 	if revokedIn == 0 && v.forgetsUsers() {
-		revokedIn = oldest - 1
+		revokedIn = oldest - 1 // assume the worst: the holder's entry was the last one to be dropped
 	}
 
 	switch {

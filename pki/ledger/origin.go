@@ -99,11 +99,13 @@ func (v *View) Exposed(e *pb.Eviction) map[string]Exposure {
 	for _, serial := range e.GetKeep() {
 		t.found[string(serial)] = NotExposed
 	}
+
 	for _, i := range v.issued.all() {
 		if _, offline := HostOf(i); offline && isOf(i, i.GetSubject()) {
 			t.users[i.GetSubject()] = max(t.users[i.GetSubject()], t.exposure(i))
 		}
 	}
+
 	exposed := map[string]Exposure{}
 	for serial, i := range v.issued.all() {
 		if x := t.exposure(i); x != NotExposed {

@@ -67,6 +67,7 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 		return problem.CertificateQuota.Explain(err, "%q has issued %d certificates that are still valid, and the limit is %d", caller, u.valid, limit)
 	}
 
+	// One quota with enough capacity suffices.
 	for n, q := range r.GetWithin() {
 		if u.covered[n]+requested <= int(q.GetMax()) {
 			return nil

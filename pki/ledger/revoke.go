@@ -32,6 +32,9 @@ func (v *View) Status(serial []byte, user string) Status {
 	if v == nil {
 		return Valid
 	}
+
+	// A certificate is rejected by its serial number or, if it is not in the inventory, by its user. Once
+	// entries of revoked users may have been dropped, that applies to every user.
 	var nameless bool
 	if r, ok := v.revoked[string(serial)]; ok {
 		nameless = r.GetNameless()
@@ -40,6 +43,7 @@ func (v *View) Status(serial []byte, user string) Status {
 	} else if user == "" || !v.forgetsUsers() || v.Record(serial) != nil {
 		return Valid
 	}
+
 	if nameless {
 		return UserDeleted
 	}
@@ -133,9 +137,11 @@ func (l *Ledger) DeleteUser(user string) (changed bool) {
 			changed = true
 		}
 	}
+
 	if len(l.current().trust.GetGenerations()) == 0 {
 		return changed
 	}
+
 	subject := l.subjectOf(user)
 	for serial, i := range l.current().issued.all() {
 		if l.logsInAs(i, subject) {

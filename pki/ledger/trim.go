@@ -57,6 +57,7 @@ func (l *Ledger) trim(now int64) bool {
 	if excess < 0 {
 		return false
 	}
+
 	parents := map[string][]byte{}
 	for _, i := range l.current().trimOrder(now)[:excess+trimBatch] {
 		parents[string(i.GetSerial())] = i.GetOrigin().GetParent()

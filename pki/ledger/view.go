@@ -21,7 +21,7 @@ type View struct {
 	members  map[uint64]*pb.CertifiedMember
 	issued   inventory
 	revoked  map[string]*pb.Revoked   // by serial
-	noted    map[string]*pb.NotedOnly // by user
+	noted    map[string]*pb.NotedOnly // users whose certificates are valid only if they are in the inventory, by name
 	tokens   map[string]*pb.JoinToken // by id
 	rules    map[string]*pb.LoginRule // by name
 	tally    *tally                   // of the logins in issued; nil if it is not known
@@ -87,8 +87,7 @@ func (v *View) InInventory(serial, der []byte) bool {
 	return bytes.Equal(v.Record(serial).GetSha256(), sum[:])
 }
 
-// Digest returns a hash of everything in the view. It is the same on members that run the same
-// program.
+// Digest returns a hash of everything in the view. It is the same on members that run the same version.
 func (v *View) Digest() [sha256.Size]byte {
 	h := sha256.New()
 	if v != nil {

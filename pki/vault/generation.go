@@ -53,7 +53,7 @@ func (s *Secret) FirstGeneration(number uint64, peer, client *certificate.Author
 	return g, nil
 }
 
-// NewClusterCA creates a running CA. what is SealPeerCA or SealClientCA.
+// NewClusterCA creates a running CA. purpose is SealPeerCA or SealClientCA.
 func NewClusterCA(purpose, trustDomain string, number uint64, now, notBefore time.Time) (*certificate.Authority, error) {
 	return certificate.NewAuthority(certificate.AuthorityOptions{
 		CN:          fmt.Sprintf("conclave %s %s generation %d", purpose, trustDomain, number),

@@ -54,6 +54,7 @@ func (k *HostKey) parseMark(line string) {
 	if err != nil {
 		return
 	}
+
 	switch m := k.of(fields[1]); {
 	case fields[0] == distrustLine:
 		m.generation = max(m.generation, generation)

@@ -52,7 +52,7 @@ type Secret struct {
 func NewSecret(now time.Time) (*Secret, error) {
 	var id [8]byte
 	_, _ = rand.Read(id[:])                                        // never fails
-	return NewSecretOf(hex.EncodeToString(id[:])+".internal", now) // a URI names a host by its whole name (RFC 5280, section 4.2.1.6)
+	return NewSecretOf(hex.EncodeToString(id[:])+".internal", now) // the host of a URI must be fully qualified (RFC 5280, section 4.2.1.6)
 }
 
 // NewSecretOf generates an admission CA and a seal key for a trust domain.
@@ -72,7 +72,7 @@ func NewSecretOf(trustDomain string, now time.Time) (*Secret, error) {
 // Admission returns the CA that admits hosts while the cluster forms.
 func (s *Secret) Admission() *certificate.Authority { return s.admission }
 
-// TrustDomain returns the trust domain's id, 16 hex digits. It is not secret.
+// TrustDomain returns the name of the trust domain. It is not secret.
 func (s *Secret) TrustDomain() string { return s.trustDomain }
 
 // String names the secret by its trust domain.
@@ -108,6 +108,7 @@ func (s *Secret) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var b bytes.Buffer
 	b.WriteString(secretComment)
 	block := &pem.Block{
@@ -146,6 +147,7 @@ func LoadSecret(path string) (*Secret, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w %s: %w", ErrSecretFile, path, err)
 	}
+
 	s, err := ParseSecret(text)
 	if err != nil {
 		return nil, fmt.Errorf("%w %s: %w; copy the file again from another member or your secret store", ErrSecretFile, path, err)

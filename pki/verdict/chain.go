@@ -19,6 +19,7 @@ func (j *verifier) signature() {
 		return
 	}
 
+	// Try the active CAs before the retired ones.
 	for _, retired := range []bool{false, true} {
 		for i, ca := range j.cas {
 			if ca.retired != retired {
@@ -92,6 +93,7 @@ func (j *verifier) authority() {
 // unsigned says why no known CA signed the certificate.
 func (j *verifier) unsigned() string {
 	last := j.cert // the one whose issuer is missing
+	// The chain may be in any order, so search it once for each of its certificates.
 	for range j.chain {
 		for _, c := range j.chain {
 			if bytes.Equal(last.RawIssuer, c.RawSubject) && last.CheckSignatureFrom(c) == nil {
@@ -131,7 +133,7 @@ func (j *verifier) unsigned() string {
 // listDue returns when the next revocation list of the certificate's issuer is due, the zero time
 // if the list does not say.
 func (j *verifier) listDue() (nextUpdate time.Time) {
-	blocks, _ := pemfile.Blocks(j.Lists) // which have been read
+	blocks, _ := pemfile.Blocks(j.Lists) // the caller has already parsed the lists
 	for _, b := range blocks {
 		if list, err := x509.ParseRevocationList(b.Bytes); err == nil && bytes.Equal(list.RawIssuer, j.cert.RawIssuer) && list.NextUpdate.After(nextUpdate) {
 			nextUpdate = list.NextUpdate

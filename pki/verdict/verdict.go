@@ -40,6 +40,7 @@ type Verdict struct {
 	Findings []Finding `json:"findings"`
 }
 
+// find appends a Finding.
 func (v *Verdict) find(check, state, format string, args ...any) {
 	v.Findings = append(v.Findings, Finding{check, state, fmt.Sprintf(format, args...)})
 }
@@ -53,8 +54,8 @@ type Evidence struct {
 	Passphrases certificate.Passphrases
 	// For is the purpose for which the certificate has to be valid, "" for any.
 	For certificate.Profile
-	// Cluster is the answer of Issuer.Verify. If it is nil, CAs and Lists count: the contents of
-	// files with CAs and revocation lists. ListsIn is the name of the latter.
+	// Cluster is the response of Issuer.Verify. If it is nil, CAs and Lists are used instead: the contents of
+	// the CA file and the CRL file. ListsIn is the name of the latter.
 	Cluster *pb.VerifyResponse
 	CAs     []byte
 	Lists   []byte // nil for none
@@ -100,7 +101,7 @@ type authority struct {
 	newer   bool // the cluster has a newer one of the kind
 }
 
-// trusts reads the CAs.
+// trusts loads the trusted CAs, from the cluster's response or else from the CA file.
 func (j *verifier) trusts() error {
 	for _, ca := range j.Cluster.GetAuthorities() {
 		cert, err := x509.ParseCertificate(ca.GetCertificate())
@@ -176,7 +177,7 @@ func (j *verifier) read(text []byte) bool {
 	return false
 }
 
-// purpose tells what the certificate is for.
+// purpose checks that the certificate is valid for the requested use, and fills in the Verdict's summary.
 func (j *verifier) purpose() {
 	profile, use := purposeOf(j.cert)
 	j.v.Profile = profile

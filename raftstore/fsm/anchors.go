@@ -56,7 +56,7 @@ func (a *Anchors) Newest(member uint64) (Anchor, bool) {
 // anchorChange is one record to write to the bucket, or to remove from it.
 type anchorChange struct {
 	Anchor
-	gone bool
+	gone bool // remove the record
 }
 
 // add returns the set with one more anchor, and the changes to write.
@@ -97,8 +97,8 @@ func (a *Anchors) longestSilent() (member uint64) {
 	return member
 }
 
-// applyAnchor adds an anchor of a member. Adding the newest one again is no error, because the
-// member may have missed the answer.
+// applyAnchor adds an anchor of a member. Adding the newest one again is not an error, because the
+// member may have missed the response.
 func (m *Machine) applyAnchor(index uint64, body []byte) Result {
 	var r conclavepb.AuditAnchor
 	m.decode(index, body, &r)

@@ -43,7 +43,7 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 	}
 
 	wantResults := m.sink.Wants(e.batch)
-	if e.term != term {
+	if e.term != term { // all members skip an entry that was proposed for another term
 		if wantResults {
 			m.deliveries = append(m.deliveries, delivery{batch: e.batch, term: e.term, skipped: true})
 		}

@@ -44,7 +44,7 @@ type Backup struct {
 	db    *bbolt.DB // whose pages it keeps
 
 	checksummed bool
-	found       func(error) // gets the damage that a scan meets
+	found       func(error) // is called with any damage that a scan finds
 
 	install  atomic.Bool   // another member receives it
 	released chan struct{} // closed when its transaction has ended
@@ -53,8 +53,8 @@ type Backup struct {
 	tx   *bbolt.Tx // nil once it is closed
 	file *os.File
 	head []byte // both meta pages
-	next int64
-	why  error // of a copy that was ended
+	next int64  // offset of the next Read
+	why  error  // what Read returns after the copy was ended early
 
 	plain  *plainCopy // nil: the copy is the state file itself
 	length int64      // of the copy
@@ -74,7 +74,7 @@ func (m *Machine) Backup() (b *Backup, err error) {
 	return b, nil
 }
 
-// EndBackups ends all copies that clients are reading. They get ErrBackupEnded with why as the
+// EndBackups ends all copies that clients are reading. They get ErrBackupEnded with reason as the
 // text. Copies for other members continue. Safe for concurrent use.
 func (m *Machine) EndBackups(reason string) {
 	m.file.Load().backups.end(nil, (*Backup).forClient, reason)
@@ -255,6 +255,7 @@ func (f *stateFile) makeWay(bytes int64) {
 	limit := max(f.minPinned, oldest.size/2)
 	if pinned > limit && oldest.forClient() {
 		reason := fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", pinned>>20, limit>>20)
+
 		f.backups.end(db, func(b *Backup) bool { return b == oldest }, reason)
 	}
 	if f.headroom(size) < 2*bytes+commitRoom {

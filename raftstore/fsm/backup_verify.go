@@ -29,7 +29,7 @@ func (b *Backup) step(s *fileScan) (more bool, err error) {
 	return more, err
 }
 
-// scan runs a whole scan of the copy. It calls rest between the steps.
+// scan runs a complete scan of the copy. It calls throttle between the steps.
 func (b *Backup) scan(s *fileScan, throttle func() error) (err error) {
 	for more := true; more && err == nil; {
 		err = b.with(func(tx *bbolt.Tx) (err error) {
@@ -67,6 +67,7 @@ type verifiedCopy struct {
 }
 
 func (c *verifiedCopy) Read(p []byte) (int, error) {
+	// Keep the scan ahead of the reader, and finish it before the last bytes are read.
 	for end := c.sent + int64(len(p)); !c.done && (c.scan.read < end || end >= c.from.Size()); {
 		err := c.from.with(func(tx *bbolt.Tx) error {
 			known := len(c.scan.unreadable)

@@ -54,8 +54,8 @@ func (m *Machine) Convert() (*Defrag, error) {
 }
 
 // Fingerprint returns the fingerprint of the new file as of the mark at a log index. Step must have copied
-// everything before the mark was proposed, and must not be called again before Fingerprint. The rest is as
-// for Machine.Fingerprint.
+// everything before the mark was proposed, and must not be called again before Fingerprint. Otherwise it is
+// like Machine.Fingerprint.
 func (d *Defrag) Fingerprint(index uint64, throttle func() error) (sum Fingerprint, err error) {
 	if err := d.m.commitApplied(); err != nil {
 		return sum, err

@@ -79,7 +79,7 @@ type defragChanges struct {
 	sets  []*changeSet
 	bytes int64
 	limit int64
-	over  bool // more than limit: they were dropped
+	over  bool // the limit was exceeded, and the sets were dropped
 }
 
 // add keeps committed change sets for the next step. The caller holds commits of the file.
@@ -153,6 +153,7 @@ func (d *Defrag) create() (err error) {
 	if err != nil {
 		return err
 	}
+
 	d.to.NoSync, d.to.NoGrowSync = true, true // until Finish; steps are synced as a whole
 	err = d.f.view(func(from *bbolt.Tx) error {
 		return boltfile.Update(d.to, func(tx *bbolt.Tx) error { return d.createBuckets(from, tx) })
@@ -235,7 +236,7 @@ func (d *Defrag) copyNext() (copied int, err error) {
 	return copied, d.to.Sync()
 }
 
-// write writes change sets to the new file, and calls more, which may be nil, in the same transaction. With
+// write writes change sets to the new file, and calls extra, which may be nil, in the same transaction. With
 // learn, the file may get a new dictionary. write does not sync the file.
 func (d *Defrag) write(sets []*changeSet, learn bool, extra func(*bbolt.Tx) error) error {
 	return boltfile.Update(d.to, func(tx *bbolt.Tx) error {
@@ -301,6 +302,7 @@ func (d *Defrag) Finish() (old *Replaced, err error) {
 	defer d.m.installs.Unlock()
 	d.f.commits.Lock()
 	defer d.f.commits.Unlock()
+
 	err = boltfile.Guard(d.complete)
 	if err == nil {
 		old, err = d.replace()

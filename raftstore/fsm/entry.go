@@ -66,14 +66,14 @@ const (
 	KindRoleDelete           Kind = 40
 	KindRoleGrantPermission  Kind = 41
 	KindRoleRevokePermission Kind = 42
-	// Members propose these two: a user has logged in and got a token, and tokens that are in
-	// use last longer.
+	// Members propose these two: KindTokenIssue when a user logs in, and KindTokenRenew to extend the
+	// tokens that are in use.
 	KindTokenIssue Kind = 43
 	KindTokenRenew Kind = 44
-	// Rights of a role other than permissions on keys, from level 4 on.
+	// Privileges of a role, other than permissions on keys, from level 4 on.
 	KindRoleGrantRight  Kind = 45
 	KindRoleRevokeRight Kind = 46
-	// Limits on what callers may ask, from level 4 on.
+	// Limits on the requests of clients, from level 4 on.
 	KindLimitSet    Kind = 47
 	KindLimitRemove Kind = 48
 	// KindLoginRule sets or removes a login rule, from level 7 on.
@@ -94,7 +94,7 @@ type Origin struct {
 	AuthRevision uint64
 }
 
-// ByMember is the origin of a member's own requests. They need no rights.
+// ByMember is the origin of a member's own requests. They need no permissions.
 var ByMember = Origin{AuthRevision: math.MaxUint64}
 
 // AppendHeader appends the header of an entry. The entry is meant for one term: all members skip it
@@ -180,6 +180,7 @@ func (e *entry) uvarint() (uint64, error) {
 	return v, nil
 }
 
+// chunk reads a length-prefixed byte string.
 func (e *entry) chunk() ([]byte, error) {
 	size, err := e.uvarint()
 	if err != nil {

@@ -20,13 +20,14 @@ type Fingerprint struct {
 	Buckets map[string]uint64 `json:"buckets"`
 }
 
-// fingerprintOf reads a whole file, which is at the position of view. with runs one guarded step in the file's
-// transaction. rest is called between steps.
+// fingerprintOf reads a whole file, which is at the position of view. withTx runs one guarded step in the file's
+// transaction. throttle is called between steps.
 func fingerprintOf(view *View, withTx func(func(*bbolt.Tx) error) error, throttle func() error) (Fingerprint, error) {
 	if view.Following.Copying() {
 		return Fingerprint{}, ErrCopying
 	}
 	p := fingerprinter{keys: view.KV, Fingerprint: Fingerprint{Buckets: map[string]uint64{}}}
+	// The first step reads the other buckets, and each later one a part of the key bucket.
 	for step := p.otherBuckets; !p.done; step = p.nextKeys {
 		err := withTx(step)
 		if err == nil && !p.done {

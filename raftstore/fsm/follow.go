@@ -254,7 +254,7 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 	return nil
 }
 
-// followUsers replaces the users and roles. A user who is gone loses the certificates, as in deleteUser.
+// followUsers replaces the users and roles. It invalidates the certificates of removed users, as deleteUser does.
 func (m *Machine) followUsers(r *conclavepb.FollowUsers) error {
 	before := m.auth.Current().Users()
 	err := m.auth.Import(r)

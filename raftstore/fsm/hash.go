@@ -16,9 +16,8 @@ import (
 const hashTries = 3
 
 // Hash returns etcd's checksum of the whole state file, as of the last Commit: CRC-32C over the
-// names and records of all buckets. It leaves out the records that only tell how far the file
-// is, so that members with the same state have the same hash. Safe for concurrent use. Errors:
-// ErrBackupEnded, kv.ErrClosed.
+// names and records of all buckets. It omits the records of the file's log position, so that members
+// with the same state have the same hash. Safe for concurrent use. Errors: ErrBackupEnded, kv.ErrClosed.
 func (m *Machine) Hash() (sum uint32, err error) {
 	for range hashTries {
 		if sum, err = m.hash(); !errors.Is(err, ErrBackupEnded) {
@@ -54,8 +53,8 @@ func (m *Machine) hash() (uint32, error) {
 	return h.Sum32(), errors.Join(err, b.Close())
 }
 
-// tellsPosition reports whether a record only tells how far a file is. For etcd's records it
-// decides as etcd does.
+// tellsPosition reports whether a record only describes the file's log position or storage version.
+// Among etcd's records, these are the ones that etcd excludes from its hash.
 func tellsPosition(bucket, key []byte) bool {
 	switch {
 	case bytes.Equal(bucket, bucketMeta):

@@ -221,6 +221,7 @@ func keepAlarms(tx *bbolt.Tx, members *Members) error {
 		}
 		staleKeys = append(staleKeys, k)
 	}
+
 	for _, k := range staleKeys {
 		if err := digest.Delete(tx, bucketAlarm, k); err != nil {
 			return err

@@ -18,7 +18,7 @@ func KeepRevocations(path, later string) (changes []string, err error) {
 }
 
 // KeepSuccessorRevocations is KeepRevocations for the state of a cluster that has replaced the
-// snapshot's, and may have other CAs. beside says that this cluster came from an earlier state than the
+// snapshot's, and may have other CAs. forked says that this cluster came from an earlier state than the
 // snapshot. The caller has then applied the newest state of the snapshot's own cluster first.
 func KeepSuccessorRevocations(path, later string, forked bool) (changes []string, err error) {
 	return keepRevocations(path, later, true, forked)
@@ -49,6 +49,7 @@ func restrictUsers(tx, laterTx *bbolt.Tx, forked bool) (changes []string, err er
 	if err != nil {
 		return nil, err
 	}
+
 	if forked && later.View().AddsNothingTo(users.View()) {
 		return nil, nil
 	}

@@ -10,7 +10,7 @@ import (
 // not recognize such a backup, and could expire the last complete one.
 const IncompleteLevel = 7
 
-// incomplete reports whether a backup of a file is an incomplete one.
+// incomplete reports whether a file has lost values, at a feature level that allows a backup without them.
 func incomplete(tx *bbolt.Tx) (bool, error) {
 	lost, err := kv.LostIn(tx)
 	if len(lost) == 0 {

@@ -65,7 +65,7 @@ type savedIndex struct {
 	length    int64
 	longer    bool   // the file is longer than length
 	saving    bool   // a new one is being written
-	meanwhile []byte // blocks that follow its entries
+	meanwhile []byte // blocks of keys that were removed during the save, to append to the new index
 	limit     int64  // of meanwhile, in bytes
 
 	unread atomic.Pointer[unreadLeaves] // of the state file; nil: all leaves have been checked
@@ -117,8 +117,8 @@ func (x *savedIndex) follow(sets []*changeSet) {
 	}
 }
 
-// checkAll checks all leaves that were not read yet. It calls rest periodically, and stops if that returns an
-// error. Errors: ErrCorrupt, kv.ErrClosed, that of rest.
+// checkAll checks all leaves that were not read yet. It calls throttle periodically, and stops if that returns an
+// error. Errors: ErrCorrupt, kv.ErrClosed, that of throttle.
 func (x *savedIndex) checkAll(throttle func() error) error {
 	if damage := x.found.Load(); damage != nil {
 		return *damage
@@ -199,7 +199,7 @@ func encodeIndexHead(name uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte(indexMagic), name)
 }
 
-// openIndex opens the saved index of a file. Without one that fits, the index has no file.
+// openIndex opens the saved index of a file. If none matches the file, f.index.file stays nil.
 func (f *stateFile) openIndex(tx *bbolt.Tx) {
 	name, length := indexOf(tx, f.listed)
 	if length <= int64(indexHead) {
@@ -251,7 +251,7 @@ func (f *stateFile) loadKeys(tx *bbolt.Tx, o kv.Options) error {
 	f.index.unsaved.Store(int64(f.keys.Loaded))
 	if f.index.file != nil && f.index.longer {
 		f.index.giveUp()
-		f.index.unsaved.Store(math.MaxInt32) // it is due
+		f.index.unsaved.Store(math.MaxInt32) // so that IndexDue reports true
 	}
 	return nil
 }
@@ -288,8 +288,8 @@ func (m *Machine) IndexDue() bool {
 }
 
 // SaveIndex saves the index of the keys beside the state file, for the next start. name is a random
-// number. SaveIndex calls rest periodically, and stops if that returns an error. Only one goroutine at a
-// time may call it. Errors: ErrReplaced, that of rest.
+// number. SaveIndex calls throttle periodically, and stops if that returns an error. Only one goroutine at a
+// time may call it. Errors: ErrReplaced, that of throttle.
 func (m *Machine) SaveIndex(name uint64, throttle func() error) error {
 	f := m.file.Load()
 	err := f.saveIndex(m, name, throttle)

@@ -56,7 +56,7 @@ type snapshot struct {
 	position
 	*Backup
 	machine *Machine
-	known   unreadable // when the copy began
+	known   unreadable // the values that were known to be unreadable when the copy began
 }
 
 // snapshotBuffer is how much of a snapshot is read at a time, in bytes.
@@ -137,6 +137,7 @@ func (p *prepared) Install() (drain func() error) {
 	m.covered = true
 	m.notifyWatches(view, nil)
 	m.applying.Unlock()
+
 	m.expect(-1)
 	m.sink.Installed(view)
 	p.reports.release()

@@ -24,7 +24,7 @@ func (f *stateFile) skipsLeaves() bool {
 	return err == nil && indexErr == nil && info.Size() >= lightFrom
 }
 
-// removeIndex follows the discovery of a damaged page. The next start then reads all leaves, and fails.
+// removeIndex is called when a damaged page is found. The next start then reads all leaves, and fails.
 func removeIndex(path string) { _ = os.Remove(path + indexSuffix) }
 
 // unreadLeaves are the leaves that the start has skipped in one file.
@@ -34,8 +34,8 @@ type unreadLeaves struct {
 	path string
 }
 
-// CheckPages checks the pages that the start has skipped. It calls rest periodically, and stops if that
-// returns an error. Errors: ErrCorrupt, kv.ErrClosed, that of rest.
+// CheckPages checks the pages that were skipped at startup. It calls throttle periodically, and stops if that
+// returns an error. Errors: ErrCorrupt, kv.ErrClosed, that of throttle.
 func (m *Machine) CheckPages(throttle func() error) error {
 	return m.read(func(f *stateFile) error { return f.index.checkAll(throttle) })
 }

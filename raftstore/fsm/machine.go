@@ -114,12 +114,13 @@ func (m *Machine) deliver() {
 		switch {
 		case d.skipped:
 			m.sink.Deliver(d.batch, d.term, nil)
-		case d.first == d.end:
+		case d.first == d.end: // must not be nil, which means skipped
 			m.sink.Deliver(d.batch, d.term, []Result{})
 		default:
 			m.sink.Deliver(d.batch, d.term, m.results[d.first:d.end])
 		}
 	}
+
 	m.deliveries = m.deliveries[:0]
 	clear(m.results)
 	if m.results = m.results[:0]; cap(m.results) > keepResults {
@@ -228,6 +229,7 @@ func (m *Machine) Prune() bool {
 	if m.Halted() != nil || !f.keys.Pruning() {
 		return false
 	}
+
 	_, keys := f.keys.Prune()
 	m.pruned.Add(uint64(keys.Pruned()))
 	m.notifyWatches(m.publishView(), keys)
@@ -335,14 +337,14 @@ func (m *Machine) publishView() *View {
 	return view
 }
 
-// Pending reports in some whether any change waits for Commit, and in due whether there are so
+// Pending reports in queued whether any change waits for Commit, and in urgent whether there are so
 // many that Commit should be called at once. Safe for concurrent use.
 func (m *Machine) Pending() (queued, urgent bool) {
 	records, bytes := m.file.Load().queue.size()
 	return records > 0, records >= dueRecords || bytes >= m.dueBytes
 }
 
-// CommitDue calls Commit if Pending reports that it is due. It is for replaying a log, when the
+// CommitDue calls Commit if Pending reports that it is urgent. It is for replaying a log, when the
 // committer does not run.
 func (m *Machine) CommitDue() error {
 	if _, urgent := m.Pending(); urgent {
@@ -391,15 +393,14 @@ func (m *Machine) HashKV(revision int64) (h kv.Hash, err error) {
 	return h, err
 }
 
-// HashCompaction computes the hash at the newest compaction, unless that is done. It calls rest as
+// HashCompaction computes the hash at the newest compaction, unless that is done. It calls throttle as
 // HashKVThrottled does. Safe for concurrent use.
 func (m *Machine) HashCompaction(throttle func() error) error {
 	return m.read(func(f *stateFile) error { return f.keys.HashCompaction(throttle) })
 }
 
-// HashKVThrottled returns the hash of the history up to a revision, for comparing members. It runs
-// in the background of other work: it calls rest periodically, which may sleep, and ends if rest
-// returns an error.
+// HashKVThrottled returns the hash of the history up to a revision, for comparing members. It calls
+// throttle periodically, which may sleep, and stops if that returns an error.
 func (m *Machine) HashKVThrottled(revision int64, throttle func() error) (h kv.Hash, err error) {
 	err = m.read(func(f *stateFile) error {
 		h, err = f.keys.HashKVThrottled(revision, throttle)

@@ -21,7 +21,7 @@ type mark struct {
 	backup *Backup
 }
 
-// marks are the marks that nobody has asked for yet.
+// marks are the marks whose fingerprint has not been requested yet.
 type marks struct {
 	mu       sync.Mutex
 	expected int
@@ -38,6 +38,7 @@ func (m *Machine) ExpectMark() (done func()) {
 	if s.kept == nil {
 		s.kept = map[uint64]*mark{}
 	}
+
 	return sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -98,13 +99,13 @@ func (k *mark) close() {
 }
 
 // Fingerprint returns the fingerprint of the state file as of the mark at a log index, once for each mark.
-// The Machine must have expected and applied the mark. Fingerprint calls rest periodically, and
-// stops if that returns an error. Safe for concurrent use. Errors: ErrCopying,
-// ErrBackupEnded, kv.ErrCorrupt.
+// The Machine must have expected and applied the mark. Fingerprint calls throttle periodically, and
+// stops if that returns an error. Safe for concurrent use. Errors: ErrCopying, ErrBackupEnded, kv.ErrCorrupt.
 func (m *Machine) Fingerprint(index uint64, throttle func() error) (Fingerprint, error) {
 	if err := m.commitApplied(); err != nil {
 		return Fingerprint{}, err
 	}
+
 	m.marks.mu.Lock()
 	k := m.marks.kept[index]
 	delete(m.marks.kept, index)
@@ -113,6 +114,7 @@ func (m *Machine) Fingerprint(index uint64, throttle func() error) (Fingerprint,
 		return Fingerprint{}, errNoMark
 	}
 	defer k.close()
+
 	sum, err := k.read(throttle)
 	return sum, m.noteDamage(k.file, err)
 }

@@ -87,6 +87,7 @@ func (m *Members) configure(index uint64, conf *conclavepb.Configuration) *Membe
 		})
 	}
 	slices.SortFunc(next.list, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+
 	for _, old := range m.list {
 		if _, stays := next.Get(old.ID); !stays {
 			next.removed[old.ID] = Former{Name: old.Name, PeerURLs: old.PeerURLs, Learner: old.Learner, At: index}

@@ -176,6 +176,7 @@ func (p position) write(tx *bbolt.Tx) error {
 	)
 }
 
+// number decodes a big-endian uint64. It returns 0 for a missing or malformed value.
 func number(b []byte) uint64 {
 	if len(b) != 8 {
 		return 0

@@ -60,8 +60,8 @@ func (c *plainCopy) Read(p []byte) (n int, err error) {
 }
 
 // MakePlain turns a copy of a file with checksums or compressed values into one that etcd can read. It
-// must come before Size and Read. It reads the whole file, and calls rest periodically; an error
-// of rest ends it. It fails if a value is damaged, missing or lost, and names the keys. Errors:
+// must come before Size and Read. It reads the whole file, calls throttle periodically, and stops if that
+// returns an error. It fails if a value is damaged, missing or lost, and names the keys. Errors:
 // ErrBackupEnded, kv.ErrCorrupt, kv.ErrLost.
 func (b *Backup) MakePlain(throttle func() error) error {
 	return b.rewrite(formLength, formPlain, throttle)
@@ -74,6 +74,8 @@ func (b *Backup) MakeNative(throttle func() error) error {
 
 // omitsBucket reports whether a file without checksums has a bucket that a copy in a form leaves out.
 func omitsBucket(tx *bbolt.Tx, form recordForm) bool {
+	// rewrite runs the first scan in the form measured, and prepares the second one, which Read drives, in the form
+	// written. It does nothing if the file can be sent as it is.
 	decompresses := form == formPlain && tx.Bucket(kv.BucketDictionaries) != nil
 	return decompresses || tx.Bucket(pruned.Bucket) != nil
 }

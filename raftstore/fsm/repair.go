@@ -22,7 +22,7 @@ import (
 // findings are the values that reads have found damaged or missing in the state file.
 type findings struct {
 	machine atomic.Pointer[Machine] // nil while the file is opened
-	more    chan struct{}
+	more    chan struct{}           // see Machine.Found
 
 	mu     sync.Mutex
 	values map[string]*kv.Damage // by ID
@@ -186,12 +186,14 @@ func keepRecords(state string, records []damagedRecord) (path string, err error)
 	if len(records) == 0 {
 		return "", nil
 	}
+
 	path = filepath.Join(filepath.Dir(state), "damaged-values.jsonl")
 	if info, err := os.Stat(path); err == nil && info.Size() >= maxKept {
 		if err := os.Rename(path, path+".1"); err != nil {
 			return "", err
 		}
 	}
+
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return "", err

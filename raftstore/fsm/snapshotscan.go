@@ -46,12 +46,14 @@ func (s *Snapshot) Scan(key, end []byte) (*SnapshotScan, error) {
 		samples, err = sampleKeys(tx, s.sampleEvery)
 		return err
 	})
+
 	unbounded := len(end) == 1 && end[0] == 0
 	samples = slices.DeleteFunc(samples, func(sample []byte) bool {
 		pastEnd := !unbounded && bytes.Compare(sample, end) >= 0
 		return bytes.Compare(sample, key) <= 0 || pastEnd
 	})
 	slices.SortFunc(samples, bytes.Compare)
+
 	for i := scanSamples; i < len(samples); i += scanSamples {
 		c.ends = append(c.ends, samples[i])
 	}

@@ -35,6 +35,7 @@ func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
 		return err
 	}
 	s.peer = p
+	// anyAlive detaches the sessions of a process that does not respond, so the next attempt can succeed.
 	for {
 		duplicates, err := p.attach(s)
 		if len(duplicates) == 0 {
@@ -168,6 +169,7 @@ func (m *Mesh) anyAlive(duplicates []*session) bool {
 		responded[i] = s.probe()
 	}
 
+	// All sessions share one timeout. After it, the remaining ones are checked without waiting.
 	timedOut := false
 	for i, s := range duplicates {
 		if !timedOut {

@@ -14,7 +14,7 @@ type directConn struct {
 
 	mu          sync.Mutex
 	nonblocking bool
-	rest        []byte // taken, not yet sent
+	rest        []byte // accepted by Write, but not yet by the socket
 }
 
 // newDirectConn wraps a TCP connection, and returns any other as it is.
@@ -41,6 +41,7 @@ func (d *directConn) Write(p []byte) (sent int, err error) {
 		}
 		return d.Conn.Write(p)
 	}
+
 	if len(d.rest) == 0 {
 		if sent, err = d.TryWrite(p); err != nil {
 			return 0, err

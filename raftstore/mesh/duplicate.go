@@ -12,6 +12,7 @@ import (
 // count. Duplicate yields again while they continue.
 func (m *Mesh) Duplicate() <-chan error { return m.duplicate }
 
+// noteDial records since when the peer has refused this process as a duplicate. Any other result of a dial resets that.
 func (p *Peer) noteDial(err error) {
 	var refused *RefusedError
 	duplicate := errors.As(err, &refused) && refused.ByPeer && errors.Is(err, ErrDuplicate)

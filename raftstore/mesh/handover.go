@@ -10,8 +10,8 @@ import (
 type handover struct {
 	retired bool
 	since   time.Time
-	said    bool // our last frame was sent
-	heard   bool // the peer's last frame came
+	said    bool // this side's final frame was sent
+	heard   bool // the peer's final frame was received
 }
 
 // retire begins the handover; it returns false if the session is closed. The session must
@@ -104,7 +104,7 @@ func (s *session) overdue(now time.Time) bool {
 	return s.handover.retired && now.Sub(s.handover.since) > limit
 }
 
-// probe pings; the result is closed when the answer comes.
+// probe sends a ping, and returns a channel that is closed when the pong arrives.
 func (s *session) probe() <-chan struct{} {
 	s.mu.Lock()
 	if s.probed == nil {

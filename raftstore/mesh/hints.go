@@ -40,7 +40,7 @@ func hintable(target string) (named string, ok bool) {
 		return "", false
 	}
 	_, err = netip.ParseAddrPort(named)
-	return named, err != nil
+	return named, err != nil // a host name does not parse as an IP address
 }
 
 // followHintsMeanwhile follows hints until stop is called. An old address often drops packets, so a connection to it

@@ -28,7 +28,7 @@ type Peer struct {
 	sendFailures, receiveFailures prometheus.Counter // messages
 	trips                         prometheus.Observer
 	drift                         prometheus.Gauge
-	handling                      atomic.Int32
+	handling                      atomic.Int32 // its calls that are being handled
 
 	mu        sync.Mutex
 	urls      []string
@@ -44,13 +44,13 @@ type Peer struct {
 	// one under its id; zero: it does not.
 	duplicate time.Time
 	lastErr   error
-	downs     loglimit.Lines // what was logged of this outage
+	downs     loglimit.Lines // limits the log lines about the current outage
 	ups       loglimit.Lines
 	clocks    loglimit.Lines
 	rtt       time.Duration
 	skew      time.Duration
 	pending   map[uint64]*pendingRequest
-	calls     int
+	calls     int // pending requests that count toward maxCalls
 }
 
 func newPeer(m *Mesh, id uint64) *Peer {
@@ -103,6 +103,7 @@ func (p *Peer) dialAt(urls []string) {
 		p.stopGrace()
 		p.stopGrace = nil
 	}
+
 	p.urls = slices.Clone(urls)
 	ctx, cancel := context.WithCancel(p.mesh.ctx)
 	p.stopDial = cancel
@@ -121,6 +122,7 @@ func (p *Peer) close() {
 	}
 	in, out := p.in, p.out
 	p.mu.Unlock()
+
 	for _, s := range []*session{in, out} {
 		if s != nil {
 			s.close(errNotListed)
@@ -234,7 +236,7 @@ func (p *Peer) send(ctx context.Context, l Lane, f *outFrame) error {
 			p.sendFailures.Inc()
 			return err
 		}
-		p.detach(s, s.endCause())
+		p.detach(s, s.endCause()) // then retry on the peer's other connection, if any
 	}
 }
 

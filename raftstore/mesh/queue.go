@@ -79,6 +79,7 @@ func (q *sendQueue) popSingle() *outFrame {
 	if q.latest != nil || len(q.urgent.frames)+len(q.bulk.frames) != 1 || lane.bytes > smallFrame {
 		return nil
 	}
+
 	f := lane.frames[0]
 	lane.frames[0] = nil
 	lane.frames = lane.frames[:0]
@@ -110,6 +111,7 @@ func (q *sendQueue) popBatch() []*outFrame {
 		q.latest = nil
 	}
 
+	// Take Bulk frames up to batchBytes, but at least one.
 	n := 0
 	size := 0
 	for n < len(q.bulk.frames) && (n == 0 || size+len(q.bulk.frames[n].b) <= batchBytes) {

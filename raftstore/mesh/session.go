@@ -44,7 +44,7 @@ type session struct {
 	br       *bufio.Reader
 	renews   bool                // it takes the place of one that is still open
 	expires  time.Time           // expiry of the peer's certificate; zero for none
-	shown    []*x509.Certificate // by the peer
+	shown    []*x509.Certificate // presented by the peer
 	renewAt  time.Time           // when we dial the next one; zero for not at all
 	skew     time.Duration
 
@@ -169,6 +169,7 @@ func (s *session) handleFrame(f Frame) {
 	case frameRequest, frameOneWay:
 		s.peer.receiveRequest(s, f)
 	case framePing:
+		// A pong has the ping's timestamp and this member's clock, 8 bytes each.
 		pong := newOutFrame(framePong, 0, 0, 0, 16)
 		pong.b = append(pong.b, f.Payload[:min(8, len(f.Payload))]...)
 		pong.b = binary.BigEndian.AppendUint64(pong.b, uint64(time.Now().UnixNano()))
@@ -176,7 +177,7 @@ func (s *session) handleFrame(f Frame) {
 			s.enqueueOrDrop(Urgent, pong)
 		}
 	case framePong:
-		if len(f.Payload) == 16 && !s.isBulk() { // there it would measure the queue
+		if len(f.Payload) == 16 && !s.isBulk() { // on a bulk connection, the round trip would include queuing
 			sent := time.Duration(binary.BigEndian.Uint64(f.Payload))
 			s.receivePong(sent)
 			roundTrip := time.Since(s.mesh.start) - sent

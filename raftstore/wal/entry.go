@@ -37,7 +37,7 @@ var errBadEntry = errors.New("raftstore: invalid log entry")
 // storage at that time. Open needs that to distinguish a torn write from damage to synced entries: see tear.
 func appendEntry(b []byte, l *raft.Log, synced uint64) []byte {
 	start := len(b)
-	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0, byte(l.Type))
+	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0, byte(l.Type)) // the checksum and the size are filled in last
 	if l.AppendedAt.IsZero() {
 		b[start+entryType] |= timeless
 	}

@@ -126,7 +126,7 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 			return 0, at, err
 		}
 		kind, size, ok := parseFrame(head)
-		badIndexSize := kind == frameIndex && size != int64(4*len(s.offsets))
+		badIndexSize := kind == frameIndex && size != int64(4*len(s.offsets)) // an index frame has a 4-byte offset for each entry
 		if !ok || badIndexSize {
 			return stopHeader, at, nil
 		}
@@ -221,6 +221,7 @@ func (s *segmentScan) body(at int64, kind uint8, size int64) error {
 	var l raft.Log
 	want := s.next + uint64(len(s.batch))
 	if _, err := decodeEntry(s.payload[:size], &l); err != nil || l.Index != want {
+		// The bytes in the same sector as the frame header were written with it, so a torn write cannot explain them.
 		inSector := min(int64(padded), sector-1-(at+frameHeaderLen-1)%sector)
 		wrong := !beginsEntry(s.payload[:inSector], size, want) || flippedBit(s.payload[:size], at+frameHeaderLen)
 		s.faults = append(s.faults, fault{at, s.offset, wrong})

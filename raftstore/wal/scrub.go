@@ -36,6 +36,7 @@ func (s *Log) Scrub(pace func(bytes int) error) error {
 			continue
 		}
 		err := seg.scrub(filepath.Join(f.dir, seg.fileName()), pace)
+		// Ignore damage in a segment that was removed from the log during the scrub.
 		if _, current := f.segmentAt(filepath.Join(f.dir, seg.fileName())); err != nil && (current || !errors.Is(err, ErrCorrupt)) {
 			return err
 		}
@@ -181,6 +182,7 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 		return fmt.Sprintf("truncated the log through entry %d, which the database has", bad.last()), f.removeHead(bad.last() + 1)
 	}
 
+	// The new segment begins after the last unreadable entry.
 	first := bad.MinIndex
 	for index := first; index <= last; index++ {
 		if s.readIntact(index, new(raft.Log)) != nil {

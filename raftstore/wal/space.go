@@ -21,8 +21,8 @@ const (
 type Space struct {
 	free    func() (int64, error) // nil: there is no disk
 	base    time.Time
-	looking atomic.Bool
-	looked  atomic.Int64 // nanoseconds from base, plus one; 0: never
+	looking atomic.Bool  // a check is in progress
+	looked  atomic.Int64 // time of the last check, in nanoseconds from base plus one; 0: never
 	low     atomic.Bool
 	known   atomic.Bool
 	left    atomic.Int64 // bytes that were free at the last check
@@ -59,6 +59,7 @@ func (w *Space) Low() bool {
 		return w.low.Load()
 	}
 	defer w.looking.Store(false)
+
 	free, err := w.free()
 	w.left.Store(free)
 	w.known.Store(err == nil)

@@ -180,12 +180,14 @@ func (s *Survey) GetLog(index uint64, l *raft.Log) error {
 	if _, ok := s.Term(index); !ok {
 		return raft.ErrLogNotFound
 	}
+
 	p := s.places[index]
 	file, err := os.Open(p.path)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
+
 	b := make([]byte, p.size)
 	if _, err := file.ReadAt(b, p.at); err != nil {
 		return err

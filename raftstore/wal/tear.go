@@ -39,8 +39,8 @@ const sector = 512
 type tear struct {
 	scan *segmentScan
 	stop scanStop
-	at   int64 // of the frame at which the scan stopped
-	rest []byte
+	at   int64  // of the frame at which the scan stopped
+	rest []byte // from the end of the last whole batch to the last byte that is not zero
 }
 
 // readTear reads the bytes after the last whole batch. It returns nil if all of them are zero.
@@ -109,16 +109,22 @@ func flippedBit(entry []byte, offset int64) bool {
 	if len(entry) <= entryFields {
 		return false
 	}
+
 	difference := binary.LittleEndian.Uint32(entry) ^ crc32.Checksum(entry[entryChecksum:], castagnoli)
 	flippedByte := int64(-1)
 	if bits.OnesCount32(difference) == 1 {
 		flippedByte = 0 // in the checksum itself
 	}
+
+	// A CRC is linear, so the effect of flipping a bit depends only on its distance from the end. Step the
+	// CRC register once for each bit, from the last one backward, until that effect equals the difference.
 	for bit, effect := 8*int64(len(entry))-1, uint32(1); flippedByte < 0 && bit >= 8*entryChecksum; bit-- {
 		if effect = effect>>1 ^ crc32.Castagnoli*(effect&1); effect == difference {
 			flippedByte = bit / 8
 		}
 	}
+
+	// A torn write leaves whole sectors zero, so it cannot explain a bit in a sector with data.
 	sectorStart := (offset+flippedByte)/sector*sector - offset
 	return flippedByte >= 0 && len(bytes.TrimRight(entry[max(sectorStart, 0):min(sectorStart+sector, int64(len(entry)))], "\x00")) > 0
 }
@@ -129,6 +135,7 @@ func (t *tear) committed() bool {
 	if t.scan.end+int64(len(t.rest)) <= t.scan.sure {
 		return false
 	}
+	// t.rest lacks its trailing zeros, so pad it to the frame alignment first.
 	n := (len(t.rest) + frameHeaderLen - 1) &^ (frameHeaderLen - 1)
 	last := append(t.rest[:len(t.rest):len(t.rest)], make([]byte, n-len(t.rest))...)[n-frameHeaderLen:]
 	kind, _, ok := parseFrame([frameHeaderLen]byte(last))

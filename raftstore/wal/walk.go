@@ -150,6 +150,7 @@ func (w *segmentWalk) resume(from int64) {
 		}
 		decodedBytes += min(size, w.used-at)
 		_, index, beginsBatch := w.entry(at)
+		// A run must begin a batch, and the skipped bytes must have space for a frame of each missing entry.
 		if !beginsBatch || index <= w.next() || index-w.next() > uint64(at-from)/frameHeaderLen {
 			continue
 		}

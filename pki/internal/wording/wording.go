@@ -52,7 +52,7 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// Off rounds a difference of clocks for readers.
+// Off rounds a clock offset for display.
 func Off(d time.Duration) time.Duration {
 	if d > time.Hour {
 		return d.Round(time.Minute)
@@ -60,7 +60,7 @@ func Off(d time.Duration) time.Duration {
 	return d.Round(time.Second)
 }
 
-// Duration returns a duration as people say it.
+// Duration formats a duration in whole days, hours or minutes.
 func Duration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
@@ -74,7 +74,7 @@ func Duration(d time.Duration) string {
 	return "less than two minutes"
 }
 
-// Time returns a time as messages have it: UTC, in seconds.
+// Time formats a time for messages: RFC 3339, in UTC.
 func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // WithoutPath removes the path from a file error, since the message has it already.
