@@ -45,7 +45,7 @@ type archive struct {
 
 // replay is View.replayKey for any watch whose events are part of a scope. It returns events
 // until their size reaches bytes. The last revision may exceed that. It adds its work to the credit of w.
-func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (events []*Event, end int64, err error) {
+func (a *archive) replay(v *View, w *watch, sc scope, from int64, bytes int) (events []*Event, end int64, err error) {
 	if from < v.compactRev {
 		return nil, 0, ErrCompacted
 	}
@@ -53,42 +53,42 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 	end = from - 1
 	// If a segment ends soon, replay reads the next ones too: a few large updates cost less
 	// than many small ones.
-	looked, read, size := 0, 0, 0
-	for end < v.rev && looked < a.limits.revisions && read < a.limits.bytes && size < bytes {
-		c, cost, err := a.segment(v, of, end+1)
+	scanned, scannedBytes, size := 0, 0, 0
+	for end < v.rev && scanned < a.limits.revisions && scannedBytes < a.limits.bytes && size < bytes {
+		seg, cost, err := a.segment(v, sc, end+1)
 		switch unreadable := valueDamageIn(err) != nil; {
 		case unreadable && end >= from:
 			return events, end, nil
-		case unreadable && !of.one: // the watch may not need that value
+		case unreadable && !sc.one: // the watch may not need that value
 			return v.replayRange(w, from, replayLimits{revisions: 1, bytes: bytes, large: a.limits.large})
 		case err != nil:
 			return nil, 0, err
-		case c.large && end >= from:
+		case seg.large && end >= from:
 			return events, end, nil
-		case c.large:
+		case seg.large:
 			return nil, 0, errLargeRevision
 		}
 
-		rest := c.events[sort.Search(len(c.events), func(i int) bool { return c.events[i].rev.main > end }):]
-		if of.one {
-			events = slices.Grow(events, len(rest))
+		unread := seg.events[sort.Search(len(seg.events), func(i int) bool { return seg.events[i].rev.main > end }):]
+		if sc.one {
+			events = slices.Grow(events, len(unread))
 		}
 		n := 0
-		for ; n < len(rest) && (size < bytes || rest[n].rev.main == rest[n-1].rev.main); n++ {
-			e := rest[n]
-			read += len(e.enc)
-			if of.one || (!w.ignores(e.rev.tomb) && w.holds(e.Key())) {
+		for ; n < len(unread) && (size < bytes || unread[n].rev.main == unread[n-1].rev.main); n++ {
+			e := unread[n]
+			scannedBytes += len(e.enc)
+			if sc.one || (!w.ignores(e.rev.tomb) && w.holds(e.Key())) {
 				events = append(events, e)
 				size += len(e.enc)
 			}
 		}
 
-		end = c.end
-		if n < len(rest) {
-			end = rest[n-1].rev.main
+		end = seg.end
+		if n < len(unread) {
+			end = unread[n-1].rev.main
 		}
-		looked += n
-		if !of.one {
+		scanned += n
+		if !sc.one {
 			w.credit.wasted += cost + n
 		}
 	}
@@ -97,54 +97,54 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 
 // segment returns a segment that contains revision rev, if the view has it. The segment may
 // begin earlier. cost is its readCost if this call had to read it.
-func (a *archive) segment(v *View, of scope, rev int64) (c *segment, cost int, err error) {
-	if c := a.find(of, rev); c != nil {
-		return c, 0, nil
+func (a *archive) segment(v *View, sc scope, rev int64) (seg *segment, cost int, err error) {
+	if seg := a.find(sc, rev); seg != nil {
+		return seg, 0, nil
 	}
 
 	a.reading.Lock()
 	defer a.reading.Unlock()
-	if c := a.find(of, rev); c != nil { // another watch has read it meanwhile
-		return c, 0, nil
+	if seg := a.find(sc, rev); seg != nil { // another watch has read it meanwhile
+		return seg, 0, nil
 	}
 
-	c = &segment{of: of, from: rev}
-	if of.one {
-		c.events, c.end, err = v.replayKey(&watch{key: of.key, single: true}, rev, a.limits)
+	seg = &segment{of: sc, from: rev}
+	if sc.one {
+		seg.events, seg.end, err = v.replayKey(&watch{key: sc.key, single: true}, rev, a.limits)
 	} else {
-		c.events, c.end, err = v.replayAll(rev, a.limits)
+		seg.events, seg.end, err = v.replayAll(rev, a.limits)
 	}
 	if errors.Is(err, errLargeRevision) {
-		c.end = rev
-		c.large = true
+		seg.end = rev
+		seg.large = true
 	} else if err != nil {
 		return nil, 0, err
 	}
 
-	c.bytes = weightOf(c.events)
-	a.add(c)
-	return c, readCost(c.events), nil
+	seg.bytes = weightOf(seg.events)
+	a.add(seg)
+	return seg, readCost(seg.events), nil
 }
 
-func (a *archive) find(of scope, rev int64) *segment {
+func (a *archive) find(sc scope, rev int64) *segment {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for i, c := range a.kept {
-		if c.from <= rev && rev <= c.end && c.of == of {
+	for i, seg := range a.kept {
+		if seg.from <= rev && rev <= seg.end && seg.of == sc {
 			copy(a.kept[i:], a.kept[i+1:])
-			a.kept[len(a.kept)-1] = c
-			return c
+			a.kept[len(a.kept)-1] = seg
+			return seg
 		}
 	}
 	return nil
 }
 
 // add keeps a segment. It drops the least recently used ones beyond the bounds.
-func (a *archive) add(c *segment) {
+func (a *archive) add(seg *segment) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.kept = append(a.kept, c)
-	a.bytes += c.bytes
+	a.kept = append(a.kept, seg)
+	a.bytes += seg.bytes
 	for len(a.kept) > archiveSegments || a.bytes > a.capacity {
 		a.bytes -= a.kept[0].bytes
 		a.kept[0] = nil

@@ -128,12 +128,12 @@ type putResponse struct {
 
 // Put performs r. Errors: ErrLeaseNotFound, ErrKeyNotFound; with ignore_value ErrLost and ErrCorrupt; in
 // Full mode ErrNoResponse.
-func (b *Batch) Put(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error) {
+func (b *Batch) Put(r *pb.PutRequest, mode ResponseMode) (*pb.PutResponse, error) {
 	if !b.leaseGranted(r.Lease) {
 		return nil, ErrLeaseNotFound
 	}
 	b.beginRequest()
-	resp, err := b.putOp(r, a)
+	resp, err := b.putOp(r, mode)
 	if err == nil && b.unanswered != nil {
 		return nil, b.unanswered
 	}
@@ -141,7 +141,7 @@ func (b *Batch) Put(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error) {
 }
 
 // putOp performs a put as part of the open request.
-func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error) {
+func (b *Batch) putOp(r *pb.PutRequest, mode ResponseMode) (*pb.PutResponse, error) {
 	value := r.Value
 	lease := r.Lease
 	var prev *mvccpb.KeyValue
@@ -155,20 +155,20 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 		}
 	}
 
-	returnsPrev := r.PrevKv && a != None
-	overBudget := a == Lazy && b.quick <= 0
+	returnsPrev := r.PrevKv && mode != None
+	overBudget := mode == Lazy && b.quick <= 0
 	defers := returnsPrev && overBudget && !r.IgnoreValue
 	if r.IgnoreValue || (returnsPrev && !defers) {
 		var err error
 		switch prev, err = b.get(r.Key); {
 		case err == nil && r.PrevKv:
-			defers = !b.keepsRead(a, prev)
+			defers = !b.keepsRead(mode, prev)
 		case err == nil:
 			b.countRead(prev)
-		case r.IgnoreValue || !b.spoilsOnlyResponse(a, err):
+		case r.IgnoreValue || !b.spoilsOnlyResponse(mode, err):
 			return nil, err
 		default:
-			defers = a == Lazy
+			defers = mode == Lazy
 		}
 	}
 
@@ -182,7 +182,7 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 	}
 	b.st.opts.Counts.put(r.Key, value)
 	b.put(r.Key, value, lease)
-	if a == None {
+	if mode == None {
 		return nil, nil
 	}
 
@@ -211,13 +211,13 @@ func (b *Batch) put(key, value []byte, lease int64) {
 	b.tree.upsert(key, func(old *entry) *entry {
 		rec := record{key: key, value: value, create: rev.main, mod: rev.main, version: 1, lease: lease}
 		if old != nil && !old.dead() {
-			var was record
-			if !was.decode(old.enc()) {
+			var previous record
+			if !previous.decode(old.enc()) {
 				panic("kv: cannot decode an index entry")
 			}
-			rec.create = was.create
-			rec.version = was.version + 1
-			oldLease = was.lease
+			rec.create = previous.create
+			rec.version = previous.version + 1
+			oldLease = previous.lease
 		}
 
 		s.inline -= old.inlineSize()
@@ -265,15 +265,15 @@ func (s *Store) keepsWhole(rec *record) bool {
 // It takes effect at once. This batch and the following ones delete the records that it made
 // unreachable (Store.Pruning). A deletion written at r.Revision itself stays, for watches that
 // start there.
-func (b *Batch) Compact(r *pb.CompactionRequest, a ResponseMode) (*pb.CompactionResponse, error) {
-	resp, err := b.compact(r, a)
+func (b *Batch) Compact(r *pb.CompactionRequest, mode ResponseMode) (*pb.CompactionResponse, error) {
+	resp, err := b.compact(r, mode)
 	if err == nil {
 		b.raiseFloor(r.Revision)
 	}
 	return resp, err
 }
 
-func (b *Batch) compact(r *pb.CompactionRequest, a ResponseMode) (*pb.CompactionResponse, error) {
+func (b *Batch) compact(r *pb.CompactionRequest, mode ResponseMode) (*pb.CompactionResponse, error) {
 	switch {
 	case r.Revision <= b.compactRev:
 		return nil, ErrCompacted
@@ -287,7 +287,7 @@ func (b *Batch) compact(r *pb.CompactionRequest, a ResponseMode) (*pb.Compaction
 	if !b.st.prune.active {
 		b.st.prune.start(r.Revision)
 	}
-	if a == None {
+	if mode == None {
 		return nil, nil
 	}
 	return &pb.CompactionResponse{Header: &pb.ResponseHeader{Revision: b.rev}}, nil

@@ -88,19 +88,19 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 		}
 	}
 
-	for i, kid := range n.kids {
-		l, h := lo, hi
+	for i, child := range n.kids {
+		childLo, childHi := lo, hi
 		if i > 0 {
-			l = []byte(n.seps.keys[i-1])
+			childLo = []byte(n.seps.keys[i-1])
 		}
 		if i < len(n.seps.keys) {
-			h = []byte(n.seps.keys[i])
+			childHi = []byte(n.seps.keys[i])
 		}
-		if err := c.node(kid, l, h); err != nil {
+		if err := c.node(child, childLo, childHi); err != nil {
 			return err
 		}
-		live += kid.live
-		due = min(due, kid.due)
+		live += child.live
+		due = min(due, child.due)
 	}
 
 	if live != n.live {

@@ -59,9 +59,9 @@ func (b *Batch) scheduleHash(rev int64) {
 
 // await delays pruning until the hash of a compaction in view v is computed.
 func (c *compactionHashes) await(due *dueHash, v *View) {
-	before := due.view.compactRev
+	previousCompaction := due.view.compactRev
 	due.view = *v
-	due.view.compactRev = before
+	due.view.compactRev = previousCompaction
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.due = due
@@ -71,7 +71,7 @@ func (c *compactionHashes) await(due *dueHash, v *View) {
 // Options.HashCompactions nothing is removed before that. It reads the file and calls rest as
 // HashKVThrottled does. After an error of rest the hash stays due; after any other error there
 // will be none.
-func (s *Store) HashCompaction(rest func() error) error {
+func (s *Store) HashCompaction(pause func() error) error {
 	c := &s.hashes
 	c.turn.Lock()
 	defer c.turn.Unlock()
@@ -85,7 +85,7 @@ func (s *Store) HashCompaction(rest func() error) error {
 
 	stopped := false
 	h, err := due.hash(func() error {
-		err := rest()
+		err := pause()
 		stopped = err != nil
 		return err
 	})
@@ -103,7 +103,7 @@ func (s *Store) HashCompaction(rest func() error) error {
 	return err
 }
 
-func (d *dueHash) hash(rest func() error) (Hash, error) {
+func (d *dueHash) hash(pause func() error) (Hash, error) {
 	h := hasher{v: &d.view, at: d.at, keepAt: d.at, sum: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
 	if d.view.count(span{}, d.at) == 0 {
 		// The compaction keeps a deletion at its own revision. So etcd's list of kept
@@ -116,7 +116,7 @@ func (d *dueHash) hash(rest func() error) (Hash, error) {
 			h.keepAt = d.view.compactRev
 		}
 	}
-	return h.all(rest)
+	return h.all(pause)
 }
 
 // writtenAt reports whether a record of revision rev exists.

@@ -51,11 +51,11 @@ func (c *comparer) compare(q *pb.Compare) (bool, error) {
 	}
 
 	sp := spanOf(q.Key, q.RangeEnd)
-	for step, most := 1, chunkRecords; ; step = min(2*step, most) {
+	for step, maxStep := 1, chunkRecords; ; step = min(2*step, maxStep) {
 		more, err := c.readKeys(sp, step, values)
 		if step > 1 && valueDamageIn(err) != nil { // it counts only if the compare gets that far
 			step = 1
-			most = 1
+			maxStep = 1
 			more, err = c.readKeys(sp, step, values)
 		}
 		switch {

@@ -56,8 +56,8 @@ func entryWords(older, size int) int {
 
 // placeEntry turns room into an entry. room must have the size of the entry and be zero. The
 // caller fills in everything else.
-func placeEntry(room []uint64, older, size int) *entry {
-	e := (*entry)(unsafe.Pointer(unsafe.SliceData(room)))
+func placeEntry(words []uint64, older, size int) *entry {
+	e := (*entry)(unsafe.Pointer(unsafe.SliceData(words)))
 	e.shape = uint32(size)<<shapeShift | uint32(older)
 	return e
 }

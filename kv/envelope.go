@@ -194,8 +194,8 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 		b = append(b, 0, 0, 0, 0)
 	}
 
-	at := len(b)
-	if put && bytes.Equal(e.appendBody(b)[at:], body) { // decoding restores the same bytes
+	bodyStart := len(b)
+	if put && bytes.Equal(e.appendBody(b)[bodyStart:], body) { // decoding restores the same bytes
 		e.create = r.main - e.create
 		e.mod = 0
 		e.version--
@@ -203,12 +203,12 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 	} else {
 		b = append(b, body...)
 	}
-	e.body = b[at:]
+	e.body = b[bodyStart:]
 	e.decodeBody() // it was well formed before
 
 	hash := r.hash()
 	binary.BigEndian.PutUint32(b[start+1:], e.headSum(hash))
-	if at-start == longEnvelope {
+	if bodyStart-start == longEnvelope {
 		binary.BigEndian.PutUint32(b[start+shortEnvelope:], valueSum(hash, e.value))
 	}
 	return b, nil

@@ -97,8 +97,8 @@ const lightPrev = 2 * eventOverhead
 // none if the key did not exist then, or if v has compacted that revision. The first watch that needs
 // the value looks it up for all of them.
 func (e *Event) withPrev(v *View) (*Event, error) {
-	before := e.rev.main - 1
-	if before < v.compactRev {
+	prevRev := e.rev.main - 1
+	if prevRev < v.compactRev {
 		bare := &Event{rev: e.rev, enc: e.enc}
 		bare.prev.Store(bare.Proto())
 		return bare, nil
@@ -108,31 +108,31 @@ func (e *Event) withPrev(v *View) (*Event, error) {
 		return e, nil
 	}
 	if w := e.heavy.Load(); w != nil {
-		if known := w.Value(); known != nil {
-			return known, nil
+		if heavy := w.Value(); heavy != nil {
+			return heavy, nil
 		}
 	}
 
 	p := e.Proto()
-	with := &mvccpb.Event{Type: p.Type, Kv: p.Kv}
+	event := &mvccpb.Event{Type: p.Type, Kv: p.Kv}
 	if entry := v.root.get(e.Key()); entry != nil {
-		if r, found := entry.at(before); found {
+		if r, found := entry.at(prevRev); found {
 			kvs := make([]mvccpb.KeyValue, 1)
-			switch _, err := v.load([]hit{{entry, r}}, kvs, before, true); {
+			switch _, err := v.load([]hit{{entry, r}}, kvs, prevRev, true); {
 			case err == nil:
-				with.PrevKv = &kvs[0]
+				event.PrevKv = &kvs[0]
 			case !IsRequestError(err) || errors.Is(err, ErrLost):
 				return nil, err
 			}
 		}
 	}
 
-	if len(with.GetPrevKv().GetValue()) > 2*len(e.enc)+lightPrev {
-		known := &Event{rev: e.rev, enc: e.enc}
-		known.prev.Store(with)
-		e.heavy.Store(new(weak.Make(known)))
-		return known, nil
+	if len(event.GetPrevKv().GetValue()) > 2*len(e.enc)+lightPrev {
+		heavy := &Event{rev: e.rev, enc: e.enc}
+		heavy.prev.Store(event)
+		e.heavy.Store(new(weak.Make(heavy)))
+		return heavy, nil
 	}
-	e.prev.Store(with)
+	e.prev.Store(event)
 	return e, nil
 }

@@ -59,10 +59,10 @@ func (b *Batch) importOne(rev revision, rec *record) {
 	}
 
 	s := b.st
-	was := int64(0)
+	oldLease := int64(0)
 	b.rev = rev.main
 	b.tree.upsert(rec.key, func(old *entry) (e *entry) {
-		was = leaseIn(old)
+		oldLease = leaseIn(old)
 		s.inline -= old.inlineSize()
 		if rev.tomb {
 			e = succeed(old, rev, rec, allocateOne)
@@ -74,8 +74,8 @@ func (b *Batch) importOne(rev revision, rec *record) {
 	})
 	b.root = b.tree.root
 
-	if len(rec.key) > 0 && was != rec.lease {
-		b.reattach(rec.key, was, rec.lease)
+	if len(rec.key) > 0 && oldLease != rec.lease {
+		b.reattach(rec.key, oldLease, rec.lease)
 	}
 }
 
@@ -109,7 +109,7 @@ func (b *Batch) ImportCompaction(rev int64) {
 // ImportLease gives a lease the TTL that it has in another store, and grants the lease if it is
 // missing. The whole TTL counts from the present time of the lease clock.
 func (b *Batch) ImportLease(id, ttl int64) {
-	if l, there := b.Lease(id); there {
+	if l, exists := b.Lease(id); exists {
 		if l.TTL == ttl {
 			return
 		}
@@ -121,7 +121,7 @@ func (b *Batch) ImportLease(id, ttl int64) {
 // ForgetLease removes a lease that has expired in another store. It removes no keys: records of
 // that store delete them.
 func (b *Batch) ForgetLease(id int64) {
-	if _, there := b.Lease(id); there {
+	if _, exists := b.Lease(id); exists {
 		b.removeLease(id)
 	}
 }

@@ -38,7 +38,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // SaveIndex writes the index of v to w. It calls rest after each block, and stops if that returns an
 // error. The index may be used with a file that has all changes up to v.
-func (v *View) SaveIndex(w io.Writer, rest func() error) error {
+func (v *View) SaveIndex(w io.Writer, pause func() error) error {
 	b := make([]byte, blockHead, blockHead+2*indexBlock)
 	b = binary.AppendUvarint(b, indexFormat)
 	b = binary.AppendUvarint(b, uint64(v.rev))
@@ -47,7 +47,7 @@ func (v *View) SaveIndex(w io.Writer, rest func() error) error {
 	flush := func() bool {
 		sealBlock(b)
 		if _, err = w.Write(b); err == nil {
-			err = rest()
+			err = pause()
 		}
 		b = b[:blockHead]
 		return err == nil
@@ -155,12 +155,12 @@ func (l *loader) loadIndex(r io.Reader, finished int64) (rev int64, err error) {
 		}
 
 		for f := (savedFields{b: block}); len(f.b) > 0; {
-			at := revision{main: int64(f.number()), sub: uint32(f.number()), tomb: true}
+			deletion := revision{main: int64(f.number()), sub: uint32(f.number()), tomb: true}
 			key := f.bytes()
 			if f.bad {
 				return 0, fmt.Errorf("%w: a removed key cannot be decoded", ErrIndex)
 			}
-			l.forget(key, at)
+			l.forget(key, deletion)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func (l *loader) loadSaved(r io.Reader, finished int64) (rev int64, err error) {
 	}
 
 	var f savedFields
-	var at treePath
+	var path treePath
 	var last *entry
 	for block := []byte(nil); ; {
 		if block, err = readBlock(r, block); err != nil || len(block) == 0 {
@@ -220,7 +220,7 @@ func (l *loader) loadSaved(r io.Reader, finished int64) (rev int64, err error) {
 			if last != nil && bytes.Compare(last.key(), e.key()) >= 0 {
 				return 0, fmt.Errorf("%w: its keys are out of order", ErrIndex)
 			}
-			l.addSaved(&at, e, finished)
+			l.addSaved(&path, e, finished)
 			last = e
 		}
 	}
@@ -243,19 +243,19 @@ func (e *entry) wellFormed() bool {
 }
 
 // addSaved adds an entry of a saved index, whose key comes after all others.
-func (l *loader) addSaved(at *treePath, e *entry, finished int64) {
-	d := unreachable(e, finished)
-	if d.gone {
+func (l *loader) addSaved(path *treePath, e *entry, finished int64) {
+	removed := unreachable(e, finished)
+	if removed.gone {
 		return
 	}
-	if d.old > 0 {
-		e = e.without(d.old)
+	if removed.old > 0 {
+		e = e.without(removed.old)
 	}
-	if !at.holds(e.key()) {
-		l.tree.descend(e.key(), at)
-		at.bound()
+	if !path.holds(e.key()) {
+		l.tree.descend(e.key(), path)
+		path.bound()
 	}
-	at.upsert(e.key(), func(*entry) *entry { return e })
+	path.upsert(e.key(), func(*entry) *entry { return e })
 	l.s.inline += e.inlineSize()
 }
 
@@ -283,11 +283,11 @@ func readBlock(r io.Reader, buf []byte) ([]byte, error) {
 
 	// The size is not verified yet, so the buffer grows only as the data arrives.
 	for buf = buf[:0]; len(buf) < int(size); {
-		have := len(buf)
-		more := min(int(size)-have, max(have, 2*indexBlock))
-		buf = slices.Grow(buf, more)[:have+more]
-		if n, err := io.ReadFull(r, buf[have:]); err != nil {
-			return nil, fmt.Errorf("%w: truncated after %d bytes of a block: %s", ErrIndex, have+n, err.Error()) // not io.EOF, which ends an index
+		filled := len(buf)
+		step := min(int(size)-filled, max(filled, 2*indexBlock))
+		buf = slices.Grow(buf, step)[:filled+step]
+		if n, err := io.ReadFull(r, buf[filled:]); err != nil {
+			return nil, fmt.Errorf("%w: truncated after %d bytes of a block: %s", ErrIndex, filled+n, err.Error()) // not io.EOF, which ends an index
 		}
 	}
 
@@ -355,13 +355,13 @@ func (f *savedFields) entry() *entry {
 // show that the compaction at finished has removed further old ones.
 func (l *loader) merge(newer *node, finished int64) {
 	newer.ascend(nil, nil, func(e *entry) bool {
-		l.tree.upsert(e.key(), func(was *entry) *entry {
-			if was == nil {
+		l.tree.upsert(e.key(), func(saved *entry) *entry {
+			if saved == nil {
 				return e
 			}
-			l.s.inline -= was.inlineSize()
+			l.s.inline -= saved.inlineSize()
 			first := e.oldest()
-			revs := append(append([]oldRev(nil), was.old()...), packRev(was.rev()))
+			revs := append(append([]oldRev(nil), saved.old()...), packRev(saved.rev()))
 			n := sort.Search(len(revs), func(i int) bool { return !revs[i].unpack().before(first) })
 			e = e.withOld(append(revs[:n], e.old()...))
 			if d := unreachable(e, finished); d.old > 0 {

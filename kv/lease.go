@@ -165,11 +165,11 @@ func (b *Batch) Revoke(id int64) error {
 	attached := b.attachments(id)
 	b.st.opts.Counts.Deletes.Add(int64(len(attached)))
 	if n := len(attached); n > 0 {
-		g := tombstones{b: b, left: n}
+		deletions := tombstones{b: b, left: n}
 		b.ch.recs = slices.Grow(b.ch.recs, n)
 		b.tree.slabs = n < tombstoneSlab // many deletions have slabs already, which copies would not free
 		for _, k := range attached {
-			b.tree.upsert(k[leaseIDLen:], g.write)
+			b.tree.upsert(k[leaseIDLen:], deletions.write)
 		}
 		b.tree.slabs = true
 		b.root = b.tree.root

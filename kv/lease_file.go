@@ -46,7 +46,7 @@ func (l Lease) encode() []byte {
 // remaining TTL, counted from clock, or after its full TTL if the remainder is unknown.
 func decodeLease(b []byte, clock int64) (l Lease, err error) {
 	var remaining int64
-	dated := false
+	hasDeadline := false
 	for len(b) > 0 {
 		field, kind, n := protowire.ConsumeTag(b)
 		if n < 0 {
@@ -74,11 +74,11 @@ func decodeLease(b []byte, clock int64) (l Lease, err error) {
 			remaining = int64(v)
 		case leaseFieldDeadline:
 			l.Deadline = int64(v)
-			dated = true
+			hasDeadline = true
 		}
 	}
 
-	if !dated {
+	if !hasDeadline {
 		if remaining <= 0 {
 			remaining = l.TTL
 		}
@@ -163,8 +163,8 @@ func (c *checker) leases(tx *bbolt.Tx) error {
 		l.attach(e)
 		return true
 	})
-	o := &state{leases: l.leases.root, granted: l.granted, clock: l.clock, renewals: l.renewals}
-	if !c.v.sameLeases(o) {
+	fromFile := &state{leases: l.leases.root, granted: l.granted, clock: l.clock, renewals: l.renewals}
+	if !c.v.sameLeases(fromFile) {
 		return fmt.Errorf("%w: leases differ between memory and file", ErrCorrupt)
 	}
 	return nil

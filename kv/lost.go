@@ -138,9 +138,9 @@ func (b *Batch) setLost(l lostList) {
 
 // forgetLost removes the records that a compaction has made unreachable from the list.
 func (b *Batch) forgetLost() {
-	left := slices.DeleteFunc(slices.Clone(b.lost), func(l lostRecord) bool { return !b.reachable(encodedKey(l.head), l.revision) })
-	if len(left) < len(b.lost) {
-		b.setLost(left)
+	remaining := slices.DeleteFunc(slices.Clone(b.lost), func(l lostRecord) bool { return !b.reachable(encodedKey(l.head), l.revision) })
+	if len(remaining) < len(b.lost) {
+		b.setLost(remaining)
 	}
 }
 
@@ -179,7 +179,7 @@ func RestoreLost(tx *bbolt.Tx, copies map[string][]byte) error {
 		return err
 	}
 
-	var left lostList
+	var stillLost lostList
 	for _, rec := range lost {
 		id := appendRevKey(nil, rec.revision)
 		d, err := valueDamageAt(tx, id)
@@ -187,12 +187,12 @@ func RestoreLost(tx *bbolt.Tx, copies map[string][]byte) error {
 		if plain := copies[string(id)]; d != nil && e.decode(plain) && bytes.Equal(e.head(), rec.head) {
 			err = w.Put(id, plain) // replacing a record changes no digest
 		} else if d != nil {
-			left = append(left, rec)
+			stillLost = append(stillLost, rec)
 		}
 		if err != nil {
 			return err
 		}
 	}
 
-	return left.write(tx)
+	return stillLost.write(tx)
 }

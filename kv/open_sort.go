@@ -126,15 +126,15 @@ func (l *loader) insert(recs []unsorted) {
 	}
 	sortByKey(l.keys, recs, 0)
 
-	var at treePath
+	var path treePath
 	for _, k := range l.keys {
 		r := &recs[k.i]
 		key := r.key()
-		if !at.holds(key) {
-			l.tree.descend(key, &at)
-			at.bound()
+		if !path.holds(key) {
+			l.tree.descend(key, &path)
+			path.bound()
 		}
-		at.upsert(key, func(e *entry) *entry {
+		path.upsert(key, func(e *entry) *entry {
 			if e == nil {
 				return l.loadEntry(r)
 			}

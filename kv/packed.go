@@ -35,14 +35,14 @@ func unmark(stored []byte) (head []byte, packed bool) {
 
 // packedValue returns the compressed value of a packed record's head, and removes it from the head.
 // It is the last field.
-func packedValue(head []byte) (rest, frame []byte, ok bool) {
+func packedValue(head []byte) (fields, frame []byte, ok bool) {
 	for b := head; len(b) > 0; {
-		n, w := binary.Uvarint(b[1:])
-		if w <= 0 {
+		n, width := binary.Uvarint(b[1:])
+		if width <= 0 {
 			return nil, nil, false
 		}
 
-		data := b[1+w:]
+		data := b[1+width:]
 		switch tag := b[0]; {
 		case tag == tagPacked:
 			return head[:len(head)-len(b)], data, n == uint64(len(data))
@@ -67,7 +67,7 @@ func PlainLength(stored []byte) (int, error) {
 	if !packed {
 		return len(head), nil
 	}
-	rest, frame, ok := packedValue(head)
+	fields, frame, ok := packedValue(head)
 	if !ok {
 		return 0, errPacked
 	}
@@ -75,7 +75,7 @@ func PlainLength(stored []byte) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	return len(rest) + 1 + varintLen(uint64(n)) + n, nil
+	return len(fields) + 1 + varintLen(uint64(n)) + n, nil
 }
 
 // StoredKey returns the key of a stored record, and whether it could be decoded. It does not verify
@@ -114,9 +114,9 @@ func (d *Decompressor) Plain(tx *bbolt.Tx, stored, buf []byte) ([]byte, error) {
 	if !packed {
 		return stored, nil
 	}
-	rest, frame, ok := packedValue(head)
+	fields, frame, ok := packedValue(head)
 	var r record
-	if !ok || !r.decode(rest) || r.size() != len(rest) {
+	if !ok || !r.decode(fields) || r.size() != len(fields) {
 		return nil, errPacked
 	}
 	return d.unpack(tx, r, frame, buf)

@@ -56,8 +56,8 @@ func (b *Batch) pruneStep() {
 	}
 
 	for n := 0; n < limit && p.stale.Len() > 0; n++ {
-		if left := b.dropOldest(p.stale.first()); left != nil && left.due() <= p.target {
-			p.stale.postponeFirst(left.oldest())
+		if remainder := b.dropOldest(p.stale.first()); remainder != nil && remainder.due() <= p.target {
+			p.stale.postponeFirst(remainder.oldest())
 		} else {
 			p.stale.removeFirst()
 		}
@@ -82,8 +82,8 @@ func (b *Batch) pruneStep() {
 
 // list looks at the next keys, up to limit, and reports whether it has come to the end.
 func (p *pruning) list(root *node, limit int) bool {
-	nothing := func(n *node) bool { return n.due > p.target }
-	p.listed = root.walk(p.next, nil, nothing, func(e *entry) bool {
+	unaffected := func(n *node) bool { return n.due > p.target }
+	p.listed = root.walk(p.next, nil, unaffected, func(e *entry) bool {
 		if limit--; limit < 0 {
 			p.next = e.key()
 			return false
@@ -97,7 +97,7 @@ func (p *pruning) list(root *node, limit int) bool {
 }
 
 // dropOldest removes the oldest record of a key. It returns what is left of the key, or nil.
-func (b *Batch) dropOldest(key []byte) (left *entry) {
+func (b *Batch) dropOldest(key []byte) (remainder *entry) {
 	e := b.root.get(key)
 	r := e.oldest()
 	b.ch.drops = append(b.ch.drops, r)
@@ -107,16 +107,16 @@ func (b *Batch) dropOldest(key []byte) (left *entry) {
 	if len(e.old()) == 0 {
 		b.tree.remove(key)
 	} else {
-		left = e.without(1)
-		b.tree.upsert(key, func(*entry) *entry { return left })
+		remainder = e.without(1)
+		b.tree.upsert(key, func(*entry) *entry { return remainder })
 	}
 	b.root = b.tree.root
 
-	leavesEvidence := !r.tomb && left != nil && left.oldest().main > r.main // see resume.go
+	leavesEvidence := !r.tomb && remainder != nil && remainder.oldest().main > r.main // see resume.go
 	if !leavesEvidence {
 		b.traceless = append(b.traceless, pruned.Deletion{Key: key, Revision: r.main})
 	}
-	return left
+	return remainder
 }
 
 // unreachable returns the revisions of e that no read at target or later sees: all revisions

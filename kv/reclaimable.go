@@ -18,12 +18,12 @@ const (
 // Reclaimable returns how many bytes of the file a compaction would free, for each of the ascending revisions.
 // Unused space in pages does not count, so a compaction usually frees more. It reads no values, takes time in
 // proportion to the history, and calls rest between its short transactions. Errors: ErrCorrupt, ErrClosed, those of rest.
-func (v *View) Reclaimable(revisions []int64, rest func() error) ([]int64, error) {
+func (v *View) Reclaimable(revisions []int64, pause func() error) ([]int64, error) {
 	if len(revisions) == 0 {
 		return nil, nil
 	}
 
-	m := reclaimMeter{store: v.st, rest: rest, revisions: revisions, bytes: make([]int64, len(revisions))}
+	m := reclaimMeter{store: v.st, rest: pause, revisions: revisions, bytes: make([]int64, len(revisions))}
 	unaffected := func(n *node) bool { return n.due > revisions[len(revisions)-1] }
 	var err error
 	v.root.walk(nil, nil, unaffected, func(e *entry) bool {
@@ -72,12 +72,12 @@ func (m *reclaimMeter) addKey(e *entry) error {
 	return m.add(e.rev(), never)
 }
 
-func (m *reclaimMeter) add(r revision, replaced int64) error {
-	due := replaced
+func (m *reclaimMeter) add(r revision, replacedAt int64) error {
+	removableAt := replacedAt
 	if r.tomb {
-		due = min(due, r.main+1)
+		removableAt = min(removableAt, r.main+1)
 	}
-	by := sort.Search(len(m.revisions), func(i int) bool { return m.revisions[i] >= due })
+	by := sort.Search(len(m.revisions), func(i int) bool { return m.revisions[i] >= removableAt })
 	if by == len(m.revisions) {
 		return nil
 	}

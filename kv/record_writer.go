@@ -82,15 +82,15 @@ func (w *RecordWriter) Copy(from *RecordReader, id, stored []byte) (size int, er
 		return len(stored) - envelopeLen(stored), w.storeSealed(r, stored) // sealing it again would change nothing
 	}
 
-	keep := packed && w.values != nil
+	keepPacked := packed && w.values != nil
 	var plain []byte
 	switch legacy := from.isLegacy(stored); {
-	case keep && !legacy:
+	case keepPacked && !legacy:
 		var e envelope
 		if err = e.verify(r, stored); err == nil {
 			stored = e.unsealed(nil)
 		}
-	case !keep || w.checksummed: // a legacy value gets a checksum only if it can be decompressed
+	case !keepPacked || w.checksummed: // a legacy value gets a checksum only if it can be decompressed
 		plain, err = from.plain(r, stored, nil)
 	}
 	if d := valueDamageIn(err); d != nil && d.Kind != DamagedValue {
@@ -100,7 +100,7 @@ func (w *RecordWriter) Copy(from *RecordReader, id, stored []byte) (size int, er
 		return 0, err
 	}
 
-	if !keep {
+	if !keepPacked {
 		stored = w.values.Pack(plain)
 	}
 	return len(stored), w.put(r, stored)

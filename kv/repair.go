@@ -53,7 +53,7 @@ func (v *View) ReadRecord(id, key []byte) ([]byte, error) {
 // the end, the number of bytes that it has read, and the records among them that are intact except for their
 // values. It also reports those to Options.OnDamage. In a legacy file it only checks that the records can be
 // decoded. Errors: ErrClosed, ErrCorrupt.
-func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, err error) {
+func (s *Store) Scrub(after []byte) (next []byte, bytesRead int, damaged []*Damage, err error) {
 	from, err := revisionAfter(after)
 	if err != nil {
 		return nil, 0, nil, err
@@ -61,7 +61,7 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 
 	err = s.read(func(tx *bbolt.Tx) error {
 		records := s.reader(tx)
-		left := stepRecords(tx, from)
+		remaining := stepRecords(tx, from)
 		if err := s.records.Check(tx); err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 			ahead.Reach(stored)
 			plain, err := records.plain(r, stored, buf)
 			if d := valueDamageIn(err); d != nil {
-				values = append(values, d)
+				damaged = append(damaged, d)
 			} else if err != nil {
 				return false, err
 			} else if records.legacy && !new(record).decode(plain) {
@@ -82,25 +82,25 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 				buf = plain
 			}
 
-			read += len(id) + len(stored)
-			left--
-			if read >= chunkBytes || left == 0 {
+			bytesRead += len(id) + len(stored)
+			remaining--
+			if bytesRead >= chunkBytes || remaining == 0 {
 				next = bytes.Clone(id)
 			}
 			return next == nil, nil
 		})
 	})
 	if err != nil {
-		return nil, read, nil, err
+		return nil, bytesRead, nil, err
 	}
 
-	for _, d := range values {
+	for _, d := range damaged {
 		if r, _ := parseRevKey(d.ID); s.View().findLost(r) != nil { // its placeholder may not be written yet
 			d.Kind = LostValue
 		}
 		_ = s.report(d) // it returns d
 	}
-	return next, read, values, nil
+	return next, bytesRead, damaged, nil
 }
 
 // RepairValue replaces a damaged or missing value in a checksummed file by a verified copy of the whole

@@ -74,12 +74,12 @@ func (c *Scan) Next(v *View) (resp *pb.RangeResponse, last bool, err error) {
 		return resp, false, nil
 	}
 
-	rest := 0
+	unsent := 0
 	resp.More = more
 	if more {
-		rest = v.count(spanOf(c.key, c.end), at)
+		unsent = v.count(spanOf(c.key, c.end), at)
 	}
-	return c.finish(resp, c.sent+int64(rest)), true, nil
+	return c.finish(resp, c.sent+int64(unsent)), true, nil
 }
 
 // fixRevision makes all parts read at the revision of the first one.
@@ -143,15 +143,15 @@ func (s *state) firstHits(sp span, at int64, n int) (hits []hit, more bool) {
 // loadFirst returns the records of the first hits: as many as it takes to reach size bytes.
 func (s *state) loadFirst(hits []hit, at int64, values bool, size int) ([]*mvccpb.KeyValue, error) {
 	kvs := make([]*mvccpb.KeyValue, 0, len(hits))
-	for got := 0; len(hits) > 0 && got < size; {
+	for loadedBytes := 0; len(hits) > 0 && loadedBytes < size; {
 		part := make([]mvccpb.KeyValue, min(loadStep, len(hits)))
 		n, err := s.load(hits[:len(part)], part, at, values)
 		if err != nil {
 			return nil, err
 		}
-		for i := 0; i < n && got < size; i++ {
+		for i := 0; i < n && loadedBytes < size; i++ {
 			kvs = append(kvs, &part[i])
-			got += kvSize(&part[i])
+			loadedBytes += kvSize(&part[i])
 		}
 		hits = hits[n:]
 	}

@@ -52,11 +52,11 @@ func (s *separators) beside(key []byte) int {
 	n := min(s.skip, len(s.prefix))
 	c := bytes.Compare(key[:min(n, len(key))], s.prefix[:n])
 	if c == 0 && s.skip > n {
-		rest := s.keys[0][n:s.skip]
-		switch got := key[n:min(s.skip, len(key))]; {
-		case string(got) < rest:
+		prefixTail := s.keys[0][n:s.skip]
+		switch keyTail := key[n:min(s.skip, len(key))]; {
+		case string(keyTail) < prefixTail:
 			return -1
-		case string(got) > rest:
+		case string(keyTail) > prefixTail:
 			return 1
 		}
 	}

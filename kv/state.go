@@ -101,7 +101,7 @@ const (
 func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (n int, err error) {
 	var onDisk []int
 	var pending []*Changes
-	listed := false
+	pendingLoaded := false
 	for i, h := range hits {
 		if values && len(s.lost) > 0 {
 			if err := s.lostError(h.rev); err != nil {
@@ -111,9 +111,9 @@ func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (
 
 		enc := h.e.enc()
 		if !h.current() || (values && !h.e.whole()) {
-			if !listed {
+			if !pendingLoaded {
 				pending = s.st.pending()
-				listed = true
+				pendingLoaded = true
 			}
 			var ok bool
 			if enc, ok = s.unwritten(pending, h.rev); !ok {
@@ -155,13 +155,13 @@ func (s *state) unwritten(pending []*Changes, r revision) ([]byte, bool) {
 }
 
 // loadChunk reads records from the file in one transaction, and returns how many it has read.
-func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (n int, err error) {
+func (s *state) loadChunk(indexes []int, hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (n int, err error) {
 	err = s.st.read(func(tx *bbolt.Tx) error {
-		s.st.readAhead(tx, which, hits)
+		s.st.readAhead(tx, indexes, hits)
 		records := s.st.reader(tx)
 		size := 0
-		for n < len(which) && n < chunkRecords && size < chunkBytes {
-			i := which[n]
+		for n < len(indexes) && n < chunkRecords && size < chunkBytes {
+			i := indexes[n]
 			enc, err := s.st.fetch(&records, hits[i].rev, values)
 			if enc == nil && err == nil {
 				err = s.missing(hits[i].rev, at)
@@ -198,14 +198,14 @@ func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int
 const leastAhead = 8
 
 // readAhead announces the records that loadChunk may read.
-func (s *Store) readAhead(tx *bbolt.Tx, which []int, hits []hit) {
+func (s *Store) readAhead(tx *bbolt.Tx, indexes []int, hits []hit) {
 	pages, ok := s.opts.Pages.(PagesAhead)
-	if !ok || len(which) < leastAhead {
+	if !ok || len(indexes) < leastAhead {
 		return
 	}
-	revs := make([]revision, min(len(which), chunkRecords)) // so that the hits of a get stay on the stack
+	revs := make([]revision, min(len(indexes), chunkRecords)) // so that the hits of a get stay on the stack
 	for i := range revs {
-		revs[i] = hits[which[i]].rev
+		revs[i] = hits[indexes[i]].rev
 	}
 	var buf [revKeyLen + 1]byte
 	pages.ReadAhead(tx, len(revs), func(i int) []byte { return appendRevKey(buf[:0], revs[i]) })

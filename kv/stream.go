@@ -255,13 +255,13 @@ func (s *Stream) Cancel(id int64) { s.End(id, nil) }
 
 // End is Cancel with a reason, which Next reports. The stream drops the pending events of
 // the watch.
-func (s *Stream) End(id int64, why error) {
+func (s *Stream) End(id int64, reason error) {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if w := s.watches[id]; w != nil {
-		s.enqueue(Update{Kind: Canceled, ID: id, Rev: s.h.newest.Load().rev, Err: why, Ended: s.drop(w)})
+		s.enqueue(Update{Kind: Canceled, ID: id, Rev: s.h.newest.Load().rev, Err: reason, Ended: s.drop(w)})
 	}
 }
 

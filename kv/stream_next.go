@@ -28,9 +28,9 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 			return u, true, nil
 		}
 
-		asked := s.progressAsked()
+		progressWanted := s.progressAsked()
 		s.mu.Unlock()
-		if asked {
+		if progressWanted {
 			if u, ok = s.progress(); ok {
 				return u, true, nil
 			}
@@ -41,7 +41,7 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 			return u, ok, err
 		}
 		if s.idle() {
-			if asked { // a watch that found no events in history may have delayed the report
+			if progressWanted { // a watch that found no events in history may have delayed the report
 				u, ok = s.progress()
 			}
 			return u, ok, nil
@@ -136,25 +136,25 @@ func (s *Stream) update(w *watch, events []*Event) (u Update, ok bool, err error
 		return s.eventsUpdate(w, events), true, nil
 	}
 
-	known, err := s.withPrevs(events)
-	if rest := events[len(known):]; len(rest) > 0 {
-		s.rewind(w, rest[0].rev.main, len(rest))
+	resolved, err := s.withPrevs(events)
+	if unresolved := events[len(resolved):]; len(unresolved) > 0 {
+		s.rewind(w, unresolved[0].rev.main, len(unresolved))
 	}
 	switch {
 	case errors.Is(err, errLargeRevision):
-		w.large = events[len(known)].rev.main
+		w.large = events[len(resolved)].rev.main
 	case errors.Is(err, ErrLost):
-		if len(known) == 0 { // without its previous value, the event would claim that the key did not exist
+		if len(resolved) == 0 { // without its previous value, the event would claim that the key did not exist
 			s.cancelUnreadable(w, err)
 		}
 	case err != nil:
 		return u, false, err
 	}
 
-	if len(known) == 0 {
+	if len(resolved) == 0 {
 		return u, false, nil
 	}
-	return s.eventsUpdate(w, known), true, nil
+	return s.eventsUpdate(w, resolved), true, nil
 }
 
 func (s *Stream) eventsUpdate(w *watch, events []*Event) Update {
@@ -172,7 +172,7 @@ func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
 		defer s.h.readers.previous.release()
 	}
 
-	own := false // events are shared with other watches
+	cloned := false // events are shared with other watches
 	size := 0
 	first, weight := 0, 0 // of the current revision
 	for i, e := range events {
@@ -187,32 +187,32 @@ func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
 			return events[:first], errLargeRevision
 		}
 
-		known, err := s.withPrev(e)
+		resolved, err := s.withPrev(e)
 		if err != nil {
 			return events[:first], err
 		}
-		n := len(known.WithPrev().GetPrevKv().GetValue())
+		n := len(resolved.WithPrev().GetPrevKv().GetValue())
 		size += n
 		weight += n + eventOverhead
 
-		if known == e {
+		if resolved == e {
 			continue
 		}
-		if !own {
+		if !cloned {
 			events = slices.Clone(events)
-			own = true
+			cloned = true
 		}
-		events[i] = known
+		events[i] = resolved
 	}
 	return events, nil
 }
 
-func (s *Stream) withPrev(e *Event) (known *Event, err error) {
+func (s *Stream) withPrev(e *Event) (resolved *Event, err error) {
 	err = s.read(func(v *View) (err error) {
-		known, err = e.withPrev(v)
+		resolved, err = e.withPrev(v)
 		return err
 	})
-	return known, err
+	return resolved, err
 }
 
 // endsWatch reports whether an error from reading history concerns only one watch, and not its stream.

@@ -146,8 +146,8 @@ func (s *treePath) upsert(key []byte, next func(old *entry) *entry) {
 
 // note takes account of a change below n: of the number of living entries, and of an entry's due
 // revision.
-func (n *node) note(living int, due int64) {
-	n.live += living
+func (n *node) note(liveDelta int, due int64) {
+	n.live += liveDelta
 	n.due = min(n.due, due)
 }
 

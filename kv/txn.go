@@ -23,8 +23,8 @@ type txn struct {
 // Txn performs r. It finds all errors before the first write: ErrCompacted, ErrFutureRevision,
 // ErrKeyNotFound, ErrLeaseNotFound, ErrTooManyCompares, ErrLost. Other errors: ErrCorrupt; in Full mode
 // ErrNoResponse.
-func (b *Batch) Txn(r *pb.TxnRequest, a ResponseMode) (*pb.TxnResponse, error) {
-	b.txn = txn{comparer: b.txn.comparer.again(&b.state), b: b, answer: a, taken: b.txn.taken[:0]}
+func (b *Batch) Txn(r *pb.TxnRequest, mode ResponseMode) (*pb.TxnResponse, error) {
+	b.txn = txn{comparer: b.txn.comparer.again(&b.state), b: b, answer: mode, taken: b.txn.taken[:0]}
 	t := &b.txn
 	if err := t.plan(r); err != nil {
 		return nil, err

@@ -65,14 +65,14 @@ type WatchReport struct {
 func (s *Stream) Watches() iter.Seq[WatchReport] {
 	return func(yield func(WatchReport) bool) {
 		for _, id := range s.IDs() {
-			if r, there := s.reportOf(id); there && !yield(r) {
+			if r, exists := s.reportOf(id); exists && !yield(r) {
 				return
 			}
 		}
 	}
 }
 
-func (s *Stream) reportOf(id int64) (r WatchReport, there bool) {
+func (s *Stream) reportOf(id int64) (r WatchReport, exists bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.watches[id]

@@ -31,8 +31,8 @@ var applyDesc = prometheus.NewDesc("etcd_server_apply_duration_seconds",
 func (m *Member) collectApplied(out chan<- prometheus.Metric) {
 	for kind, name := range applyNames {
 		for _, refused := range []bool{false, true} {
-			if count, sum, within := m.machine.Stats().Of(kind, refused).Read(); count > 0 {
-				out <- prometheus.MustNewConstHistogram(applyDesc, count, sum, within, "v3", name, strconv.FormatBool(!refused))
+			if count, sum, buckets := m.machine.Stats().Of(kind, refused).Read(); count > 0 {
+				out <- prometheus.MustNewConstHistogram(applyDesc, count, sum, buckets, "v3", name, strconv.FormatBool(!refused))
 			}
 		}
 	}

@@ -70,28 +70,28 @@ func (m *Member) saveSnapshot(ctx context.Context, path string) error {
 
 // copyGently writes a snapshot and its checksum piece by piece. After each piece it pauses for
 // as long as the piece took, so that others can use the disk.
-func (m *Member) copyGently(ctx context.Context, to *os.File, from Snapshot) error {
+func (m *Member) copyGently(ctx context.Context, dst *os.File, src Snapshot) error {
 	sum := sha256.New()
-	rest := wait.HalfSpeed(ctx)
-	for left := from.Size(); left > 0; left -= backupPiece {
-		if _, err := io.CopyN(io.MultiWriter(to, sum), from, min(left, backupPiece)); err != nil {
+	pause := wait.HalfSpeed(ctx)
+	for remaining := src.Size(); remaining > 0; remaining -= backupPiece {
+		if _, err := io.CopyN(io.MultiWriter(dst, sum), src, min(remaining, backupPiece)); err != nil {
 			return err
 		}
-		if err := to.Sync(); err != nil {
+		if err := dst.Sync(); err != nil {
 			return err
 		}
 		if low := m.node.LowDisk(); low != "" {
 			return errors.New(low + "; free up disk space")
 		}
-		if rest() != nil {
+		if pause() != nil {
 			return contextError(ctx)
 		}
 	}
 
-	if _, err := to.Write(sum.Sum(nil)); err != nil {
+	if _, err := dst.Write(sum.Sum(nil)); err != nil {
 		return err
 	}
-	return to.Sync()
+	return dst.Sync()
 }
 
 func checkFreeSpace(path string, size int64) error {
@@ -108,14 +108,14 @@ func checkFreeSpace(path string, size int64) error {
 // the directory. Error: ErrSnapshotDiffers if a majority has another one. Any other error means
 // that the comparison failed.
 func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
-	want, err := offline.InspectSnapshot(path)
+	status, err := offline.InspectSnapshot(path)
 	if err != nil {
 		return err
 	}
 
 	// The hashes come first, because a member may compact the revision meanwhile.
-	hashes := m.checker.HashAll(ctx, want.StoreRevision, false)
-	if err := checkFreeSpace(path, want.Size); err != nil {
+	hashes := m.checker.HashAll(ctx, status.StoreRevision, false)
+	if err := checkFreeSpace(path, status.Size); err != nil {
 		return err
 	}
 
@@ -129,36 +129,36 @@ func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
 		return err
 	}
 
-	have, err := offline.HashSnapshot(state, want.StoreRevision)
+	restored, err := offline.HashSnapshot(state, status.StoreRevision)
 	if err != nil {
 		return err
 	}
-	return agrees(have, hashes)
+	return agrees(restored, hashes)
 }
 
 // agrees returns nil if a majority of the voters has the same hash.
-func agrees(have kv.Hash, all []corruption.Hashed) error {
-	voters, same, other := 0, 0, 0
-	for _, h := range all {
+func agrees(restored kv.Hash, hashes []corruption.Hashed) error {
+	voters, matching, differing := 0, 0, 0
+	for _, h := range hashes {
 		switch {
 		case !h.Voter:
 			continue
-		case h.Err != nil || h.CompactRev != have.CompactRev:
-		case h.Sum == have.Sum:
-			same++
+		case h.Err != nil || h.CompactRev != restored.CompactRev:
+		case h.Sum == restored.Sum:
+			matching++
 		default:
-			other++
+			differing++
 		}
 		voters++
 	}
 
 	switch {
-	case same > voters/2:
+	case matching > voters/2:
 		return nil
-	case other > voters/2:
-		return fmt.Errorf("%w: at revision %d its hash is %08x", ErrSnapshotDiffers, have.Revision, have.Sum)
+	case differing > voters/2:
+		return fmt.Errorf("%w: at revision %d its hash is %08x", ErrSnapshotDiffers, restored.Revision, restored.Sum)
 	}
-	return fmt.Errorf("of %d voters, %d have the same hash and %d differ; the others did not respond or have already compacted the revision", voters, same, other)
+	return fmt.Errorf("of %d voters, %d have the same hash and %d differ; the others did not respond or have already compacted the revision", voters, matching, differing)
 }
 
 // BackedUp records that a snapshot from a given time is stored elsewhere.

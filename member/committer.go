@@ -138,12 +138,12 @@ func (c *committer) exitIfHung(writing context.Context) {
 	othersCanCommit := func() bool { return c.m.started.Load() && c.m.node.OthersCanCommit(writing) }
 
 	for couldBefore := othersCanCommit(); wait.For(writing, c.stuck/2); {
-		can := othersCanCommit()
-		if couldBefore && can {
+		canNow := othersCanCommit()
+		if couldBefore && canNow {
 			c.m.cfg.Fatal(fmt.Errorf("a write to the state file %s has been blocked for %v: the disk is not responding; repair it, then restart this member", c.m.machine.Path(), c.stuck))
 			return
 		}
-		couldBefore = can
+		couldBefore = canNow
 	}
 }
 

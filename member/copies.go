@@ -48,24 +48,24 @@ type sightings struct {
 // works with the first process, the cluster then rejects the second. SawCopy does not block.
 func (m *Member) SawCopy(id uint64, starts string) {
 	s := sighting{id, starts}
-	all := &m.sightings
-	all.mu.Lock()
-	defer all.mu.Unlock()
+	recent := &m.sightings
+	recent.mu.Lock()
+	defer recent.mu.Unlock()
 
-	last, known := all.seen[s]
+	last, known := recent.seen[s]
 	if time.Since(last) < surveyTime || s.rejected(m.View().Members) {
 		return
 	}
 
-	if !known && len(all.seen) >= maxSightings {
-		delete(all.seen, slices.MinFunc(slices.Collect(maps.Keys(all.seen)), func(a, b sighting) int {
-			return all.seen[a].Compare(all.seen[b])
+	if !known && len(recent.seen) >= maxSightings {
+		delete(recent.seen, slices.MinFunc(slices.Collect(maps.Keys(recent.seen)), func(a, b sighting) int {
+			return recent.seen[a].Compare(recent.seen[b])
 		}))
 	}
-	all.seen[s] = time.Now()
+	recent.seen[s] = time.Now()
 
 	select {
-	case all.queue <- s:
+	case recent.queue <- s:
 	default: // the process dials again
 	}
 }
@@ -87,8 +87,8 @@ func (m *Member) CopyConflicts() (ids []uint64) {
 
 // noteRejections logs new rejections. It forgets their sightings, which must not turn into conflicts
 // when a rejection is lifted.
-func (m *Member) noteRejections(old, now *fsm.Members) {
-	for _, r := range now.Copies() {
+func (m *Member) noteRejections(old, current *fsm.Members) {
+	for _, r := range current.Copies() {
 		if !slices.Contains(old.Copies(), r) {
 			m.cfg.Log.Warn().Str("member-id", strconv.FormatUint(r.Member, 16)).Str("copy", r.Copy).Str("original", r.Original).
 				Msg("rejected a process that runs on a copy of a member's data directory; stop it, or see conclave member accept-copy --help")
@@ -96,7 +96,7 @@ func (m *Member) noteRejections(old, now *fsm.Members) {
 	}
 	m.sightings.mu.Lock()
 	defer m.sightings.mu.Unlock()
-	maps.DeleteFunc(m.sightings.seen, func(s sighting, _ time.Time) bool { return s.rejected(now) })
+	maps.DeleteFunc(m.sightings.seen, func(s sighting, _ time.Time) bool { return s.rejected(current) })
 }
 
 func (m *Member) rejectCopies() {
@@ -153,25 +153,25 @@ func (m *Member) surveyStarts(members []fsm.Member, id uint64) []string {
 	ctx, cancel := context.WithTimeout(m.ctx, surveyTime)
 	defer cancel()
 	starts := make([]string, len(members))
-	var asking sync.WaitGroup
+	var requests sync.WaitGroup
 	for i, e := range members {
-		asking.Go(func() {
+		requests.Go(func() {
 			if e.ID == m.cfg.ID {
 				starts[i] = m.startOf(id)
-			} else if answer, err := m.mesh.Call(ctx, e.ID, kindStart, binary.BigEndian.AppendUint64(nil, id)); err == nil {
-				starts[i] = string(answer)
+			} else if resp, err := m.mesh.Call(ctx, e.ID, kindStart, binary.BigEndian.AppendUint64(nil, id)); err == nil {
+				starts[i] = string(resp)
 			}
 		})
 	}
-	asking.Wait()
+	requests.Wait()
 	return starts
 }
 
-func (m *Member) handleStart(_ context.Context, _ uint64, question []byte) ([]byte, error) {
-	if len(question) != 8 {
+func (m *Member) handleStart(_ context.Context, _ uint64, request []byte) ([]byte, error) {
+	if len(request) != 8 {
 		return nil, errors.New("malformed member ID")
 	}
-	return []byte(m.startOf(binary.BigEndian.Uint64(question))), nil
+	return []byte(m.startOf(binary.BigEndian.Uint64(request))), nil
 }
 
 func (m *Member) startOf(id uint64) string {

@@ -48,16 +48,16 @@ type corruptionHost struct{ *Member }
 
 func (h corruptionHost) Linearize(ctx context.Context) error { return h.linearizeInTime(ctx) }
 
-func (h corruptionHost) HashHistory(revision int64, rest func() error) (kv.Hash, error) {
-	return h.machine.HashKVThrottled(revision, rest)
+func (h corruptionHost) HashHistory(revision int64, pause func() error) (kv.Hash, error) {
+	return h.machine.HashKVThrottled(revision, pause)
 }
 
 func (h corruptionHost) AskHash(ctx context.Context, member uint64, request []byte) ([]byte, error) {
-	answer, err := h.mesh.Call(ctx, member, kindHashKV, request)
+	resp, err := h.mesh.Call(ctx, member, kindHashKV, request)
 	if errors.Is(err, mesh.ErrUnreachable) {
 		err = fmt.Errorf("%w: %w", corruption.ErrUnreachable, err)
 	}
-	return answer, err
+	return resp, err
 }
 
 // handleHash answers another member's Checker.

@@ -23,22 +23,22 @@ const retryFound = 50 * time.Millisecond
 // term has begun. By then the entry either was applied or never will be. Within a term the
 // leader proposes the entry again only if raft has definitely not accepted it.
 func (m *Member) foundCluster() {
-	tried := uint64(0) // term
-	m.repeatOnChange(func() (again time.Duration, done bool) {
+	triedTerm := uint64(0) // term
+	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
 		lead, _ := m.node.Leadership()
 		switch {
 		case m.cfg.First == nil, m.View().ClusterVersion != "":
 			return 0, true
 		case lead.Leader != m.cfg.ID:
 			return 0, false
-		case m.proposer.OpenedTerm() < lead.Term, tried == lead.Term:
+		case m.proposer.OpenedTerm() < lead.Term, triedTerm == lead.Term:
 			return retryFound, false
 		}
 
-		tried = lead.Term
+		triedTerm = lead.Term
 		err := m.proposeFirstState(lead.Term)
 		if errors.Is(err, raftstore.ErrNotLeader) {
-			tried = 0
+			triedTerm = 0
 		}
 		if err != nil && m.ctx.Err() == nil {
 			m.cfg.Log.Warn().Err(err).Msg("the initial users and roles from --first-state are not committed yet")

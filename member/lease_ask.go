@@ -70,11 +70,11 @@ func (m *Member) askLeader(ctx context.Context, ask func(ctx context.Context, le
 // times out. Leases must not wait for that.
 func (m *Member) callLeader(ctx context.Context, leader uint64, kind mesh.Kind, payload []byte) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	watched := make(chan struct{})
-	defer func() { cancel(); <-watched }()
+	watcherDone := make(chan struct{})
+	defer func() { cancel(); <-watcherDone }()
 
 	go func() {
-		defer close(watched)
+		defer close(watcherDone)
 		defer cancel()
 		for {
 			lead, changed := m.node.Leadership()
@@ -121,12 +121,12 @@ func (m *Member) renewSlowly(ctx context.Context, id int64) (ttl int64, err erro
 
 // askTTL returns how many seconds a lease has left, and its TTL. left is -1 if the lease has expired.
 // what is ttlNow or ttlCovered.
-func (m *Member) askTTL(ctx context.Context, id, what int64) (left, ttl int64, err error) {
+func (m *Member) askTTL(ctx context.Context, id, mode int64) (left, ttl int64, err error) {
 	err = m.askAbout(ctx, id, func(ctx context.Context, leader uint64) (err error) {
 		if leader == m.cfg.ID {
-			left, ttl, err = m.localTTL(ctx, id, what)
+			left, ttl, err = m.localTTL(ctx, id, mode)
 		} else {
-			left, ttl, err = m.remoteTTL(ctx, leader, id, what)
+			left, ttl, err = m.remoteTTL(ctx, leader, id, mode)
 		}
 		return err
 	})
@@ -144,8 +144,8 @@ const (
 )
 
 // localTTL is remoteTTL on the leader.
-func (m *Member) localTTL(ctx context.Context, id, what int64) (left, ttl int64, err error) {
-	if what != ttlCovered {
+func (m *Member) localTTL(ctx context.Context, id, mode int64) (left, ttl int64, err error) {
+	if mode != ttlCovered {
 		return m.lessor.Remaining(id)
 	}
 	left, err = m.lessor.AwaitGrant(ctx, id)
@@ -154,19 +154,19 @@ func (m *Member) localTTL(ctx context.Context, id, what int64) (left, ttl int64,
 
 // remoteTTL asks the leader how many seconds a lease has left, and for its TTL. With ttlCovered
 // the TTL is 0.
-func (m *Member) remoteTTL(ctx context.Context, leader uint64, id, what int64) (left, ttl int64, err error) {
-	answer, err := m.callLeader(ctx, leader, kindLeaseTTL, appendIDs(nil, id, what))
+func (m *Member) remoteTTL(ctx context.Context, leader uint64, id, mode int64) (left, ttl int64, err error) {
+	resp, err := m.callLeader(ctx, leader, kindLeaseTTL, appendIDs(nil, id, mode))
 	if refused, ok := errors.AsType[*mesh.CallError](err); ok && refused.Code == codeNoLease {
 		return 0, 0, kv.ErrLeaseNotFound
 	}
 	if err != nil {
 		return 0, 0, err
 	}
-	got, err := decodeIDs(answer)
-	if err != nil || len(got) != 2 {
+	values, err := decodeIDs(resp)
+	if err != nil || len(values) != 2 {
 		return 0, 0, errMalformed
 	}
-	return got[0], got[1], nil
+	return values[0], values[1], nil
 }
 
 // codeNoLease is the code of the answer that a lease does not exist.

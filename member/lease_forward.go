@@ -91,10 +91,10 @@ func (f *renewals) start(ctx context.Context, id int64) *begun {
 }
 
 // enqueueFor adds b to the renewal that enqueue returns.
-func (f *renewals) enqueueFor(what renewing, b *begun) error {
+func (f *renewals) enqueueFor(key renewing, b *begun) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	r, err := f.enqueue(what)
+	r, err := f.enqueue(key)
 	if err == nil {
 		r.begun = append(r.begun, b)
 	}
@@ -112,18 +112,18 @@ func (f *renewals) renewApart(b *begun) {
 
 // enqueue returns the waiting renewal of the same lease, or a new one. A renewal stays in the
 // queue even if all its callers have given up. mu is held.
-func (f *renewals) enqueue(what renewing) (*renewal, error) {
-	if r := f.queued[what]; r != nil {
+func (f *renewals) enqueue(key renewing) (*renewal, error) {
+	if r := f.queued[key]; r != nil {
 		return r, nil
 	}
 	if len(f.queue) >= maxRenewing {
 		return nil, ErrTooManyRequests
 	}
-	r := &renewal{renewing: what, done: make(chan struct{})}
+	r := &renewal{renewing: key, done: make(chan struct{})}
 	if f.queued == nil {
 		f.queued = make(map[renewing]*renewal)
 	}
-	f.queued[what] = r
+	f.queued[key] = r
 	f.queue = append(f.queue, r)
 	if f.calls < renewCalls {
 		f.calls++
@@ -172,10 +172,10 @@ func (f *renewals) call(batch []*renewal) {
 		request = appendIDs(request, r.id)
 	}
 
-	answer, err := f.m.callLeader(ctx, batch[0].leader, kindLeaseRenew, request)
+	resp, err := f.m.callLeader(ctx, batch[0].leader, kindLeaseRenew, request)
 	var ttls []int64
 	if err == nil {
-		if ttls, err = decodeIDs(answer); err == nil && len(ttls) != len(batch) {
+		if ttls, err = decodeIDs(resp); err == nil && len(ttls) != len(batch) {
 			err = errMalformed
 		}
 	}

@@ -345,7 +345,7 @@ const retryPublish = time.Second
 // this member leads, it also proposes the cluster version. It repeats both until they are
 // done.
 func (m *Member) publishSelf() {
-	m.repeatOnChange(func() (again time.Duration, done bool) {
+	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
 		done, err := m.publishOnce()
 		if err == nil || done {
 			return 0, done
@@ -360,18 +360,18 @@ func (m *Member) publishSelf() {
 // repeatOnChange calls do at once, and again after each change of the state or the leader. If
 // do returns a time, repeatOnChange calls it again after that time at the latest. It ends when
 // do reports that it is done, or the member stops.
-func (m *Member) repeatOnChange(do func() (again time.Duration, done bool)) {
+func (m *Member) repeatOnChange(do func() (retryAfter time.Duration, done bool)) {
 	for {
 		changed := m.Changed()
 		leaderChanged := m.LeaderChanged()
-		again, done := do()
+		retryAfter, done := do()
 		if done {
 			return
 		}
 
 		var retry <-chan time.Time
-		if again > 0 {
-			retry = time.After(again)
+		if retryAfter > 0 {
+			retry = time.After(retryAfter)
 		}
 		select {
 		case <-m.ctx.Done():

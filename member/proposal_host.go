@@ -41,11 +41,11 @@ const quietForwardLevel = 7
 // answerForward responds to a forwarded batch only if it fails. The follower learns of a success by applying
 // the entry, and ends the call then. A response would only wake both members once more.
 func (m *Member) answerForward(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
-	answer, err := m.proposer.AnswerForward(ctx, from, payload)
+	resp, err := m.proposer.AnswerForward(ctx, from, payload)
 	if err == nil && m.View().Level >= quietForwardLevel {
 		return nil, wait.ErrNoResponse
 	}
-	return answer, err
+	return resp, err
 }
 
 // RoundTrip returns the ping time to the leader or to a majority, whichever is longer. Zero means unknown.
@@ -72,7 +72,7 @@ func (h proposalHost) CompleteResponse(ctx context.Context, deferred *kv.Deferre
 	defer deferred.Drop()
 	err := h.m.buildResponse(ctx, h.m.cfg.RequestTimeout, deferred.Resolve)
 	// The client must not repeat the request, so the response waits for the repair of a value.
-	for end := time.Now().Add(h.m.cfg.RequestTimeout); errors.Is(err, kv.ErrNoResponse) && errors.Is(err, kv.ErrCorrupt) && time.Now().Before(end); {
+	for deadline := time.Now().Add(h.m.cfg.RequestTimeout); errors.Is(err, kv.ErrNoResponse) && errors.Is(err, kv.ErrCorrupt) && time.Now().Before(deadline); {
 		if !wait.For(ctx, 20*time.Millisecond) {
 			break
 		}

@@ -35,8 +35,8 @@ func (m *Member) prune(records uint64) (removed uint64, more bool) {
 			return removed, false
 		}
 		m.compactions.indexPause.Observe(milliseconds(time.Since(start)))
-		if now := m.machine.Pruned() - before; now > removed {
-			removed = now
+		if total := m.machine.Pruned() - before; total > removed {
+			removed = total
 		} else {
 			idle++
 		}
@@ -160,11 +160,11 @@ func (c *compactions) committed(took time.Duration) {
 		return
 	}
 
-	whole := time.Since(c.begun)
+	elapsed := time.Since(c.begun)
 	c.begun = time.Time{}
-	c.total.Observe(milliseconds(whole))
+	c.total.Observe(milliseconds(elapsed))
 	c.last.SetToCurrentTime()
-	c.log.Info().Int64("compact-revision", rev).Str("took", whole.String()).
+	c.log.Info().Int64("compact-revision", rev).Str("took", elapsed.String()).
 		Uint64("number-of-keys-compacted", pruned-c.before).Msg("finished scheduled compaction")
 }
 

@@ -37,17 +37,17 @@ const streamParts = 4
 // sendPart reads and sends one part, if r is still allowed. It is a function of its own, so that
 // no reference to the part stays on the caller's stack.
 func (m *Member) sendPart(ctx context.Context, r *pb.RangeRequest, scan *kv.Scan, send func(*pb.RangeResponse) error) (last bool, err error) {
-	before := *scan
-	part, err := readWithin(ctx, m, func(v *fsm.View, room *kv.Budget) (part *pb.RangeResponse, err error) {
+	savedScan := *scan
+	part, err := readWithin(ctx, m, func(v *fsm.View, budget *kv.Budget) (part *pb.RangeResponse, err error) {
 		if err := authorize(ctx, v, pb.KV_RangeStream_FullMethodName, r); err != nil {
 			return nil, err
 		}
 
-		*scan = before // a part that had to wait for its memory is read again
+		*scan = savedScan // a part that had to wait for its memory is read again
 		if part, last, err = scan.Next(v.KV); err != nil {
 			return nil, err
 		}
-		if err := take(room, len(part.Kvs), contentSize(part)); err != nil || measures(room) {
+		if err := take(budget, len(part.Kvs), contentSize(part)); err != nil || measures(budget) {
 			return nil, err
 		}
 		return part, nil

@@ -142,34 +142,34 @@ func (m *Member) buildResponse(ctx context.Context, timeout time.Duration, build
 	a.bind(ctx, m)
 	build = m.fairly(ctx, a.flow, quick, build)
 
-	room := &kv.Budget{Take: a.charge, Longest: kv.MaxResponse, Overlap: a.overlap}
+	limits := &kv.Budget{Take: a.charge, Longest: kv.MaxResponse, Overlap: a.overlap}
 	err := kv.ErrOverBudget
 	if a.expected == 0 {
-		err = build(room)
+		err = build(limits)
 	}
 	if !errors.Is(err, kv.ErrOverBudget) {
 		return err
 	}
 
-	wait, cancel := context.WithTimeout(ctx, timeout)
+	waitCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
 	for errors.Is(err, kv.ErrOverBudget) { // again if the response has grown since it was measured
 		a.Sent()
-		if wait.Err() != nil {
+		if waitCtx.Err() != nil {
 			return m.memoryTimeout(ctx)
 		}
-		if err = m.reserveResponse(wait, a, build); err == nil {
-			err = build(room)
+		if err = m.reserveResponse(waitCtx, a, build); err == nil {
+			err = build(limits)
 		}
 	}
 	return err
 }
 
 // reserveResponse measures a response, and waits for its memory. It returns kv.ErrOverBudget if wait ends first.
-func (m *Member) reserveResponse(wait context.Context, a *ResponseMemory, build func(*kv.Budget) error) error {
+func (m *Member) reserveResponse(waitCtx context.Context, a *ResponseMemory, build func(*kv.Budget) error) error {
 	largest := m.cfg.Memory.Largest()
-	need, err := a.measure(wait, largest, build)
+	need, err := a.measure(waitCtx, largest, build)
 	if need > largest {
 		return ErrResponseTooLarge
 	}
@@ -177,7 +177,7 @@ func (m *Member) reserveResponse(wait context.Context, a *ResponseMemory, build 
 		return err
 	}
 	need = min(need+need/32, largest) // keys may be written during the wait
-	switch err := a.hold.Grow(wait, need); {
+	switch err := a.hold.Grow(waitCtx, need); {
 	case errors.Is(err, budget.ErrTooLarge):
 		return ErrResponseTooLarge
 	case err != nil:
@@ -218,15 +218,15 @@ const itemBytes = 128
 
 // take accounts for a response that the store does not count itself. Its content exists twice while it is encoded.
 // room may be nil. Error: kv.ErrOverBudget.
-func take(room *kv.Budget, items, contentBytes int) error {
-	if room != nil && !room.Take(int64(items)*itemBytes+2*int64(contentBytes)) {
+func take(limits *kv.Budget, items, contentBytes int) error {
+	if limits != nil && !limits.Take(int64(items)*itemBytes+2*int64(contentBytes)) {
 		return kv.ErrOverBudget
 	}
 	return nil
 }
 
 // measures reports whether a response is only being measured, and must not be kept.
-func measures(room *kv.Budget) bool { return room != nil && room.Measure }
+func measures(limits *kv.Budget) bool { return limits != nil && limits.Measure }
 
 // quickReads counts the running reads of single keys that have skipped the fair queue. Each has a value in memory
 // before the budget counts it, so thousands at once could exceed the limit.
@@ -292,7 +292,7 @@ func keepValue(ctx context.Context, m *Member, resp *pb.RangeResponse) bool {
 // fairly returns build, wrapped so that it first waits for its turn to use a processor. A quick one waits only
 // if many run already.
 func (m *Member) fairly(ctx context.Context, f shares.Flow, quick bool, build func(*kv.Budget) error) func(*kv.Budget) error {
-	return func(room *kv.Budget) error {
+	return func(limits *kv.Budget) error {
 		switch {
 		case quick && m.quickReads.begin():
 			defer m.quickReads.end()
@@ -303,6 +303,6 @@ func (m *Member) fairly(ctx context.Context, f shares.Flow, quick bool, build fu
 		}
 
 		m.cfg.Memory.AwaitRoom() // a response that does not fit becomes garbage at once
-		return build(room)
+		return build(limits)
 	}
 }

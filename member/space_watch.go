@@ -39,17 +39,17 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 	view := s.m.View()
 	id := s.m.cfg.ID
 	alarm, raised := view.Alarms.Get(pb.AlarmType_NOSPACE, id)
-	full, roomy := s.state()
+	full, hasHeadroom := s.state()
 
-	switch self, is := view.Members.Get(id); {
-	case !is || self.Learner || self.Pending: // a member without a vote does not stop writes
+	switch self, isMember := view.Members.Get(id); {
+	case !isMember || self.Learner || self.Pending: // a member without a vote does not stop writes
 	case full:
 		s.roomy = time.Time{}
 		s.diskFull = s.m.node.LowSpace()
 		if !raised {
 			s.raise(ctx)
 		}
-	case !roomy || !raised || !alarm.Own:
+	case !hasHeadroom || !raised || !alarm.Own:
 		s.diskFull = false
 		s.roomy = time.Time{}
 	case s.diskFull: // etcd has no such alarm, so no script expects to disarm it
@@ -87,7 +87,7 @@ func (s *space) lookAfterOthers(ctx context.Context, view *fsm.View, now time.Ti
 		if a.Type != pb.AlarmType_NOSPACE || !a.Own || a.Member == s.m.cfg.ID {
 			continue
 		}
-		if _, is := view.Members.Get(a.Member); !is {
+		if _, isMember := view.Members.Get(a.Member); !isMember {
 			s.clear(ctx, a.Member, "the member was removed")
 			continue
 		}
@@ -115,10 +115,10 @@ func (s *space) awayLimit() time.Duration {
 	return s.times.away
 }
 
-func (s *space) clear(ctx context.Context, member uint64, why string) {
+func (s *space) clear(ctx context.Context, member uint64, reason string) {
 	err := s.m.ClearAlarm(ctx, pb.AlarmType_NOSPACE, member)
 	if err == nil {
-		s.log.Info().Uint64("member", member).Msg("cleared the NOSPACE alarm: " + why)
+		s.log.Info().Uint64("member", member).Msg("cleared the NOSPACE alarm: " + reason)
 		delete(s.away, member)
 		return
 	}

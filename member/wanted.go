@@ -59,11 +59,11 @@ func kindOf(request proto.Message) fsm.Kind {
 
 // plan hashes the passwords of a spec, and returns its steps. An unchanged password keeps its hash, so that
 // the user's tokens stay valid.
-func (m *Member) plan(ctx context.Context, want *wanted.State, prune bool) ([]wanted.Step, error) {
+func (m *Member) plan(ctx context.Context, spec *wanted.State, prune bool) ([]wanted.Step, error) {
 	view := m.View()
-	hashed := *want
-	hashed.Users = slices.Clone(want.Users)
-	for i, u := range want.Users {
+	hashed := *spec
+	hashed.Users = slices.Clone(spec.Users)
+	for i, u := range spec.Users {
 		if u.Password == "" {
 			continue
 		}
@@ -78,7 +78,7 @@ func (m *Member) plan(ctx context.Context, want *wanted.State, prune bool) ([]wa
 	if err != nil {
 		return nil, err
 	}
-	return wanted.WithLoginRules(steps, view.Ledger.LoginRules(), want, prune, time.Now().Unix()), nil
+	return wanted.WithLoginRules(steps, view.Ledger.LoginRules(), spec, prune, time.Now().Unix()), nil
 }
 
 func (m *Member) hashUnlessSame(ctx context.Context, u *auth.User, password string) ([]byte, error) {
@@ -98,12 +98,12 @@ func (m *Member) hashUnlessSame(ctx context.Context, u *auth.User, password stri
 // only returns the steps. The caller is authorized once, at the beginning, so a step may revoke its
 // permissions without stopping the rest. Errors: those of wanted.Plan, of auth.Authorize and of a proposal.
 // After an error, the returned steps stay in effect.
-func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bool) (done []string, err error) {
+func (m *Member) Apply(ctx context.Context, spec *wanted.State, prune, dryRun bool) (done []string, err error) {
 	if err := m.Confirm(ctx, conclavepb.Access_Apply_FullMethodName, nil); err != nil {
 		return nil, err
 	}
 
-	steps, err := m.plan(ctx, want, prune)
+	steps, err := m.plan(ctx, spec, prune)
 	if err != nil {
 		return nil, err
 	}
@@ -123,9 +123,9 @@ func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bo
 
 	for len(steps) > 0 && err == nil {
 		n := stepsInNextEntry(steps)
-		var taken []string
-		taken, err = m.takeTogether(ctx, steps[:n])
-		done = append(done, taken...)
+		var applied []string
+		applied, err = m.takeTogether(ctx, steps[:n])
+		done = append(done, applied...)
 		steps = steps[n:]
 	}
 	return done, err
@@ -148,13 +148,13 @@ func stepsInNextEntry(steps []wanted.Step) (n int) {
 // takeTogether makes steps take effect at the same moment. No order of single steps would be safe: a user who
 // leaves a role that gains a permission would briefly have too much access, or too little. It returns the steps
 // that succeeded, and the first error.
-func (m *Member) takeTogether(ctx context.Context, steps []wanted.Step) (taken []string, err error) {
+func (m *Member) takeTogether(ctx context.Context, steps []wanted.Step) (applied []string, err error) {
 	requests := make([]proposal.Request, len(steps))
 	for i, step := range steps {
 		requests[i] = proposal.Request{Kind: kindOf(step.Request), Message: step.Request}
 	}
 
-	each, err := interceptSteps(ctx, steps, func() ([]error, error) {
+	stepErrs, err := interceptSteps(ctx, steps, func() ([]error, error) {
 		ctx, cancel := m.withTimeout(ctx)
 		defer cancel()
 		return m.proposer.ProposeTogether(ctx, requests)
@@ -163,19 +163,19 @@ func (m *Member) takeTogether(ctx context.Context, steps []wanted.Step) (taken [
 		return nil, err
 	}
 
-	by := ""
+	user := ""
 	if id := auth.FromContext(ctx); id != nil {
-		by = id.User
+		user = id.User
 	}
 	for i, step := range steps {
-		if each[i] != nil {
-			err = cmp.Or(err, fmt.Errorf("%s: %w", step.Text, each[i]))
+		if stepErrs[i] != nil {
+			err = cmp.Or(err, fmt.Errorf("%s: %w", step.Text, stepErrs[i]))
 			continue
 		}
-		m.cfg.Log.Info().Str("user", by).Str("step", step.Text).Msg("applied a change from the spec of users and roles")
-		taken = append(taken, step.Text)
+		m.cfg.Log.Info().Str("user", user).Str("step", step.Text).Msg("applied a change from the spec of users and roles")
+		applied = append(applied, step.Text)
 	}
-	return taken, err
+	return applied, err
 }
 
 // A StepInterceptor surrounds the steps of one log entry. It calls take at most once, and returns its results:

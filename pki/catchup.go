@@ -154,17 +154,17 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 // awaitWork is awaitLedger that also returns when a command has left a file for this member, or when the feature
 // level differs from level.
 func (r *Renewer) awaitWork(
-	ctx context.Context, c TrustCluster, seen *ledger.View, could bool, level uint32, timeout time.Duration,
+	ctx context.Context, c TrustCluster, seen *ledger.View, wasCapable bool, level uint32, timeout time.Duration,
 ) {
 	if r.o.ReadOnly {
-		awaitLedger(ctx, c, seen, could, timeout)
+		awaitLedger(ctx, c, seen, wasCapable, timeout)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		awaitLedger(ctx, c, seen, could, r.notePoll)
-		changed := c.Ledger() != seen || c.Capable() != could || levelOf(c) != level
+		awaitLedger(ctx, c, seen, wasCapable, r.notePoll)
+		changed := c.Ledger() != seen || c.Capable() != wasCapable || levelOf(c) != level
 		if ctx.Err() != nil || changed || len(mirrorFiles(r.o.DataDir, mirrorCatchUp))+len(mirrorFiles(r.o.DataDir, mirrorNote)) > 0 {
 			return
 		}

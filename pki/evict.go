@@ -24,11 +24,11 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		return nil, problem.EvictsItself.Explain(err, "member %x cannot evict itself", id)
 	}
 
-	if box := i.r.cluster.Load(); box != nil && (*box).Capable() {
-		if err := i.r.recordNotes(ctx, *box); err != nil { // what was issued here a moment ago counts too
+	if attached := i.r.cluster.Load(); attached != nil && (*attached).Capable() {
+		if err := i.r.recordNotes(ctx, *attached); err != nil { // what was issued here a moment ago counts too
 			return nil, err
 		}
-		if err := i.r.recordKeptCaller(ctx, *box, req); err != nil {
+		if err := i.r.recordKeptCaller(ctx, *attached, req); err != nil {
 			return nil, err
 		}
 	}
@@ -37,9 +37,9 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	var resp *pb.EvictResponse
 	c, err := i.change(ctx, func(d *trustDraft) (err error) {
 		m, ok := d.view.Certified(id)
-		traces := storesOrigins(*i.r.cluster.Load())
+		hasOrigins := storesOrigins(*i.r.cluster.Load())
 		if !ok {
-			if err := i.r.checkUncertified(d.view, req, traces); err != nil {
+			if err := i.r.checkUncertified(d.view, req, hasOrigins); err != nil {
 				return err
 			}
 		}
@@ -114,11 +114,11 @@ func (r *Renewer) addEviction(ctx context.Context, d *trustDraft, e *pb.Eviction
 // checkUncertified decides on the eviction of a member that never started in this cluster. After a
 // restore, a recovery or a readmission, its host may have the CA keys nevertheless. The request has
 // a name if the ID is or was in the member list; any other ID must appear in the inventory.
-func (r *Renewer) checkUncertified(view *ledger.View, req *pb.EvictRequest, traces bool) error {
+func (r *Renewer) checkUncertified(view *ledger.View, req *pb.EvictRequest, hasOrigins bool) error {
 	id := req.GetMember()
 	name, recorded := recordedHost(view, id)
 	unknownHost := !recorded && req.GetName() == ""
-	if !traces || unknownHost {
+	if !hasOrigins || unknownHost {
 		err := fmt.Errorf("%w: no certificate names member %x: see conclave member list", certificate.ErrRequest, id)
 		return problem.EvictsUnknown.Explain(err, "eviction refused: no certificate names member %x", id)
 	}
@@ -149,18 +149,18 @@ func recordedHost(view *ledger.View, id uint64) (name string, recorded bool) {
 // revokeExposed revokes the certificates of an evicted host one by one. From ledger.HostKeyLevel on,
 // the eviction itself has done that. It repeats until no renewal was committed in between.
 func (r *Renewer) revokeExposed(ctx context.Context, c TrustCluster, e *pb.Eviction) error {
-	for again := true; again; {
-		again = false
+	for revokedAny := true; revokedAny; {
+		revokedAny = false
 		view := c.Ledger()
 		for serial := range view.Exposed(e) {
-			i := view.Record([]byte(serial))
-			if view.Revoked()[serial].GetAt() != 0 || i.GetNotAfter() <= r.o.Now().Unix() {
+			issued := view.Record([]byte(serial))
+			if view.Revoked()[serial].GetAt() != 0 || issued.GetNotAfter() <= r.o.Now().Unix() {
 				continue
 			}
-			if err := r.proposeRevoke(ctx, c, revocationOf(i)); err != nil {
+			if err := r.proposeRevoke(ctx, c, revocationOf(issued)); err != nil {
 				return err
 			}
-			again = true
+			revokedAny = true
 		}
 	}
 	return nil

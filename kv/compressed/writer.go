@@ -73,11 +73,11 @@ func (w *Writer) load(tx *bbolt.Tx) (err error) {
 		return err
 	}
 
-	all, err := load(tx)
+	dictionaries, err := load(tx)
 	w.encoders = make(map[string]*zstd.Encoder)
 	w.known = 0
-	if err == nil && len(all) > 0 {
-		w.known = uint64(all[len(all)-1].number)
+	if err == nil && len(dictionaries) > 0 {
+		w.known = uint64(dictionaries[len(dictionaries)-1].number)
 	}
 
 	// No checksum covers the sequence, so the next number is derived from the dictionaries.
@@ -86,9 +86,9 @@ func (w *Writer) load(tx *bbolt.Tx) (err error) {
 	}
 	w.known = tx.Bucket(Bucket).Sequence()
 
-	for i := range all {
+	for i := range dictionaries {
 		if err == nil {
-			err = w.use(&all[i])
+			err = w.use(&dictionaries[i])
 		}
 	}
 	return err
@@ -115,8 +115,8 @@ func (w *Writer) use(d *dictionary) (err error) {
 
 // newEncoder returns an encoder for the fastest level. The others compress pods by at most 8 % more,
 // and take up to four times as long.
-func newEncoder(more ...zstd.EOption) (*zstd.Encoder, error) {
-	return zstd.NewWriter(nil, append(more,
+func newEncoder(options ...zstd.EOption) (*zstd.Encoder, error) {
+	return zstd.NewWriter(nil, append(options,
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true),
 		zstd.WithWindowSize(1<<20), zstd.WithSingleSegment(true), zstd.WithEncoderCRC(true))...)
 }

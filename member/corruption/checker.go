@@ -196,8 +196,8 @@ func (c *Checker) compare(ctx context.Context, revision, compacted int64) (done 
 	defer cancel()
 	v := c.judge(c.HashAll(ctx, revision, false), compacted)
 	if len(v.damaged) > 0 || v.split {
-		again := c.judge(c.HashAll(ctx, revision, true), compacted)
-		if !slices.Equal(again.damaged, v.damaged) || again.split != v.split {
+		recheck := c.judge(c.HashAll(ctx, revision, true), compacted)
+		if !slices.Equal(recheck.damaged, v.damaged) || recheck.split != v.split {
 			return false
 		}
 	}

@@ -124,7 +124,7 @@ func label(e fsm.Member) string { return cmp.Or(e.Name, fmt.Sprintf("%x", e.ID))
 
 func (c *Converter) convertUntilDone(ctx context.Context) {
 	defer c.failure.Store(nil)
-	warn := time.Now().Add(warnAfter)
+	nextWarning := time.Now().Add(warnAfter)
 	for pause := firstRetry; c.due(); pause = min(2*pause, lastRetry) {
 		start := time.Now()
 		err := c.convert(ctx)
@@ -133,8 +133,8 @@ func (c *Converter) convertUntilDone(ctx context.Context) {
 		}
 
 		c.failure.Store(&err)
-		if time.Now().After(warn) {
-			warn = time.Now().Add(warnEvery)
+		if time.Now().After(nextWarning) {
+			nextWarning = time.Now().Add(warnEvery)
 			c.cfg.Log.Warn().Err(err).Msg("the database has no checksums yet; retrying")
 		} else {
 			c.cfg.Log.Debug().Err(err).Msg("the database has no checksums yet; retrying")
@@ -172,9 +172,9 @@ func (c *Converter) witnesses(ctx context.Context, request byte) ([]witness, err
 	}
 	c.askAll(ctx, all, []byte{request})
 
-	evidence := slices.ContainsFunc(all, func(w witness) bool { return w.err == nil && w.Verified })
+	anyVerified := slices.ContainsFunc(all, func(w witness) bool { return w.err == nil && w.Verified })
 	for _, w := range append([]witness{{id: wholeCluster}}, all...) {
-		if evidence && w.id != c.cfg.ID {
+		if anyVerified && w.id != c.cfg.ID {
 			continue
 		}
 		if a, raised := view.Alarms.Get(pb.AlarmType_CORRUPT, w.id); raised && a.Own {
@@ -205,9 +205,9 @@ func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
 		return err
 	}
 
-	answered := make(chan struct{})
+	collected := make(chan struct{})
 	go func() {
-		defer close(answered)
+		defer close(collected)
 		c.askAll(ctx, all, fingerprintRequest(index))
 	}()
 
@@ -216,25 +216,25 @@ func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
 		select {
 		case <-tick:
 			_, _, err = run.Step()
-		case <-answered:
+		case <-collected:
 			return c.decide(ctx, copied, all)
 		}
 	}
 
 	cancel()
-	<-answered
+	<-collected
 	return err
 }
 
 func (c *Converter) decide(ctx context.Context, copied fsm.Fingerprint, all []witness) error {
 	var hashes []Hashed
-	var failed error
+	var firstErr error
 	differing := map[string]bool{}
 
 	for _, w := range all {
 		hashes = append(hashes, w.hashed())
 		if w.err != nil {
-			failed = cmp.Or(failed, fmt.Errorf("member %x: %w", w.id, w.err))
+			firstErr = cmp.Or(firstErr, fmt.Errorf("member %x: %w", w.id, w.err))
 			continue
 		}
 		if w.Verified && maps.Equal(w.Buckets, copied.Buckets) {
@@ -248,7 +248,7 @@ func (c *Converter) decide(ctx context.Context, copied fsm.Fingerprint, all []wi
 	}
 
 	if len(differing) == 0 {
-		return failed
+		return firstErr
 	}
 
 	v := judge(hashes, 0)
@@ -256,15 +256,15 @@ func (c *Converter) decide(ctx context.Context, copied fsm.Fingerprint, all []wi
 		v.damaged = []uint64{wholeCluster}
 	}
 	if len(v.damaged) == 0 {
-		return cmp.Or(failed, errors.New("the copy differs from the database"))
+		return cmp.Or(firstErr, errors.New("the copy differs from the database"))
 	}
 
-	what := "found hash mismatch before adding checksums: replace these members"
+	message := "found hash mismatch before adding checksums: replace these members"
 	if v.split {
-		what = "found hash mismatch before adding checksums, without a majority that identifies the corrupt member; " +
+		message = "found hash mismatch before adding checksums, without a majority that identifies the corrupt member; " +
 			"compare each member's data with a backup, remove the member that differs, then run `conclave alarm disarm`"
 	}
-	c.cfg.Log.Error().Strs("members", names(v.damaged)).Strs("buckets", slices.Sorted(maps.Keys(differing))).Strs("hashes", v.hashes).Msg(what)
+	c.cfg.Log.Error().Strs("members", names(v.damaged)).Strs("buckets", slices.Sorted(maps.Keys(differing))).Strs("hashes", v.hashes).Msg(message)
 
 	err := ErrDiffers
 	for _, id := range v.damaged {

@@ -28,22 +28,22 @@ func fingerprintRequest(index uint64) []byte {
 
 // askAll sends a request to all witnesses that have not failed, at the same time.
 func (c *Converter) askAll(ctx context.Context, all []witness, request []byte) {
-	var asked sync.WaitGroup
+	var requests sync.WaitGroup
 	for i := range all {
 		if w := &all[i]; w.err == nil {
-			asked.Go(func() { w.Fingerprint, w.err = c.ask(ctx, w.id, request) })
+			requests.Go(func() { w.Fingerprint, w.err = c.ask(ctx, w.id, request) })
 		}
 	}
-	asked.Wait()
+	requests.Wait()
 }
 
 func (c *Converter) ask(ctx context.Context, id uint64, request []byte) (sum fsm.Fingerprint, err error) {
 	if id == c.cfg.ID {
 		return c.answer(ctx, id, request)
 	}
-	answer, err := c.host.AskFingerprint(ctx, id, request)
+	resp, err := c.host.AskFingerprint(ctx, id, request)
 	if err == nil {
-		err = json.Unmarshal(answer, &sum)
+		err = json.Unmarshal(resp, &sum)
 	}
 	return sum, err
 }

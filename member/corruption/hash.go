@@ -55,11 +55,11 @@ func (h *hasher) hash(ctx context.Context, revision int64, fresh bool) (verified
 		return verifiedHash{}, ctx.Err()
 	}
 
-	if known, ok := h.known(revision); ok && !fresh {
-		return known, nil
+	if cached, ok := h.known(revision); ok && !fresh {
+		return cached, nil
 	}
 
-	for end := time.Now().Add(reachTimeout); h.host.View().KV.Rev() < revision && time.Now().Before(end); {
+	for deadline := time.Now().Add(reachTimeout); h.host.View().KV.Rev() < revision && time.Now().Before(deadline); {
 		if !wait.For(ctx, 10*time.Millisecond) {
 			return verifiedHash{}, ctx.Err()
 		}
@@ -94,25 +94,25 @@ func (h *hasher) known(revision int64) (verifiedHash, bool) {
 // HashAll asks all members at the same time for the hash of their history up to a revision. With
 // fresh they do not use a kept hash.
 func (c *Checker) HashAll(ctx context.Context, revision int64, fresh bool) []Hashed {
-	var all []Hashed
+	var hashes []Hashed
 	for _, e := range c.host.View().Members.All() {
 		if !e.Pending {
-			all = append(all, Hashed{Member: e.ID, Voter: !e.Learner})
+			hashes = append(hashes, Hashed{Member: e.ID, Voter: !e.Learner})
 		}
 	}
 
-	var asked sync.WaitGroup
-	for i := range all {
-		asked.Go(func() {
-			h, err := c.hashOf(ctx, all[i].Member, revision, fresh)
-			all[i].Hash = h.Hash
-			all[i].Verified = h.verified
-			all[i].Err = err
+	var requests sync.WaitGroup
+	for i := range hashes {
+		requests.Go(func() {
+			h, err := c.hashOf(ctx, hashes[i].Member, revision, fresh)
+			hashes[i].Hash = h.Hash
+			hashes[i].Verified = h.verified
+			hashes[i].Err = err
 		})
 	}
-	asked.Wait()
+	requests.Wait()
 
-	for _, h := range all {
+	for _, h := range hashes {
 		if h.Err != nil {
 			level := zerolog.InfoLevel
 			if errors.Is(h.Err, ErrUnreachable) {
@@ -121,7 +121,7 @@ func (c *Checker) HashAll(ctx context.Context, revision int64, fresh bool) []Has
 			c.cfg.Log.WithLevel(level).Err(h.Err).Uint64("peer", h.Member).Int64("revision", revision).Msg("failed to compare hashes with a member")
 		}
 	}
-	return all
+	return hashes
 }
 
 // The first byte of a request for a hash. etcd's HashKVRequest follows it.
@@ -139,18 +139,18 @@ func (c *Checker) hashOf(ctx context.Context, id uint64, revision int64, fresh b
 	if err != nil {
 		return verifiedHash{}, err
 	}
-	how := byte(hashKnown)
+	mode := byte(hashKnown)
 	if fresh {
-		how = hashFresh
+		mode = hashFresh
 	}
 
-	answer, err := c.host.AskHash(ctx, id, append([]byte{how}, request...))
+	resp, err := c.host.AskHash(ctx, id, append([]byte{mode}, request...))
 	if err != nil {
 		return verifiedHash{}, err
 	}
 
 	var r pb.HashKVResponse
-	if err := proto.Unmarshal(answer, &r); err != nil {
+	if err := proto.Unmarshal(resp, &r); err != nil {
 		return verifiedHash{}, err
 	}
 	hash := kv.Hash{Sum: r.Hash, Revision: r.HashRevision, CompactRev: r.CompactRevision}
@@ -170,9 +170,9 @@ func (c *Checker) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := proto.Marshal(&pb.HashKVResponse{Hash: h.Sum, HashRevision: h.Revision, CompactRevision: h.CompactRev})
+	resp, err := proto.Marshal(&pb.HashKVResponse{Hash: h.Sum, HashRevision: h.Revision, CompactRevision: h.CompactRev})
 	if h.verified {
-		answer = append(answer, verifiedField...)
+		resp = append(resp, verifiedField...)
 	}
-	return answer, err
+	return resp, err
 }

@@ -35,8 +35,8 @@ func (c *Checker) AtStart(ctx context.Context) error {
 	revision := view.KV.Rev()
 	v := c.judge(c.HashAll(ctx, revision, false), ownCompaction)
 	if len(v.damaged) > 0 || v.split {
-		again := c.judge(c.HashAll(ctx, revision, true), ownCompaction)
-		if !slices.Equal(again.damaged, v.damaged) {
+		recheck := c.judge(c.HashAll(ctx, revision, true), ownCompaction)
+		if !slices.Equal(recheck.damaged, v.damaged) {
 			v = verdict{}
 		}
 	}

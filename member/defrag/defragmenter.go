@@ -129,7 +129,7 @@ func (d *Defragmenter) answer(err error) {
 func (d *Defragmenter) Run(ctx context.Context) {
 	defer d.draining.Wait()
 	quiet := newQuiet(d)
-	look := time.Tick(quiet.every)
+	tick := time.Tick(quiet.every)
 	quiet.atStart(ctx)
 	for {
 		select {
@@ -137,7 +137,7 @@ func (d *Defragmenter) Run(ctx context.Context) {
 			if d.asked() {
 				d.serve(ctx, func() error { return nil })
 			}
-		case <-look:
+		case <-tick:
 			quiet.defragmentIfWorth(ctx)
 		case <-ctx.Done():
 			return
@@ -147,8 +147,8 @@ func (d *Defragmenter) Run(ctx context.Context) {
 
 // serve defragments once, and answers the waiting callers. It calls more between steps, and ends
 // if that returns an error.
-func (d *Defragmenter) serve(ctx context.Context, more func() error) {
-	old, err := d.defragment(ctx, more)
+func (d *Defragmenter) serve(ctx context.Context, betweenSteps func() error) {
+	old, err := d.defragment(ctx, betweenSteps)
 	d.answer(err)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -163,17 +163,17 @@ func (d *Defragmenter) serve(ctx context.Context, more func() error) {
 // long, and they end after Config.KeepReplaced.
 func (d *Defragmenter) drain(ctx context.Context, old *fsm.Replaced) {
 	wait.For(ctx, drainFirst)
-	late := time.AfterFunc(d.cfg.KeepReplaced, func() {
+	expiry := time.AfterFunc(d.cfg.KeepReplaced, func() {
 		old.EndBackups(fmt.Sprintf("the state file was defragmented %v ago, and the old one is kept no longer; ask again", d.cfg.KeepReplaced))
 	})
-	defer late.Stop()
+	defer expiry.Stop()
 	defer context.AfterFunc(ctx, func() { old.EndBackups("this member is stopping; ask again") })()
 	if err := old.Close(); err != nil {
 		d.cfg.Log.Warn().Err(err).Msg("failed to close the old database file after defragmentation")
 	}
 }
 
-func (d *Defragmenter) defragment(ctx context.Context, more func() error) (old *fsm.Replaced, err error) {
+func (d *Defragmenter) defragment(ctx context.Context, betweenSteps func() error) (old *fsm.Replaced, err error) {
 	d.copying.Lock()
 	defer d.copying.Unlock()
 
@@ -194,7 +194,7 @@ func (d *Defragmenter) defragment(ctx context.Context, more func() error) (old *
 	if err != nil {
 		return nil, err
 	}
-	if err = d.copy(ctx, run, quietPace, more); err == nil {
+	if err = d.copy(ctx, run, quietPace, betweenSteps); err == nil {
 		old, err = run.Finish()
 	}
 	if err := errors.Join(err, run.Abort()); err != nil { // after Finish, Abort does nothing
@@ -213,23 +213,23 @@ func (d *Defragmenter) defragment(ctx context.Context, more func() error) (old *
 }
 
 // copy does all steps but the last.
-func (d *Defragmenter) copy(ctx context.Context, run *fsm.Defrag, unasked pace, more func() error) error {
-	for left := true; left; {
+func (d *Defragmenter) copy(ctx context.Context, run *fsm.Defrag, backgroundPace pace, betweenSteps func() error) error {
+	for unfinished := true; unfinished; {
 		start := time.Now()
-		copied, again, err := run.Step()
-		if err == nil && again {
-			err = more()
+		copied, hasMore, err := run.Step()
+		if err == nil && hasMore {
+			err = betweenSteps()
 		}
 		if err != nil {
 			return err
 		}
-		left = again
+		unfinished = hasMore
 
-		p := unasked
+		p := backgroundPace
 		if d.asked() {
 			p = askedPace
 		}
-		if left && !wait.For(ctx, p.after(time.Since(start), copied)) {
+		if unfinished && !wait.For(ctx, p.after(time.Since(start), copied)) {
 			return ctx.Err()
 		}
 	}

@@ -48,8 +48,8 @@ type quiet struct {
 
 func newQuiet(d *Defragmenter) *quiet {
 	q := &quiet{d: d, every: quietEvery, least: quietLeast}
-	if own := d.cfg.FreeFrom; own > 0 {
-		q.least = own
+	if threshold := d.cfg.FreeFrom; threshold > 0 {
+		q.least = threshold
 		q.every = time.Second
 	}
 	return q
@@ -117,16 +117,16 @@ const (
 )
 
 // turn sends such a request to the leader.
-func (q *quiet) turn(ctx context.Context, what byte) error {
+func (q *quiet) turn(ctx context.Context, op byte) error {
 	ctx, cancel := context.WithTimeout(ctx, turnAsk)
 	defer cancel()
 	switch leader := q.d.host.Leader(); leader {
 	case 0:
 		return errNoLeader
 	case q.d.cfg.ID:
-		return q.d.turns.assign(q.d.cfg.ID, what, time.Now())
+		return q.d.turns.assign(q.d.cfg.ID, op, time.Now())
 	default:
-		return q.d.host.AskTurn(ctx, leader, []byte{what})
+		return q.d.host.AskTurn(ctx, leader, []byte{op})
 	}
 }
 
@@ -149,13 +149,13 @@ type turns struct {
 	until  time.Time
 }
 
-func (t *turns) assign(member uint64, what byte, now time.Time) error {
+func (t *turns) assign(member uint64, op byte, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case t.holder != 0 && t.holder != member && now.Before(t.until):
 		return errNotMyTurn
-	case what == turnEnd:
+	case op == turnEnd:
 		t.holder = 0
 	default:
 		t.holder = member

@@ -19,14 +19,14 @@ type batching struct {
 // linger returns how long to collect renewals for the next entry. A lone renewal gains nothing by waiting.
 func (l *Lessor) linger(last *batching) time.Duration {
 	pause := l.pause(renewalPause)
-	left := pause - time.Since(last.committed)
+	remaining := pause - time.Since(last.committed)
 	newLeader := pause < renewalPause // see minPause
 	othersExpected := newLeader || last.renewals > 1 || l.overlappedNear(last.proposed)
 
 	switch {
-	case left <= 0 || othersExpected:
+	case remaining <= 0 || othersExpected:
 		last.unbatched = 0
-		return left
+		return remaining
 	case last.unbatched == maxUnbatched:
 		// On a fast disk, even frequent renewals do not overlap unless one of them waits.
 		last.unbatched = 0

@@ -13,26 +13,26 @@ import (
 
 // TryRenew renews a lease if that needs no entry of the log, and returns its TTL in seconds.
 func (l *Lessor) TryRenew(id int64) (ttl int64, renewed bool) {
-	ttl, _, all, err := l.renewSince(id, math.MaxInt64)
-	return ttl, all == nil && err == nil
+	ttl, _, anyChanged, err := l.renewSince(id, math.MaxInt64)
+	return ttl, anyChanged == nil && err == nil
 }
 
 // renewSince renews a lease and returns its TTL in seconds. If that needs an entry of the log first, it returns
 // two channels. The caller waits until either is closed, and calls again. The request arrived when the clock
 // showed asked. If an entry has renewed the lease since then, but took longer than slack to commit, the client
 // gets the remaining time, because the next entry would take as long. Errors: kv.ErrLeaseNotFound, ErrNotLessor.
-func (l *Lessor) renewSince(id, asked int64) (ttl int64, news, all <-chan struct{}, err error) {
+func (l *Lessor) renewSince(id, requestedAt int64) (ttl int64, leaseChanged, anyChanged <-chan struct{}, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	t, now, all, err := l.find(id)
+	t, now, anyChanged, err := l.find(id)
 	if t == nil {
-		return 0, nil, all, err
+		return 0, nil, anyChanged, err
 	}
 
 	if !t.expiring && t.promised > now {
 		ttl = t.ttl
-		if now+ttl*1000 > t.replicated+slack && t.replicated-ttl*1000 >= asked {
+		if now+ttl*1000 > t.replicated+slack && t.replicated-ttl*1000 >= requestedAt {
 			ttl = (t.replicated + slack - now) / 1000
 		}
 		if deadline := now + ttl*1000; ttl > 0 && deadline-t.replicated <= slack {
@@ -42,17 +42,17 @@ func (l *Lessor) renewSince(id, asked int64) (ttl int64, news, all <-chan struct
 		}
 		l.queueRenewal(t)
 	}
-	return 0, l.newsOf(id), all, nil
+	return 0, l.newsOf(id), anyChanged, nil
 }
 
 // grantCovered returns how many seconds a new lease has left, if the next leader would also keep
 // it that long. Otherwise it returns channels, as renewSince does.
-func (l *Lessor) grantCovered(id int64) (left int64, news, all <-chan struct{}, err error) {
+func (l *Lessor) grantCovered(id int64) (remaining int64, leaseChanged, anyChanged <-chan struct{}, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t, now, all, err := l.find(id)
+	t, now, anyChanged, err := l.find(id)
 	if t == nil {
-		return 0, nil, all, err
+		return 0, nil, anyChanged, err
 	}
 	if !t.granted && !t.expiring { // an earlier leader granted it, and its replicated clock may have been stale
 		t.granted = true
@@ -63,13 +63,13 @@ func (l *Lessor) grantCovered(id int64) (left int64, news, all <-chan struct{}, 
 		return min((t.promised-now+999)/1000, (t.replicated+slack-now)/1000, t.ttl), nil, nil, nil
 	}
 	l.replicateDeadline(t)
-	return 0, l.newsOf(id), all, nil
+	return 0, l.newsOf(id), anyChanged, nil
 }
 
 // find returns a lease and the clock, or a channel to wait for, or an error. It reports a missing
 // lease even if the clock is not steady, because that promises nothing, and without leases the
 // clock stands still. Callers check with the other members that the lease is missing. Held: mu.
-func (l *Lessor) find(id int64) (t *promise, now int64, all <-chan struct{}, err error) {
+func (l *Lessor) find(id int64) (t *promise, now int64, anyChanged <-chan struct{}, err error) {
 	t = l.leases[id]
 	switch {
 	case l.term == 0:
@@ -95,8 +95,8 @@ func (l *Lessor) newsOf(id int64) <-chan struct{} {
 // AwaitRenewal renews a lease, and waits for an entry of the log if the renewal needs one. The
 // argument asked is the value of Clock when the client asked. It returns the TTL in seconds.
 // Errors: kv.ErrLeaseNotFound, ErrNotLessor, that of ctx.
-func (l *Lessor) AwaitRenewal(ctx context.Context, id, asked int64) (ttl int64, err error) {
-	switch ttl := l.awaitRenewals(ctx, []int64{id}, asked)[0]; ttl {
+func (l *Lessor) AwaitRenewal(ctx context.Context, id, requestedAt int64) (ttl int64, err error) {
+	switch ttl := l.awaitRenewals(ctx, []int64{id}, requestedAt)[0]; ttl {
 	case 0:
 		return 0, kv.ErrLeaseNotFound
 	case Unanswered:
@@ -114,22 +114,22 @@ func (l *Lessor) AwaitRenewals(ctx context.Context, ids []int64) []int64 {
 	return l.awaitRenewals(ctx, ids, l.Clock())
 }
 
-func (l *Lessor) awaitRenewals(ctx context.Context, ids []int64, asked int64) []int64 {
+func (l *Lessor) awaitRenewals(ctx context.Context, ids []int64, requestedAt int64) []int64 {
 	began := time.Now()
-	slow := time.NewTicker(pinAfter)
-	defer slow.Stop()
+	pinTicker := time.NewTicker(pinAfter)
+	defer pinTicker.Stop()
 
 	ttls := slices.Repeat([]int64{Unanswered}, len(ids))
 	for {
-		news, all := l.renewUnanswered(ids, ttls, asked)
-		if all == nil {
+		leaseChanged, anyChanged := l.renewUnanswered(ids, ttls, requestedAt)
+		if anyChanged == nil {
 			return ttls
 		}
 
 		select {
-		case <-news:
-		case <-all:
-		case <-slow.C:
+		case <-leaseChanged:
+		case <-anyChanged:
+		case <-pinTicker.C:
 			l.renewPinned(ctx, ids, ttls, time.Since(began))
 		case <-ctx.Done():
 			return ttls
@@ -139,38 +139,38 @@ func (l *Lessor) awaitRenewals(ctx context.Context, ids []int64, asked int64) []
 
 // renewUnanswered calls renewSince for the leases whose TTL in ttls is Unanswered, and stores the results there.
 // It returns the channels of the first lease that has to wait.
-func (l *Lessor) renewUnanswered(ids, ttls []int64, asked int64) (news, all <-chan struct{}) {
+func (l *Lessor) renewUnanswered(ids, ttls []int64, requestedAt int64) (firstLeaseChanged, firstAnyChanged <-chan struct{}) {
 	for i, id := range ids {
 		if ttls[i] != Unanswered {
 			continue
 		}
 
-		ttl, leaseNews, allNews, err := l.renewSince(id, asked)
+		ttl, leaseChanged, anyChanged, err := l.renewSince(id, requestedAt)
 		switch {
 		case errors.Is(err, ErrNotLessor):
 			return nil, nil
-		case allNews == nil:
+		case anyChanged == nil:
 			ttls[i] = ttl
-		case all == nil:
-			news = leaseNews
-			all = allNews
+		case firstAnyChanged == nil:
+			firstLeaseChanged = leaseChanged
+			firstAnyChanged = anyChanged
 		}
 	}
-	return news, all
+	return firstLeaseChanged, firstAnyChanged
 }
 
 // AwaitGrant waits until the next leader would keep a new lease for its TTL, and returns how many seconds are
 // left. It returns the same errors as AwaitRenewal.
 func (l *Lessor) AwaitGrant(ctx context.Context, id int64) (left int64, err error) {
 	for {
-		left, news, all, err := l.grantCovered(id)
-		if all == nil {
+		left, leaseChanged, anyChanged, err := l.grantCovered(id)
+		if anyChanged == nil {
 			return left, err
 		}
 
 		select {
-		case <-news:
-		case <-all:
+		case <-leaseChanged:
+		case <-anyChanged:
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		}

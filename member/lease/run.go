@@ -99,14 +99,14 @@ func (l *Lessor) upgraded() bool {
 func (l *Lessor) pause(limit time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var left int64
+	var untilExpiry int64
 	if len(l.byDeadline) > 0 && l.upgraded() {
-		left = min(l.byDeadline[0].checkAt-l.now(), time.Hour.Milliseconds()) // a Duration could overflow
+		untilExpiry = min(l.byDeadline[0].checkAt-l.now(), time.Hour.Milliseconds()) // a Duration could overflow
 	}
 	if l.inherited {
 		limit = min(limit, max((l.since()-l.began)/20, minPause))
 	}
-	return min(limit, max(clockInterval, time.Duration(left)*time.Millisecond/5-clockInterval))
+	return min(limit, max(clockInterval, time.Duration(untilExpiry)*time.Millisecond/5-clockInterval))
 }
 
 // ahead returns the leases whose deadline the entry for clock extends although no client has asked yet, once
@@ -119,8 +119,8 @@ func (l *Lessor) ahead(clock int64) (ids []int64) {
 	}
 	for _, t := range l.byDeadline {
 		latest := t.promised + min(t.ttl*1000/5+500, 2500)
-		due := func(deadline int64) bool { return latest-clockInterval.Milliseconds() < deadline && deadline <= latest }
-		if idle := !t.gone && !t.renewing; t.kept && idle && due(clock+t.ttl*1000) && !due(t.replicated) {
+		inWindow := func(deadline int64) bool { return latest-clockInterval.Milliseconds() < deadline && deadline <= latest }
+		if idle := !t.gone && !t.renewing; t.kept && idle && inWindow(clock+t.ttl*1000) && !inWindow(t.replicated) {
 			ids = append(ids, t.id)
 		}
 	}

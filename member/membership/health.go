@@ -28,22 +28,22 @@ func (m *Manager) checkChange(c raftstore.Change, members *fsm.Members) error {
 }
 
 func (m *Manager) checkAdd(op raftstore.ChangeOp, voting []fsm.Member) error {
-	after := len(voting) + 1
-	have := started(voting)
-	secondMember := have == 1 && after == 2 // a restored cluster grows from one member
-	if op == raftstore.OpAdd && have < majority(after) && !secondMember {
+	newSize := len(voting) + 1
+	startedVoters := started(voting)
+	secondMember := startedVoters == 1 && newSize == 2 // a restored cluster grows from one member
+	if op == raftstore.OpAdd && startedVoters < majority(newSize) && !secondMember {
 		return ErrNotEnoughStarted
 	}
 	// The new member counts as unavailable.
-	if len(voting) > 1 && m.healthy(voting) < majority(after) {
+	if len(voting) > 1 && m.healthy(voting) < majority(newSize) {
 		return ErrUnhealthy
 	}
 	return nil
 }
 
 func (m *Manager) checkRemove(id uint64, voting []fsm.Member) error {
-	rest := slices.DeleteFunc(slices.Clone(voting), func(e fsm.Member) bool { return e.ID == id })
-	if started(rest) < majority(len(rest)) {
+	remaining := slices.DeleteFunc(slices.Clone(voting), func(e fsm.Member) bool { return e.ID == id })
+	if started(remaining) < majority(len(remaining)) {
 		return ErrNotEnoughStarted
 	}
 	// Removing a member that is down does not weaken the quorum.

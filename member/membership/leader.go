@@ -65,13 +65,13 @@ func (m *Manager) askLeader(ctx context.Context, lead raftstore.Leadership, prev
 		return 0, err
 	}
 
-	answer, err := m.host.AskChange(ctx, lead.Leader, payload)
+	resp, err := m.host.AskChange(ctx, lead.Leader, payload)
 	if err != nil {
 		return 0, changeError(err)
 	}
 
 	var msg conclavepb.MemberChanged
-	if err := proto.Unmarshal(answer, &msg); err != nil {
+	if err := proto.Unmarshal(resp, &msg); err != nil {
 		return 0, err
 	}
 	return msg.Index, nil
@@ -113,7 +113,7 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 	if !m.leads() {
 		return 0, raftstore.ErrNotLeader
 	}
-	if at, _ := m.node.Membership(); at != prev {
+	if current, _ := m.node.Membership(); current != prev {
 		return 0, raftstore.ErrMembershipChanged
 	}
 
@@ -153,14 +153,14 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 
 // refusal returns the error why, but only if this member still leads and the membership has not changed.
 // Otherwise a leader that was cut off could refuse a change because of an old membership.
-func (m *Manager) refusal(ctx context.Context, prev uint64, why error) error {
+func (m *Manager) refusal(ctx context.Context, prev uint64, reason error) error {
 	if err := m.node.ReadIndex(ctx); err != nil {
 		return fmt.Errorf("%w: %w", raftstore.ErrNotLeader, err)
 	}
-	if at, _ := m.node.Membership(); at != prev {
+	if index, _ := m.node.Membership(); index != prev {
 		return raftstore.ErrMembershipChanged
 	}
-	return why
+	return reason
 }
 
 // validate checks a change against the members, in the order of etcd's checks.

@@ -36,32 +36,32 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 	c := autopilot.Cluster{Leader: m.cfg.ID, Hosts: hosts, Members: make([]autopilot.Member, len(all))}
 	placements := make([]placement, len(all))
 
-	var asked sync.WaitGroup
+	var requests sync.WaitGroup
 	for i, e := range all {
-		o := &c.Members[i]
+		observed := &c.Members[i]
 		p := &placements[i]
-		*o = describe(e, m.Connected(e.ID))
+		*observed = describe(e, m.Connected(e.ID))
 		since, _ := m.host.ConnectedSince(e.ID)
-		known, found := r.placements[e.ID]
-		unchanged := found && known.since.Equal(since)
+		previous, found := r.placements[e.ID]
+		unchanged := found && previous.since.Equal(since)
 
 		switch {
-		case !o.Connected && r.policy.DeadAfter > 0:
-			asked.Go(func() { o.Witness = m.witness(ctx, members, e.ID) })
-		case !o.Connected:
-		case r.policy.DeadAfter == 0 && unchanged && known.priority <= r.placements[m.cfg.ID].priority:
-			*p = known // no rule can apply to it, so an idle cluster stays idle
+		case !observed.Connected && r.policy.DeadAfter > 0:
+			requests.Go(func() { observed.Witness = m.witness(ctx, members, e.ID) })
+		case !observed.Connected:
+		case r.policy.DeadAfter == 0 && unchanged && previous.priority <= r.placements[m.cfg.ID].priority:
+			*p = previous // no rule can apply to it, so an idle cluster stays idle
 		default:
-			asked.Go(func() {
-				if l, err := m.node.Progress(ctx, e.ID); err == nil {
-					*p = placement{l.Zone, l.LeaderPriority, since}
-					o.Ready = l.LastIndex >= bound && !l.LowSpace
-					o.Full = l.LowSpace
+			requests.Go(func() {
+				if progress, err := m.node.Progress(ctx, e.ID); err == nil {
+					*p = placement{progress.Zone, progress.LeaderPriority, since}
+					observed.Ready = progress.LastIndex >= bound && !progress.LowSpace
+					observed.Full = progress.LowSpace
 				}
 			})
 		}
 	}
-	asked.Wait()
+	requests.Wait()
 
 	r.bound = commit
 	r.placements = make(map[uint64]placement, len(all))
@@ -129,11 +129,11 @@ func (m *Manager) witness(ctx context.Context, members *fsm.Members, dead uint64
 		if e.ID == dead || !runningPeer {
 			continue
 		}
-		answer, err := m.host.AskConnected(ctx, e.ID, binary.BigEndian.AppendUint64(nil, dead))
+		resp, err := m.host.AskConnected(ctx, e.ID, binary.BigEndian.AppendUint64(nil, dead))
 		switch {
 		case err != nil:
 			return fmt.Sprintf("cannot check whether %s is connected to it: %v", e.Name, err)
-		case len(answer) > 0:
+		case len(resp) > 0:
 			return e.Name + " is still connected to it"
 		}
 	}

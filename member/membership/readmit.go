@@ -100,8 +100,8 @@ func (m *Manager) checkReadmit(op raftstore.ChangeOp, lost uint64) error {
 	if !m.cfg.StrictReconfig {
 		return nil
 	}
-	rest := slices.DeleteFunc(voters(m.host.View().Members), func(e fsm.Member) bool { return e.ID == lost })
-	return m.checkAdd(op, rest)
+	remaining := slices.DeleteFunc(voters(m.host.View().Members), func(e fsm.Member) bool { return e.ID == lost })
+	return m.checkAdd(op, remaining)
 }
 
 // Connected reports whether a member is connected to this one, or is this one.

@@ -73,18 +73,18 @@ func (e *Etcd) read(dir, snapshots string) error {
 	e.Cluster = log.Cluster
 
 	log.Commit = max(log.Commit, e.file.Index) // after a kill, the log lacks the latest commit index
-	after, err := e.begin(log, snapshots)
+	baseIndex, err := e.begin(log, snapshots)
 	if err != nil {
 		return err
 	}
 	for _, c := range log.Changes {
-		if c.Index > after && c.Index <= log.Commit {
+		if c.Index > baseIndex && c.Index <= log.Commit {
 			if err := e.change(c); err != nil {
 				return err
 			}
 		}
 	}
-	if _, there := e.table[e.ID]; !there {
+	if _, isMember := e.table[e.ID]; !isMember {
 		return fmt.Errorf("member %016x of this etcd is not among the members %s: it was removed from its cluster; to reuse this host, run \"conclave member add\" on the cluster, then run \"conclave reset\" here, and start with --initial-cluster-state existing",
 			e.ID, e.names())
 	}
@@ -144,7 +144,7 @@ func (e *Etcd) change(c etcdwal.Change) error {
 		return fmt.Errorf("%w: the membership change in entry %d: %w", etcdwal.ErrDamaged, c.Index, err)
 	}
 
-	known, there := e.table[c.Member]
+	known, exists := e.table[c.Member]
 	_, stored := e.file.Members[c.Member]
 	for id, other := range e.table {
 		takenURL := slices.ContainsFunc(other.PeerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) })
@@ -156,11 +156,11 @@ func (e *Etcd) change(c etcdwal.Change) error {
 	}
 
 	switch promotion := len(m.PeerURLs) == 0; {
-	case there && c.Kind == etcdwal.Update:
+	case exists && c.Kind == etcdwal.Update:
 		known.PeerURLs = m.PeerURLs
-	case there && promotion:
+	case exists && promotion:
 		known.Learner = false
-	case there || promotion || c.Kind == etcdwal.Update:
+	case exists || promotion || c.Kind == etcdwal.Update:
 		return nil
 	default:
 		known = m

@@ -21,8 +21,8 @@ func (p *Proposer) encode(lead raftstore.Leadership, b *batch) []byte {
 	if lead.Leader == p.cfg.ID {
 		return append(fsm.AppendHeader(msg, lead.Term, b.id), b.payload...)
 	}
-	var room [headRoom]byte
-	head := fsm.AppendHeader(room[:0], lead.Term, b.id)
+	var scratch [headRoom]byte
+	head := fsm.AppendHeader(scratch[:0], lead.Term, b.id)
 	msg = appendForward(msg, lead.Term, b.id, len(head)+len(b.payload))
 	return append(append(msg, head...), b.payload...)
 }
@@ -39,8 +39,8 @@ func (p *Proposer) sendToLeader(ctx context.Context, lead raftstore.Leadership, 
 	}, func() bool {
 		// A member that was cut off knows no leader for a while, and may return to the
 		// same one in the same term. Nobody else leads that term.
-		now, _ := p.node.Leadership()
-		return now.Term == lead.Term
+		current, _ := p.node.Leadership()
+		return current.Term == lead.Term
 	})
 }
 
@@ -48,9 +48,9 @@ func (p *Proposer) sendToLeader(ctx context.Context, lead raftstore.Leadership, 
 // because the term is over. Once a connection has been lost, the leader may have the batch, and no later
 // refusal is definite. Retrying with the same leader is safe, because it accepts a batch only once. Retrying
 // with another one is not.
-func forwardUntilAnswered(ctx context.Context, ask func() error, same func() bool) error {
+func forwardUntilAnswered(ctx context.Context, send func() error, sameTerm func() bool) error {
 	for uncertain := false; ; {
-		err := ask()
+		err := send()
 		lost := errors.Is(err, mesh.ErrConnectionLost)
 		uncertain = uncertain || lost
 		switch {
@@ -58,7 +58,7 @@ func forwardUntilAnswered(ctx context.Context, ask func() error, same func() boo
 			return nil
 		case NotDelivered(err) && !uncertain:
 			return fmt.Errorf("%w: %w", raftstore.ErrNotLeader, err)
-		case !lost && !NotDelivered(err), !same():
+		case !lost && !NotDelivered(err), !sameTerm():
 			return err
 		}
 		if !wait.For(ctx, retryPropose) {

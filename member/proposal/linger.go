@@ -46,8 +46,8 @@ func (h *linger) until(batchesInFlight int) time.Time {
 	if h.distant {
 		pause = min(pause, h.took/distantBatches)
 	}
-	if last := h.lastSent.Add(pause); batchesInFlight > 0 || last.Before(h.returned) {
-		return last
+	if latest := h.lastSent.Add(pause); batchesInFlight > 0 || latest.Before(h.returned) {
+		return latest
 	}
 	return h.returned
 }

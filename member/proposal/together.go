@@ -17,7 +17,7 @@ type Request struct {
 // ProposeTogether proposes requests of this member in one log entry, so that no client sees a state between
 // them. It returns the error of each; one that fails does not stop the others. The caller bounds their
 // number and size. err is as for Propose, and concerns all of them.
-func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (each []error, err error) {
+func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (errs []error, err error) {
 	if len(requests) == 0 {
 		return nil, nil
 	}
@@ -33,18 +33,18 @@ func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (eac
 	response, err := p.submit(ctx, weight{together: len(requests)}, func(dst []byte) ([]byte, error) {
 		return append(dst, encoded...), nil
 	})
-	each, _ = response.([]error)
-	return each, err
+	errs, _ = response.([]error)
+	return errs, err
 }
 
 // takeResult returns the waiter's result from the start of a batch's results, and the remaining ones.
-func (w *waiter) takeResult(results []fsm.Result) (own fsm.Result, rest []fsm.Result) {
+func (w *waiter) takeResult(results []fsm.Result) (own fsm.Result, remaining []fsm.Result) {
 	if w.together == 0 {
 		return results[0], results[1:]
 	}
-	each := make([]error, w.together)
-	for i := range each {
-		each[i] = results[i].Err
+	errs := make([]error, w.together)
+	for i := range errs {
+		errs[i] = results[i].Err
 	}
-	return fsm.Result{Response: each}, results[w.together:]
+	return fsm.Result{Response: errs}, results[w.together:]
 }

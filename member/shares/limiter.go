@@ -87,24 +87,24 @@ func (o *limit) allows(rate int) uint64 {
 // Set replaces the limits. Unchanged limits keep their usage. Calls must not overlap.
 func (l *Limiter) Set(list []*conclavepb.Limit) {
 	old := make(map[*conclavepb.Limit]*limit)
-	for _, o := range l.all() {
-		old[o.Limit] = o
+	for _, lim := range l.all() {
+		old[lim.Limit] = lim
 	}
 
 	next := &limitSet{users: make(map[string]*limit), roles: make(map[string]*limit)}
-	for _, each := range list {
-		o := old[each]
-		if o == nil {
-			o = &limit{Limit: each, paces: make(map[string]*pace), sweep: pacesSwept}
+	for _, spec := range list {
+		lim := old[spec]
+		if lim == nil {
+			lim = &limit{Limit: spec, paces: make(map[string]*pace), sweep: pacesSwept}
 		}
-		next.all = append(next.all, o)
-		switch of := each.GetSubject().GetOf().(type) {
+		next.all = append(next.all, lim)
+		switch subject := spec.GetSubject().GetOf().(type) {
 		case *conclavepb.LimitSubject_User:
-			next.users[of.User] = o
+			next.users[subject.User] = lim
 		case *conclavepb.LimitSubject_Role:
-			next.roles[of.Role] = o
+			next.roles[subject.Role] = lim
 		default:
-			next.prefixes = append(next.prefixes, o)
+			next.prefixes = append(next.prefixes, lim)
 		}
 	}
 
@@ -112,8 +112,8 @@ func (l *Limiter) Set(list []*conclavepb.Limit) {
 }
 
 func (l *Limiter) all() []*limit {
-	if now := l.limits.Load(); now != nil {
-		return now.all
+	if current := l.limits.Load(); current != nil {
+		return current.all
 	}
 	return nil
 }
@@ -173,42 +173,42 @@ func (l *Limiter) reserve(ctx context.Context, limits []*limit, r Request, now t
 	if deadline, ok := ctx.Deadline(); ok {
 		maxWait = max(min(maxWait, deadline.Sub(now)/2), 0)
 	}
-	requests := reads
+	requestRate := reads
 	if r.Write {
-		requests = writes
+		requestRate = writes
 	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	late := make([]time.Duration, len(limits))
-	for i, o := range limits {
-		slowest := requests
-		if late[i] = o.wait(r.Caller, requests, now); o.wait(r.Caller, inBytes, now) > late[i] {
+	delays := make([]time.Duration, len(limits))
+	for i, lim := range limits {
+		slowest := requestRate
+		if delays[i] = lim.wait(r.Caller, requestRate, now); lim.wait(r.Caller, inBytes, now) > delays[i] {
 			slowest = inBytes
-			late[i] = o.wait(r.Caller, inBytes, now)
+			delays[i] = lim.wait(r.Caller, inBytes, now)
 		}
-		if late[i] > maxWait && !o.GetReportOnly() {
-			o.refused++
-			return 0, nil, &LimitError{o.Limit, fmt.Sprint(o.allows(slowest), [...]string{" reads", " writes", " bytes"}[slowest])}
+		if delays[i] > maxWait && !lim.GetReportOnly() {
+			lim.refused++
+			return 0, nil, &LimitError{lim.Limit, fmt.Sprint(lim.allows(slowest), [...]string{" reads", " writes", " bytes"}[slowest])}
 		}
 	}
 
-	for i, o := range limits {
+	for i, lim := range limits {
 		switch {
-		case late[i] <= 0:
-		case !o.GetReportOnly():
-			wait = max(wait, late[i])
-			o.delayed++
+		case delays[i] <= 0:
+		case !lim.GetReportOnly():
+			wait = max(wait, delays[i])
+			lim.delayed++
 		default:
-			over = append(over, o.Limit)
-			if late[i] > maxWait { // refused, it would use nothing of the limit
-				o.refused++
+			over = append(over, lim.Limit)
+			if delays[i] > maxWait { // refused, it would use nothing of the limit
+				lim.refused++
 				continue
 			}
-			o.delayed++
+			lim.delayed++
 		}
-		o.take(r.Caller, requests, 1, now)
-		o.take(r.Caller, inBytes, r.Bytes(o.GetSubject().GetPrefix()), now)
+		lim.take(r.Caller, requestRate, 1, now)
+		lim.take(r.Caller, inBytes, r.Bytes(lim.GetSubject().GetPrefix()), now)
 	}
 	return wait, over, nil
 }
@@ -266,27 +266,27 @@ func (o *limit) pace(c Caller, now time.Time) *pace {
 // wait returns how long a request has to wait to be within a rate. That does not depend on its own size,
 // because a large request would otherwise never be served.
 func (o *limit) wait(c Caller, rate int, now time.Time) time.Duration {
-	allows := o.allows(rate)
-	if allows == 0 {
+	perSecond := o.allows(rate)
+	if perSecond == 0 {
 		return 0
 	}
-	one := time.Second / time.Duration(min(allows, uint64(time.Second)))
-	return max(o.pace(c, now)[rate].Sub(now), 0) + one - burst
+	unitInterval := time.Second / time.Duration(min(perSecond, uint64(time.Second)))
+	return max(o.pace(c, now)[rate].Sub(now), 0) + unitInterval - burst
 }
 
 // take counts n more for a rate.
 func (o *limit) take(c Caller, rate, n int, now time.Time) {
-	allows := o.allows(rate)
-	if allows == 0 || n == 0 {
+	perSecond := o.allows(rate)
+	if perSecond == 0 || n == 0 {
 		return
 	}
-	until := &o.pace(c, now)[rate]
-	if until.Before(now) {
-		*until = now
+	arrival := &o.pace(c, now)[rate]
+	if arrival.Before(now) {
+		*arrival = now
 	}
-	seconds := min(float64(n)/float64(allows), longestDebt.Seconds())
-	*until = until.Add(time.Duration(seconds * float64(time.Second)))
-	if most := now.Add(longestDebt); until.After(most) {
-		*until = most
+	seconds := min(float64(n)/float64(perSecond), longestDebt.Seconds())
+	*arrival = arrival.Add(time.Duration(seconds * float64(time.Second)))
+	if latest := now.Add(longestDebt); arrival.After(latest) {
+		*arrival = latest
 	}
 }

@@ -60,17 +60,17 @@ type Usage struct {
 
 // Add counts for a caller, and for the prefix of a key.
 func (u *Usage) Add(now time.Time, c Caller, key []byte, n Counts) {
-	who := u.callers.known()[c]
-	if who == nil {
-		who = u.callers.place(now, func() Caller { return c })
+	callerEntry := u.callers.known()[c]
+	if callerEntry == nil {
+		callerEntry = u.callers.place(now, func() Caller { return c })
 	}
-	who.add(n)
+	callerEntry.add(n)
 	prefix := PrefixOf(key)
-	about := u.prefixes.known()[string(prefix)] // without an allocation
-	if about == nil {
-		about = u.prefixes.place(now, func() string { return string(prefix) })
+	prefixEntry := u.prefixes.known()[string(prefix)] // without an allocation
+	if prefixEntry == nil {
+		prefixEntry = u.prefixes.place(now, func() string { return string(prefix) })
 	}
-	about.add(n)
+	prefixEntry.add(n)
 }
 
 // Used is the usage of one caller or prefix since counting began.
@@ -128,15 +128,15 @@ func (t *top[K]) known() map[K]*entry {
 // place returns the entry for somebody who had none. If all places are taken, that is the one of the
 // least, with its weight, or that of the others if somebody has just got a place. A request that is
 // added to the least at the same moment is lost.
-func (t *top[K]) place(now time.Time, name func() K) *entry {
-	if left := t.open.Load() - now.UnixNano(); left > 0 && left <= int64(replacing) { // more, if the clock was set back
+func (t *top[K]) place(now time.Time, makeKey func() K) *entry {
+	if remaining := t.open.Load() - now.UnixNano(); remaining > 0 && remaining <= int64(replacing) { // more, if the clock was set back
 		return &t.others
 	}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var zero, least K
-	k := name()
+	var zero, lightest K
+	k := makeKey()
 	old := t.known()
 	if e := old[k]; e != nil {
 		return e
@@ -148,15 +148,15 @@ func (t *top[K]) place(now time.Time, name func() K) *entry {
 	}
 
 	next := make(map[K]*entry, len(old)+2)
-	weight := uint64(math.MaxUint64)
+	minWeight := uint64(math.MaxUint64)
 	next[zero] = &t.others
-	for of, e := range old {
-		next[of] = e
+	for key, e := range old {
+		next[key] = e
 		w := e.weight.Load() >> max(halvings, 0)
 		e.weight.Store(w)
-		if of != zero && w < weight {
-			least = of
-			weight = w
+		if key != zero && w < minWeight {
+			lightest = key
+			minWeight = w
 		}
 	}
 
@@ -164,9 +164,9 @@ func (t *top[K]) place(now time.Time, name func() K) *entry {
 		next[k] = &entry{}
 	}
 	if len(next) > maxUsers+1 {
-		next[k].weight.Store(weight)
-		t.others.add(next[least].counts())
-		delete(next, least)
+		next[k].weight.Store(minWeight)
+		t.others.add(next[lightest].counts())
+		delete(next, lightest)
 		t.open.Store(now.Add(replacing).UnixNano())
 	}
 
@@ -179,9 +179,9 @@ func (t *top[K]) used() []Used[K] {
 	defer t.mu.Unlock()
 	var zero K
 	var list []Used[K]
-	for of, e := range t.known() {
-		if of != zero {
-			list = append(list, Used[K]{of, e.counts()})
+	for key, e := range t.known() {
+		if key != zero {
+			list = append(list, Used[K]{key, e.counts()})
 		}
 	}
 	slices.SortFunc(list, func(a, b Used[K]) int { return cmp.Compare(b.Requests(), a.Requests()) })

@@ -104,15 +104,15 @@ const longestSleep = time.Hour
 
 // Run orders the certificate if there is none, and renews it when it is due, until ctx ends.
 func (c *Certificate) Run(ctx context.Context) {
-	var logged string
+	var lastLogged string
 	var loggedAt time.Time
 	for first := true; ; first = false {
 		now := c.o.Now()
-		valid := c.due().Sub(now)
-		delayed := c.journal.wait(now)
-		pause := max(valid, delayed)
-		if first && valid <= 0 && delayed > 0 {
-			c.logWaiting(errPostponed, delayed)
+		untilRenewal := c.due().Sub(now)
+		untilAllowed := c.journal.wait(now)
+		pause := max(untilRenewal, untilAllowed)
+		if first && untilRenewal <= 0 && untilAllowed > 0 {
+			c.logWaiting(errPostponed, untilAllowed)
 		}
 
 		if pause <= 0 {
@@ -122,8 +122,8 @@ func (c *Certificate) Run(ctx context.Context) {
 			}
 			now = c.o.Now()
 			pause = c.journal.wait(now)
-			if err != nil && (err.Error() != logged || now.Sub(loggedAt) >= time.Hour) {
-				logged = err.Error()
+			if err != nil && (err.Error() != lastLogged || now.Sub(loggedAt) >= time.Hour) {
+				lastLogged = err.Error()
 				loggedAt = now
 				c.logWaiting(err, pause)
 			}
@@ -182,15 +182,15 @@ func (c *Certificate) renew(ctx context.Context) error {
 	if err == nil {
 		err = j.save(c.o.Now())
 	}
-	var got *issued
+	var obtained *issued
 	if err == nil {
-		got, err = c.obtain(ctx, server)
+		obtained, err = c.obtain(ctx, server)
 	}
 
 	now := c.o.Now()
 	switch {
 	case err == nil:
-		c.use(got)
+		c.use(obtained)
 	case refused(err) || ctx.Err() != nil:
 		j.NotBefore = now.Add(backoff(refusedPause, failures))
 	default:
@@ -207,16 +207,16 @@ func (c *Certificate) renew(ctx context.Context) error {
 }
 
 // use serves and stores a new certificate.
-func (c *Certificate) use(got *issued) {
-	c.current.Store(got.cert)
-	c.omitted = got.omitted
-	leaf := got.cert.Leaf
-	c.o.Log.Info().Strs("hosts", without(c.o.Hosts, got.omitted)).Str("issuer", leaf.Issuer.CommonName).Time("until", leaf.NotAfter).Msg("obtained a certificate for the client port")
+func (c *Certificate) use(obtained *issued) {
+	c.current.Store(obtained.cert)
+	c.omitted = obtained.omitted
+	leaf := obtained.cert.Leaf
+	c.o.Log.Info().Strs("hosts", without(c.o.Hosts, obtained.omitted)).Str("issuer", leaf.Issuer.CommonName).Time("until", leaf.NotAfter).Msg("obtained a certificate for the client port")
 	j := c.journal
 	j.Failures = 0
 	j.NotBefore = time.Time{}
 	j.Issued = 0
-	if err := durable.WriteChecked(filepath.Join(c.o.Dir, certificateFile), got.text, 0o600); err != nil {
+	if err := durable.WriteChecked(filepath.Join(c.o.Dir, certificateFile), obtained.text, 0o600); err != nil {
 		c.o.Log.Warn().Err(err).Msg("cannot store the new certificate; it is in use, and the next start downloads it again")
 		j.Issued = 1
 		return
@@ -233,11 +233,11 @@ const omittedLine = "Omitted "
 
 // read parses a stored certificate with its chain and key.
 func (c *Certificate) read(text []byte) (_ *tls.Certificate, omitted []string, _ error) {
-	rest, ok := strings.CutPrefix(string(text), c.origin())
+	body, ok := strings.CutPrefix(string(text), c.origin())
 	if !ok {
 		return nil, nil, errors.New("it was issued by another --acme-directory")
 	}
-	line, _, _ := strings.Cut(rest, "\n")
+	line, _, _ := strings.Cut(body, "\n")
 	if list, ok := strings.CutPrefix(line, omittedLine); ok {
 		omitted = strings.Fields(list)
 	}

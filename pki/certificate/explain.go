@@ -32,13 +32,13 @@ var (
 )
 
 // clockError returns an ErrClock about cert, which the text calls what.
-func clockError(cert *x509.Certificate, what string, now time.Time) error {
+func clockError(cert *x509.Certificate, subject string, now time.Time) error {
 	if now.Before(cert.NotBefore) {
 		return wording.Refuse(ErrClock, "%s is valid from %s and it is %s here: the clock of this host or of the peer is off by about %s",
-			what, wording.Time(cert.NotBefore), wording.Time(now), wording.Off(cert.NotBefore.Add(Backdate).Sub(now)))
+			subject, wording.Time(cert.NotBefore), wording.Time(now), wording.Off(cert.NotBefore.Add(Backdate).Sub(now)))
 	}
 	return wording.Refuse(ErrClock, "%s expired at %s and it is %s here: it was not renewed, or the clock of this host or of the peer is off by about %s",
-		what, wording.Time(cert.NotAfter), wording.Time(now), wording.Off(now.Sub(cert.NotAfter)))
+		subject, wording.Time(cert.NotAfter), wording.Time(now), wording.Off(now.Sub(cert.NotAfter)))
 }
 
 // Explain turns an error of a TLS handshake into one in the terms of conclave: trust domains,

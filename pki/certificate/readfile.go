@@ -33,15 +33,15 @@ func ParsePair(certFile, keyFile []byte, passphrases Passphrases) (*tls.Certific
 
 // explainPair returns an error that says why a certificate and a key do not match.
 func explainPair(certs, key []byte, err error) error {
-	if _, damaged := pemfile.Blocks(key); damaged != nil {
-		return fmt.Errorf("key: %w", damaged)
+	if _, parseErr := pemfile.Blocks(key); parseErr != nil {
+		return fmt.Errorf("key: %w", parseErr)
 	}
-	chain, damaged := pemfile.Blocks(certs)
-	if damaged != nil {
-		return fmt.Errorf("certificate: %w", damaged)
+	chain, parseErr := pemfile.Blocks(certs)
+	if parseErr != nil {
+		return fmt.Errorf("certificate: %w", parseErr)
 	}
 	for i, b := range chain {
-		if _, alone := tls.X509KeyPair(pem.EncodeToMemory(b), key); alone == nil {
+		if _, pairErr := tls.X509KeyPair(pem.EncodeToMemory(b), key); pairErr == nil {
 			return fmt.Errorf("the certificate for this key is number %d in its file: put it first, followed by its issuers", i+1)
 		}
 	}
@@ -58,7 +58,7 @@ func ParsePool(content []byte) (pool *x509.CertPool, damaged, err error) {
 
 	blocks, damaged := pemfile.Blocks(content)
 	pool = x509.NewCertPool()
-	good := 0
+	usable := 0
 	for i, b := range blocks {
 		if b.Type != pemfile.Certificate {
 			continue
@@ -69,11 +69,11 @@ func ParsePool(content []byte) (pool *x509.CertPool, damaged, err error) {
 			continue
 		}
 		pool.AddCert(cert)
-		good++
+		usable++
 	}
 
 	switch {
-	case good > 0:
+	case usable > 0:
 		return pool, damaged, nil
 	case damaged != nil:
 		return nil, nil, damaged

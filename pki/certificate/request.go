@@ -158,16 +158,16 @@ func (p *plan) checkCSR(b []byte) (der []byte, err error) {
 		return nil, fmt.Errorf("CSR asks for the e-mail address %q: leave it out", r.EmailAddresses[0])
 	}
 
-	var asked []string
+	var requested []string
 	for _, ip := range r.IPAddresses {
-		asked = append(asked, ip.String())
+		requested = append(requested, ip.String())
 	}
-	asked = append(asked, r.DNSNames...)
+	requested = append(requested, r.DNSNames...)
 	for _, u := range r.URIs {
-		asked = append(asked, u.String())
+		requested = append(requested, u.String())
 	}
 
-	for _, name := range asked {
+	for _, name := range requested {
 		if name != p.uri && !slices.Contains(p.hosts, name) {
 			return nil, fmt.Errorf("CSR asks for the name %q: leave it out or add it to --hosts", name)
 		}
@@ -200,15 +200,15 @@ func (p *plan) verify(cert *x509.Certificate) error {
 	for _, u := range cert.URIs {
 		uris = append(uris, u.String())
 	}
-	var want []string
+	var wantURIs []string
 	if p.uri != "" {
-		want = []string{p.uri}
+		wantURIs = []string{p.uri}
 	}
 
 	switch {
 	case len(cert.Subject.Names) != 1 || cert.Subject.CommonName != p.cn:
 		return fmt.Errorf("subject is %q", cert.Subject)
-	case !slices.Equal(cert.DNSNames, dns), !slices.EqualFunc(cert.IPAddresses, ips, net.IP.Equal), !slices.Equal(uris, want),
+	case !slices.Equal(cert.DNSNames, dns), !slices.EqualFunc(cert.IPAddresses, ips, net.IP.Equal), !slices.Equal(uris, wantURIs),
 		len(cert.EmailAddresses) > 0:
 		return errors.New("its names are not those asked for")
 	case cert.IsCA || !cert.BasicConstraintsValid:

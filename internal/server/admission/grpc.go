@@ -60,14 +60,14 @@ func (r Registrar) RegisterService(desc *grpc.ServiceDesc, service any) {
 }
 
 func limitUnary(next grpc.MethodHandler) grpc.MethodHandler {
-	return func(service any, ctx context.Context, decode func(any) error, i grpc.UnaryServerInterceptor) (any, error) {
+	return func(service any, ctx context.Context, decode func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
 		call, ok := ctx.Value(grpcCallKey{}).(*grpcCall)
 		if !ok {
-			return next(service, ctx, decode, i)
+			return next(service, ctx, decode, interceptor)
 		}
 		call.keep()
 		defer call.finish()
-		resp, err := next(service, ctx, func(req any) error { return call.receive(ctx, decode, req) }, i)
+		resp, err := next(service, ctx, func(req any) error { return call.receive(ctx, decode, req) }, interceptor)
 		if err != nil {
 			return nil, err
 		}

@@ -129,9 +129,9 @@ func trustDomains(reports []*pb.MemberAdoption) string {
 	if !slices.ContainsFunc(reports, differs) {
 		return ""
 	}
-	var each []string
+	var descriptions []string
 	for _, m := range reports {
-		each = append(each, m.GetName()+" has trust domain "+m.GetTrustDomain())
+		descriptions = append(descriptions, m.GetName()+" has trust domain "+m.GetTrustDomain())
 	}
-	return strings.Join(each, ", ")
+	return strings.Join(descriptions, ", ")
 }

@@ -16,14 +16,14 @@ func tracked(i *pb.Issued) bool {
 
 // predecessor returns the certificate that i renews, or nil: the one that it overwrote, or else the one that
 // requested it. Any other certificate of the user may be that of another host.
-func predecessor(view *ledger.View, i *pb.Issued) *pb.Issued {
-	serial := i.GetReplaces()
+func predecessor(view *ledger.View, issued *pb.Issued) *pb.Issued {
+	serial := issued.GetReplaces()
 	if len(serial) == 0 {
-		serial = i.GetOrigin().GetParent()
+		serial = issued.GetOrigin().GetParent()
 	}
 
 	parent := view.Record(serial)
-	if tracked(parent) && parent.GetSubject() == i.GetSubject() {
+	if tracked(parent) && parent.GetSubject() == issued.GetSubject() {
 		return parent
 	}
 	return nil
@@ -36,11 +36,11 @@ func historiesOf(view *ledger.View) map[string]*history {
 		return cmp.Or(cmp.Compare(a.GetAt(), b.GetAt()), cmp.Compare(a.GetLogin().GetNumber(), b.GetLogin().GetNumber()))
 	})
 
-	all := make(map[string]*history, len(records))
+	histories := make(map[string]*history, len(records))
 	for _, i := range records {
 		revoked := view.Status(i.GetSerial(), i.GetSubject()) != ledger.Valid
 		retired := view.Trust().GetGenerations()[i.GetGeneration()-1].GetRetired() != 0
-		all[string(i.GetSerial())] = &history{Issued: i, rejected: revoked || retired}
+		histories[string(i.GetSerial())] = &history{Issued: i, rejected: revoked || retired}
 	}
 
 	type caller struct{ rule, claims string }
@@ -48,14 +48,14 @@ func historiesOf(view *ledger.View) map[string]*history {
 	for _, i := range records {
 		previous := predecessor(view, i)
 		if login := i.GetLogin(); login != nil {
-			who := caller{login.GetRule(), string(login.GetCaller())}
-			previous = lastLogin[who]
-			lastLogin[who] = i
+			key := caller{login.GetRule(), string(login.GetCaller())}
+			previous = lastLogin[key]
+			lastLogin[key] = i
 		}
 
-		if h := all[string(previous.GetSerial())]; h != nil {
+		if h := histories[string(previous.GetSerial())]; h != nil {
 			h.renewed = i.GetAt()
 		}
 	}
-	return all
+	return histories
 }

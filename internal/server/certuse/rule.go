@@ -77,9 +77,9 @@ func (h history) facts(u use) facts {
 
 // needsAttention is the rule: the certificate is due or has expired, and a client depends on it.
 func (h history) needsAttention(u use, now int64) bool {
-	left := h.GetNotAfter() - now
-	due := left*100 <= h.lifetime()*duePercent
-	if h.rejected || !due || left < -keptExpired {
+	remaining := h.GetNotAfter() - now
+	renewalDue := remaining*100 <= h.lifetime()*duePercent
+	if h.rejected || !renewalDue || remaining < -keptExpired {
 		return false
 	}
 

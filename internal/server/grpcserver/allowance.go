@@ -73,17 +73,17 @@ func (s *Server) returnAllowance(a *allowance) {
 // takeExemption reports whether another call may exceed the budget. Lean connections share a limited number of
 // exemptions, because thousands of them may call at once.
 func (c *call) takeExemption() bool {
-	k := c.conn
-	if k.allowance == ample {
+	owner := c.conn
+	if owner.allowance == ample {
 		return true
 	}
 
-	most := k.maxAmple()
-	if c.itself.pool == &k.streamPool { // may never end, so it must leave some for short calls
-		most /= 2
+	limit := owner.maxAmple()
+	if c.itself.pool == &owner.streamPool { // may never end, so it must leave some for short calls
+		limit /= 2
 	}
-	if k.leanExemptions.Add(1) > most {
-		k.leanExemptions.Add(-1)
+	if owner.leanExemptions.Add(1) > limit {
+		owner.leanExemptions.Add(-1)
 		return false
 	}
 	return true

@@ -62,9 +62,9 @@ type conn struct {
 	checker
 }
 
-func newConn(s *Server, nc net.Conn, who credentials.AuthInfo) *conn {
+func newConn(s *Server, nc net.Conn, authInfo credentials.AuthInfo) *conn {
 	c := &conn{Server: s, net: nc, born: time.Now(), calls: make(map[uint32]*call)}
-	c.base = peer.NewContext(context.Background(), &peer.Peer{Addr: nc.RemoteAddr(), LocalAddr: nc.LocalAddr(), AuthInfo: who})
+	c.base = peer.NewContext(context.Background(), &peer.Peer{Addr: nc.RemoteAddr(), LocalAddr: nc.LocalAddr(), AuthInfo: authInfo})
 	c.output.init(&c.mu)
 	c.allowance = s.takeAllowance()
 	c.initMemory()
@@ -119,11 +119,11 @@ func (c *conn) exchangePrefaces() error {
 		return err
 	}
 
-	begin := make([]byte, len(http2.ClientPreface))
-	if _, err := io.ReadFull(c.reader, begin); err != nil {
+	preface := make([]byte, len(http2.ClientPreface))
+	if _, err := io.ReadFull(c.reader, preface); err != nil {
 		return err
 	}
-	if string(begin) != http2.ClientPreface {
+	if string(preface) != http2.ClientPreface {
 		return errNotHTTP2
 	}
 
@@ -147,9 +147,9 @@ func flood(format string, args ...any) error {
 }
 
 // violation returns the error for a frame that HTTP/2 does not allow.
-func violation(f http2.Frame, what string) error {
+func violation(f http2.Frame, problem string) error {
 	h := f.Header()
-	return fmt.Errorf("%v frame on stream %d %s: %w", h.Type, h.StreamID, what, http2.ConnectionError(http2.ErrCodeProtocol))
+	return fmt.Errorf("%v frame on stream %d %s: %w", h.Type, h.StreamID, problem, http2.ConnectionError(http2.ErrCodeProtocol))
 }
 
 // notOpened describes a frame on an idle stream (RFC 9113, 5.1).
@@ -208,28 +208,28 @@ func (c *conn) sendSettings() {
 // recoverFrom handles an error of the client's frames. It returns false if the connection has to
 // end.
 func (c *conn) recoverFrom(err error) bool {
-	if stream, ok := errors.AsType[http2.StreamError](err); ok {
-		if err = c.reset(stream.StreamID, stream.Code); err == nil {
+	if streamErr, ok := errors.AsType[http2.StreamError](err); ok {
+		if err = c.reset(streamErr.StreamID, streamErr.Code); err == nil {
 			return true
 		}
 	}
 
 	code := http2.ErrCodeFrameSize
-	if whole, ok := errors.AsType[http2.ConnectionError](err); ok {
-		code = http2.ErrCode(whole)
+	if connErr, ok := errors.AsType[http2.ConnectionError](err); ok {
+		code = http2.ErrCode(connErr)
 	} else if !errors.Is(err, http2.ErrFrameTooLarge) {
 		return false // the connection is broken
 	}
 
-	why := ""
+	debugData := ""
 	if errors.Is(err, errTooManyPings) {
-		why = tooManyPings
+		debugData = tooManyPings
 	}
 	if detail := c.framer.ErrorDetail(); detail != nil {
 		err = fmt.Errorf("%w: %w", detail, err)
 	}
 
-	c.goAway(code, why, err)
+	c.goAway(code, debugData, err)
 	c.flush()
 	c.linger()
 	return false
@@ -351,7 +351,7 @@ func (c *conn) handlerReturned(call *call) {
 }
 
 // goAway announces a connection error, and cancels all calls.
-func (c *conn) goAway(code http2.ErrCode, why string, reason error) {
+func (c *conn) goAway(code http2.ErrCode, debugData string, reason error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closeFor(reason)
@@ -360,7 +360,7 @@ func (c *conn) goAway(code http2.ErrCode, why string, reason error) {
 		c.final = c.last
 	}
 	c.releaseAcks()
-	_ = c.framer.WriteGoAway(c.final, code, []byte(why))
+	_ = c.framer.WriteGoAway(c.final, code, []byte(debugData))
 	for _, call := range c.calls {
 		c.abandon(call)
 	}

@@ -24,18 +24,18 @@ const maxTimeout = 100 * 365 * 24 * time.Hour
 
 // parseTimeout reads up to eight digits and a unit.
 func parseTimeout(s string) (time.Duration, error) {
-	n := len(s) - 1
+	digits := len(s) - 1
 	switch {
-	case n < 1:
+	case digits < 1:
 		return 0, fmt.Errorf("transport: timeout string is too short: %q", s)
-	case n > 8:
+	case digits > 8:
 		return 0, fmt.Errorf("transport: timeout string is too long: %q", s)
 	}
-	unit := timeoutUnits[s[n]]
+	unit := timeoutUnits[s[digits]]
 	if unit == 0 {
 		return 0, fmt.Errorf("transport: timeout unit is not recognized: %q", s)
 	}
-	amount, err := strconv.ParseUint(s[:n], 10, 64)
+	amount, err := strconv.ParseUint(s[:digits], 10, 64)
 	return time.Duration(min(amount, uint64(maxTimeout/unit))) * unit, err
 }
 

@@ -55,7 +55,7 @@ func (h *headerReader) add(f hpack.HeaderField) {
 }
 
 // read decodes the block that begins with f. It reads the frames in which the block continues.
-func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, error)) error {
+func (h *headerReader) read(f *http2.HeadersFrame, readFrame func() (http2.Frame, error)) error {
 	h.fields = h.fields[:0]
 	h.timeout = ""
 	h.timed = false
@@ -65,9 +65,9 @@ func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, err
 
 	block := f.HeaderBlockFragment()
 	ended := f.HeadersEnded()
-	for taken := uint64(0); ; {
+	for wireBytes := uint64(0); ; {
 		// The frames themselves count too: they could be empty, and continue forever.
-		if taken += uint64(len(block)) + fieldOverhead; taken > 2*uint64(h.limit) {
+		if wireBytes += uint64(len(block)) + fieldOverhead; wireBytes > 2*uint64(h.limit) {
 			return flood("a header block exceeds %d bytes", 2*uint64(h.limit))
 		}
 		if _, err := h.decoder.Write(block); err != nil {
@@ -77,19 +77,19 @@ func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, err
 			break
 		}
 
-		if err := h.reserve(2 * (int64(taken) + int64(h.size))); err != nil { // in buffers that double
+		if err := h.reserve(2 * (int64(wireBytes) + int64(h.size))); err != nil { // in buffers that double
 			return err
 		}
-		next, err := more() // a CONTINUATION, or an error: the framer sees to it
+		next, err := readFrame() // a CONTINUATION, or an error: the framer sees to it
 		if err != nil {
 			return err
 		}
-		c, ok := next.(*http2.ContinuationFrame)
+		continuation, ok := next.(*http2.ContinuationFrame)
 		if !ok {
 			return http2.ConnectionError(http2.ErrCodeProtocol)
 		}
-		block = c.HeaderBlockFragment()
-		ended = c.HeadersEnded()
+		block = continuation.HeaderBlockFragment()
+		ended = continuation.HeadersEnded()
 	}
 
 	if h.decoder.Close() != nil {

@@ -86,22 +86,22 @@ func (s *sweeper) run() {
 func (s *sweeper) sweep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for c, before := range s.conns {
-		now := c.inline.Load()
-		if now != before {
-			s.conns[c] = now
+	for c, previous := range s.conns {
+		current := c.inline.Load()
+		if current != previous {
+			s.conns[c] = current
 			continue
 		}
 
 		// The client is idle, or this call is slow.
 		c.swept.Store(false)
-		if now = c.inline.Load(); now != before {
+		if current = c.inline.Load(); current != previous {
 			c.swept.Store(true) // a call has begun just now
 			continue
 		}
 
 		delete(s.conns, c)
-		if now != nil && c.inline.CompareAndSwap(now, nil) {
+		if current != nil && c.inline.CompareAndSwap(current, nil) {
 			s.running.Go(func() {
 				c.penalizeSlow()
 				c.read()

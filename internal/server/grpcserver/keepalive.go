@@ -46,9 +46,9 @@ func (c *conn) handlePing(f *http2.PingFrame) error {
 		return nil
 	}
 	c.acknowledge(f.Data)
-	spoke := c.sent != c.pings.sent
+	serverSent := c.sent != c.pings.sent
 	c.pings.sent = c.sent
-	if c.pings.tooEarly(time.Now(), spoke, len(c.calls) > 0, c.opts.ClientPings) {
+	if c.pings.tooEarly(time.Now(), serverSent, len(c.calls) > 0, c.opts.ClientPings) {
 		return fmt.Errorf("%w: %w", errTooManyPings, http2.ConnectionError(http2.ErrCodeEnhanceYourCalm))
 	}
 	return nil
@@ -86,17 +86,17 @@ func (c *conn) sendAcks() {
 
 // tooEarly counts a ping. Clients also ping to measure the line while they receive data, so a ping
 // after the server has spoken is always allowed.
-func (g *pingGuard) tooEarly(now time.Time, spoke, busy bool, policy keepalive.EnforcementPolicy) bool {
-	since := now.Sub(g.last)
+func (g *pingGuard) tooEarly(now time.Time, serverSent, hasCalls bool, policy keepalive.EnforcementPolicy) bool {
+	interval := now.Sub(g.last)
 	g.last = now
-	least := policy.MinTime
-	if !busy && !policy.PermitWithoutStream {
-		least = idlePings
+	minInterval := policy.MinTime
+	if !hasCalls && !policy.PermitWithoutStream {
+		minInterval = idlePings
 	}
 	switch {
-	case spoke:
+	case serverSent:
 		g.strikes = 0
-	case since < least:
+	case interval < minInterval:
 		g.strikes++
 	}
 	return g.strikes > maxStrikes
@@ -121,11 +121,11 @@ func (c *conn) checkClient() {
 	defer c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	heard := c.lastRead.Load()
+	lastRead := c.lastRead.Load()
 	now := c.age()
-	switch silent := time.Duration(now - heard); {
+	switch silent := time.Duration(now - lastRead); {
 	case c.ended:
-	case c.lastPing > heard:
+	case c.lastPing > lastRead:
 		c.closeFor(fmt.Errorf("the client did not respond to a keepalive ping within %v", c.opts.Pings.Timeout))
 		_ = c.net.Close() // the reader notices
 	case silent < c.opts.Pings.Time:

@@ -89,8 +89,8 @@ func (c *call) newHold(kind budget.Kind) budget.Hold { return c.conn.holdFor(c.r
 // reserveHeaders counts n bytes for a header block that continues in another frame. The connection cannot proceed
 // without decoding the block, so it ends if they are not available.
 func (c *conn) reserveHeaders(n int64) error {
-	more := n - maxKnownSize - c.headerBuffers.Bytes()
-	if more <= 0 || c.headerBuffers.TryGrow(more) {
+	missing := n - maxKnownSize - c.headerBuffers.Bytes()
+	if missing <= 0 || c.headerBuffers.TryGrow(missing) {
 		return nil
 	}
 	c.opts.Memory.Refused.Report(c.base, refusal.Memory)
@@ -99,23 +99,23 @@ func (c *conn) reserveHeaders(n int64) error {
 
 // reserve counts a new call, or refuses it. conn.mu is held.
 func (c *call) reserve(headerBytes int64) bool {
-	k := c.conn
-	c.itself.pool = &k.queuedPool
-	c.input.pool = &k.queuedPool
-	c.work.pool = &k.requestPool
-	c.unsent.pool = &k.streamPool
-	c.receivedAt = k.checks
+	owner := c.conn
+	c.itself.pool = &owner.queuedPool
+	c.input.pool = &owner.queuedPool
+	c.work.pool = &owner.requestPool
+	c.unsent.pool = &owner.streamPool
+	c.receivedAt = owner.checks
 
 	n := callBytes + headerBytes
 	lacking := refusal.Memory
 	switch {
 	case c.request.needsStream():
-		c.itself.pool = &k.streamPool
+		c.itself.pool = &owner.streamPool
 		n += streamBytes
 		lacking = refusal.Streams
 	case c.request.method.blocking:
-		c.itself.pool = &k.streamPool
-		c.work.pool = &k.streamPool
+		c.itself.pool = &owner.streamPool
+		c.work.pool = &owner.streamPool
 		lacking = refusal.Streams
 	}
 
@@ -132,9 +132,9 @@ func (c *call) raise(ch *charge, n int64) bool { return c.tryRaise(ch, n) || c.r
 // raiseExempt lets one small call of each method exceed the budget. So a flood of calls does not stop the
 // connection's calls of other methods. conn.mu is held.
 func (c *call) raiseExempt(ch *charge, n int64) bool {
-	k := c.conn
+	owner := c.conn
 	total := c.charged() - ch.bytes + n
-	for _, other := range k.exempt {
+	for _, other := range owner.exempt {
 		if other == c {
 			continue
 		}
@@ -143,15 +143,15 @@ func (c *call) raiseExempt(ch *charge, n int64) bool {
 		}
 		total += other.charged()
 	}
-	if total > int64(exemptWindows*k.receiveWindow) {
+	if total > int64(exemptWindows*owner.receiveWindow) {
 		return false
 	}
 
-	if !slices.Contains(k.exempt, c) {
+	if !slices.Contains(owner.exempt, c) {
 		if !c.takeExemption() {
 			return false
 		}
-		k.exempt = append(k.exempt, c)
+		owner.exempt = append(owner.exempt, c)
 	}
 
 	c.forceRaise(ch, n)
@@ -162,16 +162,16 @@ func (c *call) charged() int64 { return c.itself.bytes + c.input.bytes + c.work.
 
 // turnAway refuses an open call whose handler has not started. conn.mu is held.
 func (c *call) turnAway(lacking refusal.Resource) {
-	k := c.conn
-	k.opts.Memory.Refused.Report(c.request.ctx, lacking)
+	owner := c.conn
+	owner.opts.Memory.Refused.Report(c.request.ctx, lacking)
 	switch {
 	case c.request.plain != nil:
-		_ = k.framer.WriteRSTStream(c.id, http2.ErrCodeRefusedStream)
-		k.removeCall(c)
+		_ = owner.framer.WriteRSTStream(c.id, http2.ErrCodeRefusedStream)
+		owner.removeCall(c)
 	case c.request.needsStream():
-		k.setStatus(c, k.opts.Memory.exhaustedStream(), http.StatusOK)
+		owner.setStatus(c, owner.opts.Memory.exhaustedStream(), http.StatusOK)
 	default:
-		k.setStatus(c, k.opts.Memory.Exhausted, http.StatusOK)
+		owner.setStatus(c, owner.opts.Memory.Exhausted, http.StatusOK)
 	}
 	c.cancel()
 }
@@ -179,10 +179,10 @@ func (c *call) turnAway(lacking refusal.Resource) {
 // interrupt resets an open call whose handler has started. gRPC's clients report the code Internal, which does
 // not suggest that the call had no effect, and after which etcd's client resumes a watch. conn.mu is held.
 func (c *call) interrupt(lacking refusal.Resource) {
-	k := c.conn
-	k.opts.Memory.Refused.Report(c.request.ctx, lacking)
-	_ = k.framer.WriteRSTStream(c.id, http2.ErrCodeInternal)
-	k.abandon(c)
+	owner := c.conn
+	owner.opts.Memory.Refused.Report(c.request.ctx, lacking)
+	_ = owner.framer.WriteRSTStream(c.id, http2.ErrCodeInternal)
+	owner.abandon(c)
 }
 
 // keepHold makes hold that of the call's message. conn.mu is held.
@@ -212,16 +212,16 @@ func (c *call) lowerWork(n int64) {
 
 // releaseMemory is called when a call is closed and has no running handler. conn.mu is held.
 func (c *call) releaseMemory() {
-	k := c.conn
+	owner := c.conn
 	c.body = nil
 	c.leaveLine()
 	c.releaseHold()
 	for _, ch := range [...]*charge{&c.itself, &c.input, &c.work, &c.unsent} {
-		k.lower(ch, 0)
+		owner.lower(ch, 0)
 	}
-	if i := slices.Index(k.exempt, c); i >= 0 {
-		k.exempt = slices.Delete(k.exempt, i, i+1)
+	if i := slices.Index(owner.exempt, c); i >= 0 {
+		owner.exempt = slices.Delete(owner.exempt, i, i+1)
 		c.returnExemption()
-		k.trimPools() // or other calls would reuse what exceeded the budget
+		owner.trimPools() // or other calls would reuse what exceeded the budget
 	}
 }

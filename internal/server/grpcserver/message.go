@@ -29,9 +29,9 @@ var (
 // sizeOf reads the size of the message at the beginning of b.
 func (c *call) sizeOf(b []byte) (int, error) {
 	size := binary.BigEndian.Uint32(b[1:])
-	most := c.conn.opts.MaxMessage
-	if int64(size) > int64(most) {
-		return 0, status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", size, most)
+	limit := c.conn.opts.MaxMessage
+	if int64(size) > int64(limit) {
+		return 0, status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", size, limit)
 	}
 	return int(size), nil
 }
@@ -73,25 +73,25 @@ func (c *call) decompress(format byte, b []byte) ([]byte, error) {
 		defer func() { _ = closer.Close() }()
 	}
 
-	most := c.conn.opts.MaxMessage
-	if b, err = io.ReadAll(io.LimitReader(r, int64(most)+1)); err != nil {
+	limit := c.conn.opts.MaxMessage
+	if b, err = io.ReadAll(io.LimitReader(r, int64(limit)+1)); err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to read decompressed data: %v", err)
 	}
-	if len(b) > most {
-		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message after decompression larger than max %d", most)
+	if len(b) > limit {
+		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message after decompression larger than max %d", limit)
 	}
 	return b, nil
 }
 
 // compress compresses a message, and takes it over. The message is freed with the result, because a codec
 // may count the memory of responses that wait for their client.
-func compress(with encoding.Compressor, message mem.BufferSlice) (mem.BufferSlice, error) {
+func compress(compressor encoding.Compressor, message mem.BufferSlice) (mem.BufferSlice, error) {
 	var out bytes.Buffer
-	w, err := with.Compress(&out)
+	w, err := compressor.Compress(&out)
 	if err == nil {
 		for _, b := range message {
-			_, failed := w.Write(b.ReadOnlyData())
-			err = errors.Join(err, failed)
+			_, writeErr := w.Write(b.ReadOnlyData())
+			err = errors.Join(err, writeErr)
 		}
 		err = errors.Join(err, w.Close())
 	}

@@ -82,7 +82,7 @@ var rooms = sync.Pool{New: func() any {
 }}
 
 // encode encodes a response, into room if it is short. It passes on err.
-func (c *call) encode(room []byte, message any, err error) (encoded, error) {
+func (c *call) encode(scratch []byte, message any, err error) (encoded, error) {
 	if err != nil {
 		return encoded{}, err
 	}
@@ -90,7 +90,7 @@ func (c *call) encode(room []byte, message any, err error) (encoded, error) {
 	s := c.conn.Server
 	compressor := c.request.compressor
 	if s.opts.Append != nil && compressor == nil {
-		if b, ok := s.opts.Append(append(room, make([]byte, prefix)...), message); ok {
+		if b, ok := s.opts.Append(append(scratch, make([]byte, prefix)...), message); ok {
 			binary.BigEndian.PutUint32(b[1:], uint32(len(b)-prefix))
 			return encoded{short: b}, nil
 		}
@@ -126,12 +126,12 @@ func (c *conn) openResponse(call *call) {
 	call.opened = true
 	c.sent++
 
-	var room [64]byte
+	var scratch [64]byte
 	var block []byte
 	if r := call.request; r.hasDefaultHeaders() {
-		block = c.answers.open(room[:0])
+		block = c.answers.open(scratch[:0])
 	} else {
-		block = appendField(append(c.answers.begin(room[:0]), status200...), "content-type", r.contentType())
+		block = appendField(append(c.answers.begin(scratch[:0]), status200...), "content-type", r.contentType())
 		if r.compressor != nil {
 			block = appendField(block, "grpc-encoding", r.encoding)
 		}
@@ -189,8 +189,8 @@ func (c *conn) setStatus(call *call, s *status.Status, httpCode int) {
 // sendStatus sends the status of a call, and ends it. A client that is still sending is told to
 // stop. c.mu is held.
 func (c *conn) sendStatus(call *call, s *status.Status, httpCode int) {
-	var room [256]byte
-	block := room[:0]
+	var scratch [256]byte
+	block := scratch[:0]
 	if call.request.plain != nil {
 		c.finishPlain(call)
 		return
@@ -229,8 +229,8 @@ func (c *conn) statusSent(call *call) {
 // fill takes what the windows let through out of waiting messages: a frame of each call in turn,
 // so that a long response blocks no other. c.mu is held.
 func (c *conn) fill() {
-	for moved := true; moved && len(c.out) < c.allowance.fill && len(c.blocked) > 0; {
-		moved = false
+	for progressed := true; progressed && len(c.out) < c.allowance.fill && len(c.blocked) > 0; {
+		progressed = false
 		waiting := c.blocked
 		c.blocked = c.blocked[:0]
 		for i, call := range waiting {
@@ -242,7 +242,7 @@ func (c *conn) fill() {
 
 			if n := int(min(int64(call.left), int64(c.frame), int64(c.allowance.fill), c.window, call.window)); n > 0 {
 				c.sendPart(call, n)
-				moved = true
+				progressed = true
 			}
 			switch {
 			case call.left > 0:

@@ -98,9 +98,9 @@ func (x *exchange) request() (*http.Request, error) {
 		r.ContentLength = int64(n)
 	}
 
-	if from, ok := peer.FromContext(s.conn.base); ok {
-		if secure, ok := from.AuthInfo.(credentials.TLSInfo); ok {
-			r.TLS = &secure.State
+	if client, ok := peer.FromContext(s.conn.base); ok {
+		if tlsInfo, ok := client.AuthInfo.(credentials.TLSInfo); ok {
+			r.TLS = &tlsInfo.State
 		}
 	}
 
@@ -151,13 +151,13 @@ func (x *exchange) take(p []byte) (int, error) {
 	}
 
 	x.length -= int64(n)
-	over := s.received && len(s.in) == 0
+	atEOF := s.received && len(s.in) == 0
 	switch {
-	case x.sized && (x.length < 0 || (over && x.length > 0)):
+	case x.sized && (x.length < 0 || (atEOF && x.length > 0)):
 		return 0, errBodyLength
 	case n > 0:
 		return n, nil
-	case over:
+	case atEOF:
 		return 0, io.EOF
 	case !x.readBy.IsZero() && time.Until(x.readBy) <= 0:
 		return 0, os.ErrDeadlineExceeded

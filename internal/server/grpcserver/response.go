@@ -137,14 +137,14 @@ func escape(s string) string {
 }
 
 // appendHeaders appends a header block in as many frames as the client's limit asks for.
-func appendHeaders(b []byte, id uint32, block []byte, most int, ended bool) []byte {
+func appendHeaders(b []byte, id uint32, block []byte, maxPayload int, endStream bool) []byte {
 	kind := http2.FrameHeaders
 	flags := http2.Flags(0)
-	if ended {
+	if endStream {
 		flags = http2.FlagHeadersEndStream
 	}
 	for {
-		part := block[:min(len(block), most)]
+		part := block[:min(len(block), maxPayload)]
 		if block = block[len(part):]; len(block) == 0 {
 			flags |= http2.FlagHeadersEndHeaders
 		}

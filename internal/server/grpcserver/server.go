@@ -110,14 +110,14 @@ func (s *Server) start(c *call) {
 
 // Serve serves a connection, and closes it at its end. Serve may return before that. who is the client's
 // identity from the TLS handshake, or nil.
-func (s *Server) Serve(nc net.Conn, who credentials.AuthInfo) {
-	s.ServeShared(nc, who, nil)
+func (s *Server) Serve(nc net.Conn, authInfo credentials.AuthInfo) {
+	s.ServeShared(nc, authInfo, nil)
 }
 
 // ServeShared is Serve for a connection that may also carry plain HTTP requests, as that of a
 // reverse proxy does. They go to plain.
-func (s *Server) ServeShared(nc net.Conn, who credentials.AuthInfo, plain http.Handler) {
-	c := newConn(s, nc, who)
+func (s *Server) ServeShared(nc net.Conn, authInfo credentials.AuthInfo, plain http.Handler) {
+	c := newConn(s, nc, authInfo)
 	c.plain = plain
 	if !s.add(c) {
 		s.returnAllowance(c.allowance)

@@ -101,9 +101,9 @@ func (s *stream) consume(n int) {
 }
 
 // await waits for a signal, or the end of the call.
-func (s *stream) await(what signal) error {
+func (s *stream) await(event signal) error {
 	select {
-	case <-what:
+	case <-event:
 		return nil
 	case <-s.Done():
 		return status.FromContextError(s.Err()).Err()
@@ -224,9 +224,9 @@ func (s *stream) releaseWindow(kept int) bool {
 }
 
 func (s *stream) SendMsg(m any) error {
-	room := rooms.Get().(*[]byte)
-	defer rooms.Put(room)
-	data, err := s.encode((*room)[:0], m, nil)
+	scratch := rooms.Get().(*[]byte)
+	defer rooms.Put(scratch)
+	data, err := s.encode((*scratch)[:0], m, nil)
 	if err != nil {
 		return err
 	}

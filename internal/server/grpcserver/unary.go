@@ -195,16 +195,16 @@ func capture(ctx context.Context, message any, info *grpc.UnaryServerInfo, handl
 }
 
 func (c *call) runUnary() {
-	var answer any
+	var resp any
 	err := context.DeadlineExceeded
 	if !c.expired() {
-		answer, err = c.conn.opts.Unary(c, c.message, c.info, c.handler)
+		resp, err = c.conn.opts.Unary(c, c.message, c.info, c.handler)
 	}
 	c.message = nil // a stopped timer may refer to the call for a while
-	room := rooms.Get().(*[]byte)
-	data, err := c.encode((*room)[:0], answer, err)
+	scratch := rooms.Get().(*[]byte)
+	data, err := c.encode((*scratch)[:0], resp, err)
 	busy := c.finish(data, err)
-	rooms.Put(room)
+	rooms.Put(scratch)
 	c.cancel()
 	if busy {
 		runtime.Gosched() // others may have responses for the same write
@@ -215,32 +215,32 @@ func (c *call) runUnary() {
 // finish sends the end of a call, and with it the response to a unary one. busy: other calls of the
 // connection continue.
 func (c *call) finish(data encoded, err error) (busy bool) {
-	k := c.conn
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.handlerReturned(c)
+	owner := c.conn
+	owner.mu.Lock()
+	defer owner.mu.Unlock()
+	owner.handlerReturned(c)
 	if !c.open() {
 		data.free()
 		return false
 	}
 	if err == nil && data.size() > 0 {
-		k.send(c, data)
+		owner.send(c, data)
 	}
-	k.setStatus(c, statusOf(err), http.StatusOK)
+	owner.setStatus(c, statusOf(err), http.StatusOK)
 	if c.left > 0 {
 		c.lowerWork(handlerBytes)
 	}
-	return len(k.calls) > 0 && !k.writing
+	return len(owner.calls) > 0 && !owner.writing
 }
 
 // refuse rejects a call that no handler gets.
 func (c *call) refuse(r *rejection) {
-	k := c.conn
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.handlerReturned(c)
+	owner := c.conn
+	owner.mu.Lock()
+	defer owner.mu.Unlock()
+	owner.handlerReturned(c)
 	if c.open() {
-		k.setStatus(c, r.grpcStatus, r.httpStatus)
+		owner.setStatus(c, r.grpcStatus, r.httpStatus)
 	}
 }
 

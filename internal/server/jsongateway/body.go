@@ -117,11 +117,11 @@ func (b *body) finish(duplex bool) {
 		return
 	}
 
-	until := past
+	drainDeadline := past
 	if errors.Is(*b.failed.Load(), errBodyTooLarge) { // the client is still sending; unless that is read, the client loses the response
-		until = time.Now().Add(time.Second)
+		drainDeadline = time.Now().Add(time.Second)
 	}
-	_ = b.control.SetReadDeadline(until)
+	_ = b.control.SetReadDeadline(drainDeadline)
 	if _, err := io.CopyN(io.Discard, b.ReadCloser, b.limits.size); errors.Is(err, io.EOF) {
 		past = time.Time{}
 	}

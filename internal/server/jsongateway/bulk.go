@@ -84,12 +84,12 @@ var listsByType sync.Map
 // hasLists reports whether a message can have any number of elements.
 func hasLists(m proto.Message) bool {
 	d := m.ProtoReflect().Descriptor()
-	has, known := listsByType.Load(d)
-	if !known {
-		has = reachesList(d, map[protoreflect.FullName]bool{})
-		listsByType.Store(d, has)
+	result, cached := listsByType.Load(d)
+	if !cached {
+		result = reachesList(d, map[protoreflect.FullName]bool{})
+		listsByType.Store(d, result)
 	}
-	return has.(bool)
+	return result.(bool)
 }
 
 func reachesList(d protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) bool {

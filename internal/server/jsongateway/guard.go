@@ -79,8 +79,8 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Body != http.NoBody { // net/http reads the rest that a handler leaves, and waits for it
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(g.BodyTimeout))
 	}
-	if rest, old := strings.CutPrefix(r.URL.Path, "/v3beta/"); old {
-		r.URL.Path = "/v3/" + rest
+	if route, isBeta := strings.CutPrefix(r.URL.Path, "/v3beta/"); isBeta {
+		r.URL.Path = "/v3/" + route
 	}
 
 	if status, reason := g.refuse(r); reason != "" {

@@ -122,9 +122,9 @@ func (q *requests) decodeOnly(o protojson.UnmarshalOptions, m proto.Message) err
 	if _, txn := m.(*pb.TxnRequest); txn {
 		counter.maxItems = q.bulk.MaxTxnOps
 	}
-	var from io.Reader = q
+	var input io.Reader = q
 	if hasLists(m) {
-		from = counter
+		input = counter
 	}
 
 	decode := unmarshalFunc(func(text []byte) error {
@@ -137,7 +137,7 @@ func (q *requests) decodeOnly(o protojson.UnmarshalOptions, m proto.Message) err
 		return o.Unmarshal(text, m)
 	})
 
-	err := json.NewDecoder(from).Decode(&decode)
+	err := json.NewDecoder(input).Decode(&decode)
 	if counter.refuses() {
 		return q.refuse(rpctypes.ErrGRPCTooManyOps)
 	}

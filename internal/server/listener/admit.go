@@ -38,16 +38,16 @@ var probeRequests = []string{"GET /healt", "GET /livez", "GET /ready"}
 //
 // A refused client gets no HTTP/2 settings. Otherwise a gRPC library would consider the connection
 // successful, and reconnect without backoff.
-func (a *acceptor) admit(c *conn, ready net.Conn, to *queue) (net.Conn, error) {
+func (a *acceptor) admit(c *conn, ready net.Conn, target *queue) (net.Conn, error) {
 	pool := a.mux.pool
-	who := c.client(to == a.grpc)
+	who := c.client(target == a.grpc)
 	lacking := pool.establish(c, who)
 	if lacking == "" {
 		return ready, nil
 	}
 
 	probe := c.debug || a.socket.role == RoleMetrics
-	if !probe && to == a.http {
+	if !probe && target == a.http {
 		var err error
 		if ready, probe, err = detectProbe(ready); err != nil {
 			return nil, err

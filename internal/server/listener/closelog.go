@@ -23,11 +23,11 @@ var (
 // LogClosed logs a client connection that a server closed, at a limited rate. A shutdown closes all
 // connections, and needs no warning.
 func (m *Mux) LogClosed(client net.Addr, reason error) {
-	begin := m.closeLog.Line
+	newEvent := m.closeLog.Line
 	if errors.Is(reason, grpcserver.ErrStopped) {
-		begin = m.opts.Log.Debug
+		newEvent = m.opts.Log.Debug
 	}
-	begin().Stringer("remote-addr", client).Err(reason).Msg("closed a client connection")
+	newEvent().Stringer("remote-addr", client).Err(reason).Msg("closed a client connection")
 }
 
 // observedConn is a connection of grpc-go's server, which does not report the connections that it
@@ -79,15 +79,15 @@ func (o *observedConn) Close() error {
 // goAwayError returns the error in the last GOAWAY frame, or nil. o.mu is held.
 func (o *observedConn) goAwayError() error {
 	const debugData = 8 // after the last stream and the code
-	b := o.frames.goAway
-	if len(b) < debugData {
+	payload := o.frames.goAway
+	if len(payload) < debugData {
 		return nil
 	}
-	code := http2.ErrCode(binary.BigEndian.Uint32(b[4:]))
+	code := http2.ErrCode(binary.BigEndian.Uint32(payload[4:]))
 	if code == http2.ErrCodeNo {
 		return nil
 	}
 	// After a full stop, grpc-go prints the offending frame, whose headers may hold a token.
-	why, _, _ := strings.Cut(string(b[debugData:]), ".")
-	return fmt.Errorf("%s: %w", why, http2.ConnectionError(code))
+	reason, _, _ := strings.Cut(string(payload[debugData:]), ".")
+	return fmt.Errorf("%s: %w", reason, http2.ConnectionError(code))
 }

@@ -29,9 +29,9 @@ func goAwayTime(chain []*x509.Certificate, now time.Time) time.Time {
 		return time.Time{}
 	}
 	cert := chain[0]
-	left := cert.NotAfter.Sub(now)
-	life := cert.NotAfter.Sub(cert.NotBefore)
-	notice := min(life*3/10, left/2)
+	remaining := cert.NotAfter.Sub(now)
+	lifetime := cert.NotAfter.Sub(cert.NotBefore)
+	notice := min(lifetime*3/10, remaining/2)
 	if notice < minNotice {
 		return time.Time{}
 	}

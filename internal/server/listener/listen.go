@@ -61,8 +61,8 @@ type socket struct {
 // logServing logs that the socket is served. etcd's tools wait for the lines of client sockets.
 func (s *socket) logServing(log zerolog.Logger) {
 	log = log.With().Str("address", s.Addr().String()).Logger()
-	if what := map[Role]string{RoleMetrics: "health and metrics", RoleDiscovery: "discovery", RoleConsole: "the console"}[s.role]; what != "" {
-		log.Info().Msg("serving " + what)
+	if service := map[Role]string{RoleMetrics: "health and metrics", RoleDiscovery: "discovery", RoleConsole: "the console"}[s.role]; service != "" {
+		log.Info().Msg("serving " + service)
 		return
 	}
 	log.Info().Msg("ready to serve client requests")
@@ -191,17 +191,17 @@ func (l *Listeners) bindError(r Role, addr string, err error) error {
 
 // flagUsing returns the flag whose URL already occupies addr in this process, or "".
 func (l *Listeners) flagUsing(addr string) string {
-	wanted, err := net.ResolveTCPAddr("tcp", addr)
+	target, err := net.ResolveTCPAddr("tcp", addr)
 	if err != nil {
 		return ""
 	}
-	everywhere := wanted.IP == nil || wanted.IP.IsUnspecified()
+	wildcard := target.IP == nil || target.IP.IsUnspecified()
 	for _, s := range l.sockets {
-		mine, ok := s.Addr().(*net.TCPAddr)
-		if !ok || mine.Port != wanted.Port {
+		bound, ok := s.Addr().(*net.TCPAddr)
+		if !ok || bound.Port != target.Port {
 			continue
 		}
-		if everywhere || mine.IP.IsUnspecified() || mine.IP.Equal(wanted.IP) {
+		if wildcard || bound.IP.IsUnspecified() || bound.IP.Equal(target.IP) {
 			return s.role.flag()
 		}
 	}

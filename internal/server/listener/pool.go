@@ -81,13 +81,13 @@ func (g *group) count(who client) int {
 
 // heaviest returns the connections of the client that has the most.
 func (g *group) heaviest() *list.List {
-	most := list.New()
+	largest := list.New()
 	for _, conns := range g.clients {
-		if conns.Len() > most.Len() {
-			most = conns
+		if conns.Len() > largest.Len() {
+			largest = conns
 		}
 	}
-	return most
+	return largest
 }
 
 func (p *place) vacate() {

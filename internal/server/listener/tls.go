@@ -45,8 +45,8 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 		return c
 	}
 	cfg := adapt(base)
-	var last atomic.Pointer[[2]*tls.Config] // the callback's last result, and its adapted copy
-	inner := base.GetConfigForClient
+	var cache atomic.Pointer[[2]*tls.Config] // the callback's last result, and its adapted copy
+	baseCallback := base.GetConfigForClient
 	choose := func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if c, ok := hello.Conn.(*conn); ok {
 			c.protocols = hello.SupportedProtos
@@ -59,20 +59,20 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 				return a.extra.TLS()
 			}
 		}
-		if inner == nil {
+		if baseCallback == nil {
 			return nil, nil
 		}
-		fresh, err := inner(hello)
-		if err != nil || fresh == nil {
+		current, err := baseCallback(hello)
+		if err != nil || current == nil {
 			return nil, err
 		}
 		// Certificates change rarely, so do not clone the settings for each handshake.
-		if p := last.Load(); p != nil && p[0] == fresh {
+		if p := cache.Load(); p != nil && p[0] == current {
 			return p[1], nil
 		}
-		own := adapt(fresh)
-		last.Store(&[2]*tls.Config{fresh, own})
-		return own, nil
+		adapted := adapt(current)
+		cache.Store(&[2]*tls.Config{current, adapted})
+		return adapted, nil
 	}
 
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {

@@ -114,10 +114,10 @@ type eventHandler func(h *pb.ResponseHeader, e *mvccpb.Event, last bool) (more b
 
 // watch calls handle for each event until handle returns false or an error. It also returns if the
 // history that it should begin with is compacted.
-func (o *observer) watch(what kv.Watch, handle eventHandler) error {
+func (o *observer) watch(spec kv.Watch, handle eventHandler) error {
 	s := o.Member.NewWatchStream()
 	defer s.Close()
-	if _, err := s.Create(0, what); err != nil {
+	if _, err := s.Create(0, spec); err != nil {
 		return err
 	}
 
@@ -132,7 +132,7 @@ func (o *observer) watch(what kv.Watch, handle eventHandler) error {
 
 		// Authorize the read for each event again, because permissions can change.
 		user := auth.FromContext(o.stream.Context())
-		req := &pb.WatchCreateRequest{Key: what.Key, RangeEnd: what.End}
+		req := &pb.WatchCreateRequest{Key: spec.Key, RangeEnd: spec.End}
 		if err := auth.Reauthorize(o.Member.AuthView(), user, pb.Watch_Watch_FullMethodName, req, nil); err != nil {
 			return err
 		}

@@ -100,42 +100,42 @@ func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JS
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 
-	from := source{url: rule.GetKeyUrl(), ca: []byte(rule.GetCa())}
-	switch own := s.o.Credentials; from.url {
+	src := source{url: rule.GetKeyUrl(), ca: []byte(rule.GetCa())}
+	switch creds := s.o.Credentials; src.url {
 	case "":
-		from.url, err = discover(ctx, rule)
-	case own.URL:
-		if from.ca, err = os.ReadFile(own.CAFile); err == nil {
-			from.token, err = os.ReadFile(own.TokenFile)
+		src.url, err = discover(ctx, rule)
+	case creds.URL:
+		if src.ca, err = os.ReadFile(creds.CAFile); err == nil {
+			src.token, err = os.ReadFile(creds.TokenFile)
 		}
-		if err == nil && len(from.ca) == 0 {
-			err = fmt.Errorf("%s is empty", own.CAFile)
+		if err == nil && len(src.ca) == 0 {
+			err = fmt.Errorf("%s is empty", creds.CAFile)
 		}
 	}
 
 	var set struct{ Keys []any }
 	if err == nil {
-		err = from.get(ctx, &set)
+		err = src.get(ctx, &set)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	ignored := errors.New(`it has no "keys"`)
+	lastKeyErr := errors.New(`it has no "keys"`)
 	for _, key := range set.Keys { // unusable keys are ignored (RFC 7517, section 5)
 		fields, _ := key.(map[string]any)
 		if k, err := signingKey(fields); err == nil {
 			keys = append(keys, k)
 		} else {
-			ignored = fmt.Errorf("key %.100v: %w", fields["kid"], err)
+			lastKeyErr = fmt.Errorf("key %.100v: %w", fields["kid"], err)
 		}
 	}
 
 	switch {
 	case len(keys) == 0:
-		return nil, fmt.Errorf("%s has %w: %w", from.url, errNoKeys, ignored)
+		return nil, fmt.Errorf("%s has %w: %w", src.url, errNoKeys, lastKeyErr)
 	case len(keys) > maxKeys:
-		return nil, fmt.Errorf("%s has more than %d keys", from.url, maxKeys)
+		return nil, fmt.Errorf("%s has more than %d keys", src.url, maxKeys)
 	}
 	return keys, nil
 }
@@ -165,12 +165,12 @@ func discover(ctx context.Context, rule *pb.LoginRule) (string, error) {
 		Issuer string `json:"issuer"`
 		Keys   string `json:"jwks_uri"`
 	}
-	from := source{url: strings.TrimSuffix(rule.GetIssuer(), "/") + "/.well-known/openid-configuration", ca: []byte(rule.GetCa())}
-	if err := from.get(ctx, &document); err != nil {
+	src := source{url: strings.TrimSuffix(rule.GetIssuer(), "/") + "/.well-known/openid-configuration", ca: []byte(rule.GetCa())}
+	if err := src.get(ctx, &document); err != nil {
 		return "", err
 	}
 	if document.Issuer != rule.GetIssuer() {
-		return "", fmt.Errorf("%s belongs to another issuer, %.200q", from.url, document.Issuer)
+		return "", fmt.Errorf("%s belongs to another issuer, %.200q", src.url, document.Issuer)
 	}
 	return document.Keys, pb.CheckIssuerURL("the issuer's jwks_uri", document.Keys)
 }

@@ -148,10 +148,10 @@ func (rl *Relay) try(ctx context.Context, method string, body []byte) ([]byte, e
 	defer cancel()
 
 	for {
-		q, err := rl.streams.send(method, body, rl.Timeout)
+		pending, err := rl.streams.send(method, body, rl.Timeout)
 		if err == nil {
 			var raw []byte
-			if raw, err = rl.streams.await(ctx, q); err == nil {
+			if raw, err = rl.streams.await(ctx, pending); err == nil {
 				return raw, nil
 			}
 		}
@@ -272,12 +272,12 @@ func (rl *Relay) newest(ctx context.Context) (int64, error) {
 // probing.
 func (rl *Relay) run(ctx context.Context, r *round) {
 	rl.mu.Lock()
-	due := rl.round == r
-	if due {
+	unsent := rl.round == r
+	if unsent {
 		rl.round = nil
 	}
 	rl.mu.Unlock()
-	if !due {
+	if !unsent {
 		return
 	}
 	defer close(r.done)

@@ -28,11 +28,11 @@ func ReadAhead(b *bbolt.Bucket, n int, key func(i int) []byte) {
 	if cached {
 		return
 	}
-	var last *byte
+	var lastRequested *byte
 	for i := range n {
-		if leaf := f.leafOf(root, height, key(i)); leaf != nil && &leaf[0] != last {
+		if leaf := f.leafOf(root, height, key(i)); leaf != nil && &leaf[0] != lastRequested {
 			readahead.Request(leaf)
-			last = &leaf[0]
+			lastRequested = &leaf[0]
 		}
 	}
 }

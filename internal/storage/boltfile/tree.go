@@ -139,14 +139,14 @@ func (r ref) children(p Page) []ref {
 	if p.Type() != Branch {
 		return nil
 	}
-	kids := make([]ref, p.Count())
+	refs := make([]ref, p.Count())
 	hi := r.hi
-	for i := len(kids) - 1; i >= 0; i-- {
+	for i := len(refs) - 1; i >= 0; i-- {
 		key, _ := p.Record(p.Element(i, true))
-		kids[i] = ref{from: r.id, id: p.Child(i), lo: key, hi: hi, height: max(r.height-1, 0)}
+		refs[i] = ref{from: r.id, id: p.Child(i), lo: key, hi: hi, height: max(r.height-1, 0)}
 		hi = key
 	}
-	return kids
+	return refs
 }
 
 // height returns how many levels of branches a bucket has, or 0 if it does not reach a leaf. All leaves of

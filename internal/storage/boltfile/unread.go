@@ -115,11 +115,11 @@ func (u *Unread) Check(first, last int64) error {
 
 // CheckAll checks all leaves, beginning with the highest keys, which are read most. It calls rest
 // periodically, and stops if that returns an error.
-func (u *Unread) CheckAll(rest func() error) error {
+func (u *Unread) CheckAll(pause func() error) error {
 	for to := len(u.walk.skipped); to > 0; to -= leavesAtOnce {
 		err := u.checkLeaves(max(to-leavesAtOnce, 0), to)
 		if err == nil {
-			err = rest()
+			err = pause()
 		}
 		if err != nil {
 			return err
@@ -176,11 +176,11 @@ func (u *Unread) read(id, count uint64) (Page, error) {
 }
 
 // Close closes the file. Later checks return why.
-func (u *Unread) Close(why error) error {
+func (u *Unread) Close(reason error) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.found == nil {
-		u.found = why
+		u.found = reason
 	}
 	return u.file.Close()
 }

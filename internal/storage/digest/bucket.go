@@ -164,18 +164,18 @@ func VerifyBucket(tx *bbolt.Tx, bucket []byte) error {
 	}
 
 	got, err := Compute(tx, bucket)
-	what := "its records do not match their digest"
+	problem := "its records do not match their digest"
 	switch {
 	case err != nil || got == want:
 		return err
 	case got == Sum{}:
-		what = "it is missing"
+		problem = "it is missing"
 	case want == Sum{}:
-		what = "it has no digest"
+		problem = "it has no digest"
 	case got.Count != want.Count:
-		what = fmt.Sprintf("it has %d records, expected %d", got.Count-1, want.Count-1)
+		problem = fmt.Sprintf("it has %d records, expected %d", got.Count-1, want.Count-1)
 	}
-	return &Error{Bucket: string(bucket), What: what}
+	return &Error{Bucket: string(bucket), What: problem}
 }
 
 // Verify checks the table of digests, and all buckets except for the key bucket. It does nothing in

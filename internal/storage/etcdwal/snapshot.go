@@ -63,25 +63,25 @@ func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err err
 	if err != nil {
 		return nil, 0, err
 	}
-	roles, err := parse(metadata.bytes(snapshotConfState))
+	confState, err := parse(metadata.bytes(snapshotConfState))
 	if err != nil {
 		return nil, 0, err
 	}
 
 	members = map[uint64][]byte{}
 	for name, dir := range root.Children["0"].Children["members"].Children {
-		id, bad := strconv.ParseUint(name, 16, 64)
+		id, parseErr := strconv.ParseUint(name, 16, 64)
 		fields := map[string]json.RawMessage{}
 		for _, attributes := range dir.Children {
-			bad = errors.Join(bad, json.Unmarshal([]byte(attributes.Value), &fields))
+			parseErr = errors.Join(parseErr, json.Unmarshal([]byte(attributes.Value), &fields))
 		}
 
 		// Raft's configuration decides. In many versions of etcd, "member update" clears the attribute.
-		if slices.ContainsFunc(roles, func(f field) bool { return f.number == learnersField && f.value == id }) {
+		if slices.ContainsFunc(confState, func(f field) bool { return f.number == learnersField && f.value == id }) {
 			fields["isLearner"] = json.RawMessage("true")
 		}
-		if members[id], err = json.Marshal(fields); bad != nil || err != nil {
-			return nil, 0, fmt.Errorf("member %s: %w", name, errors.Join(bad, err))
+		if members[id], err = json.Marshal(fields); parseErr != nil || err != nil {
+			return nil, 0, fmt.Errorf("member %s: %w", name, errors.Join(parseErr, err))
 		}
 	}
 	return members, metadata.number(snapshotIndex), err

@@ -34,7 +34,7 @@ func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 			continue
 		}
 
-		before := *w
+		previous := *w
 		if near := at+w.size-w.from < 3*w.size; near {
 			w.size = min(2*w.size, most)
 		} else {
@@ -46,9 +46,9 @@ func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 		}
 
 		w.next = 0
-		if before.size == most && w.size == most {
+		if previous.size == most && w.size == most {
 			w.next = w.from + most
-			if w.from < before.from {
+			if w.from < previous.from {
 				w.next = w.from - most
 			}
 			w.ask(w.next, read)

@@ -128,8 +128,8 @@ func (h *History) Record(r Repair) {
 	d := &h.data
 	d.Totals[r.Kind]++
 	d.Incidents = h.recent()
-	moreValues := r.Kind == d.Last.Kind && (r.Kind == Values || r.Kind == Lost)
-	if n := len(d.Incidents); n == 0 || !moreValues || r.Time.Sub(d.Incidents[n-1]) > sameIncident {
+	continuesLast := r.Kind == d.Last.Kind && (r.Kind == Values || r.Kind == Lost)
+	if n := len(d.Incidents); n == 0 || !continuesLast || r.Time.Sub(d.Incidents[n-1]) > sameIncident {
 		d.Incidents = append(d.Incidents, r.Time)
 		if len(d.Incidents) == Limit {
 			h.o.Log.Error().Int("repairs", Limit).Msg("the disk is failing: too many repairs in 24 hours, so automatic repair has stopped; replace the disk")

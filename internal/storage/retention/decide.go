@@ -77,12 +77,12 @@ func (s State) Choose(candidates, frees []int64) int64 {
 	}
 
 	// If the target is out of reach, the last few bytes are not worth more history.
-	most := frees[len(frees)-1]
-	wanted := min(s.Used-s.percent(targetPercent), most-s.percent(1))
+	maxFreed := frees[len(frees)-1]
+	goal := min(s.Used-s.percent(targetPercent), maxFreed-s.percent(1))
 	for i, freed := range frees {
 		worthwhile := freed >= s.percent(minFreedPercent)
 		writable := s.Used-freed < s.percent(writablePercent)
-		if freed >= wanted && worthwhile && writable {
+		if freed >= goal && worthwhile && writable {
 			return candidates[i]
 		}
 	}

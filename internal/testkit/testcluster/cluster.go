@@ -338,17 +338,17 @@ func (m *Member) AwaitEnd() error {
 
 // AwaitFirstEnd waits until one of two members ends by itself. It returns the other member, and
 // the error of the one that ended.
-func AwaitFirstEnd(a, b *Member) (other *Member, err error) {
+func AwaitFirstEnd(a, b *Member) (survivor *Member, err error) {
 	a.cluster.t.Helper()
-	ended, other := a, b
+	exited, survivor := a, b
 	select {
 	case <-a.exited:
 	case <-b.exited:
-		ended, other = b, a
+		exited, survivor = b, a
 	case <-time.After(startTimeout):
 		a.cluster.t.Fatalf("neither %s nor %s has ended after %v", a.Name, b.Name, startTimeout)
 	}
-	return other, ended.End()
+	return survivor, exited.End()
 }
 
 // Stop stops the member in an orderly way, if it runs.
@@ -406,12 +406,12 @@ func (c *Cluster) Equal() (equal bool, state string) {
 			continue
 		}
 		revision, hash, err := m.Daemon.HashKV()
-		own := fmt.Sprintf("revision %d hash %08x error %v", revision, hash, err)
+		summary := fmt.Sprintf("revision %d hash %08x error %v", revision, hash, err)
 		if first == "" {
-			first = own
+			first = summary
 		}
-		equal = equal && err == nil && own == first
-		state += m.Name + ": " + own + "; "
+		equal = equal && err == nil && summary == first
+		state += m.Name + ": " + summary + "; "
 	}
 	return equal, state
 }
