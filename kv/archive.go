@@ -57,7 +57,7 @@ func (a *archive) replay(v *View, w *watch, sc scope, from int64, bytes int) (ev
 	for end < v.rev && scanned < a.limits.revisions && scannedBytes < a.limits.bytes && size < bytes {
 		seg, cost, err := a.segment(v, sc, end+1)
 		switch unreadable := valueDamageIn(err) != nil; {
-		case unreadable && end >= from:
+		case unreadable && end >= from: // return the progress so far; the next call meets the damage
 			return events, end, nil
 		case unreadable && !sc.one: // the watch may not need that value
 			return v.replayRange(w, from, replayLimits{revisions: 1, bytes: bytes, large: a.limits.large})
@@ -73,6 +73,8 @@ func (a *archive) replay(v *View, w *watch, sc scope, from int64, bytes int) (ev
 		if sc.one {
 			events = slices.Grow(events, len(unread))
 		}
+
+		// Stop at the size limit, but never in the middle of a revision.
 		n := 0
 		for ; n < len(unread) && (size < bytes || unread[n].rev.main == unread[n-1].rev.main); n++ {
 			e := unread[n]

@@ -83,6 +83,7 @@ func (b *Batch) freeze() (*View, *Changes) {
 	b.ch.last = b.rev
 	v := &View{b.state}
 	v.own = nil
+
 	// The overlay comes first: readers of the new view must find its records there.
 	if !b.ch.Empty() {
 		s.enqueue(b.ch)
@@ -90,6 +91,7 @@ func (b *Batch) freeze() (*View, *Changes) {
 	if b.hash != nil {
 		s.hashes.await(b.hash, v)
 	}
+
 	s.view.Store(v)
 	b.tree.edit, b.leaseTree.edit = 0, 0 // the nodes belong to the view from here on
 	s.writing.Store(false)
@@ -155,6 +157,7 @@ func (b *Batch) putOp(r *pb.PutRequest, mode ResponseMode) (*pb.PutResponse, err
 		}
 	}
 
+	// Read the previous record now if the put needs its value, or if the response needs it and cannot defer it.
 	returnsPrev := r.PrevKv && mode != None
 	overBudget := mode == Lazy && b.quick <= 0
 	defers := returnsPrev && overBudget && !r.IgnoreValue
@@ -280,6 +283,7 @@ func (b *Batch) compact(r *pb.CompactionRequest, mode ResponseMode) (*pb.Compact
 	case r.Revision > b.rev:
 		return nil, ErrFutureRevision
 	}
+
 	b.scheduleHash(r.Revision)
 	b.compactRev = r.Revision
 	b.ch.schedule = r.Revision
@@ -287,6 +291,7 @@ func (b *Batch) compact(r *pb.CompactionRequest, mode ResponseMode) (*pb.Compact
 	if !b.st.prune.active {
 		b.st.prune.start(r.Revision)
 	}
+
 	if mode == None {
 		return nil, nil
 	}

@@ -97,6 +97,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 
 	more := true
 	last := revision{main: start.main - 1, sub: maxSub}
+	// Resume a paused walk if its block is unchanged.
 	if paused := w.found.Count > 0 && w.want.Count > 0; paused && blockOf(w.last.main) == block && digestOf(tx, block) == w.want {
 		start = from
 		last = w.last
@@ -113,6 +114,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 		id, stored = c.Seek(appendRevKey(nil, start))
 	}
 
+	// After visit has stopped, a verifying walk still reads to the end of the block, to complete its digest.
 	for ; id != nil; id, stored = c.Next() {
 		r, err := parseRevKey(id)
 		if err == nil && verify && !last.before(r) {

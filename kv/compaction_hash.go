@@ -67,10 +67,9 @@ func (c *compactionHashes) await(due *dueHash, v *View) {
 	c.due = due
 }
 
-// HashCompaction computes the hash of the newest compaction, if it is due. With
-// Options.HashCompactions nothing is removed before that. It reads the file and calls rest as
-// HashKVThrottled does. After an error of rest the hash stays due; after any other error there
-// will be none.
+// HashCompaction computes the hash of the newest compaction, if it is due. With Options.HashCompactions,
+// nothing is removed before that. It reads the file and calls pause as HashKVThrottled does. If pause
+// fails, the hash stays due; any other error abandons it.
 func (s *Store) HashCompaction(pause func() error) error {
 	c := &s.hashes
 	c.turn.Lock()

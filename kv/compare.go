@@ -51,9 +51,10 @@ func (c *comparer) compare(q *pb.Compare) (bool, error) {
 	}
 
 	sp := spanOf(q.Key, q.RangeEnd)
+	// The batches double in size, so that a compare that fails early reads few keys.
 	for step, maxStep := 1, chunkRecords; ; step = min(2*step, maxStep) {
 		more, err := c.readKeys(sp, step, values)
-		if step > 1 && valueDamageIn(err) != nil { // it counts only if the compare gets that far
+		if step > 1 && valueDamageIn(err) != nil { // damage counts only if the compare reaches it: continue key by key
 			step = 1
 			maxStep = 1
 			more, err = c.readKeys(sp, step, values)

@@ -54,7 +54,7 @@ func entryWords(older, size int) int {
 	return (entrySize + older*revSize + size + wordSize - 1) / wordSize
 }
 
-// placeEntry turns room into an entry. room must have the size of the entry and be zero. The
+// placeEntry turns words into an entry. They must be zeroed and have the size of the entry. The
 // caller fills in everything else.
 func placeEntry(words []uint64, older, size int) *entry {
 	e := (*entry)(unsafe.Pointer(unsafe.SliceData(words)))

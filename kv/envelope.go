@@ -101,6 +101,7 @@ func (e *envelope) open(r revision, stored []byte) error {
 	if n == 0 {
 		return damagedRecord(r, "has no checksum")
 	}
+
 	e.mark = stored[0]
 	e.body = stored[n:]
 	if !e.decodeBody() || e.headSum(r.hash()) != binary.BigEndian.Uint32(stored[1:]) {
@@ -188,6 +189,7 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 	if mark == markPlain && len(e.value) == 0 {
 		e.mark = markBare
 	}
+	// Leave space for the checksums, which are computed over the final body.
 	start := len(b)
 	b = append(b, e.mark, 0, 0, 0, 0)
 	if e.mark == markPlain || e.mark == markPacked {

@@ -56,7 +56,7 @@ func (e *Event) Proto() *mvccpb.Event {
 	return p
 }
 
-// AppendField appends the encoding of Proto as a field of a message.
+// AppendField appends the encoding of Proto as a field of a message. In mvccpb.Event, field 1 is type and 2 is kv.
 func (e *Event) AppendField(b []byte, field protowire.Number) []byte {
 	b = protowire.AppendTag(b, field, protowire.BytesType)
 	b = protowire.AppendVarint(b, uint64(e.size()))

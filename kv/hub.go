@@ -97,6 +97,7 @@ func (h *Hub) Publish(v *View, c *Changes) {
 	if h.watching.Load() == 0 || len(c.recs) == 0 {
 		return
 	}
+
 	h.inbox.Lock()
 	h.inbox.list = append(h.inbox.list, publication{v.rev, c.recs})
 	if h.inbox.bytes += c.Bytes(); h.inbox.bytes > h.limits.inbox {
@@ -114,6 +115,7 @@ func (h *Hub) Reset(v *View) {
 	h.newest.Store(v)
 	h.archive.forget()
 	h.keys.forget()
+
 	h.inbox.Lock()
 	h.inbox.list = nil
 	h.inbox.bytes = 0
@@ -228,6 +230,7 @@ func (h *Hub) enqueue(w *watch, ev *Event) {
 	defer s.mu.Unlock()
 
 	l := &h.limits
+	// The watch falls behind if its stream is full, or if the hub is full and the stream exceeds its share.
 	switch {
 	case s.pendingEvents > 0 && (s.pendingEvents >= l.streamEvents || s.pendingBytes+size > l.streamBytes),
 		h.bytes.Load()+int64(size) > l.hub && int64(s.pendingBytes+s.handedBytes+size) > h.share():
@@ -286,6 +289,7 @@ func (h *Hub) add(w *watch) {
 		// Nobody needs events that were published while there was no watch.
 		h.routed.Store(max(h.routed.Load(), h.newest.Load().rev))
 	}
+
 	if w.single {
 		w.link(h.singles[w.key])
 		h.singles[w.key] = w
@@ -302,6 +306,7 @@ func (h *Hub) remove(w *watch) {
 	w.s.discard(w.pending)
 	w.pending = nil
 	w.enter(WatchEnded)
+
 	if w.single {
 		if first := w.unlink(h.singles[w.key]); first != nil {
 			h.singles[w.key] = first

@@ -41,6 +41,7 @@ func (h *Hub) Scale(scaled func(ample int64) int64) {
 	l.inbox = int(scaled(inboxBytes))
 	l.replay.large = archive / 2
 	h.bound(l)
+
 	h.archive.capacity = archive
 	h.keys.capacity = archive
 	h.readers = newReaders(max(int(scaled(maxReaders)), minReaders))
@@ -78,9 +79,11 @@ func (s *Stream) Return(u *Update) {
 	n := len(u.Events)
 	u.Events = nil // they must be garbage before this waits for a lock
 	s.rewind(w, first, n)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.releaseHanded()
+
 	// Otherwise the updates of other watches could take the memory each time.
 	if i := slices.Index(s.behind, w); i >= 0 {
 		copy(s.behind[1:], s.behind[:i])

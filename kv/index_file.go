@@ -36,7 +36,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// SaveIndex writes the index of v to w. It calls rest after each block, and stops if that returns an
+// SaveIndex writes the index of v to w. It calls pause after each block, and stops if that returns an
 // error. The index may be used with a file that has all changes up to v.
 func (v *View) SaveIndex(w io.Writer, pause func() error) error {
 	b := make([]byte, blockHead, blockHead+2*indexBlock)
@@ -65,7 +65,7 @@ func (v *View) SaveIndex(w io.Writer, pause func() error) error {
 		flush()
 	}
 	if err == nil {
-		flush()
+		flush() // the empty block that ends the entries
 	}
 	return err
 }

@@ -119,11 +119,13 @@ func (b *Batch) MarkLost(id, head []byte) bool {
 	if err != nil || r.tomb {
 		return false
 	}
+
 	var rec record
 	headMatches := rec.decode(head) && rec.mod == r.main
 	if !headMatches || !b.reachable(rec.key, r) || b.findLost(r) != nil {
 		return false
 	}
+
 	rec.value = nil
 	lost := lostRecord{r, rec.encode()}
 	b.ch.marked = append(b.ch.marked, lost)

@@ -80,6 +80,7 @@ func sortByKey(keys []sortKey, recs []unsorted, depth int) {
 		return cmp.Compare(a.i, b.i)
 	})
 
+	// Sort each run of equal parts by the next part, unless the run fits into one leaf.
 	for len(keys) > leafMax {
 		n := 1
 		for n < len(keys) && keys[n].part == keys[0].part {

@@ -46,9 +46,9 @@ func packedValue(head []byte) (fields, frame []byte, ok bool) {
 		switch tag := b[0]; {
 		case tag == tagPacked:
 			return head[:len(head)-len(b)], data, n == uint64(len(data))
-		case tag&7 == 0:
+		case tag&7 == 0: // wire type varint
 			b = data
-		case tag&7 == 2 && n <= uint64(len(data)):
+		case tag&7 == 2 && n <= uint64(len(data)): // wire type bytes
 			b = data[n:]
 		default:
 			return nil, nil, false
@@ -67,6 +67,7 @@ func PlainLength(stored []byte) (int, error) {
 	if !packed {
 		return len(head), nil
 	}
+
 	fields, frame, ok := packedValue(head)
 	if !ok {
 		return 0, errPacked
@@ -114,6 +115,7 @@ func (d *Decompressor) Plain(tx *bbolt.Tx, stored, buf []byte) ([]byte, error) {
 	if !packed {
 		return stored, nil
 	}
+
 	fields, frame, ok := packedValue(head)
 	var r record
 	if !ok || !r.decode(fields) || r.size() != len(fields) {
@@ -128,10 +130,12 @@ func (d *Decompressor) unpack(tx *bbolt.Tx, r record, frame, buf []byte) ([]byte
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
+
 	r.value = nil
 	if size := r.size() + 1 + varintLen(uint64(n)) + n; cap(buf) < size {
 		buf = make([]byte, 0, size)
 	}
+
 	lease := r.lease // follows the value
 	r.lease = 0
 	out := binary.AppendUvarint(append(r.appendTo(buf[:0]), tagValue), uint64(n))
@@ -170,6 +174,7 @@ func (c *Compressor) Pack(plain []byte) []byte {
 	if c == nil {
 		return plain
 	}
+
 	var r record
 	if !r.decode(plain) || len(r.value) == 0 {
 		return plain
@@ -177,10 +182,12 @@ func (c *Compressor) Pack(plain []byte) []byte {
 	if c.plain = r.appendTo(c.plain[:0]); !bytes.Equal(c.plain, plain) {
 		return plain
 	}
+
 	var ok bool
 	if c.packed, ok = c.values.Append(c.packed[:0], r.key, r.value); !ok {
 		return plain
 	}
+
 	r.value = nil
 	out := make([]byte, 1, 1+r.size()+bytesFieldLen(c.packed)) // packedMark
 	return appendBytesField(r.appendTo(out), tagPacked, c.packed)

@@ -52,6 +52,7 @@ func (b *Batch) lookAt(root *node, keys [][]byte) {
 		}
 	}
 
+	// Read both ends of each entry's record, and its last older revision.
 	for i := range keys {
 		if e := entries[i]; e != nil {
 			enc := e.enc()

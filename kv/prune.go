@@ -104,6 +104,7 @@ func (b *Batch) dropOldest(key []byte) (remainder *entry) {
 	if r.tomb {
 		b.ch.removed = append(b.ch.removed, removedKey{key, r})
 	}
+
 	if len(e.old()) == 0 {
 		b.tree.remove(key)
 	} else {
@@ -130,12 +131,14 @@ func unreachable(e *entry, target int64) removal {
 		d.gone = e.dead() && e.main < target
 		return d
 	}
+
 	for d.old < len(old) && old[d.old].main() <= target {
 		d.old++
 	}
 	if d.old == 0 {
 		return d
 	}
+	// Keep the record that is visible at target.
 	if r := old[d.old-1].unpack(); !r.tomb || r.main == target {
 		d.old--
 	}

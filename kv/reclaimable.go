@@ -17,7 +17,7 @@ const (
 
 // Reclaimable returns how many bytes of the file a compaction would free, for each of the ascending revisions.
 // Unused space in pages does not count, so a compaction usually frees more. It reads no values, takes time in
-// proportion to the history, and calls rest between its short transactions. Errors: ErrCorrupt, ErrClosed, those of rest.
+// proportion to the history, and calls pause between its short transactions. Errors: ErrCorrupt, ErrClosed, those of pause.
 func (v *View) Reclaimable(revisions []int64, pause func() error) ([]int64, error) {
 	if len(revisions) == 0 {
 		return nil, nil
@@ -37,6 +37,7 @@ func (v *View) Reclaimable(revisions []int64, pause func() error) ([]int64, erro
 		return nil, err
 	}
 
+	// A compaction also frees everything that an earlier one would.
 	for i := 1; i < len(m.bytes); i++ {
 		m.bytes[i] += m.bytes[i-1]
 	}

@@ -34,9 +34,11 @@ func (h *Hub) replay(v *View, w *watch, l replayLimits) (events []*Event, end in
 		}
 		return v.replayKey(w, w.next, l)
 	}
+
 	if p, ok := w.affordablePlan(v, l); ok {
 		return v.replayPlan(p, w.next, l)
 	}
+
 	events, end, err = h.archive.replay(v, w, scope{}, w.next, l.bytes)
 	// The watch's own events count twice, because reading them into the archive may serve others.
 	w.credit.wasted = max(w.credit.wasted-2*readCost(events), 0)
@@ -53,7 +55,7 @@ func (w *watch) affordablePlan(v *View, l replayLimits) (p plan, ok bool) {
 		} else {
 			c.tried = c.wasted
 		}
-	case c.tried == 0:
+	case c.tried == 0: // no attempt has failed yet: check whether the watch is quiet
 		if p, ok = v.plan(w, w.next, quietRecords, quietKeys); !ok {
 			c.tried = quietKeys
 		}

@@ -107,9 +107,12 @@ func (c *Scan) advance(part *pb.RangeResponse) {
 	for _, kv := range part.Kvs {
 		size += kvSize(kv)
 	}
+
+	// Continue at the successor of the last key.
 	c.key = append(append(make([]byte, 0, len(part.Kvs[n-1].Key)+1), part.Kvs[n-1].Key...), 0)
 	c.sent += int64(n)
 	c.left -= int64(n)
+
 	switch {
 	case size < c.target/2:
 		c.part = min(2*c.part, math.MaxInt32)

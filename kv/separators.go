@@ -26,6 +26,7 @@ func newSeparators(keys []string) *separators {
 	if len(keys) == 0 {
 		return noSeparators
 	}
+
 	s := &separators{keys: keys}
 	first, last := keys[0], keys[len(keys)-1]
 	for s.skip < min(len(first), len(last)) && first[s.skip] == last[s.skip] {
@@ -46,8 +47,8 @@ func headOf[S string | []byte](s S) uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// beside compares key with the common prefix of all keys: key is before all of them, among them,
-// or after them.
+// beside compares key with the common prefix of all separators. It returns -1 if key sorts before all of them,
+// 1 if it sorts after all of them, and 0 if it has the prefix.
 func (s *separators) beside(key []byte) int {
 	n := min(s.skip, len(s.prefix))
 	c := bytes.Compare(key[:min(n, len(key))], s.prefix[:n])
@@ -71,6 +72,7 @@ func (s *separators) below(key []byte) int {
 	} else if c > 0 {
 		return hi
 	}
+
 	head := headOf(key[s.skip:])
 	for lo < hi {
 		mid := int(uint(lo+hi) >> 1)

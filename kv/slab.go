@@ -42,12 +42,14 @@ func (t *tree) renewSlab(leaf *node) {
 	if !t.slabs {
 		return
 	}
+
 	size := 0
 	for _, e := range leaf.entries {
 		if e.fitsSlab() {
 			size += e.words()
 		}
 	}
+
 	slab := make([]uint64, size)
 	for i, e := range leaf.entries {
 		if e.fitsSlab() {

@@ -172,7 +172,7 @@ func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
 		defer s.h.readers.previous.release()
 	}
 
-	cloned := false // events are shared with other watches
+	cloned := false // the slice is shared with other watches, so it is cloned before the first change
 	size := 0
 	first, weight := 0, 0 // of the current revision
 	for i, e := range events {
@@ -227,6 +227,7 @@ func (s *Stream) cancelUnreadable(w *watch, err error) {
 	if w.state == WatchEnded {
 		return
 	}
+
 	u := Update{Kind: Canceled, ID: w.id, Ended: s.drop(w)}
 	if errors.Is(err, ErrLost) { // resuming would not help
 		u.Err = err
@@ -292,6 +293,7 @@ func (s *Stream) catchUpPiece(w *watch) (u Update, ok bool, err error) {
 	case err != nil:
 		return u, false, err
 	}
+
 	read := piece{end: end, events: len(events), bytes: sizeOf(events)}
 	if len(events) > 0 {
 		read.first, read.last = events[0].rev.main, events[len(events)-1].rev.main
@@ -348,6 +350,7 @@ func (s *Stream) history(w *watch) (events []*Event, end int64, err error) {
 		limits.bytes = s.limitBytes(limits.bytes)
 	}
 	defer s.h.bytes.Add(-reserved)
+
 	err = s.read(func(v *View) (err error) {
 		events, end, err = s.h.replayOrResume(v, w, limits)
 		return err

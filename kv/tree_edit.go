@@ -170,12 +170,14 @@ func (n *node) splitAt(key []byte) int {
 	if at == leafMax {
 		return at
 	}
+
 	newest := 0
 	for i, e := range n.entries {
 		if e.main >= n.entries[newest].main {
 			newest = i
 		}
 	}
+	// The key continues a run if it lands right after the most recently written entry, give or take runSlack.
 	if at > leafMax/2 && max(at-newest-1, newest+1-at) <= runSlack {
 		return at
 	}

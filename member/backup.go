@@ -143,7 +143,7 @@ func agrees(restored kv.Hash, hashes []corruption.Hashed) error {
 		switch {
 		case !h.Voter:
 			continue
-		case h.Err != nil || h.CompactRev != restored.CompactRev:
+		case h.Err != nil || h.CompactRev != restored.CompactRev: // not comparable
 		case h.Sum == restored.Sum:
 			matching++
 		default:

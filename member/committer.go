@@ -137,6 +137,7 @@ func (c *committer) commit() error {
 func (c *committer) exitIfHung(writing context.Context) {
 	othersCanCommit := func() bool { return c.m.started.Load() && c.m.node.OthersCanCommit(writing) }
 
+	// Exit only if the others could commit at two consecutive checks.
 	for couldBefore := othersCanCommit(); wait.For(writing, c.stuck/2); {
 		canNow := othersCanCommit()
 		if couldBefore && canNow {

@@ -94,6 +94,7 @@ func (m *Member) noteRejections(old, current *fsm.Members) {
 				Msg("rejected a process that runs on a copy of a member's data directory; stop it, or see conclave member accept-copy --help")
 		}
 	}
+
 	m.sightings.mu.Lock()
 	defer m.sightings.mu.Unlock()
 	maps.DeleteFunc(m.sightings.seen, func(s sighting, _ time.Time) bool { return s.rejected(current) })
@@ -132,6 +133,7 @@ func originalOf(members []fsm.Member, starts []string, newcomer string) string {
 	if slices.Contains(starts, newcomer) {
 		return ""
 	}
+
 	voters := 0
 	votes := map[string]int{}
 	for i, e := range members {
@@ -140,6 +142,7 @@ func originalOf(members []fsm.Member, starts []string, newcomer string) string {
 			votes[starts[i]]++
 		}
 	}
+
 	for start, n := range votes {
 		if n > voters/2 {
 			return start
@@ -152,6 +155,7 @@ func originalOf(members []fsm.Member, starts []string, newcomer string) string {
 func (m *Member) surveyStarts(members []fsm.Member, id uint64) []string {
 	ctx, cancel := context.WithTimeout(m.ctx, surveyTime)
 	defer cancel()
+
 	starts := make([]string, len(members))
 	var requests sync.WaitGroup
 	for i, e := range members {

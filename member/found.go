@@ -23,7 +23,7 @@ const retryFound = 50 * time.Millisecond
 // term has begun. By then the entry either was applied or never will be. Within a term the
 // leader proposes the entry again only if raft has definitely not accepted it.
 func (m *Member) foundCluster() {
-	triedTerm := uint64(0) // term
+	triedTerm := uint64(0) // 0: no proposal can be in the log
 	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
 		lead, _ := m.node.Leadership()
 		switch {

@@ -120,7 +120,7 @@ func (m *Member) renewSlowly(ctx context.Context, id int64) (ttl int64, err erro
 }
 
 // askTTL returns how many seconds a lease has left, and its TTL. left is -1 if the lease has expired.
-// what is ttlNow or ttlCovered.
+// mode is ttlNow or ttlCovered.
 func (m *Member) askTTL(ctx context.Context, id, mode int64) (left, ttl int64, err error) {
 	err = m.askAbout(ctx, id, func(ctx context.Context, leader uint64) (err error) {
 		if leader == m.cfg.ID {
@@ -162,6 +162,7 @@ func (m *Member) remoteTTL(ctx context.Context, leader uint64, id, mode int64) (
 	if err != nil {
 		return 0, 0, err
 	}
+
 	values, err := decodeIDs(resp)
 	if err != nil || len(values) != 2 {
 		return 0, 0, errMalformed
@@ -178,6 +179,7 @@ func (m *Member) handleLeaseTTL(ctx context.Context, _ uint64, payload []byte) (
 	if err != nil || len(ids) != 2 {
 		return nil, errMalformed
 	}
+
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	left, ttl, err := m.localTTL(ctx, ids[0], ids[1])

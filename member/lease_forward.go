@@ -119,12 +119,14 @@ func (f *renewals) enqueue(key renewing) (*renewal, error) {
 	if len(f.queue) >= maxRenewing {
 		return nil, ErrTooManyRequests
 	}
+
 	r := &renewal{renewing: key, done: make(chan struct{})}
 	if f.queued == nil {
 		f.queued = make(map[renewing]*renewal)
 	}
 	f.queued[key] = r
 	f.queue = append(f.queue, r)
+
 	if f.calls < renewCalls {
 		f.calls++
 		f.m.proposer.Go(f.run)
@@ -147,6 +149,7 @@ func (f *renewals) run() {
 func (f *renewals) nextCall() []*renewal {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	n := 0
 	for n < min(len(f.queue), maxForwarded) && f.queue[n].leader == f.queue[0].leader {
 		delete(f.queued, f.queue[n].renewing)
@@ -158,6 +161,7 @@ func (f *renewals) nextCall() []*renewal {
 		f.queued = nil
 		return nil
 	}
+
 	batch := f.queue[:n:n]
 	f.queue = f.queue[n:]
 	return batch

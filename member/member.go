@@ -207,6 +207,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 	if cfg.Memory == nil {
 		cfg.Memory = budget.ForProcess()
 	}
+
 	m := &Member{
 		cfg:       cfg,
 		mesh:      mesh,
@@ -225,6 +226,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 		throttle:  token.NewThrottle(),
 		tokens:    newUsedTokens(),
 	}
+
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.created = time.Now()
 	m.saved.Store(&m.created)
@@ -252,6 +254,7 @@ func (m *Member) Start(node *raftstore.Node) {
 	m.proposer.Start(node)
 	m.started.Store(true)
 	m.members, m.checker, m.defragmenter = newMembers(m), newChecker(m), newDefragmenter(m)
+
 	m.mesh.Handle(kindForward, m.answerForward) // needs the node
 	m.mesh.Handle(kindChange, m.handleChange)
 	m.mesh.Handle(kindDefragTurn, m.handleDefragTurn)
@@ -262,6 +265,7 @@ func (m *Member) Start(node *raftstore.Node) {
 	m.mesh.Handle(kindLeaseTTL, m.handleLeaseTTL)
 	m.mesh.Handle(kindConnected, m.handleConnected)
 	m.mesh.Handle(kindStart, m.handleStart)
+
 	m.startGoroutines()
 }
 

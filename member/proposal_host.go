@@ -71,6 +71,7 @@ func (h proposalHost) CompleteResponse(ctx context.Context, deferred *kv.Deferre
 	defer h.m.committer.kick() // compactions may have waited for it
 	defer deferred.Drop()
 	err := h.m.buildResponse(ctx, h.m.cfg.RequestTimeout, deferred.Resolve)
+
 	// The client must not repeat the request, so the response waits for the repair of a value.
 	for deadline := time.Now().Add(h.m.cfg.RequestTimeout); errors.Is(err, kv.ErrNoResponse) && errors.Is(err, kv.ErrCorrupt) && time.Now().Before(deadline); {
 		if !wait.For(ctx, 20*time.Millisecond) {
@@ -78,6 +79,7 @@ func (h proposalHost) CompleteResponse(ctx context.Context, deferred *kv.Deferre
 		}
 		err = h.m.buildResponse(ctx, h.m.cfg.RequestTimeout, deferred.Resolve)
 	}
+
 	// The request has been applied. ErrClosed means that an installed state replaced the
 	// one to be read, and ErrTooManyRequests would tell the client that nothing happened.
 	if errors.Is(err, kv.ErrClosed) || errors.Is(err, ErrTooManyRequests) {

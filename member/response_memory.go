@@ -166,7 +166,7 @@ func (m *Member) buildResponse(ctx context.Context, timeout time.Duration, build
 	return err
 }
 
-// reserveResponse measures a response, and waits for its memory. It returns kv.ErrOverBudget if wait ends first.
+// reserveResponse measures a response, and waits for its memory. It returns kv.ErrOverBudget if waitCtx is done first.
 func (m *Member) reserveResponse(waitCtx context.Context, a *ResponseMemory, build func(*kv.Budget) error) error {
 	largest := m.cfg.Memory.Largest()
 	need, err := a.measure(waitCtx, largest, build)
@@ -176,6 +176,7 @@ func (m *Member) reserveResponse(waitCtx context.Context, a *ResponseMemory, bui
 	if err != nil {
 		return err
 	}
+
 	need = min(need+need/32, largest) // keys may be written during the wait
 	switch err := a.hold.Grow(waitCtx, need); {
 	case errors.Is(err, budget.ErrTooLarge):
@@ -217,7 +218,7 @@ func (m *Member) memoryTimeout(ctx context.Context) error {
 const itemBytes = 128
 
 // take accounts for a response that the store does not count itself. Its content exists twice while it is encoded.
-// room may be nil. Error: kv.ErrOverBudget.
+// limits may be nil. Error: kv.ErrOverBudget.
 func take(limits *kv.Budget, items, contentBytes int) error {
 	if limits != nil && !limits.Take(int64(items)*itemBytes+2*int64(contentBytes)) {
 		return kv.ErrOverBudget
@@ -274,6 +275,7 @@ func keepValue(ctx context.Context, m *Member, resp *pb.RangeResponse) bool {
 	if n <= tinyResponse {
 		return true
 	}
+
 	a := responseMemoryOf(ctx)
 	if a == nil {
 		return true

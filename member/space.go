@@ -30,10 +30,10 @@ type space struct {
 	raising chan struct{} // held while the alarm is being raised
 	times   spaceTimes
 
-	// Of watch.
+	// Used only by the goroutine of watch.
 	diskFull bool                 // the cause of this member's alarm is its disk
 	roomy    time.Time            // since when there has been space; zero: there is none
-	away     map[uint64]time.Time // since when members with an alarm are away
+	away     map[uint64]time.Time // since when members with an alarm have been disconnected
 }
 
 func newSpace(m *Member) *space {

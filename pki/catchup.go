@@ -160,6 +160,7 @@ func (r *Renewer) awaitWork(
 		awaitLedger(ctx, c, seen, wasCapable, timeout)
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {

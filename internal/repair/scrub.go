@@ -75,6 +75,7 @@ func pacer(ctx context.Context) func(bytes int) error {
 	resumed := time.Now()
 	return func(bytes int) error {
 		worked := time.Since(resumed)
+		// Pause for the longer of the times that scrubRate and scrubIdle require.
 		if !wait.For(ctx, max(time.Duration(bytes)*time.Second/scrubRate-worked, min(scrubIdle*worked, maxScrubPause))) {
 			return ctx.Err()
 		}

@@ -127,6 +127,7 @@ func (w *Writer) Append(dst, key, value []byte) ([]byte, bool) {
 	if len(value) < w.limits.Value || len(value) > maxValue {
 		return dst, false
 	}
+
 	group := groupOf(key)
 	e := w.encoders[string(group)]
 	if e == nil {
@@ -135,6 +136,7 @@ func (w *Writer) Append(dst, key, value []byte) ([]byte, bool) {
 			w.samples.add(group, value)
 		}
 	}
+
 	n := len(dst)
 	dst = e.EncodeAll(value, dst)
 	if len(dst)-n > len(value)-len(value)/8 {

@@ -16,8 +16,8 @@ const (
 	DefaultCompactedEvery = time.Minute
 	// compareTimeout bounds one comparison. It is enough to read 50 GiB at half speed.
 	compareTimeout = 30 * time.Minute
-	// restTimes is how many times longer than a comparison the pause after it is at least. So what
-	// comparisons cost does not grow with the data.
+	// restTimes is the minimum ratio of the pause after a comparison to its duration. So the load from
+	// comparisons does not grow with the data.
 	restTimes = 20
 	// clearEvery is the time between attempts to clear the alarm of a removed member.
 	clearEvery = 500 * time.Millisecond
@@ -194,6 +194,7 @@ func (c *Checker) checkNewest(ctx context.Context) {
 func (c *Checker) compare(ctx context.Context, revision, compacted int64) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
+
 	v := c.judge(c.HashAll(ctx, revision, false), compacted)
 	if len(v.damaged) > 0 || v.split {
 		recheck := c.judge(c.HashAll(ctx, revision, true), compacted)
@@ -201,6 +202,7 @@ func (c *Checker) compare(ctx context.Context, revision, compacted int64) (done 
 			return false
 		}
 	}
+
 	c.log(v, revision)
 	for _, id := range v.damaged {
 		if err := c.host.RaiseAlarm(ctx, pb.AlarmType_CORRUPT, id); err != nil {

@@ -140,7 +140,7 @@ func (c *Converter) convertUntilDone(ctx context.Context) {
 			c.cfg.Log.Debug().Err(err).Msg("the database has no checksums yet; retrying")
 		}
 
-		// A large file is not copied again and again.
+		// Back off with jitter, plus the duration of the attempt, so that a large file is not copied continuously.
 		if !wait.For(ctx, pause+rand.N(pause)+min(time.Since(start), warnEvery)) {
 			return
 		}
@@ -172,6 +172,7 @@ func (c *Converter) witnesses(ctx context.Context, request byte) ([]witness, err
 	}
 	c.askAll(ctx, all, []byte{request})
 
+	// One member whose checksums verify can confirm the copy. Without one, all voters must respond and have no alarm.
 	anyVerified := slices.ContainsFunc(all, func(w witness) bool { return w.err == nil && w.Verified })
 	for _, w := range append([]witness{{id: wholeCluster}}, all...) {
 		if anyVerified && w.id != c.cfg.ID {
@@ -212,6 +213,7 @@ func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
 	}()
 
 	copied, err := run.Fingerprint(index, wait.HalfSpeed(ctx))
+	// Keep the copy up to date until all witnesses have responded.
 	for tick := time.Tick(followEvery); err == nil; {
 		select {
 		case <-tick:

@@ -62,6 +62,7 @@ func (c *Converter) answer(ctx context.Context, from uint64, request []byte) (fs
 	case len(request) == 1 && request[0] == askExpect:
 		done := c.machine.ExpectMark()
 		timer := time.AfterFunc(expectFor, done)
+		// Store the new expectation, and cancel this member's previous one.
 		c.swapExpected(from, func() { timer.Stop(); done() })()
 		fallthrough
 	case len(request) == 1 && request[0] == askStatus:

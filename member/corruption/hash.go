@@ -59,6 +59,7 @@ func (h *hasher) hash(ctx context.Context, revision int64, fresh bool) (verified
 		return cached, nil
 	}
 
+	// This member may not have applied the revision yet.
 	for deadline := time.Now().Add(reachTimeout); h.host.View().KV.Rev() < revision && time.Now().Before(deadline); {
 		if !wait.For(ctx, 10*time.Millisecond) {
 			return verifiedHash{}, ctx.Err()
@@ -166,10 +167,12 @@ func (c *Checker) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	if err := proto.Unmarshal(request[1:], &r); err != nil {
 		return nil, err
 	}
+
 	h, err := c.hasher.hash(ctx, r.Revision, request[0] == hashFresh)
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := proto.Marshal(&pb.HashKVResponse{Hash: h.Sum, HashRevision: h.Revision, CompactRevision: h.CompactRev})
 	if h.verified {
 		resp = append(resp, verifiedField...)

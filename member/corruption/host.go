@@ -28,8 +28,8 @@ type Host interface {
 	// Linearize waits until View contains everything that any member acknowledged before the
 	// call.
 	Linearize(ctx context.Context) error
-	// HashHistory hashes this member's history up to a revision. It calls rest between steps,
-	// and ends with its error.
+	// HashHistory hashes this member's history up to a revision. It calls rest to pause between steps, and
+	// stops if that returns an error.
 	HashHistory(revision int64, rest func() error) (kv.Hash, error)
 	// AskHash sends a request to Checker.Answer of another member and returns the answer.
 	// Error: ErrUnreachable.

@@ -35,6 +35,7 @@ func (c *Checker) AtStart(ctx context.Context) error {
 	revision := view.KV.Rev()
 	v := c.judge(c.HashAll(ctx, revision, false), ownCompaction)
 	if len(v.damaged) > 0 || v.split {
+		// A mismatch counts only if freshly computed hashes confirm it.
 		recheck := c.judge(c.HashAll(ctx, revision, true), ownCompaction)
 		if !slices.Equal(recheck.damaged, v.damaged) {
 			v = verdict{}

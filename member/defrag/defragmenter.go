@@ -145,8 +145,8 @@ func (d *Defragmenter) Run(ctx context.Context) {
 	}
 }
 
-// serve defragments once, and answers the waiting callers. It calls more between steps, and ends
-// if that returns an error.
+// serve defragments once, and reports the outcome to the waiting callers. It stops early if betweenSteps
+// returns an error.
 func (d *Defragmenter) serve(ctx context.Context, betweenSteps func() error) {
 	old, err := d.defragment(ctx, betweenSteps)
 	d.answer(err)

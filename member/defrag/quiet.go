@@ -81,6 +81,7 @@ func (q *quiet) defragmentIfWorth(ctx context.Context) {
 	if !q.worth() || q.d.host.DiskBusy() || q.turn(ctx, turnTake) != nil {
 		return
 	}
+
 	q.last = time.Now()
 	q.asked = time.Now()
 	q.d.serve(ctx, func() error { return q.more(ctx) })
@@ -103,6 +104,7 @@ func (q *quiet) more(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+
 	if time.Since(q.asked) < turnAsk {
 		return nil
 	}
@@ -116,7 +118,7 @@ const (
 	turnEnd  = 'e'
 )
 
-// turn sends such a request to the leader.
+// turn sends turnTake or turnEnd to the leader.
 func (q *quiet) turn(ctx context.Context, op byte) error {
 	ctx, cancel := context.WithTimeout(ctx, turnAsk)
 	defer cancel()

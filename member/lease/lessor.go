@@ -46,10 +46,10 @@ var ErrNotLessor = errors.New("member: leases are looked after by another member
 type Lessor struct {
 	host       Host
 	since      func() time.Duration // monotonic time; fake in tests
-	wake       chan struct{}        // KeepClock has to look again
+	wake       chan struct{}        // makes KeepClock check the leadership again
 	clockDue   chan struct{}        // the clock may have to be replicated
 	renewalDue chan struct{}        // renewals wait for an entry
-	expiryDue  chan struct{}        // the time of leases is over
+	expiryDue  chan struct{}        // leases may have expired
 
 	expired atomic.Uint64 // leases that expired
 	renewed atomic.Uint64 // renewals granted
@@ -214,6 +214,7 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 		}
 	}
 
+	// Removed leases stay in the heap. Purge them once they are the majority, unless the heap is small.
 	if len(l.byDeadline) > 64 && len(l.byDeadline) > 2*len(l.leases) {
 		l.byDeadline = slices.DeleteFunc(l.byDeadline, func(t *promise) bool { return t.gone })
 		heap.Init(&l.byDeadline)

@@ -17,9 +17,9 @@ func (l *Lessor) TryRenew(id int64) (ttl int64, renewed bool) {
 	return ttl, anyChanged == nil && err == nil
 }
 
-// renewSince renews a lease and returns its TTL in seconds. If that needs an entry of the log first, it returns
-// two channels. The caller waits until either is closed, and calls again. The request arrived when the clock
-// showed asked. If an entry has renewed the lease since then, but took longer than slack to commit, the client
+// renewSince renews a lease and returns its TTL in seconds. If that needs a log entry first, it returns two
+// channels. The caller waits until either is closed, and calls again. requestedAt is the lease clock when the request
+// arrived. If an entry has renewed the lease since then, but took longer than slack to commit, the client
 // gets the remaining time, because the next entry would take as long. Errors: kv.ErrLeaseNotFound, ErrNotLessor.
 func (l *Lessor) renewSince(id, requestedAt int64) (ttl int64, leaseChanged, anyChanged <-chan struct{}, err error) {
 	l.mu.Lock()
@@ -50,18 +50,22 @@ func (l *Lessor) renewSince(id, requestedAt int64) (ttl int64, leaseChanged, any
 func (l *Lessor) grantCovered(id int64) (remaining int64, leaseChanged, anyChanged <-chan struct{}, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	t, now, anyChanged, err := l.find(id)
 	if t == nil {
 		return 0, nil, anyChanged, err
 	}
+
 	if !t.granted && !t.expiring { // an earlier leader granted it, and its replicated clock may have been stale
 		t.granted = true
 		l.queueRenewal(t)
 	}
+
 	if !t.expiring && !t.renewing && t.promised-t.replicated <= slack {
 		// Rounded up, because the client counts from its request. But never beyond what the next leader keeps.
 		return min((t.promised-now+999)/1000, (t.replicated+slack-now)/1000, t.ttl), nil, nil, nil
 	}
+
 	l.replicateDeadline(t)
 	return 0, l.newsOf(id), anyChanged, nil
 }
@@ -92,8 +96,8 @@ func (l *Lessor) newsOf(id int64) <-chan struct{} {
 	return ch
 }
 
-// AwaitRenewal renews a lease, and waits for an entry of the log if the renewal needs one. The
-// argument asked is the value of Clock when the client asked. It returns the TTL in seconds.
+// AwaitRenewal renews a lease, and waits for a log entry if the renewal needs one. requestedAt is the
+// value of Clock when the request arrived. It returns the TTL in seconds.
 // Errors: kv.ErrLeaseNotFound, ErrNotLessor, that of ctx.
 func (l *Lessor) AwaitRenewal(ctx context.Context, id, requestedAt int64) (ttl int64, err error) {
 	switch ttl := l.awaitRenewals(ctx, []int64{id}, requestedAt)[0]; ttl {

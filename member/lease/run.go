@@ -36,7 +36,7 @@ const (
 func (l *Lessor) KeepClock(ctx context.Context) {
 	timer := time.NewTicker(tickEvery)
 	defer timer.Stop()
-	timer.Stop()
+	timer.Stop() // it runs only while there are leases
 	running := false
 
 	for {
@@ -99,6 +99,7 @@ func (l *Lessor) upgraded() bool {
 func (l *Lessor) pause(limit time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	var untilExpiry int64
 	if len(l.byDeadline) > 0 && l.upgraded() {
 		untilExpiry = min(l.byDeadline[0].checkAt-l.now(), time.Hour.Milliseconds()) // a Duration could overflow
@@ -117,7 +118,9 @@ func (l *Lessor) ahead(clock int64) (ids []int64) {
 	if len(l.byDeadline) > maxAhead || !l.upgraded() {
 		return nil
 	}
+
 	for _, t := range l.byDeadline {
+		// The replicated deadline may exceed the promise by a fifth of the TTL plus 0.5 s, and by 2.5 s at most.
 		latest := t.promised + min(t.ttl*1000/5+500, 2500)
 		inWindow := func(deadline int64) bool { return latest-clockInterval.Milliseconds() < deadline && deadline <= latest }
 		if idle := !t.gone && !t.renewing; t.kept && idle && inWindow(clock+t.ttl*1000) && !inWindow(t.replicated) {

@@ -151,8 +151,8 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 	return index, err
 }
 
-// refusal returns the error why, but only if this member still leads and the membership has not changed.
-// Otherwise a leader that was cut off could refuse a change because of an old membership.
+// refusal returns reason, but only if this member still leads and the membership has not changed.
+// Otherwise a partitioned leader could refuse a change because of a stale membership.
 func (m *Manager) refusal(ctx context.Context, prev uint64, reason error) error {
 	if err := m.node.ReadIndex(ctx); err != nil {
 		return fmt.Errorf("%w: %w", raftstore.ErrNotLeader, err)

@@ -31,6 +31,7 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 	defer cancel()
 
 	commit := m.node.CommitIndex()
+	// A member is ready if its log has reached the commit index of the previous observation.
 	bound := cmp.Or(r.bound, commit)
 	all := members.All()
 	c := autopilot.Cluster{Leader: m.cfg.ID, Hosts: hosts, Members: make([]autopilot.Member, len(all))}

@@ -35,6 +35,7 @@ func (m *Manager) Request(h autopilot.Host) {
 	sameByURL := h.ID == 0 && unclaimed && slices.EqualFunc(e.PeerURLs, h.PeerURLs, m.cfg.SameURL)
 	added := e.ID != 0 && (e.ID == h.ID || sameByURL)
 	h.Replaces = e.ID
+
 	r := &m.requests
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -114,10 +114,12 @@ func (e *Etcd) begin(log etcdwal.Log, snapshots string) (index uint64, err error
 	} else if len(members) == 0 {
 		index = 0
 	}
+
 	if log.First > index+1 {
 		e.table = maps.Clone(e.file.Members)
 		return e.file.Index, nil
 	}
+
 	e.table = map[uint64]fsm.Member{}
 	for id, text := range members {
 		if e.table[id], err = fsm.ParseMember(text); err != nil {
@@ -146,6 +148,7 @@ func (e *Etcd) change(c etcdwal.Change) error {
 
 	known, exists := e.table[c.Member]
 	_, stored := e.file.Members[c.Member]
+	// Skip a change that etcd has refused.
 	for id, other := range e.table {
 		takenURL := slices.ContainsFunc(other.PeerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) })
 		// The limit on learners is a setting, so only the state file shows whether another one was allowed.

@@ -44,10 +44,9 @@ func (p *Proposer) sendToLeader(ctx context.Context, lead raftstore.Leadership, 
 	})
 }
 
-// forwardUntilAnswered sends a batch to the leader of one term until it responds, or same returns false
-// because the term is over. Once a connection has been lost, the leader may have the batch, and no later
-// refusal is definite. Retrying with the same leader is safe, because it accepts a batch only once. Retrying
-// with another one is not.
+// forwardUntilAnswered sends a batch to the leader of one term until it responds, or sameTerm returns false.
+// Once a connection has been lost, the leader may have the batch, and no later refusal is definite. Retrying
+// with the same leader is safe, because it accepts a batch only once. Retrying with another one is not.
 func forwardUntilAnswered(ctx context.Context, send func() error, sameTerm func() bool) error {
 	for uncertain := false; ; {
 		err := send()

@@ -31,7 +31,7 @@ type linger struct {
 
 	distant       bool
 	checked, near time.Time     // when the round trip was last read, and last short
-	took          time.Duration // by the last batch with an outcome
+	took          time.Duration // the latency of the last batch with an outcome
 }
 
 // enough reports whether a batch with this number of requests should be sent. pending counts all requests

@@ -76,11 +76,13 @@ func (p *Proposer) Run() {
 	for range inFlight {
 		p.work.Go(p.sendAll)
 	}
-	p.retryThrottled()
+	p.retryThrottled() // returns when the member stops
+
 	p.mu.Lock()
 	p.ended = true
 	p.mu.Unlock()
 	p.unthrottle()
+
 	for b, _ := p.nextBatch(); b != nil; b, _ = p.nextBatch() {
 		p.forget(b)
 		b.fail(ErrStopped)

@@ -21,6 +21,7 @@ func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (err
 	if len(requests) == 0 {
 		return nil, nil
 	}
+
 	var encoded []byte
 	for _, r := range requests {
 		if err := p.host.CheckLevel(r.Kind); err != nil {
@@ -30,6 +31,7 @@ func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (err
 			return nil, err
 		}
 	}
+
 	response, err := p.submit(ctx, weight{together: len(requests)}, func(dst []byte) ([]byte, error) {
 		return append(dst, encoded...), nil
 	})

@@ -37,7 +37,7 @@ type Request struct {
 // A LimitError refuses a request.
 type LimitError struct {
 	Limit *conclavepb.Limit
-	What  string // is beyond it, such as "100 writes"
+	What  string // the exceeded rate, such as "100 writes"
 }
 
 // Error names the limit.
@@ -64,7 +64,7 @@ type limitSet struct {
 type limit struct {
 	*conclavepb.Limit
 	paces            map[string]*pace
-	sweep            int // number of paces at which those of users that ask for little are forgotten
+	sweep            int // number of paces at which those of inactive users are dropped
 	delayed, refused uint64
 }
 
@@ -180,6 +180,8 @@ func (l *Limiter) reserve(ctx context.Context, limits []*limit, r Request, now t
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	// Check all limits before charging any, so that a refused request uses none of them.
 	delays := make([]time.Duration, len(limits))
 	for i, lim := range limits {
 		slowest := requestRate

@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// maxUsers is how many callers, and how many prefixes, a Usage knows. One with more than that
-	// part of the recent requests is soon among them (Metwally, Agrawal and El Abbadi, 2005).
+	// maxUsers is how many callers, and how many prefixes, a Usage tracks. One with more than 1/maxUsers
+	// of the recent requests is soon among them (Metwally, Agrawal and El Abbadi, 2005).
 	maxUsers = 256
-	// replacing is the time between two who take the places of others. Meanwhile the requests of all
-	// without a place cost no more than those of the others.
+	// replacing is the minimum time between two evictions. Meanwhile, requests of untracked callers and
+	// prefixes are counted together, without locking.
 	replacing = 10 * time.Millisecond
-	// forgetHalf is how often what was asked before counts half, so that those who ask now take the
-	// places of others.
+	// forgetHalf is the half-life of the weights, so that active callers and prefixes displace formerly
+	// active ones.
 	forgetHalf = time.Minute
 )
 
-// Counts are what somebody asked.
+// Counts are the request statistics of a caller or a prefix.
 type Counts struct {
 	Reads, Writes, Refused uint64
 	BytesIn, BytesOut      uint64
 	Took                   time.Duration // of all requests together
 }
 
-// Plus returns the sum of two.
+// Plus returns the sum of c and o.
 func (c Counts) Plus(o Counts) Counts {
 	c.Reads += o.Reads
 	c.Writes += o.Writes
@@ -65,6 +65,7 @@ func (u *Usage) Add(now time.Time, c Caller, key []byte, n Counts) {
 		callerEntry = u.callers.place(now, func() Caller { return c })
 	}
 	callerEntry.add(n)
+
 	prefix := PrefixOf(key)
 	prefixEntry := u.prefixes.known()[string(prefix)] // without an allocation
 	if prefixEntry == nil {
@@ -85,12 +86,12 @@ func (u *Usage) Top() (callers []Used[Caller], prefixes []Used[string]) {
 	return u.callers.used(), u.prefixes.used()
 }
 
-// top counts for the greatest of many by the algorithm Space-Saving.
+// top tracks the most frequent keys with the Space-Saving algorithm.
 type top[K comparable] struct {
-	// entries are by whom they are for. The map is replaced, and never changed.
+	// entries is copied on write, so that readers need no lock.
 	entries atomic.Pointer[map[K]*entry]
-	others  entry        // of those without a place, and of the zero K
-	open    atomic.Int64 // when the next one may get a place, in Unix nanoseconds
+	others  entry        // sums the untracked keys and the zero K
+	open    atomic.Int64 // the earliest time of the next eviction, in Unix nanoseconds
 
 	mu     sync.Mutex // held to replace entries
 	halved time.Time
@@ -99,7 +100,7 @@ type top[K comparable] struct {
 type entry struct {
 	reads, writes, refused         atomic.Uint64
 	bytesIn, bytesOut, nanoseconds atomic.Uint64
-	weight                         atomic.Uint64 // recent requests, at most those of its predecessors too many
+	weight                         atomic.Uint64 // recent requests, plus the weight inherited from an evicted entry
 }
 
 func (e *entry) add(n Counts) {
@@ -125,9 +126,9 @@ func (t *top[K]) known() map[K]*entry {
 	return nil
 }
 
-// place returns the entry for somebody who had none. If all places are taken, that is the one of the
-// least, with its weight, or that of the others if somebody has just got a place. A request that is
-// added to the least at the same moment is lost.
+// place returns the entry for an untracked key. If the table is full, the key evicts the lightest entry and
+// inherits its weight. Right after an eviction, place returns t.others instead. A request that is added to an
+// entry during its eviction is lost.
 func (t *top[K]) place(now time.Time, makeKey func() K) *entry {
 	if remaining := t.open.Load() - now.UnixNano(); remaining > 0 && remaining <= int64(replacing) { // more, if the clock was set back
 		return &t.others
@@ -147,6 +148,7 @@ func (t *top[K]) place(now time.Time, makeKey func() K) *entry {
 		t.halved = now
 	}
 
+	// Copy the table, decay the weights, and find the lightest entry.
 	next := make(map[K]*entry, len(old)+2)
 	minWeight := uint64(math.MaxUint64)
 	next[zero] = &t.others

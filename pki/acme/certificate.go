@@ -122,6 +122,7 @@ func (c *Certificate) Run(ctx context.Context) {
 			}
 			now = c.o.Now()
 			pause = c.journal.wait(now)
+			// An unchanged error is logged once an hour.
 			if err != nil && (err.Error() != lastLogged || now.Sub(loggedAt) >= time.Hour) {
 				lastLogged = err.Error()
 				loggedAt = now
@@ -212,6 +213,7 @@ func (c *Certificate) use(obtained *issued) {
 	c.omitted = obtained.omitted
 	leaf := obtained.cert.Leaf
 	c.o.Log.Info().Strs("hosts", without(c.o.Hosts, obtained.omitted)).Str("issuer", leaf.Issuer.CommonName).Time("until", leaf.NotAfter).Msg("obtained a certificate for the client port")
+
 	j := c.journal
 	j.Failures = 0
 	j.NotBefore = time.Time{}

@@ -31,7 +31,7 @@ var (
 	ErrNoCertificate = errors.New("no certificate presented")
 )
 
-// clockError returns an ErrClock about cert, which the text calls what.
+// clockError returns an ErrClock about cert. subject names the certificate in the message.
 func clockError(cert *x509.Certificate, subject string, now time.Time) error {
 	if now.Before(cert.NotBefore) {
 		return wording.Refuse(ErrClock, "%s is valid from %s and it is %s here: the clock of this host or of the peer is off by about %s",
@@ -77,7 +77,7 @@ func Explain(err error, trustDomain string, now time.Time) error {
 	return err
 }
 
-// IsExplained reports whether an error says already what to do.
+// IsExplained reports whether an error already includes its remedy.
 func IsExplained(err error) bool {
 	known := []error{ErrForeign, ErrNotMember, ErrCertified, ErrWrongHolder, ErrNoCertificate, ErrClock}
 	return slices.ContainsFunc(known, func(kind error) bool { return errors.Is(err, kind) })

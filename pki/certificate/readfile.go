@@ -17,6 +17,7 @@ func ParsePair(certFile, keyFile []byte, passphrases Passphrases) (*tls.Certific
 	if err = cmp.Or(err, pemfile.RejectSecret(certFile)); err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
 	}
+
 	key, err := pemfile.Text(keyFile)
 	if err = cmp.Or(err, pemfile.RejectSecret(keyFile)); err != nil {
 		return nil, fmt.Errorf("key: %w", err)
@@ -24,6 +25,7 @@ func ParsePair(certFile, keyFile []byte, passphrases Passphrases) (*tls.Certific
 	if key, err = passphrases.unlock(key); err != nil {
 		return nil, err
 	}
+
 	cert, err := tls.X509KeyPair(certs, key)
 	if err != nil {
 		return nil, explainPair(certs, key, err)
@@ -40,6 +42,8 @@ func explainPair(certs, key []byte, err error) error {
 	if parseErr != nil {
 		return fmt.Errorf("certificate: %w", parseErr)
 	}
+
+	// The key may match a later certificate of the chain.
 	for i, b := range chain {
 		if _, pairErr := tls.X509KeyPair(pem.EncodeToMemory(b), key); pairErr == nil {
 			return fmt.Errorf("the certificate for this key is number %d in its file: put it first, followed by its issuers", i+1)

@@ -38,6 +38,7 @@ func (c *Controller) Tap(ctx context.Context, info *tap.Info) (context.Context, 
 	if !ok {
 		return ctx, nil
 	}
+
 	call := c.newCall(ctx, info.FullMethodName)
 	if !c.tryAdmit(call, grpcCallCost+Window+headerBytes(info.Header)) {
 		return ctx, call.grpcRefusal(call.refuse(ctx, refusal.Streams))
@@ -65,7 +66,8 @@ func limitUnary(next grpc.MethodHandler) grpc.MethodHandler {
 		if !ok {
 			return next(service, ctx, decode, interceptor)
 		}
-		call.keep()
+
+		call.keep() // the handler keeps its memory until it returns, even if the call is canceled
 		defer call.finish()
 		resp, err := next(service, ctx, func(req any) error { return call.receive(ctx, decode, req) }, interceptor)
 		if err != nil {
@@ -83,12 +85,14 @@ func (c *grpcCall) receive(ctx context.Context, decode func(any) error, req any)
 	if err := c.ReserveRequest(ctx, grpcRequestCopies*int64(c.opts.MaxMessageBytes)); err != nil {
 		return err
 	}
+
 	c.abortRead = c.conn.abort // grpc-go has no way to end one call from outside
 	stop := c.watch(func() bool {
 		return time.Since(c.conn.lastRead()) >= c.opts.StallTimeout && c.readStalled()
 	})
 	err := decode(req)
 	stop()
+
 	if m, ok := req.(proto.Message); ok {
 		c.ShrinkRequest(grpcRequestCopies * int64(proto.Size(m)))
 	}

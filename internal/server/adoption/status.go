@@ -17,7 +17,8 @@ const (
 	level = 8
 	// reportTimeout bounds the wait for the members' reports.
 	reportTimeout = 1500 * time.Millisecond
-	// readyTimeout replaces it before the adoption, which a late report refuses. It is below a command's default timeout.
+	// readyTimeout replaces reportTimeout before the adoption, when a late report is an obstacle. It is shorter than
+	// a command's default timeout.
 	readyTimeout = 4 * time.Second
 
 	notPrepared = "does not run with --adopt-ca: restart it with that flag and the cluster secret, beside its present flags"

@@ -43,6 +43,7 @@ func historiesOf(view *ledger.View) map[string]*history {
 		histories[string(i.GetSerial())] = &history{Issued: i, rejected: revoked || retired}
 	}
 
+	// Record when each certificate was last renewed. A login renews the previous login of the same caller.
 	type caller struct{ rule, claims string }
 	lastLogin := map[caller]*pb.Issued{}
 	for _, i := range records {

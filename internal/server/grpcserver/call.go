@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A call is one stream of HTTP/2. It is also the context of its handler: most handlers of short
-// calls never wait for its end, and then nothing is made for that.
+// A call is one HTTP/2 stream. It is also the context of its handler. Most handlers of short calls never
+// call Done, so the cancelable context is allocated lazily.
 type call struct {
 	conn     *conn
 	id       uint32
@@ -29,20 +29,20 @@ type call struct {
 	stream *stream // nil for a unary call
 
 	// Under conn.mu.
-	body       []byte          // what came of a unary message that takes several frames, or waits
+	body       []byte          // the buffered part of a unary message that spans several frames, or waits for memory
 	waiter     *waiter         // nil unless the message waits for memory
-	unread     int             // bytes of the stream's window that the client does not have back; negative: it has more
+	unread     int             // bytes of the receive window not yet returned to the client; negative: extra credit
 	receivedAt uint32          // the last progress of the request, in conn.checks
 	sentAt     uint32          // the same for pending
 	expires    int64           // the age of the connection at which the stream is reset; 0: never
-	received   bool            // the client sends no more
-	running    bool            // a handler has to end
+	received   bool            // the client has half-closed the stream
+	running    bool            // a handler has started and not yet returned
 	counted    bool            // among conn.abandoned
 	opened     bool            // the headers of the response were sent
-	window     int64           // bytes that the client takes on this stream
+	window     int64           // the stream's send window, in bytes
 	pending    mem.BufferSlice // messages that wait for a window
-	taken      int             // bytes of the first one that were sent
-	left       int             // bytes of all that were not
+	taken      int             // bytes of pending[0] that were sent
+	left       int             // unsent bytes in pending
 	hasStatus  bool            // the call ends with status when everything else is sent
 	status     *status.Status
 	callMemory
@@ -70,8 +70,8 @@ func (c *call) Err() error {
 	return nil
 }
 
-// Value implements context.Context. Contexts made from a call find the ordinary one by it, and
-// then need no goroutine to notice its end.
+// Value implements context.Context. Derived contexts use it to find the underlying cancelable context, and
+// then need no goroutine to propagate cancellation.
 func (c *call) Value(key any) any {
 	if w := c.waits.Load(); w != nil {
 		return w.Value(key)
@@ -84,12 +84,14 @@ func (c *call) waiting() *cancelable {
 	if w := c.waits.Load(); w != nil {
 		return w
 	}
+
 	w := &cancelable{}
 	if c.deadline.IsZero() {
 		w.Context, w.cancel = context.WithCancel(c.request.ctx)
 	} else {
 		w.Context, w.cancel = context.WithDeadline(c.request.ctx, c.deadline)
 	}
+
 	if !c.waits.CompareAndSwap(nil, w) {
 		w.cancel()
 		return c.waits.Load()
@@ -107,7 +109,7 @@ func (c *call) cancel() {
 	}
 }
 
-// begin starts a call whose headers are there. ended: the client sends nothing more.
+// begin starts a call whose headers have arrived. ended reports whether they carried END_STREAM.
 func (c *call) begin(ended bool) {
 	switch {
 	case c.request.needsStream():
@@ -128,7 +130,7 @@ func (c *call) run() {
 	c.runUnary()
 }
 
-// drop forgets what was to be sent. conn.mu is held.
+// drop discards the unsent messages and status. conn.mu is held.
 func (c *call) drop() {
 	c.pending.Free()
 	c.pending = nil

@@ -28,13 +28,13 @@ type conn struct {
 	reader *bufio.Reader
 	framer *http2.Framer // reads for the reader; writes to out, under mu
 
-	// Of the reader only.
+	// Used only by the reader goroutine.
 	headers     headerReader
-	taken       int64 // bytes of data that the client may not send again yet
+	taken       int64 // bytes received since the last WINDOW_UPDATE for the connection
 	pings       pingGuard
 	inlineScore int // consecutive sequential calls, minus slowPenalty for each slow one
 
-	inline atomic.Pointer[call] // the one whose handler the reader runs; nil: it reads
+	inline atomic.Pointer[call] // the call whose handler runs on the reader goroutine, or nil
 	swept  atomic.Bool          // the sweeper checks this connection
 
 	born     time.Time
@@ -55,7 +55,7 @@ type conn struct {
 	ended              bool   // nothing is written any more
 	abandoned          int    // running calls that the client has reset
 	controlFrames      int    // consecutive frames without a request
-	controlFramesAt    uint64 // what was sent before the first of them
+	controlFramesAt    uint64 // the value of sent before the first of them
 	controlFramesSince int64  // when the first of them came
 	output
 	connMemory
@@ -88,8 +88,7 @@ func (c *conn) resetFramer() {
 // source is where the reader's buffer is filled from.
 type source struct{ *conn }
 
-// Read is called when everything that came before has been dealt with: the moment to write
-// what it brought.
+// Read is called once all buffered frames are handled, so it flushes their responses before it blocks.
 func (s source) Read(p []byte) (int, error) {
 	s.flush()
 	if err := s.throttleReads(); err != nil {
@@ -235,8 +234,8 @@ func (c *conn) recoverFrom(err error) bool {
 	return false
 }
 
-// linger lets the client read why its connection ends. The kernel would drop that if something was
-// left unread.
+// linger discards input for a moment, so that the client can read the GOAWAY. Closing a socket with unread
+// input resets the connection.
 func (c *conn) linger() {
 	if c.net.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
 		_, _ = io.CopyN(io.Discard, c.net, maxLinger)
@@ -329,6 +328,7 @@ func (c *conn) removeCall(call *call) {
 	} else {
 		call.releaseMemory()
 	}
+
 	delete(c.calls, call.id)
 	if call.stream != nil {
 		c.streams--
@@ -366,8 +366,8 @@ func (c *conn) goAway(code http2.ErrCode, debugData string, reason error) {
 	}
 }
 
-// drain asks the client to make no more calls. The connection ends after its last one. Calls
-// that cross this message are still taken: the client learns which by the response to a ping.
+// drain starts a graceful shutdown (RFC 9113, 6.8). The first GOAWAY has the highest possible stream ID, so calls
+// in flight are still accepted. The final one follows the acknowledgement of drainPing, or drainTimeout.
 func (c *conn) drain() {
 	c.mu.Lock()
 	if !c.draining {
@@ -388,7 +388,7 @@ func (c *conn) drain() {
 // drainPing is the ping whose acknowledgement shows that the client has seen the GOAWAY before it.
 var drainPing = [8]byte{'g', 'o', ' ', 'a', 'w', 'a', 'y', '!'}
 
-// drained refuses further streams, since the client knows. c.mu is held.
+// drained sends the final GOAWAY of drain, and refuses further streams. c.mu is held.
 func (c *conn) drained() {
 	if !c.draining || c.refuseAll {
 		return
@@ -422,6 +422,7 @@ func (c *conn) end() {
 func (c *conn) cancelAll() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.ended = true
 	reason := c.reason
 	for _, t := range []*time.Timer{c.keepaliveTimer, c.expiry, c.checkTimer} {
@@ -429,10 +430,12 @@ func (c *conn) cancelAll() error {
 			t.Stop()
 		}
 	}
+
 	c.eased.Broadcast()
 	for _, call := range c.calls {
 		c.abandon(call)
 	}
+
 	c.trimPools()
 	c.headerBuffers.Release()
 	c.writeBuffers.Release()

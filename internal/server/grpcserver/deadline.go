@@ -19,7 +19,7 @@ var timeoutUnits = map[byte]time.Duration{
 	'H': time.Hour, 'M': time.Minute, 'S': time.Second, 'm': time.Millisecond, 'u': time.Microsecond, 'n': time.Nanosecond,
 }
 
-// maxTimeout is long enough for everybody, and does not overflow.
+// maxTimeout caps a timeout so that it cannot overflow a time.Duration.
 const maxTimeout = 100 * 365 * 24 * time.Hour
 
 // parseTimeout reads up to eight digits and a unit.
@@ -31,6 +31,7 @@ func parseTimeout(s string) (time.Duration, error) {
 	case digits > 8:
 		return 0, fmt.Errorf("transport: timeout string is too long: %q", s)
 	}
+
 	unit := timeoutUnits[s[digits]]
 	if unit == 0 {
 		return 0, fmt.Errorf("transport: timeout unit is not recognized: %q", s)
@@ -57,7 +58,7 @@ func (c *call) setTimeout(timeout string, refused *rejection) *rejection {
 
 func (c *call) expired() bool { return !c.deadline.IsZero() && time.Until(c.deadline) <= 0 }
 
-// resetAt has a stream reset if it is still open at t; the zero time means never. The connection has one
+// resetAt schedules the reset of a stream that is still open at t; the zero time means never. The connection has one
 // timer, for the earliest of these times, so most calls do not touch it. c.mu is held.
 func (c *conn) resetAt(call *call, t time.Time) {
 	call.expires = 0
@@ -73,6 +74,7 @@ func (c *conn) expireAt(age int64) {
 	if c.ended || alreadyScheduled {
 		return
 	}
+
 	c.expiryAt = age
 	wait := time.Duration(age-c.age()) + expiryGrace
 	if c.expiry == nil {

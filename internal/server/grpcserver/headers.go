@@ -24,8 +24,8 @@ type headerReader struct {
 	reserve func(bytes int64) error // counts the memory of an incomplete block
 	known   []*request              // by their last use, the latest first
 
-	// Of the present block.
-	fields   []hpack.HeaderField // all but the timeout, which is another one for each call
+	// The state of the current header block.
+	fields   []hpack.HeaderField // all but grpc-timeout, which differs for each call
 	timeout  string
 	timed    bool // there is a timeout, even if it is empty
 	size     uint32
@@ -80,7 +80,7 @@ func (h *headerReader) read(f *http2.HeadersFrame, readFrame func() (http2.Frame
 		if err := h.reserve(2 * (int64(wireBytes) + int64(h.size))); err != nil { // in buffers that double
 			return err
 		}
-		next, err := readFrame() // a CONTINUATION, or an error: the framer sees to it
+		next, err := readFrame() // the framer returns a CONTINUATION or an error
 		if err != nil {
 			return err
 		}
@@ -98,11 +98,11 @@ func (h *headerReader) read(f *http2.HeadersFrame, readFrame func() (http2.Frame
 	return nil
 }
 
-// request returns the meaning of the fields: the remembered one if they came before.
+// request returns the parsed form of the current fields, from the cache h.known if possible.
 func (h *headerReader) request(parse func([]hpack.HeaderField) *request) *request {
 	h.bytes = int64(h.size)
 	for i, r := range h.known {
-		if slices.Equal(r.fields, h.fields) { // fast: the strings are mostly the very same
+		if slices.Equal(r.fields, h.fields) { // fast: equal strings mostly share their memory
 			copy(h.known[1:i+1], h.known[:i])
 			h.known[0] = r
 			return r

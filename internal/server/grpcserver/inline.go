@@ -17,7 +17,7 @@ const (
 	// slowPenalty is how many of them a slow handler cancels out. So inlining survives the hiccups of
 	// a busy machine, but at most one call in a hundred blocks the reader.
 	slowPenalty = 100
-	// maxInlineScore bounds how many count.
+	// maxInlineScore caps the credit that sequential calls can accumulate.
 	maxInlineScore = 5 * slowPenalty
 	// sweepInterval is the time between two sweeps. A handler that two of them see is slow.
 	sweepInterval = 2 * time.Millisecond

@@ -16,15 +16,15 @@ const tooManyPings = "too_many_pings"
 const (
 	// ackDelay is how long the response to a ping may wait.
 	ackDelay = 100 * time.Millisecond
-	// fewBytes is how much a client can receive at once in any case: it has no use for a measurement
-	// of the line.
+	// fewBytes is the volume up to which an acknowledgement may be delayed. A client that receives so little
+	// gains nothing from estimating the bandwidth-delay product.
 	fewBytes = 16 << 10
 	// ackSize is the size of a response to a ping, and maxAcks how many may wait.
 	ackSize = 9 + 8
 	maxAcks = 4
 	// maxStrikes is how many pings may come too early.
 	maxStrikes = 2
-	// idlePings is the least time between pings of a client without calls, unless it may ping.
+	// idlePings is the minimum time between pings of a client without calls, unless PermitWithoutStream is set.
 	idlePings = 2 * time.Hour
 )
 
@@ -45,6 +45,7 @@ func (c *conn) handlePing(f *http2.PingFrame) error {
 		}
 		return nil
 	}
+
 	c.acknowledge(f.Data)
 	serverSent := c.sent != c.pings.sent
 	c.pings.sent = c.sent
@@ -54,9 +55,9 @@ func (c *conn) handlePing(f *http2.PingFrame) error {
 	return nil
 }
 
-// acknowledge replies to a ping. gRPC's clients ping whenever data comes, unless the response to the last
-// ping is missing, to measure the line. For each short call that would be a write and a read more on
-// both sides. So after short messages the response waits. c.mu is held.
+// acknowledge replies to a ping. To estimate the bandwidth-delay product, gRPC clients ping whenever data arrives
+// and no ping is outstanding. That would add a write and a read on both sides to each short call, so after short
+// messages the acknowledgement is delayed. c.mu is held.
 func (c *conn) acknowledge(data [8]byte) {
 	c.acks = append(appendFrame(c.acks, len(data), http2.FramePing, http2.FlagPingAck, 0), data[:]...)
 	switch {
@@ -84,8 +85,8 @@ func (c *conn) sendAcks() {
 	c.flush()
 }
 
-// tooEarly counts a ping. Clients also ping to measure the line while they receive data, so a ping
-// after the server has spoken is always allowed.
+// tooEarly counts a ping, and reports whether the client has exceeded maxStrikes. Clients also ping to estimate
+// bandwidth, so a ping is always allowed if the server has sent headers or data since the previous one.
 func (g *pingGuard) tooEarly(now time.Time, serverSent, hasCalls bool, policy keepalive.EnforcementPolicy) bool {
 	interval := now.Sub(g.last)
 	g.last = now
@@ -93,6 +94,7 @@ func (g *pingGuard) tooEarly(now time.Time, serverSent, hasCalls bool, policy ke
 	if !hasCalls && !policy.PermitWithoutStream {
 		minInterval = idlePings
 	}
+
 	switch {
 	case serverSent:
 		g.strikes = 0
@@ -121,6 +123,7 @@ func (c *conn) checkClient() {
 	defer c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	lastRead := c.lastRead.Load()
 	now := c.age()
 	switch silent := time.Duration(now - lastRead); {

@@ -185,7 +185,7 @@ func (c *call) interrupt(lacking refusal.Resource) {
 	owner.abandon(c)
 }
 
-// keepHold makes hold that of the call's message. conn.mu is held.
+// keepHold replaces the hold for the call's message. conn.mu is held.
 func (c *call) keepHold(hold *budget.Hold) {
 	c.releaseHold()
 	c.hold = hold

@@ -45,6 +45,7 @@ func (c *call) unmarshal(b []byte, v any) (err error) {
 		}
 		c.decompressed(len(b))
 	}
+
 	if o := &c.conn.opts; o.Decode != nil {
 		err = o.Decode(b, v)
 	} else {
@@ -108,7 +109,7 @@ func compress(compressor encoding.Compressor, message mem.BufferSlice) (mem.Buff
 	return mem.BufferSlice{mem.NewBuffer(&b, original{message: message})}, nil
 }
 
-// original is the pool of one compressed message.
+// original is the buffer pool of one compressed message. Its Put frees the uncompressed message.
 type original struct {
 	mem.NopBufferPool
 	message mem.BufferSlice

@@ -15,7 +15,7 @@ import (
 const (
 	// shortMessage is the size up to which Options.Append encodes messages.
 	shortMessage = 1 << 10
-	// maxWrites is how many writes in a row one goroutine does. It has other work.
+	// maxWrites is how many consecutive writes a caller of flush performs before a new goroutine takes over.
 	maxWrites = 8
 	// maxFill is how much is taken out of waiting messages for one write.
 	maxFill = 64 << 10
@@ -32,16 +32,16 @@ type output struct {
 	volume   int         // bytes of messages since the last response to a ping
 	spare    buffer      // the array of the last write
 	inWrite  int         // the size of the array that is being written
-	soon     bool        // a goroutine that writes was started
-	writing  bool        // by some goroutine
+	soon     bool        // flushSoon has started a goroutine that has not run yet
+	writing  bool        // a goroutine is writing in flush
 	closing  bool        // the connection ends after the last write
-	eased    sync.Cond
-	sent     uint64 // headers and data frames
+	eased    sync.Cond   // wakes a throttled reader
+	sent     uint64      // counts the HEADERS and DATA frames
 
 	answers     responseHeaders
-	window      int64   // bytes of data that the client takes
-	firstWindow int64   // that of a new stream
-	frame       int     // the largest payload that the client takes
+	window      int64   // the connection's send window, in bytes
+	firstWindow int64   // the send window of a new stream
+	frame       int     // the client's SETTINGS_MAX_FRAME_SIZE
 	blocked     []*call // have messages that wait for a window, or for their turn
 }
 
@@ -81,7 +81,7 @@ var rooms = sync.Pool{New: func() any {
 	return &b
 }}
 
-// encode encodes a response, into room if it is short. It passes on err.
+// encode encodes a response, into scratch if it is short. A non-nil err is returned unchanged.
 func (c *call) encode(scratch []byte, message any, err error) (encoded, error) {
 	if err != nil {
 		return encoded{}, err
@@ -147,6 +147,7 @@ func (c *conn) openResponse(call *call) {
 func (c *conn) send(call *call, data encoded) {
 	c.openResponse(call)
 
+	// Fast path: a short message with nothing queued before it goes straight to the output.
 	n := len(data.short)
 	oneFrame := n > 0 && n <= c.frame && int64(n) <= min(c.window, call.window)
 	if oneFrame && call.left == 0 && len(c.out) < min(maxOutput, c.receiveWindow) {
@@ -226,8 +227,8 @@ func (c *conn) statusSent(call *call) {
 	c.removeCall(call)
 }
 
-// fill takes what the windows let through out of waiting messages: a frame of each call in turn,
-// so that a long response blocks no other. c.mu is held.
+// fill moves pending messages to the output, as far as flow control allows. It takes one frame from each call in
+// turn, so that a long response blocks no other. c.mu is held.
 func (c *conn) fill() {
 	for progressed := true; progressed && len(c.out) < c.allowance.fill && len(c.blocked) > 0; {
 		progressed = false
@@ -288,8 +289,7 @@ func (c *conn) sendPart(call *call, n int) {
 	}
 }
 
-// flushSoon has another goroutine write, so that messages which follow each other share a write.
-// c.mu is held.
+// flushSoon flushes on another goroutine, so that consecutive messages share a write. c.mu is held.
 func (c *conn) flushSoon() {
 	if !c.soon && !c.writing {
 		c.soon = true
@@ -338,8 +338,8 @@ func (c *conn) flush() {
 
 	c.writing = false
 	if c.closing && len(c.out) == 0 {
-		// The reader continues until the client closes. If something came for a closed socket, the system
-		// would drop what it has not sent yet.
+		// The reader continues until the client closes. If data arrived for a closed socket, the kernel
+		// would discard the unsent output.
 		c.closing = false
 		_ = c.net.SetReadDeadline(time.Now().Add(c.opts.CloseTimeout))
 	}

@@ -128,7 +128,7 @@ func (x *exchange) Read(p []byte) (int, error) {
 	}
 }
 
-// take takes what has come of the body.
+// take reads buffered bytes of the body without blocking. It returns 0, nil if the caller must wait for more.
 func (x *exchange) take(p []byte) (int, error) {
 	s := x.s
 	c := x.s.conn

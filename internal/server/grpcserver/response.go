@@ -31,11 +31,11 @@ const (
 	newestEntry  = "\xbe"
 	secondEntry  = "\xbf"
 	emptyTable   = "\x20"
-	typeOfGRPC   = "\x5f\x10application/grpc" // to be remembered; the name is in the static table
-	successEntry = "\x40\x0bgrpc-status\x010" // to be remembered
+	typeOfGRPC   = "\x5f\x10application/grpc" // with incremental indexing; the name is in the static table
+	successEntry = "\x40\x0bgrpc-status\x010" // with incremental indexing
 )
 
-// limitTable follows the client's setting. Few clients have one, so the entries are simply given up.
+// limitTable applies the client's SETTINGS_HEADER_TABLE_SIZE. Few clients lower it, so indexing is simply disabled.
 func (a *responseHeaders) limitTable(size uint32) {
 	if size < tableSize && !a.literal {
 		a.literal = true
@@ -43,7 +43,7 @@ func (a *responseHeaders) limitTable(size uint32) {
 	}
 }
 
-// begin appends the first fields of a header block.
+// begin starts a header block, with a dynamic table size update if one is pending.
 func (a *responseHeaders) begin(b []byte) []byte {
 	if a.shrink {
 		a.shrink = false
@@ -108,7 +108,7 @@ func metadataFields(b []byte, md metadata.MD) []byte {
 func appendField(b []byte, name, value string) []byte {
 	b = append(b, 0)
 	for _, s := range [...]string{name, value} {
-		const most = 1<<7 - 1
+		const most = 1<<7 - 1 // the length is an integer with a 7-bit prefix (RFC 7541, 5.1)
 		if len(s) < most {
 			b = append(b, byte(len(s)))
 		} else {
@@ -119,7 +119,7 @@ func appendField(b []byte, name, value string) []byte {
 	return b
 }
 
-// escape encodes a message as "gRPC over HTTP2" asks for.
+// escape percent-encodes a status message, as "gRPC over HTTP2" requires.
 func escape(s string) string {
 	plain := func(c byte) bool { return c >= ' ' && c <= '~' && c != '%' }
 	if !slices.ContainsFunc([]byte(s), func(c byte) bool { return !plain(c) }) {
@@ -136,7 +136,7 @@ func escape(s string) string {
 	return b.String()
 }
 
-// appendHeaders appends a header block in as many frames as the client's limit asks for.
+// appendHeaders appends a header block, split into frames of at most maxPayload bytes.
 func appendHeaders(b []byte, id uint32, block []byte, maxPayload int, endStream bool) []byte {
 	kind := http2.FrameHeaders
 	flags := http2.Flags(0)

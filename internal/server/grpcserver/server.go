@@ -17,7 +17,7 @@ import (
 // ErrStopped is the reason for connections that GracefulStop or Stop closes.
 var ErrStopped = errors.New("the server is shutting down")
 
-// Server has the services. Register them before the first Serve.
+// Server serves gRPC services. Register them before the first Serve.
 type Server struct {
 	opts    Options
 	methods map[string]*method
@@ -108,7 +108,7 @@ func (s *Server) start(c *call) {
 	}
 }
 
-// Serve serves a connection, and closes it at its end. Serve may return before that. who is the client's
+// Serve serves a connection and finally closes it, but may return before that. authInfo is the client's
 // identity from the TLS handshake, or nil.
 func (s *Server) Serve(nc net.Conn, authInfo credentials.AuthInfo) {
 	s.ServeShared(nc, authInfo, nil)

@@ -24,11 +24,11 @@ const maxUnsent = 64 << 10
 type stream struct {
 	*call
 	// One goroutine may wait to read while another one waits to send.
-	came signal // something came
-	room signal // there is room for messages
+	came signal // input has arrived
+	room signal // the unsent messages have dropped to maxUnsent or less
 
 	// Under conn.mu.
-	in       []byte // what came, and was not read yet
+	in       []byte // received data that the handler has not read yet
 	header   metadata.MD
 	trailer  metadata.MD
 	trailers []byte // the encoded trailers of a plain HTTP response
@@ -87,7 +87,7 @@ func (s *stream) appendData(b []byte, length int) error {
 	return nil
 }
 
-// consume removes the first n bytes of what came. conn.mu is held.
+// consume removes the first n bytes of s.in. conn.mu is held.
 func (s *stream) consume(n int) {
 	switch s.in = s.in[n:]; {
 	case len(s.in) == 0:
@@ -138,6 +138,7 @@ func (s *stream) onlyOne(m any, err error) error {
 	} else if err != nil {
 		return err
 	}
+
 	s.gotOne = true
 	if err = s.receive(m); err == nil {
 		return errManyMessages
@@ -154,7 +155,7 @@ func (s *stream) receive(m any) error {
 		}
 
 		b, granted, err := s.next()
-		if granted { // the reader sends it only when something comes, and the client may be waiting
+		if granted { // the reader flushes only after input, and the client may be waiting for this window
 			s.conn.flush()
 		}
 		if err != nil {
@@ -170,8 +171,8 @@ func (s *stream) receive(m any) error {
 	}
 }
 
-// next returns the next message with its prefix, or nil if it is not all there. granted: the client may send more, and
-// does not know yet. Error: io.EOF after the last message.
+// next returns the next message with its prefix, or nil if it is incomplete. granted reports that it has queued a
+// WINDOW_UPDATE, which the caller must flush. After the last message, the error is io.EOF.
 func (s *stream) next() (b []byte, granted bool, err error) {
 	c := s.conn
 	c.mu.Lock()
@@ -211,8 +212,8 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 	return nil, s.releaseWindow(0), nil
 }
 
-// releaseWindow lets the client send as much as was read: all that came but the last kept bytes. conn.mu
-// is held.
+// releaseWindow returns window to the client for all received data except the last kept bytes, once that is a
+// quarter of the window. It reports whether it queued a WINDOW_UPDATE. conn.mu is held.
 func (s *stream) releaseWindow(kept int) bool {
 	n := s.unread - kept
 	if n < s.conn.receiveWindow/4 || s.received || !s.open() {

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/refusal"
 )
 
-// handleData takes a part of what the client sends in a call.
+// handleData handles a DATA frame, and serves a unary call once its message is complete.
 func (c *conn) handleData(f *http2.DataFrame) error {
 	call, message, err := c.receive(f)
 	if message == nil || !call.decode(message) {
@@ -159,6 +159,7 @@ func (c *call) decode(b []byte) bool {
 
 // unmarshalOnly decodes b, which must be exactly one message.
 func (c *call) unmarshalOnly(b []byte, v any) error {
+	// A second message is decoded too, so that an error in it takes precedence over errManyMessages.
 	for first := true; len(b) > 0; first = false {
 		if len(b) < prefix {
 			return errWithinMessage
@@ -185,7 +186,7 @@ func (c *call) unmarshalOnly(b []byte, v any) error {
 // fail rejects a call whose message is not valid.
 func (c *call) fail(err error) { c.refuse(&rejection{http.StatusOK, statusOf(err)}) }
 
-// capture is an interceptor that only keeps what it is given, for runUnary.
+// capture is an interceptor that saves its arguments for runUnary instead of calling the handler.
 func capture(ctx context.Context, message any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	c := ctx.(*call)
 	c.message = message
@@ -201,11 +202,13 @@ func (c *call) runUnary() {
 		resp, err = c.conn.opts.Unary(c, c.message, c.info, c.handler)
 	}
 	c.message = nil // a stopped timer may refer to the call for a while
+
 	scratch := rooms.Get().(*[]byte)
 	data, err := c.encode((*scratch)[:0], resp, err)
 	busy := c.finish(data, err)
 	rooms.Put(scratch)
 	c.cancel()
+
 	if busy {
 		runtime.Gosched() // others may have responses for the same write
 	}
@@ -223,6 +226,7 @@ func (c *call) finish(data encoded, err error) (busy bool) {
 		data.free()
 		return false
 	}
+
 	if err == nil && data.size() > 0 {
 		owner.send(c, data)
 	}

@@ -97,16 +97,17 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// finish is called after the response. The receiving part of a stream may still
-// wait for a message, but net/http allows no more reads. If both sides sent at once
-// (duplex), net/http must not reach the end of the body on its own either: it would start to
-// watch the connection for a request that is over. Once the end was reached, net/http reads the
-// connection itself. A deadline that passed would end that, and cancel every later request on
-// the connection.
+// finish stops all reads after the response, when net/http allows no more of them. A stream's receiver may
+// still be waiting for a message.
+//
+// After a duplex exchange, finish also drains the body. If net/http reached EOF itself, it would start a background
+// read for a request that is over. After EOF no deadline may remain: it would fail the background read, and cancel
+// every later request on the connection.
 func (b *body) finish(duplex bool) {
 	closed := io.ErrClosedPipe
 	b.failed.CompareAndSwap(nil, &closed)
 
+	// A blocked Read holds mu. Interrupt it with an expired deadline, repeatedly, because Read sets its own.
 	past := time.Unix(1, 0)
 	for !b.mu.TryLock() {
 		_ = b.control.SetReadDeadline(past)

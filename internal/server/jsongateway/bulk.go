@@ -53,7 +53,7 @@ func (c *jsonCounter) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// count takes a byte outside of strings. The items of an array count apart from the objects among them.
+// count processes a byte outside of strings. An object in an array counts twice: as an item and as an object.
 func (c *jsonCounter) count(b byte) {
 	last := len(c.open) - 1
 	switch b {

@@ -45,14 +45,14 @@ type requests struct {
 	ctx      context.Context
 	cancel   func()
 	stream   bool  // the call takes many messages
-	largest  int64 // that a message can be, in bytes
+	largest  int64 // the maximum size of a message, in bytes
 	oversize bool  // Content-Length says that the one message is too large, so it is not buffered
 
 	decoder  *json.Decoder // of a stream
 	ahead    bytes.Reader  // what an earlier decoder has read beyond its message
 	size     int64         // read for the current message
 	reserved bool          // the current message has memory
-	decoded  bool          // the one message of the call; the rest is discarded
+	decoded  bool          // the call's only message was decoded; further input is discarded
 
 	started atomic.Bool           // a message has been decoded
 	refusal atomic.Pointer[error] // for the client; the routes report every error of a decoder as InvalidArgument
@@ -64,6 +64,7 @@ func (q *requests) Read(p []byte) (n int, err error) {
 			return 0, err
 		}
 	}
+
 	switch {
 	case q.ahead.Len() > 0:
 		n, err = q.ahead.Read(p)
@@ -151,10 +152,12 @@ func (q *requests) decodeNext(o protojson.UnmarshalOptions, m proto.Message) err
 	} else if q.finishMessage() != nil {
 		return io.EOF // the call has ended
 	}
+
 	decode := unmarshalFunc(func(text []byte) error { return o.Unmarshal(text, m) })
 	if err := q.decoder.Decode(&decode); err != nil {
 		return err
 	}
+
 	q.shrink()
 	if q.untimed(func() error { return q.call.Inbound.Add(q.ctx) }) != nil {
 		return io.EOF
@@ -169,6 +172,7 @@ func (q *requests) finishMessage() error {
 	if !q.reserved {
 		return nil
 	}
+
 	ahead, _ := io.ReadAll(io.MultiReader(q.decoder.Buffered(), &q.ahead))
 	q.ahead.Reset(ahead)
 	q.decoder = json.NewDecoder(q) // a decoder never shrinks its buffer

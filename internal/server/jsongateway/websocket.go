@@ -37,7 +37,7 @@ type webSocket struct {
 	one        bool        // the call takes one message
 	begun      atomic.Bool // the first message has arrived
 
-	message io.Reader   // that is being read; nil between messages
+	message io.Reader   // the message being read; nil between messages
 	slow    *time.Timer // cancels the call if a message takes too long
 
 	header http.Header
@@ -56,13 +56,16 @@ func (g *Gateway) serveWebSocket(w http.ResponseWriter, r *http.Request) {
 	}
 	defer func() { _ = conn.CloseNow() }()
 	conn.SetReadLimit(g.limits.size)
+
 	ticket, finish := g.callers.register(r)
 	defer finish()
 	ctx, cancel := context.WithCancel(g.ctx)
 	defer cancel()
+
 	s := &webSocket{conn: conn, limits: g.limits, gatewayCtx: g.ctx, ctx: ctx, cancel: cancel, one: !bidirectional(r.URL.Path), header: http.Header{}}
 	s.slow = time.AfterFunc(messagePauses*s.limits.pause, cancel)
 	defer s.slow.Stop()
+
 	q := g.newRequests(ctx, cancel, r, s)
 	defer context.AfterFunc(g.draining, func() { s.cancelIfIdle(q) })()
 	g.running.Go(func() { s.ping(g.opts.PingInterval) })
@@ -75,6 +78,7 @@ func (g *Gateway) serveWebSocket(w http.ResponseWriter, r *http.Request) {
 	if token := tokenOf(r); token != "" {
 		call.Header.Set("Authorization", bearer+" "+token)
 	}
+
 	g.mux.ServeHTTP(s, call)
 	s.send(s.line)
 	_ = conn.Close(websocket.StatusNormalClosure, "")

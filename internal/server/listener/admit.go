@@ -21,7 +21,7 @@ const (
 	connectionMemory = 36 << 10 // see also bufferMemory
 )
 
-// errRefused: the connection got no place, and is closed and reported.
+// errRefused means that the pool had no place for a connection, which is already closed and reported.
 var errRefused = errors.New("too many connections")
 
 // closeReasons are for the log.

@@ -64,6 +64,7 @@ func (o *observedConn) Close() error {
 	reason := o.goAwayError()
 	o.done = true
 	o.mu.Unlock()
+
 	switch {
 	case done:
 	case reason != nil:

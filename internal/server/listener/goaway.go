@@ -84,10 +84,12 @@ func (g *goAwayConn) goAway() {
 func (g *goAwayConn) sendGoAway() {
 	if g.frames.atBoundary() {
 		g.due = false
+		// With the highest possible stream ID, the frame refuses no request in flight.
 		_ = http2.NewFramer(g.Conn, nil).WriteGoAway(1<<31-1, http2.ErrCodeNo, nil)
 	}
 }
 
+// frameHeader is the size of an HTTP/2 frame header: length (3 bytes), type, flags and stream ID (4 bytes).
 const frameHeader = 9
 
 // frameTracker follows everything written to a connection, to know where frames end.

@@ -157,10 +157,13 @@ func Bind(listen func(network, addr string) (net.Listener, error), network, addr
 	if network != "unix" || !errors.Is(err, syscall.EADDRINUSE) {
 		return ln, err
 	}
+
+	// The file is stale only if it is a socket that refuses connections.
 	info, statErr := os.Lstat(addr)
 	if statErr != nil || info.Mode()&os.ModeSocket == 0 {
 		return nil, err
 	}
+
 	c, dialErr := net.Dial(network, addr)
 	if dialErr == nil {
 		_ = c.Close()

@@ -112,6 +112,7 @@ func (p *place) vacate() {
 func (p *pool) enter(c *conn, force bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	open := p.handshakes.len + p.established.len + p.probes.len
 	if now := time.Now(); now.After(p.resizeAt) {
 		p.size = p.share(open)
@@ -120,6 +121,7 @@ func (p *pool) enter(c *conn, force bool) bool {
 	if open >= p.size && !force {
 		return false
 	}
+
 	memory := c.mux.opts.Budget.Hold(budget.Connections, budget.Client{})
 	memory.Force(handshakeMemory) // bounded by handshakeSlots
 	p.handshakes.add(c, client{}, memory)
@@ -161,9 +163,9 @@ func (p *pool) establish(c *conn, who client) (lacking refusal.Resource) {
 	return ""
 }
 
-// displace gives a connection the place of one of a heavier client, which the caller must close. It
-// takes the newest, because a client that leaks still works with those that it had before. It returns
-// nil if no client is heavier.
+// displace evicts a connection of the heaviest client in favor of c. The caller must close the result, which
+// is nil if no client is heavy enough. The newest is evicted, because a client that leaks connections still uses
+// its older ones.
 func (p *pool) displace(c *conn, who client) (evicted *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -44,6 +44,7 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 		}
 		return c
 	}
+
 	cfg := adapt(base)
 	var cache atomic.Pointer[[2]*tls.Config] // the callback's last result, and its adapted copy
 	baseCallback := base.GetConfigForClient
@@ -59,6 +60,7 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 				return a.extra.TLS()
 			}
 		}
+
 		if baseCallback == nil {
 			return nil, nil
 		}

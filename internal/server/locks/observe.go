@@ -62,7 +62,7 @@ func (s *electionService) Observe(r *lockpb.LeaderRequest, stream lockpb.Electio
 			if err := o.out.Reserve(stream.Context(), cost); err != nil {
 				return err
 			}
-			continue // the leader's value was garbage during the wait
+			continue // read again, so that the value need not stay in memory during the wait
 		}
 
 		key, from := bytes.Clone(leader.Kv.Key), leader.Header.Revision+1 // the key shares the memory of the value
@@ -75,7 +75,7 @@ func (s *electionService) Observe(r *lockpb.LeaderRequest, stream lockpb.Electio
 	}
 }
 
-// send sends a response. The last one for which memory is reserved keeps it.
+// send sends a response. The last response of a reservation holds that memory until it is written.
 func (o *observer) send(r *lockpb.LeaderResponse, last bool) error {
 	size := proto.Size(r)
 	if !last || o.out.Cost(1, size) == 0 {

@@ -62,7 +62,7 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 	switch running := k.running; {
 	case within(k.fetched, keyLifetime) && !refresh:
 		return k.keys, nil
-	case running != nil && k.err == nil:
+	case running != nil && k.err == nil: // share the result of the fetch in progress
 		k.mu.Unlock()
 		<-running
 		k.mu.Lock()
@@ -149,6 +149,7 @@ func signingKey(fields map[string]any) (k jose.JSONWebKey, err error) {
 			fields[name] = strings.TrimRight(text, "=")
 		}
 	}
+
 	text, _ := json.Marshal(fields) // it was decoded from JSON
 	if err := k.UnmarshalJSON(text); err != nil {
 		return k, err

@@ -72,11 +72,13 @@ func (p *Port) IsBuiltIn(cert *x509.Certificate) bool {
 	if p == nil {
 		return true
 	}
+
 	key := weak.Make(cert)
 	cached, _ := p.issuers.Load(key)
 	if builtIn, known := cached.(bool); known {
 		return builtIn
 	}
+
 	builtIn := p.anyIssuer(func(ca *x509.Certificate) bool { return cert.CheckSignatureFrom(ca) == nil })
 	p.issuers.Store(key, builtIn)
 	runtime.AddCleanup(cert, p.issuers.Delete, any(key))

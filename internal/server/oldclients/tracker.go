@@ -67,12 +67,14 @@ func (t *tracker) open(who client, now time.Time) *usage {
 	if t.clients == nil {
 		t.clients = make(map[client]*usage)
 	}
+
 	if t.clients[who] == nil {
 		t.expire(now)
 		if len(t.clients) >= maxClients {
 			who = client{way: who.way, address: "other addresses"}
 		}
 	}
+
 	u := cmp.Or(t.clients[who], new(usage))
 	t.clients[who] = u
 	u.open++
@@ -86,7 +88,7 @@ func (t *tracker) close(u *usage, now time.Time) {
 	u.closed = now
 }
 
-// expire requires mu.
+// expire removes the clients that have been disconnected for longer than retention. t.mu is held.
 func (t *tracker) expire(now time.Time) {
 	maps.DeleteFunc(t.clients, func(_ client, u *usage) bool { return u.open == 0 && now.Sub(u.closed) > retention })
 }
@@ -95,6 +97,7 @@ func (t *tracker) list(now time.Time) (list []*pb.OldClient) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.expire(now)
+
 	for who, u := range t.clients {
 		c := &pb.OldClient{Way: who.way, Address: who.address, User: who.user, Connections: u.open, LastSeen: now.Unix()}
 		if u.open == 0 {
@@ -102,6 +105,7 @@ func (t *tracker) list(now time.Time) (list []*pb.OldClient) {
 		}
 		list = append(list, c)
 	}
+
 	slices.SortFunc(list, func(a, b *pb.OldClient) int {
 		return cmp.Or(cmp.Compare(a.Way, b.Way), cmp.Compare(a.Address, b.Address), cmp.Compare(a.User, b.User))
 	})

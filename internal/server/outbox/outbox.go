@@ -41,7 +41,7 @@ type reservation struct {
 	bytes int64
 }
 
-// New returns an Outbox whose memory counts for the current result of client. The caller must close it.
+// New returns an Outbox. Each reservation calls client to learn whom to charge. The caller must close the Outbox.
 func New(stream grpc.ServerStream, memory *budget.Budget, client func() budget.Client) *Outbox {
 	return &Outbox{
 		stream: stream, memory: memory, client: client, json: jsongateway.CallerOf(stream.Context()),
@@ -128,10 +128,12 @@ func (o *Outbox) SendReserved(m *Message) error {
 	if r == nil {
 		return o.Send(m)
 	}
+
 	o.reserved = nil
 	o.mu.Lock()
 	o.open[r] = struct{}{}
 	o.mu.Unlock()
+
 	if o.json != nil {
 		o.json.AfterMessage(o.sent+1, r.release)
 	} else {

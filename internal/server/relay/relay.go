@@ -280,6 +280,7 @@ func (rl *Relay) run(ctx context.Context, r *round) {
 	if !unsent {
 		return
 	}
+
 	defer close(r.done)
 	resp := new(pb.RangeResponse)
 	r.err = rl.roundTrip(ctx, pb.KV_Range_FullMethodName, revisionProbe, resp)

@@ -21,6 +21,7 @@ func ReadAhead(b *bbolt.Bucket, n int, key func(i int) []byte) {
 	f := imageOf(b.Tx())
 	root := uint64(b.Root())
 	height := f.height(root)
+
 	cached := true
 	for i := n - 1; i >= 0 && cached; i -= aheadSample { // a paginated list has read the first key already
 		cached = readahead.Cached(f.leafOf(root, height, key(i)))
@@ -28,6 +29,7 @@ func ReadAhead(b *bbolt.Bucket, n int, key func(i int) []byte) {
 	if cached {
 		return
 	}
+
 	var lastRequested *byte
 	for i := range n {
 		if leaf := f.leafOf(root, height, key(i)); leaf != nil && &leaf[0] != lastRequested {

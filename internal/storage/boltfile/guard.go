@@ -87,7 +87,7 @@ func Update(db *bbolt.DB, fn func(*bbolt.Tx) error) error {
 // Open is bbolt.Open within Guard, for a file that has passed Check. It returns ErrInUse instead of waiting
 // for the lock. Commits store no free list, because bbolt would write all of it each time.
 func Open(path string, o bbolt.Options) (db *bbolt.DB, err error) {
-	o.Timeout = 1
+	o.Timeout = 1 // one nanosecond; 0 would wait forever
 	o.NoFreelistSync = true
 	o.FreelistType = bbolt.FreelistMapType
 	err = Guard(func() error {

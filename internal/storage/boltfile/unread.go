@@ -82,7 +82,7 @@ type Unread struct {
 
 	mu    sync.Mutex
 	walk  walk   // has claimed all branches, and the first page of each leaf; the file is not mapped
-	buf   []byte // of read
+	buf   []byte // reused by read
 	found error  // damage, or the argument of Close
 }
 
@@ -108,12 +108,13 @@ func FindUnread(path, bucket string, onDamage func()) (*Unread, error) {
 // more leaf on either side, because bbolt merges a leaf with a neighbor after deletions.
 func (u *Unread) Check(first, last int64) error {
 	leaves := u.walk.skipped
+	// Go back two leaves: one that may contain first although it begins before it, and its neighbor.
 	from := sort.Search(len(leaves), func(i int) bool { return leaves[i].first >= first }) - 2
 	to := sort.Search(len(leaves), func(i int) bool { return leaves[i].first > last }) + 1
 	return u.checkLeaves(max(from, 0), min(to, len(leaves)))
 }
 
-// CheckAll checks all leaves, beginning with the highest keys, which are read most. It calls rest
+// CheckAll checks all leaves, beginning with the highest keys, which are read most. It calls pause
 // periodically, and stops if that returns an error.
 func (u *Unread) CheckAll(pause func() error) error {
 	for to := len(u.walk.skipped); to > 0; to -= leavesAtOnce {
@@ -150,6 +151,7 @@ func (u *Unread) checkLeaf(i int) error {
 	if i+1 < len(leaves) {
 		r.hi = binary.BigEndian.AppendUint64(nil, uint64(leaves[i+1].first)+1)
 	}
+
 	p, err := u.read(r.id, 1)
 	if err == nil {
 		err = u.walk.claimOverflow(r.id, p)
@@ -175,7 +177,7 @@ func (u *Unread) read(id, count uint64) (Page, error) {
 	return p, nil
 }
 
-// Close closes the file. Later checks return why.
+// Close closes the file. Later checks return reason, unless damage was found before.
 func (u *Unread) Close(reason error) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -173,7 +173,7 @@ func VerifyBucket(tx *bbolt.Tx, bucket []byte) error {
 	case want == Sum{}:
 		problem = "it has no digest"
 	case got.Count != want.Count:
-		problem = fmt.Sprintf("it has %d records, expected %d", got.Count-1, want.Count-1)
+		problem = fmt.Sprintf("it has %d records, expected %d", got.Count-1, want.Count-1) // the counts include the bucket itself
 	}
 	return &Error{Bucket: string(bucket), What: problem}
 }

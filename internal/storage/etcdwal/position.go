@@ -55,6 +55,7 @@ func (l *Log) Position(db Database) Position {
 		}
 	}
 
+	// The entries between the database and the log are in a snapshot that etcd has not installed yet.
 	if l.First > db.Index+1 && db.awaitsSnapshot() {
 		p.Index = db.Index
 		p.LastWrite = max(p.LastWrite, l.First-1)
@@ -68,6 +69,8 @@ func (l *Log) Position(db Database) Position {
 // contained returns the last committed entry up to which a replay would not change the database. etcd 3.4
 // records its index only when a key changes, so the data must show whether it has applied the later requests.
 func (l *Log) contained(db Database, commit uint64) (index uint64) {
+	// differs has the leases whose state after the replay so far is not that of the database. index advances
+	// only while there are none.
 	differs, revoked := map[int64]bool{}, map[int64]bool{} // by lease
 	for _, r := range l.Requests {
 		if r.Index > commit {
@@ -78,7 +81,7 @@ func (l *Log) contained(db Database, commit uint64) (index uint64) {
 		}
 
 		switch {
-		case r.kind == compactRequest && r.subject <= db.Compacted:
+		case r.kind == compactRequest && r.subject <= db.Compacted: // already applied
 		case r.kind == revokeRequest, r.kind == grantRequest && !revoked[r.subject]: // the ID is not reused
 			revoked[r.subject] = r.kind == revokeRequest
 			delete(differs, r.subject)

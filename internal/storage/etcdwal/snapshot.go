@@ -46,10 +46,12 @@ func parseStore(raw []byte) (root node, metadata message, err error) {
 	if err != nil || len(file) == 0 || uint64(crc32.Checksum(file.bytes(snapshotFileData), castagnoli)) != file.number(snapshotFileCRC) {
 		return node{}, nil, errors.New("checksum mismatch")
 	}
+
 	snapshot, err := parse(file.bytes(snapshotFileData))
 	if err != nil {
 		return node{}, nil, err
 	}
+
 	metadata, err = parse(snapshot.bytes(snapshotMetadata))
 	var store struct{ Root node }
 	if err == nil && len(snapshot.bytes(snapshotData)) > 0 {
@@ -69,6 +71,7 @@ func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err err
 	}
 
 	members = map[uint64][]byte{}
+	// etcd keeps each member's attributes under /0/members/<hex ID>.
 	for name, dir := range root.Children["0"].Children["members"].Children {
 		id, parseErr := strconv.ParseUint(name, 16, 64)
 		fields := map[string]json.RawMessage{}

@@ -30,11 +30,12 @@ func (w *Window) Reach(b []byte) {
 
 func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 	for at := first; at < end; at = w.from + w.size {
-		if at-w.from < w.size {
+		if at-w.from < w.size { // inside the window; an address below it wraps around
 			continue
 		}
 
 		previous := *w
+		// near: in the window-sized range just before or just after the window.
 		if near := at+w.size-w.from < 3*w.size; near {
 			w.size = min(2*w.size, most)
 		} else {
@@ -45,6 +46,7 @@ func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 			w.ask(w.from, read)
 		}
 
+		// At full size, also request the next window in the reader's direction.
 		w.next = 0
 		if previous.size == most && w.size == most {
 			w.next = w.from + most

@@ -125,6 +125,7 @@ func (h *History) Record(r Repair) {
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	d := &h.data
 	d.Totals[r.Kind]++
 	d.Incidents = h.recent()
@@ -135,6 +136,7 @@ func (h *History) Record(r Repair) {
 			h.o.Log.Error().Int("repairs", Limit).Msg("the disk is failing: too many repairs in 24 hours, so automatic repair has stopped; replace the disk")
 		}
 	}
+
 	d.Last = r
 	if h.audit != nil {
 		h.audit(r)

@@ -103,6 +103,7 @@ func New(t testing.TB, n int, opts Options) *Cluster {
 	}
 	c.dir = dir
 	c.scheme = scheme
+
 	for i := range n {
 		c.layOut(ports[2*i], ports[2*i+1])
 	}
@@ -324,7 +325,7 @@ func (m *Member) AwaitReady() {
 	}
 }
 
-// AwaitEnd waits until the member ends by itself, and returns its error.
+// AwaitEnd waits until the member exits without being stopped, and returns its error.
 func (m *Member) AwaitEnd() error {
 	m.cluster.t.Helper()
 	select {
@@ -336,8 +337,8 @@ func (m *Member) AwaitEnd() error {
 	}
 }
 
-// AwaitFirstEnd waits until one of two members ends by itself. It returns the other member, and
-// the error of the one that ended.
+// AwaitFirstEnd waits until one of two members exits without being stopped. It returns the surviving member, and
+// the error of the one that exited.
 func AwaitFirstEnd(a, b *Member) (survivor *Member, err error) {
 	a.cluster.t.Helper()
 	exited, survivor := a, b
