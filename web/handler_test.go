@@ -22,9 +22,9 @@ func get(method, path string, header ...string) *http.Response {
 }
 
 func TestHandler_headers(t *testing.T) {
-	for path, kind := range map[string]string{"": "text/html", "index.html": "text/html", "app.js": "text/javascript", "style.css": "text/css", "icon.svg": "image/svg+xml"} {
+	for path, contentType := range map[string]string{"": "text/html", "index.html": "text/html", "app.js": "text/javascript", "style.css": "text/css", "icon.svg": "image/svg+xml"} {
 		r := get("GET", Path+path)
-		if r.StatusCode != http.StatusOK || !strings.HasPrefix(r.Header.Get("Content-Type"), kind) {
+		if r.StatusCode != http.StatusOK || !strings.HasPrefix(r.Header.Get("Content-Type"), contentType) {
 			t.Errorf("%q: %d %s", path, r.StatusCode, r.Header.Get("Content-Type"))
 		}
 
@@ -38,17 +38,17 @@ func TestHandler_headers(t *testing.T) {
 			t.Errorf("%q: %v", path, r.Header)
 		}
 
-		if again := get("GET", Path+path, "If-None-Match", r.Header.Get("ETag")); again.StatusCode != http.StatusNotModified {
-			t.Errorf("%q again: %d", path, again.StatusCode)
+		if revalidated := get("GET", Path+path, "If-None-Match", r.Header.Get("ETag")); revalidated.StatusCode != http.StatusNotModified {
+			t.Errorf("%q again: %d", path, revalidated.StatusCode)
 		}
 	}
 }
 
 func TestHandler_refused(t *testing.T) {
-	for what, want := range map[string]int{"GET nothing.js": 404, "GET ../web.go": 404, "GET static/app.js": 404, "POST app.js": 405, "DELETE ": 405} {
-		method, path, _ := strings.Cut(what, " ")
+	for request, want := range map[string]int{"GET nothing.js": 404, "GET ../web.go": 404, "GET static/app.js": 404, "POST app.js": 405, "DELETE ": 405} {
+		method, path, _ := strings.Cut(request, " ")
 		if r := get(method, Path+path); r.StatusCode != want {
-			t.Errorf("%s: %d, want %d", what, r.StatusCode, want)
+			t.Errorf("%s: %d, want %d", request, r.StatusCode, want)
 		}
 	}
 }

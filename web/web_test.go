@@ -44,9 +44,9 @@ func TestHandler_idle(t *testing.T) {
 	if n := testing.AllocsPerRun(10, func() { Handler() }); n > 20 {
 		t.Errorf("creating an unused console handler took %v allocations, want at most 20", n)
 	}
-	answer := httptest.NewRecorder()
-	Handler().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, Path, nil))
-	if answer.Code != http.StatusOK || answer.Header().Get("Set-Cookie") != "" || answer.Header().Get("Content-Security-Policy") != policy {
-		t.Errorf("%d %v", answer.Code, answer.Header())
+	resp := httptest.NewRecorder()
+	Handler().ServeHTTP(resp, httptest.NewRequest(http.MethodGet, Path, nil))
+	if resp.Code != http.StatusOK || resp.Header().Get("Set-Cookie") != "" || resp.Header().Get("Content-Security-Policy") != policy {
+		t.Errorf("%d %v", resp.Code, resp.Header())
 	}
 }

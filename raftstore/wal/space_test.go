@@ -10,30 +10,30 @@ import (
 // The disk is asked for its free space at most once a second, and not while it hangs.
 func TestLog_lowSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newMemoryDisk()
-		s := openMemory(t, b, true)
+		disk := newMemoryDisk()
+		s := openMemory(t, disk, true)
 		if s.LowSpace() {
 			t.Error("a log without a disk reports low space")
 		}
 
 		free := int64(LowSpaceBytes)
-		asked := 0
-		failed := error(nil)
+		queries := 0
+		queryErr := error(nil)
 		s.space.free = func() (int64, error) {
-			asked++
-			return free, failed
+			queries++
+			return free, queryErr
 		}
 
-		check := func(what string, want bool, times int) {
+		check := func(step string, want bool, wantQueries int) {
 			t.Helper()
-			asked = 0
+			queries = 0
 			for range 10 {
 				if got := s.LowSpace(); got != want {
-					t.Errorf("%s: low %v", what, got)
+					t.Errorf("%s: low %v", step, got)
 				}
 			}
-			if asked != times {
-				t.Errorf("%s: asked %d times", what, asked)
+			if queries != wantQueries {
+				t.Errorf("%s: asked %d times", step, queries)
 			}
 		}
 
@@ -47,14 +47,14 @@ func TestLog_lowSpace(t *testing.T) {
 		check("enough again", false, 1)
 
 		free--
-		b.hooks(func(string) time.Duration { return time.Minute }, nil)
+		disk.hooks(func(string) time.Duration { return time.Minute }, nil)
 		must(t, s.StoreLogs(entries(1, 1, 1)))
 		time.Sleep(2 * lowSpaceEvery)
 		check("the disk hangs", false, 0)
 		must(t, s.Flush(nil))
 		check("it goes on", true, 1)
 
-		failed = errors.New("no answer")
+		queryErr = errors.New("no answer")
 		time.Sleep(lowSpaceEvery)
 		check("it cannot be asked", false, 1)
 	})

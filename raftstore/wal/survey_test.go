@@ -13,21 +13,21 @@ import (
 )
 
 // survey examines the sample, checks that nothing in the result is wrong, and counts the damaged entries.
-func (s *sample) survey(t *testing.T, what string) (v *Survey, lost int) {
+func (s *sample) survey(t *testing.T, scenario string) (v *Survey, lost int) {
 	t.Helper()
 	v, err := Examine(s.dir)
 	if err != nil {
-		t.Fatalf("%s: %v", what, err)
+		t.Fatalf("%s: %v", scenario, err)
 	}
 	if last := s.logs[len(s.logs)-1].Index; v.Last > last || (v.Complete && v.Last != last) {
-		t.Fatalf("%s: the log ends at %d, not %d (complete: %v)", what, v.Last, last, v.Complete)
+		t.Fatalf("%s: the log ends at %d, not %d (complete: %v)", scenario, v.Last, last, v.Complete)
 	}
 	for _, want := range s.logs {
 		var got raft.Log
 		if err := v.GetLog(want.Index, &got); errors.Is(err, raft.ErrLogNotFound) {
 			lost++
 		} else if err != nil || !sameEntry(&got, want) {
-			t.Fatalf("%s: entry %d is %v: %v", what, want.Index, got, err)
+			t.Fatalf("%s: entry %d is %v: %v", scenario, want.Index, got, err)
 		}
 	}
 	return v, lost
@@ -39,23 +39,23 @@ func TestExamine_flippedBit(t *testing.T) {
 	t.Parallel()
 	s := sampleLog(t, false)
 	rng := rand.New(rand.NewPCG(7, 7))
-	last := s.lastBatch(t)
+	lastBatchStart := s.lastBatch(t)
 
 	for _, file := range s.parts {
 		used := s.used(t, file)
-		for at := 0; at < used+100; at += 1 + rng.IntN(48) {
+		for offset := 0; offset < used+100; offset += 1 + rng.IntN(48) {
 			s.with(t, file, func(b []byte) []byte {
-				b[min(at, len(b)-1)] ^= 1 << rng.IntN(8)
+				b[min(offset, len(b)-1)] ^= 1 << rng.IntN(8)
 				return b
 			}, func() {
-				what := fmt.Sprintf("%s, byte %d of %d", file, at, used)
-				v, lost := s.survey(t, what)
+				scenario := fmt.Sprintf("%s, byte %d of %d", file, offset, used)
+				v, lost := s.survey(t, scenario)
 
-				inLastBatch := file == s.tailName() && at >= last && at < used
+				inLastBatch := file == s.tailName() && offset >= lastBatchStart && offset < used
 				wronglyIncomplete := !v.Complete && !inLastBatch
-				lostToUnusedByte := at >= used && lost > 0
+				lostToUnusedByte := offset >= used && lost > 0
 				if lost > 4 || wronglyIncomplete || v.ListLost != (file == listName) || lostToUnusedByte {
-					t.Errorf("%s: %d entries lost, complete %v, list lost %v", what, lost, v.Complete, v.ListLost)
+					t.Errorf("%s: %d entries lost, complete %v, list lost %v", scenario, lost, v.Complete, v.ListLost)
 				}
 			})
 		}
@@ -67,19 +67,19 @@ func TestExamine_sectorsAndFiles(t *testing.T) {
 	s := sampleLog(t, false)
 	must(t, mustOpenSmall(t, s.dir).Close())
 	for _, file := range s.parts[:len(s.parts)-1] {
-		check := func(what string, most int) func() {
+		check := func(scenario string, maxLost int) func() {
 			return func() {
-				if v, lost := s.survey(t, what); v.Damage == nil || !v.Complete || lost > most {
-					t.Errorf("%s: %d entries lost, complete %v: %v", what, lost, v.Complete, v.Damage)
+				if v, lost := s.survey(t, scenario); v.Damage == nil || !v.Complete || lost > maxLost {
+					t.Errorf("%s: %d entries lost, complete %v: %v", scenario, lost, v.Complete, v.Damage)
 				}
 			}
 		}
 
-		for at := 0; at < s.used(t, file); at += sector {
+		for offset := 0; offset < s.used(t, file); offset += sector {
 			s.with(t, file, func(b []byte) []byte {
-				clear(b[at:min(at+sector, len(b))])
+				clear(b[offset:min(offset+sector, len(b))])
 				return b
-			}, check(fmt.Sprintf("%s without the sector at %d", file, at), 7))
+			}, check(fmt.Sprintf("%s without the sector at %d", file, offset), 7))
 		}
 
 		s.with(t, file, func(b []byte) []byte { return b[:700] }, check(file+" truncated", 14))

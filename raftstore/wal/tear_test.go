@@ -62,7 +62,7 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 func TestCheck_tornWrite(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(3, 3))
-	most := testkit.Cases(6, 64) // combinations of each
+	maxCombinations := testkit.Cases(6, 64) // combinations of each
 	zeros := noise(rng, 4, 6, 500)
 	clear(zeros[1].Data)
 
@@ -83,30 +83,30 @@ func TestCheck_tornWrite(t *testing.T) {
 				before = [][]*raft.Log{c.before}
 			}
 			s := tearLog(t, before, c.batch)
-			n := (len(bytes.TrimRight(s.after, "\x00"))+sector-1)/sector - s.from/sector
+			sectors := (len(bytes.TrimRight(s.after, "\x00"))+sector-1)/sector - s.from/sector
 
-			for set := range min(1<<n, most) {
-				kept := uint64(set)
-				if 1<<n > most && set > 1 {
-					kept = rng.Uint64()
+			for combination := range min(1<<sectors, maxCombinations) {
+				writtenMask := uint64(combination)
+				if 1<<sectors > maxCombinations && combination > 1 {
+					writtenMask = rng.Uint64()
 				}
 
 				torn := make([]byte, max(len(s.before), len(s.after)))
 				copy(torn, s.before)
-				for i := range n {
+				for i := range sectors {
 					at := (s.from/sector + i) * sector
-					if end := min(at+sector, len(s.after)); kept>>i&1 == 1 {
+					if end := min(at+sector, len(s.after)); writtenMask>>i&1 == 1 {
 						copy(torn[at:end], s.after[at:end])
 					}
 				}
-				s.check(t, torn, fmt.Sprintf("sectors %0*b of %d", n, kept&(1<<n-1), n))
+				s.check(t, torn, fmt.Sprintf("sectors %0*b of %d", sectors, writtenMask&(1<<sectors-1), sectors))
 			}
 		})
 	}
 }
 
 // check opens a log whose last segment is torn.
-func (s *tornSample) check(t *testing.T, torn []byte, what string) {
+func (s *tornSample) check(t *testing.T, torn []byte, scenario string) {
 	t.Helper()
 	dir := t.TempDir()
 	copyTree(t, s.dir, dir)
@@ -119,20 +119,20 @@ func (s *tornSample) check(t *testing.T, torn []byte, what string) {
 	for range 2 {
 		logs, err := openSmall(t, dir)
 		if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: %v", scenario, err)
 		}
 		if _, last, _ := logs.Span(); last != want {
-			t.Fatalf("%s: the log ends at %d, not %d", what, last, want)
+			t.Fatalf("%s: the log ends at %d, not %d", scenario, last, want)
 		}
 
 		want++
-		other := &raft.Log{Index: want, Term: 9, Data: []byte("other")}
-		if err := logs.StoreLog(other); err != nil {
-			t.Fatalf("%s: %v", what, err)
+		appended := &raft.Log{Index: want, Term: 9, Data: []byte("other")}
+		if err := logs.StoreLog(appended); err != nil {
+			t.Fatalf("%s: %v", scenario, err)
 		}
 		var got raft.Log
-		if err := logs.disk.GetLog(want, &got); err != nil || !sameEntry(&got, other) {
-			t.Fatalf("%s: entry %d is %v: %v", what, want, got, err)
+		if err := logs.disk.GetLog(want, &got); err != nil || !sameEntry(&got, appended) {
+			t.Fatalf("%s: entry %d is %v: %v", scenario, want, got, err)
 		}
 		must(t, logs.Close())
 	}

@@ -46,9 +46,9 @@ func (c *cluster) credentials(user string) credentials {
 	return c.oldCredentials(user)
 }
 
-func endpoints(with credentials, hosts ...*host) (urls []string) {
+func endpoints(creds credentials, hosts ...*host) (urls []string) {
 	scheme := "https"
-	if with == nil {
+	if creds == nil {
 		scheme = "http"
 	}
 	for _, h := range hosts {
@@ -57,9 +57,9 @@ func endpoints(with credentials, hosts ...*host) (urls []string) {
 	return urls
 }
 
-func (c *cluster) connect(with credentials, hosts ...*host) *clientv3.Client {
+func (c *cluster) connect(creds credentials, hosts ...*host) *clientv3.Client {
 	c.t.Helper()
-	spec := clientv3.ConfigSpec{Endpoints: endpoints(with, hosts...), Secure: with}
+	spec := clientv3.ConfigSpec{Endpoints: endpoints(creds, hosts...), Secure: creds}
 	config, err := clientv3.NewClientConfig(&spec, zap.NewNop())
 	testkit.Must(c.t, err)
 	config.Logger = zap.NewNop()
@@ -77,8 +77,8 @@ func get(ctx context.Context, client *clientv3.Client) error {
 }
 
 // call sends a request on a new connection.
-func (c *cluster) call(with credentials, h *host, send request) error {
-	client := c.connect(with, h)
+func (c *cluster) call(creds credentials, h *host, send request) error {
+	client := c.connect(creds, h)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(c.t.Context(), requestTimeout)
 	defer cancel()
@@ -86,19 +86,19 @@ func (c *cluster) call(with credentials, h *host, send request) error {
 }
 
 // await repeats a request to each host until it succeeds there.
-func (c *cluster) await(what string, with credentials, send request) {
+func (c *cluster) await(description string, creds credentials, send request) {
 	c.t.Helper()
 	for _, h := range c.hosts {
-		h.process.Await(timeout, what, func() error { return c.call(with, h, send) })
+		h.process.Await(timeout, description, func() error { return c.call(creds, h, send) })
 	}
 }
 
 // rejects checks that a host that serves other clients does not serve this one.
-func (c *cluster) rejects(what string, with credentials) {
+func (c *cluster) rejects(clientName string, creds credentials) {
 	c.t.Helper()
 	c.awaitServing(c.hosts[0])
-	if c.call(with, c.hosts[0], get) == nil {
-		c.t.Errorf("%s can still read", what)
+	if c.call(creds, c.hosts[0], get) == nil {
+		c.t.Errorf("%s can still read", clientName)
 	}
 }
 

@@ -37,23 +37,23 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 	g.awaitLog("m2", "the leader's discovery does not list "+g.host("m2").PeerURL)
 
 	// A certificate that the peer port accepts does not admit a host either, unless it derives from the secret.
-	pem := filepath.Join(g.host("m1").Dir, "pki", "peer.pem")
-	pair, err := tls.LoadX509KeyPair(pem, pem)
+	certFile := filepath.Join(g.host("m1").Dir, "pki", "peer.pem")
+	pair, err := tls.LoadX509KeyPair(certFile, certFile)
 	must(t, err)
-	asker, err := peerport.New(g.host("m1").Config(), zerolog.Nop())
+	peerPort, err := peerport.New(g.host("m1").Config(), zerolog.Nop())
 	must(t, err)
-	client := asker.ClientWith(&tls.Config{Certificates: []tls.Certificate{pair}, InsecureSkipVerify: true})
+	client := peerPort.ClientWith(&tls.Config{Certificates: []tls.Certificate{pair}, InsecureSkipVerify: true})
 	defer client.Close()
-	var answer start.Peer
+	var resp start.Peer
 	g.await("a response", func() error {
 		join := &peerport.Join{Name: "m3", PeerURLs: []string{g.host("m3").PeerURL}, Level: fsm.NewestLevel}
-		if answer = client.Ask(t.Context(), g.host("m1").PeerURL, peerport.Request{Join: join}); answer.Reach != start.Answers {
-			return errors.New(answer.Failure)
+		if resp = client.Ask(t.Context(), g.host("m1").PeerURL, peerport.Request{Join: join}); resp.Reach != start.Answers {
+			return errors.New(resp.Failure)
 		}
 		return nil
 	})
-	if !strings.Contains(answer.Waiting, "does not admit this host") {
-		t.Fatalf("a request with a member's certificate gets %q", answer.Waiting)
+	if !strings.Contains(resp.Waiting, "does not admit this host") {
+		t.Fatalf("a request with a member's certificate gets %q", resp.Waiting)
 	}
 
 	// Autopilot prefers lower names, so the others would be added before this one.

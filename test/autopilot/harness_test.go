@@ -239,9 +239,9 @@ func (g *group) neverLogged(text string) {
 }
 
 // await polls slowly, so that waiting tests leave the processors to the others.
-func (g *group) await(what string, check func() error) {
+func (g *group) await(description string, check func() error) {
 	g.t.Helper()
-	testkit.UntilNoError(g.t, *timeout, what, func() error {
+	testkit.UntilNoError(g.t, *timeout, description, func() error {
 		err := check()
 		if err != nil {
 			time.Sleep(election / 5)

@@ -48,16 +48,16 @@ func (g *group) refusesRollback(name, reason string) {
 func (g *group) healsRollback(name string) {
 	g.t.Helper()
 	g.awaitDoctor(name, "it sets its data aside")
-	resets := len(g.logged(name, resetText))
-	exits := -1
+	resetsBefore := len(g.logged(name, resetText))
+	handledExits := -1
 	g.await("the reset of "+name, func() error {
-		stopped := len(g.logged(name, `"message":"stopped"`))
-		if len(g.logged(name, resetText)) > resets {
+		loggedExits := len(g.logged(name, `"message":"stopped"`))
+		if len(g.logged(name, resetText)) > resetsBefore {
 			return nil
 		}
 		var err error
-		if stopped > exits {
-			exits = stopped
+		if loggedExits > handledExits {
+			handledExits = loggedExits
 			err = g.host(name).End()
 			g.start(name)
 		}
@@ -72,8 +72,8 @@ func (g *group) awaitDoctor(name, text string) {
 	g.t.Helper()
 	ctx := g.t.Context()
 	g.await("the doctor on "+name, func() error {
-		if said := fmt.Sprint(probe.Run(ctx, g.host(name).Config(), false).Membership(ctx)); !strings.Contains(said, text) {
-			return fmt.Errorf("want %q, got %q", text, said)
+		if findings := fmt.Sprint(probe.Run(ctx, g.host(name).Config(), false).Membership(ctx)); !strings.Contains(findings, text) {
+			return fmt.Errorf("want %q, got %q", text, findings)
 		}
 		return nil
 	})

@@ -30,10 +30,10 @@ func startAudited(t *testing.T, n int, level string, opts testcluster.Options) (
 	t.Helper()
 	dir := t.TempDir()
 	file = func(i int) string { return filepath.Join(dir, fmt.Sprintf("audit%d.log", i)) }
-	before := opts.Configure
+	configure := opts.Configure
 	opts.Configure = func(i int, cfg *daemon.Config) {
-		if before != nil {
-			before(i, cfg)
+		if configure != nil {
+			configure(i, cfg)
 		}
 		cfg.AuditLog = file(i)
 		cfg.AuditLevel = level
@@ -64,14 +64,14 @@ func readAuditLog(t *testing.T, name string) (out []map[string]any, text string)
 // prints them, and "-" means that the field must be absent.
 func has(records []map[string]any, fields ...string) bool {
 	for _, r := range records {
-		fits := true
+		matches := true
 		for i := 0; i < len(fields); i += 2 {
-			v, there := r[fields[i]]
-			absentAsWanted := fields[i+1] == "-" && !there
-			equal := there && fmt.Sprint(v) == fields[i+1]
-			fits = fits && (absentAsWanted || equal)
+			v, present := r[fields[i]]
+			absentAsWanted := fields[i+1] == "-" && !present
+			equal := present && fmt.Sprint(v) == fields[i+1]
+			matches = matches && (absentAsWanted || equal)
 		}
-		if fits {
+		if matches {
 			return true
 		}
 	}
@@ -93,16 +93,16 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		c, file := startAudited(t, 1, "all", testcluster.Options{})
 		url := c.Members[0].ClientURL
 		ctx := testContext(t)
-		open := client(t, url)
+		anonymous := client(t, url)
 		must := func(err error) {
 			t.Helper()
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		_, err := open.Put(ctx, "before", secretValue)
+		_, err := anonymous.Put(ctx, "before", secretValue)
 		must(err)
-		setUpUsers(t, open)
+		setUpUsers(t, anonymous)
 		root := userClient(t, "root", url)
 		alice := userClient(t, "alice", url)
 		_, err = root.UserAdd(ctx, "carol", secretPassword)
@@ -142,9 +142,9 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		if _, err := root.Authenticate(ctx, "carol", "not "+secretPassword); err == nil {
 			t.Fatal("a login with a wrong password succeeded")
 		}
-		watch, stop := context.WithCancel(ctx)
+		watchCtx, stop := context.WithCancel(ctx)
 		for _, key := range []string{"a/w", "b/w"} {
-			<-alice.Watch(watch, key, clientv3.WithCreatedNotify())
+			<-alice.Watch(watchCtx, key, clientv3.WithCreatedNotify())
 		}
 		stop()
 		session, err := concurrency.NewSession(alice)
@@ -162,10 +162,10 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		if code, _ := post(t, nil, url, "/v3/kv/range", "no-such-token", `{"key":"`+b64("a/1")+`"}`); code != http.StatusUnauthorized {
 			t.Fatalf("a bad token: %d", code)
 		}
-		foreign, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v3/kv/put", strings.NewReader("{}"))
+		crossOrigin, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v3/kv/put", strings.NewReader("{}"))
 		must(err)
-		foreign.Header.Set("Origin", "https://evil.example")
-		resp, err := testcluster.HTTPClient(t, nil).Do(foreign)
+		crossOrigin.Header.Set("Origin", "https://evil.example")
+		resp, err := testcluster.HTTPClient(t, nil).Do(crossOrigin)
 		must(err)
 		must(resp.Body.Close())
 		c.Stop()
@@ -207,7 +207,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 			}
 		}
 		for _, r := range records {
-			if _, call := r["rpc"]; call && !strings.HasPrefix(fmt.Sprint(r["remote"]), "127.0.0.1:") {
+			if _, isRPC := r["rpc"]; isRPC && !strings.HasPrefix(fmt.Sprint(r["remote"]), "127.0.0.1:") {
 				t.Errorf("unexpected remote address %v", r["remote"])
 			}
 		}
@@ -241,10 +241,10 @@ func TestAudit_levels(t *testing.T) {
 
 				c.Stop()
 				records, text := readAuditLog(t, file(0))
-				for what, want := range wants {
-					method, decision, _ := strings.Cut(what, " ")
+				for call, want := range wants {
+					method, decision, _ := strings.Cut(call, " ")
 					if has(records, "rpc", "/etcdserverpb."+method, "decision", decision) != want {
-						t.Errorf("%s: want %t in\n%s", what, want, text)
+						t.Errorf("%s: want %t in\n%s", call, want, text)
 					}
 				}
 				if has(records, "rpc", "/etcdserverpb.KV/Range", "decision", "allowed") || strings.Count(text, "KV/Txn") > 1 {
@@ -289,8 +289,8 @@ func TestAudit_anchoredByAll(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = f.Close()
-			if sum := v.End(); len(v.Problems) > 0 || sum.Anchored != sum.Last || sum.Last < 5 {
-				t.Errorf("member %d: %v, %+v", i, v.Problems, sum)
+			if summary := v.End(); len(v.Problems) > 0 || summary.Anchored != summary.Last || summary.Last < 5 {
+				t.Errorf("member %d: %v, %+v", i, v.Problems, summary)
 			}
 		}
 
@@ -304,8 +304,8 @@ func TestAudit_anchoredByAll(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		as := metadata.AppendToOutgoingContext(ctx, "token", login.Token)
-		if r, err := conclavepb.NewAuditClient(cc).Anchors(as, &conclavepb.AnchorsRequest{Member: id}); err == nil {
+		aliceCtx := metadata.AppendToOutgoingContext(ctx, "token", login.Token)
+		if r, err := conclavepb.NewAuditClient(cc).Anchors(aliceCtx, &conclavepb.AnchorsRequest{Member: id}); err == nil {
 			t.Errorf("alice is not an administrator, but got %v", r)
 		}
 	})

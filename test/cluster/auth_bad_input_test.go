@@ -27,41 +27,41 @@ func TestAuth_badInput(t *testing.T) {
 		conn := raw(t, url)
 		users := pb.NewAuthClient(conn)
 
-		huge := strings.Repeat("n", 32769)
-		secret := strings.Repeat("p", 73)
+		hugeName := strings.Repeat("n", 32769)
+		longPassword := strings.Repeat("p", 73)
 		add := func(name, password string) error {
 			return second(users.UserAdd(testContext(t), &pb.AuthUserAddRequest{Name: name, Password: password}))
 		}
-		if err := add("alice", secret[:72]); err != nil {
+		if err := add("alice", longPassword[:72]); err != nil {
 			t.Fatal(err)
 		}
 
-		for what, c := range map[string]struct {
+		for scenario, c := range map[string]struct {
 			err  error
 			want string
 		}{
-			"huge user":        {add(huge, "p"), "name is longer"},
-			"huge role":        {second(users.RoleAdd(testContext(t), &pb.AuthRoleAddRequest{Name: huge})), "name is longer"},
-			"long password":    {add("bob", secret), "longer than 72 bytes"},
-			"to be changed so": {second(users.UserChangePassword(testContext(t), &pb.AuthUserChangePasswordRequest{Name: "alice", Password: secret})), "longer than 72 bytes"},
+			"huge user":        {add(hugeName, "p"), "name is longer"},
+			"huge role":        {second(users.RoleAdd(testContext(t), &pb.AuthRoleAddRequest{Name: hugeName})), "name is longer"},
+			"long password":    {add("bob", longPassword), "longer than 72 bytes"},
+			"to be changed so": {second(users.UserChangePassword(testContext(t), &pb.AuthUserChangePasswordRequest{Name: "alice", Password: longPassword})), "longer than 72 bytes"},
 		} {
 			if status.Code(c.err) != codes.InvalidArgument || !strings.Contains(c.err.Error(), c.want) {
-				t.Errorf("%s: %v", what, c.err)
+				t.Errorf("%s: %v", scenario, c.err)
 			}
 		}
 
-		if code, answer := post(t, nil, url, "/v3/auth/user/add", "", "{\"name\":\"\xff\xfe\",\"password\":\"p\"}"); code != http.StatusBadRequest {
-			t.Errorf("a name that is not valid UTF-8, in JSON: %d %s", code, answer)
+		if code, body := post(t, nil, url, "/v3/auth/user/add", "", "{\"name\":\"\xff\xfe\",\"password\":\"p\"}"); code != http.StatusBadRequest {
+			t.Errorf("a name that is not valid UTF-8, in JSON: %d %s", code, body)
 		}
 
 		setUpRoot(t, conn)
-		for password, want := range map[string]codes.Code{secret[:72]: codes.OK, secret: codes.OK, secret[:71]: codes.InvalidArgument} {
+		for password, want := range map[string]codes.Code{longPassword[:72]: codes.OK, longPassword: codes.OK, longPassword[:71]: codes.InvalidArgument} {
 			_, err := users.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "alice", Password: password})
 			if status.Code(err) != want {
 				t.Errorf("a password of %d bytes: %v", len(password), err)
 			}
 		}
-		for _, name := range []string{huge, "\x00", ""} {
+		for _, name := range []string{hugeName, "\x00", ""} {
 			if _, err := users.Authenticate(testContext(t), &pb.AuthenticateRequest{Name: name, Password: "p"}); status.Code(err) != codes.InvalidArgument {
 				t.Errorf("a login as %.5q: %v", name, err)
 			}
@@ -126,8 +126,8 @@ func TestAuth_badSignedTokens(t *testing.T) {
 		setUpUsers(t, client(t, url))
 
 		now := time.Now()
-		sign := func(method jwt.SigningMethod, with any, user, audience string, end time.Time) string {
-			text, err := jwt.NewWithClaims(method, jwt.MapClaims{"username": user, "revision": uint64(1 << 40), "exp": end.Unix(), "aud": audience}).SignedString(with)
+		sign := func(method jwt.SigningMethod, signingKey any, user, audience string, expiry time.Time) string {
+			text, err := jwt.NewWithClaims(method, jwt.MapClaims{"username": user, "revision": uint64(1 << 40), "exp": expiry.Unix(), "aud": audience}).SignedString(signingKey)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -136,7 +136,7 @@ func TestAuth_badSignedTokens(t *testing.T) {
 
 		later := now.Add(time.Hour)
 		none := jwt.UnsafeAllowNoneSignatureType
-		for what, token := range map[string]string{
+		for scenario, token := range map[string]string{
 			"alg none":         sign(jwt.SigningMethodNone, none, "root", "kv", later),
 			"another key":      sign(jwt.SigningMethodHS256, []byte("guessed"), "root", "kv", later),
 			"another method":   sign(jwt.SigningMethodHS512, key, "root", "kv", later),
@@ -145,29 +145,29 @@ func TestAuth_badSignedTokens(t *testing.T) {
 			"not a token":      "forged", "long": strings.Repeat("x.", 2000),
 		} {
 			if code := readsWith(t, url, token); code != codes.Unauthenticated {
-				t.Errorf("%s: %v", what, code)
+				t.Errorf("%s: %v", scenario, code)
 			}
 		}
 		if code := readsWith(t, url, sign(jwt.SigningMethodHS256, key, "nobody", "kv", later)); code != codes.PermissionDenied {
 			t.Errorf("token of an unknown user: %v", code)
 		}
 
-		good := login(t, raw(t, url), "alice")
+		validToken := login(t, raw(t, url), "alice")
 		for range 2 { // the second verification uses the cache
-			if code := readsWith(t, url, good); code != codes.OK {
+			if code := readsWith(t, url, validToken); code != codes.OK {
 				t.Errorf("alice's: %v", code)
 			}
 		}
 
 		// A restored cluster has the same key and users, and its auth revision may be lower.
-		other := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthToken = c.Members[0].Config().AuthToken }})
-		setUpUsers(t, client(t, other.Members[0].ClientURL))
-		if code := readsWith(t, other.Members[0].ClientURL, good); code != codes.Unauthenticated {
+		otherCluster := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthToken = c.Members[0].Config().AuthToken }})
+		setUpUsers(t, client(t, otherCluster.Members[0].ClientURL))
+		if code := readsWith(t, otherCluster.Members[0].ClientURL, validToken); code != codes.Unauthenticated {
 			t.Errorf("in another cluster: %v", code)
 		}
 
 		deleteUser(t, url, "alice")
-		if code := readsWith(t, url, good); code != codes.PermissionDenied {
+		if code := readsWith(t, url, validToken); code != codes.PermissionDenied {
 			t.Errorf("token of a deleted user: %v", code)
 		}
 	})

@@ -43,9 +43,9 @@ func (encodedBytes) Unmarshal(b []byte, v any) error {
 // Names are empty, long, blank or invalid UTF-8. Ranges are inverted, empty, open, adjacent or overlap. Other
 // requests grant to unknown users or roles, add names in use, or send invalid tokens.
 func badAuth() (steps []authStep) {
-	add := func(as, method string, reqs ...proto.Message) {
+	add := func(sender, method string, reqs ...proto.Message) {
 		for _, r := range reqs {
-			steps = append(steps, authStep{method, r, as})
+			steps = append(steps, authStep{method, r, sender})
 		}
 	}
 
@@ -84,10 +84,10 @@ func badAuth() (steps []authStep) {
 	}
 
 	get := &pb.RangeRequest{Key: []byte("k")}
-	for _, who := range []string{"", "alice", "root", "forged", "forged.1", "root.1", "Bearer x", strings.Repeat("x", 4000), "eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QifQ."} {
-		add(who, pb.KV_Range_FullMethodName, get, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("a")}, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte{0}})
-		add(who, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("a")})
-		add(who, pb.Auth_UserList_FullMethodName, &pb.AuthUserListRequest{})
+	for _, identity := range []string{"", "alice", "root", "forged", "forged.1", "root.1", "Bearer x", strings.Repeat("x", 4000), "eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QifQ."} {
+		add(identity, pb.KV_Range_FullMethodName, get, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("a")}, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte{0}})
+		add(identity, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("a")})
+		add(identity, pb.Auth_UserList_FullMethodName, &pb.AuthUserListRequest{})
 	}
 
 	add("root", pb.Auth_UserDelete_FullMethodName, &pb.AuthUserDeleteRequest{Name: "root"}, &pb.AuthUserDeleteRequest{Name: "nobody"}, &pb.AuthUserDeleteRequest{})
@@ -133,11 +133,11 @@ func authResponse(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var answer []byte
-	if err := conn.Invoke(ctx, s.method, bytes.ReplaceAll(body, []byte(notUTF8), []byte("\xff\xfe")), &answer, grpc.ForceCodec(encodedBytes{})); err != nil {
+	var respBody []byte
+	if err := conn.Invoke(ctx, s.method, bytes.ReplaceAll(body, []byte(notUTF8), []byte("\xff\xfe")), &respBody, grpc.ForceCodec(encodedBytes{})); err != nil {
 		text := grpcstatus.Convert(err).Message()
-		if rest, ofGRPC := strings.CutPrefix(text, "grpc: "); ofGRPC { // the wording depends on the gRPC version
-			_, text, _ = strings.Cut(rest, ": ")
+		if detail, fromGRPC := strings.CutPrefix(text, "grpc: "); fromGRPC { // the wording depends on the gRPC version
+			_, text, _ = strings.Cut(detail, ": ")
 		}
 		return fmt.Sprint(grpcstatus.Code(err), " ", text)
 	}
@@ -145,13 +145,13 @@ func authResponse(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 	switch s.method {
 	case pb.Auth_RoleGet_FullMethodName:
 		r := &pb.AuthRoleGetResponse{}
-		return fmt.Sprint(proto.Unmarshal(answer, r), r.Perm)
+		return fmt.Sprint(proto.Unmarshal(respBody, r), r.Perm)
 	case pb.Auth_UserGet_FullMethodName:
 		r := &pb.AuthUserGetResponse{}
-		return fmt.Sprint(proto.Unmarshal(answer, r), r.Roles)
+		return fmt.Sprint(proto.Unmarshal(respBody, r), r.Roles)
 	case pb.Auth_UserList_FullMethodName:
 		r := &pb.AuthUserListResponse{}
-		return fmt.Sprint(proto.Unmarshal(answer, r), r.Users)
+		return fmt.Sprint(proto.Unmarshal(respBody, r), r.Users)
 	}
 	return "done"
 }
@@ -159,14 +159,14 @@ func authResponse(t *testing.T, conn *grpc.ClientConn, s authStep) string {
 // conclave and etcd respond identically to invalid auth requests.
 func TestAuth_badInputAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
-	a := dialWithoutRetries(t, s.member)
-	b := dialWithoutRetries(t, their.member)
+	s, _, etcdServer, _ := startBesideEtcd(t)
+	conclaveConn := dialWithoutRetries(t, s.member)
+	etcdConn := dialWithoutRetries(t, etcdServer.member)
 
 	refused := 0
 	for i, step := range badAuth() {
-		got := authResponse(t, a, step)
-		want := authResponse(t, b, step)
+		got := authResponse(t, conclaveConn, step)
+		want := authResponse(t, etcdConn, step)
 		if got != want {
 			t.Errorf("step %d: %s %v of %.20q\nconclave: %s\netcd:     %s", i, step.method, step.req, step.as, got, want)
 		}

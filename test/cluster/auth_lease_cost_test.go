@@ -55,30 +55,30 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 	}
 	putThrough(t, root, "other", "")
 
-	sent := make(chan error, 1)
+	txnDone := make(chan error, 1)
 	began := time.Now()
 	go func() { // the comparison fails, so nothing is written
 		_, err := alice.Txn(testContext(t)).If(clientv3.Compare(clientv3.Version("a/none"), ">", 0)).Then(nestedPuts("a/x/", lease.ID)...).Commit()
-		sent <- err
+		txnDone <- err
 	}()
 
-	worst := time.Duration(0)
+	maxPutCPU := time.Duration(0)
 	for done := false; !done; {
 		select {
-		case err := <-sent:
+		case err := <-txnDone:
 			t.Logf("the transaction took %v: %v", time.Since(began), err)
 			done = true
 		default:
 		}
-		at := processCPUTime(t)
+		cpuBefore := processCPUTime(t)
 		if _, err := root.Put(testContext(t), "other", ""); err != nil {
 			t.Errorf("root's put: %v", err)
 		}
-		worst = max(worst, processCPUTime(t)-at)
+		maxPutCPU = max(maxPutCPU, processCPUTime(t)-cpuBefore)
 	}
 
-	t.Logf("the longest of root's puts took %v of processor time", worst)
-	if worst > time.Second {
-		t.Errorf("a put of another client waited for %v of processor time", worst)
+	t.Logf("the longest of root's puts took %v of processor time", maxPutCPU)
+	if maxPutCPU > time.Second {
+		t.Errorf("a put of another client waited for %v of processor time", maxPutCPU)
 	}
 }

@@ -20,9 +20,9 @@ import (
 // awaitReadCode repeats a serializable read until it returns the wanted status code.
 func awaitReadCode(t *testing.T, conn *grpc.ClientConn, token string, want codes.Code) (err error) {
 	t.Helper()
-	ask := &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}
+	req := &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}
 	testkit.UntilNoError(t, time.Minute, "a serializable read", func() error {
-		if _, err = pb.NewKVClient(conn).Range(withToken(testContext(t), token), ask); status.Code(err) != want {
+		if _, err = pb.NewKVClient(conn).Range(withToken(testContext(t), token), req); status.Code(err) != want {
 			return fmt.Errorf("got %v, want %v", status.Convert(err), want)
 		}
 		return nil
@@ -40,11 +40,11 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 		follower := c.Members[(leader.Index+1)%3]
 		root := userClient(t, "root", leader.ClientURL)
 		conn := raw(t, follower.ClientURL)
-		alice := login(t, conn, "alice")
-		admin := login(t, conn, "root")
-		awaitReadCode(t, conn, alice, codes.OK)
+		aliceToken := login(t, conn, "alice")
+		rootToken := login(t, conn, "root")
+		awaitReadCode(t, conn, aliceToken, codes.OK)
 
-		cut := time.Now()
+		isolatedAt := time.Now()
 		c.Isolate(follower.Index)
 		if _, err := root.UserRevokeRole(testContext(t), "alice", "a"); err != nil {
 			t.Fatal(err)
@@ -53,15 +53,15 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 			t.Fatal(r, err)
 		}
 
-		err := awaitReadCode(t, conn, alice, codes.Unavailable)
-		if took := time.Since(cut); took < 10*electionTimeout || took > 13*electionTimeout {
+		err := awaitReadCode(t, conn, aliceToken, codes.Unavailable)
+		if took := time.Since(isolatedAt); took < 10*electionTimeout || took > 13*electionTimeout {
 			t.Errorf("the member served reads for %v, want 10 to 13 election timeouts", took)
 		}
 		if !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
 			t.Errorf("a read: %v", err)
 		}
 
-		for _, token := range []string{alice, admin} {
+		for _, token := range []string{aliceToken, rootToken} {
 			_, err := pb.NewKVClient(conn).Txn(withToken(testContext(t), token), &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{
 				RequestRange: &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}}}}})
 			if !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
@@ -79,15 +79,15 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 				t.Errorf("a watch: %v, %v", r, err)
 			}
 		}
-		refused := postStream(t, nil, follower.ClientURL+watchPath, admin, watchRangeJSON("a/", "a0"))
+		refused := postStream(t, nil, follower.ClientURL+watchPath, rootToken, watchRangeJSON("a/", "a0"))
 		refused.says("no leader")
 		refused.ends() // so that the client retries, possibly at another member
-		if r, err := pb.NewMaintenanceClient(conn).Status(withToken(testContext(t), admin), &pb.StatusRequest{}); err != nil || r.Leader != 0 {
+		if r, err := pb.NewMaintenanceClient(conn).Status(withToken(testContext(t), rootToken), &pb.StatusRequest{}); err != nil || r.Leader != 0 {
 			t.Errorf("member status: %v, %v", r, err)
 		}
 
 		c.Heal()
-		awaitReadCode(t, conn, admin, codes.OK)
-		awaitReadCode(t, conn, alice, codes.PermissionDenied)
+		awaitReadCode(t, conn, rootToken, codes.OK)
+		awaitReadCode(t, conn, aliceToken, codes.PermissionDenied)
 	})
 }

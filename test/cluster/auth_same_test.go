@@ -30,7 +30,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 		key := func() string {
 			return strings.Repeat(string(rune('a'+rng.IntN(3))), 1+rng.IntN(2)) + fmt.Sprint(rng.IntN(3))
 		}
-		span := func() (from, to string) {
+		randomRange := func() (from, to string) {
 			switch from, to = key(), key(); {
 			case rng.IntN(3) == 0:
 				return from, "\x00"
@@ -48,21 +48,21 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 			}
 		}
 
-		perms := map[string][]*authpb.Permission{} // by user
-		of := map[string][]*authpb.Permission{}    // by role
+		userPerms := map[string][]*authpb.Permission{} // by user
+		rolePerms := map[string][]*authpb.Permission{} // by role
 		for r := range roles {
 			role := fmt.Sprint("r", r)
 			_, err := admin.RoleAdd(testContext(t), role)
 			check(err)
 			for range grants {
-				from, to := span()
-				if slices.ContainsFunc(of[role], func(p *authpb.Permission) bool { return string(p.Key) == from && string(p.RangeEnd) == to }) {
+				from, to := randomRange()
+				if slices.ContainsFunc(rolePerms[role], func(p *authpb.Permission) bool { return string(p.Key) == from && string(p.RangeEnd) == to }) {
 					continue
 				}
 				kind := authpb.Permission_Type(rng.IntN(3))
 				_, err := admin.RoleGrantPermission(testContext(t), role, from, to, clientv3.PermissionType(kind))
 				check(err)
-				of[role] = append(of[role], &authpb.Permission{PermType: kind, Key: []byte(from), RangeEnd: []byte(to)})
+				rolePerms[role] = append(rolePerms[role], &authpb.Permission{PermType: kind, Key: []byte(from), RangeEnd: []byte(to)})
 			}
 		}
 
@@ -73,17 +73,17 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 			check(err)
 			_, err = admin.UserGrantRole(testContext(t), user, role)
 			check(err)
-			perms[user] = of[role]
+			userPerms[user] = rolePerms[role]
 		}
 
 		setUpUsersOn(t, c)
 		tokens := map[string]string{}
-		for user := range perms {
+		for user := range userPerms {
 			tokens[user] = login(t, raw(t, c.Members[0].ClientURL), user)
 		}
 
 		permits := func(user string, want authpb.Permission_Type, k string) bool {
-			return slices.ContainsFunc(perms[user], func(p *authpb.Permission) bool {
+			return slices.ContainsFunc(userPerms[user], func(p *authpb.Permission) bool {
 				from, to := string(p.Key), string(p.RangeEnd)
 				inside := k == from || (to == "\x00" && k >= from) || (to != "" && k >= from && k < to)
 				return inside && (p.PermType == want || p.PermType == authpb.READWRITE)
@@ -98,47 +98,47 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 		allowed := 0
 		for range requests {
 			user := fmt.Sprint("u", rng.IntN(users))
-			prev := rng.IntN(3) == 0
-			from, to := span()
+			prevKV := rng.IntN(3) == 0
+			from, to := randomRange()
 
-			ask, want := func(kv pb.KVClient) error {
+			send, want := func(kv pb.KVClient) error {
 				_, err := kv.Range(withToken(testContext(t), tokens[user]), &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(to)})
 				return err
 			}, permits(user, authpb.READ, from)
 			switch rng.IntN(3) {
 			case 0:
-				ask, to = func(kv pb.KVClient) error {
-					_, err := kv.Put(withToken(testContext(t), tokens[user]), &pb.PutRequest{Key: []byte(from), PrevKv: prev})
+				send, to = func(kv pb.KVClient) error {
+					_, err := kv.Put(withToken(testContext(t), tokens[user]), &pb.PutRequest{Key: []byte(from), PrevKv: prevKV})
 					return err
 				}, ""
-				want = permits(user, authpb.WRITE, from) && (!prev || permits(user, authpb.READ, from))
+				want = permits(user, authpb.WRITE, from) && (!prevKV || permits(user, authpb.READ, from))
 			case 1:
-				ask = func(kv pb.KVClient) error {
-					_, err := kv.DeleteRange(withToken(testContext(t), tokens[user]), &pb.DeleteRangeRequest{Key: []byte(from), RangeEnd: []byte(to), PrevKv: prev})
+				send = func(kv pb.KVClient) error {
+					_, err := kv.DeleteRange(withToken(testContext(t), tokens[user]), &pb.DeleteRangeRequest{Key: []byte(from), RangeEnd: []byte(to), PrevKv: prevKV})
 					return err
 				}
-				want = permits(user, authpb.WRITE, from) && (!prev || permits(user, authpb.READ, from))
+				want = permits(user, authpb.WRITE, from) && (!prevKV || permits(user, authpb.READ, from))
 			}
 
-			var decided [3]codes.Code
+			var results [3]codes.Code
 			var work sync.WaitGroup
 			for i, kv := range members {
-				work.Go(func() { decided[i] = status.Code(ask(kv)) })
+				work.Go(func() { results[i] = status.Code(send(kv)) })
 			}
 			work.Wait()
 
-			disagree := decided[0] != decided[1] || decided[1] != decided[2]
-			unexpectedCode := decided[0] != codes.OK && decided[0] != codes.PermissionDenied
+			disagree := results[0] != results[1] || results[1] != results[2]
+			unexpectedCode := results[0] != codes.OK && results[0] != codes.PermissionDenied
 			if disagree || unexpectedCode {
-				t.Fatalf("%s [%q, %q): %v", user, from, to, decided)
+				t.Fatalf("%s [%q, %q): %v", user, from, to, results)
 			}
 
-			yes := decided[0] == codes.OK
+			isAllowed := results[0] == codes.OK
 			// For a range, checking the first key can only prove that access must be denied.
-			if yes != want && (to == "" || yes) {
-				t.Fatalf("%s [%q, %q), prev_kv %t: allowed %t, and its permissions are %v", user, from, to, prev, yes, perms[user])
+			if isAllowed != want && (to == "" || isAllowed) {
+				t.Fatalf("%s [%q, %q), prev_kv %t: allowed %t, and its permissions are %v", user, from, to, prevKV, isAllowed, userPerms[user])
 			}
-			if yes {
+			if isAllowed {
 				allowed++
 			}
 		}

@@ -34,7 +34,7 @@ import (
 func setUpUsers(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	ctx := testContext(t)
-	do := func(err error) {
+	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
@@ -43,22 +43,22 @@ func setUpUsers(t *testing.T, c *clientv3.Client) {
 
 	for _, user := range []string{"root", "alice", "poor"} {
 		_, err := c.UserAdd(ctx, user, user)
-		do(err)
+		check(err)
 	}
 	_, err := c.UserGrantRole(ctx, "root", "root")
-	do(err)
+	check(err)
 
 	_, err = c.RoleAdd(ctx, "a")
-	do(err)
+	check(err)
 	_, err = c.RoleGrantPermission(ctx, "a", "a/", "a0", clientv3.PermissionType(clientv3.PermReadWrite))
-	do(err)
+	check(err)
 	_, err = c.RoleGrantPermission(ctx, "a", "shared", "", clientv3.PermissionType(clientv3.PermRead))
-	do(err)
+	check(err)
 	_, err = c.UserGrantRole(ctx, "alice", "a")
-	do(err)
+	check(err)
 
 	_, err = c.AuthEnable(ctx)
-	do(err)
+	check(err)
 }
 
 // setUpUsersOn calls setUpUsers, and waits until every member enforces authentication. A lagging member would
@@ -105,7 +105,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 				t.Fatal(r, err)
 			}
 
-			for what, err := range map[string]error{
+			for op, err := range map[string]error{
 				"put":     second(alice.Put(ctx, "b", "v")),
 				"shared":  second(alice.Put(ctx, "shared", "v")),
 				"get":     second(alice.Get(ctx, "", clientv3.WithPrefix())),
@@ -115,7 +115,7 @@ func TestAuth_usersOnACluster(t *testing.T) {
 				"compact": second(alice.Compact(ctx, 2)),
 			} {
 				if !errors.Is(err, rpctypes.ErrPermissionDenied) {
-					t.Errorf("%s through %s: %v", what, m.Name, err)
+					t.Errorf("%s through %s: %v", op, m.Name, err)
 				}
 			}
 
@@ -239,40 +239,40 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
 		conn := raw(t, c.Members[0].ClientURL)
-		poor := login(t, conn, "poor")
+		poorToken := login(t, conn, "poor")
 
-		open := []string{"/Check", "Health/List", "/AuthStatus", "/Authenticate"}
-		anyUser := []string{"Txn", "LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList", "Timeline/Lookup", "Alarm", "Maintenance/Status", "Upgrade/Status", "Overview/Show", "Raft", "Proclaim", "Resign"}
-		asked := 0
+		publicMethods := []string{"/Check", "Health/List", "/AuthStatus", "/Authenticate"}
+		anyUserMethods := []string{"Txn", "LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList", "Timeline/Lookup", "Alarm", "Maintenance/Status", "Upgrade/Status", "Overview/Show", "Raft", "Proclaim", "Resign"}
+		called := 0
 		services(func(method string, d protoreflect.MethodDescriptor) {
 			if strings.HasPrefix(method, "/grpc.health.v1.Health/Watch") {
 				return
 			}
 
-			free := slices.ContainsFunc(open, func(name string) bool { return strings.HasSuffix(method, name) })
+			isPublic := slices.ContainsFunc(publicMethods, func(name string) bool { return strings.HasSuffix(method, name) })
 			err := callMethod(testContext(t), conn, method, d)
 			if status.Code(err) == codes.Unimplemented {
 				return // the service is not enabled
 			}
-			asked++
+			called++
 			denied := err != nil && strings.Contains(err.Error(), "user name is empty")
-			if want := !free; denied != want {
+			if want := !isPublic; denied != want {
 				t.Errorf("%s as an anonymous client: %v", method, err)
 			}
 
-			err = callMethod(withToken(testContext(t), poor), conn, method, d)
+			err = callMethod(withToken(testContext(t), poorToken), conn, method, d)
 			denied = err != nil && strings.Contains(err.Error(), "permission denied")
-			may := slices.ContainsFunc(anyUser, func(name string) bool { return strings.HasSuffix(method, name) })
-			if want := !free && !may; denied != want {
+			allowsAnyUser := slices.ContainsFunc(anyUserMethods, func(name string) bool { return strings.HasSuffix(method, name) })
+			if want := !isPublic && !allowsAnyUser; denied != want {
 				t.Errorf("%s as a user without permissions: %v", method, err)
 			}
-			if err := callMethod(withToken(testContext(t), "forged"), conn, method, d); !free && (err == nil || !strings.Contains(err.Error(), "invalid auth token")) {
+			if err := callMethod(withToken(testContext(t), "forged"), conn, method, d); !isPublic && (err == nil || !strings.Contains(err.Error(), "invalid auth token")) {
 				t.Errorf("%s with an invalid token: %v", method, err)
 			}
 		})
 
-		if asked < 42 {
-			t.Errorf("only %d methods were called", asked)
+		if called < 42 {
+			t.Errorf("only %d methods were called", called)
 		}
 	})
 }
@@ -435,8 +435,8 @@ func TestAuth_certificateNames(t *testing.T) {
 func TestAuth_certificateURIs(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) { cfg.ClientCertUser = "uri" }})
-		old := c.ClientTLS("poor").Certificates[0]
-		certificate, err := x509.ParseCertificate(old.Certificate[0])
+		oldCert := c.ClientTLS("poor").Certificates[0]
+		certificate, err := x509.ParseCertificate(oldCert.Certificate[0])
 		if err != nil || len(certificate.URIs) != 1 || certificate.Subject.CommonName != "poor" {
 			t.Fatalf("%v, %v", certificate, err)
 		}
@@ -472,12 +472,12 @@ func TestAuth_certificateURIs(t *testing.T) {
 
 		// The certificates of a deleted user do not log in as the next user with that name.
 		ctx := withToken(testContext(t), token.Token)
-		_, deleted := root.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: user})
-		_, added := root.UserAdd(ctx, &pb.AuthUserAddRequest{Name: user, Password: "new"})
-		if _, err := root.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil || deleted != nil || added != nil {
-			t.Fatal(deleted, added, err)
+		_, deleteErr := root.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: user})
+		_, addErr := root.UserAdd(ctx, &pb.AuthUserAddRequest{Name: user, Password: "new"})
+		if _, err := root.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil || deleteErr != nil || addErr != nil {
+			t.Fatal(deleteErr, addErr, err)
 		}
-		if code, answer := post(t, &tls.Config{Certificates: []tls.Certificate{old}, RootCAs: c.ClientTLS("nobody").RootCAs}, c.Members[0].ClientURL, rangePath, "", getA); code == http.StatusOK {
+		if code, answer := post(t, &tls.Config{Certificates: []tls.Certificate{oldCert}, RootCAs: c.ClientTLS("nobody").RootCAs}, c.Members[0].ClientURL, rangePath, "", getA); code == http.StatusOK {
 			t.Errorf("the certificate of the deleted user: %s", answer)
 		}
 	})

@@ -39,13 +39,13 @@ func TestAuto_formsAndJoins(t *testing.T) {
 				join(added[0])
 				join(added[1])
 
-				gone := added[1]
-				until(t, "remove "+gone.Name, func(ctx context.Context) error { return second(cl.MemberRemove(ctx, gone.Daemon.ID())) })
-				if err := gone.AwaitEnd(); err != nil {
+				removed := added[1]
+				until(t, "remove "+removed.Name, func(ctx context.Context) error { return second(cl.MemberRemove(ctx, removed.Daemon.ID())) })
+				if err := removed.AwaitEnd(); err != nil {
 					t.Fatalf("the removed member exited with %v", err)
 				}
-				gone.Launch()
-				join(gone)
+				removed.Launch()
+				join(removed)
 			})
 		})
 	}
@@ -60,37 +60,37 @@ func TestAuto_formsAndJoins(t *testing.T) {
 // The data of a former member is kept if another cluster expects the host.
 func TestAuto_otherCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		list := ""
+		initialCluster := ""
 		auto := testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
 			cfg.InitialClusterState = daemon.ClusterStateAuto
-			if list != "" {
-				cfg.InitialCluster = list
+			if initialCluster != "" {
+				cfg.InitialCluster = initialCluster
 			}
 		}}
 
 		c := testcluster.Start(t, 2, auto)
-		other := testcluster.Start(t, 1, testcluster.Options{})
+		otherCluster := testcluster.Start(t, 1, testcluster.Options{})
 
-		gone := c.Members[1]
-		until(t, "remove "+gone.Name, func(ctx context.Context) error {
-			_, err := dialer(t, c)(c.Members[0].ClientURL).MemberRemove(ctx, gone.Daemon.ID())
+		removed := c.Members[1]
+		until(t, "remove "+removed.Name, func(ctx context.Context) error {
+			_, err := dialer(t, c)(c.Members[0].ClientURL).MemberRemove(ctx, removed.Daemon.ID())
 			return err
 		})
-		if err := gone.AwaitEnd(); err != nil {
+		if err := removed.AwaitEnd(); err != nil {
 			t.Fatal(err)
 		}
 
-		until(t, "add "+gone.Name, func(ctx context.Context) error {
-			_, err := dialer(t, other)(other.Members[0].ClientURL).MemberAdd(ctx, []string{gone.PeerURL})
+		until(t, "add "+removed.Name, func(ctx context.Context) error {
+			_, err := dialer(t, otherCluster)(otherCluster.Members[0].ClientURL).MemberAdd(ctx, []string{removed.PeerURL})
 			return err
 		})
 
-		list = "x=" + other.Members[0].PeerURL + "," + gone.Name + "=" + gone.PeerURL
-		gone.Launch()
-		if err := gone.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains a removed member of another cluster") {
+		initialCluster = "x=" + otherCluster.Members[0].PeerURL + "," + removed.Name + "=" + removed.PeerURL
+		removed.Launch()
+		if err := removed.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains a removed member of another cluster") {
 			t.Errorf("started: %v", err)
 		}
-		if _, err := os.Stat(filepath.Join(gone.Dir, "member", "snap", "db")); err != nil {
+		if _, err := os.Stat(filepath.Join(removed.Dir, "member", "snap", "db")); err != nil {
 			t.Error(err)
 		}
 	})

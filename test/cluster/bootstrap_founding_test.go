@@ -64,9 +64,9 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 2, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.CompressValues = true }})
 		m := c.Members[0]
-		first := incarnationOf(t, c, m)
-		if other := incarnationOf(t, c, c.Members[1]); other != first {
-			t.Errorf("the members have the IDs %s and %s", first, other)
+		firstID := incarnationOf(t, c, m)
+		if peerID := incarnationOf(t, c, c.Members[1]); peerID != firstID {
+			t.Errorf("the members have the IDs %s and %s", firstID, peerID)
 		}
 
 		if _, err := memberClient(t, c, m).Put(testContext(t), "k", strings.Repeat("value ", 1000)); err != nil {
@@ -74,34 +74,34 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 		}
 		c.Stop()
 		launchAll(c.Members...)
-		if again := incarnationOf(t, c, m); again != first {
-			t.Errorf("a restart changed the ID from %s to %s", first, again)
+		if restartedID := incarnationOf(t, c, m); restartedID != firstID {
+			t.Errorf("a restart changed the ID from %s to %s", firstID, restartedID)
 		}
 
 		snapshot := save(t, memberClient(t, c, m))
-		seen := map[string]string{first: "first start"}
-		changed := func(by string) {
+		seen := map[string]string{firstID: "first start"}
+		expectNewID := func(event string) {
 			id := incarnationOf(t, c, m)
 			if seen[id] != "" {
-				t.Errorf("the ID after the %s is that of the %s", by, seen[id])
+				t.Errorf("the ID after the %s is that of the %s", event, seen[id])
 			}
-			seen[id] = by
+			seen[id] = event
 		}
 
-		for _, by := range []string{"second formation", "restore", "second restore"} {
+		for _, event := range []string{"second formation", "restore", "second restore"} {
 			for _, e := range c.Members {
-				if destroy(t, e); by != "second formation" {
+				if destroy(t, e); event != "second formation" {
 					restore(t, e, snapshot, 0)
 				}
 			}
 			launchAll(c.Members...)
-			changed(by)
+			expectNewID(event)
 		}
 
 		c.Stop()
 		recovered(t, m, daemon.RecoverOptions{})
 		launchAll(m)
-		changed("recovery")
+		expectNewID("recovery")
 	})
 }
 
@@ -194,22 +194,22 @@ func TestFounding_formerPeerRuns(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
 		founder := c.Members[0]
 		cl := memberClient(t, c, founder)
-		later := c.Extend()
-		if _, err := cl.MemberAdd(testContext(t), []string{later.PeerURL}); err != nil {
+		joiner := c.Extend()
+		if _, err := cl.MemberAdd(testContext(t), []string{joiner.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
-		launchAll(later)
+		launchAll(joiner)
 		destroy(t, founder)
 		c.Members = c.Members[:1]
-		defer later.Stop()
+		defer joiner.Stop()
 		founder.Launch()
 		wantNoCluster(t, founder, "conclave member readmit "+founder.Name)
 
 		// The start is refused even if the former peer is down, until the operator deletes the host record.
-		later.Stop()
+		joiner.Stop()
 		founder.Launch()
 		record := filepath.Join(filepath.Dir(config.HostKeyFile(founder.Config())), "membership", founder.Name+".json")
-		says(t, &log, "whose data may be at "+later.PeerURL, "conclave reset --forget-cluster", record)
+		says(t, &log, "whose data may be at "+joiner.PeerURL, "conclave reset --forget-cluster", record)
 		resetHost(t, founder, reset.Options{ForgetCluster: true})
 		founder.Launch()
 		founder.AwaitReady()
@@ -222,18 +222,18 @@ func TestFounding_otherIncarnationIsRefused(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		founder := c.Members[0]
 		incarnationOf(t, c, founder)
-		later := c.Extend()
-		if _, err := memberClient(t, c, founder).MemberAdd(testContext(t), []string{later.PeerURL}); err != nil {
+		joiner := c.Extend()
+		if _, err := memberClient(t, c, founder).MemberAdd(testContext(t), []string{joiner.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
-		launchAll(later)
+		launchAll(joiner)
 		c.Stop()
 		destroy(t, founder)
 		c.Members = c.Members[:1]
 		launchAll(founder)
 		incarnationOf(t, c, founder)
-		later.Launch()
-		wantNoCluster(t, later, "was restored or formed again")
+		joiner.Launch()
+		wantNoCluster(t, joiner, "was restored or formed again")
 	})
 }
 
@@ -243,19 +243,19 @@ func TestFounding_predecessorIsRefused(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 3, testcluster.Options{Log: &log})
 		incarnationOf(t, c, c.Members[0])
-		later := addLearner(t, c)
+		learner := addLearner(t, c)
 		file := save(t, client(t, c.Members[0].ClientURL))
 
 		c.Stop()
 		c.Members = c.Members[:3]
-		t.Cleanup(later.Stop)
+		t.Cleanup(learner.Stop)
 		for _, m := range c.Members[:2] {
 			destroy(t, m)
 			restore(t, m, file, 0)
 		}
 		launchAll(c.Members[:2]...)
 
-		later.Launch()
+		learner.Launch()
 		testkit.Until(t, "the refusal", func() bool { return strings.Contains(log.String(), "is left from before the restore") })
 		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
 	})

@@ -134,9 +134,9 @@ func TestNamespacesRoot_twoFlagsFormTheCluster(t *testing.T) {
 	w.procs[0].Stop()
 	// A member that was part of the cluster has its certificates and its peers in
 	// its data directory.
-	again := launch(t, first.name, first.home, first.in(conclave)...)
-	again.AwaitOutput(serveTimeout, "discovery is skipped", "serving client traffic securely")
-	for _, p := range append(w.procs[1:], again) {
+	restarted := launch(t, first.name, first.home, first.in(conclave)...)
+	restarted.AwaitOutput(serveTimeout, "discovery is skipped", "serving client traffic securely")
+	for _, p := range append(w.procs[1:], restarted) {
 		p.Stop()
 	}
 }

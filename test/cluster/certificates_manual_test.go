@@ -34,19 +34,19 @@ import (
 func TestCertificates_byHand(t *testing.T) {
 	t.Parallel()
 
-	var etcds, ours []*operation
+	var etcdSteps, conclaveSteps []*operation
 	t.Run("systems", func(t *testing.T) {
 		t.Run("etcd", func(t *testing.T) {
 			testkit.SkipSlow(t, "tests only etcd and cfssl, which takes a minute to build")
 			t.Parallel()
-			etcds = newOperator(t, realTool(t, "etcd"), "ops").run("etcd")
+			etcdSteps = newOperator(t, realTool(t, "etcd"), "ops").run("etcd")
 		})
 		t.Run("conclave", func(t *testing.T) {
 			t.Parallel()
-			ours = newOperator(t, conclave, "m1/admin").run("conclave")
+			conclaveSteps = newOperator(t, conclave, "m1/admin").run("conclave")
 		})
 	})
-	if t.Failed() || len(etcds) != len(ours) { // only one system has run
+	if t.Failed() || len(etcdSteps) != len(conclaveSteps) { // only one system has run
 		return
 	}
 
@@ -55,18 +55,18 @@ func TestCertificates_byHand(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	ours = append(ours, total(ours))
-	etcds = append(etcds, total(etcds))
-	for i, o := range ours {
-		row := fmt.Sprintf("| %s | %s | %s |", o.title, etcds[i].tableCells(), o.tableCells())
-		t.Logf("%s\netcd: %s; conclave: %s", row, etcds[i].effort(), o.effort())
+	conclaveSteps = append(conclaveSteps, total(conclaveSteps))
+	etcdSteps = append(etcdSteps, total(etcdSteps))
+	for i, o := range conclaveSteps {
+		row := fmt.Sprintf("| %s | %s | %s |", o.title, etcdSteps[i].tableCells(), o.tableCells())
+		t.Logf("%s\netcd: %s; conclave: %s", row, etcdSteps[i].effort(), o.effort())
 		if !strings.Contains(string(docs), row) {
 			t.Errorf("docs/reference/measurements.md has no row\n%s", row)
 		}
 	}
 
-	if all := ours[len(ours)-1]; all.failed > 0 {
-		t.Errorf("%d requests to conclave failed", all.failed)
+	if totals := conclaveSteps[len(conclaveSteps)-1]; totals.failed > 0 {
+		t.Errorf("%d requests to conclave failed", totals.failed)
 	}
 }
 
@@ -144,8 +144,8 @@ func (o *operator) run(script string) []*operation {
 	}
 	link(t, conclave, filepath.Join(tools, "conclave"))
 
-	asked, ask := pipe(t)
-	answers, answer := pipe(t)
+	requestReader, requestWriter := pipe(t)
+	replyReader, replyWriter := pipe(t)
 	cmd := exec.CommandContext(t.Context(), "bash", script+".sh")
 	cmd.Dir = filepath.Join("testdata", "certificates")
 	o.client = freePort(t)
@@ -154,27 +154,27 @@ func (o *operator) run(script string) []*operation {
 		cmd.Env = append(cmd.Env, "address_"+h+"="+address)
 	}
 
-	said := &strings.Builder{}
-	cmd.ExtraFiles = []*os.File{ask, answers}
-	cmd.Stdout = said
-	cmd.Stderr = said
+	scriptOutput := &strings.Builder{}
+	cmd.ExtraFiles = []*os.File{requestWriter, replyReader}
+	cmd.Stdout = scriptOutput
+	cmd.Stderr = scriptOutput
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	_ = ask.Close()
-	_ = answers.Close() // the script has its own copies of both
+	_ = requestWriter.Close()
+	_ = replyReader.Close() // the script has its own copies of both
 
-	lines := bufio.NewScanner(asked)
+	lines := bufio.NewScanner(requestReader)
 	for lines.Scan() {
-		word, rest, _ := strings.Cut(lines.Text(), " ")
-		o.do(word, rest)
-		fmt.Fprintln(answer, "ok")
+		verb, arg, _ := strings.Cut(lines.Text(), " ")
+		o.do(verb, arg)
+		fmt.Fprintln(replyWriter, "ok")
 	}
 
 	o.step("-")
 	if err := cmd.Wait(); err != nil {
-		t.Fatalf("%s.sh: %v\n%s", script, err, tail(said.String(), 30))
+		t.Fatalf("%s.sh: %v\n%s", script, err, tail(scriptOutput.String(), 30))
 	}
 	return slices.DeleteFunc(o.steps, func(s *operation) bool { return s.title == "-" })
 }
@@ -196,39 +196,39 @@ func link(t *testing.T, from, to string) {
 	}
 }
 
-func (o *operator) do(word, rest string) {
+func (o *operator) do(verb, arg string) {
 	o.t.Helper()
-	switch word {
+	switch verb {
 	case "step":
-		o.step(rest)
+		o.step(arg)
 	case "typed":
-		o.typed(rest)
+		o.typed(arg)
 	case "copied":
-		host, n, _ := strings.Cut(rest, " ")
+		host, n, _ := strings.Cut(arg, " ")
 		o.typed(host)
 		files, _ := strconv.Atoi(n)
 		o.steps[len(o.steps)-1].files += files
 	case "start":
-		o.start(rest)
+		o.start(arg)
 	case "restart":
 		o.steps[len(o.steps)-1].restarts++
-		o.running[rest].Stop()
-		o.start(rest)
+		o.running[arg].Stop()
+		o.start(arg)
 	case "stolen": // the host is off
-		o.running[rest].Kill()
-		delete(o.running, rest)
+		o.running[arg].Kill()
+		delete(o.running, arg)
 	case "healthy":
 		o.healthy()
 	case "load":
-		o.loads[rest] = newCertifiedLoad(o, rest)
+		o.loads[arg] = newCertifiedLoad(o, arg)
 	case "reload":
-		o.loads[rest].reload()
+		o.loads[arg].reload()
 	case "served":
-		o.loads[rest].await(true)
+		o.loads[arg].await(true)
 	case "refused":
-		o.loads[rest].await(false)
+		o.loads[arg].await(false)
 	default:
-		o.t.Fatalf("unknown request from the script: %q", word)
+		o.t.Fatalf("unknown request from the script: %q", verb)
 	}
 }
 

@@ -43,11 +43,11 @@ func TestTrust_restoredCluster(t *testing.T) {
 		alice := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}}
 		file := save(t, admin)
 
-		again := func(newCAs bool) (*testcluster.Cluster, daemon.Restored) {
+		restoreCluster := func(newCAs bool) (*testcluster.Cluster, daemon.Restored) {
 			t.Helper()
-			to := testcluster.New(t, 1, testcluster.Options{Secure: true})
-			to.SecretFile = c.SecretFile
-			m := to.Members[0]
+			target := testcluster.New(t, 1, testcluster.Options{Secure: true})
+			target.SecretFile = c.SecretFile
+			m := target.Members[0]
 			r, err := daemon.Restore(daemon.RestoreConfig{
 				Snapshot: file, DataDir: m.Dir, Name: m.Name, InitialCluster: m.Config().InitialCluster,
 				Token: m.Config().InitialClusterToken, PeerURLs: m.PeerURL, NewCAs: newCAs,
@@ -55,9 +55,9 @@ func TestTrust_restoredCluster(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return to, r
+			return target, r
 		}
-		fresh, r := again(true)
+		fresh, r := restoreCluster(true)
 		if len(r.Ended()) != 1 || r.Ended()[0].GetSubject() != "alice" {
 			t.Errorf("certificates that the restore invalidates: %v", r.Ended())
 		}
@@ -65,13 +65,13 @@ func TestTrust_restoredCluster(t *testing.T) {
 		if serves(t, fresh.Members[0].ClientURL, alice) || !serves(t, fresh.Members[0].ClientURL, fresh.ClientTLS("alice")) {
 			t.Error("new CAs: the old certificate is accepted, or a new one is rejected")
 		}
-		kept, r := again(false)
+		kept, r := restoreCluster(false)
 		launchAll(kept.Members[0])
 		if len(r.Ended()) != 0 || !serves(t, kept.Members[0].ClientURL, alice) {
 			t.Errorf("kept CAs: the old certificate is rejected (%v)", r.Ended())
 		}
 
-		evicted, _ := again(false)
+		evicted, _ := restoreCluster(false)
 		host, err := vault.NewHostKey(evicted.Members[0].HostKeyFile(), time.Now())
 		if err != nil {
 			t.Fatal(err)

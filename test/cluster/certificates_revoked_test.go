@@ -26,11 +26,11 @@ func openConnection(t *testing.T, addr string, cfg *tls.Config) *tls.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	ask := "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
+	request := "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
 	if cfg.NextProtos != nil {
-		ask = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" // and empty settings
+		request = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" // and empty settings
 	}
-	if _, err := io.WriteString(conn, ask); err != nil {
+	if _, err := io.WriteString(conn, request); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := conn.Read(make([]byte, 4096)); err != nil {
@@ -50,11 +50,11 @@ func open(conn *tls.Conn, timeout time.Duration) bool {
 func TestRevoked_offEveryListener(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		metrics := testkit.Ports(t, 3)
-		split := testkit.Ports(t, 1)
+		httpPort := testkit.Ports(t, 1)
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 			cfg.ListenMetricsURLs = daemon.MustParseURLs("https://127.0.0.1:" + metrics[i])
 			if i == 2 { // gRPC alone on the client port
-				cfg.ListenClientHTTPURLs = daemon.MustParseURLs("https://127.0.0.1:" + split[0])
+				cfg.ListenClientHTTPURLs = daemon.MustParseURLs("https://127.0.0.1:" + httpPort[0])
 			}
 		}})
 		awaitFeatureLevel(t, c)
@@ -71,20 +71,20 @@ func TestRevoked_offEveryListener(t *testing.T) {
 			addr string
 			form func(*tls.Config) *tls.Config
 		}
-		same := func(cfg *tls.Config) *tls.Config { return cfg }
-		ports := []port{{"127.0.0.1:" + split[0], same}}
+		http1 := func(cfg *tls.Config) *tls.Config { return cfg }
+		ports := []port{{"127.0.0.1:" + httpPort[0], http1}}
 		for i, m := range c.Members {
 			addr := daemon.MustParseURLs(m.ClientURL)[0].Host
-			ports = append(ports, port{"127.0.0.1:" + metrics[i], same}, port{addr, h2})
+			ports = append(ports, port{"127.0.0.1:" + metrics[i], http1}, port{addr, h2})
 			if i != 2 {
-				ports = append(ports, port{addr, same})
+				ports = append(ports, port{addr, http1})
 			}
 		}
 
-		var hers, his []*tls.Conn
+		var aliceConns, bobConns []*tls.Conn
 		for _, p := range ports {
-			hers = append(hers, openConnection(t, p.addr, p.form(alice)))
-			his = append(his, openConnection(t, p.addr, p.form(bob)))
+			aliceConns = append(aliceConns, openConnection(t, p.addr, p.form(alice)))
+			bobConns = append(bobConns, openConnection(t, p.addr, p.form(bob)))
 		}
 
 		admin := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection())
@@ -92,14 +92,14 @@ func TestRevoked_offEveryListener(t *testing.T) {
 		if _, err := admin.Revoke(testContext(t), &conclavepb.RevokeRequest{Certificate: alice.Certificates[0].Certificate[0]}); err != nil {
 			t.Fatal(err)
 		}
-		for i, conn := range hers {
+		for i, conn := range aliceConns {
 			if open(conn, time.Minute) {
 				t.Errorf("%s kept the connection open", ports[i].addr)
 			}
 		}
 		t.Logf("all connections closed after %v", time.Since(began).Round(time.Millisecond))
 
-		for i, conn := range his {
+		for i, conn := range bobConns {
 			if !open(conn, 10*time.Millisecond) {
 				t.Errorf("%s: the connection of another user was closed", ports[i].addr)
 			}
@@ -136,7 +136,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 
 		for i, m := range c.Members[1:] {
 			id := m.Daemon.ID()
-			away := i == 1
+			isDown := i == 1
 			testkit.Until(t, "the certificate of "+m.Name+" to be in the inventory", func() bool {
 				list, err := authority.List(testContext(t), &conclavepb.ListRequest{})
 				if err != nil {
@@ -150,20 +150,20 @@ func TestRevoked_memberComesBack(t *testing.T) {
 				return false
 			})
 
-			if away {
+			if isDown {
 				m.Stop()
 			}
 			if _, err := authority.Revoke(testContext(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
 				t.Fatal(err)
 			}
-			if away {
+			if isDown {
 				launchAll(m)
 			}
 
 			putThrough(t, admin, m.Name, "after")
 			// The member serves the read once it has applied the write.
-			own := dialer(t, c)(m.ClientURL)
-			if resp, err := own.Get(testContext(t), m.Name); err != nil || len(resp.Kvs) != 1 {
+			direct := dialer(t, c)(m.ClientURL)
+			if resp, err := direct.Get(testContext(t), m.Name); err != nil || len(resp.Kvs) != 1 {
 				t.Fatalf("%s after its certificate was revoked: %v, %v", m.Name, resp, err)
 			}
 		}

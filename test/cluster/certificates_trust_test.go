@@ -40,7 +40,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		admin := secureClient(t, c, "root")
-		gone := c.Members[(c.AwaitLeader()+1)%3]
+		evicted := c.Members[(c.AwaitLeader()+1)%3]
 		ids := make([]uint64, 0, 3)
 		for _, m := range c.Members {
 			ids = append(ids, m.Daemon.ID())
@@ -48,46 +48,46 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 		ca := conclavepb.NewPKIClient(admin.ActiveConnection())
 		keys := vault.Keychain{}
 		testkit.Until(t, "the host key to decrypt the CA keys", func() (ok bool) {
-			if host, err := vault.LoadHostKey(gone.HostKeyFile()); err == nil {
+			if host, err := vault.LoadHostKey(evicted.HostKeyFile()); err == nil {
 				keys.Host = host
-				_, err = pki.ClientAuthority(gone.Dir, keys)
+				_, err = pki.ClientAuthority(evicted.Dir, keys)
 				ok = err == nil
 			}
 			return ok
 		})
 
 		copied := filepath.Join(t.TempDir(), "disk")
-		gone.Stop()
-		if err := os.CopyFS(copied, os.DirFS(gone.Dir)); err != nil {
+		evicted.Stop()
+		if err := os.CopyFS(copied, os.DirFS(evicted.Dir)); err != nil {
 			t.Fatal(err)
 		}
-		clients, err := pki.ClientAuthority(copied, keys)
+		clientCA, err := pki.ClientAuthority(copied, keys)
 		if err != nil {
 			t.Fatal(err)
 		}
-		members, err := pki.PeerAuthority(copied, keys)
+		peerCA, err := pki.PeerAuthority(copied, keys)
 		if err != nil {
 			t.Fatal(err)
 		}
 		stolen := map[string]*tls.Config{}
-		with := func(name string, certs ...tls.Certificate) {
+		addStolen := func(name string, certs ...tls.Certificate) {
 			stolen[name] = &tls.Config{InsecureSkipVerify: true, Certificates: certs}
 		}
-		with("root, by the stolen CA", testcluster.Certify(t, clients, certificate.Request{Profile: certificate.ProfileClient, CN: "root"}))
+		addStolen("root, by the stolen CA", testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"}))
 		for _, id := range ids {
-			with(fmt.Sprintf("member %x, by the stolen CA", id), testcluster.Certify(t, members, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
+			addStolen(fmt.Sprintf("member %x, by the stolen CA", id), testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
 		}
-		own, err := tls.LoadX509KeyPair(filepath.Join(copied, "pki", "peer.pem"), filepath.Join(copied, "pki", "peer.pem"))
+		peerCert, err := tls.LoadX509KeyPair(filepath.Join(copied, "pki", "peer.pem"), filepath.Join(copied, "pki", "peer.pem"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		with("its own certificate", own)
-		remaining := slices.DeleteFunc(slices.Clone(c.Members), func(m *testcluster.Member) bool { return m == gone })
+		addStolen("its own certificate", peerCert)
+		remaining := slices.DeleteFunc(slices.Clone(c.Members), func(m *testcluster.Member) bool { return m == evicted })
 		if !serves(t, remaining[0].ClientURL, stolen["root, by the stolen CA"]) || !serves(t, remaining[0].PeerURL, stolen["its own certificate"]) {
 			t.Fatal("the stolen credentials do not work even before the eviction")
 		}
 		// The eviction revokes the caller's certificate too, so its connection may close before the response.
-		_, err = ca.Evict(testContext(t), &conclavepb.EvictRequest{Member: ids[gone.Index], Confirmed: true, RevokeOwn: true})
+		_, err = ca.Evict(testContext(t), &conclavepb.EvictRequest{Member: ids[evicted.Index], Confirmed: true, RevokeOwn: true})
 		if err != nil && status.Code(err) != codes.Unavailable {
 			t.Fatal(err)
 		}
@@ -108,22 +108,22 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		leader := c.AwaitLeader()
-		asked := c.Members[leader]
+		leaderMember := c.Members[leader]
 		stolen := c.Members[(leader+1)%3]
 		down := c.Members[(leader+2)%3]
 
 		admin := secureClient(t, c, "root")
-		admin.SetEndpoints(asked.ClientURL)
+		admin.SetEndpoints(leaderMember.ClientURL)
 		ca := conclavepb.NewPKIClient(admin.ActiveConnection())
 		downID := down.Daemon.ID()
-		evict := func(confirmed bool, want string) bool {
+		evictFailsWith := func(confirmed bool, want string) bool {
 			_, err := ca.Evict(testContext(t), &conclavepb.EvictRequest{Member: stolen.Daemon.ID(), Confirmed: confirmed, RevokeOwn: true})
 			return err != nil && strings.Contains(err.Error(), want)
 		}
 
 		down.Stop()
-		testkit.Until(t, "a refusal with one of three members down", func() bool { return evict(false, "would lose the quorum") })
-		if !evict(true, down.Name) {
+		testkit.Until(t, "a refusal with one of three members down", func() bool { return evictFailsWith(false, "would lose the quorum") })
+		if !evictFailsWith(true, down.Name) {
 			t.Fatal("a confirmed eviction was not refused with the name of the stopped member")
 		}
 
@@ -131,7 +131,7 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 			_, err := admin.MemberRemove(testContext(t), downID)
 			return err == nil
 		})
-		if !evict(true, "run conclave member remove") {
+		if !evictFailsWith(true, "run conclave member remove") {
 			t.Fatal("one of two voters was evicted before its removal")
 		}
 

@@ -181,10 +181,10 @@ func (n *database) sql(statement string) (string, error) {
 }
 
 // primary waits until one of the running servers accepts writes, and returns it.
-func (d *databases) primary(timeout time.Duration, what string) *database {
+func (d *databases) primary(timeout time.Duration, description string) *database {
 	d.t.Helper()
 	var found *database
-	testkit.UntilNoError(d.t, timeout, what, func() error {
+	testkit.UntilNoError(d.t, timeout, description, func() error {
 		var err error
 		for _, n := range d.nodes {
 			if !n.proc.Running() {
@@ -207,19 +207,19 @@ func (d *databases) primary(timeout time.Duration, what string) *database {
 // follows waits until the other server has caught up with the primary, and Patroni knows it.
 func (d *databases) follows(primary *database) *database {
 	d.t.Helper()
-	other := d.nodes[0]
-	if other == primary {
-		other = d.nodes[1]
+	replica := d.nodes[0]
+	if replica == primary {
+		replica = d.nodes[1]
 	}
-	testkit.UntilNoError(d.t, databaseTimeout, other.name+" to follow", func() error {
-		if err := other.is("replica"); err != nil {
+	testkit.UntilNoError(d.t, databaseTimeout, replica.name+" to follow", func() error {
+		if err := replica.is("replica"); err != nil {
 			return err
 		}
-		state, err := primary.sql("select count(*) from pg_stat_replication where state = 'streaming'")
-		if err == nil && state != "1" {
-			err = fmt.Errorf("%s servers follow %s", state, primary.name)
+		streaming, err := primary.sql("select count(*) from pg_stat_replication where state = 'streaming'")
+		if err == nil && streaming != "1" {
+			err = fmt.Errorf("%s servers follow %s", streaming, primary.name)
 		}
 		return err
 	})
-	return other
+	return replica
 }

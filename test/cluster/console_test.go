@@ -22,24 +22,24 @@ func TestConsole_passwordWithoutCertificate(t *testing.T) {
 			cfg.ListenConsoleURLs = daemon.MustParseURLs(console)
 		}})
 
-		nobody := c.ClientTLS("root").Clone()
-		nobody.Certificates = nil
-		nobody.GetClientCertificate = nil
-		if code, out := post(t, nobody, console, "/v3/kv/range", "", `{"key":"YQ=="}`); code != http.StatusForbidden || !strings.Contains(out, "conclave auth enable") {
+		noClientCert := c.ClientTLS("root").Clone()
+		noClientCert.Certificates = nil
+		noClientCert.GetClientCertificate = nil
+		if code, out := post(t, noClientCert, console, "/v3/kv/range", "", `{"key":"YQ=="}`); code != http.StatusForbidden || !strings.Contains(out, "conclave auth enable") {
 			t.Errorf("without authentication: %d %s", code, out)
 		}
 
 		setUpUsers(t, secureClient(t, c, "root"))
-		if code, out := post(t, nobody, console, "/v3/conclave/overview/show", "", "{}"); code == http.StatusOK {
+		if code, out := post(t, noClientCert, console, "/v3/conclave/overview/show", "", "{}"); code == http.StatusOK {
 			t.Errorf("an anonymous client got the member list: %s", out)
 		}
 
-		code, answer := post(t, nobody, console, "/v3/auth/authenticate", "", `{"name":"root","password":"root"}`)
+		code, loginBody := post(t, noClientCert, console, "/v3/auth/authenticate", "", `{"name":"root","password":"root"}`)
 		var login struct{ Token string }
-		if err := json.Unmarshal([]byte(answer), &login); err != nil || login.Token == "" {
-			t.Fatalf("sign in: %d %s", code, answer)
+		if err := json.Unmarshal([]byte(loginBody), &login); err != nil || login.Token == "" {
+			t.Fatalf("sign in: %d %s", code, loginBody)
 		}
-		if code, out := post(t, nobody, console, "/v3/auth/user/list", login.Token, "{}"); code != http.StatusOK {
+		if code, out := post(t, noClientCert, console, "/v3/auth/user/list", login.Token, "{}"); code != http.StatusOK {
 			t.Errorf("users as root: %d %s", code, out)
 		}
 	})
@@ -88,18 +88,18 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 		c.Members[2].Stop()
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 			o = show()
-			lost := 0
-			told := false
+			unreachable := 0
+			hintShown := false
 			for _, m := range o.Members {
 				if m.Error != "" {
-					lost++
+					unreachable++
 				}
 			}
 			for _, f := range o.Findings {
-				told = told || strings.Contains(strings.Join(f.Problems, "\n"), "start that member if it is stopped")
+				hintShown = hintShown || strings.Contains(strings.Join(f.Problems, "\n"), "start that member if it is stopped")
 			}
 
-			if lost == 1 && told {
+			if unreachable == 1 && hintShown {
 				return
 			}
 			if time.Now().After(deadline) {

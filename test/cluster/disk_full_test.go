@@ -73,7 +73,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 		}
 		return err
 	})
-	if said := regexp.MustCompile(`the disk of \S*` + small.Name + `\S* has \d+ bytes free`); !said.MatchString(small.Proc.Output()) {
+	if diskWarning := regexp.MustCompile(`the disk of \S*` + small.Name + `\S* has \d+ bytes free`); !diskWarning.MatchString(small.Proc.Output()) {
 		t.Errorf("%s does not say which disk is full, and how full", small.Name)
 	}
 

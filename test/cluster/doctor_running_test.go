@@ -17,19 +17,19 @@ func TestDoctor_faultsOfACluster(t *testing.T) {
 				c := testcluster.Start(t, 3, testcluster.Options{Secure: secure})
 				m1, m2, m3 := c.Members[0], c.Members[1], c.Members[2]
 
-				other := m1.Config()
-				other.DataDir = m2.Dir
-				awaitFinding(t, other, "data-directory", "belongs to member m2", "start m1 with its own directory")
+				wrongDir := m1.Config()
+				wrongDir.DataDir = m2.Dir
+				awaitFinding(t, wrongDir, "data-directory", "belongs to member m2", "start m1 with its own directory")
 
-				lost := m1.Config()
-				lost.DataDir = t.TempDir()
+				emptyDir := m1.Config()
+				emptyDir.DataDir = t.TempDir()
 				check := "membership"
 				words := `already started as "m1"`
 				if secure { // the peers remember its previous certificate
 					check = "members"
 					words = "its data was lost"
 				}
-				awaitFinding(t, lost, check, words, "conclave member readmit")
+				awaitFinding(t, emptyDir, check, words, "conclave member readmit")
 
 				c.CutOneWay(0, 2)
 				awaitFinding(t, m2.Config(), "both-ways", "m1 cannot reach m3", m3.PeerURL, "firewalls")

@@ -95,10 +95,10 @@ func killAll(t *testing.T, g *group, l *testproc.Load) {
 	g.Launch()
 	g.AwaitReady()
 	for _, m := range g.Members {
-		own := acked.Verify(t, m.Name+" by itself", m.Client(), clientv3.WithSerializable())
-		agreed := acked.Verify(t, m.Name+" after the restart", m.Client())
-		if own < highest || agreed < highest {
-			t.Errorf("%s responds at revisions %d and %d, but %d was acknowledged", m.Name, own, agreed, highest)
+		serializableRev := acked.Verify(t, m.Name+" by itself", m.Client(), clientv3.WithSerializable())
+		linearizableRev := acked.Verify(t, m.Name+" after the restart", m.Client())
+		if serializableRev < highest || linearizableRev < highest {
+			t.Errorf("%s responds at revisions %d and %d, but %d was acknowledged", m.Name, serializableRev, linearizableRev, highest)
 		}
 	}
 
@@ -131,16 +131,16 @@ func sameOnDisk(t *testing.T, g *group) {
 
 // hashOnDisk returns etcd's hash of a stopped member's history up to a revision (0 for the latest), and the
 // revision that was hashed.
-func hashOnDisk(t *testing.T, m *member, revision int64) (hash uint32, at int64) {
+func hashOnDisk(t *testing.T, m *member, revision int64) (hash uint32, hashedRev int64) {
 	t.Helper()
 	out := must(t, m.Home, conclave, "snapshot", "hashkv", filepath.Join(m.DataDir, "member", "snap", "db"),
 		"--rev", strconv.FormatInt(revision, 10), "-w", "json")
-	var answer struct {
+	var result struct {
 		Hash     uint32 `json:"hash"`
 		Revision int64  `json:"hashRevision"`
 	}
-	if err := json.Unmarshal([]byte(out), &answer); err != nil {
+	if err := json.Unmarshal([]byte(out), &result); err != nil {
 		t.Fatalf("snapshot hashkv: %v: %s", err, out)
 	}
-	return answer.Hash, answer.Revision
+	return result.Hash, result.Revision
 }

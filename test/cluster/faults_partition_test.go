@@ -58,7 +58,7 @@ func (r *register) write(ctx context.Context, c *clientv3.Client) {
 
 // read checks one linearizable read; it returns false if the read failed.
 func (r *register) read(ctx context.Context, c *clientv3.Client) (ok bool, err error) {
-	least := r.acked.Load()
+	lowerBound := r.acked.Load()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	resp, err := c.Get(ctx, r.key)
@@ -69,8 +69,8 @@ func (r *register) read(ctx context.Context, c *clientv3.Client) (ok bool, err e
 	if err != nil {
 		return false, err
 	}
-	if most := r.tried.Load(); got < least || got > most {
-		return true, fmt.Errorf("stale read of %s: %d, after %d was acknowledged (newest tried %d)", r.key, got, least, most)
+	if upperBound := r.tried.Load(); got < lowerBound || got > upperBound {
+		return true, fmt.Errorf("stale read of %s: %d, after %d was acknowledged (newest tried %d)", r.key, got, lowerBound, upperBound)
 	}
 	r.seen(got)
 	return true, nil
@@ -127,10 +127,10 @@ func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, register
 	var checked atomic.Int64
 	failed := make(chan error, 1)
 	for i, r := range registers {
-		via := rand.New(rand.NewPCG(rng.Uint64(), 1))
+		memberRNG := rand.New(rand.NewPCG(rng.Uint64(), 1))
 		work.Go(func() {
 			for wait.For(ctx, time.Millisecond) {
-				r.write(ctx, clients[via.IntN(len(clients))])
+				r.write(ctx, clients[memberRNG.IntN(len(clients))])
 			}
 		})
 
@@ -217,24 +217,24 @@ func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 		clients := perMember(t, c)
 		putThrough(t, clients[0], "k", "old")
 
-		old := c.AwaitLeader()
-		c.Isolate(old)
+		oldLeader := c.AwaitLeader()
+		c.Isolate(oldLeader)
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
-		if resp, err := clients[old].Get(ctx, "k"); err == nil {
+		if resp, err := clients[oldLeader].Get(ctx, "k"); err == nil {
 			t.Fatalf("a leader without a majority confirmed a read: %v", resp.Kvs)
 		}
-		if _, err := clients[old].Get(testContext(t), "k", clientv3.WithSerializable()); err != nil {
+		if _, err := clients[oldLeader].Get(testContext(t), "k", clientv3.WithSerializable()); err != nil {
 			t.Fatalf("serializable read without a majority: %v", err)
 		}
 
-		if _, err := clients[(old+1)%3].Put(testContext(t), "k", "new"); err != nil {
+		if _, err := clients[(oldLeader+1)%3].Put(testContext(t), "k", "new"); err != nil {
 			t.Fatalf("write through the majority: %v", err)
 		}
 
 		read := make(chan string, 1)
 		go func() {
-			resp, err := clients[old].Get(testContext(t), "k")
+			resp, err := clients[oldLeader].Get(testContext(t), "k")
 			if err != nil {
 				read <- err.Error()
 				return

@@ -20,9 +20,9 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 		clients := perMember(t, c)
 		putThrough(t, clients[0], "k", "v")
 
-		lead := c.AwaitLeader()
-		f := (lead + 1) % 3
-		before, err := clients[lead].Status(testContext(t), clients[lead].Endpoints()[0])
+		leader := c.AwaitLeader()
+		follower := (leader + 1) % 3
+		before, err := clients[leader].Status(testContext(t), clients[leader].Endpoints()[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,14 +32,14 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 		var mu sync.Mutex
 		failed := 0
 		longest := time.Duration(0)
-		done := 0
+		completed := 0
 		for w := range 16 {
 			work.Go(func() {
 				for n := 0; ctx.Err() == nil; n++ {
 					began := time.Now()
-					_, err := clients[f].Put(testContext(t), fmt.Sprintf("%d-%d", w, n), "v")
+					_, err := clients[follower].Put(testContext(t), fmt.Sprintf("%d-%d", w, n), "v")
 					mu.Lock()
-					done++
+					completed++
 					longest = max(longest, time.Since(began))
 					if err != nil {
 						failed++
@@ -53,38 +53,38 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 		written := func() int {
 			mu.Lock()
 			defer mu.Unlock()
-			return done
+			return completed
 		}
 
 		// until does not end the test, because the writers still run.
-		until := func(what string, is func() bool) {
+		until := func(description string, condition func() bool) {
 			t.Helper()
-			for limit := time.Now().Add(time.Minute); !is(); time.Sleep(5 * time.Millisecond) {
-				if time.Now().After(limit) {
-					t.Errorf("not within a minute: %s", what)
+			for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(5 * time.Millisecond) {
+				if time.Now().After(deadline) {
+					t.Errorf("not within a minute: %s", description)
 					return
 				}
 			}
 		}
 
 		until("writes", func() bool { return written() >= 100 })
-		c.Isolate(f)
+		c.Isolate(follower)
 		until("the follower knows no leader", func() bool {
-			status, err := clients[f].Status(testContext(t), clients[f].Endpoints()[0])
+			status, err := clients[follower].Status(testContext(t), clients[follower].Endpoints()[0])
 			return err == nil && status.Leader == 0
 		})
 
 		c.Heal()
-		cut := written()
-		until("writes again", func() bool { return written() >= cut+100 })
+		writtenAtHeal := written()
+		until("writes again", func() bool { return written() >= writtenAtHeal+100 })
 		stop()
 		work.Wait()
 
-		after, err := clients[lead].Status(testContext(t), clients[lead].Endpoints()[0])
+		after, err := clients[leader].Status(testContext(t), clients[leader].Endpoints()[0])
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("%d writes, the longest took %v; term %d, then %d", done, longest, before.RaftTerm, after.RaftTerm)
+		t.Logf("%d writes, the longest took %v; term %d, then %d", completed, longest, before.RaftTerm, after.RaftTerm)
 		if failed > 0 {
 			t.Errorf("%d writes failed, although the partition healed long before their deadline", failed)
 		}

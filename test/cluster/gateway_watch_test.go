@@ -120,13 +120,13 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 
 		root := userClient(t, "root", url)
 		conn := raw(t, url)
-		one := watchRangeJSON("a/", "a0")
-		watch := func(what string) *posted {
-			p := postStream(t, nil, url+watchPath, login(t, conn, "alice"), what)
+		prefixWatch := watchRangeJSON("a/", "a0")
+		watch := func(requests string) *posted {
+			p := postStream(t, nil, url+watchPath, login(t, conn, "alice"), requests)
 			p.says(`"created":true`)
 			return p
 		}
-		right := func(change func(context.Context, string, string, string) error) {
+		changePermission := func(change func(context.Context, string, string, string) error) {
 			t.Helper()
 			if err := change(testContext(t), "a", "a/", "a0"); err != nil {
 				t.Fatal(err)
@@ -139,19 +139,19 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 			return second(root.RoleGrantPermission(ctx, role, key, end, clientv3.PermissionType(clientv3.PermRead)))
 		}
 
-		revoked := watch(one)
-		both := watch(one + watchRangeJSON("shared", ""))
+		revoked := watch(prefixWatch)
+		both := watch(prefixWatch + watchRangeJSON("shared", ""))
 		both.says(`"created":true`)
-		right(revoke)
+		changePermission(revoke)
 		revoked.says("permission denied")
 		revoked.ends()
 		both.says("permission denied") // the other watch continues
-		refused := postStream(t, nil, url+watchPath, login(t, conn, "alice"), one)
+		refused := postStream(t, nil, url+watchPath, login(t, conn, "alice"), prefixWatch)
 		refused.says("permission denied")
 		refused.ends()
-		right(grant)
+		changePermission(grant)
 
-		changed := watch(one)
+		changed := watch(prefixWatch)
 		putThrough(t, root, "shared", "v")
 		both.says(`"events"`)
 		if _, err := root.UserChangePassword(testContext(t), "alice", "alice"); err != nil {
@@ -258,7 +258,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ask := func(key string) (string, error) {
+		createWatch := func(key string) (string, error) {
 			err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}})
 			if err != nil {
 				return "", err
@@ -266,11 +266,11 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 			r, err := stream.Recv()
 			return r.GetCancelReason(), err
 		}
-		if why, err := ask("b"); err != nil || !strings.Contains(why, "permission denied") {
-			t.Fatal(why, err)
+		if cancelReason, err := createWatch("b"); err != nil || !strings.Contains(cancelReason, "permission denied") {
+			t.Fatal(cancelReason, err)
 		}
-		if why, err := ask("a/"); err != nil || why != "" {
-			t.Errorf("the second watch over gRPC: %q, %v", why, err)
+		if cancelReason, err := createWatch("a/"); err != nil || cancelReason != "" {
+			t.Errorf("the second watch over gRPC: %q, %v", cancelReason, err)
 		}
 
 		socket, _, err := websocket.Dial(ctx, url+watchPath, &websocket.DialOptions{HTTPClient: testcluster.HTTPClient(t, nil), Subprotocols: []string{"Bearer", token}})
@@ -278,22 +278,22 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = socket.CloseNow() }()
-		for _, talk := range [][2]string{{watchRangeJSON("b", ""), "permission denied"}, {watchRangeJSON("a/", "a0"), `"created":true`}} {
-			if err := socket.Write(ctx, websocket.MessageText, []byte(talk[0])); err != nil {
+		for _, exchange := range [][2]string{{watchRangeJSON("b", ""), "permission denied"}, {watchRangeJSON("a/", "a0"), `"created":true`}} {
+			if err := socket.Write(ctx, websocket.MessageText, []byte(exchange[0])); err != nil {
 				t.Fatal(err)
 			}
-			if _, answer, err := socket.Read(ctx); err != nil || !strings.Contains(string(answer), talk[1]) {
+			if _, answer, err := socket.Read(ctx); err != nil || !strings.Contains(string(answer), exchange[1]) {
 				t.Errorf("over a WebSocket: %s, %v", answer, err)
 			}
 		}
 
 		// The stream also stays open after a gRPC client has closed its sending side.
-		quiet, cancel := context.WithCancel(withToken(ctx, token))
-		if stream, err = pb.NewWatchClient(conn).Watch(quiet); err != nil {
+		halfClosedCtx, cancel := context.WithCancel(withToken(ctx, token))
+		if stream, err = pb.NewWatchClient(conn).Watch(halfClosedCtx); err != nil {
 			t.Fatal(err)
 		}
-		if why, err := ask("b"); err != nil || !strings.Contains(why, "permission denied") {
-			t.Fatal(why, err)
+		if cancelReason, err := createWatch("b"); err != nil || !strings.Contains(cancelReason, "permission denied") {
+			t.Fatal(cancelReason, err)
 		}
 		if err := stream.CloseSend(); err != nil {
 			t.Fatal(err)
@@ -322,9 +322,9 @@ func TestGateway_certificateOverOnlyHTTP2(t *testing.T) {
 		setUpUsers(t, secureClient(t, c, "whoever"))
 
 		for user, want := range map[string]int{"alice": http.StatusOK, "poor": http.StatusForbidden} {
-			var only http.Protocols
-			only.SetHTTP2(true)
-			transport := &http.Transport{DialContext: testcluster.Dialer(t), TLSClientConfig: c.ClientTLS(user), Protocols: &only}
+			var http2Only http.Protocols
+			http2Only.SetHTTP2(true)
+			transport := &http.Transport{DialContext: testcluster.Dialer(t), TLSClientConfig: c.ClientTLS(user), Protocols: &http2Only}
 			resp, err := (&http.Client{Transport: transport}).Post(c.Members[0].ClientURL+rangePath, "application/json", strings.NewReader(getA))
 			if err != nil {
 				t.Fatal(err)

@@ -66,45 +66,45 @@ func (s *socketTranscript) recordMessage() {
 // waits for more input until the client disconnects.
 func TestWebSocket_answersAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
-	play := func(m *member) string {
+	s, _, etcdServer, _ := startBesideEtcd(t)
+	runSession := func(m *member) string {
 		client := m.Client()
-		w := openSocket(t, m, "/v3/watch")
+		watchSocket := openSocket(t, m, "/v3/watch")
 		for _, create := range []string{
 			`{"create_request":{"key":"YQ=="}}`, `{"create_request":{"key":"YQ==","range_end":"Yg==","prev_kv":true,"watch_id":"5"}}`,
 			`{"create_request":{"key":"Yg==","range_end":"YQ=="}}`, `{"create_request":{"key":"YQ==","watch_id":5}}`,
 		} {
-			w.say(create)
-			w.recordMessage()
+			watchSocket.say(create)
+			watchSocket.recordMessage()
 		}
-		w.say(`{"cancel_request":{"watch_id":"0"}}`)
-		w.recordMessage()
+		watchSocket.say(`{"cancel_request":{"watch_id":"0"}}`)
+		watchSocket.recordMessage()
 		for i := range 2 {
 			if _, err := client.Put(t.Context(), "a1", fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
 			}
-			w.recordMessage()
+			watchSocket.recordMessage()
 		}
-		w.say(`{"progress_request":{}}`)
-		w.recordMessage()
+		watchSocket.say(`{"progress_request":{}}`)
+		watchSocket.recordMessage()
 		if _, err := client.Delete(t.Context(), "a1"); err != nil {
 			t.Fatal(err)
 		}
-		w.recordMessage()
+		watchSocket.recordMessage()
 
 		id := clientv3.LeaseID(77)
-		k := openSocket(t, m, "/v3/lease/keepalive")
+		keepAliveSocket := openSocket(t, m, "/v3/lease/keepalive")
 		newLockTranscript(t, m).lease(int64(id))
 		for range 2 {
-			k.say(`{"ID":"77"}`)
-			k.recordMessage()
+			keepAliveSocket.say(`{"ID":"77"}`)
+			keepAliveSocket.recordMessage()
 		}
-		k.say(`{"ID":78}`)
-		k.recordMessage()
-		return w.said.String() + k.said.String()
+		keepAliveSocket.say(`{"ID":78}`)
+		keepAliveSocket.recordMessage()
+		return watchSocket.said.String() + keepAliveSocket.said.String()
 	}
-	got := play(s.member)
-	want := play(their.member)
+	got := runSession(s.member)
+	want := runSession(etcdServer.member)
 	if got != want {
 		t.Errorf("conclave:\n%s\netcd:\n%s", got, want)
 	}

@@ -27,11 +27,11 @@ func kubeHealth(k *kube) {
 func kubeGet(k *kube) {
 	first := k.create("a", "1")
 	second := k.put("a", "2", first)
-	for at, want := range map[int64]string{0: "2", first: "1", second: "2"} {
-		resp, err := k.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{Revision: at})
+	for revision, want := range map[int64]string{0: "2", first: "1", second: "2"} {
+		resp, err := k.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{Revision: revision})
 		k.ok(err)
 		if resp.KV == nil || string(resp.KV.Value) != want || resp.Revision < second {
-			k.t.Errorf("at %d: %+v, want the value %s", at, resp, want)
+			k.t.Errorf("at %d: %+v, want the value %s", revision, resp, want)
 		}
 	}
 	resp, err := k.Kubernetes.Get(k.ctx, k.key("none"), kubernetes.GetOptions{})
@@ -48,7 +48,7 @@ func kubeListInPages(k *kube) {
 		k.create(fmt.Sprintf("%02d", i), "old")
 	}
 
-	var kept []string
+	var listed []string
 	var revision int64
 	start := k.prefix
 	for n := 0; ; n++ {
@@ -62,7 +62,7 @@ func kubeListInPages(k *kube) {
 		}
 
 		for _, kv := range resp.Kvs {
-			kept = append(kept, strings.TrimPrefix(string(kv.Key), k.prefix)+"="+string(kv.Value))
+			listed = append(listed, strings.TrimPrefix(string(kv.Key), k.prefix)+"="+string(kv.Value))
 		}
 		if n == 0 {
 			revision = resp.Header.Revision
@@ -79,12 +79,12 @@ func kubeListInPages(k *kube) {
 	}
 
 	for i := range objects {
-		if want := fmt.Sprintf("%02d=old", i); i >= len(kept) || kept[i] != want {
-			k.t.Fatalf("the pages hold %v", kept)
+		if want := fmt.Sprintf("%02d=old", i); i >= len(listed) || listed[i] != want {
+			k.t.Fatalf("the pages hold %v", listed)
 		}
 	}
-	if len(kept) != objects {
-		k.t.Errorf("the pages hold %v", kept)
+	if len(listed) != objects {
+		k.t.Errorf("the pages hold %v", listed)
 	}
 }
 
@@ -115,13 +115,13 @@ func kubeCountAndKeys(k *kube) {
 // object.
 func kubeCreateOnce(k *kube) {
 	const apiservers = 6
-	answers := make([]kubernetes.PutResponse, apiservers)
+	responses := make([]kubernetes.PutResponse, apiservers)
 	var wg sync.WaitGroup
 	for i := range apiservers {
 		c := k.dial(i % 3)
 		wg.Go(func() {
 			var err error
-			answers[i], err = c.Kubernetes.OptimisticPut(k.ctx, k.key("one"), []byte(strconv.Itoa(i)), 0, kubernetes.PutOptions{GetOnFailure: true})
+			responses[i], err = c.Kubernetes.OptimisticPut(k.ctx, k.key("one"), []byte(strconv.Itoa(i)), 0, kubernetes.PutOptions{GetOnFailure: true})
 			if err != nil {
 				k.t.Error(err)
 			}
@@ -130,11 +130,11 @@ func kubeCreateOnce(k *kube) {
 	wg.Wait()
 
 	winner := -1
-	for i, a := range answers {
-		if a.Succeeded && winner >= 0 {
+	for i, resp := range responses {
+		if resp.Succeeded && winner >= 0 {
 			k.t.Fatalf("both %d and %d created the object", winner, i)
 		}
-		if a.Succeeded {
+		if resp.Succeeded {
 			winner = i
 		}
 	}
@@ -142,9 +142,9 @@ func kubeCreateOnce(k *kube) {
 		k.t.Fatal("no client created the object")
 	}
 
-	for i, a := range answers {
-		if i != winner && (a.KV == nil || string(a.KV.Value) != strconv.Itoa(winner) || a.KV.ModRevision != answers[winner].Revision || a.Revision < answers[winner].Revision) {
-			k.t.Errorf("client %d got %+v, but client %d created the object at revision %d", i, a, winner, answers[winner].Revision)
+	for i, resp := range responses {
+		if i != winner && (resp.KV == nil || string(resp.KV.Value) != strconv.Itoa(winner) || resp.KV.ModRevision != responses[winner].Revision || resp.Revision < responses[winner].Revision) {
+			k.t.Errorf("client %d got %+v, but client %d created the object at revision %d", i, resp, winner, responses[winner].Revision)
 		}
 	}
 }
@@ -154,10 +154,10 @@ func kubeCreateOnce(k *kube) {
 func kubeUpdate(k *kube) {
 	first := k.create("a", "1")
 	second := k.put("a", "2", first)
-	late, err := k.Kubernetes.OptimisticPut(k.ctx, k.key("a"), []byte("3"), first, kubernetes.PutOptions{GetOnFailure: true})
+	stale, err := k.Kubernetes.OptimisticPut(k.ctx, k.key("a"), []byte("3"), first, kubernetes.PutOptions{GetOnFailure: true})
 	k.ok(err)
-	if late.Succeeded || late.KV == nil || string(late.KV.Value) != "2" || late.KV.ModRevision != second || late.Revision != second {
-		k.t.Errorf("an update from an old revision: %+v", late)
+	if stale.Succeeded || stale.KV == nil || string(stale.KV.Value) != "2" || stale.KV.ModRevision != second || stale.Revision != second {
+		k.t.Errorf("an update from an old revision: %+v", stale)
 	}
 	resp, err := k.Txn(k.ctx).If(clientv3.Compare(clientv3.ModRevision(k.key("a")), "=", second)).
 		Then(clientv3.OpPut(k.key("a"), "3")).Else(clientv3.OpGet(k.key("a"))).Commit()
@@ -176,10 +176,10 @@ func kubeDelete(k *kube) {
 	first := k.create("a", "1")
 	second := k.put("a", "2", first)
 
-	late, err := k.Kubernetes.OptimisticDelete(k.ctx, k.key("a"), first, kubernetes.DeleteOptions{GetOnFailure: true})
+	stale, err := k.Kubernetes.OptimisticDelete(k.ctx, k.key("a"), first, kubernetes.DeleteOptions{GetOnFailure: true})
 	k.ok(err)
-	if late.Succeeded || late.KV == nil || late.KV.ModRevision != second || late.Revision != second {
-		k.t.Errorf("a delete from an old revision: %+v", late)
+	if stale.Succeeded || stale.KV == nil || stale.KV.ModRevision != second || stale.Revision != second {
+		k.t.Errorf("a delete from an old revision: %+v", stale)
 	}
 
 	for n, succeeds := range []bool{true, false} {
@@ -212,8 +212,8 @@ func kubeRevisions(k *kube) {
 		}
 		last = next
 
-		if late, err := k.Kubernetes.OptimisticPut(k.ctx, k.key("a"), nil, 1, kubernetes.PutOptions{}); err != nil || late.Succeeded || late.Revision != last {
-			k.t.Errorf("transaction without writes: %+v, %v", late, err)
+		if stale, err := k.Kubernetes.OptimisticPut(k.ctx, k.key("a"), nil, 1, kubernetes.PutOptions{}); err != nil || stale.Succeeded || stale.Revision != last {
+			k.t.Errorf("transaction without writes: %+v, %v", stale, err)
 		}
 		for m, c := range readers {
 			resp, err := c.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{})
@@ -261,8 +261,8 @@ func kubeFeatures(k *kube) {
 		if err != nil || n != 3 || s.Version != fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2]) {
 			k.t.Errorf("%s: version %q", e, s.Version)
 		}
-		old := v[0] < 3 || (v[0] == 3 && (v[1] < 4 || (v[1] == 4 && v[2] < 31) || (v[1] == 5 && v[2] < 13)))
-		if old || s.DbSize <= 0 || s.DbSizeInUse <= 0 || s.Leader == 0 || len(s.Errors) > 0 || s.IsLearner {
+		tooOld := v[0] < 3 || (v[0] == 3 && (v[1] < 4 || (v[1] == 4 && v[2] < 31) || (v[1] == 5 && v[2] < 13)))
+		if tooOld || s.DbSize <= 0 || s.DbSizeInUse <= 0 || s.Leader == 0 || len(s.Errors) > 0 || s.IsLearner {
 			k.t.Errorf("%s: %v", e, s)
 		}
 	}

@@ -43,8 +43,8 @@ func startReflector(k *kube) *reflector {
 var errInconsistentWatch = errors.New("a watch delivered inconsistent data")
 
 func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) error {
-	once, cancel := context.WithTimeout(ctx, 5*time.Second)
-	list, err := c.Kubernetes.List(once, k.prefix, kubernetes.ListOptions{})
+	listCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	list, err := c.Kubernetes.List(listCtx, k.prefix, kubernetes.ListOptions{})
 	cancel()
 	if err != nil {
 		return err
@@ -95,18 +95,18 @@ func (k *kube) awaitFresh(ctx context.Context, cache *cacher, want int64, began 
 	k.t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	limit := time.After(kubeLimit) // kube-apiserver waits 3 s, but a busy machine can stall for that long
+	timeout := time.After(kubeLimit) // kube-apiserver waits 3 s, but a busy machine can stall for that long
 	for {
-		at, grown := cache.at()
-		if at >= want {
+		revision, advanced := cache.at()
+		if revision >= want {
 			return time.Since(began)
 		}
 		select {
-		case <-grown:
+		case <-advanced:
 		case <-tick.C:
 			k.ok(k.RequestProgress(ctx))
-		case <-limit:
-			k.t.Fatalf("the cache is at revision %d, want %d; waited %v", at, want, time.Since(began))
+		case <-timeout:
+			k.t.Fatalf("the cache is at revision %d, want %d; waited %v", revision, want, time.Since(began))
 		}
 	}
 }

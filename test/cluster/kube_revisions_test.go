@@ -39,7 +39,7 @@ func (c *compactor) round(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 
-	to := c.revision
+	compactRev := c.revision
 	c.revision = resp.Header.Revision
 	if !resp.Succeeded {
 		found := resp.Responses[0].GetResponseRange().Kvs
@@ -50,11 +50,11 @@ func (c *compactor) round(ctx context.Context) (int64, error) {
 		return 0, nil
 	}
 
-	if c.version++; to == 0 {
+	if c.version++; compactRev == 0 {
 		return 0, nil
 	}
-	_, err = c.client.Compact(ctx, to)
-	return to, err
+	_, err = c.client.Compact(ctx, compactRev)
+	return compactRev, err
 }
 
 // kubeCompaction lets three apiservers race to compact, and exactly one wins each round. Reads, lists and watches
@@ -62,51 +62,51 @@ func (c *compactor) round(ctx context.Context) (int64, error) {
 func kubeCompaction(k *kube) {
 	const rounds = 5
 	compactions := k.Watch(k.ctx, compactKey, clientv3.WithRev(k.now()+1))
-	var all []*compactor
+	var compactors []*compactor
 	for i := range 3 {
-		all = append(all, &compactor{client: k.dial(i)})
+		compactors = append(compactors, &compactor{client: k.dial(i)})
 	}
 
-	at := k.create("a", "0")
-	old := at
+	latestRev := k.create("a", "0")
+	firstRev := latestRev
 	compacted := int64(0)
 	for n := range rounds {
-		done := make([]int64, len(all))
-		before := all[0].version
+		compactedTo := make([]int64, len(compactors))
+		prevVersion := compactors[0].version
 		var wg sync.WaitGroup
-		for i, c := range all {
+		for i, c := range compactors {
 			wg.Go(func() {
 				var err error
-				if done[i], err = c.round(k.ctx); err != nil {
+				if compactedTo[i], err = c.round(k.ctx); err != nil {
 					k.t.Errorf("round %d, apiserver %d: %v", n, i, err)
 				}
 			})
 		}
 		wg.Wait()
 
-		won := 0
-		for i, c := range all {
-			if c.version != before+1 {
-				k.t.Fatalf("round %d: apiserver %d knows version %d, want %d", n, i, c.version, before+1)
+		winners := 0
+		for i, c := range compactors {
+			if c.version != prevVersion+1 {
+				k.t.Fatalf("round %d: apiserver %d knows version %d, want %d", n, i, c.version, prevVersion+1)
 			}
-			if done[i] > 0 {
-				won++
-				compacted = done[i]
+			if compactedTo[i] > 0 {
+				winners++
+				compacted = compactedTo[i]
 			}
 		}
-		if n > 0 && won != 1 {
-			k.t.Fatalf("round %d: %d apiservers have compacted", n, won)
+		if n > 0 && winners != 1 {
+			k.t.Fatalf("round %d: %d apiservers have compacted", n, winners)
 		}
 
-		if ev := k.events(compactions, 1)[0]; ev.Kv.Version != before+1 {
+		if ev := k.events(compactions, 1)[0]; ev.Kv.Version != prevVersion+1 {
 			k.t.Errorf("round %d: the watch saw %v", n, ev)
 		}
-		at = k.put("a", strconv.Itoa(n+1), at)
+		latestRev = k.put("a", strconv.Itoa(n+1), latestRev)
 	}
 
-	_, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{Revision: old})
+	_, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{Revision: firstRev})
 	k.gone("a list", err)
-	_, err = k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{Revision: old, Limit: 500, Continue: k.key("a") + "\x00"})
+	_, err = k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{Revision: firstRev, Limit: 500, Continue: k.key("a") + "\x00"})
 	k.gone("the next page of a list", err)
 	_, err = k.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{Revision: compacted - 1})
 	k.gone("a read right before the compaction", err)
@@ -117,12 +117,12 @@ func kubeCompaction(k *kube) {
 	_, err = k.Compact(k.ctx, compacted)
 	k.gone("the same compaction again", err)
 
-	resp, open := <-k.watch(old - 1)
+	resp, open := <-k.watch(firstRev - 1)
 	if !open || resp.CompactRevision != compacted || !resp.Canceled {
-		k.t.Errorf("a watch from %d got %+v, want a cancellation for the compaction at %d", old, resp, compacted)
+		k.t.Errorf("a watch from %d got %+v, want a cancellation for the compaction at %d", firstRev, resp, compacted)
 	}
 	k.gone("a watch", resp.Err())
-	for _, ev := range k.events(k.watch(compacted-1), int(at-compacted+1)/2) { // each round writes twice, this key once
+	for _, ev := range k.events(k.watch(compacted-1), int(latestRev-compacted+1)/2) { // each round writes twice, this key once
 		if ev.Kv.ModRevision < compacted {
 			k.t.Errorf("a watch from the compaction saw %v", ev)
 		}
@@ -130,10 +130,10 @@ func kubeCompaction(k *kube) {
 }
 
 // gone fails unless kube-apiserver would recognize err as a compaction error.
-func (k *kube) gone(what string, err error) {
+func (k *kube) gone(op string, err error) {
 	k.t.Helper()
 	if !errors.Is(err, rpctypes.ErrCompacted) || !strings.Contains(err.Error(), "mvcc: required revision has been compacted") {
-		k.t.Errorf("%s: %v, want a compaction error", what, err)
+		k.t.Errorf("%s: %v, want a compaction error", op, err)
 	}
 }
 
@@ -174,12 +174,12 @@ func kubeLease(k *kube) {
 		k.t.Fatalf("%d events in one response, want %d: %v", len(resp.Events), objects, resp.Err())
 	}
 
-	end := puts[len(puts)-1].Kv.ModRevision + 1
+	expiryRev := puts[len(puts)-1].Kv.ModRevision + 1
 	seen := map[string]bool{}
 	for _, ev := range resp.Events {
 		seen[string(ev.Kv.Key)] = true
-		if ev.Type != mvccpb.Event_DELETE || ev.Kv.ModRevision != end || string(ev.PrevKv.GetValue()) != strings.TrimPrefix(string(ev.Kv.Key), k.prefix) || ev.PrevKv.GetLease() != int64(lease.ID) {
-			k.t.Fatalf("%v, want a deletion at %d with the previous value", ev, end)
+		if ev.Type != mvccpb.Event_DELETE || ev.Kv.ModRevision != expiryRev || string(ev.PrevKv.GetValue()) != strings.TrimPrefix(string(ev.Kv.Key), k.prefix) || ev.PrevKv.GetLease() != int64(lease.ID) {
+			k.t.Fatalf("%v, want a deletion at %d with the previous value", ev, expiryRev)
 		}
 	}
 

@@ -80,14 +80,14 @@ func kubeWatchesOfOneStream(k *kube) {
 	// No events are pending, so each watch must respond to a progress request. Repeat until the member has applied the
 	// last revision.
 	last := k.create("none", "v")
-	for level := int64(0); level < last && !k.t.Failed(); {
+	for progressRev := int64(0); progressRev < last && !k.t.Failed(); {
 		k.ok(k.RequestProgress(ctx))
 		for r, ch := range chans {
 			resp := <-ch
-			if !resp.IsProgressNotify() || resp.Header.Revision < level {
-				k.t.Errorf("watch %d: %+v, want progress up to %d", r, resp, level)
+			if !resp.IsProgressNotify() || resp.Header.Revision < progressRev {
+				k.t.Errorf("watch %d: %+v, want progress up to %d", r, resp, progressRev)
 			}
-			level = resp.Header.Revision
+			progressRev = resp.Header.Revision
 		}
 	}
 }
@@ -179,12 +179,12 @@ func kubeRequestProgress(k *kube) {
 	cache := newCacher(list)
 
 	ctx := clientv3.WithRequireLeader(k.ctx)
-	watching, stop := context.WithCancel(ctx)
-	ch := k.Watch(watching, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(list.Revision+1), clientv3.WithPrevKV()) // without bookmarks
+	watchCtx, stop := context.WithCancel(ctx)
+	ch := k.Watch(watchCtx, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(list.Revision+1), clientv3.WithPrevKV()) // without bookmarks
 	var cached sync.WaitGroup
 	cached.Go(func() {
 		for resp := range ch {
-			if err := errors.Join(resp.Err(), cache.note(resp)); err != nil && watching.Err() == nil {
+			if err := errors.Join(resp.Err(), cache.note(resp)); err != nil && watchCtx.Err() == nil {
 				k.t.Error(err)
 			}
 		}
@@ -192,13 +192,13 @@ func kubeRequestProgress(k *kube) {
 
 	// The watch covers the first prefix, but not the second.
 	for _, prefix := range []string{k.prefix, "/registry/elsewhere/"} {
-		end := k.write(prefix, writers)
+		stopWriters := k.write(prefix, writers)
 		var longest time.Duration
 		for range lists {
 			began := time.Now()
 			longest = max(longest, k.awaitFresh(ctx, cache, k.now(), began))
 		}
-		end()
+		stopWriters()
 		cache.mu.Lock()
 		k.t.Logf("writes to %s: %d consistent lists, the longest after %v; %d progress notifications so far", prefix, lists, longest.Round(time.Millisecond), cache.answers)
 		cache.mu.Unlock()
@@ -248,18 +248,18 @@ func kubeBookmarks(k *kube) {
 	before := k.now()
 	ch := k.watch(before)
 	plain := k.Watch(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(before+1))
-	other := "/registry/other/"
+	otherPrefix := "/registry/other/"
 
 	for n := range 3 {
-		put, err := k.Put(k.ctx, other+strconv.Itoa(n), "v")
+		put, err := k.Put(k.ctx, otherPrefix+strconv.Itoa(n), "v")
 		k.ok(err)
-		for told := int64(0); told < put.Header.Revision; {
+		for progressRev := int64(0); progressRev < put.Header.Revision; {
 			select {
 			case resp := <-ch:
-				if !resp.IsProgressNotify() || resp.Header.Revision < told {
-					k.t.Fatalf("%+v, want progress after %d", resp, told)
+				if !resp.IsProgressNotify() || resp.Header.Revision < progressRev {
+					k.t.Fatalf("%+v, want progress after %d", resp, progressRev)
 				}
-				told = resp.Header.Revision
+				progressRev = resp.Header.Revision
 			case <-time.After(kubeLimit):
 				k.t.Fatalf("no progress up to %d", put.Header.Revision)
 			}

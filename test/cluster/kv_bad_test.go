@@ -257,11 +257,11 @@ func TestKV_malformedRequests(t *testing.T) {
 		prepare(t, kv)
 		before := contents(t, kv)
 
-		circle := []byte{} // transactions nested up to the size limit
-		for len(circle) < 1<<20 {
-			inner := append(appendLen([]byte{0x22}, len(circle)), circle...) // RequestOp.request_txn
-			circle = append(appendLen([]byte{0x12}, len(inner)), inner...)   // TxnRequest.success
-			if len(circle) > 50_000 {
+		nestedTxns := []byte{} // transactions nested up to the size limit
+		for len(nestedTxns) < 1<<20 {
+			inner := append(appendLen([]byte{0x22}, len(nestedTxns)), nestedTxns...) // RequestOp.request_txn
+			nestedTxns = append(appendLen([]byte{0x12}, len(inner)), inner...)       // TxnRequest.success
+			if len(nestedTxns) > 50_000 {
 				break
 			}
 		}
@@ -274,13 +274,13 @@ func TestKV_malformedRequests(t *testing.T) {
 			"huge length":    {0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f},
 			"field zero":     {0x02, 0x00},
 			"end of a group": {0x0c},
-			"nested forever": circle,
+			"nested forever": nestedTxns,
 		} {
 			for _, method := range []string{pb.KV_Range_FullMethodName, pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName, pb.KV_Txn_FullMethodName, pb.KV_Compact_FullMethodName} {
-				var answer []byte
-				err := conn.Invoke(testContext(t), method, body, &answer, grpc.ForceCodec(rawCodec{}))
+				var resp []byte
+				err := conn.Invoke(testContext(t), method, body, &resp, grpc.ForceCodec(rawCodec{}))
 				if err == nil || strings.Contains(err.Error(), "panic") {
-					t.Errorf("%s to %s: %v, %d bytes", name, method, err, len(answer))
+					t.Errorf("%s to %s: %v, %d bytes", name, method, err, len(resp))
 				}
 			}
 		}

@@ -23,24 +23,24 @@ const rawSteps = 3000
 // term in the header. Streams are compared after merging.
 func TestKV_answersAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
-	a := pb.NewKVClient(s.Client().ActiveConnection())
-	b := pb.NewKVClient(their.Client().ActiveConnection())
+	s, _, etcdServer, _ := startBesideEtcd(t)
+	conclaveKV := pb.NewKVClient(s.Client().ActiveConnection())
+	etcdKV := pb.NewKVClient(etcdServer.Client().ActiveConnection())
 
 	const seed = 41
-	w := &requestGenerator{rnd: rand.New(rand.NewPCG(seed, seed)), rev: 1}
+	generator := &requestGenerator{rnd: rand.New(rand.NewPCG(seed, seed)), rev: 1}
 	refused := 0
 	for i := range rawSteps {
-		req, stream := w.request()
-		got, rev := rawResponse(t, a, req, stream)
-		want, _ := rawResponse(t, b, req, stream)
+		req, stream := generator.request()
+		got, rev := rawResponse(t, conclaveKV, req, stream)
+		want, _ := rawResponse(t, etcdKV, req, stream)
 		if got != want {
 			t.Fatalf("step %d of seed %d: stream %t, %T %v\nconclave: %s\netcd:     %s", i, seed, stream, req, req, got, want)
 		}
 		if rev == 0 {
 			refused++
 		}
-		w.rev = max(w.rev, rev)
+		generator.rev = max(generator.rev, rev)
 	}
 
 	if refused < rawSteps/20 || refused > rawSteps/2 {
@@ -51,25 +51,25 @@ func TestKV_answersAsEtcd(t *testing.T) {
 // With keys_only, conclave returns a key's lease, and etcd 3.7 does not. All else is the same.
 func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
+	s, _, etcdServer, _ := startBesideEtcd(t)
 
 	const id = 77
-	var answers []*pb.RangeResponse
-	for _, conn := range []*grpc.ClientConn{s.Client().ActiveConnection(), their.Client().ActiveConnection()} {
+	var responses []*pb.RangeResponse
+	for _, conn := range []*grpc.ClientConn{s.Client().ActiveConnection(), etcdServer.Client().ActiveConnection()} {
 		kv := pb.NewKVClient(conn)
 		get := &pb.RangeRequest{Key: []byte("k"), KeysOnly: true}
 		_, grantErr := pb.NewLeaseClient(conn).LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: id, TTL: 600})
 		_, putErr := kv.Put(t.Context(), &pb.PutRequest{Key: get.Key, Value: []byte("v"), Lease: id})
-		whole, rangeErr := kv.Range(t.Context(), get)
+		unary, rangeErr := kv.Range(t.Context(), get)
 		merged, streamErr := streamed(t.Context(), kv, get)
 		if err := errors.Join(grantErr, putErr, rangeErr, streamErr); err != nil {
 			t.Fatal(err)
 		}
-		answers = append(answers, whole, merged)
+		responses = append(responses, unary, merged)
 	}
 
-	for i, got := range answers[:2] {
-		want := answers[2+i].Kvs[0]
+	for i, got := range responses[:2] {
+		want := responses[2+i].Kvs[0]
 		if want.Lease != 0 {
 			t.Error("etcd returns the lease: update docs/api.md")
 		}
@@ -152,7 +152,7 @@ type requestGenerator struct {
 	putting bool
 }
 
-func (w *requestGenerator) one(in int) bool { return w.rnd.IntN(in) == 0 }
+func (w *requestGenerator) one(n int) bool { return w.rnd.IntN(n) == 0 }
 
 func (w *requestGenerator) key() []byte {
 	if w.one(150) {
@@ -299,13 +299,13 @@ func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 }
 
 func (w *requestGenerator) op(depth int) *pb.RequestOp {
-	writes := depth == outermost
+	isOutermost := depth == outermost
 	switch n := w.rnd.IntN(20); {
 	case n == 0 && w.one(4):
 		return &pb.RequestOp{}
 	case n < 6:
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: w.get()}}
-	case n < 8 && writes, n >= 11 && !writes && !w.putting:
+	case n < 8 && isOutermost, n >= 11 && !isOutermost && !w.putting:
 		r := w.deletion()
 		if len(r.RangeEnd) == 1 {
 			r.RangeEnd = nil // etcd does not notice a put in a deleted range without an end, conclave does
@@ -315,7 +315,7 @@ func (w *requestGenerator) op(depth int) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: w.txn(depth - 1)}}
 	}
 
-	if !writes && !w.putting {
+	if !isOutermost && !w.putting {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: w.get()}}
 	}
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: w.put()}}

@@ -40,22 +40,22 @@ func newLeaseTranscript(t *testing.T, client *clientv3.Client) *leaseTranscript 
 	return &leaseTranscript{t: t, ctx: ctx, c: pb.NewLeaseClient(conn), kv: pb.NewKVClient(conn), alarms: pb.NewMaintenanceClient(conn)}
 }
 
-func (l *leaseTranscript) say(what string, err error, answer string, args ...any) {
-	text := fmt.Sprintf(answer, args...)
+func (l *leaseTranscript) say(request string, err error, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
 	if err != nil {
 		s := grpcstatus.Convert(err)
 		text = fmt.Sprintf("%v %q", s.Code(), s.Message())
 	}
-	l.lines = append(l.lines, what+": "+text)
+	l.lines = append(l.lines, request+": "+text)
 }
 
 func (l *leaseTranscript) grant(id, ttl int64) int64 {
 	r, err := l.c.LeaseGrant(l.ctx, &pb.LeaseGrantRequest{ID: id, TTL: ttl})
-	given := fmt.Sprint(r.GetID())
+	grantedID := fmt.Sprint(r.GetID())
 	if id == 0 && r.GetID() > 0 {
-		given = "positive"
+		grantedID = "positive"
 	}
-	l.say(fmt.Sprintf("grant %d for %d", id, ttl), err, "id %s, TTL %d, revision %d, %q", given, r.GetTTL(), r.GetHeader().GetRevision(), r.GetError())
+	l.say(fmt.Sprintf("grant %d for %d", id, ttl), err, "id %s, TTL %d, revision %d, %q", grantedID, r.GetTTL(), r.GetHeader().GetRevision(), r.GetError())
 	return r.GetID()
 }
 
@@ -64,14 +64,14 @@ func (l *leaseTranscript) revoke(id int64) {
 	l.say(fmt.Sprintf("revoke %d", id), err, "revision %d", r.GetHeader().GetRevision())
 }
 
-func (l *leaseTranscript) left(what string, id int64) {
+func (l *leaseTranscript) left(label string, id int64) {
 	r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})
 	slices.SortFunc(r.GetKeys(), bytes.Compare) // etcd returns them in any order
 	left := fmt.Sprint(r.GetTTL())
-	if ms := r.GetGrantedTTL() - r.GetTTL(); ms >= 0 && ms < 30 && r.GetTTL() > 0 {
+	if elapsed := r.GetGrantedTTL() - r.GetTTL(); elapsed >= 0 && elapsed < 30 && r.GetTTL() > 0 {
 		left = "most of it"
 	}
-	l.say("time to live of "+what, err, "%s of %d, keys %q, same id %t", left, r.GetGrantedTTL(), r.GetKeys(), r.GetID() == id)
+	l.say("time to live of "+label, err, "%s of %d, keys %q, same id %t", left, r.GetGrantedTTL(), r.GetKeys(), r.GetID() == id)
 }
 
 // renew renews leases on one stream, and then closes it.
@@ -104,7 +104,7 @@ func (l *leaseTranscript) put(key string, lease int64) error {
 // putExpiring puts a key under a new lease of 2 s, and returns the lease. On a slow machine the lease can expire
 // before the put. Such an attempt changes no revision, so it is discarded and repeated.
 func (l *leaseTranscript) putExpiring(key string) int64 {
-	for said := len(l.lines); ; l.lines = l.lines[:said] {
+	for recorded := len(l.lines); ; l.lines = l.lines[:recorded] {
 		began := time.Now()
 		id := l.grant(0, 2)
 		if err := l.put(key, id); !errors.Is(err, rpctypes.ErrGRPCLeaseNotFound) || time.Since(began) < 2*time.Second {
@@ -168,16 +168,16 @@ func (l *leaseTranscript) play() []string {
 // Leases with all kinds of IDs and TTLs are granted, refused, renewed, revoked and expired as in etcd.
 func TestLease_answersAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
+	s, _, etcdServer, _ := startBesideEtcd(t)
 	var got, want []string
 	done := make(chan struct{})
-	a := newLeaseTranscript(t, s.Client())
-	b := newLeaseTranscript(t, their.Client())
+	conclaveRun := newLeaseTranscript(t, s.Client())
+	etcdRun := newLeaseTranscript(t, etcdServer.Client())
 	go func() {
 		defer close(done)
-		want = b.play()
+		want = etcdRun.play()
 	}()
-	got = a.play()
+	got = conclaveRun.play()
 	<-done
 	compareTranscripts(t, got, want)
 }
@@ -187,9 +187,9 @@ func TestLease_answersAsEtcd(t *testing.T) {
 func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 	t.Parallel()
 	for _, ttl := range []int64{2, 6, 20} {
-		s, _, their, _ := startBesideEtcd(t)
+		s, _, etcdServer, _ := startBesideEtcd(t)
 		got := newLeaseTranscript(t, s.Client())
-		want := newLeaseTranscript(t, their.Client())
+		want := newLeaseTranscript(t, etcdServer.Client())
 		if got.underCorruptAlarm(ttl) && want.underCorruptAlarm(ttl) {
 			compareTranscripts(t, got.lines, want.lines)
 			return
@@ -258,7 +258,7 @@ func compareTranscripts(t *testing.T, got, want []string) {
 // A member without a quorum fails lease requests with the same codes and messages as etcd.
 func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 	t.Parallel()
-	var said [2][]string
+	var transcripts [2][]string
 	for i, program := range []string{conclave, realTool(t, "etcd")} {
 		g := newGroup(t, 3, false)
 		g.Program = program
@@ -283,10 +283,10 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 		l.left("7", 7)
 		l.renewOnce(7)
 		l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
-		said[i] = l.lines
+		transcripts[i] = l.lines
 	}
 
-	compareTranscripts(t, said[0], said[1])
+	compareTranscripts(t, transcripts[0], transcripts[1])
 }
 
 func (l *leaseTranscript) renewOnce(id int64) {

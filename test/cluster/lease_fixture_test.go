@@ -87,13 +87,13 @@ func newLeaseFixture(t *testing.T, g *group, renew func(*leaseFixture, *leaseKey
 
 // grant grants leases and reports each one immediately, because on a busy machine granting all of them may take
 // longer than the shortest TTL.
-func (b *leaseFixture) grant(prefix string, n int, kept bool, granted func(*leaseKey)) []*leaseKey {
+func (b *leaseFixture) grant(prefix string, n int, kept bool, onGrant func(*leaseKey)) []*leaseKey {
 	b.t.Helper()
-	all := make([]*leaseKey, n)
+	leases := make([]*leaseKey, n)
 	var wg sync.WaitGroup
-	for w := range 50 {
+	for worker := range 50 {
 		wg.Go(func() {
-			for i := w; i < n; i += 50 {
+			for i := worker; i < n; i += 50 {
 				l := &leaseKey{key: fmt.Sprint(prefix, i), ttl: leaseTTL(i, kept), from: time.Now()}
 				resp, err := b.client.Grant(b.ctx, int64(l.ttl/time.Second))
 				if err != nil {
@@ -109,8 +109,8 @@ func (b *leaseFixture) grant(prefix string, n int, kept bool, granted func(*leas
 					return
 				}
 				l.revision = put.Header.Revision
-				all[i] = l
-				granted(l)
+				leases[i] = l
+				onGrant(l)
 			}
 		})
 	}
@@ -119,7 +119,7 @@ func (b *leaseFixture) grant(prefix string, n int, kept bool, granted func(*leas
 	if b.t.Failed() {
 		b.t.FailNow()
 	}
-	return all
+	return leases
 }
 
 func (b *leaseFixture) raftTerm(m *member) uint64 {
@@ -197,8 +197,8 @@ func (b *leaseFixture) write() {
 func (b *leaseFixture) leaderless() time.Duration {
 	waited := time.Duration(b.outage.Load())
 	if began := b.writing.Load(); began != 0 {
-		if takes := time.Since(time.Unix(0, began)); takes > outageOfLeases {
-			waited += takes
+		if inFlight := time.Since(time.Unix(0, began)); inFlight > outageOfLeases {
+			waited += inFlight
 		}
 	}
 	return waited
@@ -223,21 +223,21 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 		return nil
 	})
 
-	changes := b.raftTerm(witness) - b.term
+	leaderChanges := b.raftTerm(witness) - b.term
 	outage := b.leaderless()
-	late := leaseLate + b.slow + time.Duration(changes)*leaseChange + outage
+	allowedDelay := leaseLate + b.slow + time.Duration(leaderChanges)*leaseChange + outage
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var latest time.Duration
+	var maxDelay time.Duration
 	for _, l := range b.left {
-		gone := b.gone[l.key]
-		if lived := gone.Sub(l.from); lived < l.ttl {
+		deletedAt := b.gone[l.key]
+		if lived := deletedAt.Sub(l.from); lived < l.ttl {
 			b.t.Errorf("%s was deleted %v after its lease of %v was requested", l.key, lived, l.ttl)
 		}
-		over := gone.Sub(l.until) - l.ttl
-		if latest = max(latest, over); over > late {
-			b.t.Errorf("%s was deleted %v after the expiry of its lease of %v, %v are allowed", l.key, over, l.ttl, late)
+		delay := deletedAt.Sub(l.until) - l.ttl
+		if maxDelay = max(maxDelay, delay); delay > allowedDelay {
+			b.t.Errorf("%s was deleted %v after the expiry of its lease of %v, %v are allowed", l.key, delay, l.ttl, allowedDelay)
 		}
 	}
 
@@ -245,9 +245,9 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	there := map[string]int64{}
+	modRevisions := map[string]int64{}
 	for _, kv := range resp.Kvs {
-		there[string(kv.Key)] = kv.ModRevision
+		modRevisions[string(kv.Key)] = kv.ModRevision
 	}
 
 	excused := 0
@@ -259,11 +259,11 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 		if l.givenUp.Load() {
 			b.t.Errorf("%s: its lease of %v could not be renewed any more", l.key, l.ttl)
 		}
-		if !b.gone[l.key].IsZero() || there[l.key] != l.revision {
+		if !b.gone[l.key].IsZero() || modRevisions[l.key] != l.revision {
 			b.t.Errorf("%s, of a lease of %v that was renewed, is gone", l.key, l.ttl)
 		}
 	}
 
 	b.t.Logf("%d renewals; %d changes of the leader, %v without one, for which a client gave up %d leases; leases expired up to %v late, of %v that are allowed",
-		b.renewed.Load(), changes, outage.Round(time.Millisecond), excused, latest.Round(time.Millisecond), late.Round(time.Millisecond))
+		b.renewed.Load(), leaderChanges, outage.Round(time.Millisecond), excused, maxDelay.Round(time.Millisecond), allowedDelay.Round(time.Millisecond))
 }

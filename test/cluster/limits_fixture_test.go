@@ -59,7 +59,7 @@ func (c *capped) connect() *grpc.ClientConn {
 
 // start starts the member with variables (NAME=value) and flags. As soon as the peak of its resident
 // memory exceeds most MiB, the member is killed and the test fails.
-func (c *capped) start(most int, settings ...string) *capped {
+func (c *capped) start(capMiB int, settings ...string) *capped {
 	c.t.Helper()
 	// The member adjusts its garbage collector after each cycle, which is late on a busy machine.
 	argv := []string{"env", "GOGC=100"}
@@ -78,15 +78,15 @@ func (c *capped) start(most int, settings ...string) *capped {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for tick := time.Tick(10 * time.Millisecond); p.Running(); <-tick {
-			if peakMemory(p.Pid()) > most {
+			if peakMemory(p.Pid()) > capMiB {
 				p.Kill()
 			}
 		}
 	})
 	c.t.Cleanup(func() {
 		peak := peakMemory(p.Pid())
-		if c.t.Logf("peak memory: %d of %d MiB", peak, most); !p.Running() || peak > most {
-			c.t.Errorf("the member has exited, or has exceeded its cap of %d MiB", most)
+		if c.t.Logf("peak memory: %d of %d MiB", peak, capMiB); !p.Running() || peak > capMiB {
+			c.t.Errorf("the member has exited, or has exceeded its cap of %d MiB", capMiB)
 		}
 		p.Kill()
 		watching.Wait()

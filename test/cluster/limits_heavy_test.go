@@ -46,13 +46,13 @@ func TestCluster_heavyRequests(t *testing.T) {
 
 	heavyKeys := *heavyBatches * 64 * 64
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: 5 * time.Second})
-	lead := c.AwaitLeader()
-	cli := client(t, c.Members[lead].ClientURL)
-	other := client(t, c.Members[(lead+1)%3].ClientURL)
+	leader := c.AwaitLeader()
+	leaderClient := client(t, c.Members[leader].ClientURL)
+	followerClient := client(t, c.Members[(leader+1)%3].ClientURL)
 
 	terms := func() (out []uint64) {
 		for _, m := range c.Members {
-			status, err := cli.Status(testContext(t), m.ClientURL)
+			status, err := leaderClient.Status(testContext(t), m.ClientURL)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -61,17 +61,17 @@ func TestCluster_heavyRequests(t *testing.T) {
 		return out
 	}
 
-	fillHeavy(t, cli, heavyKeys)
+	fillHeavy(t, leaderClient, heavyKeys)
 	before := terms()
-	l := startLoad(t, other, 4)
-	passes := clientv3.Compare(clientv3.ModRevision("heavy/"), ">", 0).WithPrefix()
-	rate, worst := l.during(func() {
-		_, err := other.Txn(testContext(t)).If(slices.Repeat([]clientv3.Cmp{passes}, 128)...).Then(clientv3.OpPut("x", "")).Commit()
+	l := startLoad(t, followerClient, 4)
+	compareAll := clientv3.Compare(clientv3.ModRevision("heavy/"), ">", 0).WithPrefix()
+	rate, maxLatency := l.during(func() {
+		_, err := followerClient.Txn(testContext(t)).If(slices.Repeat([]clientv3.Cmp{compareAll}, 128)...).Then(clientv3.OpPut("x", "")).Commit()
 		if !errors.Is(err, rpctypes.ErrTooManyOps) {
 			t.Errorf("128 compares with all keys: %v", err)
 		}
 
-		resp, err := cli.Txn(testContext(t)).If(passes).Then(clientv3.OpPut("x", ""), clientv3.OpGet("heavy/", clientv3.WithPrefix(),
+		resp, err := leaderClient.Txn(testContext(t)).If(compareAll).Then(clientv3.OpPut("x", ""), clientv3.OpGet("heavy/", clientv3.WithPrefix(),
 			clientv3.WithSort(clientv3.SortByValue, clientv3.SortDescend))).Commit()
 		if err != nil || len(resp.Responses[1].GetResponseRange().Kvs) != heavyKeys {
 			t.Errorf("a read of all keys in a transaction: %v", err)
@@ -79,11 +79,11 @@ func TestCluster_heavyRequests(t *testing.T) {
 
 		for _, opts := range [][]clientv3.OpOption{{clientv3.WithPrefix()}, {clientv3.WithPrefix(), clientv3.WithPrevKV()}} {
 			rev := resp.Header.Revision
-			gone, err := other.Delete(testContext(t), "heavy/", opts...)
-			if err != nil || gone.Deleted != int64(heavyKeys) || gone.Header.Revision <= rev {
+			deleted, err := followerClient.Delete(testContext(t), "heavy/", opts...)
+			if err != nil || deleted.Deleted != int64(heavyKeys) || deleted.Header.Revision <= rev {
 				t.Errorf("a deletion of all keys: %v", err)
 			}
-			fillHeavy(t, cli, heavyKeys)
+			fillHeavy(t, leaderClient, heavyKeys)
 		}
 	})
 
@@ -91,8 +91,8 @@ func TestCluster_heavyRequests(t *testing.T) {
 		t.Errorf("terms %v, before %v", after, before)
 	}
 	// Longer than anything above takes, and far less than 128 compares would.
-	if t.Logf("%.0f puts/s concurrently, the longest %v", rate, worst); worst > 5*time.Second {
-		t.Errorf("the longest put took %v", worst)
+	if t.Logf("%.0f puts/s concurrently, the longest %v", rate, maxLatency); maxLatency > 5*time.Second {
+		t.Errorf("the longest put took %v", maxLatency)
 	}
 
 	l.end()

@@ -20,20 +20,20 @@ func TestLocks_leaderChange(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		clients := perMember(t, c)
-		lead := leaderOf(t, c, clients)
-		rest := (lead + 1) % 3
-		cl := clients[rest]
-		conn := clients[rest].ActiveConnection()
+		leader := leaderOf(t, c, clients)
+		follower := (leader + 1) % 3
+		cl := clients[follower]
+		conn := clients[follower].ActiveConnection()
 		locks := lockpb.NewLockClient(conn)
 		elections := lockpb.NewElectionClient(conn)
-		lease := func() int64 {
+		grantLease := func() int64 {
 			granted, err := cl.Grant(testContext(t), 600)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return int64(granted.ID)
 		}
-		first, err := locks.Lock(testContext(t), &lockpb.LockRequest{Name: []byte("l"), Lease: lease()})
+		holder, err := locks.Lock(testContext(t), &lockpb.LockRequest{Name: []byte("l"), Lease: grantLease()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,31 +41,31 @@ func TestLocks_leaderChange(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(first.Key) {
+		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(holder.Key) {
 			t.Fatalf("observed %v, %v", resp, err)
 		}
 		type answer struct {
 			resp *lockpb.LockResponse
 			err  error
 		}
-		got := make(chan answer, 1)
-		second := lease()
+		waiterDone := make(chan answer, 1)
+		waiterLease := grantLease()
 		ctx := testContext(t)
 		go func() {
-			resp, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("l"), Lease: second})
-			got <- answer{resp, err}
+			resp, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("l"), Lease: waiterLease})
+			waiterDone <- answer{resp, err}
 		}()
 		testkit.Until(t, "two in the queue", func() bool { return countOf(ctx, cl, "l/") == 2 })
 
-		c.Members[lead].Stop()
-		if _, err := locks.Unlock(testContext(t), &lockpb.UnlockRequest{Key: first.Key}); err != nil {
+		c.Members[leader].Stop()
+		if _, err := locks.Unlock(testContext(t), &lockpb.UnlockRequest{Key: holder.Key}); err != nil {
 			t.Fatal(err)
 		}
-		a := <-got
-		if want := fmt.Sprintf("l/%x", second); a.err != nil || string(a.resp.Key) != want {
-			t.Fatalf("the waiter got %v, %v, want %s", a.resp, a.err, want)
+		waiter := <-waiterDone
+		if want := fmt.Sprintf("l/%x", waiterLease); waiter.err != nil || string(waiter.resp.Key) != want {
+			t.Fatalf("the waiter got %v, %v, want %s", waiter.resp, waiter.err, want)
 		}
-		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(a.resp.Key) {
+		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(waiter.resp.Key) {
 			t.Errorf("observed %v, %v", resp, err)
 		}
 	})
@@ -105,8 +105,8 @@ func TestLocks_observerLosesTheRight(t *testing.T) {
 		conn := raw(t, c.Members[0].ClientURL)
 		elections := lockpb.NewElectionClient(conn)
 
-		as := withToken(ctx, login(t, conn, "root"))
-		led, err := elections.Campaign(as, &lockpb.CampaignRequest{Name: []byte("a"), Value: []byte("first")})
+		asRoot := withToken(ctx, login(t, conn, "root"))
+		campaign, err := elections.Campaign(asRoot, &lockpb.CampaignRequest{Name: []byte("a"), Value: []byte("first")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestLocks_observerLosesTheRight(t *testing.T) {
 		if _, err := root.RoleRevokePermission(ctx, "a", "a/", "a0"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := elections.Proclaim(as, &lockpb.ProclaimRequest{Leader: led.Leader, Value: []byte("not to be seen")}); err != nil {
+		if _, err := elections.Proclaim(asRoot, &lockpb.ProclaimRequest{Leader: campaign.Leader, Value: []byte("not to be seen")}); err != nil {
 			t.Fatal(err)
 		}
 

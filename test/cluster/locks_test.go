@@ -58,9 +58,9 @@ func (k *lockTranscript) lease(id int64) {
 }
 
 // note records a response.
-func (k *lockTranscript) note(what string, resp proto.Message, err error) {
+func (k *lockTranscript) note(request string, resp proto.Message, err error) {
 	k.t.Helper()
-	fmt.Fprintf(&k.said, "%s: %s\n", what, formatResponse(k.t, resp, err))
+	fmt.Fprintf(&k.said, "%s: %s\n", request, formatResponse(k.t, resp, err))
 }
 
 // formatResponse formats an error's code, message and details, or a response without the IDs and term in its header.
@@ -135,7 +135,7 @@ func (k *lockTranscript) resign(l *lockpb.LeaderKey) {
 
 // later starts a blocking call, and returns once its key is in the queue. The returned function records the
 // response.
-func (k *lockTranscript) later(ctx context.Context, what, key string, call func(context.Context) (proto.Message, error)) (answered func()) {
+func (k *lockTranscript) later(ctx context.Context, request, key string, call func(context.Context) (proto.Message, error)) (recordResponse func()) {
 	k.t.Helper()
 	type answer struct {
 		resp proto.Message
@@ -150,7 +150,7 @@ func (k *lockTranscript) later(ctx context.Context, what, key string, call func(
 	return func() {
 		k.t.Helper()
 		a := <-out
-		k.note(what, a.resp, a.err)
+		k.note(request, a.resp, a.err)
 	}
 }
 
@@ -200,21 +200,21 @@ func (k *lockTranscript) curl(path string, body any) map[string]any {
 	}
 
 	out = strings.ReplaceAll(out, "\u00a0", " ") // protobuf writes either
-	at := len(out) - 3
-	var answer map[string]any
-	if err := json.Unmarshal([]byte(out[:at]), &answer); err != nil {
+	statusStart := len(out) - 3
+	var resp map[string]any
+	if err := json.Unmarshal([]byte(out[:statusStart]), &resp); err != nil {
 		k.t.Fatalf("%v: %s", err, out)
 	}
-	if header, ok := answer["header"].(map[string]any); ok {
-		answer["header"] = header["revision"]
+	if header, ok := resp["header"].(map[string]any); ok {
+		resp["header"] = header["revision"]
 	}
 
-	again, err := json.Marshal(answer)
+	normalized, err := json.Marshal(resp)
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	fmt.Fprintf(&k.said, "curl %s %s: %s %s\n", path, text, out[at:], again)
-	return answer
+	fmt.Fprintf(&k.said, "curl %s %s: %s %s\n", path, text, out[statusStart:], normalized)
+	return resp
 }
 
 // compareLockTranscripts sends the same requests to both servers, and compares the responses.
@@ -240,8 +240,8 @@ func compareLockTranscripts(t *testing.T, ours, theirs *lockTranscript, play fun
 // Over gRPC, the Lock and Election services respond to every call as etcd's do.
 func TestLocks_answerAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
-	compareLockTranscripts(t, newLockTranscript(t, s.member), newLockTranscript(t, their.member), func(k *lockTranscript) {
+	s, _, etcdServer, _ := startBesideEtcd(t)
+	compareLockTranscripts(t, newLockTranscript(t, s.member), newLockTranscript(t, etcdServer.member), func(k *lockTranscript) {
 		for id := int64(1); id <= 30; id++ {
 			k.lease(id)
 		}
@@ -254,13 +254,13 @@ func TestLocks_answerAsEtcd(t *testing.T) {
 func playLocks(k *lockTranscript) {
 	k.lock("a", 1)
 	k.lock("a", 1) // the same lease counts as the same holder
-	second := k.laterLock(k.ctx, "a", 2)
-	third := k.laterLock(k.ctx, "a", 3)
+	awaitSecond := k.laterLock(k.ctx, "a", 2)
+	awaitThird := k.laterLock(k.ctx, "a", 3)
 	k.keys("a/")
 	k.unlock("a/1")
-	second()
+	awaitSecond()
 	k.unlock("a/2")
-	third()
+	awaitThird()
 	k.unlock("a/3")
 	k.unlock("a/3") // gone already
 	k.lock("", 1)
@@ -271,28 +271,28 @@ func playLocks(k *lockTranscript) {
 	// A waiter in the middle of the queue cancels. Its key is deleted, and the lock does not change hands.
 	k.lock("b", 5)
 	ctx, cancel := context.WithCancel(k.ctx)
-	gone := k.laterLock(ctx, "b", 6)
-	last := k.laterLock(k.ctx, "b", 7)
+	awaitCanceled := k.laterLock(ctx, "b", 6)
+	awaitLast := k.laterLock(k.ctx, "b", 7)
 	cancel()
-	gone()
+	awaitCanceled()
 	k.await("b/", 2)
 	k.unlock("b/5")
-	last()
+	awaitLast()
 	// The same for a waiter that times out. The test must see its key before the deadline.
 	ctx, cancel = context.WithTimeout(k.ctx, 5*time.Second)
-	gone = k.laterLock(ctx, "b", 8)
-	gone()
+	awaitCanceled = k.laterLock(ctx, "b", 8)
+	awaitCanceled()
 	cancel()
 	k.await("b/", 1)
 	// A holder that revokes its lease, and a waiter whose lease ends.
-	next := k.laterLock(k.ctx, "b", 9)
-	expired := k.laterLock(k.ctx, "b", 10)
+	awaitNext := k.laterLock(k.ctx, "b", 9)
+	awaitRevoked := k.laterLock(k.ctx, "b", 10)
 	k.revoke(10)
 	k.await("b/", 2)
 	k.revoke(7)
-	next()
+	awaitNext()
 	k.revoke(9)
-	expired()
+	awaitRevoked()
 	k.keys("b/")
 	// A request without a lease is granted a new one.
 	held := k.lockWithout("c")
@@ -332,33 +332,33 @@ func (k *lockTranscript) revoke(id int64) {
 
 func playElections(k *lockTranscript) {
 	k.leader("e")
-	l := k.campaign("e", 11, "one")
+	leaderKey := k.campaign("e", 11, "one")
 	k.leader("e")
 	k.campaign("e", 11, "one")
 	k.leader("e")
 	k.campaign("e", 11, "two")
 	k.leader("e")
-	k.proclaim(l, "three")
+	k.proclaim(leaderKey, "three")
 	k.leader("e")
 
-	next := k.laterCampaign(k.ctx, "e", 12, "next")
-	again := k.laterCampaign(k.ctx, "e", 12, "again") // the same candidate
+	awaitNext := k.laterCampaign(k.ctx, "e", 12, "next")
+	awaitDuplicate := k.laterCampaign(k.ctx, "e", 12, "again") // the same candidate
 	k.awaitValue("e/c", "again")
 	k.leader("e")
 	k.keys("e/")
 
 	ctx, cancel := context.WithCancel(k.ctx)
-	gone := k.laterCampaign(ctx, "e", 13, "gone")
+	awaitCanceled := k.laterCampaign(ctx, "e", 13, "gone")
 	cancel()
-	gone()
+	awaitCanceled()
 	k.await("e/", 2)
 
-	k.resign(l)
-	next()
-	again()
+	k.resign(leaderKey)
+	awaitNext()
+	awaitDuplicate()
 	k.leader("e")
-	k.resign(l) // no longer the leader
-	k.proclaim(l, "not any more")
+	k.resign(leaderKey) // no longer the leader
+	k.proclaim(leaderKey, "not any more")
 	k.keys("e/")
 
 	// Invalid leader keys.
@@ -373,10 +373,10 @@ func playElections(k *lockTranscript) {
 	k.leader("e")
 	k.leader("")
 
-	free := k.campaign("f", 14, "")
-	free.Lease = 999 // no such lease
-	k.proclaim(free, "x")
-	k.resign(free)
+	badLease := k.campaign("f", 14, "")
+	badLease.Lease = 999 // no such lease
+	k.proclaim(badLease, "x")
+	k.resign(badLease)
 	k.leader("f")
 
 	k.observe()
@@ -408,16 +408,16 @@ func (k *lockTranscript) observe() {
 		k.note("observed", resp, err)
 	}
 
-	l := k.campaign("o", 15, "first")
+	leaderKey := k.campaign("o", 15, "first")
 	recordMessage()
-	k.proclaim(l, "second")
+	k.proclaim(leaderKey, "second")
 	recordMessage()
-	k.proclaim(l, "third")
+	k.proclaim(leaderKey, "third")
 	recordMessage()
 
-	next := k.laterCampaign(k.ctx, "o", 16, "waits")
-	k.resign(l)
-	next()
+	awaitNext := k.laterCampaign(k.ctx, "o", 16, "waits")
+	k.resign(leaderKey)
+	awaitNext()
 	recordMessage()
 
 	k.revoke(16)
@@ -453,9 +453,9 @@ func playRefusals(k *lockTranscript) {
 // The same through curl.
 func TestLocks_answerAsEtcdInJSON(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
+	s, _, etcdServer, _ := startBesideEtcd(t)
 	b64 := base64.StdEncoding.EncodeToString
-	compareLockTranscripts(t, newLockTranscript(t, s.member), newLockTranscript(t, their.member), func(k *lockTranscript) {
+	compareLockTranscripts(t, newLockTranscript(t, s.member), newLockTranscript(t, etcdServer.member), func(k *lockTranscript) {
 		for id := int64(1); id <= 3; id++ {
 			k.lease(id)
 		}
@@ -471,12 +471,12 @@ func TestLocks_answerAsEtcdInJSON(t *testing.T) {
 		k.curl("/v3/lock/trylock", m{})
 
 		k.curl("/v3/election/leader", m{"name": b64([]byte("e"))})
-		l := k.curl("/v3/election/campaign", m{"name": b64([]byte("e")), "lease": "3", "value": b64([]byte("v"))})["leader"]
+		leaderKey := k.curl("/v3/election/campaign", m{"name": b64([]byte("e")), "lease": "3", "value": b64([]byte("v"))})["leader"]
 		k.curl("/v3/election/leader", m{"name": b64([]byte("e"))})
-		k.curl("/v3/election/proclaim", m{"leader": l, "value": b64([]byte("w"))})
+		k.curl("/v3/election/proclaim", m{"leader": leaderKey, "value": b64([]byte("w"))})
 		k.curl("/v3/election/leader", m{"name": b64([]byte("e"))})
-		k.curl("/v3/election/resign", m{"leader": l})
-		k.curl("/v3/election/proclaim", m{"leader": l})
+		k.curl("/v3/election/resign", m{"leader": leaderKey})
+		k.curl("/v3/election/proclaim", m{"leader": leaderKey})
 		k.curl("/v3/election/proclaim", m{})
 		k.curl("/v3/election/resign", m{})
 		k.curl("/v3/election/leader", m{"name": b64([]byte("e"))})

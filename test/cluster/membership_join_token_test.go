@@ -43,7 +43,7 @@ func writeToken(t *testing.T, client *clientv3.Client, path string, req *conclav
 func TestJoinToken_fourthMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "m4.token")
-		c, log := startAudited(t, 3, "writes", testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
+		c, auditFile := startAudited(t, 3, "writes", testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 			if i == 3 {
 				cfg.ClusterSecretFile = ""
 				cfg.JoinTokenFile = file
@@ -56,20 +56,20 @@ func TestJoinToken_fourthMember(t *testing.T) {
 		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
 		launchAll(m)
-		own, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: c.ClientTLS("root"), DialTimeout: time.Minute})
+		joinerClient, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: c.ClientTLS("root"), DialTimeout: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}
-		putThrough(t, own, "k", "v")
+		putThrough(t, joinerClient, "k", "v")
 
 		// The used token is worthless if stolen.
-		thief := filepath.Join(t.TempDir(), "data")
+		thiefDir := filepath.Join(t.TempDir(), "data")
 		token, err := pki.LoadJoinToken(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		members := token.ID()
-		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(testContext(t), thief); !errors.Is(err, pki.ErrJoin) {
+		memberTokenID := token.ID()
+		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(testContext(t), thiefDir); !errors.Is(err, pki.ErrJoin) {
 			t.Errorf("a second use of the token: %v", err)
 		}
 
@@ -78,14 +78,14 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		launchAll(m)
-		if got, err := own.Get(testContext(t), "k"); err != nil || got.Count != 1 {
+		if got, err := joinerClient.Get(testContext(t), "k"); err != nil || got.Count != 1 {
 			t.Fatalf("after a restart: %v, %v", got, err)
 		}
 
 		// The member renews its own certificates, like members that have the secret.
-		authority := conclavepb.NewPKIClient(own.ActiveConnection())
+		authority := conclavepb.NewPKIClient(joinerClient.ActiveConnection())
 		id := m.Daemon.ID()
-		valid := func() (serials []string) {
+		validSerials := func() (serials []string) {
 			list, err := authority.List(testContext(t), &conclavepb.ListRequest{})
 			if err != nil {
 				t.Fatal(err)
@@ -97,15 +97,15 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			}
 			return serials
 		}
-		first := valid()
+		oldSerials := validSerials()
 		if _, err := authority.Revoke(testContext(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Until(t, fmt.Sprint("a certificate that replaces ", first), func() bool { return len(valid()) > 0 })
-		putThrough(t, own, "k", "v2")
+		testkit.Until(t, fmt.Sprint("a certificate that replaces ", oldSerials), func() bool { return len(validSerials()) > 0 })
+		putThrough(t, joinerClient, "k", "v2")
 
 		file = filepath.Join(t.TempDir(), "alice.token")
-		writeToken(t, own, file, &conclavepb.CreateJoinTokenRequest{User: "alice"})
+		writeToken(t, joinerClient, file, &conclavepb.CreateJoinTokenRequest{User: "alice"})
 		if token, err = pki.LoadJoinToken(file); err != nil {
 			t.Fatal(err)
 		}
@@ -120,17 +120,17 @@ func TestJoinToken_fourthMember(t *testing.T) {
 		}
 
 		c.Stop()
-		var told []map[string]any
+		var allRecords []map[string]any
 		for i := range c.Members {
-			records, _ := readAuditLog(t, log(i))
-			told = append(told, records...)
+			records, _ := readAuditLog(t, auditFile(i))
+			allRecords = append(allRecords, records...)
 		}
 		for _, want := range [][]string{
-			{"decision", "allowed", "proof", "join-token", "id", members, "name", m.Name},
-			{"decision", "denied", "proof", "none", "id", members},
+			{"decision", "allowed", "proof", "join-token", "id", memberTokenID, "name", m.Name},
+			{"decision", "denied", "proof", "none", "id", memberTokenID},
 			{"decision", "allowed", "proof", "join-token", "id", token.ID(), "cn", "alice"},
 		} {
-			if !has(told, append(want, "rpc", pki.JoinProtocol)...) {
+			if !has(allRecords, append(want, "rpc", pki.JoinProtocol)...) {
 				t.Errorf("no record has %q", want)
 			}
 		}

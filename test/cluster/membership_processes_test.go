@@ -43,7 +43,7 @@ func newSteady(t *testing.T, m *member) *steady {
 }
 
 // look checks the longest pause in writes since the previous call.
-func (s *steady) look(what string) {
+func (s *steady) look(phase string) {
 	s.t.Helper()
 	var longest time.Duration
 	last := s.looked
@@ -55,9 +55,9 @@ func (s *steady) look(what string) {
 	}
 	longest = max(longest, now.Sub(last))
 	s.looked = now
-	s.t.Logf("%s: the longest pause of the writers is %v", what, longest.Round(time.Millisecond))
+	s.t.Logf("%s: the longest pause of the writers is %v", phase, longest.Round(time.Millisecond))
 	if longest > pauseLimit {
-		s.t.Errorf("%s: no write succeeded for %v", what, longest)
+		s.t.Errorf("%s: no write succeeded for %v", phase, longest)
 	}
 }
 
@@ -87,14 +87,14 @@ func addMember(t *testing.T, m *member, learner bool) *member {
 		args = append(args, "--learner")
 	}
 	out := retryEtcdctl(m, args...)
-	var more []string
+	var flags []string
 	for _, setting := range settingLine.FindAllStringSubmatch(out, -1) {
-		more = append(more, "--"+strings.ReplaceAll(strings.ToLower(setting[1]), "_", "-"), setting[2])
+		flags = append(flags, "--"+strings.ReplaceAll(strings.ToLower(setting[1]), "_", "-"), setting[2])
 	}
-	if len(more) != 8 {
+	if len(flags) != 8 {
 		t.Fatalf("etcdctl prints %s", out)
 	}
-	added.Launch(append(more, longElection)...)
+	added.Launch(append(flags, longElection)...)
 	return added
 }
 
@@ -158,25 +158,25 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 
 	// Move leadership to the third member, which then removes itself. Then remove the newest member.
 	etcdctl := realTool(t, "etcdctl")
-	gone := g.Members[2]
+	removed := g.Members[2]
 	testkit.UntilNoError(t, serveTimeout, "leadership to move", func() error {
-		args := []string{"--endpoints", first.ClientURL() + "," + gone.ClientURL() + "," + g.Members[1].ClientURL() + "," + learner.ClientURL() + "," + g.Members[4].ClientURL()}
-		out, err := first.Ctl(etcdctl, append(args, "move-leader", hexID(gone, first))...)
+		args := []string{"--endpoints", first.ClientURL() + "," + removed.ClientURL() + "," + g.Members[1].ClientURL() + "," + learner.ClientURL() + "," + g.Members[4].ClientURL()}
+		out, err := first.Ctl(etcdctl, append(args, "move-leader", hexID(removed, first))...)
 		if err == nil && !strings.Contains(out, "Leadership transferred from ") {
 			t.Errorf("etcdctl prints %s", out)
 		}
 		return err
 	})
 	s.look("leadership handed over")
-	out := retryEtcdctl(gone, "member", "remove", hexID(gone, first))
+	out := retryEtcdctl(removed, "member", "remove", hexID(removed, first))
 	if !strings.Contains(out, "removed from cluster") {
 		t.Errorf("etcdctl prints %s", out)
 	}
 	s.look("the leader removed")
-	if code := gone.Proc.AwaitExit(serveTimeout); code != 0 {
+	if code := removed.Proc.AwaitExit(serveTimeout); code != 0 {
 		t.Errorf("the removed leader exited with %d", code)
 	}
-	contains(t, gone.Name, gone.Proc.Output(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
+	contains(t, removed.Name, removed.Proc.Output(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
 	last := g.Members[4]
 	retryEtcdctl(first, "member", "remove", hexID(last, first))
 	if code := last.Proc.AwaitExit(serveTimeout); code != 0 {
@@ -251,9 +251,9 @@ type etcdctlCluster struct {
 
 // run calls etcdctl on the first member. NAME.id in args stands for an ID, NAME.peer for a peer URL; in the output
 // the reverse.
-func (p *etcdctlCluster) run(t *testing.T, d etcdctlStep) string {
+func (p *etcdctlCluster) run(t *testing.T, step etcdctlStep) string {
 	t.Helper()
-	args := slices.Clone(d.args)
+	args := slices.Clone(step.args)
 	for i := range args {
 		for name, id := range p.ids {
 			args[i] = strings.ReplaceAll(args[i], name+".id", id)
@@ -267,7 +267,7 @@ func (p *etcdctlCluster) run(t *testing.T, d etcdctlStep) string {
 	testkit.UntilNoError(t, 30*time.Second, strings.Join(args, " "), func() error {
 		var err error
 		out, err = p.Members[0].Ctl(realTool(t, "etcdctl"), args...)
-		if err != nil && d.retry && strings.Contains(out, "unhealthy cluster") {
+		if err != nil && step.retry && strings.Contains(out, "unhealthy cluster") {
 			return err
 		}
 		return nil
@@ -380,27 +380,27 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 		}
 	}
 
-	said := map[*etcdctlCluster][]string{}
+	earlyOutputs := map[*etcdctlCluster][]string{}
 	for _, p := range both {
 		p.Members[0].Proc.Stop()
 		p.Members[0].Launch()
 		p.Members[0].AwaitReady()
-		for _, d := range earlySteps() {
-			said[p] = append(said[p], p.run(t, d))
+		for _, step := range earlySteps() {
+			earlyOutputs[p] = append(earlyOutputs[p], p.run(t, step))
 		}
 		p.lead(t, p.Members[0])
 	}
 
-	compare := func(d etcdctlStep, got, want string) {
-		if got != want || !strings.Contains(got, d.want) {
-			t.Errorf("%s: want %q in\nconclave: %s\netcd:     %s", strings.Join(d.args, " "), d.want, got, want)
+	compare := func(step etcdctlStep, got, want string) {
+		if got != want || !strings.Contains(got, step.want) {
+			t.Errorf("%s: want %q in\nconclave: %s\netcd:     %s", strings.Join(step.args, " "), step.want, got, want)
 		}
 	}
-	for i, d := range earlySteps() {
-		compare(d, said[ours][i], said[theirs][i])
+	for i, step := range earlySteps() {
+		compare(step, earlyOutputs[ours][i], earlyOutputs[theirs][i])
 	}
-	for _, d := range etcdctlSteps() {
-		compare(d, ours.run(t, d), theirs.run(t, d))
+	for _, step := range etcdctlSteps() {
+		compare(step, ours.run(t, step), theirs.run(t, step))
 	}
 	if t.Failed() {
 		return
@@ -418,13 +418,13 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 		})
 	}
 
-	for _, d := range []etcdctlStep{
+	for _, step := range []etcdctlStep{
 		{args: []string{"member", "add", "v3", "--peer-urls=http://127.0.0.1:8"}, want: "unhealthy cluster"},
 		{args: []string{"member", "remove", "m2.id"}, want: "unhealthy cluster"},
 		{args: []string{"member", "remove", "m3.id"}, want: "removed from"},
 		{args: []string{"member", "list"}, want: "m2"},
 	} {
-		compare(d, ours.run(t, d), theirs.run(t, d))
+		compare(step, ours.run(t, step), theirs.run(t, step))
 	}
 }
 

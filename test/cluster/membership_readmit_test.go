@@ -50,7 +50,7 @@ func TestReadmit_lostDisk(t *testing.T) {
 				lost := c.Members[2]
 				cl := memberClient(t, c, c.Members[0])
 				putThrough(t, cl, "k", "v")
-				old := idOf(t, cl, lost)
+				oldID := idOf(t, cl, lost)
 
 				refusedReadmission(t, cl, "m3", "the member runs")
 				refusedReadmission(t, cl, "m4", "no member has or had that name")
@@ -58,8 +58,8 @@ func TestReadmit_lostDisk(t *testing.T) {
 
 				destroy(t, lost)
 				refusedStart(t, lost, "member remove", `was already started as "m3"`, "conclave member readmit m3")
-				if left, _ := os.ReadDir(lost.Dir); len(left) > 0 && !o.AutoTLS { // auto-TLS leaves its certificates
-					t.Errorf("the refused start left %v", left)
+				if entries, _ := os.ReadDir(lost.Dir); len(entries) > 0 && !o.AutoTLS { // auto-TLS leaves its certificates
+					t.Errorf("the refused start left %v", entries)
 				}
 
 				var r *conclavepb.ReadmitResponse
@@ -69,8 +69,8 @@ func TestReadmit_lostDisk(t *testing.T) {
 				})
 				launchAll(lost)
 
-				if id := idOf(t, cl, lost); r.Removed != old || id != r.Added || id == old || lost.Daemon.ID() != id {
-					t.Errorf("listed ID %x, old ID %x, running ID %x: %v", lost.Daemon.ID(), old, id, r)
+				if id := idOf(t, cl, lost); r.Removed != oldID || id != r.Added || id == oldID || lost.Daemon.ID() != id {
+					t.Errorf("listed ID %x, old ID %x, running ID %x: %v", lost.Daemon.ID(), oldID, id, r)
 				}
 				if list, err := cl.MemberList(testContext(t)); err != nil || len(list.Members) != 3 {
 					t.Errorf("%v, %v", list, err)
@@ -112,16 +112,16 @@ func TestReadmit_foundPeers(t *testing.T) {
 	testcluster.RealTime(t, "needs DNS and discovery services")
 	t.Parallel()
 
-	for name, way := range discoveryMethods {
+	for name, setUp := range discoveryMethods {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var find func(*daemon.Config)
-			c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { find(cfg) }})
-			find = way(t, c)
+			var configure func(*daemon.Config)
+			c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { configure(cfg) }})
+			configure = setUp(t, c)
 			launchAll(c.Members...)
 
 			lost := c.Members[2]
-			old := lost.Daemon.ID()
+			oldID := lost.Daemon.ID()
 			destroy(t, lost)
 			refusedStart(t, lost, "member remove", "conclave member readmit m3")
 
@@ -130,8 +130,8 @@ func TestReadmit_foundPeers(t *testing.T) {
 			launchAll(lost)
 
 			list, err := cl.MemberList(testContext(t))
-			if err != nil || len(list.Members) != 3 || lost.Daemon.ID() == old {
-				t.Errorf("old ID %x, new ID %x, members %v, %v", old, lost.Daemon.ID(), list, err)
+			if err != nil || len(list.Members) != 3 || lost.Daemon.ID() == oldID {
+				t.Errorf("old ID %x, new ID %x, members %v, %v", oldID, lost.Daemon.ID(), list, err)
 			}
 			awaitEqualHistory(t, c)
 		})
@@ -179,25 +179,25 @@ func TestReadmit_allInTurn(t *testing.T) {
 // start that reaches no member, or too few to join. The host's initial member list may be long out of date.
 func TestReadmit_interrupted(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		first := ""
+		initialCluster := ""
 		c := testcluster.New(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
-			if i == 2 && first != "" {
-				cfg.InitialCluster = first
+			if i == 2 && initialCluster != "" {
+				cfg.InitialCluster = initialCluster
 			}
 		}})
 		lost := c.Members[2]
-		first = lost.Config().InitialCluster
+		initialCluster = lost.Config().InitialCluster
 		launchAll(c.Members...)
 		cl := dialer(t, c)(c.Members[0].ClientURL)
-		later := c.Extend()
-		until(t, "add "+later.Name, func(ctx context.Context) error {
-			_, err := cl.MemberAddAsLearner(ctx, []string{later.PeerURL})
+		learner := c.Extend()
+		until(t, "add "+learner.Name, func(ctx context.Context) error {
+			_, err := cl.MemberAddAsLearner(ctx, []string{learner.PeerURL})
 			return err
 		})
-		old := idOf(t, cl, lost)
+		oldID := idOf(t, cl, lost)
 		destroy(t, lost)
-		until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, old)) })
-		again := func(removed uint64) uint64 {
+		until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, oldID)) })
+		readmitReplacing := func(removed uint64) uint64 {
 			t.Helper()
 			var r *conclavepb.ReadmitResponse
 			var err error
@@ -210,7 +210,7 @@ func TestReadmit_interrupted(t *testing.T) {
 			}
 			return r.Added
 		}
-		id := again(again(0))
+		id := readmitReplacing(readmitReplacing(0))
 
 		c.Isolate(2)
 		lost.Launch()
@@ -221,20 +221,20 @@ func TestReadmit_interrupted(t *testing.T) {
 		}
 
 		for _, readmitted := range []bool{false, true} { // whether it was readmitted again after the interrupted start
-			left := filepath.Join(lost.Dir, "member", "identity.json")
-			text, err := os.ReadFile(left)
+			identityFile := filepath.Join(lost.Dir, "member", "identity.json")
+			text, err := os.ReadFile(identityFile)
 			if err != nil {
 				t.Fatal(err)
 			}
 			destroy(t, lost)
-			before := id
-			id = again(id)
+			previousID := id
+			id = readmitReplacing(id)
 			text = bytes.Replace(text, []byte(`"started": true`), []byte(`"started": false`), 1)
-			text = bytes.ReplaceAll(text, fmt.Append(nil, before), fmt.Append(nil, id))
+			text = bytes.ReplaceAll(text, fmt.Append(nil, previousID), fmt.Append(nil, id))
 			if readmitted {
-				id = again(id)
+				id = readmitReplacing(id)
 			}
-			if err := errors.Join(os.MkdirAll(filepath.Dir(left), 0o700), os.WriteFile(left, text, 0o600)); err != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(identityFile), 0o700), os.WriteFile(identityFile, text, 0o600)); err != nil {
 				t.Fatal(err)
 			}
 			launchAll(lost)
@@ -268,7 +268,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 			if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "refusing to form a new cluster") || !strings.Contains(err.Error(), "member add "+m.Name) {
 				t.Errorf("%s said %v", m.Name, err)
 			}
-			if left, _ := os.ReadDir(m.Dir); len(left) > 0 {
+			if entries, _ := os.ReadDir(m.Dir); len(entries) > 0 {
 				t.Errorf("%s has formed a cluster", m.Name)
 			}
 		}

@@ -55,8 +55,8 @@ func TestReplaceDead_flag(t *testing.T) {
 // A voter that only the leader cannot reach is not replaced, because other members are still connected to it.
 func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		said := newWaitFor("is still connected to it")
-		c := testcluster.Start(t, 3, testcluster.Options{Log: said, Configure: replaceDeadSoon})
+		stillConnected := newWaitFor("is still connected to it")
+		c := testcluster.Start(t, 3, testcluster.Options{Log: stillConnected, Configure: replaceDeadSoon})
 		cl := client(t, c.Members[0].ClientURL)
 
 		standby := c.Extend()
@@ -66,16 +66,16 @@ func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 		})
 		launchAll(standby)
 
-		lead := c.AwaitLeader()
-		lost := (lead + 1) % 3
-		c.Cut(lead, lost)
+		leader := c.AwaitLeader()
+		partitioned := (leader + 1) % 3
+		c.Cut(leader, partitioned)
 		select {
-		case <-said.found:
+		case <-stillConnected.found:
 		case <-time.After(time.Minute):
 			t.Fatal("no member logged why the voter is not replaced")
 		}
 
-		list, err := client(t, c.Members[lead].ClientURL).MemberList(testContext(t))
+		list, err := client(t, c.Members[leader].ClientURL).MemberList(testContext(t))
 		if err != nil || len(list.Members) != 4 {
 			t.Errorf("the members are %v, %v", list, err)
 		}

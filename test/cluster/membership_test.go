@@ -41,7 +41,7 @@ func clientWith(t *testing.T, settings *tls.Config, endpoints ...string) *client
 
 // until repeats a change that the health check refuses while connections are new. A readmission is also
 // refused until the others notice that the member has stopped.
-func until(t *testing.T, what string, change func(context.Context) error) {
+func until(t *testing.T, action string, change func(context.Context) error) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
 		err := change(testContext(t))
@@ -51,7 +51,7 @@ func until(t *testing.T, what string, change func(context.Context) error) {
 		retryable := strings.Contains(err.Error(), "unhealthy cluster") || strings.Contains(err.Error(), "in sync with leader") ||
 			strings.Contains(err.Error(), "not supported for learner") || strings.Contains(err.Error(), "the member runs")
 		if !retryable || time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: %v", action, err)
 		}
 		time.Sleep(100 * time.Millisecond) // between two tries
 	}
@@ -96,15 +96,15 @@ func TestMembership_growAndLeave(t *testing.T) {
 					}
 				}
 
-				stays := dial(c.Members[1].ClientURL, c.Members[2].ClientURL)
-				if _, err := stays.MemberRemove(testContext(t), idOf(t, cl, first)); err != nil {
+				survivors := dial(c.Members[1].ClientURL, c.Members[2].ClientURL)
+				if _, err := survivors.MemberRemove(testContext(t), idOf(t, cl, first)); err != nil {
 					t.Fatal(err)
 				}
 				if err := first.AwaitEnd(); err != nil {
 					t.Fatalf("the removed member exited with %v", err)
 				}
 
-				resp, err := stays.Get(testContext(t), "", withAll()...)
+				resp, err := survivors.Get(testContext(t), "", withAll()...)
 				if err != nil || resp.Count != 102 {
 					t.Fatalf("%d keys, %v", resp.Count, err)
 				}
@@ -124,10 +124,10 @@ func TestMembership_removedWhileServing(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		c.SetLinks(memnet.Link{Latency: 5 * time.Millisecond}) // so that time passes during the writes
-		stays := c.Members[0]
-		leaves := c.Members[2]
-		admin := client(t, stays.ClientURL)
-		app := client(t, leaves.ClientURL)
+		remaining := c.Members[0]
+		removed := c.Members[2]
+		admin := client(t, remaining.ClientURL)
+		app := client(t, removed.ClientURL)
 		ctx := testContext(t)
 		events := app.Watch(ctx, "after", clientv3.WithRev(1), clientv3.WithCreatedNotify())
 		<-events
@@ -140,15 +140,15 @@ func TestMembership_removedWhileServing(t *testing.T) {
 			failed <- err
 		}()
 
-		id := idOf(t, admin, leaves)
+		id := idOf(t, admin, removed)
 		until(t, "remove", func(ctx context.Context) error { return second(app.MemberRemove(ctx, id)) })
 		if err := <-failed; !errors.Is(err, rpctypes.ErrStopped) {
 			t.Errorf("the write in progress failed with %v, want %v", err, rpctypes.ErrStopped)
 		}
-		if err := leaves.AwaitEnd(); err != nil {
+		if err := removed.AwaitEnd(); err != nil {
 			t.Fatal(err)
 		}
-		app.SetEndpoints(stays.ClientURL)
+		app.SetEndpoints(remaining.ClientURL)
 		putThrough(t, admin, "after", "v")
 		if resp := <-events; len(resp.Events) != 1 {
 			t.Errorf("the watch did not resume: %v", resp.Err())
@@ -163,19 +163,19 @@ func TestMembership_removedWhileOff(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, testcluster.Options{Secure: secure})
 				cl := dialer(t, c)(c.Members[0].ClientURL)
-				off := c.Members[2]
-				id := idOf(t, cl, off)
+				stopped := c.Members[2]
+				id := idOf(t, cl, stopped)
 
-				off.Stop()
+				stopped.Stop()
 				until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
 
-				off.Launch()
-				if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
+				stopped.Launch()
+				if err := stopped.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
 					t.Fatalf("started: %v", err)
 				}
 
-				off.Launch()
-				if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "(recorded at ") {
+				stopped.Launch()
+				if err := stopped.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "(recorded at ") {
 					t.Fatalf("started again: %v", err)
 				}
 			})
@@ -196,17 +196,17 @@ func TestMembership_learner(t *testing.T) {
 		}
 		launchAll(m)
 
-		own := client(t, m.ClientURL)
-		if _, err := own.Get(testContext(t), "k", clientv3.WithSerializable()); err != nil {
+		learnerClient := client(t, m.ClientURL)
+		if _, err := learnerClient.Get(testContext(t), "k", clientv3.WithSerializable()); err != nil {
 			t.Errorf("serializable read: %v", err)
 		}
-		if _, err := own.Get(testContext(t), "k"); err == nil || !strings.Contains(err.Error(), "rpc not supported for learner") {
+		if _, err := learnerClient.Get(testContext(t), "k"); err == nil || !strings.Contains(err.Error(), "rpc not supported for learner") {
 			t.Errorf("linearizable read: %v", err)
 		}
 
 		until(t, "promote", func(ctx context.Context) error { return second(cl.MemberPromote(ctx, added.Member.ID)) })
 		until(t, "write through the promoted one", func(ctx context.Context) error { // succeeds once it has applied the promotion
-			_, err := own.Put(ctx, "k", "v")
+			_, err := learnerClient.Put(ctx, "k", "v")
 			return err
 		})
 
@@ -240,13 +240,13 @@ func TestMembership_refusedJoins(t *testing.T) {
 		if _, err := cl.MemberAdd(testContext(t), []string{m.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
-		other := c.Extend() // now in m's initial member list, but not in the cluster
+		extra := c.Extend() // now in m's initial member list, but not in the cluster
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "member count is unequal") || strings.Contains(err.Error(), "\n") {
 			t.Fatalf("with an extra member in the list: %v", err)
 		}
 
-		c.Drop(other)
+		c.Drop(extra)
 		launchAll(m)
 	})
 }
@@ -287,11 +287,11 @@ func TestMembership_moved(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		cl := perMember(t, c)
 
-		one := c.Members[2]
-		one.Stop()
-		one.Relocate()
-		launchAll(one)
-		awaitURL(t, cl[0], one)
+		moved := c.Members[2]
+		moved.Stop()
+		moved.Relocate()
+		launchAll(moved)
+		awaitURL(t, cl[0], moved)
 
 		c.Stop()
 		for _, m := range c.Members {
@@ -303,7 +303,7 @@ func TestMembership_moved(t *testing.T) {
 		}
 
 		c.Stop()
-		one.ExchangeURLs(c.Members[1])
+		moved.ExchangeURLs(c.Members[1])
 		launchAll(c.Members...)
 		for _, m := range c.Members {
 			awaitURL(t, cl[0], m)
@@ -317,22 +317,22 @@ func TestMembership_movedBack(t *testing.T) {
 		skipRaftAddressRace(t)
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		cl := perMember(t, c)[0]
-		one := c.Members[1]
-		other := c.Members[2]
+		moved := c.Members[1]
+		neighbor := c.Members[2]
 
-		one.Stop()
-		other.Stop()
-		one.ExchangeURLs(other)
-		launchAll(one)
+		moved.Stop()
+		neighbor.Stop()
+		moved.ExchangeURLs(neighbor)
+		launchAll(moved)
 		testkit.Until(t, "a placeholder URL", func() bool {
 			resp, err := cl.MemberList(testContext(t))
 			return err == nil && strings.Contains(fmt.Sprint(resp.Members), ".invalid")
 		})
 
-		one.Stop()
-		one.ExchangeURLs(other)
-		launchAll(one, other)
-		awaitURL(t, cl, one)
+		moved.Stop()
+		moved.ExchangeURLs(neighbor)
+		launchAll(moved, neighbor)
+		awaitURL(t, cl, moved)
 	})
 }
 
@@ -342,27 +342,27 @@ func TestMembership_movedTooLate(t *testing.T) {
 		skipRaftAddressRace(t)
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		cl := perMember(t, c)[0]
-		one := c.Members[1]
-		other := c.Members[2]
-		id := idOf(t, cl, one)
+		moved := c.Members[1]
+		neighbor := c.Members[2]
+		id := idOf(t, cl, moved)
 
 		c.Stop()
-		one.ExchangeURLs(other)
-		one.Launch()
+		moved.ExchangeURLs(neighbor)
+		moved.Launch()
 		testkit.Until(t, "the record of the move", func() bool {
-			identity, _ := os.ReadFile(filepath.Join(one.Dir, "member", "identity.json"))
+			identity, _ := os.ReadFile(filepath.Join(moved.Dir, "member", "identity.json"))
 			return strings.Contains(string(identity), `"moving"`)
 		})
 
-		one.Stop()
-		one.ExchangeURLs(other)
-		launchAll(c.Members[0], other)
+		moved.Stop()
+		moved.ExchangeURLs(neighbor)
+		launchAll(c.Members[0], neighbor)
 		if _, err := cl.MemberUpdate(testContext(t), id, []string{"http://127.0.0.1:" + testkit.Ports(t, 1)[0]}); err != nil {
 			t.Fatal(err)
 		}
 
-		launchAll(one)
-		awaitURL(t, cl, one)
+		launchAll(moved)
+		awaitURL(t, cl, moved)
 	})
 }
 

@@ -71,12 +71,12 @@ func (m *move) follow() { m.process = launch(m.t, "follow", m.new.Dir, m.argv().
 // level waits until the new cluster has caught up with the source.
 func (m *move) level() {
 	m.t.Helper()
-	there := m.source.Client()
+	source := m.source.Client()
 	clients := []*clientv3.Client{m.new.Members[0].Client(), m.new.Members[1].Client(), m.new.Members[2].Client()}
 
 	var want int64
 	testkit.UntilNoError(m.t, time.Minute, "the source's revision", func() error {
-		got, err := there.Get(serveContext(m.t), "x")
+		got, err := source.Get(serveContext(m.t), "x")
 		if err == nil {
 			want = got.Header.Revision
 		}
@@ -145,7 +145,7 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	lease := clientv3.LeaseID(0)
 	for ctx.Err() == nil {
-		short, cancel := context.WithTimeout(ctx, 2*time.Second)
+		reqCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		key := func() string { return fmt.Sprintf("busy/%02d", rng.IntN(60)) }
 		var header *pb.ResponseHeader
 
@@ -153,35 +153,35 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 		case n < 3: // a short lease, which expires during replication
 			l.granting.Lock()
 			if !l.noShortLeases {
-				if r, err := l.client.Grant(short, 2); err == nil {
+				if r, err := l.client.Grant(reqCtx, 2); err == nil {
 					lease = r.ID
 				}
 			}
 			l.granting.Unlock()
 		case n < 4:
-			if r, err := l.client.Grant(short, 700); err == nil {
+			if r, err := l.client.Grant(reqCtx, 700); err == nil {
 				l.lasting = append(l.lasting, r.ID)
 			}
 		case n < 10:
-			if r, err := l.client.Put(short, key(), "leased", clientv3.WithLease(lease)); err == nil {
+			if r, err := l.client.Put(reqCtx, key(), "leased", clientv3.WithLease(lease)); err == nil {
 				header = r.Header
 			}
 		case n < 30:
-			if r, err := l.client.Delete(short, key()); err == nil {
+			if r, err := l.client.Delete(reqCtx, key()); err == nil {
 				header = r.Header
 			}
 		case n < 45:
 			a := key()
 			b := key() + "/second"
-			r, err := l.client.Txn(short).If(clientv3.Compare(clientv3.Version(a), ">", 0)).Then(clientv3.OpDelete(a), clientv3.OpPut(b, "1")).
+			r, err := l.client.Txn(reqCtx).If(clientv3.Compare(clientv3.Version(a), ">", 0)).Then(clientv3.OpDelete(a), clientv3.OpPut(b, "1")).
 				Else(clientv3.OpPut(a, "2"), clientv3.OpDelete("busy/1", clientv3.WithRange("busy/2"))).Commit()
 			if err == nil {
 				header = r.Header
 			}
 		case n < 47 && acked > 1000:
-			_, _ = l.client.Compact(short, acked-900-int64(rng.IntN(50))) // may be compacted already
+			_, _ = l.client.Compact(reqCtx, acked-900-int64(rng.IntN(50))) // may be compacted already
 		default:
-			if r, err := l.client.Put(short, key(), strings.Repeat("v", rng.IntN(300))); err == nil {
+			if r, err := l.client.Put(reqCtx, key(), strings.Repeat("v", rng.IntN(300))); err == nil {
 				header = r.Header
 			}
 		}
@@ -230,45 +230,45 @@ func (m *move) large() {
 }
 
 // same compares all keys and the hash of all history with the source's.
-func (m *move) same(when string) {
+func (m *move) same(phase string) {
 	m.t.Helper()
-	there := m.source.Members[0]
-	client := there.Client()
-	want, err := client.Get(serveContext(m.t), "\x00", clientv3.WithFromKey())
+	source := m.source.Members[0]
+	sourceClient := source.Client()
+	want, err := sourceClient.Get(serveContext(m.t), "\x00", clientv3.WithFromKey())
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	hash, err := client.HashKV(serveContext(m.t), there.ClientURL(), 0)
+	sourceHash, err := sourceClient.HashKV(serveContext(m.t), source.ClientURL(), 0)
 	if err != nil {
 		m.t.Fatal(err)
 	}
 
 	for _, n := range m.new.Members {
-		here := n.Client()
-		got, err := here.Get(serveContext(m.t), "\x00", clientv3.WithFromKey())
+		targetClient := n.Client()
+		got, err := targetClient.Get(serveContext(m.t), "\x00", clientv3.WithFromKey())
 		if err != nil {
 			m.t.Fatal(err)
 		}
 		if got.Header.Revision != want.Header.Revision || len(got.Kvs) != len(want.Kvs) {
-			m.t.Errorf("%s: %s has %d keys at revision %d, the source %d at %d", when, n.Name, len(got.Kvs), got.Header.Revision, len(want.Kvs), want.Header.Revision)
+			m.t.Errorf("%s: %s has %d keys at revision %d, the source %d at %d", phase, n.Name, len(got.Kvs), got.Header.Revision, len(want.Kvs), want.Header.Revision)
 			continue
 		}
 		for i := range want.Kvs {
 			if !proto.Equal(got.Kvs[i], want.Kvs[i]) {
-				m.t.Errorf("%s: %s has %v, the source %v", when, n.Name, got.Kvs[i], want.Kvs[i])
+				m.t.Errorf("%s: %s has %v, the source %v", phase, n.Name, got.Kvs[i], want.Kvs[i])
 				break
 			}
 		}
 
-		ours, err := here.HashKV(serveContext(m.t), n.ClientURL(), 0)
+		targetHash, err := targetClient.HashKV(serveContext(m.t), n.ClientURL(), 0)
 		if err != nil {
 			m.t.Fatal(err)
 		}
-		if ours.CompactRevision == hash.CompactRevision && ours.Hash != hash.Hash {
-			m.t.Errorf("%s: the hash of %s is %d, that of the source %d", when, n.Name, ours.Hash, hash.Hash)
+		if targetHash.CompactRevision == sourceHash.CompactRevision && targetHash.Hash != sourceHash.Hash {
+			m.t.Errorf("%s: the hash of %s is %d, that of the source %d", phase, n.Name, targetHash.Hash, sourceHash.Hash)
 		}
-		if ours.CompactRevision != hash.CompactRevision {
-			m.t.Errorf("%s: %s is compacted to %d, the source to %d", when, n.Name, ours.CompactRevision, hash.CompactRevision)
+		if targetHash.CompactRevision != sourceHash.CompactRevision {
+			m.t.Errorf("%s: %s is compacted to %d, the source to %d", phase, n.Name, targetHash.CompactRevision, sourceHash.CompactRevision)
 		}
 	}
 }
@@ -278,29 +278,29 @@ func (m *move) disturb(round int) {
 	m.process.Kill()
 	// Only a new snapshot has the keys that were written and compacted meanwhile.
 	client := m.source.Client()
-	gone, err := client.Delete(serveContext(m.t), fmt.Sprintf("many/%04d", round+1), clientv3.WithPrefix())
+	deleted, err := client.Delete(serveContext(m.t), fmt.Sprintf("many/%04d", round+1), clientv3.WithPrefix())
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	if _, err := client.Put(serveContext(m.t), fmt.Sprintf("many/%07d", (round+1)*1000), "again"); err != nil {
 		m.t.Fatal(err)
 	}
-	if _, err := client.Compact(serveContext(m.t), gone.Header.Revision+1); err != nil && !strings.Contains(err.Error(), "compacted") {
+	if _, err := client.Compact(serveContext(m.t), deleted.Header.Revision+1); err != nil && !strings.Contains(err.Error(), "compacted") {
 		m.t.Fatal(err)
 	}
 
-	away := m.new.Members[round%3]
-	away.Proc.Kill()
+	downMember := m.new.Members[round%3]
+	downMember.Proc.Kill()
 	m.follow()
 	time.Sleep(time.Duration(rand.IntN(700)) * time.Millisecond) // anywhere in the copy
 	m.process.Kill()
 	m.follow()
 
-	broken := m.source.Members[round%len(m.source.Members)]
-	broken.Proc.Kill()
-	broken.Launch()
-	m.launch(away)
-	away.Proc.AwaitOutput(serveTimeout, "ready to serve client requests")
+	sourceMember := m.source.Members[round%len(m.source.Members)]
+	sourceMember.Proc.Kill()
+	sourceMember.Launch()
+	m.launch(downMember)
+	downMember.Proc.AwaitOutput(serveTimeout, "ready to serve client requests")
 	m.level()
 }
 
@@ -346,9 +346,9 @@ func TestFollow_livingEtcd(t *testing.T) {
 	}
 
 	cutOver := time.Now()
-	broken := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
+	interrupted := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
 	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the cut-over
-	broken.Kill()
+	interrupted.Kill()
 	out := testproc.Retry(t, m.new.Dir, "", m.argv("--cut-over", "--force")...) // a gap may have to be closed first
 	contains(t, "the cut-over", out, "Cutover complete", "alarm disarm")
 	if code := m.process.AwaitExit(serveTimeout); code != 0 {
@@ -366,8 +366,8 @@ func TestFollow_livingEtcd(t *testing.T) {
 	}
 
 	ttl, err := m.new.Members[0].Client().TimeToLive(serveContext(t), lease.ID)
-	lost := int64(time.Since(cutOver).Seconds()) + 2 // the TTL starts again at the cut-over
-	if err != nil || ttl.TTL < 600-lost || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
+	maxElapsed := int64(time.Since(cutOver).Seconds()) + 2 // the TTL starts again at the cut-over
+	if err != nil || ttl.TTL < 600-maxElapsed || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
 		t.Errorf("the lease has %d of %d s (%v)", ttl.TTL, ttl.GrantedTTL, err)
 	}
 

@@ -63,21 +63,21 @@ func TestRelay_oneCluster(t *testing.T) {
 	t.Parallel()
 	r := newRelayed(t)
 	r.follow()
-	there := r.source.Members[0].Client()
-	var here []*clientv3.Client
+	source := r.source.Members[0].Client()
+	var targets []*clientv3.Client
 	for _, m := range r.here.Members {
-		here = append(here, m.Client())
+		targets = append(targets, m.Client())
 	}
-	t.Run("reads", func(t *testing.T) { r.readsNewest(t, there, here) })
-	t.Run("writes", func(t *testing.T) { r.writesLikeEtcd(t, there, here[1]) })
-	t.Run("leases", func(t *testing.T) { r.renews(t, there, here[2]) })
-	t.Run("locks", func(t *testing.T) { r.locks(t, append(here, there)) })
-	t.Run("objects", func(t *testing.T) { r.updatesObjects(t, append(here, there)) })
+	t.Run("reads", func(t *testing.T) { r.readsNewest(t, source, targets) })
+	t.Run("writes", func(t *testing.T) { r.writesLikeEtcd(t, source, targets[1]) })
+	t.Run("leases", func(t *testing.T) { r.renews(t, source, targets[2]) })
+	t.Run("locks", func(t *testing.T) { r.locks(t, append(targets, source)) })
+	t.Run("objects", func(t *testing.T) { r.updatesObjects(t, append(targets, source)) })
 }
 
 // readsNewest checks that a write acknowledged on either side is immediately readable on both.
-func (r *relayed) readsNewest(t *testing.T, there *clientv3.Client, here []*clientv3.Client) {
-	all := append([]*clientv3.Client{there}, here...)
+func (r *relayed) readsNewest(t *testing.T, source *clientv3.Client, targets []*clientv3.Client) {
+	all := append([]*clientv3.Client{source}, targets...)
 	for i := range 60 {
 		writer := all[i%len(all)]
 		reader := all[(i/len(all)+i+1)%len(all)]
@@ -94,69 +94,69 @@ func (r *relayed) readsNewest(t *testing.T, there *clientv3.Client, here []*clie
 }
 
 // writesLikeEtcd compares the new cluster's responses with the source's state.
-func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
+func (r *relayed) writesLikeEtcd(t *testing.T, source, target *clientv3.Client) {
 	ctx := t.Context()
 	for _, v := range []string{"1", "2"} {
-		if _, err := here.Put(ctx, "w/a", v); err != nil {
+		if _, err := target.Put(ctx, "w/a", v); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	put, err := here.Put(ctx, "w/a", "3", clientv3.WithPrevKV())
+	put, err := target.Put(ctx, "w/a", "3", clientv3.WithPrevKV())
 	if err != nil || string(put.PrevKv.Value) != "2" || put.PrevKv.Version != 2 {
 		t.Fatalf("put: %v, %v", put, err)
 	}
-	status, err := here.Status(ctx, r.here.Members[1].ClientURL())
+	status, err := target.Status(ctx, r.here.Members[1].ClientURL())
 	if err != nil || put.Header.ClusterId != status.Header.ClusterId || put.Header.MemberId != status.Header.MemberId {
 		t.Errorf("a put is answered by %v, and the member is %v (%v)", put.Header, status.Header, err)
 	}
 
-	txn, err := here.Txn(ctx).If(clientv3.Compare(clientv3.Value("w/a"), "=", "3")).
+	txn, err := target.Txn(ctx).If(clientv3.Compare(clientv3.Value("w/a"), "=", "3")).
 		Then(clientv3.OpPut("w/b", "new"), clientv3.OpGet("w/", clientv3.WithPrefix()), clientv3.OpDelete("w/a", clientv3.WithPrevKV())).Commit()
 	if err != nil || !txn.Succeeded || len(txn.Responses[1].GetResponseRange().Kvs) != 2 || txn.Responses[2].GetResponseDeleteRange().Deleted != 1 {
 		t.Fatalf("txn: %v, %v", txn, err)
 	}
-	gone, err := here.Delete(ctx, "w/", clientv3.WithPrefix(), clientv3.WithPrevKV())
-	if err != nil || gone.Deleted != 1 || string(gone.PrevKvs[0].Key) != "w/b" {
-		t.Fatalf("delete: %v, %v", gone, err)
+	deleted, err := target.Delete(ctx, "w/", clientv3.WithPrefix(), clientv3.WithPrevKV())
+	if err != nil || deleted.Deleted != 1 || string(deleted.PrevKvs[0].Key) != "w/b" {
+		t.Fatalf("delete: %v, %v", deleted, err)
 	}
 
-	if _, err := here.Compact(ctx, put.Header.Revision+1); err != nil {
+	if _, err := target.Compact(ctx, put.Header.Revision+1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := there.Get(ctx, "w/a", clientv3.WithRev(put.Header.Revision)); !errors.Is(err, rpctypes.ErrCompacted) {
+	if _, err := source.Get(ctx, "w/a", clientv3.WithRev(put.Header.Revision)); !errors.Is(err, rpctypes.ErrCompacted) {
 		t.Errorf("the source is not compacted: %v", err)
 	}
 
-	if _, err := here.Put(ctx, "w/c", "x", clientv3.WithLease(99)); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
+	if _, err := target.Put(ctx, "w/c", "x", clientv3.WithLease(99)); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
 		t.Errorf("nonexistent lease: %v", err)
 	}
 
 	long := strings.Repeat("x", 1<<20)
 	for i := range 5 { // a response in many parts
-		if _, err := here.Put(ctx, fmt.Sprint("long/", i), long); err != nil {
+		if _, err := target.Put(ctx, fmt.Sprint("long/", i), long); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if gone, err := here.Delete(ctx, "long/", clientv3.WithPrefix(), clientv3.WithPrevKV()); err != nil || len(gone.PrevKvs) != 5 || string(gone.PrevKvs[4].Value) != long {
+	if deleted, err := target.Delete(ctx, "long/", clientv3.WithPrefix(), clientv3.WithPrevKV()); err != nil || len(deleted.PrevKvs) != 5 || string(deleted.PrevKvs[4].Value) != long {
 		t.Errorf("a large response: %v", err)
 	}
 }
 
 // renews keeps a lease alive beyond its TTL through the new cluster, and then lets it expire.
-func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
+func (r *relayed) renews(t *testing.T, source, target *clientv3.Client) {
 	const seconds = 6 // the client renews after a third, which leaves time for a busy machine
-	lease, err := here.Grant(t.Context(), seconds)
+	lease, err := target.Grant(t.Context(), seconds)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := here.Put(t.Context(), "leased", "1", clientv3.WithLease(lease.ID)); err != nil {
+	if _, err := target.Put(t.Context(), "leased", "1", clientv3.WithLease(lease.ID)); err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	renewals, err := here.KeepAlive(ctx, lease.ID)
+	renewals, err := target.KeepAlive(ctx, lease.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,18 +165,18 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 			t.Fatal("the lease expired while it was renewed")
 		}
 	}
-	if ttl, err := here.TimeToLive(t.Context(), lease.ID, clientv3.WithAttachedKeys()); err != nil || ttl.TTL < 1 || len(ttl.Keys) != 1 {
+	if ttl, err := target.TimeToLive(t.Context(), lease.ID, clientv3.WithAttachedKeys()); err != nil || ttl.TTL < 1 || len(ttl.Keys) != 1 {
 		t.Fatalf("the lease that is renewed: %v, %v", ttl, err)
 	}
 
-	watch := there.Watch(t.Context(), "leased")
+	watch := source.Watch(t.Context(), "leased")
 	cancel()
 	select {
 	case <-watch:
 	case <-time.After(serveTimeout):
 		t.Fatal("the lease did not expire")
 	}
-	if got, err := here.Get(t.Context(), "leased"); err != nil || got.Count != 0 {
+	if got, err := target.Get(t.Context(), "leased"); err != nil || got.Count != 0 {
 		t.Fatalf("the key of a lease that has expired: %v, %v", got, err)
 	}
 }
@@ -290,37 +290,37 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	r := newRelayed(t)
 	r.follow()
 	client := r.here.Client()
-	w := r.write()
-	w.AwaitWrites(t, time.Minute, 100)
+	load := r.write()
+	load.AwaitWrites(t, time.Minute, 100)
 	r.process.Kill()
 	r.follow()
-	w.AwaitWrites(t, time.Minute, 100)
-	drain(w)
-	w.Acknowledged().Verify(t, "killed", client)
-	for _, err := range w.Failures() {
+	load.AwaitWrites(t, time.Minute, 100)
+	drain(load)
+	load.Acknowledged().Verify(t, "killed", client)
+	for _, err := range load.Failures() {
 		if !errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost) {
 			t.Errorf("unexpected error after the replicator was killed: %v", err)
 		}
 	}
 
-	w = r.write()
-	w.AwaitWrites(t, time.Minute, 100)
+	load = r.write()
+	load.AwaitWrites(t, time.Minute, 100)
 	r.process.Stop()
 	r.follow()
-	w.AwaitWrites(t, time.Minute, 100)
-	drain(w)
-	w.Acknowledged().Verify(t, "stopped", client)
-	if failed := w.Failures(); len(failed) > 0 {
+	load.AwaitWrites(t, time.Minute, 100)
+	drain(load)
+	load.Acknowledged().Verify(t, "stopped", client)
+	if failed := load.Failures(); len(failed) > 0 {
 		t.Errorf("%d writes have failed because the replicator was restarted: %v", len(failed), failed[0])
 	}
 
-	w = r.write()
-	w.AwaitWrites(t, time.Minute, 100)
+	load = r.write()
+	load.AwaitWrites(t, time.Minute, 100)
 	must(t, r.here.Dir, append(r.follows, "--cut-over")...)
-	w.AwaitWrites(t, time.Minute, 500)
-	drain(w)
-	w.Acknowledged().Verify(t, "switched", client)
-	if failed := w.Failures(); len(failed) > 0 {
+	load.AwaitWrites(t, time.Minute, 500)
+	drain(load)
+	load.Acknowledged().Verify(t, "switched", client)
+	if failed := load.Failures(); len(failed) > 0 {
 		t.Errorf("%d writes failed during the cut-over: %v", len(failed), failed[0])
 	}
 	if got, err := r.source.Members[0].Client().Put(t.Context(), "late", "x"); !errors.Is(err, rpctypes.ErrCorrupt) {
@@ -338,11 +338,11 @@ func TestRelay_users(t *testing.T) {
 	}
 	r.follows = append(r.follows, "--source-password-file", password)
 
-	there := r.source.Members[0].Client()
+	source := r.source.Members[0].Client()
 	for _, change := range []func(context.Context) error{
-		func(ctx context.Context) error { _, err := there.UserAdd(ctx, "root", "right"); return err },
-		func(ctx context.Context) error { _, err := there.RoleAdd(ctx, "root"); return err },
-		func(ctx context.Context) error { _, err := there.UserGrantRole(ctx, "root", "root"); return err },
+		func(ctx context.Context) error { _, err := source.UserAdd(ctx, "root", "right"); return err },
+		func(ctx context.Context) error { _, err := source.RoleAdd(ctx, "root"); return err },
+		func(ctx context.Context) error { _, err := source.UserGrantRole(ctx, "root", "root"); return err },
 	} {
 		if err := change(t.Context()); err != nil {
 			t.Fatal(err)
@@ -350,8 +350,8 @@ func TestRelay_users(t *testing.T) {
 	}
 
 	r.follow()
-	nobody := r.here.Client()
-	if _, err := nobody.AuthEnable(t.Context()); err != nil {
+	anonymous := r.here.Client()
+	if _, err := anonymous.AuthEnable(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := r.here.Members[0].Client().Put(t.Context(), "a/b", "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {

@@ -88,14 +88,14 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 	}
 
 	for _, name := range etcdMetricNames {
-		for who, all := range map[string]map[string]series{"conclave": ours, "etcd": theirs} {
-			if _, there := all[name]; !there {
-				t.Errorf("%s has no %s", who, name)
+		for server, all := range map[string]map[string]series{"conclave": ours, "etcd": theirs} {
+			if _, present := all[name]; !present {
+				t.Errorf("%s has no %s", server, name)
 			}
 		}
 	}
 	for name := range theirs {
-		if _, there := ours[name]; !there {
+		if _, present := ours[name]; !present {
 			t.Errorf("conclave has no %s", name)
 		}
 	}
@@ -157,17 +157,17 @@ func usedSeries(t *testing.T, g *group) map[string]series {
 		t.Error("a voter was promoted")
 	}
 
-	var all map[string]series
+	var metrics map[string]series
 	testkit.UntilNoError(t, serveTimeout, "all metrics of the leader", func() error {
-		all = scrape(t, leader.ClientURL()+"/health", leader.ClientURL()+"/metrics")
+		metrics = scrape(t, leader.ClientURL()+"/health", leader.ClientURL()+"/metrics")
 		for _, name := range etcdMetricNames {
-			if _, there := all[name]; !there {
+			if _, present := metrics[name]; !present {
 				return fmt.Errorf("no %s", name)
 			}
 		}
 		return nil
 	})
-	return all
+	return metrics
 }
 
 // useEverything sends all kinds of requests to one member.
@@ -233,10 +233,10 @@ func scrape(t *testing.T, urls ...string) map[string]series {
 		}
 	}
 
-	all := map[string]series{}
+	metrics := map[string]series{}
 	for line := range strings.Lines(string(text)) {
 		if fields := strings.Fields(line); len(fields) == 4 && fields[1] == "TYPE" {
-			all[fields[2]] = series{kind: fields[3], seen: map[string]bool{}, counts: map[string]string{}}
+			metrics[fields[2]] = series{kind: fields[3], seen: map[string]bool{}, counts: map[string]string{}}
 			continue
 		}
 
@@ -246,12 +246,12 @@ func scrape(t *testing.T, urls ...string) map[string]series {
 		}
 
 		name := parts[1]
-		if _, known := all[name]; !known {
+		if _, known := metrics[name]; !known {
 			for _, part := range []string{"_bucket", "_sum", "_count"} {
 				name = strings.TrimSuffix(name, part)
 			}
 		}
-		s, known := all[name]
+		s, known := metrics[name]
 		if !known {
 			continue
 		}
@@ -264,9 +264,9 @@ func scrape(t *testing.T, urls ...string) map[string]series {
 				s.seen[l[1]] = true
 			} else if !slices.Contains(s.bounds, l[0]) {
 				s.bounds = append(s.bounds, l[0])
-				all[name] = s
+				metrics[name] = s
 			}
 		}
 	}
-	return all
+	return metrics
 }

@@ -39,10 +39,10 @@ func TestMonitoring_dashboard(t *testing.T) {
 	g.AwaitReady()
 	config := readFile(t, filepath.Join(monitoring, "prometheus.yaml"))
 	config = strings.Replace(config, "job_name: conclave\n", "job_name: "+etcdJob+"\n", 1)
-	for name, put := range map[string]string{
+	for placeholder, actual := range map[string]string{
 		"ca.pem": "ca.pem", "prometheus.pem": "admin.pem", "prometheus-key.pem": "admin-key.pem",
 	} {
-		config = strings.Replace(config, " "+name+"\n", " "+filepath.Join(g.Certificate(), put)+"\n", 1)
+		config = strings.Replace(config, " "+placeholder+"\n", " "+filepath.Join(g.Certificate(), actual)+"\n", 1)
 	}
 	for i, m := range g.Members {
 		config = strings.Replace(config, fmt.Sprintf("m%d.example.com:2379", i+1), strings.TrimPrefix(m.ClientURL(), "https://"), 1)
@@ -107,20 +107,20 @@ func queryNumbers(ctx context.Context, address, query string) (values []any, _ e
 	}
 	defer resp.Body.Close()
 
-	var answer struct {
+	var body struct {
 		Error string
 		Data  struct {
 			Result []struct{ Value [2]any }
 		}
 	}
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
+	if err := json.NewDecoder(resp.Body).Decode(&body); err != nil {
 		return nil, err
 	}
-	if answer.Error != "" {
-		return nil, errors.New(answer.Error)
+	if body.Error != "" {
+		return nil, errors.New(body.Error)
 	}
 
-	for _, r := range answer.Data.Result {
+	for _, r := range body.Data.Result {
 		if r.Value[1] != "NaN" {
 			values = append(values, r.Value[1])
 		}

@@ -98,9 +98,9 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes
 	if err != nil {
 		t.Fatal(err)
 	}
-	there := map[string]bool{}
+	present := map[string]bool{}
 	for _, kv := range got.Kvs {
-		there[string(kv.Key)] = true
+		present[string(kv.Key)] = true
 	}
 
 	missing := 0
@@ -108,7 +108,7 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes
 		if w.Revision >= put.Header.Revision {
 			t.Errorf("revision %d was seen, and the new cluster is at %d", w.Revision, put.Header.Revision)
 		}
-		if there[w.Key] {
+		if present[w.Key] {
 			continue
 		}
 		missing++
@@ -133,11 +133,11 @@ func TestRecover_refusedWithQuorum(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, options)
 				m := c.Members[0]
-				for _, there := range []string{"3 of 3", "2 of 3"} {
+				for _, available := range []string{"3 of 3", "2 of 3"} {
 					c.Members[0].Stop()
 					_, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{}, zerolog.Nop())
-					if err == nil || !strings.Contains(err.Error(), "has not lost its quorum: including this member, "+there) {
-						t.Errorf("%s there: %v", there, err)
+					if err == nil || !strings.Contains(err.Error(), "has not lost its quorum: including this member, "+available) {
+						t.Errorf("%s there: %v", available, err)
 					}
 					c.Members[1].Stop()
 				}
@@ -164,9 +164,9 @@ func TestRecover_namesUnknown(t *testing.T) {
 
 	m := c.Members[0]
 	m.Stop()
-	forgotten := m.Config() // the data directory has the domain and the server
-	forgotten.DiscoverySRV = ""
-	forgotten.DiscoverySRVServer = ""
+	withoutDNSFlags := m.Config() // the data directory has the domain and the server
+	withoutDNSFlags.DiscoverySRV = ""
+	withoutDNSFlags.DiscoverySRVServer = ""
 	server = publishInDNS(t, nil)
 
 	for _, step := range []struct {
@@ -176,7 +176,7 @@ func TestRecover_namesUnknown(t *testing.T) {
 	}{
 		{m.Config(), false, "run conclave recover with --skip-discovery"},
 		{m.Config(), true, "cannot tell whether member"},
-		{forgotten, false, "has not lost its quorum: including this member, 3 of 3"},
+		{withoutDNSFlags, false, "has not lost its quorum: including this member, 3 of 3"},
 	} {
 		_, err := daemon.Recover(t.Context(), step.cfg, daemon.RecoverOptions{SkipDiscovery: step.skip}, zerolog.Nop())
 		if err == nil || !strings.Contains(err.Error(), step.want) {
@@ -291,7 +291,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 			return lease.ID
 		}
 
-		left := func(id clientv3.LeaseID) int64 {
+		remainingTTL := func(id clientv3.LeaseID) int64 {
 			t.Helper()
 			r, err := userClient(t, "root", m.ClientURL).TimeToLive(testContext(t), id, clientv3.WithAttachedKeys())
 			if err != nil || len(r.Keys) != 1 || r.GrantedTTL != ttl {
@@ -303,7 +303,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		kept := grant("a/kept")
 		renewed := grant("a/renewed")
 		time.Sleep(10 * time.Second) // each poll would log in
-		testkit.Until(t, "time of the leases to pass", func() bool { return left(kept) <= ttl-10 })
+		testkit.Until(t, "time of the leases to pass", func() bool { return remainingTTL(kept) <= ttl-10 })
 		if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(testContext(t), renewed); err != nil {
 			t.Fatal(err)
 		}
@@ -316,8 +316,8 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		recovered(t, m, daemon.RecoverOptions{})
 		launchAll(m)
 		// A new leader adds two seconds, which others may have promised. The renewal has replicated the clock.
-		if a, b := left(kept), left(renewed); a > ttl-6 || b <= ttl-6 {
-			t.Errorf("the leases have %d and %d seconds left", a, b)
+		if keptTTL, renewedTTL := remainingTTL(kept), remainingTTL(renewed); keptTTL > ttl-6 || renewedTTL <= ttl-6 {
+			t.Errorf("the leases have %d and %d seconds left", keptTTL, renewedTTL)
 		}
 
 		alice := userClient(t, "alice", m.ClientURL)
@@ -340,9 +340,9 @@ func TestRecover_usersAndLeases(t *testing.T) {
 // running and log which cluster must be stopped, even if they learn of it during an election.
 func TestRecover_byMistake(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		said := newWaitFor("but this cluster has had a quorum since")
-		waits := newWaitFor("this member stops unless a leader is elected")
-		c := testcluster.Start(t, 3, testcluster.Options{Log: io.MultiWriter(said, waits)})
+		twoClustersLog := newWaitFor("but this cluster has had a quorum since")
+		awaitingElectionLog := newWaitFor("this member stops unless a leader is elected")
+		c := testcluster.Start(t, 3, testcluster.Options{Log: io.MultiWriter(twoClustersLog, awaitingElectionLog)})
 
 		c.Isolate(0)
 		c.Members[0].Stop()
@@ -366,15 +366,15 @@ func TestRecover_byMistake(t *testing.T) {
 		c.Heal()
 		c.Cut(1, 2)
 		select {
-		case <-waits.found:
-		case <-said.found: // an earlier election has proved that the cluster continued
+		case <-awaitingElectionLog.found:
+		case <-twoClustersLog.found: // an earlier election has proved that the cluster continued
 		case <-time.After(time.Minute):
 			t.Fatal("no member waited for the election to finish")
 		}
 
 		c.Heal()
 		select {
-		case <-said.found:
+		case <-twoClustersLog.found:
 		case <-time.After(time.Minute):
 			t.Fatal("no member logged that there are two clusters")
 		}
@@ -409,8 +409,8 @@ func TestRecover_wayBack(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		c.Stop()
 		m := c.Members[0]
-		no := errors.New("no")
-		if _, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{Confirm: func(daemon.Recovery) error { return no }}, zerolog.Nop()); !errors.Is(err, no) {
+		errDeclined := errors.New("no")
+		if _, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{Confirm: func(daemon.Recovery) error { return errDeclined }}, zerolog.Nop()); !errors.Is(err, errDeclined) {
 			t.Fatal(err)
 		}
 		r := recovered(t, m, daemon.RecoverOptions{})

@@ -26,8 +26,8 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	}
 	g.AwaitReady()
 
-	away := g.Members[2]
-	away.Proc.Stop()
+	lagging := g.Members[2]
+	lagging.Proc.Stop()
 	client := g.Client(g.Members[:2]...)
 	value := strings.Repeat("x", 1<<20)
 	put := func(from, to int) {
@@ -41,10 +41,10 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	awaitTruncation(g.Members[:2])
 
 	const received = 30 << 20
-	part := filepath.Join(away.DataDir, "member", "snap", "db.part")
+	part := filepath.Join(lagging.DataDir, "member", "snap", "db.part")
 	peers.limit(&byteQuota{limit: 2 * received}) // so the transfer cannot complete, however late the kill is
-	launch(away)
-	away.Proc.Await(serveTimeout, "to receive a part of the state", func() error {
+	launch(lagging)
+	lagging.Proc.Await(serveTimeout, "to receive a part of the state", func() error {
 		info, err := os.Stat(part)
 		if err == nil && info.Size() < received {
 			err = fmt.Errorf("it has %d bytes", info.Size())
@@ -52,37 +52,37 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 		return err
 	})
 
-	away.Proc.Kill()
-	kept, err := os.Stat(part)
+	lagging.Proc.Kill()
+	partial, err := os.Stat(part)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	peers.limit(nil)
 	put(160, 165)
-	launch(away)
-	away.AwaitReady()
-	if !strings.Contains(away.Proc.Output(), "installed a snapshot from the leader") {
+	launch(lagging)
+	lagging.AwaitReady()
+	if !strings.Contains(lagging.Proc.Output(), "installed a snapshot from the leader") {
 		t.Error("the member caught up without a snapshot install, so the test proves nothing")
 	}
 
-	got := 0.0 // bytes from both peers, including other traffic
-	for _, count := range scrape(t, away.ClientURL()+"/metrics")["etcd_network_peer_received_bytes_total"].counts {
+	bytesAfterRestart := 0.0 // bytes from both peers, including other traffic
+	for _, count := range scrape(t, lagging.ClientURL()+"/metrics")["etcd_network_peer_received_bytes_total"].counts {
 		bytes, err := strconv.ParseFloat(count, 64)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got += bytes
+		bytesAfterRestart += bytes
 	}
-	state, err := os.Stat(filepath.Join(away.DataDir, "member", "snap", "db"))
+	state, err := os.Stat(filepath.Join(lagging.DataDir, "member", "snap", "db"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rest := state.Size() - kept.Size(); got < float64(rest/2) || got > float64(rest+received*2/3) {
-		t.Errorf("%.0f MiB of %d were received after the restart", got/(1<<20), state.Size()>>20)
+	if missingBytes := state.Size() - partial.Size(); bytesAfterRestart < float64(missingBytes/2) || bytesAfterRestart > float64(missingBytes+received*2/3) {
+		t.Errorf("%.0f MiB of %d were received after the restart", bytesAfterRestart/(1<<20), state.Size()>>20)
 	}
 
-	if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
+	if out, err := lagging.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 		t.Errorf("%v %s", err, out)
 	}
 }

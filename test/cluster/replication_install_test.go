@@ -86,7 +86,7 @@ func (l *putLoad) end() {
 }
 
 // during returns the puts per second and the highest latency while f runs.
-func (l *putLoad) during(f func()) (rate float64, worst time.Duration) {
+func (l *putLoad) during(f func()) (rate float64, maxLatency time.Duration) {
 	before := l.puts.Load()
 	start := time.Now()
 	l.worst.Store(0)
@@ -102,11 +102,11 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	testkit.SkipIfShort(t, "writes some 200 MiB on each member")
 
 	c := testcluster.Start(t, 3, testcluster.Options{})
-	lead := c.AwaitLeader()
-	away := c.Members[(lead+1)%3]
-	cli := client(t, c.Members[lead].ClientURL)
+	leader := c.AwaitLeader()
+	lagging := c.Members[(leader+1)%3]
+	cli := client(t, c.Members[leader].ClientURL)
 
-	away.Stop()
+	lagging.Stop()
 	large := strings.Repeat("x", 1<<20)
 	var wg sync.WaitGroup
 	for w := range 4 {
@@ -122,16 +122,16 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	wg.Wait()
 
 	l := startLoad(t, cli, 8)
-	alone, worstAlone := l.during(func() { time.Sleep(time.Second) }) // only for the log
-	with, worstWith := l.during(func() {
-		launchAll(away)
-		testkit.Until(t, "the install", func() bool { return metricSum(t, away, "etcd_network_snapshot_receive_success") >= 1 })
+	rateBefore, maxBefore := l.during(func() { time.Sleep(time.Second) }) // only for the log
+	rateDuring, maxDuring := l.during(func() {
+		launchAll(lagging)
+		testkit.Until(t, "the install", func() bool { return metricSum(t, lagging, "etcd_network_snapshot_receive_success") >= 1 })
 	})
-	after, worstAfter := l.during(func() { time.Sleep(3 * time.Second) })
+	rateAfter, maxAfter := l.during(func() { time.Sleep(3 * time.Second) })
 	t.Logf("puts a second: %.0f before, %.0f during the install, %.0f after it with one member more; longest %v, %v, %v",
-		alone, with, after, worstAlone, worstWith, worstAfter)
-	if with < after/4 {
-		t.Errorf("the install reduces writes from %.0f to %.0f a second", after, with)
+		rateBefore, rateDuring, rateAfter, maxBefore, maxDuring, maxAfter)
+	if rateDuring < rateAfter/4 {
+		t.Errorf("the install reduces writes from %.0f to %.0f a second", rateAfter, rateDuring)
 	}
 
 	l.end()
@@ -144,7 +144,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 		t.Error("no member's metrics count the install")
 	}
 
-	if _, err := client(t, away.ClientURL).Put(testContext(t), "after", "v"); err != nil {
+	if _, err := client(t, lagging.ClientURL).Put(testContext(t), "after", "v"); err != nil {
 		t.Errorf("put through the member: %v", err)
 	}
 }

@@ -80,14 +80,14 @@ func TestCVE20181099_dnsRebinding(t *testing.T) {
 func TestGHSA5x4gq5rc36jp_weakCiphers(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-		one := c.Members[0]
-		with := func(suites ...uint16) *tls.Config {
+		m := c.Members[0]
+		withSuites := func(suites ...uint16) *tls.Config {
 			cfg := upTo(c.ClientTLS("root"), tls.VersionTLS12)
 			cfg.CipherSuites = suites
 			return cfg
 		}
 
-		if status, err := probeVersion(t, one.ClientURL, with(tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256)); status != http.StatusOK {
+		if status, err := probeVersion(t, m.ClientURL, withSuites(tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256)); status != http.StatusOK {
 			t.Errorf("a strong cipher: %d, %v", status, err)
 		}
 
@@ -96,7 +96,7 @@ func TestGHSA5x4gq5rc36jp_weakCiphers(t *testing.T) {
 			weak = append(weak, s.ID)
 		}
 		for _, suite := range weak {
-			if status, err := probeVersion(t, one.ClientURL, with(suite)); err == nil {
+			if status, err := probeVersion(t, m.ClientURL, withSuites(suite)); err == nil {
 				t.Errorf("%s: served with status %d", tls.CipherSuiteName(suite), status)
 			}
 		}
@@ -137,7 +137,7 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 		_, _ = cl.UserList(withToken(testContext(t), resp.Token), &pb.AuthUserListRequest{})
 		_, _ = cl.UserList(withToken(testContext(t), "x"+resp.Token), &pb.AuthUserListRequest{})
 
-		found := func(where, text string) {
+		checkNoSecrets := func(where, text string) {
 			t.Helper()
 			for _, s := range secrets {
 				if strings.Contains(text, s) {
@@ -147,23 +147,23 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 		}
 
 		for _, page := range []string{"/debug/vars", "/debug/requests", "/debug/events", "/debug/pprof/goroutine?debug=2", "/debug/pprof/cmdline", "/metrics"} {
-			answer, err := testcluster.HTTPClient(t, nil).Get(url + page)
+			pageResp, err := testcluster.HTTPClient(t, nil).Get(url + page)
 			if err != nil {
 				t.Fatal(err)
 			}
-			text, err := io.ReadAll(answer.Body)
+			text, err := io.ReadAll(pageResp.Body)
 			if err != nil {
 				t.Fatal(err)
 			}
-			_ = answer.Body.Close()
-			found(page, string(text))
+			_ = pageResp.Body.Close()
+			checkNoSecrets(page, string(text))
 		}
 
 		c.Stop()
 		if !strings.Contains(log.String(), "request stats") || !strings.Contains(log.String(), "authentication failed") {
 			t.Error("the log does not record the requests")
 		}
-		found("the log", log.String())
+		checkNoSecrets("the log", log.String())
 
 		files := 0
 		err = filepath.WalkDir(c.Members[0].Dir, func(path string, d fs.DirEntry, err error) error {
@@ -172,7 +172,7 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 			}
 			files++
 			text, err := os.ReadFile(path)
-			found(path, string(text))
+			checkNoSecrets(path, string(text))
 			return err
 		})
 		if err != nil || files < 4 {

@@ -125,10 +125,10 @@ var (
 // refused checks that the calls are denied to user, however they are sent.
 func (a *attacked) refused(user string, calls ...call) {
 	a.t.Helper()
-	for way, ask := range a.ways() {
+	for transport, send := range a.ways() {
 		for _, c := range calls {
-			if answer, err := ask(user, c.method, c.path, c.req); err == nil || !strings.Contains(err.Error(), "permission denied") {
-				a.t.Errorf("%s of %s, %s: %s, %v", c.path, user, way, answer, err)
+			if resp, err := send(user, c.method, c.path, c.req); err == nil || !strings.Contains(err.Error(), "permission denied") {
+				a.t.Errorf("%s of %s, %s: %s, %v", c.path, user, transport, resp, err)
 			}
 		}
 	}
@@ -137,10 +137,10 @@ func (a *attacked) refused(user string, calls ...call) {
 // allowed checks that the calls succeed for user.
 func (a *attacked) allowed(user string, calls ...call) {
 	a.t.Helper()
-	for way, ask := range a.ways() {
+	for transport, send := range a.ways() {
 		for _, c := range calls {
-			if _, err := ask(user, c.method, c.path, c.req); err != nil {
-				a.t.Errorf("%s of %s, %s: %v", c.path, user, way, err)
+			if _, err := send(user, c.method, c.path, c.req); err != nil {
+				a.t.Errorf("%s of %s, %s: %v", c.path, user, transport, err)
 			}
 		}
 	}
@@ -202,12 +202,12 @@ func TestPR21681_prevKVInTransaction(t *testing.T) {
 
 func prevKVInTransaction(a *attacked) {
 	a.asRoot(call{pb.Auth_RoleGrantPermission_FullMethodName, "", &pb.AuthRoleGrantPermissionRequest{Name: "a", Perm: &authpb.Permission{PermType: authpb.Permission_WRITE, Key: []byte("blind")}}})
-	blind := []byte("blind")
-	a.allowed("alice", kvTxn(txnWith(putsOp(&pb.PutRequest{Key: blind}))))
+	writeOnlyKey := []byte("blind")
+	a.allowed("alice", kvTxn(txnWith(putsOp(&pb.PutRequest{Key: writeOnlyKey}))))
 	a.refused("alice",
-		kvPut(&pb.PutRequest{Key: blind, PrevKv: true}),
-		kvTxn(txnWith(putsOp(&pb.PutRequest{Key: blind, PrevKv: true}))), kvTxn(txnWith(deletesOp(&pb.DeleteRangeRequest{Key: blind, PrevKv: true}))),
-		call{pb.KV_DeleteRange_FullMethodName, "/v3/kv/deleterange", &pb.DeleteRangeRequest{Key: blind, PrevKv: true}},
+		kvPut(&pb.PutRequest{Key: writeOnlyKey, PrevKv: true}),
+		kvTxn(txnWith(putsOp(&pb.PutRequest{Key: writeOnlyKey, PrevKv: true}))), kvTxn(txnWith(deletesOp(&pb.DeleteRangeRequest{Key: writeOnlyKey, PrevKv: true}))),
+		call{pb.KV_DeleteRange_FullMethodName, "/v3/kv/deleterange", &pb.DeleteRangeRequest{Key: writeOnlyKey, PrevKv: true}},
 	)
 }
 
@@ -238,13 +238,13 @@ func TestCVE202332082_leaseTimeToLive(t *testing.T) {
 func leaseTimeToLive(a *attacked) {
 	a.asRoot(call{pb.Lease_LeaseGrant_FullMethodName, "", &pb.LeaseGrantRequest{ID: 8, TTL: 1000}})
 	a.asRoot(kvPut(&pb.PutRequest{Key: []byte("secret"), Lease: 8}))
-	ask := func(keys bool) call {
+	timeToLive := func(keys bool) call {
 		return call{pb.Lease_LeaseTimeToLive_FullMethodName, "/v3/lease/timetolive", &pb.LeaseTimeToLiveRequest{ID: 8, Keys: keys}}
 	}
-	a.refused("poor", ask(true))
-	a.refused("alice", ask(true), call{pb.Lease_LeaseLeases_FullMethodName, "/v3/lease/leases", &pb.LeaseLeasesRequest{}})
-	a.allowed("alice", ask(false))
-	a.allowed("root", ask(true))
+	a.refused("poor", timeToLive(true))
+	a.refused("alice", timeToLive(true), call{pb.Lease_LeaseLeases_FullMethodName, "/v3/lease/leases", &pb.LeaseLeasesRequest{}})
+	a.allowed("alice", timeToLive(false))
+	a.allowed("root", timeToLive(true))
 }
 
 // Leases, alarms, compactions and the list of members needed no authentication. The first fix then kept ordinary
@@ -256,7 +256,7 @@ func TestCVE202633413_callsWithoutAuthentication(t *testing.T) {
 }
 
 func callsWithoutAuthentication(a *attacked) {
-	admin := []call{
+	adminCalls := []call{
 		{pb.KV_Compact_FullMethodName, "/v3/kv/compaction", &pb.CompactionRequest{Revision: 1}},
 		{pb.Maintenance_Alarm_FullMethodName, "/v3/maintenance/alarm", &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}},
 		{pb.Maintenance_Defragment_FullMethodName, "/v3/maintenance/defragment", &pb.DefragmentRequest{}},
@@ -267,17 +267,17 @@ func callsWithoutAuthentication(a *attacked) {
 		{pb.Auth_UserAdd_FullMethodName, "/v3/auth/user/add", &pb.AuthUserAddRequest{Name: "eve"}},
 		{pb.Auth_AuthDisable_FullMethodName, "/v3/auth/disable", &pb.AuthDisableRequest{}},
 	}
-	user := []call{
+	userCalls := []call{
 		{pb.Lease_LeaseGrant_FullMethodName, "/v3/lease/grant", &pb.LeaseGrantRequest{TTL: 100}},
 		{pb.Maintenance_Alarm_FullMethodName, "/v3/maintenance/alarm", &pb.AlarmRequest{}},
 		{pb.Maintenance_Status_FullMethodName, "/v3/maintenance/status", &pb.StatusRequest{}},
 		{pb.Cluster_MemberList_FullMethodName, "/v3/cluster/member/list", &pb.MemberListRequest{}},
 	}
 
-	a.refused("alice", admin...)
-	a.allowed("poor", user...)
+	a.refused("alice", adminCalls...)
+	a.allowed("poor", userCalls...)
 
-	for _, c := range append(admin, user...) { // with a certificate of an unknown user
+	for _, c := range append(adminCalls, userCalls...) { // with a certificate of an unknown user
 		err := a.conn("stranger").Invoke(testContext(a.t), c.method, c.req, newResponseFor(a.t, c.method))
 		if text := status.Convert(err).Message(); !strings.Contains(text, "permission denied") && !strings.Contains(text, "user name not found") {
 			a.t.Errorf("%s as an unknown user: %v", c.method, err)
@@ -298,14 +298,14 @@ func TestCVE202673499_openEndedWatch(t *testing.T) {
 func openEndedWatch(a *attacked) {
 	const nobody = "nobody"
 	token := login(a.t, a.conn(nobody), "alice")
-	for end, want := range map[string]bool{"": true, "\x00": false, "shared\x00": true, "shared\x00\x00": false, "t": false} {
-		ask := &pb.WatchCreateRequest{Key: []byte("shared"), RangeEnd: []byte(end)}
-		for way, said := range map[string]string{
-			"token": a.watch(nobody, token, ask), "certificate": a.watch("alice", "", ask),
-			"token, JSON": a.watchJSON(nobody, token, ask), "certificate, JSON": a.watchJSON("alice", "", ask),
+	for end, allowed := range map[string]bool{"": true, "\x00": false, "shared\x00": true, "shared\x00\x00": false, "t": false} {
+		req := &pb.WatchCreateRequest{Key: []byte("shared"), RangeEnd: []byte(end)}
+		for transport, resp := range map[string]string{
+			"token": a.watch(nobody, token, req), "certificate": a.watch("alice", "", req),
+			"token, JSON": a.watchJSON(nobody, token, req), "certificate, JSON": a.watchJSON("alice", "", req),
 		} {
-			if strings.Contains(said, "permission denied") == want {
-				a.t.Errorf("end %q, %s: %s", end, way, said)
+			if strings.Contains(resp, "permission denied") == allowed {
+				a.t.Errorf("end %q, %s: %s", end, transport, resp)
 			}
 		}
 	}

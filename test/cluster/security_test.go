@@ -70,14 +70,14 @@ func admissionForger(t *testing.T, secretFile string) forger {
 }
 
 // strangerForger has a CA of its own that looks like the given one.
-func strangerForger(t *testing.T, like *x509.Certificate) forger {
+func strangerForger(t *testing.T, original *x509.Certificate) forger {
 	t.Helper()
 	key := freshKey(t)
-	shape := &x509.Certificate{
-		SerialNumber: like.SerialNumber, Subject: like.Subject, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: like.NotBefore, NotAfter: like.NotAfter, KeyUsage: x509.KeyUsageCertSign, SubjectKeyId: like.SubjectKeyId,
+	template := &x509.Certificate{
+		SerialNumber: original.SerialNumber, Subject: original.Subject, IsCA: true, BasicConstraintsValid: true,
+		NotBefore: original.NotBefore, NotAfter: original.NotAfter, KeyUsage: x509.KeyUsageCertSign, SubjectKeyId: original.SubjectKeyId,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, shape, shape, key.Public(), key)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,14 +161,14 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		peerCA, clientCA := c.Authorities()
 		domain := peerCA.TrustDomain()
-		one := c.Members[0]
+		m := c.Members[0]
 		user := c.ClientTLS("root")
-		if status, err := probeVersion(t, one.ClientURL, user); status != http.StatusOK {
+		if status, err := probeVersion(t, m.ClientURL, user); status != http.StatusOK {
 			t.Fatalf("a user's certificate: %d, %v", status, err)
 		}
 
-		ending := testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
-		time.Sleep(time.Until(ending.Leaf.NotAfter.Add(time.Second)))
+		expired := testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
+		time.Sleep(time.Until(expired.Leaf.NotAfter.Add(time.Second)))
 		admission := admissionForger(t, c.SecretFile)
 		rootURI := "conclave://" + domain + "/user/root"
 
@@ -176,17 +176,17 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 			"no certificate":       withClientCerts(),
 			"TLS 1.0":              upTo(user, tls.VersionTLS10),
 			"TLS 1.1":              upTo(user, tls.VersionTLS11),
-			"member":               withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
+			"member":               withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
 			"server":               withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "root", Hosts: []string{"root"}})),
 			"user by the peer CA":  withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
-			"member by client CA":  withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
-			"expired":              withClientCerts(ending),
-			"admission":            withClientCerts(admission.sign(t, "member", memberURI(domain, one.Daemon.ID()))),
+			"member by client CA":  withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
+			"expired":              withClientCerts(expired),
+			"admission":            withClientCerts(admission.sign(t, "member", memberURI(domain, m.Daemon.ID()))),
 			"user by admission CA": withClientCerts(admission.sign(t, "root", rootURI)),
 			"another trust domain": withClientCerts(admissionForger(t, otherSecret(t)).sign(t, "root", rootURI)),
 			"a CA of that name":    withClientCerts(strangerForger(t, clientCA.Certificate()).sign(t, "root", rootURI)),
 		} {
-			if status, err := probeVersion(t, one.ClientURL, cfg); err == nil {
+			if status, err := probeVersion(t, m.ClientURL, cfg); err == nil {
 				t.Errorf("%s: served with status %d", name, status)
 			}
 		}
@@ -199,41 +199,41 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		peerCA, clientCA := c.Authorities()
 		domain := peerCA.TrustDomain()
-		one := c.Members[0]
-		two := c.Members[1].Daemon.ID()
+		m := c.Members[0]
+		peerID := c.Members[1].Daemon.ID()
 
 		member := func(ca *certificate.Authority, id uint64) *tls.Config {
 			return withClientCerts(testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
 		}
-		if status, err := probeVersion(t, one.PeerURL, member(peerCA, two)); status != http.StatusOK {
+		if status, err := probeVersion(t, m.PeerURL, member(peerCA, peerID)); status != http.StatusOK {
 			t.Fatalf("a member's certificate: %d, %v", status, err)
 		}
 
 		admission := admissionForger(t, c.SecretFile)
-		grpc := member(peerCA, two)
+		grpc := member(peerCA, peerID)
 		grpc.NextProtos = []string{"h2"}
 		for name, cfg := range map[string]*tls.Config{
 			"no certificate":       withClientCerts(),
-			"TLS 1.2":              upTo(member(peerCA, two), tls.VersionTLS12),
+			"TLS 1.2":              upTo(member(peerCA, peerID), tls.VersionTLS12),
 			"gRPC":                 grpc,
 			"user":                 c.ClientTLS("root"),
-			"member by client CA":  member(clientCA, two),
+			"member by client CA":  member(clientCA, peerID),
 			"user by the peer CA":  withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
-			"server":               withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: two, Hosts: []string{"127.0.0.1"}})),
+			"server":               withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: peerID, Hosts: []string{"127.0.0.1"}})),
 			"user, admission":      withClientCerts(admission.sign(t, "root", "conclave://"+domain+"/user/root")),
-			"another trust domain": withClientCerts(admissionForger(t, otherSecret(t)).sign(t, "member", memberURI(domain, two))),
-			"a CA of that name":    withClientCerts(strangerForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, two))),
-			"two names in one":     withClientCerts(admission.sign(t, "member", memberURI(domain, two)+"?"+domain)),
+			"another trust domain": withClientCerts(admissionForger(t, otherSecret(t)).sign(t, "member", memberURI(domain, peerID))),
+			"a CA of that name":    withClientCerts(strangerForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, peerID))),
+			"two names in one":     withClientCerts(admission.sign(t, "member", memberURI(domain, peerID)+"?"+domain)),
 		} {
-			if status, err := probeVersion(t, one.PeerURL, cfg); err == nil {
+			if status, err := probeVersion(t, m.PeerURL, cfg); err == nil {
 				t.Errorf("%s: served with status %d", name, status)
 			}
 		}
 
 		// The secret file alone can sign an admission certificate for an already certified or unknown member. It passes
 		// the handshake, but only gets an error that explains the refusal.
-		for name, id := range map[string]uint64{"certified member, admission": two, "unknown, admission": 0xbad} {
-			status, err := probeVersion(t, one.PeerURL, withClientCerts(admission.sign(t, "member", memberURI(domain, id))))
+		for name, id := range map[string]uint64{"certified member, admission": peerID, "unknown, admission": 0xbad} {
+			status, err := probeVersion(t, m.PeerURL, withClientCerts(admission.sign(t, "member", memberURI(domain, id))))
 			if status != http.StatusForbidden {
 				t.Errorf("%s: status %d, %v", name, status, err)
 			}
@@ -304,18 +304,18 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
-		one := c.Members[0]
+		m := c.Members[0]
 
 		if _, err := secureClient(t, c, "root").Put(testContext(t), "secret-key", "secret-value"); err != nil {
 			t.Fatal(err)
 		}
-		_, _ = probeVersion(t, one.ClientURL, withClientCerts())
-		_, _ = probeVersion(t, one.PeerURL, withClientCerts())
-		one.Stop()
-		launchAll(one)
+		_, _ = probeVersion(t, m.ClientURL, withClientCerts())
+		_, _ = probeVersion(t, m.PeerURL, withClientCerts())
+		m.Stop()
+		launchAll(m)
 
 		secrets := []string{"secret-value"}
-		for _, path := range []string{c.SecretFile, filepath.Join(one.Dir, "pki", "peer.pem"), filepath.Join(one.Dir, "pki", "server.pem")} {
+		for _, path := range []string{c.SecretFile, filepath.Join(m.Dir, "pki", "peer.pem"), filepath.Join(m.Dir, "pki", "server.pem")} {
 			lines := keyMaterial(t, path)
 			if len(lines) == 0 {
 				t.Errorf("%s holds no key", path)
@@ -341,10 +341,10 @@ func TestSecure_halfOpenConnections(t *testing.T) {
 	t.Parallel()
 
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	one := c.Members[0]
+	m := c.Members[0]
 
 	var dialer net.Dialer
-	for _, base := range []string{one.ClientURL, one.PeerURL} {
+	for _, base := range []string{m.ClientURL, m.PeerURL} {
 		for range 1500 {
 			conn, err := dialer.DialContext(testContext(t), "tcp", strings.TrimPrefix(base, "https://"))
 			if err != nil {
@@ -356,8 +356,8 @@ func TestSecure_halfOpenConnections(t *testing.T) {
 	}
 
 	peerCA, _ := c.Authorities()
-	member := testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})
-	for base, cfg := range map[string]*tls.Config{one.ClientURL: c.ClientTLS("root"), one.PeerURL: withClientCerts(member)} {
+	member := testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})
+	for base, cfg := range map[string]*tls.Config{m.ClientURL: c.ClientTLS("root"), m.PeerURL: withClientCerts(member)} {
 		begin := time.Now()
 		status, err := probeVersion(t, base, cfg)
 		if took := time.Since(begin); status != http.StatusOK || took > 20*time.Second {

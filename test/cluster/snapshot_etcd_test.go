@@ -179,46 +179,46 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 		{"conclave to conclave, one to three", ours, ours, 1, 3},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			from := groupOf(t, tt.from, tt.members)
-			from.Launch()
-			from.AwaitReady()
-			fillKeys(from, uint64(tt.members))
-			grantLeases(from)
-			file := filepath.Join(from.Dir, "backup.db")
-			last := from.Members[len(from.Members)-1]
+			source := groupOf(t, tt.from, tt.members)
+			source.Launch()
+			source.AwaitReady()
+			fillKeys(source, uint64(tt.members))
+			grantLeases(source)
+			file := filepath.Join(source.Dir, "backup.db")
+			last := source.Members[len(source.Members)-1]
 			awaitStoredVersion(last)
-			out := must(t, from.Dir, append(tt.from.save, file, "--endpoints", last.ClientURL())...)
+			out := must(t, source.Dir, append(tt.from.save, file, "--endpoints", last.ClientURL())...)
 			if !strings.Contains(out, "Snapshot saved at "+file) || !strings.Contains(out, "Server version 3.7.0") {
 				t.Errorf("output of save: %s", out)
 			}
-			before := hashAt(from, 0)
-			leases := listLeases(from)
+			savedHash := hashAt(source, 0)
+			leases := listLeases(source)
 			if want := `7 of 500: ["leased/a" "leased/b"]; 7fffffffffffffff of 3000: []; 8 of 1000: []`; leases != want {
 				t.Errorf("leases %s, want %s", leases, want)
 			}
-			stopAll(from)
+			stopAll(source)
 			sameStatus(t, file)
 			etcdutl := realTool(t, "etcdutl")
-			must(t, from.Dir, "cp", file, file+".copy") // hashkv modifies its file
-			offline := strings.ReplaceAll(must(t, from.Dir, etcdutl, "hashkv", file+".copy"), " ", "")
-			if !strings.HasPrefix(before, "hash "+strings.Split(offline, ",")[0]+" ") {
-				t.Errorf("etcdutl hashkv of the file: %s, the members: %s", offline, before)
+			must(t, source.Dir, "cp", file, file+".copy") // hashkv modifies its file
+			offline := strings.ReplaceAll(must(t, source.Dir, etcdutl, "hashkv", file+".copy"), " ", "")
+			if !strings.HasPrefix(savedHash, "hash "+strings.Split(offline, ",")[0]+" ") {
+				t.Errorf("etcdutl hashkv of the file: %s, the members: %s", offline, savedHash)
 			}
 
-			to := groupOf(t, tt.to, tt.restore)
-			restoreAll(to, tt.to, file)
+			target := groupOf(t, tt.to, tt.restore)
+			restoreAll(target, tt.to, file)
 			if tt.to.server != conclave {
-				must(t, to.Dir, etcdutl, "defrag", "--data-dir", to.Members[0].DataDir)
+				must(t, target.Dir, etcdutl, "defrag", "--data-dir", target.Members[0].DataDir)
 			}
-			to.Launch()
-			to.AwaitReady()
-			if after := hashAt(to, 0); after != before {
-				t.Errorf("restored: %s, saved: %s", after, before)
+			target.Launch()
+			target.AwaitReady()
+			if after := hashAt(target, 0); after != savedHash {
+				t.Errorf("restored: %s, saved: %s", after, savedHash)
 			}
-			if after := listLeases(to); after != leases {
+			if after := listLeases(target); after != leases {
 				t.Errorf("leases restored: %s, saved: %s", after, leases)
 			}
-			client := to.Members[0].Client()
+			client := target.Members[0].Client()
 			if got, err := client.Get(t.Context(), "last"); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "written" {
 				t.Errorf("the last write before the snapshot: %v, %v", got, err)
 			}
@@ -228,8 +228,8 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			if got, err := client.Get(t.Context(), "leased/", clientv3.WithPrefix()); err != nil || len(got.Kvs) != 0 {
 				t.Errorf("after the end of their lease: %v, %v", got, err)
 			}
-			fillKeys(to, 9)
-			hashAt(to, 0)
+			fillKeys(target, 9)
+			hashAt(target, 0)
 		})
 	}
 }
@@ -255,17 +255,17 @@ func TestSnapshot_progressOnTerminals(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(g.Dir, "restored")); err != nil {
 			t.Fatal(err)
 		}
-		drawn := must(t, g.Dir, installed(t, "script"), "-qec", tt.command, "/dev/null")
-		if want := regexp.MustCompile(`\r` + tt.verb + ` \[={30}\] 100% \d+\.\d MB of \d+\.\d MB, [\d.]+ [kMG]?B/s`); !want.MatchString(drawn) {
-			t.Errorf("on a terminal: %q", drawn)
+		terminalOutput := must(t, g.Dir, installed(t, "script"), "-qec", tt.command, "/dev/null")
+		if want := regexp.MustCompile(`\r` + tt.verb + ` \[={30}\] 100% \d+\.\d MB of \d+\.\d MB, [\d.]+ [kMG]?B/s`); !want.MatchString(terminalOutput) {
+			t.Errorf("on a terminal: %q", terminalOutput)
 		}
 	}
 
 	// A text that does not fit into a line would be drawn repeatedly.
-	at := " --endpoints " + g.Members[0].ClientURL()
-	drawn := must(t, g.Dir, installed(t, "script"), "-qec", "stty cols 40; "+conclave+" snapshot save "+file+at+"; "+conclave+" defrag"+at, "/dev/null")
-	if !regexp.MustCompile(`\rsaving 100% [^\r]{10,27}\x1b`).MatchString(drawn) || !strings.Contains(drawn, "\rdefragmenting 1 of 1: ") {
-		t.Errorf("on a narrow terminal: %q", drawn)
+	endpointFlag := " --endpoints " + g.Members[0].ClientURL()
+	terminalOutput := must(t, g.Dir, installed(t, "script"), "-qec", "stty cols 40; "+conclave+" snapshot save "+file+endpointFlag+"; "+conclave+" defrag"+endpointFlag, "/dev/null")
+	if !regexp.MustCompile(`\rsaving 100% [^\r]{10,27}\x1b`).MatchString(terminalOutput) || !strings.Contains(terminalOutput, "\rdefragmenting 1 of 1: ") {
+		t.Errorf("on a narrow terminal: %q", terminalOutput)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 	mixed := ours
 	mixed.restore = theirs.restore
 
-	var answers [3][]string
+	var responses [3][]string
 	for i, k := range []kind{ours, theirs, mixed} {
 		g.Program = k.server
 		for _, m := range g.Members {
@@ -314,13 +314,13 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 		restoreAll(g, k, file, "--bump-revision", "1000000", "--mark-compacted")
 		g.Launch()
 		g.AwaitReady()
-		answers[i] = restoredResponses(g)
+		responses[i] = restoredResponses(g)
 		stopAll(g)
 	}
 
-	for i := range answers[0] {
-		if answers[0][i] != answers[1][i] || answers[2][i] != answers[1][i] {
-			t.Errorf("conclave: %s\netcd:     %s\nconclave after etcdutl: %s", answers[0][i], answers[1][i], answers[2][i])
+	for i := range responses[0] {
+		if responses[0][i] != responses[1][i] || responses[2][i] != responses[1][i] {
+			t.Errorf("conclave: %s\netcd:     %s\nconclave after etcdutl: %s", responses[0][i], responses[1][i], responses[2][i])
 		}
 	}
 }
@@ -328,35 +328,35 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 // restoredResponses sends a fixed series of requests to a restored group, and returns the responses as text.
 func restoredResponses(g *group) (out []string) {
 	g.T.Helper()
-	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	record := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	client := g.Members[0].Client()
 	list, err := client.MemberList(g.T.Context())
 	if err != nil {
 		g.T.Fatal(err)
 	}
 	for _, m := range list.Members {
-		say("member %x of %x: %s %v", m.ID, list.Header.ClusterId, m.Name, m.PeerURLs)
+		record("member %x of %x: %s %v", m.ID, list.Header.ClusterId, m.Name, m.PeerURLs)
 	}
 
 	all, err := client.Get(g.T.Context(), "", clientv3.WithPrefix())
-	say("all: %v %v", all.Kvs, err)
+	record("all: %v %v", all.Kvs, err)
 	revision := all.Header.Revision
-	for _, at := range []int64{revision - 1, revision - 1000000, 5} {
-		_, err := client.Get(g.T.Context(), "last", clientv3.WithRev(at))
-		say("at %d: %v", at, err)
+	for _, rev := range []int64{revision - 1, revision - 1000000, 5} {
+		_, err := client.Get(g.T.Context(), "last", clientv3.WithRev(rev))
+		record("at %d: %v", rev, err)
 	}
 
 	put, err := client.Put(g.T.Context(), "new", "value")
 	if err != nil {
 		g.T.Fatal(err)
 	}
-	say("put at %d, before it %d", put.Header.Revision, revision)
-	say("%s", hashAt(g, 0))
-	say("%s", hashAt(g, revision))
+	record("put at %d, before it %d", put.Header.Revision, revision)
+	record("%s", hashAt(g, 0))
+	record("%s", hashAt(g, revision))
 
 	if _, err := client.Compact(g.T.Context(), revision+1, clientv3.WithCompactPhysical()); err != nil {
 		g.T.Fatal(err)
 	}
-	say("%s", hashAt(g, 0))
+	record("%s", hashAt(g, 0))
 	return out
 }

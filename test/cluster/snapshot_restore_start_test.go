@@ -31,8 +31,8 @@ func publishInDNS(t *testing.T, members []*testcluster.Member, more ...dnssrv.Re
 	for _, m := range members {
 		host := m.Name + ".conclave.test"
 		records = append(records, dnssrv.Record{Host: host, Addr: netip.MustParseAddr("127.0.0.1")})
-		for service, at := range map[string]string{"_etcd-server._tcp": m.PeerURL, "_etcd-client._tcp": m.ClientURL} {
-			u, err := url.Parse(at)
+		for service, rawURL := range map[string]string{"_etcd-server._tcp": m.PeerURL, "_etcd-client._tcp": m.ClientURL} {
+			u, err := url.Parse(rawURL)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -119,18 +119,18 @@ func forgetClientURLs(t *testing.T, m *testcluster.Member) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept := regexp.MustCompile(`(?s)"client_urls": \[.*?\]`).ReplaceAll(raw, []byte(`"client_urls": null`))
-	if bytes.Equal(kept, raw) {
+	stripped := regexp.MustCompile(`(?s)"client_urls": \[.*?\]`).ReplaceAll(raw, []byte(`"client_urls": null`))
+	if bytes.Equal(stripped, raw) {
 		t.Fatalf("no client URLs in %s", raw)
 	}
-	if err := durable.WriteFile(path, kept, 0o600); err != nil {
+	if err := durable.WriteFile(path, stripped, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // refusedStart checks that a start is refused with an error that contains all parts,
 // and not the text never.
-func refusedStart(t *testing.T, m *testcluster.Member, never string, parts ...string) {
+func refusedStart(t *testing.T, m *testcluster.Member, forbidden string, parts ...string) {
 	t.Helper()
 	m.Launch()
 	err := m.AwaitEnd()
@@ -143,8 +143,8 @@ func refusedStart(t *testing.T, m *testcluster.Member, never string, parts ...st
 			t.Errorf("%s does not say %q", m.Name, part)
 		}
 	}
-	if strings.Contains(err.Error(), never) {
-		t.Errorf("%s says %q", m.Name, never)
+	if strings.Contains(err.Error(), forbidden) {
+		t.Errorf("%s says %q", m.Name, forbidden)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 		lost := c.Members[2]
 		lost.Stop()
 
-		alone := func() {
+		restoreAlone := func() {
 			t.Helper()
 			if err := os.RemoveAll(lost.Dir); err != nil {
 				t.Fatal(err)
@@ -184,7 +184,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 			}
 		}
 
-		alone()
+		restoreAlone()
 		wantFinding(t, examine(t, lost.Config()), "membership", "was restored for a cluster of m3=http://localhost:2380", "conclave member readmit m3")
 		refusedStart(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
 			"conclave member readmit m3")
@@ -315,10 +315,10 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 			c.again()
 
 			lost.Launch()
-			said := fmt.Sprint(lost.AwaitEnd())
-			restoresAll := strings.Contains(strings.ReplaceAll(said, "if none has, run `conclave snapshot restore`", ""), "snapshot restore")
-			if restoresAll || !regexp.MustCompile(c.way).MatchString(said) {
-				t.Errorf("m3 says %q, want %q and no restore", said, c.way)
+			exitMessage := fmt.Sprint(lost.AwaitEnd())
+			restoresAll := strings.Contains(strings.ReplaceAll(exitMessage, "if none has, run `conclave snapshot restore`", ""), "snapshot restore")
+			if restoresAll || !regexp.MustCompile(c.way).MatchString(exitMessage) {
+				t.Errorf("m3 says %q, want %q and no restore", exitMessage, c.way)
 			}
 		}
 

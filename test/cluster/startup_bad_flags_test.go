@@ -123,9 +123,9 @@ func TestBadInput_oneLineAndAnotherTry(t *testing.T) {
 			if err := os.RemoveAll(s.DataDir); err != nil {
 				t.Fatal(err)
 			}
-			litter, err := os.ReadDir(s.Home)
-			if err != nil || len(litter) != 1 {
-				t.Errorf("left in the working directory: %v %v", litter, err)
+			entries, err := os.ReadDir(s.Home)
+			if err != nil || len(entries) != 1 {
+				t.Errorf("left in the working directory: %v %v", entries, err)
 			}
 		})
 	}
@@ -182,18 +182,18 @@ func (s *solo) badSecrets(t *testing.T) []badInput {
 		t.Fatal(err)
 	}
 
-	open := writeFile(t, filepath.Join(s.Cluster.Dir, "open.secret"), string(text))
-	if err := os.Chmod(open, 0o644); err != nil {
+	worldReadable := writeFile(t, filepath.Join(s.Cluster.Dir, "open.secret"), string(text))
+	if err := os.Chmod(worldReadable, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	cut := writeFile(t, filepath.Join(s.Cluster.Dir, "cut.secret"), string(text[:len(text)/2]))
-	none := filepath.Join(s.Cluster.Dir, "no.secret")
+	truncated := writeFile(t, filepath.Join(s.Cluster.Dir, "cut.secret"), string(text[:len(text)/2]))
+	missing := filepath.Join(s.Cluster.Dir, "no.secret")
 	list := "one=http://" + s.IP + ":" + s.PeerPort
 
 	return []badInput{
-		{"worldReadable", static.set("cluster-secret-file", open), static, []string{"--cluster-secret-file " + open, "mode 0644", "chmod 600 " + open}},
-		{"noSecretFile", static.set("cluster-secret-file", none), static, []string{"--cluster-secret-file " + none, "no such file", "conclave cluster-secret new"}},
-		{"cutSecretFile", static.set("cluster-secret-file", cut), static, []string{"--cluster-secret-file " + cut, "copy the file again"}},
+		{"worldReadable", static.set("cluster-secret-file", worldReadable), static, []string{"--cluster-secret-file " + worldReadable, "mode 0644", "chmod 600 " + worldReadable}},
+		{"noSecretFile", static.set("cluster-secret-file", missing), static, []string{"--cluster-secret-file " + missing, "no such file", "conclave cluster-secret new"}},
+		{"cutSecretFile", static.set("cluster-secret-file", truncated), static, []string{"--cluster-secret-file " + truncated, "copy the file again"}},
 		{"plaintextListWithSecret", static.set("initial-cluster", list), static, []string{"http://" + s.IP + ":" + s.PeerPort, "https"}},
 		{"plaintextURLsWithSecret", plain.set("cluster-secret-file", s.Cluster.Secret), plain,
 			[]string{"--listen-peer-urls http://" + s.IP + ":" + s.PeerPort, "--cluster-secret-file " + s.Cluster.Secret, "use https, or remove the secret flag"}},

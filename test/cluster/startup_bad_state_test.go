@@ -53,13 +53,13 @@ func TestBadInput_portTaken(t *testing.T) {
 		{"client", s.ClientPort, "--listen-client-urls"}, {"peer", s.PeerPort, "--listen-peer-urls"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			taker, err := net.Listen("tcp", net.JoinHostPort(s.IP, c.port))
+			listener, err := net.Listen("tcp", net.JoinHostPort(s.IP, c.port))
 			if err != nil {
 				t.Fatal(err)
 			}
 			refusal(t, launch(t, "one", s.Home, good.argv()...), c.flag, s.IP+":"+c.port, "already in use", "stop", "another")
 			untouched(t, s.DataDir)
-			taker.Close()
+			listener.Close()
 		})
 	}
 	s.works(t, good)
@@ -123,7 +123,7 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			g := newGroup(t, 3, c.secure)
 			moved := g.Members[2]
-			kept := moved.DataDir + "-of-a"
+			foreignDir := moved.DataDir + "-of-a"
 			form := func(token string) {
 				for _, m := range g.Members {
 					m.Launch("--initial-cluster-token", token)
@@ -133,7 +133,7 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 
 			form("a")
 			stopAll(g)
-			if err := os.Rename(moved.DataDir, kept); err != nil {
+			if err := os.Rename(moved.DataDir, foreignDir); err != nil {
 				t.Fatal(err)
 			}
 			for _, m := range g.Members[:2] {
@@ -148,11 +148,11 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 			form("b")
 
 			moved.Proc.Stop()
-			own := moved.DataDir
-			moved.DataDir = kept
+			ownDir := moved.DataDir
+			moved.DataDir = foreignDir
 			refusal(t, moved.Launch("--initial-cluster-token", "a"), c.want...)
 
-			moved.DataDir = own
+			moved.DataDir = ownDir
 			moved.Launch("--initial-cluster-token", "b")
 			moved.AwaitReady()
 		})
@@ -213,13 +213,13 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 			m := g.Members[0]
 			m.Proc.Stop()
 
-			again := func(more ...string) *process {
+			restart := func(more ...string) *process {
 				return launch(t, m.Name, m.Home, append([]string{conclave, "--name", m.Name, "--data-dir", m.DataDir}, more...)...)
 			}
 			unchanged(t, m.DataDir, func() {
 				if !secure {
 					secret := newSecret(t, g.Dir)
-					refusal(t, again("--cluster-secret-file", secret), "--cluster-secret-file "+secret, m.DataDir, "--adopt-ca", "--cluster-secret-file=")
+					refusal(t, restart("--cluster-secret-file", secret), "--cluster-secret-file "+secret, m.DataDir, "--adopt-ca", "--cluster-secret-file=")
 					return
 				}
 
@@ -227,7 +227,7 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 				must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", "ca", "--profile", "server", "--cn", "own", "--hosts", m.IP, "--out", ".")
 				cert := filepath.Join(g.Dir, "own.pem")
 				key := filepath.Join(g.Dir, "own-key.pem")
-				refusal(t, again("--cert-file", cert, "--key-file", key), "certificate flags", m.DataDir, "remove the flags")
+				refusal(t, restart("--cert-file", cert, "--key-file", key), "certificate flags", m.DataDir, "remove the flags")
 			})
 
 			m.Launch()

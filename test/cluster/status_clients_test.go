@@ -23,9 +23,9 @@ func openRefusedStreams(t *testing.T, m *testcluster.Member) {
 	defer conn.Close()
 	ctx := withToken(testContext(t), login(t, conn, "alice"))
 
-	everything := m.Daemon.Memory().Hold(budget.Streams, budget.Client{})
-	everything.Force(1 << 50)
-	defer everything.Release()
+	reservation := m.Daemon.Memory().Hold(budget.Streams, budget.Client{})
+	reservation.Force(1 << 50)
+	defer reservation.Release()
 
 	for range 100 {
 		_, err := pb.NewWatchClient(conn).Watch(ctx)
@@ -53,10 +53,10 @@ func TestStatus_refusedClients(t *testing.T) {
 			poor := userClient(t, "poor", m.ClientURL)
 			root := userClient(t, "root", m.ClientURL)
 
-			hidden := overviewFor(t, poor)
+			redacted := overviewFor(t, poor)
 			report, err := conclavepb.NewDebugClient(poor.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 			testkit.Must(t, err)
-			if text := hidden.String() + report.String(); strings.Contains(text, "alice") || len(hidden.Status.ClientTrouble) != 1 {
+			if text := redacted.String() + report.String(); strings.Contains(text, "alice") || len(redacted.Status.ClientTrouble) != 1 {
 				t.Errorf("an ordinary user gets %s", text)
 			}
 
@@ -68,8 +68,8 @@ func TestStatus_refusedClients(t *testing.T) {
 			if !strings.HasPrefix(trouble.Condition.Message, "m2 refused new streams") || len(trouble.Clients) != 1 {
 				t.Fatalf("root gets %v", trouble)
 			}
-			if who := trouble.Clients[0]; who.User != "alice" || who.Address != "127.0.0.1" {
-				t.Errorf("the refused client is %v", who)
+			if refusedClient := trouble.Clients[0]; refusedClient.User != "alice" || refusedClient.Address != "127.0.0.1" {
+				t.Errorf("the refused client is %v", refusedClient)
 			}
 		}
 

@@ -87,9 +87,9 @@ func TestRebuild_refusesRemovedMembers(t *testing.T) {
 		m.Launch()
 		testkit.Until(t, "the repair stage", func() bool { return log.Count("not serving clients until it is repaired") > 0 })
 
-		told := func() int { return log.Count(`"log-of":"`+removed.Name, "removed from the cluster") }
+		removalLogs := func() int { return log.Count(`"log-of":"`+removed.Name, "removed from the cluster") }
 		removed.Launch()
-		testkit.Until(t, "the refusal", func() bool { return told() > 0 })
+		testkit.Until(t, "the refusal", func() bool { return removalLogs() > 0 })
 		_ = removed.End() // it may have stopped already
 	})
 }

@@ -63,29 +63,29 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	client := g.Client(g.Members[:2]...)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	var last int64
+	var lastRev int64
 	for i := range 20 {
 		resp, err := client.Put(ctx, fmt.Sprintf("k%02d", i), "value")
 		if err != nil {
 			t.Fatal(err)
 		}
-		last = resp.Header.Revision
+		lastRev = resp.Header.Revision
 	}
-	bad := g.Members[2]
-	status, err := bad.Client().Status(ctx, bad.ClientURL())
+	corrupt := g.Members[2]
+	status, err := corrupt.Client().Status(ctx, corrupt.ClientURL())
 	if err != nil {
 		t.Fatal(err)
 	}
 	id := status.Header.MemberId
-	bad.AwaitReady()
+	corrupt.AwaitReady()
 	awaitChecksums(g.Members...)
-	bad.Proc.Stop()
-	corruptValue(t, bad)
+	corrupt.Proc.Stop()
+	corruptValue(t, corrupt)
 
-	if code := bad.Launch().AwaitExit(serveTimeout); code != 1 {
+	if code := corrupt.Launch().AwaitExit(serveTimeout); code != 1 {
 		t.Errorf("exit code %d", code)
 	}
-	if want := fmt.Sprintf("%016x found data inconsistency with peers", id); !strings.Contains(bad.Proc.Output(), want) {
+	if want := fmt.Sprintf("%016x found data inconsistency with peers", id); !strings.Contains(corrupt.Proc.Output(), want) {
 		t.Errorf("the member did not log %q", want)
 	}
 
@@ -94,7 +94,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	}
 	g.Launch("--feature-gates", "InitialCorruptCheck=false", "--compact-hash-check-time", "200ms")
 	g.AwaitReady()
-	if _, err := client.Compact(ctx, last); err != nil {
+	if _, err := client.Compact(ctx, lastRev); err != nil {
 		t.Fatal(err)
 	}
 	testkit.UntilNoError(t, serveTimeout, "the alarm", func() error {
@@ -107,15 +107,15 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		return nil
 	})
-	own := bad.Client()
+	corruptClient := corrupt.Client()
 	testkit.UntilNoError(t, serveTimeout, "the damaged member to refuse", func() error {
-		_, err := own.Get(ctx, "k01")
-		if _, err2 := own.Put(ctx, "k", "v"); !errors.Is(err, rpctypes.ErrCorrupt) || !errors.Is(err2, rpctypes.ErrCorrupt) {
-			return fmt.Errorf("get: %w, put: %w", err, err2)
+		_, err := corruptClient.Get(ctx, "k01")
+		if _, putErr := corruptClient.Put(ctx, "k", "v"); !errors.Is(err, rpctypes.ErrCorrupt) || !errors.Is(putErr, rpctypes.ErrCorrupt) {
+			return fmt.Errorf("get: %w, put: %w", err, putErr)
 		}
 		return nil
 	})
-	bad.Proc.AwaitOutput(serveTimeout, "conclave member readmit "+strconv.FormatUint(id, 16))
+	corrupt.Proc.AwaitOutput(serveTimeout, "conclave member readmit "+strconv.FormatUint(id, 16))
 	if _, err := client.Put(ctx, "goes", "on"); err != nil {
 		t.Errorf("put to the others: %v", err)
 	}
@@ -131,13 +131,13 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		return err
 	})
-	bad.Proc.AwaitExit(serveTimeout)
-	bad.DataDir = filepath.Join(bad.Home, "another")
-	if _, err := client.MemberAdd(ctx, []string{bad.PeerURL()}); err != nil {
+	corrupt.Proc.AwaitExit(serveTimeout)
+	corrupt.DataDir = filepath.Join(corrupt.Home, "another")
+	if _, err := client.MemberAdd(ctx, []string{corrupt.PeerURL()}); err != nil {
 		t.Fatal(err)
 	}
-	bad.Launch("--initial-cluster-state", "existing")
-	bad.AwaitReady()
+	corrupt.Launch("--initial-cluster-state", "existing")
+	corrupt.AwaitReady()
 	wantEqualHashes(ctx, t, g)
 }
 

@@ -40,12 +40,12 @@ func fragmentDatabases(t *testing.T, g *group) {
 	}
 
 	for _, m := range g.Members {
-		own := m.Client()
+		direct := m.Client()
 		testkit.UntilNoError(t, 20*time.Second, m.Name+" to free its pages", func() error {
 			if _, err := client.Put(ctx, "small", "x"); err != nil {
 				return err
 			}
-			st, err := own.Status(ctx, m.ClientURL())
+			st, err := direct.Status(ctx, m.ClientURL())
 			if err == nil && (st.DbSizeInUse > st.DbSize/3 || st.DbSize < 20<<20) {
 				err = fmt.Errorf("%d of %d bytes are in use", st.DbSizeInUse, st.DbSize)
 			}
@@ -122,15 +122,15 @@ func measureSyncs(t *testing.T, dir string) (stop func() time.Duration) {
 	longest := make(chan time.Duration, 1)
 	go func() {
 		defer file.Close()
-		var worst time.Duration
+		var maxSync time.Duration
 		for ; ctx.Err() == nil; time.Sleep(lightLoad) {
 			began := time.Now()
 			if _, err := file.WriteString("x"); err != nil {
 				t.Error(err)
 			}
-			worst = max(worst, time.Since(began))
+			maxSync = max(maxSync, time.Since(began))
 		}
-		longest <- worst
+		longest <- maxSync
 	}()
 
 	stop = sync.OnceValue(func() time.Duration { cancel(); return <-longest })
@@ -146,7 +146,7 @@ func latencies(t *testing.T, g *group, do func()) spread {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	client := g.Client(g.Members[0])
-	var all []time.Duration
+	var samples []time.Duration
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -156,7 +156,7 @@ func latencies(t *testing.T, g *group, do func()) spread {
 				t.Errorf("put: %v", err)
 				return
 			}
-			all = append(all, time.Since(began))
+			samples = append(samples, time.Since(began))
 			time.Sleep(time.Millisecond)
 		}
 	}()
@@ -165,9 +165,9 @@ func latencies(t *testing.T, g *group, do func()) spread {
 	cancel()
 	<-ended
 
-	slices.Sort(all)
+	slices.Sort(samples)
 	if t.Failed() {
 		t.FailNow()
 	}
-	return spread{all[len(all)/2], all[len(all)*99/100], all[len(all)-1]}
+	return spread{samples[len(samples)/2], samples[len(samples)*99/100], samples[len(samples)-1]}
 }

@@ -33,10 +33,10 @@ func TestDamage_smallFiles(t *testing.T) {
 				})
 
 				m.Stop()
-				good := flipSmallFiles(t, m.Dir)
+				originals := flipSmallFiles(t, m.Dir)
 				launchAll(m)
 
-				for path, want := range good {
+				for path, want := range originals {
 					got, err := os.ReadFile(path)
 					if filepath.Base(path) == "identity.json" { // each start adds its ID, and is counted
 						starts := regexp.MustCompile(`"starts": ".*"|\s*"start_count": \d+,`)
@@ -48,8 +48,8 @@ func TestDamage_smallFiles(t *testing.T) {
 				}
 
 				text, err := os.ReadFile(filepath.Join(m.Dir, "member", "repairs.json"))
-				if !bytes.Contains(text, fmt.Appendf(nil, `"totals":{"file":%d}`, len(good))) {
-					t.Errorf("want %d repairs, got %s, %v", len(good), text, err)
+				if !bytes.Contains(text, fmt.Appendf(nil, `"totals":{"file":%d}`, len(originals))) {
+					t.Errorf("want %d repairs, got %s, %v", len(originals), text, err)
 				}
 			})
 		})
@@ -60,7 +60,7 @@ func TestDamage_smallFiles(t *testing.T) {
 // repairs. It returns what the files contained.
 func flipSmallFiles(t *testing.T, dir string) map[string][]byte {
 	t.Helper()
-	good := map[string][]byte{}
+	originals := map[string][]byte{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err == nil && (d.Name() == "wal" || d.Name() == "snap"):
@@ -71,16 +71,16 @@ func flipSmallFiles(t *testing.T, dir string) map[string][]byte {
 			return err
 		}
 
-		if good[path], err = os.ReadFile(path); len(good[path]) == 0 {
+		if originals[path], err = os.ReadFile(path); len(originals[path]) == 0 {
 			return errors.Join(err, fmt.Errorf("%s is empty", path))
 		}
-		flipped := bytes.Clone(good[path])
+		flipped := bytes.Clone(originals[path])
 		flipped[len(flipped)/2] ^= 1
 		return os.WriteFile(path, flipped, 0o600)
 	})
 
-	if err != nil || len(good) < 4 {
-		t.Fatalf("%d files, %v", len(good), err)
+	if err != nil || len(originals) < 4 {
+		t.Fatalf("%d files, %v", len(originals), err)
 	}
-	return good
+	return originals
 }

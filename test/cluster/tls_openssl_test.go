@@ -91,12 +91,12 @@ var versions = []string{"-tls1_2", "-tls1_3"}
 func testClientPort(t *testing.T, g *group) {
 	admin := g.Certificate()
 	ca := filepath.Join(admin, "ca.pem")
-	own := []string{"-cert", filepath.Join(admin, "admin.pem"), "-key", filepath.Join(admin, "admin-key.pem")}
+	adminCertFlags := []string{"-cert", filepath.Join(admin, "admin.pem"), "-key", filepath.Join(admin, "admin-key.pem")}
 	for _, m := range g.Members {
 		addr := net.JoinHostPort(m.IP, m.ClientPort)
 		for _, version := range versions {
 			base := []string{version, "-CAfile", ca, "-verify_ip", m.IP}
-			out, err := ask(t, addr, "/version", append(base, own...)...)
+			out, err := ask(t, addr, "/version", append(base, adminCertFlags...)...)
 			contains(t, "with a certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"etcdserver":"3.7.1"`)
 			if err != nil {
 				t.Errorf("with a certificate: %v", err)
@@ -136,15 +136,15 @@ func testPeerPort(t *testing.T, g *group) {
 // refused checks that the TLS handshake fails with an alert from the server, and without any response data. With
 // TLS 1.3 the client sends its request before it sees the rejection, so a TCP reset may overtake the alert. In
 // that case the attempt is repeated.
-func refused(t *testing.T, what, addr string, flags []string) {
+func refused(t *testing.T, scenario, addr string, flags []string) {
 	t.Helper()
 	const reset = "write:errno=104"
 	out, err := ask(t, addr, "/version", flags...)
-	for try := 1; try < 10 && strings.Contains(out, reset) && !strings.Contains(out, "HTTP/1."); try++ {
+	for attempt := 1; attempt < 10 && strings.Contains(out, reset) && !strings.Contains(out, "HTTP/1."); attempt++ {
 		out, err = ask(t, addr, "/version", flags...)
 	}
 	if strings.Contains(out, "HTTP/1.") || !strings.Contains(out, "alert") {
-		t.Errorf("%s at %s, %s: %v\n%s", what, addr, flags[0], err, out)
+		t.Errorf("%s at %s, %s: %v\n%s", scenario, addr, flags[0], err, out)
 	}
 }
 

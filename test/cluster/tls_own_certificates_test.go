@@ -34,14 +34,14 @@ func launchOwn(m *member, program string, more ...string) {
 }
 
 // launchWith starts the member with these flags in the place of the cluster secret.
-func launchWith(m *member, program string, own ...string) {
+func launchWith(m *member, program string, tlsFlags ...string) {
 	argv := []string{program}
-	for _, word := range m.Flags() {
-		if word != "--cluster-secret-file" && word != m.Cluster.Secret {
-			argv = append(argv, word)
+	for _, arg := range m.Flags() {
+		if arg != "--cluster-secret-file" && arg != m.Cluster.Secret {
+			argv = append(argv, arg)
 		}
 	}
-	m.Proc = launch(m.Cluster.T, m.Name, m.Home, append(argv, own...)...)
+	m.Proc = launch(m.Cluster.T, m.Name, m.Home, append(argv, tlsFlags...)...)
 }
 
 // A member joins a running cluster that uses user-provided certificates.
@@ -94,7 +94,7 @@ func checkOwn(t *testing.T, g *group) {
 	t.Helper()
 	ca := filepath.Join(g.Admin, "ca.pem")
 	openssl := installed(t, "openssl")
-	own := []string{"-cert", filepath.Join(g.Admin, "admin.pem"), "-key", filepath.Join(g.Admin, "admin-key.pem")}
+	adminCertFlags := []string{"-cert", filepath.Join(g.Admin, "admin.pem"), "-key", filepath.Join(g.Admin, "admin-key.pem")}
 
 	for _, m := range g.Members {
 		for _, cert := range []string{filepath.Join(m.Home, "server", m.Name+".pem"), filepath.Join(m.Home, "peer", m.Name+".pem")} {
@@ -103,7 +103,7 @@ func checkOwn(t *testing.T, g *group) {
 
 		addr := net.JoinHostPort(m.IP, m.ClientPort)
 		base := []string{"-tls1_3", "-CAfile", ca, "-verify_ip", m.IP}
-		out, err := ask(t, addr, "/version", append(base, own...)...)
+		out, err := ask(t, addr, "/version", append(base, adminCertFlags...)...)
 		if err != nil || !strings.Contains(out, "HTTP/1.1 200") {
 			t.Errorf("with a certificate: %v\n%s", err, out)
 		}

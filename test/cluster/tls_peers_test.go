@@ -12,7 +12,7 @@ import (
 
 // toTLS starts three members with http peer URLs, and returns a function that switches one to https at its next
 // start.
-func toTLS(t *testing.T, log *testkit.Buffer, more func(*daemon.Config)) (c *testcluster.Cluster, change func(*testcluster.Member)) {
+func toTLS(t *testing.T, log *testkit.Buffer, configure func(*daemon.Config)) (c *testcluster.Cluster, useHTTPS func(*testcluster.Member)) {
 	t.Helper()
 	file := ownCertificate(t)
 	c = testcluster.Start(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
@@ -20,8 +20,8 @@ func toTLS(t *testing.T, log *testkit.Buffer, more func(*daemon.Config)) (c *tes
 		if cfg.ListenPeerURLs[0].Scheme == "https" {
 			cfg.PeerTLS = daemon.TLSFiles{CertFile: file("s.pem"), KeyFile: file("s-key.pem"), TrustedCAFile: file("ca.pem"), ClientCertAuth: true}
 		}
-		if more != nil {
-			more(cfg)
+		if configure != nil {
+			configure(cfg)
 		}
 	}})
 	return c, func(m *testcluster.Member) { m.PeerURL = strings.Replace(m.PeerURL, "http://", "https://", 1) }
@@ -35,11 +35,11 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		log := &testkit.Buffer{}
-		c, change := toTLS(t, log, nil)
+		c, useHTTPS := toTLS(t, log, nil)
 
 		for i, m := range c.Members {
 			m.Stop()
-			change(m)
+			useHTTPS(m)
 			writeThrough(t, c.Members[(i+1)%3], m.Name) // the other two form the quorum
 			launchAll(m)
 			writeThrough(t, m, m.Name+" again")
@@ -67,11 +67,11 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 		}
 		awaitLog(t, log, "its peer URL uses http, but this member requires TLS for peers", 2)
 
-		one := c.Members[0]
-		one.Stop()
-		one.PeerURL = strings.Replace(one.PeerURL, "https://", "http://", 1)
-		one.Launch()
-		if err := one.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "keep the scheme") {
+		reverted := c.Members[0]
+		reverted.Stop()
+		reverted.PeerURL = strings.Replace(reverted.PeerURL, "https://", "http://", 1)
+		reverted.Launch()
+		if err := reverted.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "keep the scheme") {
 			t.Fatal(err)
 		}
 	})
@@ -82,10 +82,10 @@ func TestPeers_fromHTTPToHTTPSTogether(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		log := &testkit.Buffer{}
-		c, change := toTLS(t, log, nil)
+		c, useHTTPS := toTLS(t, log, nil)
 		c.Stop()
 		for _, m := range c.Members {
-			change(m)
+			useHTTPS(m)
 		}
 		launchAll(c.Members...)
 		awaitLog(t, log, allSpeakTLS, 3)
@@ -98,13 +98,13 @@ func TestPeers_fromHTTPToHTTPSAsWithEtcd(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		log := &testkit.Buffer{}
-		c, change := toTLS(t, log, func(cfg *daemon.Config) {
+		c, useHTTPS := toTLS(t, log, func(cfg *daemon.Config) {
 			cfg.AdvertisePeerURLs = daemon.MustParseURLs(strings.Replace(cfg.ListenPeerURLs.String(), "https://", "http://", 1))
 		})
 		for _, m := range c.Members {
 			kv := client(t, m.ClientURL)
 			id := idOf(t, kv, m)
-			change(m)
+			useHTTPS(m)
 			until(t, "update "+m.Name, func(ctx context.Context) error { return second(kv.MemberUpdate(ctx, id, []string{m.PeerURL})) })
 			m.Stop()
 			launchAll(m)

@@ -22,27 +22,27 @@ func TestReleased_commandsComputeEffects(t *testing.T) {
 		m := g.Members[0]
 		m.Retry("wrote", conclave, "cert", "issue", "dave", "--out", "dave")
 		caller := "dave"
-		says := func(want string, args ...string) {
+		expectOutput := func(want string, args ...string) {
 			t.Helper()
 			stem := caller + "/" + caller
 			flags := []string{"--endpoints", m.ClientURL(), "--cacert", "dave/ca.pem", "--cert", stem + ".pem", "--key", stem + "-key.pem"}
 			testproc.Retry(t, g.Dir, want, slices.Concat([]string{conclave}, flags, args)...)
 		}
 
-		says("created", "user", "add", "dave", "--no-password")
-		says("created", "role", "add", "readers")
-		says("granted", "user", "grant-role", "dave", "readers")
-		says("updated", "role", "grant-permission", "readers", "read", "k")
-		says("user dave: loses read on k", "role", "grant-permission", "readers", "write", "k", "--dry-run")
-		says("the user root does not exist", "auth", "enable", "--dry-run")
+		expectOutput("created", "user", "add", "dave", "--no-password")
+		expectOutput("created", "role", "add", "readers")
+		expectOutput("granted", "user", "grant-role", "dave", "readers")
+		expectOutput("updated", "role", "grant-permission", "readers", "read", "k")
+		expectOutput("user dave: loses read on k", "role", "grant-permission", "readers", "write", "k", "--dry-run")
+		expectOutput("the user root does not exist", "auth", "enable", "--dry-run")
 
 		if r.Level < 4 { // it does not record who requested a certificate
 			return
 		}
-		says("wrote", "cert", "issue", "app", "--out", "app")
+		expectOutput("wrote", "cert", "issue", "app", "--out", "app")
 		m.Retry("wrote", conclave, "cert", "issue", "erin", "--out", "erin")
 		caller = "erin" // --issued-by spares what the caller has issued
-		says("cert revoke --issued-by dave", "user", "delete", "dave", "--dry-run")
-		says(`client certificate of "app"`, "cert", "revoke", "--issued-by", "dave")
+		expectOutput("cert revoke --issued-by dave", "user", "delete", "dave", "--dry-run")
+		expectOutput(`client certificate of "app"`, "cert", "revoke", "--issued-by", "dave")
 	})
 }

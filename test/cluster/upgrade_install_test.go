@@ -24,19 +24,19 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 		"from today's to released": {conclave, old},
 	} {
 		t.Run(name, func(t *testing.T) {
-			short := []string{"--snapshot-count", "100", "--snapshot-catchup-entries", "10"}
+			shortLogFlags := []string{"--snapshot-count", "100", "--snapshot-catchup-entries", "10"}
 			g := newGroup(t, 3, false)
-			away := g.Members[2]
+			lagging := g.Members[2]
 			for _, m := range g.Members {
 				g.Program = c.sender
-				if m == away {
+				if m == lagging {
 					g.Program = c.receiver
 				}
-				m.Launch(short...)
+				m.Launch(shortLogFlags...)
 			}
 			g.AwaitReady()
 
-			away.Proc.Stop()
+			lagging.Proc.Stop()
 			client := g.Client(g.Members[:2]...)
 			value := strings.Repeat("x", 20<<10)
 			for i := range 500 {
@@ -47,17 +47,17 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 			awaitTruncation(g.Members[:2])
 
 			g.Program = c.receiver
-			away.Launch(short...)
-			away.AwaitReady()
-			if said := away.Proc.Output(); !strings.Contains(said, "installed a snapshot from the leader") &&
-				!strings.Contains(said, "installed a state from the leader") { // as released versions log it
+			lagging.Launch(shortLogFlags...)
+			lagging.AwaitReady()
+			if logs := lagging.Proc.Output(); !strings.Contains(logs, "installed a snapshot from the leader") &&
+				!strings.Contains(logs, "installed a state from the leader") { // as released versions log it
 				t.Error("the member caught up without a snapshot install, so the test proves nothing")
 			}
 
-			if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
+			if out, err := lagging.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 				t.Errorf("%v %s", err, out)
 			}
-			if got, err := away.Client().Get(t.Context(), "key499"); err != nil || len(got.Kvs) != 1 {
+			if got, err := lagging.Client().Get(t.Context(), "key499"); err != nil || len(got.Kvs) != 1 {
 				t.Errorf("got %v, %v", got, err)
 			}
 		})

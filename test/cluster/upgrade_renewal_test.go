@@ -28,45 +28,45 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 	g.AwaitReady()
 	first := g.Members[0]
 	last := g.Members[2]
-	renew := func(user string) []string {
+	renewCommand := func(user string) []string {
 		return []string{conclave, "cert", "renew", "--force", user + "/" + user + ".pem", "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir}
 	}
-	renewed := func(user string) {
+	expectRenewed := func(user string) {
 		t.Helper()
-		testproc.Retry(t, g.Dir, "renewed", renew(user)...)
+		testproc.Retry(t, g.Dir, "renewed", renewCommand(user)...)
 	}
-	refused := func(user, why string) {
+	expectRefused := func(user, reason string) {
 		t.Helper()
-		out, _ := output(g.Dir, "", renew(user)...)
-		contains(t, "the renewal of "+user, out, "Error: cannot renew", why)
+		out, _ := output(g.Dir, "", renewCommand(user)...)
+		contains(t, "the renewal of "+user, out, "Error: cannot renew", reason)
 	}
 	for _, user := range []string{"alice", "bob", "mallory"} {
 		first.Retry("wrote", conclave, "cert", "issue", user, "--out", user)
 	}
-	renewed("alice")
+	expectRenewed("alice")
 	last.Proc.Stop()
-	refused("alice", "no member with a quorum")
+	expectRefused("alice", "no member with a quorum")
 	if !canRevoke {
 		return
 	}
 	first.Retry("revoked", conclave, "cert", "revoke", "mallory/mallory.pem")
-	refused("mallory", "no member with a quorum")
+	expectRefused("mallory", "no member with a quorum")
 	last.Launch()
 	last.AwaitReady()
-	refused("mallory", "the cluster rejects it")
+	expectRefused("mallory", "the cluster rejects it")
 
 	first.Retry("", conclave, "cert", "ca", "rotate")
 	asAlice := []string{conclave, "--endpoints", last.ClientURL(), "--cacert", "alice/ca.pem", "--cert", "alice/alice.pem", "--key", "alice/alice-key.pem"}
 	asAliceDo := func(args ...string) { testproc.Retry(t, g.Dir, "", slices.Concat(asAlice, args)...) }
 	asAliceDo("cert", "renew", "--force", "alice/alice.pem")
 	asAliceDo("cert", "ca", "retire", "--yes")
-	renewed("bob")
-	refused("mallory", "the cluster rejects it")
+	expectRenewed("bob")
+	expectRefused("mallory", "the cluster rejects it")
 
 	asAliceDo("cert", "revoke", "--user", "root") // members then reject temporary certificates
-	renewed("alice")
+	expectRenewed("alice")
 
 	first.Proc.Stop()
 	g.Members[1].Proc.Stop()
-	refused("alice", "no member with a quorum")
+	expectRefused("alice", "no member with a quorum")
 }

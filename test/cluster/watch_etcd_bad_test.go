@@ -55,13 +55,13 @@ func (b *badWatch) cancel(id int64) {
 	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}})
 }
 
-func (b *badWatch) take(what string) {
+func (b *badWatch) take(step string) {
 	b.t.Helper()
 	r, err := b.stream.Recv()
 	if err != nil {
-		b.t.Fatalf("%s: %v", what, err)
+		b.t.Fatalf("%s: %v", step, err)
 	}
-	b.lines = append(b.lines, fmt.Sprintf("%s: id %d, revision %d, created %t, canceled %t, compacted %d, %q, %d events", what, r.WatchId,
+	b.lines = append(b.lines, fmt.Sprintf("%s: id %d, revision %d, created %t, canceled %t, compacted %d, %q, %d events", step, r.WatchId,
 		r.Header.Revision, r.Created, r.Canceled, r.CompactRevision, r.CancelReason, len(r.Events)))
 }
 
@@ -189,10 +189,10 @@ func (b *badWatch) burst(n int64) {
 // Invalid stream requests get the same response as from etcd, or are ignored as in etcd.
 func TestWatch_badInputAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
-	var said [2][]string
-	for i, client := range []*clientv3.Client{s.Client(), their.Client()} {
-		said[i] = (&badWatch{t: t, client: client}).play()
+	s, _, etcdServer, _ := startBesideEtcd(t)
+	var transcripts [2][]string
+	for i, client := range []*clientv3.Client{s.Client(), etcdServer.Client()} {
+		transcripts[i] = (&badWatch{t: t, client: client}).play()
 	}
-	compareTranscripts(t, said[0], said[1])
+	compareTranscripts(t, transcripts[0], transcripts[1])
 }

@@ -34,24 +34,24 @@ func openWatch(t *testing.T, client *clientv3.Client) *rawWatch {
 	return &rawWatch{t: t, client: client, stream: stream, end: cancel}
 }
 
-func (w *rawWatch) create(r *pb.WatchCreateRequest, answers int) {
+func (w *rawWatch) create(r *pb.WatchCreateRequest, responses int) {
 	w.t.Helper()
-	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}, answers)
+	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}, responses)
 }
 
 // send sends a request and reads the expected number of responses.
-func (w *rawWatch) send(r *pb.WatchRequest, answers int) {
+func (w *rawWatch) send(r *pb.WatchRequest, responses int) {
 	w.t.Helper()
 	fmt.Fprintf(&w.said, "%v\n", prototext.MarshalOptions{}.Format(r))
 	if err := w.stream.Send(r); err != nil {
 		w.t.Fatal(err)
 	}
-	w.take(answers)
+	w.take(responses)
 }
 
-func (w *rawWatch) take(answers int) {
+func (w *rawWatch) take(responses int) {
 	w.t.Helper()
-	for range answers {
+	for range responses {
 		resp, err := w.stream.Recv()
 		if err != nil {
 			w.t.Fatalf("%v after\n%s", err, w.said.String())
@@ -60,31 +60,31 @@ func (w *rawWatch) take(answers int) {
 		resp.Header.MemberId = 0
 		resp.Header.ClusterId = 0
 		resp.Header.RaftTerm = 0
-		text, err := proto.MarshalOptions{Deterministic: true}.Marshal(resp)
+		encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(resp)
 		if err != nil {
 			w.t.Fatal(err)
 		}
 
-		if len(text) > 2000 {
-			text = text[:100]
+		if len(encoded) > 2000 {
+			encoded = encoded[:100]
 		}
 		fmt.Fprintf(&w.said, "  %d events, fragment %t, id %d, revision %d, created %t, canceled %t, compacted %d, %q: %x\n", len(resp.Events), resp.Fragment, resp.WatchId,
-			resp.Header.Revision, resp.Created, resp.Canceled, resp.CompactRevision, resp.CancelReason, text)
+			resp.Header.Revision, resp.Created, resp.Canceled, resp.CompactRevision, resp.CancelReason, encoded)
 	}
 }
 
 // do performs an operation and reads the responses of the watches.
-func (w *rawWatch) do(op clientv3.Op, answers int) {
+func (w *rawWatch) do(op clientv3.Op, responses int) {
 	w.t.Helper()
 	if _, err := w.client.Do(w.t.Context(), op); err != nil {
 		w.t.Fatal(err)
 	}
-	w.take(answers)
+	w.take(responses)
 }
 
 // playWatches runs a fixed series of watch requests, and returns the transcript. A message that the server splits
 // has parts of at most part bytes.
-func playWatches(t *testing.T, client *clientv3.Client, part int) string {
+func playWatches(t *testing.T, client *clientv3.Client, maxFragmentBytes int) string {
 	w := openWatch(t, client)
 	for i := range 6 {
 		w.do(clientv3.OpPut(fmt.Sprint("a", i%2), fmt.Sprint(i)), 0)
@@ -127,12 +127,12 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 		w.do(clientv3.OpPut("f", strings.Repeat(fmt.Sprint(i), 700_000)), 0)
 	}
 	w.create(&pb.WatchCreateRequest{Key: []byte("f"), StartRevision: 9, Fragment: true, WatchId: 20}, 1)
-	for parts := 0; parts < 5; { // the server chooses the number of events per response
+	for events := 0; events < 5; { // the server chooses the number of events per response
 		resp, err := w.stream.Recv()
-		if err != nil || resp.WatchId != 20 || len(resp.Events) == 0 || proto.Size(resp) > part {
+		if err != nil || resp.WatchId != 20 || len(resp.Events) == 0 || proto.Size(resp) > maxFragmentBytes {
 			t.Fatalf("%d events of watch %d, %d bytes, %v", len(resp.Events), resp.WatchId, proto.Size(resp), err)
 		}
-		parts += len(resp.Events)
+		events += len(resp.Events)
 	}
 	return w.said.String()
 }
@@ -140,16 +140,16 @@ func playWatches(t *testing.T, client *clientv3.Client, part int) string {
 // Watches of one stream behave as in etcd: created, refused, canceled, replayed, filtered, compacted.
 func TestWatch_answersAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
+	s, _, etcdServer, _ := startBesideEtcd(t)
 	// etcd records a watch's fragment option only after starting the watch, which may be too late.
 	got := playWatches(t, s.Client(), 2<<20)
-	want := playWatches(t, their.Client(), 4<<20)
+	want := playWatches(t, etcdServer.Client(), 4<<20)
 	if got != want {
-		g := strings.Split(got, "\n")
-		w := strings.Split(want, "\n")
-		for i := range min(len(g), len(w)) {
-			if g[i] != w[i] {
-				t.Errorf("conclave: %s\netcd:     %s", g[i], w[i])
+		gotLines := strings.Split(got, "\n")
+		wantLines := strings.Split(want, "\n")
+		for i := range min(len(gotLines), len(wantLines)) {
+			if gotLines[i] != wantLines[i] {
+				t.Errorf("conclave: %s\netcd:     %s", gotLines[i], wantLines[i])
 			}
 		}
 	}

@@ -62,7 +62,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	}
 
 	var readers sync.WaitGroup
-	var read, begun atomic.Int64
+	var readMB, completedReads atomic.Int64
 	ctx, stop := context.WithCancel(ctx)
 	for range lateReaders {
 		client := s.Client()
@@ -76,8 +76,8 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 					t.Errorf("a reader: %v", err)
 					return
 				}
-				read.Add(5)
-				begun.Add(1)
+				readMB.Add(5)
+				completedReads.Add(1)
 			}
 		})
 	}
@@ -86,12 +86,12 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 
 	var err error
 	testkit.UntilNoError(t, time.Minute, "all readers to read", func() error {
-		if begun.Load() < lateReaders {
+		if completedReads.Load() < lateReaders {
 			return context.DeadlineExceeded
 		}
 		return nil
 	})
-	read.Store(0)
+	readMB.Store(0)
 
 	w := &lateWatch{t: t, answers: make(chan *pb.WatchResponse)}
 	if w.stream, err = pb.NewWatchClient(s.Client().ActiveConnection()).Watch(ctx); err != nil {
@@ -115,7 +115,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 		l.progress = append(l.progress, time.Since(begin))
 	}
 
-	l.read = read.Load()
+	l.read = readMB.Load()
 	slices.Sort(l.progress)
 	slices.Sort(l.events)
 	return l
@@ -154,7 +154,7 @@ func (w *lateWatch) receive() {
 
 // until waits for a matching response. It requests progress every 100 ms, because etcd ignores the request while a
 // watch lags.
-func (w *lateWatch) until(ctx context.Context, wanted func(*pb.WatchResponse) bool) {
+func (w *lateWatch) until(ctx context.Context, matches func(*pb.WatchResponse) bool) {
 	w.t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -164,17 +164,17 @@ func (w *lateWatch) until(ctx context.Context, wanted func(*pb.WatchResponse) bo
 			w.t.Fatal(err)
 		}
 
-		for again := false; !again; {
+		for resend := false; !resend; {
 			select {
 			case r, ok := <-w.answers:
 				if !ok || ctx.Err() != nil {
 					w.t.Fatal("the stream has ended")
 				}
-				if wanted(r) {
+				if matches(r) {
 					return
 				}
 			case <-tick.C:
-				again = true
+				resend = true
 			}
 		}
 	}

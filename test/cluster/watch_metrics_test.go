@@ -42,13 +42,13 @@ func watchMetrics(t *testing.T, m *member) string {
 // Watch metrics match etcd's as watches are created, receive events, replay history, and are canceled.
 func TestMetrics_watchesAsEtcds(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := startBesideEtcd(t)
-	for _, m := range []*member{s.member, their.member} {
+	s, _, etcdServer, _ := startBesideEtcd(t)
+	for _, m := range []*member{s.member, etcdServer.member} {
 		client := m.Client()
-		shows := func(what string, events, streams, watchers int) {
+		awaitMetrics := func(phase string, events, streams, watchers int) {
 			t.Helper()
 			want := fmt.Sprintf("events %d, pending_events 0, slow_watcher 0, watch_stream %d, watcher %d", events, streams, watchers)
-			testkit.UntilNoError(t, serveTimeout, what+" on "+m.ClientURL(), func() error {
+			testkit.UntilNoError(t, serveTimeout, phase+" on "+m.ClientURL(), func() error {
 				if got := watchMetrics(t, m); got != want {
 					return fmt.Errorf("%s; want %s", got, want)
 				}
@@ -56,28 +56,28 @@ func TestMetrics_watchesAsEtcds(t *testing.T) {
 			})
 		}
 
-		shows("at the start", 0, 0, 0)
+		awaitMetrics("at the start", 0, 0, 0)
 		w := openWatch(t, client)
 		for i := range 3 {
 			w.create(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)}, 1)
 		}
-		shows("three watches", 0, 1, 3)
+		awaitMetrics("three watches", 0, 1, 3)
 
 		for range 2 {
 			w.do(clientv3.OpPut("k1", "v"), 1)
 		}
-		shows("two events", 2, 1, 3)
+		awaitMetrics("two events", 2, 1, 3)
 		w.create(&pb.WatchCreateRequest{Key: []byte("k1"), StartRevision: 2}, 2)
-		shows("history", 4, 1, 4)
+		awaitMetrics("history", 4, 1, 4)
 
 		w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 0}}}, 1)
-		other := openWatch(t, client)
-		other.create(&pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l")}, 1)
-		shows("another stream", 4, 2, 4)
+		secondStream := openWatch(t, client)
+		secondStream.create(&pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l")}, 1)
+		awaitMetrics("another stream", 4, 2, 4)
 
-		for _, stream := range []*rawWatch{w, other} {
+		for _, stream := range []*rawWatch{w, secondStream} {
 			stream.end()
 		}
-		shows("nobody watches", 4, 0, 0)
+		awaitMetrics("nobody watches", 4, 0, 0)
 	}
 }

@@ -58,8 +58,8 @@ func (l *load) write(ctx context.Context, m *member, condition *mvccpb.KeyValue)
 func (l *load) record(revision int64, n uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if other, ok := l.written[revision]; (ok && other != n) || n > l.issued {
-		return wrong("revision %d is write %d, but was write %d", revision, n, other)
+	if recorded, ok := l.written[revision]; (ok && recorded != n) || n > l.issued {
+		return wrong("revision %d is write %d, but was write %d", revision, n, recorded)
 	}
 	l.written[revision] = n
 	return nil

@@ -38,19 +38,19 @@ func badKinds(sources []source, want map[string]uint32) []string {
 
 		found := kindsIn(s.ast)
 		for _, name := range slices.Sorted(maps.Keys(found)) {
-			where := s.line(found[name].Pos())
+			position := s.line(found[name].Pos())
 			if path.Base(s.name) != "deprecated.go" { // that file has old names of other packages' kinds
-				if other, ok := declared[name]; ok {
-					bad = append(bad, fmt.Sprintf("%s: Kind%s is declared in %s already", where, name, other))
+				if previous, ok := declared[name]; ok {
+					bad = append(bad, fmt.Sprintf("%s: Kind%s is declared in %s already", position, name, previous))
 				}
-				declared[name] = where
+				declared[name] = position
 			}
 
 			number, err := literal(found[name])
 			if err != nil {
-				bad = append(bad, fmt.Sprintf("%s: write the number of Kind%s out: it is the protocol between members", where, name))
-			} else if should, ok := want[name]; !ok || number != should {
-				bad = append(bad, fmt.Sprintf("%s: Kind%s is %d; in test/floorplan/kinds_test.go it is %d", where, name, number, should))
+				bad = append(bad, fmt.Sprintf("%s: write the number of Kind%s out: it is the protocol between members", position, name))
+			} else if wantNumber, ok := want[name]; !ok || number != wantNumber {
+				bad = append(bad, fmt.Sprintf("%s: Kind%s is %d; in test/floorplan/kinds_test.go it is %d", position, name, number, wantNumber))
 			}
 		}
 	}
@@ -60,8 +60,8 @@ func badKinds(sources []source, want map[string]uint32) []string {
 		if _, ok := declared[name]; !ok {
 			bad = append(bad, fmt.Sprintf("nobody declares Kind%s", name))
 		}
-		if other, ok := numbers[want[name]]; ok {
-			bad = append(bad, fmt.Sprintf("Kind%s and Kind%s are both %d", other, name, want[name]))
+		if previous, ok := numbers[want[name]]; ok {
+			bad = append(bad, fmt.Sprintf("Kind%s and Kind%s are both %d", previous, name, want[name]))
 		}
 		numbers[want[name]] = name
 	}

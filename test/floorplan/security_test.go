@@ -67,19 +67,19 @@ func TestSecurity_promisesAreTested(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	assertTestsExist := func(what string, names []string) {
+	assertTestsExist := func(subject string, names []string) {
 		for _, name := range names {
 			if !strings.Contains(tests.String(), "func "+name+"(") {
-				t.Errorf("%s: there is no test %s", what, name)
+				t.Errorf("%s: there is no test %s", subject, name)
 			}
 		}
 	}
 
 	assertTestsExist("docs/security.md", protections)
-	for what, names := range advisories {
-		assertTestsExist(what, names)
-		if !strings.Contains(string(doc), "\n| "+what) {
-			t.Errorf("docs/reference/security.md has no line on %s", what)
+	for subject, names := range advisories {
+		assertTestsExist(subject, names)
+		if !strings.Contains(string(doc), "\n| "+subject) {
+			t.Errorf("docs/reference/security.md has no line on %s", subject)
 		}
 	}
 

@@ -131,14 +131,14 @@ func (m *model) newID() int {
 	return m.lastID
 }
 
-func (m *model) all(is func(*host) bool) []*host {
-	return slices.DeleteFunc(slices.Clone(m.hosts), func(h *host) bool { return !is(h) })
+func (m *model) all(matches func(*host) bool) []*host {
+	return slices.DeleteFunc(slices.Clone(m.hosts), func(h *host) bool { return !matches(h) })
 }
 
-func (m *model) count(is func(*host) bool) int { return len(m.all(is)) }
-func (m *model) size() int                     { return m.count((*host).isMember) }
-func (m *model) quorum() bool                  { return m.count((*host).up) > m.size()/2 }
-func (m *model) allUp() bool                   { return m.count((*host).up) == m.size() }
+func (m *model) count(matches func(*host) bool) int { return len(m.all(matches)) }
+func (m *model) size() int                          { return m.count((*host).isMember) }
+func (m *model) quorum() bool                       { return m.count((*host).up) > m.size()/2 }
+func (m *model) allUp() bool                        { return m.count((*host).up) == m.size() }
 
 // othersUp reports whether all members except h are up.
 func (m *model) othersUp(h *host) bool {
@@ -247,11 +247,11 @@ func (m *model) restoredOn(hosts []*host) {
 
 // rewind returns to an earlier state with the same CAs. Later revocations still hold, unless the
 // command announced that they are lost. Certificates from later logins are rejected.
-func (m *model) rewind(to cluster, announced bool) {
-	now := m.cluster
-	m.cluster = to.clone()
+func (m *model) rewind(earlier cluster, announced bool) {
+	current := m.cluster
+	m.cluster = earlier.clone()
 	m.upgraded = true
-	for c, v := range now.certs {
+	for c, v := range current.certs {
 		if (v == revoked || v == orphaned) && !announced && m.cluster.certs[c] != revoked {
 			m.cluster.certs[c] = v
 		}
@@ -259,14 +259,14 @@ func (m *model) rewind(to cluster, announced bool) {
 	m.mark(revoked, func(c *cert) bool { return c.branch != "" && !m.recorded[c] })
 	if !announced {
 		for user, r := range m.rules {
-			m.rules[user] = min(r, now.rules[user])
+			m.rules[user] = min(r, current.rules[user])
 		}
 	}
 }
 
 // replaceCAs returns to an earlier state, but with new CAs and the given secret, and without login rules.
-func (m *model) replaceCAs(to cluster, secret string) {
-	m.cluster = to.clone()
+func (m *model) replaceCAs(earlier cluster, secret string) {
+	m.cluster = earlier.clone()
 	m.upgraded = true
 	m.ca = m.newID()
 	m.oldCAs = false

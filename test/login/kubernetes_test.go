@@ -103,9 +103,9 @@ func (a *apiServer) mount(p pod, c container, dir string) (paths []string) {
 	a.t.Helper()
 	kubectl := "kubectl -n " + p.Metadata.Namespace
 	for _, m := range c.VolumeMounts {
-		at := filepath.Join(dir, m.Name)
-		testkit.Must(a.t, os.MkdirAll(at, 0o700))
-		paths = append(paths, m.MountPath, at)
+		volumeDir := filepath.Join(dir, m.Name)
+		testkit.Must(a.t, os.MkdirAll(volumeDir, 0o700))
+		paths = append(paths, m.MountPath, volumeDir)
 
 		for _, v := range p.Spec.Volumes {
 			for _, source := range v.Projected.Sources {
@@ -116,12 +116,12 @@ func (a *apiServer) mount(p pod, c container, dir string) (paths []string) {
 					if token.Audience != "" {
 						request += " --audience " + token.Audience
 					}
-					write(a.t, at, token.Path, a.run(request))
+					write(a.t, volumeDir, token.Path, a.run(request))
 				case source.ConfigMap != nil:
 					var config struct{ Data map[string]string }
 					testkit.Must(a.t, json.Unmarshal([]byte(a.run(kubectl+" get -o json configmap "+source.ConfigMap.Name)), &config))
 					for name, text := range config.Data {
-						write(a.t, at, name, text)
+						write(a.t, volumeDir, name, text)
 					}
 				}
 			}
@@ -179,15 +179,15 @@ func TestKubernetes_podRecipe(t *testing.T) {
 	store := testproc.NewCluster(t, 1).Members[0]
 	store.Launch("--cluster-secret-file=")
 	store.AwaitReady()
-	own := startAPIServer(t, store, "own")
-	other := startAPIServer(t, store, "other")
-	own.fails("error: 403", "curl -sSf --noproxy '*' --cacert "+own.ca+" "+own.keys)
+	homeAPI := startAPIServer(t, store, "own")
+	foreignAPI := startAPIServer(t, store, "other")
+	homeAPI.fails("error: 403", "curl -sSf --noproxy '*' --cacert "+homeAPI.ca+" "+homeAPI.keys)
 
-	c := startCluster(t, append(own.memberFlags(), "--audit-log=audit.log")...)
-	c.root.env = append(c.root.env, "KUBECONFIG="+filepath.Join(own.dir, "config"))
+	c := startCluster(t, append(homeAPI.memberFlags(), "--audit-log=audit.log")...)
+	c.root.env = append(c.root.env, "KUBECONFIG="+filepath.Join(homeAPI.dir, "config"))
 	recipe := blocks(t, "login.md", "A pod")
-	c.root.run(adapt(t, recipe[0], inClusterKeys, own.keys))
-	certs := own.startPod(recipe[1], c)
+	c.root.run(adapt(t, recipe[0], inClusterKeys, homeAPI.keys))
+	certs := homeAPI.startPod(recipe[1], c)
 	c.confines(certs, "app")
 	if out := c.root.run("conclave cert list"); !strings.Contains(out, "login rule shop for pod app") {
 		t.Errorf("the inventory does not name the pod:\n%s", out)
@@ -197,13 +197,13 @@ func TestKubernetes_podRecipe(t *testing.T) {
 	}
 
 	const request = "kubectl -n shop create token "
-	own.run("kubectl -n shop create serviceaccount other")
-	other.run("kubectl -n shop create serviceaccount app")
-	foreign := other.run(request + "app --audience conclave.example.com")
-	c.refuses(own.run(request+"app --audience vault.example.com"), "but must include")
-	c.refuses(own.run(request+"app"), "but must include") // the token that every pod has for the API server
-	c.refuses(own.run(request+"other --audience conclave.example.com"), `but must be "system:serviceaccount:shop:app"`)
-	c.refuses(foreign, "no key of the issuer verifies the signature")
+	homeAPI.run("kubectl -n shop create serviceaccount other")
+	foreignAPI.run("kubectl -n shop create serviceaccount app")
+	foreignToken := foreignAPI.run(request + "app --audience conclave.example.com")
+	c.refuses(homeAPI.run(request+"app --audience vault.example.com"), "but must include")
+	c.refuses(homeAPI.run(request+"app"), "but must include") // the token that every pod has for the API server
+	c.refuses(homeAPI.run(request+"other --audience conclave.example.com"), `but must be "system:serviceaccount:shop:app"`)
+	c.refuses(foreignToken, "no key of the issuer verifies the signature")
 	c.Members[0].Proc.Await(testproc.RunTimeout, "to record the logins", func() error {
 		_, err := testproc.Try(c.Members[0].Home, "", "jq", "-se", `map(select(.rpc == "conclave-join/1")) |
 			(.[0] | .user == "app" and .proof == "id-token" and .rule == "shop" and .verified and .serial and any(.claims[]; . == "pod=\"app\"")) and
@@ -213,17 +213,17 @@ func TestKubernetes_podRecipe(t *testing.T) {
 
 	// The other cluster can have its own rule. Members send it no token, so it must publish its keys.
 	caller := c.caller()
-	file := write(t, caller.dir, "token", foreign)
+	file := write(t, caller.dir, "token", foreignToken)
 	c.root.run("conclave login-rule set other --user deployer --audience conclave.example.com --issuer " + kubernetesIssuer +
-		" --key-url " + other.keys + " --ca-file " + other.ca + " sub=system:serviceaccount:shop:app")
+		" --key-url " + foreignAPI.keys + " --ca-file " + foreignAPI.ca + " sub=system:serviceaccount:shop:app")
 	c.root.fails("status 403", "conclave login-rule explain --id-token-file "+file) // a foreign token would get 401
-	other.run("kubectl create clusterrolebinding public --clusterrole system:service-account-issuer-discovery --group system:unauthenticated")
+	foreignAPI.run("kubectl create clusterrolebinding public --clusterrole system:service-account-issuer-discovery --group system:unauthenticated")
 	caller.retry(c.login(file, "certs"))
 	c.confines(filepath.Join(caller.dir, "certs"), "deployer")
 	if out := c.root.run("conclave login-rule explain --id-token-file token"); !strings.Contains(out, `as user "app"`) {
 		t.Errorf("the first cluster's token became another user's:\n%s", out)
 	}
 
-	own.process.Kill()
+	homeAPI.process.Kill()
 	c.confines(certs, "app")
 }

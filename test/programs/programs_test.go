@@ -99,16 +99,16 @@ func (s *site) restartMembers() {
 
 // rotateCA follows docs/ca.md. The timers must renew because of the new CA, before any certificate is due.
 func (s *site) rotateCA() {
-	due := map[*app]time.Time{}
+	renewAt := map[*app]time.Time{}
 	for _, a := range s.apps {
 		a.renewNow()
-		due[a] = certificate.RenewAt(a.certificate())
+		renewAt[a] = certificate.RenewAt(a.certificate())
 	}
 
 	steps := manual(s.t, "ca.md").Section("Rotate the CAs").Text
 	s.t.Log(s.admin(find(s.t, steps, `(?m)(conclave cert ca rotate)$`)))
 	for _, a := range s.apps {
-		a.awaitRenewals(1, time.Until(due[a]))
+		a.awaitRenewals(1, time.Until(renewAt[a]))
 	}
 	s.checkAccess("cert ca rotate")
 
@@ -149,25 +149,25 @@ func (s *site) letExpire(a *app) {
 }
 
 // watchReports repeats checkReports for a period, in which it must cover every other program.
-func (s *site) watchReports(overdue *app, when string, from, until time.Time) {
+func (s *site) watchReports(overdue *app, phase string, from, until time.Time) {
 	time.Sleep(time.Until(from))
 
 	covered := map[string]int{}
 	for time.Now().Before(until) {
-		for _, name := range s.checkReports(overdue, when) {
+		for _, name := range s.checkReports(overdue, phase) {
 			covered[name]++
 		}
 		time.Sleep(time.Second)
 	}
 
-	s.t.Logf("%s, the reports named %s; checks that they named no other: %v", when, overdue.name, covered)
+	s.t.Logf("%s, the reports named %s; checks that they named no other: %v", phase, overdue.name, covered)
 	if len(covered) != len(s.apps)-1 {
 		s.t.Error("some programs were renewing throughout; on a slow machine, raise LIFETIME")
 	}
 }
 
 // checkReports checks that status and the alerts name the overdue program, and none of those that it returns.
-func (s *site) checkReports(overdue *app, when string) (healthy []string) {
+func (s *site) checkReports(overdue *app, phase string) (healthy []string) {
 	for _, a := range s.apps {
 		if a != overdue && a.betweenRenewals() {
 			healthy = append(healthy, a.name)
@@ -180,11 +180,11 @@ func (s *site) checkReports(overdue *app, when string) (healthy []string) {
 
 	for _, report := range []string{status, alerts} {
 		if !strings.Contains(report, overdue.name) {
-			s.t.Fatalf("%s, a report does not name %s:\n%s", when, overdue.name, report)
+			s.t.Fatalf("%s, a report does not name %s:\n%s", phase, overdue.name, report)
 		}
 		for _, name := range healthy {
 			if strings.Contains(report, name) {
-				s.t.Fatalf("%s, a report names %s:\n%s", when, name, report)
+				s.t.Fatalf("%s, a report names %s:\n%s", phase, name, report)
 			}
 		}
 	}

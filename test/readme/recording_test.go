@@ -80,11 +80,11 @@ func TestRecording(t *testing.T) {
 		show(client, "$ "+line)
 		command := exec.CommandContext(ctx, "bash", "-c", "source conclave-dev/env && "+line)
 		command.Dir = dir
-		answer, err := command.CombinedOutput()
+		output, err := command.CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s: %v: %s", line, err, answer)
+			t.Fatalf("%s: %v: %s", line, err, output)
 		}
-		for text := range strings.Lines(string(answer)) {
+		for text := range strings.Lines(string(output)) {
 			show(client, strings.TrimRight(text, "\n"))
 		}
 	}

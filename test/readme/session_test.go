@@ -31,8 +31,8 @@ func outputPattern(line string) string {
 	if line == "...\n" {
 		return `(?:.*\n)+?`
 	}
-	if at := shownTime.FindString(line); at != "" {
-		return `\S+` + regexp.QuoteMeta(line[len(at):])
+	if timestamp := shownTime.FindString(line); timestamp != "" {
+		return `\S+` + regexp.QuoteMeta(line[len(timestamp):])
 	}
 	return strings.ReplaceAll(regexp.QuoteMeta(line), regexp.QuoteMeta("..."), ".+")
 }
@@ -55,23 +55,23 @@ const anyOutput = `(?s:.*)`
 
 // steps returns the commands of a page. A console block also shows their output; an sh block only has to succeed.
 func steps(text string) []step {
-	var all []step
+	var parsed []step
 	for _, block := range commandBlock.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
 		if block[1] == "sh" {
-			all = append(all, step{command: block[2], output: anyOutput})
+			parsed = append(parsed, step{command: block[2], output: anyOutput})
 			continue
 		}
 		for line := range strings.Lines(block[2]) {
-			if typed := prompt.FindStringSubmatch(line); typed != nil {
-				all = append(all, step{who: typed[1], command: typed[2]})
+			if match := prompt.FindStringSubmatch(line); match != nil {
+				parsed = append(parsed, step{who: match[1], command: match[2]})
 				continue
 			}
-			last := &all[len(all)-1]
+			last := &parsed[len(parsed)-1]
 			last.output += outputPattern(line)
 			last.fails = last.fails || refusal.MatchString(line)
 		}
 	}
-	return all
+	return parsed
 }
 
 // terminals run steps in one directory, so that no file has to be sent. Each prompt has its own contexts and variables.

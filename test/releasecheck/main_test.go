@@ -328,7 +328,7 @@ FAIL	example.com/a	0.1s
 	}
 
 	// The release check reads the brief output of CI.
-	if again, _ := readOutput(strings.NewReader(brief.String()), io.Discard); !slices.Equal(again.skips, got.skips) {
-		t.Errorf("the brief output has the skips %q, want %q", again.skips, got.skips)
+	if reparsed, _ := readOutput(strings.NewReader(brief.String()), io.Discard); !slices.Equal(reparsed.skips, got.skips) {
+		t.Errorf("the brief output has the skips %q, want %q", reparsed.skips, got.skips)
 	}
 }

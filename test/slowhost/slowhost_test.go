@@ -36,10 +36,10 @@ func TestRoute_limitsBandwidth(t *testing.T) {
 		r.send(make([]byte, 1250)) // a millisecond each
 	}
 
-	least := int(routerBuffer.Milliseconds())
-	most := least + int(time.Since(began).Milliseconds()) + 1
-	if accepted := len(r.inFlight); accepted < least || accepted > most {
-		t.Errorf("accepted %d packets, want %d to %d", accepted, least, most)
+	minAccepted := int(routerBuffer.Milliseconds())
+	maxAccepted := minAccepted + int(time.Since(began).Milliseconds()) + 1
+	if accepted := len(r.inFlight); accepted < minAccepted || accepted > maxAccepted {
+		t.Errorf("accepted %d packets, want %d to %d", accepted, minAccepted, maxAccepted)
 	}
 }
 

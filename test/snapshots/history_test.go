@@ -170,8 +170,8 @@ func (s *server) writeAlarm() {
 // writeMembers adds a member that is removed again, and one that stays.
 func (s *server) writeMembers() {
 	s.t.Helper()
-	gone := s.addLearner("http://127.0.0.1:1")
-	_, err := s.client.MemberRemove(s.ctx, gone)
+	removedID := s.addLearner("http://127.0.0.1:1")
+	_, err := s.client.MemberRemove(s.ctx, removedID)
 	s.must(err)
 	s.addLearner("http://127.0.0.1:2")
 }

@@ -150,9 +150,9 @@ func (c *cluster) interruptConversion() {
 }
 
 // retry repeats a request until it succeeds. The member must not exit before that.
-func (c *cluster) retry(m *member, what string, request func(context.Context) error) {
+func (c *cluster) retry(m *member, description string, request func(context.Context) error) {
 	c.t.Helper()
-	m.proc.Await(stepTimeout, what, func() error {
+	m.proc.Await(stepTimeout, description, func() error {
 		ctx, cancel := context.WithTimeout(c.t.Context(), requestTimeout)
 		defer cancel()
 		return request(ctx)

@@ -86,8 +86,8 @@ func (h *holder) connect(config *tls.Config) {
 // write puts keys until ctx ends. No request may fail.
 func (h *holder) write(ctx context.Context, name string, writes *atomic.Int64) {
 	for ctx.Err() == nil {
-		once, cancel := context.WithTimeout(context.Background(), time.Minute)
-		_, err := h.client.Load().Put(once, name, "")
+		reqCtx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		_, err := h.client.Load().Put(reqCtx, name, "")
 		cancel()
 		if err != nil {
 			h.t.Errorf("write of %s failed after %d writes in total: %v", name, writes.Load(), err)
@@ -130,10 +130,10 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			Configure: func(_ int, cfg *daemon.Config) { cfg.CertificateLifetime = lifetime },
 		})
 
-		gone := (c.AwaitLeader() + 1) % 3
+		evicted := (c.AwaitLeader() + 1) % 3
 		h := &holder{t: t}
 		for i, m := range c.Members {
-			if i != gone {
+			if i != evicted {
 				h.urls = append(h.urls, m.ClientURL)
 			}
 		}
@@ -147,16 +147,16 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			writers.Go(func() { h.write(ctx, fmt.Sprint("writer/", i), &writes) })
 		}
 
-		at := func(part float64) { // waits for a part of the time, and for the previous step
-			time.Sleep(time.Until(began.Add(time.Duration(part * float64(duration())))))
+		advanceTo := func(fraction float64) { // waits for a part of the time, and for the previous step
+			time.Sleep(time.Until(began.Add(time.Duration(fraction * float64(duration())))))
 			testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.settled)
 		}
-		runStep := func(what string, do func(context.Context, conclavepb.PKIClient) error) {
+		runStep := func(name string, do func(context.Context, conclavepb.PKIClient) error) {
 			t.Helper()
 			if err := do(testContext(t), conclavepb.NewPKIClient(h.client.Load().ActiveConnection())); err != nil {
-				t.Fatalf("%s: %v", what, err)
+				t.Fatalf("%s: %v", name, err)
 			}
-			t.Logf("%v: %s, after %d writes", time.Since(began).Round(time.Second), what, writes.Load())
+			t.Logf("%v: %s, after %d writes", time.Since(began).Round(time.Second), name, writes.Load())
 		}
 
 		rotate := func(ctx context.Context, ca conclavepb.PKIClient) error {
@@ -169,30 +169,30 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 		}
 
 		for round := range 2 {
-			at(0.1 + 0.25*float64(round))
+			advanceTo(0.1 + 0.25*float64(round))
 			runStep("new CAs", rotate)
-			at(0.2 + 0.25*float64(round))
+			advanceTo(0.2 + 0.25*float64(round))
 			h.renew()
 			runStep("the previous CAs are retired", retire)
 		}
 
-		at(0.55)
+		advanceTo(0.55)
 		runStep("a new cluster secret", func(ctx context.Context, ca conclavepb.PKIClient) error {
 			_, err := ca.RotateSecret(ctx, &conclavepb.RotateSecretRequest{})
 			return err
 		})
 
-		at(0.65)
+		advanceTo(0.65)
 		runStep("a host is evicted", func(ctx context.Context, ca conclavepb.PKIClient) error {
-			_, err := ca.Evict(ctx, &conclavepb.EvictRequest{Member: c.Members[gone].Daemon.ID(), Confirmed: true, Keep: []string{h.serial}})
+			_, err := ca.Evict(ctx, &conclavepb.EvictRequest{Member: c.Members[evicted].Daemon.ID(), Confirmed: true, Keep: []string{h.serial}})
 			return err
 		})
 		h.renew()
-		at(0.8)
+		advanceTo(0.8)
 		runStep("the CAs of that host are retired", retire)
 
 		renewedAfter := time.Now().Add(lifetime / 4) // the last step issues certificates too
-		at(1)
+		advanceTo(1)
 		if duration() > lifetime {
 			h.awaitExpiryAfter(renewedAfter.Add(lifetime))
 		}

@@ -59,12 +59,12 @@ func (p *page) assertOnlyRequested(urls ...string) {
 	p.t.Helper()
 	for _, u := range p.requestedURLs() {
 		u = strings.Replace(u, "ws", "http", 1)
-		if !slices.ContainsFunc(urls, func(own string) bool { return strings.HasPrefix(u, own+"/") }) && !strings.HasPrefix(u, "data:") {
+		if !slices.ContainsFunc(urls, func(origin string) bool { return strings.HasPrefix(u, origin+"/") }) && !strings.HasPrefix(u, "data:") {
 			p.t.Errorf("the page requested %s", u)
 		}
 	}
-	if kept := eval[string](p, `document.cookie + JSON.stringify(localStorage) + JSON.stringify(sessionStorage)`); kept != "{}{}" {
-		p.t.Errorf("the page stored %s in the browser", kept)
+	if stored := eval[string](p, `document.cookie + JSON.stringify(localStorage) + JSON.stringify(sessionStorage)`); stored != "{}{}" {
+		p.t.Errorf("the page stored %s in the browser", stored)
 	}
 }
 
@@ -82,11 +82,11 @@ func TestOrigins_strangersGetNothing(t *testing.T) {
 	defer stranger.Close()
 
 	b := launchBrowser(t, a.trusted([]string{m.url}, "root"))
-	own := b.open(t, m.url+"/console/")
-	own.shows("m1")
+	consolePage := b.open(t, m.url+"/console/")
+	consolePage.shows("m1")
 	p := b.open(t, stranger.URL)
 
-	for name, try := range map[string]string{
+	for name, attack := range map[string]string{
 		"JSON":       `fetch(M+'/v3/kv/put', {method: 'POST', credentials: 'include', headers: {'Content-Type': 'application/json'}, body: B}).then(r => r.text())`,
 		"plain text": `fetch(M+'/v3/kv/put', {method: 'POST', credentials: 'include', mode: 'no-cors', body: B}).then(r => r.text())`,
 		"a form's":   `fetch(M+'/v3/kv/put', {method: 'POST', credentials: 'include', mode: 'no-cors', headers: {'Content-Type': 'application/x-www-form-urlencoded'}, body: B}).then(r => r.text())`,
@@ -99,8 +99,8 @@ func TestOrigins_strangersGetNothing(t *testing.T) {
 		"a script":   `import(M+'/console/api.js').then(m => m.call('kv/range', {key: 'c2VjcmV0'})).then(JSON.stringify)`,
 		"WebSocket":  `new Promise(done => { const s = new WebSocket(M.replace('http', 'ws')+'/v3/watch'); s.onopen = () => done('open'); s.onerror = () => done(''); })`,
 	} {
-		script := `(() => { const M = '` + m.url + `', B = '{"key":"c2VjcmV0","value":"b2YtdGhlLWNsdXN0ZXI="}'; return ` + try + `.catch(() => ''); })()`
-		if (name == "JSON" || name == "WebSocket") && eval[string](own, script) == "" {
+		script := `(() => { const M = '` + m.url + `', B = '{"key":"c2VjcmV0","value":"b2YtdGhlLWNsdXN0ZXI="}'; return ` + attack + `.catch(() => ''); })()`
+		if (name == "JSON" || name == "WebSocket") && eval[string](consolePage, script) == "" {
 			t.Errorf("%s: the control request from the console failed, so the test proves nothing", name)
 		}
 		if got := eval[string](p, strings.Replace(script, "b2YtdGhlLWNsdXN0ZXI=", "dGFrZW4=", 1)); got != "" {
@@ -159,9 +159,9 @@ func TestOrigins_frame(t *testing.T) {
 	defer stranger.Close()
 	p := shared(t).open(t, stranger.URL)
 	p.until("the frame's request", func() bool { return eval[string](p, `document.title`) == "tried" })
-	asked := p.requestedURLs()
-	if !slices.Contains(asked, m.url+"/console/") || slices.Contains(asked, m.url+"/console/style.css") {
-		t.Errorf("the console loaded in a frame, or the frame was never requested: %v", asked)
+	requested := p.requestedURLs()
+	if !slices.Contains(requested, m.url+"/console/") || slices.Contains(requested, m.url+"/console/style.css") {
+		t.Errorf("the console loaded in a frame, or the frame was never requested: %v", requested)
 	}
 }
 
@@ -175,7 +175,7 @@ func TestPolicy_nothingLeaves(t *testing.T) {
 	}))
 	defer stranger.Close()
 
-	try := func(p *page) {
+	exfiltrate := func(p *page) {
 		eval[bool](p, `(async () => {
 			const S = '`+stranger.URL+`/', made = (tag, props) => { const e = Object.assign(document.createElement(tag), props); document.body.append(e); };
 			for (const f of [
@@ -190,12 +190,12 @@ func TestPolicy_nothingLeaves(t *testing.T) {
 
 	p := shared(t).open(t, m.url+"/console/")
 	p.shows("m1")
-	try(p)
+	exfiltrate(p)
 	if n := reached.Load(); n != 0 {
 		t.Errorf("a script in the console reached another server %d times", n)
 	}
 
-	try(shared(t).open(t, stranger.URL))
+	exfiltrate(shared(t).open(t, stranger.URL))
 	if reached.Load() < 5 {
 		t.Error("the control page without the policy reached no server, so the test proves nothing")
 	}
@@ -210,11 +210,11 @@ func TestNames_textStaysText(t *testing.T) {
 	m.run("role", "grant-permission", markup, "read", markup)
 	lease := strings.Fields(m.run("lease", "grant", "600"))[1]
 	m.run("put", "--lease", lease, markup+"/"+lease, markup)
-	for _, at := range []string{"access", "leases", "keys?prefix="} {
-		p := shared(t).open(t, m.url+"/console/#"+at)
+	for _, view := range []string{"access", "leases", "keys?prefix="} {
+		p := shared(t).open(t, m.url+"/console/#"+view)
 		p.shows(markup)
 		if n := eval[int](p, `document.querySelectorAll('img, [onerror]').length`); n != 0 || strings.Contains(eval[string](p, `document.title`), "taken") {
-			t.Errorf("%s: a name became markup", at)
+			t.Errorf("%s: a name became markup", view)
 		}
 		p.assertNoErrors()
 	}

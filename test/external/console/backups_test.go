@@ -12,8 +12,8 @@ func TestBackups_restorablePoint(t *testing.T) {
 	m := launchMembers(t, 1, "http", func(int) []string {
 		return []string{"--backup-to", store, "--backup-continuous", "--backup-max-loss", "1s"}
 	})[0].ready()
-	await := func(what string, ok func(revision string, failing bool) bool) {
-		m.until(what, func() bool {
+	await := func(description string, ok func(revision string, failing bool) bool) {
+		m.until(description, func() bool {
 			var report struct {
 				Members []struct {
 					Raft struct {

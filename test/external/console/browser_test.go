@@ -31,7 +31,7 @@ func launchBrowser(t testing.TB, prepare ...func(home string)) *browser {
 }
 
 // launchBrowserWith is like launchBrowser, with custom host resolver rules.
-func launchBrowserWith(t testing.TB, hosts string, prepare ...func(home string)) *browser {
+func launchBrowserWith(t testing.TB, resolverRules string, prepare ...func(home string)) *browser {
 	t.Helper()
 	program, err := exec.LookPath("chromium")
 	if err != nil {
@@ -49,18 +49,18 @@ func launchBrowserWith(t testing.TB, hosts string, prepare ...func(home string))
 
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(program),
 		chromedp.Env("HOME="+home), chromedp.UserDataDir(filepath.Join(home, "profile")),
-		chromedp.Flag("host-resolver-rules", hosts),
+		chromedp.Flag("host-resolver-rules", resolverRules),
 		chromedp.Flag("no-proxy-server", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-quic", true))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // required to run Chromium as root
 	}
 
-	whole, over := context.WithTimeout(context.Background(), 10*time.Minute)
-	t.Cleanup(over)
-	ctx, stop := chromedp.NewExecAllocator(whole, options...)
-	t.Cleanup(stop)
-	ctx, end := chromedp.NewContext(ctx)
-	t.Cleanup(end)
+	timeoutCtx, cancelTimeout := context.WithTimeout(context.Background(), 10*time.Minute)
+	t.Cleanup(cancelTimeout)
+	ctx, stopAllocator := chromedp.NewExecAllocator(timeoutCtx, options...)
+	t.Cleanup(stopAllocator)
+	ctx, closeBrowser := chromedp.NewContext(ctx)
+	t.Cleanup(closeBrowser)
 	if err := chromedp.Do(ctx); err != nil {
 		t.Fatal("start chromium: ", err)
 	}
@@ -81,8 +81,8 @@ type page struct {
 func (b *browser) open(t testing.TB, url string) *page {
 	t.Helper()
 	p := &page{t: t}
-	ctx, end := chromedp.NewContext(b.ctx, chromedp.WithListener(p.handleEvent))
-	t.Cleanup(end)
+	ctx, closeTab := chromedp.NewContext(b.ctx, chromedp.WithListener(p.handleEvent))
+	t.Cleanup(closeTab)
 	p.ctx = ctx
 	if err := chromedp.Do(ctx, chromedp.EmulateViewport(1280, 800)); err != nil { // the tab lives as long as the context of its first step
 		t.Fatal(err)
@@ -166,11 +166,11 @@ func (p *page) text() string {
 }
 
 // until waits until the page satisfies the condition.
-func (p *page) until(what string, ok func() bool) {
+func (p *page) until(description string, ok func() bool) {
 	p.t.Helper()
 	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			p.t.Fatalf("timed out after %v waiting for %s; the page shows:\n%s", testTimeout, what, p.text())
+			p.t.Fatalf("timed out after %v waiting for %s; the page shows:\n%s", testTimeout, description, p.text())
 		}
 	}
 }

@@ -27,21 +27,21 @@ func TestCluster_noQuorum(t *testing.T) {
 		m.ready()
 	}
 	url := members[0].url + "/console/"
-	before := shared(t).open(t, url)
-	before.shows("shop", "Healthy: 3 of 3 members", "Leader", members[2].url, "Leader priority", "loss of zone east")
+	openedBefore := shared(t).open(t, url)
+	openedBefore.shows("shop", "Healthy: 3 of 3 members", "Leader", members[2].url, "Leader priority", "loss of zone east")
 	signal(t, syscall.SIGSTOP, members[1:]...)
-	before.shows("writes fail")
-	during := shared(t).open(t, url)
-	during.shows("writes fail", "m2 is not responding", "m3 is not responding", "check this host's network")
+	openedBefore.shows("writes fail")
+	openedDuring := shared(t).open(t, url)
+	openedDuring.shows("writes fail", "m2 is not responding", "m3 is not responding", "check this host's network")
 	signal(t, syscall.SIGCONT, members[1:]...)
-	during.shows("Healthy: 3 of 3 members", "Users and roles")
+	openedDuring.shows("Healthy: 3 of 3 members", "Users and roles")
 
 	members[0].kill()
-	during.shows("cannot get the status")
-	if strings.Contains(during.text(), "Healthy") {
+	openedDuring.shows("cannot get the status")
+	if strings.Contains(openedDuring.text(), "Healthy") {
 		t.Error("the page still shows a stale health status for the cluster or a member")
 	}
-	during.assertNoErrors()
+	openedDuring.assertNoErrors()
 }
 
 // Every page shows the cluster's health, and keeps it up to date.

@@ -37,10 +37,10 @@ func TestCommands_inSentences(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.run("member", "add", "m2", "--learner", "--peer-urls", "http://"+testkit.Addr(t))
 	p := shared(t).openWithScript(t, `localStorage.setItem('conclave-proxy', '{"session": "old", "proxy": {"flags": "--context other"}}')`, m.url+"/console/")
-	here := "conclave --endpoints " + m.url
-	p.shows(here+" auth enable", here+" member remove")
+	commandPrefix := "conclave --endpoints " + m.url
+	p.shows(commandPrefix+" auth enable", commandPrefix+" member remove")
 	p.click("link", "^leases$")
-	p.shows(here + " lock NAME")
+	p.shows(commandPrefix + " lock NAME")
 	eval[bool](p, `localStorage.clear(), true`)
 	p.assertNoErrors()
 }
@@ -57,8 +57,8 @@ func TestCommands_behindProxy(t *testing.T) {
 	p.click("button", "delete role plain")
 	p.shows("to confirm")
 	p.paste(t.TempDir(), "dialog")
-	if left := m.run("role", "list"); left != "" {
-		t.Errorf("the roles are now %q", left)
+	if roles := m.run("role", "list"); roles != "" {
+		t.Errorf("the roles are now %q", roles)
 	}
 	eval[bool](p, `localStorage.clear(), true`)
 	p.assertNoErrors()
@@ -73,8 +73,8 @@ func TestCommands_pasted(t *testing.T) {
 	p.click("button", "delete role odd")
 	p.shows("to confirm")
 	p.paste(t.TempDir(), "dialog")
-	if left := m.run("role", "list"); left != "plain" {
-		t.Errorf("the roles are now %q", left)
+	if roles := m.run("role", "list"); roles != "plain" {
+		t.Errorf("the roles are now %q", roles)
 	}
 	p.click("button", "^cancel$")
 

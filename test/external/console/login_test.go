@@ -33,8 +33,8 @@ func TestLogin_endedWhileLooking(t *testing.T) {
 	signIn("second-password")
 	p.until("the cluster to be shown again", func() bool { return !strings.Contains(p.text(), "Your session has expired.") })
 	p.shows("m1", "Sign out")
-	if at := eval[string](p, "location.hash + document.cookie + localStorage.length + sessionStorage.length"); at != "#cluster00" {
-		t.Errorf("the page is at %s", at)
+	if state := eval[string](p, "location.hash + document.cookie + localStorage.length + sessionStorage.length"); state != "#cluster00" {
+		t.Errorf("the page is at %s", state)
 	}
 }
 
@@ -53,21 +53,21 @@ func TestCluster_lostMembers(t *testing.T) {
 		t.Errorf("the warning that authentication is disabled has the color %s", colour)
 	}
 
-	lose := func(m *member, says string) {
+	killAndExpect := func(m *member, wantText string) {
 		m.kill()
-		begun := time.Now()
-		p.shows(says)
-		if took := time.Since(begun); took > most {
-			t.Errorf("%q after %s", says, took)
+		killedAt := time.Now()
+		p.shows(wantText)
+		if took := time.Since(killedAt); took > most {
+			t.Errorf("%q after %s", wantText, took)
 		}
 	}
 
-	lose(members[2], "m3 is not responding")
+	killAndExpect(members[2], "m3 is not responding")
 	p.click("link", "^keys$")
 	p.fill("searchbox", "key prefix", "/app/")
 	p.shows("no keys with the prefix /app/")
 
-	lose(members[0], "m1 is not responding. continue on m2")
+	killAndExpect(members[0], "m1 is not responding. continue on m2")
 	p.click("link", "^m2$")
 	p.until("the same view on m2", func() bool {
 		return eval[string](p, "location.href") == members[1].url+"/console/#keys?prefix=%2Fapp%2F"

@@ -85,7 +85,7 @@ func (m *member) awaitRevisionTimes() *member {
 }
 
 // post sends a request to the JSON gateway.
-func (m *member) post(path string, request, answer any) error {
+func (m *member) post(path string, request, response any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -104,10 +104,10 @@ func (m *member) post(path string, request, answer any) error {
 	if r.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s: %s", path, r.Status, text)
 	}
-	if answer == nil {
+	if response == nil {
 		return nil
 	}
-	return json.Unmarshal(text, answer)
+	return json.Unmarshal(text, response)
 }
 
 // put writes keys in transactions of 100.
@@ -150,11 +150,11 @@ func (m *member) put(keys int, pair func(i int) (key, value string)) {
 }
 
 // until polls until ok returns true, and fails the test after a timeout.
-func (m *member) until(what string, ok func() bool) {
+func (m *member) until(description string, ok func() bool) {
 	m.t.Helper()
 	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			m.t.Fatalf("timed out after %v waiting for %s", testTimeout, what)
+			m.t.Fatalf("timed out after %v waiting for %s", testTimeout, description)
 		}
 	}
 }

@@ -14,8 +14,8 @@ func (p *page) tabTo(name string) {
 	p.t.Helper()
 	for range 80 {
 		p.do(chromedp.KeyEvent("\t"))
-		at := eval[string](p, `(e => e.getAttribute('aria-label') ?? (e.labels?.[0]?.textContent || e.textContent))(document.activeElement).trim()`)
-		if strings.EqualFold(at, name) {
+		focused := eval[string](p, `(e => e.getAttribute('aria-label') ?? (e.labels?.[0]?.textContent || e.textContent))(document.activeElement).trim()`)
+		if strings.EqualFold(focused, name) {
 			if eval[string](p, `getComputedStyle(document.activeElement).outlineStyle`) == "none" {
 				p.t.Errorf("%q has no visible focus indicator", name)
 			}
@@ -39,8 +39,8 @@ func TestKeyboard_alone(t *testing.T) {
 
 	p.tabTo("colour")
 	p.do(chromedp.KeyEvent(kb.ArrowDown))
-	if at := eval[string](p, `document.activeElement.textContent`); at != "size" {
-		t.Errorf("the arrow key moved the focus to %q", at)
+	if focused := eval[string](p, `document.activeElement.textContent`); focused != "size" {
+		t.Errorf("the arrow key moved the focus to %q", focused)
 	}
 
 	p.do(chromedp.KeyEvent("\r"))
@@ -76,10 +76,10 @@ func TestViews_named(t *testing.T) {
 	m.run("lease", "grant", "600")
 
 	b := shared(t)
-	for _, at := range []string{"cluster", "keys?prefix=/config/&key=/config/x", "keys?prefix=/config/&key=/config/x&past=1", "keys?prefix=/config/&rev=2",
+	for _, view := range []string{"cluster", "keys?prefix=/config/&key=/config/x", "keys?prefix=/config/&key=/config/x&past=1", "keys?prefix=/config/&rev=2",
 		"keys?report=sizes", "keys?report=changes", "leases", "access", "certificates", "backups", "audit"} {
-		p := b.open(t, m.url+"/console/#"+at)
-		p.until(at+" to load", func() bool {
+		p := b.open(t, m.url+"/console/#"+view)
+		p.until(view+" to load", func() bool {
 			return p.has("heading", "") && p.has("navigation", "console") && p.has("main", "") && !strings.Contains(p.text(), "Loading")
 		})
 
@@ -93,13 +93,13 @@ func TestViews_named(t *testing.T) {
 			}
 			for _, role := range interactiveRoles {
 				if unquote(n.Role) == role && (n.Name == nil || strings.TrimSpace(unquote(n.Name)) == "") {
-					t.Errorf("%s: a %s has no name", at, role)
+					t.Errorf("%s: a %s has no name", view, role)
 				}
 			}
 		}
 
 		if n := eval[int](p, `document.querySelectorAll('h1').length`); n != 1 {
-			t.Errorf("%s: got %d top-level headings, want 1", at, n)
+			t.Errorf("%s: got %d top-level headings, want 1", view, n)
 		}
 		if lang := eval[string](p, `document.documentElement.lang`); lang != "en" {
 			t.Errorf("the language is %q", lang)

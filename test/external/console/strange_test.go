@@ -140,14 +140,14 @@ func TestClocks_off(t *testing.T) {
 
 	a := newAuthority(t)
 	secure, _ := a.launchMember() // its certificate is valid for a day
-	late := launchBrowser(t, a.trusted([]string{secure.url}, "root")).openWithScript(t,
+	skewedPage := launchBrowser(t, a.trusted([]string{secure.url}, "root")).openWithScript(t,
 		`const tell = Date.now; Date.now = () => tell() + 1e10;`, secure.url+"/console/#cluster")
-	late.shows("m1")
-	late.until("the certificate's expiry according to the member's clock", func() bool {
-		text := late.text()
+	skewedPage.shows("m1")
+	skewedPage.until("the certificate's expiry according to the member's clock", func() bool {
+		text := skewedPage.text()
 		return strings.Contains(text, "in 24 hours") || strings.Contains(text, "in 1 day") || strings.Contains(text, "tomorrow")
 	})
-	if strings.Contains(late.text(), "months ago") {
+	if strings.Contains(skewedPage.text(), "months ago") {
 		t.Error("a certificate is shown as expired because of the browser's clock")
 	}
 }

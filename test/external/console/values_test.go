@@ -27,14 +27,14 @@ func TestValues_forms(t *testing.T) {
 	}
 
 	p := shared(t).open(t, m.url+"/console/#keys?sep=.&prefix=forms.") // a hierarchy with a different separator
-	for key, says := range map[string][]string{
+	for key, wantTexts := range map[string][]string{
 		"json": {"JSON", `  "b": 12345678901234567890,`}, "yaml": {"YAML", "colour: green"}, "text": {"Text", "plain"},
 		"object": {"Kubernetes", "kind: ConfigMap\nmetadata:\n  name: shop-settings\ndata:\n  currency: EUR\n15: future"},
 	} {
 		p.click("link", "^"+key+"$")
 		p.until(key+" to be shown", func() bool {
 			text := eval[string](p, `document.querySelector('.value')?.textContent ?? ''`)
-			return !slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(text, s) })
+			return !slices.ContainsFunc(wantTexts, func(s string) bool { return !strings.Contains(text, s) })
 		})
 		if colored := eval[bool](p, `!!document.querySelector('.value .syntax-name')`); colored != (key != "text") {
 			t.Errorf("%s has syntax colors: %v", key, colored)

@@ -18,19 +18,19 @@ import (
 func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 	d := mounted(t)
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
-	const by = 50 * time.Millisecond
-	took := func(do func() error) time.Duration {
+	const delay = 50 * time.Millisecond
+	timeOf := func(do func() error) time.Duration {
 		began := time.Now()
 		must(t, do())
 		return time.Since(began)
 	}
 
-	do(t, d, "delay", "sync", by)
+	do(t, d, "delay", "sync", delay)
 	for name, sync := range map[string]func() error{
 		"fsync": f.Sync, "fdatasync": func() error { return syscall.Fdatasync(int(f.Fd())) },
 	} {
 		write(t, f, "x", 0)
-		if got := took(sync); got < by {
+		if got := timeOf(sync); got < delay {
 			t.Errorf("%s took %v", name, got)
 		}
 	}
@@ -38,12 +38,12 @@ func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 	dir, err := os.Open(d.Path)
 	must(t, err)
 	defer dir.Close()
-	if got := took(dir.Sync); got < by {
+	if got := timeOf(dir.Sync); got < delay {
 		t.Errorf("the sync of a directory took %v", got)
 	}
 
-	do(t, d, "delay", "write", 2*by)
-	if got := took(func() error { _, err := f.WriteAt([]byte("x"), 0); return err }); got < 2*by {
+	do(t, d, "delay", "write", 2*delay)
+	if got := timeOf(func() error { _, err := f.WriteAt([]byte("x"), 0); return err }); got < 2*delay {
 		t.Errorf("a write took %v", got)
 	}
 
@@ -51,9 +51,9 @@ func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 	fastest := time.Hour // the best of ten, because the machine may be busy
 	for range 10 {
 		write(t, f, "x", 0)
-		fastest = min(fastest, took(f.Sync))
+		fastest = min(fastest, timeOf(f.Sync))
 	}
-	if fastest >= by {
+	if fastest >= delay {
 		t.Errorf("a sync still takes %v after release", fastest)
 	}
 }
@@ -78,25 +78,25 @@ func TestRootHang_untilRelease(t *testing.T) {
 
 // A process that is killed during a hanging sync exits. With hang-hard, it exits only after release.
 func TestRootHang_killedProcess(t *testing.T) {
-	for command, leaves := range map[string]bool{"hang": true, "hang-hard": false} {
+	for command, exitsAtOnce := range map[string]bool{"hang": true, "hang-hard": false} {
 		t.Run(command, func(t *testing.T) {
 			d := mounted(t, "-forget")
-			victim, ended := startVictim(t, filepath.Join(d.Path, "f"))
+			victim, exited := startVictim(t, filepath.Join(d.Path, "f"))
 			testkit.Until(t, "the victim to write", func() bool { return strings.Contains(read(d, "f"), "3\n") })
 
 			do(t, d, command, "sync")
 			settle(t, d)
 			must(t, victim.Process.Kill())
 
-			if !leaves {
+			if !exitsAtOnce {
 				select {
-				case <-ended:
+				case <-exited:
 					t.Fatal("the process exited while its sync should hang")
 				case <-time.After(300 * time.Millisecond):
 				}
 				do(t, d, "release")
 			}
-			awaitEvent(t, "the killed process to exit", ended) // with an error: it was killed
+			awaitEvent(t, "the killed process to exit", exited) // with an error: it was killed
 		})
 	}
 }
@@ -106,12 +106,12 @@ func settle(t *testing.T, d *faultdisk.Disk) {
 	t.Helper()
 	last := int64(-1)
 	testkit.Until(t, "the disk to become idle", func() bool {
-		now, err := d.Count()
+		count, err := d.Count()
 		must(t, err)
-		before := last
-		last = now
+		previous := last
+		last = count
 		time.Sleep(50 * time.Millisecond) // the polling interval
-		return now == before
+		return count == previous
 	})
 }
 

@@ -107,13 +107,13 @@ func syncDir(t *testing.T, d *faultdisk.Disk, dir string) {
 }
 
 // awaitEvent waits for an event, and fails the test after a generous timeout.
-func awaitEvent(t *testing.T, what string, event <-chan error) error {
+func awaitEvent(t *testing.T, description string, event <-chan error) error {
 	t.Helper()
 	select {
 	case err := <-event:
 		return err
 	case <-time.After(20 * time.Second):
-		t.Fatalf("timed out after 20 s waiting for %s", what)
+		t.Fatalf("timed out after 20 s waiting for %s", description)
 		return nil
 	}
 }

@@ -67,8 +67,8 @@ func TestHistory(t *testing.T) {
 
 			totals := h.totals()
 			t.Logf("%s: %v; validated in %v", p.name, totals, time.Since(began).Round(time.Millisecond))
-			for what, n := range totals {
-				r.count(what, n)
+			for name, n := range totals {
+				r.count(name, n)
 			}
 
 			if t.Failed() || !v.passed() || *keepFlag {
@@ -122,7 +122,7 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 		t.Error(err)
 	}
 
-	late := awaitExpiry(ctx, rec.own)
+	expiryErr := awaitExpiry(ctx, rec.own)
 	revision, err := rec.writeLast(ctx)
 	if err != nil {
 		t.Errorf("the last write: %v", err)
@@ -132,7 +132,7 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	}
 
 	// The validators decide whether these two checks pass.
-	for check, err := range map[string]error{checkExpiry: late, checkWatch: err} {
+	for check, err := range map[string]error{checkExpiry: expiryErr, checkWatch: err} {
 		if err != nil {
 			r.record(t, check, err)
 		}

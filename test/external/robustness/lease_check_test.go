@@ -73,13 +73,13 @@ func leaderPeriodsOf(probes []leaseProbe) (periods []leaderPeriod) {
 			continue
 		}
 
-		r := leaderPeriod{from: run[first].Return}
+		period := leaderPeriod{from: run[first].Return}
 		last := run[n-1]
 		for _, p := range run[first:] {
-			r.commit = max(r.commit, p.Return-p.Call)
+			period.commit = max(period.commit, p.Return-p.Call)
 		}
-		r.until = last.Call - termEnd - 2*(last.Return-last.Call)
-		periods = append(periods, r)
+		period.until = last.Call - termEnd - 2*(last.Return-last.Call)
+		periods = append(periods, period)
 	}
 	return periods
 }
@@ -93,15 +93,15 @@ func (h *leaseHistory) check() error {
 	expired := 0
 	remaining := 0
 	for _, l := range h.Leases {
-		alive, gone := l.observed(probes)
-		if err := cmp.Or(l.checkEarly(gone), l.checkLate(alive, periods)); err != nil {
+		lastSeen, goneAt := l.observed(probes)
+		if err := cmp.Or(l.checkEarly(goneAt), l.checkLate(lastSeen, periods)); err != nil {
 			return fmt.Errorf("lease %x with a TTL of %v: %w", l.ID, l.TTL, err)
 		}
 		switch {
 		case l.Kept || l.Attached == 0:
-		case gone == 0:
+		case goneAt == 0:
 			remaining++
-		case !l.Unknown && alive > 0:
+		case !l.Unknown && lastSeen > 0:
 			expired++
 		}
 	}
@@ -114,59 +114,59 @@ func (h *leaseHistory) check() error {
 
 // observed returns the last time at which the lease certainly existed, and the first at which it
 // certainly did not. Each is 0 if there is none.
-func (l *leaseLife) observed(probes []leaseProbe) (alive, gone time.Duration) {
-	gone = l.NotFound
+func (l *leaseLife) observed(probes []leaseProbe) (lastSeen, goneAt time.Duration) {
+	goneAt = l.NotFound
 	for _, p := range probes {
 		switch {
 		case l.Attached == 0 || p.Call < l.Attached:
 		case slices.Contains(p.Alive, l.ID):
-			alive = p.Call
-		case gone == 0 || p.Return < gone:
-			gone = p.Return
+			lastSeen = p.Call
+		case goneAt == 0 || p.Return < goneAt:
+			goneAt = p.Return
 		}
 	}
-	return alive, gone
+	return lastSeen, goneAt
 }
 
-func (l *leaseLife) checkEarly(gone time.Duration) error {
-	if gone == 0 {
+func (l *leaseLife) checkEarly(goneAt time.Duration) error {
+	if goneAt == 0 {
 		return nil
 	}
 	for _, p := range l.Promises {
-		if gone < p.Call+p.TTL {
-			return fmt.Errorf("expired early: it was gone at %v, but a request at %v got %v", gone, p.Call, p.TTL)
+		if goneAt < p.Call+p.TTL {
+			return fmt.Errorf("expired early: it was gone at %v, but a request at %v got %v", goneAt, p.Call, p.TTL)
 		}
 	}
 	if l.Kept {
-		return fmt.Errorf("gone at %v, although its holder kept renewing it", gone)
+		return fmt.Errorf("gone at %v, although its holder kept renewing it", goneAt)
 	}
 	return nil
 }
 
-func (l *leaseLife) checkLate(alive time.Duration, periods []leaderPeriod) error {
+func (l *leaseLife) checkLate(lastSeen time.Duration, periods []leaderPeriod) error {
 	if l.Unknown {
 		return nil
 	}
 
 	granted := l.Promises[0].Call
 	renewed := l.Promises[len(l.Promises)-1].Return
-	var led, commit time.Duration
-	for _, r := range periods {
-		within := min(alive, r.until) - max(renewed, r.from)
-		if within <= 0 {
+	var timeWithLeader, commit time.Duration
+	for _, period := range periods {
+		overlap := min(lastSeen, period.until) - max(renewed, period.from)
+		if overlap <= 0 {
 			continue
 		}
 
 		// An expiry needs two confirmations and a commit, and may wait for the one before it.
-		if r.from <= granted && within > l.TTL+lateInOneTerm+4*r.commit {
-			return fmt.Errorf("expired late under one leader: it existed %v after its last renewal at %v", within, renewed)
+		if period.from <= granted && overlap > l.TTL+lateInOneTerm+4*period.commit {
+			return fmt.Errorf("expired late under one leader: it existed %v after its last renewal at %v", overlap, renewed)
 		}
-		led += within
-		commit = r.commit
+		timeWithLeader += overlap
+		commit = period.commit
 	}
 
-	if led > leaseBound(l.TTL)+4*commit {
-		return fmt.Errorf("expired late: it existed at %v, after %v with a leader since its last renewal at %v", alive, led, renewed)
+	if timeWithLeader > leaseBound(l.TTL)+4*commit {
+		return fmt.Errorf("expired late: it existed at %v, after %v with a leader since its last renewal at %v", lastSeen, timeWithLeader, renewed)
 	}
 	return nil
 }

@@ -79,29 +79,29 @@ func (d *logDecoder) conclaveEntry(e logEntry) error {
 	}
 
 	batch := binary.BigEndian.Uint64(e.data[1+n:])
-	rest := e.data[1+n+8:]
-	before := len(d.requests)
-	for len(rest) > 0 {
-		kind := fsm.Kind(rest[0])
-		rest = rest[1:]
+	remaining := e.data[1+n+8:]
+	countBefore := len(d.requests)
+	for len(remaining) > 0 {
+		kind := fsm.Kind(remaining[0])
+		remaining = remaining[1:]
 		for _, field := range []protowire.Type{protowire.BytesType, protowire.VarintType} { // the caller
-			if n = protowire.ConsumeFieldValue(0, field, rest); n < 0 {
+			if n = protowire.ConsumeFieldValue(0, field, remaining); n < 0 {
 				return protowire.ParseError(n)
 			}
-			rest = rest[n:]
+			remaining = remaining[n:]
 		}
 
-		body, n := protowire.ConsumeBytes(rest)
+		body, n := protowire.ConsumeBytes(remaining)
 		if n < 0 {
 			return protowire.ParseError(n)
 		}
-		rest = rest[n:]
+		remaining = remaining[n:]
 		if err := d.conclaveRequest(term, kind, body); err != nil {
 			return err
 		}
 	}
 
-	if len(d.requests) == before {
+	if len(d.requests) == countBefore {
 		return nil
 	}
 	if first, ok := d.applied[batch]; ok {

@@ -136,15 +136,15 @@ func selectFaults(names []string) ([]rig.Fault, error) {
 	if len(names) == 0 {
 		return known, nil
 	}
-	var all []string
+	var knownNames []string
 	for _, f := range known {
-		all = append(all, f.Name)
+		knownNames = append(knownNames, f.Name)
 	}
 	var faults []rig.Fault
 	for _, name := range names {
-		i := slices.Index(all, name)
+		i := slices.Index(knownNames, name)
 		if i < 0 {
-			return nil, fmt.Errorf("fault %q is not one of %s", name, strings.Join(all, ","))
+			return nil, fmt.Errorf("fault %q is not one of %s", name, strings.Join(knownNames, ","))
 		}
 		faults = append(faults, known[i])
 	}
@@ -245,11 +245,11 @@ func (r *round) record(t *testing.T, check string, err error) {
 }
 
 // count adds to a total that is printed below the table.
-func (r *round) count(what string, n int) {
+func (r *round) count(name string, n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.totals == nil {
 		r.totals = map[string]int{}
 	}
-	r.totals[what] += n
+	r.totals[name] += n
 }

@@ -96,8 +96,8 @@ func (t *table) String() string {
 	totals := map[string]int{}
 	for _, r := range t.rounds {
 		sizes[r.fault.Name] = append(sizes[r.fault.Name], r.members)
-		for what, n := range r.totals {
-			totals[what] += n
+		for name, n := range r.totals {
+			totals[name] += n
 		}
 	}
 
@@ -111,8 +111,8 @@ func (t *table) String() string {
 	}
 
 	fmt.Fprintln(w)
-	for _, what := range slices.Sorted(maps.Keys(totals)) {
-		fmt.Fprintf(w, "%s\t%d\n", what, totals[what])
+	for _, name := range slices.Sorted(maps.Keys(totals)) {
+		fmt.Fprintf(w, "%s\t%d\n", name, totals[name])
 	}
 
 	w.Flush()

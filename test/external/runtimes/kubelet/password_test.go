@@ -86,18 +86,18 @@ func dependency(r *release) {
 	s.serves(3)
 	const generated = secretVersions + "conclave conclave-server-cert"
 	versions := s.Run(generated)
-	first := s.secret("conclave-passwords", "password")
-	root := s.secret("conclave-passwords", "root-password")
-	s.Run(s.as("shop", first, "put /shop/first v"))
+	firstPassword := s.secret("conclave-passwords", "password")
+	rootPassword := s.secret("conclave-passwords", "root-password")
+	s.Run(s.as("shop", firstPassword, "put /shop/first v"))
 	s.refused("helm upgrade shop ./shop --set etcd.fullnameOverride=store", "renames the StatefulSet")
 	s.setPassword("root-password", "new")
 	s.refused("helm upgrade shop ./shop", "check-root-password")
-	s.setPassword("root-password", root)
+	s.setPassword("root-password", rootPassword)
 
 	s.setPassword("password", "second")
 	s.helm("upgrade", "--set etcd.extraArgs={--log-level=info},etcd.auth.prefix=/shop/a/,etcd.auth.prune=true")
 	s.serves(3)
-	s.refused(s.as("shop", first, "get /shop/a/k"), "authentication failed")
+	s.refused(s.as("shop", firstPassword, "get /shop/a/k"), "authentication failed")
 	s.refused(s.as("shop", "second", "get /shop/first"), "permission denied")
 	s.loseVolume("conclave-1")
 
