@@ -108,6 +108,7 @@ func TestExamine_dataLikeFrames(t *testing.T) {
 	forged, err := (&segment{segmentInfo: segmentInfo{SizeLimit: 1 << 20}, end: 8}).encode(nil, []*raft.Log{{Index: 3, Term: 3, Data: []byte("forged")}}, false)
 	must(t, err)
 
+	// Try each alignment of the forged batch relative to the real frames.
 	for shift := range frameHeaderLen {
 		s := &sample{dir: t.TempDir(), logs: noise(rng, 1, 4, 20)}
 		s.logs[1].Data = append(bytes.Repeat([]byte{1}, sector+shift), forged.bytes...)

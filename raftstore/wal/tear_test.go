@@ -23,7 +23,8 @@ type tornSample struct {
 	last, end     uint64 // last entry before it, and of it
 }
 
-// tearLog writes a batch of entries behind others, which it may replace.
+// tearLog appends batch to a log of earlier batches, first deleting conflicting entries. It captures the last segment
+// before and after the append.
 func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample {
 	t.Helper()
 	live := t.TempDir()
@@ -50,6 +51,7 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 	must(t, s.StoreLogs(batch))
 	sample.after = read()
 
+	// The batch starts at the first changed byte, rounded down to a frame boundary.
 	for sample.from = 0; sample.from < len(sample.before) && sample.before[sample.from] == sample.after[sample.from]; {
 		sample.from++
 	}
@@ -62,7 +64,7 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 func TestCheck_tornWrite(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(3, 3))
-	maxCombinations := testkit.Cases(6, 64) // combinations of each
+	maxCombinations := testkit.Cases(6, 64) // per test case
 	zeros := noise(rng, 4, 6, 500)
 	clear(zeros[1].Data)
 
@@ -85,6 +87,7 @@ func TestCheck_tornWrite(t *testing.T) {
 			s := tearLog(t, before, c.batch)
 			sectors := (len(bytes.TrimRight(s.after, "\x00"))+sector-1)/sector - s.from/sector
 
+			// Bit i of the mask is set if sector i reached the disk. If there are too many combinations, try a random sample.
 			for combination := range min(1<<sectors, maxCombinations) {
 				writtenMask := uint64(combination)
 				if 1<<sectors > maxCombinations && combination > 1 {
@@ -116,6 +119,7 @@ func (s *tornSample) check(t *testing.T, torn []byte, scenario string) {
 	if bytes.Equal(torn, s.after) {
 		want = s.end
 	}
+	// The second round checks that the entry appended after recovery survives a reopen.
 	for range 2 {
 		logs, err := openSmall(t, dir)
 		if err != nil {
@@ -145,6 +149,7 @@ func TestCheck_leftovers(t *testing.T) {
 	forged := inner.after[inner.from:len(bytes.TrimRight(inner.after, "\x00"))]
 
 	batch := noise(rng, 3, 3, 2000)
+	// Embed eight copies of the forged batch, each padded to a multiple of 8 bytes, in the entry's data.
 	copy(batch[0].Data[500:], bytes.Repeat(append(forged, 0, 0, 0, 0, 0, 0, 0)[:len(forged)&^7+8], 8))
 	s := tearLog(t, [][]*raft.Log{noise(rng, 1, 2, 100)}, batch)
 
@@ -253,7 +258,7 @@ func TestCheck_lengthAtSectorEnd(t *testing.T) {
 	t.Fatal("no header is at the end of a sector")
 }
 
-// padded is how much room an encoded entry takes behind its frame's header.
+// padded returns the size of an encoded entry with its padding, excluding the frame header.
 func padded(t *testing.T, l *raft.Log) int {
 	return (len(appendEntry(nil, l, 0)) + frameHeaderLen - 1) / frameHeaderLen * frameHeaderLen
 }

@@ -44,6 +44,7 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 	must(t, err)
 	client := peerPort.ClientWith(&tls.Config{Certificates: []tls.Certificate{pair}, InsecureSkipVerify: true})
 	defer client.Close()
+
 	var resp start.Peer
 	g.await("a response", func() error {
 		join := &peerport.Join{Name: "m3", PeerURLs: []string{g.host("m3").PeerURL}, Level: fsm.NewestLevel}

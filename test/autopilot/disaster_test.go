@@ -80,6 +80,7 @@ func TestDisaster_recoverAndRegrow(t *testing.T) {
 	g.wipe("m2")
 	g.start("m2")
 	g.awaitLog("m2", "a cluster exists") // without a quorum, the cluster cannot add it
+
 	g.stop("m1")
 	_, err := g.command("recover", "--yes", "--data-dir", g.host("m1").Dir, "--cluster-secret-file", g.SecretFile)
 	must(t, err)
@@ -105,9 +106,11 @@ func TestDisaster_rejectedOldMembersExit(t *testing.T) {
 		}
 		return nil
 	})
+
 	g.newUser("app", g.host("m3")) // the inventory now has the ID of m3
 	g.run("m1", "put", "k", "v")
 	stolen := g.id("m3", "m1")
+
 	g.stop("m1 m2 m3")
 	_, err := g.command("recover", "--yes", "--data-dir", g.host("m1").Dir, "--cluster-secret-file", g.SecretFile)
 	must(t, err)

@@ -74,7 +74,7 @@ type group struct {
 	log      testkit.Buffer
 	// admin is the operator, or nil until form has run.
 	admin *user
-	// configure changes the settings of all hosts, and then those of single ones, before each start.
+	// Before each start, configure changes the settings of every host, and then own changes those of the named host.
 	configure func(*daemon.Config)
 	own       map[string]func(*daemon.Config)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/probe"
 )
 
-// snapshotVolume copies the data directory of a host that is stopped. rollBack stops the host, and puts the copy back.
+// snapshotVolume copies the data directory of a stopped host. The returned function stops the host and restores the copy.
 func (g *group) snapshotVolume(name string) (rollBack func()) {
 	g.t.Helper()
 	dir := g.host(name).Dir
@@ -49,12 +49,15 @@ func (g *group) healsRollback(name string) {
 	g.t.Helper()
 	g.awaitDoctor(name, "it sets its data aside")
 	resetsBefore := len(g.logged(name, resetText))
-	handledExits := -1
+	handledExits := -1 // below any count, so that the first poll starts the host
+
 	g.await("the reset of "+name, func() error {
 		loggedExits := len(g.logged(name, `"message":"stopped"`))
 		if len(g.logged(name, resetText)) > resetsBefore {
 			return nil
 		}
+
+		// Like a supervisor, restart the host after each exit.
 		var err error
 		if loggedExits > handledExits {
 			handledExits = loggedExits
@@ -110,6 +113,7 @@ func TestRollback_healsUpToTheLimit(t *testing.T) {
 			return
 		}
 	}
+
 	rollBack()
 	g.refusesRollback("m3", "already replaced 3")
 
@@ -131,12 +135,14 @@ func TestRollback_keepsWritesThatTheLeaderLacks(t *testing.T) {
 	g.awaitIncarnation("m1 m2 m3")
 	g.stop("m1 m2 m3")
 	rollBack := []func(){g.snapshotVolume("m1"), g.snapshotVolume("m2")}
+
 	g.start("m1 m2 m3")
 	g.run("m3", "put", "later", value)
 	g.stop("m3")
 	rollBack = append(rollBack, g.snapshotVolume("m3"))
 	g.start("m3")
 	g.awaitData("m1 m2 m3")
+
 	for _, f := range rollBack {
 		f()
 	}

@@ -100,6 +100,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		_, err := anonymous.Put(ctx, "before", secretValue)
 		must(err)
 		setUpUsers(t, anonymous)
@@ -107,6 +108,8 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		alice := userClient(t, "alice", url)
 		_, err = root.UserAdd(ctx, "carol", secretPassword)
 		must(err)
+
+		// Allowed key-value requests.
 		_, err = alice.Put(ctx, "a/1", secretValue)
 		must(err)
 		_, err = alice.Get(ctx, "a/", clientv3.WithPrefix())
@@ -115,6 +118,8 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 			Then(clientv3.OpPut("a/2", secretValue), clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpDelete("a/3", clientv3.WithPrefix())}, nil)).
 			Else(clientv3.OpGet("a/4")).Commit()
 		must(err)
+
+		// Denied key-value requests.
 		_, err = alice.Put(ctx, "b/1", secretValue)
 		if err == nil {
 			t.Fatal("alice's put succeeded without permission")
@@ -127,6 +132,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		if err == nil {
 			t.Fatal("an anonymous read succeeded")
 		}
+
 		grant, err := alice.Grant(ctx, 60)
 		must(err)
 		_, err = alice.Put(ctx, "a/leased", secretValue, clientv3.WithLease(grant.ID))
@@ -135,6 +141,8 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		must(err)
 		_, err = alice.Delete(ctx, "a/1")
 		must(err)
+
+		// A permission change and logins.
 		_, err = root.RoleGrantPermission(ctx, "a", "c/", "c0", clientv3.PermissionType(clientv3.PermRead))
 		must(err)
 		login, err := root.Authenticate(ctx, "carol", secretPassword)
@@ -142,6 +150,8 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		if _, err := root.Authenticate(ctx, "carol", "not "+secretPassword); err == nil {
 			t.Fatal("a login with a wrong password succeeded")
 		}
+
+		// Streams: an allowed and a denied watch, keep-alives and a snapshot.
 		watchCtx, stop := context.WithCancel(ctx)
 		for _, key := range []string{"a/w", "b/w"} {
 			<-alice.Watch(watchCtx, key, clientv3.WithCreatedNotify())
@@ -155,6 +165,8 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 		_, err = io.Copy(io.Discard, snapshot)
 		must(err)
 		must(snapshot.Close())
+
+		// Rejected requests to the JSON gateway.
 		token := login.Token
 		if code, _ := post(t, nil, url, "/v3/kv/put", token, `{"key":"`+b64("b/json")+`","value":"`+b64(secretValue)+`"}`); code != http.StatusForbidden {
 			t.Fatalf("carol puts: %d", code)
@@ -176,6 +188,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 				t.Errorf("%q is in the log", secret)
 			}
 		}
+
 		for _, want := range [][]string{
 			{"event", "start", "level", "all"}, {"event", "stop"},
 			{"rpc", "/etcdserverpb.KV/Put", "key", b64("before"), "user", "-", "proof", "none", "auth", "off", "decision", "allowed", "code", "OK", "revision", "2"},
@@ -206,6 +219,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 				t.Errorf("no record of %q", want)
 			}
 		}
+
 		for _, r := range records {
 			if _, isRPC := r["rpc"]; isRPC && !strings.HasPrefix(fmt.Sprint(r["remote"]), "127.0.0.1:") {
 				t.Errorf("unexpected remote address %v", r["remote"])
@@ -364,6 +378,7 @@ func TestAudit_jwt(t *testing.T) {
 
 		c.Stop()
 		records, text := readAuditLog(t, file(0))
+		// "eyJ" is how the base64-encoded header of a JWT begins.
 		if !has(records, "key", b64("a/1"), "user", "alice", "proof", "jwt", "decision", "allowed") || strings.Contains(text, "eyJ") {
 			t.Errorf("recorded\n%s", text)
 		}

@@ -28,7 +28,7 @@ func TestAuth_badInput(t *testing.T) {
 		users := pb.NewAuthClient(conn)
 
 		hugeName := strings.Repeat("n", 32769)
-		longPassword := strings.Repeat("p", 73)
+		longPassword := strings.Repeat("p", 73) // one byte more than bcrypt reads
 		add := func(name, password string) error {
 			return second(users.UserAdd(testContext(t), &pb.AuthUserAddRequest{Name: name, Password: password}))
 		}

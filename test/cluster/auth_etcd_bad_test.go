@@ -170,6 +170,7 @@ func TestAuth_badInputAsEtcd(t *testing.T) {
 		if got != want {
 			t.Errorf("step %d: %s %v of %.20q\nconclave: %s\netcd:     %s", i, step.method, step.req, step.as, got, want)
 		}
+		// For a successful call, authResponse returns "done" or a text that starts with the nil decoding error.
 		if got != "done" && !strings.HasPrefix(got, "<nil>") {
 			refused++
 		}

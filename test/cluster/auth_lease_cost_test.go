@@ -62,6 +62,7 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 		txnDone <- err
 	}()
 
+	// Measure root's puts until alice's transaction returns.
 	maxPutCPU := time.Duration(0)
 	for done := false; !done; {
 		select {

@@ -79,6 +79,7 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 				t.Errorf("a watch: %v, %v", r, err)
 			}
 		}
+
 		refused := postStream(t, nil, follower.ClientURL+watchPath, rootToken, watchRangeJSON("a/", "a0"))
 		refused.says("no leader")
 		refused.ends() // so that the client retries, possibly at another member

@@ -101,6 +101,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 			prevKV := rng.IntN(3) == 0
 			from, to := randomRange()
 
+			// Choose a range, put or delete request, and compute the expected decision for its first key.
 			send, want := func(kv pb.KVClient) error {
 				_, err := kv.Range(withToken(testContext(t), tokens[user]), &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(to)})
 				return err

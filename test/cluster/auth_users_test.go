@@ -175,6 +175,7 @@ func withToken(ctx context.Context, token string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, token)
 }
 
+// services visits each method of every registered gRPC service.
 func services(visit func(method string, d protoreflect.MethodDescriptor)) {
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
@@ -271,6 +272,7 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 			}
 		})
 
+		// Guard against a run that skips most methods and so checks nothing.
 		if called < 42 {
 			t.Errorf("only %d methods were called", called)
 		}

@@ -148,7 +148,8 @@ func TestFounding_plannedMemberHangs(t *testing.T) {
 		c.Members[0].Launch()
 		c.Members[1].Launch()
 
-		for range 3 { // so one of the two has given up on its first attempt
+		// Of three connections from two members, one is a retry: an attempt has timed out.
+		for range 3 { // accept, but never respond
 			conn, err := hung.Accept()
 			if err != nil {
 				t.Fatal(err)
@@ -176,9 +177,11 @@ func TestFounding_formerMembersNeedAll(t *testing.T) {
 		for _, m := range c.Members {
 			destroy(t, m)
 		}
+
 		c.Members[0].Launch()
 		c.Members[1].Launch()
 		says(t, &log, "not forming an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
+
 		launchAll(c.Members[2])
 		c.Members[0].AwaitReady()
 		if incarnationOf(t, c, c.Members[0]) == old {
@@ -194,11 +197,13 @@ func TestFounding_formerPeerRuns(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
 		founder := c.Members[0]
 		cl := memberClient(t, c, founder)
+
 		joiner := c.Extend()
 		if _, err := cl.MemberAdd(testContext(t), []string{joiner.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
 		launchAll(joiner)
+
 		destroy(t, founder)
 		c.Members = c.Members[:1]
 		defer joiner.Stop()
@@ -222,16 +227,19 @@ func TestFounding_otherIncarnationIsRefused(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		founder := c.Members[0]
 		incarnationOf(t, c, founder)
+
 		joiner := c.Extend()
 		if _, err := memberClient(t, c, founder).MemberAdd(testContext(t), []string{joiner.PeerURL}); err != nil {
 			t.Fatal(err)
 		}
 		launchAll(joiner)
+
 		c.Stop()
 		destroy(t, founder)
 		c.Members = c.Members[:1]
 		launchAll(founder)
 		incarnationOf(t, c, founder)
+
 		joiner.Launch()
 		wantNoCluster(t, joiner, "was restored or formed again")
 	})
@@ -268,8 +276,9 @@ func TestRecover_emptyHostsAreNoVoters(t *testing.T) {
 		survivor := c.Members[0]
 		testkit.Until(t, "the survivor's record of the others", func() bool {
 			claims, _ := os.ReadFile(filepath.Join(survivor.Dir, "member", "claims.json"))
-			return strings.Count(string(claims), ":") == 3
+			return strings.Count(string(claims), ":") == 3 // one JSON key per member
 		})
+
 		c.Stop()
 		destroy(t, c.Members[1])
 		destroy(t, c.Members[2])

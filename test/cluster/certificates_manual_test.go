@@ -144,6 +144,7 @@ func (o *operator) run(script string) []*operation {
 	}
 	link(t, conclave, filepath.Join(tools, "conclave"))
 
+	// The script writes one request per line to file descriptor 3, and reads the replies from descriptor 4.
 	requestReader, requestWriter := pipe(t)
 	replyReader, replyWriter := pipe(t)
 	cmd := exec.CommandContext(t.Context(), "bash", script+".sh")
@@ -172,7 +173,7 @@ func (o *operator) run(script string) []*operation {
 		fmt.Fprintln(replyWriter, "ok")
 	}
 
-	o.step("-")
+	o.step("-") // finishes the last step; steps titled "-" are not reported
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("%s.sh: %v\n%s", script, err, tail(scriptOutput.String(), 30))
 	}
@@ -196,6 +197,7 @@ func link(t *testing.T, from, to string) {
 	}
 }
 
+// do handles one request from the script.
 func (o *operator) do(verb, arg string) {
 	o.t.Helper()
 	switch verb {
@@ -247,6 +249,7 @@ func (o *operator) step(title string) {
 	o.began = now
 }
 
+// typed counts a command that the operator ran on host.
 func (o *operator) typed(host string) {
 	step := o.steps[len(o.steps)-1]
 	step.commands++
@@ -318,7 +321,7 @@ type certifiedLoad struct {
 
 func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 	o.t.Helper()
-	l := &certifiedLoad{o: o, name: name, timeout: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // etcdctl's default
+	l := &certifiedLoad{o: o, name: name, timeout: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // the timeout is etcdctl's default
 	if name == "bob" {
 		l.timeout = 500 * time.Millisecond // this client will be rejected
 	}

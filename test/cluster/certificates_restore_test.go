@@ -22,6 +22,8 @@ func TestTrust_restoredCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		admin := secureClient(t, c, "root")
+
+		// Issue a certificate for alice, and take a snapshot.
 		key, err := certificate.NewKey()
 		if err != nil {
 			t.Fatal(err)
@@ -57,6 +59,7 @@ func TestTrust_restoredCluster(t *testing.T) {
 			}
 			return target, r
 		}
+
 		fresh, r := restoreCluster(true)
 		if len(r.Ended()) != 1 || r.Ended()[0].GetSubject() != "alice" {
 			t.Errorf("certificates that the restore invalidates: %v", r.Ended())
@@ -65,12 +68,14 @@ func TestTrust_restoredCluster(t *testing.T) {
 		if serves(t, fresh.Members[0].ClientURL, alice) || !serves(t, fresh.Members[0].ClientURL, fresh.ClientTLS("alice")) {
 			t.Error("new CAs: the old certificate is accepted, or a new one is rejected")
 		}
+
 		kept, r := restoreCluster(false)
 		launchAll(kept.Members[0])
 		if len(r.Ended()) != 0 || !serves(t, kept.Members[0].ClientURL, alice) {
 			t.Errorf("kept CAs: the old certificate is rejected (%v)", r.Ended())
 		}
 
+		// This host's key file marks the snapshot's trust domain as distrusted.
 		evicted, _ := restoreCluster(false)
 		host, err := vault.NewHostKey(evicted.Members[0].HostKeyFile(), time.Now())
 		if err != nil {
@@ -84,6 +89,7 @@ func TestTrust_restoredCluster(t *testing.T) {
 		if err := os.WriteFile(evicted.Members[0].HostKeyFile(), text, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		evicted.Members[0].Launch()
 		if err := evicted.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--keep-cas") {
 			t.Errorf("with %v: %v", host, err)

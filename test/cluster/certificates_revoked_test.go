@@ -28,7 +28,7 @@ func openConnection(t *testing.T, addr string, cfg *tls.Config) *tls.Conn {
 	t.Cleanup(func() { conn.Close() })
 	request := "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
 	if cfg.NextProtos != nil {
-		request = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" // and empty settings
+		request = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" // the HTTP/2 preface and an empty SETTINGS frame
 	}
 	if _, err := io.WriteString(conn, request); err != nil {
 		t.Fatal(err)
@@ -188,12 +188,14 @@ func TestRevoked_nameOfADeletedUser(t *testing.T) {
 			must(root.UserAdd(ctx, name, "secret"))
 			must(root.UserGrantRole(ctx, name, "root"))
 		}
+
 		must(root.RoleAdd(ctx, "root"))
 		must(root.UserAdd(ctx, "root", "secret"))
 		must(root.UserGrantRole(ctx, "root", "root"))
 		addUser("alice")
 		must(root.AuthEnable(ctx))
 		must(alice.Get(ctx, "x"))
+
 		must(root.UserDelete(ctx, "alice"))
 		addUser("alice")
 		if _, err := alice.Get(ctx, "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {

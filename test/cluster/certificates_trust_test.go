@@ -45,6 +45,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 		for _, m := range c.Members {
 			ids = append(ids, m.Daemon.ID())
 		}
+
 		ca := conclavepb.NewPKIClient(admin.ActiveConnection())
 		keys := vault.Keychain{}
 		testkit.Until(t, "the host key to decrypt the CA keys", func() (ok bool) {
@@ -56,6 +57,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 			return ok
 		})
 
+		// Recover both CAs from a copy of the disk, as a thief could.
 		copied := filepath.Join(t.TempDir(), "disk")
 		evicted.Stop()
 		if err := os.CopyFS(copied, os.DirFS(evicted.Dir)); err != nil {
@@ -69,6 +71,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		stolen := map[string]*tls.Config{}
 		addStolen := func(name string, certs ...tls.Certificate) {
 			stolen[name] = &tls.Config{InsecureSkipVerify: true, Certificates: certs}
@@ -82,6 +85,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		addStolen("its own certificate", peerCert)
+
 		remaining := slices.DeleteFunc(slices.Clone(c.Members), func(m *testcluster.Member) bool { return m == evicted })
 		if !serves(t, remaining[0].ClientURL, stolen["root, by the stolen CA"]) || !serves(t, remaining[0].PeerURL, stolen["its own certificate"]) {
 			t.Fatal("the stolen credentials do not work even before the eviction")
@@ -91,6 +95,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 		if err != nil && status.Code(err) != codes.Unavailable {
 			t.Fatal(err)
 		}
+
 		for _, m := range remaining {
 			for name, config := range stolen {
 				for port, u := range map[string]string{"client": m.ClientURL, "peer": m.PeerURL} {

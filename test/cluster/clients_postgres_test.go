@@ -109,7 +109,7 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 	return d
 }
 
-// own creates the database user the owner of all files.
+// own makes the database user the owner of all files.
 func (d *databases) own() {
 	uid, _ := strconv.Atoi(d.as.Uid)
 	gid, _ := strconv.Atoi(d.as.Gid)
@@ -148,6 +148,7 @@ func (n *database) endServer() {
 	}
 	line, _, _ := strings.Cut(string(text), "\n")
 	pid, err := strconv.Atoi(line)
+	// The PID file may be stale, so signal the process only if it uses this data directory.
 	if command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err != nil || !strings.Contains(string(command), n.data) {
 		return
 	}
@@ -204,7 +205,7 @@ func (d *databases) primary(timeout time.Duration, description string) *database
 	return found
 }
 
-// follows waits until the other server has caught up with the primary, and Patroni knows it.
+// follows waits until the other server streams from the primary and Patroni reports it as a replica. It returns that server.
 func (d *databases) follows(primary *database) *database {
 	d.t.Helper()
 	replica := d.nodes[0]

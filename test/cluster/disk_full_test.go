@@ -37,6 +37,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	var acked []string
 	var refusal error
 	client := g.client(g.other(small))
+	// Write 1 MiB values until one is rejected, up to twice the size of the disk.
 	for n := 0; n < 2*fullDisk>>20 && refusal == nil; n++ {
 		key := fmt.Sprintf("full/%04d", n)
 		if refusal = put(t, client, key, value); refusal == nil {

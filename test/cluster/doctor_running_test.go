@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// The doctor names the cause of faults of a cluster that has run.
+// The doctor reports the cause of faults in a cluster that has already formed.
 func TestDoctor_faultsOfACluster(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(map[bool]string{false: "plain", true: "secure"}[secure], func(t *testing.T) {
@@ -37,10 +37,12 @@ func TestDoctor_faultsOfACluster(t *testing.T) {
 
 				m3.Stop()
 				awaitFinding(t, m1.Config(), "members", "m3", "connection refused", "start that member")
+
 				cl := dialer(t, c)(m1.ClientURL)
 				id := idOf(t, cl, m3)
 				until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
 				awaitFinding(t, m3.Config(), "membership", "permanently removed", "conclave member add m3")
+
 				m2.Stop()
 				awaitFinding(t, m1.Config(), "leader", "no quorum: 1 of 2 voters are responding", "start m2")
 			})

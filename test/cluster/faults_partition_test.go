@@ -33,6 +33,7 @@ type register struct {
 	tried atomic.Int64 // newest value that may be in the store
 }
 
+// seen raises acked to v, unless it is already higher.
 func (r *register) seen(v int64) {
 	for {
 		old := r.acked.Load()

@@ -108,6 +108,8 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 				t.Errorf("%q: %d %s", body, code, answer)
 			}
 		}
+
+		// Enabling authentication cancels anonymous watches.
 		anonymous := postStream(t, nil, url+watchPath, "", watchRangeJSON("a/", "a0"))
 		anonymous.says(`"created":true`)
 		count, err := conclavepb.NewAccessClient(raw(t, url)).Watches(testContext(t), &conclavepb.AccessWatchesRequest{})
@@ -139,6 +141,7 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 			return second(root.RoleGrantPermission(ctx, role, key, end, clientv3.PermissionType(clientv3.PermRead)))
 		}
 
+		// Revoking a permission cancels only the watches that need it.
 		revoked := watch(prefixWatch)
 		both := watch(prefixWatch + watchRangeJSON("shared", ""))
 		both.says(`"created":true`)
@@ -151,6 +154,7 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 		refused.ends()
 		changePermission(grant)
 
+		// Changing the password cancels all of the user's watches.
 		changed := watch(prefixWatch)
 		putThrough(t, root, "shared", "v")
 		both.says(`"events"`)
@@ -254,6 +258,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 		setUpUsers(t, client(t, url))
 		conn := raw(t, url)
 		token := login(t, conn, "alice")
+
 		stream, err := pb.NewWatchClient(conn).Watch(withToken(ctx, token))
 		if err != nil {
 			t.Fatal(err)
@@ -266,6 +271,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 			r, err := stream.Recv()
 			return r.GetCancelReason(), err
 		}
+
 		if cancelReason, err := createWatch("b"); err != nil || !strings.Contains(cancelReason, "permission denied") {
 			t.Fatal(cancelReason, err)
 		}
@@ -298,6 +304,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 		if err := stream.CloseSend(); err != nil {
 			t.Fatal(err)
 		}
+
 		ended := make(chan error, 1)
 		go func() { ended <- second(stream.Recv()) }()
 		if _, err := userClient(t, "root", url).Put(ctx, "b", "v"); err != nil { // which wakes all streams

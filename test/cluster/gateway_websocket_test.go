@@ -33,6 +33,7 @@ func openSocket(t *testing.T, m *member, path string) *socketTranscript {
 	return &socketTranscript{t: t, ctx: ctx, conn: conn}
 }
 
+// say sends a message and records it.
 func (s *socketTranscript) say(message string) {
 	s.t.Helper()
 	fmt.Fprintln(&s.said, message)
@@ -67,6 +68,7 @@ func (s *socketTranscript) recordMessage() {
 func TestWebSocket_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, etcdServer, _ := startBesideEtcd(t)
+
 	runSession := func(m *member) string {
 		client := m.Client()
 		watchSocket := openSocket(t, m, "/v3/watch")
@@ -79,6 +81,7 @@ func TestWebSocket_answersAsEtcd(t *testing.T) {
 		}
 		watchSocket.say(`{"cancel_request":{"watch_id":"0"}}`)
 		watchSocket.recordMessage()
+
 		for i := range 2 {
 			if _, err := client.Put(t.Context(), "a1", fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
@@ -103,6 +106,7 @@ func TestWebSocket_answersAsEtcd(t *testing.T) {
 		keepAliveSocket.recordMessage()
 		return watchSocket.said.String() + keepAliveSocket.said.String()
 	}
+
 	got := runSession(s.member)
 	want := runSession(etcdServer.member)
 	if got != want {

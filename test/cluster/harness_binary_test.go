@@ -71,7 +71,8 @@ func needRoot(t testing.TB) {
 
 var loopbacks atomic.Uint32
 
-// loopback returns an address of this host for one member.
+// loopback returns a loopback address for one member. The middle bytes derive from the PID, which keeps concurrent test
+// processes apart.
 func loopback() string {
 	n := loopbacks.Add(1)
 	return fmt.Sprintf("127.%d.%d.%d", 64+os.Getpid()%64, os.Getpid()/64%250+1, n%250+1)

@@ -73,6 +73,7 @@ func kubeListInPages(k *kube) {
 
 		last := resp.Kvs[len(resp.Kvs)-1]
 		start = string(last.Key) + "\x00"
+		// Update a listed object, and create and delete objects in the next page. The list must show none of this.
 		k.put(strings.TrimPrefix(string(last.Key), k.prefix), "new", last.ModRevision)
 		k.create(fmt.Sprintf("%02d-between", 10*n+15), "new")
 		k.remove(fmt.Sprintf("%02d", 10*n+12), k.object(fmt.Sprintf("%02d", 10*n+12)).ModRevision)
@@ -159,6 +160,7 @@ func kubeUpdate(k *kube) {
 	if stale.Succeeded || stale.KV == nil || string(stale.KV.Value) != "2" || stale.KV.ModRevision != second || stale.Revision != second {
 		k.t.Errorf("an update from an old revision: %+v", stale)
 	}
+
 	resp, err := k.Txn(k.ctx).If(clientv3.Compare(clientv3.ModRevision(k.key("a")), "=", second)).
 		Then(clientv3.OpPut(k.key("a"), "3")).Else(clientv3.OpGet(k.key("a"))).Commit()
 	k.ok(err)
@@ -242,6 +244,7 @@ func kubeFuture(k *kube) {
 	if !errors.Is(err, rpctypes.ErrFutureRev) || !strings.Contains(err.Error(), "mvcc: required revision is a future revision") {
 		k.t.Errorf("a read at a future revision: %v", err)
 	}
+
 	ch := k.watch(now + 1)
 	k.put("a", "2", now)
 	k.put("a", "3", now+1)
@@ -261,6 +264,7 @@ func kubeFeatures(k *kube) {
 		if err != nil || n != 3 || s.Version != fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2]) {
 			k.t.Errorf("%s: version %q", e, s.Version)
 		}
+		// kube-apiserver requests progress only from etcd 3.4.31, 3.5.13 and later.
 		tooOld := v[0] < 3 || (v[0] == 3 && (v[1] < 4 || (v[1] == 4 && v[2] < 31) || (v[1] == 5 && v[2] < 13)))
 		if tooOld || s.DbSize <= 0 || s.DbSizeInUse <= 0 || s.Leader == 0 || len(s.Errors) > 0 || s.IsLearner {
 			k.t.Errorf("%s: %v", e, s)

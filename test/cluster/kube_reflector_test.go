@@ -42,6 +42,7 @@ func startReflector(k *kube) *reflector {
 // errInconsistentWatch means that a watch delivered inconsistent data.
 var errInconsistentWatch = errors.New("a watch delivered inconsistent data")
 
+// round lists into a new cache, and applies watch events to it until the watch fails.
 func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) error {
 	listCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	list, err := c.Kubernetes.List(listCtx, k.prefix, kubernetes.ListOptions{})

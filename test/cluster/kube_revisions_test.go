@@ -94,6 +94,7 @@ func kubeCompaction(k *kube) {
 				compacted = compactedTo[i]
 			}
 		}
+		// The first round has no previous revision to compact to.
 		if n > 0 && winners != 1 {
 			k.t.Fatalf("round %d: %d apiservers have compacted", n, winners)
 		}
@@ -228,6 +229,7 @@ func (k *kube) fill(n, size int) {
 	value := string(make([]byte, size))
 	for i := 0; i < n; {
 		var ops []clientv3.Op
+		// Keep each transaction below the server's limits on operations and request size.
 		for len(ops) < 100 && len(ops)*size < 1<<20 && i < n {
 			ops = append(ops, clientv3.OpPut(k.key(fmt.Sprintf("%06d", i)), value))
 			i++

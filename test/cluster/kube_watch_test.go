@@ -49,8 +49,7 @@ func kubeWatch(k *kube) {
 	}
 }
 
-// kubeWatchesOfOneStream: a watch for every resource, all on one stream, some
-// from history.
+// kubeWatchesOfOneStream opens a watch per resource, all on one stream. Half of them start from history.
 func kubeWatchesOfOneStream(k *kube) {
 	const resources = 300
 	before := k.now()
@@ -95,9 +94,9 @@ func kubeWatchesOfOneStream(k *kube) {
 // A cacher is the part of a watch cache that tracks its revision.
 type cacher struct {
 	mu       sync.Mutex
-	revision int64 // everything up to it was seen
-	progress int64 // the newest notification
-	answers  int
+	revision int64            // everything up to it was seen
+	progress int64            // the newest notification
+	answers  int              // number of progress notifications
 	objects  map[string]int64 // revision by key
 	grown    chan struct{}    // closed when revision grows
 }
@@ -270,6 +269,8 @@ func kubeBookmarks(k *kube) {
 	if resp := <-plain; len(resp.Events) != 1 || resp.Events[0].Kv.ModRevision != created {
 		k.t.Errorf("the watch without progress notifications got %+v", resp)
 	}
+
+	// Progress notifications may precede the event, but must not reach its revision.
 	for {
 		resp := <-ch
 		if len(resp.Events) == 1 && resp.Events[0].Kv.ModRevision == created {

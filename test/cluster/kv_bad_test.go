@@ -213,7 +213,7 @@ func TestKV_limitsAreInclusive(t *testing.T) {
 			"--max-txn-ops":        then(puts(200)...),
 			"nested":               then(append(puts(197), nested(putKeyOp("x"), putKeyOp("y")))...),
 			"deep":                 then(deep(199)),
-			"largest":              &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1572864-8)},
+			"largest":              &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1572864-8)}, // the default limit of 1.5 MiB, less the encoding overhead
 			"unknown compare":      &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("k"), Result: 9, Target: 9}}, Success: puts(1)},
 			"overlapping deletes":  then(del("a", "c"), del("b", "\x00")),
 			"either of two":        then(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: puts(1), Failure: puts(1)}}}),
@@ -257,7 +257,7 @@ func TestKV_malformedRequests(t *testing.T) {
 		prepare(t, kv)
 		before := contents(t, kv)
 
-		nestedTxns := []byte{} // transactions nested up to the size limit
+		nestedTxns := []byte{} // transactions nested until the encoding exceeds 50 kB
 		for len(nestedTxns) < 1<<20 {
 			inner := append(appendLen([]byte{0x22}, len(nestedTxns)), nestedTxns...) // RequestOp.request_txn
 			nestedTxns = append(appendLen([]byte{0x12}, len(inner)), inner...)       // TxnRequest.success
@@ -294,6 +294,7 @@ func TestKV_malformedRequests(t *testing.T) {
 	})
 }
 
+// appendLen appends n as a protobuf varint.
 func appendLen(b []byte, n int) []byte {
 	for ; n >= 0x80; n >>= 7 {
 		b = append(b, byte(n)|0x80)

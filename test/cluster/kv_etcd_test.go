@@ -68,6 +68,7 @@ func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 		responses = append(responses, unary, merged)
 	}
 
+	// The first two responses are conclave's, and the last two are etcd's.
 	for i, got := range responses[:2] {
 		want := responses[2+i].Kvs[0]
 		if want.Lease != 0 {
@@ -122,6 +123,7 @@ func rawResponse(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (
 	return fmt.Sprintf("%x: %v", wire, resp), h.Revision
 }
 
+// streamed calls RangeStream and merges the parts into one response.
 func streamed(ctx context.Context, kv pb.KVClient, r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	stream, err := kv.RangeStream(ctx, r)
 	if err != nil {
@@ -152,6 +154,7 @@ type requestGenerator struct {
 	putting bool
 }
 
+// one returns true with a probability of 1 in n.
 func (w *requestGenerator) one(n int) bool { return w.rnd.IntN(n) == 0 }
 
 func (w *requestGenerator) key() []byte {
@@ -290,6 +293,7 @@ func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 		}
 	}
 
+	// Occasionally reach or exceed the default limit of 128 operations.
 	if w.one(60) {
 		for range 128 {
 			r.Failure = append(r.Failure, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: w.key()}}})
@@ -298,6 +302,7 @@ func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 	return r
 }
 
+// op returns a random operation. Only the outermost transaction mixes puts and deletes; see putting.
 func (w *requestGenerator) op(depth int) *pb.RequestOp {
 	isOutermost := depth == outermost
 	switch n := w.rnd.IntN(20); {

@@ -40,6 +40,7 @@ func newLeaseTranscript(t *testing.T, client *clientv3.Client) *leaseTranscript 
 	return &leaseTranscript{t: t, ctx: ctx, c: pb.NewLeaseClient(conn), kv: pb.NewKVClient(conn), alarms: pb.NewMaintenanceClient(conn)}
 }
 
+// say records a request with its formatted response, or with its gRPC status if it failed.
 func (l *leaseTranscript) say(request string, err error, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if err != nil {
@@ -64,6 +65,7 @@ func (l *leaseTranscript) revoke(id int64) {
 	l.say(fmt.Sprintf("revoke %d", id), err, "revision %d", r.GetHeader().GetRevision())
 }
 
+// left records the remaining TTL and the keys of a lease. It hides up to 30 s of elapsed time, which varies between runs.
 func (l *leaseTranscript) left(label string, id int64) {
 	r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})
 	slices.SortFunc(r.GetKeys(), bytes.Compare) // etcd returns them in any order
@@ -147,7 +149,7 @@ func (l *leaseTranscript) play() []string {
 	l.renew(7)
 	l.left("one revoked", 7)
 
-	// This one and those with a TTL of up to 3 s expire. Some may have done so already.
+	// The next lease and those with a TTL of up to 3 s expire, which leaves the four long ones that were not revoked.
 	const lasting = 4
 	short := l.putExpiring("e")
 	testkit.UntilNoError(l.t, time.Minute, "leases to expire", func() error {

@@ -45,7 +45,7 @@ type leaseKey struct {
 	ttl         time.Duration
 	from, until time.Time // when the grant was sent and acknowledged
 	revision    int64
-	givenUp     atomic.Bool // by the client
+	givenUp     atomic.Bool // set if the client stopped renewing
 }
 
 // renewable reports whether a client that renews every third of the TTL can keep the lease through an outage.
@@ -58,19 +58,18 @@ type leaseFixture struct {
 	t          *testing.T
 	ctx        context.Context
 	client     *clientv3.Client
-	kept, left []*leaseKey
+	kept, left []*leaseKey // the renewed and the unrenewed leases
 	renewed    atomic.Int64
 	outage     atomic.Int64  // how long writes waited for a leader, in nanoseconds
 	writing    atomic.Int64  // start of the write in flight, in nanoseconds, or 0
 	slow       time.Duration // how much a slow disk may delay an expiry
-	term       uint64
+	term       uint64        // the raft term before the fault
 
 	mu   sync.Mutex
 	gone map[string]time.Time // when the watch saw each key's deletion
 }
 
-// newLeaseFixture grants the leases, renews those that are kept, and writes now and
-// then, through these members.
+// newLeaseFixture grants the leases through the given members, and starts the renewals, the watch and a background writer.
 func newLeaseFixture(t *testing.T, g *group, renew func(*leaseFixture, *leaseKey), through ...*member) *leaseFixture {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

@@ -57,8 +57,8 @@ func (c *capped) connect() *grpc.ClientConn {
 	return conn
 }
 
-// start starts the member with variables (NAME=value) and flags. As soon as the peak of its resident
-// memory exceeds most MiB, the member is killed and the test fails.
+// start starts the member with environment variables (NAME=value) and flags. As soon as its peak resident
+// memory exceeds capMiB, the member is killed and the test fails.
 func (c *capped) start(capMiB int, settings ...string) *capped {
 	c.t.Helper()
 	// The member adjusts its garbage collector after each cycle, which is late on a busy machine.
@@ -101,7 +101,7 @@ func peakMemory(pid int) (mib int) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, _ := strings.Cut(string(text), "VmHWM:")
 	_, _ = fmt.Sscan(rest, &mib)
-	return mib >> 10
+	return mib >> 10 // VmHWM is in KiB
 }
 
 // mountSmallDisk moves the data directory to a file system of that many MiB.
@@ -157,6 +157,7 @@ func (p protocol) prepare(r route, req proto.Message) func(context.Context) next
 	if err != nil {
 		p.t.Fatal(err)
 	}
+	// Unknown fields are marshaled verbatim, so sending this message does not encode the request again.
 	encoded := req.ProtoReflect().New()
 	encoded.SetUnknown(body)
 
@@ -168,7 +169,7 @@ func (p protocol) prepare(r route, req proto.Message) func(context.Context) next
 		_ = s.SendMsg(encoded.Interface()) // RecvMsg returns the error
 		return func(m proto.Message) error {
 			if m == nil {
-				m = &pb.AuthStatusResponse{}
+				m = &pb.AuthStatusResponse{} // a placeholder for the discarded response
 			}
 			return s.RecvMsg(m)
 		}
@@ -252,7 +253,7 @@ func (c *capped) both(test func(protocol)) {
 func (c *capped) fill(keys, size int) *capped {
 	c.t.Helper()
 	value := make([]byte, size)
-	batch := min(max(mebibyte/size, 1), 128)
+	batch := min(max(mebibyte/size, 1), 128) // about 1 MiB, within the default --max-txn-ops
 	for first := 0; first < keys; first += batch {
 		protocol{capped: c}.expect(1, txnRoute, txnOf(min(batch, keys-first), func(i int) *pb.RequestOp {
 			return putOp(&pb.PutRequest{Key: keyOf(first + i), Value: value})

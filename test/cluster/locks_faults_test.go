@@ -26,6 +26,7 @@ func TestLocks_leaderChange(t *testing.T) {
 		conn := clients[follower].ActiveConnection()
 		locks := lockpb.NewLockClient(conn)
 		elections := lockpb.NewElectionClient(conn)
+
 		grantLease := func() int64 {
 			granted, err := cl.Grant(testContext(t), 600)
 			if err != nil {
@@ -33,6 +34,7 @@ func TestLocks_leaderChange(t *testing.T) {
 			}
 			return int64(granted.ID)
 		}
+
 		holder, err := locks.Lock(testContext(t), &lockpb.LockRequest{Name: []byte("l"), Lease: grantLease()})
 		if err != nil {
 			t.Fatal(err)
@@ -44,6 +46,7 @@ func TestLocks_leaderChange(t *testing.T) {
 		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(holder.Key) {
 			t.Fatalf("observed %v, %v", resp, err)
 		}
+
 		type answer struct {
 			resp *lockpb.LockResponse
 			err  error
@@ -71,6 +74,7 @@ func TestLocks_leaderChange(t *testing.T) {
 	})
 }
 
+// countOf returns the number of keys with a prefix, or -1 on error.
 func countOf(ctx context.Context, cl *clientv3.Client, prefix string) int64 {
 	resp, err := cl.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {

@@ -199,8 +199,8 @@ func (k *lockTranscript) curl(path string, body any) map[string]any {
 		k.t.Fatal(err)
 	}
 
-	out = strings.ReplaceAll(out, "\u00a0", " ") // protobuf writes either
-	statusStart := len(out) - 3
+	out = strings.ReplaceAll(out, "\u00a0", " ") // protobuf's error messages use either kind of space
+	statusStart := len(out) - 3                  // curl appends the three-digit HTTP status
 	var resp map[string]any
 	if err := json.Unmarshal([]byte(out[:statusStart]), &resp); err != nil {
 		k.t.Fatalf("%v: %s", err, out)
@@ -278,12 +278,14 @@ func playLocks(k *lockTranscript) {
 	k.await("b/", 2)
 	k.unlock("b/5")
 	awaitLast()
+
 	// The same for a waiter that times out. The test must see its key before the deadline.
 	ctx, cancel = context.WithTimeout(k.ctx, 5*time.Second)
 	awaitCanceled = k.laterLock(ctx, "b", 8)
 	awaitCanceled()
 	cancel()
 	k.await("b/", 1)
+
 	// A holder that revokes its lease, and a waiter whose lease ends.
 	awaitNext := k.laterLock(k.ctx, "b", 9)
 	awaitRevoked := k.laterLock(k.ctx, "b", 10)
@@ -294,6 +296,7 @@ func playLocks(k *lockTranscript) {
 	k.revoke(9)
 	awaitRevoked()
 	k.keys("b/")
+
 	// A request without a lease is granted a new one.
 	held := k.lockWithout("c")
 	ttl, err := k.client.TimeToLive(k.ctx, leaseOfKey(k.t, held))
@@ -442,7 +445,7 @@ func playRefusals(k *lockTranscript) {
 	k.campaign("r", 1000, "x")
 	k.keys("r")
 	k.unlock("")
-	k.lock(strings.Repeat("l", 2<<20), 20)
+	k.lock(strings.Repeat("l", 2<<20), 20) // exceeds the request size limit, as does the next value
 	k.campaign("r", 20, strings.Repeat("v", 3<<19))
 	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(k.ctx, "hasleader", "true"), serveTimeout)
 	defer cancel()
@@ -450,7 +453,7 @@ func playRefusals(k *lockTranscript) {
 	k.note("lock that wants a leader", resp, err)
 }
 
-// The same through curl.
+// Over the JSON gateway, too, the Lock and Election services respond as etcd's do.
 func TestLocks_answerAsEtcdInJSON(t *testing.T) {
 	t.Parallel()
 	s, _, etcdServer, _ := startBesideEtcd(t)

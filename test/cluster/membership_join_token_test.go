@@ -51,6 +51,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 				cfg.InitialClusterState = daemon.ClusterStateNew
 			}
 		}})
+
 		cl := secureClient(t, c, "root")
 		m := c.Extend()
 		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
@@ -97,6 +98,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			}
 			return serials
 		}
+
 		oldSerials := validSerials()
 		if _, err := authority.Revoke(testContext(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
 			t.Fatal(err)

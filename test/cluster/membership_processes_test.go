@@ -29,7 +29,7 @@ const (
 type steady struct {
 	*testproc.Load
 	t      *testing.T
-	looked time.Time
+	looked time.Time // time of the previous call of look
 }
 
 func newSteady(t *testing.T, m *member) *steady {
@@ -91,7 +91,7 @@ func addMember(t *testing.T, m *member, learner bool) *member {
 	for _, setting := range settingLine.FindAllStringSubmatch(out, -1) {
 		flags = append(flags, "--"+strings.ReplaceAll(strings.ToLower(setting[1]), "_", "-"), setting[2])
 	}
-	if len(flags) != 8 {
+	if len(flags) != 8 { // four settings, each a flag and its value
 		t.Fatalf("etcdctl prints %s", out)
 	}
 	added.Launch(append(flags, longElection)...)
@@ -137,11 +137,13 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	g.AwaitReady()
 	first := g.Members[0]
 	s := newSteady(t, first)
+
 	for range 2 {
 		m := addMember(t, first, false)
 		m.AwaitReady()
 		s.look("one more, " + m.Name)
 	}
+
 	learner := addMember(t, first, true)
 	testkit.UntilNoError(t, serveTimeout, "the learner to serve a read", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -152,6 +154,7 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	retryEtcdctl(first, "member", "promote", hexID(learner, first))
 	learner.AwaitReady()
 	s.look("a learner, promoted")
+
 	addMember(t, first, false).AwaitReady()
 	awaitVoters(t, g)
 	s.look("one more")
@@ -168,6 +171,7 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 		return err
 	})
 	s.look("leadership handed over")
+
 	out := retryEtcdctl(removed, "member", "remove", hexID(removed, first))
 	if !strings.Contains(out, "removed from cluster") {
 		t.Errorf("etcdctl prints %s", out)
@@ -177,6 +181,7 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 		t.Errorf("the removed leader exited with %d", code)
 	}
 	contains(t, removed.Name, removed.Proc.Output(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
+
 	last := g.Members[4]
 	retryEtcdctl(first, "member", "remove", hexID(last, first))
 	if code := last.Proc.AwaitExit(serveTimeout); code != 0 {
@@ -285,6 +290,7 @@ var (
 	warningLine    = regexp.MustCompile(`(?m)^\{.*\n`)
 )
 
+// anonymous replaces IDs and URLs with placeholders and sorts the lines, so that the outputs of two clusters are comparable.
 func (p *etcdctlCluster) anonymous(out string) string {
 	out = warningLine.ReplaceAllString(out, "") // the client's own log
 	for name, id := range p.ids {

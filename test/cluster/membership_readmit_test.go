@@ -189,14 +189,19 @@ func TestReadmit_interrupted(t *testing.T) {
 		initialCluster = lost.Config().InitialCluster
 		launchAll(c.Members...)
 		cl := dialer(t, c)(c.Members[0].ClientURL)
+
 		learner := c.Extend()
 		until(t, "add "+learner.Name, func(ctx context.Context) error {
 			_, err := cl.MemberAddAsLearner(ctx, []string{learner.PeerURL})
 			return err
 		})
+
+		// Removing the member by hand leaves the state of a readmission that was interrupted halfway.
 		oldID := idOf(t, cl, lost)
 		destroy(t, lost)
 		until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, oldID)) })
+
+		// readmitReplacing readmits m3, checks which ID was removed (0 for none), and returns the new ID.
 		readmitReplacing := func(removed uint64) uint64 {
 			t.Helper()
 			var r *conclavepb.ReadmitResponse
@@ -226,9 +231,11 @@ func TestReadmit_interrupted(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			destroy(t, lost)
 			previousID := id
 			id = readmitReplacing(id)
+			// Recreate the identity file that an interrupted first start under the new ID leaves behind.
 			text = bytes.Replace(text, []byte(`"started": true`), []byte(`"started": false`), 1)
 			text = bytes.ReplaceAll(text, fmt.Append(nil, previousID), fmt.Append(nil, id))
 			if readmitted {
@@ -237,6 +244,7 @@ func TestReadmit_interrupted(t *testing.T) {
 			if err := errors.Join(os.MkdirAll(filepath.Dir(identityFile), 0o700), os.WriteFile(identityFile, text, 0o600)); err != nil {
 				t.Fatal(err)
 			}
+
 			launchAll(lost)
 			if lost.Daemon.ID() != id {
 				t.Fatalf("joined with ID %x, want %x", lost.Daemon.ID(), id)

@@ -129,6 +129,7 @@ func TestMembership_removedWhileServing(t *testing.T) {
 		admin := client(t, remaining.ClientURL)
 		app := client(t, removed.ClientURL)
 		ctx := testContext(t)
+
 		events := app.Watch(ctx, "after", clientv3.WithRev(1), clientv3.WithCreatedNotify())
 		<-events
 		failed := make(chan error, 1)
@@ -148,6 +149,7 @@ func TestMembership_removedWhileServing(t *testing.T) {
 		if err := removed.AwaitEnd(); err != nil {
 			t.Fatal(err)
 		}
+
 		app.SetEndpoints(remaining.ClientURL)
 		putThrough(t, admin, "after", "v")
 		if resp := <-events; len(resp.Events) != 1 {

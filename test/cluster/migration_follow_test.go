@@ -141,6 +141,7 @@ func (m *move) write() {
 	m.t.Cleanup(cancel)
 }
 
+// run sends random requests until ctx is canceled, and returns the highest acknowledged revision.
 func (l *followLoad) run(ctx context.Context) (acked int64) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	lease := clientv3.LeaseID(0)

@@ -25,7 +25,7 @@ import (
 // A relayed is a new cluster that relays its clients' writes to an etcd.
 type relayed struct {
 	t            *testing.T
-	source, here *group
+	source, here *group   // the etcd, and the new cluster
 	follows      []string // the replicator's command line
 	process      *process
 }
@@ -37,7 +37,7 @@ func newRelayed(t *testing.T, flags ...string) *relayed {
 	r.here.Launch()
 	r.source.AwaitReady()
 	r.here.AwaitReady()
-	// One endpoint: it finds the other members.
+	// One endpoint is enough: the replicator discovers the other members.
 	r.follows = append([]string{conclave, "--endpoints", r.here.Members[0].ClientURL(), "follow", r.source.Members[0].ClientURL()}, flags...)
 	return r
 }

@@ -79,7 +79,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 		switch {
 		case !known && !slices.Contains(rareNames, name):
 			t.Errorf("etcd has no %s", name)
-		case !known:
+		case !known: // a rare metric that etcd has not exported in this run
 		case got.kind != want.kind || !slices.Equal(got.labels(), want.labels()):
 			t.Errorf("%s is a %s with %v, etcd's a %s with %v", name, got.kind, got.labels(), want.kind, want.labels())
 		case !slices.Equal(got.bounds, want.bounds):
@@ -240,6 +240,7 @@ func scrape(t *testing.T, urls ...string) map[string]series {
 			continue
 		}
 
+		// The submatches are the metric's name, its labels and its value.
 		parts := sample.FindStringSubmatch(line)
 		if parts == nil || line[0] == '#' {
 			continue

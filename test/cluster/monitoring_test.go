@@ -37,6 +37,8 @@ func TestMonitoring_dashboard(t *testing.T) {
 		m.Launch("--backup-to", filepath.Join(dir, m.Name), "--backup-continuous", "--metrics=extensive")
 	}
 	g.AwaitReady()
+
+	// Adapt the sample configuration to this cluster's job name, certificates and addresses.
 	config := readFile(t, filepath.Join(monitoring, "prometheus.yaml"))
 	config = strings.Replace(config, "job_name: conclave\n", "job_name: "+etcdJob+"\n", 1)
 	for placeholder, actual := range map[string]string{
@@ -47,6 +49,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	for i, m := range g.Members {
 		config = strings.Replace(config, fmt.Sprintf("m%d.example.com:2379", i+1), strings.TrimPrefix(m.ClientURL(), "https://"), 1)
 	}
+
 	writeFile(t, filepath.Join(dir, "prometheus.yaml"), "global: {scrape_interval: 1s, evaluation_interval: 2s}\n"+config)
 	writeFile(t, filepath.Join(dir, "alerts.yaml"), readFile(t, filepath.Join(monitoring, "alerts.yaml")))
 	address := "127.0.0.1:" + testkit.Ports(t, 1)[0]
@@ -61,6 +64,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(monitoring, "dashboard.json"))), &dashboard); err != nil {
 		t.Fatal(err)
 	}
+
 	client := g.Members[0].Client()
 	queries := 0
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -80,6 +84,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	if queries < 20 {
 		t.Errorf("the dashboard has %d queries", queries)
 	}
+
 	mixin.checkHealthy(t, g, address)
 	awaitResults(t, address, 0, `ALERTS{alertstate="firing"}`)
 	mixin.checkOutage(t, g, address)

@@ -302,7 +302,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 
 		kept := grant("a/kept")
 		renewed := grant("a/renewed")
-		time.Sleep(10 * time.Second) // each poll would log in
+		time.Sleep(10 * time.Second) // cheaper than polling, which logs in each time
 		testkit.Until(t, "time of the leases to pass", func() bool { return remainingTTL(kept) <= ttl-10 })
 		if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(testContext(t), renewed); err != nil {
 			t.Fatal(err)
@@ -349,6 +349,7 @@ func TestRecover_byMistake(t *testing.T) {
 		recovered(t, c.Members[0], daemon.RecoverOptions{})
 		launchAll(c.Members[0])
 
+		// Separate the two remaining members, and wait until neither has a leader.
 		c.Cut(1, 2)
 		for _, m := range c.Members[1:] {
 			cl := client(t, m.ClientURL)
@@ -363,6 +364,7 @@ func TestRecover_byMistake(t *testing.T) {
 			}
 		}
 
+		// Reconnect the recovered member while they still cannot elect one.
 		c.Heal()
 		c.Cut(1, 2)
 		select {
@@ -409,10 +411,12 @@ func TestRecover_wayBack(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		c.Stop()
 		m := c.Members[0]
+
 		errDeclined := errors.New("no")
 		if _, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{Confirm: func(daemon.Recovery) error { return errDeclined }}, zerolog.Nop()); !errors.Is(err, errDeclined) {
 			t.Fatal(err)
 		}
+
 		r := recovered(t, m, daemon.RecoverOptions{})
 		m.Dir = r.Kept
 		launchAll(c.Members...)
@@ -428,12 +432,14 @@ func TestRecover_oldMembersStayStopped(t *testing.T) {
 		old := c.Members[1]
 		unaware := c.Members[2]
 		file := filepath.Join(old.Dir, "member", "superseded")
+
 		expect := func(err error, want string) {
 			t.Helper()
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Fatalf("got %v, want %q", err, want)
 			}
 		}
+
 		recovered(t, survivor, daemon.RecoverOptions{})
 		launchAll(survivor)
 		old.Launch()
@@ -459,6 +465,7 @@ func TestRecover_survivorHasMoved(t *testing.T) {
 		force := false
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ForceNewCluster = force }})
 		c.Stop()
+
 		refused := func(m *testcluster.Member, want string) {
 			t.Helper()
 			m.Launch()
@@ -466,6 +473,7 @@ func TestRecover_survivorHasMoved(t *testing.T) {
 				t.Errorf("%s: got %v, want %q", m.Name, err, want)
 			}
 		}
+
 		survivor := c.Members[0]
 		r := recovered(t, survivor, daemon.RecoverOptions{})
 		survivor.PeerURL = "http://127.0.0.1:" + testkit.Ports(t, 1)[0]

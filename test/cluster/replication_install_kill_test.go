@@ -78,6 +78,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The upper bound allows for other traffic, but not for sending the received part again.
 	if missingBytes := state.Size() - partial.Size(); bytesAfterRestart < float64(missingBytes/2) || bytesAfterRestart > float64(missingBytes+received*2/3) {
 		t.Errorf("%.0f MiB of %d were received after the restart", bytesAfterRestart/(1<<20), state.Size()>>20)
 	}

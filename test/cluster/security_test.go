@@ -335,7 +335,7 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 	})
 }
 
-// Connections that never send anything delay nobody, however many there are.
+// Connections that stall in the TLS handshake delay no other client, however many there are.
 func TestSecure_halfOpenConnections(t *testing.T) {
 	testcluster.RealTime(t, "uses up real descriptors")
 	t.Parallel()
@@ -351,7 +351,7 @@ func TestSecure_halfOpenConnections(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { conn.Close() })
-			_, _ = conn.Write([]byte("\x16\x03\x01\x02\x00\x01"))
+			_, _ = conn.Write([]byte("\x16\x03\x01\x02\x00\x01")) // the first bytes of a TLS ClientHello
 		}
 	}
 

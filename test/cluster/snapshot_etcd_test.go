@@ -184,6 +184,7 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			source.AwaitReady()
 			fillKeys(source, uint64(tt.members))
 			grantLeases(source)
+
 			file := filepath.Join(source.Dir, "backup.db")
 			last := source.Members[len(source.Members)-1]
 			awaitStoredVersion(last)
@@ -191,11 +192,13 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			if !strings.Contains(out, "Snapshot saved at "+file) || !strings.Contains(out, "Server version 3.7.0") {
 				t.Errorf("output of save: %s", out)
 			}
+
 			savedHash := hashAt(source, 0)
 			leases := listLeases(source)
 			if want := `7 of 500: ["leased/a" "leased/b"]; 7fffffffffffffff of 3000: []; 8 of 1000: []`; leases != want {
 				t.Errorf("leases %s, want %s", leases, want)
 			}
+
 			stopAll(source)
 			sameStatus(t, file)
 			etcdutl := realTool(t, "etcdutl")
@@ -218,6 +221,7 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			if after := listLeases(target); after != leases {
 				t.Errorf("leases restored: %s, saved: %s", after, leases)
 			}
+
 			client := target.Members[0].Client()
 			if got, err := client.Get(t.Context(), "last"); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "written" {
 				t.Errorf("the last write before the snapshot: %v, %v", got, err)

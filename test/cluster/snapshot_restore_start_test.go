@@ -128,8 +128,7 @@ func forgetClientURLs(t *testing.T, m *testcluster.Member) {
 	}
 }
 
-// refusedStart checks that a start is refused with an error that contains all parts,
-// and not the text never.
+// refusedStart checks that a start is refused with an error that contains all parts, but not the forbidden text.
 func refusedStart(t *testing.T, m *testcluster.Member, forbidden string, parts ...string) {
 	t.Helper()
 	m.Launch()

@@ -239,6 +239,7 @@ func (s *solo) badWords() []badInput {
 		all = append(all, badInput{c.flag + " " + c.value, good.set(c.flag, c.value), nil, []string{c.flag, c.want}})
 	}
 
+	// All cases share one corrected command, so it is run only once.
 	all[len(all)-1].good = good
 	return all
 }

@@ -70,6 +70,7 @@ func TestBadInput_dataDirInUse(t *testing.T) {
 	s := newSolo(t)
 	first := launch(t, "one", s.Home, s.static().argv()...)
 	first.AwaitOutput(serveTimeout, "ready to serve client requests")
+
 	client := "https://" + s.other.IP + ":" + s.other.ClientPort
 	peer := "https://" + s.other.IP + ":" + s.other.PeerPort
 	second := s.static().set("name", "two", "listen-peer-urls", peer, "initial-advertise-peer-urls", peer,
@@ -172,9 +173,11 @@ func TestBadInput_anotherSecret(t *testing.T) {
 	for _, m := range g.Members[:2] {
 		m.AwaitReady()
 	}
+
 	g.Secret = newSecret(t, t.TempDir())
 	refusal(t, stranger.Launch(), "trust domain", domain(t, first), domain(t, g.Secret), "--cluster-secret-file must be the same file on every member")
 	untouched(t, stranger.DataDir)
+
 	g.Secret = first
 	stranger.Launch()
 	stranger.AwaitReady()
@@ -188,6 +191,7 @@ func TestBadInput_damagedMirror(t *testing.T) {
 	g := start(t, 3, true)
 	m := g.Members[2]
 	m.Proc.Stop()
+
 	mirror := filepath.Join(m.DataDir, "pki", "mirror.pb")
 	if err := durable.WriteChecked(mirror, []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
@@ -195,6 +199,7 @@ func TestBadInput_damagedMirror(t *testing.T) {
 	unchanged(t, m.DataDir, func() {
 		refusal(t, m.Launch(), mirror+" is damaged: remove the file, and start the member with --cluster-secret-file")
 	})
+
 	if err := os.Remove(mirror); err != nil {
 		t.Fatal(err)
 	}
@@ -247,7 +252,7 @@ func domain(t *testing.T, path string) string {
 	if !ok {
 		t.Fatalf("no trust domain in %s", path)
 	}
-	return after[:16]
+	return after[:16] // a trust domain has 16 characters
 }
 
 // A member logs an unresolvable name and waits. Once the name is published, it continues without a restart.

@@ -24,7 +24,7 @@ func openRefusedStreams(t *testing.T, m *testcluster.Member) {
 	ctx := withToken(testContext(t), login(t, conn, "alice"))
 
 	reservation := m.Daemon.Memory().Hold(budget.Streams, budget.Client{})
-	reservation.Force(1 << 50)
+	reservation.Force(1 << 50) // exhausts the memory budget
 	defer reservation.Release()
 
 	for range 100 {

@@ -22,6 +22,7 @@ func TestRebuild_keepsChecksums(t *testing.T) {
 		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
 
 		c.Stop()
+		// Truncate one database to its two meta pages, and delete another.
 		if err := errors.Join(os.Truncate(databaseOf(c.Members[0]), 2*4096), os.Remove(databaseOf(c.Members[1]))); err != nil {
 			t.Fatal(err)
 		}

@@ -63,6 +63,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	client := g.Client(g.Members[:2]...)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+
 	var lastRev int64
 	for i := range 20 {
 		resp, err := client.Put(ctx, fmt.Sprintf("k%02d", i), "value")
@@ -71,6 +72,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		lastRev = resp.Header.Revision
 	}
+
 	corrupt := g.Members[2]
 	status, err := corrupt.Client().Status(ctx, corrupt.ClientURL())
 	if err != nil {
@@ -107,6 +109,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		return nil
 	})
+
 	corruptClient := corrupt.Client()
 	testkit.UntilNoError(t, serveTimeout, "the damaged member to refuse", func() error {
 		_, err := corruptClient.Get(ctx, "k01")
@@ -131,6 +134,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		return err
 	})
+
 	corrupt.Proc.AwaitExit(serveTimeout)
 	corrupt.DataDir = filepath.Join(corrupt.Home, "another")
 	if _, err := client.MemberAdd(ctx, []string{corrupt.PeerURL()}); err != nil {

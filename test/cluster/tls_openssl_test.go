@@ -53,7 +53,7 @@ func testVerify(t *testing.T, g *group) {
 			"-no-CApath", "-no-CAstore", "-CAfile", ca, "-untrusted", file, file)
 	}
 
-	var good, bad [][3]string
+	var good, bad [][3]string // CA file, certificate file, purpose
 	client := filepath.Join(admin, "admin.pem")
 	for _, m := range g.Members {
 		peer := pkiFile(m, "peer.pem")
@@ -138,7 +138,7 @@ func testPeerPort(t *testing.T, g *group) {
 // that case the attempt is repeated.
 func refused(t *testing.T, scenario, addr string, flags []string) {
 	t.Helper()
-	const reset = "write:errno=104"
+	const reset = "write:errno=104" // ECONNRESET
 	out, err := ask(t, addr, "/version", flags...)
 	for attempt := 1; attempt < 10 && strings.Contains(out, reset) && !strings.Contains(out, "HTTP/1."); attempt++ {
 		out, err = ask(t, addr, "/version", flags...)

@@ -54,9 +54,11 @@ func TestOwnCertificates_join(t *testing.T) {
 	g.Members = g.Members[:1]
 	launchOwn(first, conclave)
 	first.AwaitReady()
+
 	g.Members = append(g.Members, second)
 	launchOwn(second, conclave, "--initial-cluster-state", "existing")
 	refusal(t, second.Proc, "run \"conclave member add m2 --peer-urls="+second.PeerURL())
+
 	first.Run(realTool(t, "etcdctl"), "member", "add", second.Name, "--peer-urls", second.PeerURL())
 	launchOwn(second, conclave, "--initial-cluster-state", "existing")
 	second.AwaitReady()

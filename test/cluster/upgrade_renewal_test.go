@@ -28,6 +28,7 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 	g.AwaitReady()
 	first := g.Members[0]
 	last := g.Members[2]
+
 	renewCommand := func(user string) []string {
 		return []string{conclave, "cert", "renew", "--force", user + "/" + user + ".pem", "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir}
 	}
@@ -40,6 +41,7 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 		out, _ := output(g.Dir, "", renewCommand(user)...)
 		contains(t, "the renewal of "+user, out, "Error: cannot renew", reason)
 	}
+
 	for _, user := range []string{"alice", "bob", "mallory"} {
 		first.Retry("wrote", conclave, "cert", "issue", user, "--out", user)
 	}
@@ -49,6 +51,7 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 	if !canRevoke {
 		return
 	}
+
 	first.Retry("revoked", conclave, "cert", "revoke", "mallory/mallory.pem")
 	expectRefused("mallory", "no member with a quorum")
 	last.Launch()

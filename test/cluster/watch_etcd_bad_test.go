@@ -55,6 +55,7 @@ func (b *badWatch) cancel(id int64) {
 	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}})
 }
 
+// take receives the next response and records it.
 func (b *badWatch) take(step string) {
 	b.t.Helper()
 	r, err := b.stream.Recv()

@@ -20,7 +20,7 @@ type rawWatch struct {
 	client *clientv3.Client
 	stream pb.Watch_WatchClient
 	end    context.CancelFunc
-	said   strings.Builder
+	said   strings.Builder // the transcript
 }
 
 func openWatch(t *testing.T, client *clientv3.Client) *rawWatch {
@@ -49,6 +49,7 @@ func (w *rawWatch) send(r *pb.WatchRequest, responses int) {
 	w.take(responses)
 }
 
+// take receives and records responses, without the header fields that differ between servers.
 func (w *rawWatch) take(responses int) {
 	w.t.Helper()
 	for range responses {
@@ -65,6 +66,7 @@ func (w *rawWatch) take(responses int) {
 			w.t.Fatal(err)
 		}
 
+		// Only the beginning of a large response is recorded.
 		if len(encoded) > 2000 {
 			encoded = encoded[:100]
 		}
@@ -82,8 +84,8 @@ func (w *rawWatch) do(op clientv3.Op, responses int) {
 	w.take(responses)
 }
 
-// playWatches runs a fixed series of watch requests, and returns the transcript. A message that the server splits
-// has parts of at most part bytes.
+// playWatches runs a fixed series of watch requests, and returns the transcript. It fails if a fragment of a
+// response exceeds maxFragmentBytes.
 func playWatches(t *testing.T, client *clientv3.Client, maxFragmentBytes int) string {
 	w := openWatch(t, client)
 	for i := range 6 {

@@ -30,6 +30,7 @@ func secureBesideEtcd(t *testing.T) (ours, theirs *solo) {
 	ours = newSolo(t)
 	ours.Proc = launch(t, "one", ours.Home, ours.static().argv()...)
 	ours.AwaitReady()
+
 	theirs = &solo{member: ours.other, dns: ours.dns}
 	theirs.IP, theirs.Host = ours.IP, ours.IP // which is in the certificate
 	home := t.TempDir()

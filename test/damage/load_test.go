@@ -55,6 +55,7 @@ func (l *load) write(ctx context.Context, m *member, condition *mvccpb.KeyValue)
 	return l.record(resp.GetHeader().GetRevision(), n)
 }
 
+// record notes that write n has the given revision. It fails if another write has it, or if n was never issued.
 func (l *load) record(revision int64, n uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,6 +72,7 @@ func (l *load) known() map[int64]uint64 {
 	return maps.Clone(l.written)
 }
 
+// observe checks that kv is one of the load's writes, whose number starts the value, and records it.
 func (l *load) observe(kv *mvccpb.KeyValue) error {
 	var n uint64
 	fmt.Sscan(string(kv.Value), &n)

@@ -34,6 +34,7 @@ func badFence(sources []source) []string {
 	return bad
 }
 
+// isOutside reports whether deterministic packages must not import path. The list inside has the exceptions.
 func isOutside(path string) bool {
 	for _, p := range inside {
 		if below(p, path) {

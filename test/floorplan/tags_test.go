@@ -26,6 +26,7 @@ func badTags(sources []source) []string {
 					continue
 				}
 
+				// Eval calls the function for every tag; its result is not needed.
 				expr.Eval(func(tag string) bool {
 					if tag != "linux" && tag != "interop" && tag != "race" {
 						bad = append(bad, fmt.Sprintf("%s: the tag %s is not one that the linter and CI set", s.line(c.Pos()), tag))

@@ -33,11 +33,13 @@ func (w *world) followStartAdvice(h *host) {
 	advice := ""
 	for end := time.Now().Add(adviceTimeout); advice == "" && time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
 		w.checkOutsiders()
+		// Check for the exit first, so that the output of a host that has exited is complete.
 		exited := h.hasExited()
 		if advice = adviceIn(h.process.Output()); exited {
 			break
 		}
 	}
+
 	switch {
 	case advice != "":
 		w.follow(h, advice)

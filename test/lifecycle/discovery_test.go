@@ -112,6 +112,7 @@ func (w *world) listOtherCluster(string) {
 	w.listOnly(n, n)
 	w.start(n, "--cluster-size", "1")
 	w.awaitReady(n)
+
 	w.neighborAdmin = w.newCert("root")
 	w.run("", w.offlineArgs(w.neighborAdmin, n)...)
 	w.neighbor = n

@@ -35,6 +35,7 @@ func startAPIServer(t *testing.T, store *testproc.Member, name string) *apiServe
 		conclave cert ca init --dir ca
 		conclave cert issue --ca-dir ca --profile server --cn server --hosts 127.0.0.1 --out server`)
 	a := &apiServer{shell: s, keys: url + "/openid/v1/jwks", ca: filepath.Join(s.dir, "ca", "ca.pem")}
+
 	write(t, s.dir, "tokens.csv", "token,admin,1,system:masters\n")
 	s.env = append(s.env, "KUBECONFIG="+write(t, s.dir, "config", fmt.Sprintf(`apiVersion: v1
 kind: Config
@@ -43,6 +44,7 @@ users: [{name: u, user: {token: token}}]
 contexts: [{name: x, context: {cluster: c, user: u}}]
 current-context: x
 `, url, a.ca)))
+
 	a.process = testproc.Launch(t, name, s.dir, filepath.Join(*kubernetesDir, "kube-apiserver"),
 		"--etcd-servers="+store.ClientURL(), "--etcd-prefix=/"+name, "--service-cluster-ip-range=10.96.0.0/16",
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port="+port, "--endpoint-reconciler-type=none",
@@ -52,6 +54,7 @@ current-context: x
 		_, err := testproc.Try(s.dir, "", "curl", "-sSf", "--noproxy", "*", "--cacert", a.ca, url+"/readyz")
 		return err
 	})
+
 	s.retry("kubectl create namespace shop")
 	// The controller manager would create these two.
 	s.retry("kubectl create serviceaccount default")

@@ -31,6 +31,7 @@ func followGuide(t *testing.T, name string) terminals {
 		step{who: "root@m1", command: blockWith(t, production, "auth enable"), output: anyOutput},
 		step{command: blockWith(t, production, "cert request"), output: anyOutput},
 	)
+
 	// TestSystemd_productionGuide covers what needs root, systemd or GNU install.
 	local := strings.NewReplacer(
 		"https://m1.example.com:2379", m.ClientURL(),

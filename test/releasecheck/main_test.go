@@ -169,11 +169,13 @@ func TestRun_resumesAfterAnInterruption(t *testing.T) {
 		o.out = io.Discard
 		done := make(chan error, 1)
 		go func() { done <- runCheck(ctx, o) }()
+
 		fifo, err := os.Open(r.path("bin/fifo"))
 		must(t, err)
 		defer fifo.Close()
 		testkit.Until(t, "the suite to hang", func() bool { return os.Remove(r.path("bin/hanging")) == nil })
 		r.check(suites("a b"), "", "error: .*another check is running")
+
 		cancel()
 		if err := <-done; err == nil || !strings.Contains(err.Error(), "interrupted") {
 			t.Errorf("the interrupted check returned %v", err)
@@ -181,9 +183,11 @@ func TestRun_resumesAfterAnInterruption(t *testing.T) {
 		_, err = io.ReadAll(fifo)
 		must(t, errors.Join(err, os.Remove(r.path("bin/fifo")), os.Remove(r.path("bin/hang-b"))))
 	}
+
 	interrupt(suites("a b"))
 	journal, err := os.ReadFile(r.path("bin/release-check/results.jsonl"))
 	must(t, err)
+	// Simulate a journal whose last line was cut short.
 	r.write("bin/release-check/results.jsonl", string(journal)+`{"Suite":"b","Sta`)
 	r.check(suites("a b"), "b", success)
 

@@ -36,6 +36,7 @@ func TestRoute_limitsBandwidth(t *testing.T) {
 		r.send(make([]byte, 1250)) // a millisecond each
 	}
 
+	// The router buffers routerBuffer of traffic, and drains one packet for each millisecond that the loop took.
 	minAccepted := int(routerBuffer.Milliseconds())
 	maxAccepted := minAccepted + int(time.Since(began).Milliseconds()) + 1
 	if accepted := len(r.inFlight); accepted < minAccepted || accepted > maxAccepted {

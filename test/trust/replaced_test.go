@@ -147,7 +147,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 			writers.Go(func() { h.write(ctx, fmt.Sprint("writer/", i), &writes) })
 		}
 
-		advanceTo := func(fraction float64) { // waits for a part of the time, and for the previous step
+		advanceTo := func(fraction float64) { // waits until this fraction of the test has passed, and the previous step has settled
 			time.Sleep(time.Until(began.Add(time.Duration(fraction * float64(duration())))))
 			testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.settled)
 		}

@@ -103,6 +103,7 @@ func TestOrigins_strangersGetNothing(t *testing.T) {
 		if (name == "JSON" || name == "WebSocket") && eval[string](consolePage, script) == "" {
 			t.Errorf("%s: the control request from the console failed, so the test proves nothing", name)
 		}
+		// The foreign page writes "taken" instead of the current value, so that a successful write is detected below.
 		if got := eval[string](p, strings.Replace(script, "b2YtdGhlLWNsdXN0ZXI=", "dGFrZW4=", 1)); got != "" {
 			t.Errorf("%s: a page of another origin got %q", name, got)
 		}
@@ -149,7 +150,7 @@ func TestOrigins_rebinding(t *testing.T) {
 	}
 }
 
-// A frame with the console would load its style.
+// The console does not load in a frame. If it did, the browser would request its style sheet.
 func TestOrigins_frame(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	stranger := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -157,6 +158,7 @@ func TestOrigins_frame(t *testing.T) {
 		fmt.Fprintf(w, "<!doctype html><title>stranger</title><iframe src='%s/console/' onload='document.title=`tried`'></iframe>", m.url)
 	}))
 	defer stranger.Close()
+
 	p := shared(t).open(t, stranger.URL)
 	p.until("the frame's request", func() bool { return eval[string](p, `document.title`) == "tried" })
 	requested := p.requestedURLs()
@@ -210,6 +212,7 @@ func TestNames_textStaysText(t *testing.T) {
 	m.run("role", "grant-permission", markup, "read", markup)
 	lease := strings.Fields(m.run("lease", "grant", "600"))[1]
 	m.run("put", "--lease", lease, markup+"/"+lease, markup)
+
 	for _, view := range []string{"access", "leases", "keys?prefix="} {
 		p := shared(t).open(t, m.url+"/console/#"+view)
 		p.shows(markup)

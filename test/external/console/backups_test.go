@@ -12,6 +12,7 @@ func TestBackups_restorablePoint(t *testing.T) {
 	m := launchMembers(t, 1, "http", func(int) []string {
 		return []string{"--backup-to", store, "--backup-continuous", "--backup-max-loss", "1s"}
 	})[0].ready()
+
 	await := func(description string, ok func(revision string, failing bool) bool) {
 		m.until(description, func() bool {
 			var report struct {
@@ -30,6 +31,7 @@ func TestBackups_restorablePoint(t *testing.T) {
 			return ok(c.Revision, c.Failure != "")
 		})
 	}
+
 	m.run("snapshot", "take")
 	m.run("put", "k", "1")
 	await("the change to be shipped", func(revision string, _ bool) bool { return revision == "2" })
@@ -39,6 +41,7 @@ func TestBackups_restorablePoint(t *testing.T) {
 		t.Errorf("a warning while the backups work:\n%s", p.text())
 	}
 
+	// Replace the backup directory with a file, so that uploads fail.
 	if err := os.Rename(store, store+".moved"); err != nil {
 		t.Fatal(err)
 	}

@@ -26,9 +26,11 @@ func TestCluster_noQuorum(t *testing.T) {
 	for _, m := range members {
 		m.ready()
 	}
+
 	url := members[0].url + "/console/"
 	openedBefore := shared(t).open(t, url)
 	openedBefore.shows("shop", "Healthy: 3 of 3 members", "Leader", members[2].url, "Leader priority", "loss of zone east")
+
 	signal(t, syscall.SIGSTOP, members[1:]...)
 	openedBefore.shows("writes fail")
 	openedDuring := shared(t).open(t, url)
@@ -55,6 +57,7 @@ func TestCluster_healthOnEveryPage(t *testing.T) {
 		p.click("link", "^"+view+"$")
 		p.shows("cluster healthy")
 	}
+
 	members[2].kill()
 	p.shows("cluster degraded")
 	members[1].kill()

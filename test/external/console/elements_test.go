@@ -49,7 +49,7 @@ func unquote(v *accessibility.Value) string {
 
 func (p *page) has(role, name string) bool { return len(p.all(role, name)) > 0 }
 
-// on waits for the first matching element, and calls a JavaScript function on it.
+// on calls a JavaScript function on the matching elements, and retries until one call neither throws nor returns false.
 func (p *page) on(role, name, function string) {
 	p.t.Helper()
 	p.until("a "+role+" named "+name, func() bool {

@@ -33,6 +33,7 @@ func TestLogin_endedWhileLooking(t *testing.T) {
 	signIn("second-password")
 	p.until("the cluster to be shown again", func() bool { return !strings.Contains(p.text(), "Your session has expired.") })
 	p.shows("m1", "Sign out")
+	// The view is unchanged, there is no cookie, and both storages are empty.
 	if state := eval[string](p, "location.hash + document.cookie + localStorage.length + sessionStorage.length"); state != "#cluster00" {
 		t.Errorf("the page is at %s", state)
 	}

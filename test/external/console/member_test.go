@@ -119,7 +119,7 @@ func (m *member) put(keys int, pair func(i int) (key, value string)) {
 	}
 
 	work := make(chan int)
-	failed := make(chan error, 16)
+	failed := make(chan error, 16) // one result per worker
 	for range cap(failed) {
 		go func() {
 			var err error

@@ -138,6 +138,7 @@ func TestClocks_off(t *testing.T) {
 	}`, members[0].url+"/console/#cluster")
 	p.shows("3.000 s ahead")
 
+	// This browser's clock is about four months ahead.
 	a := newAuthority(t)
 	secure, _ := a.launchMember() // its certificate is valid for a day
 	skewedPage := launchBrowser(t, a.trusted([]string{secure.url}, "root")).openWithScript(t,

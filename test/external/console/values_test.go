@@ -8,7 +8,7 @@ import (
 
 // field encodes a protobuf field that contains a short string or message.
 func field(n byte, content ...byte) []byte {
-	return append([]byte{n<<3 | 2, byte(len(content))}, content...)
+	return append([]byte{n<<3 | 2, byte(len(content))}, content...) // wire type 2 is length-delimited
 }
 
 // A value is shown in the formats that match its content.

@@ -62,6 +62,7 @@ func TestRootHang_untilRelease(t *testing.T) {
 	d := mounted(t)
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	other := open(t, d, "other", os.O_CREATE|os.O_RDWR)
+
 	do(t, d, "hang", "sync", "f")
 	write(t, f, "x", 0)
 	synced := make(chan error, 1)
@@ -72,6 +73,7 @@ func TestRootHang_untilRelease(t *testing.T) {
 		t.Fatalf("the sync returned instead of hanging: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
+
 	do(t, d, "release")
 	must(t, awaitEvent(t, "the sync after release", synced))
 }

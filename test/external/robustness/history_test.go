@@ -109,6 +109,7 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	if err := rec.start(ctx); err != nil {
 		t.Fatal(err)
 	}
+	// Spend a fifth of the operation budget before the fault, and at least another fifth after it.
 	if err := pace.runUntil(ctx, 0.2); err != nil {
 		t.Fatal(err)
 	}

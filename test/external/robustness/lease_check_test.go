@@ -60,6 +60,7 @@ type leaderPeriod struct {
 // leaderPeriodsOf returns the periods that the probes prove. The probes are ordered by their calls.
 func leaderPeriodsOf(probes []leaseProbe) (periods []leaderPeriod) {
 	for len(probes) > 0 {
+		// A run is a series of probes in one term, with no gap above probeGap.
 		n := 1
 		for n < len(probes) && probes[n].Term == probes[0].Term && probes[n].Return-probes[n-1].Call <= probeGap {
 			n++

@@ -69,6 +69,7 @@ func newLogDecoder() *logDecoder {
 
 // conclaveEntry decodes a batch: see fsm.AppendHeader and fsm.AppendRequest.
 func (d *logDecoder) conclaveEntry(e logEntry) error {
+	// The header is a version byte, the term as a varint, and an 8-byte batch ID.
 	term, n := protowire.ConsumeVarint(e.data[1:])
 	if e.data[0] != 1 || n < 0 || len(e.data) < 1+n+8 {
 		return errors.New("invalid header")
@@ -84,7 +85,7 @@ func (d *logDecoder) conclaveEntry(e logEntry) error {
 	for len(remaining) > 0 {
 		kind := fsm.Kind(remaining[0])
 		remaining = remaining[1:]
-		for _, field := range []protowire.Type{protowire.BytesType, protowire.VarintType} { // the caller
+		for _, field := range []protowire.Type{protowire.BytesType, protowire.VarintType} { // skip the caller's user name and auth revision
 			if n = protowire.ConsumeFieldValue(0, field, remaining); n < 0 {
 				return protowire.ParseError(n)
 			}

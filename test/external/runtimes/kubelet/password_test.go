@@ -38,7 +38,7 @@ func (r *release) as(user, password, command string) string {
 // A shop is a release of the parent chart in docs/kubernetes-passwords.md.
 type shop struct {
 	*release
-	told struct{ URL, User, PasswordSecret, PasswordKey, TLSSecret string } // see testdata/application.yaml
+	told struct{ URL, User, PasswordSecret, PasswordKey, TLSSecret string } // the application's connection settings; see testdata/application.yaml
 }
 
 func newShop(r *release) *shop {
@@ -84,11 +84,13 @@ func dependency(r *release) {
 	s.helm("install", "")
 	s.Run(s.client("put k v"))
 	s.serves(3)
+
 	const generated = secretVersions + "conclave conclave-server-cert"
 	versions := s.Run(generated)
 	firstPassword := s.secret("conclave-passwords", "password")
 	rootPassword := s.secret("conclave-passwords", "root-password")
 	s.Run(s.as("shop", firstPassword, "put /shop/first v"))
+
 	s.refused("helm upgrade shop ./shop --set etcd.fullnameOverride=store", "renames the StatefulSet")
 	s.setPassword("root-password", "new")
 	s.refused("helm upgrade shop ./shop", "check-root-password")
@@ -105,6 +107,7 @@ func dependency(r *release) {
 	s.Run(s.as("shop", "second", "put /other v"))
 	s.Run("helm rollback shop 1" + wait)
 	s.serves(3)
+
 	s.uninstall("shop")
 	s.helm("install", "")
 	s.serves(3)
@@ -122,10 +125,12 @@ func plaintext(r *release) {
 	s.Run(`kubectl create secret generic conclave-passwords --from-literal="password=app's" --from-literal="root-password=root's"`)
 	const own = secretVersions + "conclave conclave-passwords"
 	versions := s.Run(own)
+
 	const one, plain = " --set etcd.replicas=1", " --set etcd.auth.plaintext=true"
 	s.Run("helm install shop ./shop --set etcd.auth.enabled=false" + one + wait)
 	s.seed()
 	s.refused("helm upgrade shop ./shop"+one+plain, "cannot turn on password mode")
+
 	s.uninstall("shop")
 	s.helm("install", one+plain+" --wait-for-jobs=false")
 	s.refused(s.as("", "", "put /shop/a/k v"), "user name is empty")
@@ -140,6 +145,7 @@ func plaintext(r *release) {
 		s.helm("upgrade", fmt.Sprint(plain, " -f backups.yaml --set etcd.replicas=", replicas))
 		s.serves(replicas)
 	}
+
 	s.Run(s.client("put /shop/saved v"))
 	s.Run(s.client("snapshot take"))
 	s.uninstall("shop")
