@@ -157,7 +157,7 @@ func (b *Backup) Close() error {
 	return b.release(nil)
 }
 
-// release ends the read transaction, so that its pages can be used again. If why is given,
+// release ends the read transaction, so that its pages can be reused. If cause is not nil,
 // a later Read returns it.
 func (b *Backup) release(cause error) error {
 	b.mu.Lock()
@@ -252,12 +252,13 @@ func (f *stateFile) makeWay(bytes int64) {
 	if err != nil {
 		return // a closed file has no copies, and the commit reports damage
 	}
+
 	limit := max(f.minPinned, oldest.size/2)
 	if pinned > limit && oldest.forClient() {
 		reason := fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", pinned>>20, limit>>20)
-
 		f.backups.end(db, func(b *Backup) bool { return b == oldest }, reason)
 	}
+
 	if f.headroom(size) < 2*bytes+commitRoom {
 		f.backups.endAll(db, "the state file has to be mapped anew, which waits for readers; ask again")
 	}

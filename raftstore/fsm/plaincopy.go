@@ -74,12 +74,12 @@ func (b *Backup) MakeNative(throttle func() error) error {
 
 // omitsBucket reports whether a file without checksums has a bucket that a copy in a form leaves out.
 func omitsBucket(tx *bbolt.Tx, form recordForm) bool {
-	// rewrite runs the first scan in the form measured, and prepares the second one, which Read drives, in the form
-	// written. It does nothing if the file can be sent as it is.
 	decompresses := form == formPlain && tx.Bucket(kv.BucketDictionaries) != nil
 	return decompresses || tx.Bucket(pruned.Bucket) != nil
 }
 
+// rewrite runs the first scan in the form measured, and prepares the second one, which Read drives, in the form
+// written. It does nothing if the file can be sent as it is.
 func (b *Backup) rewrite(measured, written recordForm, throttle func() error) error {
 	var c *plainCopy
 	err := b.with(func(tx *bbolt.Tx) error {
