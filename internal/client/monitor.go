@@ -81,15 +81,15 @@ func (m *Monitor) options(dial DialFunc, creds credentials.TransportCredentials)
 
 // recordResult records that a connection works (why is nil), or why not. A provisional cause does
 // not replace a definite one.
-func (m *Monitor) recordResult(to *endpointState, why *cause) {
+func (m *Monitor) recordResult(endpoint *endpointState, failure *cause) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	to.up = why == nil
-	m.everConnected = m.everConnected || to.up
-	hasDefinite := to.cause != nil && !to.cause.provisional
-	if why == nil || !why.provisional || !hasDefinite {
-		to.cause = why
+	endpoint.up = failure == nil
+	m.everConnected = m.everConnected || endpoint.up
+	hasDefinite := endpoint.cause != nil && !endpoint.cause.provisional
+	if failure == nil || !failure.provisional || !hasDefinite {
+		endpoint.cause = failure
 	}
 
 	permanent := 0
@@ -117,29 +117,29 @@ func (m *Monitor) recordResult(to *endpointState, why *cause) {
 
 func (m *Monitor) dial(ctx context.Context, dial DialFunc, address string) (net.Conn, error) {
 	m.mu.Lock()
-	to := m.byAddress[address]
-	if to == nil {
-		to = &endpointState{}
-		m.byAddress[address] = to
+	endpoint := m.byAddress[address]
+	if endpoint == nil {
+		endpoint = &endpointState{}
+		m.byAddress[address] = endpoint
 	}
 	m.mu.Unlock()
 
-	m.recordResult(to, dialing)
+	m.recordResult(endpoint, dialing)
 	network := "tcp"
 	if path, ok := strings.CutPrefix(address, "unix:"); ok {
 		network, address = "unix", strings.TrimPrefix(path, "//")
 	}
-	conn, err := dial(to.lookup.Watch(ctx), network, address)
+	conn, err := dial(endpoint.lookup.Watch(ctx), network, address)
 	if err != nil {
-		m.recordResult(to, m.hints.dialFailed(address, err))
+		m.recordResult(endpoint, m.hints.dialFailed(address, err))
 		return nil, err
 	}
 
-	m.recordResult(to, unresponsive)
+	m.recordResult(endpoint, unresponsive)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.byConn[conn] = to
-	to.listening = true
+	m.byConn[conn] = endpoint
+	endpoint.listening = true
 	return conn, nil
 }
 
@@ -155,18 +155,18 @@ func (n *monitoredCredentials) Clone() credentials.TransportCredentials {
 
 func (n *monitoredCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	n.monitor.mu.Lock()
-	to := n.monitor.byConn[raw]
+	endpoint := n.monitor.byConn[raw]
 	delete(n.monitor.byConn, raw)
 	n.monitor.mu.Unlock()
 	conn, info, err := n.TransportCredentials.ClientHandshake(ctx, authority, raw)
-	if to == nil {
+	if endpoint == nil {
 		return conn, info, err
 	}
 	if err != nil {
-		n.monitor.recordResult(to, n.monitor.hints.handshakeFailed(err))
+		n.monitor.recordResult(endpoint, n.monitor.hints.handshakeFailed(err))
 		return conn, info, err
 	}
-	return &monitoredConn{Conn: conn, monitor: n.monitor, to: to, classified: make(chan struct{})}, info, nil
+	return &monitoredConn{Conn: conn, monitor: n.monitor, to: endpoint, classified: make(chan struct{})}, info, nil
 }
 
 // monitoredConn records whether a server responds with HTTP/2, and when it disconnects. Only one
@@ -227,9 +227,9 @@ func (m *Monitor) unary(ctx context.Context, method string, req, reply any, cc *
 // stream gives up only while opening a stream. etcd's client resumes an established one.
 func (m *Monitor) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	viable, cancel := context.WithCancel(ctx)
-	keep := context.AfterFunc(m.viable, cancel)
+	detach := context.AfterFunc(m.viable, cancel)
 	stream, err := open(viable, desc, cc, method, opts...)
-	keep()
+	detach()
 	if err != nil {
 		cancel()
 		return nil, m.explain(ctx, err)
@@ -313,8 +313,8 @@ func (m *Monitor) describe(u *UnreachableError, err error) error {
 func (m *Monitor) Rejection() *UnreachableError {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, to := range m.byAddress {
-		if to.up || !to.listening || to.cause == nil || to.cause.provisional {
+	for _, endpoint := range m.byAddress {
+		if endpoint.up || !endpoint.listening || endpoint.cause == nil || endpoint.cause.provisional {
 			return nil
 		}
 	}
@@ -329,13 +329,13 @@ func (m *Monitor) Rejection() *UnreachableError {
 
 // classify records in u how connections have failed.
 func (m *Monitor) classify(u *UnreachableError) {
-	for _, to := range m.byAddress {
-		if to.up || to.cause == nil {
+	for _, endpoint := range m.byAddress {
+		if endpoint.up || endpoint.cause == nil {
 			continue
 		}
 		u.Disconnected = true
-		u.Closed = u.Closed || to.cause.closed
-		u.MayBeRevoked = u.MayBeRevoked || to.cause.mayBeRevoked
+		u.Closed = u.Closed || endpoint.cause.closed
+		u.MayBeRevoked = u.MayBeRevoked || endpoint.cause.mayBeRevoked
 	}
 }
 
@@ -343,18 +343,18 @@ func (m *Monitor) classify(u *UnreachableError) {
 // those.
 func (m *Monitor) summary(onlyPermanent bool) (up, down, hint []string) {
 	for _, address := range slices.Sorted(maps.Keys(m.byAddress)) {
-		switch to := m.byAddress[address]; {
-		case to.up:
+		switch endpoint := m.byAddress[address]; {
+		case endpoint.up:
 			up = append(up, address)
-		case to.cause != nil && (to.cause.permanent || !onlyPermanent):
-			why := to.cause
-			if err := to.lookup.Err(); err != nil && why == dialing {
-				why = m.hints.dialFailed(address, err)
+		case endpoint.cause != nil && (endpoint.cause.permanent || !onlyPermanent):
+			failure := endpoint.cause
+			if err := endpoint.lookup.Err(); err != nil && failure == dialing {
+				failure = m.hints.dialFailed(address, err)
 			}
 
-			down = append(down, fmt.Sprintf("%s (%s)", address, why.reason))
-			if why.hint != "" && !slices.Contains(hint, why.hint) {
-				hint = append(hint, why.hint)
+			down = append(down, fmt.Sprintf("%s (%s)", address, failure.reason))
+			if failure.hint != "" && !slices.Contains(hint, failure.hint) {
+				hint = append(hint, failure.hint)
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func FromOldCA(ctx context.Context, cl *clientv3.Client, cert *x509.Certificate)
 			signer = a
 		}
 	}
-	old := !signer.GetPeers() && signer.GetGeneration() < newest
+	rotated := !signer.GetPeers() && signer.GetGeneration() < newest
 
 	switch {
 	case signer == nil:
@@ -65,9 +65,9 @@ func FromOldCA(ctx context.Context, cl *clientv3.Client, cert *x509.Certificate)
 	case resp.GetNameless():
 		return false, certificate.ErrRevoked
 	case resp.GetRefusal() == "", resp.GetOnlyRetired():
-		return old, nil
+		return rotated, nil
 	case signer.GetRetired() && listedAsValid(ctx, cluster, cert):
-		return old, nil // versions before 0.4.0 do not set only_retired
+		return rotated, nil // versions before 0.4.0 do not set only_retired
 	}
 	return false, certificate.ErrRevoked
 }
@@ -103,14 +103,16 @@ func CheckMayRenew(ctx context.Context, cl *clientv3.Client, r certificate.Reque
 		return err
 	}
 
-	own := r.Profile == certificate.ProfileClient && r.CN == user
-	allows := func(right string) bool { return (own && right == auth.Renew) || auth.Covers(right, IssueRequest(r)) }
+	ownCert := r.Profile == certificate.ProfileClient && r.CN == user
+	allows := func(right string) bool {
+		return (ownCert && right == auth.Renew) || auth.Covers(right, IssueRequest(r))
+	}
 	switch {
 	case r.Lifetime > certificate.ClientLifetime:
 		return fmt.Errorf("user %q %w: %s", user, ErrRenewalDenied, LongLifetimeRule)
 	case slices.ContainsFunc(grants.Rights, allows):
 		return nil
-	case own:
+	case ownCert:
 		return fmt.Errorf("user %q %w without the right renew; an administrator can grant that with: %s",
 			user, ErrRenewalDenied, "conclave role grant-right ROLE renew")
 	}

@@ -30,16 +30,16 @@ func sizeHints(cfg *clientv3.Config) grpc.UnaryClientInterceptor {
 			return preventRetry(ctx, err)
 		}
 
-		known := rpctypes.Error(err)
+		etcdErr := rpctypes.Error(err)
 		switch {
-		case errors.Is(known, rpctypes.ErrRequestTooLarge):
-			return fmt.Errorf("%w; the server's --max-request-bytes is the limit", known)
-		case errors.Is(known, rpctypes.ErrTooManyOps):
-			return fmt.Errorf("%w; the server's --max-txn-ops is the limit", known)
+		case errors.Is(etcdErr, rpctypes.ErrRequestTooLarge):
+			return fmt.Errorf("%w; the server's --max-request-bytes is the limit", etcdErr)
+		case errors.Is(etcdErr, rpctypes.ErrTooManyOps):
+			return fmt.Errorf("%w; the server's --max-txn-ops is the limit", etcdErr)
 		case status.Code(err) != codes.ResourceExhausted:
 			return err
 		}
-		if _, ofServer := errors.AsType[rpctypes.EtcdError](known); ofServer {
+		if _, isEtcdError := errors.AsType[rpctypes.EtcdError](etcdErr); isEtcdError {
 			return err // out of space, or another limit unrelated to the size
 		}
 

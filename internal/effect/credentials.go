@@ -120,15 +120,15 @@ const (
 )
 
 func lockoutOf(before, after *State, caller Caller) Lockout {
-	own := after.certificate(caller.Serial)
-	suspended := own.GetLoginRule() != "" && !after.works(after.rule(own.GetLoginRule()))
+	callerCert := after.certificate(caller.Serial)
+	suspended := callerCert.GetLoginRule() != "" && !after.works(after.rule(callerCert.GetLoginRule()))
 	byCertificate := !caller.Password && after.NoInventory == nil
-	userRevoked := after.ended.revoked[holderOf(own)] || (byCertificate && after.ended.revoked[caller.User])
+	userRevoked := after.ended.revoked[holderOf(callerCert)] || (byCertificate && after.ended.revoked[caller.User])
 	user := after.Auth.User(caller.User)
 	newlyChecked := after.ended.users[caller.User] || !before.Auth.Enabled() // otherwise the login has just worked
 
 	switch {
-	case after.revokes(own), userRevoked, suspended:
+	case after.revokes(callerCert), userRevoked, suspended:
 		return CertificateInvalid
 	case !after.Auth.Enabled() && caller.NeedsLogin:
 		return LoginRequired

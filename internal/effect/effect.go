@@ -49,12 +49,12 @@ type AccessChange struct {
 }
 
 // Preview returns the findings about changes, or the error of State.After.
-func Preview(now *State, caller Caller, changes []*pb.AccessChange) ([]*pb.AccessFinding, error) {
-	after, err := now.After(changes)
+func Preview(current *State, caller Caller, changes []*pb.AccessChange) ([]*pb.AccessFinding, error) {
+	after, err := current.After(changes)
 	if err != nil {
 		return nil, err
 	}
-	return Compare(now, after, caller).Findings(), nil
+	return Compare(current, after, caller).Findings(), nil
 }
 
 // Compare returns the effect of the changes that led from one state to the other.
@@ -101,19 +101,19 @@ func (e *Effect) compareUser(name string) UserChange {
 	return c
 }
 
-func (e *Effect) compareGrants(had, has []Grant) AccessChange {
-	could, can := accessBy(had), accessBy(has)
+func (e *Effect) compareGrants(oldGrants, newGrants []Grant) AccessChange {
+	oldAccess, newAccess := accessBy(oldGrants), accessBy(newGrants)
 	switch {
 	case e.enables():
-		return AccessChange{Lost: fullAccess.without(can)}
+		return AccessChange{Lost: fullAccess.without(newAccess)}
 	case e.disables():
-		return AccessChange{Gained: fullAccess.without(could)}
+		return AccessChange{Gained: fullAccess.without(oldAccess)}
 	}
 
-	c := AccessChange{Gained: can.without(could), Lost: could.without(can)}
-	added := except(has, had)
+	c := AccessChange{Gained: newAccess.without(oldAccess), Lost: oldAccess.without(newAccess)}
+	added := except(newGrants, oldGrants)
 	var deliberate []Grant
-	for _, old := range except(had, has) {
+	for _, old := range except(oldGrants, newGrants) {
 		replaced := slices.ContainsFunc(added, old.sameKeys)
 		c.Replaced = c.Replaced || replaced
 		if !replaced || (old.Read && old.Write) { // granting write instead of read is rarely meant to remove anything
@@ -121,9 +121,9 @@ func (e *Effect) compareGrants(had, has []Grant) AccessChange {
 		}
 	}
 
-	taken := accessBy(deliberate).without(accessBy(added))
-	if !taken.Administer { // a former root is meant to keep its other roles
-		c.Remaining = slices.DeleteFunc(except(has, added), func(g Grant) bool { return !g.allowsPartOf(taken) })
+	withdrawn := accessBy(deliberate).without(accessBy(added))
+	if !withdrawn.Administer { // a former root is meant to keep its other roles
+		c.Remaining = slices.DeleteFunc(except(newGrants, added), func(g Grant) bool { return !g.allowsPartOf(withdrawn) })
 	}
 	return c
 }

@@ -193,7 +193,7 @@ func (r *report) lockout() {
 	user := r.caller.User
 	grantRoot := command("user", "grant-role", user, "root")
 
-	var why string
+	var reason string
 	var commands []string
 	switch r.Lockout {
 	case NoLockout:
@@ -204,25 +204,25 @@ func (r *report) lockout() {
 		}
 		return
 	case CallerAnonymous:
-		why = "the command ran without a user. Afterwards, log in with --user root, or with a certificate for root"
+		reason = "the command ran without a user. Afterwards, log in with --user root, or with a certificate for root"
 	case CallerNotAUser:
-		why = fmt.Sprintf("you are %q, and there is no such user afterwards", user)
+		reason = fmt.Sprintf("you are %q, and there is no such user afterwards", user)
 		commands = []string{command("user", "add", user), grantRoot}
 		if !r.caller.Password {
 			commands[0] += " --no-password"
 		}
 	case CallerNotRoot:
-		why = fmt.Sprintf("you are %q, and can no longer manage users or disable authentication", user)
+		reason = fmt.Sprintf("you are %q, and can no longer manage users or disable authentication", user)
 		commands = []string{grantRoot}
 	case CertificateInvalid:
-		why = "your certificate stops working"
+		reason = "your certificate stops working"
 	case PasswordInvalid:
-		why = fmt.Sprintf("user %q cannot log in with a password", user)
+		reason = fmt.Sprintf("user %q cannot log in with a password", user)
 	case LoginRequired:
-		why = "while authentication is disabled, you need a client certificate, and the client port"
+		reason = "while authentication is disabled, you need a client certificate, and the client port"
 	}
 
-	f := r.add(KindLockout, "this change locks you out: %s", why)
+	f := r.add(KindLockout, "this change locks you out: %s", reason)
 	f.Surprise = true
 	f.Irreversible = true
 	if r.enables() && len(commands) > 0 {

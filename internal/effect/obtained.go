@@ -55,17 +55,17 @@ func (s *State) lineage() *lineage {
 			continue
 		}
 
-		by := subjectOf(requesterOf(c))
+		requester := subjectOf(requesterOf(c))
 		parent := c.GetRequestedWith()
 		l.children[parent] = append(l.children[parent], c)
-		if by != holderOf(c) {
-			l.requested[by] = append(l.requested[by], c)
+		if requester != holderOf(c) {
+			l.requested[requester] = append(l.requested[requester], c)
 			continue
 		}
 
 		l.renews[c.GetSerial()] = parent
 		if !recorded[parent] {
-			l.untraced[by] = append(l.untraced[by], c)
+			l.untraced[requester] = append(l.untraced[requester], c)
 		}
 	}
 	return l
@@ -74,11 +74,11 @@ func (s *State) lineage() *lineage {
 // obtainedBy takes the user's rights from before. own is the serial number of the caller's certificate.
 func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 	o := Obtained{User: user}
-	callers := l.family(l.withPredecessors(own), user)
+	callerSerials := l.family(l.withPredecessors(own), user)
 	traced := map[string]bool{}
 	for _, c := range l.descendants(l.requested[subjectOf(user)], user) {
 		traced[c.GetSerial()] = true
-		if callers[c.GetSerial()] {
+		if callerSerials[c.GetSerial()] {
 			o.Spared = append(o.Spared, c)
 		} else {
 			o.Certificates = append(o.Certificates, c)

@@ -144,12 +144,12 @@ func (p principal) issue(r *pb.IssueRequest) Holder {
 
 func (p principal) keys(q Question) Holder {
 	span := spanOf(q.Key, q.End)
-	asked := Access{Read: Keys{span}}
+	requested := Access{Read: Keys{span}}
 	if q.Write {
-		asked = Access{Write: Keys{span}}
+		requested = Access{Write: Keys{span}}
 	}
 	h := Holder{User: p.name, Extent: ExtentNone}
-	h.Grants = p.grants(func(g Grant) bool { return g.allowsPartOf(asked) })
+	h.Grants = p.grants(func(g Grant) bool { return g.allowsPartOf(requested) })
 
 	allowsFirstCommonKey := func(g Grant) bool {
 		return p.mayUse(q.Write, []byte(max(span.From, g.Keys.From)), nil)

@@ -31,8 +31,8 @@ func NewAdmin(member config.Config) (*Admin, error) {
 	}
 	// In a read-only directory, the member treats it like any other certificate outside the inventory.
 	_ = localcert.Mark(member.DataDir, cert.Leaf)
-	secure := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{*cert}}
-	return &Admin{DataDir: member.DataDir, TLS: secure}, nil
+	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{*cert}}
+	return &Admin{DataDir: member.DataDir, TLS: tlsConfig}, nil
 }
 
 // Close removes the credential's marker from the data directory.

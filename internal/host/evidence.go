@@ -189,9 +189,9 @@ func (h *Host) Survey(ctx context.Context, client *Client, e *start.Evidence, o 
 
 	urls := e.Targets()
 	peers := make([]start.Peer, len(urls))
-	var asked sync.WaitGroup
+	var requests sync.WaitGroup
 	for i, u := range urls {
-		asked.Go(func() {
+		requests.Go(func() {
 			var req Request
 			if o.Request != nil {
 				req = o.Request(u)
@@ -206,7 +206,7 @@ func (h *Host) Survey(ctx context.Context, client *Client, e *start.Evidence, o 
 		})
 	}
 
-	asked.Wait()
+	requests.Wait()
 	e.Peers = peers
 }
 
@@ -233,13 +233,13 @@ func AsMember(e start.Evidence) SurveyOptions {
 
 // findSeat looks for this host in the peer's list of members. A fixed list may spell it differently.
 func (h *Host) findSeat(ctx context.Context, e *start.Evidence, p *start.Peer) {
-	own := e.Settings.PeerURLs
-	if len(p.Members) == 0 || len(own) == 0 {
+	ownURLs := e.Settings.PeerURLs
+	if len(p.Members) == 0 || len(ownURLs) == 0 {
 		return
 	}
-	i := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return bootstrap.SpelledAlike(m.PeerURLs, own) })
+	i := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return bootstrap.SpelledAlike(m.PeerURLs, ownURLs) })
 	if i < 0 && !e.Settings.Consent {
-		id, _ := RunningOf(*p).Find(ctx, h.Resolver.LookupHost, own) // a name that does not resolve matches nothing
+		id, _ := RunningOf(*p).Find(ctx, h.Resolver.LookupHost, ownURLs) // a name that does not resolve matches nothing
 		i = slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return m.ID == id })
 	}
 	if i < 0 {

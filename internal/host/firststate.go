@@ -61,11 +61,11 @@ func (h *Host) ReadFirstState() (_ FirstState, err error) {
 	return FirstState{want, wanted.Digest(text)}, nil
 }
 
-func readAtMost(path string, most int64) ([]byte, error) {
+func readAtMost(path string, limit int64) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close() //nolint:errcheck // it was only read
-	return io.ReadAll(io.LimitReader(file, most))
+	return io.ReadAll(io.LimitReader(file, limit))
 }

@@ -35,7 +35,7 @@ func ListenAddresses(listen config.URLs, scheme string) (addresses []string) {
 // LocalDialer returns a dialer that reaches the client URLs of this host's member at its listen address, so that
 // they work without DNS and behind NAT. The caller's TLS still verifies the host of the URL. It dials all other
 // addresses as they are, and these too if the member is not found.
-func LocalDialer(ctx context.Context, member config.Config, secure *tls.Config) func(context.Context, string, string) (net.Conn, error) {
+func LocalDialer(ctx context.Context, member config.Config, tlsConfig *tls.Config) func(context.Context, string, string) (net.Conn, error) {
 	dial := member.Dial
 	if dial == nil {
 		dial = dnssrv.System{}.DialContext
@@ -54,7 +54,7 @@ func LocalDialer(ctx context.Context, member config.Config, secure *tls.Config) 
 
 		for _, address := range clientAddresses(member, advertised.Port()) {
 			conn, err := dial(ctx, "tcp", address)
-			if err == nil && memberAt(ctx, conn, advertised.Hostname(), secure) == id.MemberID {
+			if err == nil && memberAt(ctx, conn, advertised.Hostname(), tlsConfig) == id.MemberID {
 				routes[advertised.Host] = address
 				break
 			}
@@ -82,11 +82,11 @@ func clientAddresses(member config.Config, port string) []string {
 
 // memberAt returns the ID in the certificate of the server at conn, or 0 unless that is trusted and valid for
 // serverName. It closes conn.
-func memberAt(ctx context.Context, conn net.Conn, serverName string, secure *tls.Config) uint64 {
-	secure = secure.Clone()
-	secure.ServerName = serverName
+func memberAt(ctx context.Context, conn net.Conn, serverName string, tlsConfig *tls.Config) uint64 {
+	tlsConfig = tlsConfig.Clone()
+	tlsConfig.ServerName = serverName
 
-	client := tls.Client(conn, secure)
+	client := tls.Client(conn, tlsConfig)
 	defer client.Close() //nolint:errcheck // no data was sent
 	if client.HandshakeContext(ctx) != nil {
 		return 0

@@ -27,7 +27,7 @@ const membershipDir = "membership"
 // MembershipPath returns the file with the host record of a member name, or "" for a host without the
 // built-in CA, which has no host key.
 func (h *Host) MembershipPath(name string) string {
-	if own, err := h.UsesBuiltInCA(); err != nil || !own || h.OldPeersOpen() {
+	if builtIn, err := h.UsesBuiltInCA(); err != nil || !builtIn || h.OldPeersOpen() {
 		return ""
 	}
 	return h.recordPath(name)

@@ -24,22 +24,22 @@ func (h *Host) peerFlag() *string {
 
 // resumedPeerURLs returns the peer URLs that the settings give an existing member.
 func (h *Host) resumedPeerURLs() []string {
-	given := h.Given.AdvertisePeerURLs.Strings()
-	if len(given) == 0 || h.peerFlagUndecided || bootstrap.SpelledAlike(given, h.ID.PeerURLs) {
+	flagURLs := h.Given.AdvertisePeerURLs.Strings()
+	if len(flagURLs) == 0 || h.peerFlagUndecided || bootstrap.SpelledAlike(flagURLs, h.ID.PeerURLs) {
 		return h.ID.PeerURLs
 	}
 	if h.ID.PeerFlag == nil {
-		return given
+		return flagURLs
 	}
 
-	before := strings.Split(*h.ID.PeerFlag, ",")
+	previous := strings.Split(*h.ID.PeerFlag, ",")
 	switch {
-	case config.AllSecure(given) && bootstrap.SpelledAlike(given, config.SecureURLs(before)): // at most the scheme is new
+	case config.AllSecure(flagURLs) && bootstrap.SpelledAlike(flagURLs, config.SecureURLs(previous)): // at most the scheme is new
 		return config.SecureURLs(h.ID.PeerURLs)
-	case bootstrap.SpelledAlike(given, before):
+	case bootstrap.SpelledAlike(flagURLs, previous):
 		return h.ID.PeerURLs
 	}
-	return given
+	return flagURLs
 }
 
 // inferPeerFlag completes an identity without PeerFlag. The flag counts as unchanged if it leads to the same
@@ -50,10 +50,10 @@ func (h *Host) inferPeerFlag(ctx context.Context) {
 		return
 	}
 
-	given := h.Given.AdvertisePeerURLs[0]
-	givenName := DNSName([]string{given.String()})
-	own, err := url.Parse(h.ID.PeerURLs[0])
-	if err != nil || own.Port() != given.Port() || givenName == name {
+	flagURL := h.Given.AdvertisePeerURLs[0]
+	flagName := DNSName([]string{flagURL.String()})
+	memberURL, err := url.Parse(h.ID.PeerURLs[0])
+	if err != nil || memberURL.Port() != flagURL.Port() || flagName == name {
 		return
 	}
 
@@ -61,24 +61,24 @@ func (h *Host) inferPeerFlag(ctx context.Context) {
 	defer cancel()
 
 	usesSRV := h.Config.DiscoverySRV != ""
-	if givenName != "" {
-		isAlias := usesSRV && !slices.Contains(h.listedNames(ctx), givenName)
+	if flagName != "" {
+		isAlias := usesSRV && !slices.Contains(h.listedNames(ctx), flagName)
 		if !isAlias {
 			return // the host was renamed
 		}
 	}
 
-	ownAddrs, ownErr := h.Resolver.LookupPublished(ctx, name)
-	givenAddrs, givenErr := h.Resolver.LookupPublished(ctx, given.Hostname())
-	if overlap(ownAddrs, givenAddrs) {
+	memberAddrs, memberErr := h.Resolver.LookupPublished(ctx, name)
+	flagAddrs, flagErr := h.Resolver.LookupPublished(ctx, flagURL.Hostname())
+	if overlap(memberAddrs, flagAddrs) {
 		h.ID.PeerFlag = h.peerFlag()
 		return
 	}
 
-	unavailable := errors.Is(errors.Join(ownErr, givenErr), dnssrv.ErrUnavailable)
-	shadowed := slices.ContainsFunc(ownAddrs, netip.Addr.IsLoopback) && !config.IsLocal(given)
+	unavailable := errors.Is(errors.Join(memberErr, flagErr), dnssrv.ErrUnavailable)
+	shadowed := slices.ContainsFunc(memberAddrs, netip.Addr.IsLoopback) && !config.IsLocal(flagURL)
 	unknown := unavailable || shadowed
-	if unknown && usesSRV && own.Scheme == given.Scheme {
+	if unknown && usesSRV && memberURL.Scheme == flagURL.Scheme {
 		h.peerFlagUndecided = true
 		h.Log.Warn().Strs("peer-urls", h.ID.PeerURLs).
 			Msg("cannot resolve this member's name to compare it with --initial-advertise-peer-urls; keeping its peer URLs for this start")

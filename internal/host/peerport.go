@@ -45,9 +45,9 @@ func (h *Host) isClientPort(peer url.URL, advertised config.URLs) bool {
 	if mayBeForwarded && !slices.ContainsFunc(advertised, func(u url.URL) bool { return u.Host == peer.Host }) {
 		return false
 	}
-	own := config.ListenURLs(config.URLs{peer}, config.LocalNetwork())[0]
+	peerListener := config.ListenURLs(config.URLs{peer}, config.LocalNetwork())[0]
 	return slices.ContainsFunc(listeners, func(u url.URL) bool {
-		overlaps := u.Hostname() == own.Hostname() || config.IsWildcard(u.Hostname()) || config.IsWildcard(own.Hostname())
-		return overlaps && u.Port() == own.Port() && !config.IsSocket(u)
+		overlaps := u.Hostname() == peerListener.Hostname() || config.IsWildcard(u.Hostname()) || config.IsWildcard(peerListener.Hostname())
+		return overlaps && u.Port() == peerListener.Port() && !config.IsSocket(u)
 	})
 }

@@ -33,8 +33,8 @@ func DNSName(urls []string) string {
 // followName gives the client URLs that came from discovery the new name in this member's peer URL. The name
 // reaches the certificates, so only an operator chooses it. Discovery can only hold it back.
 func (h *Host) followName(ctx context.Context) {
-	if given := DNSName(h.resumedPeerURLs()); given != "" && given != DNSName(h.ID.PeerURLs) {
-		h.ID.RenamedTo = given
+	if newName := DNSName(h.resumedPeerURLs()); newName != "" && newName != DNSName(h.ID.PeerURLs) {
+		h.ID.RenamedTo = newName
 	}
 
 	source := config.PeerSourceOf(h.Config)
@@ -83,15 +83,15 @@ func (h *Host) PublishedNames(ctx context.Context, peerURLs []string) (names []s
 		return nil
 	}
 
-	own := h.addressesOf(ctx, peerURLs...)
-	own = append(own, h.clientInterfaces()...)
+	ownAddrs := h.addressesOf(ctx, peerURLs...)
+	ownAddrs = append(ownAddrs, h.clientInterfaces()...)
 	for _, text := range found.TLS[:min(len(found.TLS), bootstrap.MaxPeers)] {
 		u, err := url.Parse(text)
 		if err != nil {
 			continue
 		}
 		listens := slices.ContainsFunc(h.Config.ListenClientURLs, func(l url.URL) bool { return l.Port() == u.Port() })
-		if listens && overlap(h.addressesOf(ctx, text), own) {
+		if listens && overlap(h.addressesOf(ctx, text), ownAddrs) {
 			names = append(names, u.Hostname())
 		}
 	}

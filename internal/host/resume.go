@@ -59,16 +59,16 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 // RestoredForOthers returns the evidence for a start, without the peers' answers, if CompleteURLs has failed because
 // discovery lists other members than the directory was restored for.
 func (h *Host) RestoredForOthers(err error) (e start.Evidence, differs bool) {
-	other, differs := errors.AsType[*otherMembers](err)
+	mismatch, differs := errors.AsType[*otherMembers](err)
 	if !differs {
 		return e, false
 	}
 
 	e = h.Evidence()
 	e.Settings.Name = cmp.Or(h.Given.Name, h.ID.Name)
-	e.Settings.PeerURLs = other.plan.PeerURLs
+	e.Settings.PeerURLs = mismatch.plan.PeerURLs
 	e.Dir.Peers = nil
-	e.Discovery = Planned(h.Config, other.plan)
+	e.Discovery = Planned(h.Config, mismatch.plan)
 	e.Discovery.Differs = true
 	return e, true
 }
@@ -159,14 +159,14 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 // checkRegistryUse refuses a directory that was restored for a single member, if the settings use
 // a registry for several members. A registry cannot list them without registering this one.
 func (h *Host) checkRegistryUse() error {
-	way := config.PeerSourceOf(h.Given)
-	if way.Flag == "" || !h.Alone() {
+	source := config.PeerSourceOf(h.Given)
+	if source.Flag == "" || !h.Alone() {
 		return nil
 	}
 	return bootstrap.Refusef("--data-dir %q was restored for a single-member cluster (%s), but --%s discovers several members. "+
 		"If other members still have their data, run \"conclave member readmit %s\" on the cluster, run \"conclave reset\" here, and start this host with the flags that readmit prints. "+
 		"If all members have lost their data, run \"conclave snapshot restore\" for each of them, with the same file and an --initial-cluster that lists them all. "+
-		"For a single-member cluster, remove --%s", h.Dir.Path, h.ID.Plan().String(), way.Flag, cmp.Or(h.Given.Name, h.ID.Name), way.Flag)
+		"For a single-member cluster, remove --%s", h.Dir.Path, h.ID.Plan().String(), source.Flag, cmp.Or(h.Given.Name, h.ID.Name), source.Flag)
 }
 
 // otherMembers is the error of restoredPeers if the source lists other members than the data directory.
@@ -197,15 +197,15 @@ func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstr
 		return answer, err
 	}
 
-	other := new(otherMembers)
+	mismatch := new(otherMembers)
 	for i, p := range answer.Peers {
-		other.plan.Members = append(other.plan.Members, bootstrap.Member{Name: p.Name, PeerURLs: p.PeerURLs})
+		mismatch.plan.Members = append(mismatch.plan.Members, bootstrap.Member{Name: p.Name, PeerURLs: p.PeerURLs})
 		selfByName := answer.Self == bootstrap.Unknown && p.Name == cmp.Or(self.Name, s.h.ID.Name)
 		if i == answer.Self || selfByName {
-			other.plan.PeerURLs = p.PeerURLs
+			mismatch.plan.PeerURLs = p.PeerURLs
 		}
 	}
-	return answer, other
+	return answer, mismatch
 }
 
 // checkComplete returns an error that is retried if discovery lists some of the restored members, and no other

@@ -58,8 +58,8 @@ func (x *exchange) open(ctx context.Context, self takeover.Report) error {
 		return nil
 	}
 
-	given, _ := bootstrap.ParseRunningCluster(x.h.Given.InitialCluster) // members may have moved; the start warns of an invalid list
-	for _, p := range given {
+	initialPeers, _ := bootstrap.ParseRunningCluster(x.h.Given.InitialCluster) // members may have moved; the start warns of an invalid list
+	for _, p := range initialPeers {
 		x.learn([]takeover.Member{{PeerURLs: p.PeerURLs}})
 	}
 
@@ -136,8 +136,8 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (x *exchange) learn(members []takeover.Member) {
 	for _, m := range members {
 		for _, u := range m.PeerURLs {
-			other := m.ID != x.report.Load().ID && !slices.Contains(x.ownURLs, u)
-			if other && x.peers[u] == 0 {
+			isPeer := m.ID != x.report.Load().ID && !slices.Contains(x.ownURLs, u)
+			if isPeer && x.peers[u] == 0 {
 				x.peers[u] = m.ID
 			}
 		}
@@ -146,15 +146,15 @@ func (x *exchange) learn(members []takeover.Member) {
 
 // survey asks all other members once. running describes those that run etcd, or that may. seen says that the
 // previous round has found one.
-func (x *exchange) survey(ctx context.Context, seen bool) (reports []takeover.Report, running string) {
+func (x *exchange) survey(ctx context.Context, sawEtcd bool) (reports []takeover.Report, running string) {
 	urls := slices.Sorted(maps.Keys(x.peers))
 	found := make([]takeover.Report, len(urls))
 	etcds := make([]string, len(urls))
-	var asked sync.WaitGroup
+	var requests sync.WaitGroup
 	for i, u := range urls {
-		asked.Go(func() { found[i], etcds[i] = x.ask(ctx, u, seen) })
+		requests.Go(func() { found[i], etcds[i] = x.ask(ctx, u, sawEtcd) })
 	}
-	asked.Wait()
+	requests.Wait()
 
 	self := x.report.Load()
 	counted := map[uint64]bool{0: true, self.ID: true}
@@ -170,7 +170,7 @@ func (x *exchange) survey(ctx context.Context, seen bool) (reports []takeover.Re
 
 // ask returns the report from a URL, which is zero if there is none, or says why etcd may be running there. A
 // port that connects but does not respond may be a proxy for a stopped member, so it counts only after etcd was seen.
-func (x *exchange) ask(ctx context.Context, u string, seen bool) (report takeover.Report, etcd string) {
+func (x *exchange) ask(ctx context.Context, u string, sawEtcd bool) (report takeover.Report, etcd string) {
 	var none takeover.Report
 	responds, ok := x.client.getJSON(ctx, u, TakeoverPath, &report)
 	cluster := x.report.Load().Cluster
@@ -184,7 +184,7 @@ func (x *exchange) ask(ctx context.Context, u string, seen bool) (report takeove
 	switch p := x.client.Ask(ctx, u, Request{}); {
 	case p.Reach == start.Rejects:
 		return none, fmt.Sprintf("%s may run etcd, but the certificates do not match (%s)", u, p.Failure)
-	case p.Reach == start.Mute && seen:
+	case p.Reach == start.Mute && sawEtcd:
 		return none, u + " is open, but does not respond"
 	case p.Reach != start.Answers:
 	case p.Phase != formation.Member: // a host without data

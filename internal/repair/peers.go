@@ -149,8 +149,8 @@ func Ask(ctx context.Context, m Mesh, peers []uint64, revs []Rev) []Answer {
 
 func askOne(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy, healthy bool, err error) {
 	for {
-		rest := revs[len(copies):]
-		request, err := proto.Marshal(message(rest))
+		remaining := revs[len(copies):]
+		request, err := proto.Marshal(message(remaining))
 		if err != nil {
 			return nil, false, err
 		}
@@ -163,8 +163,8 @@ func askOne(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy
 		if err := proto.Unmarshal(raw, &resp); err != nil {
 			return nil, false, err
 		}
-		tooMany := len(resp.GetCopies()) > len(rest)
-		noProgress := len(resp.GetCopies()) == 0 && len(rest) > 0
+		tooMany := len(resp.GetCopies()) > len(remaining)
+		noProgress := len(resp.GetCopies()) == 0 && len(remaining) > 0
 		if tooMany || noProgress {
 			return nil, false, errors.New("the response does not match the request")
 		}

@@ -250,9 +250,9 @@ func (r *Repairer) record(out *outcome) {
 // handOver transfers leadership to a member that knows of no damage. Without one this member keeps
 // it, so that leadership does not rotate among damaged members.
 func (r *Repairer) handOver(ctx context.Context) {
-	asking, cancel := context.WithTimeout(ctx, healthTimeout)
+	askCtx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	for _, a := range Ask(asking, r.cfg.Mesh, r.host.Peers(), nil) {
+	for _, a := range Ask(askCtx, r.cfg.Mesh, r.host.Peers(), nil) {
 		if a.Healthy && r.host.MoveLeader(ctx, a.Peer) == nil {
 			r.cfg.Log.Info().Str("to", fmt.Sprintf("%x", a.Peer)).Msg("transferred leadership because this member found damaged data")
 			return

@@ -45,11 +45,11 @@ func DNS(hosts bootstrap.HostLookup, name string) List {
 }
 
 // CheckName validates a value of --discovery-dns. usualPort is the one that applies if it has none.
-func CheckName(name, usualPort string) error {
+func CheckName(name, defaultPort string) error {
 	host, port := Split(name)
-	_, err := bootstrap.ParseURLs("", []string{"http://" + net.JoinHostPort(host, cmp.Or(port, usualPort))})
+	_, err := bootstrap.ParseURLs("", []string{"http://" + net.JoinHostPort(host, cmp.Or(port, defaultPort))})
 	if _, notAddr := netip.ParseAddr(host); err != nil || notAddr == nil || strings.ContainsAny(host, ":/ ,") {
-		return fmt.Errorf("--discovery-dns %q is not a DNS name with an optional port, such as conclave.example.com or conclave.example.com:%s", bootstrap.HideUsers(name), usualPort)
+		return fmt.Errorf("--discovery-dns %q is not a DNS name with an optional port, such as conclave.example.com or conclave.example.com:%s", bootstrap.HideUsers(name), defaultPort)
 	}
 	return nil
 }

@@ -43,8 +43,8 @@ func (w *Watcher) Run(ctx context.Context) {
 			return
 		}
 		began := time.Now()
-		bounded, cancel := context.WithTimeout(ctx, LookupTimeout)
-		answer, err := w.source.Lookup(bounded, w.self)
+		lookupCtx, cancel := context.WithTimeout(ctx, LookupTimeout)
+		answer, err := w.source.Lookup(lookupCtx, w.self)
 		cancel()
 		// The answer must last until the next one, which may take longer.
 		w.latest.Store(&result{answer, err, time.Now().Add(3*w.interval + 2*time.Since(began))})

@@ -22,30 +22,30 @@ const foreignNote = "the destination also has backups of another cluster or inca
 // Check examines the tree on behalf of the running cluster that writes b.
 func (t *Tree) Check(b *Branch) (f Finding) {
 	heads := t.Heads()
-	behind := false
+	reportedBehind := false
 	f.Superseded = !slices.Contains(heads, b)
 
 	for _, o := range t.Branches {
-		head := slices.Contains(heads, o)
+		isHead := slices.Contains(heads, o)
 		switch {
 		case o == b:
-		case o.replaces(b) && (head || !slices.Contains(heads, b)):
+		case o.replaces(b) && (isHead || !slices.Contains(heads, b)):
 			f.Conflict = t.claimed(b, o)
 			return f
 		case !o.restorable():
-		case head && t.lacks(b, o) && behind:
+		case isHead && t.lacks(b, o) && reportedBehind:
 			f.Conflict += fmt.Sprintf(" (another candidate is incarnation %s: %s)", t.Selector(o), t.Describe(o))
-		case head && t.lacks(b, o):
+		case isHead && t.lacks(b, o):
 			f.Conflict = t.behind(b, o)
-			behind = true
-		case head && b.Copy != o.Copy && t.related(b, o):
+			reportedBehind = true
+		case isHead && b.Copy != o.Copy && t.related(b, o):
 			f.Conflict = t.shared(o)
-			behind = false
-		case head && o.emptyBeside(b):
+			reportedBehind = false
+		case isHead && o.emptyBeside(b):
 			needsLaterBackup := t.interrupted(b, o) && !b.End.Time.After(o.End.Time)
 			f.Note = foreignNote
 			f.Superseded = f.Superseded || needsLaterBackup
-		case head && t.interrupted(b, o):
+		case isHead && t.interrupted(b, o):
 			f.Conflict = cmp.Or(f.Conflict, t.formedAgain(o))
 		default:
 			f.Note = foreignNote
@@ -66,8 +66,8 @@ func (t *Tree) lacks(b, o *Branch) bool {
 
 // interrupted reports whether o is a new cluster that was formed with the ID of b after b had begun.
 func (t *Tree) interrupted(b, o *Branch) bool {
-	namesake := o.Cause == "" && o.sameClusterID(b) && t.root(o) != t.root(b)
-	return namesake && o.began().After(b.began())
+	reusesID := o.Cause == "" && o.sameClusterID(b) && t.root(o) != t.root(b)
+	return reusesID && o.began().After(b.began())
 }
 
 // succeeds reports whether b has taken the place of o, directly or through its ancestors.
@@ -100,15 +100,15 @@ func (t *Tree) formedAgain(o *Branch) string {
 
 // behind describes a branch o with changes that the running cluster lacks.
 func (t *Tree) behind(b, o *Branch) string {
-	have := "have"
-	why := "from an earlier cluster with the same ID"
+	verb := "have"
+	cause := "from an earlier cluster with the same ID"
 	if o.mayBeIn(b) {
-		have = "may have"
-		why = "if any were made after the snapshot that etcd was restored from"
+		verb = "may have"
+		cause = "if any were made after the snapshot that etcd was restored from"
 	} else if b.Cause == Rollback {
-		why = "because its disks were rolled back"
+		cause = "because its disks were rolled back"
 	} else if t.root(b) == t.root(o) {
-		why = "from a predecessor"
+		cause = "from a predecessor"
 	}
 
 	// Up to version 0.3.0, a cluster that was rolled back kept storing snapshots in the branch that it had left.
@@ -122,5 +122,5 @@ func (t *Tree) behind(b, o *Branch) string {
 		"These may include revocations, so revoked certificates and deleted users may work again. "+
 		"To keep this cluster's state, repeat any such revocations; then move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to, and any --restore-from, to a new place. "+
 		"Only to go back to that incarnation and lose all of this cluster's later changes, save a snapshot, and restore with --restore-incarnation %s",
-		have, why, o.ID, t.Describe(o), flags)
+		verb, cause, o.ID, t.Describe(o), flags)
 }

@@ -174,33 +174,33 @@ func (t *Tree) head(r Request) (*Branch, error) {
 }
 
 func (t *Tree) noBackups() error {
-	var naming string
+	var namingHint string
 	if len(t.listings) > 0 && t.listings[0].Store.Directory != "" {
-		naming = "snapshot files must be uncompressed, and named *.db or *.db.age; "
+		namingHint = "snapshot files must be uncompressed, and named *.db or *.db.age; "
 	}
 	return fmt.Errorf("no backups found in %s; if other hosts have them, copy them there; "+
-		"%sonly to create a new, empty cluster, start without --restore-from", t.names(), naming)
+		"%sonly to create a new, empty cluster, start without --restore-from", t.names(), namingHint)
 }
 
 // ambiguous returns an error that lists the candidates: the heads that have backups, the nearest branch with
 // backups before each other head, and the branch also, unless that is nil.
-func (t *Tree) ambiguous(also *Branch, format string, args ...any) error {
+func (t *Tree) ambiguous(extra *Branch, format string, args ...any) error {
 	heads := t.Heads()
 	e := &AmbiguousError{}
-	var known, options strings.Builder
+	var unrestorable, options strings.Builder
 	for _, b := range slices.Backward(t.Branches) {
-		head := slices.Contains(heads, b)
-		next := t.filter(b.supersededBy)
-		if head && !b.restorable() {
-			fmt.Fprintf(&known, "\n  Not restorable: %s", t.Describe(b))
-		} else if b.restorable() && (b == also || !slices.ContainsFunc(next, (*Branch).restorable)) {
+		isHead := slices.Contains(heads, b)
+		successors := t.filter(b.supersededBy)
+		if isHead && !b.restorable() {
+			fmt.Fprintf(&unrestorable, "\n  Not restorable: %s", t.Describe(b))
+		} else if b.restorable() && (b == extra || !slices.ContainsFunc(successors, (*Branch).restorable)) {
 			e.Selectors = append(e.Selectors, t.Selector(b))
 			e.Candidates = append(e.Candidates, b)
 			fmt.Fprintf(&options, "\n  --restore-incarnation %s\n      %s", t.Selector(b), t.Describe(b))
 		}
 	}
 
-	e.Reason = fmt.Sprintf(format, args...) + known.String()
+	e.Reason = fmt.Sprintf(format, args...) + unrestorable.String()
 	e.text = e.Reason + "\nTo restore one of these, and lose the changes and revocations that only the others have, pass its flag:" + options.String()
 	if len(t.listings) > 1 && t.listings[1].Store.Name != t.listings[0].Store.Name {
 		e.text += fmt.Sprintf("\nIf this is a drill or a copy of the cluster in %s, pass --restore-copy instead.", t.listings[0].Store.Name)

@@ -14,7 +14,7 @@ import (
 
 // histories is backup.Histories, except that it does not split where a clock explains the lower revision.
 // in has the indexes of the listings that contain each snapshot.
-func (t *Tree) histories(snapshots []backup.Stored, in map[backup.Name][]int) (all []backup.History) {
+func (t *Tree) histories(snapshots []backup.Stored, listedIn map[backup.Name][]int) (all []backup.History) {
 	split := backup.Histories(snapshots)
 	series := map[string][]backup.Stored{} // by branch ID, in the order of their times
 	for _, h := range split {
@@ -25,7 +25,7 @@ func (t *Tree) histories(snapshots []backup.Stored, in map[backup.Name][]int) (a
 	latest := map[string]int{} // index in all, for the IDs whose histories may be joined
 	for _, h := range split {
 		id := idOf(h.Newest().Name)
-		if i, ok := latest[id]; ok && t.misdated(all[i].Newest().Name, h[0].Name, series[id], in) {
+		if i, ok := latest[id]; ok && t.misdated(all[i].Newest().Name, h[0].Name, series[id], listedIn) {
 			all[i] = append(all[i], h...)
 			continue
 		}
@@ -51,11 +51,11 @@ func anyMemberWentBack(series []backup.Stored) bool {
 
 // misdated reports whether there is evidence that the snapshot low, which is dated after high but has a lower
 // revision, was taken first. Without evidence, the operator must choose.
-func (t *Tree) misdated(high, low backup.Name, series []backup.Stored, in map[backup.Name][]int) bool {
-	ordered := slices.ContainsFunc(in[low], func(i int) bool {
-		return !t.listings[i].Store.perMember && slices.Contains(in[high], i)
+func (t *Tree) misdated(high, low backup.Name, series []backup.Stored, listedIn map[backup.Name][]int) bool {
+	inSharedStore := slices.ContainsFunc(listedIn[low], func(i int) bool {
+		return !t.listings[i].Store.perMember && slices.Contains(listedIn[high], i)
 	})
-	if ordered || t.mentions(inferredID(low)) {
+	if inSharedStore || t.mentions(inferredID(low)) {
 		return false
 	}
 	// After a rollback, that member would have found high in its directory, and started a new branch.

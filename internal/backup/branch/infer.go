@@ -28,27 +28,27 @@ var isID = regexp.MustCompile(`^([0-9a-f]{16}){1,2}$`).MatchString
 // group sorts the snapshots and segments of all listings into branches.
 func (t *Tree) group() {
 	var all segment.Catalog
-	in := map[backup.Name][]int{}
+	listedIn := map[backup.Name][]int{}
 	for i, l := range t.listings {
 		for _, s := range l.Snapshots {
-			if in[s.Name] = append(in[s.Name], i); len(in[s.Name]) == 1 {
+			if listedIn[s.Name] = append(listedIn[s.Name], i); len(listedIn[s.Name]) == 1 {
 				all.Snapshots = append(all.Snapshots, s)
 			}
 		}
 	}
 
 	parts := map[string][]*Branch{} // by the ID in their names
-	for _, h := range t.histories(all.Snapshots, in) {
+	for _, h := range t.histories(all.Snapshots, listedIn) {
 		id := idOf(h.Newest().Name)
 		var b *Branch
 		for _, s := range h {
-			if b == nil || t.rewinds(b, s, in[s.Name]) {
+			if b == nil || t.rewinds(b, s, listedIn[s.Name]) {
 				b = t.begin(id, s, parts[id])
 				parts[id] = append(parts[id], b)
 			}
 			b.Snapshots = append(b.Snapshots, s)
 			b.End = b.End.reach(Mark{s.Index, s.Revision, s.Time})
-			b.stores = slices.Compact(slices.Sorted(slices.Values(append(b.stores, in[s.Name]...))))
+			b.stores = slices.Compact(slices.Sorted(slices.Values(append(b.stores, listedIn[s.Name]...))))
 		}
 	}
 
@@ -100,8 +100,8 @@ func inferredID(first backup.Name) string {
 // the listings that contain s. A leader with a slow clock causes the same pattern, so the result is true only
 // if the cluster cannot have continued the segments: s is in another store, or was taken without continuous
 // backup.
-func (t *Tree) rewinds(b *Branch, s backup.Stored, in []int) bool {
-	if s.Index > 0 && slices.ContainsFunc(in, func(i int) bool { return slices.Contains(b.stores, i) }) {
+func (t *Tree) rewinds(b *Branch, s backup.Stored, listedIn []int) bool {
+	if s.Index > 0 && slices.ContainsFunc(listedIn, func(i int) bool { return slices.Contains(b.stores, i) }) {
 		return false
 	}
 	return slices.ContainsFunc(b.stores, func(i int) bool {

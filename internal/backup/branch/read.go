@@ -36,9 +36,9 @@ func StoreOf(s backup.Store, location string) (Store, error) {
 	objects, err := segment.StoreOf(s)
 	store := Store{Store: objects, Name: location, Directory: backup.Directory(s)}
 	if dir := store.Directory; dir != "" {
-		_, own, invalid := backup.OpenStore(location, "")
+		_, own, openErr := backup.OpenStore(location, "")
 		store.Name = dir
-		store.perMember = own || invalid != nil // OpenStore rejects a relative path
+		store.perMember = own || openErr != nil // OpenStore rejects a relative path
 	}
 	return store, err
 }
@@ -99,35 +99,35 @@ func (l *Listing) parents() (ids []string) {
 }
 
 // load reads the listed records, and the claims on the given parents. known caches the records by name.
-func (l *Listing) load(ctx context.Context, parents []string, known map[string]Record) error {
-	var failed error
-	found := func(name string, err error) bool {
+func (l *Listing) load(ctx context.Context, parents []string, cache map[string]Record) error {
+	var readErr error
+	checkRead := func(name string, err error) bool {
 		if errors.Is(err, errDamaged) {
 			l.Damaged = append(l.Damaged, name)
 		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			failed = fmt.Errorf("read %s in %s: %w", name, l.Store.Name, err)
+			readErr = fmt.Errorf("read %s in %s: %w", name, l.Store.Name, err)
 		}
 		return err == nil
 	}
 
 	for _, name := range l.Others {
-		if !strings.HasPrefix(name, recordPrefix) || !strings.HasSuffix(name, ".json") || failed != nil {
+		if !strings.HasPrefix(name, recordPrefix) || !strings.HasSuffix(name, ".json") || readErr != nil {
 			continue
 		}
-		if r, ok := known[name]; ok {
+		if r, ok := cache[name]; ok {
 			l.Records = append(l.Records, r)
-		} else if r, err := readRecord(ctx, l.Store, name); found(name, err) {
+		} else if r, err := readRecord(ctx, l.Store, name); checkRead(name, err) {
 			l.Records = append(l.Records, r)
-			known[name] = r
+			cache[name] = r
 		}
 	}
 
-	for i := 0; i < len(parents) && failed == nil; i++ {
-		if c, err := readClaim(ctx, l.Store, parents[i]); found(claimName(parents[i]), err) {
+	for i := 0; i < len(parents) && readErr == nil; i++ {
+		if c, err := readClaim(ctx, l.Store, parents[i]); checkRead(claimName(parents[i]), err) {
 			l.Claims = append(l.Claims, c)
 		}
 	}
-	return failed
+	return readErr
 }
 
 // Objects returns a store for reading the objects of all stores of the tree. It is for one goroutine.

@@ -77,11 +77,11 @@ func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) 
 		names = append(names, b.Name)
 	}
 	if t.o.Resumed == nil && !t.endChecked {
-		end, err := segment.Series{Cluster: t.o.Cluster, ID: s.ID}.Tail(ctx, t.o.Store, s.Index)
+		tail, err := segment.Series{Cluster: t.o.Cluster, ID: s.ID}.Tail(ctx, t.o.Store, s.Index)
 		if err != nil {
 			return fmt.Errorf("list the backups: %w", err)
 		}
-		for _, b := range end {
+		for _, b := range tail {
 			names = append(names, backup.Name{Incarnation: b.Incarnation, Member: b.Member, Index: b.Last, Revision: b.Revision, Time: b.To})
 		}
 	}

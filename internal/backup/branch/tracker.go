@@ -227,11 +227,11 @@ func (t *Tracker) addEnds(ctx context.Context, l *Listing, own string) (err erro
 func (t *Tracker) addClaims(ctx context.Context, l *Listing, own string) error {
 	for _, id := range l.parents() {
 		if _, known := t.claims[id]; !known && id != own {
-			other := Listing{Store: l.Store}
-			if err := other.load(ctx, []string{id}, nil); err != nil {
+			scratch := Listing{Store: l.Store}
+			if err := scratch.load(ctx, []string{id}, nil); err != nil {
 				return err
 			}
-			t.claims[id] = other.Claims
+			t.claims[id] = scratch.Claims
 		}
 		l.Claims = append(l.Claims, t.claims[id]...)
 	}
@@ -255,13 +255,13 @@ func (t *Tracker) hasForeign(ctx context.Context) bool {
 	t.foreign = false
 	t.foreignAt = time.Now()
 
-	own := fmt.Sprintf("conclave-%016x-", t.o.Cluster)
-	for _, after := range []string{own + "~", ""} {
+	ownPrefix := fmt.Sprintf("conclave-%016x-", t.o.Cluster)
+	for _, after := range []string{ownPrefix + "~", ""} {
 		_ = t.o.Store.ListFrom(ctx, "conclave-", after, func(name string, _ int64) bool { // the result is only a note
 			_, isSnapshot := backup.ParseName(name)
 			_, isSegment := segment.ParseName(name)
 			isBackup := isSnapshot || isSegment
-			t.foreign = t.foreign || (isBackup && !strings.HasPrefix(name, own))
+			t.foreign = t.foreign || (isBackup && !strings.HasPrefix(name, ownPrefix))
 			return !isBackup
 		})
 	}

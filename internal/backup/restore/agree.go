@@ -153,8 +153,8 @@ func obstacle(self Status, peers, present []Status, majority bool) string {
 			"(in Kubernetes, delete the pods that still have the old ones)", p.Host, p.Settings, self.Settings)
 	}
 
-	enough := 2*(len(present)+1) > len(peers)+1
-	if len(present) == len(peers) || (majority && enough) {
+	haveMajority := 2*(len(present)+1) > len(peers)+1
+	if len(present) == len(peers) || (majority && haveMajority) {
 		return ""
 	}
 
@@ -166,7 +166,7 @@ func obstacle(self Status, peers, present []Status, majority bool) string {
 	}
 
 	reason := fmt.Sprintf("%d of %d hosts respond; missing %s", len(present)+1, len(peers)+1, strings.Join(missing, ", "))
-	if enough {
+	if haveMajority {
 		reason += "; if they are permanently lost, pass --restore-incarnation with the ID that --restore-dry-run shows"
 	}
 	return reason

@@ -86,8 +86,8 @@ func chooseBackups(tree *branch.Tree, r Request) (Plan, error) {
 	p, err := ChooseIn(tree, r)
 	if err == nil && len(r.Stores) > 1 && r.Stores[1].Own {
 		// Each host has other snapshots in its own directory. Unless they are newer, all use those of the source.
-		if same, err := ChooseIn(tree.Source(), r); err == nil && same.reaches(p) {
-			return same, nil
+		if fromSource, err := ChooseIn(tree.Source(), r); err == nil && fromSource.reaches(p) {
+			return fromSource, nil
 		}
 	}
 	return p, err

@@ -64,8 +64,8 @@ func (s *search) read(ctx context.Context, w segment.Window, base int) (err erro
 	if base+1 < len(w.Bases) {
 		end = w.Bases[base+1].Revision
 	}
-	due := func() bool { return len(s.wanted) > 0 && s.wanted[0].Revision <= end }
-	if !due() {
+	nextInRange := func() bool { return len(s.wanted) > 0 && s.wanted[0].Revision <= end }
+	if !nextInRange() {
 		return nil
 	}
 
@@ -76,13 +76,13 @@ func (s *search) read(ctx context.Context, w segment.Window, base int) (err erro
 	}
 	defer func() { err = errors.Join(err, c.Close(), durable.Remove(s.path)) }()
 
-	for ; due(); s.wanted = s.wanted[1:] {
-		d := s.wanted[0]
-		if err := c.Advance(ctx, segment.Target{Revision: d.Revision}); err != nil {
+	for ; nextInRange(); s.wanted = s.wanted[1:] {
+		damage := s.wanted[0]
+		if err := c.Advance(ctx, segment.Target{Revision: damage.Revision}); err != nil {
 			return err
 		}
-		if record, err := c.ReadRecord(d.ID, d.Key); err == nil {
-			s.copies[string(d.ID)] = bytes.Clone(record)
+		if record, err := c.ReadRecord(damage.ID, damage.Key); err == nil {
+			s.copies[string(damage.ID)] = bytes.Clone(record)
 		} else if !kv.IsRequestError(err) {
 			return err
 		}
@@ -94,8 +94,8 @@ func (s *search) read(ctx context.Context, w segment.Window, base int) (err erro
 // those whose keys were overwritten or deleted since.
 func (c *Cursor) lostInRestore(history bool) []*kv.Damage {
 	return slices.DeleteFunc(c.Lost(), func(d *kv.Damage) bool {
-		now, err := c.Range(&pb.RangeRequest{Key: d.Key, KeysOnly: true})
-		replaced := len(now.GetKvs()) == 0 || now.GetKvs()[0].GetModRevision() > d.Revision
+		current, err := c.Range(&pb.RangeRequest{Key: d.Key, KeysOnly: true})
+		replaced := len(current.GetKvs()) == 0 || current.GetKvs()[0].GetModRevision() > d.Revision
 		return !history && err == nil && replaced
 	})
 }

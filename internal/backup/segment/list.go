@@ -56,16 +56,16 @@ func ListNamed(ctx context.Context, s Store, prefix string) (Catalog, error) {
 func ListSnapshots(ctx context.Context, s Store, cluster uint64, now time.Time) (all []backup.Stored, err error) {
 	for _, century := range slices.Compact([]int{min(now.Year()/100, 20), max(now.Year()/100, 20)}) {
 		prefix := fmt.Sprintf("conclave-%016x-%d", cluster, century)
-		for after, again := "", true; again && err == nil; {
-			again = false
+		for after, restart := "", true; restart && err == nil; {
+			restart = false
 			err = s.ListFrom(ctx, prefix, after, func(text string, size int64) bool {
 				if name, ok := ParseName(text); ok { // an ID of version 0.3.0
 					after = Series{cluster, name.Incarnation}.prefix() + "~"
-					again = true
+					restart = true
 				} else if name, ok := backup.ParseName(text); ok && size > 0 {
 					all = append(all, backup.Stored{Name: name, Size: size})
 				}
-				return !again
+				return !restart
 			})
 		}
 	}

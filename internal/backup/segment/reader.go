@@ -118,51 +118,51 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 	}
 	defer c.zstd.Close()
 
-	rest := w.Segments
+	remaining := w.Segments
 	bad := map[Name]bool{}
-	var others []Stored // of the last listing
-	var cause error     // why the first segment with the next entry is unusable
+	var alternatives []Stored // of the last listing
+	var cause error           // why the first segment with the next entry is unusable
 	failures := 0
-	listed := 0
+	listCount := 0
 
 	for c.at.Index < c.end {
-		before := c.at.Index
-		err := fmt.Errorf("the segment with log entry %d is missing: %w", before+1, fs.ErrNotExist)
-		for rest[0].Last <= before {
-			rest = rest[1:]
+		startIndex := c.at.Index
+		err := fmt.Errorf("the segment with log entry %d is missing: %w", startIndex+1, fs.ErrNotExist)
+		for remaining[0].Last <= startIndex {
+			remaining = remaining[1:]
 		}
 
-		if s, ok := containing(append(others, rest[0]), before+1, bad); ok {
+		if s, ok := containing(append(alternatives, remaining[0]), startIndex+1, bad); ok {
 			if err = c.segment(ctx, s.Name); errors.Is(err, errStop) {
 				return nil
 			} else if err != nil {
 				err = fmt.Errorf("read %s: %w", s.Name, err)
 			}
 			// It is missing only if a listing has shown that the store is available.
-			if unusable(err) && (listed > 0 || !errors.Is(err, fs.ErrNotExist)) {
+			if unusable(err) && (listCount > 0 || !errors.Is(err, fs.ErrNotExist)) {
 				bad[s.Name] = true
 			}
-		} else if listed >= listings || (listed > 0 && !errors.Is(cause, fs.ErrNotExist)) {
+		} else if listCount >= listings || (listCount > 0 && !errors.Is(cause, fs.ErrNotExist)) {
 			return cause
 		}
 
-		if c.at.Index > before {
+		if c.at.Index > startIndex {
 			cause = nil
 			failures = 0
-			listed = 0
+			listCount = 0
 		}
 
 		if unusable(err) {
 			cause = cmp.Or(cause, err)
-			if listed > 0 && !Retry(ctx, min(listed, listings)) {
+			if listCount > 0 && !Retry(ctx, min(listCount, listings)) {
 				return ctx.Err()
 			}
-			if others, err = c.alternatives(ctx, rest[0].Name, bad); err == nil {
-				listed++
+			if alternatives, err = c.alternatives(ctx, remaining[0].Name, bad); err == nil {
+				listCount++
 			} else {
 				bad = map[Name]bool{}
 				cause = nil
-				listed = 0
+				listCount = 0
 			}
 		}
 
@@ -276,11 +276,11 @@ func (c *cursor) open(f frame) ([]Entry, error) {
 		return nil, damaged("%v", err)
 	}
 
-	rest, ok := bytes.CutPrefix(plain, f.raw[:headerSize])
+	payload, ok := bytes.CutPrefix(plain, f.raw[:headerSize])
 	if !ok {
 		return nil, damaged("the header of a frame was altered")
 	}
-	return decodeEntries(f.header, rest)
+	return decodeEntries(f.header, payload)
 }
 
 func decodeEntries(h header, data []byte) (entries []Entry, err error) {
@@ -288,13 +288,13 @@ func decodeEntries(h header, data []byte) (entries []Entry, err error) {
 	for r := bytes.NewBuffer(data); r.Len() > 0; {
 		kind := r.Next(1)[0]
 		term, err1 := binary.ReadUvarint(r)
-		later, err2 := binary.ReadVarint(r)
+		timeDelta, err2 := binary.ReadVarint(r)
 		size, err3 := binary.ReadUvarint(r)
 		if errors.Join(err1, err2, err3) != nil || size > uint64(r.Len()) || at.Index >= h.Last.Index {
 			return nil, damaged("entry %d is malformed", at.Index+1)
 		}
 
-		at = ID{at.Index + 1, term, at.Time + later}
+		at = ID{at.Index + 1, term, at.Time + timeDelta}
 		e := Entry{Index: at.Index, Term: term, Type: kind, Data: slices.Clip(r.Next(int(size)))}
 		if at.Time != 0 {
 			e.Time = time.Unix(0, at.Time)

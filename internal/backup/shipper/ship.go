@@ -75,7 +75,7 @@ func (s *Shipper) seal() error {
 		s.backlog = backlog{scanned: p.Tip.Index}
 	}
 
-	exposed := time.Now()
+	oldestChange := time.Now()
 	for !s.backlog.changed && s.backlog.scanned < applied.Index {
 		e, err := s.o.Member.Entry(s.backlog.scanned + 1)
 		if err != nil {
@@ -84,19 +84,19 @@ func (s *Shipper) seal() error {
 		const overhead = 64 // of an entry in the log
 		s.backlog = backlog{scanned: e.Index, quietBytes: s.backlog.quietBytes + len(e.Data) + overhead, changed: !s.o.Member.Quiet(e)}
 		if age := time.Since(e.Time); s.backlog.changed && !e.Time.IsZero() && age > 0 {
-			exposed = time.Now().Add(-age)
+			oldestChange = time.Now().Add(-age)
 		}
 	}
 
-	due := s.backlog.due(p.Tip, applied)
+	mustShip := s.backlog.due(p.Tip, applied)
 	s.locked(func() {
-		if !due {
+		if !mustShip {
 			s.turn.exposed = time.Time{}
-		} else if s.turn.exposed.IsZero() || exposed.Before(s.turn.exposed) {
-			s.turn.exposed = exposed
+		} else if s.turn.exposed.IsZero() || oldestChange.Before(s.turn.exposed) {
+			s.turn.exposed = oldestChange
 		}
 	})
-	if !due {
+	if !mustShip {
 		return nil
 	}
 

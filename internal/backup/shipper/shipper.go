@@ -258,15 +258,15 @@ const (
 
 // Run ships changes until ctx is canceled, and then makes one more attempt.
 func (s *Shipper) Run(ctx context.Context) {
-	var others sync.WaitGroup
+	var workers sync.WaitGroup
 	defer s.clearCopies()
-	defer others.Wait()
+	defer workers.Wait()
 	s.clearCopies()
 
-	others.Go(func() { s.keepUp(ctx) })
-	others.Go(func() { s.keepTrying(ctx) })
+	workers.Go(func() { s.keepUp(ctx) })
+	workers.Go(func() { s.keepTrying(ctx) })
 	if !s.o.Own {
-		others.Go(func() {
+		workers.Go(func() {
 			for ctx.Err() == nil {
 				s.exchange(ctx)
 				select {
@@ -279,15 +279,15 @@ func (s *Shipper) Run(ctx context.Context) {
 	}
 
 	for ctx.Err() == nil {
-		mine, changed := s.o.Member.Leads()
+		ownTurn, changed := s.o.Member.Leads()
 		if s.o.Own {
-			mine = true
+			ownTurn = true
 			changed = nil
 		}
-		s.setTurn(mine)
+		s.setTurn(ownTurn)
 
 		var next <-chan time.Time
-		if mine {
+		if ownTurn {
 			next = time.After(s.o.MaxLoss / 2)
 			s.report(ctx, s.step(ctx))
 			if _, t := s.state(); t.conflict {
@@ -305,8 +305,8 @@ func (s *Shipper) Run(ctx context.Context) {
 	if _, t := s.state(); t.resumed {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalTimeout)
 		defer cancel()
-		retried := s.pending != nil
-		if err := s.step(ctx); err == nil && retried {
+		hadPending := s.pending != nil
+		if err := s.step(ctx); err == nil && hadPending {
 			s.report(ctx, s.step(ctx))
 		} else {
 			s.report(ctx, err)
@@ -326,9 +326,9 @@ func (s *Shipper) exchange(ctx context.Context) {
 
 // setTurn begins or ends this member's turn.
 func (s *Shipper) setTurn(mine bool) {
-	same := false
+	unchanged := false
 	s.locked(func() {
-		if same = mine == s.stats.Shipping; !same {
+		if unchanged = mine == s.stats.Shipping; !unchanged {
 			s.stats.Shipping = mine
 			s.stats.Failure = ""
 			s.stats.Upkeep = ""
@@ -337,7 +337,7 @@ func (s *Shipper) setTurn(mine bool) {
 			s.stats.Confirmed = time.Now()
 		}
 	})
-	if !same {
+	if !unchanged {
 		s.pending = nil
 		s.backlog = backlog{}
 		s.clearCopies()
@@ -359,10 +359,10 @@ func (s *Shipper) report(ctx context.Context, err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch was := s.stats.Failure; {
-	case err == nil && was != "":
+	switch lastFailure := s.stats.Failure; {
+	case err == nil && lastFailure != "":
 		s.o.Log.Info().Msg("continuous backup has resumed")
-	case err != nil && was == "":
+	case err != nil && lastFailure == "":
 		s.o.Log.Error().Err(err).Int64("revision", s.progress.Tip.Revision).Msg("continuous backup failed; retrying")
 	}
 	s.stats.Failure = ""

@@ -133,12 +133,12 @@ func (b *Budget) Measured(alive int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	// Holds are upper bounds, so clients had between nothing and b.peak of these bytes.
-	least := alive - b.peak
+	minOwn := alive - b.peak
 	lasting := b.lasting()
-	b.proven = min(max(b.proven, least-lasting), alive)
+	b.proven = min(max(b.proven, minOwn-lasting), alive)
 	// A fleet keeps alive high for as long as it stays. That must not make a past peak of own permanent.
-	most := max(alive-lasting, b.proven)
-	b.own = min(max(b.own, least), most)
+	maxOwn := max(alive-lasting, b.proven)
+	b.own = min(max(b.own, minOwn), maxOwn)
 
 	b.peak = b.used
 	b.serveWaiters()
@@ -225,21 +225,21 @@ func (b *Budget) share(a account) int64 {
 	k := &b.kinds[a.kind]
 	otherKinds := b.used - k.shared
 	otherAccounts := k.shared - b.held[a]
-	least := min(capacity, b.limit.Load()/2) / 16
+	minShare := min(capacity, b.limit.Load()/2) / 16
 
 	if a.kind.lasts() {
-		ofKind := max((capacity-otherKinds)/16*15, least)
-		return (ofKind - otherAccounts) / 8 * 7
+		kindShare := max((capacity-otherKinds)/16*15, minShare)
+		return (kindShare - otherAccounts) / 8 * 7
 	}
 
 	if canWait := a.kind != Queued; canWait { // a fleet leaves no room for the full minimum of every kind
-		least = min(least, max((capacity-b.lasting())/16, least/4))
+		minShare = min(minShare, max((capacity-b.lasting())/16, minShare/4))
 	}
-	ofKind := max((capacity-otherKinds)/2, least)
+	kindShare := max((capacity-otherKinds)/2, minShare)
 	if a.kind == Responses || a.kind == Events || a.kind == Elements {
-		ofKind = min(ofKind, maxOutgoing)
+		kindShare = min(kindShare, maxOutgoing)
 	}
-	return (ofKind - otherAccounts) / 4 * 3
+	return (kindShare - otherAccounts) / 4 * 3
 }
 
 // neverFits reports whether the server's own data leaves too little for a large hold. b.mu is held.

@@ -128,14 +128,14 @@ func examine(path string) (e examined, err error) {
 	e.origin = originOf(f)
 	e.perm = info.Mode().Perm()
 
-	data, unreadable := io.ReadAll(f)
+	data, readErr := io.ReadAll(f)
 	raw, err := os.ReadFile(CopyPath(path))
 	c, ok := decodeCopy(raw)
 	switch same, replaced := c.origin.compare(e.origin); {
 	case errors.Is(err, fs.ErrNotExist), ok && replaced:
 	case !ok:
 		e.damaged = CopyPath(path)
-	case unreadable == nil && c.describes(data):
+	case readErr == nil && c.describes(data):
 		e.current = c.intact() && c.origin == e.origin
 		if !c.intact() {
 			e.damaged = CopyPath(path)
@@ -149,8 +149,8 @@ func examine(path string) (e examined, err error) {
 		return e, nil
 	}
 
-	if unreadable != nil {
-		return e, unreadable
+	if readErr != nil {
+		return e, readErr
 	}
 	e.data = data
 	return e, nil

@@ -25,7 +25,7 @@ func (e *explained) Unwrap() error { return e.error }
 // or that a disk is full or read-only. dir is the directory in use, for errors that name no
 // file. It returns other errors, and explained ones, unchanged.
 func Explain(err error, dir string) error {
-	if _, done := errors.AsType[*explained](err); done || err == nil {
+	if _, alreadyExplained := errors.AsType[*explained](err); alreadyExplained || err == nil {
 		return err
 	}
 	errno, ok := errors.AsType[syscall.Errno](err)
@@ -33,32 +33,32 @@ func Explain(err error, dir string) error {
 		return err
 	}
 
-	path, made := pathOf(err)
-	if _, call := errors.AsType[*os.SyscallError](err); path == "" && call {
+	path, isMkdir := pathOf(err)
+	if _, isSyscall := errors.AsType[*os.SyscallError](err); path == "" && isSyscall {
 		return err // of a socket
 	}
 	path = cmp.Or(path, dir)
 
-	more := ""
+	advice := ""
 	switch errno {
 	case syscall.ENOSPC, syscall.EDQUOT:
-		more = full(nearest(path))
+		advice = full(nearest(path))
 	case syscall.EROFS:
-		more = fmt.Sprintf("the file system of %s is read-only, which can be caused by disk errors; check the kernel log, then remount it read-write", nearest(path))
+		advice = fmt.Sprintf("the file system of %s is read-only, which can be caused by disk errors; check the kernel log, then remount it read-write", nearest(path))
 	case syscall.EACCES, syscall.EPERM:
-		more = forbidden(path, made)
+		advice = forbidden(path, isMkdir)
 	case syscall.EIO:
-		more = fmt.Sprintf("the disk of %s reports I/O errors; check the kernel log", nearest(path))
+		advice = fmt.Sprintf("the disk of %s reports I/O errors; check the kernel log", nearest(path))
 	}
-	if more == "" {
+	if advice == "" {
 		return err
 	}
-	return &explained{err, more}
+	return &explained{err, advice}
 }
 
 // pathOf is the file that an error is about, and whether it is a directory that could
 // not be made.
-func pathOf(err error) (path string, made bool) {
+func pathOf(err error) (path string, isMkdir bool) {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return e.Path, e.Op == "mkdir"
 	}
@@ -92,12 +92,12 @@ func full(dir string) string {
 
 // forbidden says whose a path is, or the directory in which it should be. It asks for
 // no change of a directory above that, which is others' too.
-func forbidden(path string, made bool) string {
-	at := path
-	info, err := os.Stat(at)
-	for err != nil && at != filepath.Dir(at) {
-		at = filepath.Dir(at)
-		info, err = os.Stat(at)
+func forbidden(path string, isMkdir bool) string {
+	existing := path
+	info, err := os.Stat(existing)
+	for err != nil && existing != filepath.Dir(existing) {
+		existing = filepath.Dir(existing)
+		info, err = os.Stat(existing)
 	}
 	if err != nil {
 		return ""
@@ -107,19 +107,19 @@ func forbidden(path string, made bool) string {
 		return ""
 	}
 
-	self := os.Geteuid()
-	whose := fmt.Sprintf("%s belongs to %s, mode %04o", at, userName(int(stat.Uid)), info.Mode().Perm())
+	euid := os.Geteuid()
+	ownership := fmt.Sprintf("%s belongs to %s, mode %04o", existing, userName(int(stat.Uid)), info.Mode().Perm())
 	switch {
-	case int(stat.Uid) == self && info.Mode().Perm()&0o200 == 0:
-		return fmt.Sprintf("%s, and its owner has no write permission: run `chmod u+w %s`", whose, at)
-	case int(stat.Uid) == self || self == 0:
-		return fmt.Sprintf("%s, and this process runs as %s: access is denied by something else, such as SELinux, AppArmor or a mount option", whose, userName(self))
-	case made || (at != path && at != filepath.Dir(path)):
-		return fmt.Sprintf("%s, and this process runs as %s: use a directory that this user owns", whose, userName(self))
+	case int(stat.Uid) == euid && info.Mode().Perm()&0o200 == 0:
+		return fmt.Sprintf("%s, and its owner has no write permission: run `chmod u+w %s`", ownership, existing)
+	case int(stat.Uid) == euid || euid == 0:
+		return fmt.Sprintf("%s, and this process runs as %s: access is denied by something else, such as SELinux, AppArmor or a mount option", ownership, userName(euid))
+	case isMkdir || (existing != path && existing != filepath.Dir(path)):
+		return fmt.Sprintf("%s, and this process runs as %s: use a directory that this user owns", ownership, userName(euid))
 	case info.IsDir(): // perhaps /var/log, or a home
-		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user if only conclave uses it; otherwise use another directory", whose, userName(self))
+		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user if only conclave uses it; otherwise use another directory", ownership, userName(euid))
 	default:
-		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user, or run conclave as its owner", whose, userName(self))
+		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user, or run conclave as its owner", ownership, userName(euid))
 	}
 }
 

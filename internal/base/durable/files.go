@@ -22,9 +22,9 @@ type File struct {
 // restores the files before it. Only a crash between two renames leaves new files beside old
 // ones; the old content is then still there under its second name.
 func WriteFiles(files ...File) error {
-	var all []*swap
+	var swaps []*swap
 	defer func() {
-		for _, s := range all {
+		for _, s := range swaps {
 			_ = os.Remove(s.tmp) // gone where it was put in place
 		}
 	}()
@@ -34,21 +34,21 @@ func WriteFiles(files ...File) error {
 		if err != nil {
 			return err
 		}
-		all = append(all, &swap{path: f.Path, tmp: tmp})
+		swaps = append(swaps, &swap{path: f.Path, tmp: tmp})
 	}
 
-	for i, s := range all {
+	for i, s := range swaps {
 		if err := s.replace(); err != nil {
-			return undo(all[:i], err)
+			return undo(swaps[:i], err)
 		}
 	}
 
-	for _, s := range all {
+	for _, s := range swaps {
 		if s.old != "" {
 			_ = os.Remove(s.old) // only the second name
 		}
 	}
-	return syncDirs(all)
+	return syncDirs(swaps)
 }
 
 // ReplaceFiles is WriteFiles for files that exist. They keep their owners and modes.
@@ -89,9 +89,9 @@ func undo(done []*swap, err error) error {
 }
 
 // syncDirs fsyncs the directories of swaps, each once.
-func syncDirs(all []*swap) error {
+func syncDirs(swaps []*swap) error {
 	var dirs []string
-	for _, s := range all {
+	for _, s := range swaps {
 		if dir := filepath.Dir(s.path); !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}

@@ -80,12 +80,12 @@ func CloseLocked(f *os.File) error {
 
 // named reports whether path still names the open file.
 func named(f *os.File, path string) bool {
-	open, err := f.Stat()
+	opened, err := f.Stat()
 	if err != nil {
 		return false
 	}
-	now, err := os.Stat(path)
-	return err == nil && os.SameFile(open, now)
+	current, err := os.Stat(path)
+	return err == nil && os.SameFile(opened, current)
 }
 
 // holder reads the process id in a lock file, as a suffix for an error.

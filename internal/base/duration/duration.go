@@ -40,15 +40,15 @@ func Parse(text string) (time.Duration, error) {
 	}
 
 	var sum time.Duration
-	for _, p := range part.FindAllStringSubmatch(text, -1) {
-		short := p[0]
+	for _, match := range part.FindAllStringSubmatch(text, -1) {
+		stdText := match[0]
 		factor := int64(1)
-		if unit, long := longUnits[p[2]]; long {
-			short = p[1] + "h"
+		if unit, long := longUnits[match[2]]; long {
+			stdText = match[1] + "h"
 			factor = int64(unit / time.Hour)
 		}
 
-		d, err := time.ParseDuration(short)
+		d, err := time.ParseDuration(stdText)
 		if err != nil || int64(d) > int64(math.MaxInt64-sum)/factor {
 			return 0, errRange
 		}

@@ -56,15 +56,15 @@ func (q *Queue[T]) Pop() (value T, ok bool) {
 // It removes nothing if f would become that flow by adding cost.
 func (q *Queue[T]) Drop(f Flow, cost int) (value T, ok bool) {
 	client := q.clients.greatest(q.clients.costOf(f.Caller) + cost)
-	least := 0
+	threshold := 0
 	if client == nil {
 		if client = q.clients.all[f.Caller]; client == nil {
 			return value, false
 		}
-		least = client.has.costOf(turnOf(&client.has, f.Prefix)) + cost
+		threshold = client.has.costOf(turnOf(&client.has, f.Prefix)) + cost
 	}
 
-	p := client.has.greatest(least)
+	p := client.has.greatest(threshold)
 	if p == nil {
 		return value, false
 	}

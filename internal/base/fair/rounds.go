@@ -70,14 +70,14 @@ func (r *rounds[K, V]) remove(p *party[K, V], cost int) {
 }
 
 // greatest returns the party with the highest queued cost, or nil if none has more than least.
-func (r *rounds[K, V]) greatest(least int) (most *party[K, V]) {
+func (r *rounds[K, V]) greatest(threshold int) (heaviest *party[K, V]) {
 	for _, p := range r.waiting {
-		if p.cost > least {
-			most = p
-			least = p.cost
+		if p.cost > threshold {
+			heaviest = p
+			threshold = p.cost
 		}
 	}
-	return most
+	return heaviest
 }
 
 // costOf returns the queued cost of a party.

@@ -145,7 +145,7 @@ func (s *Semaphore) pass() {
 // sweep drops the places of canceled requests once they are the majority, so that clients that keep retrying
 // take no memory. mu is held.
 func (s *Semaphore) sweep() {
-	if gone := s.queue.Len() - int(s.waiting.Load()); gone < 64 || 2*gone < s.queue.Len() {
+	if canceled := s.queue.Len() - int(s.waiting.Load()); canceled < 64 || 2*canceled < s.queue.Len() {
 		return
 	}
 	kept := Queue[*place]{delay: s.queue.delay}

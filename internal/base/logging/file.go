@@ -79,14 +79,14 @@ func (f *File) Rotations() int { return f.rotations }
 func (f *File) Sync() error {
 	f.mu.Lock()
 	old := f.old
-	now := f.now
+	current := f.now
 	f.old = nil
 	f.mu.Unlock()
 	var errs []error
 	for _, file := range old {
 		errs = append(errs, file.Sync(), file.Close())
 	}
-	return errors.Join(append(errs, now.Sync())...)
+	return errors.Join(append(errs, current.Sync())...)
 }
 
 // Old lists the rotated files that still exist, newest first.

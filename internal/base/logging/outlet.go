@@ -72,11 +72,11 @@ func (o *outlet) add(line []byte) <-chan struct{} {
 
 // await waits until a line is written, and reports whether it is. If it is not, the
 // output is late.
-func (o *outlet) await(written <-chan struct{}, until <-chan time.Time) bool {
+func (o *outlet) await(written <-chan struct{}, timeout <-chan time.Time) bool {
 	select {
 	case <-written:
 		return true
-	case <-until:
+	case <-timeout:
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -120,7 +120,7 @@ func (o *outlet) write() {
 // flush writes lines, and how many are missing before and after them.
 func (o *outlet) flush(lines []byte, lost uint64) {
 	text := lines
-	var before int
+	var headLen int
 	if o.torn || o.missed > 0 {
 		var head []byte
 		if o.torn {
@@ -129,7 +129,7 @@ func (o *outlet) flush(lines []byte, lost uint64) {
 		if o.missed > 0 {
 			head = append(head, o.missing(o.missed)...)
 		}
-		before = len(head)
+		headLen = len(head)
 		text = append(head, lines...)
 	}
 	if lost > 0 {
@@ -145,11 +145,11 @@ func (o *outlet) flush(lines []byte, lost uint64) {
 	if n > 0 {
 		o.torn = text[n-1] != '\n'
 	}
-	if n >= before {
+	if n >= headLen {
 		o.missed = 0
 	}
 	if n < len(text) {
-		o.missed += lost + uint64(bytes.Count(lines[min(max(0, n-before), len(lines)):], []byte{'\n'}))
+		o.missed += lost + uint64(bytes.Count(lines[min(max(0, n-headLen), len(lines)):], []byte{'\n'}))
 	}
 }
 

@@ -127,14 +127,14 @@ func (o *Output) failed(name string, err error) {
 	o.mu.Lock()
 	outlets := o.outlets
 	o.mu.Unlock()
-	told := isStderr(name)
+	stderrCovered := isStderr(name)
 	for _, out := range outlets {
 		if out.name != name {
 			out.add(line)
-			told = told || isStderr(out.name)
+			stderrCovered = stderrCovered || isStderr(out.name)
 		}
 	}
-	if !told {
+	if !stderrCovered {
 		o.outlet("stderr", os.Stderr).add(line)
 	}
 }
@@ -142,12 +142,12 @@ func (o *Output) failed(name string, err error) {
 func isStderr(name string) bool { return name == "stderr" || name == "default" }
 
 // line makes a line of this package's own.
-func (o *Output) line(say func(zerolog.Logger)) []byte {
+func (o *Output) line(emit func(zerolog.Logger)) []byte {
 	var b bytes.Buffer
 	o.mu.Lock()
 	format := o.format
 	o.mu.Unlock()
-	say(New(zerolog.InfoLevel, format, &b))
+	emit(New(zerolog.InfoLevel, format, &b))
 	return b.Bytes()
 }
 

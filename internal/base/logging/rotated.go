@@ -90,13 +90,13 @@ func openRotatedBy(name string, r Rotation, open func(string) (*os.File, error),
 // Write writes a line, to a new file if the old one has no room for it. If it cannot create a
 // new file, it writes to the old one: the line matters more than the limit.
 func (f *rotated) Write(line []byte) (int, error) {
-	var failed error
+	var rotateErr error
 	if f.size > 0 && f.size+int64(len(line)) > f.most {
-		failed = f.rotate()
+		rotateErr = f.rotate()
 	}
 	n, err := f.file.Write(line)
 	f.size += int64(n)
-	return n, errors.Join(err, failed)
+	return n, errors.Join(err, rotateErr)
 }
 
 func (f *rotated) rotate() error {

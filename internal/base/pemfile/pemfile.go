@@ -49,12 +49,12 @@ func Text(content []byte) ([]byte, error) {
 	}
 	text = []byte(textfile.Tidy(text))
 
-	wrong := textfile.WrongKind(content, textfile.PEM)
+	kindErr := textfile.WrongKind(content, textfile.PEM)
 	switch {
-	case len(starts(text)) > 0 && (wrong == nil || !onlyEncrypted(text)):
+	case len(starts(text)) > 0 && (kindErr == nil || !onlyEncrypted(text)):
 		return unpack(text)
-	case wrong != nil:
-		return nil, wrong
+	case kindErr != nil:
+		return nil, kindErr
 	case bytes.Contains(text, []byte("BEGIN ")):
 		return nil, errors.New("the dashes of its BEGIN line were changed: copy the file again, not through a word processor or a web page")
 	case bytes.HasPrefix(text, []byte("MII")): // as the base64 of every long DER begins
@@ -82,9 +82,9 @@ func onlyEncrypted(text []byte) bool {
 // unpack puts the certificates of PKCS#7 archives in their place. Windows writes such
 // an archive as a CERTIFICATE too.
 func unpack(text []byte) ([]byte, error) {
-	at := append(starts(text), len(text))
-	for i := len(at) - 2; i >= 0; i-- {
-		block, rest := pem.Decode(text[at[i]:at[i+1]])
+	offsets := append(starts(text), len(text))
+	for i := len(offsets) - 2; i >= 0; i-- {
+		block, rest := pem.Decode(text[offsets[i]:offsets[i+1]])
 		if block == nil || !isArchive(block.Bytes) {
 			continue
 		}
@@ -92,7 +92,7 @@ func unpack(text []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		text = slices.Concat(text[:at[i]], encode(certs), rest, text[at[i+1]:])
+		text = slices.Concat(text[:offsets[i]], encode(certs), rest, text[offsets[i+1]:])
 	}
 	return text, nil
 }
@@ -113,9 +113,9 @@ func Blocks(content []byte) ([]*pem.Block, error) {
 		return nil, err
 	}
 	var blocks []*pem.Block
-	at := append(starts(text), len(text))
-	for i, from := range at[:len(at)-1] {
-		block, _ := pem.Decode(text[from:at[i+1]])
+	offsets := append(starts(text), len(text))
+	for i, from := range offsets[:len(offsets)-1] {
+		block, _ := pem.Decode(text[from:offsets[i+1]])
 		switch {
 		case block != nil:
 			blocks = append(blocks, block)
@@ -142,13 +142,13 @@ func First(content []byte, types ...string) ([]byte, error) {
 }
 
 // starts are the places where lines begin a block.
-func starts(text []byte) (at []int) {
-	from := 0
+func starts(text []byte) (offsets []int) {
+	offset := 0
 	for line := range bytes.Lines(text) {
 		if bytes.HasPrefix(line, begin) {
-			at = append(at, from)
+			offsets = append(offsets, offset)
 		}
-		from += len(line)
+		offset += len(line)
 	}
-	return at
+	return offsets
 }

@@ -64,14 +64,14 @@ func (t *transfer) try(call func(fd int, p []byte) (int, error), fd uintptr) boo
 
 // run transfers p by one of RawConn's methods. op names it in errors, which are those of package net.
 // t.mu is held.
-func (c *Conn) run(t *transfer, op string, with func(func(uintptr) bool) error, p []byte) (int, error) {
+func (c *Conn) run(t *transfer, op string, rawIO func(func(uintptr) bool) error, p []byte) (int, error) {
 	t.p = p
 	t.n = 0
 	t.err = nil
-	err := with(t.call)
+	err := rawIO(t.call)
 	t.p = nil
-	if raw, ok := errors.AsType[*net.OpError](err); ok {
-		raw.Op = op
+	if opErr, ok := errors.AsType[*net.OpError](err); ok {
+		opErr.Op = op
 	} else if t.err != nil {
 		err = &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, t.err)}
 	}
@@ -101,8 +101,8 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 			return n, err
 		}
 	}
-	rest, err := c.TCPConn.Write(p[n:])
-	return n + rest, err
+	written, err := c.TCPConn.Write(p[n:])
+	return n + written, err
 }
 
 // TryWrite writes as much of p as the socket has room for, up to 64 KiB. It waits only for another write.

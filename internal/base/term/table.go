@@ -81,31 +81,31 @@ func (t *Table) Print(w io.Writer) error {
 			}
 			return Paragraph(w, Text{}, Faint.Text("\nNot shown: "+strings.Join(dropped, ", ")+" ("+t.More+")"))
 		}
-		first := slices.MaxFunc(shown, func(a, b int) int { return t.columns[a].Drop - t.columns[b].Drop })
-		if t.columns[first].Drop == 0 {
+		toDrop := slices.MaxFunc(shown, func(a, b int) int { return t.columns[a].Drop - t.columns[b].Drop })
+		if t.columns[toDrop].Drop == 0 {
 			return t.printBlocks(w)
 		}
-		dropped = slices.Insert(dropped, 0, strings.ToUpper(t.columns[first].Name))
-		shown = slices.DeleteFunc(shown, func(i int) bool { return i == first })
+		dropped = slices.Insert(dropped, 0, strings.ToUpper(t.columns[toDrop].Name))
+		shown = slices.DeleteFunc(shown, func(i int) bool { return i == toDrop })
 	}
 }
 
 // fit returns the widths of the shown columns, and whether they fit the limit. 0 is no limit.
 func (t *Table) fit(shown []int, limit int) (widths []int, ok bool) {
 	widths = make([]int, len(shown))
-	least := make([]int, len(shown))
+	minWidths := make([]int, len(shown))
 	total := len(t.Indent) + columnGap*(len(shown)-1)
 	for n, i := range shown {
 		widths[n] = textWidth(t.columns[i].Name)
-		least[n] = widths[n]
+		minWidths[n] = widths[n]
 		for _, row := range t.rows {
 			widths[n] = max(widths[n], textWidth(row[i].Value))
 			for _, line := range Wrap(row[i].Value, minWrapWidth) {
-				least[n] = max(least[n], textWidth(line))
+				minWidths[n] = max(minWidths[n], textWidth(line))
 			}
 		}
 		if !t.columns[i].Wrap {
-			least[n] = widths[n]
+			minWidths[n] = widths[n]
 		}
 		total += widths[n]
 	}
@@ -113,7 +113,7 @@ func (t *Table) fit(shown []int, limit int) (widths []int, ok bool) {
 	for ; limit > 0 && total > limit && len(shown) > 0; total-- {
 		widest := -1
 		for n := range shown {
-			if widths[n] > least[n] && (widest < 0 || widths[n] > widths[widest]) {
+			if widths[n] > minWidths[n] && (widest < 0 || widths[n] > widths[widest]) {
 				widest = n
 			}
 		}

@@ -95,9 +95,9 @@ var columnStart = regexp.MustCompile(`^ +\S.*?  +`)
 func Fit(text string, width, hang int) string {
 	var out []string
 	for line := range strings.SplitSeq(text, "\n") {
-		rest := strings.TrimLeft(line, " ")
-		head := cmp.Or(columnStart.FindString(line), line[:len(line)-len(rest)])
-		rest = line[len(head):]
+		body := strings.TrimLeft(line, " ")
+		head := cmp.Or(columnStart.FindString(line), line[:len(line)-len(body)])
+		body = line[len(head):]
 		if textWidth(line) <= width {
 			out = append(out, line)
 			continue
@@ -109,10 +109,10 @@ func Fit(text string, width, hang int) string {
 		}
 
 		indent := cmp.Or(textWidth(head), hang)
-		first := Wrap(rest, width-textWidth(head))[0]
+		first := Wrap(body, width-textWidth(head))[0]
 		out = append(out, head+first)
-		if rest = strings.TrimLeft(rest[len(first):], " "); rest != "" {
-			for _, next := range Wrap(rest, width-indent) {
+		if body = strings.TrimLeft(body[len(first):], " "); body != "" {
+			for _, next := range Wrap(body, width-indent) {
 				out = append(out, strings.Repeat(" ", indent)+next)
 			}
 		}

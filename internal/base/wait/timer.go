@@ -35,7 +35,7 @@ func (t *SharedTimer) After(d time.Duration) <-chan struct{} {
 // of a second late, but never a deadline. For the context of a client's call makes its channel and its
 // timer only when somebody asks for them.
 func Receive[T any](ctx context.Context, c <-chan T, t *SharedTimer) (v T, ok bool) {
-	if at, limited := ctx.Deadline(); ctx.Err() == nil && (!limited || time.Until(at) > 2*unwatched) {
+	if deadline, hasDeadline := ctx.Deadline(); ctx.Err() == nil && (!hasDeadline || time.Until(deadline) > 2*unwatched) {
 		select {
 		case v = <-c:
 			return v, true

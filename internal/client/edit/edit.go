@@ -95,7 +95,7 @@ func (e Editor) edit(ctx context.Context, file, before string) error {
 		if problem == nil {
 			return nil
 		}
-		if again, err := e.Invalid(problem); err != nil || !again {
+		if reopen, err := e.Invalid(problem); err != nil || !reopen {
 			return err
 		}
 	}
@@ -106,11 +106,11 @@ func checkJSON(before, after string) error {
 	if strings.IndexAny(strings.TrimSpace(before), "{[") != 0 || !json.Valid([]byte(before)) {
 		return nil
 	}
-	bad, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(after), new(json.RawMessage)))
+	syntaxErr, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(after), new(json.RawMessage)))
 	if !ok {
 		return nil
 	}
-	lines := strings.Split(after[:max(bad.Offset-1, 0)], "\n")
+	lines := strings.Split(after[:max(syntaxErr.Offset-1, 0)], "\n")
 	column := utf8.RuneCountInString(lines[len(lines)-1]) + 1
 	return fmt.Errorf("the value is no longer valid JSON: syntax error at line %d, column %d", len(lines), column)
 }
@@ -159,9 +159,9 @@ func write(ctx context.Context, opts *client.Options, key string, old *mvccpb.Ke
 	}
 
 	// After a restore, another value can have the same revision. Comparing it in the transaction would double the request.
-	if now, err := read(ctx, opts, key); err != nil {
+	if current, err := read(ctx, opts, key); err != nil {
 		return 0, fmt.Errorf("cannot write the key: %w", err)
-	} else if !bytes.Equal(now.GetValue(), old.GetValue()) {
+	} else if !bytes.Equal(current.GetValue(), old.GetValue()) {
 		return 0, errChanged
 	}
 

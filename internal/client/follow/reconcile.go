@@ -52,25 +52,25 @@ func (r *replicator) replicate(ctx context.Context, w *source.Watch, after int64
 // run reconciles every pollInterval. It always returns an error.
 func (r *reconciler) run(ctx context.Context) error {
 	tick := time.Tick(pollInterval)
-	for first := uint64(0); ; {
+	for initialCopy := uint64(0); ; {
 		st, err := r.status(ctx)
 		if err != nil {
 			return err
 		}
 
-		s := st.GetState()
-		first = cmp.Or(first, s.GetCopy())
-		if s.GetCopy() != first && s.GetCopy() != r.copies.Load() { // another replicator's copy, which also changed the leases
+		state := st.GetState()
+		initialCopy = cmp.Or(initialCopy, state.GetCopy())
+		if state.GetCopy() != initialCopy && state.GetCopy() != r.copies.Load() { // another replicator's copy, which also changed the leases
 			return errStateChanged
 		}
 
-		switch s.GetPhase() {
+		switch state.GetPhase() {
 		case conclavepb.FollowPhase_FOLLOW_PHASE_ENDED:
 			return errCutOver
 		case conclavepb.FollowPhase_FOLLOW_PHASE_SWITCHING:
 			return r.runCutover(ctx)
 		case conclavepb.FollowPhase_FOLLOW_PHASE_COPYING:
-			if s.GetCopy() != r.copies.Load() {
+			if state.GetCopy() != r.copies.Load() {
 				return errStateChanged
 			}
 		default:
@@ -107,11 +107,11 @@ func (r *reconciler) syncOnce(ctx context.Context, st *conclavepb.FollowStatusRe
 	if err := r.syncCompaction(ctx, st, newest); err != nil {
 		return err
 	}
-	if now := time.Now(); now.After(r.leasesDue) {
+	if start := time.Now(); start.After(r.leasesDue) {
 		if err := r.syncLeases(ctx); err != nil {
 			return err
 		}
-		r.leasesDue = time.Now().Add(leaseSyncFactor * time.Since(now))
+		r.leasesDue = time.Now().Add(leaseSyncFactor * time.Since(start))
 	}
 	if err := r.syncUsers(ctx, st, false); err != nil {
 		return err
@@ -142,28 +142,28 @@ func (r *reconciler) syncCompaction(ctx context.Context, st *conclavepb.FollowSt
 		return true, nil
 	}
 
-	gone := max(st.GetCompactRevision(), 1)
-	if ok, err := readable(gone); ok || err != nil {
+	compacted := max(st.GetCompactRevision(), 1)
+	if ok, err := readable(compacted); ok || err != nil {
 		return err
 	}
 
-	first := newest
-	for first-gone > 1 {
-		middle := gone + (first-gone)/2
+	oldestReadable := newest
+	for oldestReadable-compacted > 1 {
+		middle := compacted + (oldestReadable-compacted)/2
 		switch ok, err := readable(middle); {
 		case err != nil:
 			return err
 		case ok:
-			first = middle
+			oldestReadable = middle
 		default:
-			gone = middle
+			compacted = middle
 		}
 	}
 
-	if first > st.GetRevision() { // not replicated yet
+	if oldestReadable > st.GetRevision() { // not replicated yet
 		return nil
 	}
-	return r.send(ctx, &conclavepb.FollowFeed{Compact: first})
+	return r.send(ctx, &conclavepb.FollowFeed{Compact: oldestReadable})
 }
 
 // syncLeases makes the cluster's leases match the source's.
@@ -186,20 +186,20 @@ func (r *reconciler) syncLeases(ctx context.Context) error {
 		return r.sourceError(err)
 	}
 
-	src := make(map[int64]bool, len(list.Leases))
+	atSource := make(map[int64]bool, len(list.Leases))
 	var unknown []int64
 	for _, l := range list.Leases {
 		id := int64(l.ID)
-		src[id] = true
+		atSource[id] = true
 		if !r.leases[id] {
 			unknown = append(unknown, id)
 		}
 	}
 
-	gone := make(map[int64]bool)
+	removed := make(map[int64]bool)
 	for id := range r.leases {
-		if !src[id] {
-			gone[id] = true
+		if !atSource[id] {
+			removed[id] = true
 		}
 	}
 
@@ -207,14 +207,14 @@ func (r *reconciler) syncLeases(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.sendLeases(ctx, 0, granted, gone); err != nil {
+	if err := r.sendLeases(ctx, 0, granted, removed); err != nil {
 		return err
 	}
 
 	for _, l := range granted {
 		r.leases[l.GetId()] = true
 	}
-	for id := range gone {
+	for id := range removed {
 		delete(r.leases, id)
 	}
 	return nil
@@ -252,31 +252,31 @@ func (r *replicator) leaseTTLs(ctx context.Context, ids []int64) (granted []*con
 
 // syncUsers copies users and roles when they have changed at the source. If the source does not
 // report changes, it copies them periodically, and at the cutover.
-func (r *reconciler) syncUsers(ctx context.Context, st *conclavepb.FollowStatusResponse, last bool) error {
+func (r *reconciler) syncUsers(ctx context.Context, st *conclavepb.FollowStatusResponse, atCutover bool) error {
 	callCtx, cancel := r.withTimeout(ctx)
 	defer cancel()
 
-	now, err := r.source.AuthStatus(callCtx)
-	switch old := status.Code(err) == codes.Unimplemented || errcode.Of(err) == errcode.UnknownMethod; {
-	case old && !last && time.Now().Before(r.usersDue):
+	auth, err := r.source.AuthStatus(callCtx)
+	switch noAuthStatus := status.Code(err) == codes.Unimplemented || errcode.Of(err) == errcode.UnknownMethod; {
+	case noAuthStatus && !atCutover && time.Now().Before(r.usersDue):
 		return nil
-	case old:
+	case noAuthStatus:
 		r.usersDue = time.Now().Add(userSyncInterval)
 		if exist, err := r.hasUsers(ctx); !exist {
 			return err
 		}
 	case err != nil:
 		return r.sourceError(err)
-	case max(now.AuthRevision, 1) == st.GetAuthRevision() && now.Enabled == st.GetAuthEnabled():
+	case max(auth.AuthRevision, 1) == st.GetAuthRevision() && auth.Enabled == st.GetAuthEnabled():
 		return nil
 	}
 
-	from, err := r.fetchSnapshot(ctx)
+	snap, err := r.fetchSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	defer from.Close() //nolint:errcheck // it was only read
-	return r.sendUsers(ctx, from)
+	defer snap.Close() //nolint:errcheck // it was only read
+	return r.sendUsers(ctx, snap)
 }
 
 func (r *reconciler) hasUsers(ctx context.Context) (bool, error) {

@@ -28,7 +28,7 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 		return c.renewIfDue(ctx, saved)
 	}
 
-	due := func() bool {
+	needsLogin := func() bool {
 		text, _ := os.ReadFile(saved.Cert) // a missing file is replaced too
 		cert, err := certificate.FirstCertificate(text)
 		if force || err != nil {
@@ -36,26 +36,26 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 		}
 		return time.Until(cert.NotAfter) < expiryMargin && time.Now().After(certificate.RenewAt(cert))
 	}
-	if !due() {
+	if !needsLogin() {
 		return nil
 	}
 
 	lock, err := LockFiles(ctx, saved.Cert)
 	defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
-	if err == nil && due() {
+	if err == nil && needsLogin() {
 		// In the working directory, a command such as ./token.sh could be somebody else's program.
 		source := Source{Command: saved.IDTokenCommand, Dir: saved.IDTokenDir, Stderr: c.Stderr}
-		if _, gone := os.Stat(source.Dir); gone != nil {
+		if _, statErr := os.Stat(source.Dir); statErr != nil {
 			source.Dir = "/"
 		}
 
-		var got *Certificate
+		var issued *Certificate
 		if !force {
 			c.TLS.Cacert = saved.CACert
 		}
 		c.replacesCA = c.TLS.Cacert == saved.CACert
-		if got, err = c.Login(ctx, source); err == nil {
-			err = got.Write(certificate.Output{Cert: saved.Cert, Key: saved.Key, CA: saved.CACert}, true)
+		if issued, err = c.Login(ctx, source); err == nil {
+			err = issued.Write(certificate.Output{Cert: saved.Cert, Key: saved.Key, CA: saved.CACert}, true)
 		}
 	}
 

@@ -53,12 +53,12 @@ type Certificate struct {
 func (c *Certificate) Write(out certificate.Output, force bool) error {
 	text, _ := os.ReadFile(out.Cert) // out.Write reports a file that exists
 	old, err := certificate.FirstCertificate(text)
-	again := err == nil && certificate.IsLogin(old) && certificate.IsLogin(c.Leaf) && old.URIs[0].String() == c.Leaf.URIs[0].String()
+	sameLogin := err == nil && certificate.IsLogin(old) && certificate.IsLogin(c.Leaf) && old.URIs[0].String() == c.Leaf.URIs[0].String()
 	files := []durable.File{{Path: out.Key, Data: c.KeyPEM}, {Path: out.Cert, Data: c.CertPEM}, {Path: out.CA, Data: c.CAPEM}}
-	if again && out.Check(c.CAPEM, true) == nil && durable.ReplaceFiles(files...) == nil {
+	if sameLogin && out.Check(c.CAPEM, true) == nil && durable.ReplaceFiles(files...) == nil {
 		return nil
 	}
-	return out.Write(c.CertPEM, c.KeyPEM, c.CAPEM, force || again) // a file may be missing, or have an owner that this user cannot set
+	return out.Write(c.CertPEM, c.KeyPEM, c.CAPEM, force || sameLogin) // a file may be missing, or have an owner that this user cannot set
 }
 
 // Login generates a key, and obtains a certificate for it. While no member can decide, it retries for up to
@@ -91,13 +91,13 @@ func (c Cluster) Login(ctx context.Context, source Source) (*Certificate, error)
 		return nil, explain(req.GetIdToken())
 	}
 
-	got := &Certificate{CertPEM: resp.GetIssued().GetCertificatePem(), CAPEM: resp.GetIssued().GetCaPem()}
-	if got.Leaf, err = certificate.FirstCertificate(got.CertPEM); err != nil || !certificate.Matches(got.Leaf, key) {
+	issued := &Certificate{CertPEM: resp.GetIssued().GetCertificatePem(), CAPEM: resp.GetIssued().GetCaPem()}
+	if issued.Leaf, err = certificate.FirstCertificate(issued.CertPEM); err != nil || !certificate.Matches(issued.Leaf, key) {
 		return nil, errOtherKey
 	}
-	c.warnRetired(got.CAPEM)
-	got.KeyPEM, err = certificate.EncodeKey(key)
-	return got, err
+	c.warnRetired(issued.CAPEM)
+	issued.KeyPEM, err = certificate.EncodeKey(key)
+	return issued, err
 }
 
 // warnRetired warns if the caller's file has a CA that the cluster no longer has. An evicted host may have its
@@ -170,17 +170,17 @@ func requireMember(cs tls.ConnectionState) error {
 // send tries the endpoints in random order, and returns the first response that holds for the whole cluster.
 func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinRequest) (*pb.JoinResponse, error) {
 	backoff := wait.Backoff{Min: 200 * time.Millisecond, Max: 2 * time.Second}
-	until := time.Now().Add(c.CommandTimeout)
+	deadline := time.Now().Add(c.CommandTimeout)
 	for {
 		var errs []string
 		transient := false
 		for _, i := range rand.Perm(len(c.Endpoints)) {
-			to := c.Endpoints[i]
+			endpoint := c.Endpoints[i]
 			resp := new(pb.JoinResponse)
-			if !strings.Contains(to, "://") {
-				to = "https://" + to
+			if !strings.Contains(endpoint, "://") {
+				endpoint = "https://" + endpoint
 			}
-			err := joinwire.Exchange(ctx, c.Dial, to, config, req, resp)
+			err := joinwire.Exchange(ctx, c.Dial, endpoint, config, req, resp)
 			if err == nil && !resp.GetElsewhere() {
 				return resp, nil
 			} else if err == nil {
@@ -190,13 +190,13 @@ func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinReque
 			_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 			permanent := unverified || errors.Is(err, errNotMember) || errors.Is(err, joinwire.ErrURL)
 			transient = transient || !permanent
-			if _, otherCA := errors.AsType[x509.UnknownAuthorityError](err); otherCA {
+			if _, unknownCA := errors.AsType[x509.UnknownAuthorityError](err); unknownCA {
 				err = fmt.Errorf("%w; --cacert must be the cluster's current ca.pem", err)
 			}
-			errs = append(errs, fmt.Sprintf("%s: %v", to, err))
+			errs = append(errs, fmt.Sprintf("%s: %v", endpoint, err))
 		}
 
-		if !transient || time.Now().After(until) || !wait.For(ctx, wait.Jitter(backoff.Next())) {
+		if !transient || time.Now().After(deadline) || !wait.For(ctx, wait.Jitter(backoff.Next())) {
 			return nil, errors.New("no member could answer the request: " + strings.Join(errs, "; "))
 		}
 	}

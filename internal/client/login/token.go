@@ -32,12 +32,12 @@ type Source struct {
 // Token returns a new token. It returns only a signed JWT, so that another secret is not sent by mistake.
 func (s Source) Token(ctx context.Context) (string, error) {
 	var out boundedBuffer
-	what, read := "--id-token-command", s.run // the command may contain a secret
+	flagName, read := "--id-token-command", s.run // the command may contain a secret
 	if strings.HasPrefix(s.File, "eyJ") && strings.Count(s.File, ".") == 2 {
 		return "", errors.New("--id-token-file takes the name of a file, not the token itself")
 	}
 	if s.File != "" {
-		what = "--id-token-file " + s.File
+		flagName = "--id-token-file " + s.File
 		read = s.read
 	}
 
@@ -47,7 +47,7 @@ func (s Source) Token(ctx context.Context) (string, error) {
 		_, err = oidc.Parse(text)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", what, err)
+		return "", fmt.Errorf("%s: %w", flagName, err)
 	}
 	return text, nil
 }

@@ -171,9 +171,9 @@ func (m *mirror) copyAll(ctx context.Context) error {
 		}
 	}
 
-	p := term.NewProgress(m.stderr, "copying")
-	p.Unit = func(n int64) string { return strconv.FormatInt(n, 10) }
-	defer p.Done()
+	progress := term.NewProgress(m.stderr, "copying")
+	progress.Unit = func(n int64) string { return strconv.FormatInt(n, 10) }
+	defer progress.Done()
 
 	copied := int64(0)
 	if m.cursor == "" {
@@ -206,7 +206,7 @@ func (m *mirror) copyAll(ctx context.Context) error {
 			m.remember(kv)
 		}
 		copied += int64(len(page.Kvs))
-		p.Update(copied, copied-int64(len(page.Kvs))+page.Count)
+		progress.Update(copied, copied-int64(len(page.Kvs))+page.Count)
 		if more = page.More; more {
 			m.cursor = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
 		}

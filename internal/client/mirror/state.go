@@ -40,9 +40,9 @@ func (m *mirror) expect(key []byte) {
 }
 
 func (m *mirror) remember(kv *mvccpb.KeyValue) {
-	now := keyRecord{pass: m.pass, hash: hashOfKey(kv)}
-	m.digest += now.hash - m.known[string(kv.Key)].hash
-	m.known[string(kv.Key)] = now
+	record := keyRecord{pass: m.pass, hash: hashOfKey(kv)}
+	m.digest += record.hash - m.known[string(kv.Key)].hash
+	m.known[string(kv.Key)] = record
 }
 
 func (m *mirror) forget(key string) {

@@ -154,7 +154,7 @@ func (g *gateway) dialEndpoint(ctx context.Context, e *gatewayEndpoint) net.Conn
 	rejected := errors.Is(err, errLoop) || errors.Is(err, errUnverified)
 	wasRejected := e.rejected.Swap(rejected)
 	newlyRejected := rejected && !wasRejected
-	if was := e.failed.Swap(err != nil); was != (err != nil) || newlyRejected {
+	if wasFailed := e.failed.Swap(err != nil); wasFailed != (err != nil) || newlyRejected {
 		if err != nil {
 			g.log.Warn().Err(err).Str("address", e.address).Stringer("interval", g.retry).Msg("deactivated endpoint")
 			return nil
@@ -167,17 +167,17 @@ func (g *gateway) dialEndpoint(ctx context.Context, e *gatewayEndpoint) net.Conn
 // connect dials the endpoints in round-robin order, failed ones last, until one accepts.
 func (g *gateway) connect(ctx context.Context) net.Conn {
 	first := g.next.Add(1)
-	var good, bad []*gatewayEndpoint
+	var healthy, failed []*gatewayEndpoint
 	for i := range uint64(len(g.endpoints)) {
 		switch e := g.endpoints[(first+i)%uint64(len(g.endpoints))]; {
 		case e.rejected.Load():
 		case e.failed.Load():
-			bad = append(bad, e)
+			failed = append(failed, e)
 		default:
-			good = append(good, e)
+			healthy = append(healthy, e)
 		}
 	}
-	for _, e := range append(good, bad...) {
+	for _, e := range append(healthy, failed...) {
 		if out := g.dialEndpoint(ctx, e); out != nil {
 			return out
 		}
@@ -197,10 +197,10 @@ func (g *gateway) serve(ctx context.Context, in net.Conn) {
 	}
 	defer out.Close()
 	defer context.AfterFunc(ctx, func() { _, _ = in.Close(), out.Close() })()
-	var back sync.WaitGroup
-	back.Go(func() { pipe(in, out) })
+	var responses sync.WaitGroup
+	responses.Go(func() { pipe(in, out) })
 	pipe(out, in)
-	back.Wait()
+	responses.Wait()
 }
 
 // pipe copies until EOF, and then half-closes to. If copying fails, it closes both connections,

@@ -31,15 +31,15 @@ func leadsTo(to netip.AddrPort, listener net.Addr) bool {
 		return false
 	}
 	ip := to.Addr().Unmap().WithZone("")
-	own := tcp.AddrPort().Addr().Unmap().WithZone("")
+	listenIP := tcp.AddrPort().Addr().Unmap().WithZone("")
 	switch {
-	case !own.IsUnspecified():
-		return ip == own || (ip.IsUnspecified() && own.IsLoopback()) // the unspecified address is dialed as loopback
+	case !listenIP.IsUnspecified():
+		return ip == listenIP || (ip.IsUnspecified() && listenIP.IsLoopback()) // the unspecified address is dialed as loopback
 	case ip.IsLoopback(), ip.IsUnspecified():
 		return true
 	}
-	all, _ := net.InterfaceAddrs() // without them, only loopback is known to be this host
-	return slices.ContainsFunc(all, func(a net.Addr) bool {
+	interfaceAddrs, _ := net.InterfaceAddrs() // without them, only loopback is known to be this host
+	return slices.ContainsFunc(interfaceAddrs, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
 		return ok && n.IP.Equal(ip.AsSlice())
 	})

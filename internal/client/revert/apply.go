@@ -160,16 +160,16 @@ func (w *writer) commit(ctx context.Context, step []Change) (resp *clientv3.TxnR
 
 // writeUnchanged repeats a step without the keys that made its transaction fail.
 func (w *writer) writeUnchanged(ctx context.Context, step []Change, failed *clientv3.TxnResponse) error {
-	var rest []Change
+	var unchanged []Change
 	for i, c := range step {
-		var now *mvccpb.KeyValue
+		var current *mvccpb.KeyValue
 		if kvs := failed.Responses[i].GetResponseRange().GetKvs(); len(kvs) > 0 {
-			now = kvs[0]
+			current = kvs[0]
 		}
 		switch {
-		case now.GetModRevision() == c.Before.GetModRevision():
-			rest = append(rest, c)
-		case same(now, c.After): // probably by an attempt whose response was lost
+		case current.GetModRevision() == c.Before.GetModRevision():
+			unchanged = append(unchanged, c)
+		case same(current, c.After): // probably by an attempt whose response was lost
 			w.add(c)
 			w.Revision = failed.Header.Revision
 		default:
@@ -179,10 +179,10 @@ func (w *writer) writeUnchanged(ctx context.Context, step []Change, failed *clie
 		}
 	}
 
-	if len(rest) == len(step) {
+	if len(unchanged) == len(step) {
 		return errors.New("the server rejected a transaction although none of its keys has changed")
 	}
-	return w.write(ctx, rest)
+	return w.write(ctx, unchanged)
 }
 
 func (w *writer) skip(c Change, reason Reason) error {

@@ -178,11 +178,11 @@ func (b *Backups) At(ctx context.Context, target segment.Target) (*State, error)
 func (b *Backups) at(ctx context.Context, o *branch.Branch, target segment.Target) (*State, error) {
 	windows := o.Windows()
 	replayTo := target
-	w, outside := segment.Find(windows, target)
-	if outside != nil { // the next snapshot may not have compacted the target yet
+	w, outsideErr := segment.Find(windows, target)
+	if outsideErr != nil { // the next snapshot may not have compacted the target yet
 		next := slices.IndexFunc(windows, func(w segment.Window) bool { return startsAfter(w, target) })
 		if next < 0 {
-			return nil, outside
+			return nil, outsideErr
 		} else if first := windows[next].First; target.Revision == 0 && time.Until(first.Time) > time.Minute {
 			return nil, fmt.Errorf("the next backup is dated in the future, at %s, so a clock was wrong, and the backups cannot be searched by time: specify a revision", first)
 		}
@@ -196,8 +196,8 @@ func (b *Backups) at(ctx context.Context, o *branch.Branch, target segment.Targe
 	}
 
 	if err = s.cursor.Finish(ctx, replayTo, windows); err == nil {
-		if _, err = s.revisionOf(target); err != nil && outside != nil {
-			err = outside
+		if _, err = s.revisionOf(target); err != nil && outsideErr != nil {
+			err = outsideErr
 		}
 	}
 	if err != nil {

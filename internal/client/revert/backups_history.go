@@ -50,9 +50,9 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 	}
 
 	r := &replay{Backups: b, keys: keys, each: each, after: after}
-	line := b.tree.Lineage(b.tree.Locate(b.head, segment.Target{Time: upTo.Time}))
-	for i := slices.Index(line, first); i > 0; i-- {
-		parent, child := line[i], line[i-1]
+	lineage := b.tree.Lineage(b.tree.Locate(b.head, segment.Target{Time: upTo.Time}))
+	for i := slices.Index(lineage, first); i > 0; i-- {
+		parent, child := lineage[i], lineage[i-1]
 		err := b.within(parent, r.branch(ctx, parent, segment.Target{Time: child.At})) // it may have kept running
 		if errors.Is(err, errGap) && after == Beginning {
 			b.Notef("Warning: %v", err)
@@ -70,10 +70,10 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 		}
 	}
 
-	if err = r.branch(ctx, line[0], upTo); err == nil && !r.started {
+	if err = r.branch(ctx, lineage[0], upTo); err == nil && !r.started {
 		err = ErrNoChanges
 	}
-	return fork, b.within(line[0], err)
+	return fork, b.within(lineage[0], err)
 }
 
 // boundary describes the start of a branch.
@@ -93,18 +93,18 @@ func boundary(parent, child *branch.Branch) string {
 func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Target) (gap error) {
 	reached := o.First
 	windows := o.Windows()
-	lacks := func(w segment.Window) bool {
+	endsInGap := func(w segment.Window) bool {
 		return w.Broken() && (upTo == segment.Target{} || upTo.Time.After(w.Last.Time))
 	}
 
 	for i, w := range windows {
 		from := r.after
-		_, outside := segment.Find([]segment.Window{w}, from)
+		_, outsideErr := segment.Find([]segment.Window{w}, from)
 		switch {
 		case upTo.Revision > 0 && w.First.Revision >= upTo.Revision, !upTo.Time.IsZero() && startsAfter(w, upTo):
 			continue
-		case len(w.Segments) == 0, outside != nil && !startsAfter(w, from): // no changes, or only earlier ones
-			if gap == nil && i == len(windows)-1 && lacks(w) {
+		case len(w.Segments) == 0, outsideErr != nil && !startsAfter(w, from): // no changes, or only earlier ones
+			if gap == nil && i == len(windows)-1 && endsInGap(w) {
 				gap = gapAfter(w.Last)
 			}
 			continue
@@ -114,7 +114,7 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 			r.Notef("Warning: %v", gap)
 		}
 
-		if outside != nil {
+		if outsideErr != nil {
 			from = segment.Target{Revision: w.First.Revision}
 			r.Notef("The backups have the changes after %s.", w.First)
 		}
@@ -125,7 +125,7 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 		gap = nil
 		reached = w.Last.Revision
 		r.started = true
-		if lacks(w) || upTo.Revision > reached {
+		if endsInGap(w) || upTo.Revision > reached {
 			gap = gapAfter(w.Last)
 		}
 	}

@@ -40,12 +40,12 @@ const attempts = 8
 // retry repeats a request that is safe to repeat.
 func (c *Cluster) retry(ctx context.Context, request func(context.Context) error) error {
 	backoff := wait.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
-	for n := 1; ; n++ {
-		one, cancel := context.WithTimeout(ctx, c.Timeout)
-		err := request(one)
+	for attempt := 1; ; attempt++ {
+		attemptCtx, cancel := context.WithTimeout(ctx, c.Timeout)
+		err := request(attemptCtx)
 		cancel()
 		transient := client.IsUnavailable(err) || errors.Is(err, rpctypes.ErrTooManyRequests)
-		if !transient || n == attempts || !wait.For(ctx, backoff.Next()) {
+		if !transient || attempt == attempts || !wait.For(ctx, backoff.Next()) {
 			return err
 		}
 	}

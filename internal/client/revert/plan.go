@@ -168,23 +168,23 @@ func (p *Plan) fill(ctx context.Context) error {
 		if err := cmp.Or(target.err, preview.err, current.err); err != nil {
 			return err // a scan that failed must not be mistaken for one without further keys
 		}
-		first := target.next
-		if first == nil || (preview.next != nil && bytes.Compare(preview.next.Key, first.Key) < 0) {
-			first = preview.next
+		lowest := target.next
+		if lowest == nil || (preview.next != nil && bytes.Compare(preview.next.Key, lowest.Key) < 0) {
+			lowest = preview.next
 		}
-		if first == nil {
+		if lowest == nil {
 			break
 		}
 
-		c := Change{Key: first.Key, Before: preview.take(first.Key), After: target.take(first.Key)}
-		now := c.Before
+		c := Change{Key: lowest.Key, Before: preview.take(lowest.Key), After: target.take(lowest.Key)}
+		currentKV := c.Before
 		if resumed {
-			now = current.take(c.Key)
+			currentKV = current.take(c.Key)
 		}
 		if current.err != nil {
 			return current.err
 		}
-		if err := p.consider(ctx, out, c, now); err != nil {
+		if err := p.consider(ctx, out, c, currentKV); err != nil {
 			return err
 		}
 	}
@@ -196,7 +196,7 @@ func (p *Plan) fill(ctx context.Context) error {
 }
 
 // consider decides about one key, whose current record is now.
-func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, now *mvccpb.KeyValue) error {
+func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, current *mvccpb.KeyValue) error {
 	if same(c.Before, c.After) {
 		return nil
 	}
@@ -211,11 +211,11 @@ func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, now *m
 	if err := p.applyLeasePolicy(ctx, &c); err != nil || same(c.Before, c.After) {
 		return err
 	}
-	if same(now, c.After) {
+	if same(current, c.After) {
 		p.Already++
 		return nil
 	}
-	if c.Skipped == "" && now.GetModRevision() != c.Before.GetModRevision() {
+	if c.Skipped == "" && current.GetModRevision() != c.Before.GetModRevision() {
 		c.Skipped = Conflict
 	}
 

@@ -151,15 +151,15 @@ func (r *jsonReader) explain(err error) error {
 	if isTruncated(err) {
 		return fmt.Errorf("line %d: invalid JSON: the file is empty or truncated, or lacks a closing quote or bracket", r.text.newlines+1)
 	}
-	bad := new(json.SyntaxError)
-	if !errors.As(err, &bad) {
+	syntaxErr := new(json.SyntaxError)
+	if !errors.As(err, &syntaxErr) {
 		return err
 	}
 	unread, _ := io.ReadAll(r.Buffered()) // from memory
-	unread = skipSeparator(unread, bad)
+	unread = skipSeparator(unread, syntaxErr)
 	// The decoder stops before an invalid item of a list, which may have many lines.
-	if errors.As(json.NewDecoder(bytes.NewReader(unread)).Decode(new(json.RawMessage)), &bad) {
-		unread = unread[max(bad.Offset-1, 0):]
+	if errors.As(json.NewDecoder(bytes.NewReader(unread)).Decode(new(json.RawMessage)), &syntaxErr) {
+		unread = unread[max(syntaxErr.Offset-1, 0):]
 	}
 	return fmt.Errorf("line %d: %w; check for a comment, a trailing comma or a missing quote", r.text.newlines+1-countNewlines(unread), ErrInvalidJSON)
 }
@@ -171,12 +171,12 @@ func isTruncated(err error) bool {
 
 // skipSeparator skips white space and a comma or colon, unless that character is the error.
 // The decoder of Go 1.27 leaves them unread before an invalid token.
-func skipSeparator(unread []byte, bad *json.SyntaxError) []byte {
+func skipSeparator(unread []byte, syntaxErr *json.SyntaxError) []byte {
 	const space = " \t\r\n"
 	unread = bytes.TrimLeft(unread, space)
 	for _, separator := range []string{",", ":"} {
 		rest, found := bytes.CutPrefix(unread, []byte(separator))
-		if found && !strings.HasPrefix(bad.Error(), "invalid character '"+separator) {
+		if found && !strings.HasPrefix(syntaxErr.Error(), "invalid character '"+separator) {
 			return bytes.TrimLeft(rest, space)
 		}
 	}

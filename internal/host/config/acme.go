@@ -32,10 +32,10 @@ func (a ACME) given() bool { return a.Directory != "" }
 // validate checks the flags of an order together with those of the port that it is for.
 func (a ACME) validate(port TLSFiles) error {
 	if !a.given() {
-		for flag, given := range map[string]bool{
+		for flag, isSet := range map[string]bool{
 			"acme-ca-file": a.CAFile != "", "acme-email": a.Email != "", "acme-eab-file": a.EABFile != "", "acme-hosts": len(a.Hosts) > 0, "listen-acme": a.Listen != "",
 		} {
-			if given {
+			if isSet {
 				return fmt.Errorf("--%s requires --acme-directory: set it to the directory URL of the ACME server", flag)
 			}
 		}
@@ -74,8 +74,8 @@ func (c Config) validateChallengePort() error {
 		"listen-client-urls": c.ListenClientURLs, "listen-client-http-urls": c.ListenClientHTTPURLs, "listen-metrics-urls": c.ListenMetricsURLs,
 	} {
 		for _, u := range urls {
-			everywhere := host == "" || net.ParseIP(host).IsUnspecified() || net.ParseIP(u.Hostname()).IsUnspecified()
-			sameHost := everywhere || u.Hostname() == host
+			wildcard := host == "" || net.ParseIP(host).IsUnspecified() || net.ParseIP(u.Hostname()).IsUnspecified()
+			sameHost := wildcard || u.Hostname() == host
 			if !IsSocket(u) && u.Port() == port && sameHost {
 				return fmt.Errorf("--acme-challenge %s listens on %s, which conflicts with --%s %s: use the other challenge, or choose another port with --listen-acme",
 					a.Challenge, listen, flag, u.String())

@@ -53,13 +53,13 @@ func (c Config) validateAutoTLSWithSecret() error {
 		return nil
 	}
 
-	where := ""
+	defaultNote := ""
 	if c.ClusterSecretFile == DefaultClusterSecretFile {
-		where = " (the default, used because the file exists)"
+		defaultNote = " (the default, used because the file exists)"
 	}
 	list := strings.Join(flags, ", ")
 	remove := "remove " + list + ", because the built-in CA issues verifiable certificates"
-	return fmt.Errorf("--cluster-secret-file %s%s and %s are mutually exclusive: %s", c.ClusterSecretFile, where, list,
+	return fmt.Errorf("--cluster-secret-file %s%s and %s are mutually exclusive: %s", c.ClusterSecretFile, defaultNote, list,
 		c.secretConflict(remove, remove+"; only a cluster that does not use the secret may start with --cluster-secret-file= instead"))
 }
 

@@ -123,7 +123,7 @@ func AdvertiseURLs(u URLs, h Network) URLs {
 // ListenURLs returns the URLs to listen on if only those to advertise are set. An advertised
 // address of this host stays. Any other becomes a wildcard address, with the same port.
 func ListenURLs(u URLs, h Network) URLs {
-	everywhere := map[string]bool{} // by port
+	wildcardPorts := map[string]bool{} // by port
 	out := slices.Clone(u)
 	for i, v := range out {
 		addr, err := netip.ParseAddr(v.Hostname())
@@ -131,14 +131,14 @@ func ListenURLs(u URLs, h Network) URLs {
 			continue
 		}
 		out[i].Host = ":" + v.Port()
-		everywhere[v.Port()] = true
+		wildcardPorts[v.Port()] = true
 	}
-	kept := map[string]bool{}
+	seen := map[string]bool{}
 	return slices.DeleteFunc(out, func(v url.URL) bool {
-		coveredByWildcard := everywhere[v.Port()] && v.Hostname() != ""
-		again := kept[v.Host] || coveredByWildcard
-		kept[v.Host] = true
-		return again && !IsSocket(v)
+		coveredByWildcard := wildcardPorts[v.Port()] && v.Hostname() != ""
+		redundant := seen[v.Host] || coveredByWildcard
+		seen[v.Host] = true
+		return redundant && !IsSocket(v)
 	})
 }
 

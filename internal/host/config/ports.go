@@ -27,14 +27,14 @@ type Ports struct {
 // Run does this itself. Call it only if other members need the URLs before this one starts.
 func (c Config) BindPorts(ctx context.Context) (Config, *Ports, error) {
 	p := &Ports{bound: map[string]net.Listener{}}
-	filled := c.WithDefaults()
+	defaulted := c.WithDefaults()
 	for _, side := range []struct {
 		flag                            string
 		listen, advertise               *URLs
 		defaultListen, defaultAdvertise URLs // with defaults
 	}{
-		{"listen-peer-urls", &c.ListenPeerURLs, &c.AdvertisePeerURLs, filled.ListenPeerURLs, filled.AdvertisePeerURLs},
-		{"listen-client-urls", &c.ListenClientURLs, &c.AdvertiseClientURLs, filled.ListenClientURLs, filled.AdvertiseClientURLs},
+		{"listen-peer-urls", &c.ListenPeerURLs, &c.AdvertisePeerURLs, defaulted.ListenPeerURLs, defaulted.AdvertisePeerURLs},
+		{"listen-client-urls", &c.ListenClientURLs, &c.AdvertiseClientURLs, defaulted.ListenClientURLs, defaulted.AdvertiseClientURLs},
 	} {
 		var assigned URLs
 		listen := slices.Clone(side.defaultListen)
@@ -121,10 +121,10 @@ func ListenConfig(c Config) *net.ListenConfig {
 			if !strings.HasPrefix(network, "tcp") {
 				return nil // socket files have no such option
 			}
-			failed := conn.Control(func(fd uintptr) {
+			controlErr := conn.Control(func(fd uintptr) {
 				err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
 			})
-			return errors.Join(failed, err)
+			return errors.Join(controlErr, err)
 		}
 	}
 	return &l

@@ -80,18 +80,18 @@ func (c Config) validatePeerSource() error {
 		return fmt.Errorf("--discovery-timeout %s must be positive, such as 5m", c.DiscoveryTimeout)
 	}
 
-	var flags, given []string
+	var flags, chosen []string
 	for _, s := range peerSources {
 		flags = append(flags, fmt.Sprintf("%q", s.Flag))
 		// With autopilot, the holder of a token needs discovery too, because it may become the leader.
 		if v := s.value(c); v != "" && (s.Flag != tokenPeers.Flag || !c.Autopilot) {
-			given = append(given, fmt.Sprintf("--%s %q", s.Flag, v))
+			chosen = append(chosen, fmt.Sprintf("--%s %q", s.Flag, v))
 		}
 	}
-	if len(given) > 1 {
+	if len(chosen) > 1 {
 		last := len(flags) - 1
 		return fmt.Errorf(`%w. Choose one of %s or %s (given: %s)`,
-			ErrPeerSources, strings.Join(flags[:last], ", "), flags[last], strings.Join(given, " and "))
+			ErrPeerSources, strings.Join(flags[:last], ", "), flags[last], strings.Join(chosen, " and "))
 	}
 
 	for _, s := range peerSources {

@@ -204,20 +204,20 @@ func (c Config) validateVerification() error {
 		restrictions := TLSFiles{ClientCertAuth: p.files.ClientCertAuth, AllowedCNs: p.files.AllowedCNs, AllowedHostnames: p.files.AllowedHostnames}
 		flags := restrictions.verificationFlags(p.prefix)
 
-		var why string
+		var reason string
 		switch {
 		case len(flags) == 0:
 			continue
 		case !HasCertificate(p.files, c.BuiltInCA()):
-			why = "has no certificate: set --" + p.prefix + "cert-file"
+			reason = "has no certificate: set --" + p.prefix + "cert-file"
 		case p.verified.AutoTLS && !p.verified.ClientCertAuth:
-			why = "has a self-signed certificate: set --" + p.prefix + "cert-file and --" + p.prefix + "trusted-ca-file"
+			reason = "has a self-signed certificate: set --" + p.prefix + "cert-file and --" + p.prefix + "trusted-ca-file"
 		case p.urls.allPlain():
-			why = "has only http URLs: use https"
+			reason = "has only http URLs: use https"
 		default:
 			continue
 		}
-		problems = append(problems, fmt.Errorf("%s cannot be enforced, because the %s port %s, or remove %[1]s to admit everybody", flags[0], p.port, why))
+		problems = append(problems, fmt.Errorf("%s cannot be enforced, because the %s port %s, or remove %[1]s to admit everybody", flags[0], p.port, reason))
 	}
 	return allOf(problems...)
 }

@@ -33,8 +33,8 @@ type Dir struct {
 // At returns the data directory at path without locking it. wal is --wal-dir, or empty.
 func At(path, wal string) *Dir {
 	wal = cmp.Or(strings.TrimRight(wal, "/"), wal) // a swap appends suffixes to get directories beside it
-	given, _ := filepath.Abs(wal)                  // it fails only without a working directory
-	if usual, err := filepath.Abs(filepath.Join(path, memberDir, "wal")); err == nil && given == usual {
+	absWAL, _ := filepath.Abs(wal)                 // it fails only without a working directory
+	if defaultWAL, err := filepath.Abs(filepath.Join(path, memberDir, "wal")); err == nil && absWAL == defaultWAL {
 		wal = "" // the log moves with the member directory
 	}
 	return &Dir{Path: path, WAL: cmp.Or(wal, filepath.Join(path, memberDir, "wal")), walFlag: wal}
@@ -214,16 +214,16 @@ func (d *Dir) Save(id Identity) error {
 
 // Discard undoes Save after a refused start. It keeps a directory that has a log or a state
 // file, because a member uses it.
-func (d *Dir) Discard() (gone bool) {
+func (d *Dir) Discard() (removed bool) {
 	if d.HasLog() {
 		return false
 	}
 	if _, err := os.Stat(d.StatePath()); !errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	gone = os.RemoveAll(filepath.Dir(d.identityPath())) == nil
+	removed = os.RemoveAll(filepath.Dir(d.identityPath())) == nil
 	_ = os.Remove(d.WAL) // with --wal-dir it is elsewhere; it was created by this start, and is still empty
-	return gone
+	return removed
 }
 
 // HasLog reports whether any part of a log exists.

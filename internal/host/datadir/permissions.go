@@ -19,14 +19,14 @@ type writableDir struct {
 
 // writableDirs returns those of a member's directories that every user can write to. A missing
 // directory is created private later.
-func writableDirs(path, wal string) (open []writableDir) {
+func writableDirs(path, wal string) (writable []writableDir) {
 	for _, d := range []writableDir{{flag: "--data-dir", path: path}, {flag: "--wal-dir", path: At(path, wal).WAL}} {
 		if info, err := os.Stat(d.path); err == nil && info.IsDir() && info.Mode().Perm()&0o002 != 0 {
 			d.mode = info.Mode()
-			open = append(open, d)
+			writable = append(writable, d)
 		}
 	}
-	return open
+	return writable
 }
 
 // CheckOwners refuses a directory that every user can write to, if a user other than uid and
@@ -59,9 +59,9 @@ func Protect(path, wal string, warn func(text string)) {
 		return
 	}
 	for _, d := range writableDirs(path, wal) {
-		closed := d.mode &^ 0o002
-		if d.mode&fs.ModeSticky == 0 && os.Chmod(d.path, closed) == nil {
-			warn(fmt.Sprintf("%s %q was writable by every user; changed its mode from %04o to %04o", d.flag, d.path, d.mode.Perm(), closed.Perm()))
+		restricted := d.mode &^ 0o002
+		if d.mode&fs.ModeSticky == 0 && os.Chmod(d.path, restricted) == nil {
+			warn(fmt.Sprintf("%s %q was writable by every user; changed its mode from %04o to %04o", d.flag, d.path, d.mode.Perm(), restricted.Perm()))
 			continue
 		}
 		warn(fmt.Sprintf("%s %q is writable by every user (mode %04o), and is shared or cannot be changed by this user; "+
@@ -75,7 +75,7 @@ func Protect(path, wal string, warn func(text string)) {
 // Meanwhile the owner may rename files in that directory. So chownToOwner follows no symbolic link.
 // It also changes the files in a directory before the directory itself, because the owner could
 // then put other files there.
-func (d *Dir) chownToOwner(made ...string) error {
+func (d *Dir) chownToOwner(paths ...string) error {
 	info, err := os.Stat(d.Path)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (d *Dir) chownToOwner(made ...string) error {
 	if !ok || os.Geteuid() != 0 || owner.Uid == 0 {
 		return nil
 	}
-	for _, tree := range made {
+	for _, tree := range paths {
 		if tree != "" {
 			err = errors.Join(err, chownTree(tree, int(owner.Uid), int(owner.Gid)))
 		}
@@ -93,14 +93,14 @@ func (d *Dir) chownToOwner(made ...string) error {
 }
 
 func chownTree(tree string, uid, gid int) (err error) {
-	above, err := os.OpenRoot(filepath.Dir(tree))
+	parent, err := os.OpenRoot(filepath.Dir(tree))
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, above.Close()) }()
+	defer func() { err = errors.Join(err, parent.Close()) }()
 
 	var names []string
-	err = fs.WalkDir(above.FS(), filepath.Base(tree), func(name string, _ fs.DirEntry, err error) error {
+	err = fs.WalkDir(parent.FS(), filepath.Base(tree), func(name string, _ fs.DirEntry, err error) error {
 		names = append(names, name)
 		return err
 	})
@@ -109,7 +109,7 @@ func chownTree(tree string, uid, gid int) (err error) {
 	}
 
 	for _, name := range slices.Backward(names) {
-		if err := above.Lchown(name, uid, gid); err != nil {
+		if err := parent.Lchown(name, uid, gid); err != nil {
 			return err
 		}
 	}

@@ -50,8 +50,8 @@ func (c *Candidate) resolve(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if open, ok := source.(io.Closer); ok {
-			defer open.Close() //nolint:errcheck // the plan has everything it knew
+		if closer, ok := source.(io.Closer); ok {
+			defer closer.Close() //nolint:errcheck // the plan has everything it knew
 		}
 		if plan, err = h.Resolve(ctx, source, c.self, joining, c.o.Missing); err != nil {
 			return err

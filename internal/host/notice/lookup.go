@@ -34,8 +34,8 @@ func (l *lookup[T]) Run(ctx context.Context) {
 	for {
 		select {
 		case done := <-l.wanted:
-			bounded, cancel := context.WithTimeout(ctx, lookupTimeout)
-			l.last.Store(new(l.fetch(bounded)))
+			lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
+			l.last.Store(new(l.fetch(lookupCtx)))
 			cancel()
 			close(done)
 			wait.For(ctx, l.pause)

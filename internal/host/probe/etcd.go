@@ -82,8 +82,8 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 			return doctor.Peers{}, err
 		}
 	}
-	own := slices.IndexFunc(etcd.Members, func(m bootstrap.Member) bool { return m.ID == etcd.Member })
-	if own < 0 {
+	selfIndex := slices.IndexFunc(etcd.Members, func(m bootstrap.Member) bool { return m.ID == etcd.Member })
+	if selfIndex < 0 {
 		return doctor.Peers{}, fmt.Errorf("--data-dir %q has member %x, which etcd does not list: specify the directory "+
 			"of a current member", h.Dir.Path, etcd.Member)
 	}
@@ -97,12 +97,12 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 	plan := h.ID.Plan()
 	plan.Members = e.named(etcd.Members)
 	if h.Alone() { // nobody dials the listed URL, which is often that of an earlier container
-		plan.Members[own].PeerURLs = h.ID.PeerURLs
+		plan.Members[selfIndex].PeerURLs = h.ID.PeerURLs
 		if etcd.Running {
-			plan.Members[own].PeerURLs = []string{respondsAt}
+			plan.Members[selfIndex].PeerURLs = []string{respondsAt}
 		}
 	}
-	plan.PeerURLs = plan.Members[own].PeerURLs
+	plan.PeerURLs = plan.Members[selfIndex].PeerURLs
 	plan.Secure = config.AllSecure(plan.PeerURLs)
 	return doctor.Peers{Plan: plan}, nil
 }
@@ -189,11 +189,11 @@ func (e *Result) askEtcdAuthentication(ctx context.Context) (enabled, known bool
 	defer cancel()
 
 	c := e.host.Config
-	secure := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // it sends no secret, and the start checks again
+	tlsConfig := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // it sends no secret, and the start checks again
 	if pair, err := tls.LoadX509KeyPair(c.ClientTLS.CertFile, c.ClientTLS.KeyFile); err == nil {
-		secure.Certificates = []tls.Certificate{pair}
+		tlsConfig.Certificates = []tls.Certificate{pair}
 	}
-	client := e.host.ClientWith(secure)
+	client := e.host.ClientWith(tlsConfig)
 	defer client.Close()
 
 	for _, u := range ownURLs(nil, slices.Concat(c.ListenClientHTTPURLs, c.ListenClientURLs), "http://localhost:2379") {

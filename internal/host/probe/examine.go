@@ -192,8 +192,8 @@ func (e *Result) lookUp() (doctor.Peers, error) {
 	if err != nil {
 		return doctor.Peers{}, err
 	}
-	if open, ok := source.(io.Closer); ok {
-		defer open.Close() //nolint:errcheck // it was only read
+	if closer, ok := source.(io.Closer); ok {
+		defer closer.Close() //nolint:errcheck // it was only read
 	}
 	registry, registers := source.(readOnlySource)
 	if registers {
@@ -204,19 +204,19 @@ func (e *Result) lookUp() (doctor.Peers, error) {
 	defer cancel()
 	missing := ""
 	options := bootstrap.Options{Token: h.Config.InitialClusterToken, Timeout: e.lookupTimeout(), Joining: joining, Waiting: func(text string) { missing = text; cancel() }}
-	once := &recordingSource{Source: source}
+	recorder := &recordingSource{Source: source}
 	self := h.Self()
 
-	plan, err := bootstrap.Resolve(ctx, once, self, options)
+	plan, err := bootstrap.Resolve(ctx, recorder, self, options)
 	switch {
 	case err == nil:
 		return doctor.Peers{Plan: plan}, h.Identify(plan, joining, "", nil)
-	case registers && once.err == nil:
-		return e.registered(once.answer, self, missing), nil
+	case registers && recorder.err == nil:
+		return e.registered(recorder.answer, self, missing), nil
 	case errors.Is(err, bootstrap.ErrRefused):
 		return doctor.Peers{}, e.explainDuplicateName(err)
-	case once.err != nil:
-		return doctor.Peers{}, unreachable(once.err, registers)
+	case recorder.err != nil:
+		return doctor.Peers{}, unreachable(recorder.err, registers)
 	case missing != "":
 		return doctor.Peers{}, errors.New(missing)
 	}
@@ -225,13 +225,13 @@ func (e *Result) lookUp() (doctor.Peers, error) {
 
 // unreachable adds advice to the error of a source that did not respond. A start would continue
 // trying.
-func unreachable(err error, registry bool) error {
+func unreachable(err error, isRegistry bool) error {
 	switch {
 	case errors.Is(err, dnssrv.ErrUnavailable):
 		return fmt.Errorf("%w; check that this name server is running and accepts queries from this host, or specify another one with --discovery-srv-server", err)
-	case !registry && errors.Is(err, context.DeadlineExceeded):
+	case !isRegistry && errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%w; the doctor waits only a few seconds, so a start may still succeed", err)
-	case registry && !errors.Is(err, bootstrap.ErrRefused):
+	case isRegistry && !errors.Is(err, bootstrap.ErrRefused):
 		return fmt.Errorf("%w; check that the discovery service is running and reachable from this host", err)
 	}
 	return err
@@ -264,8 +264,8 @@ func (e *Result) remotePeers() (doctor.Peers, error) {
 		if err != nil {
 			return doctor.Peers{}, err
 		}
-		if open, ok := source.(io.Closer); ok {
-			defer open.Close() //nolint:errcheck // it was only read
+		if closer, ok := source.(io.Closer); ok {
+			defer closer.Close() //nolint:errcheck // it was only read
 		}
 		if registry, ok := source.(readOnlySource); ok {
 			registry.OnlyLook(true)
@@ -284,13 +284,13 @@ func (e *Result) remotePeers() (doctor.Peers, error) {
 // explainDuplicateName adds a cause that the list of members cannot show: a name that is listed twice
 // counts as one member with two URLs.
 func (e *Result) explainDuplicateName(err error) error {
-	list, parsed := bootstrap.ParseInitialCluster(e.host.Config.InitialCluster)
-	if parsed != nil {
+	list, parseErr := bootstrap.ParseInitialCluster(e.host.Config.InitialCluster)
+	if parseErr != nil {
 		return err
 	}
-	own := e.host.Config.AdvertisePeerURLs.Strings()
+	advertised := e.host.Config.AdvertisePeerURLs.Strings()
 	for _, p := range list {
-		if p.Name == e.host.Config.Name && len(p.PeerURLs) > len(own) {
+		if p.Name == e.host.Config.Name && len(p.PeerURLs) > len(advertised) {
 			return fmt.Errorf("--initial-cluster has %d URLs for the name %s (%s): if they belong to two members, use a different name for each; otherwise, list them all in --initial-advertise-peer-urls",
 				len(p.PeerURLs), p.Name, strings.Join(p.PeerURLs, ","))
 		}

@@ -27,8 +27,8 @@ func (e *Result) decide() start.Step {
 	dialed.Dir.Peers = e.currentPeers(dialed)
 	dialed.Running = new(start.Running)
 	for _, m := range dialed.Dir.Peers {
-		if why := s.whyForeign(m); why != "" {
-			dialed.Running.Foreign = append(dialed.Running.Foreign, why)
+		if reason := s.whyForeign(m); reason != "" {
+			dialed.Running.Foreign = append(dialed.Running.Foreign, reason)
 		}
 	}
 

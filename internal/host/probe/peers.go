@@ -59,17 +59,17 @@ func (e *Result) surveyPeers() survey {
 	}
 
 	var s, listed survey
-	var asked sync.WaitGroup
+	var requests sync.WaitGroup
 	if !e.remote {
-		asked.Go(func() { s.evidence, s.evidenceErr = e.evidence(e.ctx, probe, known) })
+		requests.Go(func() { s.evidence, s.evidenceErr = e.evidence(e.ctx, probe, known) })
 	}
 	if !e.host.Fresh {
-		asked.Go(func() { listed = e.surveyListed(probe, known) })
+		requests.Go(func() { listed = e.surveyListed(probe, known) })
 	}
 
 	members := probe.probeAll(e.ctx, known.Members)
 	if members.running == nil && known.Formed {
-		asked.Wait()
+		requests.Wait()
 		members.running, members.at = e.findMovedCluster(probe, s.evidence, listed)
 	}
 
@@ -81,7 +81,7 @@ func (e *Result) surveyPeers() survey {
 		members = survey{err: doctor.ErrAddressUnknown} // it may be running on a port that it has not recorded yet
 	}
 
-	asked.Wait()
+	requests.Wait()
 	s.answers = members.answers
 	s.running = members.running
 	s.at = members.at
@@ -202,10 +202,10 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 
 	running := make([]*bootstrap.Running, len(s.answers))
 	slots := make(chan struct{}, host.MaxParallelRequests)
-	var wait sync.WaitGroup
+	var probes sync.WaitGroup
 	for i := range s.answers {
 		slots <- struct{}{}
-		wait.Go(func() {
+		probes.Go(func() {
 			defer func() { <-slots }()
 			if s.answers[i].Own {
 				running[i] = a.probeOwn(ctx, &s.answers[i])
@@ -214,7 +214,7 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 			}
 		})
 	}
-	wait.Wait()
+	probes.Wait()
 
 	for i, r := range running {
 		// This member's own list may be old.
@@ -227,94 +227,94 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 }
 
 // probe asks one URL, fills in its response, and returns the cluster that it names.
-func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.Running {
+func (a *peerProbe) probe(parent context.Context, answer *doctor.Answer) *bootstrap.Running {
 	ctx, cancel := context.WithTimeout(parent, host.ReportTimeout)
 	defer cancel()
 	begun := time.Now()
-	reply, err := a.client.Get(ctx, to.URL, "/members")
+	reply, err := a.client.Get(ctx, answer.URL, "/members")
 	if err != nil {
-		a.classifyError(parent, to, err)
+		a.classifyError(parent, answer, err)
 		return nil
 	}
 
 	if date, err := http.ParseTime(reply.Header.Get("Date")); err == nil {
 		// The Date header has whole seconds.
-		to.Known = true
-		to.Skew = date.Add(time.Second / 2).Sub(begun.Add(time.Since(begun) / 2))
+		answer.Known = true
+		answer.Skew = date.Add(time.Second / 2).Sub(begun.Add(time.Since(begun) / 2))
 	}
 	if reply.TLS != nil && len(reply.TLS.PeerCertificates) > 0 {
-		to.Begins = reply.TLS.PeerCertificates[0].NotBefore
-		to.Ends = reply.TLS.PeerCertificates[0].NotAfter
-		to.Overdue = certificate.ExpiresSoon(reply.TLS.PeerCertificates[0], begun)
+		answer.Begins = reply.TLS.PeerCertificates[0].NotBefore
+		answer.Ends = reply.TLS.PeerCertificates[0].NotAfter
+		answer.Overdue = certificate.ExpiresSoon(reply.TLS.PeerCertificates[0], begun)
 	}
 
 	running, err := reply.Members()
 	switch {
 	case reply.Code == http.StatusServiceUnavailable:
-		to.State = doctor.Waits
+		answer.State = doctor.Waits
 		return nil
-	case reply.Code == http.StatusBadRequest && a.usesOtherScheme(parent, to.URL): // as etcd's port answers plaintext
-		to.State = doctor.Scheme
+	case reply.Code == http.StatusBadRequest && a.usesOtherScheme(parent, answer.URL): // as etcd's port answers plaintext
+		answer.State = doctor.Scheme
 		return nil
 	case err != nil:
-		to.State = doctor.Refuses
-		to.Err = err
+		answer.State = doctor.Refuses
+		answer.Err = err
 		if reply.Code == http.StatusForbidden {
 			line, _, _ := strings.Cut(string(reply.Body[:min(len(reply.Body), host.MaxErrorBytes)]), "\n")
-			to.Err = errors.New(line)
+			answer.Err = errors.New(line)
 		}
 		return nil
 	}
 
-	to.State = doctor.Serves
-	a.fetchReport(ctx, to)
+	answer.State = doctor.Serves
+	a.fetchReport(ctx, answer)
 	return &running
 }
 
 // fetchReport adds the report of a serving member to its response, or why there is none. An etcd and
 // older versions do not know the path.
-func (a *peerProbe) fetchReport(ctx context.Context, to *doctor.Answer) {
-	report := &doctor.Member{At: to.URL}
-	switch reply, err := a.client.Get(ctx, to.URL, host.ReportPath); {
+func (a *peerProbe) fetchReport(ctx context.Context, answer *doctor.Answer) {
+	report := &doctor.Member{At: answer.URL}
+	switch reply, err := a.client.Get(ctx, answer.URL, host.ReportPath); {
 	case err != nil:
-		to.NoReport = config.SocketCause(err).Error()
+		answer.NoReport = config.SocketCause(err).Error()
 	case reply.Code == http.StatusNotFound:
 	case reply.Code == http.StatusForbidden:
-		to.NoReport = "only members may request it at the peer port; run the doctor on a member's host, or with --endpoints and a client certificate"
+		answer.NoReport = "only members may request it at the peer port; run the doctor on a member's host, or with --endpoints and a client certificate"
 	case reply.Code != http.StatusOK || json.Unmarshal(reply.Body, report) != nil || report.Raft == nil:
-		to.NoReport = fmt.Sprintf("the response (HTTP status %d) is not a report", reply.Code)
+		answer.NoReport = fmt.Sprintf("the response (HTTP status %d) is not a report", reply.Code)
 	default:
-		to.Member = report
+		answer.Member = report
 	}
 }
 
 // classifyError sets the state of the response for a failure.
-func (a *peerProbe) classifyError(ctx context.Context, to *doctor.Answer, err error) {
-	to.Err = config.SocketCause(err)
-	timeout, isNet := errors.AsType[net.Error](err)
+func (a *peerProbe) classifyError(ctx context.Context, answer *doctor.Answer, err error) {
+	answer.Err = config.SocketCause(err)
+	netErr, isNet := errors.AsType[net.Error](err)
 
 	switch {
 	case errors.Is(err, dnssrv.ErrNotFound), errors.Is(err, dnssrv.ErrUnavailable):
-		to.State = doctor.Nowhere
+		answer.State = doctor.Nowhere
 	case errors.Is(err, syscall.ECONNREFUSED):
-		to.State = doctor.Closed
-	case isNet && timeout.Timeout():
-		to.State = doctor.Silent
-		to.Err = fmt.Errorf("no response within %s", host.ReportTimeout)
-		if a.connects(ctx, to.URL) {
-			to.State = doctor.Hangs
+		answer.State = doctor.Closed
+	case isNet && netErr.Timeout():
+		answer.State = doctor.Silent
+		answer.Err = fmt.Errorf("no response within %s", host.ReportTimeout)
+		if a.connects(ctx, answer.URL) {
+			answer.State = doctor.Hangs
 		}
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		to.State = doctor.Silent
-	case a.usesOtherScheme(ctx, to.URL):
-		to.State = doctor.Scheme
-	case strings.HasPrefix(to.URL, "https"):
-		to.State = doctor.Distrust
+		answer.State = doctor.Silent
+	case a.usesOtherScheme(ctx, answer.URL):
+		answer.State = doctor.Scheme
+	case strings.HasPrefix(answer.URL, "https"):
+		answer.State = doctor.Distrust
 		if a.settings != nil {
-			to.Err = a.settings.Explain(err)
+			answer.Err = a.settings.Explain(err)
 		}
 	default:
-		to.State = doctor.Silent
+		answer.State = doctor.Silent
 	}
 }
 
@@ -328,30 +328,30 @@ func (a *peerProbe) usesOtherScheme(ctx context.Context, peerURL string) bool {
 	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout/3)
 	defer cancel()
 
-	if rest, secure := strings.CutPrefix(peerURL, "https://"); secure {
+	if address, secure := strings.CutPrefix(peerURL, "https://"); secure {
 		client := a.host.ClientWith(nil)
 		defer client.Close()
-		reply, err := client.Get(ctx, "http://"+rest, "/members")
+		reply, err := client.Get(ctx, "http://"+address, "/members")
 		return err == nil && reply.Code != http.StatusBadRequest // as a TLS server responds to plaintext
 	}
 
-	rest, ok := strings.CutPrefix(peerURL, "http://")
+	address, ok := strings.CutPrefix(peerURL, "http://")
 	if !ok {
 		return false
 	}
-	conn, err := a.host.Dialer()(ctx, "tcp", rest)
+	conn, err := a.host.Dialer()(ctx, "tcp", address)
 	if err != nil {
 		return false
 	}
 	defer conn.Close() //nolint:errcheck // only a greeting was sent
 
-	met := false
+	speaksTLS := false
 	// No data goes over this connection. It only shows whether the peer sends a certificate.
 	_ = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { //nolint:gosec // see above
-		met = true
+		speaksTLS = true
 		return nil
 	}}).HandshakeContext(ctx)
-	return met
+	return speaksTLS
 }
 
 // Answers implements doctor.Host.

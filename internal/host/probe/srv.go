@@ -65,14 +65,14 @@ func progressOf(members []doctor.Member) (p progress) {
 			continue
 		}
 
-		has := func(code string) bool {
+		hasNotice := func(code string) bool {
 			return slices.ContainsFunc(m.Raft.GetNotices(), func(n *conclavepb.Notice) bool { return n.GetCode() == code })
 		}
-		if has(conclavepb.NoticeAdoption) {
+		if hasNotice(conclavepb.NoticeAdoption) {
 			p.pending = true
 		} else if m.Raft.GetCas().GetAdopted() {
 			p.adopted = true
-			p.onlyClientTLS = p.onlyClientTLS || !has(conclavepb.NoticePlaintext)
+			p.onlyClientTLS = p.onlyClientTLS || !hasNotice(conclavepb.NoticePlaintext)
 		}
 
 		for _, server := range m.Raft.GetMembership().GetServers() {
@@ -103,9 +103,9 @@ func compareSRV(found dnssrv.Services, p progress) (problems []string, note stri
 	return problems, note
 }
 
-func replace(old, with dnssrv.Service) string {
-	if with.Published {
+func replace(old, replacement dnssrv.Service) string {
+	if replacement.Published {
 		return "remove " + old.Name
 	}
-	return fmt.Sprintf("publish %s and remove %s", with.Name, old.Name)
+	return fmt.Sprintf("publish %s and remove %s", replacement.Name, old.Name)
 }

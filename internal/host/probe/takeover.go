@@ -151,8 +151,8 @@ func (e *Result) EtcdData(context.Context) (f doctor.Finding) {
 // checkMissedEtcd returns an error if an etcd runs at this member's address, but the settings do not lead to its data.
 func (e *Result) checkMissedEtcd(ctx context.Context, known doctor.Peers) error {
 	answers := e.survey().answers
-	own := slices.IndexFunc(answers, func(a doctor.Answer) bool { return a.Own && a.State == doctor.Serves && a.Member == nil })
-	if e.host.Recorded().Started || own < 0 {
+	selfIndex := slices.IndexFunc(answers, func(a doctor.Answer) bool { return a.Own && a.State == doctor.Serves && a.Member == nil })
+	if e.host.Recorded().Started || selfIndex < 0 {
 		return nil
 	}
 	probe, err := e.newPeerProbe(known.Plan)
@@ -160,10 +160,10 @@ func (e *Result) checkMissedEtcd(ctx context.Context, known doctor.Peers) error 
 		return err
 	}
 	defer probe.client.Close()
-	v, _ := probe.version(ctx, answers[own].URL) // a server without a version is not an etcd
+	v, _ := probe.version(ctx, answers[selfIndex].URL) // a server without a version is not an etcd
 	if v.EtcdServer == "" || v.Conclave != "" {
 		return nil
 	}
 	return fmt.Errorf("etcd is running at %s, but its data was not found in --data-dir %q: run the doctor with "+
-		"etcd's --data-dir, --wal-dir, user, volumes and working directory", answers[own].URL, e.host.Dir.Path)
+		"etcd's --data-dir, --wal-dir, user, volumes and working directory", answers[selfIndex].URL, e.host.Dir.Path)
 }

@@ -55,9 +55,9 @@ func hasOpenSegment(dir string) bool {
 		if filepath.Dir(path) != dir || filepath.Ext(path) != ".wal" {
 			return false
 		}
-		open, _ := os.Stat(descriptor) // in a container, the same path is another file
-		own, _ := os.Stat(path)
-		return os.SameFile(open, own)
+		opened, _ := os.Stat(descriptor) // in a container, the same path is another file
+		local, _ := os.Stat(path)
+		return os.SameFile(opened, local)
 	})
 }
 

@@ -56,14 +56,14 @@ func healRollback(e Evidence) Step {
 	if !e.MayHeal() {
 		return Step{}
 	}
-	own := e.Dir.Cluster.Incarnation
-	fellows := filter(e.Fellows(), func(p Peer) bool { return p.Incarnation == own })
+	incarnation := e.Dir.Cluster.Incarnation
+	fellows := filter(e.Fellows(), func(p Peer) bool { return p.Incarnation == incarnation })
 	leader, hasQuorum := find(fellows, func(p Peer) bool { return p.Leader != nil && p.Leader.Quorum })
 	hasTwin := slices.ContainsFunc(fellows, func(p Peer) bool { return p.Member == e.Dir.Member })
 	limit := quorumTimeouts * e.Settings.ElectionTimeout
 
 	switch {
-	case own == "" || !e.Record.Is(e.Dir.Cluster):
+	case incarnation == "" || !e.Record.Is(e.Dir.Cluster):
 		return e.notHealed("it lacks the incarnation ID of this host's cluster").refuse()
 	case e.wasRejected(fellows):
 		return e.notHealed("the cluster has rejected it as a copy").refuse()

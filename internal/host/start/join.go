@@ -166,14 +166,14 @@ func awaitAddition(e Evidence) Step {
 		step.Cluster = own // keep asking to join: its leader may use a different discovery source
 		return step
 	}
-	if other, ok := find(own, func(p Peer) bool { return !p.Is(own[0].Cluster) }); ok {
-		return because(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, other.ClusterID, other.URL).at(own...).
+	if outsider, ok := find(own, func(p Peer) bool { return !p.Is(own[0].Cluster) }); ok {
+		return because(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, outsider.ClusterID, outsider.URL).at(own...).
 			or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster").wait(0)
 	}
 
 	p := because(NotAdded, "a cluster exists; waiting for its leader to add this host").at(own...)
-	if told, ok := find(own, func(p Peer) bool { return p.Waiting != "" }); ok {
-		p.Reason = told.Waiting
+	if responder, ok := find(own, func(p Peer) bool { return p.Waiting != "" }); ok {
+		p.Reason = responder.Waiting
 	} else if !e.Settings.Autopilot {
 		p = because(NotAdded, "a cluster exists, and has not added this host").at(own...).
 			or(AddHost, "add it there").run(e.addCommand()...).
@@ -234,13 +234,13 @@ func (e Evidence) notAdded(running []Peer) Step {
 	const start = "start this host with an empty data directory and the flags that the command prints (--initial-cluster-state existing)"
 	var p Problem
 	peer, mismatch := find(running, e.added)
-	taken, started := find(running, func(p Peer) bool { return p.Seat.Name != "" })
+	seatLister, started := find(running, func(p Peer) bool { return p.Seat.Name != "" })
 	switch {
 	case mismatch:
 		return because(NotAdded, "error validating peerURLs: %s", peer.Mismatch).at(peer).or(FixSettings, "then start this host again").wait(limit)
 	case started:
-		p = because(NotAdded, "member %x of the cluster (%s) was already started as %q with another data directory", taken.Seat.ID, strings.Join(taken.Seat.PeerURLs, ","), taken.Seat.Name).at(taken).
-			or(AddHost, "start it with that directory or, if it is lost, readmit it on the cluster").run(readmitCommand(taken.Seat.Name)...).then(start)
+		p = because(NotAdded, "member %x of the cluster (%s) was already started as %q with another data directory", seatLister.Seat.ID, strings.Join(seatLister.Seat.PeerURLs, ","), seatLister.Seat.Name).at(seatLister).
+			or(AddHost, "start it with that directory or, if it is lost, readmit it on the cluster").run(readmitCommand(seatLister.Seat.Name)...).then(start)
 	case slices.ContainsFunc(running, func(p Peer) bool { return p.Seat.ID != 0 }):
 		p = because(NoMember, "no member of the cluster at %s has published its name yet", describe(running))
 		if !slices.ContainsFunc(running, Peer.isMember) { // they may be waiting for this host as a founder
@@ -319,14 +319,14 @@ func (e Evidence) orStopJoining(p Problem) Problem {
 	}
 
 	const restart = "start all hosts with --initial-cluster-state new and --restore-from"
-	when := "if all disks are lost"
+	condition := "if all disks are lost"
 	if e.Settings.Restore {
-		when = "--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: " + when
+		condition = "--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: " + condition
 	}
 	if e.Settings.Consent {
-		p = p.or(AllowRestore, "%s, stop this host and reset it", when).runOnHost("reset").then(restart)
+		p = p.or(AllowRestore, "%s, stop this host and reset it", condition).runOnHost("reset").then(restart)
 	} else {
-		p = p.or(AllowRestore, "%s, %s", when, restart)
+		p = p.or(AllowRestore, "%s, %s", condition, restart)
 	}
 
 	if e.Settings.Restore {

@@ -27,18 +27,18 @@ func removedEarlier(e Evidence) Step {
 // misplacedLog refuses a --wal-dir that was forgotten, now or earlier. The log would otherwise count as lost.
 func misplacedLog(e Evidence) Step {
 	log := e.Dir.Log
-	earlier := "last ran"
+	lastUse := "last ran"
 	if log.Elsewhere == "" {
 		return Step{}
 	}
 	if log.New {
-		earlier = "was restored"
+		lastUse = "was restored"
 	}
 	if log.External {
-		return because(WrongData, "--wal-dir %q has no log, because the member %s without --wal-dir", log.Path, earlier).
+		return because(WrongData, "--wal-dir %q has no log, because the member %s without --wal-dir", log.Path, lastUse).
 			or(FixSettings, "remove that flag, or move the files in %s to %s", log.Elsewhere, log.Path).refuse()
 	}
-	return because(WrongData, "--data-dir %q has no log, because its member %s with --wal-dir %s", e.Dir.Path, earlier, log.Elsewhere).
+	return because(WrongData, "--data-dir %q has no log, because its member %s with --wal-dir %s", e.Dir.Path, lastUse, log.Elsewhere).
 		or(FixSettings, "pass that flag").refuse()
 }
 
@@ -112,22 +112,22 @@ func foreignLog(e Evidence) Step {
 // that the log does not continue.
 func foreignDatabase(e Evidence) Step {
 	db := e.Dir.Database
-	own := e.Dir.Cluster.Incarnation
-	var whose string
+	incarnation := e.Dir.Cluster.Incarnation
+	var owner string
 	switch {
-	case !db.Known, own != "" && db.Incarnation == own:
+	case !db.Known, incarnation != "" && db.Incarnation == incarnation:
 		return Step{}
-	case own != "" && db.Incarnation != "":
-		whose = fmt.Sprintf("another cluster: its incarnation is %s, and this member's is %s", db.Incarnation, own)
+	case incarnation != "" && db.Incarnation != "":
+		owner = fmt.Sprintf("another cluster: its incarnation is %s, and this member's is %s", db.Incarnation, incarnation)
 	case db.NeedsIncarnation:
-		whose = "another cluster, or an old copy: it lacks this member's incarnation ID"
+		owner = "another cluster, or an old copy: it lacks this member's incarnation ID"
 	case !e.Dir.Joined && !db.ListsMember:
-		whose = "another cluster: it does not list this member"
+		owner = "another cluster: it does not list this member"
 	default:
 		return Step{}
 	}
 
-	return because(WrongData, "%s is the database of %s", db.Path, whose).
+	return because(WrongData, "%s is the database of %s", db.Path, owner).
 		or(FixSettings, "put the member's own file back").
 		orReadmit(e, "if that is lost and the other members have a quorum").
 		or(RestoreBackup, "to restore a snapshot instead, stop all members, and restore each, with its flags, into a new directory").

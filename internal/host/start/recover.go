@@ -81,10 +81,10 @@ func stillRuns(e Evidence) Step {
 
 	// A member still reports a lost leader for a few seconds. So a leader is proof of a quorum only if the
 	// cluster has members that this one does not know. For the known members, quorumLeft decides.
-	stranger := func(m bootstrap.Member) bool {
+	isUnknownMember := func(m bootstrap.Member) bool {
 		return m.ID != e.Dir.Member && !slices.ContainsFunc(e.Dir.Peers, func(k bootstrap.Member) bool { return k.ID == m.ID })
 	}
-	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Serving && slices.ContainsFunc(p.Members, stranger) }); ok {
+	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Serving && slices.ContainsFunc(p.Members, isUnknownMember) }); ok {
 		return because(HasQuorum, "--data-dir %q: the cluster has not lost its quorum: the member at %s has a leader", e.Dir.Path, p.URL).at(p).
 			or(StartMember, "start this member, and no data is lost").refuse()
 	}

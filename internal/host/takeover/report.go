@@ -53,9 +53,9 @@ type Report struct {
 }
 
 // Vanished reports whether a member that was not converted in one round of reports is silent in the next.
-func Vanished(before, now []Report) bool {
-	return slices.ContainsFunc(before, func(old Report) bool {
-		return old.Intent != "" && !slices.ContainsFunc(now, func(r Report) bool { return r.ID == old.ID })
+func Vanished(previous, current []Report) bool {
+	return slices.ContainsFunc(previous, func(old Report) bool {
+		return old.Intent != "" && !slices.ContainsFunc(current, func(r Report) bool { return r.ID == old.ID })
 	})
 }
 

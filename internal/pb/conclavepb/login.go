@@ -72,25 +72,25 @@ func (r *LoginRule) Complete() error {
 	return cmp.Or(err, r.CheckOwner())
 }
 
-func checkText(what, text string, limit int) error {
+func checkText(field, text string, limit int) error {
 	switch {
 	case text == "":
-		return fmt.Errorf("%s is required", what)
+		return fmt.Errorf("%s is required", field)
 	case utf8.RuneCountInString(text) > limit:
-		return fmt.Errorf("%s is longer than %d characters", what, limit)
+		return fmt.Errorf("%s is longer than %d characters", field, limit)
 	case !utf8.ValidString(text), strings.TrimSpace(text) != text, strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }):
-		return fmt.Errorf("%s contains an invisible character, or begins or ends with a space", what)
+		return fmt.Errorf("%s contains an invisible character, or begins or ends with a space", field)
 	}
 	return nil
 }
 
 // CheckIssuerURL returns an error unless keys can be fetched safely from a URL. The error does not repeat it.
-func CheckIssuerURL(what, text string) error {
-	if err := checkText(what, text, maxLoginText); err != nil {
+func CheckIssuerURL(field, text string) error {
+	if err := checkText(field, text, maxLoginText); err != nil {
 		return err
 	}
 	if u, err := url.Parse(text); err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil {
-		return fmt.Errorf("%s must be an https URL without a user or password", what)
+		return fmt.Errorf("%s must be an https URL without a user or password", field)
 	}
 	return nil
 }

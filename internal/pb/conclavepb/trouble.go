@@ -37,15 +37,15 @@ func mostAffected(parts []*ClientTrouble_Client) []*ClientTrouble_Client {
 
 	sums := map[client]*ClientTrouble_Client{}
 	for _, part := range parts {
-		who := client{user: part.GetUser()}
-		if who.user == "" {
-			who.address = part.GetAddress()
+		key := client{user: part.GetUser()}
+		if key.user == "" {
+			key.address = part.GetAddress()
 		}
 
-		if sums[who] == nil {
-			sums[who] = &ClientTrouble_Client{User: part.GetUser(), Address: part.GetAddress()}
+		if sums[key] == nil {
+			sums[key] = &ClientTrouble_Client{User: part.GetUser(), Address: part.GetAddress()}
 		}
-		sums[who].Count += part.GetCount()
+		sums[key].Count += part.GetCount()
 	}
 
 	sorted := slices.SortedFunc(maps.Values(sums), func(a, b *ClientTrouble_Client) int {

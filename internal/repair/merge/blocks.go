@@ -55,16 +55,16 @@ func (m *merge) block(ctx context.Context, block uint64, want digest.Sum) ([]ite
 
 	// The others have records that this member has compacted.
 	all = slices.DeleteFunc(all, m.compacted(ctx, "finishedCompactRev"))
-	due := m.compacted(ctx, "scheduledCompactRev")
-	if items, ok := prefix(all, want, due); ok {
+	compactable := m.compacted(ctx, "scheduledCompactRev")
+	if items, ok := prefix(all, want, compactable); ok {
 		return items, true
 	}
-	return combine(append(lists, all, slices.DeleteFunc(slices.Clone(all), due)), want)
+	return combine(append(lists, all, slices.DeleteFunc(slices.Clone(all), compactable)), want)
 }
 
 // prefix returns the first records of all that have the digest want; the others may be newer than the
 // state. A compaction may have removed some of those that are due, which it does in order.
-func prefix(all []item, want digest.Sum, due func(item) bool) ([]item, bool) {
+func prefix(all []item, want digest.Sum, compactable func(item) bool) ([]item, bool) {
 	if want.Count > uint64(len(all)) {
 		return nil, false
 	}
@@ -72,31 +72,31 @@ func prefix(all []item, want digest.Sum, due func(item) bool) ([]item, bool) {
 	sum := sumOf(all[:end])
 	next := 0
 	for ; sum != want && next < end; next++ {
-		if due(all[next]) && end < len(all) {
+		if compactable(all[next]) && end < len(all) {
 			sum.Remove(all[next].Hash)
 			sum.Add(all[end].Hash)
 			end++
 		}
 	}
-	items := append(slices.DeleteFunc(slices.Clone(all[:next]), due), all[next:end]...)
+	items := append(slices.DeleteFunc(slices.Clone(all[:next]), compactable), all[next:end]...)
 	return items, sumOf(items) == want
 }
 
 // compacted returns a function that predicts whether a compaction removes a record. The meta bucket has
 // its revision under key.
 func (m *merge) compacted(ctx context.Context, key string) func(item) bool {
-	at := valueOf(m.meta, key)
-	if len(at) != idLen {
+	compactID := valueOf(m.meta, key)
+	if len(compactID) != idLen {
 		return func(item) bool { return false }
 	}
 
-	rev := mainOf(at)
+	rev := mainOf(compactID)
 	newest := m.newest[rev]
 	if newest == nil {
 		newest = map[uint64][idLen]byte{}
 		m.newest[rev] = newest
 		for _, src := range m.sources {
-			heads(ctx, src, 0, blockOf(at), func(it item) {
+			heads(ctx, src, 0, blockOf(compactID), func(it item) {
 				if id := newest[binary.BigEndian.Uint64(it.Value)]; mainOf(it.Key) <= rev && bytes.Compare(it.Key, id[:]) > 0 {
 					newest[binary.BigEndian.Uint64(it.Value)] = [idLen]byte(it.Key)
 				}

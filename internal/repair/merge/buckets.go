@@ -54,9 +54,9 @@ func (m *merge) computeTable() (rows []item) {
 }
 
 // bucket returns the records of a bucket that have the digest want. more are further candidates.
-func (m *merge) bucket(ctx context.Context, name string, want digest.Sum, more []item) ([]item, bool) {
+func (m *merge) bucket(ctx context.Context, name string, want digest.Sum, extra []item) ([]item, bool) {
 	leaves := m.own.leaves(m.version.buckets[name], nil)
-	lists := [][]item{rowsOf(leaves...), more, nil}
+	lists := [][]item{rowsOf(leaves...), extra, nil}
 	for _, list := range lists {
 		if sumOf(list) == want {
 			return list, true
@@ -77,8 +77,8 @@ func (m *merge) bucket(ctx context.Context, name string, want digest.Sum, more [
 		return rows, true
 	}
 
-	for other := range m.version.buckets { // its name may be damaged
-		if rows := m.own.rows(m.version, other); sumOf(rows) == want {
+	for otherName := range m.version.buckets { // its name may be damaged
+		if rows := m.own.rows(m.version, otherName); sumOf(rows) == want {
 			return rows, true
 		}
 	}

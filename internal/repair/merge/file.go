@@ -99,18 +99,18 @@ func (f *file) close() {
 
 // findPageSize chooses the size at which most pages have their own number. Both meta pages may be gone.
 func (f *file) findPageSize() {
-	most := 0
+	bestCount := 0
 	for size := 1 << 10; size <= 1<<20; size *= 2 {
-		found := 0
+		matches := 0
 		for page := 1; page < 256 && page*size+boltfile.HeaderSize <= len(f.data); page++ {
 			guard(func() {
 				if boltfile.Page(f.data[page*size:]).ID() == uint64(page) {
-					found++
+					matches++
 				}
 			})
 		}
-		if found > most {
-			most = found
+		if matches > bestCount {
+			bestCount = matches
 			f.pageSize = size
 		}
 	}
@@ -169,7 +169,7 @@ func (f *file) node(page uint64) (n node) {
 // scan classifies all pages, whether they are reachable or not.
 func (f *file) scan(ctx context.Context) error {
 	f.keyPages = f.newSet()
-	lists := f.newSet()
+	bucketLists := f.newSet()
 	var branches []uint64
 	var roots []uint64
 
@@ -181,7 +181,7 @@ func (f *file) scan(ctx context.Context) error {
 			case n.branch:
 				branches = append(branches, page)
 			case n.isBucket(0) && n.isBucket(n.count-1) && n.records(func(_, _ []byte) {}) == 0:
-				lists.Add(page)
+				bucketLists.Add(page)
 				roots = append(roots, page)
 			default:
 				page += uint64(max(f.scanLeaf(page, n)-1, 0) / f.pageSize) // values must not pass for pages
@@ -192,7 +192,7 @@ func (f *file) scan(ctx context.Context) error {
 	slices.SortFunc(f.places, func(a, b place) int { return cmp.Or(cmp.Compare(a.block, b.block), cmp.Compare(a.page, b.page)) })
 	for _, page := range branches {
 		guard(func() {
-			if child := f.node(page).page.Child(0); child < f.pages() && lists.Has(child) {
+			if child := f.node(page).page.Child(0); child < f.pages() && bucketLists.Has(child) {
 				roots = append(roots, page)
 			}
 		})
@@ -267,9 +267,9 @@ func (f *file) walk(header []byte, fn func(page uint64, n node)) {
 	}
 
 	seen := f.newSet()
-	for next := []uint64{boltfile.BucketRoot(header)}; len(next) > 0; {
-		page := next[len(next)-1]
-		next = next[:len(next)-1]
+	for stack := []uint64{boltfile.BucketRoot(header)}; len(stack) > 0; {
+		page := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
 		if page >= f.pages() || page < boltfile.FirstPage || seen.Has(page) {
 			continue
 		}
@@ -281,7 +281,7 @@ func (f *file) walk(header []byte, fn func(page uint64, n node)) {
 				fn(page, n)
 			}
 			for i := n.count - 1; n.branch && i >= 0; i-- {
-				next = append(next, n.page.Child(i))
+				stack = append(stack, n.page.Child(i))
 			}
 		})
 	}

@@ -71,7 +71,7 @@ func (n node) row(i, flip int) (key, value []byte) {
 // records calls fn for the records of keys whose heads verify. It returns the offset up to which the
 // leaf is intact.
 func (n node) records(fn func(id, stored []byte)) (intact int) {
-	whole := true
+	intactSoFar := true
 	plausible := false
 	next := boltfile.ElementAt(n.count) // where the element should begin
 
@@ -100,7 +100,7 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 			}
 		}
 
-		if whole = whole && verified; whole {
+		if intactSoFar = intactSoFar && verified; intactSoFar {
 			intact = next
 		}
 	}

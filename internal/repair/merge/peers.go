@@ -138,9 +138,9 @@ func (r *Reader) file(ctx context.Context, i int) (*file, error) {
 	}
 
 	if f := r.files[i]; f != nil {
-		now, err := os.Stat(r.paths[i])
-		sameFile := err == nil && os.SameFile(now, f.info)
-		if sameFile && (now.ModTime().Equal(f.info.ModTime()) || time.Now().Before(r.rescan[i])) {
+		info, err := os.Stat(r.paths[i])
+		sameFile := err == nil && os.SameFile(info, f.info)
+		if sameFile && (info.ModTime().Equal(f.info.ModTime()) || time.Now().Before(r.rescan[i])) {
 			return f, nil
 		}
 		f.close()

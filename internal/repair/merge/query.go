@@ -76,17 +76,17 @@ func (f *file) answer(v *version, q query, yield func(item) bool) {
 		}
 	}
 
-	wanted := func(key []byte) bool { return bytes.Compare(key, q.After) > 0 }
+	afterCursor := func(key []byte) bool { return bytes.Compare(key, q.After) > 0 }
 	switch {
 	case q.Bucket != "":
 		for _, it := range f.rows(v, q.Bucket) {
-			if wanted(it.Key) && !yield(it) {
+			if afterCursor(it.Key) && !yield(it) {
 				return
 			}
 		}
 	case q.IDs != nil:
 		for _, id := range q.IDs {
-			if !wanted(id) {
+			if !afterCursor(id) {
 				continue
 			}
 			if it, found := f.value(v, id); found && !yield(it) {
@@ -96,7 +96,7 @@ func (f *file) answer(v *version, q query, yield func(item) bool) {
 	default:
 		for i := f.firstPlace(max(q.From, blockOf(q.After))); i < len(f.places) && f.places[i].block <= q.To; i = f.firstPlace(f.places[i].block + 1) {
 			for _, it := range f.heads(v, f.places[i].block) {
-				if wanted(it.Key) && !yield(it) {
+				if afterCursor(it.Key) && !yield(it) {
 					return
 				}
 			}
@@ -177,11 +177,11 @@ func (f *file) copiesOf(v *version, id []byte) (copies []stored) {
 	}
 
 	first := copies[0]
-	other := func(s stored) bool { return s.key != first.key }
-	if !f.isLive(v, first.page) && slices.ContainsFunc(copies, other) {
+	hasOtherKey := func(s stored) bool { return s.key != first.key }
+	if !f.isLive(v, first.page) && slices.ContainsFunc(copies, hasOtherKey) {
 		return nil // nothing says which is right
 	}
-	return slices.DeleteFunc(copies, other)
+	return slices.DeleteFunc(copies, hasOtherKey)
 }
 
 // value returns the best copy of a record.

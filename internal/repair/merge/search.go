@@ -76,13 +76,13 @@ type candidate struct {
 
 // pool returns the distinct items of up to 64 lists, in order of key.
 func pool(lists [][]item) (all []candidate) {
-	at := map[uint64]int{}
+	indexByHash := map[uint64]int{}
 	for bit, list := range lists {
 		for _, it := range list {
-			i, ok := at[it.Hash]
+			i, ok := indexByHash[it.Hash]
 			if !ok {
 				i = len(all)
-				at[it.Hash] = len(all)
+				indexByHash[it.Hash] = len(all)
 				all = append(all, candidate{item: it})
 			}
 			all[i].in |= 1 << bit
@@ -103,16 +103,16 @@ func combine(lists [][]item, want digest.Sum) ([]item, bool) {
 
 	lists = lists[:min(len(lists), 64)]
 	all := pool(lists)
-	every := uint64(1)
+	allLists := uint64(1)
 	var masks []uint64
 	for bit := 1; bit < len(lists); bit++ {
 		if len(lists[bit]) > 0 {
 			masks = append(masks, 1|1<<bit)
-			every |= 1 << bit
+			allLists |= 1 << bit
 		}
 	}
 
-	for _, mask := range append(masks, every) {
+	for _, mask := range append(masks, allLists) {
 		for _, runs := range []bool{true, false} {
 			if items, ok := correct(all, mask, runs, want); ok {
 				return items, true
@@ -126,36 +126,36 @@ func combine(lists [][]item, want digest.Sum) ([]item, bool) {
 // that are in the same lists change together, as the records of a lost page do.
 func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []item, ok bool) {
 	var changes []digest.Sum
-	var have digest.Sum
-	change := make([]int, len(all)) // of each candidate, counted from 1
+	var firstSum digest.Sum
+	changeOf := make([]int, len(all)) // of each candidate, counted from 1
 	previous := mask
 
 	for i, c := range all {
-		in := c.in & mask
-		if in == 0 {
+		inLists := c.in & mask
+		if inLists == 0 {
 			continue
 		}
-		if in&1 != 0 {
-			have.Add(c.Hash)
+		if inLists&1 != 0 {
+			firstSum.Add(c.Hash)
 		}
 
-		if in != mask {
-			if in != previous || !runs {
+		if inLists != mask {
+			if inLists != previous || !runs {
 				changes = append(changes, digest.Sum{})
 			}
-			change[i] = len(changes)
-			if in&1 != 0 {
+			changeOf[i] = len(changes)
+			if inLists&1 != 0 {
 				changes[len(changes)-1].Remove(c.Hash)
 			} else {
 				changes[len(changes)-1].Add(c.Hash)
 			}
 		}
-		previous = in
+		previous = inLists
 	}
 
-	chosen, ok := search(changes, want.Minus(have))
+	chosen, ok := search(changes, want.Minus(firstSum))
 	for i := 0; ok && i < len(all); i++ {
-		if (all[i].in&1 != 0) != slices.Contains(chosen, change[i]-1) {
+		if (all[i].in&1 != 0) != slices.Contains(chosen, changeOf[i]-1) {
 			items = append(items, all[i].item)
 		}
 	}

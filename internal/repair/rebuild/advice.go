@@ -28,11 +28,11 @@ func (s *Stage) advice() string {
 }
 
 // refuse returns the error with which the member exits.
-func (s *Stage) refuse(why error) error {
-	if errors.Is(why, repairlog.ErrDisabled) {
-		return fmt.Errorf("%w. This member cannot repair itself: %w. Restart it without that flag. %s", s.Cause, why, keep)
+func (s *Stage) refuse(reason error) error {
+	if errors.Is(reason, repairlog.ErrDisabled) {
+		return fmt.Errorf("%w. This member cannot repair itself: %w. Restart it without that flag. %s", s.Cause, reason, keep)
 	}
-	return fmt.Errorf("%w. This member cannot repair itself: %w. %s", s.Cause, why, s.advice())
+	return fmt.Errorf("%w. This member cannot repair itself: %w. %s", s.Cause, reason, s.advice())
 }
 
 func hex(id uint64) string { return strconv.FormatUint(id, 16) }

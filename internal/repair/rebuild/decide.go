@@ -78,9 +78,9 @@ func decide(f facts) action {
 		return action{verb: stop, why: "this member was removed from the cluster"}
 	}
 
-	heard := f.settled || (f.certain && !f.some(silent))
+	doneWaiting := f.settled || (f.certain && !f.some(silent))
 	if f.entry != nil {
-		return decideEntry(f, heard)
+		return decideEntry(f, doneWaiting)
 	}
 
 	source, found := f.source(f.needs)
@@ -89,15 +89,15 @@ func decide(f facts) action {
 	switch {
 	case f.valueOnly && f.replayable:
 		return action{verb: replay}
-	case downgrade && !f.replayable && !heard:
+	case downgrade && !f.replayable && !doneWaiting:
 		return action{verb: await, why: "waiting for a member with checksums to connect"}
 	case untried && (!f.replayable || !downgrade):
 		return action{verb: pull, peer: source.id, atLeast: f.needs}
-	case f.replayable && (heard || found):
+	case f.replayable && (doneWaiting || found):
 		return action{verb: replay}
 	case found && (source.failures%mergeEvery != 0 || !f.mayMerge):
 		return action{verb: pull, peer: source.id, atLeast: f.needs}
-	case !heard && !found:
+	case !doneWaiting && !found:
 		return action{verb: await, why: "waiting for the other members to connect"}
 	case f.mayMerge:
 		return action{verb: merge}
@@ -110,17 +110,17 @@ func decide(f facts) action {
 }
 
 // decideEntry returns the next action for an entry that needs a value.
-func decideEntry(f facts, heard bool) action {
+func decideEntry(f facts, doneWaiting bool) action {
 	e := f.entry
 	source, found := f.source(max(f.needs, e.index))
 	preferred := source.failures == 0 && !f.downgrades(source)
 
 	switch {
-	case found && f.downgrades(source) && !heard:
+	case found && f.downgrades(source) && !doneWaiting:
 		return action{verb: await, why: "waiting for a member with checksums to connect"}
 	case found && (preferred || !f.replayable):
 		return action{verb: pull, peer: source.id, atLeast: max(f.needs, e.index)}
-	case !heard:
+	case !doneWaiting:
 		return action{verb: await, why: "waiting for the other members to connect"}
 	case f.replayable:
 		return action{verb: replay}
@@ -163,14 +163,14 @@ func (f facts) downgrades(p peer) bool { return f.checksums && !p.Checksums }
 // source returns the best member from which to pull a state at index or beyond. It prefers checksums, and
 // avoids the leader.
 func (f facts) source(index uint64) (best peer, found bool) {
-	able := slices.DeleteFunc(slices.Clone(f.peers), func(p peer) bool {
+	candidates := slices.DeleteFunc(slices.Clone(f.peers), func(p peer) bool {
 		return p.presence != running || p.Applied < max(index, 1)
 	})
-	if len(able) == 0 {
+	if len(candidates) == 0 {
 		return peer{}, false
 	}
 	rank := map[bool]int{true: 1}
-	return slices.MinFunc(able, func(a, b peer) int {
+	return slices.MinFunc(candidates, func(a, b peer) int {
 		return cmp.Or(cmp.Compare(a.failures, b.failures), cmp.Compare(rank[b.Checksums], rank[a.Checksums]),
 			cmp.Compare(rank[a.Leader], rank[b.Leader]), cmp.Compare(b.Applied, a.Applied))
 	}), true

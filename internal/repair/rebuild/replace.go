@@ -37,8 +37,8 @@ func (s *Stage) adopt(r *raftstore.Replacement) (aside string, err error) {
 		return aside, nil
 	}
 	// An intent may be left. The next attempt must not write the file that it names.
-	if failed := raftstore.Recover(s.WAL, s.State, s.Logger); failed != nil {
-		return "", finalError{errors.Join(err, failed)}
+	if recoverErr := raftstore.Recover(s.WAL, s.State, s.Logger); recoverErr != nil {
+		return "", finalError{errors.Join(err, recoverErr)}
 	}
 	return "", errors.Join(err, durable.Remove(r.Path))
 }

@@ -144,7 +144,7 @@ func (s *Stage) Run(ctx context.Context) error {
 	advised := begun.Add(2*connectGrace - adviceInterval)
 	for {
 		peers, removed := s.survey(ctx)
-		done, err := s.round(ctx, facts{
+		result, err := s.round(ctx, facts{
 			needs: s.log.After, replayable: s.log.After == 0 && s.log.Last > 0, mayMerge: !s.mergeOver, removed: removed,
 			settled: time.Since(begun) > connectGrace, certain: s.certain, peers: peers, valueOnly: repair.ValueDamage(s.Cause) != nil,
 			checksums: s.Checksums,
@@ -153,7 +153,7 @@ func (s *Stage) Run(ctx context.Context) error {
 		pause := roundInterval
 		switch {
 		case err == nil:
-			s.History.Record(done)
+			s.History.Record(result)
 			return s.updateNote(nil)
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -204,15 +204,15 @@ func (s *Stage) examine() (err error) {
 	}
 	s.certain = s.Last.Conf != nil || len(s.log.Memberships) > 0
 
-	reached := uint64(1) // by the log, at least
+	minLastIndex := uint64(1) // by the log, at least
 	if file, err := fsm.Inspect(s.State); err == nil && file.Membership != nil {
 		s.logRepair.Synced = inspected{file}
 		s.learn(Membership{file.MembershipIndex, file.Membership})
 		s.certain = s.certain || file.Index >= s.log.After
-		reached = max(reached, file.Index)
+		minLastIndex = max(minLastIndex, file.Index)
 	}
 
-	if !s.logDamaged && s.log.Last < reached { // a new state would hide that entries and the vote are lost
+	if !s.logDamaged && s.log.Last < minLastIndex { // a new state would hide that entries and the vote are lost
 		s.Cause = errors.Join(s.Cause, raftstore.ErrLogBehindState)
 		s.logDamaged = true
 	}
@@ -245,8 +245,8 @@ func (s *Stage) round(ctx context.Context, f facts) (repairlog.Repair, error) {
 	return s.act(ctx, a)
 }
 
-func (s *Stage) act(ctx context.Context, a action) (done repairlog.Repair, err error) {
-	done = repairlog.Repair{Kind: repairlog.State, Damage: s.damage()}
+func (s *Stage) act(ctx context.Context, a action) (result repairlog.Repair, err error) {
+	result = repairlog.Repair{Kind: repairlog.State, Damage: s.damage()}
 
 	switch a.verb {
 	case markMissing:
@@ -254,31 +254,31 @@ func (s *Stage) act(ctx context.Context, a action) (done repairlog.Repair, err e
 	case lose:
 		h := s.note.Load().Halt
 		if err = s.updateNote(h, h.Entry); err == nil {
-			done = s.reportLoss(h)
+			result = s.reportLoss(h)
 		}
 	case pull:
 		s.report("copying the database from member " + hex(a.peer))
-		done.Source = "member " + hex(a.peer)
-		if done.Aside, err = s.Pull(ctx, a.peer, a.atLeast); err != nil {
+		result.Source = "member " + hex(a.peer)
+		if result.Aside, err = s.Pull(ctx, a.peer, a.atLeast); err != nil {
 			s.failures[a.peer]++
 			err = attemptError{fmt.Errorf("copy the database of member %s: %w", hex(a.peer), err)}
 		}
 	case replay:
-		done.Source = "the log of this member"
+		result.Source = "the log of this member"
 		s.values.close()
-		if done.Aside, err = raftstore.SetAside(s.State); err != nil {
+		if result.Aside, err = raftstore.SetAside(s.State); err != nil {
 			err = finalError{err}
 		}
 	case merge:
-		done.Source = "the intact parts of damaged databases"
-		done.Aside, err = s.merge(ctx)
+		result.Source = "the intact parts of damaged databases"
+		result.Aside, err = s.merge(ctx)
 	case stop:
 		err = finalError{errors.New(a.why)}
 	case await:
 		s.report(a.why)
 		err = errors.New(a.why)
 	}
-	return done, err
+	return result, err
 }
 
 // damage describes the cause for the history of repairs, which must name no keys.

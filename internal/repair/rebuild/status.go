@@ -144,16 +144,16 @@ func (s *Stage) survey(ctx context.Context) (peers []peer, removed bool) {
 	defer cancel()
 
 	answers := map[uint64]*peer{}
-	var asking sync.WaitGroup
+	var requests sync.WaitGroup
 	for _, link := range s.Mesh.Peers() {
 		removed = removed || errors.Is(link.LastError, mesh.ErrRemoved)
 		p := &peer{id: link.ID}
 		answers[p.id] = p
 		if link.Inbound || link.Outbound {
-			asking.Go(func() { s.ask(ctx, p) })
+			requests.Go(func() { s.ask(ctx, p) })
 		}
 	}
-	asking.Wait()
+	requests.Wait()
 
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		s.learn(answers[id].Membership)
@@ -187,13 +187,13 @@ func (s *Stage) ask(ctx context.Context, p *peer) {
 		p.presence = outdated
 	}
 
-	var got status
-	if err != nil || json.Unmarshal(answer, &got) != nil {
+	var reported status
+	if err != nil || json.Unmarshal(answer, &reported) != nil {
 		return
 	}
-	p.status = got
+	p.status = reported
 	p.presence = repairing
-	if got.Running {
+	if reported.Running {
 		p.presence = running
 	}
 }

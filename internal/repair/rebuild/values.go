@@ -156,9 +156,9 @@ func (s *Stage) findValue(ctx context.Context, h *halt, peers []peer, own repair
 			ids = append(ids, p.id)
 		}
 	}
-	asking, cancel := context.WithTimeout(ctx, valueTimeout)
+	askCtx, cancel := context.WithTimeout(ctx, valueTimeout)
 	defer cancel()
-	for _, a := range repair.Ask(asking, s.Mesh, ids, []repair.Rev{{ID: string(h.Entry.ID), Key: string(h.Key)}}) {
+	for _, a := range repair.Ask(askCtx, s.Mesh, ids, []repair.Rev{{ID: string(h.Entry.ID), Key: string(h.Key)}}) {
 		if c := a.Copies[0]; c.State == repair.Intact {
 			return c.Record, "member " + hex(a.Peer)
 		}
