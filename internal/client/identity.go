@@ -97,6 +97,7 @@ func SameCluster(ctx context.Context, source, dest *clientv3.Client, key string)
 		return false, rpctypes.Error(err)
 	}
 	defer dest.Revoke(ctx, clientv3.LeaseID(id)) //nolint:errcheck // otherwise it expires
+
 	// After a linearizable read, the source has applied the grant if it has it.
 	if _, err := source.Get(ctx, key, clientv3.WithCountOnly()); err != nil {
 		return false, err
@@ -161,7 +162,7 @@ func (o *Options) identityAt(ctx context.Context, endpoint string) (id Identity)
 	return id
 }
 
-// RequireOneCluster is oneCluster for the endpoints of a command that copies. It warns about
+// RequireOneCluster is CheckOneCluster for the endpoints of a command that copies data. It warns about
 // those that it could not check.
 func (o *Options) RequireOneCluster(ctx context.Context) error {
 	unknown, err := o.CheckOneCluster(ctx, o.Endpoints)

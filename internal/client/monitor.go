@@ -79,7 +79,7 @@ func (m *Monitor) options(dial DialFunc, creds credentials.TransportCredentials)
 	}
 }
 
-// recordResult records that a connection works (why is nil), or why not. A provisional cause does
+// recordResult records that a connection works (failure is nil), or why not. A provisional cause does
 // not replace a definite one.
 func (m *Monitor) recordResult(endpoint *endpointState, failure *cause) {
 	m.mu.Lock()
@@ -158,6 +158,7 @@ func (n *monitoredCredentials) ClientHandshake(ctx context.Context, authority st
 	endpoint := n.monitor.byConn[raw]
 	delete(n.monitor.byConn, raw)
 	n.monitor.mu.Unlock()
+
 	conn, info, err := n.TransportCredentials.ClientHandshake(ctx, authority, raw)
 	if endpoint == nil {
 		return conn, info, err
@@ -242,6 +243,7 @@ func (m *Monitor) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.Cl
 func (m *Monitor) explain(ctx context.Context, err error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	u := &UnreachableError{}
 	switch code := status.Code(err); {
 	case code == codes.Unavailable:
@@ -252,7 +254,7 @@ func (m *Monitor) explain(ctx context.Context, err error) error {
 		if errcode.Find(err) != nil { // the deadline was the server's
 			m.remember(err)
 		}
-	case code != codes.Canceled || ctx.Err() != nil || m.viable.Err() == nil:
+	case code != codes.Canceled || ctx.Err() != nil || m.viable.Err() == nil: // not canceled by giveUp
 		return err
 	}
 	return m.describe(u, err)
@@ -318,6 +320,7 @@ func (m *Monitor) Rejection() *UnreachableError {
 			return nil
 		}
 	}
+
 	_, down, hint := m.summary(false)
 	if len(down) == 0 {
 		return nil

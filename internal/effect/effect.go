@@ -93,6 +93,7 @@ func (e *Effect) compareUser(name string) UserChange {
 	c := UserChange{Name: name, Deleted: old != nil && e.after.ended.users[name]}
 	c.Added = next != nil && (old == nil || c.Deleted)
 	c.NewPassword = !c.Added && !c.Deleted && old.Credential() != next.Credential()
+
 	roles := fmt.Sprintf("%q %q", rolesOf(old), rolesOf(next))
 	if _, known := e.byRoles[roles]; !known {
 		e.byRoles[roles] = e.compareGrants(grantsOf(e.before.Auth, old), grantsOf(e.after.Auth, next))

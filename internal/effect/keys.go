@@ -36,9 +36,9 @@ func union(spans []Span) (keys Keys) {
 	for _, s := range spans {
 		switch last := len(keys) - 1; {
 		case !s.endsAfter(s.From): // it has no keys
-		case last < 0 || (keys[last].To != "" && keys[last].To < s.From):
+		case last < 0 || (keys[last].To != "" && keys[last].To < s.From): // a gap separates it from the last span
 			keys = append(keys, s)
-		case keys[last].To != "" && s.endsAfter(keys[last].To):
+		case keys[last].To != "" && s.endsAfter(keys[last].To): // it extends the last span
 			keys[last].To = s.To
 		}
 	}

@@ -63,6 +63,7 @@ func (s *State) lineage() *lineage {
 			continue
 		}
 
+		// A certificate that its own holder has requested is a renewal.
 		l.renews[c.GetSerial()] = parent
 		if !recorded[parent] {
 			l.untraced[requester] = append(l.untraced[requester], c)

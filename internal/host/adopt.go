@@ -69,7 +69,7 @@ func (h *Host) CurrentURLs(peerURLs []string) []string {
 // CheckAdoption refuses settings that would convert a member without --adopt-ca, or abandon an adoption too late.
 func (h *Host) CheckAdoption() error {
 	switch stage := config.StageOf(h.Config); {
-	case h.Config.AdoptCA:
+	case h.Config.AdoptCA: // valid at every stage
 	case stage == config.WithoutCA:
 		return fmt.Errorf("--cluster-secret-file %s: the member in --data-dir %q has run without the built-in CA, "+
 			"and the secret alone would lock out its peers and clients. The directory is unchanged: "+
@@ -104,6 +104,7 @@ func (h *Host) checkOldPeers() error {
 		return fmt.Errorf("--adopt-ca: the cluster of --data-dir %q is moving from http to its own peer certificates: "+
 			"finish that on all members first", h.Dir.Path)
 	}
+
 	_, urls := h.resumesAs()
 	_, listensWithTLS := config.FirstSecure(h.Given.ListenPeerURLs)
 	usedTLS := config.AllSecure(h.ID.PeerURLs)

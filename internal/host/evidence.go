@@ -86,6 +86,7 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 		}
 	}
 
+	// Detect a source of peers that was configured only after the member had formed a cluster alone.
 	onlySelf := h.Given.InitialCluster != "" && !strings.Contains(h.Given.InitialCluster, ",")
 	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && (!e.Settings.Consent || (c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs))) {
 		e.Dir.LateSource = config.PeerSourceOf(h.Given).Flag
@@ -237,6 +238,7 @@ func (h *Host) findSeat(ctx context.Context, e *start.Evidence, p *start.Peer) {
 	if len(p.Members) == 0 || len(ownURLs) == 0 {
 		return
 	}
+
 	i := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return bootstrap.SpelledAlike(m.PeerURLs, ownURLs) })
 	if i < 0 && !e.Settings.Consent {
 		id, _ := RunningOf(*p).Find(ctx, h.Resolver.LookupHost, ownURLs) // a name that does not resolve matches nothing
@@ -245,6 +247,7 @@ func (h *Host) findSeat(ctx context.Context, e *start.Evidence, p *start.Peer) {
 	if i < 0 {
 		return
 	}
+
 	if p.Seat = p.Members[i]; p.Seat.Name == "" && !e.Settings.Consent && e.Blank() {
 		if _, err := h.Locate(ctx, e.Discovery.Plan, RunningOf(*p)); err != nil {
 			p.Mismatch = err.Error()

@@ -117,6 +117,7 @@ func (h *Host) SaveMembership(path string, members *fsm.Members, hadLeader bool)
 			peers = append(peers, bootstrap.Member{ID: m.ID, PeerURLs: h.CurrentURLs(m.PeerURLs)})
 		}
 	}
+
 	e := h.Evidence()
 	e.Record, _ = h.findMembership(path) // a damaged host record is replaced
 	next := start.NextRecord(e, peers, hadLeader)
@@ -134,10 +135,13 @@ func (h *Host) writeMembership(path string, record *start.Record) error {
 	if old, _ := os.ReadFile(path); strings.TrimSpace(string(old)) == string(raw) {
 		return nil
 	}
+
 	if err := durable.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	err = durable.WriteFile(path, append(raw, '\n'), 0o600)
+
+	// Once the new record is stored, remove those under the member's former names.
 	for _, old := range h.renamedMemberships(path) {
 		if r, _ := h.loadMembership(old); err == nil && r != nil && !r.InUse {
 			err = os.Remove(old)

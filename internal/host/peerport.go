@@ -41,10 +41,12 @@ func (h *Host) isClientPort(peer url.URL, advertised config.URLs) bool {
 	if len(listeners) == 0 {
 		listeners = config.ListenURLs(advertised, config.Network{})
 	}
+
 	mayBeForwarded := len(h.Given.ListenPeerURLs) > 0
 	if mayBeForwarded && !slices.ContainsFunc(advertised, func(u url.URL) bool { return u.Host == peer.Host }) {
 		return false
 	}
+
 	peerListener := config.ListenURLs(config.URLs{peer}, config.LocalNetwork())[0]
 	return slices.ContainsFunc(listeners, func(u url.URL) bool {
 		overlaps := u.Hostname() == peerListener.Hostname() || config.IsWildcard(u.Hostname()) || config.IsWildcard(peerListener.Hostname())

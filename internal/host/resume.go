@@ -111,6 +111,7 @@ func (h *Host) CompleteURLs(ctx context.Context, waiting func(string)) error {
 	case h.Restored(), h.ID.Started && len(h.ID.ClientURLs) == 0 && onlySourceKnows:
 		return h.describeRestored(ctx, waiting)
 	}
+
 	h.Log.Info().Str("data-dir", h.Dir.Path).Str("member-id", fmt.Sprintf("%x", h.ID.MemberID)).Msg("continuing from the data directory; discovery is skipped")
 	h.followName(ctx)
 	return h.followAddress(ctx, waiting)

@@ -144,7 +144,7 @@ func (x *exchange) learn(members []takeover.Member) {
 	}
 }
 
-// survey asks all other members once. running describes those that run etcd, or that may. seen says that the
+// survey asks all other members once. running describes those that run etcd, or that may. sawEtcd says that the
 // previous round has found one.
 func (x *exchange) survey(ctx context.Context, sawEtcd bool) (reports []takeover.Report, running string) {
 	urls := slices.Sorted(maps.Keys(x.peers))

@@ -147,6 +147,7 @@ func Ask(ctx context.Context, m Mesh, peers []uint64, revs []Rev) []Answer {
 	return answers
 }
 
+// askOne repeats the call until the peer has responded for all revs, because responseBytes limits each response.
 func askOne(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy, healthy bool, err error) {
 	for {
 		remaining := revs[len(copies):]

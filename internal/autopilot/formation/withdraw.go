@@ -70,7 +70,7 @@ func shouldWithdraw(self Status, hosts []Status) bool {
 	outdated := self.Size != 0 && self.Size != len(self.Plan)
 	for _, t := range self.Plan {
 		switch h := self.Plan.holder(t, hosts); {
-		case t.equal(self.Ticket):
+		case t.equal(self.Ticket): // this host's own ticket
 		case h.withdrew(t):
 			outdated = true
 		case !h.Revocable || !h.consentsTo(self.Plan):

@@ -44,7 +44,7 @@ func DNS(hosts bootstrap.HostLookup, name string) List {
 	}
 }
 
-// CheckName validates a value of --discovery-dns. usualPort is the one that applies if it has none.
+// CheckName validates a value of --discovery-dns. defaultPort applies if the name has no port.
 func CheckName(name, defaultPort string) error {
 	host, port := Split(name)
 	_, err := bootstrap.ParseURLs("", []string{"http://" + net.JoinHostPort(host, cmp.Or(port, defaultPort))})
@@ -176,10 +176,11 @@ func (s *Source) find(ctx context.Context, advertised []string, entries []entry)
 		port = u.Port()
 	}
 
+	// No URL matched literally, so compare the resolved addresses.
 	found := bootstrap.Unknown
 	for i, e := range entries {
 		switch {
-		case port != "" && e.port != port:
+		case port != "" && e.port != port: // not the advertised port
 		case !slices.ContainsFunc(s.resolve(ctx, e.host), func(a netip.Addr) bool { return slices.Contains(own, a) }):
 		case found == bootstrap.Unknown:
 			found = i

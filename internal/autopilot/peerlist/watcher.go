@@ -42,10 +42,12 @@ func (w *Watcher) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		began := time.Now()
 		lookupCtx, cancel := context.WithTimeout(ctx, LookupTimeout)
 		answer, err := w.source.Lookup(lookupCtx, w.self)
 		cancel()
+
 		// The answer must last until the next one, which may take longer.
 		w.latest.Store(&result{answer, err, time.Now().Add(3*w.interval + 2*time.Since(began))})
 		wait.For(ctx, w.interval)

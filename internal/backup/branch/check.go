@@ -32,7 +32,7 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 		case o.replaces(b) && (isHead || !slices.Contains(heads, b)):
 			f.Conflict = t.claimed(b, o)
 			return f
-		case !o.restorable():
+		case !o.restorable(): // without a snapshot, it cannot compete
 		case isHead && t.lacks(b, o) && reportedBehind:
 			f.Conflict += fmt.Sprintf(" (another candidate is incarnation %s: %s)", t.Selector(o), t.Describe(o))
 		case isHead && t.lacks(b, o):

@@ -65,6 +65,7 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 	if c.Head, err = c.tree.head(r); err != nil {
 		return c, err
 	}
+	// Store 0 is the source of the restore, and store 1 is the destination of the new cluster's backups.
 	if own := t.Find(c.Head.ID); r.Copy && own != nil && slices.Contains(own.stores, 1) {
 		return c, fmt.Errorf("--restore-copy requires a --backup-to of its own, but %s has backups of the original (incarnation %s); to replace the original instead, remove the flag", t.listings[1].Store.Name, own.ID)
 	}
@@ -183,7 +184,7 @@ func (t *Tree) noBackups() error {
 }
 
 // ambiguous returns an error that lists the candidates: the heads that have backups, the nearest branch with
-// backups before each other head, and the branch also, unless that is nil.
+// backups before each other head, and extra, unless that is nil.
 func (t *Tree) ambiguous(extra *Branch, format string, args ...any) error {
 	heads := t.Heads()
 	e := &AmbiguousError{}
@@ -245,6 +246,7 @@ func (c Choice) Window(target segment.Target) (*Branch, segment.Window, error) {
 	if err == nil {
 		return b, w, nil
 	}
+
 	err = fmt.Errorf("incarnation %s in %s: %w", b.ID, t.where(b), err)
 	for _, o := range t.filter(func(o *Branch) bool { return target != segment.Target{} && o.restorable() && t.related(o, b) }) {
 		if _, outside := segment.Find(o.Windows(), target); outside == nil {

@@ -13,7 +13,7 @@ import (
 // their files are copied together, a wrong clock causes the same pattern.
 
 // histories is backup.Histories, except that it does not split where a clock explains the lower revision.
-// in has the indexes of the listings that contain each snapshot.
+// listedIn has the indexes of the listings that contain each snapshot.
 func (t *Tree) histories(snapshots []backup.Stored, listedIn map[backup.Name][]int) (all []backup.History) {
 	split := backup.Histories(snapshots)
 	series := map[string][]backup.Stored{} // by branch ID, in the order of their times

@@ -31,6 +31,7 @@ func (t *Tree) group() {
 	listedIn := map[backup.Name][]int{}
 	for i, l := range t.listings {
 		for _, s := range l.Snapshots {
+			// A snapshot that is in several stores counts once.
 			if listedIn[s.Name] = append(listedIn[s.Name], i); len(listedIn[s.Name]) == 1 {
 				all.Snapshots = append(all.Snapshots, s)
 			}
@@ -96,7 +97,7 @@ func inferredID(first backup.Name) string {
 	return fmt.Sprintf("%x", sum[:16])
 }
 
-// rewinds reports whether the snapshot s lacks changes that earlier segments of b have. in has the indexes of
+// rewinds reports whether the snapshot s lacks changes that earlier segments of b have. listedIn has the indexes of
 // the listings that contain s. A leader with a slow clock causes the same pattern, so the result is true only
 // if the cluster cannot have continued the segments: s is in another store, or was taken without continuous
 // backup.
@@ -140,6 +141,7 @@ func (t *Tree) inferRestores() {
 		}
 	}
 
+	// A damaged record or claim is still evidence of a branch. Its name contains the branch's ID, or the parent's.
 	for i, l := range t.listings {
 		for _, name := range l.Damaged {
 			var b *Branch

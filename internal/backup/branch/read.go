@@ -98,9 +98,10 @@ func (l *Listing) parents() (ids []string) {
 	return ids
 }
 
-// load reads the listed records, and the claims on the given parents. known caches the records by name.
+// load reads the listed records, and the claims on the given parents. cache holds the records by name.
 func (l *Listing) load(ctx context.Context, parents []string, cache map[string]Record) error {
 	var readErr error
+	// checkRead reports whether an object was read. A missing or damaged one does not fail the load.
 	checkRead := func(name string, err error) bool {
 		if errors.Is(err, errDamaged) {
 			l.Damaged = append(l.Damaged, name)

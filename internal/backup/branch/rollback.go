@@ -42,12 +42,14 @@ func (t *Tracker) takeBaseline(ctx context.Context) {
 	if t.baseline.valid() {
 		return
 	}
+
 	leads, changed := t.o.Member.Leads()
 	t.baseline = nil
 	if t.o.Store.Own {
 		leads = true
 		changed = nil
 	}
+
 	now := t.o.Now()
 	if leads && t.sync(ctx) == nil {
 		t.baseline = &baseline{t.o.Member.State(), now, changed}

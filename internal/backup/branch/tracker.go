@@ -68,6 +68,7 @@ type Tracker struct {
 	claims  map[string][]Claim          // on other branches
 	ends    map[string][]segment.Stored // of the other branches
 
+	// foreign is the cached result of hasForeign, from foreignAt. aliveAt is when Examine last requested a snapshot.
 	foreign            bool
 	foreignAt, aliveAt time.Time
 }
@@ -256,7 +257,7 @@ func (t *Tracker) hasForeign(ctx context.Context) bool {
 	t.foreignAt = time.Now()
 
 	ownPrefix := fmt.Sprintf("conclave-%016x-", t.o.Cluster)
-	for _, after := range []string{ownPrefix + "~", ""} {
+	for _, after := range []string{ownPrefix + "~", ""} { // "~" sorts after all names with this cluster's prefix
 		_ = t.o.Store.ListFrom(ctx, "conclave-", after, func(name string, _ int64) bool { // the result is only a note
 			_, isSnapshot := backup.ParseName(name)
 			_, isSegment := segment.ParseName(name)

@@ -103,6 +103,7 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 		return Decision{Reason: reason}
 	}
 
+	// The hosts agree in three stages: on the target time, on the backups, and on the state that they build from them.
 	if p, ok := find(present, func(p Status) bool { return p.Time != 0 && p.Time != self.Time }); ok && self.Time != 0 && !self.Relative {
 		return Decision{Action: Refuse, Reason: timeConflict(self, p)}
 	}

@@ -56,6 +56,7 @@ func ListNamed(ctx context.Context, s Store, prefix string) (Catalog, error) {
 func ListSnapshots(ctx context.Context, s Store, cluster uint64, now time.Time) (all []backup.Stored, err error) {
 	for _, century := range slices.Compact([]int{min(now.Year()/100, 20), max(now.Year()/100, 20)}) {
 		prefix := fmt.Sprintf("conclave-%016x-%d", cluster, century)
+		// If the listing runs into segments, restart it after their series, which may be very long.
 		for after, restart := "", true; restart && err == nil; {
 			restart = false
 			err = s.ListFrom(ctx, prefix, after, func(text string, size int64) bool {
@@ -94,6 +95,7 @@ const page = 1000
 
 // Containing searches backward from an index for usable segments with that entry.
 func (r Series) Containing(ctx context.Context, s Store, index uint64, usable func(Name) bool) (found []Stored, err error) {
+	// Names sort by their first index, so look further back in each round, until a segment is found or index 0 is reached.
 	for step, from := uint64(page/2), index; from > 0 && len(found) == 0 && err == nil; step *= 4 {
 		from = index - min(step, index)
 		err = s.ListFrom(ctx, r.prefix(), r.before(from), func(text string, size int64) bool {
@@ -122,14 +124,15 @@ func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, erro
 		case n == 0: // a step too far costs a request for each page of delete markers
 			high = from
 			step *= 2
-		case n+len(c.Others) < page, c.Segments[n-1].First == low:
+		case n+len(c.Others) < page, c.Segments[n-1].First == low: // the listing has reached the end, or makes no progress
 			return c.Segments, nil
-		default:
+		default: // a full page, so more segments may follow
 			if low = c.Segments[n-1].First; low > high {
 				high = 2 * low
 			}
 		}
 
+		// Once there is a lower bound, bisect.
 		if low > 0 {
 			step = min(step, (high-low)/2+1)
 		}

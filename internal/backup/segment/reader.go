@@ -86,10 +86,12 @@ func (r Reader) Entries(ctx context.Context, w Window, from Position) iter.Seq2[
 		if len(w.Segments) == 0 {
 			return
 		}
+
 		c := cursor{Reader: r, at: from.ID, end: w.Segments.End().Last, yield: yield, good: Point{from.Index, from.Revision, time.Unix(0, from.Time)}}
 		if i := slices.IndexFunc(w.Bases, func(b backup.Stored) bool { return b.Index == from.Index }); i >= 0 {
 			c.good = pointOf(w.Bases[i])
 		}
+
 		if err := c.run(ctx, w); unusable(err) {
 			yield(Entry{}, &BrokenError{Last: c.good, Err: err})
 		} else if err != nil {
@@ -111,6 +113,8 @@ type cursor struct {
 	zstd  *zstd.Decoder
 }
 
+// run yields the entries up to c.end. If a segment is missing or unusable, it lists the store for another one with
+// the same entries. Other errors are retried with a backoff.
 func (c *cursor) run(ctx context.Context, w Window) (err error) {
 	c.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(frameBytes))
 	if err != nil {
@@ -146,6 +150,7 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 			return cause
 		}
 
+		// Progress resets the limits on retries and listings.
 		if c.at.Index > startIndex {
 			cause = nil
 			failures = 0
@@ -160,6 +165,7 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 			if alternatives, err = c.alternatives(ctx, remaining[0].Name, bad); err == nil {
 				listCount++
 			} else {
+				// The store is unavailable, so the earlier errors prove nothing about its content.
 				bad = map[Name]bool{}
 				cause = nil
 				listCount = 0

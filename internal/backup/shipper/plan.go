@@ -51,6 +51,8 @@ func merges(list []segment.Stored) (groups []segment.Run, level int) {
 	return groups, level
 }
 
+// groupsIn returns the groups of a run that are ready to merge at a level. ended means that the run cannot grow,
+// so its last group need not be full.
 func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
 	var group segment.Run
 	size := int64(0)
@@ -138,6 +140,7 @@ func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.
 	}
 
 	for _, s := range c.Segments {
+		// A segment that is dated more than a day in the future counts as old too.
 		if age := now.Sub(s.To); s.Last <= horizon && (age > time.Duration(max(keep.Days-1, 1))*day || age < -day) {
 			out = append(out, s)
 		}

@@ -75,6 +75,7 @@ func (s *Shipper) seal() error {
 		s.backlog = backlog{scanned: p.Tip.Index}
 	}
 
+	// Scan for the first entry that changes anything for users. The backup lag counts from its time.
 	oldestChange := time.Now()
 	for !s.backlog.changed && s.backlog.scanned < applied.Index {
 		e, err := s.o.Member.Entry(s.backlog.scanned + 1)

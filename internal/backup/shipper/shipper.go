@@ -149,10 +149,12 @@ func (s *Shipper) Stats() Stats {
 	base := s.o.Member.Base()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	stats := s.stats
 	if !stats.Shipping {
 		return Stats{Segments: stats.Segments, Failures: stats.Failures, Gaps: stats.Gaps}
 	}
+
 	stats.Revision = s.progress.Tip.Revision
 	stats.Damage = cmp.Or(stats.Damage, s.failedTrial)
 	if !s.turn.exposed.IsZero() {
@@ -302,6 +304,7 @@ func (s *Shipper) Run(ctx context.Context) {
 		}
 	}
 
+	// The final attempt. If a segment is pending, the first step only uploads it, and a second one ships the later entries.
 	if _, t := s.state(); t.resumed {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalTimeout)
 		defer cancel()
@@ -357,6 +360,7 @@ func (s *Shipper) report(ctx context.Context, err error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch lastFailure := s.stats.Failure; {
@@ -365,6 +369,7 @@ func (s *Shipper) report(ctx context.Context, err error) {
 	case err != nil && lastFailure == "":
 		s.o.Log.Error().Err(err).Int64("revision", s.progress.Tip.Revision).Msg("continuous backup failed; retrying")
 	}
+
 	s.stats.Failure = ""
 	if err != nil {
 		s.stats.Failure = err.Error()

@@ -132,6 +132,7 @@ func (b *Budget) loneLimit() int64 { return b.system.Load() - b.system.Load()/16
 func (b *Budget) Measured(alive int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	// Holds are upper bounds, so clients had between nothing and b.peak of these bytes.
 	minOwn := alive - b.peak
 	lasting := b.lasting()

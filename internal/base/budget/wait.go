@@ -85,6 +85,8 @@ func (b *Budget) serveWaiters() {
 			i++
 			continue
 		}
+
+		// The served account moves to the end, so i now indexes the next one.
 		b.turns = append(slices.Delete(b.turns, i, i+1), q)
 		b.dequeue(w)
 		close(w.granted)

@@ -132,7 +132,7 @@ func examine(path string) (e examined, err error) {
 	raw, err := os.ReadFile(CopyPath(path))
 	c, ok := decodeCopy(raw)
 	switch same, replaced := c.origin.compare(e.origin); {
-	case errors.Is(err, fs.ErrNotExist), ok && replaced:
+	case errors.Is(err, fs.ErrNotExist), ok && replaced: // no copy, or that of an earlier file: trust the file
 	case !ok:
 		e.damaged = CopyPath(path)
 	case readErr == nil && c.describes(data):
@@ -140,10 +140,10 @@ func examine(path string) (e examined, err error) {
 		if !c.intact() {
 			e.damaged = CopyPath(path)
 		}
-	case !same && !looksDamaged(data, c.data):
+	case !same && !looksDamaged(data, c.data): // probably a later version of the file: trust it
 	case !c.intact():
 		return e, &fs.PathError{Op: "read", Path: path, Err: ErrDamaged}
-	default:
+	default: // the file is damaged, and its copy is intact
 		e.data = c.data
 		e.damaged = path
 		return e, nil
@@ -171,6 +171,7 @@ func looksDamaged(data, good []byte) bool {
 		return false
 	}
 
+	// With equal lengths, only zeroed bytes or a single flipped bit count as damage.
 	changed := 0
 	zeroed := 0
 	oneBit := false

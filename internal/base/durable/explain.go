@@ -35,7 +35,7 @@ func Explain(err error, dir string) error {
 
 	path, isMkdir := pathOf(err)
 	if _, isSyscall := errors.AsType[*os.SyscallError](err); path == "" && isSyscall {
-		return err // of a socket
+		return err // a socket error
 	}
 	path = cmp.Or(path, dir)
 
@@ -56,8 +56,7 @@ func Explain(err error, dir string) error {
 	return &explained{err, advice}
 }
 
-// pathOf is the file that an error is about, and whether it is a directory that could
-// not be made.
+// pathOf returns the path in an error, and whether the failed operation was mkdir.
 func pathOf(err error) (path string, isMkdir bool) {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return e.Path, e.Op == "mkdir"
@@ -68,7 +67,7 @@ func pathOf(err error) (path string, isMkdir bool) {
 	return "", false
 }
 
-// nearest is the directory of a path, or the first above it that exists.
+// nearest returns the closest existing directory at or above path.
 func nearest(path string) string {
 	for dir := filepath.Clean(path); ; dir = filepath.Dir(dir) {
 		if info, err := os.Stat(dir); (err == nil && info.IsDir()) || dir == filepath.Dir(dir) {
@@ -77,7 +76,7 @@ func nearest(path string) string {
 	}
 }
 
-// full says how much room the disk has. That may be more than nothing, but less than the write needs.
+// full describes a full disk. Its free space may be above zero, but less than the write needs.
 func full(dir string) string {
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(dir, &disk); err != nil {
@@ -90,8 +89,8 @@ func full(dir string) string {
 	return fmt.Sprintf("the disk is full: %s has %d bytes free; free up space, then try again", dir, free)
 }
 
-// forbidden says whose a path is, or the directory in which it should be. It asks for
-// no change of a directory above that, which is others' too.
+// forbidden explains a permission error with the owner of path, or of its closest existing ancestor. It never
+// suggests a new owner for a directory above the parent, which other programs may share.
 func forbidden(path string, isMkdir bool) string {
 	existing := path
 	info, err := os.Stat(existing)
@@ -116,14 +115,14 @@ func forbidden(path string, isMkdir bool) string {
 		return fmt.Sprintf("%s, and this process runs as %s: access is denied by something else, such as SELinux, AppArmor or a mount option", ownership, userName(euid))
 	case isMkdir || (existing != path && existing != filepath.Dir(path)):
 		return fmt.Sprintf("%s, and this process runs as %s: use a directory that this user owns", ownership, userName(euid))
-	case info.IsDir(): // perhaps /var/log, or a home
+	case info.IsDir(): // it may be shared, like /var/log or a home directory
 		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user if only conclave uses it; otherwise use another directory", ownership, userName(euid))
 	default:
 		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user, or run conclave as its owner", ownership, userName(euid))
 	}
 }
 
-// userName is a user's number, and the name if there is one.
+// userName formats a user ID, with the user's name if it is known.
 func userName(uid int) string {
 	text := "user " + strconv.Itoa(uid)
 	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {

@@ -25,7 +25,7 @@ func WriteFiles(files ...File) error {
 	var swaps []*swap
 	defer func() {
 		for _, s := range swaps {
-			_ = os.Remove(s.tmp) // gone where it was put in place
+			_ = os.Remove(s.tmp) // no longer exists if it was renamed
 		}
 	}()
 
@@ -45,7 +45,7 @@ func WriteFiles(files ...File) error {
 
 	for _, s := range swaps {
 		if s.old != "" {
-			_ = os.Remove(s.old) // only the second name
+			_ = os.Remove(s.old) // the previous content is no longer needed
 		}
 	}
 	return syncDirs(swaps)
@@ -77,7 +77,7 @@ func ReplaceFiles(files ...File) error {
 	return nil
 }
 
-// undo takes swaps back after err.
+// undo rolls back completed swaps after err. It returns err, with any failures of the rollback.
 func undo(done []*swap, err error) error {
 	for _, s := range slices.Backward(done) {
 		if uerr := s.undo(); uerr != nil {
@@ -104,11 +104,10 @@ func syncDirs(swaps []*swap) error {
 	return nil
 }
 
-// swap is a file that takes the place of another, until it is known whether it
-// stays.
+// A swap replaces one file, and keeps the previous content for a rollback.
 type swap struct {
 	path, tmp string
-	old       string // second name of what was at path, "" for nothing
+	old       string // backup name of the previous file, "" if there was none
 }
 
 // replace puts the file in place. If it cannot, nothing has changed.
@@ -137,7 +136,7 @@ func (s *swap) replace() error {
 	return err
 }
 
-// undo makes path again what it was before do.
+// undo restores path to its state before replace.
 func (s *swap) undo() error {
 	if s.old == "" {
 		return os.Remove(s.path)
@@ -145,6 +144,6 @@ func (s *swap) undo() error {
 	if err := os.Rename(s.old, s.path); err != nil {
 		return err
 	}
-	// A rename of one name of a file over the other leaves both.
+	// rename(2) does nothing if both names are hard links to the same file, so s.old may still exist.
 	return Remove(s.old)
 }

@@ -29,8 +29,7 @@ type DirLock struct {
 // names the holder's process id where known.
 func Lock(dir string) (*DirLock, error) {
 	path := filepath.Join(dir, lockName)
-	// A holder removes the file when it unlocks, so the file opened may no
-	// longer be the one of that name; a few tries settle it.
+	// Unlock removes the file, so it may be unlinked between the open and the flock below. Retry if so.
 	for range 10 {
 		f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 		if err != nil {
@@ -66,8 +65,7 @@ func (l *DirLock) Unlock() error {
 	}
 	f := l.f
 	l.f = nil
-	// Removed while still held: nobody can have locked this file meanwhile,
-	// and who opened it before sees in named that it lost its name.
+	// Remove the file while it is still locked. A process that has already opened it then fails the check in named.
 	return cmp.Or(os.Remove(f.Name()), f.Close())
 }
 
@@ -119,7 +117,9 @@ func LockNote(dir string) []byte {
 		return nil
 	}
 	defer CloseLocked(f) //nolint:errcheck // it was only read
+
 	text, err := io.ReadAll(io.LimitReader(f, 64<<10))
+	// If a shared lock succeeds, no process holds the directory, and the note is stale.
 	if err != nil || len(text) <= pidWidth || !errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		return nil
 	}

@@ -39,6 +39,7 @@ func Parse(text string) (time.Duration, error) {
 		return 0, errSyntax
 	}
 
+	// time.ParseDuration has no days, weeks or years, so parse those as hours, and multiply.
 	var sum time.Duration
 	for _, match := range part.FindAllStringSubmatch(text, -1) {
 		stdText := match[0]

@@ -26,7 +26,7 @@ func At(addr netip.Addr) Client {
 	case !addr.IsValid():
 		addr = local
 	case addr.Is6() && !addr.IsLoopback():
-		prefix, _ := addr.Prefix(network) // 64 bits are there
+		prefix, _ := addr.Prefix(network) // cannot fail for an IPv6 address
 		addr = prefix.Addr()
 	}
 	return Client{Addr: addr}

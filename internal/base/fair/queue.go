@@ -41,11 +41,13 @@ func (q *Queue[T]) Pop() (value T, ok bool) {
 	if q.length == 0 {
 		return value, false
 	}
+
 	prefixes := &q.clients.next().has
 	p := prefixes.next()
 	first := p.has[0]
 	p.has[0] = item[T]{}
 	p.has = p.has[1:]
+
 	prefixes.served(first.cost)
 	q.clients.served(first.cost)
 	q.length--
@@ -57,7 +59,7 @@ func (q *Queue[T]) Pop() (value T, ok bool) {
 func (q *Queue[T]) Drop(f Flow, cost int) (value T, ok bool) {
 	client := q.clients.greatest(q.clients.costOf(f.Caller) + cost)
 	threshold := 0
-	if client == nil {
+	if client == nil { // the caller is the heaviest client, so compare its own prefixes
 		if client = q.clients.all[f.Caller]; client == nil {
 			return value, false
 		}

@@ -9,17 +9,17 @@ import (
 // the cost, however much it has queued. K identifies a party, and V holds its queued items.
 type rounds[K comparable, V any] struct {
 	all     map[K]*party[K, V]
-	waiting parties[K, V] // those with a cost
+	waiting parties[K, V] // the parties with queued items
 	now     int64         // virtual time: the start of what was served last
 	tickets int64         // the last ticket
-	sweep   int           // number of parties at which those that have gone are dropped
+	sweep   int           // number of parties above which idle ones are dropped
 }
 
 type party[K comparable, V any] struct {
 	name   K
-	has    V
-	cost   int   // of what it has
-	start  int64 // virtual time at which its next thing begins
+	has    V     // its queued items
+	cost   int   // total cost of those items
+	start  int64 // virtual time at which its next item starts
 	ticket int64 // orders parties with the same start by arrival
 	at     int   // index in the heap while it waits
 }
@@ -69,7 +69,7 @@ func (r *rounds[K, V]) remove(p *party[K, V], cost int) {
 	}
 }
 
-// greatest returns the party with the highest queued cost, or nil if none has more than least.
+// greatest returns the party with the highest queued cost, or nil if none exceeds threshold.
 func (r *rounds[K, V]) greatest(threshold int) (heaviest *party[K, V]) {
 	for _, p := range r.waiting {
 		if p.cost > threshold {

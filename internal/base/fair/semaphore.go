@@ -22,7 +22,7 @@ type Semaphore struct {
 	Seats int // 0: one
 
 	held    atomic.Int32
-	waiting atomic.Int32 // requests in the queue that have not gone
+	waiting atomic.Int32 // queued requests that are not canceled
 
 	mu        sync.Mutex
 	queue     Queue[*place]
@@ -35,10 +35,10 @@ func Anonymous(seats int) *Semaphore {
 	return &Semaphore{Seats: seats, queue: Queue[*place]{delay: 1}, waitingOf: make(map[Client]int)}
 }
 
-// A place is that of one waiting request.
+// A place is the queue entry of one waiting request.
 type place struct {
 	ready chan struct{} // closed when the request holds the semaphore
-	gone  bool
+	gone  bool          // the request was canceled
 	flow  Flow
 }
 
@@ -59,10 +59,11 @@ func (s *Semaphore) Begin(ctx context.Context, f Flow) error {
 		return nil
 	case <-ctx.Done():
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
-	case <-p.ready: // at the same moment
+	case <-p.ready: // granted just as ctx was canceled: pass the seat on
 		s.held.Add(-1)
 		s.pass()
 	default:
@@ -87,7 +88,7 @@ func (s *Semaphore) enqueue(f Flow) (*place, error) {
 	p := &place{ready: make(chan struct{}), flow: f}
 	s.queue.Push(f, 1, p)
 	s.count(f.Caller, 1)
-	s.pass() // an End that did not see the request has left its seat
+	s.pass() // a concurrent End may have freed a seat without seeing this request
 	return p, nil
 }
 
@@ -148,6 +149,7 @@ func (s *Semaphore) sweep() {
 	if canceled := s.queue.Len() - int(s.waiting.Load()); canceled < 64 || 2*canceled < s.queue.Len() {
 		return
 	}
+
 	kept := Queue[*place]{delay: s.queue.delay}
 	for p, ok := s.queue.Pop(); ok; p, ok = s.queue.Pop() {
 		if !p.gone {

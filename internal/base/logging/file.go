@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
-// ErrInUse: another process, or another part of this one, writes to a file.
+// ErrInUse means that another process, or another part of this one, is writing to the file.
 var ErrInUse = errors.New("the file is in use; use a separate file for each process")
 
 // File is a rotated file of lines that nothing else writes to. One goroutine at a time may call
@@ -21,7 +21,7 @@ type File struct {
 	rotations int
 
 	mu  sync.Mutex
-	now *os.File
+	now *os.File   // the current file
 	old []*os.File // rotated away since the last Sync, still open
 }
 
@@ -45,6 +45,7 @@ func (f *File) open(name string) (*os.File, error) {
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w (%w)", ErrInUse, err), file.Close())
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.now = file
@@ -82,6 +83,7 @@ func (f *File) Sync() error {
 	current := f.now
 	f.old = nil
 	f.mu.Unlock()
+
 	var errs []error
 	for _, file := range old {
 		errs = append(errs, file.Sync(), file.Close())
@@ -106,6 +108,7 @@ func (f *File) Close() error {
 	f.old = nil
 	_ = syscall.Flock(int(f.now.Fd()), syscall.LOCK_UN) // see durable.CloseLocked
 	f.mu.Unlock()
+
 	var errs []error
 	for _, file := range old {
 		errs = append(errs, file.Close())

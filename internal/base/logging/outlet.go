@@ -8,22 +8,21 @@ import (
 )
 
 const (
-	// patience is how long a line holds up the goroutine that logs it. An output
-	// that takes longer is late: lines wait for it in memory.
+	// patience is how long a log call waits for its line to be written. A slower output is marked as late, and its
+	// lines are buffered without blocking.
 	patience = 100 * time.Millisecond
-	// mostWaiting bounds the bytes that wait for one output.
+	// mostWaiting bounds the buffered bytes of one output.
 	mostWaiting = 1 << 20
-	// farewell is how long Close waits for lines that an output has not taken.
+	// farewell is how long Close waits for buffered lines.
 	farewell = time.Second
 )
 
-// outlet is one output, whose reader may stall or go away. As long as it keeps up,
-// a line is written when add's channel closes, so that a crash loses none. Lines are
-// written by a goroutine that ends when none is left.
+// An outlet is one log output, whose reader may stall or exit. While it keeps up, callers wait until their line is
+// written, so that a crash loses none. A writer goroutine runs only while lines are buffered.
 type outlet struct {
 	name string
 	out  io.Writer
-	// missing makes the line that stands for lines that are not there.
+	// missing formats the warning about dropped lines.
 	missing func(lines uint64) []byte
 	// failed is called with the first error of a series.
 	failed func(name string, err error)
@@ -31,19 +30,20 @@ type outlet struct {
 	mu      sync.Mutex
 	waiting []byte
 	written chan struct{} // closed when waiting is written; nil: nothing waits
-	newest  chan struct{} // the last written
-	writing bool          // there is a goroutine
-	late    bool
-	lost    uint64 // lines behind waiting
+	newest  chan struct{} // the most recent value of written
+	writing bool          // the writer goroutine is running
+	late    bool          // a wait has timed out, so add does not make callers wait
+	lost    uint64        // lines dropped because the buffer was full
 
-	// The goroutine's own.
+	// Only the writer goroutine uses these fields.
 	spare   []byte
 	failing bool
 	torn    bool   // the last line was written in part
 	missed  uint64 // lines before the next one that could not be written
 }
 
-// add has a line written. The channel, if there is one, is worth waiting for.
+// add queues a line. It returns a channel that is closed after the write, or nil if the line was dropped or the
+// output is late.
 func (o *outlet) add(line []byte) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -78,6 +78,7 @@ func (o *outlet) await(written <-chan struct{}, timeout <-chan time.Time) bool {
 		return true
 	case <-timeout:
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	select {
@@ -89,7 +90,7 @@ func (o *outlet) await(written <-chan struct{}, timeout <-chan time.Time) bool {
 	}
 }
 
-// write writes what waits, until nothing does.
+// write is the writer goroutine. It exits when the buffer is empty.
 func (o *outlet) write() {
 	for {
 		o.mu.Lock()
@@ -110,6 +111,7 @@ func (o *outlet) write() {
 
 		o.flush(lines, lost)
 		close(written)
+		// Reuse the buffer, unless a burst has made it large.
 		o.spare = lines
 		if cap(lines) > mostWaiting/16 {
 			o.spare = nil
@@ -142,6 +144,7 @@ func (o *outlet) flush(lines []byte, lost uint64) {
 	}
 	o.failing = err != nil
 
+	// After a partial write, count the lines that were not completed, so that the next flush reports them.
 	if n > 0 {
 		o.torn = text[n-1] != '\n'
 	}

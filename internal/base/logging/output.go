@@ -39,6 +39,7 @@ func Open(names []string, rotation *Rotation) (*Output, error) {
 	if len(names) == 0 {
 		names = []string{"default"}
 	}
+
 	o := &Output{files: map[*outlet]io.Closer{}, color: DefaultFormat(names) == Text && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
@@ -51,10 +52,9 @@ func Open(names []string, rotation *Rotation) (*Output, error) {
 	return o, nil
 }
 
-// outliveReaders has writes to a standard output that nobody reads any more fail, as
-// others do. Go would end the process, and systemd takes an end by SIGPIPE for an
-// orderly one. The signal is caught and not ignored: programs started from here would
-// inherit that.
+// outliveReaders makes a write to a broken stdout or stderr pipe return an error. By default the process would die
+// of SIGPIPE, which systemd treats as a clean exit. The signal is caught rather than ignored, because child processes
+// inherit ignored signals.
 var outliveReaders = sync.OnceFunc(func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) })
 
 func (o *Output) add(name string, rotation *Rotation) error {
@@ -98,21 +98,23 @@ func (o *Output) Write(line []byte) (int, error) {
 	o.mu.Lock()
 	outlets := o.outlets
 	o.mu.Unlock()
+
 	written := make([]<-chan struct{}, len(outlets))
 	for i, out := range outlets {
 		written[i] = out.add(line)
 	}
+
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	for i, out := range outlets {
 		if written[i] != nil && !out.await(written[i], timer.C) {
-			timer.Reset(0) // the others had the same time
+			timer.Reset(0) // all outputs share one deadline
 		}
 	}
 	return len(line), nil
 }
 
-// missing makes the line that stands for others.
+// missing formats the warning about dropped lines.
 func (o *Output) missing(lines uint64) []byte {
 	return o.line(func(log zerolog.Logger) {
 		log.Warn().Uint64("lines", lines).Msg("dropped log lines because the output was blocked")
@@ -124,9 +126,11 @@ func (o *Output) failed(name string, err error) {
 	line := o.line(func(log zerolog.Logger) {
 		log.Error().Err(err).Str("output", name).Msg("failed to write to a log output; continuing with the other outputs")
 	})
+
 	o.mu.Lock()
 	outlets := o.outlets
 	o.mu.Unlock()
+
 	stderrCovered := isStderr(name)
 	for _, out := range outlets {
 		if out.name != name {
@@ -141,7 +145,7 @@ func (o *Output) failed(name string, err error) {
 
 func isStderr(name string) bool { return name == "stderr" || name == "default" }
 
-// line makes a line of this package's own.
+// line returns what emit logs, in the format of this Output.
 func (o *Output) line(emit func(zerolog.Logger)) []byte {
 	var b bytes.Buffer
 	o.mu.Lock()
@@ -165,7 +169,7 @@ func (o *Output) Close() error {
 	for _, out := range outlets {
 		done := out.await(out.rest(), timer.C)
 		if !done {
-			timer.Reset(0)
+			timer.Reset(0) // all outputs share one deadline
 		}
 		file := o.files[out]
 		switch {

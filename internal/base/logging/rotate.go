@@ -33,7 +33,7 @@ type Rotation struct {
 	MaxBackups int `json:"maxbackups"`
 	// LocalTime names old files by the local time instead of UTC.
 	LocalTime bool `json:"localtime"`
-	// Compress has old files compressed with gzip.
+	// Compress enables gzip compression of old files.
 	Compress bool `json:"compress"`
 }
 
@@ -61,6 +61,7 @@ func ParseRotationOf(flag, text string) (*Rotation, error) {
 	if err == nil && decoder.Decode(&struct{}{}) != io.EOF {
 		err = errors.New("unexpected data after the object")
 	}
+
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s %s: %w; expected a JSON object such as %s", flag, text, err, DefaultRotation)
@@ -81,8 +82,8 @@ func isFile(name string) bool {
 	return true
 }
 
-// openLog opens a log file to append to it. A pipe is opened for reading too: so nobody
-// waits until somebody reads it, and readers may go and come.
+// openLog opens a log file for appending. A named pipe is opened read-write, so that the open does not block until
+// there is a reader, and readers can reconnect.
 func openLog(name string) (*os.File, error) {
 	access := os.O_WRONLY
 	if info, err := os.Stat(name); err == nil && info.Mode()&fs.ModeNamedPipe != 0 {

@@ -16,26 +16,24 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// backupLayout is the time in the name of an old file, which is that of its
-// renaming. The form is that of the files that etcd leaves.
+// backupLayout formats the time of rotation in the name of an old file, as etcd does.
 const backupLayout = "2006-01-02T15-04-05.000"
 
-// rotated is a log file that gets another name when it has become large. Write is
-// called by one goroutine at a time.
+// rotated is a log file that is rotated by size. Write is not safe for concurrent use.
 type rotated struct {
 	Rotation
 	name string
-	most int64 // bytes
+	most int64 // size limit in bytes
 	now  func() time.Time
 	file *os.File
 	size int64
-	// open opens a file to append to, retire takes the one before it.
+	// open opens a file for appending. retire receives the previous file after a rotation.
 	open   func(name string) (*os.File, error)
 	retire func(*os.File) error
 
-	tidy   chan struct{} // holds one: there may be old files to look at
+	tidy   chan struct{} // wakes the goroutine that removes and compresses old files
 	tidier sync.WaitGroup
-	failed error // the tidier's last error; its own until it ended
+	failed error // that goroutine's last error; read only after it has exited
 }
 
 func openRotated(name string, r Rotation) (*rotated, error) {
@@ -52,6 +50,7 @@ func checkAppendable(name string) error {
 		return nil //nolint:nilerr // a log may be write-only
 	}
 	defer f.Close() //nolint:errcheck // it was only read
+
 	head, _ := io.ReadAll(io.LimitReader(f, textfile.HeadSize))
 	// A start script may have logged its environment first.
 	if err := textfile.WrongKind(head, textfile.Settings); err != nil {
@@ -78,7 +77,7 @@ func openRotatedBy(name string, r Rotation, open func(string) (*os.File, error),
 		file: file, size: info.Size(), open: open, retire: retire, tidy: make(chan struct{}, 1),
 	}
 
-	f.tidy <- struct{}{}
+	f.tidy <- struct{}{} // for the old files of earlier runs
 	f.tidier.Go(func() {
 		for range f.tidy {
 			f.failed = f.tidyUp()
@@ -100,7 +99,7 @@ func (f *rotated) Write(line []byte) (int, error) {
 }
 
 func (f *rotated) rotate() error {
-	f.size = 0 // after a failure it is tried again when as much was written
+	f.size = 0 // after a failure, retry only when the limit is reached again
 	backup := f.backup()
 	if err := os.Rename(f.name, backup); err != nil {
 		return fmt.Errorf("rotate the log file: %w", err)
@@ -109,6 +108,7 @@ func (f *rotated) rotate() error {
 	if err != nil {
 		return errors.Join(err, os.Rename(backup, f.name))
 	}
+
 	old := f.file
 	f.file = next
 	wait.Signal(f.tidy)
@@ -121,13 +121,14 @@ func (f *rotated) parts() (prefix, ext string) {
 	return strings.TrimSuffix(f.name, ext) + "-", ext
 }
 
-// backup is a name that no file has.
+// backup returns an unused name for the file that is being rotated.
 func (f *rotated) backup() string {
 	prefix, ext := f.parts()
 	at := f.now().UTC()
 	if f.LocalTime {
 		at = at.Local()
 	}
+
 	for ; ; at = at.Add(time.Millisecond) {
 		name := prefix + at.Format(backupLayout) + ext
 		if _, err := os.Lstat(name); err == nil {
@@ -145,8 +146,7 @@ type oldFile struct {
 	at   time.Time
 }
 
-// tidyUp removes old files beyond the bounds, and compresses the others if that is
-// wanted.
+// tidyUp removes the old files beyond MaxBackups or MaxAge, and compresses the others if Compress is set.
 func (f *rotated) tidyUp() error {
 	old, err := f.old()
 	errs := []error{err}
@@ -191,19 +191,20 @@ func (f *rotated) old() ([]oldFile, error) {
 	return out, nil
 }
 
-// pack puts a compressed file in the place of another. A crash leaves one of them
-// whole.
+// pack replaces a file with a gzip-compressed copy. A crash leaves at least one of them intact.
 func pack(name string) (err error) {
 	in, err := os.Open(name)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, in.Close()) }()
+
 	part := name + ".part"
 	out, err := os.OpenFile(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
+
 	zip := gzip.NewWriter(out)
 	_, err = io.Copy(zip, in)
 	if err = errors.Join(err, zip.Close(), out.Sync(), out.Close()); err != nil {

@@ -6,31 +6,30 @@ import (
 )
 
 const (
-	// firstPause is how long a line that repeats itself is counted before it is logged
-	// again, and how long it must not have occurred to be news. Each pause is twice as
-	// long as the one before, up to lastPause.
+	// firstPause is how long a repeated line is suppressed at first. The pause then doubles, up to lastPause.
+	// A line that has not occurred for firstPause counts as new.
 	firstPause = time.Minute
 	lastPause  = time.Hour
 	// maxRepeats bounds the lines that are remembered.
 	maxRepeats = 256
 )
 
-// Lines says which of the lines that repeat themselves are logged. A peer that is
-// off causes some each second, for days. The zero value is ready.
+// Lines rate-limits repeated log lines. A peer that is down can cause several each second, for days.
+// The zero value is ready for use.
 type Lines struct {
 	mu    sync.Mutex
 	lines map[string]*line
 }
 
 type line struct {
-	seen, began time.Time
+	seen, began time.Time // the last occurrence, and the start of the current pause
 	pause       time.Duration
-	told        int // since began
-	missed      int // since the last one that was logged
+	told        int // lines logged since began
+	missed      int // lines suppressed since the last one that was logged
 }
 
-// Due reports whether a line is logged, and how often it was not since the last time.
-// burst lines of a key are logged before the first pause.
+// Due reports whether to log a line, and how many with its key were suppressed since the last one.
+// Up to burst lines are logged before the first pause.
 func (r *Lines) Due(key string, burst int, now time.Time) (missed int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -45,11 +44,11 @@ func (r *Lines) Due(key string, burst int, now time.Time) (missed int, ok bool) 
 	}
 
 	switch {
-	case now.Sub(l.seen) >= firstPause:
+	case now.Sub(l.seen) >= firstPause: // it had stopped repeating: allow a new burst
 		l.began = now
 		l.pause = firstPause
 		l.told = 0
-	case now.Sub(l.began) >= l.pause:
+	case now.Sub(l.began) >= l.pause: // still repeating: allow one line
 		l.began = now
 		l.pause = min(2*l.pause, lastPause)
 		l.told = burst - 1
@@ -65,7 +64,7 @@ func (r *Lines) Due(key string, burst int, now time.Time) (missed int, ok bool) 
 	return missed, true
 }
 
-// Forget makes all lines news again.
+// Forget resets the limits of all lines.
 func (r *Lines) Forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

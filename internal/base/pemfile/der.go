@@ -30,8 +30,7 @@ var kinds = []struct {
 	{"ENCRYPTED PRIVATE KEY", isEncryptedKey},
 }
 
-// fromDER returns the blocks that a DER file stands for, none where the content is
-// something else.
+// fromDER converts a DER file to PEM blocks. It returns nil and no error if the content is not DER.
 func fromDER(b []byte) ([]*pem.Block, error) {
 	var outer asn1.RawValue
 	rest, err := asn1.Unmarshal(b, &outer)
@@ -56,7 +55,7 @@ func fromDER(b []byte) ([]*pem.Block, error) {
 	return nil, ErrNoPEM
 }
 
-// contentInfo is the outside of a PKCS#7 archive (RFC 2315, section 7).
+// contentInfo is the outer structure of a PKCS#7 archive (RFC 2315, section 7).
 type contentInfo struct {
 	Type    asn1.ObjectIdentifier
 	Content asn1.RawValue `asn1:"optional"`
@@ -68,9 +67,8 @@ func isArchive(der []byte) bool {
 	return err == nil && info.Type.Equal(oidSignedData)
 }
 
-// fromArchive returns the certificates of a PKCS#7 archive. Nothing is verified of what
-// may be signed in it, as little as of other files. cfssl's parser wants revocation
-// lists too.
+// fromArchive returns the certificates of a PKCS#7 archive, without verifying signatures. It does not use cfssl's
+// parser, which also requires revocation lists.
 func fromArchive(der []byte) (blocks []*pem.Block, err error) {
 	var info contentInfo
 	var signed struct { // section 9.1; what follows the certificates is left out
@@ -96,7 +94,7 @@ func fromArchive(der []byte) (blocks []*pem.Block, err error) {
 
 // cutDER reports whether the content is a truncated DER file.
 func cutDER(b []byte) bool {
-	const sequence, twoBytes = 0x30, 0x82 // a length of two bytes follows, as of nearly all certificates and keys
+	const sequence, twoBytes = 0x30, 0x82 // a SEQUENCE with a two-byte length, as in nearly all certificates and keys
 	return len(b) > 4 && b[0] == sequence && b[1] == twoBytes && len(b) < 4+int(b[2])<<8+int(b[3])
 }
 

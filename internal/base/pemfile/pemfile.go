@@ -12,13 +12,13 @@ import (
 )
 
 var (
-	// ErrEmpty: the file has no content.
+	// ErrEmpty means that the file has no content.
 	ErrEmpty = errors.New("the file is empty")
-	// ErrNoPEM: nothing in the file is PEM or DER.
+	// ErrNoPEM means that nothing in the file is PEM or DER.
 	ErrNoPEM = errors.New("neither PEM nor DER: a PEM file has a line such as -----BEGIN CERTIFICATE-----")
-	// ErrDamaged: a block begins, but cannot be read.
+	// ErrDamaged means that a block begins, but cannot be decoded.
 	ErrDamaged = errors.New("damaged or cut off: copy the file again")
-	// ErrNoCertificate: no block of the file is a certificate.
+	// ErrNoCertificate means that no block of the file is a certificate.
 	ErrNoCertificate = errors.New("no certificate found in PEM or DER format")
 )
 
@@ -57,7 +57,7 @@ func Text(content []byte) ([]byte, error) {
 		return nil, kindErr
 	case bytes.Contains(text, []byte("BEGIN ")):
 		return nil, errors.New("the dashes of its BEGIN line were changed: copy the file again, not through a word processor or a web page")
-	case bytes.HasPrefix(text, []byte("MII")): // as the base64 of every long DER begins
+	case bytes.HasPrefix(text, []byte("MII")): // DER with a two-byte length, in base64
 		return nil, errors.New("its BEGIN and END lines are missing, such as -----BEGIN CERTIFICATE----- and -----END CERTIFICATE-----: copy the file again with both")
 	case cutDER(content):
 		return nil, ErrDamaged
@@ -79,11 +79,11 @@ func onlyEncrypted(text []byte) bool {
 	return len(starts(text)) == 1 && (bytes.Contains(text, []byte("-----BEGIN AGE ")) || bytes.Contains(text, []byte("-----BEGIN PGP ")))
 }
 
-// unpack puts the certificates of PKCS#7 archives in their place. Windows writes such
-// an archive as a CERTIFICATE too.
+// unpack replaces each PKCS#7 archive with its certificates. It ignores the block type, because Windows labels
+// such archives CERTIFICATE.
 func unpack(text []byte) ([]byte, error) {
 	offsets := append(starts(text), len(text))
-	for i := len(offsets) - 2; i >= 0; i-- {
+	for i := len(offsets) - 2; i >= 0; i-- { // backward, so that a replacement does not shift the remaining offsets
 		block, rest := pem.Decode(text[offsets[i]:offsets[i+1]])
 		if block == nil || !isArchive(block.Bytes) {
 			continue
@@ -112,6 +112,7 @@ func Blocks(content []byte) ([]*pem.Block, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var blocks []*pem.Block
 	offsets := append(starts(text), len(text))
 	for i, from := range offsets[:len(offsets)-1] {
@@ -141,7 +142,7 @@ func First(content []byte, types ...string) ([]byte, error) {
 	return nil, err
 }
 
-// starts are the places where lines begin a block.
+// starts returns the offsets of the BEGIN lines.
 func starts(text []byte) (offsets []int) {
 	offset := 0
 	for line := range bytes.Lines(text) {

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// short is the most that a system call copies without the scheduler's knowledge, in bytes. The garbage
-// collector may have to wait for such a call.
+// short is the size limit in bytes for system calls that bypass the Go scheduler. The garbage collector may have
+// to wait for such a call.
 const short = 64 << 10
 
 // A Conn is a TCP connection. Its methods behave like those of net.TCPConn.
@@ -39,11 +39,12 @@ func Wrap(conn net.Conn) net.Conn {
 	if err != nil {
 		return conn
 	}
+
 	c := &Conn{TCPConn: tcp, sys: sys}
 	c.in.call = func(fd uintptr) bool { return c.in.try(read, fd) }
 	c.out.call = func(fd uintptr) bool {
 		c.out.try(write, fd)
-		return true // false would wait for room
+		return true // false would block until the socket is writable
 	}
 	return c
 }
@@ -70,6 +71,7 @@ func (c *Conn) run(t *transfer, op string, rawIO func(func(uintptr) bool) error,
 	t.err = nil
 	err := rawIO(t.call)
 	t.p = nil
+
 	if opErr, ok := errors.AsType[*net.OpError](err); ok {
 		opErr.Op = op
 	} else if t.err != nil {

@@ -74,6 +74,7 @@ func (t *Table) present() (shown []int) {
 // Print writes the table.
 func (t *Table) Print(w io.Writer) error {
 	var dropped []string
+	// Drop one column at a time until the table fits.
 	for shown := t.present(); ; {
 		if widths, ok := t.fit(shown, Columns(w)); ok {
 			if err := t.printRows(w, shown, widths); err != nil || t.More == "" || dropped == nil {
@@ -81,6 +82,7 @@ func (t *Table) Print(w io.Writer) error {
 			}
 			return Paragraph(w, Text{}, Faint.Text("\nNot shown: "+strings.Join(dropped, ", ")+" ("+t.More+")"))
 		}
+
 		toDrop := slices.MaxFunc(shown, func(a, b int) int { return t.columns[a].Drop - t.columns[b].Drop })
 		if t.columns[toDrop].Drop == 0 {
 			return t.printBlocks(w)
@@ -110,6 +112,7 @@ func (t *Table) fit(shown []int, limit int) (widths []int, ok bool) {
 		total += widths[n]
 	}
 
+	// Narrow the widest column that can still wrap, one character at a time.
 	for ; limit > 0 && total > limit && len(shown) > 0; total-- {
 		widest := -1
 		for n := range shown {

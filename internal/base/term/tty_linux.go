@@ -95,7 +95,7 @@ func (t *terminal) suspendWith(pid int) {
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, syscall.SIGCONT)
 	defer signal.Stop(resumed)
-	_ = unix.Kill(0, unix.SIGTSTP) // the whole job, as the key would have
+	_ = unix.Kill(0, unix.SIGTSTP) // the whole process group, as Ctrl-Z does
 	select {
 	case <-resumed:
 	case <-time.After(stopGrace):

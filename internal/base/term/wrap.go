@@ -24,7 +24,7 @@ var wide = &unicode.RangeTable{
 func textWidth(s string) (n int) {
 	for _, r := range s {
 		switch {
-		case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
+		case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf): // combining marks and format characters have no width
 		case unicode.Is(wide, r):
 			n += 2
 		default:
@@ -62,7 +62,7 @@ func words(text string) (list []string) {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '"':
-			i += strings.IndexByte(text[i+1:], '"') + 1
+			i += strings.IndexByte(text[i+1:], '"') + 1 // skip to the closing quote, if there is one
 		case ' ':
 			list = append(list, text[start:i])
 			start = i + 1

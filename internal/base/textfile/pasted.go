@@ -12,7 +12,7 @@ import (
 // commands and files that people copy from them. A program then reads another name,
 // or none. This file finds such characters and says what to type.
 
-// pastedKind is one kind of such characters.
+// pastedKind is a class of typographic characters that replace the same ASCII text.
 type pastedKind struct {
 	name, remedy string
 	// plain is the character that a reader sees in its place.
@@ -29,10 +29,10 @@ var pastedKinds = []pastedKind{
 	{"a non-breaking space", "type a plain space, or none", " ", "\u00a0\u202f\u2007"},
 }
 
-// otherSpace are the blanks of typesetters and of other scripts.
+// otherSpace covers the Unicode spaces that pastedKinds does not list.
 var otherSpace = pastedKind{name: "a special Unicode space", remedy: "type a plain space, or none", plain: " "}
 
-// pastedRune returns what kind of such a character r is, if it is one.
+// pastedRune returns the class of r, and whether it has one.
 func pastedRune(r rune) (pastedKind, bool) {
 	if r <= unicode.MaxASCII {
 		return pastedKind{}, false
@@ -45,7 +45,7 @@ func pastedRune(r rune) (pastedKind, bool) {
 	return otherSpace, unicode.Is(unicode.Zs, r)
 }
 
-// IsOdd reports whether r is such a character.
+// IsOdd reports whether r is a typographic quote, dash or space, or an invisible character.
 func IsOdd(r rune) bool {
 	_, ok := pastedRune(r)
 	return ok
@@ -84,7 +84,7 @@ func RuneAt(s string, i int) (rune, bool) {
 	return 0, false
 }
 
-// IsInvisible reports whether r is such a character without any width.
+// IsInvisible reports whether r is an invisible character, such as a zero-width space.
 func IsInvisible(r rune) bool {
 	k, ok := pastedRune(r)
 	return ok && k.plain == ""

@@ -31,12 +31,13 @@ func (r *Rounds) Begin(requests int) (wanted int) {
 	switch {
 	case !r.growing:
 		r.pause = max(r.pause-1, 0)
-	case requests >= r.wanted:
+	case requests >= r.wanted: // the attempt to grow has succeeded
 		r.lastPause = 0
-	default:
+	default: // it has failed: back off
 		r.lastPause = min(max(2*r.lastPause, 1), maxPause)
 		r.pause = r.lastPause
 	}
+
 	r.wanted = requests
 	if r.growing = requests >= LargeRound && r.pause == 0; r.growing {
 		r.wanted += requests / 2

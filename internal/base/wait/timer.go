@@ -6,12 +6,11 @@ import (
 	"time"
 )
 
-// unwatched is how long Receive does not look at its context, at least.
+// unwatched is the minimum time for which Receive defers watching its context.
 const unwatched = 50 * time.Millisecond
 
-// A SharedTimer serves many waits that nearly always end before it. A timer of its own costs a short
-// request a twentieth of its processor time, and may wake a thread. The zero value is ready for use.
-// Safe for concurrent use.
+// A SharedTimer is a coarse timeout for many waits that rarely reach it. A separate timer would cost a short
+// request 5% of its CPU time, and may wake a thread. The zero value is ready for use. It is safe for concurrent use.
 type SharedTimer struct{ newest atomic.Pointer[alarm] }
 
 type alarm struct {
@@ -20,7 +19,7 @@ type alarm struct {
 }
 
 // After returns a channel that is closed after d at the earliest, and twice that at the latest. All
-// calls for one SharedTimer give the same d.
+// calls on one SharedTimer must pass the same d.
 func (t *SharedTimer) After(d time.Duration) <-chan struct{} {
 	if a := t.newest.Load(); a != nil && time.Until(a.at) >= d {
 		return a.rung
@@ -31,9 +30,9 @@ func (t *SharedTimer) After(d time.Duration) <-chan struct{} {
 	return a.rung
 }
 
-// Receive receives from c, and returns false if ctx ended first. It may notice a cancellation a tenth
-// of a second late, but never a deadline. For the context of a client's call makes its channel and its
-// timer only when somebody asks for them.
+// Receive receives from c, and returns false if ctx is done first. It may notice a cancellation 100 ms late, but
+// never a deadline. It avoids ctx.Done at first, because the context of a client's call allocates its channel and
+// timer lazily.
 func Receive[T any](ctx context.Context, c <-chan T, t *SharedTimer) (v T, ok bool) {
 	if deadline, hasDeadline := ctx.Deadline(); ctx.Err() == nil && (!hasDeadline || time.Until(deadline) > 2*unwatched) {
 		select {

@@ -36,8 +36,7 @@ func Every(ctx context.Context, d time.Duration) iter.Seq[time.Time] {
 	}
 }
 
-// Signal wakes the receiver of a channel with room for one signal. It never blocks: a
-// signal that the receiver has not taken yet stands for this one too.
+// Signal wakes the receiver of a channel with a capacity of one. It never blocks: pending signals are coalesced.
 func Signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

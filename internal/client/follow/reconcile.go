@@ -42,6 +42,7 @@ func (r *replicator) replicate(ctx context.Context, w *source.Watch, after int64
 	defer cancel(nil)
 	r.progress.observeCopy(after)
 	r.verified.set(ctx)
+
 	var work sync.WaitGroup
 	work.Go(func() { cancel(r.replicateEvents(ctx, w, after)) })
 	work.Go(func() { cancel((&reconciler{replicator: r, compareDue: time.Now().Add(compareInterval)}).run(ctx)) })
@@ -117,6 +118,7 @@ func (r *reconciler) syncOnce(ctx context.Context, st *conclavepb.FollowStatusRe
 		return err
 	}
 
+	// Postpone the comparison while the new cluster lags far behind.
 	if time.Now().After(r.compareDue) && newest-st.GetRevision() < 1000 {
 		if err := r.compare(ctx); !errors.Is(err, errCompacted) { // otherwise it stays due
 			r.compareDue = time.Now().Add(compareInterval)

@@ -41,8 +41,8 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 	}
 
 	lock, err := LockFiles(ctx, saved.Cert)
-	defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
-	if err == nil && needsLogin() {
+	defer lock.Unlock()             //nolint:errcheck // at the latest, the exit releases it
+	if err == nil && needsLogin() { // another command may have logged in while this one waited for the lock
 		// In the working directory, a command such as ./token.sh could be somebody else's program.
 		source := Source{Command: saved.IDTokenCommand, Dir: saved.IDTokenDir, Stderr: c.Stderr}
 		if _, statErr := os.Stat(source.Dir); statErr != nil {

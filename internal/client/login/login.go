@@ -114,7 +114,7 @@ func (c Cluster) warnRetired(current []byte) {
 	}
 }
 
-// explain adds to a refusal what the token itself shows.
+// explain returns ErrRefused with what the token itself reveals: a parse or time error, or else its claims.
 func explain(text string) error {
 	t, err := oidc.Parse(text)
 	if err == nil {
@@ -135,6 +135,7 @@ func (c Cluster) Renew(ctx context.Context, source Source, last *Certificate) (*
 	if last == nil || !time.Now().Before(certificate.RenewAt(last.Leaf)) {
 		return c.Login(ctx, source)
 	}
+
 	config, err := c.tlsConfig()
 	if err != nil {
 		return nil, err

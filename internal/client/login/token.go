@@ -32,8 +32,8 @@ type Source struct {
 // Token returns a new token. It returns only a signed JWT, so that another secret is not sent by mistake.
 func (s Source) Token(ctx context.Context) (string, error) {
 	var out boundedBuffer
-	flagName, read := "--id-token-command", s.run // the command may contain a secret
-	if strings.HasPrefix(s.File, "eyJ") && strings.Count(s.File, ".") == 2 {
+	flagName, read := "--id-token-command", s.run                            // the command may contain a secret
+	if strings.HasPrefix(s.File, "eyJ") && strings.Count(s.File, ".") == 2 { // this looks like a JWT
 		return "", errors.New("--id-token-file takes the name of a file, not the token itself")
 	}
 	if s.File != "" {

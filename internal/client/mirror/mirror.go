@@ -113,7 +113,7 @@ func (m *mirror) run(ctx context.Context) error {
 	for {
 		before := m.written.Load()
 		err := m.advance(ctx)
-		warned = warned && before == m.written.Load()
+		warned = warned && before == m.written.Load() // warn once per outage: any progress resets it
 		switch {
 		case ctx.Err() != nil:
 			return m.withResumeHint(source.ErrStopped)
@@ -192,7 +192,7 @@ func (m *mirror) copyAll(ctx context.Context) error {
 		var b batch
 		for _, kv := range page.Kvs {
 			m.expect(kv.Key)
-			if kv.ModRevision >= m.next {
+			if kv.ModRevision >= m.next { // older versions are already at the destination
 				if err := m.add(ctx, &b, clientv3.OpPut(m.destKey(kv.Key), string(kv.Value)), maxBatchBytes); err != nil {
 					return err
 				}
@@ -275,6 +275,7 @@ func (m *mirror) watch(ctx context.Context, w *source.Watch) error {
 			m.next = max(m.next, resp.GetHeader().GetRevision()+1)
 		}
 
+		// A response may contain several revisions.
 		for events := resp.Events; len(events) > 0; {
 			rev := events[0].Kv.ModRevision
 			n := slices.IndexFunc(events, func(ev *clientv3.Event) bool { return ev.Kv.ModRevision != rev })

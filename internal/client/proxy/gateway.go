@@ -154,6 +154,7 @@ func (g *gateway) dialEndpoint(ctx context.Context, e *gatewayEndpoint) net.Conn
 	rejected := errors.Is(err, errLoop) || errors.Is(err, errUnverified)
 	wasRejected := e.rejected.Swap(rejected)
 	newlyRejected := rejected && !wasRejected
+	// Log only changes of state.
 	if wasFailed := e.failed.Swap(err != nil); wasFailed != (err != nil) || newlyRejected {
 		if err != nil {
 			g.log.Warn().Err(err).Str("address", e.address).Stringer("interval", g.retry).Msg("deactivated endpoint")
@@ -170,13 +171,14 @@ func (g *gateway) connect(ctx context.Context) net.Conn {
 	var healthy, failed []*gatewayEndpoint
 	for i := range uint64(len(g.endpoints)) {
 		switch e := g.endpoints[(first+i)%uint64(len(g.endpoints))]; {
-		case e.rejected.Load():
+		case e.rejected.Load(): // never used for clients
 		case e.failed.Load():
 			failed = append(failed, e)
 		default:
 			healthy = append(healthy, e)
 		}
 	}
+
 	for _, e := range append(healthy, failed...) {
 		if out := g.dialEndpoint(ctx, e); out != nil {
 			return out
@@ -191,12 +193,14 @@ func (g *gateway) serve(ctx context.Context, in net.Conn) {
 	if g.guard.err() != nil {
 		return
 	}
+
 	out := g.connect(ctx)
 	if out == nil {
 		return
 	}
 	defer out.Close()
 	defer context.AfterFunc(ctx, func() { _, _ = in.Close(), out.Close() })()
+
 	var responses sync.WaitGroup
 	responses.Go(func() { pipe(in, out) })
 	pipe(out, in)

@@ -30,6 +30,7 @@ func leadsTo(to netip.AddrPort, listener net.Addr) bool {
 	if !ok || int(to.Port()) != tcp.Port {
 		return false
 	}
+
 	ip := to.Addr().Unmap().WithZone("")
 	listenIP := tcp.AddrPort().Addr().Unmap().WithZone("")
 	switch {
@@ -38,6 +39,8 @@ func leadsTo(to netip.AddrPort, listener net.Addr) bool {
 	case ip.IsLoopback(), ip.IsUnspecified():
 		return true
 	}
+
+	// A wildcard listener accepts connections to every address of this host.
 	interfaceAddrs, _ := net.InterfaceAddrs() // without them, only loopback is known to be this host
 	return slices.ContainsFunc(interfaceAddrs, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)

@@ -116,6 +116,7 @@ func (w *writer) write(ctx context.Context, step []Change) error {
 		return err
 	}
 
+	// Bisect the rejected step until it is accepted, or only the offending key is left.
 	if half := len(step) / 2; half > 0 {
 		if err := w.write(ctx, step[:half]); err != nil {
 			return err

@@ -147,6 +147,7 @@ func (b *Backups) open(ctx context.Context, o *branch.Branch, w segment.Window, 
 	if err != nil {
 		return nil, err
 	}
+
 	for _, err := range cursor.Skipped {
 		b.Notef("Warning: %v", err)
 	}

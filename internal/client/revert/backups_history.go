@@ -51,6 +51,7 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 
 	r := &replay{Backups: b, keys: keys, each: each, after: after}
 	lineage := b.tree.Lineage(b.tree.Locate(b.head, segment.Target{Time: upTo.Time}))
+	// The lineage is ordered newest first. Replay the ancestors here, oldest first, and the last branch below.
 	for i := slices.Index(lineage, first); i > 0; i-- {
 		parent, child := lineage[i], lineage[i-1]
 		err := b.within(parent, r.branch(ctx, parent, segment.Target{Time: child.At})) // it may have kept running
@@ -101,6 +102,7 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 		from := r.after
 		_, outsideErr := segment.Find([]segment.Window{w}, from)
 		switch {
+		// The window begins after the requested range.
 		case upTo.Revision > 0 && w.First.Revision >= upTo.Revision, !upTo.Time.IsZero() && startsAfter(w, upTo):
 			continue
 		case len(w.Segments) == 0, outsideErr != nil && !startsAfter(w, from): // no changes, or only earlier ones

@@ -48,7 +48,8 @@ type Change struct {
 	Skipped       Reason // empty if the change is to be written
 }
 
-// Size returns about how many bytes a transaction needs for the change.
+// Size returns about how many bytes a transaction needs for the change. The key appears three times: in the
+// comparison, in the write, and in the read of the failure branch.
 func (c Change) Size() int { return 3*len(c.Key) + len(c.After.GetValue()) }
 
 // Counts are numbers of keys.
@@ -164,6 +165,7 @@ func (p *Plan) fill(ctx context.Context) error {
 	}
 
 	out := bufio.NewWriter(p.file)
+	// Merge the sorted scans, visiting each key that the target or the preview revision has.
 	for {
 		if err := cmp.Or(target.err, preview.err, current.err); err != nil {
 			return err // a scan that failed must not be mistaken for one without further keys
@@ -195,7 +197,7 @@ func (p *Plan) fill(ctx context.Context) error {
 	return nil
 }
 
-// consider decides about one key, whose current record is now.
+// consider plans, skips or ignores the change of one key. current is its record at the current revision.
 func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, current *mvccpb.KeyValue) error {
 	if same(c.Before, c.After) {
 		return nil

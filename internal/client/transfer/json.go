@@ -33,11 +33,13 @@ func (s *Set) decodeJSON(in io.Reader) error {
 	if err != nil {
 		return err
 	}
+
 	r := &jsonReader{Decoder: json.NewDecoder(text), text: text, set: s}
 	r.UseNumber()
 	if err := r.document(); err != nil {
 		return r.explain(err)
 	}
+
 	switch {
 	case r.etcd != nil:
 		return r.etcd.replace(s)
@@ -155,6 +157,8 @@ func (r *jsonReader) explain(err error) error {
 	if !errors.As(err, &syntaxErr) {
 		return err
 	}
+
+	// The error's line is the number of lines that were read, minus those still in the decoder's buffer.
 	unread, _ := io.ReadAll(r.Buffered()) // from memory
 	unread = skipSeparator(unread, syntaxErr)
 	// The decoder stops before an invalid item of a list, which may have many lines.
@@ -219,6 +223,7 @@ func (s *Set) encodeJSON(out *bufio.Writer) error {
 		fields = append(fields, field{markBinary(name), value})
 	}
 	slices.SortFunc(fields, func(a, b field) int { return strings.Compare(a.name, b.name) })
+
 	fmt.Fprint(out, "{")
 	separator := ""
 	for _, f := range fields {

@@ -52,6 +52,7 @@ func (u User) check(needs []need) error {
 		return nil
 	}
 
+	// A denial is an error only if no group that the unit might add could grant the access. Otherwise it is a warning.
 	service := readUnit("/")
 	withUnitGroups := u
 	withUnitGroups.inAnyGroup = u.stopped
@@ -202,7 +203,7 @@ func (u User) obstacle(path string, wanted fs.FileMode) (at string, info fs.File
 
 	if parent := filepath.Dir(path); parent != path {
 		onParent := search
-		if err != nil && wanted&write != 0 {
+		if err != nil && wanted&write != 0 { // a missing file must be created
 			onParent |= write
 		}
 		if at, info = u.obstacle(parent, onParent); info != nil {

@@ -48,11 +48,13 @@ func defaultRouteAddr(table string) string {
 		return "" // another system, or no IPv6
 	}
 	defer file.Close() //nolint:errcheck // only read
+
 	name, v4 := defaultInterface(file)
 	ifc, err := net.InterfaceByName(name)
 	if err != nil {
 		return ""
 	}
+
 	addrs, _ := ifc.Addrs()
 	for _, a := range addrs {
 		if addr, ok := addrOf(a); ok && addr.Is4() == v4 && addr.IsGlobalUnicast() {
@@ -77,9 +79,9 @@ func defaultInterface(table io.Reader) (name string, v4 bool) {
 		var ifc, dest, mask, flags, metric string
 		base := 16
 		switch len(f) {
-		case 11:
+		case 11: // /proc/net/route, whose metric is decimal
 			ifc, dest, flags, metric, mask, base = f[0], f[1], f[3], f[6], f[7], 10
-		case 10:
+		case 10: // /proc/net/ipv6_route
 			dest, mask, metric, flags, ifc = f[0], f[1], f[5], f[8], f[9]
 		default:
 			continue
@@ -133,6 +135,7 @@ func ListenURLs(u URLs, h Network) URLs {
 		out[i].Host = ":" + v.Port()
 		wildcardPorts[v.Port()] = true
 	}
+
 	seen := map[string]bool{}
 	return slices.DeleteFunc(out, func(v url.URL) bool {
 		coveredByWildcard := wildcardPorts[v.Port()] && v.Hostname() != ""

@@ -197,6 +197,7 @@ func (d *Dir) Save(id Identity) error {
 	if err != nil {
 		return err
 	}
+
 	err = durable.MkdirAll(filepath.Dir(d.identityPath()), 0o700)
 	if err == nil {
 		err = durable.WriteChecked(d.identityPath(), append(raw, '\n'), 0o600)
@@ -206,6 +207,7 @@ func (d *Dir) Save(id Identity) error {
 			err = durable.MkdirAll(dir, 0o700)
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("--data-dir %q: %w", d.Path, err)
 	}
@@ -246,6 +248,7 @@ func (d *Dir) Wipe() error {
 	if err := wal.Remove(d.WAL); err != nil {
 		return err
 	}
+
 	entries, err := os.ReadDir(d.in())
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ func (c *Candidate) resolve(ctx context.Context) error {
 	plan := c.o.Plan
 	joining := c.evidence.Settings.Existing
 	switch {
-	case plan.Self != 0:
+	case plan.Self != 0: // the caller has supplied the plan
 	case c.evidence.Dir.Content == start.Joining && !joining: // the cluster had readmitted this host
 		plan = h.ID.Plan()
 	default:
@@ -105,11 +105,13 @@ func (c *Candidate) loadTicket() error {
 	if err := cmp.Or(c.h.CheckSchemes(own), c.h.CheckPeerPort(own)); err != nil {
 		return err
 	}
+
 	e := &c.evidence
 	old, err := formation.Load(e.Dir.FormationPath)
 	if err != nil {
 		return err
 	}
+
 	c.record = old.Resume(datadir.NewInstance(), c.self.Name, c.self.PeerURLs)
 	if e.HadMemberID() {
 		c.record, _ = c.record.Apply(formation.Decision{Action: formation.Join})

@@ -81,6 +81,7 @@ func (e *Result) evidence(ctx context.Context, probe *peerProbe, known doctor.Pe
 	if ev.Record, err = h.Membership(known.Name); err != nil {
 		return ev, err
 	}
+
 	if e.isCandidate() {
 		record, err := formation.Load(ev.Dir.FormationPath)
 		if err != nil {
@@ -89,6 +90,7 @@ func (e *Result) evidence(ctx context.Context, probe *peerProbe, known doctor.Pe
 		record.Joining = record.Joining || ev.Settings.Existing
 		ev.Ticket = record.Resume("doctor", known.Name, known.PeerURLs).Status(cmp.Or(int(h.Config.ClusterSize), len(known.Members)), nil)
 	}
+
 	h.Survey(ctx, probe.client, &ev, host.SurveyOptions{})
 	return ev, nil
 }

@@ -76,12 +76,14 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 	if err != nil {
 		return doctor.Peers{}, errors.New("etcd's members are unknown (see the check etcd-data)")
 	}
+
 	var respondsAt string
 	if etcd.Running {
 		if respondsAt, err = e.askEtcdMembers(&etcd); err != nil {
 			return doctor.Peers{}, err
 		}
 	}
+
 	selfIndex := slices.IndexFunc(etcd.Members, func(m bootstrap.Member) bool { return m.ID == etcd.Member })
 	if selfIndex < 0 {
 		return doctor.Peers{}, fmt.Errorf("--data-dir %q has member %x, which etcd does not list: specify the directory "+
@@ -90,6 +92,7 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 	e.etcd.learners = slices.DeleteFunc(slices.Clone(etcd.Members), func(m bootstrap.Member) bool {
 		return m.ID == etcd.Member || !slices.Contains(etcd.Learners, m.ID)
 	})
+
 	h.SetIdentity(etcd.Identity(h.Config.InitialClusterToken, h.Given.AdvertisePeerURLs.Strings()))
 	h.Fresh = false
 	e.etcd.resumeErr = h.Resume()

@@ -65,6 +65,7 @@ func Run(ctx context.Context, cfg config.Config, remote bool) *Result {
 	if !remote && TakesOver(cfg) {
 		e.expectEtcd()
 	}
+
 	e.peers = onceValues(e.findPeers)
 	e.listed = onceValue(e.lookUpListed)
 	e.survey = onceValue(e.surveyPeers)
@@ -105,6 +106,7 @@ func (e *Result) findPeers() (doctor.Peers, error) {
 	if e.TakesOver() {
 		return e.etcdPeers()
 	}
+
 	id, found, err := h.Dir.Load()
 	if found && id.Removed == "" { // Directory reports a removal, and err
 		h.SetIdentity(id)
@@ -128,11 +130,13 @@ func (e *Result) findPeers() (doctor.Peers, error) {
 		}
 		return doctor.Peers{Plan: plan, Formed: id.Started}, err
 	}
+
 	e.removed = id
 	known, lookupErr := e.lookUp()
 	if err != nil || lookupErr != nil {
 		return known, lookupErr
 	}
+
 	former, err := h.Membership(known.Name)
 	known.Emptied = former != nil && h.Config.InitialClusterState != config.ClusterStateExisting
 	known.Joins = h.Config.InitialClusterState == config.ClusterStateExisting
@@ -200,6 +204,7 @@ func (e *Result) lookUp() (doctor.Peers, error) {
 		registry.OnlyLook(false)
 	}
 
+	// Resolve would retry until discovery is complete, so cancel it as soon as it reports that it is waiting.
 	ctx, cancel := context.WithCancel(e.ctx)
 	defer cancel()
 	missing := ""
@@ -311,6 +316,7 @@ func (e *Result) Directory(context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	id := stored.ID
 	switch step := start.Local(stored.Inspect()); {
 	case step.Action == start.Refuse:

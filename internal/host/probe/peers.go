@@ -139,6 +139,7 @@ func (e *Result) surveyNewMembers(probe *peerProbe, s survey) survey {
 		standby := a.Own && a.State == doctor.Waits // it explains why this host's peer port is in use
 		return a.State != doctor.Serves && !standby && !slices.ContainsFunc(s.running.Members, func(m bootstrap.Member) bool { return hasURL(m, a.URL) })
 	})
+
 	added := slices.DeleteFunc(slices.Clone(s.running.Members), func(m bootstrap.Member) bool {
 		notExpectedToRun := m.Name == "" && len(s.answers) == before
 		return notExpectedToRun || slices.ContainsFunc(s.answers, func(a doctor.Answer) bool { return hasURL(m, a.URL) })
@@ -171,10 +172,12 @@ func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 		a.client = e.host.ClientWith(a.tls)
 		return a, nil
 	}
+
 	if e.isCandidate() { // like package join: peers would refuse the ID of a member that had this address
 		plan.Self = ^plan.Self
 	}
 	plan.Self = cmp.Or(e.removed.MemberID, plan.Self) // the directory still has that member's certificates
+
 	reader := &host.Host{Config: e.host.Config, Dir: e.host.Dir, Fresh: e.host.Fresh, Log: e.host.Log}
 	// Loading a self-signed certificate may write a new one, and invalid settings are reported already.
 	if config.SelfSigned(reader.Config.ClientTLS) || e.err != nil {
@@ -238,7 +241,7 @@ func (a *peerProbe) probe(parent context.Context, answer *doctor.Answer) *bootst
 	}
 
 	if date, err := http.ParseTime(reply.Header.Get("Date")); err == nil {
-		// The Date header has whole seconds.
+		// The Date header is truncated to seconds, so add half a second, and compare with the middle of the request.
 		answer.Known = true
 		answer.Skew = date.Add(time.Second / 2).Sub(begun.Add(time.Since(begun) / 2))
 	}
@@ -324,6 +327,7 @@ func (a *peerProbe) connects(ctx context.Context, peerURL string) bool {
 	return doctor.HostOf(peerURL) != "" && a.host.Probe(ctx, peerURL) == nil
 }
 
+// usesOtherScheme reports whether the port speaks plaintext although its URL is https, or TLS although it is http.
 func (a *peerProbe) usesOtherScheme(ctx context.Context, peerURL string) bool {
 	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout/3)
 	defer cancel()

@@ -91,6 +91,7 @@ func compareSRV(found dnssrv.Services, p progress) (problems []string, note stri
 	case !p.peerTLS && !p.adopted && found.ServerTLS.Published:
 		problems = append(problems, "the peer URLs are http until the CAs exist: "+replace(found.ServerTLS, found.Server)+" until then")
 	}
+
 	switch {
 	case !found.Client.Published:
 	case !p.adopted:

@@ -155,11 +155,13 @@ func (e *Result) checkMissedEtcd(ctx context.Context, known doctor.Peers) error 
 	if e.host.Recorded().Started || selfIndex < 0 {
 		return nil
 	}
+
 	probe, err := e.newPeerProbe(known.Plan)
 	if err != nil {
 		return err
 	}
 	defer probe.client.Close()
+
 	v, _ := probe.version(ctx, answers[selfIndex].URL) // a server without a version is not an etcd
 	if v.EtcdServer == "" || v.Conclave != "" {
 		return nil

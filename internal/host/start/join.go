@@ -166,6 +166,7 @@ func awaitAddition(e Evidence) Step {
 		step.Cluster = own // keep asking to join: its leader may use a different discovery source
 		return step
 	}
+
 	if outsider, ok := find(own, func(p Peer) bool { return !p.Is(own[0].Cluster) }); ok {
 		return because(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, outsider.ClusterID, outsider.URL).at(own...).
 			or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster").wait(0)
@@ -179,6 +180,7 @@ func awaitAddition(e Evidence) Step {
 			or(AddHost, "add it there").run(e.addCommand()...).
 			or(AddHost, "if it has lost its data, readmit it instead").run(readmitCommand(e.Settings.Name)...)
 	}
+
 	if p.Remedies == nil && !slices.ContainsFunc(own, func(p Peer) bool { return p.Serving || !p.HasRun }) {
 		p.Reason = "a cluster exists at " + describe(own) + ", but has no leader that could add this host"
 		p = p.or(StartHosts, "start its members that have their data").orRecover()
@@ -188,6 +190,7 @@ func awaitAddition(e Evidence) Step {
 			then("start them again").
 			or(AllowRestore, "if all disks of a former cluster are lost, do the same, and add --restore-from")
 	}
+
 	step := p.orLeaveRecorded(e, own).wait(e.waitLimit())
 	step.Cluster = own
 	if slices.ContainsFunc(own, func(p Peer) bool { return !p.Revocable }) { // otherwise the founders may still give up
@@ -291,6 +294,7 @@ func awaitMembers(e Evidence) Step {
 	if e.Ticket.Withdrawing() && !s.Existing {
 		return e.awaitWithdrawals()
 	}
+
 	others := filter(e.Peers, func(p Peer) bool { return e.listed(p) || !p.silent() })
 	if len(others) == 0 && !s.Consent {
 		return because(WrongData, "--initial-cluster-state \"existing\": the peer list contains only this member (%s)", e.Discovery.Plan).

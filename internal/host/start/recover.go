@@ -134,7 +134,7 @@ func (e Evidence) quorumOf(voters []bootstrap.Member) Step {
 		switch {
 		case m.ID == e.Dir.Member:
 			available++
-		case s.URL == "":
+		case s.URL == "": // not running
 		case !s.Identified:
 			unidentified = append(unidentified, fmt.Sprintf("the address of %s (%s) accepts connections, but: %s", name, s.URL, s.Failure))
 			p.URLs = append(p.URLs, s.URL)

@@ -203,6 +203,7 @@ func (c comparison) obstacle() string {
 		if r.exceeds(c.start) {
 			return fmt.Sprintf("%s: entry %d is committed, but the newest database is at entry %d", behind, r.Position.LastWrite, c.start.Index)
 		}
+		// A write may be committed if the voters that are not known to lack it form a quorum.
 		for _, write := range r.Position.Pending {
 			holders := c.without(filter(c.witnesses, func(w Report) bool { return w.lacks(write) }))
 			if write.Index > c.start.Index && len(holders) >= c.quorum() {

@@ -13,6 +13,7 @@ import (
 // idLen is the length of a record's ID. That of a deletion has one more byte.
 const idLen = 17
 
+// mainOf returns the main revision in a record's ID.
 func mainOf(id []byte) uint64 { return binary.BigEndian.Uint64(id) }
 
 // heads calls fn for the well-formed heads that a source has in some blocks.
@@ -26,7 +27,7 @@ func heads(ctx context.Context, src source, from, to uint64, fn func(item)) {
 
 // block returns the heads of a block that have the digest want.
 func (m *merge) block(ctx context.Context, block uint64, want digest.Sum) ([]item, bool) {
-	var lists [][]item // for each source what its key bucket has, and what any of its pages has
+	var lists [][]item // two for each source: the heads in its key bucket, and those on any of its pages
 	for i, src := range m.sources {
 		var live, found []item
 		heads(ctx, src, block, block, func(it item) {
@@ -63,14 +64,16 @@ func (m *merge) block(ctx context.Context, block uint64, want digest.Sum) ([]ite
 }
 
 // prefix returns the first records of all that have the digest want; the others may be newer than the
-// state. A compaction may have removed some of those that are due, which it does in order.
+// state. An unfinished compaction may have removed some of the compactable ones, which it does in order.
 func prefix(all []item, want digest.Sum, compactable func(item) bool) ([]item, bool) {
 	if want.Count > uint64(len(all)) {
 		return nil, false
 	}
+
 	end := int(want.Count)
 	sum := sumOf(all[:end])
 	next := 0
+	// Replay the compaction: drop one record at a time, and extend the window to keep the count.
 	for ; sum != want && next < end; next++ {
 		if compactable(all[next]) && end < len(all) {
 			sum.Remove(all[next].Hash)
@@ -78,6 +81,7 @@ func prefix(all []item, want digest.Sum, compactable func(item) bool) ([]item, b
 			end++
 		}
 	}
+
 	items := append(slices.DeleteFunc(slices.Clone(all[:next]), compactable), all[next:end]...)
 	return items, sumOf(items) == want
 }
@@ -90,6 +94,7 @@ func (m *merge) compacted(ctx context.Context, key string) func(item) bool {
 		return func(item) bool { return false }
 	}
 
+	// Find the newest record of each key at or before that revision. The value of a head is the hash of its key.
 	rev := mainOf(compactID)
 	newest := m.newest[rev]
 	if newest == nil {
@@ -104,6 +109,7 @@ func (m *merge) compacted(ctx context.Context, key string) func(item) bool {
 		}
 	}
 
+	// A compaction removes superseded records, and deletions before its revision.
 	return func(it item) bool {
 		id := newest[binary.BigEndian.Uint64(it.Value)]
 		return bytes.Compare(it.Key[:idLen], id[:]) < 0 || (len(it.Key) > idLen && mainOf(it.Key) < rev)

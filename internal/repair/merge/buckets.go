@@ -21,6 +21,7 @@ func (m *merge) table(ctx context.Context) ([]item, error) {
 	if !ok {
 		return nil, errors.New("the total of its digests is missing")
 	}
+
 	// If the rows were wrong, half of the bits would differ. So a few of them are damage to the total.
 	rows := m.own.rows(m.version, digest.RowsBucket)
 	if got := sumOf(rows); bits.OnesCount64(got.Count^total.Count)+bits.OnesCount64(got.Hash^total.Hash) <= 4 {
@@ -39,6 +40,7 @@ func (m *merge) computeTable() (rows []item) {
 			rows = append(rows, newItem(digest.RowOf([]byte(name)), sumOf(m.own.rows(m.version, name)).Plus(digest.Empty()).Encode(), true))
 		}
 	}
+
 	blocks := map[string]digest.Sum{}
 	m.own.answer(m.version, query{To: math.MaxUint64}, func(it item) bool {
 		if row, hash, err := kv.RecordDigest(it.Key); err == nil && it.Good {
@@ -53,7 +55,7 @@ func (m *merge) computeTable() (rows []item) {
 	return rows
 }
 
-// bucket returns the records of a bucket that have the digest want. more are further candidates.
+// bucket returns the records of a bucket that have the digest want. extra are further candidates.
 func (m *merge) bucket(ctx context.Context, name string, want digest.Sum, extra []item) ([]item, bool) {
 	leaves := m.own.leaves(m.version.buckets[name], nil)
 	lists := [][]item{rowsOf(leaves...), extra, nil}
@@ -94,6 +96,7 @@ func rereadElement(leaves []node, want digest.Sum) (rows []item, ok bool) {
 	rows = rowsOf(leaves...)
 	need := want.Minus(sumOf(rows))
 
+	// Try each single-bit correction of each element, until one makes the digest match.
 	for _, n := range leaves {
 		for i := 0; i < n.count && !ok; i++ {
 			guard(func() {
@@ -128,6 +131,7 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 	}
 
 	for _, withReached := range []bool{false, true} { // a wrong pointer of another bucket may reach them
+		// The candidate changes are to remove one of the bucket's leaves, or to add another leaf.
 		all := slices.Clone(leaves)
 		var changes []digest.Sum
 		for _, n := range leaves {
@@ -144,7 +148,7 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 		if chosen, ok := search(changes, want.Minus(sumOf(rowsOf(leaves...)))); ok {
 			var kept []node
 			for i, n := range all {
-				if (i < len(leaves)) != slices.Contains(chosen, i) {
+				if (i < len(leaves)) != slices.Contains(chosen, i) { // an original leaf that is not removed, or an added one
 					kept = append(kept, n)
 				}
 			}

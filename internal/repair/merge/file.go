@@ -125,6 +125,7 @@ func (f *file) openScratch(dir string) error {
 	if err := os.Remove(tmp.Name()); err != nil {
 		return errors.Join(err, tmp.Close())
 	}
+
 	db, err := bbolt.Open(tmp.Name(), 0o600, &bbolt.Options{OpenFile: func(string, int, os.FileMode) (*os.File, error) { return tmp, nil }})
 	if err != nil {
 		return err
@@ -139,7 +140,7 @@ func (f *file) openScratch(dir string) error {
 
 // addDictionary keeps a record if it is a dictionary that matches its checksum.
 func (f *file) addDictionary(key, value []byte) {
-	if len(key) != 4 || key[0]|key[1]|key[2] != 0 {
+	if len(key) != 4 || key[0]|key[1]|key[2] != 0 { // the key of a dictionary is a 32-bit number below 256
 		return
 	}
 	b := f.scratch.Bucket(kv.BucketDictionaries)
@@ -180,7 +181,7 @@ func (f *file) scan(ctx context.Context) error {
 			case n.count == 0:
 			case n.branch:
 				branches = append(branches, page)
-			case n.isBucket(0) && n.isBucket(n.count-1) && n.records(func(_, _ []byte) {}) == 0:
+			case n.isBucket(0) && n.isBucket(n.count-1) && n.records(func(_, _ []byte) {}) == 0: // a leaf that lists buckets
 				bucketLists.Add(page)
 				roots = append(roots, page)
 			default:
@@ -190,6 +191,8 @@ func (f *file) scan(ctx context.Context) error {
 	}
 
 	slices.SortFunc(f.places, func(a, b place) int { return cmp.Or(cmp.Compare(a.block, b.block), cmp.Compare(a.page, b.page)) })
+
+	// A branch above a list of buckets may be a root too.
 	for _, page := range branches {
 		guard(func() {
 			if child := f.node(page).page.Child(0); child < f.pages() && bucketLists.Has(child) {
@@ -237,6 +240,7 @@ func (f *file) findVersions(roots []uint64) {
 		}
 	}
 
+	// Of the other roots, keep the most complete ones, and among those the newest.
 	first := len(f.versions)
 	for _, root := range roots {
 		if !slices.Contains(named, root) {

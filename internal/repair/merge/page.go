@@ -9,7 +9,7 @@ import (
 // An element can be read as it is stored, or with one of the bits of its position and sizes inverted.
 const (
 	asStored = -1
-	flips    = 96
+	flips    = 96 // three fields of 32 bits
 )
 
 // maxRow bounds a record outside the key bucket, in bytes.
@@ -31,12 +31,15 @@ func parse(p boltfile.Page) node {
 	if p.MaxCount() == 0 {
 		return node{}
 	}
+
 	n := node{page: p, count: p.Count(), branch: p.Type() != boltfile.Leaf && p.Element(0, false).Flags > boltfile.FlagBucket}
 	first := p.Element(0, n.branch)
 	second := uint64(0) // where the second key starts
 	if p.MaxCount() >= 2 {
 		second = p.Element(1, n.branch).Start()
 	}
+
+	// If the stored count contradicts the layout, derive it from the position of the first key.
 	countFits := uint64(boltfile.ElementAt(n.count))+first.End()-first.Start() == second
 	posFits := first.End() == second || first.Pos == boltfile.ElementSize
 	if !countFits && posFits {
@@ -75,6 +78,7 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 	plausible := false
 	next := boltfile.ElementAt(n.count) // where the element should begin
 
+	// Give up if none of the first three elements looks like a record of a key.
 	for i := 0; i < n.count && (plausible || i < 3); i++ {
 		verified := false
 		start := next
@@ -82,6 +86,7 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 
 		for flip := asStored; flip < flips; flip++ {
 			id, stored, end := n.element(i, flip)
+			// An ID is two 8-byte revisions with an underscore between them. That of a deletion has one more byte.
 			badLength := len(id) != 17 && len(id) != 18
 			if badLength || id[8] != '_' {
 				continue

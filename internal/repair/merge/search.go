@@ -22,7 +22,7 @@ func sumOf(items []item) (s digest.Sum) {
 
 // search returns the indexes of changes that add up to need.
 func search(changes []digest.Sum, need digest.Sum) (chosen []int, ok bool) {
-	if len(changes) > maxSubsets {
+	if len(changes) > maxSubsets { // too many for all subsets: try single changes and pairs
 		seen := map[digest.Sum]int{}
 		for i, c := range changes {
 			if c == need {
@@ -38,6 +38,7 @@ func search(changes []digest.Sum, need digest.Sum) (chosen []int, ok bool) {
 		return nil, false
 	}
 
+	// Meet in the middle: for each subset of the upper half, look up the remainder among those of the lower half.
 	half := len(changes) / 2
 	lows := map[digest.Sum]int{}
 	for low, sum := range subsets(changes[:half]) {
@@ -104,6 +105,7 @@ func combine(lists [][]item, want digest.Sum) ([]item, bool) {
 	lists = lists[:min(len(lists), 64)]
 	all := pool(lists)
 	allLists := uint64(1)
+	// Each mask selects the first list (bit 0) and one other.
 	var masks []uint64
 	for bit := 1; bit < len(lists); bit++ {
 		if len(lists[bit]) > 0 {
@@ -154,6 +156,7 @@ func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []
 	}
 
 	chosen, ok := search(changes, want.Minus(firstSum))
+	// Keep the items of the first list that no chosen change removes, and those that one adds.
 	for i := 0; ok && i < len(all); i++ {
 		if (all[i].in&1 != 0) != slices.Contains(chosen, changeOf[i]-1) {
 			items = append(items, all[i].item)

@@ -55,13 +55,13 @@ type entryFacts struct {
 type verb int
 
 const (
-	await verb = iota
-	pull
-	replay
-	merge
-	markMissing
-	lose
-	stop
+	await       verb = iota // wait for the next round
+	pull                    // copy the state file of a peer
+	replay                  // rebuild the state from this member's log
+	merge                   // combine the intact parts of damaged state files
+	markMissing             // durably give up this member's copy of a value
+	lose                    // declare that value lost
+	stop                    // exit without a repair
 )
 
 // action is what to do next.
@@ -169,7 +169,7 @@ func (f facts) source(index uint64) (best peer, found bool) {
 	if len(candidates) == 0 {
 		return peer{}, false
 	}
-	rank := map[bool]int{true: 1}
+	rank := map[bool]int{true: 1} // orders false before true
 	return slices.MinFunc(candidates, func(a, b peer) int {
 		return cmp.Or(cmp.Compare(a.failures, b.failures), cmp.Compare(rank[b.Checksums], rank[a.Checksums]),
 			cmp.Compare(rank[a.Leader], rank[b.Leader]), cmp.Compare(b.Applied, a.Applied))

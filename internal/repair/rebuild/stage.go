@@ -141,7 +141,7 @@ func (s *Stage) Run(ctx context.Context) error {
 
 	retry := wait.Backoff{Min: roundInterval, Max: maxRetryInterval}
 	begun := time.Now()
-	advised := begun.Add(2*connectGrace - adviceInterval)
+	advised := begun.Add(2*connectGrace - adviceInterval) // so that the first advice is logged after 2*connectGrace
 	for {
 		peers, removed := s.survey(ctx)
 		result, err := s.round(ctx, facts{
@@ -204,7 +204,7 @@ func (s *Stage) examine() (err error) {
 	}
 	s.certain = s.Last.Conf != nil || len(s.log.Memberships) > 0
 
-	minLastIndex := uint64(1) // by the log, at least
+	minLastIndex := uint64(1) // an intact log reaches at least this index
 	if file, err := fsm.Inspect(s.State); err == nil && file.Membership != nil {
 		s.logRepair.Synced = inspected{file}
 		s.learn(Membership{file.MembershipIndex, file.Membership})

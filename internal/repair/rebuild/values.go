@@ -72,6 +72,7 @@ func (r valueReader) ReadValue(rev repair.Rev) repair.Copy {
 		return repair.CopyOf(v.machine.ReadValue([]byte(rev.ID), []byte(rev.Key)))
 	}
 	v.mu.RUnlock()
+
 	if record := r.stage.remains(r.ctx, []byte(rev.ID)); record != nil {
 		return repair.Copy{State: repair.Intact, Record: record}
 	}
@@ -93,6 +94,7 @@ func (s *Stage) recordHalt() error {
 		return err
 	}
 	s.note.Store(&note)
+
 	h := haltOf(s.Cause, s.Unseen)
 	if h != nil && note.Halt == nil && note.has(h.Entry) { // otherwise the member would restart forever
 		h = nil
@@ -156,6 +158,7 @@ func (s *Stage) findValue(ctx context.Context, h *halt, peers []peer, own repair
 			ids = append(ids, p.id)
 		}
 	}
+
 	askCtx, cancel := context.WithTimeout(ctx, valueTimeout)
 	defer cancel()
 	for _, a := range repair.Ask(askCtx, s.Mesh, ids, []repair.Rev{{ID: string(h.Entry.ID), Key: string(h.Key)}}) {
