@@ -184,8 +184,8 @@ func TestBatch_compactPassesKeysWithoutHistory(t *testing.T) {
 			_, c := f.s.Prune()
 			f.queue = append(f.queue, c)
 		}
-		if most := 4*leafMax/step + 1; steps > most {
-			t.Errorf("%d steps, want at most %d", steps, most)
+		if maxSteps := 4*leafMax/step + 1; steps > maxSteps {
+			t.Errorf("%d steps, want at most %d", steps, maxSteps)
 		}
 	}
 
@@ -337,10 +337,10 @@ func TestCounts_operations(t *testing.T) {
 
 	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("k")}}}
 	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("k")}}}
-	for _, answer := range []ResponseMode{None, Full} {
+	for _, mode := range []ResponseMode{None, Full} {
 		for _, ops := range [][]*pb.RequestOp{{put}, {put, get}} {
 			f.batch(func(b *Batch) {
-				if _, err := b.Txn(&pb.TxnRequest{Success: ops}, answer); err != nil {
+				if _, err := b.Txn(&pb.TxnRequest{Success: ops}, mode); err != nil {
 					t.Fatal(err)
 				}
 			})

@@ -25,13 +25,13 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 		f.grant(1, 10)
 		f.grant(2, 10)
 
-		lease := map[string]int64{}
+		leaseOf := map[string]int64{}
 		for i := 0; i < keys; i += 500 {
 			f.batch(func(b *Batch) {
 				for j := range 500 {
 					k := key((i + j) * 7919 % keys)
-					lease[k] = rnd.Int64N(3)
-					if _, err := b.Put(&pb.PutRequest{Key: []byte(k), Lease: lease[k]}, None); err != nil {
+					leaseOf[k] = rnd.Int64N(3)
+					if _, err := b.Put(&pb.PutRequest{Key: []byte(k), Lease: leaseOf[k]}, None); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -43,24 +43,24 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 			hi := lo + rnd.IntN(keys-lo+1)
 			before := f.s.View()
 			n := before.Len()
-			gone := 0
+			deleted := 0
 			for i := lo; i < hi; i++ {
-				if _, there := lease[key(i)]; there {
-					gone++
-					delete(lease, key(i))
+				if _, exists := leaseOf[key(i)]; exists {
+					deleted++
+					delete(leaseOf, key(i))
 				}
 			}
 
 			v := f.del(key(lo), key(hi))
-			if before.Len() != n || v.Len() != n-gone || len(f.queue[len(f.queue)-1].recs) != gone {
-				t.Fatalf("%d keys and %d before, want %d and %d", v.Len(), before.Len(), n-gone, n)
+			if before.Len() != n || v.Len() != n-deleted || len(f.queue[len(f.queue)-1].recs) != deleted {
+				t.Fatalf("%d keys and %d before, want %d and %d", v.Len(), before.Len(), n-deleted, n)
 			}
 			wantAttached(t, v)
 			wantAttached(t, before)
 
 			for range 200 {
 				i := rnd.IntN(keys)
-				lease[key(i)] = 1
+				leaseOf[key(i)] = 1
 				f.putWithLease(1, key(i))
 			}
 		}

@@ -96,7 +96,7 @@ func FuzzIndex_validChecksums(tf *testing.F) {
 		if err := c.v.SaveIndex(&saved, func() error { return nil }); err != nil {
 			t.Fatal(err)
 		}
-		if again := fix.openWith(t, saved.Bytes()); again == nil || again.View().Len() != c.v.Len() {
+		if reloaded := fix.openWith(t, saved.Bytes()); reloaded == nil || reloaded.View().Len() != c.v.Len() {
 			t.Error("the index differs after it was saved again")
 		}
 	})
@@ -195,7 +195,7 @@ func FuzzOpen_otherRecords(tf *testing.F) {
 		f.Add(row.value, uint8(i))
 	}
 
-	f.Fuzz(func(t *testing.T, value []byte, which uint8) {
+	f.Fuzz(func(t *testing.T, value []byte, rowIndex uint8) {
 		tx, err := fix.db.Begin(true)
 		if err != nil {
 			t.Fatal(err)
@@ -203,7 +203,7 @@ func FuzzOpen_otherRecords(tf *testing.F) {
 		defer func() { _ = tx.Rollback() }()
 
 		for i, row := range rows {
-			if i == int(which)%len(rows) {
+			if i == int(rowIndex)%len(rows) {
 				row.value = value
 			}
 			b, err := tx.CreateBucketIfNotExists(row.bucket)
@@ -213,7 +213,7 @@ func FuzzOpen_otherRecords(tf *testing.F) {
 		}
 
 		s, err := Open(fix.db, tx, Options{})
-		if errors.Is(err, ErrCorrupt) && !bytes.Equal(value, rows[int(which)%len(rows)].value) {
+		if errors.Is(err, ErrCorrupt) && !bytes.Equal(value, rows[int(rowIndex)%len(rows)].value) {
 			return
 		}
 		if err == nil {
@@ -224,8 +224,8 @@ func FuzzOpen_otherRecords(tf *testing.F) {
 		}
 
 		if l, err := decodeLease(value, 1); err == nil {
-			if again, err := decodeLease(l.encode(), 2); err != nil || again != l {
-				t.Errorf("%+v became %+v, %v", l, again, err)
+			if decoded, err := decodeLease(l.encode(), 2); err != nil || decoded != l {
+				t.Errorf("%+v became %+v, %v", l, decoded, err)
 			}
 		}
 	})

@@ -67,12 +67,12 @@ func TestHub_stalledStreams(t *testing.T) {
 	f := newHubFixture(t, limits)
 	bound := 2*limits.hub + streams*(size+50) // and one revision each
 
-	hands := make(map[*Stream]int)
-	within := func(when string) {
+	heldBytes := make(map[*Stream]int)
+	checkBound := func(when string) {
 		t.Helper()
 		sum := 0
 		for s := range f.hub.streams {
-			sum += s.pendingBytes + hands[s]
+			sum += s.pendingBytes + heldBytes[s]
 		}
 		if n := f.hub.bytes.Load(); n != int64(sum) {
 			t.Fatalf("%s: %d bytes are pending or held by consumers, but the hub counts %d", when, sum, n)
@@ -98,7 +98,7 @@ func TestHub_stalledStreams(t *testing.T) {
 	for round, puts := range []int{10, 30, 40, 40} { // at first they are not behind
 		for range puts {
 			f.putAndRoute("k", value)
-			within("routed")
+			checkBound("routed")
 			if w.state != WatchLive {
 				t.Fatalf("round %d: the reader fell behind because of others", round)
 			}
@@ -110,8 +110,8 @@ func TestHub_stalledStreams(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			hands[s] = sizeOf(u.Events)
-			within("taken")
+			heldBytes[s] = sizeOf(u.Events)
+			checkBound("taken")
 		}
 	}
 
@@ -220,7 +220,7 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 	f.flushAll()
 	f.hub.Reset(f.s.View())
 
-	first := func(w Watch) *Event {
+	firstEvent := func(w Watch) *Event {
 		s, _ := f.watching(w)
 		u, ok, err := s.Next()
 		if !ok || err != nil || len(u.Events) == 0 {
@@ -229,17 +229,17 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 		return u.Events[0]
 	}
 
-	before := first(Watch{Key: []byte("k"), End: []byte("l"), Start: 2})
+	before := firstEvent(Watch{Key: []byte("k"), End: []byte("l"), Start: 2})
 	for i := range keys - limits.replay.revisions {
 		for n := range sharedBy {
 			w := Watch{Key: fmt.Append(nil, "k", i), Start: 2, NoDelete: n == 0}
-			if first(w).Rev() != int64(2+i) {
+			if firstEvent(w).Rev() != int64(2+i) {
 				t.Fatalf("watch %d of key %d does not see revision %d first", n, i, 2+i)
 			}
 		}
 	}
 
-	if after := first(Watch{Key: []byte("k"), End: []byte("l"), Start: 2}); after != before {
+	if after := firstEvent(Watch{Key: []byte("k"), End: []byte("l"), Start: 2}); after != before {
 		t.Error("a second range watch did not use the shared history")
 	}
 }
@@ -253,21 +253,21 @@ func TestHub_sharedEventBeforeCompaction(t *testing.T) {
 	f.put("k", "3")
 	f.hub.Reset(f.s.View())
 
-	watched := func() (before []string) {
+	prevValues := func() (values []string) {
 		s, _ := f.watching(Watch{Key: []byte("k"), Start: 3, PrevKV: true})
 		for _, e := range f.rest(s) {
-			before = append(before, string(e.WithPrev().GetPrevKv().GetValue()))
+			values = append(values, string(e.WithPrev().GetPrevKv().GetValue()))
 		}
-		return before
+		return values
 	}
 
-	if got := watched(); !slices.Equal(got, []string{"1", "2"}) {
+	if got := prevValues(); !slices.Equal(got, []string{"1", "2"}) {
 		t.Fatalf("before the compaction: %q", got)
 	}
 
 	f.hub.Publish(f.compact(3), f.queue[len(f.queue)-1])
 	f.hub.Route()
-	if got := watched(); !slices.Equal(got, []string{"", "2"}) {
+	if got := prevValues(); !slices.Equal(got, []string{"", "2"}) {
 		t.Errorf("after it: %q", got)
 	}
 }

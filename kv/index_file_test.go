@@ -16,7 +16,7 @@ func TestSaveIndex_older(t *testing.T) {
 	for seed := range uint64(20) {
 		f := newFixture(t, Options{MaxInline: 20, PruneStep: 5})
 		rng := rand.New(rand.NewPCG(seed, 0))
-		work := func(n int) {
+		randomOps := func(n int) {
 			for range n {
 				key := fmt.Sprint(rng.IntN(60))
 				switch rng.IntN(12) {
@@ -32,19 +32,19 @@ func TestSaveIndex_older(t *testing.T) {
 			}
 		}
 
-		work(200)
+		randomOps(200)
 		f.flushAll()
 		f.save()
-		before := f.s.View().rev
+		indexedRev := f.s.View().rev
 
 		f.saves = 2 // the next writes save no newer one
-		work(int(seed) * 10)
+		randomOps(int(seed) * 10)
 		f.flushAll() // the last compaction may not be finished
 		want := f.s.View()
 
 		f.open()
-		if f.s.Loaded > 1+int(f.s.View().rev-before) {
-			t.Errorf("read %d records, and %d are newer than the index", f.s.Loaded, f.s.View().rev-before)
+		if f.s.Loaded > 1+int(f.s.View().rev-indexedRev) {
+			t.Errorf("read %d records, and %d are newer than the index", f.s.Loaded, f.s.View().rev-indexedRev)
 		}
 		if got := f.s.View(); got.rev != want.rev || got.compactRev != want.compactRev || got.Len() != want.Len() {
 			t.Errorf("revision %d, compacted %d, %d keys; want %d, %d, %d", got.rev, got.compactRev, got.Len(), want.rev, want.compactRev, want.Len())
@@ -64,7 +64,7 @@ func TestOpen_damagedIndex(t *testing.T) {
 	}
 	f.flushAll()
 	f.save()
-	whole := len(f.index)
+	savedLen := len(f.index)
 
 	f.del("7", "")
 	f.compact(f.s.View().rev)
@@ -73,31 +73,31 @@ func TestOpen_damagedIndex(t *testing.T) {
 	f.saves = 2
 	f.settle()
 	good := f.index
-	removed := len(good) - whole
-	if removed == 0 {
+	removalsLen := len(good) - savedLen
+	if removalsLen == 0 {
 		t.Fatal("no key was removed")
 	}
 
-	try := func(index []byte) error {
+	openWith := func(index []byte) error {
 		return f.db.View(func(tx *bbolt.Tx) error {
 			_, err := Open(f.db, tx, Options{Index: bytes.NewReader(index)})
 			return err
 		})
 	}
-	if err := try(good); err != nil {
+	if err := openWith(good); err != nil {
 		t.Fatal(err)
 	}
 
 	for i := range good {
-		if i == len(good)-removed { // the index is valid without that block
+		if i == len(good)-removalsLen { // the index is valid without that block
 			continue
 		}
 		bad := bytes.Clone(good)
 		bad[i] ^= 1 << (i % 8)
-		if err := try(bad); !errors.Is(err, ErrIndex) {
+		if err := openWith(bad); !errors.Is(err, ErrIndex) {
 			t.Fatalf("byte %d of %d was changed: %v", i, len(good), err)
 		}
-		if err := try(good[:i]); !errors.Is(err, ErrIndex) {
+		if err := openWith(good[:i]); !errors.Is(err, ErrIndex) {
 			t.Fatalf("cut at %d: %v", i, err)
 		}
 	}

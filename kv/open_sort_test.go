@@ -53,17 +53,17 @@ func TestSortByKey_order(t *testing.T) {
 	}
 
 	sortByKey(keys, recs, 0)
-	newest := map[string]int32{}
+	lastIndex := map[string]int32{}
 	want := slices.Clone(keys)
 	slices.SortStableFunc(want, func(a, b sortKey) int { return bytes.Compare(recs[a.i].key(), recs[b.i].key()) })
-	for at, k := range keys {
+	for pos, k := range keys {
 		key := recs[k.i].key()
-		if last, seen := newest[string(key)]; seen && last > k.i {
+		if last, seen := lastIndex[string(key)]; seen && last > k.i {
 			t.Fatalf("records %d and %d of %s changed places", k.i, last, key)
 		}
-		newest[string(key)] = k.i
+		lastIndex[string(key)] = k.i
 
-		near := want[max(0, at-leafMax):min(len(want), at+leafMax)]
+		near := want[max(0, pos-leafMax):min(len(want), pos+leafMax)]
 		if bytes.Compare(key, recs[near[0].i].key()) < 0 || bytes.Compare(key, recs[near[len(near)-1].i].key()) > 0 {
 			t.Fatalf("%s is far from its place", key)
 		}

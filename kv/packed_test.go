@@ -98,9 +98,9 @@ func TestStore_packed(t *testing.T) {
 		}
 	}
 
-	some, err := Open(packed.db, begin(t, packed.db), Options{Within: &pb.RangeRequest{Key: []byte("/registry/nodes/"), RangeEnd: []byte("/registry/nodes0")}})
-	if err != nil || some.View().Len() != 100 {
-		t.Errorf("%d of 100 keys within a range, %v", some.View().Len(), err)
+	nodesOnly, err := Open(packed.db, begin(t, packed.db), Options{Within: &pb.RangeRequest{Key: []byte("/registry/nodes/"), RangeEnd: []byte("/registry/nodes0")}})
+	if err != nil || nodesOnly.View().Len() != 100 {
+		t.Errorf("%d of 100 keys within a range, %v", nodesOnly.View().Len(), err)
 	}
 }
 
@@ -123,20 +123,20 @@ func TestStore_packedDamage(t *testing.T) {
 		f.put(fmt.Sprint("/a/b/", i), words(i, 1000))
 		f.flushAll()
 	}
-	change := func(bucket, key []byte, to []byte) (was []byte) {
+	overwrite := func(bucket, key []byte, value []byte) (previous []byte) {
 		err := f.db.Update(func(tx *bbolt.Tx) error {
-			was = bytes.Clone(tx.Bucket(bucket).Get(key))
-			return tx.Bucket(bucket).Put(key, to)
+			previous = bytes.Clone(tx.Bucket(bucket).Get(key))
+			return tx.Bucket(bucket).Put(key, value)
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return was
+		return previous
 	}
 	key := appendRevKey(nil, revision{main: f.s.View().Rev()})
 	recs, _ := f.stored()
-	whole := recs[string(key)]
-	if _, packed := unmark(whole); !packed {
+	intact := recs[string(key)]
+	if _, packed := unmark(intact); !packed {
 		t.Fatal("the newest record is plain")
 	}
 	get := &pb.RangeRequest{Key: []byte("/a/b/99")}
@@ -144,26 +144,26 @@ func TestStore_packedDamage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, frame, _ := packedValue(whole[1:])
-	for i := len(whole) - len(frame); i < len(whole); i++ {
-		bad := bytes.Clone(whole)
+	_, frame, _ := packedValue(intact[1:])
+	for i := len(intact) - len(frame); i < len(intact); i++ {
+		bad := bytes.Clone(intact)
 		bad[i] ^= 0x10
-		change(bucketKey, key, bad)
+		overwrite(bucketKey, key, bad)
 		if got, err := f.s.View().Range(get); !errors.Is(err, ErrCorrupt) && !proto.Equal(got, want) {
 			t.Fatalf("byte %d changed: error %v, and another value", i, err)
 		}
 	}
-	change(bucketKey, key, whole)
+	overwrite(bucketKey, key, intact)
 
-	var first, dict []byte
+	var dictKey, dict []byte
 	_ = f.db.View(func(tx *bbolt.Tx) error {
-		first, dict = tx.Bucket(compressed.Bucket).Cursor().First()
-		first, dict = bytes.Clone(first), bytes.Clone(dict)
+		dictKey, dict = tx.Bucket(compressed.Bucket).Cursor().First()
+		dictKey, dict = bytes.Clone(dictKey), bytes.Clone(dict)
 		return nil
 	})
 	bad := bytes.Clone(dict)
 	bad[len(bad)/2]++
-	change(compressed.Bucket, first, bad)
+	overwrite(compressed.Bucket, dictKey, bad)
 	_, err = Open(f.db, begin(t, f.db), Options{})
 	if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "dictionary 00000001") {
 		t.Errorf("with a damaged dictionary: %v", err)

@@ -54,7 +54,7 @@ func TestScan_mergesToRange(t *testing.T) {
 		change()
 	}
 
-	most := 0
+	maxParts := 0
 	for range 400 {
 		r := &pb.RangeRequest{Key: []byte(key()), KeysOnly: rnd.IntN(4) == 0, CountOnly: rnd.IntN(10) == 0}
 		switch rnd.IntN(4) {
@@ -78,11 +78,11 @@ func TestScan_mergesToRange(t *testing.T) {
 		if !proto.Equal(got, want) {
 			t.Fatalf("%v in %d parts\ngot  %v\nwant %v", r, parts, got, want)
 		}
-		most = max(most, parts)
+		maxParts = max(maxParts, parts)
 	}
 
-	if most < 10 {
-		t.Errorf("no scan had more than %d parts, too few for this test", most)
+	if maxParts < 10 {
+		t.Errorf("no scan had more than %d parts, too few for this test", maxParts)
 	}
 }
 
@@ -97,18 +97,18 @@ func TestScan_compactedBetweenParts(t *testing.T) {
 		t.Fatal(last, err)
 	}
 
-	at := f.s.View().Rev()
+	scanRev := f.s.View().Rev()
 	f.put("k00", "w")
-	f.compact(at) // the revision of the scan is still readable
+	f.compact(scanRev) // the revision of the scan is still readable
 	if _, last, err := c.Next(f.s.View()); err != nil || !last {
 		t.Fatal(last, err)
 	}
 
-	c = NewScan(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: at}, 1<<20)
+	c = NewScan(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: scanRev}, 1<<20)
 	if _, last, err := c.Next(f.s.View()); err != nil || last {
 		t.Fatal(last, err)
 	}
-	f.compact(at + 1)
+	f.compact(scanRev + 1)
 	if _, _, err := c.Next(f.s.View()); !errors.Is(err, ErrCompacted) {
 		t.Errorf("got %v", err)
 	}

@@ -11,8 +11,8 @@ import (
 // equal, cut off or padded, the order must be that of strings.
 func TestSeparators_below(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	word := func(most int) string {
-		b := make([]byte, rnd.IntN(most+1))
+	randomString := func(maxLen int) string {
+		b := make([]byte, rnd.IntN(maxLen+1))
 		for i := range b {
 			b[i] = "\x00\x01a\xff"[rnd.IntN(4)]
 		}
@@ -20,10 +20,10 @@ func TestSeparators_below(t *testing.T) {
 	}
 
 	for range 3000 {
-		prefix := word(12 + 40*rnd.IntN(2))
+		prefix := randomString(12 + 40*rnd.IntN(2))
 		var keys []string
 		for range rnd.IntN(innerMax) {
-			keys = append(keys, prefix+word(12))
+			keys = append(keys, prefix+randomString(12))
 		}
 		slices.Sort(keys)
 		keys = slices.Compact(keys)
@@ -49,11 +49,11 @@ func TestSeparators_below(t *testing.T) {
 			keys = slices.Delete(keys, i, i+1)
 		}
 
-		look := append([]string{"", prefix, "\xff\xff\xff", word(24), prefix[:len(prefix)/2], prefix[:len(prefix)/2] + word(30)}, keys...)
+		probes := append([]string{"", prefix, "\xff\xff\xff", randomString(24), prefix[:len(prefix)/2], prefix[:len(prefix)/2] + randomString(30)}, keys...)
 		for range 20 {
-			look = append(look, prefix+word(12))
+			probes = append(probes, prefix+randomString(12))
 		}
-		for _, k := range look {
+		for _, k := range probes {
 			want := sort.Search(len(keys), func(i int) bool { return k < keys[i] })
 			if got := s.below([]byte(k)); got != want {
 				t.Fatalf("%q is below %d of %q, want %d", k, got, keys, want)

@@ -47,11 +47,11 @@ func TestStream_progressAfterEmptyHistory(t *testing.T) {
 
 // A caller that waits for capacity is woken when progress requests are dropped.
 func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
-	for name, end := range map[string]bool{"early watch": false, "no watch": true} {
+	for name, cancelWatch := range map[string]bool{"early watch": false, "no watch": true} {
 		t.Run(name, func(t *testing.T) {
 			f := newRoomyHub(t)
 			s, w := f.watching(Watch{Key: []byte("k"), Start: 100})
-			if end {
+			if cancelWatch {
 				s.Cancel(w.id)
 				f.rest(s)
 			}
@@ -100,7 +100,7 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 	f.putAndRoute("k", "1")
 	s.AskProgress()
 
-	told := map[int64]int64{}
+	deliveredRev := map[int64]int64{}
 	progress := false
 	for i := 0; ; i++ {
 		u, ok, err := s.Next()
@@ -113,10 +113,10 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 
 		switch u.Kind {
 		case Events:
-			told[u.ID] = u.Events[len(u.Events)-1].Rev()
+			deliveredRev[u.ID] = u.Events[len(u.Events)-1].Rev()
 		case Progress:
 			progress = true
-			for id, rev := range told {
+			for id, rev := range deliveredRev {
 				if rev > u.Rev {
 					t.Errorf("progress of %d after watch %d received revision %d", u.Rev, id, rev)
 				}
@@ -147,9 +147,9 @@ func TestStream_progressNotBehindHistory(t *testing.T) {
 	v := f.put("k", "2")
 	f.hub.Publish(v, f.queue[len(f.queue)-1]) // Route comes later
 
-	told := int64(0)
+	deliveredRev := int64(0)
 	progress := false
-	take := func() {
+	drain := func() {
 		for {
 			u, ok, err := s.Next()
 			if err != nil {
@@ -160,19 +160,19 @@ func TestStream_progressNotBehindHistory(t *testing.T) {
 			}
 			switch u.Kind {
 			case Events:
-				told = max(told, u.Events[len(u.Events)-1].Rev())
+				deliveredRev = max(deliveredRev, u.Events[len(u.Events)-1].Rev())
 			case Progress:
 				progress = true
-				if told > u.Rev {
-					t.Errorf("progress of %d after events up to %d", u.Rev, told)
+				if deliveredRev > u.Rev {
+					t.Errorf("progress of %d after events up to %d", u.Rev, deliveredRev)
 				}
 			}
 		}
 	}
 
-	take()
+	drain()
 	f.hub.Route()
-	take()
+	drain()
 	if !progress {
 		t.Error("no progress")
 	}
@@ -201,15 +201,15 @@ func TestStream_notifyNotBehindCreation(t *testing.T) {
 func TestStream_progressAfterCanceled(t *testing.T) {
 	f := newRoomyHub(t)
 	s, _ := f.watching(Watch{Key: []byte("l")})
-	owed, err := s.Create(0, Watch{Key: []byte("k")})
+	pendingID, err := s.Create(0, Watch{Key: []byte("k")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.rest(s)
 	f.putAndRoute("k", "1") // revision 2
 	s.AskProgress()
-	s.Cancel(owed) // after Next has found no response
+	s.Cancel(pendingID) // after Next has found no response
 	if u, ok := s.progress(); ok {
-		t.Errorf("%+v, but the client has neither revision 2 of watch %d nor its end", u, owed)
+		t.Errorf("%+v, but the client has neither revision 2 of watch %d nor its end", u, pendingID)
 	}
 }

@@ -24,7 +24,7 @@ func TestWatchState_transitions(t *testing.T) {
 		}
 		return u
 	}
-	is := func(when, want string) {
+	wantReport := func(when, want string) {
 		t.Helper()
 		for r := range s.Watches() {
 			if got := fmt.Sprintf("%s at %d, lag %d, waiting %t", r.State, r.Revision, r.Lag, r.Bytes > 0); got != want || r.Owner != "me" || r.Made != 5 || r.Key != "a" || r.End != "b" {
@@ -40,22 +40,22 @@ func TestWatchState_transitions(t *testing.T) {
 		t.Fatal(err)
 	}
 	next()
-	is("made", "live at 2, lag 0, waiting false")
+	wantReport("made", "live at 2, lag 0, waiting false")
 
 	f.putAndRoute("a", "1")
-	is("an event waits", "live at 2, lag 1, waiting true")
+	wantReport("an event waits", "live at 2, lag 1, waiting true")
 	next()
-	is("it is in the consumer's hand", "live at 2, lag 1, waiting true")
+	wantReport("it is in the consumer's hand", "live at 2, lag 1, waiting true")
 
 	f.putAndRoute("a", "2")
 	f.putAndRoute("a", "3")
 	f.putAndRoute("a", "4")
-	is("more than may wait", "behind at 2, lag 4, waiting true")
+	wantReport("more than may wait", "behind at 2, lag 4, waiting true")
 
 	if got := f.rest(s); len(got) != 3 {
 		t.Fatalf("%d events from history", len(got))
 	}
-	is("level again", "live at 6, lag 0, waiting false")
+	wantReport("level again", "live at 6, lag 0, waiting false")
 	if want := []string{"behind at 2", "live at 6"}; !slices.Equal(changes, want) {
 		t.Errorf("reported %s, want %s", strings.Join(changes, "; "), want)
 	}

@@ -14,13 +14,13 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := testContext(t)
-	one := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 123, Alarm: pb.AlarmType_NOSPACE}
+	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 123, Alarm: pb.AlarmType_NOSPACE}
 	put := &pb.PutRequest{Key: []byte("k")}
 
 	for i, f := range all {
 		next := all[(i+1)%len(all)]
-		one.Action = pb.AlarmRequest_ACTIVATE
-		if _, err := f.Alarm(ctx, one); err != nil {
+		alarm.Action = pb.AlarmRequest_ACTIVATE
+		if _, err := f.Alarm(ctx, alarm); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := next.Put(ctx, put); !errors.Is(err, ErrNoSpace) {
@@ -42,8 +42,8 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 			t.Fatalf("status: %v %v", st, err)
 		}
 
-		one.Action = pb.AlarmRequest_DEACTIVATE
-		if got, err := f.Alarm(ctx, one); err != nil || len(got.Alarms) != 1 {
+		alarm.Action = pb.AlarmRequest_DEACTIVATE
+		if got, err := f.Alarm(ctx, alarm); err != nil || len(got.Alarms) != 1 {
 			t.Fatalf("disarm: %v %v", got, err)
 		}
 		if _, err := next.Put(ctx, put); err != nil {

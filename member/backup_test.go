@@ -64,11 +64,11 @@ func TestTrySnapshot_empty(t *testing.T) {
 
 // A majority of the voters decides, whether they answer or not.
 func TestAgrees_majority(t *testing.T) {
-	have := kv.Hash{Sum: 1, Revision: 9, CompactRev: 5}
+	snapshotHash := kv.Hash{Sum: 1, Revision: 9, CompactRev: 5}
 	voter := func(sum uint32, compacted int64) corruption.Hashed {
 		return corruption.Hashed{Voter: true, Hash: kv.Hash{Sum: sum, Revision: 9, CompactRev: compacted}}
 	}
-	silent := corruption.Hashed{Voter: true, Err: errors.New("gone")}
+	unreachable := corruption.Hashed{Voter: true, Err: errors.New("gone")}
 	learner := corruption.Hashed{Hash: kv.Hash{Sum: 2, CompactRev: 5}}
 
 	for name, tt := range map[string]struct {
@@ -77,12 +77,12 @@ func TestAgrees_majority(t *testing.T) {
 	}{
 		"all":               {[]corruption.Hashed{voter(1, 5), voter(1, 5), voter(1, 5)}, true, false},
 		"two of three":      {[]corruption.Hashed{voter(1, 5), voter(2, 5), voter(1, 5)}, true, false},
-		"one of three":      {[]corruption.Hashed{voter(1, 5), silent, silent}, false, false},
-		"another":           {[]corruption.Hashed{voter(2, 5), voter(2, 5), silent}, false, true},
+		"one of three":      {[]corruption.Hashed{voter(1, 5), unreachable, unreachable}, false, false},
+		"another":           {[]corruption.Hashed{voter(2, 5), voter(2, 5), unreachable}, false, true},
 		"compacted":         {[]corruption.Hashed{voter(2, 6), voter(2, 6), voter(1, 5)}, false, false},
 		"learners are none": {[]corruption.Hashed{voter(1, 5), learner, learner}, true, false},
 	} {
-		err := agrees(have, tt.all)
+		err := agrees(snapshotHash, tt.all)
 		if (err == nil) != tt.good || errors.Is(err, ErrSnapshotDiffers) != tt.differs {
 			t.Errorf("%s: %v", name, err)
 		}

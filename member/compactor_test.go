@@ -13,26 +13,26 @@ func TestCompactor_keepsAPeriod(t *testing.T) {
 		c := &compactor{keep: Compaction{Period: period}}
 		start := time.Now()
 		compacted := int64(-1)
-		times := 0
+		compactions := 0
 
-		for at := time.Duration(0); at < 48*time.Hour; at += c.every() {
-			now := start.Add(at)
-			rev := int64(at/time.Minute) + 1
+		for elapsed := time.Duration(0); elapsed < 48*time.Hour; elapsed += c.every() {
+			now := start.Add(elapsed)
+			rev := int64(elapsed/time.Minute) + 1
 			c.addSample(now, rev)
 			if got := c.due(now, compacted); got > 0 {
 				age := time.Duration(rev-got) * time.Minute
 				if age < period || age > period+c.every()+time.Minute {
-					t.Fatalf("%v: at %v a revision was compacted that was %v old", period, at, age)
+					t.Fatalf("%v: at %v a revision was compacted that was %v old", period, elapsed, age)
 				}
 				compacted = got
 				c.last = now
-				times++
+				compactions++
 			}
 		}
 
 		every := min(period, time.Hour)
-		if want := int((48*time.Hour - period) / every); times < want-2 || times > want {
-			t.Errorf("%v: %d compactions, want about %d", period, times, want)
+		if want := int((48*time.Hour - period) / every); compactions < want-2 || compactions > want {
+			t.Errorf("%v: %d compactions, want about %d", period, compactions, want)
 		}
 		if n := len(c.samples); n > int(period/c.every())+2 {
 			t.Errorf("%v: %d samples are kept", period, n)
@@ -117,25 +117,25 @@ func TestMember_compactsByItself(t *testing.T) {
 		f.begin(t)
 	}
 
-	compacted := func(at *fixture, beyond int64) int64 {
+	awaitCompaction := func(via *fixture, beyond int64) int64 {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; {
-			if _, err := at.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
+			if _, err := via.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 				t.Fatal(err)
 			}
-			if rev := at.View().KV.CompactRev(); rev > beyond {
+			if rev := via.View().KV.CompactRev(); rev > beyond {
 				return rev
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("nothing beyond %d was compacted at %d", beyond, at.View().KV.Rev())
+				t.Fatalf("nothing beyond %d was compacted at %d", beyond, via.View().KV.Rev())
 			}
 		}
 	}
 
-	_, other := leaderAndOther(t, all)
-	rev := compacted(other, 1)
+	_, follower := leaderAndOther(t, all)
+	rev := awaitCompaction(follower, 1)
 
-	lead, other := leaderAndOther(t, all) // a leader may have changed on a busy machine
-	moveLeader(t, lead, other)
-	compacted(lead, rev)
+	lead, follower := leaderAndOther(t, all) // a leader may have changed on a busy machine
+	moveLeader(t, lead, follower)
+	awaitCompaction(lead, rev)
 }

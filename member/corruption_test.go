@@ -293,16 +293,16 @@ func TestChecker_rests(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	rests := 0
-	h, err := f.machine.HashKVThrottled(0, func() error { rests++; return nil })
+	pauses := 0
+	h, err := f.machine.HashKVThrottled(0, func() error { pauses++; return nil })
 	want, err2 := f.machine.HashKV(0)
-	if err != nil || err2 != nil || h != want || rests == 0 {
-		t.Fatalf("%v %v, %v %v, %d rests", h, err, want, err2, rests)
+	if err != nil || err2 != nil || h != want || pauses == 0 {
+		t.Fatalf("%v %v, %v %v, %d rests", h, err, want, err2, pauses)
 	}
 
-	ended, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if hashed := f.checker.HashAll(ended, 0, true); !errors.Is(hashed[0].Err, context.Canceled) {
+	if hashed := f.checker.HashAll(canceled, 0, true); !errors.Is(hashed[0].Err, context.Canceled) {
 		t.Errorf("for a caller that is gone: %v", hashed[0].Err)
 	}
 }

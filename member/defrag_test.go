@@ -60,8 +60,8 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 	waste(t, all)
 
 	stop := make(chan struct{})
-	var work sync.WaitGroup
-	work.Go(func() {
+	var writer sync.WaitGroup
+	writer.Go(func() {
 		for i := 0; ; i++ {
 			if _, err := all[1].Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "beside%d", i%9), Value: make([]byte, 1000)}); err != nil {
 				t.Errorf("concurrent put: %v", err)
@@ -75,21 +75,21 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 	})
 
 	before, _, _ := all[1].machine.Size()
-	elsewhere, _, _ := all[0].machine.Size()
-	var asks sync.WaitGroup
+	peerBefore, _, _ := all[0].machine.Size()
+	var requests sync.WaitGroup
 	for range 3 {
-		asks.Go(func() {
+		requests.Go(func() {
 			if err := all[1].Defragment(testContext(t)); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	asks.Wait()
+	requests.Wait()
 
 	after, _, err := all[1].machine.Size()
-	other, _, _ := all[0].machine.Size()
-	if err != nil || after > before*3/4 || other < elsewhere {
-		t.Errorf("%d bytes became %d, another member's %d: %v", before, after, other, err)
+	peerAfter, _, _ := all[0].machine.Size()
+	if err != nil || after > before*3/4 || peerAfter < peerBefore {
+		t.Errorf("%d bytes became %d, another member's %d: %v", before, after, peerAfter, err)
 	}
 
 	if err := all[1].Defragment(testContext(t)); err != nil { // again, when the old file is closed
@@ -97,7 +97,7 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 	}
 
 	close(stop)
-	work.Wait()
+	writer.Wait()
 	sameHistory(t, all)
 }
 
@@ -132,9 +132,9 @@ func TestDefragment_noRoom(t *testing.T) {
 	if _, err := os.Stat(f.machine.Path() + ".defrag"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a defragmentation was started: %v", err)
 	}
-	ended, cancel := context.WithCancel(context.Background())
+	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := f.Defragment(ended); !errors.Is(err, context.Canceled) {
+	if err := f.Defragment(canceled); !errors.Is(err, context.Canceled) {
 		t.Errorf("for a client that is gone: %v", err)
 	}
 }
@@ -152,7 +152,7 @@ func defragmenting(all []*fixture) (n int) {
 // In a cluster every member frees its unused space without a request, one member at a time.
 func TestDefragment_inTheBackground(t *testing.T) {
 	all := newFixturesWith(t, 3, steadyElection)
-	var active sync.Mutex
+	var mu sync.Mutex
 	for _, f := range all {
 		f.cfg.BackgroundDefrag = true
 		f.cfg.DefragFree = 2 << 20
@@ -165,15 +165,15 @@ func TestDefragment_inTheBackground(t *testing.T) {
 
 	overlaps := 0
 	stop := make(chan struct{})
-	var watch sync.WaitGroup
-	watch.Go(func() {
+	var monitor sync.WaitGroup
+	monitor.Go(func() {
 		for {
 			n := min(defragmenting(all), defragmenting(all)) // the turn may pass on during one count
-			active.Lock()
+			mu.Lock()
 			if n > 1 {
 				overlaps++
 			}
-			active.Unlock()
+			mu.Unlock()
 			select {
 			case <-stop:
 				return
@@ -207,7 +207,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 	}
 
 	close(stop)
-	watch.Wait()
+	monitor.Wait()
 	if overlaps > 0 {
 		t.Errorf("several members at once, seen %d times", overlaps)
 	}

@@ -19,8 +19,8 @@ func TestRenewals_boundedQueue(t *testing.T) {
 	}
 
 	first := f.queue[0]
-	if again, err := f.enqueue(renewing{leader: 1, id: 0}); again != first || err != nil {
-		t.Errorf("a second renewal of a lease is %p, %v, want %p", again, err, first)
+	if repeated, err := f.enqueue(renewing{leader: 1, id: 0}); repeated != first || err != nil {
+		t.Errorf("a second renewal of a lease is %p, %v, want %p", repeated, err, first)
 	}
 	if _, err := f.enqueue(renewing{leader: 1, id: maxRenewing}); !errors.Is(err, ErrTooManyRequests) {
 		t.Errorf("one more: %v", err)
@@ -31,7 +31,7 @@ func TestRenewals_boundedQueue(t *testing.T) {
 	}
 
 	// The call that accepted a renewal may have ended already. So the next renewal is a new one.
-	if again, err := f.enqueue(renewing{leader: 1, id: 0}); again == first || err != nil {
+	if repeated, err := f.enqueue(renewing{leader: 1, id: 0}); repeated == first || err != nil {
 		t.Errorf("a renewal joined one that a call has taken: %v", err)
 	}
 	if _, err := f.enqueue(renewing{leader: 2, id: 1}); err != nil {

@@ -24,15 +24,15 @@ func FuzzMember_identify(tf *testing.F) {
 	const good = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8" // as token.New makes them
 	hash := token.Hash(good)
 
-	agree := func(kind fsm.Kind, msg proto.Message) {
+	propose := func(kind fsm.Kind, msg proto.Message) {
 		if _, err := m.proposer.Propose(testContext(f), fsm.Origin{}, kind, msg); err != nil {
 			f.Fatal(err)
 		}
 	}
-	agree(fsm.KindUserAdd, &pb.AuthUserAddRequest{Name: "root", HashedPassword: base64.StdEncoding.EncodeToString([]byte("x"))})
-	agree(fsm.KindRoleAdd, &pb.AuthRoleAddRequest{Name: "root"})
-	agree(fsm.KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
-	agree(fsm.KindAuthEnable, &pb.AuthEnableRequest{})
+	propose(fsm.KindUserAdd, &pb.AuthUserAddRequest{Name: "root", HashedPassword: base64.StdEncoding.EncodeToString([]byte("x"))})
+	propose(fsm.KindRoleAdd, &pb.AuthRoleAddRequest{Name: "root"})
+	propose(fsm.KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
+	propose(fsm.KindAuthEnable, &pb.AuthEnableRequest{})
 
 	now := time.Now()
 	if _, err := m.proposer.Propose(testContext(f), fsm.ByMember, fsm.KindTokenIssue, &conclavepb.TokenIssue{

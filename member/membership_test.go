@@ -39,7 +39,7 @@ func join(t testing.TB, ln net.Listener, id uint64, members []*pb.Member, electi
 }
 
 // awaitTable waits until a member's own table satisfies the condition.
-func awaitTable(t testing.TB, f *fixture, what string, holds func([]*pb.Member) bool) {
+func awaitTable(t testing.TB, f *fixture, description string, condition func([]*pb.Member) bool) {
 	t.Helper()
 	ctx := testContext(t)
 	for {
@@ -48,13 +48,13 @@ func awaitTable(t testing.TB, f *fixture, what string, holds func([]*pb.Member) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		if holds(resp.Members) {
+		if condition(resp.Members) {
 			return
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			t.Fatalf("member %x never saw %s: %v", f.ID(), what, resp.Members)
+			t.Fatalf("member %x never saw %s: %v", f.ID(), description, resp.Members)
 		}
 	}
 }
@@ -120,25 +120,25 @@ func TestMembership_growAndShrink(t *testing.T) {
 	}
 	awaitVotes(t, one, 3)
 
-	leader, other := leaderAndOther(t, all)
+	leader, follower := leaderAndOther(t, all)
 	if leader.Leader() != leader.ID() {
 		t.Fatal("no leader")
 	}
 
 	term := leader.node.Term()
-	resp, err := other.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()})
+	resp, err := follower.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()})
 	if err != nil || len(resp.Members) != 2 || row(resp.Members, leader.ID()) != nil {
 		t.Fatalf("after the removal: %v, %v", resp, err)
 	}
-	if now := other.node.Term(); now != term+1 {
-		t.Errorf("term %d became %d: leadership was not handed over", term, now)
+	if newTerm := follower.node.Term(); newTerm != term+1 {
+		t.Errorf("term %d became %d: leadership was not handed over", term, newTerm)
 	}
 	awaitGone(t, leader)
 
-	if _, err := other.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
+	if _, err := follower.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := other.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()}); !errors.Is(err, ErrMemberNotFound) {
+	if _, err := follower.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()}); !errors.Is(err, ErrMemberNotFound) {
 		t.Errorf("removed twice: %v", err)
 	}
 }
@@ -158,20 +158,20 @@ func awaitVotes(t testing.TB, f *fixture, want int) {
 	ctx := testContext(t)
 	for {
 		changed := f.Changed()
-		have := 0
+		voters := 0
 		for _, e := range f.View().Members.All() {
 			if !e.Learner && !e.Pending {
-				have++
+				voters++
 			}
 		}
 
-		if have == want {
+		if voters == want {
 			return
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			t.Fatalf("%d votes, want %d: %+v", have, want, f.View().Members.All())
+			t.Fatalf("%d votes, want %d: %+v", voters, want, f.View().Members.All())
 		}
 	}
 }
@@ -181,13 +181,13 @@ func awaitVotes(t testing.TB, f *fixture, want int) {
 func TestMembership_leaderRemovesItself(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
-	leader, other := leaderAndOther(t, all)
+	leader, follower := leaderAndOther(t, all)
 	resp, err := leader.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()})
 	if err != nil || len(resp.Members) != 2 {
 		t.Fatalf("%v, %v", resp, err)
 	}
 	awaitGone(t, leader)
-	if _, err := other.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
+	if _, err := follower.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -215,7 +215,7 @@ func TestMembership_concurrentChanges(t *testing.T) {
 // If responses are lost on the way, the member table soon tells whether a change was made.
 func TestMembership_lostAnswers(t *testing.T) {
 	all := startClusterWith(t, 3, func(c *Config) { c.MaxLearners, c.RequestTimeout = 100, 5*time.Second })
-	_, other := leaderAndOther(t, all)
+	_, follower := leaderAndOther(t, all)
 
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
@@ -235,7 +235,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 	added := 0
 	for i := range 10 {
 		url := "http://127.0.0.1:" + string(rune('1'+i%9)) + "0"[:i/9]
-		_, err := other.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
+		_, err := follower.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
 		if err == nil {
 			added++
 		} else if !errors.Is(err, ErrTimeout) && !errors.Is(err, ErrTimeoutLeaderFail) && !errors.Is(err, ErrUnhealthy) {
@@ -245,7 +245,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 	close(stop)
 	wg.Wait()
 
-	resp, err := other.MemberList(testContext(t), true)
+	resp, err := follower.MemberList(testContext(t), true)
 	if err != nil || len(resp.Members) < 3+added {
 		t.Fatalf("%d were added, listed are %v, %v", added, resp, err)
 	}
@@ -258,7 +258,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 // in its own member table, for each kind of change.
 func TestMembership_tableTellsTheOutcome(t *testing.T) {
 	all := startCluster(t, 3)
-	leader, other := leaderAndOther(t, all)
+	leader, follower := leaderAndOther(t, all)
 	leader.peer.Handle(kindChange, func(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
 		if _, err := leader.handleChange(ctx, from, payload); err != nil {
 			return nil, err
@@ -267,18 +267,18 @@ func TestMembership_tableTellsTheOutcome(t *testing.T) {
 	})
 
 	_, url := reserve(t)
-	added, err := other.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
+	added, err := follower.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
 	if err != nil || row(added.Members, added.Member.ID) == nil {
 		t.Fatalf("add: %v, %v", added, err)
 	}
 
 	_, moved := reserve(t)
-	updated, err := other.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: added.Member.ID, PeerURLs: []string{moved}})
+	updated, err := follower.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: added.Member.ID, PeerURLs: []string{moved}})
 	if err != nil || row(updated.Members, added.Member.ID).PeerURLs[0] != moved {
 		t.Fatalf("update: %v, %v", updated, err)
 	}
 
-	removed, err := other.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: added.Member.ID})
+	removed, err := follower.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: added.Member.ID})
 	if err != nil || len(removed.Members) != 3 {
 		t.Fatalf("remove: %v, %v", removed, err)
 	}
@@ -292,33 +292,33 @@ func TestMembership_refusals(t *testing.T) {
 		return f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
 	}
 
-	_, busy := reserve(t)
-	learner, err := add(busy, true)
+	_, learnerURL := reserve(t)
+	learner, err := add(learnerURL, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	first := f.View().Members.All()[0].PeerURLs[0]
-	_, free := reserve(t)
+	voterURL := f.View().Members.All()[0].PeerURLs[0]
+	_, unusedURL := reserve(t)
 	var promoteVoter error
 	testkit.Until(t, "the voter has caught up", func() bool { // which is checked first, as in etcd
 		promoteVoter = second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: 2}))
 		return !errors.Is(promoteVoter, ErrLearnerNotReady)
 	})
 
-	for what, got := range map[string]struct{ err, want error }{
-		"same URL":          {second(add(first, false)), ErrPeerURLExists},
-		"same URL, spelled": {second(add(strings.Replace(first, "http", "HTTP", 1), false)), ErrPeerURLExists},
-		"second learner":    {second(add(free, true)), ErrTooManyLearners},
+	for name, got := range map[string]struct{ err, want error }{
+		"same URL":          {second(add(voterURL, false)), ErrPeerURLExists},
+		"same URL, spelled": {second(add(strings.Replace(voterURL, "http", "HTTP", 1), false)), ErrPeerURLExists},
+		"second learner":    {second(add(unusedURL, true)), ErrTooManyLearners},
 		"promote unknown":   {second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: 99})), ErrMemberNotFound},
 		"promote voter":     {promoteVoter, ErrNotLearner},
 		"promote unstarted": {second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: learner.Member.ID})), ErrLearnerNotReady},
-		"update unknown":    {second(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 99, PeerURLs: []string{free}})), ErrMemberNotFound},
-		"update to taken":   {second(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 2, PeerURLs: []string{first}})), ErrPeerURLExists},
+		"update unknown":    {second(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 99, PeerURLs: []string{unusedURL}})), ErrMemberNotFound},
+		"update to taken":   {second(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 2, PeerURLs: []string{voterURL}})), ErrPeerURLExists},
 		"remove unknown":    {second(f.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: 99})), ErrMemberNotFound},
 	} {
 		if !errors.Is(got.err, got.want) {
-			t.Errorf("%s: %v, want %v", what, got.err, got.want)
+			t.Errorf("%s: %v, want %v", name, got.err, got.want)
 		}
 	}
 
@@ -326,9 +326,9 @@ func TestMembership_refusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The same URL is added again under another id, even within the same second.
-	again, err := add(busy, true)
-	if err != nil || again.Member.ID == learner.Member.ID {
-		t.Errorf("added again: %v, %v", again, err)
+	readded, err := add(learnerURL, true)
+	if err != nil || readded.Member.ID == learner.Member.ID {
+		t.Errorf("added again: %v, %v", readded, err)
 	}
 }
 
@@ -342,17 +342,17 @@ func TestMembership_strictCheck(t *testing.T) {
 		}
 	})
 	f := all[0]
-	patient := all[1]
+	cautious := all[1]
 	down := all[2]
 	for _, e := range all {
 		awaitTable(t, f, "all names", hasStarted(e.ID()))
-		awaitTable(t, patient, "all names", hasStarted(e.ID()))
+		awaitTable(t, cautious, "all names", hasStarted(e.ID()))
 	}
 	_, url := reserve(t)
-	if _, err := patient.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); !errors.Is(err, ErrUnhealthy) {
+	if _, err := cautious.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("added while nobody has been connected for long: %v", err)
 	}
-	if _, err := patient.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: down.ID()}); !errors.Is(err, ErrUnhealthy) {
+	if _, err := cautious.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: down.ID()}); !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("removed while nobody has been connected for long: %v", err)
 	}
 
@@ -375,8 +375,8 @@ func TestMembership_strictCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The member has not started. With another such member there would be no majority.
-	_, more := reserve(t)
-	if _, err := f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{more}}); !errors.Is(err, ErrNotEnoughStarted) && !errors.Is(err, ErrUnhealthy) {
+	_, secondURL := reserve(t)
+	if _, err := f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{secondURL}}); !errors.Is(err, ErrNotEnoughStarted) && !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("added a second one that has not started: %v", err)
 	}
 }
@@ -408,8 +408,8 @@ func TestMembership_lastMemberStays(t *testing.T) {
 
 func TestMoveLeader_rules(t *testing.T) {
 	all := startSteadyCluster(t, 3)
-	leader, other := leaderAndOther(t, all)
-	if err := other.MoveLeader(testContext(t), other.ID()); !errors.Is(err, ErrNotLeader) {
+	leader, follower := leaderAndOther(t, all)
+	if err := follower.MoveLeader(testContext(t), follower.ID()); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("asked a follower: %v", err)
 	}
 	if err := leader.MoveLeader(testContext(t), 99); !errors.Is(err, ErrBadTransferee) {
@@ -418,8 +418,8 @@ func TestMoveLeader_rules(t *testing.T) {
 	if err := leader.MoveLeader(testContext(t), leader.ID()); err != nil {
 		t.Errorf("to itself: %v", err)
 	}
-	moveLeader(t, leader, other)
-	testkit.Until(t, "the other member leads", func() bool { return other.Leader() == other.ID() })
+	moveLeader(t, leader, follower)
+	testkit.Until(t, "the other member leads", func() bool { return follower.Leader() == follower.ID() })
 }
 
 // The change operations have these numbers in messages.

@@ -58,8 +58,8 @@ func TestMember_prunesAtAPace(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The first batch is removed at once.
-	if took, least := time.Since(start), (keys/kv.DefaultPruneStep-1)*sleep; took < least {
-		t.Errorf("it took %v, less than the pauses, %v", took, least)
+	if took, minDuration := time.Since(start), (keys/kv.DefaultPruneStep-1)*sleep; took < minDuration {
+		t.Errorf("it took %v, less than the pauses, %v", took, minDuration)
 	}
 
 	const name = "etcd_debugging_mvcc_db_compaction_"

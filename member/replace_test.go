@@ -42,8 +42,8 @@ func newReplacing(t *testing.T, all ...*fixture) *replacing {
 func (r *replacing) pass(d time.Duration) {
 	for ; d > 0; d -= reconcileTick {
 		r.now = r.now.Add(reconcileTick)
-		for _, own := range r.own {
-			own.Step(r.t.Context(), r.now)
+		for _, reconciler := range r.own {
+			reconciler.Step(r.t.Context(), r.now)
 		}
 	}
 }
@@ -103,16 +103,16 @@ func (f *fixture) die(t *testing.T, seenBy ...*fixture) {
 // connected to it.
 func TestReplaceDead_byLearner(t *testing.T) {
 	parallelUnlessShort(t)
-	leader, other, dead, standby := withStandby(t)
-	r := newReplacing(t, leader, other)
+	leader, follower, dead, standby := withStandby(t)
+	r := newReplacing(t, leader, follower)
 	r.stays(dead.ID(), "while it lives")
-	dead.die(t, leader, other, standby)
-	for why, answer := range map[string]func(context.Context, uint64, []byte) ([]byte, error){
+	dead.die(t, leader, follower, standby)
+	for reason, handler := range map[string]func(context.Context, uint64, []byte) ([]byte, error){
 		"another member is in touch with it":    func(context.Context, uint64, []byte) ([]byte, error) { return []byte{1}, nil },
 		"another member is of an older version": func(context.Context, uint64, []byte) ([]byte, error) { return nil, errors.New("no handler") },
 	} {
-		standby.peer.Handle(kindConnected, answer)
-		r.stays(dead.ID(), why)
+		standby.peer.Handle(kindConnected, handler)
+		r.stays(dead.ID(), reason)
 	}
 	standby.peer.Handle(kindConnected, standby.handleConnected)
 	r.takesOver(standby.ID())

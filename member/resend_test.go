@@ -46,7 +46,7 @@ func TestMember_forwardBeforeStart(t *testing.T) {
 // If the same forward is sent again and again, as after lost connections, it is applied once.
 func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 	parallelUnlessShort(t)
-	leader, other := leaderAndOther(t, startSteadyCluster(t, 3))
+	leader, follower := leaderAndOther(t, startSteadyCluster(t, 3))
 	term := leader.node.Term()
 
 	const batches = 20
@@ -63,7 +63,7 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 
 		for range 4 {
 			work.Go(func() {
-				if _, err := leader.proposer.AnswerForward(testContext(t), other.ID(), payload); err != nil {
+				if _, err := leader.proposer.AnswerForward(testContext(t), follower.ID(), payload); err != nil {
 					t.Error(err)
 				}
 			})
@@ -72,7 +72,7 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 	work.Wait()
 
 	for i := range batches {
-		if got := timesWritten(t, other, fmt.Sprintf("b%d", i)); got != 1 {
+		if got := timesWritten(t, follower, fmt.Sprintf("b%d", i)); got != 1 {
 			t.Errorf("batch %d was applied %d times", i, got)
 		}
 	}
@@ -84,7 +84,7 @@ func TestMember_forwardResponse(t *testing.T) {
 	parallelUnlessShort(t)
 	for _, level := range []uint32{quietForwardLevel - 1, quietForwardLevel} {
 		all := startAll(t, newFixturesWith(t, 2, steadyElection), func(c *Config) { c.Level = level })
-		leader, other := leaderAndOther(t, all)
+		leader, follower := leaderAndOther(t, all)
 		testkit.Until(t, "the level is raised", func() bool { return leader.View().Level == level })
 
 		forward := func(term uint64) chan mesh.Answer {
@@ -97,14 +97,14 @@ func TestMember_forwardResponse(t *testing.T) {
 				t.Fatal(err)
 			}
 			answers := make(chan mesh.Answer, 1)
-			if _, err := other.peer.StartCall(leader.ID(), kindForward, payload, time.Minute, answers); err != nil {
+			if _, err := follower.peer.StartCall(leader.ID(), kindForward, payload, time.Minute, answers); err != nil {
 				t.Fatal(err)
 			}
 			return answers
 		}
 
 		accepted := forward(leader.node.Term())
-		testkit.Until(t, "the batch is applied", func() bool { return timesWritten(t, other, "k") == 1 })
+		testkit.Until(t, "the batch is applied", func() bool { return timesWritten(t, follower, "k") == 1 })
 		if a := <-forward(leader.node.Term() + 1); !proposal.NotDelivered(a.Err) {
 			t.Errorf("level %d: a forward for another term: %v", level, a.Err)
 		}

@@ -22,9 +22,9 @@ import (
 
 // inTenParts builds a response of n bytes in ten parts.
 func inTenParts(n int64) func(*kv.Budget) error {
-	return func(room *kv.Budget) error {
+	return func(allowance *kv.Budget) error {
 		for range 10 {
-			if !room.Take(n / 10) {
+			if !allowance.Take(n / 10) {
 				return kv.ErrOverBudget
 			}
 		}
@@ -45,8 +45,8 @@ func TestAnswers_waitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := withRoomForResponses(t, 10<<20)
 		get := func(ctx context.Context, n int64) (*ResponseMemory, error) {
-			ctx, a := WithResponseMemory(ctx)
-			return a, withinMemory(ctx, m, inTenParts(n))
+			ctx, memory := WithResponseMemory(ctx)
+			return memory, withinMemory(ctx, m, inTenParts(n))
 		}
 
 		first, err := get(t.Context(), 7e6)
@@ -60,13 +60,13 @@ func TestAnswers_waitForEachOther(t *testing.T) {
 		}
 		short.Sent()
 
-		gone, cancel := context.WithCancel(t.Context())
+		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
-		if a, err := get(gone, 7e6); !errors.Is(err, context.Canceled) || a.Bytes() != 0 {
-			t.Errorf("one whose client has gone took %d, %v", a.Bytes(), err)
+		if memory, err := get(canceled, 7e6); !errors.Is(err, context.Canceled) || memory.Bytes() != 0 {
+			t.Errorf("one whose client has gone took %d, %v", memory.Bytes(), err)
 		}
-		if a, err := get(t.Context(), 7e6); !errors.Is(err, ErrTooManyRequests) || a.Bytes() != 0 {
-			t.Errorf("one that waited too long took %d, %v", a.Bytes(), err)
+		if memory, err := get(t.Context(), 7e6); !errors.Is(err, ErrTooManyRequests) || memory.Bytes() != 0 {
+			t.Errorf("one that waited too long took %d, %v", memory.Bytes(), err)
 		}
 
 		began := time.Now()
@@ -85,18 +85,18 @@ func TestAnswers_waitForEachOther(t *testing.T) {
 
 func TestAnswers_tooLongOneIsNotBuilt(t *testing.T) {
 	m := withRoomForResponses(t, 16<<30)
-	ctx, a := WithResponseMemory(t.Context())
+	ctx, memory := WithResponseMemory(t.Context())
 	var peak int64
-	err := withinMemory(ctx, m, func(room *kv.Budget) error {
-		err := inTenParts(kv.MaxResponse)(room)
-		peak = max(peak, a.Bytes())
+	err := withinMemory(ctx, m, func(allowance *kv.Budget) error {
+		err := inTenParts(kv.MaxResponse)(allowance)
+		peak = max(peak, memory.Bytes())
 		return cmp.Or(err, kv.ErrTooLong)
 	})
 	if !errors.Is(err, kv.ErrTooLong) || peak > maxUnmeasured {
 		t.Errorf("the response took %d bytes, and ended with %v", peak, err)
 	}
-	if err := withinMemory(ctx, m, inTenParts(1e9)); err != nil || a.Bytes() != 1e9 {
-		t.Errorf("a response within the limit took %d bytes, and ended with %v", a.Bytes(), err)
+	if err := withinMemory(ctx, m, inTenParts(1e9)); err != nil || memory.Bytes() != 1e9 {
+		t.Errorf("a response within the limit took %d bytes, and ended with %v", memory.Bytes(), err)
 	}
 }
 
@@ -157,24 +157,24 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	most := int64(0)
+	peak := int64(0)
 	for i := range 12 {
 		wg.Go(func() {
-			ctx, a := WithResponseMemory(testContext(t))
+			ctx, memory := WithResponseMemory(testContext(t))
 			n, err := calls[i%len(calls)](ctx)
-			if err != nil || n != keys || a.Bytes() < keys*size {
-				t.Errorf("%d keys in %d bytes, %v", n, a.Bytes(), err)
+			if err != nil || n != keys || memory.Bytes() < keys*size {
+				t.Errorf("%d keys in %d bytes, %v", n, memory.Bytes(), err)
 			}
 			mu.Lock()
-			most = max(most, heldByResponses(m.Member))
+			peak = max(peak, heldByResponses(m.Member))
 			mu.Unlock()
-			a.Sent()
+			memory.Sent()
 		})
 	}
 	wg.Wait()
 
-	if slack := int64(limit); most > limit+slack || most < keys*size {
-		t.Errorf("responses took %d bytes at once, want at most %d", most, limit+slack)
+	if slack := int64(limit); peak > limit+slack || peak < keys*size {
+		t.Errorf("responses took %d bytes at once, want at most %d", peak, limit+slack)
 	}
 	if n := heldByResponses(m.Member); n != 0 {
 		t.Errorf("%d bytes are left", n)
@@ -205,9 +205,9 @@ func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 	if err == nil {
 		t.Fatal("the memory for responses was not exhausted")
 	}
-	read, rerr := f.Range(testContext(t), &pb.RangeRequest{Key: []byte("x")})
-	if rerr != nil {
-		t.Fatal(rerr)
+	read, readErr := f.Range(testContext(t), &pb.RangeRequest{Key: []byte("x")})
+	if readErr != nil {
+		t.Fatal(readErr)
 	}
 	if read.Count == 1 && errors.Is(err, ErrTooManyRequests) {
 		t.Errorf("%q, which says that nothing was proposed, for a transaction that was applied", err)
@@ -220,15 +220,15 @@ func TestAnswers_inTurnsByCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 10 << 20
 		m := withRoomForResponses(t, limit)
-		ended := make(chan string, 100)
-		get := func(who string) {
-			ctx, a := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: who}))
+		finished := make(chan string, 100)
+		get := func(user string) {
+			ctx, memory := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: user}))
 			if err := withinMemory(ctx, m, inTenParts(7<<20)); err != nil {
 				t.Error(err)
 			}
 			time.Sleep(time.Second) // the client reads
-			a.Sent()
-			ended <- who
+			memory.Sent()
+			finished <- user
 		}
 
 		for range 20 {
@@ -238,15 +238,15 @@ func TestAnswers_inTurnsByCaller(t *testing.T) {
 		go get("polite")
 		synctest.Wait()
 
-		before := 0
-		for <-ended != "polite" {
-			before++
+		servedAhead := 0
+		for <-finished != "polite" {
+			servedAhead++
 		}
-		if before > 3 {
-			t.Errorf("%d answers of the flood came first", before)
+		if servedAhead > 3 {
+			t.Errorf("%d answers of the flood came first", servedAhead)
 		}
-		for range 20 - before {
-			<-ended
+		for range 20 - servedAhead {
+			<-finished
 		}
 	})
 }
@@ -255,29 +255,29 @@ func TestAnswers_inTurnsByCaller(t *testing.T) {
 func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := withRoomForResponses(t, 20<<20)
-		get := func(who string) (*ResponseMemory, error) {
-			ctx, a := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: who}))
-			return a, withinMemory(ctx, m, inTenParts(4<<20))
+		get := func(user string) (*ResponseMemory, error) {
+			ctx, memory := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: user}))
+			return memory, withinMemory(ctx, m, inTenParts(4<<20))
 		}
 
 		read := make(chan struct{})
 		var flood sync.WaitGroup
 		for range 10 {
 			flood.Go(func() {
-				a, _ := get("flood")
+				memory, _ := get("flood")
 				<-read
-				a.Sent()
+				memory.Sent()
 			})
 		}
 		synctest.Wait()
 
 		began := time.Now()
-		a, err := get("polite")
+		memory, err := get("polite")
 		if took := time.Since(began); took > 0 || err != nil {
 			t.Errorf("another caller waited for %v, and got %v", took, err)
 		}
 
-		a.Sent()
+		memory.Sent()
 		close(read)
 		flood.Wait()
 		if n := heldByResponses(m); n != 0 {
@@ -291,16 +291,16 @@ func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := withRoomForResponses(t, 10<<20)
-		var now, most atomic.Int64
+		var building, peak atomic.Int64
 		for range 200 {
 			go func() {
 				ctx, _ := WithResponseMemory(t.Context())
 				err := withinMemory(ctx, m, func(*kv.Budget) error {
-					if n := now.Add(1); n > most.Load() {
-						most.Store(n)
+					if n := building.Add(1); n > peak.Load() {
+						peak.Store(n)
 					}
 					time.Sleep(time.Millisecond)
-					now.Add(-1)
+					building.Add(-1)
 					return nil
 				})
 				if err != nil {
@@ -310,8 +310,8 @@ func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 		}
 
 		time.Sleep(time.Minute)
-		if seats := int64(m.builders.Seats); most.Load() != seats || now.Load() != 0 {
-			t.Errorf("%d responses were built at once, want %d", most.Load(), seats)
+		if seats := int64(m.builders.Seats); peak.Load() != seats || building.Load() != 0 {
+			t.Errorf("%d responses were built at once, want %d", peak.Load(), seats)
 		}
 	})
 }

@@ -33,16 +33,16 @@ func TestMember_limitsWhenAllUnderstand(t *testing.T) {
 // While the disk cannot keep up with one client, the writes of another one are accepted.
 func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 	f := newFixtures(t, 1)[0]
-	slow := make(chan struct{})
-	release := sync.OnceFunc(func() { close(slow) })
+	diskReleased := make(chan struct{})
+	release := sync.OnceFunc(func() { close(diskReleased) })
 	f.backlogLimit = 4 << 20
 	f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
-	f.committer.write = func() error { <-slow; return f.machine.Commit() }
+	f.committer.write = func() error { <-diskReleased; return f.machine.Commit() }
 	f.begin(t)
 	t.Cleanup(release)
 
-	put := func(who string, size int) error {
-		_, err := f.Put(auth.NewContext(testContext(t), &auth.Identity{User: who}), &pb.PutRequest{Key: []byte(who), Value: make([]byte, size)})
+	put := func(user string, size int) error {
+		_, err := f.Put(auth.NewContext(testContext(t), &auth.Identity{User: user}), &pb.PutRequest{Key: []byte(user), Value: make([]byte, size)})
 		return err
 	}
 	for range 9 { // the last one uses up its share

@@ -162,7 +162,7 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 	compactAll(t, f)
 
 	start := time.Now()
-	look := func(after time.Duration, want int) {
+	wantAlarmsAt := func(after time.Duration, want int) {
 		t.Helper()
 		f.space.updateAlarms(testContext(t), start.Add(after))
 		if got := len(f.alarmsOf(pb.AlarmType_NOSPACE).Alarms); got != want {
@@ -170,20 +170,20 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 		}
 	}
 
-	look(0, 1)
+	wantAlarmsAt(0, 1)
 	f.space.quota = f.usedBytes() + f.usedBytes()/30 // barely enough space
-	look(20*time.Second, 1)
+	wantAlarmsAt(20*time.Second, 1)
 	f.space.quota = 256 << 10
-	look(30*time.Second, 1)
-	look(39*time.Second, 1)
-	look(40*time.Second, 0)
+	wantAlarmsAt(30*time.Second, 1)
+	wantAlarmsAt(39*time.Second, 1)
+	wantAlarmsAt(40*time.Second, 0)
 }
 
 // The leader clears the alarms of members that cannot clear them. It does not clear a user's alarm.
 func TestSpace_alarmsOfOthers(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startSmall(t, 3, -1)
-	lead, other := leaderAndOther(t, all)
+	lead, follower := leaderAndOther(t, all)
 	ctx := testContext(t)
 
 	if _, err := lead.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 98, Alarm: pb.AlarmType_NOSPACE}); err != nil {
@@ -194,7 +194,7 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 	}
 	awaitAlarms(t, lead, 1)
 
-	if err := lead.RaiseAlarm(ctx, pb.AlarmType_NOSPACE, other.ID()); err != nil {
+	if err := lead.RaiseAlarm(ctx, pb.AlarmType_NOSPACE, follower.ID()); err != nil {
 		t.Fatal(err)
 	}
 	awaitAlarms(t, lead, 1) // the other member is not full, and clears the alarm itself
@@ -202,8 +202,8 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 	if _, err := lead.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: 98, Alarm: pb.AlarmType_NOSPACE}); err != nil {
 		t.Fatal(err)
 	}
-	other.peer.Close()
-	if err := lead.RaiseAlarm(ctx, pb.AlarmType_NOSPACE, other.ID()); err != nil {
+	follower.peer.Close()
+	if err := lead.RaiseAlarm(ctx, pb.AlarmType_NOSPACE, follower.ID()); err != nil {
 		t.Fatal(err)
 	}
 	awaitAlarms(t, lead, 0)

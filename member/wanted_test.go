@@ -55,9 +55,9 @@ func TestApply_moreStepsThanOneEntry(t *testing.T) {
 	parallelUnlessShort(t)
 	m := startCluster(t, 1)[0]
 	const roles = 2*maxStepsTogether + 1
-	done, err := m.Apply(testContext(t), specOfRoles(roles), false, false)
-	if has := len(m.AuthView().Roles()); err != nil || len(done) != roles || has != roles {
-		t.Errorf("%d steps added %d roles, want %d: %v", len(done), has, roles, err)
+	steps, err := m.Apply(testContext(t), specOfRoles(roles), false, false)
+	if added := len(m.AuthView().Roles()); err != nil || len(steps) != roles || added != roles {
+		t.Errorf("%d steps added %d roles, want %d: %v", len(steps), added, roles, err)
 	}
 	large := wanted.Step{Request: &pb.AuthRoleRevokePermissionRequest{Key: make([]byte, maxStepBytesTogether)}}
 	if n := stepsInNextEntry([]wanted.Step{large, large}); n != 1 {

@@ -38,21 +38,21 @@ func TestTxn_longAnswers(t *testing.T) {
 	const keys = 6000 // more than are read at once
 	many(t, m.Member, keys, []byte("v"))
 
-	all := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}}}
-	drop := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("p"), RangeEnd: []byte("q"), PrevKv: true}}}
-	resp, err := m.Txn(testContext(t), &pb.TxnRequest{Success: []*pb.RequestOp{all, drop, all}})
+	rangeAll := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}}}
+	deleteAll := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("p"), RangeEnd: []byte("q"), PrevKv: true}}}
+	resp, err := m.Txn(testContext(t), &pb.TxnRequest{Success: []*pb.RequestOp{rangeAll, deleteAll, rangeAll}})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	before := resp.Responses[0].GetResponseRange()
-	gone := resp.Responses[1].GetResponseDeleteRange()
+	deleted := resp.Responses[1].GetResponseDeleteRange()
 	after := resp.Responses[2].GetResponseRange()
-	if len(before.Kvs) != keys || gone.Deleted != keys || len(gone.PrevKvs) != keys || len(after.Kvs) != 0 {
-		t.Errorf("%d keys before, %d deleted with %d old values, %d keys after", len(before.Kvs), gone.Deleted, len(gone.PrevKvs), len(after.Kvs))
+	if len(before.Kvs) != keys || deleted.Deleted != keys || len(deleted.PrevKvs) != keys || len(after.Kvs) != 0 {
+		t.Errorf("%d keys before, %d deleted with %d old values, %d keys after", len(before.Kvs), deleted.Deleted, len(deleted.PrevKvs), len(after.Kvs))
 	}
-	if rev := resp.Header.Revision; before.Header.Revision != rev-1 || gone.Header.Revision != rev || string(gone.PrevKvs[keys-1].Value) != "v" {
-		t.Errorf("revisions %d, %d, %d", before.Header.Revision, gone.Header.Revision, rev)
+	if rev := resp.Header.Revision; before.Header.Revision != rev-1 || deleted.Header.Revision != rev || string(deleted.PrevKvs[keys-1].Value) != "v" {
+		t.Errorf("revisions %d, %d, %d", before.Header.Revision, deleted.Header.Revision, rev)
 	}
 }
 

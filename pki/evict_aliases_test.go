@@ -146,7 +146,7 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 			w := newWorldAt(t, level)
 			hosts := w.hosts(3)
 			own := issueOffline(t, hosts[0], "root", 0)
-			other := issueOffline(t, hosts[0], "admin", 0)
+			ofOtherHost := issueOffline(t, hosts[0], "admin", 0)
 			first := issueOffline(t, hosts[2], "app", 0)
 			w.settle(hosts...)
 			stolen := []*x509.Certificate{first, requestWith(t, hosts[2], own, "bob"), requestWith(t, hosts[0], first, "app")}
@@ -166,7 +166,7 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 			if level < ledger.HostKeyLevel {
 				want = ledger.Revoked // nothing says that it is not from the evicted host
 			}
-			wantStatus(t, m[0], want, "of another host", other)
+			wantStatus(t, m[0], want, "of another host", ofOtherHost)
 		})
 	}
 }
@@ -257,11 +257,11 @@ func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
 	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel)
 	m := w.hosts(3)
-	again := w.run(w.rejoin(m[2], 4))
-	var c TrustCluster = &proposalHook{seat: w.seat(1), before: func() { w.join(again) }}
+	rejoined := w.run(w.rejoin(m[2], 4))
+	var c TrustCluster = &proposalHook{seat: w.seat(1), before: func() { w.join(rejoined) }}
 	m[0].cluster.Store(&c)
 	evict(t, m[0], &pb.EvictRequest{Member: 3})
-	wantStatus(t, m[0], ledger.Revoked, "of the new member", again.ring.Load().peer.leaf())
+	wantStatus(t, m[0], ledger.Revoked, "of the new member", rejoined.ring.Load().peer.leaf())
 }
 
 // Members of earlier versions stop at an entry with a field that they do not know.

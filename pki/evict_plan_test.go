@@ -153,7 +153,7 @@ func TestEvict_ownCertificate(t *testing.T) {
 func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 	w := newWorld(t)
 	m := w.hosts(3)
-	old := func(user, by string) *x509.Certificate {
+	issueLegacy := func(user, by string) *x509.Certificate {
 		cert := pkitest.Issue(t, m[0].ring.Load().cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: user}).Leaf
 		if err := m[0].proposeRecords(t.Context(), w.seat(1), []*pb.Issued{record(w.seat(1), cert, certificate.ProfileClient, 1, by)}); err != nil {
 			t.Fatal(err)
@@ -161,10 +161,10 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 		return cert
 	}
 
-	own := old("root", bySecret)
-	offline := old("admin", bySecret)
-	renewal := old("admin", "admin")
-	online := old("app", "root")
+	own := issueLegacy("root", bySecret)
+	offline := issueLegacy("admin", bySecret)
+	renewal := issueLegacy("admin", "admin")
+	online := issueLegacy("app", "root")
 
 	resp := evict3(t, m, &pb.EvictRequest{Caller: own.Raw})
 	wantSerials(t, "revoked", resp.GetRevoked(), offline, renewal)

@@ -91,15 +91,15 @@ func TestHostKey_shownWhenItOpensTheVault(t *testing.T) {
 	w := newWorld(t)
 	leader := w.hosts(1)[0]
 	w.join(w.run(w.onHost(2, t.TempDir())))
-	shown := func() bool {
+	keyInStatus := func() bool {
 		return slices.ContainsFunc(leader.trustStatus(w.log.view).GetMembers(), func(m *pb.MemberTrust) bool {
 			return m.GetId() == 2 && m.GetHostKey()
 		})
 	}
-	if shown() {
+	if keyInStatus() {
 		t.Error("the host key is shown before the vault was resealed")
 	}
-	if w.settle(leader); !shown() {
+	if w.settle(leader); !keyInStatus() {
 		t.Error("the host key is not shown")
 	}
 }

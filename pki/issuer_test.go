@@ -52,7 +52,7 @@ func TestIssuer_refusals(t *testing.T) {
 	w := newWorld(t)
 	fresh := w.start(1, t.TempDir())
 	csr := pkitest.NewRequest(t, pkitest.NewKey(t))
-	ask := func(r *Renewer, req *pb.IssueRequest) error {
+	issue := func(r *Renewer, req *pb.IssueRequest) error {
 		if req.Csr == nil {
 			req.Csr = csr
 		}
@@ -60,48 +60,48 @@ func TestIssuer_refusals(t *testing.T) {
 		return err
 	}
 
-	pkitest.WantError(t, ask(fresh, &pb.IssueRequest{Profile: "client", Cn: "a"}), ErrNoIssuer)
+	pkitest.WantError(t, issue(fresh, &pb.IssueRequest{Profile: "client", Cn: "a"}), ErrNoIssuer)
 	members, dirs := w.formed(1)
-	one := members[0]
+	member := members[0]
 	before := len(w.seat(1).Ledger().Issued())
 
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "peer", Cn: "a", Hosts: []string{"h"}}), ErrPeerProfile, "--cluster-secret-file")
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "ca", Cn: "a"}), certificate.ErrRequest, "--profile")
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client"}), certificate.ErrRequest, "--cn")
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client", Cn: "a", Csr: []byte("x")}), certificate.ErrRequest, "CSR")
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client", Cn: "a", LifetimeSeconds: -1}), certificate.ErrRequest, "--lifetime")
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client", Cn: "a", LifetimeSeconds: 1 << 62}), certificate.ErrRequest, "--lifetime")
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client", Cn: "a", Hosts: []string{"h"}}), certificate.ErrRequest, "--hosts")
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "peer", Cn: "a", Hosts: []string{"h"}}), ErrPeerProfile, "--cluster-secret-file")
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "ca", Cn: "a"}), certificate.ErrRequest, "--profile")
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client"}), certificate.ErrRequest, "--cn")
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a", Csr: []byte("x")}), certificate.ErrRequest, "CSR")
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a", LifetimeSeconds: -1}), certificate.ErrRequest, "--lifetime")
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a", LifetimeSeconds: 1 << 62}), certificate.ErrRequest, "--lifetime")
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a", Hosts: []string{"h"}}), certificate.ErrRequest, "--hosts")
 	if after := len(w.seat(1).Ledger().Issued()); after != before {
 		t.Fatal("a refused certificate is in the inventory")
 	}
 
 	w.log.fail(errors.New("no leader"))
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client", Cn: "a"}), nil, "no leader")
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a"}), nil, "no leader")
 	w.log.fail(ledger.ErrRejected)
-	pkitest.WantError(t, ask(one, &pb.IssueRequest{Profile: "client", Cn: "a"}), ledger.ErrRejected)
+	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a"}), ledger.ErrRejected)
 
 	o := w.options(1, dirs[0])
 	o.Secret = nil
 	keyless, err := NewRenewer(o)
 	must(t, err)
-	pkitest.WantError(t, ask(keyless, &pb.IssueRequest{Profile: "client", Cn: "a"}), ErrNoIssuer)
+	pkitest.WantError(t, issue(keyless, &pb.IssueRequest{Profile: "client", Cn: "a"}), ErrNoIssuer)
 }
 
 func TestOffline_clientCertificateOpensTheClientPort(t *testing.T) {
 	w := newWorld(t)
 	members, dirs := w.formed(1)
-	a, err := OpenClientAuthority(dirs[0], w.secret)
+	clientCA, err := OpenClientAuthority(dirs[0], w.secret)
 	must(t, err)
-	admin := pkitest.Issue(t, a, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})
+	admin := pkitest.Issue(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})
 	h := pkitest.Shake(t, pkitest.Outsider(admin), members[0].ClientServer())
 	if h.ClientErr != nil || h.ServerErr != nil {
 		t.Fatalf("%v, %v", h.ClientErr, h.ServerErr)
 	}
-	p, err := OpenPeerAuthority(dirs[0], w.secret)
+	peerCA, err := OpenPeerAuthority(dirs[0], w.secret)
 	must(t, err)
-	two := pkitest.Issue(t, p, certificate.Request{Profile: certificate.ProfilePeer, Member: 2, Hosts: []string{"h"}})
-	if h := pkitest.Shake(t, pkitest.Outsider(two), members[0].PeerServer()); h.ServerErr != nil {
+	peerCert := pkitest.Issue(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: 2, Hosts: []string{"h"}})
+	if h := pkitest.Shake(t, pkitest.Outsider(peerCert), members[0].PeerServer()); h.ServerErr != nil {
 		t.Fatal(h.ServerErr)
 	}
 }
@@ -112,9 +112,9 @@ func TestOffline_refusals(t *testing.T) {
 	empty := t.TempDir()
 	_, err := OpenClientAuthority(empty, w.secret)
 	pkitest.WantError(t, err, ErrNoMirror, "--data-dir "+empty)
-	other := pkitest.NewSecret(t)
-	_, err = OpenClientAuthority(dirs[0], other)
-	pkitest.WantError(t, err, vault.ErrSecretFile, other.TrustDomain(), w.secret.TrustDomain())
+	otherSecret := pkitest.NewSecret(t)
+	_, err = OpenClientAuthority(dirs[0], otherSecret)
+	pkitest.WantError(t, err, vault.ErrSecretFile, otherSecret.TrustDomain(), w.secret.TrustDomain())
 	// Same trust domain, another seal key: not possible by accident, and refused.
 	forged, err := vault.NewSecretOf(w.secret.TrustDomain(), pkitest.Start)
 	must(t, err)

@@ -14,9 +14,9 @@ import (
 
 func TestJoin_member(t *testing.T) {
 	p := newJoinCluster(t, 1)
-	ask := p.memberToken()
+	joinReq := p.memberToken()
 	dir := t.TempDir()
-	joined, err := ask.JoinAsMember(t.Context(), dir)
+	joined, err := joinReq.JoinAsMember(t.Context(), dir)
 	must(t, err)
 	if joined.GetId() != newcomer || joined.GetName() != "m4" || joined.GetCluster().GetClusterId() != 9 || len(joined.GetCluster().GetMembers()) != 2 {
 		t.Errorf("the answer is %v", joined)
@@ -43,47 +43,47 @@ func TestJoin_member(t *testing.T) {
 		t.Errorf("before the ledger is known: %v", err)
 	}
 
-	if got := p.issuedBy("root, join token " + ask.Token.ID()); len(got) != 2 {
+	if got := p.issuedBy("root, join token " + joinReq.Token.ID()); len(got) != 2 {
 		t.Errorf("the inventory has %v", got)
 	}
 
 	// After a crash, the stored result is used without another request.
 	p.clock.advance(time.Hour)
-	if again, err := ask.JoinAsMember(t.Context(), dir); err != nil || again.GetId() != newcomer {
-		t.Errorf("again: %v, %v", again, err)
+	if repeated, err := joinReq.JoinAsMember(t.Context(), dir); err != nil || repeated.GetId() != newcomer {
+		t.Errorf("again: %v, %v", repeated, err)
 	}
 
 	ForgetJoined(dir)
-	if have, err := Joined(dir); have != nil || err != nil {
-		t.Errorf("after its start there is %v, %v", have, err)
+	if stored, err := Joined(dir); stored != nil || err != nil {
+		t.Errorf("after its start there is %v, %v", stored, err)
 	}
 }
 
 func TestJoin_memberRefusals(t *testing.T) {
 	p := newJoinCluster(t, 1)
-	ask := p.memberToken()
-	another := p.memberToken()
-	refused := func(want string, ask JoinRequest) {
+	joinReq := p.memberToken()
+	secondReq := p.memberToken()
+	wantRefused := func(want string, joinReq JoinRequest) {
 		t.Helper()
-		if _, err := ask.JoinAsMember(t.Context(), t.TempDir()); !errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), want) {
+		if _, err := joinReq.JoinAsMember(t.Context(), t.TempDir()); !errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 
-	refused("the token is for a client, user \"alice\"", p.clientToken())
+	wantRefused("the token is for a client, user \"alice\"", p.clientToken())
 	table := p.cluster.GetMembers()
 	p.cluster.Members = table[:1]
-	refused("member m4 (4) is no longer in the cluster", ask)
+	wantRefused("member m4 (4) is no longer in the cluster", joinReq)
 	p.cluster.Members = table
 
 	table[1].Name = "m4"
-	refused("member m4 has started already", another)
-	_, err := p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: ask.Token.public(), Member: "m4", PeerUrls: []string{newcomerURL}})
+	wantRefused("member m4 has started already", secondReq)
+	_, err := p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: joinReq.Token.public(), Member: "m4", PeerUrls: []string{newcomerURL}})
 	if !errors.Is(err, certificate.ErrRequest) || !strings.Contains(err.Error(), "has started already") {
 		t.Errorf("a token for a member that runs: %v", err)
 	}
 
-	_, err = p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: ask.Token.public(), Member: "m5", PeerUrls: []string{"https://m5:2380"}})
+	_, err = p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: joinReq.Token.public(), Member: "m5", PeerUrls: []string{"https://m5:2380"}})
 	if !errors.Is(err, certificate.ErrRequest) || !strings.Contains(err.Error(), "conclave member add m5 --peer-urls=https://m5:2380 --join-token FILE") {
 		t.Errorf("a token for an unknown member: %v", err)
 	}
@@ -108,8 +108,8 @@ func TestJoin_memberRenews(t *testing.T) {
 	first := r.ring.Load().peer.leaf()
 	p.clock.advance(certificate.MemberLifetime / 4 * 3)
 	p.settle(r)
-	if now := r.ring.Load().peer.leaf(); now.Equal(first) || now.NotAfter.Sub(p.clock.now()) != certificate.MemberLifetime {
-		t.Errorf("the certificate expires at %v, and the first one at %v", now.NotAfter, first.NotAfter)
+	if renewed := r.ring.Load().peer.leaf(); renewed.Equal(first) || renewed.NotAfter.Sub(p.clock.now()) != certificate.MemberLifetime {
+		t.Errorf("the certificate expires at %v, and the first one at %v", renewed.NotAfter, first.NotAfter)
 	}
 	peers(t, p.members[0], r)
 }

@@ -101,12 +101,12 @@ func (p *joinCluster) token(req *pb.CreateJoinTokenRequest) JoinRequest {
 	req.By = "root"
 	resp, err := p.members[0].Issuer().CreateJoinToken(context.Background(), req)
 	must(p.t, err)
-	made := NewJoinToken(key, resp)
+	created := NewJoinToken(key, resp)
 	path := filepath.Join(p.t.TempDir(), "token")
-	must(p.t, made.Write(path, p.clock.now()))
-	read, err := LoadJoinToken(path)
+	must(p.t, created.Write(path, p.clock.now()))
+	loaded, err := LoadJoinToken(path)
 	must(p.t, err)
-	return JoinRequest{Token: read, Now: p.clock.now}
+	return JoinRequest{Token: loaded, Now: p.clock.now}
 }
 
 func (p *joinCluster) clientToken() JoinRequest {
@@ -129,9 +129,9 @@ func (p *joinCluster) issuedBy(by string) (out []*pb.Issued) {
 
 func TestJoin_client(t *testing.T) {
 	p := newJoinCluster(t, 1)
-	ask := p.clientToken()
+	joinReq := p.clientToken()
 	out := certificate.OutputPaths(filepath.Join(t.TempDir(), "alice"), "alice")
-	if _, err := ask.JoinAsClient(t.Context(), out, false); err != nil {
+	if _, err := joinReq.JoinAsClient(t.Context(), out, false); err != nil {
 		t.Fatal(err)
 	}
 
@@ -147,24 +147,24 @@ func TestJoin_client(t *testing.T) {
 		t.Errorf("client %v, server %v", h.ClientErr, h.ServerErr)
 	}
 
-	if got := p.issuedBy("root, join token " + ask.Token.ID()); len(got) != 1 || got[0].GetSubject() != "alice" || got[0].GetProfile() != "client" || len(got[0].GetSha256()) == 0 {
+	if got := p.issuedBy("root, join token " + joinReq.Token.ID()); len(got) != 1 || got[0].GetSubject() != "alice" || got[0].GetProfile() != "client" || len(got[0].GetSha256()) == 0 {
 		t.Errorf("the inventory has %v", got)
 	}
-	left, err := filepath.Glob(filepath.Join(filepath.Dir(out.Cert), "*"))
-	if err != nil || len(left) != 3 {
-		t.Errorf("files: %v, %v", left, err)
+	files, err := filepath.Glob(filepath.Join(filepath.Dir(out.Cert), "*"))
+	if err != nil || len(files) != 3 {
+		t.Errorf("files: %v, %v", files, err)
 	}
 }
 
 // If the response is lost, a retry with the saved key obtains the certificate.
 func TestJoin_answerLost(t *testing.T) {
 	p := newJoinCluster(t, 1)
-	ask := p.clientToken()
+	joinReq := p.clientToken()
 	answered := make(chan struct{})
-	broken := ask
+	broken := joinReq
 	broken.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return &failingConn{Conn: conn, until: func() bool { return p.seat(1).Ledger().Token(ask.Token.id()).GetUsed() != 0 }, done: answered}, err
+		return &failingConn{Conn: conn, until: func() bool { return p.seat(1).Ledger().Token(joinReq.Token.id()).GetUsed() != 0 }, done: answered}, err
 	}
 
 	out := certificate.OutputPaths(t.TempDir(), "alice")
@@ -175,11 +175,11 @@ func TestJoin_answerLost(t *testing.T) {
 		t.Fatalf("the key was not kept: %v", err)
 	}
 
-	if _, err := ask.JoinAsClient(t.Context(), out, false); err != nil {
+	if _, err := joinReq.JoinAsClient(t.Context(), out, false); err != nil {
 		t.Fatal(err)
 	}
 
-	_, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
+	_, err := joinReq.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
 	if !errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), "was already used at 2030-05-01T12:00:00Z for another key") {
 		t.Errorf("another host: %v", err)
 	}
@@ -205,19 +205,19 @@ func TestJoin_refusals(t *testing.T) {
 	t.Parallel()
 	p := newJoinCluster(t, 1)
 	key := pkitest.NewKey(t)
-	ask := p.clientToken()
+	joinReq := p.clientToken()
 
 	request := func(change func(*pb.JoinRequest)) *pb.JoinRequest {
-		req, err := ask.request(key)
+		req, err := joinReq.request(key)
 		must(t, err)
 		change(req)
 		return req
 	}
 	sign := func(req *pb.JoinRequest) {
-		req.Signature, _ = ask.Token.key.Sign(nil, joinSigned(req), crypto.Hash(0))
+		req.Signature, _ = joinReq.Token.key.Sign(nil, joinSigned(req), crypto.Hash(0))
 	}
 
-	greedy, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"}}, key)
+	rootCSR, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"}}, key)
 	must(t, err)
 	before := p.seat(1).Ledger().Digest()
 
@@ -225,8 +225,8 @@ func TestJoin_refusals(t *testing.T) {
 		change func(*pb.JoinRequest)
 		want   string
 	}{
-		"another name":         {func(r *pb.JoinRequest) { r.Csr = greedy; sign(r) }, `CSR asks for the subject "CN=root"`},
-		"another key's":        {func(r *pb.JoinRequest) { r.Csr = greedy }, "not signed by the token's key"},
+		"another name":         {func(r *pb.JoinRequest) { r.Csr = rootCSR; sign(r) }, `CSR asks for the subject "CN=root"`},
+		"another key's":        {func(r *pb.JoinRequest) { r.Csr = rootCSR }, "not signed by the token's key"},
 		"no request":           {func(r *pb.JoinRequest) { r.Csr = []byte("x"); sign(r) }, "not a PKCS#10"},
 		"another trust domain": {func(r *pb.JoinRequest) { r.TrustDomain = "other.internal"; sign(r) }, `belongs to trust domain "other.internal", but this cluster is`},
 		"a clock that is off":  {func(r *pb.JoinRequest) { r.Now -= 3600 }, "the clock of your host is off by 1h0m0s"},
@@ -250,9 +250,9 @@ func TestJoin_refusals(t *testing.T) {
 func TestJoin_ended(t *testing.T) {
 	p := newJoinCluster(t, 1)
 	out := certificate.OutputPaths(t.TempDir(), "alice")
-	refused := func(name, want string, ask JoinRequest) {
+	wantRefused := func(name, want string, joinReq JoinRequest) {
 		t.Helper()
-		_, err := ask.JoinAsClient(t.Context(), out, false)
+		_, err := joinReq.JoinAsClient(t.Context(), out, false)
 		if !errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -260,13 +260,13 @@ func TestJoin_ended(t *testing.T) {
 			t.Errorf("%s: a key is left: %v", name, err)
 		}
 	}
-	ended := p.clientToken()
+	expired := p.clientToken()
 	revoked := p.clientToken()
-	ofDeleted := p.token(&pb.CreateJoinTokenRequest{User: "bob"})
+	ofRevokedUser := p.token(&pb.CreateJoinTokenRequest{User: "bob"})
 	if _, err := p.members[0].Issuer().RevokeJoinToken(t.Context(), &pb.RevokeJoinTokenRequest{Id: revoked.Token.id()}); err != nil {
 		t.Fatal(err)
 	}
-	refused("revoked", "was revoked: create a new one", revoked)
+	wantRefused("revoked", "was revoked: create a new one", revoked)
 	forged, err := revoked.request(pkitest.NewKey(t))
 	must(t, err)
 	forged.Signature[0]++
@@ -276,38 +276,38 @@ func TestJoin_ended(t *testing.T) {
 	if _, err := p.members[0].Issuer().Revoke(t.Context(), &pb.RevokeRequest{User: "bob"}); err != nil {
 		t.Fatal(err)
 	}
-	refused("of a user whose certificates were revoked", "was revoked", ofDeleted)
+	wantRefused("of a user whose certificates were revoked", "was revoked", ofRevokedUser)
 	p.clock.advance(JoinTokenLifetime)
-	refused("ended", "expired at 2030-05-01T12:30:00Z (the current time is 2030-05-01T12:30:00Z)", ended)
+	wantRefused("ended", "expired at 2030-05-01T12:30:00Z (the current time is 2030-05-01T12:30:00Z)", expired)
 
-	other := newJoinCluster(t, 1)
-	foreign := other.clientToken()
+	otherCluster := newJoinCluster(t, 1)
+	foreign := otherCluster.clientToken()
 	foreign.Token.urls = p.cluster.GetMembers()[0].GetClientUrls()
-	refused("foreign", "the token was created by another cluster", foreign)
+	wantRefused("foreign", "the token was created by another cluster", foreign)
 }
 
 // A server that is not a member of the token's cluster is rejected during the handshake.
 func TestJoin_posers(t *testing.T) {
 	p := newJoinCluster(t, 1)
-	ask := p.clientToken()
+	joinReq := p.clientToken()
 	domain := p.secret.TrustDomain()
 	clientCA, err := OpenClientAuthority(p.members[0].o.DataDir, p.secret)
 	must(t, err)
-	other := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: domain})
+	foreignCA := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: domain})
 
-	for name, shown := range map[string]tls.Certificate{
-		"a CA of its own":          pkitest.Issue(t, other, certificate.Request{Profile: certificate.ProfileServer, Member: 1, Hosts: []string{"localhost"}}),
+	for name, presented := range map[string]tls.Certificate{
+		"a CA of its own":          pkitest.Issue(t, foreignCA, certificate.Request{Profile: certificate.ProfileServer, Member: 1, Hosts: []string{"localhost"}}),
 		"a server beside":          pkitest.Issue(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "web", Hosts: []string{"localhost"}}),
 		"a client's certificate":   pkitest.Issue(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "bob"}),
-		"the right CA beside":      pkitest.Issue(t, other, certificate.Request{Profile: certificate.ProfileServer, Member: 1, Hosts: []string{"localhost"}}),
+		"the right CA beside":      pkitest.Issue(t, foreignCA, certificate.Request{Profile: certificate.ProfileServer, Member: 1, Hosts: []string{"localhost"}}),
 		"the CA's own certificate": {Certificate: [][]byte{clientCA.Certificate().Raw}, PrivateKey: pkitest.KeyOf(t, clientCA)},
 	} {
 		ca := clientCA.Certificate().Raw
 		if name == "a CA of its own" {
-			ca = other.Certificate().Raw
+			ca = foreignCA.Certificate().Raw
 		}
-		shown.Certificate = append(shown.Certificate, ca)
-		h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: ask.verify}, &tls.Config{NextProtos: []string{JoinProtocol}, Certificates: []tls.Certificate{shown}})
+		presented.Certificate = append(presented.Certificate, ca)
+		h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: joinReq.verify}, &tls.Config{NextProtos: []string{JoinProtocol}, Certificates: []tls.Certificate{presented}})
 		if h.ClientErr == nil {
 			t.Errorf("%s was accepted", name)
 		}
@@ -315,7 +315,7 @@ func TestJoin_posers(t *testing.T) {
 
 	member, err := p.joins[0].TLS()
 	must(t, err)
-	h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: ask.verify}, member)
+	h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: joinReq.verify}, member)
 	if h.ClientErr != nil {
 		t.Errorf("a member was rejected: %v", h.ClientErr)
 	}
@@ -325,23 +325,23 @@ func TestJoin_posers(t *testing.T) {
 func TestJoin_passedOn(t *testing.T) {
 	t.Parallel()
 	p := newJoinCluster(t, 3)
-	blind := func(i int) {
+	dropCAKeys := func(i int) {
 		ring := *p.members[i].ring.Load()
 		ring.cas = nil
 		p.members[i].ring.Store(&ring)
 	}
 
-	blind(0) // the leader
-	blind(1)
-	ask := p.clientToken()
-	ask.Token.urls = p.cluster.GetMembers()[1].GetClientUrls()
-	if _, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
+	dropCAKeys(0) // the leader
+	dropCAKeys(1)
+	joinReq := p.clientToken()
+	joinReq.Token.urls = p.cluster.GetMembers()[1].GetClientUrls()
+	if _, err := joinReq.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
 		t.Fatal(err)
 	}
 
-	blind(2)
-	ask = p.clientToken()
-	_, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
+	dropCAKeys(2)
+	joinReq = p.clientToken()
+	_, err := joinReq.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
 	if err == nil || errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), "cannot sign certificates yet") {
 		t.Errorf("got %v", err)
 	}
@@ -349,11 +349,11 @@ func TestJoin_passedOn(t *testing.T) {
 
 func TestJoin_bounds(t *testing.T) {
 	p := newJoinCluster(t, 1)
-	ask := p.clientToken()
+	joinReq := p.clientToken()
 	for range maxJoins {
 		p.joins[0].busy <- struct{}{}
 	}
-	_, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
+	_, err := joinReq.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
 	if err == nil || errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), "other join requests") {
 		t.Errorf("got %v", err)
 	}
@@ -401,7 +401,7 @@ func TestJoinToken_file(t *testing.T) {
 func TestJoin_afterRotation(t *testing.T) {
 	t.Parallel()
 	p := newJoinCluster(t, 1)
-	ask := p.clientToken()
+	joinReq := p.clientToken()
 	late := p.clientToken()
 
 	if _, err := p.members[0].Issuer().RotateCA(t.Context(), nil); err != nil {
@@ -410,7 +410,7 @@ func TestJoin_afterRotation(t *testing.T) {
 	p.settle(p.members[0])
 
 	dir := t.TempDir()
-	if _, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(dir, "alice"), false); err != nil {
+	if _, err := joinReq.JoinAsClient(t.Context(), certificate.OutputPaths(dir, "alice"), false); err != nil {
 		t.Fatal(err)
 	}
 
@@ -433,7 +433,7 @@ func TestJoin_afterRotation(t *testing.T) {
 func TestJoin_afterEviction(t *testing.T) {
 	t.Parallel()
 	p := newJoinCluster(t, 3)
-	before := p.clientToken()
+	oldReq := p.clientToken()
 
 	if _, err := p.members[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {
 		t.Fatal(err)
@@ -444,18 +444,18 @@ func TestJoin_afterEviction(t *testing.T) {
 		t.Error("the evicted member accepts join requests")
 	}
 
-	before.Token.urls = before.Token.urls[:2]
-	if _, err := before.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); !errors.Is(err, ErrJoin) {
+	oldReq.Token.urls = oldReq.Token.urls[:2]
+	if _, err := oldReq.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); !errors.Is(err, ErrJoin) {
 		t.Errorf("a token from before the CAs changed: %v", err)
 	}
 
-	ask := p.clientToken()
-	if ring := p.members[0].ring.Load(); slices.Contains(ask.Token.caKeys, string(caKeyOf(serving(ring.known).clientCA))) || len(ask.Token.caKeys) != 1 {
-		t.Errorf("the token trusts %d CAs, including one that the evicted host had", len(ask.Token.caKeys))
+	joinReq := p.clientToken()
+	if ring := p.members[0].ring.Load(); slices.Contains(joinReq.Token.caKeys, string(caKeyOf(serving(ring.known).clientCA))) || len(joinReq.Token.caKeys) != 1 {
+		t.Errorf("the token trusts %d CAs, including one that the evicted host had", len(joinReq.Token.caKeys))
 	}
 
-	ask.Token.urls = p.cluster.GetMembers()[1].GetClientUrls()
-	if _, err := ask.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
+	joinReq.Token.urls = p.cluster.GetMembers()[1].GetClientUrls()
+	if _, err := joinReq.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); err != nil {
 		t.Error(err)
 	}
 }

@@ -51,11 +51,11 @@ func (w *world) deleteUser(user string) {
 	w.log.view, _ = w.log.l.Freeze()
 }
 
-func wantStatus(t *testing.T, r *Renewer, want ledger.Status, what string, certs ...*x509.Certificate) {
+func wantStatus(t *testing.T, r *Renewer, want ledger.Status, description string, certs ...*x509.Certificate) {
 	t.Helper()
 	for n, cert := range certs {
 		if got := r.status(cert); got != want {
-			t.Errorf("%s (%d): standing %d, want %d", what, n, got, want)
+			t.Errorf("%s (%d): standing %d, want %d", description, n, got, want)
 		}
 	}
 }
@@ -68,11 +68,11 @@ func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 
 		for round := range 3 { // from the second on, the revocation finds nothing in the inventory
 			before := []*x509.Certificate{issueOffline(t, m[1], "root", -time.Hour), issueOffline(t, m[1], "root", time.Hour)}
-			other := issueOffline(t, m[1], "bob", 0)
+			bobs := issueOffline(t, m[1], "bob", 0)
 			revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 			w.join(m[1])
 			wantStatus(t, m[0], ledger.Revoked, fmt.Sprint("issued before revocation ", round), before...)
-			wantStatus(t, m[0], ledger.Valid, "another user's", other)
+			wantStatus(t, m[0], ledger.Valid, "another user's", bobs)
 			if w.log.view.Revoked()[string(before[0].SerialNumber.Bytes())].GetAt() == 0 {
 				t.Error("the revocation lists lack the certificate")
 			}
@@ -241,19 +241,19 @@ func TestRevoke_reportsAnUnknownUser(t *testing.T) {
 	}
 }
 
-func wantSerials(t *testing.T, what string, list []*pb.CertificateRecord, want ...*x509.Certificate) {
+func wantSerials(t *testing.T, description string, list []*pb.CertificateRecord, want ...*x509.Certificate) {
 	t.Helper()
-	var have, wanted []string
+	var gotSerials, expected []string
 	for _, c := range list {
-		have = append(have, c.GetSubject()+" "+c.GetSerial())
+		gotSerials = append(gotSerials, c.GetSubject()+" "+c.GetSerial())
 	}
 	for _, c := range want {
-		wanted = append(wanted, c.Subject.CommonName+" "+c.SerialNumber.Text(16))
+		expected = append(expected, c.Subject.CommonName+" "+c.SerialNumber.Text(16))
 	}
-	slices.Sort(have)
-	slices.Sort(wanted)
-	if !slices.Equal(have, wanted) {
-		t.Errorf("%s: %q, want %q", what, have, wanted)
+	slices.Sort(gotSerials)
+	slices.Sort(expected)
+	if !slices.Equal(gotSerials, expected) {
+		t.Errorf("%s: %q, want %q", description, gotSerials, expected)
 	}
 }
 

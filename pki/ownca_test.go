@@ -142,9 +142,9 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	}
 
 	// After a restart, with what is on disk.
-	again := w.run(m[1].o)
-	w.join(again)
-	must(t, dialClientPort(t, again, bob, root))
+	restarted := w.run(m[1].o)
+	w.join(restarted)
+	must(t, dialClientPort(t, restarted, bob, root))
 
 	// The next rotation returns to CAs that the cluster generates.
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
@@ -220,26 +220,26 @@ func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 	root, err := certificate.JoinAuthority(company.Cert, company.Key, "")
 	must(t, err)
 
-	as := func(by *certificate.Authority, between ...*x509.Certificate) tls.Certificate {
+	rootCertFrom := func(issuer *certificate.Authority, intermediates ...*x509.Certificate) tls.Certificate {
 		t.Helper()
 		var err error
-		if by, err = certificate.JoinAuthority(by.Certificate(), pkitest.KeyOf(t, by), w.secret.TrustDomain()); err != nil {
+		if issuer, err = certificate.JoinAuthority(issuer.Certificate(), pkitest.KeyOf(t, issuer), w.secret.TrustDomain()); err != nil {
 			t.Fatal(err)
 		}
-		cert := pkitest.Issue(t, by, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})
-		cert.Certificate = append(cert.Certificate, rawOf(between)...)
+		cert := pkitest.Issue(t, issuer, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})
+		cert.Certificate = append(cert.Certificate, rawOf(intermediates)...)
 		return cert
 	}
 
-	must(t, dialClientPort(t, m[0], as(ca, ca.Certificate()), roots))
-	other := certify(t, company, func(c *x509.Certificate) { c.Subject.CommonName = "another department" })
-	under := companyOf(t, ca)
-	below := certify(t, under, func(c *x509.Certificate) { c.Subject.CommonName = "below" })
+	must(t, dialClientPort(t, m[0], rootCertFrom(ca, ca.Certificate()), roots))
+	sibling := certify(t, company, func(c *x509.Certificate) { c.Subject.CommonName = "another department" })
+	parent := companyOf(t, ca)
+	below := certify(t, parent, func(c *x509.Certificate) { c.Subject.CommonName = "below" })
 
 	for name, cert := range map[string]tls.Certificate{
-		"by the root":              as(root),
-		"by another department":    as(other, other.Certificate()),
-		"by a CA below that of it": as(below, below.Certificate(), ca.Certificate()),
+		"by the root":              rootCertFrom(root),
+		"by another department":    rootCertFrom(sibling, sibling.Certificate()),
+		"by a CA below that of it": rootCertFrom(below, below.Certificate(), ca.Certificate()),
 	} {
 		if dialClientPort(t, m[0], cert, roots) == nil {
 			t.Errorf("the client port accepts a certificate signed %s", name)
@@ -294,7 +294,7 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 	must(t, err)
 	subjects := slices.Concat([]byte{0x30, byte(len(department) + 6), 0xa0, byte(len(department) + 4), 0x30, byte(len(department) + 2), 0xa4, byte(len(department))}, department)
 
-	with := func(edit func(*x509.Certificate)) func(*pb.OwnCA) {
+	withEditedCert := func(edit func(*x509.Certificate)) func(*pb.OwnCA) {
 		return func(own *pb.OwnCA) {
 			cert, key := below(t, company, edit)
 			keyDER, err := x509.MarshalPKCS8PrivateKey(key)
@@ -315,18 +315,18 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 		"no root":           {func(own *pb.OwnCA) { own.Issuers = nil }, `the CA "company", which has issued`},
 		"too many above it": {func(own *pb.OwnCA) { own.Issuers = make([][]byte, 9) }, "9 CAs are above it"},
 		"the root itself":   {func(own *pb.OwnCA) { own.Certificate = company.Cert.Raw }, "is a root"},
-		"no CA": {with(func(c *x509.Certificate) {
+		"no CA": {withEditedCert(func(c *x509.Certificate) {
 			c.IsCA = false
 			c.MaxPathLenZero = false
 			c.KeyUsage = x509.KeyUsageDigitalSignature
 		}), "not that of a CA"},
-		"signs no lists":   {with(func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageCertSign }), "cRLSign"},
-		"ended":            {with(func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(-time.Minute) }), "expired at"},
-		"ends soon":        {with(func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(certificate.ClientLifetime - time.Hour) }), "signed for longer"},
-		"for servers only": {with(func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }), "forbids the certificates of clients"},
-		"other URIs":       {with(func(c *x509.Certificate) { c.PermittedURIDomains = []string{"example.com"} }), "forbids the certificates of clients"},
-		"other hosts":      {with(func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} }), "forbids the certificates of members"},
-		"certain subjects": {with(func(c *x509.Certificate) {
+		"signs no lists":   {withEditedCert(func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageCertSign }), "cRLSign"},
+		"ended":            {withEditedCert(func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(-time.Minute) }), "expired at"},
+		"ends soon":        {withEditedCert(func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(certificate.ClientLifetime - time.Hour) }), "signed for longer"},
+		"for servers only": {withEditedCert(func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }), "forbids the certificates of clients"},
+		"other URIs":       {withEditedCert(func(c *x509.Certificate) { c.PermittedURIDomains = []string{"example.com"} }), "forbids the certificates of clients"},
+		"other hosts":      {withEditedCert(func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} }), "forbids the certificates of members"},
+		"certain subjects": {withEditedCert(func(c *x509.Certificate) {
 			c.ExtraExtensions = []pkix.Extension{{Id: oidNameConstraints, Value: subjects}}
 		}), "directoryName"},
 		"the cluster's own":  {nil, "is a root"},
@@ -368,7 +368,7 @@ func TestRotateCA_warnsOfOwnCA(t *testing.T) {
 		t.Fatalf("%v, %v", status.GetWarnings(), err)
 	}
 	pkitest.WantError(t, fmt.Errorf("%s", status.GetWarnings()[0]), nil, "in 1825 days", "cert ca rotate")
-	if end := status.GetCas()[1].GetNotAfter(); end != pkitest.Start.Add(certificate.CALifetime/2).Unix() {
-		t.Errorf("the CAs expire at %v", time.Unix(end, 0))
+	if expiry := status.GetCas()[1].GetNotAfter(); expiry != pkitest.Start.Add(certificate.CALifetime/2).Unix() {
+		t.Errorf("the CAs expire at %v", time.Unix(expiry, 0))
 	}
 }

@@ -256,14 +256,14 @@ func TestRenewer_clockAhead(t *testing.T) {
 func TestRenewer_refusedStarts(t *testing.T) {
 	w := newWorld(t)
 	_, dirs := w.formed(1)
-	other := pkitest.NewSecret(t)
+	otherSecret := pkitest.NewSecret(t)
 	start := func(change func(*RenewerOptions)) error {
 		o := w.options(1, dirs[0])
 		change(&o)
 		_, err := NewRenewer(o)
 		return err
 	}
-	pkitest.WantError(t, start(func(o *RenewerOptions) { o.Secret = other }), vault.ErrSecretFile, other.TrustDomain(), w.secret.TrustDomain(), "--data-dir "+dirs[0])
+	pkitest.WantError(t, start(func(o *RenewerOptions) { o.Secret = otherSecret }), vault.ErrSecretFile, otherSecret.TrustDomain(), w.secret.TrustDomain(), "--data-dir "+dirs[0])
 	pkitest.WantError(t, start(func(o *RenewerOptions) { o.Member = 2 }), nil, "belongs to member 1", "member 2")
 	pkitest.WantError(t, start(func(o *RenewerOptions) { o.Secret, o.DataDir = nil, t.TempDir() }), vault.ErrSecretFile, "conclave cluster-secret new")
 	pkitest.WantError(t, start(func(o *RenewerOptions) { o.PeerHosts = nil }), nil, "--initial-advertise-peer-urls")
@@ -274,9 +274,9 @@ func TestRenewer_refusedStarts(t *testing.T) {
 	path := mirrorPath(dirs[0], mirrorFile)
 	good, err := os.ReadFile(path)
 	must(t, err)
-	later, err := proto.Marshal(&pb.Mirror{Format: 3})
+	newerFormat, err := proto.Marshal(&pb.Mirror{Format: 3})
 	must(t, err)
-	for content, word := range map[string]string{"\xff": "damaged", string(later): "format 3", string(good[:len(good)/2]): "damaged"} {
+	for content, word := range map[string]string{"\xff": "damaged", string(newerFormat): "format 3", string(good[:len(good)/2]): "damaged"} {
 		must(t, durable.WriteChecked(path, []byte(content), 0o600))
 		pkitest.WantError(t, start(func(*RenewerOptions) {}), nil, "--data-dir", path, word)
 	}
@@ -377,15 +377,15 @@ func TestRenewAt_spread(t *testing.T) {
 	seen := map[time.Time]bool{}
 	for range 20 {
 		cert := pkitest.Issue(t, a, certificate.Request{Profile: certificate.ProfileServer, CN: "x", Hosts: []string{"x"}}).Leaf
-		at := certificate.RenewAt(cert)
-		part := float64(at.Sub(cert.NotBefore)) / float64(cert.NotAfter.Sub(cert.NotBefore))
-		if part < 0.61 || part > 0.67 {
-			t.Fatalf("renewal after %.2f of the life", part)
+		renewAt := certificate.RenewAt(cert)
+		fraction := float64(renewAt.Sub(cert.NotBefore)) / float64(cert.NotAfter.Sub(cert.NotBefore))
+		if fraction < 0.61 || fraction > 0.67 {
+			t.Fatalf("renewal after %.2f of the life", fraction)
 		}
-		if !certificate.RenewAt(cert).Equal(at) {
+		if !certificate.RenewAt(cert).Equal(renewAt) {
 			t.Fatal("a restart would compute a different renewal time")
 		}
-		seen[at] = true
+		seen[renewAt] = true
 	}
 	if len(seen) < 15 {
 		t.Fatalf("only %d different times of 20", len(seen))

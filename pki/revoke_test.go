@@ -43,8 +43,8 @@ func TestRevoke_clientOnEveryMember(t *testing.T) {
 	if len(got) != 1 || got[0].GetSerial() != one.SerialNumber.Text(16) || got[0].GetRevoked() != pkitest.Start.Unix() || got[0].GetSubject() != "alice" {
 		t.Fatalf("revoked %v", got)
 	}
-	if again := revoke(t, members[1], &pb.RevokeRequest{Certificate: one.Raw}); len(again) != 0 {
-		t.Errorf("revoked again: %v", again)
+	if repeated := revoke(t, members[1], &pb.RevokeRequest{Certificate: one.Raw}); len(repeated) != 0 {
+		t.Errorf("revoked again: %v", repeated)
 	}
 
 	for i, r := range members {
@@ -199,13 +199,13 @@ func TestRevocationList_openssl(t *testing.T) {
 	}
 
 	var files []string
-	for rest := resp.GetCrlPem(); ; {
-		block, more := pem.Decode(rest)
+	for remaining := resp.GetCrlPem(); ; {
+		block, next := pem.Decode(remaining)
 		if block == nil {
 			break
 		}
 		files = append(files, pkitest.WriteFile(t, "crl.pem", pem.EncodeToMemory(block)))
-		rest = more
+		remaining = next
 	}
 	if len(files) != 2 {
 		t.Fatalf("%d lists, want one of each CA", len(files))

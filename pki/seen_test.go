@@ -33,9 +33,9 @@ func TestSeen_onAnyMember(t *testing.T) {
 	members, _ := w.formed(2)
 	alice := issueTo(t, members[0], "alice")
 	c := w.seat(1)
-	look := func() { members[0].reportSightings(context.Background(), c, c.Ledger()) }
+	report := func() { members[0].reportSightings(context.Background(), c, c.Ledger()) }
 
-	look()
+	report()
 	if got := recordOf(t, members[1], alice); got.GetSeen() != 0 || !got.GetWatched() || got.GetIssued() != pkitest.Start.Unix() || got.GetGeneration() != 1 {
 		t.Fatalf("before its first use: %v", got)
 	}
@@ -47,7 +47,7 @@ func TestSeen_onAnyMember(t *testing.T) {
 
 	first := w.clock.now()
 	w.clock.advance(reportInterval)
-	look()
+	report()
 	if got := recordOf(t, members[1], alice).GetSeen(); got != first.Unix() {
 		t.Errorf("another member says %d, want %d", got, first.Unix())
 	}
@@ -57,7 +57,7 @@ func TestSeen_onAnyMember(t *testing.T) {
 	for range 2 * int(seenEvery/reportInterval) {
 		w.clock.advance(reportInterval)
 		must(t, members[0].ClientRevoked([]*x509.Certificate{alice}))
-		look()
+		report()
 	}
 	if got := w.log.proposals - before; got < 2 || got > 4 { // the member's own certificates are reported on a separate schedule
 		t.Errorf("%d proposals in two hours", got)
@@ -85,7 +85,7 @@ func TestSeen_waitsForTheUpgrade(t *testing.T) {
 func TestIssuer_quota(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(2)
-	ask := func(r *Renewer, by ledger.Caller, req *pb.IssueRequest) (*x509.Certificate, error) {
+	issue := func(r *Renewer, by ledger.Caller, req *pb.IssueRequest) (*x509.Certificate, error) {
 		req.Csr = pkitest.NewRequest(t, pkitest.NewKey(t))
 		resp, err := r.Issuer().IssueFor(context.Background(), by, req)
 		if err != nil {
@@ -95,28 +95,28 @@ func TestIssuer_quota(t *testing.T) {
 	}
 
 	ci := ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "app-*", Max: 1}}}
-	cert, err := ask(members[0], ci, &pb.IssueRequest{Profile: "client", Cn: "app-1"})
+	cert, err := issue(members[0], ci, &pb.IssueRequest{Profile: "client", Cn: "app-1"})
 	must(t, err)
 	if got := recordOf(t, members[1], cert).GetBy(); got != "ci" {
 		t.Errorf("issued by %q", got)
 	}
 
-	_, err = ask(members[1], ci, &pb.IssueRequest{Profile: "client", Cn: "app-2"})
+	_, err = issue(members[1], ci, &pb.IssueRequest{Profile: "client", Cn: "app-2"})
 	pkitest.WantError(t, err, ledger.ErrRejected, "its right is for 1")
 
 	w.clock.advance(certificate.ClientLifetime + time.Second)
-	if _, err = ask(members[1], ci, &pb.IssueRequest{Profile: "client", Cn: "app-2"}); err != nil {
+	if _, err = issue(members[1], ci, &pb.IssueRequest{Profile: "client", Cn: "app-2"}); err != nil {
 		t.Errorf("after the first has expired: %v", err)
 	}
 
 	servers := ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "server", Names: "*.example.com", Max: 9}}, Reserved: []string{"m9.example.com", "*.lb.example.com"}}
 	for _, host := range []string{"m9.example.com", "M9.example.com.", "a.lb.example.com", "localhost"} {
-		_, err = ask(members[0], servers, &pb.IssueRequest{Profile: "server", Cn: host, Hosts: []string{"web.example.com", host}})
+		_, err = issue(members[0], servers, &pb.IssueRequest{Profile: "server", Cn: host, Hosts: []string{"web.example.com", host}})
 		pkitest.WantError(t, err, certificate.ErrRequest, "clients know a member by the name")
 	}
-	_, err = ask(members[0], servers, &pb.IssueRequest{Profile: "server", Cn: "M9.example.com", Hosts: []string{"web.example.com"}})
+	_, err = issue(members[0], servers, &pb.IssueRequest{Profile: "server", Cn: "M9.example.com", Hosts: []string{"web.example.com"}})
 	pkitest.WantError(t, err, certificate.ErrRequest, "clients know a member by the name")
-	if _, err = ask(members[0], servers, &pb.IssueRequest{Profile: "server", Cn: "web", Hosts: []string{"web.example.com"}}); err != nil {
+	if _, err = issue(members[0], servers, &pb.IssueRequest{Profile: "server", Cn: "web", Hosts: []string{"web.example.com"}}); err != nil {
 		t.Error(err)
 	}
 }
@@ -135,18 +135,18 @@ func TestIssuer_boundForAll(t *testing.T) {
 		must(t, w.seat(1).Propose(context.Background(), cmd))
 	}
 
-	ask := func(by string) error {
+	issue := func(by string) error {
 		_, err := members[0].Issuer().IssueFor(context.Background(), ledger.Caller{Name: by}, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
 		return err
 	}
 
-	pkitest.WantError(t, ask("busy"), ledger.ErrRejected, "10000 are possible")
-	if err := ask("other"); err != nil {
+	pkitest.WantError(t, issue("busy"), ledger.ErrRejected, "10000 are possible")
+	if err := issue("other"); err != nil {
 		t.Error(err)
 	}
 
 	w.clock.advance(2 * time.Hour)
-	if err := ask("busy"); err != nil {
+	if err := issue("busy"); err != nil {
 		t.Errorf("after they have expired: %v", err)
 	}
 }
@@ -172,15 +172,15 @@ func TestIssuer_nearlyFullInventory(t *testing.T) {
 	}
 	w.log.mu.Unlock()
 
-	ask := func(by ledger.Caller) error {
+	issue := func(by ledger.Caller) error {
 		req := &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))}
 		_, err := members[0].Issuer().IssueFor(t.Context(), by, req)
 		return err
 	}
 
-	must(t, ask(ledger.Caller{Name: "other", Limited: true}))
-	pkitest.WantError(t, ask(ledger.Caller{Name: "busy", Limited: true}), ledger.ErrRejected, "upgrade finish")
-	must(t, ask(ledger.Caller{Name: "busy"}))
+	must(t, issue(ledger.Caller{Name: "other", Limited: true}))
+	pkitest.WantError(t, issue(ledger.Caller{Name: "busy", Limited: true}), ledger.ErrRejected, "upgrade finish")
+	must(t, issue(ledger.Caller{Name: "busy"}))
 }
 
 // Until all members support them, the log has no new fields, and requests that depend on a quota are refused.
@@ -190,12 +190,12 @@ func TestIssuer_beforeTheUpgrade(t *testing.T) {
 	w.log.mu.Lock()
 	w.log.older = true
 	w.log.mu.Unlock()
-	ask := func(by ledger.Caller) (*pb.IssueResponse, error) {
+	issue := func(by ledger.Caller) (*pb.IssueResponse, error) {
 		return members[0].Issuer().IssueFor(context.Background(), by, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
 	}
-	_, err := ask(ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "x", Max: 1}}})
+	_, err := issue(ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "x", Max: 1}}})
 	pkitest.WantError(t, err, ErrNoIssuer, "conclave upgrade finish")
-	resp, err := ask(ledger.Caller{Name: "root"})
+	resp, err := issue(ledger.Caller{Name: "root"})
 	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
 	must(t, err)

@@ -39,8 +39,8 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}} {
 		h := mustHandshake(t, pair[0], pair[1])
 		must(t, pair[1].Refusal(h.Server))
-		if end := SessionExpiry(h.Server); !end.Equal(pkitest.Start.Add(certificate.AdmissionLifetime)) {
-			t.Fatalf("session ends %v", end)
+		if expiry := SessionExpiry(h.Server); !expiry.Equal(pkitest.Start.Add(certificate.AdmissionLifetime)) {
+			t.Fatalf("session ends %v", expiry)
 		}
 	}
 
@@ -122,17 +122,17 @@ func TestPeers_unknownAndWrongMember(t *testing.T) {
 
 func TestPeers_foreignSecret(t *testing.T) {
 	w := newWorld(t)
-	v := newWorld(t)
+	otherWorld := newWorld(t)
 	for _, formed := range []bool{false, true} {
 		one := w.start(1, t.TempDir())
-		other := v.start(2, t.TempDir())
+		foreign := otherWorld.start(2, t.TempDir())
 		if formed {
 			w.join(one)
-			v.log.leader = 2
-			v.join(other)
+			otherWorld.log.leader = 2
+			otherWorld.join(foreign)
 		}
 
-		for _, pair := range [][2]*Renewer{{one, other}, {other, one}} {
+		for _, pair := range [][2]*Renewer{{one, foreign}, {foreign, one}} {
 			h := pkitest.Shake(t, pair[0].PeerClient(pair[1].o.Member), pair[1].PeerServer())
 			pkitest.WantError(t, h.ClientErr, certificate.ErrForeign, "trust domain "+pair[1].trustDomain, "this cluster is "+pair[0].trustDomain, "--cluster-secret-file")
 			if h.ServerErr == nil {
@@ -140,9 +140,9 @@ func TestPeers_foreignSecret(t *testing.T) {
 			}
 
 			// If the dialer skips verification, the acceptor still refuses it.
-			careless := pair[0].PeerClient(pair[1].o.Member)
-			careless.VerifyConnection = nil
-			h = pkitest.Shake(t, careless, pair[1].PeerServer())
+			unverified := pair[0].PeerClient(pair[1].o.Member)
+			unverified.VerifyConnection = nil
+			h = pkitest.Shake(t, unverified, pair[1].PeerServer())
 			pkitest.WantError(t, h.ServerErr, certificate.ErrForeign, "trust domain "+pair[0].trustDomain, "this cluster is "+pair[1].trustDomain)
 		}
 	}
@@ -151,16 +151,16 @@ func TestPeers_foreignSecret(t *testing.T) {
 func TestPeers_sameSecretOtherCluster(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)
-	v := &world{t: t, secret: w.secret, clock: w.clock, log: newFakeLog(t), members: w.members}
-	v.log.leader = 2
-	other := v.start(2, t.TempDir())
-	v.join(other)
-	h := pkitest.Shake(t, other.PeerClient(1), members[0].PeerServer())
+	otherWorld := &world{t: t, secret: w.secret, clock: w.clock, log: newFakeLog(t), members: w.members}
+	otherWorld.log.leader = 2
+	foreign := otherWorld.start(2, t.TempDir())
+	otherWorld.join(foreign)
+	h := pkitest.Shake(t, foreign.PeerClient(1), members[0].PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrForeign, "another CA of trust domain "+w.secret.TrustDomain())
 	// The cross-certificate of the other cluster's CA is rejected.
-	careless := other.PeerClient(1)
-	careless.VerifyConnection = nil
-	h = pkitest.Shake(t, careless, members[0].PeerServer())
+	unverified := foreign.PeerClient(1)
+	unverified.VerifyConnection = nil
+	h = pkitest.Shake(t, unverified, members[0].PeerServer())
 	pkitest.WantError(t, h.ServerErr, certificate.ErrForeign, "another cluster")
 }
 
@@ -216,7 +216,7 @@ func TestPeers_tls12IsRefused(t *testing.T) {
 
 func TestPeers_clocks(t *testing.T) {
 	w := newWorld(t)
-	here := w.start(1, t.TempDir())
+	local := w.start(1, t.TempDir())
 	for _, c := range []struct {
 		off  time.Duration
 		word string
@@ -229,11 +229,11 @@ func TestPeers_clocks(t *testing.T) {
 		ahead, err := NewRenewer(o)
 		must(t, err)
 
-		h := pkitest.Shake(t, here.PeerClient(2), ahead.PeerServer())
+		h := pkitest.Shake(t, local.PeerClient(2), ahead.PeerServer())
 		pkitest.WantError(t, h.ClientErr, certificate.ErrClock, "member 2", c.word, "the clock of this host or of the peer")
-		careless := ahead.PeerClient(1)
-		careless.VerifyConnection = nil
-		h = pkitest.Shake(t, careless, here.PeerServer())
+		unverified := ahead.PeerClient(1)
+		unverified.VerifyConnection = nil
+		h = pkitest.Shake(t, unverified, local.PeerServer())
 		pkitest.WantError(t, h.ServerErr, certificate.ErrClock, c.word)
 	}
 
@@ -242,7 +242,7 @@ func TestPeers_clocks(t *testing.T) {
 	o.Now = func() time.Time { return w.clock.now().Add(72 * time.Hour) }
 	ahead, err := NewRenewer(o)
 	must(t, err)
-	h := pkitest.Shake(t, ahead.PeerClient(1), here.PeerServer())
+	h := pkitest.Shake(t, ahead.PeerClient(1), local.PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrClock, "expired", "clock", "48h0m0s")
 
 	// A small clock skew is tolerated.
@@ -250,8 +250,8 @@ func TestPeers_clocks(t *testing.T) {
 	if ahead, err = NewRenewer(o); err != nil {
 		t.Fatal(err)
 	}
-	mustHandshake(t, here, ahead)
-	mustHandshake(t, ahead, here)
+	mustHandshake(t, local, ahead)
+	mustHandshake(t, ahead, local)
 }
 
 // twoNames makes a certificate of the client CA whose common name and URI name
@@ -259,10 +259,10 @@ func TestPeers_clocks(t *testing.T) {
 func twoNames(t *testing.T, ca *certificate.Authority, cn, user string) tls.Certificate {
 	t.Helper()
 	key := pkitest.NewKey(t)
-	right := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user}).Leaf
+	template := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user}).Leaf
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
-		SerialNumber: right.SerialNumber, Subject: pkix.Name{CommonName: cn}, URIs: right.URIs, NotBefore: right.NotBefore, NotAfter: right.NotAfter,
-		KeyUsage: right.KeyUsage, ExtKeyUsage: right.ExtKeyUsage, BasicConstraintsValid: true,
+		SerialNumber: template.SerialNumber, Subject: pkix.Name{CommonName: cn}, URIs: template.URIs, NotBefore: template.NotBefore, NotAfter: template.NotAfter,
+		KeyUsage: template.KeyUsage, ExtKeyUsage: template.ExtKeyUsage, BasicConstraintsValid: true,
 	}, ca.Certificate(), key.Public(), pkitest.KeyOf(t, ca))
 	must(t, err)
 	cert, err := x509.ParseCertificate(der)

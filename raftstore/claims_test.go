@@ -26,14 +26,14 @@ func TestClaims_firstDirectoryForEver(t *testing.T) {
 		t.Fatalf("another directory: %v", err)
 	}
 
-	again, err := LoadClaims(path)
+	reloaded, err := LoadClaims(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := again.Admit(mesh.Hello{From: 7, Instance: "second"}); !errors.Is(err, ErrClaimed) {
+	if err := reloaded.Admit(mesh.Hello{From: 7, Instance: "second"}); !errors.Is(err, ErrClaimed) {
 		t.Fatalf("after a restart: %v", err)
 	}
-	if err := again.Admit(mesh.Hello{From: 8, Instance: "any"}); err != nil {
+	if err := reloaded.Admit(mesh.Hello{From: 8, Instance: "any"}); err != nil {
 		t.Fatalf("a member that claimed nothing: %v", err)
 	}
 }

@@ -103,12 +103,12 @@ func (n *faultNet) hook(from uint64) mesh.Interceptor {
 		}
 
 		if n.rng.Float64() < fault.replay {
-			again := slices.Clone(raw)
-			time.AfterFunc(time.Duration(n.rng.Int63n(int64(time.Second))), func() { inject(again) })
+			duplicate := slices.Clone(raw)
+			time.AfterFunc(time.Duration(n.rng.Int63n(int64(time.Second))), func() { inject(duplicate) })
 		}
 		if fault.delay > 0 {
-			late := slices.Clone(raw)
-			time.AfterFunc(time.Duration(n.rng.Int63n(int64(fault.delay))), func() { inject(late) })
+			delayed := slices.Clone(raw)
+			time.AfterFunc(time.Duration(n.rng.Int63n(int64(fault.delay))), func() { inject(delayed) })
 			return false
 		}
 		return true
@@ -244,14 +244,14 @@ func (n *faultNet) dial(from uint64) func(context.Context, string, string) (net.
 			return nil, syscall.ECONNREFUSED
 		}
 
-		here, there := memPipe(fmt.Sprintf("member-%x:1", from), addr)
+		client, server := memPipe(fmt.Sprintf("member-%x:1", from), addr)
 		n.mu.Lock()
-		n.conns[here] = [2]uint64{from, to}
+		n.conns[client] = [2]uint64{from, to}
 		n.mu.Unlock()
 
 		select {
-		case ln.conns <- there:
-			return here, nil
+		case ln.conns <- server:
+			return client, nil
 		case <-ln.done:
 			return nil, syscall.ECONNREFUSED
 		case <-ctx.Done():
@@ -291,8 +291,8 @@ func (a memAddress) String() string  { return string(a) }
 
 // memPipe is a connection in memory with a send buffer, like a TCP connection.
 func memPipe(a, b string) (dialled, accepted *memConn) {
-	there, back := newMemHalf(), newMemHalf()
-	return &memConn{r: back, w: there, local: a, remote: b}, &memConn{r: there, w: back, local: b, remote: a}
+	forward, backward := newMemHalf(), newMemHalf()
+	return &memConn{r: backward, w: forward, local: a, remote: b}, &memConn{r: forward, w: backward, local: b, remote: a}
 }
 
 // memHalf is one direction. Every change wakes all waiters.
@@ -328,7 +328,7 @@ func (h *memHalf) wait(deadline *time.Time, try func() (int, error, bool)) (int,
 			h.changed = make(chan struct{})
 		}
 		changed := h.changed
-		by := *deadline
+		expiry := *deadline
 		h.mu.Unlock()
 
 		if ok {
@@ -336,12 +336,12 @@ func (h *memHalf) wait(deadline *time.Time, try func() (int, error, bool)) (int,
 		}
 
 		var expired <-chan time.Time
-		if !by.IsZero() {
-			left := time.Until(by)
-			if left <= 0 {
+		if !expiry.IsZero() {
+			remaining := time.Until(expiry)
+			if remaining <= 0 {
 				return 0, os.ErrDeadlineExceeded
 			}
-			timer := time.NewTimer(left)
+			timer := time.NewTimer(remaining)
 			defer timer.Stop()
 			expired = timer.C
 		}

@@ -38,8 +38,8 @@ func TestFirstStart_quorum(t *testing.T) {
 	for members := 2; members <= 8; members++ {
 		a := FirstStart{Members: make([]uint64, members), Joining: true}
 		others := members - 1
-		if asked := a.quorum() - 1; 2*asked <= others || asked > others {
-			t.Errorf("of %d other members, %d must record the start of a joining one", others, asked)
+		if required := a.quorum() - 1; 2*required <= others || required > others {
+			t.Errorf("of %d other members, %d must record the start of a joining one", others, required)
 		}
 		a.Joining = false
 		if a.quorum() != members/2+1 {

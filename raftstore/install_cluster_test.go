@@ -77,8 +77,8 @@ func (c *shortLogs) commits(ctx context.Context) {
 // write proposes one value after the other while n leads.
 func (c *shortLogs) write(ctx context.Context, n *Node) {
 	for k := 0; ctx.Err() == nil; k++ {
-		now, changed := n.Leadership()
-		if now.Leader != n.cfg.Self {
+		leadership, changed := n.Leadership()
+		if leadership.Leader != n.cfg.Self {
 			select {
 			case <-changed:
 			case <-ctx.Done():
@@ -86,7 +86,7 @@ func (c *shortLogs) write(ctx context.Context, n *Node) {
 			continue
 		}
 		value := fmt.Sprintf("%d-%d", n.cfg.Self, k)
-		if n.Propose(ctx, now.Term, []byte(value)) == nil {
+		if n.Propose(ctx, leadership.Term, []byte(value)) == nil {
 			c.mu.Lock()
 			c.acked = append(c.acked, value)
 			c.mu.Unlock()
@@ -139,18 +139,18 @@ func (c *shortLogs) samePrefix(t *testing.T) {
 }
 
 // leader returns the index of the member that most members consider the leader.
-func (c *shortLogs) leader(t *testing.T) (at int) {
+func (c *shortLogs) leader(t *testing.T) (index int) {
 	t.Helper()
 	testkit.Until(t, "a leader", func() bool {
 		for i, n := range c.nodes {
-			if now, _ := n.Leadership(); now.Leader == n.cfg.Self && n.openTerm.Load() == now.Term {
-				at = i
+			if leadership, _ := n.Leadership(); leadership.Leader == n.cfg.Self && n.openTerm.Load() == leadership.Term {
+				index = i
 				return true
 			}
 		}
 		return false
 	})
-	return at
+	return index
 }
 
 // Members that need one install after the other, under load and with failing links, have the
@@ -201,9 +201,9 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 	id := uint64(away + 1)
 	c.net.isolate(id, 1, 2, 3)
 	last := c.nodes[away].LastIndex()
-	other := c.nodes[(away+1)%3]
+	peer := c.nodes[(away+1)%3]
 	testkit.Until(t, "the others' logs begin after the end of its own", func() bool {
-		first, _, _ := other.logs.Span()
+		first, _, _ := peer.logs.Span()
 		return first > last+1
 	})
 
@@ -217,7 +217,7 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 	}
 
 	before := len(c.known())
-	target := other.CommitIndex()
+	target := peer.CommitIndex()
 	testkit.Until(t, "progress after the links are healed", func() bool { return len(c.known()) > before })
 	testkit.Until(t, "the member that was away has caught up", func() bool { return c.machines[away].Applied() >= target })
 }
@@ -253,8 +253,8 @@ func (c *shortLogs) check(t *testing.T) {
 func TestNode_stopsWhileSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newShortLogs(t, 2)
-		at := c.leader(t)
-		away := (at + 1) % 3
+		leader := c.leader(t)
+		away := (leader + 1) % 3
 		loading := make(chan struct{})
 		loaded := make(chan struct{})
 		c.machines[away].preparing = func() { close(loading); <-loaded }

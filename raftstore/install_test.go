@@ -307,7 +307,7 @@ func TestInstall_chunks(t *testing.T) {
 	r := b.raw(t, args)
 
 	half := len(content) / 2
-	_, late := r.post(kindSnapshotChunk, append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.id), uint64(half)), content[half:]...))
+	_, secondHalf := r.post(kindSnapshotChunk, append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.id), uint64(half)), content[half:]...))
 	refused(t, r.chunk(r.id+1000, 0, content), "no such snapshot")
 	refused(t, r.chunk(r.id, 0, make([]byte, chunkBytes+1)), "malformed")
 	_, short := r.post(kindSnapshotChunk, []byte{1, 2, 3})
@@ -318,7 +318,7 @@ func TestInstall_chunks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := r.answer(late); err != nil {
+	if err := r.answer(secondHalf); err != nil {
 		t.Fatal(err)
 	}
 

@@ -57,13 +57,13 @@ func openCluster(t *testing.T, n int, election time.Duration) []*Node {
 
 // leaderAmong waits until nodes agree on a leader whose term is open, other
 // than one of them, and returns it.
-func leaderAmong(t *testing.T, nodes []*Node, other uint64) *Node {
+func leaderAmong(t *testing.T, nodes []*Node, except uint64) *Node {
 	t.Helper()
 	var found *Node
 	testkit.Until(t, "a leader", func() bool {
 		for _, n := range nodes {
-			now := n.leadership()
-			if now.Leader == n.cfg.Self && now.Leader != other && n.openTerm.Load() == now.Term {
+			leadership := n.leadership()
+			if leadership.Leader == n.cfg.Self && leadership.Leader != except && n.openTerm.Load() == leadership.Term {
 				found = n
 				return true
 			}
@@ -93,15 +93,15 @@ func timeToFill(t *testing.T, election time.Duration) time.Duration {
 	t.Helper()
 	nodes := openCluster(t, 3, election)
 	old := leaderAmong(t, nodes, 0)
-	var rest []*Node
+	var survivors []*Node
 	for _, n := range nodes {
 		if n != old {
-			rest = append(rest, n)
+			survivors = append(survivors, n)
 		}
 	}
 	before := time.Now()
 	old.cfg.Mesh.Close() // as the kernel would: connections and listener are gone
-	leaderAmong(t, rest, old.cfg.Self)
+	leaderAmong(t, survivors, old.cfg.Self)
 	return time.Since(before)
 }
 

@@ -164,10 +164,10 @@ func TestLogRepair_lostVote(t *testing.T) {
 		second := others[1]
 		candidate := others[2]
 		b.stop(m, candidate)
-		forgotten := lead.node.Term() + 5
+		forgottenTerm := lead.node.Term() + 5
 		for _, voter := range []*repairMember{m, candidate} {
 			logs, err := wal.Open(voter.wal(), wal.Options{})
-			if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, forgotten), logs.SetUint64(keyLastVoteTerm, forgotten), logs.Close()) != nil {
+			if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, forgottenTerm), logs.SetUint64(keyLastVoteTerm, forgottenTerm), logs.Close()) != nil {
 				t.Fatal("cannot store the vote", err)
 			}
 		}
@@ -182,8 +182,8 @@ func TestLogRepair_lostVote(t *testing.T) {
 		b.enterRepair(second)
 		m.repaired(repairlog.Vote)
 		b.start(m)
-		if term, _ := m.node.logs.GetUint64(keyLastVoteTerm); term < forgotten || term != m.node.Term() {
-			t.Fatalf("in term %d it counts as having voted in %d, and has voted in %d", m.node.Term(), term, forgotten)
+		if term, _ := m.node.logs.GetUint64(keyLastVoteTerm); term < forgottenTerm || term != m.node.Term() {
+			t.Fatalf("in term %d it counts as having voted in %d, and has voted in %d", m.node.Term(), term, forgottenTerm)
 		}
 		second.repaired(repairlog.Vote)
 		b.start(second)

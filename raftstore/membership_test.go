@@ -232,25 +232,25 @@ func TestNode_changeOfOldMembership(t *testing.T) {
 }
 
 func TestNode_removedMemberLeaves(t *testing.T) {
-	for _, who := range []string{"leader", "follower"} {
-		t.Run(who, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { removedMemberLeaves(t, who) })
+	for _, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { removedMemberLeaves(t, role) })
 		})
 	}
 }
 
-func removedMemberLeaves(t *testing.T, who string) {
+func removedMemberLeaves(t *testing.T, role string) {
 	g := newGrowing(t, 3)
 	leader := g.leader()
 	target := leader
 	for _, n := range g.nodes {
-		if who == "follower" && n != leader {
+		if role == "follower" && n != leader {
 			target = n
 		}
 	}
 
 	g.change(Change{Op: OpRemove, ID: target.cfg.Self})
-	if who == "leader" {
+	if role == "leader" {
 		select {
 		case <-target.Gone():
 		case <-time.After(testTimeout):
@@ -258,8 +258,8 @@ func removedMemberLeaves(t *testing.T, who string) {
 		}
 	}
 
-	rest := g.leader(target.cfg.Self)
-	propose(t, rest, rest.Term(), "without it")
+	newLeader := g.leader(target.cfg.Self)
+	propose(t, newLeader, newLeader.Term(), "without it")
 	for id, n := range g.nodes {
 		if id != target.cfg.Self {
 			select {
@@ -420,10 +420,10 @@ func endlessTransferStartsRaftAnew(t *testing.T) {
 // before it was added.
 func TestMembership_joinerKeepsItsPeers(t *testing.T) {
 	g := emptyGrowing(t)
-	now := &conclavepb.Configuration{Servers: []*conclavepb.Server{
+	current := &conclavepb.Configuration{Servers: []*conclavepb.Server{
 		{Id: 1, PeerUrls: []string{memURL(1)}}, {Id: 2, PeerUrls: []string{memURL(2)}}, {Id: 3, PeerUrls: []string{memURL(3)}, Pending: true},
 	}}
-	joiner := g.start(3, nil, now)
+	joiner := g.start(3, nil, current)
 
 	listed := func() (ids []uint64) {
 		for _, p := range joiner.cfg.Mesh.Peers() {
@@ -432,12 +432,12 @@ func TestMembership_joinerKeepsItsPeers(t *testing.T) {
 		return ids
 	}
 
-	joiner.onMembership(1, &conclavepb.Configuration{Servers: now.Servers[:1]})
+	joiner.onMembership(1, &conclavepb.Configuration{Servers: current.Servers[:1]})
 	if got := listed(); len(got) != 2 {
 		t.Fatalf("after a membership from before its addition, the member dials %v", got)
 	}
 
-	joiner.onMembership(2, &conclavepb.Configuration{Servers: now.Servers[1:]})
+	joiner.onMembership(2, &conclavepb.Configuration{Servers: current.Servers[1:]})
 	if got := listed(); len(got) != 1 || got[0] != 2 {
 		t.Fatalf("after its own membership it dials %v", got)
 	}

@@ -44,9 +44,9 @@ func TestNode_largestEntry(t *testing.T) {
 	propose(t, n, term, "after")
 	n.Close()
 	n.cfg.Mesh.Close()
-	again := machine.crash()
-	openLone(t, dir, again)
-	if got := again.all(); len(got) == 0 || len(got[0]) != MaxEntry {
+	restarted := machine.crash()
+	openLone(t, dir, restarted)
+	if got := restarted.all(); len(got) == 0 || len(got[0]) != MaxEntry {
 		t.Fatalf("%d entries after the restart", len(got))
 	}
 }

@@ -53,7 +53,7 @@ func testGather(t *testing.T) {
 	r.join() // in progress
 
 	// gather returns how many reads have joined, if the last round had so many and took so long.
-	gather := func(last int, took time.Duration, joins int) int {
+	gather := func(lastReads int, lastDuration time.Duration, joins int) int {
 		var joined sync.WaitGroup
 		joined.Go(func() {
 			for range joins {
@@ -61,29 +61,29 @@ func testGather(t *testing.T) {
 			}
 		})
 
-		r.gather(last, took)
+		r.gather(lastReads, lastDuration)
 		r.mu.Lock()
-		had := 0
+		gathered := 0
 		if r.next != nil {
-			had = r.next.reads
+			gathered = r.next.reads
 		}
 		r.mu.Unlock()
 
 		joined.Wait()
 		r.startNext()
 		r.join()
-		return had
+		return gathered
 	}
 
 	const long = time.Minute
-	if had := gather(1, long, 0); had != 0 {
-		t.Fatalf("a round after a single read must not wait, but %d joined", had)
+	if gathered := gather(1, long, 0); gathered != 0 {
+		t.Fatalf("a round after a single read must not wait, but %d joined", gathered)
 	}
-	if had := gather(4, long, 4); had != 4 {
-		t.Fatalf("%d had joined, want as many as the last round had", had)
+	if gathered := gather(4, long, 4); gathered != 4 {
+		t.Fatalf("%d had joined, want as many as the last round had", gathered)
 	}
-	if had := gather(20, long, 30); had < 30 {
-		t.Fatalf("%d had joined, want half as many again", had)
+	if gathered := gather(20, long, 30); gathered < 30 {
+		t.Fatalf("%d had joined, want half as many again", gathered)
 	}
 }
 

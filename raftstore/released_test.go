@@ -59,12 +59,12 @@ func TestMesh_releasedNames(t *testing.T) {
 	if len(peers) > 0 || !errors.Is(err, raftstore.ErrUnreachable) {
 		t.Errorf("peers %v, and a call to one: %v", peers, err)
 	}
-	for _, other := range []error{
+	for _, unrelated := range []error{
 		raftstore.ErrBusy, raftstore.ErrConnectionLost, raftstore.ErrDuplicate, raftstore.ErrMeshClosed, raftstore.ErrNotMember,
 		raftstore.ErrOtherCluster, raftstore.ErrRefused, raftstore.ErrRemoved, raftstore.ErrTooLarge, &raftstore.RefusedError{},
 	} {
-		if errors.Is(err, other) {
-			t.Errorf("%v is %v", err, other)
+		if errors.Is(err, unrelated) {
+			t.Errorf("%v is %v", err, unrelated)
 		}
 	}
 }

@@ -12,24 +12,24 @@ import (
 // majority with the entry on disk.
 func (s *simulation) durable(index, term uint64) bool {
 	disks := s.disks()
-	has := map[uint64]bool{}
+	onDisk := map[uint64]bool{}
 	for i, d := range disks {
-		has[uint64(i+1)] = d.holds(index, term)
+		onDisk[uint64(i+1)] = d.holds(index, term)
 	}
 
 	for _, conf := range s.memberships(index, disks) {
-		yes := 0
-		all := 0
+		holders := 0
+		voterCount := 0
 		for _, v := range conf.Servers {
 			if v.Learner || v.Pending {
 				continue
 			}
-			all++
-			if has[v.Id] {
-				yes++
+			voterCount++
+			if onDisk[v.Id] {
+				holders++
 			}
 		}
-		if yes > all/2 {
+		if holders > voterCount/2 {
 			return true
 		}
 	}
@@ -78,8 +78,8 @@ func (s *simulation) check() {
 		}
 
 		d.mu.Lock()
-		if at, last := d.state.position.index, d.end(); at > last {
-			s.history.fail("member %d: the state file is at %d and the log ends at %d", i+1, at, last)
+		if stateIndex, last := d.state.position.index, d.end(); stateIndex > last {
+			s.history.fail("member %d: the state file is at %d and the log ends at %d", i+1, stateIndex, last)
 		}
 		if first, _ := d.span(); first > d.state.position.index+1 {
 			s.history.fail("member %d: the state file is at %d and the log begins at %d", i+1, d.state.position.index, first)
@@ -94,16 +94,16 @@ func (s *simulation) check() {
 
 // checkLeaders checks that no term has two leaders.
 func (s *simulation) checkLeaders() {
-	leads := map[uint64]uint64{}
+	leaderOfTerm := map[uint64]uint64{}
 	for _, run := range s.runs() {
 		lead, _ := run.node.Leadership()
 		if lead.Leader != run.id {
 			continue
 		}
-		if other, ok := leads[lead.Term]; ok {
-			s.history.fail("members %d and %d both lead term %d", other, run.id, lead.Term)
+		if rival, ok := leaderOfTerm[lead.Term]; ok {
+			s.history.fail("members %d and %d both lead term %d", rival, run.id, lead.Term)
 		}
-		leads[lead.Term] = run.id
+		leaderOfTerm[lead.Term] = run.id
 	}
 }
 
@@ -122,14 +122,14 @@ func (s *simulation) checkLogs(i, j int, a, b *simDisk) {
 
 	first := max(x[0].Index, y[0].Index)
 	last := min(x[len(x)-1].Index, y[len(y)-1].Index)
-	same := false
+	matchedLater := false
 	for index := last; index >= first && index > 0; index-- {
 		l, r := x[index-x[0].Index], y[index-y[0].Index]
-		equal := l.Term == r.Term
-		if (equal && string(l.Data) != string(r.Data)) || (same && !equal) {
+		sameTerm := l.Term == r.Term
+		if (sameTerm && string(l.Data) != string(r.Data)) || (matchedLater && !sameTerm) {
 			s.history.fail("the logs of members %d and %d agree after entry %d and differ in it", i+1, j+1, index)
 			return
 		}
-		same = same || equal
+		matchedLater = matchedLater || sameTerm
 	}
 }

@@ -159,18 +159,18 @@ func (s *simulation) start(id uint64) {
 
 	// A crash takes the same lock, so it finds either no node or one with all its clients.
 	m.mu.Lock()
-	gone := run.gone.Load()
-	if err == nil && !gone {
+	crashed := run.gone.Load()
+	if err == nil && !crashed {
 		run.node = node
 		m.run = run
 		run.startClients()
 	}
 	m.mu.Unlock()
 
-	if err == nil && gone {
+	if err == nil && crashed {
 		err = node.Close()
 	}
-	if err != nil || gone {
+	if err != nil || crashed {
 		run.down()
 		run.mesh.Close()
 		if !run.gone.Load() && !errors.Is(err, errSimDisk) {
@@ -240,11 +240,11 @@ func (s *simulation) open(run *simRun, log zerolog.Logger) (*Node, error) {
 
 // crash ends a process immediately, and its unsynced writes are lost. After a loss of power the
 // peers do not notice. Otherwise the kernel closes the connections.
-func (s *simulation) crash(run *simRun, power bool) {
+func (s *simulation) crash(run *simRun, powerLoss bool) {
 	if !s.detachDisk(run) {
 		return
 	}
-	if power {
+	if powerLoss {
 		s.net.vanish(run.id)
 	}
 	run.down()
@@ -360,9 +360,9 @@ func (r *simRun) write(ctx context.Context, writer int) {
 			}
 			continue
 		}
-		limit, cancel := context.WithTimeout(ctx, 2*simElection)
+		proposeCtx, cancel := context.WithTimeout(ctx, 2*simElection)
 		value := fmt.Sprintf("%d/%d/%d/%d", r.id, r.serial, writer, k)
-		err := r.node.Propose(limit, lead.Term, []byte(value))
+		err := r.node.Propose(proposeCtx, lead.Term, []byte(value))
 		cancel()
 		r.sim.history.proposed(r, value, errors.Is(err, ErrNotLeader), err)
 		r.sim.pause(ctx, simWriters*simThink)
@@ -374,8 +374,8 @@ func (r *simRun) read(ctx context.Context) {
 	for ctx.Err() == nil {
 		r.sim.pause(ctx, 4*simThink)
 		floor := r.sim.history.beginRead()
-		limit, cancel := context.WithTimeout(ctx, 3*simElection)
-		if r.node.ReadIndex(limit) == nil {
+		readCtx, cancel := context.WithTimeout(ctx, 3*simElection)
+		if r.node.ReadIndex(readCtx) == nil {
 			r.sim.history.endRead(r, floor, r.machine.Applied())
 		}
 		cancel()
@@ -389,6 +389,6 @@ const (
 	simWriters = 4
 )
 
-func (s *simulation) pause(ctx context.Context, most time.Duration) {
-	wait.For(ctx, time.Duration(rand.Int64N(int64(most))))
+func (s *simulation) pause(ctx context.Context, maxPause time.Duration) {
+	wait.For(ctx, time.Duration(rand.Int64N(int64(maxPause))))
 }

@@ -96,8 +96,8 @@ type crashRun struct {
 }
 
 func (c *crashRun) play(t *testing.T, sc crashScenario) {
-	with := schedule{seed: uint64(c.point), members: 3, spares: sc.spares, installs: sc.installs}
-	directedWith(t, with, func(t *testing.T, s *simulation) {
+	sch := schedule{seed: uint64(c.point), members: 3, spares: sc.spares, installs: sc.installs}
+	directedWith(t, sch, func(t *testing.T, s *simulation) {
 		c.t = t
 		c.s = s
 		c.starts = make(chan uint64, 8) // inside the bubble, or waiting for it would stop the clock
@@ -154,22 +154,22 @@ func (c *crashRun) reach(run *simRun, name string) {
 }
 
 // await calls done until it returns true. It ends the run if an invariant is violated meanwhile.
-func (c *crashRun) await(what string, done func() bool) {
+func (c *crashRun) await(description string, done func() bool) {
 	c.t.Helper()
-	for limit := time.Now().Add(2 * simRecovery); !done(); time.Sleep(simElection / 50) {
+	for deadline := time.Now().Add(2 * simRecovery); !done(); time.Sleep(simElection / 50) {
 		if c.s.history.failure() != nil {
 			c.t.FailNow() // directedWith reports it
 		}
-		if time.Now().After(limit) {
-			c.t.Fatalf("timed out waiting for %s", what)
+		if time.Now().After(deadline) {
+			c.t.Fatalf("timed out waiting for %s", description)
 		}
 	}
 }
 
 // onLeader calls do with a leader until it returns true.
-func (c *crashRun) onLeader(what string, do func(context.Context, *Node) bool) {
+func (c *crashRun) onLeader(description string, do func(context.Context, *Node) bool) {
 	c.t.Helper()
-	c.await(what, func() bool {
+	c.await(description, func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*simElection)
 		defer cancel()
 		run := c.s.who(leading)

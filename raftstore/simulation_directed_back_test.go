@@ -11,20 +11,20 @@ import (
 func TestNode_logCutBehindLostAnswers(t *testing.T) {
 	directedWith(t, schedule{seed: 1, members: 3, installs: true}, func(t *testing.T, s *simulation) {
 		lead, term := s.level(t)
-		far := s.others(lead)[0]
-		s.net.set(far.id, lead.id, linkFault{cut: true}) // its responses are lost
+		follower := s.others(lead)[0]
+		s.net.set(follower.id, lead.id, linkFault{cut: true}) // its responses are lost
 		for i := range 30 {
 			propose(t, lead.node, term, fmt.Sprint("n", i))
 		}
-		s.have(t, []*simRun{far}, "n29")
-		far.machine.commit()
-		eventually(t, "a shorter log", func() bool { first, _, _ := far.node.logs.Span(); return first > 10 })
+		s.have(t, []*simRun{follower}, "n29")
+		follower.machine.commit()
+		eventually(t, "a shorter log", func() bool { first, _, _ := follower.node.logs.Span(); return first > 10 })
 		time.Sleep(6 * time.Second)
 		s.net.heal()
 		s.net.reset(0, 0)
 		lead, term = s.leader(t)
 		propose(t, lead.node, term, "new")
-		s.have(t, []*simRun{far}, "new")
+		s.have(t, []*simRun{follower}, "new")
 	})
 }
 
@@ -39,8 +39,8 @@ func (s *simulation) goAway(t *testing.T, lead, away *simRun, meanwhile func()) 
 	s.net.heal()
 	eventually(t, "connected, and it hears of the leader", func() bool {
 		p := statusOf(lead.mesh, away.id)
-		now, _ := away.node.Leadership()
-		return p.Inbound && p.Outbound && now.Leader == lead.id
+		leadership, _ := away.node.Leadership()
+		return p.Inbound && p.Outbound && leadership.Leader == lead.id
 	})
 }
 
@@ -62,10 +62,10 @@ func TestNode_backAfterAWhile(t *testing.T) {
 func TestNode_backAndAnotherIsLost(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.level(t)
-		away, other := s.others(lead)[0], s.others(lead)[1]
+		away, lost := s.others(lead)[0], s.others(lead)[1]
 		s.goAway(t, lead, away, func() {})
 		time.Sleep(simElection)
-		s.isolate(other.id)
+		s.isolate(lost.id)
 		began := time.Now()
 		propose(t, lead.node, term, "z")
 		if took := time.Since(began); took > 2*simElection {

@@ -45,7 +45,7 @@ func TestNode_joinsUnderALeaderAddedLater(t *testing.T) {
 			propose(t, first.node, term, fmt.Sprint("between", i))
 		}
 
-		named := s.add(t, first, OpAdd, later)
+		laterAddedAt := s.add(t, first, OpAdd, later)
 		s.start(later)
 		eventually(t, "a vote for the later member", func() bool {
 			_, conf := first.node.Membership()
@@ -60,7 +60,7 @@ func TestNode_joinsUnderALeaderAddedLater(t *testing.T) {
 			t.Fatalf("member %x leads", lead.id)
 		}
 
-		s.net.keepEntryFrom(joining, named)
+		s.net.keepEntryFrom(joining, laterAddedAt)
 		s.start(joining)
 		joined := s.member(joining).run
 		eventually(t, "the membership that added it", func() bool {

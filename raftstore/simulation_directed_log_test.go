@@ -103,9 +103,9 @@ func TestNode_hungLeaderIsReplaced(t *testing.T) {
 			next := s.successor(t, lead, term)
 			total += time.Since(began)
 
-			now, _ := next.node.Leadership()
+			leadership, _ := next.node.Leadership()
 			value = fmt.Sprint("by the next ", round)
-			propose(t, next.node, now.Term, value)
+			propose(t, next.node, leadership.Term, value)
 			lead.disk.release()
 			s.have(t, s.runs(), value)
 			<-stuck
@@ -145,8 +145,8 @@ func TestNode_refusedCandidateIsFollowedAtOnce(t *testing.T) {
 
 			lead.disk.release()
 			<-stuck
-			now, _ := next.node.Leadership()
-			s.have(t, s.runs(), s.mark(t, rounds+round, next, now.Term))
+			leadership, _ := next.node.Leadership()
+			s.have(t, s.runs(), s.mark(t, rounds+round, next, leadership.Term))
 		}
 
 		if mean := total / rounds; mean > simElection*7/10 {
@@ -191,8 +191,8 @@ func TestNode_votesDoNotSplit(t *testing.T) {
 			s.net.heal()
 			s.everyLink(linkFault{delay: simElection / 15})
 			eventually(t, "the old leader follows", func() bool {
-				now, _ := old.node.Leadership()
-				return now.Leader != 0 && now.Leader != old.id && old.node.Term() == now.Term
+				leadership, _ := old.node.Leadership()
+				return leadership.Leader != 0 && leadership.Leader != old.id && old.node.Term() == leadership.Term
 			})
 			time.Sleep(simElection) // fake time: heartbeats reach everybody again
 		}

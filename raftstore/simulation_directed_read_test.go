@@ -12,19 +12,19 @@ import (
 )
 
 // late delays all frames to a member, and keeps their order.
-func (n *faultNet) late(to uint64, by time.Duration) {
+func (n *faultNet) late(to uint64, delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.filter = func(from, at uint64, raw []byte) bool {
-		if at != to {
+	n.filter = func(from, recipient uint64, raw []byte) bool {
+		if recipient != to {
 			return true
 		}
-		inject := n.latest[[2]uint64{from, at}]
-		again := slices.Clone(raw)
+		inject := n.latest[[2]uint64{from, recipient}]
+		frame := slices.Clone(raw)
 		if inject == nil {
 			return true
 		}
-		time.AfterFunc(by, func() { inject(again) })
+		time.AfterFunc(delay, func() { inject(frame) })
 		return false
 	}
 }
@@ -41,8 +41,8 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 			s.have(t, s.runs(), "before")
 
 			defer old.proposeOn(term)()
-			for by := range 9 { // gradually, so that the leader keeps getting responses
-				s.net.late(old.id, time.Duration(by)*simElection/10)
+			for tenths := range 9 { // gradually, so that the leader keeps getting responses
+				s.net.late(old.id, time.Duration(tenths)*simElection/10)
 				time.Sleep(simElection / 5)
 			}
 
@@ -52,7 +52,7 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 			next := s.successor(t, old, term)
 			lead, _ := next.node.Leadership()
 			propose(t, next.node, lead.Term, "acknowledged")
-			if now, _ := old.node.Leadership(); now.Leader != old.id {
+			if leadership, _ := old.node.Leadership(); leadership.Leader != old.id {
 				return // too late for this attempt
 			}
 
@@ -98,8 +98,8 @@ func (s *simulation) successor(t *testing.T, old *simRun, term uint64) (next *si
 	t.Helper()
 	eventually(t, "another leader", func() bool {
 		for _, run := range s.others(old) {
-			now, _ := run.node.Leadership()
-			if now.Leader == run.id && now.Term > term && run.node.openTerm.Load() == now.Term {
+			leadership, _ := run.node.Leadership()
+			if leadership.Leader == run.id && leadership.Term > term && run.node.openTerm.Load() == leadership.Term {
 				next = run
 			}
 		}
@@ -128,25 +128,25 @@ func (r *simRun) proposeOn(term uint64) (end func()) {
 func TestNode_askerConfirms(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
-		asker := s.others(lead)[0]
+		follower := s.others(lead)[0]
 		s.net.confirmations(func(uint64) bool { return false })
 
-		try := func(read func(ctx context.Context) error) error {
+		withTimeout := func(read func(ctx context.Context) error) error {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*simElection)
 			defer cancel()
 			return read(ctx)
 		}
 
-		if err := try(asker.node.ReadIndex); err != nil {
+		if err := withTimeout(follower.node.ReadIndex); err != nil {
 			t.Errorf("a follower reads: %v", err)
 		}
-		if try(lead.node.ReadIndex) == nil {
+		if withTimeout(lead.node.ReadIndex) == nil {
 			t.Error("the leader reads though nobody has confirmed its term")
 		}
 
 		for _, claim := range [][]byte{nil, confirmation(term - 1), confirmation(term + 1)} {
-			if try(func(ctx context.Context) error {
-				_, err := asker.node.cfg.Mesh.Call(ctx, lead.id, KindReadIndex, claim)
+			if withTimeout(func(ctx context.Context) error {
+				_, err := follower.node.cfg.Mesh.Call(ctx, lead.id, KindReadIndex, claim)
 				return err
 			}) == nil {
 				t.Errorf("the term was confirmed by a request with %x", claim)
@@ -170,30 +170,30 @@ func (n *faultNet) confirmations(keep func(to uint64) bool) {
 func TestNode_asksWhoAnswers(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, _ := s.leader(t)
-		asked := map[uint64]int{}
+		requests := map[uint64]int{}
 		var silent uint64
 		s.net.confirmations(func(to uint64) bool {
-			asked[to]++
+			requests[to]++
 			if silent == 0 {
 				silent = to
 			}
 			return to != silent
 		})
 
-		for i, most := range []time.Duration{simElection / 50, 0, 0} {
+		for i, maxDuration := range []time.Duration{simElection / 50, 0, 0} {
 			began := time.Now()
 			if err := lead.node.ReadIndex(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if took := time.Since(began); took > most {
+			if took := time.Since(began); took > maxDuration {
 				t.Errorf("read %d took %v", i, took)
 			}
 		}
 
 		s.net.mu.Lock()
 		defer s.net.mu.Unlock()
-		if asked[silent] != 1 || len(asked) != 2 {
-			t.Errorf("requests per member: %v; member %d does not respond", asked, silent)
+		if requests[silent] != 1 || len(requests) != 2 {
+			t.Errorf("requests per member: %v; member %d does not respond", requests, silent)
 		}
 	})
 }

@@ -65,13 +65,13 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 	for round := range rounds {
 		directed(t, 3, func(t *testing.T, s *simulation) {
 			lead, term := s.leader(t)
-			far := s.others(lead)[0]
+			follower := s.others(lead)[0]
 			propose(t, lead.node, term, "x")
 			s.have(t, s.runs(), "x")
 			time.Sleep(simElection)
 
-			disk := far.disk
-			logs := far.node.logs
+			disk := follower.disk
+			logs := follower.node.logs
 			disk.mu.Lock()
 			disk.delay = 0
 			disk.mu.Unlock()
@@ -84,14 +84,14 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			}
 			time.Sleep(20 * time.Millisecond)
 
-			again := func() (hung chan struct{}) {
+			rearmHang := func() (hung chan struct{}) {
 				disk.mu.Lock()
 				defer disk.mu.Unlock()
 				hung, disk.hung = disk.hung, make(chan struct{})
 				return hung
 			}
-			close(again())
-			s.have(t, []*simRun{far}, "first") // the next group is being written
+			close(rearmHang())
+			s.have(t, []*simRun{follower}, "first") // the next group is being written
 
 			lock := lockOf(logs)
 			lock.Lock()
@@ -104,7 +104,7 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			}
 
 			restarted := make(chan error)
-			go func() { restarted <- far.node.restart("a test", nil) }()
+			go func() { restarted <- follower.node.restart("a test", nil) }()
 			for range 2000 {
 				runtime.Gosched()
 			}
@@ -114,10 +114,10 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			}
 
 			propose(t, lead.node, term, "last")
-			s.have(t, []*simRun{far}, "last")
+			s.have(t, []*simRun{follower}, "last")
 			var missing []int
 			for i := range batches {
-				if !far.machine.has(fmt.Sprint("n", i)) {
+				if !follower.machine.has(fmt.Sprint("n", i)) {
 					missing = append(missing, i)
 				}
 			}

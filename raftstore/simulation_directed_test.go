@@ -20,10 +20,10 @@ func directed(t *testing.T, members int, test func(t *testing.T, s *simulation))
 	directedWith(t, schedule{seed: 1, members: members}, test)
 }
 
-func directedWith(t *testing.T, with schedule, test func(t *testing.T, s *simulation)) {
+func directedWith(t *testing.T, sch schedule, test func(t *testing.T, s *simulation)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := newSimulation(with, zerolog.Nop())
+		s := newSimulation(sch, zerolog.Nop())
 		s.quiet = true
 		defer s.watch()()
 		for _, m := range s.members {
@@ -45,8 +45,8 @@ func (s *simulation) leader(t *testing.T) (run *simRun, term uint64) {
 	t.Helper()
 	eventually(t, "a leader", func() bool {
 		for _, run = range s.runs() {
-			now, _ := run.node.Leadership()
-			if term = now.Term; now.Leader == run.id && run.node.openTerm.Load() == term {
+			leadership, _ := run.node.Leadership()
+			if term = leadership.Term; leadership.Leader == run.id && run.node.openTerm.Load() == term {
 				return true
 			}
 		}
@@ -105,10 +105,10 @@ func TestNode_noReadBeforeTermIsOpen(t *testing.T) {
 		old, term := s.leader(t)
 		propose(t, old.node, term, "before")
 		s.have(t, s.runs(), "before")
-		known := old.node.CommitIndex()
+		knownCommit := old.node.CommitIndex()
 
 		// No follower learns that the next entry is committed.
-		s.net.setFilter(func(m *raft.AppendEntriesRequest) bool { return m.LeaderCommitIndex <= known })
+		s.net.setFilter(func(m *raft.AppendEntriesRequest) bool { return m.LeaderCommitIndex <= knownCommit })
 		propose(t, old.node, term, "acknowledged")
 		last := old.node.LastIndex()
 		for _, run := range s.runs() {
@@ -119,13 +119,13 @@ func TestNode_noReadBeforeTermIsOpen(t *testing.T) {
 		// votes and confirmations arrive.
 		s.isolate(old.id)
 		s.net.setFilter(func(m *raft.AppendEntriesRequest) bool {
-			return len(m.Entries) == 0 && m.LeaderCommitIndex <= known
+			return len(m.Entries) == 0 && m.LeaderCommitIndex <= knownCommit
 		})
 
 		var next *simRun
 		eventually(t, "the next leader", func() bool {
 			for _, run := range s.others(old) {
-				if now, _ := run.node.Leadership(); now.Leader == run.id && now.Term > term {
+				if leadership, _ := run.node.Leadership(); leadership.Leader == run.id && leadership.Term > term {
 					next = run
 				}
 			}
@@ -157,7 +157,7 @@ func TestNode_cutOffLeaderConfirmsNothing(t *testing.T) {
 		s.isolate(run.id)
 		ctx, cancel := context.WithTimeout(context.Background(), simElection/4)
 		defer cancel()
-		if now, _ := run.node.Leadership(); now.Leader != run.id {
+		if leadership, _ := run.node.Leadership(); leadership.Leader != run.id {
 			t.Fatal("the member does not consider itself the leader")
 		}
 		if err := run.node.ReadIndex(ctx); err == nil {

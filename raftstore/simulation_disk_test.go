@@ -128,18 +128,18 @@ func (d *simDisk) holds(index, term uint64) bool {
 
 // write waits as long as one write takes. It holds no lock meanwhile. The caller calls done, without
 // a lock, when the write has taken effect.
-func (d *simDisk) write(what string) (done func()) {
+func (d *simDisk) write(operation string) (done func()) {
 	d.mu.Lock()
-	point := d.onPoint
+	onPoint := d.onPoint
 	wait := time.Duration(0)
 	if d.delay > 0 {
 		wait = time.Duration(d.rng.Int64N(int64(d.delay)))
 	}
 	hung := d.hung
-	var sprung func()
+	var onTrap func()
 	if d.trap > 0 {
 		if d.trap--; d.trap == 0 {
-			sprung = d.onTrap
+			onTrap = d.onTrap
 		}
 	}
 	d.mu.Unlock()
@@ -148,16 +148,16 @@ func (d *simDisk) write(what string) (done func()) {
 	if hung != nil {
 		<-hung
 	}
-	if sprung != nil {
-		sprung()
+	if onTrap != nil {
+		onTrap()
 	}
 	time.Sleep(wait / 2)
 
-	if point == nil {
+	if onPoint == nil {
 		return func() {}
 	}
-	point("before " + what)
-	return func() { point("after " + what) }
+	onPoint("before " + operation)
+	return func() { onPoint("after " + operation) }
 }
 
 // fails reports whether a write to the log fails after its time.
@@ -328,10 +328,10 @@ func (d *simDisk) setTrap(n int) {
 	d.trap = n
 }
 
-func (d *simDisk) slow(most time.Duration) {
+func (d *simDisk) slow(maxDelay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.delay = max(d.delay, most)
+	d.delay = max(d.delay, maxDelay)
 }
 
 func (d *simDisk) failNext() {

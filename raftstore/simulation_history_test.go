@@ -76,30 +76,30 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
-	who := fmt.Sprintf("member %d applied %q at %d of term %d", run.id, e.value, e.index, e.term)
+	event := fmt.Sprintf("member %d applied %q at %d of term %d", run.id, e.value, e.index, e.term)
 	if next, ok := h.after[before]; ok && next != e.index {
-		h.failLocked("%s after %d, where another applied %d", who, before, next)
+		h.failLocked("%s after %d, where another applied %d", event, before, next)
 	}
 	h.after[before] = e.index
 
 	if old, ok := h.agreed[e.index]; ok {
 		if old.term != e.term || old.value != e.value || (old.conf == nil) != (e.conf == nil) {
-			h.failLocked("%s, where another applied %q of term %d", who, old.value, old.term)
+			h.failLocked("%s, where another applied %q of term %d", event, old.value, old.term)
 		}
 		return
 	}
 
 	h.agreed[e.index] = e
 	h.newest = max(h.newest, e.index)
-	if own := run.disk.holds(e.index, e.term); !own && !run.gone.Load() {
-		h.failLocked("%s, and it is not on its disk", who)
+	if onOwnDisk := run.disk.holds(e.index, e.term); !onOwnDisk && !run.gone.Load() {
+		h.failLocked("%s, and it is not on its disk", event)
 	}
 	if !durable {
-		h.failLocked("%s, and no majority has it on disk", who)
+		h.failLocked("%s, and no majority has it on disk", event)
 	}
 
 	if e.conf != nil {
-		h.reconfigured(who, e)
+		h.reconfigured(event, e)
 		return
 	}
 
@@ -107,21 +107,21 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	if n, _ := fmt.Sscanf(e.value, "open %d by %d", &term, &id); n == 2 {
 		// A leader that got no response may propose the same value again.
 		if old, ok := h.openers[e.term]; (ok && old != e.value) || term != e.term {
-			h.failLocked("%s, and the term was opened by %q", who, old)
+			h.failLocked("%s, and the term was opened by %q", event, old)
 		}
 		h.openers[e.term] = e.value
 		if !votes(h.membershipAt(e.index), id) {
-			h.failLocked("%s, and it has no vote", who)
+			h.failLocked("%s, and it has no vote", event)
 		}
 		return
 	}
 
-	if at, ok := h.where[e.value]; ok {
-		h.failLocked("%s, and it was committed at %d", who, at)
+	if earlierIndex, ok := h.where[e.value]; ok {
+		h.failLocked("%s, and it was committed at %d", event, earlierIndex)
 	}
 	h.where[e.value] = e.index
-	if by, ok := h.refused[e.value]; ok {
-		h.failLocked("%s, and member %d had refused it", who, by)
+	if refusedBy, ok := h.refused[e.value]; ok {
+		h.failLocked("%s, and member %d had refused it", event, refusedBy)
 	}
 }
 
@@ -137,19 +137,19 @@ func (h *history) membershipAt(index uint64) *conclavepb.Configuration {
 
 // reconfigured checks a committed membership: its quorums overlap with those of the one before,
 // because they differ by one voter at most.
-func (h *history) reconfigured(who string, e simEntry) {
+func (h *history) reconfigured(event string, e simEntry) {
 	before := h.membershipAt(e.index)
-	moved := 0
+	changedVoters := 0
 	for id := range uint64(len(h.sim.members)) {
 		if votes(before, id+1) != votes(e.conf, id+1) {
-			moved++
+			changedVoters++
 		}
 	}
-	if moved > 1 {
-		h.failLocked("%s: %d votes were given or taken at once", who, moved)
+	if changedVoters > 1 {
+		h.failLocked("%s: %d votes were given or taken at once", event, changedVoters)
 	}
 	if len(encodeConfiguration(e.conf).Servers) == 0 {
-		h.failLocked("%s: a membership without members", who)
+		h.failLocked("%s: a membership without members", event)
 	}
 }
 
@@ -172,15 +172,15 @@ func votes(conf *conclavepb.Configuration, id uint64) bool {
 }
 
 // installed is called for each state that replaces another.
-func (h *history) installed(run *simRun, was, now uint64) {
+func (h *history) installed(run *simRun, oldIndex, newIndex uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if run.gone.Load() {
 		return
 	}
 	h.installs++
-	if now < was {
-		h.failLocked("member %d installed a state at %d over one at %d", run.id, now, was)
+	if newIndex < oldIndex {
+		h.failLocked("member %d installed a state at %d over one at %d", run.id, newIndex, oldIndex)
 	}
 }
 
@@ -191,15 +191,15 @@ func (h *history) proposed(run *simRun, value string, definite bool, err error) 
 	if run.gone.Load() {
 		return // nobody got the response
 	}
-	at, found := h.where[value]
+	index, found := h.where[value]
 	switch {
 	case err == nil && !found:
 		h.failLocked("member %d acknowledged %q, which nobody applied", run.id, value)
 	case err == nil:
-		h.acked[value] = at
-		h.floor = max(h.floor, at)
+		h.acked[value] = index
+		h.floor = max(h.floor, index)
 	case definite && found:
-		h.failLocked("member %d refused %q (%v), which was applied at %d", run.id, value, err, at)
+		h.failLocked("member %d refused %q (%v), which was applied at %d", run.id, value, err, index)
 	case definite:
 		h.refused[value] = run.id
 	}

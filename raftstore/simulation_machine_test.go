@@ -123,13 +123,13 @@ func (m *simMachine) removed(id uint64) bool { return (*m.gone.Load())[id] }
 // noteRemoved finds the members that are not in the published membership, and were in an earlier
 // one. m.mu is held.
 func (m *simMachine) noteRemoved() {
-	gone := map[uint64]bool{}
+	removed := map[uint64]bool{}
 	for _, e := range m.entries[:m.shown] {
 		for _, s := range e.conf.GetServers() {
-			gone[s.Id] = serverOf(m.published.conf, s.Id) == nil
+			removed[s.Id] = serverOf(m.published.conf, s.Id) == nil
 		}
 	}
-	m.gone.Store(&gone)
+	m.gone.Store(&removed)
 }
 
 // has reports whether a value is published.

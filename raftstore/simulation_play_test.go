@@ -84,9 +84,9 @@ func (s *simulation) who(id uint64) *simRun {
 func (s *simulation) do(step simStep) {
 	s.log.Info().Stringer("step", step).Msg("---")
 	run := s.who(step.a)
-	a := step.a
+	id := step.a
 	if run != nil {
-		a = run.id
+		id = run.id
 	}
 
 	switch step.kind {
@@ -127,29 +127,29 @@ func (s *simulation) do(step simStep) {
 	if run == nil {
 		return
 	}
-	s.doMember(step, run, a)
+	s.doMember(step, run, id)
 }
 
-func (s *simulation) doMember(step simStep, run *simRun, a uint64) {
+func (s *simulation) doMember(step simStep, run *simRun, id uint64) {
 	switch step.kind {
 	case stepCut:
-		s.net.cut(a, step.b)
+		s.net.cut(id, step.b)
 		if step.x < 0.5 {
-			s.net.reset(a, step.b)
+			s.net.reset(id, step.b)
 		}
 	case stepCutWay:
-		s.net.set(a, step.b, linkFault{cut: true})
+		s.net.set(id, step.b, linkFault{cut: true})
 	case stepIsolate:
 		for _, m := range s.members {
-			s.net.isolate(a, m.id)
+			s.net.isolate(id, m.id)
 		}
 		if step.x < 0.5 {
-			s.net.reset(a, 0)
+			s.net.reset(id, 0)
 		}
 	case stepReset:
-		s.net.reset(a, 0)
+		s.net.reset(id, 0)
 	case stepRepeat:
-		s.net.repeat(a, step.b)
+		s.net.repeat(id, step.b)
 	case stepKill:
 		s.crash(run, false)
 	case stepPower:
@@ -235,11 +235,11 @@ func (s *simulation) recover() {
 		s.net.reset(0, 0)
 	}
 
-	limit := time.Now().Add(simRecovery)
-	before := s.history.countAcked()
-	marked := uint64(0)
+	deadline := time.Now().Add(simRecovery)
+	ackedBefore := s.history.countAcked()
+	targetIndex := uint64(0)
 	for s.history.failure() == nil {
-		if time.Now().After(limit) {
+		if time.Now().After(deadline) {
 			s.history.fail("no recovery within %v of the last fault", simRecovery)
 			return
 		}
@@ -247,12 +247,12 @@ func (s *simulation) recover() {
 		for _, m := range s.members {
 			s.start(m.id) // again, if a fault came late
 		}
-		if marked == 0 && s.history.countAcked() > before {
-			marked = s.history.beginRead()
+		if targetIndex == 0 && s.history.countAcked() > ackedBefore {
+			targetIndex = s.history.beginRead()
 		}
 
 		s.quiesce()
-		if marked > 0 && s.allApplied(marked) {
+		if targetIndex > 0 && s.allApplied(targetIndex) {
 			return
 		}
 		s.sleepUntil(time.Now().Add(20 * time.Millisecond))

@@ -118,12 +118,12 @@ func (r *rollback) expectStop() {
 		t.Errorf("the log ends at %d, want entry %d of term %d", end, last, term)
 	}
 
-	again := &simRun{sim: r.simulation, id: r.keeper, disk: disk}
-	again.machine = newSimMachine(again, disk.state)
-	if _, err := r.open(again, zerolog.Nop()); !errors.Is(err, ErrDiverged) {
+	restarted := &simRun{sim: r.simulation, id: r.keeper, disk: disk}
+	restarted.machine = newSimMachine(restarted, disk.state)
+	if _, err := r.open(restarted, zerolog.Nop()); !errors.Is(err, ErrDiverged) {
 		t.Errorf("restart: %v, want ErrDiverged", err)
 	}
-	if !again.machine.has("lost") || again.machine.has("other 0") {
+	if !restarted.machine.has("lost") || restarted.machine.has("other 0") {
 		t.Error("the state after the restart is not the member's own")
 	}
 	if report, err := inspect("", openSim(t, disk)); err != nil || !strings.Contains(fmt.Sprint(report.Troubles), "diverged") {
@@ -226,14 +226,14 @@ func TestNode_leaderReportsFollowerThatLostEntries(t *testing.T) {
 		}))
 		commits.mu.Unlock()
 
-		back := s.others(lead)[0]
-		old := back.disk.crash()
+		follower := s.others(lead)[0]
+		oldDisk := follower.disk.crash()
 		propose(t, lead.node, term, "y")
-		eventually(t, "an acknowledgement", func() bool { return commits.acked(back.id) == lead.node.LastIndex() })
+		eventually(t, "an acknowledgement", func() bool { return commits.acked(follower.id) == lead.node.LastIndex() })
 
-		s.crash(back, false)
-		s.replaceDisk(back.id, old)
-		s.start(back.id)
+		s.crash(follower, false)
+		s.replaceDisk(follower.id, oldDisk)
+		s.start(follower.id)
 
 		s.have(t, s.runs(), "y")
 		time.Sleep(simElection)

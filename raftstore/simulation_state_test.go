@@ -135,11 +135,11 @@ func (f *simFiles) write(state *simState) {
 func (f *simFiles) crash() *simFiles {
 	found := f.contents()
 	for {
-		again := f.contents()
-		if maps.EqualFunc(found, again, bytes.Equal) {
+		reread := f.contents()
+		if maps.EqualFunc(found, reread, bytes.Equal) {
 			break
 		}
-		found = again
+		found = reread
 	}
 	next := f.states.directory()
 	for name, raw := range found {
@@ -243,7 +243,7 @@ func (m *simMachine) Prepare(path string) (Prepared, error) {
 func (s *simSnapshot) Install() func() error {
 	m := s.machine
 	m.mu.Lock()
-	was := m.published.index
+	oldIndex := m.published.index
 	m.state = s.state
 	m.at = s.state.position
 	m.published = s.state.position
@@ -251,7 +251,7 @@ func (s *simSnapshot) Install() func() error {
 	m.shown = len(m.entries)
 	m.noteRemoved()
 	m.mu.Unlock()
-	m.run.sim.history.installed(m.run, was, s.state.position.index)
+	m.run.sim.history.installed(m.run, oldIndex, s.state.position.index)
 	return func() error { return nil }
 }
 

@@ -160,8 +160,8 @@ func clusterSurvivesCut(t *testing.T) {
 	}
 
 	net.isolate(lead.id, 1, 2, 3)
-	rest := slices.DeleteFunc(slices.Clone(members), func(m *toyMember) bool { return m == lead })
-	next := leaderOf(t, rest)
+	majority := slices.DeleteFunc(slices.Clone(members), func(m *toyMember) bool { return m == lead })
+	next := leaderOf(t, majority)
 	next.apply(t, "after the cut")
 	want = append(want, "after the cut")
 
@@ -204,7 +204,7 @@ func commitIsPushed(t *testing.T) {
 	defer stopAll(t, members)
 	lead := leaderOf(t, members)
 
-	level := func() bool {
+	caughtUp := func() bool {
 		for _, m := range members {
 			if m.raft.CommitIndex() < lead.raft.CommitIndex() {
 				return false
@@ -216,14 +216,14 @@ func commitIsPushed(t *testing.T) {
 	for i := range 50 {
 		lead.apply(t, fmt.Sprint("entry ", i))
 		synctest.Wait()
-		if level() {
+		if caughtUp() {
 			t.Fatal("ineffective test: followers learn of commits without a push")
 		}
 
 		start := time.Now()
 		lead.mesh.PushCommit(lead.raft.CommitIndex())
 		synctest.Wait()
-		if !level() || time.Since(start) > 0 {
+		if !caughtUp() || time.Since(start) > 0 {
 			t.Fatalf("entry %d: not pushed at once", i)
 		}
 	}
@@ -242,35 +242,35 @@ func deposedLeader(t *testing.T) {
 	lead.apply(t, "before")
 	time.Sleep(time.Second)
 
-	rest := slices.DeleteFunc(slices.Clone(members), func(m *toyMember) bool { return m == lead })
-	left, rest := rest[0], rest[1:]
-	for _, m := range rest {
+	majority := slices.DeleteFunc(slices.Clone(members), func(m *toyMember) bool { return m == lead })
+	stranded, majority := majority[0], majority[1:]
+	for _, m := range majority {
 		net.cut(lead.id, m.id)
-		net.cut(left.id, m.id)
+		net.cut(stranded.id, m.id)
 	}
 
 	for range 5 {
 		lead.raft.Apply([]byte("never agreed"), time.Second)
 	}
-	next := leaderOf(t, rest)
+	next := leaderOf(t, majority)
 	for range 3 {
 		next.apply(t, "agreed")
 	}
-	if left.raft.LastIndex() < next.raft.LastIndex() {
+	if stranded.raft.LastIndex() < next.raft.LastIndex() {
 		t.Fatal("the follower left behind holds nothing that could be committed by mistake")
 	}
 
-	for _, m := range rest {
+	for _, m := range majority {
 		net.set(lead.id, m.id, linkFault{})
 		net.set(m.id, lead.id, linkFault{})
 	}
 	want := []string{"before", "agreed", "agreed", "agreed"}
 	testkit.Until(t, "the deposed leader follows", func() bool { return slices.Equal(lead.fsm.all(), want) })
 	synctest.Wait()
-	if got := left.fsm.all(); !slices.Equal(got, want[:1]) {
+	if got := stranded.fsm.all(); !slices.Equal(got, want[:1]) {
 		t.Errorf("the follower left behind applied %q", got)
 	}
 
 	net.heal()
-	testkit.Until(t, "it catches up", func() bool { return slices.Equal(left.fsm.all(), want) })
+	testkit.Until(t, "it catches up", func() bool { return slices.Equal(stranded.fsm.all(), want) })
 }

@@ -232,17 +232,17 @@ func closeEndsAll(t *testing.T) {
 // A pipeline keeps no reference to answered appends, because their entries may be large.
 func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
 	_, a, b := transportPair(t)
-	started, err := a.AppendEntriesPipeline(peer2, "")
+	pipe, err := a.AppendEntriesPipeline(peer2, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	var gone atomic.Int32
+	var collected atomic.Int32
 	exchange := func(n uint64) {
 		for i := range n {
 			args := entry(i + 1)
-			runtime.AddCleanup(args, func(int) { gone.Add(1) }, 0)
-			if _, err := started.AppendEntries(args, &raft.AppendEntriesResponse{}); err != nil {
+			runtime.AddCleanup(args, func(int) { collected.Add(1) }, 0)
+			if _, err := pipe.AppendEntries(args, &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -250,7 +250,7 @@ func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
 			receiveRPC(t, b).Respond(&raft.AppendEntriesResponse{Term: 1, Success: true}, nil)
 		}
 		for range n {
-			<-started.Consumer()
+			<-pipe.Consumer()
 		}
 	}
 
@@ -262,9 +262,9 @@ func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
 
 	testkit.Until(t, "all but the last are collected", func() bool {
 		runtime.GC()
-		return gone.Load() >= many+few-1
+		return collected.Load() >= many+few-1
 	})
-	started.Close() // keeps the pipeline reachable until here
+	pipe.Close() // keeps the pipeline reachable until here
 }
 
 // Raft ends only when its calls have ended. A peer that stops at the same time is still connected,

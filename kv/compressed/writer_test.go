@@ -63,9 +63,9 @@ func TestWriter_learns(t *testing.T) {
 	frames = append(frames, fill(t, db, NewWriter(DefaultLimits), 1, "pods", "nodes")...)
 
 	testkit.Must(t, db.View(func(tx *bbolt.Tx) error {
-		all, err := load(tx)
-		if err != nil || len(all) != 2 || all[0].group != "/registry/nodes/" || all[1].group != "/registry/pods/" {
-			t.Errorf("dictionaries %+v, %v", all, err)
+		dicts, err := load(tx)
+		if err != nil || len(dicts) != 2 || dicts[0].group != "/registry/nodes/" || dicts[1].group != "/registry/pods/" {
+			t.Errorf("dictionaries %+v, %v", dicts, err)
 		}
 
 		for i, frame := range frames {
@@ -83,8 +83,8 @@ func TestWriter_learns(t *testing.T) {
 	if before, after := len(frames[0]), len(frames[799]); after > before*4/5 {
 		t.Errorf("%d bytes without a dictionary, %d with one", before, after)
 	}
-	if again, with := len(frames[800]), len(frames[798]); again > with*3/2 {
-		t.Errorf("%d bytes with a dictionary, %d after it was opened again", with, again)
+	if reopened, withDict := len(frames[800]), len(frames[798]); reopened > withDict*3/2 {
+		t.Errorf("%d bytes with a dictionary, %d after it was opened again", withDict, reopened)
 	}
 }
 

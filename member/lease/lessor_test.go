@@ -73,8 +73,8 @@ func TestLessor_renewalWithinSlack(t *testing.T) {
 	}
 
 	l.pass(time.Second)
-	_, news, _, err := l.renew(1)
-	if news == nil || err != nil {
+	_, leaseChanged, _, err := l.renew(1)
+	if leaseChanged == nil || err != nil {
 		t.Fatalf("a renewal beyond the slack was answered: %v", err)
 	}
 
@@ -84,7 +84,7 @@ func TestLessor_renewalWithinSlack(t *testing.T) {
 	}
 
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1, TTL: 10, Deadline: clock + 10000}}})
-	<-news
+	<-leaseChanged
 	if ttl, _, _, err := l.renew(1); ttl != 10 || err != nil {
 		t.Errorf("after it was committed: %d, %v", ttl, err)
 	}
@@ -99,7 +99,7 @@ func TestLessor_gap(t *testing.T) {
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
 		t.Errorf("%v expired during a stall", ids)
 	}
-	if _, _, all, _ := l.renew(1); all == nil {
+	if _, _, lessorChanged, _ := l.renew(1); lessorChanged == nil {
 		t.Error("a renewal was answered after a gap")
 	}
 	if busy, confirmed := l.tick(); !busy || confirmed {
@@ -123,16 +123,16 @@ func TestLessor_renewalDuringEnd(t *testing.T) {
 		t.Fatalf("%v expired", ids)
 	}
 
-	_, news, _, _ := l.renew(1)
-	_, _, all, _ := l.renew(2)
+	_, leaseChanged, _, _ := l.renew(1)
+	_, _, lessorChanged, _ := l.renew(2)
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1}, Gone: true}})
-	<-news
+	<-leaseChanged
 	if _, _, _, err := l.renew(1); !errors.Is(err, kv.ErrLeaseNotFound) {
 		t.Errorf("after its expiry: %v", err)
 	}
 
 	l.cancelExpiry(1, []int64{2})
-	<-all
+	<-lessorChanged
 	l.EndTerm()
 	if _, _, _, err := l.renew(2); !errors.Is(err, ErrNotLessor) {
 		t.Errorf("after leadership: %v", err)
@@ -152,8 +152,8 @@ func TestLessor_grantBeyondSlack(t *testing.T) {
 		t.Errorf("a grant within the slack: %d, %v", left, err)
 	}
 
-	_, news, _, err := l.grantCovered(3)
-	if news == nil || err != nil {
+	_, leaseChanged, _, err := l.grantCovered(3)
+	if leaseChanged == nil || err != nil {
 		t.Fatalf("a grant beyond the slack was answered: %v", err)
 	}
 
@@ -164,7 +164,7 @@ func TestLessor_grantBeyondSlack(t *testing.T) {
 
 	l.pass(4 * time.Second) // the entry takes long
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 3, TTL: 10, Deadline: clock + 10_000}}})
-	<-news
+	<-leaseChanged
 	if left, _, _, err := l.grantCovered(3); left != 6 || err != nil {
 		t.Errorf("after it was committed: %d, %v, want the 6 s that are left", left, err)
 	}
@@ -179,19 +179,19 @@ func TestLessor_grantBeyondSlack(t *testing.T) {
 func TestLessor_renewalOnSlowDisk(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 10, Deadline: 10_000})
 	l.pass(3 * time.Second)
-	asked := l.Lessor.Clock()
-	if _, news, _, err := l.renewSince(1, asked); news == nil || err != nil {
+	requestedAt := l.Lessor.Clock()
+	if _, leaseChanged, _, err := l.renewSince(1, requestedAt); leaseChanged == nil || err != nil {
 		t.Fatalf("a renewal beyond the slack was answered: %v", err)
 	}
 	_, clock, _, _ := l.nextRenewals(10)
 	l.pass(5 * time.Second)
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1, TTL: 10, Deadline: clock + 10_000}}})
-	if ttl, _, _, err := l.renewSince(1, asked); ttl != 7 || err != nil {
+	if ttl, _, _, err := l.renewSince(1, requestedAt); ttl != 7 || err != nil {
 		t.Errorf("renewed for %d s, %v, want 7: the TTL and the slack without the 5 s that it took", ttl, err)
 	}
 	// A renewal that came later has an entry of its own.
 	l.pass(time.Second)
-	if _, news, _, err := l.renewSince(1, l.Lessor.Clock()); news == nil || err != nil {
+	if _, leaseChanged, _, err := l.renewSince(1, l.Lessor.Clock()); leaseChanged == nil || err != nil {
 		t.Errorf("the next renewal was answered without an entry: %v", err)
 	}
 }
@@ -212,18 +212,18 @@ func TestLessor_renewalsOfOneCallTogether(t *testing.T) {
 		l.time += maxStep // a gap, as at the beginning of a term
 		l.tick()
 
-		answers := make(chan []int64, 1)
-		go func() { answers <- l.AwaitRenewals(t.Context(), append(ids, n)) }()
+		results := make(chan []int64, 1)
+		go func() { results <- l.AwaitRenewals(t.Context(), append(ids, n)) }()
 		synctest.Wait()
-		if _, _, due, _ := l.nextRenewals(n); len(due) != 0 {
-			t.Fatalf("%d renewals are to be replicated by a leader that is not confirmed", len(due))
+		if _, _, pending, _ := l.nextRenewals(n); len(pending) != 0 {
+			t.Fatalf("%d renewals are to be replicated by a leader that is not confirmed", len(pending))
 		}
 
 		l.confirm(1, l.gaps.Load())
 		synctest.Wait()
-		_, clock, due, _ := l.nextRenewals(n)
-		if len(due) != n {
-			t.Fatalf("%d of %d renewals are to be replicated", len(due), n)
+		_, clock, pending, _ := l.nextRenewals(n)
+		if len(pending) != n {
+			t.Fatalf("%d of %d renewals are to be replicated", len(pending), n)
 		}
 
 		var changes []kv.LeaseChange
@@ -233,7 +233,7 @@ func TestLessor_renewalsOfOneCallTogether(t *testing.T) {
 		}
 		l.Apply(changes)
 		want := append(slices.Repeat([]int64{10}, n), 0)
-		if ttls := <-answers; !slices.Equal(ttls, want) {
+		if ttls := <-results; !slices.Equal(ttls, want) {
 			t.Errorf("got %v, want 10 s each, and 0 for the nonexistent lease", ttls)
 		}
 	})
@@ -243,23 +243,23 @@ func TestLessor_renewalsOfOneCallTogether(t *testing.T) {
 // Unanswered. The others keep their responses.
 func TestLessor_renewalsThatAreLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, dropped := range []bool{true, false} {
+		for _, termEnds := range []bool{true, false} {
 			l := newTestLessor(0, kv.Lease{ID: 1, TTL: 10, Deadline: 10_000})
 			l.pass(3 * time.Second)
 			l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 2, TTL: 10, Deadline: 13_000}, Granted: true}})
 
 			ctx, cancel := context.WithCancel(t.Context())
-			answers := make(chan []int64, 1)
-			go func() { answers <- l.AwaitRenewals(ctx, []int64{1, 2}) }()
+			results := make(chan []int64, 1)
+			go func() { results <- l.AwaitRenewals(ctx, []int64{1, 2}) }()
 			synctest.Wait()
 
-			if dropped {
+			if termEnds {
 				l.EndTerm()
 			} else {
 				cancel()
 			}
-			if ttls := <-answers; !slices.Equal(ttls, []int64{Unanswered, 10}) {
-				t.Errorf("term ended: %v; answered %v", dropped, ttls)
+			if ttls := <-results; !slices.Equal(ttls, []int64{Unanswered, 10}) {
+				t.Errorf("term ended: %v; answered %v", termEnds, ttls)
 			}
 			cancel()
 		}
@@ -270,7 +270,7 @@ func TestLessor_renewalsThatAreLeft(t *testing.T) {
 func TestLessor_renewalUnderWayAtTheEnd(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 3, Deadline: 3000})
 	l.pass(2500 * time.Millisecond)
-	if _, news, _, err := l.renew(1); news == nil || err != nil { // half a second before the expiry
+	if _, leaseChanged, _, err := l.renew(1); leaseChanged == nil || err != nil { // half a second before the expiry
 		t.Fatalf("answered at once, %v", err)
 	}
 

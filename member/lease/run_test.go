@@ -58,13 +58,13 @@ func TestLessor_grantedAgainWhileItExpires(t *testing.T) {
 		{Lease: kv.Lease{ID: 7, TTL: 600, Deadline: 605_000}, Granted: true},
 	})
 
-	var ended []int64
+	var expired []int64
 	l.host = testHost{expire: func(ids []int64) error {
-		ended = append(ended, ids...)
+		expired = append(expired, ids...)
 		return nil
 	}}
-	if !l.expireAll(t.Context(), term, ids) || !slices.Equal(ended, []int64{8}) {
-		t.Errorf("%v expired, want only 8: 7 has 600 s to live", ended)
+	if !l.expireAll(t.Context(), term, ids) || !slices.Equal(expired, []int64{8}) {
+		t.Errorf("%v expired, want only 8: 7 has 600 s to live", expired)
 	}
 }
 
@@ -84,8 +84,8 @@ func TestLessor_expiryFails(t *testing.T) {
 		if !l.expireAll(t.Context(), term, ids) || len(outcomes) != 0 {
 			t.Errorf("%d expected requests were not made", len(outcomes))
 		}
-		if _, again := l.nextExpired(10); !slices.Equal(again, ids) {
-			t.Errorf("%v are due to expire after the alarm, want %v", again, ids)
+		if _, stillExpired := l.nextExpired(10); !slices.Equal(stillExpired, ids) {
+			t.Errorf("%v are due to expire after the alarm, want %v", stillExpired, ids)
 		}
 	})
 }

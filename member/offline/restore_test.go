@@ -14,16 +14,16 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-func restoreInto(dir string, data []byte, skip bool) error {
+func restoreInto(dir string, data []byte, skipHash bool) error {
 	path := filepath.Join(dir, "backup.db")
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		return err
 	}
-	if _, err := InspectSnapshot(path); err != nil && !skip && !errors.Is(err, fsm.ErrNotSnapshot) {
+	if _, err := InspectSnapshot(path); err != nil && !skipHash && !errors.Is(err, fsm.ErrNotSnapshot) {
 		return fmt.Errorf("status: %w", err)
 	}
 	_, err := Restore(RestoreOptions{
-		Snapshot: path, State: filepath.Join(dir, "db"), Log: filepath.Join(dir, "wal"), SkipHash: skip,
+		Snapshot: path, State: filepath.Join(dir, "db"), Log: filepath.Join(dir, "wal"), SkipHash: skipHash,
 		Members: members(1),
 	})
 	return err
@@ -33,10 +33,10 @@ func restoreInto(dir string, data []byte, skip bool) error {
 // damage. InspectSnapshot does too, if the file still has a checksum.
 func TestRestore_refusesTampered(t *testing.T) {
 	good := read(t, snapshotOf(t, "a", "b"))
-	body := len(good) - sha256.Size
-	flip := func(at int) []byte {
+	bodyLen := len(good) - sha256.Size
+	flip := func(offset int) []byte {
 		out := bytes.Clone(good)
-		out[at] ^= 1
+		out[offset] ^= 1
 		return out
 	}
 
@@ -45,16 +45,16 @@ func TestRestore_refusesTampered(t *testing.T) {
 		want string
 	}{
 		"flipped in a meta page": {flip(40), "is damaged: expected checksum"},
-		"flipped in a page":      {flip(body / 2), "is damaged: expected checksum"},
-		"flipped at the end":     {flip(body - 1), "is damaged: expected checksum"},
-		"flipped in the trailer": {flip(body + 3), "is damaged: expected checksum"},
-		"trailer gone":           {good[:body], "has no trailing checksum"},
-		"trailer cut":            {good[:body+20], "has no trailing checksum"},
+		"flipped in a page":      {flip(bodyLen / 2), "is damaged: expected checksum"},
+		"flipped at the end":     {flip(bodyLen - 1), "is damaged: expected checksum"},
+		"flipped in the trailer": {flip(bodyLen + 3), "is damaged: expected checksum"},
+		"trailer gone":           {good[:bodyLen], "has no trailing checksum"},
+		"trailer cut":            {good[:bodyLen+20], "has no trailing checksum"},
 		"a page gone":            {good[4096:], "is damaged: expected checksum"},
 		"something added":        {append(bytes.Clone(good), "more"...), "has no trailing checksum"},
 		"empty":                  {nil, "has no trailing checksum"},
 	}
-	for size := 1; size < body; size += body / 40 {
+	for size := 1; size < bodyLen; size += bodyLen / 40 {
 		files[fmt.Sprintf("cut at %d", size)] = struct {
 			data []byte
 			want string
@@ -63,7 +63,7 @@ func TestRestore_refusesTampered(t *testing.T) {
 	files["cut where it looks whole"] = struct {
 		data []byte
 		want string
-	}{good[:body-512*3+32], "is damaged: expected checksum"}
+	}{good[:bodyLen-512*3+32], "is damaged: expected checksum"}
 
 	for name, tt := range files {
 		err := restoreInto(t.TempDir(), tt.data, false)
@@ -72,13 +72,13 @@ func TestRestore_refusesTampered(t *testing.T) {
 		}
 	}
 
-	for _, skip := range []bool{false, true} {
-		if err := restoreInto(t.TempDir(), good, skip); err != nil {
-			t.Errorf("whole, skip %v: %v", skip, err)
+	for _, skipHash := range []bool{false, true} {
+		if err := restoreInto(t.TempDir(), good, skipHash); err != nil {
+			t.Errorf("whole, skip %v: %v", skipHash, err)
 		}
 	}
 
-	for name, data := range map[string][]byte{"bare": good[:body], "flipped in the trailer": flip(body + 3)} {
+	for name, data := range map[string][]byte{"bare": good[:bodyLen], "flipped in the trailer": flip(bodyLen + 3)} {
 		if err := restoreInto(t.TempDir(), data, true); err != nil {
 			t.Errorf("%s, without looking at the checksum: %v", name, err)
 		}
@@ -88,7 +88,7 @@ func TestRestore_refusesTampered(t *testing.T) {
 	}
 
 	path := filepath.Join(t.TempDir(), "backup.db")
-	for name, data := range map[string][]byte{"page": flip(body / 2), "trailer": flip(body + 3)} {
+	for name, data := range map[string][]byte{"page": flip(bodyLen / 2), "trailer": flip(bodyLen + 3)} {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -124,7 +124,7 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 		}
 	}
 
-	waits := func() {
+	wantDelayed := func() {
 		t.Helper()
 		p.linger.lastSent = time.Now().Add(time.Hour) // however slow this test is
 		if b, wait := p.nextBatch(); b != nil || wait < time.Hour {
@@ -132,7 +132,7 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 		}
 	}
 
-	leaves := func(n int) *batch {
+	wantSent := func(n int) *batch {
 		t.Helper()
 		b, wait := p.nextBatch()
 		if b == nil || wait != 0 || len(b.waiters) != n {
@@ -142,11 +142,11 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 	}
 
 	add(4)
-	first := leaves(4)
+	first := wantSent(4)
 	add(1)
-	waits()
+	wantDelayed()
 	add(2)
-	waits()
+	wantDelayed()
 	if len(p.grew) != 0 {
 		t.Fatal("three of seven requests end the wait")
 	}
@@ -155,19 +155,19 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 	if len(p.grew) != 1 {
 		t.Fatal("half of the requests do not end the wait")
 	}
-	second := leaves(4)
+	second := wantSent(4)
 
 	add(1)
-	waits()
+	wantDelayed()
 	p.linger.lastSent = time.Now().Add(-batchPause)
-	third := leaves(1)
+	third := wantSent(1)
 
 	add(1)
-	waits()
+	wantDelayed()
 	for _, b := range []*batch{first, second, third} {
 		p.forget(b)
 	}
-	leaves(1)
+	wantSent(1)
 	if b, wait := p.nextBatch(); b != nil || wait != 0 {
 		t.Fatalf("an empty queue has %v, and a wait of %v", b, wait)
 	}

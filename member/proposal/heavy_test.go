@@ -22,9 +22,9 @@ func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 	}
 
 	first.giveUp()
-	gone, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := p.acquireHeavy(gone, shares.Flow{}, second); !errors.Is(err, context.Canceled) || second.heavy != nil {
+	if err := p.acquireHeavy(canceled, shares.Flow{}, second); !errors.Is(err, context.Canceled) || second.heavy != nil {
 		t.Fatalf("a second one while the first is in progress: %v", err)
 	}
 

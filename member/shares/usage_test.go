@@ -68,10 +68,10 @@ func TestUsage_costsNothing(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 	}
-	for who, key := range map[Caller]string{user(maxUsers): "7/x", {Name: "new"}: "/registry/pods/a/b"} {
+	for caller, key := range map[Caller]string{user(maxUsers): "7/x", {Name: "new"}: "/registry/pods/a/b"} {
 		key := []byte(key)
-		if n := testing.AllocsPerRun(100, func() { u.Add(now, who, key, Counts{Writes: 1}) }); n > 0 {
-			t.Errorf("counting a request of %s takes %v allocations", who, n)
+		if n := testing.AllocsPerRun(100, func() { u.Add(now, caller, key, Counts{Writes: 1}) }); n > 0 {
+			t.Errorf("counting a request of %s takes %v allocations", caller, n)
 		}
 	}
 }

@@ -71,7 +71,7 @@ func TestCertificate_kept(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(c, 0)
-	if again, err := c.Certificate(); err != nil || !again.Leaf.Equal(first.Leaf) || len(s.asked) > 0 {
+	if reloaded, err := c.Certificate(); err != nil || !reloaded.Leaf.Equal(first.Leaf) || len(s.asked) > 0 {
 		t.Fatalf("%v, after the requests %q", err, s.asked)
 	}
 	run(c, 2)
@@ -97,7 +97,7 @@ func TestCertificate_kept(t *testing.T) {
 // If the ACME server issues no usable certificate, the previous one stays in use.
 func TestCertificate_refusals(t *testing.T) {
 	t.Parallel()
-	other, err := certificate.NewKey()
+	otherKey, err := certificate.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestCertificate_refusals(t *testing.T) {
 		"not proven":           {"/order", says(200, `{"status": "invalid", "error": {"detail": "gone"}}`), nil, "invalid"},
 		"no certificate":       {"/cert", says(200, "sorry"), nil, "chain is empty"},
 		"a broken one":         {"/cert", says(200, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"), nil, "the issued certificate cannot be used"},
-		"for another key":      {"", nil, func(*x509.Certificate) any { return other.Public() }, "private key does not match public key"},
+		"for another key":      {"", nil, func(*x509.Certificate) any { return otherKey.Public() }, "private key does not match public key"},
 		"for another host":     {"", nil, func(cert *x509.Certificate) any { cert.DNSNames = nil; return nil }, "it is not valid for m1.example.com"},
 		"expired":              {"", nil, func(cert *x509.Certificate) any { cert.NotAfter = cert.NotBefore; return nil }, "the clock of this host or of the server is off"},
 		"the port is not free": {"", nil, nil, "address already in use; the ACME server validates challenges on port 80"},

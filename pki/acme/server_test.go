@@ -98,13 +98,13 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	at := func(path string) string { return s.URL + path }
-	order := map[string]any{"status": "pending", "authorizations": []string{at("/authz")}, "finalize": at("/finalize"), "certificate": at("/cert")}
+	urlOf := func(path string) string { return s.URL + path }
+	order := map[string]any{"status": "pending", "authorizations": []string{urlOf("/authz")}, "finalize": urlOf("/finalize"), "certificate": urlOf("/cert")}
 	switch r.URL.Path {
 	case "/directory":
-		answer(w, 200, map[string]any{"newNonce": at("/nonce"), "newAccount": at("/account"), "newOrder": at("/new-order"), "meta": map[string]any{"termsOfService": "x", "profiles": s.profiles}})
+		answer(w, 200, map[string]any{"newNonce": urlOf("/nonce"), "newAccount": urlOf("/account"), "newOrder": urlOf("/new-order"), "meta": map[string]any{"termsOfService": "x", "profiles": s.profiles}})
 	case "/account":
-		w.Header().Set("Location", at("/account/1"))
+		w.Header().Set("Location", urlOf("/account/1"))
 		answer(w, 201, map[string]any{"status": "valid"})
 	case "/new-order":
 		if s.policy != nil {
@@ -114,7 +114,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 		s.valid = false
-		w.Header().Set("Location", at("/order"))
+		w.Header().Set("Location", urlOf("/order"))
 		answer(w, 201, order)
 	case "/authz":
 		status := "pending"
@@ -122,7 +122,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			status = "valid"
 		}
 		answer(w, 200, map[string]any{"status": status, "identifier": map[string]string{"type": "dns", "value": "m1.example.com"},
-			"challenges": []any{map[string]string{"type": HTTP01, "url": at("/challenge"), "token": "token"}}})
+			"challenges": []any{map[string]string{"type": HTTP01, "url": urlOf("/challenge"), "token": "token"}}})
 	case "/challenge":
 		answer(w, 200, map[string]any{"status": "processing"})
 	case "/order":
@@ -163,8 +163,8 @@ func (s *server) issue(w http.ResponseWriter) {
 
 	key := csr.PublicKey
 	if s.edit != nil {
-		if other := s.edit(template); other != nil {
-			key = other
+		if replacement := s.edit(template); replacement != nil {
+			key = replacement
 		}
 	}
 

@@ -27,7 +27,7 @@ func FuzzParseKey(tf *testing.F) {
 	phrases := certificate.Passphrases(pkitest.WriteFile(f, "passphrase", []byte("open\n")))
 	sec1, err1 := x509.MarshalECPrivateKey(key)
 	ed, err2 := x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
-	locked, err3 := pkcs8.MarshalPrivateKey(key, []byte("open"),
+	encrypted, err3 := pkcs8.MarshalPrivateKey(key, []byte("open"),
 		&pkcs8.Opts{Cipher: pkcs8.AES256CBC, KDFOpts: pkcs8.PBKDF2Opts{SaltSize: 8, IterationCount: 1, HMACHash: crypto.SHA256}})
 	if err := errors.Join(err1, err2, err3); err != nil {
 		f.Fatal(err)
@@ -35,7 +35,7 @@ func FuzzParseKey(tf *testing.F) {
 
 	f.Add(sec1, "EC PRIVATE KEY")
 	f.Add(ed, "PRIVATE KEY")
-	f.Add(locked, "ENCRYPTED PRIVATE KEY")
+	f.Add(encrypted, "ENCRYPTED PRIVATE KEY")
 
 	f.Fuzz(func(t *testing.T, der []byte, kind string) {
 		for _, file := range [][]byte{der, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})} {
@@ -48,12 +48,12 @@ func FuzzParseKey(tf *testing.F) {
 			}
 
 			text, err := certificate.EncodeKey(key)
-			again, errAgain := certificate.ParseKey(text)
-			if err := errors.Join(err, errAgain); err != nil {
+			reparsed, errReparse := certificate.ParseKey(text)
+			if err := errors.Join(err, errReparse); err != nil {
 				t.Fatal(err)
 			}
 
-			block, _ := pem.Decode(pkitest.NewRequest(t, again))
+			block, _ := pem.Decode(pkitest.NewRequest(t, reparsed))
 			request, err := x509.ParseCertificateRequest(block.Bytes)
 			if err != nil || request.CheckSignature() != nil || !certificate.Matches(&x509.Certificate{PublicKey: request.PublicKey}, key) {
 				t.Errorf("the key does not sign a valid request: %v", err)

@@ -16,7 +16,7 @@ import (
 
 func TestCADir_roundTrip(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "ca")
-	made, err := certificate.InitCADir(dir, "my CA", certificate.CALifetime, pkitest.Start)
+	created, err := certificate.InitCADir(dir, "my CA", certificate.CALifetime, pkitest.Start)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func TestCADir_roundTrip(t *testing.T) {
 	}
 
 	got, err := certificate.OpenCADir(dir)
-	if err != nil || !got.Certificate().Equal(made.Certificate()) {
+	if err != nil || !got.Certificate().Equal(created.Certificate()) {
 		t.Fatal(err)
 	}
 
@@ -39,9 +39,9 @@ func TestCADir_roundTrip(t *testing.T) {
 	pkitest.WantError(t, err, fs.ErrExist, "--dir "+dir)
 	_, err = certificate.InitCADir(t.TempDir(), "", certificate.CALifetime, pkitest.Start)
 	pkitest.WantError(t, err, nil, "--cn")
-	for _, life := range []time.Duration{0, -time.Hour, 100 * time.Millisecond} {
-		_, err = certificate.InitCADir(t.TempDir(), "x", life, pkitest.Start)
-		pkitest.WantError(t, err, nil, "--lifetime "+life.String())
+	for _, lifetime := range []time.Duration{0, -time.Hour, 100 * time.Millisecond} {
+		_, err = certificate.InitCADir(t.TempDir(), "x", lifetime, pkitest.Start)
+		pkitest.WantError(t, err, nil, "--lifetime "+lifetime.String())
 	}
 }
 

@@ -133,10 +133,10 @@ func TestFileTLS_peers(t *testing.T) {
 		t.Fatal("a peer without a certificate was accepted")
 	}
 
-	g := newFiles(t)
-	g.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
-	other := mustFileTLS(t, filetls.Options{Peer: g.side("n1")})
-	h = pkitest.Shake(t, dialTo(other, "127.0.0.1"), s.PeerServer())
+	foreignFiles := newFiles(t)
+	foreignFiles.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
+	foreign := mustFileTLS(t, filetls.Options{Peer: foreignFiles.side("n1")})
+	h = pkitest.Shake(t, dialTo(foreign, "127.0.0.1"), s.PeerServer())
 	pkitest.WantError(t, s.Explain(h.ClientErr), certificate.ErrForeign, "--trusted-ca-file")
 }
 
@@ -183,9 +183,9 @@ func TestFileTLS_addressOfThePeer(t *testing.T) {
 				if h.ServerErr == nil {
 					t.Fatal("the connection was accepted")
 				}
-				wantText := h.ServerErr.Error()
-				if !errors.Is(h.ServerErr, certificate.ErrWrongHolder) || !bytes.Contains([]byte(wantText), []byte("--peer-skip-client-san-verification")) {
-					t.Fatal(wantText)
+				message := h.ServerErr.Error()
+				if !errors.Is(h.ServerErr, certificate.ErrWrongHolder) || !bytes.Contains([]byte(message), []byte("--peer-skip-client-san-verification")) {
+					t.Fatal(message)
 				}
 			}
 		})
@@ -198,7 +198,7 @@ func TestFileTLS_rotation(t *testing.T) {
 	s := mustFileTLS(t, filetls.Options{Client: f.side("n1"), Peer: f.side("n1")})
 	port := s.ClientServer()
 
-	shown := func(client tls.Certificate) (*x509.Certificate, error) {
+	servedCert := func(client tls.Certificate) (*x509.Certificate, error) {
 		h := pkitest.Shake(t, pkitest.Outsider(client), port)
 		if h.ServerErr != nil {
 			return nil, h.ServerErr
@@ -206,13 +206,13 @@ func TestFileTLS_rotation(t *testing.T) {
 		return h.Client.PeerCertificates[0], nil
 	}
 
-	if got, err := shown(first); err != nil || !got.Equal(first.Leaf) {
+	if got, err := servedCert(first); err != nil || !got.Equal(first.Leaf) {
 		t.Fatal(err)
 	}
 
 	second := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1", "more.example.com"}})
 	touch(t, f.path("n1.pem"))
-	if got, err := shown(first); err != nil || !got.Equal(second.Leaf) {
+	if got, err := servedCert(first); err != nil || !got.Equal(second.Leaf) {
 		t.Fatalf("a new certificate is not served: %v", err)
 	}
 
@@ -224,19 +224,19 @@ func TestFileTLS_rotation(t *testing.T) {
 	}
 	f.write("n1-key.pem", b)
 	touch(t, f.path("n1-key.pem"))
-	if got, err := shown(first); err != nil || !got.Equal(second.Leaf) {
+	if got, err := servedCert(first); err != nil || !got.Equal(second.Leaf) {
 		t.Fatalf("in the middle of a rotation: %v", err)
 	}
 
 	// The CA file is never served from memory once it is broken.
 	f.write("ca.pem", []byte("broken"))
 	touch(t, f.path("ca.pem"))
-	_, err = shown(first)
+	_, err = servedCert(first)
 	pkitest.WantError(t, err, nil, "--trusted-ca-file "+f.path("ca.pem"))
 
 	dial := dialTo(s, "127.0.0.1")
-	ok := tls.Config{Certificates: []tls.Certificate{second}}
-	h := pkitest.Shake(t, dial, &ok)
+	validServer := tls.Config{Certificates: []tls.Certificate{second}}
+	h := pkitest.Shake(t, dial, &validServer)
 	pkitest.WantError(t, h.ClientErr, nil, "--peer-trusted-ca-file "+f.path("ca.pem"))
 }
 
@@ -255,7 +255,7 @@ func touch(t *testing.T, path string) {
 func TestCVE202659818_revokedCertificate(t *testing.T) {
 	f := newFiles(t)
 	good := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
-	bad := f.issue("n2", certificate.Request{Profile: certificate.ProfileClient})
+	revoked := f.issue("n2", certificate.Request{Profile: certificate.ProfileClient})
 
 	crl := func(serials ...*big.Int) []byte {
 		list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
@@ -282,13 +282,13 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 			listen = s.PeerServer()
 		}
 
-		if h := pkitest.Shake(t, pkitest.Outsider(bad), listen); h.ServerErr != nil {
+		if h := pkitest.Shake(t, pkitest.Outsider(revoked), listen); h.ServerErr != nil {
 			t.Fatal(h.ServerErr)
 		}
 
-		f.write("crl", crl(bad.Leaf.SerialNumber))
+		f.write("crl", crl(revoked.Leaf.SerialNumber))
 		touch(t, f.path("crl"))
-		h := pkitest.Shake(t, pkitest.Outsider(bad), listen)
+		h := pkitest.Shake(t, pkitest.Outsider(revoked), listen)
 		pkitest.WantError(t, h.ServerErr, certificate.ErrWrongHolder, "revoked", f.path("crl"))
 		if h := pkitest.Shake(t, pkitest.Outsider(good), listen); h.ServerErr != nil {
 			t.Fatal(h.ServerErr)
@@ -316,12 +316,12 @@ func TestFileTLS_allowedNames(t *testing.T) {
 	n1 := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"a.example.com"}})
 	n2 := f.issue("n2", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"b.example.org"}})
 
-	cn := f.side("n1")
-	host := f.side("n1")
-	cn.AllowedCNs = []string{"other", "n1"}
-	host.AllowedHostnames = []string{"a.example.com"}
+	byCN := f.side("n1")
+	byHostname := f.side("n1")
+	byCN.AllowedCNs = []string{"other", "n1"}
+	byHostname.AllowedHostnames = []string{"a.example.com"}
 
-	for _, side := range []filetls.Port{cn, host} {
+	for _, side := range []filetls.Port{byCN, byHostname} {
 		s := mustFileTLS(t, filetls.Options{Peer: side, SkipPeerSANCheck: true})
 		if h := pkitest.Shake(t, pkitest.Outsider(n1), s.PeerServer()); h.ServerErr != nil {
 			t.Fatal(h.ServerErr)
@@ -333,8 +333,8 @@ func TestFileTLS_allowedNames(t *testing.T) {
 			t.Fatal(h.ClientErr)
 		}
 
-		other := mustFileTLS(t, filetls.Options{Peer: f.side("n2"), SkipPeerSANCheck: true})
-		if h := pkitest.Shake(t, dialTo(s, "b.example.org"), other.PeerServer()); !errors.Is(h.ClientErr, certificate.ErrWrongHolder) {
+		unlisted := mustFileTLS(t, filetls.Options{Peer: f.side("n2"), SkipPeerSANCheck: true})
+		if h := pkitest.Shake(t, dialTo(s, "b.example.org"), unlisted.PeerServer()); !errors.Is(h.ClientErr, certificate.ErrWrongHolder) {
 			t.Fatalf("dialled: %v", h.ClientErr)
 		}
 	}

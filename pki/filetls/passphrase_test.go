@@ -18,15 +18,15 @@ import (
 func TestPassphrases_lockAndOpen(t *testing.T) {
 	key := pkitest.NewKey(t)
 	file := certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("correct horse\r\nanother\n")))
-	locked, err := file.EncodeKey(key)
+	encrypted, err := file.EncodeKey(key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !certificate.KeyLocked(locked) {
+	if !certificate.KeyLocked(encrypted) {
 		t.Fatal("the key is not encrypted")
 	}
-	later := certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("wrong\n\ncorrect horse")))
-	got, err := later.ParseKey(locked)
+	secondMatches := certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("wrong\n\ncorrect horse")))
+	got, err := secondMatches.ParseKey(encrypted)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,22 +45,22 @@ func TestPassphrases_refusals(t *testing.T) {
 	}
 
 	good := certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("secret word")))
-	locked, err := good.Lock(plain)
+	encrypted, err := good.Lock(plain)
 	if err != nil {
 		t.Fatal(err)
 	}
-	block, _ := pem.Decode(locked)
+	block, _ := pem.Decode(encrypted)
 
 	// Data that ends in the middle of a block of the cipher.
-	var odd struct {
+	var keyInfo struct {
 		Algorithm asn1.RawValue
 		Data      []byte
 	}
-	if _, err := asn1.Unmarshal(block.Bytes, &odd); err != nil {
+	if _, err := asn1.Unmarshal(block.Bytes, &keyInfo); err != nil {
 		t.Fatal(err)
 	}
-	odd.Data = odd.Data[1:]
-	cut, err := asn1.Marshal(odd)
+	keyInfo.Data = keyInfo.Data[1:]
+	truncated, err := asn1.Marshal(keyInfo)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,13 +70,13 @@ func TestPassphrases_refusals(t *testing.T) {
 		file certificate.Passphrases
 		want string
 	}{
-		"no file":   {locked, "", "--key-passphrase-file"},
-		"missing":   {locked, "/nowhere/pass", "/nowhere/pass: no such file"},
-		"wrong":     {locked, certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("other"))), "no passphrase in"},
-		"empty":     {locked, certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("\n"))), "the file is empty"},
-		"many":      {locked, certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte(strings.Repeat("a\n", 17)))), "17 lines"},
-		"damaged":   {pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: cut}), good, "(damaged or cut off"},
-		"cut off":   {locked[:len(locked)/2], good, "damaged or cut off"},
+		"no file":   {encrypted, "", "--key-passphrase-file"},
+		"missing":   {encrypted, "/nowhere/pass", "/nowhere/pass: no such file"},
+		"wrong":     {encrypted, certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("other"))), "no passphrase in"},
+		"empty":     {encrypted, certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("\n"))), "the file is empty"},
+		"many":      {encrypted, certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte(strings.Repeat("a\n", 17)))), "17 lines"},
+		"damaged":   {pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: truncated}), good, "(damaged or cut off"},
+		"cut off":   {encrypted[:len(encrypted)/2], good, "damaged or cut off"},
 		"not a key": {pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: []byte{1}}), good, "no passphrase in"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -89,6 +89,6 @@ func TestPassphrases_refusals(t *testing.T) {
 		})
 	}
 
-	f.write("n1-key.pem", locked)
+	f.write("n1-key.pem", encrypted)
 	mustFileTLS(t, filetls.Options{Client: f.side("n1"), Passphrases: good})
 }

@@ -111,14 +111,14 @@ func TestRevocations_sameSerial(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, of := range []struct {
+	for _, tt := range []struct {
 		issuer  *certificate.Authority
 		serial  *big.Int
 		revoked bool
 	}{{a, one, true}, {a, two, false}, {b, one, false}, {b, two, true}, {c, one, true}} {
-		cert := &x509.Certificate{Issuer: of.issuer.Certificate().Subject, SerialNumber: of.serial}
-		if r.Has(cert) != of.revoked {
-			t.Errorf("certificate %d of %s: revoked %t", of.serial, cert.Issuer, !of.revoked)
+		cert := &x509.Certificate{Issuer: tt.issuer.Certificate().Subject, SerialNumber: tt.serial}
+		if r.Has(cert) != tt.revoked {
+			t.Errorf("certificate %d of %s: revoked %t", tt.serial, cert.Issuer, !tt.revoked)
 		}
 	}
 }

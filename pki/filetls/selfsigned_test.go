@@ -38,7 +38,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 		return mustFileTLS(t, filetls.Options{Client: selfSignedSide(dir), Now: func() time.Time { return now }})
 	}
 
-	shown := func(s *filetls.TLS) []byte {
+	servedCert := func(s *filetls.TLS) []byte {
 		t.Helper()
 		c := pkitest.Outsider()
 		c.Time = func() time.Time { return now }
@@ -58,29 +58,29 @@ func TestSelfSigned_renewal(t *testing.T) {
 	}
 
 	s := open()
-	first := shown(s)
+	first := servedCert(s)
 	now = now.AddDate(0, 10, 0)
-	if !bytes.Equal(shown(s), first) || !bytes.Equal(shown(open()), first) {
+	if !bytes.Equal(servedCert(s), first) || !bytes.Equal(servedCert(open()), first) {
 		t.Fatal("the certificate was replaced too early")
 	}
 
 	now = now.AddDate(0, 1, 20)
-	second := shown(s)
+	second := servedCert(s)
 	if bytes.Equal(second, first) {
 		t.Fatal("not renewed")
 	}
-	if !bytes.Equal(shown(open()), second) {
+	if !bytes.Equal(servedCert(open()), second) {
 		t.Fatal("the new certificate is not stored")
 	}
 
 	now = now.AddDate(5, 0, 0) // stopped for years
-	shown(open())
+	servedCert(open())
 }
 
 // A certificate that etcd generated stays in use. If it or its key is missing, both are generated again.
 func TestSelfSigned_whatIsThere(t *testing.T) {
 	f := newFiles(t)
-	was := f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}, Lifetime: 300 * 24 * time.Hour})
+	existing := f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}, Lifetime: 300 * 24 * time.Hour})
 	dir := t.TempDir()
 	for from, to := range map[string]string{"n1.pem": "cert.pem", "n1-key.pem": "key.pem"} {
 		b, err := os.ReadFile(f.path(from))
@@ -92,7 +92,7 @@ func TestSelfSigned_whatIsThere(t *testing.T) {
 		}
 	}
 
-	show := func() tls.ConnectionState {
+	handshake := func() tls.ConnectionState {
 		t.Helper()
 		h := pkitest.Shake(t, pkitest.Outsider(), mustFileTLS(t, filetls.Options{Client: selfSignedSide(dir)}).ClientServer())
 		if h.ClientErr != nil {
@@ -101,7 +101,7 @@ func TestSelfSigned_whatIsThere(t *testing.T) {
 		return h.Client
 	}
 
-	if !show().PeerCertificates[0].Equal(was.Leaf) {
+	if !handshake().PeerCertificates[0].Equal(existing.Leaf) {
 		t.Fatal("replaced")
 	}
 
@@ -109,7 +109,7 @@ func TestSelfSigned_whatIsThere(t *testing.T) {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}
-		if show().PeerCertificates[0].Equal(was.Leaf) {
+		if handshake().PeerCertificates[0].Equal(existing.Leaf) {
 			t.Fatal("served without " + name)
 		}
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 // scan selects records without the index, and orders them by expiry and serial number.
-func scan(v *View, wanted func(*pb.Issued) bool) (list []*pb.Issued) {
+func scan(v *View, match func(*pb.Issued) bool) (list []*pb.Issued) {
 	for _, i := range v.issued.all() {
-		if wanted(i) {
+		if match(i) {
 			list = append(list, i)
 		}
 	}
@@ -27,14 +27,14 @@ func scan(v *View, wanted func(*pb.Issued) bool) (list []*pb.Issued) {
 
 func checkGroups(t *testing.T, v *View, by string, now int64) {
 	t.Helper()
-	for g, has := range map[group]func(*pb.Issued) bool{
+	for g, inGroup := range map[group]func(*pb.Issued) bool{
 		allRecords:     func(*pb.Issued) bool { return true },
 		allLogins:      func(i *pb.Issued) bool { return i.GetLogin() != nil },
 		loginsBy(by):   func(i *pb.Issued) bool { return i.GetLogin() != nil && i.GetBy() == by },
 		requestsBy(by): func(i *pb.Issued) bool { return i.GetLogin() == nil && i.GetBy() == by },
 	} {
-		expired := scan(v, func(i *pb.Issued) bool { return has(i) && i.GetNotAfter() < now })
-		unexpired := scan(v, func(i *pb.Issued) bool { return has(i) && i.GetNotAfter() >= now })
+		expired := scan(v, func(i *pb.Issued) bool { return inGroup(i) && i.GetNotAfter() < now })
+		unexpired := scan(v, func(i *pb.Issued) bool { return inGroup(i) && i.GetNotAfter() >= now })
 		if !slices.Equal(slices.Collect(v.issued.expired(g, now).Values()), expired) ||
 			!slices.Equal(slices.Collect(v.issued.unexpired(g, now).Values()), unexpired) {
 			t.Fatalf("group %s at %d differs from a scan", g, now)
@@ -93,7 +93,7 @@ func TestSameRevocations_matchesRevocations(t *testing.T) {
 	t.Parallel()
 	f := openAtLevel(t, trimLevel)
 	s := newScript(1)
-	same := 0
+	unchanged := 0
 
 	for n := range 1500 {
 		before := f.l.View()
@@ -103,15 +103,15 @@ func TestSameRevocations_matchesRevocations(t *testing.T) {
 			continue
 		}
 
-		same++
-		hadUsers, hadSerials := before.Revocations()
-		if users, serials := after.Revocations(); !slices.Equal(users, hadUsers) || !maps.Equal(serials, hadSerials) {
+		unchanged++
+		oldUsers, oldSerials := before.Revocations()
+		if users, serials := after.Revocations(); !slices.Equal(users, oldUsers) || !maps.Equal(serials, oldSerials) {
 			t.Fatalf("step %d has changed the revocations", n)
 		}
 	}
 
-	if generations := len(f.l.View().Generations()); same < 100 || generations < 2 {
-		t.Errorf("the script had only %d changes with the same revocations, and %d CAs", same, generations)
+	if generations := len(f.l.View().Generations()); unchanged < 100 || generations < 2 {
+		t.Errorf("the script had only %d changes with the same revocations, and %d CAs", unchanged, generations)
 	}
 	if f.load().View().SameRevocations(f.load().View()) {
 		t.Error("views of different ledgers match, so a received snapshot would go unnoticed")

@@ -10,8 +10,8 @@ import (
 )
 
 // requestedBy returns the record of a client certificate that by requested.
-func requestedBy(by, user, serial string, end int64) *pb.Issued {
-	return &pb.Issued{Serial: []byte(serial), Profile: "client", Subject: user, NotAfter: end, Generation: 1, By: by}
+func requestedBy(by, user, serial string, notAfter int64) *pb.Issued {
+	return &pb.Issued{Serial: []byte(serial), Profile: "client", Subject: user, NotAfter: notAfter, Generation: 1, By: by}
 }
 
 // rejected applies a command that must be rejected with the given text.
@@ -29,13 +29,13 @@ func TestQuota_countsWhatStands(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	apps := []*pb.Quota{{Profile: "client", Names: "app-*", Max: 2}}
-	ask := func(serial string, now int64) ([]byte, error) {
+	recordCmd := func(serial string, now int64) ([]byte, error) {
 		return RecordWithin([]*pb.Issued{requestedBy("ci", "app-1", serial, 9000)}, apps, 0, now)
 	}
 
 	f.apply(Record([]*pb.Issued{requestedBy("other", "app-1", "o", 9000), requestedBy("ci", "db", "d", 9000), requestedBy("ci", "app-2", "soon", 2000)}, 1000))
-	f.apply(ask("a", 1000))
-	cmd, err := ask("b", 1000)
+	f.apply(recordCmd("a", 1000))
+	cmd, err := recordCmd("b", 1000)
 	f.rejected(cmd, err, `"ci" had 2 client certificates for app-* issued that have not ended, and its right is for 2`)
 
 	f.commit()
@@ -43,12 +43,12 @@ func TestQuota_countsWhatStands(t *testing.T) {
 		t.Fatal("what was refused is in the inventory")
 	}
 
-	f.apply(ask("b", 2000)) // one has expired
-	cmd, err = ask("c", 2000)
+	f.apply(recordCmd("b", 2000)) // one has expired
+	cmd, err = recordCmd("c", 2000)
 	f.rejected(cmd, err, "its right is for 2")
 
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a"), NotAfter: 9000}}, 2000))
-	f.apply(ask("c", 2000))
+	f.apply(recordCmd("c", 2000))
 	f.commit()
 }
 

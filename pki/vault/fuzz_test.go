@@ -52,11 +52,11 @@ func FuzzLoadHostKey(tf *testing.F) {
 		if err := k.DistrustKeys("d", 3, []byte("id")); err != nil {
 			t.Fatal(err)
 		}
-		again, err := vault.LoadHostKey(path)
+		reloaded, err := vault.LoadHostKey(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, distrusted := again.Marked("d", []byte("id")); !distrusted || again.Distrusted("d") != k.Distrusted("d") {
+		if _, distrusted := reloaded.Marked("d", []byte("id")); !distrusted || reloaded.Distrusted("d") != k.Distrusted("d") {
 			t.Error("the eviction is forgotten")
 		}
 	})

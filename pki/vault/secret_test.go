@@ -227,19 +227,19 @@ func TestParseSecret_mutated(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	chance := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(1, 2))
 	refused := 0
 	for range 5000 {
 		text := bytes.Clone(good)
-		for range 1 + chance.IntN(3) {
-			i := chance.IntN(len(text))
-			switch chance.IntN(4) {
+		for range 1 + rng.IntN(3) {
+			i := rng.IntN(len(text))
+			switch rng.IntN(4) {
 			case 0:
-				text[i] = byte(chance.UintN(256))
+				text[i] = byte(rng.UintN(256))
 			case 1:
-				text = slices.Delete(text, i, min(len(text), i+chance.IntN(40)))
+				text = slices.Delete(text, i, min(len(text), i+rng.IntN(40)))
 			case 2:
-				text = slices.Insert(text, i, text[i:min(len(text), i+chance.IntN(40))]...)
+				text = slices.Insert(text, i, text[i:min(len(text), i+rng.IntN(40))]...)
 			case 3:
 				text = text[:max(i, 1)]
 			}
@@ -253,7 +253,7 @@ func TestParseSecret_mutated(t *testing.T) {
 			}
 			continue
 		}
-		if again, err := s.Encode(); err != nil || !bytes.Equal(again, good) {
+		if encoded, err := s.Encode(); err != nil || !bytes.Equal(encoded, good) {
 			t.Fatal("another secret was read from a damaged file")
 		}
 	}
@@ -285,14 +285,14 @@ func FuzzParseSecret(tf *testing.F) {
 			return
 		}
 
-		again, err := s.Encode()
+		encoded, err := s.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := vault.ParseSecret(again); err != nil {
+		if _, err := vault.ParseSecret(encoded); err != nil {
 			t.Fatalf("what was read cannot be read again: %v", err)
 		}
-		if block, _ := pem.Decode(again); block == nil {
+		if block, _ := pem.Decode(encoded); block == nil {
 			t.Fatal("no block")
 		}
 	})

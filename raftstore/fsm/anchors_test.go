@@ -42,14 +42,14 @@ func TestAnchors_neverGoBack(t *testing.T) {
 	defer m.Close()
 	m.Configure(1, 1, members(1))
 
-	other := anchorOf(7, 20)
-	other.Hash = bytes.Repeat([]byte{1}, sha256.Size)
+	conflicting := anchorOf(7, 20)
+	conflicting.Hash = bytes.Repeat([]byte{1}, sha256.Size)
 	for i, c := range []struct {
 		a    *conclavepb.AuditAnchor
 		want error
 	}{
 		{anchorOf(7, 10), nil}, {anchorOf(7, 20), nil}, {anchorOf(7, 20), nil}, {anchorOf(8, 5), nil},
-		{anchorOf(7, 19), ErrAnchorBack}, {anchorOf(7, 10), ErrAnchorBack}, {other, ErrAnchorBack}, {anchorOf(7, 21), nil},
+		{anchorOf(7, 19), ErrAnchorBack}, {anchorOf(7, 10), ErrAnchorBack}, {conflicting, ErrAnchorBack}, {anchorOf(7, 21), nil},
 	} {
 		if err := anchor(m, uint64(2+i), c.a); !errors.Is(err, c.want) {
 			t.Errorf("record %d of member %d: %v, want %v", c.a.Seq, c.a.Member, err, c.want)
@@ -68,7 +68,7 @@ func TestAnchors_areBounded(t *testing.T) {
 	m := openMachine(t, path)
 	m.Configure(1, 1, members(1))
 	index := uint64(2)
-	next := func(member, seq uint64) {
+	addAnchor := func(member, seq uint64) {
 		t.Helper()
 		if err := anchor(m, index, anchorOf(member, seq)); err != nil {
 			t.Fatal(err)
@@ -76,13 +76,13 @@ func TestAnchors_areBounded(t *testing.T) {
 		index++
 	}
 
-	next(999, 1)
-	held := m.View().Anchors
+	addAnchor(999, 1)
+	oldView := m.View().Anchors
 	for seq := range uint64(maxAnchors + 10) {
-		next(1, seq+1)
+		addAnchor(1, seq+1)
 	}
 	for member := range uint64(maxAnchored - 1) {
-		next(member+2, 1)
+		addAnchor(member+2, 1)
 	}
 
 	for _, when := range []string{"applied", "reopened"} {
@@ -108,7 +108,7 @@ func TestAnchors_areBounded(t *testing.T) {
 	}
 	defer m.Close()
 
-	if len(held.Of(999)) != 1 || len(held.Of(1)) != 0 {
+	if len(oldView.Of(999)) != 1 || len(oldView.Of(1)) != 0 {
 		t.Error("an older view has changed")
 	}
 }
@@ -143,29 +143,29 @@ func TestAnchors_outsideTheKeys(t *testing.T) {
 	}
 
 	path := filepath.Join(dir, "1")
-	if has := hasAnchors(t, path); !has {
+	if found := hasAnchors(t, path); !found {
 		t.Fatal("the anchor is not in the file")
 	}
 
 	if _, err := Import(path, ImportOptions{Members: members(5)}); err != nil {
 		t.Fatal(err)
 	}
-	if has := hasAnchors(t, path); has {
+	if found := hasAnchors(t, path); found {
 		t.Error("a restored state has anchors of the old cluster")
 	}
 }
 
-func hasAnchors(t *testing.T, path string) (has bool) {
+func hasAnchors(t *testing.T, path string) (found bool) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if err := db.View(func(tx *bbolt.Tx) error { has = tx.Bucket(bucketAnchors) != nil; return nil }); err != nil {
+	if err := db.View(func(tx *bbolt.Tx) error { found = tx.Bucket(bucketAnchors) != nil; return nil }); err != nil {
 		t.Fatal(err)
 	}
-	return has
+	return found
 }
 
 func TestAnchors_damageIsTold(t *testing.T) {

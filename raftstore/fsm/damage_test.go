@@ -111,22 +111,22 @@ func records(t *testing.T, path string, content []byte) (list []region) {
 	defer db.Close()
 
 	base := db.Info().Data
-	at := func(b []byte) int { return int(uintptr(unsafe.Pointer(unsafe.SliceData(b))) - base) }
+	offsetOf := func(b []byte) int { return int(uintptr(unsafe.Pointer(unsafe.SliceData(b))) - base) }
 	err = db.View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {
 				size := len(k) + len(v)
-				from := at(k)
+				from := offsetOf(k)
 				if from >= 0 && from < len(content) {
 					list = append(list, region{from, from + size})
 					return nil
 				}
 
 				// The record is in an inline bucket, which bbolt copies.
-				both := append(slices.Clone(k), v...)
-				for from := bytes.Index(content, both); from >= 0; {
+				record := append(slices.Clone(k), v...)
+				for from := bytes.Index(content, record); from >= 0; {
 					list = append(list, region{from, from + size})
-					next := bytes.Index(content[from+1:], both)
+					next := bytes.Index(content[from+1:], record)
 					if next < 0 {
 						break
 					}
@@ -159,11 +159,11 @@ func TestOpen_damage(t *testing.T) {
 		t.Fatal(err)
 	}
 	closeMachine(t, m)
-	within := records(t, path, good)
+	recordRegions := records(t, path, good)
 
 	trial := filepath.Join(t.TempDir(), "db")
 	counts := map[string]int{}
-	try := func(name string, bad []byte, offset int) {
+	openDamaged := func(name string, bad []byte, offset int) {
 		if err := os.WriteFile(trial, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,7 @@ func TestOpen_damage(t *testing.T) {
 		defer m.file.Load().db.Load().Close()
 
 		got, err := content(m)
-		inRecord := slices.ContainsFunc(within, func(r region) bool { return r.from <= offset && offset < r.to })
+		inRecord := slices.ContainsFunc(recordRegions, func(r region) bool { return r.from <= offset && offset < r.to })
 		switch {
 		case err != nil:
 			counts["told when read"]++
@@ -210,12 +210,12 @@ func TestOpen_damage(t *testing.T) {
 	flip := func(offset int, bits byte) {
 		bad := slices.Clone(good)
 		bad[offset] ^= bits
-		try(fmt.Sprintf("byte %d (page %d + %d) ^ %#x", offset, offset/4096, offset%4096, bits), bad, offset)
+		openDamaged(fmt.Sprintf("byte %d (page %d + %d) ^ %#x", offset, offset/4096, offset%4096, bits), bad, offset)
 	}
 
 	pages := map[uint16]int{}
-	for at := 0; at+4096 <= len(good); at += 4096 {
-		kind := binary.NativeEndian.Uint16(good[at+8:])
+	for pageStart := 0; pageStart+4096 <= len(good); pageStart += 4096 {
+		kind := binary.NativeEndian.Uint16(good[pageStart+8:])
 		step, limit := 1, 80 // heads and first elements of each kind of page, then samples
 		if pages[kind]++; pages[kind] > testkit.Cases(0, 1) {
 			step = 7
@@ -223,22 +223,22 @@ func TestOpen_damage(t *testing.T) {
 		}
 
 		for i := 0; i < limit; i += step {
-			flip(at+i, 1<<(i%8))
+			flip(pageStart+i, 1<<(i%8))
 		}
 		sampled := testkit.Cases(2003, 531)
 		for i := limit; i < 4096; i += sampled {
-			flip(at+i, 0x80)
+			flip(pageStart+i, 0x80)
 		}
 
-		if at > 0 { // an empty file is a new one
-			try(fmt.Sprintf("cut at %d", at), good[:at], at)
+		if pageStart > 0 { // an empty file is a new one
+			openDamaged(fmt.Sprintf("cut at %d", pageStart), good[:pageStart], pageStart)
 		}
-		try(fmt.Sprintf("cut at %d", at+1000), good[:at+1000], at)
+		openDamaged(fmt.Sprintf("cut at %d", pageStart+1000), good[:pageStart+1000], pageStart)
 
 		zero := slices.Clone(good)
-		clear(zero[at : at+4096])
-		if at >= 2*4096 {
-			try(fmt.Sprintf("page at %d is zero", at), zero, at)
+		clear(zero[pageStart : pageStart+4096])
+		if pageStart >= 2*4096 {
+			openDamaged(fmt.Sprintf("page at %d is zero", pageStart), zero, pageStart)
 		}
 	}
 

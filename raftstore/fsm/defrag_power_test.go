@@ -45,7 +45,7 @@ func TestDefragment_victim(t *testing.T) {
 	if path == "" {
 		testkit.SkipManual(t, "the child process of TestDefragment_powerCutAnywhere")
 	}
-	last, err := strconv.Atoi(os.Getenv(victimPoint))
+	killAt, err := strconv.Atoi(os.Getenv(victimPoint))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,12 +56,12 @@ func TestDefragment_victim(t *testing.T) {
 	}
 
 	point := 0
-	m.after = func(what string) {
-		if point++; point < last {
+	m.after = func(step string) {
+		if point++; point < killAt {
 			return
 		}
 		index, _ := m.Synced().Position()
-		fmt.Printf("\nvictim: %d %s\n", index, what)
+		fmt.Printf("\nvictim: %d %s\n", index, step)
 		_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 		select {} // wait for the signal
 	}
@@ -83,7 +83,7 @@ var victimTold = regexp.MustCompile(`(?m)^victim: (\d+) (.+)$`)
 
 // die runs a victim until it kills itself at a point, and returns the index that it considered
 // durable there. The returned point is empty if the victim ran to its end.
-func die(t *testing.T, path string, at int) (synced uint64, point string) {
+func die(t *testing.T, path string, killAt int) (synced uint64, point string) {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -91,23 +91,23 @@ func die(t *testing.T, path string, at int) (synced uint64, point string) {
 	}
 
 	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestDefragment_victim$")
-	cmd.Env = append(os.Environ(), victimFile+"="+path, fmt.Sprintf("%s=%d", victimPoint, at))
+	cmd.Env = append(os.Environ(), victimFile+"="+path, fmt.Sprintf("%s=%d", victimPoint, killAt))
 	out, err := cmd.CombinedOutput()
-	told := victimTold.FindSubmatch(out)
-	if told == nil {
-		t.Fatalf("the victim of point %d: %v\n%s", at, err, out)
+	match := victimTold.FindSubmatch(out)
+	if match == nil {
+		t.Fatalf("the victim of point %d: %v\n%s", killAt, err, out)
 	}
-	if point = string(told[2]); point == "the end" && err == nil {
+	if point = string(match[2]); point == "the end" && err == nil {
 		return 0, ""
 	}
 
 	var exit *exec.ExitError
 	killed := errors.As(err, &exit) && exit.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
 	if !killed {
-		t.Fatalf("the victim of point %d: %v\n%s", at, err, out)
+		t.Fatalf("the victim of point %d: %v\n%s", killAt, err, out)
 	}
 
-	if synced, err = strconv.ParseUint(string(told[1]), 10, 64); err != nil {
+	if synced, err = strconv.ParseUint(string(match[1]), 10, 64); err != nil {
 		t.Fatal(err)
 	}
 	return synced, point
@@ -156,16 +156,16 @@ func TestDefragment_powerCutAnywhere(t *testing.T) {
 
 // cutPower cuts the power at a point several times. First the disk loses all writes that were
 // not synced, then some of them.
-func cutPower(t *testing.T, disk *faultdisk.Disk, at int) (point string) {
+func cutPower(t *testing.T, disk *faultdisk.Disk, killAt int) (point string) {
 	t.Helper()
 	for i, lost := range []any{"all", 1, 2, 3} {
-		path := filepath.Join(disk.Path, fmt.Sprintf("%d-%d", at, i), "db")
+		path := filepath.Join(disk.Path, fmt.Sprintf("%d-%d", killAt, i), "db")
 		if err := durable.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
 
 		var synced uint64
-		if synced, point = die(t, path, at); point == "" {
+		if synced, point = die(t, path, killAt); point == "" {
 			return ""
 		}
 		if _, err := disk.Do("crash", lost); err != nil {
@@ -178,12 +178,12 @@ func cutPower(t *testing.T, disk *faultdisk.Disk, at int) (point string) {
 			m, err = Open(Options{Path: path, Quota: 64 << 20})
 		}
 		if err != nil {
-			t.Errorf("cut at %d, %s, lost %v: %v", at, point, lost, err)
+			t.Errorf("cut at %d, %s, lost %v: %v", killAt, point, lost, err)
 			continue
 		}
 
 		if err := restored(t, m, synced); err != nil {
-			t.Errorf("cut at %d, %s, lost %v: %v", at, point, lost, err)
+			t.Errorf("cut at %d, %s, lost %v: %v", killAt, point, lost, err)
 		}
 		closeMachine(t, m)
 	}
@@ -198,12 +198,12 @@ func restored(t *testing.T, m *Machine, synced uint64) error {
 	if index < synced {
 		return fmt.Errorf("it is at index %d, and %d was synced", index, synced)
 	}
-	plain := prepare(t, filepath.Join(t.TempDir(), "db"))
-	defer closeMachine(t, plain)
+	reference := prepare(t, filepath.Join(t.TempDir(), "db"))
+	defer closeMachine(t, reference)
 	last := synced + 10
-	feed(t, plain, "k", plain.Applied()+1, last)
+	feed(t, reference, "k", reference.Applied()+1, last)
 	feed(t, m, "k", index+1, last)
-	if got, want := hashOf(t, m), hashOf(t, plain); got != want {
+	if got, want := hashOf(t, m), hashOf(t, reference); got != want {
 		return fmt.Errorf("it has\n%s, want\n%s", got, want)
 	}
 	mustDefragment(t, m, func() {})

@@ -91,7 +91,7 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 	}
 
 	view := m.View()
-	old, err := m.Snapshot()
+	snapshot, err := m.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,11 +115,11 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 		t.Errorf("a view from before: %d bytes, %v", len(v), err)
 	}
 	var sent bytes.Buffer
-	if n, err := old.WriteTo(&sent); err != nil || n != before {
+	if n, err := snapshot.WriteTo(&sent); err != nil || n != before {
 		t.Errorf("a snapshot from before: %d bytes of %d, %v", n, before, err)
 	}
 
-	if err := errors.Join(old.Close(), replaced.Close()); err != nil {
+	if err := errors.Join(snapshot.Close(), replaced.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if v, err := get(view, "k3", 0); err != nil || len(v) != large {
@@ -131,9 +131,9 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 	want := hashOf(t, m)
 	closeMachine(t, m)
 
-	again := openMachine(t, path)
-	defer closeMachine(t, again)
-	if got := hashOf(t, again); got != want {
+	reopened := openMachine(t, path)
+	defer closeMachine(t, reopened)
+	if got := hashOf(t, reopened); got != want {
 		t.Errorf("opened again\n%s, want\n%s", got, want)
 	}
 }
@@ -148,13 +148,13 @@ func TestDefragment_randomHistories(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		entries := history(t, rng, 300)
 		m := openMachine(t, filepath.Join(t.TempDir(), "db"))
-		plain := openMachine(t, filepath.Join(t.TempDir(), "db"))
+		reference := openMachine(t, filepath.Join(t.TempDir(), "db"))
 		m.defrag.records = 5 + rng.IntN(40)
 
 		next := 0
-		some := func() {
+		applySome := func() {
 			for n := rng.IntN(6); n >= 0 && next <= len(entries); n-- {
-				for _, m := range []*Machine{m, plain} {
+				for _, m := range []*Machine{m, reference} {
 					if next == 0 {
 						m.Configure(1, 1, members(3, 1, 2))
 					} else {
@@ -170,10 +170,10 @@ func TestDefragment_randomHistories(t *testing.T) {
 		}
 
 		for ; next <= len(entries); rounds++ {
-			some()
-			mustDefragment(t, m, some)
+			applySome()
+			mustDefragment(t, m, applySome)
 		}
-		if got, want := hashOf(t, m), hashOf(t, plain); got != want {
+		if got, want := hashOf(t, m), hashOf(t, reference); got != want {
 			t.Fatalf("seed %d:\n got %s\nwant %s", seed, got, want)
 		}
 		consistent(t, m)
@@ -181,11 +181,11 @@ func TestDefragment_randomHistories(t *testing.T) {
 		path := m.Path()
 		closeMachine(t, m)
 		m = openMachine(t, path)
-		if got, want := hashOf(t, m), hashOf(t, plain); got != want {
+		if got, want := hashOf(t, m), hashOf(t, reference); got != want {
 			t.Fatalf("seed %d, opened again:\n got %s\nwant %s", seed, got, want)
 		}
 		closeMachine(t, m)
-		closeMachine(t, plain)
+		closeMachine(t, reference)
 	}
 
 	if rounds < 2*seeds {
@@ -320,9 +320,9 @@ func TestDefragment_installWins(t *testing.T) {
 			}
 			closeMachine(t, m)
 
-			again := openMachine(t, path)
-			defer closeMachine(t, again)
-			if got := hashOf(t, again); got != want {
+			reopened := openMachine(t, path)
+			defer closeMachine(t, reopened)
+			if got := hashOf(t, reopened); got != want {
 				t.Errorf("the file holds\n%s, want\n%s", got, want)
 			}
 		})
@@ -386,9 +386,9 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 		synced    uint64 // index acknowledged as being in the state file
 	}
 	var points []point
-	before := "" // directory as of the point before
+	prevDir := "" // directory as of the point before
 
-	m.after = func(what string) {
+	m.after = func(step string) {
 		index, _ := m.Synced().Position()
 		save := func(name string, change func(dir string) error) string {
 			dir := t.TempDir()
@@ -404,16 +404,16 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 			if err := change(dir); err != nil {
 				t.Fatal(err)
 			}
-			points = append(points, point{fmt.Sprintf("%02d %s%s", len(points), what, name), dir, index})
+			points = append(points, point{fmt.Sprintf("%02d %s%s", len(points), step, name), dir, index})
 			return dir
 		}
 
-		now := save("", func(string) error { return nil })
-		switch what {
+		currentDir := save("", func(string) error { return nil })
+		switch step {
 		case "switched":
 		case "new file renamed": // and the directory not synced: the old file may come back
 			save(", undone", func(dir string) error {
-				raw, err := os.ReadFile(filepath.Join(before, "db"))
+				raw, err := os.ReadFile(filepath.Join(prevDir, "db"))
 				return errors.Join(err, os.WriteFile(filepath.Join(dir, "db"), raw, 0o600))
 			})
 		default:
@@ -422,7 +422,7 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 			}
 			save(", missing", func(dir string) error { return os.Remove(filepath.Join(dir, "db"+defragSuffix)) })
 		}
-		before = now
+		prevDir = currentDir
 	}
 
 	mustDefragment(t, m, func() {

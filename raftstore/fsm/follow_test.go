@@ -188,14 +188,14 @@ func TestFollow_refusesWhatDoesNotGoOn(t *testing.T) {
 
 	f.must(begin, copyStep(2), copyStep(4))
 	rev := f.View().KV.Rev()
-	other := proto.Clone(begin).(*conclavepb.FollowStep)
-	other.Source = 78
+	otherSource := proto.Clone(begin).(*conclavepb.FollowStep)
+	otherSource.Source = 78
 
 	for name, c := range map[string]struct {
 		step *conclavepb.FollowStep
 		want error
 	}{
-		"another source":        {other, ErrFollowsOther},
+		"another source":        {otherSource, ErrFollowsOther},
 		"a copy that was taken": {copyStep(2), ErrFollowStep},
 		"its records":           {feedStep(&conclavepb.FollowFeed{Copy: 2}), ErrFollowStep},
 		"its end":               {copiedStep(2, 0), ErrFollowStep},
@@ -217,11 +217,11 @@ func TestFollow_refusesWhatDoesNotGoOn(t *testing.T) {
 }
 
 func TestFollow_needsAnEmptyCluster(t *testing.T) {
-	for name, msg := range map[Kind]proto.Message{
+	for kind, msg := range map[Kind]proto.Message{
 		KindPut: put("a", "b"), KindLeaseGrant: &pb.LeaseGrantRequest{ID: 5, TTL: 5}, KindRoleAdd: &pb.AuthRoleAddRequest{Name: "r"},
 	} {
 		f := newFollower(t, filepath.Join(t.TempDir(), "db"))
-		if err := f.ask(name, msg); err != nil {
+		if err := f.ask(kind, msg); err != nil {
 			t.Fatal(err)
 		}
 		if err := f.step(begin); !errors.Is(err, ErrNotEmpty) {
@@ -300,7 +300,7 @@ func TestFollow_deletedUser(t *testing.T) {
 
 // updates returns what a stream of watches has to deliver now: "+revision" or "-revision" for
 // each event, and the reason if a watch was canceled.
-func updates(t *testing.T, m *Machine, s *kv.Stream) (said []string) {
+func updates(t *testing.T, m *Machine, s *kv.Stream) (got []string) {
 	t.Helper()
 	m.Hub().Route()
 	for {
@@ -309,7 +309,7 @@ func updates(t *testing.T, m *Machine, s *kv.Stream) (said []string) {
 			t.Fatal(err)
 		}
 		if !ok {
-			return said
+			return got
 		}
 
 		for _, e := range u.Events {
@@ -317,10 +317,10 @@ func updates(t *testing.T, m *Machine, s *kv.Stream) (said []string) {
 			if e.Deleted() {
 				sign = "-"
 			}
-			said = append(said, fmt.Sprint(sign, e.Rev()))
+			got = append(got, fmt.Sprint(sign, e.Rev()))
 		}
 		if u.Kind == kv.Canceled {
-			said = append(said, fmt.Sprint("compacted ", u.Compacted))
+			got = append(got, fmt.Sprint("compacted ", u.Compacted))
 		}
 	}
 }
@@ -356,25 +356,25 @@ func TestFollow_watches(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	same := func(what string, want ...string) {
+	wantUpdates := func(description string, want ...string) {
 		t.Helper()
 		if got := updates(t, f.Machine, s); !slices.Equal(got, want) {
-			t.Errorf("%s: the watch saw %q, want %q", what, got, want)
+			t.Errorf("%s: the watch saw %q, want %q", description, got, want)
 		}
 	}
 
 	f.must(records(0, 1, recordAt(t, "a", 2, 0, false), recordAt(t, "b", 3, 0, false), recordAt(t, "a", 3, 1, true)))
-	same("events", "+2", "+3", "-3")
+	wantUpdates("events", "+2", "+3", "-3")
 
 	f.must(copyStep(2), records(2, 0, recordAt(t, "c", 4, 0, false)))
-	same("a part of a revision")
+	wantUpdates("a part of a revision")
 	f.must(records(2, 0, recordAt(t, "d", 4, 1, false)), copiedStep(2, -1))
-	same("the whole revision", "+4", "+4")
+	wantUpdates("the whole revision", "+4", "+4")
 
 	f.must(copyStep(3), records(3, 0, recordAt(t, "b", 5, 1<<29, true), recordAt(t, "e", 9, 0, false)))
-	same("a copy over a gap")
+	wantUpdates("a copy over a gap")
 	f.must(copiedStep(3, 8))
-	same("what was compacted", "compacted 8")
+	wantUpdates("what was compacted", "compacted 8")
 	if v := f.View().KV; v.Rev() != 9 || v.Len() != 3 {
 		t.Errorf("%d keys at revision %d", v.Len(), v.Rev())
 	}

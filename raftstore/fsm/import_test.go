@@ -55,11 +55,11 @@ func etcdFile(t testing.TB, minor int) string {
 			put("key", recordKeyOf(uint64(i), 0, false), enc)
 		}
 
-		gone, err := proto.Marshal(&mvccpb.KeyValue{Key: []byte("k1")})
+		tombstone, err := proto.Marshal(&mvccpb.KeyValue{Key: []byte("k1")})
 		if err != nil {
 			return err
 		}
-		put("key", recordKeyOf(40, 0, true), gone)
+		put("key", recordKeyOf(40, 0, true), tombstone)
 
 		put("meta", []byte("consistent_index"), binary.BigEndian.AppendUint64(nil, 77))
 		put("meta", []byte("scheduledCompactRev"), recordKeyOf(5, 0, false))
@@ -97,10 +97,10 @@ func etcdFile(t testing.TB, minor int) string {
 	return path
 }
 
-func recordKeyOf(main, sub uint64, gone bool) []byte {
+func recordKeyOf(main, sub uint64, tombstone bool) []byte {
 	k := binary.BigEndian.AppendUint64(nil, main)
 	k = binary.BigEndian.AppendUint64(append(k, '_'), sub)
-	if gone {
+	if tombstone {
 		k = append(k, 't')
 	}
 	return k
@@ -192,10 +192,10 @@ func TestImport_ofConclave(t *testing.T) {
 	send(t, m, path)
 	closeMachine(t, m)
 
-	was := get1(t, path)
+	before := get1(t, path)
 	found, err := Import(path, ImportOptions{Members: members(7), Bump: 1000})
-	if err != nil || found.Revision != was.Revision+1000 || found.Keys != was.Keys {
-		t.Fatalf("was %+v, became %+v, %v", was, found, err)
+	if err != nil || found.Revision != before.Revision+1000 || found.Keys != before.Keys {
+		t.Fatalf("was %+v, became %+v, %v", before, found, err)
 	}
 
 	m = openMachine(t, path)
@@ -284,7 +284,7 @@ func TestImport_refuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bolt := func(fill func(*bbolt.Tx) error) []byte {
+	buildFile := func(fill func(*bbolt.Tx) error) []byte {
 		path := filepath.Join(t.TempDir(), "db")
 		db, err := bbolt.Open(path, 0o600, nil)
 		if err != nil {
@@ -299,8 +299,8 @@ func TestImport_refuses(t *testing.T) {
 		}
 		return data
 	}
-	with := func(bucket string, k, v []byte) []byte {
-		return bolt(func(tx *bbolt.Tx) error {
+	withRecord := func(bucket string, k, v []byte) []byte {
+		return buildFile(func(tx *bbolt.Tx) error {
 			for _, name := range []string{"key", "meta", bucket} {
 				if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
 					return err
@@ -315,17 +315,17 @@ func TestImport_refuses(t *testing.T) {
 	}{
 		"nothing":           {nil, "is empty"},
 		"text":              {bytes.Repeat([]byte("no database "), 1000), "meta pages"},
-		"no buckets":        {bolt(func(*bbolt.Tx) error { return nil }), `bucket "key" is missing`},
-		"no key bucket":     {bolt(func(tx *bbolt.Tx) error { _, err := tx.CreateBucket([]byte("meta")); return err }), `bucket "key" is missing`},
-		"no meta bucket":    {bolt(func(tx *bbolt.Tx) error { _, err := tx.CreateBucket([]byte("key")); return err }), `bucket "meta" is missing`},
-		"no revision":       {with("key", []byte("k"), []byte("v")), "is not a valid revision"},
-		"no record":         {with("key", recordKeyOf(2, 0, false), []byte{0xff}), "cannot be decoded"},
-		"wrong revision":    {with("key", recordKeyOf(2, 0, false), []byte("\n\x01k\x18\x09")), "contains revision 9"},
-		"newer version":     {with("conclave", []byte("format"), []byte{9}), "newer version"},
+		"no buckets":        {buildFile(func(*bbolt.Tx) error { return nil }), `bucket "key" is missing`},
+		"no key bucket":     {buildFile(func(tx *bbolt.Tx) error { _, err := tx.CreateBucket([]byte("meta")); return err }), `bucket "key" is missing`},
+		"no meta bucket":    {buildFile(func(tx *bbolt.Tx) error { _, err := tx.CreateBucket([]byte("key")); return err }), `bucket "meta" is missing`},
+		"no revision":       {withRecord("key", []byte("k"), []byte("v")), "is not a valid revision"},
+		"no record":         {withRecord("key", recordKeyOf(2, 0, false), []byte{0xff}), "cannot be decoded"},
+		"wrong revision":    {withRecord("key", recordKeyOf(2, 0, false), []byte("\n\x01k\x18\x09")), "contains revision 9"},
+		"newer version":     {withRecord("conclave", []byte("format"), []byte{9}), "newer version"},
 		"flipped in a page": {flipped(good, int(binary.NativeEndian.Uint64(good[32:]))*os.Getpagesize()+8), "at byte"},
 	}
-	whole := int(get1(t, fileOf(t, good)).Size) // behind it there is nothing
-	for size := 512; size < whole; size += 1 + whole/60 {
+	usedSize := int(get1(t, fileOf(t, good)).Size) // behind it there is nothing
+	for size := 512; size < usedSize; size += 1 + usedSize/60 {
 		files[fmt.Sprintf("cut at %d", size)] = struct {
 			data []byte
 			want string
@@ -357,20 +357,20 @@ func TestImport_flippedBitsOfRealSnapshots(t *testing.T) {
 		good := realSnapshot(t, minor)
 		refused := 0
 		step := testkit.Cases(1409, 211)
-		for at := 3; at < len(good); at += step {
-			path := fileOf(t, flipped(good, at))
-			_, told := InspectSnapshot(path)
+		for offset := 3; offset < len(good); offset += step {
+			path := fileOf(t, flipped(good, offset))
+			_, statusErr := InspectSnapshot(path)
 			_, err := Import(path, ImportOptions{Members: members(1)})
 			if err == nil {
-				if told != nil {
-					t.Errorf("%s, flipped at byte %d: imported, and status says %v", minor, at, told)
+				if statusErr != nil {
+					t.Errorf("%s, flipped at byte %d: imported, and status says %v", minor, offset, statusErr)
 				}
 				closeMachine(t, openMachine(t, path))
 				continue
 			}
 
 			if refused++; !errors.Is(err, ErrNotSnapshot) || strings.Contains(err.Error(), "\n") {
-				t.Errorf("%s, flipped at byte %d: %v", minor, at, err)
+				t.Errorf("%s, flipped at byte %d: %v", minor, offset, err)
 			}
 		}
 

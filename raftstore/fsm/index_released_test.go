@@ -65,9 +65,9 @@ func TestSaveIndex_released(t *testing.T) {
 
 	program := released.First.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": releasedDriver})
 	x := newIndexed(t)
-	for _, how := range []string{"CRASH=1", "", "DEFRAGMENT=1"} {
-		if n := x.loadsAfter(program, how); n < 50 {
-			t.Errorf("%q: only %d records were read", how, n)
+	for _, envVar := range []string{"CRASH=1", "", "DEFRAGMENT=1"} {
+		if n := x.loadsAfter(program, envVar); n < 50 {
+			t.Errorf("%q: only %d records were read", envVar, n)
 		}
 
 		x.at = x.m.Applied()
@@ -76,7 +76,7 @@ func TestSaveIndex_released(t *testing.T) {
 		x.write(10)
 		x.close()
 		if n := x.loads(); n > fewRecords {
-			t.Errorf("%q: %d records were read with a new index", how, n)
+			t.Errorf("%q: %d records were read with a new index", envVar, n)
 		}
 	}
 }

@@ -123,12 +123,12 @@ func TestSaveIndex_defragmentationCrash(t *testing.T) {
 	x.m = openMachine(t, x.path)
 
 	crashed := map[string]string{}
-	x.m.after = func(what string) {
+	x.m.after = func(step string) {
 		dir := t.TempDir()
 		if err := os.CopyFS(dir, os.DirFS(filepath.Dir(x.path))); err != nil {
 			t.Error(err)
 		}
-		crashed[what] = filepath.Join(dir, "db")
+		crashed[step] = filepath.Join(dir, "db")
 	}
 
 	x.remove("key-3")
@@ -139,10 +139,10 @@ func TestSaveIndex_defragmentationCrash(t *testing.T) {
 	if len(crashed) < 5 {
 		t.Fatalf("only %d steps", len(crashed))
 	}
-	for what, path := range crashed {
+	for step, path := range crashed {
 		y := &indexed{t: t, path: path, want: x.want}
 		if n := y.loads(); n > fewRecords {
-			t.Errorf("%d records were read after a crash with the %s", n, what)
+			t.Errorf("%d records were read after a crash with the %s", n, step)
 		}
 	}
 }
@@ -239,29 +239,29 @@ func (x *indexed) rewrite() {
 		x.t.Fatal(err)
 	}
 
-	last := 0
+	targetTxID := 0
 	copyAll := func(old, tx *bbolt.Tx) error {
-		last = old.ID()
+		targetTxID = old.ID()
 		return old.ForEach(func(name []byte, b *bbolt.Bucket) error {
-			made, err := tx.CreateBucket(name)
+			copied, err := tx.CreateBucket(name)
 			if err != nil {
 				return err
 			}
-			return errors.Join(made.SetSequence(b.Sequence()), b.ForEach(made.Put))
+			return errors.Join(copied.SetSequence(b.Sequence()), b.ForEach(copied.Put))
 		})
 	}
 	err = from.View(func(old *bbolt.Tx) error {
 		return to.Update(func(tx *bbolt.Tx) error { return copyAll(old, tx) })
 	})
 
-	for err == nil && last > 0 {
+	for err == nil && targetTxID > 0 {
 		err = to.Update(func(tx *bbolt.Tx) error {
 			at, err := loadPosition(tx)
-			if at.index++; tx.ID() == last {
-				last = 0
+			if at.index++; tx.ID() == targetTxID {
+				targetTxID = 0
 			}
 			first, _ := tx.Bucket([]byte("key")).Cursor().First()
-			if last == 0 {
+			if targetTxID == 0 {
 				err = errors.Join(err, tx.Bucket([]byte("key")).Delete(first))
 			}
 			return errors.Join(err, at.write(tx))
@@ -329,12 +329,12 @@ func TestSaveIndex_crash(t *testing.T) {
 	x.write(200)
 
 	crashed := map[string]string{}
-	x.m.after = func(what string) {
+	x.m.after = func(step string) {
 		dir := t.TempDir()
 		if err := os.CopyFS(dir, os.DirFS(filepath.Dir(x.path))); err != nil {
 			t.Error(err)
 		}
-		crashed[what] = filepath.Join(dir, "db")
+		crashed[step] = filepath.Join(dir, "db")
 	}
 
 	x.save()
@@ -344,10 +344,10 @@ func TestSaveIndex_crash(t *testing.T) {
 	}
 	x.close()
 
-	for what, most := range map[string]int{"index written": 250, "index renamed": 1000} {
-		y := &indexed{t: t, path: crashed[what], want: x.want}
-		if n := y.loads(); n < 200 || n > most {
-			t.Errorf("%d records were read after a crash with the %s", n, what)
+	for step, maxRecords := range map[string]int{"index written": 250, "index renamed": 1000} {
+		y := &indexed{t: t, path: crashed[step], want: x.want}
+		if n := y.loads(); n < 200 || n > maxRecords {
+			t.Errorf("%d records were read after a crash with the %s", n, step)
 		}
 	}
 	if n := x.loads(); n > 1 {

@@ -45,11 +45,11 @@ func TestPages_read(t *testing.T) {
 	for name, damage := range leafDamages {
 		t.Run(name, func(t *testing.T) {
 			x.t = t
-			for what, read := range map[string]func() error{
+			for operation, read := range map[string]func() error{
 				"range": func() error {
 					got, damaged := x.readAll()
-					for rev, answer := range got {
-						if !proto.Equal(answer, want[rev]) {
+					for rev, resp := range got {
+						if !proto.Equal(resp, want[rev]) {
 							t.Errorf("another response at revision %d", rev)
 						}
 					}
@@ -64,7 +64,7 @@ func TestPages_read(t *testing.T) {
 				x.m = openMachine(t, x.path)
 
 				if err := read(); !errors.Is(err, kv.ErrCorrupt) {
-					t.Errorf("%s: %v", what, err)
+					t.Errorf("%s: %v", operation, err)
 				}
 				x.wantDamage(x.m.CheckPages(func() error { return errors.New("it went on") }))
 				x.m.file.Load().close()

@@ -23,11 +23,11 @@ func attributes(id uint64, level uint32) *conclavepb.Attributes {
 }
 
 // raiseLevel applies a new level after the attributes of some members.
-func raiseLevel(t *testing.T, m *Machine, told ...*conclavepb.Attributes) {
+func raiseLevel(t *testing.T, m *Machine, published ...*conclavepb.Attributes) {
 	t.Helper()
 	m.Configure(1, 1, members(1, 2))
 	var parts []any
-	for _, a := range told {
+	for _, a := range published {
 		parts = append(parts, KindAttributes, a)
 	}
 	parts = append(parts, KindFeatureLevel, &conclavepb.FeatureLevel{Level: newer})

@@ -151,13 +151,13 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 			}
 			m.Command(uint64(i+1), 2, entries[i-1])
 		}
-		one := openMachine(t, filepath.Join(t.TempDir(), "db"))
+		reference := openMachine(t, filepath.Join(t.TempDir(), "db"))
 		for i := range len(entries) + 1 {
-			apply(one, i)
-			one.Publish()
+			apply(reference, i)
+			reference.Publish()
 		}
-		want := hashOf(t, one)
-		if err := one.Close(); err != nil {
+		want := hashOf(t, reference)
+		if err := reference.Close(); err != nil {
 			t.Fatal(err)
 		}
 

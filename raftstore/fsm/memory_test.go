@@ -15,7 +15,7 @@ func TestMachine_scaledCommits(t *testing.T) {
 		transactions uint64
 	}{
 		{nil, false, 1},
-		{func(ample int64) int64 { return ample / 64 }, true, 4},
+		{func(unscaled int64) int64 { return unscaled / 64 }, true, 4},
 	} {
 		m, err := Open(Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 64 << 20, Scale: tt.scale})
 		if err != nil {
@@ -26,12 +26,12 @@ func TestMachine_scaledCommits(t *testing.T) {
 		commit(t, m)
 
 		<-applyInBackground(t, m, 10, 256<<10)
-		_, due := m.Pending()
+		_, commitDue := m.Pending()
 		before := m.file.Load().txn
 		commit(t, m)
 
-		if n := m.file.Load().txn - before; n != tt.transactions || due != tt.due {
-			t.Errorf("%d transactions and due %v, want %d and %v", n, due, tt.transactions, tt.due)
+		if n := m.file.Load().txn - before; n != tt.transactions || commitDue != tt.due {
+			t.Errorf("%d transactions and due %v, want %d and %v", n, commitDue, tt.transactions, tt.due)
 		}
 		if index, _ := m.Synced().Position(); index != m.Applied() || m.Backlog() != 0 {
 			t.Errorf("synced to %d of %d, and %d bytes wait", index, m.Applied(), m.Backlog())

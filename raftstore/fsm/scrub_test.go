@@ -43,7 +43,7 @@ func TestScrub_findsValuesThatAreThenRestored(t *testing.T) {
 	m := scrubbed(t)
 	want, err := m.HashKV(0)
 	succeeds(t, err)
-	good := scrubbed(t)
+	intact := scrubbed(t)
 	raw, err := os.ReadFile(m.Path())
 	succeeds(t, err)
 	file, err := os.OpenFile(m.Path(), os.O_WRONLY, 0)
@@ -57,12 +57,12 @@ func TestScrub_findsValuesThatAreThenRestored(t *testing.T) {
 		t.Fatalf("found %v", found)
 	}
 	id := string(found[0].ID)
-	aside, err := m.MarkMissing([]string{id})
+	asidePath, err := m.MarkMissing([]string{id})
 	succeeds(t, err)
-	if kept, err := os.ReadFile(aside); !bytes.Contains(kept, []byte("scrub/599")) || m.Unreadable()[0].Kind != kv.MissingValue {
+	if kept, err := os.ReadFile(asidePath); !bytes.Contains(kept, []byte("scrub/599")) || m.Unreadable()[0].Kind != kv.MissingValue {
 		t.Fatalf("set aside %.50q, %v; unreadable: %v", kept, err, m.Unreadable())
 	}
-	record, err := good.ReadValue(found[0].ID, found[0].Key)
+	record, err := intact.ReadValue(found[0].ID, found[0].Key)
 	succeeds(t, err)
 	for _, want := range []int{1, 0} {
 		if n, _, err := m.RestoreValues(map[string][]byte{id: record}); n != want || err != nil {

@@ -15,7 +15,7 @@ func TestMembers_size(t *testing.T) {
 		index++
 		m.Command(index, 1, entryOf(t, 1, index, parts...))
 	}
-	want := func(when string, size int) {
+	wantSize := func(when string, size int) {
 		t.Helper()
 		if m.Publish(); m.View().Members.Size() != size {
 			t.Errorf("%s: the size is %d, want %d", when, m.View().Members.Size(), size)
@@ -23,22 +23,22 @@ func TestMembers_size(t *testing.T) {
 	}
 	m.Configure(index, 1, members(1))
 	apply(KindAttributes, attributes(1, NewestLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: NewestLevel})
-	want("at first", 0)
+	wantSize("at first", 0)
 	apply(KindClusterSize, &conclavepb.ClusterSize{Size: 3, Seed: true})
-	want("after the seed", 3)
+	wantSize("after the seed", 3)
 	apply(KindClusterSize, &conclavepb.ClusterSize{Size: 1, Seed: true})
-	want("after a second seed", 3)
+	wantSize("after a second seed", 3)
 	commit(t, m)
 	apply(KindClusterSize, &conclavepb.ClusterSize{Size: 5})
-	want("after a resize", 5)
+	wantSize("after a resize", 5)
 	closeMachine(t, m)
 
 	m = openMachine(t, path)
-	want("after a restart", 5)
+	wantSize("after a restart", 5)
 	index++
 	m.Configure(index, 1, members(1, 2))
 	apply(KindAttributes, attributes(2, NewestLevel))
-	want("after a member has joined", 5)
+	wantSize("after a member has joined", 5)
 	commit(t, m)
 	snapshot := filepath.Join(t.TempDir(), "copy")
 	send(t, m, snapshot)
@@ -49,7 +49,7 @@ func TestMembers_size(t *testing.T) {
 	}
 	m = openMachine(t, snapshot)
 	defer closeMachine(t, m)
-	want("after a restore", 0)
+	wantSize("after a restore", 0)
 }
 
 func TestMembers_resized(t *testing.T) {

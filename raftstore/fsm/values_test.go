@@ -98,25 +98,25 @@ func sameHashes(t *testing.T, when string, a, b *Machine) {
 func TestCompressValues_amongMembers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	early := openPacking(t, filepath.Join(dir, "early"), true, PackedLevel-1)
-	feedObjects(t, early, 1, 50)
-	if packed, _, dictionaries := packedRecords(t, early); packed+dictionaries != 0 {
+	belowLevel := openPacking(t, filepath.Join(dir, "early"), true, PackedLevel-1)
+	feedObjects(t, belowLevel, 1, 50)
+	if packed, _, dictionaries := packedRecords(t, belowLevel); packed+dictionaries != 0 {
 		t.Errorf("below the level, %d records are compressed", packed)
 	}
-	closeMachine(t, early)
+	closeMachine(t, belowLevel)
 
 	plain := openPacking(t, filepath.Join(dir, "a"), false, PackedLevel)
-	packs := openPacking(t, filepath.Join(dir, "b"), true, PackedLevel)
-	for _, m := range []*Machine{plain, packs} {
+	compressing := openPacking(t, filepath.Join(dir, "b"), true, PackedLevel)
+	for _, m := range []*Machine{plain, compressing} {
 		feedObjects(t, m, 1, 900)
 	}
-	if packed, all, dictionaries := packedRecords(t, packs); packed != all || dictionaries != 1 {
+	if packed, all, dictionaries := packedRecords(t, compressing); packed != all || dictionaries != 1 {
 		t.Fatalf("%d of %d records are compressed, with %d dictionaries", packed, all, dictionaries)
 	}
 	if packed, _, dictionaries := packedRecords(t, plain); packed+dictionaries != 0 {
 		t.Errorf("%d records are compressed without the option", packed)
 	}
-	sameHashes(t, "at first", plain, packs)
+	sameHashes(t, "at first", plain, compressing)
 
 	exchange := func(when string, from, to *Machine) {
 		path := filepath.Join(t.TempDir(), "sent")
@@ -132,18 +132,18 @@ func TestCompressValues_amongMembers(t *testing.T) {
 			t.Fatal(err)
 		}
 		i := to.Applied()
-		for _, m := range []*Machine{plain, packs} {
+		for _, m := range []*Machine{plain, compressing} {
 			feedObjects(t, m, i+1, i+100)
 		}
-		sameHashes(t, when, plain, packs)
+		sameHashes(t, when, plain, compressing)
 	}
-	exchange("after a plain member got compressed values", packs, plain)
+	exchange("after a plain member got compressed values", compressing, plain)
 	if packed, all, _ := packedRecords(t, plain); packed != all-100 {
 		t.Errorf("%d of %d records are compressed, of which 100 are new", packed, all)
 	}
-	exchange("after a member that compresses got some plain ones", plain, packs)
+	exchange("after a member that compresses got some plain ones", plain, compressing)
 	closeMachine(t, plain)
-	closeMachine(t, packs)
+	closeMachine(t, compressing)
 }
 
 // A defragmentation gives all values the form that the option asks for, while others are written. A
@@ -154,8 +154,8 @@ func TestCompressValues_defragment(t *testing.T) {
 
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
-	twin := openPacking(t, filepath.Join(dir, "twin"), false, PackedLevel)
-	feedObjects(t, twin, 1, 1000)
+	reference := openPacking(t, filepath.Join(dir, "twin"), false, PackedLevel)
+	feedObjects(t, reference, 1, 1000)
 	m := openPacking(t, path, false, PackedLevel)
 	feedObjects(t, m, 1, 1000)
 
@@ -179,14 +179,14 @@ func TestCompressValues_defragment(t *testing.T) {
 		mustDefragment(t, m, func() {
 			i := m.Applied()
 			feedObjects(t, m, i+1, i+100)
-			feedObjects(t, twin, i+1, i+100)
+			feedObjects(t, reference, i+1, i+100)
 		})
 
 		packed, all, dictionaries := packedRecords(t, m)
 		if (compress && (packed != all || dictionaries != 1)) || (!compress && packed+dictionaries != 0) {
 			t.Errorf("compress %v: %d of %d records are compressed, with %d dictionaries", compress, packed, all, dictionaries)
 		}
-		sameHashes(t, fmt.Sprint("compress ", compress), m, twin)
+		sameHashes(t, fmt.Sprint("compress ", compress), m, reference)
 		if v, err := get(before, "/registry/pods/7", 0); err != nil || len(v) < 300 {
 			t.Errorf("a view from before: %d bytes, %v", len(v), err)
 		}
@@ -194,7 +194,7 @@ func TestCompressValues_defragment(t *testing.T) {
 	}
 
 	closeMachine(t, m)
-	closeMachine(t, twin)
+	closeMachine(t, reference)
 }
 
 // A cluster restored from a file with compressed values begins at their feature level. Then no member
@@ -222,11 +222,11 @@ func TestImport_compressedValues(t *testing.T) {
 	if _, err := Import(path, ImportOptions{Members: members(1)}); err != nil {
 		t.Fatal(err)
 	}
-	again := openMachine(t, path)
-	if got, err := again.HashKV(0); err != nil || got != hash || again.View().Level != PackedLevel {
-		t.Errorf("restored at level %d with the hash %+v, %v", again.View().Level, got, err)
+	restoredMachine := openMachine(t, path)
+	if got, err := restoredMachine.HashKV(0); err != nil || got != hash || restoredMachine.View().Level != PackedLevel {
+		t.Errorf("restored at level %d with the hash %+v, %v", restoredMachine.View().Level, got, err)
 	}
-	closeMachine(t, again)
+	closeMachine(t, restoredMachine)
 	closeMachine(t, m)
 
 	if _, err := Open(Options{Path: path, Level: PackedLevel - 1, Log: zerolog.Nop()}); !errors.Is(err, ErrNewerFormat) {

@@ -37,7 +37,7 @@ func tcpEnds(t *testing.T) (ours *directConn, theirs net.Conn) {
 // fill writes without blocking until the socket's buffer is full, and returns all bytes that it wrote.
 func fill(t *testing.T, conn io.Writer, d *directConn) []byte {
 	t.Helper()
-	var given []byte
+	var written []byte
 	d.setNonblocking(true)
 	defer d.setNonblocking(false)
 	for i := 0; !d.pending(); i++ {
@@ -49,15 +49,15 @@ func fill(t *testing.T, conn io.Writer, d *directConn) []byte {
 		if took := time.Since(start); took > testTimeout {
 			t.Fatalf("a non-blocking write took %v", took)
 		}
-		given = append(given, piece...)
+		written = append(written, piece...)
 	}
-	return given
+	return written
 }
 
 // A non-blocking write never waits. Bytes that the socket did not accept are sent later, in order.
 func TestDirectConn_keepsTheRestInOrder(t *testing.T) {
 	ours, theirs := tcpEnds(t)
-	given := fill(t, ours, ours)
+	written := fill(t, ours, ours)
 
 	after := []byte("after")
 	var writer sync.WaitGroup
@@ -73,8 +73,8 @@ func TestDirectConn_keepsTheRestInOrder(t *testing.T) {
 
 	got, err := io.ReadAll(theirs)
 	writer.Wait()
-	if err != nil || !bytes.Equal(got, append(given, after...)) {
-		t.Errorf("%d of %d bytes arrived, want all of them unchanged (%v)", len(got), len(given)+len(after), err)
+	if err != nil || !bytes.Equal(got, append(written, after...)) {
+		t.Errorf("%d of %d bytes arrived, want all of them unchanged (%v)", len(got), len(written)+len(after), err)
 	}
 	if ours.pending() {
 		t.Error("unsent bytes remain")
@@ -99,7 +99,7 @@ func TestDirectConn_belowTLS(t *testing.T) {
 	}
 	shake.Wait()
 
-	given := fill(t, server, ours)
+	written := fill(t, server, ours)
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		if _, err := server.Write([]byte("after")); err != nil {
@@ -110,8 +110,8 @@ func TestDirectConn_belowTLS(t *testing.T) {
 
 	got, err := io.ReadAll(client)
 	writer.Wait()
-	if err != nil || !bytes.Equal(got, append(given, "after"...)) {
-		t.Errorf("%d of %d bytes arrived, want all of them unchanged (%v)", len(got), len(given)+5, err)
+	if err != nil || !bytes.Equal(got, append(written, "after"...)) {
+		t.Errorf("%d of %d bytes arrived, want all of them unchanged (%v)", len(got), len(written)+5, err)
 	}
 }
 

@@ -91,8 +91,8 @@ func FuzzFrame(tf *testing.F) {
 			if total > len(b) {
 				t.Fatalf("%d bytes of frames from %d", total, len(b))
 			}
-			again := sealed(t, got.typ, got.ID, got.Kind, got.wait, got.Payload)
-			if _, err := readFrame(bufio.NewReader(bytes.NewReader(again))); err != nil {
+			resealed := sealed(t, got.typ, got.ID, got.Kind, got.wait, got.Payload)
+			if _, err := readFrame(bufio.NewReader(bytes.NewReader(resealed))); err != nil {
 				t.Fatal(err)
 			}
 		}

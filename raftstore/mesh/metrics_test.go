@@ -54,7 +54,7 @@ func TestMesh_metrics(t *testing.T) {
 	}
 	testkit.Until(t, "a round trip is measured", func() bool { return statusOf(a, 0xb2).RTT > 0 })
 
-	least := map[string]float64{
+	minimums := map[string]float64{
 		"peer_sent_bytes_total{To=b2}": 10, "peer_received_bytes_total{From=b2}": 10,
 		"peer_sent_failures_total{To=b2}": 0, "peer_received_failures_total{From=b2}": 0,
 		"peer_round_trip_time_seconds{To=b2}":          1,
@@ -63,19 +63,19 @@ func TestMesh_metrics(t *testing.T) {
 		"known_peers{Local=a1,Remote=a1}":              1, "known_peers{Local=a1,Remote=b2}": 1,
 	}
 	got := series(t, reg)
-	for _, name := range slices.Sorted(maps.Keys(least)) {
-		if value, ok := got[name]; !ok || value < least[name] {
-			t.Errorf("%s is %v (%v), want at least %v", name, value, ok, least[name])
+	for _, name := range slices.Sorted(maps.Keys(minimums)) {
+		if value, ok := got[name]; !ok || value < minimums[name] {
+			t.Errorf("%s is %v (%v), want at least %v", name, value, ok, minimums[name])
 		}
 	}
-	if len(got) != len(least) {
+	if len(got) != len(minimums) {
 		t.Errorf("there are %v", slices.Sorted(maps.Keys(got)))
 	}
 
 	b.Close()
 	testkit.Until(t, "the peer is counted out", func() bool {
-		now := series(t, reg)
-		return now["active_peers{Local=a1,Remote=b2}"] == 0 && now["disconnected_peers_total{Local=a1,Remote=b2}"] == 1
+		current := series(t, reg)
+		return current["active_peers{Local=a1,Remote=b2}"] == 0 && current["disconnected_peers_total{Local=a1,Remote=b2}"] == 1
 	})
 
 	const failures = "peer_sent_failures_total{To=b2}"

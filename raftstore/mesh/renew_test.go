@@ -72,16 +72,16 @@ func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []er
 const kindLate Kind = 78
 
 // rotating issues a mesh certificates of the given lifetime, and renews each one halfway through it.
-func (ca *testCA) rotating(t *testing.T, id uint64, life time.Duration) func(*Config) {
+func (ca *testCA) rotating(t *testing.T, id uint64, lifetime time.Duration) func(*Config) {
 	var mu sync.Mutex
 	var cert tls.Certificate
-	var made time.Time
+	var issuedAt time.Time
 	current := func() tls.Certificate {
 		mu.Lock()
 		defer mu.Unlock()
-		if time.Since(made) > life/2 {
-			cert = ca.member(t, id, life)
-			made = time.Now()
+		if time.Since(issuedAt) > lifetime/2 {
+			cert = ca.member(t, id, lifetime)
+			issuedAt = time.Now()
 		}
 		return cert
 	}
@@ -105,7 +105,7 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t, "the race detector is too slow for certificates that end after seconds")
 
-	for name, lives := range map[string][2]time.Duration{
+	for name, lifetimes := range map[string][2]time.Duration{
 		"the answering side's": {time.Hour, 6 * time.Second},
 		"the dialling side's":  {6 * time.Second, time.Hour},
 	} {
@@ -113,27 +113,27 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 			t.Parallel()
 			stalls := testkit.MeasureStalls(t)
 			ca := newTestCA(t)
-			a, _ := tcpMesh(t, 1, ca.rotating(t, 1, lives[0]))
-			b, urlB := tcpMesh(t, 2, ca.rotating(t, 2, lives[1]))
+			a, _ := tcpMesh(t, 1, ca.rotating(t, 1, lifetimes[0]))
+			b, urlB := tcpMesh(t, 2, ca.rotating(t, 2, lifetimes[1]))
 			a.SetPeers(map[uint64][]string{2: {https(urlB)}})
 			testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound && statusOf(b, 1).Inbound })
 
 			since := statusOf(a, 2).Since
 			stop := traffic(t, a, b)
-			before := outboundTo(a, 2)
+			previous := outboundTo(a, 2)
 			var failures []error
 			for i := range 3 {
 				testkit.Until(t, "the next connection", func() bool {
-					now := outboundTo(a, 2)
-					return now != nil && now != before
+					current := outboundTo(a, 2)
+					return current != nil && current != previous
 				})
-				testkit.Until(t, "the former one was handed over", func() bool { return before.endCause() != nil })
-				if cause := before.endCause(); !errors.Is(cause, errRetired) {
+				testkit.Until(t, "the former one was handed over", func() bool { return previous.endCause() != nil })
+				if cause := previous.endCause(); !errors.Is(cause, errRetired) {
 					failures = append(failures, fmt.Errorf("connection %d ended: %w", i, cause))
 				}
 				testkit.Until(t, "it is connected", func() bool {
-					before = outboundTo(a, 2)
-					return before != nil
+					previous = outboundTo(a, 2)
+					return previous != nil
 				})
 			}
 
@@ -312,13 +312,13 @@ func TestMesh_comesBackElsewhere(t *testing.T) {
 	urlA := statusOf(b, 1).URLs[0]
 	b.Close()
 	testkit.Until(t, "gone", func() bool { p := statusOf(a, 2); return !p.Inbound && !p.Outbound })
-	back, _ := tcpMesh(t, 2, nil) // another port
-	back.SetPeers(map[uint64][]string{1: {urlA}})
-	testkit.Until(t, "it is back", func() bool { return statusOf(back, 1).Outbound })
+	restarted, _ := tcpMesh(t, 2, nil) // another port
+	restarted.SetPeers(map[uint64][]string{1: {urlA}})
+	testkit.Until(t, "it is back", func() bool { return statusOf(restarted, 1).Outbound })
 	if err := call(t, a, 2, "over its own connection", testTimeout); err != nil {
 		t.Error(err)
 	}
-	if err := call(t, back, 1, "and the answer too", testTimeout); err != nil {
+	if err := call(t, restarted, 1, "and the answer too", testTimeout); err != nil {
 		t.Error(err)
 	}
 }

@@ -181,9 +181,9 @@ func TestMesh_quickAnswerDuringHandover(t *testing.T) {
 	b.HandleQuickly(kindEcho, func(from uint64, payload []byte) ([]byte, bool) {
 		p := b.Peer(from)
 		p.mu.Lock()
-		came := p.out
+		requestSession := p.out
 		p.mu.Unlock()
-		return payload, came.retire()
+		return payload, requestSession.retire()
 	})
 	if err := call(t, a, 2, "another way", testTimeout); err != nil {
 		t.Error(err)
@@ -264,7 +264,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 	defer cancel()
 
 	var calls sync.WaitGroup
-	drops := make(chan struct{})
+	dropsDone := make(chan struct{})
 	var answered atomic.Int32 // workers that got a response
 	for worker := range 8 {
 		calls.Go(func() {
@@ -275,7 +275,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 			n := 0
 			for i := 0; ctx.Err() == nil; i++ {
 				select {
-				case <-drops:
+				case <-dropsDone:
 					return
 				default:
 				}
@@ -300,12 +300,12 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 		before := outboundTo(a, 2)
 		p.drop()
 		testkit.Until(t, "reconnected", func() bool {
-			now := outboundTo(a, 2)
-			return now != nil && now != before
+			current := outboundTo(a, 2)
+			return current != nil && current != before
 		})
 	}
 
-	close(drops)
+	close(dropsDone)
 	calls.Wait()
 	if ctx.Err() != nil {
 		t.Fatalf("a call hung, or a worker was never answered: %d of 8 were", answered.Load())
@@ -359,8 +359,8 @@ func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
 	for range 8 { // more than queue and socket buffers hold
 		stuck.Go(func() {
 			_, err := a.Call(ctx, 3, kindEcho, large)
-			ended := errors.Is(ctx.Err(), context.Canceled) // the test has, early
-			if !errors.Is(err, ErrConnectionLost) && !errors.Is(err, ErrUnreachable) && !ended {
+			testEnded := errors.Is(ctx.Err(), context.Canceled) // the test has, early
+			if !errors.Is(err, ErrConnectionLost) && !errors.Is(err, ErrUnreachable) && !testEnded {
 				t.Errorf("call to the stuck member: %v", err)
 			}
 		})

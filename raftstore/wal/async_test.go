@@ -249,10 +249,10 @@ func TestLog_resetInterrupted(t *testing.T) {
 		must(t, s.StoreLogs(entries(1, 9, 1)))
 		must(t, s.Flush(nil))
 
-		var next *memoryDisk
+		var crashed *memoryDisk
 		b.hooks(nil, func(o string) error {
 			if o == op {
-				next = b.crash(false)
+				crashed = b.crash(false)
 			}
 			return nil
 		})
@@ -260,20 +260,20 @@ func TestLog_resetInterrupted(t *testing.T) {
 			t.Fatal("no crash")
 		}
 
-		again := openMemory(t, next, true)
-		first, last, _ := again.Span()
-		if op == opSet && (first != 1 || last != 9 || again.Start() != 0) {
-			t.Errorf("crash before the mark: %d to %d, start %d", first, last, again.Start())
+		reopened := openMemory(t, crashed, true)
+		first, last, _ := reopened.Span()
+		if op == opSet && (first != 1 || last != 9 || reopened.Start() != 0) {
+			t.Errorf("crash before the mark: %d to %d, start %d", first, last, reopened.Start())
 		}
-		if op == opDeleteRange && (first != 0 || again.Start() != 5 || again.Durable() != 5) {
-			t.Errorf("crash after the mark: %d to %d, start %d, durable %d", first, last, again.Start(), again.Durable())
+		if op == opDeleteRange && (first != 0 || reopened.Start() != 5 || reopened.Durable() != 5) {
+			t.Errorf("crash after the mark: %d to %d, start %d, durable %d", first, last, reopened.Start(), reopened.Durable())
 		}
 
-		must(t, again.Reset(5))
-		if err := again.StoreLogs(entries(7, 7, 2)); !errors.Is(err, errGap) {
+		must(t, reopened.Reset(5))
+		if err := reopened.StoreLogs(entries(7, 7, 2)); !errors.Is(err, errGap) {
 			t.Errorf("the log continues with 7 after 5: %v", err)
 		}
-		if err := again.StoreLogs(entries(6, 7, 2)); err != nil {
+		if err := reopened.StoreLogs(entries(6, 7, 2)); err != nil {
 			t.Errorf("the log does not continue: %v", err)
 		}
 	}

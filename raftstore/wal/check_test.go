@@ -28,34 +28,34 @@ func TestCheck_anyByte(t *testing.T) {
 		tried := 0
 		refused := 0
 		// A step of 1 takes minutes, and was tried.
-		for at := 0; at < used+600; at += 1 + rng.IntN(step) {
+		for offset := 0; offset < used+600; offset += 1 + rng.IntN(step) {
 			tried++
-			was := byte(0)
+			original := byte(0)
 			change := func(b []byte) []byte {
-				for at >= len(b) {
+				for offset >= len(b) {
 					return b
 				}
-				was = b[at]
+				original = b[offset]
 				switch rng.IntN(4) {
 				case 0:
-					b[at] = 0
+					b[offset] = 0
 				case 1:
-					b[at] = 0xff
+					b[offset] = 0xff
 				default:
-					b[at] ^= 1 << rng.IntN(8)
+					b[offset] ^= 1 << rng.IntN(8)
 				}
-				if b[at] == was {
-					b[at]++
+				if b[offset] == original {
+					b[offset]++
 				}
 				return b
 			}
 
 			s.with(t, file, change, func() {
-				what := fmt.Sprintf("%s, byte %d of %d, was %02x", file, at, used, was)
-				if s.outcome(t, what, file) != nil {
+				description := fmt.Sprintf("%s, byte %d of %d, was %02x", file, offset, used, original)
+				if s.outcome(t, description, file) != nil {
 					refused++
-				} else if at < used {
-					t.Errorf("%s: not noticed", what)
+				} else if offset < used {
+					t.Errorf("%s: not noticed", description)
 				}
 			})
 		}
@@ -71,25 +71,25 @@ func TestCheck_sectorsAndFiles(t *testing.T) {
 	last := s.lastBatch(t)
 	for _, file := range s.parts {
 		used := s.used(t, file)
-		for at := 0; at < used; at += sector {
+		for offset := 0; offset < used; offset += sector {
 			s.with(t, file, func(b []byte) []byte {
-				clear(b[at:min(at+sector, len(b))])
+				clear(b[offset:min(offset+sector, len(b))])
 				return b
 			}, func() {
-				if file == s.tailName() && at+sector > last {
+				if file == s.tailName() && offset+sector > last {
 					return // see tear; TestCheck_lastBatch
 				}
-				if s.outcome(t, fmt.Sprintf("%s without the sector at %d", file, at), file) == nil {
-					t.Errorf("%s: the zeroed sector at %d was not detected", file, at)
+				if s.outcome(t, fmt.Sprintf("%s without the sector at %d", file, offset), file) == nil {
+					t.Errorf("%s: the zeroed sector at %d was not detected", file, offset)
 				}
 			})
 		}
 
 		for _, size := range []int{0, 1, 31, 32, 511, used / 2, used - 1, used} {
 			s.with(t, file, func(b []byte) []byte { return b[:size] }, func() {
-				whole := s.outcome(t, fmt.Sprintf("%s cut to %d", file, size), file) == nil
-				if sealedOrMeta := file != s.tailName(); whole != (sealedOrMeta && size == used) {
-					t.Errorf("%s truncated to %d of %d: intact %v", file, size, used, whole)
+				intact := s.outcome(t, fmt.Sprintf("%s cut to %d", file, size), file) == nil
+				if sealedOrMeta := file != s.tailName(); intact != (sealedOrMeta && size == used) {
+					t.Errorf("%s truncated to %d of %d: intact %v", file, size, used, intact)
 				}
 			})
 		}
@@ -138,11 +138,11 @@ func TestCheck_sealedBeforeRotation(t *testing.T) {
 	}
 	must(t, err)
 
-	again := mustOpenSmall(t, copied)
-	must(t, again.StoreLogs(noise(rng, 6, 7, 1000)))
+	reopened := mustOpenSmall(t, copied)
+	must(t, reopened.StoreLogs(noise(rng, 6, 7, 1000)))
 	for i := uint64(1); i <= 7; i++ {
 		var l raft.Log
-		if err := again.disk.GetLog(i, &l); err != nil || l.Index != i {
+		if err := reopened.disk.GetLog(i, &l); err != nil || l.Index != i {
 			t.Errorf("entry %d: %v", i, err)
 		}
 	}

@@ -54,12 +54,12 @@ func TestEntry_everyField(t *testing.T) {
 		for _, l := range logs {
 			var got raft.Log
 			b := appendEntry(nil, l, synced)
-			at, err := decodeEntry(b, &got)
+			gotSynced, err := decodeEntry(b, &got)
 			if err != nil || !sameEntry(&got, l) {
 				t.Errorf("got %v, want %v: %v", got, *l, err)
 			}
-			if at != min(synced, l.Index) {
-				t.Errorf("entry %d was written when %d was durable, not %d: %v", l.Index, synced, at, err)
+			if gotSynced != min(synced, l.Index) {
+				t.Errorf("entry %d was written when %d was durable, not %d: %v", l.Index, synced, gotSynced, err)
 			}
 
 			clear(b)
@@ -142,8 +142,8 @@ func FuzzEntry(tf *testing.F) {
 			return
 		}
 
-		if again := appendEntry(nil, &l, synced); !bytes.Equal(again, b) {
-			t.Fatalf("%x is read as %v, which is written as %x: %v", b, l, again, err)
+		if encoded := appendEntry(nil, &l, synced); !bytes.Equal(encoded, b) {
+			t.Fatalf("%x is read as %v, which is written as %x: %v", b, l, encoded, err)
 		}
 	})
 }

@@ -52,14 +52,14 @@ func TestCheck_killedBeforeSync(t *testing.T) {
 			must(t, file.Close())
 
 			logs := mustOpenSmall(t, dir)
-			told := logs.Durable()
-			if err := logs.Flush(nil); err != nil || told != 4 {
-				t.Fatalf("durable up to %d: %v", told, err)
+			reportedDurable := logs.Durable()
+			if err := logs.Flush(nil); err != nil || reportedDurable != 4 {
+				t.Fatalf("durable up to %d: %v", reportedDurable, err)
 			}
 
 			faultdisktest.LosePower(t, disk)
-			if last, _ := mustOpenSmall(t, dir).LastIndex(); last < told {
-				t.Errorf("the log ends at %d, and %d was said to be durable", last, told)
+			if last, _ := mustOpenSmall(t, dir).LastIndex(); last < reportedDurable {
+				t.Errorf("the log ends at %d, and %d was said to be durable", last, reportedDurable)
 			}
 		})
 	}

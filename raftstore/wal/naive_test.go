@@ -77,16 +77,16 @@ func (n *naiveLog) Start() uint64 { return n.start }
 
 // line is something that raft might do next with this log.
 func (n *naiveLog) line(rng *rand.Rand) string {
-	within := func() uint64 { return n.first + rng.Uint64N(n.last-n.first+1) }
-	switch what := rng.IntN(10); {
-	case n.first > 0 && what == 0: // a conflict
+	randomIndex := func() uint64 { return n.first + rng.Uint64N(n.last-n.first+1) }
+	switch choice := rng.IntN(10); {
+	case n.first > 0 && choice == 0: // a conflict
 		n.term++
-		return fmt.Sprintln("remove", within(), n.last, 0)
-	case n.first > 0 && what == 1: // a truncation
-		return fmt.Sprintln("remove", n.first, within(), 0)
-	case n.first > 0 && what == 2 && rng.IntN(3) == 0: // an install
-		return fmt.Sprintln("reset", within()+rng.Uint64N(10), 0, 0)
-	case what == 3:
+		return fmt.Sprintln("remove", randomIndex(), n.last, 0)
+	case n.first > 0 && choice == 1: // a truncation
+		return fmt.Sprintln("remove", n.first, randomIndex(), 0)
+	case n.first > 0 && choice == 2 && rng.IntN(3) == 0: // an install
+		return fmt.Sprintln("reset", randomIndex()+rng.Uint64N(10), 0, 0)
+	case choice == 3:
 		return fmt.Sprintln("vote", rng.IntN(100), 0, 0)
 	default:
 		return fmt.Sprintln("store", n.last+1, n.last+1+rng.Uint64N(6), n.term)

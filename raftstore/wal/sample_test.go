@@ -147,13 +147,13 @@ func (s *sample) tailName() string { return s.parts[len(s.parts)-2] }
 
 // outcome opens the log in its current state. It returns nil if everything is there, and
 // ErrCorrupt if the log was refused with the name of the file. Any other result fails the test.
-func (s *sample) outcome(t *testing.T, what, file string) error {
+func (s *sample) outcome(t *testing.T, description, file string) error {
 	t.Helper()
 	logs, err := openSmall(t, s.dir)
 	if err != nil {
 		path := filepath.Join(s.dir, file)
 		if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), path+" at byte") || !strings.Contains(err.Error(), "--initial-cluster-state existing") {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", description, err)
 		}
 		return ErrCorrupt
 	}
@@ -162,18 +162,18 @@ func (s *sample) outcome(t *testing.T, what, file string) error {
 
 	first, last, _ := logs.Span()
 	if first != s.logs[0].Index || last != s.logs[len(s.logs)-1].Index {
-		t.Fatalf("%s: the log is %d to %d", what, first, last)
+		t.Fatalf("%s: the log is %d to %d", description, first, last)
 	}
 
 	for _, want := range s.logs {
 		var got raft.Log
 		if err := logs.GetLog(want.Index, &got); err != nil || !sameEntry(&got, want) {
-			t.Fatalf("%s: entry %d is %v: %v", what, want.Index, got, err)
+			t.Fatalf("%s: entry %d is %v: %v", description, want.Index, got, err)
 		}
 	}
 
 	if vote, err := logs.Get([]byte("LastVoteCand")); string(vote) != "candidate" {
-		t.Fatalf("%s: voted for %q: %v", what, vote, err)
+		t.Fatalf("%s: voted for %q: %v", description, vote, err)
 	}
 	return nil
 }
