@@ -42,12 +42,14 @@ func TestBatch_compactKeepsDeletionAtItsRevision(t *testing.T) {
 	f.put("k", "4")                     // 6
 	f.compact(5)
 	f.settle()
+
 	for rev, want := range map[revision]bool{{2, 0, false}: false, {4, 0, false}: false, {5, 0, true}: true, {6, 0, false}: true} {
 		if got := hasRecord(t, f.db, rev); got != want {
 			t.Errorf("record %v in the file: %v", rev, got)
 		}
 	}
 	f.check()
+
 	f.compact(6)
 	f.settle()
 	if hasRecord(t, f.db, revision{5, 0, true}) {
@@ -65,6 +67,7 @@ func TestBatch_compactKeepsNewestDeletion(t *testing.T) {
 	if !hasRecord(t, f.db, revision{3, 0, true}) || hasRecord(t, f.db, revision{2, 0, false}) {
 		t.Error("the file does not hold just the deletion")
 	}
+
 	f.open()
 	f.put("other", "1")
 	f.compact(4)
@@ -81,12 +84,14 @@ func TestOpen_newestRecordCompacted(t *testing.T) {
 	f.del("k", "") // 3
 	f.compact(3)
 	f.settle()
+
 	err := f.db.Update(func(tx *bbolt.Tx) error {
 		return tx.Bucket(bucketKey).Delete(appendRevKey(nil, revision{3, 0, true}))
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.saved = false // an index is not used after another program
 	f.open()
 	if v := f.s.View(); v.Rev() != 3 || v.CompactRev() != 3 || f.s.Pruning() {
@@ -109,6 +114,7 @@ func TestOpen_revisionAfterCrashInCompaction(t *testing.T) {
 				f.batch(func(*Batch) {})
 			}
 
+			// Crash after the four writes and cut batches of the compaction have reached the file.
 			f.flush(min(4+cut, len(f.queue)))
 			f.open()
 			if v := f.s.View(); v.Rev() != 5 || v.CompactRev() != 5 {
@@ -200,7 +206,7 @@ func TestStore_prunesInTheOrderOfTheFile(t *testing.T) {
 	f.batch(func(b *Batch) {
 		for i := range 3 * keys {
 			b.beginRequest()
-			b.put(fmt.Appendf(nil, "k%05d", i*7919%keys), nil, 0)
+			b.put(fmt.Appendf(nil, "k%05d", i*7919%keys), nil, 0) // a prime stride scatters the keys; each is written three times
 		}
 	})
 	f.del("k00100", "k00200")
@@ -214,6 +220,7 @@ func TestStore_prunesInTheOrderOfTheFile(t *testing.T) {
 		drops = append(drops, c.drops...)
 	}
 
+	// Two old versions of every key, and the last version and the tombstone of the 100 deleted keys.
 	if want := 2*keys + 2*100; len(drops) != want {
 		t.Errorf("%d records were removed, want %d", len(drops), want)
 	}
@@ -233,11 +240,13 @@ func TestStore_prunesBesideFrequentCompactions(t *testing.T) {
 	for i := range 40 {
 		f.put(fmt.Sprint("k", i%20), "")
 	}
+
 	first := f.s.View().Rev()
 	for range 20 {
 		f.compact(f.s.View().Rev())
 		f.put("other", "")
 	}
+
 	if f.flushAll(); f.s.CompactedOnDisk() < first {
 		t.Errorf("compacted on disk to %d, want %d or more", f.s.CompactedOnDisk(), first)
 	}
@@ -285,6 +294,7 @@ func TestTree_shrinksWithItsKeys(t *testing.T) {
 				b.put(fmt.Appendf(nil, "%09d", i*500+j), nil, 0)
 			}
 		})
+		// Keep only the keys of the last four rounds.
 		if i >= 4 {
 			f.del(fmt.Sprintf("%09d", (i-4)*500), fmt.Sprintf("%09d", (i-3)*500))
 		}
@@ -315,6 +325,7 @@ func TestStore_prunesApart(t *testing.T) {
 	if !f.s.Pruning() || !hasRecord(t, f.db, revision{2, 0, false}) {
 		t.Error("a batch pruned")
 	}
+
 	for f.s.Pruning() {
 		_, c := f.s.Prune()
 		f.queue = append(f.queue, c)
@@ -326,8 +337,7 @@ func TestStore_prunesApart(t *testing.T) {
 	f.check()
 }
 
-// Operations are counted as in etcd: those in transactions too, whether somebody waits for the
-// answer or not.
+// Operations are counted as in etcd, including those in transactions, whether or not a response is built.
 func TestCounts_operations(t *testing.T) {
 	var c Counts
 	f := newFixture(t, Options{Counts: &c})

@@ -29,7 +29,7 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 		for i := 0; i < keys; i += 500 {
 			f.batch(func(b *Batch) {
 				for j := range 500 {
-					k := key((i + j) * 7919 % keys)
+					k := key((i + j) * 7919 % keys) // a prime stride visits every key once, out of order
 					leaseOf[k] = rnd.Int64N(3)
 					if _, err := b.Put(&pb.PutRequest{Key: []byte(k), Lease: leaseOf[k]}, None); err != nil {
 						t.Fatal(err)
@@ -65,6 +65,7 @@ func TestBatch_deleteLongRanges(t *testing.T) {
 			}
 		}
 
+		// Revoking a lease deletes all its keys in one revision, in key order.
 		rev := f.s.View().Rev()
 		n := len(f.s.View().LeaseKeys(1))
 		v := f.batch(func(b *Batch) {

@@ -169,6 +169,7 @@ func FuzzEnvelope_damaged(tf *testing.F) {
 		f.Add(stored)
 		written[string(stored)] = s.mark != markMissing && s.mark != markLost
 	}
+
 	f.Fuzz(func(t *testing.T, stored []byte) {
 		err := VerifyRecord(appendRevKey(nil, r), stored)
 		if _, isDamage := errors.AsType[*Damage](err); (err == nil) != written[string(stored)] || (err != nil && !isDamage) {

@@ -44,7 +44,7 @@ func (f *hubFixture) watching(spec Watch) (*Stream, *watch) {
 	return s, s.watches[id]
 }
 
-// rest takes all updates of a stream.
+// rest drains a stream, and returns the events of all its updates.
 func (f *hubFixture) rest(s *Stream) (all []*Event) {
 	f.t.Helper()
 	for {
@@ -340,7 +340,7 @@ func TestStream_rest(t *testing.T) {
 		}
 	}
 
-	woken()
+	woken() // discards any earlier signal
 	f.putAndRoute("k", "1")
 	if !woken() || s.Ready() != 1 || len(f.rest(s)) != 1 {
 		t.Error("not woken for an event")
@@ -423,6 +423,7 @@ func TestStream_createdComesFirst(t *testing.T) {
 
 	const watches = 1000
 	served := make(chan int64, 1)
+	// Create one watch at a time, and cancel it once the loop below has received its events.
 	var creating sync.WaitGroup
 	creating.Go(func() {
 		for range watches {

@@ -28,7 +28,7 @@ func recordsOf(t *testing.T, db *bbolt.DB) (records []Record) {
 	return records
 }
 
-// sameHistory compares the hashes and answers of two stores at all revisions.
+// sameHistory compares the revisions and key counts of two stores, and their hashes at all uncompacted revisions.
 func sameHistory(t *testing.T, a, b *Store) {
 	t.Helper()
 	va, vb := a.View(), b.View()
@@ -65,6 +65,7 @@ func TestImport_hasTheHashesOfTheSource(t *testing.T) {
 		if l.Op != "restart" {
 			source.batch(func(b *Batch) { perform(t, b, l) })
 		}
+		// After every 15th operation, import the whole history into a new store.
 		if n%15 != 0 {
 			continue
 		}
@@ -76,6 +77,7 @@ func TestImport_hasTheHashesOfTheSource(t *testing.T) {
 		}
 
 		f := newFixture(t, Options{MaxInline: 30, PruneStep: 3})
+		// Import in parts of 1 to 7 records, and restart after every 11th part.
 		for i, part := 0, 0; i < len(records); part++ {
 			end := min(i+1+part%7, len(records))
 			f.batch(func(b *Batch) { b.Import(records[i:end]) })
@@ -121,6 +123,7 @@ func TestImport_leases(t *testing.T) {
 	f.batch(func(b *Batch) { b.ImportLease(8, 10); b.Import(records) })
 	f.batch(func(b *Batch) { b.ImportLease(7, 60); b.ImportLease(8, 30) })
 
+	// Check before and after a restart.
 	for range 2 {
 		for _, id := range []int64{7, 8} {
 			want, _ := source.s.View().Lease(id)

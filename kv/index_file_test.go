@@ -66,6 +66,7 @@ func TestOpen_damagedIndex(t *testing.T) {
 	f.save()
 	savedLen := len(f.index)
 
+	// Compacting a key away appends a block of removed keys to the saved index.
 	f.del("7", "")
 	f.compact(f.s.View().rev)
 	f.put("more", "")

@@ -23,6 +23,7 @@ func TestKeyPart_order(t *testing.T) {
 
 	for range 100_000 {
 		a, b := random(), random()
+		// Compare part by part, until the parts differ or the keys end.
 		for depth := 0; ; depth += partLen {
 			pa, pb := sortKey{part: keyPart(a, depth)}, sortKey{part: keyPart(b, depth)}
 			if c := cmp.Compare(pa.part, pb.part); c != 0 {
@@ -41,7 +42,7 @@ func TestKeyPart_order(t *testing.T) {
 	}
 }
 
-// Records are sorted as far as the leaf, and those of one key stay newest first.
+// Sorting moves each record to within one leaf of its exact position, and keeps the order of the records of one key.
 func TestSortByKey_order(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 0))
 	var recs []unsorted

@@ -123,6 +123,7 @@ func TestStore_packedDamage(t *testing.T) {
 		f.put(fmt.Sprint("/a/b/", i), words(i, 1000))
 		f.flushAll()
 	}
+
 	overwrite := func(bucket, key []byte, value []byte) (previous []byte) {
 		err := f.db.Update(func(tx *bbolt.Tx) error {
 			previous = bytes.Clone(tx.Bucket(bucket).Get(key))
@@ -133,17 +134,21 @@ func TestStore_packedDamage(t *testing.T) {
 		}
 		return previous
 	}
+
 	key := appendRevKey(nil, revision{main: f.s.View().Rev()})
 	recs, _ := f.stored()
 	intact := recs[string(key)]
 	if _, packed := unmark(intact); !packed {
 		t.Fatal("the newest record is plain")
 	}
+
 	get := &pb.RangeRequest{Key: []byte("/a/b/99")}
 	want, err := f.s.View().Range(get)
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// Flip a bit in each byte of the compressed frame. The read must fail or return the original value.
 	_, frame, _ := packedValue(intact[1:])
 	for i := len(intact) - len(frame); i < len(intact); i++ {
 		bad := bytes.Clone(intact)
@@ -155,6 +160,7 @@ func TestStore_packedDamage(t *testing.T) {
 	}
 	overwrite(bucketKey, key, intact)
 
+	// A damaged dictionary is detected when the store is opened.
 	var dictKey, dict []byte
 	_ = f.db.View(func(tx *bbolt.Tx) error {
 		dictKey, dict = tx.Bucket(compressed.Bucket).Cursor().First()
@@ -194,6 +200,7 @@ func FuzzDecompressor_survives(tf *testing.F) {
 			f.Fatal(err)
 		}
 	}
+	// A zstd frame header that declares 4 GiB of content.
 	f.Add(append([]byte{packedMark, tagPacked, 9}, "\x28\xb5\x2f\xfd\xa0\xff\xff\xff\xff"...))
 
 	f.Fuzz(func(t *testing.T, stored []byte) {

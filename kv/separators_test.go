@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Keys of a small alphabet with zeros, and with prefixes of all lengths. Even if heads are
-// equal, cut off or padded, the order must be that of strings.
+// Separators are ordered like strings, even if their heads are equal, truncated or padded. To provoke those cases, the keys
+// use a small alphabet that includes zero, and share prefixes of many lengths.
 func TestSeparators_below(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	randomString := func(maxLen int) string {

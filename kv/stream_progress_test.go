@@ -5,6 +5,7 @@ import (
 	"testing"
 )
 
+// newRoomyHub returns a hub with the default limits.
 func newRoomyHub(t testing.TB) *hubFixture {
 	return newHubFixture(t, hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay})
 }
@@ -24,6 +25,7 @@ func TestStream_progressAfterEmptyHistory(t *testing.T) {
 	}
 
 	s.AskProgress()
+	// Act as a consumer does: drain the stream only after a wake-up, until the progress notification arrives.
 	for {
 		select {
 		case <-s.Wake():
@@ -122,6 +124,7 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 				}
 			}
 		}
+		// Write again while the progress request is still pending.
 		if i == 0 {
 			f.putAndRoute("k", "2")
 		}
@@ -184,11 +187,13 @@ func TestStream_notifyNotBehindCreation(t *testing.T) {
 	f.watching(Watch{Key: []byte("l")}) // without a watch there would be no publications
 	v := f.put("k", "1", "k", "2")
 	f.hub.Publish(v, f.queue[len(f.queue)-1]) // Route comes later
+
 	s := f.hub.NewStream()
 	defer s.Close()
 	if _, err := s.Create(0, Watch{Key: []byte("k"), Notify: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	created, _, _ := s.Next()
 	s.Notify()
 	if u, ok, _ := s.Next(); !ok || u.Kind != Progress || u.Rev < created.Rev {
@@ -206,6 +211,7 @@ func TestStream_progressAfterCanceled(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.rest(s)
+
 	f.putAndRoute("k", "1") // revision 2
 	s.AskProgress()
 	s.Cancel(pendingID) // after Next has found no response

@@ -77,6 +77,7 @@ func (h *liveHub) install() {
 	h.open()
 	h.hub.Reset(h.s.View())
 	old.Close()
+	// Taking the lock waits for the reads that are in progress.
 	h.reading.Lock()
 	defer h.reading.Unlock()
 }
@@ -105,7 +106,7 @@ type liveWatch struct {
 	next int64  // first revision that the watch must get; 0: the one after its creation
 }
 
-// nextExpected returns the first revision from from to to with an event for the watch.
+// nextExpected returns the first revision in [w.next, to] that has an event for the watch.
 func (h *liveHub) nextExpected(w *liveWatch, to int64) (rev int64, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -132,6 +133,7 @@ type liveClient struct {
 	asked   int // number of responses to progress requests
 }
 
+// askAll creates and cancels watches and requests progress at random, until the last write.
 func (c *liveClient) askAll(rnd *rand.Rand) {
 	defer close(c.done)
 	for {
@@ -215,8 +217,10 @@ func (c *liveClient) consume() {
 	}
 }
 
+// take checks an update against the written history, and records it.
 func (c *liveClient) take(u Update) {
 	w := c.watches[u.ID]
+	// The watch must be known, except in a creation or an update for all watches.
 	if (w == nil) != (u.Kind == Created || u.ID == AllWatches) {
 		c.t.Errorf("%+v, of watch %+v", u, w)
 		return

@@ -79,6 +79,7 @@ func TestWatchReport_compacted(t *testing.T) {
 	}
 	v := f.compact(6)
 	f.hub.Publish(v, f.queue[len(f.queue)-1])
+
 	late, _ := f.watching(Watch{Key: []byte("a"), Start: 3})
 	for s, compacted := range map[*Stream]bool{slow: false, late: true} {
 		u, ok, err := s.Next()

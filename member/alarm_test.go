@@ -30,6 +30,7 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 			t.Fatal(err)
 		}
 
+		// ClearAlarm does not clear an alarm that a user raised.
 		if err := next.ClearAlarm(ctx, pb.AlarmType_NOSPACE, 123); err != nil {
 			t.Fatal(err)
 		}

@@ -52,6 +52,7 @@ func TestCompactor_othersAndFailures(t *testing.T) {
 		c.addSample(now, rev)
 	}
 
+	// Eleven samples span one period, so the first of them, revision 110, is due.
 	for range 11 {
 		step()
 	}

@@ -39,11 +39,13 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 	for _, f := range all {
 		f.begin(t)
 	}
+
 	awaitChecksums(t, all[:2]...)
 	testkit.Until(t, "the reason", func() bool { return strings.Contains(log.String(), "not enough free disk space") })
 	if full.machine.Checksummed() {
 		t.Fatal("converted without enough disk space")
 	}
+
 	free.Store(1 << 30)
 	awaitChecksums(t, full, grow(t, all[0], true))
 }
@@ -75,6 +77,7 @@ func TestConvert_mismatchWithoutMajority(t *testing.T) {
 		})
 		f.begin(t)
 	}
+
 	testkit.Until(t, "the alarm", func() bool { _, raised := all[0].View().Alarms.Get(pb.AlarmType_CORRUPT, 0); return raised })
 	if anyChecksummed(all) || all[0].Corrupt() || all[1].Corrupt() || !strings.Contains(log.String(), `"buckets":["lease"]`) {
 		t.Errorf("checksummed: %v; alarms: %v\n%s", anyChecksummed(all), all[0].View().Alarms.All(), &log)

@@ -68,6 +68,7 @@ func damagedCluster(t *testing.T, change func(*fixture)) (all []*fixture, bad *f
 		prefill(t, f, false)
 	}
 	damageFile(t, filepath.Join(bad.dir, "db"), "k3")
+
 	for _, f := range all {
 		reopen(t, f)
 		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would find the difference first
@@ -111,6 +112,7 @@ func prefill(t *testing.T, f *fixture, checksummed bool) {
 			return err
 		}
 		for i := range 10 {
+			// etcd's revision key: the main revision, '_', and a sub revision of zero.
 			rev := binary.BigEndian.AppendUint64(nil, uint64(i+2))
 			rev = append(append(rev, '_'), make([]byte, 8)...)
 			v, err := proto.Marshal(&mvccpb.KeyValue{
@@ -232,10 +234,12 @@ func TestCheckAtStart_notAfterAnInstall(t *testing.T) {
 	for _, f := range all {
 		testkit.Until(t, "all have caught up", func() bool { return f.linearizeInTime(testContext(t)) == nil })
 	}
+
 	sink{bad.Member}.Installed(bad.View())
 	if err := bad.CheckAtStart(testContext(t)); err != nil {
 		t.Errorf("compared all data: %v", err)
 	}
+
 	bad.installed.Store(false)
 	if err := bad.CheckAtStart(testContext(t)); !errors.Is(err, corruption.ErrDiffers) {
 		t.Errorf("ineffective test: nothing differs: %v", err)

@@ -124,6 +124,7 @@ func TestDefragment_noRoom(t *testing.T) {
 	f.diskFree = func(string) (int64, error) { return defrag.Margin - 1, nil }
 	f.begin(t)
 	awaitChecksums(t, f) // the conversion uses the same file
+
 	err := f.Defragment(testContext(t))
 	if err == nil || !strings.Contains(err.Error(), "must be free") {
 		t.Fatalf("without room: %v", err)
@@ -132,6 +133,7 @@ func TestDefragment_noRoom(t *testing.T) {
 	if _, err := os.Stat(f.machine.Path() + ".defrag"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a defragmentation was started: %v", err)
 	}
+
 	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := f.Defragment(canceled); !errors.Is(err, context.Canceled) {
@@ -182,6 +184,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 		}
 	})
 
+	// Write 6 MB to three keys and compact after the last put, which leaves most of each file free.
 	ctx := testContext(t)
 	value := bytes.Repeat([]byte("v"), 100<<10)
 	for i := range 60 {

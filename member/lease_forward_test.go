@@ -99,7 +99,7 @@ func TestRenewals_begunGoOn(t *testing.T) {
 			}
 		}
 
-		// A follower may be asked. Renewals that it does not answer are sent to another member.
+		// A renewal that is sent to a follower is retried at another member.
 		leader, follower = leaderAndOther(t, all)
 		for _, f := range all {
 			if f != leader && f != follower {

@@ -59,6 +59,7 @@ func awaitTable(t testing.TB, f *fixture, description string, condition func([]*
 	}
 }
 
+// row returns the member with the given ID, or nil.
 func row(members []*pb.Member, id uint64) *pb.Member {
 	i := slices.IndexFunc(members, func(e *pb.Member) bool { return e.ID == id })
 	if i < 0 {
@@ -234,7 +235,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 
 	added := 0
 	for i := range 10 {
-		url := "http://127.0.0.1:" + string(rune('1'+i%9)) + "0"[:i/9]
+		url := "http://127.0.0.1:" + string(rune('1'+i%9)) + "0"[:i/9] // ports 1 to 9, then 10
 		_, err := follower.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
 		if err == nil {
 			added++
@@ -332,6 +333,7 @@ func TestMembership_refusals(t *testing.T) {
 	}
 }
 
+// second returns only the error of a call with two results.
 func second[T any](_ T, err error) error { return err }
 
 // --strict-reconfig-check refuses some changes and allows others.
@@ -342,12 +344,13 @@ func TestMembership_strictCheck(t *testing.T) {
 		}
 	})
 	f := all[0]
-	cautious := all[1]
+	cautious := all[1] // member 2 counts a peer as healthy only after an hour
 	down := all[2]
 	for _, e := range all {
 		awaitTable(t, f, "all names", hasStarted(e.ID()))
 		awaitTable(t, cautious, "all names", hasStarted(e.ID()))
 	}
+
 	_, url := reserve(t)
 	if _, err := cautious.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("added while nobody has been connected for long: %v", err)

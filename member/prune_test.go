@@ -40,6 +40,7 @@ func TestMember_prunesAtAPace(t *testing.T) {
 	f.begin(t)
 
 	const keys = 2000
+	// Write every key twice, so that the compaction removes one record per key.
 	for round := range 2 {
 		for first := 0; first < keys; first += 100 {
 			txn := &pb.TxnRequest{}

@@ -39,6 +39,7 @@ func newReplacing(t *testing.T, all ...*fixture) *replacing {
 	return r
 }
 
+// pass advances the fake time by d, and steps every Reconciler at each tick.
 func (r *replacing) pass(d time.Duration) {
 	for ; d > 0; d -= reconcileTick {
 		r.now = r.now.Add(reconcileTick)
@@ -56,7 +57,7 @@ func (r *replacing) votes(id uint64) bool {
 	})
 }
 
-// stays fails unless a member is still a voter after twice the time.
+// stays fails the test unless a member is still a voter after twice deadAfter.
 func (r *replacing) stays(id uint64, when string) {
 	r.t.Helper()
 	if r.pass(2 * deadAfter); !r.votes(id) {
@@ -88,6 +89,7 @@ func withStandby(t *testing.T) (leader, other, dead, standby *fixture) {
 	return leader, other, dead, grow(t, leader, true)
 }
 
+// die stops a member, and waits until the members in seenBy have lost their connections to it.
 func (f *fixture) die(t *testing.T, seenBy ...*fixture) {
 	t.Helper()
 	if err := f.node.Close(); err != nil {
@@ -106,6 +108,7 @@ func TestReplaceDead_byLearner(t *testing.T) {
 	leader, follower, dead, standby := withStandby(t)
 	r := newReplacing(t, leader, follower)
 	r.stays(dead.ID(), "while it lives")
+
 	dead.die(t, leader, follower, standby)
 	for reason, handler := range map[string]func(context.Context, uint64, []byte) ([]byte, error){
 		"another member is in touch with it":    func(context.Context, uint64, []byte) ([]byte, error) { return []byte{1}, nil },
@@ -114,6 +117,7 @@ func TestReplaceDead_byLearner(t *testing.T) {
 		standby.peer.Handle(kindConnected, handler)
 		r.stays(dead.ID(), reason)
 	}
+
 	standby.peer.Handle(kindConnected, standby.handleConnected)
 	r.takesOver(standby.ID())
 	if members := leader.View().Members; !members.Removed(dead.ID()) || len(members.All()) != 3 {
@@ -127,6 +131,8 @@ func TestReplaceDead_goesOn(t *testing.T) {
 	parallelUnlessShort(t)
 	leader, other, dead, standby := withStandby(t)
 	dead.die(t, leader, other)
+
+	// Make only the first change, the removal. Retry until it takes effect, because the leader may change.
 	for done := false; !done; {
 		leader, other = leaderAndOther(t, []*fixture{leader, other})
 		prev, _ := leader.node.Membership()
@@ -137,6 +143,7 @@ func TestReplaceDead_goesOn(t *testing.T) {
 		_, err = leader.handleChange(testContext(t), other.ID(), removal)
 		done = err == nil || leader.View().Members.Removed(dead.ID())
 	}
+
 	r := newReplacing(t, leader, other)
 	r.takesOver(standby.ID())
 	standby.die(t, leader, other)

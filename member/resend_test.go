@@ -33,7 +33,7 @@ func TestMember_forwardBeforeStart(t *testing.T) {
 		changed := all[0].peer.Changed()
 		_, err := all[0].peer.Call(ctx, 2, kindForward, payload)
 		if errors.Is(err, mesh.ErrUnreachable) || errors.Is(err, mesh.ErrConnectionLost) {
-			<-changed // not connected yet, or in one direction, and in the other one meanwhile
+			<-changed // retry when the state of the connection changes
 			continue
 		}
 		if !proposal.NotDelivered(err) {

@@ -186,6 +186,7 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 	lead, follower := leaderAndOther(t, all)
 	ctx := testContext(t)
 
+	// 98 and 99 are not members. A user raises the alarm of 98, so only that of 99 is cleared.
 	if _, err := lead.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 98, Alarm: pb.AlarmType_NOSPACE}); err != nil {
 		t.Fatal(err)
 	}
@@ -238,6 +239,7 @@ func TestSpace_stormOfGrants(t *testing.T) {
 	storm.Wait()
 
 	t.Logf("%d leases, %d bytes in use", granted.Load(), f.usedBytes())
+	// Each lease should use between 32 and 512 bytes of the quota.
 	if n := granted.Load(); n > 256<<10/32 || n < 256<<10/512 {
 		t.Errorf("%d leases were granted with 256 KiB", n)
 	}

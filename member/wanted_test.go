@@ -59,6 +59,7 @@ func TestApply_moreStepsThanOneEntry(t *testing.T) {
 	if added := len(m.AuthView().Roles()); err != nil || len(steps) != roles || added != roles {
 		t.Errorf("%d steps added %d roles, want %d: %v", len(steps), added, roles, err)
 	}
+
 	large := wanted.Step{Request: &pb.AuthRoleRevokePermissionRequest{Key: make([]byte, maxStepBytesTogether)}}
 	if n := stepsInNextEntry([]wanted.Step{large, large}); n != 1 {
 		t.Errorf("an entry has %d large steps, want 1", n)

@@ -114,6 +114,7 @@ func (s seat) Propose(_ context.Context, cmd []byte) error {
 	if s.proposals++; s.err != nil {
 		return s.err
 	}
+
 	s.l.SetLevel(s.level)
 	changed, err := s.l.Apply(cmd)
 	view, changes := s.l.Freeze()

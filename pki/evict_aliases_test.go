@@ -55,6 +55,7 @@ func TestEvict_earlierIDsOfTheHost(t *testing.T) {
 			own := issueOffline(t, m[2], "root", 0)
 			w.settle(m...)
 			renewed := requestWith(t, m[0], stolen, "app")
+
 			w.join(w.run(w.rejoin(m[2], 4)))
 			w.mu.Lock()
 			delete(w.members, 2) // a removed member with another key is not an alias
@@ -84,6 +85,7 @@ func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 	safe := issueOffline(t, m[1], "admin", 0)
 	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
+
 	o := m[2].o
 	o.HostKeyFile = filepath.Join(t.TempDir(), "host.key")
 	rekeyed := w.run(o)
@@ -103,6 +105,7 @@ func TestEvict_earlierKeyThatIssuedNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel)
 	m := w.hosts(3)
+
 	o := m[2].o
 	o.HostKeyFile = filepath.Join(t.TempDir(), "host.key")
 	rekeyed := w.run(o)
@@ -177,15 +180,18 @@ func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
 	hosts := w.hosts(2)
 	cert := issueOffline(t, hosts[1], "app", 0)
 	w.settle(hosts...)
+
 	m := w.restoreOn(hosts...)
 	w.log.level = ledger.HostKeyLevel
 	w.join(m[0])
 	w.join(m[1])
+
 	for range 3 { // until the first one has left the inventory
 		w.clock.advance(60 * 24 * time.Hour)
 		w.settle(m...)
 		cert = requestWith(t, m[0], cert, "app")
 	}
+
 	evict(t, m[0], &pb.EvictRequest{Member: 12})
 	wantStatus(t, m[0], ledger.Revoked, "renewed", cert)
 }
@@ -197,11 +203,13 @@ func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
 	issueOffline(t, hosts[1], "app", 0)
 	issueOffline(t, hosts[2], "app", 0)
 	w.settle(hosts...)
+
 	m := w.restoreOn(hosts[:2]...)
 	w.log.level = ledger.HostKeyLevel
 	w.join(m[0])
 	w.join(m[1])
 	w.settle(m...)
+
 	_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 2})
 	pkitest.WantError(t, err, certificate.ErrRequest, "is now member c")
 	if evict(t, m[0], &pb.EvictRequest{Member: 3}); !w.log.view.KeyEvicted(hosts[2].recipient()) {
@@ -218,6 +226,7 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	secret, err := hosts[0].Issuer().RotateSecret(t.Context(), nil)
 	must(t, err)
 	w.settle(hosts[:2]...)
+
 	_, err = hosts[0].Issuer().SetRecoveryKey(t.Context(), &pb.SetRecoveryKeyRequest{Recipient: key})
 	pkitest.WantError(t, err, certificate.ErrRequest, "evicted host")
 
@@ -227,6 +236,7 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	if o.Secret, err = vault.ParseSecret(secret.GetSecret()); err != nil {
 		t.Fatal(err)
 	}
+
 	r := w.run(o)
 	_, err = r.maintainOnce(t.Context(), w.seat(4), w.log.view)
 	pkitest.WantError(t, err, ErrStolenCAs, o.HostKeyFile, "delete that file and start")
@@ -243,6 +253,7 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	if err := certify(4); err != nil { // as on members of earlier versions
 		t.Errorf("below the level: %v", err)
 	}
+
 	w.settle(m[0])
 	w.wantOpens("below the level", hosts, true, true, false)
 	w.log.level = ledger.HostKeyLevel

@@ -49,10 +49,12 @@ func TestHostKey_keptAfterARestore(t *testing.T) {
 	m := w.restoreOn(hosts[:2]...)
 	w.join(m[0])
 	w.wantOpens("one member has started", hosts, true, true, true)
+
 	before := w.log.proposals
 	if w.settle(m[0]); w.log.proposals != before {
 		t.Error("the leader reseals the vault repeatedly")
 	}
+
 	w.join(m[1])
 	w.settle(m...)
 	w.wantOpens("both have started", hosts, true, true, false)
@@ -79,6 +81,7 @@ func TestHostKey_noneRegisteredForARotation(t *testing.T) {
 	if _, err := hosts[0].Issuer().ForgetSecret(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
+
 	m := w.restoreOn(hosts...)
 	w.log.older = true
 	w.join(m[0])
@@ -96,6 +99,7 @@ func TestHostKey_shownWhenItOpensTheVault(t *testing.T) {
 			return m.GetId() == 2 && m.GetHostKey()
 		})
 	}
+
 	if keyInStatus() {
 		t.Error("the host key is shown before the vault was resealed")
 	}

@@ -98,6 +98,7 @@ func TestOffline_clientCertificateOpensTheClientPort(t *testing.T) {
 	if h.ClientErr != nil || h.ServerErr != nil {
 		t.Fatalf("%v, %v", h.ClientErr, h.ServerErr)
 	}
+
 	peerCA, err := OpenPeerAuthority(dirs[0], w.secret)
 	must(t, err)
 	peerCert := pkitest.Issue(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: 2, Hosts: []string{"h"}})
@@ -112,6 +113,7 @@ func TestOffline_refusals(t *testing.T) {
 	empty := t.TempDir()
 	_, err := OpenClientAuthority(empty, w.secret)
 	pkitest.WantError(t, err, ErrNoMirror, "--data-dir "+empty)
+
 	otherSecret := pkitest.NewSecret(t)
 	_, err = OpenClientAuthority(dirs[0], otherSecret)
 	pkitest.WantError(t, err, vault.ErrSecretFile, otherSecret.TrustDomain(), w.secret.TrustDomain())
@@ -120,6 +122,7 @@ func TestOffline_refusals(t *testing.T) {
 	must(t, err)
 	_, err = OpenClientAuthority(dirs[0], forged)
 	pkitest.WantError(t, err, vault.ErrUnseal, "--cluster-secret-file")
+
 	must(t, durable.WriteChecked(mirrorPath(dirs[0], mirrorFile), []byte{0xff}, 0o600))
 	_, err = OpenClientAuthority(dirs[0], w.secret)
 	pkitest.WantError(t, err, nil, "--data-dir "+dirs[0], "damaged")

@@ -101,6 +101,7 @@ func (p *joinCluster) token(req *pb.CreateJoinTokenRequest) JoinRequest {
 	req.By = "root"
 	resp, err := p.members[0].Issuer().CreateJoinToken(context.Background(), req)
 	must(p.t, err)
+
 	created := NewJoinToken(key, resp)
 	path := filepath.Join(p.t.TempDir(), "token")
 	must(p.t, created.Write(path, p.clock.now()))
@@ -260,6 +261,7 @@ func TestJoin_ended(t *testing.T) {
 			t.Errorf("%s: a key is left: %v", name, err)
 		}
 	}
+
 	expired := p.clientToken()
 	revoked := p.clientToken()
 	ofRevokedUser := p.token(&pb.CreateJoinTokenRequest{User: "bob"})
@@ -267,16 +269,19 @@ func TestJoin_ended(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantRefused("revoked", "was revoked: create a new one", revoked)
+
 	forged, err := revoked.request(pkitest.NewKey(t))
 	must(t, err)
 	forged.Signature[0]++
 	if resp := p.joins[0].answer(t.Context(), forged); !strings.Contains(resp.GetRefusal(), "not signed by the token's key") {
 		t.Errorf("a caller without the key got the response %v", resp)
 	}
+
 	if _, err := p.members[0].Issuer().Revoke(t.Context(), &pb.RevokeRequest{User: "bob"}); err != nil {
 		t.Fatal(err)
 	}
 	wantRefused("of a user whose certificates were revoked", "was revoked", ofRevokedUser)
+
 	p.clock.advance(JoinTokenLifetime)
 	wantRefused("ended", "expired at 2030-05-01T12:30:00Z (the current time is 2030-05-01T12:30:00Z)", expired)
 
@@ -360,6 +365,8 @@ func TestJoin_bounds(t *testing.T) {
 	for range maxJoins {
 		<-p.joins[0].busy
 	}
+
+	// A message whose length prefix is too large is not awaited.
 	client, server := net.Pipe()
 	go func() { _, _ = client.Write([]byte{0, 255, 255, 255}) }()
 	p.joins[0].Serve(t.Context(), server, false) // returns although no message follows

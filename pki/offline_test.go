@@ -99,6 +99,7 @@ func TestOffline_userDeletedAndCreatedAgain(t *testing.T) {
 			w.join(m[1])
 			wantStatus(t, m[0], ledger.UserDeleted, "issued before the deletion", before)
 		}
+
 		after := issueOffline(t, m[1], "alice", 0)
 		w.join(m[1])
 		wantStatus(t, m[0], ledger.Valid, "issued after the deletion", after)
@@ -164,6 +165,7 @@ func TestOffline_notesSurviveARecovery(t *testing.T) {
 	m, dirs := w.formed(1)
 	before := issueOffline(t, m[0], "root", 0)
 	revoke(t, m[0], &pb.RevokeRequest{User: "root"})
+
 	dir := t.TempDir()
 	must(t, errors.Join(saveGeneration(dirs[0], w.log.view.RevocationGeneration()), Inherit(dirs[0], dir, 2)))
 	recovered := w.start(2, dir)
@@ -201,6 +203,7 @@ func TestCatchUp_runningAndStoppedMember(t *testing.T) {
 	go func() { done <- m[1].Run(ctx, w.seat(2)) }()
 	defer func() { cancel(); <-done }()
 
+	// Retry until the goroutine has started the member.
 	for err := ErrMemberStopped; err != nil; err = CatchUp(ctx, dirs[1]) {
 		if !errors.Is(err, ErrMemberStopped) || ctx.Err() != nil {
 			t.Fatal(err)
@@ -219,6 +222,7 @@ func TestRevoke_namesTheOthersOfTheHolder(t *testing.T) {
 	second := requestWith(t, m[0], first, "alice")
 	third := requestWith(t, m[0], second, "alice")
 	issueTo(t, m[0], "bob")
+
 	for _, c := range []struct {
 		revoke *x509.Certificate
 		left   []*x509.Certificate

@@ -103,6 +103,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	company := lastingCompany(t)
 	root := poolOf(t, certificate.EncodeCertificates(company.Cert))
 	alice, aliceTrusts := user(t, m[0], "alice")
+
 	ca := certify(t, company, nil)
 	status, err := rotateTo(m[0], ca)
 	if err != nil || len(status.GetWarnings()) != 0 || status.GetCas()[1].GetRoot() != "company" {
@@ -110,12 +111,16 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	}
 	_, err = rotateTo(m[1], ca)
 	pkitest.WantError(t, err, certificate.ErrRequest, "signs for clients and servers already")
+
+	// During the rotation, certificates of both CAs are accepted.
 	w.settle(m...)
 	bob, bobTrusts := withChain(t, m[1], "bob")
 	for _, r := range m {
 		peers(t, m[0], m[1])
 		must(t, errors.Join(dialClientPort(t, r, alice, aliceTrusts), dialClientPort(t, r, bob, poolOf(t, bobTrusts))))
 	}
+
+	// Once the previous CA is retired, clients need to trust only the company's root.
 	retire(t, m[0])
 	w.settle(m...)
 	for _, r := range m {
@@ -128,6 +133,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 			t.Fatalf("member %x shows %d certificates", r.o.Member, len(server.tls.Certificate))
 		}
 	}
+
 	pkitest.Strict(t, "sslclient", company.Cert, bob.Leaf, ca.Certificate())
 	if _, trusts := withChain(t, m[0], "carol"); string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
 		t.Fatalf("the CA bundle is %s", trusts)
@@ -135,6 +141,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	if trusts, err := ClientCAs(m[0].o.DataDir); err != nil || string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
 		t.Fatalf("the CA bundle is %s (%v)", trusts, err)
 	}
+
 	list, err := m[0].Issuer().RevocationList(context.Background(), nil)
 	must(t, err)
 	if _, err := certificate.ParseRevocations(list.GetCrlPem()); err != nil {
@@ -153,12 +160,14 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	w.settle(m...)
 	dora, doraTrusts := withChain(t, m[0], "dora")
 	must(t, errors.Join(dialClientPort(t, m[0], bob, root), dialClientPort(t, m[0], dora, poolOf(t, doraTrusts))))
+
 	retire(t, m[0])
 	w.settle(m...)
 	must(t, dialClientPort(t, m[0], dora, poolOf(t, doraTrusts)))
 	if dialClientPort(t, m[0], bob, poolOf(t, doraTrusts)) == nil {
 		t.Fatal("the client port accepts a certificate of a retired CA")
 	}
+
 	if _, err := rotateTo(m[0], ca); err == nil {
 		t.Fatal("the CA of an earlier generation came back")
 	} else {
@@ -292,6 +301,7 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 	must(t, err)
 	department, err := asn1.Marshal(pkix.Name{Organization: []string{"Example"}}.ToRDNSequence())
 	must(t, err)
+	// The DER of a name constraints extension whose only permitted subtree is a directoryName.
 	subjects := slices.Concat([]byte{0x30, byte(len(department) + 6), 0xa0, byte(len(department) + 4), 0x30, byte(len(department) + 2), 0xa4, byte(len(department))}, department)
 
 	withEditedCert := func(edit func(*x509.Certificate)) func(*pb.OwnCA) {
@@ -363,6 +373,7 @@ func TestRotateCA_warnsOfOwnCA(t *testing.T) {
 	short := pkitest.NewCompany(t, "company") // 1000 hours
 	_, err := rotateTo(m[0], certify(t, short, nil))
 	pkitest.WantError(t, err, certificate.ErrRequest, "signed for longer")
+
 	status, err := rotateTo(m[0], certify(t, lastingCompany(t), func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(certificate.CALifetime / 2) }))
 	if err != nil || len(status.GetWarnings()) != 1 {
 		t.Fatalf("%v, %v", status.GetWarnings(), err)

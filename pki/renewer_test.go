@@ -126,12 +126,14 @@ func (w *world) secretsOf(r *Renewer) (secrets [][]byte) {
 		part := key[12:30] // in PEM, these bytes are whole base64 groups within one line
 		secrets = append(secrets, part, hex.AppendEncode(nil, part), base64.StdEncoding.AppendEncode(nil, part))
 	}
+
 	cas := r.ring.Load().cas
 	for _, a := range []*certificate.Authority{cas.peer, cas.client, w.secret.Admission()} {
 		der, err := a.KeyDER()
 		must(w.t, err)
 		add(der[36:68]) // the scalar of a P-256 key
 	}
+
 	text, err := w.secret.Encode()
 	must(w.t, err)
 	seal, _ := pem.Decode(text)
@@ -263,6 +265,7 @@ func TestRenewer_refusedStarts(t *testing.T) {
 		_, err := NewRenewer(o)
 		return err
 	}
+
 	pkitest.WantError(t, start(func(o *RenewerOptions) { o.Secret = otherSecret }), vault.ErrSecretFile, otherSecret.TrustDomain(), w.secret.TrustDomain(), "--data-dir "+dirs[0])
 	pkitest.WantError(t, start(func(o *RenewerOptions) { o.Member = 2 }), nil, "belongs to member 1", "member 2")
 	pkitest.WantError(t, start(func(o *RenewerOptions) { o.Secret, o.DataDir = nil, t.TempDir() }), vault.ErrSecretFile, "conclave cluster-secret new")
@@ -343,6 +346,7 @@ func TestRenewer_generationOfAnotherDomain(t *testing.T) {
 	cmd, err := ledger.Create(g)
 	must(t, err)
 	must(t, w.seat(1).Propose(context.Background(), cmd))
+
 	_, err = r.maintainOnce(context.Background(), w.seat(1), w.seat(1).Ledger())
 	pkitest.WantError(t, err, nil, g.GetTrustDomain(), w.secret.TrustDomain(), "--cluster-secret-file F")
 }
@@ -421,6 +425,7 @@ func TestRun_renewsAndStops(t *testing.T) {
 			began := time.Now()
 			<-swapped
 			synctest.Wait()
+			// Renewal is due after about two thirds of the 30-day lifetime.
 			if d := time.Since(began); d < 17*day || d > 23*day {
 				t.Fatalf("renewed after %v", d)
 			}

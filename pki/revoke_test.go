@@ -96,12 +96,14 @@ func TestRevoke_memberMakesItselfNewOnes(t *testing.T) {
 	one, two := members[0], members[1]
 	old := one.ring.Load().peer.leaf()
 	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}}
+
 	revoke(t, two, &pb.RevokeRequest{Member: 1})
 	pkitest.WantError(t, two.Refusal(state), certificate.ErrRevoked, "member 1")
 	pkitest.WantError(t, two.verifyDialled(state, 1), certificate.ErrRevoked)
 	if err := two.verifyAccepted(state); err != nil {
 		t.Errorf("the handshake fails, and the member does not learn why: %v", err)
 	}
+
 	w.join(one)
 	fresh := one.ring.Load().peer.leaf()
 	if fresh.Equal(old) {

@@ -70,6 +70,7 @@ func TestSeen_waitsForTheUpgrade(t *testing.T) {
 	w.log.mu.Lock()
 	w.log.older = true
 	w.log.mu.Unlock()
+
 	before := w.log.proposals
 	c := w.seat(1)
 	for range 3 {
@@ -125,6 +126,7 @@ func TestIssuer_quota(t *testing.T) {
 func TestIssuer_boundForAll(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)
+	// Use up the limit of the caller "busy", with 50 records per entry.
 	for n := 0; n < maxPerCaller; {
 		var list []*pb.Issued
 		for ; len(list) < 50; n++ {
@@ -157,6 +159,7 @@ func TestIssuer_nearlyFullInventory(t *testing.T) {
 	members, _ := w.formed(1)
 	now := pkitest.Start.Unix()
 
+	// Nearly fill the inventory with expired certificates of the caller "busy".
 	w.log.mu.Lock()
 	for n := 0; n < 60_000; {
 		var list []*pb.Issued
@@ -190,11 +193,14 @@ func TestIssuer_beforeTheUpgrade(t *testing.T) {
 	w.log.mu.Lock()
 	w.log.older = true
 	w.log.mu.Unlock()
+
 	issue := func(by ledger.Caller) (*pb.IssueResponse, error) {
 		return members[0].Issuer().IssueFor(context.Background(), by, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
 	}
+
 	_, err := issue(ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "x", Max: 1}}})
 	pkitest.WantError(t, err, ErrNoIssuer, "conclave upgrade finish")
+
 	resp, err := issue(ledger.Caller{Name: "root"})
 	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())

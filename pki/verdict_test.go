@@ -47,6 +47,7 @@ func TestJudge_cluster(t *testing.T) {
 	if v.Good {
 		t.Error("the certificate is reported as good although its user does not exist")
 	}
+
 	for name, own := range map[string][]byte{"peer": certificate.EncodeCertificates(r.ring.Load().peer.leaf()), "server": certificate.EncodeCertificates(r.ring.Load().server.leaf())} {
 		e := w.evidenceFrom(r, own, true, false)
 		e.For = certificate.Profile(name)
@@ -74,6 +75,7 @@ func TestJudge_cluster(t *testing.T) {
 	e := w.evidenceFrom(r, alice, true, true)
 	e.Now = e.Now.Add(time.Hour)
 	pkitest.WantFinding(t, mustVerify(t, alice, e), "clock", verdict.Warning, "differs from the member's by 1h0m0s")
+
 	revoke(t, r, &pb.RevokeRequest{User: "alice"})
 	pkitest.WantFinding(t, mustVerify(t, alice, w.evidenceFrom(r, alice, true, true)), "revocation", verdict.Failed, "revoked at "+pkitest.Start.UTC().Format(time.RFC3339))
 	offline := certificate.EncodeCertificates(pkitest.Issue(t, r.ring.Load().cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf)

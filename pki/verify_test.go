@@ -99,6 +99,7 @@ func TestPeers_unknownAndWrongMember(t *testing.T) {
 	one := w.start(1, t.TempDir())
 	two := w.start(2, t.TempDir())
 	stranger := w.start(9, t.TempDir())
+
 	h := pkitest.Shake(t, stranger.PeerClient(1), one.PeerServer())
 	pkitest.WantError(t, one.Refusal(h.Server), certificate.ErrNotMember, "member 9 is not a member", "member add")
 	h = pkitest.Shake(t, one.PeerClient(9), stranger.PeerServer())
@@ -155,6 +156,7 @@ func TestPeers_sameSecretOtherCluster(t *testing.T) {
 	otherWorld.log.leader = 2
 	foreign := otherWorld.start(2, t.TempDir())
 	otherWorld.join(foreign)
+
 	h := pkitest.Shake(t, foreign.PeerClient(1), members[0].PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrForeign, "another CA of trust domain "+w.secret.TrustDomain())
 	// The cross-certificate of the other cluster's CA is rejected.

@@ -82,6 +82,7 @@ func TestClaims_notKept(t *testing.T) {
 	if err := c.Claim(7, "first"); err == nil {
 		t.Fatal("a claim that could not be written was granted")
 	}
+
 	if err := os.WriteFile(filepath.Join(dir, "claims.json"), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}

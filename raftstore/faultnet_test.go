@@ -85,6 +85,7 @@ func (n *faultNet) heal() {
 	clear(n.links)
 }
 
+// hook returns the interceptor that applies the link faults to the frames that a member sends.
 func (n *faultNet) hook(from uint64) mesh.Interceptor {
 	return func(to uint64, raw []byte, inject func([]byte)) bool {
 		n.mu.Lock()
@@ -118,7 +119,7 @@ func (n *faultNet) hook(from uint64) mesh.Interceptor {
 // keptFrames bounds the number of frames kept for each direction.
 const keptFrames = 16
 
-// keep keeps some of the frames. The caller holds the lock.
+// keep saves one frame in eight for repeat, and replaces a random one when the list is full. The caller holds the lock.
 func (n *faultNet) keep(link [2]uint64, raw []byte, inject func([]byte)) {
 	n.latest[link] = inject
 	if n.rng.Intn(8) > 0 {
@@ -143,6 +144,7 @@ func (n *faultNet) repeat(from, to uint64) {
 		frames = append(frames, slices.Clone(raw))
 	}
 	n.mu.Unlock()
+
 	for _, raw := range frames {
 		inject(raw)
 	}
@@ -164,6 +166,7 @@ func (n *faultNet) reset(a, b uint64) {
 		}
 	}
 	n.mu.Unlock()
+
 	for _, c := range ends {
 		c.Close()
 	}
@@ -188,8 +191,7 @@ func (n *faultNet) mesh(id uint64, log zerolog.Logger) *Mesh {
 	return m
 }
 
-// process starts a mesh whose peer URL is memURL(id). The function frames sees its frames. The
-// port is open until down is called.
+// process starts a mesh whose peer URL is memURL(id), and whose frames pass through hook. The port is open until down is called.
 func (n *faultNet) process(id uint64, log zerolog.Logger, hook mesh.Interceptor) (m *Mesh, down func()) {
 	m = NewMesh(mesh.Config{
 		Self: id, ClusterID: 0xc1, Instance: fmt.Sprintf("instance-%x", id),

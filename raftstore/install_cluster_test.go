@@ -95,6 +95,7 @@ func (c *shortLogs) write(ctx context.Context, n *Node) {
 	}
 }
 
+// known returns the values that have been acknowledged so far.
 func (c *shortLogs) known() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -126,6 +127,7 @@ func lacks(have, want []string) string {
 	return ""
 }
 
+// samePrefix checks that the members have applied the same values, as far as each has got.
 func (c *shortLogs) samePrefix(t *testing.T) {
 	t.Helper()
 	all := c.machines[0].all()
@@ -138,7 +140,7 @@ func (c *shortLogs) samePrefix(t *testing.T) {
 	}
 }
 
-// leader returns the index of the member that most members consider the leader.
+// leader waits for a member that leads an open term, and returns its index.
 func (c *shortLogs) leader(t *testing.T) (index int) {
 	t.Helper()
 	testkit.Until(t, "a leader", func() bool {
@@ -222,6 +224,7 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 	testkit.Until(t, "the member that was away has caught up", func() bool { return c.machines[away].Applied() >= target })
 }
 
+// check verifies that every acknowledged value was applied exactly once, and that enough installs took place.
 func (c *shortLogs) check(t *testing.T) {
 	t.Helper()
 	all := c.machines[0].all()

@@ -68,6 +68,7 @@ func TestInstall_olderThanTheLog(t *testing.T) {
 	if err := b.node.logs.DeleteRange(1, 7); err != nil {
 		t.Fatal(err)
 	}
+
 	args, content := leaderState(5, 2, 0)
 	b.mustInstall(t, args, content)
 	if b.machine.installed != 0 || b.machine.Applied() != 8 {
@@ -116,6 +117,7 @@ func TestInstall_logHasItsLastEntry(t *testing.T) {
 	if last := b.node.LastIndex(); last != 10 {
 		t.Errorf("the log ends at %d: entry 10 was acknowledged", last)
 	}
+
 	args, content = leaderState(9, 3, 0) // committed instead of this member's entry
 	b.mustInstall(t, args, content)
 	if last := b.node.LastIndex(); last != 9 || b.machine.Applied() != 9 {
@@ -132,6 +134,7 @@ func TestInstall_logGetsItsLastEntryMeanwhile(t *testing.T) {
 	machine.mu.Lock()
 	machine.preparing = func() { b.follow(t, 3, 10, 2, 8); b.followOld(t, 10, "11", "12") }
 	machine.mu.Unlock()
+
 	b.mustInstall(t, args, content)
 	if last := b.node.LastIndex(); last != 12 || machine.installed != 0 {
 		t.Errorf("the log ends at %d, %d installs: entry 12 was acknowledged", last, machine.installed)
@@ -291,6 +294,7 @@ func TestInstall_wrongChecksum(t *testing.T) {
 	if err := r.chunk(r.id, 0, content); err != nil {
 		t.Fatal(err)
 	}
+
 	sum := crc32.Checksum(content, castagnoli)
 	_, _ = r.post(kindSnapshotEnd, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, r.id), sum+1))
 	refused(t, r.answer(r.done), errChecksum.Error())
@@ -342,9 +346,11 @@ func TestInstall_twoAtOnce(t *testing.T) {
 	if err := first.chunk(first.id, 0, content[:10]); err != nil {
 		t.Fatal(err)
 	}
+
 	older := *args
 	older.Term = 2
 	refused(t, b.raw(t, &older).answerOf(), "another snapshot")
+
 	newer, newContent := leaderState(60, 4, 0)
 	b.mustInstall(t, newer, newContent)
 	refused(t, first.answerOf(), errNewerSnapshot.Error())
@@ -450,6 +456,7 @@ func TestInstall_stoppedMeanwhile(t *testing.T) {
 	if err := r.chunk(r.id, 0, content[:10]); err != nil {
 		t.Fatal(err)
 	}
+
 	b.close()
 	b = openBed(t, b.dir, nil)
 	b.holds(t, numbers(8))
@@ -465,6 +472,7 @@ func TestInstall_failures(t *testing.T) {
 	b.begin(t)
 	args, content := leaderState(50, 3, 0)
 
+	// A non-empty directory at its path makes writing the intent fail.
 	blocked := statePath(b.dir) + intentSuffix
 	if err := os.MkdirAll(filepath.Join(blocked, "full"), 0o700); err != nil {
 		t.Fatal(err)

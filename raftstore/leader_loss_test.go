@@ -55,8 +55,7 @@ func openCluster(t *testing.T, n int, election time.Duration) []*Node {
 	return nodes
 }
 
-// leaderAmong waits until nodes agree on a leader whose term is open, other
-// than one of them, and returns it.
+// leaderAmong waits until one of nodes leads an open term, and returns it. The member with the ID except is ignored.
 func leaderAmong(t *testing.T, nodes []*Node, except uint64) *Node {
 	t.Helper()
 	var found *Node
@@ -99,6 +98,7 @@ func timeToFill(t *testing.T, election time.Duration) time.Duration {
 			survivors = append(survivors, n)
 		}
 	}
+
 	before := time.Now()
 	old.cfg.Mesh.Close() // as the kernel would: connections and listener are gone
 	leaderAmong(t, survivors, old.cfg.Self)

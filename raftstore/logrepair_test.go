@@ -58,6 +58,7 @@ func TestLogRepair_unknownMembership(t *testing.T) {
 		if err := m.node.logs.DeleteRange(1, m.machine.Applied()-1); err != nil {
 			t.Fatal(err)
 		}
+
 		b.stop(m)
 		m.damage(theVote)
 		b.enterRepair(m)
@@ -77,6 +78,7 @@ func TestLogRepair_differentPlaces(t *testing.T) {
 			m.damage(values[i+1])
 		}
 		b.members[2].damage("six")
+
 		b.enterRepair(b.members...)
 		for _, m := range b.members { // the third one has lost its last entry, so it needs a running peer
 			m.repaired(repairlog.Log)
@@ -163,7 +165,9 @@ func TestLogRepair_lostVote(t *testing.T) {
 		m := others[0]
 		second := others[1]
 		candidate := others[2]
+
 		b.stop(m, candidate)
+		// Simulate a vote in a term that the rest of the cluster has not seen.
 		forgottenTerm := lead.node.Term() + 5
 		for _, voter := range []*repairMember{m, candidate} {
 			logs, err := wal.Open(voter.wal(), wal.Options{})
@@ -171,6 +175,7 @@ func TestLogRepair_lostVote(t *testing.T) {
 				t.Fatal("cannot store the vote", err)
 			}
 		}
+
 		m.damage(theVote)
 		b.enterRepair(m)
 		b.write("meanwhile")
@@ -185,6 +190,7 @@ func TestLogRepair_lostVote(t *testing.T) {
 		if term, _ := m.node.logs.GetUint64(keyLastVoteTerm); term < forgottenTerm || term != m.node.Term() {
 			t.Fatalf("in term %d it counts as having voted in %d, and has voted in %d", m.node.Term(), term, forgottenTerm)
 		}
+
 		second.repaired(repairlog.Vote)
 		b.start(second)
 		b.write("after")

@@ -156,6 +156,7 @@ func TestNode_pendingNeedsTheNewMajority(t *testing.T) {
 	if leader.readyFor(conf, 8) {
 		t.Fatal("a member that does not answer would get a vote")
 	}
+
 	for id, n := range g.nodes {
 		if n != leader {
 			n.cfg.Mesh.Close()
@@ -199,6 +200,7 @@ func TestNode_updateKeepsSuffrage(t *testing.T) {
 	for id := range uint64(3) {
 		g.change(Change{Op: OpUpdate, ID: id + 1, PeerURLs: []string{fmt.Sprintf("http://127.0.0.1:1%d", id+1)}})
 	}
+
 	_, conf := g.nodes[1].Membership()
 	want := "1 [http://127.0.0.1:11] false false, 2 [http://127.0.0.1:12] true false, 3 [http://127.0.0.1:13] false true, "
 	got := ""

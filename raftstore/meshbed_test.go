@@ -38,7 +38,7 @@ func tcpPair(t testing.TB) (a, b *Mesh) {
 
 	for i, m := range all {
 		m.SetPeers(urls)
-		defer awaitBoth(t, m, uint64(2-i))
+		defer awaitBoth(t, m, uint64(2-i)) // deferred until both meshes know their peer
 	}
 	return all[0], all[1]
 }

@@ -16,6 +16,7 @@ func TestNode_logWriteFails(t *testing.T) {
 		cfg.logs, cfg.Fatal = openSim(t, disk), func(err error) { fatal <- err }
 	})
 	term := lead(t, n)
+
 	disk.failNext()
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
@@ -40,10 +41,12 @@ func TestNode_largestEntry(t *testing.T) {
 	if err := n.Propose(context.Background(), term, make([]byte, MaxEntry+1)); !errors.Is(err, ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
+
 	propose(t, n, term, string(make([]byte, MaxEntry)))
 	propose(t, n, term, "after")
 	n.Close()
 	n.cfg.Mesh.Close()
+
 	restarted := machine.crash()
 	openLone(t, dir, restarted)
 	if got := restarted.all(); len(got) == 0 || len(got[0]) != MaxEntry {

@@ -52,7 +52,7 @@ func testGather(t *testing.T) {
 	r := newReadRounds(&Node{ctx: t.Context(), metrics: newNodeMetrics(&Config{})})
 	r.join() // in progress
 
-	// gather returns how many reads have joined, if the last round had so many and took so long.
+	// gather starts joins reads, and returns how many the next round gathers after a round of the given size and duration.
 	gather := func(lastReads int, lastDuration time.Duration, joins int) int {
 		var joined sync.WaitGroup
 		joined.Go(func() {
@@ -105,12 +105,14 @@ func TestNode_readWaitsForTheLastCommit(t *testing.T) {
 	n := openLone(t, t.TempDir(), m)
 	term := lead(t, n)
 	propose(t, n, term, "applied")
+
 	var proposer sync.WaitGroup
 	defer proposer.Wait()
 	m.gate.Lock()
 	defer m.gate.Unlock()
 	proposer.Go(func() { _ = n.Propose(t.Context(), term, []byte("committed")) })
 	testkit.Until(t, "the entry is committed", func() bool { return n.CommitIndex() > m.Applied() })
+
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if err := n.ReadIndex(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -123,6 +123,7 @@ func (s *simulation) checkLogs(i, j int, a, b *simDisk) {
 	first := max(x[0].Index, y[0].Index)
 	last := min(x[len(x)-1].Index, y[len(y)-1].Index)
 	matchedLater := false
+	// Walk backwards: once the terms match at one index, they must match at every earlier one.
 	for index := last; index >= first && index > 0; index-- {
 		l, r := x[index-x[0].Index], y[index-y[0].Index]
 		sameTerm := l.Term == r.Term

@@ -32,7 +32,7 @@ type simulation struct {
 	members  []*simMember
 	quiet    bool // no clients
 	log      zerolog.Logger
-	ghosts   sync.WaitGroup // processes that ended
+	ghosts   sync.WaitGroup // goroutines that shut down crashed or stopped processes
 	fatal    chan *simRun   // processes that have to end
 	states   *simStates     // nil: the log is never truncated, and no snapshot is installed
 	// onCrashPoint is called around each durable write of each process, if it is set.
@@ -60,7 +60,7 @@ type simRun struct {
 	down    func()
 	machine *simMachine
 	gone    atomic.Bool // it crashed, and nothing that it sends or does counts
-	leaves  atomic.Bool // a goroutine is ending its goroutines already
+	leaves  atomic.Bool // its shutdown has begun
 	serial  int
 	// trapInstall is the highest number of install steps that end before the power fails.
 	trapInstall atomic.Int64
@@ -289,6 +289,7 @@ func (r *simRun) awaitRemoval(ctx context.Context) {
 	if serverOf(r.sim.agreedMembership(), r.id) != nil && !r.gone.Load() {
 		r.sim.history.fail("member %d takes itself for removed, and is not", r.id)
 	}
+
 	m := r.sim.member(r.id)
 	m.mu.Lock()
 	m.removed = true
@@ -303,6 +304,7 @@ func (s *simulation) stop(run *simRun) {
 	}
 }
 
+// leave performs the graceful shutdown that stop begins.
 func (s *simulation) leave(run *simRun) {
 	m := s.member(run.id)
 	run.quit()
@@ -310,6 +312,7 @@ func (s *simulation) leave(run *simRun) {
 	err := run.node.Close()
 	run.mesh.Close()
 	run.down()
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.run != run {
@@ -360,6 +363,7 @@ func (r *simRun) write(ctx context.Context, writer int) {
 			}
 			continue
 		}
+
 		proposeCtx, cancel := context.WithTimeout(ctx, 2*simElection)
 		value := fmt.Sprintf("%d/%d/%d/%d", r.id, r.serial, writer, k)
 		err := r.node.Propose(proposeCtx, lead.Term, []byte(value))
@@ -389,6 +393,7 @@ const (
 	simWriters = 4
 )
 
+// pause sleeps for a random time below maxPause, or until ctx is done.
 func (s *simulation) pause(ctx context.Context, maxPause time.Duration) {
 	wait.For(ctx, time.Duration(rand.Int64N(int64(maxPause))))
 }

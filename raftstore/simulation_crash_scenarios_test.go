@@ -37,6 +37,7 @@ func (c *crashRun) prepare() {
 		c.caughtUp(1, 2, 3)
 	}
 
+	// Move leadership back while c.current receives no vote request, so that its last vote stays the one for c.lagging.
 	s.net.mu.Lock()
 	s.net.filter = func(_, to uint64, raw []byte) bool {
 		f, ok := mesh.Peek(raw)
@@ -90,11 +91,13 @@ func (c *crashRun) membership() {
 	m.mu.Lock()
 	m.spare = false
 	m.mu.Unlock()
+
 	c.arm(true)
 	c.change(Change{Op: OpAdd, ID: added, PeerURLs: []string{memURL(added)}},
 		func() bool { return serverOf(s.agreedMembership(), added) != nil })
 	c.starts <- added
 	c.await("a vote for the new member", func() bool { return votes(s.agreedMembership(), added) })
+
 	c.reconnect(c.lagging)
 	c.change(Change{Op: OpRemove, ID: c.leader}, func() bool { return serverOf(s.agreedMembership(), c.leader) == nil })
 }
@@ -141,6 +144,7 @@ func (c *crashRun) truncateTail() {
 	if old.node.Propose(ctx, old.node.Term(), []byte("never committed")) == nil {
 		c.t.Fatal("an isolated leader committed an entry")
 	}
+
 	c.s.successor(c.t, old, old.node.Term())
 	c.write()
 	c.arm(true)

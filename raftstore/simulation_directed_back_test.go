@@ -17,9 +17,11 @@ func TestNode_logCutBehindLostAnswers(t *testing.T) {
 			propose(t, lead.node, term, fmt.Sprint("n", i))
 		}
 		s.have(t, []*simRun{follower}, "n29")
+
 		follower.machine.commit()
 		eventually(t, "a shorter log", func() bool { first, _, _ := follower.node.logs.Span(); return first > 10 })
 		time.Sleep(6 * time.Second)
+
 		s.net.heal()
 		s.net.reset(0, 0)
 		lead, term = s.leader(t)
@@ -65,6 +67,7 @@ func TestNode_backAndAnotherIsLost(t *testing.T) {
 		away, lost := s.others(lead)[0], s.others(lead)[1]
 		s.goAway(t, lead, away, func() {})
 		time.Sleep(simElection)
+
 		s.isolate(lost.id)
 		began := time.Now()
 		propose(t, lead.node, term, "z")

@@ -41,6 +41,7 @@ func hungLeader(t *testing.T, s *simulation) (lead *simRun, index uint64) {
 	lead, term := s.leader(t)
 	propose(t, lead.node, term, "before")
 	s.have(t, s.runs(), "before")
+
 	lead.disk.hang()
 	if err := lead.try(term, "x"); !errors.Is(err, ErrUnknownOutcome) {
 		t.Fatalf("the leader acknowledged what it has in memory only: %v", err)

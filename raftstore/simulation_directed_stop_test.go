@@ -84,6 +84,7 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			}
 			time.Sleep(20 * time.Millisecond)
 
+			// Let the current write finish, and make the next one hang.
 			rearmHang := func() (hung chan struct{}) {
 				disk.mu.Lock()
 				defer disk.mu.Unlock()
@@ -93,6 +94,8 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			close(rearmHang())
 			s.have(t, []*simRun{follower}, "first") // the next group is being written
 
+			// Finish that write and begin the restart while the log is locked. The loops yield instead of sleeping, because
+			// fake time does not advance while a goroutine waits for a mutex.
 			lock := lockOf(logs)
 			lock.Lock()
 			disk.mu.Lock()

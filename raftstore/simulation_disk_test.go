@@ -30,11 +30,11 @@ type simDisk struct {
 	stable  map[string][]byte
 	state   *simState
 	files   *simFiles     // of the state file and of installs; nil: there are none
-	writing []*raft.Log   // what a crash may tear
+	writing []*raft.Log   // the append in progress, of which a crash keeps a random prefix
 	delay   time.Duration // the longest that a write takes
 	hung    chan struct{} // closed when writes continue; nil: not hung
 	faulty  bool          // the next write to the log fails
-	trap    int           // writes until onTrap is called, within one; 0: none
+	trap    int           // counts writes down; onTrap is called in the middle of the one that reaches 0
 	onTrap  func()
 	// onPoint is called just before and just after each write takes effect. May be nil.
 	onPoint func(name string)

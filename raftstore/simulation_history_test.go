@@ -15,8 +15,8 @@ type history struct {
 	sim *simulation
 
 	mu       sync.Mutex
-	agreed   map[uint64]simEntry // by index
-	after    map[uint64]uint64   // what a machine sees after an index
+	agreed   map[uint64]simEntry // committed entries, by index
+	after    map[uint64]uint64   // for each index, the index of the next applied entry
 	where    map[string]uint64   // the index of a value
 	newest   uint64
 	refused  map[string]uint64 // rejected proposals, with the member that rejected them
@@ -77,6 +77,7 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	defer h.mu.Unlock()
 
 	event := fmt.Sprintf("member %d applied %q at %d of term %d", run.id, e.value, e.index, e.term)
+	// All members must apply the same entries in the same order.
 	if next, ok := h.after[before]; ok && next != e.index {
 		h.failLocked("%s after %d, where another applied %d", event, before, next)
 	}
@@ -89,6 +90,7 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 		return
 	}
 
+	// This member is the first to apply the entry, which must be durable by now.
 	h.agreed[e.index] = e
 	h.newest = max(h.newest, e.index)
 	if onOwnDisk := run.disk.holds(e.index, e.term); !onOwnDisk && !run.gone.Load() {
@@ -116,6 +118,7 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 		return
 	}
 
+	// A client's value is committed at most once, and never after it was refused.
 	if earlierIndex, ok := h.where[e.value]; ok {
 		h.failLocked("%s, and it was committed at %d", event, earlierIndex)
 	}

@@ -102,12 +102,14 @@ func (m *simMachine) writeState() bool {
 	if m.published.index == m.state.position.index {
 		return false
 	}
+
 	d := m.run.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.files != nil && d.files.read().position.index != m.state.position.index {
 		return false // it is being replaced, and this would go to the old file
 	}
+
 	m.state = &simState{position: m.published, entries: m.entries[:m.shown:m.shown]}
 	d.state = m.state
 	if d.files != nil {

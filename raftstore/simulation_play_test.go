@@ -14,6 +14,7 @@ func (s *simulation) play() error {
 	for _, m := range s.members {
 		s.start(m.id)
 	}
+
 	began := time.Now()
 	for _, step := range s.schedule.steps {
 		if !s.sleepUntil(began.Add(step.at)) {
@@ -22,6 +23,7 @@ func (s *simulation) play() error {
 		s.do(step)
 		s.quiesce()
 	}
+
 	if s.history.failure() == nil {
 		s.recover()
 	}
@@ -81,6 +83,7 @@ func (s *simulation) who(id uint64) *simRun {
 	return nil
 }
 
+// do performs one step of the schedule. Steps that concern a single process go to doMember.
 func (s *simulation) do(step simStep) {
 	s.log.Info().Stringer("step", step).Msg("---")
 	run := s.who(step.a)
@@ -204,6 +207,7 @@ func (r *simRun) order(step simStep) {
 	}
 
 	index, conf := r.node.Membership()
+	// Keep at least two members.
 	if change.Op == OpRemove && len(conf.Servers) < 3 {
 		return
 	}
@@ -231,10 +235,12 @@ func (s *simulation) recover() {
 		d.release()
 		d.clear()
 	}
+	// One schedule in eight keeps its connections, so that the members must detect the broken ones themselves.
 	if s.schedule.seed%8 != 0 {
 		s.net.reset(0, 0)
 	}
 
+	// The cluster has recovered when a new write is acknowledged, and every member has applied it.
 	deadline := time.Now().Add(simRecovery)
 	ackedBefore := s.history.countAcked()
 	targetIndex := uint64(0)

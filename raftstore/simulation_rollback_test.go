@@ -47,6 +47,7 @@ func (r *rollback) lose(more int) {
 	keeper := r.who(r.keeper)
 	propose(r.t, keeper.node, keeper.node.Term(), "lost")
 	r.isolate(r.keeper)
+
 	for id, disk := range r.copies {
 		r.crash(r.who(id), false)
 		r.replaceDisk(id, disk)
@@ -54,6 +55,7 @@ func (r *rollback) lose(more int) {
 	for id := range r.copies {
 		r.start(id)
 	}
+
 	lead := r.successor(r.t, keeper, 0)
 	for i := range more {
 		propose(r.t, lead.node, lead.node.Term(), fmt.Sprint("other ", i))

@@ -53,6 +53,7 @@ func (s *simStates) remove() {
 	}
 }
 
+// file returns the file content that stands for a state.
 func (s *simStates) file(state *simState) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,6 +66,7 @@ func (s *simStates) file(state *simState) []byte {
 	return fmt.Appendf(nil, "state %d\n", n)
 }
 
+// of returns the state that a file's content stands for.
 func (s *simStates) of(file []byte) (*simState, error) {
 	var n int
 	if _, err := fmt.Sscanf(string(file), "state %d\n", &n); err != nil {

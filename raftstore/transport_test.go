@@ -142,6 +142,7 @@ func TestPipeline_failureYieldsNothing(t *testing.T) {
 	if err := f.Error(); err == nil || err.Error() != "disk on fire" {
 		t.Errorf("future: %v", err)
 	}
+
 	testkit.Until(t, "the pipeline refuses more", func() bool {
 		_, err := p.AppendEntries(entry(2), &raft.AppendEntriesResponse{})
 		return err != nil
@@ -277,6 +278,7 @@ func TestTransport_abandonedCallsEnd(t *testing.T) {
 	for range 2 {
 		receiveRPC(t, b) // and does not answer it
 	}
+
 	a.abandon()
 	if err := <-called; !errors.Is(err, errTransportClosed) {
 		t.Errorf("the call: %v", err)
@@ -461,6 +463,7 @@ func TestTransport_largeAppendGetsMoreTime(t *testing.T) {
 		called := make(chan error, 1)
 		args.Entries[0].Data = make([]byte, appendBytes)
 		go func() { called <- a.AppendEntries(peer2, "", args, &raft.AppendEntriesResponse{}) }()
+
 		rpc := receiveRPC(t, b)
 		time.Sleep(4 * appendTimeout)
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 1, LastLog: 1, Success: true}, nil)

@@ -80,6 +80,7 @@ func TestWriter_learns(t *testing.T) {
 		return nil
 	}))
 
+	// Frames alternate between pods and nodes. 798 and 799 are the first Writer's last, and 800 is the second Writer's first.
 	if before, after := len(frames[0]), len(frames[799]); after > before*4/5 {
 		t.Errorf("%d bytes without a dictionary, %d with one", before, after)
 	}
@@ -135,6 +136,7 @@ func TestWriter_leavesOut(t *testing.T) {
 	db := open(t)
 	w := NewWriter(DefaultLimits)
 	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error { return w.Begin(tx, true) }))
+
 	random := make([]byte, 10_000)
 	_, _ = rand.Read(random)
 	for name, value := range map[string][]byte{"small": make([]byte, 255), "random": random, "empty": nil} {
@@ -142,6 +144,7 @@ func TestWriter_leavesOut(t *testing.T) {
 			t.Errorf("%s: %d bytes became %d", name, len(value), len(dst))
 		}
 	}
+
 	zeros := make([]byte, 5<<20)
 	frame, ok := w.Append(nil, []byte("k"), zeros)
 	if n, err := Length(frame); !ok || err != nil || n != len(zeros) {

@@ -52,6 +52,7 @@ func wasted(t *testing.T) *fsm.Machine {
 	}
 
 	apply(22, fsm.KindCompact, &pb.CompactionRequest{Revision: machine.View().KV.Rev()})
+	// Prune until nothing is left to remove.
 	for machine.Prune() {
 	}
 	for i := range uint64(2) { // pages are free one commit later

@@ -52,6 +52,7 @@ func TestLessor_endsLeasesInTime(t *testing.T) {
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
 		t.Errorf("%v ended early", ids)
 	}
+
 	l.pass(100 * time.Millisecond)
 	if _, ids := l.nextExpired(10); len(ids) != 1 || ids[0] != 1 {
 		t.Errorf("%v expired, want 1", ids)
@@ -183,6 +184,7 @@ func TestLessor_renewalOnSlowDisk(t *testing.T) {
 	if _, leaseChanged, _, err := l.renewSince(1, requestedAt); leaseChanged == nil || err != nil {
 		t.Fatalf("a renewal beyond the slack was answered: %v", err)
 	}
+
 	_, clock, _, _ := l.nextRenewals(10)
 	l.pass(5 * time.Second)
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1, TTL: 10, Deadline: clock + 10_000}}})

@@ -37,6 +37,7 @@ func TestLessor_confirmedBeforeAGap(t *testing.T) {
 	if l.steady() {
 		t.Error("renewals are granted after a stall of an hour, in which others may have led")
 	}
+
 	l.host = testHost{}
 	if l.confirmTerm(t.Context(), 1); !l.steady() {
 		t.Error("no renewals are granted after the next confirmation")
@@ -81,6 +82,7 @@ func TestLessor_expiryFails(t *testing.T) {
 			outcomes = outcomes[1:]
 			return err
 		}}
+
 		if !l.expireAll(t.Context(), term, ids) || len(outcomes) != 0 {
 			t.Errorf("%d expected requests were not made", len(outcomes))
 		}

@@ -60,6 +60,7 @@ func TestRestore_refusesTampered(t *testing.T) {
 			want string
 		}{good[:size], "has no trailing checksum"}
 	}
+	// A length of 32 more than a multiple of 512 suggests that the file ends with a checksum.
 	files["cut where it looks whole"] = struct {
 		data []byte
 		want string

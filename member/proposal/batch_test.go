@@ -8,6 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
+// waiting returns a batch with n waiters.
 func waiting(n int) *batch {
 	b := newBatch(1)
 	for range n {

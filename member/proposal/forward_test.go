@@ -24,17 +24,17 @@ func (a *asked) ask() error {
 
 var errNotLeaderThere = &mesh.CallError{Code: CodeNotLeader, Text: "not the leader of that term"}
 
-// Whether a failed forward may be proposed elsewhere. After a lost connection the batch may be
-// in the leader's log. Then no later response of the leader or the connection makes it safe.
+// A failed forward may be proposed elsewhere only if it certainly was not delivered. After a lost connection the batch may be
+// in the leader's log, and no later error rules that out.
 func TestResend_definiteOrNot(t *testing.T) {
 	lost := fmt.Errorf("%w: 2", mesh.ErrConnectionLost)
 	unreachable := fmt.Errorf("%w: 2", mesh.ErrUnreachable)
 
 	for name, c := range map[string]struct {
 		answers  []error
-		same     int // how often the leader is still the same
-		definite bool
-		taken    bool
+		same     int  // how often the leader is still the same
+		definite bool // the batch certainly was not proposed
+		taken    bool // the leader accepted the batch
 	}{
 		"taken":                      {answers: []error{nil}, taken: true},
 		"unreachable":                {answers: []error{unreachable}, same: 9, definite: true},
@@ -143,6 +143,7 @@ func TestForwarded_runs(t *testing.T) {
 		}
 	}
 
+	// IDs that are far apart count as separate runs, and only a bounded number of runs is remembered.
 	for i := range uint64(20) {
 		f.acceptBatch(1, 5, i*(7<<55))
 	}

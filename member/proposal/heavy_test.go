@@ -39,7 +39,7 @@ func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 	}
 
 	second.releaseHeavy()
-	second.releaseHeavy()
+	second.releaseHeavy() // releasing twice is harmless
 	if p.heavy.Waiting() != 0 {
 		t.Error("a slot was not released")
 	}

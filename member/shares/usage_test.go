@@ -44,6 +44,7 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 	var sum Counts
 	for i, c := range callers {
 		sum = sum.Plus(c.Counts)
+		// The ten frequent readers come next, with exact counts. The zero Caller stands for all untracked clients.
 		if i > 0 && i < 11 && c.Reads != rounds/10 && c.Of != (Caller{}) {
 			t.Errorf("place %d has %s with %d reads", i, c.Of, c.Reads)
 		}

@@ -28,7 +28,7 @@ func TestCertificate_kept(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// run lets the keeper sleep n times, in fake time.
+	// run runs the renewal loop until it has slept n times, in fake time.
 	run := func(c *Certificate, n int) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -43,6 +43,7 @@ func TestCertificate_kept(t *testing.T) {
 		}
 		c.Run(ctx)
 	}
+
 	c, err := New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -50,6 +51,7 @@ func TestCertificate_kept(t *testing.T) {
 	if _, err := c.Certificate(); err == nil || !strings.Contains(err.Error(), "no certificate yet: --acme-directory "+o.Directory) {
 		t.Fatal(err)
 	}
+
 	run(c, 1)
 	first, err := c.Certificate()
 	if err != nil {
@@ -74,6 +76,7 @@ func TestCertificate_kept(t *testing.T) {
 	if reloaded, err := c.Certificate(); err != nil || !reloaded.Leaf.Equal(first.Leaf) || len(s.asked) > 0 {
 		t.Fatalf("%v, after the requests %q", err, s.asked)
 	}
+
 	run(c, 2)
 	renewed, err := c.Certificate()
 	if err != nil || renewed.Leaf.Equal(first.Leaf) {
@@ -137,6 +140,7 @@ func TestCertificate_refusals(t *testing.T) {
 			}
 			before := keeper.current.Load()
 
+			// The case without a fault or an edit occupies the challenge port.
 			if c.path == "" && c.edit == nil {
 				ln, err := net.Listen("tcp", "127.0.0.1:0")
 				if err != nil {

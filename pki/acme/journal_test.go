@@ -76,6 +76,7 @@ func TestRetryAfter_holdsAcrossRestarts(t *testing.T) {
 					problem(status, "rateLimited", "later")(w, r)
 				}
 
+				// Two processes run until one second before Retry-After ends. Even changed options must not cause a request.
 				h.run(17 * time.Hour)
 				h.o.Email = "other@example.com"
 				h.run(17*time.Hour - time.Second)
@@ -123,6 +124,7 @@ func TestJournal_unusableCertificates(t *testing.T) {
 			h := newHost(t)
 			fault(h)
 
+			// A crash loop, and then three long runs.
 			for range 10 {
 				h.run(5 * time.Second)
 			}
@@ -156,6 +158,7 @@ func TestJournal_crashLoop(t *testing.T) {
 				problem(403, "unauthorized", "nobody reads this")(w, r)
 			}
 
+			// Restoring the saved journal simulates the kill. It is repeated at /challenge, and happens once at the other requests.
 			for range 20 {
 				h.run(5 * time.Second)
 				if err := os.WriteFile(file, saved, 0o600); err != nil {
@@ -209,12 +212,14 @@ func TestJournal_restartsThatOrderAtOnce(t *testing.T) {
 	if h.run(10 * time.Second); h.requests("/directory") != 4 {
 		t.Errorf("requests in 10 seconds: %q", h.asked)
 	}
+
 	clear(h.faults)
 	h.faults["/account"] = problem(400, "invalidContact", "no")
 	h.run(time.Second)
 	if h.run(50 * time.Second); h.requests("/account") != 1 {
 		t.Errorf("requests: %q", h.asked)
 	}
+
 	clear(h.faults)
 	h.o.Email = "other@example.com"
 	if _, err := h.run(time.Second).Certificate(); err != nil {

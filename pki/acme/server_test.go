@@ -35,7 +35,7 @@ type server struct {
 	asked  []string                          // paths, in order
 	faults map[string]http.HandlerFunc       // by path; they replace the normal response
 	edit   func(*x509.Certificate) (key any) // edits the certificate; a result other than nil replaces its public key
-	last   []byte                            // certificate
+	last   []byte                            // the last certificate issued, in DER
 	seen   map[string]json.RawMessage        // payloads by path
 
 	profiles map[string]string                 // in the directory
@@ -189,6 +189,7 @@ func problem(status int, kind, detail string) http.HandlerFunc {
 	}
 }
 
+// says returns a handler that responds with a fixed status and body.
 func says(status int, text string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(status)

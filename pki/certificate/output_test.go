@@ -52,11 +52,13 @@ func TestCADir_unfinished(t *testing.T) {
 	if err := os.WriteFile(key, []byte("key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := certificate.InitCADir(dir, "x", certificate.CALifetime, pkitest.Start)
 	pkitest.WantError(t, err, fs.ErrExist, "--dir "+dir, key, "unfinished", "remove that file")
 	if got, _ := os.ReadFile(key); string(got) != "key" {
 		t.Fatalf("the key became %q", got)
 	}
+
 	if err := os.Remove(key); err != nil {
 		t.Fatal(err)
 	}
@@ -232,6 +234,7 @@ func TestDescribe_certificate(t *testing.T) {
 	if m.Member != 0xabc || m.TrustDomain != "td" || !slices.Equal(m.Hosts, []string{"n1", "10.0.0.1"}) || m.DaysLeft != 30 || m.Issuer != "CN=the CA" || m.Key != "ECDSA P-256" {
 		t.Errorf("%+v", m)
 	}
+	// A SHA-256 fingerprint has 95 characters: 32 hex pairs with colons between them.
 	if u.User != "admin" || u.DaysLeft != 1 || !slices.Contains(u.Usage, "client authentication") || len(u.Fingerprint) != 95 {
 		t.Errorf("%+v", u)
 	}

@@ -71,6 +71,7 @@ func (f *files) issue(name string, req certificate.Request) tls.Certificate {
 	return cert
 }
 
+// side returns the settings of a port that serves the named certificate and requires client certificates.
 func (f *files) side(name string) filetls.Port {
 	return filetls.Port{
 		CertFile: f.path(name + ".pem"), KeyFile: f.path(name + "-key.pem"), TrustedCAFile: f.path("ca.pem"), ClientCertAuth: true,
@@ -347,6 +348,7 @@ func TestFileTLS_withoutClientAuth(t *testing.T) {
 	side.TrustedCAFile = ""
 	side.ClientCertAuth = false
 	s := mustFileTLS(t, filetls.Options{Client: side})
+
 	roots := x509.NewCertPool()
 	roots.AddCert(f.ca.Certificate())
 	h := pkitest.Shake(t, &tls.Config{RootCAs: roots, ServerName: "localhost"}, s.ClientServer())
@@ -363,6 +365,7 @@ func TestFileTLS_otherCertificateWhenDialling(t *testing.T) {
 	side.ClientCertFile = f.path("out.pem")
 	side.ClientKeyFile = f.path("out-key.pem")
 	s := mustFileTLS(t, filetls.Options{Peer: side})
+
 	h := pkitest.Shake(t, dialTo(s, "127.0.0.1"), s.PeerServer())
 	if h.ClientErr != nil || !h.Server.PeerCertificates[0].Equal(out.Leaf) {
 		t.Fatal(h.ClientErr, h.ServerErr)

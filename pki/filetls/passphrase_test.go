@@ -25,6 +25,7 @@ func TestPassphrases_lockAndOpen(t *testing.T) {
 	if !certificate.KeyLocked(encrypted) {
 		t.Fatal("the key is not encrypted")
 	}
+
 	secondMatches := certificate.Passphrases(pkitest.WriteFile(t, "pass", []byte("wrong\n\ncorrect horse")))
 	got, err := secondMatches.ParseKey(encrypted)
 	if err != nil {

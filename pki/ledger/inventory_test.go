@@ -74,6 +74,7 @@ func TestInventory_indexMatchesScan(t *testing.T) {
 				t.Fatalf("after step %d (%s), a scan contradicts the result %v for %v", n, result, err, r)
 			}
 
+			// Reload the ledger every 100 steps, so that a rebuilt index is checked too.
 			if n%100 != 99 {
 				continue
 			}
@@ -134,7 +135,8 @@ func TestRecord_doesNotCopyInventory(t *testing.T) {
 	}
 }
 
-// Records never change. Here they do, behind the index, so that a scan would have a visible result.
+// Recording a certificate uses only the index. The test modifies records without updating the index, which never happens
+// otherwise, so that a scan of the records would change the result.
 func TestRecord_doesNotReadInventory(t *testing.T) {
 	t.Parallel()
 	const now = 2 * grace

@@ -81,6 +81,7 @@ func TestSeen_latestOfTheInventory(t *testing.T) {
 	f.apply(Create(generation(1, "x")))
 	f.apply(Record([]*pb.Issued{requestedBy("ci", "x", "a", 9000)}, 1000))
 	before := f.commit()
+
 	f.apply(See([]*pb.Sighting{{Serial: []byte("a"), At: 1500}, {Serial: []byte("in none"), At: 1500}}))
 	v := f.commit()
 	if got := v.Record([]byte("a")).GetSeen(); got != 1500 || v.Record([]byte("in none")) != nil {
@@ -89,9 +90,11 @@ func TestSeen_latestOfTheInventory(t *testing.T) {
 	if before.Record([]byte("a")).GetSeen() != 0 {
 		t.Error("a frozen view changed")
 	}
+
 	if f.apply(See([]*pb.Sighting{{Serial: []byte("a"), At: 1400}})) {
 		t.Error("an earlier time took the place of a later one")
 	}
+
 	cmd, err := See(make([]*pb.Sighting, MaxSightings+1))
 	f.rejected(cmd, err, "1024 are possible")
 }

@@ -40,6 +40,7 @@ func FuzzLoadHostKey(tf *testing.F) {
 		k, err := vault.LoadHostKey(path)
 		recovery, errRecovery := vault.LoadRecoveryKey(path)
 		if failed := errors.Join(err, errRecovery); failed != nil {
+			// Both loaders must fail, only for a changed file, and without quoting the key.
 			if err == nil || errRecovery == nil || string(text) == good || strings.Contains(failed.Error(), "GFPYYSJZ") {
 				t.Error(failed)
 			}

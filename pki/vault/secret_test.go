@@ -119,12 +119,14 @@ func TestLoadSecret_notAFile(t *testing.T) {
 	pkitest.WantError(t, err, vault.ErrSecretFile, dir)
 	_, err = vault.LoadSecret(filepath.Join(dir, "none"))
 	pkitest.WantError(t, err, vault.ErrSecretFile, "no such file", "conclave cluster-secret new")
+
 	pipe := filepath.Join(dir, "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_, err = vault.LoadSecret(pipe) // must not hang
 	pkitest.WantError(t, err, vault.ErrSecretFile, "not a regular file")
+
 	_, err = vault.LoadSecret(pkitest.WriteFile(t, "large", bytes.Repeat([]byte("x"), 64<<10+1)))
 	pkitest.WantError(t, err, vault.ErrSecretFile, "larger than")
 }
@@ -170,7 +172,7 @@ func TestParseSecret_malformed(t *testing.T) {
 	}
 }
 
-// seal cuts the line of the seal key out of a secret file.
+// seal returns the line of a secret file that holds the seal key.
 func seal(s string) string {
 	_, s, _ = strings.Cut(s, "\n\n")
 	s, _, _ = strings.Cut(s, "\n")
@@ -231,6 +233,7 @@ func TestParseSecret_mutated(t *testing.T) {
 	refused := 0
 	for range 5000 {
 		text := bytes.Clone(good)
+		// Apply one to three mutations: change a byte, delete a span, duplicate a span, or truncate.
 		for range 1 + rng.IntN(3) {
 			i := rng.IntN(len(text))
 			switch rng.IntN(4) {

@@ -110,6 +110,7 @@ func TestAlarms_barRequests(t *testing.T) {
 
 		for i, r := range got {
 			want := error(nil)
+			// Requests 2 to 6 are those between raising and disarming the alarm.
 			if i >= 2 && i < 7 {
 				want = c.want[i-2]
 			}

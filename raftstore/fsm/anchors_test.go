@@ -76,6 +76,7 @@ func TestAnchors_areBounded(t *testing.T) {
 		index++
 	}
 
+	// Exceed both bounds: member 1 gets ten anchors too many, and the other members push out 999, the least recent.
 	addAnchor(999, 1)
 	oldView := m.View().Anchors
 	for seq := range uint64(maxAnchors + 10) {
@@ -175,6 +176,7 @@ func TestAnchors_damageIsTold(t *testing.T) {
 	if err := errors.Join(anchor(m, 2, anchorOf(1, 1)), m.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -183,6 +185,7 @@ func TestAnchors_damageIsTold(t *testing.T) {
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	if m, err := openAtLevel(path, 0); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("opened %v: %v", m, err)
 	}

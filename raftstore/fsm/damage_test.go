@@ -122,7 +122,7 @@ func records(t *testing.T, path string, content []byte) (list []region) {
 					return nil
 				}
 
-				// The record is in an inline bucket, which bbolt copies.
+				// The record is in an inline bucket, which bbolt copies, so its address gives no offset. Find every occurrence instead.
 				record := append(slices.Clone(k), v...)
 				for from := bytes.Index(content, record); from >= 0; {
 					list = append(list, region{from, from + size})
@@ -215,8 +215,8 @@ func TestOpen_damage(t *testing.T) {
 
 	pages := map[uint16]int{}
 	for pageStart := 0; pageStart+4096 <= len(good); pageStart += 4096 {
-		kind := binary.NativeEndian.Uint16(good[pageStart+8:])
-		step, limit := 1, 80 // heads and first elements of each kind of page, then samples
+		kind := binary.NativeEndian.Uint16(good[pageStart+8:]) // the flags in the page header
+		step, limit := 1, 80                                   // heads and first elements of each kind of page, then samples
 		if pages[kind]++; pages[kind] > testkit.Cases(0, 1) {
 			step = 7
 			limit = 40
@@ -237,6 +237,7 @@ func TestOpen_damage(t *testing.T) {
 
 		zero := slices.Clone(good)
 		clear(zero[pageStart : pageStart+4096])
+		// The two meta pages are left to TestOpen_damagedMeta.
 		if pageStart >= 2*4096 {
 			openDamaged(fmt.Sprintf("page at %d is zero", pageStart), zero, pageStart)
 		}
@@ -275,6 +276,7 @@ func TestOpen_damagedMeta(t *testing.T) {
 		}
 	}
 
+	// With the newest meta page damaged, the file opens at the previous commit, index 10. 0 stands for both pages damaged.
 	for _, want := range []uint64{10, 0} {
 		damage(newest.Txn)
 		if want == 0 { // opening the file has written the first one again

@@ -140,6 +140,7 @@ func TestDefragment_powerCutAnywhere(t *testing.T) {
 			})
 
 			points := map[string]int{}
+			// Cut the power at each point in turn, until the child process runs to its end.
 			for at := 1; ; at++ {
 				point := cutPower(t, disk, at)
 				if point == "" {
@@ -198,6 +199,7 @@ func restored(t *testing.T, m *Machine, synced uint64) error {
 	if index < synced {
 		return fmt.Errorf("it is at index %d, and %d was synced", index, synced)
 	}
+
 	reference := prepare(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, reference)
 	last := synced + 10
@@ -206,6 +208,7 @@ func restored(t *testing.T, m *Machine, synced uint64) error {
 	if got, want := hashOf(t, m), hashOf(t, reference); got != want {
 		return fmt.Errorf("it has\n%s, want\n%s", got, want)
 	}
+
 	mustDefragment(t, m, func() {})
 	consistent(t, m)
 	return nil

@@ -152,6 +152,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 		m.defrag.records = 5 + rng.IntN(40)
 
 		next := 0
+		// applySome applies up to six entries to both machines, starting with the configuration, and may commit m.
 		applySome := func() {
 			for n := rng.IntN(6); n >= 0 && next <= len(entries); n-- {
 				for _, m := range []*Machine{m, reference} {
@@ -352,6 +353,7 @@ func TestDefragment_besideEverything(t *testing.T) {
 		},
 	})
 
+	// Complete twelve defragmentations. Whenever the writer outruns one, slow the writer down and retry.
 	for done, tries := 0, 0; done < 12 && !t.Failed(); tries++ {
 		old, err := defragment(m, func() {})
 		switch {
@@ -388,6 +390,7 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 	var points []point
 	prevDir := "" // directory as of the point before
 
+	// After each step, copy the files in the states in which a crash there could leave them.
 	m.after = func(step string) {
 		index, _ := m.Synced().Position()
 		save := func(name string, change func(dir string) error) string {

@@ -100,6 +100,7 @@ func keyBucket(t *testing.T, m *Machine) (records []*conclavepb.FollowRecord) {
 	}
 	err := m.file.Load().view(func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte("key")).ForEach(func(k, v []byte) error {
+			// A revision key has 8 bytes of main revision, '_', 8 bytes of sub revision, and one more byte for a tombstone.
 			r := &conclavepb.FollowRecord{Main: int64(number(k[:8])), Sub: uint32(number(k[9:17])), Deleted: len(k) > 17, Value: append([]byte(nil), v...)}
 			records = append(records, r)
 			return nil
@@ -129,6 +130,7 @@ func TestFollow_copiesThenTakesOver(t *testing.T) {
 
 	path := filepath.Join(t.TempDir(), "db")
 	f := newFollower(t, path)
+	// Steps are repeated on purpose, here and below: a retry must be harmless.
 	f.must(begin, begin, copyStep(5))
 	records := keyBucket(t, source.Machine)
 	for i, r := range records {
@@ -159,6 +161,7 @@ func TestFollow_copiesThenTakesOver(t *testing.T) {
 	f.must(endStep(f.View().KV.Rev()), endStep(f.View().KV.Rev()))
 
 	want, _ := source.HashKV(0)
+	// Check before and after a restart.
 	for range 2 {
 		if got, err := f.HashKV(0); got != want || err != nil {
 			t.Errorf("the hash is %+v (%v), want %+v", got, err, want)

@@ -90,6 +90,7 @@ func TestStoreFreelist_crash(t *testing.T) {
 
 		content, err := os.ReadFile(path)
 		succeeds(t, err)
+		// Undo the writes that the crash lost. The meta record has 64 bytes after the page header.
 		slot := int(m.Txn%2) * int(m.PageSize)
 		end := slot + boltfile.HeaderSize + 64
 		torn := slot + boltfile.HeaderSize + 36

@@ -251,6 +251,7 @@ func TestImport_afterEtcd(t *testing.T) {
 	}
 }
 
+// get1 returns the status of a snapshot, or fails the test.
 func get1(t *testing.T, path string) SnapshotStatus {
 	t.Helper()
 	s, err := InspectSnapshot(path)
@@ -284,6 +285,7 @@ func TestImport_refuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	buildFile := func(fill func(*bbolt.Tx) error) []byte {
 		path := filepath.Join(t.TempDir(), "db")
 		db, err := bbolt.Open(path, 0o600, nil)
@@ -299,6 +301,7 @@ func TestImport_refuses(t *testing.T) {
 		}
 		return data
 	}
+
 	withRecord := func(bucket string, k, v []byte) []byte {
 		return buildFile(func(tx *bbolt.Tx) error {
 			for _, name := range []string{"key", "meta", bucket} {
@@ -309,6 +312,7 @@ func TestImport_refuses(t *testing.T) {
 			return tx.Bucket([]byte(bucket)).Put(k, v)
 		})
 	}
+
 	files := map[string]struct {
 		data []byte
 		want string
@@ -324,13 +328,15 @@ func TestImport_refuses(t *testing.T) {
 		"newer version":     {withRecord("conclave", []byte("format"), []byte{9}), "newer version"},
 		"flipped in a page": {flipped(good, int(binary.NativeEndian.Uint64(good[32:]))*os.Getpagesize()+8), "at byte"},
 	}
-	usedSize := int(get1(t, fileOf(t, good)).Size) // behind it there is nothing
+
+	usedSize := int(get1(t, fileOf(t, good)).Size) // no page beyond this size is in use
 	for size := 512; size < usedSize; size += 1 + usedSize/60 {
 		files[fmt.Sprintf("cut at %d", size)] = struct {
 			data []byte
 			want string
 		}{good[:size], ""}
 	}
+
 	for name, tt := range files {
 		path := fileOf(t, tt.data)
 		_, err := Import(path, ImportOptions{Members: members(1)})

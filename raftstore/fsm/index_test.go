@@ -19,7 +19,7 @@ type indexed struct {
 	t    *testing.T
 	path string
 	m    *Machine
-	at   uint64
+	at   uint64 // index of the last applied entry
 	want string // content at the last close
 }
 
@@ -213,10 +213,12 @@ func TestSaveIndex_newerThanFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := x.want
+
 	x.m = openMachine(t, x.path)
 	x.write(50)
 	x.save()
 	x.close()
+
 	if err := os.WriteFile(x.path, old, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -254,6 +256,7 @@ func (x *indexed) rewrite() {
 		return to.Update(func(tx *bbolt.Tx) error { return copyAll(old, tx) })
 	})
 
+	// Commit until the new file reaches the old one's transaction ID. The last commit deletes a record, and ends the loop.
 	for err == nil && targetTxID > 0 {
 		err = to.Update(func(tx *bbolt.Tx) error {
 			at, err := loadPosition(tx)
@@ -377,11 +380,13 @@ func TestSaveIndex_copying(t *testing.T) {
 	x.m = openMachine(t, x.path)
 	f := x.m.file.Load()
 	copying := []*changeSet{{following: &Following{Phase: conclavepb.FollowPhase_FOLLOW_PHASE_COPYING}}}
+
 	f.collect(true, maxMeanwhile)
 	f.index.follow(copying)
 	if err := f.putIndex(x.m, 1, nil, 0); !errors.Is(err, ErrCopying) {
 		t.Errorf("an index from before the copy: %v", err)
 	}
+
 	x.write(1)
 	x.close()
 	if n := x.loads(); n < 100 {
@@ -400,6 +405,7 @@ func TestSaveIndex_interrupted(t *testing.T) {
 	if err := x.m.SaveIndex(1, func() error { return stop }); err == nil {
 		t.Error("saved to a path that is a directory")
 	}
+
 	x.save()
 	x.close()
 	if n := x.loads(); n > 1 {

@@ -80,6 +80,7 @@ func TestPages_cut(t *testing.T) {
 	if err := x.m.CheckPages(func() error { return nil }); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.Truncate(x.path, x.leaves[3]); err != nil {
 		t.Fatal(err)
 	}

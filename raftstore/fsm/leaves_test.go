@@ -75,7 +75,9 @@ func (x *unread) restore(change func([]byte)) {
 	}
 }
 
-// leafDamages are ways in which a leaf is damaged. Each gets the file from the leaf on.
+// leafDamages are ways to damage a leaf page. Each function receives the file's content from the start of the leaf.
+// A bbolt page header has the page ID at offset 0, the flags at 8, the element count at 10 and the overflow count at 12.
+// A leaf element has its flags at offset 0, the position of its key at 4, the key size at 8 and the value size at 12.
 var leafDamages = map[string]func(leaf []byte){
 	"zero":               func(b []byte) { clear(b[:4096]) },
 	"another number":     func(b []byte) { b[0] ^= 1 },
@@ -113,10 +115,12 @@ func TestUnreadLeaves_damage(t *testing.T) {
 	for name, damage := range leafDamages {
 		t.Run(name, func(t *testing.T) {
 			x.t = t
+			// A start reads the newest leaf, and so finds damage there.
 			x.restore(func(b []byte) { damage(b[newest:]) })
 			_, err := Open(Options{Path: x.path, Quota: 64 << 20})
 			x.wantDamage(err)
 
+			// In an old leaf, CheckPages finds the damage, and the next start fails.
 			x.restore(func(b []byte) { damage(b[old:]) })
 			x.m = openMachine(t, x.path)
 			x.wantDamage(x.m.CheckPages(func() error { return nil }))
@@ -125,6 +129,7 @@ func TestUnreadLeaves_damage(t *testing.T) {
 			_, err = Open(Options{Path: x.path, Quota: 64 << 20})
 			x.wantDamage(err)
 
+			// A defragmentation finds it too.
 			x.restore(func(b []byte) { damage(b[old:]) })
 			x.m = openMachine(t, x.path)
 			if _, err := defragment(x.m, func() {}); err == nil {
@@ -132,6 +137,7 @@ func TestUnreadLeaves_damage(t *testing.T) {
 			}
 			x.m.file.Load().close()
 
+			// So does the first commit that needs the leaf.
 			x.restore(func(b []byte) { damage(b[old:]) })
 			x.m = openMachine(t, x.path)
 			x.at = x.m.Applied()

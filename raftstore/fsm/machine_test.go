@@ -25,7 +25,7 @@ func openMachine(t *testing.T, path string) *Machine {
 	return m
 }
 
-// entryOf makes a log entry of requests, kind and message in turn.
+// entryOf builds a log entry. parts alternates between the Kind of a request and its message.
 func entryOf(t *testing.T, term, batch uint64, parts ...any) []byte {
 	t.Helper()
 	data := AppendHeader(nil, term, batch)
@@ -151,6 +151,7 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 			}
 			m.Command(uint64(i+1), 2, entries[i-1])
 		}
+
 		reference := openMachine(t, filepath.Join(t.TempDir(), "db"))
 		for i := range len(entries) + 1 {
 			apply(reference, i)
@@ -161,6 +162,7 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 			t.Fatal(err)
 		}
 
+		// Apply the same entries with random publications, commits and crashes.
 		path := filepath.Join(t.TempDir(), "db")
 		m := openMachine(t, path)
 		m.SetSink(resolvingSink{rng: rng})
@@ -174,6 +176,7 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if rng.IntN(15) == 0 && i < len(entries) {
 				m.file.Load().db.Load().Close() // what is not committed is gone
 				m = openMachine(t, path)
@@ -182,9 +185,10 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 				if m.Applied() != index {
 					t.Fatalf("opened at %d, synced %d", m.Applied(), index)
 				}
-				i = int(index) - 1
+				i = int(index) - 1 // replay from the first entry that the file lacks
 			}
 		}
+
 		if got := hashOf(t, m); got != want {
 			t.Fatalf("seed %d:\n got %s\nwant %s", seed, got, want)
 		}
@@ -358,7 +362,7 @@ func FuzzDecodeEntry(tf *testing.F) {
 	})
 }
 
-// The decoder for puts and the general decoder return the same forevery input.
+// The decoder for puts and the general decoder return the same result for every input.
 func FuzzDecodePut(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	for _, r := range []*pb.PutRequest{

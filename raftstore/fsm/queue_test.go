@@ -54,7 +54,7 @@ func TestMachine_applyWaitsForTheDisk(t *testing.T) {
 	expectWaiting(t, done)
 
 	f := m.file.Load()
-	tx, err := f.db.Load().Begin(true) // a disk that takes its time
+	tx, err := f.db.Load().Begin(true) // holding the write transaction simulates a slow disk
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,6 +75,7 @@ func TestMachine_applyWaitsForTheDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	// Commit until all puts are applied. The backlog must stay near its limit meanwhile.
 	for finished := false; !finished; {
 		if b := m.Backlog(); b > limit+2*size {
 			t.Fatalf("%d bytes wait, the limit is %d", b, limit)
@@ -99,12 +100,14 @@ func TestMachine_applyDoesNotWaitForAFailedDisk(t *testing.T) {
 	m.Configure(1, 1, members(1))
 	m.Publish()
 	commit(t, m)
+
 	m.file.Load().db.Load().MaxSize = 1 // full
 	done := applyInBackground(t, m, 100, 100<<10)
 	testkit.Until(t, "the backlog is full", func() bool { return m.Backlog() >= m.maxBacklog })
 	if err := m.Commit(); err == nil {
 		t.Fatal("the disk was not full")
 	}
+
 	<-done
 	if err := m.Close(); err == nil {
 		t.Fatal("Close did not report the failure")

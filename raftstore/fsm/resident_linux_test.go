@@ -53,13 +53,14 @@ func bigSnapshot(t *testing.T, records int) string {
 	return path
 }
 
-// peak is how many bytes of memory this process had at most since the last call.
+// peak returns the peak resident memory of this process since the last call, in bytes.
 func peak(t *testing.T) int {
 	t.Helper()
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Writing 5 resets VmHWM, the peak resident set size.
 	if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil {
 		testkit.SkipHost(t, "the kernel does not begin anew to look for the highest use of memory: %v", err)
 	}
@@ -80,14 +81,16 @@ func TestInspectSnapshot_takesLittleMemory(t *testing.T) {
 	testkit.SkipIfShort(t, "measures memory, which means nothing under the race detector")
 	const records = 3000 // 200 MiB
 	path := bigSnapshot(t, records)
+
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	debug.FreeOSMemory() // garbage from creating the file
-	peak(t)
+	peak(t)              // resets the peak
 	before := peak(t)
 	s, err := InspectSnapshot(path)
 	if err != nil || s.Keys != records {
 		t.Fatalf("%+v, %v", s, err)
 	}
+
 	grown := peak(t) - before
 	t.Logf("%d MiB for a file of %d MiB", grown>>20, s.Size>>20)
 	if grown > boltfile.ResidentStep+64<<20 {

@@ -44,6 +44,8 @@ func TestScrub_findsValuesThatAreThenRestored(t *testing.T) {
 	want, err := m.HashKV(0)
 	succeeds(t, err)
 	intact := scrubbed(t)
+
+	// Damage one byte of the last value in the file.
 	raw, err := os.ReadFile(m.Path())
 	succeeds(t, err)
 	file, err := os.OpenFile(m.Path(), os.O_WRONLY, 0)
@@ -56,12 +58,15 @@ func TestScrub_findsValuesThatAreThenRestored(t *testing.T) {
 	if len(found) != 1 || string(found[0].Key) != "scrub/599" || len(m.Found()) != 1 {
 		t.Fatalf("found %v", found)
 	}
+
 	id := string(found[0].ID)
 	asidePath, err := m.MarkMissing([]string{id})
 	succeeds(t, err)
 	if kept, err := os.ReadFile(asidePath); !bytes.Contains(kept, []byte("scrub/599")) || m.Unreadable()[0].Kind != kv.MissingValue {
 		t.Fatalf("set aside %.50q, %v; unreadable: %v", kept, err, m.Unreadable())
 	}
+
+	// Restore the value from the intact machine. A second attempt has nothing to do.
 	record, err := intact.ReadValue(found[0].ID, found[0].Key)
 	succeeds(t, err)
 	for _, want := range []int{1, 0} {
@@ -69,6 +74,7 @@ func TestScrub_findsValuesThatAreThenRestored(t *testing.T) {
 			t.Fatalf("restored %d values, want %d: %v", n, want, err)
 		}
 	}
+
 	succeeds(t, m.Scrub(noPause))
 	if got, err := m.HashKV(0); got != want || err != nil || len(m.Unreadable()) > 0 {
 		t.Errorf("hash %v, %v, want %v; unreadable: %v", got, err, want, m.Unreadable())
@@ -79,6 +85,7 @@ func TestScrub_haltsOnOtherDamage(t *testing.T) {
 	for name, damage := range map[string]func(*Machine){
 		"a key in a branch": func(m *Machine) {
 			damagePage(t, m, "key", false, func(p []byte) {
+				// The element count is at offset 10 of the page. The keys follow the elements, and have 17 bytes each.
 				count := int(p[10]) | int(p[11])<<8
 				p[boltfile.HeaderSize+count*boltfile.ElementSize+2*17-1]++ // the end of the second key, so that the order stays
 			})

@@ -21,13 +21,16 @@ func TestMembers_size(t *testing.T) {
 			t.Errorf("%s: the size is %d, want %d", when, m.View().Members.Size(), size)
 		}
 	}
+
 	m.Configure(index, 1, members(1))
 	apply(KindAttributes, attributes(1, NewestLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: NewestLevel})
 	wantSize("at first", 0)
+
 	apply(KindClusterSize, &conclavepb.ClusterSize{Size: 3, Seed: true})
 	wantSize("after the seed", 3)
 	apply(KindClusterSize, &conclavepb.ClusterSize{Size: 1, Seed: true})
 	wantSize("after a second seed", 3)
+
 	commit(t, m)
 	apply(KindClusterSize, &conclavepb.ClusterSize{Size: 5})
 	wantSize("after a resize", 5)
@@ -35,10 +38,12 @@ func TestMembers_size(t *testing.T) {
 
 	m = openMachine(t, path)
 	wantSize("after a restart", 5)
+
 	index++
 	m.Configure(index, 1, members(1, 2))
 	apply(KindAttributes, attributes(2, NewestLevel))
 	wantSize("after a member has joined", 5)
+
 	commit(t, m)
 	snapshot := filepath.Join(t.TempDir(), "copy")
 	send(t, m, snapshot)

@@ -43,6 +43,7 @@ func answersTo(t *testing.T, requests []request, size func() int) (answers []str
 		}
 	}
 
+	// The applied index depends on the number of entries, so keep it out of the comparison.
 	m.at.index = 0
 	m.view.Store(m.publishView())
 	return answers, hashOf(t, m)

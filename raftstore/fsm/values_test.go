@@ -131,12 +131,14 @@ func TestCompressValues_amongMembers(t *testing.T) {
 		if err := p.Install()(); err != nil {
 			t.Fatal(err)
 		}
+
 		i := to.Applied()
 		for _, m := range []*Machine{plain, compressing} {
 			feedObjects(t, m, i+1, i+100)
 		}
 		sameHashes(t, when, plain, compressing)
 	}
+
 	exchange("after a plain member got compressed values", compressing, plain)
 	if packed, all, _ := packedRecords(t, plain); packed != all-100 {
 		t.Errorf("%d of %d records are compressed, of which 100 are new", packed, all)

@@ -73,6 +73,7 @@ func withDistantPair(t *testing.T, test func(*testing.T, *distantPair)) {
 			d.open.Add(1)
 			return &lossyConn{Conn: conn, pair: d}, nil
 		}
+
 		d.a = New(Config{Self: 1, ElectionTimeout: time.Second, Log: zerolog.New(&d.log), Dial: dial})
 		defer d.a.Close()
 		d.b = New(Config{Self: 2, ElectionTimeout: time.Second, Log: zerolog.Nop()})
@@ -222,6 +223,7 @@ func TestBulk_closesWhenTrustEnds(t *testing.T) {
 				}
 				return nil
 			}
+
 			ca := newTestCA(t)
 			one := ca.secured(t, 1, time.Hour)
 			two := ca.secured(t, 2, time.Hour)
@@ -238,6 +240,7 @@ func TestBulk_closesWhenTrustEnds(t *testing.T) {
 				two(c)
 				c.Times.Ping = time.Hour
 			})
+
 			in, out := sessionsWith(a, 2)
 			bulks := []*session{awaitBulk(t, in), awaitBulk(t, out)}
 

@@ -22,6 +22,7 @@ func tcpEnds(t *testing.T) (ours *directConn, theirs net.Conn) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	raw, err := net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ func TestMesh_otherClusterIsNamed(t *testing.T) {
 	b, urlB := tcpMesh(t, 2, func(c *Config) { c.ClusterID, c.Plan = 0xbbb, "static list" })
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	testkit.Until(t, "the dial is refused", func() bool { return statusOf(a, 2).LastError != nil })
+
 	want := "the address of member 2 leads to cluster bbb (static list); this is member 1 of cluster aaa (srv example.com)"
 	err := statusOf(a, 2).LastError
 	if !errors.Is(err, ErrOtherCluster) || !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), want) {
@@ -30,6 +31,7 @@ func TestMesh_otherClusterIsNamed(t *testing.T) {
 	if err := call(t, a, 2, "x", time.Second); !errors.Is(err, ErrOtherCluster) || !errors.Is(err, ErrUnreachable) {
 		t.Errorf("a call says %v", err)
 	}
+
 	b.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "the other side refuses too", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrOtherCluster) })
 	if statusOf(a, 2).Inbound || statusOf(b, 1).Inbound {
@@ -68,7 +70,7 @@ func TestMesh_duplicateIdentity(t *testing.T) {
 	})
 }
 
-// hello sends a hello message to a mesh and returns the response.
+// sendHello sends a hello message to a mesh and returns the response.
 func sendHello(t *testing.T, url string, hello *conclavepb.PeerHello) *conclavepb.PeerHelloReply {
 	t.Helper()
 	conn, err := net.Dial("tcp", url[len("http://"):])
@@ -180,7 +182,7 @@ func TestMesh_garbageFromPeer(t *testing.T) {
 	if err := bad.seal(); err != nil {
 		t.Fatal(err)
 	}
-	bad.b[len(bad.b)-6] ^= 1
+	bad.b[len(bad.b)-6] ^= 1 // a payload byte, after the checksum was computed
 
 	conn := stuckPeer(t, url, 200)
 	if _, err := conn.Write(bad.b); err != nil {
@@ -218,6 +220,7 @@ func TestMesh_laterIncarnationClosesSessions(t *testing.T) {
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
 	awaitBoth(t, a, 2)
+
 	learned.Store("new")
 	testkit.Until(t, "both connections are closed", func() bool {
 		p := statusOf(a, 2)

@@ -44,6 +44,7 @@ func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []er
 				default:
 				}
 
+				// Vary the size up to 60 KiB. The first byte is the handler's delay in milliseconds.
 				payload := make([]byte, 1+(i%4)*20<<10)
 				payload[0] = byte(i % 60)
 				ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
@@ -122,6 +123,7 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 			stop := traffic(t, a, b)
 			previous := outboundTo(a, 2)
 			var failures []error
+			// Observe three handovers. Each connection must be retired before its certificate expires.
 			for i := range 3 {
 				testkit.Until(t, "the next connection", func() bool {
 					current := outboundTo(a, 2)
@@ -161,6 +163,7 @@ func TestMesh_connectionEndsWithItsCertificate(t *testing.T) {
 	_, url := tcpMesh(t, 2, ca.secured(t, 2, 3*time.Second))
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
 	testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound })
+
 	last := outboundTo(a, 2)
 	testkit.Until(t, "closed at the certificate's expiry", func() bool {
 		if s := outboundTo(a, 2); s != nil {
@@ -312,6 +315,7 @@ func TestMesh_comesBackElsewhere(t *testing.T) {
 	urlA := statusOf(b, 1).URLs[0]
 	b.Close()
 	testkit.Until(t, "gone", func() bool { p := statusOf(a, 2); return !p.Inbound && !p.Outbound })
+
 	restarted, _ := tcpMesh(t, 2, nil) // another port
 	restarted.SetPeers(map[uint64][]string{1: {urlA}})
 	testkit.Until(t, "it is back", func() bool { return statusOf(restarted, 1).Outbound })

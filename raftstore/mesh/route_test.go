@@ -24,7 +24,7 @@ type proxy struct {
 	target string
 
 	mu    sync.Mutex
-	black bool
+	black bool // traffic is silently discarded
 	conns []net.Conn
 }
 
@@ -153,7 +153,7 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 	}
 
 	for _, m := range []*Mesh{a, b} {
-		peer := 3 - m.cfg.Self
+		peer := 3 - m.cfg.Self // the other of members 1 and 2
 		// If the machine stalled, that connection timed out too, and is reestablished.
 		testkit.Until(t, "a response with one connection left", func() bool {
 			return call(t, m, peer, "by the other connection", testTimeout) == nil
@@ -296,6 +296,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 		})
 	}
 
+	// Drop the connections at least 20 times, and until each of the 8 workers has had a response.
 	for i := 0; i < 20 || (answered.Load() < 8 && ctx.Err() == nil); i++ {
 		before := outboundTo(a, 2)
 		p.drop()
@@ -359,12 +360,13 @@ func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
 	for range 8 { // more than queue and socket buffers hold
 		stuck.Go(func() {
 			_, err := a.Call(ctx, 3, kindEcho, large)
-			testEnded := errors.Is(ctx.Err(), context.Canceled) // the test has, early
+			testEnded := errors.Is(ctx.Err(), context.Canceled) // the test returned early
 			if !errors.Is(err, ErrConnectionLost) && !errors.Is(err, ErrUnreachable) && !testEnded {
 				t.Errorf("call to the stuck member: %v", err)
 			}
 		})
 	}
+
 	for range 50 {
 		before := time.Now()
 		if err := call(t, a, 2, "quick", testTimeout); err != nil {
@@ -375,6 +377,7 @@ func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
 			t.Fatalf("a call to another member took %v", took)
 		}
 	}
+
 	stuck.Wait()
 	if took := time.Since(start); took > 12*time.Second {
 		stalls.SkipAfter(t, 200*time.Millisecond)

@@ -212,7 +212,7 @@ func TestLog_awaitQuit(t *testing.T) {
 	})
 }
 
-// Stuck returns how long a write has hung, forevery kind of write.
+// Stuck returns how long a write has hung, for every kind of write.
 func TestLog_stuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryDisk()
@@ -286,9 +286,11 @@ func TestLog_unreadableEntry(t *testing.T) {
 	s := openMemory(t, b, true)
 	fatal := 0
 	s.fatal = func(error) { fatal++ }
+
 	b.mu.Lock()
 	b.logs = b.logs[:2]
 	b.mu.Unlock()
+
 	var l raft.Log
 	if err := s.GetLog(4, &l); !errors.Is(err, raft.ErrLogNotFound) || fatal != 0 {
 		t.Errorf("entry 4: %v, fatal %d", err, fatal)

@@ -27,7 +27,7 @@ func TestCheck_anyByte(t *testing.T) {
 		used := s.used(t, file)
 		tried := 0
 		refused := 0
-		// A step of 1 takes minutes, and was tried.
+		// Sample offsets up to a little beyond the used part. Trying every byte takes minutes.
 		for offset := 0; offset < used+600; offset += 1 + rng.IntN(step) {
 			tried++
 			original := byte(0)
@@ -77,7 +77,7 @@ func TestCheck_sectorsAndFiles(t *testing.T) {
 				return b
 			}, func() {
 				if file == s.tailName() && offset+sector > last {
-					return // see tear; TestCheck_lastBatch
+					return // this looks like a torn write; see TestCheck_lastBatch
 				}
 				if s.outcome(t, fmt.Sprintf("%s without the sector at %d", file, offset), file) == nil {
 					t.Errorf("%s: the zeroed sector at %d was not detected", file, offset)
@@ -155,10 +155,12 @@ func TestCheck_oldMeta(t *testing.T) {
 	begin(t, s, 1)
 	old, err := os.ReadFile(filepath.Join(dir, listName))
 	must(t, err)
+
 	rng := rand.New(rand.NewPCG(6, 6))
 	for i := uint64(1); i < 10; i++ {
 		must(t, s.StoreLogs(noise(rng, i, i, 1500)))
 	}
+
 	must(t, errors.Join(s.Close(), os.WriteFile(filepath.Join(dir, listName), old, 0o600)))
 	if _, err := openSmall(t, dir); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("got %v", err)

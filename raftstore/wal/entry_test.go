@@ -62,6 +62,7 @@ func TestEntry_everyField(t *testing.T) {
 				t.Errorf("entry %d was written when %d was durable, not %d: %v", l.Index, synced, gotSynced, err)
 			}
 
+			// The decoded data must alias the buffer, so clearing the buffer clears it too.
 			clear(b)
 			if got := got; !bytes.Equal(got.Data, make([]byte, len(l.Data))) {
 				t.Error("decodeEntry copied")

@@ -99,6 +99,7 @@ func TestLogMeta_killedBeforeSync(t *testing.T) {
 	dir := filepath.Join(disk.Path, "wal")
 	s := mustOpenSmall(t, live)
 	durably(t, live, dir)
+
 	must(t, s.SetUint64(keyLastVoteTerm, 7))
 	b, err := os.ReadFile(filepath.Join(live, listName))
 	must(t, err)
@@ -106,6 +107,7 @@ func TestLogMeta_killedBeforeSync(t *testing.T) {
 	if voted, err := mustOpenSmall(t, dir).GetUint64(keyLastVoteTerm); err != nil || voted != 7 {
 		t.Fatalf("voted in %d: %v", voted, err)
 	}
+
 	faultdisktest.LosePower(t, disk)
 	if voted, err := mustOpenSmall(t, dir).GetUint64(keyLastVoteTerm); err != nil || voted != 7 {
 		t.Errorf("voted in %d after a power cut: %v", voted, err)
@@ -122,6 +124,7 @@ func TestLog_powerLoss(t *testing.T) {
 	if last, err := s.LastIndex(); err != nil || last != 3 {
 		t.Errorf("the log ends at %d, want 3: %v", last, err)
 	}
+
 	must(t, s.SetUint64(keyLastVoteTerm, 7))
 	faultdisktest.LosePower(t, disk)
 	if voted, err := mustOpenSmall(t, dir).GetUint64(keyLastVoteTerm); err != nil || voted != 7 {

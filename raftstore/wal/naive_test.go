@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// naiveLog has the contents of a log, in a map.
+// naiveLog is a reference model of a log, kept in a map.
 type naiveLog struct {
 	entries            map[uint64]*raft.Log
 	first, last, start uint64 // first is 0 when there are no entries
@@ -75,7 +75,7 @@ func (n *naiveLog) Span() (first, last uint64, bytes int64) {
 
 func (n *naiveLog) Start() uint64 { return n.start }
 
-// line is something that raft might do next with this log.
+// line returns a random operation that raft might perform next on this log, as its name and three numbers.
 func (n *naiveLog) line(rng *rand.Rand) string {
 	randomIndex := func() uint64 { return n.first + rng.Uint64N(n.last-n.first+1) }
 	switch choice := rng.IntN(10); {

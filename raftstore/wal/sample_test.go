@@ -208,7 +208,7 @@ func (s *sample) with(t *testing.T, file string, change func(b []byte) []byte, r
 	}
 }
 
-// used is the number of bytes of a file that are not zeros at its end.
+// used returns the length of a file without its trailing zeros.
 func (s *sample) used(t *testing.T, file string) int {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(s.dir, file))
@@ -234,6 +234,7 @@ func (s *sample) scan(t *testing.T, batch func(*segmentScan)) {
 	f, err := os.Open(path)
 	must(t, err)
 	defer f.Close()
+
 	var scan *segmentScan
 	end := int64(-1)
 	scan = newSegmentScan(path, f, tailOf(t, s.dir), func(scannedEntry) {
