@@ -54,12 +54,12 @@ func TestBulk_refusesBeforeDecoding(t *testing.T) {
 	encoded := []byte(strings.Repeat("\x12\x00", n))
 	r := &pb.TxnRequest{}
 	var err error
-	took := allocated(func() {
+	allocatedBytes := allocated(func() {
 		must(t, decodeRequest(encoded, r))
 		_, err = b.finishDecoding(t.Context(), r)
 	})
-	if took > 8*n || !errors.Is(err, rpctypes.ErrGRPCTooManyOps) {
-		t.Errorf("%v after %d bytes", err, took)
+	if allocatedBytes > 8*n || !errors.Is(err, rpctypes.ErrGRPCTooManyOps) {
+		t.Errorf("%v after %d bytes", err, allocatedBytes)
 	}
 }
 
@@ -74,15 +74,15 @@ func TestBulk_served(t *testing.T) {
 	kv := pb.NewKVClient(f.dialPlain(t))
 	c := f.httpClient(t, false)
 
-	for want, change := range []func(){func() {}, func() { txn.Success[39] = opPut("k1") }} {
+	for round, change := range []func(){func() {}, func() { txn.Success[39] = opPut("k1") }} {
 		change()
 		text, err := protojson.Marshal(txn)
 		must(t, err)
 		_, err = kv.Txn(t.Context(), txn)
-		code, answer := f.post(t, c, "/v3/kv/txn", string(text))
-		if (want == 0 && (err != nil || code != http.StatusOK)) ||
-			(want == 1 && (!errors.Is(err, rpctypes.ErrGRPCDuplicateKey) || !strings.Contains(answer, "duplicate key"))) {
-			t.Errorf("request %d: %v; as JSON %d %.200s", want, err, code, answer)
+		code, body := f.post(t, c, "/v3/kv/txn", string(text))
+		if (round == 0 && (err != nil || code != http.StatusOK)) ||
+			(round == 1 && (!errors.Is(err, rpctypes.ErrGRPCDuplicateKey) || !strings.Contains(body, "duplicate key"))) {
+			t.Errorf("request %d: %v; as JSON %d %.200s", round, err, code, body)
 		}
 	}
 
@@ -107,17 +107,17 @@ func TestBulk_waitsForMemory(t *testing.T) {
 			t.Errorf("without memory: %v", err)
 		}
 
-		gone, cancel := context.WithCancel(t.Context())
+		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := b.admit(gone, many); status.Code(err) != codes.Canceled {
+		if _, err := b.admit(canceled, many); status.Code(err) != codes.Canceled {
 			t.Errorf("canceled: %v", err)
 		}
 
 		done := make(chan error)
 		for range 3 {
 			go func() {
-				hold, err := b.admit(t.Context(), many)
-				hold.Release()
+				reservation, err := b.admit(t.Context(), many)
+				reservation.Release()
 				done <- err
 			}()
 		}

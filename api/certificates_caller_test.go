@@ -49,7 +49,7 @@ func TestCallerOf_quotas(t *testing.T) {
 	view, _ := users.Freeze()
 
 	service := &certificates{backend: fixedAuthBackend{newFakeBackend(), view}}
-	ask := func(user, host string) (by []*conclavepb.Quota, reserved []string, err error) {
+	callerLimits := func(user, host string) (quotas []*conclavepb.Quota, reserved []string, err error) {
 		caller, err := service.callerOf(auth.NewContext(t.Context(), &auth.Identity{User: user}), &conclavepb.IssueRequest{Profile: "server", Cn: host, Hosts: []string{host}})
 		if err == nil && caller.Name != user {
 			t.Errorf("the caller is %q, but the issuer was passed %q", user, caller.Name)
@@ -60,11 +60,11 @@ func TestCallerOf_quotas(t *testing.T) {
 		return caller.Within, caller.Reserved, err
 	}
 
-	if within, _, err := ask(auth.Root, "any"); err != nil || within != nil {
+	if within, _, err := callerLimits(auth.Root, "any"); err != nil || within != nil {
 		t.Errorf("root has the quotas %v, %v", within, err)
 	}
 
-	within, reserved, err := ask("ci", "web.example.com")
+	within, reserved, err := callerLimits("ci", "web.example.com")
 	if err != nil || len(within) != 1 || within[0].GetMax() != 5 {
 		t.Errorf("quotas %v, %v", within, err)
 	}
@@ -72,7 +72,7 @@ func TestCallerOf_quotas(t *testing.T) {
 		t.Errorf("the members' hosts are not reserved: %v", reserved)
 	}
 
-	if _, _, err := ask("ci", "web.example.org"); !errors.Is(err, auth.ErrPermissionDenied) {
+	if _, _, err := callerLimits("ci", "web.example.org"); !errors.Is(err, auth.ErrPermissionDenied) {
 		t.Errorf("a host outside the privilege: %v", err)
 	}
 }
@@ -83,8 +83,8 @@ type recordingIssuer struct {
 	by ledger.Caller
 }
 
-func (i *recordingIssuer) IssueFor(_ context.Context, by ledger.Caller, _ *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
-	i.by = by
+func (i *recordingIssuer) IssueFor(_ context.Context, caller ledger.Caller, _ *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
+	i.by = caller
 	return &conclavepb.IssueResponse{}, nil
 }
 

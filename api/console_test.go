@@ -89,7 +89,7 @@ func (f *fixture) withoutCertificate() *tls.Config {
 }
 
 // httpRoundTrip returns the status and the response body, or 0 and the error if it cannot connect.
-func httpRoundTrip(t *testing.T, secure *tls.Config, method, url, body string, header ...string) (int, string) {
+func httpRoundTrip(t *testing.T, tlsConfig *tls.Config, method, url, body string, header ...string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	must(t, err)
@@ -98,7 +98,7 @@ func httpRoundTrip(t *testing.T, secure *tls.Config, method, url, body string, h
 			req.Header.Set(name, value)
 		}
 	}
-	resp, err := (&http.Transport{TLSClientConfig: secure, DisableKeepAlives: true}).RoundTrip(req)
+	resp, err := (&http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		return 0, err.Error()
 	}
@@ -111,7 +111,7 @@ func httpRoundTrip(t *testing.T, secure *tls.Config, method, url, body string, h
 func TestConsole_bothPorts(t *testing.T) {
 	f, b, client, console := consoleFixture(t)
 	alice := f.pki.client
-	nobody := f.withoutCertificate()
+	anonymous := f.withoutCertificate()
 	const read = `{"key":"Zm9v"}`
 
 	for _, c := range []struct {
@@ -122,15 +122,15 @@ func TestConsole_bothPorts(t *testing.T) {
 		want              string
 	}{
 		{"the client port", "GET", client + "/console/app.js", alice, "", 200, "console at /console/app.js"},
-		{"the client port without a certificate", "GET", client + "/console/", nobody, "", 0, ""},
-		{"the console port", "GET", console + "/console/", nobody, "", 200, "console at /console/"},
-		{"the root of the console port", "GET", console + "/", nobody, "", 303, ""},
-		{"metrics on the console port", "GET", console + "/metrics", nobody, "", 404, ""},
-		{"an anonymous read", "POST", console + "/v3/kv/range", nobody, "", 400, "user name is empty"},
-		{"a bad token", "POST", console + "/v3/kv/range", nobody, "Authorization: bad", 401, "invalid auth token"},
-		{"a good token", "POST", console + "/v3/kv/range", nobody, "Authorization: good", 200, "header"},
+		{"the client port without a certificate", "GET", client + "/console/", anonymous, "", 0, ""},
+		{"the console port", "GET", console + "/console/", anonymous, "", 200, "console at /console/"},
+		{"the root of the console port", "GET", console + "/", anonymous, "", 303, ""},
+		{"metrics on the console port", "GET", console + "/metrics", anonymous, "", 404, ""},
+		{"an anonymous read", "POST", console + "/v3/kv/range", anonymous, "", 400, "user name is empty"},
+		{"a bad token", "POST", console + "/v3/kv/range", anonymous, "Authorization: bad", 401, "invalid auth token"},
+		{"a good token", "POST", console + "/v3/kv/range", anonymous, "Authorization: good", 200, "header"},
 		{"a certificate", "POST", console + "/v3/kv/range", alice, "", 200, "header"},
-		{"whether authentication is on", "POST", console + "/v3/auth/status", nobody, "", 200, ""},
+		{"whether authentication is on", "POST", console + "/v3/auth/status", anonymous, "", 200, ""},
 		{"a page of another origin", "POST", console + "/v3/kv/range", alice, "Origin: https://evil.example", 403, "another origin"},
 	} {
 		code, out := httpRoundTrip(t, c.tls, c.method, c.url, read, c.header)
@@ -141,10 +141,10 @@ func TestConsole_bothPorts(t *testing.T) {
 
 	b.on.Store(false)
 	for _, path := range []string{"/console/", "/v3/kv/range", "/v3/auth/authenticate", "/"} {
-		for authn, cfg := range map[string]*tls.Config{"nobody": nobody, "alice": alice} {
+		for caller, cfg := range map[string]*tls.Config{"nobody": anonymous, "alice": alice} {
 			code, out := httpRoundTrip(t, cfg, "POST", console+path, read)
 			if code != 403 || !strings.Contains(out, "conclave auth enable") || strings.Count(out, "\n") != 1 {
-				t.Errorf("%s, %s without authentication: %d %q", authn, path, code, out)
+				t.Errorf("%s, %s without authentication: %d %q", caller, path, code, out)
 			}
 		}
 	}
@@ -175,13 +175,13 @@ func TestConsole_nobodyStaysNobody(t *testing.T) {
 	must(t, watch.Write(t.Context(), websocket.MessageText, []byte(`{"create_request":{"key":"Zm9v"}}`)))
 	must(t, renew.Write(t.Context(), websocket.MessageText, []byte(`{"ID":"1"}`)))
 
-	for what, c := range map[string]*websocket.Conn{"watch": watch, "renewal": renew} {
-		_, answer, err := c.Read(t.Context())
+	for name, c := range map[string]*websocket.Conn{"watch": watch, "renewal": renew} {
+		_, message, err := c.Read(t.Context())
 		if err != nil && !errors.As(err, new(websocket.CloseError)) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
-		if !strings.Contains(string(answer), "user name is empty") {
-			t.Errorf("%s: %s", what, answer)
+		if !strings.Contains(string(message), "user name is empty") {
+			t.Errorf("%s: %s", name, message)
 		}
 		_ = c.CloseNow()
 	}

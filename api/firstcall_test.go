@@ -39,40 +39,40 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 		t.Run(scheme, func(t *testing.T) {
 			f := start(t, scheme, func(o *Options) { o.HandshakeTimeout = 10 * time.Minute }) // for a busy machine
 			for _, path := range []string{"/health", "/livez", "/readyz", "/version", "/debug/vars", "/metrics", "/nothing", "/v3/nothing"} {
-				code, protocol, answer := f.ask(t, f.onlyHTTP2(t), path, "")
-				want, _, wanted := f.ask(t, f.httpClient(t, scheme == "https"), path, "")
+				code, protocol, body := f.ask(t, f.onlyHTTP2(t), path, "")
+				wantCode, _, wantBody := f.ask(t, f.httpClient(t, scheme == "https"), path, "")
 				stableBody := path != "/metrics" && path != "/debug/vars"
-				if code != want || protocol != "HTTP/2.0" || (stableBody && answer != wanted) {
-					t.Errorf("%s: %s %d %s, want %d %s", path, protocol, code, answer, want, wanted)
+				if code != wantCode || protocol != "HTTP/2.0" || (stableBody && body != wantBody) {
+					t.Errorf("%s: %s %d %s, want %d %s", path, protocol, code, body, wantCode, wantBody)
 				}
 			}
 
 			c := f.onlyHTTP2(t)
-			if code, _, answer := f.ask(t, c, "/v3/kv/put", `{"key":"Zm9v","value":"YmFy"}`); code != http.StatusOK {
-				t.Errorf("a first put: %d %s", code, answer)
+			if code, _, body := f.ask(t, c, "/v3/kv/put", `{"key":"Zm9v","value":"YmFy"}`); code != http.StatusOK {
+				t.Errorf("a first put: %d %s", code, body)
 			}
 
 			// Send several requests on one connection, each larger than a client may send before it receives the
 			// server's settings.
 			large := base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), 500<<10))
-			var all sync.WaitGroup
+			var wg sync.WaitGroup
 			fresh := f.onlyHTTP2(t)
 			for i := range 5 {
-				all.Go(func() {
+				wg.Go(func() {
 					key := base64.StdEncoding.EncodeToString([]byte(fmt.Sprint(i)))
-					if code, _, answer := f.ask(t, fresh, "/v3/kv/put", fmt.Sprintf(`{"key":%q,"value":%q}`, key, large)); code != http.StatusOK {
-						t.Errorf("a large put: %d %s", code, answer)
+					if code, _, body := f.ask(t, fresh, "/v3/kv/put", fmt.Sprintf(`{"key":%q,"value":%q}`, key, large)); code != http.StatusOK {
+						t.Errorf("a large put: %d %s", code, body)
 					}
 				})
 			}
-			all.Wait()
+			wg.Wait()
 
 			f.putAndGet(t, f.urls[0])
 		})
 	}
 }
 
-func (f *fixture) ask(t *testing.T, c *http.Client, path, body string) (code int, protocol, answer string) {
+func (f *fixture) ask(t *testing.T, c *http.Client, path, body string) (code int, protocol, respBody string) {
 	t.Helper()
 	u := url.URL{Scheme: f.urls[0].Scheme, Host: f.urls[0].Host, Path: path}
 	method := http.MethodGet
@@ -102,11 +102,11 @@ func TestFirstCall_connectedWithoutACall(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) {
 			f := start(t, scheme, func(o *Options) { o.HandshakeTimeout = 10 * time.Minute })
-			with := insecure.NewCredentials()
+			creds := insecure.NewCredentials()
 			if f.pki != nil {
-				with = credentials.NewTLS(f.pki.client)
+				creds = credentials.NewTLS(f.pki.client)
 			}
-			c, err := grpc.NewClient(f.addr(), grpc.WithTransportCredentials(with))
+			c, err := grpc.NewClient(f.addr(), grpc.WithTransportCredentials(creds))
 			must(t, err)
 			defer func() { _ = c.Close() }()
 

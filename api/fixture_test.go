@@ -71,15 +71,15 @@ func newTestPKI(t testing.TB) *testPKI {
 		return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 	}
 
-	hour := time.Now().Add(time.Hour)
-	p.server = &tls.Config{Certificates: []tls.Certificate{p.issue(t, "server", hour)}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert}
-	own := p.issue(t, "alice", hour)
-	p.client = &tls.Config{Certificates: []tls.Certificate{own}, RootCAs: pool}
+	expiry := time.Now().Add(time.Hour)
+	p.server = &tls.Config{Certificates: []tls.Certificate{p.issue(t, "server", expiry)}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert}
+	clientCert := p.issue(t, "alice", expiry)
+	p.client = &tls.Config{Certificates: []tls.Certificate{clientCert}, RootCAs: pool}
 
-	keyDER, err := x509.MarshalPKCS8PrivateKey(own.PrivateKey)
+	keyDER, err := x509.MarshalPKCS8PrivateKey(clientCert.PrivateKey)
 	must(t, err)
 	for name, data := range map[string][]byte{
-		"ca.pem": pemOf("CERTIFICATE", caDER), "cert.pem": pemOf("CERTIFICATE", own.Certificate[0]), "key.pem": pemOf("PRIVATE KEY", keyDER),
+		"ca.pem": pemOf("CERTIFICATE", caDER), "cert.pem": pemOf("CERTIFICATE", clientCert.Certificate[0]), "key.pem": pemOf("PRIVATE KEY", keyDER),
 	} {
 		must(t, os.WriteFile(filepath.Join(p.dir, name), data, 0o600))
 	}

@@ -18,7 +18,7 @@ import (
 func TestGateway_slowBodies(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.BodyTimeout = 100 * time.Millisecond })
-	for name, drip := range map[string]time.Duration{"nothing": time.Hour, "byte by byte": 20 * time.Millisecond} {
+	for name, interval := range map[string]time.Duration{"nothing": time.Hour, "byte by byte": 20 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			c, err := net.Dial("tcp", f.addr())
 			must(t, err)
@@ -26,17 +26,17 @@ func TestGateway_slowBodies(t *testing.T) {
 			_, err = io.WriteString(c, "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n{\"key\":\"Zm9v")
 			must(t, err)
 
-			stop := make(chan struct{})
+			writerDone := make(chan struct{})
 			var dripping bool
-			if drip < time.Hour {
+			if interval < time.Hour {
 				dripping = true
 				go func() {
-					defer close(stop)
+					defer close(writerDone)
 					for {
 						if _, err := c.Write([]byte("A")); err != nil {
 							return
 						}
-						time.Sleep(drip) // the fault: a byte at a time
+						time.Sleep(interval) // the fault: a byte at a time
 					}
 				}()
 			}
@@ -54,7 +54,7 @@ func TestGateway_slowBodies(t *testing.T) {
 
 			_ = c.Close()
 			if dripping {
-				<-stop
+				<-writerDone
 			}
 		})
 	}
@@ -86,18 +86,18 @@ func TestGateway_pipelinedGarbage(t *testing.T) {
 		strings.Repeat("\x00", 10000),
 	}
 
-	secure := f.pki.client.Clone()
-	secure.ServerName = "localhost"
-	for i, say := range garbage {
+	tlsConfig := f.pki.client.Clone()
+	tlsConfig.ServerName = "localhost"
+	for i, request := range garbage {
 		for _, withTLS := range []bool{false, true} {
 			raw, err := net.Dial("tcp", f.addr())
 			must(t, err)
 			c := raw
 			if withTLS {
-				c = tls.Client(raw, secure)
+				c = tls.Client(raw, tlsConfig)
 			}
 
-			_, _ = io.WriteString(c, say)
+			_, _ = io.WriteString(c, request)
 			must(t, c.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 			_, _ = io.Copy(io.Discard, io.LimitReader(c, int64(i)*100))
 			_ = raw.Close()

@@ -93,17 +93,17 @@ func TestWebSocket_calls(t *testing.T) {
 	watch.expect(`"watch_id":"7","canceled":true}}`)
 	must(t, watch.conn.Close(websocket.StatusNormalClosure, ""))
 
-	alive, _ := l.open(t, "/v3/lease/keepalive", nil)
+	keepAlive, _ := l.open(t, "/v3/lease/keepalive", nil)
 	for range 3 {
-		alive.send(`{"ID":5}`)
-		alive.expect(`{"result":{"header":{`, `"ID":"5","TTL":"60"}}`)
+		keepAlive.send(`{"ID":5}`)
+		keepAlive.expect(`{"result":{"header":{`, `"ID":"5","TTL":"60"}}`)
 	}
-	none, _ := l.open(t, "/v3/none", nil)
-	none.send(`{}`)
-	none.expect(`"message":"Not Found"`)
-	wrong, _ := l.open(t, "/v3/kv/range", nil)
-	wrong.send(`{"key":`)
-	wrong.expect(`"code":3`)
+	unknownRoute, _ := l.open(t, "/v3/none", nil)
+	unknownRoute.send(`{}`)
+	unknownRoute.expect(`"message":"Not Found"`)
+	malformed, _ := l.open(t, "/v3/kv/range", nil)
+	malformed.send(`{"key":`)
+	malformed.expect(`"code":3`)
 }
 
 // Closing the WebSocket of a waiting Lock call removes its key from the queue.
@@ -139,7 +139,7 @@ func TestWebSocket_carriesTheIdentity(t *testing.T) {
 func TestWebSocket_foreignOrigin(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		f := start(t, scheme, func(o *Options) { o.Origins = []string{"https://console.example.com"} })
-		for origin, let := range map[string]bool{
+		for origin, allowed := range map[string]bool{
 			"https://evil.example.com": false, "null": false, "https://console.example.com.evil.com": false,
 			"https://console.example.com": true, scheme + "://" + f.addr(): true, "": true,
 		} {
@@ -150,9 +150,9 @@ func TestWebSocket_foreignOrigin(t *testing.T) {
 
 			p, refused := f.open(t, "/v3/watch", &websocket.DialOptions{HTTPHeader: header})
 			switch {
-			case let && p == nil:
+			case allowed && p == nil:
 				t.Errorf("%s, origin %q: %d", scheme, origin, refused.StatusCode)
-			case !let && (p != nil || refused.StatusCode != http.StatusForbidden):
+			case !allowed && (p != nil || refused.StatusCode != http.StatusForbidden):
 				t.Errorf("%s, origin %q was not rejected with 403", scheme, origin)
 			}
 		}
@@ -196,12 +196,12 @@ func TestWebSocket_limits(t *testing.T) {
 		t.Errorf("an idle watch: %v", err)
 	}
 
-	gone, _ := f.open(t, "/v3/watch", &websocket.DialOptions{
+	unresponsive, _ := f.open(t, "/v3/watch", &websocket.DialOptions{
 		OnPingReceived: func(context.Context, []byte) bool { return false },
 	})
-	gone.send(`{"create_request":{"key":"YQ=="}}`)
-	gone.expect(`"created":true`)
-	if _, status := gone.receive(); status == websocket.StatusNormalClosure {
+	unresponsive.send(`{"create_request":{"key":"YQ=="}}`)
+	unresponsive.expect(`"created":true`)
+	if _, status := unresponsive.receive(); status == websocket.StatusNormalClosure {
 		t.Errorf("a client that answers no ping: %v", status)
 	}
 }
@@ -220,14 +220,14 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 	watch.send(`{"create_request":{"key":"YQ=="}}`)
 	watch.expect(`"created":true`)
 
-	heard := make(chan string, 3)
+	received := make(chan string, 3)
 	for _, p := range []*page{waiting, silent, watch} {
 		go func() { // a client must read to complete the close handshake
 			all := ""
 			for m, status := p.receive(); status == -1 && m != ""; m, status = p.receive() {
 				all += m
 			}
-			heard <- all
+			received <- all
 		}()
 	}
 
@@ -237,14 +237,14 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 		t.Errorf("it took %v to stop", took)
 	}
 
-	told := 0
+	notified := 0
 	for range 3 {
-		if strings.Contains(<-heard, "etcdserver: server stopped") {
-			told++
+		if strings.Contains(<-received, "etcdserver: server stopped") {
+			notified++
 		}
 	}
-	if told < 2 { // the silent client may get the error too
-		t.Errorf("%d of two calls got the error that the server stopped", told)
+	if notified < 2 { // the silent client may get the error too
+		t.Errorf("%d of two calls got the error that the server stopped", notified)
 	}
 }
 

@@ -25,18 +25,18 @@ import (
 func (f *fixture) renewing(t *testing.T) *tls.Config {
 	var mu sync.Mutex
 	var cert tls.Certificate
-	var renew time.Time
+	var renewAt time.Time
 	config := f.pki.client.Clone()
 	config.Certificates = nil
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if now := time.Now(); !now.Before(renew) {
+		if now := time.Now(); !now.Before(renewAt) {
 			cert = f.pki.issue(t, "alice", now.Add(10*time.Second)) // expiry times are truncated to seconds
-			renew = now.Add(time.Second)
+			renewAt = now.Add(time.Second)
 		}
-		shown := cert
-		return &shown, nil
+		presented := cert
+		return &presented, nil
 	}
 	return config
 }
@@ -50,7 +50,7 @@ func TestGoAway_noRequestFails(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
 	defer cancel()
 
-	web := func(protocol string, config *tls.Config) func() error {
+	httpPut := func(protocol string, config *tls.Config) func() error {
 		config.NextProtos = []string{protocol}
 		transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: protocol == protoH2}
 		t.Cleanup(transport.CloseIdleConnections)
@@ -71,24 +71,24 @@ func TestGoAway_noRequestFails(t *testing.T) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{f.urls[0].String()}, Logger: zap.NewNop(), TLS: f.renewing(t)})
 	must(t, err)
 	defer client.Close()
-	through := pb.NewKVClient(f.dialGRPC(t, bothProtocols{f.renewing(t)}))
+	grpcOverHTTP := pb.NewKVClient(f.dialGRPC(t, bothProtocols{f.renewing(t)}))
 
 	var running sync.WaitGroup
-	for name, ask := range map[string]func() error{
+	for name, put := range map[string]func() error{
 		"etcd's client": func() error { _, err := client.Put(t.Context(), "k", ""); return err },
-		"gRPC by HTTP":  func() error { _, err := through.Put(t.Context(), &pb.PutRequest{Key: []byte("k")}); return err },
-		"HTTP/1.1":      web(protoHTTP1, f.renewing(t)),
-		"HTTP/2":        web(protoH2, f.renewing(t)),
+		"gRPC by HTTP":  func() error { _, err := grpcOverHTTP.Put(t.Context(), &pb.PutRequest{Key: []byte("k")}); return err },
+		"HTTP/1.1":      httpPut(protoHTTP1, f.renewing(t)),
+		"HTTP/2":        httpPut(protoH2, f.renewing(t)),
 	} {
-		var asked atomic.Int64
+		var completed atomic.Int64
 		for range 4 {
 			running.Go(func() {
 				for ctx.Err() == nil {
-					if err := ask(); err != nil {
-						t.Errorf("%s, after %d requests: %v", name, asked.Load(), err)
+					if err := put(); err != nil {
+						t.Errorf("%s, after %d requests: %v", name, completed.Load(), err)
 						return
 					}
-					asked.Add(1)
+					completed.Add(1)
 					time.Sleep(time.Millisecond) // limits the request rate
 				}
 			})
@@ -102,16 +102,16 @@ func TestGoAway_noRequestFails(t *testing.T) {
 func TestGoAway_streamsLiveOn(t *testing.T) {
 	t.Parallel()
 	f := start(t, "https", nil)
-	end := time.Now().Add(4 * time.Second)
+	expiry := time.Now().Add(4 * time.Second)
 	config := f.pki.client.Clone()
-	config.Certificates = []tls.Certificate{f.pki.issue(t, "alice", end)}
+	config.Certificates = []tls.Certificate{f.pki.issue(t, "alice", expiry)}
 	watch, err := pb.NewWatchClient(f.dialGRPC(t, credentials.NewTLS(config))).Watch(t.Context())
 	must(t, err)
 	must(t, watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}}))
 	for err == nil {
 		_, err = watch.Recv()
 	}
-	if left := time.Until(end); left > time.Second { // expiry times are truncated to seconds
-		t.Errorf("the watch closed %v before the certificate expired: %v", left, err)
+	if remaining := time.Until(expiry); remaining > time.Second { // expiry times are truncated to seconds
+		t.Errorf("the watch closed %v before the certificate expired: %v", remaining, err)
 	}
 }

@@ -31,12 +31,12 @@ func (r *recorder) pings() (frames, pings int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	const header, typePing, ack = 9, 6, 1
-	for rest := r.got; len(rest) >= header; frames++ {
-		length := int(rest[0])<<16 | int(rest[1])<<8 | int(rest[2])
-		if rest[3] == typePing && rest[4]&ack == 0 {
+	for unparsed := r.got; len(unparsed) >= header; frames++ {
+		length := int(unparsed[0])<<16 | int(unparsed[1])<<8 | int(unparsed[2])
+		if unparsed[3] == typePing && unparsed[4]&ack == 0 {
 			pings++
 		}
-		rest = rest[min(len(rest), header+length):]
+		unparsed = unparsed[min(len(unparsed), header+length):]
 	}
 	return frames, pings
 }

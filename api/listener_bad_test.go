@@ -61,12 +61,12 @@ func TestListener_wrongSpeakers(t *testing.T) {
 				f.urls = f.opts.Listeners.HTTPURLs()
 			}
 
-			for _, say := range port.speakers {
+			for _, payload := range port.speakers {
 				c, err := net.Dial("tcp", f.addr())
 				must(t, err)
-				_, err = io.WriteString(c, say+strings.Repeat("\x00", 64))
+				_, err = io.WriteString(c, payload+strings.Repeat("\x00", 64))
 				must(t, err)
-				expectClosed(t, fmt.Sprintf("%.8q", say), c)
+				expectClosed(t, fmt.Sprintf("%.8q", payload), c)
 				_ = c.Close()
 			}
 		})
@@ -146,13 +146,13 @@ func TestListener_bodyThatDoesNotCome(t *testing.T) {
 // The server closes a connection that its client has half-closed, even in the middle of a message.
 func TestListener_halfOpen(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.HandshakeTimeout, o.HeaderTimeout = time.Hour, time.Hour })
-	for _, say := range []string{"", "PRI", preface, "GET /health HT", "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99\r\n\r\n{"} {
+	for _, payload := range []string{"", "PRI", preface, "GET /health HT", "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99\r\n\r\n{"} {
 		c, err := net.Dial("tcp", f.addr())
 		must(t, err)
-		_, err = io.WriteString(c, say)
+		_, err = io.WriteString(c, payload)
 		must(t, err)
 		must(t, c.(*net.TCPConn).CloseWrite())
-		expectClosed(t, say, c)
+		expectClosed(t, payload, c)
 		_ = c.Close()
 	}
 }
@@ -173,7 +173,7 @@ func TestListener_tenThousandSilent(t *testing.T) {
 	before := runtime.NumGoroutine()
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	heap := memory.HeapInuse
+	heapBefore := memory.HeapInuse
 
 	silent := make([]net.Conn, 0, n)
 	defer func() {
@@ -194,24 +194,24 @@ func TestListener_tenThousandSilent(t *testing.T) {
 		}
 	})
 
-	worst := time.Duration(0)
+	maxLatency := time.Duration(0)
 	for range 4 {
 		begin := time.Now()
 		resp, err := f.httpClient(t, false).Get(f.urls[0].String() + "/version")
 		must(t, err)
 		_ = resp.Body.Close()
-		worst = max(worst, time.Since(begin))
+		maxLatency = max(maxLatency, time.Since(begin))
 	}
 
 	flood.Wait()
 	runtime.ReadMemStats(&memory)
-	t.Logf("%d silent connections: answers took at most %v; %d goroutines more, %d KiB of heap more", len(silent), worst,
-		runtime.NumGoroutine()-before, (int64(memory.HeapInuse)-int64(heap))>>10)
+	t.Logf("%d silent connections: answers took at most %v; %d goroutines more, %d KiB of heap more", len(silent), maxLatency,
+		runtime.NumGoroutine()-before, (int64(memory.HeapInuse)-int64(heapBefore))>>10)
 	if pending := runtime.NumGoroutine() - before; pending > f.opts.MaxHandshakes+200 {
 		t.Errorf("%d goroutines for silent connections", pending)
 	}
-	if worst > 30*time.Second {
-		t.Errorf("a request took %v", worst)
+	if maxLatency > 30*time.Second {
+		t.Errorf("a request took %v", maxLatency)
 	}
 }
 

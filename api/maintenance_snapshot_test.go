@@ -63,23 +63,23 @@ func TestSnapshot_streamsWithTrailer(t *testing.T) {
 
 	var sizes []int
 	var data bytes.Buffer
-	for rest := snap.size; ; {
+	for remaining := snap.size; ; {
 		m, err := stream.Recv()
 		must(t, err)
 		if m.Header != nil || m.Version != version.Storage {
 			t.Errorf("message with header %v and version %q", m.Header, m.Version)
 		}
 
-		if rest == 0 {
+		if remaining == 0 {
 			if sum := sha256.Sum256(data.Bytes()); !bytes.Equal(m.Blob, sum[:]) || m.RemainingBytes != 0 {
 				t.Errorf("trailer %x, want %x", m.Blob, sum)
 			}
 			break
 		}
 
-		rest -= int64(len(m.Blob))
-		if m.RemainingBytes != uint64(rest) {
-			t.Errorf("remaining %d, want %d", m.RemainingBytes, rest)
+		remaining -= int64(len(m.Blob))
+		if m.RemainingBytes != uint64(remaining) {
+			t.Errorf("remaining %d, want %d", m.RemainingBytes, remaining)
 		}
 		sizes = append(sizes, len(m.Blob))
 		data.Write(m.Blob)

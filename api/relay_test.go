@@ -120,23 +120,23 @@ func TestRelay_clientReadsItsOwnWrite(t *testing.T) {
 	}()
 
 	q := p.next(pb.KV_Put_FullMethodName)
-	var asked pb.PutRequest
-	must(t, proto.Unmarshal(q.GetRequest(), &asked))
-	if string(asked.GetKey()) != "k" || string(asked.GetValue()) != "v" || q.GetTimeoutMs() <= 0 {
-		t.Fatalf("got request %v with a timeout of %d ms", &asked, q.GetTimeoutMs())
+	var relayed pb.PutRequest
+	must(t, proto.Unmarshal(q.GetRequest(), &relayed))
+	if string(relayed.GetKey()) != "k" || string(relayed.GetValue()) != "v" || q.GetTimeoutMs() <= 0 {
+		t.Fatalf("got request %v with a timeout of %d ms", &relayed, q.GetTimeoutMs())
 	}
 
 	p.answer(q, &pb.PutResponse{Header: &pb.ResponseHeader{ClusterId: 99, MemberId: 98, RaftTerm: 97, Revision: 5}})
 	select {
-	case a := <-done:
-		t.Fatalf("the put returned before this member reached revision 5: %v, %v", a.resp, a.err)
+	case result := <-done:
+		t.Fatalf("the put returned before this member reached revision 5: %v, %v", result.resp, result.err)
 	case <-time.After(50 * time.Millisecond):
 	}
 
 	f.backend.advance(5)
-	a := <-done
-	must(t, a.err)
-	if h := a.resp.Header; h.ClusterId != 1 || h.MemberId != 7 || h.RaftTerm != 2 || h.Revision != 5 {
+	result := <-done
+	must(t, result.err)
+	if h := result.resp.Header; h.ClusterId != 1 || h.MemberId != 7 || h.RaftTerm != 2 || h.Revision != 5 {
 		t.Fatalf("header %v", h)
 	}
 	if f.backend.has("k") {
@@ -150,13 +150,13 @@ func TestRelay_lostAnswer(t *testing.T) {
 	p := follow(t, f)
 	done := put(t, f.etcd(t, f.urls[0]))
 	p.next(pb.KV_Put_FullMethodName)
-	other := follow(t, f)
+	second := follow(t, f)
 	p.end()
 	if err := <-done; !errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost) {
 		t.Fatalf("error %v", err)
 	}
 	select {
-	case q := <-other.asked:
+	case q := <-second.asked:
 		t.Fatalf("sent again: %v", q)
 	case <-time.After(50 * time.Millisecond):
 	}
@@ -171,20 +171,20 @@ func TestRelay_processThatLeaves(t *testing.T) {
 
 	must(t, p.stream.Send(&conclavepb.RelayAnswer{Leaving: true}))
 	next := follow(t, f)
-	done := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}}
-	for left := false; !left; {
+	response := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}}
+	for switched := false; !switched; {
 		second := put(t, c)
 		select {
 		case late := <-p.asked: // the member does not know yet that p is leaving
-			p.answer(late, done)
+			p.answer(late, response)
 		case q := <-next.asked:
-			next.answer(q, done)
-			left = true
+			next.answer(q, response)
+			switched = true
 		}
 		must(t, <-second)
 	}
 
-	p.answer(q, done)
+	p.answer(q, response)
 	must(t, <-first)
 	if q, more := <-p.asked; more {
 		t.Fatalf("the leaving replicator got another request: %v", q)
@@ -287,19 +287,19 @@ func TestRelay_readsAskTogether(t *testing.T) {
 
 	f.backend.advance(3)
 	p.answer(second, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 3}})
-	questions := 2
-	for answered := 1; answered < many; {
+	revisionRequests := 2
+	for completed := 1; completed < many; {
 		select {
 		case err := <-done:
 			must(t, err)
-			answered++
+			completed++
 		case q := <-p.asked: // from reads that had started, but were not waiting yet
-			questions++
+			revisionRequests++
 			p.answer(q, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 3}})
 		}
 	}
-	if questions > many/2 {
-		t.Errorf("%d reads sent %d revision requests", many, questions)
+	if revisionRequests > many/2 {
+		t.Errorf("%d reads sent %d revision requests", many, revisionRequests)
 	}
 
 	if _, err := c.Get(t.Context(), "k", clientv3.WithSerializable()); err != nil {

@@ -16,14 +16,14 @@ import (
 func TestVerifier_findsChanges(t *testing.T) {
 	var m memory
 	_, lines := written(t, &m, "a", "b", "c", "d") // records 2 to 5, between start and stop
-	whole := strings.Join(lines, "") + "\n"
+	intact := strings.Join(lines, "") + "\n"
 
-	edit := func(i int, old, now string) string {
+	edit := func(i int, old, replacement string) string {
 		out := slices.Clone(lines)
 		if !strings.Contains(out[i], old) {
 			t.Fatalf("line %d has no %q", i+1, old)
 		}
-		out[i] = strings.Replace(out[i], old, now, 1)
+		out[i] = strings.Replace(out[i], old, replacement, 1)
 		return strings.Join(out, "") + "\n"
 	}
 	without := func(i, n int) string { return strings.Join(slices.Delete(slices.Clone(lines), i, i+n), "") + "\n" }
@@ -31,7 +31,7 @@ func TestVerifier_findsChanges(t *testing.T) {
 	swapped[2], swapped[3] = swapped[3], swapped[2]
 
 	for name, c := range map[string]struct{ text, want string }{
-		"nothing":           {whole, ""},
+		"nothing":           {intact, ""},
 		"a user":            {edit(2, "alice", "mallory"), "a:3: record 3 was edited"},
 		"a key":             {edit(2, `"key":"Yg=="`, `"key":"Yw=="`), "a:3: record 3 was edited"},
 		"a time":            {edit(2, "1970", "1971"), "a:3: record 3 was edited"},
@@ -48,8 +48,8 @@ func TestVerifier_findsChanges(t *testing.T) {
 		"an empty line":     {strings.Join(slices.Insert(slices.Clone(lines), 2, "\n"), "") + "\n", "a:3: not a valid record"},
 		"the end":           {without(4, 2), "the log is truncated: the cluster has an anchor for record 6 of member abc, but the last record here is 4"},
 		"all":               {"", "no records found"},
-		"a long line":       {strings.Replace(whole, "alice", strings.Repeat("x", maxLine), 1), "the line is truncated"},
-		"the last byte":     {whole[:len(whole)-3], "the log is truncated"},
+		"a long line":       {strings.Replace(intact, "alice", strings.Repeat("x", maxLine), 1), "the line is truncated"},
+		"the last byte":     {intact[:len(intact)-3], "the log is truncated"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v, sum := verify(t, m.of, c.text)
@@ -71,8 +71,8 @@ func TestVerifier_findsChanges(t *testing.T) {
 func TestVerifier_rewrittenChain(t *testing.T) {
 	var m memory
 	written(t, &m, "a", "b")
-	var other memory
-	_, forged := written(t, &other, "a", "x")
+	var forgedAnchors memory
+	_, forged := written(t, &forgedAnchors, "a", "x")
 	text := strings.Join(forged, "") + "\n"
 
 	if v, _ := verify(t, nil, text); len(v.Problems) > 0 {
@@ -117,10 +117,10 @@ func resealed(t *testing.T, text string) string {
 // A line can be checked by hand, as the documents say.
 func TestChain_hashIsOfTheLine(t *testing.T) {
 	_, lines := written(t, &memory{}, "a")
-	body, rest, _ := strings.Cut(lines[1], `,"hash":`)
+	body, suffix, _ := strings.Cut(lines[1], `,"hash":`)
 	sum := sha256.Sum256([]byte(body))
-	if want := `"` + hex.EncodeToString(sum[:]) + "\"}\n"; rest != want {
-		t.Errorf("the hash is %s, want %s", rest, want)
+	if want := `"` + hex.EncodeToString(sum[:]) + "\"}\n"; suffix != want {
+		t.Errorf("the hash is %s, want %s", suffix, want)
 	}
 }
 

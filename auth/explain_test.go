@@ -27,7 +27,7 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 
 		key, end := randomRange(rng)
 		write := rng.IntN(2) == 0
-		may := func(perms []*authpb.Permission) bool {
+		permits := func(perms []*authpb.Permission) bool {
 			g := grantOf(perms)
 			if write {
 				return g.write.contain([]byte(key), []byte(end))
@@ -36,7 +36,7 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 		}
 
 		reasons := Explain(roles, write, []byte(key), []byte(end))
-		if want := may(all); want != (reasons != nil) {
+		if want := permits(all); want != (reasons != nil) {
 			t.Fatalf("%v: write %t of %q %q is allowed: %t, explained by %v", all, write, key, end, want, reasons)
 		}
 
@@ -49,11 +49,11 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 		}
 
 		allowed++
-		if !may(picked) {
+		if !permits(picked) {
 			t.Fatalf("%v: %v do not allow write %t of %q %q", all, picked, write, key, end)
 		}
 		for i := range picked {
-			if rest := append(append([]*authpb.Permission{}, picked[:i]...), picked[i+1:]...); may(rest) {
+			if withoutOne := append(append([]*authpb.Permission{}, picked[:i]...), picked[i+1:]...); permits(withoutOne) {
 				t.Fatalf("%v: %v is not needed for write %t of %q %q", all, picked[i], write, key, end)
 			}
 		}

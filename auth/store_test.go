@@ -180,7 +180,7 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	b.enable()
 
 	put := &pb.PutRequest{Key: []byte("a")}
-	ask := func(id *Identity) error {
+	authorize := func(id *Identity) error {
 		return Authorize(b.Current(), id, pb.KV_Put_FullMethodName, put, leased{})
 	}
 	u := b.Current().User("u").Identity()
@@ -189,36 +189,36 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 	b.user("w", "other")
 	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "other", Perm: perm(both, "x", "")}))
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "v", HashedPassword: hashed("new")}))
-	if err := ask(u); err != nil {
+	if err := authorize(u); err != nil {
 		t.Errorf("after changes to other users: %v", err)
 	}
-	if err := ask(v); !errors.Is(err, ErrOldRevision) {
+	if err := authorize(v); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("after a change of the password: %v", err)
 	}
 
 	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, "x", "")}))
-	if err := ask(u); !errors.Is(err, ErrOldRevision) {
+	if err := authorize(u); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("after a change of a role: %v", err)
 	}
 
 	u = b.Current().User("u").Identity()
 	must(t, b.Disable(nil))
 	must(t, b.Enable(nil))
-	if err := ask(u); !errors.Is(err, ErrOldRevision) {
+	if err := authorize(u); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("after authentication was off: %v", err)
 	}
-	if err := ask(b.Current().User("u").Identity()); err != nil {
+	if err := authorize(b.Current().User("u").Identity()); err != nil {
 		t.Error(err)
 	}
 
 	u = b.Current().User("u").Identity()
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "u"}))
-	if err := ask(u); !errors.Is(err, ErrPermissionDenied) {
+	if err := authorize(u); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("a deleted user: %v", err)
 	}
 
 	b.user("u", "r")
-	if err := ask(u); !errors.Is(err, ErrOldRevision) {
+	if err := authorize(u); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("a recreated user: %v", err)
 	}
 }

@@ -57,8 +57,8 @@ func TestKeeper_newLeader(t *testing.T) {
 				})
 
 				ctx, cancel := context.WithCancel(t.Context())
-				ended := make(chan struct{})
-				go func() { defer close(ended); k.Run(ctx) }()
+				done := make(chan struct{})
+				go func() { defer close(done); k.Run(ctx) }()
 				for k.Stats().Last.Name.Member != 2 && time.Since(begun) < time.Hour {
 					time.Sleep(time.Second)
 				}
@@ -71,7 +71,7 @@ func TestKeeper_newLeader(t *testing.T) {
 				}
 
 				cancel()
-				<-ended
+				<-done
 			})
 		})
 	}
@@ -98,10 +98,10 @@ func TestKeeper_tried(t *testing.T) {
 				defer cancel()
 				k.Run(ctx)
 
-				left, err := os.ReadDir(dir)
+				entries, err := os.ReadDir(dir)
 				s := k.Stats()
-				if store.puts != tt.stored || err != nil || len(left) > 2*tt.stored /* the record and its copy */ || (s.Failure == "") != (tt.stored > 0) || s.Tried.IsZero() != (tt.err != nil) {
-					t.Errorf("stored %d backups; remaining files %v, %v; %+v", store.puts, left, err, s)
+				if store.puts != tt.stored || err != nil || len(entries) > 2*tt.stored /* the record and its copy */ || (s.Failure == "") != (tt.stored > 0) || s.Tried.IsZero() != (tt.err != nil) {
+					t.Errorf("stored %d backups; remaining files %v, %v; %+v", store.puts, entries, err, s)
 				}
 			})
 		})
@@ -139,14 +139,14 @@ func TestKeeper_lateFollower(t *testing.T) {
 		m := &follower{permanentLeader{others: Good{Name: Name{Cluster: 1, Member: 9}, At: time.Now()}}}
 		k := New(Options{Store: &simStore{noList: true}, Member: m, Every: time.Hour, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop()})
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan struct{})
-		go func() { defer close(ended); k.Run(ctx) }()
+		done := make(chan struct{})
+		go func() { defer close(done); k.Run(ctx) }()
 		synctest.Wait()
 		if got := k.Stats().Last; got != m.others {
 			t.Errorf("it knows %+v, want %+v", got, m.others)
 		}
 		cancel()
-		<-ended
+		<-done
 	})
 }
 

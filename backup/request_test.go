@@ -46,12 +46,12 @@ func TestKeeper_keepsFirstBases(t *testing.T) {
 		})
 		k.thin(t.Context(), names[5])
 
-		var left []uint64
+		var kept []uint64
 		for name := range store.files {
-			left = append(left, name.Index)
+			kept = append(kept, name.Index)
 		}
-		if slices.Sort(left); !slices.Equal(left, tc.want) {
-			t.Errorf("%s: kept %v, want %v", name, left, tc.want)
+		if slices.Sort(kept); !slices.Equal(kept, tc.want) {
+			t.Errorf("%s: kept %v, want %v", name, kept, tc.want)
 		}
 	}
 }
@@ -71,8 +71,8 @@ func TestKeeper_onRequest(t *testing.T) {
 		})
 
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan struct{})
-		go func() { defer close(ended); k.Run(ctx) }()
+		done := make(chan struct{})
+		go func() { defer close(done); k.Run(ctx) }()
 		time.Sleep(5 * time.Minute)
 
 		requested := time.Now()
@@ -89,7 +89,7 @@ func TestKeeper_onRequest(t *testing.T) {
 		}
 
 		cancel()
-		<-ended
+		<-done
 		if store.puts != 3 {
 			t.Errorf("%d backups were stored, want 3", store.puts)
 		}
@@ -117,8 +117,8 @@ func TestKeeper_dueAfterAdoption(t *testing.T) {
 	} {
 		k := New(Options{Member: &adopted{at: tc.at}, Every: day, Cluster: 1, Now: time.Now})
 		k.Heard(Good{Name: Name{Cluster: 1, Member: 9, Time: last}, At: last, Settings: k.settings})
-		if left := k.untilDue(); (left == 0) != tc.due {
-			t.Errorf("%s: due in %v", name, left)
+		if remaining := k.untilDue(); (remaining == 0) != tc.due {
+			t.Errorf("%s: due in %v", name, remaining)
 		}
 	}
 }

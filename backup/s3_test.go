@@ -89,9 +89,9 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	command = append(command, "-filer.localSocket="+filepath.Join(dir, "filer.sock"), "-s3.localSocket="+filepath.Join(dir, "s3.sock"))
 
 	cmd := exec.Command(*seaweed, append(command, args...)...)
-	var said bytes.Buffer
-	cmd.Stdout = &said
-	cmd.Stderr = &said
+	var output bytes.Buffer
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	cmd.Dir = dir
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		if t.Failed() {
-			text := said.String()
+			text := output.String()
 			t.Log(text[max(0, len(text)-4000):])
 		}
 	})
@@ -209,9 +209,9 @@ var sample = Name{Cluster: 1, Member: 2, Time: time.Date(2026, 1, 2, 3, 4, 5, 0,
 
 func TestBucket_realServer(t *testing.T) {
 	server := startS3(t, t.TempDir())
-	through := startProxy(t, server.addr)
-	store := server.as(t, s3Writer, secretOf(s3Writer), through.addr, "backups")
-	stored := func(want ...Stored) {
+	faultProxy := startProxy(t, server.addr)
+	store := server.as(t, s3Writer, secretOf(s3Writer), faultProxy.addr, "backups")
+	expectStored := func(want ...Stored) {
 		t.Helper()
 		list, err := store.List(t.Context())
 		inOrder(list)
@@ -224,22 +224,22 @@ func TestBucket_realServer(t *testing.T) {
 		return store.Put(ctx, name, bytes.NewReader(data), int64(len(data)))
 	}
 
-	stored()
-	through.cut.Store(3 << 20)
+	expectStored()
+	faultProxy.cut.Store(3 << 20)
 	if err := put(t.Context(), store, sample, large); err == nil {
 		t.Error("the connection was cut in each part, without an error")
 	}
-	stored()
-	through.cut.Store(0)
-	through.mute.Store(20 << 20)
+	expectStored()
+	faultProxy.cut.Store(0)
+	faultProxy.mute.Store(20 << 20)
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Second, errSilent)
 	defer cancel()
 	if err := put(ctx, store, sample, large); err == nil || ctx.Err() == nil {
 		t.Errorf("a server that does not answer: %v", err)
 	}
-	through.mute.Store(0)
-	stored()
-	through.cut.Store(30 << 20) // the part that is cut is sent again
+	faultProxy.mute.Store(0)
+	expectStored()
+	faultProxy.cut.Store(30 << 20) // the part that is cut is sent again
 
 	// A member's next backup removes the unfinished uploads of its killed process, and keeps others'.
 	other := sample
@@ -255,13 +255,13 @@ func TestBucket_realServer(t *testing.T) {
 	if err := errors.Join(put(t.Context(), store, sample, large), put(t.Context(), store, small, large[:1000])); err != nil {
 		t.Fatal(err)
 	}
-	stored(Stored{sample, 40 << 20}, Stored{small, 1000})
-	var left []string
+	expectStored(Stored{sample, 40 << 20}, Stored{small, 1000})
+	var unfinished []string
 	for u := range core.Client.ListIncompleteUploads(t.Context(), "backups", "clusters/a/", true) {
-		left = append(left, path.Base(u.Key))
+		unfinished = append(unfinished, path.Base(u.Key))
 	}
-	if len(left) != 1 || left[0] != other.String() {
-		t.Errorf("unfinished are %v", left)
+	if len(unfinished) != 1 || unfinished[0] != other.String() {
+		t.Errorf("unfinished are %v", unfinished)
 	}
 	r, err := store.Open(t.Context(), sample)
 	if err != nil {
@@ -274,7 +274,7 @@ func TestBucket_realServer(t *testing.T) {
 	if err := store.Delete(t.Context(), sample); err != nil {
 		t.Error(err)
 	}
-	stored(Stored{small, 1000})
+	expectStored(Stored{small, 1000})
 
 	for want, other := range map[string]Store{
 		"allow these credentials to":   server.as(t, s3Reader, secretOf(s3Reader), server.addr, "backups"),
@@ -286,7 +286,7 @@ func TestBucket_realServer(t *testing.T) {
 			t.Errorf("%v; it should say %q", err, want)
 		}
 	}
-	stored(Stored{small, 1000})
+	expectStored(Stored{small, 1000})
 }
 
 func sha256Of(data []byte) []byte {

@@ -15,8 +15,8 @@ import (
 )
 
 func TestDirectory_wholeOrNothing(t *testing.T) {
-	place := filepath.Join(t.TempDir(), "new", "backups")
-	store, own, err := OpenStore(place, "")
+	dir := filepath.Join(t.TempDir(), "new", "backups")
+	store, own, err := OpenStore(dir, "")
 	if err != nil || !own {
 		t.Fatal(own, err)
 	}
@@ -30,10 +30,10 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 		t.Error(err)
 	}
 
-	other := sample
-	other.Member++
-	for _, left := range []string{sample.String() + ".part", other.String() + ".part", "notes.txt"} {
-		if err := os.WriteFile(filepath.Join(place, left), []byte("x"), 0o600); err != nil {
+	ofOtherMember := sample
+	ofOtherMember.Member++
+	for _, leftover := range []string{sample.String() + ".part", ofOtherMember.String() + ".part", "notes.txt"} {
+		if err := os.WriteFile(filepath.Join(dir, leftover), []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -41,12 +41,12 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 	if err := store.Put(t.Context(), sample, bytes.NewReader(data), 9<<20); err != nil {
 		t.Fatal(err)
 	}
-	if have, err := os.ReadFile(filepath.Join(place, sample.String())); err != nil || !bytes.Equal(have, data) {
-		t.Errorf("the file has %d bytes, %v", len(have), err)
+	if got, err := os.ReadFile(filepath.Join(dir, sample.String())); err != nil || !bytes.Equal(got, data) {
+		t.Errorf("the file has %d bytes, %v", len(got), err)
 	}
 
 	// Another member may be writing the other part.
-	entries, err := os.ReadDir(place)
+	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 3 {
 		t.Errorf("found %v, %v", entries, err)
 	}
@@ -54,7 +54,7 @@ func TestDirectory_wholeOrNothing(t *testing.T) {
 		t.Errorf("listed %v, %v", list, err)
 	}
 
-	missing, _, err := OpenStore("file://"+place+"/missing?shared=true", "")
+	missing, _, err := OpenStore("file://"+dir+"/missing?shared=true", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,10 +84,10 @@ func TestCommand_results(t *testing.T) {
 		}
 	}
 
-	have, err := os.ReadFile(out)
+	got, err := os.ReadFile(out)
 	name, nameErr := os.ReadFile(out + ".name")
-	if err := errors.Join(err, nameErr); err != nil || !bytes.Equal(have, data) || string(name) != sample.String()+" 7\n" {
-		t.Errorf("the command got %d bytes for %q, %v", len(have), name, err)
+	if err := errors.Join(err, nameErr); err != nil || !bytes.Equal(got, data) || string(name) != sample.String()+" 7\n" {
+		t.Errorf("the command got %d bytes for %q, %v", len(got), name, err)
 	}
 }
 
@@ -110,16 +110,16 @@ func TestOpenStore_refused(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for place, want := range map[string]string{
+	for destination, want := range map[string]string{
 		"": "must be an absolute path", "backups": "must be an absolute path", "file://host/x": "must be an absolute path",
 		"/x?shared=maybe": "shared=true", "/x?all=true": "accepts shared", "exec: ": "use exec:COMMAND", "ftp://x/y": "use a directory",
 		"s3://id:hidden@bucket/p": "must not contain credentials", "s3://id:hid/den@bucket/p": "not a valid URL", "s3://bucket/p?secret=hidden": `unknown parameter "secret"`,
 		"s3://bucket/p?endpoint=ftp://x": "https://HOST:PORT", "s3://bucket/p?endpoint=http://a:hidden@x": "https://HOST:PORT", "s3:///p": "s3://BUCKET/PREFIX",
 		"s3://bucket/p": "in [default]", "s3://b/p": "3 characters",
 	} {
-		_, _, err := OpenStore(place, keys)
+		_, _, err := OpenStore(destination, keys)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hid") || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%q: %v; it should say %q", place, err, want)
+			t.Errorf("%q: %v; it should say %q", destination, err, want)
 		}
 	}
 

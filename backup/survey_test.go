@@ -67,13 +67,13 @@ func TestKeeper_watches(t *testing.T) {
 		defer cancel()
 		running.Go(func() { k.Run(ctx) })
 
-		after := func(what string, change func(), wantNew bool) {
+		after := func(event string, change func(), wantNew bool) {
 			t.Helper()
 			last := k.Stats().Last.Name
 			m.do(change)
 			time.Sleep(10 * time.Minute)
 			if s := k.Stats(); (s.Last.Name != last) != wantNew || time.Since(s.Confirmed) > recheckEvery {
-				t.Errorf("after %s: %+v", what, s)
+				t.Errorf("after %s: %+v", event, s)
 			}
 		}
 

@@ -36,13 +36,13 @@ func TestKeeper_restart(t *testing.T) {
 		"no key":          {func(_ *testing.T, o *Options, _ *simStore) { o.To = nil }, 2},
 		"backup is gone":  {func(_ *testing.T, _ *Options, s *simStore) { clear(s.files) }, 2},
 	} {
-		for _, told := range []bool{false, true} { // whether other members still know the backup
+		for _, peersKnow := range []bool{false, true} { // whether other members still know the backup
 			t.Run(name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					store := &simStore{files: map[Name]string{}}
 					o := soleLeader(t, store, incarnationA)
 					o.To = newRecipients(t)
-					if last := runFor(t, o, time.Minute).Last; told {
+					if last := runFor(t, o, time.Minute).Last; peersKnow {
 						o.Member.(*permanentLeader).others = last
 					}
 
@@ -79,7 +79,7 @@ func TestKeeper_echoOfOldMember(t *testing.T) {
 		go k.Run(ctx)
 		time.Sleep(time.Minute)
 		k.Heard(o.Member.Tell(ctx, k.Stats().Last))
-		if left := k.untilDue(); left <= 0 {
+		if remaining := k.untilDue(); remaining <= 0 {
 			t.Errorf("the echo makes a backup due: %+v", k.Stats())
 		}
 	})
@@ -164,8 +164,8 @@ func TestKeeper_followerTestsTheStore(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * recheckEvery)
-		if left, err := os.ReadDir(mount); k.Stats().Failure != "" || err != nil || len(left) > 0 {
-			t.Errorf("%+v; the test left %v, %v", k.Stats(), left, err)
+		if entries, err := os.ReadDir(mount); k.Stats().Failure != "" || err != nil || len(entries) > 0 {
+			t.Errorf("%+v; the test left %v, %v", k.Stats(), entries, err)
 		}
 	})
 }
@@ -176,19 +176,19 @@ func TestOptions_validate(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for place, want := range map[string]string{
+	for destination, want := range map[string]string{
 		file: "cannot write to", file + "/below": "cannot write to", "exec:upload 'hidden": "not valid shell syntax", "exec:gzip |": "not valid shell syntax",
 		"file://" + file + "?shared=true": "not a directory", "file://" + file + "/below?shared=true": "not a directory",
 		file + "-new": "", "file://" + file + "-unmounted?shared=true": "", "exec:gzip | cat >" + file + "/never-run": "",
 	} {
-		store, _, err := OpenStore(place, "")
+		store, _, err := OpenStore(destination, "")
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		err = Options{Store: store}.Validate(t.Context())
 		if (err == nil) != (want == "") || (err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden"))) {
-			t.Errorf("%s: %v", place, err)
+			t.Errorf("%s: %v", destination, err)
 		}
 	}
 }

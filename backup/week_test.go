@@ -83,8 +83,8 @@ func (*simMember) Try(context.Context, string, string) error { return nil }
 func (*simMember) Stored(Good) {}
 
 func (m *simMember) Tell(_ context.Context, g Good) (newest Good) {
-	for _, other := range m.sim.members {
-		if k := other.running(); k != nil && other != m {
+	for _, peer := range m.sim.members {
+		if k := peer.running(); k != nil && peer != m {
 			if known := k.Heard(g); known.At.After(newest.At) {
 				newest = known
 			}
@@ -106,14 +106,14 @@ func (m *simMember) start() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	k := New(o)
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(done)
 		k.Run(ctx)
 	}()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.keeper, m.stop = k, func() { cancel(); <-ended }
+	m.keeper, m.stop = k, func() { cancel(); <-done }
 }
 
 func (m *simMember) kill() {
@@ -318,27 +318,27 @@ func (s *simStore) runFaults(ctx context.Context, random *rand.Rand, longest tim
 var weeks = flag.Uint64("weeks", 1, "how many weeks of backups are simulated, each with other faults")
 
 // week runs a cluster for a week under faults, and calls look every minute.
-func week(t *testing.T, seed uint64, store *simStore, own bool, longest time.Duration, look func(*simulation) string) {
+func week(t *testing.T, seed uint64, store *simStore, own bool, maxOutage time.Duration, check func(*simulation) string) {
 	synctest.Test(t, func(t *testing.T) {
 		store.files = map[Name]string{}
 		s := newSimulation(t, store, own)
 
 		ctx, cancel := context.WithCancel(t.Context())
-		var work sync.WaitGroup
-		work.Go(func() { s.runFaults(ctx, rand.New(rand.NewPCG(seed, 1))) })
-		work.Go(func() { store.runFaults(ctx, rand.New(rand.NewPCG(seed, 2)), longest) })
+		var wg sync.WaitGroup
+		wg.Go(func() { s.runFaults(ctx, rand.New(rand.NewPCG(seed, 1))) })
+		wg.Go(func() { store.runFaults(ctx, rand.New(rand.NewPCG(seed, 2)), maxOutage) })
 
 		for range 7 * 24 * 60 {
 			time.Sleep(time.Minute)
 			synctest.Wait()
-			if wrong := look(s); wrong != "" {
-				t.Errorf("week %d, after %v: %s", seed, time.Since(s.begun), wrong)
+			if violation := check(s); violation != "" {
+				t.Errorf("week %d, after %v: %s", seed, time.Since(s.begun), violation)
 				break
 			}
 		}
 
 		cancel()
-		work.Wait()
+		wg.Wait()
 		s.end()
 	})
 }
@@ -369,27 +369,27 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 			for seed := range *weeks {
 				store := &simStore{noList: tt.noList}
 				week(t, seed, store, tt.own, tt.longest, func(s *simulation) string {
-					have := store.newest()
+					restorable := store.newest()
 					if tt.longest > time.Hour {
-						have = max(have, s.newestOnDisk())
+						restorable = max(restorable, s.newestOnDisk())
 					}
-					if lost := s.lost(have); lost > time.Hour {
+					if lost := s.lost(restorable); lost > time.Hour {
 						return fmt.Sprintf("a restore would lose %v", lost)
 					}
 					// The leader does not know of snapshots that are pending on the previous leader's disk.
 					if named, revision, ok := s.named(); ok && !tt.own && (revision < store.newest() || s.lost(revision) > time.Hour) {
-						return fmt.Sprintf("%s is named, and revision %d is there", named, have)
+						return fmt.Sprintf("%s is named, and revision %d is there", named, restorable)
 					}
 					return ""
 				})
 
 				// Backups are 45 minutes apart, and few are repeated.
-				most := 7 * 24 * 60 / 45 * 11 / 10
+				maxBackups := 7 * 24 * 60 / 45 * 11 / 10
 				if tt.own {
-					most *= 3
+					maxBackups *= 3
 				}
-				if store.puts > most {
-					t.Errorf("week %d: %d backups, at most %d were expected", seed, store.puts, most)
+				if store.puts > maxBackups {
+					t.Errorf("week %d: %d backups, at most %d were expected", seed, store.puts, maxBackups)
 				}
 			}
 		})

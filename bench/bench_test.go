@@ -126,9 +126,9 @@ func TestMain(m *testing.M) {
 		fmt.Println("no space left")
 		os.Exit(3)
 	case len(os.Args) > 1 && os.Args[1] == standInStays:
-		asked := make(chan os.Signal, 1)
-		signal.Notify(asked, os.Interrupt)
-		<-asked
+		interrupts := make(chan os.Signal, 1)
+		signal.Notify(interrupts, os.Interrupt)
+		<-interrupts
 		return
 	}
 	if len(os.Args) > 1 && commands[os.Args[1]] != nil {

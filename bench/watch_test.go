@@ -34,16 +34,16 @@ func TestWatchers_missingEventFails(t *testing.T) {
 		return &clientv3.Event{Kv: &mvccpb.KeyValue{Key: []byte("k"), Version: version, Value: []byte(value)}}
 	}
 
-	over, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	delays, err := w.collect(over, sent(
+	delays, err := w.collect(canceled, sent(
 		clientv3.WatchResponse{Events: []*clientv3.Event{event(7), event(8)}}, clientv3.WatchResponse{Events: []*clientv3.Event{event(9)}}))
 	if err != nil || len(delays) != 3 || w.events.Load() != 3 || len(value) != 20 {
 		t.Fatalf("delays %v of %d events, %v; want three", delays, w.events.Load(), err)
 	}
 
 	for _, versions := range [][2]int64{{7, 9}, {7, 7}} {
-		_, err := w.collect(over, sent(clientv3.WatchResponse{Events: []*clientv3.Event{event(versions[0]), event(versions[1])}}))
+		_, err := w.collect(canceled, sent(clientv3.WatchResponse{Events: []*clientv3.Event{event(versions[0]), event(versions[1])}}))
 		if err == nil || !strings.Contains(err.Error(), "came after 7") {
 			t.Errorf("versions %v: error %v, want it to name the order", versions, err)
 		}

@@ -39,8 +39,8 @@ func writeOld(t *testing.T, root string, names ...string) {
 		path := filepath.Join(root, name)
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, make([]byte, 1500), 0o600))
 	}
-	then := time.Now().Add(-73 * time.Hour)
-	err = errors.Join(err, filepath.WalkDir(root, func(path string, _ fs.DirEntry, _ error) error { return os.Chtimes(path, then, then) }))
+	modTime := time.Now().Add(-73 * time.Hour)
+	err = errors.Join(err, filepath.WalkDir(root, func(path string, _ fs.DirEntry, _ error) error { return os.Chtimes(path, modTime, modTime) }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestSetAside_keptWhileNeeded(t *testing.T) {
 	root := t.TempDir()
 	writeOld(t, root, "member/snap/db.damaged", "member/snap/db.salvaged", "member/wal/log-damaged/0.wal", "member.etcd/db", "before-recover-c1/db")
 
-	for name, plant := range map[string]func([]Answer){
+	for name, injectFault := range map[string]func([]Answer){
 		"not a member":     func(all []Answer) { all[1].Own = false },
 		"stopped":          func(all []Answer) { all[1] = Answer{Own: true, State: Closed} },
 		"another repairs":  func(all []Answer) { all[2] = Answer{State: Waits} },
@@ -101,7 +101,7 @@ func TestSetAside_keptWhileNeeded(t *testing.T) {
 		"a value was lost": func(all []Answer) { all[0].Member.Raft.Integrity.LostValues = 1 },
 	} {
 		h := clusterHost{host{spaces: []Space{{Flag: "data-dir", Path: root}}}, intactAnswers()}
-		plant(h.answers)
+		injectFault(h.answers)
 		if note := setAside(t.Context(), h).Note; strings.Count(note, asideInUse) != 5 || strings.Contains(note, "delete") {
 			t.Errorf("%s: %s", name, note)
 		}

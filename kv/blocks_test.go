@@ -60,8 +60,8 @@ func TestHashKV_blockChangesBetweenSteps(t *testing.T) {
 
 	records, _ := f.stored()
 	f.set(idOf(3), nil)
-	for _, rest := range []func() error{func() error { return nil }, write} {
-		if _, err := f.s.HashKVThrottled(want.Revision, rest); damageIn(err) == nil {
+	for _, betweenSteps := range []func() error{func() error { return nil }, write} {
+		if _, err := f.s.HashKVThrottled(want.Revision, betweenSteps); damageIn(err) == nil {
 			t.Errorf("without a record of the first step: %v", err)
 		}
 	}

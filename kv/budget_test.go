@@ -31,22 +31,22 @@ func TestRoom_randomAnswers(t *testing.T) {
 		}
 
 		want, wantErr := v.Range(q)
-		var taken, measured int64
-		got, err := v.RangeWithin(q, counting(&taken, false))
+		var reserved, measured int64
+		got, err := v.RangeWithin(q, counting(&reserved, false))
 		r.same(q, got, err, want, wantErr)
 
 		empty, err := v.RangeWithin(q, counting(&measured, true))
 		if !errors.Is(err, wantErr) || (err == nil && len(empty.Kvs) != 0) {
 			t.Fatalf("%v: measured with %d keys, %v", q, len(empty.GetKvs()), err)
 		}
-		if taken != measured {
-			t.Fatalf("%v: took %d bytes, measured %d", q, taken, measured)
+		if reserved != measured {
+			t.Fatalf("%v: took %d bytes, measured %d", q, reserved, measured)
 		}
 
-		left := taken - 1
-		_, err = v.RangeWithin(q, &Budget{Take: func(n int64) bool { left -= n; return left >= 0 }})
-		if taken > 0 && !errors.Is(err, ErrOverBudget) {
-			t.Fatalf("%v: got %v with a budget of %d bytes, but it needs %d", q, err, taken-1, taken)
+		remaining := reserved - 1
+		_, err = v.RangeWithin(q, &Budget{Take: func(n int64) bool { remaining -= n; return remaining >= 0 }})
+		if reserved > 0 && !errors.Is(err, ErrOverBudget) {
+			t.Fatalf("%v: got %v with a budget of %d bytes, but it needs %d", q, err, reserved-1, reserved)
 		}
 	}
 }
@@ -67,18 +67,18 @@ func TestRoom_tooLong(t *testing.T) {
 		{Key: a, RangeEnd: end, MinModRevision: 3},
 		{Key: a, RangeEnd: end, Limit: 1, SortOrder: pb.RangeRequest_DESCEND, SortTarget: pb.RangeRequest_MOD},
 	} {
-		one, err := f.s.View().Range(r)
+		single, err := f.s.View().Range(r)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		length := 3 * int64(proto.Size(&pb.RangeResponse{Kvs: one.Kvs}))
+		length := 3 * int64(proto.Size(&pb.RangeResponse{Kvs: single.Kvs}))
 		op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
 		for _, measure := range []bool{true, false} {
-			room := counting(new(int64), measure)
+			budget := counting(new(int64), measure)
 			for longest, want := range map[int64]error{length: nil, length - 1: ErrTooLong} {
-				room.Longest = longest
-				if _, err := f.s.View().ReadTxn(&pb.TxnRequest{Success: []*pb.RequestOp{op, op, op}}, room); !errors.Is(err, want) {
+				budget.Longest = longest
+				if _, err := f.s.View().ReadTxn(&pb.TxnRequest{Success: []*pb.RequestOp{op, op, op}}, budget); !errors.Is(err, want) {
 					t.Errorf("%v, measure %t, at most %d of %d bytes: %v, want %v", r, measure, longest, length, err, want)
 				}
 			}
@@ -100,10 +100,10 @@ func withLongValues(t *testing.T) *hubFixture {
 func TestRoom_longValuesComeOneByOne(t *testing.T) {
 	v := withLongValues(t).s.View()
 	for _, measure := range []bool{true, false} {
-		most := int64(0)
-		room := &Budget{Measure: measure, Take: func(n int64) bool { most = max(most, n); return true }}
-		if _, err := v.RangeWithin(opRangeAll().GetRequestRange(), room); err != nil || most > 3*chunkBytes {
-			t.Errorf("measure %t: %d bytes were read before they were accounted for, %v", measure, most, err)
+		largestReservation := int64(0)
+		budget := &Budget{Measure: measure, Take: func(n int64) bool { largestReservation = max(largestReservation, n); return true }}
+		if _, err := v.RangeWithin(opRangeAll().GetRequestRange(), budget); err != nil || largestReservation > 3*chunkBytes {
+			t.Errorf("measure %t: %d bytes were read before they were accounted for, %v", measure, largestReservation, err)
 		}
 	}
 	c := comparer{state: &v.state, left: MaxCompared}
@@ -136,8 +136,8 @@ func TestRoom_owedValues(t *testing.T) {
 		t.Errorf("%d values were kept while the request was applied", n)
 	}
 
-	left := int64(7 * chunkBytes)
-	err := deferred.Resolve(&Budget{Take: func(n int64) bool { left -= n; return left >= 0 }})
+	remaining := int64(7 * chunkBytes)
+	err := deferred.Resolve(&Budget{Take: func(n int64) bool { remaining -= n; return remaining >= 0 }})
 	if n := proto.Size(resp) / chunkBytes; n != 0 || !errors.Is(err, ErrOverBudget) {
 		t.Errorf("%d values are kept after %v", n, err)
 	}

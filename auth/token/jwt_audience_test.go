@@ -18,15 +18,15 @@ func TestJWT_audience(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	parse := func(more string) *JWT {
-		j, err := Parse("jwt,sign-method=HS256,priv-key=" + file + more)
+	parse := func(extraOptions string) *JWT {
+		j, err := Parse("jwt,sign-method=HS256,priv-key=" + file + extraOptions)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return j
 	}
-	ours := parse(",audience=kv")
-	anybody := parse("")
+	withAudience := parse(",audience=kv")
+	withoutAudience := parse("")
 
 	signed := func(audience any) string {
 		c := jwt.MapClaims{"username": "alice", "revision": 7, "exp": time.Now().Add(time.Minute).Unix()}
@@ -40,11 +40,11 @@ func TestJWT_audience(t *testing.T) {
 		return text
 	}
 
-	for what, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		token string
 		taken bool
 	}{
-		"issued here":           {issue(t, ours, "alice"), true},
+		"issued here":           {issue(t, withAudience, "alice"), true},
 		"for this audience":     {signed("kv"), true},
 		"for several audiences": {signed([]string{"mail", "kv"}), true},
 		"for another service":   {signed("mail"), false},
@@ -53,11 +53,11 @@ func TestJWT_audience(t *testing.T) {
 		"a part of the name":    {signed("k"), false},
 		"not a name":            {signed(5), false},
 	} {
-		if id, err := ours.Identify(c.token); (err == nil) != c.taken {
-			t.Errorf("%s: %v, %v", what, id, err)
+		if id, err := withAudience.Identify(c.token); (err == nil) != c.taken {
+			t.Errorf("%s: %v, %v", name, id, err)
 		}
-		if id, err := anybody.Identify(c.token); (err == nil) != (what != "not a name") {
-			t.Errorf("%s, without an audience: %v, %v", what, id, err)
+		if id, err := withoutAudience.Identify(c.token); (err == nil) != (name != "not a name") {
+			t.Errorf("%s, without an audience: %v, %v", name, id, err)
 		}
 	}
 }

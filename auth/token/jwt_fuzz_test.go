@@ -21,7 +21,7 @@ func FuzzJWT_forged(tf *testing.F) {
 	ecPriv, ecPub := ecPair(f, elliptic.P256())
 	edPriv, edPub := edPair(f)
 	secret := []byte(rand.Text()) // each fuzzing process needs its own, or the seeds of another would be valid
-	known := [][]byte{nil, []byte("x"), rsaPub, ecPub, edPub}
+	guessableKeys := [][]byte{nil, []byte("x"), rsaPub, ecPub, edPub}
 
 	type signer struct {
 		*JWT
@@ -53,11 +53,11 @@ func FuzzJWT_forged(tf *testing.F) {
 		f.Add(header, `{"username":"root","revision":18446744073709551615,"exp":99999999999}`, []byte{}, byte(i))
 	}
 
-	f.Fuzz(func(t *testing.T, header, claims string, signature []byte, with byte) {
+	f.Fuzz(func(t *testing.T, header, claims string, signature []byte, keyIndex byte) {
 		encode := base64.RawURLEncoding.EncodeToString
 		signed := encode([]byte(header)) + "." + encode([]byte(claims))
 		forged := []string{signed + "." + encode(signature), signed + ".", signed, header, header + "." + claims}
-		mac, err := jwt.SigningMethodHS256.Sign(signed, known[int(with)%len(known)])
+		mac, err := jwt.SigningMethodHS256.Sign(signed, guessableKeys[int(keyIndex)%len(guessableKeys)])
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -76,14 +76,14 @@ func TestJWT_methods(t *testing.T) {
 
 		verifiers := []*JWT{signer}
 		if pub != nil {
-			only, err := NewJWT(method, nil, pub, time.Minute)
+			verifyOnly, err := NewJWT(method, nil, pub, time.Minute)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := only.Issue("alice", 12); !errors.Is(err, ErrVerifyOnly) {
+			if _, err := verifyOnly.Issue("alice", 12); !errors.Is(err, ErrVerifyOnly) {
 				t.Errorf("%s signs with a public key: %v", method, err)
 			}
-			verifiers = append(verifiers, only)
+			verifiers = append(verifiers, verifyOnly)
 		}
 
 		for _, v := range verifiers {
@@ -117,14 +117,14 @@ func TestJWT_forged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, err := rsa.GenerateKey(rand.Reader, 2048)
+	wrongKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	later := time.Now().Add(time.Minute).Unix()
 	good := jwt.MapClaims{"username": "root", "revision": 1, "exp": later}
-	for what, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		method jwt.SigningMethod
 		key    any
 		claims jwt.MapClaims
@@ -132,7 +132,7 @@ func TestJWT_forged(t *testing.T) {
 		"alg none":            {jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, good},
 		"HS with the RSA key": {jwt.SigningMethodHS256, pub, good},
 		"another method":      {jwt.SigningMethodPS256, key, good},
-		"another key":         {jwt.SigningMethodRS256, other, good},
+		"another key":         {jwt.SigningMethodRS256, wrongKey, good},
 		"expired":             {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": 1, "exp": time.Now().Add(-time.Second).Unix()}},
 		"without an expiry":   {jwt.SigningMethodRS256, key, jwt.MapClaims{"username": "root", "revision": 1}},
 		"without a user":      {jwt.SigningMethodRS256, key, jwt.MapClaims{"revision": 1, "exp": later}},
@@ -146,7 +146,7 @@ func TestJWT_forged(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := j.Verify(text); err == nil {
-			t.Errorf("%s: accepted", what)
+			t.Errorf("%s: accepted", name)
 		}
 	}
 
@@ -174,8 +174,8 @@ func TestParse_options(t *testing.T) {
 	_, largePub := ecPair(t, elliptic.P384())
 	key := write("key", priv)
 	public := write("pub", pub)
-	other := write("other", otherPub)
-	large := write("large", largePub)
+	mismatchedPubFile := write("other", otherPub)
+	p384PubFile := write("large", largePub)
 
 	for value, want := range map[string]string{
 		"simple":                                "",
@@ -196,10 +196,10 @@ func TestParse_options(t *testing.T) {
 		"jwt,speed=high":                        "unknown option",
 		"jwt,priv-key=" + dir + "/nofile":       "no such file",
 		"jwt,sign-method=RS256,priv-key=" + key: "priv-key",
-		"jwt,sign-method=EdDSA,pub-key=" + public:                     "pub-key",
-		"jwt,sign-method=ES384,priv-key=" + key:                       "cannot be used with",
-		"jwt,sign-method=ES256,pub-key=" + large:                      "requires a 256-bit key",
-		"jwt,sign-method=ES256,priv-key=" + key + ",pub-key=" + other: "does not match priv-key",
+		"jwt,sign-method=EdDSA,pub-key=" + public:                                 "pub-key",
+		"jwt,sign-method=ES384,priv-key=" + key:                                   "cannot be used with",
+		"jwt,sign-method=ES256,pub-key=" + p384PubFile:                            "requires a 256-bit key",
+		"jwt,sign-method=ES256,priv-key=" + key + ",pub-key=" + mismatchedPubFile: "does not match priv-key",
 	} {
 		j, err := Parse(value)
 		switch {

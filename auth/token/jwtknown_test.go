@@ -36,8 +36,8 @@ func TestJWT_known(t *testing.T) {
 		}
 
 		j.verify = []byte("another secret") // verifying the token again would now fail
-		if again, err := j.Identify(text); err != nil || again != first {
-			t.Errorf("a cached token: %v, %v", again, err)
+		if cached, err := j.Identify(text); err != nil || cached != first {
+			t.Errorf("a cached token: %v, %v", cached, err)
 		}
 
 		for _, forged := range []string{text + "x", text[:len(text)-1], ""} {
@@ -92,8 +92,8 @@ func TestJWT_knownIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%1000 == 0 {
-			if again, err := j.Identify(used); err != nil || again != id {
-				t.Fatalf("a token in use was evicted from the cache: %v, %v", again, err)
+			if cached, err := j.Identify(used); err != nil || cached != id {
+				t.Fatalf("a token in use was evicted from the cache: %v, %v", cached, err)
 			}
 		}
 	}

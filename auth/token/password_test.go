@@ -37,9 +37,9 @@ func TestPasswords_check(t *testing.T) {
 		if cost, err := bcrypt.Cost(hash); err != nil || cost != MinCost {
 			t.Error(cost, err)
 		}
-		for _, given := range []string{"", "secret", "secret ", strings.Repeat("x", maxPassword), strings.Repeat("x", maxPassword+1), "\x00\xff"} {
-			if ok, err := p.Check(t.Context(), hash, given); err != nil || ok != (given == password) {
-				t.Errorf("%q for %q: %t, %v", given, password, ok, err)
+		for _, attempt := range []string{"", "secret", "secret ", strings.Repeat("x", maxPassword), strings.Repeat("x", maxPassword+1), "\x00\xff"} {
+			if ok, err := p.Check(t.Context(), hash, attempt); err != nil || ok != (attempt == password) {
+				t.Errorf("%q for %q: %t, %v", attempt, password, ok, err)
 			}
 		}
 	}
@@ -103,10 +103,10 @@ func TestLogins_bcryptOnce(t *testing.T) {
 	l := NewLogins(p)
 	hash := hashOf(t, p, "secret")
 
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 	var tokens sync.Map
 	for range 50 {
-		work.Go(func() {
+		wg.Go(func() {
 			login, err := l.Enter(t.Context(), "u", hash, "secret")
 			if err != nil || login == nil {
 				t.Error(login, err)
@@ -119,7 +119,7 @@ func TestLogins_bcryptOnce(t *testing.T) {
 			tokens.Store(login.Token, true)
 		})
 	}
-	work.Wait()
+	wg.Wait()
 
 	n := 0
 	tokens.Range(func(any, any) bool { n++; return true })
@@ -139,14 +139,14 @@ func TestLogins_bcryptOnce(t *testing.T) {
 		t.Errorf("a cached login: %v", err)
 	}
 
-	other := append([]byte{}, hash...)
-	other[20] ^= 1
-	for what, err := range map[string]error{
+	changedHash := append([]byte{}, hash...)
+	changedHash[20] ^= 1
+	for name, err := range map[string]error{
 		"another password": enter("u", hash, "secret2"), "another user": enter("v", hash, "secret"),
-		"a new password": enter("u", other, "secret"),
+		"a new password": enter("u", changedHash, "secret"),
 	} {
 		if !errors.Is(err, ErrBusy) {
-			t.Errorf("%s is not checked: %v", what, err)
+			t.Errorf("%s is not checked: %v", name, err)
 		}
 	}
 }
@@ -176,10 +176,10 @@ func TestLogins_compareOnlyFirst72Bytes(t *testing.T) {
 	p := NewPasswords(MinCost)
 	password := strings.Repeat("x", maxPassword)
 	hash := hashOf(t, p, password)
-	for given, want := range map[string]bool{password + "more": true, password[1:]: false, password[1:] + "more": false} {
-		login, err := NewLogins(p).Enter(t.Context(), "alice", hash, given)
+	for attempt, want := range map[string]bool{password + "more": true, password[1:]: false, password[1:] + "more": false} {
+		login, err := NewLogins(p).Enter(t.Context(), "alice", hash, attempt)
 		if err != nil || (login != nil) != want {
-			t.Errorf("%q: got %v, %v; want success: %t", given, login, err, want)
+			t.Errorf("%q: got %v, %v; want success: %t", attempt, login, err, want)
 		}
 	}
 }

@@ -57,8 +57,8 @@ func FuzzParseBytes(tf *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		n, _ := ParseBytes(text)
-		if again, err := ParseBytes(bytesText(n)); err != nil || again != n || int64(n) < 0 {
-			t.Errorf("%d became %d, %v", n, again, err)
+		if reparsed, err := ParseBytes(bytesText(n)); err != nil || reparsed != n || int64(n) < 0 {
+			t.Errorf("%d became %d, %v", n, reparsed, err)
 		}
 	})
 }

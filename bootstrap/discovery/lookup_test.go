@@ -43,7 +43,7 @@ func TestURL_spellings(t *testing.T) {
 		"http://d.test/%s", "http://d.test/%s/", "http://d.test:80/%s", "http://d.test./%s", "HTTP://D.Test:080//%s//",
 	}
 	newToken := func(size int) string { return base(s.newToken(t, size)) }
-	agree := func(token, want string, members ...string) {
+	expectSameToken := func(token, want string, members ...string) {
 		t.Helper()
 		for round := range 2 {
 			for i, form := range members {
@@ -54,21 +54,21 @@ func TestURL_spellings(t *testing.T) {
 			}
 		}
 	}
-	agree(newToken(5), forms[0], forms...)
-	agree(newToken(2), forms[1], forms[1], forms[4])
-	agree(newToken(2), forms[0], forms[4], forms[2])
+	expectSameToken(newToken(5), forms[0], forms...)
+	expectSameToken(newToken(2), forms[1], forms[1], forms[4])
+	expectSameToken(newToken(2), forms[0], forms[4], forms[2])
 
 	// Two members have registered at the same time. Each is restarted with another spelling.
 	token := newToken(2)
 	s.registerAs(t, token, fmt.Sprintf(forms[2], token), 1)
 	s.registerAs(t, token, fmt.Sprintf(forms[1], token), 2)
-	agree(token, forms[2], forms[0], forms[3])
+	expectSameToken(token, forms[2], forms[0], forms[3])
 
 	// The IDs of a cluster that an earlier version began stay the same, however it spelled the URL.
 	for _, form := range forms {
 		token := newToken(2)
 		s.registerAs(t, token, fmt.Sprintf(form, token), 1)
-		agree(token, form, form, form)
+		expectSameToken(token, form, form, form)
 	}
 }
 

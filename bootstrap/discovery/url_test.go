@@ -53,9 +53,9 @@ func TestURL_full(t *testing.T) {
 	if _, err := resolve(t, token, self(2), time.Minute); err != nil {
 		t.Error(err)
 	}
-	other := self(2)
-	other.Name = "other"
-	if _, err := resolve(t, token, other, time.Minute); !errors.Is(err, bootstrap.ErrRefused) || !strings.Contains(err.Error(), "found duplicate id") {
+	renamed := self(2)
+	renamed.Name = "other"
+	if _, err := resolve(t, token, renamed, time.Minute); !errors.Is(err, bootstrap.ErrRefused) || !strings.Contains(err.Error(), "found duplicate id") {
 		t.Errorf("two members with one URL: %v", err)
 	}
 }
@@ -146,7 +146,7 @@ func TestURL_badServices(t *testing.T) {
 func TestURL_troubledServices(t *testing.T) {
 	t.Parallel()
 
-	for name, answer := range map[string]http.HandlerFunc{
+	for name, handler := range map[string]http.HandlerFunc{
 		"it fails": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "later", http.StatusBadGateway) },
 		"it hangs": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 		"cut short": func(w http.ResponseWriter, _ *http.Request) {
@@ -155,7 +155,7 @@ func TestURL_troubledServices(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			server := httptest.NewServer(answer)
+			server := httptest.NewServer(handler)
 			defer server.Close()
 			plan, err := resolve(t, server.URL+"/t", self(1), 300*time.Millisecond)
 			if !errors.Is(err, bootstrap.ErrTimeout) || !strings.Contains(err.Error(), "--discovery http://") {

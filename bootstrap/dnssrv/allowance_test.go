@@ -28,7 +28,7 @@ func TestAllowance_noAmplifier(t *testing.T) {
 	allowed := newAllowance()
 	allowed.now = func() time.Time { return now }
 
-	ask := func(from, name string, qtype uint16, edns bool) (grown float64, reply dns.Msg) {
+	exchange := func(from, name string, qtype uint16, edns bool) (amplification float64, reply dns.Msg) {
 		question := new(dns.Msg).SetQuestion(name, qtype)
 		if edns {
 			question.SetEdns0(4096, true)
@@ -46,30 +46,30 @@ func TestAllowance_noAmplifier(t *testing.T) {
 	}
 
 	for _, edns := range []bool{true, false} {
-		if grown, reply := ask("198.51.100.1", "_etcd-server-ssl._tcp.example.com.", dns.TypeSRV, edns); !reply.Truncated || len(reply.Answer) != 0 || grown > 1 {
-			t.Errorf("seven members: %.1f times as large, %s", grown, &reply)
+		if amplification, reply := exchange("198.51.100.1", "_etcd-server-ssl._tcp.example.com.", dns.TypeSRV, edns); !reply.Truncated || len(reply.Answer) != 0 || amplification > 1 {
+			t.Errorf("seven members: %.1f times as large, %s", amplification, &reply)
 		}
 		for name, qtype := range map[string]uint16{"a.example.com.": dns.TypeA, "x.example.com.": dns.TypeA, "example.com.": dns.TypeNS} {
-			if grown, reply := ask("198.51.100.1", name, qtype, edns); reply.Truncated || grown > maxGrowth {
-				t.Errorf("%s: %.1f times as large, %s", name, grown, &reply)
+			if amplification, reply := exchange("198.51.100.1", name, qtype, edns); reply.Truncated || amplification > maxGrowth {
+				t.Errorf("%s: %.1f times as large, %s", name, amplification, &reply)
 			}
 		}
 	}
 
 	for i := range 2 * maxGrown {
 		from := netip.AddrFrom4([4]byte{203, 0, 113, byte(i)}).String() // all of one network
-		grown, reply := ask(from, "a.example.com.", dns.TypeA, true)
-		if late := i >= maxGrown; reply.Truncated != late || (late && grown > 1) {
-			t.Fatalf("answer %d: %.1f times as large, truncated %v", i+1, grown, reply.Truncated)
+		amplification, reply := exchange(from, "a.example.com.", dns.TypeA, true)
+		if throttled := i >= maxGrown; reply.Truncated != throttled || (throttled && amplification > 1) {
+			t.Fatalf("answer %d: %.1f times as large, truncated %v", i+1, amplification, reply.Truncated)
 		}
 	}
 
-	if _, reply := ask("2001:db8::1", "a.example.com.", dns.TypeA, true); reply.Truncated {
+	if _, reply := exchange("2001:db8::1", "a.example.com.", dns.TypeA, true); reply.Truncated {
 		t.Error("another network is throttled too")
 	}
 
 	now = now.Add(time.Second)
-	if _, reply := ask("203.0.113.1", "a.example.com.", dns.TypeA, true); reply.Truncated {
+	if _, reply := exchange("203.0.113.1", "a.example.com.", dns.TypeA, true); reply.Truncated {
 		t.Error("still throttled in the next second")
 	}
 }

@@ -48,7 +48,7 @@ func TestResolver_truncatedInsideRecord(t *testing.T) {
 func TestResolver_truncatedAndNoTCP(t *testing.T) {
 	t.Parallel()
 	var addr string
-	cut := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
+	truncating := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		if _, tcp := w.RemoteAddr().(*net.TCPAddr); tcp {
 			_ = w.Close()
 			return
@@ -57,14 +57,14 @@ func TestResolver_truncatedAndNoTCP(t *testing.T) {
 		reply.Truncated = true
 		_ = w.WriteMsg(reply)
 	})
-	addr = cut.addr
+	addr = truncating.addr
 
 	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
 	got, err := configured(t, "", persistent, addr, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
-	if cut.tcp.Load() == 0 {
+	if truncating.tcp.Load() == 0 {
 		t.Error("TCP was not tried")
 	}
 

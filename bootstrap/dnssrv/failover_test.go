@@ -36,10 +36,10 @@ func TestResolver_silentServerIsNotAwaited(t *testing.T) {
 
 func TestResolver_denialWaitsOnce(t *testing.T) {
 	t.Parallel()
-	var back atomic.Bool
+	var recovered atomic.Bool
 	answer := respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
 	private := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
-		if back.Load() && wait.For(t.Context(), 2*serverStagger) {
+		if recovered.Load() && wait.For(t.Context(), 2*serverStagger) {
 			answer(w, query)
 		}
 	})
@@ -56,7 +56,7 @@ func TestResolver_denialWaitsOnce(t *testing.T) {
 		}
 	}
 
-	back.Store(true)
+	recovered.Store(true)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	for wait.For(ctx, 50*time.Millisecond) {

@@ -277,8 +277,8 @@ func TestResolver_aliasLoop(t *testing.T) {
 	})
 	_, err = resolverFor(t, endless.addr).LookupHost(t.Context(), "a.example.com")
 	contains(t, err, "aliases (CNAME) in a row")
-	if asked := endless.queries.Load(); asked > 2*(maxChain+1) {
-		t.Errorf("followed for %d queries", asked)
+	if queries := endless.queries.Load(); queries > 2*(maxChain+1) {
+		t.Errorf("followed for %d queries", queries)
 	}
 	dangling := startFake(t, respondWith(t, dns.RcodeNameError, "a.example.com. 5 IN CNAME gone.example.com."))
 	_, err = resolverFor(t, dangling.addr).LookupHost(t.Context(), "a.example.com")

@@ -80,9 +80,9 @@ func TestServer_answers(t *testing.T) {
 	for _, tt := range tests {
 		for _, network := range []string{"udp", "tcp"} {
 			reply := query(t, network, server.Addr(), tt.name, tt.qtype, nil)
-			what := fmt.Sprintf("%s %s over %s", tt.name, dns.TypeToString[tt.qtype], network)
+			label := fmt.Sprintf("%s %s over %s", tt.name, dns.TypeToString[tt.qtype], network)
 			if reply.Rcode != tt.rcode || reply.RecursionAvailable || reply.Authoritative != (tt.rcode != dns.RcodeRefused) {
-				t.Errorf("%s: %s, authoritative %v", what, dns.RcodeToString[reply.Rcode], reply.Authoritative)
+				t.Errorf("%s: %s, authoritative %v", label, dns.RcodeToString[reply.Rcode], reply.Authoritative)
 			}
 
 			for _, section := range []struct {
@@ -90,7 +90,7 @@ func TestServer_answers(t *testing.T) {
 				want    string
 			}{{reply.Answer, tt.answer}, {reply.Ns, tt.ns}, {reply.Extra, tt.extra}} {
 				if got := strings.Join(lines(section.records), "; "); !strings.Contains(got, section.want) || (section.want == "" && got != "") {
-					t.Errorf("%s: got %q, want %q", what, got, section.want)
+					t.Errorf("%s: got %q, want %q", label, got, section.want)
 				}
 			}
 		}
@@ -161,9 +161,9 @@ func TestServer_sizes(t *testing.T) {
 			t.Errorf("%d records, %d bytes asked: %d answered", tt.records, tt.asks, len(reply.Answer))
 		}
 
-		whole := query(t, "tcp", server.Addr(), "_etcd-server-ssl._tcp.example.com.", dns.TypeSRV, edns)
-		if whole.Truncated || len(whole.Answer) != tt.records || len(lines(whole.Extra)) != tt.records {
-			t.Errorf("over TCP: truncated %v, %d answers", whole.Truncated, len(whole.Answer))
+		tcpReply := query(t, "tcp", server.Addr(), "_etcd-server-ssl._tcp.example.com.", dns.TypeSRV, edns)
+		if tcpReply.Truncated || len(tcpReply.Answer) != tt.records || len(lines(tcpReply.Extra)) != tt.records {
+			t.Errorf("over TCP: truncated %v, %d answers", tcpReply.Truncated, len(tcpReply.Answer))
 		}
 	}
 }

@@ -17,12 +17,12 @@ import (
 )
 
 func TestGrowthPercent_bounds(t *testing.T) {
-	for alive, grown := range map[uint64]uint64{
+	for liveHeap, wantGrowth := range map[uint64]uint64{
 		1 << 20: 64 << 20, 32 << 20: 64 << 20, 64 << 20: 64 << 20, 100 << 20: 100 << 20, 150 << 20: 150 << 20, 256 << 20: 224 << 20, 448 << 20: 224 << 20, 1 << 30: 224 << 20, 12 << 30: 2 << 30,
 	} {
-		got := alive * uint64(growthPercent(alive)) / 100
-		if got > grown || got < grown-alive/50 {
-			t.Errorf("with %d MiB alive the heap may grow by %d MiB, not %d", alive>>20, got>>20, grown>>20)
+		got := liveHeap * uint64(growthPercent(liveHeap)) / 100
+		if got > wantGrowth || got < wantGrowth-liveHeap/50 {
+			t.Errorf("with %d MiB alive the heap may grow by %d MiB, not %d", liveHeap>>20, got>>20, wantGrowth>>20)
 		}
 	}
 }
@@ -33,33 +33,33 @@ func TestPaceCollector_followsTheHeap(t *testing.T) {
 	t.Setenv("GOGC", "")
 	memory := budget.New(8 << 30)
 	ctx, cancel := context.WithCancel(t.Context())
-	var work sync.WaitGroup
-	work.Go(func() { paceCollector(ctx, memory) })
+	var wg sync.WaitGroup
+	wg.Go(func() { paceCollector(ctx, memory) })
 
-	set := func() uint64 {
-		now := []metrics.Sample{{Name: "/gc/gogc:percent"}}
-		metrics.Read(now)
-		return now[0].Value.Uint64()
+	currentGOGC := func() uint64 {
+		samples := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+		metrics.Read(samples)
+		return samples[0].Value.Uint64()
 	}
 	await := func(what string, ok func(percent uint64) bool) {
 		t.Helper()
-		for deadline := time.Now().Add(20 * time.Second); !ok(set()); {
+		for deadline := time.Now().Add(20 * time.Second); !ok(currentGOGC()); {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s: still at %d %%", what, set())
+				t.Fatalf("%s: still at %d %%", what, currentGOGC())
 			}
 			runtime.GC()
 		}
 	}
 
 	await("a small heap", func(p uint64) bool { return p > 200 })
-	held := make([]byte, 400<<20)
+	ballast := make([]byte, 400<<20)
 	await("a large heap", func(p uint64) bool { return p < 60 })
 	await("the budget to learn of it", func(uint64) bool { return memory.Usage().Own >= 400<<20 })
-	held[0] = 1
+	ballast[0] = 1
 
 	cancel()
-	work.Wait()
-	if p := set(); p != 100 {
+	wg.Wait()
+	if p := currentGOGC(); p != 100 {
 		t.Errorf("GOGC was not restored: %d %%", p)
 	}
 }

@@ -62,13 +62,13 @@ func TestErrors_explained(t *testing.T) {
 			var out strings.Builder
 			code := runAs(cmdline.Conclave, strings.Fields(flags+" "+command), cmdline.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
 
-			said := out.String()
-			if code != 1 || strings.Contains(said, "leader") || strings.Contains(said, "obscure") {
-				t.Errorf("exit code %d after:\n%s", code, said)
+			output := out.String()
+			if code != 1 || strings.Contains(output, "leader") || strings.Contains(output, "obscure") {
+				t.Errorf("exit code %d after:\n%s", code, output)
 			}
 			for _, want := range wants {
-				if !strings.Contains(said, want) {
-					t.Errorf("no %q in:\n%s", want, said)
+				if !strings.Contains(output, want) {
+					t.Errorf("no %q in:\n%s", want, output)
 				}
 			}
 		})

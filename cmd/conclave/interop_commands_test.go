@@ -88,15 +88,15 @@ var rows = []row{
 }
 
 // etcdctlCommands are those that can run, by etcdctl's own help.
-func etcdctlCommands(t *testing.T, etcdctl string, before ...string) (all []string) {
+func etcdctlCommands(t *testing.T, etcdctl string, parents ...string) (all []string) {
 	t.Helper()
-	help := call(t, etcdctl, "", "", append(before, "--help")...).stdout
+	help := call(t, etcdctl, "", "", append(parents, "--help")...).stdout
 	found := commandPattern.FindAllStringSubmatch(help, -1)
-	if len(found) == 0 || (len(before) > 0 && before[0] == "completion") {
-		return []string{strings.Join(before, " ")}
+	if len(found) == 0 || (len(parents) > 0 && parents[0] == "completion") {
+		return []string{strings.Join(parents, " ")}
 	}
 	for _, m := range found {
-		all = append(all, etcdctlCommands(t, etcdctl, append(before[:len(before):len(before)], m[1])...)...)
+		all = append(all, etcdctlCommands(t, etcdctl, append(parents[:len(parents):len(parents)], m[1])...)...)
 	}
 	return all
 }
@@ -170,17 +170,17 @@ var chosenPattern = regexp.MustCompile(`\b([0-9a-f]{16}|[0-9]{16,20})\b|("ttl":|
 func (b *bench) compare(r row) {
 	b.t.Helper()
 	n := 1
-	some := formats[:2]
-	hexes := []string{""}
+	outputFormats := formats[:2]
+	hexFlags := []string{""}
 	if *everyFormat {
-		some, hexes = formats, []string{"", " --hex"}
+		outputFormats, hexFlags = formats, []string{"", " --hex"}
 	}
 	if r.soon {
-		some, hexes = formats[:1], []string{""}
+		outputFormats, hexFlags = formats[:1], []string{""}
 	}
 
-	for _, f := range some {
-		for _, hex := range hexes {
+	for _, f := range outputFormats {
+		for _, hex := range hexFlags {
 			if n++; ownTable(r.line, f) {
 				continue
 			}

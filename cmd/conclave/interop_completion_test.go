@@ -69,10 +69,10 @@ func TestCompletion_inShells(t *testing.T) {
 				press("etcdctl", line.keys, line.want)
 			}
 			press("etcdutl", "snap\tsta\t", "snapshot|status|")
-			said := call(t, "script", endpoint, keys.String()+"exit\n", "-qec", "cd "+dir+" && TERM=xterm "+shell.start, "/dev/null")
+			session := call(t, "script", endpoint, keys.String()+"exit\n", "-qec", "cd "+dir+" && TERM=xterm "+shell.start, "/dev/null")
 			got, err := os.ReadFile(filepath.Join(dir, "lines"))
 			if err != nil || string(got) != want.String() {
-				t.Errorf("%v, arguments:\n%s\nwant:\n%s\nthe terminal had:\n%q", err, got, want.String(), said.stdout)
+				t.Errorf("%v, arguments:\n%s\nwant:\n%s\nthe terminal had:\n%q", err, got, want.String(), session.stdout)
 			}
 			if _, err := os.Stat(filepath.Join(dir, "ran")); err == nil {
 				t.Error("the shell executed part of a key")

@@ -191,10 +191,10 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 
 	// conclave's errors add a hint, so the texts are not compared.
 	for _, line := range []string{"member add a --peer-urls=b:1", "member add a --peer-urls=http://b", "member add a --peer-urls=http://b:1/x"} {
-		var said bytes.Buffer
-		code := run(append([]string{"--endpoints", ours.endpoint}, strings.Fields(line)...), cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: &said})
-		if want := theirs.try(t, line); code != want.code || (!strings.Contains(said.String(), "; ") && !strings.Contains(said.String(), "use ")) {
-			t.Errorf("%s\nconclave: %d, %s\netcdctl:  %+v", line, code, said.String(), want)
+		var stderr bytes.Buffer
+		code := run(append([]string{"--endpoints", ours.endpoint}, strings.Fields(line)...), cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: &stderr})
+		if want := theirs.try(t, line); code != want.code || (!strings.Contains(stderr.String(), "; ") && !strings.Contains(stderr.String(), "use ")) {
+			t.Errorf("%s\nconclave: %d, %s\netcdctl:  %+v", line, code, stderr.String(), want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestSockets_etcdctl(t *testing.T) {
 	}
 
 	etcdctl := realTool(t, "etcdctl")
-	var answers [2][]outcome
+	var outcomes [2][]outcome
 	for i, program := range []string{realTool(t, "etcd"), "conclave"} {
 		dir := startOnSockets(t, program, certs)
 		plain := "unix://" + dir + "/plain"
@@ -59,7 +59,7 @@ func TestSockets_etcdctl(t *testing.T) {
 		} {
 			got := call(t, etcdctl, step.endpoint, "", words(step.line)...)
 			got.errors = "" // names the file
-			answers[i] = append(answers[i], got)
+			outcomes[i] = append(outcomes[i], got)
 		}
 
 		if program != "conclave" {
@@ -71,9 +71,9 @@ func TestSockets_etcdctl(t *testing.T) {
 		}
 	}
 
-	for i, want := range answers[0] {
-		if answers[1][i] != want {
-			t.Errorf("step %d: conclave answers %+v, etcd %+v", i, answers[1][i], want)
+	for i, want := range outcomes[0] {
+		if outcomes[1][i] != want {
+			t.Errorf("step %d: conclave answers %+v, etcd %+v", i, outcomes[1][i], want)
 		}
 	}
 }

@@ -186,16 +186,16 @@ func TestChanges_sameBytesAsEtcdctl(t *testing.T) {
 	t.Parallel()
 	// All servers advertise the same URLs, so their ids are equal.
 	const advertise = "http://127.0.0.1:2"
-	theirs := startEtcd(t, advertise)
-	again := startEtcd(t, advertise)
-	ours := startConclave(t, advertise)
+	referenceEtcd := startEtcd(t, advertise)
+	secondEtcd := startEtcd(t, advertise)
+	conclaveServer := startConclave(t, advertise)
 	etcdctl := realTool(t, "etcdctl")
 	for i, s := range changes() {
-		want := call(t, etcdctl, theirs, s.stdin, s.args...)
-		if got := here(again, s.stdin, s.args...); got != want {
+		want := call(t, etcdctl, referenceEtcd, s.stdin, s.args...)
+		if got := here(secondEtcd, s.stdin, s.args...); got != want {
 			t.Errorf("step %d: %q with stdin %q\nconclave: %+v\netcdctl:  %+v", i, s.args, s.stdin, got, want)
 		}
-		if got := call(t, etcdctl, ours, s.stdin, s.args...); got != want {
+		if got := call(t, etcdctl, conclaveServer, s.stdin, s.args...); got != want {
 			t.Errorf("step %d: %q with stdin %q\nconclave answers: %+v\netcd answers:     %+v", i, s.args, s.stdin, got, want)
 		}
 	}

@@ -161,11 +161,11 @@ func cmdSays(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	pattern, err := regexp.Compile(args[0])
 	ts.Check(err)
-	said := func() bool {
+	matches := func() bool {
 		_ = ts.Exec(args[1], args[2:]...) // only the output matters
 		return pattern.MatchString(ts.ReadFile("stdout"))
 	}
-	if !repeat(said) {
+	if !repeat(matches) {
 		ts.Fatalf("%v never said %q", args[1:], args[0])
 	}
 }

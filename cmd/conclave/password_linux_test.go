@@ -16,15 +16,15 @@ import (
 
 // A signal at the password prompt restores the terminal's echo, and then terminates the process as usual.
 func TestAskSecret_signal(t *testing.T) {
-	for _, sent := range []unix.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT} {
-		t.Run(sent.String(), func(t *testing.T) {
-			if signal.Ignored(sent) {
-				testkit.SkipHost(t, "the tests were started with %v ignored, as by nohup, and conclave keeps to that", sent)
+	for _, sig := range []unix.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT} {
+		t.Run(sig.String(), func(t *testing.T) {
+			if signal.Ignored(sig) {
+				testkit.SkipHost(t, "the tests were started with %v ignored, as by nohup, and conclave keeps to that", sig)
 			}
 
 			_, terminal := openTerminal(t)
 			cmd := askAt(t, terminal)
-			if err := cmd.Process.Signal(sent); err != nil {
+			if err := cmd.Process.Signal(sig); err != nil {
 				t.Fatal(err)
 			}
 			_ = cmd.Wait() // only ProcessState matters
@@ -33,8 +33,8 @@ func TestAskSecret_signal(t *testing.T) {
 				t.Error("the terminal does not show what is typed")
 			}
 			// On SIGQUIT, the Go runtime prints all stacks and exits with 2.
-			how := cmd.ProcessState.Sys().(syscall.WaitStatus)
-			if (sent == unix.SIGQUIT && how.ExitStatus() != 2) || (sent != unix.SIGQUIT && how.Signal() != sent) {
+			waitStatus := cmd.ProcessState.Sys().(syscall.WaitStatus)
+			if (sig == unix.SIGQUIT && waitStatus.ExitStatus() != 2) || (sig != unix.SIGQUIT && waitStatus.Signal() != sig) {
 				t.Errorf("ended with %s", cmd.ProcessState)
 			}
 		})
@@ -52,7 +52,7 @@ func TestAskSecret_controlC(t *testing.T) {
 	if !showsInput(t, terminal) {
 		t.Error("the terminal does not show what is typed")
 	}
-	if how := cmd.ProcessState.Sys().(syscall.WaitStatus); how.Signal() != unix.SIGINT {
+	if waitStatus := cmd.ProcessState.Sys().(syscall.WaitStatus); waitStatus.Signal() != unix.SIGINT {
 		t.Errorf("ended with %s", cmd.ProcessState)
 	}
 }
@@ -64,7 +64,7 @@ func askAt(t *testing.T, terminal *os.File) *exec.Cmd {
 	cmd := exec.Command("conclave", "--user", "root", "get", "a")
 	cmd.Stdin = terminal
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	said, err := cmd.StderrPipe()
+	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func askAt(t *testing.T, terminal *os.File) *exec.Cmd {
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 
-	if text, err := bufio.NewReader(said).ReadString(':'); err != nil {
+	if text, err := bufio.NewReader(stderr).ReadString(':'); err != nil {
 		t.Fatalf("no password prompt: %q, %v", text, err)
 	}
 	if showsInput(t, terminal) {

@@ -157,7 +157,7 @@ func pemFiles(t *testing.T) []inputFile {
 	keyPEM := string(must(certificate.EncodeKey(key))(t))
 	certFile := saved(t, certPEM)
 	keyFile := saved(t, keyPEM)
-	locked := saved(t, string(lockedWith(t, key, "sésame ouvre")))
+	encryptedKeyFile := saved(t, string(lockedWith(t, key, "sésame ouvre")))
 
 	join := pki.NewJoinToken(must(pki.NewJoinKey())(t), &conclavepb.CreateJoinTokenResponse{Urls: []string{"https://m1:2380"}})
 	caDir := filepath.Join(t.TempDir(), "ca")
@@ -174,7 +174,7 @@ func pemFiles(t *testing.T) []inputFile {
 		{name: "key", text: keyPEM, own: ownPEM, read: client(func(p string) filetls.ClientFiles { return filetls.ClientFiles{Cert: certFile, Key: p} })},
 		{name: "CA bundle", text: certPEM, own: ownPEM, read: client(func(p string) filetls.ClientFiles { return filetls.ClientFiles{CACert: p} })},
 		{name: "passphrases", text: "another\nsésame ouvre\n", read: client(func(p string) filetls.ClientFiles {
-			return filetls.ClientFiles{Cert: certFile, Key: locked, Passphrases: certificate.Passphrases(p)}
+			return filetls.ClientFiles{Cert: certFile, Key: encryptedKeyFile, Passphrases: certificate.Passphrases(p)}
 		})},
 		{name: "discovery certificate, key and CA", text: certPEM + keyPEM, own: ownPEM, read: discoverWith},
 		{name: "revocation list", text: string(crl), own: ownPEM, read: func(t *testing.T, path string) (string, error) {
@@ -292,8 +292,8 @@ func passwordFile() inputFile {
 		l := must(new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"))(t)
 		go func() { _ = server.Serve(l) }()
 
-		at := l.Addr().String()
-		_, err := program(ctx, "--endpoints", "http://"+at, "follow", "--source-user", "root", "--source-password-file", path, at)
+		addr := l.Addr().String()
+		_, err := program(ctx, "--endpoints", "http://"+addr, "follow", "--source-user", "root", "--source-password-file", path, addr)
 		if ctx.Err() != nil {
 			return accepted, nil
 		}

@@ -48,8 +48,8 @@ func startMember(t *testing.T) (*exec.Cmd, *bufio.Scanner) {
 	n, err := socket.Read(state)
 	if err != nil || string(state[:n]) != "READY=1" {
 		_ = cmd.Process.Kill()
-		said, _ := io.ReadAll(log)
-		t.Fatalf("systemd was told %q, %v; the member said %s", state[:n], err, said)
+		output, _ := io.ReadAll(log)
+		t.Fatalf("systemd was told %q, %v; the member said %s", state[:n], err, output)
 	}
 	return cmd, bufio.NewScanner(log)
 }
@@ -61,11 +61,11 @@ func TestServe_endsByItsSignal(t *testing.T) {
 		if err := cmd.Process.Signal(sig); err != nil {
 			t.Fatal(err)
 		}
-		said := false
+		logged := false
 		for log.Scan() {
-			said = said || strings.Contains(log.Text(), `"msg":"received signal; shutting down"`)
+			logged = logged || strings.Contains(log.Text(), `"msg":"received signal; shutting down"`)
 		}
-		if !said {
+		if !logged {
 			t.Errorf("%v: no line says that the signal was received", sig)
 		}
 		_ = cmd.Wait()

@@ -26,10 +26,10 @@ func (o *observer) look(gap time.Duration, spec string) Cluster {
 	return c
 }
 
-func want[T comparable](t *testing.T, what string, got, want T) {
+func want[T comparable](t *testing.T, label string, got, want T) {
 	t.Helper()
 	if got != want {
-		t.Errorf("%s: got %v, want %v", what, got, want)
+		t.Errorf("%s: got %v, want %v", label, got, want)
 	}
 }
 

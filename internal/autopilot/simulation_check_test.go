@@ -26,8 +26,8 @@ func (w *world) complete(plan formation.Plan) bool {
 func (w *world) checkDecision(h *host, d formation.Decision) {
 	v := h.round.view
 	if slices.ContainsFunc(v.Hosts, func(s formation.Status) bool {
-		now := w.hostOf(s.Ticket)
-		return now.process == nil || now.status.Consented != s.Consented || !now.status.Plan.Equal(s.Plan)
+		current := w.hostOf(s.Ticket)
+		return current.process == nil || current.status.Consented != s.Consented || !current.status.Plan.Equal(s.Plan)
 	}) {
 		w.count("decision on an outdated status")
 	}
@@ -46,8 +46,8 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 		if len(v.Silent) > 0 {
 			w.count("forming despite silent hosts")
 		}
-		for _, other := range w.consents {
-			if !other.Equal(d.Plan) {
+		for _, otherPlan := range w.consents {
+			if !otherPlan.Equal(d.Plan) {
 				w.count("consent to a competing plan")
 				break
 			}
@@ -145,12 +145,12 @@ func (w *world) checkPromotion(s *seat) {
 // relieves reports whether all zones are known, and the host's has two voters fewer than another.
 func (w *world) relieves(h *host) bool {
 	voters := map[string]int{}
-	most := 0
+	largestZone := 0
 	for _, s := range w.with(autopilot.Voter) {
 		voters[s.host.zone]++
-		most = max(most, voters[s.host.zone])
+		largestZone = max(largestZone, voters[s.host.zone])
 	}
-	return h.zone != "" && voters[""] == 0 && voters[h.zone]+2 <= most
+	return h.zone != "" && voters[""] == 0 && voters[h.zone]+2 <= largestZone
 }
 
 // justifyRemoval returns why a member may be removed. Discovery that fails, is empty, or lists no
@@ -192,7 +192,7 @@ func (w *world) justifyRemoval(s *seat, discovered answer) string {
 // quorum. Two steps cannot have that property, because two voters tolerate no failure: from one voter
 // to two, and from three that are up to two. The second is only allowed if the target size is below three.
 func (w *world) checkQuorum(s *seat) {
-	after := func(up func(*seat) bool) int {
+	marginAfter := func(up func(*seat) bool) int {
 		old := s.role
 		defer func() { s.role = old }()
 		if s.role = autopilot.Voter; old == autopilot.Voter {
@@ -203,17 +203,17 @@ func (w *world) checkQuorum(s *seat) {
 
 	up := func(o *seat) bool { return w.connected(w.leader, o) }
 	voters := len(w.with(autopilot.Voter))
-	if voters > 1 && after(w.healthy) < 0 {
+	if voters > 1 && marginAfter(w.healthy) < 0 {
 		w.failf("the healthy voters are no quorum after the change of %s", s.host.name)
 	}
-	if now, then := w.margin(up), after(up); then < min(now, (w.size-1)/2) {
-		w.failf("the change of %s lowers the tolerated failures from %d to %d, and the target size is %d", s.host.name, now, then, w.size)
+	if current, next := w.margin(up), marginAfter(up); next < min(current, (w.size-1)/2) {
+		w.failf("the change of %s lowers the tolerated failures from %d to %d, and the target size is %d", s.host.name, current, next, w.size)
 	}
 
 	for _, victim := range w.seats {
 		survives := func(o *seat) bool { return o != victim && up(o) }
 		switch {
-		case w.margin(survives) < 0 || after(survives) >= 0:
+		case w.margin(survives) < 0 || marginAfter(survives) >= 0:
 			continue
 		case voters == 1 && s.role == autopilot.Learner:
 			w.count("inherent risk: 1 to 2 voters")

@@ -224,28 +224,28 @@ func (w *world) stepCandidate(h *host) {
 }
 
 // ask adds the status of another host to a candidate's view.
-func (w *world) ask(h, other *host) {
+func (w *world) ask(h, peer *host) {
 	v := &h.round.view
-	if !w.dials(h, other) {
-		h.silent[other.index] = cmp.Or(h.silent[other.index], w.now)
-		v.Silent = append(v.Silent, other.urls[0])
-		v.SilenceLasted = v.SilenceLasted && w.now-h.silent[other.index] > silenceGrace
+	if !w.dials(h, peer) {
+		h.silent[peer.index] = cmp.Or(h.silent[peer.index], w.now)
+		v.Silent = append(v.Silent, peer.urls[0])
+		v.SilenceLasted = v.SilenceLasted && w.now-h.silent[peer.index] > silenceGrace
 		return
 	}
-	if h.silent[other.index] = 0; w.unlucky(50) {
-		v.Unknown = append(v.Unknown, other.urls[0])
+	if h.silent[peer.index] = 0; w.unlucky(50) {
+		v.Unknown = append(v.Unknown, peer.urls[0])
 		return
 	}
 
-	status := other.status
-	if other.id != 0 && !w.unlucky(10) { // a member that is still starting lists no members
+	status := peer.status
+	if peer.id != 0 && !w.unlucky(10) { // a member that is still starting lists no members
 		s := h.seat
 		awaited := status.Consented && status.Plan.Equal(h.record.Consent) && s != nil && s.id == founderID(h) && !s.started
 		if status.Formed = !awaited; s != nil && !s.started && s.id != h.refused {
 			h.round.offer = s
 		}
 		h.members = w.addresses
-		w.request(other, h)
+		w.request(peer, h)
 	}
 
 	v.Hosts = append(v.Hosts, status)

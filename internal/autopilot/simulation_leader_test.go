@@ -144,9 +144,9 @@ func (w *world) stepMember(h *host) {
 		return
 	}
 
-	for _, other := range w.hosts {
-		if h.standbys.has(other) {
-			w.forgetObsolete(h, other)
+	for _, standby := range w.hosts {
+		if h.standbys.has(standby) {
+			w.forgetObsolete(h, standby)
 		}
 	}
 

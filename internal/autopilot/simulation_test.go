@@ -138,14 +138,14 @@ func (w *world) run() {
 	w.heal()
 
 	faults = w.chooseFaults(clusterFaults)
-	calm := pick(w, 3, 8, 20)
+	ticksPerFault := pick(w, 3, 8, 20)
 	if w.oneIn(8) { // the rate limit and the zones of standbys only matter under a lasting leader
 		faults = pick(w, []fault{(*world).scaleOut}, []fault{(*world).scaleOut, (*world).wipeLearner})
-		calm = 3
+		ticksPerFault = 3
 	}
 
 	for range w.rand.IntN(600) {
-		if w.oneIn(calm) {
+		if w.oneIn(ticksPerFault) {
 			pick(w, faults...)(w)
 		}
 		w.tick(w.policy.Tick, func() {})

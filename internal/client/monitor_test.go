@@ -71,8 +71,8 @@ func TestMonitor_explainRetries(t *testing.T) {
 		if !errors.Is(err, last) || !strings.Contains(err.Error(), noRelayHint) {
 			t.Errorf("after %v: %v", last, err)
 		}
-		if again := c.explainRetries(err); again.Error() != err.Error() {
-			t.Errorf("explained twice: %v", again)
+		if reexplained := c.explainRetries(err); reexplained.Error() != err.Error() {
+			t.Errorf("explained twice: %v", reexplained)
 		}
 	}
 

@@ -19,7 +19,7 @@ var (
 	modelBounds = []string{"\x00", "a", "a\x00", "a/", "a0", "b", "\xff"}
 )
 
-func randomRequest(r *rand.Rand, now *State) proto.Message {
+func randomRequest(r *rand.Rand, state *State) proto.Message {
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
 	user := pick(modelUsers...)
 	role := pick("r1", "r2", "r3", "r1", "r2", "r3", auth.Root)
@@ -40,7 +40,7 @@ func randomRequest(r *rand.Rand, now *State) proto.Message {
 	}
 
 	switch {
-	case !now.Auth.Enabled():
+	case !state.Auth.Enabled():
 		return &etcd.AuthEnableRequest{}
 	case r.IntN(6) == 0:
 		return rare[r.IntN(len(rare))]
@@ -63,9 +63,9 @@ func probes() []probe {
 	}
 	for _, bound := range modelBounds {
 		for _, key := range []string{bound, bound + "\x00"} {
-			has := func(s Span) bool { return s.From <= key && (s.To == "" || key < s.To) }
-			reads := func(a Access) bool { return slices.ContainsFunc(a.Read, has) }
-			writes := func(a Access) bool { return slices.ContainsFunc(a.Write, has) }
+			containsKey := func(s Span) bool { return s.From <= key && (s.To == "" || key < s.To) }
+			reads := func(a Access) bool { return slices.ContainsFunc(a.Read, containsKey) }
+			writes := func(a Access) bool { return slices.ContainsFunc(a.Write, containsKey) }
 			list = append(list,
 				probe{etcd.KV_Range_FullMethodName, &etcd.RangeRequest{Key: []byte(key)}, reads},
 				probe{etcd.KV_Put_FullMethodName, &etcd.PutRequest{Key: []byte(key)}, writes})
@@ -86,19 +86,19 @@ type model struct {
 func (m *model) check(user, method string, request proto.Message, gained, lost bool) {
 	m.t.Helper()
 	id := &auth.Identity{User: user, Revision: auth.Certified}
-	could := auth.Authorize(m.before.Auth, id, method, request, nil) == nil
-	can := auth.Authorize(m.after.Auth, id, method, request, nil) == nil
-	if gained != (can && !could) || lost != (could && !can) {
+	allowedBefore := auth.Authorize(m.before.Auth, id, method, request, nil) == nil
+	allowedAfter := auth.Authorize(m.after.Auth, id, method, request, nil) == nil
+	if gained != (allowedAfter && !allowedBefore) || lost != (allowedBefore && !allowedAfter) {
 		m.t.Fatalf("%T{%[1]v}: %s {%v} of %s: allowed before %t, after %t; announced gain %t, loss %t",
-			m.request, method, request, user, could, can, gained, lost)
+			m.request, method, request, user, allowedBefore, allowedAfter, gained, lost)
 	}
-	if could == can {
+	if allowedBefore == allowedAfter {
 		return
 	}
 	m.changes[method]++
-	kind := map[bool]string{true: KindGain, false: KindLoss}[can]
-	says := func(f *pb.AccessFinding) bool { return f.GetKind() == kind && (f.GetUser() == user || m.disables()) }
-	if !slices.ContainsFunc(m.findings, says) {
+	kind := map[bool]string{true: KindGain, false: KindLoss}[allowedAfter]
+	reportsChange := func(f *pb.AccessFinding) bool { return f.GetKind() == kind && (f.GetUser() == user || m.disables()) }
+	if !slices.ContainsFunc(m.findings, reportsChange) {
 		m.t.Fatalf("%T{%[1]v}: no finding about the %s of %s", m.request, kind, user)
 	}
 }
@@ -126,10 +126,10 @@ func (m *model) checkUser(user string) {
 		return
 	}
 	issuer := find(m.Issuers, func(c IssuerChange) bool { return c.Name == user })
-	for _, other := range m.before.Auth.Users() {
-		if other != user && m.after.Auth.User(other) != nil {
-			r := &pb.IssueRequest{Profile: "client", Cn: other}
-			m.check(user, issue, r, slices.Contains(issuer.Gained, other), slices.Contains(issuer.Lost, other))
+	for _, subject := range m.before.Auth.Users() {
+		if subject != user && m.after.Auth.User(subject) != nil {
+			r := &pb.IssueRequest{Profile: "client", Cn: subject}
+			m.check(user, issue, r, slices.Contains(issuer.Gained, subject), slices.Contains(issuer.Lost, subject))
 		}
 	}
 }
@@ -151,27 +151,27 @@ func (m *model) checkRule(name string) {
 
 func TestCompare_agreesWithAuthorize(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	now := cluster(t)
+	state := cluster(t)
 	m := &model{t: t, changes: map[string]int{}}
 
-	for made := 0; made < 1000; {
-		m.request = randomRequest(r, now)
-		after, err := now.After(Changes(m.request))
+	for applied := 0; applied < 1000; {
+		m.request = randomRequest(r, state)
+		after, err := state.After(Changes(m.request))
 		if err != nil {
 			continue
 		}
 
-		made++
-		m.Effect = Compare(now, after, asRoot)
+		applied++
+		m.Effect = Compare(state, after, asRoot)
 		m.findings = m.Findings()
-		for _, user := range append(now.Auth.Users(), after.Auth.Users()...) {
+		for _, user := range append(state.Auth.Users(), after.Auth.Users()...) {
 			m.checkUser(user)
 		}
 		for _, rule := range modelRules {
 			m.checkRule(rule)
 		}
 
-		now = &State{Auth: after.Auth, Rules: after.Rules}
+		state = &State{Auth: after.Auth, Rules: after.Rules}
 	}
 
 	t.Log(m.changes)

@@ -136,9 +136,9 @@ func (o oracle) answer(user string, q Question, rules []*pb.LoginRule) (facts []
 		return nil
 	}
 
-	for _, other := range o.view.Users() {
-		if other != user && !o.administers(other) && o.mayIssue(other, user) {
-			facts = append(facts, "issuer "+other)
+	for _, issuer := range o.view.Users() {
+		if issuer != user && !o.administers(issuer) && o.mayIssue(issuer, user) {
+			facts = append(facts, "issuer "+issuer)
 		}
 	}
 	for _, r := range rules {

@@ -75,9 +75,9 @@ func TestReference_conditions(t *testing.T) {
 	if *writeReference {
 		testkit.Must(t, os.WriteFile(path, []byte(page.String()), 0o644))
 	}
-	have, err := os.ReadFile(path)
+	committed, err := os.ReadFile(path)
 	testkit.Must(t, err)
-	if string(have) != page.String() {
+	if string(committed) != page.String() {
 		t.Error(`docs/reference/conditions.md is out of date: run "make reference"`)
 	}
 }

@@ -32,12 +32,12 @@ func publishedHost(t *testing.T, flag string) (*Host, *dnssrv.Server) {
 	}
 	t.Cleanup(func() { _ = server.Close() })
 
-	given := config.NewConfig()
-	given.DataDir = t.TempDir()
-	given.DiscoverySRV = "example.com"
-	given.DiscoverySRVServer = server.Addr()
-	given.AdvertisePeerURLs = config.MustParseURLs(flag)
-	h, err := New(given, zerolog.Nop())
+	cfg := config.NewConfig()
+	cfg.DataDir = t.TempDir()
+	cfg.DiscoverySRV = "example.com"
+	cfg.DiscoverySRVServer = server.Addr()
+	cfg.AdvertisePeerURLs = config.MustParseURLs(flag)
+	h, err := New(cfg, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}

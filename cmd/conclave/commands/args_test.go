@@ -62,13 +62,13 @@ func TestArrange_order(t *testing.T) {
 // A flag after the name of a child command is probably meant for that command.
 func TestArrange_flagOfAnother(t *testing.T) {
 	_, arranged := testApp(t)
-	for given, want := range map[string]string{
+	for commandLine, want := range map[string]string{
 		"lock n sh -c true":        `unknown flag: -c for "conclave lock"; put the command to run after --, as in conclave lock NAME -- ls -l`,
 		"register k v docker --rm": `unknown flag: --rm for "conclave register"; put the command to run after --, as in conclave register KEY VALUE -- ls -l`,
 		"watch k --revv 5":         `unknown flag: --revv for "conclave watch"; did you mean --rev?`,
 	} {
-		if _, err := arranged(strings.Fields(given)...); err == nil || err.Error() != want {
-			t.Errorf("%s: %v", given, err)
+		if _, err := arranged(strings.Fields(commandLine)...); err == nil || err.Error() != want {
+			t.Errorf("%s: %v", commandLine, err)
 		}
 	}
 }

@@ -172,9 +172,9 @@ func (k *countedKeys) Get(_ context.Context, from string, opts ...clientv3.OpOpt
 	op := clientv3.OpGet(from, opts...)
 	k.requests++
 	end := string(op.RangeBytes())
-	at, _ := slices.BinarySearch(k.keys, from)
+	start, _ := slices.BinarySearch(k.keys, from)
 	resp := &pb.RangeResponse{}
-	for _, key := range k.keys[at:] {
+	for _, key := range k.keys[start:] {
 		if end != "\x00" && key >= end {
 			break
 		}
@@ -233,17 +233,17 @@ func TestAskKeys_ofMany(t *testing.T) {
 func TestCandidates_coverAllNames(t *testing.T) {
 	takesName := regexp.MustCompile(`(?i)name|user|role|member|lease|context|key|prefix|id$`)
 	// These are files, URLs, new names, checksums, or names in another cluster.
-	other := regexp.MustCompile(`^--(source-|dest-|new-user)|-(file|url)$|^--(key|name|preview-id|discovery-srv-name|resolver-prefix|experimental-leasing-prefix)$|^filename|=peerURL|\|`)
+	exempt := regexp.MustCompile(`^--(source-|dest-|new-user)|-(file|url)$|^--(key|name|preview-id|discovery-srv-name|resolver-prefix|experimental-leasing-prefix)$|^filename|=peerURL|\|`)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	check := func(path, taker string) {
-		if !takesName.MatchString(taker) || other.MatchString(taker) || flagChoices[strings.TrimPrefix(taker, "--")] != "" {
+	check := func(path, parameter string) {
+		if !takesName.MatchString(parameter) || exempt.MatchString(parameter) || flagChoices[strings.TrimPrefix(parameter, "--")] != "" {
 			return
 		}
 		// The empty endpoint keeps the lookup from connecting.
-		if _, known := names(ctx, taker, typedLine{before: []string{"--endpoints="}}); !known {
-			t.Errorf("%s: completion offers nothing for %s; add it to lookups", path, taker)
+		if _, known := names(ctx, parameter, typedLine{before: []string{"--endpoints="}}); !known {
+			t.Errorf("%s: completion offers nothing for %s; add it to lookups", path, parameter)
 		}
 	}
 

@@ -13,16 +13,16 @@ func TestTopRows(t *testing.T) {
 	usage := func(user string, writes, micros uint64, roles ...string) *conclavepb.Usage {
 		return &conclavepb.Usage{User: user, Writes: writes, BytesIn: 10 * writes, Microseconds: micros, Roles: roles}
 	}
-	answer := func(callers ...*conclavepb.Usage) *conclavepb.UsageResponse {
+	response := func(callers ...*conclavepb.Usage) *conclavepb.UsageResponse {
 		return &conclavepb.UsageResponse{Callers: callers}
 	}
 
 	before := map[uint64]*conclavepb.UsageResponse{
-		1: answer(usage("alice", 100, 1000), usage("idle", 50, 10)), 2: answer(usage("alice", 7, 100), usage("anew", 1000, 1000)),
+		1: response(usage("alice", 100, 1000), usage("idle", 50, 10)), 2: response(usage("alice", 7, 100), usage("anew", 1000, 1000)),
 	}
 	after := map[uint64]*conclavepb.UsageResponse{
-		1: answer(usage("alice", 120, 1300, "a", "b"), usage("idle", 50, 10)), 2: answer(usage("alice", 27, 400, "a", "b"), usage("anew", 10, 400), usage("", 1004, 1000)),
-		3: answer(usage("late", 9, 9)), // it did not answer before
+		1: response(usage("alice", 120, 1300, "a", "b"), usage("idle", 50, 10)), 2: response(usage("alice", 27, 400, "a", "b"), usage("anew", 10, 400), usage("", 1004, 1000)),
+		3: response(usage("late", 9, 9)), // it did not answer before
 	}
 
 	show := func(by string) string {
@@ -53,12 +53,12 @@ func TestTopRows(t *testing.T) {
 // A caller that was evicted from the table and added again is counted from zero, even if some counters have
 // grown.
 func TestTopRows_countedAnew(t *testing.T) {
-	one := func(list ...*conclavepb.Usage) map[uint64]*conclavepb.UsageResponse {
+	singleMember := func(list ...*conclavepb.Usage) map[uint64]*conclavepb.UsageResponse {
 		return map[uint64]*conclavepb.UsageResponse{1: {Callers: list}}
 	}
 	before := &conclavepb.Usage{User: "a", Reads: 10, Microseconds: 10}
 	after := &conclavepb.Usage{User: "a", Writes: 20, Microseconds: 20}
-	rows := topRows(one(before), one(after, &conclavepb.Usage{Reads: 10, Microseconds: 10}), "user", 1)
+	rows := topRows(singleMember(before), singleMember(after, &conclavepb.Usage{Reads: 10, Microseconds: 10}), "user", 1)
 	if len(rows) != 1 || rows[0].Reads != 0 || rows[0].Writes != 20 {
 		t.Errorf("the rows are %+v", rows)
 	}

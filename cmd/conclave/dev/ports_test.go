@@ -81,24 +81,24 @@ func TestTaker_thisProcess(t *testing.T) {
 	if _, err := os.Stat("/proc/net/tcp"); err != nil {
 		return // port owners can only be found on Linux
 	}
-	own, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for _, port := range []int{tcp, udp} {
-		who, ok := findPortOwner(port)
-		if !ok || who.pid != os.Getpid() || !who.runs(own) {
-			t.Errorf("owner of port %d: %+v, %v; want process %d, %s", port, who, ok, os.Getpid(), own)
+		owner, ok := findPortOwner(port)
+		if !ok || owner.pid != os.Getpid() || !owner.runs(executable) {
+			t.Errorf("owner of port %d: %+v, %v; want process %d, %s", port, owner, ok, os.Getpid(), executable)
 		}
-		if !strings.Contains(who.String(), fmt.Sprintf("process %d (", os.Getpid())) {
-			t.Errorf("the port owner is described as %s", who)
+		if !strings.Contains(owner.String(), fmt.Sprintf("process %d (", os.Getpid())) {
+			t.Errorf("the port owner is described as %s", owner)
 		}
 	}
 
 	l.Close() //nolint:errcheck // asked again below
-	if who, ok := findPortOwner(tcp); ok {
-		t.Errorf("a closed port is taken by %s", who)
+	if owner, ok := findPortOwner(tcp); ok {
+		t.Errorf("a closed port is taken by %s", owner)
 	}
 }
 

@@ -139,9 +139,9 @@ func (r *devRun) pasted() []string {
 // gone waits until none of the processes runs any more.
 func gone(t *testing.T, pids []int) {
 	t.Helper()
-	look := time.NewTicker(10 * time.Millisecond)
-	defer look.Stop()
-	for deadline := time.Now().Add(testTimeout); ; <-look.C {
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	for deadline := time.Now().Add(testTimeout); ; <-ticker.C {
 		running := 0
 		for _, pid := range pids {
 			if syscall.Kill(pid, 0) == nil && !zombie(pid) {
@@ -160,8 +160,8 @@ func gone(t *testing.T, pids []int) {
 // zombie reports whether a process has exited but was not reaped. A container's PID 1 may not reap orphans.
 func zombie(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	_, rest, _ := strings.Cut(string(stat), ") ")
-	return err == nil && strings.HasPrefix(rest, "Z")
+	_, afterName, _ := strings.Cut(string(stat), ") ")
+	return err == nil && strings.HasPrefix(afterName, "Z")
 }
 
 // shell runs a line as pasted into a shell in which the etcdctl program is the
@@ -185,22 +185,22 @@ func shell(t *testing.T, etcdctl, line string) string {
 // default ones.
 func newDevDir(t *testing.T) devDir {
 	t.Helper()
-	real, err := filepath.EvalSymlinks(t.TempDir())
+	tempDir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	distance := 10 * rand.IntN(80) // from the usual ones, in either direction
+	minDistance := 10 * rand.IntN(80) // from the usual ones, in either direction
 	free := func(port int) bool {
-		away := port%10000 - devClientPorts[0]
-		return max(away, -away) >= distance && freeTCP(port)
+		offset := port%10000 - devClientPorts[0]
+		return max(offset, -offset) >= minDistance && freeTCP(port)
 	}
 	s, _, err := chooseDevState(devDefaultMembers, free, freeUDP)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	dir := devDir(filepath.Join(real, "a dev's")) // pasted lines need quotes
+	dir := devDir(filepath.Join(tempDir, "a dev's")) // pasted lines need quotes
 	if err := os.Mkdir(string(dir), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -82,19 +82,19 @@ func TestDev_session(t *testing.T) {
 		gone(t, members)
 	})
 	t.Run("the same command continues", func(t *testing.T) {
-		again := startDev(t, "--dir", string(dir))
-		members := again.ready()
-		if !strings.Contains(again.said(), "resuming the existing cluster of 3 members") {
+		resumed := startDev(t, "--dir", string(dir))
+		members := resumed.ready()
+		if !strings.Contains(resumed.said(), "resuming the existing cluster of 3 members") {
 			t.Error("dev does not say that it continues")
 		}
 		out := shell(t, "/bin/false", "conclave "+context+" get greeting")
 		if out != "greeting\nhello\n" {
 			t.Errorf("the key is now %q", out)
 		}
-		if err := again.cmd.Process.Kill(); err != nil {
+		if err := resumed.cmd.Process.Kill(); err != nil {
 			t.Fatal(err)
 		}
-		_ = again.finish() // killed
+		_ = resumed.finish() // killed
 		gone(t, members)
 	})
 	t.Run("port taken", func(t *testing.T) { checkTakenPort(t, dir) })
@@ -157,9 +157,9 @@ func checkTakenPort(t *testing.T, dir devDir) {
 // threads still hold the port.
 func listenSoon(t *testing.T, addr string) net.Listener {
 	t.Helper()
-	look := time.NewTicker(10 * time.Millisecond)
-	defer look.Stop()
-	for deadline := time.Now().Add(testTimeout); ; <-look.C {
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	for deadline := time.Now().Add(testTimeout); ; <-ticker.C {
 		l, err := net.Listen("tcp", addr)
 		if err == nil {
 			return l
@@ -173,8 +173,8 @@ func listenSoon(t *testing.T, addr string) net.Listener {
 // checkReset adds an unrelated file, so that dev fails before it can create a new cluster on the default
 // ports.
 func checkReset(t *testing.T, dir devDir) {
-	mine := dir.path("notes")
-	if err := os.WriteFile(mine, []byte("mine"), 0o600); err != nil {
+	unrelatedFile := dir.path("notes")
+	if err := os.WriteFile(unrelatedFile, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s, err := loadDevState(dir)
@@ -185,8 +185,8 @@ func checkReset(t *testing.T, dir devDir) {
 	if err := d.removeAll(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	left, err := os.ReadDir(string(dir))
-	if err != nil || len(left) != 2 || left[0].Name() != "bin" || left[1].Name() != "notes" {
-		t.Errorf("left after --reset: %v, %v; want only the binary, which may be running, and the notes", left, err)
+	entries, err := os.ReadDir(string(dir))
+	if err != nil || len(entries) != 2 || entries[0].Name() != "bin" || entries[1].Name() != "notes" {
+		t.Errorf("left after --reset: %v, %v; want only the binary, which may be running, and the notes", entries, err)
 	}
 }

@@ -186,19 +186,19 @@ func (w *world) beginRound(h *simHost) {
 	w.rand.Shuffle(len(h.unasked), func(i, j int) { h.unasked[i], h.unasked[j] = h.unasked[j], h.unasked[i] })
 }
 
-func (w *world) ask(h, other *simHost) {
+func (w *world) ask(h, peer *simHost) {
 	switch {
-	case other.hidden != h.hidden: // discovery shows the hidden hosts only to each other
-	case other.silent || other.process == nil:
-		h.view.Silent = append(h.view.Silent, other.address)
-	case other.founder:
-		r := other.record
+	case peer.hidden != h.hidden: // discovery shows the hidden hosts only to each other
+	case peer.silent || peer.process == nil:
+		h.view.Silent = append(h.view.Silent, peer.address)
+	case peer.founder:
+		r := peer.record
 		h.view.Hosts = append(h.view.Hosts, Status{
 			Ticket: r.Ticket, Phase: Member, Plan: r.Consent, Consented: true, Revocable: r.Revocable,
 			Formed: !r.Revocable && !r.Consent.Equal(h.record.Consent),
 		})
 	default:
-		h.view.Hosts = append(h.view.Hosts, other.record.Status(w.size, other.proposal))
+		h.view.Hosts = append(h.view.Hosts, peer.record.Status(w.size, peer.proposal))
 	}
 }
 
@@ -258,8 +258,8 @@ func (w *world) createMember(h *simHost, plan Plan) {
 }
 
 // store writes a record, and reports whether the host has survived that.
-func (w *world) store(h *simHost, r Record, what string) bool {
-	if w.crashes(h, "before "+what) {
+func (w *world) store(h *simHost, r Record, event string) bool {
+	if w.crashes(h, "before "+event) {
 		return false
 	}
 	file, err := json.Marshal(r)
@@ -274,7 +274,7 @@ func (w *world) store(h *simHost, r Record, what string) bool {
 	}
 	h.file = file
 	h.record = r
-	return !w.crashes(h, "after "+what)
+	return !w.crashes(h, "after "+event)
 }
 
 func (w *world) crashes(h *simHost, when string) bool {

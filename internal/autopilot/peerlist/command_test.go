@@ -104,7 +104,7 @@ func TestCommand_hangs(t *testing.T) {
 	if err := <-result; !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
-	if rest, err := io.ReadAll(reader); err != nil || len(rest) > 0 {
-		t.Errorf("the pipeline printed %q, %v", rest, err)
+	if output, err := io.ReadAll(reader); err != nil || len(output) > 0 {
+		t.Errorf("the pipeline printed %q, %v", output, err)
 	}
 }

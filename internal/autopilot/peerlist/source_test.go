@@ -47,8 +47,8 @@ func serve(t *testing.T, world bootstraptest.World) (*dnssrv.Server, bootstrap.H
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { server.Close() })
-	none := filepath.Join(t.TempDir(), "none")
-	resolver, err := dnssrv.NewResolver(dnssrv.ResolverOptions{Server: server.Addr(), ConfFile: none, HostsFile: none})
+	missingFile := filepath.Join(t.TempDir(), "none")
+	resolver, err := dnssrv.NewResolver(dnssrv.ResolverOptions{Server: server.Addr(), ConfFile: missingFile, HostsFile: missingFile})
 	if err != nil {
 		t.Fatal(err)
 	}

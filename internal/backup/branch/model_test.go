@@ -202,33 +202,33 @@ func (s *sequence) disaster() {
 }
 
 // stored returns the facts in some stores, those that their clusters had given up, and the latest backup.
-func (s *sequence) stored(stores ...int) (has, waived facts, latest disks) {
-	var at segment.Point
+func (s *sequence) stored(stores ...int) (present, waived facts, latest disks) {
+	var latestPoint segment.Point
 	for _, i := range stores {
 		c, err := segment.List(s.t.Context(), s.stores[i])
 		testkit.Must(s.t, err)
 		for name := range s.memory[i].objects {
-			has = has | s.content[name].has
+			present = present | s.content[name].has
 			waived = waived | s.content[name].waived
 		}
-		if d, p := s.state(segment.Window{Bases: c.Snapshots, Segments: c.Segments}, Request{}.Time); p.Time.After(at.Time) {
+		if d, p := s.state(segment.Window{Bases: c.Snapshots, Segments: c.Segments}, Request{}.Time); p.Time.After(latestPoint.Time) {
 			latest = d
-			at = p
+			latestPoint = p
 		}
 	}
 	if !s.continuous { // the operator has to decide about the revocations
-		has &^= s.revocations
+		present &^= s.revocations
 	}
-	return has, waived, latest
+	return present, waived, latest
 }
 
 // restoreAs restores with some flags, follows the advice of each refusal, and checks the result.
 func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 	tree := s.read(from, to)
-	chosen := false
-	has, waived, latest := s.stored(from, to)
+	operatorChose := false
+	present, waived, latest := s.stored(from, to)
 	if r.Copy {
-		has, waived, latest = s.stored(from)
+		present, waived, latest = s.stored(from)
 	}
 
 	d, claim, err := s.restored(tree, *r)
@@ -257,14 +257,14 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 				s.fail("no candidate has the latest backup, of %s", latest.ID)
 			}
 			r.Selector = ambiguous.Selectors[s.r.IntN(len(ambiguous.Selectors))]
-			chosen = true
+			operatorChose = true
 		}
 		d, claim, err = s.restored(tree, *r)
 	}
 
-	if chosen {
-		d.waived |= has | waived
-	} else if lost := has &^ (d.has | d.waived); lost != 0 {
+	if operatorChose {
+		d.waived |= present | waived
+	} else if lost := present &^ (d.has | d.waived); lost != 0 {
 		s.fail("the restore of %s silently loses %b, of which %b are revocations", claim.Predecessor, lost, lost&s.revocations)
 	}
 	if head, _ := tree.Choose(*r); head.Head.ID != claim.Predecessor {

@@ -50,17 +50,17 @@ func TestTracker_rollback(t *testing.T) {
 		if c.change(false); !continuous {
 			c.snapshot()
 		}
-		back := w.start(saved, 0)
-		wantConflict(t, back, "rolled back", "--restore-incarnation "+c.ID+".")
-		if back.ID == c.ID || back.last.Incarnation != back.ID {
-			t.Errorf("the snapshot %s continues the branch", back.last)
+		rolledBack := w.start(saved, 0)
+		wantConflict(t, rolledBack, "rolled back", "--restore-incarnation "+c.ID+".")
+		if rolledBack.ID == c.ID || rolledBack.last.Incarnation != rolledBack.ID {
+			t.Errorf("the snapshot %s continues the branch", rolledBack.last)
 		}
 		w.memory[0].remove(c.ID)
-		wantConflict(t, back)
+		wantConflict(t, rolledBack)
 
-		back.change(false)
-		again := w.start(saved, 0)
-		wantConflict(t, again, "rolled back", back.ID)
+		rolledBack.change(false)
+		rolledBackTwice := w.start(saved, 0)
+		wantConflict(t, rolledBackTwice, "rolled back", rolledBack.ID)
 	}
 }
 
@@ -103,11 +103,11 @@ func TestTracker_returnFromEtcd(t *testing.T) {
 			c.change(false)
 		}
 
-		back := w.start(w.recovered(saved), 0)
-		wantConflict(t, back, want)
-		first, _, _ := strings.Cut(back.finding.Conflict, "--restore-incarnation")
-		if !strings.Contains(first, "To keep this cluster's state") || strings.Contains(first, "its successor lacks") != (writes > 0) {
-			t.Errorf("%d writes: %s", writes, back.finding.Conflict)
+		returned := w.start(w.recovered(saved), 0)
+		wantConflict(t, returned, want)
+		firstRemedy, _, _ := strings.Cut(returned.finding.Conflict, "--restore-incarnation")
+		if !strings.Contains(firstRemedy, "To keep this cluster's state") || strings.Contains(firstRemedy, "its successor lacks") != (writes > 0) {
+			t.Errorf("%d writes: %s", writes, returned.finding.Conflict)
 		}
 
 		if _, err := w.read(0, 0).Choose(Request{}); err == nil {
@@ -115,7 +115,7 @@ func TestTracker_returnFromEtcd(t *testing.T) {
 		}
 
 		w.memory[0].remove("i" + c.ID)
-		wantConflict(t, back)
+		wantConflict(t, returned)
 	}
 }
 
@@ -125,9 +125,9 @@ func TestTracker_recoveryAfterRollback(t *testing.T) {
 	c := w.found(0)
 	saved := c.disks
 	c.change(true)
-	back := w.start(saved, 0)
-	back.minute()
-	wantConflict(t, w.start(w.recovered(back.disks), 0), "from a predecessor", "--restore-incarnation "+c.ID+".")
+	rolledBack := w.start(saved, 0)
+	rolledBack.minute()
+	wantConflict(t, w.start(w.recovered(rolledBack.disks), 0), "from a predecessor", "--restore-incarnation "+c.ID+".")
 }
 
 // A damaged record makes a restore ask, and the running cluster stores it again.
@@ -154,8 +154,8 @@ func TestTracker_unrelatedClusters(t *testing.T) {
 	c.snapshot()
 	wantConflict(t, w.found(0), "an earlier cluster with the same ID")
 	for _, id := range []uint64{0, 2} {
-		other := w.start(disks{State: State{ID: w.newID(), Revision: 1}, cluster: id}, 0)
-		if wantConflict(t, other); other.finding.Note == "" {
+		unrelated := w.start(disks{State: State{ID: w.newID(), Revision: 1}, cluster: id}, 0)
+		if wantConflict(t, unrelated); unrelated.finding.Note == "" {
 			t.Errorf("cluster %d has no note", id)
 		}
 	}
@@ -174,14 +174,14 @@ func TestTracker_namesakeWithSegments(t *testing.T) {
 func TestTracker_twoRollbacks(t *testing.T) {
 	w := newWorld(t, false)
 	c := w.found(0)
-	var left []string
+	var abandoned []string
 	for range 2 {
 		image := c.disks
 		c.change(false)
 		c.snapshot()
-		left, c = append(left, c.ID), w.start(image, 0)
+		abandoned, c = append(abandoned, c.ID), w.start(image, 0)
 	}
-	wantConflict(t, c, left...)
+	wantConflict(t, c, abandoned...)
 }
 
 // A backup that a deposed leader finishes late is no rollback. One from before the restart is, although
@@ -260,16 +260,16 @@ func TestTracker_emptyBoot(t *testing.T) {
 				t.Error("a restore does not ask, although the empty cluster is the latest")
 			}
 
-			back := w.start(c.disks, 0)
-			back.last = c.last // no snapshot is due
+			restarted := w.start(c.disks, 0)
+			restarted.last = c.last // no snapshot is due
 			if tc.written {
-				wantConflict(t, back, "a later cluster with the same ID", empty.ID)
+				wantConflict(t, restarted, "a later cluster with the same ID", empty.ID)
 				if _, err := w.read(0, 0).Choose(Request{}); err == nil {
 					t.Error("a restore drops the written keys without asking")
 				}
 				w.memory[0].remove(empty.ID)
 			}
-			wantConflict(t, back)
+			wantConflict(t, restarted)
 			if choice, err := w.read(0, 0).Choose(Request{}); err != nil || choice.Head.ID != c.ID {
 				t.Errorf("a restore chooses %q: %v", choice.Selector, err)
 			}

@@ -101,9 +101,9 @@ func (s *simulation) status(h *simHost) Status {
 	return h.self
 }
 
-func (s *simulation) count(is func(*simHost) bool) (n int) {
+func (s *simulation) count(match func(*simHost) bool) (n int) {
 	for _, h := range s.hosts {
-		if is(h) {
+		if match(h) {
 			n++
 		}
 	}

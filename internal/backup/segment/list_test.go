@@ -118,7 +118,7 @@ func TestContaining_random(t *testing.T) {
 // ListSnapshots finds those of this century and of the clock's, and skips each series with one request.
 func TestListSnapshots_random(t *testing.T) {
 	years := []int{1970, 1999, 2000, 2029, 2030, 2099, 2100, 2262}
-	starts := []string{"19", "1970", "20", "2030", "20300101", "203001010", "20300101a", "2099", "20f", "21", "2262", "ab"}
+	idPrefixes := []string{"19", "1970", "20", "2030", "20300101", "203001010", "20300101a", "2099", "20f", "21", "2262", "ab"}
 
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -136,7 +136,7 @@ func TestListSnapshots_random(t *testing.T) {
 		}
 
 		for range r.IntN(5) {
-			id := (starts[r.IntN(len(starts))] + fmt.Sprintf("%016x%016x", r.Uint64(), r.Uint64()))[:32]
+			id := (idPrefixes[r.IntN(len(idPrefixes))] + fmt.Sprintf("%016x%016x", r.Uint64(), r.Uint64()))[:32]
 			segments := uint64(3)
 			if seed%10 == 0 {
 				segments = 2*page + 1

@@ -37,14 +37,14 @@ func TestPlan_week(t *testing.T) {
 			var c segment.Catalog
 			var index uint64 = 1
 			var shipped, written int64
-			most := 0
-			next := begun
+			peakSegments := 0
+			nextSegmentAt := begun
 
 			for now := begun; now.Sub(begun) < 8*day; now = now.Add(step) {
-				for ; next.Before(now); next, index, shipped = next.Add(tt.every), index+1, shipped+tt.size {
-					c.Segments = append(c.Segments, segment.Stored{Name: segment.Name{First: index + 1, Last: index + 1, From: next, To: next}, Size: tt.size})
+				for ; nextSegmentAt.Before(now); nextSegmentAt, index, shipped = nextSegmentAt.Add(tt.every), index+1, shipped+tt.size {
+					c.Segments = append(c.Segments, segment.Stored{Name: segment.Name{First: index + 1, Last: index + 1, From: nextSegmentAt, To: nextSegmentAt}, Size: tt.size})
 				}
-				most = max(most, len(c.Segments))
+				peakSegments = max(peakSegments, len(c.Segments))
 
 				if now.Minute() == 0 {
 					c.Snapshots = append(c.Snapshots, backup.Stored{Name: backup.Name{Time: now, Index: index}})
@@ -62,9 +62,9 @@ func TestPlan_week(t *testing.T) {
 				written += mergeAll(&c.Segments)
 			}
 
-			t.Logf("at most %d segments; merges wrote %.1f times the data", most, float64(written)/float64(shipped))
-			if oldest := c.Segments[0].To; most > tt.most || written > maxLevel*shipped || oldest.Before(begun.Add(day)) {
-				t.Errorf("at most %d segments, the oldest until %v; merged %d of %d bytes", most, oldest, written, shipped)
+			t.Logf("at most %d segments; merges wrote %.1f times the data", peakSegments, float64(written)/float64(shipped))
+			if oldest := c.Segments[0].To; peakSegments > tt.most || written > maxLevel*shipped || oldest.Before(begun.Add(day)) {
+				t.Errorf("at most %d segments, the oldest until %v; merged %d of %d bytes", peakSegments, oldest, written, shipped)
 			}
 		})
 	}

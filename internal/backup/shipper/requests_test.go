@@ -153,7 +153,7 @@ func TestRequests_perDay(t *testing.T) {
 
 			r := tt.count(t, warmUp, span)
 			t.Logf("%d requests in %v: %+v", r.total(), span, r)
-			within := func(got, most int) bool { return float64(got) <= slack*float64(most)*span.Hours()/24 }
+			within := func(got, dailyLimit int) bool { return float64(got) <= slack*float64(dailyLimit)*span.Hours()/24 }
 			if !within(r.List, tt.most.List) || !within(r.Get, tt.most.Get) || !within(r.Put, tt.most.Put) || !within(r.Delete, tt.most.Delete) {
 				t.Errorf("the limits for a day are %+v", tt.most)
 			}

@@ -60,27 +60,27 @@ func TestRestore_largeStore(t *testing.T) {
 				p.bucket.latency = latency
 				p.bucket.slow = p.bucket.names[large()/2]
 
-				begun, heapBefore := usage()
+				cpuAtStart, heapBefore := usage()
 				plan, err := restore.Choose(t.Context(), restore.Request{Stores: []branch.Store{{Store: p.bucket}}})
 				if err != nil {
 					t.Fatal(err)
 				}
-				chosen, heap := usage()
+				cpuAfterChoose, heap := usage()
 
 				if err := p.replay(plan.From, plan.Window); err != nil {
 					t.Fatal(err)
 				}
-				read, _ := usage()
+				cpuAfterRead, _ := usage()
 
 				r := p.bucket.taken()
 				objects := len(p.bucket.data)
-				t.Logf("%+v; choosing took %v of CPU time and keeps %d MiB; reading took %v", r, chosen-begun, (heap-heapBefore)>>20, read-chosen)
+				t.Logf("%+v; choosing took %v of CPU time and keeps %d MiB; reading took %v", r, cpuAfterChoose-cpuAtStart, (heap-heapBefore)>>20, cpuAfterRead-cpuAfterChoose)
 				if r.List > len(p.bucket.names)/pageSize+1 || r.Get > objects || heap-heapBefore > int64(objects)*1024 {
 					t.Errorf("too many requests or too much memory for %d objects", objects)
 				}
 
 				// Reading a segment costs a few times as much as listing it, whatever their number.
-				if *long && read-chosen > 20*(chosen-begun) {
+				if *long && cpuAfterRead-cpuAfterChoose > 20*(cpuAfterChoose-cpuAtStart) {
 					t.Error("reading is too slow")
 				}
 				runtime.KeepAlive(plan)
@@ -271,8 +271,8 @@ func TestShipper_mergesBacklog(t *testing.T) {
 		w.pass(3*upkeepEvery, 0)
 		synctest.Wait()
 		r := w.bucket.taken()
-		most := large() * 11 / 10
-		if _, err := w.restore(); err != nil || len(w.catalog().Segments) > maxLevel*fanIn || r.Get > most || r.Delete > most {
+		maxRequests := large() * 11 / 10
+		if _, err := w.restore(); err != nil || len(w.catalog().Segments) > maxLevel*fanIn || r.Get > maxRequests || r.Delete > maxRequests {
 			t.Errorf("%v; %d segments after %+v", err, len(w.catalog().Segments), r)
 		}
 	})

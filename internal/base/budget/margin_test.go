@@ -82,19 +82,19 @@ func TestHold_garbageCountsUntilItIsCollected(t *testing.T) {
 }
 
 func TestAwaitRoom_collectsOnlyIfItCanHelp(t *testing.T) {
-	for alive, want := range map[int64]int64{100: 0, 400: 1, 460: 1} {
+	for liveMiB, wantCollections := range map[int64]int64{100: 0, 400: 1, 460: 1} {
 		b := New(512 * mib)
-		heap := &fakeHeap{alive: alive * mib, garbage: 60 * mib}
+		heap := &fakeHeap{alive: liveMiB * mib, garbage: 60 * mib}
 		b.Manage(heap)
 
 		admitFleet(t, b)
 		for range 2 {
-			if got := b.AwaitRoom(); got != (alive < 448) {
-				t.Errorf("%d MiB alive: got %v", alive, got)
+			if got := b.AwaitRoom(); got != (liveMiB < 448) {
+				t.Errorf("%d MiB alive: got %v", liveMiB, got)
 			}
 		}
-		if heap.collections != want {
-			t.Errorf("%d MiB alive: %d collections, want %d", alive, heap.collections, want)
+		if heap.collections != wantCollections {
+			t.Errorf("%d MiB alive: %d collections, want %d", liveMiB, heap.collections, wantCollections)
 		}
 	}
 }

@@ -135,7 +135,7 @@ func TestChecked_bothDamagedOrRemoved(t *testing.T) {
 		t.Errorf("removed: %v", err)
 	}
 	noError(t, RemoveChecked(path))
-	if left, err := os.ReadDir(filepath.Dir(path)); len(left) > 0 || err != nil {
-		t.Errorf("left are %v, %v", left, err)
+	if entries, err := os.ReadDir(filepath.Dir(path)); len(entries) > 0 || err != nil {
+		t.Errorf("left are %v, %v", entries, err)
 	}
 }

@@ -15,14 +15,14 @@ import (
 
 func TestExplain_namesTheCause(t *testing.T) {
 	dir := t.TempDir()
-	own := filepath.Join(dir, "own")
-	if err := os.WriteFile(own, nil, 0o400); err != nil {
+	readOnlyFile := filepath.Join(dir, "own")
+	if err := os.WriteFile(readOnlyFile, nil, 0o400); err != nil {
 		t.Fatal(err)
 	}
 
 	// A directory that a first start would create.
 	missing := filepath.Join(dir, "a", "b")
-	of := func(op, path string, errno syscall.Errno) error {
+	pathError := func(op, path string, errno syscall.Errno) error {
 		return fmt.Errorf("open log: %w", &fs.PathError{Op: op, Path: path, Err: errno})
 	}
 
@@ -31,11 +31,11 @@ func TestExplain_namesTheCause(t *testing.T) {
 		err  error
 		want []string
 	}{
-		{"full", of("write", missing, syscall.ENOSPC), []string{"no space left", "the disk is full", dir, "bytes free", "free up space"}},
+		{"full", pathError("write", missing, syscall.ENOSPC), []string{"no space left", "the disk is full", dir, "bytes free", "free up space"}},
 		{"full, no file named", fmt.Errorf("sync: %w", syscall.ENOSPC), []string{dir, "bytes free"}},
-		{"read-only", of("open", missing, syscall.EROFS), []string{dir, "read-only", "remount it read-write"}},
-		{"mode", of("open", own, syscall.EACCES), []string{own + " belongs to user", "mode 0400", "chmod u+w " + own}},
-		{"disk", of("read", own, syscall.EIO), []string{"the disk of " + dir + " reports I/O errors"}},
+		{"read-only", pathError("open", missing, syscall.EROFS), []string{dir, "read-only", "remount it read-write"}},
+		{"mode", pathError("open", readOnlyFile, syscall.EACCES), []string{readOnlyFile + " belongs to user", "mode 0400", "chmod u+w " + readOnlyFile}},
+		{"disk", pathError("read", readOnlyFile, syscall.EIO), []string{"the disk of " + dir + " reports I/O errors"}},
 	} {
 		got := Explain(c.err, dir)
 		for _, part := range c.want {
@@ -46,12 +46,12 @@ func TestExplain_namesTheCause(t *testing.T) {
 		if strings.Contains(got.Error(), "stop that process") || !errors.Is(got, errors.Unwrap(c.err)) {
 			t.Errorf("%s: %q", c.name, got)
 		}
-		if again := Explain(fmt.Errorf("more: %w", got), dir); again.Error() != "more: "+got.Error() {
-			t.Errorf("%s: explained twice: %q", c.name, again)
+		if reexplained := Explain(fmt.Errorf("more: %w", got), dir); reexplained.Error() != "more: "+got.Error() {
+			t.Errorf("%s: explained twice: %q", c.name, reexplained)
 		}
 	}
 
-	for _, err := range []error{nil, errors.New("other"), os.NewSyscallError("bind", syscall.EACCES), of("open", missing, syscall.ENOENT)} {
+	for _, err := range []error{nil, errors.New("other"), os.NewSyscallError("bind", syscall.EACCES), pathError("open", missing, syscall.ENOENT)} {
 		if got := Explain(err, dir); got != err { //nolint:errorlint // the same one
 			t.Errorf("%v became %v", err, got)
 		}

@@ -18,14 +18,14 @@ func FuzzDecodeCopy(tf *testing.F) {
 	good := encodeCopy([]byte(checkedText), origin{Dir: fileID{1, 2}, File: fileID{3, 4}})
 	f.Add(good, false)
 	f.Add(good, true)
-	f.Fuzz(func(t *testing.T, raw []byte, correct bool) {
-		if n := binary.Size(copyHead{}); correct && len(raw) >= n+4 {
+	f.Fuzz(func(t *testing.T, raw []byte, fixChecksum bool) {
+		if n := binary.Size(copyHead{}); fixChecksum && len(raw) >= n+4 {
 			raw = bytes.Clone(raw)
 			binary.BigEndian.PutUint32(raw[n:], crc32.Checksum(raw[:n], castagnoli))
 		}
 		c, ok := decodeCopy(raw)
 		switch ok = ok && c.intact(); {
-		case !correct && ok != bytes.Equal(raw, good):
+		case !fixChecksum && ok != bytes.Equal(raw, good):
 			t.Errorf("accepted: %t", ok)
 		case ok && !bytes.Equal(encodeCopy(c.data, c.origin), raw):
 			t.Errorf("decoded to %+v", c)

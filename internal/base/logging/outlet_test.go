@@ -91,8 +91,8 @@ func TestOutput_writesBeforeItReturns(t *testing.T) {
 func TestOutput_stalledReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stalled := &pipe{}
-		other := &pipe{}
-		out := outputTo(stalled, other)
+		healthy := &pipe{}
+		out := outputTo(stalled, healthy)
 		log := New(zerolog.InfoLevel, JSON, out)
 		log.Info().Int("n", 0).Msg("")
 
@@ -107,7 +107,7 @@ func TestOutput_stalledReader(t *testing.T) {
 		if took := time.Since(begin); took > 30*time.Second {
 			t.Errorf("a stalled reader held up %d lines for %v", n, took)
 		}
-		if got := lines(t, other.read()); len(got) != n+1 {
+		if got := lines(t, healthy.read()); len(got) != n+1 {
 			t.Errorf("the other output has %d lines", len(got))
 		}
 
@@ -132,8 +132,8 @@ func TestOutput_stalledReader(t *testing.T) {
 func TestOutput_readerGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &pipe{}
-		other := &pipe{}
-		log := New(zerolog.InfoLevel, JSON, outputTo(p, other))
+		healthy := &pipe{}
+		log := New(zerolog.InfoLevel, JSON, outputTo(p, healthy))
 		log.Info().Int("n", 0).Msg("")
 
 		p.gone = errors.New("broken pipe")
@@ -148,7 +148,7 @@ func TestOutput_readerGone(t *testing.T) {
 		if got := lines(t, strings.Replace(text, "{\"lev\n", "", 1)); fmt.Sprint(got) != "[0 -2 3]" {
 			t.Errorf("got the lines %v in %s", got, text)
 		}
-		if got := other.read(); strings.Count(got, "broken pipe") != 1 {
+		if got := healthy.read(); strings.Count(got, "broken pipe") != 1 {
 			t.Errorf("the other output got %s", got)
 		}
 	})

@@ -38,26 +38,26 @@ func TestConn_carriesEverythingInOrder(t *testing.T) {
 	sent := make([]byte, 32<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
 
-	rest := sent
-	for n := 1; n > 0; rest = rest[n:] {
+	unsent := sent
+	for n := 1; n > 0; unsent = unsent[n:] {
 		var err error
-		if n, err = writer.TryWrite(rest); err != nil {
+		if n, err = writer.TryWrite(unsent); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(rest) == len(sent) || len(rest) == 0 {
-		t.Fatalf("TryWrite left %d bytes of %d", len(rest), len(sent))
+	if len(unsent) == len(sent) || len(unsent) == 0 {
+		t.Fatalf("TryWrite left %d bytes of %d", len(unsent), len(sent))
 	}
 
 	go func() {
 		defer writer.Close()
-		for len(rest) > 0 {
-			piece := rest[:min(len(rest), rand.IntN(2*short))]
+		for len(unsent) > 0 {
+			piece := unsent[:min(len(unsent), rand.IntN(2*short))]
 			if n, err := writer.Write(piece); n != len(piece) || err != nil {
 				t.Errorf("wrote %d bytes of %d: %v", n, len(piece), err)
 				return
 			}
-			rest = rest[len(piece):]
+			unsent = unsent[len(piece):]
 		}
 	}()
 
@@ -87,7 +87,7 @@ func TestConn_errorsOfPackageNet(t *testing.T) {
 			theirs.Close()
 		},
 	} {
-		failures := func(wrap func(net.Conn) net.Conn) (words string) {
+		failures := func(wrap func(net.Conn) net.Conn) (messages string) {
 			ours, theirs := pair(t)
 			c := wrap(ours)
 			cause(ours, theirs)
@@ -98,9 +98,9 @@ func TestConn_errorsOfPackageNet(t *testing.T) {
 				if n != 0 || !ok {
 					t.Fatalf("%s: %d bytes, %v", name, n, err)
 				}
-				words += strings.NewReplacer(ours.LocalAddr().String(), "ours", ours.RemoteAddr().String(), "theirs").Replace(op.Error()) + "; "
+				messages += strings.NewReplacer(ours.LocalAddr().String(), "ours", ours.RemoteAddr().String(), "theirs").Replace(op.Error()) + "; "
 			}
-			return words
+			return messages
 		}
 
 		if got, want := failures(Wrap), failures(func(c net.Conn) net.Conn { return c }); got != want {

@@ -68,8 +68,8 @@ func TestChild_lost(t *testing.T) {
 			t.Errorf("got %v, want ErrKilled", err)
 		}
 
-		var rest bytes.Buffer
-		if _, err := rest.ReadFrom(out); err != nil {
+		var output bytes.Buffer
+		if _, err := output.ReadFrom(out); err != nil {
 			t.Error(err)
 		}
 	}

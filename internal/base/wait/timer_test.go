@@ -16,10 +16,10 @@ func TestSharedTimer_fewTimersWithinTheirBounds(t *testing.T) {
 		timers := map[<-chan struct{}]bool{}
 
 		for tick, i := time.Tick(d/10), 0; i < 100; i++ {
-			began, late := <-tick, timer.After(d)
-			timers[late] = true
+			began, expired := <-tick, timer.After(d)
+			timers[expired] = true
 			waits.Go(func() {
-				<-late
+				<-expired
 				if took := time.Since(began); took < d || took > 2*d {
 					t.Errorf("wait %d took %v", i, took)
 				}

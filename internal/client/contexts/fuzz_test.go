@@ -54,8 +54,8 @@ func FuzzGet(tf *testing.F) {
 			}
 		}
 
-		if _, again, err := get(encoded); err != nil || again != encoded {
-			t.Errorf("%s became %s, %v", encoded, again, err)
+		if _, reencoded, err := get(encoded); err != nil || reencoded != encoded {
+			t.Errorf("%s became %s, %v", encoded, reencoded, err)
 		}
 	})
 }

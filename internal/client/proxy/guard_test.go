@@ -52,8 +52,8 @@ func exchange(t *testing.T, address, text string) string {
 	_ = conn.SetDeadline(time.Now().Add(20 * time.Second))
 	_, _ = io.WriteString(conn, text) // the gateway may have closed the connection
 	_ = conn.(*net.TCPConn).CloseWrite()
-	answer, _ := io.ReadAll(conn)
-	return string(answer)
+	response, _ := io.ReadAll(conn)
+	return string(response)
 }
 
 // A gateway that is its own endpoint would connect to itself until it has no file descriptors.
@@ -69,10 +69,10 @@ func TestGateway_CVE_2020_15114(t *testing.T) {
 
 	// A name that resolves to the gateway only after the start.
 	ln := loopbackListener(t)
-	const most = 100
+	const maxDials = 100
 	var dials atomic.Int64
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		if dials.Add(1) > most {
+		if dials.Add(1) > maxDials {
 			return nil, net.ErrClosed
 		}
 		return new(net.Dialer).DialContext(ctx, network, ln.Addr().String())
@@ -83,7 +83,7 @@ func TestGateway_CVE_2020_15114(t *testing.T) {
 	for range 3 {
 		exchange(t, ln.Addr().String(), "x")
 	}
-	if n := dials.Load(); n > most || !g.endpoints[0].rejected.Load() {
+	if n := dials.Load(); n > maxDials || !g.endpoints[0].rejected.Load() {
 		t.Errorf("the gateway connected to itself %d times", n)
 	}
 }
@@ -122,8 +122,8 @@ func TestGateway_CVE_2020_15136(t *testing.T) {
 		up.Store(true)
 		ln := loopbackListener(t)
 		serveGateway(t, g, ln)
-		if answer := exchange(t, ln.Addr().String(), "GET / HTTP/1.0\r\n\r\n"); (answer != "") != c.served {
-			t.Errorf("%s: the client got %q", name, answer)
+		if response := exchange(t, ln.Addr().String(), "GET / HTTP/1.0\r\n\r\n"); (response != "") != c.served {
+			t.Errorf("%s: the client got %q", name, response)
 		}
 		if err := g.verifyAll(t.Context()); (err == nil) != c.served {
 			t.Errorf("%s: verification at startup returned %v", name, err)

@@ -25,11 +25,11 @@ func TestDataDir_lockFails(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	other := t.TempDir()
-	if err := os.Mkdir(filepath.Join(other, ".lock"), 0o700); err != nil {
+	unlockable := t.TempDir()
+	if err := os.Mkdir(filepath.Join(unlockable, ".lock"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(other, ""); err == nil || strings.Contains(err.Error(), advice) {
+	if _, err := Open(unlockable, ""); err == nil || strings.Contains(err.Error(), advice) {
 		t.Errorf("a lock that cannot be opened: %v", err)
 	}
 }
@@ -50,9 +50,9 @@ func TestDataDir_emptiesItsOwnAlone(t *testing.T) {
 	}
 
 	segment := filepath.Join(wal, "00000000000000000001-0000000000000000.wal")
-	others := filepath.Join(wal, "backup.db")
-	own := []string{segment, filepath.Join(wal, "log-meta"), d.StatePath(), d.ClaimsPath()}
-	for _, name := range append(own, others) {
+	unrelatedFile := filepath.Join(wal, "backup.db")
+	memberFiles := []string{segment, filepath.Join(wal, "log-meta"), d.StatePath(), d.ClaimsPath()}
+	for _, name := range append(memberFiles, unrelatedFile) {
 		if err := os.WriteFile(name, []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -62,12 +62,12 @@ func TestDataDir_emptiesItsOwnAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, name := range append(own, d.identityPath()) {
+	for _, name := range append(memberFiles, d.identityPath()) {
 		if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s is still there: %v", name, err)
 		}
 	}
-	if _, err := os.Stat(others); err != nil {
+	if _, err := os.Stat(unrelatedFile); err != nil {
 		t.Error(err)
 	}
 }

@@ -61,8 +61,8 @@ func TestSetAside_keepsEarlierResets(t *testing.T) {
 		if _, err := d.SetAside(); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := d.SetAside(); again != (Aside{}) || err != nil {
-			t.Fatalf("an empty directory was moved to %v: %v", again, err)
+		if secondAside, err := d.SetAside(); secondAside != (Aside{}) || err != nil {
+			t.Fatalf("an empty directory was moved to %v: %v", secondAside, err)
 		}
 	}
 	// A restore accepts the directories, and its cleanup spares what was set aside.

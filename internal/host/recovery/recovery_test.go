@@ -102,46 +102,46 @@ func assertComplete(t *testing.T, dir, wal string, members int) {
 // After a crash at any step, the next start and the next Recover find a complete member: the
 // old one if the crash came before the deciding step, the new one after it.
 func TestRecover_crashes(t *testing.T) {
-	var all []string
+	var steps []string
 	cfg := lastOfThree(t, filepath.Join(t.TempDir(), "wal"))
-	if _, err := Recover(t.Context(), cfg, Options{done: func(s string) { all = append(all, s) }}, zerolog.Nop()); err != nil {
+	if _, err := Recover(t.Context(), cfg, Options{done: func(s string) { steps = append(steps, s) }}, zerolog.Nop()); err != nil {
 		t.Fatal(err)
 	}
-	decided := slices.Index(all, "committed")
-	if decided < 1 || len(all) < decided+6 {
-		t.Fatalf("steps %q", all)
+	commitStep := slices.Index(steps, "committed")
+	if commitStep < 1 || len(steps) < commitStep+6 {
+		t.Fatalf("steps %q", steps)
 	}
 
-	crash := func(last, wal string, again bool) {
-		t.Run(last, func(t *testing.T) {
+	crash := func(crashAfter, wal string, recoverAgain bool) {
+		t.Run(crashAfter, func(t *testing.T) {
 			t.Parallel()
 			cfg := lastOfThree(t, wal)
 			func() {
 				defer func() { _ = recover() }()
 				_, err := Recover(t.Context(), cfg, Options{done: func(step string) {
-					if step == last {
+					if step == crashAfter {
 						panic("crash")
 					}
 				}}, zerolog.Nop())
 				t.Errorf("no crash, %v", err)
 			}()
-			afterCrash(t, cfg, again, slices.Index(all, last) >= decided)
+			afterCrash(t, cfg, recoverAgain, slices.Index(steps, crashAfter) >= commitStep)
 		})
 	}
 
-	for i, last := range all {
-		crash(last, filepath.Join(t.TempDir(), "wal"), i%2 == 0)
+	for i, crashAfter := range steps {
+		crash(crashAfter, filepath.Join(t.TempDir(), "wal"), i%2 == 0)
 	}
 	crash("committed", "", false)
 }
 
-func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
-	if again {
+func afterCrash(t *testing.T, cfg config.Config, recoverAgain, committed bool) {
+	if recoverAgain {
 		r, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop())
-		if decided && start.CauseOf(err) == start.OnlyVoter { // the recovery had finished
+		if committed && start.CauseOf(err) == start.OnlyVoter { // the recovery had finished
 			err = nil
 		}
-		if err != nil || (!decided && r.Finished) {
+		if err != nil || (!committed && r.Finished) {
 			t.Fatalf("again: %+v, %v", r, err)
 		}
 	} else {
@@ -156,7 +156,7 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 	}
 
 	kept, _ := filepath.Glob(filepath.Join(cfg.DataDir, "before-recover-*"))
-	if !again && !decided {
+	if !recoverAgain && !committed {
 		assertComplete(t, cfg.DataDir, cfg.WalDir, 3)
 		if len(kept) > 0 {
 			t.Errorf("kept %q, and nothing has changed", kept)
@@ -173,8 +173,8 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 		assertComplete(t, kept[0], wal, 3)
 	}
 
-	if left, _ := filepath.Glob(filepath.Join(cfg.DataDir, "recover*")); len(left) > 0 {
-		t.Errorf("%q is left", left)
+	if leftovers, _ := filepath.Glob(filepath.Join(cfg.DataDir, "recover*")); len(leftovers) > 0 {
+		t.Errorf("%q is left", leftovers)
 	}
 }
 

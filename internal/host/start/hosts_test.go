@@ -352,13 +352,13 @@ func (w *world) rejectCopy(h, original *host) {
 
 // elect finds the members that have a leader.
 func (w *world) elect() {
-	var had [maxHosts]*host
+	var hadLeader [maxHosts]*host
 	for i := range w.hosts {
 		if h := &w.hosts[i]; h.hasLeader {
-			had[i], h.hasLeader = h, false
+			hadLeader[i], h.hasLeader = h, false
 		}
 	}
-	for _, h := range had { // a quorum that exists continues
+	for _, h := range hadLeader { // a quorum that exists continues
 		if h != nil && w.serving(h.disk.cluster) == nil {
 			w.campaign(h)
 		}

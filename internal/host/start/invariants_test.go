@@ -215,18 +215,18 @@ func (w *world) checkSettled() {
 // checkPair checks a running member against a serving one whose address it has.
 func (w *world) checkPair(h, p *host) {
 	c := h.disk.cluster
-	other := p.disk.cluster
-	succeeded := w.clusters[other].recovered&setOf(c) != 0
-	continued := w.any(func(q *host) bool { return q.runs(c) && q.disk.quorumAt >= other })
+	peerCluster := p.disk.cluster
+	succeeded := w.clusters[peerCluster].recovered&setOf(c) != 0
+	continued := w.any(func(q *host) bool { return q.runs(c) && q.disk.quorumAt >= peerCluster })
 	reported := func() bool {
 		return slices.ContainsFunc(w.problems(h), func(p start.Problem) bool { return p.Cause == start.OtherCluster || p.Cause == start.Superseded })
 	}
 	switch {
-	case c == other && p.disk.log.rejects(h.disk) && h.disk.peers().has(p.addr):
+	case c == peerCluster && p.disk.log.rejects(h.disk) && h.disk.peers().has(p.addr):
 		w.violate(copyRuns)
 	case succeeded && !continued:
 		w.violate(supersededRuns)
-	case c != other && h.hasLeader && (succeeded || (w.autopilot && w.listed.has(p.addr))) && !reported():
+	case c != peerCluster && h.hasLeader && (succeeded || (w.autopilot && w.listed.has(p.addr))) && !reported():
 		w.violate(conflictUnreported)
 	}
 }

@@ -46,8 +46,8 @@ var scenarios = []scenario{
 // invariants_test.go, and that from each state the remedies lead to one serving cluster with the data. It also
 // checks that the model reaches the rules, and that legitimate work needs no more remedies than it should.
 func TestModel(t *testing.T) {
-	usual := debug.SetGCPercent(400) // most of what Decide allocates is garbage at once
-	t.Cleanup(func() { debug.SetGCPercent(usual) })
+	oldPercent := debug.SetGCPercent(400) // most of what Decide allocates is garbage at once
+	t.Cleanup(func() { debug.SetGCPercent(oldPercent) })
 
 	t.Run("rules", checkRulesReached)
 	for name, s := range map[string]scenario{"autopilot": autopilot, "a static list": static} {

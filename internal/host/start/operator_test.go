@@ -262,7 +262,7 @@ func (w *world) hasDisk(c clusterRef, member uint8) bool {
 
 // recoverSurvivor recovers the member with the newest data, if the disks of a majority are lost. With
 // anyway, it is enough that all hosts run and there is no leader.
-func (w *world) recoverSurvivor(anyway bool) {
+func (w *world) recoverSurvivor(force bool) {
 	var best *host
 	for h := range w.all() {
 		if w.hasData(h) && (best == nil || h.disk.cluster > best.disk.cluster || (h.disk.cluster == best.disk.cluster && h.disk.log.index > best.disk.log.index)) {
@@ -272,7 +272,7 @@ func (w *world) recoverSurvivor(anyway bool) {
 	if best == nil || w.serving(best.disk.cluster) != nil {
 		return
 	}
-	if !anyway && best.disk.log.majority(func(s seat) bool { return w.hasDisk(best.disk.cluster, s.member) }) {
+	if !force && best.disk.log.majority(func(s seat) bool { return w.hasDisk(best.disk.cluster, s.member) }) {
 		return
 	}
 	before := *w

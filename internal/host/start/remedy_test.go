@@ -35,11 +35,11 @@ func TestRemovedHost_isToldOfItsRecord(t *testing.T) {
 			t.Errorf("%s: the host starts, with action %d", tt.name, step.Action)
 		}
 		p, _ := problem.From(fmt.Errorf("start: %w", step.Problem))
-		told := slices.ContainsFunc(p.Remedies, func(r problem.Remedy) bool {
+		suggestsReset := slices.ContainsFunc(p.Remedies, func(r problem.Remedy) bool {
 			return strings.Contains(r.Text, path) && r.CommandLine([]string{"--context", "x"}) == "conclave reset --forget-cluster"
 		})
-		if told != tt.told {
-			t.Errorf("%s: told = %t in %v", tt.name, told, p)
+		if suggestsReset != tt.told {
+			t.Errorf("%s: told = %t in %v", tt.name, suggestsReset, p)
 		}
 	}
 }

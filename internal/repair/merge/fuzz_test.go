@@ -93,12 +93,12 @@ func FuzzMerge_damagedResponses(tf *testing.F) {
 	f.Add([]byte{0, 0, 60, 1}, uint8(255))
 	f.Add([]byte{0, 0, 90, 2, 0, 1, 30, 1}, uint8(5))
 
-	f.Fuzz(func(t *testing.T, edits []byte, which uint8) {
+	f.Fuzz(func(t *testing.T, edits []byte, callMask uint8) {
 		calls := 0
 		damaged := false
 		o.Mesh = &wire{handlers: map[uint64]mesh.Handler{1: func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
 			raw, err := peer.Call(ctx, 1, kindMerge, request)
-			if calls++; which>>(calls%8)&1 == 1 && len(raw) > 100 && calls < 100 {
+			if calls++; callMask>>(calls%8)&1 == 1 && len(raw) > 100 && calls < 100 {
 				raw = testfuzz.Edit(raw, len(raw), edits)
 				damaged = true
 			}

@@ -55,8 +55,8 @@ func TestMerge_seededFaults(t *testing.T) {
 			dir := t.TempDir()
 			images := []image{build(t, plans[0]), build(t, plans[1]), build(t, plans[2])}
 
-			members := 0
-			clusters := 0
+			firstMemberRecovered := 0
+			clustersRecovered := 0
 			for seed := range *seeds {
 				r := rand.New(rand.NewPCG(uint64(seed), 1))
 				var files [][]byte
@@ -75,26 +75,26 @@ func TestMerge_seededFaults(t *testing.T) {
 					if !images[own].had(state) {
 						t.Fatalf("seed %d, member %d: it never had this state", seed, own)
 					}
-					if clusters++; i == 0 {
-						members++
+					if clustersRecovered++; i == 0 {
+						firstMemberRecovered++
 					}
 					break
 				}
 			}
 
-			t.Logf("of %d seeds, the first member recovered in %d and some member in %d", *seeds, members, clusters)
+			t.Logf("of %d seeds, the first member recovered in %d and some member in %d", *seeds, firstMemberRecovered, clustersRecovered)
 			// Random faults sometimes destroy all copies, and bbolt's layout differs from run to run.
-			if clusters < *seeds-*seeds/20-4 {
-				t.Errorf("only %d of %d clusters recovered", clusters, *seeds)
+			if clustersRecovered < *seeds-*seeds/20-4 {
+				t.Errorf("only %d of %d clusters recovered", clustersRecovered, *seeds)
 			}
 		})
 	}
 }
 
-func expect(t *testing.T, what, want string, files ...[]byte) {
+func expect(t *testing.T, name, want string, files ...[]byte) {
 	t.Helper()
 	if got, err := restore(t, t.TempDir(), Options{}, files...); err != nil || got != want {
-		t.Errorf("%s: the state differs, error %v", what, err)
+		t.Errorf("%s: the state differs, error %v", name, err)
 	}
 }
 
@@ -227,10 +227,10 @@ func TestMerge_recordsOfAnotherHistory(t *testing.T) {
 	}))
 	check(db.Close())
 
-	other := image{data: must(os.ReadFile(path))}
+	otherHistory := image{data: must(os.ReadFile(path))}
 	data := img.without(t)
-	for _, page := range other.layout(t).leafPages("key") {
-		data = append(data, pageOf(other.data, page)...)
+	for _, page := range otherHistory.layout(t).leafPages("key") {
+		data = append(data, pageOf(otherHistory.data, page)...)
 	}
 
 	expect(t, "intact records", img.newest(), data)

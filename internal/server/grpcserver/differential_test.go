@@ -119,10 +119,10 @@ func runSequence(seed uint64) string {
 		s.quietWatch()
 	}
 
-	for n := 5 + s.IntN(25); ; n-- {
+	for stepsLeft := 5 + s.IntN(25); ; stepsLeft-- {
 		own, theirs := s.own.seen(), s.theirs.seen()
-		over := s.over(own) || s.over(theirs)
-		if over { // each server lets the client read for a while
+		closing := s.over(own) || s.over(theirs)
+		if closing { // each server lets the client read for a while
 			s.send(nil, 2*time.Second)
 			own, theirs = s.own.seen(), s.theirs.seen()
 			// grpc-go sends no GOAWAY for most connection errors.
@@ -136,7 +136,7 @@ func runSequence(seed uint64) string {
 			return fmt.Sprintf("%s\nclosed: %v, with the reasons %v", strings.Join(s.log, "\n"), own.Closed, reasons)
 		}
 
-		if over || n == 0 {
+		if closing || stepsLeft == 0 {
 			return ""
 		}
 		s.send(s.move(own), step)

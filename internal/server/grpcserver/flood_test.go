@@ -108,7 +108,7 @@ func TestFlood_endsConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var running atomic.Int32
-			var most int32
+			var peakHandlers int32
 			f := start(t, &service{call: echo, talk: talkUntilEnd(&running)}, nil)
 			w := dial(t, f)
 			if err := w.begin(1, talkMethod); err != nil {
@@ -132,12 +132,12 @@ func TestFlood_endsConnection(t *testing.T) {
 					if code != http2.ErrCodeEnhanceYourCalm && code != http2.ErrCodeNo { // the kernel may drop the last frame
 						t.Errorf("the connection was closed with %v", code)
 					}
-					if most > maxAbandoned+10 {
-						t.Errorf("%d handlers ran at once", most)
+					if peakHandlers > maxAbandoned+10 {
+						t.Errorf("%d handlers ran at once", peakHandlers)
 					}
 					return
 				case <-tick.C:
-					most = max(most, running.Load())
+					peakHandlers = max(peakHandlers, running.Load())
 				}
 			}
 		})

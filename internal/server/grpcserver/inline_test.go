@@ -25,30 +25,30 @@ func TestInline_longHandler(t *testing.T) {
 		return m, nil
 	}}, nil)
 	c := f.client(t)
-	one := func(what string) {
+	mustCall := func(payload string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := invoke(ctx, c, []byte(what)); err != nil {
-			t.Errorf("call %q: %v", what, err)
+		if _, err := invoke(ctx, c, []byte(payload)); err != nil {
+			t.Errorf("call %q: %v", payload, err)
 		}
 	}
 	for range 3 {
 		for range slowPenalty + 2*inlineAfter {
-			one("short")
+			mustCall("short")
 		}
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			one("wait")
+			mustCall("wait")
 		}()
 		<-entered
-		one("beside")
+		mustCall("beside")
 		leave <- struct{}{}
 		<-done
 
 		for range slowPenalty + 2*inlineAfter {
-			one("short")
+			mustCall("short")
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { _, _ = invoke(ctx, c, []byte("cancel")) }()
@@ -66,18 +66,18 @@ func TestInline_shareOfCallsOnTheReader(t *testing.T) {
 		{longEvery: 1, least: 1, most: calls / 100},
 	} {
 		k := &conn{calls: map[uint32]*call{1: {}}, reader: new(bufio.Reader)}
-		here := 0
+		inlined := 0
 		for i := 1; i <= calls; i++ {
 			if !k.sequential() {
 				continue
 			}
-			if here++; i%c.longEvery == 0 {
+			if inlined++; i%c.longEvery == 0 {
 				k.penalizeSlow()
 			}
 		}
 
-		if here < c.least || here > c.most {
-			t.Errorf("one call in %d is slow: %d of %d ran inline, want %d to %d", c.longEvery, here, calls, c.least, c.most)
+		if inlined < c.least || inlined > c.most {
+			t.Errorf("one call in %d is slow: %d of %d ran inline, want %d to %d", c.longEvery, inlined, calls, c.least, c.most)
 		}
 	}
 }

@@ -35,12 +35,12 @@ func TestStream_lastMessageBeforeTheEnd(t *testing.T) {
 	got := make(chan error)
 	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
 		began <- struct{}{}
-		for looks := 1; ; looks++ { // poll, because RecvMsg would block and miss the race
+		for polls := 1; ; polls++ { // poll, because RecvMsg would block and miss the race
 			if b, _, err := ss.(*stream).next(); b != nil || err != nil || ss.Context().Err() != nil {
 				got <- err
 				return nil
 			}
-			if looks%1000 == 0 {
+			if polls%1000 == 0 {
 				runtime.Gosched()
 			}
 		}

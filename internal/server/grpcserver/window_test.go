@@ -55,9 +55,9 @@ func (f *fixture) hasBuffered(id uint32, n int) bool {
 	for c := range f.conns {
 		c.mu.Lock()
 		call := c.calls[id]
-		taken := call != nil && call.unread >= n
+		buffered := call != nil && call.unread >= n
 		c.mu.Unlock()
-		if taken {
+		if buffered {
 			return true
 		}
 	}

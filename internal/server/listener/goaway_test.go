@@ -55,14 +55,14 @@ func TestGoAway_betweenFrames(t *testing.T) {
 			must(t, server.WriteContinuation(1, true, nil))
 		}
 
-		whole := bytes.Clone(sent.Bytes())
+		original := bytes.Clone(sent.Bytes())
 		out := &recordingConn{}
 		p := &goAwayConn{Conn: out}
-		when := rng.IntN(sent.Len() + 1)
-		for told := false; sent.Len() > 0; {
-			if !told && len(whole)-sent.Len() >= when {
+		goAwayOffset := rng.IntN(sent.Len() + 1)
+		for requested := false; sent.Len() > 0; {
+			if !requested && len(original)-sent.Len() >= goAwayOffset {
 				p.goAway()
-				told = true
+				requested = true
 			}
 			_, err := p.Write(sent.Next(1 + rng.IntN(30)))
 			must(t, err)
@@ -71,8 +71,8 @@ func TestGoAway_betweenFrames(t *testing.T) {
 			t.Fatalf("seed %d: the GOAWAY was not sent", seed)
 		}
 
-		var rest bytes.Buffer
-		client := http2.NewFramer(&rest, &out.got)
+		var reencoded bytes.Buffer
+		client := http2.NewFramer(&reencoded, &out.got)
 		goaways := 0
 		for {
 			frame, err := client.ReadFrame() // fails on any frame but CONTINUATION inside a header block
@@ -98,8 +98,8 @@ func TestGoAway_betweenFrames(t *testing.T) {
 			}
 		}
 
-		if !bytes.Equal(rest.Bytes(), whole) || goaways < 1 {
-			t.Fatalf("seed %d: %d GOAWAY frames, and other frames were changed: %t", seed, goaways, !bytes.Equal(rest.Bytes(), whole))
+		if !bytes.Equal(reencoded.Bytes(), original) || goaways < 1 {
+			t.Fatalf("seed %d: %d GOAWAY frames, and other frames were changed: %t", seed, goaways, !bytes.Equal(reencoded.Bytes(), original))
 		}
 	}
 }
@@ -110,13 +110,13 @@ func (discardConn) Write(b []byte) (int, error) { return len(b), nil }
 
 // BenchmarkGoAwayConn measures writing a response to a connection that may get a GOAWAY later.
 func BenchmarkGoAwayConn(b *testing.B) {
-	var answer bytes.Buffer
-	server := http2.NewFramer(&answer, nil)
+	var response bytes.Buffer
+	server := http2.NewFramer(&response, nil)
 	must(b, server.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: make([]byte, 30), EndHeaders: true}))
 	must(b, server.WriteData(1, false, make([]byte, 40)))
 	must(b, server.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: make([]byte, 20), EndHeaders: true, EndStream: true}))
 	p := &goAwayConn{Conn: discardConn{}}
 	for b.Loop() {
-		_, _ = p.Write(answer.Bytes())
+		_, _ = p.Write(response.Bytes())
 	}
 }

@@ -26,10 +26,10 @@ func TestSlots_evictByLackOfProgress(t *testing.T) {
 			_, err := client.Write([]byte{1})
 			must(t, err)
 		}
-		expect := func(after time.Duration, want *conn, what string) {
+		expect := func(after time.Duration, want *conn, description string) {
 			time.Sleep(after)
 			if a.takeStalled(time.Now()) != want {
-				t.Fatalf("expected to evict %s", what)
+				t.Fatalf("expected to evict %s", description)
 			}
 		}
 		_, waitsForServer := accept(func(c *conn) { _, _ = c.Read(make([]byte, 1)) })

@@ -110,10 +110,10 @@ func TestKeys_concurrentRequestsShareFetch(t *testing.T) {
 
 	arrived, release := b.issuer.stall()
 	defer release()
-	first, leave := context.WithCancel(t.Context())
-	request(first)
+	firstCtx, cancelFirst := context.WithCancel(t.Context())
+	request(firstCtx)
 	<-arrived
-	leave() // the others still need the result
+	cancelFirst() // the others still need the result
 
 	entered.Store(0)
 	for range 8 {
@@ -191,17 +191,19 @@ func TestFetch_discovery(t *testing.T) {
 }
 
 func TestFetch_refusals(t *testing.T) {
-	other := newIssuer(t) // must get no request
-	plain := httptest.NewServer(other)
+	bystander := newIssuer(t) // must get no request
+	plain := httptest.NewServer(bystander)
 	defer plain.Close()
-	redirect := http.RedirectHandler(other.url+"/keys", http.StatusFound).ServeHTTP
+	redirect := http.RedirectHandler(bystander.url+"/keys", http.StatusFound).ServeHTTP
 	padding := strings.Repeat("x", maxDocument)
 
 	for _, c := range []struct {
 		reason string
 		change func(*issuer)
 	}{
-		{"belongs to another issuer", func(i *issuer) { i.serve(discoveryPath, object{"issuer": other.url, "jwks_uri": other.url + "/keys"}) }},
+		{"belongs to another issuer", func(i *issuer) {
+			i.serve(discoveryPath, object{"issuer": bystander.url, "jwks_uri": bystander.url + "/keys"})
+		}},
 		{"must be an https URL", func(i *issuer) { i.serve(discoveryPath, object{"issuer": i.url, "jwks_uri": plain.URL + "/keys"}) }},
 		{"jwks_uri is required", func(i *issuer) { i.serve(discoveryPath, object{"issuer": i.url}) }},
 		{"configuration: status 302", func(i *issuer) { i.handle(discoveryPath, redirect) }},
@@ -220,16 +222,16 @@ func TestFetch_refusals(t *testing.T) {
 		}
 	}
 
-	other.wantRequests(t)
+	bystander.wantRequests(t)
 }
 
 func TestFetch_memberCredentials(t *testing.T) {
 	const secret = "service-account-token"
 	i := newIssuer(t)
-	other := newIssuer(t)
+	otherIssuer := newIssuer(t)
 	foreign := foreignCA(t)
-	own := Credentials{URL: i.url + "/keys", TokenFile: pkitest.WriteFile(t, "token", []byte(secret+"\n")), CAFile: pkitest.WriteFile(t, "ca", []byte(i.ca))}
-	s := New(Options{Credentials: own})
+	creds := Credentials{URL: i.url + "/keys", TokenFile: pkitest.WriteFile(t, "token", []byte(secret+"\n")), CAFile: pkitest.WriteFile(t, "ca", []byte(i.ca))}
+	s := New(Options{Credentials: creds})
 	fetch := func(keyURL, ca string) error {
 		_, err := s.fetch(t.Context(), &pb.LoginRule{Issuer: i.url, KeyUrl: keyURL, Ca: ca})
 		if err != nil && strings.Contains(err.Error(), secret) {
@@ -237,29 +239,29 @@ func TestFetch_memberCredentials(t *testing.T) {
 		}
 		return err
 	}
-	testkit.Must(t, fetch(own.URL, foreign))
-	testkit.Must(t, os.WriteFile(own.TokenFile, []byte(secret+"-2"), 0o600))
-	testkit.Must(t, fetch(own.URL, ""))
+	testkit.Must(t, fetch(creds.URL, foreign))
+	testkit.Must(t, os.WriteFile(creds.TokenFile, []byte(secret+"-2"), 0o600))
+	testkit.Must(t, fetch(creds.URL, ""))
 	i.wantRequests(t, "/keys Bearer "+secret, "/keys Bearer "+secret+"-2")
 
 	// Only the exact URL gets the token, and not through discovery or a redirect.
-	testkit.Must(t, errors.Join(fetch(own.URL+"?x", i.ca), fetch("", i.ca), fetch(other.url+"/keys", other.ca)))
-	pkitest.WantError(t, fetch(own.URL+"/below", i.ca), nil, "status 404")
+	testkit.Must(t, errors.Join(fetch(creds.URL+"?x", i.ca), fetch("", i.ca), fetch(otherIssuer.url+"/keys", otherIssuer.ca)))
+	pkitest.WantError(t, fetch(creds.URL+"/below", i.ca), nil, "status 404")
 	i.wantRequests(t, "/keys?x", discoveryPath, "/keys", "/keys/below")
-	other.wantRequests(t, "/keys")
-	i.handle("/keys", http.RedirectHandler(other.url+"/keys", http.StatusTemporaryRedirect).ServeHTTP)
-	pkitest.WantError(t, fetch(own.URL, i.ca), nil, "status 307")
+	otherIssuer.wantRequests(t, "/keys")
+	i.handle("/keys", http.RedirectHandler(otherIssuer.url+"/keys", http.StatusTemporaryRedirect).ServeHTTP)
+	pkitest.WantError(t, fetch(creds.URL, i.ca), nil, "status 307")
 	i.wantRequests(t, "/keys Bearer "+secret+"-2")
-	other.wantRequests(t)
+	otherIssuer.wantRequests(t)
 
 	// The rule's CA cannot replace the member's, and a bad file causes no request.
 	for ca, reason := range map[string]string{foreign: "unknown authority", "not PEM": "unknown authority", "": "is empty"} {
-		testkit.Must(t, os.WriteFile(own.CAFile, []byte(ca), 0o600))
-		pkitest.WantError(t, fetch(own.URL, i.ca), nil, reason)
+		testkit.Must(t, os.WriteFile(creds.CAFile, []byte(ca), 0o600))
+		pkitest.WantError(t, fetch(creds.URL, i.ca), nil, reason)
 	}
-	testkit.Must(t, errors.Join(os.WriteFile(own.CAFile, []byte(i.ca), 0o600), os.WriteFile(own.TokenFile, []byte(secret+"\nline"), 0o600)))
-	pkitest.WantError(t, fetch(own.URL, i.ca), nil, "Authorization")
-	testkit.Must(t, os.Remove(own.TokenFile))
-	pkitest.WantError(t, fetch(own.URL, i.ca), os.ErrNotExist)
+	testkit.Must(t, errors.Join(os.WriteFile(creds.CAFile, []byte(i.ca), 0o600), os.WriteFile(creds.TokenFile, []byte(secret+"\nline"), 0o600)))
+	pkitest.WantError(t, fetch(creds.URL, i.ca), nil, "Authorization")
+	testkit.Must(t, os.Remove(creds.TokenFile))
+	pkitest.WantError(t, fetch(creds.URL, i.ca), os.ErrNotExist)
 	i.wantRequests(t)
 }

@@ -106,11 +106,11 @@ func TestLogin_badSignatures(t *testing.T) {
 	b.wantRefused(b.token(object{"events": object{}}), "not an ID token")
 
 	good := strings.Split(b.token(nil), ".")
-	other := strings.Split(b.token(object{"sub": "db"}), ".")
+	otherSubject := strings.Split(b.token(object{"sub": "db"}), ".")
 	signed := good[0] + "." + good[1]
 	for token, reason := range map[string]string{
 		signed + ".":                                noKey,
-		signed + "." + other[2]:                     noKey,
+		signed + "." + otherSubject[2]:              noKey,
 		newSigner(t, "rsa").sign(t, claims):         noKey,
 		signed:                                      malformed,
 		signed + "." + good[2] + ".":                malformed,
@@ -168,7 +168,7 @@ func TestLogin_unusableKeys(t *testing.T) {
 	weak, err := rsa.GenerateKey(rand.Reader, 1024)
 	testkit.Must(t, err)
 	claims := b.claims(nil)
-	own := b.issuer.key
+	issuerKey := b.issuer.key
 	secret := []byte("a secret that the issuer publishes")
 
 	for _, c := range []struct {
@@ -177,11 +177,11 @@ func TestLogin_unusableKeys(t *testing.T) {
 	}{
 		{jose.JSONWebKey{Key: secret, Algorithm: "HS256"}, sign(t, jwt.SigningMethodHS256, secret, nil, claims), "not signed with RSA"},
 		{jose.JSONWebKey{Key: secret}, b.token(nil), "has no usable signing key"},
-		{jose.JSONWebKey{Key: own}, b.token(nil), "has no usable signing key"}, // anybody can sign with it
+		{jose.JSONWebKey{Key: issuerKey}, b.token(nil), "has no usable signing key"}, // anybody can sign with it
 		{jose.JSONWebKey{Key: weak.Public()}, sign(t, jwt.SigningMethodRS256, weak, nil, claims), "RSA key of 1024 bits"},
-		{jose.JSONWebKey{Key: own.Public(), Use: "enc"}, b.token(nil), "has no usable signing key"},
-		{jose.JSONWebKey{Key: own.Public(), Algorithm: "ECDH-ES"}, b.token(nil), noKey},
-		{jose.JSONWebKey{Key: own.Public(), KeyID: "another"}, b.token(nil), noKey},
+		{jose.JSONWebKey{Key: issuerKey.Public(), Use: "enc"}, b.token(nil), "has no usable signing key"},
+		{jose.JSONWebKey{Key: issuerKey.Public(), Algorithm: "ECDH-ES"}, b.token(nil), noKey},
+		{jose.JSONWebKey{Key: issuerKey.Public(), KeyID: "another"}, b.token(nil), noKey},
 	} {
 		b.advance(keyLifetime)
 		b.issuer.publish(c.key)
@@ -189,7 +189,7 @@ func TestLogin_unusableKeys(t *testing.T) {
 	}
 
 	b.advance(keyLifetime)
-	b.issuer.publish(jose.JSONWebKey{Key: own.Public(), Use: "sig", Algorithm: "ES256"})
+	b.issuer.publish(jose.JSONWebKey{Key: issuerKey.Public(), Use: "sig", Algorithm: "ES256"})
 	b.wantUser(b.token(nil), "app")
 }
 
@@ -217,10 +217,10 @@ func TestLogin_identifiesCaller(t *testing.T) {
 		}), "app")
 	}
 	first := b.callers[0]
-	again := b.callers[1]
-	other := b.callers[2]
-	if !bytes.Equal(first.Login.GetCaller(), again.Login.GetCaller()) || bytes.Equal(first.Login.GetCaller(), other.Login.GetCaller()) {
-		t.Errorf("callers %v, %v and %v; want only the first two to be equal", first.Login, again.Login, other.Login)
+	samePod := b.callers[1]
+	otherPod := b.callers[2]
+	if !bytes.Equal(first.Login.GetCaller(), samePod.Login.GetCaller()) || bytes.Equal(first.Login.GetCaller(), otherPod.Login.GetCaller()) {
+		t.Errorf("callers %v, %v and %v; want only the first two to be equal", first.Login, samePod.Login, otherPod.Login)
 	}
 	if first.Name != "login rule app for pod web-0" {
 		t.Errorf("the inventory names the caller %q", first.Name)

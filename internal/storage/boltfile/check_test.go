@@ -188,14 +188,14 @@ func TestImage_leafOf(t *testing.T) {
 		})
 
 		// Each field of the root and of its first element may be damaged.
-		at := int64(root) * w.PageSize
+		rootOffset := int64(root) * w.PageSize
 		w.data = slices.Clone(w.data)
-		for i := at; i < at+HeaderSize+ElementSize; i += 2 {
+		for i := rootOffset; i < rootOffset+HeaderSize+ElementSize; i += 2 {
 			intact := native.Uint16(w.data[i:])
 			for _, damaged := range []uint16{0, uint16(root), 0xFFFF} {
 				native.PutUint16(w.data[i:], damaged)
 				if leaf := w.leafOf(root, height, nil); leaf != nil && int64(len(leaf)) != w.PageSize {
-					t.Errorf("%#x at %d: a leaf of %d bytes", damaged, i-at, len(leaf))
+					t.Errorf("%#x at %d: a leaf of %d bytes", damaged, i-rootOffset, len(leaf))
 				}
 			}
 			native.PutUint16(w.data[i:], intact)

@@ -84,7 +84,7 @@ func TestPosition_snapshotNotInPlace(t *testing.T) {
 }
 
 func TestHistory(t *testing.T) {
-	whole := puts("k", 1, 2, 2, 2, 4, 4).position(t, 5, Database{}).History
+	reference := puts("k", 1, 2, 2, 2, 4, 4).position(t, 5, Database{}).History
 	replaced := puts("k", 1, 2, 2, 3, 3, 3)
 	replaced.record(kindSnapshot, fields(4, 4))
 
@@ -101,8 +101,8 @@ func TestHistory(t *testing.T) {
 		"other requests":         {puts("other", 1, 2, 2), 2, true},
 	} {
 		h := tt.log.position(t, tt.commit, Database{}).History
-		if h.Contradicts(whole) != tt.want || whole.Contradicts(h) != tt.want {
-			t.Errorf("%s: %+v against %+v, want %v", name, h, whole, tt.want)
+		if h.Contradicts(reference) != tt.want || reference.Contradicts(h) != tt.want {
+			t.Errorf("%s: %+v against %+v, want %v", name, h, reference, tt.want)
 		}
 	}
 }

@@ -59,8 +59,8 @@ func FuzzDecode(tf *testing.F) {
 		if !ok {
 			return
 		}
-		if again, _ := Decode(s.Encode()); !reflect.DeepEqual(s, again) {
-			t.Errorf("%v became %v", s, again)
+		if decoded, _ := Decode(s.Encode()); !reflect.DeepEqual(s, decoded) {
+			t.Errorf("%v became %v", s, decoded)
 		}
 
 		record[len(body)/2] ^= 1

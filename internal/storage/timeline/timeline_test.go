@@ -190,7 +190,7 @@ func (r records) write(key, value []byte) error {
 // The records do not depend on how often changes are written, take about 2 bytes for each second, and
 // keep the time of the compacted revision.
 func TestIndex_records(t *testing.T) {
-	for _, every := range []int{1, 7, 1000} {
+	for _, flushEvery := range []int{1, 7, 1000} {
 		h := newHistory()
 		written := new(Index)
 		stored := records{}
@@ -200,7 +200,7 @@ func TestIndex_records(t *testing.T) {
 				compacted = h.current() - 100
 				h.index = h.index.Compact(compacted)
 			}
-			if i%every == 0 {
+			if i%flushEvery == 0 {
 				if err := h.index.Changes(written, stored.write); err != nil {
 					t.Fatal(err)
 				}
@@ -218,7 +218,7 @@ func TestIndex_records(t *testing.T) {
 		}
 
 		if loaded.first != h.index.first || !slices.Equal(loaded.points, h.index.points) || size > 2*(500+chunkPoints) {
-			t.Errorf("every %d: loaded %d points from %d bytes, want %d", every, len(loaded.points), size, len(h.index.points))
+			t.Errorf("every %d: loaded %d points from %d bytes, want %d", flushEvery, len(loaded.points), size, len(h.index.points))
 		}
 		if got := h.times(t)[compacted-2]; got != h.real[compacted-2] {
 			t.Errorf("the compacted revision has the time %d", got)
@@ -235,13 +235,13 @@ func FuzzLoad(tf *testing.F) {
 	})
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		x := new(Index)
-		again := new(Index)
+		reloaded := new(Index)
 		if x.Load(key, value) != nil {
 			return
 		}
 		x.Lookup(&conclavepb.LookupRequest{Time: epoch, Revisions: []int64{3}}, 2, 9, epoch+year)
-		if err := x.Changes(&Index{first: x.first}, again.Load); err != nil || !slices.Equal(again.points, x.points) {
-			t.Errorf("%v became %v, %v", x.points, again.points, err)
+		if err := x.Changes(&Index{first: x.first}, reloaded.Load); err != nil || !slices.Equal(reloaded.points, x.points) {
+			t.Errorf("%v became %v, %v", x.points, reloaded.points, err)
 		}
 	})
 }

@@ -19,10 +19,10 @@ var (
 
 func wantInOrder(t *testing.T, output string, parts ...string) {
 	t.Helper()
-	rest := output
+	remaining := output
 	for _, part := range parts {
 		var found bool
-		if _, rest, found = strings.Cut(rest, part); !found || strings.Count(output, part) > 1 {
+		if _, remaining, found = strings.Cut(remaining, part); !found || strings.Count(output, part) > 1 {
 			t.Fatalf("%q is missing, repeated or out of order:\n%s", part, output)
 		}
 	}

@@ -13,7 +13,7 @@ func TestCompareMembers(t *testing.T) {
 	member := func(name, url string, learner bool) *pb.Member {
 		return &pb.Member{ID: 1, Name: name, PeerURLs: []string{url}, IsLearner: learner}
 	}
-	have := []*pb.Member{
+	current := []*pb.Member{
 		member("m1", "http://a:1", false), member("m2", "http://b:1", false), member("", "http://c:1", false),
 		member("m9", "http://i:1", false), member("m10", "http://j:1", false), member("m11", "http://k:1", true),
 	}
@@ -31,16 +31,16 @@ func TestCompareMembers(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		surplus, missing, err := compareMembers(have, desired)
-		var less, more []string
+		surplus, missing, err := compareMembers(current, desired)
+		var surplusNames, missingNames []string
 		for _, e := range surplus {
-			less = append(less, nameOrURLs(e))
+			surplusNames = append(surplusNames, nameOrURLs(e))
 		}
 		for _, p := range missing {
-			more = append(more, p.Name)
+			missingNames = append(missingNames, p.Name)
 		}
-		if strings.Join(less, " ") != c.surplus || strings.Join(more, " ") != c.missing || (err == nil) != (c.err == "") || (err != nil && !strings.Contains(err.Error(), c.err)) {
-			t.Errorf("%s: surplus %q, missing %q, %v; want %q, %q, %q", c.desired, less, more, err, c.surplus, c.missing, c.err)
+		if strings.Join(surplusNames, " ") != c.surplus || strings.Join(missingNames, " ") != c.missing || (err == nil) != (c.err == "") || (err != nil && !strings.Contains(err.Error(), c.err)) {
+			t.Errorf("%s: surplus %q, missing %q, %v; want %q, %q, %q", c.desired, surplusNames, missingNames, err, c.surplus, c.missing, c.err)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func (b *blobs) Recv() (*pb.SnapshotResponse, error) {
 func TestSaveSnapshot_wholeOrNothing(t *testing.T) {
 	data := bytes.Repeat([]byte{7}, 1024)
 	sum := sha256.Sum256(data)
-	cut := errors.New("the server gave it up")
+	errAborted := errors.New("the server gave it up")
 
 	for name, tt := range map[string]struct {
 		stream blobs
@@ -50,7 +50,7 @@ func TestSaveSnapshot_wholeOrNothing(t *testing.T) {
 		"no checksum":      {blobs{list: [][]byte{data}, err: io.EOF}, "sha256 checksum not found [bytes: 1024]"},
 		"nothing":          {blobs{err: io.EOF}, "sha256 checksum not found [bytes: 0]"},
 		"another checksum": {blobs{list: [][]byte{data[1:], {8}, sum[:]}, err: io.EOF}, "sha256 of the 1024 bytes received is"},
-		"cut by an error":  {blobs{list: [][]byte{data}, err: cut}, "the server gave it up"},
+		"cut by an error":  {blobs{list: [][]byte{data}, err: errAborted}, "the server gave it up"},
 	} {
 		path := filepath.Join(t.TempDir(), "backup.db")
 		if err := os.WriteFile(path, []byte("before"), 0o600); err != nil {
@@ -88,48 +88,48 @@ func saveStream(path string, stream *blobs) (version string, err error) {
 // Only regular files are replaced. A pipe is written to, and a symlink is followed, even a dangling one.
 func TestSaveSnapshot_pipesAndLinks(t *testing.T) {
 	dir := t.TempDir()
-	at := func(name string) string { return filepath.Join(dir, name) }
+	inDir := func(name string) string { return filepath.Join(dir, name) }
 	data := bytes.Repeat([]byte{7}, 512)
 	sum := sha256.Sum256(data)
-	whole := append(bytes.Clone(data), sum[:]...)
-	if err := errors.Join(syscall.Mkfifo(at("pipe"), 0o600), os.Mkdir(at("sub"), 0o700), os.WriteFile(at("old"), []byte("before"), 0o600),
-		os.Symlink("old", at("link")), os.Symlink("sub/new", at("ahead")), os.Symlink("pipe", at("to-pipe")), os.Symlink("loop", at("loop"))); err != nil {
+	snapshot := append(bytes.Clone(data), sum[:]...)
+	if err := errors.Join(syscall.Mkfifo(inDir("pipe"), 0o600), os.Mkdir(inDir("sub"), 0o700), os.WriteFile(inDir("old"), []byte("before"), 0o600),
+		os.Symlink("old", inDir("link")), os.Symlink("sub/new", inDir("ahead")), os.Symlink("pipe", inDir("to-pipe")), os.Symlink("loop", inDir("loop"))); err != nil {
 		t.Fatal(err)
 	}
 
-	for name, reads := range map[string]string{"pipe": "pipe", "to-pipe": "pipe", "link": "old", "ahead": "sub/new"} {
-		before, err := os.Lstat(at(name))
+	for name, target := range map[string]string{"pipe": "pipe", "to-pipe": "pipe", "link": "old", "ahead": "sub/new"} {
+		before, err := os.Lstat(inDir(name))
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		got := make(chan []byte, 1)
 		read := func() {
-			content, _ := os.ReadFile(at(reads))
+			content, _ := os.ReadFile(inDir(target))
 			got <- content
 		}
-		if reads == "pipe" {
+		if target == "pipe" {
 			go read()
 		}
-		if _, err := saveStream(at(name), &blobs{list: [][]byte{whole}, err: io.EOF}); err != nil {
+		if _, err := saveStream(inDir(name), &blobs{list: [][]byte{snapshot}, err: io.EOF}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if reads != "pipe" {
+		if target != "pipe" {
 			read()
 		}
 
-		if content := <-got; !bytes.Equal(content, whole) {
+		if content := <-got; !bytes.Equal(content, snapshot) {
 			t.Errorf("%s: %d bytes arrived", name, len(content))
 		}
-		if after, err := os.Lstat(at(name)); err != nil || after.Mode() != before.Mode() {
+		if after, err := os.Lstat(inDir(name)); err != nil || after.Mode() != before.Mode() {
 			t.Errorf("%s was %v and is %v, %v", name, before.Mode(), after.Mode(), err)
 		}
 	}
 
 	for path, want := range map[string]string{
-		at("sub"): "is a directory: specify a file", at("loop"): "too many levels of symbolic links", "": "the file name is empty",
+		inDir("sub"): "is a directory: specify a file", inDir("loop"): "too many levels of symbolic links", "": "the file name is empty",
 	} {
-		if _, err := saveStream(path, &blobs{list: [][]byte{whole}, err: io.EOF}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := saveStream(path, &blobs{list: [][]byte{snapshot}, err: io.EOF}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", path, err)
 		}
 	}
