@@ -51,7 +51,7 @@ func allocated(fn func()) uint64 {
 func TestBulk_refusesBeforeDecoding(t *testing.T) {
 	b := newBulk(Options{MaxTxnOps: DefaultMaxTxnOps, RequestTimeout: time.Minute}, authenticator{})
 	const n = 500_000
-	encoded := []byte(strings.Repeat("\x12\x00", n))
+	encoded := []byte(strings.Repeat("\x12\x00", n)) // n empty operations in the field success
 	r := &pb.TxnRequest{}
 	var err error
 	allocatedBytes := allocated(func() {
@@ -74,6 +74,7 @@ func TestBulk_served(t *testing.T) {
 	kv := pb.NewKVClient(f.dialPlain(t))
 	c := f.httpClient(t, false)
 
+	// Round 0 is valid. Round 1 puts the key k1 twice.
 	for round, change := range []func(){func() {}, func() { txn.Success[39] = opPut("k1") }} {
 		change()
 		text, err := protojson.Marshal(txn)

@@ -56,10 +56,12 @@ func newSwitchableBackend(t *testing.T) *switchableBackend {
 		users, err = auth.Open(tx)
 		return err
 	}))
+
 	must(t, users.RoleAdd(&pb.AuthRoleAddRequest{Name: auth.Root}))
 	must(t, users.UserAdd(&pb.AuthUserAddRequest{Name: auth.Root}))
 	must(t, users.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))
 	must(t, users.Enable(nil))
+
 	view, _ := users.Freeze()
 	s := &switchableBackend{fakeBackend: newFakeBackend(), view: view}
 	s.on.Store(true)
@@ -98,6 +100,7 @@ func httpRoundTrip(t *testing.T, tlsConfig *tls.Config, method, url, body string
 			req.Header.Set(name, value)
 		}
 	}
+
 	resp, err := (&http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		return 0, err.Error()

@@ -72,6 +72,7 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 	}
 }
 
+// ask sends a GET request, or a POST request if body is not empty.
 func (f *fixture) ask(t *testing.T, c *http.Client, path, body string) (code int, protocol, respBody string) {
 	t.Helper()
 	u := url.URL{Scheme: f.urls[0].Scheme, Host: f.urls[0].Host, Path: path}

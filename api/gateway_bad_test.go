@@ -99,6 +99,7 @@ func TestGateway_pipelinedGarbage(t *testing.T) {
 
 			_, _ = io.WriteString(c, request)
 			must(t, c.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+			// Disconnect after a different number of response bytes in each case.
 			_, _ = io.Copy(io.Discard, io.LimitReader(c, int64(i)*100))
 			_ = raw.Close()
 		}

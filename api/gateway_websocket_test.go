@@ -77,6 +77,7 @@ func TestWebSocket_calls(t *testing.T) {
 	watch, _ := l.open(t, "/v3/watch", nil)
 	watch.send(`{"create_request":{"key":"YS8x"}}`)
 	watch.expect(`"created":true}}`)
+
 	observe, _ := l.open(t, "/v3/election/observe", nil)
 	observe.send(`{"name":"YQ=="}`)
 	campaign, _ := l.open(t, "/v3/election/campaign", nil)
@@ -85,8 +86,10 @@ func TestWebSocket_calls(t *testing.T) {
 	if m, status := campaign.receive(); m != "" || status != websocket.StatusNormalClosure {
 		t.Errorf("after the response: %q, %v", m, status)
 	}
+
 	observe.expect(`{"result":{"header":{`, b64("first"))
 	watch.expect(`"events":[{"kv":{"key":"YS8x"`)
+
 	watch.send(`{"create_request":{"key":"YQ==","watch_id":7}}`)
 	watch.expect(`"watch_id":"7","created":true}}`)
 	watch.send(`{"cancel_request":{"watch_id":7}}`)
@@ -98,6 +101,7 @@ func TestWebSocket_calls(t *testing.T) {
 		keepAlive.send(`{"ID":5}`)
 		keepAlive.expect(`{"result":{"header":{`, `"ID":"5","TTL":"60"}}`)
 	}
+
 	unknownRoute, _ := l.open(t, "/v3/none", nil)
 	unknownRoute.send(`{}`)
 	unknownRoute.expect(`"message":"Not Found"`)
@@ -166,6 +170,7 @@ func TestWebSocket_largeMessage(t *testing.T) {
 	large := `{"key":"` + strings.Repeat("A", maxJSON(1<<10)) + `"}`
 	// The server may close the connection before it has received the whole message.
 	_ = p.conn.Write(t.Context(), websocket.MessageText, []byte(large))
+	// The status is -1 if no close frame was received.
 	if m, status := p.receive(); m != "" || (status != websocket.StatusMessageTooBig && status != -1) {
 		t.Errorf("a large message: %q, %v", m, status)
 	}
@@ -258,6 +263,7 @@ func TestGateway_watchCreatedIsLast(t *testing.T) {
 	resp, err := l.httpClient(t, false).Do(req)
 	must(t, err)
 	defer func() { _ = resp.Body.Close() }()
+
 	first := make([]byte, 1<<10)
 	n, err := resp.Body.Read(first)
 	must(t, err)

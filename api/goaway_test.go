@@ -105,6 +105,7 @@ func TestGoAway_streamsLiveOn(t *testing.T) {
 	expiry := time.Now().Add(4 * time.Second)
 	config := f.pki.client.Clone()
 	config.Certificates = []tls.Certificate{f.pki.issue(t, "alice", expiry)}
+
 	watch, err := pb.NewWatchClient(f.dialGRPC(t, credentials.NewTLS(config))).Watch(t.Context())
 	must(t, err)
 	must(t, watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}}))

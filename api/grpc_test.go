@@ -32,6 +32,7 @@ func (r *recorder) pings() (frames, pings int) {
 	defer r.mu.Unlock()
 	const header, typePing, ack = 9, 6, 1
 	for unparsed := r.got; len(unparsed) >= header; frames++ {
+		// A frame header has a 24-bit payload length, the type, the flags and the stream ID.
 		length := int(unparsed[0])<<16 | int(unparsed[1])<<8 | int(unparsed[2])
 		if unparsed[3] == typePing && unparsed[4]&ack == 0 {
 			pings++

@@ -35,7 +35,7 @@ func expectClosed(t *testing.T, what string, c net.Conn) {
 // A client that uses the wrong protocol for a port is disconnected at once, whatever the time
 // limits for silent clients are.
 func TestListener_wrongSpeakers(t *testing.T) {
-	const hello = "\x16\x03\x01\x00\xf8\x01\x00\x00\xf4\x03\x03"
+	const hello = "\x16\x03\x01\x00\xf8\x01\x00\x00\xf4\x03\x03" // the start of a TLS ClientHello
 	for name, port := range map[string]struct {
 		scheme   string
 		only     string // which socket to use, if gRPC and HTTP have separate ones
@@ -163,6 +163,7 @@ func TestListener_tenThousandSilent(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	var lim syscall.Rlimit
 	must(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim))
+	// Both ends of each connection are in this process, and 500 file descriptors are left for other uses.
 	n := min(10_000, int(min(lim.Cur, 1<<20)-500)/2)
 	testkit.SkipIfShort(t, "the race detector is too slow for ten thousand connections")
 	if n < 2000 {
@@ -221,6 +222,7 @@ func TestListener_idleConnectionsEnd(t *testing.T) {
 	c, err := net.Dial("tcp", f.addr())
 	must(t, err)
 	defer func() { _ = c.Close() }()
+
 	_, err = io.WriteString(c, "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 14\r\n\r\n{\"key\":\"Zm9v\"}")
 	must(t, err)
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)

@@ -141,6 +141,7 @@ func TestSnapshot_tellsWhyItEnds(t *testing.T) {
 	f.backend.snapshot = snap
 	stream, err = c.Snapshot(testContext(t), &pb.SnapshotRequest{})
 	must(t, err)
+
 	var got int
 	for {
 		m, err := stream.Recv()
@@ -170,6 +171,7 @@ func TestSnapshot_nativeForm(t *testing.T) {
 		for err == nil {
 			_, err = stream.Recv()
 		}
+		// The counter is cumulative, and only the third call increments it.
 		if got, want := f.backend.natives.Load(), int64(i/2); got != want || !errors.Is(err, io.EOF) {
 			t.Errorf("call %d: %d native snapshots, want %d, %v", i, got, want, err)
 		}

@@ -150,11 +150,13 @@ func TestRelay_lostAnswer(t *testing.T) {
 	p := follow(t, f)
 	done := put(t, f.etcd(t, f.urls[0]))
 	p.next(pb.KV_Put_FullMethodName)
+
 	second := follow(t, f)
 	p.end()
 	if err := <-done; !errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost) {
 		t.Fatalf("error %v", err)
 	}
+
 	select {
 	case q := <-second.asked:
 		t.Fatalf("sent again: %v", q)
@@ -172,6 +174,7 @@ func TestRelay_processThatLeaves(t *testing.T) {
 	must(t, p.stream.Send(&conclavepb.RelayAnswer{Leaving: true}))
 	next := follow(t, f)
 	response := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}}
+	// Repeat the put until the member sends one to the new replicator.
 	for switched := false; !switched; {
 		second := put(t, c)
 		select {

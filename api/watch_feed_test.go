@@ -55,6 +55,7 @@ func TestThrottle_wait(t *testing.T) {
 func TestThrottle_busy(t *testing.T) {
 	now := time.Unix(0, 0)
 	var c throttle
+	// rounds runs n rounds whose timers fire late by the given duration, and returns the delay before the next one.
 	rounds := func(n int, late time.Duration) time.Duration {
 		for range n {
 			for wait := c.delay(throttleWatches, now); wait > 0; wait = c.delay(throttleWatches, now) {
@@ -95,6 +96,7 @@ func TestWatchFeed_throttled(t *testing.T) {
 		progress := make(chan time.Time, 1)
 		feed := watchFeed{updates: keys.NewWatchStream(), progress: progress}
 		defer feed.updates.Close()
+		// expect reads n updates, each of that kind, with that many events, and exactly that long after the call.
 		expect := func(n int, kind kv.Kind, events int, after time.Duration) {
 			t.Helper()
 			start := time.Now()
@@ -104,10 +106,12 @@ func TestWatchFeed_throttled(t *testing.T) {
 				}
 			}
 		}
+
 		put := func() {
 			_, err := keys.Txn(t.Context(), &pb.TxnRequest{Success: ops(opPut("k"))})
 			must(t, err)
 		}
+
 		for range throttleWatches {
 			_, err := feed.updates.Create(0, kv.Watch{Key: []byte("k")})
 			must(t, err)
@@ -115,6 +119,7 @@ func TestWatchFeed_throttled(t *testing.T) {
 		_, err := feed.updates.Create(0, kv.Watch{Key: []byte("idle"), Notify: true})
 		must(t, err)
 		expect(throttleWatches+1, kv.Created, 0, 0)
+
 		put()
 		expect(throttleWatches, kv.Events, 1, 0)
 		put()

@@ -132,9 +132,11 @@ func FuzzVerifier(tf *testing.F) {
 	for _, key := range []string{"a", "b"} {
 		text = c.record(text, put(key))
 	}
+
 	f.Add(text)
 	f.Add(text[:len(text)-5])
 	f.Add([]byte("{}\n\n"))
+
 	head := c.Head
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v, sum := verify(t, func(string) ([]Head, error) { return []Head{head}, nil }, string(data))
@@ -144,7 +146,8 @@ func FuzzVerifier(tf *testing.F) {
 	})
 }
 
-// Otherwise the log is compared with the anchors of the revoked member, and seems to be truncated.
+// A record that revokes another member still belongs to the member that wrote it. Otherwise the log would be
+// compared with the anchors of the revoked member, and seem to be truncated.
 func TestParseLine_revocationOfAnotherMember(t *testing.T) {
 	c := chain{member: "a1"}
 	line := c.record(nil, &Record{Method: "PKI/Revoke", Target: Target{Facts: []Fact{{"member", "b2"}}}})

@@ -97,6 +97,7 @@ func TestStore_rules(t *testing.T) {
 			t.Fatalf("step %d: %v at revision %d, want %v at %d", i, err, b.Current().Revision(), c.err, c.revision)
 		}
 
+		// Commit only every third step, so that one commit covers several changes.
 		if i%3 == 0 {
 			b.commit()
 		}
@@ -118,9 +119,11 @@ func TestStore_passwords(t *testing.T) {
 	if u := b.Current().User("cert"); u.HasPassword() || u.PasswordHash() != nil {
 		t.Errorf("%+v", u)
 	}
+
 	if err := b.UserAdd(&pb.AuthUserAddRequest{Name: "u", HashedPassword: "%"}); !errors.Is(err, ErrNoPassword) {
 		t.Error(err)
 	}
+
 	b.user("u")
 	if u := b.Current().User("u"); !u.HasPassword() || string(u.PasswordHash()) != "pw" {
 		t.Errorf("%+v", u)

@@ -119,6 +119,7 @@ func TestKeeper_noRoom(t *testing.T) {
 			Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now().Add(-100 * time.Second)}}}, Every: time.Hour, Keep: Keep{Days: 2},
 			Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 		})
+
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 		defer cancel()
 		k.Run(ctx)
@@ -138,6 +139,7 @@ func TestKeeper_lateFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &follower{permanentLeader{others: Good{Name: Name{Cluster: 1, Member: 9}, At: time.Now()}}}
 		k := New(Options{Store: &simStore{noList: true}, Member: m, Every: time.Hour, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop()})
+
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); k.Run(ctx) }()
@@ -145,6 +147,7 @@ func TestKeeper_lateFollower(t *testing.T) {
 		if got := k.Stats().Last; got != m.others {
 			t.Errorf("it knows %+v, want %+v", got, m.others)
 		}
+
 		cancel()
 		<-done
 	})

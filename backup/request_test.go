@@ -22,7 +22,8 @@ type shipping struct {
 
 func (s *shipping) FirstBases(context.Context) ([]Name, error) { return s.bases() }
 
-// After a gap, an hourly snapshot is the only way into the segments that follow it.
+// Retention keeps the first snapshot after a gap, because it is a base for restoring the segments that follow.
+// If those snapshots cannot be determined, nothing is deleted.
 func TestKeeper_keepsFirstBases(t *testing.T) {
 	const incarnation = "0123456789abcdef0123456789abcdef"
 	for name, tc := range map[string]struct {
@@ -96,6 +97,7 @@ func TestKeeper_onRequest(t *testing.T) {
 	})
 }
 
+// adopted is a leader that reports a fixed adoption time.
 type adopted struct {
 	permanentLeader
 	at time.Time

@@ -82,6 +82,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 
 	command := []string{"server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=" + dir, "-s3.config=" + file, "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=64"}
 	var addr string
+	// s3.port comes last, so that addr is the S3 address after the loop.
 	for _, port := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"} {
 		addr = testkit.Addr(t)
 		command = append(command, "-"+port+"="+addr[strings.LastIndex(addr, ":")+1:])
@@ -219,6 +220,7 @@ func TestBucket_realServer(t *testing.T) {
 			t.Errorf("found %v, %v", list, err)
 		}
 	}
+
 	large := content(40 << 20) // three parts
 	put := func(ctx context.Context, store Store, name Name, data []byte) error {
 		return store.Put(ctx, name, bytes.NewReader(data), int64(len(data)))
@@ -230,6 +232,7 @@ func TestBucket_realServer(t *testing.T) {
 		t.Error("the connection was cut in each part, without an error")
 	}
 	expectStored()
+
 	faultProxy.cut.Store(0)
 	faultProxy.mute.Store(20 << 20)
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Second, errSilent)
@@ -239,6 +242,7 @@ func TestBucket_realServer(t *testing.T) {
 	}
 	faultProxy.mute.Store(0)
 	expectStored()
+
 	faultProxy.cut.Store(30 << 20) // the part that is cut is sent again
 
 	// A member's next backup removes the unfinished uploads of its killed process, and keeps others'.
@@ -250,12 +254,14 @@ func TestBucket_realServer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	small := sample
 	small.Revision++
 	if err := errors.Join(put(t.Context(), store, sample, large), put(t.Context(), store, small, large[:1000])); err != nil {
 		t.Fatal(err)
 	}
 	expectStored(Stored{sample, 40 << 20}, Stored{small, 1000})
+
 	var unfinished []string
 	for u := range core.Client.ListIncompleteUploads(t.Context(), "backups", "clusters/a/", true) {
 		unfinished = append(unfinished, path.Base(u.Key))
@@ -263,6 +269,7 @@ func TestBucket_realServer(t *testing.T) {
 	if len(unfinished) != 1 || unfinished[0] != other.String() {
 		t.Errorf("unfinished are %v", unfinished)
 	}
+
 	r, err := store.Open(t.Context(), sample)
 	if err != nil {
 		t.Fatal(err)
@@ -271,6 +278,7 @@ func TestBucket_realServer(t *testing.T) {
 	if _, err := io.Copy(sum, r); err != nil || r.Close() != nil || !bytes.Equal(sum.Sum(nil), sha256Of(large)) {
 		t.Errorf("the content differs from what was stored: %v", err)
 	}
+
 	if err := store.Delete(t.Context(), sample); err != nil {
 		t.Error(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// watched is a member that implements the interface branched.
+// watched is a leader whose incarnation, Examine result and snapshot duration the test controls.
 type watched struct {
 	permanentLeader
 	store Store
@@ -67,6 +67,7 @@ func TestKeeper_watches(t *testing.T) {
 		defer cancel()
 		running.Go(func() { k.Run(ctx) })
 
+		// after applies a change, waits, and checks whether a new backup was taken.
 		after := func(event string, change func(), wantNew bool) {
 			t.Helper()
 			last := k.Stats().Last.Name

@@ -73,11 +73,13 @@ func TestKeeper_echoOfOldMember(t *testing.T) {
 		store := &simStore{files: map[Name]string{}}
 		o := soleLeader(t, store, "")
 		o.Member = oldPeer{o.Member.(*permanentLeader)}
+
 		k := New(o)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go k.Run(ctx)
 		time.Sleep(time.Minute)
+
 		k.Heard(o.Member.Tell(ctx, k.Stats().Last))
 		if remaining := k.untilDue(); remaining <= 0 {
 			t.Errorf("the echo makes a backup due: %+v", k.Stats())
@@ -85,7 +87,7 @@ func TestKeeper_echoOfOldMember(t *testing.T) {
 	})
 }
 
-// unverifying keeps what it is sent, and then fails as a read-back can.
+// unverifying is a store that saves a backup and then returns an error, as if reading it back had failed.
 type unverifying struct{ *simStore }
 
 func (s unverifying) Put(ctx context.Context, name Name, from io.Reader, size int64) error {
@@ -100,12 +102,14 @@ func TestKeeper_unverifiedObject(t *testing.T) {
 		o := soleLeader(t, store, incarnationA)
 		o.Keep = Keep{Days: 7}
 		good := runFor(t, o, time.Hour).Last.Name
+
 		o.Store = unverifying{store}
 		for _, d := range []time.Duration{2 * day, time.Hour} {
 			if s := runFor(t, o, d); s.Last.Name != good || s.Failure == "" {
 				t.Errorf("%+v", s)
 			}
 		}
+
 		o.Store = store
 		s := runFor(t, o, time.Minute)
 		if _, kept := store.files[good]; !kept || len(store.files) != 2 || s.Last.Name == good || s.Failure != "" {
@@ -223,6 +227,7 @@ func TestCommand_smallBackup(t *testing.T) {
 
 	done := filepath.Join(t.TempDir(), "done")
 	broken := io.MultiReader(bytes.NewReader(content(2000)), iotest.ErrReader(errSim))
+	// sed writes the last line to the file done, which it can do only after it has seen the end of its input.
 	err := command{"exec sed -n '$w " + done + "'"}.Put(t.Context(), sample, broken, 4000)
 	if last, _ := os.ReadFile(done); !errors.Is(err, errSim) || len(last) > 0 {
 		t.Errorf("the command saw the end of a snapshot that could not be read: %v", err)

@@ -49,7 +49,7 @@ func (s *simulation) lead(member int) {
 // simMember is a member with its disk, which survives the process.
 type simMember struct {
 	sim   *simulation
-	at    int
+	at    int // index in sim.members
 	dir   string
 	skew  time.Duration
 	store Store
@@ -104,6 +104,7 @@ func (m *simMember) start() {
 		Store: m.store, Own: m.own, Member: m, Every: time.Hour, Keep: Keep{Days: 7, Weeks: 4}, Dir: m.dir, Cluster: 1, ID: uint64(m.at + 1),
 		Now: func() time.Time { return time.Now().Add(m.skew) }, Log: zerolog.Nop(),
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	k := New(o)
 	done := make(chan struct{})
@@ -111,6 +112,7 @@ func (m *simMember) start() {
 		defer close(done)
 		k.Run(ctx)
 	}()
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.keeper, m.stop = k, func() { cancel(); <-done }
@@ -317,7 +319,7 @@ func (s *simStore) runFaults(ctx context.Context, random *rand.Rand, longest tim
 // weeks is the number of simulated weeks. make soak T=backups raises it.
 var weeks = flag.Uint64("weeks", 1, "how many weeks of backups are simulated, each with other faults")
 
-// week runs a cluster for a week under faults, and calls look every minute.
+// week runs a cluster for a week under faults. Every minute it calls check, which returns a violation or "".
 func week(t *testing.T, seed uint64, store *simStore, own bool, maxOutage time.Duration, check func(*simulation) string) {
 	synctest.Test(t, func(t *testing.T) {
 		store.files = map[Name]string{}
@@ -383,7 +385,7 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 					return ""
 				})
 
-				// Backups are 45 minutes apart, and few are repeated.
+				// Backups are 45 minutes apart. Allow 10% more for those that are repeated.
 				maxBackups := 7 * 24 * 60 / 45 * 11 / 10
 				if tt.own {
 					maxBackups *= 3

@@ -46,7 +46,7 @@ func TestGap_longestSilence(t *testing.T) {
 	at := func(ms int) ack { return ack{ended: from.Add(time.Duration(ms) * time.Millisecond)} }
 	for want, acks := range map[int][]ack{
 		70: {at(70), at(80), at(140)},
-		80: {at(110), at(20), at(30)}, // as they were noted
+		80: {at(110), at(20), at(30)}, // not sorted by time
 		0:  nil,
 	} {
 		if got := gap(from, acks); got != time.Duration(want)*time.Millisecond {

@@ -130,6 +130,7 @@ func TestBar_verdict(t *testing.T) {
 
 func TestRawWatches_missingEventFails(t *testing.T) {
 	r := &rawWatches{watchers: &watchers{load: measuringLoad()}, versions: map[uint64]int64{}}
+	// encode returns a response with one event per version. No versions mean "created", and a negative ID "canceled".
 	encode := func(id int64, versions ...int64) []byte {
 		response := &pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 99}, WatchId: id, Created: versions == nil, Canceled: id < 0}
 		for _, v := range versions {

@@ -25,7 +25,8 @@ func TestPlan_join(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// One by name, one by address; the joining one has no name yet.
+	// The cluster lists the first member by address and the second by host name, the reverse of the configuration.
+	// The joining member has no name yet.
 	const one, two, three = "http://192.0.2.1:1", "http://b.example.com:1", "http://192.0.2.3:1"
 	tests := []struct {
 		name    string
@@ -83,6 +84,7 @@ func TestPlan_joinCorrectsRecords(t *testing.T) {
 	}
 }
 
+// members builds a member list from triples of ID, name and peer URL.
 func members(fields ...any) []bootstrap.Member {
 	var out []bootstrap.Member
 	for i := 0; i < len(fields); i += 3 {

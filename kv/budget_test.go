@@ -106,6 +106,7 @@ func TestRoom_longValuesComeOneByOne(t *testing.T) {
 			t.Errorf("measure %t: %d bytes were read before they were accounted for, %v", measure, largestReservation, err)
 		}
 	}
+
 	c := comparer{state: &v.state, left: MaxCompared}
 	ok, err := c.compare(&pb.Compare{Key: []byte("k"), RangeEnd: []byte("l"), Target: pb.Compare_VALUE, Result: pb.Compare_GREATER})
 	if !ok || err != nil || len(c.kvs) != 1 || c.left != MaxCompared-16*valueWeight {
@@ -159,6 +160,7 @@ func TestStream_longPreviousValues(t *testing.T) {
 	behind, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), PrevKV: true, Start: first})
 	for _, s := range []*Stream{live, behind} {
 		s.AskProgress()
+		// Read up to the progress notification, which must follow all 16 events.
 		for next := first; ; {
 			u, ok, err := s.Next()
 			if !ok || err != nil || len(u.Events) > 2 {

@@ -91,6 +91,7 @@ func TestJWT_methods(t *testing.T) {
 				t.Errorf("%s: %q, %d, %v", method, user, revision, err)
 			}
 
+			// Flip one bit in every seventh byte, unless that adds or removes a separator.
 			for i := 0; i < len(text); i += 7 {
 				forged := []byte(text)
 				if forged[i] ^= 1; forged[i] == '.' || text[i] == '.' {

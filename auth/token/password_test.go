@@ -73,9 +73,11 @@ func occupy(t *testing.T, p *Passwords) {
 			t.Fatal(err)
 		}
 	}
+
 	var waiting sync.WaitGroup
 	t.Cleanup(waiting.Wait)
 	var full atomic.Bool
+	// Begin blocks while the queue has space, so the first call that returns shows that it is full.
 	for !full.Load() {
 		waiting.Go(func() {
 			_ = p.slots.Begin(t.Context(), fair.Flow{})
@@ -164,6 +166,7 @@ func TestLogins_bounds(t *testing.T) {
 	if len(l.young)+len(l.old) != 0 {
 		t.Error("a wrong password is cached")
 	}
+
 	for i := range 3 * maxLogins {
 		l.find(loginKey{byte(i), byte(i >> 8), byte(i >> 16)})
 	}

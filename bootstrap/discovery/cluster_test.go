@@ -167,9 +167,11 @@ func TestCluster_lostHalfWay(t *testing.T) {
 	t.Parallel()
 	keys := &registryKeys{size: "2", members: []*mvccpb.KeyValue{registered("m1", self(1).PeerURLs[0], "")}}
 	endpoint := serveKeys(t, keys)
+
 	keys.hangs.Store(true)
 	plan, err := form(t, endpoint, self(1), 100*time.Millisecond)
 	wantLine(t, plan, err, bootstrap.ErrTimeout, "--discovery-endpoints "+endpoint)
+
 	keys.hangs.Store(false)
 	for _, i := range []int{2, 1} {
 		if plan, err := form(t, endpoint, self(i), time.Minute); err != nil || len(plan.Members) != 2 {

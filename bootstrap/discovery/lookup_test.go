@@ -43,6 +43,7 @@ func TestURL_spellings(t *testing.T) {
 		"http://d.test/%s", "http://d.test/%s/", "http://d.test:80/%s", "http://d.test./%s", "HTTP://D.Test:080//%s//",
 	}
 	newToken := func(size int) string { return base(s.newToken(t, size)) }
+	// Each member uses its own spelling of the URL. The first round registers them, and in the second none is missing.
 	expectSameToken := func(token, want string, members ...string) {
 		t.Helper()
 		for round := range 2 {
@@ -54,6 +55,7 @@ func TestURL_spellings(t *testing.T) {
 			}
 		}
 	}
+
 	expectSameToken(newToken(5), forms[0], forms...)
 	expectSameToken(newToken(2), forms[1], forms[1], forms[4])
 	expectSameToken(newToken(2), forms[0], forms[4], forms[2])
@@ -76,6 +78,7 @@ func TestURL_redirectKeepsThePut(t *testing.T) {
 	s := serve(t)
 	for _, status := range []int{301, 302, 303, 307, 308} {
 		target := s.URL
+		// Put two redirects in front of the service.
 		for range 2 {
 			next := target
 			hop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -53,6 +53,7 @@ func TestURL_full(t *testing.T) {
 	if _, err := resolve(t, token, self(2), time.Minute); err != nil {
 		t.Error(err)
 	}
+
 	renamed := self(2)
 	renamed.Name = "other"
 	if _, err := resolve(t, token, renamed, time.Minute); !errors.Is(err, bootstrap.ErrRefused) || !strings.Contains(err.Error(), "found duplicate id") {
@@ -173,9 +174,11 @@ func TestURL_lostHalfWay(t *testing.T) {
 	wantTimeout(t, 100*time.Millisecond, "1 of 2 members have registered", func(timeout time.Duration) (bootstrap.Plan, error) {
 		return resolve(t, token, self(1), timeout)
 	})
+
 	s.down.Store(true)
 	plan, err := resolve(t, token, self(1), 100*time.Millisecond)
 	wantLine(t, plan, err, bootstrap.ErrTimeout, "--discovery "+token)
+
 	s.down.Store(false)
 	if _, err := resolve(t, token, self(2), time.Minute); err != nil {
 		t.Error(err)
@@ -195,6 +198,7 @@ func TestNewURL_refuses(t *testing.T) {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}
+
 	own := self(1)
 	own.ClientURLs = []string{"http://127.0.0.1:5"}
 	if _, err := resolve(t, "http://127.0.0.1:5/v2/keys/t", own, time.Minute); !errors.Is(err, bootstrap.ErrRefused) || !strings.Contains(err.Error(), "this member itself") {

@@ -34,6 +34,8 @@ func TestResolver_silentServerIsNotAwaited(t *testing.T) {
 	}
 }
 
+// After NXDOMAIN from the second server, only the first lookup waits for a silent first server.
+// That server is used again once it recovers.
 func TestResolver_denialWaitsOnce(t *testing.T) {
 	t.Parallel()
 	var recovered atomic.Bool

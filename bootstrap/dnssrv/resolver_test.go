@@ -104,6 +104,7 @@ func TestResolver_garbageOnly(t *testing.T) {
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
+
 	_, err = configured(t, "", singleAttempt, flood.addr).LookupHost(t.Context(), "infra0.example.com")
 	if !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
@@ -280,6 +281,7 @@ func TestResolver_aliasLoop(t *testing.T) {
 	if queries := endless.queries.Load(); queries > 2*(maxChain+1) {
 		t.Errorf("followed for %d queries", queries)
 	}
+
 	dangling := startFake(t, respondWith(t, dns.RcodeNameError, "a.example.com. 5 IN CNAME gone.example.com."))
 	_, err = resolverFor(t, dangling.addr).LookupHost(t.Context(), "a.example.com")
 	contains(t, err, "alias of gone.example.com", "NXDOMAIN")

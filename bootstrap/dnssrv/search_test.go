@@ -22,6 +22,7 @@ func TestSearch_srvRecords(t *testing.T) {
 			Record{Host: "a." + domain, Service: "_etcd-client._tcp", Port: port + 1})
 	}
 	records = append(records, Record{Host: "a.kv.example.com", Service: "_etcd-client-ssl._tcp", Port: 202})
+	// Move each SRV record into the subdomain of its host.
 	for i, r := range records {
 		records[i].Service += strings.TrimSuffix(strings.TrimPrefix(r.Host, "a"), ".example.com")
 	}
@@ -39,6 +40,7 @@ func TestSearch_srvRecords(t *testing.T) {
 	})
 
 	const pod = "prod.example.com example.com\noptions ndots:5"
+	// want lacks the last digit of the port: 0 for the peer URL, 1 for the client URL.
 	for _, c := range []struct{ search, domain, want, fails string }{
 		{pod, "kv", "a.kv.prod.example.com:10", ""},
 		{pod, "KV.prod", "a.kv.prod.example.com:10", ""},
@@ -68,6 +70,7 @@ func TestSearch_srvRecords(t *testing.T) {
 			if err != nil || answer.Self != 0 || len(answer.Missing) > 0 || !slices.Equal(answer.ClientURLs, client) {
 				t.Errorf("member: %+v, %v", answer, err)
 			}
+			// Only kv.example.com has a TLS client record.
 			if clientErr != nil || !slices.Equal(found.Plain, client) || len(found.TLS) > 0 != strings.HasSuffix(c.want, ":20") {
 				t.Errorf("client: %+v, %v", found, clientErr)
 			}

@@ -136,8 +136,8 @@ func TestServer_sizes(t *testing.T) {
 	}
 
 	tests := []struct {
-		records, asks int
-		cut           bool
+		records, asks int  // asks is the client's EDNS0 buffer size; 0 disables EDNS0
+		cut           bool // whether the UDP reply is truncated
 	}{
 		{3, 0, false}, {10, 0, false}, {40, 0, true}, {40, 100, true},
 		{24, 1232, false}, {24, 4096, false}, {90, 1232, true}, {90, 65535, true},

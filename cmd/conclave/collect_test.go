@@ -21,6 +21,7 @@ func TestGrowthPercent_bounds(t *testing.T) {
 		1 << 20: 64 << 20, 32 << 20: 64 << 20, 64 << 20: 64 << 20, 100 << 20: 100 << 20, 150 << 20: 150 << 20, 256 << 20: 224 << 20, 448 << 20: 224 << 20, 1 << 30: 224 << 20, 12 << 30: 2 << 30,
 	} {
 		got := liveHeap * uint64(growthPercent(liveHeap)) / 100
+		// The percentage is an integer, so allow 2% of the live heap for rounding.
 		if got > wantGrowth || got < wantGrowth-liveHeap/50 {
 			t.Errorf("with %d MiB alive the heap may grow by %d MiB, not %d", liveHeap>>20, got>>20, wantGrowth>>20)
 		}
@@ -55,7 +56,7 @@ func TestPaceCollector_followsTheHeap(t *testing.T) {
 	ballast := make([]byte, 400<<20)
 	await("a large heap", func(p uint64) bool { return p < 60 })
 	await("the budget to learn of it", func(uint64) bool { return memory.Usage().Own >= 400<<20 })
-	ballast[0] = 1
+	ballast[0] = 1 // keeps the ballast alive until here
 
 	cancel()
 	wg.Wait()

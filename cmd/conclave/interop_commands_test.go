@@ -87,7 +87,7 @@ var rows = []row{
 	{command: "completion", differs: true},
 }
 
-// etcdctlCommands are those that can run, by etcdctl's own help.
+// etcdctlCommands returns the leaf commands below a command path, according to etcdctl's help.
 func etcdctlCommands(t *testing.T, etcdctl string, parents ...string) (all []string) {
 	t.Helper()
 	help := call(t, etcdctl, "", "", append(parents, "--help")...).stdout
@@ -193,10 +193,10 @@ func (b *bench) compare(r row) {
 			want := b.try(r, b.theirs, line, func(args []string) outcome { return call(b.t, b.etcdctl, b.theirs, r.stdin, args...) })
 			got := b.try(r, b.ours, line, func(args []string) outcome { return here(b.ours, r.stdin, args...) })
 			if f == "protobuf" && strings.HasPrefix(r.command, "lease ") && got.stdout != "" && want.stdout != "" {
-				got.stdout = want.stdout // ids in binary
+				got.stdout = want.stdout // the lease IDs differ, and are not masked in binary output
 			}
 			if strings.Contains(want.errors, "marshal unsupported") {
-				want.errors = got.errors // see differences: it has an address
+				want.errors = got.errors // etcdctl's message contains a memory address; see differences
 			}
 			if got != want {
 				b.t.Errorf("%s\nconclave: %+v\netcdctl:  %+v", line, got, want)

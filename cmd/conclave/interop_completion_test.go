@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// typing has what is typed behind the program's name, with tabs, and the arguments that the shell then has.
+// typing lists the keystrokes after the program name, including tabs, and the arguments that they must complete to.
 var typing = []struct{ keys, want string }{
 	{"get --ord\tASC\t", "get|--order|ASCEND|"},
 	{"get --order=DE\t", "get|--order=DESCEND|"},
@@ -59,9 +59,10 @@ func TestCompletion_inShells(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			var keys, want strings.Builder
 			press := func(program, line, arguments string) {
-				keys.WriteString(program + " " + line + "\x01./seen \n") // at the start of the line
+				keys.WriteString(program + " " + line + "\x01./seen \n") // Ctrl-A prepends the script seen, which records the arguments
 				want.WriteString(program + "|" + strings.ReplaceAll(arguments, "ID", offered[program]) + "\n")
 			}
 			for _, line := range typing {
@@ -69,6 +70,7 @@ func TestCompletion_inShells(t *testing.T) {
 				press("etcdctl", line.keys, line.want)
 			}
 			press("etcdutl", "snap\tsta\t", "snapshot|status|")
+
 			session := call(t, "script", endpoint, keys.String()+"exit\n", "-qec", "cd "+dir+" && TERM=xterm "+shell.start, "/dev/null")
 			got, err := os.ReadFile(filepath.Join(dir, "lines"))
 			if err != nil || string(got) != want.String() {

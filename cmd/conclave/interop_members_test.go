@@ -94,7 +94,7 @@ func nameIn(member any) string {
 	return name
 }
 
-// find learns the id of the member without a name.
+// find sets l.added to the ID of the member that has not started, and so has no name.
 func (l *lab) find(t *testing.T) {
 	t.Helper()
 	var list struct {
@@ -114,7 +114,7 @@ func (l *lab) find(t *testing.T) {
 	}
 }
 
-// decoded reads a binary answer.
+// decoded converts the protobuf output of a command to JSON.
 func (l *lab) decoded(t *testing.T, line, text string) string {
 	t.Helper()
 	var msg proto.Message

@@ -21,6 +21,7 @@ func startOnSockets(t *testing.T, program, certs string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	peer := "http://127.0.0.1:" + freePort(t)
 	file := func(name string) string { return filepath.Join(dir, name) }
 	testproc.Launch(t, "m1", dir, program, "--name", "m1", "--data-dir", file("data"), "--log-level", "error",
@@ -58,7 +59,7 @@ func TestSockets_etcdctl(t *testing.T) {
 			{tls, "get k --insecure-skip-tls-verify"}, {tls, "get k --command-timeout 1s"}, {plain, "get --prefix k -w json --print-value-only"},
 		} {
 			got := call(t, etcdctl, step.endpoint, "", words(step.line)...)
-			got.errors = "" // names the file
+			got.errors = "" // error messages contain the socket path, which differs
 			outcomes[i] = append(outcomes[i], got)
 		}
 

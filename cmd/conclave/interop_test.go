@@ -78,6 +78,7 @@ func call(t *testing.T, program, endpoint, stdin string, args ...string) outcome
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout = &stdout
 	cmd.Stderr = &stderr
+
 	err := cmd.Run()
 	if _, isExit := errors.AsType[*exec.ExitError](err); err != nil && !isExit {
 		t.Fatalf("%s %q: %v", program, args, err)

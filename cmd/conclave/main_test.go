@@ -25,8 +25,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// TestMain makes this test binary answer to the names of the program too, in
-// scripts and for os/exec.
+// TestMain lets scripts and os/exec run this test binary as conclave, etcd, etcdctl or etcdutl.
 func TestMain(m *testing.M) {
 	run := func() {
 		syscall.Umask(0o022) // a command that ran in the test's process may have changed it
@@ -38,8 +37,8 @@ func TestMain(m *testing.M) {
 	testscript.Main(unset{m}, map[string]func(){"conclave": run, "etcd": run, "etcdctl": run, "etcdutl": run})
 }
 
-// unset runs the tests without the settings of the shell that started them, as the env file of
-// `conclave dev` makes them. The program itself, started by a test, keeps those of the test.
+// unset runs the tests without the CONCLAVE_ and ETCD variables of the calling shell, such as those from the env
+// file of `conclave dev`. Variables that a test sets for a child process are not affected.
 type unset struct{ *testing.M }
 
 func (u unset) Run() int {
@@ -179,6 +178,7 @@ func cmdSettles(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	pattern, err := regexp.Compile("(?m)" + args[1])
 	ts.Check(err)
+
 	var code string
 	settled := func() bool {
 		if code = exitCodeOf(ts, args[2:]); code != args[0] {

@@ -48,7 +48,7 @@ func TestAskSecret_controlC(t *testing.T) {
 	if _, err := keys.WriteString("\x03"); err != nil {
 		t.Fatal(err)
 	}
-	_ = cmd.Wait() // its state counts
+	_ = cmd.Wait() // only ProcessState matters
 	if !showsInput(t, terminal) {
 		t.Error("the terminal does not show what is typed")
 	}

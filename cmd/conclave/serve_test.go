@@ -61,6 +61,7 @@ func TestServe_endsByItsSignal(t *testing.T) {
 		if err := cmd.Process.Signal(sig); err != nil {
 			t.Fatal(err)
 		}
+
 		logged := false
 		for log.Scan() {
 			logged = logged || strings.Contains(log.Text(), `"msg":"received signal; shutting down"`)
@@ -68,6 +69,7 @@ func TestServe_endsByItsSignal(t *testing.T) {
 		if !logged {
 			t.Errorf("%v: no line says that the signal was received", sig)
 		}
+
 		_ = cmd.Wait()
 		if status := cmd.ProcessState.Sys().(syscall.WaitStatus); !status.Signaled() || status.Signal() != sig {
 			t.Errorf("%v: the process ended with %v", sig, cmd.ProcessState)

@@ -91,6 +91,7 @@ func TestHistory_actions(t *testing.T) {
 	o.Record(o.now, Action{Kind: Add, Host: c.Hosts[0]}, true)
 	o.Record(o.now, Action{Kind: Add, Host: c.Hosts[1]}, false)
 	o.Record(o.now, Action{Kind: Transfer, Member: c.Members[1]}, false)
+
 	c = o.look(0, spec)
 	want(t, "settled after an action", c.Settled, 0)
 	want(t, "additions of the host", c.Hosts[0].Additions, 1)

@@ -192,6 +192,7 @@ func (w *world) justifyRemoval(s *seat, discovered answer) string {
 // quorum. Two steps cannot have that property, because two voters tolerate no failure: from one voter
 // to two, and from three that are up to two. The second is only allowed if the target size is below three.
 func (w *world) checkQuorum(s *seat) {
+	// marginAfter returns the margin with the vote of s toggled.
 	marginAfter := func(up func(*seat) bool) int {
 		old := s.role
 		defer func() { s.role = old }()

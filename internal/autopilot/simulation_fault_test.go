@@ -57,6 +57,7 @@ func (w *world) camp() {
 	hosts := w.living()
 	w.rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 	hosts = hosts[:min(len(hosts), w.founders)]
+
 	a := answer{until: w.later()}
 	for _, h := range hosts {
 		a.listed |= h.bit()
@@ -75,7 +76,7 @@ func (w *world) badAnswer() answer {
 		a.listed = w.published()
 	case 1:
 		w.count("fault: partial discovery")
-		a.listed = w.published() & set(w.rand.Uint32()|w.rand.Uint32())
+		a.listed = w.published() & set(w.rand.Uint32()|w.rand.Uint32()) // each host stays listed with a probability of 3/4
 	case 2:
 		w.count("fault: empty discovery")
 	default:
@@ -113,7 +114,7 @@ func (w *world) stall() {
 
 func (w *world) partition() {
 	w.count("fault: partition")
-	side := set(w.rand.Uint32() & w.rand.Uint32())
+	side := set(w.rand.Uint32() & w.rand.Uint32()) // each host with a probability of 1/4
 	until := w.later()
 	w.logf("%b is cut off until %s", side&(1<<len(w.hosts)-1), until)
 	for _, a := range w.hosts {
@@ -150,9 +151,11 @@ func (w *world) destroy(h *host) bool {
 		return false
 	case w.plan == nil && w.blanks+1 >= 2*w.founders: // its successor would keep the others from forming a cluster
 		return false
+		// Unless the schedule is reckless, a quorum of voters keeps its disks.
 	case !w.reckless && s != nil && s.role == autopilot.Voter && w.margin(func(o *seat) bool { return o != s && !o.lost }) < 0:
 		return false
 	}
+
 	w.logf("%s loses its disk", h.name)
 	w.destroyed[w.load(h).Instance] = true
 	if h.process, h.disk = nil, (disk{}); s != nil {

@@ -88,7 +88,7 @@ type answer struct {
 	until  time.Duration
 }
 
-// mayFound decides whether a new data directory may form a cluster.
+// mayFound decides whether a new data directory may form a cluster. It never allows enough for two disjoint clusters.
 func (w *world) mayFound() bool {
 	if w.blanks+1 >= 2*w.founders {
 		return false
@@ -211,11 +211,12 @@ func (w *world) stepCandidate(h *host) {
 	}
 
 	for r.unasked != 0 {
+		// Pick the first unasked host at or after a random index, wrapping around.
 		from := w.rand.IntN(len(w.hosts))
 		next := w.hosts[(from+bits.TrailingZeros32(bits.RotateLeft32(uint32(r.unasked), -from)))%32]
 		r.unasked &^= next.bit()
 		if w.ask(h, next); !h.record.Joining && w.unlucky(4) {
-			return
+			return // the round continues in a later step
 		}
 	}
 
@@ -240,6 +241,7 @@ func (w *world) ask(h, peer *host) {
 	status := peer.status
 	if peer.id != 0 && !w.unlucky(10) { // a member that is still starting lists no members
 		s := h.seat
+		// A cluster that still waits for this host as a founding member does not report itself as formed.
 		awaited := status.Consented && status.Plan.Equal(h.record.Consent) && s != nil && s.id == founderID(h) && !s.started
 		if status.Formed = !awaited; s != nil && !s.started && s.id != h.refused {
 			h.round.offer = s
@@ -297,6 +299,7 @@ func (w *world) decide(h *host) {
 
 func founderID(h *host) uint64 { return uint64(h.index + 1) }
 
+// found starts h as a founding member. The first such host creates the membership.
 func (w *world) found(h *host, plan formation.Plan) {
 	w.logf("%s starts as a founding member", h.name)
 	if w.plan == nil {

@@ -126,6 +126,7 @@ func (w *world) request(member, h *host) {
 	}
 }
 
+// forgetObsolete drops the join request of h if it has expired, or if the member at its address is new or connected.
 func (w *world) forgetObsolete(member, h *host) {
 	r := member.requests[h.index]
 	s := h.seat
@@ -135,6 +136,7 @@ func (w *world) forgetObsolete(member, h *host) {
 }
 
 func (w *world) stepMember(h *host) {
+	// A removed member can learn of its removal from any member that it reaches, and then becomes a candidate.
 	if h.seat == nil || h.seat.id != h.id {
 		if slices.ContainsFunc(w.seats, func(s *seat) bool { return w.connected(h, s) }) && w.oneIn(2) {
 			h.id = 0
@@ -158,6 +160,7 @@ func (w *world) stepMember(h *host) {
 	}
 }
 
+// reconcile runs one autopilot pass: it observes, decides, checks the decision, and acts.
 func (w *world) reconcile(leader *host) {
 	discovered := w.discover(leader)
 	w.track(discovered)

@@ -116,12 +116,14 @@ func newWorld(t *testing.T, seed uint64, counts map[string]int) *world {
 	w.priorities = pick(w, 1, 2, 4)
 	w.healthChecked = w.oneIn(3)
 	w.reckless = w.oneIn(4)
+
 	for range w.founders + max(w.rand.IntN(w.founders), w.rand.IntN(w.founders)) {
 		w.provision().downUntil = time.Duration(w.rand.IntN(6)) * time.Second
 	}
 	return w
 }
 
+// run injects faults during formation, then into the running cluster, and finally checks convergence without faults.
 func (w *world) run() {
 	w.logf("--cluster-size %d, %d hosts, %+v", w.founders, len(w.hosts), w.policy)
 	faults := w.chooseFaults(formationFaults)

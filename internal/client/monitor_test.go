@@ -49,6 +49,7 @@ func TestMonitoredConn_readsTheAlertFirst(t *testing.T) {
 		if _, err := conn.Write([]byte("PRI")); !errors.Is(err, syscall.ECONNRESET) {
 			t.Error(err)
 		}
+
 		monitor.mu.Lock()
 		defer monitor.mu.Unlock()
 		if to.cause == nil || !strings.Contains(to.cause.hint, "requires a client certificate") {
@@ -113,6 +114,7 @@ func TestMonitor_warningHasOnlyPermanentCauses(t *testing.T) {
 	m1, m2 := &endpointState{}, &endpointState{}
 	m.byAddress["m1:2379"] = m1
 	m.byAddress["m2:2379"] = m2
+
 	m.recordResult(m1, nil)
 	m.recordResult(m2, dialing)
 	m.recordResult(m1, &cause{reason: "bad certificate", hint: "renew it", permanent: true})

@@ -95,6 +95,7 @@ func (m *model) check(user, method string, request proto.Message, gained, lost b
 	if allowedBefore == allowedAfter {
 		return
 	}
+
 	m.changes[method]++
 	kind := map[bool]string{true: KindGain, false: KindLoss}[allowedAfter]
 	reportsChange := func(f *pb.AccessFinding) bool { return f.GetKind() == kind && (f.GetUser() == user || m.disables()) }
@@ -175,6 +176,7 @@ func TestCompare_agreesWithAuthorize(t *testing.T) {
 	}
 
 	t.Log(m.changes)
+	// The six kinds are UserList, Snapshot, Range, Put, Issue and login.
 	if len(m.changes) != 6 {
 		t.Errorf("some kinds of decisions never changed: %v", m.changes)
 	}

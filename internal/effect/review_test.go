@@ -197,7 +197,9 @@ func TestWhoCan_agreesWithAuthorize(t *testing.T) {
 			}
 		}
 	}
+
 	t.Log(seen)
+	// The five kinds are all, some, snapshot, issuer and rule.
 	if len(seen) != 5 {
 		t.Error("some kinds of access never occurred")
 	}
@@ -225,6 +227,7 @@ func TestExport_appliesWithoutAStep(t *testing.T) {
 			}
 		}
 	}
+
 	t.Log(removed)
 	if len(removed) != 3 {
 		t.Error("want omitted limits, login rules and permissions, and nothing else")

@@ -53,10 +53,12 @@ func (f *fixture) apply(want error, cmd []byte, err error) *View {
 	if err := f.r.Apply(cmd); !errors.Is(err, want) {
 		f.t.Fatalf("answer %v, want %v", err, want)
 	}
+
 	v, c := f.r.Freeze()
 	if err := f.db.Update(c.Write); err != nil {
 		f.t.Fatal(err)
 	}
+
 	got := f.load().View()
 	if got.index != v.index || got.bytes != v.bytes || got.earliest < v.earliest ||
 		fmt.Sprint(got.Tokens()) != fmt.Sprint(v.Tokens()) {
@@ -145,6 +147,7 @@ func TestRegistry_removes(t *testing.T) {
 		cmd, err := Remove("t", member, 1)
 		return f.apply(want, cmd, err)
 	}
+
 	remove(ErrNoMember, "2")
 	if v := remove(nil, "1"); len(members(t, v, "t")) != 0 {
 		t.Error("the member is still there")
@@ -165,6 +168,7 @@ func TestRegistry_expires(t *testing.T) {
 	if _, ok := f.r.View().Token("t0", 101); ok {
 		t.Error("an expired token is shown")
 	}
+
 	cmd, err := Register("t1", "1", "m1=http://127.0.0.1:1", 250)
 	if v := f.apply(nil, cmd, err); len(v.Tokens()) != 1 || v.earliest != 300 {
 		t.Errorf("remaining tokens %v, earliest expiry %d", v.Tokens(), v.earliest)

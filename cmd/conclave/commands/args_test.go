@@ -88,9 +88,8 @@ func TestArrange_serverForm(t *testing.T) {
 	}
 }
 
-// A flag's kind must be known before the command is, so no two commands may
-// give one name different kinds. Only --prefix has two, since etcdctl gives it both, and
-// --csr: TestArrange_twoKinds.
+// The parser must know whether a flag takes a value before it knows the command, so all commands must agree on
+// that. The exceptions are --prefix, as in etcdctl, and --csr: see TestArrange_twoKinds.
 func TestArrange_oneKindPerFlag(t *testing.T) {
 	_, arranged := testApp(t)
 	line, err := arranged()
@@ -120,8 +119,8 @@ func TestArrange_oneKindPerFlag(t *testing.T) {
 	}
 }
 
-// Before the command --prefix is that of get, and --csr that of cert issue. Another
-// command refuses it there, and never takes another word for it.
+// Before the command name, --prefix is parsed as a boolean, as for get, and --csr takes a value, as for cert issue.
+// A command for which --prefix takes a value rejects it there, instead of consuming another argument.
 func TestArrange_twoKinds(t *testing.T) {
 	_, arranged := testApp(t)
 	for _, args := range [][]string{{"--prefix", "get", "a"}, {"get", "--prefix", "a"}, {"make-mirror", "--prefix", "p", "a"}, {"--prefix=p", "make-mirror", "a"},

@@ -173,6 +173,7 @@ func (k *countedKeys) Get(_ context.Context, from string, opts ...clientv3.OpOpt
 	k.requests++
 	end := string(op.RangeBytes())
 	start, _ := slices.BinarySearch(k.keys, from)
+
 	resp := &pb.RangeResponse{}
 	for _, key := range k.keys[start:] {
 		if end != "\x00" && key >= end {

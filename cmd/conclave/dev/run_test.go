@@ -164,8 +164,7 @@ func zombie(pid int) bool {
 	return err == nil && strings.HasPrefix(afterName, "Z")
 }
 
-// shell runs a line as pasted into a shell in which the etcdctl program is the
-// given one.
+// shell runs a command line in sh, with the given binary on the PATH as etcdctl.
 func shell(t *testing.T, etcdctl, line string) string {
 	t.Helper()
 	bin := t.TempDir()

@@ -57,6 +57,7 @@ func TestDev_session(t *testing.T) {
 			t.Errorf("a second dev on the directory: %v\n%s", err, second.said())
 		}
 	})
+
 	leader := regexp.MustCompile(`(?m)^m(\d) +leader `).FindStringSubmatch(first.said())
 	if leader == nil {
 		t.Fatalf("no member is marked as the leader:\n%s", first.said())
@@ -65,6 +66,7 @@ func TestDev_session(t *testing.T) {
 	if leader[1] == follower {
 		follower = "2"
 	}
+
 	t.Run("member that dies is restarted", func(t *testing.T) {
 		if err := syscall.Kill(members[follower[0]-'1'], syscall.SIGKILL); err != nil {
 			t.Fatal(err)
@@ -77,26 +79,31 @@ func TestDev_session(t *testing.T) {
 		}
 		members = append(members, pid)
 	})
+
 	t.Run("Ctrl-C stops the leader last", func(t *testing.T) {
 		checkInterrupt(t, first, context)
 		gone(t, members)
 	})
+
 	t.Run("the same command continues", func(t *testing.T) {
 		resumed := startDev(t, "--dir", string(dir))
 		members := resumed.ready()
 		if !strings.Contains(resumed.said(), "resuming the existing cluster of 3 members") {
 			t.Error("dev does not say that it continues")
 		}
+
 		out := shell(t, "/bin/false", "conclave "+context+" get greeting")
 		if out != "greeting\nhello\n" {
 			t.Errorf("the key is now %q", out)
 		}
+
 		if err := resumed.cmd.Process.Kill(); err != nil {
 			t.Fatal(err)
 		}
 		_ = resumed.finish() // killed
 		gone(t, members)
 	})
+
 	t.Run("port taken", func(t *testing.T) { checkTakenPort(t, dir) })
 	t.Run("too late", func(t *testing.T) {
 		late := startDev(t, "--dir", string(dir), "--timeout", "1ms")
@@ -142,6 +149,7 @@ func checkTakenPort(t *testing.T, dir devDir) {
 	}
 	l := listenSoon(t, devAddr(s.Members[2].PeerPort))
 	defer l.Close() //nolint:errcheck // a test's listener
+
 	r := startDev(t, "--dir", string(dir))
 	err = r.finish()
 	want := "Error: port " + strconv.Itoa(s.Members[2].PeerPort) + " (peers of m3) is in use by process " + strconv.Itoa(os.Getpid())
@@ -181,10 +189,12 @@ func checkReset(t *testing.T, dir devDir) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := &dev{dir: dir, state: s, out: &devOut{w: io.Discard}}
 	if err := d.removeAll(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	entries, err := os.ReadDir(string(dir))
 	if err != nil || len(entries) != 2 || entries[0].Name() != "bin" || entries[1].Name() != "notes" {
 		t.Errorf("left after --reset: %v, %v; want only the binary, which may be running, and the notes", entries, err)

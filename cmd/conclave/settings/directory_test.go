@@ -19,11 +19,14 @@ func inImage(t *testing.T, dirs []string) {
 	t.Helper()
 	work := t.TempDir()
 	t.Chdir(work)
+
 	root := oldImageDir
 	images := imageDirs
 	t.Cleanup(func() { oldImageDir, imageDirs = root, images })
 	oldImageDir, imageDirs = "..", []string{work}
+
 	for _, dir := range dirs {
+		// A conclave member also has the directory that marks an etcd member.
 		for _, path := range []string{dir, strings.Replace(dir, ofConclave, ofEtcd, 1)} {
 			if err := os.MkdirAll(filepath.FromSlash(path), 0o700); err != nil {
 				t.Fatal(err)

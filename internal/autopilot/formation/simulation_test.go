@@ -49,6 +49,7 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+// world is the state of one random schedule of host steps and faults.
 type world struct {
 	t      *testing.T
 	seed   uint64
@@ -75,6 +76,7 @@ type simHost struct {
 	*process      // nil while it is down
 }
 
+// process is the state that a host loses in a crash.
 type process struct {
 	record   Record
 	proposal Plan
@@ -86,6 +88,7 @@ type process struct {
 func (w *world) run() {
 	w.size = []int{1, 2, 3, 3, 3, 3, 4, 5}[w.rand.IntN(8)]
 	w.disks = w.size + w.rand.IntN(w.size)
+	// A correctable schedule loses no data and runs no old version, so it must form a cluster once the faults stop.
 	correctable := w.oneIn(3)
 	for range w.disks {
 		w.hosts = append(w.hosts, &simHost{address: w.newID(), released: !correctable && w.oneIn(12)})
@@ -99,6 +102,7 @@ func (w *world) run() {
 	w.faulty = true
 	for range w.rand.IntN(20) {
 		w.failing = correctable || w.oneIn(2)
+		// A round takes about one step per host, so each host completes up to about eight rounds between two faults.
 		for range w.rand.IntN(8 * len(w.hosts) * (len(w.hosts) + 1)) {
 			w.step(w.anyHost())
 		}
@@ -126,6 +130,7 @@ func (w *world) correct() {
 		}
 		w.beginRound(h)
 	}
+	// Allow about 40 rounds per host.
 	for steps := 40 * len(w.hosts) * len(w.hosts); steps > 0 && !w.formed(); steps-- {
 		w.step(w.anyHost())
 	}
@@ -248,6 +253,7 @@ func (w *world) createMember(h *simHost, plan Plan) {
 	if !h.released && !w.store(h, h.record.Commit(), "commit") {
 		return
 	}
+
 	if w.founded != nil && !w.founded.Equal(plan) {
 		w.failf("two clusters: %v and %v", w.founded, plan)
 	}
@@ -266,12 +272,14 @@ func (w *world) store(h *simHost, r Record, event string) bool {
 	if err != nil {
 		w.failf("%v", err)
 	}
+
 	if r.Consent != nil && !r.Consent.Equal(h.promised) {
 		if h.promised != nil && !slices.ContainsFunc(w.givenUp, h.promised.Equal) {
 			w.failf("%s consents again, although its last plan may have a member", h.address)
 		}
 		h.promised = r.Consent
 	}
+
 	h.file = file
 	h.record = r
 	return !w.crashes(h, "after "+event)
@@ -309,6 +317,7 @@ func (w *world) moveAll(*simHost) {
 	}
 }
 
+// exchange stops two hosts and swaps their addresses.
 func (w *world) exchange(h *simHost) {
 	other := w.anyHost()
 	h.process, other.process = nil, nil
@@ -317,6 +326,7 @@ func (w *world) exchange(h *simHost) {
 
 func (w *world) switchVersion(h *simHost) { h.process, h.released = nil, !h.released }
 
+// empty wipes a host's disk, unless there would then have been enough disks for two disjoint clusters.
 func (w *world) empty(h *simHost) {
 	if w.disks+1 < 2*w.size {
 		w.disks++

@@ -47,6 +47,7 @@ func serve(t *testing.T, world bootstraptest.World) (*dnssrv.Server, bootstrap.H
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { server.Close() })
+
 	missingFile := filepath.Join(t.TempDir(), "none")
 	resolver, err := dnssrv.NewResolver(dnssrv.ResolverOptions{Server: server.Addr(), ConfFile: missingFile, HostsFile: missingFile})
 	if err != nil {

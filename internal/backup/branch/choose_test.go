@@ -74,17 +74,17 @@ func TestChoose_withoutRecords(t *testing.T) {
 			claim := Claim{Predecessor: a, Revision: 50 + Margin, To: "10:42", At: at(15)}
 			for _, item := range tc.store {
 				switch item {
-				case 'r':
+				case 'r': // the claim of a restore, in the source store
 					testkit.Must(t, claim.Put(t.Context(), from))
-				case 'd':
+				case 'd': // the claim of a drill, in the destination store
 					testkit.Must(t, claim.Put(t.Context(), to))
 				case 'e': // an earlier restore, to another time
 					testkit.Must(t, Claim{Predecessor: a, Revision: claim.Revision - 1, To: "10:30"}.Put(t.Context(), from))
-				case 'x':
+				case 'x': // a damaged claim
 					m.objects[claimName(a)] = nil
-				case 'S':
+				case 'S': // a segment that a shipped after the restore
 					m.objects[segment.Name{Incarnation: a, First: 1, Last: 2, Revision: 55, From: at(16), To: at(16)}.String()] = nil
-				case 's':
+				case 's': // a stale listing, without b and the claims
 					m.hidden = []string{b, claimSuffix}
 				default:
 					m.objects[snapshots[item].String()] = nil

@@ -68,6 +68,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
+// step applies one random event. The thresholds set the relative frequencies.
 func (s *sequence) step() {
 	c := s.production
 	if s.drill != nil && s.r.IntN(3) == 0 {
@@ -118,6 +119,7 @@ func (s *sequence) rollBack() {
 	s.production = s.start(*s.saved, to)
 	s.ordinary = false
 	s.logf("rollback to %s at entry %d", s.saved.ID, s.saved.Index)
+
 	if s.memory[to].down = s.r.IntN(2) == 0 && s.read(to, to).Find(s.saved.ID) != nil; s.memory[to].down {
 		if _, err := s.production.examine(); err == nil {
 			s.fail("a store that is down was examined")
@@ -147,6 +149,8 @@ func (s *sequence) check(c *cluster) {
 	}
 }
 
+// runDrill restores the production backups into a second cluster. The operator sometimes forgets to declare it a
+// copy, and may then even use the production store as its destination.
 func (s *sequence) runDrill() {
 	from := s.production.to
 	to := staging
@@ -154,6 +158,7 @@ func (s *sequence) runDrill() {
 	if !r.Copy && s.r.IntN(3) == 0 {
 		to = from
 	}
+
 	s.ordinary = s.ordinary && r.Copy
 	s.logf("drill from store %d to %d, copy: %t", from, to, r.Copy)
 	if _, err := s.read(from, from).Choose(Request{}); r.Copy && err == nil {
@@ -161,6 +166,7 @@ func (s *sequence) runDrill() {
 			s.fail("a declared copy is refused: %v", err)
 		}
 	}
+
 	s.drill = s.restoreAs(from, to, &r)
 	if s.r.IntN(2) == 0 {
 		s.check(s.production)

@@ -9,6 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 )
 
+// wantConflict runs the periodic check, and expects a conflict that contains all parts, or none if there are no parts.
 func wantConflict(t *testing.T, c *cluster, parts ...string) {
 	t.Helper()
 	c.minute()
@@ -31,6 +32,7 @@ func TestTracker_claimedWhileIdle(t *testing.T) {
 	if _, err := w.read(0, 0).Choose(Request{}); err == nil {
 		t.Error("a restore does not ask")
 	}
+
 	last := original.last
 	if original.minute(); original.last != last {
 		t.Error("it takes another snapshot")
@@ -50,11 +52,13 @@ func TestTracker_rollback(t *testing.T) {
 		if c.change(false); !continuous {
 			c.snapshot()
 		}
+
 		rolledBack := w.start(saved, 0)
 		wantConflict(t, rolledBack, "rolled back", "--restore-incarnation "+c.ID+".")
 		if rolledBack.ID == c.ID || rolledBack.last.Incarnation != rolledBack.ID {
 			t.Errorf("the snapshot %s continues the branch", rolledBack.last)
 		}
+
 		w.memory[0].remove(c.ID)
 		wantConflict(t, rolledBack)
 
@@ -82,6 +86,7 @@ func TestTracker_recovery(t *testing.T) {
 		if behind {
 			c.change(true)
 		}
+
 		next := w.start(w.recovered(survivor), 0)
 		next.minute()
 		choice, err := w.read(0, 0).Choose(Request{})
@@ -140,6 +145,7 @@ func TestTracker_repairsItsRecord(t *testing.T) {
 	if _, err := w.read(0, 0).Choose(Request{}); err == nil || !strings.Contains(err.Error(), name+" in /store0 is damaged") {
 		t.Error(err)
 	}
+
 	c.minute()
 	if _, err := w.read(0, 0).Choose(Request{}); err != nil {
 		t.Error(err)
@@ -195,6 +201,7 @@ func TestTracker_backupBeyondTheFloor(t *testing.T) {
 		if _, err := c.examine(); err == nil {
 			t.Fatal("the store is down")
 		}
+
 		c.change(false)
 		w.memory[0].down = false
 		c.store(backup.Name{Cluster: 1, Member: 2, Incarnation: id, Revision: c.Revision, Time: w.now().Add(-age)}.String())
@@ -249,6 +256,7 @@ func TestTracker_emptyBoot(t *testing.T) {
 			if c.change(false); tc.restored {
 				c = w.restore(0, 0, Request{})
 			}
+
 			empty := w.found(0)
 			if tc.written {
 				empty.change(false)

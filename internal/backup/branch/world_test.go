@@ -55,7 +55,7 @@ func (w *world) newID() string { w.ids++; return fmt.Sprintf("%032x", w.ids) }
 type cluster struct {
 	*world
 	disks
-	to      int
+	to      int // index of the store that receives its backups
 	tracker *Tracker
 	last    backup.Name
 	shipped uint64
@@ -97,6 +97,7 @@ func (c *cluster) examine() (due bool, err error) {
 	return due || c.last.Incarnation != c.ID, err
 }
 
+// minute runs the periodic check, and takes a snapshot if one is due.
 func (c *cluster) minute() {
 	c.tracker.aliveAt = time.Time{}
 	c.tracker.foreignAt = time.Time{}
@@ -125,7 +126,7 @@ func (c *cluster) store(name string) {
 
 // change commits a write or a revocation, which raises no revision, and ships it.
 func (c *cluster) change(revocation bool) {
-	fact := c.all + 1
+	fact := c.all + 1 // the next unused bit
 	after := c.Revision
 	c.all |= fact
 	c.has |= fact
@@ -134,6 +135,7 @@ func (c *cluster) change(revocation bool) {
 	} else {
 		c.Revision++
 	}
+
 	if now := c.now(); c.continuous && c.shipped > 0 {
 		c.store(segment.Name{Cluster: c.cluster, Incarnation: c.ID, First: c.shipped + 1, Last: c.Index, After: after, Revision: c.Revision, From: now, To: now, Member: 1}.String())
 		c.shipped = c.Index
@@ -184,10 +186,13 @@ func (w *world) restored(tree *Tree, r Request) (disks, Claim, error) {
 	if err != nil {
 		return disks{}, Claim{}, err
 	}
+
 	d, fork := w.state(window, r.Time)
 	windows := c.Head.Windows()
 	newest, _ := w.state(windows[len(windows)-1], time.Time{})
+	// Writes come from the restored point, and revocations from the newest state. Writes after that point are waived.
 	d.has, d.waived = d.has&^w.revocations|newest.has&w.revocations, newest.waived|newest.has&^d.has&^w.revocations
+
 	first := c.Newest + Margin
 	d.origin = new(c.Record(source, fork, first, w.now()))
 	d.State = State{ID: w.newID(), CanRecord: true, Index: 3, Revision: first}

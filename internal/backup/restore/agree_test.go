@@ -145,6 +145,7 @@ func (s *simulation) act(h *simHost, next Decision) {
 		h.self.Offer = Offer{}
 		h.self.State = ""
 	case List:
+		// A current listing ends at revision 1000n+9. A stale one may end up to two revisions earlier.
 		revision := int64(1000*s.newest + 9)
 		stale := s.faults && s.rng.IntN(3) == 0
 		if (s.named != 0 && s.named != s.newest) || (stale && s.newest > 1 && s.rng.IntN(2) == 0) { // refused because of a record
@@ -178,6 +179,7 @@ func (s *simulation) found(h *simHost) {
 	if !same(h) || n+s.count(func(o *simHost) bool { return s.status(o).Phase == Absent }) < len(s.hosts) || n <= len(s.hosts)/2 || needsAllHosts {
 		return
 	}
+
 	survivors := s.count(func(o *simHost) bool { return o.cluster == s.newest })
 	if source := int(h.disk.Offer.Revision / 1000); source != s.newest {
 		s.Fatalf("cluster %d was rewound to cluster %d", s.newest, source)
@@ -185,6 +187,7 @@ func (s *simulation) found(h *simHost) {
 	if survivors > len(s.hosts)/2 || (s.named == 0 && survivors > 0) {
 		s.Fatalf("a second cluster was formed beside %d members of the first", survivors)
 	}
+
 	s.newest++
 	for _, o := range slices.DeleteFunc(slices.Clone(s.hosts), func(o *simHost) bool { return !same(o) }) {
 		o.cluster = s.newest
@@ -216,6 +219,7 @@ func TestDecide_simulation(t *testing.T) {
 	for seed := range uint64(*schedules) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := &simulation{T: t, rng: rand.New(rand.NewPCG(seed, 0)), named: int(seed % 2), newest: 1, faults: true}
+			// Use two to five hosts. Each still has the data of cluster 1 with a probability of 1/3.
 			for range 2 + seed/2%4 {
 				s.hosts = append(s.hosts, &simHost{cluster: s.rng.IntN(3) / 2})
 			}

@@ -25,6 +25,7 @@ func (p *paged) ListFrom(_ context.Context, prefix, after string, each func(stri
 	first, _ := slices.BinarySearch(p.names, max(prefix, after+"\x00"))
 	for i := first; ; i++ {
 		end := i == len(p.names) || !strings.HasPrefix(p.names[i], prefix)
+		// Count one request for the first page, even if it is empty, and one for each further page.
 		if i == first || (!end && (i-first)%page == 0) {
 			if p.pages++; p.pages > p.most {
 				return errors.New("too many requests")
@@ -61,7 +62,7 @@ func randomSeries(r *rand.Rand, series Series, n int) (store *paged, all []Store
 	return store, all
 }
 
-// From any index, Tail finds the end of the complete listing, with a few requests for each bit.
+// From any index, Tail finds the end of the complete listing, with a logarithmic number of requests.
 func TestTail_random(t *testing.T) {
 	series := Series{1, incarnation}
 	for seed, n := range []int{0, 1, 2, 30, 30, page - 1, page, page + 1, 3 * page} {
@@ -118,6 +119,7 @@ func TestContaining_random(t *testing.T) {
 // ListSnapshots finds those of this century and of the clock's, and skips each series with one request.
 func TestListSnapshots_random(t *testing.T) {
 	years := []int{1970, 1999, 2000, 2029, 2030, 2099, 2100, 2262}
+	// Incarnation IDs with these prefixes sort among the dates in the snapshot names.
 	idPrefixes := []string{"19", "1970", "20", "2030", "20300101", "203001010", "20300101a", "2099", "20f", "21", "2262", "ab"}
 
 	for seed := range uint64(100) {

@@ -46,6 +46,7 @@ func TestPlan_week(t *testing.T) {
 				}
 				peakSegments = max(peakSegments, len(c.Segments))
 
+				// Every hour, take a snapshot, apply retention, and check that the chain reaches the oldest daily snapshot.
 				if now.Minute() == 0 {
 					c.Snapshots = append(c.Snapshots, backup.Stored{Name: backup.Name{Time: now, Index: index}})
 					c.Segments = c.Segments[len(expired(c, backup.Keep{Days: 7}, now)):]

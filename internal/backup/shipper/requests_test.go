@@ -112,7 +112,7 @@ func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requests) {
 		w.pass(10*time.Second, 1)
 		w.pass(warmUp, l.changes)
 		synctest.Wait()
-		w.bucket.taken()
+		w.bucket.taken() // resets the counters
 
 		for range span / (10 * time.Second) {
 			w.pass(10*time.Second, l.changes)
@@ -167,7 +167,7 @@ func TestRequests_largeStore(t *testing.T) {
 	const span = 5 * time.Minute
 	small := workload{changes: 1}.count(t, 3*time.Minute, span)
 	big := workload{changes: 1, objects: large()}.count(t, 3*time.Minute, span)
-	// Timers that fire at the same instant may run in any order.
+	// Allow 5% more, because timers that fire at the same instant may run in any order.
 	if t.Logf("%+v, and in a large store %+v", small, big); big.List > small.List*21/20 || big.Get > small.Get*21/20 {
 		t.Error("a large store takes more requests")
 	}

@@ -115,6 +115,7 @@ func TestRestore_mergedMeanwhile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		p.bucket.taken()
 		err = p.replay(plan.From, plan.Window)
 		// Each listing ends at the next object, behind the markers of the parts.
@@ -270,6 +271,7 @@ func TestShipper_mergesBacklog(t *testing.T) {
 		})
 		w.pass(3*upkeepEvery, 0)
 		synctest.Wait()
+
 		r := w.bucket.taken()
 		maxRequests := large() * 11 / 10
 		if _, err := w.restore(); err != nil || len(w.catalog().Segments) > maxLevel*fanIn || r.Get > maxRequests || r.Delete > maxRequests {

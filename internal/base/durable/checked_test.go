@@ -130,10 +130,12 @@ func TestChecked_bothDamagedOrRemoved(t *testing.T) {
 	if _, err := ReadChecked(path); !errors.Is(err, ErrDamaged) {
 		t.Errorf("both damaged: %v", err)
 	}
+
 	noError(t, os.Remove(path))
 	if _, err := ReadChecked(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("removed: %v", err)
 	}
+
 	noError(t, RemoveChecked(path))
 	if entries, err := os.ReadDir(filepath.Dir(path)); len(entries) > 0 || err != nil {
 		t.Errorf("left are %v, %v", entries, err)

@@ -12,17 +12,20 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// A copy is accepted only as it was written. If its checksum is corrected, what is accepted is written the same way.
+// A changed copy is rejected. With its header checksum recomputed it may be accepted, but must then encode to the
+// same bytes.
 func FuzzDecodeCopy(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	good := encodeCopy([]byte(checkedText), origin{Dir: fileID{1, 2}, File: fileID{3, 4}})
 	f.Add(good, false)
 	f.Add(good, true)
+
 	f.Fuzz(func(t *testing.T, raw []byte, fixChecksum bool) {
 		if n := binary.Size(copyHead{}); fixChecksum && len(raw) >= n+4 {
 			raw = bytes.Clone(raw)
 			binary.BigEndian.PutUint32(raw[n:], crc32.Checksum(raw[:n], castagnoli))
 		}
+
 		c, ok := decodeCopy(raw)
 		switch ok = ok && c.intact(); {
 		case !fixChecksum && ok != bytes.Equal(raw, good):

@@ -70,6 +70,7 @@ func TestSemaphore_givenUp(t *testing.T) {
 			synctest.Wait()
 		}
 
+		// Waiting also counts the request that holds the seat.
 		if sem.Waiting() != 1 || sem.queue.Len() > 128 {
 			t.Errorf("%d requests are waiting, and the queue has %d entries", sem.Waiting(), sem.queue.Len())
 		}
@@ -110,7 +111,7 @@ func TestSemaphore_seats(t *testing.T) {
 // Without contention, acquiring a seat needs no allocation and no lock.
 func TestSemaphore_costsNothing(t *testing.T) {
 	sem := Semaphore{Seats: 2}
-	sem.mu.Lock() // it would hang if it waited for others
+	sem.mu.Lock() // the test hangs if Begin or End takes the lock
 	defer sem.mu.Unlock()
 	ctx := t.Context()
 	c := flowOf(1)

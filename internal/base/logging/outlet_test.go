@@ -117,6 +117,7 @@ func TestOutput_stalledReader(t *testing.T) {
 		}
 
 		got := lines(t, stalled.read())
+		// The last line reports how many of the n+1 lines were dropped.
 		kept := len(got) - 1
 		if kept < n/3 || kept > n || got[kept] != fmt.Sprint(kept-1-n) {
 			t.Errorf("logged %d lines, and the output has %v", n+1, got)
@@ -145,6 +146,7 @@ func TestOutput_readerGone(t *testing.T) {
 		log.Info().Int("n", 3).Msg("")
 
 		text := p.read()
+		// Remove the five bytes that the short write left behind.
 		if got := lines(t, strings.Replace(text, "{\"lev\n", "", 1)); fmt.Sprint(got) != "[0 -2 3]" {
 			t.Errorf("got the lines %v in %s", got, text)
 		}

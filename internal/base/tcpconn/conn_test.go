@@ -19,6 +19,7 @@ func pair(t *testing.T) (ours, theirs *net.TCPConn) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	if ours, err = net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr)); err != nil {
 		t.Fatal(err)
 	}
@@ -39,6 +40,7 @@ func TestConn_carriesEverythingInOrder(t *testing.T) {
 	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
 
 	unsent := sent
+	// TryWrite returns 0 once the socket buffer is full.
 	for n := 1; n > 0; unsent = unsent[n:] {
 		var err error
 		if n, err = writer.TryWrite(unsent); err != nil {

@@ -141,6 +141,7 @@ func TestGRPCProxy_loop(t *testing.T) {
 	defer running.Wait()
 	defer cancel()
 	running.Go(func() { _ = p.run(ctx, ln, nil) })
+
 	_, err := pb.NewKVClient(p.members.ActiveConnection()).Put(ctx, &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	if status.Code(err) != codes.FailedPrecondition || p.calls.Load() != 2 {
 		t.Errorf("after %d calls: %v", p.calls.Load(), err)

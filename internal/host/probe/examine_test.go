@@ -51,11 +51,13 @@ func diagnose(t *testing.T, cfg config.Config, peerURLs []string, initial ...boo
 	cfg.ListenPeerURLs = config.MustParseURLs("http://127.0.0.1:0")
 	cfg.ListenClientURLs = config.MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
+
 	id := datadir.Identity{Format: datadir.Format, ClusterID: clusterID, MemberID: 1, Name: "m1", PeerURLs: peerURLs, Members: initial, Started: true}
 	dir := datadir.At(cfg.DataDir, "")
 	if err := errors.Join(dir.Save(id), os.WriteFile(dir.StatePath(), []byte("x"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	e := Run(t.Context(), cfg, false)
 	results := map[string]doctor.Result{}
 	for _, r := range doctor.Run(t.Context(), doctor.Command, doctor.Patient{Host: e, Members: e.Members}) {

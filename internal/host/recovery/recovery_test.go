@@ -135,6 +135,7 @@ func TestRecover_crashes(t *testing.T) {
 	crash("committed", "", false)
 }
 
+// afterCrash runs Recover again, or else resumes as a start would, and checks which member the directory holds.
 func afterCrash(t *testing.T, cfg config.Config, recoverAgain, committed bool) {
 	if recoverAgain {
 		r, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop())

@@ -84,6 +84,7 @@ func TestRecordedClusterServes(t *testing.T) {
 	for i, cluster := range []start.Cluster{own, other, own} {
 		answer := start.Answer{Cluster: cluster, Member: uint64(i + 1), Serving: true, Members: make([]bootstrap.Member, 3)}
 		e.Peers = append(e.Peers, start.Peer{Answer: answer})
+		// Only the third response completes a majority of the recorded cluster.
 		if got := recordedClusterServes(e); got != (i == 2) {
 			t.Errorf("with %d responses: got %t", i+1, got)
 		}

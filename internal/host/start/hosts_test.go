@@ -310,6 +310,7 @@ func (w *world) admit(h *host, c clusterRef) {
 		return // it has been added
 	}
 
+	// Without a member at this address, use a vacant seat, or else one that no live host holds or is expected to take.
 	if s == nil {
 		s = log.seatOf(0)
 	}
@@ -358,6 +359,7 @@ func (w *world) elect() {
 			hadLeader[i], h.hasLeader = h, false
 		}
 	}
+
 	for _, h := range hadLeader { // a quorum that exists continues
 		if h != nil && w.serving(h.disk.cluster) == nil {
 			w.campaign(h)
@@ -446,6 +448,7 @@ func (w *world) recover(h *host, withFlag bool) start.Step {
 	w.checkRecovery(h)
 
 	old := h.disk.cluster
+	// A founded cluster's ID is the set of its founders' addresses. This ID lies above all of those.
 	c := w.addCluster(cluster{
 		id: 1<<(maxAddress+1) + uint16(w.newest), ancestors: w.lineage(old, h.disk.log.complete), recovered: w.clusters[old].recovered | setOf(old),
 	})

@@ -221,6 +221,7 @@ func (w *world) checkPair(h, p *host) {
 	reported := func() bool {
 		return slices.ContainsFunc(w.problems(h), func(p start.Problem) bool { return p.Cause == start.OtherCluster || p.Cause == start.Superseded })
 	}
+
 	switch {
 	case c == peerCluster && p.disk.log.rejects(h.disk) && h.disk.peers().has(p.addr):
 		w.violate(copyRuns)

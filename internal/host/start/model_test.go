@@ -126,6 +126,7 @@ func newExplorer() *explorer {
 	}
 }
 
+// explore visits the states level by level. Each level has one more event than the one before.
 func explore(s scenario) *explorer {
 	x := newExplorer()
 	if s.volumes {
@@ -200,7 +201,7 @@ func (x *explorer) runHosts(queue []*world, from *world, byRounds bool) []*world
 		if !x.idle[w] {
 			w.round(s)
 		}
-		if w == *from {
+		if w == *from { // the hosts are idle
 			if v := x.outcome(w, 0); v != 0 {
 				x.fail(v, w)
 			}
@@ -246,7 +247,9 @@ func (x *explorer) remedy(w world) (next world, action string) {
 		next.violate(deadEnd)
 		return next, ""
 	}
+
 	next.elect()
+	// If there was intact data, a remedy must neither remove all of it nor lead to a second cluster beside it.
 	if next.settle(forward, x.idle); w.any(w.hasData) && ((next.exemption != 0 && next.exemption != joinedBlindly) || !next.any(next.hasData)) {
 		next.violation = dataAbandoned
 	}
@@ -261,6 +264,7 @@ func (x *explorer) fail(v violation, w world) {
 			steps = append(steps, o.String())
 		}
 		slices.Reverse(steps)
+
 		f := &failure{summary: fmt.Sprintf("%s, after: %s", v, strings.Join(steps, "; "))}
 		for n := 0; !w.ended() && n < maxRemedies; n++ {
 			var action string

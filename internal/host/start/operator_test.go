@@ -261,7 +261,7 @@ func (w *world) hasDisk(c clusterRef, member uint8) bool {
 }
 
 // recoverSurvivor recovers the member with the newest data, if the disks of a majority are lost. With
-// anyway, it is enough that all hosts run and there is no leader.
+// force, it is enough that there is no leader.
 func (w *world) recoverSurvivor(force bool) {
 	var best *host
 	for h := range w.all() {
@@ -269,12 +269,14 @@ func (w *world) recoverSurvivor(force bool) {
 			best = h
 		}
 	}
+
 	if best == nil || w.serving(best.disk.cluster) != nil {
 		return
 	}
 	if !force && best.disk.log.majority(func(s seat) bool { return w.hasDisk(best.disk.cluster, s.member) }) {
 		return
 	}
+
 	before := *w
 	if step := w.recover(best, true); step.Action != start.Recover {
 		*w = before

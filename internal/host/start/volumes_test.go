@@ -153,12 +153,14 @@ func (w *world) shareHost(h *host) {
 	if !w.hasCurrentData(h) {
 		return
 	}
+
 	e := w.local(&host{addr: maxAddress})
 	e.Settings.Consent = false
 	e.Discovery.URLs = e.Settings.PeerURLs
 	if start.Decide(e).Action != start.Found {
 		w.violate(needlessStep)
 	}
+
 	e.Record = w.recordOf(h)
 	e.Record.Unused = e.Record.DataDir
 	e.Record.InUse = h.phase == running
@@ -199,7 +201,7 @@ func (w *world) heal(h *host) {
 	h.ticket.joining = true
 }
 
-// leaderView is the daemon's. Every member that has a leader answers for it.
+// leaderView models the daemon's leaderView. Any member that has a leader can stand in for the leader.
 func (w *world) leaderView(leader *host, member uint8, c start.Commit) *start.LeaderView {
 	s := leader.disk.log.seatOf(member)
 	return &start.LeaderView{

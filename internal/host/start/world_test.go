@@ -122,6 +122,7 @@ type replica struct {
 	rejected [3]rejection
 }
 
+// A seat is one entry of the membership.
 type seat struct {
 	member          uint8 // 0: vacant
 	addr            address
@@ -188,6 +189,7 @@ func (w *world) addHost(a address) *host {
 	return &w.hosts[i]
 }
 
+// unusedAddress returns the address after the highest one that was ever used.
 func (w *world) unusedAddress() address { return address(bits.Len16(uint16(w.used | 1))) }
 
 func (w *world) addCluster(c cluster) clusterRef {

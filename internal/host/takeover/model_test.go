@@ -104,6 +104,7 @@ func TestDecide_allSmallClusters(t *testing.T) {
 				if len(refusals) > 0 {
 					t.Fatalf("%+v: a refusal while a voter is silent: %+v", w, refusals[0])
 				}
+				// The second round lets members react to the decisions of the first.
 				w.round(t, all[:started])
 				refusals = w.round(t, all[:started])
 			}

@@ -56,6 +56,7 @@ func FuzzMerge_damagedFile(tf *testing.F) {
 	f.MaxAlloc = 256 << 20
 	img := build(f, plan{entries: 2})
 	dir := f.TempDir()
+
 	f.Add([]byte{5, 0, 10, 1, 9, 0, 24, 0x80, 13, 0, 20, 4})
 	f.Add([]byte{17, 0, 8, 3, 21, 0, 28, 0x10, 25, 0, 90, 1, 29, 0, 16, 1})
 	f.Fuzz(func(t *testing.T, edits []byte) {
@@ -98,6 +99,7 @@ func FuzzMerge_damagedResponses(tf *testing.F) {
 		damaged := false
 		o.Mesh = &wire{handlers: map[uint64]mesh.Handler{1: func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
 			raw, err := peer.Call(ctx, 1, kindMerge, request)
+			// The bits of callMask select, cyclically, which responses are damaged.
 			if calls++; callMask>>(calls%8)&1 == 1 && len(raw) > 100 && calls < 100 {
 				raw = testfuzz.Edit(raw, len(raw), edits)
 				damaged = true

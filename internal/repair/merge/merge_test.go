@@ -64,6 +64,7 @@ func TestMerge_seededFaults(t *testing.T) {
 					files = append(files, injectFault(r, injectFault(r, injectFault(r, bytes.Clone(img.data)))))
 				}
 
+				// Try each member in turn until one recovers.
 				for i := range images {
 					own := (seed + i) % 3
 					state, err := restore(t, dir, Options{}, slices.Concat(files[own:], files[:own])...)
@@ -91,6 +92,7 @@ func TestMerge_seededFaults(t *testing.T) {
 	}
 }
 
+// expect checks that a merge of the files yields the state want.
 func expect(t *testing.T, name, want string, files ...[]byte) {
 	t.Helper()
 	if got, err := restore(t, t.TempDir(), Options{}, files...); err != nil || got != want {
@@ -123,6 +125,7 @@ func TestRecords_positionLeadsToAnotherPage(t *testing.T) {
 	leaf := pageOf(img.data, img.layout(t).leafPages("key")[0])
 	data := slices.Concat(leaf, make([]byte, 7*testPage), leaf)
 	first, _, _ := parse(data).element(0, asStored)
+	// Move the position of the first element by eight pages, to the second copy of the leaf.
 	data[boltfile.HeaderSize+5] ^= 8 * testPage >> 8
 	found := false
 	intact := parse(data).records(func(id, _ []byte) { found = found || &id[0] == &first[0] })
@@ -136,8 +139,10 @@ func TestMerge_alone(t *testing.T) {
 	f := img.layout(t)
 	dir := t.TempDir()
 	root := func(bucket string) int { return int(boltfile.BucketRoot(f.versions[0].buckets[bucket])) }
+
 	expect(t, "the branch of the keys", img.newest(), img.without(t, root("key")))
 	expect(t, "the branch of another bucket", img.newest(), img.without(t, root("still")))
+
 	data := bytes.Clone(img.data)
 	clear(data[:2*testPage])
 	expect(t, "both meta pages", img.newest(), data)
@@ -161,10 +166,12 @@ func TestMerge_alone(t *testing.T) {
 	if _, err := restore(t, dir, Options{Peers: []uint64{9}}, data); err == nil || !strings.Contains(err.Error(), "block 0") || !strings.Contains(err.Error(), "member 9 did not respond") {
 		t.Errorf("a lost leaf: %v", err)
 	}
+
 	check(os.WriteFile(filepath.Join(dir, "0.damaged"), img.without(t, keys[5]), 0o600))
 	if got, err := restore(t, dir, Options{}, data); err != nil || got != img.newest() {
 		t.Errorf("with a file that was set aside: %v", err)
 	}
+
 	for _, data := range [][]byte{nil, []byte("text"), make([]byte, 9000)} {
 		if _, err := restore(t, dir, Options{}, data); !errors.Is(err, ErrNoDigests) {
 			t.Errorf("%d bytes: %v", len(data), err)
@@ -248,19 +255,23 @@ func TestMerge_valueThatNobodyHas(t *testing.T) {
 	copies := f.block(0)
 	victim := copies[slices.IndexFunc(copies, func(s stored) bool { return len(s.record) > 300 })]
 	data[bytes.Index(data, victim.record)+200] ^= 1
+
 	state, err := restore(t, dir, Options{}, data, data)
 	if err != nil || strings.Count(state, missingText) != 1 || !img.had(state) {
 		t.Errorf("no placeholder: %v", err)
 	}
+
 	if _, err := restore(t, dir, Options{Needed: victim.id}, data); err == nil {
 		t.Error("a needed value got a placeholder")
 	}
+
 	gaveUp := func(id []byte, index uint64) bool { return bytes.Equal(id, victim.id) && index == 5 }
 	for name, files := range map[string][][]byte{"nobody": {data}, "this member": {img.data}, "a peer": {data, img.data}} {
 		if got, err := restore(t, t.TempDir(), Options{Needed: victim.id, GaveUp: gaveUp}, files...); err != nil || got != state {
 			t.Errorf("a value that was given up, and that %s has, got no placeholder: %v", name, err)
 		}
 	}
+
 	db := must(bbolt.Open(filepath.Join(dir, "0"), 0o600, &bbolt.Options{NoFreelistSync: true}))
 	check(db.Update(func(tx *bbolt.Tx) error {
 		store := must(kv.Open(db, tx, kv.Options{}))
@@ -271,6 +282,7 @@ func TestMerge_valueThatNobodyHas(t *testing.T) {
 	}))
 	lost := dump(db)
 	check(db.Close())
+
 	expect(t, "a lost value", lost, must(os.ReadFile(filepath.Join(dir, "0"))))
 	expect(t, "a lost value of which a copy turns up", lost, must(os.ReadFile(filepath.Join(dir, "0"))), img.data)
 

@@ -246,6 +246,7 @@ func (s *script) headers(id uint32, flags http2.Flags, fields []string) []byte {
 			_ = s.table.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // writing to a buffer cannot fail
 		}
 	}
+
 	block := s.block.Bytes()
 	switch cut := s.IntN(len(block) + 1); s.IntN(10) {
 	case 0:
@@ -254,7 +255,7 @@ func (s *script) headers(id uint32, flags http2.Flags, fields []string) []byte {
 		}
 	case 1:
 		flags |= http2.FlagHeadersPadded | http2.FlagHeadersPriority
-		block = slices.Concat([]byte{2, 0, 0, 0, 0, 9}, block, []byte{0, 0})
+		block = slices.Concat([]byte{2, 0, 0, 0, 0, 9}, block, []byte{0, 0}) // pad length, stream dependency, weight, block, padding
 	}
 	return rawFrame(http2.FrameHeaders, flags|http2.FlagHeadersEndHeaders, id, block...)
 }
@@ -344,6 +345,7 @@ func (s *script) data(c *scripted) []byte {
 	end := s.oneIn(4) || (c.method != talkMethod && !s.oneIn(4))
 	whole := !s.oneIn(5)
 
+	// Usually begin a new message if none is in progress. Methods other than Talk get a second one only rarely.
 	if len(c.unsent) == 0 && (c.sent == 0 || c.method == talkMethod || s.oneIn(4)) && !s.oneIn(15) {
 		name := pick(s, "empty", "echo", "echo", "echo", "fail", "big", "metadata", "wait", "sleep", "headers", "long")
 		if s.oneIn(50) {
@@ -382,6 +384,7 @@ func (s *script) data(c *scripted) []byte {
 	return s.dataFrames(c.id, b, end)
 }
 
+// dataFrames splits b into DATA frames of random sizes, some with padding. An empty b yields one frame.
 func (s *script) dataFrames(id uint32, b []byte, end bool) (frames []byte) {
 	for {
 		part := b[:min(len(b), pick(s, 3, 9000, maxFrame-10, maxFrame-10))]
@@ -421,7 +424,7 @@ func (s *script) odd(c *scripted) []byte {
 		b := s.headers(s.add(callMethod).id, 0, fieldsOf(callMethod, bad...))
 		if b[4]&byte(http2.FlagHeadersEndHeaders) == 0 { // grpc-go closes the connection if such a block continues
 			b = append(rawFrame(http2.FrameHeaders, http2.FlagHeadersEndHeaders, s.calls[len(s.calls)-1].id), s.block.Bytes()...)
-			b[2] = byte(s.block.Len())
+			b[2] = byte(s.block.Len()) // the low byte of the frame length
 		}
 		return append(b, s.open(false)...) // grpc-go's GOAWAY would not count the malformed stream
 	}

@@ -35,6 +35,7 @@ func dial(t testing.TB, f *fixture) *rawClient {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
+
 	w := &rawClient{Framer: http2.NewFramer(c, c), Conn: c, t: t}
 	w.table = hpack.NewEncoder(&w.block)
 	_, err = io.WriteString(c, http2.ClientPreface)
@@ -81,6 +82,7 @@ func (w *rawClient) awaitClose() (code http2.ErrCode) {
 	}
 }
 
+// errTimeout returns err if it is a network timeout, and otherwise an unrelated error.
 func errTimeout(err error) error {
 	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
 		return err
@@ -125,6 +127,7 @@ func TestFlood_endsConnection(t *testing.T) {
 
 			done := make(chan http2.ErrCode)
 			go func() { done <- w.awaitClose() }()
+			// Sample the number of running handlers until the connection closes.
 			for tick := time.NewTicker(time.Millisecond); ; {
 				select {
 				case code := <-done:
@@ -254,6 +257,7 @@ func TestPings_afterAnswers(t *testing.T) {
 			t.Fatal("a ping after a response was counted as too early")
 		}
 	}
+
 	for n := range maxStrikes + 1 {
 		now = now.Add(time.Second)
 		if g.tooEarly(now, false, true, policy) != (n == maxStrikes) {

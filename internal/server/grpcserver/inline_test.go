@@ -24,6 +24,7 @@ func TestInline_longHandler(t *testing.T) {
 		}
 		return m, nil
 	}}, nil)
+
 	c := f.client(t)
 	mustCall := func(payload string) {
 		t.Helper()
@@ -33,7 +34,9 @@ func TestInline_longHandler(t *testing.T) {
 			t.Errorf("call %q: %v", payload, err)
 		}
 	}
+
 	for range 3 {
+		// Make enough sequential calls for the next handler to run inline, even after a slow one.
 		for range slowPenalty + 2*inlineAfter {
 			mustCall("short")
 		}

@@ -285,6 +285,7 @@ func (t *twin) read() {
 
 const deadlineExceeded = "deadline exceeded"
 
+// note adds a frame to the view, and normalizes differences that clients cannot observe. The caller holds t.mu.
 func (t *twin) note(f http2.Frame) {
 	v := &t.view
 	id := f.Header().StreamID

@@ -71,6 +71,7 @@ func TestGoAway_betweenFrames(t *testing.T) {
 			t.Fatalf("seed %d: the GOAWAY was not sent", seed)
 		}
 
+		// Encode all frames except GOAWAY again. The result must equal the original bytes.
 		var reencoded bytes.Buffer
 		client := http2.NewFramer(&reencoded, &out.got)
 		goaways := 0

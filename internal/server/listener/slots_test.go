@@ -22,6 +22,7 @@ func TestSlots_evictByLackOfProgress(t *testing.T) {
 			go func() { _, _ = io.Copy(io.Discard, client) }()
 			return c, client
 		}
+
 		send := func(client net.Conn) {
 			_, err := client.Write([]byte{1})
 			must(t, err)
@@ -32,6 +33,7 @@ func TestSlots_evictByLackOfProgress(t *testing.T) {
 				t.Fatalf("expected to evict %s", description)
 			}
 		}
+
 		_, waitsForServer := accept(func(c *conn) { _, _ = c.Read(make([]byte, 1)) })
 		trickling, tricklingClient := accept(func(c *conn) { _, _ = io.Copy(io.Discard, c) })
 		send(waitsForServer)
@@ -60,6 +62,7 @@ func TestSlots_onlyTheFirstResponseRestartsTheTimeout(t *testing.T) {
 		c.progress = new(progress)
 		c.mux = &Mux{opts: Options{HandshakeTimeout: 10 * time.Second}}
 		must(t, c.SetDeadline(time.Now().Add(10*time.Second)))
+
 		for i, inTime := range []bool{true, true, false} {
 			time.Sleep(9 * time.Second)
 			if _, err := c.Write([]byte{1}); (err == nil) != inTime {

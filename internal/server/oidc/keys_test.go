@@ -52,6 +52,7 @@ func TestKeys_followRotation(t *testing.T) {
 func TestKeys_refetchesAreLimited(t *testing.T) {
 	b := newFixture(t)
 	unknown := newSigner(t, "")
+	// The requests span 2.5 fetch intervals, which allows three fetches.
 	for n := range 25 {
 		unknown.id = strings.Repeat("k", n+1)
 		b.wantRefused(unknown.sign(t, b.claims(nil)), noKey)
@@ -63,10 +64,12 @@ func TestKeys_refetchesAreLimited(t *testing.T) {
 func TestKeys_outage(t *testing.T) {
 	b := newFixture(t)
 	b.wantUser(b.token(nil), "app")
+
 	b.issuer.fail(http.StatusServiceUnavailable)
 	b.advance(fetchInterval)
 	b.wantRefused(newSigner(t, "unknown").sign(t, b.claims(nil)), "status 503")
 	b.wantUser(b.token(nil), "app") // the failed fetch has not emptied the cache
+
 	b.advance(keyLifetime)
 	for range 3 {
 		if !b.wantRefused(b.token(nil), "cannot fetch the issuer's keys").GetElsewhere() {
@@ -74,6 +77,7 @@ func TestKeys_outage(t *testing.T) {
 		}
 	}
 	b.issuer.wantRequests(t, "/keys", "/keys", "/keys")
+
 	b.issuer.publish(b.issuer.public())
 	b.advance(fetchInterval)
 	b.wantUser(b.token(nil), "app")
@@ -132,6 +136,7 @@ func TestKeys_oneRequestWaitsDuringOutage(t *testing.T) {
 	set := b.keySet(b.Ledger().LoginRule("app"))
 	b.issuer.fail(http.StatusBadGateway)
 	b.wantRefused(b.token(nil), "status 502")
+
 	b.advance(fetchInterval)
 	b.issuer.publish(b.issuer.public())
 	arrived, release := b.issuer.stall()
@@ -139,6 +144,7 @@ func TestKeys_oneRequestWaitsDuringOutage(t *testing.T) {
 	first.Go(func() { b.keys(t.Context(), set, false) })
 	<-arrived
 	b.wantRefused(b.token(nil), "status 502")
+
 	release()
 	first.Wait()
 	b.wantUser(b.token(nil), "app")
@@ -239,6 +245,7 @@ func TestFetch_memberCredentials(t *testing.T) {
 		}
 		return err
 	}
+
 	testkit.Must(t, fetch(creds.URL, foreign))
 	testkit.Must(t, os.WriteFile(creds.TokenFile, []byte(secret+"-2"), 0o600))
 	testkit.Must(t, fetch(creds.URL, ""))
@@ -249,6 +256,7 @@ func TestFetch_memberCredentials(t *testing.T) {
 	pkitest.WantError(t, fetch(creds.URL+"/below", i.ca), nil, "status 404")
 	i.wantRequests(t, "/keys?x", discoveryPath, "/keys", "/keys/below")
 	otherIssuer.wantRequests(t, "/keys")
+
 	i.handle("/keys", http.RedirectHandler(otherIssuer.url+"/keys", http.StatusTemporaryRedirect).ServeHTTP)
 	pkitest.WantError(t, fetch(creds.URL, i.ca), nil, "status 307")
 	i.wantRequests(t, "/keys Bearer "+secret+"-2")
@@ -259,6 +267,7 @@ func TestFetch_memberCredentials(t *testing.T) {
 		testkit.Must(t, os.WriteFile(creds.CAFile, []byte(ca), 0o600))
 		pkitest.WantError(t, fetch(creds.URL, i.ca), nil, reason)
 	}
+
 	testkit.Must(t, errors.Join(os.WriteFile(creds.CAFile, []byte(i.ca), 0o600), os.WriteFile(creds.TokenFile, []byte(secret+"\nline"), 0o600)))
 	pkitest.WantError(t, fetch(creds.URL, i.ca), nil, "Authorization")
 	testkit.Must(t, os.Remove(creds.TokenFile))

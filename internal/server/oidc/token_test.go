@@ -92,6 +92,7 @@ func TestLogin_badSignatures(t *testing.T) {
 	b.issuer.publish(b.issuer.public())
 	claims := b.claims(nil)
 	header := object{"kid": "rsa"}
+
 	der, err := x509.MarshalPKIXPublicKey(rsaKey().Public())
 	testkit.Must(t, err)
 	jwk, err := json.Marshal(b.issuer.public())
@@ -99,6 +100,7 @@ func TestLogin_badSignatures(t *testing.T) {
 	for _, secret := range [][]byte{der, jwk, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})} {
 		b.wantRefused(sign(t, jwt.SigningMethodHS256, secret, header, claims), symmetric)
 	}
+
 	for _, alg := range []any{"none", "None", "", nil, []string{"RS256"}} {
 		b.wantRefused(sign(t, jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, object{"alg": alg}, claims), symmetric)
 	}
@@ -157,6 +159,7 @@ func TestLogin_keyTypes(t *testing.T) {
 		keys = append(keys, s.public())
 	}
 	b.issuer.publish(keys...)
+
 	for _, s := range signers {
 		b.wantUser(s.sign(t, b.claims(nil)), "app")
 		b.wantUser(sign(t, s.method, s.key, nil, b.claims(nil)), "app") // without a key ID
@@ -216,6 +219,7 @@ func TestLogin_identifiesCaller(t *testing.T) {
 			"kubernetes.io": object{"pod": object{"name": pod}, "warnafter": n},
 		}), "app")
 	}
+
 	first := b.callers[0]
 	samePod := b.callers[1]
 	otherPod := b.callers[2]

@@ -133,6 +133,7 @@ func fragmented(t *testing.T) (path string) {
 	for i := uint64(0); i < 500 && err == nil; i++ {
 		err = Update(db, func(tx *bbolt.Tx) error {
 			b, _ := tx.CreateBucketIfNotExists([]byte("key"))
+			// Multiplying by a prime inserts the 500 keys in a scattered order.
 			return b.Put(binary.BigEndian.AppendUint64(nil, i*7919%500), make([]byte, i%7*100))
 		})
 	}

@@ -142,6 +142,7 @@ func TestLookup_neverDecreases(t *testing.T) {
 			h.write(1+rng.IntN(5), rng.Int64N(100), []int64{0, 0, 5, -5, 200, -200, year, -year, -2 * epoch}[rng.IntN(9)])
 		}
 		h.times(t)
+
 		var last int64
 		for second := int64(epoch); second < h.now; second += 37 {
 			if r := h.at(second); r.GetOutcome() == found {
@@ -233,6 +234,7 @@ func FuzzLoad(tf *testing.F) {
 		f.Add(key, value)
 		return nil
 	})
+
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		x := new(Index)
 		reloaded := new(Index)

@@ -108,6 +108,7 @@ func TestSaveSnapshot_pipesAndLinks(t *testing.T) {
 			content, _ := os.ReadFile(inDir(target))
 			got <- content
 		}
+		// A write to a FIFO blocks until it has a reader. A regular file can only be read afterwards.
 		if target == "pipe" {
 			go read()
 		}
