@@ -25,11 +25,11 @@ type accessService struct {
 
 // Check returns the user that the caller authenticates as.
 func (s *accessService) Check(ctx context.Context, _ *conclavepb.AccessCheckRequest) (*conclavepb.AccessCheckResponse, error) {
-	known, err := s.authn.authenticateLongLived(ctx)
+	authCtx, err := s.authn.authenticateLongLived(ctx)
 	if err != nil { // an invalid token; the call was accepted because Check is open to all
 		return nil, err
 	}
-	id := auth.FromContext(known)
+	id := auth.FromContext(authCtx)
 	if id == nil {
 		return &conclavepb.AccessCheckResponse{}, nil
 	}
@@ -45,34 +45,34 @@ func (s *accessService) Watches(context.Context, *conclavepb.AccessWatchesReques
 
 // Apply changes users and roles to match a file.
 func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequest) (*conclavepb.AccessApplyResponse, error) {
-	want, err := wanted.Parse(r.GetFile())
+	spec, err := wanted.Parse(r.GetFile())
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	if !s.authn.certificatesNameUsers() && want.NeedsCertificates() {
+	if !s.authn.certificatesNameUsers() && spec.NeedsCertificates() {
 		return nil, wanted.ErrRootCertificate
 	}
-	if !s.certificates.available() && len(want.LoginRules) > 0 {
+	if !s.certificates.available() && len(spec.LoginRules) > 0 {
 		return nil, status.Error(codes.FailedPrecondition, "login-rules require the built-in CA (--cluster-secret-file), which this member does not use")
 	}
-	prunesRules := want.HasLoginRules && r.GetPrune()
-	changesRules := len(want.LoginRules) > 0 || prunesRules
+	prunesRules := spec.HasLoginRules && r.GetPrune()
+	changesRules := len(spec.LoginRules) > 0 || prunesRules
 	if changesRules && s.certificates.available() {
 		if err := s.certificates.refuseAnonymous(ctx, conclavepb.Access_Apply_FullMethodName); err != nil {
 			return nil, err
 		}
 	}
-	for i, u := range want.Users {
+	for i, u := range spec.Users {
 		if u.PasswordFile == "" {
 			continue
 		}
-		if want.Users[i].Password = r.GetPasswords()[u.Name]; want.Users[i].Password == "" {
+		if spec.Users[i].Password = r.GetPasswords()[u.Name]; spec.Users[i].Password == "" {
 			return nil, status.Errorf(codes.InvalidArgument, "the request has no password for user %q, who has a password-file", u.Name)
 		}
 	}
 
 	ctx = s.audit.withStepRecords(ctx, r.GetFile())
-	steps, err := s.backend.Apply(ctx, want, r.GetPrune(), r.GetDryRun())
+	steps, err := s.backend.Apply(ctx, spec, r.GetPrune(), r.GetDryRun())
 	if errors.Is(err, wanted.ErrNoPasswordToKeep) {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}

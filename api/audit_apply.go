@@ -33,27 +33,27 @@ func (a *auditor) withStepRecords(ctx context.Context, file []byte) context.Cont
 	s.caller.AuthOff = !a.authn.backend.AuthView().Enabled()
 	a.identify(ctx, auth.FromContext(ctx), &s.caller)
 
-	return member.WithStepInterceptor(ctx, func(steps []wanted.Step, take func() ([]error, error)) ([]error, error) {
-		return s.record(ctx, steps, take)
+	return member.WithStepInterceptor(ctx, func(steps []wanted.Step, apply func() ([]error, error)) ([]error, error) {
+		return s.record(ctx, steps, apply)
 	})
 }
 
 // record takes the steps only if the log admits all their records. It also records failed steps, because one
 // that has timed out can still take effect.
-func (s *stepRecorder) record(ctx context.Context, steps []wanted.Step, take func() ([]error, error)) (each []error, err error) {
+func (s *stepRecorder) record(ctx context.Context, steps []wanted.Step, apply func() ([]error, error)) (stepErrs []error, err error) {
 	records, err := s.admit(ctx, steps)
 	if err == nil {
-		each, err = take()
+		stepErrs, err = apply()
 	}
 
 	for i, r := range records {
 		outcome := err
 		if outcome == nil {
-			outcome = each[i]
+			outcome = stepErrs[i]
 		}
 		s.finish(r, outcome)
 	}
-	return each, err
+	return stepErrs, err
 }
 
 // admit returns the records that the log has admitted. The caller must finish them, even after an error.

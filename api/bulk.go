@@ -49,10 +49,10 @@ func newBulk(o Options, authn authenticator) *bulk {
 func (b *bulk) admit(ctx context.Context, elements int) (budget.Hold, error) {
 	// Most elements are smaller than the estimate, so it must not rule out a request that runs alone.
 	size := min(int64(elements)*elementBytes, b.memory.Usage().Capacity/2)
-	limited, cancel := context.WithTimeout(ctx, b.timeout)
+	waitCtx, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
 	hold := b.memory.Hold(budget.Elements, b.authn.presumedClient(ctx))
-	switch err := hold.Grow(limited, size); {
+	switch err := hold.Grow(waitCtx, size); {
 	case err == nil:
 		return hold, nil
 	case ctx.Err() != nil:
@@ -132,9 +132,9 @@ func nextField(b []byte) (number protowire.Number, value, rest []byte) {
 
 // countElements counts the elements of an encoded message. It stops soon after most. Numbers in
 // lists are not counted: they take at most eight times their encoded length.
-func countElements(b []byte, d protoreflect.MessageDescriptor, most, depth int) (n int) {
+func countElements(b []byte, d protoreflect.MessageDescriptor, limit, depth int) (n int) {
 	fields := d.Fields()
-	for n <= most && depth <= protowire.DefaultRecursionLimit {
+	for n <= limit && depth <= protowire.DefaultRecursionLimit {
 		var number protowire.Number
 		var value []byte
 		if number, value, b = nextField(b); number == 0 {
@@ -143,7 +143,7 @@ func countElements(b []byte, d protoreflect.MessageDescriptor, most, depth int) 
 		switch f := fields.ByNumber(number); {
 		case f == nil:
 		case f.Message() != nil:
-			n += 1 + countElements(value, f.Message(), most-n-1, depth+1)
+			n += 1 + countElements(value, f.Message(), limit-n-1, depth+1)
 		case f.IsList():
 			n++
 		}
@@ -160,14 +160,14 @@ const (
 
 // tooManyOps applies checkTxn's limit on operations to an encoded transaction.
 func tooManyOps(txn []byte, allowed, depth int) bool {
-	var lists [fieldFailure + 1]int
+	var listLengths [fieldFailure + 1]int
 	longest := 0
 	for number, _, rest := nextField(txn); number != 0; number, _, rest = nextField(rest) {
 		if number > fieldFailure {
 			continue
 		}
-		lists[number]++
-		if longest = max(longest, lists[number]); longest > allowed || depth > protowire.DefaultRecursionLimit {
+		listLengths[number]++
+		if longest = max(longest, listLengths[number]); longest > allowed || depth > protowire.DefaultRecursionLimit {
 			return true
 		}
 	}
@@ -176,7 +176,7 @@ func tooManyOps(txn []byte, allowed, depth int) bool {
 		if number == fieldCompare || number > fieldFailure {
 			continue
 		}
-		for kind, nested, more := nextField(op); kind != 0; kind, nested, more = nextField(more) {
+		for kind, nested, opRest := nextField(op); kind != 0; kind, nested, opRest = nextField(opRest) {
 			if kind == fieldRequestTxn && tooManyOps(nested, allowed-longest, depth+1) {
 				return true
 			}

@@ -74,14 +74,14 @@ func (i authenticator) authorizeUnary(ctx context.Context, method string, req an
 // authenticateCall authenticates the caller of a call. For a method that is open to all, it
 // accepts an invalid token.
 func (i authenticator) authenticateCall(ctx context.Context, method string) (context.Context, error) {
-	known, err := i.authenticateLongLived(ctx)
+	authCtx, err := i.authenticateLongLived(ctx)
 	if err != nil && auth.OpenToAll(method) {
 		return ctx, nil
 	}
 	if err == nil {
-		err = i.requireUser(known, method)
+		err = i.requireUser(authCtx, method)
 	}
-	return known, err
+	return authCtx, err
 }
 
 // needsLogin reports whether authentication is the only access control for a caller: it has connected to a
@@ -128,11 +128,11 @@ func (i authenticator) authenticate(ctx context.Context) (context.Context, error
 	if err != nil || id == nil {
 		return ctx, err
 	}
-	known := auth.NewContext(ctx, id)
+	authCtx := auth.NewContext(ctx, id)
 	if i.needsLogin(ctx) { // a login's request must not gain the role root, which suspends its rule, while it waits
-		known = auth.WithUserRequired(known, func() bool { return hasToken(ctx) || i.certificateName(ctx) != "" })
+		authCtx = auth.WithUserRequired(authCtx, func() bool { return hasToken(ctx) || i.certificateName(ctx) != "" })
 	}
-	return known, nil
+	return authCtx, nil
 }
 
 func (i authenticator) identity(ctx context.Context) (*auth.Identity, error) {
@@ -158,10 +158,10 @@ func (i authenticator) certificateIdentity(ctx context.Context) *auth.Identity {
 	if len(chain) == 0 || i.certificateUser == nil {
 		return nil
 	}
-	user := i.certificateUser
+	userOf := i.certificateUser
 	cert := chain[0]
-	if name := user(cert); name != "" {
-		return v.Certify(name, func() string { return user(cert) })
+	if name := userOf(cert); name != "" {
+		return v.Certify(name, func() string { return userOf(cert) })
 	}
 	return nil
 }

@@ -23,13 +23,13 @@ func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, err
 	var parts mem.BufferSlice
 	var allocated int64
 
-	for rest := list.Kvs; ; {
-		part := &pb.RangeResponse{Kvs: firstPart(rest)}
-		rest = rest[len(part.Kvs):]
+	for remaining := list.Kvs; ; {
+		part := &pb.RangeResponse{Kvs: firstPart(remaining)}
+		remaining = remaining[len(part.Kvs):]
 		if len(parts) == 0 {
 			part.Header = list.Header
 		}
-		if len(rest) == 0 {
+		if len(remaining) == 0 {
 			part.More = list.More
 			part.Count = list.Count
 		}
@@ -48,7 +48,7 @@ func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, err
 			record.Value = nil
 		}
 
-		if len(rest) == 0 {
+		if len(remaining) == 0 {
 			memory.Shrink(allocated)
 			return append(parts, releasing(buf, memory)), nil
 		}

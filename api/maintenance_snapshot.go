@@ -64,14 +64,14 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 		srv.SetTrailer(metadata.Pairs(conclavepb.SnapshotUnconfirmedKey, "true"))
 	}
 
-	var taken atomic.Int64
+	var sent atomic.Int64
 	done := make(chan error, 1)
-	s.sending.Go(func() { done <- sendSnapshot(snap, srv, &taken) })
+	s.sending.Go(func() { done <- sendSnapshot(snap, srv, &sent) })
 
 	pace := s.pace
 	tick := time.Tick(pace.within)
-	end := time.After(pace.longest(snap.Size()))
-	for before := int64(0); ; {
+	deadline := time.After(pace.longest(snap.Size()))
+	for sentAtLastTick := int64(0); ; {
 		changed := s.authorizer.Changed()
 		// End the stream when its user loses the permission.
 		if err := auth.Reauthorize(s.authorizer.AuthView(), auth.FromContext(ctx), pb.Maintenance_Snapshot_FullMethodName, nil, nil); err != nil {
@@ -85,34 +85,34 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 			return err
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-end:
+		case <-deadline:
 			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot of %d bytes was not read within %v", snap.Size(), pace.longest(snap.Size()))
 		case <-tick:
 		}
 
-		now := taken.Load()
-		if now-before < pace.least {
-			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot was ended at byte %d of %d: the client took less than %d bytes in %v", now, snap.Size(), pace.least, pace.within)
+		sentNow := sent.Load()
+		if sentNow-sentAtLastTick < pace.least {
+			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot was ended at byte %d of %d: the client took less than %d bytes in %v", sentNow, snap.Size(), pace.least, pace.within)
 		}
-		before = now
+		sentAtLastTick = sentNow
 	}
 }
 
 // sendSnapshot sends a whole snapshot, and counts the bytes that the transport has taken.
-func sendSnapshot(snap member.Snapshot, srv pb.Maintenance_SnapshotServer, taken *atomic.Int64) error {
+func sendSnapshot(snap member.Snapshot, srv pb.Maintenance_SnapshotServer, sent *atomic.Int64) error {
 	sum := sha256.New()
 	buf := make([]byte, snapshotBlob) // both servers have encoded a message when Send returns
-	for rest := snap.Size(); rest > 0; {
-		blob := buf[:min(rest, snapshotBlob)]
+	for remaining := snap.Size(); remaining > 0; {
+		blob := buf[:min(remaining, snapshotBlob)]
 		if _, err := io.ReadFull(snap, blob); err != nil {
 			return snapshotError(err)
 		}
-		rest -= int64(len(blob))
+		remaining -= int64(len(blob))
 		sum.Write(blob)
-		if err := srv.Send(&pb.SnapshotResponse{RemainingBytes: uint64(rest), Blob: blob, Version: snap.Version()}); err != nil {
+		if err := srv.Send(&pb.SnapshotResponse{RemainingBytes: uint64(remaining), Blob: blob, Version: snap.Version()}); err != nil {
 			return err
 		}
-		taken.Add(int64(len(blob)))
+		sent.Add(int64(len(blob)))
 	}
 	return srv.Send(&pb.SnapshotResponse{Blob: sum.Sum(nil), Version: snap.Version()})
 }

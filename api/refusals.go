@@ -97,31 +97,31 @@ func newRefusals(o Options) *refusals {
 	return &refusals{total: total, log: o.Log, logged: make(map[refusedCaller]bool)}
 }
 
-func (r *refusals) add(ctx context.Context, now time.Time, who refusedCaller) {
-	r.total.WithLabelValues(string(who.resource)).Inc()
+func (r *refusals) add(ctx context.Context, now time.Time, refused refusedCaller) {
+	r.total.WithLabelValues(string(refused.resource)).Inc()
 
 	client, isClient := peer.FromContext(ctx)
-	if code, warns := refusalConditions[who.resource]; warns && isClient {
-		r.recent.Add(code, who.caller.Name, fair.Remote(client.Addr).Address())
+	if code, warns := refusalConditions[refused.resource]; warns && isClient {
+		r.recent.Add(code, refused.caller.Name, fair.Remote(client.Addr).Address())
 	}
 
-	if r.shouldLog(now, who) {
-		r.log.Warn().Stringer("client", who.caller).Str("remote-addr", remoteAddr(ctx)).
-			Str("resource", string(who.resource)).Msg("refused a client")
+	if r.shouldLog(now, refused) {
+		r.log.Warn().Stringer("client", refused.caller).Str("remote-addr", remoteAddr(ctx)).
+			Str("resource", string(refused.resource)).Msg("refused a client")
 	}
 }
 
-func (r *refusals) shouldLog(now time.Time, who refusedCaller) bool {
+func (r *refusals) shouldLog(now time.Time, refused refusedCaller) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now.Sub(r.since) >= refusalPeriod {
 		r.since = now
 		clear(r.logged)
 	}
-	if r.logged[who] || len(r.logged) >= refusalLines {
+	if r.logged[refused] || len(r.logged) >= refusalLines {
 		return false
 	}
-	r.logged[who] = true
+	r.logged[refused] = true
 	return true
 }
 
@@ -141,8 +141,8 @@ func (m *meter) failed(ctx context.Context, req any, err error) {
 	}
 }
 
-func (m *meter) countRefusal(ctx context.Context, who refusedCaller, key []byte) {
+func (m *meter) countRefusal(ctx context.Context, refused refusedCaller, key []byte) {
 	now := time.Now()
-	m.usage.Add(now, who.caller, key, shares.Counts{Refused: 1})
-	m.refusals.add(ctx, now, who)
+	m.usage.Add(now, refused.caller, key, shares.Counts{Refused: 1})
+	m.refusals.add(ctx, now, refused)
 }

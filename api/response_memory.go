@@ -51,29 +51,29 @@ func withResponseMemory[Q any, T proto.Message](ctx context.Context, s *accounti
 	if s == nil {
 		return call(ctx, request)
 	}
-	ctx, a := newResponseMemory(ctx, request)
+	ctx, memory := newResponseMemory(ctx, request)
 	if _, isRange := any(request).(*pb.RangeRequest); isRange && jsongateway.CallerOf(ctx) == nil {
-		a.Overlap(maxWholeList)
+		memory.Overlap(maxWholeList)
 	}
 
 	resp, err := call(ctx, request)
-	if err != nil || a.Bytes() < minCountedResponse {
-		a.Sent()
+	if err != nil || memory.Bytes() < minCountedResponse {
+		memory.Sent()
 		return resp, err
 	}
-	kept := *a
-	s.countUntilSent(ctx, resp, &kept)
+	retained := *memory
+	s.countUntilSent(ctx, resp, &retained)
 	return resp, nil
 }
 
 // newResponseMemory returns a context in which the member counts the memory of the response to a request.
 func newResponseMemory(ctx context.Context, request any) (context.Context, *member.ResponseMemory) {
-	ctx, a := member.WithResponseMemory(ctx)
-	a.To(request)
+	ctx, memory := member.WithResponseMemory(ctx)
+	memory.To(request)
 	if jsongateway.CallerOf(ctx) != nil {
-		a.Weigh(jsonWeight)
+		memory.Weigh(jsonWeight)
 	}
-	return ctx, a
+	return ctx, memory
 }
 
 // countUntilSent releases the memory of a unary call's response when the client has received it, or has gone.
@@ -116,12 +116,12 @@ func (s *accountingCodec) add(ctx context.Context, resp any, memory heldMemory) 
 func (s *accountingCodec) remove(v any) heldMemory {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := s.held[v]
-	if a != nil {
+	memory := s.held[v]
+	if memory != nil {
 		delete(s.held, v)
 		s.count.Add(-1)
 	}
-	return a
+	return memory
 }
 
 // Marshal encodes every message that the server sends.
@@ -129,28 +129,28 @@ func (s *accountingCodec) Marshal(v any) (mem.BufferSlice, error) {
 	if _, isMessage := v.(proto.Message); !isMessage || s.count.Load() == 0 {
 		return s.CodecV2.Marshal(v)
 	}
-	a := s.remove(v)
-	if a == nil {
+	memory := s.remove(v)
+	if memory == nil {
 		return s.CodecV2.Marshal(v)
 	}
 
 	m := v.(proto.Message)
 	size := proto.Size(m)
 	if list, ok := m.(*pb.RangeResponse); ok && size > maxWholeList {
-		return encodeList(list, a)
+		return encodeList(list, memory)
 	}
 
 	buf, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(responseBuffer(size), m)
 	if err != nil {
-		a.Sent()
+		memory.Sent()
 		return nil, err
 	}
-	a.Shrink(int64(cap(buf)))
+	memory.Shrink(int64(cap(buf)))
 	if mem.IsBelowBufferPoolingThreshold(cap(buf)) { // gRPC does not return a buffer as small as this
-		a.Sent()
+		memory.Sent()
 		return mem.BufferSlice{mem.SliceBuffer(buf)}, nil
 	}
-	return mem.BufferSlice{releasing(buf, a)}, nil
+	return mem.BufferSlice{releasing(buf, memory)}, nil
 }
 
 // releasing returns a buffer that releases memory when gRPC is done with it. The capacity of buf must be

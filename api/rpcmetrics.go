@@ -46,16 +46,16 @@ type methodMetrics struct {
 }
 
 func newRPCMetrics(reg prometheus.Registerer, handling bool) (*rpcMetrics, error) {
-	method := []string{"grpc_type", "grpc_service", "grpc_method"}
+	methodLabels := []string{"grpc_type", "grpc_service", "grpc_method"}
 	vec := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
 
 	m := &rpcMetrics{
-		started:     vec("grpc_server_started_total", "Total number of RPCs started on the server.", method...),
-		handled:     vec("grpc_server_handled_total", "Total number of RPCs completed on the server, regardless of success or failure.", append(method, "grpc_code")...),
-		msgReceived: vec("grpc_server_msg_received_total", "Total number of RPC stream messages received on the server.", method...),
-		msgSent:     vec("grpc_server_msg_sent_total", "Total number of gRPC stream messages sent by the server.", method...),
+		started:     vec("grpc_server_started_total", "Total number of RPCs started on the server.", methodLabels...),
+		handled:     vec("grpc_server_handled_total", "Total number of RPCs completed on the server, regardless of success or failure.", append(methodLabels, "grpc_code")...),
+		msgReceived: vec("grpc_server_msg_received_total", "Total number of RPC stream messages received on the server.", methodLabels...),
+		msgSent:     vec("grpc_server_msg_sent_total", "Total number of gRPC stream messages sent by the server.", methodLabels...),
 		clientRequests: vec("etcd_server_client_requests_total", "The total number of client requests per client version.",
 			"type", "client_api_version"),
 		requests: newRequestVec(), watches: newWatchTimes(), canceled: newCanceledVec(),
@@ -65,7 +65,7 @@ func newRPCMetrics(reg prometheus.Registerer, handling bool) (*rpcMetrics, error
 
 	if handling {
 		m.handling = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "grpc_server_handling_seconds",
-			Help: "Histogram of response latency (seconds) of gRPC that had been application-level handled by the server."}, method)
+			Help: "Histogram of response latency (seconds) of gRPC that had been application-level handled by the server."}, methodLabels)
 		if err := reg.Register(m.handling); err != nil {
 			return nil, err
 		}

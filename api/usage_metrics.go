@@ -33,27 +33,27 @@ type usageMetrics struct {
 	others shares.Counts                   // of callers while they had no series; never decreases
 }
 
-func (m *usageMetrics) Describe(to chan<- *prometheus.Desc) {
+func (m *usageMetrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{callerRequests, callerBytes, callerSeconds, limitEnforced} {
-		to <- d
+		ch <- d
 	}
 }
 
-func (m *usageMetrics) Collect(to chan<- prometheus.Metric) {
-	for caller, n := range m.callers() {
+func (m *usageMetrics) Collect(ch chan<- prometheus.Metric) {
+	for caller, counts := range m.callers() {
 		send := func(d *prometheus.Desc, value float64, labels ...string) {
-			to <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, value, append([]string{caller}, labels...)...)
+			ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, value, append([]string{caller}, labels...)...)
 		}
-		send(callerRequests, float64(n.Reads), "read")
-		send(callerRequests, float64(n.Writes), "write")
-		send(callerRequests, float64(n.Refused), "refused")
-		send(callerBytes, float64(n.BytesIn), "received")
-		send(callerBytes, float64(n.BytesOut), "sent")
-		send(callerSeconds, n.Took.Seconds())
+		send(callerRequests, float64(counts.Reads), "read")
+		send(callerRequests, float64(counts.Writes), "write")
+		send(callerRequests, float64(counts.Refused), "refused")
+		send(callerBytes, float64(counts.BytesIn), "received")
+		send(callerBytes, float64(counts.BytesOut), "sent")
+		send(callerSeconds, counts.Took.Seconds())
 	}
-	for limit, n := range m.limits() {
-		to <- prometheus.MustNewConstMetric(limitEnforced, prometheus.CounterValue, float64(n.delayed), limit, "delayed")
-		to <- prometheus.MustNewConstMetric(limitEnforced, prometheus.CounterValue, float64(n.refused), limit, "refused")
+	for limit, counts := range m.limits() {
+		ch <- prometheus.MustNewConstMetric(limitEnforced, prometheus.CounterValue, float64(counts.delayed), limit, "delayed")
+		ch <- prometheus.MustNewConstMetric(limitEnforced, prometheus.CounterValue, float64(counts.refused), limit, "refused")
 	}
 }
 
@@ -75,25 +75,25 @@ func (m *usageMetrics) callers() map[string]shares.Counts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	list, _ := m.meter.usage.Top()
-	shown := make(map[string]shares.Counts)
+	ranked, _ := m.meter.usage.Top()
+	byLabel := make(map[string]shares.Counts)
 	seen := make(map[shares.Caller]shares.Counts)
-	var all, own shares.Counts // own: what came since the last collection, and has a series of its own
-	for i, c := range list {
+	var all, labeledIncrease shares.Counts // own: what came since the last collection, and has a series of its own
+	for i, c := range ranked {
 		all = all.Plus(c.Counts)
 		seen[c.Of] = c.Counts
 		if i < labeledCallers && !c.Of.IsMember() {
 			label := callerLabel(c.Of.String())
-			shown[label] = shown[label].Plus(c.Counts) // long names may have the same label
-			own = own.Plus(c.Since(m.seen[c.Of]))
+			byLabel[label] = byLabel[label].Plus(c.Counts) // long names may have the same label
+			labeledIncrease = labeledIncrease.Plus(c.Since(m.seen[c.Of]))
 		}
 	}
 
-	m.others = m.others.Plus(all.Since(m.all).Since(own))
+	m.others = m.others.Plus(all.Since(m.all).Since(labeledIncrease))
 	m.all = all
 	m.seen = seen
-	shown["others"] = m.others
-	return shown
+	byLabel["others"] = m.others
+	return byLabel
 }
 
 // callerLabel bounds a name that clients choose.

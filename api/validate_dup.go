@@ -27,15 +27,15 @@ func (w *write) isPut() bool { return w.end == nil && !w.toEnd }
 // Each level merges the sorted writes of its operations. So besides the sorting, nesting costs
 // at most one comparison per write and level.
 func branchWrites(ops []*pb.RequestOp) ([]write, error) {
-	own := make([]write, 0, len(ops)) // without nested writes
+	direct := make([]write, 0, len(ops)) // without nested writes
 	var runs [][]write
 	for i, op := range ops {
 		switch u := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestPut:
-			own = append(own, write{key: u.RequestPut.GetKey(), op: i})
+			direct = append(direct, write{key: u.RequestPut.GetKey(), op: i})
 		case *pb.RequestOp_RequestDeleteRange:
 			if w, ok := deletedRange(u.RequestDeleteRange, i); ok {
-				own = append(own, w)
+				direct = append(direct, w)
 			}
 		case *pb.RequestOp_RequestTxn:
 			for _, branch := range [][]*pb.RequestOp{u.RequestTxn.GetSuccess(), u.RequestTxn.GetFailure()} {
@@ -51,12 +51,12 @@ func branchWrites(ops []*pb.RequestOp) ([]write, error) {
 		}
 	}
 
-	slices.SortFunc(own, func(a, b write) int { return order(&a, &b) })
-	ws := merge(mergeAll(runs), own)
-	if len(ws) > 1 && collide(ws) {
+	slices.SortFunc(direct, func(a, b write) int { return order(&a, &b) })
+	writes := merge(mergeAll(runs), direct)
+	if len(writes) > 1 && collide(writes) {
 		return nil, rpctypes.ErrGRPCDuplicateKey
 	}
-	return ws, nil
+	return writes, nil
 }
 
 // mergeAll merges sorted runs, pair by pair.
@@ -86,13 +86,13 @@ func merge(a, b []write) []write {
 	// finding its positions.
 	n := len(a)
 	a = append(a, b...)
-	for at := len(a) - 1; len(b) > 0; at-- {
+	for dst := len(a) - 1; len(b) > 0; dst-- {
 		last := &b[len(b)-1]
 		if n > 0 && order(&a[n-1], last) > 0 {
 			n--
-			a[at] = a[n]
+			a[dst] = a[n]
 		} else {
-			a[at] = *last
+			a[dst] = *last
 			b = b[:len(b)-1]
 		}
 	}
@@ -126,20 +126,20 @@ func deletedRange(r *pb.DeleteRangeRequest, op int) (write, bool) {
 // range that begins before the key and ends after it. For that it remembers two ranges: the one
 // that reaches furthest, and the furthest one of any other operation.
 func collide(ws []write) bool {
-	var far, other, put *write
+	var furthest, runnerUp, lastPut *write
 	for i := range ws {
 		w := &ws[i]
 		if !w.isPut() {
-			far, other = further(far, other, w)
+			furthest, runnerUp = further(furthest, runnerUp, w)
 			continue
 		}
-		if put != nil && put.op != w.op && bytes.Equal(put.key, w.key) {
+		if lastPut != nil && lastPut.op != w.op && bytes.Equal(lastPut.key, w.key) {
 			return true
 		}
-		if covers(far, w) || covers(other, w) {
+		if covers(furthest, w) || covers(runnerUp, w) {
 			return true
 		}
-		put = w
+		lastPut = w
 	}
 	return false
 }
@@ -158,17 +158,17 @@ func covers(r, w *write) bool {
 }
 
 // further updates the two ranges of different operations that reach furthest.
-func further(far, other, w *write) (*write, *write) {
+func further(furthest, runnerUp, w *write) (*write, *write) {
 	switch {
-	case far == nil || reaches(w, far):
-		if far != nil && far.op != w.op {
-			other = far
+	case furthest == nil || reaches(w, furthest):
+		if furthest != nil && furthest.op != w.op {
+			runnerUp = furthest
 		}
-		return w, other
-	case far.op != w.op && (other == nil || reaches(w, other)):
-		return far, w
+		return w, runnerUp
+	case furthest.op != w.op && (runnerUp == nil || reaches(w, runnerUp)):
+		return furthest, w
 	}
-	return far, other
+	return furthest, runnerUp
 }
 
 func reaches(a, b *write) bool {

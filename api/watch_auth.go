@@ -36,10 +36,10 @@ func newWatchAuthorizer(ctx context.Context, authn authenticator, audit *auditor
 func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, spec kv.Watch, account *watchAccount) error {
 	cost := int64(0)
 	if spec.Start >= 0 { // a negative start is refused for that reason, as in etcd
-		known, err := w.authorize(ctx, r)
+		authCtx, err := w.authorize(ctx, r)
 		if err == nil {
 			cost = watchCost(len(spec.Key) + len(spec.End))
-			err = account.add(known, cost)
+			err = account.add(authCtx, cost)
 		}
 		if err != nil {
 			if !mustRetry(ctx, r, err) {
@@ -47,7 +47,7 @@ func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, 
 			}
 			return err
 		}
-		ctx = known
+		ctx = authCtx
 	}
 
 	spec.Owner = auth.FromContext(ctx)
@@ -69,20 +69,20 @@ func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, 
 }
 
 // authorize authenticates the caller of a new watch, and authorizes the watch.
-func (w *watchAuthorizer) authorize(ctx context.Context, r *pb.WatchCreateRequest) (known context.Context, err error) {
+func (w *watchAuthorizer) authorize(ctx context.Context, r *pb.WatchCreateRequest) (authCtx context.Context, err error) {
 	record := w.audit.startRecord(pb.Watch_Watch_FullMethodName, r, time.Now())
-	known, err = w.authn.authenticateLongLived(ctx)
+	authCtx, err = w.authn.authenticateLongLived(ctx)
 	if err == nil {
-		err = w.authn.authorize(known, pb.Watch_Watch_FullMethodName, r)
+		err = w.authn.authorize(authCtx, pb.Watch_Watch_FullMethodName, r)
 	}
 	if err == nil {
-		err = record.ensureRecordable(known)
+		err = record.ensureRecordable(authCtx)
 	}
 	if err != nil {
-		w.authn.logDenial(auth.FromContext(known))
+		w.authn.logDenial(auth.FromContext(authCtx))
 	}
-	record.finish(known, nil, err, toGRPC(err))
-	return known, err
+	record.finish(authCtx, nil, err, toGRPC(err))
+	return authCtx, err
 }
 
 // reauthorize cancels the watches that are no longer allowed.
@@ -103,9 +103,9 @@ func (w *watchAuthorizer) reauthorize() {
 }
 
 // cancelWatch cancels a watch that is not allowed. mu is held.
-func (w *watchAuthorizer) cancelWatch(r kv.WatchReport, why error) {
+func (w *watchAuthorizer) cancelWatch(r kv.WatchReport, cause error) {
 	w.authn.logDenial(ownerOf(r))
-	w.updates.End(r.ID, why)
+	w.updates.End(r.ID, cause)
 }
 
 // ownerOf returns the user for whom a watch was created, nil for none.

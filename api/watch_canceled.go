@@ -110,11 +110,11 @@ func (l *watchLog) observe(ctx context.Context, s *kv.Stream) {
 	}
 	remote := remoteAddr(ctx)
 	s.OnChange(func(r kv.WatchReport) {
-		what := "a watch has caught up"
+		msg := "a watch has caught up"
 		if r.State == kv.WatchBehind {
-			what = "a watch fell behind: its client reads slowly, or there was a burst of writes"
+			msg = "a watch fell behind: its client reads slowly, or there was a burst of writes"
 		}
-		withRange(l.changed.Line(), r).Int64("lag", r.Lag).Str("remote-addr", remote).Msg(what)
+		withRange(l.changed.Line(), r).Int64("lag", r.Lag).Str("remote-addr", remote).Msg(msg)
 	})
 }
 
@@ -151,11 +151,11 @@ func shortened(name string) string {
 // cancelAll counts and logs the end of all watches of a stream that the server ends.
 func (w *watchStream) cancelAll(ctx context.Context, err error) {
 	var cause cancelCause
-	switch why := context.Cause(ctx); {
-	case errors.Is(err, kv.ErrClosed), errors.Is(why, rpctypes.ErrGRPCStopped):
+	switch ctxCause := context.Cause(ctx); {
+	case errors.Is(err, kv.ErrClosed), errors.Is(ctxCause, rpctypes.ErrGRPCStopped):
 		cause = causeStopped
 		err = nil
-	case errors.Is(why, rpctypes.ErrGRPCNoLeader):
+	case errors.Is(ctxCause, rpctypes.ErrGRPCNoLeader):
 		cause = causeNoLeader
 		err = nil
 	case w.mux.CertificateInvalid(ctx):

@@ -20,10 +20,10 @@ type watchFeed struct {
 // the two channels is closed first; they may be nil.
 func (f *watchFeed) next(ctx context.Context, changed, halfClosed <-chan struct{}) (u kv.Update, ok bool, err error) {
 	for interrupted := false; !interrupted && ctx.Err() == nil; {
-		var round <-chan time.Time
-		if d := f.throttle.delay(f.updates.Ready(), time.Now()); d > 0 {
+		var nextRound <-chan time.Time
+		if delay := f.throttle.delay(f.updates.Ready(), time.Now()); delay > 0 {
 			f.updates.Linger(true)
-			round = time.After(d)
+			nextRound = time.After(delay)
 		} else if u, ok, err = f.updates.Next(); ok || err != nil {
 			f.throttle.observe(len(u.Events))
 			return u, ok, err
@@ -36,7 +36,7 @@ func (f *watchFeed) next(ctx context.Context, changed, halfClosed <-chan struct{
 		}
 		select {
 		case <-f.updates.Wake():
-		case <-round:
+		case <-nextRound:
 		case <-f.progress:
 			f.updates.Notify()
 		case <-changed:
@@ -45,7 +45,7 @@ func (f *watchFeed) next(ctx context.Context, changed, halfClosed <-chan struct{
 			interrupted = true
 		case <-ctx.Done():
 		}
-		if round != nil {
+		if nextRound != nil {
 			f.updates.Linger(false)
 		}
 	}
@@ -96,7 +96,7 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 		return 0
 	}
 
-	due := c.due
+	scheduled := c.due
 	c.due = time.Time{}
 	if ready < throttleWatches {
 		return 0
@@ -106,14 +106,14 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 		return next.Sub(now)
 	}
 
-	if !due.IsZero() {
-		late := min(max(0, now.Sub(due)-timerSlack), maxLate)
+	if !scheduled.IsZero() {
+		late := min(max(0, now.Sub(scheduled)-timerSlack), maxLate)
 		c.late += (late - c.late) / lateRounds
 	}
 
 	c.began = now
 	c.left = ready - 1
-	c.waited = !due.IsZero()
+	c.waited = !scheduled.IsZero()
 	c.free = max(0, c.free-1)
 	return 0
 }

@@ -90,15 +90,15 @@ type link struct {
 // parseLine parses a line without its newline. ok is false if the line is not a record. An edited record
 // is one, but not sound.
 func parseLine(line []byte) (l link, ok bool) {
-	at := len(line) - (tail - 1)
-	if at <= 0 || !bytes.HasPrefix(line[at:], []byte(hashMark)) || !bytes.HasSuffix(line, []byte(`"}`)) {
+	hashedEnd := len(line) - (tail - 1)
+	if hashedEnd <= 0 || !bytes.HasPrefix(line[hashedEnd:], []byte(hashMark)) || !bytes.HasSuffix(line, []byte(`"}`)) {
 		return l, false
 	}
 	if json.Unmarshal(line, &l) != nil || l.Seq == 0 || !unhex(&l.prev, []byte(l.Prev)) {
 		return l, false
 	}
-	from := at + len(hashMark)
-	if !unhex(&l.hash, line[from:from+2*sha256.Size]) {
+	hashStart := hashedEnd + len(hashMark)
+	if !unhex(&l.hash, line[hashStart:hashStart+2*sha256.Size]) {
 		return l, false
 	}
 
@@ -107,7 +107,7 @@ func parseLine(line []byte) (l link, ok bool) {
 	writer, _, _ := bytes.Cut(rest, []byte(`"`))
 	l.Member = string(writer)
 
-	l.sound = sha256.Sum256(line[:at]) == l.hash
+	l.sound = sha256.Sum256(line[:hashedEnd]) == l.hash
 	return l, true
 }
 

@@ -132,69 +132,69 @@ func (s *search) endOffset(f io.ReaderAt, size int64) int64 {
 
 // firstFrom returns the first record that begins at an offset or later, and where. Its
 // number is 0 if there is none.
-func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, at int64) {
+func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, offset int64) {
 	if from >= size {
 		return r, size
 	}
 
-	skip := max(0, from-1) // a line that begins at from has its newline before it
-	b := bufio.NewReader(io.NewSectionReader(f, skip, min(size-skip, 2*lookBack)))
-	at = skip
+	start := max(0, from-1) // a line that begins at from has its newline before it
+	reader := bufio.NewReader(io.NewSectionReader(f, start, min(size-start, 2*lookBack)))
+	offset = start
 	if from > 0 {
-		cut, err := b.ReadBytes('\n')
+		partial, err := reader.ReadBytes('\n')
 		if err != nil {
 			return r, size
 		}
-		at += int64(len(cut))
+		offset += int64(len(partial))
 	}
 
 	for { // a crash leaves lines that are cut
-		line, err := b.ReadBytes('\n')
+		line, err := reader.ReadBytes('\n')
 		if err != nil {
 			return foundRecord{}, size
 		}
 		if json.Unmarshal(line, &r) == nil && r.Seq > 0 {
-			return r, at
+			return r, offset
 		}
 		r = foundRecord{}
-		at += int64(len(line))
+		offset += int64(len(line))
 	}
 }
 
 // back reads the lines before an offset, the last one first.
 func (s *search) back(f io.ReaderAt, end int64) error {
-	var rest []byte // the end of a line that begins further up
+	var unparsed []byte // the end of a line that begins further up
 	for end > 0 && !s.over {
 		if err := s.ctx.Err(); err != nil {
 			return err
 		}
 
 		n := min(end, searchBlock)
-		if s.left -= n; s.left < 0 || len(rest) > lookBack {
+		if s.left -= n; s.left < 0 || len(unparsed) > lookBack {
 			s.over = true
 			s.more = true
 			return nil
 		}
 
 		end -= n
-		block := make([]byte, n, n+int64(len(rest)))
+		block := make([]byte, n, n+int64(len(unparsed)))
 		if _, err := f.ReadAt(block, end); err != nil {
 			return err
 		}
-		rest = append(block, rest...)
+		unparsed = append(block, unparsed...)
 
 		for !s.over {
-			i := bytes.LastIndexByte(rest, '\n')
+			i := bytes.LastIndexByte(unparsed, '\n')
 			if i < 0 {
 				break
 			}
-			s.addIfMatching(rest[i+1:])
-			rest = rest[:i]
+			s.addIfMatching(unparsed[i+1:])
+			unparsed = unparsed[:i]
 		}
 	}
 
 	if !s.over {
-		s.addIfMatching(rest)
+		s.addIfMatching(unparsed)
 	}
 	return nil
 }
@@ -251,8 +251,8 @@ func (s *search) matches(r *foundRecord) bool {
 	if len(s.Key) == 0 {
 		return true
 	}
-	about := foundRange{s.Key, s.End}
-	return about.meets(r.foundRange) || slices.ContainsFunc(r.Ops, about.meets)
+	queried := foundRange{s.Key, s.End}
+	return queried.meets(r.foundRange) || slices.ContainsFunc(r.Ops, queried.meets)
 }
 
 // meets reports whether two ranges have a key in common.

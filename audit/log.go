@@ -83,28 +83,28 @@ type Log struct {
 
 // Open continues the log in an output, or starts a new one. Its error names --audit-log.
 func Open(o Options) (*Log, error) {
-	s, found, err := openSink(o)
+	s, logEnd, err := openSink(o)
 	if err != nil {
 		return nil, fmt.Errorf("--audit-log %q: %w", o.Output, err)
 	}
 
 	l := &Log{
 		level: o.Level, failClosed: o.FailClosed, queue: newQueue(), sink: &timeoutSink{sink: s, timeout: stallTimeout}, log: o.Log,
-		chain: chain{Head: found.Head, member: fmt.Sprintf("%x", o.Member)}, stop: make(chan struct{}),
+		chain: chain{Head: logEnd.Head, member: fmt.Sprintf("%x", o.Member)}, stop: make(chan struct{}),
 		output: o.Output, searching: make(chan struct{}, 1),
 	}
 	if f, ok := s.(*fileSink); ok {
 		l.files = f.File
 	}
 
-	if o.Anchored.Seq > found.Seq {
+	if o.Anchored.Seq > logEnd.Seq {
 		l.chain.Head = o.Anchored
-		if found.named {
-			o.Log.Warn().Uint64("last", found.Seq).Uint64("remembered", o.Anchored.Seq).
+		if logEnd.named {
+			o.Log.Warn().Uint64("last", logEnd.Seq).Uint64("remembered", o.Anchored.Seq).
 				Msg("the audit log ends before the record anchored in the cluster: it was truncated, or is a new file; continuing after the anchored record")
 		}
 	}
-	if found.torn {
+	if logEnd.torn {
 		l.line = append(l.line, '\n')
 		o.Log.Warn().Msg("the last line of the audit log is incomplete, probably after a crash; continuing on a new line")
 	}
@@ -248,25 +248,25 @@ func (l *Log) drain() {
 	var dropped uint64
 	l.records, dropped = l.queue.drain(l.records)
 
-	n := uint64(0)
+	buffered := uint64(0)
 	if dropped > 0 {
 		l.line = l.chain.event(l.line, time.Now(), eventDropped, Fact{"records", int64(dropped)})
-		n++
+		buffered++
 	}
 
 	for i := range l.records {
 		l.line = l.chain.record(l.line, &l.records[i])
-		n++
+		buffered++
 		if len(l.line) >= chunk {
-			if !l.persist(n) {
+			if !l.persist(buffered) {
 				l.queue.lose(uint64(len(l.records) - i - 1))
 				return
 			}
-			n = 0
+			buffered = 0
 		}
 	}
 
-	if l.persist(n) {
+	if l.persist(buffered) {
 		l.queue.settle()
 	}
 }

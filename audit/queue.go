@@ -61,13 +61,13 @@ func (q *queue) add(r *Record) {
 
 	q.mu.Lock()
 	q.offered++
-	kept := r.reserved > 0
-	if kept {
+	hasReservation := r.reserved > 0
+	if hasReservation {
 		q.reserved--
 		q.kept -= r.reserved
 	}
 
-	if q.closed || (!kept && q.full(weight)) {
+	if q.closed || (!hasReservation && q.full(weight)) {
 		q.dropped++
 		q.lost++
 		q.mu.Unlock()
@@ -76,10 +76,10 @@ func (q *queue) add(r *Record) {
 
 	q.list = append(q.list, *r)
 	q.bytes += weight
-	first := len(q.list) == 1
+	wasEmpty := len(q.list) == 1
 	q.mu.Unlock()
 
-	if first {
+	if wasEmpty {
 		wait.Signal(q.ready)
 	}
 }
@@ -91,8 +91,8 @@ func (q *queue) reservePlace(ctx context.Context, r *Record) error {
 
 	var timeout <-chan time.Time
 	for {
-		room, err := q.tryReserve(weight)
-		if room == nil {
+		spaceFreed, err := q.tryReserve(weight)
+		if spaceFreed == nil {
 			if err == nil {
 				r.reserved = weight
 			}
@@ -103,7 +103,7 @@ func (q *queue) reservePlace(ctx context.Context, r *Record) error {
 			timeout = time.After(stallTimeout)
 		}
 		select {
-		case <-room:
+		case <-spaceFreed:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-timeout:
@@ -114,7 +114,7 @@ func (q *queue) reservePlace(ctx context.Context, r *Record) error {
 
 // tryReserve reserves room. If there is none, it returns a channel that is closed when there may be
 // some.
-func (q *queue) tryReserve(weight int64) (room <-chan struct{}, err error) {
+func (q *queue) tryReserve(weight int64) (spaceFreed <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -132,14 +132,14 @@ func (q *queue) tryReserve(weight int64) (room <-chan struct{}, err error) {
 }
 
 // drain returns the queued records, and gives the queue the writer's previous list for new ones.
-func (q *queue) drain(used []Record) (list []Record, dropped uint64) {
-	clear(used) // lets go of keys
-	if used = used[:0]; cap(used) > keepRecords {
-		used = nil
+func (q *queue) drain(recycled []Record) (list []Record, dropped uint64) {
+	clear(recycled) // lets go of keys
+	if recycled = recycled[:0]; cap(recycled) > keepRecords {
+		recycled = nil
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	list, q.list, q.bytes = q.list, used, 0
+	list, q.list, q.bytes = q.list, recycled, 0
 	dropped, q.dropped = q.dropped, 0
 	q.taken = q.offered
 	q.makeRoom()

@@ -143,22 +143,22 @@ func endOf(name string, file *logging.File) (end, error) {
 // lastRecord finds the last record in the end of a file. It ignores a cut line after it.
 func lastRecord(raw []byte) (end, error) {
 	e := end{named: true}
-	whole := raw[:bytes.LastIndexByte(raw, '\n')+1]
-	e.torn = len(whole) < len(raw)
+	complete := raw[:bytes.LastIndexByte(raw, '\n')+1]
+	e.torn = len(complete) < len(raw)
 
-	for rest := whole; len(rest) > 0; {
-		rest = rest[:len(rest)-1]
-		from := bytes.LastIndexByte(rest, '\n') + 1
-		if l, ok := parseLine(rest[from:]); ok {
+	for unparsed := complete; len(unparsed) > 0; {
+		unparsed = unparsed[:len(unparsed)-1]
+		start := bytes.LastIndexByte(unparsed, '\n') + 1
+		if l, ok := parseLine(unparsed[start:]); ok {
 			e.Head = Head{Seq: l.Seq, Hash: l.hash}
 			return e, nil
 		}
-		rest = rest[:from]
+		unparsed = unparsed[:start]
 	}
 
 	// Only the first record can be torn without a record before it. A crash may leave zeros.
-	begin := bytes.Trim(raw, "\x00")
-	if len(whole) > 0 || !bytes.HasPrefix([]byte(lineStart), begin[:min(len(begin), len(lineStart))]) {
+	fragment := bytes.Trim(raw, "\x00")
+	if len(complete) > 0 || !bytes.HasPrefix([]byte(lineStart), fragment[:min(len(fragment), len(lineStart))]) {
 		return e, errForeign
 	}
 	return e, nil
@@ -179,15 +179,15 @@ func readEnd(name string) ([]byte, error) {
 		return io.ReadAll(f)
 	}
 
-	var kept []byte
+	var window []byte
 	buf := make([]byte, lookBack)
 	for {
 		n, err := io.ReadFull(f, buf)
-		kept = append(kept, buf[:n]...)
-		kept = kept[max(0, len(kept)-lookBack):]
+		window = append(window, buf[:n]...)
+		window = window[max(0, len(window)-lookBack):]
 		switch {
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return kept, nil
+			return window, nil
 		case err != nil:
 			return nil, err
 		}

@@ -65,7 +65,7 @@ type anchor struct {
 
 // loadAnchors gets the anchors of a member, at its first record.
 func (v *Verifier) loadAnchors(member string) error {
-	if _, asked := v.newest[member]; asked || v.Anchors == nil {
+	if _, loaded := v.newest[member]; loaded || v.Anchors == nil {
 		return nil
 	}
 
@@ -95,7 +95,7 @@ func (v *Verifier) Read(name string, r io.Reader) error {
 	v.line = 0
 	lines := bufio.NewReaderSize(r, 64<<10)
 	for {
-		line, whole, err := readLine(lines)
+		line, complete, err := readLine(lines)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("read %s: %w", name, err)
 		}
@@ -103,7 +103,7 @@ func (v *Verifier) Read(name string, r io.Reader) error {
 			return nil
 		}
 		v.line++
-		if err := v.check(line, whole); err != nil {
+		if err := v.check(line, complete); err != nil {
 			return err
 		}
 	}
@@ -135,19 +135,19 @@ func (v *Verifier) problem(format string, args ...any) {
 }
 
 // check checks one line. It returns only errors of Anchors.
-func (v *Verifier) check(line []byte, whole bool) error {
+func (v *Verifier) check(line []byte, complete bool) error {
 	l := link{}
 	ok := false
-	if whole {
+	if complete {
 		l, ok = parseLine(line)
 	}
 	if !ok {
 		v.reportCut()
-		what := "not a valid record: the line was edited or inserted"
-		if !whole {
-			what = cutLine
+		description := "not a valid record: the line was edited or inserted"
+		if !complete {
+			description = cutLine
 		}
-		v.cut = &Problem{v.file, v.line, what}
+		v.cut = &Problem{v.file, v.line, description}
 		return nil
 	}
 

@@ -63,11 +63,11 @@ func (v *View) loadRole(k, value []byte) error {
 		return err
 	}
 	r := &Role{name: string(k), perms: m.GetKeyPermission(), grant: grantOf(m.GetKeyPermission())}
-	own, err := ownFields(m.ProtoReflect().GetUnknown())
+	extra, err := ownFields(m.ProtoReflect().GetUnknown())
 	if err != nil {
 		return err
 	}
-	r.changed = v.at(own, fieldChanged)
+	r.changed = v.at(extra, fieldChanged)
 	r.privileges, err = conclavepb.RightsOf(&m)
 	v.roles.Set(r.name, r)
 	return err
@@ -80,9 +80,9 @@ func (v *View) loadUser(k, value []byte) error {
 	}
 	u := &User{name: string(k), password: m.GetPassword(), roles: m.GetRoles(), options: m.GetOptions()}
 	slices.Sort(u.roles)
-	own, err := ownFields(m.ProtoReflect().GetUnknown())
-	u.changed = v.at(own, fieldChanged)
-	u.credential = v.at(own, fieldCredential)
+	extra, err := ownFields(m.ProtoReflect().GetUnknown())
+	u.changed = v.at(extra, fieldChanged)
+	u.credential = v.at(extra, fieldCredential)
 	v.derive(u)
 	v.setUser(u)
 	return err
@@ -90,8 +90,8 @@ func (v *View) loadUser(k, value []byte) error {
 
 // at returns the revision in an additional field. A record from etcd lacks the field: its
 // revision may be any up to the newest, which is returned.
-func (v *View) at(own map[protowire.Number]uint64, field protowire.Number) uint64 {
-	if n, ok := own[field]; ok {
+func (v *View) at(extra map[protowire.Number]uint64, field protowire.Number) uint64 {
+	if n, ok := extra[field]; ok {
 		return n
 	}
 	return v.revision
@@ -113,7 +113,7 @@ func (s *Store) loadToken(k, value []byte) error {
 
 // ownFields returns the additional fields of a record that are numbers.
 func ownFields(unknown []byte) (map[protowire.Number]uint64, error) {
-	own := make(map[protowire.Number]uint64)
+	fields := make(map[protowire.Number]uint64)
 	for b := unknown; len(b) > 0; {
 		field, kind, n := protowire.ConsumeTag(b)
 		if n < 0 {
@@ -124,9 +124,9 @@ func ownFields(unknown []byte) (map[protowire.Number]uint64, error) {
 			return nil, protowire.ParseError(n)
 		}
 		if kind == protowire.VarintType {
-			own[field], _ = protowire.ConsumeVarint(b)
+			fields[field], _ = protowire.ConsumeVarint(b)
 		}
 		b = b[n:]
 	}
-	return own, nil
+	return fields, nil
 }

@@ -63,8 +63,8 @@ func (s *Store) IssueToken(h TokenHash, t Token, credential uint64, now int64) e
 		return ErrOldRevision
 	}
 	s.sweep(now)
-	if of := s.tokensOf[t.User]; len(of) >= maxUserTokens {
-		s.dropToken(slices.MinFunc(of, s.soonest))
+	if userTokens := s.tokensOf[t.User]; len(userTokens) >= maxUserTokens {
+		s.dropToken(slices.MinFunc(userTokens, s.soonest))
 	}
 	s.putToken(h, t)
 	s.tokensOf[t.User] = append(s.tokensOf[t.User], h)
@@ -120,9 +120,9 @@ func (s *Store) dropToken(h TokenHash) {
 	t, _ := s.Current().Token(h)
 	delete(s.shard(h), h)
 	s.changes.tokens[h] = nil
-	of := slices.DeleteFunc(s.tokensOf[t.User], func(o TokenHash) bool { return o == h })
-	s.tokensOf[t.User] = of
-	if len(of) == 0 {
+	remaining := slices.DeleteFunc(s.tokensOf[t.User], func(o TokenHash) bool { return o == h })
+	s.tokensOf[t.User] = remaining
+	if len(remaining) == 0 {
 		delete(s.tokensOf, t.User)
 	}
 }

@@ -92,34 +92,34 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 
 	// This process keeps the reading end too. A small backup fits into the pipe's buffer, so only
 	// what is left in there shows whether the command has read it.
-	input, feed, err := os.Pipe()
+	pipeReader, pipeWriter, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	defer input.Close()
+	defer pipeReader.Close()
 
 	var feeder sync.WaitGroup
 	defer feeder.Wait()
-	defer feed.Close()
+	defer pipeWriter.Close()
 	feeder.Go(func() {
-		if _, err := io.Copy(feed, from); err != nil {
+		if _, err := io.Copy(pipeWriter, from); err != nil {
 			cancel(err) // without an end of file, which would pass for a complete backup
 			return
 		}
-		_ = feed.Close() // a pipe has nothing to flush
+		_ = pipeWriter.Close() // a pipe has nothing to flush
 	})
 
-	said := &outputTail{}
-	cmd.Stdin = input
-	cmd.Stdout = said
-	cmd.Stderr = said
+	output := &outputTail{}
+	cmd.Stdin = pipeReader
+	cmd.Stdout = output
+	cmd.Stderr = output
 	if err := cmd.Run(); err != nil {
-		return caused(ctx, fmt.Errorf("the command failed: %w: %s", err, said))
+		return caused(ctx, fmt.Errorf("the command failed: %w: %s", err, output))
 	}
 
-	defer context.AfterFunc(ctx, func() { feed.Close() })()
-	if _, err := input.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("the command exited with status 0 but did not read everything from its standard input: %s", said)
+	defer context.AfterFunc(ctx, func() { pipeWriter.Close() })()
+	if _, err := pipeReader.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		return fmt.Errorf("the command exited with status 0 but did not read everything from its standard input: %s", output)
 	}
 	return context.Cause(ctx)
 }

@@ -145,12 +145,12 @@ func write(ctx context.Context, path string, from io.Reader) error {
 
 // compare reads a stored backup, and compares its hash with that of what was sent.
 func compare(stored io.Reader, sent hash.Hash) error {
-	have := sha256.New()
-	if _, err := io.Copy(have, stored); err != nil {
+	storedHash := sha256.New()
+	if _, err := io.Copy(storedHash, stored); err != nil {
 		return fmt.Errorf("read the backup back: %w", err)
 	}
-	if want := sent.Sum(nil); string(have.Sum(nil)) != string(want) {
-		return fmt.Errorf("the stored backup differs from what was sent: its SHA-256 is %x, expected %x; check the disk or the server", have.Sum(nil), want)
+	if want := sent.Sum(nil); string(storedHash.Sum(nil)) != string(want) {
+		return fmt.Errorf("the stored backup differs from what was sent: its SHA-256 is %x, expected %x; check the disk or the server", storedHash.Sum(nil), want)
 	}
 	return nil
 }

@@ -37,28 +37,28 @@ func readFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	pipe := info.Mode()&os.ModeNamedPipe != 0
-	begun := time.Now()
-	_ = f.SetReadDeadline(begun.Add(pipeWait)) // regular files have none, and macOS returns EAGAIN instead
+	isPipe := info.Mode()&os.ModeNamedPipe != 0
+	start := time.Now()
+	_ = f.SetReadDeadline(start.Add(pipeWait)) // regular files have none, and macOS returns EAGAIN instead
 
 	var content bytes.Buffer
 	for limited := io.LimitReader(f, maxFile+1); ; time.Sleep(10 * time.Millisecond) {
 		_, err := content.ReadFrom(limited)
-		earlier, known := piped.Load(path)
+		cached, isCached := piped.Load(path)
 		switch {
-		case errors.Is(err, syscall.EAGAIN) && time.Since(begun) < pipeWait:
+		case errors.Is(err, syscall.EAGAIN) && time.Since(start) < pipeWait:
 		case err != nil:
 			return nil, err
 		case content.Len() > maxFile:
 			return nil, textfile.Naming(fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20), content.Bytes()[:textfile.HeadSize])
-		case !pipe:
+		case !isPipe:
 			return content.Bytes(), nil
 		case content.Len() > 0:
 			piped.Store(path, content.Bytes())
 			return content.Bytes(), nil
-		case known:
-			return earlier.([]byte), nil
-		case time.Since(begun) > writerWait:
+		case isCached:
+			return cached.([]byte), nil
+		case time.Since(start) > writerWait:
 			return nil, fmt.Errorf("%s is a pipe to which nothing was written", path)
 		}
 	}

@@ -46,26 +46,26 @@ func Histories(list []Stored) []History {
 		}
 	}
 
-	var all []History
+	var histories []History
 	current := map[identity]int{} // index in all
 	for _, b := range list {
 		id := identity{b.Cluster, b.Incarnation}
 		i, found := current[id]
 		if !found && upgraded[id] {
-			before := identity{cluster: b.Cluster}
-			i, found = current[before]
-			delete(current, before)
+			preUpgrade := identity{cluster: b.Cluster}
+			i, found = current[preUpgrade]
+			delete(current, preUpgrade)
 		}
 
-		if !found || rewound(all[i].Newest().Name, b.Name) {
-			i = len(all)
-			all = append(all, nil)
+		if !found || rewound(histories[i].Newest().Name, b.Name) {
+			i = len(histories)
+			histories = append(histories, nil)
 		}
-		all[i] = append(all[i], b)
+		histories[i] = append(histories[i], b)
 		current[id] = i
 	}
 
-	return all
+	return histories
 }
 
 // clockSkew is the time within which the order of two members' backups may be due to their clocks.

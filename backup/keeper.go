@@ -165,26 +165,26 @@ func (k *Keeper) Run(ctx context.Context) {
 		k.Heard(k.o.Member.Tell(ctx, k.Stats().Last))
 	}
 
-	for led := false; ; {
-		mine, changed := k.o.Member.Leads()
+	for wasResponsible := false; ; {
+		responsible, changed := k.o.Member.Leads()
 		if k.o.Own {
-			mine = true
+			responsible = true
 			changed = nil
 		}
-		if mine != led {
-			led = mine
+		if responsible != wasResponsible {
+			wasResponsible = responsible
 			k.tested = false
 			k.retry.Reset()
 			k.update(func(s *Stats) { s.RetentionFailure, s.RetentionWarning, s.Others, s.Conflict = "", "", "", "" }) // the leader reports these
 		}
 
-		var again <-chan time.Time
+		var recheck <-chan time.Time
 		var newer <-chan struct{}
-		if mine {
+		if responsible {
 			_, newer = k.minIndex()
-			again = time.After(k.work(ctx))
+			recheck = time.After(k.work(ctx))
 		} else {
-			again = k.standBy(ctx, changed)
+			recheck = k.standBy(ctx, changed)
 			newer = k.newer
 		}
 
@@ -192,7 +192,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-again:
+		case <-recheck:
 		case <-newer:
 		case <-k.request:
 		}
@@ -205,7 +205,7 @@ const recheckEvery = time.Minute
 
 // standBy is the work of a member that is not the leader: it tests its own access to the store,
 // until that succeeds. It gives up when the leader changes, so that it can start taking backups at once.
-func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (again <-chan time.Time) {
+func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (recheck <-chan time.Time) {
 	defer k.dropSuperseded()
 	if k.tested {
 		return nil
@@ -236,30 +236,30 @@ func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (again <-
 
 // work takes a backup if one is due, and returns when to look again.
 func (k *Keeper) work(ctx context.Context) time.Duration {
-	if left := k.untilDue(); left > 0 && k.tested && !k.watches() {
-		return left
-	} else if pause := min(left, recheckEvery-time.Since(k.surveyed)); pause > 0 && k.tested {
+	if untilDue := k.untilDue(); untilDue > 0 && k.tested && !k.watches() {
+		return untilDue
+	} else if pause := min(untilDue, recheckEvery-time.Since(k.surveyed)); pause > 0 && k.tested {
 		return pause
 	}
 
-	begun := time.Now()
+	start := time.Now()
 	stop := k.keepConfirming(ctx)
 	stored, err := k.backUp(ctx)
 	stop()
 	if stored {
-		k.update(func(s *Stats) { s.Took = time.Since(begun) })
+		k.update(func(s *Stats) { s.Took = time.Since(start) })
 	}
 	k.recordOutcome(ctx, err)
 
-	left := k.untilDue()
+	untilDue := k.untilDue()
 	if err == nil {
 		k.retry.Reset()
 	}
 	switch {
 	case err == nil && !k.watches():
-		return left
-	case err == nil || left > 0:
-		return min(left, recheckEvery)
+		return untilDue
+	case err == nil || untilDue > 0:
+		return min(untilDue, recheckEvery)
 	}
 
 	pause := k.retry.Next()

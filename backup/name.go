@@ -46,27 +46,27 @@ const namesBegin = "conclave-"
 const encryptedEnd = ".age"
 
 func (n Name) String() string {
-	end := ".db"
+	suffix := ".db"
 	if n.Incomplete {
-		end = "-incomplete" + end
+		suffix = "-incomplete" + suffix
 	}
 	if n.Keys != "" {
-		end = "-k" + n.Keys + end
+		suffix = "-k" + n.Keys + suffix
 	}
 	if n.Index > 0 {
-		end = fmt.Sprintf("-x%d%s", n.Index, end)
+		suffix = fmt.Sprintf("-x%d%s", n.Index, suffix)
 	}
 	switch {
 	case n.Upgraded:
-		end = "-u" + n.Incarnation + end
+		suffix = "-u" + n.Incarnation + suffix
 	case n.Incarnation != "":
-		end = "-i" + n.Incarnation + end
+		suffix = "-i" + n.Incarnation + suffix
 	}
 	if n.Encrypted {
-		end += encryptedEnd
+		suffix += encryptedEnd
 	}
 
-	return fmt.Sprintf(namesBegin+"%016x-%s-r%d-%016x%s", n.Cluster, n.Time.UTC().Format(layout), n.Revision, n.Member, end)
+	return fmt.Sprintf(namesBegin+"%016x-%s-r%d-%016x%s", n.Cluster, n.Time.UTC().Format(layout), n.Revision, n.Member, suffix)
 }
 
 const keysForm = `[0-9a-z]{8}(?:_[0-9a-z]{8})*`

@@ -114,14 +114,14 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	if err := durable.MkdirAll(k.o.Dir, 0o700); err != nil {
 		return err
 	}
-	part := filepath.Join(k.o.Dir, newFile)
-	try := filepath.Join(k.o.Dir, tryPlace)
-	if err := errors.Join(os.RemoveAll(part), os.RemoveAll(try)); err != nil {
+	partPath := filepath.Join(k.o.Dir, newFile)
+	restoreDir := filepath.Join(k.o.Dir, tryPlace)
+	if err := errors.Join(os.RemoveAll(partPath), os.RemoveAll(restoreDir)); err != nil {
 		return err
 	}
 
-	c, indexed := k.o.Member.(continued)
-	indexed = indexed && c.Continues(ctx)
+	continuous, indexed := k.o.Member.(continued)
+	indexed = indexed && continuous.Continues(ctx)
 	date, err := k.date(ctx, newest)
 	if err != nil {
 		return err
@@ -129,25 +129,25 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 
 	name := Name{Cluster: k.o.Cluster, Incarnation: k.incarnation(), Member: k.o.ID, Time: date}
 	next := staged{name: name, at: time.Now(), after: newest}
-	if next.name.Revision, err = k.o.Member.Save(ctx, part); err != nil {
+	if next.name.Revision, err = k.o.Member.Save(ctx, partPath); err != nil {
 		return fmt.Errorf("save a snapshot: %w", err)
 	}
 
 	if m, ok := k.o.Member.(lossy); ok {
-		next.name.Incomplete, err = m.Incomplete(part)
+		next.name.Incomplete, err = m.Incomplete(partPath)
 	}
 	if err == nil && indexed && name.Incarnation != "" {
-		next.name.Index, err = c.IndexOf(part)
+		next.name.Index, err = continuous.IndexOf(partPath)
 	}
 	if err == nil && !next.name.Incomplete { // no hash covers a lost value, so there is nothing to compare
-		err = k.try(ctx, part, try)
+		err = k.try(ctx, partPath, restoreDir)
 	}
 	if err != nil {
-		return errors.Join(err, os.Remove(part))
+		return errors.Join(err, os.Remove(partPath))
 	}
 
 	next.path = filepath.Join(k.o.Dir, next.name.String())
-	if err := os.Rename(part, next.path); err != nil {
+	if err := os.Rename(partPath, next.path); err != nil {
 		return err
 	}
 	if err := durable.SyncDir(k.o.Dir); err != nil {
@@ -184,14 +184,14 @@ func (k *Keeper) try(ctx context.Context, file, dir string) error {
 		return nil
 	}
 	err := k.o.Member.Try(ctx, file, dir)
-	removed := os.RemoveAll(dir)
+	removeErr := os.RemoveAll(dir)
 	switch {
 	case errors.Is(err, ErrDiffers):
 		return err
 	case err != nil:
 		k.o.Log.Warn().Err(err).Msg("cannot restore the snapshot to verify it; retrying with the next one")
-		return removed
+		return removeErr
 	}
 	k.update(func(s *Stats) { s.Tried = time.Now() })
-	return removed
+	return removeErr
 }

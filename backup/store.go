@@ -84,14 +84,14 @@ const mountWait = 5 * time.Second
 
 func (d directory) validate(ctx context.Context) error {
 	_, err := os.Stat(d.path + "/.") // fails for a file
-	lasting := errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENAMETOOLONG)
-	if d.own && !lasting {
+	permanent := errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENAMETOOLONG)
+	if d.own && !permanent {
 		if _, err = d.List(ctx); err == nil {
 			err = d.probe(ctx, Name{})
 		}
-		lasting = errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, os.ErrNotExist)
+		permanent = errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, os.ErrNotExist)
 	}
-	if lasting {
+	if permanent {
 		return fmt.Errorf("cannot write to %s: %w; specify a directory that this user can write to (under systemd, list it in ReadWritePaths=)", d.path, err)
 	}
 	return nil

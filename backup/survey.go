@@ -100,11 +100,11 @@ func (k *Keeper) survey(ctx context.Context) (listing, error) {
 // keepConfirming looks for the newest backup every minute until stop is called, because taking the
 // next one may last much longer.
 func (k *Keeper) keepConfirming(ctx context.Context) (stop func()) {
-	store, ok := k.o.Store.(lister)
+	store, canList := k.o.Store.(lister)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for ok && wait.For(ctx, recheckEvery) {
+		for canList && wait.For(ctx, recheckEvery) {
 			_ = store.ListFrom(ctx, k.Stats().Last.Name.String(), "", func(string, int64) bool { // the backup reports a failure
 				k.update(func(s *Stats) { s.Confirmed = time.Now() })
 				return false
@@ -146,27 +146,27 @@ func (k *Keeper) probe(ctx context.Context) error {
 
 // examine reports the backups in the store that do not belong to this cluster.
 func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
-	was := k.Stats()
-	due := false
+	previous := k.Stats()
+	backupDue := false
 	var conflict, note string
 	if b, ok := k.o.Member.(branched); !ok {
-		conflict, note = l.others(was.Last.Name)
-	} else if conflict, note, due, err = b.Examine(ctx, l.all, was.Last.Name); err != nil {
+		conflict, note = l.others(previous.Last.Name)
+	} else if conflict, note, backupDue, err = b.Examine(ctx, l.all, previous.Last.Name); err != nil {
 		return err
 	}
 
 	k.update(func(s *Stats) {
 		s.Conflict = conflict
 		s.Others = note
-		if due {
+		if backupDue {
 			k.requested = time.Now()
 		}
 	})
 
 	switch {
-	case conflict != "" && was.Conflict == "":
+	case conflict != "" && previous.Conflict == "":
 		k.o.Log.Warn().Msg(conflict)
-	case note != "" && note != was.Others:
+	case note != "" && note != previous.Others:
 		k.o.Log.Warn().Msg(note)
 	}
 	return nil
@@ -198,10 +198,10 @@ func (k *Keeper) thin(ctx context.Context, latest Name) {
 		err = k.examine(ctx, l)
 	}
 	if err == nil {
-		expired, unknown := k.withoutBases(ctx, k.deletable(l, latest))
-		locked, failed := k.deleteAll(ctx, expired)
+		expired, basesErr := k.withoutBases(ctx, k.deletable(l, latest))
+		locked, deleteErr := k.deleteAll(ctx, expired)
 		k.reportKept(ctx, locked)
-		err = errors.Join(unknown, failed)
+		err = errors.Join(basesErr, deleteErr)
 	}
 	if ctx.Err() != nil {
 		return
@@ -269,7 +269,7 @@ func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
 }
 
 // deleteAll continues after an error. It returns the number of locked backups, and the first other error.
-func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, first error) {
+func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, firstErr error) {
 	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout())
 	defer stop()
 
@@ -279,8 +279,8 @@ func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, firs
 			locked++
 			err = nil
 		}
-		if err != nil && first == nil {
-			first = fmt.Errorf("delete %s: %w", b.Name, caused(ctx, err))
+		if err != nil && firstErr == nil {
+			firstErr = fmt.Errorf("delete %s: %w", b.Name, caused(ctx, err))
 		}
 
 		if ctx.Err() != nil {
@@ -290,5 +290,5 @@ func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, firs
 			progress(ctx)
 		}
 	}
-	return locked, first
+	return locked, firstErr
 }

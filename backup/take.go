@@ -46,7 +46,7 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	}
 
 	name := k.nameFor(l, newest)
-	good, err := k.put(ctx, name, l)
+	saved, err := k.put(ctx, name, l)
 	if errors.Is(err, errNoRoom) {
 		k.thin(ctx, name)
 	}
@@ -55,22 +55,22 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	}
 
 	k.update(func(s *Stats) {
-		if !good.At.Before(s.Last.At) {
-			s.Last = good
+		if !saved.At.Before(s.Last.At) {
+			s.Last = saved
 			s.Confirmed = time.Now()
 		}
 	})
-	k.o.Member.Stored(good)
+	k.o.Member.Stored(saved)
 	k.drop()
 
 	if name.Incomplete {
-		k.o.Log.Warn().Stringer("name", name).Int64("bytes", good.Size).Msg("backup saved without the values that are lost; run conclave doctor")
+		k.o.Log.Warn().Stringer("name", name).Int64("bytes", saved.Size).Msg("backup saved without the values that are lost; run conclave doctor")
 	} else {
-		k.o.Log.Info().Stringer("name", name).Int64("bytes", good.Size).Msg("backup saved")
+		k.o.Log.Info().Stringer("name", name).Int64("bytes", saved.Size).Msg("backup saved")
 	}
 
 	if !k.o.Own {
-		k.o.Member.Tell(ctx, good)
+		k.o.Member.Tell(ctx, saved)
 	}
 	k.thin(ctx, name)
 	return true, nil
@@ -120,8 +120,8 @@ func (k *Keeper) put(ctx context.Context, name Name, l listing) (Good, error) {
 	for _, b := range l.unverified {
 		k.record.Unverified = append(k.record.Unverified, b.Name.String())
 	}
-	earlier := k.record.Unverified
-	k.record.Unverified = append(earlier, name.String())
+	earlierUnverified := k.record.Unverified
+	k.record.Unverified = append(earlierUnverified, name.String())
 	if err := k.saveRecord(); err != nil {
 		return Good{}, err
 	}
@@ -131,7 +131,7 @@ func (k *Keeper) put(ctx context.Context, name Name, l listing) (Good, error) {
 		return Good{}, err
 	}
 
-	k.record = record{Name: name.String(), Size: size, Time: k.o.Now().Add(-time.Since(k.staged.at)), Settings: k.settings, Unverified: earlier}
+	k.record = record{Name: name.String(), Size: size, Time: k.o.Now().Add(-time.Since(k.staged.at)), Settings: k.settings, Unverified: earlierUnverified}
 	if err := k.saveRecord(); err != nil {
 		k.o.Log.Warn().Err(err).Msg("cannot record the backup on this member's disk; it is repeated after a restart")
 	}
@@ -160,16 +160,16 @@ func (k *Keeper) upload(ctx context.Context, name Name) (size int64, err error) 
 		}
 	}()
 
-	from := withProgress(ctx, verified)
+	body := withProgress(ctx, verified)
 	if name.Encrypted {
-		if from, err = age.EncryptReader(from, k.o.To...); err != nil {
+		if body, err = age.EncryptReader(body, k.o.To...); err != nil {
 			return 0, err
 		}
 	}
 
 	var sent atomic.Int64
 	counted := readerFunc(func(p []byte) (int, error) {
-		n, err := from.Read(p)
+		n, err := body.Read(p)
 		sent.Add(int64(n))
 		return n, err
 	})

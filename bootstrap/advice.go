@@ -74,9 +74,9 @@ func fixURL(text string) string {
 	host, _, _ := strings.Cut(text, "/")
 	if strings.Count(host, ":") > 1 && !strings.Contains(host, "[") {
 		// The last group is the port where the rest is an address too.
-		at := strings.LastIndex(host, ":")
-		if _, err := netip.ParseAddr(host[:at]); err == nil {
-			host = net.JoinHostPort(host[:at], host[at+1:])
+		lastColon := strings.LastIndex(host, ":")
+		if _, err := netip.ParseAddr(host[:lastColon]); err == nil {
+			host = net.JoinHostPort(host[:lastColon], host[lastColon+1:])
 		} else {
 			host = "[" + host + "]"
 		}

@@ -37,50 +37,50 @@ type Recovered struct {
 // etcd requires. Host names may be resolved to compare them (hosts nil: by the system). Errors
 // are ErrMismatch, or ErrRefused if waiting does not help.
 func (p Plan) Join(ctx context.Context, hosts HostLookup, running Running) (Plan, error) {
-	own, err := p.expected(ctx, hosts, running)
+	selfIndex, err := p.expected(ctx, hosts, running)
 	if err != nil {
 		return Plan{}, err
 	}
 	p = p.grouped(running.Members)
 	if len(running.Members) != len(p.Members) {
 		return Plan{}, mismatchf("member count is unequal: %d initial members are configured (%s), but the cluster has %d: %s",
-			len(p.Members), p, len(running.Members), p.correction(ctx, hosts, running.Members, own))
+			len(p.Members), p, len(running.Members), p.correction(ctx, hosts, running.Members, selfIndex))
 	}
-	return p.joined(ctx, hosts, running, own)
+	return p.joined(ctx, hosts, running, selfIndex)
 }
 
 // Adopt is Join for an initial member whose host has lost its data. Its own list of peers may be
 // out of date, so the cluster's list is used.
 func (p Plan) Adopt(ctx context.Context, hosts HostLookup, running Running) (Plan, error) {
-	own, err := p.expected(ctx, hosts, running)
+	selfIndex, err := p.expected(ctx, hosts, running)
 	if err != nil {
 		return Plan{}, err
 	}
 	p.ClusterID = running.ClusterID
-	p.Self = running.Members[own].ID
+	p.Self = running.Members[selfIndex].ID
 	p.Members = slices.Clone(running.Members)
 	p.Recovered = running.Recovered
-	p.Members[own].Name = p.Name
+	p.Members[selfIndex].Name = p.Name
 	return p, nil
 }
 
 // expected finds this member in the cluster, which must not have heard of it yet.
-func (p Plan) expected(ctx context.Context, hosts HostLookup, running Running) (own int, err error) {
-	own, err = find(ctx, hosts, running.Members, p.PeerURLs)
+func (p Plan) expected(ctx context.Context, hosts HostLookup, running Running) (selfIndex int, err error) {
+	selfIndex, err = find(ctx, hosts, running.Members, p.PeerURLs)
 	if err != nil {
-		return own, fmt.Errorf("compare the initial members with the cluster's members: %w", err)
+		return selfIndex, fmt.Errorf("compare the initial members with the cluster's members: %w", err)
 	}
-	if own < 0 {
-		return own, mismatchf("member %q with peer URL %s is not in the cluster yet (it has %s): run \"conclave member add %s --peer-urls=%s\" on the cluster first, "+
+	if selfIndex < 0 {
+		return selfIndex, mismatchf("member %q with peer URL %s is not in the cluster yet (it has %s): run \"conclave member add %s --peer-urls=%s\" on the cluster first, "+
 			"and start this host with the flags that the command prints",
 			p.Name, strings.Join(p.PeerURLs, ","), listed(running.Members), p.Name, strings.Join(p.PeerURLs, ","))
 	}
-	if e := running.Members[own]; e.Name != "" {
-		return own, Refusef("member %x of the cluster (%s) was already started as %q with another data directory: start it with that directory or, if it is lost, "+
+	if existing := running.Members[selfIndex]; existing.Name != "" {
+		return selfIndex, Refusef("member %x of the cluster (%s) was already started as %q with another data directory: start it with that directory or, if it is lost, "+
 			"run \"conclave member readmit %s\" on the cluster, and start this host with an empty data directory and the flags that the command prints",
-			e.ID, strings.Join(e.PeerURLs, ","), e.Name, e.Name)
+			existing.ID, strings.Join(existing.PeerURLs, ","), existing.Name, existing.Name)
 	}
-	return own, nil
+	return selfIndex, nil
 }
 
 // grouped returns the plan with the URLs of unnamed members grouped as in the cluster. The list
@@ -88,31 +88,31 @@ func (p Plan) expected(ctx context.Context, hosts HostLookup, running Running) (
 func (p Plan) grouped(running []Member) Plan {
 	out := p
 	out.Members = nil
-	var loose []Member
+	var unnamed []Member
 	for _, m := range p.Members {
 		if m.Name == "" {
-			loose = append(loose, m)
+			unnamed = append(unnamed, m)
 		} else {
 			out.Members = append(out.Members, m)
 		}
 	}
 
-	for _, e := range running {
-		of := func(m Member) bool {
-			return slices.ContainsFunc(e.PeerURLs, func(u string) bool { return SameURL(u, m.PeerURLs[0]) })
+	for _, clusterMember := range running {
+		belongs := func(m Member) bool {
+			return slices.ContainsFunc(clusterMember.PeerURLs, func(u string) bool { return SameURL(u, m.PeerURLs[0]) })
 		}
-		var one Member
-		for _, m := range loose {
-			if of(m) {
-				one.PeerURLs = append(one.PeerURLs, m.PeerURLs...)
+		var merged Member
+		for _, m := range unnamed {
+			if belongs(m) {
+				merged.PeerURLs = append(merged.PeerURLs, m.PeerURLs...)
 			}
 		}
-		if len(one.PeerURLs) > 1 {
-			loose = append(slices.DeleteFunc(loose, of), one)
+		if len(merged.PeerURLs) > 1 {
+			unnamed = append(slices.DeleteFunc(unnamed, belongs), merged)
 		}
 	}
 
-	out.Members = append(out.Members, loose...)
+	out.Members = append(out.Members, unnamed...)
 	return out
 }
 
@@ -145,35 +145,35 @@ func (r Running) Find(ctx context.Context, hosts HostLookup, urls []string) (uin
 }
 
 // joined gives the plan's members the cluster's ids.
-func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, own int) (Plan, error) {
+func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, selfIndex int) (Plan, error) {
 	out := p
 	out.ClusterID = running.ClusterID
 	out.Members = nil
 	out.Recovered = running.Recovered
 
-	for i, e := range running.Members {
-		at, err := find(ctx, hosts, p.Members, e.PeerURLs)
+	for i, clusterMember := range running.Members {
+		planIndex, err := find(ctx, hosts, p.Members, clusterMember.PeerURLs)
 		if err != nil {
 			return Plan{}, fmt.Errorf("compare the initial members with the cluster's members: %w", err)
 		}
-		if at < 0 {
+		if planIndex < 0 {
 			return Plan{}, mismatchf("unmatched member while checking PeerURLs: member %x of the cluster has %s, which is not among the configured initial members (%s): %s",
-				e.ID, strings.Join(e.PeerURLs, ","), p, p.correction(ctx, hosts, running.Members, own))
+				clusterMember.ID, strings.Join(clusterMember.PeerURLs, ","), p, p.correction(ctx, hosts, running.Members, selfIndex))
 		}
 
-		if i == own {
-			out.Self = e.ID
+		if i == selfIndex {
+			out.Self = clusterMember.ID
 		}
-		out.Members = append(out.Members, Member{ID: e.ID, Name: cmp.Or(e.Name, p.Members[at].Name), PeerURLs: e.PeerURLs})
+		out.Members = append(out.Members, Member{ID: clusterMember.ID, Name: cmp.Or(clusterMember.Name, p.Members[planIndex].Name), PeerURLs: clusterMember.PeerURLs})
 	}
 	return out, nil
 }
 
 // correction returns advice on how to make the list of peers match the cluster's. With SRV records, those must
 // be corrected, because --initial-cluster cannot be combined with them.
-func (p Plan) correction(ctx context.Context, hosts HostLookup, members []Member, own int) string {
+func (p Plan) correction(ctx context.Context, hosts HostLookup, members []Member, selfIndex int) string {
 	if p.Domain == "" {
-		return "set --initial-cluster " + p.suggested(members, own)
+		return "set --initial-cluster " + p.suggested(members, selfIndex)
 	}
 
 	without := func(a, b []Member) string {
@@ -197,30 +197,30 @@ func (p Plan) correction(ctx context.Context, hosts HostLookup, members []Member
 }
 
 // suggested is the cluster as a value for --initial-cluster.
-func (p Plan) suggested(members []Member, own int) string {
-	with := Plan{Members: slices.Clone(members)}
-	for i := range with.Members {
-		switch m := &with.Members[i]; {
-		case i == own:
+func (p Plan) suggested(members []Member, selfIndex int) string {
+	named := Plan{Members: slices.Clone(members)}
+	for i := range named.Members {
+		switch m := &named.Members[i]; {
+		case i == selfIndex:
 			m.Name = p.Name
 		case m.Name == "":
 			m.Name = fmt.Sprintf("%x", m.ID)
 		}
 	}
-	return with.String()
+	return named.String()
 }
 
 // find returns which member has these URLs, -1 for none.
 func find(ctx context.Context, hosts HostLookup, members []Member, urls []string) (int, error) {
-	var last error
+	var errs error
 	for i, m := range members {
 		same, err := sameURLs(ctx, hosts, m.PeerURLs, urls)
 		if same {
 			return i, nil
 		}
-		last = errors.Join(last, err)
+		errs = errors.Join(errs, err)
 	}
-	return -1, last
+	return -1, errs
 }
 
 func listed(members []Member) string {

@@ -54,12 +54,12 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 	}
 
 	deadline := time.Now().Add(opts.Timeout)
-	bounded, cancel := context.WithDeadline(ctx, deadline)
+	lookupCtx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 
 	var missing string
-	for n := 0; ; n++ {
-		answer, err := src.Lookup(bounded, self)
+	for attempt := 0; ; attempt++ {
+		answer, err := src.Lookup(lookupCtx, self)
 		if errors.Is(err, ErrRefused) {
 			return Plan{}, err
 		}
@@ -71,16 +71,16 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 		}
 
 		// A lookup cut short by our own deadline says less than the one before.
-		now := describe(answer, err)
+		latest := describe(answer, err)
 		if missing == "" || time.Now().Before(deadline) {
-			logWaiting(opts.Log, now, now != missing)
-			missing = now
+			logWaiting(opts.Log, latest, latest != missing)
+			missing = latest
 			if opts.Waiting != nil {
-				opts.Waiting(now)
+				opts.Waiting(latest)
 			}
 		}
 
-		if !pause(bounded, src, opts.Backoff, n) {
+		if !pause(lookupCtx, src, opts.Backoff, attempt) {
 			if ctx.Err() != nil {
 				return Plan{}, fmt.Errorf("discover the initial members: %w", ctx.Err())
 			}
@@ -139,15 +139,15 @@ func logWaiting(log zerolog.Logger, missing string, isNew bool) {
 // done.
 func pause(ctx context.Context, src Source, b Backoff, n int) bool {
 	backoff := wait.Backoff{Min: b.Min, Max: b.Max}
-	d := wait.Jitter(backoff.Delay(n))
+	delay := wait.Jitter(backoff.Delay(n))
 	if waiter, ok := src.(Waiter); ok {
 		began := time.Now()
-		until, cancel := context.WithTimeout(ctx, d)
+		waitCtx, cancel := context.WithTimeout(ctx, delay)
 		defer cancel()
-		if waiter.Wait(until) {
+		if waiter.Wait(waitCtx) {
 			return wait.For(ctx, b.Min/10) && ctx.Err() == nil // no busy loop if a source always reports a change
 		}
-		d -= time.Since(began)
+		delay -= time.Since(began)
 	}
-	return wait.For(ctx, d) && ctx.Err() == nil
+	return wait.For(ctx, delay) && ctx.Err() == nil
 }

@@ -262,24 +262,24 @@ func (s backupSource) Tell(ctx context.Context, g backup.Good) (newest backup.Go
 }
 
 // askAll calls all other members concurrently, and passes their answers to use as they arrive, one at a time.
-func (s backupSource) askAll(ctx context.Context, kind mesh.Kind, payload []byte, use func(answer []byte)) {
+func (s backupSource) askAll(ctx context.Context, kind mesh.Kind, payload []byte, use func(resp []byte)) {
 	ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 	defer cancel()
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for _, m := range s.member.View().Members.All() {
 		if m.ID == s.host.ID.MemberID {
 			continue
 		}
-		asked.Go(func() {
-			if answer, err := s.mesh.Call(ctx, m.ID, kind, payload); err == nil {
+		wg.Go(func() {
+			if resp, err := s.mesh.Call(ctx, m.ID, kind, payload); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				use(answer)
+				use(resp)
 			}
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 }
 
 func encodeBackup(g backup.Good) *conclavepb.BackupNews {

@@ -18,23 +18,23 @@ import (
 const takeTimeout = 12 * time.Hour
 
 // serveTake lets clients request a backup. If the members share a store, the leader takes it.
-func (b *backups) serveTake(keeper *backup.Keeper, own bool) {
-	here := func(ctx context.Context) (*conclavepb.TakeBackupResponse, error) {
+func (b *backups) serveTake(keeper *backup.Keeper, perMemberStore bool) {
+	takeLocally := func(ctx context.Context) (*conclavepb.TakeBackupResponse, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(b.scheduling, cancel)()
 
-		g, err := keeper.Take(ctx)
+		saved, err := keeper.Take(ctx)
 		if err != nil && b.scheduling.Err() != nil {
 			return nil, member.ErrStopped
 		} else if err != nil {
 			return nil, fmt.Errorf("backup failed: %w", err)
 		}
-		return &conclavepb.TakeBackupResponse{Name: g.Name.String(), Revision: g.Name.Revision, Bytes: g.Size}, nil
+		return &conclavepb.TakeBackupResponse{Name: saved.Name.String(), Revision: saved.Name.Revision, Bytes: saved.Size}, nil
 	}
 
 	b.source.mesh.Handle(kindTakeBackup, func(ctx context.Context, _ uint64, _ []byte) ([]byte, error) {
-		r, err := here(ctx)
+		r, err := takeLocally(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -47,20 +47,20 @@ func (b *backups) serveTake(keeper *backup.Keeper, own bool) {
 
 		leader := b.source.member.Leader()
 		switch {
-		case own || leader == b.host.ID.MemberID:
-			return here(ctx)
+		case perMemberStore || leader == b.host.ID.MemberID:
+			return takeLocally(ctx)
 		case leader == 0:
 			return nil, member.ErrNoLeader
 		}
 
-		answer, err := b.source.mesh.Call(ctx, leader, kindTakeBackup, nil)
-		if failed, ok := errors.AsType[*mesh.CallError](err); ok && failed.Code == mesh.CodeNoHandler {
+		payload, err := b.source.mesh.Call(ctx, leader, kindTakeBackup, nil)
+		if callErr, ok := errors.AsType[*mesh.CallError](err); ok && callErr.Code == mesh.CodeNoHandler {
 			return nil, errors.New("the leader has no --backup-to, or runs a version that cannot take a backup on request")
 		} else if err != nil {
 			return nil, err
 		}
 		r := new(conclavepb.TakeBackupResponse)
-		return r, proto.Unmarshal(answer, r)
+		return r, proto.Unmarshal(payload, r)
 	}
 	b.take.Store(&take)
 }

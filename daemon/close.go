@@ -38,20 +38,20 @@ type closer struct {
 }
 
 // onClose adds a step for the end of the attempt. Steps run in reverse order.
-func (c *closer) onClose(what string, f func()) {
-	c.closeSteps = append(c.closeSteps, closeStep{what: what, run: f})
+func (c *closer) onClose(name string, f func()) {
+	c.closeSteps = append(c.closeSteps, closeStep{what: name, run: f})
 }
 
 // onCloseIndependent is onClose for the parts that serve clients. If they hang, the member must still
 // transfer its leadership.
-func (c *closer) onCloseIndependent(what string, f func()) {
-	c.closeSteps = append(c.closeSteps, closeStep{what: what, run: f, independent: true})
+func (c *closer) onCloseIndependent(name string, f func()) {
+	c.closeSteps = append(c.closeSteps, closeStep{what: name, run: f, independent: true})
 }
 
 // shutDown closes everything. After a request to stop and before another attempt, each step has its own
 // timeout. After a failure, all steps together have stopTimeout. If a step hangs, the process exits anyway,
 // which is as safe as a crash.
-func (a *attempt) shutDown(failure error, startHung, again bool) {
+func (a *attempt) shutDown(failure error, startHung, restarting bool) {
 	a.stopping.Store(true)
 	if startHung {
 		a.log.Warn().Err(errStartHung).Msg("exiting without a graceful shutdown")
@@ -60,7 +60,7 @@ func (a *attempt) shutDown(failure error, startHung, again bool) {
 	if a.repairer.needsRepair(failure) && a.running.Load() != nil {
 		a.onClose("member", func() { a.repairer.haltMember(failure) })
 	}
-	if failure == nil || again {
+	if failure == nil || restarting {
 		a.close(a.stepTimeout, a.log)
 		return
 	}
@@ -106,10 +106,10 @@ func within(timeout time.Duration, f func()) bool {
 }
 
 // closing returns a function that calls f and logs its error.
-func (a *attempt) closing(what string, f func() error) func() {
+func (a *attempt) closing(name string, f func() error) func() {
 	return func() {
 		if err := f(); err != nil {
-			a.log.Warn().Err(err).Msg("failed to close " + what)
+			a.log.Warn().Err(err).Msg("failed to close " + name)
 		}
 	}
 }

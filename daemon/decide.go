@@ -60,8 +60,8 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 
 // decide gathers the evidence until start.Decide says how the member starts. Then its identity is complete.
 func (a *attempt) decide(ctx context.Context) error {
-	e := a.host.Inspect()
-	if step := start.Local(e); step.Action == start.Refuse {
+	evidence := a.host.Inspect()
+	if step := start.Local(evidence); step.Action == start.Refuse {
 		return step.Problem
 	}
 	if a.host.Dir.MemberDeleted() {
@@ -72,15 +72,15 @@ func (a *attempt) decide(ctx context.Context) error {
 	if _, err := a.host.Secret(); err != nil {
 		return err
 	}
-	if e.MayHeal() {
-		return a.heal(ctx, e)
+	if evidence.MayHeal() {
+		return a.heal(ctx, evidence)
 	}
 	if a.from.refusal != nil {
-		e.Refusal = a.from.refusal.Error()
-		if !e.Blank() { // it is too late to join a cluster instead
+		evidence.Refusal = a.from.refusal.Error()
+		if !evidence.Blank() { // it is too late to join a cluster instead
 			return a.from.refusal
 		}
-	} else if !e.Blank() {
+	} else if !evidence.Blank() {
 		return a.resume(ctx)
 	}
 
@@ -88,12 +88,12 @@ func (a *attempt) decide(ctx context.Context) error {
 		a.status.setAdvice(config.EmptyHostAdvice)
 	}
 	a.status.setWaiting("peer discovery and the other hosts")
-	if e.Settings.Existing || e.UsesToken() {
+	if evidence.Settings.Existing || evidence.UsesToken() {
 		a.status.setWaiting("a member of the running cluster")
 	}
-	a.status.openEnded.Store(e.Settings.Consent)
+	a.status.openEnded.Store(evidence.Settings.Consent)
 	defer a.status.openEnded.Store(false)
-	if e.Dir.Content == start.Removed && e.Settings.Consent {
+	if evidence.Dir.Content == start.Removed && evidence.Settings.Consent {
 		defer a.serveStandbyProbes(ctx)()
 	}
 	a.candidate = join.New(join.Options{

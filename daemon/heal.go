@@ -92,8 +92,8 @@ func (d *Daemon) healingMetric() prometheus.Collector {
 // leaderView answers a host whose member was rolled back. It returns nil for other requests, and on a follower.
 func (rep *reporter) leaderView(ctx context.Context, m *member.Member, req host.Request) *start.LeaderView {
 	self := rep.host.ID.MemberID
-	c := req.Committed
-	if c == nil || m.Leader() != self {
+	committed := req.Committed
+	if committed == nil || m.Leader() != self {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, quorumCheckTimeout)
@@ -103,6 +103,6 @@ func (rep *reporter) leaderView(ctx context.Context, m *member.Member, req host.
 	return &start.LeaderView{
 		Quorum:       confirmed,
 		Connected:    wasConnected || connected(linkTo(rep.mesh.Peers(), req.Member)),
-		HasCommitted: rep.node.HasCommitted(c.Index, c.Term, c.Began),
+		HasCommitted: rep.node.HasCommitted(committed.Index, committed.Term, committed.Began),
 	}
 }

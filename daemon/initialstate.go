@@ -54,7 +54,7 @@ func (g *gate) awaitMatchingPeers(ctx context.Context) error {
 		return !connected(p) && errors.Is(p.LastError, mesh.ErrNotMember)
 	}
 
-	report := time.Tick(peerWaitLogInterval)
+	logTick := time.Tick(peerWaitLogInterval)
 	for {
 		changed := g.mesh.Changed()
 		peers := g.mesh.Peers()
@@ -65,7 +65,7 @@ func (g *gate) awaitMatchingPeers(ctx context.Context) error {
 
 		select {
 		case <-changed:
-		case <-report:
+		case <-logTick:
 			if i >= 0 {
 				g.log.Info().Str("peer", g.memberLabel(peers[i].ID)).AnErr("refusal", peers[i].LastError).Msg("waiting for an initial member that does not accept this member yet")
 			}
@@ -117,14 +117,14 @@ func (g *gate) yieldToNewerPeer() {
 	}
 	g.newerPeers.mu.Lock()
 	defer g.newerPeers.mu.Unlock()
-	empty := "a new, empty --data-dir"
+	dirAdvice := "a new, empty --data-dir"
 	if g.host.Fresh {
-		empty = "this --data-dir"
+		dirAdvice = "this --data-dir"
 	}
 	g.fail(fmt.Errorf("--data-dir %q: %w: member %s is the newest, with %s, and this member, %s, has %s; "+
 		"if this member should have data, check --data-dir and that its disk is mounted. If a member has not started yet, start it first, because it may be newer still. Otherwise "+
 		"start this member with %s and --initial-cluster-state existing while the newest is running, so that it replicates the data from there",
-		g.host.Dir.Path, errOlderState, g.memberLabel(g.newerPeers.newest), g.newerPeers.state, g.memberLabel(g.host.ID.MemberID), datadir.InitialStateOf(g.host.ID.Instance), empty))
+		g.host.Dir.Path, errOlderState, g.memberLabel(g.newerPeers.newest), g.newerPeers.state, g.memberLabel(g.host.ID.MemberID), datadir.InitialStateOf(g.host.ID.Instance), dirAdvice))
 }
 
 // discardIfOlder removes the files of a first start that yields to a newer state. Its error

@@ -15,7 +15,7 @@ import (
 func (a *attempt) introduce(context.Context) error {
 	id := a.host.ID
 	a.process.initial.Store(&datadir.Identity{Members: slices.Clone(id.Members)})
-	if given := a.host.Given; len(given.AdvertiseClientURLs) == 0 || len(given.AdvertisePeerURLs) == 0 {
+	if flags := a.host.Given; len(flags.AdvertiseClientURLs) == 0 || len(flags.AdvertisePeerURLs) == 0 {
 		a.log.Info().Strs("client-urls", id.ClientURLs).Strs("peer-urls", id.PeerURLs).Msg("advertising URLs")
 	}
 	return nil
@@ -24,18 +24,18 @@ func (a *attempt) introduce(context.Context) error {
 func (a *attempt) logLeaders() {
 	var last raftstore.Leadership
 	for {
-		now, changed := a.node.Leadership()
+		current, changed := a.node.Leadership()
 		switch {
-		case now.Leader != 0 && now != last:
+		case current.Leader != 0 && current != last:
 			msg := "following a new leader"
-			if now.Leader == a.host.ID.MemberID {
+			if current.Leader == a.host.ID.MemberID {
 				msg = "this member became the leader"
 			}
-			a.log.Info().Str("leader", hex(now.Leader)).Uint64("term", now.Term).Msg(msg)
-		case now.Leader == 0 && last.Leader != 0:
-			a.log.Info().Str("previous-leader", hex(last.Leader)).Uint64("term", now.Term).Msg("no leader; writes wait for an election")
+			a.log.Info().Str("leader", hex(current.Leader)).Uint64("term", current.Term).Msg(msg)
+		case current.Leader == 0 && last.Leader != 0:
+			a.log.Info().Str("previous-leader", hex(last.Leader)).Uint64("term", current.Term).Msg("no leader; writes wait for an election")
 		}
-		last = now
+		last = current
 
 		select {
 		case <-changed:

@@ -62,11 +62,11 @@ const vacateTimeouts = 30
 // changes. This member's table does not show whether the cluster has the URLs: it may be out of date, and
 // a change that the last process proposed may still be committed.
 func (mv *mover) announceMove(ctx context.Context) error {
-	before := mv.host.Recorded().PeerURLs
-	if slices.Equal(mv.host.ID.PeerURLs, before) && !mv.host.Recorded().Moving {
+	oldURLs := mv.host.Recorded().PeerURLs
+	if slices.Equal(mv.host.ID.PeerURLs, oldURLs) && !mv.host.Recorded().Moving {
 		return nil
 	}
-	mv.log.Info().Strs("from", before).Strs("to", mv.host.ID.PeerURLs).
+	mv.log.Info().Strs("from", oldURLs).Strs("to", mv.host.ID.PeerURLs).
 		Msg("this member's peer URLs have changed; updating the cluster membership")
 
 	// Members that exchange their addresses each wait for another one to free its own.
@@ -87,7 +87,7 @@ func (mv *mover) announceMove(ctx context.Context) error {
 				continue
 			}
 		case errors.Is(err, member.ErrPeerURLExists):
-			_ = mv.relocate(ctx, before) // fails if another member has taken them; the next start tries again
+			_ = mv.relocate(ctx, oldURLs) // fails if another member has taken them; the next start tries again
 			return fmt.Errorf("--initial-advertise-peer-urls %s: another member of the cluster already uses one of these URLs (see conclave member list); specify this member's own URLs", strings.Join(mv.host.ID.PeerURLs, ","))
 		}
 

@@ -19,8 +19,8 @@ import (
 
 // leavePlaintext records that this member has changed from http to https since its last start.
 func (mv *mover) leavePlaintext() {
-	_, port := config.FirstSecure(mv.host.Config.ListenPeerURLs)
-	if !config.AllSecure(mv.host.Recorded().PeerURLs) && (port || config.AllSecure(mv.host.ID.PeerURLs)) {
+	_, listensWithTLS := config.FirstSecure(mv.host.Config.ListenPeerURLs)
+	if !config.AllSecure(mv.host.Recorded().PeerURLs) && (listensWithTLS || config.AllSecure(mv.host.ID.PeerURLs)) {
 		mv.host.ID.LeavesPlaintext = true
 		mv.log.Info().Msg("migrating peer traffic from http to https; members that have not migrated yet are dialed without TLS")
 	}

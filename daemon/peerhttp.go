@@ -34,8 +34,8 @@ type reporter struct {
 // members. The port's TLS rules have checked the connection, with one exception: a host that is
 // not in the member table may use the openPaths, unless its certificate was revoked.
 func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
-	if refusal := rep.security.refusal(); r.TLS != nil && refusal != nil {
-		if err := refusal(*r.TLS); err != nil && (!slices.Contains(openPaths, r.URL.Path) || errors.Is(err, certificate.ErrRevoked)) {
+	if checkPeer := rep.security.refusal(); r.TLS != nil && checkPeer != nil {
+		if err := checkPeer(*r.TLS); err != nil && (!slices.Contains(openPaths, r.URL.Path) || errors.Is(err, certificate.ErrRevoked)) {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
@@ -47,10 +47,10 @@ func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(host.IncarnationHeader, incarnation)
 	}
 
-	var answer any
+	var body any
 	switch r.URL.Path {
 	case "/version":
-		answer = struct {
+		body = struct {
 			Server   string `json:"etcdserver"`
 			Cluster  string `json:"etcdcluster"`
 			Storage  string `json:"storage"`
@@ -65,23 +65,23 @@ func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, rep.startingMessage(), http.StatusServiceUnavailable)
 			return
 		}
-		answer = list
+		body = list
 	case host.ReportPath:
 		m := rep.running.Load()
 		if m == nil {
 			http.Error(w, cmp.Or(rep.repairer.repairMessage(), "this member is starting"), http.StatusServiceUnavailable)
 			return
 		}
-		answer = rep.report(m)
+		body = rep.report(m)
 	case host.StatusPath:
 		rep.answerHost(w, r)
 		return
 	case host.RestorePath:
-		answer = rep.restorer.restoreStatus()
+		body = rep.restorer.restoreStatus()
 	case host.TakeoverPath:
-		answer = rep.takeoverReport()
+		body = rep.takeoverReport()
 	case host.HistoryPath:
-		answer = rep.history.Steps()
+		body = rep.history.Steps()
 	case host.MetricsPath:
 		promhttp.HandlerFor(rep.registry, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 		return
@@ -97,7 +97,7 @@ func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer)
+	_ = json.NewEncoder(w).Encode(body)
 }
 
 // takeoverReport describes this member to one that still has etcd's data directory.

@@ -36,9 +36,9 @@ const (
 // restoreStatus returns this host's answer to the others. The ID is complete before the peer port is served.
 func (r *restorer) restoreStatus() restore.Status {
 	id := r.host.Recorded()
-	switch own := r.restoring.Load(); {
-	case own != nil:
-		return *own
+	switch current := r.restoring.Load(); {
+	case current != nil:
+		return *current
 	case id.Started:
 		return restore.Status{Phase: restore.Member}
 	case id.Restore.ByAgreement():
@@ -88,8 +88,8 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 	defer client.Close()
 
 	defer func() {
-		if failed := r.host.Dir.AbortStaged(); failed != nil {
-			err = errors.Join(err, failed)
+		if abortErr := r.host.Dir.AbortStaged(); abortErr != nil {
+			err = errors.Join(err, abortErr)
 		}
 	}()
 
@@ -98,7 +98,7 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 		r.self.Time = r.request.Time.Unix()
 	}
 
-	for logged := ""; ; {
+	for loggedReason := ""; ; {
 		r.restoring.Store(new(r.self))
 		next := restore.Decide(r.self, r.askHosts(ctx, client), r.host.Config.RestoreIncarnation != "")
 		if ctx.Err() != nil {
@@ -107,8 +107,8 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 
 		waits := next.Action == restore.Wait || (next.Action == restore.List && next.Reason != "")
 		r.missing(next.Reason)
-		if waits && next.Reason != logged && r.self.Phase != restore.Failed {
-			logged = next.Reason
+		if waits && next.Reason != loggedReason && r.self.Phase != restore.Failed {
+			loggedReason = next.Reason
 			r.log.Info().Str("missing", next.Reason).Msg("waiting for the other hosts to restore")
 		}
 
@@ -199,32 +199,32 @@ func (r *restorer) build(ctx context.Context) (err error) {
 // askHosts returns the status of all other planned hosts.
 func (r *restorer) askHosts(ctx context.Context, client *host.Client) []restore.Status {
 	others := slices.DeleteFunc(slices.Clone(r.host.ID.Members), func(m bootstrap.Member) bool { return m.ID == r.host.ID.MemberID })
-	all := make([]restore.Status, len(others))
-	var asked sync.WaitGroup
+	statuses := make([]restore.Status, len(others))
+	var wg sync.WaitGroup
 	for i, m := range others {
-		asked.Go(func() {
+		wg.Go(func() {
 			for _, u := range m.PeerURLs {
-				if all[i] = r.askHost(ctx, client, u); all[i].Phase != restore.Absent {
+				if statuses[i] = r.askHost(ctx, client, u); statuses[i].Phase != restore.Absent {
 					break
 				}
 			}
-			all[i].Host = m.Name + " at " + strings.Join(m.PeerURLs, ",")
+			statuses[i].Host = m.Name + " at " + strings.Join(m.PeerURLs, ",")
 		})
 	}
-	asked.Wait()
-	return all
+	wg.Wait()
+	return statuses
 }
 
 func (r *restorer) askHost(ctx context.Context, client *host.Client, url string) (s restore.Status) {
-	ask, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
+	requestCtx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
-	reply, err := client.Get(ask, url, host.RestorePath)
+	reply, err := client.Get(requestCtx, url, host.RestorePath)
 	switch {
 	case err != nil:
-		probe, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
+		probeCtx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 		defer cancel()
-		if failed := r.host.Probe(probe, url); failed != nil {
-			return restore.Status{Phase: restore.Absent, Reason: failed.Error()}
+		if probeErr := r.host.Probe(probeCtx, url); probeErr != nil {
+			return restore.Status{Phase: restore.Absent, Reason: probeErr.Error()}
 		}
 		return restore.Status{Phase: restore.Other, Reason: "it accepts connections, but the request failed: " + err.Error()}
 	case reply.Code == http.StatusNotFound && reply.Header.Get(host.ClusterIDHeader) != "": // an earlier version

@@ -43,13 +43,13 @@ func newStartStatus() *startStatus {
 	return &startStatus{first: firstWaitLog, max: maxWaitLog, stepChanged: make(chan struct{}, 1)}
 }
 
-func (w *startStatus) setWaiting(what string) {
+func (w *startStatus) setWaiting(step string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.what == what {
+	if w.what == step {
 		return
 	}
-	w.what = what
+	w.what = step
 	w.missing = ""
 	w.since = time.Now()
 	wait.Signal(w.stepChanged)

@@ -64,46 +64,46 @@ func newWatcher(a *attempt) *watcher {
 
 // watch runs until the attempt ends.
 func (w *watcher) watch() {
-	pause := 2 * w.host.Config.ElectionTimeout
-	ticks := time.Tick(pause)
-	var last time.Time // of the last round
+	interval := 2 * w.host.Config.ElectionTimeout
+	ticks := time.Tick(interval)
+	var lastRound time.Time // of the last round
 	var duplicate error
-	for leaderless, lookUp := 0, false; ; {
-		links := w.mesh.Changed()
+	for leaderlessTicks, needsLookup := 0, false; ; {
+		linksChanged := w.mesh.Changed()
 		var poll <-chan time.Time
-		listed := false
-		if lookUp {
-			if listed = w.lookUp(); !listed {
+		lookupDone := false
+		if needsLookup {
+			if lookupDone = w.lookUp(); !lookupDone {
 				poll = time.After(lookupPoll)
 			}
 		}
 		// Decide needs to know when the cluster last had a quorum. That is in the database, so wait until it
 		// is loaded.
 		loading := w.ranBefore && w.running.Load() == nil && w.step.Action != start.Repair
-		v := w.decision.Load()
+		previous := w.decision.Load()
 		switch {
 		case loading:
 			poll = time.After(5 * lookupPoll)
-		case listed, duplicate != nil, last.IsZero() && w.host.ID.Unconfigured, time.Since(last) > pause/2 && w.unsettled(v.Step):
-			w.decideAgain(duplicate, listed)
-			last = time.Now()
+		case lookupDone, duplicate != nil, lastRound.IsZero() && w.host.ID.Unconfigured, time.Since(lastRound) > interval/2 && w.unsettled(previous.Step):
+			w.decideAgain(duplicate, lookupDone)
+			lastRound = time.Now()
 			duplicate = nil
-			lookUp = lookUp && !listed
+			needsLookup = needsLookup && !lookupDone
 		}
 
 		select {
-		case <-links:
+		case <-linksChanged:
 		case <-poll:
 		case duplicate = <-w.mesh.Duplicate():
 		case <-w.wanted:
-			lookUp = true
+			needsLookup = true
 		case <-ticks:
-			leaderless++
+			leaderlessTicks++
 			if w.leader() != 0 {
-				leaderless = 0
+				leaderlessTicks = 0
 			}
-			due := lookUp || leaderless > 1 || time.Since(v.listedAt) > surveyInterval
-			lookUp = w.surveys() && (due || w.host.LostAddress())
+			lookupDue := needsLookup || leaderlessTicks > 1 || time.Since(previous.listedAt) > surveyInterval
+			needsLookup = w.surveys() && (lookupDue || w.host.LostAddress())
 		case <-w.ctx.Done():
 			return
 		}
@@ -279,18 +279,18 @@ func problemsOf(step start.Step) []start.Problem {
 
 // waitsFor returns why the member finds no leader, or "" if the watcher knows no reason.
 func (w *watcher) waitsFor() string {
-	if v := w.decision.Load(); v.Action == start.Wait {
-		return v.Problem.Error()
+	if latest := w.decision.Load(); latest.Action == start.Wait {
+		return latest.Problem.Error()
 	}
 	return ""
 }
 
 // conflicts is member.Config.Conflicts.
 func (w *watcher) conflicts() (all []*conclavepb.Conflict) {
-	if v := w.decision.Load(); w.surveys() && time.Since(v.listedAt) > surveyAge {
+	if latest := w.decision.Load(); w.surveys() && time.Since(latest.listedAt) > surveyAge {
 		wait.Signal(w.wanted)
 		select {
-		case <-v.replaced:
+		case <-latest.replaced:
 		case <-time.After(surveyWait):
 		}
 	}

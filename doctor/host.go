@@ -185,11 +185,11 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 	known, _ := h.Peers(ctx) // withAnswers has checked the error
 	answers := h.Answers(ctx)
 	formed := known.Formed
-	here := 0
+	running := 0
 	for _, a := range answers {
 		formed = formed || a.State == Serves
 		if a.State == Serves || a.State == Waits {
-			here++
+			running++
 		}
 	}
 
@@ -222,9 +222,9 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 	}
 
 	if len(answers) > 0 {
-		f.Note = fmt.Sprintf("%d of %d members are running", here, len(answers))
+		f.Note = fmt.Sprintf("%d of %d members are running", running, len(answers))
 	}
-	if !formed && 0 < here && here < len(answers) {
+	if !formed && 0 < running && running < len(answers) {
 		f.Note += "; the cluster has not formed yet, so start the others"
 	}
 	return f
@@ -287,16 +287,16 @@ func peerCertificates(ctx context.Context, h Host) (f Finding) {
 	if len(unseen) == 0 {
 		return f
 	}
-	rest := absent(ctx, h, "no certificate received from "+strings.Join(unseen, ", "))
-	f.Unknown = rest.Unknown
-	f.Skipped = rest.Skipped
+	missing := absent(ctx, h, "no certificate received from "+strings.Join(unseen, ", "))
+	f.Unknown = missing.Unknown
+	f.Skipped = missing.Skipped
 	return f
 }
 
 // expiresSoon reports whether a certificate should have been renewed: it expires within three days or, if it is
 // short-lived, is in the last tenth of its lifetime. The built-in CA renews in the last third.
-func expiresSoon(from, to time.Time) bool {
-	return !to.IsZero() && time.Until(to) < min(3*24*time.Hour, to.Sub(from)/10)
+func expiresSoon(notBefore, notAfter time.Time) bool {
+	return !notAfter.IsZero() && time.Until(notAfter) < min(3*24*time.Hour, notAfter.Sub(notBefore)/10)
 }
 
 // distrust returns the condition of a peer with which the TLS handshake failed.
@@ -318,19 +318,19 @@ func files(_ context.Context, h Host) (f Finding) {
 			f.Add(health.CertificateFileInvalid.From(file.Err))
 		}
 
-		at := func(t time.Time) health.Args {
+		argsWithTime := func(t time.Time) health.Args {
 			return health.Args{"flag": file.Flag, "path": file.Path, "time": t.Format(time.RFC3339)}
 		}
 		for _, d := range file.effective() {
 			switch {
 			case time.Until(d.NotBefore) > 0:
-				f.Add(health.CertificateFileEarly.New(at(d.NotBefore)))
+				f.Add(health.CertificateFileEarly.New(argsWithTime(d.NotBefore)))
 			case time.Until(d.NotAfter) < 0:
-				f.Add(health.CertificateFileExpired.New(at(d.NotAfter)))
+				f.Add(health.CertificateFileExpired.New(argsWithTime(d.NotAfter)))
 			case expiresSoon(d.NotBefore, d.NotAfter):
-				f.Add(health.CertificateFileExpiring.New(at(d.NotAfter)))
+				f.Add(health.CertificateFileExpiring.New(argsWithTime(d.NotAfter)))
 			case d.Overdue:
-				f.Add(health.CertificateFileOverdue.New(at(d.NotAfter)))
+				f.Add(health.CertificateFileOverdue.New(argsWithTime(d.NotAfter)))
 			}
 		}
 		if len(file.Lacks) > 0 {
@@ -350,27 +350,27 @@ const drift = 2 * time.Second
 // clock compares this host's clock with those of the other members. If most of them differ from it, it is the one
 // that is wrong.
 func clock(ctx context.Context, h Host) (f Finding) {
-	var off []string
-	told := 0
+	var skewed []string
+	reported := 0
 	for _, a := range h.Answers(ctx) {
 		if a.Own || !a.Known {
 			continue
 		}
-		told++
+		reported++
 		if a.Skew.Abs() > drift {
-			off = append(off, fmt.Sprintf("%s (%s)", a.Name, a.Skew.Round(time.Second)))
+			skewed = append(skewed, fmt.Sprintf("%s (%s)", a.Name, a.Skew.Round(time.Second)))
 		}
 	}
 
 	switch {
 	case !slices.ContainsFunc(h.Answers(ctx), func(a Answer) bool { return !a.Own }):
 		return Finding{Skipped: "there is no other member to compare with"}
-	case told == 0:
+	case reported == 0:
 		return absent(ctx, h, "no other member reported its time")
-	case len(off) > told/2 && told > 1:
-		f.Add(health.HostClock.New(health.Args{"offsets": strings.Join(off, ", ")}))
-	case len(off) > 0:
-		f.Add(health.ClocksDiffer.New(health.Args{"members": strings.Join(off, ", ")}))
+	case len(skewed) > reported/2 && reported > 1:
+		f.Add(health.HostClock.New(health.Args{"offsets": strings.Join(skewed, ", ")}))
+	case len(skewed) > 0:
+		f.Add(health.ClocksDiffer.New(health.Args{"members": strings.Join(skewed, ", ")}))
 	}
 	return f
 }

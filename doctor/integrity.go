@@ -17,7 +17,7 @@ const scrubGrace = 24 * time.Hour
 // integrity finds damaged and lost values, failing disks, and scrubs that do not complete.
 func integrity(all []Member) (f Finding) {
 	var reports []*conclavepb.RaftReport
-	var lost, current int64
+	var lost, lostCurrent int64
 	var keys []string
 	for _, m := range all {
 		r := m.Raft.GetIntegrity()
@@ -28,7 +28,7 @@ func integrity(all []Member) (f Finding) {
 		f.memberIntegrity(m.label(), r)
 		lost = max(lost, r.GetLostValues())
 		keys = append(keys, r.GetLostKeys()...)
-		current = max(current, r.GetLostValues()-r.GetLostEarlierValues())
+		lostCurrent = max(lostCurrent, r.GetLostValues()-r.GetLostEarlierValues())
 	}
 	if len(reports) == 0 {
 		return Finding{Skipped: "no member reports on checksums"}
@@ -37,11 +37,11 @@ func integrity(all []Member) (f Finding) {
 	if lost > 0 {
 		slices.Sort(keys)
 		kind := health.ValuesLost
-		if current == 0 {
+		if lostCurrent == 0 {
 			kind = health.HistoryLost
 		}
-		named := cmp.Or(strings.Join(slices.Compact(keys), ", "), "the members' logs name the keys")
-		f.Add(kind.New(health.Args{"values": count(int(lost), "value"), "keys": named}))
+		keyList := cmp.Or(strings.Join(slices.Compact(keys), ", "), "the members' logs name the keys")
+		f.Add(kind.New(health.Args{"values": count(int(lost), "value"), "keys": keyList}))
 	}
 
 	f.Note, _, _ = describeIntegrity(reports)
@@ -62,15 +62,15 @@ func (f *Finding) memberIntegrity(name string, r *conclavepb.IntegrityReport) {
 		f.Add(health.ValuesDamaged.New(health.Args{"member": name, "values": count(n, "damaged value")}))
 	}
 
-	waited := r.GetRunningSeconds()
+	sinceScrub := r.GetRunningSeconds()
 	if r.ScrubbedSeconds != nil {
-		waited = r.GetScrubbedSeconds()
+		sinceScrub = r.GetScrubbedSeconds()
 	}
-	switch every := r.GetScrubIntervalSeconds(); {
+	switch interval := r.GetScrubIntervalSeconds(); {
 	case r.GetScrubError() != "":
 		f.Add(health.ScrubFailing.New(health.Args{"member": name, "error": r.GetScrubError()}))
-	case every > 0 && min(waited, r.GetRunningSeconds()) > 2*every+scrubGrace.Seconds():
-		f.Add(health.ScrubOverdue.New(health.Args{"member": name, "time": roughly(inSeconds(waited))}))
+	case interval > 0 && min(sinceScrub, r.GetRunningSeconds()) > 2*interval+scrubGrace.Seconds():
+		f.Add(health.ScrubOverdue.New(health.Args{"member": name, "time": roughly(inSeconds(sinceScrub))}))
 	}
 }
 
@@ -88,8 +88,8 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		if !r.GetChecksums() {
 			unprotected = append(unprotected, name)
 		}
-		if why := r.GetChecksumsPending(); why != "" {
-			pending[why] = append(pending[why], name)
+		if reason := r.GetChecksumsPending(); reason != "" {
+			pending[reason] = append(pending[reason], name)
 		}
 		if r.GetScrubIntervalSeconds() == 0 {
 			disabled = append(disabled, name)
@@ -105,7 +105,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		}
 	}
 
-	on := func(names []string) string {
+	onMembers := func(names []string) string {
 		if len(names) == len(reports) {
 			return ""
 		}
@@ -116,20 +116,20 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 	parts := []string{"checksums active", "last scrub " + roughly(age) + " ago"}
 	if len(unprotected) > 0 {
 		var reasons []string
-		for _, why := range slices.Sorted(maps.Keys(pending)) {
-			if names := pending[why]; len(names) < len(unprotected) {
-				why = strings.Join(slices.Sorted(slices.Values(names)), ", ") + ": " + why
+		for _, reason := range slices.Sorted(maps.Keys(pending)) {
+			if names := pending[reason]; len(names) < len(unprotected) {
+				reason = strings.Join(slices.Sorted(slices.Values(names)), ", ") + ": " + reason
 			}
-			reasons = append(reasons, why)
+			reasons = append(reasons, reason)
 		}
-		parts[0] = "checksums not active" + on(unprotected) + " (" + strings.Join(append(reasons, "docs/damage.md"), "; ") + ")"
+		parts[0] = "checksums not active" + onMembers(unprotected) + " (" + strings.Join(append(reasons, "docs/damage.md"), "; ") + ")"
 	}
 
 	if len(disabled) > 0 {
-		parts[1] = "scrub disabled" + on(disabled)
+		parts[1] = "scrub disabled" + onMembers(disabled)
 		age = -1
 	} else if len(unscrubbed) > 0 {
-		parts[1] = "first scrub pending" + on(unscrubbed)
+		parts[1] = "first scrub pending" + onMembers(unscrubbed)
 		age = -1
 	}
 

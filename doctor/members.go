@@ -51,18 +51,18 @@ func newest(all []Member) *conclavepb.RaftReport {
 
 // endpoints says which members that were asked gave no answer.
 func endpoints(all []Member) (f Finding) {
-	silent := 0
-	var first Member
+	withoutDetails := 0
+	var firstReady Member
 	for _, m := range all {
-		if m.Raft.GetReady() && first.Raft == nil {
-			first = m
-		} else if m.Raft.GetReady() && conclavepb.OtherCluster(m.Raft, first.Raft) {
-			f.Add(health.EndpointsMixed.New(health.Args{"endpoint": first.At, "other": m.At}))
+		if m.Raft.GetReady() && firstReady.Raft == nil {
+			firstReady = m
+		} else if m.Raft.GetReady() && conclavepb.OtherCluster(m.Raft, firstReady.Raft) {
+			f.Add(health.EndpointsMixed.New(health.Args{"endpoint": firstReady.At, "other": m.At}))
 		}
 		if m.NoReport != "" {
 			f.Unknown = fmt.Sprintf("%s serves clients but sent no report: %s", m.At, m.NoReport)
 		} else if m.Raft == nil && m.Err == "" {
-			silent++
+			withoutDetails++
 		}
 		if m.Hides != "" {
 			f.Add(health.EndpointHidden.New(health.Args{"member": m.Hides, "url": m.At, "other": m.label()}))
@@ -76,8 +76,8 @@ func endpoints(all []Member) (f Finding) {
 	}
 
 	f.Note = fmt.Sprintf("%d queried, all responded", len(all))
-	if silent > 0 {
-		f.Note += fmt.Sprintf("; %d run etcd or an older version and report no details", silent)
+	if withoutDetails > 0 {
+		f.Note += fmt.Sprintf("; %d run etcd or an older version and report no details", withoutDetails)
 	}
 	return f
 }
@@ -125,23 +125,23 @@ func links(all []Member) (f Finding) {
 		}
 	}
 
-	where := map[string]string{}
+	peerURLs := map[string]string{}
 	for _, s := range newest(all).GetMembership().GetServers() {
-		where[s.Id] = strings.Join(s.PeerUrls, ",")
+		peerURLs[s.Id] = strings.Join(s.PeerUrls, ",")
 	}
 
 	for _, m := range all {
 		for _, p := range m.Raft.GetPeers() {
-			other, runs := byID[p.Id]
-			if !runs || p.Outbound || p.Error == "" {
+			peer, isRunning := byID[p.Id]
+			if !isRunning || p.Outbound || p.Error == "" {
 				continue // another check reports members that do not run
 			}
 			f.Add(health.LinkBroken.New(health.Args{
 				"member":   m.label(),
-				"peer":     other.label(),
-				"url":      where[p.Id],
+				"peer":     peer.label(),
+				"url":      peerURLs[p.Id],
 				"error":    p.Error,
-				"hostname": dnsName(where[p.Id]),
+				"hostname": dnsName(peerURLs[p.Id]),
 			}))
 		}
 	}
@@ -162,17 +162,17 @@ func dnsName(urls string) string {
 // memberClocks finds the member whose clock differs from most others.
 func memberClocks(all []Member) (f Finding) {
 	for _, m := range all {
-		off := 0
-		most := 0.0
+		skewedPeers := 0
+		maxSkew := 0.0
 		peers := m.Raft.GetPeers()
 		for _, p := range peers {
 			if skew := math.Abs(p.ClockSkewSeconds) - p.RoundTripSeconds; skew > 1 {
-				off++
-				most = max(most, skew)
+				skewedPeers++
+				maxSkew = max(maxSkew, skew)
 			}
 		}
-		if off > len(peers)/2 {
-			f.Add(health.MemberClock.New(health.Args{"member": m.label(), "number": off, "seconds": fmt.Sprintf("%.1f", most)}))
+		if skewedPeers > len(peers)/2 {
+			f.Add(health.MemberClock.New(health.Args{"member": m.label(), "number": skewedPeers, "seconds": fmt.Sprintf("%.1f", maxSkew)}))
 		}
 	}
 	return f
@@ -240,36 +240,36 @@ func corruptAlarm(alarm string, r *conclavepb.RaftReport) health.Condition {
 }
 
 func levels(all []Member) Finding {
-	var best *conclavepb.UpgradeStatusResponse
+	var highest *conclavepb.UpgradeStatusResponse
 	for _, m := range all {
-		if m.Levels.GetLevel() >= best.GetLevel() && m.Levels != nil {
-			best = m.Levels
+		if m.Levels.GetLevel() >= highest.GetLevel() && m.Levels != nil {
+			highest = m.Levels
 		}
 	}
 
 	var f Finding
 	switch {
-	case best == nil:
+	case highest == nil:
 		return Finding{Skipped: "no member reports its feature level", Unknown: levelsError(all)}
-	case best.GetCapable() > best.GetLevel():
-		f.Add(health.UpgradeUnfinished.New(health.Args{"level": best.GetLevel(), "supported": best.GetCapable()}))
-	case best.GetCapable() == 0:
-		var silent []string
-		for _, m := range best.GetMembers() {
+	case highest.GetCapable() > highest.GetLevel():
+		f.Add(health.UpgradeUnfinished.New(health.Args{"level": highest.GetLevel(), "supported": highest.GetCapable()}))
+	case highest.GetCapable() == 0:
+		var unreported []string
+		for _, m := range highest.GetMembers() {
 			if m.GetLevel() == 0 && m.GetName() != "" { // one without a name never started
-				silent = append(silent, fmt.Sprintf("%s (%x)", m.GetName(), m.GetId()))
+				unreported = append(unreported, fmt.Sprintf("%s (%x)", m.GetName(), m.GetId()))
 			}
 		}
-		if len(silent) == 0 {
-			f.Note = fmt.Sprintf("feature level %d; not all members have started yet", best.GetLevel())
-			if best.GetLevel() == 1 { // not a failure: this may be the host that is about to start
+		if len(unreported) == 0 {
+			f.Note = fmt.Sprintf("feature level %d; not all members have started yet", highest.GetLevel())
+			if highest.GetLevel() == 1 { // not a failure: this may be the host that is about to start
 				f.Add(health.CannotRevoke.New(nil))
 			}
 			return f
 		}
-		f.Add(health.LevelUnreported.New(health.Args{"members": strings.Join(silent, ", ")}))
+		f.Add(health.LevelUnreported.New(health.Args{"members": strings.Join(unreported, ", ")}))
 	default:
-		f.Note = fmt.Sprintf("feature level %d", best.GetLevel())
+		f.Note = fmt.Sprintf("feature level %d", highest.GetLevel())
 	}
 	return f
 }
@@ -295,46 +295,46 @@ const maxContactSeconds = 10
 // themselves, and count if others are connected to them.
 func leader(all []Member) (f Finding) {
 	servers := map[string]*conclavepb.RaftServer{}
-	there := map[string]bool{}
+	reachable := map[string]bool{}
 	for _, s := range newest(all).GetMembership().GetServers() {
 		servers[s.Id] = s
 	}
 
-	leads := ""
+	leaderID := ""
 	leaderReports := false
 	for _, r := range reportsOf(all) {
-		there[r.MemberId] = true
+		reachable[r.MemberId] = true
 		leaderReports = leaderReports || r.Leader == r.MemberId
 		for _, p := range r.Peers {
-			there[p.Id] = there[p.Id] || p.Inbound || p.Outbound
+			reachable[p.Id] = reachable[p.Id] || p.Inbound || p.Outbound
 		}
-		leads = cmp.Or(currentLeader(r), leads)
+		leaderID = cmp.Or(currentLeader(r), leaderID)
 	}
 
 	voters := 0
 	missing := []string{}
 	for _, s := range votersOf(newest(all)) {
 		voters++
-		if !there[s.Id] {
+		if !reachable[s.Id] {
 			missing = append(missing, calledServer(s))
 		}
 	}
 
 	// A leader that has just lost its majority still reports itself as the leader.
 	if leaderReports && voters-len(missing) <= voters/2 {
-		leads = ""
+		leaderID = ""
 	}
 
 	switch {
 	case voters == 0:
 		f.Unknown = "not checked: no member knows the membership yet"
-	case leads != "" && len(missing) == 0:
-		f.Note = fmt.Sprintf("%s is the leader of %d voters", nameIn(servers, leads), voters)
+	case leaderID != "" && len(missing) == 0:
+		f.Note = fmt.Sprintf("%s is the leader of %d voters", nameIn(servers, leaderID), voters)
 		if voters == 1 {
-			f.Note = nameIn(servers, leads) + " is the leader and the only voter"
+			f.Note = nameIn(servers, leaderID) + " is the leader and the only voter"
 		}
-	case leads != "":
-		f.Note = fmt.Sprintf("%s is the leader; not connected: %s", nameIn(servers, leads), strings.Join(missing, ", "))
+	case leaderID != "":
+		f.Note = fmt.Sprintf("%s is the leader; not connected: %s", nameIn(servers, leaderID), strings.Join(missing, ", "))
 	case voters-len(missing) <= voters/2:
 		f.Add(noQuorum(voters, missing))
 	default:

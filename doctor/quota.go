@@ -50,29 +50,29 @@ func quotas(all []Member) (f Finding) {
 		}
 
 		checked++
-		holds := LargestState(m.Figures.GetSize(), free)
+		diskLimit := LargestState(m.Figures.GetSize(), free)
 		if free == 0 { // not measured during a write; the quota can still be checked
-			holds = math.MaxInt64
+			diskLimit = math.MaxInt64
 		}
 
 		switch {
-		case holds == 0: // deleting keys cannot help
+		case diskLimit == 0: // deleting keys cannot help
 			f.Add(health.NoSpaceForCopy.New(health.Args{"member": m.label()}))
-		case used > holds/5*4 && (quota <= 0 || holds < quota):
-			f.Add(health.DatabaseNearDisk.New(health.Args{"member": m.label(), "used": sizeText(used), "limit": sizeText(holds)}))
+		case used > diskLimit/5*4 && (quota <= 0 || diskLimit < quota):
+			f.Add(health.DatabaseNearDisk.New(health.Args{"member": m.label(), "used": sizeText(used), "limit": sizeText(diskLimit)}))
 		case quota > 0 && float64(used) > float64(quota)*nearlyFull:
-			most := "half of the space"
+			limitText := "half of the space"
 			if free != 0 {
-				most = fmt.Sprintf("%d bytes", holds)
+				limitText = fmt.Sprintf("%d bytes", diskLimit)
 			}
 			f.Add(health.DatabaseNearQuota.New(health.Args{
 				"member": m.label(),
 				"used":   sizeText(used),
 				"quota":  sizeText(quota),
-				"limit":  most,
+				"limit":  limitText,
 			}))
-		case holds < quota && f.Note == "":
-			f.Note = fmt.Sprintf("the disk of %s fits a database of %s, less than the quota of %s", m.label(), sizeText(holds), sizeText(quota))
+		case diskLimit < quota && f.Note == "":
+			f.Note = fmt.Sprintf("the disk of %s fits a database of %s, less than the quota of %s", m.label(), sizeText(diskLimit), sizeText(quota))
 		}
 	}
 

@@ -59,9 +59,9 @@ func Summarize(o Observation) *conclavepb.ClusterStatus {
 }
 
 // Unobserved returns the status of a cluster that could not be queried.
-func Unobserved(why ...string) *conclavepb.ClusterStatus {
+func Unobserved(reasons ...string) *conclavepb.ClusterStatus {
 	s := &summary{status: &conclavepb.ClusterStatus{}}
-	for _, line := range why {
+	for _, line := range reasons {
 		s.reason(health.NoReport.Text(line))
 	}
 	s.conclude()
@@ -69,9 +69,9 @@ func Unobserved(why ...string) *conclavepb.ClusterStatus {
 }
 
 // Leaderless returns the status of a cluster of which only that is known.
-func Leaderless(why string) *conclavepb.ClusterStatus {
+func Leaderless(reason string) *conclavepb.ClusterStatus {
 	s := &summary{status: &conclavepb.ClusterStatus{}}
-	s.writesFail("no leader", health.NoLeader.Text(why))
+	s.writesFail("no leader", health.NoLeader.Text(reason))
 	s.conclude()
 	return s.status
 }

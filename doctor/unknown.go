@@ -46,8 +46,8 @@ func withPeers(check func(context.Context, Host) Finding) func(context.Context, 
 // withAnswers makes a check unknown if the peers could not be asked.
 func withAnswers(check func(context.Context, Host) Finding) func(context.Context, Host) Finding {
 	return func(ctx context.Context, h Host) Finding {
-		if why := unasked(ctx, h); why != "" {
-			return Finding{Unknown: why}
+		if reason := unasked(ctx, h); reason != "" {
+			return Finding{Unknown: reason}
 		}
 		return check(ctx, h)
 	}
@@ -58,11 +58,11 @@ func (p Peers) exists() bool { return p.Formed || p.Emptied || p.Joins }
 
 // absent returns the finding of a check that lacks the responses of other members. That is
 // normal only before the cluster has formed.
-func absent(ctx context.Context, h Host, what string) Finding {
+func absent(ctx context.Context, h Host, reason string) Finding {
 	if known, err := h.Peers(ctx); err != nil || known.exists() || slices.ContainsFunc(h.Answers(ctx), serves) {
-		return Finding{Unknown: what}
+		return Finding{Unknown: reason}
 	}
-	return Finding{Skipped: what + " yet"}
+	return Finding{Skipped: reason + " yet"}
 }
 
 // failing returns the members that should have reported and did not. It leaves out the member

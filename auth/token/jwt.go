@@ -80,7 +80,7 @@ func (j *JWT) restrict(audience string) {
 }
 
 // setKeys sets the keys of j from a private key, a public one, or a pair.
-func setKeys[Private, Public any](j *JWT, priv, pub []byte, private func([]byte) (Private, error), public func([]byte) (Public, error)) error {
+func setKeys[Private, Public any](j *JWT, priv, pub []byte, parsePrivate func([]byte) (Private, error), parsePublic func([]byte) (Public, error)) error {
 	if len(priv) == 0 && len(pub) == 0 {
 		return errNoKey
 	}
@@ -90,7 +90,7 @@ func setKeys[Private, Public any](j *JWT, priv, pub []byte, private func([]byte)
 		if err != nil {
 			return fmt.Errorf("pub-key: %w", err)
 		}
-		if j.verify, err = public(text); err != nil {
+		if j.verify, err = parsePublic(text); err != nil {
 			return fmt.Errorf("pub-key: %w", err)
 		}
 	}
@@ -102,15 +102,15 @@ func setKeys[Private, Public any](j *JWT, priv, pub []byte, private func([]byte)
 	if err != nil {
 		return fmt.Errorf("priv-key: %w", err)
 	}
-	if j.sign, err = private(text); err != nil {
+	if j.sign, err = parsePrivate(text); err != nil {
 		return fmt.Errorf("priv-key: %w", err)
 	}
 
-	own := j.sign.(crypto.Signer).Public() // the parsers return no other keys
-	if given, ok := j.verify.(interface{ Equal(crypto.PublicKey) bool }); ok && !given.Equal(own) {
+	derived := j.sign.(crypto.Signer).Public() // the parsers return no other keys
+	if configured, ok := j.verify.(interface{ Equal(crypto.PublicKey) bool }); ok && !configured.Equal(derived) {
 		return errKeyPair
 	}
-	j.verify = own
+	j.verify = derived
 	return nil
 }
 

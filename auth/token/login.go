@@ -58,12 +58,12 @@ func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password s
 	}
 
 	if !login.checked {
-		right, err := l.passwords.Check(ctx, hash, password)
+		correct, err := l.passwords.Check(ctx, hash, password)
 		if err != nil {
 			login.Leave()
 			return nil, err
 		}
-		login.right = right
+		login.right = correct
 		login.checked = true
 	}
 
@@ -93,18 +93,18 @@ func (l *Logins) key(user string, hash []byte, password string) (k loginKey) {
 func (l *Logins) find(k loginKey) *Login {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if e := l.young[k]; e != nil {
-		return e
+	if login := l.young[k]; login != nil {
+		return login
 	}
-	e := l.old[k]
-	if e == nil {
-		e = &Login{turn: make(chan struct{}, 1)}
+	login := l.old[k]
+	if login == nil {
+		login = &Login{turn: make(chan struct{}, 1)}
 	}
 	if len(l.young) >= maxLogins {
 		l.young, l.old = make(map[loginKey]*Login), l.young
 	}
-	l.young[k] = e
-	return e
+	l.young[k] = login
+	return login
 }
 
 func (l *Logins) forget(k loginKey) {

@@ -16,17 +16,17 @@ var ErrOptions = errors.New("invalid value")
 // "jwt,sign-method=M,priv-key=F,pub-key=F,ttl=D,audience=A". It reads the key files. Error:
 // ErrOptions.
 func Parse(value string) (*JWT, error) {
-	kind, rest, _ := strings.Cut(value, ",")
+	kind, optionList, _ := strings.Cut(value, ",")
 	options := make(map[string]string)
-	for part := range strings.SplitSeq(rest, ",") {
-		if rest == "" {
+	for part := range strings.SplitSeq(optionList, ",") {
+		if optionList == "" {
 			break
 		}
 		name, v, ok := strings.Cut(part, "=")
 		if !ok || v == "" {
 			return nil, fmt.Errorf("%w: option %q is not name=value", ErrOptions, part)
 		}
-		if _, twice := options[name]; twice {
+		if _, duplicate := options[name]; duplicate {
 			return nil, fmt.Errorf("%w: option %s is specified twice", ErrOptions, name)
 		}
 		options[name] = v
@@ -34,7 +34,7 @@ func Parse(value string) (*JWT, error) {
 
 	switch kind {
 	case "simple":
-		if rest != "" {
+		if optionList != "" {
 			return nil, fmt.Errorf("%w: simple takes no options", ErrOptions)
 		}
 		return nil, nil

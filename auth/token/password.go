@@ -56,12 +56,12 @@ const alphabet = "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz01234567
 // nobody returns a random text in the form of a bcrypt hash. Nobody knows a password for it, and
 // checking one takes as long as for other hashes.
 func nobody(cost int) []byte {
-	var chance [53]byte // salt and hash
-	_, _ = rand.Read(chance[:])
-	for i, b := range chance {
-		chance[i] = alphabet[b%64]
+	var random [53]byte // salt and hash
+	_, _ = rand.Read(random[:])
+	for i, b := range random {
+		random[i] = alphabet[b%64]
 	}
-	return fmt.Appendf(nil, "$2a$%02d$%s", cost, chance[:])
+	return fmt.Appendf(nil, "$2a$%02d$%s", cost, random[:])
 }
 
 // Hash returns the bcrypt hash of a password in base64, the form in which it enters the log. Errors:

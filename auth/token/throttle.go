@@ -208,24 +208,24 @@ func (t *Throttle) leavePair(p *pair) {
 		delete(t.pairs, p.key)
 		return
 	}
-	of := &t.idle[p.class()]
-	p.element = of.PushFront(p)
-	for oldest := of.Back(); oldest != nil && (of.Len() > maxPairs || oldest.Value.(*pair).stale()); oldest = of.Back() {
-		delete(t.pairs, of.Remove(oldest).(*pair).key)
+	idle := &t.idle[p.class()]
+	p.element = idle.PushFront(p)
+	for oldest := idle.Back(); oldest != nil && (idle.Len() > maxPairs || oldest.Value.(*pair).stale()); oldest = idle.Back() {
+		delete(t.pairs, idle.Remove(oldest).(*pair).key)
 	}
 }
 
 // waitDelay returns when the delay of a pair is over.
 func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 	t.mu.Lock()
-	due := p.due()
+	allowedAt := p.due()
 	t.mu.Unlock()
-	left := time.Until(due)
-	if left <= 0 {
+	delay := time.Until(allowedAt)
+	if delay <= 0 {
 		return nil
 	}
 
-	if deadline, bounded := ctx.Deadline(); left > longestWait || (bounded && deadline.Before(due)) {
+	if deadline, bounded := ctx.Deadline(); delay > longestWait || (bounded && deadline.Before(allowedAt)) {
 		t.refused.Add(1)
 		return ErrSlowed
 	}
@@ -238,7 +238,7 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 	}
 
 	t.waited.Add(1)
-	if !wait.For(ctx, left) {
+	if !wait.For(ctx, delay) {
 		return ctx.Err()
 	}
 	return nil

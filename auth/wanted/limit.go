@@ -65,24 +65,24 @@ func LimitText(l *conclavepb.Limit) string {
 func (p *parser) limit(n *yaml.Node) error {
 	l := &conclavepb.Limit{}
 	subjects := 0
-	subject := func(what string, keep func(string)) field {
-		return field{what, scalar("the "+what+" of a limit", func(n *yaml.Node, value string) error {
-			if (value == "" && what != "prefix") || len(value) > maxLimitName {
-				return fault(n, "the %s of a limit must be 1 to %d bytes long, not %d", what, maxLimitName, len(value))
+	subject := func(key string, set func(string)) field {
+		return field{key, scalar("the "+key+" of a limit", func(n *yaml.Node, value string) error {
+			if (value == "" && key != "prefix") || len(value) > maxLimitName {
+				return fault(n, "the %s of a limit must be 1 to %d bytes long, not %d", key, maxLimitName, len(value))
 			}
-			if what == "role" {
+			if key == "role" {
 				p.needs = append(p.needs, need{value, n})
 			}
 			subjects++
-			keep(value)
+			set(value)
 			return nil
 		})}
 	}
 
-	number := func(what string, to *uint64, parse func(string) (uint64, error)) field {
-		return field{what, scalar(what, func(n *yaml.Node, value string) (err error) {
+	number := func(key string, to *uint64, parse func(string) (uint64, error)) field {
+		return field{key, scalar(key, func(n *yaml.Node, value string) (err error) {
 			if *to, err = parse(value); err != nil || *to == 0 {
-				return fault(n, "%s is %q; it must be a positive number", what, value)
+				return fault(n, "%s is %q; it must be a positive number", key, value)
 			}
 			return nil
 		})}

@@ -60,30 +60,30 @@ type field struct {
 const keepPassword = "keep"
 
 // mapping parses a mapping with known keys, each given at most once. Errors call it what.
-func mapping(n *yaml.Node, what string, known ...field) error {
+func mapping(n *yaml.Node, label string, known ...field) error {
 	if n.Kind != yaml.MappingNode {
-		return fault(n, "%s must be a mapping with the keys: %s", what, keysOf(known))
+		return fault(n, "%s must be a mapping with the keys: %s", label, keysOf(known))
 	}
 
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
-		at := slices.IndexFunc(known, func(f field) bool { return f.key == key.Value })
+		fieldIndex := slices.IndexFunc(known, func(f field) bool { return f.key == key.Value })
 		name, _, joined := strings.Cut(key.Value, ":") // the rest may be a password
-		keeps := at >= 0 && n.Content[i+1].Value == keepPassword
+		keepsPassword := fieldIndex >= 0 && n.Content[i+1].Value == keepPassword
 		switch {
-		case name == "password" && !keeps:
+		case name == "password" && !keepsPassword:
 			return fault(key, "plaintext passwords are not accepted: specify a bcrypt hash as password-hash")
 		case joined:
 			return fault(key, "a space is missing after %q", name+":")
-		case at < 0:
-			return fault(key, "unknown key %q in %s; valid keys are %s", key.Value, what, keysOf(known))
+		case fieldIndex < 0:
+			return fault(key, "unknown key %q in %s; valid keys are %s", key.Value, label, keysOf(known))
 		case seen[key.Value]:
-			return fault(key, "duplicate key %q in %s", key.Value, what)
+			return fault(key, "duplicate key %q in %s", key.Value, label)
 		}
 
 		seen[key.Value] = true
-		if err := known[at].read(n.Content[i+1]); err != nil {
+		if err := known[fieldIndex].read(n.Content[i+1]); err != nil {
 			return err
 		}
 	}
@@ -99,13 +99,13 @@ func keysOf(known []field) string {
 }
 
 // list reads each element of a list. An empty value is an empty list.
-func list(what string, each reader) reader {
+func list(label string, each reader) reader {
 	return func(n *yaml.Node) error {
 		if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" {
 			return nil
 		}
 		if n.Kind != yaml.SequenceNode {
-			return fault(n, "%s must be a list", what)
+			return fault(n, "%s must be a list", label)
 		}
 		for _, e := range n.Content {
 			if err := each(e); err != nil {
@@ -118,33 +118,33 @@ func list(what string, each reader) reader {
 
 // scalar reads a value as it is written, so that a name 007 stays one, and passes it to use. Its own
 // errors do not contain the value, which may be secret.
-func scalar(what string, use func(n *yaml.Node, value string) error) reader {
+func scalar(label string, use func(n *yaml.Node, value string) error) reader {
 	return func(n *yaml.Node) error {
 		if n.Kind != yaml.ScalarNode || n.ShortTag() == "!!null" {
-			return fault(n, "%s must be a string", what)
+			return fault(n, "%s must be a string", label)
 		}
 		value := n.Value
 		if n.ShortTag() == "!!binary" && n.Decode(&value) != nil {
-			return fault(n, "%s is not valid base64", what)
+			return fault(n, "%s is not valid base64", label)
 		}
 		return use(n, value)
 	}
 }
 
 // text stores a scalar.
-func text(to *string, what string) reader {
-	return scalar(what, func(_ *yaml.Node, value string) error {
+func text(to *string, label string) reader {
+	return scalar(label, func(_ *yaml.Node, value string) error {
 		*to = value
 		return nil
 	})
 }
 
 // choice parses a value that must be one of a few, in upper or lower case.
-func choice[T any](to *T, what string, names []string, values map[string]T) reader {
-	return scalar(what, func(n *yaml.Node, given string) error {
-		value, ok := values[strings.ToLower(given)]
+func choice[T any](to *T, label string, names []string, values map[string]T) reader {
+	return scalar(label, func(n *yaml.Node, input string) error {
+		value, ok := values[strings.ToLower(input)]
 		if !ok {
-			return fault(n, "%s is %q; it must be %s", what, given, strings.Join(names, " or "))
+			return fault(n, "%s is %q; it must be %s", label, input, strings.Join(names, " or "))
 		}
 		*to = value
 		return nil

@@ -53,14 +53,14 @@ func parse(text []byte) (*State, error) {
 		plain = textfile.TrimEnds(plain)
 	}
 
-	var document, more yaml.Node
+	var document, secondDocument yaml.Node
 	documents := yaml.NewDecoder(strings.NewReader(plain))
 	if err := documents.Decode(&document); errors.Is(err, io.EOF) {
 		return nil, errors.New("the file is empty; it must begin with version: 1")
 	} else if err != nil {
 		return nil, textfile.Explain(text, cmp.Or(textfile.CheckEncoding(text), err))
 	}
-	if err := documents.Decode(&more); !errors.Is(err, io.EOF) {
+	if err := documents.Decode(&secondDocument); !errors.Is(err, io.EOF) {
 		return nil, errors.New("the file contains a second YAML document after ---; merge them into one")
 	}
 
@@ -94,11 +94,11 @@ func (p *parser) file(n *yaml.Node) error {
 		return err
 	}
 
-	authentication := false
+	hasAuthentication := false
 	err := mapping(n, "the file",
 		field{"version", func(*yaml.Node) error { return nil }},
 		field{"authentication", func(n *yaml.Node) error {
-			authentication = true
+			hasAuthentication = true
 			return choice(&p.state.Authentication, "authentication", []string{"on", "off"}, switches)(n)
 		}},
 		field{"users", list("users", p.user)},
@@ -116,7 +116,7 @@ func (p *parser) file(n *yaml.Node) error {
 		return err
 	}
 
-	if !authentication {
+	if !hasAuthentication {
 		return errors.New("authentication is missing; specify authentication: on, or off")
 	}
 	for _, need := range p.needs {
@@ -278,35 +278,35 @@ func find(perms []*authpb.Permission, p *authpb.Permission) int {
 func permission(n *yaml.Node) (*authpb.Permission, error) {
 	access := authpb.Permission_Type(-1)
 	var key, end string
-	places := 0
-	place := func(read reader) reader {
+	selectors := 0
+	selector := func(read reader) reader {
 		return func(n *yaml.Node) error {
-			places++
+			selectors++
 			return read(n)
 		}
 	}
 
 	err := mapping(n, "a permission",
 		field{"access", choice(&access, "access", []string{"read", "write", "readwrite"}, accesses)},
-		field{"key", place(text(&key, "key"))},
-		field{"prefix", place(scalar("prefix", func(_ *yaml.Node, prefix string) error {
+		field{"key", selector(text(&key, "key"))},
+		field{"prefix", selector(scalar("prefix", func(_ *yaml.Node, prefix string) error {
 			end = prefixEnd(prefix)
 			key = cmp.Or(prefix, openEnd) // the first key there is
 			return nil
 		}))},
-		field{"range", place(func(n *yaml.Node) error {
-			var ends []string
+		field{"range", selector(func(n *yaml.Node) error {
+			var bounds []string
 			err := list("range", scalar("a bound of a range", func(_ *yaml.Node, bound string) error {
-				ends = append(ends, bound)
+				bounds = append(bounds, bound)
 				return nil
 			}))(n)
 			if err != nil {
 				return err
 			}
-			if len(ends) != 2 || (ends[1] != "" && ends[1] <= ends[0]) {
+			if len(bounds) != 2 || (bounds[1] != "" && bounds[1] <= bounds[0]) {
 				return fault(n, `range must be [FIRST, END]: the first key and a greater, exclusive end key, or "" for no upper bound`)
 			}
-			key, end = ends[0], cmp.Or(ends[1], openEnd)
+			key, end = bounds[0], cmp.Or(bounds[1], openEnd)
 			return nil
 		})},
 	)
@@ -316,7 +316,7 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 		return nil, err
 	case access < 0:
 		return nil, fault(n, "a permission requires access: read, write or readwrite")
-	case places != 1:
+	case selectors != 1:
 		return nil, fault(n, "a permission requires exactly one of key, prefix and range")
 	case key == "":
 		return nil, fault(n, `a key must not be empty; use prefix: "" for all keys`)

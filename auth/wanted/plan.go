@@ -35,15 +35,15 @@ var ErrNoPasswordToKeep = errors.New("password: keep requires an existing user w
 // Users, roles and permissions that the file does not name stay, unless prune is set; the user root
 // and the role root always stay. The steps grant rights before they turn authentication on, and
 // before they revoke any. Errors: ErrRootLogin, ErrNoPasswordToKeep.
-func Plan(now *auth.View, want *State, prune bool) ([]Step, error) {
-	p := &planner{now: now, want: want}
+func Plan(current *auth.View, want *State, prune bool) ([]Step, error) {
+	p := &planner{now: current, want: want}
 	p.addRoles()
 	if err := p.addUsers(); err != nil {
 		return nil, err
 	}
 
 	p.setLimits()
-	if want.Authentication && !now.Enabled() {
+	if want.Authentication && !current.Enabled() {
 		p.addStep(&pb.AuthEnableRequest{}, "enable authentication")
 	}
 
@@ -52,7 +52,7 @@ func Plan(now *auth.View, want *State, prune bool) ([]Step, error) {
 		p.pruneRoles()
 		p.pruneLimits()
 	}
-	if !want.Authentication && now.Enabled() {
+	if !want.Authentication && current.Enabled() {
 		p.addStep(&pb.AuthDisableRequest{}, "disable authentication")
 	}
 	return p.steps, nil
@@ -73,8 +73,8 @@ func (p *planner) addStep(request proto.Message, format string, args ...any) {
 func (p *planner) roles() []Role {
 	named := slices.ContainsFunc(p.want.Roles, func(r Role) bool { return r.Name == root })
 	granted := slices.ContainsFunc(p.want.Users, func(u User) bool {
-		there := p.now.User(u.Name)
-		hasAlready := there != nil && slices.Contains(there.Roles(), root)
+		existing := p.now.User(u.Name)
+		hasAlready := existing != nil && slices.Contains(existing.Roles(), root)
 		return slices.Contains(u.Roles, root) && !hasAlready
 	})
 	limited := slices.ContainsFunc(p.want.Limits, func(l *conclavepb.Limit) bool { // setting it requires the role
@@ -89,36 +89,36 @@ func (p *planner) roles() []Role {
 
 func (p *planner) addRoles() {
 	for _, r := range p.roles() {
-		var there []*authpb.Permission
-		var has []string
+		var currentPerms []*authpb.Permission
+		var currentRights []string
 		if role := p.now.Role(r.Name); role != nil {
-			there = role.Permissions()
-			has = role.Rights()
+			currentPerms = role.Permissions()
+			currentRights = role.Rights()
 		} else {
 			p.addStep(&pb.AuthRoleAddRequest{Name: r.Name}, "add role %q", r.Name)
 		}
 
 		for _, perm := range r.Permissions {
-			i := find(there, perm)
-			if i >= 0 && there[i].GetPermType() == perm.GetPermType() {
+			i := find(currentPerms, perm)
+			if i >= 0 && currentPerms[i].GetPermType() == perm.GetPermType() {
 				continue
 			}
-			was := ""
+			replacing := ""
 			if i >= 0 {
-				was = ", replacing " + accessText(there[i])
+				replacing = ", replacing " + accessText(currentPerms[i])
 			}
-			p.addStep(&pb.AuthRoleGrantPermissionRequest{Name: r.Name, Perm: perm}, "grant role %q %s on %s%s", r.Name, accessText(perm), rangeText(perm), was)
+			p.addStep(&pb.AuthRoleGrantPermissionRequest{Name: r.Name, Perm: perm}, "grant role %q %s on %s%s", r.Name, accessText(perm), rangeText(perm), replacing)
 		}
 
 		for _, right := range r.Rights {
-			if slices.Contains(has, right) {
+			if slices.Contains(currentRights, right) {
 				continue
 			}
-			was := ""
-			if i := slices.IndexFunc(has, func(old string) bool { return auth.Replaces(right, old) }); i >= 0 {
-				was = fmt.Sprintf(", replacing %q", has[i])
+			replacing := ""
+			if i := slices.IndexFunc(currentRights, func(old string) bool { return auth.Replaces(right, old) }); i >= 0 {
+				replacing = fmt.Sprintf(", replacing %q", currentRights[i])
 			}
-			p.addStep(&conclavepb.GrantRightRequest{Role: r.Name, Right: right}, "grant role %q the right %q%s", r.Name, right, was)
+			p.addStep(&conclavepb.GrantRightRequest{Role: r.Name, Right: right}, "grant role %q the right %q%s", r.Name, right, replacing)
 		}
 	}
 }
@@ -134,34 +134,34 @@ func accessText(p *authpb.Permission) string {
 
 func (p *planner) addUsers() error {
 	for _, u := range p.want.Users {
-		var has []string
-		switch there := p.now.User(u.Name); {
+		var currentRoles []string
+		switch existing := p.now.User(u.Name); {
 		case u.KeepPassword:
-			if there == nil || !there.HasPassword() {
+			if existing == nil || !existing.HasPassword() {
 				return fmt.Errorf("user %q: %w", u.Name, ErrNoPasswordToKeep)
 			}
-			has = there.Roles()
-		case there == nil:
+			currentRoles = existing.Roles()
+		case existing == nil:
 			p.addUser(u)
-		case there.HasPassword() != (u.Hash != ""):
+		case existing.HasPassword() != (u.Hash != ""):
 			if u.Name == root && p.now.Enabled() {
 				return ErrRootLogin
 			}
 			// Whether a user has a password cannot be changed.
 			p.addStep(&pb.AuthUserDeleteRequest{Name: u.Name}, "delete user %q, to recreate it with another authentication method; its certificates stop working", u.Name)
 			p.addUser(u)
-			u.Roles = append(slices.Clone(there.Roles()), u.Roles...) // only prune takes any
+			u.Roles = append(slices.Clone(existing.Roles()), u.Roles...) // only prune takes any
 			slices.Sort(u.Roles)
 			u.Roles = slices.Compact(u.Roles)
 		default:
-			has = there.Roles()
-			if !bytes.Equal(there.PasswordHash(), []byte(u.Hash)) {
+			currentRoles = existing.Roles()
+			if !bytes.Equal(existing.PasswordHash(), []byte(u.Hash)) {
 				p.addStep(&pb.AuthUserChangePasswordRequest{Name: u.Name, HashedPassword: encode(u.Hash)}, "change the password of user %q", u.Name)
 			}
 		}
 
 		for _, role := range u.Roles {
-			if !slices.Contains(has, role) {
+			if !slices.Contains(currentRoles, role) {
 				p.addStep(&pb.AuthUserGrantRoleRequest{User: u.Name, Role: role}, "grant user %q the role %q", u.Name, role)
 			}
 		}
@@ -171,11 +171,11 @@ func (p *planner) addUsers() error {
 
 func (p *planner) addUser(u User) {
 	request := &pb.AuthUserAddRequest{Name: u.Name, Options: &authpb.UserAddOptions{NoPassword: u.Hash == ""}, HashedPassword: encode(u.Hash)}
-	how := "a password"
+	credential := "a password"
 	if u.Hash == "" {
-		how = "a certificate"
+		credential = "a certificate"
 	}
-	p.addStep(request, "add user %q, who logs in with %s", u.Name, how)
+	p.addStep(request, "add user %q, who logs in with %s", u.Name, credential)
 }
 
 // encode returns a hash in the form that enters the log.
@@ -229,12 +229,12 @@ func (p *planner) pruneRoles() {
 
 func (p *planner) setLimits() {
 	for _, l := range p.want.Limits {
-		if now := p.now.Limits().Find(l.GetSubject()); !proto.Equal(now, l) {
-			was := ""
-			if now != nil {
-				was = ", replacing " + LimitText(now)
+		if current := p.now.Limits().Find(l.GetSubject()); !proto.Equal(current, l) {
+			replacing := ""
+			if current != nil {
+				replacing = ", replacing " + LimitText(current)
 			}
-			p.addStep(l, "limit %s%s", LimitText(l), was)
+			p.addStep(l, "limit %s%s", LimitText(l), replacing)
 		}
 	}
 }
@@ -244,10 +244,10 @@ func (p *planner) pruneLimits() {
 	if !p.want.HasLimits {
 		return
 	}
-	for _, now := range p.now.Limits().All() {
-		named := slices.ContainsFunc(p.want.Limits, func(l *conclavepb.Limit) bool { return proto.Equal(l.GetSubject(), now.GetSubject()) })
+	for _, current := range p.now.Limits().All() {
+		named := slices.ContainsFunc(p.want.Limits, func(l *conclavepb.Limit) bool { return proto.Equal(l.GetSubject(), current.GetSubject()) })
 		if !named {
-			p.addStep(&conclavepb.RemoveLimitRequest{Subject: now.GetSubject()}, "remove the limit of %s", now.GetSubject().Text())
+			p.addStep(&conclavepb.RemoveLimitRequest{Subject: current.GetSubject()}, "remove the limit of %s", current.GetSubject().Text())
 		}
 	}
 }

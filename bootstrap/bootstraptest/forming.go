@@ -59,13 +59,13 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 	plans := make([]bootstrap.Plan, len(world.Peers))
 	var members sync.WaitGroup
 	for _, i := range random.Perm(len(world.Peers)) {
-		late := random.IntN(80)
-		again := random.IntN(3) == 0
+		delayMillis := random.IntN(80)
+		restarts := random.IntN(3) == 0
 		members.Go(func() {
 			self := stated(world.Peers[i])
-			<-time.After(time.Duration(late) * time.Millisecond)
-			if again { // it is stopped, and started by the same command
-				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(late)*time.Millisecond)
+			<-time.After(time.Duration(delayMillis) * time.Millisecond)
+			if restarts { // it is stopped, and started by the same command
+				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(delayMillis)*time.Millisecond)
 				_, _ = resolve(ctx, place.Source(t), self, patient)
 				cancel()
 			}
@@ -91,8 +91,8 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 		}
 	}
 
-	stranger := bootstrap.Self{Name: "late", PeerURLs: []string{"http://192.0.2.99:2380"}, ClientURLs: []string{"http://127.0.0.1:2379"}}
-	plan, err := resolve(t.Context(), place.Source(t), stranger, brief)
+	extra := bootstrap.Self{Name: "late", PeerURLs: []string{"http://192.0.2.99:2380"}, ClientURLs: []string{"http://127.0.0.1:2379"}}
+	plan, err := resolve(t.Context(), place.Source(t), extra, brief)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)
 }
 

@@ -111,13 +111,13 @@ func mustResolve(t *testing.T, src bootstrap.Source, self bootstrap.Self) bootst
 }
 
 // wantRefusal checks that the source finds no plan, and says so in one line.
-func wantRefusal(t *testing.T, plan bootstrap.Plan, err error, marks ...error) {
+func wantRefusal(t *testing.T, plan bootstrap.Plan, err error, sentinels ...error) {
 	t.Helper()
 	if err == nil {
 		t.Fatalf("got a plan: %s", plan)
 	}
-	if !slices.ContainsFunc(marks, func(mark error) bool { return errors.Is(err, mark) }) {
-		t.Errorf("error %q is none of %v", err, marks)
+	if !slices.ContainsFunc(sentinels, func(sentinel error) bool { return errors.Is(err, sentinel) }) {
+		t.Errorf("error %q is none of %v", err, sentinels)
 	}
 	if strings.Contains(err.Error(), "\n") || !strings.Contains(err.Error(), "--") {
 		t.Errorf("error %q is not one line naming a flag", err)
@@ -153,10 +153,10 @@ func samePlanForAll(t *testing.T, make Maker, world World) {
 
 func orderDoesNotCount(t *testing.T, make Maker, world World) {
 	self := stated(world.Peers[1])
-	forth := mustResolve(t, make(t, world), self)
+	original := mustResolve(t, make(t, world), self)
 	slices.Reverse(world.Peers)
-	if back := mustResolve(t, make(t, world), self); !reflect.DeepEqual(forth, back) {
-		t.Errorf("reversed, the plan is %+v, before it was %+v", back, forth)
+	if reversed := mustResolve(t, make(t, world), self); !reflect.DeepEqual(original, reversed) {
+		t.Errorf("reversed, the plan is %+v, before it was %+v", reversed, original)
 	}
 }
 

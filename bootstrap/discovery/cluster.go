@@ -92,11 +92,11 @@ func (c *Cluster) connect(ctx context.Context) error {
 		return bootstrap.Refusef("--discovery-endpoints: %w", err)
 	}
 
-	own, err := o.tlsConfig()
+	customTLS, err := o.tlsConfig()
 	if err != nil {
 		return bootstrap.Refusef("%w", err)
 	}
-	config.TLS = cmp.Or(own, config.TLS)
+	config.TLS = cmp.Or(customTLS, config.TLS)
 	config.Logger = zap.NewNop()
 	config.DialOptions = append(config.DialOptions, grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(c.recordConnectionError))
 	config.Context = context.WithoutCancel(ctx) // the client outlives this lookup; the dial timeout bounds the login
@@ -201,19 +201,19 @@ func (c *Cluster) register(ctx context.Context, r registration) error {
 // connection, because etcd's client returns only that the time was over.
 func (c *Cluster) recordConnectionError(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	err := invoke(ctx, method, req, reply, conn, opts...)
-	_, why, _ := strings.Cut(status.Convert(err).Message(), "latest balancer error: ")
-	c.trouble.Store(why)
+	_, reason, _ := strings.Cut(status.Convert(err).Message(), "latest balancer error: ")
+	c.trouble.Store(reason)
 	return err
 }
 
 // explain marks errors that do not go away by waiting.
 func (c *Cluster) explain(err error) error {
-	where := strings.Join(c.options.Endpoints, ",")
+	endpoints := strings.Join(c.options.Endpoints, ",")
 	if errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrUserEmpty) {
-		return bootstrap.Refusef("--discovery-endpoints %s: %w; set --discovery-user and --discovery-password to a user with write permission on %s", where, err, c.key("/"))
+		return bootstrap.Refusef("--discovery-endpoints %s: %w; set --discovery-user and --discovery-password to a user with write permission on %s", endpoints, err, c.key("/"))
 	}
-	if why, _ := c.trouble.Load().(string); why != "" {
-		return fmt.Errorf("--discovery-endpoints %s: %w: %s", where, err, why)
+	if reason, _ := c.trouble.Load().(string); reason != "" {
+		return fmt.Errorf("--discovery-endpoints %s: %w: %s", endpoints, err, reason)
 	}
-	return fmt.Errorf("--discovery-endpoints %s: %w", where, err)
+	return fmt.Errorf("--discovery-endpoints %s: %w", endpoints, err)
 }

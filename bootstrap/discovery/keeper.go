@@ -104,24 +104,24 @@ func (f *File) Apply(_ context.Context, cmd []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	answer := f.registry.Apply(cmd)
+	applyErr := f.registry.Apply(cmd)
 	_, changes := f.registry.Freeze()
 	if changes == nil {
-		return answer
+		return applyErr
 	}
 
 	if err := f.db.Update(changes.Write); err != nil {
-		reload := f.db.View(func(tx *bbolt.Tx) error {
+		reloadErr := f.db.View(func(tx *bbolt.Tx) error {
 			r, err := registry.Open(tx)
 			if err == nil {
 				f.registry = r
 			}
 			return err
 		})
-		return errors.Join(fmt.Errorf("write %s: %w", f.db.Path(), err), reload)
+		return errors.Join(fmt.Errorf("write %s: %w", f.db.Path(), err), reloadErr)
 	}
 
 	close(f.changed)
 	f.changed = make(chan struct{})
-	return answer
+	return applyErr
 }

@@ -120,11 +120,11 @@ func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answ
 	return f.answer(list, size, value, self)
 }
 
-func (f finder) wrap(what string, err error) error {
+func (f finder) wrap(operation string, err error) error {
 	if errors.Is(err, bootstrap.ErrRefused) {
 		return f.refuse("%w", err)
 	}
-	return fmt.Errorf("%s %s: %s: %w", f.flag, f.value, what, err)
+	return fmt.Errorf("%s %s: %s: %w", f.flag, f.value, operation, err)
 }
 
 func (f finder) size(ctx context.Context) (int, error) {

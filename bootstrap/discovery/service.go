@@ -134,19 +134,19 @@ func (s *Service) setSize(ctx context.Context, token string, size uint32) error 
 }
 
 // split takes the path of a key apart: the token, and what is below it.
-func split(path string) (token, below string) {
+func split(path string) (token, key string) {
 	if token, ok := strings.CutSuffix(path, "/"+sizeKey); ok {
 		return token, sizeKey
 	}
-	if at := strings.LastIndexByte(path, '/'); at > 0 {
-		return path[:at], path[at+1:]
+	if slash := strings.LastIndexByte(path, '/'); slash > 0 {
+		return path[:slash], path[slash+1:]
 	}
 	return path, ""
 }
 
 func (s *Service) put(w http.ResponseWriter, r *http.Request, path string) {
 	value := r.FormValue("value")
-	token, below := split(path)
+	token, key := split(path)
 	view, err := s.Keeper.View(r.Context())
 	if err != nil {
 		s.refuse(w, r, path, err)
@@ -154,10 +154,10 @@ func (s *Service) put(w http.ResponseWriter, r *http.Request, path string) {
 	}
 
 	prev, _ := findNode(view, path, s.Now().Unix()) // nil if the key does not exist
-	if below == sizeKey {
+	if key == sizeKey {
 		err = s.putSize(r, token, value, prev != nil)
 	} else {
-		err = s.register(r, token, below, value)
+		err = s.register(r, token, key, value)
 	}
 	if err != nil {
 		s.refuse(w, r, path, err)
@@ -214,7 +214,7 @@ func (s *Service) delete(w http.ResponseWriter, r *http.Request, path string) {
 
 	token := path
 	id := ""
-	if _, there := view.Token(path, s.Now().Unix()); !there {
+	if _, isToken := view.Token(path, s.Now().Unix()); !isToken {
 		token, id = split(path)
 	}
 

@@ -181,10 +181,10 @@ func (u *URL) register(ctx context.Context, r registration) error {
 }
 
 // within is request with askTimeout.
-func (u *URL) within(ctx context.Context, method, path string, query, form url.Values, answer *message) error {
+func (u *URL) within(ctx context.Context, method, path string, query, form url.Values, result *message) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("no response within %s", askTimeout))
 	defer cancel()
-	err := u.request(ctx, method, path, query, form, answer)
+	err := u.request(ctx, method, path, query, form, result)
 	if cause := context.Cause(ctx); cause != nil && err != nil {
 		return cause
 	}
@@ -194,7 +194,7 @@ func (u *URL) within(ctx context.Context, method, path string, query, form url.V
 // request sends a request for the key path below the token, and reads the answer. A
 // refusal is a *keyError. An answer that no registry gives counts as ErrRefused,
 // trouble of the server or of the network does not.
-func (u *URL) request(ctx context.Context, method, path string, query, form url.Values, answer *message) error {
+func (u *URL) request(ctx context.Context, method, path string, query, form url.Values, result *message) error {
 	address := u.base.String() + path
 	if len(query) > 0 {
 		address += "?" + query.Encode()
@@ -230,28 +230,28 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 		u.index = index
 	}
 	if resp.StatusCode >= http.StatusBadRequest {
-		refusal := new(keyError)
-		if json.Unmarshal(body, refusal) != nil || refusal.Code == 0 {
+		keyErr := new(keyError)
+		if json.Unmarshal(body, keyErr) != nil || keyErr.Code == 0 {
 			if resp.StatusCode == http.StatusNotFound {
 				return u.bad("the server returned " + resp.Status + " (a conclave member serves discovery only with --enable-discovery)")
 			}
 			return u.bad("the server returned " + resp.Status)
 		}
-		return refusal
+		return keyErr
 	}
 
 	if len(body) == 0 {
 		return errors.New("the response is empty") // the end of a wait
 	}
-	if json.Unmarshal(body, answer) != nil {
+	if json.Unmarshal(body, result) != nil {
 		return u.bad("the response is not valid JSON")
 	}
 	return nil
 }
 
 // bad returns etcd's error for an address that is not a registry.
-func (u *URL) bad(why string) error {
-	return bootstrap.Refusef("discovery: bad discovery endpoint: %s; use the URL returned by the service's /new?size=3", why)
+func (u *URL) bad(reason string) error {
+	return bootstrap.Refusef("discovery: bad discovery endpoint: %s; use the URL returned by the service's /new?size=3", reason)
 }
 
 func (e *keyError) Error() string {

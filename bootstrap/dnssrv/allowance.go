@@ -32,7 +32,7 @@ func newAllowance() *allowance {
 }
 
 // allowedSize counts a question, and returns how many bytes its answer may have.
-func (a *allowance) allowedSize(from netip.Addr, question int) int {
+func (a *allowance) allowedSize(from netip.Addr, querySize int) int {
 	from = from.Unmap().WithZone("")
 	if from.IsLoopback() {
 		return udpSize // nobody is flooded from within
@@ -44,16 +44,16 @@ func (a *allowance) allowedSize(from netip.Addr, question int) int {
 	}
 	network, err := from.Prefix(bits)
 	if err != nil {
-		return question
+		return querySize
 	}
 
-	place := &a.grown[maphash.Comparable(a.seed, network)%networks]
-	if now := a.now().Unix(); place.second != now {
-		place.second = now
-		place.answers = 0
+	bucket := &a.grown[maphash.Comparable(a.seed, network)%networks]
+	if now := a.now().Unix(); bucket.second != now {
+		bucket.second = now
+		bucket.answers = 0
 	}
-	if place.answers++; place.answers > maxGrown {
-		return question
+	if bucket.answers++; bucket.answers > maxGrown {
+		return querySize
 	}
-	return maxGrowth * question
+	return maxGrowth * querySize
 }

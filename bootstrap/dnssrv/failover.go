@@ -90,27 +90,27 @@ func (s *silentServers) remark(servers []string) string {
 }
 
 // order moves the silent servers to the end, and returns those of them that the caller should probe.
-func (s *silentServers) order(servers []string) (ordered, due []string) {
+func (s *silentServers) order(servers []string) (ordered, toProbe []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	var last []string
+	var unresponsive []string
 	for _, server := range servers {
 		if _, silent := s.probed[server]; silent {
-			last = append(last, server)
+			unresponsive = append(unresponsive, server)
 		} else {
 			ordered = append(ordered, server)
 		}
 	}
-	ordered = append(ordered, last...)
+	ordered = append(ordered, unresponsive...)
 
-	for _, server := range last {
+	for _, server := range unresponsive {
 		if server != ordered[0] && time.Since(s.probed[server]) >= probeInterval {
 			s.probed[server] = time.Now()
-			due = append(due, server)
+			toProbe = append(toProbe, server)
 		}
 	}
-	return ordered, due
+	return ordered, toProbe
 }
 
 // outcome is the result of asking one server.
@@ -159,31 +159,31 @@ func (p policy) patience(ctx context.Context) time.Duration {
 // win. A denial waits for the servers before it, because a public fallback does not know private names.
 // The result has no reply if no server settled the question.
 func (p policy) round(ctx context.Context, name string, qtype uint16, failed map[string]outcome) outcome {
-	servers, due := p.silent.order(p.servers)
-	for _, server := range due {
+	servers, toProbe := p.silent.order(p.servers)
+	for _, server := range toProbe {
 		go p.ask(ctx, server, name, qtype)
 	}
 
 	results := make(chan outcome, len(servers))
-	unasked := servers
+	remaining := servers
 	var pending []string // in order
 	var stagger <-chan time.Time
 	askNext := func() {
-		if len(unasked) == 0 {
+		if len(remaining) == 0 {
 			return
 		}
 
-		server := unasked[0]
-		unasked = unasked[1:]
+		server := remaining[0]
+		remaining = remaining[1:]
 		pending = append(pending, server)
 		stagger = time.After(p.silent.stagger(server))
 		go func() { results <- p.ask(ctx, server, name, qtype) }()
 	}
 
 	var denial outcome
-	var overdue <-chan time.Time
-	var unneeded <-chan struct{}
-	limit := time.Now().Add(p.patience(ctx))
+	var denialTimeout <-chan time.Time
+	var otherQueryDone <-chan struct{}
+	denialDeadline := time.Now().Add(p.patience(ctx))
 
 	askNext()
 	for len(pending) > 0 {
@@ -202,17 +202,17 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 			case denies(result.reply, name, qtype):
 				denial = result
 				pending = pending[:i]
-				unasked = nil
-				overdue = time.After(time.Until(limit))
-				unneeded = p.found
+				remaining = nil
+				denialTimeout = time.After(time.Until(denialDeadline))
+				otherQueryDone = p.found
 			default:
 				return result
 			}
 
-		case <-unneeded:
+		case <-otherQueryDone:
 			return denial
 
-		case <-overdue:
+		case <-denialTimeout:
 			if slices.ContainsFunc(pending, p.silent.alive) {
 				continue // it is only slow, so it gets its whole timeout
 			}

@@ -35,10 +35,10 @@ var (
 //
 // Either all members have a peer record, or none has: a host that found only some of them would
 // form a smaller cluster. If there are none, lack says why.
-func Layout(domain string, members []Member, find HostLookup) (records []Record, lack string) {
+func Layout(domain string, members []Member, find HostLookup) (records []Record, reason string) {
 	l := layout{domain: bare(domain), find: find, addrs: make(map[string][]netip.Addr)}
 	labels := labelsOf(members)
-	scheme, lack := commonScheme(members)
+	scheme, reason := commonScheme(members)
 
 	for i, m := range members {
 		if scheme != "" {
@@ -47,15 +47,15 @@ func Layout(domain string, members []Member, find HostLookup) (records []Record,
 	}
 
 	for i, m := range members {
-		reached := slices.ContainsFunc(urlsOf(slices.Concat(m.PeerURLs, m.ClientURLs), ""), func(u *url.URL) bool { return !l.isLocal(u) })
+		hasRemoteURL := slices.ContainsFunc(urlsOf(slices.Concat(m.PeerURLs, m.ClientURLs), ""), func(u *url.URL) bool { return !l.isLocal(u) })
 		for _, u := range urlsOf(m.ClientURLs, "") {
-			if reached && l.isLocal(u) {
+			if hasRemoteURL && l.isLocal(u) {
 				continue // for programs on its own host
 			}
 			l.add(m, labels[i], u, clientServices)
 		}
 	}
-	return l.records, lack
+	return l.records, reason
 }
 
 // Named returns the records of Layout for members and clients that are started with
@@ -159,8 +159,8 @@ func urlsOf(texts []string, scheme string) []*url.URL {
 			continue
 		}
 		_, isAddr := literal(bare(u.Hostname()))
-		_, bad := hostName(u.Hostname())
-		if port, err := strconv.ParseUint(u.Port(), 10, 16); err == nil && port > 0 && (isAddr || bad == nil) {
+		_, nameErr := hostName(u.Hostname())
+		if port, err := strconv.ParseUint(u.Port(), 10, 16); err == nil && port > 0 && (isAddr || nameErr == nil) {
 			urls = append(urls, u)
 		}
 	}
@@ -168,7 +168,7 @@ func urlsOf(texts []string, scheme string) []*url.URL {
 }
 
 // commonScheme is the one that every member has a peer URL of.
-func commonScheme(members []Member) (scheme, lack string) {
+func commonScheme(members []Member) (scheme, reason string) {
 	for _, scheme := range []string{"https", "http"} {
 		if !slices.ContainsFunc(members, func(m Member) bool { return len(urlsOf(m.PeerURLs, scheme)) == 0 }) {
 			return scheme, ""

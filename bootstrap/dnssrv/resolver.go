@@ -157,8 +157,8 @@ func (p policy) query(ctx context.Context, name string, qtype uint16) (*dns.Msg,
 			<-ctx.Done() // a socket may notice the deadline first
 		}
 		if ctx.Err() != nil {
-			ended := fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
-			return nil, "", &LookupError{Name: bare(name), Reason: p.faults(failed), Err: ended}
+			cause := fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+			return nil, "", &LookupError{Name: bare(name), Reason: p.faults(failed), Err: cause}
 		}
 	}
 
@@ -195,32 +195,32 @@ func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.R
 			return nil, err
 		}
 
-		found, end, n := follow(reply.Answer, owner, qtype)
+		found, target, aliases := follow(reply.Answer, owner, qtype)
 		if len(found) > 0 {
 			return found, nil
 		}
-		if n == 0 || reply.Rcode == dns.RcodeNameError {
-			return nil, notFound(name, end, qtype, reply.Rcode, server+p.silent.remark(p.servers))
+		if aliases == 0 || reply.Rcode == dns.RcodeNameError {
+			return nil, notFound(name, target, qtype, reply.Rcode, server+p.silent.remark(p.servers))
 		}
 
 		// An alias whose end the server did not include: ask for that.
-		owner = end
-		hops += n
+		owner = target
+		hops += aliases
 	}
 
 	return nil, &LookupError{Name: bare(name), Err: ErrUnavailable,
 		Reason: fmt.Sprintf("more than %d aliases (CNAME) in a row; the records may form a loop", maxChain)}
 }
 
-func notFound(name, end string, qtype uint16, rcode int, server string) error {
-	what := "no " + dns.TypeToString[qtype] + " record"
+func notFound(name, target string, qtype uint16, rcode int, server string) error {
+	problem := "no " + dns.TypeToString[qtype] + " record"
 	if rcode == dns.RcodeNameError {
-		what = "no such name (NXDOMAIN)"
+		problem = "no such name (NXDOMAIN)"
 	}
-	if bare(end) != bare(name) {
-		what = "alias of " + bare(end) + ": " + what
+	if bare(target) != bare(name) {
+		problem = "alias of " + bare(target) + ": " + problem
 	}
-	return &LookupError{Name: bare(name), Reason: fmt.Sprintf("%s, according to DNS server %s", what, server), Err: ErrNotFound}
+	return &LookupError{Name: bare(name), Reason: fmt.Sprintf("%s, according to DNS server %s", problem, server), Err: ErrNotFound}
 }
 
 // follow walks the CNAMEs of an answer from owner on and returns the records

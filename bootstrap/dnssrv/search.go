@@ -17,15 +17,15 @@ import (
 // later entry of the search list could name another cluster, so only the domain as it was
 // given is still tried.
 func (r *Resolver) search(ctx context.Context, domain string, try func(full string) error) error {
-	given := bare(domain)
+	original := bare(domain)
 	domains := r.completions(domain)
 	// A top-level domain has no such records, and many private resolvers fail when asked for one.
-	short := !strings.Contains(given, ".") && len(domains) > 1
+	singleLabel := !strings.Contains(original, ".") && len(domains) > 1
 
-	var failed, absent error
+	var lookupErr, notFoundErr error
 	var tried []string
 	for _, full := range domains {
-		if failed != nil && (full != given || short) {
+		if lookupErr != nil && (full != original || singleLabel) {
 			continue
 		}
 		err := try(full)
@@ -33,23 +33,23 @@ func (r *Resolver) search(ctx context.Context, domain string, try func(full stri
 		switch {
 		case err == nil, errors.Is(err, bootstrap.ErrRefused):
 			return err
-		case ctx.Err() != nil && failed == nil:
+		case ctx.Err() != nil && lookupErr == nil:
 			return err
-		case failed != nil, short && full == given:
+		case lookupErr != nil, singleLabel && full == original:
 		case undecided(err):
-			failed = err
-		case absent == nil, full == given:
-			absent = err
+			lookupErr = err
+		case notFoundErr == nil, full == original:
+			notFoundErr = err
 		}
 	}
 
 	switch {
-	case failed != nil:
-		return failed
+	case lookupErr != nil:
+		return lookupErr
 	case len(tried) > 1:
-		return fmt.Errorf("%w (domains searched: %s)", absent, strings.Join(tried, ", "))
+		return fmt.Errorf("%w (domains searched: %s)", notFoundErr, strings.Join(tried, ", "))
 	}
-	return absent
+	return notFoundErr
 }
 
 // completions lists the domains to try, at least one. As in libc, ndots counts the dots of the

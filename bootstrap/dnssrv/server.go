@@ -76,7 +76,7 @@ func (s *Server) setLocked(records []Record) error {
 // Start binds addr, host:port with an address as host, for UDP and TCP, and
 // serves until Close. Port 0 takes a free one; see Addr.
 func (s *Server) Start(addr string) error {
-	want, err := netip.ParseAddrPort(addr)
+	requested, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return fmt.Errorf("DNS server address %q: want an address and a port, like 127.0.0.1:5353", addr)
 	}
@@ -87,7 +87,7 @@ func (s *Server) Start(addr string) error {
 		return errors.New("DNS server is already started")
 	}
 
-	listener, udp, err := bind(want)
+	listener, udp, err := bind(requested)
 	if err != nil {
 		return fmt.Errorf("DNS server: %w", err)
 	}
@@ -119,18 +119,18 @@ func (s *Server) Start(addr string) error {
 }
 
 // bind listens on one port for both TCP and UDP.
-func bind(want netip.AddrPort) (net.Listener, *net.UDPConn, error) {
+func bind(requested netip.AddrPort) (net.Listener, *net.UDPConn, error) {
 	var err error
 	for range bindTries {
 		var listener *net.TCPListener
-		listener, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(want))
+		listener, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(requested))
 		if err != nil {
 			return nil, nil, err
 		}
 
-		got := listener.Addr().(*net.TCPAddr).AddrPort()
+		bound := listener.Addr().(*net.TCPAddr).AddrPort()
 		var udp *net.UDPConn
-		udp, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(got))
+		udp, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(bound))
 		if err == nil {
 			if err = noteDestination(udp); err == nil {
 				return listener, udp, nil
@@ -139,7 +139,7 @@ func bind(want netip.AddrPort) (net.Listener, *net.UDPConn, error) {
 		}
 
 		_ = listener.Close()
-		if want.Port() != 0 {
+		if requested.Port() != 0 {
 			break
 		}
 	}
@@ -175,9 +175,9 @@ func (s *Server) Close() error {
 // what arrives faster waits in the socket's buffer or is dropped there.
 func (s *Server) serveUDP(conn *net.UDPConn) {
 	buf := make([]byte, dns.MaxMsgSize)
-	allowed := newAllowance()
+	limiter := newAllowance()
 	for failures := 0; failures < maxReadFailures; {
-		n, asker, err := dns.ReadFromSessionUDP(conn, buf)
+		n, client, err := dns.ReadFromSessionUDP(conn, buf)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -187,9 +187,9 @@ func (s *Server) serveUDP(conn *net.UDPConn) {
 		}
 
 		failures = 0
-		from := asker.RemoteAddr().(*net.UDPAddr).AddrPort().Addr()
-		if packet := s.answer(buf[:n], allowed.allowedSize(from, n)); packet != nil {
-			_, _ = dns.WriteToSessionUDP(conn, packet, asker) // the asker repeats
+		from := client.RemoteAddr().(*net.UDPAddr).AddrPort().Addr()
+		if packet := s.answer(buf[:n], limiter.allowedSize(from, n)); packet != nil {
+			_, _ = dns.WriteToSessionUDP(conn, packet, client) // the asker repeats
 		}
 	}
 

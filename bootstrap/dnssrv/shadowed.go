@@ -50,8 +50,8 @@ func (r *Resolver) lookupUpstream(ctx context.Context, host string) []netip.Addr
 }
 
 func isLocalResolver(server string) bool {
-	at, err := netip.ParseAddrPort(server)
-	return err == nil && at.Addr().IsLoopback() && at.Port() == 53
+	addr, err := netip.ParseAddrPort(server)
+	return err == nil && addr.Addr().IsLoopback() && addr.Port() == 53
 }
 
 // upstreamServers returns the servers on other hosts in the first of the files that has any.

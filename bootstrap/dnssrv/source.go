@@ -90,18 +90,18 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 		}
 	}
 
-	own, missing, err := s.find(ctx, self, entries)
+	selfIndex, missing, err := s.find(ctx, self, entries)
 	if err != nil {
 		return bootstrap.Answer{}, err
 	}
 	if missing != "" {
 		answer.Missing = append(answer.Missing, missing)
 	}
-	answer.Self = own
-	answer.Peers = s.peers(entries, own, self.Name)
+	answer.Self = selfIndex
+	answer.Peers = s.peers(entries, selfIndex, self.Name)
 
-	if own != bootstrap.Unknown && len(self.ClientURLs) == 0 {
-		answer.ClientURLs, err = s.clientURLs(ctx, entries, own)
+	if selfIndex != bootstrap.Unknown && len(self.ClientURLs) == 0 {
+		answer.ClientURLs, err = s.clientURLs(ctx, entries, selfIndex)
 		if err != nil {
 			answer.Missing = append(answer.Missing, err.Error())
 		}
@@ -117,24 +117,24 @@ func (s *Source) service() string {
 // records looks up the members' records. When there are none it looks whether
 // the zone has the other kind, which no waiting turns into the right one. given is the domain
 // as the flag has it.
-func (s *Source) records(ctx context.Context, given string) ([]SRV, error) {
+func (s *Source) records(ctx context.Context, flagValue string) ([]SRV, error) {
 	records, err := s.Resolver.LookupSRV(ctx, serviceFor("etcd-server", s.Secure, s.Name), s.Domain)
 	if err == nil {
 		return records, nil
 	}
 	if !errors.Is(err, ErrNotFound) {
-		return nil, fmt.Errorf("--discovery-srv %s: SRV %w", given, err)
+		return nil, fmt.Errorf("--discovery-srv %s: SRV %w", flagValue, err)
 	}
 
 	otherKind := serviceFor("etcd-server", !s.Secure, s.Name)
 	if _, otherErr := s.Resolver.LookupSRV(ctx, otherKind, s.Domain); otherErr == nil {
-		other := serviceName(otherKind, s.Domain)
+		otherName := serviceName(otherKind, s.Domain)
 		if s.Secure {
 			return nil, bootstrap.Refusef("--discovery-srv %s has only plaintext records (%s), but TLS is on: "+
-				"publish %s, or start without --cluster-secret-file and --peer-cert-file", given, other, s.service())
+				"publish %s, or start without --cluster-secret-file and --peer-cert-file", flagValue, otherName, s.service())
 		}
 		return nil, bootstrap.Refusef("--discovery-srv %s has only TLS records (%s), but TLS is off: "+
-			"set --cluster-secret-file, or --peer-cert-file and --peer-key-file", given, other)
+			"set --cluster-secret-file, or --peer-cert-file and --peer-key-file", flagValue, otherName)
 	}
 
 	return nil, fmt.Errorf("no SRV record %s (%s); publish one for each member, or correct --discovery-srv", s.service(), reason(err))
@@ -168,11 +168,11 @@ func (s *Source) entries(records []SRV) ([]entry, error) {
 
 // resolve fills in the addresses of the entries of an SRV name, or why there are none.
 func (s *Source) resolve(ctx context.Context, service string, entries []entry) {
-	var wait sync.WaitGroup
+	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxResolving)
 	for i := range entries {
 		slots <- struct{}{}
-		wait.Go(func() {
+		wg.Go(func() {
 			defer func() { <-slots }()
 
 			e := &entries[i]
@@ -185,26 +185,26 @@ func (s *Source) resolve(ctx context.Context, service string, entries []entry) {
 			}
 		})
 	}
-	wait.Wait()
+	wg.Wait()
 }
 
 // peers returns the answer's peers. This member has its configured name, if any. Other names
 // are the first label of the target. If that is not unique, the port is added, and if that is
 // not enough, the whole host replaces the label.
-func (s *Source) peers(entries []entry, own int, ownName string) []bootstrap.Peer {
-	labels := func(e entry) [3]string {
+func (s *Source) peers(entries []entry, selfIndex int, ownName string) []bootstrap.Peer {
+	candidateNames := func(e entry) [3]string {
 		label := firstLabel(e.host)
 		return [3]string{label, fmt.Sprintf("%s-%d", label, e.port), fmt.Sprintf("%s-%d", e.host, e.port)}
 	}
 
 	unique := func(i, level int) bool {
-		name := labels(entries[i])[level]
+		name := candidateNames(entries[i])[level]
 		for j, other := range entries {
-			if j == own && ownName != "" {
+			if j == selfIndex && ownName != "" {
 				if name == ownName {
 					return false
 				}
-			} else if j != i && labels(other)[level] == name {
+			} else if j != i && candidateNames(other)[level] == name {
 				return false
 			}
 		}
@@ -215,12 +215,12 @@ func (s *Source) peers(entries []entry, own int, ownName string) []bootstrap.Pee
 	peers := make([]bootstrap.Peer, 0, len(entries))
 	for i, e := range entries {
 		name := ownName
-		if i != own || ownName == "" {
+		if i != selfIndex || ownName == "" {
 			level := 0
 			for level < 2 && !unique(i, level) {
 				level++
 			}
-			name = labels(e)[level]
+			name = candidateNames(e)[level]
 		}
 		peers = append(peers, bootstrap.Peer{Name: name, PeerURLs: []string{scheme + "://" + e.place()}})
 	}
@@ -229,8 +229,8 @@ func (s *Source) peers(entries []entry, own int, ownName string) []bootstrap.Pee
 
 // clientURLs finds this member's URLs for clients: the client records with its
 // target, else the only one at an address of this host, else the usual port at its target.
-func (s *Source) clientURLs(ctx context.Context, peers []entry, own int) ([]string, error) {
-	host := peers[own].host
+func (s *Source) clientURLs(ctx context.Context, peers []entry, selfIndex int) ([]string, error) {
+	host := peers[selfIndex].host
 	scheme := map[bool]string{true: "https", false: "http"}[s.ClientSecure]
 	service := serviceFor("etcd-client", s.ClientSecure, s.Name)
 	records, err := s.Resolver.LookupSRV(ctx, service, s.Domain)
@@ -248,7 +248,7 @@ func (s *Source) clientURLs(ctx context.Context, peers []entry, own int) ([]stri
 		return slices.Compact(urls), nil
 	}
 
-	local, err := s.localRecords(ctx, serviceName(service, s.Domain), records, peers, own)
+	local, err := s.localRecords(ctx, serviceName(service, s.Domain), records, peers, selfIndex)
 	if err != nil {
 		return nil, fmt.Errorf("client address of %s: %w", host, err)
 	}
@@ -259,7 +259,7 @@ func (s *Source) clientURLs(ctx context.Context, peers []entry, own int) ([]stri
 }
 
 // localRecords returns the client records that lead only to this host, and cannot be those of another peer.
-func (s *Source) localRecords(ctx context.Context, service string, records []SRV, peers []entry, own int) ([]entry, error) {
+func (s *Source) localRecords(ctx context.Context, service string, records []SRV, peers []entry, selfIndex int) ([]entry, error) {
 	var candidates []entry
 	for _, record := range records[:min(len(records), bootstrap.MaxPeers)] {
 		host, err := hostName(record.Target)
@@ -277,7 +277,7 @@ func (s *Source) localRecords(ctx context.Context, service string, records []SRV
 		return nil, err
 	}
 	for i, p := range peers {
-		if i != own && intersect(p.addrs, local) {
+		if i != selfIndex && intersect(p.addrs, local) {
 			return nil, nil // several members share this host
 		}
 	}

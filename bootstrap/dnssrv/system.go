@@ -93,7 +93,7 @@ func (r *Resolver) lookupPTR(ctx context.Context, addr string) ([]string, error)
 type lookupFunc[T any] func(ctx context.Context, name string) ([]T, error)
 
 // withHeadStart returns the first result of two lookups, or the error of own if both fail.
-func withHeadStart[T any](ctx context.Context, name string, system, own lookupFunc[T]) ([]T, error) {
+func withHeadStart[T any](ctx context.Context, name string, system, fallback lookupFunc[T]) ([]T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -116,7 +116,7 @@ func withHeadStart[T any](ctx context.Context, name string, system, own lookupFu
 	case <-time.After(serverStagger):
 	}
 
-	found, err := own(ctx, name)
+	found, err := fallback(ctx, name)
 	if err == nil {
 		return found, nil
 	}

@@ -29,10 +29,10 @@ const (
 )
 
 // growthPercent returns the setting of Go's garbage collector for a number of live bytes.
-func growthPercent(alive uint64) int {
-	alive = max(alive, 1<<20)
-	growth := min(max(alive, minGrowth), max(maxGrowth, alive/leastShare))
-	return int(growth * 100 / alive)
+func growthPercent(live uint64) int {
+	live = max(live, 1<<20)
+	growth := min(max(live, minGrowth), max(maxGrowth, live/leastShare))
+	return int(growth * 100 / live)
 }
 
 // settleTime is how long the process may go without a collection before it counts as idle.
@@ -56,9 +56,9 @@ func followLimit(ctx context.Context, memory *budget.Budget, root fs.FS, log zer
 		}
 
 		// A change stops all goroutines for a moment, so small ones are skipped.
-		if wanted := memory.RuntimeLimit(); max(wanted-current, current-wanted) > current/256 {
-			debug.SetMemoryLimit(wanted)
-			current = wanted
+		if target := memory.RuntimeLimit(); max(target-current, current-target) > current/256 {
+			debug.SetMemoryLimit(target)
+			current = target
 		}
 	}
 }
@@ -83,9 +83,9 @@ func (goHeap) Collect() { runtime.GC() }
 func paceCollector(ctx context.Context, memory *budget.Budget) {
 	memory.Manage(goHeap{})
 
-	paces := os.Getenv("GOGC") == ""
+	managesGOGC := os.Getenv("GOGC") == ""
 	percent := 100
-	if paces {
+	if managesGOGC {
 		lategc.End()
 		runtime.GC() // the live heap is unknown before the first collection
 		defer debug.SetGCPercent(100)
@@ -107,11 +107,11 @@ func paceCollector(ctx context.Context, memory *budget.Budget) {
 		case <-ctx.Done():
 			return
 		}
-		heap, all := aliveBytes()
-		if paces {
+		heap, total := aliveBytes()
+		if managesGOGC {
 			percent = setGrowth(percent, growthPercent(heap))
 		}
-		memory.Measured(int64(all))
+		memory.Measured(int64(total))
 		idle.Reset(settleTime)
 	}
 }
@@ -132,12 +132,12 @@ func aliveBytes() (heap, all uint64) {
 
 // setGrowth changes the collector's setting, and returns the one in effect. A change stops all goroutines for
 // a moment, so it skips those of less than a tenth.
-func setGrowth(current, wanted int) int {
-	if wanted*10 >= current*9 && wanted*10 <= current*11 {
+func setGrowth(current, target int) int {
+	if target*10 >= current*9 && target*10 <= current*11 {
 		return current
 	}
-	debug.SetGCPercent(wanted)
-	return wanted
+	debug.SetGCPercent(target)
+	return target
 }
 
 // announceCollections signals on c now, and after each collection. The collector then cleans up

@@ -99,13 +99,13 @@ func reportExit(to io.Writer, err error) error {
 	if err == nil || errors.Is(err, exit.ErrSilent) {
 		return err
 	}
-	said := make(chan struct{})
+	printed := make(chan struct{})
 	go func() {
-		defer close(said)
+		defer close(printed)
 		session.PrintProblem(to, nil, "Error: ", exitProblem(to, err))
 	}()
 	select {
-	case <-said:
+	case <-printed:
 	case <-time.After(reportTimeout):
 	}
 	return exit.With(exit.Code(err), exit.ErrSilent)
@@ -156,9 +156,9 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 	wg.Go(func() { followLimit(ctx, d.Memory(), os.DirFS("/"), log) })
 
 	// Not waited for: it hangs where the member does, which is then to be killed.
-	running, ended := context.WithCancel(context.Background())
-	defer ended()
-	go answerWatchdog(running, d.Alive)
+	watchdogCtx, stopWatchdog := context.WithCancel(context.Background())
+	defer stopWatchdog()
+	go answerWatchdog(watchdogCtx, d.Alive)
 
 	err := d.Run(ctx)
 	cancel()
@@ -183,19 +183,19 @@ func dieBy(sig os.Signal) {
 // that hold secrets.
 func redacted(args []string) []string {
 	out := make([]string, len(args))
-	hide := false
+	hideNext := false
 	for i, arg := range args {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 		secret := strings.HasPrefix(arg, "-") && (strings.HasSuffix(name, "password") || strings.HasSuffix(name, "discovery-user"))
 		switch {
-		case hide:
+		case hideNext:
 			out[i] = "***"
 		case secret && hasValue:
 			out[i] = "--" + name + "=***"
 		default:
 			out[i] = daemon.HideUsers(arg)
 		}
-		hide = secret && !hasValue
+		hideNext = secret && !hasValue
 	}
 	return out
 }

@@ -43,11 +43,11 @@ func printServerVersion(w io.Writer, program string) error {
 
 // ownFirst puts conclave's own lines first, except in etcd's programs: scripts read the first line
 // of those.
-func ownFirst(program, own, etcds string) string {
+func ownFirst(program, conclaveLines, etcdLines string) string {
 	if program == cmdline.Conclave {
-		return own + etcds
+		return conclaveLines + etcdLines
 	}
-	return etcds + own
+	return etcdLines + conclaveLines
 }
 
 // pseudoVersion is the version that the go command gives to a commit without a tag.

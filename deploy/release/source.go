@@ -76,7 +76,7 @@ func compile(src source, b binary) error {
 
 // build returns the program for a target. It compiles it, unless the target has the form OS/ARCH=FILE.
 func build(src source, work, target string) (binary, error) {
-	target, given, _ := strings.Cut(target, "=")
+	target, prebuilt, _ := strings.Cut(target, "=")
 	system, arch, ok := strings.Cut(target, "/")
 	if !ok {
 		return binary{}, fmt.Errorf("target %q: expected OS/ARCH, such as linux/amd64", target)
@@ -84,8 +84,8 @@ func build(src source, work, target string) (binary, error) {
 
 	b := binary{os: system, arch: arch, path: filepath.Join(work, system+"-"+arch)}
 	b.notices = b.path + "-" + noticesName
-	if given != "" {
-		b.path = given
+	if prebuilt != "" {
+		b.path = prebuilt
 	} else if err := compile(src, b); err != nil {
 		return b, err
 	}

@@ -116,14 +116,14 @@ func (c Cluster) inZone(zone string) int {
 
 // spreads reports whether a voter in a zone could relieve the zone with the most voters.
 func (c Cluster) spreads(zone string) bool {
-	most := 0
+	largestZone := 0
 	for _, m := range c.with(Voter) {
 		if m.Zone == "" {
 			return false
 		}
-		most = max(most, c.inZone(m.Zone))
+		largestZone = max(largestZone, c.inZone(m.Zone))
 	}
-	return !c.Provisional && c.inZone(zone)+1 < most
+	return !c.Provisional && c.inZone(zone)+1 < largestZone
 }
 
 func filter[T any](all []T, keep func(T) bool) (kept []T) {

@@ -102,14 +102,14 @@ func (l *Line) Candidates() []cli.Flag {
 		out = append(out, w.Flags...)
 	}
 	out = append(out, l.App.Flags...)
-	var below func([]*cli.Command)
-	below = func(cmds []*cli.Command) {
+	var collect func([]*cli.Command)
+	collect = func(cmds []*cli.Command) {
 		for _, c := range cmds {
 			out = append(out, c.Flags...)
-			below(c.Subcommands)
+			collect(c.Subcommands)
 		}
 	}
-	below(l.Children())
+	collect(l.Children())
 	return out
 }
 
@@ -119,14 +119,14 @@ var runningWords = map[string]string{"lock": "NAME", "register": "KEY VALUE", Wa
 func (l *Line) unknownFlag(spelled, name string) error {
 	var names []string
 	for _, f := range l.Candidates() {
-		if visible, can := f.(cli.VisibleFlag); !can || visible.IsVisible() {
+		if visible, ok := f.(cli.VisibleFlag); !ok || visible.IsVisible() {
 			names = append(names, f.Names()[0])
 		}
 	}
 
 	if !l.server() {
-		if own := runningWords[l.last()]; own != "" && len(l.Rest) > 1 {
-			return exit.Failf(exit.Failed, "unknown flag: %s for %q; put the command to run after --, as in %s %s -- ls -l", spelled, l.path(), l.path(), own)
+		if argsUsage := runningWords[l.last()]; argsUsage != "" && len(l.Rest) > 1 {
+			return exit.Failf(exit.Failed, "unknown flag: %s for %q; put the command to run after --, as in %s %s -- ls -l", spelled, l.path(), l.path(), argsUsage)
 		}
 		if settings.Known(name) {
 			return exit.Failf(exit.Failed, "unknown flag: %s for %q (this is a server flag; run conclave without a command to start the server)", spelled, l.path())
@@ -159,8 +159,8 @@ func UnknownFlags(c *cli.Context) (errs []error) {
 
 // Describe returns the name and kind of a urfave/cli flag.
 func Describe(f cli.Flag) KnownFlag {
-	takes, ok := f.(cli.DocGenerationFlag)
-	return KnownFlag{name: f.Names()[0], Boolean: ok && !takes.TakesValue()}
+	docFlag, ok := f.(cli.DocGenerationFlag)
+	return KnownFlag{name: f.Names()[0], Boolean: ok && !docFlag.TakesValue()}
 }
 
 // flagOf returns the flag of that name, or nil.

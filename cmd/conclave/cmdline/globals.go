@@ -55,7 +55,7 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 			continue
 		}
 
-		given := root.IsSet(name)
+		alreadySet := root.IsSet(name)
 		for _, prefix := range globals.Prefixes {
 			key := globals.Variable(prefix, name)
 			value := os.Getenv(key)
@@ -63,17 +63,17 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 				continue
 			}
 
-			parsable, invalid := canonical(c.App, f, value)
-			if given && invalid == nil && asGiven(root.Value(name)) == parsable {
+			parsable, parseErr := canonical(c.App, f, value)
+			if alreadySet && parseErr == nil && asGiven(root.Value(name)) == parsable {
 				continue // it may also be from here, by an earlier call
 			}
-			if given {
+			if alreadySet {
 				fmt.Fprintf(c.App.ErrWriter, "Warning: %s is set, but --%s on the command line takes precedence\n", key, name)
 				continue
 			}
 
-			if invalid != nil {
-				return exit.Failf(exit.BadArgs, "invalid value %q for %s: %w", value, key, invalid)
+			if parseErr != nil {
+				return exit.Failf(exit.BadArgs, "invalid value %q for %s: %w", value, key, parseErr)
 			}
 			if d, _ := time.ParseDuration(parsable); key == "ETCDCTL_COMMAND_TIMEOUT" && d <= 0 { // "etcdctl get" works with it
 				fmt.Fprintf(c.App.ErrWriter, "Warning: ignoring %s: it must be positive\n", key)

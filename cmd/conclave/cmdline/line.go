@@ -85,8 +85,8 @@ func Begin(app *cli.App, args []string) (Line, error) {
 		case line.Leaf():
 			line.Rest = append(line.Rest, arg)
 		default:
-			if same := typed.SameWords[arg]; same != nil && len(line.Words) == 0 && app.Command(same[0]) != nil {
-				args = slices.Concat(same, args[i+1:])
+			if expansion := typed.SameWords[arg]; expansion != nil && len(line.Words) == 0 && app.Command(expansion[0]) != nil {
+				args = slices.Concat(expansion, args[i+1:])
 				i = -1
 				line.former = arg
 				continue
@@ -239,8 +239,8 @@ func (l *Line) unknownWord(word string, names []string) error {
 		if instead := typed.UtlWords[word]; instead != "" && l.App.Name == Etcdutl {
 			return exit.Failf(exit.Failed, "%s %s is not supported by conclave: %s", l.path(), word, instead)
 		}
-		if now, ok := typed.OldWords[word]; ok && now != "" {
-			return exit.Failf(exit.Failed, "unknown command %q for %q; use %q instead", word, l.path(), "conclave "+now)
+		if replacement, ok := typed.OldWords[word]; ok && replacement != "" {
+			return exit.Failf(exit.Failed, "unknown command %q for %q; use %q instead", word, l.path(), "conclave "+replacement)
 		} else if ok {
 			return exit.Failf(exit.Failed, "unknown command %q for %q; to start the server, run without a command: conclave [flags]", word, l.path())
 		}

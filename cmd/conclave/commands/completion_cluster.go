@@ -32,24 +32,24 @@ func queryCluster(ctx context.Context, typed typedLine, query lookup) []candidat
 		line.Words = []*cli.Command{app.Command("get")}
 	}
 
-	answer := make(chan []candidate, 1)
+	results := make(chan []candidate, 1)
 	line.Words[len(line.Words)-1].Action = func(c *cli.Context) error {
 		session.KeepCertificate(c) // a token command may open a browser
 		return session.WithClient(c, func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
 			found, err := query(ctx, cl, typed.current)
 			if err == nil {
-				answer <- found
+				results <- found
 			}
 			return err
 		})
 	}
 
 	go func() {
-		defer close(answer)
+		defer close(results)
 		_ = app.RunContext(ctx, line.Argv()) // without an answer there are no candidates
 	}()
 	select {
-	case found := <-answer:
+	case found := <-results:
 		return found
 	case <-ctx.Done():
 		return nil
@@ -138,16 +138,16 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 			return nil, err
 		}
 
-		level := ""
+		dir := ""
 		for _, kv := range resp.Kvs {
 			key := string(kv.Key)
-			if level != "" && strings.HasPrefix(key, level) {
+			if dir != "" && strings.HasPrefix(key, dir) {
 				continue
 			}
-			level = ""
+			dir = ""
 			if i := strings.IndexByte(key[len(typed):], '/'); i >= 0 {
-				level = key[:len(typed)+i+1]
-				key = level
+				dir = key[:len(typed)+i+1]
+				key = dir
 			}
 			out = append(out, candidate{text: key})
 		}
@@ -156,15 +156,15 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 		}
 
 		next := string(resp.Kvs[len(resp.Kvs)-1].Key) + "\x00"
-		if level != "" {
-			next = clientv3.GetPrefixRangeEnd(level)
+		if dir != "" {
+			next = clientv3.GetPrefixRangeEnd(dir)
 		}
 		if len(out) >= enoughKeys {
-			same := samePrefix(out[0].text, out[len(out)-1].text)
-			if same == typed {
+			common := samePrefix(out[0].text, out[len(out)-1].text)
+			if common == typed {
 				return out, nil
 			}
-			next = clientv3.GetPrefixRangeEnd(same)
+			next = clientv3.GetPrefixRangeEnd(common)
 		}
 
 		pastPrefix := typed != "" && next >= end

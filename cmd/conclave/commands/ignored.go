@@ -37,11 +37,11 @@ func ReportIgnored(line cmdline.Line) {
 // ignoredBy returns one sentence for each reason why the command at path ignores some input.
 func ignoredBy(c *cli.Context, path string) (out []string) {
 	var reported []string
-	add := func(names []string, why string) {
+	add := func(names []string, reason string) {
 		names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(reported, name) })
 		if len(names) > 0 {
 			reported = append(reported, names...)
-			out = append(out, settings.Ignoring(names, why))
+			out = append(out, settings.Ignoring(names, reason))
 		}
 	}
 
@@ -51,12 +51,12 @@ func ignoredBy(c *cli.Context, path string) (out []string) {
 		}
 	}
 
-	if most, ok := usedArguments[path]; ok && c.NArg() > most.count {
+	if used, ok := usedArguments[path]; ok && c.NArg() > used.count {
 		var extra []string
-		for _, arg := range c.Args().Slice()[most.count:] {
+		for _, arg := range c.Args().Slice()[used.count:] {
 			extra = append(extra, fmt.Sprintf("argument %q", daemon.HideUsers(arg)))
 		}
-		add(extra, most.why)
+		add(extra, used.why)
 	}
 
 	add(unreadVariables(c, path), "this command does not read the server's settings; pass them as flags")

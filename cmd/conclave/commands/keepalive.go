@@ -24,12 +24,12 @@ import (
 func releaseLease(c *cli.Context, lease *keepalive.Lease, err error, child bool, lost error) error {
 	releaseSignals()
 	releaseErr := lease.Release()
-	switch gone := errors.Is(releaseErr, rpctypes.ErrLeaseNotFound); {
-	case err == nil && gone:
+	switch leaseNotFound := errors.Is(releaseErr, rpctypes.ErrLeaseNotFound); {
+	case err == nil && leaseNotFound:
 		return lost
 	case err == nil && !child:
 		return releaseErr
-	case releaseErr != nil && !gone:
+	case releaseErr != nil && !leaseNotFound:
 		session.Warn(c, releaseErr.Error())
 	}
 	return err
@@ -57,8 +57,8 @@ func catchSignals() <-chan os.Signal {
 func releaseSignals() { signal.Reset(syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGHUP) }
 
 // ttlFlag is --ttl of the commands that keep a lease.
-func ttlFlag(what string) cli.Flag {
-	return &cli.StringFlag{Name: "ttl", Value: "10", Usage: what + ", in seconds or as a duration such as 1m30s"}
+func ttlFlag(usage string) cli.Flag {
+	return &cli.StringFlag{Name: "ttl", Value: "10", Usage: usage + ", in seconds or as a duration such as 1m30s"}
 }
 
 // ttlSeconds parses --ttl, rounded up to seconds.

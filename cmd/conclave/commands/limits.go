@@ -23,12 +23,12 @@ import (
 )
 
 func limitsCommand() *cli.Command {
-	subjectFlags := func(more ...cli.Flag) []cli.Flag {
+	subjectFlags := func(extra ...cli.Flag) []cli.Flag {
 		return append([]cli.Flag{
 			&cli.StringFlag{Name: "user", Usage: "apply to this user, or to clients with this certificate name"},
 			&cli.StringFlag{Name: "role", Usage: "apply to each user with this role, individually"},
 			&cli.StringFlag{Name: "prefix", Usage: "apply to the total of all requests for keys with this prefix; \"\" means all keys"},
-		}, more...)
+		}, extra...)
 	}
 	return &cli.Command{
 		Name:  "limits",
@@ -51,20 +51,20 @@ func limitsCommand() *cli.Command {
 
 // limitSubject reads --user, --role or --prefix.
 func limitSubject(c *cli.Context) (*conclavepb.LimitSubject, error) {
-	var given []*conclavepb.LimitSubject
+	var subjects []*conclavepb.LimitSubject
 	if c.IsSet("user") {
-		given = append(given, &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_User{User: c.String("user")}})
+		subjects = append(subjects, &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_User{User: c.String("user")}})
 	}
 	if c.IsSet("role") {
-		given = append(given, &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Role{Role: c.String("role")}})
+		subjects = append(subjects, &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Role{Role: c.String("role")}})
 	}
 	if c.IsSet("prefix") {
-		given = append(given, &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{Prefix: []byte(c.String("prefix"))}})
+		subjects = append(subjects, &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{Prefix: []byte(c.String("prefix"))}})
 	}
-	if len(given) != 1 || c.NArg() > 0 {
+	if len(subjects) != 1 || c.NArg() > 0 {
 		return nil, exit.Failf(exit.BadArgs, "limits %s requires exactly one of --user NAME, --role NAME and --prefix PREFIX, and takes no arguments", c.Command.Name)
 	}
-	return given[0], nil
+	return subjects[0], nil
 }
 
 func runLimitsSet(c *cli.Context) error {
@@ -135,13 +135,13 @@ type listedLimit struct {
 func listed(s *conclavepb.LimitState) listedLimit {
 	l := s.GetLimit()
 	out := listedLimit{Reads: l.GetReads(), Writes: l.GetWrites(), Bytes: l.GetBytes(), ReportOnly: l.GetReportOnly(), Delayed: s.GetDelayed(), Refused: s.GetRefused()}
-	switch of := l.GetSubject().GetOf().(type) {
+	switch subject := l.GetSubject().GetOf().(type) {
 	case *conclavepb.LimitSubject_User:
-		out.User = &of.User
+		out.User = &subject.User
 	case *conclavepb.LimitSubject_Role:
-		out.Role = &of.Role
+		out.Role = &subject.Role
 	case *conclavepb.LimitSubject_Prefix:
-		out.Prefix = new(string(of.Prefix))
+		out.Prefix = new(string(subject.Prefix))
 	}
 	return out
 }

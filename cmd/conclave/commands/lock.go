@@ -64,14 +64,14 @@ func runLock(c *cli.Context) error {
 // underLock acquires the lock, and holds it while the command runs or until a signal.
 func underLock(s *session.Session, lease *keepalive.Lease, signals <-chan os.Signal) error {
 	c := s.CLI
-	m := concurrency.NewMutex(lease.Session, c.Args().First())
-	if err := lease.Await(signals, concurrency.ErrSessionExpired, m.Lock); err != nil {
+	mutex := concurrency.NewMutex(lease.Session, c.Args().First())
+	if err := lease.Await(signals, concurrency.ErrSessionExpired, mutex.Lock); err != nil {
 		return err
 	}
 
 	ctx, cancel := s.Timeout()
 	defer cancel()
-	resp, err := lease.Session.Client().Get(ctx, m.Key())
+	resp, err := lease.Session.Client().Get(ctx, mutex.Key())
 	if err != nil {
 		return err
 	}
@@ -92,8 +92,8 @@ func underLock(s *session.Session, lease *keepalive.Lease, signals <-chan os.Sig
 	}
 
 	err = session.RunChild(c, c.Args().Tail(), signals, lease.Lost(),
-		"ETCD_LOCK_KEY="+m.Key(),
-		fmt.Sprintf("ETCD_LOCK_REV=%d", m.Header().GetRevision()),
+		"ETCD_LOCK_KEY="+mutex.Key(),
+		fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().GetRevision()),
 		fmt.Sprintf("CONCLAVE_FENCING_TOKEN=%d", resp.Kvs[0].CreateRevision))
 	if errors.Is(err, term.ErrKilled) {
 		return exit.Failf(exit.Lost, "the lock was lost: its lease %016x was revoked, or not renewed for %ds; the command was terminated", lease.ID, lease.TTL)

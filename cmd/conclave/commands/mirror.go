@@ -48,18 +48,18 @@ func makeMirrorCommand() *cli.Command {
 
 func runMakeMirror(c *cli.Context) error {
 	prefix := c.String("prefix")
-	to := c.String("dest-prefix")
+	destPrefix := c.String("dest-prefix")
 	switch {
 	case c.NArg() != 1 || c.Args().First() == "":
 		return exit.Failf(exit.BadArgs, "make-mirror takes one destination argument")
-	case c.Bool("no-dest-prefix") && to != "":
+	case c.Bool("no-dest-prefix") && destPrefix != "":
 		return exit.Failf(exit.BadArgs, "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one")
 	case c.Int64("rev") < 0:
 		return exit.Failf(exit.BadArgs, "invalid --rev %d: specify the first revision to mirror, or omit the flag to copy all keys", c.Int64("rev"))
 	case c.String("dest-password") != "" && c.String("dest-user") == "":
 		return exit.Failf(exit.BadArgs, "--dest-password has no effect without --dest-user: specify the user")
-	case !c.Bool("no-dest-prefix") && to == "":
-		to = prefix
+	case !c.Bool("no-dest-prefix") && destPrefix == "":
+		destPrefix = prefix
 	}
 
 	s, err := session.New(c)
@@ -68,7 +68,7 @@ func runMakeMirror(c *cli.Context) error {
 	}
 
 	o := mirror.Options{
-		Source: s.Options, Prefix: prefix, DestPrefix: to, Prune: c.Bool("prune"),
+		Source: s.Options, Prefix: prefix, DestPrefix: destPrefix, Prune: c.Bool("prune"),
 		StateFile: c.String("state-file"), MaxTxnOps: int(c.Uint("max-txn-ops")), Stderr: c.App.ErrWriter,
 		Count: func(n int64) { _ = session.PrintTextOrJSON(c, fmt.Sprintln(n), session.Fields{"writes": n}) }, // the output stream records a failure
 	}

@@ -66,7 +66,7 @@ func (d *dev) awaitAuthority(ctx context.Context) (*certificate.Authority, error
 
 // pause waits a moment. When waiting does not help any more, it returns an error with the
 // members that are not ready. answers are the last answers of the members that were asked.
-func (d *dev) pause(ctx context.Context, answers []error) error {
+func (d *dev) pause(ctx context.Context, readErrs []error) error {
 	select {
 	case <-time.After(devHealthPoll):
 		return nil
@@ -80,10 +80,10 @@ func (d *dev) pause(ctx context.Context, answers []error) error {
 
 	for i, m := range d.state.Members {
 		switch {
-		case answers == nil:
+		case readErrs == nil:
 			d.out.line(m.Name, "has no certificates yet; last log message: %s", lastMessage(d.dir.logPath(m.Name)))
-		case answers[i] != nil:
-			d.out.line(m.Name, "is not responding (%v); last log message: %s", answers[i], lastMessage(d.dir.logPath(m.Name)))
+		case readErrs[i] != nil:
+			d.out.line(m.Name, "is not responding (%v); last log message: %s", readErrs[i], lastMessage(d.dir.logPath(m.Name)))
 		default:
 			d.out.line(m.Name, "is healthy")
 		}
@@ -157,16 +157,16 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 // awaitAnswers asks all members again and again until each has answered a
 // linearizable read.
 func (d *dev) awaitAnswers(ctx context.Context) error {
-	var answers []error
+	var readErrs []error
 	for {
 		latest := d.readAll(ctx)
-		if ctx.Err() == nil || answers == nil {
-			answers = latest // cut short they would say no more than that
+		if ctx.Err() == nil || readErrs == nil {
+			readErrs = latest // cut short they would say no more than that
 		}
-		if !slices.ContainsFunc(answers, func(err error) bool { return err != nil }) {
+		if !slices.ContainsFunc(readErrs, func(err error) bool { return err != nil }) {
 			return nil
 		}
-		if err := d.pause(ctx, answers); err != nil {
+		if err := d.pause(ctx, readErrs); err != nil {
 			return err
 		}
 	}

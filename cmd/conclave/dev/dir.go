@@ -57,8 +57,8 @@ func (d devDir) made(members []devMemberState) []string {
 
 // removeIfEmpty removes a directory in which nothing was made.
 func (d devDir) removeIfEmpty() error {
-	left, err := os.ReadDir(string(d))
-	if err != nil || len(left) > 0 {
+	entries, err := os.ReadDir(string(d))
+	if err != nil || len(entries) > 0 {
 		return err
 	}
 	return os.Remove(string(d))
@@ -223,31 +223,31 @@ func missing(path string) bool {
 // copyProgram copies the running program, which with `go run` vanishes when it
 // ends, to where members and pasted lines find it.
 func (d *dev) copyProgram() (err error) {
-	own, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	if same, err := sameFile(own, d.dir.programPath()); err != nil || same {
+	if same, err := sameFile(executable, d.dir.programPath()); err != nil || same {
 		return err
 	}
 
 	if err := os.MkdirAll(d.dir.binPath(), 0o700); err != nil {
 		return err
 	}
-	from, err := os.Open(own)
+	src, err := os.Open(executable)
 	if err != nil {
 		return err
 	}
-	defer from.Close() //nolint:errcheck // only read
+	defer src.Close() //nolint:errcheck // only read
 
 	// A rename, not a write into the file: an old copy may still run.
 	tmp := d.dir.programPath() + ".new"
-	to, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o700)
+	dst, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o700)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, from)
-	if err = errors.Join(err, to.Close()); err != nil {
+	_, err = io.Copy(dst, src)
+	if err = errors.Join(err, dst.Close()); err != nil {
 		return errors.Join(err, os.Remove(tmp))
 	}
 	return os.Rename(tmp, d.dir.programPath())

@@ -29,9 +29,9 @@ func HoldLifeline() {
 
 // awaitLifeline calls end when nothing can come through the pipe any more.
 // It discards all data.
-func awaitLifeline(pipe io.Reader, end func()) {
+func awaitLifeline(pipe io.Reader, onClose func()) {
 	_, _ = io.Copy(io.Discard, pipe) // an error is an end as well
-	end()
+	onClose()
 }
 
 // memberEnv returns a member's environment: that of dev without settings, which would add to

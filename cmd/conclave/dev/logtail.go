@@ -50,22 +50,22 @@ func lastMessageOf(tail string) string {
 	if json.Unmarshal([]byte(last), &fields) != nil {
 		return clip(last)
 	}
-	words := fmt.Sprint(fields["msg"])
+	message := fmt.Sprint(fields["msg"])
 	if e, ok := fields["error"]; ok {
-		words += fmt.Sprintf(": %v", e)
+		message += fmt.Sprintf(": %v", e)
 	}
 
-	var rest []string
+	var extraFields []string
 	for key, value := range fields {
 		if !slices.Contains([]string{"level", "ts", "caller", "msg", "error"}, key) {
-			rest = append(rest, fmt.Sprintf("%s=%v", key, value))
+			extraFields = append(extraFields, fmt.Sprintf("%s=%v", key, value))
 		}
 	}
-	slices.Sort(rest)
-	if len(rest) > 0 {
-		words += " (" + strings.Join(rest, ", ") + ")"
+	slices.Sort(extraFields)
+	if len(extraFields) > 0 {
+		message += " (" + strings.Join(extraFields, ", ") + ")"
 	}
-	return clip(words)
+	return clip(message)
 }
 
 func clip(s string) string {

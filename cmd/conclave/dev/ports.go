@@ -44,16 +44,16 @@ func (d devDetour) String() string {
 // chooseDevState names n members and chooses their ports: the usual ones if they are free, or
 // else others. free reports whether a port is free; freeForDNS checks more.
 func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, detours []devDetour, err error) {
-	both := func(port int) bool { return free(port) && freeForDNS(port) }
-	pair := func(port int) bool { return free(port) && free(port+1) }
+	dnsPortFree := func(port int) bool { return free(port) && freeForDNS(port) }
+	pairFree := func(port int) bool { return free(port) && free(port+1) }
 
-	find := func(usual int, use string, ok func(int) bool) (int, error) {
+	find := func(usual int, use string, isFree func(int) bool) (int, error) {
 		for i := range devPortTries {
 			port := usual + i*devPortStep
 			if usual+devPortTries*devPortStep > devEphemeral {
 				port = usual - i*devPortStep
 			}
-			if !ok(port) {
+			if !isFree(port) {
 				continue
 			}
 			if i > 0 {
@@ -65,13 +65,13 @@ func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, de
 	}
 
 	s.Format = devStateFormat
-	if s.DNSPort, err = find(devDNSPort, "DNS", both); err != nil {
+	if s.DNSPort, err = find(devDNSPort, "DNS", dnsPortFree); err != nil {
 		return s, nil, err
 	}
 
 	for i := range n {
 		m := devMemberState{Name: devMemberName(i)}
-		if m.ClientPort, err = find(devClientPorts[i], "clients of "+m.Name, pair); err != nil {
+		if m.ClientPort, err = find(devClientPorts[i], "clients of "+m.Name, pairFree); err != nil {
 			return s, nil, err
 		}
 		m.PeerPort = m.ClientPort + 1
@@ -83,8 +83,8 @@ func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, de
 // takenBy returns which process has a usual port, or the one after it.
 func takenBy(port int) string {
 	for _, p := range []int{port, port + 1} {
-		if t, ok := findPortOwner(p); ok {
-			return fmt.Sprintf("%d, which is used by %s", p, t)
+		if owner, ok := findPortOwner(p); ok {
+			return fmt.Sprintf("%d, which is used by %s", p, owner)
 		}
 	}
 	return fmt.Sprintf("%d, which is in use", port)
@@ -115,12 +115,12 @@ func (d *dev) awaitPorts(ctx context.Context) error {
 		if freeTCP(p.number) && (!p.udp || freeUDP(p.number)) {
 			continue
 		}
-		who := "another process"
-		if t, known := findPortOwner(p.number); known {
-			who = t.String()
+		ownerName := "another process"
+		if owner, known := findPortOwner(p.number); known {
+			ownerName = owner.String()
 		}
 		return fmt.Errorf("port %d (%s) is in use by %s: stop it, start another cluster with a different --dir, or recreate this one with --reset",
-			p.number, p.use, who)
+			p.number, p.use, ownerName)
 	}
 	return nil
 }
@@ -150,8 +150,8 @@ func (d *dev) findStray() *portOwner {
 		if freeTCP(p.number) {
 			continue
 		}
-		if t, ok := findPortOwner(p.number); ok && t.runs(d.dir.programPath()) {
-			return &t
+		if owner, ok := findPortOwner(p.number); ok && owner.runs(d.dir.programPath()) {
+			return &owner
 		}
 	}
 	return nil

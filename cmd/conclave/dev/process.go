@@ -26,26 +26,26 @@ func startDevProcess(program string, args []string, log string) (*devProcess, er
 	}
 	defer out.Close() //nolint:errcheck // the process has its own handle
 
-	theirs, ours, err := os.Pipe() // the lifeline
+	childEnd, parentEnd, err := os.Pipe() // the lifeline
 	if err != nil {
 		return nil, err
 	}
-	defer theirs.Close() //nolint:errcheck // likewise
+	defer childEnd.Close() //nolint:errcheck // likewise
 
 	cmd := exec.Command(program, args...)
 	cmd.Env = memberEnv(os.Environ())
-	cmd.Stdin = theirs
+	cmd.Stdin = childEnd
 	cmd.Stdout = out
 	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
-		return nil, errors.Join(err, ours.Close())
+		return nil, errors.Join(err, parentEnd.Close())
 	}
 
 	p := &devProcess{pid: cmd.Process.Pid, started: time.Now(), exited: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()
-		_ = ours.Close() // nobody holds the other end
+		_ = parentEnd.Close() // nobody holds the other end
 		close(p.exited)
 	}()
 	return p, nil

@@ -122,19 +122,19 @@ func HiddenDirectories(name, chosen string) []string { return defaultDirsOf(name
 // number, where conclave 0.1 made it: it read the name 007 as 7. Without it the
 // member would start empty.
 func (s *Settings) keepDirectory(name yaml.Node) {
-	var read any
-	if s.Config.DataDir != "" || s.Config.Name == "" || name.Decode(&read) != nil {
+	var decoded any
+	if s.Config.DataDir != "" || s.Config.Name == "" || name.Decode(&decoded) != nil {
 		return
 	}
-	earlier := s.Config
-	earlier.Name = fmt.Sprint(read)
-	if earlier.Name == s.Config.Name || read == nil {
+	oldConfig := s.Config
+	oldConfig.Name = fmt.Sprint(decoded)
+	if oldConfig.Name == s.Config.Name || decoded == nil {
 		return
 	}
-	was, is := earlier.WithDefaults().DataDir, s.Config.WithDefaults().DataDir
-	if isDir(was) && !isDir(is) {
-		s.Config.DataDir = was
-		s.Warnings = append(s.Warnings, fmt.Sprintf("using data directory %s, which an earlier version created for --name %s: set --data-dir to confirm it", was, s.Config.Name))
+	oldDir, newDir := oldConfig.WithDefaults().DataDir, s.Config.WithDefaults().DataDir
+	if isDir(oldDir) && !isDir(newDir) {
+		s.Config.DataDir = oldDir
+		s.Warnings = append(s.Warnings, fmt.Sprintf("using data directory %s, which an earlier version created for --name %s: set --data-dir to confirm it", oldDir, s.Config.Name))
 	}
 }
 

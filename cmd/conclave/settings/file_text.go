@@ -20,9 +20,9 @@ func wrongKind(data []byte) error {
 }
 
 // place says where a character is: in that line or the first one after it.
-func place(text string, from int, odd rune) string {
+func place(text string, fromLine int, odd rune) string {
 	lines := strings.Split(text, "\n")
-	for i := max(from, 1) - 1; i < len(lines); i++ {
+	for i := max(fromLine, 1) - 1; i < len(lines); i++ {
 		line := textfile.WithoutComment(lines[i])
 		if at := strings.IndexRune(line, odd); at >= 0 {
 			return fmt.Sprintf("line %d, character %d: ", i+1, utf8.RuneCountInString(line[:at])+1)
@@ -37,7 +37,7 @@ var keyWithoutSpace = regexp.MustCompile(`^[\s-]*["']?([A-Za-z0-9_-]+)["']?(:[^\
 // outdented finds a setting that begins before the column of the first one. YAML takes
 // that for the end of the text, and what follows would be ignored.
 func outdented(text string) error {
-	first := 0
+	firstLine := 0
 	column := 0
 	for i, full := range strings.Split(text, "\n") {
 		line := strings.TrimRight(textfile.WithoutComment(full), " \t")
@@ -45,14 +45,14 @@ func outdented(text string) error {
 		switch {
 		case line == "":
 		case strings.HasPrefix(line, "---") || strings.HasPrefix(line, "..."):
-			if first > 0 {
+			if firstLine > 0 {
 				return nil
 			}
-		case first == 0:
-			first = i + 1
+		case firstLine == 0:
+			firstLine = i + 1
 			column = indent
 		case indent < column:
-			return fmt.Errorf("line %d is indented less than line %d, so YAML would ignore it: start all settings in the same column", i+1, first)
+			return fmt.Errorf("line %d is indented less than line %d, so YAML would ignore it: start all settings in the same column", i+1, firstLine)
 		}
 	}
 	return nil
@@ -80,8 +80,8 @@ func explainYAML(text string, parseErr error) error {
 		}
 	}
 
-	said := strings.Join(strings.Fields(parseErr.Error()), " ")
-	return fmt.Errorf("%s; write each setting as KEY: VALUE on its own line, indented only within a section", said)
+	message := strings.Join(strings.Fields(parseErr.Error()), " ")
+	return fmt.Errorf("%s; write each setting as KEY: VALUE on its own line, indented only within a section", message)
 }
 
 // isFileKey reports whether a configuration file may have the key.

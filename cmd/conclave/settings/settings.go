@@ -241,7 +241,7 @@ func (s *Settings) readVariable(environ []string, name string) error {
 		return nil
 	}
 
-	if flag, given := s.given[name]; given {
+	if flag, isSet := s.given[name]; isSet {
 		if flag == value { // units hand the variables of their EnvironmentFile= on as flags
 			return nil
 		}
@@ -303,8 +303,8 @@ func Taken() []string {
 // UseDefaultSecret enables the built-in CA if the secret is in its default location. Without --adopt-ca, it does
 // not if other settings configure TLS, or if the member has run without that CA.
 func (s *Settings) UseDefaultSecret(path string) {
-	_, given := s.given["cluster-secret-file"]
-	if given || s.Config.JoinTokenFile != "" {
+	_, isSet := s.given["cluster-secret-file"]
+	if isSet || s.Config.JoinTokenFile != "" {
 		return
 	}
 	// If the secret cannot be read, report it instead of starting without one.
@@ -319,8 +319,8 @@ func (s *Settings) UseDefaultSecret(path string) {
 	case s.Config.AdoptCA:
 		s.Config = withSecret
 	case host.ReadStage(withSecret) == config.WithoutCA:
-		why := "the member in --data-dir runs without the built-in CA; to adopt it, " + host.AdviceWithoutCA(s.Config)
-		s.ignore(Ignoring([]string{path}, why), !ownCertificates)
+		reason := "the member in --data-dir runs without the built-in CA; to adopt it, " + host.AdviceWithoutCA(s.Config)
+		s.ignore(Ignoring([]string{path}, reason), !ownCertificates)
 	case !ownCertificates:
 		s.Config = withSecret
 	}

@@ -126,16 +126,16 @@ func Decide(self Status, v View) Decision {
 		return Decision{Reason: reason}
 	}
 
-	var started *Status
+	var consentedElsewhere *Status
 	for i, h := range v.Hosts {
 		if h.Consented && h.Plan.has(self.Ticket) {
 			return Decision{Action: Consent, Plan: h.Plan}
 		} else if h.Consented {
-			started = &v.Hosts[i]
+			consentedElsewhere = &v.Hosts[i]
 		}
 	}
-	if started != nil {
-		return wait("%s is forming a cluster with other hosts", started.Label())
+	if consentedElsewhere != nil {
+		return wait("%s is forming a cluster with other hosts", consentedElsewhere.Label())
 	}
 
 	return propose(self, v.Hosts)

@@ -94,11 +94,11 @@ type application struct {
 func (a *application) run(want *wanted.State) error {
 	c := a.s.CLI
 	if prefix := c.String("prune-tracked"); prefix != "" {
-		now, err := preview.State(a.s, a.cl)
+		current, err := preview.State(a.s, a.cl)
 		if err != nil {
 			return err
 		}
-		a.tracked = planTracked(now.Auth, want, prefix)
+		a.tracked = planTracked(current.Auth, want, prefix)
 	}
 
 	if cmdline.Strict(c.App) && !c.Bool("check") {
@@ -115,7 +115,7 @@ func (a *application) run(want *wanted.State) error {
 		return a.printDryRun(planned)
 	}
 
-	asked, err := a.confirm()
+	prompted, err := a.confirm()
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (a *application) run(want *wanted.State) error {
 	if err := a.sendAndPrint(); err != nil {
 		return err
 	}
-	if !asked || !term.IsTerminal(c.App.ErrWriter) {
+	if !prompted || !term.IsTerminal(c.App.ErrWriter) {
 		preview.Warn(a.s, a.review.effect)
 	}
 	preview.Warn(a.s, a.review.beyond)
@@ -137,10 +137,10 @@ func sendFile(s *session.Session, cl *clientv3.Client, r *conclavepb.AccessApply
 	resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(ctx, r, client.WaitForReady)
 
 	const remedy = "upgrade it, or select a newer one with --endpoints"
-	switch refusal := status.Convert(err); {
-	case refusal.Code() == codes.Unimplemented:
+	switch st := status.Convert(err); {
+	case st.Code() == codes.Unimplemented:
 		return nil, errors.New("this member does not support apply: " + remedy)
-	case refusal.Code() == codes.InvalidArgument && strings.Contains(refusal.Message(), keepUnsupported):
+	case st.Code() == codes.InvalidArgument && strings.Contains(st.Message(), keepUnsupported):
 		return nil, errors.New(`this member does not support "password: keep": ` + remedy)
 	}
 	return resp, client.StripStatus(err)
@@ -201,11 +201,11 @@ func (a *application) print(resp *conclavepb.AccessApplyResponse) error {
 
 func (a *application) printSteps(w io.Writer, steps []string) error {
 	if len(steps) == 0 {
-		why := "the cluster already matches the file"
+		reason := "the cluster already matches the file"
 		if len(a.review.beyond) > 0 || a.review.err != nil {
-			why = "everything that the file declares exists"
+			reason = "everything that the file declares exists"
 		}
-		_, err := fmt.Fprintln(w, "Nothing to do:", why)
+		_, err := fmt.Fprintln(w, "Nothing to do:", reason)
 		return err
 	}
 
@@ -215,10 +215,10 @@ func (a *application) printSteps(w io.Writer, steps []string) error {
 		}
 	}
 
-	end := "%s applied\n"
+	summary := "%s applied\n"
 	if a.dryRun {
-		end = "%s to apply; nothing was changed\n"
+		summary = "%s to apply; nothing was changed\n"
 	}
-	_, err := fmt.Fprintf(w, end, printing.Count(len(steps), "step"))
+	_, err := fmt.Fprintf(w, summary, printing.Count(len(steps), "step"))
 	return err
 }

@@ -28,12 +28,12 @@ type review struct {
 
 // reviewFile repeats the member's plan, of which a response has only the texts, to compute its effect.
 func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, planned []string, tracked []wanted.Step) (r review) {
-	now, err := preview.State(s, cl)
+	current, err := preview.State(s, cl)
 	if err != nil {
 		return review{err: err}
 	}
 
-	steps, err := plan(now, want, s.CLI.Bool("prune"), planned)
+	steps, err := plan(current, want, s.CLI.Bool("prune"), planned)
 	if err != nil {
 		return review{err: err}
 	}
@@ -43,7 +43,7 @@ func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, pla
 	for _, step := range steps {
 		change.Requests = append(change.Requests, step.Request)
 	}
-	after, err := now.After(effect.Changes(change.Requests...))
+	after, err := current.After(effect.Changes(change.Requests...))
 	if err != nil {
 		return review{err: err}
 	}
@@ -53,15 +53,15 @@ func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, pla
 		r.effect, err = change.Findings(s, cl)
 		r.err = errors.Join(r.err, err)
 	}
-	if r.err == nil && now.NoInventory != nil && !errors.Is(now.NoInventory, effect.ErrNoCA) {
-		r.err = fmt.Errorf("cannot list certificates and login rules: %w", now.NoInventory)
+	if r.err == nil && current.NoInventory != nil && !errors.Is(current.NoInventory, effect.ErrNoCA) {
+		r.err = fmt.Errorf("cannot list certificates and login rules: %w", current.NoInventory)
 	}
 	return r
 }
 
 // plan returns the steps that concern access. Only the member can compare passwords, so a change of one is
 // included if its text is among planned.
-func plan(now *effect.State, want *wanted.State, prune bool, planned []string) ([]wanted.Step, error) {
+func plan(current *effect.State, want *wanted.State, prune bool, planned []string) ([]wanted.Step, error) {
 	masked := *want
 	masked.Users = slices.Clone(want.Users)
 	masked.Limits = nil
@@ -70,12 +70,12 @@ func plan(now *effect.State, want *wanted.State, prune bool, planned []string) (
 			masked.Users[i].Hash = "masked"
 		}
 	}
-	steps, err := wanted.Plan(now.Auth, &masked, prune)
+	steps, err := wanted.Plan(current.Auth, &masked, prune)
 	steps = slices.DeleteFunc(steps, func(step wanted.Step) bool {
-		_, password := step.Request.(*pb.AuthUserChangePasswordRequest)
-		return password && !slices.Contains(planned, step.Text)
+		_, isPasswordChange := step.Request.(*pb.AuthUserChangePasswordRequest)
+		return isPasswordChange && !slices.Contains(planned, step.Text)
 	})
-	return wanted.WithLoginRules(steps, now.Rules, want, prune, now.Now), err
+	return wanted.WithLoginRules(steps, current.Rules, want, prune, current.Now), err
 }
 
 // beyondFile describes what a state has beyond a file that has been applied to it, and how to remove that.

@@ -14,30 +14,30 @@ import (
 
 // planTracked returns the steps of --prune-tracked. A file repeats a role's permissions in a tracking role, which no
 // user has. That role accumulates what all versions of the file have granted, and nothing that was granted by hand.
-func planTracked(now *auth.View, want *wanted.State, prefix string) []wanted.Step {
-	var revoke, forget []wanted.Step
-	for _, step := range pruneRoles(now, want) {
+func planTracked(current *auth.View, want *wanted.State, prefix string) []wanted.Step {
+	var revoke, untrack []wanted.Step
+	for _, step := range pruneRoles(current, want) {
 		r, ok := step.Request.(*pb.AuthRoleRevokePermissionRequest)
 		switch {
 		case !ok:
 		case strings.HasPrefix(r.GetRole(), prefix):
-			forget = append(forget, step)
-		case tracks(now.Role(prefix+r.GetRole()), r):
+			untrack = append(untrack, step)
+		case tracks(current.Role(prefix+r.GetRole()), r):
 			revoke = append(revoke, step)
 		}
 	}
-	return append(revoke, forget...) // in this order, the next run completes an interrupted one
+	return append(revoke, untrack...) // in this order, the next run completes an interrupted one
 }
 
 // pruneRoles returns a plan that includes the revocation of every undeclared permission, and deletes no role.
-func pruneRoles(now *auth.View, want *wanted.State) []wanted.Step {
+func pruneRoles(current *auth.View, want *wanted.State) []wanted.Step {
 	roles := slices.Clone(want.Roles)
-	for _, name := range now.Roles() {
+	for _, name := range current.Roles() {
 		if !slices.ContainsFunc(want.Roles, func(r wanted.Role) bool { return r.Name == name }) {
 			roles = append(roles, wanted.Role{Name: name})
 		}
 	}
-	steps, _ := wanted.Plan(now, &wanted.State{Roles: roles}, true) // only a declared user can cause an error
+	steps, _ := wanted.Plan(current, &wanted.State{Roles: roles}, true) // only a declared user can cause an error
 	return steps
 }
 

@@ -33,36 +33,36 @@ var (
 // that could contain a password is not sent anywhere: it is compared with the names that the
 // cluster returns.
 func subject(ctx context.Context, s *session.Session, cl *clientv3.Client, out io.Writer) (string, error) {
-	given := s.CLI.String("user")
-	if given == "" {
+	flagValue := s.CLI.String("user")
+	if flagValue == "" {
 		return printCaller(ctx, s, cl, out)
 	}
 
-	name, _, colon := strings.Cut(given, ":")
-	if !colon {
-		return given, nil
+	name, _, hasColon := strings.Cut(flagValue, ":")
+	if !hasColon {
+		return flagValue, nil
 	}
 
-	if all, err := cl.UserList(ctx); err == nil {
+	if list, err := cl.UserList(ctx); err == nil {
 		switch {
-		case slices.Contains(all.Users, given):
-			return given, nil
-		case slices.Contains(all.Users, name):
+		case slices.Contains(list.Users, flagValue):
+			return flagValue, nil
+		case slices.Contains(list.Users, name):
 			fmt.Fprintf(s.CLI.App.ErrWriter, "no user name matches the entire value of --user: explaining user %s, and treating the text after the colon as a password\n", term.Escape(name))
 			return name, nil
 		}
 		return "", rpctypes.ErrUserNotFound
 	}
 
-	if me, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady); err == nil && me.GetUser() == given {
-		return given, nil
+	if caller, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady); err == nil && caller.GetUser() == flagValue {
+		return flagValue, nil
 	}
 	return name, errLoginRequired
 }
 
 // printCaller prints and returns the user who runs the command.
 func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, out io.Writer) (string, error) {
-	me, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady)
+	caller, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady)
 	switch {
 	case status.Code(err) == codes.Unimplemented && s.Auth != nil && s.Auth.Username != "":
 		fmt.Fprintf(out, "the caller is user %s, identified by a password\n", term.Escape(s.Auth.Username))
@@ -73,15 +73,15 @@ func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, o
 		return "", client.StripStatus(err)
 	}
 
-	user := me.GetUser()
-	proof := "a certificate"
-	exists := me.GetExists()
-	if me.GetToken() {
-		proof = "a token"
+	user := caller.GetUser()
+	credential := "a certificate"
+	exists := caller.GetExists()
+	if caller.GetToken() {
+		credential = "a token"
 	}
 	if login := s.Auth; user == "" && login != nil && login.Username != "" { // which counts once authentication is on
 		user = login.Username
-		proof = "a password, which is not checked while authentication is disabled"
+		credential = "a password, which is not checked while authentication is disabled"
 		exists = true
 	}
 
@@ -90,10 +90,10 @@ func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, o
 		fmt.Fprintln(out, "the caller is anonymous: there is no token, and no certificate that names a user")
 		return "", errNotAllowed
 	case !exists:
-		fmt.Fprintf(out, "the caller is %q, identified by %s, but there is no such user\n", user, proof)
+		fmt.Fprintf(out, "the caller is %q, identified by %s, but there is no such user\n", user, credential)
 		return "", errNotAllowed
 	}
-	fmt.Fprintf(out, "the caller is user %s, identified by %s\n", term.Escape(user), proof)
+	fmt.Fprintf(out, "the caller is user %s, identified by %s\n", term.Escape(user), credential)
 	return user, nil
 }
 
@@ -108,23 +108,23 @@ func canceledWatches(s *session.Session, cl *clientv3.Client) string {
 	}
 
 	var mu sync.Mutex
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	var anonymous, denied int64
-	var silent []string
+	var uncounted []string
 	for _, m := range list.Members {
-		all.Go(func() {
-			n, err := countCanceled(s, m.ClientURLs)
+		wg.Go(func() {
+			counts, err := countCanceled(s, m.ClientURLs)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				silent = append(silent, term.Escape(m.Name))
+				uncounted = append(uncounted, term.Escape(m.Name))
 				return
 			}
-			anonymous += n.GetAnonymous()
-			denied += n.GetDenied()
+			anonymous += counts.GetAnonymous()
+			denied += counts.GetDenied()
 		})
 	}
-	all.Wait()
+	wg.Wait()
 
 	text := ""
 	if anonymous > 0 {
@@ -133,9 +133,9 @@ func canceledWatches(s *session.Session, cl *clientv3.Client) string {
 	if denied > 0 {
 		text += fmt.Sprintf("open watches of certificates without permission: %d would be canceled\n", denied)
 	}
-	if len(silent) > 0 {
-		slices.Sort(silent)
-		text += fmt.Sprintf("open watches on %s were not counted: no response, or an older version\n", strings.Join(silent, ", "))
+	if len(uncounted) > 0 {
+		slices.Sort(uncounted)
+		text += fmt.Sprintf("open watches on %s were not counted: no response, or an older version\n", strings.Join(uncounted, ", "))
 	}
 	return text
 }

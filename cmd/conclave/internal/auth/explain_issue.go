@@ -36,43 +36,43 @@ func certificateAsked(c *cli.Context) *conclavepb.IssueRequest {
 
 // explainIssue reports why a user may or may not issue a certificate.
 func (b *roleCache) explainIssue(user string, r userRoles, req *conclavepb.IssueRequest) (text string, allowed bool, err error) {
-	what := term.Escapef("issue a %s certificate for %s", req.GetProfile(), req.GetCn())
-	by := ""
-	own := req.GetProfile() == "client" && req.GetCn() == user
+	operation := term.Escapef("issue a %s certificate for %s", req.GetProfile(), req.GetCn())
+	grantedBy := ""
+	forSelf := req.GetProfile() == "client" && req.GetCn() == user
 	for _, role := range r.names() {
 		if role == auth.Root {
-			return term.Escapef("allowed: user %s may %s\n\tby role %s\n", user, what, role), true, nil
+			return term.Escapef("allowed: user %s may %s\n\tby role %s\n", user, operation, role), true, nil
 		}
 		for _, right := range rightsOf(r[role]) {
-			renewsOwn := own && right == auth.Renew
+			renewsOwn := forSelf && right == auth.Renew
 			if auth.Covers(right, req) || renewsOwn {
-				by += term.Escapef("\tby role %s: right %s\n", role, right)
+				grantedBy += term.Escapef("\tby role %s: right %s\n", role, right)
 			}
 		}
 	}
 
-	denied := func(why string) (string, bool, error) {
-		return term.Escapef("denied: user %s may not %s: %s\n", user, what, why), false, nil
+	denied := func(reason string) (string, bool, error) {
+		return term.Escapef("denied: user %s may not %s: %s\n", user, operation, reason), false, nil
 	}
-	if by == "" {
+	if grantedBy == "" {
 		return denied(term.Escapef("none of its roles (%s) has a right that covers it", strings.Join(r.names(), ", ")))
 	}
 
-	if req.GetProfile() == "client" && !own {
-		why, err := b.escalation(r, req)
+	if req.GetProfile() == "client" && !forSelf {
+		reason, err := b.escalation(r, req)
 		if err != nil {
 			return "", false, err
 		}
-		if why != "" {
-			return denied(why)
+		if reason != "" {
+			return denied(reason)
 		}
 	}
-	return term.Escapef("allowed: user %s may %s\n", user, what) + by, true, nil
+	return term.Escapef("allowed: user %s may %s\n", user, operation) + grantedBy, true, nil
 }
 
 // escalation says why a user with these roles may not act as the user of a certificate, or returns "".
 func (b *roleCache) escalation(r userRoles, req *conclavepb.IssueRequest) (string, error) {
-	named, err := b.of(req.GetCn())
+	targetRoles, err := b.of(req.GetCn())
 	switch {
 	case errors.Is(err, rpctypes.ErrUserNotFound):
 		return "there is no such user", nil
@@ -81,8 +81,8 @@ func (b *roleCache) escalation(r userRoles, req *conclavepb.IssueRequest) (strin
 	case err != nil:
 		return "", err
 	}
-	if more := r.lacks(named); more != "" {
-		return req.GetCn() + " " + more, nil
+	if excess := r.lacks(targetRoles); excess != "" {
+		return req.GetCn() + " " + excess, nil
 	}
 	return "", nil
 }
@@ -104,25 +104,25 @@ func (b *roleCache) askIssuer(req *conclavepb.IssueRequest) (string, error) {
 }
 
 // lacks describes one thing that other allows and r does not. It returns "" if there is none.
-func (r userRoles) lacks(other userRoles) string {
-	var own []string
+func (r userRoles) lacks(target userRoles) string {
+	var ownRights []string
 	for _, role := range r {
-		own = append(own, rightsOf(role)...)
+		ownRights = append(ownRights, rightsOf(role)...)
 	}
 
-	for _, name := range other.names() {
+	for _, name := range target.names() {
 		if name == auth.Root {
 			return "has the role root"
 		}
-		for _, right := range rightsOf(other[name]) {
+		for _, right := range rightsOf(target[name]) {
 			if auth.IsIssue(right) {
 				return "may also issue certificates (role " + name + ")"
 			}
-			if !slices.Contains(own, right) {
+			if !slices.Contains(ownRights, right) {
 				return term.Escapef("has the right %s (role %s), and %s", right, name, lacksIt)
 			}
 		}
-		for _, p := range (*pb.AuthRoleGetResponse)(other[name]).GetPerm() {
+		for _, p := range (*pb.AuthRoleGetResponse)(target[name]).GetPerm() {
 			if verbs := r.missing(p.GetKey(), p.GetRangeEnd(), p.GetPermType()); len(verbs) > 0 {
 				return term.Escapef("may %s %s (role %s), and %s", verbs[0], permissionText(string(p.GetKey()), string(p.GetRangeEnd())), name, lacksIt)
 			}

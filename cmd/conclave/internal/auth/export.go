@@ -32,7 +32,7 @@ func exportCommand() *cli.Command {
 }
 
 func runAuthExport(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-	now, err := preview.State(s, cl)
+	current, err := preview.State(s, cl)
 	if err != nil {
 		return err
 	}
@@ -41,10 +41,10 @@ func runAuthExport(_ context.Context, s *session.Session, cl *clientv3.Client) e
 		return fmt.Errorf("cannot list the rate limits: %w", err)
 	}
 
-	file, omitted := now.Export(limits)
+	file, omitted := current.Export(limits)
 	problems := []string{}
-	for _, what := range omitted {
-		problems = append(problems, term.Escapef("it omits %s", what))
+	for _, item := range omitted {
+		problems = append(problems, term.Escapef("it omits %s", item))
 	}
 	problems = append(problems, verifyExport(s, cl, []byte(file))...)
 

@@ -95,8 +95,8 @@ func runCAAdopt(ctx context.Context, s *session.Session, cl *clientv3.Client) er
 }
 
 // confirmAdoption asks for confirmation if the adoption can succeed, and returns the proof of the secret.
-func confirmAdoption(c *cli.Context, found *pb.AdoptionStatus) ([]byte, error) {
-	if err := adoption.CheckObstacles(found); err != nil {
+func confirmAdoption(c *cli.Context, readiness *pb.AdoptionStatus) ([]byte, error) {
+	if err := adoption.CheckObstacles(readiness); err != nil {
 		return nil, err
 	}
 
@@ -109,7 +109,7 @@ func confirmAdoption(c *cli.Context, found *pb.AdoptionStatus) ([]byte, error) {
 		return nil, exit.With(exit.BadArgs, err)
 	}
 
-	for _, m := range found.GetMembers() {
+	for _, m := range readiness.GetMembers() {
 		if m.GetTrustDomain() != secret.TrustDomain() {
 			return nil, fmt.Errorf("--cluster-secret-file %s belongs to trust domain %s, but the members' secret belongs to %s: "+
 				"pass the file that the members use", path, secret.TrustDomain(), m.GetTrustDomain())
@@ -123,21 +123,21 @@ func confirmAdoption(c *cli.Context, found *pb.AdoptionStatus) ([]byte, error) {
 	if err := session.Confirm(c, "adopt the built-in CA"); err != nil {
 		return nil, err
 	}
-	return adoption.Prove(secret, found)
+	return adoption.Prove(secret, readiness)
 }
 
 // backUpCAs returns the name of a new backup, or warns and returns "". why says what earlier backups lack.
-func backUpCAs(ctx context.Context, s *session.Session, cl *clientv3.Client, why string) string {
-	lack := why + ", and "
-	taken, err := pb.NewBackupsClient(cl.ActiveConnection()).Take(ctx, &pb.TakeBackupRequest{})
+func backUpCAs(ctx context.Context, s *session.Session, cl *clientv3.Client, reason string) string {
+	prefix := reason + ", and "
+	resp, err := pb.NewBackupsClient(cl.ActiveConnection()).Take(ctx, &pb.TakeBackupRequest{})
 	switch {
 	case status.Code(err) == codes.FailedPrecondition:
-		session.Warn(s.CLI, lack+`the member has no --backup-to: run "conclave snapshot save FILE" now`)
+		session.Warn(s.CLI, prefix+`the member has no --backup-to: run "conclave snapshot save FILE" now`)
 	case err != nil:
-		session.Warn(s.CLI, lack+"a new one is not confirmed ("+term.Escape(status.Convert(err).Message())+
+		session.Warn(s.CLI, prefix+"a new one is not confirmed ("+term.Escape(status.Convert(err).Message())+
 			`): run "conclave snapshot take"`)
 	}
-	return taken.GetName()
+	return resp.GetName()
 }
 
 func explainAdoption(err error) error {

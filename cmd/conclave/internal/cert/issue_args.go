@@ -16,9 +16,9 @@ import (
 // expandIssueArgs turns the short form, cert issue NAME, into --cn and --profile.
 func expandIssueArgs(c *cli.Context) error {
 	name := c.Args().First()
-	_, notProfile := certificate.ParseProfile(name)
+	_, profileErr := certificate.ParseProfile(name)
 	switch {
-	case notProfile == nil && !c.IsSet("profile"):
+	case profileErr == nil && !c.IsSet("profile"):
 		return fmt.Errorf("%q is a profile: use --profile %[2]s NAME, or --cn %[2]s for a user with that name", name, name)
 	case c.NArg() > 1:
 		return fmt.Errorf("cert issue takes one name, got %d arguments", c.NArg())
@@ -42,17 +42,17 @@ func expandIssueArgs(c *cli.Context) error {
 // offlineMemberID resolves --member-id without a cluster. A data directory reliably knows only the
 // name of its own member: the others may have been readmitted under new IDs.
 func offlineMemberID(dataDir, nameOrID string) (uint64, error) {
-	id, notID := strconv.ParseUint(nameOrID, 16, 64)
-	var own datadir.Identity
+	id, parseErr := strconv.ParseUint(nameOrID, 16, 64)
+	var identity datadir.Identity
 	if dataDir != "" {
-		own, _, _ = datadir.At(dataDir, "").Load() // the signer reports an unusable directory
+		identity, _, _ = datadir.At(dataDir, "").Load() // the signer reports an unusable directory
 	}
-	isName := own.Name == nameOrID || slices.ContainsFunc(own.Members, func(m bootstrap.Member) bool { return m.Name == nameOrID })
-	isOtherID := notID == nil && slices.ContainsFunc(own.Members, func(m bootstrap.Member) bool { return m.ID == id && id != own.MemberID })
+	isName := identity.Name == nameOrID || slices.ContainsFunc(identity.Members, func(m bootstrap.Member) bool { return m.Name == nameOrID })
+	isOtherID := parseErr == nil && slices.ContainsFunc(identity.Members, func(m bootstrap.Member) bool { return m.ID == id && id != identity.MemberID })
 	switch {
-	case own.Name == nameOrID && !isOtherID:
-		return own.MemberID, nil
-	case notID != nil || id == 0 || isName:
+	case identity.Name == nameOrID && !isOtherID:
+		return identity.MemberID, nil
+	case parseErr != nil || id == 0 || isName:
 		return 0, fmt.Errorf("--member-id %q: use the name of the member in --data-dir, or a hexadecimal ID from conclave member list", nameOrID)
 	}
 	return id, nil

@@ -91,19 +91,19 @@ func (r *certRenewal) loginAgain(caFile string) error {
 	}
 
 	s.TLS.Cert = r.file
-	old, _ := os.ReadFile(r.file) // only for a warning
-	before, _ := certificate.FirstCertificate(old)
+	oldPEM, _ := os.ReadFile(r.file) // only for a warning
+	oldCert, _ := certificate.FirstCertificate(oldPEM)
 	if err := s.RefreshCertificate(true); err != nil {
 		return err
 	}
 
-	text, _ := os.ReadFile(r.file) // it was just written
-	cert, err := certificate.FirstCertificate(text)
+	newPEM, _ := os.ReadFile(r.file) // it was just written
+	cert, err := certificate.FirstCertificate(newPEM)
 	if err != nil {
 		return err
 	}
-	if user := cert.Subject.CommonName; before != nil && user != before.Subject.CommonName {
-		session.Warn(r.c, fmt.Sprintf("the login rules have changed: the certificate is now for user %q, not %q", user, before.Subject.CommonName))
+	if user := cert.Subject.CommonName; oldCert != nil && user != oldCert.Subject.CommonName {
+		session.Warn(r.c, fmt.Sprintf("the login rules have changed: the certificate is now for user %q, not %q", user, oldCert.Subject.CommonName))
 	}
 
 	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(cert.NotAfter)), true, cert)
@@ -113,53 +113,53 @@ func (r *certRenewal) loginAgain(caFile string) error {
 }
 
 // once renews the certificate if that is due or its CA is old, and returns when it is next due.
-func (r *certRenewal) once() (due time.Time, err error) {
+func (r *certRenewal) once() (renewAt time.Time, err error) {
 	text, err := readCertFile(r.c, r.file)
 	if err != nil {
-		return due, exit.With(exit.BadArgs, err)
+		return renewAt, exit.With(exit.BadArgs, err)
 	}
 	cert, err := certificate.FirstCertificate(text)
 	if err != nil {
-		return due, exit.Failf(exit.BadArgs, "%s contains no certificate: %v", r.file, err)
+		return renewAt, exit.Failf(exit.BadArgs, "%s contains no certificate: %v", r.file, err)
 	}
 
-	due = certificate.RenewAt(cert)
-	early := !r.force && !certificate.IsLogin(cert) && time.Now().Before(due)
+	renewAt = certificate.RenewAt(cert)
+	early := !r.force && !certificate.IsLogin(cert) && time.Now().Before(renewAt)
 	if early {
 		if oldCA, passed := r.checkEarly(cert, text); !oldCA {
 			r.reportNotDue(cert, passed)
-			return due, r.runPendingHook(cert)
+			return renewAt, r.runPendingHook(cert)
 		}
 	}
 
 	job, err := r.newJob(cert, text)
 	if err != nil {
-		return due, exit.With(exit.BadArgs, err)
+		return renewAt, exit.With(exit.BadArgs, err)
 	}
 	sign, err := job.signer()
 	if err != nil {
-		return due, err
+		return renewAt, err
 	}
 	if dataDir := r.c.String("data-dir"); dataDir != "" {
 		sign = r.confirmed(job, dataDir, sign)
 	}
-	got, keyPEM, err := job.issue(sign)
+	renewed, keyPEM, err := job.issue(sign)
 	if err != nil {
-		return due, err
+		return renewAt, err
 	}
 	if keyPEM, err = r.encrypt(keyPEM); err != nil {
-		return due, err
+		return renewAt, err
 	}
-	if cert, err = certificate.FirstCertificate(got.certPEM); err != nil {
-		return due, err
+	if cert, err = certificate.FirstCertificate(renewed.certPEM); err != nil {
+		return renewAt, err
 	}
-	if err := r.replace(cert, got, keyPEM); err != nil {
-		return due, err
+	if err := r.replace(cert, renewed, keyPEM); err != nil {
+		return renewAt, err
 	}
 
 	r.force = false
-	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(got.notAfter)), true, cert)
-	r.noteSeveralCAs(r.ca(), got.caPEM)
+	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(renewed.notAfter)), true, cert)
+	r.noteSeveralCAs(r.ca(), renewed.caPEM)
 	return certificate.RenewAt(cert), r.runPendingHook(cert)
 }
 
@@ -169,11 +169,11 @@ func (r *certRenewal) reportNotDue(cert *x509.Certificate, passed bool) {
 		return
 	}
 
-	why := "a check failed; see the warning"
+	reason := "a check failed; see the warning"
 	if passed {
-		why = fmt.Sprintf("it expires on %s, and is due for renewal on %s", printing.Time(cert.NotAfter), printing.Time(certificate.RenewAt(cert)))
+		reason = fmt.Sprintf("it expires on %s, and is due for renewal on %s", printing.Time(cert.NotAfter), printing.Time(certificate.RenewAt(cert)))
 	}
-	r.report(fmt.Sprintf("%s was not renewed: %s\n", r.file, why), false, cert)
+	r.report(fmt.Sprintf("%s was not renewed: %s\n", r.file, reason), false, cert)
 }
 
 // noteSeveralCAs names the recipe for Java if a renewal has written more than one CA to file, which may be "".
@@ -200,20 +200,20 @@ func (r *certRenewal) newJob(cert *x509.Certificate, text []byte) (*certJob, err
 }
 
 // renewalError explains the result of client.CheckRenewable. It returns nil if the renewal can proceed.
-func (j *certJob) renewalError(checked error) error {
-	var why string
+func (j *certJob) renewalError(checkErr error) error {
+	var reason string
 	switch {
-	case errors.Is(checked, certificate.ErrRevoked):
-		why = "the cluster rejects it, for example because it was revoked or its user was deleted"
-	case !errors.Is(checked, certificate.ErrForeign):
-		return checked
+	case errors.Is(checkErr, certificate.ErrRevoked):
+		reason = "the cluster rejects it, for example because it was revoked or its user was deleted"
+	case !errors.Is(checkErr, certificate.ErrForeign):
+		return checkErr
 	case j.c.Bool("force") && !j.c.Bool("daemon"):
 		session.Warn(j.c, "the certificate is from another CA, so this cluster cannot tell whether it was revoked; renewing it because of --force")
 		return nil
 	default:
-		why = "it is from another CA, so this cluster cannot tell whether it was revoked"
+		reason = "it is from another CA, so this cluster cannot tell whether it was revoked"
 	}
-	return fmt.Errorf("cannot renew the certificate of %s: %s\nIf its holder should have access, create a new one with conclave cert issue", certificate.Holder(j.renews), why)
+	return fmt.Errorf("cannot renew the certificate of %s: %s\nIf its holder should have access, create a new one with conclave cert issue", certificate.Holder(j.renews), reason)
 }
 
 // report prints the result of one attempt. A failure to print must not prevent --then; the output
@@ -227,16 +227,16 @@ func (r *certRenewal) report(text string, renewed bool, cert *x509.Certificate) 
 
 // findKey locates the file that contains the key.
 func (r *certRenewal) findKey(text []byte) error {
-	beside := strings.TrimSuffix(r.file, filepath.Ext(r.file)) + "-key.pem"
+	siblingKey := strings.TrimSuffix(r.file, filepath.Ext(r.file)) + "-key.pem"
 	switch {
 	case r.key != "":
 	case certificate.HasKey(text):
 		r.key = r.file
 	default:
-		if _, err := os.Stat(beside); err != nil {
-			return fmt.Errorf("no private key found in %s or %s: specify its file with --key-file", r.file, beside)
+		if _, err := os.Stat(siblingKey); err != nil {
+			return fmt.Errorf("no private key found in %s or %s: specify its file with --key-file", r.file, siblingKey)
 		}
-		r.key = beside
+		r.key = siblingKey
 	}
 	return nil
 }
@@ -275,7 +275,7 @@ func (r *certRenewal) connect(do func(context.Context, *session.Session, *client
 }
 
 // replace writes all of the files or none, and preserves their owners and modes.
-func (r *certRenewal) replace(cert *x509.Certificate, got issued, keyPEM []byte) error {
+func (r *certRenewal) replace(cert *x509.Certificate, renewed issued, keyPEM []byte) error {
 	if contexts.IsStored(r.file) { // another command may be renewing the certificate of the old key
 		lock, err := login.LockFiles(r.c.Context, r.file)
 		if err != nil {
@@ -287,11 +287,11 @@ func (r *certRenewal) replace(cert *x509.Certificate, got issued, keyPEM []byte)
 		return fmt.Errorf("cannot replace %s: %w", r.file, err)
 	}
 
-	files := []durable.File{{Path: r.key, Data: keyPEM}, {Path: r.file, Data: got.certPEM}}
+	files := []durable.File{{Path: r.key, Data: keyPEM}, {Path: r.file, Data: renewed.certPEM}}
 	if r.key == r.file {
-		files = []durable.File{{Path: r.file, Data: slices.Concat(got.certPEM, keyPEM, got.caPEM)}}
+		files = []durable.File{{Path: r.file, Data: slices.Concat(renewed.certPEM, keyPEM, renewed.caPEM)}}
 	} else if ca := r.ca(); ca != "" {
-		files = append(files, durable.File{Path: ca, Data: got.caPEM})
+		files = append(files, durable.File{Path: ca, Data: renewed.caPEM})
 	}
 	return durable.ReplaceFiles(files...)
 }

@@ -65,27 +65,27 @@ func (r *certRenewal) confirmed(j *certJob, dataDir string, sign func(certificat
 			return issued{}, err
 		}
 
-		got, err := sign(request)
+		renewed, err := sign(request)
 		if err != nil {
-			return got, err
+			return renewed, err
 		}
-		if got.unrecorded {
-			if err := r.confirmUnrecorded(j, dataDir, got); err != nil {
+		if renewed.unrecorded {
+			if err := r.confirmUnrecorded(j, dataDir, renewed); err != nil {
 				return issued{}, err
 			}
 		}
 
 		// A revocation may have come in between; the new key is then discarded.
 		if err := r.confirm(j, dataDir, j.renews); !errors.Is(err, certificate.ErrForeign) {
-			return got, j.renewalError(err)
+			return renewed, j.renewalError(err)
 		}
-		return got, nil
+		return renewed, nil
 	}
 }
 
 // confirmUnrecorded fails unless the cluster accepts a new certificate that is not in its inventory.
-func (r *certRenewal) confirmUnrecorded(j *certJob, dataDir string, got issued) error {
-	cert, err := certificate.FirstCertificate(got.certPEM)
+func (r *certRenewal) confirmUnrecorded(j *certJob, dataDir string, renewed issued) error {
+	cert, err := certificate.FirstCertificate(renewed.certPEM)
 	if err != nil {
 		return err
 	}
@@ -100,18 +100,18 @@ func (r *certRenewal) confirmUnrecorded(j *certJob, dataDir string, got issued) 
 }
 
 // askMemberAsRoot is askMember with a temporary certificate.
-func (j *certJob) askMemberAsRoot(dataDir string, ask func(context.Context, *clientv3.Client) error) error {
+func (j *certJob) askMemberAsRoot(dataDir string, call func(context.Context, *clientv3.Client) error) error {
 	secure, err := host.RootTLS(config.Config{
 		DataDir: dataDir, ClusterSecretFile: j.c.String("cluster-secret-file"), HostKeyFile: j.c.String("host-key-file"),
 	})
 	if err != nil {
 		return err
 	}
-	return j.askMember(dataDir, client.Options{LocalTLS: secure}, ask)
+	return j.askMember(dataDir, client.Options{LocalTLS: secure}, call)
 }
 
 // askMember calls ask with a client for the member of a data directory. It does not wait for a stopped member.
-func (j *certJob) askMember(dataDir string, o client.Options, ask func(context.Context, *clientv3.Client) error) (err error) {
+func (j *certJob) askMember(dataDir string, o client.Options, call func(context.Context, *clientv3.Client) error) (err error) {
 	if o.Endpoints, err = host.ClientURLs(dataDir); err != nil {
 		return err
 	}
@@ -125,6 +125,6 @@ func (j *certJob) askMember(dataDir string, o client.Options, ask func(context.C
 		if status.Code(err) == codes.Unavailable {
 			return fmt.Errorf("cannot connect to %s", o.Endpoints[0])
 		}
-		return ask(ctx, cl)
+		return call(ctx, cl)
 	})
 }

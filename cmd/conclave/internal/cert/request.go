@@ -51,17 +51,17 @@ func runCertRequest(c *cli.Context) error {
 	}
 
 	job := &certJob{c: c, request: certificate.Request{Profile: certificate.ProfileClient, CN: token.User()}, out: certificate.OutputPaths(c.String("out"), token.User())}
-	ask := pki.JoinRequest{Token: token, Dial: dnssrv.System{}.DialContext}
+	joinRequest := pki.JoinRequest{Token: token, Dial: dnssrv.System{}.DialContext}
 	if c.IsSet("endpoints") {
-		for _, e := range c.StringSlice("endpoints") {
-			if e = strings.TrimSpace(e); !strings.Contains(e, "://") {
-				e = "https://" + e
+		for _, endpoint := range c.StringSlice("endpoints") {
+			if endpoint = strings.TrimSpace(endpoint); !strings.Contains(endpoint, "://") {
+				endpoint = "https://" + endpoint
 			}
-			ask.URLs = append(ask.URLs, e)
+			joinRequest.URLs = append(joinRequest.URLs, endpoint)
 		}
 	}
 
-	endpoints := ask.URLs // the advertised ones may be unreachable from here
+	endpoints := joinRequest.URLs // the advertised ones may be unreachable from here
 	if endpoints == nil {
 		endpoints = token.URLs()
 	}
@@ -72,7 +72,7 @@ func runCertRequest(c *cli.Context) error {
 		return err
 	}
 
-	resp, err := ask.JoinAsClient(c.Context, job.out, c.Bool("force"))
+	resp, err := joinRequest.JoinAsClient(c.Context, job.out, c.Bool("force"))
 	if err != nil {
 		return fmt.Errorf("--join-token-file %s: %w", c.String("join-token-file"), err)
 	}

@@ -95,24 +95,24 @@ func explainUnmatched(ctx context.Context, cl *clientv3.Client, user string) str
 	if err != nil {
 		return fmt.Sprintf("no known certificate belongs to user %q, and the members could not be listed: %v", user, client.StripStatus(err))
 	}
-	off := client.Unresponsive(cl, list.Members, 0)
-	if len(off) == 0 {
+	unresponsive := client.Unresponsive(cl, list.Members, 0)
+	if len(unresponsive) == 0 {
 		return fmt.Sprintf("no certificate, join token or user is named %q: check the name with conclave cert list. The revocation was still recorded, in case a certificate for that name was issued offline", user)
 	}
-	return fmt.Sprintf("no known certificate belongs to user %q. These members do not respond and may have issued one: %s", user, strings.Join(off, ", "))
+	return fmt.Sprintf("no known certificate belongs to user %q. These members do not respond and may have issued one: %s", user, strings.Join(unresponsive, ", "))
 }
 
 // revokeRequest returns the request for the command line, which must name exactly one thing.
 func revokeRequest(c *cli.Context) (*pb.RevokeRequest, error) {
 	user := c.String("user")
 	member := c.String("member")
-	given := c.NArg()
+	selectors := c.NArg()
 	for _, s := range []string{user, member, c.String("issued-by")} {
 		if s != "" {
-			given++
+			selectors++
 		}
 	}
-	if given != 1 {
+	if selectors != 1 {
 		return nil, errors.New("cert revoke requires exactly one of: a serial number, a certificate file, --user NAME, --member ID, --issued-by NAME")
 	}
 
@@ -128,22 +128,22 @@ func revokeRequest(c *cli.Context) (*pb.RevokeRequest, error) {
 		return &pb.RevokeRequest{}, nil // the ID is looked up in the cluster
 	}
 
-	what := c.Args().First()
-	if _, err := os.Stat(what); err == nil {
-		text, err := readCertFile(c, what)
+	arg := c.Args().First()
+	if _, err := os.Stat(arg); err == nil {
+		text, err := readCertFile(c, arg)
 		if err != nil {
 			return nil, err
 		}
 		cert, err := certificate.FirstCertificate(text)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", what, err)
+			return nil, fmt.Errorf("%s: %w", arg, err)
 		}
 		return &pb.RevokeRequest{Certificate: cert.Raw}, nil
 	}
 
-	serial, ok := ParseSerial(what)
+	serial, ok := ParseSerial(arg)
 	if !ok {
-		return nil, fmt.Errorf("%q is neither a file nor a hexadecimal serial number from conclave cert list", what)
+		return nil, fmt.Errorf("%q is neither a file nor a hexadecimal serial number from conclave cert list", arg)
 	}
 	return &pb.RevokeRequest{Serial: serial}, nil
 }

@@ -31,12 +31,12 @@ type issuedBy struct {
 
 func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
 	r := &issuedBy{s: s, cl: cl, user: s.CLI.String("issued-by"), own: preview.OwnSerial(s)}
-	serials, left, err := r.list()
+	serials, stillValid, err := r.list()
 	if err != nil {
 		return err
 	}
 
-	change := preview.Change{Reported: reportedByRevoke, Extra: left}
+	change := preview.Change{Reported: reportedByRevoke, Extra: stillValid}
 	for _, serial := range serials {
 		change.Requests = append(change.Requests, &pb.RevokeRequest{Serial: serial})
 	}
@@ -68,16 +68,16 @@ func (r *issuedBy) refuseLockout(change preview.Change) error {
 }
 
 // list returns what to revoke, and findings about what stays valid.
-func (r *issuedBy) list() (serials []string, left []*pb.AccessFinding, err error) {
-	now, err := preview.State(r.s, r.cl)
+func (r *issuedBy) list() (serials []string, stillValid []*pb.AccessFinding, err error) {
+	state, err := preview.State(r.s, r.cl)
 	if err != nil {
 		return nil, nil, err
 	}
-	certificates, left := now.ObtainedBy(r.user, r.own)
+	certificates, stillValid := state.ObtainedBy(r.user, r.own)
 	for _, c := range certificates {
 		serials = append(serials, c.GetSerial())
 	}
-	return serials, left, now.NoInventory
+	return serials, stillValid, state.NoInventory
 }
 
 // revokeAll repeats until none is left, because a holder may renew a certificate just before it is revoked.

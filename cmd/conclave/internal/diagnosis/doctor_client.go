@@ -64,7 +64,7 @@ func newDoctorSession(c *cli.Context, onlyEndpoints bool) (*session.Session, err
 // memberReports returns a function that queries the endpoints, and then the other members that they
 // list. It caches the result.
 func memberReports(s *session.Session) func(context.Context) []doctor.Member {
-	ask := sync.OnceValue(func() []doctor.Member {
+	queryOnce := sync.OnceValue(func() []doctor.Member {
 		reports := queryAll(s, s.Endpoints)
 		known := map[string]bool{}
 		for _, m := range reports {
@@ -84,7 +84,7 @@ func memberReports(s *session.Session) func(context.Context) []doctor.Member {
 		}
 		return withoutCandidates(append(reports, others...))
 	})
-	return func(context.Context) []doctor.Member { return ask() }
+	return func(context.Context) []doctor.Member { return queryOnce() }
 }
 
 // connectedTo reports whether m has a peer connection with a listed member.
@@ -97,10 +97,10 @@ func connectedTo(m doctor.Member, listed *etcdserverpb.Member) bool {
 // explainUnresolved adds advice to the report of a running member whose name does not resolve on this host, as is
 // usual outside a container network. Otherwise the advice would be to start it.
 func explainUnresolved(m doctor.Member, listed *etcdserverpb.Member, reports []doctor.Member) doctor.Member {
-	lookup := strings.Index(m.Err, "lookup "+doctor.HostOf(m.At)) // gRPC keeps only the text of a dial error
-	runs := slices.ContainsFunc(reports, func(peer doctor.Member) bool { return connectedTo(peer, listed) })
-	if lookup >= 0 && runs {
-		cause, _, _ := strings.Cut(m.Err[lookup:], "); ") // without the client's own advice
+	lookupStart := strings.Index(m.Err, "lookup "+doctor.HostOf(m.At)) // gRPC keeps only the text of a dial error
+	isRunning := slices.ContainsFunc(reports, func(peer doctor.Member) bool { return connectedTo(peer, listed) })
+	if lookupStart >= 0 && isRunning {
+		cause, _, _ := strings.Cut(m.Err[lookupStart:], "); ") // without the client's own advice
 		m.Advised = true
 		m.Err = fmt.Sprintf("this host cannot resolve its name, but %s is running and connected to its peers (%s); "+
 			"check DNS, or, from outside the cluster's network, "+
@@ -129,8 +129,8 @@ func queryAll(s *session.Session, endpoints []string) []doctor.Member {
 	return mapParallel(endpoints, func(ep string) doctor.Member {
 		serves := false
 		var size *conclavepb.MemberFigures // of the state
-		var status sync.WaitGroup
-		status.Go(func() {
+		var wg sync.WaitGroup
+		wg.Go(func() {
 			serves = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
 				s, err := cl.Status(ctx, ep)
 				if err == nil {
@@ -140,13 +140,13 @@ func queryAll(s *session.Session, endpoints []string) []doctor.Member {
 			}) == nil
 		})
 
-		answer := raftReport(s, ep)
-		status.Wait()
-		m := doctor.Member{At: ep, Raft: answer.Report, Figures: size, Err: trimDialError(answer.Error), Advised: answer.Advised, Endings: s.Expiring.For(ep)}
-		if serves && answer.Report == nil {
+		result := raftReport(s, ep)
+		wg.Wait()
+		m := doctor.Member{At: ep, Raft: result.Report, Figures: size, Err: trimDialError(result.Error), Advised: result.Advised, Endings: s.Expiring.For(ep)}
+		if serves && result.Report == nil {
 			m.Err, m.NoReport = "", reportFailure(s, ep, m.Err)
 		}
-		if answer.Report == nil || !answer.Report.Ready || answer.Report.Leader == "" {
+		if result.Report == nil || !result.Report.Ready || result.Report.Leader == "" {
 			return m
 		}
 
@@ -203,8 +203,8 @@ func otherEndpoints(s *session.Session, reports []doctor.Member, known map[strin
 	queried := func(url string) bool {
 		_, address, _ := strings.Cut(url, "://")
 		return slices.ContainsFunc(reports, func(m doctor.Member) bool {
-			another := m.Raft != nil && daemon.OnlyLocal([]string{url}) // and not the member that is listed there
-			return (m.At == url || m.At == address) && !another
+			reachedOtherMember := m.Raft != nil && daemon.OnlyLocal([]string{url}) // and not the member that is listed there
+			return (m.At == url || m.At == address) && !reachedOtherMember
 		})
 	}
 

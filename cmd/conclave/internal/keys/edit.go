@@ -46,7 +46,7 @@ func runEdit(c *cli.Context) error {
 
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	invalid := func(problem error) (again bool, err error) {
+	onInvalid := func(problem error) (editAgain bool, err error) {
 		session.Warn(c, problem.Error())
 		if !term.Attended(c.App.Reader) {
 			return false, nil
@@ -54,7 +54,7 @@ func runEdit(c *cli.Context) error {
 		return askEditAgain(ctx, c)
 	}
 
-	revision, err := edit.Key(ctx, &s.Options, key, edit.Editor{Command: editor, Invalid: invalid})
+	revision, err := edit.Key(ctx, &s.Options, key, edit.Editor{Command: editor, Invalid: onInvalid})
 	if err != nil {
 		return err
 	}

@@ -21,15 +21,15 @@ func parseRequest(c *cli.Context, line string) (clientv3.Op, error) {
 		return clientv3.Op{}, fmt.Errorf("invalid txn compare request: %s; use put, get or del with a key, and close all quotes", line)
 	}
 
-	var found clientv3.Op
+	var parsed clientv3.Op
 	var collect opSink = func(_ *cli.Context, op clientv3.Op) error {
-		found = op
+		parsed = op
 		return nil
 	}
 	app := cmdline.NewApp(cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: c.App.ErrWriter}, []*cli.Command{
 		putCommand(collect), delCommand(collect),
 		getCommand(func(c *cli.Context, req GetRequest) (err error) {
-			found, err = req.op()
+			parsed, err = req.op()
 			return err
 		}),
 	})
@@ -39,7 +39,7 @@ func parseRequest(c *cli.Context, line string) (clientv3.Op, error) {
 	if err != nil || len(request.Words) == 0 || request.Help {
 		return clientv3.Op{}, fmt.Errorf("invalid txn request: %s; use put, get or del with their flags", line)
 	}
-	return found, app.RunContext(c.Context, request.Argv())
+	return parsed, app.RunContext(c.Context, request.Argv())
 }
 
 // splitQuoted splits a line into words. A word in double quotes has Go's
@@ -122,8 +122,8 @@ func compareParts(s string) (key, op, value string, ok bool) {
 		return key, op, value, false
 	}
 	s = strings.TrimLeftFunc(s, unicode.IsSpace)
-	n := len(s) - len(strings.TrimLeft(s, "=!<>"))
-	op, s = s[:n], strings.TrimLeftFunc(s[n:], unicode.IsSpace)
+	opLen := len(s) - len(strings.TrimLeft(s, "=!<>"))
+	op, s = s[:opLen], strings.TrimLeftFunc(s[opLen:], unicode.IsSpace)
 	value, s, ok = cutQuoted(s)
 	return key, op, value, ok && s == ""
 }

@@ -18,17 +18,17 @@ func visibleDiff(before, after []string) []revert.Line {
 	lines := revert.Diff(foldFinalNewline(before, after), foldFinalNewline(after, before))
 	// A removed line is ambiguous if it was not merely moved, and an added one looks like it; and vice versa.
 	texts := map[revert.Line]bool{}
-	looks := map[revert.Line]bool{}
+	appearances := map[revert.Line]bool{}
 	for _, line := range lines {
 		texts[line] = true
-		looks[revert.Line{Mark: line.Mark, Text: appearance(line.Text)}] = true
+		appearances[revert.Line{Mark: line.Mark, Text: appearance(line.Text)}] = true
 	}
 
 	opposite := map[byte]byte{'-': '+', '+': '-'}
 	for i, line := range lines {
-		mark, changed := opposite[line.Mark]
-		moved := texts[revert.Line{Mark: mark, Text: line.Text}]
-		if changed && !moved && looks[revert.Line{Mark: mark, Text: appearance(line.Text)}] {
+		oppositeMark, changed := opposite[line.Mark]
+		moved := texts[revert.Line{Mark: oppositeMark, Text: line.Text}]
+		if changed && !moved && appearances[revert.Line{Mark: oppositeMark, Text: appearance(line.Text)}] {
 			lines[i].Text = strconv.QuoteToASCII(line.Text)
 		} else {
 			lines[i].Text = visibleLine(line.Text)

@@ -45,7 +45,7 @@ func endpointCommand() *cli.Command {
 
 // queryEach queries the endpoints in turn, and returns the results of those that respond. It reports failures on
 // standard error, and returns the last one.
-func queryEach[T any](s *session.Session, targets []string, what string, call func(context.Context, *clientv3.Client, string) (T, error)) (list []T, failed error) {
+func queryEach[T any](s *session.Session, targets []string, subject string, call func(context.Context, *clientv3.Client, string) (T, error)) (list []T, lastErr error) {
 	for _, ep := range targets {
 		err := s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
 			resp, err := call(ctx, cl, ep)
@@ -55,9 +55,9 @@ func queryEach[T any](s *session.Session, targets []string, what string, call fu
 			return err
 		})
 		if err != nil {
-			failed = err
-			fmt.Fprintf(s.CLI.App.ErrWriter, "Failed to get the %s of endpoint %s (%v)\n", what, ep, cmdline.ErrorText(s.CLI.App, err))
+			lastErr = err
+			fmt.Fprintf(s.CLI.App.ErrWriter, "Failed to get the %s of endpoint %s (%v)\n", subject, ep, cmdline.ErrorText(s.CLI.App, err))
 		}
 	}
-	return list, failed
+	return list, lastErr
 }

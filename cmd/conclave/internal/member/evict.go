@@ -142,26 +142,26 @@ func explainEviction(err error) error {
 func removalNeedsItsVote(members []*etcdpb.Member, m *etcdpb.Member, down []string) bool {
 	votes := func(o *etcdpb.Member) bool { return !o.GetIsLearner() && o.GetName() != "" }
 	voters := 0
-	others := 0
+	otherResponsive := 0
 	for _, o := range members {
 		if !votes(o) {
 			continue
 		}
 		voters++
 		if o.GetID() != m.GetID() && !slices.Contains(down, client.MemberLabel(o)) {
-			others++
+			otherResponsive++
 		}
 	}
-	return votes(m) && voters == 2*others
+	return votes(m) && voters == 2*otherResponsive
 }
 
 // removeAndEvict is evict for a member whose removal must come first.
-func removeAndEvict(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, request *pb.EvictRequest, own string) error {
+func removeAndEvict(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, request *pb.EvictRequest, ownSerial string) error {
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	err := client.StripStatus(removeEvicted(ctx, cl, m.GetID()))
 	if err == nil {
-		err = evictMember(s, cl, m, request, own)
+		err = evictMember(s, cl, m, request, ownSerial)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; the host may still have access, even if it is no longer a member: repeat the eviction by ID, with conclave member evict %x", err, m.GetID())
@@ -171,13 +171,13 @@ func removeAndEvict(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, r
 
 // confirmEviction asks before an eviction. own is the serial number of the command's certificate if
 // the eviction revokes it: --yes does not answer that question, since it can lock the operator out.
-func confirmEviction(c *cli.Context, m *etcdpb.Member, own string) error {
-	if own == "" || c.Bool("revoke-own-certificate") {
+func confirmEviction(c *cli.Context, m *etcdpb.Member, ownSerial string) error {
+	if ownSerial == "" || c.Bool("revoke-own-certificate") {
 		return session.Confirm(c, "evict "+client.MemberLabel(m))
 	}
 	return session.Stdin(c).Confirm(fmt.Sprintf("Type yes to evict %s and revoke your own certificate: ", client.MemberLabel(m)),
 		fmt.Sprintf("the eviction would revoke your own certificate (serial %s). Use one that was issued on another host; "+
-			"or add --keep %[1]s if its key was never on this host; or add --revoke-own-certificate", own))
+			"or add --keep %[1]s if its key was never on this host; or add --revoke-own-certificate", ownSerial))
 }
 
 // connectToOthers returns a client for the endpoints of members other than id, because a member
@@ -215,9 +215,9 @@ func transferLeadership(s *session.Session, cl *clientv3.Client, members []*etcd
 		}
 
 		if status.Leader == from.GetID() {
-			if there, err := s.ConnectTo(from.GetClientURLs()); err == nil {
-				_, _ = there.MoveLeader(ctx, m.GetID())
-				_ = there.Close()
+			if leaderClient, err := s.ConnectTo(from.GetClientURLs()); err == nil {
+				_, _ = leaderClient.MoveLeader(ctx, m.GetID())
+				_ = leaderClient.Close()
 			}
 		}
 		return
@@ -227,20 +227,20 @@ func transferLeadership(s *session.Session, cl *clientv3.Client, members []*etcd
 // evictMember performs a confirmed eviction. It creates the new CAs first, so that the host never
 // gets them, even after an interruption. It revokes the command's own certificate last, since the
 // removal of the member needs it.
-func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, request *pb.EvictRequest, own string) error {
+func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, request *pb.EvictRequest, ownSerial string) error {
 	send := func(keep []string) (*pb.EvictResponse, error) {
 		ctx, cancel := s.Timeout()
 		defer cancel()
 		request := proto.CloneOf(request)
 		request.Confirmed = true
 		request.Keep = keep
-		request.RevokeOwn = request.GetRevokeOwn() || own != ""
+		request.RevokeOwn = request.GetRevokeOwn() || ownSerial != ""
 		return pb.NewPKIClient(cl.ActiveConnection()).Evict(ctx, request, client.WaitForReady)
 	}
 
 	keep := request.GetKeep()
-	if own != "" {
-		keep = append(slices.Clone(keep), own)
+	if ownSerial != "" {
+		keep = append(slices.Clone(keep), ownSerial)
 	}
 	r, err := send(keep)
 	if err != nil {
@@ -249,16 +249,16 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 
 	ctx, cancel := s.Timeout()
 	defer cancel()
-	var removal error
+	var removeErr error
 	if listed := len(m.GetPeerURLs()) > 0; listed {
-		removal = removeEvicted(ctx, cl, m.GetID())
+		removeErr = removeEvicted(ctx, cl, m.GetID())
 	}
 
-	if own != "" {
+	if ownSerial != "" {
 		last, err := send(request.GetKeep())
 		if err != nil {
 			return fmt.Errorf("the cluster has new CAs, but the revocation of your own certificate (serial %s) is not confirmed: %w; "+
-				"check it and its renewals with conclave cert list, and the member with conclave member list", own, cert.ExplainError(err))
+				"check it and its renewals with conclave cert list, and the member with conclave member list", ownSerial, cert.ExplainError(err))
 		}
 		last.Revoked = append(r.GetRevoked(), last.GetRevoked()...)
 		last.Ended = r.GetEnded()
@@ -266,8 +266,8 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 		r = last
 	}
 
-	if removal != nil {
-		return fmt.Errorf("the host has lost its access, but is still in the member list: %w; remove it with conclave member remove %x", client.StripStatus(removal), m.GetID())
+	if removeErr != nil {
+		return fmt.Errorf("the host has lost its access, but is still in the member list: %w; remove it with conclave member remove %x", client.StripStatus(removeErr), m.GetID())
 	}
 	return s.Print.Report(printing.Report{
 		Text:  printing.Plain(evictedText(s.CLI.App, client.MemberLabel(m), r)),
@@ -334,8 +334,8 @@ func evictionText(app *cli.App, name string, plan *pb.EvictResponse, down []stri
 		fmt.Fprintf(&b, "These certificates stay valid. Until their holders replace ca.pem, the evicted host can impersonate a member to them:\n%s", cert.FormatList(list))
 	}
 
-	if own := plan.GetOwn(); own != "" {
-		fmt.Fprintf(&b, "Warning: your own certificate, which this command uses (serial %s), will be revoked.\n", own)
+	if ownSerial := plan.GetOwn(); ownSerial != "" {
+		fmt.Fprintf(&b, "Warning: your own certificate, which this command uses (serial %s), will be revoked.\n", ownSerial)
 	}
 	for _, text := range plan.GetWarnings() {
 		fmt.Fprintf(&b, "Warning: %s.\n", text)

@@ -102,19 +102,19 @@ func upgradeText(r *conclavepb.UpgradeStatusResponse, summary string) string {
 
 // upgradeSummary describes the active feature level and the next step.
 func upgradeSummary(app *cli.App, r *conclavepb.UpgradeStatusResponse, finished bool) string {
-	what := "nothing to finish"
+	detail := "nothing to finish"
 	switch {
 	case r.GetCapable() == 0:
-		what = "some members have not reported a feature level; start them"
+		detail = "some members have not reported a feature level; start them"
 	case r.GetCapable() > r.GetLevel():
-		what = fmt.Sprintf("all members support level %d; run \"%s\" when you no longer need to roll back",
+		detail = fmt.Sprintf("all members support level %d; run \"%s\" when you no longer need to roll back",
 			r.GetCapable(), session.CommandLine(app, "upgrade", "finish"))
 	case len(olderMembers(r)) > 0:
-		what = "an older version still runs on " + strings.Join(olderMembers(r), ", ")
+		detail = "an older version still runs on " + strings.Join(olderMembers(r), ", ")
 	case finished:
-		what = "the upgrade is finished"
+		detail = "the upgrade is finished"
 	}
-	text := fmt.Sprintf("Feature level %d is active: %s", r.GetLevel(), what)
+	text := fmt.Sprintf("Feature level %d is active: %s", r.GetLevel(), detail)
 	if id := r.GetIncarnation(); id != "" {
 		return "Incarnation ID: " + id + "\n" + text
 	}

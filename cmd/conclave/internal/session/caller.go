@@ -75,12 +75,12 @@ func SavedIdentity(saved contexts.Context) Identity {
 func (s *Session) identify() {
 	saved, _ := SelectedContext(s.CLI) // EffectiveSettings has read it
 	s.Identity = IdentityOf(s.CLI, saved)
-	own := SavedIdentity(saved)
+	savedIdentity := SavedIdentity(saved)
 	variables := SetVariables("cert", "key", "user", "auth-jwt-token")
-	replaced := own.Source != "" && (own.User != s.Identity.User || own.User == "")
-	first := s.CLI.App.Metadata[sessionKey] == nil // some commands connect twice
-	if first && replaced && slices.Contains(variables, s.Identity.Source) {
-		Warn(s.CLI, fmt.Sprintf(`acting as %s, not as %s; to use the context's credentials, run "unset %s"`, s.Identity, own, strings.Join(variables, " ")))
+	replaced := savedIdentity.Source != "" && (savedIdentity.User != s.Identity.User || savedIdentity.User == "")
+	firstSession := s.CLI.App.Metadata[sessionKey] == nil // some commands connect twice
+	if firstSession && replaced && slices.Contains(variables, s.Identity.Source) {
+		Warn(s.CLI, fmt.Sprintf(`acting as %s, not as %s; to use the context's credentials, run "unset %s"`, s.Identity, savedIdentity, strings.Join(variables, " ")))
 	}
 }
 

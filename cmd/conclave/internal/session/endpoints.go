@@ -118,7 +118,7 @@ const dnsNameTimeout = 2 * time.Second
 // the name resolves to one of those endpoints on this host. known is the discovery of a member; without it, the
 // cluster is queried.
 func PreferDNS(c *cli.Context, saved contexts.Context, known config.Discovery) contexts.Context {
-	first, err := url.Parse(saved.Endpoints[0])
+	firstURL, err := url.Parse(saved.Endpoints[0])
 	if err != nil {
 		return saved
 	}
@@ -137,32 +137,32 @@ func PreferDNS(c *cli.Context, saved contexts.Context, known config.Discovery) c
 			return err
 		})
 	}
-	if net.ParseIP(first.Hostname()) == nil { // a cluster with its own token reports that as its name
-		_, domain, _ = strings.Cut(first.Hostname(), ".")
+	if net.ParseIP(firstURL.Hostname()) == nil { // a cluster with its own token reports that as its name
+		_, domain, _ = strings.Cut(firstURL.Hostname(), ".")
 	}
 
 	candidates := []contexts.Context{{DiscoverySRV: name, DiscoverySRVName: known.SRVName}, {DiscoverySRV: domain}}
 	if name != "" {
-		candidates = append(candidates, contexts.Context{DiscoveryDNS: net.JoinHostPort(name, cmp.Or(first.Port(), clientPort))})
+		candidates = append(candidates, contexts.Context{DiscoveryDNS: net.JoinHostPort(name, cmp.Or(firstURL.Port(), clientPort))})
 	}
 
-	for _, at := range candidates {
-		at.DiscoverySRVServer = cmp.Or(c.String("discovery-srv-server"), known.Server)
-		s.Settings = at
+	for _, candidate := range candidates {
+		candidate.DiscoverySRVServer = cmp.Or(c.String("discovery-srv-server"), known.Server)
+		s.Settings = candidate
 		s.Endpoints = nil
-		if !at.UsesDNS() || s.findEndpoints() != nil {
+		if !candidate.UsesDNS() || s.findEndpoints() != nil {
 			continue
 		}
 
 		// After an adoption, the records may still be those of the old clients.
-		downgrades := first.Scheme == "https" &&
+		downgrades := firstURL.Scheme == "https" &&
 			slices.ContainsFunc(s.Endpoints, func(u string) bool { return strings.HasPrefix(u, "http://") })
 		if !downgrades && saved.Overlaps(contexts.Context{Endpoints: s.Endpoints}) {
-			at.Name = saved.Name
-			at.CACert = saved.CACert
-			at.Cert = saved.Cert
-			at.Key = saved.Key
-			return at
+			candidate.Name = saved.Name
+			candidate.CACert = saved.CACert
+			candidate.Cert = saved.Cert
+			candidate.Key = saved.Key
+			return candidate
 		}
 	}
 	return saved

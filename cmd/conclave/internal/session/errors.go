@@ -90,11 +90,11 @@ func serverProblem(err error, verbatim bool) problem.Problem {
 		}
 	}
 
-	sent := errcode.Find(err)
-	if sent == nil || verbatim {
+	serverErr := errcode.Find(err)
+	if serverErr == nil || verbatim {
 		return p
 	}
-	plain = cmp.Or(term.Escape(sent.Message), plain, sent.Error())
-	p.Message = strings.Replace(p.Message, sent.Error(), plain, 1)
+	plain = cmp.Or(term.Escape(serverErr.Message), plain, serverErr.Error())
+	p.Message = strings.Replace(p.Message, serverErr.Error(), plain, 1)
 	return p
 }

@@ -23,15 +23,15 @@ var planFlags = []string{"restore-to", "restore-incarnation", "restore-copy", "d
 // planRestore returns how to restore from a backup location. It returns nil for a single snapshot, and
 // for a location with only complete snapshots and no segments, unless one of planFlags is set.
 func planRestore(c *cli.Context, s source) (*restore.Plan, error) {
-	asked := slices.IndexFunc(planFlags, c.IsSet)
-	if s.tree == nil && asked >= 0 {
-		return nil, exit.Failf(exit.BadArgs, "--%s requires the location of the backups, and not a single snapshot", planFlags[asked])
+	flagIndex := slices.IndexFunc(planFlags, c.IsSet)
+	if s.tree == nil && flagIndex >= 0 {
+		return nil, exit.Failf(exit.BadArgs, "--%s requires the location of the backups, and not a single snapshot", planFlags[flagIndex])
 	} else if s.tree == nil {
 		return nil, nil
 	}
 
 	snapshots := s.snapshots()
-	if asked < 0 && !continuous(snapshots) && !slices.ContainsFunc(snapshots, func(b backup.Stored) bool { return b.Incomplete }) {
+	if flagIndex < 0 && !continuous(snapshots) && !slices.ContainsFunc(snapshots, func(b backup.Stored) bool { return b.Incomplete }) {
 		return nil, nil
 	}
 

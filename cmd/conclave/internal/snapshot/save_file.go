@@ -58,8 +58,8 @@ func isFile(w io.Writer, info fs.FileInfo) bool {
 	if !ok {
 		return false
 	}
-	own, err := f.Stat()
-	return err == nil && os.SameFile(own, info)
+	writerInfo, err := f.Stat()
+	return err == nil && os.SameFile(writerInfo, info)
 }
 
 // openSpecial opens a pipe or a device for writing.
@@ -78,18 +78,18 @@ func openSpecial(path string, mode fs.FileMode, errOut io.Writer) (*os.File, err
 // not exist.
 func followLinks(path string) (string, error) {
 	for range maxLinks {
-		to, err := os.Readlink(path)
+		target, err := os.Readlink(path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.EINVAL): // not a link
 			return path, nil
 		case err != nil:
 			return "", err
-		case !filepath.IsAbs(to):
+		case !filepath.IsAbs(target):
 			// Not filepath.Join: dir/.. is another place where dir is a link.
 			dir, _ := filepath.Split(path)
-			to = dir + to
+			target = dir + target
 		}
-		path = to
+		path = target
 	}
 	return "", &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
 }
