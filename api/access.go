@@ -49,12 +49,14 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
+
 	if !s.authn.certificatesNameUsers() && spec.NeedsCertificates() {
 		return nil, wanted.ErrRootCertificate
 	}
 	if !s.certificates.available() && len(spec.LoginRules) > 0 {
 		return nil, status.Error(codes.FailedPrecondition, "login-rules require the built-in CA (--cluster-secret-file), which this member does not use")
 	}
+
 	prunesRules := spec.HasLoginRules && r.GetPrune()
 	changesRules := len(spec.LoginRules) > 0 || prunesRules
 	if changesRules && s.certificates.available() {
@@ -62,6 +64,7 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 			return nil, err
 		}
 	}
+
 	for i, u := range spec.Users {
 		if u.PasswordFile == "" {
 			continue

@@ -38,7 +38,7 @@ func (a *auditor) withStepRecords(ctx context.Context, file []byte) context.Cont
 	})
 }
 
-// record takes the steps only if the log admits all their records. It also records failed steps, because one
+// record applies the steps only if the log admits all their records. It also records failed steps, because one
 // that has timed out can still take effect.
 func (s *stepRecorder) record(ctx context.Context, steps []wanted.Step, apply func() ([]error, error)) (stepErrs []error, err error) {
 	records, err := s.admit(ctx, steps)

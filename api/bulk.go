@@ -32,8 +32,8 @@ const (
 	elementBytes = 512
 )
 
-// bulk admits bulk requests. Their elements are a kind of their own in the budget, because a request waits for
-// them while it holds the memory of its encoding.
+// bulk admits bulk requests. The budget accounts for decoded elements separately, because a request waits for that
+// memory while it already holds the memory of its encoding.
 type bulk struct {
 	maxTxnOps int
 	timeout   time.Duration // for the wait
@@ -51,6 +51,7 @@ func (b *bulk) admit(ctx context.Context, elements int) (budget.Hold, error) {
 	size := min(int64(elements)*elementBytes, b.memory.Usage().Capacity/2)
 	waitCtx, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
+
 	hold := b.memory.Hold(budget.Elements, b.authn.presumedClient(ctx))
 	switch err := hold.Grow(waitCtx, size); {
 	case err == nil:
@@ -130,7 +131,7 @@ func nextField(b []byte) (number protowire.Number, value, rest []byte) {
 	}
 }
 
-// countElements counts the elements of an encoded message. It stops soon after most. Numbers in
+// countElements counts the elements of an encoded message. It stops once the count exceeds limit. Numbers in
 // lists are not counted: they take at most eight times their encoded length.
 func countElements(b []byte, d protoreflect.MessageDescriptor, limit, depth int) (n int) {
 	fields := d.Fields()
@@ -160,6 +161,7 @@ const (
 
 // tooManyOps applies checkTxn's limit on operations to an encoded transaction.
 func tooManyOps(txn []byte, allowed, depth int) bool {
+	// Count the items of the compare, success and failure lists, indexed by field number.
 	var listLengths [fieldFailure + 1]int
 	longest := 0
 	for number, _, rest := nextField(txn); number != 0; number, _, rest = nextField(rest) {
@@ -172,6 +174,7 @@ func tooManyOps(txn []byte, allowed, depth int) bool {
 		}
 	}
 
+	// A nested transaction may use what the longest list leaves of the limit.
 	for number, op, rest := nextField(txn); number != 0; number, op, rest = nextField(rest) {
 		if number == fieldCompare || number > fieldFailure {
 			continue

@@ -96,7 +96,7 @@ func (i authenticator) needsLogin(ctx context.Context) bool {
 	return i.certificateOptional
 }
 
-// requireUser refuses such a caller unless authentication is on and has identified it.
+// requireUser rejects a caller for whom needsLogin is true, unless authentication is on and has identified it.
 func (i authenticator) requireUser(ctx context.Context, method string) error {
 	if !i.needsLogin(ctx) || auth.OpenToAll(method) {
 		return nil
@@ -128,8 +128,9 @@ func (i authenticator) authenticate(ctx context.Context) (context.Context, error
 	if err != nil || id == nil {
 		return ctx, err
 	}
+
 	authCtx := auth.NewContext(ctx, id)
-	if i.needsLogin(ctx) { // a login's request must not gain the role root, which suspends its rule, while it waits
+	if i.needsLogin(ctx) { // checked again later: a login rule is suspended if its user gains the role root
 		authCtx = auth.WithUserRequired(authCtx, func() bool { return hasToken(ctx) || i.certificateName(ctx) != "" })
 	}
 	return authCtx, nil
@@ -158,6 +159,7 @@ func (i authenticator) certificateIdentity(ctx context.Context) *auth.Identity {
 	if len(chain) == 0 || i.certificateUser == nil {
 		return nil
 	}
+
 	userOf := i.certificateUser
 	cert := chain[0]
 	if name := userOf(cert); name != "" {

@@ -42,7 +42,7 @@ func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, err
 		}
 		allocated += int64(cap(buf))
 
-		// The messages share one allocation, which lives as long as any of them.
+		// Release the keys and values explicitly: the records share one allocation, which lives as long as any of them.
 		for _, record := range part.Kvs {
 			record.Key = nil
 			record.Value = nil

@@ -25,7 +25,7 @@ const snapshotBlob = 31 << 10
 // snapshotPace limits how slowly a client may read a snapshot, because every open snapshot
 // occupies disk space of the member.
 type snapshotPace struct {
-	// In every period `within`, the client must take at least `least` bytes.
+	// In every period `within`, the client must read at least `least` bytes.
 	least  int64
 	within time.Duration
 	// A stream may last `base`, and one more second for every `rate` bytes.
@@ -90,6 +90,7 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 		case <-tick:
 		}
 
+		// A period has passed: abort if the client read too little in it.
 		sentNow := sent.Load()
 		if sentNow-sentAtLastTick < pace.least {
 			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot was ended at byte %d of %d: the client took less than %d bytes in %v", sentNow, snap.Size(), pace.least, pace.within)

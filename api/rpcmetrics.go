@@ -161,6 +161,8 @@ func (m *rpcMetrics) addVersion(key apiVersion) prometheus.Counter {
 	if len(known) >= maxAPIVersions {
 		return m.clientRequests.WithLabelValues(key.kind, unknownAPIVersion)
 	}
+
+	// Copy on write, because request reads the map without the lock.
 	next := maps.Clone(known)
 	c := m.clientRequests.WithLabelValues(key.kind, key.version)
 	next[key] = c

@@ -71,6 +71,7 @@ func (m *usageMetrics) limits() map[string]enforced {
 	return sums
 }
 
+// callers returns the counts by label: one for each of the most active callers, and "others" for the remainder.
 func (m *usageMetrics) callers() map[string]shares.Counts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -78,7 +79,7 @@ func (m *usageMetrics) callers() map[string]shares.Counts {
 	ranked, _ := m.meter.usage.Top()
 	byLabel := make(map[string]shares.Counts)
 	seen := make(map[shares.Caller]shares.Counts)
-	var all, labeledIncrease shares.Counts // own: what came since the last collection, and has a series of its own
+	var all, labeledIncrease shares.Counts // labeledIncrease: growth of the labeled callers since the last collection
 	for i, c := range ranked {
 		all = all.Plus(c.Counts)
 		seen[c.Of] = c.Counts
@@ -89,6 +90,7 @@ func (m *usageMetrics) callers() map[string]shares.Counts {
 		}
 	}
 
+	// Accumulate increases, so that the counter does not decrease when a caller moves to a series of its own.
 	m.others = m.others.Plus(all.Since(m.all).Since(labeledIncrease))
 	m.all = all
 	m.seen = seen

@@ -144,6 +144,7 @@ func collide(ws []write) bool {
 	return false
 }
 
+// rank sorts ranges before puts.
 func rank(w *write) int {
 	if w.isPut() {
 		return 1
@@ -171,6 +172,7 @@ func further(furthest, runnerUp, w *write) (*write, *write) {
 	return furthest, runnerUp
 }
 
+// reaches reports whether range a ends after range b, or is unbounded.
 func reaches(a, b *write) bool {
 	if a.toEnd || b.toEnd {
 		return a.toEnd

@@ -35,7 +35,7 @@ func newWatchAuthorizer(ctx context.Context, authn authenticator, audit *auditor
 // unless the watch must be retried.
 func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, spec kv.Watch, account *watchAccount) error {
 	cost := int64(0)
-	if spec.Start >= 0 { // a negative start is refused for that reason, as in etcd
+	if spec.Start >= 0 { // as in etcd, a negative start revision is rejected as invalid, without authorization
 		authCtx, err := w.authorize(ctx, r)
 		if err == nil {
 			cost = watchCost(len(spec.Key) + len(spec.End))
@@ -93,6 +93,7 @@ func (w *watchAuthorizer) reauthorize() {
 	if v.Enabled() == w.enabled && v.Revision() == w.at {
 		return
 	}
+
 	w.enabled = v.Enabled()
 	w.at = v.Revision()
 	for r := range w.updates.Watches() {

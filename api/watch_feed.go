@@ -28,7 +28,7 @@ func (f *watchFeed) next(ctx context.Context, changed, halfClosed <-chan struct{
 			f.throttle.observe(len(u.Events))
 			return u, ok, err
 		} else {
-			f.throttle.left = 0
+			f.throttle.left = 0 // no update is pending, so the round is over
 		}
 
 		if f.idle != nil {
@@ -106,11 +106,13 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 		return next.Sub(now)
 	}
 
+	// Update the moving average of how late rounds start.
 	if !scheduled.IsZero() {
 		late := min(max(0, now.Sub(scheduled)-timerSlack), maxLate)
 		c.late += (late - c.late) / lateRounds
 	}
 
+	// Start a round, with this update as its first.
 	c.began = now
 	c.left = ready - 1
 	c.waited = !scheduled.IsZero()
@@ -118,7 +120,8 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 	return 0
 }
 
-// observe notes the number of events in an update that the stream sends.
+// observe takes the number of events in an update that the stream sends. If waiting for the round batched nothing,
+// the next freeRounds rounds start without a wait.
 func (c *throttle) observe(events int) {
 	if events > 1 {
 		c.waited = false

@@ -88,7 +88,7 @@ type link struct {
 }
 
 // parseLine parses a line without its newline. ok is false if the line is not a record. An edited record
-// is one, but not sound.
+// still parses, but l.sound is false.
 func parseLine(line []byte) (l link, ok bool) {
 	hashedEnd := len(line) - (tail - 1)
 	if hashedEnd <= 0 || !bytes.HasPrefix(line[hashedEnd:], []byte(hashMark)) || !bytes.HasSuffix(line, []byte(`"}`)) {
@@ -102,7 +102,7 @@ func parseLine(line []byte) (l link, ok bool) {
 		return l, false
 	}
 
-	// The revocation of a member's certificates has a second field of this name. The first one is the writer.
+	// A record that revokes a member's certificates has two "member" fields. The first one names the writer.
 	_, rest, _ := bytes.Cut(line, []byte(`,"member":"`))
 	writer, _, _ := bytes.Cut(rest, []byte(`"`))
 	l.Member = string(writer)

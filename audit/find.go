@@ -97,8 +97,8 @@ type search struct {
 	left  int64 // bytes that may still be read
 	found []string
 	last  uint64 // the lowest number seen
-	over  bool   // nothing more is read,
-	more  bool   // though there may be more
+	over  bool   // the search has stopped
+	more  bool   // it stopped early, so older records may match too
 }
 
 func (s *search) read(name string) error {
@@ -114,7 +114,7 @@ func (s *search) read(name string) error {
 	return s.back(f, s.endOffset(f, info.Size()))
 }
 
-// endOffset returns the offset behind the last record that can match, without reading everything behind it.
+// endOffset returns an offset after the last record that can match. It uses a binary search over the blocks.
 func (s *search) endOffset(f io.ReaderAt, size int64) int64 {
 	if s.Before == 0 && s.Until.IsZero() {
 		return size
@@ -148,7 +148,7 @@ func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, offset int64) {
 		offset += int64(len(partial))
 	}
 
-	for { // a crash leaves lines that are cut
+	for { // skip the truncated lines that a crash leaves
 		line, err := reader.ReadBytes('\n')
 		if err != nil {
 			return foundRecord{}, size
@@ -163,13 +163,14 @@ func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, offset int64) {
 
 // back reads the lines before an offset, the last one first.
 func (s *search) back(f io.ReaderAt, end int64) error {
-	var unparsed []byte // the end of a line that begins further up
+	var unparsed []byte // the end of a line that begins in an earlier block
 	for end > 0 && !s.over {
 		if err := s.ctx.Err(); err != nil {
 			return err
 		}
 
 		n := min(end, searchBlock)
+		// Stop when the read budget is spent, or at a line that is too long to be a record.
 		if s.left -= n; s.left < 0 || len(unparsed) > lookBack {
 			s.over = true
 			s.more = true
@@ -193,6 +194,7 @@ func (s *search) back(f io.ReaderAt, end int64) error {
 		}
 	}
 
+	// What remains is the first line of the file.
 	if !s.over {
 		s.addIfMatching(unparsed)
 	}
@@ -260,8 +262,8 @@ func (a foundRange) meets(b foundRange) bool {
 	return len(b.Key) > 0 && a.endsAfter(b.Key) && b.endsAfter(a.Key)
 }
 
-// endsAfter reports whether the range has a key that is not before this one. An end of one
-// zero byte is that of all keys.
+// endsAfter reports whether the range reaches key or beyond. As in etcd, an empty End means a single key, and
+// a single zero byte means no upper bound.
 func (a foundRange) endsAfter(key []byte) bool {
 	switch {
 	case len(a.End) == 0:

@@ -61,15 +61,15 @@ type Log struct {
 	sink       sink
 	log        zerolog.Logger
 
-	output    string        // a file, if there are files
+	output    string        // the value of Options.Output
 	files     *logging.File // nil: the output keeps nothing that could be read
-	searching chan struct{} // holds one while records are searched
+	searching chan struct{} // semaphore: one search runs at a time
 
 	// Only the writer's goroutine uses these.
 	chain   chain
 	records []Record
 	line    []byte
-	failed  bool // the last write
+	failed  bool // whether the last write failed
 
 	written  atomic.Uint64 // records
 	failures atomic.Uint64 // writes
@@ -120,11 +120,13 @@ func Open(o Options) (*Log, error) {
 		_ = s.Close() // nothing of ours is in it
 		return nil, fmt.Errorf("--audit-log %q: %w", o.Output, err)
 	}
+
 	if o.Interrupted {
 		if err := l.sink.Sync(); err != nil {
 			o.Log.Warn().Err(err).Msg("cannot sync the audit log")
 		}
 	}
+
 	l.anchors.begin(l, o)
 	l.writer.Go(l.write)
 	return l, nil
@@ -244,6 +246,7 @@ func (l *Log) last(records uint64) {
 	}
 }
 
+// drain writes the queued records in chunks, preceded by an event that counts any dropped ones.
 func (l *Log) drain() {
 	var dropped uint64
 	l.records, dropped = l.queue.drain(l.records)

@@ -25,23 +25,23 @@ const (
 
 // queue has the records that wait for the writer.
 type queue struct {
-	records int           // maxRecords but in tests
-	most    int64         // maxBytes but in tests
-	ready   chan struct{} // holds one: there is something to write
+	records int           // capacity in records: maxRecords, except in tests
+	most    int64         // capacity in bytes: maxBytes, except in tests
+	ready   chan struct{} // signals the writer that records are queued
 
 	mu       sync.Mutex
 	list     []Record
 	bytes    int64
-	reserved int           // places of requests that were admitted
-	kept     int64         // bytes for their records
+	reserved int           // slots reserved for admitted requests
+	kept     int64         // bytes reserved for their records
 	room     chan struct{} // closed when there is room; nil: nobody waits
 	failing  bool          // nothing can be written
 	closed   bool
 	dropped  uint64 // since the last drain
 	lost     uint64 // since the start
 
-	// Of the records that were offered to the queue, the writer has taken some, and has settled some of those: it
-	// has written them, or the note that they were dropped.
+	// Running totals: records passed to add, those covered by the last drain, and those whose outcome is in the
+	// output, either as a line or as part of a "dropped" event.
 	offered, taken, settled uint64
 }
 
@@ -49,7 +49,7 @@ func newQueue() *queue {
 	return &queue{records: maxRecords, most: maxBytes, ready: make(chan struct{}, 1)}
 }
 
-// full reports whether there is no room for a record of so many bytes. With mu held.
+// full reports whether there is no space for a record of weight bytes. The caller holds mu.
 func (q *queue) full(weight int64) bool {
 	return len(q.list)+q.reserved >= q.records || q.bytes+q.kept+weight > q.most
 }
@@ -133,7 +133,7 @@ func (q *queue) tryReserve(weight int64) (spaceFreed <-chan struct{}, err error)
 
 // drain returns the queued records, and gives the queue the writer's previous list for new ones.
 func (q *queue) drain(recycled []Record) (list []Record, dropped uint64) {
-	clear(recycled) // lets go of keys
+	clear(recycled) // releases the keys for garbage collection
 	if recycled = recycled[:0]; cap(recycled) > keepRecords {
 		recycled = nil
 	}
@@ -146,6 +146,7 @@ func (q *queue) drain(recycled []Record) (list []Record, dropped uint64) {
 	return list, dropped
 }
 
+// makeRoom wakes the requests that wait for space. The caller holds mu.
 func (q *queue) makeRoom() {
 	if q.room != nil {
 		close(q.room)
@@ -159,7 +160,7 @@ func (q *queue) fail(failing bool) {
 	defer q.mu.Unlock()
 	q.failing = failing
 	if failing {
-		q.makeRoom() // they need not wait
+		q.makeRoom() // waiting requests fail immediately
 	}
 }
 

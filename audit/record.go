@@ -46,13 +46,13 @@ type Record struct {
 	JSON        bool     // the request came through the JSON gateway
 	Method      string   // the full name of the RPC
 	Target
-	Revision int64 // of the answer, 0 if it has none
+	Revision int64 // of the response, 0 if it has none
 	Decision Decision
 	Code     string // of gRPC
-	Error    string // in words; empty for OK
+	Error    string // the error message; empty for OK
 	Latency  time.Duration
 
-	reserved int64 // bytes of the queue that are kept for it; 0: none
+	reserved int64 // bytes of the queue that Admit reserved for it; 0: none
 }
 
 // Target is the object of a request: keys, a lease, a user or another thing.
@@ -94,7 +94,7 @@ const MaxOps = 256
 
 // weight estimates how much memory a record takes, in bytes.
 func (r *Record) weight() int64 {
-	const own, op, fact = 400, 96, 64
+	const own, op, fact = 400, 96, 64 // approximate fixed sizes of a Record, an Op and a Fact
 	n := own + len(r.User) + len(r.Method) + len(r.Error) + len(r.Key) + len(r.End) + op*len(r.Ops) + fact*len(r.Facts)
 	for i := range r.Ops {
 		n += len(r.Ops[i].Key) + len(r.Ops[i].End)
@@ -153,6 +153,7 @@ func brief(s string) string {
 	return s[:maxText] + "..."
 }
 
+// cut truncates a long key, and records its original length as a fact with the given name.
 func (r *Record) cut(name string, key []byte) []byte {
 	if len(key) <= maxKey {
 		return key

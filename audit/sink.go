@@ -42,8 +42,8 @@ type sink interface {
 // end says how an output ends.
 type end struct {
 	Head
-	named bool // it has records, or could have
-	torn  bool // the last line is cut
+	named bool // the output is a file, so earlier records can be read
+	torn  bool // the last line is truncated
 }
 
 func openSink(o Options) (sink, end, error) {
@@ -94,7 +94,7 @@ func (stream) Close() error  { return nil }
 type fileSink struct {
 	*logging.File
 	within bool // the last line was written in part
-	seen   int
+	seen   int  // number of rotations at the last call of Rotated
 }
 
 func (s *fileSink) Write(lines []byte) (n int, err error) {
@@ -134,7 +134,7 @@ func endOf(name string, file *logging.File) (end, error) {
 			return end{}, err
 		}
 		e, err := lastRecord(raw)
-		e.torn = false // nothing is written behind it
+		e.torn = false // a rotated file is never appended to
 		return e, err
 	}
 	return lastRecord(raw)
@@ -146,6 +146,7 @@ func lastRecord(raw []byte) (end, error) {
 	complete := raw[:bytes.LastIndexByte(raw, '\n')+1]
 	e.torn = len(complete) < len(raw)
 
+	// Try the complete lines, last first.
 	for unparsed := complete; len(unparsed) > 0; {
 		unparsed = unparsed[:len(unparsed)-1]
 		start := bytes.LastIndexByte(unparsed, '\n') + 1
@@ -179,6 +180,7 @@ func readEnd(name string) ([]byte, error) {
 		return io.ReadAll(f)
 	}
 
+	// A compressed file cannot seek: read all of it, and keep the end.
 	var window []byte
 	buf := make([]byte, lookBack)
 	for {
@@ -194,7 +196,7 @@ func readEnd(name string) ([]byte, error) {
 	}
 }
 
-// OpenRecords opens a file of records, one that was compressed (.gz) too.
+// OpenRecords opens an audit log file, and decompresses it if its name ends in .gz.
 func OpenRecords(name string) (io.ReadCloser, error) {
 	f, err := os.Open(name)
 	if err != nil || !strings.HasSuffix(name, ".gz") {
@@ -207,6 +209,7 @@ func OpenRecords(name string) (io.ReadCloser, error) {
 	return packed{zip, f}, nil
 }
 
+// packed reads from a decompressor, and closes the underlying file.
 type packed struct {
 	io.Reader
 	io.Closer

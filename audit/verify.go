@@ -43,17 +43,17 @@ type Verifier struct {
 	Anchors func(member string) ([]Head, error)
 	// Problems are those found so far, at most 20.
 	Problems []Problem
-	// Notes are worth knowing, but prove no change.
+	// Notes are irregularities that do not indicate tampering.
 	Notes []Problem
 
 	records uint64
 	first   uint64            // number of the first record
 	last    link              // the newest record; Seq 0: none yet
-	known   map[anchor]Hash   // what the cluster remembers
-	newest  map[string]uint64 // of it, by member asked about
+	known   map[anchor]Hash   // the anchors stored in the cluster
+	newest  map[string]uint64 // newest anchor of each member whose anchors are loaded
 	seen    map[string]uint64 // newest record here, by member
 	covered uint64            // the newest record that an anchor confirmed
-	cut     *Problem
+	cut     *Problem          // an invalid line, held back until the next line shows whether a crash explains it
 	file    string
 	line    int
 }

@@ -103,11 +103,13 @@ func (a access) writesLease(id int64) bool {
 	if _, known := a.writable[id]; known {
 		return true
 	}
+
 	ok := true
 	a.leases.EachLeaseKey(id, func(key []byte) bool {
 		ok = ok && a.writes(key, nil)
 		return ok
 	})
+
 	if ok && a.writable != nil {
 		a.writable[id] = struct{}{}
 	}
@@ -134,6 +136,7 @@ func (a access) txn(r *pb.TxnRequest) bool {
 
 // attaches reports whether a transaction may attach a key to a lease.
 func attaches(r *pb.TxnRequest) bool {
+	// EachLease returns false only if it finds a lease to call the function with.
 	return !EachLease(r, func(int64) bool { return false })
 }
 

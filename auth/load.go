@@ -35,6 +35,7 @@ func Open(tx *bbolt.Tx) (*Store, error) {
 	}
 
 	s := &Store{view: v, tokensOf: make(map[string][]TokenHash)}
+	// Roles come before users, whose permissions are derived from them.
 	for _, l := range []struct {
 		bucket []byte
 		load   func(k, value []byte) error
@@ -62,6 +63,7 @@ func (v *View) loadRole(k, value []byte) error {
 	if err := proto.Unmarshal(value, &m); err != nil {
 		return err
 	}
+
 	r := &Role{name: string(k), perms: m.GetKeyPermission(), grant: grantOf(m.GetKeyPermission())}
 	extra, err := ownFields(m.ProtoReflect().GetUnknown())
 	if err != nil {
@@ -78,6 +80,7 @@ func (v *View) loadUser(k, value []byte) error {
 	if err := proto.Unmarshal(value, &m); err != nil {
 		return err
 	}
+
 	u := &User{name: string(k), password: m.GetPassword(), roles: m.GetRoles(), options: m.GetOptions()}
 	slices.Sort(u.roles)
 	extra, err := ownFields(m.ProtoReflect().GetUnknown())
@@ -97,10 +100,12 @@ func (v *View) at(extra map[protowire.Number]uint64, field protowire.Number) uin
 	return v.revision
 }
 
+// loadToken loads one token. The key is its hash; the value is an 8-byte deadline followed by the user name.
 func (s *Store) loadToken(k, value []byte) error {
 	if len(k) != len(TokenHash{}) || len(value) < 8 {
 		return fmt.Errorf("a record of %d bytes", len(value))
 	}
+
 	h := TokenHash(k)
 	t := Token{User: string(value[8:]), Deadline: int64(binary.BigEndian.Uint64(value))}
 	if s.view.tokens[h[0]] == nil {

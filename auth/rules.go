@@ -166,14 +166,14 @@ var rules = map[string]rule{
 	conclavepb.Shares_SetLimit_FullMethodName:    {who: administrator, state: true},
 	conclavepb.Shares_RemoveLimit_FullMethodName: {who: administrator, state: true},
 	conclavepb.Shares_ListLimits_FullMethodName:  {who: administrator},
-	// The answer shows what every user does, with keys.
+	// The response shows every user's activity, including keys.
 	conclavepb.Shares_Usage_FullMethodName: {who: administrator},
 
 	// The caller learns what all clients write.
 	conclavepb.Relay_Serve_FullMethodName: {who: administrator},
-	// The answer shows how many requests each member gets.
+	// The response shows how many requests each member receives.
 	conclavepb.Audit_Anchors_FullMethodName: {who: administrator},
-	// The answer shows what every user does, with keys.
+	// The response shows every user's activity, including keys.
 	conclavepb.Audit_Records_FullMethodName: {who: administrator},
 	conclavepb.Audit_Search_FullMethodName:  {who: administrator},
 

@@ -62,6 +62,7 @@ func (s *Store) IssueToken(h TokenHash, t Token, credential uint64, now int64) e
 	case u.credential != credential:
 		return ErrOldRevision
 	}
+
 	s.sweep(now)
 	if userTokens := s.tokensOf[t.User]; len(userTokens) >= maxUserTokens {
 		s.dropToken(slices.MinFunc(userTokens, s.soonest))
@@ -133,7 +134,7 @@ func (s *Store) putToken(h TokenHash, t Token) {
 	s.changes.size += recordBytes
 }
 
-// shard returns the part of the draft's table for h, ready to be changed.
+// shard returns the draft's shard for h. The table and the shard are copied on first write, because Views share them.
 func (s *Store) shard(h TokenHash) map[TokenHash]Token {
 	d := s.openDraft()
 	if s.owned == nil {

@@ -117,6 +117,7 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 		return caused(ctx, fmt.Errorf("the command failed: %w: %s", err, output))
 	}
 
+	// The pipe is at EOF only if the command has read the entire backup.
 	defer context.AfterFunc(ctx, func() { pipeWriter.Close() })()
 	if _, err := pipeReader.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		return fmt.Errorf("the command exited with status 0 but did not read everything from its standard input: %s", output)
@@ -127,6 +128,7 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 func (command) Open(context.Context, Name) (io.ReadCloser, error) { return nil, ErrNoList }
 func (command) Delete(context.Context, Name) error                { return ErrNoList }
 
+// outputTail keeps the last maxOutputTail bytes of a command's output, for error messages.
 type outputTail struct {
 	mu   sync.Mutex
 	text []byte

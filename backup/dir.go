@@ -19,7 +19,7 @@ import (
 // directory keeps backups as files.
 type directory struct {
 	path string
-	own  bool // it is made if it is not there; one that is shared may not be mounted
+	own  bool // private to this member, and created if missing; a missing shared directory may just be unmounted
 }
 
 // margin is how much space must stay free after a new backup, since the disk may be a member's.
@@ -42,11 +42,12 @@ func (d directory) ListFrom(_ context.Context, prefix, after string, each func(n
 	case missing:
 		return fmt.Errorf("%w; mount or create the directory", err)
 	}
+
 	for _, e := range entries {
 		if !selected(e.Name(), prefix, after) {
 			continue
 		}
-		// Others may remove old ones meanwhile.
+		// Skip a file that was deleted since ReadDir.
 		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && !each(e.Name(), info.Size()) {
 			break
 		}
@@ -78,9 +79,11 @@ func (d directory) put(ctx context.Context, name, part string, from io.Reader, s
 	if err != nil {
 		return err
 	}
+	// size is an estimate, so allow for an eighth more.
 	if need := size + size/8 + margin; free < need {
 		return fmt.Errorf("%w: the disk of %s has %s free, but a backup needs %s: free some space, or keep fewer backups (--backup-keep)", errNoRoom, d.path, humanize.Bytes(uint64(free)), humanize.Bytes(uint64(need)))
 	}
+
 	path, part := filepath.Join(d.path, name), filepath.Join(d.path, part)
 	if err := write(ctx, part, from); err != nil {
 		return errors.Join(err, os.Remove(part))

@@ -42,11 +42,12 @@ func readFile(path string) ([]byte, error) {
 	_ = f.SetReadDeadline(start.Add(pipeWait)) // regular files have none, and macOS returns EAGAIN instead
 
 	var content bytes.Buffer
+	// A regular file takes one pass. A pipe is polled, because it reads as empty until a writer opens it.
 	for limited := io.LimitReader(f, maxFile+1); ; time.Sleep(10 * time.Millisecond) {
 		_, err := content.ReadFrom(limited)
 		cached, isCached := piped.Load(path)
 		switch {
-		case errors.Is(err, syscall.EAGAIN) && time.Since(start) < pipeWait:
+		case errors.Is(err, syscall.EAGAIN) && time.Since(start) < pipeWait: // the writer has not finished
 		case err != nil:
 			return nil, err
 		case content.Len() > maxFile:

@@ -47,7 +47,7 @@ func Histories(list []Stored) []History {
 	}
 
 	var histories []History
-	current := map[identity]int{} // index in all
+	current := map[identity]int{} // index in histories
 	for _, b := range list {
 		id := identity{b.Cluster, b.Incarnation}
 		i, found := current[id]

@@ -46,7 +46,7 @@ type Options struct {
 	// Own says that every member has such a store for itself. Otherwise the members share
 	// one, and the leader takes the backups.
 	Own bool
-	// Every is how much a restore may lose, at least MinEvery.
+	// Every is the backup interval, and so bounds the writes that a restore may lose. It is at least MinEvery.
 	Every time.Duration
 	Keep  Keep
 	// To are the public keys to which backups are encrypted. With none they are not encrypted.
@@ -54,7 +54,7 @@ type Options struct {
 	// Dir is where a snapshot waits until it is in the store. Only the Keeper uses it.
 	Dir         string
 	Cluster, ID uint64           // of this member
-	Now         func() time.Time // the clock that names go by
+	Now         func() time.Time // the clock for the timestamps in names
 	Log         zerolog.Logger
 	// Incarnation returns the ID for the names of backups, or "" while there is none. That is the
 	// cluster's incarnation ID, or a new one after a rollback. It may be nil.
@@ -236,6 +236,7 @@ func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (recheck 
 
 // work takes a backup if one is due, and returns when to look again.
 func (k *Keeper) work(ctx context.Context) time.Duration {
+	// While the store works, wait for the next backup or, if the store is watched, for its next examination.
 	if untilDue := k.untilDue(); untilDue > 0 && k.tested && !k.watches() {
 		return untilDue
 	} else if pause := min(untilDue, recheckEvery-time.Since(k.surveyed)); pause > 0 && k.tested {
@@ -262,6 +263,7 @@ func (k *Keeper) work(ctx context.Context) time.Duration {
 		return min(untilDue, recheckEvery)
 	}
 
+	// A backup is due and has failed. Back off, but retry about when the staged snapshot becomes stale.
 	pause := k.retry.Next()
 	if k.staged.there() {
 		pause = min(pause, max(k.untilStale(), k.o.reserve()/16))

@@ -73,6 +73,8 @@ const keysForm = `[0-9a-z]{8}(?:_[0-9a-z]{8})*`
 
 var keyIDs = regexp.MustCompile(`^` + keysForm + `$`)
 
+// nameForm matches what Name.String returns. Its groups are: 1 cluster, 2 time, 3 revision, 4 member, 5 "u" if upgraded,
+// 6 incarnation, 7 index, 8 keys, 9 incomplete, 10 encrypted.
 var nameForm = regexp.MustCompile(`^` + namesBegin + `([0-9a-f]{16})-(\d{8}T\d{6}Z)-r(\d{1,19})-([0-9a-f]{16})` +
 	`(?:-([iu])([0-9a-f]{32})(?:-x(\d{1,20}))?(?:-k(` + keysForm + `))?)?(-incomplete)?\.db(\.age)?$`)
 
@@ -82,17 +84,21 @@ func ParseName(s string) (n Name, ok bool) {
 	if m == nil {
 		return n, false
 	}
+
 	var errs [5]error
 	n.Cluster, errs[0] = strconv.ParseUint(m[1], 16, 64)
 	n.Time, errs[1] = time.Parse(layout, m[2])
 	n.Revision, errs[2] = strconv.ParseInt(m[3], 10, 64)
 	n.Member, errs[3] = strconv.ParseUint(m[4], 16, 64)
 	n.Index, errs[4] = strconv.ParseUint(cmp.Or(m[7], "0"), 10, 64)
+
 	n.Upgraded = m[5] == "u"
 	n.Incarnation = m[6]
 	n.Keys = m[8]
 	n.Incomplete = m[9] != ""
 	n.Encrypted = m[10] != ""
+
+	// The round trip rejects non-canonical names, such as a revision with leading zeros.
 	return n, errs == [5]error{} && n.String() == s
 }
 

@@ -17,7 +17,7 @@ var ErrDiffers = errors.New("snapshot verification failed")
 
 // lossy is a Member whose snapshots may lack values.
 type lossy interface {
-	// Incomplete reports whether a file of Save does.
+	// Incomplete reports whether a file written by Save lacks values.
 	Incomplete(path string) (bool, error)
 }
 
@@ -76,7 +76,7 @@ func (k *Keeper) setStaged(s staged) {
 func (k *Keeper) drop() {
 	if path := k.staged.path; path != "" {
 		k.setStaged(staged{}) // first, so that no report names a missing file
-		_ = os.Remove(path)   // adopt finds what stays
+		_ = os.Remove(path)   // if this fails, adopt finds the file at the next start
 	}
 }
 

@@ -241,6 +241,7 @@ func (k *Keeper) reportKept(ctx context.Context, locked int) {
 	k.update(func(s *Stats) { s.RetentionWarning = warning })
 }
 
+// deletable returns the backups that thin may delete.
 func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
 	list := l.own
 	stored := History(l.own).contains(latest)
@@ -251,7 +252,7 @@ func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
 	}
 
 	own, others := split(list, latest)
-	// The first backup after a step back is the evidence that separates the histories.
+	// Keep the first backup after the revision moved backwards: it is what separates the two histories.
 	boundary := Name{}
 	if own.lostTo(others) != nil {
 		boundary = own[0].Name

@@ -30,6 +30,7 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 		listErr = k.examine(ctx, l)
 	}
 
+	// Stage a snapshot even if the listing failed, so that a local one exists while the store is unavailable.
 	newest := k.newestOwn(l)
 	if err := k.stage(ctx, newest); err != nil {
 		return false, err

@@ -34,7 +34,7 @@ func URLAdvice(text string) string {
 	}
 	fixed := fixURL(text)
 	if u, err := url.Parse(fixed); err != nil || checkHTTP(u, fixed) != nil || strings.Contains(text, "@") {
-		fixed = exampleURL // what stands before the @ may be a password
+		fixed = exampleURL // the text before an @ may be a password
 	}
 	return "use scheme://host:port, as in " + fixed
 }
@@ -49,7 +49,7 @@ func wideAdvice(text string) string {
 	return ""
 }
 
-// narrow is the ASCII character that an East Asian keyboard makes wide.
+// narrow returns the ASCII equivalent of a full-width character, and any other character unchanged.
 func narrow(r rune) rune {
 	const first, last, distance = '\uff01', '\uff5e', '\uff01' - '!'
 	if r < first || r > last {
@@ -73,7 +73,7 @@ func fixURL(text string) string {
 
 	host, _, _ := strings.Cut(text, "/")
 	if strings.Count(host, ":") > 1 && !strings.Contains(host, "[") {
-		// The last group is the port where the rest is an address too.
+		// An IPv6 address without brackets: its last group is the port if the part before it is a valid address.
 		lastColon := strings.LastIndex(host, ":")
 		if _, err := netip.ParseAddr(host[:lastColon]); err == nil {
 			host = net.JoinHostPort(host[:lastColon], host[lastColon+1:])

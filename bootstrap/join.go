@@ -64,7 +64,7 @@ func (p Plan) Adopt(ctx context.Context, hosts HostLookup, running Running) (Pla
 	return p, nil
 }
 
-// expected finds this member in the cluster, which must not have heard of it yet.
+// expected returns this member's index in the running cluster. It must have been added, and never started.
 func (p Plan) expected(ctx context.Context, hosts HostLookup, running Running) (selfIndex int, err error) {
 	selfIndex, err = find(ctx, hosts, running.Members, p.PeerURLs)
 	if err != nil {

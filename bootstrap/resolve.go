@@ -70,7 +70,7 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 			return Plan{}, fmt.Errorf("discover the initial members: %w", ctx.Err())
 		}
 
-		// A lookup cut short by our own deadline says less than the one before.
+		// Keep the previous reason if the deadline interrupted this lookup: it is more informative.
 		latest := describe(answer, err)
 		if missing == "" || time.Now().Before(deadline) {
 			logWaiting(opts.Log, latest, latest != missing)

@@ -22,6 +22,8 @@ func (rep *reporter) loadConsent() {
 	if err != nil {
 		rep.log.Warn().Err(err).Msg("cannot read this host's consent to form the cluster")
 	}
+
+	// Report the stored consent only if its plan yields this cluster's ID.
 	var ids []uint64
 	for _, t := range r.Consent {
 		ids = append(ids, bootstrap.MemberID(t.PeerURLs, id.Token))

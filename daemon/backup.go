@@ -77,6 +77,7 @@ func (b *backups) start(ctx context.Context, source backupSource) error {
 	b.scheduling, b.stopScheduling = context.WithCancel(ctx)
 	b.shipping, b.stopShipping = context.WithCancel(context.WithoutCancel(ctx))
 	b.registry.MustRegister(restorableMetrics(b.source.member.RaftReport))
+
 	err := b.setUp()
 	if !config.Unavailable(err) {
 		return err
@@ -265,6 +266,7 @@ func (s backupSource) Tell(ctx context.Context, g backup.Good) (newest backup.Go
 func (s backupSource) askAll(ctx context.Context, kind mesh.Kind, payload []byte, use func(resp []byte)) {
 	ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 	defer cancel()
+
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for _, m := range s.member.View().Members.All() {

@@ -67,11 +67,13 @@ func (a *attempt) decide(ctx context.Context) error {
 	if a.host.Dir.MemberDeleted() {
 		return a.finishDeletion()
 	}
+
 	// Check the secret first. Otherwise a host with an unusable one could wait for its peers, and only then
 	// fail.
 	if _, err := a.host.Secret(); err != nil {
 		return err
 	}
+
 	if evidence.MayHeal() {
 		return a.heal(ctx, evidence)
 	}
@@ -96,6 +98,7 @@ func (a *attempt) decide(ctx context.Context) error {
 	if evidence.Dir.Content == start.Removed && evidence.Settings.Consent {
 		defer a.serveStandbyProbes(ctx)()
 	}
+
 	a.candidate = join.New(join.Options{
 		Host: a.host, Refusal: a.from.refusal, RefusedID: a.from.refusedID, Plan: a.from.plan, FirstState: a.first.Digest,
 		Listen: a.listenForPeers, Missing: a.status.setMissing, Standby: a.process.markStarted,

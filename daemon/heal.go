@@ -61,12 +61,14 @@ func (a *attempt) setRollbackAside(record start.Record, leader start.Peer) error
 	if err != nil {
 		return fmt.Errorf("--data-dir %q was rolled back, and cannot be set aside: %w", a.host.Dir.Path, err)
 	}
+
 	old := a.host.ID.MemberID
 	line := a.log.Warn().Str("member-id", hex(old)).Str("leader", hex(leader.Member)).Str("set-aside", aside.Data)
 	if aside.Log != "" {
 		line = line.Str("log-set-aside", aside.Log)
 	}
 	line.Msg("the data directory was rolled back, and the leader has all its writes; set it aside to join under a new ID")
+
 	a.process.healings.Add(1)
 	a.process.unaudited.Store(&healing{at: time.Now(), member: old, aside: aside.Data})
 	return errHealed
@@ -96,6 +98,7 @@ func (rep *reporter) leaderView(ctx context.Context, m *member.Member, req host.
 	if committed == nil || m.Leader() != self {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, quorumCheckTimeout)
 	defer cancel()
 	wasConnected := connected(linkTo(rep.mesh.Peers(), req.Member))

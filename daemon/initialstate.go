@@ -115,6 +115,7 @@ func (g *gate) yieldToNewerPeer() {
 	if g.table.Load() != nil {
 		return // the cluster has formed already
 	}
+
 	g.newerPeers.mu.Lock()
 	defer g.newerPeers.mu.Unlock()
 	dirAdvice := "a new, empty --data-dir"

@@ -83,6 +83,7 @@ func (mv *mover) announceMove(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, member.ErrPeerURLExists) && (mv.host.FoundByAddress() || time.Now().Before(deadline) || !mv.holderRuns()):
+			// Another member holds the new URLs, but may still move. Release the old ones, and retry.
 			if err = mv.vacate(ctx); err == nil && wait.For(ctx, moveRetryInterval) {
 				continue
 			}

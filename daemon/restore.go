@@ -98,6 +98,7 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 		r.self.Time = r.request.Time.Unix()
 	}
 
+	// Exchange status with the other hosts and take one step, until act returns an error. Success is errAgain.
 	for loggedReason := ""; ; {
 		r.restoring.Store(new(r.self))
 		next := restore.Decide(r.self, r.askHosts(ctx, client), r.host.Config.RestoreIncarnation != "")
@@ -149,6 +150,7 @@ func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *jo
 		return cmp.Or(r.host.Dir.CommitStaged(), fmt.Errorf("the data directory was restored; %w", errAgain))
 	}
 
+	// Keep running after a local failure, so that the other hosts can read its reason.
 	if err != nil {
 		r.failedAt = time.Now()
 		r.self.Phase = restore.Failed
@@ -184,6 +186,7 @@ func (r *restorer) build(ctx context.Context) (err error) {
 	if r.built, err = r.host.Dir.Stage(ctx, r.plan, id, r.log); err != nil {
 		return adviseKey(err)
 	}
+
 	facts, warnings := r.built.Backup.Describe(time.Local)
 	r.log.Info().Strs("summary", facts).Int64("revision", r.built.Revision).Int("keys", r.built.Keys).Msg("restored the backup")
 	if r.built.Warning != "" {

@@ -66,7 +66,7 @@ func newWatcher(a *attempt) *watcher {
 func (w *watcher) watch() {
 	interval := 2 * w.host.Config.ElectionTimeout
 	ticks := time.Tick(interval)
-	var lastRound time.Time // of the last round
+	var lastRound time.Time // zero before the first round
 	var duplicate error
 	for leaderlessTicks, needsLookup := 0, false; ; {
 		linksChanged := w.mesh.Changed()
@@ -77,6 +77,7 @@ func (w *watcher) watch() {
 				poll = time.After(lookupPoll)
 			}
 		}
+
 		// Decide needs to know when the cluster last had a quorum. That is in the database, so wait until it
 		// is loaded.
 		loading := w.ranBefore && w.running.Load() == nil && w.step.Action != start.Repair
@@ -85,6 +86,7 @@ func (w *watcher) watch() {
 		case loading:
 			poll = time.After(5 * lookupPoll)
 		case lookupDone, duplicate != nil, lastRound.IsZero() && w.host.ID.Unconfigured, time.Since(lastRound) > interval/2 && w.unsettled(previous.Step):
+			// Rounds that only recheck an unsettled decision are at least half an interval apart.
 			w.decideAgain(duplicate, lookupDone)
 			lastRound = time.Now()
 			duplicate = nil
@@ -102,6 +104,7 @@ func (w *watcher) watch() {
 			if w.leader() != 0 {
 				leaderlessTicks = 0
 			}
+			// A single tick without a leader may be an ordinary election.
 			lookupDue := needsLookup || leaderlessTicks > 1 || time.Since(previous.listedAt) > surveyInterval
 			needsLookup = w.surveys() && (lookupDue || w.host.LostAddress())
 		case <-w.ctx.Done():
@@ -210,6 +213,7 @@ func (w *watcher) evidence() start.Evidence {
 	return e
 }
 
+// carryOut acts on a decision and, unless it stops the member, publishes it.
 func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
 	switch {
 	case step.Action == start.Leave:
@@ -219,6 +223,7 @@ func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
 		w.fail(w.refuse(step))
 		return
 	}
+
 	if twin, ok := e.Twin(); ok {
 		w.gate.sawCopy(mesh.Hello{From: twin.Member, Starts: twin.Starts})
 	} else if !e.Running.HasLeader && w.discovered != nil { // with a twin, the members at new addresses may be copies too

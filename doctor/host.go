@@ -91,8 +91,8 @@ type State int
 
 // The states.
 const (
-	Serves   State = iota // it has a cluster
-	Waits                 // it starts
+	Serves   State = iota // it is part of a running cluster
+	Waits                 // it is starting
 	Refuses               // it answers, and refuses this host
 	Closed                // nothing listens there
 	Silent                // there is no route to it

@@ -82,6 +82,7 @@ func endpoints(all []Member) (f Finding) {
 	return f
 }
 
+// names finds members that share a name.
 func names(all []Member) (f Finding) {
 	urls := map[string][]string{}
 	servers := newest(all).GetMembership().GetServers()
@@ -93,7 +94,7 @@ func names(all []Member) (f Finding) {
 	for _, s := range servers {
 		if same := urls[s.GetName()]; len(same) > 1 {
 			f.Add(health.MemberNameShared.New(health.Args{"number": len(same), "name": s.Name, "members": strings.Join(same, "; ")}))
-			delete(urls, s.Name)
+			delete(urls, s.Name) // report each name once
 		}
 	}
 	return f
@@ -166,6 +167,7 @@ func memberClocks(all []Member) (f Finding) {
 		maxSkew := 0.0
 		peers := m.Raft.GetPeers()
 		for _, p := range peers {
+			// Count a peer only if the skew exceeds one second beyond the round trip, which bounds the measurement error.
 			if skew := math.Abs(p.ClockSkewSeconds) - p.RoundTripSeconds; skew > 1 {
 				skewedPeers++
 				maxSkew = max(maxSkew, skew)
@@ -239,6 +241,7 @@ func corruptAlarm(alarm string, r *conclavepb.RaftReport) health.Condition {
 	return health.CorruptMember.New(args)
 }
 
+// levels finds an unfinished upgrade, and members that have not reported their feature level.
 func levels(all []Member) Finding {
 	var highest *conclavepb.UpgradeStatusResponse
 	for _, m := range all {

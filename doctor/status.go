@@ -68,7 +68,7 @@ func Unobserved(reasons ...string) *conclavepb.ClusterStatus {
 	return s.status
 }
 
-// Leaderless returns the status of a cluster of which only that is known.
+// Leaderless returns the status of a cluster about which nothing is known except that it has no leader.
 func Leaderless(reason string) *conclavepb.ClusterStatus {
 	s := &summary{status: &conclavepb.ClusterStatus{}}
 	s.writesFail("no leader", health.NoLeader.Text(reason))
@@ -147,9 +147,10 @@ func (s *summary) quorum() {
 	case s.status.GetLeaderId() == "":
 		s.writesFail("no leader", health.NoLeader.New(nil))
 	case unknown > 0:
-		return
+		return // the number of tolerated failures is unknown too
 	}
 
+	// After the failures, a quorum must still vote, and at least one member must still serve clients.
 	s.status.FailuresTolerated = new(int32(max(0, min(working-required, serving-1))))
 }
 

@@ -64,7 +64,7 @@ func (v *verified) find(hash auth.TokenHash) verifiedToken {
 		delete(v.old, hash)
 		return verifiedToken{}
 	case !young:
-		v.put(hash, t)
+		v.put(hash, t) // promote it to the young generation
 	}
 	return t
 }
@@ -75,7 +75,7 @@ func (v *verified) add(hash auth.TokenHash, t verifiedToken) {
 	v.put(hash, t)
 }
 
-// put is called with the lock held.
+// put adds a token. When the young generation is full, it replaces the old one. The caller holds mu.
 func (v *verified) put(hash auth.TokenHash, t verifiedToken) {
 	if len(v.young) >= maxVerified {
 		v.young, v.old = make(map[auth.TokenHash]verifiedToken), v.young

@@ -28,7 +28,7 @@ type loginKey [sha256.Size]byte
 // A Login is one pair of user and password. The caller of Enter holds it until Leave.
 type Login struct {
 	turn    chan struct{} // held while the password is checked or Token is changed
-	right   bool
+	right   bool          // the password is correct; valid once checked is set
 	checked bool
 	// Token is the token that the user got, "" before the first one. Only the holder of the
 	// Login may use it.
@@ -81,7 +81,7 @@ func (l *Login) Leave() { <-l.turn }
 func (l *Logins) key(user string, hash []byte, password string) (k loginKey) {
 	mac := hmac.New(sha256.New, l.secret[:])
 	for _, part := range [][]byte{[]byte(user), hash, []byte(password)} {
-		_ = binary.Write(mac, binary.BigEndian, uint64(len(part))) // a hash takes everything
+		_ = binary.Write(mac, binary.BigEndian, uint64(len(part))) // writing to a hash cannot fail
 		mac.Write(part)
 	}
 	mac.Sum(k[:0])

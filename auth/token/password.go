@@ -39,7 +39,7 @@ var (
 type Passwords struct {
 	cost   int
 	slots  *fair.Semaphore
-	nobody []byte // see there
+	nobody []byte // a dummy hash, checked for unknown users so that timing does not reveal them
 }
 
 // NewPasswords returns Passwords that hash with a cost from MinCost to MaxCost.
@@ -51,6 +51,7 @@ func NewPasswords(cost int) *Passwords {
 	}
 }
 
+// alphabet is bcrypt's base64 alphabet.
 const alphabet = "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
 // nobody returns a random text in the form of a bcrypt hash. Nobody knows a password for it, and
@@ -110,6 +111,7 @@ func (p *Passwords) inSlot(ctx context.Context, f func() error) error {
 func IsHash(text string) bool {
 	const length = 60
 	cost, err := bcrypt.Cost([]byte(text))
+	// The salt and hash follow a prefix of 7 bytes, such as "$2a$10$".
 	wellFormed := err == nil && len(text) == length &&
 		!strings.ContainsFunc(text[7:], func(r rune) bool { return !strings.ContainsRune(alphabet, r) })
 	return wellFormed && MinCost <= cost && cost <= MaxCost

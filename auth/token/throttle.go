@@ -51,8 +51,8 @@ type Throttle struct {
 
 	mu      sync.Mutex
 	pairs   map[pairKey]*pair
-	idle    [2]list.List  // pairs that nobody is in, latest first: not delayed, delayed
-	delayed chan struct{} // one for each that waits
+	idle    [2]list.List  // pairs without a login in progress, most recent first; indexed by pair.class
+	delayed chan struct{} // semaphore for the logins that wait for their delay
 
 	failed, waited, refused atomic.Int64
 }
@@ -66,9 +66,9 @@ type pair struct {
 
 	// The Throttle's lock guards the following fields.
 	failures int
-	last     time.Time     // of them
-	inside   int           // logins, waiting ones included
-	element  *list.Element // nil while some are inside
+	last     time.Time     // time of the last failure
+	inside   int           // logins in progress, including waiting ones
+	element  *list.Element // its entry in Throttle.idle; nil while logins are in progress
 	// unchecked is a keyed hash of the latest password among the failures that was not checked, "" for none.
 	unchecked string
 }
@@ -100,6 +100,7 @@ func (t *Throttle) Enter(ctx context.Context, user, source string) (*Attempt, er
 		t.refused.Add(1)
 		return nil, err
 	}
+
 	a := &Attempt{t: t, p: p}
 	select {
 	case p.turn <- struct{}{}:
@@ -107,6 +108,7 @@ func (t *Throttle) Enter(ctx context.Context, user, source string) (*Attempt, er
 		t.leavePair(p)
 		return nil, ctx.Err()
 	}
+
 	if err := t.waitDelay(ctx, p); err != nil {
 		a.Leave()
 		return nil, err
@@ -161,7 +163,7 @@ func (a *Attempt) countUnchecked() {
 
 func keyOf(user, source string) (k pairKey) {
 	h := sha256.New()
-	_ = binary.Write(h, binary.BigEndian, uint64(len(user))) // a hash takes everything
+	_ = binary.Write(h, binary.BigEndian, uint64(len(user))) // writing to a hash cannot fail
 	h.Write([]byte(user))
 	h.Write([]byte(source))
 	h.Sum(k[:0])
@@ -208,8 +210,10 @@ func (t *Throttle) leavePair(p *pair) {
 		delete(t.pairs, p.key)
 		return
 	}
+
 	idle := &t.idle[p.class()]
 	p.element = idle.PushFront(p)
+	// Evict from the back while the list is too long, or its oldest pair is stale.
 	for oldest := idle.Back(); oldest != nil && (idle.Len() > maxPairs || oldest.Value.(*pair).stale()); oldest = idle.Back() {
 		delete(t.pairs, idle.Remove(oldest).(*pair).key)
 	}

@@ -59,7 +59,7 @@ type field struct {
 // keepPassword is the only valid value of the key password.
 const keepPassword = "keep"
 
-// mapping parses a mapping with known keys, each given at most once. Errors call it what.
+// mapping parses a mapping with known keys, each given at most once. label names the mapping in errors.
 func mapping(n *yaml.Node, label string, known ...field) error {
 	if n.Kind != yaml.MappingNode {
 		return fault(n, "%s must be a mapping with the keys: %s", label, keysOf(known))
@@ -116,7 +116,7 @@ func list(label string, each reader) reader {
 	}
 }
 
-// scalar reads a value as it is written, so that a name 007 stays one, and passes it to use. Its own
+// scalar passes a value to use as literal text, so that a name such as 007 is not read as a number. Its own
 // errors do not contain the value, which may be secret.
 func scalar(label string, use func(n *yaml.Node, value string) error) reader {
 	return func(n *yaml.Node) error {

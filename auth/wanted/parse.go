@@ -78,7 +78,7 @@ type parser struct {
 	needs []need
 }
 
-// need is a role that a user has, with the line that says so.
+// need is a reference to a role, which the file must define, and its position for the error message.
 type need struct {
 	role string
 	at   *yaml.Node
@@ -257,6 +257,7 @@ func lowerKeywords(right string) string {
 	if auth.CheckRight(right) == nil {
 		return right
 	}
+	// The longest form is "issue client NAMES max NUMBER".
 	words := strings.Split(right, " ")
 	for i, word := range words {
 		isMaxKeyword := i == len(words)-2 && strings.EqualFold(word, "max")
@@ -276,9 +277,9 @@ func find(perms []*authpb.Permission, p *authpb.Permission) int {
 
 // permission parses one permission. An empty prefix means all keys.
 func permission(n *yaml.Node) (*authpb.Permission, error) {
-	access := authpb.Permission_Type(-1)
+	access := authpb.Permission_Type(-1) // not set
 	var key, end string
-	selectors := 0
+	selectors := 0 // how many of key, prefix and range are set
 	selector := func(read reader) reader {
 		return func(n *yaml.Node) error {
 			selectors++
@@ -291,7 +292,7 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 		field{"key", selector(text(&key, "key"))},
 		field{"prefix", selector(scalar("prefix", func(_ *yaml.Node, prefix string) error {
 			end = prefixEnd(prefix)
-			key = cmp.Or(prefix, openEnd) // the first key there is
+			key = cmp.Or(prefix, openEnd) // "\x00" is also the smallest key
 			return nil
 		}))},
 		field{"range", selector(func(n *yaml.Node) error {

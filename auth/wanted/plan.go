@@ -150,7 +150,7 @@ func (p *planner) addUsers() error {
 			// Whether a user has a password cannot be changed.
 			p.addStep(&pb.AuthUserDeleteRequest{Name: u.Name}, "delete user %q, to recreate it with another authentication method; its certificates stop working", u.Name)
 			p.addUser(u)
-			u.Roles = append(slices.Clone(existing.Roles()), u.Roles...) // only prune takes any
+			u.Roles = append(slices.Clone(existing.Roles()), u.Roles...) // only prune revokes roles
 			slices.Sort(u.Roles)
 			u.Roles = slices.Compact(u.Roles)
 		default:

@@ -28,9 +28,8 @@ type Opener func(t *testing.T, world World) Place
 // Rounds of RunForming, each with a seed of its own.
 const Rounds = 20
 
-// RunForming forms many clusters. Hosts start late and in any order, members restart in the
-// middle, the place is unreachable at first, and one member too many comes. Members must either
-// have the same plan, or none.
+// RunForming forms many clusters. Hosts start late and in any order, members restart during discovery, the place
+// may be unreachable at first, and one member too many starts. Members must either have the same plan, or none.
 func RunForming(t *testing.T, open Opener) { runForming(t, open, worldOf) }
 
 // RunFormingAddresses is RunForming for the sources of RunAddresses.
@@ -64,7 +63,7 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 		members.Go(func() {
 			self := stated(world.Peers[i])
 			<-time.After(time.Duration(delayMillis) * time.Millisecond)
-			if restarts { // it is stopped, and started by the same command
+			if restarts { // interrupt a first attempt, as a restart of the member would
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(delayMillis)*time.Millisecond)
 				_, _ = resolve(ctx, place.Source(t), self, patient)
 				cancel()
@@ -82,6 +81,7 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 		return
 	}
 
+	// All members must have the same plan, and each must find its own entry in it.
 	for i, plan := range plans {
 		if plan.Canonical() != plans[0].Canonical() || plan.ClusterID != plans[0].ClusterID || len(plan.Members) != len(plans) {
 			t.Errorf("%s plans %s, %s plans %s", world.Peers[i].Name, plan.Canonical(), world.Peers[0].Name, plans[0].Canonical())
@@ -91,6 +91,7 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 		}
 	}
 
+	// The cluster is full, so one more member must not get a plan.
 	extra := bootstrap.Self{Name: "late", PeerURLs: []string{"http://192.0.2.99:2380"}, ClientURLs: []string{"http://127.0.0.1:2379"}}
 	plan, err := resolve(t.Context(), place.Source(t), extra, brief)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)

@@ -62,7 +62,7 @@ func run(t *testing.T, make Maker, listed func(World) World) {
 	t.Run("contextEnds", func(t *testing.T) { contextEnds(t, make, world()) })
 }
 
-// three is a world of three members, all but addresses spelled as names.
+// three returns a world of three members whose URLs use host names.
 func three() World {
 	return World{
 		Peers: []bootstrap.Peer{
@@ -86,12 +86,13 @@ func (w World) byAddress() World {
 	return w
 }
 
+// stated returns the configuration with which an operator would start peer p.
 func stated(p bootstrap.Peer) bootstrap.Self {
 	return bootstrap.Self{Name: p.Name, PeerURLs: slices.Clone(p.PeerURLs), ClientURLs: []string{"http://127.0.0.1:2379"}}
 }
 
-// How long to wait for a plan that is to come, on however busy a machine, and
-// for one that is not to come.
+// patient is the timeout where a result is expected, long enough for a busy machine. brief is the timeout where
+// Resolve is expected to keep waiting.
 const patient, brief = 30 * time.Second, 300 * time.Millisecond
 
 func resolve(ctx context.Context, src bootstrap.Source, self bootstrap.Self, timeout time.Duration) (bootstrap.Plan, error) {
@@ -182,8 +183,8 @@ func ownEntryByAddress(t *testing.T, make Maker, world World) {
 	}
 }
 
-// lookupRepeats: asking again gives the same answer, and what was stated is
-// left alone.
+// lookupRepeats checks that repeated lookups return the same answer, and that it shares no memory with the
+// member's configuration or the source.
 func lookupRepeats(t *testing.T, make Maker, world World) {
 	src := make(t, world)
 	self := stated(world.Peers[0])
@@ -216,7 +217,7 @@ func selfMissing(t *testing.T, make Maker, world World) {
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)
 }
 
-// portDiffers: the host alone does not make an entry one's own.
+// portDiffers checks that a member does not match an entry with its host but another port.
 func portDiffers(t *testing.T, make Maker, world World) {
 	self := stated(world.Peers[0])
 	self.PeerURLs = []string{"http://infra0.example.com:12380"}

@@ -172,6 +172,7 @@ func (c *Cluster) members(ctx context.Context) ([]registration, error) {
 	if err != nil {
 		return nil, c.explain(err)
 	}
+
 	c.revision = resp.Header.GetRevision()
 	list := make([]registration, 0, len(resp.Kvs))
 	for _, kv := range resp.Kvs {
@@ -180,8 +181,8 @@ func (c *Cluster) members(ctx context.Context) ([]registration, error) {
 	return list, nil
 }
 
-// register is a transaction where etcd puts without a look: two members of one
-// URL must not take each other's place.
+// register uses a transaction, unlike etcd's unconditional put, so that two members with the same URL cannot
+// overwrite each other's registration.
 func (c *Cluster) register(ctx context.Context, r registration) error {
 	ctx, cancel := context.WithTimeout(ctx, c.options.RequestTimeout)
 	defer cancel()
@@ -197,8 +198,8 @@ func (c *Cluster) register(ctx context.Context, r registration) error {
 	return nil
 }
 
-// recordConnectionError is a gRPC interceptor. It keeps the reason why a request found no
-// connection, because etcd's client returns only that the time was over.
+// recordConnectionError is a gRPC interceptor. It records why a request could not connect, because etcd's client
+// reports only that the deadline was exceeded.
 func (c *Cluster) recordConnectionError(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	err := invoke(ctx, method, req, reply, conn, opts...)
 	_, reason, _ := strings.Cut(status.Convert(err).Message(), "latest balancer error: ")
@@ -206,7 +207,7 @@ func (c *Cluster) recordConnectionError(ctx context.Context, method string, req,
 	return err
 }
 
-// explain marks errors that do not go away by waiting.
+// explain adds the endpoints to an error, and marks authentication errors as permanent.
 func (c *Cluster) explain(err error) error {
 	endpoints := strings.Join(c.options.Endpoints, ",")
 	if errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrUserEmpty) {

@@ -11,18 +11,19 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 )
 
-// board lets the members of one cluster register, in either protocol. Errors that do not go away
-// by waiting are bootstrap.ErrRefused.
+// board is the registry in which the members of one cluster register, over the v2 or the v3 protocol. Permanent
+// errors are bootstrap.ErrRefused.
 type board interface {
 	// size returns the text under the token's size key. Error: errNoSize.
 	size(ctx context.Context) (string, error)
-	// members returns the registered members, the first one first.
+	// members returns the registered members, in order of registration.
 	members(ctx context.Context) ([]registration, error)
-	// register adds a member. Error: errRegistered, where its id is there.
+	// register adds a member. It returns errRegistered if the ID exists.
 	register(ctx context.Context, r registration) error
 }
 
-// looking has the options of a lookup that registers nobody.
+// looking configures a read-only lookup. only: do not register this member. elsewhere: this host will not be a
+// member, so a full cluster is not an error.
 type looking struct{ only, elsewhere bool }
 
 type registration struct{ id, value string }
@@ -83,9 +84,8 @@ func (f finder) refuse(format string, args ...any) error {
 	return bootstrap.Refusef("%s %s: %w", f.flag, f.value, fmt.Errorf(format, args...))
 }
 
-// lookup registers this member, if it is not registered and there is room, and
-// gives those that count: the first ones, as many as the cluster is to have. All
-// members see them in the same order, so all take the same ones.
+// lookup registers this member, unless it is registered or the cluster is full, and returns the earliest
+// registrations up to the cluster size. All members see the same order, so they select the same ones.
 func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer, error) {
 	if len(self.PeerURLs) == 0 {
 		return bootstrap.Answer{}, f.refuse("this member has no peer URL to register; set --initial-advertise-peer-urls")
@@ -108,7 +108,7 @@ func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answ
 
 	if f.at(list, self) < 0 && !f.looks.only {
 		own := registration{id: memberID(self.PeerURLs, f.token(list)), value: value}
-		// It may have registered at an earlier attempt; then it is in the list next.
+		// An earlier attempt may have succeeded already, so errRegistered is not a failure.
 		if err := f.board.register(ctx, own); err != nil && !errors.Is(err, errRegistered) {
 			return bootstrap.Answer{}, f.wrap("register", err)
 		}
@@ -142,8 +142,7 @@ func (f finder) size(ctx context.Context) (int, error) {
 	return size, nil
 }
 
-// members are the first ones that registered, at most size. It is an error if
-// there are as many, and this member is not one of them.
+// members returns the earliest registrations, at most size. It fails if the cluster is full without this member.
 func (f finder) members(ctx context.Context, size int, self bootstrap.Self) ([]registration, error) {
 	list, err := f.board.members(ctx)
 	if err != nil {

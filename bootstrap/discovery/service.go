@@ -133,7 +133,7 @@ func (s *Service) setSize(ctx context.Context, token string, size uint32) error 
 	return s.Keeper.Apply(ctx, cmd)
 }
 
-// split takes the path of a key apart: the token, and what is below it.
+// split splits a path into the token and the key below it.
 func split(path string) (token, key string) {
 	if token, ok := strings.CutSuffix(path, "/"+sizeKey); ok {
 		return token, sizeKey
@@ -164,6 +164,7 @@ func (s *Service) put(w http.ResponseWriter, r *http.Request, path string) {
 		return
 	}
 
+	// Respond with the action and status of etcd's v2 API.
 	switch condition := r.FormValue("prevExist"); {
 	case condition == "false":
 		s.answer(w, r, path, http.StatusCreated, message{Action: "create"})
@@ -212,6 +213,7 @@ func (s *Service) delete(w http.ResponseWriter, r *http.Request, path string) {
 		return
 	}
 
+	// The path names either a whole token, or one registration below it.
 	token := path
 	id := ""
 	if _, isToken := view.Token(path, s.Now().Unix()); !isToken {

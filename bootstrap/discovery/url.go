@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// askTimeout bounds a request that waits for nobody.
+	// askTimeout bounds every request except the long poll of Wait.
 	askTimeout = 10 * time.Second
 	maxAnswer  = 1 << 20
 	maxHops    = 5
@@ -45,8 +45,8 @@ var (
 // URLOptions are the settings of a URL.
 type URLOptions struct {
 	Address string // --discovery
-	Proxy   string // --discovery-proxy, or empty; variables like http_proxy do not count
-	// Dial connects to the registry or the proxy; nil means the system's way.
+	Proxy   string // --discovery-proxy, or empty; variables such as http_proxy are ignored
+	// Dial connects to the registry or the proxy; nil uses the default dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
@@ -159,10 +159,13 @@ func (u *URL) members(ctx context.Context) ([]registration, error) {
 	if m.Node == nil || !m.Node.Dir {
 		return nil, u.bad("the response is not a directory of members")
 	}
+
+	// Keys that start with an underscore, such as _config, are not members.
 	nodes := slices.DeleteFunc(m.Node.Nodes, func(n *node) bool {
 		return n == nil || strings.HasPrefix(base(n.Key), "_")
 	})
 	slices.SortStableFunc(nodes, func(a, b *node) int { return cmp.Compare(a.Created, b.Created) })
+
 	list := make([]registration, 0, len(nodes))
 	for _, n := range nodes {
 		list = append(list, registration{id: base(n.Key), value: n.Value})
@@ -191,9 +194,8 @@ func (u *URL) within(ctx context.Context, method, path string, query, form url.V
 	return err
 }
 
-// request sends a request for the key path below the token, and reads the answer. A
-// refusal is a *keyError. An answer that no registry gives counts as ErrRefused,
-// trouble of the server or of the network does not.
+// request sends a request for the key path below the token, and decodes the response. An error of the v2 API is a
+// *keyError. A response that cannot be from a registry is ErrRefused; server and network errors are retryable.
 func (u *URL) request(ctx context.Context, method, path string, query, form url.Values, result *message) error {
 	address := u.base.String() + path
 	if len(query) > 0 {
@@ -209,7 +211,7 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 
 	resp, err := u.client.Do(req)
 	if err != nil {
-		if inner, ok := errors.AsType[*url.Error](err); ok { // would say the URL once more
+		if inner, ok := errors.AsType[*url.Error](err); ok { // unwrap it, so that the message does not repeat the URL
 			err = inner.Err
 		}
 		return err
@@ -241,7 +243,7 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 	}
 
 	if len(body) == 0 {
-		return errors.New("the response is empty") // the end of a wait
+		return errors.New("the response is empty") // a long poll timed out
 	}
 	if json.Unmarshal(body, result) != nil {
 		return u.bad("the response is not valid JSON")

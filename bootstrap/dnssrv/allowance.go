@@ -31,16 +31,16 @@ func newAllowance() *allowance {
 	return &allowance{seed: maphash.MakeSeed(), now: time.Now}
 }
 
-// allowedSize counts a question, and returns how many bytes its answer may have.
+// allowedSize counts a query against its source network, and returns the maximum size of the response.
 func (a *allowance) allowedSize(from netip.Addr, querySize int) int {
 	from = from.Unmap().WithZone("")
 	if from.IsLoopback() {
-		return udpSize // nobody is flooded from within
+		return udpSize // a response to loopback cannot flood another host
 	}
 
 	bits := 24
 	if from.Is6() {
-		bits = 56 // what a provider gives to one customer
+		bits = 56 // the prefix that an ISP typically assigns to one customer
 	}
 	network, err := from.Prefix(bits)
 	if err != nil {

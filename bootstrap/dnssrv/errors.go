@@ -18,7 +18,7 @@ var (
 // LookupError is a lookup that gave no records. It unwraps to ErrNotFound or
 // ErrUnavailable.
 type LookupError struct {
-	Name   string // what was asked for, without the trailing dot
+	Name   string // the queried name, without the trailing dot
 	Reason string // a clause naming the server and its answer
 	Err    error
 
@@ -31,7 +31,7 @@ func (e *LookupError) Error() string {
 
 func (e *LookupError) Unwrap() error { return e.Err }
 
-// reason gives the part of a lookup's error behind the name.
+// reason returns the text of a lookup error without its "lookup NAME" prefix.
 func reason(err error) string {
 	if lookup, ok := errors.AsType[*LookupError](err); ok {
 		return lookup.Reason
@@ -41,8 +41,7 @@ func reason(err error) string {
 
 const timedOut = "timed out"
 
-// brief cuts a network error down to what happened: addresses and operation
-// are named by the text around it.
+// brief returns the cause of a network error without the operation and addresses, which the caller's message has.
 func brief(err error) string {
 	var timeout net.Error
 	switch {

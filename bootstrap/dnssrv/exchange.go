@@ -14,8 +14,7 @@ import (
 )
 
 const (
-	// udpSize is the largest UDP answer asked for: what passes every path
-	// unfragmented (DNS flag day 2020).
+	// udpSize is the advertised EDNS0 buffer size. It avoids IP fragmentation (DNS flag day 2020).
 	udpSize = 1232
 	// maxGarbage bounds the unusable packets read while waiting for one
 	// server's answer; a server that sends more is given up.
@@ -24,9 +23,8 @@ const (
 
 var errGarbage = errors.New("sent a malformed response")
 
-// exchange asks one server one question: over UDP, over TCP when the answer
-// was cut off or the policy says so, and without EDNS0 when the server does not know
-// that.
+// exchange sends one query to one server. It uses UDP, or TCP if the response is truncated or the policy requires
+// it. It retries without EDNS0 if the server does not support that.
 func exchange(ctx context.Context, server, name string, qtype uint16, p policy) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
@@ -55,9 +53,8 @@ func exchange(ctx context.Context, server, name string, qtype uint16, p policy) 
 	return reply, err
 }
 
-// roundTrip sends query and returns the first packet that answers it. Each
-// query has a socket, hence a port, and an id of its own, all random: that is
-// what an outsider would have to guess.
+// roundTrip sends query and returns the first matching response. Each query has its own random source port and
+// ID, which makes responses hard to spoof.
 func roundTrip(ctx context.Context, network, server string, query *dns.Msg) (*dns.Msg, error) {
 	var dialer net.Dialer
 	raw, err := dialer.DialContext(ctx, network, server)
@@ -70,6 +67,7 @@ func roundTrip(ctx context.Context, network, server string, query *dns.Msg) (*dn
 	if deadline, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(deadline)
 	}
+	// A deadline in the past interrupts a blocked read when ctx is canceled.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 
@@ -92,15 +90,14 @@ func roundTrip(ctx context.Context, network, server string, query *dns.Msg) (*dn
 			return reply, nil
 		}
 		if network != "udp" {
-			break // a stream has no strangers' packets to wait out
+			break // unlike UDP, a TCP connection receives no stray packets to skip
 		}
 	}
 	return nil, errGarbage
 }
 
-// answers reports whether reply belongs to query: same id, and the same single
-// question. A server that could not or would not read the question may leave it out;
-// such a reply settles nothing, so that one that is forged does little.
+// answers reports whether reply matches query: the same ID, and the same single question. An error response may
+// omit the question. It is never taken as final, so spoofing one achieves little.
 func answers(reply, query *dns.Msg) bool {
 	if !reply.Response || reply.Id != query.Id || reply.Opcode != query.Opcode {
 		return false

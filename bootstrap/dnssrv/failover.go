@@ -23,8 +23,8 @@ const (
 // silentServers remembers which servers have timed out, and not responded since.
 type silentServers struct {
 	mu     sync.Mutex
-	probed map[string]time.Time
-	heard  map[string]lastResponse
+	probed map[string]time.Time    // the silent servers, with the time of their last probe
+	heard  map[string]lastResponse // by server
 }
 
 type lastResponse struct {
@@ -124,7 +124,7 @@ type outcome struct {
 // ask queries one server, and records whether it is silent.
 func (p policy) ask(ctx context.Context, server, name string, qtype uint16) outcome {
 	if len(p.servers) > 1 {
-		// Silence shows only after the timeout, when another server has long answered.
+		// Let the query outlive the caller: a silent server is detected only at the timeout, after another has responded.
 		ctx = context.WithoutCancel(ctx)
 	}
 
@@ -146,7 +146,7 @@ func (p policy) ask(ctx context.Context, server, name string, qtype uint16) outc
 	return outcome{server: server, reply: reply}
 }
 
-// patience is how long a denial waits for earlier servers. It leaves the caller half of its time.
+// patience returns how long a negative response waits for earlier servers: at most half of the caller's remaining time.
 func (p policy) patience(ctx context.Context) time.Duration {
 	deadline, ok := dnswait.Deadline(ctx)
 	if !ok {
@@ -201,7 +201,7 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 				askNext()
 			case denies(result.reply, name, qtype):
 				denial = result
-				pending = pending[:i]
+				pending = pending[:i] // only the servers before this one can still override it
 				remaining = nil
 				denialTimeout = time.After(time.Until(denialDeadline))
 				otherQueryDone = p.found

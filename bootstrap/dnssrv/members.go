@@ -34,7 +34,7 @@ var (
 // name MEMBER.domain.
 //
 // Either all members have a peer record, or none has: a host that found only some of them would
-// form a smaller cluster. If there are none, lack says why.
+// form a smaller cluster. If there are none, reason says why.
 func Layout(domain string, members []Member, find HostLookup) (records []Record, reason string) {
 	l := layout{domain: bare(domain), find: find, addrs: make(map[string][]netip.Addr)}
 	labels := labelsOf(members)
@@ -50,7 +50,7 @@ func Layout(domain string, members []Member, find HostLookup) (records []Record,
 		hasRemoteURL := slices.ContainsFunc(urlsOf(slices.Concat(m.PeerURLs, m.ClientURLs), ""), func(u *url.URL) bool { return !l.isLocal(u) })
 		for _, u := range urlsOf(m.ClientURLs, "") {
 			if hasRemoteURL && l.isLocal(u) {
-				continue // for programs on its own host
+				continue // a loopback URL is useless to other hosts
 			}
 			l.add(m, labels[i], u, clientServices)
 		}
@@ -99,6 +99,7 @@ type layout struct {
 	addrs   map[string][]netip.Addr // of the names that MEMBER.domain stands for
 }
 
+// add publishes the SRV record for a URL, and the addresses of its target if that is in the zone.
 func (l *layout) add(m Member, label string, u *url.URL, services map[string]string) {
 	port, _ := strconv.ParseUint(u.Port(), 10, 16)
 	host := bare(u.Hostname())
@@ -167,7 +168,7 @@ func urlsOf(texts []string, scheme string) []*url.URL {
 	return urls
 }
 
-// commonScheme is the one that every member has a peer URL of.
+// commonScheme returns a scheme for which every member has a peer URL, preferably https, or why there is none.
 func commonScheme(members []Member) (scheme, reason string) {
 	for _, scheme := range []string{"https", "http"} {
 		if !slices.ContainsFunc(members, func(m Member) bool { return len(urlsOf(m.PeerURLs, scheme)) == 0 }) {
@@ -197,6 +198,7 @@ func labelsOf(members []Member) []string {
 
 // labelOf makes a label from a member's name. It adds the id if the name is not unique.
 func labelOf(m Member, withID bool) string {
+	// A DNS label has at most 63 bytes, including both possible suffixes.
 	const longest = 63 - len("-0123456789abcdef") - len(clientHost)
 	id := fmt.Sprintf("%x", m.ID)
 	label := strings.Map(func(r rune) rune {

@@ -54,7 +54,7 @@ func readConf(r io.Reader, hostname string, getenv func(string) string) (*resolv
 			words = words[:i]
 		}
 		if len(words) < 2 {
-			continue // nothing, or a keyword that says nothing
+			continue // a blank line, or a keyword without a value
 		}
 
 		switch words[0] {
@@ -94,7 +94,7 @@ func (c *resolvConf) searchFor(domains []string) {
 	}
 }
 
-// set takes options; numbers outside of libc's bounds are brought into them.
+// set applies the words of an "options" line. It clamps numbers to libc's limits.
 func (c *resolvConf) set(options []string) {
 	for _, o := range options {
 		name, value, _ := strings.Cut(o, ":")
@@ -104,7 +104,7 @@ func (c *resolvConf) set(options []string) {
 			c.rotate = true
 		case name == "use-vc":
 			c.tcp = true
-		case err != nil:
+		case err != nil: // the remaining options require a number
 		case name == "ndots":
 			c.ndots = min(max(n, 0), 15)
 		case name == "timeout":

@@ -39,7 +39,7 @@ type Resolver struct {
 	server string // explicit server, host:port; empty for the system's
 	conf   *watchedFile[*resolvConf]
 	hosts  *watchedFile[hostsFile]
-	turn   atomic.Uint32 // of the servers, with the option rotate
+	turn   atomic.Uint32 // selects the first server, with the option rotate
 	silent *silentServers
 }
 
@@ -130,7 +130,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 		return p, nil
 	}
 
-	// The server's own name can only be known to the system.
+	// The explicit server is a host name, which the system's DNS servers must resolve.
 	addrs, err := (&Resolver{conf: r.conf, hosts: r.hosts, silent: r.silent}).LookupHost(ctx, host)
 	if err != nil {
 		return policy{}, &LookupError{Name: host, Err: ErrUnavailable,
@@ -144,8 +144,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 	return p, nil
 }
 
-// query puts one question to the servers, in as many rounds as
-// the policy says, until one settles it.
+// query tries all servers, for up to p.attempts rounds. It returns the first usable response, and its server.
 func (p policy) query(ctx context.Context, name string, qtype uint16) (*dns.Msg, string, error) {
 	failed := make(map[string]outcome, len(p.servers)) // the last failure of each server
 	for range p.attempts {
@@ -203,7 +202,7 @@ func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.R
 			return nil, notFound(name, target, qtype, reply.Rcode, server+p.silent.remark(p.servers))
 		}
 
-		// An alias whose end the server did not include: ask for that.
+		// The response ends at a CNAME without the target's records, so query the target.
 		owner = target
 		hops += aliases
 	}

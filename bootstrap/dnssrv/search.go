@@ -35,10 +35,10 @@ func (r *Resolver) search(ctx context.Context, domain string, try func(full stri
 			return err
 		case ctx.Err() != nil && lookupErr == nil:
 			return err
-		case lookupErr != nil, singleLabel && full == original:
+		case lookupErr != nil, singleLabel && full == original: // keep the earlier error, which is more informative
 		case undecided(err):
 			lookupErr = err
-		case notFoundErr == nil, full == original:
+		case notFoundErr == nil, full == original: // prefer the error for the domain as it was specified
 			notFoundErr = err
 		}
 	}

@@ -114,7 +114,7 @@ func (s *Server) Start(addr string) error {
 			s.log.Warn().Err(err).Msg("DNS server stopped serving TCP")
 		}
 	})
-	<-started // Shutdown before that would be refused
+	<-started // Shutdown fails if the server has not started
 	return nil
 }
 
@@ -139,6 +139,7 @@ func bind(requested netip.AddrPort) (net.Listener, *net.UDPConn, error) {
 		}
 
 		_ = listener.Close()
+		// A retry can help only if the kernel chooses the port.
 		if requested.Port() != 0 {
 			break
 		}
@@ -182,22 +183,21 @@ func (s *Server) serveUDP(conn *net.UDPConn) {
 			return
 		}
 		if err != nil {
-			failures++ // an earlier reply's ICMP error, for one
+			failures++ // such as an ICMP error for an earlier response
 			continue
 		}
 
 		failures = 0
 		from := client.RemoteAddr().(*net.UDPAddr).AddrPort().Addr()
 		if packet := s.answer(buf[:n], limiter.allowedSize(from, n)); packet != nil {
-			_, _ = dns.WriteToSessionUDP(conn, packet, client) // the asker repeats
+			_, _ = dns.WriteToSessionUDP(conn, packet, client) // if this fails, the client retries
 		}
 	}
 
 	s.log.Warn().Msg("DNS server stopped serving UDP after repeated socket errors")
 }
 
-// answer gives the packet of at most that size that answers packet over UDP, or nil
-// for none.
+// answer returns the UDP response to packet, of at most size bytes, or nil to send nothing.
 func (s *Server) answer(packet []byte, size int) []byte {
 	query := new(dns.Msg)
 	if err := query.Unpack(packet); err != nil {
@@ -222,5 +222,5 @@ func (s *Server) serveTCP(w dns.ResponseWriter, query *dns.Msg) {
 		return
 	}
 	fit(reply, dns.MaxMsgSize)
-	_ = w.WriteMsg(reply) // the asker sees the connection end
+	_ = w.WriteMsg(reply) // if this fails, the client sees the connection close
 }

@@ -117,6 +117,7 @@ func (r *Resolver) lookupAt(ctx context.Context, servers []string, host string) 
 	}
 
 	for range servers {
+		// allLoopback is also true for no addresses, so this skips failed lookups.
 		if addrs := <-answers; !allLoopback(addrs) {
 			return addrs
 		}
@@ -152,7 +153,7 @@ func (r *Resolver) lookupAdditional(ctx context.Context, service, host string) [
 
 // hostsLine says where the hosts file lists a name.
 func (r *Resolver) hostsLine(host string) string {
-	content, _ := os.ReadFile(r.hosts.path) // then the path has to do
+	content, _ := os.ReadFile(r.hosts.path) // after an error, only the path is reported
 	for i, line := range strings.Split(string(content), "\n") {
 		if names, _ := parseHosts(strings.NewReader(line)); len(names[host]) > 0 {
 			return fmt.Sprintf("line %d of %s", i+1, r.hosts.path)

@@ -42,12 +42,12 @@ type Source struct {
 
 var _ bootstrap.Source = (*Source)(nil)
 
-// entry is one SRV record on its way to being a member.
+// entry is an SRV record, with the result of resolving its target.
 type entry struct {
 	host  string
 	port  uint16
 	addrs []netip.Addr // empty while the host does not resolve
-	fault error        // then why
+	fault error        // why the host does not resolve
 }
 
 // place is host:port, as the operator reads it.
@@ -61,6 +61,7 @@ func (s *Source) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Ans
 	if err := checkDomain(s.Domain, s.Name); err != nil {
 		return bootstrap.Answer{}, bootstrap.Refusef("%w", err)
 	}
+
 	completed := *s
 	var records []SRV
 	err := s.Resolver.search(ctx, s.Domain, func(full string) (err error) {
@@ -109,14 +110,13 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 	return answer, nil
 }
 
-// service is the owner name of the records that count.
+// service returns the SRV name that lists the peers.
 func (s *Source) service() string {
 	return serviceName(serviceFor("etcd-server", s.Secure, s.Name), s.Domain)
 }
 
-// records looks up the members' records. When there are none it looks whether
-// the zone has the other kind, which no waiting turns into the right one. given is the domain
-// as the flag has it.
+// records looks up the members' SRV records. If the zone has only the other kind (TLS or plaintext), the error is
+// permanent. flagValue is the domain as specified in --discovery-srv.
 func (s *Source) records(ctx context.Context, flagValue string) ([]SRV, error) {
 	records, err := s.Resolver.LookupSRV(ctx, serviceFor("etcd-server", s.Secure, s.Name), s.Domain)
 	if err == nil {
@@ -237,6 +237,7 @@ func (s *Source) clientURLs(ctx context.Context, peers []entry, selfIndex int) (
 	if err != nil && !isAbsent(err) {
 		return nil, fmt.Errorf("client port of %s: SRV %w", host, err)
 	}
+
 	var urls []string
 	for _, record := range records {
 		if record.Target == host && record.Port != 0 {

@@ -92,7 +92,8 @@ func (r *Resolver) lookupPTR(ctx context.Context, addr string) ([]string, error)
 
 type lookupFunc[T any] func(ctx context.Context, name string) ([]T, error)
 
-// withHeadStart returns the first result of two lookups, or the error of own if both fail.
+// withHeadStart starts the system lookup, and the fallback if that fails or takes longer than serverStagger. It
+// returns the first success, or the fallback's error if both fail.
 func withHeadStart[T any](ctx context.Context, name string, system, fallback lookupFunc[T]) ([]T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -102,7 +103,7 @@ func withHeadStart[T any](ctx context.Context, name string, system, fallback loo
 	go func() {
 		defer close(done)
 
-		fromSystem, _ = system(ctx, name) // the error of own says more
+		fromSystem, _ = system(ctx, name) // the fallback's error is more informative
 		if len(fromSystem) > 0 {
 			cancel()
 		}

@@ -76,7 +76,7 @@ func newZone(origin string, serial uint32, ns netip.Addr, records []Record) (*zo
 	return z, nil
 }
 
-// publish adds what one Record stands for.
+// publish adds the DNS records for one Record.
 func (z *zone) publish(record Record) error {
 	host, err := hostName(record.Host)
 	if err != nil {
@@ -116,7 +116,7 @@ func addressRR(name string, addr netip.Addr) dns.RR {
 	return &dns.AAAA{Hdr: header(name, dns.TypeAAAA), AAAA: addr.AsSlice()}
 }
 
-// add puts in a record once, and the names above it.
+// add adds a record, unless it is a duplicate, and creates its parent names.
 func (z *zone) add(rr dns.RR) {
 	name := strings.ToLower(rr.Header().Name)
 	z.touch(name)
@@ -147,7 +147,7 @@ func (z *zone) find(name string, rrtype uint16) (found []dns.RR, exists bool) {
 	return found, exists
 }
 
-// mayHave reports whether something that is not known here may be at a name.
+// mayHave reports whether name or one of its parents is marked Unknown, and so may have records that the zone lacks.
 func (z *zone) mayHave(name string) bool {
 	for name = strings.ToLower(name); len(z.unknown) > 0 && dns.IsSubDomain(z.origin, name); _, name, _ = strings.Cut(name, ".") {
 		if z.unknown[name] {

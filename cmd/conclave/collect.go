@@ -24,7 +24,7 @@ import (
 // or the cost of a write would grow with the number of keys.
 const (
 	minGrowth  = 64 << 20
-	maxGrowth  = 224 << 20 // while leastShare of the live heap is less
+	maxGrowth  = 224 << 20 // applies until 1/leastShare of the live heap is larger
 	leastShare = 6         // a sixth
 )
 
@@ -90,10 +90,12 @@ func paceCollector(ctx context.Context, memory *budget.Budget) {
 		runtime.GC() // the live heap is unknown before the first collection
 		defer debug.SetGCPercent(100)
 	}
+
 	collected := make(chan struct{}, 1)
 	announceCollections(ctx, collected)
 	idle := time.NewTimer(settleTime)
 	defer idle.Stop()
+
 	for {
 		select {
 		case <-collected:
@@ -107,6 +109,7 @@ func paceCollector(ctx context.Context, memory *budget.Budget) {
 		case <-ctx.Done():
 			return
 		}
+
 		heap, total := aliveBytes()
 		if managesGOGC {
 			percent = setGrowth(percent, growthPercent(heap))

@@ -68,7 +68,7 @@ func serve(cfg daemon.Config, warnings []string) error {
 		return err
 	}
 	if caught != nil {
-		_ = out.Close() // nothing is left to tell it to
+		_ = out.Close() // there is no log left to report an error to
 		dieBy(caught)
 	}
 	return nil
@@ -83,8 +83,9 @@ func logStart(log zerolog.Logger, cfg daemon.Config, format logging.Format) {
 	}
 	first := fields.Str("data-dir", full.DataDir).Logger()
 	first.Info().Msg("starting conclave")
+
 	level := zerolog.InfoLevel
-	if format == logging.Text { // its reader has just typed them
+	if format == logging.Text { // the reader of a text log has usually just typed the arguments
 		level = zerolog.DebugLevel
 	}
 	log.WithLevel(level).Strs("args", redacted(os.Args)).Msg("Running: ")
@@ -138,7 +139,7 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 			case caught = <-signals:
 				log.Info().Stringer("signal", caught).Msg("received signal; shutting down")
 				signal.Stop(signals)
-				_ = commands.NotifySystemd("STOPPING=1") // it has asked for the stop, or sees the end
+				_ = commands.NotifySystemd("STOPPING=1") // best effort: systemd notices the exit anyway
 				cancel()
 				return
 			case <-started:
@@ -155,7 +156,7 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 	wg.Go(func() { paceCollector(ctx, d.Memory()) })
 	wg.Go(func() { followLimit(ctx, d.Memory(), os.DirFS("/"), log) })
 
-	// Not waited for: it hangs where the member does, which is then to be killed.
+	// This goroutine is not awaited, because it blocks if the member hangs. systemd's watchdog then kills the process.
 	watchdogCtx, stopWatchdog := context.WithCancel(context.Background())
 	defer stopWatchdog()
 	go answerWatchdog(watchdogCtx, d.Alive)
@@ -175,7 +176,7 @@ func dieBy(sig os.Signal) {
 	}
 	signal.Reset(number)
 	if err := syscall.Kill(os.Getpid(), number); err == nil {
-		select {} // the signal arrives at any moment
+		select {} // block until the signal terminates the process
 	}
 }
 

@@ -53,8 +53,8 @@ func ownFirst(program, conclaveLines, etcdLines string) string {
 // pseudoVersion is the version that the go command gives to a commit without a tag.
 var pseudoVersion = regexp.MustCompile(`^v.*[-.]\d{14}-([0-9a-f]{9})[0-9a-f]{3}$`)
 
-// revision is the commit the program was built from, as far as the build knew it: go install
-// with a tag knows the tag only.
+// revision returns the first nine digits of the commit that the binary was built from. After "go install" of a
+// tag, only the module version is known.
 func revision() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

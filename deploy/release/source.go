@@ -19,7 +19,7 @@ type source struct {
 	root    string
 	version string    // without v
 	etcd    string    // the version of etcd that the program reports
-	time    time.Time // of the commit: of all files in all archives
+	time    time.Time // the commit time, used for every file in the archives
 }
 
 func readSource(root string) (source, error) {
@@ -63,7 +63,7 @@ type binary struct {
 	notices  string // file with the licences of what is in it
 }
 
-// compile writes the program to b.path. Nothing of this machine gets into it.
+// compile builds the binary at b.path, without this machine's paths, GOFLAGS or workspace.
 func compile(src source, b binary) error {
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=auto", "-ldflags=-s -w", "-o", b.path, "./cmd/conclave")
 	cmd.Dir = src.root

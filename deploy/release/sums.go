@@ -67,7 +67,7 @@ func writeSums(out string, key *ecdsa.PrivateKey) error {
 	}
 
 	digest := sha256.Sum256([]byte(sums.String()))
-	// Without a source of chance the signature is the same each time (RFC 6979).
+	// With a nil random source, the signature is deterministic (RFC 6979).
 	sig, err := key.Sign(nil, digest[:], crypto.SHA256)
 	if err != nil {
 		return err

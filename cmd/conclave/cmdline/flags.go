@@ -102,6 +102,7 @@ func (l *Line) Candidates() []cli.Flag {
 		out = append(out, w.Flags...)
 	}
 	out = append(out, l.App.Flags...)
+
 	var collect func([]*cli.Command)
 	collect = func(cmds []*cli.Command) {
 		for _, c := range cmds {
@@ -113,7 +114,7 @@ func (l *Line) Candidates() []cli.Flag {
 	return out
 }
 
-// runningWords are the commands that run another, with the arguments before it.
+// runningWords maps the commands that run a child process to the arguments that precede it.
 var runningWords = map[string]string{"lock": "NAME", "register": "KEY VALUE", WatchWord: "KEY"}
 
 func (l *Line) unknownFlag(spelled, name string) error {

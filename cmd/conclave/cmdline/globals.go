@@ -65,7 +65,7 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 
 			parsable, parseErr := canonical(c.App, f, value)
 			if alreadySet && parseErr == nil && asGiven(root.Value(name)) == parsable {
-				continue // it may also be from here, by an earlier call
+				continue // no conflict; an earlier call may have set the flag from this variable
 			}
 			if alreadySet {
 				fmt.Fprintf(c.App.ErrWriter, "Warning: %s is set, but --%s on the command line takes precedence\n", key, name)
@@ -75,7 +75,7 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 			if parseErr != nil {
 				return exit.Failf(exit.BadArgs, "invalid value %q for %s: %w", value, key, parseErr)
 			}
-			if d, _ := time.ParseDuration(parsable); key == "ETCDCTL_COMMAND_TIMEOUT" && d <= 0 { // "etcdctl get" works with it
+			if d, _ := time.ParseDuration(parsable); key == "ETCDCTL_COMMAND_TIMEOUT" && d <= 0 { // not an error, because "etcdctl get" accepts such a value
 				fmt.Fprintf(c.App.ErrWriter, "Warning: ignoring %s: it must be positive\n", key)
 				continue
 			}
@@ -102,7 +102,7 @@ func Source(c *cli.Context, flag string) string {
 	return variable
 }
 
-// asGiven is a flag's value as a variable would have it.
+// asGiven formats a flag's value in the syntax of its environment variable.
 func asGiven(value any) string {
 	if list, ok := value.(cli.StringSlice); ok {
 		return strings.Join(list.Value(), ",")
@@ -119,6 +119,7 @@ func UnknownVariables(c *cli.Context) (out []string) {
 			known = append(known, globals.Variable(prefix, f.Names()[0]))
 		}
 	}
+
 	for _, kv := range os.Environ() {
 		key, _, _ := strings.Cut(kv, "=")
 		if !slices.ContainsFunc(globals.Prefixes, func(p string) bool { return strings.HasPrefix(key, p) }) {

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
-// Line is a command line in order. Flags may stand anywhere, as in etcdctl. urfave/cli alone
+// Line is a parsed command line. Flags may appear anywhere, as in etcdctl. urfave/cli alone
 // stops looking for flags at the first other word, and would read `get foo --prefix` as the
 // range [foo, --prefix).
 type Line struct {
@@ -20,7 +20,7 @@ type Line struct {
 	Words []*cli.Command   // the command, from the root's child down
 	Flags []settings.Given // in the order given
 	Rest  []string         // positional arguments
-	early int              // so many Flags stand before the first word
+	early int              // number of Flags before the first command word
 	// former is the word of etcd's earlier tools that stood for the command.
 	former string
 	// Awaits is the flag at the end of the line that still needs a value.
@@ -85,6 +85,7 @@ func Begin(app *cli.App, args []string) (Line, error) {
 		case line.Leaf():
 			line.Rest = append(line.Rest, arg)
 		default:
+			// Replace a legacy command with its current equivalent, and parse from there.
 			if expansion := typed.SameWords[arg]; expansion != nil && len(line.Words) == 0 && app.Command(expansion[0]) != nil {
 				args = slices.Concat(expansion, args[i+1:])
 				i = -1
@@ -213,6 +214,7 @@ func (l *Line) takeWord(word string) error {
 		names = append(names, c.Name)
 	}
 
+	// Accept an unambiguous prefix of a command.
 	if len(byPrefix) == 1 && word != "" {
 		l.add(byPrefix[0])
 		return nil
@@ -320,7 +322,7 @@ func (l *Line) checkPasted(arg string) error {
 	return nil
 }
 
-// completion is written out, so that comp stays short for compaction.
+// completion cannot be abbreviated, so that "comp" remains an unambiguous prefix of "compaction".
 const completion = "completion"
 
 // WatchWord is the only command in which "--" ends the arguments as well as the flags. A

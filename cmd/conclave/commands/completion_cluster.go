@@ -46,7 +46,7 @@ func queryCluster(ctx context.Context, typed typedLine, query lookup) []candidat
 
 	go func() {
 		defer close(results)
-		_ = app.RunContext(ctx, line.Argv()) // without an answer there are no candidates
+		_ = app.RunContext(ctx, line.Argv()) // after an error there are no candidates
 	}()
 	select {
 	case found := <-results:
@@ -130,7 +130,7 @@ const (
 // keys of each level and skips the others. If there are too many, it still finds their common
 // prefix, which the shell then completes.
 func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candidate, error) {
-	from, end := max(typed, "\x00"), clientv3.GetPrefixRangeEnd(typed)
+	from, end := max(typed, "\x00"), clientv3.GetPrefixRangeEnd(typed) // the start key must not be empty
 	var out []candidate
 	for {
 		resp, err := cl.Get(ctx, from, clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(keysAtOnce), clientv3.WithSerializable())
@@ -138,6 +138,7 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 			return nil, err
 		}
 
+		// Collapse all keys below one directory into a single candidate.
 		dir := ""
 		for _, kv := range resp.Kvs {
 			key := string(kv.Key)
@@ -155,10 +156,12 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 			return out, nil
 		}
 
+		// Continue after the last key, or after its whole directory.
 		next := string(resp.Kvs[len(resp.Kvs)-1].Key) + "\x00"
 		if dir != "" {
 			next = clientv3.GetPrefixRangeEnd(dir)
 		}
+		// There are enough candidates: only keys outside their common prefix can still change the completion.
 		if len(out) >= enoughKeys {
 			common := samePrefix(out[0].text, out[len(out)-1].text)
 			if common == typed {

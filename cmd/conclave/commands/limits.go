@@ -72,6 +72,7 @@ func runLimitsSet(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	limit := &conclavepb.Limit{Subject: subject, Reads: c.Uint64("reads"), Writes: c.Uint64("writes"), ReportOnly: c.Bool("report-only")}
 	if text := c.String("bytes"); text != "" {
 		if limit.Bytes, err = wanted.ParseBytes(text); err != nil {
@@ -81,6 +82,7 @@ func runLimitsSet(c *cli.Context) error {
 	if limit.Reads == 0 && limit.Writes == 0 && limit.Bytes == 0 {
 		return exit.Failf(exit.BadArgs, "limits set requires --reads, --writes or --bytes greater than 0; to remove a limit, use conclave limits remove")
 	}
+
 	return changeLimit(c, func(ctx context.Context, shares conclavepb.SharesClient) (any, string, error) {
 		_, err := shares.SetLimit(ctx, limit, client.WaitForReady)
 		return printing.Regular(listed(&conclavepb.LimitState{Limit: limit})), "Limit set: " + wanted.LimitText(limit) + "\n", err

@@ -79,6 +79,7 @@ func underLock(s *session.Session, lease *keepalive.Lease, signals <-chan os.Sig
 		return errors.New("lock lost on init")
 	}
 
+	// Without a command, hold the lock until a signal arrives.
 	if c.NArg() == 1 {
 		if err := s.Print.Get(resp); err != nil {
 			return err

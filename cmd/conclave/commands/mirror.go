@@ -83,7 +83,7 @@ func runMakeMirror(c *cli.Context) error {
 		return err
 	}
 	if c.IsSet("at") {
-		o.Revision++
+		o.Revision++ // start with the first change after that time
 	}
 
 	return untilStopped(c, func(ctx context.Context) error { return mirror.Run(ctx, o) })

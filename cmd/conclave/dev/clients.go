@@ -20,7 +20,7 @@ import (
 
 const (
 	devHealthPoll = 100 * time.Millisecond
-	devHealthTry  = 2 * time.Second // for one question to one member
+	devHealthTry  = 2 * time.Second // timeout of one request to one member
 	devStatusTry  = time.Second
 )
 
@@ -64,8 +64,8 @@ func (d *dev) awaitAuthority(ctx context.Context) (*certificate.Authority, error
 	}
 }
 
-// pause waits a moment. When waiting does not help any more, it returns an error with the
-// members that are not ready. answers are the last answers of the members that were asked.
+// pause waits for one poll interval. It fails if a member has failed or ctx is done; after a timeout it prints each
+// member's status. readErrs has each member's last read error, and is nil before the first read.
 func (d *dev) pause(ctx context.Context, readErrs []error) error {
 	select {
 	case <-time.After(devHealthPoll):
@@ -131,7 +131,7 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 	if err != nil {
 		return none, err
 	}
-	for _, m := range d.state.Members { // for cert list: any member can tell the cluster, and all is well without
+	for _, m := range d.state.Members { // best effort, for "cert list": one member is enough to record it in the cluster
 		if pki.Note(d.dir.dataPath(m.Name), certificate.ProfileClient, cert) == nil {
 			break
 		}
@@ -154,14 +154,13 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 	return tls.X509KeyPair(certPEM, keyPEM)
 }
 
-// awaitAnswers asks all members again and again until each has answered a
-// linearizable read.
+// awaitAnswers polls all members until each serves a linearizable read.
 func (d *dev) awaitAnswers(ctx context.Context) error {
 	var readErrs []error
 	for {
 		latest := d.readAll(ctx)
 		if ctx.Err() == nil || readErrs == nil {
-			readErrs = latest // cut short they would say no more than that
+			readErrs = latest // otherwise keep the earlier errors, which say more than a timeout
 		}
 		if !slices.ContainsFunc(readErrs, func(err error) bool { return err != nil }) {
 			return nil
@@ -219,7 +218,7 @@ func leaderFrom(ctx context.Context, client *clientv3.Client, url string) (strin
 	return "", errors.New("no leader is known")
 }
 
-// stopOrder puts the leader last, so that no election is held on the way.
+// stopOrder returns the members with the leader last, which avoids elections during the shutdown.
 func (d *dev) stopOrder() []string {
 	var order []string
 	for _, m := range slices.Backward(d.state.Members) {

@@ -16,8 +16,8 @@ import (
 const (
 	// devGrace is how long a member may take to stop before it is killed.
 	devGrace = 10 * time.Second
-	// devSettled is how long a member must run for its next end not to count
-	// as one more in a row; after devMaxFailures in a row it is left stopped.
+	// devSettled is the uptime after which a member's count of consecutive failures is reset. After devMaxFailures
+	// consecutive failures, it is not restarted.
 	devSettled     = 10 * time.Second
 	devMaxFailures = 5
 	// devFirstPause is before the first restart; it doubles with each failure.
@@ -28,17 +28,16 @@ const (
 type devCluster struct {
 	out     *devOut
 	members []*devMember
-	failed  chan string   // names of members that were given up; never blocks
-	allGone chan struct{} // closed when every member was given up
-	left    sync.WaitGroup
+	failed  chan string    // names of members that were given up; never blocks
+	allGone chan struct{}  // closed when every member was given up
+	left    sync.WaitGroup // the restartOnExit goroutines
 
 	mu     sync.Mutex
 	gaveUp int // members left stopped
 	size   int // members started
 }
 
-// devMember is one member, in whichever process. A goroutine of its own
-// restarts it.
+// devMember is one member across restarts of its process. Each has a goroutine that restarts it.
 type devMember struct {
 	name    string
 	program string
@@ -47,7 +46,7 @@ type devMember struct {
 	pid     atomic.Int64    // of the latest process
 	quit    chan struct{}   // closed to stop it
 	stopped chan struct{}   // closed when it is stopped or given up
-	hurry   <-chan struct{} // set before quit is closed: do not wait
+	hurry   <-chan struct{} // when closed, kill without a grace period; set before quit is closed
 }
 
 func newDevCluster(out *devOut) *devCluster {
@@ -125,6 +124,7 @@ func (c *devCluster) restart(m *devMember, failures int) (*devProcess, error) {
 	if failures >= devMaxFailures {
 		return nil, fmt.Errorf("exited %d times in a row", failures)
 	}
+
 	pause := (&wait.Backoff{Min: devFirstPause, Max: devSettled}).Delay(failures - 1)
 	c.out.line("", "restarting in %s; log: %s", pause, m.log)
 	select {
@@ -132,6 +132,7 @@ func (c *devCluster) restart(m *devMember, failures int) (*devProcess, error) {
 	case <-m.quit:
 		return nil, nil
 	}
+
 	p, err := startDevProcess(m.program, m.args, m.log)
 	if err != nil {
 		return nil, err
@@ -145,7 +146,7 @@ func (c *devCluster) restart(m *devMember, failures int) (*devProcess, error) {
 func (c *devCluster) giveUp(m *devMember, err error) {
 	c.out.line(m.name, "not restarted: %s; see %s for the cause", err, m.log)
 	c.out.line("", "after fixing it, press Ctrl-C and run the same command to restart the cluster")
-	c.failed <- m.name // as many places as members
+	c.failed <- m.name // never blocks: the buffer has a slot for each member
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.gaveUp++; c.gaveUp == c.size {
@@ -153,8 +154,7 @@ func (c *devCluster) giveUp(m *devMember, err error) {
 	}
 }
 
-// stop ends the members in the given order, one after the other, and waits for
-// each. After hurry is closed it waits for none: it kills the rest.
+// stop stops the members one at a time, in the given order. Once hurry is closed, it kills the remaining ones.
 func (c *devCluster) stop(order []string, hurry <-chan struct{}) {
 	byName := map[string]*devMember{}
 	for _, m := range c.members {
@@ -164,7 +164,7 @@ func (c *devCluster) stop(order []string, hurry <-chan struct{}) {
 	for _, name := range order {
 		m := byName[name]
 		if m == nil {
-			continue // dev ended before it was started
+			continue // dev was stopped before it started this member
 		}
 		close(m.quit)
 		<-m.stopped
@@ -186,5 +186,5 @@ func (m *devMember) stopProcess(p *devProcess, out *devOut) {
 		out.line(m.name, "killed")
 	}
 	p.signal(syscall.SIGKILL)
-	<-p.exited // the kernel sees to it
+	<-p.exited // SIGKILL cannot be ignored
 }

@@ -44,8 +44,8 @@ func (d devDir) membershipPath(member string) string {
 	return filepath.Join(d.membershipDir(), member+".json")
 }
 
-// made lists the files and directories dev makes, the state file last: while
-// it is there, the rest is known to be dev's.
+// made lists the paths that dev creates, in order of deletion. The state file is last, because it marks the
+// directory as dev's.
 func (d devDir) made(members []devMemberState) []string {
 	var list []string
 	for _, m := range members {
@@ -69,8 +69,7 @@ func (d *dev) openDir(ctx context.Context) error {
 	if err := durable.MkdirAll(string(d.dir), 0o700); err != nil {
 		return fmt.Errorf("--dir %s: %w; specify a directory that this user can create", d.dir, err)
 	}
-	// Links are followed once, so that the program's path can be compared with
-	// what the kernel says of a process.
+	// Resolve symbolic links, so that the binary's path can be compared with the one the kernel reports for a process.
 	if real, err := filepath.EvalSymlinks(string(d.dir)); err == nil {
 		d.dir = devDir(real)
 	}
@@ -142,6 +141,7 @@ func (d *dev) removeAll(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--dir %s: %w", d.dir, err)
 	}
+	// Report what remains, except the lock file and a bin directory with only the binary.
 	for _, e := range entries {
 		if files, _ := os.ReadDir(d.dir.path(e.Name())); e.Name() != ".lock" && (d.dir.path(e.Name()) != d.dir.binPath() || len(files) > 1) {
 			d.out.line("", "not deleted, because conclave dev did not create it: %s", d.dir.path(e.Name()))
@@ -184,7 +184,7 @@ func (d *dev) choosePorts(ctx context.Context) error {
 // prepare makes the files members start from: the secret, once, and a copy of
 // this program, each time.
 func (d *dev) prepare(context.Context) error {
-	// The secret must not end up in the repository dev was tried in.
+	// Keep the secret out of Git, in case the directory is inside a repository.
 	if err := os.WriteFile(d.dir.ignorePath(), []byte("*\n"), 0o600); err != nil {
 		return fmt.Errorf("--dir %s: %w", d.dir, err)
 	}
@@ -220,8 +220,8 @@ func missing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// copyProgram copies the running program, which with `go run` vanishes when it
-// ends, to where members and pasted lines find it.
+// copyProgram copies the running binary to a stable path, for the members and the printed commands. `go run`
+// deletes the original on exit.
 func (d *dev) copyProgram() (err error) {
 	executable, err := os.Executable()
 	if err != nil {

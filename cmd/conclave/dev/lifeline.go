@@ -8,10 +8,10 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 )
 
-// lifelineEnv tells a member that it belongs to a `conclave dev`. The member notices dev's end
-// as the end of its standard input, because dev holds the other end of that pipe, and the
-// kernel closes it however dev ends. PR_SET_PDEATHSIG would need no help from the member, but
-// it exists only on Linux, and also fires when a single thread of dev ends.
+// lifelineEnv tells a member that it belongs to a `conclave dev`. The member detects that dev has exited by EOF on
+// its standard input: dev holds the write end of that pipe, and the kernel closes it even after a crash.
+// PR_SET_PDEATHSIG would need no help from the member, but it exists only on Linux, and also fires when a single
+// thread of dev exits.
 const lifelineEnv = "_CONCLAVE_DEV_LIFELINE"
 
 // HoldLifeline ends this process when the `conclave dev` that started it has ended. In any
@@ -27,10 +27,9 @@ func HoldLifeline() {
 	})
 }
 
-// awaitLifeline calls end when nothing can come through the pipe any more.
-// It discards all data.
+// awaitLifeline discards all data from the pipe, and calls onClose at EOF.
 func awaitLifeline(pipe io.Reader, onClose func()) {
-	_, _ = io.Copy(io.Discard, pipe) // an error is an end as well
+	_, _ = io.Copy(io.Discard, pipe) // treat an error like EOF
 	onClose()
 }
 

@@ -25,9 +25,9 @@ func lastMessage(path string) string {
 	}
 	defer f.Close() //nolint:errcheck // only read
 	if info, err := f.Stat(); err == nil && info.Size() > maxLogTail {
-		_, _ = f.Seek(-maxLogTail, io.SeekEnd) // from the start, then
+		_, _ = f.Seek(-maxLogTail, io.SeekEnd) // if this fails, read from the start
 	}
-	tail, _ := io.ReadAll(io.LimitReader(f, maxLogTail)) // what could be read
+	tail, _ := io.ReadAll(io.LimitReader(f, maxLogTail)) // a partial read is still useful
 	return lastMessageOf(string(tail))
 }
 
@@ -36,7 +36,7 @@ func lastMessageOf(tail string) string {
 	for line := range strings.Lines(tail) {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ") {
-			return clip(line) // what follows is a stack
+			return clip(line) // a stack trace follows
 		}
 		if line != "" {
 			last = line

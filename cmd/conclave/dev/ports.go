@@ -10,9 +10,7 @@ import (
 )
 
 const (
-	// devDNSPort is tried first for DNS, devClientPorts for the members: the
-	// ports of etcd, those of its Procfile for more than one member on a
-	// machine, and more of that kind.
+	// devDNSPort is the preferred port for DNS.
 	devDNSPort = 2353
 	// devPortTries bounds the search for each free port or pair; the next one
 	// is devPortStep further, which keeps the three kinds of port apart, and
@@ -28,6 +26,7 @@ const (
 	devPortPoll    = 50 * time.Millisecond
 )
 
+// devClientPorts are the preferred client ports of the members. The first three are those of etcd's Procfile.
 var devClientPorts = [devMaxMembers]int{2379, 22379, 32379, 12379, 14379, 24379, 26379}
 
 // devDetour is a port that dev uses because the usual one is taken.
@@ -41,8 +40,8 @@ func (d devDetour) String() string {
 	return fmt.Sprintf("%d for %s instead of %s", d.port, d.use, takenBy(d.usual))
 }
 
-// chooseDevState names n members and chooses their ports: the usual ones if they are free, or
-// else others. free reports whether a port is free; freeForDNS checks more.
+// chooseDevState names n members and chooses their ports, the usual ones if they are free. free checks every
+// port; the DNS port must also pass freeForDNS.
 func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, detours []devDetour, err error) {
 	dnsPortFree := func(port int) bool { return free(port) && freeForDNS(port) }
 	pairFree := func(port int) bool { return free(port) && free(port+1) }
@@ -50,6 +49,7 @@ func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, de
 	find := func(usual int, use string, isFree func(int) bool) (int, error) {
 		for i := range devPortTries {
 			port := usual + i*devPortStep
+			// Search downwards if searching upwards could reach the ephemeral ports.
 			if usual+devPortTries*devPortStep > devEphemeral {
 				port = usual - i*devPortStep
 			}
@@ -125,8 +125,8 @@ func (d *dev) awaitPorts(ctx context.Context) error {
 	return nil
 }
 
-// awaitStrays waits for members of an earlier run to end, as they do by
-// themselves after a dev that was killed. It returns one that does not.
+// awaitStrays waits for the members of an earlier run to exit, which they do automatically after dev is killed.
+// It returns one that is still running at the timeout, or nil.
 func (d *dev) awaitStrays(ctx context.Context) *portOwner {
 	ctx, cancel := context.WithTimeout(ctx, devPortTimeout)
 	defer cancel()

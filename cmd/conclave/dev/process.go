@@ -26,7 +26,7 @@ func startDevProcess(program string, args []string, log string) (*devProcess, er
 	}
 	defer out.Close() //nolint:errcheck // the process has its own handle
 
-	childEnd, parentEnd, err := os.Pipe() // the lifeline
+	childEnd, parentEnd, err := os.Pipe() // see lifelineEnv
 	if err != nil {
 		return nil, err
 	}
@@ -54,9 +54,9 @@ func startDevProcess(program string, args []string, log string) (*devProcess, er
 // signal sends to the whole group of the process, if it still runs.
 func (p *devProcess) signal(sig syscall.Signal) {
 	select {
-	case <-p.exited: // the id may be another's by now
+	case <-p.exited: // the PID may have been reused
 	default:
-		_ = syscall.Kill(-p.pid, sig) // gone in between, at worst
+		_ = syscall.Kill(-p.pid, sig) // the process may have exited since the check
 	}
 }
 

@@ -118,19 +118,20 @@ func RestoreDirectory(name string, defaults Defaults) (string, error) {
 // chosen exists.
 func HiddenDirectories(name, chosen string) []string { return defaultDirsOf(name).hiddenBy(chosen) }
 
-// keepDirectory finds the default data directory of a member whose name looks like a
-// number, where conclave 0.1 made it: it read the name 007 as 7. Without it the
-// member would start empty.
+// keepDirectory keeps the default data directory that conclave 0.1 created for a numeric name: it parsed the
+// name 007 as 7. Otherwise the member would start without its data.
 func (s *Settings) keepDirectory(name yaml.Node) {
 	var decoded any
 	if s.Config.DataDir != "" || s.Config.Name == "" || name.Decode(&decoded) != nil {
 		return
 	}
+
 	oldConfig := s.Config
 	oldConfig.Name = fmt.Sprint(decoded)
 	if oldConfig.Name == s.Config.Name || decoded == nil {
 		return
 	}
+
 	oldDir, newDir := oldConfig.WithDefaults().DataDir, s.Config.WithDefaults().DataDir
 	if isDir(oldDir) && !isDir(newDir) {
 		s.Config.DataDir = oldDir

@@ -19,7 +19,7 @@ func wrongKind(data []byte) error {
 	return err
 }
 
-// place says where a character is: in that line or the first one after it.
+// place returns the position of the first occurrence of odd at or after fromLine, as a prefix for a message.
 func place(text string, fromLine int, odd rune) string {
 	lines := strings.Split(text, "\n")
 	for i := max(fromLine, 1) - 1; i < len(lines); i++ {
@@ -31,7 +31,7 @@ func place(text string, fromLine int, odd rune) string {
 	return ""
 }
 
-// keyWithoutSpace is a setting whose value stands too close, or behind an equals sign.
+// keyWithoutSpace matches the mistakes "key:value" and "key=value".
 var keyWithoutSpace = regexp.MustCompile(`^[\s-]*["']?([A-Za-z0-9_-]+)["']?(:[^\s:/]|\s*=)`)
 
 // outdented finds a setting that begins before the column of the first one. YAML takes

@@ -10,17 +10,16 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
-// refusedFlag is a flag of etcd that conclave does not honour. Given with a
-// value that asks for nothing it is accepted, with a line in the log, so that
-// files which spell out etcd's defaults work; with any other value it is refused,
-// because a host that was meant to be a proxy would become a member.
+// refusedFlag is an etcd flag that conclave does not support. A value that disables the feature is accepted with
+// a warning, so that files which list etcd's defaults work. Any other value is rejected, because a host that was
+// meant to be a proxy would become a member.
 type refusedFlag struct {
 	name    string
-	accept  []string // values that ask for nothing; "" always does
-	instead string   // what to do
+	accept  []string // values that disable the feature; "" is always accepted
+	instead string   // the remedy, for the error message
 }
 
-// flag makes it one like the others.
+// flag returns a Flag whose setter rejects the unsupported values.
 func (r refusedFlag) flag() Flag {
 	return Flag{Name: r.name, meaningless: true, set: func(_ *daemon.Config, s string) error {
 		if s == "" || slices.Contains(r.accept, s) {
@@ -30,7 +29,7 @@ func (r refusedFlag) flag() Flag {
 	}}
 }
 
-// meaninglessWarning is the one line about flags that were accepted for nothing.
+// meaninglessWarning returns a single warning for all flags that were accepted but have no effect.
 func meaninglessWarning(names []string) string {
 	slices.Sort(names)
 	return "these etcd settings have no effect in conclave: --" + strings.Join(slices.Compact(names), ", --")
@@ -57,8 +56,8 @@ var refusedFlags = []refusedFlag{
 // experimentalPrefix began the names of flags that etcd 3.7 has without it.
 const experimentalPrefix = "experimental-"
 
-// experimentalFlags are those of etcd 3.4 to 3.6, without the prefix, that mean the
-// same as the flag without it. Others stand where the flags are.
+// experimentalFlags are the flags of etcd 3.4 to 3.6 whose "experimental-" form is only an alias. They are listed
+// without the prefix.
 var experimentalFlags = []string{
 	"backend-bbolt-freelist-type", "bootstrap-defrag-threshold-megabytes", "compact-hash-check-time", "compaction-batch-limit", "compaction-sleep-interval",
 	"corrupt-check-time", "distributed-tracing-address", "distributed-tracing-service-name", "distributed-tracing-instance-id",

@@ -139,7 +139,7 @@ func (s *Settings) read(flags []Given, environ []string) error {
 
 	for _, f := range flags {
 		flag, _ := Named(f.Name)
-		if earlier, ok := s.given[f.Name]; ok && earlier != f.Value && f.Name != "feature-gates" { // which accumulates
+		if earlier, ok := s.given[f.Name]; ok && earlier != f.Value && f.Name != "feature-gates" { // repeated --feature-gates accumulate
 			s.ignore(Ignoring([]string{"an earlier --" + f.Name}, "the flag is repeated, and only its last value is used"), false)
 		}
 		if err := s.set(flag, f.Value); err != nil {
@@ -242,7 +242,7 @@ func (s *Settings) readVariable(environ []string, name string) error {
 	}
 
 	if flag, isSet := s.given[name]; isSet {
-		if flag == value { // units hand the variables of their EnvironmentFile= on as flags
+		if flag == value { // systemd units often pass the variables of their EnvironmentFile= as flags too
 			return nil
 		}
 		return fmt.Errorf("conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag)): %s and --%s", key, name)
@@ -262,7 +262,7 @@ func (s *Settings) readVariable(environ []string, name string) error {
 	return nil
 }
 
-// warnUnknown notes variables that look like a server flag's but are none.
+// warnUnknown warns about variables that have a server prefix but match no flag.
 func (s *Settings) warnUnknown(environ []string) {
 	known := slices.Clone(serverExempt)
 	for _, name := range Taken() {

@@ -187,6 +187,7 @@ func propose(self Status, hosts []Status) Decision {
 		return wait("%d of %d hosts are present", len(hosts)+1, self.Size)
 	}
 
+	// Hosts that see the same candidates sort them alike, and so propose the same founders.
 	all := append([]Status{self}, hosts...)
 	slices.SortFunc(all, func(a, b Status) int {
 		return cmp.Or(slices.Compare(a.PeerURLs, b.PeerURLs), cmp.Compare(a.Instance, b.Instance))

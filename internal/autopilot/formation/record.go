@@ -41,7 +41,7 @@ const maxWithdrawn = 32
 func (r Record) Resume(instance, name string, peerURLs []string) Record {
 	r.Used = false
 	switch {
-	case r.Instance == "":
+	case r.Instance == "": // the first start: there is no ticket to withdraw
 	case r.Name == name && slices.Equal(r.PeerURLs, peerURLs):
 		return r
 	case r.Consent != nil && !r.Revocable:

@@ -70,6 +70,7 @@ func plan(current *effect.State, want *wanted.State, prune bool, planned []strin
 			masked.Users[i].Hash = "masked"
 		}
 	}
+
 	steps, err := wanted.Plan(current.Auth, &masked, prune)
 	steps = slices.DeleteFunc(steps, func(step wanted.Step) bool {
 		_, isPasswordChange := step.Request.(*pb.AuthUserChangePasswordRequest)

@@ -54,6 +54,7 @@ func subject(ctx context.Context, s *session.Session, cl *clientv3.Client, out i
 		return "", rpctypes.ErrUserNotFound
 	}
 
+	// The caller cannot list users, but the value may be its own name.
 	if caller, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady); err == nil && caller.GetUser() == flagValue {
 		return flagValue, nil
 	}
@@ -79,7 +80,7 @@ func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, o
 	if caller.GetToken() {
 		credential = "a token"
 	}
-	if login := s.Auth; user == "" && login != nil && login.Username != "" { // which counts once authentication is on
+	if login := s.Auth; user == "" && login != nil && login.Username != "" { // this user applies once authentication is enabled
 		user = login.Username
 		credential = "a password, which is not checked while authentication is disabled"
 		exists = true

@@ -103,7 +103,7 @@ func (b *roleCache) askIssuer(req *conclavepb.IssueRequest) (string, error) {
 	}
 }
 
-// lacks describes one thing that other allows and r does not. It returns "" if there is none.
+// lacks describes one permission or right that target has and r does not. It returns "" if there is none.
 func (r userRoles) lacks(target userRoles) string {
 	var ownRights []string
 	for _, role := range r {

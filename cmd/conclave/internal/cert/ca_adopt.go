@@ -126,7 +126,7 @@ func confirmAdoption(c *cli.Context, readiness *pb.AdoptionStatus) ([]byte, erro
 	return adoption.Prove(secret, readiness)
 }
 
-// backUpCAs returns the name of a new backup, or warns and returns "". why says what earlier backups lack.
+// backUpCAs returns the name of a new backup, or warns and returns "". reason says what earlier backups lack.
 func backUpCAs(ctx context.Context, s *session.Session, cl *clientv3.Client, reason string) string {
 	prefix := reason + ", and "
 	resp, err := pb.NewBackupsClient(cl.ActiveConnection()).Take(ctx, &pb.TakeBackupRequest{})

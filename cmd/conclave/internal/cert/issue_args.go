@@ -47,6 +47,7 @@ func offlineMemberID(dataDir, nameOrID string) (uint64, error) {
 	if dataDir != "" {
 		identity, _, _ = datadir.At(dataDir, "").Load() // the signer reports an unusable directory
 	}
+
 	isName := identity.Name == nameOrID || slices.ContainsFunc(identity.Members, func(m bootstrap.Member) bool { return m.Name == nameOrID })
 	isOtherID := parseErr == nil && slices.ContainsFunc(identity.Members, func(m bootstrap.Member) bool { return m.ID == id && id != identity.MemberID })
 	switch {

@@ -143,6 +143,7 @@ func (r *certRenewal) once() (renewAt time.Time, err error) {
 	if dataDir := r.c.String("data-dir"); dataDir != "" {
 		sign = r.confirmed(job, dataDir, sign)
 	}
+
 	renewed, keyPEM, err := job.issue(sign)
 	if err != nil {
 		return renewAt, err
@@ -153,6 +154,7 @@ func (r *certRenewal) once() (renewAt time.Time, err error) {
 	if cert, err = certificate.FirstCertificate(renewed.certPEM); err != nil {
 		return renewAt, err
 	}
+
 	if err := r.replace(cert, renewed, keyPEM); err != nil {
 		return renewAt, err
 	}

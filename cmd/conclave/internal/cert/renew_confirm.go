@@ -36,7 +36,8 @@ func (r *certRenewal) confirm(j *certJob, dataDir string, cert *x509.Certificate
 		}
 	}
 
-	// The member rejects a temporary certificate if root's were ever revoked, and CatchUp needs a writable directory.
+	// As a last resort, connect with the holder's own certificate. The member rejects a temporary one if root's were
+	// ever revoked, and CatchUp needs a writable directory.
 	if r.ca() != "" && !errors.Is(err, context.DeadlineExceeded) {
 		holder := client.Options{
 			TLS:         clientv3.SecureConfig{Cert: r.file, Key: r.key, Cacert: r.ca()},
@@ -110,7 +111,7 @@ func (j *certJob) askMemberAsRoot(dataDir string, call func(context.Context, *cl
 	return j.askMember(dataDir, client.Options{LocalTLS: secure}, call)
 }
 
-// askMember calls ask with a client for the member of a data directory. It does not wait for a stopped member.
+// askMember runs call with a client for the member of a data directory. It does not wait for a stopped member.
 func (j *certJob) askMember(dataDir string, o client.Options, call func(context.Context, *clientv3.Client) error) (err error) {
 	if o.Endpoints, err = host.ClientURLs(dataDir); err != nil {
 		return err

@@ -128,7 +128,7 @@ func withoutCandidates(all []doctor.Member) []doctor.Member {
 func queryAll(s *session.Session, endpoints []string) []doctor.Member {
 	return mapParallel(endpoints, func(ep string) doctor.Member {
 		serves := false
-		var size *conclavepb.MemberFigures // of the state
+		var size *conclavepb.MemberFigures // the database size and quota
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			serves = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
@@ -197,13 +197,13 @@ func otherEndpoints(s *session.Session, reports []doctor.Member, known map[strin
 	defer cancel()
 	list, err := cl.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
-		return nil, nil // the endpoints have said why
+		return nil, nil // the endpoints' reports already have the error
 	}
 
 	queried := func(url string) bool {
 		_, address, _ := strings.Cut(url, "://")
 		return slices.ContainsFunc(reports, func(m doctor.Member) bool {
-			reachedOtherMember := m.Raft != nil && daemon.OnlyLocal([]string{url}) // and not the member that is listed there
+			reachedOtherMember := m.Raft != nil && daemon.OnlyLocal([]string{url}) // a loopback URL reaches the member on this host, not the listed one
 			return (m.At == url || m.At == address) && !reachedOtherMember
 		})
 	}

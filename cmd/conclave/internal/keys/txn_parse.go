@@ -21,6 +21,7 @@ func parseRequest(c *cli.Context, line string) (clientv3.Op, error) {
 		return clientv3.Op{}, fmt.Errorf("invalid txn compare request: %s; use put, get or del with a key, and close all quotes", line)
 	}
 
+	// Reuse the parsers of the real commands, with actions that capture the operation instead of sending it.
 	var parsed clientv3.Op
 	var collect opSink = func(_ *cli.Context, op clientv3.Op) error {
 		parsed = op
@@ -121,6 +122,7 @@ func compareParts(s string) (key, op, value string, ok bool) {
 	if s, ok = strings.CutPrefix(s, ")"); !ok {
 		return key, op, value, false
 	}
+
 	s = strings.TrimLeftFunc(s, unicode.IsSpace)
 	opLen := len(s) - len(strings.TrimLeft(s, "=!<>"))
 	op, s = s[:opLen], strings.TrimLeftFunc(s[opLen:], unicode.IsSpace)

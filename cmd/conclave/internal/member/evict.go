@@ -152,10 +152,11 @@ func removalNeedsItsVote(members []*etcdpb.Member, m *etcdpb.Member, down []stri
 			otherResponsive++
 		}
 	}
+	// Exactly half is not a majority now, but is one without m.
 	return votes(m) && voters == 2*otherResponsive
 }
 
-// removeAndEvict is evict for a member whose removal must come first.
+// removeAndEvict is evictMember for a member whose removal must come first.
 func removeAndEvict(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, request *pb.EvictRequest, ownSerial string) error {
 	ctx, cancel := s.Timeout()
 	defer cancel()
@@ -169,7 +170,7 @@ func removeAndEvict(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, r
 	return nil
 }
 
-// confirmEviction asks before an eviction. own is the serial number of the command's certificate if
+// confirmEviction asks before an eviction. ownSerial is the serial number of the command's certificate if
 // the eviction revokes it: --yes does not answer that question, since it can lock the operator out.
 func confirmEviction(c *cli.Context, m *etcdpb.Member, ownSerial string) error {
 	if ownSerial == "" || c.Bool("revoke-own-certificate") {
@@ -254,6 +255,7 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 		removeErr = removeEvicted(ctx, cl, m.GetID())
 	}
 
+	// Repeat the eviction without sparing the caller's certificate, and merge the two responses.
 	if ownSerial != "" {
 		last, err := send(request.GetKeep())
 		if err != nil {

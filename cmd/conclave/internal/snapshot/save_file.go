@@ -32,7 +32,7 @@ type snapshotFile struct {
 func openSnapshotFile(path string, stdout, errOut io.Writer) (*snapshotFile, error) {
 	info, err := os.Stat(path)
 	switch {
-	case path == "": // a variable that is not set
+	case path == "": // usually an unset shell variable
 		return nil, errors.New("the file name is empty: specify a file, or - for standard output")
 	case path == "-" || (err == nil && isFile(stdout, info)):
 		return &snapshotFile{Writer: stdout}, nil
@@ -65,6 +65,7 @@ func isFile(w io.Writer, info fs.FileInfo) bool {
 // openSpecial opens a pipe or a device for writing.
 func openSpecial(path string, mode fs.FileMode, errOut io.Writer) (*os.File, error) {
 	if mode&fs.ModeNamedPipe != 0 {
+		// A non-blocking open fails with ENXIO if the pipe has no reader yet.
 		f, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		if !errors.Is(err, syscall.ENXIO) {
 			return f, err
@@ -85,7 +86,7 @@ func followLinks(path string) (string, error) {
 		case err != nil:
 			return "", err
 		case !filepath.IsAbs(target):
-			// Not filepath.Join: dir/.. is another place where dir is a link.
+			// Avoid filepath.Join: it removes "dir/..", which is wrong if dir is a symbolic link.
 			dir, _ := filepath.Split(path)
 			target = dir + target
 		}
