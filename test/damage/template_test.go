@@ -85,8 +85,8 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 		got(m.kv().Range(ctx, &pb.RangeRequest{Key: []byte(dataPrefix)})) // it has applied everything
 		m.id = got(m.maintenance().Status(ctx, &pb.StatusRequest{})).GetHeader().GetMemberId()
 	}
-	for name, ask := range t.questions() {
-		t.answers[name] = got(ask(ctx, t.members[0]))
+	for name, query := range t.questions() {
+		t.answers[name] = got(query(ctx, t.members[0]))
 	}
 
 	t.leader = t.findLeader(ctx)

@@ -82,14 +82,14 @@ func (t *template) run(ctx context.Context, p plan) result {
 	r := result{plan: p}
 	outcome, cause := c.verdict(err, unrecovered)
 	for i, f := range p.faults {
-		own := outcome
+		faultOutcome := outcome
 		if i < len(c.victims) {
 			r.detail += fmt.Sprintf("\n  %s: %v", c.victims[i].Name, f)
-			if kinds := c.repairs[c.victims[i]]; own == harmless && len(kinds) > 0 {
-				own = "repaired: " + strings.Join(kinds, "+")
+			if kinds := c.repairs[c.victims[i]]; faultOutcome == harmless && len(kinds) > 0 {
+				faultOutcome = "repaired: " + strings.Join(kinds, "+")
 			}
 		}
-		r.outcomes = append(r.outcomes, own)
+		r.outcomes = append(r.outcomes, faultOutcome)
 	}
 
 	if cause != nil {
@@ -194,15 +194,15 @@ func (c *trial) damage() {
 func (c *trial) disturb(ctx context.Context) {
 	for _, m := range c.victims {
 		testproc.Poll(time.Second, func() error { return c.try(ctx, m, "range of keys", c.probes["range of keys"]) })
-		limited, cancel := context.WithTimeout(ctx, requestTimeout)
+		requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 		switch c.plan.maintenance { // these may fail
 		case "compact":
-			m.kv().Compact(limited, &pb.CompactionRequest{Revision: c.floor})
+			m.kv().Compact(requestCtx, &pb.CompactionRequest{Revision: c.floor})
 		case "defragment":
-			m.maintenance().Defragment(limited, &pb.DefragmentRequest{})
+			m.maintenance().Defragment(requestCtx, &pb.DefragmentRequest{})
 		}
 		for _, name := range slices.Sorted(maps.Keys(c.probes)) {
-			c.try(limited, m, name, c.probes[name])
+			c.try(requestCtx, m, name, c.probes[name])
 		}
 		cancel()
 	}
@@ -272,12 +272,12 @@ func (c *trial) startClients(ctx context.Context) (stop func()) {
 
 // await waits until try succeeds, a member has stopped, or an answer was wrong.
 func (c *trial) await(try func() error) error {
-	var final error
+	var fatalErr error
 	start := time.Now()
 	mayStop := !c.plan.recoverable()
 
 	err := testproc.Poll(*timeout, func() error {
-		final = c.each(func(m *member) error {
+		fatalErr = c.each(func(m *member) error {
 			if m.hasExited() {
 				return fmt.Errorf("%s exited: %s", m.Name, lastLine(m.log()))
 			}
@@ -289,12 +289,12 @@ func (c *trial) await(try func() error) error {
 			return c.firstWrong()
 		})
 
-		if final != nil {
+		if fatalErr != nil {
 			return nil
 		}
 		return try()
 	})
-	return errors.Join(final, err)
+	return errors.Join(fatalErr, err)
 }
 
 func (c *trial) firstWrong() error {
@@ -316,12 +316,12 @@ func (c *trial) scrubbedTwice() func() error {
 			if c.etcd || len(seen[m]) == 3 {
 				continue
 			}
-			h, failed := m.health()
-			if failed == nil && !slices.Contains(seen[m], h.scrubbed) {
+			h, healthErr := m.health()
+			if healthErr == nil && !slices.Contains(seen[m], h.scrubbed) {
 				seen[m] = append(seen[m], h.scrubbed)
 			}
 			if len(seen[m]) < 3 {
-				err = errors.Join(failed, fmt.Errorf("%s does not complete a scrub", m.Name))
+				err = errors.Join(healthErr, fmt.Errorf("%s does not complete a scrub", m.Name))
 			}
 		}
 		return err
@@ -339,8 +339,8 @@ func (c *trial) recovered(ctx context.Context) error {
 	hashes := map[string]bool{}
 	err := c.each(func(m *member) error {
 		for _, name := range slices.Sorted(maps.Keys(c.probes)) {
-			limited, cancel := context.WithTimeout(ctx, *timeout/2) // some probes make a dozen requests
-			err := c.try(limited, m, name, c.probes[name])
+			requestCtx, cancel := context.WithTimeout(ctx, *timeout/2) // some probes make a dozen requests
+			err := c.try(requestCtx, m, name, c.probes[name])
 			if cancel(); err != nil && (c.plan.recoverable() || !namesLostKey(err)) {
 				return err
 			}

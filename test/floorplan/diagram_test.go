@@ -32,15 +32,15 @@ func diagram() []byte {
 	y := gap
 
 	for _, floor := range floors {
-		wide := (width-gap)/len(floor) - gap
+		boxWidth := (width-gap)/len(floor) - gap
 		for i, a := range floor {
-			x := gap + i*(wide+gap)
+			x := gap + i*(boxWidth+gap)
 			class := "public"
 			if below("internal", a.dir) {
 				class = "internal"
 			}
-			fmt.Fprintf(&body, `<rect class="%s" x="%d" y="%d" width="%d" height="%d" rx="5"/>`, class, x, y, wide, boxHeight)
-			fmt.Fprintf(&body, `<text class="name" x="%d" y="%d">%s</text><text x="%[1]d" y="%[4]d">%s</text>`+"\n", x+wide/2, y+18, a.dir, y+34, a.purpose)
+			fmt.Fprintf(&body, `<rect class="%s" x="%d" y="%d" width="%d" height="%d" rx="5"/>`, class, x, y, boxWidth, boxHeight)
+			fmt.Fprintf(&body, `<text class="name" x="%d" y="%d">%s</text><text x="%[1]d" y="%[4]d">%s</text>`+"\n", x+boxWidth/2, y+18, a.dir, y+34, a.purpose)
 		}
 		y += boxHeight + gap
 	}

@@ -19,7 +19,7 @@ var (
 
 // badLogKeys finds logger calls, such as log.Info().Str("a", x).Msg("b"), that set a key twice or set
 // one of logKeys. A JSON parser could pick either value.
-func badLogKeys(sources []source) (out []string) {
+func badLogKeys(sources []source) (violations []string) {
 	for _, s := range sources {
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			call, ok := n.(*ast.CallExpr)
@@ -27,11 +27,11 @@ func badLogKeys(sources []source) (out []string) {
 				return true
 			}
 
-			twice := func(key string) {
-				out = append(out, fmt.Sprintf("%s: a log line has the key %q twice; use a more specific field name", s.line(call.Pos()), key))
+			reportDuplicate := func(key string) {
+				violations = append(violations, fmt.Sprintf("%s: a log line has the key %q twice; use a more specific field name", s.line(call.Pos()), key))
 			}
 			if key := fieldKey(call); slices.Contains(logKeys, key) && slices.Contains(fieldMethods, method(call)) {
-				twice(key)
+				reportDuplicate(key)
 			}
 
 			if !slices.Contains([]string{"Msg", "Msgf", "Send"}, method(call)) {
@@ -40,14 +40,14 @@ func badLogKeys(sources []source) (out []string) {
 			var keys []string
 			for _, key := range chainKeys(call) {
 				if slices.Contains(keys, key) {
-					twice(key)
+					reportDuplicate(key)
 				}
 				keys = append(keys, key)
 			}
 			return true
 		})
 	}
-	return out
+	return violations
 }
 
 // method returns the name of the called method, or "" for other calls.

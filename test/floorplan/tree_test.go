@@ -128,16 +128,16 @@ func model(t *testing.T, files map[string]string) []source {
 }
 
 // covers reports whether a package pattern matches dir. A pattern that ends in /... also matches subdirectories.
-func covers(name, dir string) bool {
-	if top, ok := strings.CutSuffix(name, "/..."); ok {
+func covers(pattern, dir string) bool {
+	if top, ok := strings.CutSuffix(pattern, "/..."); ok {
 		return dir == top || strings.HasPrefix(dir, top+"/")
 	}
-	return name == dir
+	return pattern == dir
 }
 
-func anyCovers(names []string, dir string) bool {
-	for _, name := range names {
-		if name == anyone || covers(name, dir) {
+func anyCovers(patterns []string, dir string) bool {
+	for _, pattern := range patterns {
+		if pattern == anyone || covers(pattern, dir) {
 			return true
 		}
 	}

@@ -65,8 +65,8 @@ func (w *world) startOutsiders(hosts ...*host) {
 
 // watchOutsiders checks that no outsider serves, for some time or until the hosts have exited.
 func (w *world) watchOutsiders(limit time.Duration, hosts ...*host) {
-	runs := func(h *host) bool { return !h.hasExited() }
-	for end := time.Now().Add(limit); slices.ContainsFunc(hosts, runs) && time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
+	isRunning := func(h *host) bool { return !h.hasExited() }
+	for deadline := time.Now().Add(limit); slices.ContainsFunc(hosts, isRunning) && time.Now().Before(deadline); time.Sleep(250 * time.Millisecond) {
 		w.checkOutsiders()
 	}
 }

@@ -73,7 +73,7 @@ func (w *world) prepareRestore(want shipment, cas string) []*host {
 
 // restoreSnapshot restores from a file or a directory that must give exactly the state of the newest backup.
 func (w *world) restoreSnapshot(source, cas string) {
-	later := newestWrite(w.writers.Acknowledged())
+	writeAfterBackup := newestWrite(w.writers.Acknowledged())
 	diverged := w.backup.diverged
 	source, flags := w.startFromSnapshot(w.prepareRestore(w.backup.state(), cas), source, cas)
 	switch chosen := slices.Contains(flags, choiceFlag); {
@@ -95,7 +95,7 @@ func (w *world) restoreSnapshot(source, cas string) {
 	}
 
 	w.settle()
-	w.checkSnapshotState(later)
+	w.checkSnapshotState(writeAfterBackup)
 	w.awaitStatus(fileWarning, source != snapshotDir)
 }
 
@@ -123,16 +123,16 @@ func (w *world) startFromSnapshot(hosts []*host, source, cas string) (_ string, 
 }
 
 // checkSnapshotState verifies that the revision was raised, and that a write from after the backup is gone.
-func (w *world) checkSnapshotState(later testproc.Write) {
-	before := newestWrite(w.backup.writes).Revision
-	now := newestWrite(w.writers.Acknowledged()).Revision
-	if now < before+revisionMargin {
-		fail(exactState, "the revision is %d, and was %d before the backup", now, before)
+func (w *world) checkSnapshotState(writeAfterBackup testproc.Write) {
+	backupRevision := newestWrite(w.backup.writes).Revision
+	currentRevision := newestWrite(w.writers.Acknowledged()).Revision
+	if currentRevision < backupRevision+revisionMargin {
+		fail(exactState, "the revision is %d, and was %d before the backup", currentRevision, backupRevision)
 	}
 	w.await(func(h *host) error {
 		keys, err := w.writers.client.Load().keys(h)
-		if keys[later.Key] {
-			fail(exactState, "%s has %s, which was written after the backup", h.name, later.Key)
+		if keys[writeAfterBackup.Key] {
+			fail(exactState, "%s has %s, which was written after the backup", h.name, writeAfterBackup.Key)
 		}
 		return err
 	})

@@ -76,13 +76,13 @@ func (w *world) refusedRenewal(c *cert) {
 	}
 	via := w.via(nil)
 	renew := []string{"cert", "renew", "--force", c.file()}
-	timers := [][]string{as(w.admin, via, renew...)}
+	commands := [][]string{as(w.admin, via, renew...)}
 	for _, h := range w.hosts {
 		if h == via || h.down() { // a stopped member has missed the change
-			timers = append(timers, slices.Concat(renew, []string{"--data-dir", h.dataDir(), "--host-key-file", h.hostKey()}))
+			commands = append(commands, slices.Concat(renew, []string{"--data-dir", h.dataDir(), "--host-key-file", h.hostKey()}))
 		}
 	}
-	for _, args := range timers {
+	for _, args := range commands {
 		if _, err := w.try(args...); err == nil {
 			fail(revocation, "%s was renewed", c.file())
 		}
@@ -141,8 +141,8 @@ func (w *world) deleteUserUnseen(user string) {
 	w.enableAuth("")
 
 	w.ctl("", "put", key, "secret")
-	if rest, err := io.ReadAll(watch); os.IsTimeout(err) || bytes.Contains(rest, []byte(`"events"`)) {
-		fail(revocation, "%s continues the watch of %s: %s", h.name, c.file(), rest)
+	if received, err := io.ReadAll(watch); os.IsTimeout(err) || bytes.Contains(received, []byte(`"events"`)) {
+		fail(revocation, "%s continues the watch of %s: %s", h.name, c.file(), received)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 // rollBackVolume returns a member's data directory, but not its host record, to before its last start. Autopilot
 // heals that. Without it, the member exits with a remedy. Either way, it gets a new ID.
 func (w *world) rollBackVolume(h *host) {
-	former := w.memberID(h)
+	formerID := w.memberID(h)
 	w.awaitIncarnation(h)
 	w.halt(syscall.SIGTERM, h)
 	w.sh("cp -a --sparse=always %s %[1]s.earlier", h.dataDir())
@@ -24,7 +24,7 @@ func (w *world) rollBackVolume(h *host) {
 		w.followDirectoryAdvice(h)
 	}
 	w.settle()
-	if w.memberID(h) == former {
+	if w.memberID(h) == formerID {
 		fail(durable, "%s votes under its old ID after a rollback", h.name)
 	}
 }

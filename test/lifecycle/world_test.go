@@ -176,20 +176,20 @@ func (w *world) program(previous bool) (path, name string) {
 
 // run repeats a command until it succeeds, as an operator does after a timeout or an election. An
 // attempt that failed can have taken effect: done is the error that a later attempt then gets.
-func (w *world) run(done string, args ...string) (out string) {
+func (w *world) run(alreadyDone string, args ...string) (out string) {
 	attempted := false
-	uncertain := false
+	mayHaveApplied := false
 	w.eventually(available, func() (err error) {
 		if i := slices.Index(args, "--out"); i >= 0 && attempted {
 			must(os.RemoveAll(w.path(args[i+1])))
 		}
 		out, err = w.try(args...)
-		isDone := done != "" && strings.Contains(out, done)
-		if isDone && uncertain {
+		isDone := alreadyDone != "" && strings.Contains(out, alreadyDone)
+		if isDone && mayHaveApplied {
 			return nil
 		}
 		attempted = true
-		uncertain = uncertain || !isDone
+		mayHaveApplied = mayHaveApplied || !isDone
 		return err
 	})
 	return out
@@ -201,13 +201,13 @@ func as(c *cert, h *host, args ...string) []string {
 }
 
 // ctl runs a client command as the operator.
-func (w *world) ctl(done string, args ...string) string {
-	return w.run(done, as(w.admin, w.via(nil), args...)...)
+func (w *world) ctl(alreadyDone string, args ...string) string {
+	return w.run(alreadyDone, as(w.admin, w.via(nil), args...)...)
 }
 
 // via returns the member that the operator sends commands to.
-func (m *model) via(not *host) *host {
-	up := m.all(func(h *host) bool { return h.up() && h != not })
+func (m *model) via(except *host) *host {
+	up := m.all(func(h *host) bool { return h.up() && h != except })
 	return up[m.step%len(up)]
 }
 

@@ -67,8 +67,8 @@ func TestDocs_limits(t *testing.T) {
 		if err != nil || try == nil {
 			t.Fatalf("the row %q has no test, or no number", row[1])
 		}
-		if at, above := try(limit), try(limit+1); at != nil || above == nil {
-			t.Errorf("%s: at %d: %v; above: %v", row[1], limit, at, above)
+		if errAtLimit, errAboveLimit := try(limit), try(limit+1); errAtLimit != nil || errAboveLimit == nil {
+			t.Errorf("%s: at %d: %v; above: %v", row[1], limit, errAtLimit, errAboveLimit)
 		}
 	}
 }

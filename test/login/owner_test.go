@@ -36,10 +36,10 @@ func TestOwner_storedRule(t *testing.T) {
 	members.Program = old.Binary(t)
 	c := launchCluster(t, members)
 	m := members.Members[0]
-	set := " login-rule set ci --user app --audience conclave --issuer " + github + " --key-url " + issuer.URL + "/keys" +
+	setRule := " login-rule set ci --user app --audience conclave --issuer " + github + " --key-url " + issuer.URL + "/keys" +
 		" --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA) + " ref=main"
-	c.root.fails(noOwner, "conclave"+set)
-	c.root.run(old.Binary(t) + set)
+	c.root.fails(noOwner, "conclave"+setRule)
+	c.root.run(old.Binary(t) + setRule)
 	token := issuer.Token(map[string]any{"iss": github, "ref": "main", "repository_id": "1"})
 	c.root.run(c.login(write(t, c.root.dir, "token", token), "job"))
 	c.root.run("conclave snapshot save backup.db")
@@ -55,7 +55,7 @@ func TestOwner_storedRule(t *testing.T) {
 	c.Kill()
 	c.Program = ""
 	restart()
-	c.root.fails(noOwner, old.Binary(t)+set)
+	c.root.fails(noOwner, old.Binary(t)+setRule)
 
 	c.Kill()
 	m.DataDir = filepath.Join(m.Home, "restored")
@@ -65,7 +65,7 @@ func TestOwner_storedRule(t *testing.T) {
 
 	c.root.prints("revoked 1 certificate", "conclave login-rule remove ci")
 	c.root.fails("Error", put)
-	c.root.run("conclave" + set + " repository_id=1; " + c.login("token", "owned"))
+	c.root.run("conclave" + setRule + " repository_id=1; " + c.login("token", "owned"))
 	c.root.prints("ok       login-rules", "conclave doctor --command-timeout 20s || true")
 }
 

@@ -55,9 +55,9 @@ func (s *site) newApp(program, account string) *app {
 	row := strings.Split(find(t, table, `(?m)^\|([^|\n]*`+program+`.*)`), "|")
 	permission := strings.Trim(row[1], " `")
 	prefix := row[2]
-	loads := strings.TrimSpace(row[3])
-	if loads != "automatically" {
-		a.hook = find(t, table, `(?i)- \*\*`+loads+".*?`(.+?)`")
+	reloadMethod := strings.TrimSpace(row[3])
+	if reloadMethod != "automatically" {
+		a.hook = find(t, table, `(?i)- \*\*`+reloadMethod+".*?`(.+?)`")
 	}
 
 	guide := manual(t, "issue-certificates.md")

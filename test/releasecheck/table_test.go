@@ -159,12 +159,12 @@ func alternatives(pattern string) (all []string) {
 		}
 	}
 
-	at := innerGroup.FindStringSubmatchIndex(pattern)
-	if at == nil {
+	group := innerGroup.FindStringSubmatchIndex(pattern)
+	if group == nil {
 		return []string{pattern}
 	}
-	for part := range strings.SplitSeq(pattern[at[2]:at[3]], "|") {
-		for _, a := range alternatives(pattern[:at[0]] + part + pattern[at[1]:]) {
+	for part := range strings.SplitSeq(pattern[group[2]:group[3]], "|") {
+		for _, a := range alternatives(pattern[:group[0]] + part + pattern[group[1]:]) {
 			if !slices.Contains(all, a) {
 				all = append(all, a)
 			}

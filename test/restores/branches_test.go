@@ -95,10 +95,10 @@ func TestRestoreFrom_rollback(t *testing.T) {
 			return nil
 		})
 		s.destroy(m)
-		old := ambiguous.Selectors[slices.IndexFunc(ambiguous.Selectors, func(id string) bool { return strings.HasPrefix(id, parent) })]
+		parentSelector := ambiguous.Selectors[slices.IndexFunc(ambiguous.Selectors, func(id string) bool { return strings.HasPrefix(id, parent) })]
 		s.flags = func(c *daemon.Config) {
 			c.RestoreFrom = s.store
-			c.RestoreIncarnation = old
+			c.RestoreIncarnation = parentSelector
 		}
 		start(m)
 		s.wantKeys(c, "ab", seen)

@@ -86,9 +86,9 @@ func TestDisaster(t *testing.T) {
 		keys, report := d.run("get", "--prefix", "/", "--at", at, "-w", "json", "--endpoints", d.AwaitLeader().ClientURL())
 		original[at] = d.stateOf(report, `Using revision (\d+)`, keys)
 	}
-	now, err := d.client.Get(t.Context(), "none")
+	current, err := d.client.Get(t.Context(), "none")
 	must(t, err)
-	d.awaitBackup(now.Header.Revision)  // the bound holds only once the last outage is over
+	d.awaitBackup(current.Header.Revision)  // the bound holds only once the last outage is over
 	time.Sleep(rand.N(5 * time.Second)) // any moment between two segments
 	d.destroy()
 	load.Stop()
@@ -123,8 +123,8 @@ func (d *deployment) lost(acked testproc.Writes) time.Duration {
 		}
 		lease, err := d.client.TimeToLive(d.t.Context(), clientv3.LeaseID(kv.Lease))
 		must(d.t, err)
-		still, err := d.client.Get(d.t.Context(), string(kv.Key))
-		if must(d.t, err); lease.GrantedTTL == 0 && still.Count > 0 {
+		reread, err := d.client.Get(d.t.Context(), string(kv.Key))
+		if must(d.t, err); lease.GrantedTTL == 0 && reread.Count > 0 {
 			d.t.Errorf("the lease of %s is missing", kv.Key)
 		}
 	}

@@ -41,18 +41,18 @@ func TestRestore_incompleteSRV(t *testing.T) {
 		return strings.Replace(m.PeerURL, "127.0.0.1", m.Name+".conclave.test", 1)
 	}
 	var records []dnssrv.Record
-	for _, each := range m {
+	for _, member := range m {
 		_, err := daemon.Restore(daemon.RestoreConfig{
-			Snapshot: path, DataDir: each.Dir, Name: each.Name, Token: "new", Bump: restore.Margin,
-			PeerURLs: peerURL(each), InitialCluster: "m1=" + peerURL(m[0]) + ",m2=" + peerURL(m[1]),
+			Snapshot: path, DataDir: member.Dir, Name: member.Name, Token: "new", Bump: restore.Margin,
+			PeerURLs: peerURL(member), InitialCluster: "m1=" + peerURL(m[0]) + ",m2=" + peerURL(m[1]),
 		})
 		must(t, err)
-		host := each.Name + ".conclave.test"
-		address := netip.MustParseAddrPort(strings.TrimPrefix(each.PeerURL, "http://"))
+		host := member.Name + ".conclave.test"
+		address := netip.MustParseAddrPort(strings.TrimPrefix(member.PeerURL, "http://"))
 		records = append(records, dnssrv.Record{Host: host, Addr: address.Addr()},
 			dnssrv.Record{Host: host, Service: "_etcd-server._tcp", Port: address.Port()})
 		must(t, dns.SetRecords(records))
-		each.Launch()
+		member.Launch()
 		s.awaitLog("discovery lists only 1 of the 2 members")
 	}
 	s.wantKeys(s.client(m[0], ""), "a", seen)

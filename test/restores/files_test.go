@@ -41,22 +41,22 @@ func TestRestoreFrom_snapshotFiles(t *testing.T) {
 		daily := filepath.Join(volume, "daily.db")
 		must(t, os.WriteFile(daily, newest, 0o400))
 		must(t, os.WriteFile(filepath.Join(stale, "daily.db"), old, 0o400))
-		from := func(location string) {
+		restoreFrom := func(location string) {
 			s.flags = func(c *daemon.Config) {
 				c.RestoreFrom = location
 				c.RestoreCAs = "keep"
 			}
 		}
 		s.store = "file://" + t.TempDir() + "?shared=true"
-		from(daily)
+		restoreFrom(daily)
 		m[0].Launch()
 		m[1].Launch()
-		from(stale)
+		restoreFrom(stale)
 		m[2].Launch()
 		s.awaitLog("but this host found a snapshot file")
 		must(t, os.Link(daily, filepath.Join(stale, "copy.db")))
-		for _, each := range m {
-			each.AwaitReady()
+		for _, member := range m {
+			member.AwaitReady()
 		}
 		s.wantKeys(root, "ab", seen)
 		if !testkit.Long() {
@@ -66,9 +66,9 @@ func TestRestoreFrom_snapshotFiles(t *testing.T) {
 		seen = s.put(root, "c")
 		s.awaitBackup(seen)
 		s.destroy(m...)
-		from(daily)
+		restoreFrom(daily)
 		s.wantRefusal("may be out of date", m...)
-		from(volume)
+		restoreFrom(volume)
 		start(m...)
 		s.wantKeys(root, "abc", seen)
 	})

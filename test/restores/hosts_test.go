@@ -107,7 +107,7 @@ func (s *site) awaitLog(text string) {
 	testkit.Until(s.t, text, func() bool { return strings.Contains(s.log.String(), text) })
 }
 
-func (s *site) wantKeys(c *clientv3.Client, want string, above int64) {
+func (s *site) wantKeys(c *clientv3.Client, want string, previousRevision int64) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
@@ -117,8 +117,8 @@ func (s *site) wantKeys(c *clientv3.Client, want string, above int64) {
 	for _, kv := range resp.Kvs {
 		keys += string(kv.Key)
 	}
-	if keys != want || resp.Header.Revision < above+restore.Margin {
-		s.t.Fatalf("keys %q at revision %d; want %q, far above revision %d", keys, resp.Header.Revision, want, above)
+	if keys != want || resp.Header.Revision < previousRevision+restore.Margin {
+		s.t.Fatalf("keys %q at revision %d; want %q, far above revision %d", keys, resp.Header.Revision, want, previousRevision)
 	}
 }
 

@@ -138,11 +138,11 @@ func status(t *testing.T, data []byte) map[string]string {
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	said := map[string]string{}
-	for _, form := range forms {
-		said[form] = run(t, filepath.Join("..", "..", "bin", "interop", "etcdutl"), "snapshot", "status", path, "-w", form)
+	outputs := map[string]string{}
+	for _, format := range forms {
+		outputs[format] = run(t, filepath.Join("..", "..", "bin", "interop", "etcdutl"), "snapshot", "status", path, "-w", format)
 	}
-	return said
+	return outputs
 }
 
 func run(t *testing.T, program string, args ...string) string {

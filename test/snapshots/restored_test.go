@@ -206,11 +206,11 @@ func (v verifier) checkNewWrites() {
 	if err != nil || put.Header.Revision != v.r.Revision+1 {
 		v.t.Errorf("a put is at revision %d, %v", put.Header.Revision, err)
 	}
-	many := v.r.Leases[slices.IndexFunc(v.r.Leases, func(l lease) bool { return len(l.Keys) > 1 })]
-	if _, err := v.client.Revoke(v.ctx, clientv3.LeaseID(many.ID)); err != nil {
+	multiKeyLease := v.r.Leases[slices.IndexFunc(v.r.Leases, func(l lease) bool { return len(l.Keys) > 1 })]
+	if _, err := v.client.Revoke(v.ctx, clientv3.LeaseID(multiKeyLease.ID)); err != nil {
 		v.t.Fatal(err)
 	}
-	for _, key := range many.Keys {
+	for _, key := range multiKeyLease.Keys {
 		if got, err := v.client.Get(v.ctx, string(key)); err != nil || len(got.Kvs) != 0 {
 			v.t.Errorf("key %q after its lease was revoked: %v, %v", key, got, err)
 		}
@@ -221,18 +221,18 @@ func (v verifier) checkNewWrites() {
 // snapshot and the state file restored from it.
 func sameUsers(t *testing.T, r recording, file string, m *testcluster.Member) {
 	t.Helper()
-	was := records(t, file)
-	is := records(t, filepath.Join(m.Dir, "member", "snap", "db"))
-	if !maps.Equal(was, is) {
-		t.Errorf("users and roles\n%q, in the snapshot\n%q", is, was)
+	original := records(t, file)
+	restored := records(t, filepath.Join(m.Dir, "member", "snap", "db"))
+	if !maps.Equal(original, restored) {
+		t.Errorf("users and roles\n%q, in the snapshot\n%q", restored, original)
 	}
 	for _, user := range r.Users {
-		if is["authUsers/"+user] == "" {
+		if restored["authUsers/"+user] == "" {
 			t.Errorf("no user %s", user)
 		}
 	}
 	for _, role := range r.Roles {
-		if is["authRoles/"+role] == "" {
+		if restored["authRoles/"+role] == "" {
 			t.Errorf("no role %s", role)
 		}
 	}

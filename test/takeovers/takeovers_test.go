@@ -153,9 +153,9 @@ func (c *cluster) listIDs() string {
 	return list.String()
 }
 
-func same(t *testing.T, what, got, want string) {
+func same(t *testing.T, subject, got, want string) {
 	t.Helper()
 	if got != want {
-		t.Errorf("%s have changed to:\n%s\nfrom:\n%s", what, got, want)
+		t.Errorf("%s have changed to:\n%s\nfrom:\n%s", subject, got, want)
 	}
 }

@@ -37,23 +37,23 @@ func newAuthority(t testing.TB) *authority {
 }
 
 // issue writes NAME.pem and NAME-key.pem.
-func (a *authority) issue(name string, c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
+func (a *authority) issue(name string, template *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		a.t.Fatal(err)
 	}
 
-	c.Subject = pkix.Name{CommonName: name}
-	c.SerialNumber = big.NewInt(time.Now().UnixNano())
-	c.NotBefore = time.Now().Add(-time.Hour)
-	c.NotAfter = time.Now().Add(24 * time.Hour)
+	template.Subject = pkix.Name{CommonName: name}
+	template.SerialNumber = big.NewInt(time.Now().UnixNano())
+	template.NotBefore = time.Now().Add(-time.Hour)
+	template.NotAfter = time.Now().Add(24 * time.Hour)
 	parent, signer := a.cert, a.key
 	if parent == nil {
-		parent, signer = c, key
+		parent, signer = template, key
 	}
 
-	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
+	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, signer)
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -68,11 +68,11 @@ func (a *authority) issue(name string, c *x509.Certificate) (*x509.Certificate, 
 		}
 	}
 
-	made, err := x509.ParseCertificate(der)
+	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	return made, key
+	return cert, key
 }
 
 func (a *authority) file(name string) string { return filepath.Join(a.dir, name) }

@@ -158,14 +158,14 @@ func TestKeys_leaderLost(t *testing.T) {
 		}
 	}
 
-	other := members[(leader+1)%3]
-	p := shared(t).open(t, other.url+"/console/#keys?prefix=/live/")
+	follower := members[(leader+1)%3]
+	p := shared(t).open(t, follower.url+"/console/#keys?prefix=/live/")
 	p.shows("no keys with the prefix")
 
 	members[leader].kill()
-	other.ready()
+	follower.ready()
 	p.until("a write with the new leader", func() bool {
-		return other.post("kv/put", map[string]string{"key": "L2xpdmUvb25l", "value": "MQ=="}, nil) == nil
+		return follower.post("kv/put", map[string]string{"key": "L2xpdmUvb25l", "value": "MQ=="}, nil) == nil
 	})
 	p.until("the new key on the page", func() bool { return p.has("link", "one") })
 	p.assertNoErrors()

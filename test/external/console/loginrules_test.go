@@ -27,12 +27,12 @@ func TestLoginRules_shown(t *testing.T) {
 	for _, line := range []string{"user add root --no-password", "user grant-role root root", "user add shop --no-password", "auth enable"} {
 		m.run(strings.Fields(line)...)
 	}
-	set := slices.Concat(m.client, []string{"login-rule", "set", "--issuer", issuer.URL, "--audience", testissuer.Audience, "--ca-file", write("issuer.pem", issuer.CA)})
+	setRule := slices.Concat(m.client, []string{"login-rule", "set", "--issuer", issuer.URL, "--audience", testissuer.Audience, "--ca-file", write("issuer.pem", issuer.CA)})
 	m.until("the feature level of login rules", func() bool {
-		_, err := testproc.Try("", "", conclave(t, slices.Concat(set, []string{"--user", "shop", "--max-certificates", "2", "pods", "sub=" + pod})...)...)
+		_, err := testproc.Try("", "", conclave(t, slices.Concat(setRule, []string{"--user", "shop", "--max-certificates", "2", "pods", "sub=" + pod})...)...)
 		return err == nil
 	})
-	testproc.Run(t, "", conclave(t, slices.Concat(set, []string{"--user", "root", "--allow-root", "--lifetime", "90m", "admins", "sub=" + markup, "team=ops"})...)...)
+	testproc.Run(t, "", conclave(t, slices.Concat(setRule, []string{"--user", "root", "--allow-root", "--lifetime", "90m", "admins", "sub=" + markup, "team=ops"})...)...)
 	login := func(claims map[string]any) error {
 		_, err := testproc.Try("", "", conclave(t, "--endpoints", m.url, "--cacert", a.file("ca.pem"),
 			"cert", "request", "--id-token-file", write("token", issuer.Token(claims)), "--out", t.TempDir())...)

@@ -157,8 +157,8 @@ func TestPictures(t *testing.T) {
 	time.Sleep(*history)
 
 	b := launchBrowser(t, a.trusted([]string{m.url}, "root"))
-	visit := func(place, text string) *page {
-		p := b.open(t, m.url+"/console/#"+place)
+	visit := func(fragment, text string) *page {
+		p := b.open(t, m.url+"/console/#"+fragment)
 		p.shows(text)
 		time.Sleep(time.Second) // wait for the counts to load
 		return p
@@ -273,8 +273,8 @@ func (p *page) picture(name string, width int64, scheme string) {
 	p.do(chromedp.EmulateViewport(width, 720))
 	p.do(chromedp.EmulateViewport(width, eval[int64](p, `document.documentElement.scrollHeight`))) // the sidebar fills the window
 	time.Sleep(300 * time.Millisecond)                                                             // the page is drawn again
-	if wide := eval[int64](p, `document.documentElement.scrollWidth`); wide > width {
-		p.t.Errorf("%s: the page is %d pixels wide, but the window only %d", name, wide, width)
+	if pageWidth := eval[int64](p, `document.documentElement.scrollWidth`); pageWidth > width {
+		p.t.Errorf("%s: the page is %d pixels wide, but the window only %d", name, pageWidth, width)
 	}
 
 	shot, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
@@ -282,15 +282,15 @@ func (p *page) picture(name string, width int64, scheme string) {
 		p.t.Fatal(err)
 	}
 
-	small := shot
+	encoded := shot
 	if !*everyWay { // screenshots from -everyway are only for review, so their size does not matter
-		small = pack(p.t, shot)
+		encoded = pack(p.t, shot)
 	}
-	if len(small) > maxPictureBytes && !*everyWay {
-		p.t.Errorf("%s has %d bytes, more than %d", name, len(small), maxPictureBytes)
+	if len(encoded) > maxPictureBytes && !*everyWay {
+		p.t.Errorf("%s has %d bytes, more than %d", name, len(encoded), maxPictureBytes)
 	}
 
-	if err := os.WriteFile(filepath.Join(*pictures, "console-"+name+".png"), small, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(*pictures, "console-"+name+".png"), encoded, 0o644); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -298,46 +298,46 @@ func (p *page) picture(name string, width int64, scheme string) {
 // pack encodes a screenshot with a reduced palette, which suffices for text.
 func pack(t testing.TB, shot []byte) []byte {
 	t.Helper()
-	from, err := png.Decode(bytes.NewReader(shot))
+	original, err := png.Decode(bytes.NewReader(shot))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	count := map[color.Color]int{}
-	for y := range from.Bounds().Dy() {
-		for x := range from.Bounds().Dx() {
-			count[quantize(from.At(x, y))]++
+	for y := range original.Bounds().Dy() {
+		for x := range original.Bounds().Dx() {
+			count[quantize(original.At(x, y))]++
 		}
 	}
 
 	palette := color.Palette{}
 	for len(palette) < 256 && len(count) > 0 {
-		var most color.Color
+		var mostFrequent color.Color
 		for c, n := range count {
-			if most == nil || n > count[most] {
-				most = c
+			if mostFrequent == nil || n > count[mostFrequent] {
+				mostFrequent = c
 			}
 		}
-		palette = append(palette, most)
-		delete(count, most)
+		palette = append(palette, mostFrequent)
+		delete(count, mostFrequent)
 	}
 
-	to := image.NewPaletted(from.Bounds(), palette)
+	paletted := image.NewPaletted(original.Bounds(), palette)
 	index := map[color.Color]uint8{}
-	for y := range from.Bounds().Dy() {
-		for x := range from.Bounds().Dx() {
-			c := quantize(from.At(x, y))
+	for y := range original.Bounds().Dy() {
+		for x := range original.Bounds().Dx() {
+			c := quantize(original.At(x, y))
 			i, known := index[c]
 			if !known {
 				i = uint8(palette.Index(c))
 				index[c] = i
 			}
-			to.SetColorIndex(x, y, i)
+			paletted.SetColorIndex(x, y, i)
 		}
 	}
 
 	var b bytes.Buffer
-	if err := (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&b, to); err != nil {
+	if err := (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&b, paletted); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()

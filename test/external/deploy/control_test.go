@@ -23,8 +23,8 @@ func TestAPIServerRoot_validatesChart(t *testing.T) {
 	c.defineMonitoring()
 
 	var manifests []string
-	for _, each := range pairs() {
-		text, err := renderAs(t, each.name, each.values)
+	for _, combo := range pairs() {
+		text, err := renderAs(t, combo.name, combo.values)
 		c.check(err)
 		manifests = append(manifests, text)
 	}

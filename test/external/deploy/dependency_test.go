@@ -35,12 +35,12 @@ func parentChart(t *testing.T, chart string, aliases ...string) string {
 
 // objectsOf renders a chart as the release shop. The verb is template, which has no API server, or
 // install or upgrade, for which these objects exist.
-func objectsOf(t *testing.T, verb, chart string, v values, now ...*object) ([]*object, error) {
+func objectsOf(t *testing.T, verb, chart string, v values, live ...*object) ([]*object, error) {
 	t.Helper()
 	args := []string{"template", "shop", chart}
 	url := ""
 	if verb != "template" {
-		server := httptest.NewServer(existing(now))
+		server := httptest.NewServer(existing(live))
 		defer server.Close()
 		args = append(args, fmt.Sprint("--is-upgrade=", verb == "upgrade"), "--dry-run=server", "--disable-openapi-validation")
 		url = server.URL
@@ -52,9 +52,9 @@ func objectsOf(t *testing.T, verb, chart string, v values, now ...*object) ([]*o
 	return parseObjects(text)
 }
 
-func mustRender(t *testing.T, verb, chart string, v values, now ...*object) []*object {
+func mustRender(t *testing.T, verb, chart string, v values, live ...*object) []*object {
 	t.Helper()
-	all, err := objectsOf(t, verb, chart, v, now...)
+	all, err := objectsOf(t, verb, chart, v, live...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,8 +163,8 @@ func TestChart_generatesSecrets(t *testing.T) {
 		}
 	}
 
-	for verb, now := range map[string][]*object{"template": nil, "upgrade": first} {
-		if got := slices.Collect(maps.Keys(secretsOf(t, mustRender(t, verb, chartDir, v, now...)))); !slices.Equal(got, []string{"shop-users"}) {
+	for verb, live := range map[string][]*object{"template": nil, "upgrade": first} {
+		if got := slices.Collect(maps.Keys(secretsOf(t, mustRender(t, verb, chartDir, v, live...)))); !slices.Equal(got, []string{"shop-users"}) {
 			t.Errorf("helm %s renders the Secrets %v", verb, got)
 		}
 	}
@@ -177,19 +177,19 @@ func TestGuards_chart(t *testing.T) {
 	claim := stored("PersistentVolumeClaim", "data-shop-4", nil)
 	etcdClaim := stored("PersistentVolumeClaim", "data-shop-0", values{"metadata": values{"labels": values{"app.kubernetes.io/name": "etcd"}}})
 
-	auth := func(more values) values {
+	auth := func(overrides values) values {
 		v := values{"auth": values{"enabled": true}}
-		merge(v, values{"auth": more})
+		merge(v, values{"auth": overrides})
 		return v
 	}
-	restore := func(v, more values) values {
+	restore := func(v, overrides values) values {
 		merge(v, values{"restore": values{"from": "/backups"}})
-		merge(v, values{"restore": more})
+		merge(v, values{"restore": overrides})
 		return v
 	}
 
 	installed := mustRender(t, "install", chartDir, auth(nil))
-	two := parentChart(t, chartDir, "a", "b")
+	twoInstances := parentChart(t, chartDir, "a", "b")
 	for name, c := range map[string]struct {
 		chart  string
 		values values
@@ -198,10 +198,10 @@ func TestGuards_chart(t *testing.T) {
 	}{
 		"a new name":                  {chartDir, values{"nameOverride": "etcd"}, []*object{storedSet("shop")}, "renames the StatefulSet shop to shop-etcd"},
 		"a name that is unset":        {chartDir, nil, []*object{storedSet("store")}, "set fullnameOverride=store"},
-		"a new alias and name":        {two, values{"a": values{"nameOverride": "a"}, "b": values{"enabled": false}}, []*object{storedSet("shop")}, "renames"},
-		"a second instance, first":    {two, values{"a": values{"nameOverride": "a"}}, []*object{storedSet("shop"), secret}, "[shop-a]"},
-		"a second instance, last":     {two, values{"b": values{"nameOverride": "b"}}, []*object{storedSet("shop"), secret}, "[shop-b]"},
-		"two instances with one name": {two, nil, nil, "both have the name shop"},
+		"a new alias and name":        {twoInstances, values{"a": values{"nameOverride": "a"}, "b": values{"enabled": false}}, []*object{storedSet("shop")}, "renames"},
+		"a second instance, first":    {twoInstances, values{"a": values{"nameOverride": "a"}}, []*object{storedSet("shop"), secret}, "[shop-a]"},
+		"a second instance, last":     {twoInstances, values{"b": values{"nameOverride": "b"}}, []*object{storedSet("shop"), secret}, "[shop-b]"},
+		"two instances with one name": {twoInstances, nil, nil, "both have the name shop"},
 		"disabled without effect":     {chartDir, values{"enabled": false}, nil, "condition: conclave.enabled"},
 		"volumes without a secret":    {chartDir, nil, []*object{claim}, "the Secret shop is missing"},
 		"volumes of another name":     {chartDir, nil, []*object{stored("PersistentVolumeClaim", "data-shop-etcd-0", nil)}, "[shop]"},

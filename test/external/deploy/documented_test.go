@@ -18,8 +18,8 @@ func TestChart_documentedPods(t *testing.T) {
 	}
 
 	for _, p := range pods {
-		compare := func(of, want values, fields ...string) {
-			got, _ := of["securityContext"].(values)
+		compare := func(podOrContainer, want values, fields ...string) {
+			got, _ := podOrContainer["securityContext"].(values)
 			for _, field := range fields {
 				if encode(t, got[field]) != encode(t, want[field]) {
 					t.Errorf("pod %s: %s is %v, want %v", p.Metadata.Name, field, got[field], want[field])

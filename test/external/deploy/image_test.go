@@ -68,12 +68,12 @@ func (bed *testbed) runc(i image, s settings) *running {
 	process["args"] = i.argv(s.entrypoint, s.args)
 	process["env"] = i.Config.Env
 	mounts := config["mounts"].([]any)
-	for at, from := range s.mounts {
-		mounts = append(mounts, values{"type": "bind", "source": from, "destination": at, "options": []string{"rbind"}})
+	for destination, source := range s.mounts {
+		mounts = append(mounts, values{"type": "bind", "source": source, "destination": destination, "options": []string{"rbind"}})
 	}
 	config["mounts"] = mounts
 	namespaces := config["linux"].(map[string]any)["namespaces"].([]any)
-	network := slices.IndexFunc(namespaces, func(each any) bool { return each.(map[string]any)["type"] == "network" })
+	network := slices.IndexFunc(namespaces, func(namespace any) bool { return namespace.(map[string]any)["type"] == "network" })
 	namespaces[network] = values{"type": "network", "path": filepath.Join("/run/netns", s.space)}
 	text, err = json.Marshal(config)
 	bed.check(err)

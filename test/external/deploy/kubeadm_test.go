@@ -315,8 +315,8 @@ func (n *node) expectConclave(want bool) {
 	n.awaitProbes()
 	metrics, err := n.get("http://127.0.0.1:2381/metrics")
 	n.check(err)
-	if is := strings.Contains(metrics, "\nconclave_"); is != want {
-		n.t.Fatalf("%s runs conclave: %t, want %t", n.name, is, want)
+	if got := strings.Contains(metrics, "\nconclave_"); got != want {
+		n.t.Fatalf("%s runs conclave: %t, want %t", n.name, got, want)
 	}
 }
 

@@ -119,12 +119,12 @@ func pairs() []combination {
 		c := combination{name: "conclave", values: values{}}
 		for f, alternatives := range factors {
 			if _, fixed := chosen[f]; !fixed {
-				left := make([]int, len(alternatives))
+				uncovered := make([]int, len(alternatives))
 				for a := range alternatives {
 					chosen[f] = a
-					left[a] = len(slices.DeleteFunc(slices.Clone(missing), covered))
+					uncovered[a] = len(slices.DeleteFunc(slices.Clone(missing), covered))
 				}
-				chosen[f] = slices.Index(left, slices.Min(left))
+				chosen[f] = slices.Index(uncovered, slices.Min(uncovered))
 			}
 			merge(c.values, alternatives[chosen[f]])
 		}
@@ -158,12 +158,12 @@ func merge(to, from values) {
 
 // get returns the value at a path such as backup.to, or nil.
 func (c combination) get(path string) any {
-	var at any = c.values
+	var value any = c.values
 	for key := range strings.SplitSeq(path, ".") {
-		parent, _ := at.(values)
-		at = parent[key]
+		parent, _ := value.(values)
+		value = parent[key]
 	}
-	return at
+	return value
 }
 
 func (c combination) text(path string) string {

@@ -257,10 +257,10 @@ func expandedArgs(set, config *object) []string {
 // A pod of the previous revision restarts with the current values, unless its own refer to the user's variables.
 func TestChart_restoreCorrected(t *testing.T) {
 	old := upgrade(t, values{"restore": values{"from": "/typo", "to": "$(TIME)"}}).set
-	for _, now := range []values{{"from": "/backup", "cas": "keep"}, {"from": "", "cas": ""}} {
-		args := expandedArgs(old, upgrade(t, values{"restore": now}).config)
-		now["to"] = "$(TIME)"
-		for name, value := range now {
+	for _, corrected := range []values{{"from": "/backup", "cas": "keep"}, {"from": "", "cas": ""}} {
+		args := expandedArgs(old, upgrade(t, values{"restore": corrected}).config)
+		corrected["to"] = "$(TIME)"
+		for name, value := range corrected {
 			if want := "--restore-" + name + "=" + value.(string); !slices.Contains(args, want) {
 				t.Errorf("%s is not in %v", want, args)
 			}

@@ -10,7 +10,7 @@ import (
 // installed returns a StatefulSet and its pods, by ordinal: + is ready, - is not, x is being
 // deleted, and ? is missing.
 func installed(set *object, pods string) []*object {
-	now := []*object{set}
+	objects := []*object{set}
 	for i, state := range pods {
 		meta := values{"name": fmt.Sprint("conclave-", i)}
 		ready := "True"
@@ -22,11 +22,11 @@ func installed(set *object, pods string) []*object {
 		case '?':
 			continue
 		}
-		now = append(now, &object{Kind: "Pod", Metadata: metadata{Name: fmt.Sprint("conclave-", i)}, raw: values{
+		objects = append(objects, &object{Kind: "Pod", Metadata: metadata{Name: fmt.Sprint("conclave-", i)}, raw: values{
 			"apiVersion": "v1", "kind": "Pod", "metadata": meta, "status": values{"conditions": []values{{"type": "Ready", "status": ready}}},
 		}})
 	}
-	return now
+	return objects
 }
 
 // An upgrade is refused exactly if the pods that it restarts would lose the quorum.

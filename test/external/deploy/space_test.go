@@ -54,31 +54,31 @@ func (n *network) space(t *testing.T, name string) string {
 }
 
 // join creates a namespace with the next address.
-func (n *network) join(t *testing.T, name string) (space, addr string) {
+func (n *network) join(t *testing.T, name string) (namespace, addr string) {
 	t.Helper()
-	space = n.space(t, name)
+	namespace = n.space(t, name)
 	n.pods++
 	addr = fmt.Sprintf("10.244.0.%d", 10+n.pods)
 	port := fmt.Sprintf("port%d", n.pods)
-	must(t, "ip", "link", "add", port, "netns", n.hub, "type", "veth", "peer", "name", "eth0", "netns", space)
+	must(t, "ip", "link", "add", port, "netns", n.hub, "type", "veth", "peer", "name", "eth0", "netns", namespace)
 	must(t, "ip", "-n", n.hub, "link", "set", port, "master", "eth0", "up")
-	connect(t, space, addr)
-	return space, addr
+	connect(t, namespace, addr)
+	return namespace, addr
 }
 
-func connect(t *testing.T, space, addr string) {
+func connect(t *testing.T, namespace, addr string) {
 	t.Helper()
-	must(t, "ip", "-n", space, "addr", "add", addr+"/24", "dev", "eth0")
-	must(t, "ip", "-n", space, "link", "set", "eth0", "up")
-	must(t, "ip", "-n", space, "link", "set", "lo", "up")
+	must(t, "ip", "-n", namespace, "addr", "add", addr+"/24", "dev", "eth0")
+	must(t, "ip", "-n", namespace, "link", "set", "eth0", "up")
+	must(t, "ip", "-n", namespace, "link", "set", "lo", "up")
 }
 
 // inNamespace calls f on a thread in a namespace: sockets that f opens belong there.
-func inNamespace(space string, f func() error) error {
+func inNamespace(namespace string, f func() error) error {
 	result := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that the thread exits with the goroutine
-		file, err := os.Open(filepath.Join("/run/netns", space))
+		file, err := os.Open(filepath.Join("/run/netns", namespace))
 		if err != nil {
 			result <- err
 			return

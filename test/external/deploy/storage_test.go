@@ -98,8 +98,8 @@ func TestChart_sizeWithoutUnit(t *testing.T) {
 	tiny := values{"storage": values{"size": "30"}}
 	set := upgrade(t, nil).set
 
-	for name, now := range map[string][]*object{"an installation": nil, "an upgrade": {set}} {
-		if _, err := render(t, tiny, now...); err == nil || !strings.Contains(err.Error(), "only 30 bytes") {
+	for name, live := range map[string][]*object{"an installation": nil, "an upgrade": {set}} {
+		if _, err := render(t, tiny, live...); err == nil || !strings.Contains(err.Error(), "only 30 bytes") {
 			t.Errorf("%s: got %v, want a refusal", name, err)
 		}
 	}

@@ -37,34 +37,34 @@ func helm(t *testing.T, server string, v values, args ...string) (string, error)
 		t.Fatal(err)
 	}
 
-	given, err := json.Marshal(v)
+	valuesJSON, err := json.Marshal(v)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	var problems bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), program, append(args, "--namespace=default", "--values=-")...)
-	cmd.Env, cmd.Stdin, cmd.Stderr = []string{"HOME=" + home, "KUBECONFIG=" + config, "GOGC=400"}, bytes.NewReader(given), &problems
+	cmd.Env, cmd.Stdin, cmd.Stderr = []string{"HOME=" + home, "KUBECONFIG=" + config, "GOGC=400"}, bytes.NewReader(valuesJSON), &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("helm: %w: %s", err, &problems)
+		return "", fmt.Errorf("helm: %w: %s", err, &stderr)
 	}
 	return string(out), nil
 }
 
 // render returns the chart's manifests for an installation, or for an upgrade if objects exist now.
-func render(t *testing.T, v values, now ...*object) (string, error) {
+func render(t *testing.T, v values, live ...*object) (string, error) {
 	t.Helper()
-	return renderAs(t, "conclave", v, now...)
+	return renderAs(t, "conclave", v, live...)
 }
 
 // renderAs is render for a release with another name.
-func renderAs(t *testing.T, name string, v values, now ...*object) (string, error) {
+func renderAs(t *testing.T, name string, v values, live ...*object) (string, error) {
 	t.Helper()
-	if len(now) == 0 {
+	if len(live) == 0 {
 		return helm(t, "", v, "template", name, chartDir)
 	}
-	server := httptest.NewServer(existing(now))
+	server := httptest.NewServer(existing(live))
 	defer server.Close()
 	return helm(t, server.URL, v, "template", name, chartDir, "--is-upgrade", "--dry-run=server", "--disable-openapi-validation")
 }
@@ -80,7 +80,7 @@ var kinds = map[string][]string{
 }
 
 // existing is a read-only API server with these objects in the namespace default, for the chart's lookup calls.
-func existing(now []*object) http.Handler {
+func existing(live []*object) http.Handler {
 	responses := map[string]any{
 		"/version": values{"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
 		"/api":     values{"versions": []string{"v1"}},
@@ -90,8 +90,8 @@ func existing(now []*object) http.Handler {
 	for api, names := range kinds {
 		version := strings.TrimPrefix(strings.TrimPrefix(api, "/apis/"), "/api/")
 		if group, found := strings.CutSuffix(version, "/v1"); found {
-			only := values{"groupVersion": version, "version": "v1"}
-			groups = append(groups, values{"name": group, "versions": []values{only}, "preferredVersion": only})
+			groupVersion := values{"groupVersion": version, "version": "v1"}
+			groups = append(groups, values{"name": group, "versions": []values{groupVersion}, "preferredVersion": groupVersion})
 		}
 
 		var resources []values
@@ -100,7 +100,7 @@ func existing(now []*object) http.Handler {
 			resources = append(resources, values{"name": plural, "kind": kind, "namespaced": true, "verbs": []string{"get", "list"}})
 			path := api + "/namespaces/default/" + plural
 			items := []any{}
-			for _, o := range now {
+			for _, o := range live {
 				if o.Kind == kind {
 					items = append(items, o.raw)
 					responses[path+"/"+o.Metadata.Name] = o.raw
@@ -175,9 +175,9 @@ func decode(t *testing.T, name, text string) *release {
 	return r
 }
 
-func upgrade(t *testing.T, v values, now ...*object) *release {
+func upgrade(t *testing.T, v values, live ...*object) *release {
 	t.Helper()
-	text, err := render(t, v, now...)
+	text, err := render(t, v, live...)
 	if err != nil {
 		t.Fatal(err)
 	}

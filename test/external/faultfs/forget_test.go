@@ -102,14 +102,14 @@ func TestRootCrash_undoesTruncation(t *testing.T) {
 // has the same result.
 func TestRootCrash_seedDecides(t *testing.T) {
 	const blocks = 64
-	old := bytes.Repeat([]byte("o"), blocks*blockSize)
-	young := bytes.Repeat([]byte("y"), blocks*blockSize)
+	synced := bytes.Repeat([]byte("o"), blocks*blockSize)
+	unsynced := bytes.Repeat([]byte("y"), blocks*blockSize)
 	crash := func(seed int) string {
 		d := mounted(t, "-forget")
 		f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
-		write(t, f, string(old), 0)
+		write(t, f, string(synced), 0)
 		must(t, f.Sync())
-		write(t, f, string(young), 0)
+		write(t, f, string(unsynced), 0)
 		do(t, d, "crash", seed)
 		return read(d, "f")
 	}
@@ -118,9 +118,9 @@ func TestRootCrash_seedDecides(t *testing.T) {
 	kept := 0
 	for b := range blocks {
 		switch block := first[b*blockSize : (b+1)*blockSize]; {
-		case block == string(young[:blockSize]):
+		case block == string(unsynced[:blockSize]):
 			kept++
-		case block != string(old[:blockSize]):
+		case block != string(synced[:blockSize]):
 			t.Errorf("block %d is torn", b)
 		}
 	}
@@ -128,35 +128,35 @@ func TestRootCrash_seedDecides(t *testing.T) {
 		t.Errorf("%d of %d blocks survived", kept, blocks)
 	}
 
-	if again := crash(1); again != first {
+	if sameSeed := crash(1); sameSeed != first {
 		t.Error("the same seed lost different blocks")
 	}
-	if other := crash(2); other == first {
+	if otherSeed := crash(2); otherSeed == first {
 		t.Error("a different seed lost the same blocks")
 	}
 }
 
 func TestRootCrash_namesGoBack(t *testing.T) {
 	d := mounted(t, "-forget")
-	at := func(name string) string { return filepath.Join(d.Path, name) }
-	must(t, os.Mkdir(at("dir"), 0o700))
+	pathOf := func(name string) string { return filepath.Join(d.Path, name) }
+	must(t, os.Mkdir(pathOf("dir"), 0o700))
 	for _, name := range []string{"renamed", "replaced", "removed"} {
-		must(t, os.WriteFile(at("dir/"+name), []byte(name), 0o600))
+		must(t, os.WriteFile(pathOf("dir/"+name), []byte(name), 0o600))
 		f := open(t, d, "dir/"+name, os.O_RDWR)
 		must(t, f.Sync())
 	}
 	syncDir(t, d, "dir")
 	syncDir(t, d, ".")
 
-	must(t, os.Rename(at("dir/renamed"), at("dir/replaced")))
-	must(t, os.Remove(at("dir/removed")))
-	must(t, os.WriteFile(at("dir/created"), nil, 0o600))
-	must(t, os.Mkdir(at("sub"), 0o700))
-	must(t, os.Rename(at("dir/created"), at("sub/moved")))
-	must(t, os.Link(at("sub/moved"), at("linked")))
-	must(t, os.Symlink("x", at("symlink")))
-	must(t, os.Mkdir(at("gone"), 0o700))
-	must(t, os.Remove(at("gone")))
+	must(t, os.Rename(pathOf("dir/renamed"), pathOf("dir/replaced")))
+	must(t, os.Remove(pathOf("dir/removed")))
+	must(t, os.WriteFile(pathOf("dir/created"), nil, 0o600))
+	must(t, os.Mkdir(pathOf("sub"), 0o700))
+	must(t, os.Rename(pathOf("dir/created"), pathOf("sub/moved")))
+	must(t, os.Link(pathOf("sub/moved"), pathOf("linked")))
+	must(t, os.Symlink("x", pathOf("symlink")))
+	must(t, os.Mkdir(pathOf("gone"), 0o700))
+	must(t, os.Remove(pathOf("gone")))
 
 	do(t, d, "crash", "all")
 	if got := names(t, d, "."); !slices.Equal(got, []string{"dir"}) {
@@ -178,14 +178,14 @@ func TestRootCrash_renameIsAtomic(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range 20 {
 		d := mounted(t, "-forget")
-		at := func(name string) string { return filepath.Join(d.Path, name) }
+		pathOf := func(name string) string { return filepath.Join(d.Path, name) }
 		for _, name := range []string{"old", "new"} {
 			f := open(t, d, name, os.O_CREATE|os.O_RDWR)
 			write(t, f, name, 0)
 			must(t, f.Sync())
 		}
 
-		must(t, os.Rename(at("new"), at("old")))
+		must(t, os.Rename(pathOf("new"), pathOf("old")))
 		synced := seed%2 == 0
 		if synced {
 			syncDir(t, d, ".")
@@ -193,12 +193,12 @@ func TestRootCrash_renameIsAtomic(t *testing.T) {
 
 		do(t, d, "crash", seed)
 		got := read(d, "old")
-		left := names(t, d, ".")
-		renamed := got == "new" && len(left) == 1
-		unchanged := got == "old" && len(left) == 2
+		remaining := names(t, d, ".")
+		renamed := got == "new" && len(remaining) == 1
+		unchanged := got == "old" && len(remaining) == 2
 		consistent := renamed || unchanged
 		if !consistent || (synced && got != "new") {
-			t.Errorf("seed %d, directory synced %t: %q, and the directory holds %q", seed, synced, got, left)
+			t.Errorf("seed %d, directory synced %t: %q, and the directory holds %q", seed, synced, got, remaining)
 		}
 		if !synced {
 			outcomes[got]++
@@ -234,9 +234,9 @@ func TestRootCrash_syncOfFileAndItsName(t *testing.T) {
 	}
 }
 
-func write(t *testing.T, f *os.File, text string, at int64) {
+func write(t *testing.T, f *os.File, text string, offset int64) {
 	t.Helper()
-	if _, err := f.WriteAt([]byte(text), at); err != nil {
+	if _, err := f.WriteAt([]byte(text), offset); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -100,14 +100,14 @@ func broken(t *testing.T, serve func(net.Listener)) (rules []string) {
 	defer l.Close()
 	go serve(l)
 	c := &config.Config{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port, Path: "/", Timeout: time.Second, MaxHeaderLen: 4000}
-	kept := 0
+	passed := 0
 	for _, group := range []*spec.TestGroup{generic.Spec(), http2.Spec(), hpack.Spec()} {
 		group.Test(c)
-		kept += group.PassedCount
+		passed += group.PassedCount
 		rules = append(rules, failed(group)...)
 	}
-	if kept < 100 {
-		t.Fatalf("only %d cases passed: the server is not responding", kept)
+	if passed < 100 {
+		t.Fatalf("only %d cases passed: the server is not responding", passed)
 	}
 	return slices.DeleteFunc(rules, func(rule string) bool { return tolerated[rule] != "" })
 }

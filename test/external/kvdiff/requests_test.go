@@ -132,13 +132,13 @@ func (r *requests) compare() *pb.Compare {
 }
 
 // putOnce returns a generator of puts. The generator returns nil if its random key is already in done.
-func (r *requests) putOnce(done map[string]bool) func() *pb.RequestOp {
+func (r *requests) putOnce(usedKeys map[string]bool) func() *pb.RequestOp {
 	return func() *pb.RequestOp {
 		q := r.put()
-		if done[string(q.Key)] {
+		if usedKeys[string(q.Key)] {
 			return nil
 		}
-		done[string(q.Key)] = true
+		usedKeys[string(q.Key)] = true
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: q}}
 	}
 }

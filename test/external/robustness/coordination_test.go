@@ -184,9 +184,9 @@ func timed[Req, Resp any](s *scene, rpc func(context.Context, Req, ...grpc.CallO
 
 // retryOnMembers sends a request to one member after another, until it succeeds or fails with the error done.
 // It reports false if the round ends first.
-func (s *scene) retryOnMembers(done error, request func(*grpc.ClientConn) error) bool {
+func (s *scene) retryOnMembers(acceptedErr error, request func(*grpc.ClientConn) error) bool {
 	for i := rand.IntN(len(s.root)); ; i++ {
-		if err := request(s.root[i%len(s.root)]); err == nil || errors.Is(err, done) {
+		if err := request(s.root[i%len(s.root)]); err == nil || errors.Is(err, acceptedErr) {
 			return true
 		}
 		if !sleep(s.ctx.Done(), 20*time.Millisecond) {

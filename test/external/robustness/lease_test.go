@@ -52,26 +52,26 @@ func (s *scene) abandonLease() {
 
 // grantLease grants a lease and attaches a key to it.
 func (s *scene) grantLease(ttl time.Duration) (*leaseLife, error) {
-	lease, at, err := timed(s, pb.NewLeaseClient(s.anyMember()).LeaseGrant, &pb.LeaseGrantRequest{TTL: int64(ttl / time.Second)})
+	lease, timing, err := timed(s, pb.NewLeaseClient(s.anyMember()).LeaseGrant, &pb.LeaseGrantRequest{TTL: int64(ttl / time.Second)})
 	if err != nil {
 		return nil, err
 	}
-	l := &leaseLife{ID: lease.ID, TTL: ttl, Promises: []leasePromise{{at, time.Duration(lease.TTL) * time.Second}}}
-	_, at, err = timed(s, pb.NewKVClient(s.anyMember()).Put, &pb.PutRequest{Key: fmt.Appendf(nil, "held/%x", l.ID), Lease: l.ID})
+	l := &leaseLife{ID: lease.ID, TTL: ttl, Promises: []leasePromise{{timing, time.Duration(lease.TTL) * time.Second}}}
+	_, timing, err = timed(s, pb.NewKVClient(s.anyMember()).Put, &pb.PutRequest{Key: fmt.Appendf(nil, "held/%x", l.ID), Lease: l.ID})
 	if err == nil {
-		l.Attached = at.Return
+		l.Attached = timing.Return
 	} else if errors.Is(err, rpctypes.ErrGRPCLeaseNotFound) {
-		l.NotFound = at.Return
+		l.NotFound = timing.Return
 	}
 	s.record(func(h *coordinationHistory) { h.Leases.Leases = append(h.Leases.Leases, l) })
 	return l, err
 }
 
 func (s *scene) renewLease(conn *grpc.ClientConn, l *leaseLife) error {
-	var unknown bool
-	s.record(func(*coordinationHistory) { unknown, l.Unknown = l.Unknown, true })
+	var wasUnknown bool
+	s.record(func(*coordinationHistory) { wasUnknown, l.Unknown = l.Unknown, true })
 
-	resp, at, err := timed(s, func(ctx context.Context, id int64, _ ...grpc.CallOption) (*pb.LeaseKeepAliveResponse, error) {
+	resp, timing, err := timed(s, func(ctx context.Context, id int64, _ ...grpc.CallOption) (*pb.LeaseKeepAliveResponse, error) {
 		stream, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
 		if err != nil {
 			return nil, err
@@ -86,25 +86,25 @@ func (s *scene) renewLease(conn *grpc.ClientConn, l *leaseLife) error {
 	}
 
 	s.record(func(*coordinationHistory) {
-		l.Unknown = unknown
+		l.Unknown = wasUnknown
 		if resp.TTL > 0 {
-			l.Promises = append(l.Promises, leasePromise{at, time.Duration(resp.TTL) * time.Second})
+			l.Promises = append(l.Promises, leasePromise{timing, time.Duration(resp.TTL) * time.Second})
 		} else if l.NotFound == 0 {
-			l.NotFound = at.Return
+			l.NotFound = timing.Return
 		}
 	})
 	return nil
 }
 
 func (s *scene) probeLeases(conn *grpc.ClientConn) {
-	resp, at, err := timed(s, pb.NewKVClient(conn).Txn, &pb.TxnRequest{Success: []*pb.RequestOp{
+	resp, timing, err := timed(s, pb.NewKVClient(conn).Txn, &pb.TxnRequest{Success: []*pb.RequestOp{
 		{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("held/"), RangeEnd: []byte("held0")}}},
 		{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("probe")}}},
 	}})
 	if err != nil {
 		return
 	}
-	p := leaseProbe{span: at, Term: resp.Header.RaftTerm}
+	p := leaseProbe{span: timing, Term: resp.Header.RaftTerm}
 	for _, kv := range resp.Responses[0].GetResponseRange().GetKvs() {
 		p.Alive = append(p.Alive, kv.Lease)
 	}

@@ -118,7 +118,7 @@ func (s *scene) useLock(name string, ttl int64, overstay bool) {
 // writeFenced writes the holder's token, in the transaction that docs/locks.md recommends.
 func (s *scene) writeFenced(hold *lockHold, key []byte) {
 	put := &pb.PutRequest{Key: []byte("fenced/" + hold.Lock), Value: strconv.AppendInt(nil, hold.Token, 10), PrevKv: true}
-	resp, at, err := timed(s, pb.NewKVClient(s.anyMember()).Txn, &pb.TxnRequest{
+	resp, timing, err := timed(s, pb.NewKVClient(s.anyMember()).Txn, &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: hold.Token}}},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}},
 	})
@@ -129,7 +129,7 @@ func (s *scene) writeFenced(hold *lockHold, key []byte) {
 		hold.Overwritten = append(hold.Overwritten, token)
 	default:
 		hold.Rejected = true
-		hold.RejectedAt = at.Return
+		hold.RejectedAt = timing.Return
 	}
 }
 

@@ -109,7 +109,7 @@ func committedEntries(copies []logCopy) ([]logEntry, error) {
 
 // entryBefore returns the committed entry before a committed one.
 func entryBefore(copies []logCopy, next logEntry) (logEntry, error) {
-	var only logEntry
+	var candidate logEntry
 	terms := map[uint64]bool{}
 	for _, c := range copies {
 		e, ok := c.entries[next.index-1]
@@ -119,13 +119,13 @@ func entryBefore(copies []logCopy, next logEntry) (logEntry, error) {
 		if c.entries[next.index].term == next.term || e.index <= c.commit {
 			return e, nil
 		}
-		only = e
+		candidate = e
 		terms[e.term] = true
 	}
 	if len(terms) != 1 {
-		return only, fmt.Errorf("the logs have %d candidates for entry %d", len(terms), next.index-1)
+		return candidate, fmt.Errorf("the logs have %d candidates for entry %d", len(terms), next.index-1)
 	}
-	return only, nil
+	return candidate, nil
 }
 
 func TestLog_committedBranch(t *testing.T) {

@@ -47,12 +47,12 @@ func (s *scene) startPermissions(t *testing.T, c *rig.Cluster) {
 	for i := range s.root {
 		conn := c.Client(t, guest, i).ActiveConnection()
 		for _, kinds := range [][]string{kinds, {"watch"}} {
-			known := 0 // the last key that this member allowed: a stale member still would
+			lastAllowed := 0 // the last key that this member allowed: a stale member still would
 			s.every(time.Duration(len(s.root))*5*time.Millisecond, func() {
 				newest := s.newestGrant()
-				key := []int{known, newest, newest, newest, newest + 1}[rand.IntN(5)]
+				key := []int{lastAllowed, newest, newest, newest, newest + 1}[rand.IntN(5)]
 				if s.tryAccess(conn, kinds[rand.IntN(len(kinds))], key) {
-					known = key
+					lastAllowed = key
 				}
 			})
 		}
@@ -88,12 +88,12 @@ func (s *scene) grantAndRevoke() {
 	write()
 
 	var header *pb.ResponseHeader
-	var at span
+	var revocation span
 	if !s.retryOnMembers(nil, func(member *grpc.ClientConn) error {
 		conn = member
 		resp, revoked, err := timed(s, pb.NewAuthClient(conn).RoleRevokePermission, &pb.AuthRoleRevokePermissionRequest{Role: guest, Key: key})
 		header = resp.GetHeader()
-		at = revoked
+		revocation = revoked
 		if errors.Is(err, rpctypes.ErrGRPCPermissionNotGranted) { // an earlier attempt took effect
 			var read *pb.RangeResponse
 			read, _, err = timed(s, pb.NewKVClient(conn).Range, &pb.RangeRequest{Key: key})
@@ -105,7 +105,7 @@ func (s *scene) grantAndRevoke() {
 	}
 
 	s.record(func(h *coordinationHistory) {
-		h.Permissions.Grants[n].Revoked = at.Return
+		h.Permissions.Grants[n].Revoked = revocation.Return
 		h.Permissions.Grants[n].Revision = header.GetRevision()
 	})
 	write()
@@ -114,12 +114,12 @@ func (s *scene) grantAndRevoke() {
 // tryAccess sends one request of the guest, records it if it was allowed or denied, and reports
 // whether it was allowed.
 func (s *scene) tryAccess(conn *grpc.ClientConn, kind string, n int) bool {
-	revision, at, err := timed(s, func(ctx context.Context, key []byte, _ ...grpc.CallOption) (int64, error) {
+	revision, timing, err := timed(s, func(ctx context.Context, key []byte, _ ...grpc.CallOption) (int64, error) {
 		return sendAccess(ctx, conn, kind, key)
 	}, guardedKey(n))
 	if err == nil || errors.Is(err, rpctypes.ErrGRPCPermissionDenied) {
 		s.record(func(h *coordinationHistory) {
-			h.Permissions.Requests = append(h.Permissions.Requests, accessRequest{at, kind, n, err == nil, revision})
+			h.Permissions.Requests = append(h.Permissions.Requests, accessRequest{timing, kind, n, err == nil, revision})
 		})
 	}
 	return err == nil

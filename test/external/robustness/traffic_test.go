@@ -110,8 +110,8 @@ func (p *pacer) stretch(share float64, f func()) {
 	defer close(done)
 	wg.Go(func() {
 		for sleep(done, 50*time.Millisecond) {
-			left := (share - p.spent()) / max(share-start, 0.01)
-			p.limiter.SetLimit(rate.Limit(max(fullRate*left, lowestRate)))
+			remainingShare := (share - p.spent()) / max(share-start, 0.01)
+			p.limiter.SetLimit(rate.Limit(max(fullRate*remainingShare, lowestRate)))
 		}
 	})
 	f()
@@ -128,12 +128,12 @@ func sleep(done <-chan struct{}, d time.Duration) bool {
 }
 
 // poll calls f until it succeeds, for at most a minute. Each call has five seconds.
-func poll(ctx context.Context, every time.Duration, f func(context.Context) error) error {
+func poll(ctx context.Context, interval time.Duration, f func(context.Context) error) error {
 	for deadline := time.Now().Add(time.Minute); ; {
 		callCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		err := f(callCtx)
 		cancel()
-		if err == nil || time.Now().After(deadline) || !sleep(ctx.Done(), every) {
+		if err == nil || time.Now().After(deadline) || !sleep(ctx.Done(), interval) {
 			return err
 		}
 	}

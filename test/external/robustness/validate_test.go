@@ -246,18 +246,18 @@ func orderByRevision(reports []report.ClientReport) (inversion error) {
 		}
 	}
 
-	var started int64
+	var latestCall int64
 	for _, revision := range slices.Sorted(maps.Keys(byRevision)) {
-		lower := started
+		latestLowerCall := latestCall
 		for _, op := range byRevision[revision] {
-			if op.Return < lower && inversion == nil {
+			if op.Return < latestLowerCall && inversion == nil {
 				inversion = fmt.Errorf("revision %d was returned at %v, but a request sent at %v returned a lower one",
-					revision, time.Duration(op.Return), time.Duration(lower))
+					revision, time.Duration(op.Return), time.Duration(latestLowerCall))
 			}
-			if lower+1 < op.Return {
-				op.Call = max(op.Call, lower+1)
+			if latestLowerCall+1 < op.Return {
+				op.Call = max(op.Call, latestLowerCall+1)
 			}
-			started = max(started, op.Call)
+			latestCall = max(latestCall, op.Call)
 		}
 	}
 	return inversion
@@ -269,9 +269,9 @@ func orderByRevision(reports []report.ClientReport) (inversion error) {
 // No other lease gets such an operation, so the model rejects its expiry.
 func (h *history) expiries() (expiries report.ClientReport, err error) {
 	writers := map[model.PutOptions]*porcupine.Operation{}
-	stream := 0
+	maxClientID := 0
 	for op := range h.operations {
-		stream = max(stream, op.ClientId)
+		maxClientID = max(maxClientID, op.ClientId)
 		for _, put := range putsOf(requestOf(op)) {
 			if _, repeated := writers[put]; repeated {
 				writers[put] = nil
@@ -282,17 +282,17 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 	}
 
 	state, _ := model.NewReplay(h.Log).StateForRevision(1)
-	var sent int64
+	var latestCall int64
 	ops := []porcupine.Operation{}
-	open := 0 // ops[open:] have no return time yet
+	firstOpen := 0 // ops[open:] have no return time yet
 	for _, request := range h.Log {
 		before := state
 		state, _ = state.Step(request)
 		if puts := putsOf(request); len(puts) > 0 && writers[puts[0]] != nil {
 			write := writers[puts[0]]
-			sent = max(sent, write.Call)
-			for ; open < len(ops) && responseOf(write).Error == ""; open++ {
-				ops[open].Return = write.Return
+			latestCall = max(latestCall, write.Call)
+			for ; firstOpen < len(ops) && responseOf(write).Error == ""; firstOpen++ {
+				ops[firstOpen].Return = write.Return
 			}
 		}
 
@@ -302,8 +302,8 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 		if notBefore, ok := h.NotBefore[request.LeaseRevoke.LeaseID]; ok {
 			response := model.MaybeEtcdResponse{Persisted: true, PersistedRevision: state.Revision}
 			ops = append(ops, porcupine.Operation{
-				ClientId: stream + 1 + len(ops), Input: request, Output: response, Metadata: response,
-				Call: max(sent, int64(notBefore)), Return: math.MaxInt64,
+				ClientId: maxClientID + 1 + len(ops), Input: request, Output: response, Metadata: response,
+				Call: max(latestCall, int64(notBefore)), Return: math.MaxInt64,
 			})
 		}
 	}

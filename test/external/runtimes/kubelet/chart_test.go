@@ -40,7 +40,7 @@ func lifeCycle(r *release) {
 	r.install(small)
 	r.Until(timeout, "kubectl exec conclave-0 -- conclave status")
 	const identify = "kubectl get pod conclave-0 -o jsonpath={.metadata.uid}"
-	first := r.Run(identify)
+	firstPodUID := r.Run(identify)
 	r.loseVolume("conclave-1")
 
 	r.Run(r.documented("--set replicas=5"))
@@ -50,7 +50,7 @@ func lifeCycle(r *release) {
 		r.upgrade(fmt.Sprint("--set replicas=", replicas))
 		r.awaitMembers(replicas)
 	}
-	r.expect(identify, first)
+	r.expect(identify, firstPodUID)
 	rollBack(r)
 
 	members := r.awaitMembers(3)

@@ -63,10 +63,10 @@ func (r *release) connect(n int) (clients []*clientv3.Client) {
 func (r *release) writeDuring(clients []*clientv3.Client, action func()) (longest time.Duration) {
 	r.t.Helper()
 	var writers []testproc.Writer
-	var previous []time.Time
+	var lastAck []time.Time
 	for _, client := range clients {
 		writers = append(writers, testproc.Put(client, time.Minute))
-		previous = append(previous, time.Now())
+		lastAck = append(lastAck, time.Now())
 	}
 	load := testproc.StartLoad(100*time.Millisecond, writers...)
 	defer load.Stop()
@@ -79,17 +79,17 @@ func (r *release) writeDuring(clients []*clientv3.Client, action func()) (longes
 	load.Stop()
 
 	writes := load.Acknowledged()
-	var until time.Time
+	var longestEnd time.Time
 	for _, w := range writes {
-		if waited := w.Ended.Sub(previous[w.Writer]); waited > longest {
+		if waited := w.Ended.Sub(lastAck[w.Writer]); waited > longest {
 			longest = waited
-			until = w.Ended
+			longestEnd = w.Ended
 		}
-		previous[w.Writer] = w.Ended
+		lastAck[w.Writer] = w.Ended
 	}
 	failures := load.Failures()
 	r.t.Logf("%d writes, %d failures, longest wait %v (until %s)",
-		len(writes), len(failures), longest.Round(time.Millisecond), until.Format(time.TimeOnly))
+		len(writes), len(failures), longest.Round(time.Millisecond), longestEnd.Format(time.TimeOnly))
 	if len(failures) > 0 {
 		r.t.Log("the first failure:", failures[0])
 	}
