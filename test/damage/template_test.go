@@ -44,6 +44,7 @@ type template struct {
 	answers   map[string]string // the undamaged cluster's response to each question
 }
 
+// got returns v, and aborts the case if err is not nil.
 func got[T any](v T, err error) T {
 	must(err)
 	return v
@@ -218,12 +219,14 @@ func (t *template) addKeys(ctx context.Context) {
 				txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}})
 				continue
 			}
+
 			e.Kv.Value = valueOf(r.Uint64(), pick(r, 20, 20, 60, 60, 256, 256, 256, 700, 700, 9000))
-			e.Kv.Lease = max(0, r.Int64N(10)-9+leases)
+			e.Kv.Lease = max(0, r.Int64N(10)-9+leases) // 30% of the puts have a lease
 			txn.Success = append(txn.Success, putOp(&pb.PutRequest{Key: key, Value: e.Kv.Value, Lease: e.Kv.Lease}))
 		}
 
 		revision := got(m.kv().Txn(ctx, &txn)).GetHeader().GetRevision()
+		// Apply the transaction to the model.
 		for _, e := range events {
 			delete(live, string(e.Kv.Key))
 			if e.Kv.ModRevision = revision; e.Type == mvccpb.Event_PUT {

@@ -45,7 +45,7 @@ type trial struct {
 	*template
 	plan    plan
 	load    load
-	floor   int64
+	floor   int64 // the oldest revision that remains readable throughout the case
 	probes  map[string]probe
 	victims []*member
 
@@ -109,6 +109,7 @@ func (c *trial) play(ctx context.Context) error {
 		first = c.findLeader(ctx)
 	}
 
+	// The victims are consecutive members, starting at the leader or at the member after it.
 	i := slices.Index(c.members, first)
 	if c.plan.victims == follower || (c.plan.victims == two && c.plan.seed/8%2 == 0) {
 		i++
@@ -177,6 +178,7 @@ func (c *trial) damage() {
 		} else {
 			inject()
 		}
+
 		c.mu.Lock()
 		c.suspect = append(c.suspect, slices.DeleteFunc(c.at(c.lastRevision()), func(kv *mvccpb.KeyValue) bool { return string(kv.Key) != string(dataKey.Find(f.Hit.Value)) })...)
 		c.mu.Unlock()
@@ -215,10 +217,12 @@ func (c *trial) try(ctx context.Context, m *member, name string, p probe) error 
 		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 	}
+
 	err := judge(p(ctx, m))
 	if err == nil {
 		return nil
 	}
+
 	err = fmt.Errorf("%s: %s: %w", m.Name, name, err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -290,7 +294,7 @@ func (c *trial) await(try func() error) error {
 		})
 
 		if fatalErr != nil {
-			return nil
+			return nil // stop polling
 		}
 		return try()
 	})
@@ -310,6 +314,7 @@ func lastLine(log string) string {
 
 // scrubbedTwice returns a condition: each victim has completed a scrub that began after this call.
 func (c *trial) scrubbedTwice() func() error {
+	// Collect three distinct completion times: the initial one, that of a scrub that may already be running, and the next.
 	seen := map[*member][]float64{}
 	return func() (err error) {
 		for _, m := range c.victims {

@@ -69,6 +69,7 @@ var readModuleSources = sync.OnceValues(func() ([]source, error) {
 		if !strings.HasSuffix(name, ".go") {
 			return nil
 		}
+
 		rel, err := filepath.Rel(root, name)
 		if err != nil {
 			return err

@@ -72,6 +72,7 @@ func startMember(t *testing.T, binary string, flags ...string) *member {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	running, exited := context.WithCancel(context.WithoutCancel(t.Context()))
 	go func() {
 		defer exited()
@@ -94,6 +95,7 @@ func startMember(t *testing.T, binary string, flags ...string) *member {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { m.admin.Close() })
+
 	ctx, cancel := context.WithTimeout(running, time.Minute)
 	defer cancel()
 	// The client retries a read until the member has a leader.

@@ -133,6 +133,7 @@ func (s *store) checkStored(ctx context.Context, t *testing.T, key string) {
 	if err != nil || len(resp.Kvs) != 1 {
 		t.Fatalf("get %s: %v, %v", key, resp, err)
 	}
+
 	encoded, ok := bytes.CutPrefix(resp.Kvs[0].Value, []byte(valuePrefix))
 	if !ok {
 		t.Fatalf("the value of %s does not begin with %q: %q", key, valuePrefix, encoded)
@@ -153,6 +154,8 @@ func (s *store) checkRequests(t *testing.T, pageSize, objects uint64) {
 	if got := s.prefixer.GetReadsAndReset(); got != objects {
 		t.Errorf("the list read %d objects, want %d", got, objects)
 	}
+
+	// With doubling page sizes, n requests return up to pageSize * (2^n - 1) objects.
 	want := uint64(1)
 	for pageSize > 0 && pageSize*(1<<want-1) < objects {
 		want++
@@ -179,11 +182,13 @@ func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion strin
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var compacted int64
 	s.compactions, _, compacted, err = etcd3.Compact(ctx, s.admin, s.compactions, revision)
 	if err != nil || compacted != revision {
 		t.Fatalf("compact at revision %d: got %d, %v", revision, compacted, err)
 	}
+
 	err = wait.PollUntilContextCancel(ctx, 10*time.Millisecond, true, func(context.Context) (bool, error) {
 		return s.CompactRevision() == revision, nil
 	})

@@ -18,6 +18,7 @@ func (w *world) formByAdoption(transport string) {
 	w.upgraded = true
 	w.ca = w.newID()
 	w.secret = w.newSecret()
+
 	scheme := "http"
 	var oldFlags, clientFlags []string
 	if transport == "auto-tls" {
@@ -40,6 +41,7 @@ func (w *world) formByAdoption(transport string) {
 		h.data = intact
 		w.start(h, original...)
 	}
+
 	anonymous := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	w.writers.use(&client{http.Client{Timeout: requestTimeout, Transport: anonymous}})
 	w.writers.start(w.hosts)
@@ -50,6 +52,7 @@ func (w *world) formByAdoption(transport string) {
 	for _, h := range founders {
 		restart(syscall.SIGTERM, h, prepared...)
 	}
+
 	adopt := []string{"cert", "ca", "adopt", "--yes", "--cluster-secret-file", w.secret, "--endpoints", founders[0].ClientURL}
 	w.run("", append(adopt, clientFlags...)...)
 	restart(syscall.SIGKILL, founders[1], prepared...)

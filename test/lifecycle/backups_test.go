@@ -130,12 +130,14 @@ func (w *world) checkBackups() {
 	if w.destination == "" {
 		return
 	}
+
 	r := w.awaitShipped()
 	if w.rivalIn(w.destination) != nil {
 		w.awaitConflict()
 	} else if r.Conflict != "" && !slices.Contains(w.mixedUp, w.destination) {
 		fail(conflicts, "the cluster continues all backups in %s, but reports: %s", w.destination, r.Conflict)
 	}
+
 	for _, rival := range w.rivals {
 		for path, sum := range rival.objects {
 			if content, err := os.ReadFile(path); err != nil || sha256.Sum256(content) != sum {
@@ -163,6 +165,7 @@ func (w *world) leaveBranch() {
 	if rival == nil {
 		return
 	}
+
 	rival.objects = map[string][sha256.Size]byte{}
 	paths, err := filepath.Glob(w.path(rival.store + "/conclave-*" + rival.branch + "*"))
 	must(err)
@@ -195,12 +198,14 @@ func (w *world) rollBackDisks(string) {
 	disks := w.disks
 	w.halt(syscall.SIGKILL, w.hosts...)
 	w.leaveBranch()
+
 	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return disks.writes })
 	w.rewind(disks.cluster, true)
 	w.membershipChanged()
 	if w.backup != nil {
 		w.backup.diverged = true
 	}
+
 	for _, h := range members {
 		w.sh("rm -r %s; mv %[1]s.disk %[1]s", h.name)
 		w.start(h)

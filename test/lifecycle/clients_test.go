@@ -46,6 +46,7 @@ func (w *world) newClient(c *cert, verify bool) *client {
 	must(err)
 	ca, err := os.ReadFile(w.path(c.caFile()))
 	must(err)
+
 	config := &tls.Config{
 		RootCAs: x509.NewCertPool(), InsecureSkipVerify: !verify, CurvePreferences: []tls.CurveID{tls.X25519},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil },
@@ -102,7 +103,8 @@ func (c *client) read(h *host) error {
 	return c.call(h, "kv/range", map[string]any{"key": []byte(keyPrefix)}, &struct{}{})
 }
 
-// watch returns the stream of a watch once it is created. Reading fails after the timeout. The client is used up.
+// watch returns the stream of a watch once it is created. Reading fails after the timeout. It overwrites the
+// client's timeout, so the client should not be reused.
 func (c *client) watch(h *host, key string, timeout time.Duration) (io.ReadCloser, error) {
 	c.Timeout = timeout
 	request := fmt.Sprintf(`{"create_request": {"key": %q}}`, base64.StdEncoding.EncodeToString([]byte(key)))
@@ -110,6 +112,7 @@ func (c *client) watch(h *host, key string, timeout time.Duration) (io.ReadClose
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", h.name, err)
 	}
+
 	var first struct {
 		Result struct{ Created, Canceled bool }
 	}

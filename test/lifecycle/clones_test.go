@@ -94,13 +94,14 @@ func (w *world) printedCommand(clone *host, command *regexp.Regexp) string {
 	return match[1]
 }
 
-// acceptCopy replaces a member with its clone, as the clone says. The clone takes the place of h in
-// the model, and keeps its addresses and its host key.
+// acceptCopy replaces a member with its clone, by the command that the clone printed. The clone takes the place of h
+// in the model, and keeps its addresses and its host key.
 func (w *world) acceptCopy(h *host) {
 	c := h.clone
 	w.halt(syscall.SIGKILL, h)
 	w.settle()
 	w.ctl("no copy of the member is rejected", strings.Fields(w.printedCommand(c, acceptCommand))...)
+
 	w.sh("rm -r %s; mv %s %[1]s", h.name, c.name)
 	if w.secret == "" {
 		w.sh("rm -f %s", h.secretFile())
@@ -111,13 +112,14 @@ func (w *world) acceptCopy(h *host) {
 	w.awaitAddresses(h)
 }
 
-// separateClone makes a clone a cluster of its own, as the clone says. Both clusters must serve.
+// separateClone makes a clone a cluster of its own, by the command that the clone printed. Both clusters must serve.
 func (w *world) separateClone(h *host) {
 	c := h.clone
 	h.clone = nil
 	w.sh("mv %s %[1]s.old", c.dataDir())
 	command := strings.NewReplacer("DATA_DIR", c.dataDir()+".old", "NEW_DIR", c.dataDir()).Replace(w.printedCommand(c, separateCommand))
 	w.run("", strings.Fields(command)...)
+
 	w.giveSecret(c, w.newSecret())
 	w.listOnly(c, c)
 	w.start(c)

@@ -148,6 +148,7 @@ func (w *world) forgetMovedDirectory(h *host) {
 		}
 		return nil
 	})
+
 	w.halt(syscall.SIGTERM, h)
 	w.refusedStart(h, outOfDate)
 	w.sh("rm -r %s; mv %s %[1]s", h.dataDir(), moved)
@@ -187,6 +188,7 @@ func (w *world) returnFormerDirectory(h *host) {
 		}
 		return nil
 	})
+
 	others := w.all(func(o *host) bool { return o.up() && o != h })
 	w.halt(syscall.SIGTERM, others...)
 	w.refusedInPlace(h, h.dataDir(), former, outOfDate)

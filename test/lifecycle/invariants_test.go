@@ -96,6 +96,7 @@ func (w *world) settle() {
 		})
 		w.newAdmin(w.via(nil))
 	}
+
 	c := w.writers.client.Load()
 	w.await(w.writers.put)
 	w.await(func(h *host) error {

@@ -25,6 +25,7 @@ func (m *model) mayStart(h *host) bool {
 	case h.data == stale && m.count(func(o *host) bool { return o.started && o.data == stale }) > 0:
 		return false // two of these could form a quorum of their old cluster
 	}
+
 	// With autopilot, a removed member responds as a host without data.
 	empty := m.all(func(o *host) bool { return (o == h || o.started) && (o.data == blank || (m.autopilot && !o.member)) })
 	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFormCluster(o, empty) })
@@ -45,6 +46,7 @@ func (m *model) mayFormCluster(h *host, empty []*host) bool {
 	case !slices.Contains(h.peers, "new"):
 		return false
 	}
+
 	absent := func(o *host) bool { return !slices.Contains(empty, o) }
 	if h.record != nil {
 		return !slices.ContainsFunc(slices.Concat(listed, h.record.members), absent)

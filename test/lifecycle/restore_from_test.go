@@ -72,6 +72,7 @@ func (w *world) followConflict(string) {
 	if i < 0 {
 		fail(conflicts, "the remedy names no branch with changes that the cluster lacks: %s", conflict)
 	}
+
 	w.clusterSize = len(hosts)
 	w.loseEverything(hosts, w.rivals[i])
 	if refusal := w.tryRestore(hosts, "--restore-from", w.location(w.source), choiceFlag, remedy[1]); refusal != "" {
@@ -110,6 +111,7 @@ func (w *world) tryRestore(hosts []*host, flags ...string) (refusal string) {
 	for _, h := range hosts {
 		w.start(h, flags...)
 	}
+
 	w.eventually(available, func() error {
 		if i := slices.IndexFunc(hosts, (*host).hasExited); i >= 0 {
 			if _, refusal, _ = strings.Cut("\n"+hosts[i].process.Output(), "\nError: "); refusal == "" {
@@ -132,6 +134,7 @@ func (w *world) startRestore(hosts []*host, flags ...string) []string {
 		if refusal == "" {
 			return flags
 		}
+
 		w.record("# advice: %s", strings.Join(strings.Fields(refusal), " "))
 		isDrill := slices.Contains(w.extras, hosts[0])
 		choice := candidate.FindStringSubmatch(refusal)

@@ -124,12 +124,15 @@ func (w *world) awaitAdvice(h *host, text string) {
 func (w *world) reuseHost(h *host) {
 	t := w.newTenant(h)
 	onHost := []string{"--data-dir", h.dataDir(), "--host-key-file", h.hostKey()}
+
 	w.reset(h)
 	w.startTenant(t, onHost...)
 	w.awaitAdvice(t, "--forget-cluster")
+
 	w.reset(h, "--forget-cluster")
 	w.startTenant(t, onHost...)
 	w.awaitReady(t)
+
 	w.halt(syscall.SIGTERM, t)
 	w.reset(h, "--forget-cluster")
 	h.record = nil

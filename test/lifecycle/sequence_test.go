@@ -152,6 +152,7 @@ func shrink(failed result, deadline time.Time, run func(sequence) result) result
 		for end := len(failed.steps) - 1; end > 1 && time.Now().Before(deadline); {
 			var results [atOnce]result
 			var running sync.WaitGroup
+			// Each candidate omits another run of up to size steps, counting back from end.
 			for i := range results {
 				if to := end - i*size; to > 1 {
 					candidate := slices.Delete(slices.Clone(failed.steps), max(to-size, 1), to)

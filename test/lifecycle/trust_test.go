@@ -47,7 +47,7 @@ func (w *world) issueOffline(target string) {
 	if h.hasData() {
 		w.run("", w.offlineArgs(c, h)...)
 	} else if _, err := w.try(w.offlineArgs(c, h)...); err != nil {
-		return // a former member's host may be unable to
+		return // issuance may fail on a former member's host
 	}
 	w.issuedOffline(c, h)
 }
@@ -74,6 +74,7 @@ func (w *world) refusedRenewal(c *cert) {
 	if c == nil || c.branch != "" || w.mixed() {
 		return
 	}
+
 	via := w.via(nil)
 	renew := []string{"cert", "renew", "--force", c.file()}
 	commands := [][]string{as(w.admin, via, renew...)}
@@ -82,6 +83,7 @@ func (w *world) refusedRenewal(c *cert) {
 			commands = append(commands, slices.Concat(renew, []string{"--data-dir", h.dataDir(), "--host-key-file", h.hostKey()}))
 		}
 	}
+
 	for _, args := range commands {
 		if _, err := w.try(args...); err == nil {
 			fail(revocation, "%s was renewed", c.file())

@@ -17,12 +17,14 @@ func (w *world) rollBackVolume(h *host) {
 	w.restartAndRecord(h, h.dataDir())
 	w.halt(syscall.SIGTERM, h)
 	w.sh("rm -r %s; mv %[1]s.earlier %[1]s", h.dataDir())
+
 	if w.autopilot {
 		w.join(h, false)
 	} else {
 		w.refusedStart(h, outOfDate)
 		w.followDirectoryAdvice(h)
 	}
+
 	w.settle()
 	if w.memberID(h) == formerID {
 		fail(durable, "%s votes under its old ID after a rollback", h.name)

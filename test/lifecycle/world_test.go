@@ -158,6 +158,7 @@ func (w *world) try(args ...string) (string, error) {
 	if n := len(w.transcript); n == 0 || w.transcript[n-1] != line {
 		w.record("%s", line)
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
 	defer cancel()
 	out, err := w.command(ctx, binary, args...).CombinedOutput()
@@ -175,7 +176,7 @@ func (w *world) program(previous bool) (path, name string) {
 }
 
 // run repeats a command until it succeeds, as an operator does after a timeout or an election. An
-// attempt that failed can have taken effect: done is the error that a later attempt then gets.
+// attempt that failed can have taken effect: alreadyDone is the error that a later attempt then gets.
 func (w *world) run(alreadyDone string, args ...string) (out string) {
 	attempted := false
 	mayHaveApplied := false

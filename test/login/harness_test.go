@@ -57,7 +57,7 @@ func adapt(t *testing.T, text string, pairs ...string) string {
 	return strings.NewReplacer(pairs...).Replace(text)
 }
 
-// users are those whom the recipes' rules name.
+// users is a users file with the users that the documented login rules refer to.
 const users = `version: 1
 authentication: on
 users:
@@ -129,12 +129,14 @@ func launchCluster(t *testing.T, members *testproc.Cluster, flags ...string) *cl
 	c.Launch(flags...)
 	c.AwaitReady()
 	c.url = c.Members[0].ClientURL()
+
 	c.root.run(adapt(t, blocks(t, "kubernetes.md", "Connect")[0],
 		"kubectl exec conclave-0 -- ", "", "kubectl port-forward conclave-0 2379 &", "", "https://localhost:2379", c.url,
 		"cert issue root", "cert issue root --cluster-secret-file "+c.Secret+" --data-dir "+c.Members[0].DataDir))
 	if ca := read(t, c.root.dir, "ca.pem"); ca != read(t, c.Certificate(), "ca.pem") {
 		t.Fatal("the commands of docs/kubernetes.md do not extract exactly the CA")
 	}
+
 	write(t, c.root.dir, "users.yaml", users)
 	c.root.retry("conclave upgrade finish && conclave apply -f users.yaml")
 	return c

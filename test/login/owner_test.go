@@ -36,13 +36,16 @@ func TestOwner_storedRule(t *testing.T) {
 	members.Program = old.Binary(t)
 	c := launchCluster(t, members)
 	m := members.Members[0]
+
 	setRule := " login-rule set ci --user app --audience conclave --issuer " + github + " --key-url " + issuer.URL + "/keys" +
 		" --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA) + " ref=main"
 	c.root.fails(noOwner, "conclave"+setRule)
 	c.root.run(old.Binary(t) + setRule)
+
 	token := issuer.Token(map[string]any{"iss": github, "ref": "main", "repository_id": "1"})
 	c.root.run(c.login(write(t, c.root.dir, "token", token), "job"))
 	c.root.run("conclave snapshot save backup.db")
+
 	put := "conclave --cert job/app.pem --key job/app-key.pem put /app/k v"
 	restart := func() {
 		t.Helper()
@@ -52,6 +55,7 @@ func TestOwner_storedRule(t *testing.T) {
 		c.root.fails("login-rule remove NAME", "conclave doctor --command-timeout 20s")
 		c.root.prints(`login rule "ci": `+noOwner, "conclave login-rule list")
 	}
+
 	c.Kill()
 	c.Program = ""
 	restart()

@@ -31,7 +31,7 @@ type member struct {
 	output  string // the beginning of the paths of its log and its profiles
 	cgroup  string // empty if the memory limit is not enforced
 	limits  limits
-	nearing chan struct{}
+	nearing chan struct{}      // signals that the memory use approaches the limit
 	cancel  context.CancelFunc // ends supervise
 	running sync.WaitGroup
 
@@ -102,6 +102,7 @@ func (m *member) supervise(ctx context.Context) {
 // monitor returns an error as soon as the process exits or passes its memory limit.
 func (m *member) monitor(ctx context.Context, p *testproc.Process) error {
 	memory := 0
+	// Request a heap profile at 70% of the limit, and after each further 5%.
 	profileAt := m.limits.memory * 7 / 10
 	for range wait.Every(ctx, 25*time.Millisecond) {
 		if !p.Running() {

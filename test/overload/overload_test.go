@@ -39,6 +39,7 @@ func TestOverload(t *testing.T) {
 	}
 	testkit.SkipUnlessLinux(t, "reads the members' memory from /proc")
 	testkit.SkipUnderRace(t, "the clients are too slow to overload a member")
+
 	start, known := systems[*system]
 	if !known {
 		t.Fatalf("unknown system %q; use conclave or etcd", *system)
@@ -58,6 +59,7 @@ func TestOverload(t *testing.T) {
 	for _, name := range []string{"m1", "m2", "m3"} {
 		members = append(members, newMember(t, name, output, overloadLimits))
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	stop := func() {
 		cancel()
@@ -66,6 +68,7 @@ func TestOverload(t *testing.T) {
 		}
 	}
 	defer stop()
+
 	target := start(ctx, t, members)
 	root := target.TLS("root")
 	for _, m := range members {
@@ -77,6 +80,7 @@ func TestOverload(t *testing.T) {
 	table := formatTable(members, result)
 	t.Logf("\n%s", table)
 	testkit.Must(t, os.WriteFile(filepath.Join(output, "result.md"), []byte(table), 0o600))
+
 	report := t.Errorf
 	if target.Etcd {
 		report = t.Logf // etcd does not guarantee this

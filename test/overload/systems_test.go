@@ -62,6 +62,7 @@ func startConclave(ctx context.Context, t *testing.T, members []*member) overloa
 		}
 		return loadTLS(t, files)
 	}
+
 	return overload.Target{Members: urls, TLS: issue, Command: func(args ...string) {
 		connect := []string{"--endpoints", urls[0].ClientURL, "--cacert", root.Cacert, "--cert", root.Cert, "--key", root.Key}
 		testproc.Retry(t, dir, "", slices.Concat([]string{conclave}, connect, args)...)
@@ -93,6 +94,7 @@ func startEtcd(ctx context.Context, t *testing.T, members []*member) overload.Ta
 	caFile := pkitest.WriteFile(t, "ca.pem", caPEM)
 	certFile := pkitest.WriteFile(t, "etcd.pem", certificate.EncodeCertificates(server.Leaf))
 	keyFile := pkitest.WriteFile(t, "etcd-key.pem", keyPEM)
+
 	goLimit := fmt.Sprintf("GOMEMLIMIT=%.0fMiB", 0.8*float64(members[0].limits.memory>>20))
 	urls := launch(ctx, members, "env", goLimit, testproc.Tool(t, "etcd"),
 		"--snapshot-count", "50", "--snapshot-catchup-entries", "50", "--log-level", "error",

@@ -25,6 +25,7 @@ func TestInstall_fromATag(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	install := exec.Command("go", "install", "github.com/conclave-kv/conclave/cmd/conclave@v0.99.0")
 	install.Dir = dir
 	install.Env = append(os.Environ(),
@@ -35,6 +36,7 @@ func TestInstall_fromATag(t *testing.T) {
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("go install: %v\n%s", err, out)
 	}
+
 	out, err := exec.Command(filepath.Join(dir, "conclave"), "version").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "conclave version: ") || !strings.Contains(string(out), "Git SHA: unknown (module v0.99.0)") {
 		t.Errorf("conclave version: %v\n%s", err, out)

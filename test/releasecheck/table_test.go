@@ -62,10 +62,12 @@ func TestTable_commandsSelectTests(t *testing.T) {
 	for _, s := range realTable(t) {
 		commands += strings.ReplaceAll(s.Run, "\\\n", " ") + "\n"
 	}
+
 	found := testCommand.FindAllStringSubmatch(commands, -1)
 	if len(found) < 40 {
 		t.Fatalf("only %d commands were found", len(found))
 	}
+
 	sources := testSources{}
 	for _, m := range found {
 		for _, problem := range sources.problems(filepath.Join(top, m[1]), strings.Fields(m[2])) {
@@ -159,6 +161,7 @@ func alternatives(pattern string) (all []string) {
 		}
 	}
 
+	// There is no top-level alternative, so expand an innermost group.
 	group := innerGroup.FindStringSubmatchIndex(pattern)
 	if group == nil {
 		return []string{pattern}

@@ -47,6 +47,7 @@ func TestRestoreFrom_timeInParent(t *testing.T) {
 		}
 		start(m...)
 		s.wantKeys(root, "a", seen)
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := alice.Get(ctx, "a"); err == nil {
@@ -63,6 +64,8 @@ func TestRestoreFrom_rollback(t *testing.T) {
 		saved := filepath.Join(t.TempDir(), "saved")
 		c := s.client(m, "")
 		parent := s.awaitBackup(s.put(c, "a"))
+
+		// Roll the data directory back to before the write of b, so that x and y are on a second branch.
 		m.Stop()
 		must(t, os.CopyFS(saved, os.DirFS(m.Dir)))
 		start(m)
@@ -81,6 +84,7 @@ func TestRestoreFrom_rollback(t *testing.T) {
 			facts, _, err := daemon.PreviewRestore(t.Context(), cfg)
 			return strings.Join(facts, "\n"), err
 		}
+
 		testkit.UntilNoError(t, time.Minute, "both branches", func() error {
 			if _, err := preview(""); !errors.As(err, &ambiguous) || len(ambiguous.Selectors) != 2 {
 				return fmt.Errorf("want a choice between two branches, got: %w", err)
@@ -94,6 +98,7 @@ func TestRestoreFrom_rollback(t *testing.T) {
 			}
 			return nil
 		})
+
 		s.destroy(m)
 		parentSelector := ambiguous.Selectors[slices.IndexFunc(ambiguous.Selectors, func(id string) bool { return strings.HasPrefix(id, parent) })]
 		s.flags = func(c *daemon.Config) {
@@ -102,6 +107,7 @@ func TestRestoreFrom_rollback(t *testing.T) {
 		}
 		start(m)
 		s.wantKeys(c, "ab", seen)
+
 		s.awaitBackup(s.put(c, "c"))
 		s.destroy(m)
 		s.wantRefusal("out of date", m)
@@ -121,12 +127,14 @@ func TestRestoreFrom_secondAttempt(t *testing.T) {
 			testkit.Until(t, "a later second", func() bool { return time.Now().Unix() > at.Unix() })
 			return at.Format(time.RFC3339)
 		}
+
 		early := mark("a")
 		_, err := root.RoleAdd(t.Context(), "app")
 		must(t, err)
 		late := mark("c")
 		mark("d")
 		s.destroy(m)
+
 		preview := func(to, cas string, asCopy bool) (string, error) {
 			cfg := m.Config()
 			cfg.RestoreFrom = s.store

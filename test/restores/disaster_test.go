@@ -42,6 +42,7 @@ func (d *deployment) write(ctx context.Context, _ string) (int64, error) {
 			ops = append(ops, clientv3.OpPut(key(), "leased", clientv3.WithLease(lease.ID)))
 		}
 	}
+
 	resp, err := d.client.Txn(ctx).Then(ops...).Commit()
 	if err != nil {
 		return 0, err
@@ -68,6 +69,8 @@ func TestDisaster(t *testing.T) {
 	load := testproc.StartLoad(40*time.Millisecond, d.write, d.write, d.write, d.write)
 	defer load.Stop()
 	first := d.awaitBackup(10).Last.Time
+
+	// Cycle through a leader kill, a store outage, and both at once, until each target can have its own second.
 	for i := 0; i < *faults || time.Since(first) < time.Duration(*targets+10)*time.Second; i++ {
 		d.outage.Store(i%3 != 0)
 		leader := d.AwaitLeader()
@@ -80,16 +83,19 @@ func TestDisaster(t *testing.T) {
 		}
 	}
 	d.AwaitLeader()
+
+	// Record the cluster's state at random times, to compare with restores to those times.
 	original := map[string]state{}
 	for _, second := range rand.Perm(int(time.Since(first).Seconds()) - 1)[:*targets] {
 		at := first.Add(time.Duration(second) * time.Second).Format(time.RFC3339)
 		keys, report := d.run("get", "--prefix", "/", "--at", at, "-w", "json", "--endpoints", d.AwaitLeader().ClientURL())
 		original[at] = d.stateOf(report, `Using revision (\d+)`, keys)
 	}
+
 	current, err := d.client.Get(t.Context(), "none")
 	must(t, err)
-	d.awaitBackup(current.Header.Revision)  // the bound holds only once the last outage is over
-	time.Sleep(rand.N(5 * time.Second)) // any moment between two segments
+	d.awaitBackup(current.Header.Revision) // the bound holds only once the last outage is over
+	time.Sleep(rand.N(5 * time.Second))    // any moment between two segments
 	d.destroy()
 	load.Stop()
 
@@ -101,6 +107,7 @@ func TestDisaster(t *testing.T) {
 		}
 		must(t, os.RemoveAll(filepath.Join(d.Dir, "past")))
 	}
+
 	took := d.restore()
 	acked := load.Acknowledged()
 	lost := d.lost(acked)
@@ -123,6 +130,7 @@ func (d *deployment) lost(acked testproc.Writes) time.Duration {
 		}
 		lease, err := d.client.TimeToLive(d.t.Context(), clientv3.LeaseID(kv.Lease))
 		must(d.t, err)
+		// Read the key again, because its lease may have expired since the first read.
 		reread, err := d.client.Get(d.t.Context(), string(kv.Key))
 		if must(d.t, err); lease.GrantedTTL == 0 && reread.Count > 0 {
 			d.t.Errorf("the lease of %s is missing", kv.Key)

@@ -30,6 +30,7 @@ func TestRestore_incompleteSRV(t *testing.T) {
 	must(t, err)
 	must(t, dns.Start("127.0.0.1:0"))
 	defer dns.Close()
+
 	m := testcluster.New(t, 2, testcluster.Options{Log: &s.log, Configure: func(_ int, c *daemon.Config) {
 		c.InitialCluster = ""
 		c.AdvertisePeerURLs = nil
@@ -40,6 +41,7 @@ func TestRestore_incompleteSRV(t *testing.T) {
 	peerURL := func(m *testcluster.Member) string {
 		return strings.Replace(m.PeerURL, "127.0.0.1", m.Name+".conclave.test", 1)
 	}
+
 	var records []dnssrv.Record
 	for _, member := range m {
 		_, err := daemon.Restore(daemon.RestoreConfig{
@@ -47,6 +49,7 @@ func TestRestore_incompleteSRV(t *testing.T) {
 			PeerURLs: peerURL(member), InitialCluster: "m1=" + peerURL(m[0]) + ",m2=" + peerURL(m[1]),
 		})
 		must(t, err)
+
 		host := member.Name + ".conclave.test"
 		address := netip.MustParseAddrPort(strings.TrimPrefix(member.PeerURL, "http://"))
 		records = append(records, dnssrv.Record{Host: host, Addr: address.Addr()},

@@ -47,6 +47,7 @@ func TestRestoreFrom_snapshotFiles(t *testing.T) {
 				c.RestoreCAs = "keep"
 			}
 		}
+
 		s.store = "file://" + t.TempDir() + "?shared=true"
 		restoreFrom(daily)
 		m[0].Launch()
@@ -54,6 +55,7 @@ func TestRestoreFrom_snapshotFiles(t *testing.T) {
 		restoreFrom(stale)
 		m[2].Launch()
 		s.awaitLog("but this host found a snapshot file")
+
 		must(t, os.Link(daily, filepath.Join(stale, "copy.db")))
 		for _, member := range m {
 			member.AwaitReady()

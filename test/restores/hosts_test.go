@@ -113,6 +113,7 @@ func (s *site) wantKeys(c *clientv3.Client, want string, previousRevision int64)
 	defer cancel()
 	resp, err := c.Get(ctx, "", clientv3.WithPrefix())
 	must(s.t, err)
+
 	keys := ""
 	for _, kv := range resp.Kvs {
 		keys += string(kv.Key)
@@ -144,6 +145,7 @@ func TestRestoreFrom_allHosts(t *testing.T) {
 		s.awaitBackup(s.put(root, "a"))
 		pki := conclavepb.NewPKIClient(root.ActiveConnection())
 		alice := s.client(m[0], "alice")
+
 		target := time.Now().Truncate(time.Second).Add(time.Second)
 		testkit.Until(t, "a later second", func() bool { return time.Now().Unix() > target.Unix() })
 		s.put(alice, "b")
@@ -161,11 +163,13 @@ func TestRestoreFrom_allHosts(t *testing.T) {
 		if text := strings.Join(facts, "\n"); err != nil || !strings.Contains(text, "Lost: 2 revisions") || !strings.Contains(text, "CAs are kept") {
 			t.Errorf("dry run: %s, %v", text, err)
 		}
+
 		m[0].Launch()
 		m[1].Launch()
 		s.awaitLog("not restoring, because hosts that may still have newer data do not respond")
 		start(m[2])
 		s.wantKeys(root, "a", seen)
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := alice.Get(ctx, "a"); err == nil {
@@ -174,6 +178,7 @@ func TestRestoreFrom_allHosts(t *testing.T) {
 		if !testkit.Long() {
 			return // each further disaster takes seconds
 		}
+
 		seen = s.put(root, "d")
 		s.awaitBackup(seen)
 
@@ -194,6 +199,7 @@ func TestRestoreFrom_majority(t *testing.T) {
 		m := s.Members
 		seen := s.put(s.client(m[0], ""), "a")
 		incarnation := s.awaitBackup(seen)
+
 		s.destroy(m...)
 		s.flags = func(c *daemon.Config) {
 			c.RestoreFrom = s.store

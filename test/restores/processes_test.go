@@ -51,10 +51,12 @@ func deploy(t *testing.T) *deployment {
 	t.Setenv("AWS_SESSION_TOKEN", "")
 	d.location = "s3://backups/a?region=us-east-1&endpoint=http://" + d.forward(d.startS3())
 	t.Setenv("TMPDIR", d.Dir)
+
 	d.run("snapshot", "keygen", "--out", "backup.key")
 	key, err := os.ReadFile(filepath.Join(d.Dir, "backup.key"))
 	must(t, err)
 	d.publicKey = regexp.MustCompile(`age1\w+`).FindString(string(key))
+
 	d.client = d.Client()
 	d.startAll()
 	d.awaitBackup(1)
@@ -177,6 +179,7 @@ func (d *deployment) awaitBackup(revision int64) (w segment.Window) {
 	must(d.t, os.WriteFile(keys, []byte("[default]\naws_access_key_id=test\naws_secret_access_key=test\n"), 0o600))
 	from, err := config.RestoreSource(config.Config{RestoreFrom: d.location, BackupCredentialsFile: keys})
 	must(d.t, err)
+
 	testkit.UntilNoError(d.t, 10*time.Minute, "the backup", func() error {
 		plan, err := restore.Choose(d.t.Context(), restore.Request{Stores: []branch.Store{{Store: from}}})
 		if w = plan.Window; err == nil && (w.Last.Index == 0 || w.Last.Revision < revision) {

@@ -109,6 +109,7 @@ func (v verifier) compareAll() {
 	v.keys()
 	v.events()
 	v.leases()
+
 	alarms, err := v.client.AlarmList(v.ctx)
 	if err != nil || len(alarms.Alarms) != 0 {
 		v.t.Errorf("alarms %v, %v", alarms, err)
@@ -147,6 +148,7 @@ func (v verifier) keys() {
 			v.t.Errorf("at revision %d: keys %+v\nwant %+v", revision, got, want)
 		}
 	}
+
 	if _, err := v.client.Get(v.ctx, "a/0", clientv3.WithRev(v.r.Compacted-1)); !errors.Is(err, rpctypes.ErrCompacted) {
 		v.t.Errorf("before the compaction: %v", err)
 	}
@@ -206,6 +208,7 @@ func (v verifier) checkNewWrites() {
 	if err != nil || put.Header.Revision != v.r.Revision+1 {
 		v.t.Errorf("a put is at revision %d, %v", put.Header.Revision, err)
 	}
+
 	multiKeyLease := v.r.Leases[slices.IndexFunc(v.r.Leases, func(l lease) bool { return len(l.Keys) > 1 })]
 	if _, err := v.client.Revoke(v.ctx, clientv3.LeaseID(multiKeyLease.ID)); err != nil {
 		v.t.Fatal(err)

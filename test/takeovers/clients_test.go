@@ -123,6 +123,7 @@ func (c *cluster) verify(load *clients) {
 func (c *cluster) verifyHistory(m *member, writes testproc.Writes, revision int64) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), stepTimeout)
 	defer cancel()
+
 	keyAt := map[int64]string{}
 	for resp := range m.client.Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(1)) {
 		testkit.Must(c.t, resp.Err())
@@ -133,6 +134,7 @@ func (c *cluster) verifyHistory(m *member, writes testproc.Writes, revision int6
 			break
 		}
 	}
+
 	for _, w := range writes {
 		if got := strings.TrimPrefix(keyAt[w.Revision], expiringPrefix); got != w.Key {
 			c.t.Errorf("%s: revision %d changed %q, but was acknowledged for %q", m.proc.Name, w.Revision, got, w.Key)
@@ -152,6 +154,7 @@ func (c *cluster) verifyLeases(m *member, load *clients) {
 		}
 		return nil
 	})
+
 	for id := range load.lastingLeases.Range {
 		if !found[id.(clientv3.LeaseID)] {
 			c.t.Errorf("%s: lease %x is lost", m.proc.Name, id)

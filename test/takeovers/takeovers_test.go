@@ -95,6 +95,7 @@ func (c *cluster) takeOver() bool {
 		same(c.t, "etcd's files", c.listFiles(filepath.Join(dataDir, keptDir), walDir+".etcd"), etcdFiles)
 		return true
 	}
+
 	c.t.Logf("%s refused: %s", exited[0].name, exited[0].refusal())
 	if len(exited) < len(c.members) {
 		c.t.Fatalf("%d members have exited, but the others serve", len(exited))
@@ -118,6 +119,7 @@ func (c *cluster) followRemedy(load *clients) {
 			c.t.Fatalf("%s exited with code %d and %q, want 1 and %q", m.name, code, m.refusal(), remedy)
 		}
 	}
+
 	c.startEtcd()
 	c.verify(load) // it also writes a key
 	c.StopInTurn = false

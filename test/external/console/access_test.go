@@ -104,6 +104,7 @@ func TestAuditLog_byKey(t *testing.T) {
 		t.Error("records about other keys are shown")
 	}
 	p.assertNoErrors()
+
 	none := launchMembers(t, 1, "http", nil)[0].ready()
 	shared(t).open(t, none.url+"/console/#audit").shows("has no readable audit log")
 }

@@ -84,6 +84,7 @@ func (a *authority) launchMember() (*member, string) {
 	a.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}})
 	a.issue("root", &x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+
 	console := "https://" + testkit.Addr(a.t)
 	m := launchMembers(a.t, 1, "https", func(int) []string {
 		return []string{"--cert-file", a.file("server.pem"), "--key-file", a.file("server-key.pem"), "--trusted-ca-file", a.file("ca.pem"),
@@ -92,6 +93,7 @@ func (a *authority) launchMember() (*member, string) {
 	m.client = append(m.client, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem"))
 	m.api = a.client("root")
 	m.ready()
+
 	m.run("user", "add", "root:secret-of-root")
 	m.run("user", "grant-role", "root", "root")
 	m.run("auth", "enable")
@@ -105,6 +107,7 @@ func (a *authority) client(user string) *http.Client {
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	ca, err := os.ReadFile(a.file("ca.pem"))
 	if err != nil {
 		a.t.Fatal(err)
@@ -123,6 +126,7 @@ func (a *authority) trusted(urls []string, users ...string) func(home string) {
 		if err := os.MkdirAll(store, 0o700); err != nil {
 			a.t.Fatal(err)
 		}
+
 		a.tool("certutil", "-N", "-d", "sql:"+store, "--empty-password")
 		a.tool("certutil", "-A", "-d", "sql:"+store, "-n", "ca", "-t", "C,,", "-i", a.file("ca.pem"))
 		for _, user := range users {
@@ -146,6 +150,7 @@ func (a *authority) autoSelectCertificate(home string, urls []string) {
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	dir := filepath.Join(home, "profile", "Default")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		a.t.Fatal(err)

@@ -38,6 +38,7 @@ func TestEditor_invalidJSON(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.set("/app/config", original)
 	p := shared(t).open(t, m.url+"/console/#keys?key=/app/config")
+
 	p.click("button", "^edit$")
 	p.fill("textbox", "^value$", broken+strings.Repeat("\n", 100))
 	for _, size := range [][2]int64{{1280, 500}, {360, 640}} {
@@ -51,6 +52,7 @@ func TestEditor_invalidJSON(t *testing.T) {
 	if got := m.value("/app/config"); got != original {
 		t.Fatalf("Save stored %q", got)
 	}
+
 	p.fill("textbox", "^value$", broken)
 	p.click("button", "^save$")
 	p.click("button", "^store as plain text")
@@ -85,10 +87,12 @@ func TestEditor_unsavedChanges(t *testing.T) {
 	m.set("/app/first", "old")
 	m.set("/app/second", "other")
 	p := shared(t).open(t, m.url+"/console/#keys?key=/app/first")
+
 	p.click("button", "^edit$")
 	if eval[bool](p, leavingAsks) {
 		t.Error("leaving the page prompts although nothing has changed")
 	}
+
 	p.fill("textbox", "^value$", "draft")
 	for _, navigate := range []func(){
 		func() { p.click("link", "^second$") },
@@ -107,6 +111,7 @@ func TestEditor_unsavedChanges(t *testing.T) {
 		p.click("button", "^resume /app/first$")
 		p.editing("draft")
 	}
+
 	p.click("button", "^cancel$")
 	p.click("button", "^keep editing$")
 
@@ -138,9 +143,11 @@ func TestEditor_hex(t *testing.T) {
 	p.shows("00000000  00 ff 61")
 	p.click("button", "^edit$")
 	p.editing("00 ff 61")
+
 	p.fill("textbox", "^value$", "00 f 61")
 	p.click("button", "^save$")
 	p.shows("invalid hex at line 1, column 4", "nothing was saved")
+
 	p.fill("textbox", "^value$", "00 FE\n0d0a")
 	p.click("button", "^save$")
 	p.shows("saved at revision")

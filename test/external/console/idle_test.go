@@ -22,6 +22,7 @@ func (m *member) metricValue(name string) string {
 	if err != nil {
 		m.t.Fatal(err)
 	}
+
 	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindSubmatch(text)
 	if found == nil {
 		m.t.Fatalf("there is no metric %s", name)
@@ -35,14 +36,17 @@ func TestMember_idle(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	p := shared(t).open(t, m.url+"/console/#cluster")
 	p.shows("m1")
+
 	before := m.metricValue(receivedBytes)
 	m.until("the page to poll again", func() bool { return m.metricValue(receivedBytes) != before })
 	p.click("link", "^keys$")
 	m.until("the page to watch", func() bool { return m.metricValue(watchers) == "1" })
+
 	if _, err := chromedp.Call(p.ctx, cdppage.Close, chromedp.Void{}); err != nil {
 		t.Fatal(err)
 	}
 	m.until("the watch to be canceled", func() bool { return m.metricValue(watchers) == "0" })
+
 	before = m.metricValue(receivedBytes)
 	time.Sleep(3 * time.Second) // an open page would poll in each of these seconds
 	if after := m.metricValue(receivedBytes); after != before {

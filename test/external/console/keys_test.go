@@ -46,6 +46,7 @@ func TestKeys_editConflict(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.run("put", "/config/limit", "10")
 	p := shared(t).open(t, m.url+"/console/#keys?key=/config/limit")
+
 	p.click("button", "^(edit|change)")
 	m.run("put", "/config/limit", "20")
 	p.fill("textbox", "^value$", "30")
@@ -54,6 +55,7 @@ func TestKeys_editConflict(t *testing.T) {
 	if got := m.run("get", "/config/limit", "--print-value-only"); got != "20" {
 		t.Errorf("the console overwrote a concurrent change: %q", got)
 	}
+
 	p.click("button", "overwrite with mine")
 	p.until("the value to be written", func() bool { return m.run("get", "/config/limit", "--print-value-only") == "30" })
 	p.assertNoErrors()
@@ -94,6 +96,7 @@ func TestKeys_revertToTime(t *testing.T) {
 	for _, key := range []string{"changed", "deleted", "raced", "same"} {
 		m.run("put", "/app/"+key, "old")
 	}
+
 	target := time.Now().Unix()
 	p.until("the next second", func() bool { return time.Now().Unix() > target })
 	m.run("put", "/app/changed", "new")
@@ -108,14 +111,17 @@ func TestKeys_revertToTime(t *testing.T) {
 			new Date(%[1]d000 - new Date(%[1]d000).getTimezoneOffset() * 60000).toISOString().slice(0, 19)`, second))
 		p.click("button", "show at this time")
 	}
+
 	choose(target + 600)
 	p.shows("in the future")
 	choose(target - 600)
 	p.shows("the earliest available time is")
+
 	choose(target)
 	p.shows("viewing keys at revision 5, written at 20")
 	p.click("button", "revert to this revision")
 	p.shows("revision 5 of 20", "create 1, change 2 and delete 1 key", "delete /app/created", "because of leases: 1 key")
+
 	m.run("put", "/app/raced", "newest")
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^revert 4 keys")
@@ -165,6 +171,7 @@ func TestKeys_leaderLost(t *testing.T) {
 	members[leader].kill()
 	follower.ready()
 	p.until("a write with the new leader", func() bool {
+		// The key is /live/one, in base64.
 		return follower.post("kv/put", map[string]string{"key": "L2xpdmUvb25l", "value": "MQ=="}, nil) == nil
 	})
 	p.until("the new key on the page", func() bool { return p.has("link", "one") })

@@ -63,6 +63,7 @@ func kubernetesModule(t *testing.T, name string) string {
 	if err != nil {
 		t.Fatalf("download k8s.io/%s: %v\n%s", name, err, out)
 	}
+
 	var module struct{ Dir string }
 	if err := json.Unmarshal(out, &module); err != nil {
 		t.Fatal(err)
@@ -140,6 +141,7 @@ func (g *tableGenerator) add(name string) {
 	goFields := g.goFields(dir, message)
 	for _, m := range protoField.FindAllStringSubmatch(body, -1) {
 		label, typ, number := m[1], m[2]+m[3], m[4]
+		// Name a message by group, version and type, such as core.v1.Pod.
 		if parts := strings.Split(typ, "."); len(parts) > 1 {
 			typ = strings.Join(parts[len(parts)-3:], ".")
 		} else if !slices.Contains(leafTypes, typ) {
@@ -150,6 +152,7 @@ func (g *tableGenerator) add(name string) {
 		if !ok {
 			g.t.Fatalf("the Go type of %s has no field %s", name, number)
 		}
+
 		mode := ""
 		switch {
 		case label == "repeated":

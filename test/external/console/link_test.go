@@ -53,6 +53,7 @@ func TestLink_devToEditedKey(t *testing.T) {
 		args = append([]string{"--context", "dev", "--command-timeout", "1m"}, args...)
 		return strings.TrimSpace(testproc.Run(t, "", withContexts(t, config, args...)...))
 	}
+
 	run("put", "greeting", "hello")
 	p := shared(t).open(t, "about:blank")
 	enter := func(link string) {
@@ -60,11 +61,13 @@ func TestLink_devToEditedKey(t *testing.T) {
 		p.do(chromedp.Navigate(link))
 		p.shows("m1", "m2", "m3")
 	}
+
 	enter(link)
 	eval[string](p, `location.hash = '#keys?key=greeting'`)
 	p.shows("hello")
 	run("put", "greeting", "watched") // arrives over a WebSocket
 	p.shows("watched")
+
 	p.click("button", "^(edit|change)")
 	p.fill("textbox", "^value$", "edited")
 	p.click("button", "^save")

@@ -24,20 +24,24 @@ func TestLoginRules_shown(t *testing.T) {
 		}
 		return a.file(name)
 	}
+
 	for _, line := range []string{"user add root --no-password", "user grant-role root root", "user add shop --no-password", "auth enable"} {
 		m.run(strings.Fields(line)...)
 	}
+
 	setRule := slices.Concat(m.client, []string{"login-rule", "set", "--issuer", issuer.URL, "--audience", testissuer.Audience, "--ca-file", write("issuer.pem", issuer.CA)})
 	m.until("the feature level of login rules", func() bool {
 		_, err := testproc.Try("", "", conclave(t, slices.Concat(setRule, []string{"--user", "shop", "--max-certificates", "2", "pods", "sub=" + pod})...)...)
 		return err == nil
 	})
 	testproc.Run(t, "", conclave(t, slices.Concat(setRule, []string{"--user", "root", "--allow-root", "--lifetime", "90m", "admins", "sub=" + markup, "team=ops"})...)...)
+
 	login := func(claims map[string]any) error {
 		_, err := testproc.Try("", "", conclave(t, "--endpoints", m.url, "--cacert", a.file("ca.pem"),
 			"cert", "request", "--id-token-file", write("token", issuer.Token(claims)), "--out", t.TempDir())...)
 		return err
 	}
+
 	for _, claims := range []map[string]any{{"sub": pod, "n": 1}, {"sub": pod, "n": 2}, {"sub": markup, "team": "ops"}} {
 		if err := login(claims); err != nil {
 			t.Fatal(err)
@@ -53,6 +57,7 @@ func TestLoginRules_shown(t *testing.T) {
 		"pods shop %[1]s Audience: conclave sub=%[3]s 1 day 2 of 2 At the limit", issuer.URL, markup, pod))
 	p.click("button", "^2 of 2$")
 	p.lists(".issued-by", "login rule pods for "+pod+" login rule pods for "+pod)
+
 	p.click("button", "revoke the certificate of shop")
 	p.fill("textbox", "cluster name", "shop-production")
 	p.click("button", "^revoke certificate$")

@@ -151,6 +151,7 @@ func TestPictures(t *testing.T) {
 	m := members[0]
 	writeSampleData(t, m)
 	m.run("join-token", "create", "--user", "bob", "--out", filepath.Join(t.TempDir(), "bob.token"))
+
 	done := make(chan struct{})
 	go generateLoad(m, done)
 	defer close(done)
@@ -163,6 +164,7 @@ func TestPictures(t *testing.T) {
 		time.Sleep(time.Second) // wait for the counts to load
 		return p
 	}
+
 	type view struct{ name, place, text string }
 	views := []view{
 		{"cluster", "cluster", "healthy: 3 of 3"},
@@ -181,6 +183,7 @@ func TestPictures(t *testing.T) {
 	if !*everyWay {
 		return
 	}
+
 	for name, v := range map[string][2]string{
 		"delete": {"keys?prefix=/config/", "delete these keys"}, "add-client": {"certificates", "add a client"},
 		"revoke": {"certificates", "revoke the certificate of root"},
@@ -190,10 +193,12 @@ func TestPictures(t *testing.T) {
 		p.shows("cancel")
 		p.pictures(name)
 	}
+
 	m.run("cert", "issue", "--profile", "client", "--cn", "bob", "--out", a.dir)
 	user := launchBrowser(t, a.trusted([]string{m.url}, "bob")).open(t, m.url+"/console/#keys")
 	user.shows("you can read")
 	user.pictures("keys-user")
+
 	members[2].kill()
 	visit("cluster", "degraded: 2 of 3").pictures("cluster-degraded")
 	members[1].kill()
@@ -208,6 +213,7 @@ func captureEmptyViews(t *testing.T) {
 	p := launchBrowser(t, a.trusted(nil)).open(t, console+"/console/")
 	p.shows("The session is kept only in this page")
 	p.pictures("signin")
+
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	for _, id := range []string{"cluster", "keys", "leases", "access", "certificates", "backups", "audit"} {
 		p := shared(t).open(t, m.url+"/console/#"+id)
@@ -230,6 +236,7 @@ func generateLoad(m *member, done <-chan struct{}) {
 		}
 
 		seconds := time.Since(begun).Seconds()
+		// Two slow waves vary the probability of a request, so that the charts are not flat.
 		demand := 0.6 + 0.2*math.Sin(seconds/70) + 0.1*math.Sin(seconds/19)
 		// Errors are ignored: the pictures include outages.
 		if rand.Float64() < demand {
@@ -310,6 +317,7 @@ func pack(t testing.TB, shot []byte) []byte {
 		}
 	}
 
+	// The palette has the 256 most frequent colors.
 	palette := color.Palette{}
 	for len(palette) < 256 && len(count) > 0 {
 		var mostFrequent color.Color

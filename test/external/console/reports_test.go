@@ -51,11 +51,13 @@ func TestChanges_ofPrefix(t *testing.T) {
 	}
 	m.run("del", "/app/a")
 	m.run("compaction", "3")
+
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
 	p.click("button", "^recent changes$")
 	const rows = ".key-changes :is(.badge, a)"
 	p.lists(rows, "deleted a changed a created a")
 	p.shows("all changes since revision 3", "earlier revisions are compacted", "revision 115, 20")
+
 	m.set("/app/dir/b", "1")
 	p.lists(rows, "created dir/b deleted a changed a created a")
 	p.click("link", "^dir/b$")
@@ -76,11 +78,13 @@ func TestSizes_perLevel(t *testing.T) {
 	m.set("/app/a", "")
 	m.put(3, func(i int) (string, string) { return fmt.Sprint("/app/many/é", i), "12345"[:i+1] })
 	m.set("/other", "1")
+
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
 	p.click("button", "^sizes$")
 	const rows = ".key-sizes td"
 	p.lists(rows, "big/ 1 12 kB many/ 3 45 B a 1 6 B")
 	p.shows("13 kB in 5 keys")
+
 	p.click("button", "^keys$")
 	p.lists(rows, "many/ 3 45 B a 1 6 B big/ 1 12 kB")
 	p.click("button", "^name$")

@@ -65,6 +65,7 @@ func TestCertificates_joinToken(t *testing.T) {
 	if _, err := chromedp.Call(p.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir}); err != nil {
 		t.Fatal(err)
 	}
+
 	p.click("button", "add a client")
 	p.fill("textbox", "^user$", "carol")
 	p.click("button", "create token")
@@ -73,6 +74,7 @@ func TestCertificates_joinToken(t *testing.T) {
 		info, err := os.Stat(filepath.Join(dir, "carol.token"))
 		return err == nil && info.Size() > 0
 	})
+
 	p.paste(dir, "dialog")
 	p.click("button", "^done$")
 	p.shows("created a join token for carol", "used", "revoke")

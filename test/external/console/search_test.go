@@ -37,6 +37,7 @@ func TestSearch_bounded(t *testing.T) {
 	p := shared(t).openWithScript(t, observeRanges, m.url+"/console/#keys?prefix=/many/z")
 	p.fill("searchbox", "^key prefix$", "/many/")
 	p.shows("0000001")
+
 	eval[bool](p, `window.hold = true`)
 	p.find("needle.")
 	p.shows("searching: 0 matches in 100 of")
@@ -45,6 +46,7 @@ func TestSearch_bounded(t *testing.T) {
 	if p.has("button", "delete these keys") {
 		t.Error("a search offers to delete the whole prefix")
 	}
+
 	eval[bool](p, `window.hold = false`)
 	began := time.Now()
 	p.click("button", "^continue$")
@@ -62,6 +64,7 @@ func TestSearch_bounded(t *testing.T) {
 	p.shows("paused: 200 matches in 200 of")
 	p.click("button", "^continue$")
 	p.shows("paused: 400 matches in 400 of", "/many/0000200", "/many/0000399")
+
 	p.fill("searchbox", "^key prefix$", "/many/0000")
 	p.find("0.0") // not a pattern
 	p.until("no match", func() bool { return strings.Contains(p.text(), `contains "0.0"`) })

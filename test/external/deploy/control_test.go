@@ -180,6 +180,7 @@ func (c *control) store() external {
 		return err
 	})
 
+	// The sample's comments say where each issued file is installed. Map those paths back to the issued files.
 	e := config.Etcd.External
 	issued := map[string]string{}
 	for _, line := range regexp.MustCompile(`(?m)^#   (apiserver/\S+) +(/\S+)$`).FindAllSubmatch(text, -1) {

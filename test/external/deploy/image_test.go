@@ -27,6 +27,7 @@ func (bed *testbed) realEtcd() image {
 	bed.check(i.copyInto(root))
 	i.name = ""
 	i.root = root
+
 	bed.check(os.Remove(filepath.Join(root, "usr/local/bin/conclave")))
 	for _, name := range []string{"etcd", "etcdctl", "etcdutl"} {
 		from := testproc.Tool(bed.t, name)
@@ -40,7 +41,7 @@ func (bed *testbed) realEtcd() image {
 
 // settings are what a static pod sets. The image provides the rest.
 type settings struct {
-	space            string
+	space            string // the network namespace
 	entrypoint, args []string
 	mounts           map[string]string // the host's directories, by their paths in the container
 }
@@ -59,22 +60,27 @@ func (bed *testbed) runc(i image, s settings) *running {
 	bed.check(err)
 	bed.check(i.copyInto(filepath.Join(bundle, "rootfs")))
 	bed.check(os.WriteFile(filepath.Join(bundle, "rootfs/etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644)) // as engines do
+
 	text, err := os.ReadFile(i.spec)
 	bed.check(err)
 	var config map[string]any
 	bed.check(json.Unmarshal(text, &config))
+
 	process := config["process"].(map[string]any)
 	process["terminal"] = false
 	process["args"] = i.argv(s.entrypoint, s.args)
 	process["env"] = i.Config.Env
+
 	mounts := config["mounts"].([]any)
 	for destination, source := range s.mounts {
 		mounts = append(mounts, values{"type": "bind", "source": source, "destination": destination, "options": []string{"rbind"}})
 	}
 	config["mounts"] = mounts
+
 	namespaces := config["linux"].(map[string]any)["namespaces"].([]any)
 	network := slices.IndexFunc(namespaces, func(namespace any) bool { return namespace.(map[string]any)["type"] == "network" })
 	namespaces[network] = values{"type": "network", "path": filepath.Join("/run/netns", s.space)}
+
 	text, err = json.Marshal(config)
 	bed.check(err)
 	bed.check(os.WriteFile(filepath.Join(bundle, "config.json"), text, 0o600))

@@ -27,6 +27,7 @@ func TestKubeadmRoot_new(t *testing.T) {
 	if command := first.manifest("etcd").Containers[0].Command; !slices.Contains(command, "--feature-gates=InitialCorruptCheck=true") {
 		t.Errorf("kubeadm treats the tag %s as an old etcd version: %q", tag, command)
 	}
+
 	first.create("one")
 	second := first.join()
 	for _, n := range []*node{first, second} {
@@ -41,11 +42,13 @@ func TestKubeadmRoot_new(t *testing.T) {
 	first.etcdctl("snapshot", "save", "/var/lib/etcd/snapshot.db")
 	first.etcd.stop()
 	second.etcd.stop()
+
 	data := filepath.Join(first.root, "var/lib/etcd")
 	peer := "https://" + first.addr + ":2380"
 	bed.check(os.Rename(data, data+".old"))
 	must(t, testproc.Tool(t, "etcdutl"), "snapshot", "restore", data+".old/snapshot.db", "--data-dir="+data,
 		"--name="+first.name, "--initial-cluster="+first.name+"="+peer, "--initial-advertise-peer-urls="+peer)
+
 	first.setImage(upstream)
 	first.startEtcd()
 	first.expectConclave(false)
@@ -81,12 +84,14 @@ func TestKubeadmRoot_three(t *testing.T) {
 		n.setImage(bed.etcdImage().name)
 		n.startEtcd()
 	}
+
 	for _, n := range nodes {
 		n.expectConclave(true)
 		if list := n.etcdctl("member", "list"); list != members {
 			t.Errorf("%s has the members\n%swant\n%s", n.name, list, members)
 		}
 	}
+
 	first.startAPIServer()
 	first.expectObjects(before)
 	first.create("two")
@@ -285,6 +290,7 @@ func (n *node) get(url string) (string, error) {
 		return "", err
 	}
 	defer resp.Body.Close()
+
 	var body bytes.Buffer
 	if _, err = body.ReadFrom(resp.Body); err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s: %s", url, resp.Status, &body)

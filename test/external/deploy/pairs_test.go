@@ -107,6 +107,8 @@ func pairs() []combination {
 		}
 	}
 
+	// Each combination starts from an uncovered pair. For every other factor, it greedily takes the alternative that
+	// leaves the fewest pairs uncovered.
 	var all []combination
 	for len(missing) > 0 {
 		chosen := map[int]int{missing[0].f: missing[0].a, missing[0].g: missing[0].b}

@@ -15,6 +15,7 @@ import (
 
 var manifestsDir = filepath.Join("..", "..", "..", "deploy", "kubernetes", "manifests")
 
+// always lists the kinds of the objects that every example produces.
 const always = "ConfigMap PodDisruptionBudget Service Service StatefulSet"
 
 // examples are values, and the kinds of the objects that they produce.
@@ -105,6 +106,7 @@ func TestChart_quotesStrings(t *testing.T) {
 			"podSecurityContext": values{"sysctls": []any{values{"name": "net.core.somaxconn", "value": number}}},
 		}
 	}
+
 	want, err := render(t, with("false", "8589934592"))
 	if err != nil {
 		t.Fatal(err)
@@ -112,6 +114,7 @@ func TestChart_quotesStrings(t *testing.T) {
 	if got, err := render(t, with(false, 8589934592)); err != nil || got != want {
 		t.Errorf("booleans and numbers are not rendered as strings (%v):\n%s", err, got)
 	}
+
 	for _, unquoted := range []string{"tolerationSeconds: 3000000\n", "readOnly: true\n", "runAsUser: 65532\n"} {
 		if !strings.Contains(want, unquoted) {
 			t.Errorf("%q is missing from:\n%s", unquoted, want)
@@ -154,6 +157,7 @@ func TestManifests_current(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	source := regexp.MustCompile(`(?m)^---\n# Source: (.*)\n`)
 	files := map[string]string{}
 	documents := source.Split(all, -1)[1:]
@@ -163,10 +167,12 @@ func TestManifests_current(t *testing.T) {
 		}
 		files[found[1]] += strings.TrimSpace(documents[i])
 	}
+
 	for name, text := range files {
 		text = "# Made from the Helm chart by `make manifests`.\n" + strings.TrimSpace(text) + "\n"
 		checkGenerated(t, filepath.Join(manifestsDir, path.Base(name)), text)
 	}
+
 	present, err := filepath.Glob(filepath.Join(manifestsDir, "*.yaml"))
 	if err != nil || len(present) != len(files) {
 		t.Errorf("%d files in %s, and the chart gives %d (%v)", len(present), manifestsDir, len(files), err)

@@ -44,10 +44,12 @@ func TestSplit_resourcesOverClusters(t *testing.T) {
 	for override := range s.servers {
 		stop[override] = s.startMember(override)
 	}
+
 	s.startAPIServer(flag)
 	for i := range splitObjects {
 		s.createListAndWatch(i)
 	}
+
 	for override := range s.servers {
 		s.eventually("the compaction of the cluster for "+cmp.Or(override, "other resources"), func() error {
 			if out, _ := s.ctl(override, "get", "k", "--rev=2"); !strings.Contains(out, "required revision has been compacted") {
@@ -147,6 +149,7 @@ func (s *split) startAPIServer(overrides string) {
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=sa.key", "--service-account-signing-key-file=sa.key",
 		"--service-cluster-ip-range=10.96.0.0/16", "--token-auth-file=tokens.csv", "--cert-dir=certs", "--bind-address=127.0.0.1", "--advertise-address="+hubAddr,
 		"--disable-admission-plugins=ServiceAccount") // no controller creates the account of pods
+
 	s.api = &http.Client{Transport: &http.Transport{DialContext: s.net.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	s.t.Cleanup(s.api.CloseIdleConnections)
 	s.eventually("the API server", func() error { return s.get("/readyz", nil) })
@@ -159,6 +162,7 @@ func (s *split) open(ctx context.Context, method, path, body string) (io.ReadClo
 	s.check(err)
 	req.Header.Set("Authorization", "Bearer "+token)
 	req.Header.Set("Content-Type", "application/json")
+
 	resp, err := s.api.Do(req)
 	if err != nil {
 		return nil, err
@@ -189,11 +193,13 @@ func (s *split) createListAndWatch(i int) {
 	o := splitObjects[i]
 	var before object
 	s.check(s.get(o.path, &before))
+
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
 	watch, err := s.open(ctx, http.MethodGet, o.path+"?watch=true&resourceVersion="+before.Metadata.ResourceVersion, "")
 	s.check(err)
 	defer watch.Close()
+
 	name, err := s.create(i, "")
 	s.check(err)
 
@@ -205,11 +211,13 @@ func (s *split) createListAndWatch(i int) {
 	if event.Type != "ADDED" || !strings.Contains(string(event.Object), `"name":"`+name+`"`) {
 		s.t.Errorf("watch %s: got %s %s, want ADDED %s", o.path, event.Type, event.Object, name)
 	}
+
 	var list struct{ Items []object }
 	s.check(s.get(o.path+"?fieldSelector=metadata.name="+name, &list))
 	if len(list.Items) != 1 {
 		s.t.Errorf("list %s: got %d objects named %s", o.path, len(list.Items), name)
 	}
+
 	key := o.keyPrefix + "default/" + name
 	for override := range s.servers {
 		out, err := s.ctl(override, "get", "--keys-only", key)

@@ -52,7 +52,7 @@ func helm(t *testing.T, server string, v values, args ...string) (string, error)
 	return string(out), nil
 }
 
-// render returns the chart's manifests for an installation, or for an upgrade if objects exist now.
+// render returns the chart's manifests for an installation, or for an upgrade if there are live objects.
 func render(t *testing.T, v values, live ...*object) (string, error) {
 	t.Helper()
 	return renderAs(t, "conclave", v, live...)

@@ -20,6 +20,7 @@ func TestRootCrash_losesWhatWasNotSynced(t *testing.T) {
 	if got := read(d, "f"); got != "SYNced and more" {
 		t.Fatalf("before the crash: %q", got)
 	}
+
 	do(t, d, "crash", "all")
 	if got := read(d, "f"); got != "synced" {
 		t.Errorf("after the crash: %q, want what was synced", got)

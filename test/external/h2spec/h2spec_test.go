@@ -99,6 +99,7 @@ func broken(t *testing.T, serve func(net.Listener)) (rules []string) {
 	}
 	defer l.Close()
 	go serve(l)
+
 	c := &config.Config{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port, Path: "/", Timeout: time.Second, MaxHeaderLen: 4000}
 	passed := 0
 	for _, group := range []*spec.TestGroup{generic.Spec(), http2.Spec(), hpack.Spec()} {
@@ -106,6 +107,7 @@ func broken(t *testing.T, serve func(net.Listener)) (rules []string) {
 		passed += group.PassedCount
 		rules = append(rules, failed(group)...)
 	}
+
 	if passed < 100 {
 		t.Fatalf("only %d cases passed: the server is not responding", passed)
 	}

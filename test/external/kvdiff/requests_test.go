@@ -64,7 +64,7 @@ func (r *requests) write() proto.Message {
 func (r *requests) rangeRequest() *pb.RangeRequest {
 	q := &pb.RangeRequest{CountOnly: r.rnd.IntN(8) == 0, KeysOnly: r.rnd.IntN(4) == 0}
 	if r.rnd.IntN(2) == 0 {
-		q.Revision = r.rnd.Int64N(r.rev()+3) - 1
+		q.Revision = r.rnd.Int64N(r.rev()+3) - 1 // includes -1, 0 and a future revision
 	}
 
 	q.Key, q.RangeEnd = r.span()
@@ -131,7 +131,7 @@ func (r *requests) compare() *pb.Compare {
 	return c
 }
 
-// putOnce returns a generator of puts. The generator returns nil if its random key is already in done.
+// putOnce returns a generator of puts. The generator returns nil if its random key is already in usedKeys.
 func (r *requests) putOnce(usedKeys map[string]bool) func() *pb.RequestOp {
 	return func() *pb.RequestOp {
 		q := r.put()

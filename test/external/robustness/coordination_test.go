@@ -182,7 +182,7 @@ func timed[Req, Resp any](s *scene, rpc func(context.Context, Req, ...grpc.CallO
 	return resp, span{call, s.now()}, err
 }
 
-// retryOnMembers sends a request to one member after another, until it succeeds or fails with the error done.
+// retryOnMembers sends a request to one member after another, until it succeeds or fails with acceptedErr.
 // It reports false if the round ends first.
 func (s *scene) retryOnMembers(acceptedErr error, request func(*grpc.ClientConn) error) bool {
 	for i := rand.IntN(len(s.root)); ; i++ {

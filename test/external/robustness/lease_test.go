@@ -43,6 +43,7 @@ func (s *scene) startLeases(t *testing.T) {
 	})
 }
 
+// abandonLease grants a short lease, renews it up to three times, and lets it expire.
 func (s *scene) abandonLease() {
 	l, err := s.grantLease(time.Duration(1+rand.IntN(3)) * time.Second)
 	for n := rand.IntN(4); n > 0 && err == nil && sleep(s.healed, rand.N(l.TTL)); n-- {
@@ -56,6 +57,7 @@ func (s *scene) grantLease(ttl time.Duration) (*leaseLife, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l := &leaseLife{ID: lease.ID, TTL: ttl, Promises: []leasePromise{{timing, time.Duration(lease.TTL) * time.Second}}}
 	_, timing, err = timed(s, pb.NewKVClient(s.anyMember()).Put, &pb.PutRequest{Key: fmt.Appendf(nil, "held/%x", l.ID), Lease: l.ID})
 	if err == nil {
@@ -63,11 +65,13 @@ func (s *scene) grantLease(ttl time.Duration) (*leaseLife, error) {
 	} else if errors.Is(err, rpctypes.ErrGRPCLeaseNotFound) {
 		l.NotFound = timing.Return
 	}
+
 	s.record(func(h *coordinationHistory) { h.Leases.Leases = append(h.Leases.Leases, l) })
 	return l, err
 }
 
 func (s *scene) renewLease(conn *grpc.ClientConn, l *leaseLife) error {
+	// A renewal without a response may still take effect, so the lease is marked as unknown until the response arrives.
 	var wasUnknown bool
 	s.record(func(*coordinationHistory) { wasUnknown, l.Unknown = l.Unknown, true })
 
@@ -104,6 +108,7 @@ func (s *scene) probeLeases(conn *grpc.ClientConn) {
 	if err != nil {
 		return
 	}
+
 	p := leaseProbe{span: timing, Term: resp.Header.RaftTerm}
 	for _, kv := range resp.Responses[0].GetResponseRange().GetKvs() {
 		p.Alive = append(p.Alive, kv.Lease)

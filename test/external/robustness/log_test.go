@@ -94,6 +94,7 @@ func committedEntries(copies []logCopy) ([]logEntry, error) {
 	}
 	slices.Reverse(log)
 
+	// Every copy must agree with that log, except in entries that are not known to be committed.
 	for _, c := range copies {
 		for index, e := range c.entries {
 			switch kept := index <= last.index && log[index-1].term == e.term; {
@@ -122,6 +123,8 @@ func entryBefore(copies []logCopy, next logEntry) (logEntry, error) {
 		candidate = e
 		terms[e.term] = true
 	}
+
+	// No copy proves which entry was committed, so all candidates must have the same term.
 	if len(terms) != 1 {
 		return candidate, fmt.Errorf("the logs have %d candidates for entry %d", len(terms), next.index-1)
 	}

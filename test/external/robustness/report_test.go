@@ -62,10 +62,12 @@ func TestReport(t *testing.T) {
 	if *reportFlag == "" {
 		testkit.SkipManual(t, "set -report to the directory that a round kept")
 	}
+
 	h, err := loadHistory(*reportFlag)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	v := h.validate(searchLimits)
 	t.Logf("%v\n%s", h.totals(), &v.log)
 	for check, err := range v.results {

@@ -39,7 +39,7 @@ func pinToRevisions(reports []report.ClientReport, log []model.EtcdRequest) {
 	for _, op := range unknown {
 		name := writeName(requestOf(op))
 		if len(unclaimed[name]) == 0 {
-			op.Output = nil
+			op.Output = nil // marks the operation for removal below
 			continue
 		}
 		op.Output = model.MaybeEtcdResponse{Persisted: true, PersistedRevision: unclaimed[name][0]}

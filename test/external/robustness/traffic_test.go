@@ -108,6 +108,7 @@ func (p *pacer) stretch(share float64, f func()) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer close(done)
+
 	wg.Go(func() {
 		for sleep(done, 50*time.Millisecond) {
 			remainingShare := (share - p.spent()) / max(share-start, 0.01)
@@ -149,6 +150,7 @@ func repeat(ctx context.Context, c *client.RecordingClient, p traffic.RunTraffic
 			return
 		default:
 		}
+
 		stepCtx, cancel := context.WithTimeout(ctx, traffic.RequestTimeout)
 		if err == nil {
 			err = step(stepCtx)
@@ -268,6 +270,7 @@ func watchEverything(ctx context.Context, c *client.RecordingClient, seen *atomi
 		}
 	})
 
+	// An empty store is at revision 1, so the first event has revision 2.
 	for next := int64(2); ; {
 		for resp := range c.Watch(ctx, "", next, true, true, true) {
 			next = max(next, resp.CompactRevision)

@@ -91,12 +91,14 @@ func (h *history) validate(l limits) (v *verdict) {
 			v.results[checkWatch] = fmt.Errorf("the validator panicked: %v", r)
 		}
 	}()
+
 	logger := zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig()), zapcore.AddSync(&v.log), zap.InfoLevel))
 	result := validate.ValidateAndReturnVisualize(logger, validate.Config{ExpectRevisionUnique: h.UniqueRevisions}, reports, h.Log, l.time)
 	if err := result.Assumptions.Error(); err != nil {
 		v.results[checkLinearization] = fmt.Errorf("%w: %w", errNotRun, err)
 		return v
 	}
+
 	totals := h.totals()
 	v.search = result.Linearization
 	v.results[checkLinearization] = validatorError(result.Linearization.Result, totals[totalOperations])
@@ -207,10 +209,10 @@ func (h *history) withKnownOutcomes() []report.ClientReport {
 				continue // no client knows that lease
 			case failure != "" && unapplied(request):
 				continue
-			case failure == "" || s == "" || len(h.Log) == 0 || (request.Type == model.Txn && total[s] == 1):
+			case failure == "" || s == "" || len(h.Log) == 0 || (request.Type == model.Txn && total[s] == 1): // keep the operation as it is
 			case applied[s] == 0 || failure == rpctypes.ErrLeaseNotFound.Error():
-				continue
-			case applied[s] == unknown[s]:
+				continue // it had no effect
+			case applied[s] == unknown[s]: // all such requests without a response were applied
 				op.Output = model.MaybeEtcdResponse{Persisted: true}
 				op.Return = math.MaxInt64
 			}
@@ -274,7 +276,7 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 		maxClientID = max(maxClientID, op.ClientId)
 		for _, put := range putsOf(requestOf(op)) {
 			if _, repeated := writers[put]; repeated {
-				writers[put] = nil
+				writers[put] = nil // the log entry cannot be attributed to one operation
 			} else {
 				writers[put] = op
 			}
@@ -284,7 +286,7 @@ func (h *history) expiries() (expiries report.ClientReport, err error) {
 	state, _ := model.NewReplay(h.Log).StateForRevision(1)
 	var latestCall int64
 	ops := []porcupine.Operation{}
-	firstOpen := 0 // ops[open:] have no return time yet
+	firstOpen := 0 // ops[firstOpen:] have no return time yet
 	for _, request := range h.Log {
 		before := state
 		state, _ = state.Step(request)

@@ -85,22 +85,27 @@ func TestCompose_autopilot(t *testing.T) {
 	// Another container reaches the cluster by the service's name.
 	expect(t, h, "docker run --rm --network conclave-autopilot_default --user 0 --volume /root/client.pem:/pem "+ownImage+
 		" --endpoints https://conclave:2379 --cacert /pem --cert /pem --key /pem get greeting --print-value-only", "hello")
+
 	for _, title := range []string{"Stop and start it", "Change the image or a flag"} {
 		h.Run(strings.Join(row(title), "\n"))
 		awaitVoters(3)
 	}
+
 	scale(5)
 	resize("5")
 	awaitVoters(5)
+
 	resize("3")
 	awaitVoters(3)
 	for _, replicas := range []int{4, 3} {
 		scale(replicas)
 		awaitVoters(3)
 	}
+
 	h.Run("docker compose down; docker compose up --wait")
 	awaitVoters(3)
 	expectHealthyWithoutRoot(t, h, "conclave")
+
 	h.Run(row("Delete it, with the backups and the secret")[0])
 	expect(t, h, "docker volume ls --quiet --filter name=conclave", "")
 }

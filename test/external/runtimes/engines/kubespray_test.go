@@ -30,6 +30,7 @@ func TestReplace_kubespray(t *testing.T) {
 		folder  = "etcd-v" + version.EtcdServer + "-linux-" + runtime.GOARCH
 		archive = "conclave_" + version.Conclave + "_" + folder + ".tar.gz"
 	)
+
 	h := hosts.Start(t, hosts.Options{Name: "etcd1"})
 	copyEtcd(t, h, "/usr/local/bin")
 	h.Run(selfSigned)
@@ -47,6 +48,7 @@ func TestReplace_kubespray(t *testing.T) {
 			t.Errorf("%s version printed\n%s", name, out)
 		}
 	}
+
 	// The handler takes a backup with the new etcdctl, and then restarts etcd.
 	h.Run(env + "etcdctl snapshot save before.db; kill $(cat pid)")
 	h.Until(timeout, "test -d data/member.etcd; "+healthy)

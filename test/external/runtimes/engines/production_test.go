@@ -34,6 +34,7 @@ func TestSystemd_productionGuide(t *testing.T) {
 	}
 	first := p.members[0]
 	last := p.members[2]
+
 	bucket := p.createBucket()
 	p.publishRecords()
 	p.formCluster()
@@ -84,6 +85,7 @@ func (p production) publishRecords() {
 		addresses = append(addresses, fmt.Sprint("192.0.2.", i+1), h.Addr)
 		h.Run(resolver)
 	}
+
 	p.workstation.Run(resolver)
 	p.workstation.WriteFile("zone", "@ 300 IN SOA ns hostmaster 1 3600 600 604800 60\n"+p.block("IN SRV", addresses...))
 	p.workstation.WriteFile("Corefile", "example.com {\n file zone\n}\n")
@@ -97,6 +99,7 @@ func (p production) formCluster() {
 	for _, h := range p.members[1:] {
 		sendFile(first, secretFile, h, filepath.Dir(secretFile))
 	}
+
 	p.addSettings(p.block("discovery-srv:"))
 	for _, h := range p.members {
 		h.Run(p.block("systemctl enable"))
@@ -114,6 +117,7 @@ func (p production) createBucket() string {
 	h.WriteFile("s3/users.json", `{"identities": [{"name": "members", "actions": ["Admin"],
 		"credentials": [{"accessKey": "YOUR_ID", "secretKey": "YOUR_SECRET"}]}]}`)
 	h.Daemon("s3", "weed server -s3 -s3.config=s3/users.json -dir=s3 -volume.max=64 -master.volumeSizeLimitMB=64 -master.telemetry=false -ip="+h.Addr)
+
 	endpoint := "http://" + h.Addr + ":8333"
 	h.Until(timeout, "curl --fail -X PUT --aws-sigv4 aws:amz:us-east-1:s3 --user YOUR_ID:YOUR_SECRET "+endpoint+"/backups")
 	return guideBucket + "?endpoint=" + endpoint
@@ -124,11 +128,13 @@ func (p production) backUp(bucket string) {
 	p.addSettings(p.block("backup-to:", "age1...", publicKey, guideBucket, bucket))
 	p.workstation.WriteFile("s3.ini", p.block("aws_access_key_id"))
 	p.workstation.Run("chmod 600 s3.ini")
+
 	for _, h := range p.members {
 		sendFile(p.workstation, "s3.ini", h, ".")
 		h.Run(p.block("install -o"))
 		h.Run(matches(p.t, productionGuide, "`(systemctl restart .*?)`")[0])
 	}
+
 	p.workstation.Until(timeout, "conclave status | grep 'restorable to'")
 	sendFile(p.members[0], secretFile, p.workstation, ".")
 	if report := p.workstation.Run(p.block("--restore-dry-run", guideBucket, bucket)); !strings.Contains(report, "The CAs are kept") {
@@ -146,6 +152,7 @@ func (p production) renewFromTimer() {
 	saveUnit := func(name, text string) {
 		h.Run("cat >" + units + name + " <<'END'\n" + text + "END\nsystemctl daemon-reload")
 	}
+
 	h.Run("useradd --system myapp; systemd-run --unit myapp --property 'ExecReload=/bin/touch /run/reloaded' sleep infinity")
 	h.Run(block("role add") + block("user add web") + block("certs web/*"))
 	saveUnit("myapp-cert.service", block("[Service]"))

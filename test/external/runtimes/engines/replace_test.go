@@ -75,6 +75,7 @@ func TestReplace_bitnami(t *testing.T) {
 	h.Run("docker load -i /dist/" + archives[etcdImage])
 	settings := strings.ReplaceAll(documented(t, "docs/replace-etcd.md", "ETCD_DATA_DIR: /bitnami"), "\n", "\n    ")
 	const withoutSettings = " --env ALLOW_NONE_AUTHENTICATION=yes " + etcdImage
+
 	for _, path := range []string{"/bitnami", "/bitnami/etcd", "/bitnami/etcd/data"} {
 		h.WriteFile("compose.yaml", fmt.Sprintf(`volumes: {data: {}}
 services:
@@ -93,6 +94,7 @@ services:
 			t.Errorf("with a volume at %s and no data directory: %v", path, err)
 		}
 	}
+
 	h.Run("docker run --detach --name member" + withoutSettings)
 	h.Until(timeout, "docker exec member etcdctl put k v")
 }

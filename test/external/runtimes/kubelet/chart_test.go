@@ -112,6 +112,7 @@ func optIn(r *release) {
 	r.Run("kubectl label node node pool=opt-in; kubectl create -f " + testdata + "backup-claim.yaml")
 	r.install(values + "--set autopilot=false")
 	members := r.awaitMembers(3)
+
 	helm := func(command string, autopilot bool) {
 		r.t.Helper()
 		notes := r.Run("helm " + command + " conclave " + chart + wait + values)
@@ -119,11 +120,13 @@ func optIn(r *release) {
 			r.t.Fatalf("after helm %s, autopilot should be %t:\n%s", command, autopilot, notes)
 		}
 	}
+
 	helm("upgrade --reuse-values", false)
 	helm("upgrade --reset-values", false)
 	helm("upgrade --reuse-values --set autopilot=true", true)
 	helm("upgrade --reset-values", true)
 	r.expectMembers(members)
+
 	r.uninstall("conclave")
 	helm("install --set extraArgs={--replace-dead-after=30s}", true)
 	r.expectMembers(members)

@@ -68,6 +68,7 @@ func (r *release) writeDuring(clients []*clientv3.Client, action func()) (longes
 		writers = append(writers, testproc.Put(client, time.Minute))
 		lastAck = append(lastAck, time.Now())
 	}
+
 	load := testproc.StartLoad(100*time.Millisecond, writers...)
 	defer load.Stop()
 	action()
@@ -87,6 +88,7 @@ func (r *release) writeDuring(clients []*clientv3.Client, action func()) (longes
 		}
 		lastAck[w.Writer] = w.Ended
 	}
+
 	failures := load.Failures()
 	r.t.Logf("%d writes, %d failures, longest wait %v (until %s)",
 		len(writes), len(failures), longest.Round(time.Millisecond), longestEnd.Format(time.TimeOnly))

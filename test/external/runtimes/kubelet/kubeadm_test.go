@@ -32,12 +32,14 @@ func TestKubeadm_replaceEtcd(t *testing.T) {
 	defer load.Stop()
 	load.AwaitWrites(t, timeout, 10)
 	before := load.Acknowledged()
+
 	n.setEtcdImage(conclaveImage)
 	n.awaitStore("conclave")
 	load.AwaitWrites(t, timeout, 10)
 	load.Stop()
 	t.Logf("%d writes, %d failures", len(load.Acknowledged()), len(load.Failures()))
 	n.expectSecrets(t, load.Acknowledged())
+
 	// The controllers, the scheduler and the kubelet still receive events.
 	n.Run(`kubectl create deployment after --image=localhost/kubernetes/pause:local
 		kubectl rollout status deployment/after --timeout=5m`)

@@ -85,6 +85,7 @@ func (n node) initControlPlane(etcd string) {
 	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
 		n.Run(fmt.Sprintf("%simage.sh localhost/kubernetes/%s:%s %[2]s", testdata, program, kubernetes))
 	}
+
 	placeholders := strings.NewReplacer("ADDRESS", n.Addr, "VERSION", kubernetes)
 	n.WriteFile("kubeadm.yaml", placeholders.Replace(n.Run("cat "+testdata+"kubeadm.yaml"))+etcd)
 	n.Daemon("kubelet", `test -e /var/lib/kubelet/config.yaml

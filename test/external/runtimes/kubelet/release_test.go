@@ -158,6 +158,7 @@ func (r *release) awaitMembers(n int) map[string]string {
 		%s | tee members
 		test "$(wc -l <members)" = %[1]d
 		test "$(grep -c ', started, conclave-[0-%[2]d], .*, false$' members)" = %[1]d`, n, n-1, r.client("member list")))
+
 	ids := map[string]string{}
 	for _, match := range voter.FindAllStringSubmatch(list, -1) {
 		ids[match[2]] = match[1]

@@ -56,6 +56,7 @@ func restoreFromS3(r *release) {
 	documented := func(text string) string {
 		return strings.TrimSpace(strings.ReplaceAll(r.documented(text), "https://minio.example.com:9000", endpoint))
 	}
+
 	recipient := r.Run(`conclave snapshot keygen --out backup.key 2>&1 | grep -o 'age1\w*' | uniq`)
 	r.Run("kubectl create secret generic restore-key --from-file=backup.key")
 	r.WriteFile("credentials", "[default]\naws_access_key_id = "+accessKey+"\naws_secret_access_key = secret\n")
@@ -77,11 +78,13 @@ extraVolumeMounts: [{name: store, mountPath: /etc/store}]
 		r.Until(timeout, documented("--restore-dry-run")+` --restore-key-file /etc/conclave-restore/backup.key 2>&1 | tee plan
 			grep 'Target: .*(revision `+revision+`)' plan`)
 	}
+
 	backUp("last")
 	r.Run(documented("restore.from=s3:"))
 	r.awaitMembers(3)
 	r.expectRestored("last")
 	backUp("new")
+
 	r.Run("kubectl delete secret restore-key")
 	r.loseVolume("conclave-0") // it rejoins without the key
 }
