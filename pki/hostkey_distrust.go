@@ -39,10 +39,10 @@ func (r *Renewer) recordDistrust(previous, ring *keyring) error {
 
 	// A member that replays its log sees earlier states again, so only a higher vault number
 	// proves a replacement.
-	old := previous.secretID()
-	later := ring.trust.GetVault().GetNumber() > previous.trust.GetVault().GetNumber()
-	if old != nil && later && !bytes.Equal(old, ring.secretID()) {
-		if err := host.MarkReplaced(r.trustDomain, old); err != nil {
+	oldSecretID := previous.secretID()
+	newerVault := ring.trust.GetVault().GetNumber() > previous.trust.GetVault().GetNumber()
+	if oldSecretID != nil && newerVault && !bytes.Equal(oldSecretID, ring.secretID()) {
+		if err := host.MarkReplaced(r.trustDomain, oldSecretID); err != nil {
 			return err
 		}
 	}
@@ -73,16 +73,16 @@ func (r *Renewer) checkStolenCAs(ring *keyring) error {
 		return nil
 	}
 
-	_, cas := host.Marked(r.trustDomain, ring.roots.peer.SubjectKeyId)
-	_, secret := host.Marked(r.trustDomain, ring.secretID())
+	_, casStolen := host.Marked(r.trustDomain, ring.roots.peer.SubjectKeyId)
+	_, secretStolen := host.Marked(r.trustDomain, ring.secretID())
 	unidentified := host.Unidentified(r.trustDomain) >= ring.roots.generation &&
 		!slices.ContainsFunc(ring.known, func(g *roots) bool { return g.distrusted && g.generation >= host.Unidentified(r.trustDomain) })
 
 	switch {
-	case cas:
+	case casStolen:
 		return wording.Refuse(ErrStolenCAs, "the CAs in --data-dir %s are from before an eviction that %s records, so the evicted host has their keys: "+
 			"restore the backup without --keep-cas and start with a secret from after the eviction, or restore with --keep-cas and --revocations-from a newer data directory or snapshot", r.o.DataDir, host.Path())
-	case secret:
+	case secretStolen:
 		return wording.Refuse(ErrStolenCAs, "this cluster accepts a cluster secret that an evicted host has, as %s records: %s", host.Path(), adviceNewSecret)
 	case unidentified:
 		return wording.Refuse(ErrStolenCAs, "an evicted host may have these CAs or this cluster secret: %s records an eviction in their trust domain, but not the affected keys; %s (no --keep-cas)", host.Path(), adviceNewSecret)

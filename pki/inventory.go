@@ -14,53 +14,53 @@ import (
 
 // List returns the certificates that the cluster knows of.
 func (i *Issuer) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) {
-	box := i.r.cluster.Load()
-	if box == nil {
+	cluster := i.r.cluster.Load()
+	if cluster == nil {
 		return nil, errJustFormed
 	}
 	now := i.r.o.Now()
 	all := func(*pb.Issued) bool { return true }
-	list := slices.DeleteFunc(records((*box).Ledger(), all), func(c *pb.CertificateRecord) bool { return longExpired(c.GetNotAfter(), now) })
+	list := slices.DeleteFunc(records((*cluster).Ledger(), all), func(c *pb.CertificateRecord) bool { return longExpired(c.GetNotAfter(), now) })
 	for _, c := range list { // the ledger has the last use only to the hour
 		if serial, ok := new(big.Int).SetString(c.GetSerial(), 16); ok {
 			c.Seen = max(c.Seen, i.r.seen.at(serial.Bytes()))
 		}
 	}
-	return &pb.ListResponse{Certificates: list, LoginRules: (*box).Ledger().LoginRuleStatus(now.Unix())}, nil
+	return &pb.ListResponse{Certificates: list, LoginRules: (*cluster).Ledger().LoginRuleStatus(now.Unix())}, nil
 }
 
 // records returns the wanted certificates of the ledger, ordered by expiry and serial number. They include
 // all revoked ones that are not in the inventory.
-func records(view *ledger.View, wanted func(*pb.Issued) bool) []*pb.CertificateRecord {
+func records(view *ledger.View, include func(*pb.Issued) bool) []*pb.CertificateRecord {
 	revoked := view.Revoked()
 	var out []*pb.CertificateRecord
-	for _, i := range view.Issued() {
-		if !wanted(i) {
+	for _, issued := range view.Issued() {
+		if !include(issued) {
 			continue
 		}
 
-		r := revoked[string(i.GetSerial())]
-		c := &pb.CertificateRecord{
-			Serial: certificate.SerialText(i.GetSerial()), Profile: i.GetProfile(), Subject: i.GetSubject(), NotAfter: i.GetNotAfter(),
-			Member: i.GetMember(), Revoked: r.GetAt(), Nameless: r.GetNameless(),
-			Generation: i.GetGeneration(), By: i.GetBy(), Issued: i.GetAt(), Seen: i.GetSeen(),
-			Watched:  i.GetAt() != 0 && i.GetProfile() == string(certificate.ProfileClient),
-			Rejected: rejected(view, i), LoginRule: i.GetLogin().GetRule(),
+		revocation := revoked[string(issued.GetSerial())]
+		record := &pb.CertificateRecord{
+			Serial: certificate.SerialText(issued.GetSerial()), Profile: issued.GetProfile(), Subject: issued.GetSubject(), NotAfter: issued.GetNotAfter(),
+			Member: issued.GetMember(), Revoked: revocation.GetAt(), Nameless: revocation.GetNameless(),
+			Generation: issued.GetGeneration(), By: issued.GetBy(), Issued: issued.GetAt(), Seen: issued.GetSeen(),
+			Watched:  issued.GetAt() != 0 && issued.GetProfile() == string(certificate.ProfileClient),
+			Rejected: rejected(view, issued), LoginRule: issued.GetLogin().GetRule(),
 		}
 
 		var offline bool
-		if c.IssuedOn, offline = ledger.HostOf(i); offline {
-			c.By = bySecret
+		if record.IssuedOn, offline = ledger.HostOf(issued); offline {
+			record.By = bySecret
 		}
-		if parent := i.GetOrigin().GetParent(); parent != nil {
-			c.RequestedWith = certificate.SerialText(parent)
+		if parent := issued.GetOrigin().GetParent(); parent != nil {
+			record.RequestedWith = certificate.SerialText(parent)
 		}
-		out = append(out, c)
+		out = append(out, record)
 	}
 
-	for _, r := range revoked {
-		if view.Record(r.GetSerial()) == nil {
-			out = append(out, &pb.CertificateRecord{Serial: certificate.SerialText(r.GetSerial()), NotAfter: r.GetNotAfter(), Revoked: r.GetAt(), Nameless: r.GetNameless()})
+	for _, revocation := range revoked {
+		if view.Record(revocation.GetSerial()) == nil {
+			out = append(out, &pb.CertificateRecord{Serial: certificate.SerialText(revocation.GetSerial()), NotAfter: revocation.GetNotAfter(), Revoked: revocation.GetAt(), Nameless: revocation.GetNameless()})
 		}
 	}
 
@@ -78,13 +78,13 @@ func longExpired(notAfter int64, now time.Time) bool {
 
 // rejected returns CertificateRecord.Rejected: the reason for which Renewer.checkGeneration rejects a
 // certificate of the inventory, or "".
-func rejected(view *ledger.View, i *pb.Issued) string {
-	g := view.Trust().GetGenerations()[i.GetGeneration()-1]
-	latest, _ := view.Certified(i.GetMember())
+func rejected(view *ledger.View, issued *pb.Issued) string {
+	generation := view.Trust().GetGenerations()[issued.GetGeneration()-1]
+	latest, _ := view.Certified(issued.GetMember())
 	switch {
-	case latest.GetEvicted(), g.GetDistrusted() != 0 && len(i.GetSha256()) == 0:
+	case latest.GetEvicted(), generation.GetDistrusted() != 0 && len(issued.GetSha256()) == 0:
 		return "eviction"
-	case g.GetRetired() != 0 && (i.GetProfile() != string(certificate.ProfilePeer) || latest.GetGeneration() > g.GetNumber()):
+	case generation.GetRetired() != 0 && (issued.GetProfile() != string(certificate.ProfilePeer) || latest.GetGeneration() > generation.GetNumber()):
 		return "ca-retired"
 	}
 	return ""

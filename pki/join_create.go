@@ -28,41 +28,41 @@ const (
 // CreateJoinToken registers a new token with the cluster. Errors wrap ErrRequest or ErrNoIssuer,
 // or are those of TrustCluster.ProposeTrust.
 func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
-	box := i.r.cluster.Load()
+	cluster := i.r.cluster.Load()
 	ring := i.r.ring.Load()
 	members := i.r.clusterMembers()
-	if box == nil || ring.roots == nil || members == nil {
+	if cluster == nil || ring.roots == nil || members == nil {
 		return nil, errJustFormed
 	}
 
 	lifetime := JoinTokenLifetime
-	if s := req.GetLifetimeSeconds(); s < 0 || s > int64(MaxJoinTokenLifetime/time.Second) {
-		return nil, fmt.Errorf("%w: --lifetime of %d seconds: use up to %v", certificate.ErrRequest, s, MaxJoinTokenLifetime)
-	} else if s > 0 {
-		lifetime = time.Duration(s) * time.Second
+	if seconds := req.GetLifetimeSeconds(); seconds < 0 || seconds > int64(MaxJoinTokenLifetime/time.Second) {
+		return nil, fmt.Errorf("%w: --lifetime of %d seconds: use up to %v", certificate.ErrRequest, seconds, MaxJoinTokenLifetime)
+	} else if seconds > 0 {
+		lifetime = time.Duration(seconds) * time.Second
 	}
 
 	now := i.r.o.Now()
-	t := &pb.JoinToken{
+	token := &pb.JoinToken{
 		Id: ledger.TokenID(req.GetKey()), Key: req.GetKey(), User: req.GetUser(),
 		Created: now.Unix(), NotAfter: now.Add(lifetime).Unix(), By: strings.ToValidUTF8(req.GetBy()[:min(len(req.GetBy()), maxTokenCreator)], ""),
 	}
-	if storesOrigins(*box) {
-		t.BySerial = i.r.parentOf((*box).Ledger(), req.GetBySerial())
+	if storesOrigins(*cluster) {
+		token.BySerial = i.r.parentOf((*cluster).Ledger(), req.GetBySerial())
 	}
-	if err := i.r.setHolder(t, req, members); err != nil {
+	if err := i.r.setHolder(token, req, members); err != nil {
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)
 	}
 
-	cmd, err := ledger.CreateToken(t, now.Unix())
+	cmd, err := ledger.CreateToken(token, now.Unix())
 	if err != nil {
 		return nil, err
 	}
-	if err := (*box).ProposeTrust(ctx, cmd); err != nil {
+	if err := (*cluster).ProposeTrust(ctx, cmd); err != nil {
 		return nil, fmt.Errorf("enter the join token into the ledger: %w", err)
 	}
 
-	resp := &pb.CreateJoinTokenResponse{Token: t, TrustDomain: i.r.trustDomain}
+	resp := &pb.CreateJoinTokenResponse{Token: token, TrustDomain: i.r.trustDomain}
 	for _, g := range i.r.current().known {
 		if !g.retired && !g.distrusted { // the keys of distrusted CAs may be compromised
 			resp.CaKeys = append(resp.CaKeys, caKeyOf(g.clientCA))
@@ -71,10 +71,10 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 
 	for _, m := range members.GetMembers() {
 		urls := m.GetClientUrls()
-		if t.GetMember() != 0 && m.GetName() != "" {
+		if token.GetMember() != 0 && m.GetName() != "" {
 			urls = m.GetPeerUrls()
 		}
-		if adopted((*box).Ledger().Trust()) {
+		if adopted((*cluster).Ledger().Trust()) {
 			urls = joinwire.SecureURLs(urls)
 		}
 		resp.Urls = append(resp.Urls, slices.DeleteFunc(slices.Clone(urls), func(u string) bool { return !strings.HasPrefix(u, "https:") && !strings.HasPrefix(u, "unixs:") })...)
@@ -126,31 +126,31 @@ func started(m *pb.ClusterMember) error {
 
 // ListJoinTokens returns the tokens that the cluster knows of.
 func (i *Issuer) ListJoinTokens(context.Context, *pb.ListJoinTokensRequest) (*pb.ListJoinTokensResponse, error) {
-	box := i.r.cluster.Load()
-	if box == nil {
+	cluster := i.r.cluster.Load()
+	if cluster == nil {
 		return nil, errJustFormed
 	}
-	return &pb.ListJoinTokensResponse{Tokens: (*box).Ledger().Tokens()}, nil
+	return &pb.ListJoinTokensResponse{Tokens: (*cluster).Ledger().Tokens()}, nil
 }
 
 // RevokeJoinToken revokes a token. A certificate that was issued with it stays valid.
 func (i *Issuer) RevokeJoinToken(ctx context.Context, req *pb.RevokeJoinTokenRequest) (*pb.RevokeJoinTokenResponse, error) {
-	box := i.r.cluster.Load()
-	if box == nil {
+	cluster := i.r.cluster.Load()
+	if cluster == nil {
 		return nil, errJustFormed
 	}
 	cmd, err := ledger.RevokeToken(req.GetId(), i.r.o.Now().Unix())
 	if err != nil {
 		return nil, err
 	}
-	err = (*box).ProposeTrust(ctx, cmd)
+	err = (*cluster).ProposeTrust(ctx, cmd)
 	switch {
 	case errors.Is(err, ledger.ErrTokenUnknown):
 		return nil, fmt.Errorf("%w: there is no join token %s: see conclave join-token list", certificate.ErrRequest, hex.EncodeToString(req.GetId()))
 	case err != nil:
 		return nil, fmt.Errorf("enter the revocation into the ledger: %w", err)
 	}
-	return &pb.RevokeJoinTokenResponse{Token: (*box).Ledger().Token(req.GetId())}, nil
+	return &pb.RevokeJoinTokenResponse{Token: (*cluster).Ledger().Token(req.GetId())}, nil
 }
 
 // clusterMembers returns the members that this one knows, nil if it knows none yet.

@@ -46,38 +46,38 @@ func (j *Joins) authorize(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, n
 
 func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, now time.Time) (issuance, error) {
 	cluster := j.r.clusterMembers()
-	at := slices.IndexFunc(cluster.GetMembers(), func(m *pb.ClusterMember) bool { return m.GetId() == t.GetMember() })
-	if at < 0 {
+	memberIndex := slices.IndexFunc(cluster.GetMembers(), func(m *pb.ClusterMember) bool { return m.GetId() == t.GetMember() })
+	if memberIndex < 0 {
 		return nil, fmt.Errorf("member %s (%x) is no longer in the cluster: add it again with conclave member add", t.GetName(), t.GetMember())
 	}
-	if m := cluster.GetMembers()[at]; m.GetName() != "" {
+	if m := cluster.GetMembers()[memberIndex]; m.GetName() != "" {
 		return nil, started(m)
 	}
 
-	peer := certificate.Request{Profile: certificate.ProfilePeer, Member: t.GetMember(), Hosts: certificate.HostsOf(t.GetPeerUrls()...), CSR: req.GetCsr(), Now: now, Lifetime: j.r.o.Lifetime}
-	server := peer
-	server.Profile = certificate.ProfileServer
-	server.Hosts = append(slices.Clone(peer.Hosts), localHosts...)
-	if err := ring.cas.peer.Check(peer); err != nil {
+	peerRequest := certificate.Request{Profile: certificate.ProfilePeer, Member: t.GetMember(), Hosts: certificate.HostsOf(t.GetPeerUrls()...), CSR: req.GetCsr(), Now: now, Lifetime: j.r.o.Lifetime}
+	serverRequest := peerRequest
+	serverRequest.Profile = certificate.ProfileServer
+	serverRequest.Hosts = append(slices.Clone(peerRequest.Hosts), localHosts...)
+	if err := ring.cas.peer.Check(peerRequest); err != nil {
 		return nil, err
 	}
-	if err := ring.cas.serving.Check(server); err != nil {
+	if err := ring.cas.serving.Check(serverRequest); err != nil {
 		return nil, err
 	}
 
 	return func(ctx context.Context, c TrustCluster) (*pb.JoinResponse, error) {
-		first, err := ring.cas.peer.Issue(peer)
+		peerCert, err := ring.cas.peer.Issue(peerRequest)
 		if err != nil {
 			return nil, err
 		}
-		second, err := ring.cas.serving.Issue(server)
+		serverCert, err := ring.cas.serving.Issue(serverRequest)
 		if err != nil {
 			return nil, err
 		}
 
 		cmd, err := ledger.Record([]*pb.Issued{
-			j.r.signed(c, first, certificate.ProfilePeer, ring.roots.generation, ledger.Caller{Name: byToken(t)}),
-			j.r.signed(c, second, certificate.ProfileServer, ring.signerOf(second).generation, ledger.Caller{Name: byToken(t)}),
+			j.r.signed(c, peerCert, certificate.ProfilePeer, ring.roots.generation, ledger.Caller{Name: byToken(t)}),
+			j.r.signed(c, serverCert, certificate.ProfileServer, ring.signerOf(serverCert).generation, ledger.Caller{Name: byToken(t)}),
 		}, now.Unix())
 		if err != nil {
 			return nil, err
@@ -87,7 +87,7 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 		}
 
 		return &pb.JoinResponse{
-			PeerCertificate: first.Raw, ServerCertificate: second.Raw, Trust: ring.trust,
+			PeerCertificate: peerCert.Raw, ServerCertificate: serverCert.Raw, Trust: ring.trust,
 			Id: t.GetMember(), Name: t.GetName(), PeerUrls: t.GetPeerUrls(), Cluster: cluster, Token: t.GetId(),
 		}, nil
 	}, nil

@@ -100,20 +100,20 @@ func (t *JoinToken) GoString() string { return t.String() }
 
 // Encode returns the content of the token's file. end is written only for readers of the file: the
 // cluster knows itself when the token expires.
-func (t *JoinToken) Encode(end time.Time) ([]byte, error) {
-	whom := fmt.Sprintf("one host join as member %s", t.member)
+func (t *JoinToken) Encode(expiry time.Time) ([]byte, error) {
+	purpose := fmt.Sprintf("one host join as member %s", t.member)
 	headers := map[string]string{
 		"Version": joinVersion, "Trust-Domain": t.trustDomain, "Checksum": t.checksum(),
 		headerCAKeys: hex.EncodeToString([]byte(strings.Join(t.caKeys, ""))), headerURLs: strings.Join(t.urls, ","),
 	}
 	if t.user != "" {
-		whom = fmt.Sprintf("one client obtain a certificate for %q", t.user)
+		purpose = fmt.Sprintf("one client obtain a certificate for %q", t.user)
 		headers[headerUser] = t.user
 	} else {
 		headers[headerMember] = t.member
 	}
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "# Join token %s of a conclave cluster. It lets %s,\n# once, until %s. Do not share it with anyone else.\n", t.ID(), whom, end.UTC().Format(time.RFC3339))
+	fmt.Fprintf(&b, "# Join token %s of a conclave cluster. It lets %s,\n# once, until %s. Do not share it with anyone else.\n", t.ID(), purpose, expiry.UTC().Format(time.RFC3339))
 	if err := pem.Encode(&b, &pem.Block{Type: pemJoinToken, Headers: headers, Bytes: t.key.Seed()}); err != nil {
 		return nil, fmt.Errorf("encode a join token: %w", err)
 	}
@@ -143,8 +143,8 @@ func escapeNewer(quoted string) (text []byte) {
 }
 
 // Write creates the token's file with mode 0600. It never replaces a file.
-func (t *JoinToken) Write(path string, end time.Time) error {
-	text, err := t.Encode(end)
+func (t *JoinToken) Write(path string, expiry time.Time) error {
+	text, err := t.Encode(expiry)
 	if err != nil {
 		return err
 	}
@@ -177,17 +177,17 @@ func LoadJoinToken(path string) (*JoinToken, error) {
 // ParseJoinToken parses the content of a token's file. Its errors are short phrases that never
 // quote the content.
 func ParseJoinToken(content []byte) (*JoinToken, error) {
-	none := errors.New("not a join token, or truncated")
+	errNotToken := errors.New("not a join token, or truncated")
 	text, err := pemfile.Text(content)
-	block, rest := pem.Decode(text)
+	block, trailing := pem.Decode(text)
 	switch {
 	case err != nil || block == nil:
-		return nil, textfile.Explain(content, none, textfile.PEM)
+		return nil, textfile.Explain(content, errNotToken, textfile.PEM)
 	case block.Type != pemJoinToken:
-		return nil, textfile.Naming(none, content)
+		return nil, textfile.Naming(errNotToken, content)
 	case block.Headers["Version"] != joinVersion:
 		return nil, fmt.Errorf("unsupported join token format %.20q (this version supports format %s)", block.Headers["Version"], joinVersion)
-	case len(bytes.TrimSpace(rest)) > 0:
+	case len(bytes.TrimSpace(trailing)) > 0:
 		return nil, errors.New("the file contains more than one join token")
 	case len(block.Bytes) != ed25519.SeedSize:
 		return nil, errors.New("damaged: invalid key size")

@@ -31,23 +31,23 @@ type loginCluster interface {
 
 // serveLogin answers a request with an OIDC token, or a check of a certificate that was issued for one. The
 // reason for a refusal goes to the logs, and not to the caller.
-func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinRequest, members bool) *pb.JoinResponse {
-	switch box := j.r.cluster.Load(); {
-	case members:
+func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinRequest, onPeerPort bool) *pb.JoinResponse {
+	switch cluster := j.r.cluster.Load(); {
+	case onPeerPort:
 		return deny("this is a peer port: specify a client URL")
-	case box == nil:
+	case cluster == nil:
 		return elsewhere("this member is starting")
 	case len(req.GetCheck()) > 0:
 		cas := bundle(j.r.current().known, j.r.externalCAs())
 		return &pb.JoinResponse{Current: j.r.isCurrent(req.GetCheck()), Issued: &pb.IssueResponse{CaPem: cas}}
-	case !hasLevel(*box, ledger.LoginLevel): // the leader may not know logins
+	case !hasLevel(*cluster, ledger.LoginLevel): // the leader may not know logins
 		return elsewhere("logins require feature level %d: see conclave upgrade status", ledger.LoginLevel)
 	}
 
 	remote := conn.RemoteAddr()
-	queued, cancel := context.WithTimeout(ctx, queueTimeout)
+	queueCtx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	if j.logins.Begin(queued, fair.Flow{Caller: fair.Remote(remote)}) != nil {
+	if j.logins.Begin(queueCtx, fair.Flow{Caller: fair.Remote(remote)}) != nil {
 		return elsewhere("the member is busy with other logins")
 	}
 	resp := j.o.Record(ctx, remote, req, func() *pb.JoinResponse { return j.forward(ctx, req, false) })
@@ -114,8 +114,8 @@ func (r *Renewer) checkLogin(cert *x509.Certificate) error {
 	}
 
 	var users loginCluster
-	if box := r.cluster.Load(); box != nil {
-		users, _ = (*box).(loginCluster)
+	if cluster := r.cluster.Load(); cluster != nil {
+		users, _ = (*cluster).(loginCluster)
 	}
 
 	view := r.view()
@@ -133,7 +133,7 @@ func (r *Renewer) checkLogin(cert *x509.Certificate) error {
 
 // awaitRecord waits briefly for the record of a certificate that another member has just issued.
 func (r *Renewer) awaitRecord(cert *x509.Certificate) {
-	if box := r.cluster.Load(); box != nil && r.o.Now().Unix()-issuedAt(cert) < int64(time.Minute.Seconds()) {
-		awaitReplication(context.Background(), *box, func(v *ledger.View) bool { return v.Record(cert.SerialNumber.Bytes()) != nil })
+	if cluster := r.cluster.Load(); cluster != nil && r.o.Now().Unix()-issuedAt(cert) < int64(time.Minute.Seconds()) {
+		awaitReplication(context.Background(), *cluster, func(v *ledger.View) bool { return v.Record(cert.SerialNumber.Bytes()) != nil })
 	}
 }

@@ -13,11 +13,11 @@ import (
 
 // change proposes a change of trust for a caller of the service.
 func (i *Issuer) change(ctx context.Context, edit func(*trustDraft) error) (TrustCluster, error) {
-	box := i.r.cluster.Load()
-	if box == nil {
+	cluster := i.r.cluster.Load()
+	if cluster == nil {
 		return nil, errJustFormed
 	}
-	return *box, i.r.changeTrust(ctx, *box, edit)
+	return *cluster, i.r.changeTrust(ctx, *cluster, edit)
 }
 
 // RotateCA gives the cluster new CAs. The request may contain the client CA. Members get certificates of the
@@ -47,7 +47,7 @@ func (i *Issuer) RotateCA(ctx context.Context, req *pb.RotateCARequest) (*pb.Tru
 
 // nextCAs adds a new generation to the draft. If client is nil, it creates the client CA too.
 func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
-	present, err := openAuthorities(d.trust, d.keys)
+	current, err := openAuthorities(d.trust, d.keys)
 	if err != nil {
 		return err
 	}
@@ -56,18 +56,18 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 	now := r.o.Now()
 	// The new CAs are valid from the same time as the old ones, since this host's clock may be
 	// ahead of the others.
-	begins := present.peer.Certificate().NotBefore
-	peer, err := vault.NewClusterCA(vault.SealPeerCA, r.trustDomain, number, now, begins)
+	notBefore := current.peer.Certificate().NotBefore
+	peer, err := vault.NewClusterCA(vault.SealPeerCA, r.trustDomain, number, now, notBefore)
 	if err != nil {
 		return err
 	}
 	if client == nil {
-		if client, err = vault.NewClusterCA(vault.SealClientCA, r.trustDomain, number, now, begins); err != nil {
+		if client, err = vault.NewClusterCA(vault.SealClientCA, r.trustDomain, number, now, notBefore); err != nil {
 			return err
 		}
 	}
 
-	successor, err := present.peer.Cross(peer, now)
+	successor, err := current.peer.Cross(peer, now)
 	if err != nil {
 		return fmt.Errorf("cross-sign the peer CA: %w", err)
 	}

@@ -16,25 +16,25 @@ func (i *Issuer) RotateSecret(ctx context.Context, _ *pb.RotateSecretRequest) (*
 	resp := new(pb.RotateSecretResponse)
 	c, err := i.change(ctx, func(d *trustDraft) error {
 		now := i.r.o.Now()
-		s, err := vault.NewSecretOf(i.r.trustDomain, now)
+		secret, err := vault.NewSecretOf(i.r.trustDomain, now)
 		if err != nil {
 			return err
 		}
 
-		present, err := openAuthorities(d.trust, d.keys)
+		current, err := openAuthorities(d.trust, d.keys)
 		if err != nil {
 			return err
 		}
-		cross, err := s.Admission().Cross(present.peer, now)
+		cross, err := secret.Admission().Cross(current.peer, now)
 		if err != nil {
 			return fmt.Errorf("cross-sign the peer CA: %w", err)
 		}
 
-		if d.keys.Secret, err = s.Encode(); err != nil {
+		if d.keys.Secret, err = secret.Encode(); err != nil {
 			return err
 		}
 		d.change.PeerCaCross = cross.Raw
-		d.change.Admission = &pb.Admission{Ca: s.Admission().Certificate().Raw, Since: now.Unix()}
+		d.change.Admission = &pb.Admission{Ca: secret.Admission().Certificate().Raw, Since: now.Unix()}
 		resp.Secret = d.keys.GetSecret()
 		return nil
 	})
@@ -76,9 +76,9 @@ func (r *Renewer) closeAdmission(d *trustDraft) {
 
 // allHaveHostKeys returns an error if any member, except the one with the ID but, depends on the cluster
 // secret.
-func (r *Renewer) allHaveHostKeys(d *trustDraft, but uint64) error {
+func (r *Renewer) allHaveHostKeys(d *trustDraft, exceptID uint64) error {
 	for _, m := range d.view.Members() {
-		remains := m.GetId() != but && r.o.Known(m.GetId()) && !m.GetEvicted()
+		remains := m.GetId() != exceptID && r.o.Known(m.GetId()) && !m.GetEvicted()
 		if remains && m.GetHostKey() == "" {
 			return fmt.Errorf("%w: member %x has no host key, and could not renew its certificates without the cluster secret: see --host-key-file, and conclave cert ca status", certificate.ErrRequest, m.GetId())
 		}

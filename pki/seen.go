@@ -84,14 +84,14 @@ func (s *sightings) unreported(view *ledger.View, now time.Time) []*pb.Sighting 
 	}
 	s.looked = now
 
-	hour := int64(seenEvery / time.Second)
+	precision := int64(seenEvery / time.Second)
 	var out []*pb.Sighting
-	for serial, at := range s.last {
+	for serial, lastSeen := range s.last {
 		record := view.Record([]byte(serial))
 		switch {
-		case record != nil && *at-record.GetSeen() >= hour:
-			out = append(out, &pb.Sighting{Serial: []byte(serial), At: *at})
-		case now.Unix()-*at > hour:
+		case record != nil && *lastSeen-record.GetSeen() >= precision:
+			out = append(out, &pb.Sighting{Serial: []byte(serial), At: *lastSeen})
+		case now.Unix()-*lastSeen > precision:
 			delete(s.last, serial)
 		}
 	}

@@ -13,12 +13,12 @@ import (
 
 // Trust returns the state of the CAs, the cluster secret and the members' host keys.
 func (i *Issuer) Trust(context.Context, *pb.TrustRequest) (*pb.TrustResponse, error) {
-	box := i.r.cluster.Load()
-	if box == nil {
+	cluster := i.r.cluster.Load()
+	if cluster == nil {
 		return nil, errJustFormed
 	}
 
-	view := (*box).Ledger()
+	view := (*cluster).Ledger()
 	status := i.r.trustStatus(view)
 	status.OldCertificates = oldCertificates(view, i.r.o.Now())
 	return status, nil
@@ -33,25 +33,25 @@ func oldCertificates(view *ledger.View, now time.Time) []*pb.CertificateRecord {
 }
 
 func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
-	t := view.Trust()
+	trust := view.Trust()
 	resp := new(pb.TrustResponse)
-	count := map[uint64]uint32{}
+	validByGeneration := map[uint64]uint32{}
 	for _, r := range validRecords(view, r.o.Now(), func(r *pb.Issued) bool { return r.GetMember() == 0 }) {
-		count[r.GetGeneration()]++
+		validByGeneration[r.GetGeneration()]++
 	}
 
-	all, err := parseTrust(t)
+	generations, err := parseTrust(trust)
 	if err != nil {
 		return resp
 	}
-	for n, g := range t.GetGenerations() {
-		end := min(all[n].peer.NotAfter.Unix(), all[n].clientExpiry().Unix())
+	for n, g := range trust.GetGenerations() {
+		expiry := min(generations[n].peer.NotAfter.Unix(), generations[n].clientExpiry().Unix())
 		ca := &pb.CAStatus{
-			Generation: g.GetNumber(), Created: g.GetCreated(), NotAfter: end,
-			Retired: g.GetRetired(), Distrusted: g.GetDistrusted(), Certificates: count[g.GetNumber()],
+			Generation: g.GetNumber(), Created: g.GetCreated(), NotAfter: expiry,
+			Retired: g.GetRetired(), Distrusted: g.GetDistrusted(), Certificates: validByGeneration[g.GetNumber()],
 		}
-		if above := all[n].issuers; len(above) > 0 {
-			ca.Root = wording.Printable(above[len(above)-1].Subject.CommonName)
+		if issuers := generations[n].issuers; len(issuers) > 0 {
+			ca.Root = wording.Printable(issuers[len(issuers)-1].Subject.CommonName)
 		}
 		resp.Cas = append(resp.Cas, ca)
 	}
@@ -59,17 +59,17 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 	for _, m := range view.Members() {
 		if r.o.Known(m.GetId()) && !m.GetEvicted() {
 			// Operators remove other keys when they see a host key, so it must already open the vault.
-			opens := hasRecipient(t.GetVault().GetOpeners(), m.GetHostKey())
-			resp.Members = append(resp.Members, &pb.MemberTrust{Id: m.GetId(), Generation: m.GetGeneration(), HostKey: opens})
+			opensVault := hasRecipient(trust.GetVault().GetOpeners(), m.GetHostKey())
+			resp.Members = append(resp.Members, &pb.MemberTrust{Id: m.GetId(), Generation: m.GetGeneration(), HostKey: opensVault})
 		}
 	}
 
-	if a := t.GetAdmission(); a == nil {
-		resp.Secret = t.GetGenerations()[0].GetCreated()
+	if a := trust.GetAdmission(); a == nil {
+		resp.Secret = trust.GetGenerations()[0].GetCreated()
 	} else if len(a.GetCa()) > 0 {
 		resp.Secret = a.GetSince()
 	}
-	for _, o := range t.GetVault().GetOpeners() {
+	for _, o := range trust.GetVault().GetOpeners() {
 		resp.RecoveryKey = max(resp.RecoveryKey, o.GetRecovery())
 	}
 	return resp
@@ -77,8 +77,8 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 
 // validRecords returns the certificates in the inventory that match wanted and are neither expired nor
 // revoked.
-func validRecords(view *ledger.View, now time.Time, wanted func(*pb.Issued) bool) []*pb.CertificateRecord {
-	return slices.DeleteFunc(records(view, wanted), func(r *pb.CertificateRecord) bool {
+func validRecords(view *ledger.View, now time.Time, include func(*pb.Issued) bool) []*pb.CertificateRecord {
+	return slices.DeleteFunc(records(view, include), func(r *pb.CertificateRecord) bool {
 		invalid := r.GetNotAfter() <= now.Unix() || r.GetRevoked() != 0 || r.GetRejected() != ""
 		return invalid || r.GetGeneration() == 0
 	})

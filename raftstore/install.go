@@ -66,16 +66,16 @@ func newInstaller(n *Node) *installer {
 // run receives one snapshot after the other until the node stops.
 func (in *installer) run() {
 	defer in.node.cfg.Mesh.installer.CompareAndSwap(in, nil)
-	part := time.NewTimer(keepPart)
-	defer part.Stop()
+	partialFileExpiry := time.NewTimer(keepPart)
+	defer partialFileExpiry.Stop()
 	for {
 		select {
 		case <-in.wake:
-			if a := in.startNext(); a != nil {
-				in.serve(a)
+			if snapshot := in.startNext(); snapshot != nil {
+				in.serve(snapshot)
 			}
-			part.Reset(keepPart)
-		case <-part.C:
+			partialFileExpiry.Reset(keepPart)
+		case <-partialFileExpiry.C:
 			in.forgetPart()
 		case <-in.node.ctx.Done():
 			return
@@ -92,43 +92,43 @@ func (in *installer) startNext() *incomingSnapshot {
 }
 
 // serve receives one snapshot and answers its sender.
-func (in *installer) serve(a *incomingSnapshot) {
+func (in *installer) serve(snapshot *incomingSnapshot) {
 	in.count.Set(1)
 	defer in.count.Set(0)
-	resp, err := in.receive(a)
+	resp, err := in.receive(snapshot)
 	in.mu.Lock()
 	in.current = nil
 	in.mu.Unlock()
-	a.cancel(errNewerSnapshot)
+	snapshot.cancel(errNewerSnapshot)
 	if err != nil {
-		in.log.Warn().Err(err).Str("peer", a.peer.String()).Uint64("index", a.req.LastLogIndex).Msg("failed to install snapshot")
+		in.log.Warn().Err(err).Str("peer", snapshot.peer.String()).Uint64("index", snapshot.req.LastLogIndex).Msg("failed to install snapshot")
 		if errors.Is(err, ErrDiverged) {
 			err = ErrDiverged // the remedy is for this member's operator, not for the leader's log
 		}
-		a.peer.Respond(a.offer.ID, nil, err)
+		snapshot.peer.Respond(snapshot.offer.ID, nil, err)
 		return
 	}
 	payload, err := encodeReply(nil, resp)
-	a.peer.Respond(a.offer.ID, payload, err)
+	snapshot.peer.Respond(snapshot.offer.ID, payload, err)
 }
 
 // receive runs a whole install. It returns the answer for the sender, or an error after which
 // the sender may try again.
-func (in *installer) receive(a *incomingSnapshot) (resp *raft.InstallSnapshotResponse, err error) {
-	if err := in.node.guard.checkSnapshot(a.req, a.history); err != nil {
+func (in *installer) receive(snapshot *incomingSnapshot) (resp *raft.InstallSnapshotResponse, err error) {
+	if err := in.node.guard.checkSnapshot(snapshot.req, snapshot.history); err != nil {
 		return nil, err
 	}
-	if resp := in.answerWithoutInstall(a.req); resp != nil {
+	if resp := in.answerWithoutInstall(snapshot.req); resp != nil {
 		if resp.Success {
 			err = durable.Remove(in.node.cfg.State + stagedSuffix) // nobody needs the part
 		}
 		return resp, err
 	}
 
-	staged, err := in.stage(a)
+	staged, err := in.stage(snapshot)
 	if staged != nil {
 		defer func() {
-			if !a.final && !mayContinue(a, err) {
+			if !snapshot.final && !mayContinue(snapshot, err) {
 				err = errors.Join(err, durable.Remove(staged.path))
 			}
 		}()
@@ -139,17 +139,17 @@ func (in *installer) receive(a *incomingSnapshot) (resp *raft.InstallSnapshotRes
 
 	select { // one replaced file at a time
 	case <-in.drained:
-	case <-a.ctx.Done():
-		return nil, context.Cause(a.ctx)
+	case <-snapshot.ctx.Done():
+		return nil, context.Cause(snapshot.ctx)
 	}
 
 	start := time.Now()
-	prepared, err := in.prepare(a.req, staged)
+	prepared, err := in.prepare(snapshot.req, staged)
 	if err != nil {
 		return nil, err
 	}
-	in.log.Info().Dur("took", time.Since(start)).Uint64("index", a.req.LastLogIndex).Msg("loaded the received snapshot")
-	return in.swap(a, staged, prepared)
+	in.log.Info().Dur("took", time.Since(start)).Uint64("index", snapshot.req.LastLogIndex).Msg("loaded the received snapshot")
+	return in.swap(snapshot, staged, prepared)
 }
 
 // prepare loads the staged file, and checks that it is at the position that the sender announced.
@@ -180,10 +180,10 @@ func (in *installer) answerWithoutInstall(req *raft.InstallSnapshotRequest) *raf
 	}
 
 	n.raft().transport.commits.follow(req.Term)
-	done := &raft.InstallSnapshotResponse{Term: req.Term, Success: true}
+	success := &raft.InstallSnapshotResponse{Term: req.Term, Success: true}
 	var entry raft.Log
 	if req.LastLogIndex <= n.cfg.Machine.Applied() {
-		return done
+		return success
 	}
 	if n.logs.GetLog(req.LastLogIndex, &entry) != nil || entry.Term != req.LastLogTerm {
 		return nil
@@ -191,42 +191,42 @@ func (in *installer) answerWithoutInstall(req *raft.InstallSnapshotRequest) *raf
 	if n.logs.AwaitDurable(req.LastLogIndex, n.ctx.Done()) != nil {
 		return nil // the process is ending
 	}
-	return done
+	return success
 }
 
 // swap replaces the state by the staged file, unless the snapshot is not needed any more.
-func (in *installer) swap(a *incomingSnapshot, staged *stagedFile, prepared Prepared) (*raft.InstallSnapshotResponse, error) {
+func (in *installer) swap(snapshot *incomingSnapshot, staged *stagedFile, prepared Prepared) (*raft.InstallSnapshotResponse, error) {
 	in.mu.Lock()
-	if a.ctx.Err() != nil {
+	if snapshot.ctx.Err() != nil {
 		in.mu.Unlock()
-		return nil, errors.Join(context.Cause(a.ctx), prepared.Close())
+		return nil, errors.Join(context.Cause(snapshot.ctx), prepared.Close())
 	}
-	a.final = true // nothing replaces it any more
+	snapshot.final = true // nothing replaces it any more
 	in.mu.Unlock()
 
 	s := &swap{
-		state: in.node.cfg.State, log: in.node.logs, prepared: prepared, term: a.req.Term,
-		intent: intent{Index: a.req.LastLogIndex, Term: a.req.LastLogTerm, Size: staged.size, Sum: staged.sum},
+		state: in.node.cfg.State, log: in.node.logs, prepared: prepared, term: snapshot.req.Term,
+		intent: intent{Index: snapshot.req.LastLogIndex, Term: snapshot.req.LastLogTerm, Size: staged.size, Sum: staged.sum},
 	}
 	var resp *raft.InstallSnapshotResponse
-	var refused error
+	var abortErr error
 	err := in.node.restart(fmt.Sprintf("installing the state at index %d", s.intent.Index), func() error {
-		if refused = in.node.guard.checkSnapshot(a.req, a.history); refused != nil {
+		if abortErr = in.node.guard.checkSnapshot(snapshot.req, snapshot.history); abortErr != nil {
 			return nil
 		}
-		if resp = in.answerWithoutInstall(a.req); resp != nil {
+		if resp = in.answerWithoutInstall(snapshot.req); resp != nil {
 			return nil
 		}
-		if refused = perform(s.announce(), in.node.cfg.afterStep); refused != nil {
+		if abortErr = perform(s.announce(), in.node.cfg.afterStep); abortErr != nil {
 			return s.retract()
 		}
 		if err := perform(s.steps(), in.node.cfg.afterStep); err != nil {
 			return err
 		}
-		return storeHistory(in.node.logs, s.intent.Index, a.history)
+		return storeHistory(in.node.logs, s.intent.Index, snapshot.history)
 	})
 	if s.drain == nil { // nothing was swapped
-		err = errors.Join(err, refused, prepared.Close())
+		err = errors.Join(err, abortErr, prepared.Close())
 		if !s.announced {
 			err = errors.Join(err, durable.Remove(staged.path))
 		}
@@ -237,7 +237,7 @@ func (in *installer) swap(a *incomingSnapshot, staged *stagedFile, prepared Prep
 		return nil, err
 	}
 	in.log.Info().Uint64("index", s.intent.Index).Uint64("term", s.intent.Term).Msg("installed a snapshot from the leader")
-	return &raft.InstallSnapshotResponse{Term: a.req.Term, Success: true}, nil
+	return &raft.InstallSnapshotResponse{Term: snapshot.req.Term, Success: true}, nil
 }
 
 // closeReplaced closes the replaced file after drainAfter, on a goroutine of the node.

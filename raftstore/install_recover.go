@@ -43,9 +43,9 @@ func recoverInstall(state string, open func() (*wal.Log, error), log zerolog.Log
 		return fmt.Errorf("read the snapshot install record: %w", err)
 	}
 
-	var meant intent
-	err = json.Unmarshal(raw, &meant)
-	if err == nil && meant.Index == 0 {
+	var pending intent
+	err = json.Unmarshal(raw, &pending)
+	if err == nil && pending.Index == 0 {
 		err = errNoPosition
 	}
 	if err != nil {
@@ -53,7 +53,7 @@ func recoverInstall(state string, open func() (*wal.Log, error), log zerolog.Log
 		return problem.Remedied(problem.UnusableLog, cause, problem.Do(wal.WayBack))
 	}
 
-	return finishInstall(state, open, meant, log)
+	return finishInstall(state, open, pending, log)
 }
 
 // discardStaged removes a staged file and what discardIntents removes.
@@ -86,10 +86,10 @@ func discardIntents(state string, log zerolog.Logger, files ...string) error {
 
 // finishInstall does the remaining steps. If the staged file is already renamed, it needs no
 // check, because it was checked before the intent was written.
-func finishInstall(state string, open func() (*wal.Log, error), meant intent, log zerolog.Logger) error {
-	s := &swap{state: state, intent: meant}
+func finishInstall(state string, open func() (*wal.Log, error), pending intent, log zerolog.Logger) error {
+	s := &swap{state: state, intent: pending}
 	steps := s.steps()
-	switch err := meant.matches(state + stagedSuffix); {
+	switch err := pending.matches(state + stagedSuffix); {
 	case errors.Is(err, fs.ErrNotExist):
 		steps = steps[1:] // renamed already
 	case errors.Is(err, errChecksum):
@@ -110,7 +110,7 @@ func finishInstall(state string, open func() (*wal.Log, error), meant intent, lo
 		return fmt.Errorf("finish the install of %s: %w", state, err)
 	}
 
-	log.Info().Uint64("index", meant.Index).Msg("completed an interrupted snapshot install")
+	log.Info().Uint64("index", pending.Index).Msg("completed an interrupted snapshot install")
 	return discardStaged(state, log)
 }
 

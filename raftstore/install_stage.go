@@ -61,31 +61,31 @@ type snapshotReceiver struct {
 }
 
 // stage receives the content. It returns the file even with an error, if it has opened it.
-func (in *installer) stage(a *incomingSnapshot) (staged *stagedFile, err error) {
+func (in *installer) stage(snapshot *incomingSnapshot) (staged *stagedFile, err error) {
 	path := in.node.cfg.State + stagedSuffix
-	file, kept, err := openPart(path)
+	file, partialSize, err := openPart(path)
 	if err != nil {
 		return nil, err
 	}
 	staged = &stagedFile{path: path}
-	if err := checkSpace(filepath.Dir(path), a.req.Size-min(kept, a.req.Size)); err != nil {
+	if err := checkSpace(filepath.Dir(path), snapshot.req.Size-min(partialSize, snapshot.req.Size)); err != nil {
 		return staged, errors.Join(err, file.Close())
 	}
 
-	end := in.node.cfg.Mesh.snapshots.in.begin(a.peer.String())
-	defer func() { end(err == nil) }()
+	endTransfer := in.node.cfg.Mesh.snapshots.in.begin(snapshot.peer.String())
+	defer func() { endTransfer(err == nil) }()
 	s := &snapshotReceiver{
-		in: in, a: a, file: file, sum: crc32.New(castagnoli), early: map[uint64]mesh.Frame{},
-		kept: kept, same: map[int64]bool{},
-		progress: newProgress(in.log, "receiving a snapshot", a.peer.String(), a.req.Size),
+		in: in, a: snapshot, file: file, sum: crc32.New(castagnoli), early: map[uint64]mesh.Frame{},
+		kept: partialSize, same: map[int64]bool{},
+		progress: newProgress(in.log, "receiving a snapshot", snapshot.peer.String(), snapshot.req.Size),
 	}
 
 	start := time.Now()
 	err = s.receive()
 	if err == nil {
-		sync := time.Now()
+		syncStart := time.Now()
 		if err = file.Sync(); err == nil {
-			in.node.cfg.Mesh.snapshots.saved(start, sync)
+			in.node.cfg.Mesh.snapshots.saved(start, syncStart)
 		}
 	}
 
@@ -165,14 +165,14 @@ func (s *snapshotReceiver) chunk(f mesh.Frame) error {
 // advance continues with chunks that arrived early, and with pieces that were there before.
 func (s *snapshotReceiver) advance() error {
 	for {
-		at := s.written
-		if f, ok := s.early[uint64(at)]; ok {
-			delete(s.early, uint64(at))
+		offset := s.written
+		if f, ok := s.early[uint64(offset)]; ok {
+			delete(s.early, uint64(offset))
 			if err := s.write(f); err != nil {
 				return err
 			}
-		} else if s.same[at] {
-			piece, err := s.pieceAt(at)
+		} else if s.same[offset] {
+			piece, err := s.pieceAt(offset)
 			if err != nil {
 				return err
 			}
@@ -181,7 +181,7 @@ func (s *snapshotReceiver) advance() error {
 			return nil
 		}
 
-		delete(s.same, at)
+		delete(s.same, offset)
 	}
 }
 

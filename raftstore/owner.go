@@ -31,7 +31,7 @@ func CheckLogOwner(dir, owner string, isNew bool) error {
 }
 
 // checkOwner also reports whether the log has no owner yet.
-func checkOwner(cfg Config, logs *wal.Log) (vacant bool, err error) {
+func checkOwner(cfg Config, logs *wal.Log) (unowned bool, err error) {
 	owner, err := logs.Get(keyOwner)
 	_, last, _ := logs.Span()
 	switch {
@@ -46,8 +46,8 @@ func checkOwner(cfg Config, logs *wal.Log) (vacant bool, err error) {
 
 // claimLog refuses the log of another data directory, and records the owner of any other.
 func claimLog(cfg Config, logs *wal.Log) error {
-	vacant, err := checkOwner(cfg, logs)
-	if !vacant {
+	unowned, err := checkOwner(cfg, logs)
+	if !unowned {
 		return err
 	}
 	if err = logs.Set(keyOwner, []byte(cfg.Owner)); err != nil && !cfg.NewLog { // a full disk must not keep a member from starting

@@ -58,17 +58,17 @@ func (n *Node) transferTo(ctx context.Context, to uint64) error {
 // handOver transfers leadership to any member that can take over. It returns nil
 // if this member does not lead or is the only voter.
 func (n *Node) handOver() error {
-	others := n.otherVoters()
-	if n.raft().State() != raft.Leader || len(others) == 0 || n.guard.err() != nil {
+	candidates := n.otherVoters()
+	if n.raft().State() != raft.Leader || len(candidates) == 0 || n.guard.err() != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, n.electionTime())
 	defer cancel()
-	heir := n.firstCaughtUp(ctx, others)
-	if heir == 0 {
+	transferee := n.firstCaughtUp(ctx, candidates)
+	if transferee == 0 {
 		return ErrBadTransferee
 	}
-	return n.transferTo(ctx, heir)
+	return n.transferTo(ctx, transferee)
 }
 
 func (n *Node) otherVoters() []uint64 {
@@ -81,11 +81,11 @@ func (n *Node) firstCaughtUp(ctx context.Context, ids []uint64) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout/2)
 	defer cancel()
 
-	bound := n.CommitIndex()
+	commitIndex := n.CommitIndex()
 	found := make(chan uint64, len(ids))
 	for _, id := range ids {
 		go func() {
-			if !n.canTakeOver(ctx, id, bound) {
+			if !n.canTakeOver(ctx, id, commitIndex) {
 				id = 0
 			}
 			found <- id

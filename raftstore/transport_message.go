@@ -25,14 +25,14 @@ func (t *Transport) callMessage(id raft.ServerID, kind mesh.Kind, msg proto.Mess
 	if kind == kindVote { // the peer writes to its disk first
 		timeout = 2 * t.timeouts().election
 	}
-	answer, err := t.call(p, mesh.Request{
+	response, err := t.call(p, mesh.Request{
 		Kind: kind, Lane: mesh.Urgent, Timeout: timeout, Size: len(body),
 		Encode: func(b []byte) []byte { return append(b, body...) },
 	})
 	if err != nil {
 		return err
 	}
-	return decode(answer)
+	return decode(response)
 }
 
 func voteMessage(a *raft.RequestVoteRequest) *conclavepb.RaftVote {

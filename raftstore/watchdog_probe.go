@@ -43,23 +43,23 @@ func (n *Node) probeOthers(ctx context.Context, kind mesh.Kind) diskProbe {
 		err  error
 	}
 	result := diskProbe{began: time.Now()}
-	others := n.otherVoters()
-	responses := make(chan response, len(others))
-	for _, id := range others {
+	peers := n.otherVoters()
+	responses := make(chan response, len(peers))
+	for _, id := range peers {
 		go func() {
 			took, err := n.probePeer(ctx, id, kind)
 			responses <- response{took, err}
 		}()
 	}
 
-	missing := len(voters(n.configuration()))/2 + 1
-	for waiting := len(others); missing > 0 && waiting >= missing; waiting-- {
+	needed := len(voters(n.configuration()))/2 + 1
+	for outstanding := len(peers); needed > 0 && outstanding >= needed; outstanding-- {
 		if r := <-responses; r.err == nil {
 			result.took = max(result.took, r.took)
-			missing--
+			needed--
 		}
 	}
-	result.succeeded = missing == 0
+	result.succeeded = needed == 0
 	return result
 }
 
@@ -82,12 +82,12 @@ func (n *Node) probePeer(ctx context.Context, id uint64, kind mesh.Kind) (time.D
 
 // probeHandler serves probes one at a time, so that a hung disk blocks only one thread.
 func (n *Node) probeHandler(write func() error) mesh.Handler {
-	turn := make(chan struct{}, 1)
+	semaphore := make(chan struct{}, 1)
 	return func(ctx context.Context, _ uint64, _ []byte) ([]byte, error) {
 		began := time.Now()
 		select {
-		case turn <- struct{}{}:
-			defer func() { <-turn }()
+		case semaphore <- struct{}{}:
+			defer func() { <-semaphore }()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}

@@ -54,8 +54,8 @@ func (o Output) Check(caPEM []byte, force bool) error {
 		}
 	}
 
-	have, err := os.ReadFile(o.CA)
-	otherCA := err == nil && caPEM != nil && withoutOldCAs(have) != withoutOldCAs(caPEM)
+	existingCA, err := os.ReadFile(o.CA)
+	otherCA := err == nil && caPEM != nil && withoutOldCAs(existingCA) != withoutOldCAs(caPEM)
 	switch {
 	case otherCA && exists(filepath.Join(filepath.Dir(o.CA), caKeyFile)):
 		return wording.Refuse(fs.ErrExist, "%s belongs to a CA directory and cannot be overwritten: choose another --out directory", o.CA)

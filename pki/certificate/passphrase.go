@@ -40,9 +40,9 @@ func (p Passphrases) unlock(text []byte) ([]byte, error) {
 		return nil, err
 	}
 	for _, phrase := range phrases {
-		var open *pem.Block
-		if open, err = openBlock(block, []byte(phrase)); err == nil {
-			return pem.EncodeToMemory(open), nil
+		var decrypted *pem.Block
+		if decrypted, err = openBlock(block, []byte(phrase)); err == nil {
+			return pem.EncodeToMemory(decrypted), nil
 		}
 	}
 	return nil, textfile.Naming(fmt.Errorf("no passphrase in --key-passphrase-file %s decrypts the key (%w)", p, err), content)
@@ -57,12 +57,12 @@ func (p Passphrases) read() (phrases []string, content []byte, err error) {
 	if content, err = ReadPrivate(string(p)); err != nil {
 		return nil, nil, fmt.Errorf("--key-passphrase-file %s: %w", p, wording.WithoutPath(err))
 	}
-	phrases, n := textfile.SecretLines(content)
+	phrases, lineCount := textfile.SecretLines(content)
 	switch {
-	case n == 0:
+	case lineCount == 0:
 		return nil, nil, fmt.Errorf("--key-passphrase-file %s: the file is empty; write the passphrase into it", p)
-	case n > maxPassphrases:
-		return nil, nil, textfile.Naming(fmt.Errorf("--key-passphrase-file %s: %d lines; expected one passphrase per line, and at most %d", p, n, maxPassphrases), content)
+	case lineCount > maxPassphrases:
+		return nil, nil, textfile.Naming(fmt.Errorf("--key-passphrase-file %s: %d lines; expected one passphrase per line, and at most %d", p, lineCount, maxPassphrases), content)
 	}
 	return phrases[:min(len(phrases), maxAttempts)], content, nil
 }
@@ -94,7 +94,7 @@ func lockedKey(text []byte) *pem.Block {
 }
 
 // openBlock decrypts a key. Its errors never quote the passphrase.
-func openBlock(b *pem.Block, phrase []byte) (open *pem.Block, err error) {
+func openBlock(b *pem.Block, phrase []byte) (decrypted *pem.Block, err error) {
 	defer func() {
 		// The ciphers panic if the data ends in the middle of a block.
 		if recover() != nil {

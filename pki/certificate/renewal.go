@@ -56,11 +56,11 @@ func HasKey(text []byte) bool {
 func RenewAt(cert *x509.Certificate) time.Time {
 	life := lifeOf(cert)
 	serial := cert.SerialNumber.Bytes()
-	var chance int64
+	var serialBits int64
 	for _, b := range serial[max(0, len(serial)-2):] {
-		chance = chance<<8 | int64(b)
+		serialBits = serialBits<<8 | int64(b)
 	}
-	jitter := time.Duration(float64(life) / 20 * float64(chance) / (1 << 16))
+	jitter := time.Duration(float64(life) / 20 * float64(serialBits) / (1 << 16))
 	return cert.NotAfter.Add(-jitter - life/3)
 }
 

@@ -128,30 +128,30 @@ func (f *TLS) server(s *side, protos []string, checkAddress bool) *tls.Config {
 			return nil, err
 		}
 
-		each := f.base()
-		each.NextProtos = protos
+		connConfig := f.base()
+		connConfig.NextProtos = protos
 		if protos == nil {
 			// The mesh sets its own protocols on its clone of c. It speaks any that its members request, and
 			// HTTP/1.
-			each.NextProtos = slices.DeleteFunc(slices.Clone(hello.SupportedProtos), func(p string) bool { return p == "h2" })
+			connConfig.NextProtos = slices.DeleteFunc(slices.Clone(hello.SupportedProtos), func(p string) bool { return p == "h2" })
 		}
-		each.Certificates = []tls.Certificate{*cert}
+		connConfig.Certificates = []tls.Certificate{*cert}
 		if !s.auth() {
-			return each, nil
+			return connConfig, nil
 		}
 
-		if each.ClientCAs, err = s.pool(); err != nil {
+		if connConfig.ClientCAs, err = s.pool(); err != nil {
 			return nil, err
 		}
-		each.ClientAuth = tls.RequireAndVerifyClientCert
-		each.VerifyConnection = func(cs tls.ConnectionState) error {
+		connConfig.ClientAuth = tls.RequireAndVerifyClientCert
+		connConfig.VerifyConnection = func(cs tls.ConnectionState) error {
 			err := s.check(cs)
 			if err == nil && checkAddress {
 				err = f.checkAddress(cs, hello.Conn.RemoteAddr())
 			}
 			return err
 		}
-		return each, nil
+		return connConfig, nil
 	}
 	return c
 }
@@ -219,7 +219,7 @@ func (f *TLS) checkAddress(cs tls.ConnectionState, remote net.Addr) error {
 	}
 	cert := cs.PeerCertificates[0]
 	namesNoHost := len(cert.IPAddresses) == 0 && len(cert.DNSNames) == 0
-	if _, file := remote.(*net.UnixAddr); file || namesNoHost {
+	if _, isUnixSocket := remote.(*net.UnixAddr); isUnixSocket || namesNoHost {
 		return nil
 	}
 	host, _, err := net.SplitHostPort(remote.String())
@@ -233,15 +233,15 @@ func (f *TLS) checkAddress(cs tls.ConnectionState, remote net.Addr) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 
-	found, lookup := f.anyLeadsTo(ctx, cert.DNSNames, host, ip)
+	found, lookupErr := f.anyLeadsTo(ctx, cert.DNSNames, host, ip)
 	if found {
 		return nil
 	}
 
 	err = wording.Refuse(certificate.ErrWrongHolder, "peer connects from %s, which is not among the names of its certificate (%s): add it to the certificate, or set --peer-skip-client-san-verification",
 		host, certificate.HostsIn(cert))
-	if lookup != nil {
-		err = fmt.Errorf("%w (%w)", err, lookup)
+	if lookupErr != nil {
+		err = fmt.Errorf("%w (%w)", err, lookupErr)
 	}
 	return err
 }
@@ -255,14 +255,14 @@ func (f *TLS) anyLeadsTo(ctx context.Context, names []string, host string, ip ne
 
 	var found atomic.Bool
 	var lookups sync.WaitGroup
-	failed := make([]error, len(names))
+	lookupErrs := make([]error, len(names))
 	for i, name := range names {
 		done := make(chan struct{})
 		lookups.Go(func() {
 			defer close(done)
 
 			ok, err := f.leadsTo(ctx, name, host, ip)
-			failed[i] = err
+			lookupErrs[i] = err
 			if ok {
 				found.Store(true)
 				cancel()
@@ -282,7 +282,7 @@ func (f *TLS) anyLeadsTo(ctx context.Context, names []string, host string, ip ne
 	if found.Load() {
 		return true, nil
 	}
-	return false, errors.Join(failed...)
+	return false, errors.Join(lookupErrs...)
 }
 
 // leadsTo reports whether a DNS name in a certificate belongs to the address.

@@ -109,11 +109,11 @@ func (l *Ledger) create(g *pb.Generation) (bool, error) {
 	if err := checkGeneration(g); err != nil {
 		return false, err
 	}
-	have := uint64(len(l.current().trust.GetGenerations()))
+	generations := uint64(len(l.current().trust.GetGenerations()))
 	switch {
 	case g.GetNumber() != 1:
 		return false, reject("CA generation %d, only 1 can be created", g.GetNumber())
-	case have >= g.GetNumber():
+	case generations >= g.GetNumber():
 		return false, nil
 	}
 	l.openDraft().trust = &pb.Trust{Generations: []*pb.Generation{g}}
@@ -174,9 +174,9 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 	if hasLimits(r) && len(r.GetWithin()) <= maxQuotas {
 		dropped = l.trim(now) || dropped
 	}
-	if have := l.current().issued.len(); have+len(list) > maxIssued {
+	if count := l.current().issued.len(); count+len(list) > maxIssued {
 		// Dropped records stay dropped: every member has dropped the same.
-		return dropped, reject("inventory is full with %d certificates; wait until some have expired", have)
+		return dropped, reject("inventory is full with %d certificates; wait until some have expired", count)
 	}
 	if err := l.current().checkQuotas(r, now); err != nil {
 		return dropped, err
@@ -191,15 +191,15 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 // of the certificate.
 func (l *Ledger) addIssued(list []*pb.Issued) bool {
 	added := false
-	for _, i := range list {
-		if have := l.current().Record(i.GetSerial()); have != nil && (len(have.GetSha256()) > 0 || len(i.GetSha256()) == 0) {
+	for _, cert := range list {
+		if existing := l.current().Record(cert.GetSerial()); existing != nil && (len(existing.GetSha256()) > 0 || len(cert.GetSha256()) == 0) {
 			continue
 		}
-		l.putIssued(i)
-		d := l.openDraft()
-		d.earliest = min(d.earliest, i.GetNotAfter())
-		if d.tally != nil {
-			d.tally = d.tally.with(i)
+		l.putIssued(cert)
+		draft := l.openDraft()
+		draft.earliest = min(draft.earliest, cert.GetNotAfter())
+		if draft.tally != nil {
+			draft.tally = draft.tally.with(cert)
 		}
 		added = true
 	}
@@ -208,23 +208,23 @@ func (l *Ledger) addIssued(list []*pb.Issued) bool {
 
 // dropExpired removes records that expired more than grace before now.
 func (l *Ledger) dropExpired(now int64) bool {
-	tokens := l.dropTokens(now)
+	droppedTokens := l.dropTokens(now)
 	if now <= grace || (l.current().earliest >= now-grace && !l.hasSurplus(now)) {
-		return tokens
+		return droppedTokens
 	}
 
-	d := l.openDraft()
+	draft := l.openDraft()
 	var dropped bool
-	d.earliest, dropped = l.dropRevoked(now)
-	dropped = dropped || tokens
+	draft.earliest, dropped = l.dropRevoked(now)
+	dropped = dropped || droppedTokens
 
-	for i := range d.issued.of(allRecords).Values() {
-		if i.GetNotAfter() >= now-grace {
-			d.earliest = min(d.earliest, i.GetNotAfter())
+	for cert := range draft.issued.of(allRecords).Values() {
+		if cert.GetNotAfter() >= now-grace {
+			draft.earliest = min(draft.earliest, cert.GetNotAfter())
 			break
 		}
-		l.dropIssued(i)
-		d.tally = nil
+		l.dropIssued(cert)
+		draft.tally = nil
 		dropped = true
 	}
 	return dropped

@@ -106,7 +106,7 @@ func Forget(tx *bbolt.Tx) ([]*pb.Issued, error) {
 	if err != nil {
 		return nil, err
 	}
-	ended := slices.DeleteFunc(l.View().Issued(), func(i *pb.Issued) bool {
+	invalidated := slices.DeleteFunc(l.View().Issued(), func(i *pb.Issued) bool {
 		return i.GetMember() != 0 || l.View().Status(i.GetSerial(), "") != Valid
 	})
 	for _, name := range bucketsOf(tx) {
@@ -114,7 +114,7 @@ func Forget(tx *bbolt.Tx) ([]*pb.Issued, error) {
 			return nil, err
 		}
 	}
-	return ended, CreateBuckets(tx)
+	return invalidated, CreateBuckets(tx)
 }
 
 // Open loads the ledger from its buckets. Missing buckets count as empty. The Ledger keeps nothing of

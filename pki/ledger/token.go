@@ -206,13 +206,13 @@ func (l *Ledger) revokeToken(id []byte, now int64) (bool, error) {
 	if t == nil {
 		return false, fmt.Errorf("%w: %w", ErrRejected, ErrTokenUnknown)
 	}
-	return l.revokeTokens(func(other *pb.JoinToken) bool { return other == t }, now), nil
+	return l.revokeTokens(func(candidate *pb.JoinToken) bool { return candidate == t }, now), nil
 }
 
 // revokeTokens revokes the tokens for which meant is true. now is 0 if the command has no time.
-func (l *Ledger) revokeTokens(meant func(*pb.JoinToken) bool, now int64) (changed bool) {
+func (l *Ledger) revokeTokens(matches func(*pb.JoinToken) bool, now int64) (changed bool) {
 	for _, t := range l.current().Tokens() {
-		if meant(t) && t.GetRevoked() == 0 {
+		if matches(t) && t.GetRevoked() == 0 {
 			revoked := proto.CloneOf(t)
 			revoked.Revoked = cmp.Or(now, t.GetCreated())
 			l.putToken(revoked)

@@ -38,16 +38,16 @@ func (v *View) KeyEvicted(recipient string) bool {
 
 // changeTrust makes all changes of the command, or none.
 func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
-	have := l.current().trust
-	if err := checkTrust(c, have, now); err != nil {
+	current := l.current().trust
+	if err := checkTrust(c, current, now); err != nil {
 		return false, err
 	}
 
-	next := &pb.Trust{Vault: c.GetVault(), Admission: have.GetAdmission()}
+	next := &pb.Trust{Vault: c.GetVault(), Admission: current.GetAdmission()}
 	if c.GetAdmission() != nil {
 		next.Admission = c.GetAdmission()
 	}
-	for _, g := range have.GetGenerations() {
+	for _, g := range current.GetGenerations() {
 		next.Generations = append(next.Generations, aged(g, c, now))
 	}
 	if g := c.GetGeneration(); g != nil {
@@ -56,8 +56,8 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 		next.Generations[len(next.Generations)-1].PeerCaCross = c.GetPeerCaCross()
 	}
 
-	d := l.openDraft()
-	d.trust = next
+	draft := l.openDraft()
+	draft.trust = next
 	for _, g := range next.GetGenerations() {
 		l.changes.generations[g.GetNumber()] = g
 	}
@@ -74,8 +74,8 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	if m != nil {
 		l.markEvicted(m)
 	}
-	for _, m := range d.Members() { // earlier IDs, and any that the host got since the eviction was planned
-		if l.level >= HostKeyLevel && d.KeyEvicted(m.GetHostKey()) {
+	for _, m := range draft.Members() { // earlier IDs, and any that the host got since the eviction was planned
+		if l.level >= HostKeyLevel && draft.KeyEvicted(m.GetHostKey()) {
 			l.markEvicted(m)
 		}
 	}
@@ -111,15 +111,15 @@ func aged(g *pb.Generation, c *pb.ChangeTrust, now int64) *pb.Generation {
 	return g
 }
 
-func checkTrust(c *pb.ChangeTrust, have *pb.Trust, now int64) error {
+func checkTrust(c *pb.ChangeTrust, current *pb.Trust, now int64) error {
 	vault := c.GetVault()
-	latest := uint64(len(have.GetGenerations()))
+	latest := uint64(len(current.GetGenerations()))
 	switch {
 	case latest == 0:
 		return reject("there are no CAs yet")
 	case now <= 0:
 		return reject("change of trust without a time")
-	case vault.GetNumber() != have.GetVault().GetNumber()+1:
+	case vault.GetNumber() != current.GetVault().GetNumber()+1:
 		return fmt.Errorf("%w: %w", ErrRejected, ErrConflict)
 	case len(vault.GetSealed()) == 0 || len(vault.GetSealed()) > maxVault:
 		return reject("vault of %d bytes, 1 to %d are possible", len(vault.GetSealed()), maxVault)
@@ -127,7 +127,7 @@ func checkTrust(c *pb.ChangeTrust, have *pb.Trust, now int64) error {
 		return reject("vault that %d keys open, 1 to %d are possible", len(vault.GetOpeners()), maxOpeners)
 	case slices.ContainsFunc(vault.GetOpeners(), func(o *pb.Opener) bool { return len(o.GetRecipient()) == 0 || len(o.GetRecipient()) > maxName }):
 		return reject("public key of a length that none has")
-	case c.GetAdmission() == nil && have.GetAdmission() == nil:
+	case c.GetAdmission() == nil && current.GetAdmission() == nil:
 		return reject("the first vault comes with the admission CA")
 	case len(c.GetAdmission().GetCa()) > maxBlob:
 		return reject("admission CA of %d bytes, up to %d are possible", len(c.GetAdmission().GetCa()), maxBlob)
@@ -142,7 +142,7 @@ func checkTrust(c *pb.ChangeTrust, have *pb.Trust, now int64) error {
 		if g.GetNumber() != latest || latest > maxGenerations {
 			return reject("CA generation %d, the next is %d of at most %d", g.GetNumber(), latest, maxGenerations)
 		}
-		if g.GetTrustDomain() != have.GetGenerations()[0].GetTrustDomain() {
+		if g.GetTrustDomain() != current.GetGenerations()[0].GetTrustDomain() {
 			return reject("CA generation of another trust domain")
 		}
 		if err := checkSizes(g, false); err != nil {

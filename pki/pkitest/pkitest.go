@@ -106,14 +106,14 @@ func OpenSSL(t testing.TB, args ...string) (string, error) {
 }
 
 // Strict has openssl verify a certificate up to a CA at the time start.
-func Strict(t testing.TB, purpose string, ca, leaf *x509.Certificate, between ...*x509.Certificate) {
+func Strict(t testing.TB, purpose string, ca, leaf *x509.Certificate, intermediates ...*x509.Certificate) {
 	t.Helper()
 	args := []string{
 		"verify", "-x509_strict", "-check_ss_sig", "-purpose", purpose,
 		"-attime", strconv.FormatInt(Start.Add(time.Minute).Unix(), 10), "-CAfile", WriteFile(t, "ca.pem", certificate.EncodeCertificates(ca)),
 	}
-	if len(between) > 0 {
-		args = append(args, "-untrusted", WriteFile(t, "between.pem", certificate.EncodeCertificates(between...)))
+	if len(intermediates) > 0 {
+		args = append(args, "-untrusted", WriteFile(t, "between.pem", certificate.EncodeCertificates(intermediates...)))
 	}
 	out, err := OpenSSL(t, append(args, WriteFile(t, "leaf.pem", certificate.EncodeCertificates(leaf)))...)
 	if err != nil {

@@ -40,15 +40,15 @@ func (s *Secret) Seal(context string, plain []byte) ([]byte, error) {
 // Unseal decrypts the output of Seal with the same secret and context. For other input the error
 // wraps ErrUnseal.
 func (s *Secret) Unseal(context string, sealed []byte) ([]byte, error) {
-	const head = 1 + saltSize + nonceSize
-	if len(sealed) < head || sealed[0] != sealFormat {
+	const headerSize = 1 + saltSize + nonceSize
+	if len(sealed) < headerSize || sealed[0] != sealFormat {
 		return nil, fmt.Errorf("%s %w", context, ErrUnseal)
 	}
 	aead, err := s.aead(sealed[1:1+saltSize], context)
 	if err != nil {
 		return nil, fmt.Errorf("unseal %s: %w", context, err)
 	}
-	plain, err := aead.Open(nil, sealed[1+saltSize:head], sealed[head:], []byte(context))
+	plain, err := aead.Open(nil, sealed[1+saltSize:headerSize], sealed[headerSize:], []byte(context))
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", context, ErrUnseal)
 	}

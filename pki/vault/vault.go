@@ -103,14 +103,14 @@ func (k Keychain) openFirst(t *pb.Trust) (*pb.VaultKeys, error) {
 // Seal encrypts the keys to their openers. If an opener is the cluster secret, that is the
 // one among the keys.
 func Seal(number uint64, keys *pb.VaultKeys, openers []*pb.Opener) (*pb.Vault, error) {
-	var to []age.Recipient
+	var recipients []age.Recipient
 	for _, o := range openers {
 		if !o.GetSecret() {
 			r, err := age.ParseX25519Recipient(o.GetRecipient())
 			if err != nil {
 				return nil, fmt.Errorf("public key %q of a host or a recovery key: %w", o.GetRecipient(), err)
 			}
-			to = append(to, r)
+			recipients = append(recipients, r)
 			continue
 		}
 
@@ -118,7 +118,7 @@ func Seal(number uint64, keys *pb.VaultKeys, openers []*pb.Opener) (*pb.Vault, e
 		if err != nil {
 			return nil, err
 		}
-		to = append(to, secretLock{s})
+		recipients = append(recipients, secretLock{s})
 	}
 
 	plain, err := proto.Marshal(keys)
@@ -127,7 +127,7 @@ func Seal(number uint64, keys *pb.VaultKeys, openers []*pb.Opener) (*pb.Vault, e
 	}
 
 	var sealed bytes.Buffer
-	w, err := age.Encrypt(&sealed, to...)
+	w, err := age.Encrypt(&sealed, recipients...)
 	if err == nil {
 		_, err = w.Write(plain)
 	}

@@ -41,8 +41,8 @@ func (f *stateFile) classify(err error) error {
 // loadError returns the error for a file that could not be loaded. Any cause but a newer format,
 // a closed file and a lack of resources counts as damage.
 func loadError(path string, err error) error {
-	harmless := []error{ErrNewerFormat, kv.ErrClosed, syscall.ENOSPC, syscall.EDQUOT, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE}
-	if slices.ContainsFunc(harmless, func(cause error) bool { return errors.Is(err, cause) }) {
+	notDamage := []error{ErrNewerFormat, kv.ErrClosed, syscall.ENOSPC, syscall.EDQUOT, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE}
+	if slices.ContainsFunc(notDamage, func(cause error) bool { return errors.Is(err, cause) }) {
 		return fmt.Errorf("state file %s: %w", path, err)
 	}
 	return corrupt(path, err)

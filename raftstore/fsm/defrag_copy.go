@@ -38,14 +38,14 @@ func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 	var p progress
 	for ; len(d.names) > 0; d.names, d.after = d.names[1:], nil {
 		name := d.names[0]
-		next := d.copyBucket
+		copyRecords := d.copyBucket
 		if from.Bucket(name) == nil || to.Bucket(name) == nil {
 			return 0, boltfile.Damagef("bucket %q is missing", name)
 		}
 		if bytes.Equal(name, kv.BucketKey) {
-			next = d.copyKeys
+			copyRecords = d.copyKeys
 		}
-		if more, err := next(from, to, &p); more || err != nil {
+		if more, err := copyRecords(from, to, &p); more || err != nil {
 			return p.read, err
 		}
 	}

@@ -85,13 +85,13 @@ func (s *fileScan) start() error {
 		return err
 	}
 
-	listed := func(name []byte, _ digest.Sum) error {
+	checkListed := func(name []byte, _ digest.Sum) error {
 		if isState(name) && !slices.ContainsFunc(s.names, func(n []byte) bool { return bytes.Equal(n, name) }) {
 			return &digest.Error{Bucket: string(name), What: "it is missing"}
 		}
 		return nil
 	}
-	return errors.Join(listed(kv.BucketKey, digest.Sum{}), digest.Buckets(s.tx, listed))
+	return errors.Join(checkListed(kv.BucketKey, digest.Sum{}), digest.Buckets(s.tx, checkListed))
 }
 
 // all runs the whole scan.
@@ -141,13 +141,13 @@ func (s *fileScan) step() (more bool, err error) {
 
 // stepIn reads the next records of a bucket. It reports false at the end of the bucket.
 func (s *fileScan) stepIn(name []byte) (more bool, err error) {
-	keys := bytes.Equal(name, kv.BucketKey)
-	left := stepRecords
+	isKeyBucket := bytes.Equal(name, kv.BucketKey)
+	recordsLeft := stepRecords
 	size := 0
 
 	c := s.tx.Bucket(name).Cursor()
 	for k, stored := seekAfter(c, s.after); k != nil; k, stored = c.Next() {
-		v, err := s.verified(name, keys, k, stored)
+		v, err := s.verified(name, isKeyBucket, k, stored)
 		if err == nil && s.record != nil {
 			err = s.record(name, k, v)
 		}
@@ -155,9 +155,9 @@ func (s *fileScan) stepIn(name []byte) (more bool, err error) {
 		s.after = append(s.after[:0], k...)
 		s.read += int64(len(k) + len(stored))
 		s.mapped.Read(len(k) + len(stored))
-		left--
+		recordsLeft--
 		size += len(k) + len(v)
-		if err != nil || left == 0 || size >= stepBytes {
+		if err != nil || recordsLeft == 0 || size >= stepBytes {
 			return true, err
 		}
 	}
@@ -169,19 +169,19 @@ func (s *fileScan) digestOf(name []byte) (digest.Sum, error) {
 	if digest.Covers(name) {
 		return digest.Of(s.tx, name)
 	}
-	all := digest.Empty()
-	err := digest.RowsFrom(s.tx, []byte("k"), []byte("k"), func(_ []byte, row digest.Sum) error { all = all.Plus(row); return nil })
-	return all, err
+	total := digest.Empty()
+	err := digest.RowsFrom(s.tx, []byte("k"), []byte("k"), func(_ []byte, row digest.Sum) error { total = total.Plus(row); return nil })
+	return total, err
 }
 
 // verified returns a stored record in the form of the scan.
-func (s *fileScan) verified(bucket []byte, keys bool, k, stored []byte) (v []byte, err error) {
+func (s *fileScan) verified(bucket []byte, isKeyBucket bool, k, stored []byte) (v []byte, err error) {
 	switch {
 	case stored == nil && !s.tx.Writable():
 		return nil, boltfile.Damagef("bucket %.32q contains a bucket", bucket)
 	case len(k) == 0, int64(len(k)+len(stored)) > s.tx.Size(), bytes.Compare(k, s.after) <= 0:
 		return nil, boltfile.Damagef("bucket %.32q has a record of invalid size, or out of order", bucket)
-	case !keys:
+	case !isKeyBucket:
 		if s.checksummed {
 			s.sum.Add(digest.Hash(k, stored))
 		}

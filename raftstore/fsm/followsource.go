@@ -44,8 +44,8 @@ func (s *Source) measure(tx *bbolt.Tx) error {
 	if err := isSnapshot(tx); err != nil {
 		return err
 	}
-	if values, err := verifyFile(tx); err != nil || len(values) > 0 {
-		return errors.Join(err, values.err())
+	if damaged, err := verifyFile(tx); err != nil || len(damaged) > 0 {
+		return errors.Join(err, damaged.err())
 	}
 	if k, _ := tx.Bucket(kv.BucketKey).Cursor().Last(); k != nil {
 		if _, err := recordOf(k, nil); err != nil {
@@ -77,25 +77,25 @@ func revisionKey(main int64, sub uint32) []byte {
 }
 
 func recordOf(k, v []byte) (*conclavepb.FollowRecord, error) {
-	gone := len(k) == recordKey+1 && k[recordKey] == 't'
-	badLength := len(k) != recordKey && !gone
+	isTombstone := len(k) == recordKey+1 && k[recordKey] == 't'
+	badLength := len(k) != recordKey && !isTombstone
 	if badLength || k[8] != '_' {
 		return nil, boltfile.Damagef("the key bucket has the key %x, which is not a valid revision", k)
 	}
 	return &conclavepb.FollowRecord{
-		Main: int64(binary.BigEndian.Uint64(k)), Sub: uint32(binary.BigEndian.Uint64(k[9:])), Deleted: gone, Value: v,
+		Main: int64(binary.BigEndian.Uint64(k)), Sub: uint32(binary.BigEndian.Uint64(k[9:])), Deleted: isTombstone, Value: v,
 	}, nil
 }
 
 // Records returns the records after revision main, sub, up to the revision last, and about so many
 // bytes of them. At the end it returns none. The records are valid until Close.
-func (s *Source) Records(main int64, sub uint32, last int64, bytes int) (records []*conclavepb.FollowRecord, err error) {
-	after := revisionKey(main, min(sub, kv.WholeRevision)+1)
+func (s *Source) Records(main int64, sub uint32, last int64, byteBudget int) (records []*conclavepb.FollowRecord, err error) {
+	startKey := revisionKey(main, min(sub, kv.WholeRevision)+1)
 	c := s.tx.Bucket([]byte("key")).Cursor()
 	reader := kv.NewRecordReader(s.tx, &s.values)
 	var ahead readahead.Window
 
-	for k, v := c.Seek(after); k != nil && bytes > 0; k, v = c.Next() {
+	for k, v := c.Seek(startKey); k != nil && byteBudget > 0; k, v = c.Next() {
 		ahead.Reach(v)
 		r, err := recordOf(k, v)
 		if err != nil {
@@ -109,7 +109,7 @@ func (s *Source) Records(main int64, sub uint32, last int64, bytes int) (records
 			return nil, err
 		}
 		records = append(records, r)
-		bytes -= len(r.Value) + recordBytes
+		byteBudget -= len(r.Value) + recordBytes
 	}
 	return records, nil
 }

@@ -27,16 +27,16 @@ func ReadLedger(path string) (view *ledger.View, err error) {
 // ReplaceLedger gives the snapshot at path the ledger of a newer one, and removes the access that users have
 // lost there. Call it before Import. now is in seconds since 1970. See ledger.Replace and auth.Store.Restrict.
 func ReplaceLedger(path, newer string, now int64) error {
-	return viewSnapshot(newer, func(from *bbolt.Tx) error {
-		if _, err := loadLevel(from, NewestLevel); err != nil {
+	return viewSnapshot(newer, func(newerTx *bbolt.Tx) error {
+		if _, err := loadLevel(newerTx, NewestLevel); err != nil {
 			return err
 		}
 
 		return editLedger(path, func(tx *bbolt.Tx) error {
-			if err := checkAdopted(tx, from); err != nil {
+			if err := checkAdopted(tx, newerTx); err != nil {
 				return err
 			}
-			if err := ledger.Replace(tx, from, now); err != nil {
+			if err := ledger.Replace(tx, newerTx, now); err != nil {
 				return err
 			}
 
@@ -44,15 +44,15 @@ func ReplaceLedger(path, newer string, now int64) error {
 			if err != nil {
 				return err
 			}
-			later, err := auth.Open(from)
+			newerUsers, err := auth.Open(newerTx)
 			if err != nil {
 				return err
 			}
-			if err := later.View().Succeeds(users.View()); err != nil {
+			if err := newerUsers.View().Succeeds(users.View()); err != nil {
 				return fmt.Errorf("it is not newer than the snapshot: %w", err)
 			}
 
-			_, err = restrictUsers(tx, from, false)
+			_, err = restrictUsers(tx, newerTx, false)
 			return err
 		})
 	})
@@ -61,15 +61,15 @@ func ReplaceLedger(path, newer string, now int64) error {
 // checkAdopted lets a snapshot without CAs get only those that its own cluster adopted later. ledger.Replace
 // cannot check that, because it recognizes a cluster by its CAs. A snapshot of etcd has no incarnation ID to compare.
 func checkAdopted(tx, newer *bbolt.Tx) error {
-	old, err := ledger.Open(tx)
-	if err != nil || old.View().Trust() != nil {
+	oldLedger, err := ledger.Open(tx)
+	if err != nil || oldLedger.View().Trust() != nil {
 		return err
 	}
-	later, err := ledger.Open(newer)
+	newerLedger, err := ledger.Open(newer)
 	if err != nil {
 		return err
 	}
-	if later.View().Trust().Adoption() == nil {
+	if newerLedger.View().Trust().Adoption() == nil {
 		return errors.New("the snapshot has no built-in CA, and this is not the state of a cluster that adopted one")
 	}
 	id := loadIncarnation(tx)
@@ -99,13 +99,13 @@ func AddRevoked(path string, list []*conclavepb.Revoked) error {
 
 // editLedger is editSnapshot for an edit whose error does not mean that the file is damaged.
 func editLedger(path string, edit func(*bbolt.Tx) error) error {
-	var refused error
+	var editErr error
 	err := editSnapshot(path, func(tx *bbolt.Tx) error {
-		refused = edit(tx)
-		return refused
+		editErr = edit(tx)
+		return editErr
 	})
-	if refused != nil {
-		return refused
+	if editErr != nil {
+		return editErr
 	}
 	return err
 }

@@ -66,13 +66,13 @@ func (i *Inspected) load(tx *bbolt.Tx) error {
 	if !hasBuckets(tx) {
 		return nil // created, and still empty
 	}
-	at, err := loadPosition(tx)
+	pos, err := loadPosition(tx)
 	if err != nil {
 		return err
 	}
 	i.Incarnation = loadIncarnation(tx)
-	i.Index, i.Term = at.Position()
-	i.MembershipIndex, i.Membership = at.Membership()
-	i.Members, err = loadMembers(tx, at.conf)
+	i.Index, i.Term = pos.Position()
+	i.MembershipIndex, i.Membership = pos.Membership()
+	i.Members, err = loadMembers(tx, pos.conf)
 	return err
 }

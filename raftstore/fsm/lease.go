@@ -14,14 +14,14 @@ import (
 var ErrDeposed = errors.New("a leader of another term said so")
 
 func (m *Machine) applyLeases(index uint64, req *request) Result {
-	barred := m.alarms.check(req.kind, nil)
+	alarmErr := m.alarms.check(req.kind, nil)
 	m.beginBatch()
 
 	switch req.kind {
 	case KindLeaseGrant:
 		var r pb.LeaseGrantRequest
 		m.decode(index, req.body, &r)
-		if err := cmp.Or(m.authorize(pb.Lease_LeaseGrant_FullMethodName, req, &r), barred); err != nil {
+		if err := cmp.Or(m.authorize(pb.Lease_LeaseGrant_FullMethodName, req, &r), alarmErr); err != nil {
 			return Result{Err: err}
 		}
 		if err := m.batch.Grant(r.ID, r.TTL); err != nil {
@@ -31,7 +31,7 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 	case KindLeaseRevoke:
 		var r pb.LeaseRevokeRequest
 		m.decode(index, req.body, &r)
-		if err := cmp.Or(m.authorize(pb.Lease_LeaseRevoke_FullMethodName, req, &r), barred); err != nil {
+		if err := cmp.Or(m.authorize(pb.Lease_LeaseRevoke_FullMethodName, req, &r), alarmErr); err != nil {
 			return Result{Err: err}
 		}
 		if err := m.batch.Revoke(r.ID); err != nil {
@@ -49,8 +49,8 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 		var r conclavepb.LeaseExpire
 		m.decode(index, req.body, &r)
 		switch {
-		case barred != nil:
-			return Result{Err: barred}
+		case alarmErr != nil:
+			return Result{Err: alarmErr}
 		case r.Term != m.at.term:
 			return Result{Err: ErrDeposed}
 		}

@@ -166,8 +166,8 @@ func (q *queue) drain(txBytes int64) (sets []*changeSet, bytes int64) {
 	n := 0
 	records := 0
 	for _, c := range q.sets {
-		need := bytes + c.bytes() + int64(records+c.records())*txRecordBytes
-		if n > 0 && need > txBytes {
+		txSize := bytes + c.bytes() + int64(records+c.records())*txRecordBytes
+		if n > 0 && txSize > txBytes {
 			break
 		}
 		n++

@@ -18,17 +18,17 @@ const scrubStep = 2 << 20
 // values are added to Unreadable. Other damage halts the Machine. Safe for concurrent use.
 func (m *Machine) Scrub(pace func(bytes int) error) error {
 	var offset int64
-	var page, record []byte
+	var pageCursor, recordCursor []byte
 
 	// Each part continues at a key, so it survives commits and a replacement of the file.
 	for _, part := range []func(f *stateFile) (read int, more bool, err error){
 		func(f *stateFile) (int, bool, error) { return f.reread(&offset) },
 		(*stateFile).scrubBuckets,
-		func(f *stateFile) (int, bool, error) { return f.scrubPages(&page) },
+		func(f *stateFile) (int, bool, error) { return f.scrubPages(&pageCursor) },
 		func(f *stateFile) (int, bool, error) {
-			next, read, _, err := f.keys.Scrub(record)
+			next, read, _, err := f.keys.Scrub(recordCursor)
 			if err == nil {
-				record = next
+				recordCursor = next
 			}
 			return read, next != nil, err
 		},

@@ -62,13 +62,13 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 	s.Version = string(tx.Bucket(bucketMeta).Get(keyStorageVersion))
 
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-	living := make(map[string]struct{})
+	liveKeys := make(map[string]struct{})
 	scan := fileScan{tx: tx, begin: func(name []byte) { h.Write(name) }}
 	scan.record = func(name, k, v []byte) error {
 		h.Write(k)
 		h.Write(v)
 		if string(name) == "key" {
-			return s.record(living, k, v)
+			return s.record(liveKeys, k, v)
 		}
 		return nil
 	}
@@ -80,7 +80,7 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 
 	s.Lost = NameValues(scan.unreadable)
 	s.Hash = h.Sum32()
-	s.Keys = len(living)
+	s.Keys = len(liveKeys)
 	s.StoreRevision = max(1, s.Revision, compactedTo(tx))
 	return err
 }
@@ -89,7 +89,7 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 const recordKey = 17
 
 // record counts one record of the key bucket.
-func (s *SnapshotStatus) record(living map[string]struct{}, k, v []byte) error {
+func (s *SnapshotStatus) record(liveKeys map[string]struct{}, k, v []byte) error {
 	id, err := recordOf(k, nil)
 	if err != nil {
 		return err
@@ -100,9 +100,9 @@ func (s *SnapshotStatus) record(living map[string]struct{}, k, v []byte) error {
 	}
 	s.Revision = id.Main
 	if id.Deleted {
-		delete(living, string(r.Key))
+		delete(liveKeys, string(r.Key))
 	} else {
-		living[string(r.Key)] = struct{}{}
+		liveKeys[string(r.Key)] = struct{}{}
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ type loaded struct {
 
 // openFile opens and loads a state file. With flag os.O_CREATE it creates a missing file.
 // Errors: ErrInUse, ErrCorrupt, ErrNewerFormat.
-func openFile(path string, flag int, quota int64, keys kv.Options, newest uint32) (f *stateFile, l loaded, err error) {
+func openFile(path string, flag int, quota int64, keys kv.Options, maxLevel uint32) (f *stateFile, l loaded, err error) {
 	f = &stateFile{path: path, mapped: 2 * quota, minPinned: minPinned, readAtMark: readAtMark}
 	check := boltfile.CheckOptions{Write: true}
 	if f.skipped = f.skipsLeaves(); f.skipped {
@@ -97,7 +97,7 @@ func openFile(path string, flag int, quota int64, keys kv.Options, newest uint32
 	f.opened = opened
 
 	err = boltfile.Guard(func() error {
-		if l, err = f.load(keys, newest); err == nil {
+		if l, err = f.load(keys, maxLevel); err == nil {
 			f.measure()
 		}
 		return err
@@ -152,7 +152,7 @@ func checkFile(path string, o boltfile.CheckOptions) (listed bool, err error) {
 	return listed, err
 }
 
-func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
+func (f *stateFile) load(keys kv.Options, maxLevel uint32) (l loaded, err error) {
 	db := f.db.Load()
 	if err := db.View(f.verify); err != nil {
 		return l, err
@@ -168,7 +168,7 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 		if l.at, err = loadPosition(tx); err != nil {
 			return err
 		}
-		if l.level, err = loadLevel(tx, newest); err != nil {
+		if l.level, err = loadLevel(tx, maxLevel); err != nil {
 			return err
 		}
 		if l.members, err = loadMembers(tx, l.at.conf); err != nil {
@@ -214,17 +214,17 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 // bucket was lost with its data, and the file counts as damaged.
 func (f *stateFile) makeBuckets() error {
 	complete := false
-	begun := false
+	initialized := false
 	db := f.db.Load()
 	err := db.View(func(tx *bbolt.Tx) error {
-		begun = ownValue(tx, keyFormat) != nil
+		initialized = ownValue(tx, keyFormat) != nil
 		complete = hasBuckets(tx) && ledger.HasBuckets(tx)
 		return nil
 	})
 	switch {
 	case err != nil || complete:
 		return err
-	case begun:
+	case initialized:
 		return boltfile.Damagef("a bucket is missing")
 	}
 	return db.Update(func(tx *bbolt.Tx) error {
@@ -237,7 +237,7 @@ func (f *stateFile) makeBuckets() error {
 func (f *stateFile) commit(txBytes int64) error {
 	f.marking.Lock()
 	defer f.marking.Unlock()
-	for left := f.queue.len(); ; {
+	for remaining := f.queue.len(); ; {
 		sets, err := f.commitNext(txBytes)
 		if len(sets) == 0 {
 			return err
@@ -245,7 +245,7 @@ func (f *stateFile) commit(txBytes int64) error {
 		if mark := sets[len(sets)-1].mark; mark != nil {
 			mark.keep(f)
 		}
-		if left -= len(sets); left <= 0 {
+		if remaining -= len(sets); remaining <= 0 {
 			return nil
 		}
 	}

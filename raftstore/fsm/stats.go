@@ -35,13 +35,13 @@ type ApplyTimes struct {
 // ApplyBound returns the upper bound of a bucket in seconds. The bounds are etcd's, from 0.1 ms on.
 func ApplyBound(bucket int) float64 { return math.Ldexp(0.0001, bucket) }
 
-func (t *ApplyTimes) add(n uint32, each float64) {
+func (t *ApplyTimes) add(n uint32, secondsEach float64) {
 	i := 0
-	for i < applyBuckets && each > ApplyBound(i) {
+	for i < applyBuckets && secondsEach > ApplyBound(i) {
 		i++
 	}
 	t.buckets[i].Add(uint64(n))
-	t.sum.Store(math.Float64bits(math.Float64frombits(t.sum.Load()) + float64(n)*each))
+	t.sum.Store(math.Float64bits(math.Float64frombits(t.sum.Load()) + float64(n)*secondsEach))
 }
 
 // Read returns the number of requests, the sum of their times in seconds, and how many requests are
@@ -86,10 +86,10 @@ func (f *Stats) Took(seconds float64) {
 	f.seen = [2]uint64{}
 }
 
-func (f *Stats) each(do func(refused, kind int)) {
-	for refused, left := range f.seen {
-		for ; left != 0; left &= left - 1 {
-			do(refused, bits.TrailingZeros64(left))
+func (f *Stats) each(visit func(refused, kind int)) {
+	for refused, kindBits := range f.seen {
+		for ; kindBits != 0; kindBits &= kindBits - 1 {
+			visit(refused, bits.TrailingZeros64(kindBits))
 		}
 	}
 }

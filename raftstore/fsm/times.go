@@ -55,7 +55,7 @@ func (m *Machine) revisions() (compacted, current int64) {
 
 // recordTime updates the index after an entry. wasTimed and before describe the state before the entry. It
 // runs for each entry, so that the index does not depend on how a member groups entries.
-func (m *Machine) recordTime(wasTimed bool, before, second int64) {
+func (m *Machine) recordTime(wasTimed bool, prevRevision, second int64) {
 	if m.level < TimesLevel {
 		return
 	}
@@ -66,9 +66,9 @@ func (m *Machine) recordTime(wasTimed bool, before, second int64) {
 	case timed && !wasTimed:
 		next = next.Add(current+1, second)
 	case !timed:
-		next = next.Add(before+1, 0)
-	case current > before:
-		next = next.Add(before+1, second)
+		next = next.Add(prevRevision+1, 0)
+	case current > prevRevision:
+		next = next.Add(prevRevision+1, second)
 	}
 	if next = next.Compact(compacted); next == m.times {
 		return

@@ -34,8 +34,8 @@ func (u unreadable) of(kinds ...kv.DamageKind) unreadable {
 // err returns nil if the list is empty. Otherwise the error matches kv.ErrCorrupt if a repair may still
 // restore a value, and kv.ErrLost if all are lost.
 func (u unreadable) err() error {
-	if local := u.of(kv.DamagedValue, kv.MissingValue); len(local) > 0 {
-		return unreadableError{"values are damaged in this copy of the database: " + NameValues(local) + "; use another member, or wait for the repair", local[0]}
+	if repairable := u.of(kv.DamagedValue, kv.MissingValue); len(repairable) > 0 {
+		return unreadableError{"values are damaged in this copy of the database: " + NameValues(repairable) + "; use another member, or wait for the repair", repairable[0]}
 	}
 	if len(u) > 0 {
 		return unreadableError{"values are lost: " + NameValues(u) + "; overwrite or delete these keys, then compact the history (an earlier backup may have the values)", u[0]}

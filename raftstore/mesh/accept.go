@@ -36,19 +36,19 @@ func (m *Mesh) acceptLoop(ln net.Listener) {
 			continue
 		}
 
-		place, dropped := m.halfOpen.add(raw)
+		element, dropped := m.halfOpen.add(raw)
 		if dropped {
 			m.warnStranger("too many pending handshakes on the peer port; closing the oldest connection", "no hello", raw.RemoteAddr().String(), nil)
 		}
-		m.wg.Go(func() { m.serveAccepted(raw, place) })
+		m.wg.Go(func() { m.serveAccepted(raw, element) })
 	}
 }
 
-func (m *Mesh) serveAccepted(raw net.Conn, place *list.Element) {
+func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 	noDelay(raw)
 	raw = newDirectConn(raw)
 	s, err := m.acceptSession(raw)
-	if !m.halfOpen.remove(place) && err != nil {
+	if !m.halfOpen.remove(element) && err != nil {
 		err = errNotOurs // evicted by a newer connection, which was already logged
 	}
 	if errors.Is(err, errHandedOver) {
@@ -92,10 +92,10 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 		return nil, errNotOurs
 	}
 
-	timed := newSession(m, raw, conn, nil)
-	timed.old = old
-	timed.br = newFrameReader(timed.conn)
-	first, err := timed.br.Peek(1)
+	s := newSession(m, raw, conn, nil)
+	s.old = old
+	s.br = newFrameReader(s.conn)
+	first, err := s.br.Peek(1)
 	if errors.Is(err, io.EOF) {
 		return nil, errNotOurs // a port check
 	}
@@ -105,13 +105,13 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 
 	if m.http.isHTTP(first[0], state) {
 		raw.SetDeadline(time.Time{})
-		m.http.serve(&httpConn{Conn: conn, r: timed.br, state: timed.mainState(state), closed: func() { m.old.remove(raw) }})
+		m.http.serve(&httpConn{Conn: conn, r: s.br, state: s.mainState(state), closed: func() { m.old.remove(raw) }})
 		return nil, errHandedOver
 	}
 	if state != nil && state.NegotiatedProtocol != ALPN {
 		return nil, fmt.Errorf("%q was negotiated, not %s", state.NegotiatedProtocol, ALPN)
 	}
-	return timed, m.answerHello(timed, state)
+	return s, m.answerHello(s, state)
 }
 
 func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
@@ -232,7 +232,7 @@ type halfOpen struct {
 }
 
 // add notes raw, and reports whether another connection was closed for it.
-func (h *halfOpen) add(raw net.Conn) (place *list.Element, dropped bool) {
+func (h *halfOpen) add(raw net.Conn) (element *list.Element, dropped bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.order.Len() >= descriptors.ProcessLimit().ForPeerHandshakes() {
@@ -244,11 +244,11 @@ func (h *halfOpen) add(raw net.Conn) (place *list.Element, dropped bool) {
 }
 
 // remove forgets a connection; it returns false if that was closed for another one.
-func (h *halfOpen) remove(place *list.Element) bool {
+func (h *halfOpen) remove(element *list.Element) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	before := h.order.Len()
-	h.order.Remove(place)
+	h.order.Remove(element)
 	return h.order.Len() < before
 }
 

@@ -50,10 +50,10 @@ func (m *Mesh) isNamed(peer uint64, target string) bool {
 // discountRemoval turns a refusal with ErrRemoved into a transient one.
 func discountRemoval(err error) error {
 	if refused, ok := errors.AsType[*RefusedError](err); ok && errors.Is(err, ErrRemoved) {
-		passing := *refused
-		passing.code = conclavepb.PeerRefusal_CLOSING
-		passing.Text = "it reports that this member was removed; ignored, because the address is not in the member list"
-		return handshakeError{&passing}
+		transient := *refused
+		transient.code = conclavepb.PeerRefusal_CLOSING
+		transient.Text = "it reports that this member was removed; ignored, because the address is not in the member list"
+		return handshakeError{&transient}
 	}
 	return err
 }

@@ -46,20 +46,20 @@ func (m *Mesh) leaveLocked(p *Peer) {
 		return // it has connected already
 	}
 
-	leave, connected := p.stopDialling(removed)
+	graceCtx, connected := p.stopDialling(removed)
 	if !connected {
 		m.dropLocked(p)
 		return
 	}
-	if leave == nil {
+	if graceCtx == nil {
 		return // it may stay, or is leaving already
 	}
 
 	m.wg.Go(func() {
-		wait.For(leave, m.times.Grace)
+		wait.For(graceCtx, m.times.Grace)
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if leave.Err() == nil {
+		if graceCtx.Err() == nil {
 			m.dropLocked(p)
 		}
 	})
@@ -72,7 +72,7 @@ func (m *Mesh) dropLocked(p *Peer) {
 
 // stopDialling returns the context of a removed peer's grace period, or nil if none begins. The context ends
 // early if SetPeers names the peer again.
-func (p *Peer) stopDialling(removed bool) (leave context.Context, connected bool) {
+func (p *Peer) stopDialling(removed bool) (graceCtx context.Context, connected bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stopDial != nil {
@@ -80,7 +80,7 @@ func (p *Peer) stopDialling(removed bool) (leave context.Context, connected bool
 		p.stopDial = nil
 	}
 	if removed && p.stopGrace == nil {
-		leave, p.stopGrace = context.WithCancel(p.mesh.ctx)
+		graceCtx, p.stopGrace = context.WithCancel(p.mesh.ctx)
 	}
-	return leave, p.in != nil || p.out != nil
+	return graceCtx, p.in != nil || p.out != nil
 }

@@ -88,14 +88,14 @@ var (
 // newOutFrame starts a frame with room for size bytes of payload, which the
 // caller appends to b before seal.
 func newOutFrame(typ frameType, id uint64, kind Kind, wait time.Duration, size int) *outFrame {
-	need := size + frameOverhead
+	frameSize := size + frameOverhead
 	pool := &smallFrames
-	if need > smallFrame {
+	if frameSize > smallFrame {
 		pool = &largeFrames
 	}
 	f := pool.Get().(*outFrame)
-	if cap(f.b) < need {
-		f.b = make([]byte, 0, need)
+	if cap(f.b) < frameSize {
+		f.b = make([]byte, 0, frameSize)
 	}
 	f.b = append(f.b[:0], 0, 0, 0, 0, byte(typ))
 	f.b = binary.BigEndian.AppendUint64(f.b, id)
@@ -188,9 +188,9 @@ func peekType(r *bufio.Reader) (frameType, error) {
 }
 
 // parseFrame reads what follows the length, whose checksum is given.
-func parseFrame(body []byte, sum uint32) (Frame, error) {
+func parseFrame(body []byte, lengthCRC uint32) (Frame, error) {
 	end := len(body) - 4
-	if crc32.Update(sum, castagnoli, body[:end]) != binary.BigEndian.Uint32(body[end:]) {
+	if crc32.Update(lengthCRC, castagnoli, body[:end]) != binary.BigEndian.Uint32(body[end:]) {
 		return Frame{}, fmt.Errorf("%w: checksum differs", errBadFrame)
 	}
 	f := fields(body)
@@ -214,18 +214,18 @@ func fields(body []byte) Frame {
 
 // readGrowing reads size bytes, at most doubling what it holds at each step.
 func readGrowing(r io.Reader, size int) ([]byte, error) {
-	have := 0
+	filled := 0
 	body := make([]byte, min(size, readStep))
 	for {
-		n, err := io.ReadFull(r, body[have:])
-		have += n
+		n, err := io.ReadFull(r, body[filled:])
+		filled += n
 		if err != nil {
 			return nil, noEOF(err)
 		}
-		if have == size {
+		if filled == size {
 			return body, nil
 		}
-		grown := make([]byte, min(size, 2*have))
+		grown := make([]byte, min(size, 2*filled))
 		copy(grown, body)
 		body = grown
 	}

@@ -94,10 +94,10 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 		pair = s.control.pair
 		renews = false
 	}
-	sent := time.Now()
+	sentAt := time.Now()
 	err := writeHello(s.conn, &conclavepb.PeerHello{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, From: m.cfg.Self, To: peer,
-		Instance: m.cfg.Instance, UnixNanos: sent.UnixNano(), Plan: printable(m.cfg.Plan),
+		Instance: m.cfg.Instance, UnixNanos: sentAt.UnixNano(), Plan: printable(m.cfg.Plan),
 		Nonce: m.nonce, Renews: renews, Incarnation: m.incarnation(), Starts: m.cfg.Starts,
 		Pair: pair, Bulk: s.isBulk(),
 	})
@@ -108,9 +108,9 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 	if err := readHello(s.br, &reply); err != nil {
 		return handshake{}, err
 	}
-	half := time.Since(sent) / 2
-	other := Hello{From: reply.MemberId, Instance: reply.Instance, Incarnation: reply.Incarnation, Starts: reply.Starts}
-	if err := m.checkRejected(other); err != nil { // first, so that nothing in a copy's reply counts
+	halfRTT := time.Since(sentAt) / 2
+	remote := Hello{From: reply.MemberId, Instance: reply.Instance, Incarnation: reply.Incarnation, Starts: reply.Starts}
+	if err := m.checkRejected(remote); err != nil { // first, so that nothing in a copy's reply counts
 		return handshake{}, err
 	}
 	if reply.ClusterId != m.cfg.ClusterID {
@@ -119,11 +119,11 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 	if err := m.checkIncarnation(reply.MemberId, reply.Incarnation); err != nil {
 		return handshake{}, err
 	}
-	if no := reply.Refusal; no != nil {
-		refused := refuse(no.Code, "%s", printable(no.Text))
+	if refusal := reply.Refusal; refusal != nil {
+		refused := refuse(refusal.Code, "%s", printable(refusal.Text))
 		refused.ByPeer = true
 		refused.Peer = Hello{From: reply.MemberId, Instance: reply.Instance, Starts: reply.Starts}
-		if no.Code == conclavepb.PeerRefusal_REVOKED && m.cfg.Renew != nil {
+		if refusal.Code == conclavepb.PeerRefusal_REVOKED && m.cfg.Renew != nil {
 			m.cfg.Renew()
 		}
 		return handshake{}, refused
@@ -132,12 +132,12 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 		return handshake{}, refuse(conclavepb.PeerRefusal_OTHER_MEMBER,
 			"the address of member %x leads to member %x", peer, reply.MemberId)
 	}
-	if err := m.authorize(other); err != nil {
+	if err := m.authorize(remote); err != nil {
 		return handshake{}, err
 	}
 	h := handshake{
 		from: peer, instance: reply.Instance, nonce: reply.Nonce, renews: renews, pair: reply.Pair, bulk: s.isBulk(),
-		skew: time.Unix(0, reply.UnixNanos).Sub(sent.Add(half)), incarnation: reply.Incarnation, starts: reply.Starts,
+		skew: time.Unix(0, reply.UnixNanos).Sub(sentAt.Add(halfRTT)), incarnation: reply.Incarnation, starts: reply.Starts,
 	}
 	if reply.Expires != 0 { // by the other side's clock
 		h.ends = time.Now().Add(time.Duration(reply.Expires - reply.UnixNanos))
@@ -264,9 +264,9 @@ func (m *Mesh) checkIncarnation(peer uint64, theirs string) error {
 		peer, printable(theirs), m.cfg.ClusterID, m.cfg.Self, ours)
 }
 
-func (m *Mesh) otherCluster(who string, cluster uint64, plan string) *RefusedError {
+func (m *Mesh) otherCluster(subject string, cluster uint64, plan string) *RefusedError {
 	return refuse(conclavepb.PeerRefusal_OTHER_CLUSTER, "%s to cluster %x%s; this is member %x of cluster %x%s",
-		who, cluster, inBrackets(plan), m.cfg.Self, m.cfg.ClusterID, inBrackets(m.cfg.Plan))
+		subject, cluster, inBrackets(plan), m.cfg.Self, m.cfg.ClusterID, inBrackets(m.cfg.Plan))
 }
 
 func inBrackets(plan string) string {

@@ -76,14 +76,14 @@ func (s *session) writeNow() bool {
 		return false
 	}
 
-	left, err := s.conn.writeNow(f.b)
+	incomplete, err := s.conn.writeNow(f.b)
 	f.release()
 	s.wrote = now
 	if err != nil {
 		s.peer.sendFailures.Inc()
 		s.close(err)
 	}
-	return !left
+	return !incomplete
 }
 
 // timedConn counts bytes, and notes when something was last heard.
@@ -123,21 +123,21 @@ func (c *timedConn) Read(p []byte) (int, error) {
 }
 
 func (c *timedConn) Write(p []byte) (int, error) {
-	done := 0
-	for done < len(p) {
+	written := 0
+	for written < len(p) {
 		if err := c.limitWrite(); err != nil {
-			return done, err
+			return written, err
 		}
-		n, err := c.Conn.Write(p[done:min(len(p), done+writePiece)])
-		done += n
+		n, err := c.Conn.Write(p[written:min(len(p), written+writePiece)])
+		written += n
 		if peer := c.peer.Load(); peer != nil {
 			peer.sent.Add(float64(n))
 		}
 		if err != nil {
-			return done, err
+			return written, err
 		}
 	}
-	return done, nil
+	return written, nil
 }
 
 // limitWrite sets the deadline of the next piece, if the Mesh is closing.
@@ -154,7 +154,7 @@ func (c *timedConn) closing() bool {
 }
 
 // writeNow writes without blocking; left says that finish has to write a rest.
-func (c *timedConn) writeNow(p []byte) (left bool, err error) {
+func (c *timedConn) writeNow(p []byte) (incomplete bool, err error) {
 	c.direct.setNonblocking(true)
 	n, err := c.Conn.Write(p)
 	c.direct.setNonblocking(false)

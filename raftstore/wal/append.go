@@ -150,20 +150,20 @@ func (s *Log) writeGroup(group []*raft.Log) {
 		err = s.fail(fmt.Errorf("write to the log: %w", err))
 	}
 
-	size := 0
-	data := 0
+	queuedBytes := 0
+	dataBytes := 0
 	for _, l := range group {
-		size += Size(l)
-		data += len(l.Data)
+		queuedBytes += Size(l)
+		dataBytes += len(l.Data)
 	}
 	if err == nil {
-		s.meters.group(len(group), data, took)
+		s.meters.group(len(group), dataBytes, took)
 	}
 
 	s.mu.Lock()
 	s.writing = false
 	if err == nil && s.failed == nil {
-		s.queued -= size
+		s.queued -= queuedBytes
 		s.advance(group[len(group)-1].Index)
 	}
 	s.idle.Broadcast()

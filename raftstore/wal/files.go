@@ -295,13 +295,13 @@ func (f *files) removeTail(next uint64) error {
 	for kept[len(kept)-1].BaseIndex >= next {
 		kept = kept[:len(kept)-1]
 	}
-	cut := &kept[len(kept)-1]
-	if !cut.full() {
-		if err := f.write(cut, nil, true); err != nil {
+	lastKept := &kept[len(kept)-1]
+	if !lastKept.full() {
+		if err := f.write(lastKept, nil, true); err != nil {
 			return err
 		}
 	}
-	cut.MaxIndex = next - 1
+	lastKept.MaxIndex = next - 1
 	return f.replace(kept, next)
 }
 

@@ -177,12 +177,12 @@ func (r *opener) full(s *segment) error {
 	if err != nil {
 		return err
 	}
-	stop, at, err := scan.run()
+	stop, stopOffset, err := scan.run()
 	switch {
 	case err != nil:
 		return err
 	case stop != stopSealed:
-		return damaged(scan.path, at, "a batch of entries is corrupt")
+		return damaged(scan.path, stopOffset, "a batch of entries is corrupt")
 	case uint64(scan.index) != s.IndexStart || scan.next <= s.MaxIndex:
 		return damaged(scan.path, scan.index, "the segment has changed since it was sealed")
 	}
@@ -193,9 +193,9 @@ func (r *opener) full(s *segment) error {
 
 // tail opens the last segment, which entries are appended to.
 func (r *opener) tail(s *segment) error {
-	reached := r.list.reached
+	syncedIndex := r.list.reached
 	scan, err := r.open(s, os.O_RDWR)
-	if errors.Is(err, ErrCorrupt) && reached < s.BaseIndex {
+	if errors.Is(err, ErrCorrupt) && syncedIndex < s.BaseIndex {
 		return nil // a crash came before its first entry was written
 	}
 	if err != nil {
@@ -207,25 +207,25 @@ func (r *opener) tail(s *segment) error {
 		return fmt.Errorf("read log: %w", err)
 	}
 	if stat.Size() < int64(s.SizeLimit) {
-		if reached >= s.BaseIndex {
+		if syncedIndex >= s.BaseIndex {
 			return damaged(scan.path, stat.Size(), "the file is truncated")
 		}
 		return r.empty(s) // a crash, or a full disk, can prevent that only before its first entry
 	}
 
-	stop, at, err := scan.run()
+	stop, stopOffset, err := scan.run()
 	if err != nil {
 		return err
 	}
-	torn, err := readTear(s.file, scan, stop, at)
+	torn, err := readTear(s.file, scan, stop, stopOffset)
 	if err == nil && torn != nil {
 		err = torn.check()
 	}
 	if err != nil {
 		return err
 	}
-	if reached >= scan.next {
-		return damaged(scan.path, scan.end, fmt.Sprintf("entries from %d on are missing, but entry %d was on stable storage", scan.next, reached))
+	if syncedIndex >= scan.next {
+		return damaged(scan.path, scan.end, fmt.Sprintf("entries from %d on are missing, but entry %d was on stable storage", scan.next, syncedIndex))
 	}
 
 	if err := r.repair(s, scan, torn, stop); err != nil {

@@ -110,20 +110,20 @@ func (s *segment) encode(buf []byte, logs []*raft.Log, seal bool) (batch, error)
 	}
 
 	for _, l := range logs {
-		at := len(b.bytes)
-		b.offsets = append(b.offsets, uint32(s.end)+uint32(at))
+		frameStart := len(b.bytes)
+		b.offsets = append(b.offsets, uint32(s.end)+uint32(frameStart))
 		b.bytes = appendEntry(appendFrame(b.bytes, frameEntry, 0), l, logs[0].Index-1)
-		size := len(b.bytes) - at - frameHeaderLen
+		size := len(b.bytes) - frameStart - frameHeaderLen
 		if size > maxEntry {
 			return b, fmt.Errorf("%w: entry %d has %d bytes", errTooLarge, l.Index, size)
 		}
-		binary.LittleEndian.PutUint32(b.bytes[at+4:], uint32(size))
+		binary.LittleEndian.PutUint32(b.bytes[frameStart+4:], uint32(size))
 		b.bytes = pad(b.bytes)
 	}
 
-	index := 4 * (len(s.offsets) + len(logs))
-	if seal || s.end+int64(len(b.bytes)+frameHeaderLen+index+index%frameHeaderLen) > int64(s.SizeLimit) {
-		b.bytes = appendFrame(b.bytes, frameIndex, uint32(index))
+	indexBytes := 4 * (len(s.offsets) + len(logs))
+	if seal || s.end+int64(len(b.bytes)+frameHeaderLen+indexBytes+indexBytes%frameHeaderLen) > int64(s.SizeLimit) {
+		b.bytes = appendFrame(b.bytes, frameIndex, uint32(indexBytes))
 		b.indexStart = uint64(s.end) + uint64(len(b.bytes))
 		b.bytes = appendOffsets(appendOffsets(b.bytes, s.offsets), b.offsets)
 		b.bytes = pad(b.bytes)

@@ -65,8 +65,8 @@ func (s *spans) between(first, last uint64) int64 {
 
 // within returns the lowest marked index from which the entries take at most bytes, or the
 // highest number if there is none.
-func (s *spans) within(bytes int64) uint64 {
-	n := sort.Search(len(s.marks), func(i int) bool { return s.next-s.marks[i].before <= bytes })
+func (s *spans) within(maxBytes int64) uint64 {
+	n := sort.Search(len(s.marks), func(i int) bool { return s.next-s.marks[i].before <= maxBytes })
 	if n == len(s.marks) {
 		return ^uint64(0)
 	}
