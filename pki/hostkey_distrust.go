@@ -12,6 +12,7 @@ import (
 
 // secretID returns the key ID of the cluster secret that the CAs accept, nil if there is none.
 func (k *keyring) secretID() []byte {
+	// Before the first change of trust there is no admission record. The secret is then the one that cross-signed the peer CA.
 	a := k.trust.GetAdmission()
 	if a == nil && k.roots != nil && k.roots.peerCross != nil {
 		return k.roots.peerCross.AuthorityKeyId
@@ -75,6 +76,7 @@ func (r *Renewer) checkStolenCAs(ring *keyring) error {
 
 	_, casStolen := host.Marked(r.trustDomain, ring.roots.peer.SubjectKeyId)
 	_, secretStolen := host.Marked(r.trustDomain, ring.secretID())
+	// An eviction that was recorded without key IDs may affect these CAs, unless the keyring already reflects it.
 	unidentified := host.Unidentified(r.trustDomain) >= ring.roots.generation &&
 		!slices.ContainsFunc(ring.known, func(g *roots) bool { return g.distrusted && g.generation >= host.Unidentified(r.trustDomain) })
 
@@ -93,6 +95,7 @@ func (r *Renewer) checkStolenCAs(ring *keyring) error {
 // checkHostKey returns an error that wraps ErrStolenCAs if the host key of this member was evicted.
 func (r *Renewer) checkHostKey(t *pb.Trust) error {
 	remedy := ""
+	// Several evicted members may share this key. The remedy for this member's own eviction takes precedence.
 	for _, h := range evictedHosts(t) {
 		if h.GetKey() == r.recipient() && h.GetMember() == r.o.Member {
 			remedy = "run `conclave reset`, delete that key, and add it as a new member"
@@ -101,6 +104,7 @@ func (r *Renewer) checkHostKey(t *pb.Trust) error {
 			remedy = "delete that file and start the member again, which creates a new key"
 		}
 	}
+
 	if remedy == "" {
 		return nil
 	}

@@ -18,6 +18,7 @@ func (i *Issuer) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error
 	if cluster == nil {
 		return nil, errJustFormed
 	}
+
 	now := i.r.o.Now()
 	all := func(*pb.Issued) bool { return true }
 	list := slices.DeleteFunc(records((*cluster).Ledger(), all), func(c *pb.CertificateRecord) bool { return longExpired(c.GetNotAfter(), now) })
@@ -29,8 +30,8 @@ func (i *Issuer) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error
 	return &pb.ListResponse{Certificates: list, LoginRules: (*cluster).Ledger().LoginRuleStatus(now.Unix())}, nil
 }
 
-// records returns the wanted certificates of the ledger, ordered by expiry and serial number. They include
-// all revoked ones that are not in the inventory.
+// records returns the certificates of the ledger that include selects, ordered by expiry and serial number. It adds
+// all revoked certificates that are not in the inventory.
 func records(view *ledger.View, include func(*pb.Issued) bool) []*pb.CertificateRecord {
 	revoked := view.Revoked()
 	var out []*pb.CertificateRecord
@@ -81,6 +82,7 @@ func longExpired(notAfter int64, now time.Time) bool {
 func rejected(view *ledger.View, issued *pb.Issued) string {
 	generation := view.Trust().GetGenerations()[issued.GetGeneration()-1]
 	latest, _ := view.Certified(issued.GetMember())
+	// A distrusted CA's certificate needs a recorded hash. A retired CA's peer certificate is valid until its member has a newer one.
 	switch {
 	case latest.GetEvicted(), generation.GetDistrusted() != 0 && len(issued.GetSha256()) == 0:
 		return "eviction"

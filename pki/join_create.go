@@ -69,6 +69,7 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 		}
 	}
 
+	// List where the token can be used: peer URLs for a member's token, otherwise client URLs, and only those with TLS.
 	for _, m := range members.GetMembers() {
 		urls := m.GetClientUrls()
 		if token.GetMember() != 0 && m.GetName() != "" {
@@ -96,6 +97,7 @@ func (r *Renewer) setHolder(t *pb.JoinToken, req *pb.CreateJoinTokenRequest, mem
 		return errors.New("--peer-urls: give those with which the member was added to the cluster")
 	}
 
+	// Find the member with these peer URLs. A member has no name until it has started.
 	for _, m := range members.GetMembers() {
 		if !slices.Equal(slices.Sorted(slices.Values(m.GetPeerUrls())), slices.Sorted(slices.Values(urls))) {
 			continue
@@ -120,6 +122,7 @@ func (r *Renewer) setHolder(t *pb.JoinToken, req *pb.CreateJoinTokenRequest, mem
 		strings.Join(urls, ","), name)
 }
 
+// started returns the error for a member that cannot use a join token because it has already started.
 func started(m *pb.ClusterMember) error {
 	return fmt.Errorf("member %s has started already: if its data was lost, run conclave member readmit %[1]s, and make a new token", m.GetName())
 }
@@ -139,10 +142,12 @@ func (i *Issuer) RevokeJoinToken(ctx context.Context, req *pb.RevokeJoinTokenReq
 	if cluster == nil {
 		return nil, errJustFormed
 	}
+
 	cmd, err := ledger.RevokeToken(req.GetId(), i.r.o.Now().Unix())
 	if err != nil {
 		return nil, err
 	}
+
 	err = (*cluster).ProposeTrust(ctx, cmd)
 	switch {
 	case errors.Is(err, ledger.ErrTokenUnknown):

@@ -29,10 +29,12 @@ func (j *Joins) authorize(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, n
 	if t.GetMember() != 0 {
 		return j.authorizeMember(ring, t, req, now)
 	}
+
 	r := certificate.Request{Profile: certificate.ProfileClient, CN: t.GetUser(), CSR: req.GetCsr(), Now: now}
 	if err := ring.cas.client.Check(r); err != nil {
 		return nil, err
 	}
+
 	return func(ctx context.Context, c TrustCluster) (*pb.JoinResponse, error) {
 		issued, err := j.r.Issuer().signAndRecord(ctx, r, ledger.Caller{Name: byToken(t), Serial: t.GetBySerial()})
 		if err == nil && c.Ledger().Token(t.GetId()).GetRevoked() != 0 {
@@ -44,6 +46,7 @@ func (j *Joins) authorize(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, n
 	}, nil
 }
 
+// authorizeMember is authorize for a member's token, which yields a peer and a server certificate.
 func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, now time.Time) (issuance, error) {
 	cluster := j.r.clusterMembers()
 	memberIndex := slices.IndexFunc(cluster.GetMembers(), func(m *pb.ClusterMember) bool { return m.GetId() == t.GetMember() })

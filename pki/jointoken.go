@@ -98,8 +98,8 @@ func (t *JoinToken) String() string { return "join token " + t.ID() }
 // GoString is String: %#v must not print keys either.
 func (t *JoinToken) GoString() string { return t.String() }
 
-// Encode returns the content of the token's file. end is written only for readers of the file: the
-// cluster knows itself when the token expires.
+// Encode returns the content of the token's file. expiry appears only in the file's comment: the cluster enforces
+// the expiry in its own record.
 func (t *JoinToken) Encode(expiry time.Time) ([]byte, error) {
 	purpose := fmt.Sprintf("one host join as member %s", t.member)
 	headers := map[string]string{
@@ -112,6 +112,7 @@ func (t *JoinToken) Encode(expiry time.Time) ([]byte, error) {
 	} else {
 		headers[headerMember] = t.member
 	}
+
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "# Join token %s of a conclave cluster. It lets %s,\n# once, until %s. Do not share it with anyone else.\n", t.ID(), purpose, expiry.UTC().Format(time.RFC3339))
 	if err := pem.Encode(&b, &pem.Block{Type: pemJoinToken, Headers: headers, Bytes: t.key.Seed()}); err != nil {
@@ -122,14 +123,14 @@ func (t *JoinToken) Encode(expiry time.Time) ([]byte, error) {
 
 // checksum detects damage in copying, as that of the cluster secret does.
 func (t *JoinToken) checksum() string {
-	urls := strings.Split(strings.Join(t.urls, ","), ",") // as the file has them: none is one empty URL
+	urls := strings.Split(strings.Join(t.urls, ","), ",") // an empty list is hashed as one empty URL
 	text := escapeNewer(fmt.Sprintf("%q %q %q %q %q", t.trustDomain, urls, t.user, t.member, t.caKeys))
 	sum := sha256.Sum256(append(text, t.key.Seed()...))
 	return hex.EncodeToString(sum[:8])
 }
 
-// escapeNewer escapes the characters that Unicode 15 lacks. %q escapes only those that the running version of
-// Go does not know, and the hash of a CA's key may contain any. The format is that of Go 1.26.
+// escapeNewer escapes the characters that Unicode 15 lacks, as %q does in Go 1.26. That keeps the checksum stable
+// across Go versions: %q depends on Go's Unicode tables, and the bytes of a CA key hash may form any character.
 func escapeNewer(quoted string) (text []byte) {
 	known := rangetable.Assigned("15.0.0")
 	for _, r := range quoted {
@@ -167,6 +168,7 @@ func LoadJoinToken(path string) (*JoinToken, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w %s: %w", ErrJoinTokenFile, path, err)
 	}
+
 	t, err := ParseJoinToken(text)
 	if err != nil {
 		return nil, fmt.Errorf("%w %s: %w; copy the file again, or create a new token with `conclave join-token create`", ErrJoinTokenFile, path, err)

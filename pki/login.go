@@ -50,6 +50,7 @@ func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinReque
 	if j.logins.Begin(queueCtx, fair.Flow{Caller: fair.Remote(remote)}) != nil {
 		return elsewhere("the member is busy with other logins")
 	}
+
 	resp := j.o.Record(ctx, remote, req, func() *pb.JoinResponse { return j.forward(ctx, req, false) })
 	j.logins.End()
 
@@ -62,7 +63,7 @@ func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinReque
 		resp = deny("the cluster refused the token")
 	}
 
-	resp.Login = new(pb.LoginResult)
+	resp.Login = new(pb.LoginResult) // hide the claims and reasons from the caller
 	return resp
 }
 
@@ -73,9 +74,11 @@ func (j *Joins) delayRefusal(ctx context.Context, conn net.Conn) {
 	if j.o.Crowded != nil && j.o.Crowded(conn) {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, maxRefusalDelay)
 	defer cancel()
 	defer onClose(conn, cancel)()
+
 	if j.refusals.Begin(ctx, fair.Flow{Caller: fair.Remote(conn.RemoteAddr())}) == nil {
 		wait.For(ctx, refusalInterval)
 		j.refusals.End()
@@ -91,7 +94,7 @@ func onClose(conn net.Conn, closed func()) (stop func()) {
 		closed()
 	})
 	return func() {
-		_ = conn.SetReadDeadline(time.Unix(1, 0))
+		_ = conn.SetReadDeadline(time.Unix(1, 0)) // a deadline in the past interrupts the Read
 		reading.Wait()
 	}
 }
@@ -121,6 +124,7 @@ func (r *Renewer) checkLogin(cert *x509.Certificate) error {
 	view := r.view()
 	serial := cert.SerialNumber.Bytes()
 	rule := view.LoginRule(view.Record(serial).GetLogin().GetRule())
+	// Reject by default: only an unrevoked, recorded certificate reaches the check of its rule.
 	err := errors.New("it was revoked or replaced, or its login rule was removed")
 	if users != nil && rule != nil && view.Revoked()[string(serial)] == nil && view.InInventory(serial, cert.Raw) {
 		err = users.CheckLoginRule(rule)

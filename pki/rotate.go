@@ -77,6 +77,7 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 		ClientCaIssuers: rawOf(client.Issuers()),
 	}
 
+	// If the cluster has a secret, cross-sign with it, so that a host with only the secret can verify the new peer CA.
 	if secret := d.keys.GetSecret(); len(secret) > 0 {
 		s, err := vault.ParseSecret(secret)
 		if err != nil {
@@ -108,6 +109,7 @@ func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.Ret
 	resp := new(pb.RetireCAResponse)
 	c, err := i.change(ctx, func(d *trustDraft) error {
 		newest := uint64(len(d.trust.GetGenerations()))
+		// Generations are numbered from 1, so index newest-2 is the previous generation.
 		if newest == 1 || d.trust.GetGenerations()[newest-2].GetRetired() != 0 {
 			err := fmt.Errorf("%w: there is one generation of CAs, and nothing to retire; make new ones first (conclave cert ca rotate)", certificate.ErrRequest)
 			return problem.NothingToRetire.Mark(err)

@@ -42,6 +42,7 @@ func (i *Issuer) RotateSecret(ctx context.Context, _ *pb.RotateSecretRequest) (*
 		return nil, err
 	}
 
+	// Report the members without a host key, which still depend on the cluster secret.
 	for _, m := range i.r.trustStatus(c.Ledger()).GetMembers() {
 		if !m.GetHostKey() {
 			resp.Members = append(resp.Members, m.GetId())
@@ -74,8 +75,8 @@ func (r *Renewer) closeAdmission(d *trustDraft) {
 	d.change.Admission = &pb.Admission{Since: r.o.Now().Unix()}
 }
 
-// allHaveHostKeys returns an error if any member, except the one with the ID but, depends on the cluster
-// secret.
+// allHaveHostKeys returns an error if any member other than exceptID has no host key, and so depends on the
+// cluster secret.
 func (r *Renewer) allHaveHostKeys(d *trustDraft, exceptID uint64) error {
 	for _, m := range d.view.Members() {
 		remains := m.GetId() != exceptID && r.o.Known(m.GetId()) && !m.GetEvicted()
@@ -92,10 +93,12 @@ func (i *Issuer) SetRecoveryKey(ctx context.Context, req *pb.SetRecoveryKeyReque
 	if req.GetRecipient() != "" && !vault.IsRecipient(req.GetRecipient()) {
 		return nil, fmt.Errorf("%w: %q is no public key (age1...)", certificate.ErrRequest, req.GetRecipient())
 	}
+
 	c, err := i.change(ctx, func(d *trustDraft) error {
 		if d.view.KeyEvicted(req.GetRecipient()) {
 			return fmt.Errorf("%w: %s is the key of an evicted host: generate another with conclave recovery-key new", certificate.ErrRequest, req.GetRecipient())
 		}
+
 		d.openers = slices.DeleteFunc(i.r.openers(d.trust, d.keys, d.view), func(o *pb.Opener) bool { return o.GetRecovery() != 0 })
 		if req.GetRecipient() != "" {
 			d.openers = append(d.openers, &pb.Opener{Recipient: req.GetRecipient(), Recovery: i.r.o.Now().Unix()})

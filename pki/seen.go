@@ -27,10 +27,10 @@ type sightings struct {
 	mu     sync.Mutex
 	last   map[string]*int64 // by serial number, in seconds since 1970
 	users  map[string]bool   // the common names in them
-	looked time.Time
+	looked time.Time         // when unreported last scanned the sightings
 }
 
-// record is called once a second for each open connection.
+// record notes that cert is in use. It is called once a second for each open connection.
 func (s *sightings) record(cert *x509.Certificate, now time.Time) {
 	serial := cert.SerialNumber.Bytes()
 	s.mu.Lock()

@@ -23,6 +23,7 @@ func (r *Renewer) status(cert *x509.Certificate) ledger.Status {
 	if r.cluster.Load() == nil || localcert.Marked(r.o.DataDir, cert) {
 		return ledger.Valid
 	}
+
 	view := r.view()
 	n, _ := certificate.NameOf(cert) // the zero Name matches no member or user
 	if r.checkGeneration(view, cert, n) != nil {
@@ -39,6 +40,7 @@ func (r *Renewer) checkGeneration(view *ledger.View, cert *x509.Certificate, n c
 	if latest.GetEvicted() {
 		return wording.Refuse(errEvicted, "%s was evicted (conclave member evict): add it as a new member, on a host with no data or keys of the old one", n)
 	}
+
 	g := r.current().signerOf(cert)
 	switch {
 	case g == nil:
@@ -72,11 +74,13 @@ func (r *Renewer) revoked(cert *x509.Certificate) error {
 	if r.status(cert) != ledger.Revoked {
 		return nil
 	}
+
 	n, _ := certificate.NameOf(cert) // the zero Name matches no member
 	view := r.view()
 	if err := cmp.Or(r.checkLogin(cert), r.checkGeneration(view, cert, n)); err != nil {
 		return err
 	}
+
 	if view.Revoked()[string(cert.SerialNumber.Bytes())] == nil {
 		return wording.Refuse(certificate.ErrRevoked, "certificate of %s is not in the inventory, and the user's certificates were revoked: if it was issued offline after that, start the member of that --data-dir; otherwise issue a new one on the host of a running member", certificate.Holder(cert))
 	}
@@ -136,6 +140,7 @@ func (r *Renewer) Refused() {
 	if ring.admission || refusedRecently {
 		return
 	}
+
 	r.refused.Store(&refused{ring.peer.leaf(), now})
 	if err := r.renew(); err != nil {
 		r.o.Log.Warn().Err(err).Msg("cannot replace this member's certificate, which peers reject as revoked")

@@ -64,6 +64,7 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 		}
 	}
 
+	// Without an admission record, the original secret is in use. A record without a CA means that the secret was removed.
 	if a := trust.GetAdmission(); a == nil {
 		resp.Secret = trust.GetGenerations()[0].GetCreated()
 	} else if len(a.GetCa()) > 0 {
@@ -75,7 +76,7 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 	return resp
 }
 
-// validRecords returns the certificates in the inventory that match wanted and are neither expired nor
+// validRecords returns the certificates in the inventory that include selects and that are neither expired nor
 // revoked.
 func validRecords(view *ledger.View, now time.Time, include func(*pb.Issued) bool) []*pb.CertificateRecord {
 	return slices.DeleteFunc(records(view, include), func(r *pb.CertificateRecord) bool {

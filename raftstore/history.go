@@ -61,6 +61,7 @@ func (h termHistory) with(more termHistory) termHistory {
 		}
 		byTerm[s.Term] = s
 	}
+
 	terms := slices.Sorted(maps.Keys(byTerm))
 	var out termHistory
 	for _, term := range terms[max(0, len(terms)-historyTerms):] {
@@ -73,6 +74,7 @@ func (h termHistory) with(more termHistory) termHistory {
 func readHistory(logs *wal.Log, committed uint64) (termHistory, error) {
 	// The log is read first, because a truncation stores the history before it removes entries.
 	var inLog, stored termHistory
+	// Walk backward one term at a time, until the log has no earlier entry.
 	for last := committed; last > 0 && len(inLog) < historyTerms; {
 		span, ok := spanEndingAt(logs, last)
 		if !ok {
@@ -99,6 +101,7 @@ func spanEndingAt(logs *wal.Log, last uint64) (termSpan, bool) {
 	if logs.GetLog(last, &first) != nil {
 		return termSpan{}, false
 	}
+
 	for low := logs.Begin(); low < first.Index; {
 		var entry raft.Log
 		if middle := low + (first.Index-low)/2; logs.GetLog(middle, &entry) == nil && entry.Term == first.Term {
@@ -107,6 +110,7 @@ func spanEndingAt(logs *wal.Log, last uint64) (termSpan, bool) {
 			low = middle + 1
 		}
 	}
+
 	span := termSpan{Term: first.Term, First: first.Index, Last: last}
 	if first.Type == raft.LogNoop { // a leader begins its term with one, and appends no other
 		span.Began = unixNanos(first.AppendedAt)

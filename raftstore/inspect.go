@@ -42,6 +42,7 @@ func inspect(dir string, logs *wal.Log) (*conclavepb.RaftReport, error) {
 		r.Troubles = append(r.Troubles, diverged.explain("").Error())
 	}
 
+	// Scan all entries for the size, the commit index and the newest membership. first is 0 if the log is empty.
 	var entry raft.Log
 	for index := first; index > 0 && index <= last; index++ {
 		if err := logs.GetLog(index, &entry); err != nil {

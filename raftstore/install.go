@@ -39,7 +39,7 @@ var (
 type installer struct {
 	node  *Node
 	log   zerolog.Logger
-	wake  chan struct{} // with room for one: a snapshot waits in next
+	wake  chan struct{} // capacity 1; signals that a snapshot waits in next
 	count prometheus.Gauge
 	// drained is closed when no replaced file is open. Only run's goroutine uses it.
 	drained chan struct{}
@@ -68,6 +68,7 @@ func (in *installer) run() {
 	defer in.node.cfg.Mesh.installer.CompareAndSwap(in, nil)
 	partialFileExpiry := time.NewTimer(keepPart)
 	defer partialFileExpiry.Stop()
+
 	for {
 		select {
 		case <-in.wake:
@@ -95,11 +96,13 @@ func (in *installer) startNext() *incomingSnapshot {
 func (in *installer) serve(snapshot *incomingSnapshot) {
 	in.count.Set(1)
 	defer in.count.Set(0)
+
 	resp, err := in.receive(snapshot)
 	in.mu.Lock()
 	in.current = nil
 	in.mu.Unlock()
 	snapshot.cancel(errNewerSnapshot)
+
 	if err != nil {
 		in.log.Warn().Err(err).Str("peer", snapshot.peer.String()).Uint64("index", snapshot.req.LastLogIndex).Msg("failed to install snapshot")
 		if errors.Is(err, ErrDiverged) {
@@ -108,6 +111,7 @@ func (in *installer) serve(snapshot *incomingSnapshot) {
 		snapshot.peer.Respond(snapshot.offer.ID, nil, err)
 		return
 	}
+
 	payload, err := encodeReply(nil, resp)
 	snapshot.peer.Respond(snapshot.offer.ID, payload, err)
 }
@@ -120,7 +124,7 @@ func (in *installer) receive(snapshot *incomingSnapshot) (resp *raft.InstallSnap
 	}
 	if resp := in.answerWithoutInstall(snapshot.req); resp != nil {
 		if resp.Success {
-			err = durable.Remove(in.node.cfg.State + stagedSuffix) // nobody needs the part
+			err = durable.Remove(in.node.cfg.State + stagedSuffix) // a partial download is no longer needed
 		}
 		return resp, err
 	}
@@ -128,6 +132,7 @@ func (in *installer) receive(snapshot *incomingSnapshot) (resp *raft.InstallSnap
 	staged, err := in.stage(snapshot)
 	if staged != nil {
 		defer func() {
+			// Keep the staged file if swap has taken it over, or if a later attempt can resume from it.
 			if !snapshot.final && !mayContinue(snapshot, err) {
 				err = errors.Join(err, durable.Remove(staged.path))
 			}
@@ -208,15 +213,18 @@ func (in *installer) swap(snapshot *incomingSnapshot, staged *stagedFile, prepar
 		state: in.node.cfg.State, log: in.node.logs, prepared: prepared, term: snapshot.req.Term,
 		intent: intent{Index: snapshot.req.LastLogIndex, Term: snapshot.req.LastLogTerm, Size: staged.size, Sum: staged.sum},
 	}
+
 	var resp *raft.InstallSnapshotResponse
-	var abortErr error
+	var abortErr error // abandons the install without failing the restart
 	err := in.node.restart(fmt.Sprintf("installing the state at index %d", s.intent.Index), func() error {
+		// Raft is stopped now. Repeat the checks, because the term and the log may have changed during the transfer.
 		if abortErr = in.node.guard.checkSnapshot(snapshot.req, snapshot.history); abortErr != nil {
 			return nil
 		}
 		if resp = in.answerWithoutInstall(snapshot.req); resp != nil {
 			return nil
 		}
+
 		if abortErr = perform(s.announce(), in.node.cfg.afterStep); abortErr != nil {
 			return s.retract()
 		}
@@ -225,6 +233,7 @@ func (in *installer) swap(snapshot *incomingSnapshot, staged *stagedFile, prepar
 		}
 		return storeHistory(in.node.logs, s.intent.Index, snapshot.history)
 	})
+
 	if s.drain == nil { // nothing was swapped
 		err = errors.Join(err, abortErr, prepared.Close())
 		if !s.announced {
@@ -232,6 +241,7 @@ func (in *installer) swap(snapshot *incomingSnapshot, staged *stagedFile, prepar
 		}
 		return resp, err
 	}
+
 	in.closeReplaced(s.drain)
 	if err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ func discardIntents(state string, log zerolog.Logger, files ...string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	for _, e := range entries { // durable.WriteChecked's
+	for _, e := range entries { // find the temporary files of durable.WriteChecked
 		if strings.HasPrefix(strings.TrimLeft(e.Name(), "."), filepath.Base(state)+intentSuffix+".") {
 			files = append(files, filepath.Join(filepath.Dir(state), e.Name()))
 		}
@@ -121,6 +121,7 @@ func (i intent) matches(path string) error {
 		return err
 	}
 	defer f.Close()
+
 	sum := crc32.New(castagnoli)
 	size, err := io.Copy(sum, f)
 	if err != nil {

@@ -55,8 +55,8 @@ type snapshotReceiver struct {
 	early    map[uint64]mesh.Frame // chunks that arrived before earlier ones, by offset
 	progress *progress
 
-	kept  int64          // size of the part that was there before
-	same  map[int64]bool // offsets from which that part has the same piece
+	kept  int64          // size of the partial file from an earlier attempt
+	same  map[int64]bool // offsets of the pieces of that file that match this snapshot
 	piece []byte
 }
 
@@ -136,6 +136,7 @@ func (s *snapshotReceiver) receive() error {
 		if err := handle(f); err != nil {
 			return err
 		}
+		// Duplicate and out-of-order chunks do not count as progress.
 		if s.written > before || f.Kind == kindSnapshotCompare {
 			stall.Reset(snapshotStall)
 		}
@@ -152,6 +153,7 @@ func (s *snapshotReceiver) chunk(f mesh.Frame) error {
 		s.a.peer.Respond(f.ID, nil, nil)
 		return nil
 	}
+
 	s.early[offset] = f
 	if err := s.advance(); err != nil {
 		return err
@@ -162,7 +164,8 @@ func (s *snapshotReceiver) chunk(f mesh.Frame) error {
 	return nil
 }
 
-// advance continues with chunks that arrived early, and with pieces that were there before.
+// advance extends the contiguous content with buffered chunks and with matching pieces of the partial file. It stops
+// at the first offset for which it has neither.
 func (s *snapshotReceiver) advance() error {
 	for {
 		offset := s.written
@@ -193,6 +196,7 @@ func (s *snapshotReceiver) add(data []byte) {
 	s.progress.add(len(data))
 }
 
+// write writes the next chunk to the file and acknowledges it.
 func (s *snapshotReceiver) write(f mesh.Frame) error {
 	data := f.Payload[chunkHead:]
 	if s.written+int64(len(data)) > s.a.req.Size {
@@ -202,12 +206,14 @@ func (s *snapshotReceiver) write(f mesh.Frame) error {
 		return fmt.Errorf("write received state: %w", err)
 	}
 	s.add(data)
+
 	if s.written-s.synced >= syncBytes {
 		if err := s.file.Sync(); err != nil {
 			return fmt.Errorf("sync received state: %w", err)
 		}
 		s.synced = s.written
 	}
+
 	s.a.peer.Respond(f.ID, nil, nil)
 	return nil
 }
@@ -220,9 +226,11 @@ func (s *snapshotReceiver) verify(f mesh.Frame) error {
 	if sum := binary.BigEndian.Uint32(f.Payload[8:]); sum != s.sum.Sum32() {
 		return fmt.Errorf("%w: %08x, sent as %08x", errChecksum, s.sum.Sum32(), sum)
 	}
+
 	if err := s.file.Truncate(s.written); err != nil { // an earlier attempt may have been longer
 		return fmt.Errorf("cut the received state: %w", err)
 	}
+
 	s.in.mu.Lock()
 	s.a.whole = true
 	s.in.mu.Unlock()

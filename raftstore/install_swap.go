@@ -31,8 +31,8 @@ type swap struct {
 	term     uint64 // of the leader that sent it
 	intent   intent
 
-	announced bool // an intent may be on disk
-	drain     func() error
+	announced bool         // an intent may be on disk
+	drain     func() error // closes the replaced state file; nil until the new state is installed
 }
 
 // swapLog is the log as an install needs it.

@@ -86,7 +86,8 @@ func (m *Mesh) Watch(alive func() bool) {
 	m.alive.Store(&alive)
 }
 
-// maySend asks the watchdog whether a raft message may be sent.
+// maySend returns ErrHeldBack if the watchdog blocks a raft message. TimeoutNow is exempt, so that a stalled leader
+// can still transfer leadership.
 func (m *Mesh) maySend(kind mesh.Kind) error {
 	alive := m.alive.Load()
 	if alive == nil || kind == kindTimeoutNow || (*alive)() {

@@ -30,7 +30,7 @@ func CheckLogOwner(dir, owner string, isNew bool) error {
 	return errors.Join(err, logs.Close())
 }
 
-// checkOwner also reports whether the log has no owner yet.
+// checkOwner returns an error if the log belongs to another data directory. unowned means that cfg.Owner can claim it.
 func checkOwner(cfg Config, logs *wal.Log) (unowned bool, err error) {
 	owner, err := logs.Get(keyOwner)
 	_, last, _ := logs.Span()

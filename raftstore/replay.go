@@ -36,10 +36,12 @@ func replay(machine Machine, logs *wal.Log, changed func(uint64, *conclavepb.Con
 	if err := fits(synced, logs); err != nil {
 		return err
 	}
+
 	committed := min(logs.Committed(), last)
 	if err := newReplayer(machine, logs, changed, log).run(synced+1, committed); err != nil {
 		return err
 	}
+
 	log.Info().Uint64("state-index", synced).Uint64("commit-index", max(committed, synced)).
 		Uint64("last-index", last).Msg("replayed the log")
 	return nil
@@ -90,6 +92,7 @@ func (r *replayer) add(index uint64) error {
 	if err := r.logs.GetLog(index, entry); err != nil {
 		return fmt.Errorf("read log entry %d: %w", index, err)
 	}
+
 	r.batch = append(r.batch, entry)
 	if r.bytes += wal.Size(entry); r.bytes < replayPublish {
 		return nil
@@ -102,9 +105,11 @@ func (r *replayer) publish() error {
 	if len(r.batch) == 0 {
 		return nil
 	}
+
 	r.ApplyBatch(r.batch)
 	r.batch = r.batch[:0]
 	r.bytes = 0
+
 	if err := halted(r.machine); err != nil {
 		return err
 	}

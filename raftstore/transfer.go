@@ -62,6 +62,7 @@ func (n *Node) handOver() error {
 	if n.raft().State() != raft.Leader || len(candidates) == 0 || n.guard.err() != nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(n.ctx, n.electionTime())
 	defer cancel()
 	transferee := n.firstCaughtUp(ctx, candidates)
@@ -115,7 +116,7 @@ func (w *transferWatch) stuck(err error, limit time.Duration) bool {
 	switch {
 	case err == nil:
 		w.since = time.Time{}
-	case !errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case !errors.Is(err, raft.ErrLeadershipTransferInProgress): // other errors say nothing about a transfer
 	case w.since.IsZero():
 		w.since = time.Now()
 	case time.Since(w.since) > limit:

@@ -26,6 +26,7 @@ const entryOverhead = 64
 
 // appendSize returns an upper bound of what encodeAppend appends, in bytes.
 func appendSize(a *raft.AppendEntriesRequest) int {
+	// 128 bytes cover the tags, lengths and integers outside the entries.
 	return 128 + len(a.ID) + len(a.Addr) + entriesSize(a.Entries)
 }
 
@@ -39,6 +40,7 @@ func entriesSize(entries []*raft.Log) (size int) {
 // entryBound returns an upper bound of an entry's encoded size.
 func entryBound(e *raft.Log) int { return entryOverhead + len(e.Data) + len(e.Extensions) }
 
+// encodeAppend appends the encoded request to b. The literals here and below are protobuf field numbers.
 func encodeAppend(b []byte, a *raft.AppendEntriesRequest) []byte {
 	b = putHeader(b, 1, a.RPCHeader)
 	b = putUint(b, 2, a.Term)
@@ -238,6 +240,7 @@ func eachField(b []byte, field func(num protowire.Number, n uint64, v []byte) er
 			return fmt.Errorf("%w: %w", errMalformed, protowire.ParseError(size))
 		}
 
+		// Cap v, so that an append to it cannot overwrite the following fields.
 		if err := field(num, n, v[:len(v):len(v)]); err != nil {
 			return err
 		}

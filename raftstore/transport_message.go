@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// callMessage sends one of the rare messages, and waits for the answer.
+// callMessage sends an infrequent request, such as a vote, as a protobuf message, and passes the response to decode.
 func (t *Transport) callMessage(id raft.ServerID, kind mesh.Kind, msg proto.Message, decode func([]byte) error) error {
 	p, err := t.peer(id)
 	if err != nil {

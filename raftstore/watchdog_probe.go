@@ -52,6 +52,7 @@ func (n *Node) probeOthers(ctx context.Context, kind mesh.Kind) diskProbe {
 		}()
 	}
 
+	// Stop when a quorum has written, or when too few responses are outstanding to reach one.
 	needed := len(voters(n.configuration()))/2 + 1
 	for outstanding := len(peers); needed > 0 && outstanding >= needed; outstanding-- {
 		if r := <-responses; r.err == nil {

@@ -29,8 +29,8 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // file is one of the console's files, ready to be sent.
 type file struct {
-	plain, packed []byte
-	kind, tag     string
+	plain, packed []byte // the content, uncompressed and gzip-compressed
+	kind, tag     string // the Content-Type and ETag headers
 }
 
 // Handler serves the console below Path.

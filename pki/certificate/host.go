@@ -51,6 +51,7 @@ func CleanHost(h string) (string, error) {
 // isDNSName accepts names that are valid for both resolvers and certificates, and underscores,
 // which occur in the names of containers.
 func isDNSName(name string) bool {
+	// DNS limits a name to 253 characters and a label to 63. A label cannot begin or end with a hyphen.
 	if name == "" || len(name) > 253 {
 		return false
 	}

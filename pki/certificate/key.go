@@ -101,6 +101,7 @@ func (p Passphrases) ParseKey(b []byte) (crypto.Signer, error) {
 	if text, err = p.unlock(text); err != nil {
 		return nil, err
 	}
+
 	key, err := helpers.ParsePrivateKeyPEM(text)
 	if err != nil {
 		// cfssl's error may quote what it could not read.
@@ -133,8 +134,8 @@ func NewSerial() (*big.Int, error) {
 	b := make([]byte, 20)
 	for {
 		_, _ = rand.Read(b) // never fails
-		b[0] &= 0x7f
-		// A leading zero byte would shorten the encoding; one draw in 128.
+		b[0] &= 0x7f        // a set top bit would need a 21st byte to keep the DER integer positive
+		// Retry if the first byte is zero (1 in 128), so that all serial numbers have the same length.
 		if b[0] != 0 {
 			return new(big.Int).SetBytes(b), nil
 		}

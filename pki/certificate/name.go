@@ -98,7 +98,7 @@ func NameOf(cert *x509.Certificate) (Name, error) {
 	}
 }
 
-// parseName runs for each request of a client with a certificate.
+// parseName is the inverse of Name.URI. It must be cheap, because it runs for each request with a client certificate.
 func parseName(u *url.URL) (Name, error) {
 	hasExtras := u.RawQuery != "" || u.Fragment != "" || u.User != nil
 	if !IsTrustDomain(u.Host) || hasExtras {

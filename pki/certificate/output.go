@@ -32,10 +32,12 @@ func OutputPaths(dir, name string) Output {
 		return '_'
 	}, name)
 	base = strings.TrimLeft(base, ".-")
+
 	// The names of a CA's files are reserved, in any case: some file systems ignore case.
 	if base == "" || slices.Contains([]string{caCertFile, caKeyFile, caChainFile}, strings.ToLower(base)+".pem") {
 		base = "cert-" + base
 	}
+
 	return Output{
 		Cert: filepath.Join(dir, base+".pem"),
 		Key:  filepath.Join(dir, base+"-key.pem"),
@@ -85,6 +87,7 @@ func (o Output) Write(certPEM, keyPEM, caPEM []byte, force bool) error {
 	if err := o.Check(caPEM, force); err != nil {
 		return err
 	}
+
 	files := []durable.File{{Path: o.Key, Data: keyPEM, Perm: 0o600}, {Path: o.Cert, Data: certPEM, Perm: 0o644}, {Path: o.CA, Data: caPEM, Perm: 0o644}}
 	if keyPEM == nil {
 		files = files[1:]

@@ -20,12 +20,14 @@ import (
 // tried in turn. An empty name means no file.
 type Passphrases string
 
-// The number of attempts is bounded, since each is slow on purpose. A line has up to four readings.
+// The number of attempts is bounded, because key derivation is slow by design. One line of the file yields up to
+// four candidates: see textfile.SecretLines.
 const (
 	maxPassphrases = 16
 	maxAttempts    = 4 * maxPassphrases
 )
 
+// ErrKeyLocked means that a private key is encrypted, and no passphrase file was specified.
 var ErrKeyLocked = errors.New("the key is encrypted with a passphrase: specify the passphrase file with --key-passphrase-file")
 
 // unlock returns the text of a key file with its first key decrypted. It returns the text
@@ -35,10 +37,12 @@ func (p Passphrases) unlock(text []byte) ([]byte, error) {
 	if block == nil {
 		return text, nil
 	}
+
 	phrases, content, err := p.read()
 	if err != nil {
 		return nil, err
 	}
+
 	for _, phrase := range phrases {
 		var decrypted *pem.Block
 		if decrypted, err = openBlock(block, []byte(phrase)); err == nil {
@@ -48,8 +52,8 @@ func (p Passphrases) unlock(text []byte) ([]byte, error) {
 	return nil, textfile.Naming(fmt.Errorf("no passphrase in --key-passphrase-file %s decrypts the key (%w)", p, err), content)
 }
 
-// read returns the passphrases to try, at least one, and the file's content. The exact bytes of
-// the lines come first: keys were locked with those.
+// read returns the passphrases to try, at least one, and the file's content. The unmodified lines come first,
+// because EncodeKey encrypts with the first candidate.
 func (p Passphrases) read() (phrases []string, content []byte, err error) {
 	if p == "" {
 		return nil, nil, ErrKeyLocked
@@ -57,6 +61,7 @@ func (p Passphrases) read() (phrases []string, content []byte, err error) {
 	if content, err = ReadPrivate(string(p)); err != nil {
 		return nil, nil, fmt.Errorf("--key-passphrase-file %s: %w", p, wording.WithoutPath(err))
 	}
+
 	phrases, lineCount := textfile.SecretLines(content)
 	switch {
 	case lineCount == 0:
@@ -102,6 +107,7 @@ func openBlock(b *pem.Block, phrase []byte) (decrypted *pem.Block, err error) {
 		}
 	}()
 
+	// This header marks legacy RFC 1421 encryption. It has no integrity check, so parse the result to verify the passphrase.
 	if b.Headers["Proc-Type"] != "" {
 		der, err := x509.DecryptPEMBlock(b, phrase) //nolint:staticcheck // weak as it is, people have such files
 		if err == nil {
@@ -128,16 +134,17 @@ var lockOptions = &pkcs8.Opts{
 	KDFOpts: pkcs8.PBKDF2Opts{SaltSize: 16, IterationCount: 100_000, HMACHash: crypto.SHA256},
 }
 
-// EncodeKey returns a key as a PEM block, locked with the first passphrase if there is a file
-// with some.
+// EncodeKey returns a key as a PEM block. If p names a file, the key is encrypted with its first passphrase.
 func (p Passphrases) EncodeKey(key crypto.Signer) ([]byte, error) {
 	if p == "" {
 		return EncodeKey(key)
 	}
+
 	phrases, _, err := p.read()
 	if err != nil {
 		return nil, err
 	}
+
 	der, err := pkcs8.MarshalPrivateKey(key, []byte(phrases[0]), lockOptions)
 	if err != nil {
 		return nil, fmt.Errorf("encrypt a private key: %w", err)

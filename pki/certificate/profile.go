@@ -86,6 +86,7 @@ func signing() *config.Signing {
 	}
 }
 
+// keyOnly tells cfssl to copy only the public key from a certificate request.
 func keyOnly() *config.CSRWhitelist {
 	return &config.CSRWhitelist{PublicKey: true, PublicKeyAlgorithm: true}
 }

@@ -55,6 +55,8 @@ func HasKey(text []byte) bool {
 // because a timer needs time to run before the cluster warns, when 30% of the life is left.
 func RenewAt(cert *x509.Certificate) time.Time {
 	life := lifeOf(cert)
+
+	// The last 16 bits of the serial number select the fraction of the maximum jitter.
 	serial := cert.SerialNumber.Bytes()
 	var serialBits int64
 	for _, b := range serial[max(0, len(serial)-2):] {
@@ -77,5 +79,6 @@ func lifeOf(cert *x509.Certificate) time.Duration {
 // left, and the time has passed at which a member would have renewed it.
 func ExpiresSoon(cert *x509.Certificate, now time.Time) bool {
 	life := lifeOf(cert)
+	// A grace period of 1% of the lifetime lets a scheduled renewal finish first.
 	return cert.NotAfter.Sub(now) <= life/3 && now.After(RenewAt(cert).Add(life/100))
 }

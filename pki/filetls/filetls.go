@@ -166,7 +166,7 @@ func (f *TLS) PeerClient(uint64) *tls.Config {
 	c := f.base()
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return f.peer.dial() }
 	if f.o.Peer.SelfSigned != nil {
-		c.InsecureSkipVerify = true // there is nothing to verify others' by
+		c.InsecureSkipVerify = true // no CA can verify a self-signed peer
 		return c
 	}
 
@@ -222,6 +222,7 @@ func (f *TLS) checkAddress(cs tls.ConnectionState, remote net.Addr) error {
 	if _, isUnixSocket := remote.(*net.UnixAddr); isUnixSocket || namesNoHost {
 		return nil
 	}
+
 	host, _, err := net.SplitHostPort(remote.String())
 	if err != nil {
 		return fmt.Errorf("compare a peer's address with its certificate: %w", err)
@@ -230,6 +231,7 @@ func (f *TLS) checkAddress(cs tls.ConnectionState, remote net.Addr) error {
 	if slices.ContainsFunc(cert.IPAddresses, ip.Equal) {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 
@@ -269,6 +271,7 @@ func (f *TLS) anyLeadsTo(ctx context.Context, names []string, host string, ip ne
 			}
 		})
 
+		// Start the next lookup when this one finishes, or alongside it if it is slow.
 		select {
 		case <-done:
 		case <-time.After(stagger):
@@ -287,11 +290,13 @@ func (f *TLS) anyLeadsTo(ctx context.Context, names []string, host string, ip ne
 
 // leadsTo reports whether a DNS name in a certificate belongs to the address.
 func (f *TLS) leadsTo(ctx context.Context, name, host string, ip net.IP) (bool, error) {
+	// A wildcard cannot be resolved, so match it against the reverse lookup of the address.
 	if len(name) > 2 && name[:2] == "*." {
 		names, err := f.o.LookupAddr(ctx, host)
 		pattern := &x509.Certificate{DNSNames: []string{name}}
 		return slices.ContainsFunc(names, func(n string) bool { return pattern.VerifyHostname(strings.TrimSuffix(n, ".")) == nil }), err
 	}
+
 	addrs, err := f.o.LookupHost(ctx, name)
 	return slices.ContainsFunc(addrs, func(a string) bool { return ip.Equal(net.ParseIP(a)) }), err
 }

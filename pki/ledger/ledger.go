@@ -78,6 +78,7 @@ func (l *Ledger) Freeze() (*View, *Changes) {
 	if l.changesRevocations() {
 		l.draft.revocations = new(version)
 	}
+
 	changes := l.changes
 	l.view = l.draft
 	l.draft = nil
@@ -109,6 +110,7 @@ func (l *Ledger) create(g *pb.Generation) (bool, error) {
 	if err := checkGeneration(g); err != nil {
 		return false, err
 	}
+
 	generations := uint64(len(l.current().trust.GetGenerations()))
 	switch {
 	case g.GetNumber() != 1:
@@ -116,6 +118,7 @@ func (l *Ledger) create(g *pb.Generation) (bool, error) {
 	case generations >= g.GetNumber():
 		return false, nil
 	}
+
 	l.openDraft().trust = &pb.Trust{Generations: []*pb.Generation{g}}
 	l.changes.generations[g.GetNumber()] = g
 	return true, nil
@@ -195,6 +198,7 @@ func (l *Ledger) addIssued(list []*pb.Issued) bool {
 		if existing := l.current().Record(cert.GetSerial()); existing != nil && (len(existing.GetSha256()) > 0 || len(cert.GetSha256()) == 0) {
 			continue
 		}
+
 		l.putIssued(cert)
 		draft := l.openDraft()
 		draft.earliest = min(draft.earliest, cert.GetNotAfter())
@@ -218,6 +222,7 @@ func (l *Ledger) dropExpired(now int64) bool {
 	draft.earliest, dropped = l.dropRevoked(now)
 	dropped = dropped || droppedTokens
 
+	// Records are ordered by expiry, so stop at the first one that must be kept.
 	for cert := range draft.issued.of(allRecords).Values() {
 		if cert.GetNotAfter() >= now-grace {
 			draft.earliest = min(draft.earliest, cert.GetNotAfter())

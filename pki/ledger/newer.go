@@ -114,6 +114,7 @@ func AddRevoked(tx *bbolt.Tx, list []*pb.Revoked) error {
 	if err != nil {
 		return err
 	}
+
 	for _, r := range list {
 		// A revocation has no CA generation, so pass generation 1 of 1, which is always valid.
 		if err := checkCertificate(r.GetSerial(), r.GetNotAfter(), 1, 1); err != nil {
@@ -121,6 +122,7 @@ func AddRevoked(tx *bbolt.Tx, list []*pb.Revoked) error {
 		}
 		l.markRevoked(r.GetSerial(), r.GetNotAfter(), r.GetAt(), r.GetNameless())
 	}
+
 	_, changes := l.Freeze()
 	if err := changes.Write(tx); err != nil {
 		return err
@@ -135,12 +137,14 @@ func RemoveLoginRules(tx *bbolt.Tx, selected func(*pb.LoginRule) bool) error {
 	if err != nil {
 		return err
 	}
+
 	for _, r := range l.current().LoginRules() {
 		if selected(r) {
 			l.putRule(r.GetName(), nil)
 			l.revokeLogins(r.GetName(), 0)
 		}
 	}
+
 	_, changes := l.Freeze()
 	return changes.Write(tx)
 }

@@ -73,6 +73,7 @@ func KeepHostKeys(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	changes := newChanges()
 	for _, m := range l.view.members {
 		if i := l.view.withHostKey(m); i != nil {
@@ -89,11 +90,14 @@ func revokeEvicted(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	for serial, i := range l.view.issued.all() {
 		if l.view.members[i.GetMember()].GetEvicted() {
+			// The revocation time is when the CA was distrusted, but at least 1, because 0 reads as not revoked.
 			l.markRevoked([]byte(serial), i.GetNotAfter(), max(l.view.trust.GetGenerations()[i.GetGeneration()-1].GetDistrusted(), 1), false)
 		}
 	}
+
 	_, changes := l.Freeze()
 	return changes.Write(tx)
 }
@@ -106,9 +110,11 @@ func Forget(tx *bbolt.Tx) ([]*pb.Issued, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	invalidated := slices.DeleteFunc(l.View().Issued(), func(i *pb.Issued) bool {
 		return i.GetMember() != 0 || l.View().Status(i.GetSerial(), "") != Valid
 	})
+
 	for _, name := range bucketsOf(tx) {
 		if err := digest.Drop(tx, name); err != nil {
 			return nil, err
@@ -182,6 +188,7 @@ func load[T any, M interface {
 	if b == nil {
 		return nil
 	}
+
 	return b.ForEach(func(k, value []byte) error {
 		m := M(new(T))
 		if err := proto.Unmarshal(value, m); err != nil {
@@ -200,6 +207,7 @@ func loadTrust(tx *bbolt.Tx, into *pb.Trust) error {
 	if b == nil {
 		return nil
 	}
+
 	into.Vault = new(pb.Vault)
 	into.Admission = new(pb.Admission)
 	for key, m := range map[string]proto.Message{trustVault: into.Vault, trustAdmission: into.Admission} {
@@ -275,6 +283,7 @@ func writeAll[T any, M interface {
 	proto.Message
 }](tx *bbolt.Tx, bucket []byte, records map[string]M) error {
 	for key, record := range records {
+		// A nil pointer in an interface is not nil, so assign only existing records.
 		var m proto.Message
 		if record != nil {
 			m = record
@@ -289,12 +298,14 @@ func writeAll[T any, M interface {
 // write puts the record m under key, or deletes the key when m is nil.
 func write(tx *bbolt.Tx, bucket, key []byte, m proto.Message) error {
 	b := tx.Bucket(bucket)
+	// Optional buckets are created on first use. A missing required bucket means corruption.
 	if b == nil && !slices.ContainsFunc(buckets, func(name []byte) bool { return bytes.Equal(name, bucket) }) {
 		var err error
 		if b, err = digest.Create(tx, bucket); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case b == nil:
 		return fmt.Errorf("%w: bucket %s is missing", errCorrupt, bucket)

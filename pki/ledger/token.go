@@ -106,10 +106,12 @@ func (v *View) HasUsableToken(member uint64, now int64) bool {
 	})
 }
 
+// joinToken applies a command that creates, uses or revokes a join token.
 func (l *Ledger) joinToken(c *pb.JoinTokenCommand, now int64) (bool, error) {
 	if now <= 0 {
 		return false, reject("join token without a time")
 	}
+
 	dropped := l.dropExpired(now)
 	var changed bool
 	var err error
@@ -128,6 +130,7 @@ func (l *Ledger) createToken(t *pb.JoinToken, now int64) (bool, error) {
 	if err := checkToken(t, now); err != nil {
 		return false, err
 	}
+
 	switch cur := l.current(); {
 	case len(cur.trust.GetGenerations()) == 0:
 		return false, reject("the cluster has no certificate authorities yet")
@@ -138,6 +141,7 @@ func (l *Ledger) createToken(t *pb.JoinToken, now int64) (bool, error) {
 	case len(cur.tokens) >= maxTokens && !l.makeRoom(now):
 		return false, reject("%d join tokens are waiting to be used: revoke some, or wait until they have ended", maxTokens)
 	}
+
 	l.putToken(t)
 	return true, nil
 }
@@ -187,6 +191,7 @@ func (l *Ledger) useToken(u *pb.JoinTokenUse, now int64) (bool, error) {
 	if len(u.GetKey()) != sha256.Size {
 		return false, reject("join token used with a hash of %d bytes", len(u.GetKey()))
 	}
+
 	t, err := l.current().UsableToken(u, now)
 	switch {
 	case err != nil:
@@ -194,6 +199,7 @@ func (l *Ledger) useToken(u *pb.JoinTokenUse, now int64) (bool, error) {
 	case t.GetUsed() != 0:
 		return false, nil
 	}
+
 	used := proto.CloneOf(t)
 	used.UsedBy = u.GetKey()
 	used.Used = now
@@ -209,7 +215,7 @@ func (l *Ledger) revokeToken(id []byte, now int64) (bool, error) {
 	return l.revokeTokens(func(candidate *pb.JoinToken) bool { return candidate == t }, now), nil
 }
 
-// revokeTokens revokes the tokens for which meant is true. now is 0 if the command has no time.
+// revokeTokens revokes the tokens for which matches returns true. now is 0 if the command has no time.
 func (l *Ledger) revokeTokens(matches func(*pb.JoinToken) bool, now int64) (changed bool) {
 	for _, t := range l.current().Tokens() {
 		if matches(t) && t.GetRevoked() == 0 {

@@ -63,6 +63,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	}
 	l.changes.trust[trustVault] = next.GetVault()
 	l.changes.trust[trustAdmission] = next.GetAdmission()
+
 	if c.GetDistrust() {
 		l.revokeTokens(func(*pb.JoinToken) bool { return true }, now) // the evicted host may have created some
 	}
@@ -80,6 +81,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 		}
 	}
 
+	// Revoke the certificates that the eviction marks as exposed.
 	if e := c.GetEviction(); e != nil {
 		for serial := range l.current().Exposed(e) {
 			l.markRevoked([]byte(serial), l.current().Record([]byte(serial)).GetNotAfter(), now, false)
@@ -111,6 +113,7 @@ func aged(g *pb.Generation, c *pb.ChangeTrust, now int64) *pb.Generation {
 	return g
 }
 
+// checkTrust validates a change against the current trust. The vault number acts as a compare-and-swap version.
 func checkTrust(c *pb.ChangeTrust, current *pb.Trust, now int64) error {
 	vault := c.GetVault()
 	latest := uint64(len(current.GetGenerations()))

@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// Start is the time of every test: whole seconds, as certificates have.
+// Start is the fixed current time of tests. It has no fraction of a second, like the dates in certificates.
 var Start = time.Date(2030, 5, 1, 12, 0, 0, 0, time.UTC)
 
 // NewCA creates a CA at Start unless o says otherwise.
@@ -56,7 +56,7 @@ func NewRequest(t testing.TB, key crypto.Signer) []byte {
 	return b
 }
 
-// Issue signs a certificate for a new key at start.
+// Issue signs a certificate for a new key. req.Now defaults to Start.
 func Issue(t testing.TB, a *certificate.Authority, req certificate.Request) tls.Certificate {
 	t.Helper()
 	key := NewKey(t)
@@ -85,7 +85,7 @@ func KeyOf(t testing.TB, a *certificate.Authority) crypto.Signer {
 	return key
 }
 
-// WriteFile writes into a fresh temporary directory, 0600.
+// WriteFile writes a file with mode 0600 in a new temporary directory, and returns its path.
 func WriteFile(t testing.TB, name string, data []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
@@ -95,7 +95,7 @@ func WriteFile(t testing.TB, name string, data []byte) string {
 	return path
 }
 
-// OpenSSL runs the real program and returns what it said.
+// OpenSSL runs openssl and returns its combined output. It skips the test if openssl is not installed.
 func OpenSSL(t testing.TB, args ...string) (string, error) {
 	t.Helper()
 	if _, err := exec.LookPath("openssl"); err != nil {
@@ -105,7 +105,7 @@ func OpenSSL(t testing.TB, args ...string) (string, error) {
 	return string(out), err
 }
 
-// Strict has openssl verify a certificate up to a CA at the time start.
+// Strict verifies the chain from leaf to ca with openssl verify -x509_strict, as of one minute after Start.
 func Strict(t testing.TB, purpose string, ca, leaf *x509.Certificate, intermediates ...*x509.Certificate) {
 	t.Helper()
 	args := []string{

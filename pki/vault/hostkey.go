@@ -37,6 +37,7 @@ func NewHostKey(path string, now time.Time) (*HostKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("generate a host key: %w", err)
 	}
+
 	text := fmt.Sprintf("# The host key for the CAs of a conclave cluster. Exclude it from backups: together with a\n"+
 		"# backup of a member's data it can issue any certificate. Created %s.\n# public key: %s\n%s\n",
 		now.UTC().Format(time.RFC3339), k.Recipient(), k)
@@ -78,11 +79,12 @@ func EnsureHostKey(path string, now time.Time) (*HostKey, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return k, err
 	}
+
 	if _, err := os.Stat(filepath.Dir(path)); err != nil {
 		return nil, err // a missing directory is probably a typing error
 	}
 	if k, err = NewHostKey(path, now); errors.Is(err, fs.ErrExist) {
-		return LoadHostKey(path) // of another member on this host
+		return LoadHostKey(path) // another member on this host has just created it
 	}
 	return k, err
 }

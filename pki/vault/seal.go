@@ -27,9 +27,11 @@ var ErrUnseal = errors.New("cannot be unsealed: wrong key, or damaged")
 
 // Seal encrypts plain for the purpose named by context.
 func (s *Secret) Seal(context string, plain []byte) ([]byte, error) {
+	// Allocate the header, with capacity for the ciphertext and its 16-byte GCM tag.
 	out := make([]byte, 1+saltSize+nonceSize, 1+saltSize+nonceSize+len(plain)+16)
 	out[0] = sealFormat
 	_, _ = rand.Read(out[1:]) // never fails
+
 	aead, err := s.aead(out[1:1+saltSize], context)
 	if err != nil {
 		return nil, fmt.Errorf("seal %s: %w", context, err)
@@ -44,6 +46,7 @@ func (s *Secret) Unseal(context string, sealed []byte) ([]byte, error) {
 	if len(sealed) < headerSize || sealed[0] != sealFormat {
 		return nil, fmt.Errorf("%s %w", context, ErrUnseal)
 	}
+
 	aead, err := s.aead(sealed[1:1+saltSize], context)
 	if err != nil {
 		return nil, fmt.Errorf("unseal %s: %w", context, err)
@@ -55,6 +58,7 @@ func (s *Secret) Unseal(context string, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
+// aead derives a 32-byte key from the seal key, salt and context, and returns its AES-256-GCM cipher.
 func (s *Secret) aead(salt []byte, context string) (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, s.sealKey[:], salt, "conclave seal "+context, 32)
 	if err != nil {

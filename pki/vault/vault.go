@@ -100,8 +100,8 @@ func (k Keychain) openFirst(t *pb.Trust) (*pb.VaultKeys, error) {
 	return keys, nil
 }
 
-// Seal encrypts the keys to their openers. If an opener is the cluster secret, that is the
-// one among the keys.
+// Seal encrypts keys so that each of the openers can decrypt them. For an opener that stands for the cluster
+// secret, it uses keys.Secret.
 func Seal(number uint64, keys *pb.VaultKeys, openers []*pb.Opener) (*pb.Vault, error) {
 	var recipients []age.Recipient
 	for _, o := range openers {

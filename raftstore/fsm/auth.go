@@ -22,7 +22,9 @@ func (m *Machine) authorize(method string, req *request, msg any) error {
 	if len(req.user) == 0 {
 		return auth.ErrUserEmpty
 	}
+
 	id := auth.Identity{Revision: req.authRevision}
+	// Reuse the stored name of a known user, which avoids allocating a string.
 	if u := v.UserOf(req.user); u != nil {
 		id.User = u.Name()
 	} else {
@@ -130,6 +132,7 @@ func (m *Machine) applyToken(index uint64, req *request) Result {
 		m.auth.RenewTokens(hashes, r.GetDeadline(), r.GetNow())
 		return Result{}
 	}
+
 	var r conclavepb.TokenIssue
 	m.decode(index, req.body, &r)
 	return Result{Err: m.auth.IssueToken(tokenHash(r.GetHash()), auth.Token{User: r.GetUser(), Deadline: r.GetDeadline()}, r.GetCredential(), r.GetNow())}

@@ -36,6 +36,7 @@ func (p *progress) reached(l defragLimits) bool {
 // copy writes the next records of the old file to the new one.
 func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 	var p progress
+	// d.names[0] and d.after are the bucket and key at which the next step resumes.
 	for ; len(d.names) > 0; d.names, d.after = d.names[1:], nil {
 		name := d.names[0]
 		copyRecords := d.copyBucket
@@ -45,6 +46,7 @@ func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 		if bytes.Equal(name, kv.BucketKey) {
 			copyRecords = d.copyKeys
 		}
+
 		if more, err := copyRecords(from, to, &p); more || err != nil {
 			return p.read, err
 		}
@@ -120,6 +122,7 @@ func sameDigests(from, to *bbolt.Tx) error {
 	if !digest.Enabled(from) {
 		return nil
 	}
+
 	want, err := digest.TotalWithout(from, kv.BucketDictionaries)
 	if err != nil {
 		return err
@@ -128,6 +131,8 @@ func sameDigests(from, to *bbolt.Tx) error {
 	if err != nil || got == want {
 		return err
 	}
+
+	// The digests differ. Check whether damage in the old file is the cause.
 	if err := digest.Verify(from); err != nil {
 		return err
 	}
@@ -143,6 +148,7 @@ func (m *Machine) noteDamage(f *stateFile, err error) error {
 		}
 		return err
 	}
+
 	err = f.classify(err)
 	if f.checksummed.Load() && m.file.Load() == f {
 		return m.haltOnDamage(err)

@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// A step of a fileScan reads about this many records or bytes. Between steps a Backup can end, which a
-// commit may wait for.
+// A step of a fileScan reads about this many records or bytes. Steps are short because a Backup can stop only between
+// them, and a commit may be waiting for that.
 const (
 	stepRecords = 1000
 	stepBytes   = 1 << 20
@@ -85,6 +85,7 @@ func (s *fileScan) start() error {
 		return err
 	}
 
+	// The key bucket, and every state bucket that has a digest, must exist.
 	checkListed := func(name []byte, _ digest.Sum) error {
 		if isState(name) && !slices.ContainsFunc(s.names, func(n []byte) bool { return bytes.Equal(n, name) }) {
 			return &digest.Error{Bucket: string(name), What: "it is missing"}
@@ -125,6 +126,8 @@ func (s *fileScan) step() (more bool, err error) {
 	if more, err = s.stepIn(name); more || err != nil {
 		return err == nil, err
 	}
+
+	// The bucket is complete: verify its digest before reporting its end.
 	if s.checksummed && !digest.Owns(name) {
 		if want, err := s.digestOf(name); err != nil || want != s.sum {
 			return false, errors.Join(err, &digest.Error{Bucket: fmt.Sprintf("%.32s", name), What: "its records do not match their digest"})
@@ -197,12 +200,14 @@ func (s *fileScan) verified(bucket []byte, isKeyBucket bool, k, stored []byte) (
 	} else {
 		v, err = s.records.Unsealed(k, stored, s.buf)
 	}
+
+	// Damage to a single value is collected, and does not stop the scan.
 	if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {
 		s.unreadable = append(s.unreadable, d)
 		v = d.Head
 	} else if err != nil {
 		return nil, err
-	} else if n := len(v); n > 0 && &v[n-1] != &stored[len(stored)-1] { // it is not a part of stored
+	} else if n := len(v); n > 0 && &v[n-1] != &stored[len(stored)-1] { // v does not alias the mapped file, so its buffer can be reused
 		s.buf = v
 	}
 

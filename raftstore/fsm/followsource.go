@@ -52,6 +52,7 @@ func (s *Source) measure(tx *bbolt.Tx) error {
 			return err
 		}
 	}
+
 	s.Revision = storeRevision(tx)
 	s.Compacted = cmp.Or(compactedTo(tx), -1)
 	return nil
@@ -76,6 +77,7 @@ func revisionKey(main int64, sub uint32) []byte {
 	return binary.BigEndian.AppendUint64(append(k, '_'), uint64(sub))
 }
 
+// recordOf parses a key in etcd's format: 8 bytes of main revision, '_', 8 bytes of sub revision, and 't' for a deletion.
 func recordOf(k, v []byte) (*conclavepb.FollowRecord, error) {
 	isTombstone := len(k) == recordKey+1 && k[recordKey] == 't'
 	badLength := len(k) != recordKey && !isTombstone
@@ -87,8 +89,8 @@ func recordOf(k, v []byte) (*conclavepb.FollowRecord, error) {
 	}, nil
 }
 
-// Records returns the records after revision main, sub, up to the revision last, and about so many
-// bytes of them. At the end it returns none. The records are valid until Close.
+// Records returns the records after revision (main, sub), up to revision last or about byteBudget bytes. At the end
+// it returns none. The records are valid until Close.
 func (s *Source) Records(main int64, sub uint32, last int64, byteBudget int) (records []*conclavepb.FollowRecord, err error) {
 	startKey := revisionKey(main, min(sub, kv.WholeRevision)+1)
 	c := s.tx.Bucket([]byte("key")).Cursor()

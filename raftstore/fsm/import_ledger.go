@@ -65,6 +65,7 @@ func checkAdopted(tx, newer *bbolt.Tx) error {
 	if err != nil || oldLedger.View().Trust() != nil {
 		return err
 	}
+
 	newerLedger, err := ledger.Open(newer)
 	if err != nil {
 		return err
@@ -72,8 +73,9 @@ func checkAdopted(tx, newer *bbolt.Tx) error {
 	if newerLedger.View().Trust().Adoption() == nil {
 		return errors.New("the snapshot has no built-in CA, and this is not the state of a cluster that adopted one")
 	}
+
 	id := loadIncarnation(tx)
-	isAncestor := strings.Contains(loadBranch(newer).Record, id) // the record lists them after a restore or recovery
+	isAncestor := strings.Contains(loadBranch(newer).Record, id) // after a restore or recovery, the branch record lists earlier incarnations
 	if id != "" && id != loadIncarnation(newer) && !isAncestor {
 		return fmt.Errorf("it belongs to another cluster than the snapshot, whose incarnation is %s", id)
 	}

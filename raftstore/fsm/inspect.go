@@ -66,6 +66,7 @@ func (i *Inspected) load(tx *bbolt.Tx) error {
 	if !hasBuckets(tx) {
 		return nil // created, and still empty
 	}
+
 	pos, err := loadPosition(tx)
 	if err != nil {
 		return err

@@ -13,6 +13,8 @@ import (
 // ErrDeposed: a leader's request about leases got into the log in a later term. It has no effect.
 var ErrDeposed = errors.New("a leader of another term said so")
 
+// applyLeases applies a lease grant, revocation, clock update or expiry. The last two come from the leader, and take
+// effect only in the term in which it proposed them.
 func (m *Machine) applyLeases(index uint64, req *request) Result {
 	alarmErr := m.alarms.check(req.kind, nil)
 	m.beginBatch()
@@ -45,7 +47,7 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 			return Result{Err: ErrDeposed}
 		}
 		m.batch.AdvanceLeases(r.Clock, r.Renewed)
-	default:
+	default: // KindLeaseExpire
 		var r conclavepb.LeaseExpire
 		m.decode(index, req.body, &r)
 		switch {
@@ -54,6 +56,8 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 		case r.Term != m.at.term:
 			return Result{Err: ErrDeposed}
 		}
+
+		// A client may have revoked a lease since the leader proposed its expiry.
 		for _, id := range r.Ids {
 			if err := m.batch.Revoke(id); err != nil && !errors.Is(err, kv.ErrLeaseNotFound) {
 				m.fatal(index, err)

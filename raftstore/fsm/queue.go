@@ -199,7 +199,7 @@ func (q *queue) done(bytes int64) {
 	q.wake()
 }
 
-// close wakes everyone who waits for room, because no commit will make any.
+// close wakes all goroutines that wait for the backlog to shrink, because no further commit will happen.
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -214,11 +214,13 @@ func (q *queue) wake() {
 	}
 }
 
-// full returns a channel that is closed when there is room again, or nil if there is room.
+// full returns nil if the backlog is below limit or the queue is closed. Otherwise it returns a channel that is
+// closed when the caller should check again.
 func (q *queue) full(limit int64) <-chan struct{} {
 	if q.backlog.Load() < limit {
 		return nil
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.ended || q.backlog.Load() < limit {

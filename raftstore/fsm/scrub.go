@@ -40,6 +40,7 @@ func (m *Machine) Scrub(pace func(bytes int) error) error {
 	return nil
 }
 
+// scrubPart repeats step until it reports no more work, and calls pace after each step.
 func (m *Machine) scrubPart(step func(*stateFile) (read int, more bool, err error), pace func(bytes int) error) error {
 	mapped := boltfile.Resident{Unmap: func() { m.file.Load().unmap() }}
 	for more := true; more; {

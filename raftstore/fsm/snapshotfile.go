@@ -98,6 +98,7 @@ func (s *SnapshotStatus) record(liveKeys map[string]struct{}, k, v []byte) error
 	if err := proto.Unmarshal(v, &r); err != nil {
 		return boltfile.Damagef("record %x in the key bucket cannot be decoded", k)
 	}
+
 	s.Revision = id.Main
 	if id.Deleted {
 		delete(liveKeys, string(r.Key))
@@ -112,10 +113,12 @@ func editSnapshot(path string, edit func(*bbolt.Tx) error) error {
 	if err := checkSnapshot(path, true); err != nil {
 		return err
 	}
+
 	db, err := boltfile.Open(path, bbolt.Options{})
 	if err != nil {
 		return notSnapshot(path, err)
 	}
+
 	if err = boltfile.View(db, digest.Verify); err == nil {
 		err = boltfile.Update(db, edit)
 	}

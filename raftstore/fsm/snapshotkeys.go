@@ -102,16 +102,19 @@ func HashSnapshot(path string, revision int64) (h kv.Hash, err error) {
 	if _, err := InspectSnapshot(path); err != nil {
 		return h, err
 	}
+
 	s, err := OpenSnapshot(path)
 	if err != nil {
 		return h, err
 	}
 	defer s.Close()
+
 	keys, err := s.keys(nil)
 	if err != nil {
 		return h, err
 	}
 	defer keys.Close()
+
 	return h, s.guarded(func() (err error) {
 		h, err = keys.HashKV(revision)
 		return err

@@ -28,16 +28,16 @@ type stateFile struct {
 	keys    *kv.Store
 	queue   queue
 	synced  atomic.Pointer[position]
-	used    atomic.Int64 // bytes in use; see measure
-	changed atomic.Int64 // see Machine.LastChanged
-	took    atomic.Pointer[CommitTimes]
+	used    atomic.Int64                // bytes in use; see measure
+	changed atomic.Int64                // see Machine.LastChanged
+	took    atomic.Pointer[CommitTimes] // see Machine.LastCommit
 
 	checksummed atomic.Bool // set when the file is loaded or converted
-	readAtMark  int64       // the constant, less in tests
+	readAtMark  int64       // the constant readAtMark; tests lower it
 	marking     sync.Mutex  // held by commit, so that nothing is written before a mark is kept
 
 	mapped    int64 // address space asked for, in bytes
-	minPinned int64 // the constant, less in tests
+	minPinned int64 // the constant minPinned; tests lower it
 	backups   backups
 	index     savedIndex
 	listed    bool // the file had a list of its free pages when it was opened
@@ -130,6 +130,7 @@ func openBolt(path string, flag int, quota int64) (db *bbolt.DB, opened os.FileI
 		InitialMmapSize: int(2 * quota),
 		PageSize:        pageSize(quota), // an existing file keeps its own
 		OpenFile: func(path string, flags int, mode os.FileMode) (*os.File, error) {
+			// bbolt passes O_CREATE for any writable file. Let the caller's flag decide instead.
 			file, err := os.OpenFile(path, flags&^os.O_CREATE|flag, mode)
 			if err == nil {
 				opened, err = file.Stat()
@@ -137,6 +138,7 @@ func openBolt(path string, flag int, quota int64) (db *bbolt.DB, opened os.FileI
 			return file, err
 		},
 	}
+
 	err = durable.Initialize(path, func() (err error) {
 		db, err = boltfile.Open(path, options)
 		return err
@@ -227,6 +229,7 @@ func (f *stateFile) makeBuckets() error {
 	case initialized:
 		return boltfile.Damagef("a bucket is missing")
 	}
+
 	return db.Update(func(tx *bbolt.Tx) error {
 		return errors.Join(createBuckets(tx), ledger.CreateBuckets(tx))
 	})
@@ -237,6 +240,8 @@ func (f *stateFile) makeBuckets() error {
 func (f *stateFile) commit(txBytes int64) error {
 	f.marking.Lock()
 	defer f.marking.Unlock()
+
+	// Count the sets once, so that a steady stream of new ones cannot keep this call from returning.
 	for remaining := f.queue.len(); ; {
 		sets, err := f.commitNext(txBytes)
 		if len(sets) == 0 {
@@ -335,6 +340,7 @@ func (f *stateFile) beginRead() (*bbolt.Tx, error) {
 	for {
 		db := f.db.Load()
 		tx, err := boltfile.Begin(db, false)
+		// Retry only if a defragmentation has closed and replaced the database since the Load.
 		if !errors.Is(err, bolterrors.ErrDatabaseNotOpen) || f.db.Load() == db {
 			return tx, closedError(err)
 		}
@@ -354,6 +360,7 @@ func (f *stateFile) close() error {
 	f.keys.Close() // first, so that new reads fail instead of waiting
 	f.queue.close()
 	f.backups.close()
+
 	f.commits.Lock()
 	defer f.commits.Unlock()
 	f.closed = true

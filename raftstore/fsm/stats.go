@@ -13,7 +13,7 @@ import (
 // clock, so the caller measures all requests that are applied together. Each counts with an equal
 // share of that time.
 type Stats struct {
-	all [2][kinds]ApplyTimes // done, refused
+	all [2][kinds]ApplyTimes // by outcome (0: succeeded, 1: refused) and kind
 
 	// Requests applied since the last Took. Only the goroutine that applies uses these.
 	counts [2][kinds]uint32
@@ -65,6 +65,7 @@ func (f *Stats) countRequest(kind Kind, err error) {
 		kind = KindLeaseRevoke
 	default:
 	}
+
 	refused := 0
 	if err != nil && !errors.Is(err, kv.ErrCompacted) {
 		refused = 1
@@ -86,9 +87,10 @@ func (f *Stats) Took(seconds float64) {
 	f.seen = [2]uint64{}
 }
 
+// each calls visit for every outcome and kind that was counted since the last Took.
 func (f *Stats) each(visit func(refused, kind int)) {
 	for refused, kindBits := range f.seen {
-		for ; kindBits != 0; kindBits &= kindBits - 1 {
+		for ; kindBits != 0; kindBits &= kindBits - 1 { // clears the lowest set bit
 			visit(refused, bits.TrailingZeros64(kindBits))
 		}
 	}

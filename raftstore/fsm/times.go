@@ -53,7 +53,7 @@ func (m *Machine) revisions() (compacted, current int64) {
 	return keys.CompactRev(), keys.Rev()
 }
 
-// recordTime updates the index after an entry. wasTimed and before describe the state before the entry. It
+// recordTime updates the index after an entry. wasTimed and prevRevision describe the state before the entry. It
 // runs for each entry, so that the index does not depend on how a member groups entries.
 func (m *Machine) recordTime(wasTimed bool, prevRevision, second int64) {
 	if m.level < TimesLevel {
@@ -63,11 +63,11 @@ func (m *Machine) recordTime(wasTimed bool, prevRevision, second int64) {
 	compacted, current := m.revisions()
 	next := m.times
 	switch timed := m.timed(); {
-	case timed && !wasTimed:
+	case timed && !wasTimed: // recording starts with the next revision
 		next = next.Add(current+1, second)
-	case !timed:
+	case !timed: // time 0 marks revisions without a time
 		next = next.Add(prevRevision+1, 0)
-	case current > prevRevision:
+	case current > prevRevision: // the entry created revisions
 		next = next.Add(prevRevision+1, second)
 	}
 	if next = next.Compact(compacted); next == m.times {

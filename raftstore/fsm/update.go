@@ -24,7 +24,7 @@ type spanCheck = func(first, last int64) error
 // other buckets. The caller holds commits. Error: ErrCorrupt.
 func (f *stateFile) update(fn func(*bbolt.Tx, spanCheck) error) error {
 	db := f.db.Load()
-	// The digests cannot detect a lost meta page, because those of the commit before all match.
+	// If the newest meta page is lost, bbolt falls back to the previous commit, whose digests all match. So check it here.
 	if err := boltfile.CheckMeta(db, f.txn); err != nil {
 		return f.classify(err)
 	}

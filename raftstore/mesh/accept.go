@@ -44,6 +44,7 @@ func (m *Mesh) acceptLoop(ln net.Listener) {
 	}
 }
 
+// serveAccepted performs the handshake and runs the session. element is the connection's entry in m.halfOpen.
 func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 	noDelay(raw)
 	raw = newDirectConn(raw)
@@ -51,6 +52,7 @@ func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 	if !m.halfOpen.remove(element) && err != nil {
 		err = errNotOurs // evicted by a newer connection, which was already logged
 	}
+
 	if errors.Is(err, errHandedOver) {
 		return
 	}
@@ -114,6 +116,7 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 	return s, m.answerHello(s, state)
 }
 
+// answerHello reads the peer's hello, attaches the session if the peer is admitted, and replies with the result.
 func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 	h, err := m.receiveHello(s.br, s.mainState(state))
 	h.expires = expiry(state)
@@ -132,6 +135,7 @@ func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 		if errors.Is(err, errNoControl) {
 			return errNotOurs
 		}
+		// Record the failure only for a control connection of a peer that has no other inbound session.
 		if p := m.Peer(h.from); p != nil && !h.bulk && !p.hasInbound() {
 			p.noteFailure(err)
 		}

@@ -43,7 +43,7 @@ func (m *Mesh) refuseFormer(id uint64) error {
 func (m *Mesh) leaveLocked(p *Peer) {
 	removed := m.isRemoved(p.id)
 	if !p.listed() && !removed {
-		return // it has connected already
+		return // it is not being dialed, and may stay connected
 	}
 
 	graceCtx, connected := p.stopDialling(removed)
@@ -52,7 +52,7 @@ func (m *Mesh) leaveLocked(p *Peer) {
 		return
 	}
 	if graceCtx == nil {
-		return // it may stay, or is leaving already
+		return // it was not removed, or its grace period has already begun
 	}
 
 	m.wg.Go(func() {

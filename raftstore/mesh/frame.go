@@ -67,7 +67,7 @@ type Frame struct {
 	Payload []byte
 }
 
-// Answered reports whether the sender waits for an answer.
+// Answered reports whether the sender expects a response.
 func (f Frame) Answered() bool { return f.typ == frameRequest }
 
 // Peek reads a frame that an Interceptor sees; ok is false if it is neither a request nor
@@ -97,7 +97,8 @@ func newOutFrame(typ frameType, id uint64, kind Kind, wait time.Duration, size i
 	if cap(f.b) < frameSize {
 		f.b = make([]byte, 0, frameSize)
 	}
-	f.b = append(f.b[:0], 0, 0, 0, 0, byte(typ))
+
+	f.b = append(f.b[:0], 0, 0, 0, 0, byte(typ)) // seal fills in the 4-byte length
 	f.b = binary.BigEndian.AppendUint64(f.b, id)
 	f.b = binary.BigEndian.AppendUint32(f.b, uint32(kind))
 	f.b = binary.BigEndian.AppendUint32(f.b, waitMillis(wait))
@@ -116,6 +117,8 @@ func (f *outFrame) seal() error {
 		f.release()
 		return ErrTooLarge
 	}
+
+	// The length excludes its own 4 bytes and includes the 4 of the checksum, so it equals the current size.
 	binary.BigEndian.PutUint32(f.b, uint32(len(f.b)))
 	f.b = binary.BigEndian.AppendUint32(f.b, crc32.Checksum(f.b, castagnoli))
 	return nil
@@ -154,6 +157,7 @@ func readFrame(r *bufio.Reader) (Frame, error) {
 		return Frame{}, err
 	}
 
+	// A frame that exceeds the reader's buffer cannot be parsed in place.
 	if size > r.Size() {
 		body, err := readGrowing(r, size)
 		if err != nil {
@@ -187,7 +191,7 @@ func peekType(r *bufio.Reader) (frameType, error) {
 	return 0, err
 }
 
-// parseFrame reads what follows the length, whose checksum is given.
+// parseFrame verifies and decodes the bytes after the length field. lengthCRC is the checksum of that field.
 func parseFrame(body []byte, lengthCRC uint32) (Frame, error) {
 	end := len(body) - 4
 	if crc32.Update(lengthCRC, castagnoli, body[:end]) != binary.BigEndian.Uint32(body[end:]) {

@@ -33,11 +33,11 @@ const (
 type handshake struct {
 	from     uint64
 	instance string
-	nonce    uint64 // of the other side's process
-	renews   bool   // the connection replaces one that is still open
-	skew     time.Duration
+	nonce    uint64              // of the other side's process
+	renews   bool                // the connection replaces one that is still open
+	skew     time.Duration       // how far the other side's clock is ahead
 	expires  time.Time           // expiry of the other side's certificate; zero for none
-	shown    []*x509.Certificate // by the other side
+	shown    []*x509.Certificate // the certificates that the other side presented
 	ends     time.Time           // expiry of this side's certificate, as the other side sees it; zero for none
 
 	incarnation string // of the other side; empty if it knew none
@@ -55,6 +55,7 @@ func writeHello(w io.Writer, msg proto.Message) error {
 	if len(body) > maxHello {
 		return fmt.Errorf("hello of %d bytes exceeds %d", len(body), maxHello)
 	}
+
 	out := binary.BigEndian.AppendUint16([]byte(peerMagic), uint16(len(body)))
 	_, err = w.Write(append(out, body...))
 	return err
@@ -68,10 +69,12 @@ func readHello(r *bufio.Reader, msg proto.Message) error {
 	if string(head[:len(peerMagic)]) != peerMagic {
 		return errProtocol
 	}
+
 	size := int(binary.BigEndian.Uint16(head[len(peerMagic):]))
 	if size > maxHello {
 		return fmt.Errorf("hello of %d bytes exceeds %d", size, maxHello)
 	}
+
 	body := make([]byte, size)
 	if _, err := io.ReadFull(r, body); err != nil {
 		return noEOF(err)
@@ -94,6 +97,7 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 		pair = s.control.pair
 		renews = false
 	}
+
 	sentAt := time.Now()
 	err := writeHello(s.conn, &conclavepb.PeerHello{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, From: m.cfg.Self, To: peer,
@@ -104,11 +108,13 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 	if err != nil {
 		return handshake{}, err
 	}
+
 	var reply conclavepb.PeerHelloReply
 	if err := readHello(s.br, &reply); err != nil {
 		return handshake{}, err
 	}
 	halfRTT := time.Since(sentAt) / 2
+
 	remote := Hello{From: reply.MemberId, Instance: reply.Instance, Incarnation: reply.Incarnation, Starts: reply.Starts}
 	if err := m.checkRejected(remote); err != nil { // first, so that nothing in a copy's reply counts
 		return handshake{}, err
@@ -119,6 +125,7 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 	if err := m.checkIncarnation(reply.MemberId, reply.Incarnation); err != nil {
 		return handshake{}, err
 	}
+
 	if refusal := reply.Refusal; refusal != nil {
 		refused := refuse(refusal.Code, "%s", printable(refusal.Text))
 		refused.ByPeer = true
@@ -135,6 +142,7 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 	if err := m.authorize(remote); err != nil {
 		return handshake{}, err
 	}
+
 	h := handshake{
 		from: peer, instance: reply.Instance, nonce: reply.Nonce, renews: renews, pair: reply.Pair, bulk: s.isBulk(),
 		skew: time.Unix(0, reply.UnixNanos).Sub(sentAt.Add(halfRTT)), incarnation: reply.Incarnation, starts: reply.Starts,

@@ -57,12 +57,14 @@ func newHTTPServer(m *Mesh) *httpServer {
 // isHTTP reports whether a connection that begins with first speaks HTTP. One that was
 // negotiated for sessions does not.
 func (w *httpServer) isHTTP(first byte, state *tls.ConnectionState) bool {
+	// An HTTP method begins with an upper-case letter; peerMagic begins with a zero byte.
 	if w.server == nil || first < 'A' || first > 'Z' {
 		return false
 	}
 	return state == nil || state.NegotiatedProtocol != ALPN
 }
 
+// serve passes conn to the HTTP server, or closes it if the connection limit is reached.
 func (w *httpServer) serve(conn net.Conn) {
 	if int(w.count.Load()) >= descriptors.ProcessLimit().ForMinorPort() {
 		conn.Close()

@@ -75,6 +75,7 @@ func (s *session) keepalive(now time.Time) {
 	}
 }
 
+// ping queues a ping whose 8-byte payload is the send time, in nanoseconds since the mesh started.
 func (s *session) ping() {
 	ping := newOutFrame(framePing, 0, 0, 0, 8)
 	ping.b = binary.BigEndian.AppendUint64(ping.b, uint64(time.Since(s.mesh.start)))

@@ -124,12 +124,14 @@ func (m *Mesh) setPeersLocked(peers map[uint64][]string) {
 	if m.closed {
 		return
 	}
+
 	m.named = peers
 	for id, p := range m.peers {
 		if _, ok := peers[id]; !ok {
 			m.leaveLocked(p)
 		}
 	}
+
 	for id, urls := range peers {
 		if id != m.cfg.Self {
 			if m.cfg.Addresses != nil {

@@ -29,6 +29,7 @@ func (s *session) writeLoop() {
 	}
 }
 
+// flush completes any partial write of writeNow, then writes frames until the queue is empty.
 func (s *session) flush() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -39,6 +40,7 @@ func (s *session) flush() error {
 	if err := s.conn.finish(); err != nil {
 		return err
 	}
+
 	for {
 		s.mu.Lock()
 		batch := s.queue.popBatch()
@@ -106,6 +108,7 @@ const writePiece = 256 << 10
 
 func (c *timedConn) noteHeard() { c.heard.Store(int64(time.Since(c.start))) }
 
+// count attributes further traffic to the byte counters of p.
 func (c *timedConn) count(p *Peer) { c.peer.Store(p) }
 
 func (c *timedConn) Read(p []byte) (int, error) {
@@ -153,7 +156,7 @@ func (c *timedConn) closing() bool {
 	return p != nil && p.mesh.ctx.Err() != nil
 }
 
-// writeNow writes without blocking; left says that finish has to write a rest.
+// writeNow writes without blocking. If incomplete is true, finish must write the remaining bytes.
 func (c *timedConn) writeNow(p []byte) (incomplete bool, err error) {
 	c.direct.setNonblocking(true)
 	n, err := c.Conn.Write(p)

@@ -62,6 +62,7 @@ func (s *Log) enqueue(logs []*raft.Log) (wait bool, err error) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// An empty queue accepts a call of any size; an oversized one would otherwise wait forever.
 	for s.queued > 0 && s.queued+size > queueBytes && s.usable() == nil {
 		s.idle.Wait()
 	}
@@ -185,12 +186,14 @@ func (s *Log) fail(err error) error {
 		defer s.mu.Unlock()
 		return s.failed
 	}
+
 	s.failed = err
 	s.answerWaits()
 	s.work.Broadcast()
 	s.idle.Broadcast()
 	fatal := s.fatal
 	s.mu.Unlock()
+
 	s.log.Error().Err(err).Msg("the raft log failed")
 	if fatal != nil {
 		fatal(err)
@@ -205,6 +208,7 @@ func (s *Log) Close() error {
 	s.work.Broadcast()
 	s.idle.Broadcast()
 	s.mu.Unlock()
+
 	s.ended.Wait()
 	s.mu.Lock()
 	s.answerWaits()
@@ -282,6 +286,7 @@ func (s *Log) registerWait(index uint64, flush bool) *durableWait {
 	} else {
 		w = &durableWait{result: make(chan error, 1)}
 	}
+
 	w.index = index
 	w.flush = flush
 	s.waits = append(s.waits, w)

@@ -84,6 +84,7 @@ func (f *files) StoreLogs(logs []*raft.Log) error {
 	if _, last := f.span(); last > 0 && logs[0].Index != last+1 {
 		return fmt.Errorf("%w: got entry %d, expected %d", errGap, logs[0].Index, last+1)
 	}
+
 	tail, err := f.tail(logs[0].Index)
 	if err != nil {
 		return err
@@ -91,6 +92,7 @@ func (f *files) StoreLogs(logs []*raft.Log) error {
 	if err := f.write(tail, logs, false); err != nil {
 		return err
 	}
+
 	if tail.full() {
 		f.rotation.Go(f.rotate) // so that the next entries need not wait for a new file
 	}
@@ -139,7 +141,7 @@ func (f *files) tail(index uint64) (*segment, error) {
 	last := len(segments) - 1
 	if last >= 0 && len(segments[last].offsets) == 0 && segments[last].BaseIndex != index {
 		segments = segments[:last] // it is empty and begins with another index
-		last = -1
+		last = -1                  // forces a new segment below
 	}
 	if last < 0 || segments[last].full() {
 		if err := f.replace(segments, index); err != nil {
@@ -147,6 +149,7 @@ func (f *files) tail(index uint64) (*segment, error) {
 		}
 	}
 
+	// A segment is listed before its file is created.
 	s := &f.segments[len(f.segments)-1]
 	if s.file != nil {
 		return s, nil
@@ -295,12 +298,14 @@ func (f *files) removeTail(next uint64) error {
 	for kept[len(kept)-1].BaseIndex >= next {
 		kept = kept[:len(kept)-1]
 	}
+
 	lastKept := &kept[len(kept)-1]
 	if !lastKept.full() {
 		if err := f.write(lastKept, nil, true); err != nil {
 			return err
 		}
 	}
+
 	lastKept.MaxIndex = next - 1
 	return f.replace(kept, next)
 }
@@ -331,10 +336,12 @@ func (f *files) Close() error {
 	f.rotation.Wait()
 	f.changes.Lock()
 	defer f.changes.Unlock()
+
 	var err error
 	if !f.opts.ReadOnly {
 		err = f.list.close()
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, s := range f.segments {

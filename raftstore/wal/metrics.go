@@ -61,9 +61,10 @@ const (
 // stuckWatch records since when disk operations have been running.
 type stuckWatch struct {
 	base  time.Time
-	since [watchKinds]atomic.Int64 // nanoseconds from just before base; 0: none runs
+	since [watchKinds]atomic.Int64 // start time in nanoseconds since base, plus 1; 0: none is running
 }
 
+// begin records the start of an operation. It adds 1, because 0 means that none is running.
 func (w *stuckWatch) begin(kind int) { w.since[kind].Store(int64(time.Since(w.base)) + 1) }
 
 // end records the end of an operation, and returns how long it took.

@@ -177,6 +177,7 @@ func (r *opener) full(s *segment) error {
 	if err != nil {
 		return err
 	}
+
 	stop, stopOffset, err := scan.run()
 	switch {
 	case err != nil:
@@ -186,6 +187,7 @@ func (r *opener) full(s *segment) error {
 	case uint64(scan.index) != s.IndexStart || scan.next <= s.MaxIndex:
 		return damaged(scan.path, scan.index, "the segment has changed since it was sealed")
 	}
+
 	s.offsets = scan.offsets
 	s.end = scan.end
 	return nil
@@ -210,7 +212,7 @@ func (r *opener) tail(s *segment) error {
 		if syncedIndex >= s.BaseIndex {
 			return damaged(scan.path, stat.Size(), "the file is truncated")
 		}
-		return r.empty(s) // a crash, or a full disk, can prevent that only before its first entry
+		return r.empty(s) // a crash or a full disk interrupted the preallocation, before any entry was written
 	}
 
 	stop, stopOffset, err := scan.run()
@@ -253,11 +255,13 @@ func (r *opener) repair(s *segment, scan *segmentScan, torn *tear, stop scanStop
 	if r.opts.ReadOnly {
 		return nil
 	}
+
 	if torn != nil {
 		if err := torn.erase(s.file); err != nil {
 			return err
 		}
 	}
+	// The last batch may be only in the page cache if it is beyond the recorded sync position, or if it sealed the segment.
 	if r.list.reached+1 < scan.next || stop == stopSealed {
 		return scan.resyncLastBatch(s.file)
 	}

@@ -87,9 +87,11 @@ func (s *Log) deleteTail(lo uint64) error {
 // cut removes the entries from lo on from memory. s.mu is held.
 func (s *Log) cut(lo uint64) {
 	s.tailRemovals++
+	// Only entries that are not yet durable count toward s.queued.
 	for index := max(lo, s.durable.Load()+1); index <= s.last.Load(); index++ {
 		s.queued -= Size(s.cache.get(index))
 	}
+
 	s.cache.dropTail(lo)
 	s.spans.dropTail(lo)
 	s.durable.Store(min(s.durable.Load(), lo-1))
@@ -104,12 +106,14 @@ func (s *Log) cut(lo uint64) {
 func (s *Log) Reset(after uint64) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
+
 	s.mu.RLock()
 	first := s.first
 	s.mu.RUnlock()
 	if first > after {
 		return fmt.Errorf("%w: reset after %d, the log begins at %d", errMiddle, after, first)
 	}
+
 	err := s.empty(after)
 	if f, ok := s.disk.(*files); ok && err == nil {
 		err = s.change(func() error { return f.markDirectory(after + 1) })

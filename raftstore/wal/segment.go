@@ -98,6 +98,7 @@ type batch struct {
 // encode encodes entries as a batch, in the memory of buf. It adds the index if the segment is
 // full with them, or if seal is true.
 func (s *segment) encode(buf []byte, logs []*raft.Log, seal bool) (batch, error) {
+	// Reserve the largest possible size. Padding is counted as one more frame header for the index and for each entry.
 	size := segmentHeader + 4*(len(s.offsets)+len(logs)) + 3*frameHeaderLen
 	for _, l := range logs {
 		size += frameHeaderLen + entryHead + len(l.Extensions) + len(l.Data) + frameHeaderLen
@@ -117,10 +118,11 @@ func (s *segment) encode(buf []byte, logs []*raft.Log, seal bool) (batch, error)
 		if size > maxEntry {
 			return b, fmt.Errorf("%w: entry %d has %d bytes", errTooLarge, l.Index, size)
 		}
-		binary.LittleEndian.PutUint32(b.bytes[frameStart+4:], uint32(size))
+		binary.LittleEndian.PutUint32(b.bytes[frameStart+4:], uint32(size)) // fill in the size field of the frame header
 		b.bytes = pad(b.bytes)
 	}
 
+	// Seal the segment if this batch and a padded index frame exceed its size limit.
 	indexBytes := 4 * (len(s.offsets) + len(logs))
 	if seal || s.end+int64(len(b.bytes)+frameHeaderLen+indexBytes+indexBytes%frameHeaderLen) > int64(s.SizeLimit) {
 		b.bytes = appendFrame(b.bytes, frameIndex, uint32(indexBytes))
@@ -157,16 +159,19 @@ func (s *segment) added(b batch) {
 // read reads the entry at index. The segment must have it.
 func (s *segment) read(index uint64, l *raft.Log) error {
 	i := index - s.BaseIndex
+	// Read up to the next entry, the index frame or the end of the data. The frame header has the exact size.
 	from, to := int64(s.offsets[i]), s.end
 	if int(i)+1 < len(s.offsets) {
 		to = int64(s.offsets[i+1])
 	} else if s.full() {
 		to = int64(s.IndexStart) - frameHeaderLen
 	}
+
 	b := make([]byte, to-from)
 	if _, err := s.file.ReadAt(b, from); err != nil {
 		return err
 	}
+
 	kind, size, ok := parseFrame([frameHeaderLen]byte(b))
 	if !ok || kind != frameEntry || size > int64(len(b)-frameHeaderLen) {
 		return fmt.Errorf("%w: no frame at byte %d of %s", errBadEntry, from, s.file.Name())

@@ -27,6 +27,7 @@ func (s *spans) add(index uint64, size int) {
 
 // dropHead removes the entries below index.
 func (s *spans) dropHead(index uint64) {
+	// Keep the last mark at or before index, and move it up to index.
 	n := sort.Search(len(s.marks), func(i int) bool { return s.marks[i].index > index })
 	if n > 1 {
 		s.marks = append(s.marks[:0], s.marks[n-1:]...)
@@ -36,7 +37,7 @@ func (s *spans) dropHead(index uint64) {
 	}
 }
 
-// dropTail removes the entries from index on, in whole steps.
+// dropTail removes the marks from index on. The bytes between index and the first removed mark remain counted.
 func (s *spans) dropTail(index uint64) {
 	n := sort.Search(len(s.marks), func(i int) bool { return s.marks[i].index >= index })
 	if n < len(s.marks) {
@@ -63,8 +64,8 @@ func (s *spans) between(first, last uint64) int64 {
 	return s.marks[end-1].before - s.marks[from].before
 }
 
-// within returns the lowest marked index from which the entries take at most bytes, or the
-// highest number if there is none.
+// within returns the lowest marked index from which the entries take at most maxBytes, or math.MaxUint64 if there
+// is none.
 func (s *spans) within(maxBytes int64) uint64 {
 	n := sort.Search(len(s.marks), func(i int) bool { return s.next-s.marks[i].before <= maxBytes })
 	if n == len(s.marks) {
