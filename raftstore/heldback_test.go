@@ -58,14 +58,14 @@ func watchHoldsBack(t *testing.T) {
 		t.Error(err)
 	}
 
-	their := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.LocalAddr()), Addr: []byte(b.LocalAddr())}
-	if err := b.RequestPreVote(raft.ServerID(a.LocalAddr()), "", &raft.RequestPreVoteRequest{RPCHeader: their}, &raft.RequestPreVoteResponse{}); err == nil {
+	headerOfB := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.LocalAddr()), Addr: []byte(b.LocalAddr())}
+	if err := b.RequestPreVote(raft.ServerID(a.LocalAddr()), "", &raft.RequestPreVoteRequest{RPCHeader: headerOfB}, &raft.RequestPreVoteResponse{}); err == nil {
 		t.Error("a vote is promised that could not be written")
 	}
 
-	for _, of := range []*Transport{a, b} {
+	for _, transport := range []*Transport{a, b} {
 		select {
-		case rpc := <-of.Consumer():
+		case rpc := <-transport.Consumer():
 			t.Errorf("%T arrived", rpc.Command)
 		default:
 		}

@@ -68,18 +68,18 @@ func (h *pacedHost) put() bool {
 
 // send sends an install for some time. It returns the MiB a second, and how many times longer
 // writes took.
-func (h *pacedHost) send(during time.Duration) (rate, slower float64) {
+func (h *pacedHost) send(duration time.Duration) (rate, slower float64) {
 	h.mu.Lock()
 	h.writes = 0
 	h.slower = 0
 	h.mu.Unlock()
 	chunks := 0
-	for start := time.Now(); time.Since(start) < during; chunks++ {
+	for start := time.Now(); time.Since(start) < duration; chunks++ {
 		h.chunk()
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return float64(chunks) * chunkBytes / (1 << 20) / during.Seconds(), h.slower / float64(max(h.writes, 1))
+	return float64(chunks) * chunkBytes / (1 << 20) / duration.Seconds(), h.slower / float64(max(h.writes, 1))
 }
 
 // paced runs test in fake time, beside clients that write.

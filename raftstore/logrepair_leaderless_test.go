@@ -51,39 +51,39 @@ func (m *repairMember) loseTail(text string) {
 func TestLogRepair_lostTailAndLostVote(t *testing.T) {
 	for _, leaderLosesTail := range []bool{false, true} {
 		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
-			vote, others := b.roles()
-			tail := others[0]
+			lostVote, others := b.roles()
+			lostTail := others[0]
 			behind := others[1]
 			if leaderLosesTail {
-				vote, tail = tail, vote
+				lostVote, lostTail = lostTail, lostVote
 			}
 
 			b.stop(behind)
 			b.write("acknowledged")
-			later := tail.node.Term() + 5
-			b.stop(vote, tail)
+			laterTerm := lostTail.node.Term() + 5
+			b.stop(lostVote, lostTail)
 
-			logs, err := wal.Open(tail.wal(), wal.Options{})
-			if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, later), logs.SetUint64(keyLastVoteTerm, later), logs.Close()) != nil {
+			logs, err := wal.Open(lostTail.wal(), wal.Options{})
+			if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, laterTerm), logs.SetUint64(keyLastVoteTerm, laterTerm), logs.Close()) != nil {
 				t.Fatal("cannot store the vote", err)
 			}
-			tail.loseTail("acknowledged")
-			vote.damage(theVote)
+			lostTail.loseTail("acknowledged")
+			lostVote.damage(theVote)
 
 			b.start(behind)
-			b.enterRepair(tail)
-			tail.waits()
-			b.enterRepair(vote)
-			vote.waits()
+			b.enterRepair(lostTail)
+			lostTail.waits()
+			b.enterRepair(lostVote)
+			lostVote.waits()
 
-			tail.repaired(repairlog.Log)
-			b.start(tail)
-			if voted, _ := tail.node.logs.GetUint64(keyLastVoteTerm); voted < later || tail.node.Term() < later {
-				t.Fatalf("it has voted in term %d, and is now in %d with a vote in %d", later, tail.node.Term(), voted)
+			lostTail.repaired(repairlog.Log)
+			b.start(lostTail)
+			if voted, _ := lostTail.node.logs.GetUint64(keyLastVoteTerm); voted < laterTerm || lostTail.node.Term() < laterTerm {
+				t.Fatalf("it has voted in term %d, and is now in %d with a vote in %d", laterTerm, lostTail.node.Term(), voted)
 			}
 
-			vote.repaired(repairlog.Vote)
-			b.start(vote)
+			lostVote.repaired(repairlog.Vote)
+			b.start(lostVote)
 			b.write("after")
 			b.expect("acknowledged")
 		})
@@ -93,40 +93,40 @@ func TestLogRepair_lostTailAndLostVote(t *testing.T) {
 // A log that ends before the state may be an older copy. The member must not repeat a vote that it has forgotten.
 func TestLogRepair_olderLogAndLostVote(t *testing.T) {
 	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
-		vote, others := b.roles()
+		lostVote, others := b.roles()
 		older := others[0]
 		candidate := others[1]
-		forgotten := vote.node.Term() + 5
-		earlier := t.TempDir()
+		forgottenTerm := lostVote.node.Term() + 5
+		oldLogDir := t.TempDir()
 
 		b.stop(candidate)
-		if err := os.CopyFS(earlier, os.DirFS(older.wal())); err != nil {
+		if err := os.CopyFS(oldLogDir, os.DirFS(older.wal())); err != nil {
 			t.Fatal(err)
 		}
 		b.write("in the state")
 		older.machine.sync()
 		b.write("acknowledged")
-		b.stop(vote, older)
+		b.stop(lostVote, older)
 
 		logs, err := wal.Open(candidate.wal(), wal.Options{})
-		if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, forgotten), logs.Close()) != nil {
+		if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, forgottenTerm), logs.Close()) != nil {
 			t.Fatal("cannot store the term", err)
 		}
-		if err := errors.Join(os.RemoveAll(older.wal()), os.CopyFS(older.wal(), os.DirFS(earlier))); err != nil {
+		if err := errors.Join(os.RemoveAll(older.wal()), os.CopyFS(older.wal(), os.DirFS(oldLogDir))); err != nil {
 			t.Fatal(err)
 		}
-		vote.damage(theVote)
+		lostVote.damage(theVote)
 
 		b.start(candidate)
-		b.enterRepair(older, vote)
+		b.enterRepair(older, lostVote)
 		older.repaired(repairlog.Vote)
 		b.start(older)
-		if voted, _ := older.node.logs.GetUint64(keyLastVoteTerm); voted < forgotten {
-			t.Fatalf("it counts as having voted in term %d, and may have voted in %d", voted, forgotten)
+		if voted, _ := older.node.logs.GetUint64(keyLastVoteTerm); voted < forgottenTerm {
+			t.Fatalf("it counts as having voted in term %d, and may have voted in %d", voted, forgottenTerm)
 		}
 
-		vote.repaired(repairlog.Vote)
-		b.start(vote)
+		lostVote.repaired(repairlog.Vote)
+		b.start(lostVote)
 		b.expect("acknowledged")
 	})
 }
@@ -136,21 +136,21 @@ func TestLogRepair_twoLostTails(t *testing.T) {
 	for _, voteToo := range []bool{false, true} {
 		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 			second, others := b.roles()
-			tail := others[0]
+			lostTail := others[0]
 			behind := others[1]
 
 			b.stop(behind)
 			b.write("acknowledged")
-			b.stop(second, tail)
-			tail.loseTail("acknowledged")
+			b.stop(second, lostTail)
+			lostTail.loseTail("acknowledged")
 			second.loseTail("acknowledged")
 			if voteToo {
 				second.damage(theVote)
 			}
 
 			b.start(behind)
-			b.enterRepair(tail, second)
-			tail.waits()
+			b.enterRepair(lostTail, second)
+			lostTail.waits()
 			second.waits()
 		})
 	}
@@ -160,26 +160,26 @@ func TestLogRepair_twoLostTails(t *testing.T) {
 func TestLogRepair_peersLackCommittedEntry(t *testing.T) {
 	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 		second, others := b.roles()
-		tail := others[0]
+		lostTail := others[0]
 		behind := others[1]
-		earlier := t.TempDir()
+		oldLogDir := t.TempDir()
 
 		b.stop(behind)
-		if err := os.CopyFS(earlier, os.DirFS(second.wal())); err != nil {
+		if err := os.CopyFS(oldLogDir, os.DirFS(second.wal())); err != nil {
 			t.Fatal(err)
 		}
 		b.write("acknowledged", "records the commit", "the end")
-		b.stop(second, tail)
+		b.stop(second, lostTail)
 
-		if err := errors.Join(os.RemoveAll(second.wal()), os.CopyFS(second.wal(), os.DirFS(earlier))); err != nil {
+		if err := errors.Join(os.RemoveAll(second.wal()), os.CopyFS(second.wal(), os.DirFS(oldLogDir))); err != nil {
 			t.Fatal(err)
 		}
 		second.damage(theVote)
-		tail.loseTail("the end")
+		lostTail.loseTail("the end")
 
 		b.start(behind)
-		b.enterRepair(tail, second)
-		if _, err := tail.repair.Try(t.Context()); !errors.Is(err, errNeedsLeader) || !strings.Contains(err.Error(), "committed entry") {
+		b.enterRepair(lostTail, second)
+		if _, err := lostTail.repair.Try(t.Context()); !errors.Is(err, errNeedsLeader) || !strings.Contains(err.Error(), "committed entry") {
 			t.Fatal(err)
 		}
 	})
@@ -188,29 +188,29 @@ func TestLogRepair_peersLackCommittedEntry(t *testing.T) {
 // A leader can commit an entry between two responses of the first round, so their last entries do not count.
 func TestLogRepair_outdatedFirstRound(t *testing.T) {
 	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
-		vote, others := b.roles()
-		tail := others[0]
+		lostVote, others := b.roles()
+		lostTail := others[0]
 		behind := others[1]
-		outdated, err := behind.node.answerLogStatus(t.Context(), tail.id, nil)
+		outdated, err := behind.node.answerLogStatus(t.Context(), lostTail.id, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		b.stop(behind)
 		b.write("acknowledged")
-		b.stop(vote, tail)
-		tail.loseTail("acknowledged")
-		vote.damage(theVote)
+		b.stop(lostVote, lostTail)
+		lostTail.loseTail("acknowledged")
+		lostVote.damage(theVote)
 
 		b.start(behind)
-		b.enterRepair(tail, vote)
-		vote.mesh.Handle(kindLogStatus, func(context.Context, uint64, []byte) ([]byte, error) {
-			vote.repair.Serve()
+		b.enterRepair(lostTail, lostVote)
+		lostVote.mesh.Handle(kindLogStatus, func(context.Context, uint64, []byte) ([]byte, error) {
+			lostVote.repair.Serve()
 			return outdated, nil
 		})
 
-		tail.repaired(repairlog.Log)
-		b.start(tail)
+		lostTail.repaired(repairlog.Log)
+		b.start(lostTail)
 		b.expect("acknowledged")
 	})
 }
@@ -220,15 +220,15 @@ func TestLogRepair_olderLogBesideLeader(t *testing.T) {
 	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
 		_, others := b.roles()
 		older := others[0]
-		earlier := t.TempDir()
-		if err := os.CopyFS(earlier, os.DirFS(older.wal())); err != nil {
+		oldLogDir := t.TempDir()
+		if err := os.CopyFS(oldLogDir, os.DirFS(older.wal())); err != nil {
 			t.Fatal(err)
 		}
 
 		b.write("in the state")
 		older.machine.sync()
 		b.stop(older, others[1])
-		if err := errors.Join(os.RemoveAll(older.wal()), os.CopyFS(older.wal(), os.DirFS(earlier))); err != nil {
+		if err := errors.Join(os.RemoveAll(older.wal()), os.CopyFS(older.wal(), os.DirFS(oldLogDir))); err != nil {
 			t.Fatal(err)
 		}
 
@@ -243,27 +243,27 @@ func TestLogRepair_olderLogBesideLeader(t *testing.T) {
 func TestLogRepair_twoLostTailsOfFive(t *testing.T) {
 	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
 		second, others := b.roles()
-		tail := others[0]
-		vote := others[1]
+		lostTail := others[0]
+		lostVote := others[1]
 
 		b.stop(others[2:]...)
 		b.write("acknowledged")
-		b.stop(second, tail, vote)
-		tail.loseTail("acknowledged")
+		b.stop(second, lostTail, lostVote)
+		lostTail.loseTail("acknowledged")
 		second.loseTail("acknowledged")
-		vote.damage(theVote)
+		lostVote.damage(theVote)
 
 		b.start(others[2:]...)
-		b.enterRepair(tail, vote)
-		tail.waits()
+		b.enterRepair(lostTail, lostVote)
+		lostTail.waits()
 
 		b.enterRepair(second)
-		for _, m := range []*repairMember{tail, second} {
+		for _, m := range []*repairMember{lostTail, second} {
 			m.repaired(repairlog.Log)
 			b.start(m)
 		}
-		vote.repaired(repairlog.Vote)
-		b.start(vote)
+		lostVote.repaired(repairlog.Vote)
+		b.start(lostVote)
 		b.expect("acknowledged")
 	})
 }
@@ -271,22 +271,22 @@ func TestLogRepair_twoLostTailsOfFive(t *testing.T) {
 // After a change of the membership, the member does not know whose logs to count.
 func TestLogRepair_lostTailAndMembershipChange(t *testing.T) {
 	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
-		vote, others := b.roles()
-		tail := others[0]
+		lostVote, others := b.roles()
+		lostTail := others[0]
 		behind := others[1]
 
 		b.stop(behind)
 		b.write("acknowledged")
-		b.stop(tail)
-		vote.node.raft().AddNonvoter(serverID(4), raft.ServerAddress(memURL(4)), 0, 0)
-		eventually(t, "the change in the log", func() bool { return len(vote.node.configuration().Servers) == 4 })
-		b.stop(vote)
-		tail.loseTail("acknowledged")
-		vote.damage(theVote)
+		b.stop(lostTail)
+		lostVote.node.raft().AddNonvoter(serverID(4), raft.ServerAddress(memURL(4)), 0, 0)
+		eventually(t, "the change in the log", func() bool { return len(lostVote.node.configuration().Servers) == 4 })
+		b.stop(lostVote)
+		lostTail.loseTail("acknowledged")
+		lostVote.damage(theVote)
 
 		b.start(behind)
-		b.enterRepair(tail, vote)
-		if _, err := tail.repair.Try(t.Context()); !errors.Is(err, errNeedsLeader) || !strings.Contains(err.Error(), "membership has changed") {
+		b.enterRepair(lostTail, lostVote)
+		if _, err := lostTail.repair.Try(t.Context()); !errors.Is(err, errNeedsLeader) || !strings.Contains(err.Error(), "membership has changed") {
 			t.Fatal(err)
 		}
 	})
@@ -296,8 +296,8 @@ func TestLogRepair_lostTailAndMembershipChange(t *testing.T) {
 func TestLogRepair_lostListAndOlderSegments(t *testing.T) {
 	for _, connects := range []bool{false, true} {
 		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
-			vote, others := b.roles()
-			tail := others[0]
+			lostVote, others := b.roles()
+			lostTail := others[0]
 			behind := others[1]
 
 			if !connects {
@@ -307,19 +307,19 @@ func TestLogRepair_lostListAndOlderSegments(t *testing.T) {
 			b.write("in the next segment")
 			b.stop(behind)
 			b.write("acknowledged")
-			b.stop(vote, tail)
-			tail.loseTail("acknowledged")
-			vote.damage(theVote)
+			b.stop(lostVote, lostTail)
+			lostTail.loseTail("acknowledged")
+			lostVote.damage(theVote)
 
 			b.start(behind)
-			b.enterRepair(tail, vote)
+			b.enterRepair(lostTail, lostVote)
 			if !connects {
-				tail.waits()
+				lostTail.waits()
 				return
 			}
 
-			tail.repaired(repairlog.Log)
-			b.start(tail)
+			lostTail.repaired(repairlog.Log)
+			b.start(lostTail)
 			b.expect("acknowledged")
 		})
 	}

@@ -203,14 +203,14 @@ func TestOpen_replaysToRecordedCommit(t *testing.T) {
 	n.Close()
 	n.cfg.Mesh.Close()
 
-	again := machine.crash()
-	n = openLone(t, dir, again)
-	if got := again.all(); len(got) == 0 || got[0] != "replayed" {
+	restarted := machine.crash()
+	n = openLone(t, dir, restarted)
+	if got := restarted.all(); len(got) == 0 || got[0] != "replayed" {
 		t.Fatalf("applied before serving: %v", got)
 	}
 	term = lead(t, n)
 	propose(t, n, term, "new")
-	if got := fmt.Sprint(again.all()); got != "[replayed last new]" {
+	if got := fmt.Sprint(restarted.all()); got != "[replayed last new]" {
 		t.Fatalf("applied %s", got)
 	}
 }

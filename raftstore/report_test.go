@@ -47,10 +47,10 @@ func TestNode_report(t *testing.T) {
 		t.Errorf("disk %v", r.Disk)
 	}
 
-	var left *Node
+	var survivor *Node
 	for _, n := range nodes {
-		if n != leader && left == nil {
-			left = n
+		if n != leader && survivor == nil {
+			survivor = n
 			continue
 		}
 		n.cfg.Mesh.Close() // as the kernel does for a process that exited
@@ -58,7 +58,7 @@ func TestNode_report(t *testing.T) {
 
 	want := "no leader for "
 	testkit.Until(t, "the last one to say why there is no leader", func() bool {
-		r = left.Report(func(id uint64) string { return fmt.Sprintf("m%d", id) })
+		r = survivor.Report(func(id uint64) string { return fmt.Sprintf("m%d", id) })
 		return len(r.Troubles) > 0 && strings.HasPrefix(r.Troubles[0], want) && strings.Count(r.Troubles[0], "connection refused") == 2
 	})
 	if !strings.Contains(r.Troubles[0], ": 2 of 3 voters unreachable: m") || r.Leader != "" {

@@ -14,37 +14,37 @@ func TestNode_goneByAMajority(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, _ := s.leader(t)
 		others := s.others(lead)
-		out := others[0]
+		leaving := others[0]
 		other := others[1]
-		removed := func(id uint64) bool { return id == out.id }
+		removed := func(id uint64) bool { return id == leaving.id }
 
 		// The other member no longer has it among its peers, and tells it why.
 		other.mesh.KnowRemoved(removed)
 		other.mesh.SetPeers(memPeers(other.id, lead.id))
-		s.net.reset(out.id, other.id)
+		s.net.reset(leaving.id, other.id)
 		time.Sleep(10 * simElection)
-		if status := statusOf(out.mesh, other.id); status.LastError == nil {
+		if status := statusOf(leaving.mesh, other.id); status.LastError == nil {
 			t.Fatal("ineffective test: nobody said that it was removed")
 		}
 
 		select {
-		case <-out.node.Gone():
+		case <-leaving.node.Gone():
 			t.Fatal("the member stopped although only one of two peers reported its removal")
 		default:
 		}
 
-		s.isolate(out.id)
+		s.isolate(leaving.id)
 		lead, _ = s.leader(t)
 		index, _ := lead.node.Membership()
-		if _, err := lead.node.Change(context.Background(), index, Change{Op: OpRemove, ID: out.id}); err != nil {
+		if _, err := lead.node.Change(context.Background(), index, Change{Op: OpRemove, ID: leaving.id}); err != nil {
 			t.Fatal(err)
 		}
 
 		lead.mesh.KnowRemoved(removed)
 		s.net.heal()
-		s.net.reset(out.id, 0)
+		s.net.reset(leaving.id, 0)
 		select {
-		case <-out.node.Gone():
+		case <-leaving.node.Gone():
 		case <-time.After(simRecovery):
 			t.Fatal("the member keeps running although all peers report its removal")
 		}

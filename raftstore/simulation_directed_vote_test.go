@@ -91,14 +91,14 @@ func TestNode_leaderRemovedInItsOwnLog(t *testing.T) {
 func TestNode_followerRemovedInItsOwnLog(t *testing.T) {
 	directed(t, 4, func(t *testing.T, s *simulation) {
 		old, term := s.level(t)
-		out := s.others(old)[0]
+		removed := s.others(old)[0]
 		s.net.mu.Lock()
 		s.net.filter = func(_, to uint64, raw []byte) bool {
 			m := appendIn(raw)
-			return to == out.id || m == nil || len(m.Entries) == 0
+			return to == removed.id || m == nil || len(m.Entries) == 0
 		}
 		s.net.mu.Unlock()
-		s.removeUncommitted(t, old, out.id)
+		s.removeUncommitted(t, old, removed.id)
 		s.isolate(old.id)
 		s.net.setFilter(nil)
 		s.successor(t, old, term)
@@ -109,21 +109,21 @@ func TestNode_followerRemovedInItsOwnLog(t *testing.T) {
 func TestNode_candidateForgetsASilentLeader(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		old, term := s.level(t)
-		behind, level := s.others(old)[0], s.others(old)[1]
+		behind, caughtUp := s.others(old)[0], s.others(old)[1]
 		s.net.keepEntriesFrom(behind.id)
 		propose(t, old.node, term, "y")
-		s.have(t, []*simRun{level}, "y")
+		s.have(t, []*simRun{caughtUp}, "y")
 
 		// Its connection breaks for a moment, so it stands for election, and nobody gets its
 		// messages.
-		s.net.isolate(behind.id, old.id, level.id)
+		s.net.isolate(behind.id, old.id, caughtUp.id)
 		behind.node.raft().transport.standForElection()
 		time.Sleep(simElection / 50)
 
 		// The other two enter the next term as well.
-		eventually(t, "transfer", func() bool { return old.node.MoveLeader(context.Background(), level.id) == nil })
+		eventually(t, "transfer", func() bool { return old.node.MoveLeader(context.Background(), caughtUp.id) == nil })
 		next := s.successor(t, old, term)
-		if next != level || next.node.Term() != behind.node.Term() {
+		if next != caughtUp || next.node.Term() != behind.node.Term() {
 			t.Fatalf("member %d leads term %d", next.id, next.node.Term())
 		}
 		propose(t, next.node, next.node.Term(), "z")

@@ -100,8 +100,8 @@ func TestTruncate_behindTheState(t *testing.T) {
 	testkit.Until(t, "all is applied", func() bool { return b.machine.Applied() == 200 })
 
 	first := func() uint64 { first, _, _ := b.node.logs.Span(); return first }
-	look := &truncation{node: b.node, holds: b.node.holds}
-	if err := look.truncateIfDue(); err != nil || first() != 1 {
+	truncator := &truncation{node: b.node, holds: b.node.holds}
+	if err := truncator.truncateIfDue(); err != nil || first() != 1 {
 		t.Fatalf("the log begins at %d, and the state file has nothing", first())
 	}
 

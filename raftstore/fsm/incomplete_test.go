@@ -17,7 +17,7 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	m, _ := copySource(t, true, true)
 	update := func(change func(*bbolt.Tx) error) { succeeds(t, m.file.Load().db.Load().Update(change)) }
 	id := revisionKey(1200, 0)
-	other := revisionKey(1100, 0)
+	otherID := revisionKey(1100, 0)
 	record, err := m.ReadValue(id, []byte("ke"))
 	succeeds(t, err)
 
@@ -41,14 +41,14 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	succeeds(t, err)
 	path := savedAs(t, content)
 	status, err := InspectSnapshot(path)
-	lacks, errLacks := Incomplete(path)
-	if err != nil || errLacks != nil || !lacks || status.Keys != 26 || status.Lost != `"ke" at revision 1200` {
-		t.Errorf("%+v, %v; incomplete: %v, %v", status, err, lacks, errLacks)
+	incomplete, incompleteErr := Incomplete(path)
+	if err != nil || incompleteErr != nil || !incomplete || status.Keys != 26 || status.Lost != `"ke" at revision 1200` {
+		t.Errorf("%+v, %v; incomplete: %v, %v", status, err, incomplete, incompleteErr)
 	}
 
-	another, err := m.ReadValue(other, []byte("ki"))
+	otherRecord, err := m.ReadValue(otherID, []byte("ki"))
 	succeeds(t, err)
-	for want, copied := range map[error][]byte{kv.ErrLost: another, nil: record} {
+	for want, copied := range map[error][]byte{kv.ErrLost: otherRecord, nil: record} {
 		path := savedAs(t, content)
 		succeeds(t, RestoreLost(path, map[string][]byte{string(id): copied}))
 		file, err := OpenSnapshot(path)
@@ -61,7 +61,7 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	}
 
 	// Another member may have this value, so the backup is left to that one.
-	update(func(tx *bbolt.Tx) error { return flipStored(tx, "key", other) })
+	update(func(tx *bbolt.Tx) error { return flipStored(tx, "key", otherID) })
 	if _, err := copyFor(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrCorrupt) || !strings.Contains(err.Error(), `"ki"`) {
 		t.Errorf("with a damaged value: %v", err)
 	}

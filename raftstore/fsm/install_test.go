@@ -225,9 +225,9 @@ func installFrom(t *testing.T, m, sender *Machine, path string) {
 
 // runInBackground repeats a member's operations on its state, and those in more, until it is stopped. Any
 // error except the given one fails the test.
-func runInBackground(t *testing.T, m *Machine, but error, more map[string]func() error) (stop func()) {
+func runInBackground(t *testing.T, m *Machine, allowed error, extra map[string]func() error) (stop func()) {
 	t.Helper()
-	all := map[string]func() error{
+	operations := map[string]func() error{
 		"commit":   m.Commit,
 		"prune":    func() error { m.Prune(); m.Pending(); m.Backlog(); return nil },
 		"hash":     func() error { _, err := m.HashKV(0); return err },
@@ -245,14 +245,14 @@ func runInBackground(t *testing.T, m *Machine, but error, more map[string]func()
 			return err
 		},
 	}
-	maps.Copy(all, more)
+	maps.Copy(operations, extra)
 
 	quit := make(chan struct{})
 	var work sync.WaitGroup
-	for name, do := range all {
+	for name, operation := range operations {
 		work.Go(func() {
 			for {
-				if err := do(); err != nil && !errors.Is(err, but) {
+				if err := operation(); err != nil && !errors.Is(err, allowed) {
 					t.Errorf("%s: %v", name, err)
 					return
 				}

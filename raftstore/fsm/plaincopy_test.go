@@ -53,15 +53,15 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 	commit(t, m)
 
 	path := plainSnapshot(t, m)
-	want := filepath.Join(t.TempDir(), "native")
-	send(t, m, want)
-	a, errA := InspectSnapshot(want)
-	b, errB := InspectSnapshot(path)
-	if errA != nil || errB != nil || b.Size < 2*a.Size {
-		t.Fatalf("%+v and %+v, %v, %v", a, b, errA, errB)
+	nativePath := filepath.Join(t.TempDir(), "native")
+	send(t, m, nativePath)
+	native, nativeErr := InspectSnapshot(nativePath)
+	plain, plainErr := InspectSnapshot(path)
+	if nativeErr != nil || plainErr != nil || plain.Size < 2*native.Size {
+		t.Fatalf("%+v and %+v, %v, %v", native, plain, nativeErr, plainErr)
 	}
-	if a.Size = b.Size; a != b {
-		t.Errorf("the plain snapshot is %+v, the state %+v", b, a)
+	if native.Size = plain.Size; native != plain {
+		t.Errorf("the plain snapshot is %+v, the state %+v", plain, native)
 	}
 
 	db, err := bbolt.Open(path, 0o600, nil)

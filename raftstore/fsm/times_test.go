@@ -52,56 +52,56 @@ func revisionAt(m *Machine, second int64) int64 {
 func TestTimes_sameOnAllMembers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 0))
 	var paths [2]string
-	var all [2]*Machine
-	for i := range all {
+	var machines [2]*Machine
+	for i := range machines {
 		paths[i] = filepath.Join(t.TempDir(), "db")
 		succeeds(t, digest.NewFile(paths[i]))
-		all[i] = openMachine(t, paths[i])
-		all[i].Configure(1, 1, members(1))
-		applyAt(t, all[i], 0, toTimesLevel(1)...)
+		machines[i] = openMachine(t, paths[i])
+		machines[i].Configure(1, 1, members(1))
+		applyAt(t, machines[i], 0, toTimesLevel(1)...)
 	}
 
 	var now, offset int64
 	next := func() {
-		index := all[0].at.index + 1
+		index := machines[0].at.index + 1
 		parts := []any{KindPut, put("k", "v")}
 		switch now += rng.Int64N(3); rng.IntN(100) {
 		case 0: // a leader with another clock
 			offset = []int64{0, 0, -1, 3600, -3600, 4e7, -4e7}[rng.IntN(7)]
 		case 1:
-			parts = append(parts, KindCompact, &pb.CompactionRequest{Revision: all[0].View().KV.Rev() - 400})
+			parts = append(parts, KindCompact, &pb.CompactionRequest{Revision: machines[0].View().KV.Rev() - 400})
 		}
-		for _, m := range all {
+		for _, m := range machines {
 			m.CommandAt(index, 2, (someDay+now+offset)*1e9, entryOf(t, 2, 0, parts...))
 		}
-		all[0].Publish()
+		machines[0].Publish()
 	}
 
 	for round := range 6 {
 		for range 300 {
 			next()
 		}
-		all[1].Publish()
-		commit(t, all[0])
-		commit(t, all[1])
+		machines[1].Publish()
+		commit(t, machines[0])
+		commit(t, machines[1])
 
 		switch round {
 		case 1:
-			installFrom(t, all[1], all[0], paths[1])
+			installFrom(t, machines[1], machines[0], paths[1])
 		case 2:
-			closeMachine(t, all[1])
-			all[1] = openMachine(t, paths[1])
+			closeMachine(t, machines[1])
+			machines[1] = openMachine(t, paths[1])
 		case 4:
-			mustDefragment(t, all[1], func() { next(); all[1].Publish(); commit(t, all[1]) })
-			commit(t, all[0])
+			mustDefragment(t, machines[1], func() { next(); machines[1].Publish(); commit(t, machines[1]) })
+			commit(t, machines[0])
 		}
 
-		if a, b := dump(t, all[0], string(bucketTimes)), dump(t, all[1], string(bucketTimes)); len(a) == 0 || len(a) > 4 || !maps.Equal(a, b) {
+		if a, b := dump(t, machines[0], string(bucketTimes)), dump(t, machines[1], string(bucketTimes)); len(a) == 0 || len(a) > 4 || !maps.Equal(a, b) {
 			t.Fatalf("round %d: the members have %d and %d records, which differ or are too many", round, len(a), len(b))
 		}
 	}
 
-	for _, m := range all {
+	for _, m := range machines {
 		succeeds(t, m.file.Load().view(digest.Verify))
 		closeMachine(t, m)
 	}

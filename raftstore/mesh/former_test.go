@@ -23,11 +23,11 @@ func TestMesh_removedIsTold(t *testing.T) {
 	awaitBoth(t, a, 2)
 
 	var dials atomic.Int32
-	var last atomic.Int64
-	b2, _ := tcpMesh(t, 3, func(c *Config) {
+	var lastDial atomic.Int64
+	removed, _ := tcpMesh(t, 3, func(c *Config) {
 		c.Times = Times{Backoff: time.Millisecond, Removed: 400 * time.Millisecond}
 		c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			last.Store(time.Now().UnixNano())
+			lastDial.Store(time.Now().UnixNano())
 			dials.Add(1)
 			return (&net.Dialer{}).DialContext(ctx, network, addr)
 		}
@@ -35,16 +35,16 @@ func TestMesh_removedIsTold(t *testing.T) {
 
 	a.KnowRemoved(func(id uint64) bool { return id == 3 })
 	start := time.Now()
-	b2.SetPeers(map[uint64][]string{1: {urlA}})
-	testkit.Until(t, "the peer is notified", func() bool { return errors.Is(statusOf(b2, 1).LastError, ErrRemoved) })
-	err := statusOf(b2, 1).LastError
+	removed.SetPeers(map[uint64][]string{1: {urlA}})
+	testkit.Until(t, "the peer is notified", func() bool { return errors.Is(statusOf(removed, 1).LastError, ErrRemoved) })
+	err := statusOf(removed, 1).LastError
 	var refused *RefusedError
 	if !errors.As(err, &refused) || !refused.ByPeer || !strings.Contains(err.Error(), "member 3 was removed from the cluster") {
 		t.Errorf("got %v", err)
 	}
 
 	testkit.Until(t, "three dials", func() bool { return dials.Load() >= 3 })
-	if took := time.Unix(0, last.Load()).Sub(start); took < 400*time.Millisecond {
+	if took := time.Unix(0, lastDial.Load()).Sub(start); took < 400*time.Millisecond {
 		t.Errorf("three dials within %v", took)
 	}
 

@@ -118,7 +118,7 @@ func TestHints_oldAddressDropsPackets(t *testing.T) {
 }
 
 func TestHints_proveNothing(t *testing.T) {
-	for name, at := range map[string]func(*testing.T, *testCA) string{
+	for name, startImpostor := range map[string]func(*testing.T, *testCA) string{
 		"another CA": func(t *testing.T, _ *testCA) string {
 			_, url := tcpMesh(t, 3, newTestCA(t).secured(t, 3, time.Hour))
 			return url
@@ -135,7 +135,7 @@ func TestHints_proveNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newHintWorld(t)
-			w.routes.Store(hintedAddr, at(t, w.ca))
+			w.routes.Store(hintedAddr, startImpostor(t, w.ca))
 			m := w.start(t)
 
 			testkit.Until(t, "the hint has failed repeatedly", func() bool {
@@ -160,13 +160,13 @@ func TestHints_ignoreLoopback(t *testing.T) {
 
 func TestHints_olderMemberIsNotAskedAgain(t *testing.T) {
 	w := newHintWorld(t)
-	var asked atomic.Int32
+	var requests atomic.Int32
 	w.members[2].HandleQuickly(kindLocate, func(uint64, []byte) ([]byte, bool) {
-		asked.Add(1)
+		requests.Add(1)
 		return nil, false
 	})
 	w.start(t)
-	testkit.Until(t, "rounds pass without a request", func() bool { return asked.Load() > 0 && w.named.Load() > asked.Load()+3 })
+	testkit.Until(t, "rounds pass without a request", func() bool { return requests.Load() > 0 && w.named.Load() > requests.Load()+3 })
 }
 
 // withoutDNS resolves no name, and remembers each peer at the loopback address.

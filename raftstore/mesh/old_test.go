@@ -21,9 +21,9 @@ import (
 // adopting gives a mesh the certificate of member id, and an old transport that old configures.
 func (ca *testCA) adopting(t *testing.T, id uint64, old func(*Config)) func(*Config) {
 	return func(c *Config) {
-		var was Config
-		old(&was)
-		c.Old = &OldTransport{ServerTLS: was.ServerTLS, ClientTLS: was.ClientTLS, Revoked: was.Revoked, Marker: "new", Retry: time.Hour}
+		var oldConfig Config
+		old(&oldConfig)
+		c.Old = &OldTransport{ServerTLS: oldConfig.ServerTLS, ClientTLS: oldConfig.ClientTLS, Revoked: oldConfig.Revoked, Marker: "new", Retry: time.Hour}
 		ca.secured(t, id, time.Hour)(c)
 		client := c.ClientTLS(0)
 		client.NextProtos = []string{c.Old.Marker}

@@ -42,12 +42,12 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 // both.
 func both(t *testing.T, s player, want *naiveLog, line string) string {
 	t.Helper()
-	holds, err := play(want, line)
+	contents, err := play(want, line)
 	must(t, err)
-	if got, err := play(s, line); err != nil || got != holds {
-		t.Fatalf("%s: %v; the log is\n%s, want\n%s", line, err, got, holds)
+	if got, err := play(s, line); err != nil || got != contents {
+		t.Fatalf("%s: %v; the log is\n%s, want\n%s", line, err, got, contents)
 	}
-	return holds
+	return contents
 }
 
 // crashed plays some lines in the log in dir. It returns a directory as a crash during the last
@@ -72,7 +72,7 @@ func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, 
 	}
 	rotation := &s.disk.(*files).rotation
 	rotation.Wait()
-	was := want.clone()
+	modelBefore := want.clone()
 	before := both(t, s, want, "")
 	record("")
 	step = record
@@ -82,21 +82,21 @@ func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, 
 	record("")
 
 	at := rng.IntN(len(copies))
-	left := copies[at]
+	crashDir := copies[at]
 	last := at == len(copies)-1
 	if !last {
-		left = tornCopy(t, rng, left, copies[at+1])
+		crashDir = tornCopy(t, rng, crashDir, copies[at+1])
 	}
-	found, err := Open(left, Options{ReadOnly: true})
+	reopened, err := Open(crashDir, Options{ReadOnly: true})
 	if err != nil {
 		t.Fatalf("after a crash in %q, at %d of %d: %v", line, at, len(copies), err)
 	}
-	defer found.Close()
-	switch got, err := play(found, ""); {
+	defer reopened.Close()
+	switch got, err := play(reopened, ""); {
 	case err == nil && got == after:
-		return left, want
+		return crashDir, want
 	case err == nil && got == before && !last:
-		return left, was
+		return crashDir, modelBefore
 	default:
 		t.Fatalf("after a crash in %q, at %d of %d: %v; the log is\n%s, before\n%s", line, at, len(copies), err, got, before)
 		return "", nil

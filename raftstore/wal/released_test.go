@@ -58,16 +58,16 @@ func buildReleased(t *testing.T, r released.Release) string {
 // closes the log.
 func playReleased(t *testing.T, program, dir, script string, killed bool) string {
 	t.Helper()
-	holds := filepath.Join(t.TempDir(), "holds")
+	contentsFile := filepath.Join(t.TempDir(), "holds")
 	cmd := exec.Command(program, "-test.run=^TestPlay$")
-	cmd.Env = append(os.Environ(), "LOG_DIR="+dir, "LOG_SCRIPT="+script, "LOG_HOLDS="+holds)
+	cmd.Env = append(os.Environ(), "LOG_DIR="+dir, "LOG_SCRIPT="+script, "LOG_HOLDS="+contentsFile)
 	if killed {
 		cmd.Env = append(cmd.Env, "LOG_CRASH=1")
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the released version: %v\n%s", err, out)
 	}
-	b, err := os.ReadFile(holds)
+	b, err := os.ReadFile(contentsFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,12 +95,12 @@ func takeTurns(t *testing.T, r released.Release) {
 					}
 				}
 
-				holds, err := play(want, "")
+				contents, err := play(want, "")
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got := playReleased(t, program, dir, script, rng.IntN(2) == 0); got != holds {
-					t.Fatalf("turn %d, after %s the released version has\n%s, want\n%s", turn, script, got, holds)
+				if got := playReleased(t, program, dir, script, rng.IntN(2) == 0); got != contents {
+					t.Fatalf("turn %d, after %s the released version has\n%s, want\n%s", turn, script, got, contents)
 				}
 
 				dir, want = crashed(t, rng, dir, want)

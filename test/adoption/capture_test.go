@@ -116,9 +116,9 @@ func TestPeerTraffic_hasNoKeyMaterial(t *testing.T) {
 		t.Error("a value was replicated in plaintext after the adoption")
 	}
 	for _, h := range c.hosts {
-		for what, parts := range c.keyMaterial(h) {
+		for description, parts := range c.keyMaterial(h) {
 			if slices.ContainsFunc(parts, peers.contains) {
-				t.Errorf("%s: the capture has %s", h.name, what)
+				t.Errorf("%s: the capture has %s", h.name, description)
 			}
 		}
 	}

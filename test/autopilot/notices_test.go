@@ -119,11 +119,11 @@ func TestNotices_renamedHost(t *testing.T) {
 			{Host: name + "." + domain, Service: "_etcd-client-ssl._tcp", Port: port(m.ClientURL)},
 		}))
 	}
-	flag := "old"
+	flagHost := "old"
 	g.configure = func(c *daemon.Config) {
 		c.DiscoveryDNS = ""
 		c.DiscoverySRV = domain
-		c.AdvertisePeerURLs = daemon.MustParseURLs(peerURL(flag))
+		c.AdvertisePeerURLs = daemon.MustParseURLs(peerURL(flagHost))
 		c.AdvertiseClientURLs = nil
 	}
 	advertises := func(name string) {
@@ -145,7 +145,7 @@ func TestNotices_renamedHost(t *testing.T) {
 	advertises("new")
 	g.awaitOutput("status", true, "Healthy")
 
-	flag = "third"
+	flagHost = "third"
 	g.restart("m1")
 	advertises("new") // clients are still sent there
 	publish("third")

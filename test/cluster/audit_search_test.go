@@ -69,10 +69,10 @@ func TestAuditSearch_logDisabledForAWhile(t *testing.T) {
 		output := file
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuditLog = output }})
 		m := c.Members[0]
-		restart := func(with string) (running int64) {
+		restart := func(auditLog string) (runningAt int64) {
 			time.Sleep(5 * time.Second)
 			m.Stop()
-			output = with
+			output = auditLog
 			m.Launch()
 			m.AwaitReady()
 			time.Sleep(5 * time.Second)

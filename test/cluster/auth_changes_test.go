@@ -21,9 +21,9 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 		setUpUsersOn(t, c)
 		ctx := testContext(t)
 		root := userClient(t, "root", c.Members[0].ClientURL)
-		other := c.Members[2].ClientURL
+		otherURL := c.Members[2].ClientURL
 
-		for reason, take := range map[string]func() error{
+		for reason, revokeAccess := range map[string]func() error{
 			"permission denied":  func() error { return second(root.RoleRevokePermission(ctx, "a", "a/", "a0")) },
 			"invalid auth token": func() error { return second(root.UserChangePassword(ctx, "alice", "alice")) },
 		} {
@@ -32,12 +32,12 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			alice := userClient(t, "alice", other)
+			alice := userClient(t, "alice", otherURL)
 			if r := <-alice.Watch(ctx, "a/", clientv3.WithFromKey()); !strings.Contains(fmt.Sprint(r.Err()), "permission denied") {
 				t.Fatalf("watch outside the permitted range: %v", r.Err())
 			}
 
-			conn := raw(t, other)
+			conn := raw(t, otherURL)
 			watch, err := pb.NewWatchClient(conn).Watch(withToken(ctx, login(t, conn, "alice")))
 			if err != nil {
 				t.Fatal(err)
@@ -68,7 +68,7 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 				t.Fatal(r)
 			}
 
-			if err := take(); err != nil {
+			if err := revokeAccess(); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := root.Put(ctx, "a/1", "not to be seen"); err != nil {

@@ -106,27 +106,27 @@ func (r *effectRun) change(method string, request proto.Message) bool {
 		previewed = &conclavepb.LoginRuleChange{Remove: request.GetName()}
 	}
 
-	question := &conclavepb.AccessPreviewRequest{Changes: effect.Changes(previewed)}
-	preview, predicted := conclavepb.NewAccessClient(r.root).Preview(testContext(r.t), question)
+	previewRequest := &conclavepb.AccessPreviewRequest{Changes: effect.Changes(previewed)}
+	preview, previewErr := conclavepb.NewAccessClient(r.root).Preview(testContext(r.t), previewRequest)
 	err := r.root.Invoke(testContext(r.t), method, request, &emptypb.Empty{})
-	if (err == nil) != (predicted == nil) {
-		r.t.Fatalf("%s {%v}: error %v, but in the preview %v", method, request, err, predicted)
+	if (err == nil) != (previewErr == nil) {
+		r.t.Fatalf("%s {%v}: error %v, but in the preview %v", method, request, err, previewErr)
 	}
 
-	says := func(kind, text string) bool {
+	hasFinding := func(kind, text string) bool {
 		return slices.ContainsFunc(preview.GetFindings(), func(f *conclavepb.AccessFinding) bool {
 			return f.GetKind() == kind && strings.Contains(f.GetText()+strings.Join(f.GetDetails(), ""), text)
 		})
 	}
 	r.held = slices.DeleteFunc(r.held, func(h *heldCertificate) bool {
-		invalid := says(effect.KindCertificates, h.serial())
+		invalid := hasFinding(effect.KindCertificates, h.serial())
 		switch {
 		case invalid:
 			r.seen[method]++
-		case says(effect.KindRule, `"`+h.rule+`" and its certificates stop working`):
+		case hasFinding(effect.KindRule, `"`+h.rule+`" and its certificates stop working`):
 			h.suspended = true
 			r.seen["suspended"]++
-		case says(effect.KindRule, `"`+h.rule+`" starts working`):
+		case hasFinding(effect.KindRule, `"`+h.rule+`" starts working`):
 			h.suspended = false
 		}
 

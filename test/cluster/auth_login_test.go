@@ -30,13 +30,13 @@ func from(t *testing.T, address, url string) *grpc.ClientConn {
 
 // guess tries wrong passwords until logins are throttled, and then tries the correct one.
 func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
-	wrong := func(i int) error {
+	tryWrongPassword := func(i int) error {
 		if i == 1 {
-			code, answer := post(t, nil, url, "/v3/auth/authenticate", "", fmt.Sprintf(`{"name":%q,"password":"wrong"}`, user))
+			code, body := post(t, nil, url, "/v3/auth/authenticate", "", fmt.Sprintf(`{"name":%q,"password":"wrong"}`, user))
 			if code == http.StatusBadRequest {
 				return nil
 			}
-			return fmt.Errorf("%d %s", code, answer)
+			return fmt.Errorf("%d %s", code, body)
 		}
 
 		limit := time.Minute
@@ -55,17 +55,17 @@ func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 	begun := time.Now()
 	n := 0
 	var err error
-	var last time.Time
+	var lastGuess time.Time
 	for ; err == nil && n < 50; n++ {
-		last = time.Now()
-		err = wrong(n)
+		lastGuess = time.Now()
+		err = tryWrongPassword(n)
 	}
 	if took := time.Since(begun); n < 5 || n > 10 || took < 300*time.Millisecond || status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "too many failed logins") {
 		t.Errorf("%s: %d guesses in %v, then %v", user, n, took, err)
 	}
 
 	_, err = testcluster.NewClient(t, clientv3.Config{Endpoints: []string{url}, Username: user, Password: user, DialTimeout: 500 * time.Millisecond})
-	if err == nil && time.Since(last) < time.Second { // otherwise the delay may have passed
+	if err == nil && time.Since(lastGuess) < time.Second { // otherwise the delay may have passed
 		t.Errorf("%s logged in before the delay had passed", user)
 	}
 }

@@ -134,7 +134,7 @@ func TestAuth_tokensLast(t *testing.T) {
 		setUpUsersOn(t, c)
 
 		token := login(t, raw(t, c.Members[0].ClientURL), "alice")
-		if again := login(t, raw(t, c.Members[0].ClientURL), "alice"); again != token {
+		if secondToken := login(t, raw(t, c.Members[0].ClientURL), "alice"); secondToken != token {
 			t.Error("a second login did not return the existing token")
 		}
 

@@ -103,18 +103,18 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
 
-	at := "127.0.0.1:" + testkit.Ports(t, 1)[0]
+	dnsAddr := "127.0.0.1:" + testkit.Ports(t, 1)[0]
 	formed := false
 	inDomain := func(peerURL, name string) string { return strings.Replace(peerURL, "127.0.0.1", name+"."+ownDomain, 1) }
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
 		cfg.InitialCluster = ""
 		cfg.Dial = nil
 		cfg.DiscoverySRV = ownDomain
-		cfg.DiscoverySRVServer = at
+		cfg.DiscoverySRVServer = dnsAddr
 		cfg.DNSDomain = ownDomain
 		cfg.AdvertisePeerURLs = daemon.MustParseURLs(inDomain(cfg.ListenPeerURLs[0].String(), cfg.Name))
 		if formed && i == 0 {
-			cfg.ListenDNS = at
+			cfg.ListenDNS = dnsAddr
 		}
 	}})
 
@@ -128,18 +128,18 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 	}
 	records, _ := dnssrv.Layout(ownDomain, members, nil)
 
-	first, err := dnssrv.NewServer(ownDomain, records, zerolog.Nop())
+	bootstrapDNS, err := dnssrv.NewServer(ownDomain, records, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := first.Listen(at); err != nil {
+	if err := bootstrapDNS.Listen(dnsAddr); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = first.Close() })
+	t.Cleanup(func() { _ = bootstrapDNS.Close() })
 
 	for range 2 {
 		launchAll(c.Members...)
-		r := resolverFor(t, at)
+		r := resolverFor(t, dnsAddr)
 		awaitPublished(t, r, "etcd-server", 3)
 		awaitPublished(t, r, "etcd-client", 3)
 		found, err := r.LookupSRV(testContext(t), "etcd-server", ownDomain)
@@ -148,7 +148,7 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 		}
 
 		c.Stop()
-		_ = first.Close()
+		_ = bootstrapDNS.Close()
 		formed = true
 	}
 }

@@ -26,7 +26,7 @@ import (
 const firstChanges = 7
 
 // writeFirstState writes a --first-state whose users have their names as passwords.
-func writeFirstState(t *testing.T, more string) (path string) {
+func writeFirstState(t *testing.T, extraYAML string) (path string) {
 	t.Helper()
 	hash := func(password string) string {
 		h, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
@@ -46,7 +46,7 @@ users:
 roles:
 - name: app
   permissions: [{access: readwrite, prefix: a/}]
-` + more
+` + extraYAML
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -261,13 +261,13 @@ func TestApply_runningCluster(t *testing.T) {
 			return len(resp.GetSteps()), err
 		}
 
-		anybody := client(t, url)
+		anonymous := client(t, url)
 		const steps = firstChanges + 2 // a limit, and authentication
 		for _, tt := range []struct {
 			dry  bool
 			want int
 		}{{true, steps}, {true, steps}, {false, steps}} {
-			if n, err := apply(anybody, &conclavepb.AccessApplyRequest{File: text, DryRun: tt.dry}); err != nil || n != tt.want {
+			if n, err := apply(anonymous, &conclavepb.AccessApplyRequest{File: text, DryRun: tt.dry}); err != nil || n != tt.want {
 				t.Fatalf("dry run %t: %d steps, want %d; error %v", tt.dry, n, tt.want, err)
 			}
 		}
@@ -276,7 +276,7 @@ func TestApply_runningCluster(t *testing.T) {
 		if n, err := apply(userClient(t, "root", url), &conclavepb.AccessApplyRequest{File: text, Prune: true}); err != nil || n != 0 {
 			t.Errorf("a second time: %d steps, error %v", n, err)
 		}
-		for name, cl := range map[string]*clientv3.Client{"alice": userClient(t, "alice", url), "anybody": anybody} {
+		for name, cl := range map[string]*clientv3.Client{"alice": userClient(t, "alice", url), "anybody": anonymous} {
 			if _, err := apply(cl, &conclavepb.AccessApplyRequest{File: text, DryRun: true}); err == nil {
 				t.Errorf("%s was allowed to apply the file", name)
 			}

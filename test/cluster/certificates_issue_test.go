@@ -77,8 +77,8 @@ func TestSecure_issueDecidesNames(t *testing.T) {
 				t.Errorf("%q: %v, CN %q, URIs %v", user, err, cert.Subject.CommonName, cert.URIs)
 			}
 
-			shown := tls.Certificate{Certificate: [][]byte{block.Bytes}, PrivateKey: key}
-			if code, err := probeVersion(t, c.Members[0].ClientURL, withClientCerts(shown)); code != http.StatusOK {
+			clientCert := tls.Certificate{Certificate: [][]byte{block.Bytes}, PrivateKey: key}
+			if code, err := probeVersion(t, c.Members[0].ClientURL, withClientCerts(clientCert)); code != http.StatusOK {
 				t.Errorf("%q is refused: %d, %v", user, code, err)
 			}
 		}

@@ -241,13 +241,13 @@ func hostFaults() []fault {
 	}, {
 		name: "firewall that drops", check: "members", words: []string{"m2", "is unreachable", "firewalls"},
 		plant: func(_ *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
-			through := cfg.Dial
+			dial := cfg.Dial
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if strings.HasSuffix(c.Members[1].PeerURL, addr) {
 					<-ctx.Done()
 					return nil, ctx.Err()
 				}
-				return through(ctx, network, addr)
+				return dial(ctx, network, addr)
 			}
 		},
 	}, {

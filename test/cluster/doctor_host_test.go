@@ -112,9 +112,9 @@ func TestDoctor_hostOfAReplacedCluster(t *testing.T) {
 				healthy(t, c.Members[0].Config(), false)
 				c.Members[0].Stop()
 
-				verdict := []string{"its peers belong to a different cluster", "conclave reset", "keep the old data"}
-				wantFinding(t, examine(t, old), "membership", verdict...)
-				refusesToStart(t, old, verdict)
+				wantWords := []string{"its peers belong to a different cluster", "conclave reset", "keep the old data"}
+				wantFinding(t, examine(t, old), "membership", wantWords...)
+				refusesToStart(t, old, wantWords)
 			})
 		})
 	}

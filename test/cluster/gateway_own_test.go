@@ -60,8 +60,8 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 		}
 
 		signIn := func(user string) string {
-			_, answer := post(t, nil, plain, "/v3/auth/authenticate", "", `{"name":"`+user+`","password":"`+user+`"}`)
-			_, token, _ := strings.Cut(answer, `"token":"`)
+			_, body := post(t, nil, plain, "/v3/auth/authenticate", "", `{"name":"`+user+`","password":"`+user+`"}`)
+			_, token, _ := strings.Cut(body, `"token":"`)
 			token, _, _ = strings.Cut(token, `"`)
 			return token
 		}
@@ -77,14 +77,14 @@ func TestGateway_ownRoutesKeepRules(t *testing.T) {
 		}
 
 		// Over TLS, a password grants the same access as a certificate.
-		bare := c.ClientTLS("root")
-		bare.Certificates = nil
+		withoutCert := c.ClientTLS("root")
+		withoutCert.Certificates = nil
 		for user, want := range map[string]int{"root": http.StatusOK, "poor": http.StatusForbidden} {
-			if code, out := post(t, bare, console, "/v3/conclave/certificates/list", signIn(user), "{}"); code != want {
+			if code, out := post(t, withoutCert, console, "/v3/conclave/certificates/list", signIn(user), "{}"); code != want {
 				t.Errorf("the inventory as %s, with a token and no certificate: %d %s", user, code, out)
 			}
 		}
-		if code, out := post(t, bare, console, "/v3/conclave/certificates/list", "", "{}"); code == http.StatusOK {
+		if code, out := post(t, withoutCert, console, "/v3/conclave/certificates/list", "", "{}"); code == http.StatusOK {
 			t.Errorf("the inventory as an anonymous client: %s", out)
 		}
 
@@ -119,8 +119,8 @@ func TestGateway_auditRecords(t *testing.T) {
 			}
 		}
 
-		none := testcluster.Start(t, 1, testcluster.Options{})
-		if code, out := post(t, nil, none.Members[0].ClientURL, "/v3/conclave/audit/records", "", "{}"); code != http.StatusBadRequest || !strings.Contains(out, "--audit-log") {
+		unaudited := testcluster.Start(t, 1, testcluster.Options{})
+		if code, out := post(t, nil, unaudited.Members[0].ClientURL, "/v3/conclave/audit/records", "", "{}"); code != http.StatusBadRequest || !strings.Contains(out, "--audit-log") {
 			t.Errorf("without an audit log: %d %s", code, out)
 		}
 	})

@@ -39,7 +39,7 @@ type nameServer struct {
 
 // bind9 serves a zone on an address and port of its own. front is an optional command prefix, such as "ip netns
 // exec NAME".
-func bind9(t *testing.T, z *zone, addr, port string, front ...string) *nameServer {
+func bind9(t *testing.T, z *zone, addr, port string, prefix ...string) *nameServer {
 	t.Helper()
 	s := &nameServer{addr: net.JoinHostPort(addr, port), dir: t.TempDir()}
 	writeFile(t, filepath.Join(s.dir, "example.com.zone"), z.file(1))
@@ -52,7 +52,7 @@ options {
 controls { };
 zone "example.com" { type primary; file "example.com.zone"; };
 `, s.dir, port, addr))
-	s.proc = launch(t, "named", s.dir, append(front, installed(t, "named"), "-g", "-n", "1", "-c", conf)...)
+	s.proc = launch(t, "named", s.dir, append(prefix, installed(t, "named"), "-g", "-n", "1", "-c", conf)...)
 	s.proc.AwaitOutput(30*time.Second, "all zones loaded", "running")
 	return s
 }

@@ -128,28 +128,28 @@ func recipeMutex(k *kube) {
 
 // recipeElection: the next candidate leads when the leader resigns or its session ends.
 func recipeElection(k *kube) {
-	var all []*concurrency.Election
+	var candidates []*concurrency.Election
 	var sessions []*concurrency.Session
 	for i := range 3 {
 		sessions = append(sessions, k.session(i))
-		all = append(all, concurrency.NewElection(sessions[i], k.key("office")))
+		candidates = append(candidates, concurrency.NewElection(sessions[i], k.key("office")))
 	}
 
-	seen := concurrency.NewElection(k.session(), k.key("office")).Observe(k.ctx)
-	lead := func(want string) {
+	observed := concurrency.NewElection(k.session(), k.key("office")).Observe(k.ctx)
+	expectLeader := func(want string) {
 		k.t.Helper()
-		if resp := <-seen; len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != want {
+		if resp := <-observed; len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != want {
 			k.t.Fatalf("%v leads, want %s", resp.Kvs, want)
 		}
 	}
 
-	k.ok(all[0].Campaign(k.ctx, "first"))
-	lead("first")
-	k.ok(all[0].Proclaim(k.ctx, "first, again"))
-	lead("first, again")
+	k.ok(candidates[0].Campaign(k.ctx, "first"))
+	expectLeader("first")
+	k.ok(candidates[0].Proclaim(k.ctx, "first, again"))
+	expectLeader("first, again")
 
 	elected := make(chan error, 1)
-	go func() { elected <- all[1].Campaign(k.ctx, "second") }()
+	go func() { elected <- candidates[1].Campaign(k.ctx, "second") }()
 	testkit.UntilNoError(k.t, kubeLimit, "a second candidate", func() error {
 		resp, err := k.KV.Get(k.ctx, k.key("office"), clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err == nil && resp.Count != 2 {
@@ -158,14 +158,14 @@ func recipeElection(k *kube) {
 		return err
 	})
 
-	k.ok(all[0].Resign(k.ctx))
+	k.ok(candidates[0].Resign(k.ctx))
 	k.ok(<-elected)
-	lead("second")
+	expectLeader("second")
 
-	go func() { elected <- all[2].Campaign(k.ctx, "third") }()
+	go func() { elected <- candidates[2].Campaign(k.ctx, "third") }()
 	k.ok(sessions[1].Close())
 	k.ok(<-elected)
-	lead("third")
+	expectLeader("third")
 }
 
 // recipeEndpoints: services find each other by etcd's naming package.
@@ -237,14 +237,14 @@ func recipeLeasing(k *kube) {
 // recipeOrdering checks that serializable reads across all members never go back in revision.
 func recipeOrdering(k *kube) {
 	// etcd's handler gives up after a total of 16 stale responses, so each read gets a new one.
-	var lags ordering.OrderViolationFunc
-	kv := ordering.NewKV(k.KV, func(op clientv3.Op, resp clientv3.OpResponse, before int64) error { return lags(op, resp, before) })
+	var onViolation ordering.OrderViolationFunc
+	kv := ordering.NewKV(k.KV, func(op clientv3.Op, resp clientv3.OpResponse, before int64) error { return onViolation(op, resp, before) })
 	last := int64(0)
 	for n := range 30 {
 		_, err := k.Put(k.ctx, k.key("a"), strconv.Itoa(n))
 		k.ok(err)
 		for range 3 {
-			lags = ordering.NewOrderViolationSwitchEndpointClosure(k.Client.Client)
+			onViolation = ordering.NewOrderViolationSwitchEndpointClosure(k.Client.Client)
 			resp, err := kv.Get(k.ctx, k.key("a"), clientv3.WithSerializable())
 			k.ok(err)
 			if resp.Header.Revision < last {
@@ -278,9 +278,9 @@ func recipeNamespace(k *kube) {
 		}
 	}
 
-	left, err := lease.TimeToLive(k.ctx, granted.ID, clientv3.WithAttachedKeys())
-	if err != nil || len(left.Keys) != 1 || string(left.Keys[0]) != "a" {
-		k.t.Errorf("%+v, %v", left, err)
+	ttl, err := lease.TimeToLive(k.ctx, granted.ID, clientv3.WithAttachedKeys())
+	if err != nil || len(ttl.Keys) != 1 || string(ttl.Keys[0]) != "a" {
+		k.t.Errorf("%+v, %v", ttl, err)
 	}
 	if kv := k.object("b"); string(kv.Value) != "2" {
 		k.t.Errorf("%v", kv)

@@ -23,7 +23,7 @@ func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 		return fmt.Sprintf("%d at %d, compacted %d, of %d", h.Hash, h.HashRevision, h.CompactRevision, h.Header.Revision)
 	}
 
-	same := func(when string) {
+	expectSameHashes := func(when string) {
 		t.Helper()
 		for rev := range int64(9) {
 			if got, want := hash(clients[0], rev), hash(clients[1], rev); got != want {
@@ -44,7 +44,7 @@ func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 	}
 
 	before := hash(clients[0], 4)
-	same("before")
+	expectSameHashes("before")
 
 	for _, rev := range []int64{4, 6} {
 		for _, c := range clients {
@@ -52,7 +52,7 @@ func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		same(fmt.Sprintf("after a compaction at %d", rev))
+		expectSameHashes(fmt.Sprintf("after a compaction at %d", rev))
 		if got := hash(clients[0], 4); got != before {
 			t.Errorf("after a compaction at %d: %s, before %s", rev, got, before)
 		}

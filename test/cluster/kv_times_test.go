@@ -22,47 +22,47 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 			return conclavepb.NewTimelineClient(client(t, m.ClientURL).ActiveConnection()).Lookup(testContext(t), r)
 		}
 		leader := c.Members[c.AwaitLeader()]
-		other := c.Members[(leader.Index+1)%3]
+		follower := c.Members[(leader.Index+1)%3]
 		testkit.Until(t, "times are recorded", func() bool {
-			r, err := lookup(other, &conclavepb.LookupRequest{})
+			r, err := lookup(follower, &conclavepb.LookupRequest{})
 			return err == nil && r.GetEarliestTime() != 0
 		})
-		var revisions, from, to []int64
+		var revisions, earliest, latest []int64
 		write := func() {
-			from = append(from, time.Now().Unix())
-			r, err := client(t, other.ClientURL).Put(testContext(t), "k", "v")
+			earliest = append(earliest, time.Now().Unix())
+			r, err := client(t, follower.ClientURL).Put(testContext(t), "k", "v")
 			if err != nil {
 				t.Fatal(err)
 			}
 			revisions = append(revisions, r.Header.Revision)
-			to = append(to, time.Now().Unix())
+			latest = append(latest, time.Now().Unix())
 		}
 		write()
 		leader.Stop()
 		c.AwaitLeader()
-		testkit.Until(t, "the next second", func() bool { return time.Now().Unix() > to[0] })
+		testkit.Until(t, "the next second", func() bool { return time.Now().Unix() > latest[0] })
 		write()
 		launchAll(leader)
 
-		var first []int64
+		var wantTimes []int64
 		for _, m := range c.Members {
-			r, err := lookup(m, &conclavepb.LookupRequest{Time: to[0], Revisions: revisions})
+			r, err := lookup(m, &conclavepb.LookupRequest{Time: latest[0], Revisions: revisions})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if first == nil {
-				first = r.GetTimes()
+			if wantTimes == nil {
+				wantTimes = r.GetTimes()
 			}
-			if !slices.Equal(r.GetTimes(), first) || r.GetRevision() != revisions[0] {
-				t.Errorf("%s: %v, want revision %d and the times %v", m.Name, r, revisions[0], first)
-			}
-		}
-		for i, second := range first {
-			if second < from[i] || second > to[i] {
-				t.Errorf("revision %d has the time %d, want %d to %d", revisions[i], second, from[i], to[i])
+			if !slices.Equal(r.GetTimes(), wantTimes) || r.GetRevision() != revisions[0] {
+				t.Errorf("%s: %v, want revision %d and the times %v", m.Name, r, revisions[0], wantTimes)
 			}
 		}
-		if _, err := lookup(other, &conclavepb.LookupRequest{Revisions: make([]int64, timeline.MaxRevisions+1)}); status.Code(err) != codes.InvalidArgument {
+		for i, second := range wantTimes {
+			if second < earliest[i] || second > latest[i] {
+				t.Errorf("revision %d has the time %d, want %d to %d", revisions[i], second, earliest[i], latest[i])
+			}
+		}
+		if _, err := lookup(follower, &conclavepb.LookupRequest{Revisions: make([]int64, timeline.MaxRevisions+1)}); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("too many revisions: %v", err)
 		}
 	})

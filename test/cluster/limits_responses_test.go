@@ -132,7 +132,7 @@ func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 	testkit.SkipIfShort(t, "makes two answers of many MiB of JSON")
 
 	m, _, counted := startWithLargeValues(t)
-	all := func() *http.Response {
+	rangeAll := func() *http.Response {
 		t.Helper()
 		body := `{"key":"bGFyZ2U=","range_end":"bGFyZ2Y="}`
 		req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, m.ClientURL+"/v3/kv/range", strings.NewReader(body))
@@ -146,15 +146,15 @@ func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 		return resp
 	}
 
-	taken := all()
-	text, err := io.ReadAll(taken.Body)
-	taken.Body.Close()
+	received := rangeAll()
+	text, err := io.ReadAll(received.Body)
+	received.Body.Close()
 	if err != nil || len(text) < longValue*longKeys {
 		t.Fatalf("%d bytes of JSON: %v", len(text), err)
 	}
 	testkit.Until(t, "a received response to be released", func() bool { return counted() == 0 })
 
-	stalled := all()
+	stalled := rangeAll()
 	if n := counted(); n < longValue*longKeys {
 		t.Errorf("only %v bytes are counted for an unread response", n)
 	}

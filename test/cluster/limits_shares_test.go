@@ -100,9 +100,9 @@ func TestLimits_onACluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		ci := userClient(t, "ci", c.Members[0].ClientURL)
-		at := conclavepb.NewSharesClient(userClient(t, "root", c.Members[0].ClientURL).ActiveConnection())
+		memberShares := conclavepb.NewSharesClient(userClient(t, "root", c.Members[0].ClientURL).ActiveConnection())
 		reporting := func() *conclavepb.LimitState {
-			r, err := at.ListLimits(testContext(t), &conclavepb.ListLimitsRequest{})
+			r, err := memberShares.ListLimits(testContext(t), &conclavepb.ListLimitsRequest{})
 			if err != nil || len(r.GetLimits()) != 1 || !r.GetLimits()[0].GetLimit().GetReportOnly() {
 				return nil
 			}
@@ -154,7 +154,7 @@ func TestUsage_ofAMember(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		of := func(name string) *conclavepb.Usage {
+		usageOf := func(name string) *conclavepb.Usage {
 			i := slices.IndexFunc(r.GetCallers(), func(u *conclavepb.Usage) bool { return u.GetUser() == name })
 			if i < 0 {
 				t.Fatalf("%s is not among %v", name, r.GetCallers())
@@ -162,10 +162,10 @@ func TestUsage_ofAMember(t *testing.T) {
 			return r.GetCallers()[i]
 		}
 
-		if a := of("alice"); a.GetWrites() != 10 || a.GetBytesIn() != 10*uint64(len("/jobs/a/012345")) {
+		if a := usageOf("alice"); a.GetWrites() != 10 || a.GetBytesIn() != 10*uint64(len("/jobs/a/012345")) {
 			t.Errorf("alice, who put ten keys, is counted as %v", a)
 		}
-		if b := of("bob"); b.GetReads() != 1 || b.GetBytesOut() <= 10*uint64(len("/jobs/a/012345")) {
+		if b := usageOf("bob"); b.GetReads() != 1 || b.GetBytesOut() <= 10*uint64(len("/jobs/a/012345")) {
 			t.Errorf("bob, who read ten keys and watched them, is counted as %v", b)
 		}
 		if !slices.ContainsFunc(r.GetPrefixes(), func(u *conclavepb.Usage) bool {

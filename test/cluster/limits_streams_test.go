@@ -179,9 +179,9 @@ func TestStreams_floods(t *testing.T) {
 				raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k")}))
 			}
 
-			taken := raw.flood(id, x.msg, n)
-			t.Logf("the server accepted %d requests", taken)
-			if taken == n {
+			accepted := raw.flood(id, x.msg, n)
+			t.Logf("the server accepted %d requests", accepted)
+			if accepted == n {
 				t.Errorf("the server accepted all %d requests", n)
 			}
 
@@ -212,17 +212,17 @@ func TestStreams_garbage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var answer []byte
+			var response []byte
 			err = stream.SendMsg(body)
 			if err == nil {
-				err = stream.RecvMsg(&answer)
+				err = stream.RecvMsg(&response)
 			}
 			if status.Code(err) != codes.Internal {
 				t.Errorf("%s, %s: %v", method, name, err)
 			}
 		}
 
-		for name, spoil := range map[string]func(raw *rawConn, id uint32) error{
+		for name, sendInvalid := range map[string]func(raw *rawConn, id uint32) error{
 			"a message longer than any": func(raw *rawConn, id uint32) error {
 				return raw.fr.WriteData(id, false, []byte{0, 0xff, 0xff, 0xff, 0xff, 1})
 			},
@@ -253,7 +253,7 @@ func TestStreams_garbage(t *testing.T) {
 				raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k"), StartRevision: 1}))
 			}
 
-			if err := spoil(raw, id); err != nil {
+			if err := sendInvalid(raw, id); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 			if _, err := cl.Put(testContext(t), "k", name); err != nil {
@@ -295,30 +295,30 @@ func TestWatch_bursts(t *testing.T) {
 			}()
 		}
 
-		expect := func(what string, i int64, created, canceled bool) {
+		expect := func(step string, i int64, created, canceled bool) {
 			t.Helper()
 			r, err := stream.Recv()
 			if err != nil || r.WatchId != i || r.Created != created || r.Canceled != canceled || r.CancelReason != "" {
-				t.Fatalf("%s %d: %v, %v", what, i, r, err)
+				t.Fatalf("%s %d: %v, %v", step, i, r, err)
 			}
 		}
 
-		done := func() {
+		awaitSent := func() {
 			t.Helper()
 			if err := <-sent; err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		key := func(i int64) *pb.WatchRequest {
+		createRequest := func(i int64) *pb.WatchRequest {
 			return createWatch(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "w%d", i), RangeEnd: fmt.Appendf(nil, "w%d0", i)})
 		}
 
-		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{key(i)} })
+		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{createRequest(i)} })
 		for i := range int64(n) {
 			expect("creation", i, true, false)
 		}
-		done()
+		awaitSent()
 		perWatch := (heapInUse() - start) / n
 		t.Logf("%d bytes of heap for each watch", perWatch)
 		if perWatch > 2048 {
@@ -329,14 +329,14 @@ func TestWatch_bursts(t *testing.T) {
 		for i := range int64(n) {
 			expect("cancellation", i, false, true)
 		}
-		done()
+		awaitSent()
 
-		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{key(n + i), cancelWatch(n + i)} })
+		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{createRequest(n + i), cancelWatch(n + i)} })
 		for i := range int64(n) {
 			expect("creation", n+i, true, false)
 			expect("cancellation", n+i, false, true)
 		}
-		done()
+		awaitSent()
 
 		cancel()
 		awaitGoroutines(t, before)

@@ -140,8 +140,8 @@ func limitOfOperations(c *capped) {
 			}
 			defer conn.CloseNow()
 			_ = conn.Write(c.t.Context(), websocket.MessageText, body) // Read returns the error
-			if _, answer, err := conn.Read(c.t.Context()); !strings.Contains(string(answer), tooManyOps) {
-				c.t.Errorf("WebSocket: %s, %v", answer, err)
+			if _, response, err := conn.Read(c.t.Context()); !strings.Contains(string(response), tooManyOps) {
+				c.t.Errorf("WebSocket: %s, %v", response, err)
 			}
 		})
 	}

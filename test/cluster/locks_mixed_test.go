@@ -117,11 +117,11 @@ func TestLocks_mixedClients(t *testing.T) {
 
 	var running sync.WaitGroup
 	for _, m := range g.Members {
-		for i, take := range h.contenders() {
+		for i, acquire := range h.contenders() {
 			client := m.Client()
 			running.Go(func() {
 				for range lockRounds {
-					if err := take(m, client); err != nil {
+					if err := acquire(m, client); err != nil {
 						t.Errorf("contender %d on %s: %v", i, m.Name, err)
 					}
 				}
@@ -135,17 +135,17 @@ func TestLocks_mixedClients(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	last := 0
+	lastRevision := 0
 	turns := 0
 	for line := range bytes.Lines(list) {
 		created, err := strconv.Atoi(strings.TrimSpace(string(line)))
 		if err != nil {
 			t.Fatalf("held twice: %s", list)
 		}
-		if created <= last {
-			t.Errorf("the waiter from revision %d got the lock after the waiter from revision %d", created, last)
+		if created <= lastRevision {
+			t.Errorf("the waiter from revision %d got the lock after the waiter from revision %d", created, lastRevision)
 		}
-		last = created
+		lastRevision = created
 		turns++
 	}
 

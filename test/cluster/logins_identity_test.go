@@ -42,16 +42,16 @@ login-rules: [{name: web, user: app, issuer: %q, ca: %q, audience: conclave, cla
 	}})
 
 	_, ca := c.Authorities()
-	var to oidclogin.Cluster
-	to.Endpoints = []string{c.Members[0].ClientURL}
-	to.TLS.Cacert = file(string(certificate.EncodeCertificates(ca.Certificate())))
-	to.CommandTimeout = time.Minute
-	got, err := to.Login(testContext(t), oidclogin.Source{File: file(issuer.Token(map[string]any{"sub": "web"}))})
+	var cluster oidclogin.Cluster
+	cluster.Endpoints = []string{c.Members[0].ClientURL}
+	cluster.TLS.Cacert = file(string(certificate.EncodeCertificates(ca.Certificate())))
+	cluster.CommandTimeout = time.Minute
+	login, err := cluster.Login(testContext(t), oidclogin.Source{File: file(issuer.Token(map[string]any{"sub": "web"}))})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	pair, err := tls.X509KeyPair(got.CertPEM, got.KeyPEM)
+	pair, err := tls.X509KeyPair(login.CertPEM, login.KeyPEM)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -86,15 +86,15 @@ func (g *loginGroup) logIn(subject string, pod int) (*oidclogin.Certificate, err
 }
 
 // timed runs a step that must succeed, and logs its duration.
-func (g *loginGroup) timed(what string, step func() error) time.Duration {
+func (g *loginGroup) timed(name string, step func() error) time.Duration {
 	g.T.Helper()
 	began := time.Now()
 	if err := step(); err != nil {
-		g.T.Fatalf("%s: %v", what, err)
+		g.T.Fatalf("%s: %v", name, err)
 	}
 	took := time.Since(began)
 	load, _ := os.ReadFile("/proc/loadavg")
-	g.T.Logf("%s: %v (load average %.4s)", what, took.Round(time.Millisecond), load)
+	g.T.Logf("%s: %v (load average %.4s)", name, took.Round(time.Millisecond), load)
 	return took
 }
 

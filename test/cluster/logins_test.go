@@ -271,10 +271,10 @@ func loginFollowsRotation(f *loginFixture) {
 	renews("after the retirement", true) // so that its ca.pem loses the first CA
 
 	var warnings strings.Builder
-	both := f.to
-	both.Stderr = &warnings
+	withStderr := f.to
+	withStderr.Stderr = &warnings
 	last.Leaf.NotAfter = time.Now()
-	if f.ok(both.Renew(testContext(f.t), f.token("sidecar"), last)); !strings.Contains(warnings.String(), "has a CA that this cluster does not use") {
+	if f.ok(withStderr.Renew(testContext(f.t), f.token("sidecar"), last)); !strings.Contains(warnings.String(), "has a CA that this cluster does not use") {
 		f.t.Errorf("the retired CA in --cacert causes the warning %q", warnings.String())
 	}
 
@@ -302,8 +302,8 @@ func TestLogins_onlyToMembers(t *testing.T) {
 		{"another server of the cluster's CA", "127.0.0.1", "not a member", ca, 0},
 		{"a member for another host", "db.example.com", "IP SANs", ca, 1},
 	} {
-		shown := testcluster.Certify(t, c.ca, certificate.Request{Profile: certificate.ProfileServer, CN: c.host, Hosts: []string{c.host}, Member: c.member})
-		server, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{shown}, NextProtos: []string{joinwire.Protocol}})
+		serverCert := testcluster.Certify(t, c.ca, certificate.Request{Profile: certificate.ProfileServer, CN: c.host, Hosts: []string{c.host}, Member: c.member})
+		server, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{serverCert}, NextProtos: []string{joinwire.Protocol}})
 		f.ok(server, err)
 
 		received := make(chan int, 1)

@@ -56,10 +56,10 @@ type replacement struct {
 // replaceAll replaces each host once. The reported time begins at the start of the new host.
 func (f *fleet) replaceAll(w *fleetWriters, steps ...replacement) {
 	f.t.Helper()
-	left := slices.Clone(f.listed)
+	remaining := slices.Clone(f.listed)
 	for _, r := range steps {
-		old, role := f.pick(left, r.leader)
-		left = slices.DeleteFunc(left, func(h *host) bool { return h == old })
+		old, role := f.pick(remaining, r.leader)
+		remaining = slices.DeleteFunc(remaining, func(h *host) bool { return h == old })
 
 		fresh := f.addHost(f.t)
 		began := time.Now()

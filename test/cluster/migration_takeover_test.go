@@ -28,14 +28,14 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 		}
 		g.Members[0].Run(realTool(t, "etcdctl"), argv...)
 	}
-	facts := func() string {
+	clusterState := func() string {
 		t.Helper()
 		g.AwaitReady()
 		users := g.Members[1].Run(realTool(t, "etcdctl"), "user", "list")
 		members := g.Members[1].Run(realTool(t, "etcdctl"), "member", "list")
 		return strings.Join([]string{hashAt(g, 0), listLeases(g), users, members}, "\n")
 	}
-	before := facts()
+	before := clusterState()
 
 	g.Program = ours.server
 	m := g.Members[0]
@@ -62,7 +62,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	})
 
 	g.Launch()
-	if after := facts(); after != before {
+	if after := clusterState(); after != before {
 		t.Errorf("taken over:\n%s\nbefore:\n%s", after, before)
 	}
 	awaitChecksums(g.Members...)
@@ -82,7 +82,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 		must(t, m.DataDir, "mv", "member.etcd", "member")
 	}
 	g.Launch()
-	if after := facts(); after != before {
+	if after := clusterState(); after != before {
 		t.Errorf("back to etcd:\n%s\nbefore:\n%s", after, before)
 	}
 }

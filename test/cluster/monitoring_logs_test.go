@@ -13,7 +13,7 @@ import (
 )
 
 // repeatedKeys returns the keys of a JSON object that occur more than once.
-func repeatedKeys(line string) (twice []string, err error) {
+func repeatedKeys(line string) (duplicates []string, err error) {
 	d := json.NewDecoder(strings.NewReader(line))
 	if _, err := d.Token(); err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func repeatedKeys(line string) (twice []string, err error) {
 			return nil, err
 		}
 		if name := fmt.Sprint(key); seen[name] {
-			twice = append(twice, name)
+			duplicates = append(duplicates, name)
 		} else {
 			seen[name] = true
 		}
@@ -36,7 +36,7 @@ func repeatedKeys(line string) (twice []string, err error) {
 			return nil, err
 		}
 	}
-	return twice, nil
+	return duplicates, nil
 }
 
 // The log says when a peer goes away and when it returns, and does not repeat itself in between. No
@@ -50,43 +50,43 @@ func TestLogs_peerOff(t *testing.T) {
 		first := c.AwaitLeader()
 		leader := c.Members[first]
 		follower := c.Members[(first+1)%3]
-		off := c.Members[(first+2)%3]
+		stopped := c.Members[(first+2)%3]
 		client := client(t, leader.ClientURL) // a client does not repeat a compaction that it sent to the stopped member
 		putThrough(t, client, "a", "b")
 
 		const sends = "etcd_network_peer_sent_failures_total"
 		failures := func() float64 { return metricSum(t, leader, sends) + metricSum(t, follower, sends) } // either may lead later
-		began := len(log.String())
-		failed := failures()
-		offID := fmt.Sprintf("%x", off.Daemon.ID())
+		logOffset := len(log.String())
+		failuresBefore := failures()
+		stoppedID := fmt.Sprintf("%x", stopped.Daemon.ID())
 
-		off.Stop()
+		stopped.Stop()
 		if _, err := client.Compact(testContext(t), 2); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Until(t, "50 failed attempts to reach the peer", func() bool {
 			time.Sleep(time.Second) // reading the metrics is expensive
-			return failures() >= failed+50
+			return failures() >= failuresBefore+50
 		})
 
-		text := log.String()[began:]
+		text := log.String()[logOffset:]
 		named := false
 		type message struct {
 			Level, Message string
 			Member         string `json:"log-of"`
 		}
-		times := map[message]int{}
+		counts := map[message]int{}
 
 		for line := range strings.Lines(text) {
 			var m message
 			if err := json.Unmarshal([]byte(line), &m); err != nil {
 				t.Fatal(err)
 			}
-			if m.Level == "debug" || m.Member == off.Name {
+			if m.Level == "debug" || m.Member == stopped.Name {
 				continue
 			}
-			named = named || strings.Contains(line, offID)
-			if times[m]++; times[m] > 5 {
+			named = named || strings.Contains(line, stoppedID)
+			if counts[m]++; counts[m] > 5 {
 				t.Fatalf("%s repeats %q:\n%s", m.Member, m.Message, text)
 			}
 		}
@@ -94,16 +94,16 @@ func TestLogs_peerOff(t *testing.T) {
 			t.Errorf("no line names the stopped peer:\n%s", text)
 		}
 
-		began = len(log.String())
-		launchAll(off)
+		logOffset = len(log.String())
+		launchAll(stopped)
 		testkit.Until(t, "a line that the peer is back", func() bool {
-			return strings.Contains(log.String()[began:], "established connection with peer")
+			return strings.Contains(log.String()[logOffset:], "established connection with peer")
 		})
 
 		c.Stop()
 		for line := range strings.Lines(log.String()) {
-			if twice, err := repeatedKeys(line); err != nil || len(twice) > 0 {
-				t.Errorf("duplicate keys %q, error %v, in %s", twice, err, line)
+			if duplicates, err := repeatedKeys(line); err != nil || len(duplicates) > 0 {
+				t.Errorf("duplicate keys %q, error %v, in %s", duplicates, err, line)
 			}
 		}
 	})

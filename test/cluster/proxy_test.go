@@ -30,19 +30,19 @@ func startProxy(g *group, kind string, flags ...string) string {
 		g.T.Fatal(err)
 	}
 	host := loopback()
-	at := host + ":" + freePort(g.T)
-	argv := []string{etcd, kind, "start", "--listen-addr", at, "--endpoints", endpointsOf(g)}
+	addr := host + ":" + freePort(g.T)
+	argv := []string{etcd, kind, "start", "--listen-addr", addr, "--endpoints", endpointsOf(g)}
 	if kind == "grpc-proxy" {
-		argv = append(argv, "--advertise-client-url", at)
+		argv = append(argv, "--advertise-client-url", addr)
 	}
 	proxy := launch(g.T, kind, g.Dir, append(argv, flags...)...)
-	proxy.AwaitOutput(serveTimeout, "proxy", at)
-	return at
+	proxy.AwaitOutput(serveTimeout, "proxy", addr)
+	return addr
 }
 
-func dialAt(t *testing.T, cfg clientv3.Config, at string) *clientv3.Client {
+func dialAt(t *testing.T, cfg clientv3.Config, addr string) *clientv3.Client {
 	t.Helper()
-	cfg.Endpoints = []string{at}
+	cfg.Endpoints = []string{addr}
 	cfg.DialTimeout = 5 * time.Second
 	cfg.Logger = zap.NewNop()
 	client, err := clientv3.New(cfg)
@@ -68,8 +68,8 @@ func TestProxy_members(t *testing.T) {
 			t.Run(name, func(t *testing.T) { proxyServes(t, client) })
 
 			watch := client.Watch(clientv3.WithRequireLeader(t.Context()), "watched")
-			away := g.Members[0]
-			away.Proc.Kill()
+			killed := g.Members[0]
+			killed.Proc.Kill()
 			for i := range 6 { // two of three members are up
 				key := fmt.Sprint("without one/", i)
 				testkit.UntilNoError(t, time.Minute, name+" to write without a member", func() error {
@@ -92,8 +92,8 @@ func TestProxy_members(t *testing.T) {
 				t.Errorf("%s: the watch got no event after a member stopped", name)
 			}
 
-			away.Launch()
-			away.AwaitReady()
+			killed.Launch()
+			killed.AwaitReady()
 		}
 	}
 }
@@ -156,24 +156,24 @@ func TestProxy_grpc(t *testing.T) {
 	g := start(t, 1, false)
 	metrics := loopback()
 	metrics += ":" + freePort(t)
-	part := dialAt(t, clientv3.Config{}, startProxy(g, "grpc-proxy", "--namespace", "part/", "--metrics-addr", "http://"+metrics))
-	all := g.Members[0].Client()
+	namespaced := dialAt(t, clientv3.Config{}, startProxy(g, "grpc-proxy", "--namespace", "part/", "--metrics-addr", "http://"+metrics))
+	direct := g.Members[0].Client()
 
-	if _, err := all.Put(t.Context(), "parts", "not in it"); err != nil {
+	if _, err := direct.Put(t.Context(), "parts", "not in it"); err != nil {
 		t.Fatal(err)
 	}
-	txn, err := part.Txn(t.Context()).If(clientv3.Compare(clientv3.Version("k"), "=", 0)).Then(clientv3.OpPut("k", "1"), clientv3.OpGet("", clientv3.WithPrefix())).Commit()
+	txn, err := namespaced.Txn(t.Context()).If(clientv3.Compare(clientv3.Version("k"), "=", 0)).Then(clientv3.OpPut("k", "1"), clientv3.OpGet("", clientv3.WithPrefix())).Commit()
 	if err != nil || !txn.Succeeded || string(txn.Responses[1].GetResponseRange().Kvs[0].Key) != "k" {
 		t.Fatalf("%v, %v", txn, err)
 	}
-	if got, err := part.Get(t.Context(), "\x00", clientv3.WithFromKey()); err != nil || got.Count != 1 {
+	if got, err := namespaced.Get(t.Context(), "\x00", clientv3.WithFromKey()); err != nil || got.Count != 1 {
 		t.Errorf("all keys of the namespace: %v, %v", got, err)
 	}
-	if got, err := all.Get(t.Context(), "part/k"); err != nil || got.Count != 1 {
+	if got, err := direct.Get(t.Context(), "part/k"); err != nil || got.Count != 1 {
 		t.Errorf("a key of the namespace: %v, %v", got, err)
 	}
 
-	if list, err := part.MemberList(t.Context()); err != nil || len(list.Members) != 1 || len(list.Members[0].ClientURLs) != 1 || list.Members[0].ClientURLs[0] != part.Endpoints()[0] {
+	if list, err := namespaced.MemberList(t.Context()); err != nil || len(list.Members) != 1 || len(list.Members[0].ClientURLs) != 1 || list.Members[0].ClientURLs[0] != namespaced.Endpoints()[0] {
 		t.Errorf("members: %v, %v", list, err)
 	}
 	resp, err := http.Get("http://" + metrics + "/health")
@@ -184,10 +184,10 @@ func TestProxy_grpc(t *testing.T) {
 	for _, args := range [][]string{{"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}, {"auth", "enable"}} {
 		g.Members[0].Run(conclave, args...)
 	}
-	if _, err := part.Put(t.Context(), "k", "2"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+	if _, err := namespaced.Put(t.Context(), "k", "2"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 		t.Errorf("anonymous write: %v", err)
 	}
-	root := dialAt(t, clientv3.Config{Username: "root", Password: "right"}, part.Endpoints()[0])
+	root := dialAt(t, clientv3.Config{Username: "root", Password: "right"}, namespaced.Endpoints()[0])
 	if _, err := root.Put(t.Context(), "k", "3"); err != nil {
 		t.Errorf("write as root: %v", err)
 	}

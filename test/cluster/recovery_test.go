@@ -343,14 +343,14 @@ func lostDisksAndBackupKey(s *site) {
 }
 
 // refusesToRestore checks that a restore fails for the given reason, and leaves no directory.
-func (s *site) refusesToRestore(backup, why string, flags ...string) {
+func (s *site) refusesToRestore(backup, reason string, flags ...string) {
 	s.T.Helper()
 	m := s.Members[0]
 	out, err := s.try(s.restoreArgs(m, backup, flags...)...)
-	if left, _ := os.ReadDir(m.DataDir); err == nil || len(left) > 0 {
-		s.T.Fatalf("restore %v: error %v, files %v", flags, err, left)
+	if leftovers, _ := os.ReadDir(m.DataDir); err == nil || len(leftovers) > 0 {
+		s.T.Fatalf("restore %v: error %v, files %v", flags, err, leftovers)
 	}
-	contains(s.T, "the error", out, why)
+	contains(s.T, "the error", out, reason)
 }
 
 func fileHas(path, part string) error {

@@ -163,7 +163,7 @@ func refusesWrites(t *testing.T, voter, replica *clientv3.Client) {
 		t.Fatal(err)
 	}
 
-	for what, err := range map[string]error{
+	for operation, err := range map[string]error{
 		"put":           second(replica.Do(ctx, write)),
 		"delete":        second(replica.Delete(ctx, "a/1")),
 		"txn":           second(replica.Txn(ctx).Then(clientv3.OpGet("a/1"), write).Commit()),
@@ -178,7 +178,7 @@ func refusesWrites(t *testing.T, voter, replica *clientv3.Client) {
 		"alarm disarm":  second(replica.AlarmDisarm(ctx, &clientv3.AlarmMember{MemberID: 1, Alarm: pb.AlarmType_NOSPACE})),
 	} {
 		if !refusedByLearner(err) {
-			t.Errorf("%s: got %v, want etcd's error for learners", what, err)
+			t.Errorf("%s: got %v, want etcd's error for learners", operation, err)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func TestReplica_healthAndMaintenance(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		for what, err := range map[string]error{
+		for operation, err := range map[string]error{
 			"gRPC health check": second(health.Check(ctx, &grpc_health_v1.HealthCheckRequest{})),
 			"gRPC health watch": second(stream.Recv()),
 			"alarm list":        second(replica.AlarmList(ctx)),
@@ -235,7 +235,7 @@ func TestReplica_healthAndMaintenance(t *testing.T) {
 			"revision times":    second(conclavepb.NewTimelineClient(raw(t, url)).Lookup(ctx, &conclavepb.LookupRequest{Revisions: []int64{1}})),
 		} {
 			if err != nil {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: %v", operation, err)
 			}
 		}
 	})
@@ -247,9 +247,9 @@ func TestReplica_clientEndpoints(t *testing.T) {
 		voterURL := c.Members[0].ClientURL
 		replicaURL := addLearner(t, c).ClientURL
 
-		only := client(t, replicaURL)
-		if err := only.Sync(testContext(t)); !refusedByLearner(err) || !slices.Equal(only.Endpoints(), []string{replicaURL}) {
-			t.Errorf("a client of the replica has %v after a sync: %v", only.Endpoints(), err)
+		replicaOnly := client(t, replicaURL)
+		if err := replicaOnly.Sync(testContext(t)); !refusedByLearner(err) || !slices.Equal(replicaOnly.Endpoints(), []string{replicaURL}) {
+			t.Errorf("a client of the replica has %v after a sync: %v", replicaOnly.Endpoints(), err)
 		}
 		both := client(t, replicaURL, voterURL)
 		for range 4 { // the client retries a refused write on the voter

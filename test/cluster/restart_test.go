@@ -53,7 +53,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 			mu.Lock()
 			want := written + more
 			mu.Unlock()
-			tooLate := time.After(time.Minute)
+			timeout := time.After(time.Minute)
 			for {
 				mu.Lock()
 				enough := written >= want
@@ -63,7 +63,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 				}
 				select {
 				case <-progress:
-				case <-tooLate:
+				case <-timeout:
 					t.Fatal("writes did not resume")
 				}
 			}

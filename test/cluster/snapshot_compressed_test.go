@@ -23,8 +23,8 @@ func TestSnapshot_compressedValues(t *testing.T) {
 	from.Members[2].Launch()
 	from.AwaitReady()
 
-	packs := from.Members[0]
-	packs.Retry(fmt.Sprint("Feature level ", fsm.NewestLevel), conclave, "upgrade", "status")
+	compressing := from.Members[0]
+	compressing.Retry(fmt.Sprint("Feature level ", fsm.NewestLevel), conclave, "upgrade", "status")
 	client := from.Members[1].Client()
 	for i := range 600 {
 		value := strings.Repeat(fmt.Sprintf(`{"containerPort":%d,"protocol":"TCP","name":"port-%x"}`, i, i*7919), 5+i%60)
@@ -36,12 +36,12 @@ func TestSnapshot_compressedValues(t *testing.T) {
 
 	plain := filepath.Join(t.TempDir(), "plain.db")
 	native := filepath.Join(t.TempDir(), "native.db")
-	must(t, packs.Home, append(append([]string{}, theirs.save...), plain, "--endpoints", packs.ClientURL())...)
-	must(t, packs.Home, append(append([]string{}, ours.save...), native, "--native", "--endpoints", packs.ClientURL())...)
-	a, errA := os.Stat(plain)
-	b, errB := os.Stat(native)
-	if errA != nil || errB != nil || b.Size() > a.Size()/3 {
-		t.Errorf("%d bytes in etcd's form, %d in the native one, %v, %v", a.Size(), b.Size(), errA, errB)
+	must(t, compressing.Home, append(append([]string{}, theirs.save...), plain, "--endpoints", compressing.ClientURL())...)
+	must(t, compressing.Home, append(append([]string{}, ours.save...), native, "--native", "--endpoints", compressing.ClientURL())...)
+	plainInfo, plainErr := os.Stat(plain)
+	nativeInfo, nativeErr := os.Stat(native)
+	if plainErr != nil || nativeErr != nil || nativeInfo.Size() > plainInfo.Size()/3 {
+		t.Errorf("%d bytes in etcd's form, %d in the native one, %v, %v", plainInfo.Size(), nativeInfo.Size(), plainErr, nativeErr)
 	}
 
 	stopAll(from)

@@ -19,51 +19,51 @@ import (
 const steps = 400
 
 // startBesideEtcd starts single-member clusters of conclave and etcd, in plaintext, for comparison.
-func startBesideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *process) {
+func startBesideEtcd(t *testing.T) (s *solo, ours *process, etcdMember *solo, theirs *process) {
 	t.Helper()
 	s = newSolo(t)
 	ours = launch(t, "one", s.Home, s.plain().set("bcrypt-cost", "4").argv()...)
 	home := t.TempDir()
-	their = &solo{member: s.other, dns: s.dns}
-	their.DataDir = filepath.Join(home, "data")
-	argv := append([]string{realTool(t, "etcd")}, their.plain().set("data-dir", their.DataDir, "bcrypt-cost", "4").argv()[1:]...)
+	etcdMember = &solo{member: s.other, dns: s.dns}
+	etcdMember.DataDir = filepath.Join(home, "data")
+	argv := append([]string{realTool(t, "etcd")}, etcdMember.plain().set("data-dir", etcdMember.DataDir, "bcrypt-cost", "4").argv()[1:]...)
 	theirs = launch(t, "etcd", home, argv...)
 	for _, p := range []*process{ours, theirs} {
 		p.AwaitOutput(serveTimeout, "ready to serve client requests")
 	}
 	s.Cluster.Secret = "" // the client speaks plaintext
-	return s, ours, their, theirs
+	return s, ours, etcdMember, theirs
 }
 
 // The same requests give the same responses and the same history on disk as with a real etcd, and etcd's own tool
 // reads our snapshot.
 func TestDataDirectory_equalsEtcds(t *testing.T) {
 	t.Parallel()
-	s, ours, their, theirs := startBesideEtcd(t)
-	a := s.Client()
-	b := their.Client()
+	s, ours, etcdMember, theirs := startBesideEtcd(t)
+	ourClient := s.Client()
+	etcdClient := etcdMember.Client()
 
 	rng := rand.New(rand.NewPCG(3, 7))
 	revision := int64(1)
 	for i := range steps {
 		op, compact := randomRequest(rng, revision)
-		got := perform(t, a, op, compact)
-		want := perform(t, b, op, compact)
+		got := perform(t, ourClient, op, compact)
+		want := perform(t, etcdClient, op, compact)
 		if got != want {
 			t.Fatalf("step %d: %v\nconclave: %s\netcd:     %s", i, op, got, want)
 		}
-		if got, err := a.Get(t.Context(), "x"); err == nil {
+		if got, err := ourClient.Get(t.Context(), "x"); err == nil {
 			revision = got.Header.Revision
 		}
 	}
 
-	must(t, s.Home, conclave, "--endpoints", a.Endpoints()[0], "snapshot", "save", "ours.db")
+	must(t, s.Home, conclave, "--endpoints", ourClient.Endpoints()[0], "snapshot", "save", "ours.db")
 	theirs.Stop()
 	ours.Stop()
 
 	etcdutl := realTool(t, "etcdutl")
 	ourFile := filepath.Join(s.Home, "ours.db")
-	theirFile := filepath.Join(their.DataDir, "member", "snap", "db")
+	theirFile := filepath.Join(etcdMember.DataDir, "member", "snap", "db")
 	for _, at := range []int64{0, revision, revision - 1, revision - 10} {
 		rev := fmt.Sprintf("--rev=%d", at)
 		got, err := output(s.Home, "", etcdutl, "hashkv", ourFile, rev, "-w", "json")
@@ -100,7 +100,7 @@ func snapshotStatus(t *testing.T, etcdutl, file string) etcdutlStatus {
 
 // randomRequest returns a request on a small set of keys, so that requests overlap, or now and then a compaction
 // to the given revision.
-func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
+func randomRequest(rng *rand.Rand, revision int64) (op clientv3.Op, compact int64) {
 	key := func() string { return string([]byte{byte('a' + rng.IntN(6)), byte('0' + rng.IntN(4))}) }
 	put := func() clientv3.Op {
 		opts := []clientv3.OpOption{}
@@ -120,8 +120,8 @@ func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
 	get := func() clientv3.Op { return clientv3.OpGet(key()[:1], clientv3.WithPrefix()) }
 
 	switch n := rng.IntN(20); {
-	case n == 0 && now > 20:
-		return clientv3.Op{}, now - int64(rng.IntN(10))
+	case n == 0 && revision > 20:
+		return clientv3.Op{}, revision - int64(rng.IntN(10))
 	case n < 9:
 		return put(), 0
 	case n < 12:
@@ -131,7 +131,7 @@ func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
 	}
 
 	// One key is put at most once in a transaction: etcd refuses more.
-	cmp := clientv3.Compare(clientv3.ModRevision(key()), ">", rng.Int64N(now+1))
+	cmp := clientv3.Compare(clientv3.ModRevision(key()), ">", rng.Int64N(revision+1))
 	return clientv3.OpTxn([]clientv3.Cmp{cmp}, []clientv3.Op{put(), get()}, []clientv3.Op{del(), get()}), 0
 }
 

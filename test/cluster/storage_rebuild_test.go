@@ -255,13 +255,13 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 				writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(testContext(t), key, "v"); return err })
 				awaitIdleFiles(t, c, all)
 
-				first := -1
-				testkit.Until(t, "a leader", func() bool { first = c.Leader(); return first >= 0 })
+				leaderIndex := -1
+				testkit.Until(t, "a leader", func() bool { leaderIndex = c.Leader(); return leaderIndex >= 0 })
 				for i := tt.damaged - 1; i >= 0; i-- { // the leader last, so that it cannot repair the value before
-					flipInPlace(t, c.Members[(first+i)%tt.members], value)
+					flipInPlace(t, c.Members[(leaderIndex+i)%tt.members], value)
 				}
 
-				leader := c.Members[first]
+				leader := c.Members[leaderIndex]
 				resp, err := client(t, leader.ClientURL).Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).
 					Then(clientv3.OpPut("result", "equal")).Else(clientv3.OpPut("result", "different")).Commit()
 				if code := rpctypes.Error(err); err == nil || (!errors.Is(code, rpctypes.ErrStopped) && status.Code(err) != codes.Unavailable) {

@@ -145,14 +145,14 @@ func hidesLostKeys(t *testing.T, cli *clientv3.Client) (root *clientv3.Client) {
 	}
 
 	for want, user := range []string{"alice", "root"} {
-		as, err := testcluster.NewClient(t, clientv3.Config{Endpoints: cli.Endpoints(), Username: user, Password: "password"})
+		userCli, err := testcluster.NewClient(t, clientv3.Config{Endpoints: cli.Endpoints(), Username: user, Password: "password"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if keys := integrityOf(t, as).GetLostKeys(); len(keys) != want {
+		if keys := integrityOf(t, userCli).GetLostKeys(); len(keys) != want {
 			t.Errorf("the report for %s names %q", user, keys)
 		}
-		root = as
+		root = userCli
 	}
 	return root
 }

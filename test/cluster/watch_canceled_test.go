@@ -73,7 +73,7 @@ func (w watchStream) canceled() *pb.WatchResponse {
 
 // wantCancelLogged checks that canceled watches are counted, and that the log has a line with
 // the fields.
-func wantCancelLogged(t *testing.T, by *http.Client, m *testcluster.Member, log *testkit.Buffer, cause string, count float64, fields map[string]any) {
+func wantCancelLogged(t *testing.T, scraper *http.Client, m *testcluster.Member, log *testkit.Buffer, cause string, count float64, fields map[string]any) {
 	t.Helper()
 	testkit.Until(t, "the log says why: "+cause, func() bool {
 		for line := range strings.Lines(log.String()) {
@@ -96,7 +96,7 @@ func wantCancelLogged(t *testing.T, by *http.Client, m *testcluster.Member, log 
 	})
 
 	testkit.Until(t, fmt.Sprintf("%v watches are counted as %s", count, cause), func() bool {
-		return metricSumBy(t, by, m, fmt.Sprintf("conclave_watches_canceled_total{cause=%q}", cause)) == count
+		return metricSumBy(t, scraper, m, fmt.Sprintf("conclave_watches_canceled_total{cause=%q}", cause)) == count
 	})
 }
 
@@ -239,8 +239,8 @@ func TestWatches_revokedCertificate(t *testing.T) {
 		if resp, err := stream.Recv(); err == nil {
 			t.Fatalf("%v", resp)
 		}
-		by := testcluster.HTTPClient(t, c.ClientTLS("root"))
-		wantCancelLogged(t, by, c.Members[0], &log, "certificate", watches, map[string]any{"user": "alice"})
+		scraper := testcluster.HTTPClient(t, c.ClientTLS("root"))
+		wantCancelLogged(t, scraper, c.Members[0], &log, "certificate", watches, map[string]any{"user": "alice"})
 
 		c.Stop() // flushes the log's summary
 		if n := strings.Count(log.String(), `"canceled a watch"`); n != 20 {
