@@ -44,6 +44,7 @@ func (b *installBed) breakOff(t testing.TB, args *raft.InstallSnapshotRequest, c
 
 // largeState is a state of 40 chunks. Its chunks differ.
 func largeState(index, term uint64, seed uint64) (*raft.InstallSnapshotRequest, []byte) {
+	// The padding is base64 in JSON, which turns 3 bytes into 4. The loop overwrites that text with random letters.
 	args, content := leaderState(index, term, 40*chunkBytes*3/4)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	for i := bytes.Index(content, []byte(`"Padding":"`)) + 11; i < len(content)-8; i++ {

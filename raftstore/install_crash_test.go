@@ -32,7 +32,7 @@ type crashPoint struct {
 	renewed bool // that step is done
 }
 
-// at is a point in time at which the process may die.
+// at records a crash point: it copies the directory as it is after the named step.
 func (c *crashes) at(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -132,6 +132,7 @@ func TestInstall_crashAnywhere(t *testing.T) {
 	b, c := crashBed(t)
 	b.begin(t)
 	args, content := leaderState(50, 3, 300_000)
+
 	c.turn = "write the intent"
 	c.record(true)
 	c.at("the beginning")
@@ -140,6 +141,7 @@ func TestInstall_crashAnywhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.at("half of the state")
+
 	b.machine.preparing = func() { c.at("all of the state") }
 	b.mustInstall(t, args, content)
 	c.at("the answer")
@@ -186,6 +188,7 @@ func crashInRecovery(t *testing.T, p crashPoint) {
 			s := &swap{state: statePath(dir), log: logs, intent: intent{Index: 50, Term: 3}}
 			steps := s.steps()[:n+1]
 			if !exists(statePath(dir) + stagedSuffix) {
+				// The staged file has already been renamed, which is the first step.
 				steps = steps[1:]
 			}
 			if err := errors.Join(perform(steps, nil), logs.Close()); err != nil {

@@ -24,7 +24,7 @@ type pacedHost struct {
 	stall  time.Time     // end of the present or last one
 	next   time.Time     // beginning of the next one
 	writes int
-	slower float64 // the sum over all writes
+	slower float64 // the sum of the slowdown factors of all writes
 	done   bool
 }
 
@@ -47,8 +47,10 @@ func (h *pacedHost) put() bool {
 	for len(h.sent) > 0 && began.Sub(h.sent[0]) > lately {
 		h.sent = h.sent[1:]
 	}
+	// The disk's utilization is capped below 1, so that a write takes a finite time.
 	busy := min(float64(len(h.sent)*chunkBytes)/lately.Seconds()/h.speed, 0.98)
 	took := time.Duration(float64(h.write) / (1 - busy))
+
 	if h.stalls > 0 && began.After(h.next) {
 		h.stall = h.next.Add(time.Duration(rand.Float64() * float64(h.stalls) / 3))
 		h.next = began.Add(time.Duration(rand.ExpFloat64() * float64(h.stalls)))
@@ -73,10 +75,12 @@ func (h *pacedHost) send(duration time.Duration) (rate, slower float64) {
 	h.writes = 0
 	h.slower = 0
 	h.mu.Unlock()
+
 	chunks := 0
 	for start := time.Now(); time.Since(start) < duration; chunks++ {
 		h.chunk()
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return float64(chunks) * chunkBytes / (1 << 20) / duration.Seconds(), h.slower / float64(max(h.writes, 1))

@@ -22,8 +22,8 @@ func (b *repairBed) roles() (lead *repairMember, others []*repairMember) {
 	return b.leader()
 }
 
-// loseTail cuts the log of a stopped member before a text, and leaves it as a kill does: the list does not
-// say where the log ends.
+// loseTail truncates the log of a stopped member before text. As after a kill, the segment list (log-meta) does
+// not record where the log ends.
 func (m *repairMember) loseTail(text string) {
 	t := m.bed.t
 	t.Helper()
@@ -32,6 +32,7 @@ func (m *repairMember) loseTail(text string) {
 		t.Fatal(err)
 	}
 
+	// Save log-meta as it is while the log is open, and put that version back after Close.
 	path := filepath.Join(m.wal(), "log-meta")
 	err = logs.SetUint64([]byte("open"), 1)
 	list, readErr := os.ReadFile(path)

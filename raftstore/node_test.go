@@ -175,7 +175,7 @@ func TestNode_proposeApplies(t *testing.T) {
 	}
 }
 
-// A proposal for another term than the node's is certainly not made.
+// A proposal for a term other than the node's is rejected and never applied.
 func TestNode_proposeOtherTerm(t *testing.T) {
 	machine := &toyMachine{}
 	n := openLone(t, t.TempDir(), machine)

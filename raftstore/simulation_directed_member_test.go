@@ -113,6 +113,7 @@ func TestNode_leaderOfTwoRemovesItself(t *testing.T) {
 	directed(t, 2, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "x")
+
 		s.isolate(lead.id)
 		ctx, cancel := context.WithTimeout(context.Background(), simElection/5)
 		defer cancel()
@@ -121,6 +122,7 @@ func TestNode_leaderOfTwoRemovesItself(t *testing.T) {
 		if err == nil {
 			t.Error("committed by one of two")
 		}
+
 		time.Sleep(2 * simElection)
 		s.net.heal()
 		s.net.reset(0, 0)

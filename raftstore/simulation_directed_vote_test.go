@@ -74,9 +74,11 @@ func TestNode_leaderRemovedInItsOwnLog(t *testing.T) {
 		down := s.others(old)[2]
 		s.isolate(down.id)
 		time.Sleep(simElection)
+
 		s.isolate(old.id)
 		s.removeUncommitted(t, old, old.id)
 		time.Sleep(2 * simElection)
+
 		s.net.heal()
 		s.isolate(down.id)
 		s.net.reset(0, 0)
@@ -98,6 +100,7 @@ func TestNode_followerRemovedInItsOwnLog(t *testing.T) {
 			return to == removed.id || m == nil || len(m.Entries) == 0
 		}
 		s.net.mu.Unlock()
+
 		s.removeUncommitted(t, old, removed.id)
 		s.isolate(old.id)
 		s.net.setFilter(nil)

@@ -163,7 +163,7 @@ func TestCommitPusher_newTermForgets(t *testing.T) {
 	p.acks(2, 7, 3, 4, 0) // leader again; the follower's 5..10 may be gone
 	p.push(9)
 	p.want(t, "to 2: term 7, after 4 of term 7, commit 4")
-	p.acks(2, 5, 10, 20, 0) // a response from then
+	p.acks(2, 5, 10, 20, 0) // a late response from term 5
 	p.want(t)
 }
 

@@ -26,6 +26,7 @@ func TestDiskWatch_decidesWhenAWriteIsHung(t *testing.T) {
 			watch := diskWatch{election: time.Second}
 			var probe *diskProbe
 
+			// Advance the clock until the watchdog reports a hung write. A probe fails after two seconds.
 			got := never
 			for elapsed := time.Duration(0); elapsed < time.Minute && got == never; elapsed += 125 * ms {
 				now := start.Add(elapsed)

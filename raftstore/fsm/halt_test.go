@@ -21,11 +21,13 @@ func withDamagedValue(t *testing.T) string {
 	if err := digest.NewFile(path); err != nil {
 		t.Fatal(err)
 	}
+
 	m := openMachine(t, path)
 	m.Configure(1, 1, members(1))
 	m.Command(2, 2, entryOf(t, 2, 1, KindPut, &pb.PutRequest{Key: []byte("a"), Value: value}))
 	m.Publish()
 	err := m.Close()
+
 	raw, readErr := os.ReadFile(path)
 	raw[bytes.Index(raw, value)+7] ^= 1
 	if err := errors.Join(err, readErr, os.WriteFile(path, raw, 0o600)); err != nil {
@@ -56,12 +58,14 @@ func TestHalt_publishesNothingOfTheBatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	applyUpToCompare(t, m)
 	halt, _ := errors.AsType[*HaltError](m.Halted())
 	damage, _ := errors.AsType[*kv.Damage](m.Halted())
 	if halt == nil || halt.Index != 5 || damage == nil || len(reported) != 1 {
 		t.Fatalf("halted with %v, reported %v", m.Halted(), reported)
 	}
+
 	m.Command(7, 2, entryOf(t, 2, 5, KindPut, &pb.PutRequest{Key: []byte("f")}))
 	m.Publish()
 	if _, err := m.Snapshot(); err == nil || m.Prune() || m.AwaitBatch() != 3 || m.View().KV.Rev() != 3 {

@@ -104,6 +104,7 @@ func TestInstall_replacesEverything(t *testing.T) {
 	m.SetSink(sink)
 	feed(t, m, "old", 1, 20)
 	commit(t, m)
+
 	p, err := m.Prepare(path + ".part")
 	if err != nil {
 		t.Fatal(err)
@@ -114,11 +115,13 @@ func TestInstall_replacesEverything(t *testing.T) {
 	if index, conf := p.Membership(); index != 1 || len(conf.Servers) != 3 {
 		t.Fatalf("prepared membership %v at %d", conf, index)
 	}
+
 	feed(t, m, "old", 21, 30) // queued when the other state comes
 	before := m.View()
 	if err := os.Rename(path+".part", path); err != nil {
 		t.Fatal(err)
 	}
+
 	drain := p.Install()
 	if got := hashOf(t, m); got != want {
 		t.Fatalf("installed\n%s, want\n%s", got, want)
@@ -129,6 +132,7 @@ func TestInstall_replacesEverything(t *testing.T) {
 	if len(sink.installed) != 1 || sink.installed[0] != m.View() {
 		t.Fatalf("the sink was told of %d installs", len(sink.installed))
 	}
+
 	if v, err := get(before, "old4", 11); err != nil || len(v) != large || v[0] != 11 {
 		t.Fatalf("the old view before drain: %d bytes, %v", len(v), err)
 	}
@@ -140,6 +144,7 @@ func TestInstall_replacesEverything(t *testing.T) {
 			t.Fatalf("the old view after drain: %v", err)
 		}
 	}
+
 	commit(t, m)
 	feed(t, m, "k", 51, 60)
 	feed(t, sender, "k", 51, 60)
@@ -147,6 +152,7 @@ func TestInstall_replacesEverything(t *testing.T) {
 	want = hashOf(t, sender)
 	send(t, m, filepath.Join(dir, "again"))
 	closeMachine(t, m)
+
 	for _, path := range []string{path, filepath.Join(dir, "again")} {
 		m := openMachine(t, path)
 		if got := hashOf(t, m); got != want {
@@ -223,8 +229,8 @@ func installFrom(t *testing.T, m, sender *Machine, path string) {
 	}
 }
 
-// runInBackground repeats a member's operations on its state, and those in more, until it is stopped. Any
-// error except the given one fails the test.
+// runInBackground repeats a member's operations on its state, and those in extra, until it is stopped. Any
+// error except allowed fails the test.
 func runInBackground(t *testing.T, m *Machine, allowed error, extra map[string]func() error) (stop func()) {
 	t.Helper()
 	operations := map[string]func() error{

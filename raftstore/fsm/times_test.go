@@ -17,7 +17,7 @@ import (
 
 const someDay = 1_800_000_000
 
-// applyAt applies and publishes an entry of a second after someDay.
+// applyAt applies and publishes an entry whose timestamp is the given number of seconds after someDay.
 func applyAt(t *testing.T, m *Machine, second int64, parts ...any) {
 	t.Helper()
 	m.CommandAt(m.at.index+1, 2, (someDay+second)*1e9, entryOf(t, 2, 0, parts...))

@@ -44,6 +44,7 @@ func TestMesh_copyIsRefused(t *testing.T) {
 	for _, m := range meshes {
 		m.SetPeers(peers)
 	}
+
 	original := meshes[2]
 	for id := uint64(1); id <= 2; id++ {
 		awaitBoth(t, original, id)
@@ -54,6 +55,7 @@ func TestMesh_copyIsRefused(t *testing.T) {
 	copied, _ := tcpMesh(t, 3, tolerateSlowPings) // the same data directory
 	copied.SetPeers(peers)
 	start := time.Now()
+	// The original must keep serving calls until the copy learns that it is a duplicate.
 	var err error
 	for err == nil {
 		select {
@@ -68,6 +70,7 @@ func TestMesh_copyIsRefused(t *testing.T) {
 			}
 		}
 	}
+
 	if took := time.Since(start); took < 300*time.Millisecond {
 		t.Errorf("believed after %v", took)
 	}
@@ -79,6 +82,7 @@ func TestMesh_copyIsRefused(t *testing.T) {
 			t.Errorf("%q is not in: %v", part, err)
 		}
 	}
+
 	if nowIn, nowOut := sessionsWith(meshes[0], 3); nowIn != in || nowOut != out {
 		t.Error("the original lost a connection")
 	}
@@ -222,7 +226,7 @@ func TestMesh_quickRestarts(t *testing.T) {
 // Of two processes with the same ID, the one with fewer connected peers exits. In a tie, both do.
 func TestMesh_judgeDuplicate(t *testing.T) {
 	for _, c := range []struct {
-		against, with int
+		against, with int  // how many peers refuse this process, and how many are connected to it
 		fresh         bool // the refusals began just now
 		want          bool
 	}{

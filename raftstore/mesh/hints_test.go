@@ -24,8 +24,8 @@ const hintedAddr = "192.0.2.3:2380"
 type hintWorld struct {
 	ca      *testCA
 	members [4]*Mesh
-	routes  sync.Map // from a dialed address to a URL
-	fresh   atomic.Bool
+	routes  sync.Map                    // from a dialed address to a URL
+	fresh   atomic.Bool                 // member 1 can reach member 3 by its name again
 	stale   func(context.Context) error // the result of dialing the name
 	seenAt  string
 	named   atomic.Int32 // failed dials of the name

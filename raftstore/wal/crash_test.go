@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// tornCopy copies a directory as a crash leaves it. Any sectors that were written to its
-// segments up to the later copy may be there.
+// tornCopy copies the directory from and simulates a torn write: a random subset of the sectors in its
+// segments is taken from the directory later.
 func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -38,8 +38,7 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 	return dir
 }
 
-// both plays a line in a log and in the map it is compared with, and returns the contents of
-// both.
+// both plays a script line in a log and in the reference model, checks that they match, and returns their contents.
 func both(t *testing.T, s player, want *naiveLog, line string) string {
 	t.Helper()
 	contents, err := play(want, line)
@@ -67,11 +66,14 @@ func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, 
 	}})
 	must(t, err)
 	defer s.Close()
+
 	for range rng.IntN(5) {
 		both(t, s, want, want.line(rng))
 	}
 	rotation := &s.disk.(*files).rotation
 	rotation.Wait()
+
+	// Copy the directory before one more line, at each of its steps, and after it.
 	modelBefore := want.clone()
 	before := both(t, s, want, "")
 	record("")
@@ -81,12 +83,14 @@ func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, 
 	rotation.Wait()
 	record("")
 
+	// Crash at a random copy. Unless it is the last one, either the old or the new contents are valid.
 	at := rng.IntN(len(copies))
 	crashDir := copies[at]
 	last := at == len(copies)-1
 	if !last {
 		crashDir = tornCopy(t, rng, crashDir, copies[at+1])
 	}
+
 	reopened, err := Open(crashDir, Options{ReadOnly: true})
 	if err != nil {
 		t.Fatalf("after a crash in %q, at %d of %d: %v", line, at, len(copies), err)

@@ -59,12 +59,14 @@ func TestMembers_addedBeforeAndAfterTheCommand(t *testing.T) {
 		c.start(c.hosts...)
 		c.startTraffic()
 		c.prepare(c.hosts...)
+
 		c.extra = append(c.extra, "--initial-cluster-state=existing")
 		add := func(h *host, scheme string) {
 			c.asOldClient("conclave member add " + h.name + " --peer-urls " + h.peerURL(scheme))
 			c.hosts = append(c.hosts, h)
 			c.start(h)
 		}
+
 		before := c.newHost(2)
 		after := c.newHost(3)
 		add(before, c.scheme(original))
@@ -115,10 +117,12 @@ func (c *cluster) listHosts() {
 func (c *cluster) replaceHost(next *host, publish func()) {
 	publish()
 	c.restart(autopilot, c.hosts...)
+
 	hosts := c.leaderFirst()
 	kill(hosts[0])
 	c.hosts = append(hosts[1:], next)
 	publish()
+
 	next.stage = autopilot
 	c.giveSecret(next)
 	c.start(next)

@@ -98,12 +98,14 @@ func TestPeerTraffic_hasNoKeyMaterial(t *testing.T) {
 	for _, h := range c.hosts {
 		testkit.Must(c.t, peers.relay(ctx, h))
 	}
+
 	const before, after = "written-before-the-adoption", "written-after-the-adoption"
 	c.start(c.hosts...)
 	c.startTraffic()
 	c.asOldClient("conclave put control " + before)
 	c.adoptAndMove()
 	c.asOldClient("conclave put control " + after)
+
 	kill(c.hosts...)
 	stop()
 	peers.running.Wait()

@@ -87,6 +87,7 @@ func TestEtcd_withSRVRecords(t *testing.T) {
 	if !isolated(t) {
 		return
 	}
+
 	c := newCluster(t, plaintext, 3)
 	c.domain = "cluster.test"
 	next := c.newHost(4)
@@ -94,6 +95,7 @@ func TestEtcd_withSRVRecords(t *testing.T) {
 		h.ip = fmt.Sprint("127.0.0.", 11+i)
 		h.advertised = h.name + "." + c.domain
 	}
+
 	const withTLS = " --cacert root/ca.pem --cert root/root.pem --key root/root-key.pem"
 	etcdctl := testproc.Tool(t, "etcdctl") + " put found by-dns --discovery-srv " + c.domain
 	doctorReports := func(want string) { c.awaitCheck(c.doctorOn(c.hosts[0]), "srv-records", want) }

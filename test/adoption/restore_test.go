@@ -45,6 +45,7 @@ func TestRestore_earlierSnapshot(t *testing.T) {
 	c.asOldClient("conclave upgrade finish; conclave put period before; conclave snapshot save before.db")
 	c.adoptAndRevoke()
 	c.asNewClient("conclave snapshot save adopted.db")
+
 	c.loseData()
 	c.asNewClient(fmt.Sprintf("%s --name m1 --data-dir m1/data --initial-cluster m1=%s --initial-advertise-peer-urls %[2]s",
 		c.commands(stepRestore)[0], c.hosts[0].peerURL("https")))
@@ -58,11 +59,13 @@ func TestRestore_earlierTime(t *testing.T) {
 	c.extra = []string{"--backup-to", c.path("backups"), "--backup-continuous"}
 	c.start(c.hosts...)
 	c.startTraffic()
+
 	c.asOldClient("conclave upgrade finish; conclave snapshot take; conclave put period before")
 	target := time.Now().Add(time.Second)
 	testkit.Until(t, "the target time to pass", func() bool { return time.Since(target) > 2*time.Second })
 	c.adoptAndRevoke()
 	c.asNewClient("conclave snapshot take")
+
 	c.loseData()
 	c.extra = append(c.extra, "--restore-from", c.path("backups"), "--restore-to", target.UTC().Format(time.RFC3339))
 	c.checkRestored()

@@ -62,10 +62,12 @@ func TestNotices_sideFeaturesOnlyStopAFirstStart(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer taken.Close()
+
 	g := newGroup(t, 2, 1)
 	g.form("m1")
 	g.list("m2") // so that it would form a cluster of its own
 	must(t, os.Symlink("unmounted/disk", g.path("backups")))
+
 	for text, change := range map[string]func(*daemon.Config){
 		"--listen-metrics-urls": func(c *daemon.Config) { c.ListenMetricsURLs = daemon.MustParseURLs("http://" + taken.Addr().String()) },
 		"--listen-dns":          func(c *daemon.Config) { c.ListenDNS, c.DNSDomain = taken.Addr().String(), domain },
@@ -119,6 +121,7 @@ func TestNotices_renamedHost(t *testing.T) {
 			{Host: name + "." + domain, Service: "_etcd-client-ssl._tcp", Port: port(m.ClientURL)},
 		}))
 	}
+
 	flagHost := "old"
 	g.configure = func(c *daemon.Config) {
 		c.DiscoveryDNS = ""
@@ -130,6 +133,7 @@ func TestNotices_renamedHost(t *testing.T) {
 		t.Helper()
 		g.awaitOutput("member list", true, fmt.Sprintf("https://%s.%s:%d", name, domain, port(m.ClientURL)))
 	}
+
 	publish("old")
 	g.start("m1")
 	m.AwaitReady()

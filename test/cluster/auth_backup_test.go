@@ -31,6 +31,7 @@ func TestAuth_backupRight(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		members := make([]*clientv3.Client, len(c.Members))
 		for i, m := range c.Members {
 			members[i] = userClient(t, "poor", m.ClientURL)
@@ -38,6 +39,7 @@ func TestAuth_backupRight(t *testing.T) {
 				t.Fatalf("without the privilege: %v", err)
 			}
 		}
+
 		if _, err := root.RoleAdd(ctx, "savers"); err != nil {
 			t.Fatal(err)
 		}
@@ -55,6 +57,7 @@ func TestAuth_backupRight(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for _, member := range members {
 			if err := snapshot(ctx, member); err != nil {
 				t.Fatalf("with the privilege: %v", err)
@@ -70,6 +73,7 @@ func TestAuth_backupRight(t *testing.T) {
 		if _, err := stream.Recv(); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := root.UserRevokeRole(ctx, "poor", "savers"); err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ type effectRun struct {
 	issuer *testissuer.Issuer
 	login  oidclogin.Cluster
 	held   []*heldCertificate
-	seen   map[string]int
+	seen   map[string]int // how many certificates each method has invalidated, and how many were "suspended"
 }
 
 type heldCertificate struct {

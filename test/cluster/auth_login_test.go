@@ -30,6 +30,7 @@ func from(t *testing.T, address, url string) *grpc.ClientConn {
 
 // guess tries wrong passwords until logins are throttled, and then tries the correct one.
 func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
+	// tryWrongPassword returns nil for an ordinary rejection. The second guess uses the JSON gateway.
 	tryWrongPassword := func(i int) error {
 		if i == 1 {
 			code, body := post(t, nil, url, "/v3/auth/authenticate", "", fmt.Sprintf(`{"name":%q,"password":"wrong"}`, user))

@@ -34,6 +34,7 @@ func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 			_, err := pb.NewKVClient(conns[i]).Range(withToken(testContext(t), token), &pb.RangeRequest{Key: []byte("a/1")})
 			return err
 		}
+
 		for begun, n := time.Now(), 0; time.Since(begun) < 3*ttl*time.Second; n++ {
 			if err := use(n%3, token); err != nil {
 				t.Fatalf("after %v of use: %v", time.Since(begun), err)

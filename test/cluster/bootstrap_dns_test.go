@@ -61,6 +61,7 @@ func TestDNS_followsMembers(t *testing.T) {
 			cfg.DiscoverySRVServer = "127.0.0.1:" + ports[0]
 		}
 	}})
+
 	r := resolverFor(t, "127.0.0.1:"+ports[1])
 	awaitPublished(t, r, "etcd-client-ssl", 3)
 	awaitPublished(t, r, "etcd-server-ssl", 3)
@@ -68,6 +69,7 @@ func TestDNS_followsMembers(t *testing.T) {
 	if err != nil || len(found.TLS) != 3 || !strings.HasPrefix(found.TLS[0], "https://m1.conclave.test:") {
 		t.Fatalf("found %v, %v", found, err)
 	}
+
 	for _, endpoint := range found.TLS {
 		cl, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{endpoint}, TLS: c.ClientTLS("admin"), DialTimeout: time.Minute,
 			DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return r.DialContext(ctx, "tcp", addr) })}})
@@ -137,6 +139,7 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = bootstrapDNS.Close() })
 
+	// The first round uses the bootstrap DNS server. In the second, m1 serves DNS at the same address.
 	for range 2 {
 		launchAll(c.Members...)
 		r := resolverFor(t, dnsAddr)

@@ -49,6 +49,7 @@ func TestForming_abandoned(t *testing.T) {
 	first := g.Members[0]
 	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
 	first.Proc.Kill()
+
 	alone := newGroup(t, 1, true)
 	m := alone.Members[0]
 	if err := os.Rename(first.DataDir, m.DataDir); err != nil {
@@ -56,6 +57,7 @@ func TestForming_abandoned(t *testing.T) {
 	}
 	m.Launch()
 	m.AwaitReady()
+
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	defer cancel()
 	if _, err := m.Client().Put(ctx, "k", "v"); err != nil {

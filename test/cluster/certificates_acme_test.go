@@ -63,6 +63,7 @@ func TestACME_stepCA(t *testing.T) {
 	if _, err := os.Stat(filepath.Join("..", "..", "bin", "interop", "step-ca")); err != nil {
 		testkit.SkipForSuite(t, "acme", "needs step-ca, which takes minutes to build")
 	}
+
 	for challenge, port := range map[string]func(*stepCA) string{
 		"http-01":     func(s *stepCA) string { return s.http },
 		"tls-alpn-01": func(s *stepCA) string { return s.tls },
@@ -72,10 +73,12 @@ func TestACME_stepCA(t *testing.T) {
 			g := newGroup(t, 1, true)
 			m := g.Members[0]
 			s := newStepCA(t, g.Dir, m.IP)
+
 			ca := filepath.Join(g.Dir, "ca")
 			must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "peer", "--cn", m.Name, "--hosts", m.IP+",127.0.0.1", "--out", filepath.Join(m.Home, "peer"))
 			g.Admin = filepath.Join(g.Dir, "admin")
 			must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "client", "--cn", "admin", "--out", g.Admin)
+
 			start := func() {
 				trusted := filepath.Join(ca, "ca.pem")
 				launchWith(m, conclave, "--acme-directory", "https://"+s.addr+"/acme/acme/directory", "--acme-ca-file", filepath.Join(g.Dir, "root.pem"),

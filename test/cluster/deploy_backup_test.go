@@ -33,6 +33,7 @@ func TestBackupTimer_afterRootWasRevoked(t *testing.T) {
 	m := c.Members[0]
 	out := t.TempDir()
 	root := clientWith(t, c.ClientTLS("root"), m.ClientURL)
+
 	check := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -53,6 +54,7 @@ func TestBackupTimer_afterRootWasRevoked(t *testing.T) {
 	if err != nil || strings.Contains(string(log), "Warning") {
 		t.Fatalf("%v\n%s", err, log)
 	}
+
 	facts := must(t, "", conclave, "--data-dir", t.TempDir(), "--restore-from", out, "--restore-copy", "--restore-dry-run")
 	if !strings.Contains(facts, "Target: the snapshot") {
 		t.Errorf("the dry run of a restore: %s", facts)

@@ -25,11 +25,13 @@ func TestDescriptors_leakedOnEveryPort(t *testing.T) {
 	clientAddr := net.JoinHostPort(m.IP, m.ClientPort)
 	peerAddr := net.JoinHostPort(m.IP, m.PeerPort)
 	metricsAddr := testkit.Addr(t)
+
 	m.Proc = testproc.Launch(t, m.Name, m.Home, slices.Concat(
 		[]string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh", binary, "--listen-metrics-urls", "http://" + metricsAddr},
 		m.Flags())...)
 	peer.Launch()
 	c.AwaitReady()
+
 	writer := m.Client()
 	write := func(ctx context.Context) error { return second(writer.Put(ctx, "k", "v")) }
 	until(t, "a write", write)
@@ -48,6 +50,7 @@ func TestDescriptors_leakedOnEveryPort(t *testing.T) {
 			t.Errorf("health check at %s: %v", addr, err)
 		}
 	}
+
 	m.Retry("", binary, "endpoint", "status")
 	m.Retry("", binary, "defrag")
 	m.Retry("", binary, "snapshot", "save", filepath.Join(c.Dir, "backup.db"))

@@ -61,6 +61,7 @@ func crashLeader(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand
 	leader.Proc.Kill()
 	g.forget(leader, random)
 	l.AwaitWrite(t, outageLimit)
+
 	acked := l.Acknowledged()
 	leader.Launch()
 	leader.AwaitReady()

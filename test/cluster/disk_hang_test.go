@@ -45,12 +45,14 @@ func TestDiskRoot_followerHangs(t *testing.T) {
 	l := g.StartLoad(lightLoad)
 	leader := g.AwaitLeader()
 	stuck := g.other(leader)
+
 	g.disk(stuck, "hang", "sync")
 	l.AwaitWrite(t, outageLimit)
 	refusal(t, stuck.Proc, stuck.DataDir, "disk")
 	if now := g.AwaitLeader(); now != leader {
 		t.Errorf("the leader is %s, was %s, although only %s had a fault", now.Name, leader.Name, stuck.Name)
 	}
+
 	restartAfterFault(t, g, l, stuck)
 	l.Stop()
 	sameOnDisk(t, g.group)
@@ -64,10 +66,12 @@ func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
 	l := g.StartLoad(lightLoad)
 	stuck := g.AwaitLeader()
 	l.AwaitWrite(t, outageLimit)
+
 	g.disk(stuck, "hang-hard", "sync")
 	t.Logf("next write %v after the hang", l.AwaitWrite(t, outageLimit).Round(time.Millisecond))
 	stuck.Proc.AwaitOutput(refusalTimeout, "Error: ")
 	l.AwaitWrite(t, outageLimit)
+
 	g.disk(stuck, "release")
 	refusal(t, stuck.Proc, stuck.DataDir, "disk")
 	restartAfterFault(t, g, l, stuck)

@@ -143,12 +143,14 @@ func (b *laggingMember) crashAt(t *testing.T, k int, random *rand.Rand) {
 	t.Helper()
 	b.reset(t)
 	b.put(t, fmt.Sprintf("k/step/%05d", k))
+
 	disk := b.g.disks[b.g.index(b.m)]
 	b.g.disk(b.m, "stop", k)
 	b.m.Launch()
 	reached := b.awaitStop(t, disk)
 	b.m.Proc.Kill()
 	b.g.forget(b.m, random)
+
 	b.m.Launch()
 	b.m.AwaitReady()
 	b.acked.Verify(t, fmt.Sprintf("%s after a crash at step %d (reached: %t)", b.m.Name, k, reached), b.g.client(b.m), clientv3.WithSerializable())

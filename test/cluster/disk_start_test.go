@@ -62,6 +62,7 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 		return ready
 	}
 
+	// Add free space until a start succeeds: one page at a time at first, then in growing steps.
 	for pages := int64(0); !start(pages); pages += 1 + pages/8*(1+pages/16) {
 	}
 	m.Launch()

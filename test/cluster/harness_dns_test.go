@@ -37,8 +37,8 @@ type nameServer struct {
 	proc *process
 }
 
-// bind9 serves a zone on an address and port of its own. front is an optional command prefix, such as "ip netns
-// exec NAME".
+// bind9 serves a zone on an address and port of its own. prefix is an optional command prefix, such as
+// "ip netns exec NAME".
 func bind9(t *testing.T, z *zone, addr, port string, prefix ...string) *nameServer {
 	t.Helper()
 	s := &nameServer{addr: net.JoinHostPort(addr, port), dir: t.TempDir()}

@@ -144,7 +144,7 @@ func (f *fleet) dial(ctx context.Context, network, addr string) (net.Conn, error
 	if err := unix.Setns(int(hub.Fd()), unix.CLONE_NEWNET); err != nil {
 		return nil, err
 	}
-	// The thread must return, and not exit: the kernel would kill the processes that it has started.
+	// Restore the thread's namespace instead of letting it exit: the kernel would kill the processes that it has started.
 	defer func() {
 		if err := unix.Setns(int(own.Fd()), unix.CLONE_NEWNET); err != nil {
 			panic(err)

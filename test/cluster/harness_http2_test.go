@@ -56,7 +56,7 @@ func dialRaw(t *testing.T, endpoint string) *rawConn {
 func (c *rawConn) open(method string) uint32 {
 	c.t.Helper()
 	id := c.next
-	c.next += 2
+	c.next += 2 // clients use odd stream IDs
 	c.room[id] = initialWindow
 
 	var block bytes.Buffer
@@ -85,11 +85,12 @@ func (c *rawConn) send(stream uint32, msgs ...proto.Message) {
 		if err != nil {
 			c.t.Fatal(err)
 		}
+		// A gRPC message starts with a compression flag and its length.
 		data = binary.BigEndian.AppendUint32(append(data, 0), uint32(len(body)))
 		data = append(data, body...)
 	}
 	for len(data) > 0 {
-		n := min(len(data), 16<<10)
+		n := min(len(data), 16<<10) // HTTP/2's default maximum frame size
 		c.data(stream, data[:n])
 		data = data[n:]
 	}

@@ -238,7 +238,9 @@ func recipeLeasing(k *kube) {
 func recipeOrdering(k *kube) {
 	// etcd's handler gives up after a total of 16 stale responses, so each read gets a new one.
 	var onViolation ordering.OrderViolationFunc
-	kv := ordering.NewKV(k.KV, func(op clientv3.Op, resp clientv3.OpResponse, before int64) error { return onViolation(op, resp, before) })
+	kv := ordering.NewKV(k.KV, func(op clientv3.Op, resp clientv3.OpResponse, before int64) error {
+		return onViolation(op, resp, before)
+	})
 	last := int64(0)
 	for n := range 30 {
 		_, err := k.Put(k.ctx, k.key("a"), strconv.Itoa(n))

@@ -21,12 +21,14 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 		lookup := func(m *testcluster.Member, r *conclavepb.LookupRequest) (*conclavepb.LookupResponse, error) {
 			return conclavepb.NewTimelineClient(client(t, m.ClientURL).ActiveConnection()).Lookup(testContext(t), r)
 		}
+
 		leader := c.Members[c.AwaitLeader()]
 		follower := c.Members[(leader.Index+1)%3]
 		testkit.Until(t, "times are recorded", func() bool {
 			r, err := lookup(follower, &conclavepb.LookupRequest{})
 			return err == nil && r.GetEarliestTime() != 0
 		})
+
 		var revisions, earliest, latest []int64
 		write := func() {
 			earliest = append(earliest, time.Now().Unix())
@@ -37,6 +39,7 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 			revisions = append(revisions, r.Header.Revision)
 			latest = append(latest, time.Now().Unix())
 		}
+
 		write()
 		leader.Stop()
 		c.AwaitLeader()
@@ -57,11 +60,13 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 				t.Errorf("%s: %v, want revision %d and the times %v", m.Name, r, revisions[0], wantTimes)
 			}
 		}
+
 		for i, second := range wantTimes {
 			if second < earliest[i] || second > latest[i] {
 				t.Errorf("revision %d has the time %d, want %d to %d", revisions[i], second, earliest[i], latest[i])
 			}
 		}
+
 		if _, err := lookup(follower, &conclavepb.LookupRequest{Revisions: make([]int64, timeline.MaxRevisions+1)}); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("too many revisions: %v", err)
 		}

@@ -79,6 +79,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 			t.Fatalf("a read of all: %v", err)
 		}
 	}
+
 	percent := debug.SetGCPercent(-1) // gRPC must release the memory, not the garbage collector
 	readAll()
 	testkit.Until(t, "a received response to be released", func() bool { return counted() == 0 })
@@ -103,6 +104,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var calls sync.WaitGroup
 	for range 2 {
 		calls.Go(func() {
@@ -116,6 +118,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	}
 	testkit.Until(t, "two responses to be counted", func() bool { n := counted(); return n >= 2*longValue*longKeys && n < 2.1*longValue*longKeys })
 	readAll()
+
 	if err := conn.Close(); err != nil {
 		t.Fatal(err)
 	}

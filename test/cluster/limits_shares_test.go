@@ -67,6 +67,7 @@ func TestLimits_onACluster(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		shares := conclavepb.NewSharesClient(root.ActiveConnection())
 		testkit.Until(t, "a limit to be set, once the feature level is committed", func() bool {
 			_, err := shares.SetLimit(testContext(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1})
@@ -75,6 +76,7 @@ func TestLimits_onACluster(t *testing.T) {
 			}
 			return err == nil
 		})
+
 		check := func(m *testcluster.Member) {
 			t.Helper()
 			err := putUntilLimited(t, userClient(t, "ci", m.ClientURL))
@@ -92,6 +94,7 @@ func TestLimits_onACluster(t *testing.T) {
 		for _, m := range c.Members {
 			check(m)
 		}
+
 		c.Members[2].Stop()
 		launchAll(c.Members[2])
 		check(c.Members[2])
@@ -115,6 +118,7 @@ func TestLimits_onACluster(t *testing.T) {
 			}
 			return reporting().GetRefused() > 0
 		})
+
 		if _, err := shares.RemoveLimit(testContext(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); err != nil {
 			t.Fatal(err)
 		}
@@ -186,6 +190,7 @@ func TestRestore_keepsLimits(t *testing.T) {
 			_, err := conclavepb.NewSharesClient(cl.ActiveConnection()).SetLimit(testContext(t), limit)
 			return err == nil
 		})
+
 		file := save(t, cl)
 		restored := testcluster.New(t, 1, testcluster.Options{})
 		restore(t, restored.Members[0], file, 0)

@@ -395,6 +395,7 @@ func limitOfTokens(c *capped) {
 		return strings.TrimSpace(strings.TrimPrefix(url, c.ClientURL())) + "/_config/size"
 	}
 
+	// With the oldest, 63 * 65 more make 4096 tokens. The next one must replace the oldest.
 	oldest := create()
 	var clients sync.WaitGroup
 	for range 63 {

@@ -149,11 +149,13 @@ func TestLogins_manyPods(t *testing.T) {
 	if *loginPods == 0 {
 		testkit.SkipForSuite(t, "logins", "takes minutes")
 	}
+
 	subjects := []string{"web", "worker", "cron", "proxy"}
 	g := startLoginGroup(t, subjects...)
 	pods := *loginPods
 	term := g.term()
 	cpu := g.cpuTime()
+
 	var certs []*oidclogin.Certificate
 	g.timed("all pods", func() error {
 		for part := range 5 { // shows whether the cost grows with the inventory
@@ -179,6 +181,7 @@ func TestLogins_manyPods(t *testing.T) {
 		return err
 	})
 	certs = append(certs, g.logInPods(101, 121, func(int) string { return "batch" })...)
+
 	valid := g.inventory()
 	if lost := slices.DeleteFunc(certs, func(c *oidclogin.Certificate) bool { return valid[c.Leaf.SerialNumber.Text(16)] }); len(lost) > 0 || len(valid) != pods+150 {
 		t.Errorf("after the crash loop, %d pods have lost their certificate, and %d are valid", len(lost), len(valid))
@@ -201,6 +204,7 @@ func (g *loginGroup) cpuTime() (sum time.Duration) {
 	for _, m := range g.Members {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.Proc.Pid()))
 		if fields := strings.Fields(string(stat)); len(fields) > 14 {
+			// These fields are utime and stime, in clock ticks of 10 ms.
 			user, _ := strconv.Atoi(fields[13])
 			system, _ := strconv.Atoi(fields[14])
 			sum += time.Duration(user+system) * 10 * time.Millisecond
@@ -329,6 +333,7 @@ func TestLogins_flood(t *testing.T) {
 	took := time.Since(began)
 	fetches := g.issuer.Fetches.Load()
 	t.Logf("%d bad tokens were refused in %v, with %d requests for the issuer's keys", refused.Load(), took.Round(time.Millisecond), fetches)
+	// Each of the three members may fetch the keys once every ten seconds.
 	if limit := 3 * (1 + int64(took/(10*time.Second))); fetches > limit {
 		t.Errorf("the members fetched the keys more than %d times", limit)
 	}

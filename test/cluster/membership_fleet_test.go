@@ -90,6 +90,7 @@ func TestFleetRoot_everyHostReplaced(t *testing.T) {
 	f.form()
 	w := f.startWriters()
 	w.report("three hosts form a cluster", time.Since(began))
+
 	f.replaceAll(w,
 		replacement{"kill -9", (*fleet).crash, true, false},
 		replacement{"SIGTERM", (*fleet).shutDown, false, true},
@@ -117,6 +118,7 @@ func TestFleetRoot_everyHostReplaced(t *testing.T) {
 	began = time.Now()
 	f.resize("3")
 	w.report("the cluster shrinks from 5 to 3", time.Since(began))
+
 	var list *clientv3.MemberListResponse
 	testkit.UntilNoError(t, fleetTimeout, "a removed host to return as a learner", func() error {
 		if _, list = f.awaitStatus(f.listed[0]); len(list.Members) != 4 { // the lowest name stays
@@ -124,6 +126,7 @@ func TestFleetRoot_everyHostReplaced(t *testing.T) {
 		}
 		return nil
 	})
+
 	began = time.Now()
 	for _, h := range slices.Clone(f.listed) {
 		if !slices.ContainsFunc(list.Members, func(m *pb.Member) bool { return f.runsOn(m, h) && !m.IsLearner }) {

@@ -62,6 +62,7 @@ func TestHints_keepTheQuorum(t *testing.T) {
 				return routedConn{conn}, nil
 			}
 		}})
+
 		for _, m := range c.Members {
 			m.PeerURL = strings.Replace(m.PeerURL, "127.0.0.1", "localhost", 1)
 		}
@@ -71,6 +72,7 @@ func TestHints_keepTheQuorum(t *testing.T) {
 		for _, m := range c.Members {
 			m.AwaitReady()
 		}
+
 		stale.Store(true)
 		c.Members[2].Stop()
 		c.Members[2].Launch()
@@ -103,6 +105,7 @@ func TestHints_allMembersRestartWithoutDNS(t *testing.T) {
 				return dial(ctx, network, "127.0.0.1:"+port)
 			}
 		}})
+
 		for _, m := range c.Members {
 			m.PeerURL = strings.Replace(m.PeerURL, "127.0.0.1", "localhost", 1)
 		}

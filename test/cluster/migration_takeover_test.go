@@ -28,6 +28,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 		}
 		g.Members[0].Run(realTool(t, "etcdctl"), argv...)
 	}
+
 	clusterState := func() string {
 		t.Helper()
 		g.AwaitReady()
@@ -49,6 +50,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 		m.Launch("--heartbeat-interval", "10", "--election-timeout", "100").AwaitExit(serveTimeout)
 	})
 	contains(t, "beside other members of etcd", tail(m.Proc.Output(), 1), "runs etcd", "The directory is unchanged")
+
 	g.Program = theirs.server
 	m.Launch()
 	g.AwaitReady()
@@ -70,6 +72,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	if _, err := m.Client().Put(t.Context(), "key", "of conclave"); err != nil {
 		t.Error(err)
 	}
+
 	stopAll(g)
 	g.Launch() // from the converted files
 	g.AwaitReady()
@@ -101,10 +104,11 @@ func TestTakeOver_killedMember(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// It writes its state file every 100 ms, or when asked to.
+	// By default etcd commits to its database every 100 ms. With this interval, the write stays only in its log.
 	m.Launch("--backend-batch-interval", "1h")
 	put("written")
 	m.Proc.Kill()
+
 	g.Program = ours.server
 	unchanged(t, m.DataDir, func() {
 		if code := m.Launch().AwaitExit(serveTimeout); code != 1 {
@@ -118,6 +122,7 @@ func TestTakeOver_killedMember(t *testing.T) {
 	m.Launch()
 	put("another")
 	m.Proc.Stop()
+
 	g.Program = ours.server
 	users := filepath.Join(m.Home, "users.yaml")
 	if err := os.WriteFile(users, []byte("{version: 1, authentication: on, users: [{name: root, certificate: true, roles: [root]}]}"), 0o600); err != nil {
@@ -125,6 +130,7 @@ func TestTakeOver_killedMember(t *testing.T) {
 	}
 	unchanged(t, m.DataDir, func() { m.Launch("--first-state", users).AwaitExit(serveTimeout) })
 	contains(t, "with --first-state", tail(m.Proc.Output(), 1), "has authentication disabled")
+
 	m.Launch()
 	m.AwaitReady()
 	got, err := m.Client().Get(t.Context(), "written")
@@ -172,13 +178,16 @@ func TestTakeOver_differentStates(t *testing.T) {
 			if version == "released" {
 				g.Program = release.Binary(t)
 			}
+
 			newest.Launch()
 			g.Program = current
 			older.Launch().AwaitOutput(serveTimeout, "fetches the database")
 			older.AwaitReady()
 			older.Run(conclave, "put", "key2", "since")
+
 			late.Launch()
 			g.AwaitReady()
+
 			stopAll(g)
 			g.Launch()
 			g.AwaitReady()

@@ -48,6 +48,7 @@ func readMixin(t *testing.T) mixin {
 	if err := json.Unmarshal([]byte(out[max(0, strings.Index(out, "{")):]), &module); err != nil {
 		t.Fatalf("%v in %s", err, out)
 	}
+
 	const selector = `job=~".*etcd.*"`
 	read := func(name string) string { return readFile(t, filepath.Join(module.Dir, "contrib", "mixin", name)) }
 	if !strings.Contains(read("config.libsonnet"), "etcd_selector: '"+selector+"'") {

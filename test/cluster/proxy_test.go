@@ -204,6 +204,7 @@ func TestProxy_certificate(t *testing.T) {
 	if _, err := client.Put(t.Context(), "k", "1"); err != nil {
 		t.Fatal(err)
 	}
+
 	g.Members[0].Run(conclave, "auth", "enable")
 	if out, err := g.Members[0].Ctl(conclave, "put", "k", "2"); err != nil {
 		t.Fatalf("direct write with root's certificate: %s", out)

@@ -32,13 +32,18 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	behind := g.Members[1]
 	rolledBack := g.Members[2]
 	run := func(m *member, args ...string) string { return m.Retry("", conclave, args...) }
+
+	// Keep a copy of one member's data from before the write.
 	rolledBack.Proc.Stop()
 	old := copyMember(rolledBack).DataDir
 	rolledBack.Launch()
 	rolledBack.AwaitReady()
+
+	// Only keeper and rolledBack get the write.
 	behind.Proc.Stop()
 	run(keeper, "put", "lost", "acknowledged")
 	run(keeper, "get", "lost")
+
 	signal := func(sig syscall.Signal) {
 		if err := keeper.Proc.Signal(sig); err != nil {
 			t.Fatal(err)
@@ -49,6 +54,8 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(rolledBack.DataDir), os.Rename(old, rolledBack.DataDir)); err != nil {
 		t.Fatal(err)
 	}
+
+	// These two are a majority, and neither has the write.
 	behind.Launch()
 	rolledBack.Launch()
 	run(behind, "put", "later", "value")
@@ -66,6 +73,7 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	if err == nil || !strings.Contains(diagnosis, "has diverged") {
 		t.Errorf("doctor on the host of the diverged member: %v\n%s", err, diagnosis)
 	}
+
 	advice := keeper.Proc.Output()
 	diff, _ := output(g.Dir, "", append([]string{conclave}, advised(t, advice, "snapshot diff", " URL", " "+behind.ClientURL())...)...) // differences exit with 1
 	contains(t, "snapshot diff", diff, "lost", "acknowledged", "later")
@@ -99,6 +107,7 @@ func TestSnapshotDiff_readsTheLog(t *testing.T) {
 	const database = "/member/snap/db"
 	older := copyMember(m).DataDir + database
 	reference := g.Dir + "/reference.db"
+
 	m.Launch()
 	m.Retry("", conclave, "snapshot", "save", reference)
 	m.Retry("", conclave, "put", "last", "acknowledged")
@@ -106,6 +115,7 @@ func TestSnapshotDiff_readsTheLog(t *testing.T) {
 	if err := os.Rename(older, m.DataDir+database); err != nil {
 		t.Fatal(err)
 	}
+
 	diff := func() string {
 		out, _ := output(g.Dir, "", conclave, "snapshot", "diff", m.DataDir+database, reference, "--values") // differences exit with 1
 		return out

@@ -162,6 +162,7 @@ func lostOneHost(s *site) {
 	s.rotateSecret()
 	s.loseDisks(m)
 	s.loseKeys(m)
+
 	id := regexp.MustCompile(`(?m)^(\w+), started, m3,`).FindStringSubmatch(s.retry("root", "member", "list"))[1]
 	s.retry("root", "member", "remove", id)
 	s.retry("root", "member", "add", m.Name, "--peer-urls", m.PeerURL(), "--join-token", "m3.token")
@@ -175,6 +176,7 @@ func lostQuorum(s *site) {
 	s.rotateSecret()
 	s.loseDisks(s.Members[1:]...)
 	s.diagnoses(stale, "failed", "leader", "permanently lost")
+
 	m.Proc.Stop()
 	s.diagnoses(stale, "failed", "service", "conclave recover")
 	contains(s.T, "recover", s.run("recover", "--data-dir", m.DataDir, "--yes"), "evocations")
@@ -202,10 +204,12 @@ func lostAllDisks(s *site) {
 	s.encryptedBackup("backup.key")
 	s.rotateSecret()
 	testkit.UntilNoError(s.T, serveTimeout, "a record of the rotation", func() error { return fileHas(hostKeyOf(m), "#replaced-key ") })
+
 	s.loseDisks(m)
 	s.diagnoses(old, "failed", "service", "docs/recovery.md")
 	contains(s.T, "restore", s.restore("backups", "--keep-cas", "--decrypt-key-file", "backup.key"), "undoes all revocations", "--revocations-from")
 	s.diagnoses(old, "failed", "cluster-secret", "valid again")
+
 	s.loseKeys(m)
 	s.refusesToStart([]string{"--cluster-secret-file", s.path("new.secret")}, "not encrypted to --cluster-secret-file", "--recovery-key-file with the public key")
 	s.boot(m, "--cluster-secret-file", s.Secret)
@@ -229,12 +233,15 @@ func lostAllHosts(s *site) {
 	s.restore("backup.db", "--keep-cas")
 	s.refusesToStart(nil, "no cluster secret, host key or recovery key")
 	s.refusesToStart([]string{"--cluster-secret-file", s.path("lost.secret")}, "a new secret cannot replace it", "--cluster-secret-file=")
+
 	s.bootAll("--recovery-key-file", s.path("recovery.key"))
 	s.works("root")
 	s.awaitHostKeys()
+
 	s.Kill()
 	s.bootAll()
 	s.works("root")
+
 	s.issue("alice", "--recovery-key-file", "recovery.key")
 	s.works("alice")
 	s.rotateSecret()
@@ -245,6 +252,7 @@ func lostAllKeys(s *site) {
 	s.backup()
 	s.loseDisks(s.Members...)
 	s.loseKeys(s.Members...)
+
 	s.run("cluster-secret", "new", "--out", "new.secret")
 	contains(s.T, "restore", s.restore("backup.db"), "alice")
 	s.bootAll("--cluster-secret-file", s.path("new.secret"))
@@ -292,11 +300,13 @@ func wrongData(s *site) {
 	s.retry("root", "snapshot", "save", "older.db")
 	s.retry("root", "user", "add", "bob:leaked")
 	s.backup()
+
 	s.retry("root", "put", "k", "wrong")
 	s.retry("root", "user", "delete", "bob")
 	s.evictLast()
 	s.retry("root", "snapshot", "save", "newer.db")
 	s.retry("root", "cert", "revoke", "--user", "alice")
+
 	s.Members[0].Proc.Kill()
 	_, err := s.try("reset", "--data-dir", s.Members[0].DataDir, "--yes")
 	s.check(err)
@@ -324,12 +334,14 @@ func lostAllDisksAfterEviction(s *site) {
 	s.diagnoses([]string{"--cluster-secret-file", s.Secret}, "failed", "cluster-secret", "has had no secret")
 	secret := s.rotateSecret()
 	s.backup()
+
 	s.loseDisks(s.Members...)
 	s.restore("backup.db")
 	s.refusesToStart([]string{"--cluster-secret-file", s.Secret}, "an evicted host has this secret", "cluster-secret rotate")
 	s.bootAll("--cluster-secret-file", secret)
 	s.issue("root", "--cluster-secret-file", secret)
 	s.works("root")
+
 	s.awaitHostKeys()
 	s.Members[0].Proc.Kill()
 	s.boot(s.Members[0])

@@ -125,6 +125,7 @@ func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
 				voter := client(t, c.Members[0].ClientURL)
 				replica := client(t, url)
 				ctx := testContext(t)
+
 				watch := createdWatch(ctx, t, replica, "a/1")
 				putThrough(t, voter, "a/1", "first")
 				wantEvent(t, watch, "first")
@@ -134,6 +135,7 @@ func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
 				if resp := <-watch; !resp.IsProgressNotify() {
 					t.Errorf("got %v, want a progress notification", resp)
 				}
+
 				for range 20 {
 					readsLatest(t, voter, replica, "a/1")
 				}
@@ -397,12 +399,14 @@ func TestReplica_leftRunningDuringRestore(t *testing.T) {
 		putThrough(t, voter, "k", "saved")
 		file := save(t, voter)
 		putThrough(t, voter, "k", "later")
+
 		for _, m := range voters {
 			m.Stop()
 			if err := os.RemoveAll(m.Dir); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		c.Members = voters // the restored cluster has no replica
 		t.Cleanup(replica.Stop)
 		for _, m := range voters {

@@ -77,6 +77,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			if c.secure {
 				awaitCertificates(g)
 			}
+
 			original := g.Members[2]
 			original.Proc.Stop() // so that the copy is consistent
 			twin := copyMember(original)
@@ -102,9 +103,13 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			for range 20 { // more than the starts that a data directory remembers
 				refusal(t, twin.Launch(ownHost...), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
 			}
+
+			// The copy stays rejected while no other member runs.
 			g.Members[0].Proc.Kill()
 			g.Members[1].Proc.Kill()
 			refusal(t, twin.Launch(ownHost...), "was rejected as a copy", "too few members respond")
+
+			// Once an operator accepts the copy, it serves, and the original is refused.
 			g.Members[0].Launch()
 			g.Members[1].Launch()
 			g.Members[1].AwaitReady()
@@ -113,6 +118,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			began := time.Now()
 			twin.AwaitReady()
 			t.Logf("after the kill the copy served within %v", time.Since(began).Round(time.Millisecond))
+
 			refusal(t, original.Launch(), "two processes run under one member id")
 			twin.AwaitReady()
 		})

@@ -36,6 +36,7 @@ func TestMerge_allMembersDamaged(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			// Zero every page that contains one key, a different key on each member.
 			for key, size := fmt.Appendf(nil, "merge/%02d", 10*i+2), os.Getpagesize(); bytes.Contains(data, key); {
 				clear(data[bytes.Index(data, key)/size*size:][:size])
 			}

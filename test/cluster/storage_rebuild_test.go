@@ -230,10 +230,10 @@ func flipInPlace(t *testing.T, m *testcluster.Member, value string) {
 	}
 
 	for at := bytes.Index(raw, []byte(value)); at >= 0; at = bytes.Index(raw, []byte(value)) {
-		at = (at + 7) &^ 7
+		at = (at + 7) &^ 7 // the atomic operation needs 8-byte alignment
 		word := binary.NativeEndian.Uint64(raw[at:])
 		atomic.CompareAndSwapUint64((*uint64)(unsafe.Pointer(&mapped[at])), word, word^1)
-		raw[at] ^= 1
+		raw[at] ^= 1 // so that the next search skips this copy
 	}
 
 	if err := syscall.Munmap(mapped); err != nil {

@@ -44,8 +44,10 @@ func TestRebuild_removedAndDiverged(t *testing.T) {
 		removed := c.Members[(leader+1)%3]
 		id := removed.Daemon.ID()
 		cli := client(t, m.ClientURL)
+
 		removed.Stop()
 		testkit.Until(t, "the removal", func() bool { _, err := cli.MemberRemove(testContext(t), id); return err == nil })
+
 		c.Stop()
 		flipInLog(t, m, "CurrentTerm")
 		m.Launch()
@@ -60,6 +62,7 @@ func TestRebuild_removedAndDiverged(t *testing.T) {
 		if err := errors.Join(err, dir.Save(identity)); err != nil {
 			t.Fatal(err)
 		}
+
 		m.Launch()
 		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "diverged") || !strings.Contains(err.Error(), "Keep this data directory") {
 			t.Errorf("the diverged member: %v", err)

@@ -144,6 +144,7 @@ func hidesLostKeys(t *testing.T, cli *clientv3.Client) (root *clientv3.Client) {
 		t.Fatal(err)
 	}
 
+	// The index is the number of lost keys that the user sees: none for alice, one for root.
 	for want, user := range []string{"alice", "root"} {
 		userCli, err := testcluster.NewClient(t, clientv3.Config{Endpoints: cli.Endpoints(), Username: user, Password: "password"})
 		if err != nil {

@@ -32,12 +32,14 @@ func backAfterFinish(t *testing.T, r released.Release) {
 	g.AwaitReady()
 	first := g.Members[0]
 	first.Retry("", conclave, "cert", "issue", "mallory", "--out", ".")
+
 	g.Program = conclave
 	for _, m := range g.Members {
 		m.Proc.Stop()
 		m.Launch()
 		m.AwaitReady()
 	}
+
 	first.Retry("OK", conclave, "put", "flag", "saved")
 	awaitUpgradedMembers(first, r)
 	first.Run(conclave, "snapshot", "save", "before-finish.db")
@@ -55,6 +57,7 @@ func backAfterFinish(t *testing.T, r released.Release) {
 	for _, m := range g.Members {
 		testproc.Run(t, g.Dir, "sh", "-exc", rollbackScript(t, m, r))
 	}
+
 	g.Program = old
 	g.Launch("--initial-cluster-state", "existing")
 	g.AwaitReady() // with the certificate from before the upgrade
@@ -110,10 +113,12 @@ func TestReleased_autopilotChecksLevel(t *testing.T) {
 		g.Program = program
 		return m.Launch(append(flags, "--autopilot", "--max-learners", "2")...)
 	}
+
 	first := g.Members[0]
 	launch(first, r.Binary(t))
 	first.Retry("nothing to finish", r.Binary(t), "upgrade", "status")
 	first.Proc.Stop()
+
 	early := g.Add()
 	late := g.Add()
 	launch(first, conclave)

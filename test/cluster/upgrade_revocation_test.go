@@ -25,6 +25,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		g.Program = conclave
 		first := g.Members[0]
 		last := g.Members[2]
+
 		issue := func(program, user, dir string) {
 			t.Helper()
 			testproc.Retry(t, g.Dir, "", program, "cert", "issue", "--profile", "client", "--cn", user, "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir, "--out", dir)
@@ -38,6 +39,9 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 			t.Helper()
 			testkit.UntilNoError(t, serveTimeout, "a write with "+dir, func() error { return put(user, dir) })
 		}
+
+		// lateReport issues a certificate offline on a stopped member, and revokes its user meanwhile. The certificate
+		// must stay revoked when that member restarts and reports it.
 		lateReport := func(user string) {
 			t.Helper()
 			last.Proc.Stop()
@@ -66,6 +70,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 			lateReport("mallory")
 			g.Members[1].AwaitReady() // the released member has applied all of it
 		}
+
 		for _, m := range g.Members[1:] {
 			m.Proc.Stop()
 			m.Launch()
@@ -73,6 +78,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		}
 		works("alice", "alice")
 		awaitUpgradedMembers(first, r)
+
 		rule := []string{"login-rule", "set", "ci", "sub=ci", "--user", "alice", "--issuer", "https://127.0.0.1:1", "--audience", "conclave"}
 		users := writeFile(t, filepath.Join(g.Dir, "users.yaml"), "version: 1\nauthentication: off\nusers: [{name: alice, certificate: true}]\n"+
 			"login-rules: [{name: ci, claims: {sub: ci}, user: alice, issuer: 'https://127.0.0.1:1', audience: conclave}]\n")
@@ -82,6 +88,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 				contains(t, args[0]+" below feature level 7", out, "Error: ", "upgrade finish")
 			}
 		}
+
 		first.Retry("level", conclave, "upgrade", "finish")
 		first.Retry("set login rule", conclave, "apply", "-f", users)
 		lateReport("trudy")

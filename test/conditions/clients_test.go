@@ -85,6 +85,7 @@ func (l *load) startSmallRequests() {
 
 // repeat does not wait for earlier requests, so that a slow system gets as many as a fast one.
 func (l *load) repeat(name string, request func() error) {
+	// Spread the series, two for each member, evenly over one interval.
 	offset := time.Duration(len(l.small)) * requestInterval / (2 * clusterSize)
 	s := &series{name: name}
 	l.small = append(l.small, s)

@@ -114,6 +114,7 @@ func report(t *testing.T, r result, dir string, took time.Duration) {
 		must(got(diskdamage.ReadImage(dir)).Write(kept))
 		text += "\n  files: " + kept
 	}
+	// With -etcd, outcomes are only counted, unless the case itself is broken.
 	if r.failed() && (!r.etcd || r.outcomes[0] == broken) {
 		t.Error(text)
 	} else {
