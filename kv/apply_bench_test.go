@@ -20,18 +20,18 @@ func applied(b *testing.B, f *fixture, request func(*Batch) error, undo func()) 
 	longest := time.Duration(0)
 	for b.Loop() {
 		start := time.Now()
-		v := f.s.View()
+		before := f.s.View()
 		bt := f.s.NewBatch()
 		if err := request(bt); err != nil {
 			b.Fatal(err)
 		}
-		now, c := bt.Freeze()
+		after, changes := bt.Freeze()
 		longest = max(longest, time.Since(start))
 
 		b.StopTimer()
-		f.queue = append(f.queue, c)
+		f.queue = append(f.queue, changes)
 		f.flushAll()
-		if undo != nil && now.Rev() != v.Rev() {
+		if undo != nil && after.Rev() != before.Rev() {
 			undo()
 		}
 		b.StartTimer()

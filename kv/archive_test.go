@@ -52,7 +52,7 @@ func TestArchive_joinsShortChapters(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			short := slices.Clone(a.kept)
+			shortSegments := slices.Clone(a.kept)
 
 			events, end, err := a.replay(f.s.View(), newWatch(f.hub.NewStream(), 1, tt.w), tt.of, 2, tt.limits.bytes)
 			if err != nil {
@@ -62,7 +62,7 @@ func TestArchive_joinsShortChapters(t *testing.T) {
 			var revs []int64
 			for _, e := range events {
 				revs = append(revs, e.Rev())
-				if c := short[e.Rev()-2]; !slices.Contains(c.events, e) {
+				if c := shortSegments[e.Rev()-2]; !slices.Contains(c.events, e) {
 					t.Errorf("revision %d was read again", e.Rev())
 				}
 			}
@@ -103,10 +103,10 @@ func TestArchive_random(t *testing.T) {
 
 			v := views[max(0, len(views)-1-rnd.IntN(6))]
 			spec := Watch{Key: []byte{'a' + byte(rnd.IntN(4))}}
-			of := scope{}
+			replayScope := scope{}
 			switch rnd.IntN(3) {
 			case 0:
-				of = scope{string(spec.Key), true}
+				replayScope = scope{string(spec.Key), true}
 			case 1:
 				spec.End = []byte{spec.Key[0] + 1 + byte(rnd.IntN(3))}
 				fallthrough
@@ -116,7 +116,7 @@ func TestArchive_random(t *testing.T) {
 
 			w := newWatch(f.hub.NewStream(), 1, spec)
 			from := 2 + rnd.Int64N(v.rev+1)
-			got, end, err := f.hub.archive.replay(v, w, of, from, 1+rnd.IntN(limits.bytes))
+			got, end, err := f.hub.archive.replay(v, w, replayScope, from, 1+rnd.IntN(limits.bytes))
 			if errors.Is(err, ErrCompacted) && from < f.s.View().compactRev {
 				continue
 			}
@@ -131,7 +131,7 @@ func TestArchive_random(t *testing.T) {
 				}
 			}
 			if !slices.EqualFunc(got, want, func(a, b *Event) bool { return a.rev == b.rev && string(a.enc) == string(b.enc) }) {
-				t.Fatalf("seed %d: %+v of %+v from %d up to %d: %d events, want %d", seed, spec, of, from, end, len(got), len(want))
+				t.Fatalf("seed %d: %+v of %+v from %d up to %d: %d events, want %d", seed, spec, replayScope, from, end, len(got), len(want))
 			}
 		}
 	}

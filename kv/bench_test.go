@@ -41,13 +41,13 @@ func filled(b *testing.B, n int) *fixture {
 func BenchmarkBatch_put(b *testing.B) {
 	for _, n := range []int{10_000, benchKeys} {
 		f := filled(b, n)
-		for _, ahead := range []int{0, PrefetchGroup} {
-			b.Run(fmt.Sprintf("keys=%d/prefetch=%d", n, ahead), func(b *testing.B) { benchmarkPuts(b, f, n, ahead) })
+		for _, prefetch := range []int{0, PrefetchGroup} {
+			b.Run(fmt.Sprintf("keys=%d/prefetch=%d", n, prefetch), func(b *testing.B) { benchmarkPuts(b, f, n, prefetch) })
 		}
 	}
 }
 
-func benchmarkPuts(b *testing.B, f *fixture, n, ahead int) {
+func benchmarkPuts(b *testing.B, f *fixture, n, prefetch int) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	reqs := make([]*pb.PutRequest, benchBatch)
 	keys := make([][]byte, benchBatch)
@@ -63,8 +63,8 @@ func benchmarkPuts(b *testing.B, f *fixture, n, ahead int) {
 
 		bt := f.s.NewBatch()
 		for i, r := range reqs {
-			if ahead > 0 && i%ahead == 0 {
-				bt.Prefetch(keys[i:min(i+ahead, len(keys))])
+			if prefetch > 0 && i%prefetch == 0 {
+				bt.Prefetch(keys[i:min(i+prefetch, len(keys))])
 			}
 			if _, err := bt.Put(r, Full); err != nil {
 				b.Fatal(err)
@@ -124,18 +124,18 @@ func BenchmarkView_countAll(b *testing.B) {
 // BenchmarkStore_memory reports the live heap per key of a million, as written
 // and as loaded from the file, and the time that a load takes.
 func BenchmarkStore_memory(b *testing.B) {
-	empty := liveHeap()
+	baseline := liveHeap()
 	f := filled(b, benchKeys)
-	b.ReportMetric(float64(liveHeap()-empty)/benchKeys, "written-B/key")
+	b.ReportMetric(float64(liveHeap()-baseline)/benchKeys, "written-B/key")
 	for b.Loop() {
 		f.s = nil
 		f.queue = nil
 		b.StopTimer()
-		empty = liveHeap()
+		baseline = liveHeap()
 		b.StartTimer()
 		f.open()
 		b.StopTimer()
-		b.ReportMetric(float64(liveHeap()-empty)/benchKeys, "loaded-B/key")
+		b.ReportMetric(float64(liveHeap()-baseline)/benchKeys, "loaded-B/key")
 		b.StartTimer()
 	}
 }

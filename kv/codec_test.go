@@ -39,12 +39,12 @@ func FuzzRecord_encodesAsProtobuf(tf *testing.F) {
 			t.Fatalf("key %x, want %x", encodedKey(got), key)
 		}
 
-		var back record
-		if !back.decode(got) {
+		var decoded record
+		if !decoded.decode(got) {
 			t.Fatal("own encoding refused")
 		}
-		if !bytes.Equal(back.encode(), want) {
-			t.Fatalf("decoded to %+v", back)
+		if !bytes.Equal(decoded.encode(), want) {
+			t.Fatalf("decoded to %+v", decoded)
 		}
 	})
 }
@@ -96,8 +96,8 @@ func FuzzRevision_key(tf *testing.F) {
 		if err != nil || got != want {
 			t.Fatalf("%v became %v, %v", want, got, err)
 		}
-		if back := packRev(want).unpack(); back != want {
-			t.Fatalf("%v packed became %v", want, back)
+		if unpacked := packRev(want).unpack(); unpacked != want {
+			t.Fatalf("%v packed became %v", want, unpacked)
 		}
 	})
 }

@@ -232,7 +232,7 @@ func (c *damageCampaign) examine(fault string) *Damage {
 		c.t.Fatalf("%s: the scrub found %v, %v", fault, values, err)
 	}
 
-	refused := func(path string, err error) {
+	expectDamage := func(path string, err error) {
 		c.t.Helper()
 		if d := damageIn(err); d == nil || !errors.Is(err, ErrCorrupt) || d.Kind != found.Kind || !slices.Contains(c.reported, d) {
 			c.t.Fatalf("%s, %s: error %v with %d reports; the scrub found %v", fault, path, err, len(c.reported), found)
@@ -250,7 +250,7 @@ func (c *damageCampaign) examine(fault string) *Damage {
 		case found.Kind != DamagedFile:
 			c.t.Fatalf("%s, %s: %v", fault, name, err)
 		case !errors.Is(err, ErrIndex):
-			refused(name, err)
+			expectDamage(name, err)
 		}
 	}
 
@@ -259,7 +259,7 @@ func (c *damageCampaign) examine(fault string) *Damage {
 			c.reported = nil
 			got, err := read(s)
 			if err != nil {
-				refused(store+", "+name, err)
+				expectDamage(store+", "+name, err)
 			}
 			wrongResult := err == nil && got != c.want[name]
 			wrongEvents := strings.HasPrefix(name, "watch") && !strings.HasPrefix(c.want[name], got)
@@ -305,12 +305,12 @@ func TestStore_everyFlippedBit(t *testing.T) {
 
 		c.set(id, nil)
 		for bit := range 8 * len(id) {
-			other := flipped(id, bit)
-			c.set(other, stored)
+			flippedID := flipped(id, bit)
+			c.set(flippedID, stored)
 			if d := c.examine(fmt.Sprintf("bit %d of ID %v", bit, r)); d.Kind != DamagedFile {
 				t.Fatalf("bit %d of ID %v: %v", bit, r, d)
 			}
-			c.set(other, c.records[string(other)])
+			c.set(flippedID, c.records[string(flippedID)])
 		}
 		c.set(id, stored)
 	}
@@ -378,11 +378,11 @@ func TestStore_verifiesInSteps(t *testing.T) {
 	ids := slices.Sorted(maps.Keys(records))
 	for _, i := range []int{0, 999, 1000, 1001, 2999, 3000, len(ids) - 1} {
 		f.set([]byte(ids[i]), nil)
-		_, scrub := scrubbed(f.s)
-		_, hash := f.s.HashKV(0)
-		_, watch := replayed(f.s, Watch{Key: []byte("k"), End: []byte("l"), Start: 1})
-		if damageIn(scrub) == nil || damageIn(hash) == nil || damageIn(watch) == nil {
-			t.Errorf("without record %d: scrub %v, hash %v, watch %v", i, scrub, hash, watch)
+		_, scrubErr := scrubbed(f.s)
+		_, hashErr := f.s.HashKV(0)
+		_, watchErr := replayed(f.s, Watch{Key: []byte("k"), End: []byte("l"), Start: 1})
+		if damageIn(scrubErr) == nil || damageIn(hashErr) == nil || damageIn(watchErr) == nil {
+			t.Errorf("without record %d: scrub %v, hash %v, watch %v", i, scrubErr, hashErr, watchErr)
 		}
 		f.set([]byte(ids[i]), records[ids[i]])
 	}

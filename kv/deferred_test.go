@@ -80,9 +80,9 @@ func TestOwed_droppedAndForgiven(t *testing.T) {
 		if _, err := b.DeleteRange(opDeleteFrom("a").GetRequestDeleteRange(), Lazy); err != nil {
 			t.Fatal(err)
 		}
-		o := b.Deferred()
-		o.Drop()
-		o.Drop()
+		deferred := b.Deferred()
+		deferred.Drop()
+		deferred.Drop()
 
 		// The transaction fails after it has read.
 		r := &pb.TxnRequest{Success: []*pb.RequestOp{opRangeAll(), opDelete("c"), opKeepValue("c")}}
@@ -93,8 +93,8 @@ func TestOwed_droppedAndForgiven(t *testing.T) {
 		if _, err := b.Txn(r, Lazy); err == nil {
 			t.Fatal("the transaction succeeded")
 		}
-		if o := b.Deferred(); o != nil {
-			t.Errorf("a failed request left the deferred response %+v", o)
+		if deferred := b.Deferred(); deferred != nil {
+			t.Errorf("a failed request left the deferred response %+v", deferred)
 		}
 	})
 
@@ -133,28 +133,28 @@ func TestBatch_lazyReadsAtOnceWhatIsShort(t *testing.T) {
 			if _, err := b.Txn(&pb.TxnRequest{Success: []*pb.RequestOp{c.op}}, Lazy); err != nil {
 				t.Fatal(err)
 			}
-			o := b.Deferred()
-			if (o != nil) != c.deferred {
-				t.Errorf("%s: deferred %v", c.name, o != nil)
+			deferred := b.Deferred()
+			if (deferred != nil) != c.deferred {
+				t.Errorf("%s: deferred %v", c.name, deferred != nil)
 			}
-			o.Drop()
+			deferred.Drop()
 		})
 	}
 
 	f.batch(func(b *Batch) {
-		at := 0
-		for o := (*Deferred)(nil); o == nil; at++ {
-			if at > quickKeys {
+		puts := 0
+		for deferred := (*Deferred)(nil); deferred == nil; puts++ {
+			if puts > quickKeys {
 				t.Fatal("there is no bound")
 			}
 			if _, err := b.Put(&pb.PutRequest{Key: []byte("k01"), Value: []byte("v"), PrevKv: true}, Lazy); err != nil {
 				t.Fatal(err)
 			}
-			o = b.Deferred()
-			o.Drop()
+			deferred = b.Deferred()
+			deferred.Drop()
 		}
-		if at != quickKeys+1 {
-			t.Errorf("%d keys were read at once, want %d", at-1, quickKeys)
+		if puts != quickKeys+1 {
+			t.Errorf("%d keys were read at once, want %d", puts-1, quickKeys)
 		}
 	})
 }

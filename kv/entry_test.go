@@ -35,8 +35,8 @@ func TestEntry_versions(t *testing.T) {
 		slab := tombstones{left: 1000}
 
 		for i := range 200 {
-			switch keep := rng.IntN(12); {
-			case keep == 0 && len(want) > 0:
+			switch choice := rng.IntN(12); {
+			case choice == 0 && len(want) > 0:
 				n := rng.IntN(len(want) + 1)
 				e = e.without(n)
 				want = slices.Clone(want[n:])

@@ -140,7 +140,7 @@ func TestStore_hashOfACompaction(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	same := func(when string) {
+	expectSameHash := func(when string) {
 		t.Helper()
 		if got, err := f.s.HashKV(4); err != nil || got != before {
 			t.Errorf("%s: hash %+v, %v; before the compaction %+v", when, got, err, before)
@@ -155,12 +155,12 @@ func TestStore_hashOfACompaction(t *testing.T) {
 	if err := f.s.HashCompaction(nothing); err != nil || !f.s.Pruning() {
 		t.Fatalf("%v; pruning: %t", err, f.s.Pruning())
 	}
-	same("while history is removed")
+	expectSameHash("while history is removed")
 	f.settle()
-	same("afterwards")
+	expectSameHash("afterwards")
 
 	f.compact(6)
-	same("after the next one")
+	expectSameHash("after the next one")
 	// Members compare the records that all of them still have.
 	if h, err := f.s.HashKVThrottled(6, nothing); err != nil || h.CompactRev != 6 {
 		t.Errorf("hash to compare %+v, %v", h, err)

@@ -58,7 +58,7 @@ func BenchmarkHub_rangesBehind(b *testing.B) {
 // A thousand watches of one key, on thirty streams, have fallen behind a writer that never
 // pauses, by some revisions at a time.
 func BenchmarkHub_oneKeyBehind(b *testing.B) {
-	const streams, each, revisions = 30, 33, 50
+	const streams, watchesPerStream, revisions = 30, 33, 50
 	f := newFixture(b, Options{})
 	h := NewHub(f.s.View())
 	var all []*Stream
@@ -66,14 +66,14 @@ func BenchmarkHub_oneKeyBehind(b *testing.B) {
 		s := h.NewStream()
 		defer s.Close()
 		all = append(all, s)
-		for range each {
+		for range watchesPerStream {
 			if _, err := s.Create(0, Watch{Key: []byte("k")}); err != nil {
 				b.Fatal(err)
 			}
 		}
 	}
 
-	take := func(s *Stream) (events int) {
+	drain := func(s *Stream) (events int) {
 		for {
 			u, ok, err := s.Next()
 			if err != nil {
@@ -91,7 +91,7 @@ func BenchmarkHub_oneKeyBehind(b *testing.B) {
 	}
 
 	for _, s := range all {
-		take(s)
+		drain(s)
 	}
 
 	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 300)}
@@ -109,11 +109,11 @@ func BenchmarkHub_oneKeyBehind(b *testing.B) {
 		f.flushAll()
 
 		for _, s := range all {
-			if n := take(s); n != each*revisions {
-				b.Fatalf("%d events, want %d", n, each*revisions)
+			if n := drain(s); n != watchesPerStream*revisions {
+				b.Fatalf("%d events, want %d", n, watchesPerStream*revisions)
 			}
 		}
 	}
 
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/(streams*each*revisions), "ns/event")
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/(streams*watchesPerStream*revisions), "ns/event")
 }

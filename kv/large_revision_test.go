@@ -43,7 +43,7 @@ func TestLargeRevision_isReadInParts(t *testing.T) {
 			}
 			f.putAndRoute(pairs...)
 			spec := Watch{Key: []byte("k"), End: []byte("l"), PrevKV: tt.size > 0}
-			whole, w := f.watching(spec)
+			unsplit, w := f.watching(spec)
 			spec.InParts = true
 			s, _ := f.watching(spec)
 			v := f.del("k", "l")
@@ -54,7 +54,7 @@ func TestLargeRevision_isReadInParts(t *testing.T) {
 			if p, _ := v.plan(w, v.rev, 1, tt.keys); len(p.records) > maxPlanned {
 				t.Errorf("a plan has %d records", len(p.records))
 			}
-			if u, _, err := whole.Next(); err != nil || len(u.Events) != tt.keys {
+			if u, _, err := unsplit.Next(); err != nil || len(u.Events) != tt.keys {
 				t.Errorf("without InParts: %d events, %v", len(u.Events), err)
 			}
 			u, _, err := s.Next()

@@ -11,7 +11,7 @@ import (
 // that ID is granted, the same keys are attached to it on a member that was restarted since and
 // on one that was not.
 func TestLease_grantedThatAForeignKeyNames(t *testing.T) {
-	for name, later := range map[string]func(*fixture){
+	for name, change := range map[string]func(*fixture){
 		"as it was": func(*fixture) {},
 		"put again": func(f *fixture) {
 			f.batch(func(b *Batch) {
@@ -34,7 +34,7 @@ func TestLease_grantedThatAForeignKeyNames(t *testing.T) {
 		"deleted, put":    func(f *fixture) { f.del("k", ""); f.put("k", "2") },
 		"range del., put": func(f *fixture) { f.del("a", "z"); f.put("k", "2") },
 	} {
-		for _, first := range []bool{false, true} {
+		for _, grantFirst := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				f := newFixture(t, Options{})
 				rec := record{key: []byte("k"), value: []byte("1"), create: 2, mod: 2, version: 1, lease: 7}
@@ -57,11 +57,11 @@ func TestLease_grantedThatAForeignKeyNames(t *testing.T) {
 						}
 					})
 				}
-				if first || name == "put again" {
+				if grantFirst || name == "put again" {
 					grant()
-					later(f)
+					change(f)
 				} else {
-					later(f)
+					change(f)
 					grant()
 				}
 

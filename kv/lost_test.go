@@ -82,9 +82,9 @@ func TestBatch_resultNeedsUnreadableValue(t *testing.T) {
 	eachValueDamage(t, func(t *testing.T, f *damageFixture, kind DamageKind, _ []byte) {
 		for _, mode := range []ResponseMode{Full, None, Lazy} {
 			v := f.batch(func(b *Batch) {
-				_, compare := b.Txn(valueIs("b", "", "2"), mode)
-				_, keep := b.Put(&pb.PutRequest{Key: []byte("b"), IgnoreValue: true, PrevKv: true}, mode)
-				for _, err := range []error{compare, keep} {
+				_, compareErr := b.Txn(valueIs("b", "", "2"), mode)
+				_, putErr := b.Put(&pb.PutRequest{Key: []byte("b"), IgnoreValue: true, PrevKv: true}, mode)
+				for _, err := range []error{compareErr, putErr} {
 					if wantDamage(t, err, kind, "b", 3); IsRequestError(err) != (kind == LostValue) || errors.Is(err, ErrNoResponse) {
 						t.Errorf("mode %d: %v", mode, err)
 					}
@@ -126,12 +126,12 @@ func TestBatch_onlyResponseNeedsUnreadableValue(t *testing.T) {
 				eachValueDamage(t, func(t *testing.T, f *damageFixture, kind DamageKind, plain []byte) {
 					var resp *pb.TxnResponse
 					var err error
-					var later *Deferred
+					var deferred *Deferred
 					v := f.batch(func(b *Batch) {
 						resp, err = b.Txn(&pb.TxnRequest{Success: []*pb.RequestOp{op, putOf(&pb.PutRequest{Key: []byte("last")})}}, mode)
-						later = b.Deferred()
+						deferred = b.Deferred()
 					})
-					defer later.Drop()
+					defer deferred.Drop()
 					if v.Rev() != 5 || v.Count([]byte("last"), nil) != 1 || (mode != Full && err != nil) {
 						t.Fatalf("not applied: revision %d, %v", v.Rev(), err)
 					}
@@ -140,14 +140,14 @@ func TestBatch_onlyResponseNeedsUnreadableValue(t *testing.T) {
 						return
 					}
 					if mode == Lazy {
-						err = later.Resolve(nil)
+						err = deferred.Resolve(nil)
 					}
 					if wantDamage(t, err, kind, "b", 3); !errors.Is(err, ErrNoResponse) || IsRequestError(err) {
 						t.Fatal(err)
 					}
 
 					if repaired, _ := f.repair(3, plain); repaired && mode == Lazy {
-						if err := later.Resolve(nil); err != nil || !strings.Contains(resp.String(), `"2"`) {
+						if err := deferred.Resolve(nil); err != nil || !strings.Contains(resp.String(), `"2"`) {
 							t.Fatalf("after the repair: %v, %v", resp, err)
 						}
 					}
@@ -192,12 +192,12 @@ func TestView_servesTheRestBesideUnreadableValue(t *testing.T) {
 
 func TestRepairValue(t *testing.T) {
 	eachValueDamage(t, func(t *testing.T, f *damageFixture, kind DamageKind, plain []byte) {
-		other, err := f.s.View().ReadRecord(idOf(2), []byte("a"))
+		otherRecord, err := f.s.View().ReadRecord(idOf(2), []byte("a"))
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		if repaired, _ := f.repair(3, other); repaired {
+		if repaired, _ := f.repair(3, otherRecord); repaired {
 			t.Error("another record was accepted")
 		}
 
@@ -208,7 +208,7 @@ func TestRepairValue(t *testing.T) {
 			t.Error("another key with the same revision was accepted")
 		}
 
-		for main, record := range map[int64][]byte{2: other, 9: plain} { // intact, and absent
+		for main, record := range map[int64][]byte{2: otherRecord, 9: plain} { // intact, and absent
 			if repaired, err := f.repair(main, record); repaired || err != nil {
 				t.Error(main, repaired, err)
 			}
@@ -238,12 +238,12 @@ func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 	}
 	f.lose(2, plain)
 
-	lost := func() {
+	expectLost := func() {
 		t.Helper()
-		_, get := f.s.View().Range(&pb.RangeRequest{Key: []byte("b")})
-		_, watch := replayed(f.s, Watch{Key: []byte("b"), Start: 1})
-		wantDamage(t, get, LostValue, "b", 2)
-		wantDamage(t, watch, LostValue, "b", 2)
+		_, getErr := f.s.View().Range(&pb.RangeRequest{Key: []byte("b")})
+		_, watchErr := replayed(f.s, Watch{Key: []byte("b"), Start: 1})
+		wantDamage(t, getErr, LostValue, "b", 2)
+		wantDamage(t, watchErr, LostValue, "b", 2)
 		v := f.batch(func(b *Batch) {
 			_, err := b.Txn(valueIs("b", "", "x"), None)
 			wantDamage(t, err, LostValue, "b", 2)
@@ -257,17 +257,17 @@ func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 		}
 	}
 
-	lost()
+	expectLost()
 	f.flushAll()
 	for _, f.saved = range []bool{true, false} {
 		f.index = index
 		f.open()
-		lost()
+		expectLost()
 	}
 
 	f.batch(func(b *Batch) { err = b.Revoke(7) })
-	if got, watch := replayed(f.s, Watch{Key: []byte("b"), Start: 3}); err != nil || watch != nil || !strings.HasPrefix(got, "b= 0 3 0 0;") {
-		t.Fatalf("after revoking the lease: %q, %v, %v", got, err, watch)
+	if got, watchErr := replayed(f.s, Watch{Key: []byte("b"), Start: 3}); err != nil || watchErr != nil || !strings.HasPrefix(got, "b= 0 3 0 0;") {
+		t.Fatalf("after revoking the lease: %q, %v, %v", got, err, watchErr)
 	}
 	_, err = replayed(f.s, Watch{Key: []byte("b"), Start: 3, PrevKV: true})
 	wantDamage(t, err, LostValue, "b", 2)

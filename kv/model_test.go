@@ -78,20 +78,20 @@ func (m *model) get(key []byte) *mvccpb.KeyValue {
 }
 
 func (m *model) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	now := m.nowRev()
-	at := r.Revision
-	if at > now {
+	currentRev := m.nowRev()
+	readRev := r.Revision
+	if readRev > currentRev {
 		return nil, ErrFutureRevision
 	}
-	if at <= 0 {
-		at = now
+	if readRev <= 0 {
+		readRev = currentRev
 	}
-	if at < m.compactRev {
+	if readRev < m.compactRev {
 		return nil, ErrCompacted
 	}
 
-	kvs := m.at(r.Key, r.RangeEnd, at)
-	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: now}, Count: int64(len(kvs))}
+	kvs := m.at(r.Key, r.RangeEnd, readRev)
+	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: currentRev}, Count: int64(len(kvs))}
 	if r.CountOnly {
 		return resp, nil
 	}
@@ -127,7 +127,7 @@ func (m *model) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 }
 
 func (m *model) sort(kvs []*mvccpb.KeyValue, r *pb.RangeRequest) {
-	less := map[pb.RangeRequest_SortTarget]func(a, b *mvccpb.KeyValue) int{
+	compare := map[pb.RangeRequest_SortTarget]func(a, b *mvccpb.KeyValue) int{
 		pb.RangeRequest_KEY:     func(a, b *mvccpb.KeyValue) int { return bytes.Compare(a.Key, b.Key) },
 		pb.RangeRequest_VERSION: func(a, b *mvccpb.KeyValue) int { return cmp.Compare(a.Version, b.Version) },
 		pb.RangeRequest_CREATE:  func(a, b *mvccpb.KeyValue) int { return cmp.Compare(a.CreateRevision, b.CreateRevision) },
@@ -136,9 +136,9 @@ func (m *model) sort(kvs []*mvccpb.KeyValue, r *pb.RangeRequest) {
 	}[r.SortTarget]
 	slices.SortStableFunc(kvs, func(a, b *mvccpb.KeyValue) int {
 		if r.SortOrder == pb.RangeRequest_DESCEND {
-			return less(b, a)
+			return compare(b, a)
 		}
-		return less(a, b)
+		return compare(a, b)
 	})
 }
 
@@ -217,7 +217,7 @@ func (m *model) compare(c *pb.Compare) bool {
 	}
 
 	for _, kv := range kvs {
-		o := map[pb.Compare_CompareTarget]int{
+		order := map[pb.Compare_CompareTarget]int{
 			pb.Compare_VALUE:   bytes.Compare(kv.Value, c.GetValue()),
 			pb.Compare_CREATE:  cmp.Compare(kv.CreateRevision, c.GetCreateRevision()),
 			pb.Compare_MOD:     cmp.Compare(kv.ModRevision, c.GetModRevision()),
@@ -225,7 +225,7 @@ func (m *model) compare(c *pb.Compare) bool {
 			pb.Compare_LEASE:   cmp.Compare(kv.Lease, c.GetLease()),
 		}[c.Target]
 		if !map[pb.Compare_CompareResult]bool{
-			pb.Compare_EQUAL: o == 0, pb.Compare_NOT_EQUAL: o != 0, pb.Compare_LESS: o < 0, pb.Compare_GREATER: o > 0,
+			pb.Compare_EQUAL: order == 0, pb.Compare_NOT_EQUAL: order != 0, pb.Compare_LESS: order < 0, pb.Compare_GREATER: order > 0,
 		}[c.Result] {
 			return false
 		}
@@ -298,21 +298,21 @@ func (m *model) perform(r *pb.TxnRequest, p *modelPath) (*pb.TxnResponse, error)
 		out := &pb.ResponseOp{}
 		switch q := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
-			var a *pb.RangeResponse
-			a, err = m.Range(q.RequestRange)
-			out.Response = &pb.ResponseOp_ResponseRange{ResponseRange: a}
+			var opResp *pb.RangeResponse
+			opResp, err = m.Range(q.RequestRange)
+			out.Response = &pb.ResponseOp_ResponseRange{ResponseRange: opResp}
 		case *pb.RequestOp_RequestPut:
-			var a *pb.PutResponse
-			a, err = m.putOp(q.RequestPut)
-			out.Response = &pb.ResponseOp_ResponsePut{ResponsePut: a}
+			var opResp *pb.PutResponse
+			opResp, err = m.putOp(q.RequestPut)
+			out.Response = &pb.ResponseOp_ResponsePut{ResponsePut: opResp}
 		case *pb.RequestOp_RequestDeleteRange:
-			var a *pb.DeleteRangeResponse
-			a, err = m.deleteOp(q.RequestDeleteRange)
-			out.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: a}
+			var opResp *pb.DeleteRangeResponse
+			opResp, err = m.deleteOp(q.RequestDeleteRange)
+			out.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: opResp}
 		case *pb.RequestOp_RequestTxn:
-			var a *pb.TxnResponse
-			a, err = m.perform(q.RequestTxn, p.kids[q.RequestTxn])
-			out.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: a}
+			var opResp *pb.TxnResponse
+			opResp, err = m.perform(q.RequestTxn, p.kids[q.RequestTxn])
+			out.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: opResp}
 		}
 		if err != nil {
 			return nil, err

@@ -185,7 +185,7 @@ func (r *runner) same(req, got proto.Message, gotErr error, want proto.Message, 
 // step performs one random request on the batch and on the model.
 func (r *runner) step(b *Batch) {
 	r.t.Helper()
-	answer := ResponseMode(r.rnd.IntN(3))
+	mode := ResponseMode(r.rnd.IntN(3))
 	if r.rnd.IntN(2) == 0 {
 		b.quick = r.rnd.IntN(3)
 	}
@@ -196,12 +196,12 @@ func (r *runner) step(b *Batch) {
 	case n < 45:
 		q := r.putReq()
 		req = q
-		got, gotErr = b.Put(q, answer)
+		got, gotErr = b.Put(q, mode)
 		want, wantErr = r.m.Put(q)
 	case n < 60:
 		q := r.deleteReq()
 		req = q
-		got, gotErr = b.DeleteRange(q, answer)
+		got, gotErr = b.DeleteRange(q, mode)
 		want, wantErr = r.m.DeleteRange(q)
 	case n < 70:
 		r.leaseStep(b)
@@ -209,20 +209,20 @@ func (r *runner) step(b *Batch) {
 	case n < 96:
 		q := r.txnReq(2)
 		req = q
-		got, gotErr = b.Txn(q, answer)
+		got, gotErr = b.Txn(q, mode)
 		want, wantErr = r.m.Txn(q)
 	default:
 		q := &pb.CompactionRequest{Revision: r.m.rev - r.rnd.Int64N(12) + 1}
 		req = q
-		got, gotErr = b.Compact(q, answer)
+		got, gotErr = b.Compact(q, mode)
 		want, wantErr = r.m.Compact(q)
 	}
 
-	if answer == None && gotErr == nil {
+	if mode == None && gotErr == nil {
 		got = want
 	}
-	if o := b.Deferred(); o != nil && gotErr == nil {
-		r.deferred = append(r.deferred, pendingResponse{o, req, got, want})
+	if deferred := b.Deferred(); deferred != nil && gotErr == nil {
+		r.deferred = append(r.deferred, pendingResponse{deferred, req, got, want})
 	} else {
 		r.same(req, got, gotErr, want, wantErr)
 	}

@@ -50,7 +50,7 @@ func TestRenewals_random(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 2))
 			f := newFixture(t, Options{})
 			n := 1 + rnd.Int64N(50)
-			after := []map[int64]Lease{{}} // the state in the file, and after each queued batch
+			states := []map[int64]Lease{{}} // the state in the file, and after each queued batch
 
 			for range 600 {
 				v := f.batch(func(b *Batch) {
@@ -66,18 +66,18 @@ func TestRenewals_random(t *testing.T) {
 						}
 					}
 				})
-				after = append(after, leasesOf(v))
+				states = append(states, leasesOf(v))
 
 				switch rnd.IntN(10) {
 				case 0:
 					f.flushAll()
-					after = after[len(after)-1:]
+					states = states[len(states)-1:]
 				case 1:
-					wrote := rnd.IntN(len(f.queue) + 1)
-					f.flush(wrote)
+					flushed := rnd.IntN(len(f.queue) + 1)
+					f.flush(flushed)
 					f.open()
-					if after = after[wrote : wrote+1]; !maps.Equal(leasesOf(f.s.View()), after[0]) {
-						t.Fatalf("the file has the leases %v, want %v", leasesOf(f.s.View()), after[0])
+					if states = states[flushed : flushed+1]; !maps.Equal(leasesOf(f.s.View()), states[0]) {
+						t.Fatalf("the file has the leases %v, want %v", leasesOf(f.s.View()), states[0])
 					}
 				}
 			}
@@ -106,10 +106,10 @@ func TestRenewals_alikeOnMembers(t *testing.T) {
 	var files [2]map[string]string
 	for i := range files {
 		f := newFixture(t, Options{})
-		for left := requests; len(left) > 0; {
-			n := min(len(left), 1+i*rnd.IntN(20))
+		for remaining := requests; len(remaining) > 0; {
+			n := min(len(remaining), 1+i*rnd.IntN(20))
 			f.batch(func(b *Batch) {
-				for _, r := range left[:n] {
+				for _, r := range remaining[:n] {
 					switch r.kind {
 					case 0:
 						_ = b.Revoke(r.id)
@@ -121,7 +121,7 @@ func TestRenewals_alikeOnMembers(t *testing.T) {
 				}
 			})
 
-			if left = left[n:]; rnd.IntN(4) == 0 {
+			if remaining = remaining[n:]; rnd.IntN(4) == 0 {
 				f.flushAll()
 			}
 			if rnd.IntN(50) == 0 {
@@ -166,7 +166,7 @@ func (f *fixture) contents(buckets ...[]byte) map[string]string {
 // Renewals of leases that are spread over the file change only a few of its pages.
 func TestRenewals_fewPages(t *testing.T) {
 	t.Parallel()
-	const leases, rounds, each = 20_000, 100, 400
+	const leases, rounds, perRound = 20_000, 100, 400
 	f := newFixture(t, Options{})
 	rnd := rand.New(rand.NewPCG(1, 3))
 	ids := make([]int64, leases)
@@ -182,18 +182,18 @@ func TestRenewals_fewPages(t *testing.T) {
 
 	before := f.db.Stats()
 	for round := range rounds {
-		renewed := slices.Clone(ids[round*each%leases:][:each])
+		renewed := slices.Clone(ids[round*perRound%leases:][:perRound])
 		f.batch(func(b *Batch) { b.AdvanceLeases(b.clock+1000, renewed) })
 		f.flushAll()
 	}
 
 	stats := f.db.Stats()
-	wrote := (stats.TxStats.GetWrite() - before.TxStats.GetWrite()) / rounds
-	if wrote > each/4 {
-		t.Errorf("%d renewals write %d pages", each, wrote)
+	pagesWritten := (stats.TxStats.GetWrite() - before.TxStats.GetWrite()) / rounds
+	if pagesWritten > perRound/4 {
+		t.Errorf("%d renewals write %d pages", perRound, pagesWritten)
 	}
 	if _, ids := f.listed(); ids > 3*leases {
 		t.Errorf("%d renewals are listed for %d leases", ids, leases)
 	}
-	t.Logf("%d renewals write %d pages", each, wrote)
+	t.Logf("%d renewals write %d pages", perRound, pagesWritten)
 }

@@ -18,10 +18,10 @@ func putSlabKey(index *tree, n int, main int64) {
 // slabTree returns a tree of three leaves, of which the first two are full and were split.
 func slabTree() *tree {
 	index := &tree{root: newLeaf(1), edit: 1, slabs: true}
-	other := &tree{root: newLeaf(1), edit: 1}
+	filler := &tree{root: newLeaf(1), edit: 1}
 	for n := range 2*leafMax + 1 {
 		putSlabKey(index, n, int64(n+2))
-		putSlabKey(other, n, int64(n+2)) // so that neighbors are not allocated next to each other
+		putSlabKey(filler, n, int64(n+2)) // so that neighbors are not allocated next to each other
 	}
 	return index
 }
@@ -35,7 +35,7 @@ func TestSlab_sharedAfterSplit(t *testing.T) {
 		if n == 0 {
 			continue
 		}
-		if last := leaf.entries[n-1]; unsafe.Pointer(e) != unsafe.Add(unsafe.Pointer(last), last.words()*wordSize) {
+		if previous := leaf.entries[n-1]; unsafe.Pointer(e) != unsafe.Add(unsafe.Pointer(previous), previous.words()*wordSize) {
 			t.Fatalf("entry %d does not follow the previous one in memory", n)
 		}
 	}

@@ -57,25 +57,25 @@ func (r *watchRunner) simple() *pb.TxnRequest {
 func (r *watchRunner) write() {
 	r.publish(func(b *Batch) {
 		for range r.rnd.IntN(6) {
-			var err, want error
+			var err, wantErr error
 			switch n := r.rnd.IntN(40); {
 			case n == 0:
 				q := &pb.CompactionRequest{Revision: r.m.rev - r.rnd.Int64N(30)}
 				_, err = b.Compact(q, None)
-				_, want = r.m.Compact(q)
+				_, wantErr = r.m.Compact(q)
 			case n < 4:
 				q := &pb.DeleteRangeRequest{}
 				q.Key, q.RangeEnd = r.span()
 				_, err = b.DeleteRange(q, None)
-				_, want = r.m.DeleteRange(q)
+				_, wantErr = r.m.DeleteRange(q)
 			default:
 				q := r.simple()
 				_, err = b.Txn(q, None)
-				_, want = r.m.Txn(q)
+				_, wantErr = r.m.Txn(q)
 			}
 
-			if (err == nil) != (want == nil) {
-				r.t.Fatalf("error %v, want %v", err, want)
+			if (err == nil) != (wantErr == nil) {
+				r.t.Fatalf("error %v, want %v", err, wantErr)
 			}
 		}
 	})
@@ -186,9 +186,9 @@ func (r *watchRunner) events(w *watcher, u Update) {
 			r.t.Fatalf("watch %+v got %v, want %v", w.spec, e.Proto(), want)
 		}
 		if prev := e.WithPrev().PrevKv; w.spec.PrevKV && prev != nil {
-			was := r.m.at(e.Key(), nil, e.Rev()-1)
-			if len(was) != 1 || !proto.Equal(was[0], prev) {
-				r.t.Fatalf("%v before is %v, want %v", e.Proto(), prev, was)
+			wantPrev := r.m.at(e.Key(), nil, e.Rev()-1)
+			if len(wantPrev) != 1 || !proto.Equal(wantPrev[0], prev) {
+				r.t.Fatalf("%v before is %v, want %v", e.Proto(), prev, wantPrev)
 			}
 		}
 

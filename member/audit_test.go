@@ -53,8 +53,8 @@ func TestMember_anchorsAudit(t *testing.T) {
 		t.Errorf("the head of another member is %d", seq)
 	}
 
-	if now := revision(); now != before {
-		t.Errorf("the revision went from %d to %d", before, now)
+	if after := revision(); after != before {
+		t.Errorf("the revision went from %d to %d", before, after)
 	}
 }
 

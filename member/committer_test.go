@@ -61,11 +61,11 @@ func TestCommitter_sleepsWhenIdle(t *testing.T) {
 	}
 
 	// The last round may not be announced yet, and one more may have been requested meanwhile.
-	end := time.After(7 * commitInterval)
+	deadline := time.After(7 * commitInterval)
 	for range 3 {
 		select {
 		case <-f.committer.next():
-		case <-end:
+		case <-deadline:
 			return
 		}
 	}
@@ -132,12 +132,12 @@ func TestCommitter_waitsIfNoQuorumCouldContinue(t *testing.T) {
 // the batches of other members. It accepts them when the file has caught up.
 func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 	all := newFixturesWith(t, 3, steadyElection)
-	slow := make(chan struct{})
-	release := sync.OnceFunc(func() { close(slow) })
+	diskReady := make(chan struct{})
+	release := sync.OnceFunc(func() { close(diskReady) })
 	for _, f := range all {
 		f.backlogLimit = 1 << 20
 		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
-		f.committer.write = func() error { <-slow; return f.machine.Commit() }
+		f.committer.write = func() error { <-diskReady; return f.machine.Commit() }
 		f.begin(t)
 	}
 	t.Cleanup(release)
@@ -150,7 +150,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	leader, other := leaderAndOther(t, all)
+	leader, follower := leaderAndOther(t, all)
 	for leader.machine.Backlog() < leader.backlogLimit/2*3 {
 		if err := put(leader); err != nil {
 			t.Fatal(err)
@@ -165,7 +165,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	var refused *mesh.CallError
-	if _, err := other.peer.Call(testContext(t), leader.ID(), kindForward, payload); !errors.As(err, &refused) || refused.Code != mesh.CodeBusy {
+	if _, err := follower.peer.Call(testContext(t), leader.ID(), kindForward, payload); !errors.As(err, &refused) || refused.Code != mesh.CodeBusy {
 		t.Fatalf("a forwarded batch: %v", err)
 	}
 	if len(delayed) > 0 {
@@ -173,7 +173,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 	}
 
 	release()
-	if err := errors.Join(<-delayed, put(other)); err != nil {
+	if err := errors.Join(<-delayed, put(follower)); err != nil {
 		t.Fatal(err)
 	}
 }

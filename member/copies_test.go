@@ -86,8 +86,8 @@ func TestCopy_sightingsAreBoundedAndExpire(t *testing.T) {
 	if n := len(f.sightings.seen); n != maxSightings {
 		t.Errorf("%d sightings", n)
 	}
-	for s, at := range f.sightings.seen {
-		f.sightings.seen[s] = at.Add(-sightingLife)
+	for s, seenAt := range f.sightings.seen {
+		f.sightings.seen[s] = seenAt.Add(-sightingLife)
 	}
 	if ids := f.CopyConflicts(); len(ids) > 0 {
 		t.Errorf("conflicts: %v", ids)

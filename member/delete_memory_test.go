@@ -26,10 +26,10 @@ func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
 		_, err := f.Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "%d%340000s", i, ""), Lease: 1})
 		return err
 	}
-	below := func(end string) *pb.DeleteRangeRequest {
+	deleteUpTo := func(end string) *pb.DeleteRangeRequest {
 		return &pb.DeleteRangeRequest{Key: []byte("0"), RangeEnd: []byte(end)}
 	}
-	twice := func(r *pb.DeleteRangeRequest) error {
+	deleteTwiceInTxn := func(r *pb.DeleteRangeRequest) error {
 		op := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
 		nested := &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{op, op}}}
 		_, err := f.Txn(testContext(t), &pb.TxnRequest{Success: []*pb.RequestOp{{Request: nested}}})
@@ -45,20 +45,20 @@ func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
 	want(put(0), nil)
 
 	f.cfg.Memory.Measured(f.cfg.Memory.HeapLimit() - 4<<20)
-	_, err = f.DeleteRange(testContext(t), below("\x00"))
+	_, err = f.DeleteRange(testContext(t), deleteUpTo("\x00"))
 	want(err, ErrDeleteTooLarge)
-	want(twice(below("9")), ErrDeleteTooLarge)
+	want(deleteTwiceInTxn(deleteUpTo("9")), ErrDeleteTooLarge)
 	_, err = f.LeaseRevoke(testContext(t), &pb.LeaseRevokeRequest{ID: 1})
 	want(err, ErrDeleteTooLarge)
 	if n := f.View().KV.Len(); n != 8 {
 		t.Fatalf("%d keys are left after the refusals, want 8", n)
 	}
 
-	want(twice(below("3")), nil)
-	want(twice(below("6")), nil)
+	want(deleteTwiceInTxn(deleteUpTo("3")), nil)
+	want(deleteTwiceInTxn(deleteUpTo("6")), nil)
 
 	f.cfg.Memory.Measured(limit)
-	want(twice(below("7")), nil)
+	want(deleteTwiceInTxn(deleteUpTo("7")), nil)
 	_, err = f.LeaseRevoke(testContext(t), &pb.LeaseRevokeRequest{ID: 1})
 	want(err, nil)
 }

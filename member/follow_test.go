@@ -71,9 +71,9 @@ func TestFollow_halfACopyIsNotShown(t *testing.T) {
 	followSteps(t, all, &conclavepb.FollowBegin{Name: "old:2379"}, &conclavepb.FollowCopy{Number: 1},
 		&conclavepb.FollowFeed{Copy: 1, Records: []*conclavepb.FollowRecord{leasedRecord(t, 5, 0)}})
 
-	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	shortCtx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := all[0].Range(short, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); !errors.Is(err, ErrCopying) {
+	if _, err := all[0].Range(shortCtx, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); !errors.Is(err, ErrCopying) {
 		t.Errorf("a read: %v", err)
 	}
 	if err := all[0].checker.HashAll(testContext(t), 5, true)[0].Err; !errors.Is(err, ErrCopying) {
@@ -83,17 +83,17 @@ func TestFollow_halfACopyIsNotShown(t *testing.T) {
 		t.Errorf("a write: %v", err)
 	}
 
-	read := make(chan error, 1)
+	readErr := make(chan error, 1)
 	go func() {
 		r, err := all[1].Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 		if err == nil && r.Count != 1 {
 			err = errors.New("it found no key")
 		}
-		read <- err
+		readErr <- err
 	}()
 
 	followSteps(t, all, &conclavepb.FollowCopied{Copy: 1, Compact: -1})
-	if err := <-read; err != nil {
+	if err := <-readErr; err != nil {
 		t.Errorf("a read that waited: %v", err)
 	}
 	if err := all[0].checker.HashAll(testContext(t), 5, true)[0].Err; err != nil {
@@ -110,16 +110,16 @@ func TestFollow_leasesKeepTheirTime(t *testing.T) {
 		&conclavepb.FollowCopied{Copy: 1, Compact: -1})
 
 	leader, _ := leaderAndOther(t, all)
-	looksAfterLeases := func() bool {
+	managesLeases := func() bool {
 		_, _, err := leader.lessor.Remaining(id)
 		return !errors.Is(err, lease.ErrNotLessor)
 	}
-	if looksAfterLeases() {
+	if managesLeases() {
 		t.Error("the leader manages leases that the source cluster expires")
 	}
 
 	followSteps(t, all, &conclavepb.FollowSwitch{}, &conclavepb.FollowEnd{Revision: 5})
-	testkit.Until(t, "the leader looks after leases", looksAfterLeases)
+	testkit.Until(t, "the leader looks after leases", managesLeases)
 	if r, err := leader.LeaseTimeToLive(testContext(t), &pb.LeaseTimeToLiveRequest{ID: id, Keys: true}); err != nil || r.TTL < ttl || r.GrantedTTL != ttl || len(r.Keys) != 1 {
 		t.Errorf("the lease is %v (%v) after the switch", r, err)
 	}

@@ -27,22 +27,22 @@ func entry(t *testing.T, term, batch uint64, key string) []byte {
 // path.
 func sendState(t *testing.T, path string, conf *conclavepb.Configuration, entries ...[]byte) {
 	t.Helper()
-	other, err := fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 20})
+	sender, err := fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer other.Close()
+	defer sender.Close()
 
-	other.Configure(1, 1, conf)
+	sender.Configure(1, 1, conf)
 	for i, e := range entries {
-		other.Command(uint64(i+2), 5, e)
+		sender.Command(uint64(i+2), 5, e)
 	}
-	other.Publish()
-	if err := other.Commit(); err != nil {
+	sender.Publish()
+	if err := sender.Commit(); err != nil {
 		t.Fatal(err)
 	}
 
-	s, err := other.Snapshot()
+	s, err := sender.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func TestInstall_readsGoOn(t *testing.T) {
 	install()
 
 	stop := make(chan struct{})
-	read := make(chan error)
+	readErr := make(chan error)
 	go func() {
 		for {
 			resp, err := read1(f, "k")
@@ -127,7 +127,7 @@ func TestInstall_readsGoOn(t *testing.T) {
 				err = errors.New("another value was read")
 			}
 			if err != nil || closed(stop) {
-				read <- err
+				readErr <- err
 				return
 			}
 		}
@@ -137,7 +137,7 @@ func TestInstall_readsGoOn(t *testing.T) {
 		install()
 	}
 	close(stop)
-	if err := <-read; err != nil {
+	if err := <-readErr; err != nil {
 		t.Fatal(err)
 	}
 }

@@ -38,10 +38,10 @@ func TestLease_throughEveryMember(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var last time.Time
+	var lastRenewal time.Time
 	for i, began := 0, time.Now(); time.Since(began) < 3*time.Second; i++ { // longer than the TTL
 		m := members[i%3]
-		last = time.Now() // the TTL begins when the leader gets the request, which is no earlier
+		lastRenewal = time.Now() // the TTL begins when the leader gets the request, which is no earlier
 		if resp, err := m.LeaseRenew(ctx, id); err != nil || resp.TTL != 2 {
 			t.Fatalf("renewal %d: %v, %v", i, resp, err)
 		}
@@ -59,11 +59,11 @@ func TestLease_throughEveryMember(t *testing.T) {
 		if resp.Count == 0 {
 			break
 		}
-		if time.Since(last) > time.Minute {
+		if time.Since(lastRenewal) > time.Minute {
 			t.Fatal("the lease has not expired")
 		}
 	}
-	if d := time.Since(last); d < 2*time.Second {
+	if d := time.Since(lastRenewal); d < 2*time.Second {
 		t.Errorf("the key was deleted %v after the last renewal, before the TTL", d)
 	}
 
@@ -98,14 +98,14 @@ func TestLease_leaderChange(t *testing.T) {
 		t.Fatalf("%v, %v", resp, err)
 	}
 
-	old, to := leaderAndOther(t, members)
-	moveLeader(t, old, to)
+	oldLeader, newLeader := leaderAndOther(t, members)
+	moveLeader(t, oldLeader, newLeader)
 	// The new leader might not have applied the grant yet. A linearizable read waits for that.
-	if _, err := to.Range(testContext(t), &pb.RangeRequest{Key: []byte("started")}); err != nil {
+	if _, err := newLeader.Range(testContext(t), &pb.RangeRequest{Key: []byte("started")}); err != nil {
 		t.Fatal(err)
 	}
 
-	testkit.Until(t, "the lease expires under the new leader", func() bool { return to.View().KV.LeaseCount() == 0 })
+	testkit.Until(t, "the lease expires under the new leader", func() bool { return newLeader.View().KV.LeaseCount() == 0 })
 	if d := time.Since(renewed); d < 3*time.Second {
 		t.Errorf("the lease expired %v after its renewal", d)
 	}

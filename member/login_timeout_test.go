@@ -18,10 +18,10 @@ func TestAuthenticate_timeoutsAreNotFailures(t *testing.T) {
 	m.passwords = token.NewPasswords(token.MinCost)
 	m.logins = token.NewLogins(m.passwords)
 
-	_, added := m.UserAdd(testContext(t), &pb.AuthUserAddRequest{Name: auth.Root, Password: "right"})
-	_, granted := m.UserGrantRole(testContext(t), &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root})
-	_, enabled := m.AuthEnable(testContext(t), &pb.AuthEnableRequest{})
-	if err := errors.Join(added, granted, enabled); err != nil {
+	_, addErr := m.UserAdd(testContext(t), &pb.AuthUserAddRequest{Name: auth.Root, Password: "right"})
+	_, grantErr := m.UserGrantRole(testContext(t), &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root})
+	_, enableErr := m.AuthEnable(testContext(t), &pb.AuthEnableRequest{})
+	if err := errors.Join(addErr, grantErr, enableErr); err != nil {
 		t.Fatal(err)
 	}
 
@@ -33,7 +33,7 @@ func TestAuthenticate_timeoutsAreNotFailures(t *testing.T) {
 	}
 
 	// Other logins with this password wait for this one, as they do while it waits for bcrypt.
-	slow, err := m.logins.Enter(testContext(t), auth.Root, m.AuthView().User(auth.Root).PasswordHash(), "right")
+	slowLogin, err := m.logins.Enter(testContext(t), auth.Root, m.AuthView().User(auth.Root).PasswordHash(), "right")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestAuthenticate_timeoutsAreNotFailures(t *testing.T) {
 		}
 	}
 
-	slow.Leave()
+	slowLogin.Leave()
 	if err := login(time.Minute); err != nil {
 		t.Error(err)
 	}

@@ -27,7 +27,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 	put()
 
 	tries := 0
-	meanwhile := func() {
+	compactOnFirstTry := func() {
 		if tries++; tries > 1 {
 			return
 		}
@@ -37,16 +37,16 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 		}
 	}
 
-	for name, ask := range map[string]func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error){
-		"get": func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
-			return v.KV.RangeWithin(&pb.RangeRequest{Key: key}, room)
+	for name, query := range map[string]func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error){
+		"get": func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
+			return v.KV.RangeWithin(&pb.RangeRequest{Key: key}, budget)
 		},
-		"list": func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
-			return v.KV.RangeWithin(&pb.RangeRequest{Key: key, RangeEnd: []byte("k\x00")}, room)
+		"list": func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
+			return v.KV.RangeWithin(&pb.RangeRequest{Key: key, RangeEnd: []byte("k\x00")}, budget)
 		},
-		"txn": func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
+		"txn": func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
 			op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}
-			r, err := v.KV.ReadTxn(&pb.TxnRequest{Success: []*pb.RequestOp{op}}, room)
+			r, err := v.KV.ReadTxn(&pb.TxnRequest{Success: []*pb.RequestOp{op}}, budget)
 			if err != nil {
 				return nil, err
 			}
@@ -54,9 +54,9 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 		},
 	} {
 		tries = 0
-		resp, err := readWithin(testContext(t), f.Member, func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
-			meanwhile()
-			return ask(v, room)
+		resp, err := readWithin(testContext(t), f.Member, func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
+			compactOnFirstTry()
+			return query(v, budget)
 		})
 		if err != nil || len(resp.Kvs) != 1 || !bytes.Equal(resp.Kvs[0].Value, value) {
 			t.Errorf("%s: %d keys, %v", name, len(resp.GetKvs()), err)
@@ -67,7 +67,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 	tries = 0
 	scan := kv.NewScan(&pb.RangeRequest{Key: key, RangeEnd: []byte("k\x00")}, 1)
 	resp, err := read(f.Member, func(v *fsm.View) (resp *pb.RangeResponse, err error) {
-		meanwhile()
+		compactOnFirstTry()
 		resp, _, err = scan.Next(v.KV)
 		return resp, err
 	})
@@ -77,10 +77,10 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 
 	// A read of a compacted revision still gets an error.
 	tries = 0
-	old := f.View().KV.Rev()
-	_, err = readWithin(testContext(t), f.Member, func(v *fsm.View, room *kv.Budget) (*pb.RangeResponse, error) {
-		meanwhile()
-		return v.KV.RangeWithin(&pb.RangeRequest{Key: key, Revision: old}, room)
+	oldRev := f.View().KV.Rev()
+	_, err = readWithin(testContext(t), f.Member, func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
+		compactOnFirstTry()
+		return v.KV.RangeWithin(&pb.RangeRequest{Key: key, Revision: oldRev}, budget)
 	})
 	if !errors.Is(err, kv.ErrCompacted) {
 		t.Errorf("a revision that was compacted: %v", err)

@@ -22,13 +22,13 @@ func TestSnapshot_holdsWhatWasAcknowledged(t *testing.T) {
 	all := startSteadyCluster(t, 3) // during an election, a snapshot holds the local state
 	ctx := testContext(t)
 	for i := range 20 {
-		from, to := all[i%3], all[(i+1)%3]
-		resp, err := from.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: fmt.Appendf(nil, "%d", i)})
+		writer, source := all[i%3], all[(i+1)%3]
+		resp, err := writer.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: fmt.Appendf(nil, "%d", i)})
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		s, err := to.Snapshot(ctx)
+		s, err := source.Snapshot(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +101,7 @@ func TestHash_equalOnAllMembers(t *testing.T) {
 		last = resp.Header.Revision
 	}
 
-	var hashes, histories []uint32
+	var hashes, kvHashes []uint32
 	for _, m := range all {
 		if err := m.linearize(ctx); err != nil {
 			t.Fatal(err)
@@ -118,12 +118,12 @@ func TestHash_equalOnAllMembers(t *testing.T) {
 			t.Errorf("HashKV %v, Hash %v", k, h)
 		}
 		hashes = append(hashes, h.Hash)
-		histories = append(histories, k.Hash)
+		kvHashes = append(kvHashes, k.Hash)
 	}
 
 	for i := range all {
-		if hashes[i] != hashes[0] || histories[i] != histories[0] {
-			t.Errorf("hashes %x and %x", hashes, histories)
+		if hashes[i] != hashes[0] || kvHashes[i] != kvHashes[0] {
+			t.Errorf("hashes %x and %x", hashes, kvHashes)
 		}
 	}
 }
@@ -138,16 +138,16 @@ func TestCommitter_waitsForAnotherCommit(t *testing.T) {
 		}
 
 		applied := m.machine.Applied()
-		other := make(chan error, 1)
-		go func() { other <- m.machine.Commit() }()
-		for some := true; some; some, _ = m.machine.Pending() {
+		commitErr := make(chan error, 1)
+		go func() { commitErr <- m.machine.Commit() }()
+		for pending := true; pending; pending, _ = m.machine.Pending() {
 			runtime.Gosched()
 		}
 
 		c := newCommitter(m.Member)
 		err := c.commit()
 		synced, _ := m.machine.Synced().Position()
-		if err := errors.Join(err, <-other); err != nil || synced < applied {
+		if err := errors.Join(err, <-commitErr); err != nil || synced < applied {
 			t.Fatalf("synced up to %d of %d: %v", synced, applied, err)
 		}
 	}

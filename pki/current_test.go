@@ -22,8 +22,8 @@ func TestCurrent_rotatedAndRetiredCA(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	bob, trusts := user(t, m[0], "bob")
-	if err := errors.Join(dialClientPort(t, m[1], alice, trusts), dialClientPort(t, m[1], bob, trusts)); err != nil {
+	bob, rootCAs := user(t, m[0], "bob")
+	if err := errors.Join(dialClientPort(t, m[1], alice, rootCAs), dialClientPort(t, m[1], bob, rootCAs)); err != nil {
 		t.Errorf("after the rotation: %v", err)
 	}
 
@@ -34,7 +34,7 @@ func TestCurrent_rotatedAndRetiredCA(t *testing.T) {
 	if _, err := m[0].Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
-	if dialClientPort(t, m[1], alice, trusts) == nil {
+	if dialClientPort(t, m[1], alice, rootCAs) == nil {
 		t.Error("a certificate of the retired CA is accepted")
 	}
 	pkitest.WantError(t, m[1].ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")
@@ -54,15 +54,15 @@ func TestCurrent_eviction(t *testing.T) {
 	t.Parallel()
 	p := newJoinCluster(t, 3)
 	m := p.members
-	root, trusts := user(t, m[0], "root")
+	root, rootCAs := user(t, m[0], "root")
 	stolen := m[2].ring.Load().cas.client
 	if _, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
-	if dialClientPort(t, m[1], signAs(t, stolen, root.Leaf, nil), trusts) == nil {
+	if dialClientPort(t, m[1], signAs(t, stolen, root.Leaf, nil), rootCAs) == nil {
 		t.Error("a certificate that the evicted host signed is accepted")
 	}
-	if err := dialClientPort(t, m[1], root, trusts); err != nil {
+	if err := dialClientPort(t, m[1], root, rootCAs); err != nil {
 		t.Errorf("a certificate in the inventory: %v", err)
 	}
 

@@ -20,17 +20,17 @@ import (
 
 // signAs forges a certificate with a stolen CA key, copying the name and serial number of like. If
 // lies is set, the certificate has that CA's key ID as its authority key ID.
-func signAs(t *testing.T, thief *certificate.Authority, like *x509.Certificate, lies *x509.Certificate) tls.Certificate {
+func signAs(t *testing.T, stolenCA *certificate.Authority, original *x509.Certificate, claimedIssuer *x509.Certificate) tls.Certificate {
 	t.Helper()
 	key := pkitest.NewKey(t)
-	parent := *thief.Certificate()
-	if lies != nil {
-		parent.SubjectKeyId = lies.SubjectKeyId
+	parent := *stolenCA.Certificate()
+	if claimedIssuer != nil {
+		parent.SubjectKeyId = claimedIssuer.SubjectKeyId
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
-		SerialNumber: new(big.Int).Set(like.SerialNumber), Subject: like.Subject, URIs: like.URIs, NotBefore: like.NotBefore, NotAfter: like.NotAfter.Add(time.Hour),
-		KeyUsage: like.KeyUsage, ExtKeyUsage: like.ExtKeyUsage, DNSNames: like.DNSNames, IPAddresses: like.IPAddresses, BasicConstraintsValid: true,
-	}, &parent, key.Public(), pkitest.KeyOf(t, thief))
+		SerialNumber: new(big.Int).Set(original.SerialNumber), Subject: original.Subject, URIs: original.URIs, NotBefore: original.NotBefore, NotAfter: original.NotAfter.Add(time.Hour),
+		KeyUsage: original.KeyUsage, ExtKeyUsage: original.ExtKeyUsage, DNSNames: original.DNSNames, IPAddresses: original.IPAddresses, BasicConstraintsValid: true,
+	}, &parent, key.Public(), pkitest.KeyOf(t, stolenCA))
 	must(t, err)
 	cert, err := x509.ParseCertificate(der)
 	must(t, err)
@@ -41,14 +41,14 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(3)
-	root, trusts := user(t, m[0], "root")
+	root, rootCAs := user(t, m[0], "root")
 	w.settle(m...)
 
 	stolen := filepath.Join(t.TempDir(), "stolen")
 	must(t, os.CopyFS(stolen, os.DirFS(m[2].o.DataDir)))
-	theirs := m[2].o
-	theirs.DataDir = stolen
-	thief, err := NewRenewer(theirs) // with its secret file and host key
+	stolenOptions := m[2].o
+	stolenOptions.DataDir = stolen
+	thief, err := NewRenewer(stolenOptions) // with its secret file and host key
 	must(t, err)
 	cas := thief.ring.Load().cas
 	if cas == nil {
@@ -82,10 +82,10 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	w.settle(m[:2]...)
 
 	peers(t, m[0], m[1])
-	if err := errors.Join(dialClientPort(t, m[0], root, trusts), dialClientPort(t, m[1], root, trusts)); err != nil {
+	if err := errors.Join(dialClientPort(t, m[0], root, rootCAs), dialClientPort(t, m[1], root, rootCAs)); err != nil {
 		t.Fatalf("a certificate that was in the inventory: %v", err)
 	}
-	in := func(name string, config *tls.Config) {
+	expectRejected := func(name string, config *tls.Config) {
 		t.Helper()
 		for _, r := range m[:2] {
 			h := pkitest.Shake(t, config, r.PeerServer())
@@ -98,14 +98,14 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 		}
 	}
 	newest := m[0].ring.Load().roots
-	other, err := NewRenewer(w.options(4, t.TempDir()))
+	newcomer, err := NewRenewer(w.options(4, t.TempDir()))
 	must(t, err)
-	in("the member itself", thief.PeerClient(0))
-	in("a new member with the old secret", other.PeerClient(0))
-	in("root, signed again", pkitest.Outsider(signAs(t, cas.client, root.Leaf, nil)))
-	in("root, signed again as if by the new CA", pkitest.Outsider(signAs(t, cas.client, root.Leaf, newest.clientCA)))
-	in("member 2, signed again", pkitest.Outsider(signAs(t, cas.peer, m[1].ring.Load().peer.leaf(), nil)))
-	in("member 2, signed again as if by the new CA", pkitest.Outsider(signAs(t, cas.peer, m[1].ring.Load().peer.leaf(), newest.peer)))
+	expectRejected("the member itself", thief.PeerClient(0))
+	expectRejected("a new member with the old secret", newcomer.PeerClient(0))
+	expectRejected("root, signed again", pkitest.Outsider(signAs(t, cas.client, root.Leaf, nil)))
+	expectRejected("root, signed again as if by the new CA", pkitest.Outsider(signAs(t, cas.client, root.Leaf, newest.clientCA)))
+	expectRejected("member 2, signed again", pkitest.Outsider(signAs(t, cas.peer, m[1].ring.Load().peer.leaf(), nil)))
+	expectRejected("member 2, signed again as if by the new CA", pkitest.Outsider(signAs(t, cas.peer, m[1].ring.Load().peer.leaf(), newest.peer)))
 	for name, k := range map[string]vault.Keychain{"secret": {Secret: w.secret}, "host key": {Host: thief.host.Load()}} {
 		if _, err := k.Open(w.seat(1).Ledger().Trust()); !errors.Is(err, vault.ErrLocked) {
 			t.Errorf("the %s of the stolen host decrypts the new keys: %v", name, err)

@@ -102,11 +102,11 @@ func (b *loginBed) isCurrent(der []byte) bool {
 func (b *loginBed) wantAccepted(cert tls.Certificate, want bool) {
 	b.t.Helper()
 	r := b.members[0]
-	handshake := pkitest.Shake(b.t, pkitest.Outsider(cert), r.ClientServer()).ServerErr
-	open := r.ClientRevoked([]*x509.Certificate{cert.Leaf})
-	for _, err := range []error{handshake, open} {
+	handshakeErr := pkitest.Shake(b.t, pkitest.Outsider(cert), r.ClientServer()).ServerErr
+	connErr := r.ClientRevoked([]*x509.Certificate{cert.Leaf})
+	for _, err := range []error{handshakeErr, connErr} {
 		if (want && err != nil) || (!want && !errors.Is(err, certificate.ErrRevoked)) {
-			b.t.Errorf("handshake: %v; open connection: %v; want accepted: %t", handshake, open, want)
+			b.t.Errorf("handshake: %v; open connection: %v; want accepted: %t", handshakeErr, connErr, want)
 		}
 	}
 	if names, current := r.Names(cert.Leaf), b.isCurrent(cert.Leaf.Raw); names != want || current != want {

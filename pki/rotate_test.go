@@ -58,8 +58,8 @@ func (w *world) settle(members ...*Renewer) {
 // peers checks that two members accept each other's connections, in both directions.
 func peers(t *testing.T, a, b *Renewer) {
 	t.Helper()
-	for _, way := range [][2]*Renewer{{a, b}, {b, a}} {
-		from, to := way[0], way[1]
+	for _, direction := range [][2]*Renewer{{a, b}, {b, a}} {
+		from, to := direction[0], direction[1]
 		h := pkitest.Shake(t, from.PeerClient(to.o.Member), to.PeerServer())
 		if err := errors.Join(h.ClientErr, h.ServerErr); err != nil {
 			t.Fatalf("member %x dials member %x: %v", from.o.Member, to.o.Member, err)
@@ -84,9 +84,9 @@ func user(t *testing.T, r *Renewer, name string) (tls.Certificate, *x509.CertPoo
 }
 
 // dialClientPort connects to a member's client port as a user who verifies the server.
-func dialClientPort(t *testing.T, r *Renewer, cert tls.Certificate, trusts *x509.CertPool) error {
+func dialClientPort(t *testing.T, r *Renewer, cert tls.Certificate, rootCAs *x509.CertPool) error {
 	t.Helper()
-	h := pkitest.Shake(t, &tls.Config{ServerName: "localhost", RootCAs: trusts, Certificates: []tls.Certificate{cert}, Time: r.o.Now}, r.ClientServer())
+	h := pkitest.Shake(t, &tls.Config{ServerName: "localhost", RootCAs: rootCAs, Certificates: []tls.Certificate{cert}, Time: r.o.Now}, r.ClientServer())
 	return errors.Join(h.ClientErr, h.ServerErr)
 }
 
@@ -94,7 +94,7 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(3)
-	alice, aliceTrusts := user(t, m[0], "alice")
+	alice, aliceRoots := user(t, m[0], "alice")
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -108,9 +108,9 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	ring := m[1].ring.Load()
 	pkitest.Strict(t, "sslserver", ring.roots.peer, ring.peer.leaf())
 	pkitest.Strict(t, "sslclient", ring.roots.peer, ring.peer.leaf())
-	bob, bobTrusts := user(t, m[1], "bob")
+	bob, bobRoots := user(t, m[1], "bob")
 	for _, r := range m {
-		must(t, errors.Join(dialClientPort(t, r, alice, aliceTrusts), dialClientPort(t, r, bob, bobTrusts)))
+		must(t, errors.Join(dialClientPort(t, r, alice, aliceRoots), dialClientPort(t, r, bob, bobRoots)))
 	}
 
 	resp, err := m[2].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{})
@@ -123,17 +123,17 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	w.settle(m...)
 	pkitest.WantError(t, m[1].ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")
 	peers(t, m[0], m[2])
-	if dialClientPort(t, m[0], alice, bobTrusts) == nil {
+	if dialClientPort(t, m[0], alice, bobRoots) == nil {
 		t.Fatal("the client port accepts a certificate of a retired CA")
 	}
-	must(t, dialClientPort(t, m[0], bob, bobTrusts))
+	must(t, dialClientPort(t, m[0], bob, bobRoots))
 	_, err = m[0].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{Confirmed: true})
 	pkitest.WantError(t, err, certificate.ErrRequest, "rotate")
 }
 
 func TestRotateCA_sleeperComesBack(t *testing.T) {
 	t.Parallel()
-	for name, asleep := range map[string]time.Duration{"a day": 24 * time.Hour, "longer than its certificate": 2 * certificate.MemberLifetime} {
+	for name, downtime := range map[string]time.Duration{"a day": 24 * time.Hour, "longer than its certificate": 2 * certificate.MemberLifetime} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			m := w.hosts(3)
@@ -148,18 +148,18 @@ func TestRotateCA_sleeperComesBack(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			w.clock.advance(asleep)
+			w.clock.advance(downtime)
 			w.settle(m[:2]...)
 
 			o := m[2].o
 			o.Secret = nil // its host key is enough
-			back := w.run(o)
-			peers(t, back, m[0])
+			restarted := w.run(o)
+			peers(t, restarted, m[0])
 
-			old := back.ring.Load().peer.leaf()
-			w.join(back)
-			peers(t, back, m[1])
-			pkitest.WantError(t, m[0].PeerRevoked([]*x509.Certificate{old}), certificate.ErrRevoked, "retired CA")
+			oldCert := restarted.ring.Load().peer.leaf()
+			w.join(restarted)
+			peers(t, restarted, m[1])
+			pkitest.WantError(t, m[0].PeerRevoked([]*x509.Certificate{oldCert}), certificate.ErrRevoked, "retired CA")
 		})
 	}
 }
@@ -179,8 +179,8 @@ func TestRotateCA_clockAhead(t *testing.T) {
 	}
 	w.settle(m...)
 	peers(t, m[0], m[1])
-	alice, trusts := user(t, m[0], "alice")
-	must(t, dialClientPort(t, m[1], alice, trusts))
+	alice, rootCAs := user(t, m[0], "alice")
+	must(t, dialClientPort(t, m[1], alice, rootCAs))
 }
 
 // A member whose disk is full during a rotation keeps its certificates, and catches up later.
@@ -219,7 +219,7 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 	}
 	w.settle(m...)
 
-	late := func(s *vault.Secret) pkitest.Handshake {
+	connectNewMember := func(s *vault.Secret) pkitest.Handshake {
 		o := w.options(3, t.TempDir())
 		o.Secret = s
 		r := w.run(o)
@@ -230,10 +230,10 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 		return pkitest.Shake(t, r.PeerClient(1), m[0].PeerServer())
 	}
 
-	pkitest.WantError(t, late(w.secret).ClientErr, certificate.ErrForeign, "use the current file")
-	now, err := vault.ParseSecret(resp.GetSecret())
+	pkitest.WantError(t, connectNewMember(w.secret).ClientErr, certificate.ErrForeign, "use the current file")
+	newSecret, err := vault.ParseSecret(resp.GetSecret())
 	must(t, err)
-	h := late(now)
+	h := connectNewMember(newSecret)
 	must(t, errors.Join(h.ClientErr, h.ServerErr, m[0].Refusal(h.Server)))
 
 	// The new secret still works after a CA rotation.
@@ -241,7 +241,7 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.settle(m...)
-	if h := late(now); h.ClientErr != nil || h.ServerErr != nil {
+	if h := connectNewMember(newSecret); h.ClientErr != nil || h.ServerErr != nil {
 		t.Fatal(h.ClientErr, h.ServerErr)
 	}
 
@@ -249,7 +249,7 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 	w.join(w.run(m[0].o))
 	_, err = OpenClientAuthority(m[0].o.DataDir, w.secret)
 	pkitest.WantError(t, err, vault.ErrLocked)
-	if _, err = OpenClientAuthority(m[0].o.DataDir, now); err != nil {
+	if _, err = OpenClientAuthority(m[0].o.DataDir, newSecret); err != nil {
 		t.Fatal(err)
 	}
 }

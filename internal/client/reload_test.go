@@ -69,7 +69,7 @@ func TestConnect_readsTheCAFileAgain(t *testing.T) {
 			t.Fatalf("%s: %v", when, err)
 		}
 	}
-	replace := func(content []byte) {
+	replaceCAAndDisconnect := func(content []byte) {
 		t.Helper()
 		if err := os.WriteFile(o.TLS.Cacert, content, 0o600); err != nil {
 			t.Fatal(err)
@@ -78,8 +78,8 @@ func TestConnect_readsTheCAFileAgain(t *testing.T) {
 	}
 
 	get("before the rotation")
-	replace(rotate())
+	replaceCAAndDisconnect(rotate())
 	get("after the rotation")
-	replace([]byte("-----BEGIN"))
+	replaceCAAndDisconnect([]byte("-----BEGIN"))
 	get("with a half-written file")
 }

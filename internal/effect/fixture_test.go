@@ -35,8 +35,8 @@ func setRule(name, user, sub string) proto.Message {
 // cluster returns a state with authentication and the user root, after more requests.
 func cluster(t testing.TB, requests ...proto.Message) *State {
 	t.Helper()
-	first := Changes(addUser(auth.Root), grantRole(auth.Root, auth.Root), &etcd.AuthEnableRequest{})
-	s, err := (&State{Auth: &auth.View{}}).After(append(first, Changes(requests...)...))
+	setup := Changes(addUser(auth.Root), grantRole(auth.Root, auth.Root), &etcd.AuthEnableRequest{})
+	s, err := (&State{Auth: &auth.View{}}).After(append(setup, Changes(requests...)...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,8 +44,8 @@ func cluster(t testing.TB, requests ...proto.Message) *State {
 }
 
 // issued returns a valid client certificate that a user requested with the certificate parent.
-func issued(serial, subject, by, parent string) *pb.CertificateRecord {
+func issued(serial, subject, requester, parent string) *pb.CertificateRecord {
 	return &pb.CertificateRecord{
-		Serial: serial, Profile: "client", Subject: subject, By: by, RequestedWith: parent, Issued: 50, NotAfter: 200,
+		Serial: serial, Profile: "client", Subject: subject, By: requester, RequestedWith: parent, Issued: 50, NotAfter: 200,
 	}
 }

@@ -44,9 +44,9 @@ func resumeWith(c config.Config) (*Host, error) {
 }
 
 func TestResume_withASecret(t *testing.T) {
-	released := datadir.Identity{Started: true}
-	without := datadir.Identity{Started: true, BuiltInCA: new(false)}
-	closed := datadir.Identity{Started: true, OldPeersClosed: true}
+	fromRelease := datadir.Identity{Started: true}
+	withoutCA := datadir.Identity{Started: true, BuiltInCA: new(false)}
+	oldPeersClosed := datadir.Identity{Started: true, OldPeersClosed: true}
 	adopted := datadir.Identity{Started: true, OldPeersClosed: true, BuiltInCA: new(true)}
 
 	noClientCA := func(c *config.Config) {
@@ -55,7 +55,7 @@ func TestResume_withASecret(t *testing.T) {
 	}
 	leftovers := func(c *config.Config) { c.ClientTLS.CRLFile, c.PeerTLS.AllowedCNs = "crl.pem", []string{"peer"} }
 	plainPeers := func(c *config.Config) { c.ListenPeerURLs = config.MustParseURLs("http://localhost:2380") }
-	same := func(*config.Config) {}
+	unchanged := func(*config.Config) {}
 	adopt := func(c *config.Config) { c.AdoptCA = true }
 
 	for name, tt := range map[string]struct {
@@ -64,25 +64,25 @@ func TestResume_withASecret(t *testing.T) {
 		change  func(*config.Config)
 		refusal string
 	}{
-		"plaintext":               {"http", without, same, config.AdoptAdvice},
-		"own certificates":        {"https", without, same, config.AdoptAdvice},
-		"those of a release":      {"https", released, same, config.AdoptAdvice},
-		"converted by a release":  {"https", released, func(c *config.Config) { addMirror(t, *c) }, ""},
-		"killed before its CAs":   {"https", datadir.Identity{Started: true, BuiltInCA: new(true)}, same, ""},
-		"adopted, and lost pki/":  {"https", datadir.Identity{Started: true, OldPeersClosed: true, BuiltInCA: new(true)}, same, ""},
-		"client CA gone early":    {"http", without, noClientCA, "requires a CA"},
+		"plaintext":               {"http", withoutCA, unchanged, config.AdoptAdvice},
+		"own certificates":        {"https", withoutCA, unchanged, config.AdoptAdvice},
+		"those of a release":      {"https", fromRelease, unchanged, config.AdoptAdvice},
+		"converted by a release":  {"https", fromRelease, func(c *config.Config) { addMirror(t, *c) }, ""},
+		"killed before its CAs":   {"https", datadir.Identity{Started: true, BuiltInCA: new(true)}, unchanged, ""},
+		"adopted, and lost pki/":  {"https", datadir.Identity{Started: true, OldPeersClosed: true, BuiltInCA: new(true)}, unchanged, ""},
+		"client CA gone early":    {"http", withoutCA, noClientCA, "requires a CA"},
 		"client CA gone":          {"https", adopted, noClientCA, ""},
 		"leftover flags":          {"https", adopted, leftovers, "(--client-crl-file, --peer-cert-allowed-cn)"},
 		"leftover http":           {"https", adopted, plainPeers, "keep the secret"},
-		"never started":           {"https", datadir.Identity{}, same, ""},
-		"pending":                 {"http", without, adopt, ""},
-		"pending with auto-TLS":   {"https", without, func(c *config.Config) { c.AdoptCA, c.PeerTLS.AutoTLS = true, true }, ""},
-		"peer flags gone early":   {"https", without, adopt, config.KeepPeerFlags},
-		"no secret":               {"http", without, func(c *config.Config) { c.AdoptCA, c.ClusterSecretFile = true, "" }, "requires the cluster secret"},
-		"autopilot":               {"http", without, func(c *config.Config) { c.AdoptCA, c.Autopilot = true, true }, "during an adoption"},
+		"never started":           {"https", datadir.Identity{}, unchanged, ""},
+		"pending":                 {"http", withoutCA, adopt, ""},
+		"pending with auto-TLS":   {"https", withoutCA, func(c *config.Config) { c.AdoptCA, c.PeerTLS.AutoTLS = true, true }, ""},
+		"peer flags gone early":   {"https", withoutCA, adopt, config.KeepPeerFlags},
+		"no secret":               {"http", withoutCA, func(c *config.Config) { c.AdoptCA, c.ClusterSecretFile = true, "" }, "requires the cluster secret"},
+		"autopilot":               {"http", withoutCA, func(c *config.Config) { c.AdoptCA, c.Autopilot = true, true }, "during an adoption"},
 		"still leaving plaintext": {"https", datadir.Identity{Started: true, LeavesPlaintext: true}, adopt, "finish that"},
-		"going back too late":     {"https", closed, func(c *config.Config) { c.ClusterSecretFile = "" }, "has begun"},
-		"old files are gone":      {"https", closed, func(c *config.Config) { c.AdoptCA, c.PeerTLS.CertFile = true, "gone.pem" }, ""},
+		"going back too late":     {"https", oldPeersClosed, func(c *config.Config) { c.ClusterSecretFile = "" }, "has begun"},
+		"old files are gone":      {"https", oldPeersClosed, func(c *config.Config) { c.AdoptCA, c.PeerTLS.CertFile = true, "gone.pem" }, ""},
 	} {
 		c := storedMember(t, tt.scheme, tt.id)
 		tt.change(&c)

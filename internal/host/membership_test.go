@@ -206,7 +206,7 @@ func TestPrepareResume_oldCopyStaysOld(t *testing.T) {
 // A host that has lost its disk and rejoined must not return to a copy of an earlier directory.
 func TestInspect_afterRejoining(t *testing.T) {
 	h := memberHost(t)
-	become := func(instance string) {
+	setInstance := func(instance string) {
 		id := h.ID
 		id.Name = "a"
 		id.Started = true
@@ -216,12 +216,12 @@ func TestInspect_afterRejoining(t *testing.T) {
 	}
 
 	for _, instance := range []string{"first", "second", "third", "third"} {
-		become(instance)
+		setInstance(instance)
 		testkit.Must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 	}
 
 	for instance, want := range map[string]bool{"first": true, "second": true, "third": false, "newer than the record": false} {
-		if become(instance); h.Inspect().RolledBack() != want {
+		if setInstance(instance); h.Inspect().RolledBack() != want {
 			t.Errorf("%s: got %+v", instance, h.Inspect().Record)
 		}
 	}

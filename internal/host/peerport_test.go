@@ -42,8 +42,8 @@ func TestIdentify_clientPortInDiscovery(t *testing.T) {
 
 		plan := bootstrap.Plan{PeerURLs: []string{"http://" + tt.peer}, ClientURLs: []string{"http://" + tt.client}}
 		err = h.Identify(plan, false, "", nil)
-		named := errors.Is(err, bootstrap.ErrRefused) && strings.Contains(err.Error(), "SRV record lists this host as "+tt.peer)
-		if named != tt.refused || (err != nil && !named) {
+		refusedWithAddress := errors.Is(err, bootstrap.ErrRefused) && strings.Contains(err.Error(), "SRV record lists this host as "+tt.peer)
+		if refusedWithAddress != tt.refused || (err != nil && !refusedWithAddress) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -20,9 +20,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
-func ask(t *testing.T, dial func(context.Context, string, string) (net.Conn, error), settings *tls.Config, peerURL string) start.Peer {
+func ask(t *testing.T, dial func(context.Context, string, string) (net.Conn, error), tlsConfig *tls.Config, peerURL string) start.Peer {
 	t.Helper()
-	client := (&Host{Config: config.Config{Dial: dial}}).ClientWith(settings)
+	client := (&Host{Config: config.Config{Dial: dial}}).ClientWith(tlsConfig)
 	defer client.Close()
 	client.Timeout = RequestTimeout
 	return client.Ask(t.Context(), peerURL, Request{Member: 7})
@@ -89,8 +89,8 @@ func TestAsk_certificateIsNotAccepted(t *testing.T) {
 	server.StartTLS()
 	defer server.Close()
 	trusting := server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
-	for name, settings := range map[string]*tls.Config{"by the client": {}, "by the server": trusting} {
-		if p := ask(t, new(net.Dialer).DialContext, settings, server.URL); p.Reach != start.Rejects {
+	for name, tlsConfig := range map[string]*tls.Config{"by the client": {}, "by the server": trusting} {
+		if p := ask(t, new(net.Dialer).DialContext, tlsConfig, server.URL); p.Reach != start.Rejects {
 			t.Errorf("%s: got reach %d (%q)", name, p.Reach, p.Failure)
 		}
 	}

@@ -210,7 +210,7 @@ func TestRepairer_manyLargeValuesAreOneIncident(t *testing.T) {
 }
 
 func TestRepairer_nothingIsLostWhileAMemberIsSilent(t *testing.T) {
-	for _, last := range []State{Intact, Lost} {
+	for _, finalState := range []State{Intact, Lost} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3, repairlog.Options{})
 			c.members[2].hangs = true
@@ -219,12 +219,12 @@ func TestRepairer_nothingIsLostWhileAMemberIsSilent(t *testing.T) {
 			if !c.members[0].Leads() || c.members[0].repairer.MayShareState(t.Context(), 3) == nil {
 				t.Error("leadership moved to a damaged member, or the last copy may be overwritten")
 			}
-			if last == Lost {
+			if finalState == Lost {
 				c.damage(0, map[uint64][]Rev{3: {a}})
 			}
 			c.locked(func() { c.members[2].hangs = false })
 			time.Sleep(time.Minute)
-			c.want(t, a, last, last, last)
+			c.want(t, a, finalState, finalState, finalState)
 		})
 	}
 }

@@ -26,12 +26,12 @@ func newLedGroup(t *testing.T, level uint32) *group {
 func (g *group) grant(t *testing.T, id int64, ttl time.Duration) {
 	t.Helper()
 	seconds := int64(ttl / time.Second)
-	var granted error
-	if err := g.commit(1, func(b *kv.Batch) { granted = b.Grant(id, seconds) }); err != nil || granted != nil {
-		t.Fatal(err, granted)
+	var grantErr error
+	if err := g.commit(1, func(b *kv.Batch) { grantErr = b.Grant(id, seconds) }); err != nil || grantErr != nil {
+		t.Fatal(err, grantErr)
 	}
-	if left, err := g.lessors[0].AwaitGrant(t.Context(), id); err != nil || left != seconds {
-		t.Fatalf("lease %d was granted for %d s of %v, %v", id, left, ttl, err)
+	if remaining, err := g.lessors[0].AwaitGrant(t.Context(), id); err != nil || remaining != seconds {
+		t.Fatalf("lease %d was granted for %d s of %v, %v", id, remaining, ttl, err)
 	}
 }
 
@@ -66,15 +66,15 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 	v := g.store.View()
 	age := time.Since(h.answered)
 	e, exists := v.Lease(id)
-	var left time.Duration
+	var remaining time.Duration
 	if exists {
-		left = max(0, time.Duration(e.Deadline+slack-v.LeaseClock())*time.Millisecond)
+		remaining = max(0, time.Duration(e.Deadline+slack-v.LeaseClock())*time.Millisecond)
 	}
 
-	if earliest := time.Since(h.sent) + left; earliest < h.ttl-time.Millisecond {
+	if earliest := time.Since(h.sent) + remaining; earliest < h.ttl-time.Millisecond {
 		t.Fatalf("a lease of %v can expire after %v", h.ttl, earliest)
 	}
-	if latest := age + left + left/share + tickEvery; exists && latest > h.ttl*5/4+4*time.Second {
+	if latest := age + remaining + remaining/share + tickEvery; exists && latest > h.ttl*5/4+4*time.Second {
 		t.Fatalf("if the leader changes %v after the renewal, a lease of %v can last %v", age, h.ttl, latest)
 	}
 	if exists && age > h.ttl+tickEvery+4*commitTime {

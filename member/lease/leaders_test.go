@@ -178,8 +178,8 @@ func (h groupHost) Term() (uint64, <-chan struct{}) {
 
 func (h groupHost) ConfirmTerm(_ context.Context, term uint64) bool {
 	time.Sleep(commitTime)
-	now, _ := h.Term()
-	return now == term && !h.cutOff.Load()
+	current, _ := h.Term()
+	return current == term && !h.cutOff.Load()
 }
 
 func (h groupHost) ReplicateClock(_ context.Context, term uint64, clock int64, renewed []int64) error {

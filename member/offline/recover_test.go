@@ -21,14 +21,14 @@ import (
 // so Recover applies the whole log.
 func TestRecover_appliesUncommittedEntries(t *testing.T) {
 	old := stoppedMember(t, []string{"a"}, []string{"b", "c", "d"}, 3)
-	to := newFiles(t)
+	recovered := newFiles(t)
 	before := read(t, old.state)
-	got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9), Bump: 10})
+	got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: recovered.state, Log: recovered.log, Members: members(9), Bump: 10})
 	testkit.Must(t, err)
 	if got.Agreed != 3 || !got.AgreedAt.Equal(writtenAt(3)) || got.Last != 5 || got.Revision != 15 {
 		t.Errorf("recovered %+v; want committed revision 3, last revision 5, bumped to 15", got)
 	}
-	view := to.open(t)
+	view := recovered.open(t)
 	wantKeys(t, view, 0, "a b c d")
 	if all := view.Members.All(); len(all) != 1 || all[0].ID != 9 {
 		t.Errorf("members: %+v", all)
@@ -41,9 +41,9 @@ func TestRecover_appliesUncommittedEntries(t *testing.T) {
 // Without the state file, a truncated log lacks data. Recover must not return the rest as complete.
 func TestRecover_rejectsGapBeforeLog(t *testing.T) {
 	old := stoppedMember(t, []string{"a"}, []string{"b"}, 2)
-	to := newFiles(t)
+	recovered := newFiles(t)
 	testkit.Must(t, os.Remove(old.state))
-	_, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9)})
+	_, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: recovered.state, Log: recovered.log, Members: members(9)})
 	if !errors.Is(err, raftstore.ErrLogAheadOfState) {
 		t.Errorf("recover: %v", err)
 	}
@@ -75,7 +75,7 @@ func TestLedgerFromSnapshot_verifiesChecksum(t *testing.T) {
 func TestRecover_damagedSurvivor(t *testing.T) {
 	for damaged, recovers := range map[string]bool{"value of a": true, "consistent_index": false} {
 		old := newFiles(t)
-		to := newFiles(t)
+		recovered := newFiles(t)
 		testkit.Must(t, digest.NewFile(old.state))
 		old.write(t, []string{"a", "b"}, []string{"c"}, 3)
 
@@ -83,7 +83,7 @@ func TestRecover_damagedSurvivor(t *testing.T) {
 		flipped[0] ^= 1
 		testkit.Must(t, os.WriteFile(old.state, bytes.ReplaceAll(read(t, old.state), []byte(damaged), flipped), 0o600))
 
-		got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9), Bump: 10})
+		got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: recovered.state, Log: recovered.log, Members: members(9), Bump: 10})
 		if (err == nil) != recovers || strings.Contains(got.Warning, `"a" at revision 2`) != recovers {
 			t.Fatalf("%s: %+v, %v", damaged, got, err)
 		}
@@ -91,7 +91,7 @@ func TestRecover_damagedSurvivor(t *testing.T) {
 			continue
 		}
 
-		keys := to.open(t).KV
+		keys := recovered.open(t).KV
 		if resp, err := keys.Range(&pb.RangeRequest{Key: []byte("a")}); !errors.Is(err, kv.ErrCorrupt) {
 			t.Errorf("the damaged key: %v, %v", resp, err)
 		}

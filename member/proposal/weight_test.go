@@ -92,9 +92,9 @@ func TestWeighRights_leases(t *testing.T) {
 	}
 
 	put := &pb.PutRequest{Key: []byte("k"), Lease: 7}
-	other := &pb.PutRequest{Key: []byte("l"), Lease: 8}
+	otherLeasePut := &pb.PutRequest{Key: []byte("l"), Lease: 8}
 	txn := &pb.TxnRequest{Success: []*pb.RequestOp{putOp(put), putOp(put)}, Failure: []*pb.RequestOp{
-		{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{putOp(put), putOp(other)}}}},
+		{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{putOp(put), putOp(otherLeasePut)}}}},
 	}}
 	v := stateAfter(t, requests...)
 

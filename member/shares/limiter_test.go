@@ -129,7 +129,7 @@ func TestLimiter_othersDoNotWait(t *testing.T) {
 	l := limited(forUser("alice", &conclavepb.Limit{Writes: 1}), forPrefix("/jobs/", &conclavepb.Limit{Writes: 1}))
 	l.mu.Lock() // as another request does
 	defer l.mu.Unlock()
-	if answered, _, err := l.Admit(t.Context(), put("bob", "k")); answered != nil || err != nil {
+	if chargeResponse, _, err := l.Admit(t.Context(), put("bob", "k")); chargeResponse != nil || err != nil {
 		t.Errorf("a request without a limit is counted, or got %v", err)
 	}
 }
@@ -181,14 +181,14 @@ func TestLimiter_whom(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 
-		both := make(chan int)
-		for _, who := range []string{"dave", "erin"} {
+		counts := make(chan int)
+		for _, name := range []string{"dave", "erin"} {
 			go func() {
-				done, _ := count(t, l, 2, put(who, "/jobs/1"))
-				both <- done
+				done, _ := count(t, l, 2, put(name, "/jobs/1"))
+				counts <- done
 			}()
 		}
-		if done := <-both + <-both; done < 200 || done > 240 {
+		if done := <-counts + <-counts; done < 200 || done > 240 {
 			t.Errorf("two users made %d requests in 10 s under the prefix, at a limit of 20/s", done)
 		}
 	})
@@ -200,12 +200,12 @@ func TestLimiter_bytes(t *testing.T) {
 		l := limited(forUser("alice", &conclavepb.Limit{Bytes: 1000}))
 		r := get("alice", "k")
 		r.Bytes = long(0)
-		answered, _, err := l.Admit(t.Context(), r)
+		chargeResponse, _, err := l.Admit(t.Context(), r)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		answered(long(5000))
+		chargeResponse(long(5000))
 		if _, _, err := l.Admit(t.Context(), r); err == nil {
 			t.Error("a large response was not charged to the limit")
 		}
@@ -215,8 +215,8 @@ func TestLimiter_bytes(t *testing.T) {
 			t.Errorf("still rejected after the limit has refilled: %v", err)
 		}
 
-		answered(long(1 << 40))
-		answered(long(1 << 40))
+		chargeResponse(long(1 << 40))
+		chargeResponse(long(1 << 40))
 		time.Sleep(longestDebt)
 		if _, _, err := l.Admit(t.Context(), r); err != nil {
 			t.Errorf("after the longest time that a caller is refused: %v", err)

@@ -20,16 +20,16 @@ func TestReserve_floodsLeaveRoom(t *testing.T) {
 		{"ever new callers", func(n int) Flow { return flowOf(1 + n) }, Flow{}, room / 2},
 	} {
 		var r Reserve
-		left := int64(room)
+		remaining := int64(room)
 		for n := range 2 * room {
-			if f := c.flood(n); r.Allows(f, left) {
+			if f := c.flood(n); r.Allows(f, remaining) {
 				r.Take(f, 1)
-				left--
+				remaining--
 			}
 		}
 
-		if left < c.left || left == room || !r.Allows(c.other, left) {
-			t.Errorf("%s: %d of %d are left, and another flow is allowed: %v", c.name, left, room, r.Allows(c.other, left))
+		if remaining < c.left || remaining == room || !r.Allows(c.other, remaining) {
+			t.Errorf("%s: %d of %d are left, and another flow is allowed: %v", c.name, remaining, room, r.Allows(c.other, remaining))
 		}
 		if len(r.callers) > maxTakers+1 || len(r.flows) > maxTakers {
 			t.Errorf("%s: it knows %d callers and %d flows", c.name, len(r.callers), len(r.flows))

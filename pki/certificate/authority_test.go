@@ -203,18 +203,18 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	small, err := rsa.GenerateKey(rand.Reader, 1024)
+	shortRSAKey, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
 		t.Fatal(err)
 	}
-	weak, err := ecdsa.GenerateKey(elliptic.P224(), rand.Reader)
+	weakCurveKey, err := ecdsa.GenerateKey(elliptic.P224(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	bad := mustCSR(t, key, &x509.CertificateRequest{})
-	bad[len(bad)-1] ^= 1
-	long := rsaCSR(t, 100_000)
+	badSignature := mustCSR(t, key, &x509.CertificateRequest{})
+	badSignature[len(badSignature)-1] ^= 1
+	hugeRSA := rsaCSR(t, 100_000)
 
 	for name, c := range map[string]struct {
 		csr  []byte
@@ -230,10 +230,10 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 		"garbage":       {[]byte("garbage"), "PKCS#10"},
 		"nothing":       {nil, "PKCS#10"},
 		"huge":          {mustCSR(t, key, &x509.CertificateRequest{DNSNames: slices.Repeat([]string{"a.example.com"}, 3000)}), "at most 32768"},
-		"bad signature": {bad, "signature"},
-		"long RSA":      {long, "100000 bits"}, // rejected before its signature is checked
-		"short RSA":     {mustCSR(t, small, &x509.CertificateRequest{}), "1024 bits"},
-		"weak curve":    {mustCSR(t, weak, &x509.CertificateRequest{}), "P-224"},
+		"bad signature": {badSignature, "signature"},
+		"long RSA":      {hugeRSA, "100000 bits"}, // rejected before its signature is checked
+		"short RSA":     {mustCSR(t, shortRSAKey, &x509.CertificateRequest{}), "1024 bits"},
+		"weak curve":    {mustCSR(t, weakCurveKey, &x509.CertificateRequest{}), "P-224"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := a.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "admin", CSR: c.csr, Now: pkitest.Start})
@@ -241,8 +241,8 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 		})
 	}
 
-	ok := mustCSR(t, key, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "n1"}, DNSNames: []string{"n1"}})
-	cert, err := a.Issue(certificate.Request{Profile: certificate.ProfileServer, CN: "n1", Hosts: []string{"n1", "n2"}, CSR: ok, Now: pkitest.Start})
+	permittedCSR := mustCSR(t, key, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "n1"}, DNSNames: []string{"n1"}})
+	cert, err := a.Issue(certificate.Request{Profile: certificate.ProfileServer, CN: "n1", Hosts: []string{"n1", "n2"}, CSR: permittedCSR, Now: pkitest.Start})
 	if err != nil || len(cert.DNSNames) != 2 {
 		t.Fatalf("a CSR with only permitted names: %v", err)
 	}

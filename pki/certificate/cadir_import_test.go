@@ -124,9 +124,9 @@ func TestCADir_importAgain(t *testing.T) {
 
 func TestCADir_importRefusals(t *testing.T) {
 	root := pkitest.NewCompany(t, "root")
-	_, foreign := requested(t)
-	closed := pkitest.Company{Key: pkitest.NewKey(t)}
-	closed.Cert = root.Sign(t, closed.Key.Public(), func(c *x509.Certificate) { c.Subject.CommonName, c.MaxPathLenZero = "no more CAs", true })
+	_, foreignKey := requested(t)
+	pathLenZeroCA := pkitest.Company{Key: pkitest.NewKey(t)}
+	pathLenZeroCA.Cert = root.Sign(t, pathLenZeroCA.Key.Public(), func(c *x509.Certificate) { c.Subject.CommonName, c.MaxPathLenZero = "no more CAs", true })
 
 	for name, c := range map[string]struct {
 		content func(key crypto.PublicKey) []byte
@@ -138,7 +138,7 @@ func TestCADir_importRefusals(t *testing.T) {
 			return certificate.EncodeCertificates(root.Sign(t, key, nil), root.Cert)[:900]
 		}, "damaged or cut off"},
 		"another key": {func(crypto.PublicKey) []byte {
-			return certificate.EncodeCertificates(root.Sign(t, foreign, nil), root.Cert)
+			return certificate.EncodeCertificates(root.Sign(t, foreignKey, nil), root.Cert)
 		}, "does not match the key in --dir"},
 		"root missing": {func(key crypto.PublicKey) []byte { return certificate.EncodeCertificates(root.Sign(t, key, nil)) }, `the CA "root", which has issued "conclave at work", is missing`},
 		"a leaf": {func(key crypto.PublicKey) []byte {
@@ -151,7 +151,7 @@ func TestCADir_importRefusals(t *testing.T) {
 			return certificate.EncodeCertificates(root.Sign(t, key, func(c *x509.Certificate) { c.NotBefore = pkitest.Start.Add(time.Minute) }), root.Cert)
 		}, "valid from 2030-05-01T12:01:00Z"},
 		"path length": {func(key crypto.PublicKey) []byte {
-			return certificate.EncodeCertificates(closed.Sign(t, key, nil), closed.Cert, root.Cert)
+			return certificate.EncodeCertificates(pathLenZeroCA.Sign(t, key, nil), pathLenZeroCA.Cert, root.Cert)
 		}, "may have 0 CAs below it"},
 		"its own root": {func(key crypto.PublicKey) []byte {
 			return certificate.EncodeCertificates(root.Sign(t, key, func(c *x509.Certificate) { c.Subject = root.Cert.Subject }), root.Cert)
@@ -163,7 +163,7 @@ func TestCADir_importRefusals(t *testing.T) {
 
 			_, err := d.Import([]string{path}, pkitest.Start)
 			pkitest.WantError(t, err, nil, path, c.want)
-			if made, _ := filepath.Glob(filepath.Join(d.Path, "*.pem")); len(made) != 1 { // the key
+			if written, _ := filepath.Glob(filepath.Join(d.Path, "*.pem")); len(written) != 1 { // the key
 				t.Fatal("something was written")
 			}
 		})

@@ -75,17 +75,17 @@ func TestIsLogin_mark(t *testing.T) {
 func TestNameOf_count(t *testing.T) {
 	member := certificate.Name{TrustDomain: "td", Member: 0xabc}.URI()
 	user := certificate.Name{TrustDomain: "td", User: "root"}.URI()
-	other, err := url.Parse("spiffe://td/x")
+	spiffe, err := url.Parse("spiffe://td/x")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{other}}); !errors.Is(err, certificate.ErrUnnamed) {
+	if _, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{spiffe}}); !errors.Is(err, certificate.ErrUnnamed) {
 		t.Errorf("no conclave name: %v", err)
 	}
 	if _, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{member, user}}); err == nil {
 		t.Error("two names were accepted")
 	}
-	if n, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{other, member}}); err != nil || n.Member != 0xabc || n.TrustDomain != "td" {
+	if n, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{spiffe, member}}); err != nil || n.Member != 0xabc || n.TrustDomain != "td" {
 		t.Errorf("%+v, %v", n, err)
 	}
 }

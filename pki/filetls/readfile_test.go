@@ -122,8 +122,8 @@ func TestFileTLS_remedies(t *testing.T) {
 		"a PKCS#12 header": {"ca.pem", "\x30\x05\x02\x01\x03\x30\x00", "openssl pkcs12 -in FILE"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			was := read(c.file)
-			defer f.write(c.file, []byte(was))
+			original := read(c.file)
+			defer f.write(c.file, []byte(original))
 			path := f.write(c.file, []byte(c.content))
 
 			_, err := filetls.New(filetls.Options{Client: f.side("n1"), Log: zerolog.Nop()})

@@ -185,12 +185,12 @@ func TestLedger_refusals(t *testing.T) {
 	f.apply(Certify(member(7, "a"), nil, 1000))
 	before := f.commit()
 
-	without := func(change func(*pb.Generation)) *pb.Generation {
+	generationWith := func(issuedWith func(*pb.Generation)) *pb.Generation {
 		g := generation(1, "x")
-		change(g)
+		issuedWith(g)
 		return g
 	}
-	change := func(f func(*pb.Issued)) []*pb.Issued {
+	issuedWith := func(f func(*pb.Issued)) []*pb.Issued {
 		i := issued(1, 2000)
 		f(i)
 		return []*pb.Issued{i}
@@ -198,31 +198,31 @@ func TestLedger_refusals(t *testing.T) {
 
 	noID := member(0, "a")
 	noSerial := member(1, "")
-	noEnd := member(1, "a")
+	noExpiry := member(1, "a")
 	future := member(1, "a")
-	noEnd.NotAfter = 0
+	noExpiry.NotAfter = 0
 	future.Generation = 2
 
 	for name, make := range map[string]func() ([]byte, error){
 		"generation 0":  func() ([]byte, error) { return Create(generation(0, "x")) },
 		"generation 2":  func() ([]byte, error) { return Create(generation(2, "x")) },
 		"no generation": func() ([]byte, error) { return Create(nil) },
-		"no domain":     func() ([]byte, error) { return Create(without(func(g *pb.Generation) { g.TrustDomain = "" })) },
-		"no key":        func() ([]byte, error) { return Create(without(func(g *pb.Generation) { g.SealedClientKey = nil })) },
+		"no domain":     func() ([]byte, error) { return Create(generationWith(func(g *pb.Generation) { g.TrustDomain = "" })) },
+		"no key":        func() ([]byte, error) { return Create(generationWith(func(g *pb.Generation) { g.SealedClientKey = nil })) },
 		"large CA": func() ([]byte, error) {
-			return Create(without(func(g *pb.Generation) { g.PeerCa = make([]byte, maxBlob+1) }))
+			return Create(generationWith(func(g *pb.Generation) { g.PeerCa = make([]byte, maxBlob+1) }))
 		},
 		"member id 0":       func() ([]byte, error) { return Certify(noID, nil, 1) },
 		"no member":         func() ([]byte, error) { return Certify(nil, nil, 1) },
 		"member serial":     func() ([]byte, error) { return Certify(noSerial, nil, 1) },
-		"member end":        func() ([]byte, error) { return Certify(noEnd, nil, 1) },
+		"member end":        func() ([]byte, error) { return Certify(noExpiry, nil, 1) },
 		"member generation": func() ([]byte, error) { return Certify(future, nil, 1) },
 		"long serial":       func() ([]byte, error) { return Certify(member(1, string(make([]byte, 21))), nil, 1) },
 		"bad issued": func() ([]byte, error) {
-			return Certify(member(1, "a"), change(func(i *pb.Issued) { i.Subject = "" }), 1)
+			return Certify(member(1, "a"), issuedWith(func(i *pb.Issued) { i.Subject = "" }), 1)
 		},
-		"unknown profile":    func() ([]byte, error) { return Record(change(func(i *pb.Issued) { i.Profile = "ca" }), 1) },
-		"unknown generation": func() ([]byte, error) { return Record(change(func(i *pb.Issued) { i.Generation = 0 }), 1) },
+		"unknown profile":    func() ([]byte, error) { return Record(issuedWith(func(i *pb.Issued) { i.Profile = "ca" }), 1) },
+		"unknown generation": func() ([]byte, error) { return Record(issuedWith(func(i *pb.Issued) { i.Generation = 0 }), 1) },
 		"too many":           func() ([]byte, error) { return Record(make([]*pb.Issued, maxBatch+1), 1) },
 	} {
 		cmd, err := make()
@@ -272,18 +272,18 @@ func TestLedger_unknownCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	extra := protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1)
+	unknownField := protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1)
 	inner := generation(1, "x")
-	inner.ProtoReflect().SetUnknown(extra)
+	inner.ProtoReflect().SetUnknown(unknownField)
 	nested, err := Create(inner)
 	if err != nil {
 		t.Fatal(err)
 	}
-	later := protowire.AppendBytes(protowire.AppendTag(nil, 15, protowire.BytesType), []byte("new"))
+	unknownKind := protowire.AppendBytes(protowire.AppendTag(nil, 15, protowire.BytesType), []byte("new"))
 
 	for name, cmd := range map[string][]byte{
-		"empty": nil, "garbage": []byte("\xff\xff garbage"), "later kind": later,
-		"later field": append(valid, extra...), "later field inside": nested, "cut": valid[:len(valid)-1],
+		"empty": nil, "garbage": []byte("\xff\xff garbage"), "later kind": unknownKind,
+		"later field": append(valid, unknownField...), "later field inside": nested, "cut": valid[:len(valid)-1],
 	} {
 		if changed, err := f.l.Apply(cmd); !errors.Is(err, ErrUnknownCommand) || errors.Is(err, ErrRejected) || changed {
 			t.Errorf("%s: changed %v, error %v; want ErrUnknownCommand", name, changed, err)

@@ -111,8 +111,8 @@ func TestToken_forgotten(t *testing.T) {
 		t.Error("forgotten too early")
 	}
 	f.apply(Record([]*pb.Issued{issued(2, 1<<40)}, 2801+grace))
-	if left := f.commit().Tokens(); len(left) != 0 {
-		t.Errorf("a day after the expiry, the ledger has %v", left)
+	if remaining := f.commit().Tokens(); len(remaining) != 0 {
+		t.Errorf("a day after the expiry, the ledger has %v", remaining)
 	}
 }
 

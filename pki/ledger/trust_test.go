@@ -87,14 +87,14 @@ func TestTrust_refusals(t *testing.T) {
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: next(3)}, ErrRejected)
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: generation(2, "g")}, ErrRejected)
 
-	other := next(2)
-	other.TrustDomain = "other"
-	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: other}, ErrRejected)
+	foreignDomain := next(2)
+	foreignDomain.TrustDomain = "other"
+	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: foreignDomain}, ErrRejected)
 
-	for _, above := range [][][]byte{make([][]byte, 1), {make([]byte, maxBlob+1)}, slices.Repeat([][]byte{[]byte("ca")}, MaxIssuers+1)} {
-		long := next(2)
-		long.ClientCaIssuers = above
-		refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: long}, ErrRejected)
+	for _, issuers := range [][][]byte{make([][]byte, 1), {make([]byte, maxBlob+1)}, slices.Repeat([][]byte{[]byte("ca")}, MaxIssuers+1)} {
+		invalid := next(2)
+		invalid.ClientCaIssuers = issuers
+		refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: invalid}, ErrRejected)
 	}
 }
 

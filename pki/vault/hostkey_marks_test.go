@@ -18,7 +18,7 @@ func TestHostKey_marks(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	step := func(err error, unidentified uint64, want map[string]string) {
+	expectMarks := func(err error, unidentified uint64, want map[string]string) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
@@ -37,17 +37,17 @@ func TestHostKey_marks(t *testing.T) {
 				if replaced != (state != "") || distrusted != (state == "distrusted") {
 					t.Errorf("%s: replaced %v, distrusted %v, want %q", id, replaced, distrusted, state)
 				}
-				if other, _ := key.Marked("b.internal", []byte(id)); other {
+				if markedElsewhere, _ := key.Marked("b.internal", []byte(id)); markedElsewhere {
 					t.Errorf("%s is marked in another trust domain", id)
 				}
 			}
 		}
 	}
 
-	step(k.MarkReplaced(domain, []byte("secret 1")), 0, map[string]string{"secret 1": "replaced", "secret 2": ""})
-	step(k.Distrust(domain, 2), 2, map[string]string{"ca 2": ""})
-	step(k.DistrustKeys(domain, 2, []byte("ca 2")), 0, map[string]string{"ca 2": "distrusted", "secret 1": "distrusted"})
-	step(k.MarkReplaced(domain, []byte("secret 2")), 0, map[string]string{"secret 2": "replaced"})
-	step(k.DistrustKeys(domain, 2, []byte("ca 2")), 0, map[string]string{"secret 2": "replaced", "new ca 1": ""})
-	step(k.DistrustKeys(domain, 1, []byte("new ca 1")), 0, map[string]string{"secret 2": "distrusted", "new ca 1": "distrusted"})
+	expectMarks(k.MarkReplaced(domain, []byte("secret 1")), 0, map[string]string{"secret 1": "replaced", "secret 2": ""})
+	expectMarks(k.Distrust(domain, 2), 2, map[string]string{"ca 2": ""})
+	expectMarks(k.DistrustKeys(domain, 2, []byte("ca 2")), 0, map[string]string{"ca 2": "distrusted", "secret 1": "distrusted"})
+	expectMarks(k.MarkReplaced(domain, []byte("secret 2")), 0, map[string]string{"secret 2": "replaced"})
+	expectMarks(k.DistrustKeys(domain, 2, []byte("ca 2")), 0, map[string]string{"secret 2": "replaced", "new ca 1": ""})
+	expectMarks(k.DistrustKeys(domain, 1, []byte("new ca 1")), 0, map[string]string{"secret 2": "distrusted", "new ca 1": "distrusted"})
 }

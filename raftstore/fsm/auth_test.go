@@ -99,8 +99,8 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 	b.must(KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 100})
 	b.must(KindPut, &pb.PutRequest{Key: []byte("b/1"), Lease: 7})
 	alice := b.origin("alice")
-	before := b.m.View().KV.Rev()
-	revision := b.m.View().Auth.Revision()
+	kvRevision := b.m.View().KV.Rev()
+	authRevision := b.m.View().Auth.Revision()
 
 	for kind, msg := range map[Kind]proto.Message{
 		KindPut:                 &pb.PutRequest{Key: []byte("b/1")},
@@ -125,14 +125,14 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 	}
 
 	v := b.m.View()
-	if v.KV.Rev() != before || v.Auth.Revision() != revision || len(v.Alarms.All()) != 0 || v.Downgrade.Enabled || v.KV.CompactRev() > 0 {
+	if v.KV.Rev() != kvRevision || v.Auth.Revision() != authRevision || len(v.Alarms.All()) != 0 || v.Downgrade.Enabled || v.KV.CompactRev() > 0 {
 		t.Errorf("something changed: %d, %d, %+v", v.KV.Rev(), v.Auth.Revision(), v)
 	}
 
 	if r := b.as(alice, KindTxn, &pb.TxnRequest{Success: []*pb.RequestOp{put("a/1")}}); r.Err != nil {
 		t.Error(r.Err)
 	}
-	if r := b.as(ByMember, KindCompact, &pb.CompactionRequest{Revision: before}); r.Err != nil {
+	if r := b.as(ByMember, KindCompact, &pb.CompactionRequest{Revision: kvRevision}); r.Err != nil {
 		t.Errorf("a member's own compaction: %v", r.Err)
 	}
 }
@@ -191,15 +191,15 @@ func TestAuthorize_certificateOfAnEarlierUser(t *testing.T) {
 
 	check := func(when string, allowed bool) {
 		t.Helper()
-		now := b.m.View().Auth
-		for what, err := range map[string]error{
-			"a request":                      auth.Authorize(now, id, pb.KV_Put_FullMethodName, put, b.m.View().KV),
-			"a stream":                       auth.Reauthorize(now, id, pb.KV_Put_FullMethodName, put, b.m.View().KV),
+		current := b.m.View().Auth
+		for operation, err := range map[string]error{
+			"a request":                      auth.Authorize(current, id, pb.KV_Put_FullMethodName, put, b.m.View().KV),
+			"a stream":                       auth.Reauthorize(current, id, pb.KV_Put_FullMethodName, put, b.m.View().KV),
 			"an entry of the lagging member": b.as(Origin{User: "bob", AuthRevision: lagging.Stamp(id)}, KindPut, put).Err,
-			"an entry after catching up":     b.as(Origin{User: "bob", AuthRevision: now.Stamp(id)}, KindPut, put).Err,
+			"an entry after catching up":     b.as(Origin{User: "bob", AuthRevision: current.Stamp(id)}, KindPut, put).Err,
 		} {
 			if (err == nil) != allowed {
-				t.Errorf("%s %s: %v", what, when, err)
+				t.Errorf("%s %s: %v", operation, when, err)
 			}
 		}
 	}
@@ -237,7 +237,7 @@ func TestAuthorize_withoutWaitingClient(t *testing.T) {
 func authHistory(t *testing.T, rng *rand.Rand, n int) [][]byte {
 	users := []string{auth.Root, "u1", "u2"}
 	roles := []string{"r1", "r2", auth.Root}
-	pick := func(of []string) string { return of[rng.IntN(len(of))] }
+	pick := func(choices []string) string { return choices[rng.IntN(len(choices))] }
 	key := func() []byte { return []byte(fmt.Sprintf("k%d", rng.IntN(9))) }
 
 	var out [][]byte

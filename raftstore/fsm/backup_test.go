@@ -37,7 +37,7 @@ func TestBackup_readWhileWriting(t *testing.T) {
 	defer closeMachine(t, m)
 	feed(t, m, "a", 1, 50)
 	commit(t, m)
-	was := hashOf(t, m)
+	wantHash := hashOf(t, m)
 
 	b, err := m.Backup()
 	if err != nil {
@@ -74,8 +74,8 @@ func TestBackup_readWhileWriting(t *testing.T) {
 
 	c := openMachine(t, path)
 	defer closeMachine(t, c)
-	if now := hashOf(t, c); now != was {
-		t.Errorf("the copy hashes to %s, the state was %s", now, was)
+	if gotHash := hashOf(t, c); gotHash != wantHash {
+		t.Errorf("the copy hashes to %s, the state was %s", gotHash, wantHash)
 	}
 }
 

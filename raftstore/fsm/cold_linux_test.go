@@ -43,13 +43,13 @@ func TestMachine_readsAhead(t *testing.T) {
 	defer closeMachine(t, m)
 	feedObjects(t, m, 1, 3000)
 
-	plainly := diskWaits(t, m, func() error {
+	baseline := diskWaits(t, m, func() error {
 		return m.file.Load().view(func(tx *bbolt.Tx) error {
 			return tx.Bucket(kv.BucketKey).ForEach(func(_, _ []byte) error { return nil })
 		})
 	})
-	if plainly < 1000 {
-		testkit.SkipHost(t, "the temporary directory keeps files in memory: %d waits for the disk", plainly)
+	if baseline < 1000 {
+		testkit.SkipHost(t, "the temporary directory keeps files in memory: %d waits for the disk", baseline)
 	}
 
 	for name, read := range map[string]func() error{
@@ -69,8 +69,8 @@ func TestMachine_readsAhead(t *testing.T) {
 			return errors.Join(err, d.Abort())
 		},
 	} {
-		if waits := diskWaits(t, m, read); waits > plainly/2 {
-			t.Errorf("%s: %d waits for the disk, and %d without reading ahead", name, waits, plainly)
+		if waits := diskWaits(t, m, read); waits > baseline/2 {
+			t.Errorf("%s: %d waits for the disk, and %d without reading ahead", name, waits, baseline)
 		}
 	}
 }

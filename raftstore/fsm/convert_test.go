@@ -79,35 +79,35 @@ func TestConvert_randomHistories(t *testing.T) {
 			m.defrag.kept = 1 << 20 // so the new file takes changes while it is read
 		}
 
-		both := func(entry []byte) {
+		applyToBoth := func(entry []byte) {
 			applyNext(m, entry)
 			peer.Command(peer.at.index+1, 2, entry) // in larger batches
 		}
-		some := func(n int) {
+		applySome := func(n int) {
 			for ; n > 0 && len(entries) > 0; n, entries = n-1, entries[1:] {
-				both(entries[0])
+				applyToBoth(entries[0])
 			}
 			peer.Publish()
 			commit(t, m)
 		}
 
 		for i := range uint64(20) {
-			both(entryOf(t, 2, 0, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "/pods/%d", i), Value: object(i)}))
+			applyToBoth(entryOf(t, 2, 0, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "/pods/%d", i), Value: object(i)}))
 		}
-		some(150)
-		d := copied(t, m, func() { some(4) })
+		applySome(150)
+		d := copied(t, m, func() { applySome(4) })
 
 		done := m.ExpectMark()
 		peerDone := peer.ExpectMark()
-		both(entryOf(t, 2, 0, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev() - 3}))
+		applyToBoth(entryOf(t, 2, 0, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev() - 3}))
 		for m.Prune() {
 			continue
 		}
-		both(entryOf(t, 2, 0, KindCompare, &emptypb.Empty{}))
+		applyToBoth(entryOf(t, 2, 0, KindCompare, &emptypb.Empty{}))
 		index := m.at.index
-		some(20)
+		applySome(20)
 
-		got, err := d.Fingerprint(index, func() error { some(2); return nil })
+		got, err := d.Fingerprint(index, func() error { applySome(2); return nil })
 		succeeds(t, err)
 		want, err := peer.Fingerprint(index, noRest)
 		if err != nil || !got.Verified || want.Verified || len(got.Buckets) < 6 || !maps.Equal(got.Buckets, want.Buckets) {
@@ -117,8 +117,8 @@ func TestConvert_randomHistories(t *testing.T) {
 		peerDone()
 
 		finished(t, d)
-		mustDefragment(t, m, func() { some(4) })
-		some(len(entries))
+		mustDefragment(t, m, func() { applySome(4) })
+		applySome(len(entries))
 		commit(t, peer)
 
 		closeMachine(t, m)
@@ -205,8 +205,8 @@ func TestDefragment_refusesDamage(t *testing.T) {
 
 // A commit that meets a page that was damaged after the start fails, with little memory.
 func TestCommit_damagedPage(t *testing.T) {
-	u32 := func(at int, v uint32) func(page []byte) {
-		return func(page []byte) { binary.NativeEndian.PutUint32(page[at:], v) }
+	setUint32 := func(offset int, v uint32) func(page []byte) {
+		return func(page []byte) { binary.NativeEndian.PutUint32(page[offset:], v) }
 	}
 
 	for name, c := range map[string]struct {
@@ -214,12 +214,12 @@ func TestCommit_damagedPage(t *testing.T) {
 		leaf   bool   // the last one; otherwise the root
 		damage func(page []byte)
 	}{
-		"size of a value":  {"key", true, u32(boltfile.HeaderSize+12, 1<<30)},
-		"size of a lease":  {"lease", true, u32(boltfile.HeaderSize+12, 1<<30)},
-		"small overflow":   {"key", false, u32(12, 1)},
-		"large overflow":   {"lease", false, u32(12, 1<<27)},
+		"size of a value":  {"key", true, setUint32(boltfile.HeaderSize+12, 1<<30)},
+		"size of a lease":  {"lease", true, setUint32(boltfile.HeaderSize+12, 1<<30)},
+		"small overflow":   {"key", false, setUint32(12, 1)},
+		"large overflow":   {"lease", false, setUint32(12, 1<<27)},
 		"zeroed leaf":      {"key", true, func(page []byte) { clear(page) }},
-		"newest meta page": {"", false, u32(boltfile.HeaderSize+20, 77)},
+		"newest meta page": {"", false, setUint32(boltfile.HeaderSize+20, 77)},
 		"cycle": {"key", false, func(page []byte) {
 			last := int(binary.NativeEndian.Uint16(page[10:])) - 1
 			copy(page[boltfile.HeaderSize+last*boltfile.ElementSize+8:], page[:8])

@@ -11,17 +11,17 @@ import (
 
 func TestSave_refuses(t *testing.T) {
 	s := Store{t.TempDir()}
-	at := []string{"a:1"}
+	endpoints := []string{"a:1"}
 	for _, c := range []Context{
-		{Name: "../x", Endpoints: at}, {Name: "", Endpoints: at}, {Name: "x"},
-		{Name: "x", Endpoints: at, User: "alice:hunter2"}, {Name: "x", Endpoints: []string{"https://alice:hunter2@a:1"}},
+		{Name: "../x", Endpoints: endpoints}, {Name: "", Endpoints: endpoints}, {Name: "x"},
+		{Name: "x", Endpoints: endpoints, User: "alice:hunter2"}, {Name: "x", Endpoints: []string{"https://alice:hunter2@a:1"}},
 	} {
 		if err := s.Save(c); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("Save(%+v) = %v", c, err)
 		}
 	}
-	if left, _ := os.ReadDir(s.Dir); len(left) > 0 {
-		t.Errorf("files were written: %v", left)
+	if files, _ := os.ReadDir(s.Dir); len(files) > 0 {
+		t.Errorf("files were written: %v", files)
 	}
 }
 
@@ -91,8 +91,8 @@ func TestGet_afterTheStoreHasMoved(t *testing.T) {
 			err = errors.Join(err, os.RemoveAll(old.Dir))
 		}
 
-		got, failed := moved.Get("a")
-		if err := errors.Join(err, failed); err != nil || got.Key != filepath.Join(moved.Dir, key) || got.CACert != outside {
+		got, getErr := moved.Get("a")
+		if err := errors.Join(err, getErr); err != nil || got.Key != filepath.Join(moved.Dir, key) || got.CACert != outside {
 			t.Errorf("%s: %+v, %v", c.name, got, err)
 		}
 	}
@@ -101,9 +101,9 @@ func TestGet_afterTheStoreHasMoved(t *testing.T) {
 // A path into another user's store is not rewritten as if the store had moved.
 func TestGet_keepsPathsIntoAnotherStore(t *testing.T) {
 	s := Store{t.TempDir()}
-	theirs := filepath.Join(t.TempDir(), "contexts", "a", "key.pem")
-	err := errors.Join(s.Save(Context{Name: "a", DiscoverySRV: "x", Key: theirs}), os.WriteFile(filepath.Join(s.Dir, "contexts", "a", "key.pem"), nil, 0o600))
-	if got, failed := s.Get("a"); errors.Join(err, failed) != nil || got.Key != theirs {
-		t.Errorf("%+v, %v, %v", got, err, failed)
+	foreignKey := filepath.Join(t.TempDir(), "contexts", "a", "key.pem")
+	err := errors.Join(s.Save(Context{Name: "a", DiscoverySRV: "x", Key: foreignKey}), os.WriteFile(filepath.Join(s.Dir, "contexts", "a", "key.pem"), nil, 0o600))
+	if got, getErr := s.Get("a"); errors.Join(err, getErr) != nil || got.Key != foreignKey {
+		t.Errorf("%+v, %v, %v", got, err, getErr)
 	}
 }

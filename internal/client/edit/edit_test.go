@@ -34,19 +34,19 @@ func TestCheckJSON_onlyBrokenObjectsAndArrays(t *testing.T) {
 		{"{}", "{\n\"é\": x}", "line 2, column 6"}, {" [1]\n", "", "line 1, column 1"},
 		{"{}", "[]\n", ""}, {"30", "30s", ""}, {"[section]", "[other]", ""}, {"", "{", ""},
 	} {
-		place := ""
+		position := ""
 		if err := checkJSON(c[0], c[1]); err != nil {
-			_, place, _ = strings.Cut(err.Error(), " at ")
+			_, position, _ = strings.Cut(err.Error(), " at ")
 		}
-		if place != c[2] {
-			t.Errorf("%q saved as %q: got %q, want %q", c[0], c[1], place, c[2])
+		if position != c[2] {
+			t.Errorf("%q saved as %q: got %q, want %q", c[0], c[1], position, c[2])
 		}
 	}
 }
 
 func TestKey_lostResponse(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		lose := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		dropTxnResponse := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 			if err := invoke(ctx, method, req, reply, cc, opts...); err != nil || method != pb.KV_Txn_FullMethodName {
 				return err
 			}
@@ -54,7 +54,7 @@ func TestKey_lostResponse(t *testing.T) {
 		}
 		opts := &client.Options{
 			Endpoints: testcluster.Start(t, 1, testcluster.Options{}).Endpoints(), Dialer: testcluster.Dialer(t), CommandTimeout: time.Minute,
-			DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(lose)},
+			DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(dropTxnResponse)},
 		}
 
 		dir := t.TempDir()

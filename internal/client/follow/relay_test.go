@@ -58,18 +58,18 @@ func TestRelayStream_stalled(t *testing.T) {
 func TestRelay_unverifiedSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := &relaySource{verified: new(verifiedSource)} // without a connection
-		refused := func(when string) {
+		expectRefused := func(when string) {
 			_, err := source.call(t.Context(), &conclavepb.RelayRequest{Method: "/etcdserverpb.KV/Put", TimeoutMs: 1000})
 			if status.Convert(err).Message() != client.NoRelay {
 				t.Errorf("%s: %v", when, err)
 			}
 		}
-		refused("before verification")
-		ctx, broke := context.WithCancel(t.Context())
+		expectRefused("before verification")
+		ctx, disconnect := context.WithCancel(t.Context())
 		if source.verified.set(ctx); !source.verified.ok() {
 			t.Error("a verified source gets no requests")
 		}
-		broke()
-		refused("after the connection broke")
+		disconnect()
+		expectRefused("after the connection broke")
 	})
 }

@@ -67,14 +67,14 @@ func TestRecordsOf_subRevisions(t *testing.T) {
 }
 
 func TestParseClientStats_omitsOwnRequests(t *testing.T) {
-	at := parseClientStats(`# HELP etcd_server_client_requests_total The total number of client requests per client version.
+	stats := parseClientStats(`# HELP etcd_server_client_requests_total The total number of client requests per client version.
 etcd_server_client_requests_total{client_api_version="3.5",type="stream"} 2
 etcd_server_client_requests_total{client_api_version="3.5",type="unary"} 40
 etcd_server_client_requests_total{client_api_version="conclave-follow",type="unary"} 7
 etcd_debugging_mvcc_watch_stream_total 3
 `)
-	if len(at.requests) != 1 || at.requests["3.5"] != 42 || at.watches != 3 {
-		t.Errorf("read %+v", at)
+	if len(stats.requests) != 1 || stats.requests["3.5"] != 42 || stats.watches != 3 {
+		t.Errorf("read %+v", stats)
 	}
 }
 

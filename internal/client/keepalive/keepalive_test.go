@@ -152,7 +152,7 @@ func TestRegistration_recovers(t *testing.T) {
 		}
 		go r.Maintain(t.Context())
 
-		want := func(when, value string) {
+		expectValue := func(when, value string) {
 			t.Helper()
 			time.Sleep(3 * retryDelay)
 			synctest.Wait()
@@ -162,14 +162,14 @@ func TestRegistration_recovers(t *testing.T) {
 		}
 
 		cluster.Revoke(t.Context(), 1)
-		want("after the lease was revoked", "ours")
+		expectValue("after the lease was revoked", "ours")
 
 		cluster.set(foreign)
 		cluster.events <- clientv3.WatchResponse{Events: []*clientv3.Event{{Kv: foreign}}}
-		want("after another client took the key", "theirs")
+		expectValue("after another client took the key", "theirs")
 
 		cluster.set(nil)
-		want("after the key became free", "ours")
+		expectValue("after the key became free", "ours")
 	})
 }
 

@@ -52,12 +52,12 @@ func TestGateway_endpoints(t *testing.T) {
 	b := serveEcho(t, testkit.Addr(t))
 	send := startGateway(t, 20*time.Millisecond, a.Addr().String(), b.Addr().String())
 
-	both := func() bool {
+	usesBothEndpoints := func() bool {
 		first := send("x")
 		second := send("x")
 		return first != second && first != "" && second != ""
 	}
-	if !both() {
+	if !usesBothEndpoints() {
 		t.Fatal("two connections went to one endpoint")
 	}
 
@@ -69,7 +69,7 @@ func TestGateway_endpoints(t *testing.T) {
 	}
 
 	serveEcho(t, b.Addr().String())
-	testkit.Until(t, "the recovered endpoint to get connections", both)
+	testkit.Until(t, "the recovered endpoint to get connections", usesBothEndpoints)
 }
 
 // Failed endpoints are still tried if there is no other.
@@ -89,11 +89,11 @@ func TestGateway_allEndpointsFailed(t *testing.T) {
 
 func TestRejectLoop_ownAddress(t *testing.T) {
 	t.Parallel()
-	at := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 23790}
-	if err := rejectLoop(t.Context(), at, []string{"127.0.0.1:2379", "127.0.0.2:23790"}); err != nil {
+	listenAddr := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 23790}
+	if err := rejectLoop(t.Context(), listenAddr, []string{"127.0.0.1:2379", "127.0.0.2:23790"}); err != nil {
 		t.Errorf("other addresses: %v", err)
 	}
-	if err := rejectLoop(t.Context(), at, []string{"localhost:23790"}); err == nil {
+	if err := rejectLoop(t.Context(), listenAddr, []string{"localhost:23790"}); err == nil {
 		t.Error("a gateway that forwards to itself was accepted")
 	}
 	if err := rejectLoop(t.Context(), &net.TCPAddr{IP: net.IPv6zero, Port: 23790}, []string{"127.0.0.1:23790"}); err == nil {

@@ -31,11 +31,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/server/listener"
 )
 
-func newTestProxy(t *testing.T, endpoint string, secure *tls.Config) *grpcProxy {
+func newTestProxy(t *testing.T, endpoint string, tlsConfig *tls.Config) *grpcProxy {
 	t.Helper()
 	p, err := newGRPCProxy(GRPCOptions{
 		Options: Options{Cluster: client.Options{Endpoints: []string{endpoint}, TLS: clientv3.SecureConfig{InsecureTransport: true}}, Log: zerolog.Nop()},
-		TLS:     secure, MaxRequestBytes: 1536 << 10, MaxConcurrentStreams: math.MaxUint32,
+		TLS:     tlsConfig, MaxRequestBytes: 1536 << 10, MaxConcurrentStreams: math.MaxUint32,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -54,14 +54,14 @@ func (readOnlyMember) Range(context.Context, *pb.RangeRequest) (*pb.RangeRespons
 // serveReadOnlyMember returns the address of a member that serves reads and /metrics.
 func serveReadOnlyMember(t *testing.T) string {
 	t.Helper()
-	calls := grpc.NewServer()
-	pb.RegisterKVServer(calls, readOnlyMember{})
+	grpcServer := grpc.NewServer()
+	pb.RegisterKVServer(grpcServer, readOnlyMember{})
 	member := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/metrics" {
 			fmt.Fprint(w, "etcd_server_has_leader 1\n")
 			return
 		}
-		calls.ServeHTTP(w, r)
+		grpcServer.ServeHTTP(w, r)
 	}))
 	member.Config.Protocols = new(http.Protocols)
 	member.Config.Protocols.SetHTTP1(true)
@@ -79,20 +79,20 @@ func TestGRPCProxy_httpOnListenAddress(t *testing.T) {
 	sample.Close()
 	roots := sample.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
 
-	for scheme, secure := range map[string]*tls.Config{
+	for scheme, tlsConfig := range map[string]*tls.Config{
 		"http": nil, "https": {Certificates: sample.TLS.Certificates, NextProtos: []string{"h2", "http/1.1"}},
 	} {
 		ln := loopbackListener(t)
-		p := newTestProxy(t, member, secure)
+		p := newTestProxy(t, member, tlsConfig)
 		ctx, stop := context.WithCancel(t.Context())
 		stopped := make(chan error, 1)
 		go func() { stopped <- p.run(ctx, ln, nil) }()
 
-		silent, err := net.Dial("tcp", ln.Addr().String())
+		silentConn, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = silent.Close() })
+		t.Cleanup(func() { _ = silentConn.Close() })
 
 		// Like curl --http2-prior-knowledge, or a load balancer that offers only h2.
 		onlyH2 := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, Protocols: new(http.Protocols)}
@@ -107,7 +107,7 @@ func TestGRPCProxy_httpOnListenAddress(t *testing.T) {
 			transport.CloseIdleConnections()
 
 			creds := insecure.NewCredentials()
-			if secure != nil {
+			if tlsConfig != nil {
 				creds = credentials.NewTLS(&tls.Config{RootCAs: roots, NextProtos: map[bool][]string{false: {"h2", "http/1.1"}}[h2]})
 			}
 			conn, err := grpc.NewClient(ln.Addr().String(), grpc.WithTransportCredentials(creds))
@@ -212,17 +212,17 @@ func TestGRPCProxy_reportsAnonymousClients(t *testing.T) {
 	member := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, in grpc.ServerStream) error {
 		return fmt.Errorf("anonymous: %v", metadata.ValueFromIncomingContext(in.Context(), listener.AnonymousKey))
 	}))
-	back := loopbackListener(t)
-	front := loopbackListener(t)
-	p := newTestProxy(t, back.Addr().String(), nil)
+	memberListener := loopbackListener(t)
+	proxyListener := loopbackListener(t)
+	p := newTestProxy(t, memberListener.Addr().String(), nil)
 
-	var work sync.WaitGroup
-	t.Cleanup(work.Wait)
-	work.Go(func() { _ = member.Serve(back) })
+	var servers sync.WaitGroup
+	t.Cleanup(servers.Wait)
+	servers.Go(func() { _ = member.Serve(memberListener) })
 	defer member.Stop()
-	work.Go(func() { _ = p.run(t.Context(), front, nil) })
+	servers.Go(func() { _ = p.run(t.Context(), proxyListener, nil) })
 
-	conn, err := grpc.NewClient(front.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(proxyListener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}

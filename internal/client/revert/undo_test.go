@@ -193,24 +193,24 @@ func TestRevert_leasedKeys(t *testing.T) {
 			IncludeLeased: {"@alive=1*", map[string]Reason{"@expired": LeaseExpired, "@late": LeaseExpired}},
 			DetachLeased:  {"@alive=1* @expired=1 @late=1", nil},
 		} {
-			in := func(text string) string { return strings.ReplaceAll(text, "@", string(policy)+"/") }
+			expand := func(text string) string { return strings.ReplaceAll(text, "@", string(policy)+"/") }
 			alive := f.lease()
 			expired := f.lease()
 			late := f.lease()
-			f.set(in("@alive=1"), clientv3.WithLease(alive))
-			f.set(in("@expired=1"), clientv3.WithLease(expired))
-			target := f.set(in("@late=1"), clientv3.WithLease(late))
-			f.set(in("@new=2"), clientv3.WithLease(alive))
+			f.set(expand("@alive=1"), clientv3.WithLease(alive))
+			f.set(expand("@expired=1"), clientv3.WithLease(expired))
+			target := f.set(expand("@late=1"), clientv3.WithLease(late))
+			f.set(expand("@new=2"), clientv3.WithLease(alive))
 
 			f.revoke(expired)
-			p := f.plan(in("@"), target, f.set(in("@alive @late")), policy)
+			p := f.plan(expand("@"), target, f.set(expand("@alive @late")), policy)
 			f.revoke(late)
 			f.apply(p)
 
-			f.expect(in("@"), in(want.keys))
+			f.expect(expand("@"), expand(want.keys))
 			skipped := map[string]Reason{}
 			for key, reason := range want.skipped {
-				skipped[in(key)] = reason
+				skipped[expand(key)] = reason
 			}
 			f.expectSkipped(skipped)
 		}
@@ -289,9 +289,9 @@ func TestApply_knowsWhatToUndo(t *testing.T) {
 		}
 
 		f.around = nil
-		theirs := f.set("b=3")
-		if r := f.apply(p); r.Base != theirs || r.Uncertain {
-			t.Errorf("result %+v, want the base %d", r, theirs)
+		concurrentRev := f.set("b=3")
+		if r := f.apply(p); r.Base != concurrentRev || r.Uncertain {
+			t.Errorf("result %+v, want the base %d", r, concurrentRev)
 		}
 
 		f.set("a=4 b=2")

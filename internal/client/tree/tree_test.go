@@ -157,9 +157,9 @@ func TestMeasure_concurrentChanges(t *testing.T) {
 		f := start(t)
 		f.do(clientv3.OpPut("a/x", "1"))
 		f.expect("a/x:1:4, history 0:0", func(int) { f.do(clientv3.OpPut("a/x", "22")) })
-		for during := 1; during <= 4; during++ { // after a compaction, the first step only finds its revision
+		for compactPhase := 1; compactPhase <= 4; compactPhase++ { // after a compaction, the first step only finds its revision
 			f.expect("a/x:1:6, history 0:0", func(n int) {
-				if n == during {
+				if n == compactPhase {
 					f.compact(f.do(clientv3.OpPut("a/x", "333")))
 				}
 			})

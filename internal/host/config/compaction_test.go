@@ -10,7 +10,7 @@ import (
 
 // The retention has etcd's formats. The default is an hour.
 func TestConfig_compaction(t *testing.T) {
-	for _, e := range []struct {
+	for _, tt := range []struct {
 		mode, retention string
 		want            member.Compaction
 		refusal         string
@@ -34,18 +34,18 @@ func TestConfig_compaction(t *testing.T) {
 		{"weekly", "1", member.Compaction{}, `--auto-compaction-mode "weekly"`},
 	} {
 		c := NewConfig()
-		c.AutoCompactionMode = e.mode
-		c.AutoCompactionRetention = e.retention
+		c.AutoCompactionMode = tt.mode
+		c.AutoCompactionRetention = tt.retention
 
 		got, err := Compaction(c)
-		if valid := c.Validate(); (valid == nil) != (err == nil) {
-			t.Errorf("%s %s: Validate says %v, compaction %v", e.mode, e.retention, valid, err)
+		if validateErr := c.Validate(); (validateErr == nil) != (err == nil) {
+			t.Errorf("%s %s: Validate says %v, compaction %v", tt.mode, tt.retention, validateErr, err)
 		}
 
-		unexpectedError := e.refusal == "" && err != nil
-		missingError := e.refusal != "" && (err == nil || !strings.Contains(err.Error(), e.refusal))
-		if unexpectedError || missingError || got != e.want {
-			t.Errorf("%s %q: %+v, %v", e.mode, e.retention, got, err)
+		unexpectedError := tt.refusal == "" && err != nil
+		missingError := tt.refusal != "" && (err == nil || !strings.Contains(err.Error(), tt.refusal))
+		if unexpectedError || missingError || got != tt.want {
+			t.Errorf("%s %q: %+v, %v", tt.mode, tt.retention, got, err)
 		}
 	}
 }

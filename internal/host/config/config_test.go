@@ -65,7 +65,7 @@ func TestConfig_defaults(t *testing.T) {
 	}
 
 	cfg = cfg.WithDefaults()
-	for what, got := range map[string][2]string{
+	for setting, gotAndWant := range map[string][2]string{
 		"name":             {cfg.Name, "default"},
 		"data directory":   {cfg.DataDir, "default.conclave"},
 		"listen peers":     {cfg.ListenPeerURLs.String(), "http://localhost:2380"},
@@ -74,8 +74,8 @@ func TestConfig_defaults(t *testing.T) {
 		"advertise client": {cfg.AdvertiseClientURLs.String(), "http://localhost:2379"},
 		"initial cluster":  {cfg.InitialCluster, "default=http://localhost:2380"},
 	} {
-		if got[0] != got[1] {
-			t.Errorf("%s: got %q, want %q", what, got[0], got[1])
+		if gotAndWant[0] != gotAndWant[1] {
+			t.Errorf("%s: got %q, want %q", setting, gotAndWant[0], gotAndWant[1])
 		}
 	}
 
@@ -103,7 +103,7 @@ func TestConfig_defaultsWithSecret(t *testing.T) {
 // Nobody can dial a wildcard address, so the address of the default route replaces it.
 func TestConfig_defaultsOfPeerURLs(t *testing.T) {
 	routed := Network{DefaultAddr: "10.0.0.1", Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::1")}}
-	for _, e := range []struct {
+	for _, tt := range []struct {
 		host                      Network
 		listen, advertise, peers  string // given
 		listened, told, inCluster string
@@ -126,28 +126,28 @@ func TestConfig_defaultsOfPeerURLs(t *testing.T) {
 	} {
 		cfg := NewConfig()
 		cfg.Name = "a"
-		cfg.InitialCluster = e.peers
-		cfg.ListenPeerURLs = MustParseURLs(e.listen)
-		cfg.AdvertisePeerURLs = MustParseURLs(e.advertise)
+		cfg.InitialCluster = tt.peers
+		cfg.ListenPeerURLs = MustParseURLs(tt.listen)
+		cfg.AdvertisePeerURLs = MustParseURLs(tt.advertise)
 		if err := cfg.Validate(); err != nil {
-			t.Errorf("%+v: %v", e, err)
+			t.Errorf("%+v: %v", tt, err)
 		}
-		cfg = cfg.withDefaults(e.host)
-		if got := cfg.ListenPeerURLs.String(); got != e.listened {
-			t.Errorf("%q, %q: listens on %q, want %q", e.listen, e.advertise, got, e.listened)
+		cfg = cfg.withDefaults(tt.host)
+		if got := cfg.ListenPeerURLs.String(); got != tt.listened {
+			t.Errorf("%q, %q: listens on %q, want %q", tt.listen, tt.advertise, got, tt.listened)
 		}
-		if got := cfg.AdvertisePeerURLs.String(); got != e.told {
-			t.Errorf("%q, %q: advertises %q, want %q", e.listen, e.advertise, got, e.told)
+		if got := cfg.AdvertisePeerURLs.String(); got != tt.told {
+			t.Errorf("%q, %q: advertises %q, want %q", tt.listen, tt.advertise, got, tt.told)
 		}
-		if cfg.InitialCluster != e.inCluster || cfg.DataDir != "a.conclave" || cfg.ListenClientURLs.String() != "http://localhost:2379" {
-			t.Errorf("%q, %q: got %q in %q, clients at %s", e.listen, e.advertise, cfg.InitialCluster, cfg.DataDir, cfg.ListenClientURLs)
+		if cfg.InitialCluster != tt.inCluster || cfg.DataDir != "a.conclave" || cfg.ListenClientURLs.String() != "http://localhost:2379" {
+			t.Errorf("%q, %q: got %q in %q, clients at %s", tt.listen, tt.advertise, cfg.InitialCluster, cfg.DataDir, cfg.ListenClientURLs)
 		}
 	}
 }
 
 func TestDefaultInterface(t *testing.T) {
 	const header = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT \n"
-	for _, e := range []struct {
+	for _, tt := range []struct {
 		table, name string
 		v4          bool
 	}{
@@ -158,8 +158,8 @@ func TestDefaultInterface(t *testing.T) {
 		{strings.Repeat("0", 32) + " 00 " + strings.Repeat("0", 32) + " 00 " + strings.Repeat("0", 32) + " ffffffff 00000001 00000000 00200200       lo\n" +
 			strings.Repeat("0", 32) + " 00 " + strings.Repeat("0", 32) + " 00 fd000000000000000000000000000001 00000400 00000002 00000000 00000003     eth0\n", "eth0", false},
 	} {
-		if name, v4 := defaultInterface(strings.NewReader(e.table)); name != e.name || v4 != e.v4 {
-			t.Errorf("got %q, %v, want %q, %v from\n%s", name, v4, e.name, e.v4, e.table)
+		if name, v4 := defaultInterface(strings.NewReader(tt.table)); name != tt.name || v4 != tt.v4 {
+			t.Errorf("got %q, %v, want %q, %v from\n%s", name, v4, tt.name, tt.v4, tt.table)
 		}
 	}
 }
@@ -306,7 +306,7 @@ func TestConfig_ownCertificates(t *testing.T) {
 
 // http and https clients may share a port. Only one flag may listen on a socket file.
 func TestConfig_listeners(t *testing.T) {
-	for _, e := range []struct{ clients, metrics, refusal string }{
+	for _, tt := range []struct{ clients, metrics, refusal string }{
 		{"http://127.0.0.1:1,https://127.0.0.1:1", "http://127.0.0.1:2", ""},
 		{"unix:///run/a,unixs:///run/a", "unix:///run/b", ""},
 		{"http://127.0.0.1:1", "http://127.0.0.1:1", "--listen-client-urls and --listen-metrics-urls both listen on 127.0.0.1:1: use a separate port for each"},
@@ -314,18 +314,18 @@ func TestConfig_listeners(t *testing.T) {
 		{"unixs:///run/a", "", "TLS key/cert (--cert-file, --key-file) must be provided for url unixs:///run/a"},
 	} {
 		c := NewConfig()
-		c.ListenClientURLs = MustParseURLs(e.clients)
-		c.ListenMetricsURLs = MustParseURLs(e.metrics)
+		c.ListenClientURLs = MustParseURLs(tt.clients)
+		c.ListenMetricsURLs = MustParseURLs(tt.metrics)
 		c.AdvertiseClientURLs = c.ListenClientURLs
-		if !strings.Contains(e.refusal, "TLS") {
+		if !strings.Contains(tt.refusal, "TLS") {
 			c.ClusterSecretFile = "/s"
 		}
 
 		err := c.Validate()
-		unexpectedError := e.refusal == "" && err != nil
-		missingError := e.refusal != "" && (err == nil || !strings.Contains(err.Error(), e.refusal))
+		unexpectedError := tt.refusal == "" && err != nil
+		missingError := tt.refusal != "" && (err == nil || !strings.Contains(err.Error(), tt.refusal))
 		if unexpectedError || missingError {
-			t.Errorf("%s, %s: %v", e.clients, e.metrics, err)
+			t.Errorf("%s, %s: %v", tt.clients, tt.metrics, err)
 		}
 	}
 }

@@ -30,15 +30,15 @@ func TestDataDir_preparedByAnotherUser(t *testing.T) {
 		{"--data-dir", func(path string) error { return os.WriteFile(path, nil, 0o600) }, false},
 		{"--wal-dir", func(path string) error { return os.WriteFile(path, nil, 0o600) }, true},
 	} {
-		open := dirOfMode(t, 0o777)
-		path := open
+		worldWritable := dirOfMode(t, 0o777)
+		path := worldWritable
 		wal := ""
 		if c.flag == "--wal-dir" {
 			path = t.TempDir()
-			wal = open
+			wal = worldWritable
 		}
 
-		entry := filepath.Join(open, "entry")
+		entry := filepath.Join(worldWritable, "entry")
 		if err := c.create(entry); err != nil {
 			t.Fatal(err)
 		}

@@ -44,13 +44,13 @@ func etcdMember(t *testing.T, wal string) (dir string) {
 }
 
 // startOn takes over a directory as a start does.
-func startOn(t *testing.T, dir, wal string, done func(string)) (Identity, error) {
+func startOn(t *testing.T, dir, wal string, onStep func(string)) (Identity, error) {
 	t.Helper()
-	return startWith(t, takeover.Step{Action: takeover.Convert}, dir, wal, done)
+	return startWith(t, takeover.Step{Action: takeover.Convert}, dir, wal, onStep)
 }
 
 // startWith is startOn for any decision.
-func startWith(t *testing.T, step takeover.Step, dir, wal string, done func(string)) (Identity, error) {
+func startWith(t *testing.T, step takeover.Step, dir, wal string, onStep func(string)) (Identity, error) {
 	t.Helper()
 	d, err := Open(dir, wal)
 	if err != nil {
@@ -58,7 +58,7 @@ func startWith(t *testing.T, step takeover.Step, dir, wal string, done func(stri
 	}
 	defer d.Close() //nolint:errcheck // of a test
 
-	d.OnStep = done
+	d.OnStep = onStep
 	decide := func(self takeover.Report, _ bool) (takeover.Step, error) {
 		step.Members = self.Members
 		return step, nil
@@ -94,20 +94,20 @@ func TestTakeOver_crashes(t *testing.T) {
 			t.Fatalf("steps %q", all)
 		}
 
-		for _, last := range all {
-			t.Run(name+", after "+last, func(t *testing.T) {
+		for _, crashAfter := range all {
+			t.Run(name+", after "+crashAfter, func(t *testing.T) {
 				wal := wal(t)
 				dir := etcdMember(t, wal)
 				func() {
 					defer func() { _ = recover() }()
 					_, err := startOn(t, dir, wal, func(step string) {
-						if step == last {
+						if step == crashAfter {
 							panic("crash")
 						}
 					})
 					t.Errorf("no crash, %v", err)
 				}()
-				if last == "opened" { // and then in the middle of copying
+				if crashAfter == "opened" { // and then in the middle of copying
 					unpack(t, "etcd.wal.gz", filepath.Join(dir, restoreDir, "snap", "db"))
 				}
 
@@ -136,28 +136,28 @@ func TestTakeOver_adopts(t *testing.T) {
 	assertConverted(t, dir, "", id)
 
 	step.Start.Hash = "0123456789abcdef"
-	for _, last := range steps(t, filepath.Join(t.TempDir(), "wal")) {
+	for _, crashAfter := range steps(t, filepath.Join(t.TempDir(), "wal")) {
 		wal := filepath.Join(t.TempDir(), "wal")
 		dir := etcdMember(t, wal)
 		func() {
 			defer func() { _ = recover() }()
 			_, err := startWith(t, step, dir, wal, func(done string) {
-				if done == last {
+				if done == crashAfter {
 					panic("crash")
 				}
 			})
-			t.Errorf("no crash after %s: %v", last, err)
+			t.Errorf("no crash after %s: %v", crashAfter, err)
 		}()
 		id, err := startWith(t, step, dir, wal, nil)
 		if err != nil || !id.Joining || id.Added() {
-			t.Fatalf("after %s: %+v, %v", last, id, err)
+			t.Fatalf("after %s: %+v, %v", crashAfter, id, err)
 		}
 		if r := id.TakeoverReport(); *r.Start != step.Start || r.Position.Revision != 4 || len(id.Learners) != 1 {
-			t.Errorf("after %s: reports %+v", last, r)
+			t.Errorf("after %s: reports %+v", crashAfter, r)
 		}
 		logs, _ := filepath.Glob(filepath.Join(wal+"*", "*.wal"))
 		if len(logs) != 2 || exists(At(dir, wal).StatePath()) || !exists(filepath.Join(dir, "member.etcd", "snap", "db")) {
-			t.Errorf("after %s: want etcd's files, a new log and no database; the logs are %q", last, logs)
+			t.Errorf("after %s: want etcd's files, a new log and no database; the logs are %q", crashAfter, logs)
 		}
 	}
 }

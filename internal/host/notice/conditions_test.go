@@ -40,7 +40,7 @@ func TestNotices_ofSettings(t *testing.T) {
 }
 
 func TestNotices_keepTheirCodes(t *testing.T) {
-	sentAs := func(code string, notices ...*Notice) []health.Condition {
+	withCode := func(code string, notices ...*Notice) []health.Condition {
 		return testhealth.Of(slices.DeleteFunc(notices, func(n *Notice) bool { return n.GetCode() != code })...)
 	}
 	misnamed := func(builtInCA bool) []*Notice {
@@ -53,19 +53,19 @@ func TestNotices_keepTheirCodes(t *testing.T) {
 	formed := Size{Flag: 3, Voters: 1, Founders: 1}
 	targeted := Size{Flag: 3, Autopilot: true, Target: 1, Known: true}
 
-	testhealth.Provoked(t, "host-record", sentAs("host-record", NoRecord("/etc/record", os.ErrPermission, true))...)
-	testhealth.Provoked(t, "peer-address", sentAs("peer-address", Hinted("a", "b", time.Second))...)
-	testhealth.Provoked(t, "peer-address-stale", sentAs("peer-address", Hinted("a", "b", time.Hour))...)
-	testhealth.Provoked(t, "cluster-size", sentAs("cluster-size", formed.Notices()...)...)
-	testhealth.Provoked(t, "cluster-size-target", sentAs("cluster-size", targeted.Notices()...)...)
-	testhealth.Provoked(t, "certificate-names", sentAs("certificate-names", misnamed(false)...)...)
-	testhealth.Provoked(t, "certificate-names-built-in", sentAs("certificate-names", misnamed(true)...)...)
-	testhealth.Provoked(t, "cluster-secret", sentAs("cluster-secret", outdatedSecret(true))...)
-	testhealth.Provoked(t, "cluster-secret-unused", sentAs("cluster-secret", outdatedSecret(false))...)
+	testhealth.Provoked(t, "host-record", withCode("host-record", NoRecord("/etc/record", os.ErrPermission, true))...)
+	testhealth.Provoked(t, "peer-address", withCode("peer-address", Hinted("a", "b", time.Second))...)
+	testhealth.Provoked(t, "peer-address-stale", withCode("peer-address", Hinted("a", "b", time.Hour))...)
+	testhealth.Provoked(t, "cluster-size", withCode("cluster-size", formed.Notices()...)...)
+	testhealth.Provoked(t, "cluster-size-target", withCode("cluster-size", targeted.Notices()...)...)
+	testhealth.Provoked(t, "certificate-names", withCode("certificate-names", misnamed(false)...)...)
+	testhealth.Provoked(t, "certificate-names-built-in", withCode("certificate-names", misnamed(true)...)...)
+	testhealth.Provoked(t, "cluster-secret", withCode("cluster-secret", outdatedSecret(true))...)
+	testhealth.Provoked(t, "cluster-secret-unused", withCode("cluster-secret", outdatedSecret(false))...)
 }
 
 func TestCluster_notices(t *testing.T) {
-	at := func(peer, client, key string) Member {
+	newMember := func(peer, client, key string) Member {
 		return Member{Name: peer, PeerURLs: []string{"https://" + peer}, ClientURLs: []string{"https://" + client}, HostKey: key}
 	}
 	const shared, local = "the same host key", "only on localhost"
@@ -76,15 +76,15 @@ func TestCluster_notices(t *testing.T) {
 		formedAlone bool
 		want        string
 	}{
-		"own keys":            {at("a", "a", "1"), at("b", "b", "2"), true, ""},
-		"no keys":             {at("a", "a", ""), at("b", "b", ""), true, ""},
-		"copied key":          {at("a", "a", "1"), at("b", "b", "1"), false, shared},
-		"one host":            {at("a:1", "localhost", "1"), at("A:2", "a", "1"), true, ""},
-		"development":         {at("localhost:1", "localhost", "1"), at("127.0.0.1:2", "localhost", "1"), true, ""},
-		"loopback addresses":  {at("127.0.0.1", "127.0.0.1", ""), at("127.0.0.2", "127.0.0.2", ""), true, ""},
-		"grown":               {at("a", "localhost", ""), at("b", "localhost", ""), true, local},
-		"unlike the others":   {at("a", "[::1]:2379", ""), at("b", "b", ""), false, local},
-		"all local by design": {at("a", "localhost", ""), at("b", "localhost", ""), false, ""},
+		"own keys":            {newMember("a", "a", "1"), newMember("b", "b", "2"), true, ""},
+		"no keys":             {newMember("a", "a", ""), newMember("b", "b", ""), true, ""},
+		"copied key":          {newMember("a", "a", "1"), newMember("b", "b", "1"), false, shared},
+		"one host":            {newMember("a:1", "localhost", "1"), newMember("A:2", "a", "1"), true, ""},
+		"development":         {newMember("localhost:1", "localhost", "1"), newMember("127.0.0.1:2", "localhost", "1"), true, ""},
+		"loopback addresses":  {newMember("127.0.0.1", "127.0.0.1", ""), newMember("127.0.0.2", "127.0.0.2", ""), true, ""},
+		"grown":               {newMember("a", "localhost", ""), newMember("b", "localhost", ""), true, local},
+		"unlike the others":   {newMember("a", "[::1]:2379", ""), newMember("b", "b", ""), false, local},
+		"all local by design": {newMember("a", "localhost", ""), newMember("b", "localhost", ""), false, ""},
 	} {
 		notices := Cluster{Self: c.self, Others: []Member{c.other}, FormedAlone: c.formedAlone}.Notices()
 		wantNote(t, name, notices, c.want)

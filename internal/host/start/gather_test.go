@@ -178,8 +178,8 @@ func (w *world) asRecovering(h *host, withFlag bool) start.Evidence {
 
 	for _, p := range e.Peers {
 		if p.Phase == formation.Member && p.Is(e.Dir.Cluster) && !p.Founding {
-			at := start.Position{Index: uint64(w.at(addressOf(p.URL)).disk.log.index)}
-			e.Recovery.Survivors = append(e.Recovery.Survivors, start.Survivor{Member: p.Member, URL: p.URL, Identified: true, Log: at})
+			position := start.Position{Index: uint64(w.at(addressOf(p.URL)).disk.log.index)}
+			e.Recovery.Survivors = append(e.Recovery.Survivors, start.Survivor{Member: p.Member, URL: p.URL, Identified: true, Log: position})
 		}
 	}
 	return e
@@ -193,7 +193,7 @@ func (w *world) discovery() start.Discovery {
 	return d
 }
 
-func (w *world) survey(e *start.Evidence, asker uint8) {
+func (w *world) survey(e *start.Evidence, requester uint8) {
 	urls := e.Targets()
 	e.Peers = make([]start.Peer, len(urls))
 
@@ -206,9 +206,9 @@ func (w *world) survey(e *start.Evidence, asker uint8) {
 		case h.phase == running:
 			p.Reach = start.Answers
 			p.Answer = w.memberAnswer(h)
-			p.Removed = h.disk.log.removed(asker) && (e.Dir.Cluster.Incarnation == "" || e.Dir.Cluster.Incarnation == p.Incarnation)
+			p.Removed = h.disk.log.removed(requester) && (e.Dir.Cluster.Incarnation == "" || e.Dir.Cluster.Incarnation == p.Incarnation)
 			if c := e.Rollback.Committed; c != nil && h.hasLeader {
-				p.Leader = w.leaderView(h, asker, *c)
+				p.Leader = w.leaderView(h, requester, *c)
 			}
 		case h.phase == founding:
 			p.Reach = start.Answers

@@ -65,11 +65,11 @@ func checkTasks(t *testing.T, s scenario, length int) {
 	x := newExplorer()
 	first := s.firstState()
 	histories := map[world]string{first: ""}
-	level := []world{first}
+	frontier := []world{first}
 
 	for range length {
 		var next []world
-		for _, from := range level {
+		for _, from := range frontier {
 			for _, task := range tasks {
 				for _, i := range []int{0, s.hosts - 1} {
 					history := fmt.Sprintf("%s%s (%s); ", histories[from], task.name, from.hosts[i].addr)
@@ -84,7 +84,7 @@ func checkTasks(t *testing.T, s scenario, length int) {
 				}
 			}
 		}
-		level = next
+		frontier = next
 	}
 
 	t.Logf("%d healthy states within %d tasks", len(histories), length)

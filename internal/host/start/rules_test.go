@@ -85,10 +85,10 @@ func checkRulesReached(t *testing.T) {
 		w.explore()
 	}
 	for _, name := range names {
-		switch lacks := beyondModel[name]; {
-		case !reached[name] && lacks == "":
+		switch missingFeature := beyondModel[name]; {
+		case !reached[name] && missingFeature == "":
 			t.Errorf("the model never reaches %s: add a witness", name)
-		case reached[name] && lacks != "":
+		case reached[name] && missingFeature != "":
 			t.Errorf("the model reaches %s: remove it from beyondModel", name)
 		}
 	}

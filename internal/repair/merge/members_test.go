@@ -93,13 +93,13 @@ func build(t testing.TB, p plan) (img image) {
 		return err
 	}))
 
-	var values *kv.Compressor
+	var compressor *kv.Compressor
 	if p.compress {
-		values = kv.NewCompressor()
-		check(db.Update(func(tx *bbolt.Tx) error { return values.Begin(tx, false) }))
+		compressor = kv.NewCompressor()
+		check(db.Update(func(tx *bbolt.Tx) error { return compressor.Begin(tx, false) }))
 		for i := range 300 { // samples for a dictionary that no other member has
 			value := bytes.Repeat(fmt.Appendf(nil, "%08d", i*p.entries), 256)
-			values.Pack(append(binary.AppendUvarint([]byte("\x0a\x04/k/x\x2a"), uint64(len(value))), value...))
+			compressor.Pack(append(binary.AppendUvarint([]byte("\x0a\x04/k/x\x2a"), uint64(len(value))), value...))
 		}
 	}
 
@@ -109,8 +109,8 @@ func build(t testing.TB, p plan) (img image) {
 			b := store.NewBatch()
 			apply(entry, b, tx)
 			_, changes = b.Freeze()
-			check(values.Begin(tx, true))
-			return changes.WritePacked(tx, values)
+			check(compressor.Begin(tx, true))
+			return changes.WritePacked(tx, compressor)
 		}))
 		changes.Done()
 		if entry > p.entries-maxVersions {

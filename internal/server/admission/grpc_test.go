@@ -123,7 +123,7 @@ func TestGRPC_closesAStalledConnectionWhenOthersWait(t *testing.T) {
 }
 
 func TestLimitGRPC_readsOnlyAsFastAsTheHandler(t *testing.T) {
-	for size, ahead := range map[int]int{SmallMessage: maxBacklog, SmallMessage + 1: 1} {
+	for size, readAhead := range map[int]int{SmallMessage: maxBacklog, SmallMessage + 1: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture()
 			message := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(size)), make([]byte, size)...)
@@ -132,8 +132,8 @@ func TestLimitGRPC_readsOnlyAsFastAsTheHandler(t *testing.T) {
 				body := LimitGRPC(r, true).Body
 				time.AfterFunc(time.Second, CallOf(r.Context()).Inbound.Done)
 				time.AfterFunc(time.Minute, func() { _ = body.Close() })
-				if got, _ := io.ReadAll(body); !bytes.Equal(got, bytes.Repeat(message, ahead+1)) {
-					t.Errorf("read %d messages of %d bytes, want %d", len(got)/len(message), size, ahead+1)
+				if got, _ := io.ReadAll(body); !bytes.Equal(got, bytes.Repeat(message, readAhead+1)) {
+					t.Errorf("read %d messages of %d bytes, want %d", len(got)/len(message), size, readAhead+1)
 				}
 			})).ServeHTTP(httptest.NewRecorder(), r)
 		})

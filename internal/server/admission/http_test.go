@@ -61,11 +61,11 @@ func TestHandler_refusesOnlyTheFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const flood = 1000
 		f := newFixture()
-		serve := func(client, path string, took time.Duration) *httptest.ResponseRecorder {
+		serve := func(client, path string, duration time.Duration) *httptest.ResponseRecorder {
 			w := httptest.NewRecorder()
 			r := httptest.NewRequest(http.MethodGet, path, nil)
 			r.RemoteAddr = client
-			f.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(took) })).ServeHTTP(w, r)
+			f.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(duration) })).ServeHTTP(w, r)
 			return w
 		}
 
@@ -74,7 +74,7 @@ func TestHandler_refusesOnlyTheFlood(t *testing.T) {
 			running.Go(func() { serve("heavy", "/put", time.Hour) })
 		}
 		synctest.Wait()
-		atOnce := f.reports.Load()
+		refusedAtOnce := f.reports.Load()
 
 		for path, client := range map[string]string{"/watch": "light", "/health": "heavy", "/renew": "heavy"} {
 			if w := serve(client, path, 0); w.Code != http.StatusOK {
@@ -83,8 +83,8 @@ func TestHandler_refusesOnlyTheFlood(t *testing.T) {
 		}
 
 		time.Sleep(time.Minute)
-		if delayed := f.reports.Load() - atOnce; atOnce == 0 || delayed != maxWaiting {
-			t.Errorf("refused %d requests at once, and %d after a delay", atOnce, delayed)
+		if delayed := f.reports.Load() - refusedAtOnce; refusedAtOnce == 0 || delayed != maxWaiting {
+			t.Errorf("refused %d requests at once, and %d after a delay", refusedAtOnce, delayed)
 		}
 
 		// A watch costs less than a put, so one may fit into what the flood has left.

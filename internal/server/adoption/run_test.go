@@ -33,7 +33,7 @@ func (c *fakeCluster) mustAdopt() {
 }
 
 func TestAdopt_refusalChangesNothing(t *testing.T) {
-	other := pkitest.NewSecret(t)
+	otherSecret := pkitest.NewSecret(t)
 
 	for name, tc := range map[string]struct {
 		change func(*fakeCluster)
@@ -46,8 +46,8 @@ func TestAdopt_refusalChangesNothing(t *testing.T) {
 		"leader no flag": {func(c *fakeCluster) { c.hosts[0].phase = pb.MemberAdoption_NONE }, "1 does not run with"},
 		"old version":    {func(c *fakeCluster) { c.hosts[2].handlers = nil }, "m3 does not run with"},
 		"old leader":     {func(c *fakeCluster) { c.hosts[0].handlers = nil }, "upgrade all members"},
-		"other secret":   {func(c *fakeCluster) { c.hosts[2].secret = other }, "m3 has trust domain " + other.TrustDomain()},
-		"wrong proof":    {func(c *fakeCluster) { c.hosts[0].secret = other }, "does not prove"},
+		"other secret":   {func(c *fakeCluster) { c.hosts[2].secret = otherSecret }, "m3 has trust domain " + otherSecret.TrustDomain()},
+		"wrong proof":    {func(c *fakeCluster) { c.hosts[0].secret = otherSecret }, "does not prove"},
 		"only claimed":   {func(c *fakeCluster) { c.hosts[2].unproved = true }, "m1 and m3 have not proved"},
 		"stale proof":    {func(c *fakeCluster) { c.hosts[2].start() }, "has restarted"},
 	} {
@@ -88,17 +88,17 @@ func TestCloseOldPeers_needsTheProof(t *testing.T) {
 
 func TestAdopt_crashAtEveryStep(t *testing.T) {
 	for victim := range 3 {
-		for at, crashed := 1, true; crashed; at++ {
+		for crashStep, crashed := 1, true; crashed; crashStep++ {
 			withCluster(t, func(t *testing.T, c *fakeCluster) {
 				proof := c.prove(c.secret)
 				steps := 0
 				c.before = func(string) {
 					steps++
-					c.hosts[victim].down = steps >= at
+					c.hosts[victim].down = steps >= crashStep
 				}
 
 				if _, err := c.adopt(proof); err == nil && c.created == nil {
-					t.Errorf("member %d, step %d: success without CAs", victim+1, at)
+					t.Errorf("member %d, step %d: success without CAs", victim+1, crashStep)
 				}
 
 				crashed = c.hosts[victim].down
@@ -162,8 +162,8 @@ func TestAdopt_namesMembersThatHaveNotMoved(t *testing.T) {
 
 func TestBeginChange_byPhase(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *fakeCluster) {
-		allows := func(when string, additions, others bool) {
-			for adds, want := range map[bool]bool{true: additions, false: others} {
+		expectAllowed := func(when string, additions, otherChanges bool) {
+			for adds, want := range map[bool]bool{true: additions, false: otherChanges} {
 				end, ok := c.hosts[0].BeginChange(adds)
 				if ok {
 					end()
@@ -173,7 +173,7 @@ func TestBeginChange_byPhase(t *testing.T) {
 				}
 			}
 		}
-		allows("pending", true, true)
+		expectAllowed("pending", true, true)
 
 		c.before = func(string) { c.hosts[2].down = c.closed() > 0 }
 		result := make(chan error)
@@ -182,48 +182,48 @@ func TestBeginChange_byPhase(t *testing.T) {
 			result <- err
 		}()
 		synctest.Wait()
-		allows("running", false, false)
+		expectAllowed("running", false, false)
 		if <-result == nil {
 			t.Fatal("success without member 3")
 		}
-		allows("interrupted", false, true)
+		expectAllowed("interrupted", false, true)
 
 		c.before = func(string) {}
 		c.hosts[2].start()
 		c.mustAdopt()
-		allows("adopted", true, true)
+		expectAllowed("adopted", true, true)
 	})
 }
 
 func TestNotices_nameTheNextStep(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *fakeCluster) {
-		says := func(code, text string) {
+		expectNotice := func(code, text string) {
 			t.Helper()
-			all := c.hosts[0].Notices()
-			if len(all) != 1 || all[0].GetCode() != code || !strings.Contains(all[0].GetMessage(), text) {
-				t.Errorf("notices %v, want %s: %s", all, code, text)
+			notices := c.hosts[0].Notices()
+			if len(notices) != 1 || notices[0].GetCode() != code || !strings.Contains(notices[0].GetMessage(), text) {
+				t.Errorf("notices %v, want %s: %s", notices, code, text)
 			}
-			if strings.Contains(fmt.Sprint(all), "192.0.2.1") {
-				t.Errorf("%v names a client", all)
+			if strings.Contains(fmt.Sprint(notices), "192.0.2.1") {
+				t.Errorf("%v names a client", notices)
 			}
 		}
 		c.hosts[2].unproved = true
-		says(pb.NoticeAdoption, "2 of 3 members are ready; waiting for m3")
+		expectNotice(pb.NoticeAdoption, "2 of 3 members are ready; waiting for m3")
 		c.hosts[2].unproved = false
 		c.state.Level--
-		says(pb.NoticeAdoption, "upgrade finish")
+		expectNotice(pb.NoticeAdoption, "upgrade finish")
 		c.state.Level++
-		says(pb.NoticeAdoption, "cert ca adopt")
+		expectNotice(pb.NoticeAdoption, "cert ca adopt")
 		testhealth.Provoked(t, "adoption", testhealth.Of(c.hosts[0].Notices()...)...)
 
 		c.hosts[2].diskErr = errors.New("disk full")
 		if _, err := c.adopt(c.prove(c.secret)); !strings.Contains(fmt.Sprint(err), "disk full") {
 			t.Errorf("with a full disk: %v", err)
 		}
-		says(pb.NoticeAdoption, "has begun")
+		expectNotice(pb.NoticeAdoption, "has begun")
 		c.hosts[2].diskErr = nil
 		c.mustAdopt()
-		says(pb.NoticePlaintext, "http://m1; revocation does not end")
+		expectNotice(pb.NoticePlaintext, "http://m1; revocation does not end")
 		testhealth.Provoked(t, "plaintext-clients", testhealth.Of(c.hosts[0].Notices()...)...)
 
 		c.hosts[0].oldTLS = &pb.OldAccess{Anonymous: true, ClientCas: []string{"old"}}

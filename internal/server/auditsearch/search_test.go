@@ -34,8 +34,8 @@ func TestMatch_byEffect(t *testing.T) {
 		txn  = ok + `"rpc":"KV/Txn","succeeded":true,`
 		keyB = `"key":"Yg=="`
 	)
-	long := strings.Repeat("b", 300)
-	cut, err := json.Marshal([]byte(long[:recordedKeyBytes]))
+	longKey := strings.Repeat("b", 300)
+	truncatedKey, err := json.Marshal([]byte(longKey[:recordedKeyBytes]))
 	check(t, err)
 
 	for _, c := range []struct{ key, fields, want string }{
@@ -55,7 +55,7 @@ func TestMatch_byEffect(t *testing.T) {
 		{"b", txn + `"ops":[{"op":"delete","in":"then/else",` + keyB + `}]`, "uncertain"},
 		{"b", txn + `"more_ops":3`, "truncated"},
 		{"b", txn + `"more_ops":3,"more_writes":0`, "no"},
-		{long, ok + `"rpc":"KV/Put","key":` + string(cut), "truncated"},
+		{longKey, ok + `"rpc":"KV/Put","key":` + string(truncatedKey), "truncated"},
 	} {
 		q := query{Kinds: []string{Put, Delete}, Keys: span{Key: []byte(c.key)}}
 		if got := matchOf(t, q, c.fields); got != c.want {

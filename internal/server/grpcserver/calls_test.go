@@ -27,9 +27,9 @@ import (
 // Messages round-trip at sizes just below and above the window and frame limits.
 func TestCall_sizes(t *testing.T) {
 	t.Parallel()
-	for _, short := range []bool{false, true} {
+	for _, useAppend := range []bool{false, true} {
 		f := start(t, &service{call: echo, talk: echoes}, func(o *Options) {
-			if short {
+			if useAppend {
 				o.Append = func(b []byte, m any) ([]byte, bool) {
 					if proto.Size(m.(proto.Message)) > cap(b)-len(b) {
 						return nil, false
@@ -64,9 +64,9 @@ func TestCall_sizes(t *testing.T) {
 func TestCall_manyAtOnce(t *testing.T) {
 	f := start(t, &service{call: echo}, nil)
 	c := f.client(t)
-	var all sync.WaitGroup
+	var callers sync.WaitGroup
 	for i := range 100 {
-		all.Go(func() {
+		callers.Go(func() {
 			for n := range 50 {
 				b := bytes.Repeat([]byte(fmt.Sprint(i, n)), 1+n*i)
 				if got, err := invoke(t.Context(), c, b); err != nil || !bytes.Equal(got, b) {
@@ -76,7 +76,7 @@ func TestCall_manyAtOnce(t *testing.T) {
 			}
 		})
 	}
-	all.Wait()
+	callers.Wait()
 }
 
 func TestCall_errors(t *testing.T) {
@@ -239,18 +239,18 @@ func TestCall_contextEnds(t *testing.T) {
 // GracefulStop waits for running calls to finish.
 func TestServer_gracefulStop(t *testing.T) {
 	entered := make(chan struct{})
-	leave := make(chan struct{})
+	release := make(chan struct{})
 	f := start(t, &service{call: func(_ context.Context, m *message) (*message, error) {
 		entered <- struct{}{}
-		<-leave
+		<-release
 		return m, nil
 	}}, nil)
 	c := f.client(t)
 
-	answered := make(chan error, 1)
+	callErr := make(chan error, 1)
 	go func() {
 		_, err := invoke(t.Context(), c, nil)
-		answered <- err
+		callErr <- err
 	}()
 	<-entered
 
@@ -265,8 +265,8 @@ func TestServer_gracefulStop(t *testing.T) {
 	case <-time.After(50 * time.Millisecond): // still waiting, as expected
 	}
 
-	close(leave)
-	if err := <-answered; err != nil {
+	close(release)
+	if err := <-callErr; err != nil {
 		t.Errorf("the call in flight failed: %v", err)
 	}
 	<-stopped
@@ -278,10 +278,10 @@ func TestServer_gracefulStop(t *testing.T) {
 func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 	const size = 256 << 10 // larger than the client's socket buffer, and smaller than the server's
 	entered := make(chan struct{})
-	leave := make(chan struct{})
+	release := make(chan struct{})
 	f := start(t, &service{call: func(context.Context, *message) (*message, error) {
 		close(entered)
-		<-leave
+		<-release
 		return &message{Value: make([]byte, size)}, nil
 	}}, func(o *Options) { o.CloseTimeout = time.Hour })
 
@@ -307,7 +307,7 @@ func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 			testkit.Must(t, w.WritePing(true, frame.Data))
 		case *http2.GoAwayFrame:
 			if frame.LastStreamID == 1 {
-				close(leave)
+				close(release)
 			}
 		case *http2.DataFrame:
 			got += len(frame.Data())

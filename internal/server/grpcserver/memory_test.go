@@ -163,9 +163,9 @@ func TestMemory_floodIsRefusedWhileOthersPass(t *testing.T) {
 			t.Errorf("%d calls were refused at once, and %d bytes wait", f.refused.Load(), f.held(budget.Queued))
 		}
 
-		_, short := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "a"), c, nil)
-		_, long := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "b"), f.client(t), make([]byte, size/4))
-		if err := errors.Join(short, long, roundTrip(openTalk(t.Context(), t, c), 10)); err != nil || time.Since(began) > 0 {
+		_, smallErr := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "a"), c, nil)
+		_, largeErr := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "b"), f.client(t), make([]byte, size/4))
+		if err := errors.Join(smallErr, largeErr, roundTrip(openTalk(t.Context(), t, c), 10)); err != nil || time.Since(began) > 0 {
 			t.Errorf("other calls during the flood: %v after %v", err, time.Since(began))
 		}
 
@@ -348,8 +348,8 @@ func TestStall_unreadSocket(t *testing.T) {
 
 		for range 20 {
 			f.contend(budget.Responses, 2*time.Second)
-			_, failed := io.CopyN(io.Discard, w.Conn, 100_000)
-			err = errors.Join(err, failed)
+			_, readErr := io.CopyN(io.Discard, w.Conn, 100_000)
+			err = errors.Join(err, readErr)
 		}
 		if buffers := f.held(budget.Connections); err != nil || f.stalled.Load() > 0 || buffers > 4*maxFill {
 			t.Fatalf("a slow reader: %v, with %d resets and %d bytes of write buffers", err, f.stalled.Load(), buffers)
@@ -368,9 +368,9 @@ func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
 	const calls = 20
 	withBudget(t, &service{call: echo}, nil, func(t *testing.T, f *budgeted) {
 		w := dial(t, f.fixture)
-		head := binary.BigEndian.AppendUint32([]byte{0}, 500_000)
+		messagePrefix := binary.BigEndian.AppendUint32([]byte{0}, 500_000)
 		for id := range uint32(calls) {
-			if err := errors.Join(w.begin(2*id+1, callMethod), w.WriteData(2*id+1, false, head)); err != nil {
+			if err := errors.Join(w.begin(2*id+1, callMethod), w.WriteData(2*id+1, false, messagePrefix)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -383,14 +383,14 @@ func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
 
 func TestMemory_buffersOfAStream(t *testing.T) {
 	const size = 1000
-	deaf := &service{talk: func(ss grpc.ServerStream) (err error) {
+	sendOnly := &service{talk: func(ss grpc.ServerStream) (err error) {
 		for err == nil {
 			err = ss.SendMsg(&message{Value: make([]byte, size)})
 		}
 		return err
 	}}
 
-	withBudget(t, deaf, nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, sendOnly, nil, func(t *testing.T, f *budgeted) {
 		s := openTalk(t.Context(), t, f.client(t, grpc.WithStaticStreamWindowSize(initialWindow)))
 		for range 60 {
 			if err := s.SendMsg(&message{Value: make([]byte, size)}); err != nil {

@@ -12,7 +12,7 @@ import (
 func TestPings_answered(t *testing.T) {
 	f := start(t, &service{call: echo}, nil)
 	w := dial(t, f)
-	await := func(data [8]byte) {
+	awaitAck := func(data [8]byte) {
 		t.Helper()
 		_ = w.SetReadDeadline(time.Now().Add(30 * time.Second))
 		for {
@@ -31,7 +31,7 @@ func TestPings_answered(t *testing.T) {
 	if err := w.WritePing(false, [8]byte{1}); err != nil {
 		t.Fatal(err)
 	}
-	await([8]byte{1}) // nothing else makes the server write
+	awaitAck([8]byte{1}) // nothing else makes the server write
 
 	c := f.onlyConn(t)
 	c.mu.Lock()

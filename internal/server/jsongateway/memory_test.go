@@ -202,12 +202,12 @@ func stallSoon(o *admission.Options) { o.StallTimeout = 50 * time.Millisecond }
 
 func TestRequests_halfSentOneEndsWhenOthersWait(t *testing.T) {
 	eachProtocol(t, stallSoon, func(t *testing.T, c client) {
-		never, end := io.Pipe()
+		stalledBody, bodyWriter := io.Pipe()
 		var sending sync.WaitGroup
 		defer sending.Wait()
-		defer func() { _ = end.Close() }()
+		defer func() { _ = bodyWriter.Close() }()
 		half := strings.NewReader(keyOf(64 << 10)[:32<<10])
-		sending.Go(func() { _, _ = c.open(t, "/v3/kv/put", io.MultiReader(half, never)) })
+		sending.Go(func() { _, _ = c.open(t, "/v3/kv/put", io.MultiReader(half, stalledBody)) })
 		c.contendUntilReleased(t, budget.Requests)
 	})
 }

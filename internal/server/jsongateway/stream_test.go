@@ -92,13 +92,13 @@ func startEcho(t *testing.T, e *echo, h2 bool, o Options) (*http.Client, string)
 // startGateway runs a gateway behind an HTTP server. It returns a client and the server's URL.
 func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options, a admission.Options) (*http.Client, string) {
 	t.Helper()
-	before := runtime.NumGoroutine()
+	goroutinesBefore := runtime.NumGoroutine()
 
-	to := bufconn.Listen(32 << 10)
+	grpcListener := bufconn.Listen(32 << 10)
 	creds := &gatewayCredentials{TransportCredentials: insecure.NewCredentials()}
 	o.Connect = func(ctx context.Context, info credentials.AuthInfo) (net.Conn, error) {
 		creds.info.Store(&info)
-		return to.DialContext(ctx)
+		return grpcListener.DialContext(ctx)
 	}
 	o.MaxHeaderBytes = 1 << 20
 	o.MaxMessageBytes = maxMessage
@@ -108,36 +108,36 @@ func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options,
 	server := grpc.NewServer(grpc.Creds(creds), grpc.StreamInterceptor(InterceptStream))
 	register(server)
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(to) }()
+	go func() { served <- server.Serve(grpcListener) }()
 
-	web := httptest.NewUnstartedServer(admission.New(a).Handler(g))
-	web.Config.HTTP2 = &http.HTTP2Config{}
-	web.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { return ctx }
-	admission.ConfigureHTTP(web.Config)
-	web.EnableHTTP2 = h2
+	httpServer := httptest.NewUnstartedServer(admission.New(a).Handler(g))
+	httpServer.Config.HTTP2 = &http.HTTP2Config{}
+	httpServer.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { return ctx }
+	admission.ConfigureHTTP(httpServer.Config)
+	httpServer.EnableHTTP2 = h2
 	var panicked panicLog
-	web.Config.ErrorLog = log.New(&panicked, "", 0)
+	httpServer.Config.ErrorLog = log.New(&panicked, "", 0)
 	if h2 {
-		web.StartTLS()
+		httpServer.StartTLS()
 	} else {
-		web.Start()
+		httpServer.Start()
 	}
 
-	c := web.Client()
+	c := httpServer.Client()
 	t.Cleanup(func() {
 		c.CloseIdleConnections()
-		web.CloseClientConnections()
-		web.Close()
+		httpServer.CloseClientConnections()
+		httpServer.Close()
 		g.Close()
 		server.Stop()
 		<-served
-		testkit.Until(t, "the goroutines to exit", func() bool { return runtime.NumGoroutine() <= before })
+		testkit.Until(t, "the goroutines to exit", func() bool { return runtime.NumGoroutine() <= goroutinesBefore })
 		testkit.Until(t, "all memory to be released", func() bool { return a.Memory.Usage().Held == [budget.Kinds]int64{} })
 		if panicked.Load() {
 			t.Error("net/http logged a panic while serving a connection")
 		}
 	})
-	return c, web.URL
+	return c, httpServer.URL
 }
 
 // gatewayCredentials report the gateway as the peer of every connection.
@@ -175,20 +175,20 @@ func TestGateway_streamLasts(t *testing.T) {
 		c, url := startEcho(t, e, h2, limits)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		ask, body := io.Pipe()
-		req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, ask)
+		bodyReader, body := io.Pipe()
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bodyReader)
 		testkit.Must(t, err)
 
-		wrote := make(chan error, 1)
+		writeErr := make(chan error, 1)
 		go func() {
 			for id := 1; id < 4; id++ {
 				if _, err := fmt.Fprintf(body, `{"create_request":`+"\n"+`{"watch_id":"%d"}}`, id); err != nil {
-					wrote <- err
+					writeErr <- err
 					return
 				}
 				time.Sleep(pause) // the client's pace
 			}
-			wrote <- body.Close()
+			writeErr <- body.Close()
 		}()
 
 		resp, err := c.Do(req)
@@ -202,7 +202,7 @@ func TestGateway_streamLasts(t *testing.T) {
 			}
 		}
 
-		testkit.Must(t, <-wrote)
+		testkit.Must(t, <-writeErr)
 		cancel()
 		e.awaitEnd(t)
 	})
@@ -213,22 +213,22 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 	eachHTTP(t, func(t *testing.T, h2 bool) {
 		e := &echo{}
 		c, url := startEcho(t, e, h2, Options{BodyTimeout: time.Minute, ResponseTimeout: time.Minute})
-		blank := strings.Repeat(" ", int(maxJSON(maxMessage))/2)
-		ok := `{"create_request":` + blank + `{"watch_id":1}}`
-		tooLarge := `{"create_request":` + blank + blank + blank + `{"watch_id":2}}`
+		padding := strings.Repeat(" ", int(maxJSON(maxMessage))/2)
+		fits := `{"create_request":` + padding + `{"watch_id":1}}`
+		tooLarge := `{"create_request":` + padding + padding + padding + `{"watch_id":2}}`
 
-		ask, body := io.Pipe()
+		bodyReader, body := io.Pipe()
 		defer func() { _ = body.Close() }()
-		wrote := make(chan error, 1)
+		writeErr := make(chan error, 1)
 		write := func(s string) {
 			go func() {
 				_, err := io.WriteString(body, s)
-				wrote <- err
+				writeErr <- err
 			}()
 		}
 
-		write(ok + ok + ok)
-		resp, err := c.Post(url, "", ask)
+		write(fits + fits + fits)
+		resp, err := c.Post(url, "", bodyReader)
 		testkit.Must(t, err)
 		defer func() { _ = resp.Body.Close() }()
 		lines := bufio.NewScanner(resp.Body)
@@ -237,10 +237,10 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 				t.Fatalf("%q, %v", lines.Text(), lines.Err())
 			}
 		}
-		testkit.Must(t, <-wrote)
+		testkit.Must(t, <-writeErr)
 
 		write(tooLarge) // not earlier, because it aborts the call and drops unsent responses
-		<-wrote
+		<-writeErr
 		testkit.Must(t, body.Close())
 		e.awaitEnd(t)
 		if !lines.Scan() || !strings.HasPrefix(lines.Text(), `{"error":{"code":8,"message":"received message larger than max`) {

@@ -39,11 +39,11 @@ func get(c net.Conn, path string) error {
 }
 
 func TestPool_leakedConnections(t *testing.T) {
-	for lacking, limits := range map[refusal.Resource]struct{ descriptors, memory int }{
+	for exhausted, limits := range map[refusal.Resource]struct{ descriptors, memory int }{
 		refusal.Connections: {32, 1 << 30},
 		refusal.Memory:      {1000, 2 << 20},
 	} {
-		t.Run(string(lacking), func(t *testing.T) {
+		t.Run(string(exhausted), func(t *testing.T) {
 			memory := budget.New(int64(limits.memory))
 			var reported atomic.Value
 			a := startHTTP(t, 8, func(m *Mux) {
@@ -59,7 +59,7 @@ func TestPool_leakedConnections(t *testing.T) {
 					t.Fatal("no connection was refused")
 				}
 			}
-			if got := reported.Load(); got != lacking {
+			if got := reported.Load(); got != exhausted {
 				t.Errorf("the refusal was reported as %v", got)
 			}
 
@@ -92,11 +92,11 @@ func TestPool_heaviestClientLosesItsNewest(t *testing.T) {
 		if !p.enter(c, false) {
 			t.Fatal("the pool refused a handshake")
 		}
-		who := client{Client: budget.Client{Name: name}}
-		if p.establish(c, who) == "" {
+		owner := client{Client: budget.Client{Name: name}}
+		if p.establish(c, owner) == "" {
 			return c, nil
 		}
-		if evicted = p.displace(c, who); evicted == nil {
+		if evicted = p.displace(c, owner); evicted == nil {
 			p.leave(c)
 			return nil, nil
 		}
@@ -173,8 +173,8 @@ func TestPool_closesAnIdleConnectionForTheBuffersOfAnother(t *testing.T) {
 
 	idle.transferred(largeTransfer)
 	idle.place.buffers.used = time.Now().Add(-buffersIdleTime)
-	fleet := memory.Hold(budget.Connections, budget.Client{})
-	fleet.Force(400 << 20)
+	otherConns := memory.Hold(budget.Connections, budget.Client{})
+	otherConns.Force(400 << 20)
 
 	if !second.transferred(largeTransfer) || get(idle.Conn, "/version") == nil {
 		t.Error("the idle connection was not closed to free memory for the second one")

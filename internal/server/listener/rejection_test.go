@@ -27,7 +27,7 @@ type rejectingPort struct {
 
 func newRejectingPort(t *testing.T) *rejectingPort {
 	p := &rejectingPort{ca: pkitest.NewCompany(t, "ca"), retired: pkitest.NewCompany(t, "retired")}
-	settings := &tls.Config{
+	tlsConfig := &tls.Config{
 		Certificates: leafOf(t, p.ca, "member", time.Hour),
 		ClientAuth:   tls.RequireAndVerifyClientCert,
 		ClientCAs:    x509.NewCertPool(),
@@ -39,12 +39,12 @@ func newRejectingPort(t *testing.T) *rejectingPort {
 			return nil
 		},
 	}
-	settings.ClientCAs.AddCert(p.ca.Cert)
+	tlsConfig.ClientCAs.AddCert(p.ca.Cert)
 
 	ls, err := Listen(Config{ClientURLs: parseURLs(t, "https://127.0.0.1:0")})
 	must(t, err)
 	m, err := New(Options{
-		Listeners: ls, TLS: settings, Registry: prometheus.NewRegistry(), HandshakeTimeout: time.Minute,
+		Listeners: ls, TLS: tlsConfig, Registry: prometheus.NewRegistry(), HandshakeTimeout: time.Minute,
 		Log:        zerolog.New(&p.log).Level(zerolog.WarnLevel),
 		Rejected:   func(r Rejection) { p.reported = r },
 		RetiredCAs: func() []*x509.Certificate { return []*x509.Certificate{p.retired.Cert} },
@@ -90,8 +90,8 @@ func (p *rejectingPort) expect(t *testing.T, cause Cause, name string, client fu
 	}
 }
 
-func handshakeWith(settings *tls.Config) func(net.Conn) {
-	return func(c net.Conn) { _, _ = tls.Client(c, settings).Read(make([]byte, 1)) }
+func handshakeWith(tlsConfig *tls.Config) func(net.Conn) {
+	return func(c net.Conn) { _, _ = tls.Client(c, tlsConfig).Read(make([]byte, 1)) }
 }
 
 func TestRejection_causesAndNames(t *testing.T) {
@@ -102,11 +102,11 @@ func TestRejection_causesAndNames(t *testing.T) {
 
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		presenting := func(ca pkitest.Company, name string, lifetime time.Duration) func(net.Conn) {
-			settings := &tls.Config{InsecureSkipVerify: true, MaxVersion: version}
-			settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			tlsConfig := &tls.Config{InsecureSkipVerify: true, MaxVersion: version}
+			tlsConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 				return &leafOf(t, ca, name, lifetime)[0], nil
 			}
-			return handshakeWith(settings)
+			return handshakeWith(tlsConfig)
 		}
 
 		p.expect(t, CauseExpired, "web", presenting(p.ca, "web", time.Second))

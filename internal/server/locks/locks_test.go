@@ -115,9 +115,9 @@ func TestQueue_renewsItsOwnLease(t *testing.T) {
 	keys.renewed.Store(0)
 	_, err = keys.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: 5, TTL: 60})
 	testkit.Must(t, err)
-	short, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
+	shortCtx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	if _, err := s.Lock(short, &lockpb.LockRequest{Name: []byte("a"), Lease: 5}); err == nil || keys.renewed.Load() != 0 {
+	if _, err := s.Lock(shortCtx, &lockpb.LockRequest{Name: []byte("a"), Lease: 5}); err == nil || keys.renewed.Load() != 0 {
 		t.Errorf("%v, %d renewals of the caller's lease", err, keys.renewed.Load())
 	}
 }
@@ -189,15 +189,15 @@ func TestElection_resign(t *testing.T) {
 func TestObserver_compacted(t *testing.T) {
 	keys, q := newQueue(t)
 	s := &electionService{queue: q}
-	won, err := s.Campaign(t.Context(), &lockpb.CampaignRequest{Name: []byte("a")})
+	campaign, err := s.Campaign(t.Context(), &lockpb.CampaignRequest{Name: []byte("a")})
 	testkit.Must(t, err)
-	_, err = s.Proclaim(t.Context(), &lockpb.ProclaimRequest{Leader: won.Leader, Value: []byte("second")})
+	_, err = s.Proclaim(t.Context(), &lockpb.ProclaimRequest{Leader: campaign.Leader, Value: []byte("second")})
 	testkit.Must(t, err)
 	_, err = apply(keys, func(b *kv.Batch) (*pb.CompactionResponse, error) {
 		return b.Compact(&pb.CompactionRequest{Revision: b.Rev()}, kv.Full)
 	})
 	testkit.Must(t, err)
-	testkit.Must(t, newObserver(q, nil, idleStream{ctx: t.Context()}).follow(won.Leader.Key, won.Leader.Rev))
+	testkit.Must(t, newObserver(q, nil, idleStream{ctx: t.Context()}).follow(campaign.Leader.Key, campaign.Leader.Rev))
 }
 
 type idleStream struct {

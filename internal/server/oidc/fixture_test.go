@@ -150,8 +150,8 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	b := &fixture{t: t, issuer: newIssuer(t)}
 	view(t, func(tx *bbolt.Tx) (err error) { b.ledger, err = ledger.Open(tx); return err })
-	x := []byte("x")
-	testkit.Must(t, b.apply(ledger.Create(&pb.Generation{Number: 1, TrustDomain: "td", PeerCa: x, PeerCaCross: x, ClientCa: x, SealedPeerKey: x, SealedClientKey: x})))
+	placeholder := []byte("x")
+	testkit.Must(t, b.apply(ledger.Create(&pb.Generation{Number: 1, TrustDomain: "td", PeerCa: placeholder, PeerCaCross: placeholder, ClientCa: placeholder, SealedPeerKey: placeholder, SealedClientKey: placeholder})))
 	b.Service = New(Options{Cluster: b, Issue: b.issue, Now: b.now})
 	b.setRule("app", func(*pb.LoginRule) {})
 	return b
@@ -183,16 +183,16 @@ func (b *fixture) apply(cmd []byte, err error) error {
 	return err
 }
 
-func (b *fixture) issue(_ context.Context, by ledger.Caller, req *pb.IssueRequest) (*pb.IssueResponse, error) {
+func (b *fixture) issue(_ context.Context, caller ledger.Caller, req *pb.IssueRequest) (*pb.IssueResponse, error) {
 	if b.issueError != nil {
 		return nil, b.issueError
 	}
-	b.callers = append(b.callers, by)
+	b.callers = append(b.callers, caller)
 	b.lastIssued = req
 	return new(pb.IssueResponse), b.apply(ledger.RecordLogin(&pb.Issued{
 		Serial: []byte{byte(len(b.callers))}, Profile: req.GetProfile(), Subject: req.GetCn(), Generation: 1,
-		NotAfter: b.now().Unix() + req.GetLifetimeSeconds(), Login: by.Login,
-	}, by.Rule, b.now().Unix()))
+		NotAfter: b.now().Unix() + req.GetLifetimeSeconds(), Login: caller.Login,
+	}, caller.Rule, b.now().Unix()))
 }
 
 // setRule sets a rule for the user of the same name, and returns how many certificates that has revoked. Unless

@@ -116,11 +116,11 @@ func TestSetLoginRule_countsRevoked(t *testing.T) {
 func TestSetLoginRule_refusals(t *testing.T) {
 	b := newFixture(t)
 	before := b.Ledger()
-	open := proto.CloneOf(before.LoginRule("app"))
-	newer := proto.CloneOf(before.LoginRule("app"))
-	open.Claims = nil
-	newer.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1))
-	for reason, rule := range map[string]*pb.LoginRule{"invalid rule name": nil, "requires 1 to 16 claims": open, "does not support": newer} {
+	withoutClaims := proto.CloneOf(before.LoginRule("app"))
+	withUnknownField := proto.CloneOf(before.LoginRule("app"))
+	withoutClaims.Claims = nil
+	withUnknownField.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1))
+	for reason, rule := range map[string]*pb.LoginRule{"invalid rule name": nil, "requires 1 to 16 claims": withoutClaims, "does not support": withUnknownField} {
 		_, err := b.SetLoginRule(t.Context(), &pb.SetLoginRuleRequest{Rule: rule})
 		pkitest.WantError(t, err, ledger.ErrRejected, reason)
 	}

@@ -170,7 +170,7 @@ func TestPort_oldRootDoesNotReviveRetiredCA(t *testing.T) {
 
 func TestPort_serverCertificate(t *testing.T) {
 	f := newFixture(t, true)
-	presents := func(serverName, want string) {
+	expectCertificate := func(serverName, want string) {
 		t.Helper()
 		c, err := f.configFor(&tls.ClientHelloInfo{ServerName: serverName})
 		if err != nil || c.Certificates[0].Leaf.Subject.CommonName != want {
@@ -180,19 +180,19 @@ func TestPort_serverCertificate(t *testing.T) {
 
 	f.server = issue(t, f.root, "old", "both.example", "0.0.0.0")
 	f.builtIn.pending = true
-	presents("new.example", "old")
+	expectCertificate("new.example", "old")
 	f.builtIn.pending = false
-	presents("new.example", "built-in")
-	presents("both.example", "old")
-	presents("neither.example", "old")
-	presents("", "built-in")
+	expectCertificate("new.example", "built-in")
+	expectCertificate("both.example", "old")
+	expectCertificate("neither.example", "old")
+	expectCertificate("", "built-in")
 
 	f.server = issue(t, f.root, "old", "192.0.2.1")
-	presents("", "old")
+	expectCertificate("", "old")
 	f.now = f.server.Leaf.NotAfter.Add(time.Second)
-	presents("", "built-in")
+	expectCertificate("", "built-in")
 	f.server = tls.Certificate{}
-	presents("both.example", "built-in")
+	expectCertificate("both.example", "built-in")
 }
 
 func TestAccess_anchorsAndWarnings(t *testing.T) {
@@ -208,13 +208,13 @@ func TestAccess_anchorsAndWarnings(t *testing.T) {
 	}
 	f.server = issue(t, intermediate(t, f.root, nil), "old", "192.0.2.1")
 	check(f.root.Cert, "")
-	other := pkitest.NewCompany(t, "other")
-	f.server = issue(t, other, "old", "192.0.2.2")
-	check(other.Cert, "192.0.2.1")
+	otherCA := pkitest.NewCompany(t, "other")
+	f.server = issue(t, otherCA, "old", "192.0.2.2")
+	check(otherCA.Cert, "192.0.2.1")
 	f.server.Certificate = f.server.Certificate[:1]
 	check(f.server.Leaf, "renewing that certificate locks out")
-	f.server = tls.Certificate{Certificate: [][]byte{other.Cert.Raw}, Leaf: other.Cert}
-	check(other.Cert, "self-signed")
+	f.server = tls.Certificate{Certificate: [][]byte{otherCA.Cert.Raw}, Leaf: otherCA.Cert}
+	check(otherCA.Cert, "self-signed")
 
 	if err := os.Remove(f.o.TrustedCAFile); err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ func TestWriter_sizes(t *testing.T) {
 			}
 
 			w := NewWriter(4096)
-			pass := func() {
+			writeAll := func() {
 				for i := range keys {
 					w.Record(keys[i], values[i], len(values[i]))
 				}
@@ -32,9 +32,9 @@ func TestWriter_sizes(t *testing.T) {
 				w.Finish()
 			}
 
-			pass()
+			writeAll()
 			size := w.Rewind(5)
-			pass()
+			writeAll()
 
 			path := filepath.Join(t.TempDir(), "db")
 			if err := os.WriteFile(path, w.Out.Bytes(), 0o600); err != nil || int64(w.Out.Len()) != size {

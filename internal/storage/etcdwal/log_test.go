@@ -92,11 +92,11 @@ func (w *writer) record(kind int, data []byte) {
 }
 
 // begin starts a new file and returns the previous one.
-func (w *writer) begin() (before []byte) {
-	before, w.out = w.out, nil
+func (w *writer) begin() (previous []byte) {
+	previous, w.out = w.out, nil
 	w.record(kindChecksum, nil)
 	w.record(kindMetadata, fields(7, 8))
-	return before
+	return previous
 }
 
 func (w *writer) request(t testing.TB, index int, r *pb.InternalRaftRequest) {
@@ -148,9 +148,9 @@ func TestRead_whatMatters(t *testing.T) {
 	}
 }
 
-func changed(data []byte, at int) []byte {
+func changed(data []byte, offset int) []byte {
 	data = slices.Clone(data)
-	data[at] ^= 1
+	data[offset] ^= 1
 	return data
 }
 

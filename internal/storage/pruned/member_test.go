@@ -143,12 +143,12 @@ func edit(t *testing.T, path string, change func(*bbolt.Tx) error) {
 	testkit.Must(t, db.Update(change))
 }
 
-func hasSummary(t *testing.T, path string) (has bool) {
+func hasSummary(t *testing.T, path string) (found bool) {
 	edit(t, path, func(tx *bbolt.Tx) error {
-		has = tx.Bucket(pruned.Bucket) != nil
+		found = tx.Bucket(pruned.Bucket) != nil
 		return nil
 	})
-	return has
+	return found
 }
 
 // churn creates and deletes a key twice, and compacts automatically.

@@ -242,9 +242,9 @@ func (m *model) checkDecision(w *watcher) {
 		return e.Kv.ModRevision <= w.compacted
 	})
 
-	then, err := m.reference.View().KV.Range(&pb.RangeRequest{Key: w.spec.Key, Revision: w.compacted})
+	atCompaction, err := m.reference.View().KV.Range(&pb.RangeRequest{Key: w.spec.Key, Revision: w.compacted})
 	testkit.Must(m.t, err)
-	existingKey := w.spec.End == nil && then.Count == 1
+	existingKey := w.spec.End == nil && atCompaction.Count == 1
 	provable := m.exact || existingKey
 	if allowed && provable && !missed {
 		m.t.Fatalf("%v had missed nothing, but was canceled", w)

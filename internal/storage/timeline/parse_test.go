@@ -129,13 +129,13 @@ func FuzzParse(tf *testing.F) {
 	}
 	now := berlin(tf)
 	f.Fuzz(func(t *testing.T, text string) {
-		at, err := Parse(text, now)
+		parsed, err := Parse(text, now)
 		if err != nil {
 			return
 		}
-		for _, printed := range []string{Format(at), Format(at.UTC())} {
-			if again, err := Parse(printed, now); err != nil || !again.Equal(at) || at.After(now) {
-				t.Errorf("%s became %v, %v", printed, again, err)
+		for _, printed := range []string{Format(parsed), Format(parsed.UTC())} {
+			if reparsed, err := Parse(printed, now); err != nil || !reparsed.Equal(parsed) || parsed.After(now) {
+				t.Errorf("%s became %v, %v", printed, reparsed, err)
 			}
 		}
 	})
