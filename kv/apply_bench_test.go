@@ -9,8 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// All requests wait while a batch is applied. These are the slowest requests, in a million
-// keys; longest-ms is the longest time.
+// All requests wait while a batch is applied. These benchmarks apply the slowest requests to a store with a million
+// keys. The metric longest-ms is the duration of the slowest batch.
 
 // applied measures the time to apply a request. undo reverses its effect.
 func applied(b *testing.B, f *fixture, request func(*Batch) error, undo func()) {
@@ -114,6 +114,7 @@ func BenchmarkApply_revoke(b *testing.B) {
 		}
 		f.flushAll()
 	}
+
 	attach()
 	applied(b, f, func(bt *Batch) error { return bt.Revoke(7) }, attach)
 }
@@ -145,6 +146,7 @@ func BenchmarkApply_deepest(b *testing.B) {
 		ops := make([]*pb.RequestOp, 7)
 		for i := range ops {
 			n++
+			// Multiplying by a prime scatters the keys.
 			ops[i] = opPut(fmt.Sprintf("%05x", n*7919%(1<<20)), "")
 		}
 		return opTxn(&pb.TxnRequest{Success: ops})
@@ -154,6 +156,7 @@ func BenchmarkApply_deepest(b *testing.B) {
 	for range 7000 {
 		inner = append(inner, leaf())
 	}
+	// Only the first chunk is used: it splits the leaves into two transactions, of 64 and of the remainder.
 	for part := range slices.Chunk(inner, 64) {
 		inner = append(inner[:0:0], opTxn(&pb.TxnRequest{Success: part}), opTxn(&pb.TxnRequest{Success: inner[len(part):]}))
 		break
@@ -175,6 +178,7 @@ func BenchmarkApply_puts(b *testing.B) {
 	for i := range reqs {
 		reqs[i] = &pb.PutRequest{Key: benchKey(i * 7919 % benchKeys), Value: make([]byte, 192)}
 	}
+
 	applied(b, f, func(bt *Batch) error {
 		for _, r := range reqs {
 			if _, err := bt.Put(r, Full); err != nil {

@@ -91,6 +91,7 @@ func TestArchive_random(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				// A write that changes nothing creates no revision, so its events are already in history.
 				if len(history) == 0 || (len(events) > 0 && events[0].Rev() > history[len(history)-1].Rev()) {
 					history = append(history, events...)
 				}

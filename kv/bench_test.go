@@ -22,6 +22,7 @@ func filled(b *testing.B, n int) *fixture {
 	f := newFixtureOf(b, Options{}, true)
 	order := rand.New(rand.NewPCG(1, 2)).Perm(n)
 	value := make([]byte, 256)
+
 	for len(order) > 0 {
 		part := order[:min(1000, len(order))]
 		order = order[len(part):]
@@ -88,6 +89,7 @@ func BenchmarkView_get(b *testing.B) {
 	for i := range keys {
 		keys[i] = benchKey(rand.IntN(benchKeys))
 	}
+
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		resp, err := v.Range(&pb.RangeRequest{Key: keys[i%len(keys)]})
@@ -127,6 +129,7 @@ func BenchmarkStore_memory(b *testing.B) {
 	baseline := liveHeap()
 	f := filled(b, benchKeys)
 	b.ReportMetric(float64(liveHeap()-baseline)/benchKeys, "written-B/key")
+
 	for b.Loop() {
 		f.s = nil
 		f.queue = nil
@@ -163,6 +166,7 @@ func BenchmarkStore_compaction(b *testing.B) {
 	}
 	f.flushAll()
 	f.compact(f.s.View().Rev())
+
 	for b.Loop() {
 		f.batch(func(*Batch) {})
 	}

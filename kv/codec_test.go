@@ -54,10 +54,10 @@ func FuzzRecord_decodesAsProtobuf(tf *testing.F) {
 	seed, _ := proto.Marshal(&mvccpb.KeyValue{Key: []byte("k"), Value: []byte("v"), ModRevision: 300, Lease: -1})
 	f.Add(seed)
 	f.Add(append(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 7), seed...))
-	f.Add([]byte{0x3d, 1, 2, 3, 4, 0x0a, 1, 'k'})
-	f.Add([]byte{0x0a, 1, 'k', 0x02, 1, 'v'}) // a field 0
-	f.Add(append(protowire.AppendVarint(nil, 1<<32), seed...))
-	f.Add([]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f})
+	f.Add([]byte{0x3d, 1, 2, 3, 4, 0x0a, 1, 'k'})                             // an unknown fixed32 field
+	f.Add([]byte{0x0a, 1, 'k', 0x02, 1, 'v'})                                 // a field 0
+	f.Add(append(protowire.AppendVarint(nil, 1<<32), seed...))                // a field number that is too large
+	f.Add([]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f}) // a key length that overflows
 
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var r record

@@ -48,7 +48,9 @@ func readBesideWriter(t *testing.T, packs bool) {
 		_, c := b.Freeze()
 		queue <- c
 	}
+
 	write(0)
+
 	for r := range 3 {
 		readers.Go(func() {
 			rnd := rand.New(rand.NewPCG(uint64(r), 0))
@@ -58,6 +60,7 @@ func readBesideWriter(t *testing.T, packs bool) {
 			}
 		})
 	}
+
 	readers.Go(func() {
 		for !done.Load() {
 			if _, err := f.s.HashKV(0); err != nil && !errors.Is(err, ErrCompacted) {
@@ -65,6 +68,7 @@ func readBesideWriter(t *testing.T, packs bool) {
 			}
 		}
 	})
+
 	committer.Go(func() {
 		for c := range queue {
 			err := f.db.Update(func(tx *bbolt.Tx) error {
@@ -76,6 +80,8 @@ func readBesideWriter(t *testing.T, packs bool) {
 			c.Done()
 		}
 	})
+
+	// Keep writing until the readers have also done enough reads.
 	for i := 1; i < batches || (reads.Load() < 100 && !t.Failed()); i++ {
 		write(i)
 	}
@@ -83,12 +89,14 @@ func readBesideWriter(t *testing.T, packs bool) {
 		_, c := f.s.NewBatch().Freeze()
 		queue <- c
 	}
+
 	close(queue)
 	committer.Wait()
 	done.Store(true)
 	readers.Wait()
 }
 
+// checkWhole reads all keys at the view's revision or a slightly older one, and checks that they come from one batch.
 func checkWhole(t *testing.T, v *View, rnd *rand.Rand, keys int) {
 	req := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
 	if back := rnd.Int64N(4); v.Rev()-back > 1 && rnd.IntN(2) == 0 {

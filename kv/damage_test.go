@@ -103,6 +103,7 @@ func replayed(s *Store, w Watch) (string, error) {
 	}
 }
 
+// scrubbed runs a scrub to its end, and returns the damaged values that it found.
 func scrubbed(s *Store) (all []*Damage, err error) {
 	for after := []byte(nil); ; {
 		var values []*Damage
@@ -346,6 +347,7 @@ func TestStore_commitsDoNotHideDamage(t *testing.T) {
 	f.put("a", "1", "a", "2", "b", "3")
 	f.flushAll()
 	before, _ := f.stored()
+
 	f.set(idOf(2), nil)
 	f.put("b", "4")
 	f.compact(5)
@@ -353,6 +355,8 @@ func TestStore_commitsDoNotHideDamage(t *testing.T) {
 	if _, err := scrubbed(f.s); damageIn(err) == nil {
 		t.Fatalf("the scrub returned %v", err)
 	}
+
+	// Restore the record and drop it properly, so that the fixture's final check passes.
 	f.set(idOf(2), before[string(idOf(2))])
 	f.update((&Changes{drops: []revision{{main: 2}}, schedule: none, finished: none, clock: none}).Write)
 }
@@ -390,6 +394,7 @@ func TestStore_verifiesInSteps(t *testing.T) {
 
 // Copies between all forms of files have the same history, even if records and changes are written twice.
 func TestRecordWriter_copies(t *testing.T) {
+	// The four bits of form select checksums and compression, for the source and for the target.
 	for form := range 16 {
 		from := newFixtureOf(t, Options{}, form&1 != 0)
 		to := newFixtureOf(t, Options{}, form&2 != 0)

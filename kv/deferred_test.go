@@ -143,6 +143,7 @@ func TestBatch_lazyReadsAtOnceWhatIsShort(t *testing.T) {
 
 	f.batch(func(b *Batch) {
 		puts := 0
+		// Put until the batch defers a response.
 		for deferred := (*Deferred)(nil); deferred == nil; puts++ {
 			if puts > quickKeys {
 				t.Fatal("there is no bound")

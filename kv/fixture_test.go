@@ -23,9 +23,9 @@ type fixture struct {
 	packs  bool // the file gets compressed values
 	values *Compressor
 
-	index []byte // a saved index of the file, which may be older than that
-	saved bool
-	saves int
+	index []byte // a saved index, which may be older than the file
+	saved bool   // open loads index
+	saves int    // the number of flushes
 }
 
 func newFixture(t testing.TB, opts Options) *fixture {
@@ -63,6 +63,7 @@ func (f *fixture) open() {
 	if f.values = nil; f.packs {
 		f.values = &Compressor{values: compressed.NewWriter(compressed.Limits{Value: 1, Dictionary: 500})}
 	}
+
 	opts := f.opts
 	if f.saved {
 		opts.Index = bytes.NewReader(f.index)
@@ -112,6 +113,8 @@ func (f *fixture) flush(n int) {
 		c.Done()
 	}
 	f.queue = f.queue[n:]
+
+	// Save the index only on every third flush, so that tests also open the file with an outdated one.
 	if f.saves++; len(f.s.pending()) == 0 && f.saves%3 == 1 {
 		f.save()
 	}

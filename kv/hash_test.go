@@ -196,7 +196,7 @@ func TestStore_noHashOfManyKeys(t *testing.T) {
 	}
 }
 
-// Nor does a compaction of a few keys with many bytes.
+// A compaction of a few keys with many bytes does not wait for a hash either.
 func TestStore_noHashOfManyBytes(t *testing.T) {
 	f := newFixture(t, Options{HashCompactions: true})
 	f.put("a", "1", "a", "2")

@@ -42,10 +42,12 @@ func TestLargeRevision_isReadInParts(t *testing.T) {
 				pairs = append(pairs, fmt.Sprint("k", i), strings.Repeat("v", tt.size))
 			}
 			f.putAndRoute(pairs...)
+
 			spec := Watch{Key: []byte("k"), End: []byte("l"), PrevKV: tt.size > 0}
 			unsplit, w := f.watching(spec)
 			spec.InParts = true
 			s, _ := f.watching(spec)
+
 			v := f.del("k", "l")
 			f.hub.Publish(v, f.queue[len(f.queue)-1])
 			f.hub.Route()
@@ -81,6 +83,7 @@ func TestStream_returnedEventsComeFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.putAndRoute("a", "", "b", "")
+
 	_, _, _ = s.Next() // Created
 	u, _, _ := s.Next()
 	id := u.ID

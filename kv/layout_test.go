@@ -38,6 +38,7 @@ func TestChanges_fileHasEtcdsLayout(t *testing.T) {
 	f.compact(2)
 	f.settle()
 
+	// A key is the main revision, "_" (5f), the sub-revision, and "t" (74) for a tombstone. A value is an mvccpb.KeyValue.
 	want := []string{
 		"0000000000000002" + "5f" + "0000000000000000" + "=0a0161" + "1002" + "1802" + "2001" + "2a0131",
 		"0000000000000003" + "5f" + "0000000000000000" + "=0a0162" + "1003" + "1803" + "2001" + "2a023232",

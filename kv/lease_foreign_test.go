@@ -7,9 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// A key of a file by another program may name a lease that does not exist. When a lease with
-// that ID is granted, the same keys are attached to it on a member that was restarted since and
-// on one that was not.
+// In a file that another program wrote, a key may refer to a lease that does not exist. If a lease with that ID is
+// granted later, it has the same keys before and after a restart.
 func TestLease_grantedThatAForeignKeyNames(t *testing.T) {
 	for name, change := range map[string]func(*fixture){
 		"as it was": func(*fixture) {},

@@ -289,6 +289,7 @@ func TestBatch_unlistedLostPlaceholder(t *testing.T) {
 	f := newDamageFixture(t, Options{MaxInline: -1})
 	f.put("b", "2")
 	f.flushAll()
+
 	plain := f.damageValue(2)
 	f.update(func(tx *bbolt.Tx) error {
 		d, _ := valueDamageAt(tx, idOf(2))
@@ -296,6 +297,7 @@ func TestBatch_unlistedLostPlaceholder(t *testing.T) {
 		d.Kind = LostValue
 		return w.PutPlaceholder(d)
 	})
+
 	f.batch(func(b *Batch) {
 		_, err := b.Txn(valueIs("b", "", "2"), None)
 		wantDamage(t, err, MissingValue, "b", 2)

@@ -102,6 +102,7 @@ func (r *runner) sameLeases(v *View) {
 	if !slices.Equal(got, want) || v.LeaseCount() != len(want) || v.LeaseClock() != r.m.clock {
 		r.t.Fatalf("%d leases %+v at %d, want %+v at %d", v.LeaseCount(), got, v.LeaseClock(), want, r.m.clock)
 	}
+
 	for _, l := range want {
 		keys := r.m.attached(l.ID)
 		if got := v.LeaseKeys(l.ID); !slices.EqualFunc(got, keys, bytes.Equal) || v.LeaseKeyCount(l.ID) != len(keys) {

@@ -31,6 +31,7 @@ func newModel() *model { return &model{rev: 1, compactRev: -1, leases: map[int64
 
 func (m *model) begin() { m.first = len(m.recs) }
 
+// nowRev returns the revision that the open request sees: the next one, once it has written a record.
 func (m *model) nowRev() int64 {
 	if len(m.recs) > m.first {
 		return m.rev + 1
@@ -99,6 +100,7 @@ func (m *model) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	filters := r.MinModRevision != 0 || r.MaxModRevision != 0 || r.MinCreateRevision != 0 || r.MaxCreateRevision != 0
 	ascendingByKey := r.SortOrder == pb.RangeRequest_ASCEND && r.SortTarget == pb.RangeRequest_KEY
 	natural := r.SortOrder == pb.RangeRequest_NONE || ascendingByKey
+	// As in etcd, such a request reads only one key beyond its limit, before any sorting.
 	if natural && !filters && r.Limit > 0 && int64(len(kvs)) > r.Limit+1 {
 		kvs = kvs[:r.Limit+1]
 	}

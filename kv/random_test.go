@@ -218,6 +218,7 @@ func (r *runner) step(b *Batch) {
 		want, wantErr = r.m.Compact(q)
 	}
 
+	// Mode None returns no response, so only errors are compared.
 	if mode == None && gotErr == nil {
 		got = want
 	}
@@ -253,6 +254,7 @@ func (r *runner) crash() {
 		r.packs = r.rnd.IntN(3) > 0
 	}
 	r.open()
+
 	r.marks = nil
 	r.deferred = nil
 	r.m.recs = r.m.recs[:r.disk.recs]
@@ -261,6 +263,7 @@ func (r *runner) crash() {
 	r.m.leases = maps.Clone(r.disk.leases)
 	r.m.clock = r.disk.clock
 	r.m.first = len(r.m.recs)
+
 	v := r.s.View()
 	if v.Rev() != r.m.rev || v.CompactRev() != r.m.compactRev {
 		r.t.Fatalf("opened at revision %d compacted %d, want %d and %d", v.Rev(), v.CompactRev(), r.m.rev, r.m.compactRev)

@@ -107,6 +107,7 @@ func TestRenewals_alikeOnMembers(t *testing.T) {
 	for i := range files {
 		f := newFixture(t, Options{})
 		for remaining := requests; len(remaining) > 0; {
+			// The first member applies one request per batch, and the second up to 20.
 			n := min(len(remaining), 1+i*rnd.IntN(20))
 			f.batch(func(b *Batch) {
 				for _, r := range remaining[:n] {

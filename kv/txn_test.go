@@ -122,6 +122,7 @@ func TestView_readTxnRefusesWrites(t *testing.T) {
 	if err != nil || !resp.Succeeded || resp.Header.Revision != 2 || len(resp.Responses[0].GetResponseRange().Kvs) != 1 {
 		t.Errorf("%v, %v", resp, err)
 	}
+
 	defer func() {
 		if recover() == nil {
 			t.Error("a deletion was accepted")

@@ -128,6 +128,7 @@ func (r *watchRunner) create() {
 	r.of[s][id] = w
 }
 
+// consume checks the next update of a stream against the model, and reports whether there was one.
 func (r *watchRunner) consume(s *Stream) bool {
 	u, ok, err := s.Next()
 	if err != nil {
@@ -229,6 +230,7 @@ func (r *watchRunner) play(steps int) {
 			}
 		case n < 68:
 			s := r.streams[r.rnd.IntN(len(r.streams))]
+			// Cancel one arbitrary watch.
 			for id := range r.of[s] {
 				if !s.Full() {
 					s.Cancel(id)
@@ -244,6 +246,7 @@ func (r *watchRunner) play(steps int) {
 		}
 	}
 
+	// Drain all streams. Each remaining watch must then have all its events.
 	r.hub.Route()
 	for _, s := range r.streams {
 		for r.consume(s) {

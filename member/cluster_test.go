@@ -77,6 +77,7 @@ func newFixturesWith(t testing.TB, n int, election time.Duration) []*fixture {
 		listeners = append(listeners, ln)
 		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: uint64(i + 1), PeerUrls: []string{url}})
 	}
+
 	var all []*fixture
 	for i, ln := range listeners {
 		all = append(all, newFixture(t, uint64(i+1), ln, conf, election))
@@ -84,7 +85,7 @@ func newFixturesWith(t testing.TB, n int, election time.Duration) []*fixture {
 	return all
 }
 
-// reserve prepares a member that has no id yet.
+// reserve returns a peer listener and its URL, for a member that has no ID yet.
 func reserve(t testing.TB) (net.Listener, string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -233,9 +234,8 @@ func leaderAndOther(t testing.TB, all []*fixture) (leader, other *fixture) {
 	return nil, nil
 }
 
-// moveLeader hands leadership over. It asks again when the other member lacks entries for a
-// moment, or a busy machine was too slow. If there was an election meanwhile, the leader has
-// changed without it.
+// moveLeader transfers leadership. It retries if the transferee briefly lags, or the transfer times out on a busy
+// machine. ErrNotLeader is accepted, because it means that an election has already changed the leader.
 func moveLeader(t testing.TB, from, to *fixture) {
 	t.Helper()
 	ctx := testContext(t)

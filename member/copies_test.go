@@ -86,6 +86,7 @@ func TestCopy_sightingsAreBoundedAndExpire(t *testing.T) {
 	if n := len(f.sightings.seen); n != maxSightings {
 		t.Errorf("%d sightings", n)
 	}
+
 	for s, seenAt := range f.sightings.seen {
 		f.sightings.seen[s] = seenAt.Add(-sightingLife)
 	}

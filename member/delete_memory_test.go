@@ -44,6 +44,7 @@ func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
 	want(put(8), ErrLeaseTooLarge)
 	want(put(0), nil)
 
+	// Leave 4 MiB of the heap free, which is too little to delete all eight keys at once.
 	f.cfg.Memory.Measured(f.cfg.Memory.HeapLimit() - 4<<20)
 	_, err = f.DeleteRange(testContext(t), deleteUpTo("\x00"))
 	want(err, ErrDeleteTooLarge)

@@ -11,6 +11,7 @@ func TestDowngrade_asEtcdAnswers(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := testContext(t)
+	// Write until the cluster version is known.
 	for all[0].View().ClusterVersion == "" {
 		if _, err := all[0].Put(ctx, &pb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)

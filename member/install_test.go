@@ -83,10 +83,12 @@ func TestInstall_wakes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	drain := p.Install()
 	if err := drain(); err != nil {
 		t.Fatal(err)
 	}
+
 	if term := f.proposer.OpenedTerm(); term != 5 {
 		t.Errorf("the proposer knows term %d, the installed state is of term 5", term)
 	}
@@ -142,6 +144,7 @@ func TestInstall_readsGoOn(t *testing.T) {
 	}
 }
 
+// read1 reads one key from the member's current view.
 func read1(f *fixture, key string) (*pb.RangeResponse, error) {
 	return read(f.Member, func(v *fsm.View) (*pb.RangeResponse, error) {
 		return v.KV.Range(&pb.RangeRequest{Key: []byte(key)})

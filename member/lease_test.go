@@ -51,6 +51,7 @@ func TestLease_throughEveryMember(t *testing.T) {
 		}
 	}
 
+	// Without renewals, the lease expires and its key is deleted.
 	for {
 		resp, err := members[0].Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 		if err != nil {

@@ -27,6 +27,7 @@ func newerFixtures(t *testing.T, n int) []*fixture {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { machine.Close() })
+
 		cfg := f.cfg
 		cfg.Level = fsm.NewestLevel + 1
 		cfg.Registry = prometheus.NewRegistry()

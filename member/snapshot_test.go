@@ -140,6 +140,7 @@ func TestCommitter_waitsForAnotherCommit(t *testing.T) {
 		applied := m.machine.Applied()
 		commitErr := make(chan error, 1)
 		go func() { commitErr <- m.machine.Commit() }()
+		// Wait until the concurrent commit has taken the pending changes.
 		for pending := true; pending; pending, _ = m.machine.Pending() {
 			runtime.Gosched()
 		}

@@ -59,6 +59,7 @@ func TestCurrent_eviction(t *testing.T) {
 	if _, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	if dialClientPort(t, m[1], signAs(t, stolen, root.Leaf, nil), rootCAs) == nil {
 		t.Error("a certificate that the evicted host signed is accepted")
 	}
@@ -82,10 +83,12 @@ func TestCurrent_olderLedgerIsIgnored(t *testing.T) {
 	r := w.hosts(1)[0]
 	alice, _ := user(t, r, "alice")
 	before := r.view()
+
 	_, rotateErr := r.Issuer().RotateCA(t.Context(), nil)
 	_, retireErr := r.Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true})
 	must(t, errors.Join(rotateErr, retireErr))
 	w.settle(r)
+
 	w.log.view = before
 	pkitest.WantError(t, r.ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")
 }

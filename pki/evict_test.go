@@ -18,8 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// signAs forges a certificate with a stolen CA key, copying the name and serial number of like. If
-// lies is set, the certificate has that CA's key ID as its authority key ID.
+// signAs forges a certificate with a stolen CA key, copying the name and serial number of original. If
+// claimedIssuer is set, the certificate has that CA's key ID as its authority key ID.
 func signAs(t *testing.T, stolenCA *certificate.Authority, original *x509.Certificate, claimedIssuer *x509.Certificate) tls.Certificate {
 	t.Helper()
 	key := pkitest.NewKey(t)
@@ -56,6 +56,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	}
 
 	ctx := context.Background()
+	// The eviction is refused while another member shares the host key.
 	o := w.onHost(4, filepath.Join(t.TempDir(), "d"))
 	o.HostKeyFile = m[2].o.HostKeyFile
 	w.mu.Lock()
@@ -67,12 +68,15 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	w.mu.Lock()
 	delete(w.members, 4)
 	w.mu.Unlock()
+
 	_, err = m[2].Issuer().Evict(ctx, &pb.EvictRequest{Member: 3, Confirmed: true})
 	pkitest.WantError(t, err, certificate.ErrRequest, "itself")
+	// Without confirmation, Evict only returns its plan.
 	plan, err := m[0].Issuer().Evict(ctx, &pb.EvictRequest{Member: 3})
 	if err != nil || len(plan.GetRenew()) != 1 || len(plan.GetEnded()) != 0 || len(plan.GetTrust().GetCas()) != 1 {
 		t.Fatalf("not confirmed: %v, %v", plan, err)
 	}
+
 	for range 2 { // repeating it changes nothing
 		resp, err := m[0].Issuer().Evict(ctx, &pb.EvictRequest{Member: 3, Confirmed: true})
 		if err != nil || len(resp.GetTrust().GetCas()) != 2 || resp.GetTrust().GetSecret() != 0 {
@@ -85,6 +89,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	if err := errors.Join(dialClientPort(t, m[0], root, rootCAs), dialClientPort(t, m[1], root, rootCAs)); err != nil {
 		t.Fatalf("a certificate that was in the inventory: %v", err)
 	}
+
 	expectRejected := func(name string, config *tls.Config) {
 		t.Helper()
 		for _, r := range m[:2] {
@@ -97,6 +102,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 			}
 		}
 	}
+
 	newest := m[0].ring.Load().roots
 	newcomer, err := NewRenewer(w.options(4, t.TempDir()))
 	must(t, err)
@@ -106,6 +112,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	expectRejected("root, signed again as if by the new CA", pkitest.Outsider(signAs(t, cas.client, root.Leaf, newest.clientCA)))
 	expectRejected("member 2, signed again", pkitest.Outsider(signAs(t, cas.peer, m[1].ring.Load().peer.leaf(), nil)))
 	expectRejected("member 2, signed again as if by the new CA", pkitest.Outsider(signAs(t, cas.peer, m[1].ring.Load().peer.leaf(), newest.peer)))
+
 	for name, k := range map[string]vault.Keychain{"secret": {Secret: w.secret}, "host key": {Host: thief.host.Load()}} {
 		if _, err := k.Open(w.seat(1).Ledger().Trust()); !errors.Is(err, vault.ErrLocked) {
 			t.Errorf("the %s of the stolen host decrypts the new keys: %v", name, err)

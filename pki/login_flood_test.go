@@ -57,7 +57,7 @@ func (b *floodBed) send(host byte, token string) time.Duration {
 	return time.Since(began)
 }
 
-// flood sends n bad tokens at once from host 1. The result waits for them, and returns their sorted durations.
+// flood sends n bad tokens at once from host 1. The returned function waits for them, and returns their sorted durations.
 func (b *floodBed) flood(n int) func() []time.Duration {
 	var clients sync.WaitGroup
 	took := make([]time.Duration, n)

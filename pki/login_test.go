@@ -167,6 +167,7 @@ func TestCheckLogin_rejections(t *testing.T) {
 	b.wantAccepted(pkitest.Issue(t, r.ring.Load().cas.client, certificate.Request{
 		Profile: certificate.ProfileClient, CN: "root", Login: true, Serial: cert.Leaf.SerialNumber,
 	}), false)
+
 	var withoutUsers TrustCluster = b.seat(1)
 	for _, c := range []*TrustCluster{&withoutUsers, nil} { // nil while the member starts, or repairs its data
 		r.cluster.Store(c)
@@ -206,6 +207,7 @@ func TestLogin_check(t *testing.T) {
 	if b.isCurrent([]byte("not a certificate")) || b.isCurrent(issueTo(t, b.members[0], "alice").Raw) {
 		t.Error("the check answers for more than the certificates of logins")
 	}
+
 	_, err := b.members[0].Issuer().RotateCA(t.Context(), nil)
 	must(t, err)
 	if b.isCurrent(cert.Raw) || b.members[0].revoked(cert) != nil || !b.isCurrent(b.login().Leaf.Raw) {
@@ -274,6 +276,7 @@ func TestLogin_notServed(t *testing.T) {
 			t.Errorf("got %v, want %q", resp, want)
 		}
 	}
+
 	refused(&pb.JoinRequest{IdToken: "pod", Member: true}, true, "peer port")
 	refused(&pb.JoinRequest{IdToken: "pod", Member: true}, false, "client port")
 	b.log.level--

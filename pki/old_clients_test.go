@@ -38,21 +38,25 @@ func TestOldAccess_followsTheFlagsOfOtherMembers(t *testing.T) {
 				t.Errorf("%s: ca.pem has the old CA: %v", stage, !hasOldCA)
 			}
 		}
+
 		must(t, certificate.OutputPaths(out, stage).Write([]byte("certificate"), nil, online, false))
 		resp, err := first.Issuer().Revoke(t.Context(), &pb.RevokeRequest{User: "app"})
 		if err != nil || len(resp.GetWarnings()) != warnings {
 			t.Errorf("%s: warnings %q, %v", stage, resp.GetWarnings(), err)
 		}
 	}
+
 	check("down", 2, true)
 	w.join(second)
 	check("certified", 2, true)
+
 	old = &pb.OldAccess{Member: 2, ClientCas: []string{"old"}}
 	w.join(second)
 	check("client CA only", 1, false)
 	_, err := first.Issuer().Revoke(t.Context(), &pb.RevokeRequest{Certificate: oldCA.Raw})
 	pkitest.WantError(t, err, certificate.ErrRequest, "--client-crl-file")
 	pkitest.WantError(t, err, certificate.ErrRequest, "revoke the user again")
+
 	old = nil
 	w.join(second)
 	check("finished", 0, false)

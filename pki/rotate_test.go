@@ -98,16 +98,19 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
+
 	w.settle(m[0]) // the others have not heard of it
 	if m[0].ring.Load().signerOf(m[0].ring.Load().peer.leaf()).generation != 2 {
 		t.Fatal("the first member has no certificate of the new CA")
 	}
 	peers(t, m[0], m[1])
+
 	w.settle(m...)
 	peers(t, m[1], m[2])
 	ring := m[1].ring.Load()
 	pkitest.Strict(t, "sslserver", ring.roots.peer, ring.peer.leaf())
 	pkitest.Strict(t, "sslclient", ring.roots.peer, ring.peer.leaf())
+
 	bob, bobRoots := user(t, m[1], "bob")
 	for _, r := range m {
 		must(t, errors.Join(dialClientPort(t, r, alice, aliceRoots), dialClientPort(t, r, bob, bobRoots)))
@@ -117,6 +120,7 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	if err != nil || len(resp.GetCertificates()) != 1 || resp.GetCertificates()[0].GetSubject() != "alice" || resp.GetTrust().GetCas()[0].GetRetired() != 0 {
 		t.Fatalf("not confirmed: %v, %v", resp, err)
 	}
+
 	if _, err := m[2].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{Confirmed: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -127,6 +131,7 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 		t.Fatal("the client port accepts a certificate of a retired CA")
 	}
 	must(t, dialClientPort(t, m[0], bob, bobRoots))
+
 	_, err = m[0].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{Confirmed: true})
 	pkitest.WantError(t, err, certificate.ErrRequest, "rotate")
 }
@@ -174,9 +179,11 @@ func TestRotateCA_clockAhead(t *testing.T) {
 	ahead := &Renewer{o: o, trustDomain: w.secret.TrustDomain(), swapped: make(chan struct{}), certified: make(chan struct{})}
 	ahead.ring.Store(&keyring{})
 	ahead.cluster.Store(&c)
+
 	if _, err := ahead.Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
+
 	w.settle(m...)
 	peers(t, m[0], m[1])
 	alice, rootCAs := user(t, m[0], "alice")

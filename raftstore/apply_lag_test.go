@@ -28,6 +28,7 @@ func TestTransport_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
 	defer resume()
 	n := openLone(t, t.TempDir(), machine, func(c *Config) { c.ElectionTimeout *= 10 })
 	lead(t, n)
+
 	data := make([]byte, maxApplyLag/8)
 	commit := func(entries uint64) {
 		want := n.raft().LastIndex() + entries
@@ -36,6 +37,7 @@ func TestTransport_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
 		}
 		testkit.Until(t, "the commit", func() bool { return min(n.raft().CommitIndex(), n.logs.Durable()) >= want })
 	}
+
 	closed := &Transport{node: n, done: make(chan struct{})} // it fails instead of waiting
 	close(closed.done)
 
@@ -43,10 +45,12 @@ func TestTransport_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
 	if err := closed.awaitStored(n.logs.Durable()); err != nil {
 		t.Fatalf("with a small lag: %v", err)
 	}
+
 	commit(6)
 	if err := closed.awaitStored(n.logs.Durable()); !errors.Is(err, errTransportClosed) {
 		t.Fatalf("with a lag of %d bytes: %v", n.applyLag(), err)
 	}
+
 	resume()
 	if err := n.raft().transport.awaitStored(n.logs.Durable()); err != nil || n.applyLag() > maxApplyLag {
 		t.Fatalf("with a lag of %d bytes: %v", n.applyLag(), err)

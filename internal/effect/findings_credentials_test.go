@@ -10,6 +10,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
+// warns fails unless the warnings about a request match the regular expression pattern.
 func warns(t *testing.T, s *State, caller Caller, request proto.Message, pattern string) {
 	t.Helper()
 	if got := surprises(t, s, caller, Changes(request)); !regexp.MustCompile(pattern).MatchString(got) {
@@ -25,11 +26,14 @@ func TestPreview_deletedUsersWithoutAuthentication(t *testing.T) {
 	revoked.Revoked = 60
 	s := cluster(t, addUser("bob"), &etcd.AuthDisableRequest{})
 	s.Certificates = []*pb.CertificateRecord{deleted, revoked, issued("3", "bob", "root", "")}
+
 	warns(t, s, asRoot, deleteUser("bob"), `^these certificates of deleted .* revoke --user bob \| authentication is disabled`)
 	warns(t, s, Caller{User: "bob", Serial: "3"}, deleteUser("bob"), `\(yours\) \| authentication is disabled`)
 	warns(t, s, asRoot, &pb.RevokeRequest{User: "dave"}, `permanently \| client certificate 1 `)
+
 	s.Auth = cluster(t).Auth
 	warns(t, s, asRoot, &etcd.AuthDisableRequest{}, `^every client .* by root \| conclave cert revoke --user dave$`)
+
 	s.Auth = cluster(t, addUser("dave")).Auth
 	warns(t, s, asRoot, &etcd.AuthDisableRequest{}, `by root \| conclave cert revoke 1$`)
 }
@@ -39,6 +43,7 @@ func TestPreview_demotionListsObtained(t *testing.T) {
 	s := cluster(t, addUser("bob"), grantRole("bob", "root"), addUser("app-1"),
 		addRole("d"), &pb.GrantRightRequest{Role: "d", Right: right}, addUser("dave"), grantRole("dave", "d"))
 	s.Certificates = []*pb.CertificateRecord{issued("1", "root", "bob", ""), issued("2", "app-1", "dave", "")}
+
 	warns(t, s, asRoot, &etcd.AuthUserRevokeRoleRequest{Name: "bob", Role: "root"}, `certificate 1 .*--issued-by bob$`)
 	warns(t, s, asRoot, &pb.RevokeRightRequest{Role: "d", Right: right}, `certificate 2 .*--issued-by dave$`)
 	warns(t, s, asRoot, &etcd.AuthRoleDeleteRequest{Role: "d"}, `certificate 2 .*--issued-by dave$`)
@@ -53,6 +58,7 @@ func TestPreview_ruleWithoutOwnerAdmitsNobody(t *testing.T) {
 	}
 	warns(t, s, asRoot, &pb.LoginRuleChange{Remove: "twin"}, `^$`)
 	warns(t, s, asRoot, &etcd.AuthUserChangePasswordRequest{Name: "app"}, `^$`)
+
 	s.Auth = cluster(t, addUser("app"), &etcd.AuthDisableRequest{}).Auth
 	warns(t, s, asRoot, &etcd.AuthEnableRequest{}, `^login rule "old" refuses new logins .* certificates work again`)
 }

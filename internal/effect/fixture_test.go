@@ -32,7 +32,7 @@ func setRule(name, user, sub string) proto.Message {
 	}}
 }
 
-// cluster returns a state with authentication and the user root, after more requests.
+// cluster returns a state with authentication enabled and the user root, with requests applied on top.
 func cluster(t testing.TB, requests ...proto.Message) *State {
 	t.Helper()
 	setup := Changes(addUser(auth.Root), grantRole(auth.Root, auth.Root), &etcd.AuthEnableRequest{})

@@ -13,7 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
-// storedMember returns the settings, with a secret, for a directory whose member has run with a peer scheme.
+// storedMember creates the data directory of a member whose peer URL has the given scheme. It returns a configuration
+// for that directory, with a cluster secret.
 func storedMember(t *testing.T, scheme string, id datadir.Identity) config.Config {
 	t.Helper()
 	c := config.NewConfig()
@@ -27,6 +28,7 @@ func storedMember(t *testing.T, scheme string, id datadir.Identity) config.Confi
 	return c
 }
 
+// addMirror creates an empty pki/mirror.pb in the data directory.
 func addMirror(t *testing.T, c config.Config) {
 	t.Helper()
 	dir := filepath.Join(c.DataDir, "pki")

@@ -144,6 +144,7 @@ func TestInspect_samePath(t *testing.T) {
 		id.StartCount = 20
 		h.SetIdentity(id)
 		testkit.Must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
+
 		id.StartCount = starts
 		h.SetIdentity(id)
 		if got := h.Inspect().RolledBack(); got != want {

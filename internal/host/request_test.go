@@ -88,6 +88,7 @@ func TestAsk_certificateIsNotAccepted(t *testing.T) {
 	server.TLS.MaxVersion = tls.VersionTLS12 // the alert then arrives during the handshake
 	server.StartTLS()
 	defer server.Close()
+
 	trusting := server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 	for name, tlsConfig := range map[string]*tls.Config{"by the client": {}, "by the server": trusting} {
 		if p := ask(t, new(net.Dialer).DialContext, tlsConfig, server.URL); p.Reach != start.Rejects {

@@ -84,7 +84,7 @@ func (c *cluster) locked(f func()) {
 
 func (c *cluster) value(r Rev) []byte { return bytes.Repeat([]byte{r.ID[0]}, c.size) }
 
-// damage damages values on members at one moment, and lets some time pass.
+// damage marks values as damaged on several members at once, and then sleeps for d.
 func (c *cluster) damage(d time.Duration, values map[uint64][]Rev) {
 	c.locked(func() {
 		for id, revs := range values {
@@ -97,6 +97,7 @@ func (c *cluster) damage(d time.Duration, values map[uint64][]Rev) {
 	time.Sleep(d)
 }
 
+// want checks the state of a value on each member, in order of ID.
 func (c *cluster) want(t *testing.T, r Rev, states ...State) {
 	t.Helper()
 	for i, m := range c.members {
@@ -201,6 +202,7 @@ func TestRepairer_manyLargeValuesAreOneIncident(t *testing.T) {
 		for i := range byte(valuesAtOnce + 3) {
 			revs = append(revs, Rev{ID: string([]byte{i})})
 		}
+
 		c.damage(2*healthTimeout, map[uint64][]Rev{1: revs})
 		s := c.members[0].history.Summary()
 		if s.Recent != 1 || s.Last.Count != len(revs) || s.Last.Source != "member 2" || !c.members[1].Leads() {
@@ -219,6 +221,7 @@ func TestRepairer_nothingIsLostWhileAMemberIsSilent(t *testing.T) {
 			if !c.members[0].Leads() || c.members[0].repairer.MayShareState(t.Context(), 3) == nil {
 				t.Error("leadership moved to a damaged member, or the last copy may be overwritten")
 			}
+
 			if finalState == Lost {
 				c.damage(0, map[uint64][]Rev{3: {a}})
 			}
@@ -249,6 +252,7 @@ func TestRepairer_takesNothingFromACorruptMember(t *testing.T) {
 		Serve(c.members[1], c.members[1], corrupt.Load)
 		c.damage(time.Minute, map[uint64][]Rev{1: {a}})
 		c.want(t, a, Missing, Intact)
+
 		corrupt.Store(false)
 		time.Sleep(time.Minute)
 		c.want(t, a, Intact, Intact)

@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// slowHost leads a cluster whose data take long to compare. There is a new compaction each time
+// slowHost is a leader whose data are slow to compare. Each call of View takes 15 seconds and adds a compaction.
 type slowHost struct {
 	Host
 	store *kv.Store
@@ -31,7 +31,7 @@ func (h *slowHost) View() *fsm.View {
 	return &fsm.View{KV: view, Members: &fsm.Members{}}
 }
 
-// Comparisons that take long take a small part of the time.
+// The checker pauses after a slow comparison, so that comparisons use only a small share of the time.
 func TestChecker_restsAfterSlowComparisons(t *testing.T) {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	if err != nil {

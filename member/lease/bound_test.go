@@ -56,8 +56,8 @@ type holder struct {
 	sent, answered time.Time
 }
 
-// check fails if the lease would expire early or late, whether the leader stays or is replaced now. The later
-// leaders lose one part of their time in share.
+// check fails if the lease would expire early or late, whether the leader stays or is replaced now. It assumes that
+// later leaders extend the remaining time by at most 1/share.
 func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (exists bool) {
 	t.Helper()
 	g.mu.Lock()
@@ -94,6 +94,7 @@ func TestLessor_boundAtEveryMoment(t *testing.T) {
 					rnd := rand.New(rand.NewPCG(uint64(seed), 0))
 					holders := map[int64]holder{}
 					for n := range int64(25) {
+						// Renew a random lease if it is still alive, or else grant a new one.
 						id := rnd.Int64N(n + 1)
 						sent := time.Now()
 						h, found := holders[id]
@@ -109,6 +110,7 @@ func TestLessor_boundAtEveryMoment(t *testing.T) {
 						}
 						holders[id] = holder{h.ttl, sent, time.Now()}
 
+						// Let a random time pass in growing steps, and check all leases after each step.
 						for range rnd.IntN(200) {
 							time.Sleep(47*time.Millisecond + min(time.Since(sent)/30, 5*time.Second))
 							for id, h := range holders {

@@ -144,12 +144,14 @@ func (g *group) commit(term uint64, apply func(*kv.Batch)) error {
 		g.mu.Unlock()
 		return errors.New("deposed")
 	}
+
 	g.entries++
 	b := g.store.NewBatch()
 	apply(b)
 	_, changes := b.Freeze()
 	leader := g.lessors[g.leader]
 	g.mu.Unlock()
+
 	if len(changes.Leases()) > 0 {
 		leader.Apply(changes.Leases())
 	}
@@ -250,10 +252,12 @@ func TestLessor_renewalOutlivesItsLeader(t *testing.T) {
 		g := newGroup(t, ttl)
 		g.lead(2)
 		time.Sleep(slack * time.Millisecond) // the latest renewal that needs no entry
+
 		sent := time.Now()
 		if got, ok := g.lessors[2].TryRenew(theLease); !ok || got != int64(ttl/time.Second) {
 			t.Fatalf("the leader did not renew the lease on its own: %d, %v", got, ok)
 		}
+
 		if !g.rotate(term, 0, time.Minute) {
 			t.Fatal("the lease has not expired")
 		}

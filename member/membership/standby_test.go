@@ -88,10 +88,12 @@ func TestStandbys_credentialsNoLongerValid(t *testing.T) {
 	if len(got) != 1 {
 		t.Fatalf("the standbys are %+v", got)
 	}
+
 	valid = false
 	if got := m.standbys(time.Time{}); len(got) > 0 {
 		t.Errorf("the standbys are %+v", got)
 	}
+
 	err := m.NewReconciler().act(t.Context(), 1, &autopilot.Action{Kind: autopilot.Add, Host: got[0]})
 	if err == nil || !strings.Contains(err.Error(), "no longer valid") {
 		t.Errorf("adding the host: %v", err)
@@ -103,6 +105,7 @@ func TestStandbys_boundedAndSorted(t *testing.T) {
 	if m.Request(hostAt(2)); len(m.standbys(time.Time{})) > 0 {
 		t.Error("a member without autopilot keeps requests")
 	}
+
 	m.cfg.Autopilot = new(autopilot.Options)
 	for id := range uint64(maxRequests + 5) {
 		m.Request(hostAt(id + 2))

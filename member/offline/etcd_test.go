@@ -39,6 +39,7 @@ func TestEtcd_replaysMembershipChanges(t *testing.T) {
 		"remove":                     {etcdwal.Remove, 1, "", table{}},
 	} {
 		e := &Etcd{table: table{1: learner}, file: &fsm.EtcdFile{Members: table{3: {}}}}
+		// Replaying a change a second time must have no further effect.
 		for range 2 {
 			testkit.Must(t, e.change(etcdwal.Change{Kind: tt.kind, Member: tt.member, Context: []byte(tt.context)}))
 			if !reflect.DeepEqual(e.table, tt.want) {

@@ -50,6 +50,7 @@ func (f files) open(t *testing.T) *fsm.View {
 	testkit.Must(t, err)
 	start := log.Start()
 	testkit.Must(t, log.Close())
+
 	m, err := fsm.Open(fsm.Options{Path: f.state, Quota: 1 << 20})
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, m.Close()) })
@@ -63,6 +64,7 @@ func wantKeys(t *testing.T, view *fsm.View, revision int64, want string) {
 	t.Helper()
 	resp, err := view.KV.Range(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte{0}, Revision: revision})
 	testkit.Must(t, err)
+
 	var keys []string
 	for _, kv := range resp.Kvs {
 		if keys = append(keys, string(kv.Key)); string(kv.Value) != "value of "+string(kv.Key) {

@@ -23,11 +23,13 @@ func TestRecover_appliesUncommittedEntries(t *testing.T) {
 	old := stoppedMember(t, []string{"a"}, []string{"b", "c", "d"}, 3)
 	recovered := newFiles(t)
 	before := read(t, old.state)
+
 	got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: recovered.state, Log: recovered.log, Members: members(9), Bump: 10})
 	testkit.Must(t, err)
 	if got.Agreed != 3 || !got.AgreedAt.Equal(writtenAt(3)) || got.Last != 5 || got.Revision != 15 {
 		t.Errorf("recovered %+v; want committed revision 3, last revision 5, bumped to 15", got)
 	}
+
 	view := recovered.open(t)
 	wantKeys(t, view, 0, "a b c d")
 	if all := view.Members.All(); len(all) != 1 || all[0].ID != 9 {

@@ -8,8 +8,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// After many writes, the next batch waits for their clients to come back, for a bounded time. After few it
-// does not wait.
+// After a large batch, the next one waits a bounded time for the same clients to send more requests.
+// After a small batch it does not wait.
 func TestProposer_waitsForClientsOfALargeBatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		last, next  int

@@ -17,6 +17,7 @@ func as(t *testing.T, name string) context.Context {
 	return auth.NewContext(t.Context(), &auth.Identity{User: name})
 }
 
+// text returns a request encoder that appends s n times.
 func text(s string, n int) func([]byte) ([]byte, error) {
 	return func(dst []byte) ([]byte, error) { return append(dst, bytes.Repeat([]byte(s), n)...), nil }
 }
@@ -36,7 +37,7 @@ func TestProposer_fillsInTurns(t *testing.T) {
 		}
 	}
 
-	first, _ := p.nextBatch() // was full before
+	first, _ := p.nextBatch() // filled before the second client arrived
 	second, _ := p.nextBatch()
 	if n := bytes.Count(second.payload, []byte("p")); n != 300 {
 		t.Errorf("the next batch has %d bytes of the polite caller", n)
@@ -60,11 +61,13 @@ func TestProposer_fillsInTurnsOfPrefixes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for range 40 {
 		put("/registry/events/a", "e", batchBytes/4)
 	}
 	put("/registry/leases/a", "l", 1)
-	p.nextBatch() // was full before
+
+	p.nextBatch() // filled before the lease arrived
 	if second, _ := p.nextBatch(); !bytes.Contains(second.payload, []byte("l")) {
 		t.Error("the lease is not in the next batch")
 	}

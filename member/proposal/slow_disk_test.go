@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// slowDisk is a host whose disk is stalled. It is behind from queueBytes on, and has as much in reserve.
+// slowDisk is a host whose disk is stalled. It counts as behind once its backlog exceeds queueBytes, and its budget
+// is exhausted at twice that.
 type slowDisk struct {
 	testHost
 	backlog atomic.Int64

@@ -24,6 +24,7 @@ func TestProposer_waitingInQueueCounts(t *testing.T) {
 	if err := ctx.Err(); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("a batch that waited longer than it may still has time: %v", err)
 	}
+
 	fresh, cancel := p.limit(newBatch(2))
 	defer cancel()
 	if fresh.Err() != nil {

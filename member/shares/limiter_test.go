@@ -37,7 +37,7 @@ func put(user, key string, roles ...string) Request {
 	return Request{Caller: Caller{Name: user}, Roles: roles, Write: true, Bytes: long(100), Touches: func(prefix []byte) bool { return bytes.HasPrefix([]byte(key), prefix) }}
 }
 
-// long returns the sizes of a message that is about all keys alike.
+// long returns a Sizes that reports n bytes for every prefix.
 func long(n int) Sizes { return func([]byte) int { return n } }
 
 func get(user, key string, roles ...string) Request {

@@ -25,6 +25,7 @@ func requested(t *testing.T) (certificate.CADir, crypto.PublicKey) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -44,6 +45,7 @@ func TestCADir_import(t *testing.T) {
 		c.Subject.CommonName = "region"
 		c.NotAfter = pkitest.Start.Add(48 * time.Hour)
 	})
+
 	d, key := requested(t)
 	_, err := d.Open()
 	pkitest.WantError(t, err, nil, "ca.pem does not exist yet", "conclave cert ca import --dir "+d.Path)
@@ -57,6 +59,7 @@ func TestCADir_import(t *testing.T) {
 	if _, err := d.Import(files, pkitest.Start); err != nil {
 		t.Fatal(err)
 	}
+
 	ca, err := d.Open()
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +80,7 @@ func TestCADir_import(t *testing.T) {
 		t.Fatalf("valid until %v, and a CA above it until %v", leaf.Leaf.NotAfter, region.Cert.NotAfter)
 	}
 	pkitest.Strict(t, "sslserver", root.Cert, leaf.Leaf, chain[1:]...)
+
 	short := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "alice", Lifetime: time.Second})
 	if _, err := ca.Chain(short.Leaf, certificate.ProfileClient); err != nil {
 		t.Fatal(err)

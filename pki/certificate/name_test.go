@@ -67,6 +67,7 @@ func TestIsLogin_mark(t *testing.T) {
 			}
 		}
 	}
+
 	if got := (certificate.Name{TrustDomain: "td", User: "a/b", Login: true}).URI().String(); got != "conclave://td/login/a%2Fb" {
 		t.Errorf("the name is %s", got)
 	}
@@ -79,6 +80,7 @@ func TestNameOf_count(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{spiffe}}); !errors.Is(err, certificate.ErrUnnamed) {
 		t.Errorf("no conclave name: %v", err)
 	}
@@ -96,11 +98,13 @@ func TestCleanHosts_forms(t *testing.T) {
 	if err != nil || !slices.Equal(got, want) {
 		t.Fatalf("%v, %v; want %v", got, err, want)
 	}
+
 	for _, bad := range []string{"a..b", "-a", "a-", "*", "a.*.b", "a b", strings.Repeat("a", 64), strings.Repeat("a.", 130) + "a", "ü", "a/b", "%"} {
 		if got, err := certificate.CleanHosts([]string{bad}); err == nil {
 			t.Errorf("%q becomes %v", bad, got)
 		}
 	}
+
 	many := make([]string, 257)
 	for i := range many {
 		many[i] = "h" + strconv.Itoa(i)

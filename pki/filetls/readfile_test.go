@@ -142,9 +142,11 @@ func TestFileTLS_bundle(t *testing.T) {
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}})
 	alice := f.issue("alice", certificate.Request{Profile: certificate.ProfileClient})
 	bob := g.issue("bob", certificate.Request{Profile: certificate.ProfileClient})
+
 	broken := pem.EncodeToMemory(&pem.Block{Type: pemfile.Certificate, Bytes: []byte{1}})
 	f.write("ca.pem", bytes.Join([][]byte{certificate.EncodeCertificates(f.ca.Certificate()), broken, certificate.EncodeCertificates(g.ca.Certificate())}, nil))
 	s := mustFileTLS(t, filetls.Options{Client: f.side("n1")})
+
 	for _, user := range []string{"alice", "bob"} {
 		cert := alice
 		if user == "bob" {

@@ -164,15 +164,18 @@ func TestLedger_dropsExpired(t *testing.T) {
 	f.apply(Create(generation(1, "x")))
 	f.apply(Record([]*pb.Issued{issued(1, 2000), issued(2, 900000)}, 1000))
 	f.commit()
+
 	f.apply(Record([]*pb.Issued{issued(3, 900000)}, 2000+grace))
 	if v := f.commit(); len(v.Issued()) != 3 {
 		t.Fatalf("dropped within the grace period: %v", v.Issued())
 	}
+
 	f.apply(Record([]*pb.Issued{issued(1, 2000)}, 2001+grace))
 	v := f.commit()
 	if len(v.Issued()) != 3 {
 		t.Fatalf("a record dropped and added in one batch: %v", v.Issued())
 	}
+
 	f.apply(Record(nil, 2001+grace))
 	if v := f.commit(); len(v.Issued()) != 2 || v.earliest != 900000 {
 		t.Fatalf("kept past its expiry: %v", v.Issued())
@@ -208,7 +211,9 @@ func TestLedger_refusals(t *testing.T) {
 		"generation 2":  func() ([]byte, error) { return Create(generation(2, "x")) },
 		"no generation": func() ([]byte, error) { return Create(nil) },
 		"no domain":     func() ([]byte, error) { return Create(generationWith(func(g *pb.Generation) { g.TrustDomain = "" })) },
-		"no key":        func() ([]byte, error) { return Create(generationWith(func(g *pb.Generation) { g.SealedClientKey = nil })) },
+		"no key": func() ([]byte, error) {
+			return Create(generationWith(func(g *pb.Generation) { g.SealedClientKey = nil }))
+		},
 		"large CA": func() ([]byte, error) {
 			return Create(generationWith(func(g *pb.Generation) { g.PeerCa = make([]byte, maxBlob+1) }))
 		},
@@ -331,6 +336,7 @@ func TestLedger_batchSizesAgree(t *testing.T) {
 		}
 	}
 
+	// The commands record 370 distinct serial numbers: 70 of users and 300 of members.
 	if len(first.Issued()) >= 370 || len(first.Issued()) == 0 {
 		t.Fatalf("the scenario dropped nothing, or all: %d", len(first.Issued()))
 	}

@@ -120,9 +120,11 @@ func TestChangeLoginRule_narrowingRevokes(t *testing.T) {
 			f.login("db", "db/1")
 			f.apply(Record([]*pb.Issued{certOf("app", "manual")}, 1000))
 			before := f.commit()
+
 			c.change(next)
 			f.change(&pb.LoginRuleChange{Set: next})
 			f.login("app", "a/2")
+
 			if c.revokes {
 				f.wantValid("a/2", "db/1", "manual")
 			} else {
@@ -166,6 +168,7 @@ func TestChangeLoginRule_refusals(t *testing.T) {
 		f.change(&pb.LoginRuleChange{Set: ruleOf(fmt.Sprint(n), 1)})
 	}
 	before := f.commit()
+
 	wantRejected(t, f.l.ChangeLoginRule(&pb.LoginRuleChange{Set: ruleOf("app", 1), Now: 1}), "limit of 1024")
 	wantRejected(t, f.l.ChangeLoginRule(&pb.LoginRuleChange{Remove: "app", Now: 1}), "does not exist")
 	wantRejected(t, f.l.ChangeLoginRule(&pb.LoginRuleChange{Now: 1}), "does not exist")
@@ -173,6 +176,7 @@ func TestChangeLoginRule_refusals(t *testing.T) {
 	if after, _ := f.l.Freeze(); after != before {
 		t.Error("a refused change had an effect")
 	}
+
 	f.change(&pb.LoginRuleChange{Set: ruleOf("0", 2)})
 	if after, _ := f.l.Freeze(); after.Digest() == before.Digest() {
 		t.Error("the digest does not cover the rules")
@@ -185,6 +189,7 @@ func TestRecordLogin_ruleChangedMeanwhile(t *testing.T) {
 	next.Claims["env"] = "prod"
 	f := openWithRules(t, verified, next)
 	wantRejected(t, f.tryLogin(verified, "a/1", 1000), "changed or removed")
+
 	cmd, _ := RecordLogin(loginRecord(ruleOf("db", 5), "a/1", 1000), next, 1000)
 	_, err := f.l.Apply(cmd)
 	wantRejected(t, err, "one certificate of its rule")
@@ -239,6 +244,7 @@ func TestRecordLogin_reserve(t *testing.T) {
 		i.Login.Number = uint64(n + 1)
 		f.l.addIssued([]*pb.Issued{i})
 	}
+
 	f.login("full", "loop/1", "loop/2")
 	f.login("other", "a/1")
 	wantRejected(t, f.tryLogin(other, "b/1", 1000), "reserved for administrators and members")
@@ -377,6 +383,7 @@ func TestReplace_toleratesReplacedLogins(t *testing.T) {
 		f.apply(Revoke(revokeSerial("a/1"), 1000))
 		f.login("app", "a/2")
 	}
+
 	later.login("app", "a/3")
 	later.l.dropLogin(later.l.current().Record([]byte("a/1"))) // as in a full inventory
 	if err := replaceWith(earlier, later); err != nil {

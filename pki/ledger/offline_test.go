@@ -18,6 +18,7 @@ func TestRevoke_survivesAClockThatIsAhead(t *testing.T) {
 	if f.commit().Status([]byte("a1"), "alice") != Revoked {
 		t.Fatal("the revocation was dropped")
 	}
+
 	f.l.SetLevel(OriginLevel)
 	for n := range keptRevoked {
 		f.l.markRevoked(fmt.Append(nil, n), 9001, 1000, false)
@@ -40,6 +41,7 @@ func TestForgetMembers_keepsEvictedCertificatesRevoked(t *testing.T) {
 	f.apply(Certify(member(7, "p7"), []*pb.Issued{peer}, 1000))
 	f.l.ownMembers()[7], f.l.changes.members[7] = evicted, evicted
 	f.commit()
+
 	if err := f.db.Update(ForgetMembers); err != nil {
 		t.Fatal(err)
 	}
@@ -58,6 +60,7 @@ func TestKeepHostKeys_outlastsForgetMembers(t *testing.T) {
 	m.HostKey = "age1seven"
 	f.apply(Certify(m, []*pb.Issued{peer}, 1000))
 	f.commit()
+
 	if err := errors.Join(f.db.Update(KeepHostKeys), f.db.Update(ForgetMembers)); err != nil {
 		t.Fatal(err)
 	}

@@ -46,6 +46,7 @@ func TestRevoke_user(t *testing.T) {
 	f.apply(Revoke(&pb.Revoke{User: "alice"}, 1000))
 	f.apply(Record([]*pb.Issued{certOf("alice", "a2")}, 1000))
 	v := f.commit()
+
 	for serial, want := range map[string]Status{"a1": Revoked, "a2": Valid, "in no inventory": Revoked} {
 		if got := v.Status([]byte(serial), "alice"); got != want {
 			t.Errorf("%s: status %v, want %v", serial, got, want)

@@ -91,10 +91,12 @@ func TestToken_distrust(t *testing.T) {
 	f.apply(Create(generation(1, "g")))
 	token := tokenFor("alice", 1)
 	f.apply(CreateToken(token, 1000))
+
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(1), Generation: next(2), Admission: &pb.Admission{Ca: []byte("ca")}}, 1100))
 	if f.commit().Token(token.GetId()).GetRevoked() != 0 {
 		t.Error("new CAs revoke tokens")
 	}
+
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(2), Generation: next(3), Distrust: true}, 1200))
 	f.commit()
 	f.refused(ErrTokenRevoked)(UseToken(useBy(token, 7), 1300))
@@ -106,10 +108,12 @@ func TestToken_forgotten(t *testing.T) {
 	token := tokenFor("alice", 1)
 	f.apply(CreateToken(token, 1000))
 	f.commit()
+
 	f.apply(Record([]*pb.Issued{issued(1, 1<<40)}, 2800+grace))
 	if f.commit().Token(token.GetId()) == nil {
 		t.Error("forgotten too early")
 	}
+
 	f.apply(Record([]*pb.Issued{issued(2, 1<<40)}, 2801+grace))
 	if remaining := f.commit().Tokens(); len(remaining) != 0 {
 		t.Errorf("a day after the expiry, the ledger has %v", remaining)
@@ -125,10 +129,12 @@ func TestToken_bound(t *testing.T) {
 		token.Id = TokenID(token.GetKey())
 		return token
 	}
+
 	for n := range maxTokens {
 		f.apply(CreateToken(numbered(n), 1000))
 	}
 	f.refused(ErrRejected)(CreateToken(numbered(maxTokens), 1000))
+
 	f.apply(UseToken(useBy(numbered(5), 1), 1000))
 	f.apply(CreateToken(numbered(maxTokens), 1000))
 	if v := f.commit(); len(v.Tokens()) != maxTokens || v.Token(numbered(5).GetId()) != nil {

@@ -106,6 +106,7 @@ func TestNoted_certificateNotSerial(t *testing.T) {
 	if f.commit().InInventory(i.GetSerial(), []byte("certificate")) {
 		t.Fatal("a certificate counts as recorded although only its serial number matches")
 	}
+
 	i = issued(1, 9000)
 	sum := sha256.Sum256([]byte("certificate"))
 	i.Sha256 = sum[:]

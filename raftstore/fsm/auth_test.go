@@ -324,6 +324,7 @@ func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 				if publish() || i == n {
 					m.Publish()
 				}
+				// Simulate a crash, half of the time after a commit, and continue from the last entry that survived.
 				if !m.applyHeld && kill() && i < n {
 					if rng.IntN(2) == 0 {
 						dumpAll(t, m)

@@ -200,6 +200,7 @@ func TestBackup_endsAtClose(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	closeMachine(t, m)
 	if _, err := b.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) {
 		t.Errorf("after the end: %v", err)

@@ -13,13 +13,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// A state file of 1 GiB: -bench-keys=4000000 -bench-dir=DIR, which keeps it.
+// To benchmark a state file of 1 GiB and keep it between runs, pass -bench-keys=4000000 -bench-dir=DIR.
 var (
 	benchKeys = flag.Int("bench-keys", 50_000, "keys of 256 bytes in the state file that is benchmarked")
 	benchDir  = flag.String("bench-dir", "", "directory of that file, kept; otherwise a temporary one")
 )
 
-// benchFile makes a state file of that many keys, the values 200 bytes.
+// benchFile returns the path of a state file with -bench-keys keys and values of 200 bytes. It reuses an existing file.
 func benchFile(b *testing.B) string {
 	b.Helper()
 	dir := *benchDir
@@ -41,6 +41,7 @@ func benchFile(b *testing.B) string {
 	for i := 0; i < *benchKeys; i += each {
 		data := AppendHeader(nil, 2, uint64(i))
 		for j := range each {
+			// Multiplying by a prime scatters the keys.
 			key := fmt.Appendf(nil, "/registry/pods/default/pod-%024d", (i+j)*7919%*benchKeys)
 			if data, err = AppendRequest(data, KindPut, Origin{}, &pb.PutRequest{Key: key, Value: make([]byte, 200)}); err != nil {
 				b.Fatal(err)

@@ -24,6 +24,7 @@ func diskWaits(t *testing.T, m *Machine, read func() error) int64 {
 		t.Fatal(err)
 	}
 	defer file.Close()
+	// Page faults are counted per thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var before, after unix.Rusage

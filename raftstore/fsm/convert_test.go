@@ -221,6 +221,7 @@ func TestCommit_damagedPage(t *testing.T) {
 		"zeroed leaf":      {"key", true, func(page []byte) { clear(page) }},
 		"newest meta page": {"", false, setUint32(boltfile.HeaderSize+20, 77)},
 		"cycle": {"key", false, func(page []byte) {
+			// Make the last child of the branch page point to the page itself.
 			last := int(binary.NativeEndian.Uint16(page[10:])) - 1
 			copy(page[boltfile.HeaderSize+last*boltfile.ElementSize+8:], page[:8])
 		}},

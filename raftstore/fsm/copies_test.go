@@ -36,6 +36,7 @@ func TestMembers_copies(t *testing.T) {
 		closeMachine(t, m)
 		m = openMachine(t, path)
 	}
+
 	m.Configure(index, 1, members(1, 2))
 	apply(KindAttributes, attributes(1, NewestLevel), KindAttributes, attributes(2, NewestLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: NewestLevel})
 	reject(1, "c", "o")
@@ -43,22 +44,27 @@ func TestMembers_copies(t *testing.T) {
 	reject(1, "o", "c")
 	reject(3, "c", "o")
 	want("after a repeated, a contrary and a stranger's rejection", "1co")
+
 	apply(KindClusterSize, &conclavepb.ClusterSize{Size: 3}, KindAttributes, attributes(2, NewestLevel))
 	restart()
 	want("after a restart", "1co")
+
 	for _, id := range "abcdefghi" {
 		reject(2, string(id), "o")
 	}
 	want("beyond the bound", "1co 2bo 2co 2do 2eo 2fo 2go 2ho 2io")
+
 	commit(t, m)
 	snapshot := filepath.Join(t.TempDir(), "copy")
 	send(t, m, snapshot)
 
 	apply(KindCopy, &conclavepb.CopyRejection{Member: 2, Lift: true})
 	want("after lifting", "1co")
+
 	index++
 	m.Configure(index, 1, members(2))
 	want("after a removal", "")
+
 	reject(2, "c", "o")
 	restart()
 	apply(KindCopy, &conclavepb.CopyRejection{Member: 2, Lift: true})

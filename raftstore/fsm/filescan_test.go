@@ -211,9 +211,11 @@ func TestImport_erasesUnusedPages(t *testing.T) {
 		return digest.Put(tx, bucketMeta, unfinished, bytes.Repeat(unfinished, 5000))
 	}))
 	succeeds(t, db.Update(func(tx *bbolt.Tx) error { return digest.Delete(tx, bucketMeta, unfinished) }))
+
 	content, err := os.ReadFile(path)
 	succeeds(t, err)
 	restored := savedAs(t, append(content, bytes.Repeat(unfinished, 4096)...))
+
 	_, err = Import(restored, ImportOptions{Members: members(9)})
 	succeeds(t, err)
 	if content, err = os.ReadFile(restored); err != nil || bytes.Contains(content, unfinished) {
@@ -228,6 +230,7 @@ func checkReceived(t *testing.T, path string, accepted bool) {
 	defer closeMachine(t, m)
 	reports := 0
 	m.keys.OnDamage = new(func(*kv.Damage) { reports++ })
+
 	p, err := m.Prepare(path)
 	if (err == nil) != accepted || reports > 0 || m.Halted() != nil {
 		t.Fatalf("prepared: %v; %d reports, halted: %v", err, reports, m.Halted())

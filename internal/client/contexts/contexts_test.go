@@ -55,9 +55,11 @@ func TestRemove_keepsFilesOfOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if s.Remove("a") == nil {
 		t.Fatal("removed a context whose key another one uses")
 	}
+
 	if err := errors.Join(s.Remove("b"), s.Remove("a")); err != nil {
 		t.Fatal(err)
 	}

@@ -64,11 +64,14 @@ func TestRelay_unverifiedSource(t *testing.T) {
 				t.Errorf("%s: %v", when, err)
 			}
 		}
+
 		expectRefused("before verification")
+
 		ctx, disconnect := context.WithCancel(t.Context())
 		if source.verified.set(ctx); !source.verified.ok() {
 			t.Error("a verified source gets no requests")
 		}
+
 		disconnect()
 		expectRefused("after the connection broke")
 	})

@@ -78,7 +78,7 @@ etcd_debugging_mvcc_watch_stream_total 3
 	}
 }
 
-// lagging applies a revision only after a number of calls.
+// lagging is a member whose HashKV fails with ErrGRPCFutureRev for the given number of calls.
 type lagging struct {
 	pb.MaintenanceClient
 	calls int
@@ -130,11 +130,13 @@ func (s *stepRecorder) Step(_ context.Context, step *conclavepb.FollowStep, _ ..
 // A step never ends inside a revision, unless the revision is sent as a copy.
 func TestSendRevisions_keepsRevisionsAtomic(t *testing.T) {
 	var records []*conclavepb.FollowRecord
+	// Each inner slice is one revision, from 2 upward, with the sizes of its values in KiB.
 	for i, sizes := range [][]int{{1}, {1}, {400, 400}, {1}, {600, 600, 600, 600}} {
 		for _, kib := range sizes {
 			records = append(records, &conclavepb.FollowRecord{Main: int64(i + 2), Value: make([]byte, kib<<10)})
 		}
 	}
+
 	cluster := &stepRecorder{}
 	last, err := (&replicator{service: cluster}).sendRevisions(t.Context(), 1, records)
 	want := []string{"2 after 1", "2 after 3", "1 after 4", "start copy", "copy 1", "copy 1", "copy 1", "copy 1", "finish copy"}

@@ -189,6 +189,7 @@ func TestRegistration_lostWhileDisconnected(t *testing.T) {
 		if err := r.Register(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		o.Client.KV = disconnectedKV{}
 		close(cluster.events)
 		time.AfterFunc(10*time.Second, func() { cluster.Revoke(t.Context(), 1) })

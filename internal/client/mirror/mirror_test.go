@@ -21,8 +21,8 @@ type lateKV struct {
 	pb.KVClient
 	rev    int64
 	keys   map[string]*pb.PutRequest
-	mods   map[string]int64
-	missed *pb.TxnRequest
+	mods   map[string]int64 // the mod revision of each key
+	missed *pb.TxnRequest   // the transaction that timed out
 }
 
 func (kv *lateKV) Txn(_ context.Context, r *pb.TxnRequest, _ ...grpc.CallOption) (*pb.TxnResponse, error) {
@@ -33,6 +33,7 @@ func (kv *lateKV) Txn(_ context.Context, r *pb.TxnRequest, _ ...grpc.CallOption)
 	return kv.apply(r), nil
 }
 
+// apply executes a transaction of puts. The only comparison that can succeed is "mod revision is less than".
 func (kv *lateKV) apply(r *pb.TxnRequest) *pb.TxnResponse {
 	resp := &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: kv.rev}, Succeeded: true}
 	for _, c := range r.Compare {
@@ -58,6 +59,7 @@ func TestMirror_lateWrite(t *testing.T) {
 	write := func(value string) error {
 		return m.write(t.Context(), &batch{ops: []clientv3.Op{clientv3.OpPut("k", value)}})
 	}
+
 	if err := write("old"); err == nil || errors.Is(err, context.Canceled) {
 		t.Fatalf("the write that timed out: %v", err)
 	}
@@ -66,6 +68,7 @@ func TestMirror_lateWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if kv.apply(kv.missed).Succeeded || string(kv.keys["k"].Value) != "new" {
 		t.Errorf("the late write was applied: %s", kv.keys["k"].Value)
 	}

@@ -63,6 +63,7 @@ func serveReadOnlyMember(t *testing.T) string {
 		}
 		grpcServer.ServeHTTP(w, r)
 	}))
+
 	member.Config.Protocols = new(http.Protocols)
 	member.Config.Protocols.SetHTTP1(true)
 	member.Config.Protocols.SetUnencryptedHTTP2(true)
@@ -88,6 +89,7 @@ func TestGRPCProxy_httpOnListenAddress(t *testing.T) {
 		stopped := make(chan error, 1)
 		go func() { stopped <- p.run(ctx, ln, nil) }()
 
+		// This connection never sends anything. It must not delay the shutdown below.
 		silentConn, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -108,6 +110,7 @@ func TestGRPCProxy_httpOnListenAddress(t *testing.T) {
 
 			creds := insecure.NewCredentials()
 			if tlsConfig != nil {
+				// The gRPC client offers both protocols, or with h2 set only its default, HTTP/2.
 				creds = credentials.NewTLS(&tls.Config{RootCAs: roots, NextProtos: map[bool][]string{false: {"h2", "http/1.1"}}[h2]})
 			}
 			conn, err := grpc.NewClient(ln.Addr().String(), grpc.WithTransportCredentials(creds))

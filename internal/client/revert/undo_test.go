@@ -42,6 +42,7 @@ func start(t *testing.T, configure func(int, *daemon.Config)) *fixture {
 		}
 		return send()
 	}
+
 	opts := client.Options{Endpoints: members.Endpoints(), Dialer: testcluster.Dialer(t), DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(hook)}}
 	cl, err := opts.Connect()
 	f.check(err)
@@ -144,12 +145,14 @@ func TestRevert_isOneRevisionAndCanBeUndone(t *testing.T) {
 		if p.Created != 2 || p.Changed != 1 || p.Deleted != 1 || f.now() != preview {
 			t.Errorf("planned %+v, and the revision went from %d to %d", p.Counts, preview, f.now())
 		}
+
 		_, err := f.Client.Compact(t.Context(), preview) // the plan does not need the target any more
 		f.check(err)
 		if r := f.apply(p); r.Writes() != 4 || r.Revision != preview+1 {
 			t.Errorf("result %+v, want 4 writes in revision %d", r, preview+1)
 		}
 		f.expect("", "p/changed=1 p/deleted=1 p/empty= p/rewritten=1 q=2")
+
 		f.apply(f.plan("p/", preview, f.now(), SkipLeased))
 		f.expect("", "p/changed=2 p/created=2 p/rewritten=1 q=2")
 
@@ -193,6 +196,7 @@ func TestRevert_leasedKeys(t *testing.T) {
 			IncludeLeased: {"@alive=1*", map[string]Reason{"@expired": LeaseExpired, "@late": LeaseExpired}},
 			DetachLeased:  {"@alive=1* @expired=1 @late=1", nil},
 		} {
+			// "@" stands for a key prefix that is unique to the policy.
 			expand := func(text string) string { return strings.ReplaceAll(text, "@", string(policy)+"/") }
 			alive := f.lease()
 			expired := f.lease()
@@ -361,6 +365,7 @@ func TestHistory_endsAtTheLastRevision(t *testing.T) {
 }
 
 func TestDiff(t *testing.T) {
+	// Each case has the old text, the new text and the diff. Each letter is one line, and "." marks omitted lines.
 	for _, c := range [][3]string{
 		{"a", "b", "-a +b"},
 		{"", "ab", "+a +b"},

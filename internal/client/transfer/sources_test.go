@@ -95,6 +95,7 @@ func TestYAML_boundsAliases(t *testing.T) {
 	testkit.SkipIfShort(t, "visits millions of nodes in one goroutine")
 	for _, level := range []string{"[*P, *P]", "{first: *P, second: *P}", "{<<: [*P, *P]}"} {
 		text := "a0: &a0 {}\n"
+		// Each level refers twice to the previous one (P), so the expanded document doubles 22 times.
 		for i := range 22 {
 			text += fmt.Sprintf("a%d: &a%[1]d %s\n", i+1, strings.ReplaceAll(level, "P", fmt.Sprint("a", i)))
 		}
@@ -135,6 +136,7 @@ func TestJSON_charactersAcrossReads(t *testing.T) {
 	}
 }
 
+// largestWrite is a writer that discards its input and records the size of the largest write.
 type largestWrite int
 
 func (l *largestWrite) Write(p []byte) (int, error) {
@@ -172,10 +174,12 @@ func TestIgnored_asksGit(t *testing.T) {
 	tree(t, ".gitignore=.* .outside=1 d/a=1 d/s/.env=1 d/.gitkeep= d/.tracked=1 d/nested/.gitignore=key d/nested/key=1 d/nested/b=1")
 	testkit.Must(t, exec.CommandContext(t.Context(), "sh", "-c", "git init && git add -f d/.tracked && git init d/nested").Run())
 	t.Setenv("GIT_DIR", "../.git") // as in a hook
+
 	l := Location{"d", directory}
 	if got, err := l.Ignored(t.Context()); err != nil || !slices.Equal(got, []string{"nested/key", "s/.env"}) {
 		t.Errorf("got %q, %v", got, err)
 	}
+
 	t.Setenv("PATH", "")
 	_, err := l.Ignored(t.Context())
 	expectError(t, err, "not found")
@@ -190,6 +194,7 @@ func TestDocs_copyKeysIntoGit(t *testing.T) {
 	tree(t, "config/.gitignore=*.key config/.gitattributes= config/.gitmodules= config/db/.gitkeep= config/.gitlab-ci.yml=1 config/tls.key=2 config/host=3")
 	s, err := Location{"config", directory}.Read(nil, Options{})
 	testkit.Must(t, err)
+
 	s.Values["host"] = "changed"
 	s.Values["port"] = "new"
 	delete(s.Values, ".gitlab-ci.yml")

@@ -24,6 +24,7 @@ import (
 
 type values = map[string]string
 
+// expectError fails unless err contains want. It also fails if err leaks "hunter2", the tests' secret value.
 func expectError(t *testing.T, err error, want string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
@@ -43,6 +44,7 @@ var pieces = []string{
 	"'", `"`, `\`, `\n`, "$", "${a}", "`", "#", " #", ": ", "=", "- ", "---", "...", "|", "!", "&", "*", "{", "[", ";",
 }
 
+// randomText joins up to five pieces, and occasionally inserts an arbitrary byte.
 func randomText(r *rand.Rand) (text string) {
 	for range r.IntN(6) {
 		if text += pieces[r.IntN(len(pieces))]; r.IntN(20) == 0 {
@@ -332,7 +334,7 @@ func TestWrite_replacesNothing(t *testing.T) {
 	}
 }
 
-// On a file system that ignores case, A and a exist after either was created.
+// An existing name is refused: on a case-insensitive file system, the keys A and a would otherwise share a file.
 func TestCreateFile_refusesTakenNames(t *testing.T) {
 	tree(t, "dir/x=1 file=1")
 	for _, name := range []string{"dir/y", "file"} {

@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
+// outline formats entries as name:keys:bytes, with their children in parentheses.
 func outline(entries []*Entry) string {
 	var parts []string
 	for _, e := range entries {
@@ -64,6 +65,7 @@ func newTree(opts Options) *Tree {
 func TestTree_boundedByLimit(t *testing.T) {
 	tree := newTree(Options{Depth: 2, Limit: 3})
 	for i := range 10000 {
+		// Only keys 4999 and 9999 have a value, which makes them the largest.
 		tree.add(&mvccpb.KeyValue{Key: fmt.Appendf(nil, "d/%05d", i), Value: make([]byte, i%5000/4999)})
 		if len(tree.largest) > 8 {
 			t.Fatalf("%d entries are in memory", len(tree.largest))

@@ -99,14 +99,14 @@ func TestConfig_defaultsWithSecret(t *testing.T) {
 	}
 }
 
-// If only one is set of the URLs to listen on and to advertise, the other follows from it.
-// Nobody can dial a wildcard address, so the address of the default route replaces it.
+// If only the listen URLs or only the advertised URLs are set, the others are derived from them.
+// A wildcard address cannot be dialed, so the address of the default route replaces it.
 func TestConfig_defaultsOfPeerURLs(t *testing.T) {
 	routed := Network{DefaultAddr: "10.0.0.1", Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::1")}}
 	for _, tt := range []struct {
 		host                      Network
 		listen, advertise, peers  string // given
-		listened, told, inCluster string
+		listened, told, inCluster string // expected listen URLs, advertised URLs and initial cluster
 	}{
 		{routed, "http://0.0.0.0:1380,http://10.0.0.9:1380", "", "", "http://0.0.0.0:1380,http://10.0.0.9:1380",
 			"http://10.0.0.1:1380,http://10.0.0.9:1380", "a=http://10.0.0.1:1380,a=http://10.0.0.9:1380"},
@@ -132,6 +132,7 @@ func TestConfig_defaultsOfPeerURLs(t *testing.T) {
 		if err := cfg.Validate(); err != nil {
 			t.Errorf("%+v: %v", tt, err)
 		}
+
 		cfg = cfg.withDefaults(tt.host)
 		if got := cfg.ListenPeerURLs.String(); got != tt.listened {
 			t.Errorf("%q, %q: listens on %q, want %q", tt.listen, tt.advertise, got, tt.listened)
@@ -164,8 +165,8 @@ func TestDefaultInterface(t *testing.T) {
 	}
 }
 
-// With SRV records, the name and the URLs come from this host's record. But the directory must
-// be known before.
+// With SRV discovery, the name and the URLs come from this host's record, so they get no defaults.
+// The data directory does, because it is needed before discovery.
 func TestConfig_defaultsWithSRV(t *testing.T) {
 	cfg := NewConfig()
 	cfg.DiscoverySRV = "example.com"
@@ -260,6 +261,7 @@ func TestConfig_sentinels(t *testing.T) {
 	if err := cfg.Validate(); !errors.Is(err, ErrPeerSources) {
 		t.Errorf("two sources: got %v", err)
 	}
+
 	cfg = NewConfig()
 	cfg.ListenClientURLs = MustParseURLs("http://10.0.0.1:2379")
 	if err := cfg.Validate(); !errors.Is(err, ErrAdvertiseClientURLs) {
@@ -330,7 +332,7 @@ func TestConfig_listeners(t *testing.T) {
 	}
 }
 
-// Invalid values of flags for reports and ports are refused.
+// Invalid values of the metrics, duration and log rotation flags are refused.
 func TestConfig_reports(t *testing.T) {
 	for want, change := range map[string]func(*Config){
 		`--metrics "all": use basic or extensive`: func(c *Config) { c.Metrics = "all" },

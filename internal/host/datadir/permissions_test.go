@@ -64,8 +64,8 @@ func TestDataDir_preparedByAnotherUser(t *testing.T) {
 	}
 }
 
-// CVE-2020-15113: a member closes a directory to which every user can write, or warns about it,
-// and creates its own with private modes.
+// CVE-2020-15113: a member warns about a world-writable directory, and removes that permission unless the directory
+// is sticky. The directories that it creates have mode 0700.
 func TestCVE202015113_modesOfDirectories(t *testing.T) {
 	for mode, want := range map[os.FileMode]os.FileMode{0o777: 0o775, 0o777 | os.ModeSticky: 0o777 | os.ModeSticky} {
 		path := dirOfMode(t, mode)

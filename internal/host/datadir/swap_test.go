@@ -63,9 +63,11 @@ func TestResumeRecovery_logStagedInsideOldOne(t *testing.T) {
 	if err := errors.Join(err, os.Mkdir(d.WAL, 0o700), os.Rename(s.externalWAL(), inside)); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := d.ResumeRecovery(zerolog.Nop()); err == nil || !strings.Contains(err.Error(), "move "+inside+" to "+s.externalWAL()) {
 		t.Fatalf("got %v", err)
 	}
+
 	if err := os.Rename(inside, s.externalWAL()); err != nil {
 		t.Fatal(err)
 	}

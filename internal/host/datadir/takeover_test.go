@@ -127,6 +127,7 @@ func TestTakeOver_adopts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	step := takeover.Step{Action: takeover.Adopt, Start: *StartingState(first.Instance)}
 	dir := etcdMember(t, "")
 	id, err := startWith(t, step, dir, "", nil)
@@ -135,6 +136,7 @@ func TestTakeOver_adopts(t *testing.T) {
 	}
 	assertConverted(t, dir, "", id)
 
+	// With another hash, the member's database is not the starting state, so the member must join without it.
 	step.Start.Hash = "0123456789abcdef"
 	for _, crashAfter := range steps(t, filepath.Join(t.TempDir(), "wal")) {
 		wal := filepath.Join(t.TempDir(), "wal")
@@ -148,6 +150,7 @@ func TestTakeOver_adopts(t *testing.T) {
 			})
 			t.Errorf("no crash after %s: %v", crashAfter, err)
 		}()
+
 		id, err := startWith(t, step, dir, wal, nil)
 		if err != nil || !id.Joining || id.Added() {
 			t.Fatalf("after %s: %+v, %v", crashAfter, id, err)
@@ -155,6 +158,7 @@ func TestTakeOver_adopts(t *testing.T) {
 		if r := id.TakeoverReport(); *r.Start != step.Start || r.Position.Revision != 4 || len(id.Learners) != 1 {
 			t.Errorf("after %s: reports %+v", crashAfter, r)
 		}
+
 		logs, _ := filepath.Glob(filepath.Join(wal+"*", "*.wal"))
 		if len(logs) != 2 || exists(At(dir, wal).StatePath()) || !exists(filepath.Join(dir, "member.etcd", "snap", "db")) {
 			t.Errorf("after %s: want etcd's files, a new log and no database; the logs are %q", crashAfter, logs)

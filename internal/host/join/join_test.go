@@ -21,7 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
-// No test connects to these addresses: the host's dialer leads b's to a test server, and refuses the others.
+// No test connects to these addresses: the host's dialer redirects urlB to a test server, and refuses the others.
 const urlA, urlB, urlC = "http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3"
 
 // A rig has host a as a candidate with a static list, and a server that answers as b. c is down.
@@ -50,6 +50,7 @@ func newRig(t *testing.T, state string) *rig {
 		}
 		return new(net.Dialer).DialContext(ctx, network, b.Listener.Addr().String())
 	}
+
 	h, err := host.New(c, zerolog.Nop())
 	if err == nil {
 		err = h.Lock()
@@ -58,6 +59,7 @@ func newRig(t *testing.T, state string) *rig {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = h.Dir.Close() })
+
 	r.Candidate = New(Options{Host: h, Missing: func(reason string) { r.waiting(reason) }, Listen: func(ctx context.Context, _ config.URLs) (_ []net.Listener, err error) {
 		r.port, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 		return []net.Listener{r.port}, err
@@ -65,7 +67,8 @@ func newRig(t *testing.T, state string) *rig {
 	return r
 }
 
-// cluster returns the answer of a member whose cluster has member 9 at a's address. It has no name until it has started.
+// cluster returns the response of a member whose cluster lists member 9 at urlA. An empty name means that member 9
+// has not started yet.
 func cluster(name string) *start.Answer {
 	return &start.Answer{
 		Status: formation.Status{Phase: formation.Member}, Cluster: start.Cluster{ClusterID: 31, Incarnation: "i", Ancestors: []string{"old"}}, HasRun: true, Serving: true,
@@ -128,6 +131,7 @@ func TestConfirm_noticesAClusterThatHasAppeared(t *testing.T) {
 	if err := r.Confirm(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	r.b.Store(cluster(""))
 	if err := r.Confirm(t.Context()); !errors.Is(err, ErrClusterExists) {
 		t.Errorf("got %v", err)

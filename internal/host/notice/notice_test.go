@@ -8,6 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
+// wantNote expects exactly one notice that contains text and is not a fault, or no notice if text is empty.
 func wantNote(t *testing.T, name string, got []*Notice, text string) {
 	t.Helper()
 	if text == "" && len(got) == 0 {

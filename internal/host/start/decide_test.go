@@ -30,39 +30,46 @@ func blank() Evidence {
 	}
 }
 
+// member is blank with the data directory of member 1 of our cluster.
 func member() Evidence {
 	e := blank()
 	e.Dir = Directory{Content: Member, Cluster: ours, Member: 1, Peers: abc[1:], Starts: "s1"}
 	return e
 }
 
+// leaderless is member while it runs without a leader.
 func leaderless() Evidence {
 	e := member()
 	e.Running = &Running{}
 	return e
 }
 
+// recovering is member during a recovery, with a, b and c as the voters.
 func recovering() Evidence {
 	e := member()
 	e.Recovery = &Recovery{Log: Position{Term: 2, Index: 10}, Voters: [][]bootstrap.Member{abc}}
 	return e
 }
 
+// serves returns a peer that responds as a serving member of cluster c.
 func serves(url string, id uint64, c Cluster) Peer {
 	return Peer{URL: url, Reach: Answers, Answer: Answer{Status: formation.Status{Phase: formation.Member}, Cluster: c, Member: id, Members: abc, HasRun: true, Serving: true}}
 }
 
+// seated returns p with seat as the member that its cluster lists at this host's address.
 func seated(p Peer, seat bootstrap.Member) Peer {
 	p.Seat = seat
 	return p
 }
 
+// successor returns peer b as a member of a cluster that was recovered from ours.
 func successor() Peer {
 	p := serves(urlB, 2, Cluster{ClusterID: 3, Incarnation: "next", Ancestors: []string{"ours"}})
 	p.Recovered = bootstrap.Recovered{From: []uint64{1}, At: recoveredAt.Format(time.RFC3339)}
 	return p
 }
 
+// restoredAtD returns peer d as the only member of a cluster that was restored from ours.
 func restoredAtD() Peer {
 	p := serves(urlD, 4, Cluster{ClusterID: 3, Incarnation: "next", Ancestors: []string{"ours"}})
 	p.Members = []bootstrap.Member{{ID: 4, Name: "d", PeerURLs: []string{urlD}}}

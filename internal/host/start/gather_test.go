@@ -35,7 +35,7 @@ func addressesOf(urls []string) (all set) {
 
 func (c clusterRef) createdAt() time.Time { return time.Unix(int64(c)*60, 0) }
 
-// local is host.Host.Evidence.
+// local models host.Host.Evidence.
 func (w *world) local(h *host) start.Evidence {
 	d := h.disk
 	e := start.Evidence{
@@ -68,7 +68,7 @@ func (w *world) local(h *host) start.Evidence {
 	return e
 }
 
-// inspect is host.Host.Inspect.
+// inspect models host.Host.Inspect.
 func (w *world) inspect(h *host) start.Evidence {
 	e := w.local(h)
 	d := h.disk
@@ -95,7 +95,7 @@ func (w *world) inspect(h *host) start.Evidence {
 	return e
 }
 
-// asCandidate is join.Candidate.round.
+// asCandidate models join.Candidate.round.
 func (w *world) asCandidate(h *host) start.Evidence {
 	e := w.local(h)
 	e.Dir.Peers = nil
@@ -108,6 +108,7 @@ func (w *world) asCandidate(h *host) start.Evidence {
 	for w.survey(&e, 0); len(e.Targets()) > len(e.Peers); {
 		w.survey(&e, 0)
 	}
+
 	for i, p := range e.Peers {
 		if j := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return addressOf(m.PeerURLs[0]) == h.addr }); j >= 0 {
 			e.Peers[i].Seat = p.Members[j]
@@ -116,7 +117,7 @@ func (w *world) asCandidate(h *host) start.Evidence {
 	return e
 }
 
-// asResuming is host.Host.PrepareResume, or the daemon's attempt.heal. Most members ask nobody.
+// asResuming models host.Host.PrepareResume, or the daemon's attempt.heal. An ordinary restart queries no peers.
 func (w *world) asResuming(h *host, e start.Evidence) start.Evidence {
 	switch {
 	case e.MayHeal():
@@ -193,6 +194,7 @@ func (w *world) discovery() start.Discovery {
 	return d
 }
 
+// survey fills e.Peers with the response of each target. requester is the host's member ID, or 0 if it has none.
 func (w *world) survey(e *start.Evidence, requester uint8) {
 	urls := e.Targets()
 	e.Peers = make([]start.Peer, len(urls))
@@ -222,7 +224,7 @@ func (w *world) survey(e *start.Evidence, requester uint8) {
 	}
 }
 
-// memberAnswer and founderAnswer are the daemon's answerHost.
+// memberAnswer and founderAnswer model the daemon's answerHost.
 func (w *world) memberAnswer(h *host) start.Answer {
 	d := h.disk
 	a := start.Answer{

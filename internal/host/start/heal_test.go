@@ -22,6 +22,7 @@ func healable() Evidence {
 	return e
 }
 
+// healing returns a test case that applies change to healable and expects action.
 func healing(name string, action Action, change func(*Evidence)) decision {
 	d := decision{name: "rolled back: " + name, base: healable, change: change, action: action}
 	if action == Wait || action == Refuse {

@@ -11,7 +11,8 @@ import (
 // A task is ordinary work on a healthy cluster, or a failure that the cluster tolerates.
 type task struct {
 	event
-	// withAutopilot and withList are the remedies that the operator has to follow afterwards.
+	// withAutopilot and withList are the number of remedies that the operator has to apply afterwards,
+	// with autopilot and with a static member list.
 	withAutopilot, withList int
 }
 
@@ -67,6 +68,7 @@ func checkTasks(t *testing.T, s scenario, length int) {
 	histories := map[world]string{first: ""}
 	frontier := []world{first}
 
+	// Search breadth-first, and expand each state only once.
 	for range length {
 		var next []world
 		for _, from := range frontier {
@@ -95,6 +97,7 @@ func (x *explorer) perform(w world, task task, host int) world {
 	task.do(&w, &w.hosts[host])
 	w.elect()
 	w.settle(schedule(host > 0), x.idle)
+
 	remedies := task.withList
 	if w.autopilot {
 		remedies = task.withAutopilot
@@ -102,6 +105,7 @@ func (x *explorer) perform(w world, task task, host int) world {
 	for range remedies {
 		w, _ = x.remedy(w)
 	}
+
 	if w.checkSettled(); !w.healthy() {
 		w.violate(needlessStep)
 	}

@@ -15,8 +15,8 @@ var (
 	standby   = scenario{autopilot: true, hosts: 4, formed: true}
 )
 
-// A witness has events after which a rule decides, and the violation that follows without it. That is 0 if later
-// rules keep the host safe, with worse advice.
+// A witness is a sequence of events that triggers a rule, and the violation that occurs if the rule is disabled.
+// want is 0 if later rules still keep the host safe, though with worse advice.
 type witness struct {
 	from   scenario
 	script []string

@@ -17,6 +17,7 @@ func withdrawn() Evidence {
 		r, _ := formation.Record{Ticket: plan[i], Consent: plan, Revocable: true}.Apply(formation.Decision{Action: formation.Withdraw})
 		return r.Status(len(plan), nil)
 	}
+
 	e := blank()
 	e.Settings.Consent = true
 	e.Ticket = status(0)

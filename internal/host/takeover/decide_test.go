@@ -24,10 +24,12 @@ func at(id, index uint64, changes ...func(*Report)) Report {
 	return r
 }
 
+// holding gives a report one pending log entry.
 func holding(index, term uint64) func(*Report) {
 	return func(r *Report) { r.Position.Pending = []etcdwal.Entry{{Index: index, Term: term}} }
 }
 
+// history gives a report a log history with the checksum sum at index 4.
 func history(sum uint32) func(*Report) {
 	return func(r *Report) {
 		r.Position.History = etcdwal.History{From: 1, To: r.Position.Index, Marks: []etcdwal.Mark{{Index: 4, Term: 2, Sum: sum}}}

@@ -20,10 +20,12 @@ func number(id protowire.Number, n int64) string {
 	return string(protowire.AppendVarint(protowire.AppendTag(nil, id, protowire.VarintType), uint64(n)))
 }
 
+// stored wraps fields in the protobuf envelope in which Kubernetes stores an object.
 func stored(apiVersion, kind string, fields ...string) []byte {
 	return []byte("k8s\x00" + sub(1, sub(1, apiVersion), sub(2, kind)) + sub(2, fields...))
 }
 
+// pod is the encoding of podYAML. The first argument of sub and number is a protobuf field number.
 var pod = stored("v1", "Pod",
 	sub(1, sub(1, "web"), sub(2), number(7, 0), sub(8, number(1, 1700000000)), sub(9), sub(11, sub(1, "on"), sub(2, "1.10"))),
 	sub(2, number(4, -1), number(11, 1), sub(2, sub(1, "app"), sub(3, "a\nb\n"), sub(3, "\x1b[2J"),

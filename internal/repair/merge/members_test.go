@@ -72,6 +72,7 @@ func apply(entry int, b *kv.Batch, tx *bbolt.Tx) {
 	}
 
 	put(bucketMeta, keyIndex, binary.BigEndian.AppendUint64(nil, uint64(entry)))
+	// Bucket "busy" changes with every entry. "still" and "small" are written only by the first.
 	for range 4 {
 		put("busy", fmt.Sprint("row", r.IntN(150)), fmt.Appendf(nil, "%040d", r.Uint64()))
 	}
@@ -81,6 +82,7 @@ func apply(entry int, b *kv.Batch, tx *bbolt.Tx) {
 	}
 }
 
+// build applies the shared log to a new database as p specifies, and returns the resulting image.
 func build(t testing.TB, p plan) (img image) {
 	path := filepath.Join(t.TempDir(), "db")
 	db := must(bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, PageSize: testPage, InitialMmapSize: 16 << 20}))
@@ -99,6 +101,7 @@ func build(t testing.TB, p plan) (img image) {
 		check(db.Update(func(tx *bbolt.Tx) error { return compressor.Begin(tx, false) }))
 		for i := range 300 { // samples for a dictionary that no other member has
 			value := bytes.Repeat(fmt.Appendf(nil, "%08d", i*p.entries), 256)
+			// The prefix encodes a KeyValue with the key /k/x, up to the tag of its value.
 			compressor.Pack(append(binary.AppendUvarint([]byte("\x0a\x04/k/x\x2a"), uint64(len(value))), value...))
 		}
 	}
@@ -154,7 +157,7 @@ func dump(db *bbolt.DB) string {
 // wire connects to members by their number. One without a handler is unreachable.
 type wire struct {
 	handlers map[uint64]mesh.Handler
-	next     uint64
+	next     uint64 // the member for which Handle registers a handler
 }
 
 func (w *wire) Handle(_ mesh.Kind, h mesh.Handler) { w.handlers[w.next] = h }
@@ -239,8 +242,10 @@ func (img image) without(t testing.TB, pages ...int) []byte {
 	check(os.WriteFile(path, img.data, 0o600))
 	db := must(bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: true}))
 	defer db.Close()
+
 	data := bytes.Clone(img.data)
 	check(db.View(func(tx *bbolt.Tx) error {
+		// Pages 0 and 1 are bbolt's meta pages.
 		for page := 2; page < int(tx.Size()/testPage); page++ {
 			if info := must(tx.Page(page)); info.Type == "free" || slices.Contains(pages, page) {
 				clear(pageOf(data, page))

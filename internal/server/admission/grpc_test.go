@@ -45,6 +45,7 @@ func (*store) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error) {
 }
 
 func (s *store) Marshal(any) (mem.BufferSlice, error) {
+	// Each pair of bytes is field 15 with the varint 0. Together they exceed the flow control window.
 	unknownFields := bytes.Repeat([]byte{15 << 3, 0}, 2*Window)
 	s.pool.inUse.Add(1)
 	return mem.BufferSlice{mem.NewBuffer(&unknownFields, &s.pool)}, nil
@@ -57,6 +58,7 @@ func (f *fixture) startGRPC(t *testing.T) (*grpc.ClientConn, *store) {
 	pb.RegisterKVServer(Registrar{server}, s)
 	l := bufconn.Listen(Window)
 	go func() { _ = server.Serve(l) }()
+
 	conn, err := grpc.NewClient("passthrough:///test", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(Window),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))
@@ -126,6 +128,7 @@ func TestLimitGRPC_readsOnlyAsFastAsTheHandler(t *testing.T) {
 	for size, readAhead := range map[int]int{SmallMessage: maxBacklog, SmallMessage + 1: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture()
+			// A gRPC frame: the compression flag, the length and the payload.
 			message := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(size)), make([]byte, size)...)
 			r := httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(bytes.Repeat(message, 100)))
 			f.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -88,6 +88,7 @@ func TestCloseOldPeers_needsTheProof(t *testing.T) {
 
 func TestAdopt_crashAtEveryStep(t *testing.T) {
 	for victim := range 3 {
+		// Crash one step later each time, until an adoption finishes before it reaches that step.
 		for crashStep, crashed := 1, true; crashed; crashStep++ {
 			withCluster(t, func(t *testing.T, c *fakeCluster) {
 				proof := c.prove(c.secret)
@@ -207,6 +208,7 @@ func TestNotices_nameTheNextStep(t *testing.T) {
 				t.Errorf("%v names a client", notices)
 			}
 		}
+
 		c.hosts[2].unproved = true
 		expectNotice(pb.NoticeAdoption, "2 of 3 members are ready; waiting for m3")
 		c.hosts[2].unproved = false
@@ -221,6 +223,7 @@ func TestNotices_nameTheNextStep(t *testing.T) {
 			t.Errorf("with a full disk: %v", err)
 		}
 		expectNotice(pb.NoticeAdoption, "has begun")
+
 		c.hosts[2].diskErr = nil
 		c.mustAdopt()
 		expectNotice(pb.NoticePlaintext, "http://m1; revocation does not end")

@@ -198,6 +198,7 @@ func TestMerge_pagesAcrossRotations(t *testing.T) {
 	var got []string
 	q := query{Kinds: Kinds, Limit: 500}
 	sources := make([]source, len(logs))
+	// The page limit only prevents an endless loop if the search makes no progress.
 	for pages := 0; newestSource(sources) != nil && pages < len(want); pages++ {
 		for i := range sources {
 			if src := &sources[i]; !src.At.Done {
@@ -232,7 +233,7 @@ func TestMerge_waitsForSlowerSource(t *testing.T) {
 	}
 }
 
-// oldPeers do not know the call.
+// oldPeers simulates members of an older version, which have no handler for the search call.
 type oldPeers struct{}
 
 func (oldPeers) Handle(mesh.Kind, mesh.Handler) {}

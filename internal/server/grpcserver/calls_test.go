@@ -179,6 +179,7 @@ func TestCall_metadata(t *testing.T) {
 	}
 }
 
+// inner is the key of a context value that a handler adds.
 type inner struct{}
 
 // A handler's context, and any context derived from it, is done when the client's deadline passes,
@@ -297,6 +298,7 @@ func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 		close(stopped)
 	}()
 
+	// Let the handler respond once the GOAWAY names its stream, and send window updates while reading the response.
 	for got := 0; got < size; {
 		frame, err := w.ReadFrame()
 		if err != nil {
@@ -325,6 +327,7 @@ func TestServer_gracefulStopEndsBesideAClientThatStays(t *testing.T) {
 	if _, err := w.ReadFrame(); err != nil { // the server has accepted the connection
 		t.Fatal(err)
 	}
+
 	go f.GracefulStop()
 	for pinged := false; !pinged; {
 		frame, err := w.ReadFrame()
@@ -333,6 +336,7 @@ func TestServer_gracefulStopEndsBesideAClientThatStays(t *testing.T) {
 		}
 		_, pinged = frame.(*http2.PingFrame)
 	}
+
 	if err := w.WritePing(true, drainPing); err != nil {
 		t.Fatal(err)
 	}

@@ -36,12 +36,15 @@ func (f *fuzzed) send(t *testing.T, b []byte) {
 		testkit.SkipHost(t, "no port is free: %v", err)
 	}
 	defer c.Close()
+
 	_, _ = c.Write(append([]byte(http2.ClientPreface), b...)) // the server may close the connection first
 	_ = c.(*net.TCPConn).CloseWrite()
 	_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
 	if _, err := io.Copy(io.Discard, c); errors.Is(err, errTimeout(err)) {
 		t.Error("the connection stays open after the client has closed its side")
 	}
+
+	// Long input is exempt, because it may exceed the server's MaxMessage.
 	if _, err := invoke(t.Context(), f.client, b); err != nil && len(b) < 1<<15 {
 		t.Error("another client: ", err)
 	}

@@ -238,6 +238,7 @@ func TestMemory_canceledCallsLeaveTheLine(t *testing.T) {
 			go func() { _, _ = invoke(ctx, c, make([]byte, 100_000)) }()
 		}
 		synctest.Wait()
+
 		before := f.held(budget.Queued)
 		cancel()
 		time.Sleep(time.Second)
@@ -266,6 +267,7 @@ func TestMemory_longHeaders(t *testing.T) {
 		if err != nil || f.held(budget.Streams) < size || f.held(budget.Connections) < size {
 			t.Errorf("%v with %v", err, f.budget.Usage().Held)
 		}
+
 		defer f.exhaust(budget.Connections)()
 		if _, err := invoke(ctx, f.client(t), nil); err == nil || f.refused.Load() == 0 {
 			t.Errorf("without memory: %v", err)
@@ -277,6 +279,7 @@ func TestStall_halfSentRequest(t *testing.T) {
 	for _, method := range []string{callMethod, talkMethod} {
 		withBudget(t, &service{call: echo, talk: echoes}, nil, func(t *testing.T, f *budgeted) {
 			w := dial(t, f.fixture)
+			// Send only the gRPC prefix of a message of 500,000 bytes.
 			err := errors.Join(w.begin(1, method), w.WriteData(1, false, binary.BigEndian.AppendUint32([]byte{0}, 500_000)))
 			time.Sleep(time.Minute) // nobody needs its memory
 
@@ -374,6 +377,7 @@ func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		time.Sleep(budget.StallTimeout + time.Second)
 		if n := f.stalled.Load(); n != calls || f.held(budget.Requests) > 0 {
 			t.Errorf("%d calls were canceled, and %d bytes are held", n, f.held(budget.Requests))

@@ -28,6 +28,7 @@ func TestPings_answered(t *testing.T) {
 			}
 		}
 	}
+
 	if err := w.WritePing(false, [8]byte{1}); err != nil {
 		t.Fatal(err)
 	}
@@ -41,11 +42,13 @@ func TestPings_answered(t *testing.T) {
 	if len(c.out) != before {
 		t.Error("the ACK after a small message was not delayed")
 	}
+
 	c.volume = fewBytes + 1
 	c.acknowledge([8]byte{3})
 	if got := len(c.out) - before; got != 2*ackSize {
 		t.Errorf("%d bytes of ACKs after a large message", got)
 	}
+
 	for range maxAcks + 1 {
 		c.acknowledge([8]byte{4})
 	}

@@ -150,16 +150,19 @@ func TestRequests_largeOnesWaitAndSmallOnesPass(t *testing.T) {
 	eachProtocol(t, nil, func(t *testing.T, c client) {
 		const calls = 20
 		c.expect(t, "/v3/kv/put", keyOf(4), "{}") // opens the connection
+
 		release := c.exhaust()
 		var waiting sync.WaitGroup
 		defer waiting.Wait()
 		defer release()
+
 		for range calls {
 			waiting.Go(func() { c.expect(t, "/v3/kv/put", keyOf(128<<10), "{}") })
 		}
 		testkit.Until(t, "the requests to wait", func() bool {
 			return c.memory.Contended(budget.Requests) && c.held(budget.Streams) >= calls*64<<10
 		})
+
 		for range calls {
 			c.expect(t, "/v3/kv/put", keyOf(1024), "{}")
 		}

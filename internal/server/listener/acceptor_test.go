@@ -39,6 +39,7 @@ func startHTTP(t *testing.T, slots int, changes ...func(*Mux)) *acceptor {
 	for _, change := range changes {
 		change(m)
 	}
+
 	server := &http.Server{Handler: http.NotFoundHandler()}
 	go func() { _ = server.Serve(m.HTTP(RoleClient)) }()
 	m.Start()
@@ -89,6 +90,7 @@ func TestPR22143_noHeaders(t *testing.T) {
 		t.Cleanup(func() { _ = c.Close() })
 	}
 	testkit.Until(t, "the slots to be taken", func() bool { return a.slotsTaken.Load() == 2 })
+
 	client := http.Client{Timeout: 40 * time.Second}
 	resp, err := client.Get("http://" + a.socket.Addr().String() + "/version")
 	must(t, err)
@@ -101,6 +103,7 @@ func TestCloseLog_expiredCertificate(t *testing.T) {
 	m, err := New(Options{Listeners: &Listeners{}, Registry: prometheus.NewRegistry(), Log: zerolog.New(zerolog.SyncWriter(&log))})
 	must(t, err)
 	defer m.Close()
+
 	client, server := net.Pipe()
 	m.closeAtExpiry(newConn(server), time.Now())
 	if _, err := client.Read(make([]byte, 1)); err == nil || !strings.Contains(log.String(), "certificate has expired") {

@@ -48,6 +48,7 @@ func TestOldClients_shareAPlaintextSocketWithTLS(t *testing.T) {
 		HandshakeTimeout: time.Minute, MaxHandshakes: 8,
 	})
 	must(t, err)
+
 	server := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.TLS != nil && len(r.TLS.VerifiedChains) == 0 {
 			t.Error("the request lacks the result of Identify")
@@ -72,6 +73,7 @@ func TestOldClients_shareAPlaintextSocketWithTLS(t *testing.T) {
 			t.Errorf("%v: %d connections are tracked", step, got)
 		}
 	}
+
 	client.CloseIdleConnections()
 	testkit.Until(t, "the connections to be reported as closed", func() bool { return old.open.Load() == 0 })
 }

@@ -53,6 +53,7 @@ func TestPool_leakedConnections(t *testing.T) {
 			})
 
 			var conns []net.Conn
+			// Leak connections until one is refused.
 			for c := dial(t, a); get(c, "/version") == nil; c = dial(t, a) {
 				conns = append(conns, c)
 				if len(conns) > 64 {
@@ -159,6 +160,7 @@ func TestPool_closesAnIdleConnectionForTheBuffersOfAnother(t *testing.T) {
 		m.pool = poolOf(32)
 		m.opts.Budget = memory
 	})
+
 	connect := func() *conn {
 		c := newConn(dial(t, a))
 		must(t, get(c.Conn, "/version"))
@@ -166,6 +168,7 @@ func TestPool_closesAnIdleConnectionForTheBuffersOfAnother(t *testing.T) {
 		mux.pool.establish(c, client{})
 		return c
 	}
+
 	small := connect()
 	idle := connect()
 	second := connect()

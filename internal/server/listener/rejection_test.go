@@ -140,7 +140,7 @@ func leaveAtCertificate(last string) func(net.Conn) {
 }
 
 func TestRejection_unencryptedAlertOfOpenSSL(t *testing.T) {
-	const unknownCA = "\x15\x03\x03\x00\x02\x02\x30"
+	const unknownCA = "\x15\x03\x03\x00\x02\x02\x30" // a TLS alert record: fatal, unknown_ca
 	newRejectingPort(t).expect(t, CauseServerCertificate, "", leaveAtCertificate(unknownCA))
 }
 

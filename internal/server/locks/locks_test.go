@@ -34,12 +34,14 @@ func newQueue(t *testing.T) (*store, *queue) {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
+
 	s := &store{}
 	testkit.Must(t, db.View(func(tx *bbolt.Tx) (err error) {
 		s.Store, err = kv.Open(db, tx, kv.Options{})
 		return err
 	}))
 	s.hub = kv.NewHub(s.View())
+
 	return s, &queue{renewal: time.Millisecond, Options: Options{
 		KV: s, Leases: s, Member: s, CleanupTimeout: time.Minute, Status: func(err error) error { return err },
 		Client: func(context.Context) budget.Client { return budget.Client{} },
@@ -100,6 +102,7 @@ func TestQueue_renewsItsOwnLease(t *testing.T) {
 	if n := keys.renewed.Load(); n != 0 {
 		t.Errorf("%d renewals of a lock that is held", n)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {
@@ -149,9 +152,11 @@ func TestQueue_expiredOnALaggingMember(t *testing.T) {
 	keys, q := newQueue(t)
 	p, err := q.enqueue(t.Context(), []byte("a"), 0, nil)
 	testkit.Must(t, err)
+
 	q.KV = lagging{keys, keys.View()}
 	_, err = q.awaitTurn(t.Context(), p)
 	testkit.Must(t, err)
+
 	_, err = keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: p.lease})
 	testkit.Must(t, err)
 	if _, err := q.awaitTurn(t.Context(), p); !errors.Is(err, errKeyDeleted) {
@@ -193,10 +198,12 @@ func TestObserver_compacted(t *testing.T) {
 	testkit.Must(t, err)
 	_, err = s.Proclaim(t.Context(), &lockpb.ProclaimRequest{Leader: campaign.Leader, Value: []byte("second")})
 	testkit.Must(t, err)
+
 	_, err = apply(keys, func(b *kv.Batch) (*pb.CompactionResponse, error) {
 		return b.Compact(&pb.CompactionRequest{Revision: b.Rev()}, kv.Full)
 	})
 	testkit.Must(t, err)
+
 	testkit.Must(t, newObserver(q, nil, idleStream{ctx: t.Context()}).follow(campaign.Leader.Key, campaign.Leader.Rev))
 }
 

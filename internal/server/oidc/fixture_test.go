@@ -88,6 +88,7 @@ func newIssuer(t testing.TB) *issuer {
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	t.Cleanup(server.Close)
+
 	i.url = server.URL
 	i.ca = string(certificate.EncodeCertificates(server.Certificate()))
 	i.serve(discoveryPath, object{"issuer": i.url, "jwks_uri": i.url + "/keys"})
@@ -152,6 +153,7 @@ func newFixture(t *testing.T) *fixture {
 	view(t, func(tx *bbolt.Tx) (err error) { b.ledger, err = ledger.Open(tx); return err })
 	placeholder := []byte("x")
 	testkit.Must(t, b.apply(ledger.Create(&pb.Generation{Number: 1, TrustDomain: "td", PeerCa: placeholder, PeerCaCross: placeholder, ClientCa: placeholder, SealedPeerKey: placeholder, SealedClientKey: placeholder})))
+
 	b.Service = New(Options{Cluster: b, Issue: b.issue, Now: b.now})
 	b.setRule("app", func(*pb.LoginRule) {})
 	return b

@@ -25,10 +25,12 @@ func TestLogin_ruleDecidesCertificate(t *testing.T) {
 	b := newFixture(t)
 	b.setRule("app", func(r *pb.LoginRule) { r.User, r.Claims["ref"] = "alice", "main" })
 	token := b.token(object{"ref": "main", "private": "not recorded"})
+
 	explained, err := b.ExplainLogin(t.Context(), &pb.ExplainLoginRequest{IdToken: token})
 	if err != nil || len(b.callers) > 0 {
 		t.Fatalf("an explanation has issued %d certificates, error %v", len(b.callers), err)
 	}
+
 	want := &pb.LoginResult{Rule: "app", User: "alice", Verified: true, Claims: []string{`iss="` + b.issuer.url + `"`, `sub="web"`, `aud="conclave"`, `ref="main"`}}
 	if got := b.login(token).GetLogin(); !proto.Equal(got, want) || !proto.Equal(explained, want) {
 		t.Errorf("login %v, explanation %v; want %v", got, explained, want)
@@ -59,6 +61,7 @@ func TestLogin_cacheDoesNotSelectUser(t *testing.T) {
 	b.setRule("release", func(r *pb.LoginRule) { r.Claims["ref"] = "main" })
 	release := object{"ref": "main"}
 	b.wantUser(b.token(release), "release")
+
 	b.issuer.signer = newSigner(t, "second")
 	b.issuer.publish(b.issuer.public())
 	b.advance(fetchInterval)
@@ -102,10 +105,12 @@ func TestSetLoginRule_countsRevoked(t *testing.T) {
 	widened := b.setRule("app", func(r *pb.LoginRule) { r.MaxCertificates = pb.DefaultLoginCertificates + 1 })
 	narrowed := b.setRule("app", func(*pb.LoginRule) {})
 	b.wantUser(b.token(nil), "app")
+
 	list, err := b.ListLoginRules(t.Context(), nil)
 	testkit.Must(t, err)
 	removed, err := b.RemoveLoginRule(t.Context(), &pb.RemoveLoginRuleRequest{Name: "app"})
 	testkit.Must(t, err)
+
 	got := []uint32{widened, narrowed, list.GetLoginRules()[0].GetCertificates(), removed.GetRevokedCertificates()}
 	if want := []uint32{0, 2, 1, 1}; !slices.Equal(got, want) {
 		t.Errorf("counts %v, want %v", got, want)
@@ -120,6 +125,7 @@ func TestSetLoginRule_refusals(t *testing.T) {
 	withUnknownField := proto.CloneOf(before.LoginRule("app"))
 	withoutClaims.Claims = nil
 	withUnknownField.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1))
+
 	for reason, rule := range map[string]*pb.LoginRule{"invalid rule name": nil, "requires 1 to 16 claims": withoutClaims, "does not support": withUnknownField} {
 		_, err := b.SetLoginRule(t.Context(), &pb.SetLoginRuleRequest{Rule: rule})
 		pkitest.WantError(t, err, ledger.ErrRejected, reason)
@@ -135,13 +141,16 @@ func TestCheckUser_rootAndAuthentication(t *testing.T) {
 	check := func(user string, allowRoot bool) error {
 		return CheckUser(users.Current(), &pb.LoginRule{User: user, AllowRoot: allowRoot})
 	}
+
 	testkit.Must(t, users.UserAdd(&etcdserverpb.AuthUserAddRequest{Name: auth.Root}))
 	testkit.Must(t, users.UserAdd(&etcdserverpb.AuthUserAddRequest{Name: "app"}))
 	testkit.Must(t, users.UserGrantRole(&etcdserverpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))
 	pkitest.WantError(t, check("app", true), nil, "authentication is disabled")
+
 	testkit.Must(t, users.Enable(nil))
 	testkit.Must(t, check("app", false))
 	pkitest.WantError(t, check("nobody", true), nil, "does not exist")
+
 	testkit.Must(t, users.UserGrantRole(&etcdserverpb.AuthUserGrantRoleRequest{User: "app", Role: auth.Root}))
 	pkitest.WantError(t, check("app", false), nil, "allow-root")
 	testkit.Must(t, check("app", true))

@@ -206,13 +206,17 @@ func TestAccess_anchorsAndWarnings(t *testing.T) {
 			t.Errorf("warnings %q, want %q", got, warning)
 		}
 	}
+
 	f.server = issue(t, intermediate(t, f.root, nil), "old", "192.0.2.1")
 	check(f.root.Cert, "")
+
 	otherCA := pkitest.NewCompany(t, "other")
 	f.server = issue(t, otherCA, "old", "192.0.2.2")
 	check(otherCA.Cert, "192.0.2.1")
+
 	f.server.Certificate = f.server.Certificate[:1]
 	check(f.server.Leaf, "renewing that certificate locks out")
+
 	f.server = tls.Certificate{Certificate: [][]byte{otherCA.Cert.Raw}, Leaf: otherCA.Cert}
 	check(otherCA.Cert, "self-signed")
 
@@ -240,7 +244,7 @@ func TestTrack_isBoundedAndForgets(t *testing.T) {
 	for n := range 2 * maxClients {
 		closed := f.Track(address(n), nil)
 		closed()
-		closed()
+		closed() // a second call must be harmless
 	}
 	if got := len(f.Clients()); got != maxClients+1 {
 		t.Errorf("%d clients", got)

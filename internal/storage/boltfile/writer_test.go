@@ -32,6 +32,7 @@ func TestWriter_sizes(t *testing.T) {
 				w.Finish()
 			}
 
+			// The first pass determines the file's size, and the second one writes it.
 			writeAll()
 			size := w.Rewind(5)
 			writeAll()
@@ -66,6 +67,7 @@ func TestWriter_sizes(t *testing.T) {
 				}
 
 				for i := range keys { // merges pages until none is left
+					// Stepping by a prime visits each key once, in scattered order.
 					if err := tx.Bucket([]byte("b")).Delete(keys[(i*7919)%n]); err != nil {
 						return err
 					}

@@ -22,6 +22,7 @@ func inFile(t *testing.T, fn func(tx *bbolt.Tx)) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error {
 		testkit.Must(t, Enable(tx))
 		testkit.Must(t, create(tx, bucketA))

@@ -65,6 +65,7 @@ type writer struct {
 	sum uint32
 }
 
+// fields encodes a protobuf message whose field n has the nth value. A nil value omits its field.
 func fields(values ...any) (out []byte) {
 	for i, v := range values {
 		number := protowire.Number(i + 1)
@@ -85,6 +86,7 @@ func (w *writer) record(kind int, data []byte) {
 	rec := fields(kind, int(w.sum), data)
 	length := uint64(len(rec))
 	if pad := (8 - len(rec)%8) % 8; pad > 0 {
+		// As in etcd, records are padded to 8 bytes, and the top byte of the length has the size of the padding.
 		length |= uint64(0x80|pad) << 56
 		rec = append(rec, make([]byte, pad)...)
 	}
@@ -116,14 +118,16 @@ func TestRead_whatMatters(t *testing.T) {
 	w.request(t, 2, put)
 	w.request(t, 3, put)
 	w.record(kindEntry, fields(entryChange, 1, 4, fields(0, int(Remove), 9)))
+
 	first := w.begin()
-	w.request(t, 3, &pb.InternalRaftRequest{ID: 2, Range: &pb.RangeRequest{}}) // a new leader's, which replaces both
+	w.request(t, 3, &pb.InternalRaftRequest{ID: 2, Range: &pb.RangeRequest{}}) // a new leader overwrites entries 3 and 4
 	w.record(kindEntry, fields(entryNormal, 2, 4))
 	w.request(t, 5, &pb.InternalRaftRequest{Header: &pb.RequestHeader{ID: 3}, Alarm: &pb.AlarmRequest{}})
 	w.request(t, 6, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE}})
 	w.request(t, 7, &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 1}})
 	w.record(kindState, fields(2, 0, 6))
 	second := append(slices.Clone(w.out), make([]byte, 100)...) // preallocated space
+
 	want := Log{Member: 7, Cluster: 8, Commit: 6, First: 1, last: 7, Published: map[uint64][]byte{}, Changes: []Change{}, applied: []uint64{1}, term: 1}
 	want.Requests = []Request{{Entry: Entry{2, 1}}, {Entry: Entry{6, 1}}, {Entry{7, 1}, grantRequest, 1}}
 	got, err := Read(place(t, first, second), 1)
@@ -143,17 +147,20 @@ func TestRead_whatMatters(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
+
 	if _, err := Read(t.TempDir(), 0); err == nil || errors.Is(err, ErrDamaged) {
 		t.Errorf("without a log: %v", err)
 	}
 }
 
+// changed returns a copy of data with one bit flipped.
 func changed(data []byte, offset int) []byte {
 	data = slices.Clone(data)
 	data[offset] ^= 1
 	return data
 }
 
+// other returns a metadata record of another member that continues w's checksum.
 func other(w *writer) []byte {
 	next := writer{sum: w.sum}
 	next.record(kindMetadata, fields(6, 8))

@@ -29,7 +29,7 @@ type member struct {
 	*fsm.Machine
 	t       *testing.T
 	options fsm.Options
-	floor   int64 // what the model expects
+	floor   int64 // the lowest revision from which the model expects a watch to resume
 }
 
 func newMember(t *testing.T, o fsm.Options) *member {

@@ -132,6 +132,7 @@ func (m *model) compact(revision int64) {
 	}
 }
 
+// maintain sometimes restarts, restores, defragments, prunes or repairs a random member, or saves its index.
 func (m *model) maintain() {
 	i := m.rng.IntN(2)
 	member, other := m.members[i], m.members[1-i]
@@ -233,6 +234,7 @@ func (m *model) checkDecision(w *watcher) {
 		return
 	}
 
+	// The watch was canceled. That is wrong only if the store could prove that the watch had missed nothing.
 	unfiltered := m.reference.watch(kv.Watch{Key: w.spec.Key, End: w.spec.End, Start: start, PrevKV: w.spec.PrevKV})
 	unfiltered.finish()
 	missed := slices.ContainsFunc(unfiltered.events, func(e *mvccpb.Event) bool {
@@ -276,7 +278,7 @@ func (m *model) checkEvents(w *watcher) {
 type watcher struct {
 	member    *member
 	spec      kv.Watch
-	compacted int64 // when it was created
+	compacted int64 // the compacted revision when the watch was created
 	stream    *kv.Stream
 	events    []*mvccpb.Event
 	canceled  bool
