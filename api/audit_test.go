@@ -54,23 +54,23 @@ func TestAudit_readsFailClosed(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.Audit = l })
 	must(t, l.Close(t.Context()))
 	cc := f.dialPlain(t)
-	refused := func(what string, err error) {
+	wantRefused := func(call string, err error) {
 		t.Helper()
-		wantStatus(t, what, err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
+		wantStatus(t, call, err, codes.Unavailable, "etcdserver: "+audit.ErrUnavailable.Error())
 	}
 
 	_, err := pb.NewKVClient(cc).Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
-	refused("range", err)
+	wantRefused("range", err)
 	parts, err := pb.NewKVClient(cc).RangeStream(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 	must(t, err)
 	_, err = parts.Recv()
-	refused("range stream", err)
+	wantRefused("range stream", err)
 
 	renewals, err := pb.NewLeaseClient(cc).LeaseKeepAlive(testContext(t))
 	must(t, err)
 	must(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
 	_, err = renewals.Recv()
-	refused("renewal", err)
+	wantRefused("renewal", err)
 
 	watches, err := pb.NewWatchClient(cc).Watch(testContext(t))
 	must(t, err)

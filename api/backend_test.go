@@ -175,11 +175,11 @@ func (b *fakeBackend) Alarm(_ context.Context, r *pb.AlarmRequest) (*pb.AlarmRes
 	defer b.mu.Unlock()
 
 	resp := &pb.AlarmResponse{Header: b.header()}
-	one := &pb.AlarmMember{MemberID: r.MemberID, Alarm: r.Alarm}
+	alarm := &pb.AlarmMember{MemberID: r.MemberID, Alarm: r.Alarm}
 	switch r.Action {
 	case pb.AlarmRequest_ACTIVATE:
-		b.alarms = append(b.alarms, one)
-		resp.Alarms = []*pb.AlarmMember{one}
+		b.alarms = append(b.alarms, alarm)
+		resp.Alarms = []*pb.AlarmMember{alarm}
 	case pb.AlarmRequest_DEACTIVATE:
 		b.alarms = slices.DeleteFunc(b.alarms, func(a *pb.AlarmMember) bool { return a.Alarm == r.Alarm })
 	default:

@@ -90,8 +90,8 @@ func putInParallel(b *testing.B, clients []*clientv3.Client, workers int) {
 		must(b, err)
 	}
 
-	var left atomic.Int64
-	left.Store(int64(b.N))
+	var remaining atomic.Int64
+	remaining.Store(int64(b.N))
 	var wg sync.WaitGroup
 
 	b.ReportAllocs()
@@ -99,7 +99,7 @@ func putInParallel(b *testing.B, clients []*clientv3.Client, workers int) {
 	before := cpuSeconds(b)
 	for w := range workers {
 		wg.Go(func() {
-			for left.Add(-1) >= 0 {
+			for remaining.Add(-1) >= 0 {
 				if _, err := clients[w%len(clients)].Put(ctx, "key", "value"); err != nil {
 					b.Error(err)
 					return

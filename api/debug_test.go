@@ -66,7 +66,7 @@ func TestDebug_beforeReady(t *testing.T) {
 	_, err := pb.NewKVClient(early).Put(short, &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	wantStatus(t, "put before ready", err, codes.DeadlineExceeded, "")
 
-	secure := make(chan error, 1)
+	handshakeDone := make(chan error, 1)
 	go func() {
 		cfg := f.pki.client.Clone()
 		cfg.ServerName = "localhost"
@@ -75,29 +75,29 @@ func TestDebug_beforeReady(t *testing.T) {
 		if err == nil {
 			err = c.Close()
 		}
-		secure <- err
+		handshakeDone <- err
 	}()
 
-	web := make(chan error, 1)
+	httpDone := make(chan error, 1)
 	go func() {
 		resp, err := http.Get("http://" + f.addr() + "/version")
 		if err == nil {
 			err = resp.Body.Close()
 		}
-		web <- err
+		httpDone <- err
 	}()
 
 	select {
-	case err := <-secure:
+	case err := <-handshakeDone:
 		t.Fatalf("the TLS handshake finished before the member was ready: %v", err)
-	case err := <-web:
+	case err := <-httpDone:
 		t.Fatalf("the HTTP request finished before the member was ready: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
 
 	close(ready)
-	must(t, <-secure)
-	must(t, <-web)
+	must(t, <-handshakeDone)
+	must(t, <-httpDone)
 	_, err = pb.NewKVClient(early).Put(testContext(t), &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	must(t, err)
 	http.DefaultClient.CloseIdleConnections()

@@ -41,18 +41,18 @@ func TestListener_discoverySocket(t *testing.T) {
 		o.Discovery = fakeDiscovery{}
 	})
 
-	stranger := f.pki.client.Clone()
-	stranger.Certificates = nil
+	noCertificate := f.pki.client.Clone()
+	noCertificate.Certificates = nil
 	for _, c := range []struct {
 		url  string
 		tls  *tls.Config
 		want string // the body or status code; empty if the request must fail
 	}{
-		{ls.DiscoveryURLs()[0].String() + "/v2/keys/t", stranger, "PUT a"},
+		{ls.DiscoveryURLs()[0].String() + "/v2/keys/t", noCertificate, "PUT a"},
 		{ls.DiscoveryURLs()[1].String() + "/v2/keys/t", nil, "PUT a"},
 		{ls.ClientURLs()[0].String() + "/v2/keys/t", f.pki.client, "PUT a"},
-		{ls.ClientURLs()[0].String() + "/v2/keys/t", stranger, ""},
-		{ls.DiscoveryURLs()[0].String() + "/v3/kv/put", stranger, "404"},
+		{ls.ClientURLs()[0].String() + "/v2/keys/t", noCertificate, ""},
+		{ls.DiscoveryURLs()[0].String() + "/v3/kv/put", noCertificate, "404"},
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, c.url, strings.NewReader("value=a"))
 		must(t, err)

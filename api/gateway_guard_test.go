@@ -123,7 +123,7 @@ func TestGuard_letsPass(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		f := start(t, scheme, func(o *Options) { o.Names = []string{"kv.example.com"} })
 		c := f.httpClient(t, false)
-		own := "Origin: " + scheme + "://" + f.addr()
+		ownOrigin := "Origin: " + scheme + "://" + f.addr()
 
 		for name, header := range map[string][]string{
 			"curl -d":                {"Content-Type: application/x-www-form-urlencoded", "User-Agent: curl/8.5.0", "Accept: */*"},
@@ -131,8 +131,8 @@ func TestGuard_letsPass(t *testing.T) {
 			"lua-resty-http":         {"Content-Type: ", "User-Agent: lua-resty-http/0.17.1 (Lua) ngx_lua/10025", "Host: etcd.apisix.svc.cluster.local:2379"},
 			"Go":                     {"Content-Type: application/json", "User-Agent: Go-http-client/1.1"},
 			"text":                   {"Content-Type: text/plain"},
-			"own page":               {"Content-Type: application/json; charset=utf-8", own, "Sec-Fetch-Site: same-origin", "User-Agent: Mozilla/5.0"},
-			"own page, old browser":  {"Content-Type: application/json", own, "User-Agent: Mozilla/5.0"},
+			"own page":               {"Content-Type: application/json; charset=utf-8", ownOrigin, "Sec-Fetch-Site: same-origin", "User-Agent: Mozilla/5.0"},
+			"own page, old browser":  {"Content-Type: application/json", ownOrigin, "User-Agent: Mozilla/5.0"},
 			"own page by name":       {"Content-Type: application/json", "Host: KV.example.com:2379", "Origin: " + scheme + "://KV.example.com:2379", "User-Agent: Mozilla/5.0"},
 			"user-initiated request": {"Content-Type: application/json", "Sec-Fetch-Site: none", "User-Agent: Mozilla/5.0"},
 		} {
@@ -154,15 +154,15 @@ func TestGuard_namedOrigins(t *testing.T) {
 	f := start(t, "https", func(o *Options) { o.Origins = []string{named} })
 	c := f.httpClient(t, false)
 
-	pre := f.send(t, c, http.MethodOptions, "/v3/kv/put", "", "Origin: "+named, "Access-Control-Request-Method: POST", "Sec-Fetch-Site: same-site")
-	if h := pre.Header; pre.StatusCode != http.StatusOK || h.Get("Access-Control-Allow-Origin") != named || h.Get("Vary") != "Origin" ||
+	preflight := f.send(t, c, http.MethodOptions, "/v3/kv/put", "", "Origin: "+named, "Access-Control-Request-Method: POST", "Sec-Fetch-Site: same-site")
+	if h := preflight.Header; preflight.StatusCode != http.StatusOK || h.Get("Access-Control-Allow-Origin") != named || h.Get("Vary") != "Origin" ||
 		h.Get("Access-Control-Allow-Headers") != "accept, content-type, authorization" || h.Get("Access-Control-Allow-Methods") != "POST, GET, OPTIONS, PUT, DELETE" {
-		t.Errorf("preflight: %d %v", pre.StatusCode, h)
+		t.Errorf("preflight: %d %v", preflight.StatusCode, h)
 	}
 
-	ok := f.send(t, c, "", "/v3/kv/put", `{"key":"Zm9v"}`, "Origin: "+named, "Content-Type: application/json", "Sec-Fetch-Site: same-site")
-	if ok.StatusCode != http.StatusOK || ok.Header.Get("Access-Control-Allow-Origin") != named {
-		t.Errorf("%d %v %s", ok.StatusCode, ok.Header, ok.text)
+	allowed := f.send(t, c, "", "/v3/kv/put", `{"key":"Zm9v"}`, "Origin: "+named, "Content-Type: application/json", "Sec-Fetch-Site: same-site")
+	if allowed.StatusCode != http.StatusOK || allowed.Header.Get("Access-Control-Allow-Origin") != named {
+		t.Errorf("%d %v %s", allowed.StatusCode, allowed.Header, allowed.text)
 	}
 
 	for _, header := range [][]string{

@@ -136,7 +136,7 @@ func (f *fixture) observe() <-chan seen {
 func TestGateway_carriesTheIdentity(t *testing.T) {
 	for _, h2 := range []bool{false, true} {
 		f := start(t, "https", nil)
-		authn := f.observe()
+		callers := f.observe()
 		for _, name := range []string{"alice", "bob"} {
 			c := f.httpClient(t, h2)
 			tr := c.Transport.(*http.Transport)
@@ -153,7 +153,7 @@ func TestGateway_carriesTheIdentity(t *testing.T) {
 			code, out := f.post(t, c, "/v3/kv/put", `{"key":"Zm9v"}`,
 				"Grpc-Metadata-Conclave-Caller: 1", "Conclave-Caller: 1", "X-Forwarded-For: 10.1.1.1",
 				"Authorization: Bearer token", "Accept: application/json")
-			got := <-authn
+			got := <-callers
 			if code != http.StatusOK || got.name != name || got.addr != local {
 				t.Errorf("%s at %s is seen as %s at %s: %d %s", name, local, got.name, got.addr, code, out)
 			}
@@ -171,37 +171,37 @@ func TestGateway_carriesTheIdentity(t *testing.T) {
 // A gRPC client cannot impersonate a gateway client by sending its ticket.
 func TestGateway_ticketsAreOfNoUseElsewhere(t *testing.T) {
 	f := start(t, "http https", nil)
-	authn := f.observe()
+	callers := f.observe()
 
-	leave := make(chan struct{})
+	release := make(chan struct{})
 	hook := *f.backend.onPut.Load()
-	inside := make(chan struct{})
+	started := make(chan struct{})
 	block := func(ctx context.Context, r *pb.PutRequest) error {
 		if string(r.GetKey()) == "slow" {
-			close(inside)
-			<-leave
+			close(started)
+			<-release
 			return nil
 		}
 		return hook(ctx, r)
 	}
 	f.backend.onPut.Store(&block)
 
-	ended := make(chan int, 1)
+	statusCode := make(chan int, 1)
 	go func() {
 		code, _ := f.post(t, f.httpClient(t, false), "/v3/kv/put", `{"key":"c2xvdw=="}`)
-		ended <- code
+		statusCode <- code
 	}()
-	<-inside // ticket 1 is now valid, and belongs to alice
+	<-started // ticket 1 is now valid, and belongs to alice
 
 	ctx := metadata.AppendToOutgoingContext(testContext(t), ticketKey, "1")
 	_, err := pb.NewKVClient(f.dialPlain(t)).Put(ctx, &pb.PutRequest{Key: []byte("k")})
 	must(t, err)
-	if got := <-authn; got.name != "" || got.addr == "" {
+	if got := <-callers; got.name != "" || got.addr == "" {
 		t.Errorf("a client without a certificate is seen as %q at %s", got.name, got.addr)
 	}
 
-	close(leave)
-	if code := <-ended; code != http.StatusOK {
+	close(release)
+	if code := <-statusCode; code != http.StatusOK {
 		t.Error(code)
 	}
 }
@@ -231,9 +231,9 @@ func TestGateway_sharesMaxStreams(t *testing.T) {
 
 	release := make(chan struct{})
 	f.backend.blockPuts(release)
-	inside := make(chan struct{}, limit)
+	started := make(chan struct{}, limit)
 	block := func(ctx context.Context, _ *pb.PutRequest) error {
-		inside <- struct{}{}
+		started <- struct{}{}
 		select {
 		case <-release:
 		case <-ctx.Done():
@@ -242,27 +242,27 @@ func TestGateway_sharesMaxStreams(t *testing.T) {
 	}
 	f.backend.onPut.Store(&block)
 
-	ended := make(chan int, limit)
+	statusCodes := make(chan int, limit)
 	for range limit {
 		go func() {
 			code, _ := f.post(t, f.httpClient(t, false), "/v3/kv/put", `{"key":"Zm9v"}`)
-			ended <- code
+			statusCodes <- code
 		}()
 	}
 	for range limit {
-		<-inside
+		<-started
 	}
 
-	impatient := f.httpClient(t, false)
-	impatient.Timeout = 300 * time.Millisecond
-	if resp, err := impatient.Post(f.urls[0].String()+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"Zm9v"}`)); err == nil {
+	overLimit := f.httpClient(t, false)
+	overLimit.Timeout = 300 * time.Millisecond
+	if resp, err := overLimit.Post(f.urls[0].String()+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"Zm9v"}`)); err == nil {
 		_ = resp.Body.Close()
 		t.Errorf("served beyond the limit: %s", resp.Status)
 	}
 
 	close(release)
 	for range limit {
-		if code := <-ended; code != http.StatusOK {
+		if code := <-statusCodes; code != http.StatusOK {
 			t.Error(code)
 		}
 	}
@@ -321,10 +321,10 @@ func TestGateway_clientGoes(t *testing.T) {
 		f := start(t, "https", nil)
 		started := f.backend.blockPuts(nil)
 		hook := *f.backend.onPut.Load()
-		left := make(chan error, 1)
+		putDone := make(chan error, 1)
 		watched := func(ctx context.Context, r *pb.PutRequest) error {
 			err := hook(ctx, r)
-			left <- err
+			putDone <- err
 			return err
 		}
 		f.backend.onPut.Store(&watched)
@@ -343,7 +343,7 @@ func TestGateway_clientGoes(t *testing.T) {
 		}
 
 		select {
-		case <-left:
+		case <-putDone:
 		case <-time.After(30 * time.Second):
 			t.Error("the call is still running after its client disconnected")
 		}

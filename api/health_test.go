@@ -40,7 +40,7 @@ func (b *fakeBackend) raise(alarms ...pb.AlarmType) {
 
 func TestHealth_forms(t *testing.T) {
 	f := start(t, "http", nil)
-	lost := func(_ context.Context, r *pb.RangeRequest) error {
+	readTimesOut := func(_ context.Context, r *pb.RangeRequest) error {
 		if !r.Serializable {
 			return member.ErrTimeout
 		}
@@ -61,7 +61,7 @@ func TestHealth_forms(t *testing.T) {
 		{"both excluded", func() {}, "/health?exclude=NOSPACE&exclude=CORRUPT", 200, `{"health":"true","reason":""}`},
 		{"no leader", func() { f.backend.raise(); f.backend.leader.Store(0) }, "/health", 503, `{"health":"false","reason":"RAFT NO LEADER"}`},
 		{"no leader, local", func() {}, "/health?serializable=true", 200, `{"health":"true","reason":""}`},
-		{"read fails", func() { f.backend.leader.Store(7); f.backend.onRange.Store(&lost) }, "/health", 503,
+		{"read fails", func() { f.backend.leader.Store(7); f.backend.onRange.Store(&readTimesOut) }, "/health", 503,
 			`{"health":"false","reason":"RANGE ERROR:etcdserver: request timed out"}`},
 		{"read fails, local", func() {}, "/health?serializable=true", 200, `{"health":"true","reason":""}`},
 	} {
@@ -92,7 +92,7 @@ func TestHealth_waitsForAStalledQuorum(t *testing.T) {
 
 func TestProbes_forms(t *testing.T) {
 	f := start(t, "http", nil)
-	changed := func(_ context.Context, r *pb.RangeRequest) error {
+	leaderChanged := func(_ context.Context, r *pb.RangeRequest) error {
 		if !r.Serializable {
 			return member.ErrLeaderChanged
 		}
@@ -114,7 +114,7 @@ func TestProbes_forms(t *testing.T) {
 		{"ready", func() {}, "/readyz", 200, "ok"},
 		{"ready, verbose", func() {}, "/readyz?verbose", 200, all + "ok"},
 		{"excluded", func() {}, "/readyz?verbose&exclude=data_corruption&exclude=non_learner&exclude=unknown", 200, "[+]serializable_read ok\n[+]linearizable_read ok\nok"},
-		{"leader changed", func() { f.backend.onRange.Store(&changed) }, "/readyz", 503,
+		{"leader changed", func() { f.backend.onRange.Store(&leaderChanged) }, "/readyz", 503,
 			strings.TrimSuffix(strings.Replace(all, "[+]linearizable_read ok", "[-]linearizable_read failed: etcdserver: leader changed", 1), "\n")},
 		{"single failure", func() {}, "/readyz/linearizable_read", 503, "[-]linearizable_read failed: etcdserver: leader changed"},
 		{"failure excluded", func() {}, "/readyz?exclude=linearizable_read", 200, "ok"},

@@ -103,8 +103,8 @@ listen members
 // HAProxy sends the requests of all its clients on the same connections.
 func TestHAProxy_sharesConnections(t *testing.T) {
 	f := start(t, "https", func(o *Options) { o.GRPCServer = false })
-	calls := testkit.Addr(t)
-	requests := testkit.Addr(t)
+	grpcAddr := testkit.Addr(t)
+	httpAddr := testkit.Addr(t)
 	dir := f.pki.dir
 
 	var pair []byte
@@ -115,7 +115,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 	}
 	config := filepath.Join(dir, "haproxy.cfg")
 	must(t, os.WriteFile(filepath.Join(dir, "client.pem"), pair, 0o600))
-	must(t, os.WriteFile(config, fmt.Appendf(nil, haproxyConfig, calls, requests, f.addr(), dir), 0o600))
+	must(t, os.WriteFile(config, fmt.Appendf(nil, haproxyConfig, grpcAddr, httpAddr, f.addr(), dir), 0o600))
 
 	proxy := exec.CommandContext(t.Context(), "/usr/sbin/haproxy", "-db", "-f", config)
 	proxy.Stderr = t.Output()
@@ -124,18 +124,18 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = proxy.Wait() })
 	testkit.Until(t, "HAProxy", func() bool {
-		c, err := net.Dial("tcp", requests)
+		c, err := net.Dial("tcp", httpAddr)
 		return err == nil && c.Close() == nil
 	})
 
-	conn, err := grpc.NewClient(calls, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
+	conn, err := grpc.NewClient(grpcAddr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
 	must(t, err)
 	defer func() { _ = conn.Close() }()
 	watch, err := pb.NewWatchClient(conn).Watch(testContext(t), grpc.WaitForReady(true))
 	must(t, err)
 
 	web := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, requests)
+		return new(net.Dialer).DialContext(ctx, network, httpAddr)
 	}}}
 	defer web.CloseIdleConnections()
 	f.urls[0].Scheme = "http"

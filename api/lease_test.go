@@ -108,8 +108,8 @@ func TestLease_keepAlivesTogether(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	stream := &fakeKeepAlive{ctx: ctx, ids: ids}
-	together := make(chan struct{})
-	s := newLeaseService(&slowRenewals{Backend: newFakeBackend(), many: together, enough: together})
+	allRunning := make(chan struct{})
+	s := newLeaseService(&slowRenewals{Backend: newFakeBackend(), many: allRunning, enough: allRunning})
 
 	must(t, s.LeaseKeepAlive(stream))
 	s.receive.Wait()

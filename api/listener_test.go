@@ -245,11 +245,11 @@ func TestListener_identityReachesGRPC(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := start(t, "https", nil)
-			authn := make(chan string, 1)
+			commonNames := make(chan string, 1)
 			hook := func(ctx context.Context, _ *pb.PutRequest) error {
 				p, _ := peer.FromContext(ctx)
 				info, _ := p.AuthInfo.(credentials.TLSInfo)
-				authn <- info.State.VerifiedChains[0][0].Subject.CommonName
+				commonNames <- info.State.VerifiedChains[0][0].Subject.CommonName
 				return nil
 			}
 			f.backend.onPut.Store(&hook)
@@ -259,7 +259,7 @@ func TestListener_identityReachesGRPC(t *testing.T) {
 			defer cancel()
 			_, err := pb.NewKVClient(cc).Put(ctx, &pb.PutRequest{Key: []byte("k")})
 			must(t, err)
-			if cn := <-authn; cn != "alice" {
+			if cn := <-commonNames; cn != "alice" {
 				t.Errorf("the backend sees %q", cn)
 			}
 		})

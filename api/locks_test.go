@@ -115,20 +115,20 @@ func TestQueue_giveUp(t *testing.T) {
 	for name, lease := range map[string]int64{"with a lease": l.lease(t, 2), "without": 0} {
 		ctx, cancel := context.WithCancel(t.Context())
 		waiting := l.lock(ctx, t, lease)
-		behind := l.lock(t.Context(), t, l.lease(t, 3))
+		nextWaiter := l.lock(t.Context(), t, l.lease(t, 3))
 
 		cancel()
 		wantStatus(t, name, awaitResult(t, name, waiting), codes.Canceled, "context canceled")
 		testkit.Until(t, "the waiter's key to be deleted", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1", "a/3"}) })
 		select {
-		case err := <-behind:
+		case err := <-nextWaiter:
 			t.Errorf("%s: the next waiter returned while the lock was held: %v", name, err)
 		default:
 		}
 
 		_, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: 3})
 		must(t, err)
-		wantStatus(t, "the next waiter", awaitResult(t, "the next waiter", behind), codes.Unknown, "mutex: session is expired")
+		wantStatus(t, "the next waiter", awaitResult(t, "the next waiter", nextWaiter), codes.Unknown, "mutex: session is expired")
 	}
 
 	if _, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: 1001}); err == nil {
@@ -192,7 +192,7 @@ func TestQueue_leaderless(t *testing.T) {
 // Learners and members with damaged data refuse lock and election requests.
 func TestQueue_unfitMembers(t *testing.T) {
 	l := startLockFixture(t, nil)
-	ask := func(code codes.Code, text string) {
+	wantRefused := func(code codes.Code, text string) {
 		t.Helper()
 		_, err := l.locks.Lock(t.Context(), &lockpb.LockRequest{Name: []byte("a")})
 		wantStatus(t, "lock", err, code, text)
@@ -205,13 +205,13 @@ func TestQueue_unfitMembers(t *testing.T) {
 	}
 
 	l.keys.damaged.Store(true)
-	ask(codes.DataLoss, "etcdserver: corrupt cluster")
+	wantRefused(codes.DataLoss, "etcdserver: corrupt cluster")
 
 	l.keys.damaged.Store(false)
 	l.keys.fakeBackend.mu.Lock()
 	l.keys.learner = true
 	l.keys.fakeBackend.mu.Unlock()
-	ask(codes.FailedPrecondition, "etcdserver: rpc not supported for learner")
+	wantRefused(codes.FailedPrecondition, "etcdserver: rpc not supported for learner")
 }
 
 // A call that waits is not logged as slow.

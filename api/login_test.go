@@ -76,11 +76,11 @@ func TestLoginCertificate_refusedWithoutAuthentication(t *testing.T) {
 	authn := authenticator{backend: newFakeBackend(), certificateUser: namesRoot}
 	for login, want := range map[bool]error{true: auth.ErrUserEmpty, false: nil} {
 		ctx := withCertificate(t, login)
-		known, _ := authn.authenticateLongLived(ctx)
+		streamCtx, _ := authn.authenticateLongLived(ctx)
 		for _, method := range restrictedMethods(t) {
 			_, unary := authn.authorizeUnary(ctx, method, nil)
 			_, stream := authn.authenticateCall(ctx, method)
-			if message := authn.authorize(known, method, nil); !errors.Is(unary, want) || !errors.Is(stream, want) || !errors.Is(message, want) {
+			if message := authn.authorize(streamCtx, method, nil); !errors.Is(unary, want) || !errors.Is(stream, want) || !errors.Is(message, want) {
 				t.Errorf("%s, from a login: %t; call %v, stream %v, message %v", method, login, unary, stream, message)
 			}
 		}
@@ -101,8 +101,8 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 	backend := newSwitchableBackend(t)
 	user := auth.Root
 	backend.on.Store(true)
-	on := backend.view
-	off := &auth.View{}
+	enabled := backend.view
+	disabled := &auth.View{}
 	authn := authenticator{backend: backend, certificateUser: func(*x509.Certificate) string { return user }}
 	arrive := func(ctx context.Context) context.Context {
 		ctx, err := authn.authorizeUnary(ctx, pb.Auth_UserAdd_FullMethodName, nil)
@@ -112,7 +112,7 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 	login := arrive(withCertificate(t, true))
 	manual := arrive(withCertificate(t, false))
 	password := arrive(metadata.NewIncomingContext(withCertificate(t, true), metadata.Pairs("token", "good")))
-	if auth.LacksUser(login, on) || !auth.LacksUser(login, off) || !auth.LacksUser(password, off) || auth.LacksUser(manual, off) {
+	if auth.LacksUser(login, enabled) || !auth.LacksUser(login, disabled) || !auth.LacksUser(password, disabled) || auth.LacksUser(manual, disabled) {
 		t.Error("disabling authentication must reject exactly the requests with a login certificate")
 	}
 
@@ -122,7 +122,7 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 	}
 
 	user = "" // the rule is removed, or its user gets the role root
-	if !auth.LacksUser(login, on) || auth.LacksUser(password, on) {
+	if !auth.LacksUser(login, enabled) || auth.LacksUser(password, enabled) {
 		t.Error("removing a login rule must reject exactly the requests that its certificate authenticated")
 	}
 }

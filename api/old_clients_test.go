@@ -46,17 +46,17 @@ func TestCertificates_oldClients(t *testing.T) {
 	state := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{SerialNumber: big.NewInt(1)}}}}
 	certified := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: credentials.TLSInfo{State: state}})
 	proxied := metadata.NewIncomingContext(certified, metadata.Pairs(listener.AnonymousKey, "true"))
-	gets := func(ctx context.Context, want error) {
+	wantJoinTokenError := func(ctx context.Context, want error) {
 		t.Helper()
 		if _, err := service.CreateJoinToken(ctx, new(conclavepb.CreateJoinTokenRequest)); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
-	gets(certified, errPending)
+	wantJoinTokenError(certified, errPending)
 	issuer.pending = false
-	gets(certified, nil)
-	gets(t.Context(), errCertificateRequired)
-	gets(proxied, errCertificateRequired)
+	wantJoinTokenError(certified, nil)
+	wantJoinTokenError(t.Context(), errCertificateRequired)
+	wantJoinTokenError(proxied, errCertificateRequired)
 
 	access := &accessService{authn: service.authn, certificates: service}
 	prune := &conclavepb.AccessApplyRequest{File: []byte("version: 1\nauthentication: off\nlogin-rules: []\n"), Prune: true}
@@ -64,5 +64,5 @@ func TestCertificates_oldClients(t *testing.T) {
 		t.Errorf("removing login rules over plaintext: %v", err)
 	}
 	issuer.remaining = nil
-	gets(proxied, nil)
+	wantJoinTokenError(proxied, nil)
 }

@@ -140,19 +140,19 @@ func TestMetadata_hasLeader(t *testing.T) {
 	_, err := pb.NewKVClient(cc).Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 	must(t, err)
 
-	wants, err := grpc_health_v1.NewHealthClient(cc).Watch(ctx, &grpc_health_v1.HealthCheckRequest{})
+	leaderRequired, err := grpc_health_v1.NewHealthClient(cc).Watch(ctx, &grpc_health_v1.HealthCheckRequest{})
 	must(t, err)
-	_, err = wants.Recv()
+	_, err = leaderRequired.Recv()
 	must(t, err)
-	survives, err := grpc_health_v1.NewHealthClient(cc).Watch(testContext(t), &grpc_health_v1.HealthCheckRequest{})
+	leaderOptional, err := grpc_health_v1.NewHealthClient(cc).Watch(testContext(t), &grpc_health_v1.HealthCheckRequest{})
 	must(t, err)
-	_, err = survives.Recv()
+	_, err = leaderOptional.Recv()
 	must(t, err)
 
 	f.backend.leader.Store(0)
 	_, err = pb.NewKVClient(cc).Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 	wantStatus(t, "unary without leader", err, codes.Unavailable, "etcdserver: no leader")
-	_, err = wants.Recv()
+	_, err = leaderRequired.Recv()
 	wantStatus(t, "stream without leader", err, codes.Unavailable, "etcdserver: no leader")
 	_, err = pb.NewKVClient(cc).Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 	must(t, err)
@@ -163,7 +163,7 @@ func TestMetadata_hasLeader(t *testing.T) {
 
 	_ = f.Close() // closes the stream that did not require a leader
 	for err = nil; err == nil; {
-		_, err = survives.Recv() // the first response reports that the service is stopping
+		_, err = leaderOptional.Recv() // the first response reports that the service is stopping
 	}
 	wantStatus(t, "stream at Close", err, codes.Unavailable, "etcdserver: server stopped")
 }
@@ -209,15 +209,15 @@ func gather(t *testing.T, reg *prometheus.Registry) map[string]*dto.MetricFamily
 func value(t *testing.T, reg *prometheus.Registry, name string, labels ...string) float64 {
 	t.Helper()
 	for _, m := range gather(t, reg)[name].GetMetric() {
-		have := make(map[string]bool)
+		present := make(map[string]bool)
 		for _, l := range m.GetLabel() {
-			have[l.GetValue()] = true
+			present[l.GetValue()] = true
 		}
-		all := true
+		matches := true
 		for _, l := range labels {
-			all = all && have[l]
+			matches = matches && present[l]
 		}
-		if all {
+		if matches {
 			return m.GetCounter().GetValue() + m.GetGauge().GetValue()
 		}
 	}
@@ -266,8 +266,8 @@ func TestMetrics_ownMethodsBeginWithFirstCall(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	m, err := newRPCMetrics(reg, false)
 	must(t, err)
-	one := grpc.ServiceInfo{Methods: []grpc.MethodInfo{{Name: "M"}}}
-	m.resolve(map[string]grpc.ServiceInfo{"etcdserverpb.KV": one, "grpc.health.v1.Health": one, "conclave.audit.v1.Audit": one})
+	service := grpc.ServiceInfo{Methods: []grpc.MethodInfo{{Name: "M"}}}
+	m.resolve(map[string]grpc.ServiceInfo{"etcdserverpb.KV": service, "grpc.health.v1.Health": service, "conclave.audit.v1.Audit": service})
 	started := func() int {
 		series := make(chan prometheus.Metric, 3)
 		m.started.Collect(series)

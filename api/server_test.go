@@ -62,11 +62,11 @@ func TestServer_closeWithoutServe(t *testing.T) {
 	must(t, s.Close())
 	must(t, s.Close())
 	must(t, s.Serve()) // returns at once
-	again, err := Listen(ListenConfig{ClientURLs: ls.ClientURLs()})
+	reopened, err := Listen(ListenConfig{ClientURLs: ls.ClientURLs()})
 	if err != nil {
 		t.Fatalf("Close did not release the address: %v", err)
 	}
-	must(t, again.Close())
+	must(t, reopened.Close())
 }
 
 // blockPuts makes puts wait until release is closed or their context is done.
@@ -132,11 +132,11 @@ func TestClose_cutsOffAfterStopTimeout(t *testing.T) {
 func TestClose_withConnectionsInEveryState(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http https", func(o *Options) { o.HandshakeTimeout = time.Minute })
-	dial := func(say string) net.Conn {
+	dial := func(firstBytes string) net.Conn {
 		c, err := net.Dial("tcp", f.addr())
 		must(t, err)
 		t.Cleanup(func() { _ = c.Close() })
-		_, err = c.Write([]byte(say))
+		_, err = c.Write([]byte(firstBytes))
 		must(t, err)
 		return c
 	}

@@ -24,8 +24,8 @@ import (
 // bothServers runs a test with each value of --client-server.
 func bothServers(t *testing.T, test func(t *testing.T, choose func(*Options))) {
 	t.Helper()
-	for name, theirs := range map[string]bool{"own": false, "grpc": true} {
-		t.Run(name, func(t *testing.T) { test(t, func(o *Options) { o.GRPCServer = theirs }) })
+	for name, useGRPCGo := range map[string]bool{"own": false, "grpc": true} {
+		t.Run(name, func(t *testing.T) { test(t, func(o *Options) { o.GRPCServer = useGRPCGo }) })
 	}
 }
 
@@ -106,8 +106,8 @@ func TestSharedConnection_bodyTimeout(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.GRPCServer, o.BodyTimeout = false, 50*time.Millisecond })
 	c := f.onlyHTTP2(t)
 	rangeOverHTTP(t, c, "http://"+f.addr())
-	body, never := io.Pipe()
-	defer func() { _ = never.Close() }()
+	body, idleWriter := io.Pipe()
+	defer func() { _ = idleWriter.Close() }()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+f.addr()+"/v3/kv/range", body)
 	must(t, err)
 	resp, err := c.Do(req)
@@ -152,14 +152,14 @@ func TestCloseLog_namesTheReason(t *testing.T) {
 	const message = "closed a client connection"
 	bothServers(t, func(t *testing.T, choose func(*Options)) {
 		f := start(t, "http", choose)
-		polite, h := framer(t, f)
+		wellBehaved, h := framer(t, f)
 		must(t, h.WritePing(false, [8]byte{}))
 		for acked := false; !acked; {
 			frame, err := h.ReadFrame()
 			must(t, err)
 			_, acked = frame.(*http2.PingFrame)
 		}
-		must(t, polite.Close())
+		must(t, wellBehaved.Close())
 
 		pinging, h := framer(t, f)
 		for range 4 {
@@ -170,7 +170,7 @@ func TestCloseLog_namesTheReason(t *testing.T) {
 		must(t, h.WritePing(false, [8]byte{}))
 		must(t, h.WriteRawFrame(http2.FrameData, 0, 0, nil))
 		testkit.Until(t, "a line about a frame", func() bool { return f.log.Has(message, broken.LocalAddr().String(), `"warn"`) })
-		if f.log.Has(message, polite.LocalAddr().String()) {
+		if f.log.Has(message, wellBehaved.LocalAddr().String()) {
 			t.Error("a connection that its client closed was logged")
 		}
 	})

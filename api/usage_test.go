@@ -123,8 +123,8 @@ func TestUseMetrics_othersCountOnce(t *testing.T) {
 
 	const once = 1000
 	for n := range once {
-		for often := range labeledCallers {
-			add(fmt.Sprint("often", often))
+		for frequent := range labeledCallers {
+			add(fmt.Sprint("often", frequent))
 		}
 		add(fmt.Sprint("once", n))
 		if n%100 == 99 {

@@ -151,13 +151,13 @@ func TestTxn_duplicateKeys(t *testing.T) {
 func paths(list []*pb.RequestOp) [][]*pb.RequestOp {
 	all := [][]*pb.RequestOp{nil}
 	for _, op := range list {
-		ways := [][]*pb.RequestOp{{op}}
+		alternatives := [][]*pb.RequestOp{{op}}
 		if nested, ok := op.Request.(*pb.RequestOp_RequestTxn); ok {
-			ways = append(paths(nested.RequestTxn.Success), paths(nested.RequestTxn.Failure)...)
+			alternatives = append(paths(nested.RequestTxn.Success), paths(nested.RequestTxn.Failure)...)
 		}
 		var next [][]*pb.RequestOp
 		for _, head := range all {
-			for _, tail := range ways {
+			for _, tail := range alternatives {
 				next = append(next, append(head[:len(head):len(head)], tail...))
 			}
 		}

@@ -186,10 +186,10 @@ func TestWatchMemory_frozenClientIsResetAndResumes(t *testing.T) {
 	watch := client.Watch(t.Context(), "a/", clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(rev))
 	testkit.Until(t, "the response to be counted", func() bool { return m.held(budget.Events) >= keys*size })
 
-	other := m.memory.Hold(budget.Events, budget.Client{Name: "other"})
-	testkit.Until(t, "another client to get the memory", func() bool { return other.TryGrow(keys * size) })
+	competingHold := m.memory.Hold(budget.Events, budget.Client{Name: "other"})
+	testkit.Until(t, "another client to get the memory", func() bool { return competingHold.TryGrow(keys * size) })
 	testkit.Until(t, "the stream to be reset", func() bool { return !m.keys.watches.Watched() })
-	other.Release()
+	competingHold.Release()
 	thaw()
 	if resp := <-watch; len(resp.Events) != keys {
 		t.Errorf("%d events after the reset: %v", len(resp.Events), resp.Err())

@@ -143,9 +143,9 @@ func TestLog_failsClosed(t *testing.T) {
 				t.Errorf("full queue: got %v, want ErrUnavailable", err)
 			}
 
-			ended, cancel := context.WithCancel(t.Context())
+			canceled, cancel := context.WithCancel(t.Context())
 			cancel()
-			if err := l.Admit(ended, put("c")); !errors.Is(err, context.Canceled) {
+			if err := l.Admit(canceled, put("c")); !errors.Is(err, context.Canceled) {
 				t.Errorf("canceled request: got %v", err)
 			}
 
@@ -228,10 +228,10 @@ type order struct {
 	did []string
 }
 
-func (o *order) note(what string) {
+func (o *order) note(call string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.did = append(o.did, what)
+	o.did = append(o.did, call)
 }
 func (o *order) Sync() error { o.note("sync"); return nil }
 

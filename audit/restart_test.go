@@ -73,13 +73,13 @@ func TestOpen_refusesOtherFiles(t *testing.T) {
 		}
 	}
 
-	other := filepath.Join(t.TempDir(), "audit.log")
-	l := open(t, options(other, &memory{}))
+	logPath := filepath.Join(t.TempDir(), "audit.log")
+	l := open(t, options(logPath, &memory{}))
 	defer closeLog(t, l)
-	if info, err := os.Stat(other); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(logPath); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("others may read it: %v, %v", info, err)
 	}
-	if _, err := Open(options(other, &memory{})); !errors.Is(err, logging.ErrInUse) {
+	if _, err := Open(options(logPath, &memory{})); !errors.Is(err, logging.ErrInUse) {
 		t.Errorf("opened a file in use: %v", err)
 	}
 }
@@ -147,11 +147,11 @@ func TestLog_rotates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	finished, err := lastRecord(raw)
+	lastRotated, err := lastRecord(raw)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.heads = slices.DeleteFunc(m.heads, func(h Head) bool { return h.Seq > finished.Seq })
+	m.heads = slices.DeleteFunc(m.heads, func(h Head) bool { return h.Seq > lastRotated.Seq })
 	o.Anchored = m.newest()
 	closeLog(t, open(t, o))
 

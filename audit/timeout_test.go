@@ -37,10 +37,10 @@ func TestLog_stalledOutput(t *testing.T) {
 	h.set(make(chan struct{}), false) // for ever
 	// On a busy machine the last write may have timed out, too.
 	testkit.Until(t, "another request is taken", func() bool { return sendRequest(l, "d") == nil })
-	ended := make(chan error, 1)
-	go func() { ended <- l.Close(context.Background()) }()
+	closed := make(chan error, 1)
+	go func() { closed <- l.Close(context.Background()) }()
 	select {
-	case err := <-ended:
+	case err := <-closed:
 		if !errors.Is(err, errStalled) {
 			t.Errorf("closed with %v", err)
 		}

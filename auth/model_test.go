@@ -85,7 +85,7 @@ func randomRange(rng *rand.Rand) (key, end string) {
 	return key, randomKey(rng)
 }
 
-func pick(rng *rand.Rand, what string, n int) string { return fmt.Sprintf("%s%d", what, rng.IntN(n)) }
+func pick(rng *rand.Rand, prefix string, n int) string { return fmt.Sprintf("%s%d", prefix, rng.IntN(n)) }
 
 // change applies one random change to the model and the store. Both must accept it, or both reject it.
 func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {

@@ -26,10 +26,10 @@ func TestRight_backup(t *testing.T) {
 	b.commit()
 	b.Store = b.load()
 	for method := range rules {
-		before := b.may("named", method, nil, nil)
-		after := b.may("saver", method, nil, nil)
-		if saves := method == pb.Maintenance_Snapshot_FullMethodName || method == conclavepb.Backups_Take_FullMethodName; saves != ((before == nil) != (after == nil)) {
-			t.Errorf("%s: %v, with the privilege %v", method, before, after)
+		errWithout := b.may("named", method, nil, nil)
+		errWith := b.may("saver", method, nil, nil)
+		if isBackup := method == pb.Maintenance_Snapshot_FullMethodName || method == conclavepb.Backups_Take_FullMethodName; isBackup != ((errWithout == nil) != (errWith == nil)) {
+			t.Errorf("%s: %v, with the privilege %v", method, errWithout, errWith)
 		}
 	}
 	must(t, b.db.View(func(tx *bbolt.Tx) error {

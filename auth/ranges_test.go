@@ -63,18 +63,18 @@ func FuzzRanges_model(tf *testing.F) {
 
 		g := grantOf(perms)
 		key, end := r.bytes(), r.bytes()
-		for want, have := range map[authpb.Permission_Type]ranges{read: g.read, write: g.write} {
-			permitted := n.permits("u", want, string(key), string(end))
-			if got := have.contain(key, end); got != permitted {
-				t.Errorf("%v of [%q, %q) with %v: %t", want, key, end, perms, got)
+		for permType, merged := range map[authpb.Permission_Type]ranges{read: g.read, write: g.write} {
+			permitted := n.permits("u", permType, string(key), string(end))
+			if got := merged.contain(key, end); got != permitted {
+				t.Errorf("%v of [%q, %q) with %v: %t", permType, key, end, perms, got)
 			}
-			if explained := Explain(n.roles, want == write, key, end) != nil; explained != permitted {
-				t.Errorf("%v of [%q, %q) with %v is explained: %t", want, key, end, perms, explained)
+			if explained := Explain(n.roles, permType == write, key, end) != nil; explained != permitted {
+				t.Errorf("%v of [%q, %q) with %v is explained: %t", permType, key, end, perms, explained)
 			}
 
-			for i, s := range have {
-				if s.empty() || (i > 0 && (have[i-1].hi == "" || have[i-1].hi >= s.lo)) {
-					t.Errorf("%v are merged into %v", perms, have)
+			for i, s := range merged {
+				if s.empty() || (i > 0 && (merged[i-1].hi == "" || merged[i-1].hi >= s.lo)) {
+					t.Errorf("%v are merged into %v", perms, merged)
 				}
 			}
 		}

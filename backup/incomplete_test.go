@@ -44,8 +44,8 @@ func TestKeeper_incomplete(t *testing.T) {
 		for _, lost := range []bool{true, false} {
 			time.Sleep(4*day + time.Minute)
 			list, err := List(ctx, store)
-			first := slices.ContainsFunc(list, func(b Stored) bool { return b.Time.Before(m.from) && !b.Incomplete })
-			if s := k.Stats(); err != nil || first != lost || len(list) > 3 || s.Last.Name.Incomplete != lost || s.Failures > 0 {
+			keepsFirstComplete := slices.ContainsFunc(list, func(b Stored) bool { return b.Time.Before(m.from) && !b.Incomplete })
+			if s := k.Stats(); err != nil || keepsFirstComplete != lost || len(list) > 3 || s.Last.Name.Incomplete != lost || s.Failures > 0 {
 				t.Errorf("lost: %v; stored: %v, %v; %+v", lost, list, err, s)
 			}
 			if name := k.Stats().Last.Name; !parses(name) {

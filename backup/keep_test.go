@@ -10,17 +10,17 @@ func simulateRetention(keep Keep, list []Stored, from time.Time, hours int, ever
 	for i := range hours {
 		now := from.Add(time.Duration(i) * time.Hour)
 		list = append(list, Stored{Name: Name{Time: now, Revision: int64(len(list))}, Size: 1})
-		old := map[Name]bool{}
+		expired := map[Name]bool{}
 		for _, b := range keep.expired(list, now, every) {
-			old[b.Name] = true
+			expired[b.Name] = true
 		}
-		var left []Stored
+		var kept []Stored
 		for _, b := range list {
-			if !old[b.Name] {
-				left = append(left, b)
+			if !expired[b.Name] {
+				kept = append(kept, b)
 			}
 		}
-		list = left
+		list = kept
 	}
 	return list
 }
@@ -40,7 +40,7 @@ func TestKeep_daysAndWeeks(t *testing.T) {
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	// The interval is two hours, so that the last day's backups are kept for their age, not their count.
 	list := simulateRetention(Keep{Days: 7, Weeks: 4}, nil, begin, 90*24+13, 2*time.Hour) // to Wednesday, April 1, 12:00
-	have := times(list)
+	kept := times(list)
 
 	want := []string{"2026-03-26 23", "2026-03-27 23", "2026-03-28 23", "2026-03-29 23", "2026-03-30 23", "2026-03-22 23", "2026-03-15 23"}
 	for i := range 25 {
@@ -48,12 +48,12 @@ func TestKeep_daysAndWeeks(t *testing.T) {
 	}
 
 	for _, at := range want {
-		if !have[at] {
+		if !kept[at] {
 			t.Errorf("%s is not kept", at)
 		}
 	}
-	if len(have) != len(want) {
-		t.Errorf("kept %d backups, want %d: %v", len(have), len(want), have)
+	if len(kept) != len(want) {
+		t.Errorf("kept %d backups, want %d: %v", len(kept), len(want), kept)
 	}
 
 	if all := simulateRetention(Keep{All: true}, nil, begin, 1000, time.Hour); len(all) != 1000 {

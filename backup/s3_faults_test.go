@@ -196,9 +196,9 @@ func TestBucket_slowListing(t *testing.T) {
 				if !pause(t.Context(), tt.connect) {
 					return nil, net.ErrClosed
 				}
-				near, far := net.Pipe()
-				listener <- far
-				return near, nil
+				clientSide, serverSide := net.Pipe()
+				listener <- serverSide
+				return clientSide, nil
 			}}.OpenStore("s3://backups?endpoint=http://store.invalid")
 			if err != nil {
 				t.Fatal(err)

@@ -37,9 +37,9 @@ func TestProviders_storeListAndDelete(t *testing.T) {
 			sizes = []int{leastPart, len(large)}
 		}
 
-		other := sample
-		other.Member++
-		m.uploads["a"] = &mockUpload{key: b.key(other)}
+		otherMember := sample
+		otherMember.Member++
+		m.uploads["a"] = &mockUpload{key: b.key(otherMember)}
 		m.uploads["b"] = &mockUpload{key: b.key(sample)}
 
 		for i, size := range sizes {

@@ -69,8 +69,8 @@ func TestCluster_smallLoad(t *testing.T) {
 }
 
 // checkCacheReads starts an API server with -cache-reads beside a load, and reads through it.
-func checkCacheReads(ctx context.Context, beside *kubeLoad) error {
-	l := &kubeLoad{bench: beside.bench, cluster: beside.cluster, recorded: beside.recorded, tally: newTally(), cacheReads: true}
+func checkCacheReads(ctx context.Context, running *kubeLoad) error {
+	l := &kubeLoad{bench: running.bench, cluster: running.cluster, recorded: running.recorded, tally: newTally(), cacheReads: true}
 	s, err := l.startServer(ctx)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func checkCacheReads(ctx context.Context, beside *kubeLoad) error {
 
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	for _, server := range []*apiServer{s, beside.servers[0]} {
+	for _, server := range []*apiServer{s, running.servers[0]} {
 		resp := <-(&watchCache{apiServer: server, client: server.clients[0], prefix: registry + "leases/", rev: -1}).watch(ctx)
 		if len(resp.Events) == 0 || (resp.Events[0].PrevKv == nil) != server.cacheReads {
 			return fmt.Errorf("with cacheReads %t, a watch received %v, error %w", server.cacheReads, resp.Events, resp.Err())

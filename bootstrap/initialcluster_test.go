@@ -95,11 +95,11 @@ func FuzzParseInitialCluster(tf *testing.F) {
 			t.Fatalf("accepted %q, then refused: %v", text, err)
 		}
 
-		again, err := ParseInitialCluster(plan.String())
+		reparsed, err := ParseInitialCluster(plan.String())
 		if err != nil {
 			t.Fatalf("printed as %q, which is refused: %v", plan, err)
 		}
-		if second, err := newPlan(Answer{Peers: again}, "token", false); err != nil || second.String() != plan.String() || second.ClusterID != plan.ClusterID {
+		if second, err := newPlan(Answer{Peers: reparsed}, "token", false); err != nil || second.String() != plan.String() || second.ClusterID != plan.ClusterID {
 			t.Fatalf("%q became %q (%v)", plan, second, err)
 		}
 	})

@@ -27,12 +27,12 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 			e.Int("at", int(time.Since(begun).Seconds()))
 		}))
 		w := newStartStatus()
-		over := make(chan struct{})
-		ended := make(chan struct{})
+		startupDone := make(chan struct{})
+		loggerExited := make(chan struct{})
 		w.setWaiting("a leader")
 		go func() {
-			defer close(ended)
-			w.logUntil(context.Background(), over, log)
+			defer close(loggerExited)
+			w.logUntil(context.Background(), startupDone, log)
 		}()
 		time.Sleep(200 * time.Second)
 		w.setMissing("http://m2:2380")
@@ -41,8 +41,8 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		w.setWaiting("a certificate")
 		time.Sleep(6 * time.Second)
-		close(over)
-		<-ended
+		close(startupDone)
+		<-loggerExited
 		time.Sleep(time.Hour)
 
 		type line struct {

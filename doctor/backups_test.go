@@ -53,8 +53,8 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 			tt.plant(i, m.Raft)
 		}
 
-		has := func(got, want string) bool { return (got == "") == (want == "") && strings.Contains(got, want) }
-		if f := backups(all); !has(strings.Join(f.Problems, "\n"), tt.problem) || !has(f.Skipped, tt.skipped) || !strings.Contains(f.Note, tt.note) {
+		matches := func(got, want string) bool { return (got == "") == (want == "") && strings.Contains(got, want) }
+		if f := backups(all); !matches(strings.Join(f.Problems, "\n"), tt.problem) || !matches(f.Skipped, tt.skipped) || !strings.Contains(f.Note, tt.note) {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}

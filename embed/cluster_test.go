@@ -80,7 +80,7 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 	testkit.Must(t, err)
 	defer taken.Close()
 
-	last := func(edit func(*daemon.Config)) embed.Config {
+	configureLast := func(edit func(*daemon.Config)) embed.Config {
 		return embed.Config{Members: 2, Configure: func(i int, m *daemon.Config) {
 			if i == 1 {
 				edit(m)
@@ -94,8 +94,8 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 
 	for want, cfg := range map[string]embed.Config{
 		"must not be negative":       {Members: -1},
-		"member m2: --max-txn-ops 0": last(func(m *daemon.Config) { m.MaxTxnOps = 0 }),
-		"already in use":             last(func(m *daemon.Config) { m.ListenClientURLs = daemon.MustParseURLs("http://" + taken.Addr().String()) }),
+		"member m2: --max-txn-ops 0": configureLast(func(m *daemon.Config) { m.MaxTxnOps = 0 }),
+		"already in use":             configureLast(func(m *daemon.Config) { m.ListenClientURLs = daemon.MustParseURLs("http://" + taken.Addr().String()) }),
 	} {
 		if want == "already in use" && !testkit.Long() {
 			continue // the members first wait two seconds for each other
@@ -117,11 +117,11 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 	awaitGoroutines(t, before)
 }
 
-func awaitGoroutines(t *testing.T, most int) {
+func awaitGoroutines(t *testing.T, limit int) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, "the expected state", func() error {
-		if n := runtime.NumGoroutine(); n > most {
-			return fmt.Errorf("%d goroutines, want at most %d", n, most)
+		if n := runtime.NumGoroutine(); n > limit {
+			return fmt.Errorf("%d goroutines, want at most %d", n, limit)
 		}
 		return nil
 	})

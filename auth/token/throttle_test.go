@@ -11,7 +11,7 @@ import (
 )
 
 // try attempts a login and returns how long it had to wait.
-func try(t *testing.T, th *Throttle, user, source string, right bool) (waited time.Duration, err error) {
+func try(t *testing.T, th *Throttle, user, source string, correctPassword bool) (waited time.Duration, err error) {
 	t.Helper()
 	begun := time.Now()
 	a, err := th.Enter(t.Context(), user, source)
@@ -20,7 +20,7 @@ func try(t *testing.T, th *Throttle, user, source string, right bool) (waited ti
 		return waited, err
 	}
 	a.Try()
-	if right {
+	if correctPassword {
 		a.Right()
 	}
 	a.Leave()

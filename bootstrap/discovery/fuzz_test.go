@@ -117,9 +117,9 @@ func FuzzLookup_response(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	const address, size = "http://registry.invalid/token", `{"node":{"value":"2"}}`
 	self := bootstrap.Self{Name: "a", PeerURLs: []string{"http://a:2380"}}
-	members := func(other string) string {
+	members := func(secondID string) string {
 		return fmt.Sprintf(`{"node":{"dir":true,"nodes":[{"key":"/token/%s","value":"a=http://a:2380","createdIndex":2},{"key":"/token/%s","value":"b=http://b:2380","createdIndex":3}]}}`,
-			memberID(self.PeerURLs, address), other)
+			memberID(self.PeerURLs, address), secondID)
 	}
 
 	f.Add(size, members(memberID([]string{"http://b:2380"}, address)))

@@ -156,11 +156,11 @@ func TestGHSA9gp76833wv89_clusterSize(t *testing.T) {
 			t.Errorf("size %s was accepted: %d", size, status)
 		}
 		// A member also rejects such a size if a registry returns it.
-		liar := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		badRegistry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_ = json.NewEncoder(w).Encode(message{Action: "get", Node: &node{Key: "/t", Value: size, Dir: true}})
 		}))
-		wantRefused(t, liar.URL+"/t", "size key is bad")
-		liar.Close()
+		wantRefused(t, badRegistry.URL+"/t", "size key is bad")
+		badRegistry.Close()
 	}
 }
 

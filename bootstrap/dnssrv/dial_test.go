@@ -99,13 +99,13 @@ func TestRace_staggers(t *testing.T) {
 		start := time.Now()
 		fast := &countedConn{}
 		slow := &countedConn{}
-		ended := 0
+		canceled := 0
 
 		conn, err := race(t.Context(), []string{"black hole", "slow", "fast", "never"}, func(ctx context.Context, target string) (net.Conn, error) {
 			switch target {
 			case "black hole":
 				<-ctx.Done()
-				ended++
+				canceled++
 				return nil, ctx.Err()
 			case "slow": // connects just as it is canceled
 				<-ctx.Done()
@@ -120,8 +120,8 @@ func TestRace_staggers(t *testing.T) {
 		if err != nil || conn != fast || time.Since(start) != 2*dialStagger {
 			t.Errorf("connection %v, %v after %s", conn, err, time.Since(start))
 		}
-		if ended != 1 || slow.closed != 1 || fast.closed != 0 {
-			t.Errorf("%d attempts canceled, slow closed %d times, fast %d times", ended, slow.closed, fast.closed)
+		if canceled != 1 || slow.closed != 1 || fast.closed != 0 {
+			t.Errorf("%d attempts canceled, slow closed %d times, fast %d times", canceled, slow.closed, fast.closed)
 		}
 	})
 }
@@ -176,12 +176,12 @@ func TestDialContext_unix(t *testing.T) {
 
 func TestClientEndpoints(t *testing.T) {
 	t.Parallel()
-	both := serve(t,
+	server := serve(t,
 		Record{Host: "b.example.com", Service: "_etcd-client-ssl._tcp", Port: 2379},
 		Record{Host: "a.example.com", Service: "_etcd-client-ssl._tcp", Port: 2379},
 		Record{Host: "c.example.com", Service: "_etcd-client._tcp", Port: 1},
 		Record{Host: "d.example.com", Service: "_etcd-client-blue._tcp", Port: 2})
-	r := resolverFor(t, both.Addr())
+	r := resolverFor(t, server.Addr())
 
 	got, err := ClientEndpoints(t.Context(), r, "example.com.", "")
 	if err != nil || !slices.Equal(got.TLS, []string{"https://a.example.com:2379", "https://b.example.com:2379"}) ||
@@ -199,14 +199,14 @@ func TestClientEndpoints(t *testing.T) {
 	_, err = ClientEndpoints(t.Context(), r, "bad domain", "")
 	contains(t, err, `--discovery-srv "bad domain"`)
 
-	dead := resolverFor(t, startFake(t, respondWith(t, dns.RcodeServerFailure)).addr)
-	_, err = ClientEndpoints(t.Context(), dead, "example.com", "")
+	failing := resolverFor(t, startFake(t, respondWith(t, dns.RcodeServerFailure)).addr)
+	_, err = ClientEndpoints(t.Context(), failing, "example.com", "")
 	contains(t, err, "--discovery-srv example.com", "SERVFAIL")
 	if !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
 
-	none := resolverFor(t, startFake(t, respondWith(t, dns.RcodeSuccess, "_etcd-client-ssl._tcp.example.com. 5 IN SRV 0 0 0 .")).addr)
-	_, err = ClientEndpoints(t.Context(), none, "example.com", "")
+	noTarget := resolverFor(t, startFake(t, respondWith(t, dns.RcodeSuccess, "_etcd-client-ssl._tcp.example.com. 5 IN SRV 0 0 0 .")).addr)
+	_, err = ClientEndpoints(t.Context(), noTarget, "example.com", "")
 	contains(t, err, "no record has a host and a port")
 }

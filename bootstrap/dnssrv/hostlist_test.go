@@ -62,9 +62,9 @@ func FuzzParseHostList(tf *testing.F) {
 			}
 			return
 		}
-		records, lack := Layout("example.com", members, nil)
-		if _, err := NewServer("example.com", records, discard); err != nil || lack != "" || len(records) < 3*len(members) {
-			t.Errorf("%q: %d records, %v, %s", text, len(records), err, lack)
+		records, omission := Layout("example.com", members, nil)
+		if _, err := NewServer("example.com", records, discard); err != nil || omission != "" || len(records) < 3*len(members) {
+			t.Errorf("%q: %d records, %v, %s", text, len(records), err, omission)
 		}
 	})
 }

@@ -22,9 +22,9 @@ func laidOut(t *testing.T, world bootstraptest.World) []Record {
 	for i, p := range world.Peers {
 		members = append(members, Member{ID: uint64(i + 1), Name: p.Name, PeerURLs: p.PeerURLs})
 	}
-	records, lack := Layout("example.com", members, func(_ Member, host string) []netip.Addr { return []netip.Addr{world.Hosts[host]} })
-	if lack != "" {
-		t.Error(lack)
+	records, omission := Layout("example.com", members, func(_ Member, host string) []netip.Addr { return []netip.Addr{world.Hosts[host]} })
+	if omission != "" {
+		t.Error(omission)
 	}
 	return records
 }
@@ -84,7 +84,7 @@ func TestLayout_targets(t *testing.T) {
 		{"all members or none", []Member{{1, "m1", []string{"https://192.0.2.1:2380"}, nil}, {2, "m2", []string{"http://192.0.2.2:2380"}, []string{"http://192.0.2.2:2379"}}},
 			"_etcd-client._tcp SRV 0 0 2379 m2.example.com.; m2 A 192.0.2.2"},
 	} {
-		records, lack := Layout("Example.com.", tt.members, func(_ Member, host string) []netip.Addr { return known[host] })
+		records, omission := Layout("Example.com.", tt.members, func(_ Member, host string) []netip.Addr { return known[host] })
 		var out bytes.Buffer
 		if err := Printers["bind"](&out, "example.com", records); err != nil {
 			t.Fatal(err)
@@ -94,8 +94,8 @@ func TestLayout_targets(t *testing.T) {
 		if got != tt.want {
 			t.Errorf("%s:\n got %s\nwant %s", tt.about, got, tt.want)
 		}
-		if all := strings.Count(out.String(), "_etcd-server") == len(tt.members); all != (lack == "") {
-			t.Errorf("%s: lack %q", tt.about, lack)
+		if allListed := strings.Count(out.String(), "_etcd-server") == len(tt.members); allListed != (omission == "") {
+			t.Errorf("%s: lack %q", tt.about, omission)
 		}
 	}
 }

@@ -180,9 +180,9 @@ func TestSource_clientRecord(t *testing.T) {
 		t.Errorf("without TLS for clients: %v, %v", plan.ClientURLs, err)
 	}
 
-	stated := bootstrap.Self{ClientURLs: []string{"https://10.0.0.1:5000"}}
-	plan, err = find(t, &Source{Secure: true, ClientSecure: true}, stated, records...)
-	if err != nil || !slices.Equal(plan.ClientURLs, stated.ClientURLs) {
+	explicit := bootstrap.Self{ClientURLs: []string{"https://10.0.0.1:5000"}}
+	plan, err = find(t, &Source{Secure: true, ClientSecure: true}, explicit, records...)
+	if err != nil || !slices.Equal(plan.ClientURLs, explicit.ClientURLs) {
 		t.Errorf("with explicit client URLs: %v, %v", plan.ClientURLs, err)
 	}
 }
@@ -342,19 +342,19 @@ func TestSource_recordsAppear(t *testing.T) {
 		{member("infra1", "192.0.2.11", 2380), member("infra2", "192.0.2.12", 2380)},
 	}
 
-	asked := 0
+	lookupCount := 0
 	src := &Source{Resolver: resolverFor(t, server.Addr()), Domain: "example.com", Secure: true, Interfaces: hostWith("192.0.2.11")}
 	plan, err := bootstrap.Resolve(t.Context(), lookups(func() {
-		if asked > 0 && asked <= len(steps) {
-			if err := server.SetRecords(steps[asked-1]); err != nil {
+		if lookupCount > 0 && lookupCount <= len(steps) {
+			if err := server.SetRecords(steps[lookupCount-1]); err != nil {
 				t.Error(err)
 			}
 		}
-		asked++
+		lookupCount++
 	}, src), bootstrap.Self{}, bootstrap.Options{Log: zerolog.Nop(), Backoff: bootstrap.Backoff{Min: 1, Max: 1}})
 
-	if err != nil || len(plan.Members) != 2 || asked != 3 {
-		t.Errorf("plan %s after %d lookups, %v", plan, asked, err)
+	if err != nil || len(plan.Members) != 2 || lookupCount != 3 {
+		t.Errorf("plan %s after %d lookups, %v", plan, lookupCount, err)
 	}
 }
 
@@ -384,10 +384,10 @@ func TestSource_loopback(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	contains(t, err, "(none found; loopback is ignored)")
-	for _, stated := range []string{"https://m2.example.com:22380", "https://127.0.0.1:22380", "https://localhost:22380"} {
-		plan, err := find(t, &Source{Secure: true}, bootstrap.Self{Name: "second", PeerURLs: []string{stated}}, records...)
+	for _, peerURL := range []string{"https://m2.example.com:22380", "https://127.0.0.1:22380", "https://localhost:22380"} {
+		plan, err := find(t, &Source{Secure: true}, bootstrap.Self{Name: "second", PeerURLs: []string{peerURL}}, records...)
 		if err != nil || plan.String() != "m1=https://m1.example.com:12380,second=https://m2.example.com:22380" {
-			t.Errorf("%s: plan %s, %v", stated, plan, err)
+			t.Errorf("%s: plan %s, %v", peerURL, plan, err)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func cmdAged(ts *testscript.TestScript, neg bool, args []string) {
 // cmdExpiresIn moves the validity period of a certificate, so that it expires after a duration. It signs with the
 // newest CA of the member in m1, whose secret is in cluster.secret.
 func cmdExpiresIn(ts *testscript.TestScript, neg bool, args []string) {
-	left, cert := durationAndCertificate(ts, neg, args)
+	remaining, cert := durationAndCertificate(ts, neg, args)
 	secret, err := vault.LoadSecret(ts.MkAbs("cluster.secret"))
 	ts.Check(err)
 	ca, err := pki.ClientAuthority(ts.MkAbs("m1"), vault.Keychain{Secret: secret})
@@ -58,7 +58,7 @@ func cmdExpiresIn(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	key, err := x509.ParsePKCS8PrivateKey(der)
 	ts.Check(err)
-	shift := left - time.Until(cert.NotAfter)
+	shift := remaining - time.Until(cert.NotAfter)
 	cert.NotBefore, cert.NotAfter = cert.NotBefore.Add(shift), cert.NotAfter.Add(shift)
 	cert.Raw, err = x509.CreateCertificate(rand.Reader, cert, ca.Certificate(), cert.PublicKey, key)
 	ts.Check(err)

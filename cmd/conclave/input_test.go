@@ -121,11 +121,11 @@ func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
 			}
 		}
 
-		most := len(args) + 1
+		maxArgs := len(args) + 1
 		if words[0] == "del" { // it pauses before it deletes a range
-			most = 1
+			maxArgs = 1
 		}
-		for n := 0; bounded && n <= most; n++ {
+		for n := 0; bounded && n <= maxArgs; n++ {
 			for _, value := range badValues() {
 				try(words, slices.Repeat([]string{value}, n)...)
 			}

@@ -73,9 +73,9 @@ func TestAuth_sameBytesAsEtcdctl(t *testing.T) {
 	theirs := startEtcd(t, advertise)
 	ours := startEtcd(t, advertise)
 	etcdctl := realTool(t, "etcdctl")
-	patient := words("--dial-timeout=50s --command-timeout=50s") // etcd hashes passwords slowly on a busy machine
+	longTimeouts := words("--dial-timeout=50s --command-timeout=50s") // etcd hashes passwords slowly on a busy machine
 	for i, s := range administration() {
-		args := slices.Concat(patient, s.args)
+		args := slices.Concat(longTimeouts, s.args)
 		want := call(t, etcdctl, theirs, s.stdin, args...)
 		got := here(ours, s.stdin, args...)
 		if got != want {

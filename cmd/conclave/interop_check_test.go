@@ -38,9 +38,9 @@ func TestCheck_asEtcdctl(t *testing.T) {
 	want := theirs.end(0)
 	got := ours.end(0)
 
-	verdict := regexp.MustCompile(`(?m)^(PASS: |FAIL: )?(Throughput|Slowest request|Stddev) .*$|^(PASS|FAIL)$`)
+	resultLine := regexp.MustCompile(`(?m)^(PASS: |FAIL: )?(Throughput|Slowest request|Stddev) .*$|^(PASS|FAIL)$`)
 	for name, o := range map[string]outcome{"etcdctl": want, "conclave": got} {
-		lines := verdict.FindAllString(o.stdout, -1)
+		lines := resultLine.FindAllString(o.stdout, -1)
 		if len(lines) != 4 || (lines[3] == "PASS") != (o.code == 0) {
 			t.Errorf("%s check perf: %+v", name, o)
 		}

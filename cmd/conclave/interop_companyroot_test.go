@@ -28,18 +28,18 @@ func TestInterop_companyRoot(t *testing.T) {
 		return string(out)
 	}
 
-	as := " --endpoints " + strings.Join(c.Endpoints(), ",") + " --cert root.pem --key root-key.pem "
+	rootFlags := " --endpoints " + strings.Join(c.Endpoints(), ",") + " --cert root.pem --key root-key.pem "
 	run("openssl req -x509 -newkey rsa:2048 -nodes -keyout company-key.pem -out company.pem -days 7300 -subj /CN=company -addext keyUsage=critical,keyCertSign")
 	run("conclave cert ca init --dir ca --csr")
 	run("openssl x509 -req -in ca/ca.csr -CA company.pem -CAkey company-key.pem -CAcreateserial -days 3650 -copy_extensions copy -out signed.pem")
 	run("conclave cert ca import --dir ca signed.pem company.pem")
 
 	run("conclave cert issue --profile client --cn root --cluster-secret-file " + c.SecretFile + " --data-dir " + c.Members[0].Dir)
-	run("conclave" + as + "--cacert ca.pem cert ca rotate --ca-dir ca")
-	run("conclave" + as + "--cacert ca.pem cert renew root.pem --force")
-	run("conclave" + as + "--cacert ca.pem cert ca retire --yes")
+	run("conclave" + rootFlags + "--cacert ca.pem cert ca rotate --ca-dir ca")
+	run("conclave" + rootFlags + "--cacert ca.pem cert renew root.pem --force")
+	run("conclave" + rootFlags + "--cacert ca.pem cert ca retire --yes")
 
-	etcdctl := realTool(t, "etcdctl") + as + "--cacert company.pem "
+	etcdctl := realTool(t, "etcdctl") + rootFlags + "--cacert company.pem "
 	run("timeout 60 sh -c 'until " + etcdctl + "endpoint health; do sleep 0.1; done'")
 	run(etcdctl + "put k v")
 	if got := run(etcdctl + "get k"); got != "k\nv\n" {

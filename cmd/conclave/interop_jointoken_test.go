@@ -27,20 +27,20 @@ func TestInterop_joinToken(t *testing.T) {
 		}
 		return string(out)
 	}
-	as := func(user string) string {
+	flagsFor := func(user string) string {
 		return " --endpoints " + strings.Join(c.Endpoints(), ",") + " --cacert DIR/ca.pem --cert DIR/" + user + ".pem --key DIR/" + user + "-key.pem "
 	}
 
 	run("conclave cert issue --profile client --cn root --cluster-secret-file " + c.SecretFile + " --data-dir " + c.Members[0].Dir + " --out DIR")
-	run("conclave" + as("root") + "join-token create --user alice --out DIR/alice.token")
+	run("conclave" + flagsFor("root") + "join-token create --user alice --out DIR/alice.token")
 	run("conclave cert request --join-token-file DIR/alice.token --out " + filepath.Join(dir, "alice"))
 
-	etcdctl := realTool(t, "etcdctl") + strings.ReplaceAll(as("alice"), "DIR", dir+"/alice")
+	etcdctl := realTool(t, "etcdctl") + strings.ReplaceAll(flagsFor("alice"), "DIR", dir+"/alice")
 	run(etcdctl + "put k v")
 	if got := run(etcdctl + "get k"); got != "k\nv\n" {
 		t.Errorf("etcdctl read %q", got)
 	}
-	if got := run("conclave" + as("root") + "cert list"); !strings.Contains(got, "client, alice, ") || !strings.Contains(got, "root, join token ") {
+	if got := run("conclave" + flagsFor("root") + "cert list"); !strings.Contains(got, "client, alice, ") || !strings.Contains(got, "root, join token ") {
 		t.Errorf("cert list has\n%s", got)
 	}
 }

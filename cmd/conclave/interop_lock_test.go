@@ -73,9 +73,9 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 		if got[0] != got[1] {
 			t.Errorf("%s\nconclave: %+v\netcdctl:  %+v", line, got[1], got[0])
 		}
-		gone := call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", line[5:6])
-		if gone.stdout != "" {
-			t.Errorf("%s left %q", line, gone.stdout)
+		leftover := call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", line[5:6])
+		if leftover.stdout != "" {
+			t.Errorf("%s left %q", line, leftover.stdout)
 		}
 	}
 }

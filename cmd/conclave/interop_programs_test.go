@@ -44,12 +44,12 @@ var commandPattern = regexp.MustCompile(`(?m)^  ([a-z-]+) {1,}[A-Z]`)
 
 func TestPrograms_haveEtcdsCommands(t *testing.T) {
 	t.Parallel()
-	without := map[string]string{
+	exempt := map[string]string{
 		"etcdctl": " help options ",
 		"etcdutl": " help defrag migrate ", // these print an alternative
 	}
 
-	for program, missing := range without {
+	for program, skipped := range exempt {
 		help := call(t, realTool(t, program), "", "", "--help").stdout
 		found := commandPattern.FindAllStringSubmatch(help, -1)
 		if len(found) < 5 {
@@ -57,7 +57,7 @@ func TestPrograms_haveEtcdsCommands(t *testing.T) {
 		}
 
 		for _, m := range found {
-			if strings.Contains(missing, " "+m[1]+" ") {
+			if strings.Contains(skipped, " "+m[1]+" ") {
 				continue
 			}
 			if got := call(t, program, "", "", m[1], "--help"); got.code != 0 {

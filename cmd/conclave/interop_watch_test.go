@@ -226,11 +226,11 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 			}
 			r.awaitOutput("\n4\n"[:2])
 
-			asking := make(chan struct{})
+			requestsDone := make(chan struct{})
 			go func() {
-				defer close(asking)
+				defer close(requestsDone)
 				// The server responds only once all watches have caught up, so repeat the request until stdin is closed.
-				for again := time.NewTicker(50 * time.Millisecond); ; <-again.C {
+				for ticker := time.NewTicker(50 * time.Millisecond); ; <-ticker.C {
 					if _, err := io.WriteString(r.stdin, lines[1]); err != nil {
 						return
 					}
@@ -239,7 +239,7 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 
 			r.awaitOutput("progress notify: ")
 			_ = r.stdin.Close()
-			<-asking
+			<-requestsDone
 			_ = r.stdin.Close()
 			got[i] = r.end(0)
 			got[i].stdout, _, _ = strings.Cut(got[i].stdout, "progress notify: 8\n")

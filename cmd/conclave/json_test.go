@@ -121,9 +121,9 @@ func checkConvention(value any) error {
 		list = append(list, v)
 		text, _ := v.(string)
 		number, _ := v.(float64)
-		_, notTime := time.Parse(time.RFC3339, text)
-		switch unix := number - float64(time.Now().Unix()); {
-		case strings.HasSuffix(name, "_at") && notTime != nil:
+		_, timeErr := time.Parse(time.RFC3339, text)
+		switch secondsFromNow := number - float64(time.Now().Unix()); {
+		case strings.HasSuffix(name, "_at") && timeErr != nil:
 			return fmt.Errorf("%s is not an RFC 3339 time", name)
 		case strings.HasSuffix(name, "_id") && !hexID.MatchString(text):
 			return fmt.Errorf("%s is not a hexadecimal string", name)
@@ -131,7 +131,7 @@ func checkConvention(value any) error {
 			if !hasSibling(func(s string) bool { return strings.HasSuffix(s, "_id") }) {
 				return fmt.Errorf("%s is an ID that is only a number", name)
 			}
-		case unix > -3600 && unix < 3600 && !hasSibling(func(s string) bool { return strings.HasSuffix(s, "_at") }):
+		case secondsFromNow > -3600 && secondsFromNow < 3600 && !hasSibling(func(s string) bool { return strings.HasSuffix(s, "_at") }):
 			return fmt.Errorf("%s is a time that is only a number", name)
 		case !snakeCase.MatchString(name) && name != "Member" && name != "NotAfter" && !hasSibling(func(s string) bool { return strings.EqualFold(strings.ReplaceAll(s, "_", ""), name) }):
 			return fmt.Errorf("%s has no snake_case form", name)

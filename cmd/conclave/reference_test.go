@@ -60,8 +60,8 @@ func commandsPage() string {
 			}
 			var help strings.Builder
 			commandHelp(&help, app, words)
-			own, _, _ := strings.Cut(help.String(), "\nUse \"conclave options\"")
-			fmt.Fprintf(&b, "\n## %s\n\n```\n%s\n```\n", strings.Join(names, " "), strings.TrimSpace(own))
+			commandText, _, _ := strings.Cut(help.String(), "\nUse \"conclave options\"")
+			fmt.Fprintf(&b, "\n## %s\n\n```\n%s\n```\n", strings.Join(names, " "), strings.TrimSpace(commandText))
 		}
 	}
 	sections(app.Commands, nil)

@@ -13,16 +13,16 @@ import (
 // For snapshots of etcd 3.4 to 3.7, the output equals that of etcdutl 3.7.3, byte
 // for byte.
 func TestSnapshotStatus_ofRealEtcd(t *testing.T) {
-	places, err := filepath.Glob("../../test/snapshots/testdata/etcd-*")
-	if err != nil || len(places) != 4 {
-		t.Fatalf("snapshots are in %v, %v", places, err)
+	dirs, err := filepath.Glob("../../test/snapshots/testdata/etcd-*")
+	if err != nil || len(dirs) != 4 {
+		t.Fatalf("snapshots are in %v, %v", dirs, err)
 	}
-	for _, place := range places {
-		file := unpacked(t, filepath.Join(place, "snapshot.db.gz"))
-		for form, want := range recordedStatus(t, place) {
-			got, err := exec.Command("conclave", "snapshot", "status", file, "-w", form).CombinedOutput()
+	for _, dir := range dirs {
+		file := unpacked(t, filepath.Join(dir, "snapshot.db.gz"))
+		for format, want := range recordedStatus(t, dir) {
+			got, err := exec.Command("conclave", "snapshot", "status", file, "-w", format).CombinedOutput()
 			if err != nil || string(got) != want {
-				t.Errorf("%s, %s: %v\n%s\netcdutl says\n%s", place, form, err, got, want)
+				t.Errorf("%s, %s: %v\n%s\netcdutl says\n%s", dir, format, err, got, want)
 			}
 		}
 	}
@@ -40,9 +40,9 @@ func unpacked(t *testing.T, path string) string {
 }
 
 // recordedStatus returns the recorded output of etcdutl, by output format.
-func recordedStatus(t *testing.T, place string) map[string]string {
+func recordedStatus(t *testing.T, dir string) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(place, "recording.json"))
+	text, err := os.ReadFile(filepath.Join(dir, "recording.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func recordedStatus(t *testing.T, place string) map[string]string {
 		t.Fatal(err)
 	}
 	if len(recording.Status) != 4 {
-		t.Fatalf("%s has %d forms", place, len(recording.Status))
+		t.Fatalf("%s has %d forms", dir, len(recording.Status))
 	}
 	return recording.Status
 }

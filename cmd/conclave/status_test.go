@@ -54,16 +54,16 @@ func TestStatus_fromHealthyToDown(t *testing.T) {
 	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	first, last := c.Members[0], c.Members[2]
-	at := "--endpoints " + first.ClientURL
-	mustRun(t, at, "put a b")
-	awaitStatus(t, at, 0, "Healthy: 3 of 3 members, tolerates 1 failure", "leader healthy", "Keys: 1", "Alarms: none")
+	endpointFlag := "--endpoints " + first.ClientURL
+	mustRun(t, endpointFlag, "put a b")
+	awaitStatus(t, endpointFlag, 0, "Healthy: 3 of 3 members, tolerates 1 failure", "leader healthy", "Keys: 1", "Alarms: none")
 
 	var status struct {
 		Health  string
 		Reasons []any
 		Members []struct{ Lag *int }
 	}
-	out := awaitStatus(t, at+" -w json", 0, `"failures_tolerated":1`)
+	out := awaitStatus(t, endpointFlag+" -w json", 0, `"failures_tolerated":1`)
 	if err := json.Unmarshal([]byte(out), &status); err != nil || status.Health != "healthy" || status.Reasons == nil || len(status.Members) != 3 || status.Members[0].Lag == nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -73,29 +73,29 @@ func TestStatus_fromHealthyToDown(t *testing.T) {
 	awaitStatus(t, "--endpoints "+last.ClientURL, 1, "Degraded: 2 of 3 members, tolerates no failures", last.Name+" is unreachable")
 	last.Stop()
 	c.Members[1].Stop()
-	awaitStatus(t, at, 2, "Unavailable: writes fail, no quorum (1 of 3 voters, 2 required)")
+	awaitStatus(t, endpointFlag, 2, "Unavailable: writes fail, no quorum (1 of 3 voters, 2 required)")
 	first.Stop()
-	awaitStatus(t, at, 3, "Unknown: no member reported its status", "connection refused")
+	awaitStatus(t, endpointFlag, 3, "Unknown: no member reported its status", "connection refused")
 	first.Launch()
-	awaitStatus(t, at+" --command-timeout 300ms", 2, "no quorum", first.Name+" is not serving clients yet")
+	awaitStatus(t, endpointFlag+" --command-timeout 300ms", 2, "no quorum", first.Name+" is not serving clients yet")
 }
 
 func TestStatus_withAuthentication(t *testing.T) {
 	t.Parallel()
 	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 2, testcluster.Options{})
-	at := "--endpoints " + c.Members[0].ClientURL
-	mustRun(t, at, "user add root:r", "user grant-role root root", "user add bob:b", "auth enable")
-	awaitStatus(t, at, 3, "Unknown:", "hidden, because authentication is enabled")
-	awaitStatus(t, at+" --user bob:b", 0, "Healthy: 2 of 2 members")
+	endpointFlag := "--endpoints " + c.Members[0].ClientURL
+	mustRun(t, endpointFlag, "user add root:r", "user grant-role root root", "user add bob:b", "auth enable")
+	awaitStatus(t, endpointFlag, 3, "Unknown:", "hidden, because authentication is enabled")
+	awaitStatus(t, endpointFlag+" --user bob:b", 0, "Healthy: 2 of 2 members")
 	c.Members[1].Stop()
-	awaitStatus(t, at+" --user bob:b --dial-timeout 300ms", 2, "Unavailable: writes fail, no leader", "--cert")
+	awaitStatus(t, endpointFlag+" --user bob:b --dial-timeout 300ms", 2, "Unavailable: writes fail, no leader", "--cert")
 }
 
 func TestNames_cannotForgeLines(t *testing.T) {
 	t.Parallel()
 	testcluster.RealTime(t, "commands connect through real sockets")
-	at := "--endpoints=" + testcluster.Start(t, 1, testcluster.Options{}).Members[0].ClientURL
+	endpointFlag := "--endpoints=" + testcluster.Start(t, 1, testcluster.Options{}).Members[0].ClientURL
 	for _, line := range []string{
 		"user add @ --no-password", "role add @", "user grant-role @ @", "role grant-permission @ read @ --dry-run",
 		"role grant-permission @ read @", "role grant-right @ backup", "user get @", "user get @ --detail", "role get @", "user list",
@@ -105,7 +105,7 @@ func TestNames_cannotForgeLines(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		screen := term.NewScreen(&out, 80, false)
-		run(strings.Split(at+" "+strings.ReplaceAll(line, "@", "a\nforged"), " "), cmdline.Streams{In: strings.NewReader(""), Out: screen, Err: screen})
+		run(strings.Split(endpointFlag+" "+strings.ReplaceAll(line, "@", "a\nforged"), " "), cmdline.Streams{In: strings.NewReader(""), Out: screen, Err: screen})
 		if got := out.String(); strings.Contains(got, "\nforged") || !strings.Contains(got, `a\nforged`) {
 			t.Errorf("%s printed:\n%s", line, got)
 		}

@@ -67,9 +67,9 @@ func TestKeyReplacement_unknownOutcome(t *testing.T) {
 
 		file := filepath.Join(t.TempDir(), "recovery.key")
 		out, err := runAt(t, ln.Addr().String(), "recovery-key", "new", "--out", file)
-		_, missing := os.Stat(file)
-		if err == nil || (missing == nil) != unknown || strings.Contains(out, "may already use the key") != unknown {
-			t.Errorf("recovery-key new after %v: %v, file: %v, output: %s", code, err, missing, out)
+		_, statErr := os.Stat(file)
+		if err == nil || (statErr == nil) != unknown || strings.Contains(out, "may already use the key") != unknown {
+			t.Errorf("recovery-key new after %v: %v, file: %v, output: %s", code, err, statErr, out)
 		}
 		out, err = runAt(t, ln.Addr().String(), "cluster-secret", "rotate", "--out", file+".secret")
 		if err == nil || strings.Contains(out, "may have been replaced") != unknown {

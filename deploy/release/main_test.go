@@ -52,8 +52,8 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	run(t, outs[0], "sha256sum", "--check", "--strict", "SHA256SUMS")
 
 	// An earlier release in the output directory is replaced, and unrelated files are kept.
-	other := filepath.Join(outs[0], "notes.txt")
-	if err := os.WriteFile(other, nil, 0o644); err != nil {
+	unrelated := filepath.Join(outs[0], "notes.txt")
+	if err := os.WriteFile(unrelated, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := release(first, outs[0], []string{"linux/amd64"}, "", projectRegistry); err != nil {
@@ -70,9 +70,9 @@ func TestBuild_givenBinary(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	given, err := build(src, t.TempDir(), "linux/amd64="+compiled.path)
-	if err != nil || given.path != compiled.path || given.arch != "amd64" {
-		t.Errorf("got %s for %s, %v; want %s for amd64", given.path, given.arch, err, compiled.path)
+	prebuilt, err := build(src, t.TempDir(), "linux/amd64="+compiled.path)
+	if err != nil || prebuilt.path != compiled.path || prebuilt.arch != "amd64" {
+		t.Errorf("got %s for %s, %v; want %s for amd64", prebuilt.path, prebuilt.arch, err, compiled.path)
 	}
 }
 
@@ -162,16 +162,16 @@ func newKey(t *testing.T) (private, public string) {
 
 	dir := t.TempDir()
 	private, public = filepath.Join(dir, "key.pem"), filepath.Join(dir, "public.pem")
-	secret, err := x509.MarshalPKCS8PrivateKey(key)
+	privateDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	open, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
+	publicDER, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for path, block := range map[string]*pem.Block{private: {Type: "PRIVATE KEY", Bytes: secret}, public: {Type: "PUBLIC KEY", Bytes: open}} {
+	for path, block := range map[string]*pem.Block{private: {Type: "PRIVATE KEY", Bytes: privateDER}, public: {Type: "PUBLIC KEY", Bytes: publicDER}} {
 		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -44,10 +44,10 @@ func readDifferences(t *testing.T) (all []difference) {
 // The certificates are in dir. client and peer are addresses.
 func (d difference) input(t *testing.T, dir, client, peer string) (flags []Given, environ []string) {
 	t.Helper()
-	own := t.TempDir()
+	memberDir := t.TempDir()
 	expand := strings.NewReplacer("$DIR", dir, "$CLIENT", client, "$PEER", peer).Replace
 	values := map[string]string{
-		"data-dir": filepath.Join(own, "data"), "heartbeat-interval": "20", "election-timeout": "200",
+		"data-dir": filepath.Join(memberDir, "data"), "heartbeat-interval": "20", "election-timeout": "200",
 		"listen-client-urls": "http://$CLIENT", "advertise-client-urls": "http://$CLIENT",
 		"listen-peer-urls": "http://$PEER", "initial-advertise-peer-urls": "http://$PEER",
 		"name": "m",
@@ -79,7 +79,7 @@ func (d difference) input(t *testing.T, dir, client, peer string) (flags []Given
 		return flags, environ
 	}
 
-	path := filepath.Join(own, "etcd.yaml")
+	path := filepath.Join(memberDir, "etcd.yaml")
 	if err := os.WriteFile(path, []byte(expand(strings.Join(file, "\n"))), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -215,10 +215,10 @@ func TestServerSettings_unknownKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	said := strings.Join(s.Warnings, "\n")
+	warnings := strings.Join(s.Warnings, "\n")
 	for _, want := range []string{"ignoring unknown key proxy", "nme; did you mean name?", "reuse-prt in socket-options; did you mean reuse-port?"} {
-		if !strings.Contains(said, want) {
-			t.Errorf("no warning says %q: %s", want, said)
+		if !strings.Contains(warnings, want) {
+			t.Errorf("no warning says %q: %s", want, warnings)
 		}
 	}
 	if !reflect.DeepEqual(s.Config, daemon.NewConfig()) {
@@ -266,9 +266,9 @@ func TestRefusedFlags_documented(t *testing.T) {
 func TestServerSettings_defaultSecret(t *testing.T) {
 	dir := t.TempDir()
 	secret := filepath.Join(dir, "cluster.secret")
-	plain := datadir.At(dir, "").Save(datadir.Identity{Started: true, PeerURLs: []string{"http://a:2380"}})
-	if err := os.WriteFile(secret, nil, 0o600); err != nil || plain != nil {
-		t.Fatal(err, plain)
+	saveErr := datadir.At(dir, "").Save(datadir.Identity{Started: true, PeerURLs: []string{"http://a:2380"}})
+	if err := os.WriteFile(secret, nil, 0o600); err != nil || saveErr != nil {
+		t.Fatal(err, saveErr)
 	}
 
 	for _, tt := range []struct {
@@ -319,7 +319,7 @@ func TestServerSettings_experimentalNames(t *testing.T) {
 
 // Passing a flag's documented default changes nothing. Some defaults are only described in prose.
 func TestFlags_defaultsCanBeGiven(t *testing.T) {
-	inWords := []string{
+	skipped := []string{
 		"data-dir", "discovery-srv-server", "initial-cluster", "initial-advertise-peer-urls", "advertise-client-urls", "cluster-secret-file",
 		"cipher-suites", "cors", "host-whitelist", "tls-max-version", "log-outputs", "audit-log", "backup-to", "backup-encrypt-to", "backup-credentials-file",
 		"acme-ca-file", "acme-hosts", "listen-acme", "key-passphrase-file", "host-key-file", "restore-from", "restore-to", "restore-cas",
@@ -327,9 +327,9 @@ func TestFlags_defaultsCanBeGiven(t *testing.T) {
 		"auto-compaction-retention",
 	}
 
-	given := 0
+	checked := 0
 	for _, f := range Flags() {
-		if f.Default == "" || slices.Contains(inWords, f.Name) {
+		if f.Default == "" || slices.Contains(skipped, f.Name) {
 			continue
 		}
 
@@ -340,11 +340,11 @@ func TestFlags_defaultsCanBeGiven(t *testing.T) {
 		if !reflect.DeepEqual(c, *defaults()) {
 			t.Errorf("--%s %s differs from the actual default", f.Name, f.Default)
 		}
-		given++
+		checked++
 	}
 
-	if given < 40 {
-		t.Errorf("only %d flags show a default", given)
+	if checked < 40 {
+		t.Errorf("only %d flags show a default", checked)
 	}
 }
 

@@ -87,10 +87,10 @@ func TestFile_hostsWithOtherFilesAgree(t *testing.T) {
 	must(t, err)
 	s.put(2, "a")
 	s.save(dir, "daily.db", 2)
-	beside, err := Choose(t.Context(), r)
+	withNewerFile, err := Choose(t.Context(), r)
 	must(t, err)
-	if alone.Offer() != beside.Offer() {
-		t.Errorf("the offers differ: %v and %v", alone.Offer(), beside.Offer())
+	if alone.Offer() != withNewerFile.Offer() {
+		t.Errorf("the offers differ: %v and %v", alone.Offer(), withNewerFile.Offer())
 	}
 }
 

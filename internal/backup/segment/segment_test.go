@@ -158,8 +158,8 @@ func TestEntries_encryptedAndMerged(t *testing.T) {
 			t.Errorf("reached entry %d: %v", at, err)
 		}
 
-		other, _ := newKey(t)
-		for _, file := range []string{"", other} {
+		wrongKey, _ := newKey(t)
+		for _, file := range []string{"", wrongKey} {
 			at, err := h.replay(t, Reader{m, file}, windows(t, m)[0])
 			if at != 12 || !errors.Is(err, backup.ErrNoKey) || !strings.Contains(err.Error(), "age1..."+o.KeyIDs()) || !strings.HasSuffix(err.Error(), "(revision 12)") {
 				t.Errorf("with key file %q, reached entry %d: %v", file, at, err)

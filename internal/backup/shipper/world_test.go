@@ -270,8 +270,8 @@ func (m *simMember) Replay(ctx context.Context, path string, from segment.Reader
 		_, err = fmt.Sscan(string(saved), &at.Index)
 	}
 	changes := 0
-	for e, failed := range from.Entries(ctx, segment.Window{Segments: segments}, at) {
-		if err = errors.Join(err, failed); len(e.Data) > 0 {
+	for e, readErr := range from.Entries(ctx, segment.Window{Segments: segments}, at) {
+		if err = errors.Join(err, readErr); len(e.Data) > 0 {
 			changes++
 		}
 	}

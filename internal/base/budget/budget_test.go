@@ -69,8 +69,8 @@ func TestBudget_noKindTakesAll(t *testing.T) {
 		}
 	}
 	// The first two kinds take nearly all, and each further one takes its minimum.
-	if most := b.Usage().Capacity / 16 * (16 + int64(Kinds) - 2); b.used > most {
-		t.Errorf("clients hold %d bytes, want at most %d", b.used, most)
+	if maxUsed := b.Usage().Capacity / 16 * (16 + int64(Kinds) - 2); b.used > maxUsed {
+		t.Errorf("clients hold %d bytes, want at most %d", b.used, maxUsed)
 	}
 }
 

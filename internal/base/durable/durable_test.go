@@ -92,23 +92,23 @@ func TestCreateFile_keepsDanglingLink(t *testing.T) {
 
 func TestWriteFiles_allOrNone(t *testing.T) {
 	dir := t.TempDir()
-	at := func(name string) string { return filepath.Join(dir, name) }
+	pathOf := func(name string) string { return filepath.Join(dir, name) }
 	write := func(data string, names ...string) error {
 		var files []File
 		for _, name := range names {
-			files = append(files, File{Path: at(name), Data: []byte(data), Perm: 0o600})
+			files = append(files, File{Path: pathOf(name), Data: []byte(data), Perm: 0o600})
 		}
 		return WriteFiles(files...)
 	}
 
-	holds := func(want map[string]string) {
+	wantFiles := func(want map[string]string) {
 		t.Helper()
 		list, err := os.ReadDir(dir)
 		if err != nil || len(list) != len(want) {
 			t.Fatalf("directory holds %v, %v; want %v", list, err, want)
 		}
 		for name, data := range want {
-			if got, err := os.ReadFile(at(name)); data != "" && (err != nil || string(got) != data) {
+			if got, err := os.ReadFile(pathOf(name)); data != "" && (err != nil || string(got) != data) {
 				t.Fatalf("%s holds %q, %v; want %q", name, got, err, data)
 			}
 		}
@@ -117,19 +117,19 @@ func TestWriteFiles_allOrNone(t *testing.T) {
 	if err := write("one", "a", "b"); err != nil {
 		t.Fatal(err)
 	}
-	holds(map[string]string{"a": "one", "b": "one"})
+	wantFiles(map[string]string{"a": "one", "b": "one"})
 
 	if err := write("two", "a", "b"); err != nil {
 		t.Fatal(err)
 	}
-	holds(map[string]string{"a": "two", "b": "two"})
+	wantFiles(map[string]string{"a": "two", "b": "two"})
 
 	// The last file cannot be replaced: the others are put back, and new ones
 	// are removed. If a file cannot be written, all stay as they are.
-	if err := os.Mkdir(at("d"), 0o700); err != nil {
+	if err := os.Mkdir(pathOf("d"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink("a", at("link")); err != nil {
+	if err := os.Symlink("a", pathOf("link")); err != nil {
 		t.Fatal(err)
 	}
 
@@ -137,8 +137,8 @@ func TestWriteFiles_allOrNone(t *testing.T) {
 		if err := write("three", "a", "link", "new", last); err == nil {
 			t.Fatalf("wrote %s", last)
 		}
-		holds(map[string]string{"a": "two", "b": "two", "d": "", "link": "two"})
-		if to, err := os.Readlink(at("link")); err != nil || to != "a" {
+		wantFiles(map[string]string{"a": "two", "b": "two", "d": "", "link": "two"})
+		if to, err := os.Readlink(pathOf("link")); err != nil || to != "a" {
 			t.Fatalf("link to %q, %v", to, err)
 		}
 	}

@@ -19,11 +19,11 @@ func TestQueue_equalShares(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	type sent struct{ client, number, cost int }
 	var q Queue[sent]
-	var next, seen, got [clients]int
+	var pushed, popped, servedCost [clients]int
 
 	push := func(c int) {
-		s := sent{c, next[c], 1 + random.IntN(1+greatest*c/clients)} // some send only small items
-		next[c]++
+		s := sent{c, pushed[c], 1 + random.IntN(1+greatest*c/clients)} // some send only small items
+		pushed[c]++
 		q.Push(flowOf(c), s.cost, s)
 	}
 
@@ -37,16 +37,16 @@ func TestQueue_equalShares(t *testing.T) {
 
 	for step := range 20_000 {
 		s, ok := q.Pop()
-		if !ok || s.number != seen[s.client] {
-			t.Fatalf("step %d: got %v, %v; the client's next is %d", step, s, ok, seen[s.client])
+		if !ok || s.number != popped[s.client] {
+			t.Fatalf("step %d: got %v, %v; the client's next is %d", step, s, ok, popped[s.client])
 		}
 
-		seen[s.client]++
-		got[s.client] += s.cost
+		popped[s.client]++
+		servedCost[s.client] += s.cost
 		push(s.client)
 		for c := range clients {
-			if got[c] > got[s.client]+2*greatest || got[s.client] > got[c]+2*greatest {
-				t.Fatalf("step %d: the clients got %v", step, got)
+			if servedCost[c] > servedCost[s.client]+2*greatest || servedCost[s.client] > servedCost[c]+2*greatest {
+				t.Fatalf("step %d: the clients got %v", step, servedCost)
 			}
 		}
 	}

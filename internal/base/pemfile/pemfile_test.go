@@ -128,8 +128,8 @@ func FuzzText(tf *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := pemfile.Text(text); err != nil || string(again) != string(text) {
-			t.Fatalf("%q read again is %q, %v", text, again, err)
+		if reread, err := pemfile.Text(text); err != nil || string(reread) != string(text) {
+			t.Fatalf("%q read again is %q, %v", text, reread, err)
 		}
 	})
 }

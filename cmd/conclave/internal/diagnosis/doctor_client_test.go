@@ -41,15 +41,15 @@ func TestWithoutCandidates(t *testing.T) {
 func TestReplacesEtcd(t *testing.T) {
 	server := httptest.NewServer(nil)
 	defer server.Close()
-	empty := t.TempDir()
-	used := t.TempDir()
-	listens := server.Listener.Addr().String()
-	silent := "127.0.0.1:0"
-	if err := os.MkdirAll(filepath.Join(used, "member", "identity.json"), 0o700); err != nil {
+	emptyDir := t.TempDir()
+	usedDir := t.TempDir()
+	listeningAddr := server.Listener.Addr().String()
+	closedAddr := "127.0.0.1:0"
+	if err := os.MkdirAll(filepath.Join(usedDir, "member", "identity.json"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for c, want := range map[[3]string]bool{
-		{empty, empty, silent}: false, {empty, used, silent}: true, {empty, empty, listens}: true, {used, used, listens}: false,
+		{emptyDir, emptyDir, closedAddr}: false, {emptyDir, usedDir, closedAddr}: true, {emptyDir, emptyDir, listeningAddr}: true, {usedDir, usedDir, listeningAddr}: false,
 	} {
 		if got := replacesEtcd(c[0], c[1], c[2]); got != want {
 			t.Errorf("%q: got %t", c, got)

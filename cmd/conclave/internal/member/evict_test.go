@@ -45,8 +45,8 @@ func serveStatus(t *testing.T, id uint64) (endpoint string) {
 
 func TestMemberEvict_asksAnotherMember(t *testing.T) {
 	app := cli.NewApp()
-	none := flag.NewFlagSet("", flag.ContinueOnError)
-	top := cli.NewContext(app, none, cli.NewContext(app, none, nil))
+	noFlags := flag.NewFlagSet("", flag.ContinueOnError)
+	top := cli.NewContext(app, noFlags, cli.NewContext(app, noFlags, nil))
 	first := serveStatus(t, 1)
 	second := serveStatus(t, 2)
 	third := serveStatus(t, 3)
@@ -56,7 +56,7 @@ func TestMemberEvict_asksAnotherMember(t *testing.T) {
 		"alone":   {[]string{third}, []string{third}}, // which then says what to do
 	} {
 		s := &session.Session{
-			CLI:     cli.NewContext(app, none, top),
+			CLI:     cli.NewContext(app, noFlags, top),
 			Options: client.Options{Endpoints: c.endpoints},
 		}
 		cl, err := s.Connect()
@@ -64,15 +64,15 @@ func TestMemberEvict_asksAnotherMember(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		beside, err := connectToOthers(s, cl, 3)
+		othersClient, err := connectToOthers(s, cl, 3)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := beside.Endpoints(); !slices.Equal(got, c.want) {
+		if got := othersClient.Endpoints(); !slices.Equal(got, c.want) {
 			t.Errorf("%s: asks %q, want %q", name, got, c.want)
 		}
 
-		_ = beside.Close()
+		_ = othersClient.Close()
 		_ = cl.Close()
 	}
 }

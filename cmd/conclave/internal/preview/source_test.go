@@ -103,16 +103,16 @@ func TestRun_proceedsWithOrWithoutTheEffect(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var stderr strings.Builder
-			var left time.Duration
+			var remaining time.Duration
 			s, cl := connect(t, users, &stderr)
 
 			err := replaceRead.Run(s, cl, func(ctx context.Context) error {
 				deadline, _ := ctx.Deadline()
-				left = time.Until(deadline)
+				remaining = time.Until(deadline)
 				return nil
 			})
-			if err != nil || left != s.CommandTimeout || !strings.Contains(stderr.String(), want) {
-				t.Errorf("%d users: error %v, %v for the change, and %q; want %q", users, err, left, &stderr, want)
+			if err != nil || remaining != s.CommandTimeout || !strings.Contains(stderr.String(), want) {
+				t.Errorf("%d users: error %v, %v for the change, and %q; want %q", users, err, remaining, &stderr, want)
 			}
 		})
 	}
