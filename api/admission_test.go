@@ -23,6 +23,8 @@ func TestAdmission_coversHTTPAndGRPCGo(t *testing.T) {
 	})
 	web := f.httpClient(t, true)
 	conn := f.etcd(t, f.urls[0]).ActiveConnection()
+
+	// Another client holds all memory for requests and streams.
 	for _, kind := range []budget.Kind{budget.Requests, budget.Streams} {
 		h := memory.Hold(kind, budget.Client{Name: "other"})
 		h.Force(memory.Limit())
@@ -34,10 +36,13 @@ func TestAdmission_coversHTTPAndGRPCGo(t *testing.T) {
 			t.Errorf("%s: %d %s", path, code, out)
 		}
 	}
+
 	_, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte(large)})
 	if err == nil || !strings.Contains(err.Error(), refused) {
 		t.Errorf("grpc-go: %v", err)
 	}
+
+	// A gRPC message: the compression flag, the length and the payload.
 	message := string(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(large)))) + large
 	resp := f.do(t, web, pb.KV_Put_FullMethodName, strings.NewReader(message), "Content-Type: application/grpc")
 	_, _ = io.Copy(io.Discard, resp.Body)
@@ -46,11 +51,13 @@ func TestAdmission_coversHTTPAndGRPCGo(t *testing.T) {
 		t.Errorf("gRPC through net/http: %v", resp.Trailer)
 	}
 
+	// Small requests are still served.
 	if code, out := f.post(t, web, "/v3/kv/put", `{"key":"Zm9v"}`); code != http.StatusOK {
 		t.Errorf("a small put: %d %s", code, out)
 	}
 	_, err = pb.NewMaintenanceClient(conn).Status(t.Context(), &pb.StatusRequest{})
 	must(t, err)
+
 	_, out, _ := get(t, http.MethodGet, f.metrics[0].Host, "/metrics")
 	for _, want := range []string{`{resource="memory"} 3`, `{resource="streams"} 1`} {
 		if !strings.Contains(out, "conclave_refusals_total"+want) {

@@ -35,6 +35,7 @@ func TestAudit_failsClosed(t *testing.T) {
 	c := pb.NewKVClient(f.dialPlain(t))
 	_, err := c.Put(testContext(t), &pb.PutRequest{Key: []byte("k")})
 	must(t, err)
+
 	must(t, l.Close(t.Context()))
 	before := f.backend.rev
 	_, err = c.Put(testContext(t), &pb.PutRequest{Key: []byte("k")})
@@ -44,6 +45,7 @@ func TestAudit_failsClosed(t *testing.T) {
 	if f.backend.rev != before {
 		t.Errorf("a write was applied without an audit record: revision %d, then %d", before, f.backend.rev)
 	}
+
 	_, err = c.Range(testContext(t), &pb.RangeRequest{Key: []byte("k")})
 	must(t, err)
 }
@@ -155,6 +157,7 @@ func TestTargetOf_hostileTxn(t *testing.T) {
 	for range 10 * audit.MaxOps {
 		long.Success = append(long.Success, putOp(&pb.PutRequest{Key: []byte("k"), Value: []byte("value")}))
 	}
+
 	for name, r := range map[string]*pb.TxnRequest{"deep": deep, "long": long} {
 		target := targetOf(r)
 		text, err := json.Marshal(target)

@@ -42,6 +42,8 @@ func TestCertificates_revokedCallerGetsNoCertificate(t *testing.T) {
 	}}
 	state := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{SerialNumber: big.NewInt(1)}}}}
 	ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: credentials.TLSInfo{State: state}})
+
+	// The first request revokes the caller as it runs, so the second one starts with a revoked certificate.
 	for _, when := range []string{"during", "before"} {
 		resp, err := service.Issue(ctx, &conclavepb.IssueRequest{Profile: "client", Cn: "alice"})
 		if resp != nil || !errors.Is(err, errCallerRevoked) || issuer.issued != 1 || issuer.revoked != "2" {

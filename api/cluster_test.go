@@ -47,6 +47,7 @@ func TestCluster_changes(t *testing.T) {
 	cc := f.dialPlain(t)
 	cluster := pb.NewClusterClient(cc)
 	ctx := testContext(t)
+
 	added, err := cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{" http://b:1", "http://a:1"}, IsLearner: true})
 	must(t, err)
 	if !added.Member.IsLearner || strings.Join(added.Member.PeerURLs, " ") != "http://a:1 http://b:1" {
@@ -54,10 +55,12 @@ func TestCluster_changes(t *testing.T) {
 	}
 	_, err = cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"a:1"}})
 	wantStatus(t, "add", err, codes.InvalidArgument, "etcdserver: given member URLs are invalid")
+
 	_, err = cluster.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: 8})
 	wantStatus(t, "update", err, codes.InvalidArgument, "etcdserver: given member URLs are invalid")
 	_, err = cluster.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: 8, PeerURLs: []string{"http://a:1"}})
 	must(t, err)
+
 	_, err = cluster.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: 9})
 	wantStatus(t, "remove", err, codes.NotFound, "etcdserver: member not found")
 	_, err = cluster.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: 8})
@@ -71,6 +74,7 @@ func TestCluster_changes(t *testing.T) {
 	if moved.Header != nil {
 		t.Errorf("moved %v", moved)
 	}
+
 	defragmented, err := maintenance.Defragment(ctx, &pb.DefragmentRequest{})
 	must(t, err)
 	if defragmented.Header != nil || f.backend.defrags.Load() != 1 {

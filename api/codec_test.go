@@ -22,6 +22,7 @@ func TestCodec_sameBytesAsProtobuf(t *testing.T) {
 	_, err := s.Create(0, kv.Watch{Key: []byte{0}, End: []byte{0}})
 	must(t, err)
 
+	// Each batch changes one to four keys. Every fifth batch deletes; the others put values of growing size.
 	for i := range 40 {
 		must(t, keys.apply(func(b *kv.Batch) error {
 			for j := range i%4 + 1 {

@@ -64,6 +64,7 @@ func tableRows(t *testing.T, pkg string) []string {
 	t.Helper()
 	tree, err := parser.ParseFile(token.NewFileSet(), "errors.go", nil, parser.SkipObjectResolution)
 	must(t, err)
+
 	var names []string
 	ast.Inspect(tree, func(n ast.Node) bool {
 		row, ok := n.(*ast.CompositeLit)
@@ -75,6 +76,7 @@ func tableRows(t *testing.T, pkg string) []string {
 		}
 		return true
 	})
+
 	slices.Sort(names)
 	return names
 }

@@ -213,6 +213,7 @@ func TestGateway_learnerAndLeader(t *testing.T) {
 	if code, out := f.post(t, c, "/v3/kv/range", `{"key":"Zm9v"}`, "Grpc-Metadata-Hasleader: true"); code != http.StatusServiceUnavailable || out != `{"code":14,"message":"etcdserver: no leader"}` {
 		t.Errorf("%d %s", code, out)
 	}
+
 	f.backend.mu.Lock()
 	f.backend.learner = true
 	f.backend.mu.Unlock()

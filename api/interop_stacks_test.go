@@ -143,6 +143,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 	for range 3 {
 		_, err := pb.NewKVClient(conn).Put(testContext(t), &pb.PutRequest{Key: []byte("k"), Value: []byte("v")})
 		must(t, err)
+		// Each row has a path, a request body and a substring of the expected response.
 		for _, r := range [][3]string{{"/health", "", `"true"`}, {"/v3/kv/range", `{"key":"aw=="}`, `"dg=="`}} {
 			if code, _, answer := f.ask(t, web, r[0], r[1]); code != http.StatusOK || !strings.Contains(answer, r[2]) {
 				t.Errorf("%s: %d %s", r[0], code, answer)

@@ -108,6 +108,7 @@ func TestLease_keepAlivesTogether(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	stream := &fakeKeepAlive{ctx: ctx, ids: ids}
+	// Both fields get the same channel, so no renewal finishes until maxRenewing are running.
 	allRunning := make(chan struct{})
 	s := newLeaseService(&slowRenewals{Backend: newFakeBackend(), many: allRunning, enough: allRunning})
 
@@ -129,6 +130,7 @@ func TestLease_keepAlivesBounded(t *testing.T) {
 	stream := &fakeKeepAlive{ctx: ctx, ids: make([]int64, 10*maxRenewing)}
 	b := &slowRenewals{Backend: newFakeBackend(), many: make(chan struct{}), enough: make(chan struct{})}
 	s := newLeaseService(b)
+
 	ended := make(chan error)
 	go func() { ended <- s.LeaseKeepAlive(stream) }()
 	<-b.many
@@ -136,6 +138,7 @@ func TestLease_keepAlivesBounded(t *testing.T) {
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("the stream ended with %v", err)
 	}
+
 	s.receive.Wait()
 	// The renewals hold maxRenewing slots. The test allows one more.
 	if n := b.begun.Load(); n > maxRenewing+1 {

@@ -103,6 +103,7 @@ func TestListener_wrongProtocolOnlyFails(t *testing.T) {
 	testkit.Until(t, "the warning", func() bool {
 		return plain.log.Has(`"level":"warn"`, "rejected connection on client endpoint", "remote-addr", "its URL is http")
 	})
+
 	secure := start(t, "https", nil)
 	if _, code, out, err := secure.curl(t, "http://"+secure.addr()+"/version"); err == nil {
 		t.Errorf("a plaintext client got %s from a TLS port: %s", code, out)
@@ -117,6 +118,7 @@ func TestListener_clientWithoutCertificate(t *testing.T) {
 	cfg := f.pki.client.Clone()
 	cfg.Certificates = nil
 	cfg.ServerName = "localhost"
+
 	c, err := tls.Dial("tcp", f.addr(), cfg)
 	if err == nil { // with TLS 1.3 the refusal comes with the first read
 		_, err = c.Read(make([]byte, 1))
@@ -141,6 +143,7 @@ func TestListener_tellsWhyBesideTalk(t *testing.T) {
 	must(t, err)
 	defer c.Close()
 	testkit.Until(t, "the refusal", func() bool { return f.log.Has("rejected connection on client endpoint", "certificate") })
+
 	for range 8 {
 		if _, err := c.Write(make([]byte, 1<<10)); err != nil {
 			t.Fatalf("a write before the refusal was read: %v", err)

@@ -104,7 +104,7 @@ func TestQueue_firstComeFirstServed(t *testing.T) {
 		if n := l.keys.reads.Load(); n > 2 {
 			t.Errorf("%d reads when caller %d released the lock: other callers were woken too", n, i)
 		}
-		l.keys.reads.Store(callers)
+		l.keys.reads.Store(callers) // the remaining callers already wait, so the next iteration need not wait for their reads
 	}
 }
 
@@ -131,6 +131,7 @@ func TestQueue_giveUp(t *testing.T) {
 		wantStatus(t, "the next waiter", awaitResult(t, "the next waiter", nextWaiter), codes.Unknown, "mutex: session is expired")
 	}
 
+	// 1001 is the first lease ID that keyBackend assigns.
 	if _, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: 1001}); err == nil {
 		t.Error("the lease that was granted for the call was not revoked")
 	}
@@ -151,6 +152,7 @@ func TestQueue_placeLost(t *testing.T) {
 		candidate <- err
 	}()
 	testkit.Until(t, "all callers to wait", func() bool { return len(l.keys.keys(t, "a/")) == 3 })
+
 	for id := int64(2); id <= 3; id++ {
 		_, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: id})
 		must(t, err)
@@ -164,6 +166,7 @@ func TestQueue_endsAtClose(t *testing.T) {
 	l := startLockFixture(t, func(o *Options) { o.StopTimeout = time.Minute })
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	waiting := l.lock(t.Context(), t, l.lease(t, 2))
+
 	began := time.Now()
 	must(t, l.Close())
 	if took := time.Since(began); took > 30*time.Second {
@@ -181,8 +184,10 @@ func TestQueue_leaderless(t *testing.T) {
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	leaderOptional := l.lock(t.Context(), t, l.lease(t, 2))
 	leaderRequired := l.lock(metadata.AppendToOutgoingContext(t.Context(), "hasleader", "true"), t, l.lease(t, 3))
+
 	l.keys.leader.Store(0)
 	wantStatus(t, "with hasleader", awaitResult(t, "with hasleader", leaderRequired), codes.Unavailable, "etcdserver: no leader")
+
 	l.keys.leader.Store(7)
 	_, err := l.locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: []byte("a/1")})
 	must(t, err)

@@ -109,6 +109,7 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 		must(t, err)
 		return ctx
 	}
+
 	login := arrive(withCertificate(t, true))
 	manual := arrive(withCertificate(t, false))
 	password := arrive(metadata.NewIncomingContext(withCertificate(t, true), metadata.Pairs("token", "good")))

@@ -46,12 +46,14 @@ func TestCertificates_oldClients(t *testing.T) {
 	state := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{SerialNumber: big.NewInt(1)}}}}
 	certified := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: credentials.TLSInfo{State: state}})
 	proxied := metadata.NewIncomingContext(certified, metadata.Pairs(listener.AnonymousKey, "true"))
+
 	wantJoinTokenError := func(ctx context.Context, want error) {
 		t.Helper()
 		if _, err := service.CreateJoinToken(ctx, new(conclavepb.CreateJoinTokenRequest)); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
+
 	wantJoinTokenError(certified, errPending)
 	issuer.pending = false
 	wantJoinTokenError(certified, nil)
@@ -63,6 +65,7 @@ func TestCertificates_oldClients(t *testing.T) {
 	if _, err := access.Apply(t.Context(), prune); !errors.Is(err, errCertificateRequired) {
 		t.Errorf("removing login rules over plaintext: %v", err)
 	}
+
 	issuer.remaining = nil
 	wantJoinTokenError(proxied, nil)
 }

@@ -64,6 +64,7 @@ func TestRefusals_logIsBoundedAndNamesEachClient(t *testing.T) {
 	r := newRefusals(Options{Registry: prometheus.NewRegistry(), Log: zerolog.New(&log)})
 	now := time.Now()
 	for period := 1; period <= 2; period++ {
+		// Each client is refused 30 times in a row, but may be logged only once in a period.
 		for i := range 1000 {
 			r.add(t.Context(), now, refusedCaller{shares.Caller{Name: "u" + strconv.Itoa(i/30)}, refusal.Memory})
 		}

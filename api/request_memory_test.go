@@ -74,10 +74,12 @@ func TestRequestMemory_tokenNamesTheClient(t *testing.T) {
 	must(t, b.users.UserAdd(&pb.AuthUserAddRequest{Name: auth.Root}))
 	must(t, b.users.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))
 	must(t, b.users.Enable(nil))
+
 	view, _ := b.users.Freeze()
 	issued := auth.Token{User: auth.Root, Deadline: 1}
 	must(t, b.users.IssueToken(token.Hash("issued"), issued, view.User(auth.Root).Credential(), 0))
 	b.users.Freeze()
+
 	for text, want := range map[string]string{"issued": auth.Root, "Bearer issued": auth.Root, "guessed": ""} {
 		ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("token", text))
 		if got := (authenticator{backend: b}).presumedClient(ctx); got.Name != want {

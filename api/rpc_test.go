@@ -273,9 +273,11 @@ func TestMetrics_ownMethodsBeginWithFirstCall(t *testing.T) {
 		m.started.Collect(series)
 		return len(series)
 	}
+
 	if n := started(); n != 2 {
 		t.Errorf("%d methods have series before any call, want 2", n)
 	}
+
 	m.methods["/conclave.audit.v1.Audit/M"]().done(codes.NotFound, 0)
 	if v := value(t, reg, "grpc_server_handled_total", "conclave.audit.v1.Audit", "NotFound"); v != 1 || started() != 3 {
 		t.Errorf("counted %v calls, and %d methods have series", v, started())

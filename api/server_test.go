@@ -62,6 +62,7 @@ func TestServer_closeWithoutServe(t *testing.T) {
 	must(t, s.Close())
 	must(t, s.Close())
 	must(t, s.Serve()) // returns at once
+
 	reopened, err := Listen(ListenConfig{ClientURLs: ls.ClientURLs()})
 	if err != nil {
 		t.Fatalf("Close did not release the address: %v", err)
@@ -123,6 +124,7 @@ func TestClose_cutsOffAfterStopTimeout(t *testing.T) {
 		result <- err
 	}()
 	<-started
+
 	must(t, f.Close())
 	if err := <-result; err == nil {
 		t.Error("a blocked put succeeded")
@@ -143,7 +145,7 @@ func TestClose_withConnectionsInEveryState(t *testing.T) {
 
 	dial("")
 	dial(preface[:5])
-	dial("\x16\x03\x01")
+	dial("\x16\x03\x01") // the start of a TLS record
 	dial("GET /ver")
 	keepAlive := dial("GET /version HTTP/1.1\r\nHost: x\r\n\r\n")
 	_, err := http.ReadResponse(bufio.NewReader(keepAlive), nil)

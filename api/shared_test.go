@@ -32,6 +32,7 @@ func bothServers(t *testing.T, test func(t *testing.T, choose func(*Options))) {
 // rangeOverHTTP makes a gRPC call with an HTTP client, as a reverse proxy does.
 func rangeOverHTTP(t *testing.T, c *http.Client, base string) {
 	t.Helper()
+	// The body is one gRPC message: a RangeRequest for the key "k".
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+pb.KV_Range_FullMethodName, strings.NewReader("\x00\x00\x00\x00\x03\n\x01k"))
 	must(t, err)
 	req.Header.Set("Content-Type", "application/grpc")
@@ -166,10 +167,12 @@ func TestCloseLog_namesTheReason(t *testing.T) {
 			must(t, h.WritePing(false, [8]byte{}))
 		}
 		testkit.Until(t, "a line about pings", func() bool { return f.log.Has(message, pinging.LocalAddr().String(), "pings", "ENHANCE_YOUR_CALM") })
+
 		broken, h := framer(t, f)
 		must(t, h.WritePing(false, [8]byte{}))
-		must(t, h.WriteRawFrame(http2.FrameData, 0, 0, nil))
+		must(t, h.WriteRawFrame(http2.FrameData, 0, 0, nil)) // DATA on stream 0 is a protocol error
 		testkit.Until(t, "a line about a frame", func() bool { return f.log.Has(message, broken.LocalAddr().String(), `"warn"`) })
+
 		if f.log.Has(message, wellBehaved.LocalAddr().String()) {
 			t.Error("a connection that its client closed was logged")
 		}

@@ -114,12 +114,14 @@ func TestMeter_bytesOfAPrefix(t *testing.T) {
 	long := func(key string) *mvccpb.KeyValue {
 		return &mvccpb.KeyValue{Key: []byte(key), Value: make([]byte, 10_000)}
 	}
+
 	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
 	for range 3 {
 		if err := serveOne(t.Context(), m, all, &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{long("/other/1")}}); err != nil {
 			t.Fatalf("keys outside the prefix were counted: %v", err)
 		}
 	}
+
 	must(t, serveOne(t.Context(), m, &pb.PutRequest{Key: []byte("/jobs/1"), PrevKv: true}, &pb.PutResponse{PrevKv: long("/jobs/1")}))
 	if err := serveOne(t.Context(), m, all, nil); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("after a large previous value: %v", err)
@@ -134,6 +136,7 @@ func TestMeter_newestLimits(t *testing.T) {
 	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	put := &pb.PutRequest{Key: []byte("k")}
 	must(t, serveOne(t.Context(), m, put, &pb.PutResponse{}))
+
 	b.views = []*auth.View{old, old}
 	_ = serveOne(t.Context(), m, put, &pb.PutResponse{})
 	if n := m.limiter.States()[0].GetLimit().GetWrites(); n != 2 {

@@ -121,6 +121,7 @@ func TestUseMetrics_othersCountOnce(t *testing.T) {
 		m.meter.usage.Add(now, shares.Caller{Name: name}, nil, shares.Counts{Reads: 1})
 	}
 
+	// The frequent callers fill the labeled series. Callers with a single request are counted under "others".
 	const once = 1000
 	for n := range once {
 		for frequent := range labeledCallers {

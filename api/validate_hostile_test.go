@@ -15,8 +15,10 @@ import (
 func hostile(maxBytes int) *pb.TxnRequest {
 	n := 0
 	leaf := func(width int) *pb.RequestOp {
+		// Multiplying by the prime 7919 yields distinct keys in no sorted order.
 		return opTxn(repeat(width, func(int) *pb.RequestOp { n++; return opPut(fmt.Sprintf("%05x", n*7919%(1<<20))) }), nil)
 	}
+
 	var inner []*pb.RequestOp
 	for size := 0; size < maxBytes*3/4 && len(inner) < 24; {
 		mid := opTxn(repeat(20, func(int) *pb.RequestOp {
@@ -25,6 +27,7 @@ func hostile(maxBytes int) *pb.TxnRequest {
 		size += proto.Size(mid)
 		inner = append(inner, mid)
 	}
+
 	for level := range 30 {
 		inner = ops(opTxn(inner, nil), opPut(fmt.Sprintf("level-%d", level)))
 	}
@@ -45,7 +48,7 @@ func TestTxn_hostileDuplicate(t *testing.T) {
 	r := hostile(3 << 18)
 	const maxOps = 128
 	must(t, validateTxn(r, maxOps))
-	r.Success = append(r.Success, opPut(fmt.Sprintf("%05x", 7919)))
+	r.Success = append(r.Success, opPut(fmt.Sprintf("%05x", 7919))) // the first key that hostile generates
 	if err := validateTxn(r, maxOps); !errors.Is(err, rpctypes.ErrGRPCDuplicateKey) {
 		t.Errorf("got %v", err)
 	}

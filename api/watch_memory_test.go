@@ -89,6 +89,7 @@ func TestWatchMemory_delaysEvents(t *testing.T) {
 	m.awaitContention()
 	release()
 
+	// The 50 puts have the revisions 2 to 51.
 	for next := int64(2); next < 52; {
 		resp := <-watch
 		must(t, resp.Err())
@@ -174,6 +175,7 @@ func TestWatchMemory_frozenClientIsResetAndResumes(t *testing.T) {
 	m := startSmallMember(t, 32<<20) // enough for one response
 	m.fill(keys, size)
 	rev := m.deleteAll()
+
 	frozen, thaw := context.WithCancel(t.Context())
 	dialer := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -183,12 +185,14 @@ func TestWatchMemory_frozenClientIsResetAndResumes(t *testing.T) {
 	must(t, err)
 	defer client.Close()
 	defer thaw()
+
 	watch := client.Watch(t.Context(), "a/", clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(rev))
 	testkit.Until(t, "the response to be counted", func() bool { return m.held(budget.Events) >= keys*size })
 
 	competingHold := m.memory.Hold(budget.Events, budget.Client{Name: "other"})
 	testkit.Until(t, "another client to get the memory", func() bool { return competingHold.TryGrow(keys * size) })
 	testkit.Until(t, "the stream to be reset", func() bool { return !m.keys.watches.Watched() })
+
 	competingHold.Release()
 	thaw()
 	if resp := <-watch; len(resp.Events) != keys {

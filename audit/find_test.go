@@ -80,6 +80,7 @@ func TestFind_newestFirst(t *testing.T) {
 		}
 	}
 
+	// Page through the whole log. Next is 0 on the last page.
 	seen := 0
 	q := Query{Method: "Put"}
 	for pages := 0; pages == 0 || q.Before > 0; pages++ {

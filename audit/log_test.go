@@ -133,6 +133,7 @@ func TestLog_failsClosed(t *testing.T) {
 			var admitted []*Record // admitted, but not recorded yet
 			for range 4 {
 				r := put("b")
+				// Admitting a record twice must reserve space only once.
 				if err := errors.Join(l.Admit(t.Context(), r), l.Admit(t.Context(), r)); err != nil {
 					t.Fatal(err)
 				}
@@ -178,9 +179,11 @@ func TestLog_brokenOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Until(t, "a refusal", func() bool { return errors.Is(sendRequest(l, "b"), ErrUnavailable) })
+
 	h.set(nil, false)
 	testkit.Until(t, "a request is admitted", func() bool { return sendRequest(l, "c") == nil })
 	closeLog(t, l)
+
 	v, sum := verify(t, nil, h.string())
 	if s := l.Stats(); len(v.Problems) > 0 || s.Dropped > 0 || s.Failures == 0 || s.Written != sum.Records {
 		t.Errorf("%v, %+v, %+v", v.Problems, sum, s)
@@ -214,6 +217,7 @@ func TestLog_anchorFails(t *testing.T) {
 		tries++
 		return errBroken
 	}
+
 	l := open(t, o)
 	testkit.Until(t, "another try", func() bool { mu.Lock(); defer mu.Unlock(); return tries > 2 })
 	closeLog(t, l)

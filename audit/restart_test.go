@@ -143,6 +143,7 @@ func TestLog_rotates(t *testing.T) {
 		t.Errorf("not compressed: %v", old)
 	}
 
+	// Drop the anchors of the truncated records, as if those had never been written, and restart.
 	raw, err := readEnd(old[len(old)-1])
 	if err != nil {
 		t.Fatal(err)

@@ -29,14 +29,17 @@ func TestLog_stalledOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Until(t, "requests are refused", func() bool { return errors.Is(sendRequest(l, "b"), ErrUnavailable) })
+
 	h.set(nil, false)
 	close(gate)
 	testkit.Until(t, "requests are taken again", func() bool { return sendRequest(l, "c") == nil })
+	// Yw== is the key "c" in base64.
 	testkit.Until(t, "the records are written", func() bool { return strings.Contains(h.string(), "Yw==") })
 
-	h.set(make(chan struct{}), false) // for ever
+	h.set(make(chan struct{}), false) // this gate is never opened
 	// On a busy machine the last write may have timed out, too.
 	testkit.Until(t, "another request is taken", func() bool { return sendRequest(l, "d") == nil })
+
 	closed := make(chan error, 1)
 	go func() { closed <- l.Close(context.Background()) }()
 	select {
@@ -47,6 +50,7 @@ func TestLog_stalledOutput(t *testing.T) {
 	case <-time.After(30 * time.Second):
 		t.Fatal("Close hangs while the output is blocked")
 	}
+
 	v, _ := verify(t, nil, h.string())
 	if len(v.Problems) > 0 {
 		t.Errorf("the log has %v", v.Problems)

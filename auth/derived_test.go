@@ -62,6 +62,7 @@ func TestView_derivedMatchesRecords(t *testing.T) {
 	n := &naive{roles: map[string][]*authpb.Permission{}, users: map[string][]string{Root: {Root}}}
 	b.enable()
 	b.commit()
+
 	for range 200 {
 		backup := b.View()
 		var pending []*Changes
@@ -72,6 +73,7 @@ func TestView_derivedMatchesRecords(t *testing.T) {
 				pending = append(pending, changes)
 			}
 		}
+
 		b.writeTogether(pending)
 		want := dumpView(t, b.View())
 		b.Store = b.load()

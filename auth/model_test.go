@@ -85,7 +85,9 @@ func randomRange(rng *rand.Rand) (key, end string) {
 	return key, randomKey(rng)
 }
 
-func pick(rng *rand.Rand, prefix string, n int) string { return fmt.Sprintf("%s%d", prefix, rng.IntN(n)) }
+func pick(rng *rand.Rand, prefix string, n int) string {
+	return fmt.Sprintf("%s%d", prefix, rng.IntN(n))
+}
 
 // change applies one random change to the model and the store. Both must accept it, or both reject it.
 func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
@@ -97,6 +99,7 @@ func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 
 	var err error
 	var allowed bool
+	// The number of values in a case is the weight of its operation.
 	switch rng.IntN(20) {
 	case 0:
 		err = s.UserAdd(&pb.AuthUserAddRequest{Name: user})

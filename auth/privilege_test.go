@@ -25,6 +25,8 @@ func TestRight_backup(t *testing.T) {
 	b.enable()
 	b.commit()
 	b.Store = b.load()
+
+	// The privilege changes the decision for the two backup methods, and for no other.
 	for method := range rules {
 		errWithout := b.may("named", method, nil, nil)
 		errWith := b.may("saver", method, nil, nil)
@@ -32,6 +34,7 @@ func TestRight_backup(t *testing.T) {
 			t.Errorf("%s: %v, with the privilege %v", method, errWithout, errWith)
 		}
 	}
+
 	must(t, b.db.View(func(tx *bbolt.Tx) error {
 		for name, rights := range map[string][]string{"r": {Backup}, "backup": nil} {
 			value := tx.Bucket(bucketRoles).Get([]byte(name))
@@ -59,11 +62,13 @@ func TestRight_backup(t *testing.T) {
 	if err := b.may("saver", pb.Maintenance_Snapshot_FullMethodName, nil, nil); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("without the role: %v", err)
 	}
+
 	must(t, b.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: "saver", Role: "r"}))
 	must(t, b.RoleRevokeRight(&conclavepb.RevokeRightRequest{Role: "r", Right: Backup}))
 	if err := b.may("saver", pb.Maintenance_Snapshot_FullMethodName, nil, nil); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("without the privilege: %v", err)
 	}
+
 	if err := b.RoleRevokeRight(&conclavepb.RevokeRightRequest{Role: "r", Right: Backup}); !errors.Is(err, ErrRightNotGranted) {
 		t.Errorf("revoked twice: %v", err)
 	}

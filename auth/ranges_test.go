@@ -72,6 +72,7 @@ func FuzzRanges_model(tf *testing.F) {
 				t.Errorf("%v of [%q, %q) with %v is explained: %t", permType, key, end, perms, explained)
 			}
 
+			// Merged ranges are non-empty and sorted, and do not touch.
 			for i, s := range merged {
 				if s.empty() || (i > 0 && (merged[i-1].hi == "" || merged[i-1].hi >= s.lo)) {
 					t.Errorf("%v are merged into %v", perms, merged)

@@ -32,7 +32,7 @@ func storeFrom(t *testing.T, statements string) *Store {
 			for _, role := range w[3:] {
 				check(s.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: w[1], Role: role}))
 			}
-		default:
+		default: // role NAME GRANT..., where a grant is a privilege or TYPE:KEY:END
 			check(s.RoleAdd(&pb.AuthRoleAddRequest{Name: w[1]}))
 			for _, grant := range w[2:] {
 				if p := strings.Split(grant, ":"); len(p) == 1 {

@@ -193,10 +193,12 @@ func BenchmarkAuthorize_put(b *testing.B) {
 	}
 	f.user("u", "r")
 	f.enable()
+
 	v := f.Current()
 	id := v.User("u").Identity()
 	put := &pb.PutRequest{Key: []byte("/app/0567/key")}
 	var leases Leases = leased{}
+
 	b.ReportAllocs()
 	for b.Loop() {
 		if err := Authorize(v, id, pb.KV_Put_FullMethodName, put, leases); err != nil {

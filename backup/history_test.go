@@ -138,6 +138,7 @@ func TestKeeper_newIncarnation(t *testing.T) {
 				store := &simStore{files: map[Name]string{}}
 				o := soleLeader(t, store, "")
 				first := runFor(t, o, time.Hour).Last.Name
+
 				o.Incarnation = func() string { return incarnationA }
 				if restored {
 					o.Dir = t.TempDir()
@@ -157,6 +158,7 @@ func TestKeeper_overtakenSnapshot(t *testing.T) {
 		store := &simStore{files: map[Name]string{}, fault: "refuses"}
 		o := soleLeader(t, store, incarnationA)
 		runFor(t, o, time.Minute)
+
 		store.set("")
 		store.files[Name{Cluster: 1, Member: 9, Incarnation: incarnationA, Time: time.Now().UTC(), Revision: 50}] = "50"
 		if s := runFor(t, o, time.Minute); s.Last.Name.Revision < 50 || s.Others != "" {
@@ -172,7 +174,8 @@ type isolated struct {
 
 func (m isolated) IsolatedSince(context.Context) time.Time { return m.since }
 
-// The others may have revoked a certificate since, which raises no revision.
+// An isolated member dates its backup to the start of its isolation. The other members may have revoked a certificate
+// since then, which does not increase the revision.
 func TestKeeper_isolatedMemberDatesItsBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := soleLeader(t, &simStore{files: map[Name]string{}}, incarnationA)
@@ -181,7 +184,7 @@ func TestKeeper_isolatedMemberDatesItsBackup(t *testing.T) {
 		if name := runFor(t, o, time.Hour).Last.Name; !name.Time.Equal(since) {
 			t.Errorf("the backup is %s, want the time %s", name, since)
 		}
-		// One more may have changes from the same second.
+		// One more backup may follow, for changes made within the same second.
 		if name := runFor(t, o, 10*day).Last.Name; name.Time.Sub(since) > time.Second {
 			t.Errorf("later backups have advanced to %s", name)
 		}

@@ -41,6 +41,7 @@ func TestKeeper_incomplete(t *testing.T) {
 		go func() { defer close(ended); k.Run(ctx) }()
 		defer func() { cancel(); <-ended }()
 
+		// The value is still lost after four days, and no longer after eight.
 		for _, lost := range []bool{true, false} {
 			time.Sleep(4*day + time.Minute)
 			list, err := List(ctx, store)

@@ -13,6 +13,7 @@ func TestProviders_objects(t *testing.T) {
 	data := content(1000)
 	forEachProvider(t, func(t *testing.T, b *bucket, m *mockS3) {
 		ctx := t.Context()
+		// A small object needs no multipart upload. It is read back only if the provider's ETag is not its MD5 sum.
 		if err := b.PutObject(ctx, name, bytes.NewReader(data), int64(len(data))); err != nil || m.started > 0 || (m.downloads > 0) != (m.etag != "") {
 			t.Fatalf("%v, with %d multipart uploads and %d downloads", err, m.started, m.downloads)
 		}

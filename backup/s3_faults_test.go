@@ -64,6 +64,7 @@ func TestKeeper_lockedAttempt(t *testing.T) {
 		m.locked = true
 		m.denyReads = true
 		b.transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
+			// Reads are denied until the second upload starts, so only the first upload cannot be verified.
 			m.denyReads = m.denyReads && m.started < 2
 			return m.RoundTrip(r)
 		})
@@ -182,6 +183,7 @@ func TestBucket_slowListing(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			listener := make(pipes)
 			pages := 0
+			// Each listing has 30 empty pages.
 			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if !pause(r.Context(), tt.page) {
 					return
@@ -270,6 +272,7 @@ func TestBucket_unavailableIsNotMissing(t *testing.T) {
 	if _, err := b.OpenObject(t.Context(), objectName); err == nil || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a proxy without a backend: %v", err)
 	}
+
 	b.keys = func() (s3Keys, error) { return s3Keys{}, fs.ErrNotExist }
 	if _, err := b.OpenObject(t.Context(), objectName); err == nil || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing credentials file: %v", err)

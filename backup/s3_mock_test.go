@@ -252,7 +252,7 @@ func (m *mockS3) serveObject(w http.ResponseWriter, r *http.Request, key string,
 		_, _ = w.Write(data)
 	case m.locked && m.lockCode != "":
 		return m.lockStatus, m.lockCode
-	default:
+	default: // DELETE
 		delete(m.objects, key)
 		if m.versioned && !m.silentVersions {
 			w.Header().Set("X-Amz-Delete-Marker", "true")
@@ -309,7 +309,7 @@ func (m *mockS3) complete(w io.Writer, id string, body []byte) (int, string) {
 		switch {
 		case strings.Trim(p.ETag, `"`) != fmt.Sprint("part", i+1), m.equalParts && !last && len(data) != len(u.parts[1]):
 			return http.StatusBadRequest, "InvalidPart"
-		case len(data) == 0, !last && len(data) < 5<<20:
+		case len(data) == 0, !last && len(data) < 5<<20: // 5 MiB is S3's minimum part size
 			return http.StatusBadRequest, "EntityTooSmall"
 		case m.corrupt:
 			data[0]++

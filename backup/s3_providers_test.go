@@ -37,6 +37,7 @@ func TestProviders_storeListAndDelete(t *testing.T) {
 			sizes = []int{leastPart, len(large)}
 		}
 
+		// There are two unfinished uploads. Only that of the other member must remain at the end.
 		otherMember := sample
 		otherMember.Member++
 		m.uploads["a"] = &mockUpload{key: b.key(otherMember)}

@@ -53,9 +53,10 @@ func (s *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case session && r.URL.Path == roles:
 		fmt.Fprint(w, "backups")
 		return
-	case session && r.URL.Path == roles+"backups":
-	case r.URL.Path == "/hidden" && r.Header.Get("Authorization") == string(identity):
+	case session && r.URL.Path == roles+"backups": // the instance metadata service
+	case r.URL.Path == "/hidden" && r.Header.Get("Authorization") == string(identity): // the container agent
 	case r.PostFormValue("WebIdentityToken") == string(identity) && r.PostFormValue("RoleArn") == "role":
+		// STS responds in XML.
 		format = `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult><Credentials>` +
 			`<AccessKeyId>id</AccessKeyId><SecretAccessKey>%s</SecretAccessKey><SessionToken>token%d</SessionToken><Expiration>%s</Expiration>` +
 			`</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`
@@ -80,6 +81,7 @@ func startIssuer(t *testing.T, source string) (*issuer, Access) {
 	s.rotate(t, "hidden1")
 	s.Server = httptest.NewServer(s)
 	t.Cleanup(s.Close)
+
 	staticKeys(t)
 	t.Setenv("AWS_ENDPOINT_URL_STS", s.URL)
 	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", s.URL+"/")
@@ -117,6 +119,7 @@ func TestRole_issuedAndRenewed(t *testing.T) {
 					t.Errorf("%s: used %q, want %q: %v", step, m.token, token, err)
 				}
 			}
+
 			list("first use", "token1")
 			list("still valid", "token1")
 

@@ -55,6 +55,7 @@ func TestLarge_namespaces(t *testing.T) {
 		t.Errorf("%d keys, and %d namespaces in one transaction", len(keys), len(namespaces))
 	}
 
+	// With 2,050 keys in 1,000 namespaces, each list request covers two or three keys.
 	listed := map[string]bool{}
 	for _, r := range o.listRequests() {
 		from, _ := slices.BinarySearch(keys, string(r.Key))

@@ -23,6 +23,7 @@ func (s *script) Lookup(context.Context, Self) (Answer, error) {
 	return s.lookup(len(s.times) - 1)
 }
 
+// pair returns an answer with the peers a and b. self is the index of this member.
 func pair(self int, missing ...string) Answer {
 	return Answer{Self: self, Missing: missing, Peers: []Peer{
 		{Name: "a", PeerURLs: []string{"https://a:1"}}, {Name: "b", PeerURLs: []string{"https://b:1"}}}}

@@ -26,6 +26,7 @@ func TestRestorableMetrics_fromStats(t *testing.T) {
 			return &conclavepb.RaftReport{MemberId: "1", Leader: leader, LeaderSeconds: 9000, Backup: backupReport(stats, backup.Options{Every: time.Hour})}
 		}))
 
+		// expect compares the gauges that are not zero. Each is named by its label value, if it has one.
 		expect := func(step string, want map[string]float64) {
 			t.Helper()
 			families, err := registry.Gather()

@@ -26,6 +26,7 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 		log := zerolog.New(&out).Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {
 			e.Int("at", int(time.Since(begun).Seconds()))
 		}))
+
 		w := newStartStatus()
 		startupDone := make(chan struct{})
 		loggerExited := make(chan struct{})
@@ -34,6 +35,7 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 			defer close(loggerExited)
 			w.logUntil(context.Background(), startupDone, log)
 		}()
+
 		time.Sleep(200 * time.Second)
 		w.setMissing("http://m2:2380")
 		time.Sleep(20 * time.Second)
@@ -41,6 +43,7 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		w.setWaiting("a certificate")
 		time.Sleep(6 * time.Second)
+
 		close(startupDone)
 		<-loggerExited
 		time.Sleep(time.Hour)
@@ -57,6 +60,7 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 			}
 			got = append(got, l)
 		}
+
 		leader := "not serving yet: waiting for a leader"
 		certificate := "not serving yet: waiting for a certificate"
 		want := []line{

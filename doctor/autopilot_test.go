@@ -21,6 +21,7 @@ func piloted() *observed {
 	return o
 }
 
+// placed assigns zones to m1, m2 and so on.
 func placed(zones ...string) func(*observed) {
 	return func(o *observed) {
 		for i, zone := range zones {
@@ -29,6 +30,7 @@ func placed(zones ...string) func(*observed) {
 	}
 }
 
+// scheduled assigns Kubernetes nodes to m1, m2 and so on.
 func scheduled(nodes ...string) func(*observed) {
 	return func(o *observed) {
 		for i, node := range nodes {

@@ -108,6 +108,7 @@ func TestRun_membersFaults(t *testing.T) {
 		{"one member has no backups of its own", func(all []Member) []Member {
 			for i, m := range all {
 				m.Raft.UnsavedSeconds = 9000
+				// The ages are 60, 30 and -1, which means that m3 has no backup.
 				m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, Own: true, AgeSeconds: float64(60 - 61*i/2), Newest: "b"}
 			}
 			return all

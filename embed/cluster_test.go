@@ -55,6 +55,7 @@ func TestStart_restart(t *testing.T) {
 			if testkit.Must(t, err); len(got.Kvs) != 1 || len(c.Endpoints()) != n {
 				t.Fatalf("%v from %q", got.Kvs, c.Endpoints())
 			}
+
 			testkit.UntilNoError(t, time.Minute, "the expected state", func() error {
 				list, err := c.Client().MemberList(ctx)
 				if err != nil {
@@ -137,11 +138,13 @@ func TestCluster_close(t *testing.T) {
 	} else {
 		t.Logf("%d goroutines", n)
 	}
+
 	select {
 	case <-c.Done():
 		t.Error("Done is closed while the member runs")
 	default:
 	}
+
 	testkit.Must(t, c.Close())
 	<-c.Done()
 	awaitGoroutines(t, before)

@@ -43,6 +43,7 @@ func FuzzParse_options(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, value string) {
 		// Key files are only read from dir.
 		j, err := Parse(strings.ReplaceAll(strings.ReplaceAll(value, "/", ""), "-key=", "-key="+dir+"/"))
+		// Every error must be ErrOptions, and only "simple" may succeed without a signer.
 		switch {
 		case err != nil && !errors.Is(err, ErrOptions), err == nil && j == nil && strings.TrimSuffix(strings.ReplaceAll(value, "/", ""), ",") != "simple":
 			t.Errorf("got %v, %v", j, err)
@@ -69,6 +70,7 @@ func FuzzNewJWT_keyFile(tf *testing.F) {
 				if j, err := NewJWT(method, keys[0], keys[1], time.Hour); err == nil {
 					checkSigner(t, j)
 					signed := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"`+method+`"}`)) + "." + base64.RawURLEncoding.EncodeToString([]byte(fuzzClaims))
+					// 86 base64 characters are 64 bytes, the size of an ES256 or EdDSA signature.
 					if _, _, err := j.Verify(signed + "." + strings.Repeat("Q", 86)); err == nil {
 						t.Errorf("%s accepts a wrong signature", method)
 					}

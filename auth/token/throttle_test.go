@@ -50,6 +50,7 @@ func TestThrottle_delays(t *testing.T) {
 			t.Errorf("a login that is due in 6.4 s: %v after %v", err, waited)
 		}
 
+		// "roo" and "t10.0.0.1" concatenate to the same string as the delayed pair.
 		for user, source := range map[string]string{"root": "10.0.0.2", "alice": "10.0.0.1", "roo": "t10.0.0.1"} {
 			if waited, err := try(t, th, user, source, true); err != nil || waited != 0 {
 				t.Errorf("%s from %s waited %v, %v", user, source, waited, err)
@@ -150,6 +151,7 @@ func TestThrottle_bounds(t *testing.T) {
 			t.Errorf("the delay was forgotten: %v, %v", waited, err)
 		}
 
+		// Fill the queue of delayed logins.
 		for i := range maxDelayed {
 			fail(t, th, fmt.Sprint("made up ", i), "b", freeFailures)
 		}
@@ -209,6 +211,7 @@ func TestThrottle_whoGivesUp(t *testing.T) {
 			t.Error(err)
 		}
 
+		// Seven failures cause a delay of 1.6 s, of which one second has passed.
 		if waited, err := try(t, th, "root", "a", true); err != nil || waited != 600*time.Millisecond {
 			t.Errorf("%v, %v", waited, err)
 		}

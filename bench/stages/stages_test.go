@@ -34,11 +34,15 @@ func TestLoad_matchesModel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// Generate the initial objects, and discard them.
 	for range l.objects(0) {
 	}
 	for range 50_000 {
 		l.next()
 	}
+
+	// Scale from 1,000 to 100,000 nodes.
 	writes := 100 * l.rate
 	bytes := 100 * float64(l.bytes) / l.seconds(l.writes)
 	if math.Abs(writes/30_600-1) > 0.02 || math.Abs(bytes/86e6-1) > 0.02 {

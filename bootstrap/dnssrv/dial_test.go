@@ -69,6 +69,7 @@ func TestDialContext_resolvesEveryTime(t *testing.T) {
 	r := resolverFor(t, server.Addr())
 	_, err := r.DialContext(t.Context(), "tcp", "infra0.example.com:"+port)
 	contains(t, err, "127.0.0.2:"+port, "refused")
+
 	if err := server.SetRecords([]Record{{Host: "infra0.example.com", Addr: netip.MustParseAddr("127.0.0.3")}}); err != nil {
 		t.Fatal(err)
 	}

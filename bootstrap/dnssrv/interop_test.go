@@ -44,9 +44,8 @@ $TTL 5
 ns IN A 127.0.0.1
 `
 
-// realServer runs a real name server for example.com on loopback: its
-// configuration file is conf with the port filled in, its zone zoneHead and
-// the given lines. It returns host:port.
+// realServer starts a real name server for example.com on loopback, and returns its host:port.
+// Its zone consists of zoneHead and the given lines.
 type realServer func(t *testing.T, zone string) string
 
 var realServers = map[string]realServer{"bind9": bind9, "knot": knot}
@@ -132,7 +131,7 @@ func run(t *testing.T, zone string, command func(dir string, port int) *exec.Cmd
 		}
 		select {
 		case err := <-exited:
-			exited <- err
+			exited <- err // the cleanup waits for it too
 			t.Fatalf("%s ended: %v\n%s", cmd.Path, err, &output)
 		case <-time.After(20 * time.Millisecond): // it has no readiness signal
 		}

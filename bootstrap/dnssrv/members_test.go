@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 )
 
-// laidOut is the zone of a world as a member of it would serve it.
+// laidOut returns the records that Layout generates for the peers of a test world.
 func laidOut(t *testing.T, world bootstraptest.World) []Record {
 	t.Helper()
 	var members []Member

@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
-// recordsOf is the zone of a world.
+// recordsOf returns the SRV and address records of the peers of a test world.
 func recordsOf(t *testing.T, world bootstraptest.World) (records []Record) {
 	t.Helper()
 	for _, p := range world.Peers {
@@ -93,8 +93,7 @@ func threeMembers() []Record {
 	return []Record{member("infra0", "192.0.2.10", 2380), member("infra1", "192.0.2.11", 2380), member("infra2", "192.0.2.12", 2380)}
 }
 
-// hostWith makes Interfaces for a host with the given addresses beside
-// loopback.
+// hostWith returns an Interfaces function for a host with the given addresses in addition to loopback.
 func hostWith(addrs ...string) func() ([]net.Addr, error) {
 	return func() ([]net.Addr, error) {
 		list := []net.Addr{&net.IPNet{IP: net.IPv4(127, 0, 0, 1), Mask: net.CIDRMask(8, 32)}, &net.IPNet{IP: net.IPv6loopback, Mask: net.CIDRMask(128, 128)}}
@@ -118,6 +117,7 @@ func find(t *testing.T, src *Source, self bootstrap.Self, records ...Record) (bo
 		src.Interfaces = hostWith("192.0.2.11")
 	}
 
+	// Retry if a query timed out, which can happen on a busy machine.
 	for range 5 {
 		plan, err := bootstrap.Resolve(t.Context(), src, self, bootstrap.Options{
 			Token: "etcd-cluster", Timeout: 2 * time.Second, Log: zerolog.Nop(),
@@ -342,6 +342,7 @@ func TestSource_recordsAppear(t *testing.T) {
 		{member("infra1", "192.0.2.11", 2380), member("infra2", "192.0.2.12", 2380)},
 	}
 
+	// The first lookup finds an empty zone. Each later one finds the records of the next step.
 	lookupCount := 0
 	src := &Source{Resolver: resolverFor(t, server.Addr()), Domain: "example.com", Secure: true, Interfaces: hostWith("192.0.2.11")}
 	plan, err := bootstrap.Resolve(t.Context(), lookups(func() {

@@ -50,6 +50,7 @@ func cmdAged(ts *testscript.TestScript, neg bool, args []string) {
 // newest CA of the member in m1, whose secret is in cluster.secret.
 func cmdExpiresIn(ts *testscript.TestScript, neg bool, args []string) {
 	remaining, cert := durationAndCertificate(ts, neg, args)
+
 	secret, err := vault.LoadSecret(ts.MkAbs("cluster.secret"))
 	ts.Check(err)
 	ca, err := pki.ClientAuthority(ts.MkAbs("m1"), vault.Keychain{Secret: secret})
@@ -58,6 +59,7 @@ func cmdExpiresIn(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	key, err := x509.ParsePKCS8PrivateKey(der)
 	ts.Check(err)
+
 	shift := remaining - time.Until(cert.NotAfter)
 	cert.NotBefore, cert.NotAfter = cert.NotBefore.Add(shift), cert.NotAfter.Add(shift)
 	cert.Raw, err = x509.CreateCertificate(rand.Reader, cert, ca.Certificate(), cert.PublicKey, key)

@@ -25,6 +25,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
+// goText matches raw Go error messages, which users must not see.
 var goText = regexp.MustCompile(`strconv\.|time: (invalid (duration|location)|unknown|missing)|json: |Go (value|struct)|looking for beginning|rpc error|x509: |asn1: |parse error|%!|<nil>|unexpected EOF|first path segment|invalid URL escape`)
 
 var allBadValues = flag.Bool("all-bad-values", false, "try each command and flag with more than one bad value")
@@ -121,6 +122,7 @@ func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
 			}
 		}
 
+		// Try bad values as positional arguments too.
 		maxArgs := len(args) + 1
 		if words[0] == "del" { // it pauses before it deletes a range
 			maxArgs = 1
@@ -167,6 +169,7 @@ func TestDurations_everyFlagTakesDays(t *testing.T) {
 		for _, f := range slices.Concat(c.Flags, app.Flags) {
 			want := "8760h0m0s"
 			if count, ok := f.(cmdline.CountFlag); ok {
+				// 365 days, in seconds or in years.
 				want = map[bool]string{true: "31536000", false: "1"}[count.Unit == time.Second]
 			} else if _, ok := f.(*cli.DurationFlag); !ok {
 				continue

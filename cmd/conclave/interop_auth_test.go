@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// administration is a session about users and roles: the tutorials' first, then
-// every form and every mistake. Passwords come from arguments or the standard
-// input, since etcdctl asks on a terminal only.
+// administration returns commands for users and roles: first those of the tutorials, then all output formats and usage
+// errors. Passwords come from arguments or standard input, since etcdctl prompts only on a terminal.
 func administration() []step {
 	var steps []step
 	add := func(line string) { steps = append(steps, step{"", words(line)}) }

@@ -14,8 +14,7 @@ import (
 	"time"
 )
 
-// posted is a request to the JSON gateway as real clients send it: curl -d
-// says that it sends a form.
+// posted is a request to the JSON gateway. By default it has the content type of a form, as with curl -d.
 type posted struct {
 	method string // default POST
 	path   string
@@ -82,8 +81,8 @@ func (p posted) send(t *testing.T, endpoint string) string {
 // volatile are fields of status that two servers need not agree on.
 var volatile = regexp.MustCompile(`"(dbSize|dbSizeInUse|dbSizeQuota|raftIndex|raftAppliedIndex)":"[0-9]+"|"(version)":"3\.7\.[0-9]+"`)
 
-// constant is body without what protobuf varies from build to build on
-// purpose: blanks behind commas, and the kind of blank in errors.
+// constant normalizes a response body. It masks the volatile fields, and removes what protobuf deliberately varies
+// between builds: spaces after commas, and non-breaking spaces in errors.
 func constant(body []byte) string {
 	var out bytes.Buffer
 	for line := range bytes.Lines(body) {

@@ -27,6 +27,7 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 		"lock", "lock L true", "lock L false", "lock L echo a b", "lock L -- sh -c exit\t7", "lock L -- echo -n x", "lock L /none/such",
 		"elect", "elect E", "elect E a b", "elect E a -l", "lock L true --ttl x",
 	} {
+		// A tab stands for a space within an argument.
 		args := strings.Split(line, " ")
 		for i := range args {
 			args[i] = strings.ReplaceAll(args[i], "\t", " ")
@@ -57,6 +58,7 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 				continue
 			}
 			if strings.HasSuffix(line, "protobuf") { // ids and revisions in binary
+				// Wait for the key, which starts with L/ or E/.
 				r.awaitOutput(line[strings.IndexAny(line, "LE"):][:1] + "/")
 				got[i] = r.end(syscall.SIGINT)
 				got[i].stdout = ""
@@ -80,8 +82,7 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 	}
 }
 
-// Each program waits for a lock that the other holds, and hears of leaders that
-// the other elects.
+// Each program waits for a lock that the other holds, and observes the other's elections.
 func TestLock_sharedWithEtcdctl(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
@@ -166,10 +167,12 @@ func TestLock_lostEndsCommand(t *testing.T) {
 	r := startCall(t, "conclave", endpoint, nil, "lock", "L", "--ttl", "10s", "--", "sh", "-c",
 		`(trap "" TERM; while [ ! -e `+dir+`/stop ]; do sleep 0.1; done) & echo $ETCD_LOCK_KEY; wait`)
 	r.awaitOutput("\n")
+
 	id := fmt.Sprintf("%016s", strings.TrimSpace(r.stdout.String()[len("L/"):]))
 	if got := call(t, etcdctl, endpoint, "", "lease", "revoke", id); got.code != 0 {
 		t.Fatalf("revoke: %+v", got)
 	}
+
 	got := r.end(0)
 	if want := "Error: the lock was lost: its lease " + id + " was revoked, or not renewed for 10s; the command was terminated"; got.code != exit.Lost || got.errors != want {
 		t.Errorf("got %+v, want %s", got, want)

@@ -40,7 +40,7 @@ func TestMakeMirror_asEtcdctl(t *testing.T) {
 			running = append(running, startCall(t, program, source, nil, append(words("make-mirror "+flags), to)...))
 		}
 
-		// The last change shows that those before it have come.
+		// Once the last change is mirrored, all earlier ones are too.
 		if got := call(t, etcdctl, source, "\nput app/1/app/ changed\nput app/last x\ndel app/2/app/\n\n\n", "txn"); got.code != 0 {
 			t.Fatalf("txn: %+v", got)
 		}

@@ -71,6 +71,7 @@ func TestEtcdctl_fullCompactDisarm(t *testing.T) {
 	}
 }
 
+// newest returns the current revision, as etcdctl prints it.
 func newest(t *testing.T, etcdctl, endpoint string) string {
 	t.Helper()
 	for line := range strings.Lines(call(t, etcdctl, endpoint, "", "get", "none", "-w", "fields").stdout) {
@@ -99,6 +100,7 @@ func TestEtcdctl_fillAndFreeAtRandom(t *testing.T) {
 	for round := range 4 {
 		keys := 1 + rng.IntN(100)
 		value := strings.Repeat("v", 2<<10+rng.IntN(30<<10))
+		// Write until the quota is exceeded.
 		for n := 0; ; n++ {
 			if _, err := client.Put(t.Context(), fmt.Sprint("key/", n%keys), value); err != nil {
 				if !strings.Contains(err.Error(), exceeded) {

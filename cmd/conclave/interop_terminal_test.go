@@ -39,6 +39,7 @@ echo "status $?"
 	}
 
 	got := call(t, "script", endpoint, "typed\n", "-qec", "bash "+path, "/dev/null")
+	// 148 is 128 + SIGTSTP.
 	for _, want := range []string{"stopped 148", "resumed with typed", "status 3"} {
 		if !strings.Contains(got.stdout, want) {
 			t.Errorf("no %q in %+v", want, got)

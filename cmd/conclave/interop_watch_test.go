@@ -86,6 +86,7 @@ func startCall(t *testing.T, program, endpoint string, env []string, args ...str
 func (r *running) awaitOutput(text string) {
 	r.t.Helper()
 	for limit := time.After(2 * time.Minute); ; {
+		// Get the channel before checking the output, so that no write is missed.
 		written := r.stdout.written()
 		if strings.Contains(r.stdout.String(), text) {
 			return
@@ -110,7 +111,7 @@ func (r *running) end(sig syscall.Signal) outcome {
 	}
 	timer := time.AfterFunc(time.Minute, func() { _ = r.cmd.Process.Kill() })
 	defer timer.Stop()
-	_ = r.cmd.Wait() // the exit code says it
+	_ = r.cmd.Wait() // the outcome includes the exit code
 	return outcome{
 		stdout: r.stdout.String(),
 		errors: strings.Join(errorPattern.FindAllString(r.stderr.String(), -1), "\n"),
@@ -194,6 +195,7 @@ func TestWatch_sameEndsAsEtcdctl(t *testing.T) {
 		{"ETCDCTL_WATCH_KEY=k", "watch a"}, {"ETCDCTL_WATCH_KEY=k", "watch a -- echo"}, {"ETCDCTL_WATCH_KEY=k", "watch --"},
 		{"ETCDCTL_WATCH_RANGE_END=k", "watch a"},
 	} {
+		// A tab stands for a space within an argument.
 		args := strings.Split(s.line, " ")
 		for i := range args {
 			args[i] = strings.ReplaceAll(args[i], "\t", " ")

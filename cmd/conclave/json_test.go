@@ -99,8 +99,8 @@ var (
 	hexID     = regexp.MustCompile(`^[0-9a-f]+$`)
 )
 
-// checkConvention requires a regular field beside each irregular one. Those of Member and NotAfter
-// are member_id and expires_at.
+// checkConvention checks a JSON value recursively: names are in snake_case, IDs are hexadecimal strings, and times are
+// in RFC 3339. A field that deviates needs a sibling that conforms. Those of Member and NotAfter are member_id and expires_at.
 func checkConvention(value any) error {
 	list, _ := value.([]any)
 	object, _ := value.(map[string]any)
@@ -122,6 +122,7 @@ func checkConvention(value any) error {
 		text, _ := v.(string)
 		number, _ := v.(float64)
 		_, timeErr := time.Parse(time.RFC3339, text)
+		// A number too large for a float64 to hold exactly is treated as an ID, and one within an hour of now as a Unix time.
 		switch secondsFromNow := number - float64(time.Now().Unix()); {
 		case strings.HasSuffix(name, "_at") && timeErr != nil:
 			return fmt.Errorf("%s is not an RFC 3339 time", name)

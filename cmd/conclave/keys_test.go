@@ -45,10 +45,12 @@ func (k keyCommands) expect(screen bool, line, want string) {
 
 func TestKubernetesValues_decoded(t *testing.T) {
 	k := startKeyCommands(t)
+	// field encodes a short length-delimited protobuf field.
 	field := func(id rune, content string) string { return string([]rune{id<<3 | 2, rune(len(content))}) + content }
 	object := func(kind, value string) string {
 		return "k8s\x00" + field(1, field(1, "v1")+field(2, kind)) + field(2, field(2, field(1, "color")+field(2, value)))
 	}
+
 	k.run(false, "put", "map", object("ConfigMap", "red"))
 	k.run(false, "put", "map", object("ConfigMap", "blue"))
 	k.run(false, "put", "secret", object("Secret", "hunter2"))
@@ -86,6 +88,7 @@ func TestTree_outOfSpace(t *testing.T) {
 	for _, key := range []string{"/a/x", "/a/x", "/a/y\n", "/big"} {
 		k.run(false, "put", key, "123456")
 	}
+
 	cl, err := (&client.Options{Endpoints: []string{k.endpoint}}).Connect()
 	if err != nil {
 		t.Fatal(err)
@@ -95,6 +98,7 @@ func TestTree_outOfSpace(t *testing.T) {
 	if _, err := pb.NewMaintenanceClient(cl.ActiveConnection()).Alarm(t.Context(), alarm); err != nil {
 		t.Fatal(err)
 	}
+
 	k.expect(false, "put k v", " tree --sort-by size")
 	k.expect(true, "tree --depth 2 --sort-by size", `SIZE  KEYS  NAME
 21 B     2  /a/

@@ -33,6 +33,7 @@ func TestLimits_commands(t *testing.T) {
 			t.Errorf("conclave %s: %q, %v", strings.Join(args, " "), out, err)
 		}
 	}
+
 	set := []string{"limits", "set", "--user", "c\x1bi", "--reads", "5", "--bytes", "10MiB"}
 	for deadline := time.Now().Add(time.Minute); ; { // until the feature level of the new cluster is committed
 		out, err := run(set...)
@@ -43,12 +44,14 @@ func TestLimits_commands(t *testing.T) {
 			t.Fatalf("%s, %v", out, err)
 		}
 	}
+
 	want("Limit set: prefix \"/jobs/\": 20 writes a second, only reported\n", "limits", "set", "--prefix", "/jobs/", "--writes", "20", "--report-only")
 	want("prefix \"/jobs/\": 20 writes a second, only reported\n\tdelayed 0, refused 0\n"+
 		"user \"c\\x1bi\": 5 reads, 10MiB of keys and values a second\n\tdelayed 0, refused 0\n", "limits", "list")
 	want(`[{"prefix":"/jobs/","reads":0,"writes":20,"bytes":0,"reportOnly":true,"delayed":0,"refused":0,"report_only":true},`+
 		`{"user":"c\u001bi","reads":5,"writes":0,"bytes":10485760,"reportOnly":false,"delayed":0,"refused":0,"report_only":false}]`+"\n", "limits", "list", "-w", "json")
 	want("Limit removed\n", "limits", "remove", "--user", "c\x1bi")
+
 	refused("there is no limit for that", "limits", "remove", "--user", "c\x1bi")
 	refused("role name not found", "limits", "set", "--role", "none", "--reads", "1")
 	refused("requires exactly one of --user NAME, --role NAME and --prefix PREFIX", "limits", "set", "--user", "a", "--role", "b", "--reads", "1")
@@ -65,6 +68,7 @@ func TestLimits_commands(t *testing.T) {
 			stderrOf(cmdline.Conclave, c.Endpoints()[0], "1m", "put", "/jobs/a/1", "v")
 		}
 	})
+
 	testkit.UntilNoError(t, time.Minute, "the busiest prefix", func() error {
 		out, err := run("top", "--by", "prefix", "--interval", "500ms", "-w", "json")
 		var rows []struct {

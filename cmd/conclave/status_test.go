@@ -32,7 +32,7 @@ func awaitStatus(t *testing.T, flags string, code int, texts ...string) string {
 	})
 
 	for line := range strings.Lines(out.String()) {
-		if len(line) > 81 && line[0] != '{' {
+		if len(line) > 81 && line[0] != '{' { // 80 columns and the newline; JSON is not wrapped
 			t.Errorf("wider than the terminal: %s", line)
 		}
 	}
@@ -71,11 +71,14 @@ func TestStatus_fromHealthyToDown(t *testing.T) {
 	// The member at the endpoint has no quorum, but the cluster has.
 	c.Isolate(2)
 	awaitStatus(t, "--endpoints "+last.ClientURL, 1, "Degraded: 2 of 3 members, tolerates no failures", last.Name+" is unreachable")
+
 	last.Stop()
 	c.Members[1].Stop()
 	awaitStatus(t, endpointFlag, 2, "Unavailable: writes fail, no quorum (1 of 3 voters, 2 required)")
+
 	first.Stop()
 	awaitStatus(t, endpointFlag, 3, "Unknown: no member reported its status", "connection refused")
+
 	first.Launch()
 	awaitStatus(t, endpointFlag+" --command-timeout 300ms", 2, "no quorum", first.Name+" is not serving clients yet")
 }

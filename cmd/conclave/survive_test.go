@@ -141,11 +141,12 @@ func TestServe_readersStall(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := raw.Control(func(fd uintptr) { // the minimum; if the kernel refuses, the pipe fills later
-			_, _, _ = syscall.Syscall(syscall.SYS_FCNTL, fd, 1031, 4096)
+			_, _, _ = syscall.Syscall(syscall.SYS_FCNTL, fd, 1031, 4096) // 1031 is F_SETPIPE_SZ
 		}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	w.awaitState("READY=1")
 	w.use(10)
 	w.stop()

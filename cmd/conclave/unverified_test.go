@@ -71,6 +71,7 @@ func TestKeyReplacement_unknownOutcome(t *testing.T) {
 		if err == nil || (statErr == nil) != unknown || strings.Contains(out, "may already use the key") != unknown {
 			t.Errorf("recovery-key new after %v: %v, file: %v, output: %s", code, err, statErr, out)
 		}
+
 		out, err = runAt(t, ln.Addr().String(), "cluster-secret", "rotate", "--out", file+".secret")
 		if err == nil || strings.Contains(out, "may have been replaced") != unknown {
 			t.Errorf("cluster-secret rotate after %v: %v, output: %s", code, err, out)

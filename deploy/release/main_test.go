@@ -21,6 +21,7 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	run(t, "", "git", "clone", "-q", first, second)
 	key, public := newKey(t)
 	targets := []string{"linux/amd64", "linux/arm64"}
+
 	var outs []string
 	for _, root := range []string{first, second} {
 		out := filepath.Join(t.TempDir(), "dist")
@@ -29,6 +30,7 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 		}
 		outs = append(outs, out)
 	}
+
 	files := names(t, outs[0])
 	want := []string{
 		"SHA256SUMS", "SHA256SUMS.sig", "conclave-1.2.3.tgz", "conclave-etcd-compat_1.2.3_all.deb", "conclave-etcd-compat_1.2.3_all.rpm",
@@ -40,6 +42,7 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	if !slices.Equal(files, want) {
 		t.Errorf("files: %q", files)
 	}
+
 	for _, name := range files {
 		if read(t, filepath.Join(outs[0], name)) != read(t, filepath.Join(outs[1], name)) {
 			t.Errorf("%s differs", name)
@@ -48,6 +51,7 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 			t.Errorf("%s has no checksum", name)
 		}
 	}
+
 	run(t, outs[0], "openssl", "dgst", "-sha256", "-verify", public, "-signature", "SHA256SUMS.sig", "SHA256SUMS")
 	run(t, outs[0], "sha256sum", "--check", "--strict", "SHA256SUMS")
 

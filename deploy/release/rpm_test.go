@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// onHost runs in a mount namespace and a directory of its own, where root is a host with this one's programs. rpm knows
-// only our packages there, so nothing provides their dependencies.
+// onHost is a script that runs in its own mount namespace and directory. It builds a host in ./root, with an overlay of
+// /usr. The rpm database there has only our packages, so they are installed with --nodeps.
 const onHost = `
 mkdir -p root/etc root/dev root/tmp root/run root/var/lib root/usr upper work
 mount -t overlay overlay -o lowerdir=/usr,upperdir=upper,workdir=work root/usr

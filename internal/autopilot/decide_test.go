@@ -87,6 +87,7 @@ func checkDecisions(t *testing.T, p Policy, edit func(*Cluster), decisions []dec
 		a := Decide(p, c)
 		matches := string(a.Kind)+" "+a.Name() == tt.want
 		if a.Kind == Wait {
+			// A reason to wait must not satisfy a case that expects an action.
 			matches = strings.Contains(a.Reason, tt.want) && (a.Reason == "") == (tt.want == "") &&
 				!slices.Contains([]Kind{Add, Promote, Remove}, Kind(strings.Split(tt.want, " ")[0]))
 		}

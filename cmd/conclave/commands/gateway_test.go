@@ -69,6 +69,7 @@ func TestGatewayTLS_withoutDiscovery(t *testing.T) {
 	if err := os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: member.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	conf, err := gatewayTLS(flagContext(t, gatewayCommand().Subcommands[0].Flags, "--trusted-ca-file", caFile), zerolog.Nop())
 	if err != nil || conf == nil {
 		t.Fatalf("endpoints are not verified: %v", err)
@@ -86,10 +87,12 @@ func TestNotifySystemd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer socket.Close()
+
 	t.Setenv("NOTIFY_SOCKET", path)
 	if err := NotifySystemd("READY=1"); err != nil {
 		t.Fatal(err)
 	}
+
 	_ = socket.SetReadDeadline(time.Now().Add(10 * time.Second))
 	got := make([]byte, 100)
 	if n, err := socket.Read(got); err != nil || string(got[:n]) != "READY=1" {

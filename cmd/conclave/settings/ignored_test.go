@@ -108,6 +108,7 @@ func TestSettings_ignoredOrigin(t *testing.T) {
 			if (err != nil) != (want != "") || (err != nil && !strings.Contains(err.Error(), want)) {
 				t.Errorf("%q with %s: got %v, want %q", c.file, c.variable, err, want)
 			}
+			// The second iteration runs with data in the directory.
 			if err := os.MkdirAll(filepath.Join(dir, "member", "snap"), 0o700); err != nil {
 				t.Fatal(err)
 			}

@@ -133,6 +133,7 @@ func TestServerSettings_threeWays(t *testing.T) {
 			t.Fatalf("--%s has no value here", f.Name)
 		}
 		flags = append(flags, Given{Name: f.Name, Value: value})
+		// Alternate between the two prefixes of variables.
 		environ = append(environ, globals.Variable(serverPrefixes[len(environ)%2], f.Name)+"="+value)
 		file.WriteString(f.Name + ": '" + value + "'\n")
 	}

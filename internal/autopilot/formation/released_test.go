@@ -49,6 +49,8 @@ func releasedDecide(self Status, v View) Decision {
 	return propose(self, v.Hosts)
 }
 
+// releasedComplete decides for a host that has consented to a plan. It forms the cluster if all hosts of the plan have
+// consented, or one is already a member. It releases its consent if a host has moved on to another round or plan.
 func releasedComplete(self Status, hosts []Status) Decision {
 	d := Decision{Action: Found, Plan: self.Plan}
 	for _, t := range self.Plan {

@@ -28,7 +28,7 @@ func combined(t *testing.T, snapshots string, listedAt int) Listing {
 	return l
 }
 
-// restoredRevision returns the revision of a restore without flags, or 0 if it asks.
+// restoredRevision returns the revision that a restore without flags chooses, or 0 if Choose fails.
 func restoredRevision(t *testing.T, l Listing) int64 {
 	choice, err := New(l).Choose(Request{})
 	if err != nil {

@@ -57,6 +57,7 @@ func TestAssess_pointAndProblems(t *testing.T) {
 	keeps := func(a, b string) []change {
 		return []change{each(func(r *report) { r.Backup.Keep = a }), leader(func(r *report) { r.Backup.Keep = b })}
 	}
+
 	var (
 		elected     = each(func(r *report) { r.LeaderSeconds = 2 })
 		unconfirmed = leader(func(r *report) { r.Backup.Stored.ConfirmedSeconds = nil })
@@ -67,6 +68,7 @@ func TestAssess_pointAndProblems(t *testing.T) {
 		own         = each(func(r *report) { r.Backup.Own, r.Backup.Stored.ConfirmedSeconds = true, new(40.0) })
 		waiting     = leader(func(r *report) { r.Backup.Failure, r.Backup.Newest, r.Backup.AgeSeconds = "down", "/data/b2", 5 })
 	)
+
 	for _, tt := range []struct {
 		name    string
 		changes []change

@@ -27,6 +27,7 @@ func TestProtect_lostCluster(t *testing.T) {
 	lost.rotate(dir, "daily1.db", 1, 0)
 	lost.put(2, "a")
 	lost.rotate(dir, "daily2.db", 2, 0)
+
 	r := requestFor(t, dir)
 	var kept []string
 	for second := 3; second < 6; second++ { // its revision overtakes that of the lost cluster
@@ -34,6 +35,7 @@ func TestProtect_lostCluster(t *testing.T) {
 		wantOutcome(t, r, "cannot tell whether")
 		empty.put(second, "b")
 	}
+
 	r.File = kept[0]
 	wantOutcome(t, r, "Source: incarnation "+incarnation("a")+" "+target(kept[0])+" (revision 2,")
 }

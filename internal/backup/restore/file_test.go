@@ -55,6 +55,7 @@ func TestFile_directory(t *testing.T) {
 	r := requestFor(t, dir)
 	wantOutcome(t, r, "no backups found")
 	wantOutcome(t, r, "named *.db")
+
 	s.put(1, "a")
 	weekly := s.save(dir, "weekly.db", 9) // it was copied last
 	s.put(2, "b")
@@ -85,6 +86,7 @@ func TestFile_hostsWithOtherFilesAgree(t *testing.T) {
 	r.File = s.save(dir, "weekly.db", 1)
 	alone, err := Choose(t.Context(), r)
 	must(t, err)
+
 	s.put(2, "a")
 	s.save(dir, "daily.db", 2)
 	withNewerFile, err := Choose(t.Context(), r)
@@ -131,6 +133,7 @@ func TestFile_besideBackups(t *testing.T) {
 	s.put(2, "a")
 	path := s.save(s.dir, at(2).Format(timerLayout), 2)
 	wantOutcome(t, r, target(path))
+
 	s.put(3, "b")
 	s.ship()
 	wantOutcome(t, r, "(revision 3), starting from")

@@ -68,10 +68,12 @@ func newSourceOf(t *testing.T, letter string) *source {
 	t.Helper()
 	s := &source{t: t, dir: t.TempDir(), writer: segment.Writer{Cluster: 1, Member: 1, Incarnation: incarnation(letter)}}
 	s.key, s.writer.To = newKey(t)
+
 	var err error
 	s.machine, err = fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 20, Checksums: true})
 	must(t, err)
 	t.Cleanup(func() { must(t, s.machine.Close()) })
+
 	s.machine.Configure(1, 1, &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 1, PeerUrls: []string{"http://m1:2380"}}}})
 	s.machine.Publish()
 	s.apply(0, fsm.KindAttributes, &conclavepb.Attributes{Member: 1, Name: "m1", Level: fsm.NewestLevel})
@@ -96,6 +98,7 @@ func (s *source) put(second int, key string) {
 	s.apply(second, fsm.KindPut, &pb.PutRequest{Key: []byte(key), Value: []byte("v")})
 }
 
+// ship writes the pending entries to a new segment.
 func (s *source) ship() {
 	to := segment.Position{ID: s.pending[len(s.pending)-1].ID(), Revision: s.machine.Revision()}
 	var out bytes.Buffer
@@ -107,12 +110,14 @@ func (s *source) ship() {
 		}
 	})
 	must(s.t, err)
+
 	s.shipped = to
 	s.pending = nil
 	s.segments = append(s.segments, filepath.Join(s.dir, written.Name.String()))
 	must(s.t, os.WriteFile(s.segments[len(s.segments)-1], out.Bytes(), 0o600))
 }
 
+// snapshot writes an encrypted snapshot of the current state, dated at the given second.
 func (s *source) snapshot(second int) (path string) {
 	must(s.t, s.machine.Commit())
 	b, err := s.machine.Backup()

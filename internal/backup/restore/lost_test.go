@@ -29,6 +29,7 @@ func (s *source) lose(second int, key string) {
 	record := found.Kvs[0]
 	head, err := proto.Marshal(&mvccpb.KeyValue{Key: record.Key, CreateRevision: record.CreateRevision, ModRevision: record.ModRevision, Version: record.Version})
 	must(s.t, err)
+	// The ID is the 8-byte main revision, '_' and the 8-byte sub revision.
 	id := []byte{7: byte(record.ModRevision), 8: '_', 16: 0}
 	s.apply(second, fsm.KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: head}}})
 }

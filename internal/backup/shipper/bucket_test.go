@@ -17,7 +17,7 @@ import (
 
 const pageSize = 1000
 
-// requests counts those to a bucket. Each page of a listing is one.
+// requests counts the requests to a bucket. Each page of a listing is one request.
 type requests struct{ List, Get, Put, Delete int }
 
 func (r requests) total() int { return r.List + r.Get + r.Put + r.Delete }

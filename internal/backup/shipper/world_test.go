@@ -76,6 +76,7 @@ func newWorld(t *testing.T, maxLoss time.Duration, prepare ...func(*world)) *wor
 	for i := range w.members {
 		w.start(i)
 	}
+
 	t.Cleanup(func() {
 		for _, m := range w.members {
 			m.stop()
@@ -99,6 +100,7 @@ func (w *world) start(i int) {
 		Store: m.store(), Member: m, MaxLoss: w.maxLoss, TrialSpan: 10 * time.Minute, Keep: backup.Keep{Days: 7}, Dir: filepath.Join(w.dir, fmt.Sprint(i)),
 		Cluster: 1, ID: uint64(i + 1), Log: zerolog.Nop(),
 	})
+
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
 	m.stop = func() { w.do(func() { m.dead = true }); cancel(); running.Wait() }
@@ -148,6 +150,7 @@ func (w *world) pass(d time.Duration, changes int) {
 			}
 
 			last := w.last()
+			// Truncate the log up to the first entry that a member retains, but keep at most w.retain entries before the last.
 			w.first = max(w.first, min(last.Index, max(keep, last.Index-min(last.Index, w.retain))))
 			if needed > w.base && !w.down && !w.full && !w.kept {
 				w.snapshot()
@@ -156,7 +159,7 @@ func (w *world) pass(d time.Duration, changes int) {
 	}
 }
 
-// snapshot stores one of the current state.
+// snapshot stores a snapshot of the current state.
 func (w *world) snapshot() {
 	last := w.last()
 	w.base = last.Index
@@ -269,12 +272,14 @@ func (m *simMember) Replay(ctx context.Context, path string, from segment.Reader
 	if err == nil {
 		_, err = fmt.Sscan(string(saved), &at.Index)
 	}
+
 	changes := 0
 	for e, readErr := range from.Entries(ctx, segment.Window{Segments: segments}, at) {
 		if err = errors.Join(err, readErr); len(e.Data) > 0 {
 			changes++
 		}
 	}
+
 	m.world.do(func() {
 		if m.world.replayed = append(m.world.replayed, changes); m.world.diverge {
 			err = backup.ErrDiffers
@@ -304,6 +309,7 @@ func (m *simMember) Exchange(ctx context.Context, p Progress) (all []Progress) {
 			hangs = hangs || (m.world.hang && peer != nil && peer.dead)
 		}
 	})
+
 	for _, peer := range peers {
 		all = append(all, peer.Heard(p))
 	}
@@ -347,6 +353,7 @@ func (m *simMember) PutObject(ctx context.Context, name string, from io.ReadSeek
 	if f.full {
 		return errFull
 	}
+
 	store := func() { m.world.do(func() { m.world.objects[name] = data; m.world.puts++ }) }
 	if f.delay > 0 && !wait.For(ctx, f.delay) {
 		time.AfterFunc(f.delay, store)

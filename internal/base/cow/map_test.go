@@ -58,6 +58,7 @@ func TestMap_model(t *testing.T) {
 	for step := range 4000 {
 		snapshot := m
 		before := maps.Clone(want)
+		// Phases of 500 steps alternate between mostly inserting and mostly deleting.
 		growing := step/500%2 == 0
 		switch k, n := key(), random.IntN(100); {
 		case n == 0:

@@ -104,6 +104,7 @@ func TestBlocks_archive(t *testing.T) {
 		"PKCS7":       pem.EncodeToMemory(&pem.Block{Type: "PKCS7", Bytes: archive}),
 		"CERTIFICATE": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: archive}),
 	} {
+		// The PEM forms get one more block. DER, the only name of three letters, gets none.
 		blocks, err := pemfile.Blocks(append(content, bytes.Repeat([]byte(two), min(1, len(name)-3))...))
 		if (name == "DER" && len(blocks) != 2) || (name != "DER" && len(blocks) != 3) || err != nil || !bytes.Equal(blocks[1].Bytes, cert) {
 			t.Errorf("%s: %d blocks, %v", name, len(blocks), err)

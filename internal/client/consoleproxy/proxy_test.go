@@ -143,6 +143,7 @@ func TestProxy_failsOverWithoutRepeating(t *testing.T) {
 	})
 	p := start(t, nil, down.URL, dying.URL, good.URL)
 	down.Close()
+
 	if _, text := post(t, p, "/v3/kv/put", sessionHeader, p.session); !strings.Contains(text, "outcome of the request is unknown") || served.Load() != 0 {
 		t.Errorf("a request that reached a member: %s, repeated %d times", text, served.Load())
 	}
@@ -153,6 +154,7 @@ func TestProxy_failsOverWithoutRepeating(t *testing.T) {
 
 func TestProxy_renewsLogin(t *testing.T) {
 	var logins atomic.Int64
+	// The member rejects the first token, and accepts the second.
 	p := start(t, &clientv3.AuthConfig{Username: "alice", Password: "pw"}, member(t, func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == "/v3/auth/authenticate":
@@ -161,6 +163,7 @@ func TestProxy_renewsLogin(t *testing.T) {
 			http.Error(w, `{"code":16,"message":"etcdserver: invalid auth token"}`, http.StatusUnauthorized)
 		}
 	}).URL)
+
 	for range 2 {
 		if status, text := post(t, p, "/v3/kv/range", sessionHeader, p.session); status != http.StatusOK || logins.Load() != 2 {
 			t.Errorf("%d %s after %d logins", status, text, logins.Load())

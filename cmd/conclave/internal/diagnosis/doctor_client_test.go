@@ -48,6 +48,7 @@ func TestReplacesEtcd(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(usedDir, "member", "identity.json"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	for c, want := range map[[3]string]bool{
 		{emptyDir, emptyDir, closedAddr}: false, {emptyDir, usedDir, closedAddr}: true, {emptyDir, emptyDir, listeningAddr}: true, {usedDir, usedDir, listeningAddr}: false,
 	} {

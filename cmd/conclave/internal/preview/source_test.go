@@ -66,12 +66,14 @@ func connect(t *testing.T, users int, stderr *strings.Builder) (*session.Session
 	pb.RegisterAuthServer(server, slowEtcd{users: users})
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
+
 	dial := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })
 	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{"in-memory"}, DialOptions: []grpc.DialOption{dial}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cl.Close() })
+
 	c := cli.NewContext(&cli.App{Name: cmdline.Conclave, ErrWriter: stderr}, nil, nil)
 	return &session.Session{CLI: c, Options: client.Options{CommandTimeout: 5 * time.Second}}, cl
 }
