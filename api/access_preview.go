@@ -20,26 +20,26 @@ func (s *accessService) Preview(ctx context.Context, r *conclavepb.AccessPreview
 		return nil, err
 	}
 
-	me, err := s.Check(ctx, nil)
+	self, err := s.Check(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
 	caller := effect.Caller{
-		User:       cmp.Or(r.GetLoginUser(), me.GetUser()),
-		Password:   r.GetLoginUser() != "" || me.GetToken(),
+		User:       cmp.Or(r.GetLoginUser(), self.GetUser()),
+		Password:   r.GetLoginUser() != "" || self.GetToken(),
 		NeedsLogin: s.authn.needsLogin(ctx),
 	}
 	if serial := s.authn.callerSerial(ctx); serial != nil {
 		caller.Serial = certificate.SerialText(serial)
 	}
 
-	now := &effect.State{Auth: s.authn.backend.AuthView(), Now: time.Now().Unix()}
-	now.NoInventory = s.readInventory(ctx, now)
+	current := &effect.State{Auth: s.authn.backend.AuthView(), Now: time.Now().Unix()}
+	current.NoInventory = s.readInventory(ctx, current)
 	if s.certificates.available() {
-		now.OldAccess, _ = s.certificates.remainingAccess()
+		current.OldAccess, _ = s.certificates.remainingAccess()
 	}
 
-	findings, err := effect.Preview(now, caller, r.GetChanges())
+	findings, err := effect.Preview(current, caller, r.GetChanges())
 	if status.Code(toGRPC(err)) == codes.Unknown {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}

@@ -99,13 +99,13 @@ func (c *pendingRecord) ensureRecordable(ctx context.Context) error {
 
 // finish adds the record to the audit log, if the log's level includes it. err is the error inside
 // this process, sent the error that the client gets. resp may be nil.
-func (c *pendingRecord) finish(ctx context.Context, resp any, err, sent error) {
-	c.finishStream(ctx, resp, false, err, sent)
+func (c *pendingRecord) finish(ctx context.Context, resp any, err, clientErr error) {
+	c.finishStream(ctx, resp, false, err, clientErr)
 }
 
 // finishStream is finish for a stream. If served is set, a part of the response was sent, so the
 // request was allowed, whatever happened later.
-func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool, err, sent error) {
+func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool, err, clientErr error) {
 	if c == nil {
 		return
 	}
@@ -115,11 +115,11 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 	}()
 	r := &c.record
 	id := auth.FromContext(ctx)
-	enabled := c.by.authn.backend.AuthView().Enabled()
+	authEnabled := c.by.authn.backend.AuthView().Enabled()
 	switch {
 	case err == nil, served:
 		r.Decision = audit.Allowed
-	case enabled && c.by.denied(id, err), isDenialCode(status.Code(sent)):
+	case authEnabled && c.by.denied(id, err), isDenialCode(status.Code(clientErr)):
 		r.Decision = audit.RefusedRight
 		c.level = audit.Denied
 	default:
@@ -129,9 +129,9 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 		return
 	}
 	r.Latency = time.Since(r.Time)
-	r.Code = status.Code(sent).String()
-	if sent != nil {
-		r.Error = status.Convert(sent).Message()
+	r.Code = status.Code(clientErr).String()
+	if clientErr != nil {
+		r.Error = status.Convert(clientErr).Message()
 	}
 	if err == nil {
 		recordResponse(r, resp)
@@ -139,7 +139,7 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 
 	// Authentication may have been enabled meanwhile, even by this request.
 	admittedWhileOff := c.authOff && id == nil && r.Decision != audit.RefusedRight
-	r.AuthOff = !enabled || admittedWhileOff
+	r.AuthOff = !authEnabled || admittedWhileOff
 	c.by.identify(ctx, id, r)
 	c.by.log.Add(r)
 }

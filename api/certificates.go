@@ -45,11 +45,11 @@ type certificates struct {
 func (c *certificates) Issue(ctx context.Context, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
 	name := c.authn.certificateName(ctx)
 	return callIssuer(ctx, c, conclavepb.PKI_Issue_FullMethodName, r, func(ctx context.Context, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
-		by, err := c.callerOf(ctx, r)
+		caller, err := c.callerOf(ctx, r)
 		if err != nil {
 			return nil, err
 		}
-		resp, err := c.issueFor(ctx, by, r)
+		resp, err := c.issueFor(ctx, caller, r)
 		if err == nil && (c.callerRevoked(ctx) || c.authn.certificateName(ctx) != name) {
 			// The caller was revoked or deleted during the request, perhaps before the new certificate
 			// was in the inventory. The certificate is withheld even if this revocation fails.
@@ -158,7 +158,7 @@ func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method stri
 	}
 
 	resp, err := call(ctx, r)
-	if _, ofRule := any(resp).(*conclavepb.LoginRuleResponse); ofRule && errors.Is(err, ledger.ErrRejected) { // no certificate was requested
+	if _, isLoginRule := any(resp).(*conclavepb.LoginRuleResponse); isLoginRule && errors.Is(err, ledger.ErrRejected) { // no certificate was requested
 		return nil, status.Error(codes.InvalidArgument, strings.TrimPrefix(err.Error(), ledger.ErrRejected.Error()+": "))
 	}
 	if err != nil {

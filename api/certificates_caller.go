@@ -21,11 +21,11 @@ type callerIssuer interface {
 }
 
 // issueFor passes a request and its caller to the issuer.
-func (c *certificates) issueFor(ctx context.Context, by ledger.Caller, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
+func (c *certificates) issueFor(ctx context.Context, caller ledger.Caller, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
 	if issuer, ok := c.issuer.(callerIssuer); ok {
-		return issuer.IssueFor(ctx, by, r)
+		return issuer.IssueFor(ctx, caller, r)
 	}
-	return c.issuer.Issue(context.WithValue(ctx, askerKey{}, by), r)
+	return c.issuer.Issue(context.WithValue(ctx, askerKey{}, caller), r)
 }
 
 type askerKey struct{}
@@ -34,8 +34,8 @@ type askerKey struct{}
 //
 // Deprecated: implement IssueFor, which takes the caller as an argument.
 func AskerOf(ctx context.Context) ledger.Caller {
-	by, _ := ctx.Value(askerKey{}).(ledger.Caller)
-	return by
+	caller, _ := ctx.Value(askerKey{}).(ledger.Caller)
+	return caller
 }
 
 // callerChain returns the certificates that the caller presented, its own first.
@@ -66,24 +66,24 @@ func (i authenticator) callerSerial(ctx context.Context) []byte {
 }
 
 // callerOf returns who requests a certificate, with the quotas that limit that user.
-func (c *certificates) callerOf(ctx context.Context, r *conclavepb.IssueRequest) (by ledger.Caller, err error) {
-	by = ledger.Caller{Name: c.callerName(ctx), Serial: c.authn.callerSerial(ctx)}
+func (c *certificates) callerOf(ctx context.Context, r *conclavepb.IssueRequest) (caller ledger.Caller, err error) {
+	caller = ledger.Caller{Name: c.callerName(ctx), Serial: c.authn.callerSerial(ctx)}
 	view := c.backend.AuthView()
-	user := view.User(by.Name)
-	by.Limited = view.Enabled() && user != nil && !slices.Contains(user.Roles(), auth.Root)
-	by.Within, err = view.Quotas(by.Name, r)
-	if err != nil || len(by.Within) == 0 || r.GetProfile() != "server" {
-		return by, err
+	user := view.User(caller.Name)
+	caller.Limited = view.Enabled() && user != nil && !slices.Contains(user.Roles(), auth.Root)
+	caller.Within, err = view.Quotas(caller.Name, r)
+	if err != nil || len(caller.Within) == 0 || r.GetProfile() != "server" {
+		return caller, err
 	}
 	list, err := c.backend.MemberList(ctx, false)
 	for _, m := range list.GetMembers() {
 		for _, text := range append(m.GetClientURLs(), m.GetPeerURLs()...) {
 			if u, err := url.Parse(text); err == nil && u.Hostname() != "" {
-				by.Reserved = append(by.Reserved, u.Hostname())
+				caller.Reserved = append(caller.Reserved, u.Hostname())
 			}
 		}
 	}
-	return by, err
+	return caller, err
 }
 
 // callerName returns the authenticated user, or else the name in the caller's certificate.

@@ -24,12 +24,12 @@ var (
 // namingKeys is toGRPC for a request whose caller may read all keys that it has read. Its error names
 // the key of a damaged or lost value.
 func namingKeys(err error) error {
-	d, ok := errors.AsType[*kv.Damage](err)
-	if !ok || d.Kind == kv.DamagedFile {
+	damage, ok := errors.AsType[*kv.Damage](err)
+	if !ok || damage.Kind == kv.DamagedFile {
 		return toGRPC(err)
 	}
 	st := status.Convert(toGRPC(err))
-	return withText(st, "%s (key %.200q at revision %d)", st.Message(), d.Key, d.Revision)
+	return withText(st, "%s (key %.200q at revision %d)", st.Message(), damage.Key, damage.Revision)
 }
 
 // withText returns an error with the code and details of st, and another text.
@@ -42,11 +42,11 @@ func withText(st *status.Status, format string, args ...any) error {
 // errorOf returns the client's error for a method. Requests of the KV service are authorized for all
 // keys that they read, and so is a snapshot, whose error lists the keys.
 func errorOf(method string, err error) error {
-	switch d, ok := errors.AsType[*kv.Damage](err); {
+	switch damage, ok := errors.AsType[*kv.Damage](err); {
 	case !ok:
 	case strings.HasPrefix(method, "/"+pb.KV_ServiceDesc.ServiceName+"/"):
 		return namingKeys(err)
-	case method == pb.Maintenance_Snapshot_FullMethodName && d.Kind != kv.DamagedFile:
+	case method == pb.Maintenance_Snapshot_FullMethodName && damage.Kind != kv.DamagedFile:
 		return withText(status.Convert(toGRPC(err)), "etcdserver: %.4000v", err)
 	}
 	return toGRPC(err)

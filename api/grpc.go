@@ -77,17 +77,17 @@ func (s *Server) newGRPC() {
 	enc := newAccountingCodec(codec{encoding.GetCodecV2(proto.Name)})
 	i.lists = newListings(o, s.authn, enc)
 	s.grpc = s.newGRPCServer(i, enc)
-	to := registrars{admission.Registrar{Server: s.grpc}}
+	servers := registrars{admission.Registrar{Server: s.grpc}}
 	if !o.GRPCServer {
 		s.loop = newLoop(o, i, enc, s.mux.LogClosed)
-		to = append(to, s.loop)
+		servers = append(servers, s.loop)
 	}
-	s.register(to, enc, i.shares)
+	s.register(servers, enc, i.shares)
 	s.metrics.resolve(s.grpc.GetServiceInfo())
 }
 
 // register registers all services. Each gets only its part of the Backend.
-func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
+func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 	o := s.opts
 	b := s.opts.Backend
 	authn := s.authn
@@ -95,12 +95,12 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	if o.BackendChecksSize {
 		maxWrite = 0
 	}
-	pb.RegisterKVServer(to, &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite, codec: enc})
+	pb.RegisterKVServer(servers, &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite, codec: enc})
 	leases := &leaseService{
 		backend: b, relay: s.relay, codec: enc, memory: o.Memory, authn: authn, audit: s.audit, receive: &s.wg,
 	}
-	pb.RegisterLeaseServer(to, leases)
-	locks.Register(to, locks.Options{
+	pb.RegisterLeaseServer(servers, leases)
+	locks.Register(servers, locks.Options{
 		KV: &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite}, Leases: leases,
 		Member: b, Status: toGRPC, CleanupTimeout: o.RequestTimeout, Memory: o.Memory, Grow: growSoon,
 		Client: authn.caller,
@@ -108,39 +108,39 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	})
 	s.watchLog = newWatchLog(o.Log, s.metrics.canceled)
 	watches := &openWatches{streams: make(map[*watchStream]struct{})}
-	pb.RegisterWatchServer(to, &watchService{
+	pb.RegisterWatchServer(servers, &watchService{
 		backend: b, authn: authn, audit: s.audit, fragment: o.MaxRequestBytes + grpcOverhead, notify: o.WatchProgressInterval, receive: &s.wg, open: watches,
 		times: s.metrics.watches, log: s.watchLog, mux: s.mux, memory: o.Memory, meter: s.meter,
 	})
-	pb.RegisterAuthServer(to, authService{UserBackend: b, relay: s.relay})
+	pb.RegisterAuthServer(servers, authService{UserBackend: b, relay: s.relay})
 	cluster := &clusterService{ClusterBackend: b, resize: o.Resize, acceptCopy: o.AcceptCopy, adopted: o.Adopted}
-	pb.RegisterClusterServer(to, cluster)
-	pb.RegisterMaintenanceServer(to, &maintenanceService{backend: b, authorizer: b, relay: s.relay, pace: o.snapshotPace, sending: &s.wg})
+	pb.RegisterClusterServer(servers, cluster)
+	pb.RegisterMaintenanceServer(servers, &maintenanceService{backend: b, authorizer: b, relay: s.relay, pace: o.snapshotPace, sending: &s.wg})
 	s.health = health.NewServer() // SERVING for "" from the start
-	grpc_health_v1.RegisterHealthServer(to, s.health)
+	grpc_health_v1.RegisterHealthServer(servers, s.health)
 
-	conclavepb.RegisterMembershipServer(to, cluster)
+	conclavepb.RegisterMembershipServer(servers, cluster)
 	access := &accessService{backend: b, authn: authn, audit: s.audit, watches: watches}
-	conclavepb.RegisterAccessServer(to, access)
-	conclavepb.RegisterDebugServer(to, &debugService{
+	conclavepb.RegisterAccessServer(servers, access)
+	conclavepb.RegisterDebugServer(servers, &debugService{
 		backend: b, header: b.Header, relay: s.relay, ready: o.Ready, watches: watches, trouble: &m.refusals.recent,
 	})
-	conclavepb.RegisterAuditServer(to, &auditService{AuditBackend: b, log: o.Audit, search: o.SearchAudit})
-	conclavepb.RegisterSharesServer(to, &sharesService{LimitBackend: b, header: b.Header, meter: m})
-	conclavepb.RegisterUpgradeServer(to, &upgradeService{backend: b})
-	conclavepb.RegisterTimelineServer(to, &timelineService{backend: b})
-	conclavepb.RegisterBackupsServer(to, &backupsService{take: o.TakeBackup})
-	conclavepb.RegisterFollowServer(to, &followService{backend: b})
-	conclavepb.RegisterRelayServer(to, &relayService{relay: s.relay, authn: authn, audit: s.audit})
+	conclavepb.RegisterAuditServer(servers, &auditService{AuditBackend: b, log: o.Audit, search: o.SearchAudit})
+	conclavepb.RegisterSharesServer(servers, &sharesService{LimitBackend: b, header: b.Header, meter: m})
+	conclavepb.RegisterUpgradeServer(servers, &upgradeService{backend: b})
+	conclavepb.RegisterTimelineServer(servers, &timelineService{backend: b})
+	conclavepb.RegisterBackupsServer(servers, &backupsService{take: o.TakeBackup})
+	conclavepb.RegisterFollowServer(servers, &followService{backend: b})
+	conclavepb.RegisterRelayServer(servers, &relayService{relay: s.relay, authn: authn, audit: s.audit})
 	if o.Adoption != nil {
-		conclavepb.RegisterAdoptionServer(to, adoptionService{AdoptionServer: o.Adoption, confirm: b.Confirm})
+		conclavepb.RegisterAdoptionServer(servers, adoptionService{AdoptionServer: o.Adoption, confirm: b.Confirm})
 	}
 	if o.Overview != nil {
-		conclavepb.RegisterOverviewServer(to, &overviewService{show: o.Overview, history: o.History, authView: b.AuthView})
+		conclavepb.RegisterOverviewServer(servers, &overviewService{show: o.Overview, history: o.History, authView: b.AuthView})
 	}
 	if o.Certificates != nil {
 		access.certificates = &certificates{issuer: o.Certificates, backend: b, authn: authn, revoked: o.Revoked}
-		conclavepb.RegisterPKIServer(to, access.certificates)
+		conclavepb.RegisterPKIServer(servers, access.certificates)
 	}
 }
 

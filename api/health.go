@@ -91,8 +91,8 @@ func (h *handlers) read(ctx context.Context, serializable bool) error {
 	return err
 }
 
-func probeRead(ctx context.Context, from KVBackend, serializable bool) error {
-	_, err := from.Range(auth.AsMember(ctx), &pb.RangeRequest{
+func probeRead(ctx context.Context, backend KVBackend, serializable bool) error {
+	_, err := backend.Range(auth.AsMember(ctx), &pb.RangeRequest{
 		Key: []byte(healthKey), Limit: 1, KeysOnly: true, Serializable: serializable,
 	})
 	return err

@@ -107,9 +107,9 @@ func (s *kvService) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingS
 	defer memory.Sent()
 	empty := *memory
 	return s.store().RangeStream(ctx, r, func(part *pb.RangeResponse) error {
-		ofPart := *memory
+		partMemory := *memory
 		*memory = empty // for the next part
-		return s.codec.sendCounted(stream, &pb.RangeStreamResponse{RangeResponse: part}, &ofPart)
+		return s.codec.sendCounted(stream, &pb.RangeStreamResponse{RangeResponse: part}, &partMemory)
 	})
 }
 

@@ -72,14 +72,14 @@ func (l *listings) counted(method string, handler grpc.UnaryHandler) grpc.UnaryH
 // build returns a listing whose memory is in hold. If that memory is not free, it drops the listing, waits, and
 // builds it again.
 func (l *listings) build(ctx context.Context, caller shares.Caller, hold *budget.Hold, list func() (any, error)) (any, error) {
-	wait, cancel := context.WithTimeout(ctx, l.timeout)
+	waitCtx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
 	weight := int64(listingWeight)
 	if jsongateway.CallerOf(ctx) != nil {
 		weight *= jsonWeight
 	}
 
-	for wait.Err() == nil && l.building.Begin(wait, caller.About(nil)) == nil {
+	for waitCtx.Err() == nil && l.building.Begin(waitCtx, caller.About(nil)) == nil {
 		resp, err := list()
 		size := int64(sizeOf(resp))
 		l.building.End()
@@ -89,7 +89,7 @@ func (l *listings) build(ctx context.Context, caller shares.Caller, hold *budget
 		}
 
 		hold.Release()
-		if errors.Is(hold.Grow(wait, need), budget.ErrTooLarge) {
+		if errors.Is(hold.Grow(waitCtx, need), budget.ErrTooLarge) {
 			return nil, member.ErrResponseTooLarge
 		}
 	}

@@ -206,22 +206,22 @@ func (s *Server) stop() error {
 	defer cancel()
 	// gRPC and HTTP stop in parallel. A gRPC call that came through the HTTP server
 	// (handlers.http[listener.RoleClient]) is canceled here: only grpc's own transport can drain.
-	var end sync.WaitGroup
-	end.Go(func() {
+	var httpStopping sync.WaitGroup
+	httpStopping.Go(func() {
 		if s.gateway != nil {
 			s.gateway.Drain(ctx)
 		}
 		stopHTTP(ctx, s.http[listener.RoleClient])
 		stopHTTP(ctx, s.http[listener.RoleConsole])
 	})
-	end.Go(func() { stopHTTP(ctx, s.http[listener.RoleMetrics]) })
-	end.Go(func() { stopHTTP(ctx, s.http[listener.RoleDiscovery]) })
+	httpStopping.Go(func() { stopHTTP(ctx, s.http[listener.RoleMetrics]) })
+	httpStopping.Go(func() { stopHTTP(ctx, s.http[listener.RoleDiscovery]) })
 	var err error
 	if s.loop != nil {
 		err = stopGRPC(ctx, s.loop)
 	}
 	err = errors.Join(err, stopGRPC(ctx, s.grpc))
-	end.Wait()
+	httpStopping.Wait()
 	if s.gateway != nil {
 		s.gateway.Close()
 	}

@@ -62,9 +62,9 @@ func (m *meter) admit(ctx context.Context, u *request) error {
 		return nil
 	}
 	m.enforce()
-	charge, over, err := m.limiter.Admit(ctx, m.limiterRequest(ctx, u))
+	charge, exceeded, err := m.limiter.Admit(ctx, m.limiterRequest(ctx, u))
 	u.charge = charge
-	for _, limit := range over {
+	for _, limit := range exceeded {
 		m.log.Warn().Str("limit", limit.GetSubject().Text()).Str("client", u.caller.String()).
 			Msg("request exceeds a report-only limit and was allowed")
 	}

@@ -129,8 +129,8 @@ func (s *streamUsage) sent(ctx context.Context, resp any) {
 	}
 
 	if r, ok := resp.(*pb.WatchResponse); ok && r.GetCreated() && !r.GetCanceled() { // its token was checked just now
-		if known, err := s.meter.authn.authenticateLongLived(ctx); err == nil {
-			s.caller = s.meter.authn.caller(known)
+		if userCtx, err := s.meter.authn.authenticateLongLived(ctx); err == nil {
+			s.caller = s.meter.authn.caller(userCtx)
 		}
 	}
 

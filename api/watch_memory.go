@@ -148,10 +148,10 @@ func (w *watchStream) reserveInTime(ctx context.Context, u *kv.Update) error {
 	if _, size := u.Size(); size > kv.MaxResponse && !u.Fragment {
 		return budget.ErrTooLarge
 	}
-	wait, cancel := context.WithTimeout(ctx, 2*budget.StallTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, 2*budget.StallTimeout)
 	defer cancel()
 	cost := w.costOf(u)
-	err := w.out.Reserve(wait, cost)
+	err := w.out.Reserve(waitCtx, cost)
 	// More than half of the capacity may not become free as long as other clients are connected.
 	if err != nil && maySplit(u) && cost > w.memory.Usage().Capacity/2 {
 		return budget.ErrTooLarge

@@ -67,10 +67,10 @@ func (o *openWatches) wouldCancel(v *auth.View) (anonymous, denied int64) {
 func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport {
 	out := &conclavepb.WatchesReport{}
 	for _, s := range o.all() {
-		waits := s.blocked(now)
+		blockedFor := s.blocked(now)
 		for r := range s.updates.Watches() {
 			out.Total++
-			blockedWithLag := r.Lag > 0 && waits >= stalled
+			blockedWithLag := r.Lag > 0 && blockedFor >= stalled
 			slow := r.State == kv.WatchBehind || blockedWithLag
 			if slow {
 				out.Slow++
@@ -79,7 +79,7 @@ func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport 
 			if !slow && !all {
 				continue
 			}
-			out.Watches = append(out.Watches, s.reportOf(r, waits, now))
+			out.Watches = append(out.Watches, s.reportOf(r, blockedFor, now))
 			if len(out.Watches) >= 2*maxListedWatches {
 				out.LeftOut += cutWatches(out)
 			}
@@ -91,15 +91,15 @@ func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport 
 }
 
 // cutWatches sorts the list, shortens it to its limit, and returns how many watches it removed.
-func cutWatches(r *conclavepb.WatchesReport) (left int64) {
+func cutWatches(r *conclavepb.WatchesReport) (removed int64) {
 	slices.SortFunc(r.Watches, func(a, b *conclavepb.WatchReport) int {
 		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(b.AgeSeconds, a.AgeSeconds))
 	})
 	n := min(len(r.Watches), maxListedWatches)
-	left = int64(len(r.Watches) - n)
+	removed = int64(len(r.Watches) - n)
 	clear(r.Watches[n:])
 	r.Watches = r.Watches[:n]
-	return left
+	return removed
 }
 
 // blocked returns for how long the client has not read the update that is being sent.
@@ -110,11 +110,11 @@ func (w *watchStream) blocked(now time.Time) time.Duration {
 	return 0
 }
 
-func (w *watchStream) reportOf(r kv.WatchReport, waits time.Duration, now time.Time) *conclavepb.WatchReport {
+func (w *watchStream) reportOf(r kv.WatchReport, blockedFor time.Duration, now time.Time) *conclavepb.WatchReport {
 	out := &conclavepb.WatchReport{
 		Id: strconv.FormatInt(r.ID, 10), Key: []byte(r.Key[:min(len(r.Key), maxReportedKey)]), RangeEnd: []byte(r.End[:min(len(r.End), maxReportedKey)]),
 		RemoteAddr: remoteAddr(w.Context()), State: r.State.String(), Revision: r.Revision, Lag: r.Lag, WaitingBytes: int64(r.Bytes),
-		AgeSeconds: max(now.Sub(time.Unix(0, r.Made)), 0).Seconds(), BlockedSeconds: waits.Seconds(),
+		AgeSeconds: max(now.Sub(time.Unix(0, r.Made)), 0).Seconds(), BlockedSeconds: blockedFor.Seconds(),
 	}
 	if owner := ownerOf(r); owner != nil {
 		out.User = owner.User

@@ -56,7 +56,7 @@ func (s *syslogger) dial() error {
 // Write sends lines one by one. It skips a line that is too long for the log, and returns an
 // error about it.
 func (s *syslogger) Write(lines []byte) (n int, err error) {
-	var long error
+	var tooLongErr error
 	for n < len(lines) {
 		size := bytes.IndexByte(lines[n:], '\n') + 1
 		if size == 1 { // the end of a line that was cut: of no other output's concern
@@ -66,13 +66,13 @@ func (s *syslogger) Write(lines []byte) (n int, err error) {
 		err := s.send(lines[n : n+size-1])
 		switch {
 		case errors.Is(err, syscall.EMSGSIZE):
-			long = fmt.Errorf("a line of %d bytes is too long for the system log", size)
+			tooLongErr = fmt.Errorf("a line of %d bytes is too long for the system log", size)
 		case err != nil:
 			return n, err
 		}
 		n += size
 	}
-	return n, long
+	return n, tooLongErr
 }
 
 func (s *syslogger) send(line []byte) error {

@@ -26,31 +26,31 @@ func Explain(roles map[string][]*authpb.Permission, write bool, key, end []byte)
 	if write {
 		want = authpb.Permission_WRITE
 	}
-	var all []Reason
+	var candidates []Reason
 	for role, perms := range roles {
 		for _, p := range perms {
 			if t := p.GetPermType(); t == want || t == authpb.Permission_READWRITE {
-				all = append(all, Reason{role, p})
+				candidates = append(candidates, Reason{role, p})
 			}
 		}
 	}
 
-	slices.SortFunc(all, func(a, b Reason) int { // the result does not depend on the map's order
+	slices.SortFunc(candidates, func(a, b Reason) int { // the result does not depend on the map's order
 		return cmp.Or(cmp.Compare(string(a.Permission.GetKey()), string(b.Permission.GetKey())), cmp.Compare(a.Role, b.Role))
 	})
-	return cover(all, spanOf(key, end))
+	return cover(candidates, spanOf(key, end))
 }
 
 // cover returns the fewest permissions that together cover a span, or the first key of an empty
 // one. It always picks the permission that reaches the farthest.
-func cover(all []Reason, s span) []Reason {
+func cover(candidates []Reason, s span) []Reason {
 	var picked []Reason
-	for at := s.lo; ; {
+	for firstUncovered := s.lo; ; {
 		best := -1
 		reach := ""
-		for i, r := range all {
+		for i, r := range candidates {
 			p := spanOf(r.Permission.GetKey(), r.Permission.GetRangeEnd())
-			covers := p.lo <= at && p.endsAfter(at)
+			covers := p.lo <= firstUncovered && p.endsAfter(firstUncovered)
 			reachesFarther := best < 0 || (reach != "" && p.endsAfter(reach))
 			if covers && reachesFarther {
 				best = i
@@ -61,10 +61,10 @@ func cover(all []Reason, s span) []Reason {
 		if best < 0 {
 			return nil
 		}
-		picked = append(picked, all[best])
+		picked = append(picked, candidates[best])
 		if reach == "" || (s.hi != "" && s.hi <= reach) {
 			return picked
 		}
-		at = reach
+		firstUncovered = reach
 	}
 }

@@ -107,8 +107,8 @@ func (c *Changes) WriteUpTo(tx *bbolt.Tx, last *Changes) error {
 	return errors.Join(append(errs, writeLimits(tx, c.limits))...)
 }
 
-func writeRecord(tx *bbolt.Tx, bucket, key []byte, there bool, encode func() ([]byte, error)) error {
-	if !there {
+func writeRecord(tx *bbolt.Tx, bucket, key []byte, exists bool, encode func() ([]byte, error)) error {
+	if !exists {
 		return digest.Delete(tx, bucket, key)
 	}
 	value, err := encode()

@@ -17,8 +17,8 @@ import (
 // Import replaces all users and roles by those of another cluster. Users that did not change
 // keep their revision, and so their tokens. After an error nothing has changed.
 func (s *Store) Import(r *conclavepb.FollowUsers) error {
-	now := s.Current()
-	next := &View{enabled: r.GetEnabled(), revision: max(r.GetRevision(), now.revision), floor: now.floor}
+	current := s.Current()
+	next := &View{enabled: r.GetEnabled(), revision: max(r.GetRevision(), current.revision), floor: current.floor}
 
 	for _, value := range r.GetRoles() {
 		if err := next.importRecord(value, new(authpb.Role), next.loadRole); err != nil {
@@ -26,7 +26,7 @@ func (s *Store) Import(r *conclavepb.FollowUsers) error {
 		}
 	}
 	for name, role := range next.roles.All() {
-		if old := now.Role(name); old != nil && slices.EqualFunc(old.perms, role.perms, samePermission) && slices.Equal(old.privileges, role.privileges) {
+		if old := current.Role(name); old != nil && slices.EqualFunc(old.perms, role.perms, samePermission) && slices.Equal(old.privileges, role.privileges) {
 			role.changed = old.changed
 		}
 	}
@@ -37,7 +37,7 @@ func (s *Store) Import(r *conclavepb.FollowUsers) error {
 		}
 	}
 	for name, u := range next.users.All() {
-		if old := now.User(name); old != nil && old.HasPassword() == u.HasPassword() && bytes.Equal(old.password, u.password) {
+		if old := current.User(name); old != nil && old.HasPassword() == u.HasPassword() && bytes.Equal(old.password, u.password) {
 			u.credential = old.credential
 			if slices.Equal(old.roles, u.roles) {
 				u.changed = old.changed
@@ -64,13 +64,13 @@ func (v *View) importRecord(value []byte, m interface {
 
 // replace replaces the whole state by next, except for tokens that are still valid.
 func (s *Store) replace(next *View) {
-	now := s.Current()
-	if now.enabled && !next.enabled {
+	current := s.Current()
+	if current.enabled && !next.enabled {
 		next.floor = next.revision
 		s.dropTokens(func(Token) bool { return true })
 	}
 
-	for name, old := range now.users.All() {
+	for name, old := range current.users.All() {
 		if u := next.User(name); u == nil || u.credential != old.credential {
 			s.dropUser(name)
 		}
@@ -81,7 +81,7 @@ func (s *Store) replace(next *View) {
 	}
 
 	d := s.openDraft()
-	for name := range now.roles.All() {
+	for name := range current.roles.All() {
 		if next.Role(name) == nil {
 			s.changes.roles[name] = nil
 		}

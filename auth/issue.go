@@ -110,12 +110,12 @@ func (a access) issues(r *conclavepb.IssueRequest) bool {
 // mayIssueFor reports whether by, who is not root, may issue a certificate for user. That must not escalate the
 // privileges of by. So user must exist, because an unused name may later belong to anybody. And user must have
 // no privilege to issue certificates, because that has its own quota.
-func (v *View) mayIssueFor(user, by *User) bool {
-	if user == nil || user.root || !by.grant.includes(user.grant) {
+func (v *View) mayIssueFor(user, issuer *User) bool {
+	if user == nil || user.root || !issuer.grant.includes(user.grant) {
 		return false
 	}
-	return user == by || !slices.ContainsFunc(user.privileges, func(right string) bool {
-		return !slices.Contains(by.privileges, right) || IsIssue(right)
+	return user == issuer || !slices.ContainsFunc(user.privileges, func(right string) bool {
+		return !slices.Contains(issuer.privileges, right) || IsIssue(right)
 	})
 }
 

@@ -62,19 +62,19 @@ func (r ranges) with(more ranges) ranges {
 // contain reports whether one of the spans contains all keys of a range. For a range without keys
 // it checks key.
 func (r ranges) contain(key, end []byte) bool {
-	n, m := 0, len(r) // the first span beyond key
-	for n < m {
-		if half := int(uint(n+m) >> 1); r[half].lo <= string(key) {
-			n = half + 1
+	left, right := 0, len(r) // the first span beyond key
+	for left < right {
+		if mid := int(uint(left+right) >> 1); r[mid].lo <= string(key) {
+			left = mid + 1
 		} else {
-			m = half
+			right = mid
 		}
 	}
-	if n == 0 {
+	if left == 0 {
 		return false
 	}
 
-	hi := r[n-1].hi
+	hi := r[left-1].hi
 	switch {
 	case hi == "":
 		return true

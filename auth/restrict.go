@@ -13,23 +13,23 @@ import (
 // passwords from that state. Authentication stays on if either state has it, and then root stays
 // usable. All tokens become invalid. Restrict returns a description of each change.
 func (s *Store) Restrict(later *View) (changes []string) {
-	now := s.Current()
+	current := s.Current()
 	note := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
-	revision := max(now.revision, later.revision) + 1
-	next := &View{enabled: now.enabled || later.enabled, revision: revision, floor: revision}
-	if next.enabled && !now.enabled {
+	revision := max(current.revision, later.revision) + 1
+	next := &View{enabled: current.enabled || later.enabled, revision: revision, floor: revision}
+	if next.enabled && !current.enabled {
 		note("authentication stays enabled")
 	}
 
-	for _, name := range now.Roles() {
+	for _, name := range current.Roles() {
 		if later.Role(name) == nil {
 			note("role %q stays deleted", name)
 		} else {
-			next.roles.Set(name, now.Role(name).within(later.Role(name), note))
+			next.roles.Set(name, current.Role(name).within(later.Role(name), note))
 		}
 	}
 
-	for _, name := range now.Users() {
+	for _, name := range current.Users() {
 		if later.User(name) == nil {
 			if name != Root || !next.enabled {
 				note("user %q stays deleted", name)
@@ -38,7 +38,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 		}
 
 		u := *later.User(name)
-		old := now.User(name)
+		old := current.User(name)
 		if !bytes.Equal(u.password, old.password) {
 			note("user %q keeps the newer password", name)
 		}
@@ -57,7 +57,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 	if root := next.User(Root); next.enabled && (root == nil || !slices.Contains(root.roles, Root)) {
 		source := later
 		if later.User(Root) == nil {
-			source = now
+			source = current
 			note("user %q was deleted later, but is restored because authentication is enabled", Root)
 		}
 		u := *source.User(Root)

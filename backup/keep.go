@@ -34,11 +34,11 @@ func ParseKeep(s string) (k Keep, err error) {
 		number := strings.TrimRight(part, "dw")
 		unit := strings.TrimLeft(part, "0123456789")
 		n, err := strconv.Atoi(number)
-		into := map[string]*int{"d": &k.Days, "w": &k.Weeks}[unit]
-		if err != nil || into == nil || n < 1 || n > mostOld || *into > 0 {
+		count := map[string]*int{"d": &k.Days, "w": &k.Weeks}[unit]
+		if err != nil || count == nil || n < 1 || n > mostOld || *count > 0 {
 			return k, fmt.Errorf("specify numbers of days and weeks, as in %s, or all", DefaultKeep)
 		}
-		*into = n
+		*count = n
 	}
 	return k, nil
 }
@@ -46,12 +46,12 @@ func ParseKeep(s string) (k Keep, err error) {
 // expired returns the backups to delete. list is in order. The newest and the newest complete one always
 // stay. Only days and weeks with a backup count, so that no backup expires early if a clock jumps ahead.
 // Nor does one if a clock goes back.
-func (k Keep) expired(list []Stored, now time.Time, every time.Duration) []Stored {
+func (k Keep) expired(list []Stored, now time.Time, interval time.Duration) []Stored {
 	if k.All {
 		return nil
 	}
 
-	lastDay := int(day/every) + 1
+	backupsPerDay := int(day/interval) + 1
 	days := span{n: k.Days, length: 1}
 	weeks := span{n: k.Weeks, length: 7}
 
@@ -62,7 +62,7 @@ func (k Keep) expired(list []Stored, now time.Time, every time.Duration) []Store
 		// Both must see each backup, so neither call may be skipped.
 		daily := days.keeps(b.Time, now)
 		weekly := weeks.keeps(b.Time, now)
-		recent := i < lastDay || now.Sub(b.Time) <= day
+		recent := i < backupsPerDay || now.Sub(b.Time) <= day
 		newestComplete := !complete && !b.Incomplete
 		if kept := daily || weekly || recent; !kept && !newestComplete {
 			out = append(out, b)
@@ -80,12 +80,12 @@ type span struct {
 }
 
 func (s *span) keeps(t, now time.Time) bool {
-	at := s.index(t)
-	if slices.Contains(s.seen, at) {
+	period := s.index(t)
+	if slices.Contains(s.seen, period) {
 		return false // the period has a newer backup
 	}
-	s.seen = append(s.seen, at)
-	return len(s.seen) <= s.n || at > s.index(now)-s.n
+	s.seen = append(s.seen, period)
+	return len(s.seen) <= s.n || period > s.index(now)-s.n
 }
 
 // index returns the number of the day or week that t is in. Unix time began on a Thursday.

@@ -81,8 +81,8 @@ func Encrypt(w io.Writer, to []Recipient) (io.WriteCloser, error) { return age.E
 
 // Encrypted reports whether r begins an encrypted file. It consumes nothing of r.
 func Encrypted(r *bufio.Reader) bool {
-	begin, _ := r.Peek(len(armorIntro)) // what is shorter is not encrypted
-	return strings.HasPrefix(string(begin), ageIntro) || string(begin) == armorIntro
+	prefix, _ := r.Peek(len(armorIntro)) // what is shorter is not encrypted
+	return strings.HasPrefix(string(prefix), ageIntro) || string(prefix) == armorIntro
 }
 
 func readKeys(keyFile string) ([]age.Identity, error) {
@@ -108,7 +108,7 @@ func Decrypt(r *bufio.Reader, keyFile string) (io.Reader, error) {
 		return nil, fmt.Errorf("%w, and the private key cannot be read: %w", ErrNoKey, err)
 	}
 	var from io.Reader = r
-	if begin, _ := r.Peek(len(armorIntro)); string(begin) == armorIntro {
+	if prefix, _ := r.Peek(len(armorIntro)); string(prefix) == armorIntro {
 		from = armor.NewReader(r)
 	}
 	plain, err := age.Decrypt(from, keys...)

@@ -63,24 +63,24 @@ func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker,
 		return err
 	}
 
-	sum, sent := md5.New(), sha256.New() //nolint:gosec // see above
-	if err := hashAll(io.MultiWriter(sum, sent), from); err != nil {
+	md5Sum, sha256Sum := md5.New(), sha256.New() //nolint:gosec // see above
+	if err := hashAll(io.MultiWriter(md5Sum, sha256Sum), from); err != nil {
 		return err
 	}
 
-	put, stop := withStallTimeout(ctx, objectStall)
+	putCtx, stop := withStallTimeout(ctx, objectStall)
 	defer stop()
 	body := struct {
 		io.Reader
 		io.Seeker // allows retries
-	}{withProgress(put, from), from}
-	info, err := minio.Core{Client: c}.PutObject(put, b.bucket, b.prefix+name, body, size,
-		base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", minio.PutObjectOptions{DisableContentSha256: true})
-	if err == nil && info.ETag == hex.EncodeToString(sum.Sum(nil)) {
+	}{withProgress(putCtx, from), from}
+	info, err := minio.Core{Client: c}.PutObject(putCtx, b.bucket, b.prefix+name, body, size,
+		base64.StdEncoding.EncodeToString(md5Sum.Sum(nil)), "", minio.PutObjectOptions{DisableContentSha256: true})
+	if err == nil && info.ETag == hex.EncodeToString(md5Sum.Sum(nil)) {
 		return nil
 	}
 
-	return b.confirm(ctx, name, sent, caused(put, b.explain(err)))
+	return b.confirm(ctx, name, sha256Sum, caused(putCtx, b.explain(err)))
 }
 
 // hashAll writes all of from to sum, and rewinds it.

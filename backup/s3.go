@@ -65,10 +65,10 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 		b.prefix += "/"
 	}
 
-	given := cmp.Or(q.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
-	b.explicit = given != ""
+	customEndpoint := cmp.Or(q.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	b.explicit = customEndpoint != ""
 	var ok bool
-	b.endpoint, ok = parseServer(cmp.Or(given, amazon))
+	b.endpoint, ok = parseServer(cmp.Or(customEndpoint, amazon))
 	if !ok {
 		return nil, errors.New("the endpoint must have the form https://HOST:PORT or http://HOST:PORT")
 	}

@@ -69,17 +69,17 @@ func (a Access) role(b *bucket) (*credentials.Credentials, error) {
 func roleEndpoint(source string, env func(string) string, region string, onAmazon bool) (*url.URL, error) {
 	// minio-go's provider selects its protocol by the variables, in this order.
 	offered := sourceInstance
-	by := ""
+	variable := ""
 	switch {
 	case env(envIdentityToken) != "":
 		offered = sourceWebIdentity
-		by = envIdentityToken
+		variable = envIdentityToken
 	case env(envContainerRelative) != "":
 		offered = sourceContainer
-		by = envContainerRelative
+		variable = envContainerRelative
 	case env(envContainerFull) != "":
 		offered = sourceContainer
-		by = envContainerFull
+		variable = envContainerFull
 	}
 
 	switch {
@@ -90,7 +90,7 @@ func roleEndpoint(source string, env func(string) string, region string, onAmazo
 	case source == sourceContainer && offered == sourceInstance:
 		return nil, errors.New("neither " + envContainerFull + " nor " + envContainerRelative + " is set; assign a role to the pod or task, and recreate it")
 	case source != offered:
-		return nil, fmt.Errorf("%s is set and would take precedence; unset it, or use --backup-credentials-source %s", by, offered)
+		return nil, fmt.Errorf("%s is set and would take precedence; unset it, or use --backup-credentials-source %s", variable, offered)
 	case source == sourceWebIdentity:
 		return stsEndpoint(env, region, onAmazon)
 	case source == sourceContainer:
@@ -102,8 +102,8 @@ func roleEndpoint(source string, env func(string) string, region string, onAmazo
 }
 
 // serverFrom returns the server in a variable, or a default.
-func serverFrom(env func(string) string, name, otherwise string) (*url.URL, error) {
-	u, ok := parseServer(cmp.Or(env(name), otherwise))
+func serverFrom(env func(string) string, name, fallback string) (*url.URL, error) {
+	u, ok := parseServer(cmp.Or(env(name), fallback))
 	if !ok {
 		return nil, errors.New(name + " must be https://HOST:PORT or http://HOST:PORT")
 	}
@@ -112,7 +112,7 @@ func serverFrom(env func(string) string, name, otherwise string) (*url.URL, erro
 
 func stsEndpoint(env func(string) string, region string, onAmazon bool) (*url.URL, error) {
 	const name = "AWS_ENDPOINT_URL_STS"
-	otherwise := credentials.DefaultSTSRoleEndpoint
+	fallback := credentials.DefaultSTSRoleEndpoint
 	switch {
 	case env(name) != "":
 	case !onAmazon: // a guess could send the token or the credentials to the wrong party
@@ -120,11 +120,11 @@ func stsEndpoint(env func(string) string, region string, onAmazon bool) (*url.UR
 	case env("AWS_ROLE_ARN") == "":
 		return nil, errors.New("AWS_ROLE_ARN is not set")
 	case strings.HasPrefix(region, "cn-"):
-		otherwise = "https://sts." + region + ".amazonaws.com.cn"
+		fallback = "https://sts." + region + ".amazonaws.com.cn"
 	case region != "":
-		otherwise = "https://sts." + region + ".amazonaws.com"
+		fallback = "https://sts." + region + ".amazonaws.com"
 	}
-	return serverFrom(env, name, otherwise)
+	return serverFrom(env, name, fallback)
 }
 
 // containerAgents are the addresses of the credential agents of ECS and EKS.

@@ -78,17 +78,17 @@ func (b *bucket) Put(ctx context.Context, name Name, from io.Reader, size int64)
 // If the write failed, only its response may have been lost: a repeated request then fails because
 // the upload is complete, or because a locked bucket refuses to overwrite. If it succeeded, the
 // ETag was not derived from MD5 sums, as with Google and some kinds of encryption.
-func (b *bucket) confirm(ctx context.Context, name string, sent hash.Hash, failed error) error {
+func (b *bucket) confirm(ctx context.Context, name string, sent hash.Hash, writeErr error) error {
 	err := b.readBack(ctx, name, sent)
 	if err == nil {
 		return nil
-	} else if failed != nil {
-		return failed
+	} else if writeErr != nil {
+		return writeErr
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if left := b.remove(ctx, name); left != nil {
-		return fmt.Errorf("%w; the unverified object could not be deleted: %w", err, left)
+	if removeErr := b.remove(ctx, name); removeErr != nil {
+		return fmt.Errorf("%w; the unverified object could not be deleted: %w", err, removeErr)
 	}
 	return err
 }

@@ -110,9 +110,9 @@ func checkPeers(peers []Peer, running bool) error {
 			return Refusef("initial member %q has no peer URL", p.Name)
 		}
 		for j, u := range p.PeerURLs {
-			other, taken := owner[spelling(u)]
-			if taken && (other != i || slices.Contains(p.PeerURLs[:j], u)) {
-				return Refusef("duplicate url %s among the initial members (%q and %q); list it once", u, peers[other].Name, p.Name)
+			ownerIndex, taken := owner[spelling(u)]
+			if taken && (ownerIndex != i || slices.Contains(p.PeerURLs[:j], u)) {
+				return Refusef("duplicate url %s among the initial members (%q and %q); list it once", u, peers[ownerIndex].Name, p.Name)
 			}
 			owner[spelling(u)] = i
 		}

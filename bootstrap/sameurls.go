@@ -38,8 +38,8 @@ func SameURL(a, b string) bool {
 // certificates do.
 func SpelledAlike(a, b []string) bool {
 	left, err := places(a)
-	right, err2 := places(b)
-	if err != nil || err2 != nil || len(a) != len(b) {
+	right, rightErr := places(b)
+	if err != nil || rightErr != nil || len(a) != len(b) {
 		return slices.Equal(a, b)
 	}
 	left, _ = strikeOut(left, right, sameSpelling)

@@ -61,10 +61,10 @@ func (s *Static) compare(ctx context.Context, self Self, entry []string) error {
 	if same {
 		return nil
 	}
-	stated := strings.Join(self.PeerURLs, ",")
+	advertised := strings.Join(self.PeerURLs, ",")
 	if extra := without(entry, self.PeerURLs); len(extra) > 0 {
 		return Refusef("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s; "+
-			"the two flags must match", named(self.Name, extra), stated)
+			"the two flags must match", named(self.Name, extra), advertised)
 	}
 	extra := without(self.PeerURLs, entry)
 	return Refusef("--initial-advertise-peer-urls has %s but missing from --initial-cluster=%s; "+

@@ -59,7 +59,7 @@ func claims(n *yaml.Node, into map[string]string) error {
 	for pair := range slices.Chunk(n.Content, 2) {
 		name := pair[0].Value
 		value := ""
-		if _, twice := into[name]; twice {
+		if _, duplicate := into[name]; duplicate {
 			return fault(pair[0], "duplicate claim %q", name)
 		}
 		if err := text(&value, "the value of a claim")(pair[1]); err != nil {
@@ -73,12 +73,12 @@ func claims(n *yaml.Node, into map[string]string) error {
 // checkLoginUsers checks the login rules against the users of the file.
 func (p *parser) checkLoginUsers() error {
 	for _, r := range p.state.LoginRules {
-		at := &yaml.Node{Line: p.names["login rule "+r.GetName()]}
+		position := &yaml.Node{Line: p.names["login rule "+r.GetName()]}
 		switch i := slices.IndexFunc(p.state.Users, func(u User) bool { return u.Name == r.GetUser() }); {
 		case i < 0:
-			return fault(at, "user %q is not defined under users", r.GetUser())
+			return fault(position, "user %q is not defined under users", r.GetUser())
 		case slices.Contains(p.state.Users[i].Roles, root) && !r.GetAllowRoot():
-			return fault(at, "user %q has the role root, so a caller could create lasting access; use another user, or set allow-root: true", r.GetUser())
+			return fault(position, "user %q has the role root, so a caller could create lasting access; use another user, or set allow-root: true", r.GetUser())
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 
 // RunOwnHost runs the cases for a source that finds its host by World.Local, without flags. Some
 // hosts have a second address in World.IPv6.
-func RunOwnHost(t *testing.T, make Maker) {
+func RunOwnHost(t *testing.T, newSource Maker) {
 	const first, second = "192.0.2.11", "2001:db8::11"
 	for name, c := range map[string]struct {
 		listed, local string
@@ -34,12 +34,12 @@ func RunOwnHost(t *testing.T, make Maker) {
 			}
 
 			if !c.found {
-				plan, err := resolve(t.Context(), make(t, world), bootstrap.Self{}, brief)
+				plan, err := resolve(t.Context(), newSource(t, world), bootstrap.Self{}, brief)
 				wantRefusal(t, plan, err, bootstrap.ErrTimeout)
 				return
 			}
 
-			plan := mustResolve(t, make(t, world), bootstrap.Self{})
+			plan := mustResolve(t, newSource(t, world), bootstrap.Self{})
 			own := []string{"http://infra1.example.com:2380", "http://" + first + ":2380"}
 			if len(plan.PeerURLs) != 1 || !slices.Contains(own, plan.PeerURLs[0]) || plan.Name == "" || len(plan.ClientURLs) == 0 {
 				t.Errorf("plan %+v", plan)
@@ -49,8 +49,8 @@ func RunOwnHost(t *testing.T, make Maker) {
 }
 
 // ownSpelling: letter case and a final dot in the member's own URL do not change the plan.
-func ownSpelling(t *testing.T, make Maker, world World) {
-	src := make(t, world)
+func ownSpelling(t *testing.T, newSource Maker, world World) {
+	src := newSource(t, world)
 	self := stated(world.Peers[0])
 	want := mustResolve(t, src, self)
 	self.PeerURLs = []string{"http://INFRA0.Example.com.:2380"}
@@ -60,38 +60,38 @@ func ownSpelling(t *testing.T, make Maker, world World) {
 }
 
 // unlistedURL: a member cannot advertise a URL that the others do not know.
-func unlistedURL(t *testing.T, make Maker, world World) {
+func unlistedURL(t *testing.T, newSource Maker, world World) {
 	self := stated(world.Peers[0])
 	self.PeerURLs = append(self.PeerURLs, "http://infra0.example.com:7001")
-	plan, err := resolve(t.Context(), make(t, world), self, patient)
+	plan, err := resolve(t.Context(), newSource(t, world), self, patient)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused)
 }
 
 // ownNameUnresolved: a name that does not resolve may be published later.
-func ownNameUnresolved(t *testing.T, make Maker, world World) {
+func ownNameUnresolved(t *testing.T, newSource Maker, world World) {
 	self := stated(world.Peers[0])
 	self.PeerURLs = []string{"http://late.example.com:2380"}
-	plan, err := resolve(t.Context(), make(t, world), self, brief)
+	plan, err := resolve(t.Context(), newSource(t, world), self, brief)
 	wantRefusal(t, plan, err, bootstrap.ErrTimeout)
 }
 
 // emptyList: a member that finds nobody does not form a cluster alone.
-func emptyList(t *testing.T, make Maker, world World) {
+func emptyList(t *testing.T, newSource Maker, world World) {
 	self := stated(world.Peers[0])
 	world.Peers = nil
-	plan, err := resolve(t.Context(), make(t, world), self, brief)
+	plan, err := resolve(t.Context(), newSource(t, world), self, brief)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)
 }
 
 // peerLimit: a list may have MaxPeers entries. A longer one is an error, and is never truncated.
-func peerLimit(t *testing.T, make Maker, world World) {
+func peerLimit(t *testing.T, newSource Maker, world World) {
 	self := stated(world.Peers[0])
-	_, err := make(t, world).Lookup(t.Context(), self)
+	_, err := newSource(t, world).Lookup(t.Context(), self)
 	if err == nil || !strings.Contains(err.Error(), "the maximum is 64") {
 		t.Errorf("%d peers: %v", len(world.Peers), err)
 	}
 	world.Peers = world.Peers[:bootstrap.MaxPeers]
-	if plan := mustResolve(t, make(t, world), self); len(plan.Members) != bootstrap.MaxPeers {
+	if plan := mustResolve(t, newSource(t, world), self); len(plan.Members) != bootstrap.MaxPeers {
 		t.Errorf("%d members", len(plan.Members))
 	}
 }

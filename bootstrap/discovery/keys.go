@@ -55,17 +55,17 @@ func findNode(view *registry.View, path string, now int64) (*node, error) {
 		return n, nil
 	}
 
-	token, below := split(path)
+	token, subkey := split(path)
 	t, ok := view.Token(token, now)
 	if !ok {
 		return nil, registry.ErrNoToken
 	}
 
-	if below == sizeKey {
+	if subkey == sizeKey {
 		return &node{Key: "/" + path, Value: strconv.Itoa(int(t.GetSize())), Modified: t.GetCreated(), Created: t.GetCreated()}, nil
 	}
 	for _, m := range t.GetMembers() {
-		if m.GetMember() == below {
+		if m.GetMember() == subkey {
 			return memberNode(t, m), nil
 		}
 	}
@@ -114,7 +114,7 @@ func (s *Service) wait(w http.ResponseWriter, r *http.Request, path string, view
 	writeHeaders(w, view.Index(), http.StatusOK)
 	_ = http.NewResponseController(w).Flush()
 
-	end := time.After(maxWait)
+	timeout := time.After(maxWait)
 	for {
 		changed := s.Keeper.Changed()
 		view, err := s.Keeper.View(r.Context())
@@ -128,7 +128,7 @@ func (s *Service) wait(w http.ResponseWriter, r *http.Request, path string, view
 
 		select {
 		case <-changed:
-		case <-end:
+		case <-timeout:
 			return
 		case <-r.Context().Done():
 			return
@@ -179,7 +179,7 @@ func writeHeaders(w http.ResponseWriter, index uint64, status int) {
 	w.WriteHeader(status)
 }
 
-func writeJSON(w http.ResponseWriter, index uint64, status int, answer any) {
+func writeJSON(w http.ResponseWriter, index uint64, status int, body any) {
 	writeHeaders(w, index, status)
-	_ = json.NewEncoder(w).Encode(answer) // the client has gone
+	_ = json.NewEncoder(w).Encode(body) // the client has gone
 }

@@ -96,12 +96,12 @@ func race(ctx context.Context, targets []string, dial func(ctx context.Context, 
 
 	launch()
 	stagger := time.Tick(dialStagger)
-	var won net.Conn
+	var winner net.Conn
 	var errs []error
 	for running > 0 {
 		select {
 		case <-stagger:
-			if won == nil && next < len(targets) {
+			if winner == nil && next < len(targets) {
 				launch()
 			}
 		case res := <-results:
@@ -109,11 +109,11 @@ func race(ctx context.Context, targets []string, dial func(ctx context.Context, 
 			switch {
 			case res.err != nil:
 				errs = append(errs, res.err)
-				if won == nil && next < len(targets) && ctx.Err() == nil {
+				if winner == nil && next < len(targets) && ctx.Err() == nil {
 					launch()
 				}
-			case won == nil:
-				won = res.conn
+			case winner == nil:
+				winner = res.conn
 				cancel()
 			default:
 				_ = res.conn.Close()
@@ -121,8 +121,8 @@ func race(ctx context.Context, targets []string, dial func(ctx context.Context, 
 		}
 	}
 
-	if won != nil {
-		return won, nil
+	if winner != nil {
+		return winner, nil
 	}
 	err := errs[0]
 	for _, next := range errs[1:] {

@@ -46,13 +46,13 @@ func endpointsIn(ctx context.Context, r *Resolver, domain, name string) (Endpoin
 	var found Endpoints
 	var errTLS, errPlain error
 
-	begun := time.Now()
+	start := time.Now()
 	found.TLS, errTLS = endpoints(ctx, r, domain, serviceFor("etcd-client", true, name), "https")
 	if errTLS == nil {
 		// Plaintext records are then usually absent. Their denial waits only a little longer than a server
 		// that knows the domain has just taken, or every command would wait for a silent one.
-		patience := time.Since(begun) + serverStagger
-		ctx = dnswait.WithDeadline(ctx, time.Now().Add(2*patience))
+		expectedDelay := time.Since(start) + serverStagger
+		ctx = dnswait.WithDeadline(ctx, time.Now().Add(2*expectedDelay))
 	}
 
 	found.Plain, errPlain = endpoints(ctx, r, domain, serviceFor("etcd-client", false, name), "http")

@@ -98,10 +98,10 @@ func parseHostLine(words []string, domain, scheme string) (Member, error) {
 		return Member{}, fmt.Errorf("port %s is both the peer port and the client port: use different ports", ports[0])
 	}
 
-	at := func(port string) []string {
+	urlsAt := func(port string) []string {
 		return []string{scheme + "://" + net.JoinHostPort(addr.Unmap().String(), port)}
 	}
-	return Member{Name: name, PeerURLs: at(ports[0]), ClientURLs: at(ports[1])}, nil
+	return Member{Name: name, PeerURLs: urlsAt(ports[0]), ClientURLs: urlsAt(ports[1])}, nil
 }
 
 // distinct refuses a host that is one of the others.
@@ -115,8 +115,8 @@ func distinct(others []Member, m Member) error {
 		}
 		for _, u := range slices.Concat(m.PeerURLs, m.ClientURLs) {
 			if slices.Contains(o.PeerURLs, u) || slices.Contains(o.ClientURLs, u) {
-				_, place, _ := strings.Cut(u, "://")
-				return fmt.Errorf("%s uses %s, which %s already uses: each host needs its own address or ports", m.Name, place, o.Name)
+				_, address, _ := strings.Cut(u, "://")
+				return fmt.Errorf("%s uses %s, which %s already uses: each host needs its own address or ports", m.Name, address, o.Name)
 			}
 		}
 	}

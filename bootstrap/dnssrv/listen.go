@@ -16,9 +16,9 @@ import (
 // this host.
 func ParseListen(text string) (netip.AddrPort, error) {
 	host, port, err := net.SplitHostPort(text)
-	number, err2 := strconv.ParseUint(port, 10, 16)
+	number, portErr := strconv.ParseUint(port, 10, 16)
 	switch {
-	case err != nil || err2 != nil:
+	case err != nil || portErr != nil:
 	case host == "":
 		return netip.AddrPortFrom(netip.IPv4Unspecified(), uint16(number)), nil
 	case host == "localhost":

@@ -25,7 +25,7 @@ func (s *Source) find(ctx context.Context, self bootstrap.Self, entries []entry)
 // findByURLs looks for the entry of the stated peer URLs: by host and port as
 // written, else by port and resolved address.
 func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []entry) (int, string, error) {
-	stated := strings.Join(peerURLs, ",")
+	advertised := strings.Join(peerURLs, ",")
 	var matched []int
 	var unmatched []string
 	for _, text := range peerURLs {
@@ -53,10 +53,10 @@ func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []en
 	switch {
 	case len(matched) == 0:
 		return bootstrap.Unknown, fmt.Sprintf("no record of %s matches this member (--initial-advertise-peer-urls %s); "+
-			"the records are %s; publish a record for it, or correct the flag%s", s.service(), stated, list(entries), s.explainShadowed(entries)), nil
+			"the records are %s; publish a record for it, or correct the flag%s", s.service(), advertised, list(entries), s.explainShadowed(entries)), nil
 	case len(matched) > 1:
 		return 0, "", bootstrap.Refusef("--initial-advertise-peer-urls %s matches %d records of %s: %s; "+
-			"a member must match exactly one, so specify the host and port as they appear in its record", stated, len(matched), s.service(), list(pick(entries, matched)))
+			"a member must match exactly one, so specify the host and port as they appear in its record", advertised, len(matched), s.service(), list(pick(entries, matched)))
 	case len(unmatched) > 0:
 		return 0, "", bootstrap.Refusef("--initial-advertise-peer-urls has %s, which no record of %s lists; "+
 			"specify only the URL of this member's record: %s", strings.Join(unmatched, ","), s.service(), list(pick(entries, matched)))
@@ -67,7 +67,7 @@ func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []en
 // entriesFor gives the indexes of the entries a stated URL points at.
 func (s *Source) entriesFor(ctx context.Context, u *url.URL, entries []entry) ([]int, error) {
 	host, port := bare(u.Hostname()), u.Port()
-	var exact, near []int
+	var exact, byAddress []int
 	for i, e := range entries {
 		if e.host == host && fmt.Sprint(e.port) == port {
 			exact = append(exact, i)
@@ -83,10 +83,10 @@ func (s *Source) entriesFor(ctx context.Context, u *url.URL, entries []entry) ([
 	}
 	for i, e := range entries {
 		if fmt.Sprint(e.port) == port && intersect(e.addrs, addrs) {
-			near = append(near, i)
+			byAddress = append(byAddress, i)
 		}
 	}
-	return near, nil
+	return byAddress, nil
 }
 
 // checkScheme refuses a stated URL of the other scheme; the text is etcd's,

@@ -155,12 +155,12 @@ func serverHelp(b *strings.Builder) {
 }
 
 // leaves calls row for every command that can run, with its words.
-func leaves(cmds []*cli.Command, before string, row func(string, string)) {
+func leaves(cmds []*cli.Command, parentPath string, row func(string, string)) {
 	for _, c := range cmds {
 		if len(c.Subcommands) > 0 {
-			leaves(c.Subcommands, before+c.Name+" ", row)
+			leaves(c.Subcommands, parentPath+c.Name+" ", row)
 		} else if !c.Hidden {
-			row(before+c.Name, c.Usage)
+			row(parentPath+c.Name, c.Usage)
 		}
 	}
 }
@@ -223,25 +223,25 @@ func flagHelp(b *strings.Builder, title string, flags []cli.Flag) {
 func flagRows(flags []cli.Flag, row func(string, string)) {
 	for _, f := range flags {
 		doc, ok := f.(cli.DocGenerationFlag)
-		if visible, can := f.(cli.VisibleFlag); !ok || (can && !visible.IsVisible()) {
+		if visible, hasVisibility := f.(cli.VisibleFlag); !ok || (hasVisibility && !visible.IsVisible()) {
 			continue
 		}
 
-		spelled := "--" + f.Names()[0]
+		syntax := "--" + f.Names()[0]
 		for _, short := range f.Names()[1:] {
 			if len(short) == 1 { // the others are earlier spellings
-				spelled = "-" + short + ", " + spelled
+				syntax = "-" + short + ", " + syntax
 			}
 		}
 
 		usage := doc.GetUsage()
 		if doc.TakesValue() {
-			spelled += " " + valueName(f, f.Names()[0])
+			syntax += " " + valueName(f, f.Names()[0])
 		}
 		if def := doc.GetValue(); !slices.Contains([]string{"", "0", "0s", "false"}, def) {
 			usage += " (default: " + strings.Trim(def, "[]") + ")"
 		}
-		row(spelled, usage)
+		row(syntax, usage)
 	}
 }
 

@@ -134,7 +134,7 @@ func flagCandidates(line cmdline.Line) []candidate {
 	}
 
 	for _, f := range flags {
-		if visible, can := f.(cli.VisibleFlag); can && !visible.IsVisible() {
+		if visible, hasVisibility := f.(cli.VisibleFlag); hasVisibility && !visible.IsVisible() {
 			continue
 		}
 		if doc, ok := f.(cli.DocGenerationFlag); ok {
@@ -208,8 +208,8 @@ var lookups = []struct {
 }
 
 // names lists the existing names for a flag or an argument. It returns false if that takes none.
-func names(ctx context.Context, taker string, typed typedLine) ([]candidate, bool) {
-	if taker == "context name" || taker == "--context" || taker == "--save-context" {
+func names(ctx context.Context, parameter string, typed typedLine) ([]candidate, bool) {
+	if parameter == "context name" || parameter == "--context" || parameter == "--save-context" {
 		var out []candidate
 		list, _ := contexts.Default().List() // a damaged one is not offered
 		for _, saved := range list {
@@ -219,10 +219,10 @@ func names(ctx context.Context, taker string, typed typedLine) ([]candidate, boo
 	}
 
 	for _, l := range lookups {
-		if !l.takes.MatchString(taker) {
+		if !l.takes.MatchString(parameter) {
 			continue
 		}
-		if strings.HasPrefix(taker, "memberID") && typed.program == cmdline.Etcdctl { // it takes no names
+		if strings.HasPrefix(parameter, "memberID") && typed.program == cmdline.Etcdctl { // it takes no names
 			l.query = lookupMembers
 		}
 		return queryCluster(ctx, typed, l.query), true

@@ -27,8 +27,8 @@ var (
 func readTyped(shell, line, breaks string) (typedLine, bool) {
 	var t typedLine
 	var word []byte
-	var within bool // a word
-	var opened int  // where in word the quote was opened
+	var inWord bool // a word
+	var quoteStart int  // where in word the quote was opened
 
 	for i := 0; i < len(line); i++ {
 		b := line[i]
@@ -55,19 +55,19 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 		case t.quote != 0:
 			word = append(word, b)
 		case strings.IndexByte(" \t\n", b) >= 0:
-			if within {
+			if inWord {
 				t.before = append(t.before, string(word))
 			}
 			word = nil
-			within = false
+			inWord = false
 			t.kept = 0
 			continue
 		case b == '\'' || b == '"':
 			t.quote = b
-			opened = len(word)
+			quoteStart = len(word)
 		case strings.IndexByte("<>|&;()", b) >= 0:
 			return t, false
-		case b == '~' && !within && (next == "" || next[0] == '/'):
+		case b == '~' && !inWord && (next == "" || next[0] == '/'):
 			home, err := os.UserHomeDir()
 			if err != nil {
 				return t, false
@@ -79,11 +79,11 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 				t.kept = len(word)
 			}
 		}
-		within = true
+		inWord = true
 	}
 
 	if t.quote != 0 {
-		t.kept = opened
+		t.kept = quoteStart
 	}
 	for len(t.before) > 0 && assignmentPattern.MatchString(t.before[0]) {
 		t.before = t.before[1:]

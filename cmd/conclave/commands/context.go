@@ -71,7 +71,7 @@ func runContextList(c *cli.Context) error {
 		return err
 	}
 
-	list, damaged := contexts.Default().List()
+	list, listErr := contexts.Default().List()
 	current, err := contexts.Default().Current()
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func runContextList(c *cli.Context) error {
 	}
 
 	session.WarnContextDisabled(c)
-	return errors.Join(damaged, s.Print.Report(printing.Report{
+	return errors.Join(listErr, s.Print.Report(printing.Report{
 		Text: func(w io.Writer) error {
 			for _, saved := range list {
 				fmt.Fprintln(w, saved.Name)

@@ -32,9 +32,9 @@ func administers(path string) bool {
 }
 
 // withContextRules applies the rules above to commands. before is the path of their parent.
-func withContextRules(commands []*cli.Command, before string) []*cli.Command {
+func withContextRules(commands []*cli.Command, parentPath string) []*cli.Command {
 	for _, command := range commands {
-		path := before + command.Name
+		path := parentPath + command.Name
 		action := command.Action
 		switch {
 		case slices.Contains(destructive, path):

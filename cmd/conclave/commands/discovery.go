@@ -50,20 +50,20 @@ func runDiscoveryServe(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "--listen-discovery-urls: %w", err)
 	}
 
-	out, lines, err := openLog(c)
+	log, logOutput, err := openLog(c)
 	if err != nil {
 		return err
 	}
-	defer lines.Close() //nolint:errcheck // there is nowhere to log it
+	defer logOutput.Close() //nolint:errcheck // there is nowhere to log it
 
 	files, err := filetls.New(filetls.Options{
-		Client: filetls.Port{CertFile: c.String("cert-file"), KeyFile: c.String("key-file")}, Passphrases: session.Passphrases(c), Log: out,
+		Client: filetls.Port{CertFile: c.String("cert-file"), KeyFile: c.String("key-file")}, Passphrases: session.Passphrases(c), Log: log,
 	})
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
 
-	o := discoveryService{URLs: urls, TLS: files.ClientServer(), DataFile: c.String("data-file"), TokenTTL: c.Duration("discovery-token-ttl"), Log: out}
+	o := discoveryService{URLs: urls, TLS: files.ClientServer(), DataFile: c.String("data-file"), TokenTTL: c.Duration("discovery-token-ttl"), Log: log}
 	for _, u := range urls {
 		switch {
 		case u.Scheme != "http" && u.Scheme != "https":

@@ -111,18 +111,18 @@ func runDNSServe(c *cli.Context) error {
 	listen := c.String("listen-dns")
 	records, _ := dnssrv.Layout(domain, members, nil) // the hosts have addresses and one scheme
 	records = dnssrv.Named(records, c.String("discovery-srv-name"))
-	at, err := dnssrv.ParseListen(listen)
+	listenAddr, err := dnssrv.ParseListen(listen)
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
 
-	out, lines, err := openLog(c)
+	out, logOutput, err := openLog(c)
 	if err != nil {
 		return err
 	}
-	defer lines.Close() //nolint:errcheck // there is nowhere to log it
+	defer logOutput.Close() //nolint:errcheck // there is nowhere to log it
 
-	server, err := dnssrv.NewServer(domain, append(records, daemon.NameServer(at, domain)...), out)
+	server, err := dnssrv.NewServer(domain, append(records, daemon.NameServer(listenAddr, domain)...), out)
 	if err != nil {
 		return err
 	}
@@ -144,12 +144,12 @@ func runDNSZone(c *cli.Context) error {
 		return err
 	}
 
-	print, ok := dnssrv.Printers[c.String("output")]
+	printRecords, ok := dnssrv.Printers[c.String("output")]
 	if !ok {
 		return exit.Failf(exit.BadArgs, "--output %q: use %s", c.String("output"), strings.Join(slices.Sorted(maps.Keys(dnssrv.Printers)), ", "))
 	}
 	if session.JSONFlag(c) && !c.IsSet("output") {
-		print = dnssrv.PrintJSON
+		printRecords = dnssrv.PrintJSON
 	}
 
 	var members []dnssrv.Member
@@ -167,22 +167,22 @@ func runDNSZone(c *cli.Context) error {
 	}
 
 	domain := c.String("dns-domain")
-	var missing error
-	records, lack := dnssrv.Layout(domain, members, func(_ dnssrv.Member, host string) []netip.Addr {
+	var layoutErr error
+	records, layoutProblem := dnssrv.Layout(domain, members, func(_ dnssrv.Member, host string) []netip.Addr {
 		addrs, err := publishedAddrs(c, host)
 		if err != nil {
-			missing = cmp.Or(missing, fmt.Errorf("cannot resolve %s: %w; run this command on a host that can resolve it", host, err))
+			layoutErr = cmp.Or(layoutErr, fmt.Errorf("cannot resolve %s: %w; run this command on a host that can resolve it", host, err))
 		}
 		return addrs
 	})
-	if lack != "" {
-		missing = errors.New(lack)
+	if layoutProblem != "" {
+		layoutErr = errors.New(layoutProblem)
 	}
-	if missing != nil {
-		return fmt.Errorf("dns zone: %w", missing)
+	if layoutErr != nil {
+		return fmt.Errorf("dns zone: %w", layoutErr)
 	}
 
-	return print(c.App.Writer, domain, dnssrv.Named(records, c.String("discovery-srv-name")))
+	return printRecords(c.App.Writer, domain, dnssrv.Named(records, c.String("discovery-srv-name")))
 }
 
 // publishedAddrs resolves a name in the domain as members do.

@@ -100,7 +100,7 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 	}
 
 	passwords := textfile.Secrets(content)
-	wrong := textfile.WrongKind(content)
+	kindErr := textfile.WrongKind(content)
 	if len(passwords) == 0 {
 		return nil, exit.Failf(exit.BadArgs, "--source-password-file %s is empty", path)
 	}
@@ -108,7 +108,7 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 	passwords = slices.DeleteFunc(passwords, func(p string) bool { return !utf8.ValidString(p) }) // gRPC cannot send those
 	for i, password := range passwords {
 		source.Auth = &clientv3.AuthConfig{Username: user, Password: password}
-		if i == len(passwords)-1 && wrong == nil {
+		if i == len(passwords)-1 && kindErr == nil {
 			return source.Auth, nil
 		}
 		cl, err := source.Connect()
@@ -120,5 +120,5 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 		}
 	}
 
-	return nil, exit.Failf(exit.BadArgs, "--source-password-file %s has no valid password: %w", path, cmp.Or(wrong, textfile.CheckEncoding(content)))
+	return nil, exit.Failf(exit.BadArgs, "--source-password-file %s has no valid password: %w", path, cmp.Or(kindErr, textfile.CheckEncoding(content)))
 }

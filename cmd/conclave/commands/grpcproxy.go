@@ -101,7 +101,7 @@ func runGRPCProxy(c *cli.Context) error {
 		if err := checkProxyFlags(c, o.Log); err != nil {
 			return err
 		}
-		secure, revoked, err := proxyTLS(c, o.Log)
+		tlsConfig, revoked, err := proxyTLS(c, o.Log)
 		if err != nil {
 			return exit.With(exit.BadArgs, err)
 		}
@@ -115,7 +115,7 @@ func runGRPCProxy(c *cli.Context) error {
 
 		return proxy.RunGRPC(ctx, proxy.GRPCOptions{
 			Options:              o,
-			TLS:                  secure,
+			TLS:                  tlsConfig,
 			Revoked:              revoked,
 			MetricsAddr:          c.String("metrics-addr"),
 			Namespace:            c.String("namespace"),
@@ -135,32 +135,32 @@ func runGRPCProxy(c *cli.Context) error {
 
 // proxyTLS returns the TLS configuration for clients, nil for plaintext, and the check for their open connections.
 func proxyTLS(c *cli.Context, log zerolog.Logger) (_ *tls.Config, revoked func([]*x509.Certificate) error, err error) {
-	side := filetls.Port{CertFile: c.String("cert-file"), KeyFile: c.String("key-file"), TrustedCAFile: c.String("trusted-ca-file"), CRLFile: c.String("client-crl-file")}
+	port := filetls.Port{CertFile: c.String("cert-file"), KeyFile: c.String("key-file"), TrustedCAFile: c.String("trusted-ca-file"), CRLFile: c.String("client-crl-file")}
 	switch {
-	case side.CRLFile != "" && side.TrustedCAFile == "":
+	case port.CRLFile != "" && port.TrustedCAFile == "":
 		return nil, nil, errors.New("--client-crl-file requires a CA to verify certificates: add --trusted-ca-file")
-	case side.CertFile != "" || side.KeyFile != "":
+	case port.CertFile != "" || port.KeyFile != "":
 	case c.Bool("auto-tls"):
-		side.SelfSigned = &filetls.SelfSigned{
+		port.SelfSigned = &filetls.SelfSigned{
 			Dir: filepath.Join(c.String("data-dir"), "fixtures", "proxy"), Hosts: certificate.HostsOf("https://" + c.String("listen-addr")),
 			Validity: time.Duration(c.Uint("self-signed-cert-validity")) * 365 * 24 * time.Hour,
 		}
-	case side.TrustedCAFile != "":
+	case port.TrustedCAFile != "":
 		return nil, nil, errors.New("--trusted-ca-file requires TLS: also specify --cert-file and --key-file")
 	default:
 		return nil, nil, nil
 	}
 
-	options := filetls.Options{Client: side, Passphrases: session.Passphrases(c), Log: log}
+	options := filetls.Options{Client: port, Passphrases: session.Passphrases(c), Log: log}
 	for flag, version := range map[string]*uint16{"tls-min-version": &options.MinVersion, "tls-max-version": &options.MaxVersion} {
-		switch given := c.String(flag); given {
+		switch value := c.String(flag); value {
 		case "":
 		case "TLS1.2":
 			*version = tls.VersionTLS12
 		case "TLS1.3":
 			*version = tls.VersionTLS13
 		default:
-			return nil, nil, fmt.Errorf("invalid --%s %q: expected TLS1.2 or TLS1.3", flag, given)
+			return nil, nil, fmt.Errorf("invalid --%s %q: expected TLS1.2 or TLS1.3", flag, value)
 		}
 	}
 	if options.MaxVersion != 0 && options.MinVersion > options.MaxVersion {

@@ -80,15 +80,15 @@ func describePortOwner(proc string) (portOwner, bool) {
 	if err != nil {
 		return portOwner{}, false
 	}
-	t := portOwner{pid: pid}
+	owner := portOwner{pid: pid}
 	raw, _ := os.ReadFile(filepath.Join(proc, "cmdline")) // gone by now: named by id only
-	t.command = strings.TrimSpace(strings.ReplaceAll(string(raw), "\x00", " "))
-	if len(t.command) > maxOwnerCommand {
-		t.command = t.command[:maxOwnerCommand] + "..."
+	owner.command = strings.TrimSpace(strings.ReplaceAll(string(raw), "\x00", " "))
+	if len(owner.command) > maxOwnerCommand {
+		owner.command = owner.command[:maxOwnerCommand] + "..."
 	}
-	if t.command == "" {
-		t.command = "unknown command"
+	if owner.command == "" {
+		owner.command = "unknown command"
 	}
-	t.program, _ = os.Readlink(filepath.Join(proc, "exe")) // of another user: unknown
-	return t, true
+	owner.program, _ = os.Readlink(filepath.Join(proc, "exe")) // of another user: unknown
+	return owner, true
 }

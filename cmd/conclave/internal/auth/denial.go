@@ -39,8 +39,8 @@ func DenialRemedies(line cmdline.Line) []problem.Remedy {
 	case issue.GetLifetimeSeconds() > int64(certificate.ClientLifetime.Seconds()):
 		return nil // no right would help, and the error says why
 	case issue != nil && (issue.GetProfile() != "client" || issue.GetCn() != s.Identity.User):
-		asked := action{command: "issue", args: []string{issue.GetProfile(), issue.GetCn()}}
-		return asked.advice(hint + " to issue this certificate")
+		issueAction := action{command: "issue", args: []string{issue.GetProfile(), issue.GetCn()}}
+		return issueAction.advice(hint + " to issue this certificate")
 	case issue != nil, commandRights[a.command] != "":
 		right := cmp.Or(commandRights[a.command], auth.Renew)
 		return action{command: right}.advice(hint + "; this requires the right " + right)
@@ -170,8 +170,8 @@ func ownRoles(s *session.Session) (roles userRoles, err error) {
 	err = s.Do(func(cl *clientv3.Client) (err error) {
 		// etcd lacks this call, so the name in the credentials is the fallback.
 		access := conclavepb.NewAccessClient(cl.ActiveConnection())
-		me, _ := access.Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady)
-		roles, err = newRoleCache(s, cl).of(cmp.Or(me.GetUser(), s.Identity.User))
+		caller, _ := access.Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady)
+		roles, err = newRoleCache(s, cl).of(cmp.Or(caller.GetUser(), s.Identity.User))
 		return err
 	})
 	return roles, err

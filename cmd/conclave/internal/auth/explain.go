@@ -101,14 +101,14 @@ func runAuthExplain(c *cli.Context) error {
 
 // find explains the operation on the command line. It returns errNotAllowed if access is denied.
 func (e *explanation) find(c *cli.Context) error {
-	ask, err := parseQuestion(c)
+	evaluate, err := parseQuestion(c)
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
 
 	explain := func(s *session.Session, cl *clientv3.Client, user string) error {
-		b := newRoleCache(s, cl)
-		r, err := b.of(user)
+		cache := newRoleCache(s, cl)
+		roles, err := cache.of(user)
 		if err != nil {
 			return err
 		}
@@ -116,9 +116,9 @@ func (e *explanation) find(c *cli.Context) error {
 		var text string
 		var ok bool
 		if certificate := certificateAsked(c); certificate != nil {
-			text, ok, err = b.explainIssue(user, r, certificate)
+			text, ok, err = cache.explainIssue(user, roles, certificate)
 		} else {
-			text, ok = ask(r, user)
+			text, ok = evaluate(roles, user)
 		}
 		if err != nil {
 			return err
@@ -132,7 +132,7 @@ func (e *explanation) find(c *cli.Context) error {
 		return nil
 	}
 
-	login := ""
+	loginUser := ""
 	err = session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if status, err := cl.AuthStatus(ctx); err == nil && !status.Enabled {
 			e.disabled = true
@@ -141,7 +141,7 @@ func (e *explanation) find(c *cli.Context) error {
 
 		user, err := subject(ctx, s, cl, &e.text)
 		if errors.Is(err, errLoginRequired) {
-			login = user
+			loginUser = user
 			return nil
 		}
 		if err != nil {
@@ -149,14 +149,14 @@ func (e *explanation) find(c *cli.Context) error {
 		}
 		return explain(s, cl, user)
 	})
-	if err != nil || login == "" {
+	if err != nil || loginUser == "" {
 		return err
 	}
 
 	if err := cmdline.Globals(c).Set("user", c.String("user")); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error { return explain(s, cl, login) })
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error { return explain(s, cl, loginUser) })
 }
 
 // missing returns the parts of access to a range, "read" and "write", that these roles do not allow.

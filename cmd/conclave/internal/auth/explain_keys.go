@@ -81,10 +81,10 @@ func (r userRoles) nearest(need keyAccess) string {
 // match, whether it has the required type, and last by brevity. A leading slash is ignored, since it is easily missed.
 func closeness(p *authpb.Permission, need keyAccess) []int {
 	key, end := string(p.GetKey()), string(p.GetRangeEnd())
-	have := strings.TrimPrefix(key, "/")
-	want := strings.TrimPrefix(need.key, "/") + "/"
+	grantedKey := strings.TrimPrefix(key, "/")
+	neededKey := strings.TrimPrefix(need.key, "/") + "/"
 	var common, contains, sameType int
-	for common < min(len(have), len(want)) && have[common] == want[common] {
+	for common < min(len(grantedKey), len(neededKey)) && grantedKey[common] == neededKey[common] {
 		common++
 	}
 	endsAfter := end == openEnd || need.key < end
@@ -94,5 +94,5 @@ func closeness(p *authpb.Permission, need keyAccess) []int {
 	if t := p.GetPermType(); t == authpb.READWRITE || (t == authpb.WRITE) == need.write {
 		sameType = 1
 	}
-	return []int{strings.Count(want[:common], "/"), contains, common, sameType, -len(key)}
+	return []int{strings.Count(neededKey[:common], "/"), contains, common, sameType, -len(key)}
 }

@@ -141,7 +141,7 @@ func runRoleRevoke(c *cli.Context) error {
 	}
 
 	role := c.Args().Get(0)
-	given := c.Args().Get(1)
+	keyArg := c.Args().Get(1)
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		change := preview.Of(&pb.AuthRoleRevokePermissionRequest{Role: role, Key: []byte(key), RangeEnd: []byte(end)})
 		return change.Run(s, cl, func(ctx context.Context) error {
@@ -150,11 +150,11 @@ func runRoleRevoke(c *cli.Context) error {
 				return err
 			}
 
-			what := "key " + given
+			target := "key " + keyArg
 			if end != "" {
-				what = "range " + rangeText(given, end)
+				target = "range " + rangeText(keyArg, end)
 			}
-			return s.Print.Auth((*pb.AuthRoleRevokePermissionResponse)(resp), term.Sprintf(c.App.Writer, "Permission of %s is revoked from role %s\n", what, role))
+			return s.Print.Auth((*pb.AuthRoleRevokePermissionResponse)(resp), term.Sprintf(c.App.Writer, "Permission of %s is revoked from role %s\n", target, role))
 		})
 	})
 }

@@ -48,7 +48,7 @@ func roleAndRight(c *cli.Context) (role, right string) {
 	return c.Args().First(), strings.Join(c.Args().Tail(), " ")
 }
 
-func changeRight(c *cli.Context, request proto.Message, done string, send func(context.Context, conclavepb.AccessClient) (any, error)) error {
+func changeRight(c *cli.Context, request proto.Message, successFormat string, send func(context.Context, conclavepb.AccessClient) (any, error)) error {
 	if c.NArg() < 2 {
 		return exit.Failf(exit.BadArgs, "role %s command requires role name and right as its arguments; the rights are %s, issue client and issue server", c.Command.Name, strings.Join(auth.Rights, ", "))
 	}
@@ -70,7 +70,7 @@ func changeRight(c *cli.Context, request proto.Message, done string, send func(c
 			}
 
 			return s.Print.Report(printing.Report{
-				Text:  func(w io.Writer) error { _, err := term.Fprintf(w, done, role, right); return err },
+				Text:  func(w io.Writer) error { _, err := term.Fprintf(w, successFormat, role, right); return err },
 				Value: session.Fields{"role": role, "right": right},
 			})
 		})

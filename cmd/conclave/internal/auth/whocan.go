@@ -42,14 +42,14 @@ func runWhoCan(c *cli.Context) error {
 	}
 
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		now, err := preview.State(s, cl)
+		state, err := preview.State(s, cl)
 		if err != nil {
 			return err
 		}
 
-		holders := now.WhoCan(q)
-		enforced := now.Auth.Enabled()
-		complete := now.NoInventory == nil || errors.Is(now.NoInventory, effect.ErrNoCA)
+		holders := state.WhoCan(q)
+		enforced := state.Auth.Enabled()
+		complete := state.NoInventory == nil || errors.Is(state.NoInventory, effect.ErrNoCA)
 		err = s.Print.Report(printing.Report{
 			Text:  func(w io.Writer) error { return term.Fprint(w, whoCanText(q, holders, enforced)) },
 			Value: session.Fields{"permissions_enforced": enforced, "complete": complete, "users": holdersJSON(holders)},
@@ -57,7 +57,7 @@ func runWhoCan(c *cli.Context) error {
 		if err != nil || complete {
 			return err
 		}
-		return fmt.Errorf("the answer is incomplete: cannot list the login rules: %w", now.NoInventory)
+		return fmt.Errorf("the answer is incomplete: cannot list the login rules: %w", state.NoInventory)
 	})
 }
 

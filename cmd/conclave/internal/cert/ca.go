@@ -101,9 +101,9 @@ func FormatList(list []*pb.CertificateRecord) string {
 }
 
 // requestTrust returns an action that sends a request that returns the cluster's CAs, and prints them and the next step.
-func requestTrust(ask func(context.Context, pb.PKIClient) (*pb.TrustResponse, error), next string) cli.ActionFunc {
+func requestTrust(send func(context.Context, pb.PKIClient) (*pb.TrustResponse, error), next string) cli.ActionFunc {
 	return withoutArgs(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		t, err := ask(ctx, pb.NewPKIClient(cl.ActiveConnection()))
+		t, err := send(ctx, pb.NewPKIClient(cl.ActiveConnection()))
 		if err != nil {
 			return ExplainError(err)
 		}

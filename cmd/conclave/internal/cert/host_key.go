@@ -40,11 +40,11 @@ func hostKeyCommand() *cli.Command {
 func runHostKeyNew(c *cli.Context) error {
 	out := c.String("out")
 	if _, err := os.Lstat(out); err == nil && c.Bool("if-missing") {
-		have, err := vault.LoadHostKey(out)
+		existing, err := vault.LoadHostKey(out)
 		if err != nil {
 			return err
 		}
-		return session.PrintResult(c, fmt.Sprintf("%s already exists: %s\n", out, have), session.Fields{"file": out, "created": false, "public_key": have.Recipient()})
+		return session.PrintResult(c, fmt.Sprintf("%s already exists: %s\n", out, existing), session.Fields{"file": out, "created": false, "public_key": existing.Recipient()})
 	}
 	if err := checkOutputFile(out); err != nil {
 		return err

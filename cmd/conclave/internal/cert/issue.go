@@ -118,30 +118,30 @@ func runCertIssue(c *cli.Context) error {
 		}
 	}
 
-	got, keyPEM, err := job.issue(sign)
+	signed, keyPEM, err := job.issue(sign)
 	if err != nil {
 		return err
 	}
 
 	if toStdout && asJSON {
-		result := job.result(got)
-		result["certificate_pem"] = string(got.certPEM)
+		result := job.result(signed)
+		result["certificate_pem"] = string(signed.certPEM)
 		result["key_pem"] = string(keyPEM)
-		result["ca_pem"] = string(got.caPEM)
+		result["ca_pem"] = string(signed.caPEM)
 		return session.PrintResult(c, "", result)
 	}
 	if toStdout {
-		_, err := c.App.Writer.Write(slices.Concat(got.certPEM, keyPEM, got.caPEM))
+		_, err := c.App.Writer.Write(slices.Concat(signed.certPEM, keyPEM, signed.caPEM))
 		return err
 	}
 
-	if err := job.out.Write(got.certPEM, keyPEM, got.caPEM, c.Bool("force")); err != nil {
+	if err := job.out.Write(signed.certPEM, keyPEM, signed.caPEM, c.Bool("force")); err != nil {
 		return err
 	}
 	if err := job.storeContext(); err != nil {
 		return err
 	}
-	job.Report(got)
+	job.Report(signed)
 	return nil
 }
 
@@ -161,31 +161,31 @@ func readRequest(c *cli.Context, path string) ([]byte, error) {
 
 // issue generates a key and obtains a certificate for it. With --csr it uses that request instead, and returns no
 // key.
-func (j *certJob) issue(sign func(certificate.Request) (issued, error)) (got issued, keyPEM []byte, err error) {
+func (j *certJob) issue(sign func(certificate.Request) (issued, error)) (signed issued, keyPEM []byte, err error) {
 	if path := j.c.String("csr"); path != "" {
 		if j.request.CSR, err = readRequest(j.c, path); err != nil {
-			return got, nil, exit.With(exit.BadArgs, fmt.Errorf("--csr: %w", err))
+			return signed, nil, exit.With(exit.BadArgs, fmt.Errorf("--csr: %w", err))
 		}
-		got, err = sign(j.request)
+		signed, err = sign(j.request)
 		if err == nil {
 			j.noteOmittedSubject()
 		}
-		return got, nil, err
+		return signed, nil, err
 	}
 
 	key, err := certificate.NewKey()
 	if err != nil {
-		return got, nil, err
+		return signed, nil, err
 	}
 	if j.request.CSR, err = certificate.NewRequest(key); err != nil {
-		return got, nil, err
+		return signed, nil, err
 	}
 
-	if got, err = sign(j.request); err != nil {
-		return got, nil, err
+	if signed, err = sign(j.request); err != nil {
+		return signed, nil, err
 	}
 	keyPEM, err = certificate.EncodeKey(key)
-	return got, keyPEM, err
+	return signed, keyPEM, err
 }
 
 // noteOmittedSubject says so if the subject of --csr has more than the common name.
@@ -313,12 +313,12 @@ func signWith(ca *certificate.Authority) func(certificate.Request) (issued, erro
 }
 
 // online requests the certificate from a running cluster.
-func (j *certJob) online(r certificate.Request) (got issued, err error) {
+func (j *certJob) online(r certificate.Request) (signed issued, err error) {
 	if r.Profile == certificate.ProfilePeer {
-		return got, exit.Failf(exit.BadArgs, "--profile peer: peer certificates are not issued over the client port; run this on a member's host with --cluster-secret-file and --data-dir")
+		return signed, exit.Failf(exit.BadArgs, "--profile peer: peer certificates are not issued over the client port; run this on a member's host with --cluster-secret-file and --data-dir")
 	}
 	if r.Member != 0 {
-		return got, exit.Failf(exit.BadArgs, "--member-id: not supported over the client port; use --cluster-secret-file with --data-dir")
+		return signed, exit.Failf(exit.BadArgs, "--member-id: not supported over the client port; use --cluster-secret-file with --data-dir")
 	}
 	err = j.connect(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if j.context == nil && j.renews == nil && j.c.String("csr") == "" {
@@ -349,10 +349,10 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 		if j.mayLackAccess() {
 			warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
 		}
-		got = issued{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
+		signed = issued{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
 		return nil
 	})
-	return got, err
+	return signed, err
 }
 
 // issueError explains why a cluster did not sign r.
@@ -368,9 +368,9 @@ func issueError(r certificate.Request, err error) error {
 }
 
 // result describes a new certificate in JSON.
-func (j *certJob) result(got issued) session.Fields {
-	result := session.Fields{"profile": j.request.Profile, "name": j.request.CN, "expires_at": printing.Time(got.notAfter)}
-	if cert, err := certificate.FirstCertificate(got.certPEM); err == nil {
+func (j *certJob) result(signed issued) session.Fields {
+	result := session.Fields{"profile": j.request.Profile, "name": j.request.CN, "expires_at": printing.Time(signed.notAfter)}
+	if cert, err := certificate.FirstCertificate(signed.certPEM); err == nil {
 		result["name"] = cert.Subject.CommonName
 		result["serial"] = cert.SerialNumber.Text(16)
 	}
@@ -390,20 +390,20 @@ func (j *certJob) endpoints() string {
 }
 
 // Report prints the names of the files and how to use them.
-func (j *certJob) Report(got issued) {
+func (j *certJob) Report(signed issued) {
 	w := j.c.App.Writer
-	o := j.out
-	who := cmp.Or(j.request.CN, "member "+j.c.String("member-id"))
-	if abs, err := filepath.Abs(filepath.Dir(o.Cert)); err == nil {
-		o = certificate.OutputPaths(abs, strings.TrimSuffix(filepath.Base(o.Cert), ".pem"))
+	files := j.out
+	holder := cmp.Or(j.request.CN, "member "+j.c.String("member-id"))
+	if abs, err := filepath.Abs(filepath.Dir(files.Cert)); err == nil {
+		files = certificate.OutputPaths(abs, strings.TrimSuffix(filepath.Base(files.Cert), ".pem"))
 	}
 
 	if session.WantsJSON(j.c) {
-		result := j.result(got)
-		result["certificate_file"] = o.Cert
-		result["ca_file"] = o.CA
+		result := j.result(signed)
+		result["certificate_file"] = files.Cert
+		result["ca_file"] = files.CA
 		if j.c.String("csr") == "" {
-			result["key_file"] = o.Key
+			result["key_file"] = files.Key
 		}
 		if j.context != nil {
 			result["context"] = j.context.Name
@@ -414,24 +414,24 @@ func (j *certJob) Report(got issued) {
 
 	if csr := j.c.String("csr"); csr != "" {
 		fmt.Fprintf(w, "wrote %s and %s: %s certificate of %q for the key in %s, valid until %s\n",
-			o.Cert, filepath.Base(o.CA), j.request.Profile, who, csr, got.notAfter.UTC().Format(time.RFC3339))
+			files.Cert, filepath.Base(files.CA), j.request.Profile, holder, csr, signed.notAfter.UTC().Format(time.RFC3339))
 		return
 	}
 
 	fmt.Fprintf(w, "wrote %s, %s and %s: %s certificate of %q, valid until %s\n",
-		o.Cert, filepath.Base(o.Key), filepath.Base(o.CA), j.request.Profile, who, got.notAfter.UTC().Format(time.RFC3339))
+		files.Cert, filepath.Base(files.Key), filepath.Base(files.CA), j.request.Profile, holder, signed.notAfter.UTC().Format(time.RFC3339))
 	if j.context != nil {
 		fmt.Fprintln(w, j.saved)
 		return
 	}
 
-	trusted := cmp.Or(j.trusted, o.CA)
-	use := []string{"--endpoints", j.endpoints(), "--cacert", o.CA, "--cert", o.Cert, "--key", o.Key, "endpoint", "health"}
+	trusted := cmp.Or(j.trusted, files.CA)
+	usageArgs := []string{"--endpoints", j.endpoints(), "--cacert", files.CA, "--cert", files.Cert, "--key", files.Key, "endpoint", "health"}
 	switch j.request.Profile {
 	case certificate.ProfileServer:
-		use = []string{"--cert-file", o.Cert, "--key-file", o.Key, "--trusted-ca-file", trusted, "--client-cert-auth"}
+		usageArgs = []string{"--cert-file", files.Cert, "--key-file", files.Key, "--trusted-ca-file", trusted, "--client-cert-auth"}
 	case certificate.ProfilePeer:
-		use = []string{"--peer-cert-file", o.Cert, "--peer-key-file", o.Key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth"}
+		usageArgs = []string{"--peer-cert-file", files.Cert, "--peer-key-file", files.Key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth"}
 	}
-	fmt.Fprintln(w, "use it: conclave", term.ShellJoin(use))
+	fmt.Fprintln(w, "use it: conclave", term.ShellJoin(usageArgs))
 }

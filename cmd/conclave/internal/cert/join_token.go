@@ -103,14 +103,14 @@ func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJ
 	}
 
 	token := pki.NewJoinToken(key, r)
-	end := time.Unix(r.GetToken().GetNotAfter(), 0)
+	expiry := time.Unix(r.GetToken().GetNotAfter(), 0)
 	if f.Path != "-" {
-		return r, token.Write(f.Path, end)
+		return r, token.Write(f.Path, expiry)
 	}
 
-	text, err := token.Encode(end)
+	text, err := token.Encode(expiry)
 	if err == nil && f.asJSON {
-		return r, session.PrintResult(f.CLI, "", session.Fields{"token_id": hex.EncodeToString(r.GetToken().GetId()), "expires_at": printing.Time(end), "token_pem": string(text)})
+		return r, session.PrintResult(f.CLI, "", session.Fields{"token_id": hex.EncodeToString(r.GetToken().GetId()), "expires_at": printing.Time(expiry), "token_pem": string(text)})
 	}
 	if err == nil {
 		_, err = f.CLI.App.Writer.Write(text)
@@ -121,30 +121,30 @@ func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJ
 // PrintUsage says how to use the file.
 func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error {
 	token := r.GetToken()
-	end := time.Unix(r.GetToken().GetNotAfter(), 0).UTC()
-	own, _ := session.SelectedContext(f.CLI) // only for its name
+	expiry := time.Unix(r.GetToken().GetNotAfter(), 0).UTC()
+	selected, _ := session.SelectedContext(f.CLI) // only for its name
 
-	wrote := f.Path
+	destination := f.Path
 	file := f.Path
 	transfer := "copy it to"
 	if f.Path == "-" {
-		wrote = "to standard output"
+		destination = "to standard output"
 		file = "join.token"
 		transfer = "save it as join.token, with mode 0600, on"
 	}
 
-	whom := "user " + token.GetUser()
-	use := "conclave cert request --join-token-file " + term.ShellQuote(file) + " --save-context " + cmp.Or(own.Name, "default")
+	holder := "user " + token.GetUser()
+	command := "conclave cert request --join-token-file " + term.ShellQuote(file) + " --save-context " + cmp.Or(selected.Name, "default")
 	if token.GetUser() == "" {
-		whom = "member " + token.GetName()
-		use = term.ShellJoin([]string{"conclave", "--join-token-file", file, "--name", token.GetName()})
+		holder = "member " + token.GetName()
+		command = term.ShellJoin([]string{"conclave", "--join-token-file", file, "--name", token.GetName()})
 		if urls := r.GetUrls(); len(urls) > 0 {
-			use = strings.Replace(use, "conclave", "conclave --join "+urls[0], 1)
+			command = strings.Replace(command, "conclave", "conclave --join "+urls[0], 1)
 		}
 	}
 
 	_, err := term.Fprintf(w, "wrote %s: join token %x for %s, usable once until %s\nuse it: %s the other host, and run there:\n%s\n",
-		wrote, token.GetId(), whom, end.Format(time.RFC3339), transfer, use)
+		destination, token.GetId(), holder, expiry.Format(time.RFC3339), transfer, command)
 	return err
 }
 
@@ -218,14 +218,14 @@ func runJoinTokenList(ctx context.Context, s *session.Session, cl *clientv3.Clie
 func tokenRows(list []*pb.JoinToken, now time.Time) [][]string {
 	rows := [][]string{{"Token", "For", "Valid until", "Created by", "Status"}}
 	for _, t := range list {
-		whom := "user " + t.GetUser()
-		by := ""
+		holder := "user " + t.GetUser()
+		creator := ""
 		state := ""
 		if t.GetUser() == "" {
-			whom = "member " + t.GetName()
+			holder = "member " + t.GetName()
 		}
 		if t.GetBy() != "" {
-			by = "by " + t.GetBy()
+			creator = "by " + t.GetBy()
 		}
 
 		switch {
@@ -236,7 +236,7 @@ func tokenRows(list []*pb.JoinToken, now time.Time) [][]string {
 		case t.GetNotAfter() <= now.Unix():
 			state = "ended"
 		}
-		rows = append(rows, []string{hex.EncodeToString(t.GetId()), whom, formatTime(t.GetNotAfter()), by, state})
+		rows = append(rows, []string{hex.EncodeToString(t.GetId()), holder, formatTime(t.GetNotAfter()), creator, state})
 	}
 	return rows
 }

@@ -104,9 +104,9 @@ func certificateRows(list []*pb.CertificateRecord) [][]string {
 		if r.GetSeen() == 0 && r.GetWatched() {
 			seen = "never"
 		}
-		why, _ := certificateStatus(r, time.Now())
+		reason, _ := certificateStatus(r, time.Now())
 		rows = append(rows, []string{
-			r.GetSerial(), cmp.Or(r.GetProfile(), unknown), r.GetSubject(), timeOrUnknown(r.GetNotAfter()), why,
+			r.GetSerial(), cmp.Or(r.GetProfile(), unknown), r.GetSubject(), timeOrUnknown(r.GetNotAfter()), reason,
 			timeOrUnknown(r.GetIssued()), cmp.Or(r.GetBy(), unknown), seen, issuedOn(r),
 		})
 	}
@@ -115,11 +115,11 @@ func certificateRows(list []*pb.CertificateRecord) [][]string {
 
 // certificateStatus says why the members do not accept a certificate as issued, "" if they do. short is
 // the status for a terminal, in a word or two.
-func certificateStatus(r *pb.CertificateRecord, now time.Time) (why string, short term.Text) {
+func certificateStatus(r *pb.CertificateRecord, now time.Time) (reason string, short term.Text) {
 	// Only the dates are known for a server's certificate, or from an older member.
 	onlyDates := r.GetUse() == "" && r.GetIssued() != 0
 	renewedByHolder := r.GetLoginRule() == "" && r.GetMember() == 0
-	due := r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())*3/10
+	nearExpiry := r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())*3/10
 
 	switch {
 	case r.GetRevoked() != 0:
@@ -134,7 +134,7 @@ func certificateStatus(r *pb.CertificateRecord, now time.Time) (why string, shor
 		return "expired", term.Bad.Text("expired")
 	case r.GetNameless():
 		return "its user was deleted", term.Warn.Text("user deleted")
-	case r.GetNeedsAttention(), onlyDates && renewedByHolder && due:
+	case r.GetNeedsAttention(), onlyDates && renewedByHolder && nearExpiry:
 		return "", term.Warn.Text("expiring")
 	case r.GetUse() == pb.UseReplaced:
 		return "", term.Faint.Text("replaced")

@@ -81,24 +81,24 @@ func (l *certLogin) once(ctx context.Context) error {
 		return err
 	}
 
-	got, err := login.Cluster{Options: s.Options}.Renew(ctx, l.source, l.last)
+	cert, err := login.Cluster{Options: s.Options}.Renew(ctx, l.source, l.last)
 	switch {
 	case errors.Is(err, login.ErrNoCA):
 		return exit.With(exit.BadArgs, err)
-	case err != nil, got == l.last && !l.hookPending:
+	case err != nil, cert == l.last && !l.hookPending:
 		return err
-	case got == l.last:
+	case cert == l.last:
 		return l.runLoginHook()
 	}
 
-	job.request.CN = got.Leaf.Subject.CommonName // the rule decides the user, and so the names of the files
+	job.request.CN = cert.Leaf.Subject.CommonName // the rule decides the user, and so the names of the files
 	l.name = cmp.Or(l.name, job.request.CN)
 	job.out = certificate.OutputPaths(c.String("out"), l.name)
 	if err := job.planContext(nil); err != nil {
 		return err
 	}
 
-	if err := got.Write(job.out, c.Bool("force") || c.Bool("daemon")); err != nil {
+	if err := cert.Write(job.out, c.Bool("force") || c.Bool("daemon")); err != nil {
 		return err
 	}
 	if job.context != nil && l.source.Command != "" {
@@ -109,9 +109,9 @@ func (l *certLogin) once(ctx context.Context) error {
 		return err
 	}
 
-	job.Report(issued{certPEM: got.CertPEM, notAfter: got.Leaf.NotAfter})
-	l.noteSeveralCAs(job.out.CA, got.CAPEM)
-	l.last = got
+	job.Report(issued{certPEM: cert.CertPEM, notAfter: cert.Leaf.NotAfter})
+	l.noteSeveralCAs(job.out.CA, cert.CAPEM)
+	l.last = cert
 	l.hookPending = true
 	return l.runLoginHook()
 }

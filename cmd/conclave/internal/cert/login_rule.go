@@ -78,7 +78,7 @@ func ruleOf(c *cli.Context) (*pb.LoginRule, error) {
 	}
 	for _, claim := range c.Args().Tail() {
 		name, value, ok := strings.Cut(claim, "=")
-		if _, twice := r.Claims[name]; !ok || twice {
+		if _, duplicate := r.Claims[name]; !ok || duplicate {
 			return nil, fmt.Errorf("%q: specify each claim once, as NAME=VALUE", claim)
 		}
 		r.Claims[name] = value
@@ -147,8 +147,8 @@ func reportRuleChange(s *session.Session, verb, name string, r *pb.LoginRuleResp
 	if n := r.GetRevokedCertificates(); n > 0 {
 		text += ", and revoked " + printing.Count(n, "certificate")
 	}
-	for _, other := range r.GetStillAcceptedBy() {
-		session.Warn(s.CLI, fmt.Sprintf("login rule %q still accepts the same tokens; conclave login-rule list shows as which user", other))
+	for _, otherRule := range r.GetStillAcceptedBy() {
+		session.Warn(s.CLI, fmt.Sprintf("login rule %q still accepts the same tokens; conclave login-rule list shows as which user", otherRule))
 	}
 	return session.PrintResult(s.CLI, text+".\n", session.Fields{"name": name, "revoked_certificates": r.GetRevokedCertificates()})
 }

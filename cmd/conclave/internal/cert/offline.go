@@ -52,11 +52,11 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 		return nil, exit.Failf(exit.BadArgs, "--member-id is required for a peer certificate; see conclave member list")
 	}
 
-	behind := j.awaitMember(pki.CatchUp, dataDir)
+	catchUpErr := j.awaitMember(pki.CatchUp, dataDir)
 	if j.request.Profile == certificate.ProfilePeer {
 		ca, err := pki.PeerAuthority(dataDir, keys)
 		j.offlineCA = ca
-		return j.recording(dataDir, behind, signWith(ca)), err
+		return j.recording(dataDir, catchUpErr, signWith(ca)), err
 	}
 
 	ca, err := pki.ClientAuthority(dataDir, keys)
@@ -65,10 +65,10 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 	}
 	j.offlineCA = ca
 	trusted, err := pki.ClientCAs(dataDir)
-	return j.recording(dataDir, behind, func(r certificate.Request) (issued, error) {
-		got, err := signWith(ca)(r)
-		got.caPEM = trusted // members may still present certificates from an older CA
-		return got, err
+	return j.recording(dataDir, catchUpErr, func(r certificate.Request) (issued, error) {
+		signed, err := signWith(ca)(r)
+		signed.caPEM = trusted // members may still present certificates from an older CA
+		return signed, err
 	}), err
 }
 
@@ -83,25 +83,25 @@ func (j *certJob) awaitMember(wait func(context.Context, string) error, dataDir 
 
 // recording wraps sign so that the directory's member reports each certificate to the cluster. behind is why the
 // directory may lack the latest revocations, or nil.
-func (j *certJob) recording(dataDir string, behind error, sign func(certificate.Request) (issued, error)) func(certificate.Request) (issued, error) {
+func (j *certJob) recording(dataDir string, catchUpErr error, sign func(certificate.Request) (issued, error)) func(certificate.Request) (issued, error) {
 	return func(r certificate.Request) (issued, error) {
-		got, err := sign(r)
+		signed, err := sign(r)
 		if err != nil {
-			return got, err
+			return signed, err
 		}
 
-		cert, err := certificate.FirstCertificate(got.certPEM)
+		cert, err := certificate.FirstCertificate(signed.certPEM)
 		if err == nil {
 			err = pki.NoteReplacement(dataDir, r.Profile, cert, j.replacedSerial())
 		}
 		if err != nil {
 			fmt.Fprintf(j.c.App.ErrWriter, "Warning: conclave cert list will not show this certificate, because it cannot be recorded in --data-dir: %v\n"+
 				"The cluster rejects it if its user was ever revoked or deleted, and after the next eviction.\n", err)
-			got.unrecorded = true
-			return got, nil
+			signed.unrecorded = true
+			return signed, nil
 		}
 
-		if err = behind; err == nil {
+		if err = catchUpErr; err == nil {
 			err = j.awaitMember(pki.AwaitNotes, dataDir)
 		}
 		if err != nil {
@@ -110,6 +110,6 @@ func (j *certJob) recording(dataDir string, behind error, sign func(certificate.
 		} else if j.mayLackAccess() {
 			j.warnNoAccessOffline(dataDir)
 		}
-		return got, nil
+		return signed, nil
 	}
 }

@@ -55,12 +55,12 @@ func (r *certRenewal) trial(cert *x509.Certificate, text []byte) (oldCA bool, er
 	}
 
 	err = r.connect(func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
-		var checked error
-		oldCA, checked = client.FromOldCA(ctx, cl, cert)
+		var checkErr error
+		oldCA, checkErr = client.FromOldCA(ctx, cl, cert)
 		if oldCA {
 			return nil // a denial is now an error of the renewal, and not a warning
 		}
-		return cmp.Or(client.CheckMayRenew(ctx, cl, job.request), job.renewalError(checked))
+		return cmp.Or(client.CheckMayRenew(ctx, cl, job.request), job.renewalError(checkErr))
 	})
 	return oldCA, err
 }

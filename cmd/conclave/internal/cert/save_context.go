@@ -50,14 +50,14 @@ func (j *certJob) planContext(tokenURLs []string) error {
 		j.out = certificate.OutputPaths(dir, j.request.CN)
 	}
 
-	at, err := j.clusterLocation(tokenURLs)
+	location, err := j.clusterLocation(tokenURLs)
 	if err != nil {
 		return err
 	}
 	j.context = &contexts.Context{
 		Name: name, CACert: j.out.CA, Cert: j.out.Cert, Key: j.out.Key,
-		Endpoints: at.Endpoints, DiscoveryDNS: at.DiscoveryDNS,
-		DiscoverySRV: at.DiscoverySRV, DiscoverySRVName: at.DiscoverySRVName, DiscoverySRVServer: at.DiscoverySRVServer,
+		Endpoints: location.Endpoints, DiscoveryDNS: location.DiscoveryDNS,
+		DiscoverySRV: location.DiscoverySRV, DiscoverySRVName: location.DiscoverySRVName, DiscoverySRVServer: location.DiscoverySRVServer,
 	}
 	if err := j.context.Check(); err != nil {
 		return exit.Failf(exit.BadArgs, "--save-context: %w", err)
@@ -67,23 +67,23 @@ func (j *certJob) planContext(tokenURLs []string) error {
 
 // clusterLocation returns where the cluster is that accepts the certificate. Variables and the current
 // context count only if that cluster signs: otherwise they may be meant for another one.
-func (j *certJob) clusterLocation(tokenURLs []string) (at contexts.Context, err error) {
+func (j *certJob) clusterLocation(tokenURLs []string) (location contexts.Context, err error) {
 	c := j.c
-	at = session.FlagSettings(c)
+	location = session.FlagSettings(c)
 	switch dataDir := c.String("data-dir"); {
 	case tokenURLs != nil:
 		j.advertised = !c.IsSet("endpoints")
 		return contexts.Context{Endpoints: tokenURLs}, nil
 	case dataDir == "" && c.String("ca-dir") == "":
 		if err := cmdline.ApplyEnvironment(c); err != nil {
-			return at, err
+			return location, err
 		}
 		return session.EffectiveSettings(c)
-	case dataDir != "" && at.Location() == "":
-		at.Endpoints, err = host.ClientURLs(dataDir)
+	case dataDir != "" && location.Location() == "":
+		location.Endpoints, err = host.ClientURLs(dataDir)
 		j.advertised = true
 	}
-	return at, err
+	return location, err
 }
 
 // addOtherMembers adds the other voters to a context that has the URLs of this host's member, so that it works while

@@ -76,10 +76,10 @@ func tokenTable(list []*pb.JoinToken, now time.Time) *term.Table {
 	)
 
 	for _, token := range list {
-		whom := "user " + token.GetUser()
+		holder := "user " + token.GetUser()
 		status := term.Good.Text("unused")
 		if token.GetUser() == "" {
-			whom = "member " + token.GetName()
+			holder = "member " + token.GetName()
 		}
 		switch {
 		case token.GetRevoked() != 0:
@@ -89,7 +89,7 @@ func tokenTable(list []*pb.JoinToken, now time.Time) *term.Table {
 		case token.GetNotAfter() <= now.Unix():
 			status = term.Warn.Text("expired")
 		}
-		t.Row(hex.EncodeToString(token.GetId()), whom, status, relative(token.GetNotAfter(), now), token.GetBy())
+		t.Row(hex.EncodeToString(token.GetId()), holder, status, relative(token.GetNotAfter(), now), token.GetBy())
 	}
 	return t
 }

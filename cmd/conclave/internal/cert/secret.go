@@ -68,12 +68,12 @@ func secretCommand() *cli.Command {
 func runSecretNew(c *cli.Context) error {
 	out := c.String("out")
 	if _, err := os.Lstat(out); err == nil && c.Bool("if-missing") {
-		have, err := vault.LoadSecret(out)
+		existing, err := vault.LoadSecret(out)
 		if err != nil {
 			return err
 		}
-		text := fmt.Sprintf("%s already exists: secret of the trust domain %s\n", out, have.TrustDomain())
-		return session.PrintResult(c, text, session.Fields{"file": out, "created": false, "trust_domain": have.TrustDomain()})
+		text := fmt.Sprintf("%s already exists: secret of the trust domain %s\n", out, existing.TrustDomain())
+		return session.PrintResult(c, text, session.Fields{"file": out, "created": false, "trust_domain": existing.TrustDomain()})
 	}
 
 	secret, err := vault.NewSecret(time.Now())

@@ -80,13 +80,13 @@ func readKeyFor(c *cli.Context, text []byte, e *verdict.Evidence) (err error) {
 		e.Key, err = readCertFile(c, e.KeyFile)
 		return err
 	}
-	beside := strings.TrimSuffix(file, filepath.Ext(file)) + "-key.pem"
+	defaultKeyFile := strings.TrimSuffix(file, filepath.Ext(file)) + "-key.pem"
 	if file == "-" || certificate.HasKey(text) {
 		return nil
 	}
-	if key, err := readCertFile(c, beside); err == nil { // the file is optional
+	if key, err := readCertFile(c, defaultKeyFile); err == nil { // the file is optional
 		e.Key = key
-		e.KeyFile = beside
+		e.KeyFile = defaultKeyFile
 	}
 	return nil
 }
@@ -150,13 +150,13 @@ func verdictReport(file string, v *verdict.Verdict) printing.Report {
 		fmt.Fprintf(&text, "%-8s %-11s %s\n", f.State, f.Check, f.Text)
 		rows = append(rows, []string{f.State, f.Check, f.Text})
 	}
-	verdict := fmt.Sprintf("%s is not valid", file)
+	summary := fmt.Sprintf("%s is not valid", file)
 	if v.Good {
-		verdict = fmt.Sprintf("%s is valid until %s", file, v.Until.Format(time.RFC3339))
+		summary = fmt.Sprintf("%s is valid until %s", file, v.Until.Format(time.RFC3339))
 	}
 	return printing.Report{
-		Text:   printing.Plain(text.String() + verdict + "\n"),
-		Screen: func(w io.Writer) error { return showVerdict(w, v, verdict) },
+		Text:   printing.Plain(text.String() + summary + "\n"),
+		Screen: func(w io.Writer) error { return showVerdict(w, v, summary) },
 		Table:  rows,
 		Value:  v,
 	}

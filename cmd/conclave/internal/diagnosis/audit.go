@@ -55,11 +55,11 @@ func runAuditVerify(c *cli.Context) error {
 	// Ask the cluster only if a flag says so: the environment may be that of a shell for other
 	// commands.
 	compared := slices.ContainsFunc([]string{"endpoints", "discovery-srv", "discovery-dns", "context"}, cmdline.Globals(c).IsSet)
-	begin := session.NewLocal
+	newSession := session.NewLocal
 	if compared {
-		begin = session.New
+		newSession = session.New
 	}
-	s, err := begin(c)
+	s, err := newSession(c)
 	if err != nil {
 		return err
 	}
@@ -84,8 +84,8 @@ func runAuditVerify(c *cli.Context) error {
 		}
 	}
 
-	sum := v.End()
-	r := auditReport{Records: sum.Records, First: sum.First, Last: sum.Last, Compared: compared, Anchored: sum.Anchored, Problems: texts(v.Problems), Notes: texts(v.Notes)}
+	summary := v.End()
+	r := auditReport{Records: summary.Records, First: summary.First, Last: summary.Last, Compared: compared, Anchored: summary.Anchored, Problems: texts(v.Problems), Notes: texts(v.Notes)}
 	if format == "json" {
 		err = json.NewEncoder(c.App.Writer).Encode(r)
 	} else {

@@ -51,9 +51,9 @@ func (o *auditOutput) add(m *conclavepb.AuditMatch) error {
 		return o.addJSON(m, record)
 	}
 
-	at := m.GetTime()
-	if parsed, err := time.Parse(time.RFC3339, at); err == nil && o.OnScreen() {
-		at = parsed.Local().Format(time.DateTime + " MST")
+	timestamp := m.GetTime()
+	if parsed, err := time.Parse(time.RFC3339, timestamp); err == nil && o.OnScreen() {
+		timestamp = parsed.Local().Format(time.DateTime + " MST")
 	}
 	user, _ := record["user"].(string)
 	method, _ := record["rpc"].(string)
@@ -64,7 +64,7 @@ func (o *auditOutput) add(m *conclavepb.AuditMatch) error {
 	}
 	for _, change := range changes {
 		o.rows = append(o.rows, []string{
-			at, auditWord(m.GetMember()), auditWord(user), cmp.Or(change.GetKind(), "-"), auditsearch.ShortMethod(method),
+			timestamp, auditWord(m.GetMember()), auditWord(user), cmp.Or(change.GetKind(), "-"), auditsearch.ShortMethod(method),
 			auditTarget(change, record, m.GetUncertain()),
 		})
 	}

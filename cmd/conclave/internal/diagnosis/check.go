@@ -103,7 +103,7 @@ type result struct {
 
 // write puts keys with all clients while more returns true. It calls take for each result, from one
 // goroutine.
-func (k *check) write(ctx context.Context, keySize, valueSize int, more func() bool, take func(result)) {
+func (k *check) write(ctx context.Context, keySize, valueSize int, more func() bool, onResult func(result)) {
 	keys := make(chan string, len(k.clients))
 	results := make(chan result, len(k.clients))
 	go func() {
@@ -134,7 +134,7 @@ func (k *check) write(ctx context.Context, keySize, valueSize int, more func() b
 
 	go func() { wg.Wait(); close(results) }()
 	for r := range results {
-		take(r)
+		onResult(r)
 	}
 }
 

@@ -66,13 +66,13 @@ func runCheckPerf(c *cli.Context) error {
 
 // paced returns a function that returns true rate times per second, until end.
 func paced(ctx context.Context, rate int, end time.Time) func() bool {
-	pause := time.Second / time.Duration(rate)
+	interval := time.Second / time.Duration(rate)
 	next := time.Now()
 	return func() bool {
-		if late := time.Now().Add(-perfCatchUp); next.Before(late) {
-			next = late
+		if earliest := time.Now().Add(-perfCatchUp); next.Before(earliest) {
+			next = earliest
 		}
-		next = next.Add(pause)
+		next = next.Add(interval)
 		return wait.For(ctx, time.Until(next)) && time.Now().Before(end)
 	}
 }
@@ -107,12 +107,12 @@ func (s *perfStats) deviation() float64 {
 // printResults prints each result in etcdctl's format.
 func (k *check) printResults(s perfStats, rate float64, target int) error {
 	out := session.Notes(k.CLI)
-	good := !k.printErrors(s.errors)
+	passed := !k.printErrors(s.errors)
 	report := func(ok bool, pass, fail string, value any) {
 		text := pass
 		if !ok {
 			text = fail
-			good = false
+			passed = false
 		}
 		fmt.Fprintf(out, text+"\n", value)
 	}
@@ -123,11 +123,11 @@ func (k *check) printResults(s perfStats, rate float64, target int) error {
 
 	verdict := "PASS\n"
 	failure := error(nil)
-	if !good {
+	if !passed {
 		verdict = "FAIL\n"
 		failure = exit.ErrSilent
 	}
 	return cmp.Or(failure, session.PrintTextOrJSON(k.CLI, verdict, session.Fields{
-		"passed": good, "writes_per_second": rate, "slowest_seconds": s.slowest, "stddev_seconds": s.deviation(),
+		"passed": passed, "writes_per_second": rate, "slowest_seconds": s.slowest, "stddev_seconds": s.deviation(),
 	}))
 }

@@ -126,21 +126,21 @@ func describeFailure(err error) (text string, advised bool) {
 }
 
 // fetchReport calls the Debug service of one endpoint.
-func fetchReport[T any](s *session.Session, endpoint string, ask func(context.Context, conclavepb.DebugClient) (T, error)) (none T, err error) {
+func fetchReport[T any](s *session.Session, endpoint string, call func(context.Context, conclavepb.DebugClient) (T, error)) (zero T, err error) {
 	cfg, err := s.Config([]string{endpoint})
 	if err != nil {
-		return none, err
+		return zero, err
 	}
 	cl, monitor, err := s.Open(cfg, reportDialer(s, cfg, endpoint))
 	if err != nil {
-		return none, err
+		return zero, err
 	}
 	defer cl.Close() //nolint:errcheck // no further requests
 	ctx, cancel := s.Timeout()
 	defer cancel()
-	r, err := ask(ctx, conclavepb.NewDebugClient(cl.ActiveConnection()))
-	if away := monitor.Rejection(); status.Code(err) == codes.Unavailable && away != nil {
-		return none, away
+	r, err := call(ctx, conclavepb.NewDebugClient(cl.ActiveConnection()))
+	if rejection := monitor.Rejection(); status.Code(err) == codes.Unavailable && rejection != nil {
+		return zero, rejection
 	}
 	return r, err
 }

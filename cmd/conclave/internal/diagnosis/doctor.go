@@ -107,8 +107,8 @@ func runDoctor(c *cli.Context) error {
 }
 
 func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
-	endpoints := session.Given(c, "endpoints") || c.IsSet(globals.Context)
-	server, err := serverSettings(c, endpoints)
+	hasEndpoints := session.Given(c, "endpoints") || c.IsSet(globals.Context)
+	server, err := serverSettings(c, hasEndpoints)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
 		p.Host = p.host
 		p.Elsewhere = c.Bool("elsewhere")
 		p.Patient.Members = p.host.Members
-		if !endpoints {
+		if !hasEndpoints {
 			return p, nil
 		}
 	}
@@ -138,9 +138,9 @@ func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
 
 // serverSettings returns the settings of the server on this host: the given ones, or else the
 // container's or the package's, unless the command asks endpoints. It returns nil if there is no server.
-func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) {
+func serverSettings(c *cli.Context, hasEndpoints bool) (*settings.Settings, error) {
 	flags := session.GivenServerFlags(c)
-	if server := session.ContainerSettings(c); server != nil && !endpoints && len(flags) == 0 {
+	if server := session.ContainerSettings(c); server != nil && !hasEndpoints && len(flags) == 0 {
 		return server, nil
 	}
 
@@ -158,8 +158,8 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 
 	// These are client flags too, so a client's shell may have them as variables.
 	const size = "max-request-bytes"
-	clients := append([]string{size}, discoveryFlags...)
-	nothingGiven := !endpoints && len(flags) == 0 && !server.GivenBesides(clients...)
+	sharedFlags := append([]string{size}, discoveryFlags...)
+	nothingGiven := !hasEndpoints && len(flags) == 0 && !server.GivenBesides(sharedFlags...)
 	if _, err := os.Stat(session.PackagedSettings); err == nil && nothingGiven {
 		packaged, err := session.ServiceSettings()
 		if err != nil {
@@ -180,10 +180,10 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 	if takesOver && nothingGiven { // etcd runs in this directory with its defaults
 		return server, nil
 	}
-	if !server.GivenBesides(append(clients, "key-passphrase-file")...) && asClient(c, endpoints) {
+	if !server.GivenBesides(append(sharedFlags, "key-passphrase-file")...) && asClient(c, hasEndpoints) {
 		return nil, nil
 	}
-	if server.GivenBesides(clients...) || (server.GivenBesides(size) && !onlyEndpoints(c)) {
+	if server.GivenBesides(sharedFlags...) || (server.GivenBesides(size) && !onlyEndpoints(c)) {
 		return server, nil
 	}
 	return nil, nil
@@ -207,13 +207,13 @@ func replacesEtcd(dataDir, etcdDir, address string) bool {
 // asClient reports whether the flags that servers and clients share are meant as a client's: they
 // are if a client's credentials come with them. On a host with the cluster secret, credentials in
 // the environment or beside endpoints do not stop the examination of that host.
-func asClient(c *cli.Context, endpoints bool) bool {
+func asClient(c *cli.Context, hasEndpoints bool) bool {
 	credentials := []string{"cacert", "cert", "key", "user", "auth-jwt-token"}
-	typed := slices.ContainsFunc(credentials, c.IsSet)
+	onCommandLine := slices.ContainsFunc(credentials, c.IsSet)
 	if _, err := os.Stat(daemon.DefaultClusterSecretFile); err == nil {
-		return typed && !endpoints
+		return onCommandLine && !hasEndpoints
 	}
-	return typed || (!c.Bool("elsewhere") && session.SetVariables(credentials...) != nil)
+	return onCommandLine || (!c.Bool("elsewhere") && session.SetVariables(credentials...) != nil)
 }
 
 // onlyEndpoints reports whether endpoints were typed, and no other way to members.

@@ -111,14 +111,14 @@ func logTail(path string) []byte {
 	defer file.Close() //nolint:errcheck // read-only
 
 	_, err = file.Seek(-logTailBytes, io.SeekEnd)
-	cut := err == nil // an error: it is shorter
+	truncated := err == nil // an error: it is shorter
 	text, err := io.ReadAll(io.LimitReader(file, logTailBytes))
 	if err != nil {
 		return nil
 	}
 
-	if _, rest, found := strings.Cut(string(text), "\n"); cut && found {
-		return []byte(rest)
+	if _, completeLines, found := strings.Cut(string(text), "\n"); truncated && found {
+		return []byte(completeLines)
 	}
 	return text
 }

@@ -41,9 +41,9 @@ func (c *connections) call(ctx context.Context, endpoint string, do func(context
 			return err
 		}
 	}
-	limited, cancel := c.WithTimeout(ctx)
+	callCtx, cancel := c.WithTimeout(ctx)
 	defer cancel()
-	err = do(limited, cl)
+	err = do(callCtx, cl)
 	if monitor != nil && grpcstatus.Code(err) == codes.Unavailable {
 		if rejection := monitor.Rejection(); rejection != nil {
 			err = errors.Join(rejection, err)

@@ -44,7 +44,7 @@ func etcdStatus(ctx context.Context, s *connections, endpoint string) (*conclave
 	}
 	wg.Wait()
 
-	var silent []string
+	var unreachable []string
 	for i, m := range list.Members {
 		member := &conclavepb.OverviewMember{
 			Id: printing.ID(m.ID), Name: m.Name, Learner: m.IsLearner, ClientUrls: m.ClientURLs, Raft: reports[i].Raft, Figures: reports[i].Figures,
@@ -58,16 +58,16 @@ func etcdStatus(ctx context.Context, s *connections, endpoint string) (*conclave
 			o.Running = append(o.Running, member.GetId())
 		default:
 			member.Error = statusFailure(errs[i])
-			silent = append(silent, member.GetId())
+			unreachable = append(unreachable, member.GetId())
 		}
 	}
 
 	o.Overview.Findings = doctor.Findings(ctx, reports)
 	status := doctor.Summarize(o)
-	if status.GetHealth() == doctor.Unavailable && len(silent) > 0 {
+	if status.GetHealth() == doctor.Unavailable && len(unreachable) > 0 {
 		// A linearizable read proves a quorum, so it is this host that cannot reach the members.
 		if _, err := memberList(ctx, s, endpoint); err == nil {
-			o.Running = append(o.Running, silent...)
+			o.Running = append(o.Running, unreachable...)
 			status = doctor.Summarize(o)
 		}
 	}

@@ -29,18 +29,18 @@ type statusJSON struct {
 	Details []*conclavepb.StatusDetail `json:"details"`
 }
 
-func statusReport(s *conclavepb.ClusterStatus, from *connections) printing.Report {
+func statusReport(s *conclavepb.ClusterStatus, conns *connections) printing.Report {
 	var details []*conclavepb.StatusDetail
-	if name := from.Settings.Name; name != "" {
-		if saved, _ := session.SelectedContext(from.CLI); !saved.Overlaps(from.Settings) {
+	if name := conns.Settings.Name; name != "" {
+		if saved, _ := session.SelectedContext(conns.CLI); !saved.Overlaps(conns.Settings) {
 			name += ", but flags replace its endpoints"
 		}
 		details = append(details, &conclavepb.StatusDetail{Label: "Context", Text: name})
-	} else if why := session.UnusedContext(from.CLI.App); why != "" {
-		details = append(details, &conclavepb.StatusDetail{Label: "Context", Text: "none; " + why})
+	} else if reason := session.UnusedContext(conns.CLI.App); reason != "" {
+		details = append(details, &conclavepb.StatusDetail{Label: "Context", Text: "none; " + reason})
 	}
-	identity := from.Identity
-	if name, ok := from.user.Load().(string); ok {
+	identity := conns.Identity
+	if name, ok := conns.user.Load().(string); ok {
 		identity.User = name
 	}
 	details = append(details, &conclavepb.StatusDetail{Label: "Acts as", Text: identity.String()})
@@ -49,7 +49,7 @@ func statusReport(s *conclavepb.ClusterStatus, from *connections) printing.Repor
 		details = append(details, &conclavepb.StatusDetail{Label: "Next", Text: next})
 	}
 
-	app := from.CLI.App
+	app := conns.CLI.App
 	value := proto.CloneOf(s) // its one-line fields get the connection flags
 	for _, r := range value.GetReasons() {
 		r.Message = conditionLine(app, received(r.GetCondition(), r.GetMessage()))
@@ -64,7 +64,7 @@ func statusReport(s *conclavepb.ClusterStatus, from *connections) printing.Repor
 		Table: rows,
 		Value: statusJSON{
 			ClusterStatus: s,
-			Context:       from.Settings.Name,
+			Context:       conns.Settings.Name,
 			User:          identity.User,
 			Reasons:       append([]*conclavepb.StatusReason{}, value.GetReasons()...),
 			Members:       append([]*conclavepb.MemberStatus{}, s.GetMembers()...),
@@ -96,7 +96,7 @@ func memberRows(members []*conclavepb.MemberStatus) [][]string {
 
 // printStatus writes the headline, its reasons and warnings, the members, and the details, starting with the
 // client's own.
-func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows [][]string, own []*conclavepb.StatusDetail) error {
+func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows [][]string, clientDetails []*conclavepb.StatusDetail) error {
 	errs := []error{term.Paragraph(w, term.Text{}, statusColor(s.GetHealth()).Text(s.GetHeadline()))}
 	for _, trouble := range s.GetClientTrouble() {
 		errs = append(errs, printCondition(w, app, term.Warn.Text("Warning: "), term.Plain, troubleCondition(trouble)))
@@ -116,11 +116,11 @@ func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows []
 	}
 
 	if len(s.GetMembers()) == 0 {
-		return errors.Join(append(errs, printDetails(w, app, own))...)
+		return errors.Join(append(errs, printDetails(w, app, clientDetails))...)
 	}
-	h := rows[0]
-	columns := []term.Column{{Name: h[0]}, {Name: h[1]}, {Name: h[2]}, {Name: h[3], Right: true}, {Name: h[4], Drop: 1}, {Name: h[5], Wrap: true}}
-	for _, name := range h[len(columns):] {
+	header := rows[0]
+	columns := []term.Column{{Name: header[0]}, {Name: header[1]}, {Name: header[2]}, {Name: header[3], Right: true}, {Name: header[4], Drop: 1}, {Name: header[5], Wrap: true}}
+	for _, name := range header[len(columns):] {
 		columns = append(columns, term.Column{Name: name})
 	}
 	table := term.NewTable(columns...)
@@ -132,7 +132,7 @@ func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows []
 		table.Row(cells...)
 	}
 	errs = append(errs, term.Fprint(w, "\n"), table.Print(w), term.Fprint(w, "\n"))
-	return errors.Join(append(errs, printDetails(w, app, slices.Concat(own, clusterDetails(s), details)))...)
+	return errors.Join(append(errs, printDetails(w, app, slices.Concat(clientDetails, clusterDetails(s), details)))...)
 }
 
 func printDetails(w io.Writer, app *cli.App, details []*conclavepb.StatusDetail) error {

@@ -31,14 +31,14 @@ func queryStatus(ctx context.Context, s *connections) (*conclavepb.ClusterStatus
 	}
 
 	// The endpoints may be cut off from a majority that still works.
-	var others []string
+	var otherEndpoints []string
 	for _, m := range status.GetMembers() {
 		if m.GetError() != "" && len(m.GetClientUrls()) > 0 && !slices.Contains(s.Endpoints, m.GetClientUrls()[0]) {
-			others = append(others, m.GetClientUrls()[0])
+			otherEndpoints = append(otherEndpoints, m.GetClientUrls()[0])
 		}
 	}
-	if other := bestStatus(ctx, s, others, status.GetClusterId()); accepts(other) {
-		return other, nil
+	if majorityStatus := bestStatus(ctx, s, otherEndpoints, status.GetClusterId()); accepts(majorityStatus) {
+		return majorityStatus, nil
 	}
 	return status, nil
 }
@@ -75,12 +75,12 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 
 	var best result
 	var failures []string
-	var enough <-chan time.Time
+	var graceExpired <-chan time.Time
 	for pending := slices.Clone(endpoints); len(pending) > 0; {
 		var r result
 		select {
 		case r = <-results:
-		case <-enough:
+		case <-graceExpired:
 			return best.status
 		}
 
@@ -98,8 +98,8 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		}
 
 		i := slices.Index(pending, r.endpoint)
-		if pending = slices.Delete(pending, i, i+1); enough == nil && accepts(best.status) && covers(best.status, pending) {
-			enough = time.After(othersWait)
+		if pending = slices.Delete(pending, i, i+1); graceExpired == nil && accepts(best.status) && covers(best.status, pending) {
+			graceExpired = time.After(othersWait)
 		}
 	}
 
@@ -139,8 +139,8 @@ func statusAt(ctx context.Context, s *connections, endpoint string) (*conclavepb
 	err := s.call(ctx, endpoint, func(ctx context.Context, cl *clientv3.Client) (err error) {
 		overview, err = conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(ctx, &conclavepb.OverviewRequest{})
 		if accepts(overview.GetStatus()) {
-			if me, _ := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}); me.GetUser() != "" {
-				s.user.Store(me.GetUser())
+			if caller, _ := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}); caller.GetUser() != "" {
+				s.user.Store(caller.GetUser())
 			}
 			addOldClients(ctx, cl, overview.GetStatus())
 			addOverdueCertificates(ctx, cl, overview.GetStatus())

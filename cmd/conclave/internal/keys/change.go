@@ -45,14 +45,14 @@ func changeFields(verb string, c revert.Change, values bool) session.Fields {
 		if kv == nil {
 			continue
 		}
-		side := session.Fields{}
+		record := session.Fields{}
 		if values {
-			side["value"] = append([]byte{}, kv.Value...)
+			record["value"] = append([]byte{}, kv.Value...)
 		}
 		if kv.Lease != 0 {
-			side["lease_id"] = leaseText(kv.Lease)
+			record["lease_id"] = leaseText(kv.Lease)
 		}
-		fields[name] = side
+		fields[name] = record
 	}
 	return fields
 }

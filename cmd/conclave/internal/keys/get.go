@@ -160,9 +160,9 @@ func runGet(c *cli.Context, req GetRequest) error {
 			return err
 		}
 
-		if own, err := b.inCluster(c.Context, target); err != nil {
+		if inCluster, err := b.inCluster(c.Context, target); err != nil {
 			return err
-		} else if own {
+		} else if inCluster {
 			ctx, cancel := s.Timeout() // not before the listing, which can take longer
 			defer cancel()
 			err = get(ctx, client.Timeline(cl), cl, c.Bool("stream"))

@@ -131,31 +131,31 @@ func (j *historyJob) runWithBackups(b *backups) error {
 		after.Time = j.since
 	}
 
-	starts, err := b.InCluster(j.CLI.Context, after)
+	startInCluster, err := b.InCluster(j.CLI.Context, after)
 	if err != nil {
 		return err
 	}
-	ends, err := b.InCluster(j.CLI.Context, upTo)
+	endInCluster, err := b.InCluster(j.CLI.Context, upTo)
 	if err != nil {
 		return err
 	}
 
 	ctx, cancel := j.Timeout()
 	defer cancel()
-	kept, err := client.Timeline(j.cluster.Client)(ctx, &conclavepb.LookupRequest{})
+	retained, err := client.Timeline(j.cluster.Client)(ctx, &conclavepb.LookupRequest{})
 	if err != nil {
 		return err
 	}
 
-	compacted := kept.GetCompactRevision()
-	timed := func(t time.Time) bool { return kept.GetEarliestTime() != 0 && t.Unix() >= kept.GetEarliestTime() }
-	uncompacted := compacted == 0 || j.CLI.Int64("rev") > compacted || timed(j.since)
-	if starts && ends && uncompacted {
+	compacted := retained.GetCompactRevision()
+	inTimeline := func(t time.Time) bool { return retained.GetEarliestTime() != 0 && t.Unix() >= retained.GetEarliestTime() }
+	uncompacted := compacted == 0 || j.CLI.Int64("rev") > compacted || inTimeline(j.since)
+	if startInCluster && endInCluster && uncompacted {
 		return j.run()
 	}
 
 	last := int64(0) // of the cluster's part
-	if ends && (j.until.IsZero() || timed(j.until)) {
+	if endInCluster && (j.until.IsZero() || inTimeline(j.until)) {
 		upTo = segment.Target{Revision: max(compacted, 1)}
 		if last, err = j.lastRevision(ctx); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (j *historyJob) runWithBackups(b *backups) error {
 	})
 	if errors.Is(err, revert.ErrNoChanges) && last > 0 {
 		fmt.Fprintf(j.Stderr, "Warning: %v\n", err)
-		if compacted > 0 && !timed(j.since) {
+		if compacted > 0 && !inTimeline(j.since) {
 			j.since = time.Time{}
 		}
 		return j.run()
@@ -270,8 +270,8 @@ func (j *historyJob) printEvents(events []*mvccpb.Event) error {
 	defer cancel()
 	times, err := client.Timeline(j.cluster.Client).Times(ctx, revisions)
 	for i := 0; err == nil && i < len(events); i++ {
-		at, _ := slices.BinarySearch(revisions, events[i].Kv.ModRevision)
-		err = j.addEvent(times[at], events[i])
+		index, _ := slices.BinarySearch(revisions, events[i].Kv.ModRevision)
+		err = j.addEvent(times[index], events[i])
 	}
 	return err
 }

@@ -80,8 +80,8 @@ func (j *revertJob) noteSiblings() {
 		return
 	}
 	j.Report = func(c revert.Change) error {
-		beside := len(c.Key) > len(prefix) && c.Key[len(prefix)] != '/'
-		if beside && c.Skipped == "" && j.sibling == nil {
+		isSibling := len(c.Key) > len(prefix) && c.Key[len(prefix)] != '/'
+		if isSibling && c.Skipped == "" && j.sibling == nil {
 			j.sibling = slices.Clone(c.Key)
 		}
 		return list(c)
@@ -98,9 +98,9 @@ func (j *revertJob) plan(ctx context.Context) (plan *revert.Plan, err error) {
 	}
 
 	target := segment.Target{Time: j.to, Revision: j.toRev}
-	if own, err := b.inCluster(ctx, target); err != nil {
+	if inCluster, err := b.inCluster(ctx, target); err != nil {
 		return nil, err
-	} else if own {
+	} else if inCluster {
 		if err = j.findTarget(client.Timeline(j.cluster.Client)); err == nil {
 			if err = j.cluster.Readable(ctx, j.Keys, j.toRev); err == nil {
 				return j.compare(ctx, j.cluster.Scan(ctx, j.Keys, j.toRev))

@@ -118,7 +118,7 @@ func readTxn(c *cli.Context) (transaction, error) {
 }
 
 // readBlock calls take for each line up to the next empty one.
-func readBlock(in *term.Input, take func(string) error) error {
+func readBlock(in *term.Input, parseLine func(string) error) error {
 	for {
 		line, err := in.ReadLine()
 		if err != nil {
@@ -127,7 +127,7 @@ func readBlock(in *term.Input, take func(string) error) error {
 		if line = strings.TrimSpace(line); line == "" {
 			return nil
 		}
-		if err := take(line); err != nil {
+		if err := parseLine(line); err != nil {
 			return err
 		}
 	}

@@ -26,17 +26,17 @@ func (w *watcher) runInteractive(ctx context.Context, c *cli.Context, env watchE
 
 	in := session.Stdin(c)
 	lines := make(chan string)
-	ended := make(chan error, 1)
-	go func() { ended <- readLines(ctx, in, lines) }()
+	readErr := make(chan error, 1)
+	go func() { readErr <- readLines(ctx, in, lines) }()
 
-	failed := make(chan error, 1)
+	watchErr := make(chan error, 1)
 	for {
 		var line string
 		select {
 		case line = <-lines:
-		case err := <-ended:
+		case err := <-readErr:
 			return exit.Failf(exit.InvalidInput, "error reading watch request line: %w", err)
-		case err := <-failed:
+		case err := <-watchErr:
 			return err
 		}
 
@@ -48,7 +48,7 @@ func (w *watcher) runInteractive(ctx context.Context, c *cli.Context, env watchE
 			watches.Go(func() {
 				if err := w.run(ctx, *req); err != nil {
 					select {
-					case failed <- err:
+					case watchErr <- err:
 					default: // the first one counts
 					}
 				}

@@ -142,9 +142,9 @@ func (m *memberChange) changeOne() (list *clientv3.MemberListResponse, changed b
 		return nil, false, fmt.Errorf("the cluster has %d of %d voters, and %w", countVoters(list), len(m.desired), errNotAdded)
 	}
 
-	for _, e := range list.Members {
-		if e.GetName() == "" && !e.GetIsLearner() {
-			return nil, false, fmt.Errorf("the member at %s %w", strings.Join(e.GetPeerURLs(), ","), errNotStarted)
+	for _, member := range list.Members {
+		if member.GetName() == "" && !member.GetIsLearner() {
+			return nil, false, fmt.Errorf("the member at %s %w", strings.Join(member.GetPeerURLs(), ","), errNotStarted)
 		}
 	}
 	if len(missing) == 0 {
@@ -191,11 +191,11 @@ func (m *memberChange) setTarget(ctx context.Context, voters, surplus int) (auto
 // removeOne removes the first member whose removal the cluster allows. To keep the quorum, that may
 // be a stopped member rather than a running one.
 func (m *memberChange) removeOne(ctx context.Context, surplus []*pb.Member) (err error) {
-	for _, e := range surplus {
-		title := fmt.Sprintf("%s (%x)", nameOrURLs(e), e.GetID())
-		if _, err = m.client.MemberRemove(ctx, e.GetID()); err == nil {
+	for _, member := range surplus {
+		title := fmt.Sprintf("%s (%x)", nameOrURLs(member), member.GetID())
+		if _, err = m.client.MemberRemove(ctx, member.GetID()); err == nil {
 			fmt.Fprintf(m.CLI.App.ErrWriter, "removed %s\n", title)
-			m.awaitExit(e)
+			m.awaitExit(member)
 			return nil
 		}
 		err = fmt.Errorf("remove %s: %w", title, err)
@@ -211,18 +211,18 @@ const exitTimeout = 15 * time.Second
 
 // awaitExit waits until a removed member no longer responds. It may have to learn of its removal
 // from a majority of the others, and the next change may remove one of those.
-func (m *memberChange) awaitExit(e *pb.Member) {
-	if len(e.GetClientURLs()) == 0 || m.automatic {
+func (m *memberChange) awaitExit(member *pb.Member) {
+	if len(member.GetClientURLs()) == 0 || m.automatic {
 		return // it never started, or it learns of its removal through discovery
 	}
-	cl, err := m.ConnectTo(e.GetClientURLs())
+	cl, err := m.ConnectTo(member.GetClientURLs())
 	if err != nil {
 		return
 	}
 	defer cl.Close() //nolint:errcheck // read-only
 	for deadline := time.Now().Add(exitTimeout); time.Now().Before(deadline); {
 		ctx, cancel := context.WithTimeout(m.CLI.Context, applyPollInterval)
-		_, err := cl.Status(ctx, e.GetClientURLs()[0])
+		_, err := cl.Status(ctx, member.GetClientURLs()[0])
 		cancel()
 		if err != nil || !wait.For(m.CLI.Context, applyPollInterval/5) {
 			return
@@ -236,25 +236,25 @@ func nameOrURLs(e *pb.Member) string {
 
 // compareMembers returns the surplus voters in descending order of name, and the missing members in
 // ascending order. It matches by peer URLs, since a member has no name before it starts.
-func compareMembers(have []*pb.Member, desired []bootstrap.Peer) (surplus []*pb.Member, missing []bootstrap.Peer, err error) {
+func compareMembers(current []*pb.Member, desired []bootstrap.Peer) (surplus []*pb.Member, missing []bootstrap.Peer, err error) {
 	missing = slices.Clone(desired)
-	for _, e := range have {
-		i := slices.IndexFunc(missing, func(p bootstrap.Peer) bool { return bootstrap.SpelledAlike(p.PeerURLs, e.GetPeerURLs()) })
+	for _, member := range current {
+		i := slices.IndexFunc(missing, func(p bootstrap.Peer) bool { return bootstrap.SpelledAlike(p.PeerURLs, member.GetPeerURLs()) })
 		switch {
 		case i >= 0:
 			missing = slices.Delete(missing, i, i+1)
-		case !e.GetIsLearner():
-			surplus = append(surplus, e)
+		case !member.GetIsLearner():
+			surplus = append(surplus, member)
 		}
 	}
 
 	if len(missing) == len(desired) {
-		return nil, nil, fmt.Errorf("none of the listed members is in this cluster, which has %s: check the list and --endpoints", formatMembers(have))
+		return nil, nil, fmt.Errorf("none of the listed members is in this cluster, which has %s: check the list and --endpoints", formatMembers(current))
 	}
 	for _, p := range missing {
-		if i := slices.IndexFunc(have, func(e *pb.Member) bool { return e.GetName() == p.Name }); i >= 0 {
+		if i := slices.IndexFunc(current, func(member *pb.Member) bool { return member.GetName() == p.Name }); i >= 0 {
 			return nil, nil, fmt.Errorf("%s has the peer URLs %s in the cluster, but %s in the list: correct the list, or run \"conclave member update %x --peer-urls=%[3]s\"",
-				p.Name, strings.Join(have[i].GetPeerURLs(), ","), strings.Join(p.PeerURLs, ","), have[i].GetID())
+				p.Name, strings.Join(current[i].GetPeerURLs(), ","), strings.Join(p.PeerURLs, ","), current[i].GetID())
 		}
 	}
 

@@ -23,16 +23,16 @@ func downgradeCommand() *cli.Command {
 	}
 }
 
-func downgradeAction(name string, action clientv3.DowngradeAction, target bool) cli.ActionFunc {
+func downgradeAction(name string, action clientv3.DowngradeAction, needsVersion bool) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		switch n := c.NArg(); {
-		case target && n < 1:
+		case needsVersion && n < 1:
 			return exit.Failf(exit.BadArgs, "TARGET_VERSION not provided")
-		case target && n > 1:
+		case needsVersion && n > 1:
 			return exit.Failf(exit.BadArgs, "too many arguments")
-		case target && c.Args().First() == "":
+		case needsVersion && c.Args().First() == "":
 			return exit.Failf(exit.BadArgs, "target version not provided")
-		case !target && n > 0:
+		case !needsVersion && n > 0:
 			return exit.Failf(exit.BadArgs, "downgrade %s command accepts no arguments", name)
 		}
 

@@ -101,8 +101,8 @@ func runMemberAdd(c *cli.Context) error {
 	}
 
 	name := c.Args().First()
-	list := c.String("peer-urls")
-	if list == "" {
+	peerURLs := c.String("peer-urls")
+	if peerURLs == "" {
 		return errNoPeerURLs
 	}
 	token := cert.TokenFile{CLI: c, Path: c.String("join-token"), Request: &conclavepb.CreateJoinTokenRequest{Member: name}}
@@ -121,21 +121,21 @@ func runMemberAdd(c *cli.Context) error {
 		if c.Bool("learner") {
 			add = cl.MemberAddAsLearner
 		}
-		resp, err := add(ctx, strings.Split(list, ","))
+		resp, err := add(ctx, strings.Split(peerURLs, ","))
 		if err != nil {
-			return explainURLs(err, list)
+			return explainURLs(err, peerURLs)
 		}
 		if err := s.Print.MemberAdd(resp); err != nil {
 			return err
 		}
 
 		defer s.NoteAutopilot(ctx, cl)
-		create := session.CommandLine(c.App, "join-token", "create", "--member", name, "--peer-urls="+list)
+		createCommand := session.CommandLine(c.App, "join-token", "create", "--member", name, "--peer-urls="+peerURLs)
 		if token.Path != "" {
 			token.Request.PeerUrls = resp.Member.GetPeerURLs()
 			r, err := token.Create(ctx, cl)
 			if err != nil {
-				return fmt.Errorf("the member was added, but its join token was not created: %w; run %s", err, create)
+				return fmt.Errorf("the member was added, but its join token was not created: %w; run %s", err, createCommand)
 			}
 			hints := c.App.ErrWriter
 			if printing.IsSimple(s.Print) && token.Path != "-" {
@@ -146,12 +146,12 @@ func runMemberAdd(c *cli.Context) error {
 
 		if printing.IsSimple(s.Print) {
 			_, err = fmt.Fprintf(c.App.Writer, "\nETCD_NAME=%q\nETCD_INITIAL_CLUSTER=%q\nETCD_INITIAL_ADVERTISE_PEER_URLS=%q\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n",
-				name, initialCluster(resp.Members, resp.Member.GetID(), name), list)
+				name, initialCluster(resp.Members, resp.Member.GetID(), name), peerURLs)
 		}
 
 		// The hint is left out if the cluster has no CA of its own, or the caller lacks permission.
 		if t, trustErr := conclavepb.NewPKIClient(cl.ActiveConnection()).Trust(ctx, &conclavepb.TrustRequest{}); trustErr == nil && t.GetSecret() == 0 {
-			fmt.Fprintf(c.App.ErrWriter, "This cluster has no cluster secret, so %s needs a join token. Create one with: %s\n", name, create)
+			fmt.Fprintf(c.App.ErrWriter, "This cluster has no cluster secret, so %s needs a join token. Create one with: %s\n", name, createCommand)
 		}
 		return err
 	})
@@ -160,14 +160,14 @@ func runMemberAdd(c *cli.Context) error {
 // explainURLs says what is wrong with a list of peer URLs. It replaces the error of etcd's
 // client, and extends the cluster's own refusal.
 func explainURLs(err error, list string) error {
-	_, why := daemon.ParseURLs(list)
+	_, parseErr := daemon.ParseURLs(list)
 	switch {
-	case why == nil:
+	case parseErr == nil:
 		return err
 	case errors.Is(err, rpctypes.ErrMemberBadURLs):
-		return fmt.Errorf("%w: --peer-urls: %w", err, why)
+		return fmt.Errorf("%w: --peer-urls: %w", err, parseErr)
 	}
-	return fmt.Errorf("--peer-urls: %w", why)
+	return fmt.Errorf("--peer-urls: %w", parseErr)
 }
 
 // initialCluster writes the members as a value for --initial-cluster, with the

@@ -72,18 +72,18 @@ func resolveReadmit(ctx context.Context, cl *clientv3.Client, arg string) (targe
 		return arg, arg // the request fails too
 	}
 
-	uses := map[string]int{}
+	nameCounts := map[string]int{}
 	for _, m := range list.Members {
-		uses[m.GetName()]++
+		nameCounts[m.GetName()]++
 		if m.GetID() == id {
 			name = m.GetName()
 		}
 	}
 
 	switch {
-	case uses[arg] > 0 || (name == "" && len(arg) < minIDDigits):
+	case nameCounts[arg] > 0 || (name == "" && len(arg) < minIDDigits):
 		return arg, arg
-	case name != "" && uses[name] == 1:
+	case name != "" && nameCounts[name] == 1:
 		return name, name
 	}
 	return arg, cmp.Or(name, "NAME")
@@ -122,21 +122,21 @@ func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err e
 		return client.StripStatus(err)
 	}
 
-	var all, same []string
+	var names, matching []string
 	for _, m := range list.Members {
-		all = append(all, m.GetName())
+		names = append(names, m.GetName())
 		if m.GetName() == name || strconv.FormatUint(m.GetID(), 16) == name {
-			same = append(same, fmt.Sprintf("%x at %s", m.GetID(), strings.Join(m.GetPeerURLs(), ",")))
+			matching = append(matching, fmt.Sprintf("%x at %s", m.GetID(), strings.Join(m.GetPeerURLs(), ",")))
 		}
 	}
-	slices.Sort(all)
+	slices.Sort(names)
 
 	switch {
 	case code == codes.NotFound:
-		return fmt.Errorf("%w: %q; the members are %s. To add a host that is not listed, as after a recovery or a restore, use conclave member add", client.StripStatus(err), name, strings.Join(all, ", "))
-	case len(same) > 1:
+		return fmt.Errorf("%w: %q; the members are %s. To add a host that is not listed, as after a recovery or a restore, use conclave member add", client.StripStatus(err), name, strings.Join(names, ", "))
+	case len(matching) > 1:
 		return fmt.Errorf("%w: %s; use conclave member remove ID for the one that is lost, then conclave member add %s with its peer URL, and start it with --initial-cluster-state existing",
-			client.StripStatus(err), strings.Join(same, " and "), name)
+			client.StripStatus(err), strings.Join(matching, " and "), name)
 	}
-	return fmt.Errorf("%w: %s; a member that still has its data does not need readmission: if its disk is lost, stop the process first", client.StripStatus(err), strings.Join(same, ""))
+	return fmt.Errorf("%w: %s; a member that still has its data does not need readmission: if its disk is lost, stop the process first", client.StripStatus(err), strings.Join(matching, ""))
 }

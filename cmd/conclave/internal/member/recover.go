@@ -55,9 +55,9 @@ func runRecover(c *cli.Context) error {
 
 	out := session.Notes(c)
 	p := term.NewProgress(c.App.ErrWriter, "copying")
-	end := sync.OnceFunc(p.Done)
+	stopProgress := sync.OnceFunc(p.Done)
 	options := daemon.RecoverOptions{Survivors: c.StringSlice("survivor"), SkipDiscovery: c.Bool("skip-discovery"), Progress: p.Update, Confirm: func(r daemon.Recovery) error {
-		end()
+		stopProgress()
 		printRecoveryPlan(out, r)
 		if c.Bool("yes") {
 			return nil
@@ -68,7 +68,7 @@ func runRecover(c *cli.Context) error {
 
 	daemon.KeepFilesPrivate()
 	r, err := daemon.Recover(c.Context, recoverConfig(c), options, zerolog.Nop())
-	end()
+	stopProgress()
 	if err != nil {
 		return err
 	}
@@ -110,8 +110,8 @@ func recoverConfig(c *cli.Context) daemon.Config {
 		cfg.InitialClusterState = "existing"
 	}
 
-	there := func(path string) bool { _, err := os.Stat(path); return err == nil }
-	if cfg.ClusterSecretFile == "" && there(filepath.Join(cfg.DataDir, "pki")) && there(daemon.DefaultClusterSecretFile) {
+	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
+	if cfg.ClusterSecretFile == "" && exists(filepath.Join(cfg.DataDir, "pki")) && exists(daemon.DefaultClusterSecretFile) {
 		cfg.ClusterSecretFile = daemon.DefaultClusterSecretFile
 	}
 	return cfg

@@ -108,31 +108,31 @@ func resetSettings(c *cli.Context) (*settings.Settings, error) {
 
 func printResetPlan(c *cli.Context, p reset.Plan) {
 	w := session.Notes(c)
-	say := func(format string, args ...any) { fmt.Fprintln(w, term.Sprintf(w, format, args...)) }
+	printLine := func(format string, args ...any) { fmt.Fprintln(w, term.Sprintf(w, format, args...)) }
 	if p.Finished {
-		say("Completed an interrupted reset.")
+		printLine("Completed an interrupted reset.")
 	}
 	switch {
 	case p.Empty():
-		say("There is nothing to reset in %s.", p.DataDir)
+		printLine("There is nothing to reset in %s.", p.DataDir)
 	case p.Member.MemberID == 0:
-		say("A reset of %s will:", p.DataDir)
+		printLine("A reset of %s will:", p.DataDir)
 	default:
-		say("A reset of member %s (%x) of cluster %x will:", p.Member.Name, p.Member.MemberID, p.Member.ClusterID)
+		printLine("A reset of member %s (%x) of cluster %x will:", p.Member.Name, p.Member.MemberID, p.Member.ClusterID)
 	}
 
 	if p.Aside.Data != "" {
-		say("  move the data to %s", p.Aside.Data)
+		printLine("  move the data to %s", p.Aside.Data)
 	}
 	if p.Aside.Log != "" {
-		say("  move the log to %s", p.Aside.Log)
+		printLine("  move the log to %s", p.Aside.Log)
 	}
 	for _, path := range p.Forget {
-		say("  delete %s", path)
+		printLine("  delete %s", path)
 	}
 
 	for _, path := range p.Records {
-		say("The host still remembers its cluster in %s, unless you pass --forget-cluster.", path)
+		printLine("The host still remembers its cluster in %s, unless you pass --forget-cluster.", path)
 	}
 	for _, text := range p.Warnings {
 		session.Warn(c, text)

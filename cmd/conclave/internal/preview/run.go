@@ -52,12 +52,12 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 	}
 
 	var findings []*pb.AccessFinding
-	var unknown error
+	var previewErr error
 	if !cmdline.Strict(s.CLI.App) {
 		// An unreachable cluster should not take twice as long to fail.
 		ctx, cancel := context.WithTimeout(s.CLI.Context, s.CommandTimeout/2)
 		defer cancel()
-		findings, unknown = source{s: s, cl: cl, quick: true}.findings(ctx, c.Requests)
+		findings, previewErr = source{s: s, cl: cl, quick: true}.findings(ctx, c.Requests)
 	}
 
 	ctx, cancel := s.Timeout()
@@ -66,7 +66,7 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 		return err
 	}
 
-	WarnUnknown(s.CLI, unknown)
+	WarnUnknown(s.CLI, previewErr)
 	for _, f := range findings {
 		f.Surprise = f.GetSurprise() || slices.Contains(c.Surprising, f.GetKind())
 	}
