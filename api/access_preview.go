@@ -40,6 +40,7 @@ func (s *accessService) Preview(ctx context.Context, r *conclavepb.AccessPreview
 	}
 
 	findings, err := effect.Preview(current, caller, r.GetChanges())
+	// An error without a gRPC code of its own is reported as an invalid change.
 	if status.Code(toGRPC(err)) == codes.Unknown {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}

@@ -98,7 +98,7 @@ func (c *pendingRecord) ensureRecordable(ctx context.Context) error {
 }
 
 // finish adds the record to the audit log, if the log's level includes it. err is the error inside
-// this process, sent the error that the client gets. resp may be nil.
+// this process, clientErr the error that the client gets. resp may be nil.
 func (c *pendingRecord) finish(ctx context.Context, resp any, err, clientErr error) {
 	c.finishStream(ctx, resp, false, err, clientErr)
 }
@@ -113,6 +113,7 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 		*c = pendingRecord{}
 		pendingRecords.Put(c)
 	}()
+
 	r := &c.record
 	id := auth.FromContext(ctx)
 	authEnabled := c.by.authn.backend.AuthView().Enabled()
@@ -128,6 +129,7 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 	if !c.by.log.Records(c.level) || (c.covered && r.Decision != audit.RefusedRight) {
 		return
 	}
+
 	r.Latency = time.Since(r.Time)
 	r.Code = status.Code(clientErr).String()
 	if clientErr != nil {

@@ -39,6 +39,7 @@ func (s *auditService) Records(ctx context.Context, r *conclavepb.AuditRecordsRe
 	if r.GetUntil() > 0 {
 		q.Until = time.Unix(r.GetUntil(), 0)
 	}
+
 	found, err := s.log.Find(ctx, q)
 	if err != nil {
 		return nil, err

@@ -49,6 +49,7 @@ func (c *certificates) Issue(ctx context.Context, r *conclavepb.IssueRequest) (*
 		if err != nil {
 			return nil, err
 		}
+
 		resp, err := c.issueFor(ctx, caller, r)
 		if err == nil && (c.callerRevoked(ctx) || c.authn.certificateName(ctx) != name) {
 			// The caller was revoked or deleted during the request, perhaps before the new certificate
@@ -73,6 +74,7 @@ func (c *certificates) callerRevoked(ctx context.Context) bool {
 
 func (c *certificates) Revoke(ctx context.Context, r *conclavepb.RevokeRequest) (*conclavepb.RevokeResponse, error) {
 	resp, err := callIssuer(ctx, c, conclavepb.PKI_Revoke_FullMethodName, r, c.issuer.Revoke)
+	// The name of an existing user is not a typing error, even if no certificate matched it.
 	if resp.GetUnmatched() && c.backend.AuthView().User(r.GetUser()) != nil {
 		resp.Unmatched = false
 	}
@@ -93,6 +95,7 @@ func (c *certificates) Verify(ctx context.Context, r *conclavepb.VerifyRequest) 
 	if err != nil {
 		return nil, err
 	}
+
 	view := c.backend.AuthView()
 	resp.Authentication = view.Enabled()
 	if cert, err := x509.ParseCertificate(r.GetCertificate()); err == nil && c.authn.certificateUser != nil {

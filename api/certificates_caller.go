@@ -75,6 +75,8 @@ func (c *certificates) callerOf(ctx context.Context, r *conclavepb.IssueRequest)
 	if err != nil || len(caller.Within) == 0 || r.GetProfile() != "server" {
 		return caller, err
 	}
+
+	// A server certificate that is issued under a quota must not name the host of a member.
 	list, err := c.backend.MemberList(ctx, false)
 	for _, m := range list.GetMembers() {
 		for _, text := range append(m.GetClientURLs(), m.GetPeerURLs()...) {

@@ -43,6 +43,7 @@ func (s *relayService) Serve(stream conclavepb.Relay_ServeServer) (err error) {
 	served := false
 	record := s.audit.startRecord(conclavepb.Relay_Serve_FullMethodName, nil, time.Now())
 	defer func() { record.finishStream(ctx, nil, served, err, toGRPC(err)) }()
+
 	if ctx, err = s.authn.authenticateLongLived(ctx); err != nil {
 		return err
 	}
@@ -53,6 +54,7 @@ func (s *relayService) Serve(stream conclavepb.Relay_ServeServer) (err error) {
 	if err := record.ensureRecordable(ctx); err != nil {
 		return err
 	}
+
 	served, err = s.relay.Serve(ctx, stream, authorize)
 	return err
 }

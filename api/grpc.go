@@ -74,6 +74,7 @@ func (s *Server) newGRPC() {
 		learnersServe: o.LearnersServe,
 		readReplica:   o.ReadReplica,
 	}
+
 	enc := newAccountingCodec(codec{encoding.GetCodecV2(proto.Name)})
 	i.lists = newListings(o, s.authn, enc)
 	s.grpc = s.newGRPCServer(i, enc)
@@ -95,6 +96,7 @@ func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 	if o.BackendChecksSize {
 		maxWrite = 0
 	}
+
 	pb.RegisterKVServer(servers, &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite, codec: enc})
 	leases := &leaseService{
 		backend: b, relay: s.relay, codec: enc, memory: o.Memory, authn: authn, audit: s.audit, receive: &s.wg,
@@ -106,12 +108,14 @@ func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 		Client: authn.caller,
 		Track:  func(ctx context.Context) (context.Context, func()) { return s.streams.add(ctx, requiresLeader(ctx)) },
 	})
+
 	s.watchLog = newWatchLog(o.Log, s.metrics.canceled)
 	watches := &openWatches{streams: make(map[*watchStream]struct{})}
 	pb.RegisterWatchServer(servers, &watchService{
 		backend: b, authn: authn, audit: s.audit, fragment: o.MaxRequestBytes + grpcOverhead, notify: o.WatchProgressInterval, receive: &s.wg, open: watches,
 		times: s.metrics.watches, log: s.watchLog, mux: s.mux, memory: o.Memory, meter: s.meter,
 	})
+
 	pb.RegisterAuthServer(servers, authService{UserBackend: b, relay: s.relay})
 	cluster := &clusterService{ClusterBackend: b, resize: o.Resize, acceptCopy: o.AcceptCopy, adopted: o.Adopted}
 	pb.RegisterClusterServer(servers, cluster)
@@ -132,6 +136,7 @@ func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 	conclavepb.RegisterBackupsServer(servers, &backupsService{take: o.TakeBackup})
 	conclavepb.RegisterFollowServer(servers, &followService{backend: b})
 	conclavepb.RegisterRelayServer(servers, &relayService{relay: s.relay, authn: authn, audit: s.audit})
+
 	if o.Adoption != nil {
 		conclavepb.RegisterAdoptionServer(servers, adoptionService{AdoptionServer: o.Adoption, confirm: b.Confirm})
 	}

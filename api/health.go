@@ -84,6 +84,7 @@ func (h *handlers) read(ctx context.Context, serializable bool) error {
 			return status.Error(codes.Unavailable, err.Error())
 		}
 	}
+
 	err := probeRead(ctx, h.opts.Backend, serializable)
 	if err == nil && !serializable && !wait.Passed(h.opts.Ready) { // such as before it has its certificate
 		return status.Error(codes.Unavailable, "this member does not admit clients yet")

@@ -61,6 +61,8 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	defer elements.Release()
 	record := i.audit.startRecord(info.FullMethod, req, start)
 	ctx, identifyErr := jsongateway.Identify(ctx)
+
+	// Each step runs only if the previous ones succeeded. Failed calls are recorded and counted too.
 	needsLeader, err := i.metadata(ctx, "unary")
 	if err = cmp.Or(identifyErr, err, decodeErr); err == nil {
 		err = i.admit(ctx, info.FullMethod, req, needsLeader)
@@ -74,6 +76,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	if err == nil {
 		resp, err = i.shares.serve(ctx, req, start, i.lists.counted(info.FullMethod, handler))
 	}
+
 	cause := err
 	if err != nil {
 		i.authn.logDenial(auth.FromContext(ctx))
@@ -85,6 +88,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	} else {
 		mm.msgSent.Inc()
 	}
+
 	record.finish(ctx, resp, cause, err)
 	took := time.Since(start)
 	code := status.Code(err)

@@ -103,6 +103,8 @@ func (s *kvService) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingS
 	if err := checkRangeStream(r); err != nil {
 		return err
 	}
+
+	// Each part takes over the memory that was reserved for it, and holds it until it is sent.
 	ctx, memory := newResponseMemory(stream.Context(), r)
 	defer memory.Sent()
 	empty := *memory

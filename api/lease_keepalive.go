@@ -57,6 +57,7 @@ func (s *leaseService) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) erro
 	k := &keepAlive{leaseService: s, Lease_LeaseKeepAliveServer: stream, inFlight: make(chan struct{}, maxRenewing)}
 	k.included = make(chan struct{}, includedRenewals)
 	k.hold = s.memory.Hold(budget.Streams, s.authn.presumedClient(ctx))
+
 	first := newRenewal() // an empty renewal: the head of the list
 	s.receive.Go(func() {
 		k.receiveAll(ctx, first)
@@ -69,7 +70,7 @@ func (s *leaseService) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) erro
 // receiveAll starts a renewal for each request, and appends it to the list after last.
 func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 	defer func() { close(last.next) }()
-	covered := false
+	covered := false // the audit record of the first renewal covers the later ones
 	for {
 		req, err := k.Recv()
 		if err != nil {
@@ -105,6 +106,8 @@ func (k *keepAlive) admit(ctx context.Context, r *renewal) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
+	// If all included slots are taken, use the budget. Failing that, wait for a slot.
 	if len(k.included) == includedRenewals && k.hold.TryGrow(renewalBytes) {
 		return nil
 	}

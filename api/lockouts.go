@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/server/trouble"
 )
 
-// lockoutConditions has the failed handshakes about which a status warns.
+// lockoutConditions maps the causes of failed handshakes to the warnings in the cluster's status.
 var lockoutConditions = map[listener.Cause]problem.Code{
 	listener.CauseExpired:           health.LockoutExpired.Code,
 	listener.CauseRevoked:           health.LockoutRevoked.Code,

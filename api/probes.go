@@ -100,6 +100,7 @@ func (h *handlers) selectChecks(r *http.Request, kind string, checks []doctor.Ch
 		}
 		return checks[i : i+1], true
 	}
+
 	exclude := r.URL.Query()["exclude"]
 	for _, name := range exclude {
 		if !slices.ContainsFunc(checks, func(c doctor.Check) bool { return c.Name == name }) {

@@ -154,6 +154,7 @@ func (s *Server) start() {
 	if s.stopped {
 		return
 	}
+
 	s.wg.Go(func() { s.streams.watch(s.ctx) })
 	s.wg.Go(func() { _ = s.grpc.Serve(s.mux.Pipes()) })
 	if s.loop == nil {
@@ -216,12 +217,14 @@ func (s *Server) stop() error {
 	})
 	httpStopping.Go(func() { stopHTTP(ctx, s.http[listener.RoleMetrics]) })
 	httpStopping.Go(func() { stopHTTP(ctx, s.http[listener.RoleDiscovery]) })
+
 	var err error
 	if s.loop != nil {
 		err = stopGRPC(ctx, s.loop)
 	}
 	err = errors.Join(err, stopGRPC(ctx, s.grpc))
 	httpStopping.Wait()
+
 	if s.gateway != nil {
 		s.gateway.Close()
 	}
@@ -259,6 +262,7 @@ func stopGRPC(ctx context.Context, g stopper) error {
 		return nil
 	case <-ctx.Done():
 	}
+
 	go g.Stop()
 	select {
 	case <-graceful:

@@ -123,6 +123,7 @@ func (s *streamUsage) received(ctx context.Context, req any) error {
 	return nil
 }
 
+// sent counts a response on the stream, and charges it to the limits.
 func (s *streamUsage) sent(ctx context.Context, resp any) {
 	if s == nil {
 		return

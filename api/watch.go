@@ -198,6 +198,7 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 			}
 		}
 
+		// Only a JSON stream whose client has sent all its requests ends automatically.
 		if !isJSON || !wait.Passed(halfClosed) {
 			continue
 		}

@@ -49,6 +49,7 @@ func (a *watchAccount) add(ctx context.Context, n int64) error {
 		a.hold = new(a.memory.Hold(budget.Streams, a.client))
 	}
 	a.mu.Unlock()
+
 	if a.hold.Bytes()+n <= includedWatchBytes {
 		a.hold.Force(n)
 		return nil
@@ -132,6 +133,7 @@ func maySplit(u *kv.Update) bool { return u.PrevKV && !u.Fragment }
 
 // reserveLarge is reserve for a revision whose events are not in memory. It may set u.Fragment.
 func (w *watchStream) reserveLarge(ctx context.Context, u *kv.Update) error {
+	// Retry after switching to fragments, and after an attempt that only timed out.
 	for {
 		err := w.reserveInTime(ctx, u)
 		switch {
@@ -143,11 +145,13 @@ func (w *watchStream) reserveLarge(ctx context.Context, u *kv.Update) error {
 	}
 }
 
-// reserveInTime is one attempt of reserveLarge. Only a wait that ends learns whether it was in vain.
+// reserveInTime is one attempt of reserveLarge. It has a timeout, because a response may be found too large only after
+// the wait has failed.
 func (w *watchStream) reserveInTime(ctx context.Context, u *kv.Update) error {
 	if _, size := u.Size(); size > kv.MaxResponse && !u.Fragment {
 		return budget.ErrTooLarge
 	}
+
 	waitCtx, cancel := context.WithTimeout(ctx, 2*budget.StallTimeout)
 	defer cancel()
 	cost := w.costOf(u)

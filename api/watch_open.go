@@ -80,6 +80,7 @@ func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport 
 				continue
 			}
 			out.Watches = append(out.Watches, s.reportOf(r, blockedFor, now))
+			// Trim in batches, to bound the memory without sorting for each watch.
 			if len(out.Watches) >= 2*maxListedWatches {
 				out.LeftOut += cutWatches(out)
 			}

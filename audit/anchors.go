@@ -15,7 +15,7 @@ type anchors struct {
 	every  time.Duration
 	soon   chan struct{} // requests an anchor before the next tick
 	seq    atomic.Uint64 // of the newest anchor
-	failed bool          // the last attempt
+	failed bool          // a failure was logged since the last success
 
 	cancel  context.CancelFunc
 	working sync.WaitGroup
@@ -27,6 +27,7 @@ func (a *anchors) begin(l *Log, o Options) {
 	a.every = cmp.Or(o.AnchorEvery, DefaultAnchorEvery)
 	a.soon = make(chan struct{}, 1)
 	a.seq.Store(o.Anchored.Seq)
+
 	ctx, cancel := context.WithCancel(context.Background())
 	a.cancel = cancel
 	a.working.Go(func() { a.run(ctx) })
@@ -59,6 +60,7 @@ func (a *anchors) make(ctx context.Context) {
 	if head.Seq <= a.seq.Load() || a.anchor == nil {
 		return
 	}
+
 	err := a.sync(ctx)
 	if err == nil {
 		err = a.anchor(ctx, head)
@@ -68,6 +70,7 @@ func (a *anchors) make(ctx context.Context) {
 		a.failed = false
 		return
 	}
+
 	if !a.failed && ctx.Err() == nil {
 		a.failed = true
 		a.log.log.Warn().Err(err).Uint64("record", head.Seq).Msg("cannot anchor the audit log in the cluster; retrying")

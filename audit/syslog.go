@@ -27,9 +27,9 @@ const (
 type syslogger struct {
 	paths []string
 	conn  net.Conn // nil: none
-	head  string   // what a message begins with, around the time
-	after string
-	frame []byte
+	head  string   // the priority, which precedes the time
+	after string   // the tag, which follows the time
+	frame []byte   // reused for each message
 }
 
 func dialSyslog() (*syslogger, error) {
@@ -59,7 +59,7 @@ func (s *syslogger) Write(lines []byte) (n int, err error) {
 	var tooLongErr error
 	for n < len(lines) {
 		size := bytes.IndexByte(lines[n:], '\n') + 1
-		if size == 1 { // the end of a line that was cut: of no other output's concern
+		if size == 1 { // a lone newline terminates a partially written line, which syslog does not need
 			n++
 			continue
 		}
@@ -81,9 +81,11 @@ func (s *syslogger) send(line []byte) error {
 			return err
 		}
 	}
+
 	s.frame = append(s.frame[:0], s.head...)
 	s.frame = time.Now().AppendFormat(s.frame, time.Stamp)
 	s.frame = append(append(s.frame, s.after...), line...)
+
 	if err := s.conn.SetWriteDeadline(time.Now().Add(syslogTimeout)); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func cover(candidates []Reason, s span) []Reason {
 	var picked []Reason
 	for firstUncovered := s.lo; ; {
 		best := -1
-		reach := ""
+		reach := "" // the end of the best candidate; empty if it is unbounded
 		for i, r := range candidates {
 			p := spanOf(r.Permission.GetKey(), r.Permission.GetRangeEnd())
 			covers := p.lo <= firstUncovered && p.endsAfter(firstUncovered)

@@ -32,6 +32,7 @@ func quotaOf(right string) *conclavepb.Quota {
 		return nil
 	}
 
+	// A wildcard is allowed only at the end of a client's name, or as the first label of a server's.
 	name := strings.TrimSuffix(q.Names, "*")
 	if q.Profile == "server" {
 		name = strings.TrimPrefix(q.Names, "*.")
@@ -107,8 +108,8 @@ func (a access) issues(r *conclavepb.IssueRequest) bool {
 	return r.GetProfile() != "client" || a.view.mayIssueFor(a.view.User(r.GetCn()), a.user)
 }
 
-// mayIssueFor reports whether by, who is not root, may issue a certificate for user. That must not escalate the
-// privileges of by. So user must exist, because an unused name may later belong to anybody. And user must have
+// mayIssueFor reports whether issuer, who is not root, may issue a certificate for user. That must not escalate the
+// privileges of issuer. So user must exist, because an unused name may later belong to anybody. And user must have
 // no privilege to issue certificates, because that has its own quota.
 func (v *View) mayIssueFor(user, issuer *User) bool {
 	if user == nil || user.root || !issuer.grant.includes(user.grant) {

@@ -62,7 +62,7 @@ func (r ranges) with(more ranges) ranges {
 // contain reports whether one of the spans contains all keys of a range. For a range without keys
 // it checks key.
 func (r ranges) contain(key, end []byte) bool {
-	left, right := 0, len(r) // the first span beyond key
+	left, right := 0, len(r) // binary search for the first span that starts after key
 	for left < right {
 		if mid := int(uint(left+right) >> 1); r[mid].lo <= string(key) {
 			left = mid + 1

@@ -54,6 +54,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 		next.setUser(&u)
 	}
 
+	// With authentication on, the user root must exist and have the role root.
 	if root := next.User(Root); next.enabled && (root == nil || !slices.Contains(root.roles, Root)) {
 		source := later
 		if later.User(Root) == nil {
@@ -105,6 +106,7 @@ func (r *Role) within(later *Role, note func(string, ...any)) *Role {
 	}
 	next.grant = grantOf(next.perms)
 
+	// Add the narrowed permissions: those of later that r allowed too, and that are still missing.
 	for _, p := range later.perms {
 		if r.grant.allows(p) && !next.grant.allows(p) {
 			next.perms = append(slices.DeleteFunc(next.perms, func(o *authpb.Permission) bool { return sameRange(o, p.GetKey(), p.GetRangeEnd()) }), p)

@@ -21,7 +21,7 @@ type Keep struct {
 
 const (
 	day     = 24 * time.Hour
-	mostOld = 10000
+	mostOld = 10000 // the largest number of days or weeks that ParseKeep accepts
 )
 
 // ParseKeep parses numbers of days and weeks, such as 7d,4w, or "all".
@@ -88,7 +88,8 @@ func (s *span) keeps(t, now time.Time) bool {
 	return len(s.seen) <= s.n || period > s.index(now)-s.n
 }
 
-// index returns the number of the day or week that t is in. Unix time began on a Thursday.
+// index returns the number of the day or week that t is in. Unix time began on a Thursday, so adding half a week
+// (3 days) makes weeks start on Monday.
 func (s *span) index(t time.Time) int {
 	return (int(t.Unix()/int64(day/time.Second)) + s.length/2) / s.length
 }

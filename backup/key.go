@@ -107,6 +107,7 @@ func Decrypt(r *bufio.Reader, keyFile string) (io.Reader, error) {
 	if err != nil { // the backup must not count as damaged
 		return nil, fmt.Errorf("%w, and the private key cannot be read: %w", ErrNoKey, err)
 	}
+
 	var from io.Reader = r
 	if prefix, _ := r.Peek(len(armorIntro)); string(prefix) == armorIntro {
 		from = armor.NewReader(r)

@@ -77,6 +77,7 @@ func (o Options) PublicKeys() []string {
 func (o Options) KeyIDs() string {
 	keys := o.PublicKeys()
 	keys = keys[:min(len(keys), 8)]
+	// The ID of a key is its last 8 characters.
 	for i, key := range keys {
 		keys[i] = key[max(len(key)-8, 0):]
 	}

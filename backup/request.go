@@ -9,9 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// continued is a Member whose snapshots continuous backup continues.
+// continued is a Member whose snapshots can serve as bases for continuous backup.
 type continued interface {
-	// Continues is called before Save, and reports whether that applies to the next snapshot.
+	// Continues is called before Save, and reports whether the next snapshot is such a base.
 	Continues(context.Context) bool
 	// IndexOf returns the index of the last log entry in a file of Save.
 	IndexOf(path string) (uint64, error)

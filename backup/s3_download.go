@@ -23,13 +23,14 @@ func (b *bucket) OpenObject(ctx context.Context, name string) (io.ReadCloser, er
 	if err == nil {
 		return body, nil
 	}
+
 	e, _ := errors.AsType[minio.ErrorResponse](err)
 	confirmed := e.Code == minio.NoSuchKey && e.XMLName.Local != "" // the body is an error of S3
 	suspected := e.Code == minio.NoSuchKey || e.Code == minio.AccessDenied
 	if confirmed || (suspected && b.unlisted(ctx, name)) {
 		return nil, fmt.Errorf("bucket %s at %s: %s: %w", b.bucket, b.endpoint.Host, name, os.ErrNotExist)
 	}
-	if errors.Is(err, os.ErrNotExist) { // a file with credentials
+	if errors.Is(err, os.ErrNotExist) { // a missing credentials file must not look like a missing object
 		err = errors.New(err.Error())
 	}
 	return nil, err

@@ -141,6 +141,7 @@ func containerEndpoint(env func(string) string) (*url.URL, error) {
 	if err != nil || u.Host == "" {
 		return nil, errors.New(name + " is not a valid URL")
 	}
+
 	addr, _ := netip.ParseAddr(u.Hostname()) // a host name matches no address
 	local := addr.IsLoopback() || u.Hostname() == "localhost" || slices.Contains(containerAgents, addr.String())
 	if u.Scheme == "https" || (u.Scheme == "http" && local) {
@@ -164,6 +165,7 @@ func (p *roleProvider) RetrieveWithCredContext(cc *credentials.CredContext) (cre
 	if err == nil {
 		return v, nil
 	}
+
 	if request, ok := errors.AsType[*url.Error](err); ok { // on ECS, the path of the URL is a secret
 		err = request.Err
 	}

@@ -85,6 +85,7 @@ func (b *bucket) confirm(ctx context.Context, name string, sent hash.Hash, write
 	} else if writeErr != nil {
 		return writeErr
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if removeErr := b.remove(ctx, name); removeErr != nil {
@@ -106,9 +107,11 @@ func (u *upload) send(ctx context.Context, from io.Reader, size int64) error {
 	partSize := max(budget.Scaled(leastPart), smallestPart, size/mostParts)
 	var part bytes.Buffer
 	part.Grow(int(min(partSize, size+size/1000+4096)) + bytes.MinRead) // encryption adds a little
+
 	for {
 		part.Reset()
 		n, err := part.ReadFrom(io.LimitReader(from, partSize))
+		// An empty stream still needs one part. A short part is the last one.
 		if err == nil && (n > 0 || len(u.parts) == 0) {
 			err = u.sendPart(ctx, part.Bytes())
 		}
@@ -130,6 +133,7 @@ func (u *upload) sendPart(ctx context.Context, data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	u.sum.Write(data)
 	u.md5s = append(u.md5s, sum[:]...)
 	u.parts = append(u.parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag})

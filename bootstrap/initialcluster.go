@@ -67,7 +67,7 @@ func parseCluster(text string, running bool) ([]Peer, error) {
 	return peers, nil
 }
 
-// hintRunning is added where a list lacks a name that a running cluster may lack.
+// hintRunning returns a hint for an empty name, which is valid only in the list of a running cluster.
 func hintRunning(name string) string {
 	if name != "" {
 		return ""

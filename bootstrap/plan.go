@@ -111,6 +111,7 @@ func checkPeers(peers []Peer, running bool) error {
 		}
 		for j, u := range p.PeerURLs {
 			ownerIndex, taken := owner[spelling(u)]
+			// One member may list different spellings of a URL, but not the same spelling twice.
 			if taken && (ownerIndex != i || slices.Contains(p.PeerURLs[:j], u)) {
 				return Refusef("duplicate url %s among the initial members (%q and %q); list it once", u, peers[ownerIndex].Name, p.Name)
 			}

@@ -46,7 +46,7 @@ func SpelledAlike(a, b []string) bool {
 	return len(left) == 0
 }
 
-// spelling writes a canonical URL in the one way that all spellings of it share.
+// spelling normalizes a URL, so that all its spellings compare equal.
 func spelling(u string) string {
 	p, err := places([]string{u})
 	if err != nil {

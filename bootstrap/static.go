@@ -61,6 +61,7 @@ func (s *Static) compare(ctx context.Context, self Self, entry []string) error {
 	if same {
 		return nil
 	}
+
 	advertised := strings.Join(self.PeerURLs, ",")
 	if extra := without(entry, self.PeerURLs); len(extra) > 0 {
 		return Refusef("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s; "+

@@ -100,9 +100,10 @@ func peerLimit(t *testing.T, newSource Maker, world World) {
 func listedTwice(t *testing.T, open Opener, world World) {
 	scheme, address, _ := strings.Cut(world.Peers[0].PeerURLs[0], "://")
 	world.Peers[1].PeerURLs = []string{scheme + "://" + strings.ToUpper(address)}
-	if world.Peers[1].PeerURLs[0] == world.Peers[0].PeerURLs[0] { // an address
+	if world.Peers[1].PeerURLs[0] == world.Peers[0].PeerURLs[0] { // the host is an IP address, which has no uppercase spelling
 		world.Hosts["infra1.example.com"] = world.Hosts["infra0.example.com"]
 	}
+
 	place := open(t, world)
 	var members sync.WaitGroup
 	for _, p := range world.Peers {

@@ -12,7 +12,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// message is an answer of etcd's v2 API.
+// message is a response of etcd's v2 API.
 type message struct {
 	Action string `json:"action"`
 	Node   *node  `json:"node,omitempty"`
@@ -76,8 +76,7 @@ func memberNode(t *pb.DiscoveryToken, m *pb.DiscoveryMember) *node {
 	return &node{Key: "/" + t.GetPath() + "/" + m.GetMember(), Value: m.GetValue(), Modified: m.GetCreated(), Created: m.GetCreated()}
 }
 
-// get answers with a key, or with the next member that registers where the
-// client waits.
+// get responds with a key or, with wait=true, with the next member that registers under path.
 func (s *Service) get(w http.ResponseWriter, r *http.Request, path string) {
 	if r.FormValue("wait") != "true" {
 		s.answer(w, r, path, http.StatusOK, message{Action: "get"})
@@ -136,8 +135,7 @@ func (s *Service) wait(w http.ResponseWriter, r *http.Request, path string, view
 	}
 }
 
-// since finds the first registration below a path, or at it, with an index of
-// from on.
+// since returns the first registration at or below path whose index is at least from, or nil.
 func since(view *registry.View, path string, from uint64, now int64) *node {
 	t, ok := view.Token(path, now)
 	if !ok {
@@ -181,5 +179,5 @@ func writeHeaders(w http.ResponseWriter, index uint64, status int) {
 
 func writeJSON(w http.ResponseWriter, index uint64, status int, body any) {
 	writeHeaders(w, index, status)
-	_ = json.NewEncoder(w).Encode(body) // the client has gone
+	_ = json.NewEncoder(w).Encode(body) // an error means that the client has disconnected
 }

@@ -15,8 +15,8 @@ import (
 const (
 	// maxDials bounds the addresses tried for one connection.
 	maxDials = 8
-	// dialStagger is how long an attempt is alone before the next address is
-	// tried beside it (RFC 8305, connection attempt delay).
+	// dialStagger is how long an attempt runs before the next address is tried
+	// in parallel (RFC 8305, connection attempt delay).
 	dialStagger = 250 * time.Millisecond
 )
 
@@ -49,6 +49,7 @@ func (r *Resolver) dial(ctx context.Context, network, addr string, lookup lookup
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
+
 	targets := targetsFor(network, addrs, port)
 	if len(targets) == 0 {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s has no address for %s", host, network)}
@@ -72,7 +73,7 @@ func targetsFor(network string, addrs []netip.Addr, port int) []string {
 
 // race dials the targets one after the other, without waiting longer than
 // dialStagger for one before the next begins. The first connection wins; the
-// other attempts are called off and waited for.
+// other attempts are canceled and waited for.
 func race(ctx context.Context, targets []string, dial func(ctx context.Context, target string) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -124,6 +125,7 @@ func race(ctx context.Context, targets []string, dial func(ctx context.Context, 
 	if winner != nil {
 		return winner, nil
 	}
+
 	err := errs[0]
 	for _, next := range errs[1:] {
 		err = fmt.Errorf("%w; %w", err, next) // errors.Join would break the line

@@ -27,11 +27,13 @@ func ClientEndpoints(ctx context.Context, r *Resolver, domain, name string) (End
 	if err := checkDomain(domain, name); err != nil {
 		return Endpoints{}, err
 	}
+
 	var found Endpoints
 	err := r.search(ctx, domain, func(full string) (err error) {
 		found, err = endpointsIn(ctx, r, full, name)
 		return err
 	})
+
 	switch {
 	case err == nil:
 		return found, nil
@@ -49,8 +51,8 @@ func endpointsIn(ctx context.Context, r *Resolver, domain, name string) (Endpoin
 	start := time.Now()
 	found.TLS, errTLS = endpoints(ctx, r, domain, serviceFor("etcd-client", true, name), "https")
 	if errTLS == nil {
-		// Plaintext records are then usually absent. Their denial waits only a little longer than a server
-		// that knows the domain has just taken, or every command would wait for a silent one.
+		// Plaintext records are then usually absent. Derive the deadline of their lookup from the duration of the
+		// first one, or every command would wait for a DNS server that does not respond.
 		expectedDelay := time.Since(start) + serverStagger
 		ctx = dnswait.WithDeadline(ctx, time.Now().Add(2*expectedDelay))
 	}

@@ -104,7 +104,7 @@ func parseHostLine(words []string, domain, scheme string) (Member, error) {
 	return Member{Name: name, PeerURLs: urlsAt(ports[0]), ClientURLs: urlsAt(ports[1])}, nil
 }
 
-// distinct refuses a host that is one of the others.
+// distinct returns an error if m shares a name or a URL with one of the others, or if the list is full.
 func distinct(others []Member, m Member) error {
 	if len(others) == bootstrap.MaxPeers {
 		return fmt.Errorf("more than %d hosts, the maximum for a new cluster", bootstrap.MaxPeers)

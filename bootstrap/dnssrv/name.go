@@ -8,11 +8,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// bare gives a DNS name as it stands in URLs: lower case, no trailing dot.
-//
-// Lower case matters beyond looks: member ids are computed from URLs, and a
-// server may compress a target against the question and so return the letter
-// case in which this host, and not another, spelled the domain.
+// bare returns a DNS name as it is written in URLs: lower case, no trailing dot.
+// The case matters because member IDs are computed from URLs. With name compression, a server may return
+// the target in the letter case of the query, which can differ between hosts.
 func bare(name string) string {
 	return strings.ToLower(strings.TrimSuffix(name, "."))
 }
@@ -25,7 +23,7 @@ func hostName(target string) (string, error) {
 		return "", fmt.Errorf(`target is "." (service not available)`)
 	}
 	if addr, err := netip.ParseAddr(host); err == nil && addr.Is4() {
-		return host, nil // not a host name by the book, but published in the wild
+		return host, nil // RFC 2782 requires a name, but some zones publish an address
 	}
 	if _, ok := dns.IsDomainName(host); !ok || strings.ContainsFunc(host, notHostRune) {
 		return "", fmt.Errorf("target %q is not a host name", target)
@@ -71,7 +69,7 @@ func checkDomain(domain, name string) error {
 	if bare(domain) == "" {
 		return fmt.Errorf("--discovery-srv %q is empty; specify a domain such as example.com", domain)
 	}
-	// The longest name made of them; 63 bytes a label and 255 in all.
+	// Check the longest name that is queried: DNS allows 63 bytes per label, and 255 in total.
 	longest := serviceName(serviceFor("etcd-server", true, name), domain)
 	_, ok := dns.IsDomainName(longest)
 	if strings.ContainsFunc(bare(domain), notHostRune) || (!ok && name == "") {

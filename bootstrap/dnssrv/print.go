@@ -12,8 +12,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// printedTTL is the life of printed records in caches, in seconds: they are changed by
-// hand, and so not often.
+// printedTTL is the TTL of printed records, in seconds. They are maintained manually, so they rarely change.
 const printedTTL = 300
 
 // Printers write records for other name servers, by the name of the format.
@@ -55,8 +54,7 @@ func recordSets(domain string, records []Record) ([]recordSet, error) {
 	return sets, nil
 }
 
-// printBIND writes lines of a zone file (RFC 1035); with whole names they can stand
-// anywhere in one.
+// printBIND writes lines of a zone file (RFC 1035). The names are fully qualified, so they do not depend on $ORIGIN.
 func printBIND(w io.Writer, domain string, records []Record) error {
 	return printLines(w, domain, records, func(set recordSet, value string) string {
 		return fmt.Sprintf("%s %d IN %s %s", set.name, printedTTL, set.kind, value)

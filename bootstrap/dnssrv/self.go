@@ -22,7 +22,7 @@ func (s *Source) find(ctx context.Context, self bootstrap.Self, entries []entry)
 	return s.findByHost(entries)
 }
 
-// findByURLs looks for the entry of the stated peer URLs: by host and port as
+// findByURLs looks for the entry of the advertised peer URLs: by host and port as
 // written, else by port and resolved address.
 func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []entry) (int, string, error) {
 	advertised := strings.Join(peerURLs, ",")
@@ -64,7 +64,7 @@ func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []en
 	return matched[0], "", nil
 }
 
-// entriesFor gives the indexes of the entries a stated URL points at.
+// entriesFor returns the indexes of the entries that an advertised URL points at.
 func (s *Source) entriesFor(ctx context.Context, u *url.URL, entries []entry) ([]int, error) {
 	host, port := bare(u.Hostname()), u.Port()
 	var exact, byAddress []int
@@ -89,8 +89,8 @@ func (s *Source) entriesFor(ctx context.Context, u *url.URL, entries []entry) ([
 	return byAddress, nil
 }
 
-// checkScheme refuses a stated URL of the other scheme; the text is etcd's,
-// with what to do behind.
+// checkScheme rejects an advertised URL whose scheme differs from that of the records. The error is etcd's,
+// followed by a remedy.
 func (s *Source) checkScheme(u *url.URL, e entry) error {
 	scheme := map[bool]string{true: "https", false: "http"}[s.Secure]
 	if u.Scheme == scheme {

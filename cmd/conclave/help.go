@@ -55,6 +55,7 @@ func printHelp(w io.Writer, line cmdline.Line) error {
 	default:
 		overview(&b)
 	}
+
 	text := b.String()
 	if term.IsScreen(w) {
 		text = fit(text, term.Columns(w))
@@ -129,6 +130,7 @@ func etcdProgramHelp(b *strings.Builder, app *cli.App) {
 		serverHelp(b)
 		return
 	}
+
 	fmt.Fprintf(b, "%s: conclave commands\n\nUsage: %s COMMAND [flags]\n\nCommands:\n", app.Name, app.Name)
 	table(b, func(row func(string, string)) { leaves(app.Commands, "", row) })
 	flagHelp(b, "Global flags", globalFlags(app))
@@ -137,6 +139,7 @@ func etcdProgramHelp(b *strings.Builder, app *cli.App) {
 
 // serverHelp prints the server's flags by group.
 func serverHelp(b *strings.Builder) {
+	// Each iteration consumes the consecutive flags of one group.
 	for flags := settings.Flags(); len(flags) > 0; {
 		group := flags[0].Group
 		fmt.Fprintf(b, "\n%s:\n", group)

@@ -53,7 +53,7 @@ func connectionRemedies(line cmdline.Line, u *client.UnreachableError) []problem
 	return nil
 }
 
-// commandRemedies returns the remedies for those of etcd's errors that the program explains only as conclave.
+// commandRemedies returns the remedies for etcd's errors. They are shown only if the binary runs under the name conclave.
 func commandRemedies(line cmdline.Line, err error) []problem.Remedy {
 	switch code := errcode.Of(err); {
 	case code == errcode.PermissionDenied, deniedSilently(line):

@@ -9,7 +9,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// Bounds of a command, so that the registry's size has one.
+// Limits on the fields of a command, which keep the size of the registry bounded.
 const (
 	maxPath   = 256  // bytes of a token
 	maxMember = 16   // digits of a member's id

@@ -131,7 +131,7 @@ func (r *Registry) remove(c *pb.RemoveRegistration) error {
 	return nil
 }
 
-// change gives a copy of a token whose members may be added to or removed.
+// change returns a copy of a token whose member list may be modified.
 func change(t *pb.DiscoveryToken) *pb.DiscoveryToken {
 	return &pb.DiscoveryToken{
 		Path: t.GetPath(), Size: t.GetSize(), Expires: t.GetExpires(), Created: t.GetCreated(),
@@ -168,6 +168,7 @@ func (r *Registry) makeRoom() bool {
 	return true
 }
 
+// drop deletes the tokens that expired before now.
 func (r *Registry) drop(now int64) {
 	if now <= r.current().earliest {
 		return
@@ -179,7 +180,7 @@ func (r *Registry) drop(now int64) {
 			expired = append(expired, path)
 		}
 	}
-	slices.Sort(expired) // the order counts in the index
+	slices.Sort(expired) // all members delete them in the same order
 	for _, path := range expired {
 		r.forget(path)
 	}

@@ -68,7 +68,7 @@ func Forget(tx *bbolt.Tx) error {
 // Changes has the changes that one batch of commands makes in the bucket: the final value of each
 // token that it touched.
 type Changes struct {
-	tokens map[string]*pb.DiscoveryToken // nil: gone
+	tokens map[string]*pb.DiscoveryToken // nil: deleted
 	index  uint64
 }
 

@@ -14,7 +14,7 @@ import (
 type View struct {
 	tokens   map[string]*pb.DiscoveryToken
 	index    uint64 // of the newest change
-	bytes    int    // of all tokens, about
+	bytes    int    // approximate size of all tokens
 	earliest int64  // no token expires before this
 }
 

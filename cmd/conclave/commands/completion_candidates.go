@@ -71,6 +71,7 @@ func runCandidates(c *cli.Context) error {
 		if !strings.HasPrefix(f.text, typed.current) || !term.IsPrintable(f.text) {
 			continue
 		}
+		// zsh and fish get whole candidates with descriptions. bash gets only the quoted text to insert.
 		if shell != "bash" {
 			out.WriteString(f.text)
 			if f.about != "" && term.IsPrintable(f.about) {
@@ -236,6 +237,7 @@ func argumentCandidates(ctx context.Context, line cmdline.Line, typed typedLine)
 	if arguments := argumentPattern.FindAllStringSubmatch(command.ArgsUsage, -1); len(line.Rest) < len(arguments) {
 		name = arguments[len(line.Rest)][1] + arguments[len(line.Rest)][2]
 	}
+
 	switch {
 	case strings.Contains(name, "|"):
 		return choicesOf(strings.Split(name, "|")), true
@@ -246,6 +248,7 @@ func argumentCandidates(ctx context.Context, line cmdline.Line, typed typedLine)
 	case command.Name == "add": // the name is to be a new one
 		return nil, true
 	}
+
 	found, known := names(ctx, name, typed)
 	return found, known || !filesPattern.MatchString(command.ArgsUsage)
 }

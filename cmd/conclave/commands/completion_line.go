@@ -11,9 +11,9 @@ import (
 // typedLine is a shell line up to the cursor, parsed as the shell would, without running anything.
 type typedLine struct {
 	program string   // the name under which the binary runs; empty: conclave
-	before  []string // the whole words, without the program's name
-	current string   // what there is of the last word
-	kept    int      // so many bytes of current stay; bash puts candidates behind them
+	before  []string // the complete words, without the program's name
+	current string   // the last word, up to the cursor
+	kept    int      // length of the prefix of current that bash keeps; it inserts candidates after that
 	quote   byte     // the quote that is open at the cursor, or 0
 }
 
@@ -27,8 +27,8 @@ var (
 func readTyped(shell, line, breaks string) (typedLine, bool) {
 	var t typedLine
 	var word []byte
-	var inWord bool // a word
-	var quoteStart int  // where in word the quote was opened
+	var inWord bool    // true even for an empty word such as ""
+	var quoteStart int // where in word the quote was opened
 
 	for i := 0; i < len(line); i++ {
 		b := line[i]
@@ -85,6 +85,8 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 	if t.quote != 0 {
 		t.kept = quoteStart
 	}
+
+	// Skip the variable assignments before the program's name.
 	for len(t.before) > 0 && assignmentPattern.MatchString(t.before[0]) {
 		t.before = t.before[1:]
 	}
@@ -107,7 +109,7 @@ func expandVariable(text string) (value string, length int, ok bool) {
 	return value, len(m[0]), ok
 }
 
-// escapes reports whether a backslash in these quotes is one for the shell.
+// escapes reports whether the shell treats a backslash before next as an escape character, inside the given quote.
 func escapes(shell string, quote byte, next string) bool {
 	switch {
 	case quote == 0 || next == "":

@@ -31,7 +31,7 @@ func administers(path string) bool {
 	return slices.Contains([]string{"cert", "join-token", "user", "role", "auth", "member"}, group) && !hasOwnCredential
 }
 
-// withContextRules applies the rules above to commands. before is the path of their parent.
+// withContextRules applies the rules above to commands and their subcommands.
 func withContextRules(commands []*cli.Command, parentPath string) []*cli.Command {
 	for _, command := range commands {
 		path := parentPath + command.Name

@@ -80,6 +80,7 @@ func listedHosts(c *cli.Context) ([]dnssrv.Member, error) {
 		return nil, fmt.Errorf("--hosts: %w", err)
 	}
 	defer file.Close() //nolint:errcheck // read-only
+
 	scheme := "https"
 	if c.Bool("plaintext") {
 		scheme = "http"

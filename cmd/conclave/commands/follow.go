@@ -108,9 +108,11 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 	passwords = slices.DeleteFunc(passwords, func(p string) bool { return !utf8.ValidString(p) }) // gRPC cannot send those
 	for i, password := range passwords {
 		source.Auth = &clientv3.AuthConfig{Username: user, Password: password}
+		// The last candidate needs no trial login, unless the file looks like something other than a password.
 		if i == len(passwords)-1 && kindErr == nil {
 			return source.Auth, nil
 		}
+
 		cl, err := source.Connect()
 		if err == nil {
 			_ = cl.Close() // only the login mattered

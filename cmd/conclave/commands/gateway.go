@@ -61,6 +61,7 @@ func runProxy(c *cli.Context, command string, run func(context.Context, proxy.Op
 	if c.NArg() > 0 {
 		return exit.Failf(exit.BadArgs, "%s start takes no arguments, got %q; specify the members with --endpoints", command, c.Args().First())
 	}
+
 	s, err := session.New(c)
 	if err != nil {
 		return err
@@ -70,6 +71,7 @@ func runProxy(c *cli.Context, command string, run func(context.Context, proxy.Op
 		return err
 	}
 	defer out.Close()
+
 	o := proxy.Options{Cluster: s.Options, ListenAddr: c.String("listen-addr"), Log: log, Ready: func() { notifyReady(log) }}
 	return untilStopped(c, func(ctx context.Context) error { return run(ctx, o) })
 }

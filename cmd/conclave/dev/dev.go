@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// The choices of `conclave dev`.
+// Defaults and limits of `conclave dev`.
 const (
 	devDefaultDir     = "conclave-dev"
 	devDefaultMembers = 3
@@ -50,20 +50,20 @@ func Command() *cli.Command {
 // dev is one run of `conclave dev`.
 type dev struct {
 	dir     devDir
-	members int // as asked for, 0 for not said
+	members int // --members; 0 if it is not set
 	reset   bool
 	timeout time.Duration
 	out     *devOut
 	json    io.Writer // for --write-out json; otherwise nil
 
-	// Filled in on the way, in this order.
+	// Set by the steps of run, in this order.
 	lock    *durable.DirLock
 	state   devState
 	fresh   bool // the directory holds no cluster yet
 	secret  *vault.Secret
 	dns     *dnssrv.Server
 	cluster *devCluster
-	clients []*clientv3.Client // one for each member, with the certificate that the pasted lines use
+	clients []*clientv3.Client // one for each member, with the client certificate of the env file
 	context string             // its name; empty if it could not be saved
 	console *consoleproxy.Proxy
 }
@@ -111,11 +111,12 @@ func (d *dev) run(interrupt *devInterrupt) (err error) {
 	} {
 		if err := step(interrupt.ctx); err != nil {
 			if interrupt.ctx.Err() != nil {
-				return nil // what failed was cut short
+				return nil // the step failed because of the interrupt
 			}
 			return err
 		}
 	}
+
 	select {
 	case <-interrupt.ctx.Done():
 		return nil

@@ -15,14 +15,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-// devOut writes what dev does, a line each, from any goroutine.
+// devOut prints the progress of dev. It is safe for concurrent use.
 type devOut struct {
 	mu sync.Mutex
 	w  io.Writer
 }
 
-// line writes one line about a part of the cluster. Without a part, it continues about the
-// previous one.
+// line prints one line, labeled with a part of the cluster. An empty part continues the previous line.
 func (o *devOut) line(part, format string, args ...any) {
 	o.write(fmt.Sprintf("%-9s  %s\n", part, fmt.Sprintf(format, args...)))
 }
@@ -30,10 +29,10 @@ func (o *devOut) line(part, format string, args ...any) {
 func (o *devOut) write(s string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	_, _ = io.WriteString(o.w, s) // nobody reads it then
+	_, _ = io.WriteString(o.w, s) // the cluster keeps running if the output is closed
 }
 
-// show prints the members and what to paste, and writes the env file.
+// show writes the env file, and prints the members and how to connect to them.
 func (d *dev) show(ctx context.Context) error {
 	leader, err := d.leader(ctx)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 type portOwner struct {
 	pid     int
 	command string // with its arguments, shortened
-	program string // path, as the kernel says it; empty if not readable
+	program string // target of /proc/PID/exe; empty if not readable
 }
 
 func (t portOwner) String() string { return fmt.Sprintf("process %d (%s)", t.pid, t.command) }
@@ -80,8 +80,9 @@ func describePortOwner(proc string) (portOwner, bool) {
 	if err != nil {
 		return portOwner{}, false
 	}
+
 	owner := portOwner{pid: pid}
-	raw, _ := os.ReadFile(filepath.Join(proc, "cmdline")) // gone by now: named by id only
+	raw, _ := os.ReadFile(filepath.Join(proc, "cmdline")) // empty if the process has exited
 	owner.command = strings.TrimSpace(strings.ReplaceAll(string(raw), "\x00", " "))
 	if len(owner.command) > maxOwnerCommand {
 		owner.command = owner.command[:maxOwnerCommand] + "..."
@@ -89,6 +90,7 @@ func describePortOwner(proc string) (portOwner, bool) {
 	if owner.command == "" {
 		owner.command = "unknown command"
 	}
-	owner.program, _ = os.Readlink(filepath.Join(proc, "exe")) // of another user: unknown
+
+	owner.program, _ = os.Readlink(filepath.Join(proc, "exe")) // unreadable for a process of another user
 	return owner, true
 }

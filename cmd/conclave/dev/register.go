@@ -35,7 +35,7 @@ func (d *dev) register(context.Context) error {
 // one of dev, dev-2, and so on. The name of a deleted cluster is free, unless it is current: dev never
 // changes which cluster the current context refers to.
 func contextName(store contexts.Store, dir devDir) (string, error) {
-	list, _ := store.List() // Get finds damaged ones again
+	list, _ := store.List() // Get reports a damaged context below, if it matters
 	for _, c := range list {
 		if c.DevDir == string(dir) {
 			return c.Name, nil
@@ -46,6 +46,7 @@ func contextName(store contexts.Store, dir devDir) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for n, name := 1, "dev"; ; n, name = n+1, fmt.Sprintf("dev-%d", n+1) {
 		c, err := store.Get(name)
 		switch {

@@ -56,8 +56,7 @@ func loadDevState(dir devDir) (devState, error) {
 	return s, nil
 }
 
-// check refuses a state dev cannot have written: what --reset deletes is named
-// after it.
+// check rejects a state that dev cannot have written, because --reset derives the paths to delete from it.
 func (s devState) check() error {
 	if s.Format > devStateFormat {
 		return fmt.Errorf("it was written by a newer version (format %d; this version supports %d)", s.Format, devStateFormat)
@@ -137,8 +136,8 @@ func (s devState) records() []dnssrv.Record {
 	return list
 }
 
-// arguments are the flags of one member's process. Its name and URLs are given,
-// because all members share the one address of this machine that DNS has.
+// arguments returns the flags of one member's process. Its name and URLs must be explicit: all members
+// resolve to the same address, so none can find its own record by address.
 func (s devState) arguments(dir devDir, m devMemberState) []string {
 	return []string{
 		"--name=" + m.Name,

@@ -64,7 +64,7 @@ func actionOf(line cmdline.Line) action {
 	a := action{command: strings.Join(words, " "), args: line.Rest}
 	switch a.command {
 	case "get", "del":
-	case "watch": // its keys may come from variables, so the request tells
+	case "watch": // its keys may come from variables, so they are taken from the denied request
 		a.args = nil
 	case "tree":
 		a = action{command: "get", args: []string{strings.Join(a.args, "")}, flags: []string{"prefix"}}

@@ -153,10 +153,13 @@ func (e *explanation) find(c *cli.Context) error {
 		return err
 	}
 
+	// The request needs a login: connect again, as the user in --user.
 	if err := cmdline.Globals(c).Set("user", c.String("user")); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error { return explain(s, cl, loginUser) })
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+		return explain(s, cl, loginUser)
+	})
 }
 
 // missing returns the parts of access to a range, "read" and "write", that these roles do not allow.

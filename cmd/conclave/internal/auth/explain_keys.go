@@ -87,6 +87,7 @@ func closeness(p *authpb.Permission, need keyAccess) []int {
 	for common < min(len(grantedKey), len(neededKey)) && grantedKey[common] == neededKey[common] {
 		common++
 	}
+
 	endsAfter := end == openEnd || need.key < end
 	if key == need.key || (key < need.key && endsAfter) {
 		contains = 1

@@ -54,6 +54,7 @@ func parseAction(c *cli.Context) (action, error) {
 	}
 
 	var words []string
+	// Descend the command tree to a leaf, and consume one argument at each level.
 	for command := (&cli.Command{Subcommands: c.App.Commands}); len(command.Subcommands) > 0; args = args[1:] {
 		if len(args) == 0 {
 			return action{}, errQuestion

@@ -159,11 +159,11 @@ func runRoleRevoke(c *cli.Context) error {
 	})
 }
 
-// openEnd is the end of a range that has none.
+// openEnd is etcd's range_end for all keys from a key on.
 const openEnd = "\x00"
 
-// permissionRange reads KEY [ENDKEY] with --prefix and --from-key. An empty key
-// stands for the first there is, since a permission on none is refused.
+// permissionRange parses KEY [ENDKEY] with --prefix and --from-key. An empty key
+// becomes the smallest valid key, because the server rejects a permission on the empty key.
 func permissionRange(c *cli.Context, args []string) (key, end string, err error) {
 	prefix := c.Bool("prefix")
 	fromKey := c.Bool("from-key")
@@ -196,7 +196,7 @@ func rangeText(key, end string) string {
 	return "[" + key + ", " + end + ")"
 }
 
-// permissionText writes what a permission is on.
+// permissionText formats the key or range of a permission.
 func permissionText(key, end string) string {
 	if end == "" {
 		return key
@@ -214,6 +214,7 @@ func roleText(w io.Writer, role string, perms []*authpb.Permission) string {
 	if role == "root" && perms == nil {
 		perms = []*authpb.Permission{{PermType: authpb.READWRITE, RangeEnd: []byte(openEnd)}}
 	}
+
 	var b strings.Builder
 	b.WriteString(term.Sprintf(w, "Role %s\n", role))
 	for _, part := range []struct {
@@ -230,7 +231,7 @@ func roleText(w io.Writer, role string, perms []*authpb.Permission) string {
 	return b.String()
 }
 
-// rightsText lists the rights of a role. etcdctl has no word for them, so the text is empty for a
+// rightsText lists the rights of a role. To match etcdctl's output, the text is empty for a
 // role without rights.
 func rightsText(rights []string) string {
 	if len(rights) == 0 {

@@ -172,7 +172,7 @@ func runUserRevokeRole(_ context.Context, s *session.Session, cl *clientv3.Clien
 	})
 }
 
-// lines is a line for each text.
+// lines joins texts, with a newline after each.
 func lines(texts []string) string {
 	var b strings.Builder
 	for _, text := range texts {

@@ -60,7 +60,7 @@ func runCARetire(ctx context.Context, s *session.Session, cl *clientv3.Client) e
 	return printTrust(s, cl, r.GetTrust(), restartAfter)
 }
 
-// retireUnasked retires the old CAs, and then says whom that has cut off.
+// retireUnasked retires the old CAs without a prompt, and then lists the certificates that are no longer trusted.
 func retireUnasked(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 	pki := pb.NewPKIClient(cl.ActiveConnection())
 	before, _ := pki.Trust(ctx, &pb.TrustRequest{}, client.WaitForReady) // without it, all uses are unknown
@@ -115,12 +115,14 @@ func printTrust(s *session.Session, cl *clientv3.Client, t *pb.TrustResponse, ne
 	for _, text := range t.GetWarnings() {
 		session.Warn(s.CLI, text)
 	}
+
 	rows := [][]string{{"Generation", "Created", "Expires", "Status", "Certificates"}}
 	for i, ca := range t.GetCas() {
 		rows = append(rows, []string{
 			fmt.Sprint(ca.GetGeneration()), formatTime(ca.GetCreated()), formatTime(ca.GetNotAfter()), caState(ca, i == len(t.GetCas())-1), fmt.Sprint(ca.GetCertificates()),
 		})
 	}
+
 	return s.Print.Report(printing.Report{
 		Text:   printing.Plain(trustText(t, next)),
 		Table:  rows,

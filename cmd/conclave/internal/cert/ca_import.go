@@ -24,7 +24,7 @@ func caImportCommand() *cli.Command {
 	}
 }
 
-// caDirOf is a CA directory with the passphrases that are given.
+// caDirOf returns a CA directory that uses the command's key passphrases.
 func caDirOf(c *cli.Context, dir string) certificate.CADir {
 	return certificate.CADir{Path: dir, Passphrases: session.Passphrases(c)}
 }
@@ -39,6 +39,7 @@ func runCARequest(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	text := fmt.Sprintf("wrote ca-key.pem (mode 0600) and ca.csr in %s: signing request for the CA %q\n", dir, c.String("cn"))
 	text += fmt.Sprintf("next: sign %s as a CA certificate with your root, then run: conclave cert ca import --dir %s SIGNED.pem ROOT.pem\n", path, dir)
 	return session.PrintResult(c, text, session.Fields{"dir": dir, "name": c.String("cn"), "csr_file": path})
@@ -52,6 +53,7 @@ func runCAImport(c *cli.Context) error {
 	case c.NArg() == 0:
 		return exit.Failf(exit.BadArgs, "cert ca import requires certificate files, such as conclave cert ca import --dir %s signed.pem root.pem", dir)
 	}
+
 	ca, err := caDirOf(c, dir).Import(c.Args().Slice(), time.Now())
 	if err != nil {
 		return err

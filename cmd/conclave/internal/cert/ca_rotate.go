@@ -45,12 +45,14 @@ func runCARotate(c *cli.Context) error {
 			return err
 		}
 	}
+
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if req.GetClientCa() != nil {
 			if err := requireVerifiedTLS(s); err != nil {
 				return err
 			}
 		}
+
 		t, err := pb.NewPKIClient(cl.ActiveConnection()).RotateCA(ctx, req, client.WaitForReady)
 		if err != nil {
 			return ExplainError(err)

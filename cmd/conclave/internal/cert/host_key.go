@@ -46,6 +46,7 @@ func runHostKeyNew(c *cli.Context) error {
 		}
 		return session.PrintResult(c, fmt.Sprintf("%s already exists: %s\n", out, existing), session.Fields{"file": out, "created": false, "public_key": existing.Recipient()})
 	}
+
 	if err := checkOutputFile(out); err != nil {
 		return err
 	}

@@ -77,7 +77,7 @@ type certJob struct {
 	connect func(func(context.Context, *session.Session, *clientv3.Client) error) error // to a cluster that signs
 	trusted string                                                                      // what members trust, if it is not the CA beside the certificate
 	context *contexts.Context                                                           // for --save-context
-	saved   string                                                                      // the message about it
+	saved   string                                                                      // the message that reports the saved context
 	signers []string                                                                    // the endpoints of the cluster that signed
 
 	advertised bool   // the context has the members' own URLs, and not endpoints that the user chose
@@ -320,12 +320,14 @@ func (j *certJob) online(r certificate.Request) (signed issued, err error) {
 	if r.Member != 0 {
 		return signed, exit.Failf(exit.BadArgs, "--member-id: not supported over the client port; use --cluster-secret-file with --data-dir")
 	}
+
 	err = j.connect(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if j.context == nil && j.renews == nil && j.c.String("csr") == "" {
 			if err := checkDefaultOut(s, "private key"); err != nil {
 				return err
 			}
 		}
+
 		j.signers = s.Endpoints
 		j.localDir = s.LocalDataDir
 		issuer := pb.NewPKIClient(cl.ActiveConnection())
@@ -346,6 +348,7 @@ func (j *certJob) online(r certificate.Request) (signed issued, err error) {
 				return j.renewalError(err)
 			}
 		}
+
 		if j.mayLackAccess() {
 			warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
 		}

@@ -174,6 +174,7 @@ func runJoinTokenCreate(c *cli.Context) error {
 	if err := f.Check(); err != nil {
 		return exit.With(exit.BadArgs, fmt.Errorf("--out: %w", err))
 	}
+
 	return session.WithNamedUser(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if err := checkDefaultOut(s, "join token"); err != nil {
 			return err

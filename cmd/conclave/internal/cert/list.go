@@ -96,7 +96,7 @@ func comma(s string) string {
 	return ", " + s
 }
 
-// certificateRows are certificates with what the list shows of each.
+// certificateRows returns a header and one row for each certificate.
 func certificateRows(list []*pb.CertificateRecord) [][]string {
 	rows := [][]string{{"Serial", "Profile", "Name", "Valid until", "Status", "Issued", "By", "Last seen", "Issued on"}}
 	for _, r := range list {
@@ -119,7 +119,7 @@ func certificateStatus(r *pb.CertificateRecord, now time.Time) (reason string, s
 	// Only the dates are known for a server's certificate, or from an older member.
 	onlyDates := r.GetUse() == "" && r.GetIssued() != 0
 	renewedByHolder := r.GetLoginRule() == "" && r.GetMember() == 0
-	nearExpiry := r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())*3/10
+	nearExpiry := r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())*3/10 // less than 30% of the lifetime is left
 
 	switch {
 	case r.GetRevoked() != 0:
@@ -155,7 +155,7 @@ func issuedOn(r *pb.CertificateRecord) string {
 	return "an unknown host"
 }
 
-// unknown stands for details that the cluster did not record, as it does from feature level 4 on.
+// unknown stands for details that the cluster did not record. They are recorded only from feature level 4 on.
 const unknown = "unknown"
 
 func timeOrUnknown(seconds int64) string {

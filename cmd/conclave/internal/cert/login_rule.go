@@ -135,7 +135,7 @@ func runLoginRuleRemove(_ context.Context, s *session.Session, cl *clientv3.Clie
 	})
 }
 
-// ruleChange leaves to reportRuleChange what the member's response has too.
+// ruleChange returns the preview of a change. It marks the findings that reportRuleChange prints from the response.
 func ruleChange(c *pb.LoginRuleChange) preview.Change {
 	change := preview.Of(c)
 	change.Reported = []string{effect.KindCertificates, effect.KindRemains}

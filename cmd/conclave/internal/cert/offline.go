@@ -81,7 +81,7 @@ func (j *certJob) awaitMember(wait func(context.Context, string) error, dataDir 
 	return wait(ctx, dataDir)
 }
 
-// recording wraps sign so that the directory's member reports each certificate to the cluster. behind is why the
+// recording wraps sign so that the directory's member reports each certificate to the cluster. catchUpErr is why the
 // directory may lack the latest revocations, or nil.
 func (j *certJob) recording(dataDir string, catchUpErr error, sign func(certificate.Request) (issued, error)) func(certificate.Request) (issued, error) {
 	return func(r certificate.Request) (issued, error) {

@@ -44,6 +44,7 @@ func certificateTable(list []*pb.CertificateRecord, names printing.Names, now ti
 		return r.GetSubject()
 	}
 
+	// Certificates that expire in the same hour are sorted by name.
 	const hour = int64(time.Hour / time.Second)
 	list = slices.SortedStableFunc(slices.Values(list), func(a, b *pb.CertificateRecord) int {
 		return cmp.Or(cmp.Compare(a.GetNotAfter()/hour, b.GetNotAfter()/hour), cmp.Compare(nameOf(a), nameOf(b)), cmp.Compare(a.GetProfile(), b.GetProfile()))

@@ -94,6 +94,7 @@ func runSecretRotate(c *cli.Context) error {
 	if err := checkOutputFile(out); err != nil {
 		return err
 	}
+
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		var sentTo peer.Peer
 		r, err := pb.NewPKIClient(cl.ActiveConnection()).RotateSecret(ctx, &pb.RotateSecretRequest{}, client.WaitForReady, grpc.Peer(&sentTo))
@@ -106,6 +107,7 @@ func runSecretRotate(c *cli.Context) error {
 		if err := durable.CreateFile(out, r.GetSecret(), 0o600); err != nil {
 			return fmt.Errorf("the cluster has a new secret, but --out %s cannot be written: %w; run the command again with another file", out, err)
 		}
+
 		text := fmt.Sprintf("wrote %s: the new secret of the cluster (mode 0600); the previous secret no longer admits hosts\n", out)
 		members := []string{}
 		names := s.Names(cl) // IDs, except on a terminal

@@ -80,6 +80,7 @@ func readKeyFor(c *cli.Context, text []byte, e *verdict.Evidence) (err error) {
 		e.Key, err = readCertFile(c, e.KeyFile)
 		return err
 	}
+
 	defaultKeyFile := strings.TrimSuffix(file, filepath.Ext(file)) + "-key.pem"
 	if file == "-" || certificate.HasKey(text) {
 		return nil
@@ -150,6 +151,7 @@ func verdictReport(file string, v *verdict.Verdict) printing.Report {
 		fmt.Fprintf(&text, "%-8s %-11s %s\n", f.State, f.Check, f.Text)
 		rows = append(rows, []string{f.State, f.Check, f.Text})
 	}
+
 	summary := fmt.Sprintf("%s is not valid", file)
 	if v.Good {
 		summary = fmt.Sprintf("%s is valid until %s", file, v.Until.Format(time.RFC3339))

@@ -123,6 +123,7 @@ func (o *auditOutput) finishJSON(last *conclavepb.AuditSearchResponse) error {
 		return err
 	}
 
+	// Close the list of matches, and splice the fields of the summary into the same object.
 	closing := "],"
 	if o.found == 0 {
 		closing = `{"matches":[],`

@@ -101,7 +101,7 @@ type result struct {
 	err  error
 }
 
-// write puts keys with all clients while more returns true. It calls take for each result, from one
+// write puts keys with all clients while more returns true. It calls onResult for each result, from one
 // goroutine.
 func (k *check) write(ctx context.Context, keySize, valueSize int, more func() bool, onResult func(result)) {
 	keys := make(chan string, len(k.clients))

@@ -19,8 +19,8 @@ import (
 const (
 	perfTime    = time.Minute
 	perfCatchUp = 10 * time.Millisecond // maximum backlog of late writes
-	perfKey     = 256
-	perfValue   = 1024
+	perfKey     = 256                   // key size in bytes
+	perfValue   = 1024                  // value size in bytes
 )
 
 // perfLoad is a rate of writes per second, and how many clients share them.

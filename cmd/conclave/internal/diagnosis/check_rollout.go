@@ -32,7 +32,7 @@ func checkRolloutCommand() *cli.Command {
 type rolloutMember struct {
 	url     string
 	ready   bool
-	members int // that it knows, itself included; 0: it did not respond
+	members int // the cluster size that it reports; 0 if it did not respond
 }
 
 func runCheckRollout(c *cli.Context) error {
@@ -44,6 +44,7 @@ func runCheckRollout(c *cli.Context) error {
 			return exit.Failf(exit.BadArgs, "%q is not a metrics URL, such as http://m1:2381", arg)
 		}
 	}
+
 	all := mapParallel(c.Args().Slice(), func(arg string) rolloutMember { return observeMember(c.Context, arg) })
 	if err := checkRollout(all, c.Bool("allow-more-members"), !c.Bool("no-restart")); err != nil {
 		return err
@@ -91,6 +92,8 @@ func checkRollout(all []rolloutMember, allowMore, restarts bool) error {
 			down = append(down, m.url)
 		}
 	}
+
+	// The voters that are neither down nor restarting must be a majority.
 	if voters := min(members, len(all)); len(down) > 0 && voters-len(down)-1 < voters/2+1 {
 		return fmt.Errorf("restarting %s would lose the quorum, because %s is not ready: repair that member first", all[lastReady].url, strings.Join(down, ", "))
 	}

@@ -136,6 +136,7 @@ func fetchReport[T any](s *session.Session, endpoint string, call func(context.C
 		return zero, err
 	}
 	defer cl.Close() //nolint:errcheck // no further requests
+
 	ctx, cancel := s.Timeout()
 	defer cancel()
 	r, err := call(ctx, conclavepb.NewDebugClient(cl.ActiveConnection()))
@@ -154,13 +155,14 @@ const (
 
 // reportDialer prepares cfg for a report-only connection, and returns its dialer.
 func reportDialer(s *session.Session, cfg *clientv3.Config, endpoint string) client.DialFunc {
-	if cfg.TLS == nil && strings.HasPrefix(endpoint, "https://") { // by the system's authorities
+	if cfg.TLS == nil && strings.HasPrefix(endpoint, "https://") { // verify with the system's CAs
 		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if cfg.TLS != nil && !strings.HasPrefix(endpoint, "http://") {
 		cfg.TLS.NextProtos = []string{reportProtocol}
 		return s.Dial
 	}
+
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := s.Dial(ctx, network, address)
 		if err != nil {

@@ -216,7 +216,7 @@ func asClient(c *cli.Context, hasEndpoints bool) bool {
 	return onCommandLine || (!c.Bool("elsewhere") && session.SetVariables(credentials...) != nil)
 }
 
-// onlyEndpoints reports whether endpoints were typed, and no other way to members.
+// onlyEndpoints reports whether --endpoints is set, without --discovery-srv or --discovery-dns.
 func onlyEndpoints(c *cli.Context) bool {
 	return c.IsSet("endpoints") && !c.IsSet("discovery-srv") && !c.IsSet("discovery-dns")
 }

@@ -111,7 +111,7 @@ func logTail(path string) []byte {
 	defer file.Close() //nolint:errcheck // read-only
 
 	_, err = file.Seek(-logTailBytes, io.SeekEnd)
-	truncated := err == nil // an error: it is shorter
+	truncated := err == nil // the seek fails if the file is shorter
 	text, err := io.ReadAll(io.LimitReader(file, logTailBytes))
 	if err != nil {
 		return nil

@@ -39,6 +39,7 @@ func (p *patient) examine(ctx context.Context) []doctor.Result {
 		return reports
 	}
 	results := doctor.Run(ctx, doctor.Command, recording)
+
 	reports, _ := arrived.Load().([]doctor.Member)
 	if r, applies := p.srv().Check(ctx, reports); applies {
 		afterGroup := slices.IndexFunc(results, func(other doctor.Result) bool { return other.Group != r.Group })

@@ -35,12 +35,14 @@ func (c *connections) call(ctx context.Context, endpoint string, do func(context
 	cl := c.idle[endpoint]
 	delete(c.idle, endpoint)
 	c.mu.Unlock()
+
 	var monitor *client.Monitor // of a new client
 	if cl == nil {
 		if cl, monitor, err = c.ConnectMonitored([]string{endpoint}); err != nil {
 			return err
 		}
 	}
+
 	callCtx, cancel := c.WithTimeout(ctx)
 	defer cancel()
 	err = do(callCtx, cl)

@@ -39,6 +39,7 @@ func statusReport(s *conclavepb.ClusterStatus, conns *connections) printing.Repo
 	} else if reason := session.UnusedContext(conns.CLI.App); reason != "" {
 		details = append(details, &conclavepb.StatusDetail{Label: "Context", Text: "none; " + reason})
 	}
+
 	identity := conns.Identity
 	if name, ok := conns.user.Load().(string); ok {
 		identity.User = name
@@ -80,6 +81,7 @@ func memberRows(members []*conclavepb.MemberStatus) [][]string {
 	for _, m := range members {
 		rows = append(rows, []string{m.GetName(), m.GetRole(), m.GetState(), optional(m.Lag), m.GetVersion(), databaseText(m)})
 	}
+
 	add := func(name string, value func(*conclavepb.MemberStatus) string) {
 		if !slices.ContainsFunc(members, func(m *conclavepb.MemberStatus) bool { return value(m) != "" }) {
 			return
@@ -118,11 +120,13 @@ func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows []
 	if len(s.GetMembers()) == 0 {
 		return errors.Join(append(errs, printDetails(w, app, clientDetails))...)
 	}
+
 	header := rows[0]
 	columns := []term.Column{{Name: header[0]}, {Name: header[1]}, {Name: header[2]}, {Name: header[3], Right: true}, {Name: header[4], Drop: 1}, {Name: header[5], Wrap: true}}
 	for _, name := range header[len(columns):] {
 		columns = append(columns, term.Column{Name: name})
 	}
+
 	table := term.NewTable(columns...)
 	for _, row := range rows[1:] {
 		cells := []any{row[0], row[1], statusColor(row[2]).Text(row[2])}
@@ -131,6 +135,7 @@ func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows []
 		}
 		table.Row(cells...)
 	}
+
 	errs = append(errs, term.Fprint(w, "\n"), table.Print(w), term.Fprint(w, "\n"))
 	return errors.Join(append(errs, printDetails(w, app, slices.Concat(clientDetails, clusterDetails(s), details)))...)
 }

@@ -87,16 +87,17 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		switch {
 		case r.status == nil:
 			failures = append(failures, r.failure)
-		case clusterID != "" && r.status.GetClusterId() != clusterID:
+		case clusterID != "" && r.status.GetClusterId() != clusterID: // ignore other clusters
 		case conclavepb.OtherCluster(r.status, best.status), cloned(r.status, best.status):
 			status := doctor.Unobserved(best.endpoint + " and " + r.endpoint + " belong to different clusters, so clients get different data from them: list the members of only one cluster")
 			status.Headline = "Unknown: the endpoints belong to different clusters"
 			return status
-		case accepts(best.status):
+		case accepts(best.status): // keep the first status that accepts writes
 		case accepts(r.status), best.status.GetHealth() != doctor.Unavailable, len(best.status.GetMembers()) == 0:
 			best = r
 		}
 
+		// Once a good status lists all pending endpoints as members, wait only briefly for them.
 		i := slices.Index(pending, r.endpoint)
 		if pending = slices.Delete(pending, i, i+1); graceExpired == nil && accepts(best.status) && covers(best.status, pending) {
 			graceExpired = time.After(othersWait)
@@ -174,6 +175,7 @@ func leaderlessStatus(ctx context.Context, s *connections, endpoint string) *con
 	if s.TLS.Cert == "" {
 		return doctor.Leaderless(endpoint + reason + ": to see the members, pass --cert and --key instead of --user")
 	}
+
 	withoutLogin := s.Options
 	withoutLogin.Auth = nil
 	var overview *conclavepb.OverviewResponse

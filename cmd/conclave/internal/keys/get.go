@@ -160,6 +160,7 @@ func runGet(c *cli.Context, req GetRequest) error {
 			return err
 		}
 
+		// Read from the cluster first, and fall back to the backups if it has compacted the target.
 		if inCluster, err := b.inCluster(c.Context, target); err != nil {
 			return err
 		} else if inCluster {

@@ -148,13 +148,16 @@ func (j *historyJob) runWithBackups(b *backups) error {
 	}
 
 	compacted := retained.GetCompactRevision()
-	inTimeline := func(t time.Time) bool { return retained.GetEarliestTime() != 0 && t.Unix() >= retained.GetEarliestTime() }
+	inTimeline := func(t time.Time) bool {
+		return retained.GetEarliestTime() != 0 && t.Unix() >= retained.GetEarliestTime()
+	}
 	uncompacted := compacted == 0 || j.CLI.Int64("rev") > compacted || inTimeline(j.since)
 	if startInCluster && endInCluster && uncompacted {
 		return j.run()
 	}
 
-	last := int64(0) // of the cluster's part
+	// If the cluster has the end of the period, read the backups only up to its compaction.
+	last := int64(0) // the last revision to read from the cluster; 0: none
 	if endInCluster && (j.until.IsZero() || inTimeline(j.until)) {
 		upTo = segment.Target{Revision: max(compacted, 1)}
 		if last, err = j.lastRevision(ctx); err != nil {
@@ -205,6 +208,8 @@ func (j *historyJob) run() error {
 	if !ok || first > 0 || j.found > 0 {
 		return err
 	}
+
+	// No start was requested, and nothing was found yet: start again at the compaction.
 	fmt.Fprintf(j.Stderr, "The history before revision %d has been compacted.\n", compacted.Revision)
 	if j.keys.End == "" { // a compaction keeps the change that gave the key its value
 		if err := j.printKept(compacted.Revision); err != nil {
@@ -266,6 +271,7 @@ func (j *historyJob) printEvents(events []*mvccpb.Event) error {
 		revisions = append(revisions, e.Kv.ModRevision)
 	}
 	revisions = slices.Compact(revisions)
+
 	ctx, cancel := j.Timeout()
 	defer cancel()
 	times, err := client.Timeline(j.cluster.Client).Times(ctx, revisions)

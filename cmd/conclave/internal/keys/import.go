@@ -18,7 +18,7 @@ import (
 )
 
 // defaultRequestBytes is the default of a member's --max-request-bytes.
-const defaultRequestBytes = 3 << 19
+const defaultRequestBytes = 3 << 19 // 1.5 MiB
 
 // maxIgnored is how many of the files that Git ignores are named in the warning.
 const maxIgnored = 10
@@ -149,6 +149,7 @@ func (j *importJob) warnIgnored(ctx context.Context) {
 	if len(files) == 0 {
 		return
 	}
+
 	var names []string
 	for _, file := range files[:min(len(files), maxIgnored)] {
 		names = append(names, strconv.Quote(file))

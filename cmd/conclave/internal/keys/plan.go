@@ -44,7 +44,7 @@ type planJob struct {
 	result  session.Fields    // for JSON
 	values  bool              // whether the list has diffs
 	notes   io.Writer         // for sentences, which must not mix with JSON
-	limit   int               // of keys to list; 0: none
+	limit   int               // maximum number of keys to list; 0: unlimited
 	listed  int               // keys in the current list, including those beyond the limit
 	printed int               // keys of the current list
 	held    []printing.Report // at most limit keys, which endList prints after the deletions
@@ -59,6 +59,7 @@ func newPlanJob(c *cli.Context, key string, keys revert.Keys) (*planJob, error) 
 	case !slices.Contains([]revert.LeasePolicy{revert.SkipLeased, revert.IncludeLeased, revert.DetachLeased}, j.Leases):
 		return nil, exit.Failf(exit.BadArgs, "invalid --leased-keys %q: use skip, include or detach", j.Leases)
 	}
+
 	if session.WantsJSON(c) {
 		j.notes = c.App.ErrWriter
 		if !c.IsSet("limit") {
@@ -109,6 +110,7 @@ func (j *planJob) compare(ctx context.Context, target revert.Scan) (plan *revert
 	} else if err := j.cluster.Readable(ctx, j.Keys, j.Preview); err != nil {
 		return nil, fmt.Errorf("cannot use --preview-rev %d: %w; omit the flag to preview the keys that still differ", j.Preview, err)
 	}
+
 	j.Target = target
 	if plan, err = j.cluster.Plan(ctx, j.Options); err != nil {
 		return nil, fmt.Errorf("cannot prepare the %s: %w", j.verb, err)
@@ -191,6 +193,7 @@ func (j *planJob) endList() error {
 	if j.listed > j.printed {
 		fmt.Fprintf(j.notes, "... and %d more; --limit 0 lists all\n", j.listed-j.printed)
 	}
+
 	j.listed = 0
 	j.printed = 0
 	j.held = nil
@@ -249,6 +252,7 @@ func (j *planJob) finish(r revert.Result, failure error) error {
 	if n := r.Skipped[revert.Conflict] + r.Skipped[revert.TooLarge]; failure == nil && !dryRun && n > 0 {
 		failure = fmt.Errorf("%s could not be %sed", printing.Count(n, "key"), j.verb)
 	}
+
 	maps.Copy(j.result, session.Fields{
 		"dry_run": dryRun, "complete": failure == nil, "preview_revision": j.Preview, "revision": r.Revision,
 		"created": r.Created, "changed": r.Changed, "deleted": r.Deleted, "already_" + j.verb + "ed": r.Already, "skipped_keys": r.Skipped,
@@ -260,6 +264,7 @@ func (j *planJob) finish(r revert.Result, failure error) error {
 func (j *planJob) undoLine(ctx context.Context, r revert.Result) string {
 	last := max(r.Revision, j.Current)
 	flags := []string{"--to-rev", strconv.FormatInt(r.Base, 10), "--preview-rev", strconv.FormatInt(last, 10)}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	undo := revert.Options{Keys: j.Keys, Target: j.cluster.Scan(ctx, j.Keys, r.Base), Preview: last, Leases: revert.SkipLeased}

@@ -117,7 +117,7 @@ func readTxn(c *cli.Context) (transaction, error) {
 	return t, nil
 }
 
-// readBlock calls take for each line up to the next empty one.
+// readBlock calls parseLine for each line up to the next empty one.
 func readBlock(in *term.Input, parseLine func(string) error) error {
 	for {
 		line, err := in.ReadLine()

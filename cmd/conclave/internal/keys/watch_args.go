@@ -98,6 +98,7 @@ func newWatchRequest(c *cli.Context, env watchEnv) (watchRequest, error) {
 	return req, err
 }
 
+// parseWatch parses a line of interactive mode, with a watch command that only records the request.
 func parseWatch(c *cli.Context, args []string, env watchEnv) (watchRequest, error) {
 	var req watchRequest
 	app := cmdline.NewApp(cmdline.Streams{In: c.App.Reader, Out: c.App.Writer, Err: c.App.ErrWriter}, []*cli.Command{watchCommand(func(c *cli.Context) error {
@@ -106,6 +107,7 @@ func parseWatch(c *cli.Context, args []string, env watchEnv) (watchRequest, erro
 		return err
 	})})
 	app.Flags = nil
+
 	line, err := cmdline.Arrange(app, args)
 	if err != nil {
 		return req, err

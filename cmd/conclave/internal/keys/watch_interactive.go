@@ -49,7 +49,7 @@ func (w *watcher) runInteractive(ctx context.Context, c *cli.Context, env watchE
 				if err := w.run(ctx, *req); err != nil {
 					select {
 					case watchErr <- err:
-					default: // the first one counts
+					default: // only the first error is reported
 					}
 				}
 			})

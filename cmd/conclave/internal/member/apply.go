@@ -52,6 +52,7 @@ func runMemberApply(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, errors.New(strings.Replace(err.Error(), "--initial-cluster", "the list of members", 1)))
 	}
+
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
 		list, err := (&memberChange{Session: s, client: cl, desired: desired, removeOnly: c.Bool("remove-only")}).run(c.Duration("wait"))
 		if err != nil {
@@ -220,6 +221,7 @@ func (m *memberChange) awaitExit(member *pb.Member) {
 		return
 	}
 	defer cl.Close() //nolint:errcheck // read-only
+
 	for deadline := time.Now().Add(exitTimeout); time.Now().Before(deadline); {
 		ctx, cancel := context.WithTimeout(m.CLI.Context, applyPollInterval)
 		_, err := cl.Status(ctx, member.GetClientURLs()[0])

@@ -65,7 +65,7 @@ func checkHealth(s *session.Session, cfg *clientv3.Config, endpoint string) prin
 	start := time.Now()
 	_, err = cl.Get(ctx, "health")
 	h := printing.EndpointHealth{Endpoint: endpoint, Took: time.Since(start).String()}
-	if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) {
+	if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) { // as in etcdctl, a denied read counts as healthy
 		h.Error = cmdline.ErrorText(s.CLI.App, err)
 		return h
 	}

@@ -256,7 +256,7 @@ func runMemberPromote(c *cli.Context) error {
 	})
 }
 
-// isUnstarted reports whether the members are known, and this one never ran.
+// isUnstarted reports whether a member has never started, and so has no name. It is false if the list is unavailable.
 func isUnstarted(ctx context.Context, cl *clientv3.Client, id uint64) bool {
 	resp, err := cl.MemberList(ctx)
 	return err == nil && slices.ContainsFunc(resp.Members, func(m *pb.Member) bool { return m.GetID() == id && m.GetName() == "" })
