@@ -112,11 +112,11 @@ func (b *Batch) deferPart(p deferredPart) {
 // spoilsOnlyResponse reports whether the open request continues after a read for its response has failed. It
 // must, because the members that build no response apply it. In Lazy mode the caller defers the read. In Full
 // mode the request ends with ErrNoResponse.
-func (b *Batch) spoilsOnlyResponse(a ResponseMode, err error) bool {
+func (b *Batch) spoilsOnlyResponse(mode ResponseMode, err error) bool {
 	if damageIn(err) == nil {
 		return false
 	}
-	if a == Full && b.unanswered == nil {
+	if mode == Full && b.unanswered == nil {
 		b.unanswered = fmt.Errorf("%w: %w", ErrNoResponse, err)
 	}
 	return true
@@ -131,16 +131,16 @@ func (b *Batch) countRead(kv *mvccpb.KeyValue) {
 
 // keepsRead counts records that were read during the batch, and reports whether the response to the
 // open request may keep them. Otherwise they must be deferred.
-func (b *Batch) keepsRead(a ResponseMode, kvs ...*mvccpb.KeyValue) bool {
-	n := 0
+func (b *Batch) keepsRead(mode ResponseMode, kvs ...*mvccpb.KeyValue) bool {
+	size := 0
 	for _, kv := range kvs {
 		b.countRead(kv)
-		n += len(kv.GetKey()) + len(kv.GetValue())
+		size += len(kv.GetKey()) + len(kv.GetValue())
 	}
-	if a == Lazy && b.responseBytes+n > quickResponse {
+	if mode == Lazy && b.responseBytes+size > quickResponse {
 		return false
 	}
-	b.responseBytes += n
+	b.responseBytes += size
 	return true
 }
 
@@ -157,7 +157,7 @@ func (b *Batch) readsNow(hits []hit) bool {
 	return true
 }
 
-func (b *Batch) rangeOp(r *pb.RangeRequest, a ResponseMode) (*pb.ResponseOp, error) {
+func (b *Batch) rangeOp(r *pb.RangeRequest, mode ResponseMode) (*pb.ResponseOp, error) {
 	out := &pb.ResponseOp_ResponseRange{}
 	op := &pb.ResponseOp{Response: out}
 	at, err := b.readRev(r.Revision)
@@ -165,12 +165,12 @@ func (b *Batch) rangeOp(r *pb.RangeRequest, a ResponseMode) (*pb.ResponseOp, err
 		return nil, err
 	}
 
-	if a != Lazy || b.rangesNow(r, at) {
+	if mode != Lazy || b.rangesNow(r, at) {
 		resp, err := b.readRange(r)
-		if err != nil && !b.spoilsOnlyResponse(a, err) {
+		if err != nil && !b.spoilsOnlyResponse(mode, err) {
 			return nil, err
 		}
-		if a != Lazy || (err == nil && b.keepsRead(a, resp.Kvs...)) {
+		if mode != Lazy || (err == nil && b.keepsRead(mode, resp.Kvs...)) {
 			out.ResponseRange = resp
 			return op, nil
 		}

@@ -10,9 +10,9 @@ import (
 
 // DeleteRange performs r. If there is nothing to delete, the revision stays. Error: in Full mode
 // ErrNoResponse.
-func (b *Batch) DeleteRange(r *pb.DeleteRangeRequest, a ResponseMode) (*pb.DeleteRangeResponse, error) {
+func (b *Batch) DeleteRange(r *pb.DeleteRangeRequest, mode ResponseMode) (*pb.DeleteRangeResponse, error) {
 	b.beginRequest()
-	resp, err := b.deleteOp(r, a)
+	resp, err := b.deleteOp(r, mode)
 	if err == nil && b.unanswered != nil {
 		return nil, b.unanswered
 	}
@@ -20,16 +20,16 @@ func (b *Batch) DeleteRange(r *pb.DeleteRangeRequest, a ResponseMode) (*pb.Delet
 }
 
 // deleteOp performs a deletion as part of the open request.
-func (b *Batch) deleteOp(r *pb.DeleteRangeRequest, a ResponseMode) (*pb.DeleteRangeResponse, error) {
+func (b *Batch) deleteOp(r *pb.DeleteRangeRequest, mode ResponseMode) (*pb.DeleteRangeResponse, error) {
 	sp := spanOf(r.Key, r.RangeEnd)
 	b.st.opts.Counts.Deletes.Add(1)
-	if a == None {
+	if mode == None {
 		b.deleteSpan(sp)
 		return nil, nil
 	}
 	resp := &pb.DeleteRangeResponse{Header: &pb.ResponseHeader{}}
 	if r.PrevKv {
-		if err := b.prevsOf(sp, resp, a); err != nil {
+		if err := b.prevsOf(sp, resp, mode); err != nil {
 			return nil, err
 		}
 	}
@@ -39,17 +39,17 @@ func (b *Batch) deleteOp(r *pb.DeleteRangeRequest, a ResponseMode) (*pb.DeleteRa
 }
 
 // prevsOf adds the previous records of sp to resp, or defers that.
-func (b *Batch) prevsOf(sp span, resp *pb.DeleteRangeResponse, a ResponseMode) error {
+func (b *Batch) prevsOf(sp span, resp *pb.DeleteRangeResponse, mode ResponseMode) error {
 	hits, _, err := b.collect(sp, b.rev, 0)
 	if err != nil {
 		return err
 	}
-	if a != Lazy || len(hits) == 0 || b.readsNow(hits) {
+	if mode != Lazy || len(hits) == 0 || b.readsNow(hits) {
 		kvs, err := b.loadAll(hits, b.rev, true)
-		if err != nil && !b.spoilsOnlyResponse(a, err) {
+		if err != nil && !b.spoilsOnlyResponse(mode, err) {
 			return err
 		}
-		if a != Lazy || (err == nil && b.keepsRead(a, kvs...)) {
+		if mode != Lazy || (err == nil && b.keepsRead(mode, kvs...)) {
 			resp.PrevKvs = kvs
 			return nil
 		}
@@ -113,11 +113,11 @@ func (g *tombstones) write(old *entry) *entry {
 	rev := b.next()
 	rev.tomb = true
 	rec := record{key: old.key()} // a deletion's record has only the key
-	t := succeed(old, rev, &rec, g.allocate)
-	b.record(rev, t.enc())
+	tombstone := succeed(old, rev, &rec, g.allocate)
+	b.record(rev, tombstone.enc())
 	b.st.inline -= old.inlineSize()
 	g.left--
-	return t
+	return tombstone
 }
 
 // tombstoneWords is the greatest size, in words, of an entry that shares an allocation. The
@@ -132,7 +132,7 @@ func (g *tombstones) allocate(words int) []uint64 {
 	if len(g.room) < words {
 		g.room = make([]uint64, words*min(g.left, tombstoneSlab))
 	}
-	room := g.room[:words:words]
+	memory := g.room[:words:words]
 	g.room = g.room[words:]
-	return room
+	return memory
 }

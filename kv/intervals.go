@@ -25,9 +25,9 @@ func (n *interval) before(lo, hi string) bool {
 
 func (n *interval) update() {
 	n.max = n.hi
-	for _, kid := range []*interval{n.left, n.right} {
-		if kid != nil && endBefore(n.max, kid.max) {
-			n.max = kid.max
+	for _, child := range []*interval{n.left, n.right} {
+		if child != nil && endBefore(n.max, child.max) {
+			n.max = child.max
 		}
 	}
 }

@@ -137,11 +137,11 @@ func (l *largeRevision) marks(v *View) (marks []recordMark, err error) {
 // readPart reads some of the marked records from a sub revision on, and returns where to continue.
 func (l *largeRevision) readPart(v *View, marks []recordMark, sub int) (events []*Event, next int, err error) {
 	pending := v.st.pending()
-	room := l.watch.s.h.limits.replay.bytes
+	bytesLeft := l.watch.s.h.limits.replay.bytes
 
 	err = v.st.read(func(tx *bbolt.Tx) error {
 		records := v.st.reader(tx)
-		for ; sub < len(marks) && room > 0; sub++ {
+		for ; sub < len(marks) && bytesLeft > 0; sub++ {
 			if marks[sub] == unwanted {
 				continue
 			}
@@ -152,7 +152,7 @@ func (l *largeRevision) readPart(v *View, marks []recordMark, sub int) (events [
 				return err
 			}
 			events = append(events, newEvent(rev, enc))
-			room -= len(enc) + eventOverhead
+			bytesLeft -= len(enc) + eventOverhead
 		}
 		return nil
 	})

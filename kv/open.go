@@ -156,8 +156,8 @@ func (l *loader) finish(n *node) {
 	for _, e := range n.entries {
 		l.attach(e)
 	}
-	for _, kid := range n.kids {
-		l.finish(kid)
+	for _, child := range n.kids {
+		l.finish(child)
 	}
 	n.recount()
 }
@@ -176,13 +176,13 @@ func newestIn(keys *bbolt.Bucket) int64 {
 }
 
 func (l *loader) load(keys *bbolt.Bucket, from int64) error {
-	room := min(int64(l.s.opts.loadChunk), keys.Tx().Size()/minRecord+1)
-	chunk := make([]unsorted, 0, room)
+	capacity := min(int64(l.s.opts.loadChunk), keys.Tx().Size()/minRecord+1)
+	chunk := make([]unsorted, 0, capacity)
 	size := 0
 	c := keys.Cursor()
 	var ahead readahead.Window
 	blocks := newBackwardCheck(keys.Tx())
-	first := blockOf(from)
+	firstBlock := blockOf(from)
 
 	for k, v := c.Last(); k != nil; k, v = c.Prev() {
 		ahead.Reach(v)
@@ -190,7 +190,7 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 		if err != nil {
 			return err
 		}
-		if rev.main < from && (!l.checksummed || blockOf(rev.main) < first) {
+		if rev.main < from && (!l.checksummed || blockOf(rev.main) < firstBlock) {
 			break
 		}
 
@@ -222,7 +222,7 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	}
 
 	if l.checksummed {
-		if err := blocks.finish(first); err != nil {
+		if err := blocks.finish(firstBlock); err != nil {
 			return err
 		}
 	}

@@ -53,21 +53,21 @@ func (b *Batch) noteRenewals(ids []int64) {
 
 // sweep writes the records of the next n leases, or of the remaining ones.
 func (b *Batch) sweep(n int) {
-	at := &b.renewals
-	last := false
-	b.leases.ascend(leaseKey(at.cursor), nil, func(e *entry) bool {
+	position := &b.renewals
+	reachedMaxID := false
+	b.leases.ascend(leaseKey(position.cursor), nil, func(e *entry) bool {
 		if l, ok := leaseOf(e); ok {
 			b.ch.stored = append(b.ch.stored, leaseRecord{Lease: l})
-			at.cursor = l.ID + 1
-			last = l.ID == -1 // -1 is the greatest ID as an unsigned number
+			position.cursor = l.ID + 1
+			reachedMaxID = l.ID == -1 // -1 is the greatest ID as an unsigned number
 			n--
 		}
-		return n > 0 && !last
+		return n > 0 && !reachedMaxID
 	})
-	if n > 0 || last {
-		b.ch.forget = at.began
-		at.began = at.next
-		at.cursor = 0
+	if n > 0 || reachedMaxID {
+		b.ch.forget = position.began
+		position.began = position.next
+		position.cursor = 0
 	}
 }
 

@@ -106,29 +106,29 @@ func (r *replayer) fits(rev revision) bool {
 
 // add takes a record that was read with the given error, and reports whether the step continues.
 func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error) {
-	d := valueDamageIn(err)
+	damage := valueDamageIn(err)
 	switch {
-	case d != nil:
-		enc = d.Head
+	case damage != nil:
+		enc = damage.Head
 	case err != nil:
 		return false, err
 	}
 
 	if len(r.view.lost) > 0 {
 		if lost := r.view.findLost(rev); lost != nil {
-			d = lost.damage()
+			damage = lost.damage()
 		}
 	}
-	if d != nil {
-		_ = r.view.st.report(d) // it returns d
+	if damage != nil {
+		_ = r.view.st.report(damage) // it returns d
 	}
 
 	r.size += len(enc)
 	if w := r.only; w != nil && (w.ignores(rev.tomb) || !w.holds(encodedKey(enc))) {
 		return true, nil
 	}
-	if d != nil {
-		r.obstacle = d
+	if damage != nil {
+		r.obstacle = damage
 		r.full = true
 		return false, nil
 	}
@@ -159,16 +159,16 @@ func (r *replayer) encoding(records *RecordReader, e *entry, rev revision) ([]by
 
 // records reads all records: first those that are in the file for certain, then those in memory.
 func (r *replayer) records() error {
-	unwritten := r.view.rev + 1
+	firstUnwritten := r.view.rev + 1
 	for _, c := range r.pending {
 		if len(c.recs) > 0 {
-			unwritten = min(unwritten, c.recs[0].main)
+			firstUnwritten = min(firstUnwritten, c.recs[0].main)
 			break
 		}
 	}
 
-	if r.last+1 < unwritten {
-		if err := r.view.st.read(func(tx *bbolt.Tx) error { return r.file(tx, unwritten) }); err != nil || r.full {
+	if r.last+1 < firstUnwritten {
+		if err := r.view.st.read(func(tx *bbolt.Tx) error { return r.file(tx, firstUnwritten) }); err != nil || r.full {
 			return err
 		}
 	}

@@ -74,7 +74,7 @@ func (e *earlyCompactor) step() {
 		return
 	}
 
-	frees, err := e.m.View().KV.Reclaimable(candidates, wait.HalfSpeed(e.m.ctx))
+	reclaimable, err := e.m.View().KV.Reclaimable(candidates, wait.HalfSpeed(e.m.ctx))
 	if err != nil {
 		e.failed(err)
 		return
@@ -84,7 +84,7 @@ func (e *earlyCompactor) step() {
 	if state.Compacted != before.Compacted {
 		return
 	}
-	revision := state.Choose(candidates, frees)
+	revision := state.Choose(candidates, reclaimable)
 	if revision == 0 {
 		e.nextMeasure = time.Now().Add(measurePause * time.Since(start))
 		return
@@ -190,14 +190,14 @@ func (e *earlyCompactor) notices() []*conclavepb.Notice {
 		Quota:     e.m.quota(),
 	}
 	last := e.last.Load()
-	remembered := last != nil && time.Since(*last) < e.m.cfg.Compaction.Period
-	if !remembered && !evidence.Early() {
+	recent := last != nil && time.Since(*last) < e.m.cfg.Compaction.Period
+	if !recent && !evidence.Early() {
 		return nil
 	}
 
-	reach := fmt.Sprintf("revision %d", compacted)
+	earliest := fmt.Sprintf("revision %d", compacted)
 	if written != 0 {
-		reach = fmt.Sprintf("%s (%s)", timeline.Format(time.Unix(written, 0).UTC()), reach)
+		earliest = fmt.Sprintf("%s (%s)", timeline.Format(time.Unix(written, 0).UTC()), earliest)
 	}
-	return []*conclavepb.Notice{health.CompactedEarly.New(health.Args{"earliest": reach}).Notice()}
+	return []*conclavepb.Notice{health.CompactedEarly.New(health.Args{"earliest": earliest}).Notice()}
 }

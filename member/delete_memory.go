@@ -78,28 +78,28 @@ func (m *Member) admitDeletions(ctx context.Context, msg proto.Message) (held in
 		return 0, nil
 	}
 
-	small := m.cfg.Memory.Limit() / smallDeletion
-	if small == 0 { // the limit is unknown
+	smallLimit := m.cfg.Memory.Limit() / smallDeletion
+	if smallLimit == 0 { // the limit is unknown
 		return 0, nil
 	}
 	if err := m.checkLeaseSizes(e.leased); err != nil {
 		return 0, err
 	}
 
-	need := e.deletionMemory(m.View().KV, small)
+	need := e.deletionMemory(m.View().KV, smallLimit)
 	if need == 0 {
 		return 0, nil
 	}
 
-	waiting, cancel := m.withTimeout(ctx)
+	waitCtx, cancel := m.withTimeout(ctx)
 	defer cancel()
-	if !m.deletions.acquire(waiting, need, small) {
+	if !m.deletions.acquire(waitCtx, need, smallLimit) {
 		return 0, m.memoryTimeout(ctx)
 	}
 
 	switch {
-	case need <= small:
-	case !m.settleDeletions(waiting):
+	case need <= smallLimit:
+	case !m.settleDeletions(waitCtx):
 		err = m.memoryTimeout(ctx)
 	case !e.fitIn(m.View().KV, m.deletionRoom()):
 		err = ErrDeleteTooLarge
@@ -141,8 +141,8 @@ func (m *Member) settleDeletions(ctx context.Context) bool {
 func (m *Member) deletionRoom() int64 {
 	memory := m.cfg.Memory
 	usage := memory.Usage()
-	lasting := usage.Own + usage.Held[budget.Connections] + usage.Held[budget.Streams]
-	return max(memory.HeapLimit()-lasting, memory.Limit()/smallDeletion)
+	longLived := usage.Own + usage.Held[budget.Connections] + usage.Held[budget.Streams]
+	return max(memory.HeapLimit()-longLived, memory.Limit()/smallDeletion)
 }
 
 // checkLeaseSizes refuses puts that would add keys to a lease whose expiry might not fit in memory.
@@ -155,9 +155,9 @@ func (m *Member) checkLeaseSizes(puts []*pb.PutRequest) error {
 		}
 	}
 
-	for id, more := range added {
-		room := min(m.deletionRoom(), m.cfg.Memory.Limit()/largestLease) - more
-		if keys.RevokeMemory(id, room) > room {
+	for id, addedBytes := range added {
+		available := min(m.deletionRoom(), m.cfg.Memory.Limit()/largestLease) - addedBytes
+		if keys.RevokeMemory(id, available) > available {
 			return ErrLeaseTooLarge
 		}
 	}
@@ -195,7 +195,7 @@ func (e *effects) add(msg proto.Message) {
 	}
 }
 
-func (e *effects) fitIn(keys *kv.View, room int64) bool { return e.deletionMemory(keys, room) <= room }
+func (e *effects) fitIn(keys *kv.View, available int64) bool { return e.deletionMemory(keys, available) <= available }
 
 // deletionMemory returns how many bytes the deletions take, or any number above limit. Each key counts once.
 func (e *effects) deletionMemory(keys *kv.View, limit int64) (sum int64) {

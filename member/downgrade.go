@@ -35,11 +35,11 @@ func (m *Member) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Dow
 		return nil, err
 	}
 	view := m.View()
-	now, err := majorMinor(view.ClusterVersion)
+	current, err := majorMinor(view.ClusterVersion)
 	switch {
 	case view.ClusterVersion == "" || err != nil:
 		return nil, ErrNoVersion
-	case target != [2]int{now[0], now[1] - 1}:
+	case target != [2]int{current[0], current[1] - 1}:
 		return nil, ErrDowngradeTarget
 	case view.Downgrade.Enabled:
 		return nil, ErrDowngradeInProgress

@@ -26,14 +26,14 @@ func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		return nil, ErrLeaseTooLong
 	}
 
-	chosen := r.ID == 0
+	randomID := r.ID == 0
 	r.TTL = max(r.TTL, m.minLeaseTTL())
 	for {
-		for chosen && r.ID == 0 {
+		for randomID && r.ID == 0 {
 			r.ID = rand.Int64()
 		}
 		resp, err := write[*pb.LeaseGrantResponse](ctx, m, fsm.KindLeaseGrant, r)
-		if chosen && errors.Is(err, kv.ErrLeaseExists) {
+		if randomID && errors.Is(err, kv.ErrLeaseExists) {
 			r.ID = 0
 			continue
 		}
@@ -118,14 +118,14 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 		return resp, nil
 	}
 
-	left, granted, err := m.askTTL(ctx, r.ID, ttlNow)
+	remaining, granted, err := m.askTTL(ctx, r.ID, ttlNow)
 	switch {
-	case errors.Is(err, kv.ErrLeaseNotFound), err == nil && left < 0:
+	case errors.Is(err, kv.ErrLeaseNotFound), err == nil && remaining < 0:
 		return resp, nil
 	case err != nil:
 		return nil, err
 	}
-	resp.TTL = left
+	resp.TTL = remaining
 	resp.GrantedTTL = granted
 	if !r.Keys {
 		return resp, nil
@@ -136,7 +136,7 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 		size += len(key)
 		return true
 	})
-	if err := withinMemory(ctx, m, func(room *kv.Budget) error { return take(room, view.LeaseKeyCount(r.ID), size) }); err != nil {
+	if err := withinMemory(ctx, m, func(budget *kv.Budget) error { return take(budget, view.LeaseKeyCount(r.ID), size) }); err != nil {
 		return nil, err
 	}
 	resp.Keys = view.LeaseKeys(r.ID)
@@ -150,7 +150,7 @@ func (m *Member) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, erro
 		return nil, err
 	}
 
-	if err := withinMemory(ctx, m, func(room *kv.Budget) error { return take(room, m.View().KV.LeaseCount(), 0) }); err != nil {
+	if err := withinMemory(ctx, m, func(budget *kv.Budget) error { return take(budget, m.View().KV.LeaseCount(), 0) }); err != nil {
 		return nil, err
 	}
 	state := m.View()
@@ -159,17 +159,17 @@ func (m *Member) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, erro
 	}
 
 	view := state.KV
-	all := make([]kv.Lease, 0, view.LeaseCount())
+	leases := make([]kv.Lease, 0, view.LeaseCount())
 	view.Leases(func(l kv.Lease) bool {
-		all = append(all, l)
+		leases = append(leases, l)
 		return true
 	})
-	slices.SortFunc(all, func(a, b kv.Lease) int {
+	slices.SortFunc(leases, func(a, b kv.Lease) int {
 		return cmp.Or(cmp.Compare(a.Deadline, b.Deadline), cmp.Compare(a.ID, b.ID))
 	})
 
 	resp := &pb.LeaseLeasesResponse{Header: m.Header(view.Rev())}
-	for _, l := range all {
+	for _, l := range leases {
 		resp.Leases = append(resp.Leases, &pb.LeaseStatus{ID: l.ID})
 	}
 	return resp, nil

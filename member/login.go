@@ -167,12 +167,12 @@ func (m *Member) bearer(hash auth.TokenHash) *auth.Identity {
 	if !found {
 		return nil
 	}
-	left := time.Until(time.UnixMilli(t.Deadline))
+	remaining := time.Until(time.UnixMilli(t.Deadline))
 	u := v.User(t.User)
-	if left <= 0 || u == nil {
+	if remaining <= 0 || u == nil {
 		return nil
 	}
-	if left < m.tokenTTL()/2 {
+	if remaining < m.tokenTTL()/2 {
 		m.tokens.markUsed(hash)
 	}
 	return u.Identity()

@@ -90,15 +90,15 @@ func (m *Member) connectedSince(member uint64) (since time.Time, connected bool)
 }
 
 func (h membershipHost) AskChange(ctx context.Context, leader uint64, change []byte) ([]byte, error) {
-	answer, err := h.mesh.Call(ctx, leader, kindChange, change)
+	response, err := h.mesh.Call(ctx, leader, kindChange, change)
 	if proposal.NotDelivered(err) {
 		return nil, raftstore.ErrNotLeader
 	}
-	return answer, err
+	return response, err
 }
 
-func (h membershipHost) AskConnected(ctx context.Context, member uint64, question []byte) ([]byte, error) {
-	return h.mesh.Call(ctx, member, kindConnected, question)
+func (h membershipHost) AskConnected(ctx context.Context, member uint64, request []byte) ([]byte, error) {
+	return h.mesh.Call(ctx, member, kindConnected, request)
 }
 
 func (h membershipHost) Promoted(err error) {
@@ -114,6 +114,6 @@ func (m *Member) handleChange(ctx context.Context, _ uint64, change []byte) ([]b
 }
 
 // handleConnected tells another member whether a third one is connected to this one.
-func (m *Member) handleConnected(_ context.Context, _ uint64, question []byte) ([]byte, error) {
-	return m.members.AnswerConnected(question)
+func (m *Member) handleConnected(_ context.Context, _ uint64, request []byte) ([]byte, error) {
+	return m.members.AnswerConnected(request)
 }

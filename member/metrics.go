@@ -33,7 +33,7 @@ type memberMetrics struct {
 
 func newMemberMetrics(m *Member) *memberMetrics {
 	reg := m.cfg.Registry
-	own := &memberMetrics{
+	metrics := &memberMetrics{
 		promotions: prometheus.NewCounter(prometheus.CounterOpts{Name: "etcd_server_learner_promote_successes",
 			Help: "The total number of successful learner promotions while this member is leader."}),
 		promotionsFailed: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "etcd_server_learner_promote_failures",
@@ -49,15 +49,15 @@ func newMemberMetrics(m *Member) *memberMetrics {
 	}
 
 	for i, part := range []string{"rebalance", "spill", "write"} {
-		own.commitParts[i] = m.histogram("etcd_debugging_disk_backend_commit_"+part+"_duration_seconds",
+		metrics.commitParts[i] = m.histogram("etcd_debugging_disk_backend_commit_"+part+"_duration_seconds",
 			"The latency distributions of commit."+part+" called by bboltdb backend.", .001, 14)
 	}
 
 	ranges := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "etcd_server_range_duration_seconds",
 		Help: "The latency distributions of txn.Range", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 20)}, []string{"success"})
-	own.ranges = [2]prometheus.Observer{ranges.WithLabelValues("true"), ranges.WithLabelValues("false")}
+	metrics.ranges = [2]prometheus.Observer{ranges.WithLabelValues("true"), ranges.WithLabelValues("false")}
 
-	reg.MustRegister(ranges, own.defragging, own.promotions, own.promotionsFailed,
+	reg.MustRegister(ranges, metrics.defragging, metrics.promotions, metrics.promotionsFailed,
 		collect(m.collectApplied, applyDesc), collect(m.collectClusterVersion, clusterVersionDesc),
 		collect(m.collectAlarms, alarmsDesc), collect(m.collectBehind, behindDesc),
 		collect(m.collectWatches, watchStreamsDesc, watchersDesc, slowWatchersDesc, pendingDesc, eventsDesc),
@@ -66,7 +66,7 @@ func newMemberMetrics(m *Member) *memberMetrics {
 		constant("etcd_server_go_version", "Which Go version server is running with. 1 for 'server_go_version' label with current version.", "server_go_version", runtime.Version()),
 	)
 	reg.MustRegister(slices.Concat(m.raftCollectors(), m.stateCollectors(), m.keyCollectors(), m.loginCollectors(), m.memoryCollectors())...)
-	return own
+	return metrics
 }
 
 // histogram registers a histogram whose bucket bounds double, starting at first.
@@ -98,8 +98,8 @@ func (m *Member) raftCollectors() []prometheus.Collector {
 }
 
 func (m *Member) loginCollectors() []prometheus.Collector {
-	pick := func(of func(failed, delayed, refused int64) int64) func() float64 {
-		return func() float64 { return float64(of(m.throttle.Counts())) }
+	pick := func(selectCount func(failed, delayed, refused int64) int64) func() float64 {
+		return func() float64 { return float64(selectCount(m.throttle.Counts())) }
 	}
 	return []prometheus.Collector{
 		counter("conclave_auth_login_failures_total", "Total number of failed logins.", pick(func(n, _, _ int64) int64 { return n })),

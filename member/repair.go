@@ -88,8 +88,8 @@ func (m *Member) LostKeys(ctx context.Context) (names []string) {
 // lostEarlier counts the lost values whose keys have been overwritten or deleted since.
 func lostEarlier(v *kv.View) (n int64) {
 	for _, d := range v.Lost() {
-		now, err := v.Range(&pb.RangeRequest{Key: d.Key, KeysOnly: true})
-		if err == nil && (len(now.GetKvs()) == 0 || now.GetKvs()[0].GetModRevision() > d.Revision) {
+		current, err := v.Range(&pb.RangeRequest{Key: d.Key, KeysOnly: true})
+		if err == nil && (len(current.GetKvs()) == 0 || current.GetKvs()[0].GetModRevision() > d.Revision) {
 			n++
 		}
 	}
@@ -126,14 +126,14 @@ func (m *Member) scrub(_ context.Context, pace func(bytes int) error) error {
 	if err := m.machine.Scrub(pace); err != nil {
 		return err
 	}
-	var files error
+	var filesErr error
 	if m.cfg.ScrubFiles != nil {
-		files = m.cfg.ScrubFiles()
+		filesErr = m.cfg.ScrubFiles()
 	}
 	for {
 		repaired, err := m.node.ScrubLog(pace, m.cfg.Repairs.Allow() == nil)
 		if repaired == "" || err != nil {
-			return errors.Join(err, files)
+			return errors.Join(err, filesErr)
 		}
 		m.cfg.Repairs.Record(repairlog.Repair{Kind: repairlog.Log, Damage: repaired, Source: "this member"})
 	}
@@ -199,11 +199,11 @@ func (h repairHost) SetAside(revs []repair.Rev) (string, error) {
 const maxLostEntry = 256 << 10
 
 func (h repairHost) DeclareLost(ctx context.Context, revs []repair.Rev) error {
-	for all := h.damageOf(revs, kv.MissingValue); len(all) > 0; {
+	for missing := h.damageOf(revs, kv.MissingValue); len(missing) > 0; {
 		entry := &conclavepb.ValueRevisions{}
-		for size := 0; len(all) > 0 && size < maxLostEntry; all = all[1:] {
-			entry.Revisions = append(entry.Revisions, &conclavepb.ValueRevision{Id: all[0].ID, Head: all[0].Head})
-			size += len(all[0].Head)
+		for size := 0; len(missing) > 0 && size < maxLostEntry; missing = missing[1:] {
+			entry.Revisions = append(entry.Revisions, &conclavepb.ValueRevision{Id: missing[0].ID, Head: missing[0].Head})
+			size += len(missing[0].Head)
 		}
 		if _, err := h.proposer.Propose(ctx, fsm.ByMember, fsm.KindLost, entry); err != nil {
 			return err

@@ -74,11 +74,11 @@ func addListedRole(store *auth.Store, role *pb.AccessRole) error {
 	write := map[[2]string]bool{}
 	for _, p := range role.GetPermissions() {
 		key := cmp.Or(string(p.GetKey()), firstKey) // the store requires a key
-		keys := [2]string{key, string(p.GetRangeEnd())}
-		read[keys] = read[keys] || p.GetRead()
-		write[keys] = write[keys] || p.GetWrite()
+		keyRange := [2]string{key, string(p.GetRangeEnd())}
+		read[keyRange] = read[keyRange] || p.GetRead()
+		write[keyRange] = write[keyRange] || p.GetWrite()
 
-		perm := &authpb.Permission{PermType: permissionType(read[keys], write[keys]), Key: []byte(key), RangeEnd: p.GetRangeEnd()}
+		perm := &authpb.Permission{PermType: permissionType(read[keyRange], write[keyRange]), Key: []byte(key), RangeEnd: p.GetRangeEnd()}
 		// It fails only for a range without keys, which allows nothing.
 		_ = store.RoleGrantPermission(&etcdserverpb.AuthRoleGrantPermissionRequest{Name: role.GetName(), Perm: perm})
 	}

@@ -11,28 +11,28 @@ import (
 // RestoreAdvice says how to make a new single-member cluster from this member's state file, at the same
 // address and with the same CAs.
 func (h *Host) RestoreAdvice(builtInCA bool) string {
-	beside := func(dir string) string { return term.ShellQuote(absolute(dir) + ".restored") }
+	restoredPath := func(dir string) string { return term.ShellQuote(absolute(dir) + ".restored") }
 	id := h.ID
-	dirs := "--data-dir " + beside(h.Dir.Path)
+	dirFlags := "--data-dir " + restoredPath(h.Dir.Path)
 	if h.Config.WalDir != "" {
-		dirs += " --wal-dir " + beside(h.Config.WalDir)
+		dirFlags += " --wal-dir " + restoredPath(h.Config.WalDir)
 	}
 
-	check := ""
-	cas := ""
-	revocations := ""
+	walAdvice := ""
+	keepCAsFlag := ""
+	revocationAdvice := ""
 	if h.Config.WalDir != "" || id.WALDir != "" {
-		check = "check --wal-dir, and that its disk is mounted. If the log is lost or damaged, "
+		walAdvice = "check --wal-dir, and that its disk is mounted. If the log is lost or damaged, "
 	}
 	if builtInCA {
-		cas = " --keep-cas"
-		revocations = ", so repeat any recent revocation of a certificate"
+		keepCAsFlag = " --keep-cas"
+		revocationAdvice = ", so repeat any recent revocation of a certificate"
 	}
 
-	return check + fmt.Sprintf(`run "conclave snapshot restore %s --skip-hash-check%s --name %s --initial-cluster %s --initial-advertise-peer-urls %s %s", `+
+	return walAdvice + fmt.Sprintf(`run "conclave snapshot restore %s --skip-hash-check%s --name %s --initial-cluster %s --initial-advertise-peer-urls %s %s", `+
 		"and start this member with %[6]s and its other flags unchanged; the last writes, which only the log had, are lost%s",
-		term.ShellQuote(absolute(h.Dir.StatePath())), cas, term.ShellQuote(id.Name),
-		term.ShellQuote(id.Name+"="+strings.Join(id.PeerURLs, ","+id.Name+"=")), term.ShellQuote(strings.Join(id.PeerURLs, ",")), dirs, revocations)
+		term.ShellQuote(absolute(h.Dir.StatePath())), keepCAsFlag, term.ShellQuote(id.Name),
+		term.ShellQuote(id.Name+"="+strings.Join(id.PeerURLs, ","+id.Name+"=")), term.ShellQuote(strings.Join(id.PeerURLs, ",")), dirFlags, revocationAdvice)
 }
 
 // absolute returns a path that works from any directory, if possible.

@@ -270,12 +270,12 @@ func overSocket(client *http.Client, peerURL string) (*http.Client, string) {
 	if err != nil || !config.IsSocket(*u) || !ok {
 		return client, peerURL
 	}
-	t := base.Clone()
-	over := *client
-	t.DisableKeepAlives = true // its connections lead only to this file
-	t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+	transport := base.Clone()
+	socketClient := *client
+	transport.DisableKeepAlives = true // its connections lead only to this file
+	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return base.DialContext(ctx, "unix", config.SocketPath(*u))
 	}
-	over.Transport = t
-	return &over, strings.Replace(u.Scheme, "unix", "http", 1) + "://" + cmp.Or(u.Hostname(), "localhost")
+	socketClient.Transport = transport
+	return &socketClient, strings.Replace(u.Scheme, "unix", "http", 1) + "://" + cmp.Or(u.Hostname(), "localhost")
 }

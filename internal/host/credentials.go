@@ -101,7 +101,7 @@ func (h *Host) FileTLS() (*filetls.TLS, error) {
 }
 
 func (h *Host) fileOptions() (filetls.Options, error) {
-	lowest, highest := h.Config.TLSVersions()
+	minVersion, maxVersion := h.Config.TLSVersions()
 	suites, err := h.Config.CipherSuiteIDs()
 	if err != nil {
 		return filetls.Options{}, err
@@ -115,8 +115,8 @@ func (h *Host) fileOptions() (filetls.Options, error) {
 		Client:           h.clientPort(),
 		SkipPeerSANCheck: h.Config.PeerTLS.SkipClientSANVerify,
 		Passphrases:      certificate.Passphrases(h.Config.KeyPassphraseFile),
-		MinVersion:       lowest,
-		MaxVersion:       highest,
+		MinVersion:       minVersion,
+		MaxVersion:       maxVersion,
 		CipherSuites:     suites,
 		Now:              h.Now,
 		Log:              h.Log,
@@ -141,15 +141,15 @@ func filePort(t config.TLSFiles) filetls.Port {
 // clientPort returns the certificate files of the client port. It returns none if the certificate comes from
 // an ACME server and no order has been started, as in a process that only queries other members.
 func (h *Host) clientPort() filetls.Port {
-	side := filePort(h.Config.ClientTLS)
+	port := filePort(h.Config.ClientTLS)
 	switch {
 	case h.Config.ClientTLS.ACME.Directory == "":
 	case h.ACME == nil:
 		return filetls.Port{}
 	default:
-		side.Source = h.ACME
+		port.Source = h.ACME
 	}
-	return side
+	return port
 }
 
 // selfSignedFiles returns the place of a port's self-signed certificate, as in etcd, and its
@@ -171,10 +171,10 @@ func (h *Host) selfSignedFiles(t config.TLSFiles, port string, urls ...config.UR
 
 // PeerTLS returns the TLS settings for requests to other hosts, or nil for plaintext.
 func (h *Host) PeerTLS(plan bootstrap.Plan) (pki.Settings, error) {
-	switch own, err := h.UsesBuiltInCA(); {
+	switch builtIn, err := h.UsesBuiltInCA(); {
 	case err != nil:
 		return nil, err
-	case own && !h.OldPeersOpen():
+	case builtIn && !h.OldPeersOpen():
 		o, err := h.RenewerOptions(plan.Self)
 		if err != nil {
 			return nil, err

@@ -90,9 +90,9 @@ func (h *Host) RecordStart() {
 // RecordStarted records that the member may vote from here on, whether it has the built-in CA, and the client URLs
 // for commands on this host. Only the record changes, because other goroutines already read ID.
 func (h *Host) RecordStarted(builtInCA bool) error {
-	was := h.Recorded()
-	sameCA := was.BuiltInCA != nil && *was.BuiltInCA == builtInCA
-	if h.ID.Started && sameCA && slices.Equal(was.ClientURLs, h.ID.ClientURLs) {
+	recorded := h.Recorded()
+	sameCA := recorded.BuiltInCA != nil && *recorded.BuiltInCA == builtInCA
+	if h.ID.Started && sameCA && slices.Equal(recorded.ClientURLs, h.ID.ClientURLs) {
 		return nil
 	}
 	change := func(id *datadir.Identity) {
@@ -231,8 +231,8 @@ func (h *Host) Resume() error {
 	}
 
 	// A member that keeps a name in place of the flag's address listens as it did at its first start.
-	given := h.Given.AdvertisePeerURLs.Strings()
-	if len(given) == 0 || bootstrap.SpelledAlike(given, h.ID.PeerURLs) {
+	flagURLs := h.Given.AdvertisePeerURLs.Strings()
+	if len(flagURLs) == 0 || bootstrap.SpelledAlike(flagURLs, h.ID.PeerURLs) {
 		h.Config.ListenPeerURLs = h.Given.ListenPeerURLs
 	}
 	h.Config.ListenClientURLs = h.Given.ListenClientURLs
@@ -246,17 +246,17 @@ func (h *Host) resumesAs() (name string, peerURLs []string) {
 
 // checkNewScheme checks the peer URLs with which a member is restarted.
 func (h *Host) checkNewScheme(urls config.URLs) error {
-	was := config.AllSecure(h.ID.PeerURLs)
-	is := config.AllSecure(urls.Strings())
+	wasSecure := config.AllSecure(h.ID.PeerURLs)
+	isSecure := config.AllSecure(urls.Strings())
 	switch {
-	case was == is || len(h.ID.PeerURLs) == 0:
+	case wasSecure == isSecure || len(h.ID.PeerURLs) == 0:
 		return nil
 	case h.Restored() && h.Alone(): // the member has never spoken to another one
 		return nil
-	case was && h.OldPeersClosed():
+	case wasSecure && h.OldPeersClosed():
 		return fmt.Errorf("--initial-advertise-peer-urls %s: the cluster has adopted the built-in CA, which cannot be undone: "+
 			"start with the cluster secret, and either change the URLs to https or keep --adopt-ca", urls)
-	case was:
+	case wasSecure:
 		return fmt.Errorf("--initial-advertise-peer-urls %s: the members use https for peer traffic, and this member previously advertised %s; keep the scheme",
 			urls, strings.Join(h.ID.PeerURLs, ","))
 	case h.Config.ClusterSecretFile != "":
@@ -329,12 +329,12 @@ func (h *Host) fillURLs() error {
 // member listens on the network, but advertises only a local address.
 func (h *Host) logReachability() {
 	if len(h.Given.ListenPeerURLs) == 0 && len(h.Given.AdvertisePeerURLs) > 0 {
-		clients := "set --listen-client-urls and --advertise-client-urls to serve clients on other hosts"
+		clientHint := "set --listen-client-urls and --advertise-client-urls to serve clients on other hosts"
 		if len(h.Given.ListenClientURLs) > 0 {
-			clients = "clients are served on --listen-client-urls"
+			clientHint = "clients are served on --listen-client-urls"
 		}
 		h.Log.Info().Strs("listen-peer-urls", h.Config.ListenPeerURLs.Strings()).
-			Msg("derived the peer listen URLs from --initial-advertise-peer-urls; " + clients)
+			Msg("derived the peer listen URLs from --initial-advertise-peer-urls; " + clientHint)
 	}
 	if config.OnlyLocal(h.ID.PeerURLs) && !slices.ContainsFunc(h.Config.ListenPeerURLs, config.IsLocal) {
 		h.Log.Warn().Strs("peer-urls", h.ID.PeerURLs).

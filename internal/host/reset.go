@@ -13,7 +13,7 @@ import (
 // PlanAside returns what SetAside would return, and changes nothing.
 func (h *Host) PlanAside() (datadir.Aside, error) {
 	c := h.Config
-	stay := []struct{ flag, path string }{
+	protected := []struct{ flag, path string }{
 		{"host-key-file", config.HostKeyFile(c)},
 		{"cluster-secret-file", c.ClusterSecretFile},
 		{"recovery-key-file", c.RecoveryKeyFile},
@@ -23,7 +23,7 @@ func (h *Host) PlanAside() (datadir.Aside, error) {
 	}
 
 	for _, moved := range h.Dir.MemberFiles() {
-		for _, s := range stay {
+		for _, s := range protected {
 			if s.path != "" && datadir.Contains(moved, s.path) {
 				return datadir.Aside{}, fmt.Errorf("--%s %q is inside %s, which a reset sets aside: "+
 					"move it out of that directory, and change the setting", s.flag, s.path, moved)

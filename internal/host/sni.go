@@ -36,20 +36,20 @@ func WithSNI(port, sni *tls.Config) *tls.Config {
 	if port == nil || sni == nil {
 		return port
 	}
-	both := port.Clone()
-	both.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	combined := port.Clone()
+	combined.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c, err := port.GetConfigForClient(hello)
 		if err != nil || hello.ServerName == "" || slices.Contains(hello.SupportedProtos, joinwire.MemberCertificate) {
 			return c, err
 		}
-		if other, err := sni.GetConfigForClient(hello); err == nil && other.Certificates[0].Leaf.VerifyHostname(hello.ServerName) == nil {
+		if sniConfig, err := sni.GetConfigForClient(hello); err == nil && sniConfig.Certificates[0].Leaf.VerifyHostname(hello.ServerName) == nil {
 			c = c.Clone()
-			c.Certificates = other.Certificates
-			c.CipherSuites = other.CipherSuites // the suites depend on the type of key
+			c.Certificates = sniConfig.Certificates
+			c.CipherSuites = sniConfig.CipherSuites // the suites depend on the type of key
 		}
 		return c, nil
 	}
-	return both
+	return combined
 }
 
 // SNICAs returns a function that reads --sni-ca-file, or nil if there is none. While the file is unusable, as during
@@ -59,7 +59,7 @@ func (h *Host) SNICAs() (func() []*x509.Certificate, error) {
 	if file == "" {
 		return nil, nil
 	}
-	last, err := readCAs(file)
+	lastGood, err := readCAs(file)
 	if err != nil {
 		return nil, fmt.Errorf("--sni-ca-file %q: %w", file, err)
 	}
@@ -68,9 +68,9 @@ func (h *Host) SNICAs() (func() []*x509.Certificate, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if cas, err := readCAs(file); err == nil {
-			last = cas
+			lastGood = cas
 		}
-		return last
+		return lastGood
 	}, nil
 }
 

@@ -48,12 +48,12 @@ func decodeDictionary(k, v []byte) (d dictionary, err error) {
 	if len(k) != 4 || len(v) < sumBytes || binary.BigEndian.Uint32(v) != crc32.Checksum(v[sumBytes:], castagnoli) {
 		return d, fmt.Errorf("%w: dictionary %x does not match its checksum", ErrDamaged, k)
 	}
-	n, w := binary.Uvarint(v[sumBytes:])
-	if w <= 0 || n > uint64(len(v)-sumBytes-w) {
+	groupLen, varintLen := binary.Uvarint(v[sumBytes:])
+	if varintLen <= 0 || groupLen > uint64(len(v)-sumBytes-varintLen) {
 		return d, fmt.Errorf("%w: dictionary %x cannot be decoded", ErrDamaged, k)
 	}
-	v = bytes.Clone(v[sumBytes+w:])
-	return dictionary{number: binary.BigEndian.Uint32(k), group: string(v[:n]), content: v[n:]}, nil
+	v = bytes.Clone(v[sumBytes+varintLen:])
+	return dictionary{number: binary.BigEndian.Uint32(k), group: string(v[:groupLen]), content: v[groupLen:]}, nil
 }
 
 // load returns the dictionaries of a file, in the order of their numbers.

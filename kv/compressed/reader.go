@@ -27,7 +27,7 @@ func headerOf(frame []byte) (h zstd.Header, err error) {
 	if err := h.Decode(frame); err != nil {
 		return h, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if most := uint64(len(frame)) / leastBlock * blockBytes; !h.HasFCS || h.FrameContentSize > min(maxValue, most) {
+	if maxSize := uint64(len(frame)) / leastBlock * blockBytes; !h.HasFCS || h.FrameContentSize > min(maxValue, maxSize) {
 		return h, fmt.Errorf("%w: %d bytes cannot hold a value of %d bytes", ErrDamaged, len(frame), h.FrameContentSize)
 	}
 	return h, nil

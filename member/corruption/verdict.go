@@ -67,9 +67,9 @@ func judge(all []Hashed, compacted int64) verdict {
 		return v
 	}
 
-	evidence := slices.ContainsFunc(comparable, func(h Hashed) bool { return h.Verified })
+	anyVerified := slices.ContainsFunc(comparable, func(h Hashed) bool { return h.Verified })
 	for _, h := range comparable {
-		if evidence && !h.Verified {
+		if anyVerified && !h.Verified {
 			continue
 		}
 		n := votes[h.Sum]

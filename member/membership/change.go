@@ -83,10 +83,10 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 	defer cancel()
 
 	for uncertain, confirmed := false, false; ; {
-		leading, changed := m.node.Leadership()
-		tableChanged := m.host.Changed()
-		prev, _ := m.node.Membership()
-		view, err := m.reached(ctx, prev)
+		leadership, leaderChanged := m.node.Leadership()
+		membersChanged := m.host.Changed()
+		prevIndex, _ := m.node.Membership()
+		view, err := m.reached(ctx, prevIndex)
 		if err != nil {
 			return nil, err
 		}
@@ -104,7 +104,7 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 			confirmed = true
 		}
 
-		index, err := m.askLeader(ctx, leading, prev, c)
+		index, err := m.askLeader(ctx, leadership, prevIndex, c)
 		switch {
 		case err == nil:
 			return m.membersAt(ctx, c, index)
@@ -115,13 +115,13 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 		}
 
 		select {
-		case <-changed:
-		case <-tableChanged:
+		case <-leaderChanged:
+		case <-membersChanged:
 		case <-time.After(retryChange):
 		case <-ctx.Done():
 		}
 		if uncertain && m.removedBy(c) {
-			return m.membersAt(ctx, c, prev)
+			return m.membersAt(ctx, c, prevIndex)
 		}
 		if ctx.Err() != nil {
 			return nil, m.timeoutError(ctx)
@@ -165,8 +165,8 @@ func (m *Manager) removedBy(c raftstore.Change) bool {
 // not wait for the change, because the entry may never reach its log.
 func (m *Manager) membersAt(ctx context.Context, c raftstore.Change, index uint64) ([]*pb.Member, error) {
 	if c.Op == raftstore.OpRemove && c.ID == m.cfg.ID {
-		left := List(m.host.View().Members)
-		return slices.DeleteFunc(left, func(e *pb.Member) bool { return e.ID == c.ID }), nil
+		members := List(m.host.View().Members)
+		return slices.DeleteFunc(members, func(e *pb.Member) bool { return e.ID == c.ID }), nil
 	}
 	view, err := m.reached(ctx, index)
 	if err != nil {

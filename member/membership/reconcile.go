@@ -157,10 +157,10 @@ var pastTense = map[autopilot.Kind]string{
 }
 
 func (r *Reconciler) report(now time.Time, a autopilot.Action) {
-	done := pastTense[a.Kind] + " " + a.Name()
-	r.m.activity.Store(&activity{last: done, lastAt: now})
+	description := pastTense[a.Kind] + " " + a.Name()
+	r.m.activity.Store(&activity{last: description, lastAt: now})
 	r.m.cfg.Log.Warn().Str("action", string(a.Kind)).Str("changed-member-id", fmt.Sprintf("%x", a.Member.ID)).Str("reason", a.Reason).
-		Msg("automatically " + done)
+		Msg("automatically " + description)
 	if r.m.cfg.Acted != nil {
 		r.m.cfg.Acted(a)
 	}

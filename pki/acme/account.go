@@ -77,18 +77,18 @@ func readBinding(path string) (*rfc8555.ExternalAccountBinding, error) {
 	if err != nil {
 		return nil, err
 	}
-	words := strings.Fields(textfile.Tidy(text))
-	if len(words) != 2 {
+	fields := strings.Fields(textfile.Tidy(text))
+	if len(fields) != 2 {
 		return nil, textfile.Naming(errors.New("expected two words: the key ID and the HMAC key from the operator of the ACME server"), text)
 	}
-	if odd, found := textfile.OddEdge(words[0]); found {
+	if odd, found := textfile.OddEdge(fields[0]); found {
 		return nil, errors.New("the key ID has " + textfile.Advice(odd))
 	}
-	key, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(words[1], "="))
+	key, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(fields[1], "="))
 	if err != nil || len(key) == 0 {
 		return nil, textfile.Explain(text, errors.New("the HMAC key, the second word, is not base64url: copy it again"))
 	}
-	return &rfc8555.ExternalAccountBinding{KID: words[0], Key: key}, nil
+	return &rfc8555.ExternalAccountBinding{KID: fields[0], Key: key}, nil
 }
 
 // login opens the account, or finds the one that exists.

@@ -66,12 +66,12 @@ func variants(hosts, required []string, dir rfc8555.Directory) (list []variant) 
 			list = append(list, variant{hosts, profile})
 		}
 	}
-	_, offered := dir.Profiles[addressProfile]
+	_, hasAddressProfile := dir.Profiles[addressProfile]
 	for _, hosts := range [][]string{
 		hosts, slices.DeleteFunc(slices.Clone(hosts), isPrivateAddress), slices.DeleteFunc(slices.Clone(hosts), isAddress),
 	} {
 		add(hosts, "")
-		if offered && slices.ContainsFunc(hosts, isAddress) {
+		if hasAddressProfile && slices.ContainsFunc(hosts, isAddress) {
 			add(hosts, addressProfile)
 		}
 	}

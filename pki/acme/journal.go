@@ -106,10 +106,10 @@ func (j *journal) save(now time.Time) error {
 // wait returns the time until the next attempt is allowed. A clock that was set back does not
 // extend a pause beyond its full length.
 func (j *journal) wait(now time.Time) time.Duration {
-	if back := now.Sub(j.Written); back < 0 {
+	if clockShift := now.Sub(j.Written); clockShift < 0 {
 		for _, t := range []*time.Time{&j.Written, &j.RetryAfter, &j.NotBefore, &j.IssuedAt} {
 			if !t.IsZero() {
-				*t = t.Add(back)
+				*t = t.Add(clockShift)
 			}
 		}
 	}

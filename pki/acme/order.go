@@ -42,9 +42,9 @@ func (c *Certificate) obtain(ctx context.Context, server *rfc8555.Client) (*issu
 			j.Issued--
 			return c.order(ctx, server)
 		default:
-			var got *issued
-			if got, err = c.download(ctx, server, order); err == nil {
-				return got, nil
+			var result *issued
+			if result, err = c.download(ctx, server, order); err == nil {
+				return result, nil
 			}
 		}
 
@@ -96,7 +96,7 @@ func (c *Certificate) authorize(ctx context.Context, server *rfc8555.Client) (*r
 			continue
 		}
 
-		cause := err
+		previousErr := err
 		var order *rfc8555.Order
 		if order, err = server.AuthorizeOrder(ctx, v.identifiers(), v.options()...); rejectsVariant(err) {
 			continue
@@ -110,7 +110,7 @@ func (c *Certificate) authorize(ctx context.Context, server *rfc8555.Client) (*r
 		}
 
 		if omitted := without(c.o.Hosts, v.hosts); err == nil && len(omitted) > 0 {
-			c.o.Log.Warn().Err(cause).Strs("hosts", omitted).
+			c.o.Log.Warn().Err(previousErr).Strs("hosts", omitted).
 				Msg("the ACME server does not certify these addresses, so the certificate omits them; clients must connect by name")
 		}
 		return order, v.hosts, err
@@ -136,26 +136,26 @@ func (c *Certificate) download(ctx context.Context, server *rfc8555.Client, orde
 	}
 
 	ordered := c.journal.Order
-	got := &issued{omitted: without(c.o.Hosts, ordered.Hosts), text: []byte(c.origin())}
-	if len(got.omitted) > 0 {
-		got.text = fmt.Appendf(got.text, "%s%s\n", omittedLine, strings.Join(got.omitted, " "))
+	result := &issued{omitted: without(c.o.Hosts, ordered.Hosts), text: []byte(c.origin())}
+	if len(result.omitted) > 0 {
+		result.text = fmt.Appendf(result.text, "%s%s\n", omittedLine, strings.Join(result.omitted, " "))
 	}
 	for _, der := range chain {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errUnusable, err)
 		}
-		got.text = append(got.text, certificate.EncodeCertificates(cert)...)
+		result.text = append(result.text, certificate.EncodeCertificates(cert)...)
 	}
-	got.text = append(got.text, ordered.Key...)
+	result.text = append(result.text, ordered.Key...)
 
-	if got.cert, _, err = c.read(got.text); err == nil {
-		err = c.checkIssued(got.cert.Leaf, ordered.Hosts)
+	if result.cert, _, err = c.read(result.text); err == nil {
+		err = c.checkIssued(result.cert.Leaf, ordered.Hosts)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnusable, err)
 	}
-	return got, nil
+	return result, nil
 }
 
 // fetch returns the chain of the journal's order, and finalizes the order first if it is ready.

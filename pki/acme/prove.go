@@ -44,11 +44,11 @@ func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o 
 	}
 
 	p := &prover{client: server}
-	end, err := p.listen(ctx, o)
+	stop, err := p.listen(ctx, o)
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer stop()
 
 	for _, url := range order.AuthzURLs {
 		authz, err := server.GetAuthorization(ctx, url)
@@ -64,11 +64,11 @@ func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o 
 
 		host := authz.Identifier.Value
 		port := strings.TrimPrefix(DefaultListen(o.Challenge), ":")
-		slow := time.AfterFunc(slowValidation, func() {
+		slowWarning := time.AfterFunc(slowValidation, func() {
 			o.Log.Warn().Str("host", host).Str("port", port).Str("listen-acme", o.Listen).Msg("waiting for the ACME server to validate the challenge on this host")
 		})
 		_, err = server.WaitAuthorization(ctx, url)
-		slow.Stop()
+		slowWarning.Stop()
 		if err != nil {
 			_, invalid := errors.AsType[*rfc8555.AuthorizationError](err)
 			err = fmt.Errorf("the ACME server must be able to reach %s on port %s, served by --listen-acme %s: %w", host, port, o.Listen, err)
@@ -145,7 +145,7 @@ func (p *prover) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 }
 
 // listen opens the port for proofs until end is called.
-func (p *prover) listen(ctx context.Context, o Options) (end func(), err error) {
+func (p *prover) listen(ctx context.Context, o Options) (stop func(), err error) {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("--listen-acme %s: %w; the ACME server validates challenges on port %s: allow this process to listen on it, or forward it to another port",

@@ -51,11 +51,11 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // backoff is the library's RetryBackoff. With 0 the attempt fails, and Run schedules the next.
-func (t *transport) backoff(n int, _ *http.Request, _ *http.Response) time.Duration {
-	if n > 3 || t.blocked {
+func (t *transport) backoff(retry int, _ *http.Request, _ *http.Response) time.Duration {
+	if retry > 3 || t.blocked {
 		return 0
 	}
-	return time.Duration(n) * time.Second
+	return time.Duration(retry) * time.Second
 }
 
 // retryAfter reads the header in both forms of RFC 9110, section 10.2.3. A date is compared with

@@ -166,8 +166,8 @@ func (a *Authority) Check(req Request) error {
 
 // Cross cross-signs another CA, for verifiers that trust only this one. The certificate is valid as long
 // as both CAs are.
-func (a *Authority) Cross(other *Authority, now time.Time) (*x509.Certificate, error) {
-	request, err := NewRequest(other.key)
+func (a *Authority) Cross(subject *Authority, now time.Time) (*x509.Certificate, error) {
+	request, err := NewRequest(subject.key)
 	if err != nil {
 		return nil, err
 	}
@@ -176,40 +176,40 @@ func (a *Authority) Cross(other *Authority, now time.Time) (*x509.Certificate, e
 		return nil, err
 	}
 
-	_, last, err := a.window(now, other.cert.NotAfter.Sub(now))
+	_, notAfter, err := a.window(now, subject.cert.NotAfter.Sub(now))
 	if err != nil {
 		return nil, err
 	}
-	first := other.cert.NotBefore
-	if first.Before(a.cert.NotBefore) {
-		first = a.cert.NotBefore
+	notBefore := subject.cert.NotBefore
+	if notBefore.Before(a.cert.NotBefore) {
+		notBefore = a.cert.NotBefore
 	}
 
 	block, _ := pem.Decode(request)
 	return a.sign(plan{
-		cn: other.cert.Subject.CommonName, csr: block.Bytes, serial: serial, notBefore: first, notAfter: last,
+		cn: subject.cert.Subject.CommonName, csr: block.Bytes, serial: serial, notBefore: notBefore, notAfter: notAfter,
 	}, string(profileCross))
 }
 
 // window returns the validity of a certificate issued now, limited to the CA's own.
-func (a *Authority) window(now time.Time, lifetime time.Duration) (first, last time.Time, err error) {
+func (a *Authority) window(now time.Time, lifetime time.Duration) (notBefore, notAfter time.Time, err error) {
 	if lifetime <= 0 {
-		return first, last, fmt.Errorf("lifetime %v: use a positive duration such as 720h", lifetime)
+		return notBefore, notAfter, fmt.Errorf("lifetime %v: use a positive duration such as 720h", lifetime)
 	}
 	if now.Before(a.cert.NotBefore) || !now.Before(a.cert.NotAfter) {
-		return first, last, clockError(a.cert, fmt.Sprintf("CA %q", a.cert.Subject.CommonName), now)
+		return notBefore, notAfter, clockError(a.cert, fmt.Sprintf("CA %q", a.cert.Subject.CommonName), now)
 	}
-	first = now.Add(-Backdate).Truncate(time.Second)
-	last = now.Add(lifetime).Truncate(time.Second)
-	if first.Before(a.cert.NotBefore) {
-		first = a.cert.NotBefore
+	notBefore = now.Add(-Backdate).Truncate(time.Second)
+	notAfter = now.Add(lifetime).Truncate(time.Second)
+	if notBefore.Before(a.cert.NotBefore) {
+		notBefore = a.cert.NotBefore
 	}
 	for _, ca := range append([]*x509.Certificate{a.cert}, a.issuers...) {
-		if last.After(ca.NotAfter) {
-			last = ca.NotAfter
+		if notAfter.After(ca.NotAfter) {
+			notAfter = ca.NotAfter
 		}
 	}
-	return first.UTC(), last.UTC(), nil
+	return notBefore.UTC(), notAfter.UTC(), nil
 }
 
 func (a *Authority) sign(p plan, profile string) (*x509.Certificate, error) {

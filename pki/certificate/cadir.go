@@ -104,8 +104,8 @@ func writeCA(dir, name string, cert, key []byte) error {
 	err := durable.CreateFile(filepath.Join(dir, name), cert, 0o644)
 	if err != nil {
 		// Left behind, it would be in the way of the next try.
-		if rerr := os.Remove(keyPath); rerr != nil {
-			return fmt.Errorf("%w; the incomplete CA could not be removed: %w", err, rerr)
+		if removeErr := os.Remove(keyPath); removeErr != nil {
+			return fmt.Errorf("%w; the incomplete CA could not be removed: %w", err, removeErr)
 		}
 		_ = durable.SyncDir(dir) // err is the one to report
 	}

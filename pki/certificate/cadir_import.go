@@ -74,9 +74,9 @@ func (d CADir) Import(files []string, now time.Time) (*Authority, error) {
 			cert = c
 		}
 	}
-	named := wording.List(files, len(files))
+	fileList := wording.List(files, len(files))
 	if cert == nil {
-		return nil, fmt.Errorf("%s: the certificate for %q does not match the key in --dir %s: submit %s to the parent CA", named, certs[0].Subject.CommonName, d.Path, d.request())
+		return nil, fmt.Errorf("%s: the certificate for %q does not match the key in --dir %s: submit %s to the parent CA", fileList, certs[0].Subject.CommonName, d.Path, d.request())
 	}
 
 	issuers, err := CheckCA(cert, certs, now, d.request())
@@ -84,11 +84,11 @@ func (d CADir) Import(files []string, now time.Time) (*Authority, error) {
 		err = d.checkName(cert)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", named, err)
+		return nil, fmt.Errorf("%s: %w", fileList, err)
 	}
 	a, err := JoinAuthority(cert, key, "", issuers...)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", named, err)
+		return nil, fmt.Errorf("%s: %w", fileList, err)
 	}
 
 	if err := durable.WriteFiles(
@@ -108,11 +108,11 @@ func readCertificates(files []string) (certs []*x509.Certificate, err error) {
 		if err != nil {
 			return nil, err
 		}
-		more, err := ParseCertificates(text)
+		parsed, err := ParseCertificates(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
-		certs = append(certs, more...)
+		certs = append(certs, parsed...)
 	}
 	return certs, nil
 }

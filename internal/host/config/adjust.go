@@ -91,10 +91,10 @@ func (a *adjuster) adjustRetention() {
 	}
 
 	text := cmp.Or(a.AutoCompactionRetention, defaultRetention)
-	period, notPeriod := time.ParseDuration(text)
-	_, notHours := strconv.ParseUint(text, 10, 63)
+	period, periodErr := time.ParseDuration(text)
+	_, hoursErr := strconv.ParseUint(text, 10, 63)
 	switch {
-	case notPeriod != nil && notHours != nil: // etcd refuses it too
+	case periodErr != nil && hoursErr != nil: // etcd refuses it too
 	case a.AutoCompactionMode == compactRevision: // etcd counts the nanoseconds as revisions
 		a.warn("automatic compaction is off: with --auto-compaction-mode revision, " +
 			"set --auto-compaction-retention to a number of revisions, such as 10000")
@@ -144,17 +144,17 @@ const maxLogFileMiB = 1 << 20
 
 // adjustWhitelist drops the entries that match no request.
 func (a *adjuster) adjustWhitelist() {
-	var hosts, others []string
+	var valid, invalid []string
 	for _, entry := range a.HostWhitelist {
 		if checkHosts("host-whitelist", []string{entry}) == nil {
-			hosts = append(hosts, entry)
+			valid = append(valid, entry)
 		} else {
-			others = append(others, entry)
+			invalid = append(invalid, entry)
 		}
 	}
-	if len(others) > 0 && len(hosts) > 0 { // an empty list would admit every host
-		a.warn("ignoring %q in --host-whitelist: expected hosts without a scheme or port", strings.Join(others, ","))
-		a.HostWhitelist = hosts
+	if len(invalid) > 0 && len(valid) > 0 { // an empty list would admit every host
+		a.warn("ignoring %q in --host-whitelist: expected hosts without a scheme or port", strings.Join(invalid, ","))
+		a.HostWhitelist = valid
 	}
 }
 

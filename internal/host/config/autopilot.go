@@ -27,23 +27,23 @@ var ValidZone = regexp.MustCompile(`^[A-Za-z0-9._/-]{0,63}$`)
 
 func (c Config) validateAutopilot() error {
 	const sources = "--discovery-dns, --discovery-exec, --discovery-srv or --initial-cluster"
-	s := PeerSourceOf(c)
-	listMayBePartial := s.ListsAddresses || (c.Autopilot && c.DiscoverySRV != "")
-	mayFound := c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == ""
+	source := PeerSourceOf(c)
+	listMayBePartial := source.ListsAddresses || (c.Autopilot && c.DiscoverySRV != "")
+	mayFormCluster := c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == ""
 
 	switch {
 	case !ValidZone.MatchString(c.Zone):
 		return fmt.Errorf("--zone %.80q: use up to 63 letters, digits, dots, slashes, hyphens and underscores, such as eu-west-1a", c.Zone)
 	case c.ClusterSize > autopilot.MaxSize:
 		return fmt.Errorf("--cluster-size %d is above the maximum of %d; most clusters need 3 or 5 voters", c.ClusterSize, autopilot.MaxSize)
-	case c.ClusterSize > 0 && !s.ListsMembers:
+	case c.ClusterSize > 0 && !source.ListsMembers:
 		return errors.New("--cluster-size requires " + sources)
-	case listMayBePartial && mayFound && c.ClusterSize == 0:
-		return fmt.Errorf("--%s requires --cluster-size here, such as 3, so that a host that discovers only itself does not form a cluster alone; to only join a cluster, set --initial-cluster-state existing", s.Flag)
+	case listMayBePartial && mayFormCluster && c.ClusterSize == 0:
+		return fmt.Errorf("--%s requires --cluster-size here, such as 3, so that a host that discovers only itself does not form a cluster alone; to only join a cluster, set --initial-cluster-state existing", source.Flag)
 	case !c.Autopilot:
 	case c.ServeAsLearner:
 		return errors.New("--serve-as-learner cannot be combined with --autopilot, whose learners are standbys: they serve all requests, and are promoted or removed automatically; unset one of the two flags")
-	case !s.ListsMembers:
+	case !source.ListsMembers:
 		return errors.New("--autopilot requires " + sources)
 	case !c.BuiltInCA() && c.PeerTLS.effectiveForPeers().TrustedCAFile == "":
 		return errors.New("--autopilot requires mutual TLS between members, so that new hosts can prove their identity: set --cluster-secret-file, or --peer-cert-file, --peer-key-file and --peer-trusted-ca-file")

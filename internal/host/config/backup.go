@@ -106,12 +106,12 @@ func BackupOptions(c Config) (o backup.Options, err error) {
 
 // checkBackupDir refuses a directory that would be lost together with the data.
 func (c Config) checkBackupDir(dir string) error {
-	data, err := filepath.Abs(c.WithDefaults().DataDir)
+	dataDir, err := filepath.Abs(c.WithDefaults().DataDir)
 	if err != nil || dir == "" {
 		return err
 	}
-	if inside, err := filepath.Rel(data, dir); err == nil && inside != ".." && !strings.HasPrefix(inside, "../") {
-		return fmt.Errorf("--backup-to %s is inside --data-dir %s and would be lost with it: choose another directory, preferably on another disk", dir, data)
+	if rel, err := filepath.Rel(dataDir, dir); err == nil && rel != ".." && !strings.HasPrefix(rel, "../") {
+		return fmt.Errorf("--backup-to %s is inside --data-dir %s and would be lost with it: choose another directory, preferably on another disk", dir, dataDir)
 	}
 	return nil
 }

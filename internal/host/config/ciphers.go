@@ -44,12 +44,12 @@ func (c Config) weakCipherSuites() []string {
 }
 
 func cipherSuite(name string) (suite *tls.CipherSuite, weak bool, err error) {
-	full := cmp.Or(shortSuites[strings.ToUpper(name)], name)
-	is := func(s *tls.CipherSuite) bool { return strings.EqualFold(s.Name, full) }
-	if i := slices.IndexFunc(tls.CipherSuites(), is); i >= 0 {
+	fullName := cmp.Or(shortSuites[strings.ToUpper(name)], name)
+	matchesName := func(s *tls.CipherSuite) bool { return strings.EqualFold(s.Name, fullName) }
+	if i := slices.IndexFunc(tls.CipherSuites(), matchesName); i >= 0 {
 		return tls.CipherSuites()[i], false, nil
 	}
-	if i := slices.IndexFunc(tls.InsecureCipherSuites(), is); i >= 0 {
+	if i := slices.IndexFunc(tls.InsecureCipherSuites(), matchesName); i >= 0 {
 		return tls.InsecureCipherSuites()[i], true, nil
 	}
 	return nil, false, fmt.Errorf("--cipher-suites: unexpected TLS cipher suite %q; use names such as TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", name)

@@ -89,12 +89,12 @@ func RestoreSource(c Config) (s branch.Store, err error) {
 	if file := RestoreFile(c); file != "" {
 		location = filepath.Dir(file)
 	}
-	found, name, err := c.storeAccess().Find(location)
+	store, name, err := c.storeAccess().Find(location)
 	if err == nil && name != (backup.Name{}) {
 		err = errors.New("specify the location of the backups without a file name, and choose a time with --restore-to")
 	}
 	if err == nil {
-		s, err = branch.StoreOf(found, location)
+		s, err = branch.StoreOf(store, location)
 	}
 	if err != nil {
 		return s, fmt.Errorf("--restore-from: %w", err)

@@ -96,7 +96,7 @@ func (c Config) validateURLs() error {
 // validateDistinctListeners refuses one address for two ports. Otherwise the start would fail
 // later, with a message about a port in use.
 func (c Config) validateDistinctListeners() error {
-	taken := map[string]string{}
+	flagByAddr := map[string]string{}
 	for _, l := range Listeners(c) {
 		for _, u := range l.URLs {
 			if u.Port() == "0" && !IsSocket(u) {
@@ -104,17 +104,17 @@ func (c Config) validateDistinctListeners() error {
 			}
 
 			addr := u.Host
-			what := "port"
+			resource := "port"
 			if IsSocket(u) {
 				addr = SocketPath(u)
-				what = "file"
+				resource = "file"
 			}
 
 			// http and https may share a port for clients.
-			if other, ok := taken[addr]; ok && (other != l.Flag || l.Flag == "listen-peer-urls") {
-				return fmt.Errorf("--%s and --%s both listen on %s: use a separate %s for each", other, l.Flag, addr, what)
+			if earlierFlag, ok := flagByAddr[addr]; ok && (earlierFlag != l.Flag || l.Flag == "listen-peer-urls") {
+				return fmt.Errorf("--%s and --%s both listen on %s: use a separate %s for each", earlierFlag, l.Flag, addr, resource)
 			}
-			taken[addr] = l.Flag
+			flagByAddr[addr] = l.Flag
 		}
 	}
 	return nil

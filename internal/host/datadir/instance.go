@@ -22,8 +22,8 @@ const (
 
 // Origin returns the part of an instance ID that describes the initial state, or "" if there is none.
 func Origin(instance string) string {
-	_, from, _ := strings.Cut(instance, OriginMark)
-	return from
+	_, origin, _ := strings.Cut(instance, OriginMark)
+	return origin
 }
 
 // FirstStateMark begins the origin of a directory whose cluster begins with --first-state. The file's digest
@@ -56,23 +56,23 @@ type InitialState struct {
 }
 
 // InitialStateOf returns the initial state that an instance ID records.
-func InitialStateOf(instance string) (b InitialState) {
-	state, at, etcds := strings.Cut(Origin(instance), etcdMark)
-	revision, index, _ := strings.Cut(at, ".")
-	b.Hash = state
-	b.FromEtcd = etcds
-	b.revision, _ = strconv.ParseInt(revision, 10, 64) // the peer is responsible for what it sends
-	b.index, _ = strconv.ParseUint(index, 10, 64)
-	return b
+func InitialStateOf(instance string) (initial InitialState) {
+	hash, position, fromEtcd := strings.Cut(Origin(instance), etcdMark)
+	revision, index, _ := strings.Cut(position, ".")
+	initial.Hash = hash
+	initial.FromEtcd = fromEtcd
+	initial.revision, _ = strconv.ParseInt(revision, 10, 64) // the peer is responsible for what it sends
+	initial.index, _ = strconv.ParseUint(index, 10, 64)
+	return initial
 }
 
 // StartingState returns the state from etcd that an instance ID records, or nil.
 func StartingState(instance string) *takeover.State {
-	b := InitialStateOf(instance)
-	if !b.FromEtcd {
+	initial := InitialStateOf(instance)
+	if !initial.FromEtcd {
 		return nil
 	}
-	return &takeover.State{Hash: b.Hash, Revision: b.revision, Index: b.index}
+	return &takeover.State{Hash: initial.Hash, Revision: initial.revision, Index: initial.index}
 }
 
 // etcdOrigin returns the part of an instance ID that follows the hash of a state from etcd.

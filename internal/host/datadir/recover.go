@@ -121,10 +121,10 @@ func (d *Dir) Successor(id Identity, forced bool) Identity {
 // staged; if that fails, nothing is changed. progress may be nil.
 func (d *Dir) Recover(next Identity, progress func(done, total int64), confirm func(offline.Recovered) error, log zerolog.Logger) error {
 	s := d.recoverySwap(next.Recovered.Kept)
-	found, err := d.stageRecovery(s, next, progress, log)
+	recovered, err := d.stageRecovery(s, next, progress, log)
 	if err == nil {
 		d.step("staged")
-		err = confirm(found)
+		err = confirm(recovered)
 	}
 	if err != nil {
 		return errors.Join(err, s.abort())
@@ -142,49 +142,49 @@ func (d *Dir) Recover(next Identity, progress func(done, total int64), confirm f
 }
 
 // stageRecovery creates the new member's files beside the old ones.
-func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64), log zerolog.Logger) (found offline.Recovered, err error) {
+func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64), log zerolog.Logger) (recovered offline.Recovered, err error) {
 	if err := s.abort(); err != nil {
-		return found, err
+		return recovered, err
 	}
 	staged := s.staged()
 	if err := durable.MkdirAll(staged.in("snap"), 0o700); err != nil {
-		return found, err
+		return recovered, err
 	}
 
-	found, err = offline.Recover(offline.RecoverOptions{
+	recovered, err = offline.Recover(offline.RecoverOptions{
 		OldState: d.StatePath(), OldLog: d.WAL, State: staged.StatePath(), Log: staged.WAL,
 		Members: id.Configuration(), Bump: recoverBump, Progress: progress, Logger: log,
 	})
 	if errors.Is(err, fsm.ErrCorrupt) || errors.Is(err, fsm.ErrNotSnapshot) { // a restore would refuse it too
-		return found, fmt.Errorf("--data-dir %q: %w; run `conclave recover` on another survivor, or restore a backup", d.Path, err)
+		return recovered, fmt.Errorf("--data-dir %q: %w; run `conclave recover` on another survivor, or restore a backup", d.Path, err)
 	}
 	if err != nil {
-		return found, fmt.Errorf("--data-dir %q: %w; check --wal-dir, and that its disk is mounted. If the log is lost, run `conclave recover` on another survivor, or, if this is the last one, "+
+		return recovered, fmt.Errorf("--data-dir %q: %w; check --wal-dir, and that its disk is mounted. If the log is lost, run `conclave recover` on another survivor, or, if this is the last one, "+
 			"create a cluster from its database alone, without the newest writes: conclave snapshot restore %s --skip-hash-check --data-dir NEW", d.Path, err, d.StatePath())
 	}
 
 	if err := d.inheritCAs(staged.StatePath(), id.MemberID); err != nil {
-		return found, err
+		return recovered, err
 	}
-	id.Origin = originOf(branch.Recovery, id.Recovered.Clusters[len(id.Recovered.Clusters)-1], found.Restored, recoverBump)
+	id.Origin = originOf(branch.Recovery, id.Recovered.Clusters[len(id.Recovered.Clusters)-1], recovered.Restored, recoverBump)
 	if err := staged.Save(id); err != nil { // last: the identity makes the other files valid
-		return found, err
+		return recovered, err
 	}
-	return found, d.chownToOwner(s.stagePath(), s.externalWAL())
+	return recovered, d.chownToOwner(s.stagePath(), s.externalWAL())
 }
 
 // inheritCAs stages the recovered member's copy of the CAs. The old copy is written after the log,
 // so a crash can leave it outdated. The recovered state is always current.
-func (d *Dir) inheritCAs(state string, member uint64) error {
-	to := filepath.Join(d.Path, recoverDir)
-	if err := pki.Inherit(d.Path, to, member); err != nil || !exists(d.PKIPath()) {
+func (d *Dir) inheritCAs(statePath string, member uint64) error {
+	stageDir := filepath.Join(d.Path, recoverDir)
+	if err := pki.Inherit(d.Path, stageDir, member); err != nil || !exists(d.PKIPath()) {
 		return err
 	}
-	view, err := fsm.ReadLedger(state)
+	view, err := fsm.ReadLedger(statePath)
 	if err != nil || view.Trust() == nil {
 		return err
 	}
-	return pki.Seed(to, member, view)
+	return pki.Seed(stageDir, member, view)
 }
 
 // ResumeRecovery finishes an interrupted recovery if it was committed, and otherwise removes its

@@ -77,7 +77,7 @@ func Restore(cfg RestoreConfig) (r Restored, err error) {
 			cfg.Warn(text)
 		}
 	})
-	if behind, err := LogAhead(cfg.Snapshot); (behind != nil || err != nil) && cfg.Warn != nil {
+	if sourceDir, err := LogAhead(cfg.Snapshot); (sourceDir != nil || err != nil) && cfg.Warn != nil {
 		cfg.Warn("a restore reads no log, so it may lack the last writes of this member; keep its directory, and compare with conclave snapshot diff")
 	}
 
@@ -203,24 +203,24 @@ func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Rest
 
 // stageSnapshot stages a member from a snapshot. at may complete its identity, and returns a suffix for
 // the origin in its instance ID.
-func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, at func(offline.Restored, *Identity) string) (found offline.Restored, err error) {
+func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, completeIdentity func(offline.Restored, *Identity) string) (restored offline.Restored, err error) {
 	staged := s.staged()
 	for _, dir := range []string{filepath.Dir(staged.StatePath()), staged.WAL} {
 		if err := durable.MkdirAll(dir, 0o700); err != nil {
-			return found, err
+			return restored, err
 		}
 	}
 	o.State = staged.StatePath()
 	o.Log = staged.WAL
-	if found, err = offline.Restore(o); err != nil {
-		return found, err
+	if restored, err = offline.Restore(o); err != nil {
+		return restored, err
 	}
-	suffix := at(found, &id)
-	id.Instance = NewInstance() + OriginMark + found.Origin[:originDigits] + suffix
-	id.Predecessor = found.Predecessor
+	suffix := completeIdentity(restored, &id)
+	id.Instance = NewInstance() + OriginMark + restored.Origin[:originDigits] + suffix
+	id.Predecessor = restored.Predecessor
 	id.NewLog = true
 	id.WALDir = s.dir.ExternalLog()
-	return found, staged.Save(id)
+	return restored, staged.Save(id)
 }
 
 func (d *Dir) restoreSwap() swap { return swap{dir: d, stage: restoreDir, member: restoreDir} }

@@ -43,14 +43,14 @@ func (r *Restoration) level() uint32 {
 
 // originOf returns the record of a cluster that begins with an imported state, whose revision was
 // raised by bump. It returns nil if the state had no incarnation ID. cluster is its old cluster ID, or 0.
-func originOf(cause branch.Cause, cluster uint64, found fsm.Imported, bump uint64) *branch.Record {
-	if found.Predecessor == "" {
+func originOf(cause branch.Cause, cluster uint64, imported fsm.Imported, bump uint64) *branch.Record {
+	if imported.Predecessor == "" {
 		return nil
 	}
-	parent := branch.ParseRecord(found.Branch.Record)
-	parent.ID = cmp.Or(found.Branch.ID, found.Predecessor)
-	fork := branch.Mark{Index: found.Index, Revision: found.Revision - int64(bump), Time: time.Now().UTC().Truncate(time.Second)}
-	return new(parent.Child(cause, cluster, fork, found.Revision))
+	parent := branch.ParseRecord(imported.Branch.Record)
+	parent.ID = cmp.Or(imported.Branch.ID, imported.Predecessor)
+	fork := branch.Mark{Index: imported.Index, Revision: imported.Revision - int64(bump), Time: time.Now().UTC().Truncate(time.Second)}
+	return new(parent.Child(cause, cluster, fork, imported.Revision))
 }
 
 // build creates the staged state file from cfg.Backup, and changes cfg and id to import it.

@@ -82,18 +82,18 @@ func importLedger(cfg RestoreConfig, state string) (*ledger.View, error) {
 	}
 
 	if info.IsDir() {
-		var from *Dir
-		if from, err = Open(cfg.RevocationsFrom, ""); err != nil {
+		var source *Dir
+		if source, err = Open(cfg.RevocationsFrom, ""); err != nil {
 			return nil, err
 		}
-		if id, found, _ := from.Load(); found { // the state and the log are enough
-			from.findLog(id)
-			err = from.checkFiles(id)
+		if id, found, _ := source.Load(); found { // the state and the log are enough
+			source.findLog(id)
+			err = source.checkFiles(id)
 		}
 		if err == nil {
-			err = offline.LedgerFromMember(state, from.StatePath(), from.WAL, cfg.Log)
+			err = offline.LedgerFromMember(state, source.StatePath(), source.WAL, cfg.Log)
 		}
-		err = errors.Join(err, from.Close())
+		err = errors.Join(err, source.Close())
 	} else {
 		err = offline.LedgerFromSnapshot(state, cfg.RevocationsFrom)
 	}

@@ -53,10 +53,10 @@ func LogAhead(path string) (*Dir, error) {
 	if err = cmp.Or(err, d.checkFiles(id)); err != nil {
 		return nil, err
 	}
-	switch end := max(r.Log.LastIndex, r.Log.StartIndex); {
-	case end > r.StateIndex:
+	switch lastIndex := max(r.Log.LastIndex, r.Log.StartIndex); {
+	case lastIndex > r.StateIndex:
 		return d, nil
-	case end < r.StateIndex:
+	case lastIndex < r.StateIndex:
 		return nil, errors.New(strings.Join(r.Troubles, "; "))
 	}
 	return nil, nil

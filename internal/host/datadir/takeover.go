@@ -78,7 +78,7 @@ func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, de
 		return err
 	}
 
-	found, fetches, err := stageTakeOver(s, id, etcd, step, log)
+	restored, fetches, err := stageTakeOver(s, id, etcd, step, log)
 	if err != nil {
 		return errors.Join(fmt.Errorf("--data-dir %q contains an etcd member that could not be taken over: %w", d.Path, err), s.abort())
 	}
@@ -94,18 +94,18 @@ func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, de
 		return err
 	}
 
-	if ended := found.Ended(); len(ended) > 0 {
-		log.Warn().Int("certificates", len(ended)).
+	if rejected := restored.Ended(); len(rejected) > 0 {
+		log.Warn().Int("certificates", len(rejected)).
 			Msg("the takeover did not keep the built-in CAs of an earlier cluster in etcd's database; their certificates are rejected")
 	}
 
-	line := log.Info().Str("data-dir", d.Path).Str("member-id", hex(etcd.ID)).Str("cluster-id", hex(etcd.Cluster)).Str("kept", s.oldMember)
+	event := log.Info().Str("data-dir", d.Path).Str("member-id", hex(etcd.ID)).Str("cluster-id", hex(etcd.Cluster)).Str("kept", s.oldMember)
 	if fetches {
-		line.Int64("revision", step.Start.Revision).Int64("own-revision", etcd.Position.Revision).
+		event.Int64("revision", step.Start.Revision).Int64("own-revision", etcd.Position.Revision).
 			Msg("took over the data directory of an etcd; its files are kept, and this member fetches the database from the leader")
 		return nil
 	}
-	line.Int64("revision", found.Revision).Int("keys", found.Keys).Msg("took over the data directory of an etcd; its files are kept")
+	event.Int64("revision", restored.Revision).Int("keys", restored.Keys).Msg("took over the data directory of an etcd; its files are kept")
 	return nil
 }
 
@@ -120,7 +120,7 @@ func (d *Dir) checkNoPKI() error {
 }
 
 // stageTakeOver stages the member with etcd's database if that is the starting state, and otherwise without one.
-func stageTakeOver(s swap, id Identity, etcd *offline.Etcd, step takeover.Step, log zerolog.Logger) (found offline.Restored, fetches bool, err error) {
+func stageTakeOver(s swap, id Identity, etcd *offline.Etcd, step takeover.Step, log zerolog.Logger) (restored offline.Restored, fetches bool, err error) {
 	if step.Action == takeover.Convert {
 		step.Start = takeover.State{Revision: etcd.Position.Revision, Index: etcd.Position.Index}
 	}
@@ -130,13 +130,13 @@ func stageTakeOver(s swap, id Identity, etcd *offline.Etcd, step takeover.Step, 
 		o := offline.RestoreOptions{
 			Snapshot: s.dir.StatePath(), SkipHash: true, Salted: true, NewCAs: true, Members: etcd.Configuration(), Logger: log,
 		}
-		found, err = stageSnapshot(s, id, o, func(offline.Restored, *Identity) string { return etcdOrigin(step.Start) })
-		if err != nil || step.Action == takeover.Convert || found.Origin[:originDigits] == step.Start.Hash {
-			return found, false, err
+		restored, err = stageSnapshot(s, id, o, func(offline.Restored, *Identity) string { return etcdOrigin(step.Start) })
+		if err != nil || step.Action == takeover.Convert || restored.Origin[:originDigits] == step.Start.Hash {
+			return restored, false, err
 		}
 		// Databases at one revision can differ in leases, users, or the progress of a compaction.
 		if err := s.abort(); err != nil {
-			return found, false, err
+			return restored, false, err
 		}
 	}
 

@@ -63,15 +63,15 @@ func (c *Candidate) useToken(ctx context.Context, token *pki.JoinToken) (*concla
 	case name != "" && token.Member() != "" && name != token.Member():
 		return nil, fmt.Errorf("--name %q: the token in --join-token-file %s is for member %s: use that name, or remove --name", name, c.h.Config.JoinTokenFile, token.Member())
 	}
-	ask := pki.JoinRequest{Token: token, URLs: c.h.Config.Join.Strings(), Dial: c.h.Dialer(), Now: c.h.Now}
-	for begun, logged := time.Now(), ""; ; {
-		joined, err := ask.JoinAsMember(ctx, c.h.Dir.Path)
+	request := pki.JoinRequest{Token: token, URLs: c.h.Config.Join.Strings(), Dial: c.h.Dialer(), Now: c.h.Now}
+	for started, lastLogged := time.Now(), ""; ; {
+		joined, err := request.JoinAsMember(ctx, c.h.Dir.Path)
 		switch {
 		case err == nil:
 			return joined, nil
 		case errors.Is(err, pki.ErrJoin):
 			return nil, fmt.Errorf("--join-token-file %s: %w", c.h.Config.JoinTokenFile, err)
-		case time.Since(begun) > c.h.Config.DiscoveryTimeout && !c.h.Config.Autopilot: // a standby waits until the token expires
+		case time.Since(started) > c.h.Config.DiscoveryTimeout && !c.h.Config.Autopilot: // a standby waits until the token expires
 			return nil, fmt.Errorf("--join-token-file %s: the token was not accepted within --discovery-timeout %s: %w", c.h.Config.JoinTokenFile, c.h.Config.DiscoveryTimeout, err)
 		}
 
@@ -79,8 +79,8 @@ func (c *Candidate) useToken(ctx context.Context, token *pki.JoinToken) (*concla
 			c.o.Standby()
 		}
 		c.o.Missing(err.Error())
-		if err.Error() != logged {
-			logged = err.Error()
+		if err.Error() != lastLogged {
+			lastLogged = err.Error()
 			c.h.Log.Warn().Err(err).Msg("waiting for a member to accept the join token")
 		}
 		if !wait.For(ctx, tokenRetryInterval) {

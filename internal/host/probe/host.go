@@ -273,9 +273,9 @@ func (e *Result) Keys() (doctor.Keys, error) {
 	_, _ = e.peers() // completes the settings; Peers reports an error
 	h := e.host
 	out := doctor.Keys{SecretFile: h.Config.ClusterSecretFile, RecoveryKeyFile: h.Config.RecoveryKeyFile, HostKeyFile: config.HostKeyFile(h.Config)}
-	own, err := h.UsesBuiltInCA()
-	out.BuiltIn = own || h.Config.JoinTokenFile != ""
-	if err != nil || !own {
+	builtIn, err := h.UsesBuiltInCA()
+	out.BuiltIn = builtIn || h.Config.JoinTokenFile != ""
+	if err != nil || !builtIn {
 		return out, err
 	}
 
@@ -283,26 +283,26 @@ func (e *Result) Keys() (doctor.Keys, error) {
 	if err != nil {
 		return out, err
 	}
-	k := vault.Keychain{Secret: o.Secret, Recovery: o.Recovery}
-	if k.Host, err = vault.LoadHostKey(config.HostKeyFile(h.Config)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	keychain := vault.Keychain{Secret: o.Secret, Recovery: o.Recovery}
+	if keychain.Host, err = vault.LoadHostKey(config.HostKeyFile(h.Config)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return out, err
 	}
 
 	if ev := e.survey().evidence; ev.MayHeal() && start.Decide(ev).Action == start.Heal {
 		return out, nil // a start sets this copy of the CAs aside
 	}
-	s, err := pki.InspectKeys(h.Dir.Path, k)
+	status, err := pki.InspectKeys(h.Dir.Path, keychain)
 	if errors.Is(err, pki.ErrNoMirror) {
 		return out, nil
 	}
 
 	out.HasCAs = true
-	out.ClusterHasSecret = s.ClusterHasSecret
-	out.Revived = s.Revived
-	out.SecretCurrent = s.SecretCurrent
-	out.SecretReplaced = s.SecretReplaced
-	out.Opens = s.Opens
-	out.HostKeyOpens = s.HostKeyOpens
+	out.ClusterHasSecret = status.ClusterHasSecret
+	out.Revived = status.Revived
+	out.SecretCurrent = status.SecretCurrent
+	out.SecretReplaced = status.SecretReplaced
+	out.Opens = status.Opens
+	out.HostKeyOpens = status.HostKeyOpens
 	return out, err
 }
 

@@ -14,28 +14,28 @@ import (
 
 // probeOwn is probe for a URL of this host. It also asks at the listen address if the URL does not lead here: DNS
 // may be down, a NAT may lack hairpinning, or the name may now belong to a host of another cluster.
-func (a *peerProbe) probeOwn(ctx context.Context, to *doctor.Answer) *bootstrap.Running {
-	local := *to
-	running := a.probe(ctx, to)
+func (a *peerProbe) probeOwn(ctx context.Context, answer *doctor.Answer) *bootstrap.Running {
+	localAnswer := *answer
+	running := a.probe(ctx, answer)
 
-	reassigned := !a.host.Fresh && to.Member != nil && !clusterOf(to.Member).Is(a.host.ID.Cluster())
-	if responds(*to) && !reassigned {
+	reassigned := !a.host.Fresh && answer.Member != nil && !clusterOf(answer.Member).Is(a.host.ID.Cluster())
+	if responds(*answer) && !reassigned {
 		return running
 	}
 
-	direct := a.atListenAddress(to.URL)
+	direct := a.atListenAddress(answer.URL)
 	if direct == nil {
 		return running
 	}
 	defer direct.client.Close()
-	runningHere := direct.probe(ctx, &local)
+	runningHere := direct.probe(ctx, &localAnswer)
 
 	// A URL that has never worked may be a mistake, so its failure stands unless the member responds.
 	recorded := a.host.Recorded()
-	hasWorked := recorded.Started && slices.Contains(recorded.PeerURLs, to.URL)
-	leadsNowhere := to.State == doctor.Silent || to.State == doctor.Nowhere
-	if responds(local) || reassigned || (hasWorked && leadsNowhere) {
-		*to = local
+	hasWorked := recorded.Started && slices.Contains(recorded.PeerURLs, answer.URL)
+	leadsNowhere := answer.State == doctor.Silent || answer.State == doctor.Nowhere
+	if responds(localAnswer) || reassigned || (hasWorked && leadsNowhere) {
+		*answer = localAnswer
 		return runningHere
 	}
 	return running

@@ -56,16 +56,16 @@ func (m stoppedMember) decide(ctx context.Context, e *start.Evidence, o Options)
 
 // readLogs adds this member's log and membership, and the logs in the directories of other survivors.
 func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
-	r, err := m.Dir.Inspect(m.ID)
+	report, err := m.Dir.Inspect(m.ID)
 	if err != nil {
 		return err
 	}
-	if e.Recovery.Log = positionOf(r); r.Membership == nil || e.Recovery.Log == (start.Position{}) {
-		return fmt.Errorf("--data-dir %q: the member has not received any data from its cluster yet; run `conclave recover` on another member%s", m.Dir.Path, troubles(r))
+	if e.Recovery.Log = positionOf(report); report.Membership == nil || e.Recovery.Log == (start.Position{}) {
+		return fmt.Errorf("--data-dir %q: the member has not received any data from its cluster yet; run `conclave recover` on another member%s", m.Dir.Path, troubles(report))
 	}
 
 	e.Dir.Peers = nil
-	for _, conf := range []*conclavepb.RaftMembership{r.Membership, r.AgreedMembership} {
+	for _, conf := range []*conclavepb.RaftMembership{report.Membership, report.AgreedMembership} {
 		var voters []bootstrap.Member
 		for _, s := range conf.GetServers() {
 			member := bootstrap.Member{ID: parseID(s.GetId()), Name: s.GetName(), PeerURLs: s.GetPeerUrls()}
@@ -84,21 +84,21 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 	for _, path := range directories {
 		superseded := datadir.At(path, "").Superseded()
 		id, _, _ := datadir.At(path, "").Load() // Inspect reports the error
-		switch other, err := datadir.Inspect(path, ""); {
+		switch survivor, err := datadir.Inspect(path, ""); {
 		case err != nil:
 			return fmt.Errorf("--survivor: %w", err)
 		case id.Recovered != nil && slices.Contains(id.Recovered.Clusters, m.ID.ClusterID), slices.Contains(id.Cluster().Ancestors, m.ID.Incarnation):
 			return fmt.Errorf("--survivor %q belongs to a cluster that was already recovered or restored from this one; a second recovery would split it. Start that member, and add this host to its cluster", path)
-		case other.ClusterId != r.ClusterId:
+		case survivor.ClusterId != report.ClusterId:
 			return fmt.Errorf("--survivor %q belongs to cluster %s, but --data-dir %q to cluster %s. If its cluster was recovered or restored from this one, start that instead; "+
-				"omit this survivor only if the clusters are unrelated", path, other.ClusterId, m.Dir.Path, r.ClusterId)
+				"omit this survivor only if the clusters are unrelated", path, survivor.ClusterId, m.Dir.Path, report.ClusterId)
 		case superseded != "":
 			return problem.New(start.Superseded, "--survivor %q: the cluster has already been recovered; %s says where the new cluster was seen", path, superseded).
 				With(start.AdviceForgetSuccessor)
-		case len(other.Troubles) > 0:
-			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor only if its log is lost, because it may have newer writes", path, troubles(other))
-		case other.MemberId != r.MemberId:
-			addSurvivor(e.Recovery, start.Survivor{Member: parseID(other.MemberId), Dir: path, Log: positionOf(other)})
+		case len(survivor.Troubles) > 0:
+			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor only if its log is lost, because it may have newer writes", path, troubles(survivor))
+		case survivor.MemberId != report.MemberId:
+			addSurvivor(e.Recovery, start.Survivor{Member: parseID(survivor.MemberId), Dir: path, Log: positionOf(survivor)})
 		}
 	}
 	return nil
@@ -138,8 +138,8 @@ func (m stoppedMember) askPeers(ctx context.Context, e *start.Evidence) error {
 		}
 		// Any process that accepts connections is a survivor, unless it shows that it is something else. So a
 		// member that hangs, or does not trust this one's certificate, does not count as lost.
-		somethingElse := s.Member == 0 || (s.Identified && m.isImpostor(s.Member, p))
-		if p.Reach < start.Mute || somethingElse {
+		notMember := s.Member == 0 || (s.Identified && m.isImpostor(s.Member, p))
+		if p.Reach < start.Mute || notMember {
 			continue
 		}
 		if s.Identified {
@@ -161,17 +161,17 @@ func (m stoppedMember) isImpostor(member uint64, p start.Peer) bool {
 }
 
 // askPosition returns the end of a running member's log, or why it is unknown.
-func askPosition(ctx context.Context, client *host.Client, peerURL string) (at start.Position, failure string) {
+func askPosition(ctx context.Context, client *host.Client, peerURL string) (position start.Position, failure string) {
 	ctx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
 	report, err := client.Report(ctx, peerURL)
 	if err != nil {
-		return at, err.Error()
+		return position, err.Error()
 	}
-	if at = positionOf(report.Raft); at == (start.Position{}) {
-		return at, "it has not received any data yet, or its disk is unresponsive"
+	if position = positionOf(report.Raft); position == (start.Position{}) {
+		return position, "it has not received any data yet, or its disk is unresponsive"
 	}
-	return at, ""
+	return position, ""
 }
 
 // positionOf returns the end of the log in a report. If the log is empty, the state file has

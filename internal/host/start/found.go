@@ -38,13 +38,13 @@ func respectSilence(e Evidence) Step {
 		if len(missing) == 0 || e.Settings.RestoreIncarnation {
 			return Step{}
 		}
-		also := ""
+		extraAdvice := ""
 		if e.Settings.Consent && e.lacksFounders(e.view()) {
-			also = "; in both cases, also " + replaceFounders
+			extraAdvice = "; in both cases, also " + replaceFounders
 		}
 		return because(SilentHosts, "not restoring, because hosts that may still have newer data do not respond; missing %s", describe(missing)).at(missing...).
 			or(StartHosts, "start them").
-			or(UnlistHosts, "if they are permanently lost, remove them from discovery, or pass --restore-incarnation with the ID that --restore-dry-run shows%s", also).wait(0)
+			or(UnlistHosts, "if they are permanently lost, remove them from discovery, or pass --restore-incarnation with the ID that --restore-dry-run shows%s", extraAdvice).wait(0)
 	}
 	if len(records) == 0 || len(missing) == 0 {
 		return Step{}
@@ -73,10 +73,10 @@ func (e Evidence) unusedDirectory(r *Record) Problem {
 func (e Evidence) unaccounted(urls []string) (missing []Peer) {
 	slices.Sort(urls)
 	for _, u := range slices.Compact(urls) {
-		p, asked := find(e.Peers, func(p Peer) bool { return p.URL == u })
+		p, queried := find(e.Peers, func(p Peer) bool { return p.URL == u })
 		switch {
 		case e.isSelf(u), p.silent() && e.otherFamily(u):
-		case !asked:
+		case !queried:
 			missing = append(missing, Peer{URL: u})
 		case p.isMember():
 			missing = append(missing, Peer{URL: u, Failure: "another cluster has this address now"})
@@ -108,9 +108,9 @@ func (e Evidence) orForget(p Problem, records []*Record) Problem {
 // otherFamily reports whether a URL has an IPv6 address while this host uses IPv4, or the reverse. A name
 // with A and AAAA records lists each host twice, and a host may only be reachable at one of its addresses.
 func (e Evidence) otherFamily(peerURL string) bool {
-	own := addressBits(e.Settings.PeerURLs[0])
-	other := addressBits(peerURL)
-	return own != 0 && other != 0 && own != other
+	ownBits := addressBits(e.Settings.PeerURLs[0])
+	peerBits := addressBits(peerURL)
+	return ownBits != 0 && peerBits != 0 && ownBits != peerBits
 }
 
 // addressBits returns the length of the address in a URL, or 0 for a host name.
@@ -176,8 +176,8 @@ func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 
 // lacksFounders reports whether all hosts that respond could form a cluster, but are too few.
 func (e Evidence) lacksFounders(view formation.View) bool {
-	taken := func(h formation.Status) bool { return h.Phase != formation.Blank || h.Consented }
-	return len(view.Hosts)+1 < e.Ticket.Size && !slices.ContainsFunc(view.Hosts, taken)
+	unavailable := func(h formation.Status) bool { return h.Phase != formation.Blank || h.Consented }
+	return len(view.Hosts)+1 < e.Ticket.Size && !slices.ContainsFunc(view.Hosts, unavailable)
 }
 
 // startPlanned returns the advice for a missing consent. The host may be running, but without its ticket.

@@ -252,69 +252,69 @@ func resume(e Evidence) Step {
 // split reports hosts that serve as this cluster, while neither side counts the other as members. Old copies of
 // removed members do that. Neither side stops, because each can have removed the other.
 func (e Evidence) split() []Problem {
-	has := func(members []bootstrap.Member, id uint64) bool {
+	hasMember := func(members []bootstrap.Member, id uint64) bool {
 		return slices.ContainsFunc(members, func(m bootstrap.Member) bool { return m.ID == id })
 	}
-	apart := filter(e.Fellows(), func(p Peer) bool {
-		return p.Serving && p.runs() && !has(p.Members, e.Dir.Member) && !has(e.Dir.Peers, p.Member) && p.Member != e.Dir.Member
+	otherSide := filter(e.Fellows(), func(p Peer) bool {
+		return p.Serving && p.runs() && !hasMember(p.Members, e.Dir.Member) && !hasMember(e.Dir.Peers, p.Member) && p.Member != e.Dir.Member
 	})
-	if !e.hasLeader() || len(apart) == 0 {
+	if !e.hasLeader() || len(otherSide) == 0 {
 		return nil
 	}
 	return []Problem{because(OtherCluster, "this cluster also runs with other members, at %s. One side was started from old copies of removed members, and each may have writes that the other lacks",
-		describe(apart)).at(apart...).orCompare().
+		describe(otherSide)).at(otherSide...).orCompare().
 		or(StopHosts, "stop the hosts that were started from old copies, and keep them out of discovery")}
 }
 
 // otherClusters names each other cluster that discovery lists, or that claims to succeed this one.
-func (e Evidence) otherClusters() (all []Problem) {
-	successor, claims := e.successor()
-	if claims {
+func (e Evidence) otherClusters() (problems []Problem) {
+	successor, hasSuccessor := e.successor()
+	if hasSuccessor {
 		p := because(Superseded, "%s was recovered as a new cluster, but this cluster has had a quorum since. Clients can reach both, and each may have writes that the other lacks",
 			successor.URL).at(successor).orCompare().
 			or(SetOthersAside, "to keep this cluster, stop that member, and on its host").
 			runOnHost("reset", "--forget-cluster").
 			then("add the host to this cluster again with --initial-cluster-state existing")
-		if more := filter(e.Peers, func(o Peer) bool { return o.URL != successor.URL && o.isMember() && o.Is(successor.Cluster) }); len(more) > 0 {
-			p = p.at(more...)
-			p = p.then("do the same at %s", describe(more))
+		if successorPeers := filter(e.Peers, func(o Peer) bool { return o.URL != successor.URL && o.isMember() && o.Is(successor.Cluster) }); len(successorPeers) > 0 {
+			p = p.at(successorPeers...)
+			p = p.then("do the same at %s", describe(successorPeers))
 		}
-		all = append(all, p.or(StopHosts, "to keep the other, do that with all members of this one instead"))
+		problems = append(problems, p.or(StopHosts, "to keep the other, do that with all members of this one instead"))
 	}
 
 	former := filter(e.Peers, func(p Peer) bool {
 		return p.Serving && slices.Contains(e.Dir.Cluster.Ancestors, p.Incarnation) && hasURL(urlsOf(e.Dir.Former), p.URL)
 	})
 	if len(former) > 0 {
-		all = append(all, because(OtherCluster, "the cluster that this one was recovered from still serves at %s. Clients can reach both, and each may have writes that the other lacks",
+		problems = append(problems, because(OtherCluster, "the cluster that this one was recovered from still serves at %s. Clients can reach both, and each may have writes that the other lacks",
 			describe(former)).at(former...).orCompare().
 			or(StopHosts, "choose one; for the steps, on a host of that cluster").runOnHost("status"))
 	}
 
 	others := filter(e.Peers, func(p Peer) bool {
 		foreign := p.isMember() && !p.Is(e.Dir.Cluster)
-		ofSuccessor := claims && p.ClusterID == successor.ClusterID
+		ofSuccessor := hasSuccessor && p.ClusterID == successor.ClusterID
 		ofFormer := len(former) > 0 && p.Is(former[0].Cluster)
 		reportedAbove := ofSuccessor || ofFormer
 		return e.listed(p) && foreign && !reportedAbove
 	})
 	for len(others) > 0 {
 		first := others[0].Cluster
-		same := filter(others, func(p Peer) bool { return p.Is(first) })
+		members := filter(others, func(p Peer) bool { return p.Is(first) })
 		others = filter(others, func(p Peer) bool { return !p.Is(first) })
-		all = append(all, e.listedCluster(same))
+		problems = append(problems, e.listedCluster(members))
 	}
 
 	// Each cluster has its own CAs, even if two share a secret. So another cluster usually rejects the
 	// request.
 	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
-	strangers := filter(rejecting, func(p Peer) bool { return !e.known(p) && p.URL != successor.URL })
-	if len(strangers) > 0 {
-		all = append(all, because(OtherCluster, "discovery lists hosts that belong to another cluster, or lack the current cluster secret: %s", strings.Join(Problem{}.at(strangers...).URLs, ", ")).at(strangers...).
+	unknownHosts := filter(rejecting, func(p Peer) bool { return !e.known(p) && p.URL != successor.URL })
+	if len(unknownHosts) > 0 {
+		problems = append(problems, because(OtherCluster, "discovery lists hosts that belong to another cluster, or lack the current cluster secret: %s", strings.Join(Problem{}.at(unknownHosts...).URLs, ", ")).at(unknownHosts...).
 			or(UnlistHosts, "remove them from discovery").
 			or(FixSettings, "if they are meant to join this cluster and have no data, give them the current secret"))
 	}
-	return all
+	return problems
 }
 
 // listedCluster reports the members of another cluster in discovery. Unless this member's cluster serves, they

@@ -58,13 +58,13 @@ func readmitCommand(name string) []string {
 
 // orJoinAgain adds the remedy for a host that must join a cluster with an empty data directory. when says when it
 // applies. command adds the host if autopilot does not.
-func (p Problem) orJoinAgain(e Evidence, when string, command []string) Problem {
+func (p Problem) orJoinAgain(e Evidence, condition string, command []string) Problem {
 	const start = "start it with --initial-cluster-state existing"
 	if e.Settings.Rejoins {
-		return p.or(SetAside, "%s, reset this host", when).runOnHost("reset").then(start)
+		return p.or(SetAside, "%s, reset this host", condition).runOnHost("reset").then(start)
 	}
 
-	p = p.or(SetAside, "%s, on the cluster", when).run(command...).
+	p = p.or(SetAside, "%s, on the cluster", condition).run(command...).
 		then("on this host").runOnHost("reset")
 	if e.Settings.Consent {
 		return p.then(start)
@@ -73,8 +73,8 @@ func (p Problem) orJoinAgain(e Evidence, when string, command []string) Problem 
 }
 
 // orReadmit is orJoinAgain for a member whose data is lost.
-func (p Problem) orReadmit(e Evidence, when string) Problem {
-	return p.orJoinAgain(e, when, readmitCommand(e.Settings.Name))
+func (p Problem) orReadmit(e Evidence, condition string) Problem {
+	return p.orJoinAgain(e, condition, readmitCommand(e.Settings.Name))
 }
 
 // orReinstall follows orJoinAgain if the host may have been evicted.
@@ -95,9 +95,9 @@ func (p Problem) orCompare() Problem {
 
 // orLeaveRecorded adds the way out for an empty host that only its host record ties to a running cluster, which
 // does not list it any more. own are the members of that cluster.
-func (p Problem) orLeaveRecorded(e Evidence, own []Peer) Problem {
+func (p Problem) orLeaveRecorded(e Evidence, members []Peer) Problem {
 	recorded := e.Record != nil && e.Dir.Content == Empty && !e.Settings.Existing
-	stillTied := slices.ContainsFunc(own, func(peer Peer) bool { return e.listed(peer) || peer.Seat.ID != 0 })
+	stillTied := slices.ContainsFunc(members, func(peer Peer) bool { return e.listed(peer) || peer.Seat.ID != 0 })
 	if !recorded || stillTied || e.Discovery.Failure != "" {
 		return p
 	}

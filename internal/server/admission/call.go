@@ -109,7 +109,7 @@ func (c *Call) refuse(ctx context.Context, lacking refusal.Resource) error {
 
 // grpcRefusal gives the refusal of a lasting call the code Unavailable, with which etcd's client resumes its watches.
 func (c *Call) grpcRefusal(err error) error {
-	if lasts := c.class == LongLived || c.class == Renewal; lasts && errors.Is(err, c.opts.Refusal) {
+	if longLived := c.class == LongLived || c.class == Renewal; longLived && errors.Is(err, c.opts.Refusal) {
 		return status.Error(codes.Unavailable, status.Convert(err).Message())
 	}
 	return err

@@ -35,10 +35,10 @@ func (s *Service) Adopt(ctx context.Context, r *pb.AdoptRequest) (*pb.AdoptionSt
 	} else if err != nil {
 		return nil, fmt.Errorf(`the adoption may be incomplete: %w; check "conclave status", and run the command again`, err)
 	}
-	unmoved := retry(ctx, moveTimeout, func(context.Context) error { return checkMoved(s.host.Cluster()) })
+	moveErr := retry(ctx, moveTimeout, func(context.Context) error { return checkMoved(s.host.Cluster()) })
 	status := s.status(ctx, s.host.Cluster())
-	if unmoved != nil {
-		status.Warnings = []string{unmoved.Error()}
+	if moveErr != nil {
+		status.Warnings = []string{moveErr.Error()}
 	}
 	return status, nil
 }

@@ -130,13 +130,13 @@ func (q *query) matchOperations(r *record) (finding, bool) {
 	}
 
 	var f finding
-	nested, cut := true, true // of all matching operations
+	allNested, allTruncated := true, true // of all matching operations
 	for _, op := range ops {
 		onKeys := len(q.Keys.Key) == 0 || q.Keys.overlaps(op.widened())
 		if onKeys && q.wants(op.Kind) {
 			f.Changes = append(f.Changes, op)
-			nested = nested && strings.Contains(op.Branch, "/")
-			cut = cut && op.truncated()
+			allNested = allNested && strings.Contains(op.Branch, "/")
+			allTruncated = allTruncated && op.truncated()
 		}
 	}
 
@@ -148,13 +148,13 @@ func (q *query) matchOperations(r *record) (finding, bool) {
 		f.truncated = true
 	case len(f.Changes) == 0:
 		return f, false
-	case cut && len(q.Keys.Key) >= recordedKeyBytes:
+	case allTruncated && len(q.Keys.Key) >= recordedKeyBytes:
 		f.Uncertain = "the record has only the beginning of the key"
 		f.truncated = true
 	case len(q.Kinds) == 0: // no effect is claimed
 	case r.outcomeUnknown():
 		f.Uncertain = "the request failed with " + r.Code + ", but may have been applied"
-	case nested:
+	case allNested:
 		f.Uncertain = "the record does not say which branch of the nested transaction ran"
 	}
 

@@ -99,8 +99,8 @@ func (t *Tracker) collect(ctx context.Context) (uses map[string]use, silent []st
 			}
 			for _, u := range report.GetUses() {
 				s := u.GetSighting()
-				theirs := use{open: u.GetConnections(), seen: s.GetAt(), handshake: s.GetHandshake(), successor: s.GetSuccessorHandshake()}
-				uses[string(s.GetSerial())] = theirs.plus(uses[string(s.GetSerial())])
+				remote := use{open: u.GetConnections(), seen: s.GetAt(), handshake: s.GetHandshake(), successor: s.GetSuccessorHandshake()}
+				uses[string(s.GetSerial())] = remote.plus(uses[string(s.GetSerial())])
 			}
 		})
 	}

@@ -51,33 +51,33 @@ func (c *call) decompressed(size int) {
 
 // admit gets the memory for the message of a unary call, or queues the call, or refuses it. conn.mu is held.
 func (c *call) admit(format byte, size int) {
-	k := c.conn
-	n := handlerBytes + c.messageBytes(format, size)
+	conn := c.conn
+	needed := handlerBytes + c.messageBytes(format, size)
 
-	var ok bool
-	var l *line
+	var admitted bool
+	var queue *line
 	switch {
 	case c.request.method.blocking:
-		ok = c.raise(&c.work, n)
-	case n <= shortCallBytes:
-		l = &k.shortCalls
-		ok = (l.Len() == 0 && c.tryRaise(&c.work, n)) || c.raiseExempt(&c.work, n)
+		admitted = c.raise(&c.work, needed)
+	case needed <= shortCallBytes:
+		queue = &conn.shortCalls
+		admitted = (queue.Len() == 0 && c.tryRaise(&c.work, needed)) || c.raiseExempt(&c.work, needed)
 	default:
-		l = &k.longCalls
-		ok = l.Len() == 0 && c.tryHold(n)
+		queue = &conn.longCalls
+		admitted = queue.Len() == 0 && c.tryHold(needed)
 	}
 
 	switch {
-	case ok:
+	case admitted:
 		c.admitted = prefix + size
-	case l == nil:
+	case queue == nil:
 		c.turnAway(refusal.Streams)
 	default:
-		c.waiter = &waiter{call: c, length: prefix + size, bytes: n, since: time.Now(), line: l}
-		c.waiter.place = l.PushBack(c.waiter)
-		if !l.served {
-			l.served = true
-			k.running.Go(func() { k.serveLine(l) })
+		c.waiter = &waiter{call: c, length: prefix + size, bytes: needed, since: time.Now(), line: queue}
+		c.waiter.place = queue.PushBack(c.waiter)
+		if !queue.served {
+			queue.served = true
+			conn.running.Go(func() { conn.serveLine(queue) })
 		}
 	}
 }
@@ -102,12 +102,12 @@ func (c *call) leaveLine() {
 
 // serveLine admits calls until the line is empty. A call is refused if the line stands still for the timeout.
 func (c *conn) serveLine(l *line) {
-	var moved time.Time
+	var lastAdmission time.Time
 	for w := c.firstIn(l); w != nil; w = c.firstIn(l) {
-		waited := min(time.Since(w.since), time.Since(moved))
+		waited := min(time.Since(w.since), time.Since(lastAdmission))
 		hold := w.call.awaitHold(w.bytes, c.opts.Memory.Timeout-waited)
 		if hold != nil {
-			moved = time.Now()
+			lastAdmission = time.Now()
 		}
 		if message := c.endWait(w, hold); message != nil && w.call.decode(message) {
 			c.start(w.call)
@@ -179,13 +179,13 @@ func (c *conn) endWait(w *waiter, hold *budget.Hold) []byte {
 // whether that needed a larger window. conn.mu is held.
 func (c *call) invite(sent int) bool {
 	missing := max(c.admitted-sent, 0)
-	n := c.unread + missing
-	if n < c.conn.receiveWindow || c.received {
+	increment := c.unread + missing
+	if increment < c.conn.receiveWindow || c.received {
 		return false
 	}
-	n = min(n, maxWindow-c.conn.receiveWindow)
-	c.unread -= n
-	_ = c.conn.framer.WriteWindowUpdate(c.id, uint32(n))
+	increment = min(increment, maxWindow-c.conn.receiveWindow)
+	c.unread -= increment
+	_ = c.conn.framer.WriteWindowUpdate(c.id, uint32(increment))
 	return true
 }
 

@@ -312,9 +312,9 @@ func (c *conn) applyTimeoutHeader(call *call) *rejection {
 
 // withField returns a copy of r that has one more field.
 func (r *request) withField(f hpack.HeaderField) *request {
-	more := *r
-	more.fields = append(slices.Clip(r.fields), f)
-	return &more
+	extended := *r
+	extended.fields = append(slices.Clip(r.fields), f)
+	return &extended
 }
 
 // badHeaders reports whether the rejection is for invalid headers. Such a rejection takes precedence over

@@ -27,10 +27,10 @@ func (c *conn) set(s http2.Setting) error {
 
 	switch s.ID {
 	case http2.SettingInitialWindowSize:
-		more := int64(s.Val) - c.firstWindow
+		delta := int64(s.Val) - c.firstWindow
 		c.firstWindow = int64(s.Val)
 		for _, call := range c.calls {
-			if call.window += more; call.window > maxWindow {
+			if call.window += delta; call.window > maxWindow {
 				return http2.ConnectionError(http2.ErrCodeFlowControl)
 			}
 		}

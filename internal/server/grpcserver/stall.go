@@ -89,18 +89,18 @@ func (c *conn) resetStalledResponses(all bool) {
 
 // resetStalledRequests ends the calls whose client has stopped within a message. c.mu is held.
 func (c *conn) resetStalledRequests() {
-	found := false
+	unaryStalled := false
 	for _, call := range c.calls {
 		switch {
 		case call.received || call.waiter != nil || !c.stalledSince(call.receivedAt):
 		case call.stream == nil:
 			call.turnAway(refusal.Stalled)
-			found = true
+			unaryStalled = true
 		case len(call.stream.in) < call.admitted:
 			call.interrupt(refusal.Stalled)
 		}
 	}
-	if !found || time.Duration(c.age()-c.lastRead.Load()) < budget.StallTimeout {
+	if !unaryStalled || time.Duration(c.age()-c.lastRead.Load()) < budget.StallTimeout {
 		return
 	}
 
@@ -119,11 +119,11 @@ func (c *conn) countWriteBuffers() bool {
 		c.out = nil
 		c.spare = nil
 	}
-	n := int64(max(cap(c.out)+cap(c.spare)+c.inWrite-2*idleBuffer, 0))
-	if more := n - c.writeBuffers.Bytes(); more > 0 {
-		c.writeBuffers.Force(more)
+	size := int64(max(cap(c.out)+cap(c.spare)+c.inWrite-2*idleBuffer, 0))
+	if delta := size - c.writeBuffers.Bytes(); delta > 0 {
+		c.writeBuffers.Force(delta)
 	} else {
-		c.writeBuffers.Shrink(-more)
+		c.writeBuffers.Shrink(-delta)
 	}
-	return n > 0
+	return size > 0
 }

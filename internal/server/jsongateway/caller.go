@@ -93,17 +93,17 @@ func newCallers() *callers { return &callers{open: make(map[string]*Caller)} }
 // register gives the caller of r a ticket. The ticket is valid until finish is called.
 func (c *callers) register(r *http.Request) (ticket string, finish func()) {
 	ctx := r.Context()
-	p := &Caller{peer: admission.PeerOf(r), call: admission.CallOf(ctx), UserRequired: ctx.Value(userRequiredKey{}) != nil}
+	caller := &Caller{peer: admission.PeerOf(r), call: admission.CallOf(ctx), UserRequired: ctx.Value(userRequiredKey{}) != nil}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last++
 	ticket = strconv.FormatUint(c.last, 10)
-	c.open[ticket] = p
+	c.open[ticket] = caller
 	return ticket, func() {
 		c.mu.Lock()
 		delete(c.open, ticket)
 		c.mu.Unlock()
-		p.finish()
+		caller.finish()
 	}
 }
 

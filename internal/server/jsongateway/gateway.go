@@ -163,19 +163,19 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	control := http.NewResponseController(w)
-	b := newBody(r.Body, control, g.limits, cancel)
-	q := g.newRequests(ctx, cancel, r, b)
-	if !q.stream && r.ContentLength >= 0 {
-		q.oversize = r.ContentLength > q.largest
-		q.largest = min(r.ContentLength, q.largest)
+	reqBody := newBody(r.Body, control, g.limits, cancel)
+	messages := g.newRequests(ctx, cancel, r, reqBody)
+	if !messages.stream && r.ContentLength >= 0 {
+		messages.oversize = r.ContentLength > messages.largest
+		messages.largest = min(r.ContentLength, messages.largest)
 	}
-	r = r.WithContext(context.WithValue(ctx, inboundKey{}, inbound{ticket, b, q}))
-	r.Body = q
+	r = r.WithContext(context.WithValue(ctx, inboundKey{}, inbound{ticket, reqBody, messages}))
+	r.Body = messages
 	if r.ContentLength != 0 {
-		b.setDeadline()
+		reqBody.setDeadline()
 	}
 	out := &pacedWriter{ResponseWriter: w, control: control, timeout: g.limits.response}
-	defer func() { b.finish(out.duplex) }()
+	defer func() { reqBody.finish(out.duplex) }()
 	g.mux.ServeHTTP(out, r)
 }
 
@@ -205,13 +205,13 @@ func (g *Gateway) Drain(ctx context.Context) {
 	g.stopped = true
 	g.mu.Unlock()
 	g.drain()
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
 		g.running.Wait()
-		close(ended)
+		close(done)
 	}()
 	select {
-	case <-ended:
+	case <-done:
 	case <-ctx.Done():
 	}
 }
@@ -239,10 +239,10 @@ func ticketOf(ctx context.Context) metadata.MD {
 
 // writeError reports errors as etcd does, except where limitError replaces the error.
 func writeError(ctx context.Context, mux *runtime.ServeMux, m runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
-	if passed := limitError(ctx, err); status.Code(passed) == codes.DeadlineExceeded && !errors.Is(passed, err) {
-		err = &runtime.HTTPStatusError{HTTPStatus: http.StatusRequestTimeout, Err: passed}
+	if cause := limitError(ctx, err); status.Code(cause) == codes.DeadlineExceeded && !errors.Is(cause, err) {
+		err = &runtime.HTTPStatusError{HTTPStatus: http.StatusRequestTimeout, Err: cause}
 	} else {
-		err = passed
+		err = cause
 	}
 	runtime.DefaultHTTPErrorHandler(ctx, mux, m, w, r, err)
 }

@@ -156,7 +156,7 @@ func (a *acceptor) dispatch(c *conn) {
 	c.progress = new(progress)
 	a.pending[c] = c.progress
 	a.mux.wg.Go(func() {
-		to, ready, err := a.negotiate(c)
+		serverQueue, negotiated, err := a.negotiate(c)
 		switch {
 		case err == nil:
 			c.progress = nil
@@ -174,7 +174,7 @@ func (a *acceptor) dispatch(c *conn) {
 		a.slotsTaken.Add(-1)
 		wait.Signal(a.slotFreed)
 		if err == nil {
-			_ = to.send(context.Background(), ready)
+			_ = serverQueue.send(context.Background(), negotiated)
 		}
 	})
 }
@@ -197,22 +197,22 @@ func (a *acceptor) negotiate(c *conn) (*queue, net.Conn, error) {
 		return nil, nil, err
 	}
 
-	to, ready, err := a.route(c)
+	serverQueue, negotiated, err := a.route(c)
 	if err != nil {
 		return nil, nil, err
 	}
-	if ready, err = a.admit(c, ready, to); err != nil {
+	if negotiated, err = a.admit(c, negotiated, serverQueue); err != nil {
 		return nil, nil, err
 	}
 
-	if to == a.grpc {
+	if serverQueue == a.grpc {
 		c.track()
 		c.received, c.sent = a.mux.received, a.mux.sent
 		if a.http != nil && !c.debug {
-			ready = &h2Conn{Conn: ready, raw: c, http: a.http}
+			negotiated = &h2Conn{Conn: negotiated, raw: c, http: a.http}
 		}
 	}
-	return to, ready, c.SetDeadline(time.Time{})
+	return serverQueue, negotiated, c.SetDeadline(time.Time{})
 }
 
 func (a *acceptor) route(c *conn) (*queue, net.Conn, error) {
@@ -271,11 +271,11 @@ func (a *acceptor) awaitReady(c *conn) error {
 // goes to the gRPC server, unless its first call is not gRPC. Any other client goes to the HTTP
 // server, which also serves gRPC requests, though more slowly.
 func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
-	t := tls.Server(c, a.tls)
+	tlsConn := tls.Server(c, a.tls)
 	c.handshaking = true
-	err := t.Handshake()
+	err := tlsConn.Handshake()
 	c.handshaking = false
-	state := t.ConnectionState()
+	state := tlsConn.ConnectionState()
 	if err != nil {
 		return nil, nil, &handshakeError{err, state}
 	}
@@ -289,7 +289,7 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 
 	if a.extra != nil && state.NegotiatedProtocol == a.extra.Protocol {
 		c.crowded = a.crowded()
-		a.extra.Serve(t)
+		a.extra.Serve(tlsConn)
 		return nil, nil, errServed
 	}
 
@@ -298,9 +298,9 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 		a.mux.certs.add(c, state.PeerCertificates)
 	}
 	if a.http == nil || (a.grpc != nil && c.offersOnlyH2()) {
-		return a.grpc, t, nil
+		return a.grpc, tlsConn, nil
 	}
-	return a.http, t, nil
+	return a.http, tlsConn, nil
 }
 
 // offersOnlyH2 reports whether the ClientHello is typical of a gRPC library.

@@ -134,14 +134,14 @@ func addUntracked(overdue map[string]time.Time, connected []*x509.Certificate) {
 	newest := make(map[string]*x509.Certificate)
 	for _, cert := range connected {
 		name := strings.ToValidUTF8(cert.Subject.CommonName, "?")
-		if have := newest[name]; have == nil || cert.NotAfter.After(have.NotAfter) {
+		if previous := newest[name]; previous == nil || cert.NotAfter.After(previous.NotAfter) {
 			newest[name] = cert
 		}
 	}
 
 	for name, cert := range newest {
-		due := time.Until(cert.NotAfter) <= cert.NotAfter.Sub(cert.NotBefore)/4
-		if earliest, ok := overdue[name]; due && (!ok || cert.NotAfter.Before(earliest)) {
+		inLastQuarter := time.Until(cert.NotAfter) <= cert.NotAfter.Sub(cert.NotBefore)/4
+		if earliest, ok := overdue[name]; inLastQuarter && (!ok || cert.NotAfter.Before(earliest)) {
 			overdue[name] = cert.NotAfter
 		}
 	}

@@ -32,15 +32,15 @@ func (r *replayConn) Read(p []byte) (int, error) {
 // return these bytes again.
 func (r *replayConn) peek(n int, stop func(seen []byte) bool) ([]byte, error) {
 	buf := make([]byte, n)
-	have := copy(buf, r.unread)
-	for have < n && (have == 0 || !stop(buf[:have])) {
-		m, err := r.Conn.Read(buf[have:])
-		have += m
+	filled := copy(buf, r.unread)
+	for filled < n && (filled == 0 || !stop(buf[:filled])) {
+		m, err := r.Conn.Read(buf[filled:])
+		filled += m
 		if err != nil && m == 0 {
 			return nil, err
 		}
 	}
-	r.unread = buf[:have]
+	r.unread = buf[:filled]
 	return r.unread, nil
 }
 
@@ -115,9 +115,9 @@ func (c *conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func count(to prometheus.Counter, n int) {
-	if to != nil && n > 0 {
-		to.Add(float64(n))
+func count(counter prometheus.Counter, n int) {
+	if counter != nil && n > 0 {
+		counter.Add(float64(n))
 	}
 }
 

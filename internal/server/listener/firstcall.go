@@ -113,13 +113,13 @@ func readFirstCall(c io.ReadWriter, streams uint32) (first []byte, isHTTP bool, 
 		return nil, false, err
 	}
 
-	begin := make([]byte, len(preface))
-	if _, err := io.ReadFull(io.TeeReader(c, &seen), begin); err != nil || string(begin) != preface {
+	clientPreface := make([]byte, len(preface))
+	if _, err := io.ReadFull(io.TeeReader(c, &seen), clientPreface); err != nil || string(clientPreface) != preface {
 		return seen.Bytes(), false, nil
 	}
 
 	for acked := false; !isHTTP || !acked; {
-		before := seen.Len()
+		frameStart := seen.Len()
 		frame, err := frames.ReadFrame()
 		if err != nil {
 			if isHTTP {
@@ -132,7 +132,7 @@ func readFirstCall(c io.ReadWriter, streams uint32) (first []byte, isHTTP bool, 
 		case *http2.SettingsFrame:
 			if f.IsAck() && !acked {
 				acked = true
-				seen.Truncate(before)
+				seen.Truncate(frameStart)
 			}
 		case *http2.MetaHeadersFrame:
 			isHTTP = isHTTP || !callsGRPC(f)

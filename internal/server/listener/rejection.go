@@ -158,16 +158,16 @@ func (e *handshakeError) clientRejectedServer() bool {
 		return false
 	}
 	// Package tls uses AlertError only for QUIC. Its private type has the same texts.
-	is := func(alert tls.AlertError) bool { return op.Err.Error() == alert.Error() }
+	isAlert := func(alert tls.AlertError) bool { return op.Err.Error() == alert.Error() }
 
 	if op.Op == "local error" {
 		// In TLS 1.3, OpenSSL 3.0 sends its alert unencrypted, so package tls fails to decrypt it.
-		return is(alertBadRecordMAC) && e.state.Version == tls.VersionTLS13
+		return isAlert(alertBadRecordMAC) && e.state.Version == tls.VersionTLS13
 	}
 	return slices.ContainsFunc([]tls.AlertError{
 		alertBadCertificate, alertUnsupportedCertificate, alertCertificateRevoked, alertCertificateExpired,
 		alertCertificateUnknown, alertUnknownCA, alertDecryptError,
-	}, is)
+	}, isAlert)
 }
 
 // classifyCertificate is classify for a client that has presented a certificate.

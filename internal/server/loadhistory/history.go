@@ -51,17 +51,17 @@ type Recorder struct {
 // Run records a step every Interval, until ctx is done.
 func (r *Recorder) Run(ctx context.Context, sample func() Sample) {
 	last := sample()
-	began := time.Now()
+	lastAt := time.Now()
 	for wait.For(ctx, time.Until(time.Now().Add(settle).Truncate(Interval).Add(Interval))) {
 		s := sample()
 		now := time.Now()
-		seconds := now.Sub(began).Seconds()
+		seconds := now.Sub(lastAt).Seconds()
 		r.add(Step{
 			End: now.Round(Interval).Unix(), Size: s.Size, InUse: s.InUse,
 			Reads: s.Reads.since(last.Reads, seconds), Writes: s.Writes.since(last.Writes, seconds),
 		})
 		last = s
-		began = now
+		lastAt = now
 	}
 }
 

@@ -97,9 +97,9 @@ func prefixEnd(prefix string) []byte {
 }
 
 // leaseOf returns the lease that the caller specified, or grants a new one.
-func (q *queue) leaseOf(ctx context.Context, named int64) (id int64, implicit bool, err error) {
-	if named != 0 {
-		return named, false, nil
+func (q *queue) leaseOf(ctx context.Context, requested int64) (id int64, implicit bool, err error) {
+	if requested != 0 {
+		return requested, false, nil
 	}
 	granted, err := q.Leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: implicitLeaseTTL})
 	return granted.GetID(), true, q.clientError(err)
@@ -141,9 +141,9 @@ func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []b
 // still found its key. On an error it deletes the key. The error is errKeyDeleted if the
 // key was deleted, and the server's reason if the server canceled the wait.
 func (q *queue) awaitTurn(ctx context.Context, p *waiter) (*pb.ResponseHeader, error) {
-	waiting, done := q.Track(ctx)
+	waitCtx, done := q.Track(ctx)
 	defer done()
-	header, err := q.awaitPredecessors(waiting, p)
+	header, err := q.awaitPredecessors(waitCtx, p)
 	if err == nil {
 		return header, nil
 	}
@@ -151,8 +151,8 @@ func (q *queue) awaitTurn(ctx context.Context, p *waiter) (*pb.ResponseHeader, e
 		return nil, err
 	}
 	q.dequeue(ctx, p)
-	if waiting.Err() != nil {
-		return nil, context.Cause(waiting)
+	if waitCtx.Err() != nil {
+		return nil, context.Cause(waitCtx)
 	}
 	return nil, q.clientError(err)
 }

@@ -97,21 +97,21 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 		return d
 	}
 
-	var matching, others []*pb.LoginRule
+	var matching, mismatched []*pb.LoginRule
 	for _, rule := range s.o.Cluster.Ledger().LoginRules() {
 		switch {
 		case t.claims["iss"] != rule.GetIssuer():
 		case t.match(rule) == nil:
 			matching = append(matching, rule)
 		default:
-			others = append(others, rule)
+			mismatched = append(mismatched, rule)
 		}
 	}
 	slices.SortStableFunc(matching, func(a, b *pb.LoginRule) int { return cmp.Compare(len(b.GetClaims()), len(a.GetClaims())) })
 
 	// An unknown key may be new. But first try the other rules, since the token may be from another cluster with the same issuer name.
 	for _, refresh := range []bool{false, true} {
-		var again []*pb.LoginRule
+		var retry []*pb.LoginRule
 		for i, rule := range matching {
 			if slices.ContainsFunc(matching[:i], rule.SameKeys) {
 				continue // during a rotation or an outage, the age of the caches would select the user
@@ -125,15 +125,15 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 				d.refuse(rule, err)
 				return d
 			case errors.Is(err, errSignature) && !refresh:
-				again = append(again, rule)
+				retry = append(retry, rule)
 			default:
 				d.refuse(rule, err)
 			}
 		}
-		matching = again
+		matching = retry
 	}
 
-	for _, rule := range others[:min(len(others), maxReasons)] {
+	for _, rule := range mismatched[:min(len(mismatched), maxReasons)] {
 		d.refuse(rule, t.match(rule))
 	}
 	if len(d.result.Reasons) == 0 {

@@ -96,20 +96,20 @@ func subjectsIn(file string) (subjects []string) {
 func (p *Port) anchor(c *tls.Config) *x509.Certificate {
 	pair := c.Certificates[0]
 	last := pair.Leaf
-	sent := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, der := range pair.Certificate[1:] {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
 			continue
 		}
-		sent.AddCert(cert)
+		intermediates.AddCert(cert)
 		if last.CheckSignatureFrom(cert) == nil {
 			last = cert
 		}
 	}
 
 	for _, roots := range []*x509.CertPool{c.ClientCAs, nil} {
-		chains, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: sent, CurrentTime: p.o.Now()})
+		chains, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: p.o.Now()})
 		if err == nil {
 			longest := slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return len(a) - len(b) })
 			return longest[len(longest)-1]

@@ -31,15 +31,15 @@ func (p *Port) builtInConfig() (*tls.Config, error) {
 // configFor extends the old settings, so that their TLS versions and cipher suites stay.
 func (p *Port) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	c, oldErr := p.oldConfig()
-	builtIn, notReady := p.builtInConfig()
+	builtIn, builtInErr := p.builtInConfig()
 	builtInOnly := p.o.TrustedCAFile == "" && !p.admitsAnonymous()
 	hasNoCertificate := oldErr == nil && c.Certificates[0].Leaf == nil
 	switch {
 	case p.unrecorded():
-		return builtIn, notReady
-	case notReady != nil && (builtInOnly || hasNoCertificate):
-		return nil, notReady
-	case notReady != nil:
+		return builtIn, builtInErr
+	case builtInErr != nil && (builtInOnly || hasNoCertificate):
+		return nil, builtInErr
+	case builtInErr != nil:
 		return c, oldErr
 	case oldErr != nil:
 		return builtIn, nil //nolint:nilerr // Warnings reports it, and the other clients do not need the old files
@@ -86,8 +86,8 @@ func hasAddress(cert *x509.Certificate) bool {
 // acceptBothCAs adds the built-in CAs to settings that require a certificate of the old ones.
 func (p *Port) acceptBothCAs(c, builtIn *tls.Config) {
 	c.ClientCAs = c.ClientCAs.Clone()
-	valid, _ := p.ca.ClientIssuers()
-	for _, ca := range valid {
+	issuers, _ := p.ca.ClientIssuers()
+	for _, ca := range issuers {
 		c.ClientCAs.AddCert(ca)
 	}
 
@@ -99,7 +99,7 @@ func (p *Port) acceptBothCAs(c, builtIn *tls.Config) {
 
 		// An old root may also be above the built-in CA. That path must not bypass a revocation.
 		for _, chain := range cs.VerifiedChains {
-			if len(chain) == 2 && slices.ContainsFunc(valid, chain[1].Equal) {
+			if len(chain) == 2 && slices.ContainsFunc(issuers, chain[1].Equal) {
 				cs.VerifiedChains = [][]*x509.Certificate{chain}
 				return builtIn.VerifyConnection(cs)
 			}

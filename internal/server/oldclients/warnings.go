@@ -79,20 +79,20 @@ func (p *Port) lostHostWarnings(old *x509.Certificate) []string {
 	}
 
 	var builtIn x509.Certificate
-	always := []string{"localhost", "127.0.0.1", "::1"}
-	builtIn.DNSNames, builtIn.IPAddresses = certificate.SplitHosts(slices.Concat(p.o.ServerHosts, always))
+	loopback := []string{"localhost", "127.0.0.1", "::1"}
+	builtIn.DNSNames, builtIn.IPAddresses = certificate.SplitHosts(slices.Concat(p.o.ServerHosts, loopback))
 	lost := slices.DeleteFunc(hosts, func(host string) bool { return builtIn.VerifyHostname(host) == nil })
 	if len(lost) == 0 {
 		return nil
 	}
 
-	flag := slices.Concat(p.o.ExtraHosts, lost)
-	for i, host := range flag {
+	flagHosts := slices.Concat(p.o.ExtraHosts, lost)
+	for i, host := range flagHosts {
 		if _, err := certificate.CleanHosts([]string{host}); err != nil {
-			flag[i] = "NAME" // the built-in CA cannot issue it as it is
+			flagHosts[i] = "NAME" // the built-in CA cannot issue it as it is
 		}
 	}
 	return []string{fmt.Sprintf("only the old server certificate is valid for %s: clients that reach this member there are "+
 		"locked out when you remove its flags, unless you set --server-cert-hosts=%s",
-		strings.Join(lost, ", "), strings.Join(flag, ","))}
+		strings.Join(lost, ", "), strings.Join(flagHosts, ","))}
 }

@@ -146,11 +146,11 @@ func (rl *Relay) sendRequests(ctx context.Context, s *stream, srv serverStream, 
 // receiveResponses receives responses until there are no more, and returns why it stopped.
 func (r *streams) receiveResponses(s *stream, srv serverStream) error {
 	for {
-		a, err := srv.Recv()
+		resp, err := srv.Recv()
 		if err != nil {
 			return err
 		}
-		r.receiveResponse(s, a)
+		r.receiveResponse(s, resp)
 	}
 }
 
@@ -173,8 +173,8 @@ func (r *streams) removeStream(s *stream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.drainStream(s)
-	for _, q := range s.sent {
-		r.finish(q, member.ErrTimeoutConnLost)
+	for _, c := range s.sent {
+		r.finish(c, member.ErrTimeoutConnLost)
 	}
 }
 
@@ -188,8 +188,8 @@ func (r *streams) drainStream(s *stream) {
 	r.open = slices.DeleteFunc(r.open, func(other *stream) bool { return other == s })
 	queue := s.queue
 	s.queue = nil
-	for _, q := range queue {
-		r.finish(q, errNoStream)
+	for _, c := range queue {
+		r.finish(c, errNoStream)
 	}
 	if len(s.sent) == 0 {
 		close(s.drained)
@@ -203,51 +203,51 @@ func (r *streams) next(s *stream) *conclavepb.RelayRequest {
 	if len(s.queue) == 0 {
 		return nil
 	}
-	q := s.queue[0]
+	c := s.queue[0]
 	s.queue[0] = nil
 	s.queue = s.queue[1:]
-	s.sent[q.request.Number] = q
-	return q.request
+	s.sent[c.request.Number] = c
+	return c.request
 }
 
 // receiveResponse adds a part to the response of a request. The request's caller may be gone.
-func (r *streams) receiveResponse(s *stream, a *conclavepb.RelayAnswer) {
+func (r *streams) receiveResponse(s *stream, resp *conclavepb.RelayAnswer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	s.lastSeen = time.Now()
-	if a.GetLeaving() {
+	if resp.GetLeaving() {
 		r.drainStream(s)
 	}
 
-	q := s.sent[a.GetNumber()]
+	c := s.sent[resp.GetNumber()]
 	switch {
-	case q == nil:
-	case a.GetCode() != uint32(codes.OK):
-		r.finish(q, status.Error(codes.Code(a.GetCode()), a.GetMessage()))
-	case len(q.response)+len(a.GetPart()) > maxResponseBytes:
-		r.finish(q, errResponseTooLarge)
+	case c == nil:
+	case resp.GetCode() != uint32(codes.OK):
+		r.finish(c, status.Error(codes.Code(resp.GetCode()), resp.GetMessage()))
+	case len(c.response)+len(resp.GetPart()) > maxResponseBytes:
+		r.finish(c, errResponseTooLarge)
 	default:
-		q.response = append(q.response, a.GetPart()...)
-		if !a.GetMore() {
-			r.finish(q, nil)
+		c.response = append(c.response, resp.GetPart()...)
+		if !resp.GetMore() {
+			r.finish(c, nil)
 		}
 	}
 }
 
 // finish completes a request. mu is held.
-func (r *streams) finish(q *call, err error) {
-	if wait.Passed(q.done) {
+func (r *streams) finish(c *call, err error) {
+	if wait.Passed(c.done) {
 		return
 	}
 	r.waiting--
-	r.bytes -= len(q.request.Request)
-	q.err = err
-	close(q.done)
-	if _, left := q.stream.sent[q.request.Number]; left {
-		delete(q.stream.sent, q.request.Number)
-		if q.stream.draining && len(q.stream.sent) == 0 {
-			close(q.stream.drained)
+	r.bytes -= len(c.request.Request)
+	c.err = err
+	close(c.done)
+	if _, wasSent := c.stream.sent[c.request.Number]; wasSent {
+		delete(c.stream.sent, c.request.Number)
+		if c.stream.draining && len(c.stream.sent) == 0 {
+			close(c.stream.drained)
 		}
 	}
 }
@@ -269,27 +269,27 @@ func (r *streams) send(method string, request []byte, timeout time.Duration) (*c
 	r.bytes += len(request)
 
 	s := r.open[r.number%uint64(len(r.open))]
-	q := &call{
+	c := &call{
 		request: &conclavepb.RelayRequest{Number: r.number, Method: method, Request: request, TimeoutMs: timeout.Milliseconds()},
 		stream:  s, done: make(chan struct{}),
 	}
-	s.queue = append(s.queue, q)
+	s.queue = append(s.queue, c)
 	wait.Signal(s.wake)
-	return q, nil
+	return c, nil
 }
 
 // await waits for the response. After an error, the outcome of the request is unknown.
-func (r *streams) await(ctx context.Context, q *call) ([]byte, error) {
+func (r *streams) await(ctx context.Context, c *call) ([]byte, error) {
 	select {
-	case <-q.done:
-		return q.response, q.err
+	case <-c.done:
+		return c.response, c.err
 	case <-ctx.Done():
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q.stream.queue = slices.DeleteFunc(q.stream.queue, func(queued *call) bool { return queued == q }) // it will never be sent
-	r.finish(q, context.Cause(ctx))
-	return q.response, q.err
+	c.stream.queue = slices.DeleteFunc(c.stream.queue, func(queued *call) bool { return queued == c }) // it will never be sent
+	r.finish(c, context.Cause(ctx))
+	return c.response, c.err
 }
 
 func (r *streams) awaitStream(ctx context.Context) error {

@@ -124,18 +124,18 @@ func (w *walk) step() error {
 		return err
 	}
 
-	kids := r.children(p)
+	children := r.children(p)
 	if r.height == 1 {
-		return w.skipLeaves(kids)
+		return w.skipLeaves(children)
 	}
 	if r.height > 1 {
-		for _, kid := range kids {
-			w.prefetch(kid.id, w.PageSize)
+		for _, child := range children {
+			w.prefetch(child.id, w.PageSize)
 		}
 	}
 
-	slices.Reverse(kids) // the first child is next, because the kernel only reads ahead forwards
-	w.next = append(w.next, kids...)
+	slices.Reverse(children) // the first child is next, because the kernel only reads ahead forwards
+	w.next = append(w.next, children...)
 	return nil
 }
 

@@ -38,24 +38,24 @@ func (c *Checker) descend(r ref, lo, hi []byte, neighbors bool, depth int) error
 	if depth == maxDepth {
 		return c.damaged(r.id, "it is part of a cycle")
 	}
-	kids, err := c.page(r)
-	if err != nil || len(kids) == 0 {
+	children, err := c.page(r)
+	if err != nil || len(children) == 0 {
 		return err
 	}
 
-	holding := func(key []byte) int {
-		return max(sort.Search(len(kids), func(i int) bool { return bytes.Compare(kids[i].lo, key) > 0 })-1, 0)
+	childIndexOf := func(key []byte) int {
+		return max(sort.Search(len(children), func(i int) bool { return bytes.Compare(children[i].lo, key) > 0 })-1, 0)
 	}
-	first, last := holding(lo), len(kids)-1
+	first, last := childIndexOf(lo), len(children)-1
 	if hi != nil {
-		last = holding(hi)
+		last = childIndexOf(hi)
 	}
 
-	for i := max(first-1, 0); i <= min(last+1, len(kids)-1) && err == nil; i++ {
+	for i := max(first-1, 0); i <= min(last+1, len(children)-1) && err == nil; i++ {
 		if i >= first && i <= last {
-			err = c.descend(kids[i], lo, hi, neighbors, depth+1)
+			err = c.descend(children[i], lo, hi, neighbors, depth+1)
 		} else if neighbors {
-			_, err = c.page(kids[i])
+			_, err = c.page(children[i])
 		}
 	}
 	return err
@@ -69,9 +69,9 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 		return nil, 0, nil
 	}
 
-	for todo := []ref{{id: uint64(b.Root())}}; len(todo) > 0; read += int(c.PageSize) {
-		r := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
+	for stack := []ref{{id: uint64(b.Root())}}; len(stack) > 0; read += int(c.PageSize) {
+		r := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
 		if read >= limit && bytes.Compare(r.lo, from) > 0 {
 			return bytes.Clone(r.lo), read, nil
 		}
@@ -79,12 +79,12 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 			return nil, read, c.reachedTwice(r.from, r.id)
 		}
 
-		kids, err := c.page(r)
+		children, err := c.page(r)
 		if err != nil {
 			return nil, read, err
 		}
-		for i := len(kids) - 1; i >= 0 && (kids[i].hi == nil || bytes.Compare(kids[i].hi, from) > 0); i-- {
-			todo = append(todo, kids[i])
+		for i := len(children) - 1; i >= 0 && (children[i].hi == nil || bytes.Compare(children[i].hi, from) > 0); i-- {
+			stack = append(stack, children[i])
 		}
 	}
 	return nil, read, nil
@@ -92,8 +92,8 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 
 // page checks a page, and returns its children.
 func (c *Checker) page(r ref) ([]ref, error) {
-	if kids, ok := c.checked[r.id]; ok {
-		return kids, nil
+	if children, ok := c.checked[r.id]; ok {
+		return children, nil
 	}
 	p, err := c.extent(r)
 	if err == nil {
@@ -105,9 +105,9 @@ func (c *Checker) page(r ref) ([]ref, error) {
 	if p.overflow() > p.contentEnd()/uint64(c.PageSize) { // bbolt would free the pages after it
 		return nil, c.damaged(r.id, "invalid overflow of %d pages", p.overflow())
 	}
-	kids := r.children(p)
-	c.checked[r.id] = kids
-	return kids, nil
+	children := r.children(p)
+	c.checked[r.id] = children
+	return children, nil
 }
 
 // contentEnd returns the number of bytes that a checked page uses.

@@ -91,17 +91,17 @@ func (w *walk) free() (ids []uint64) {
 // placeFreelist encodes a free list, and returns it with the Meta that references it. The list takes
 // consecutive free pages, or follows the last page.
 func (m Meta) placeFreelist(free []uint64) (Meta, Page) {
-	count := (HeaderSize + 8*(len(free)+1) + int(m.PageSize) - 1) / int(m.PageSize)
-	if i := firstRun(free, count); i >= 0 {
+	pages := (HeaderSize + 8*(len(free)+1) + int(m.PageSize) - 1) / int(m.PageSize)
+	if i := firstRun(free, pages); i >= 0 {
 		m.Freelist = free[i]
-		free = append(free[:i:i], free[i+count:]...)
+		free = append(free[:i:i], free[i+pages:]...)
 	} else {
 		m.Freelist = m.Pages
-		m.Pages += uint64(count)
+		m.Pages += uint64(pages)
 	}
 	m.Txn += ListStep
 
-	page := make(Page, count*int(m.PageSize))
+	page := make(Page, pages*int(m.PageSize))
 	page.setHeader(m.Freelist, typeFreelist, min(len(free), longList), int(m.PageSize))
 	list := page[HeaderSize:]
 	if len(free) >= longList {

@@ -74,33 +74,33 @@ func (m Meta) encode(id uint64) Page {
 
 // NewestMeta returns the meta page that bbolt will use: the newest one that is intact. The other
 // may be half written if a process was killed. bbolt takes the page size from the first intact one.
-func NewestMeta(f io.ReaderAt) (best Meta, err error) {
+func NewestMeta(f io.ReaderAt) (newest Meta, err error) {
 	found := false
-	for at := int64(0); at <= maxPageSize; at = max(minPageSize, 2*at) {
+	for offset := int64(0); offset <= maxPageSize; offset = max(minPageSize, 2*offset) {
 		page := make([]byte, HeaderSize+metaSize)
-		if _, err := f.ReadAt(page, at); err != nil {
+		if _, err := f.ReadAt(page, offset); err != nil {
 			break // the end of the file
 		}
 		m, ok := ParseMeta(page)
-		if !ok || (found && at != best.PageSize) {
+		if !ok || (found && offset != newest.PageSize) {
 			continue
 		}
 
 		validSize := m.PageSize >= minPageSize && m.PageSize <= maxPageSize && m.PageSize&(m.PageSize-1) == 0
-		inPlace := at == 0 || at == m.PageSize
+		inPlace := offset == 0 || offset == m.PageSize
 		if !validSize || !inPlace {
-			return best, damage{at, fmt.Sprintf("a meta page has the invalid page size %d", m.PageSize)}
+			return newest, damage{offset, fmt.Sprintf("a meta page has the invalid page size %d", m.PageSize)}
 		}
-		if !found || m.Txn > best.Txn {
-			best = m
+		if !found || m.Txn > newest.Txn {
+			newest = m
 			found = true
 		}
 	}
 
 	if !found {
-		return best, damage{0, "both meta pages are invalid"}
+		return newest, damage{0, "both meta pages are invalid"}
 	}
-	return best, nil
+	return newest, nil
 }
 
 // CheckMeta checks that an open file has an intact meta page of transaction txn or a later one. Otherwise

@@ -140,11 +140,11 @@ func (w *Writer) write(pages int, branch bool, entries []entry, data []byte) {
 	}
 	p.setHeader(w.next, typ, len(entries), w.pageSize)
 
-	at := ElementAt(len(entries))
-	copy(p[at:], data)
+	offset := ElementAt(len(entries))
+	copy(p[offset:], data)
 	for i, e := range entries {
 		b := p[ElementAt(i):]
-		pos := uint32(at - ElementAt(i))
+		pos := uint32(offset - ElementAt(i))
 		if branch {
 			native.PutUint32(b, pos)
 			native.PutUint32(b[4:], uint32(len(e.key)))
@@ -155,7 +155,7 @@ func (w *Writer) write(pages int, branch bool, entries []entry, data []byte) {
 			native.PutUint32(b[8:], uint32(len(e.key)))
 			native.PutUint32(b[12:], uint32(e.valueSize))
 		}
-		at += len(e.key) + e.valueSize
+		offset += len(e.key) + e.valueSize
 	}
 
 	w.Out.Write(p)

@@ -152,14 +152,14 @@ func parse(raw []byte) (message, error) {
 }
 
 // last returns the last occurrence of a field, or the zero field.
-func (m message) last(of int32) (last field) {
+func (m message) last(fieldNumber int32) (last field) {
 	for _, f := range m {
-		if f.number == of {
+		if f.number == fieldNumber {
 			last = f
 		}
 	}
 	return last
 }
 
-func (m message) number(of int32) uint64 { return m.last(of).value }
-func (m message) bytes(of int32) []byte  { return m.last(of).data }
+func (m message) number(fieldNumber int32) uint64 { return m.last(fieldNumber).value }
+func (m message) bytes(fieldNumber int32) []byte  { return m.last(fieldNumber).data }

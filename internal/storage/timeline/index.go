@@ -108,12 +108,12 @@ func (x *Index) Load(key, value []byte) error {
 
 	var p point
 	for count := 0; len(value) > 0; count++ {
-		revisions, n := binary.Uvarint(value)
+		revisionDelta, n := binary.Uvarint(value)
 		if n <= 0 {
 			return errMalformed
 		}
-		seconds, m := binary.Varint(value[n:])
-		p = point{p.revision + int64(revisions), p.second + seconds}
+		secondDelta, m := binary.Varint(value[n:])
+		p = point{p.revision + int64(revisionDelta), p.second + secondDelta}
 		valid := m > 0 && p.revision > 0 && p.second >= 0
 		ordered := len(x.points) == 0 || p.revision >= x.points[len(x.points)-1].revision
 		if !valid || !ordered || count == chunkPoints {

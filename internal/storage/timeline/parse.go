@@ -125,10 +125,10 @@ func parse(text string, now time.Time) (time.Time, error) {
 	}
 	date := m[1] + m[6]
 	clock := m[2] + (m[3] + ":00")[:3]
-	half := m[4]
-	name := m[5]
+	meridiem := m[4]
+	zoneText := m[5]
 
-	zone, err := fixedZone(name)
+	zone, err := fixedZone(zoneText)
 	if err != nil {
 		return now, err
 	}
@@ -144,25 +144,25 @@ func parse(text string, now time.Time) (time.Time, error) {
 		return now, err
 	}
 	layout := time.DateTime
-	if half != "" {
+	if meridiem != "" {
 		layout = time.DateOnly + " 3:04:05pm"
 	}
-	wall, err := time.Parse(layout, day.Format(time.DateOnly)+" "+clock+half)
+	wall, err := time.Parse(layout, day.Format(time.DateOnly)+" "+clock+meridiem)
 	if err != nil {
 		return now, errors.New("the time of day is out of range")
 	}
 
-	found := slices.DeleteFunc(readings(wall, local), func(t time.Time) bool { return name != "" && name != zoneName(t) })
+	candidates := slices.DeleteFunc(readings(wall, local), func(t time.Time) bool { return zoneText != "" && zoneText != zoneName(t) })
 	if zone != nil { // With TZ=UTC+3, date(1) also calls the local zone UTC.
-		found = slices.CompactFunc(append(found, readings(wall, zone)...), time.Time.Equal)
+		candidates = slices.CompactFunc(append(candidates, readings(wall, zone)...), time.Time.Equal)
 	}
 	switch {
-	case len(found) == 1:
-		return found[0], nil
-	case len(found) > 1:
-		return now, fmt.Errorf("it occurs twice in this time zone; specify %s or %s", found[0].Format(time.RFC3339), found[1].Format(time.RFC3339))
-	case name != "":
-		return now, fmt.Errorf("%s is neither UTC nor the local time zone at that time; replace it with its offset, such as +09:00", strings.ToUpper(name))
+	case len(candidates) == 1:
+		return candidates[0], nil
+	case len(candidates) > 1:
+		return now, fmt.Errorf("it occurs twice in this time zone; specify %s or %s", candidates[0].Format(time.RFC3339), candidates[1].Format(time.RFC3339))
+	case zoneText != "":
+		return now, fmt.Errorf("%s is neither UTC nor the local time zone at that time; replace it with its offset, such as +09:00", strings.ToUpper(zoneText))
 	}
 	return now, errors.New("the change to daylight saving time skipped it in this time zone; specify an earlier or later time")
 }
@@ -206,8 +206,8 @@ func parseDate(text string, now time.Time) (time.Time, error) {
 
 // readings returns the times at which the clocks of a zone show what wall shows in UTC.
 func readings(wall time.Time, zone *time.Location) (found []time.Time) {
-	for _, near := range []time.Duration{-duration.Day, 0, duration.Day} {
-		_, seconds := wall.Add(near).In(zone).Zone()
+	for _, shift := range []time.Duration{-duration.Day, 0, duration.Day} {
+		_, seconds := wall.Add(shift).In(zone).Zone()
 		t := wall.Add(-time.Duration(seconds) * time.Second).In(zone)
 		if _, actual := t.Zone(); actual == seconds {
 			found = append(found, t)

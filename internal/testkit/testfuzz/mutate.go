@@ -22,14 +22,14 @@ func mutate(r *rand.Rand, args []reflect.Value, seeds [][]any) {
 	for more := true; more; more = r.IntN(2) == 0 {
 		i := r.IntN(len(args))
 		old := args[i]
-		other := reflect.ValueOf(seeds[r.IntN(len(seeds))][i])
+		donor := reflect.ValueOf(seeds[r.IntN(len(seeds))][i])
 
 		v := reflect.New(old.Type()).Elem()
 		switch {
 		case v.Kind() == reflect.String:
-			v.SetString(string(mutateBytes(r, []byte(old.String()), []byte(other.String()))))
+			v.SetString(string(mutateBytes(r, []byte(old.String()), []byte(donor.String()))))
 		case v.Kind() == reflect.Slice:
-			v.SetBytes(slices.Clip(mutateBytes(r, bytes.Clone(old.Bytes()), other.Bytes())))
+			v.SetBytes(slices.Clip(mutateBytes(r, bytes.Clone(old.Bytes()), donor.Bytes())))
 		case v.Kind() == reflect.Bool:
 			v.SetBool(!old.Bool())
 		case v.CanInt():
@@ -46,7 +46,7 @@ func mutateNumber(r *rand.Rand, n uint64) uint64 {
 }
 
 // mutateBytes makes one change to b, which it may overwrite. other is another seed.
-func mutateBytes(r *rand.Rand, b, other []byte) []byte {
+func mutateBytes(r *rand.Rand, b, donor []byte) []byte {
 	token := []byte(tokens[r.IntN(len(tokens))])
 	if len(b) == 0 {
 		return token
@@ -71,9 +71,9 @@ func mutateBytes(r *rand.Rand, b, other []byte) []byte {
 	case 9:
 		return slices.Concat(b[:to], b[from:])
 	case 10:
-		if len(other) > 0 {
-			i, j := span(r, other)
-			return slices.Insert(b, from, other[i:j]...)
+		if len(donor) > 0 {
+			i, j := span(r, donor)
+			return slices.Insert(b, from, donor[i:j]...)
 		}
 	default:
 		return b[:from]
