@@ -93,15 +93,16 @@ func (r *record) decode(b []byte) bool {
 
 		var num uint64
 		var data []byte
+		// The low three bits are the wire type. num is the value of a varint, or else the length of the field.
 		switch tag & 7 {
-		case 0, 2:
+		case 0, 2: // varint, length-delimited
 			if num, n = binary.Uvarint(b); n <= 0 {
 				return false
 			}
 			b = b[n:]
-		case 1:
+		case 1: // fixed64
 			num = 8
-		case 5:
+		case 5: // fixed32
 			num = 4
 		default:
 			return false
@@ -142,7 +143,7 @@ func encodedKey(b []byte) []byte {
 	if len(b) < 2 || b[0] != tagKey {
 		return nil
 	}
-	if n := int(b[1]); n < 0x80 {
+	if n := int(b[1]); n < 0x80 { // fast path: a one-byte varint
 		return b[2 : 2+n : 2+n]
 	}
 	n, w := binary.Uvarint(b[1:])

@@ -69,6 +69,7 @@ func (p *deferredPart) resolve(budget *Budget) error {
 		}
 		return err
 	}
+
 	if err := budget.reserve(int64(len(p.hits)) * hitBytes); err != nil {
 		return err
 	}
@@ -101,6 +102,7 @@ func (b *Batch) deferPart(p deferredPart) {
 		b.tree.edit = b.st.nextEdit() // later writes copy the present nodes
 		b.kept = b.root
 	}
+
 	if b.deferred == nil {
 		b.deferred = &Deferred{st: b.st}
 	}
@@ -122,6 +124,7 @@ func (b *Batch) spoilsOnlyResponse(mode ResponseMode, err error) bool {
 	return true
 }
 
+// countRead charges a record that was read to the batch's limit; see quickKeys and quickBytes.
 func (b *Batch) countRead(kv *mvccpb.KeyValue) {
 	b.quick--
 	if kv != nil {
@@ -149,6 +152,7 @@ func (b *Batch) readsNow(hits []hit) bool {
 	if len(hits) > b.quick {
 		return false
 	}
+	// A single record may come from the file. Several must all be in memory.
 	for _, h := range hits {
 		if len(hits) > 1 && !(h.current() && h.e.whole()) {
 			return false

@@ -27,6 +27,7 @@ func (b *Batch) deleteOp(r *pb.DeleteRangeRequest, mode ResponseMode) (*pb.Delet
 		b.deleteSpan(sp)
 		return nil, nil
 	}
+
 	resp := &pb.DeleteRangeResponse{Header: &pb.ResponseHeader{}}
 	if r.PrevKv {
 		if err := b.prevsOf(sp, resp, mode); err != nil {
@@ -44,6 +45,7 @@ func (b *Batch) prevsOf(sp span, resp *pb.DeleteRangeResponse, mode ResponseMode
 	if err != nil {
 		return err
 	}
+
 	if mode != Lazy || len(hits) == 0 || b.readsNow(hits) {
 		kvs, err := b.loadAll(hits, b.rev, true)
 		if err != nil && !b.spoilsOnlyResponse(mode, err) {
@@ -54,6 +56,7 @@ func (b *Batch) prevsOf(sp span, resp *pb.DeleteRangeResponse, mode ResponseMode
 			return nil
 		}
 	}
+
 	b.deferPart(deferredPart{at: b.rev, hits: hits, reply: func(_ *pb.RangeResponse, kvs []*mvccpb.KeyValue) { resp.PrevKvs = kvs }})
 	return nil
 }
@@ -86,21 +89,20 @@ func (b *Batch) deleteSpan(sp span) (n int) {
 	return n
 }
 
-// tombstoneSlab is how many deletions of one request share an allocation at most. That is
-// enough to make allocation cheap, and few enough that the last of them to stay in memory
-// holds up little of it.
+// tombstoneSlab is the maximum number of tombstones of one request that share an allocation. It is large
+// enough to make allocation cheap, and small enough that one surviving tombstone pins little memory.
 const tombstoneSlab = 32
 
 // tombstones makes the entries and records of the deletions of one request.
 type tombstones struct {
 	b        *Batch
 	left     int      // deletions to come
-	room     []uint64 // for entries
+	room     []uint64 // unused part of the current shared allocation
 	detach   bool     // the keys may be attached to leases
 	attached [][]byte // attachments to remove from the tree of leases, unordered
 }
 
-// write deletes the key of a living entry, and returns the entry that says so.
+// write deletes the key of a live entry, and returns its tombstone.
 func (g *tombstones) write(old *entry) *entry {
 	b := g.b
 	if g.detach {
@@ -110,6 +112,7 @@ func (g *tombstones) write(old *entry) *entry {
 			}
 		}
 	}
+
 	rev := b.next()
 	rev.tomb = true
 	rec := record{key: old.key()} // a deletion's record has only the key

@@ -94,6 +94,7 @@ func (h *hasher) all(throttle func() error) (Hash, error) {
 	if err := h.file(throttle); err != nil {
 		return Hash{}, err
 	}
+
 	for _, c := range pending {
 		for i := range c.recs {
 			if r := &c.recs[i]; h.last.before(r.revision) {

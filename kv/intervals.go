@@ -50,11 +50,13 @@ func (t *intervals) add(lo, hi string) *interval {
 	if n := t.find(lo, hi); n != nil {
 		return n
 	}
+
 	// xorshift: the tree needs different numbers, not unpredictable ones.
 	t.seed = t.seed | 1
 	t.seed ^= t.seed << 13
 	t.seed ^= t.seed >> 7
 	t.seed ^= t.seed << 17
+
 	n := &interval{lo: lo, hi: hi, max: hi, prio: t.seed}
 	a, b := split(t.root, lo, hi)
 	t.root = merge(merge(a, n), b)

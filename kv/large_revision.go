@@ -120,6 +120,7 @@ func (l *largeRevision) marks(v *View) (marks []recordMark, err error) {
 			if rev.main > l.rev {
 				break
 			}
+			// Grow marks to include this sub revision.
 			marks = append(marks, make([]recordMark, max(int(rev.sub)+1-len(marks), 0))...)
 			switch {
 			case l.watch.ignores(rev.tomb):

@@ -127,6 +127,7 @@ func (l *loader) loadKeys(tx *bbolt.Tx, compacted, finished int64) error {
 		}
 	}
 
+	// With a saved index, load the newer records into a separate tree, and then merge that into the saved one.
 	saved := l.tree
 	if from != none {
 		l.tree.root = newLeaf(l.tree.edit)
@@ -175,6 +176,7 @@ func newestIn(keys *bbolt.Bucket) int64 {
 	return r.main
 }
 
+// load indexes the records from revision from on, newest first, one chunk at a time.
 func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	capacity := min(int64(l.s.opts.loadChunk), keys.Tx().Size()/minRecord+1)
 	chunk := make([]unsorted, 0, capacity)
@@ -190,6 +192,7 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 		if err != nil {
 			return err
 		}
+		// A digest covers a whole block, so a checksummed file is read back to the start of the block that contains from.
 		if rev.main < from && (!l.checksummed || blockOf(rev.main) < firstBlock) {
 			break
 		}

@@ -57,7 +57,7 @@ func (s *state) readRange(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 
 	resp.Kvs, err = s.loadAll(hits, at, needsValues(r))
 	if valueDamageIn(err) != nil && len(hits) == rangeLimit(r) && r.SortTarget == pb.RangeRequest_KEY {
-		resp.More = true // the last hit only says that, and its value may be the one that cannot be read
+		resp.More = true // the last hit is beyond the limit, so retry without it: its value may be the damaged one
 		resp.Kvs, err = s.loadAll(hits[:len(hits)-1], at, needsValues(r))
 	}
 	if err != nil {
@@ -219,6 +219,7 @@ func (s *state) loadAll(hits []hit, at int64, values bool) ([]*mvccpb.KeyValue, 
 	if s.measuring() {
 		return nil, s.measure(hits, at, values)
 	}
+
 	slab := make([]mvccpb.KeyValue, len(hits))
 	for i := 0; i < len(hits); {
 		n, err := s.loadPart(hits[i:], slab[i:], at, values)
@@ -227,6 +228,7 @@ func (s *state) loadAll(hits []hit, at int64, values bool) ([]*mvccpb.KeyValue, 
 		}
 		i += n
 	}
+
 	kvs := make([]*mvccpb.KeyValue, len(hits))
 	for i := range slab {
 		kvs[i] = &slab[i]

@@ -64,6 +64,8 @@ func (b *Batch) sweep(n int) {
 		}
 		return n > 0 && !reachedMaxID
 	})
+
+	// At the end of a sweep, the lists from before its start are obsolete, and the next sweep begins.
 	if n > 0 || reachedMaxID {
 		b.ch.forget = position.began
 		position.began = position.next

@@ -57,6 +57,7 @@ func (v *View) replay(from int64, l replayLimits, read func(*replayer) error) (e
 		return nil, 0, err
 	}
 
+	// Revision r.last cannot be read. Return the revisions before it, or the error if there are none.
 	if r.obstacle != nil {
 		if r.last == from {
 			return nil, 0, r.obstacle
@@ -78,7 +79,7 @@ type replayer struct {
 
 	events   []*Event
 	size     int
-	looked   int
+	looked   int   // number of records examined
 	last     int64 // last revision that was read, at least in part
 	full     bool  // the step ends after revision last
 	weight   int   // of the events of revision last

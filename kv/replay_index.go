@@ -34,6 +34,7 @@ func (v *View) plan(w *watch, from int64, n, maxKeys int) (p plan, ok bool) {
 			if !w.ignores(rev.tomb) {
 				p.records = append(p.records, hit{e, rev})
 			}
+			// Records arrive in key order. Trim them whenever their number doubles, to bound the memory.
 			if len(p.records) > cutAt {
 				p.cut(n)
 				cutAt = 2 * max(n, len(p.records))
@@ -82,6 +83,7 @@ func (p *plan) cut(n int) {
 	slices.SortFunc(p.records, func(a, b hit) int {
 		return cmp.Or(cmp.Compare(a.rev.main, b.rev.main), cmp.Compare(a.rev.sub, b.rev.sub))
 	})
+
 	for ; n < len(p.records); n++ {
 		if next := p.records[n].rev.main; next != p.records[n-1].rev.main {
 			p.records = p.records[:n]
@@ -89,6 +91,7 @@ func (p *plan) cut(n int) {
 			break
 		}
 	}
+
 	if len(p.records) > maxPlanned {
 		p.end = p.records[maxPlanned].rev.main - 1
 		p.records = slices.DeleteFunc(p.records, func(h hit) bool { return h.rev.main > p.end })

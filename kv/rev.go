@@ -63,6 +63,7 @@ func parseRevKey(k []byte) (revision, error) {
 	case len(k) != revKeyLen:
 		return r, fmt.Errorf("%w: key bucket holds the key %x, which is not a valid revision", ErrCorrupt, k)
 	}
+
 	main := binary.BigEndian.Uint64(k)
 	sub := binary.BigEndian.Uint64(k[9:])
 	if k[8] != revSeparator || main > math.MaxInt64 || sub > maxSub {

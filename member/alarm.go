@@ -70,8 +70,10 @@ func (m *Member) changeAlarm(ctx context.Context, kind fsm.Kind, r *pb.AlarmRequ
 	if err != nil {
 		return nil, err
 	}
+
 	out := resp.(*pb.AlarmResponse)
 	out.Header = m.Header(m.View().KV.Rev())
+
 	level := zerolog.InfoLevel
 	if r.Action == pb.AlarmRequest_ACTIVATE {
 		level = zerolog.WarnLevel

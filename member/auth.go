@@ -28,6 +28,7 @@ func (m *Member) Authorize(ctx context.Context, method string, req any) error {
 			return err
 		}
 	}
+
 	err := authorize(ctx, m.View(), method, req)
 	if err == nil {
 		return nil
@@ -123,6 +124,7 @@ func (m *Member) authorizeWrite(ctx context.Context, kind fsm.Kind, msg proto.Me
 func (m *Member) changeAuth(ctx context.Context, kind fsm.Kind, msg proto.Message) (*pb.ResponseHeader, error) {
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
+
 	if m.cfg.MaxRequestBytes > 0 && proto.Size(msg) > m.cfg.MaxRequestBytes {
 		return nil, ErrRequestTooLarge
 	}
@@ -132,6 +134,7 @@ func (m *Member) changeAuth(ctx context.Context, kind fsm.Kind, msg proto.Messag
 	if err := m.checkFounded(ctx, kind); err != nil {
 		return nil, err
 	}
+
 	if _, err := m.proposer.Propose(ctx, m.origin(ctx), kind, msg); err != nil {
 		return nil, err
 	}
@@ -172,6 +175,7 @@ func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 	if err := m.authorizeWrite(ctx, fsm.KindUserAdd, r); err != nil {
 		return nil, err
 	}
+
 	hash := ""
 	if !r.GetOptions().GetNoPassword() {
 		var err error
@@ -179,6 +183,7 @@ func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 			return nil, err
 		}
 	}
+
 	r.Password = ""
 	r.HashedPassword = hash
 	h, err := m.changeAuth(ctx, fsm.KindUserAdd, r)
@@ -197,6 +202,7 @@ func (m *Member) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 	if err != nil {
 		return nil, err
 	}
+
 	r.Password = ""
 	r.HashedPassword = hash
 	h, err := m.changeAuth(ctx, fsm.KindUserChangePassword, r)

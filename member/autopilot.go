@@ -23,6 +23,7 @@ func (m *Member) Resize(ctx context.Context, r *conclavepb.ResizeRequest) (*conc
 	if err := m.Confirm(ctx, conclavepb.Membership_Resize_FullMethodName, r); err != nil {
 		return nil, err
 	}
+
 	previous := m.View().Members.Size()
 	switch size := int(r.GetSize()); {
 	case m.cfg.Autopilot == nil:
@@ -30,6 +31,7 @@ func (m *Member) Resize(ctx context.Context, r *conclavepb.ResizeRequest) (*conc
 	case size < 1 || size > max(autopilot.MaxSize, previous):
 		return nil, ErrBadSize
 	}
+
 	if err := m.proposeSize(ctx, &conclavepb.ClusterSize{Size: r.GetSize()}); err != nil {
 		return nil, err
 	}

@@ -34,9 +34,9 @@ type earlyCompactor struct {
 	count prometheus.Counter
 	last  atomic.Pointer[time.Time] // of this process's latest early compaction
 
-	// Of run.
+	// Only the goroutine of run uses the following fields.
 	ages        retention.Ages
-	compacted   int64     // at the previous observation
+	compacted   int64     // the compacted revision at the previous observation
 	alarmFree   time.Time // the latest observation with a new compaction, or without a full member
 	nextMeasure time.Time
 	proposed    int64 // revision of a compaction whose outcome is not known yet

@@ -195,7 +195,9 @@ func (e *effects) add(msg proto.Message) {
 	}
 }
 
-func (e *effects) fitIn(keys *kv.View, available int64) bool { return e.deletionMemory(keys, available) <= available }
+func (e *effects) fitIn(keys *kv.View, available int64) bool {
+	return e.deletionMemory(keys, available) <= available
+}
 
 // deletionMemory returns how many bytes the deletions take, or any number above limit. Each key counts once.
 func (e *effects) deletionMemory(keys *kv.View, limit int64) (sum int64) {
@@ -204,7 +206,7 @@ func (e *effects) deletionMemory(keys *kv.View, limit int64) (sum int64) {
 	}
 
 	slices.SortFunc(e.ranges, func(a, b *pb.DeleteRangeRequest) int { return bytes.Compare(a.Key, b.Key) })
-	var from []byte // the keys before it are counted
+	var from []byte // the keys before it have already been counted
 	for _, r := range e.ranges {
 		from = laterKey(from, r.Key)
 		sum += keys.DeleteRangeMemory(from, r.RangeEnd, limit-sum)

@@ -39,7 +39,7 @@ func (m *Member) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Dow
 	switch {
 	case view.ClusterVersion == "" || err != nil:
 		return nil, ErrNoVersion
-	case target != [2]int{current[0], current[1] - 1}:
+	case target != [2]int{current[0], current[1] - 1}: // only the previous minor version is allowed
 		return nil, ErrDowngradeTarget
 	case view.Downgrade.Enabled:
 		return nil, ErrDowngradeInProgress

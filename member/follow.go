@@ -93,6 +93,7 @@ func (m *Member) FollowKeys(ctx context.Context, send func(*conclavepb.FollowKey
 	var err error
 	m.View().KV.EachNewest(func(key []byte, main int64, sub uint32) bool {
 		part.Keys = append(part.Keys, &conclavepb.FollowKey{Key: key, Main: main, Sub: sub})
+		// 16 bytes is an estimate for the revision and the framing of each key.
 		if size += len(key) + 16; size >= followKeysBytes {
 			err = send(part)
 			part = &conclavepb.FollowKeysResponse{}

@@ -28,6 +28,7 @@ func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 
 	randomID := r.ID == 0
 	r.TTL = max(r.TTL, m.minLeaseTTL())
+	// Retry only if a random ID collides with an existing lease.
 	for {
 		for randomID && r.ID == 0 {
 			r.ID = rand.Int64()

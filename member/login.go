@@ -74,6 +74,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	case u != nil && !u.HasPassword():
 		return "", auth.ErrNoPassword
 	case u == nil:
+		// Check against no hash, so that the timing does not reveal whether the user exists.
 		if _, err := m.passwords.Check(ctx, nil, password); err != nil {
 			attempt.Unchecked(password)
 			return "", err

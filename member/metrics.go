@@ -24,7 +24,7 @@ type memberMetrics struct {
 	commits          prometheus.Histogram
 	commitParts      [3]prometheus.Histogram // see countCommit
 	snapshots        prometheus.Histogram
-	ranges           [2]prometheus.Observer // answered, refused
+	ranges           [2]prometheus.Observer // succeeded, failed
 	defrags          prometheus.Histogram
 	defragging       prometheus.Gauge
 	hash, hashRev    prometheus.Histogram

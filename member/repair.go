@@ -126,10 +126,13 @@ func (m *Member) scrub(_ context.Context, pace func(bytes int) error) error {
 	if err := m.machine.Scrub(pace); err != nil {
 		return err
 	}
+
 	var filesErr error
 	if m.cfg.ScrubFiles != nil {
 		filesErr = m.cfg.ScrubFiles()
 	}
+
+	// Scrub the log again after each repair, until a pass repairs nothing.
 	for {
 		repaired, err := m.node.ScrubLog(pace, m.cfg.Repairs.Allow() == nil)
 		if repaired == "" || err != nil {

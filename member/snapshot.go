@@ -47,6 +47,7 @@ func (m *Member) snapshotFor(ctx context.Context, prepare func(*snapshot) error)
 		m.snapshots.Add(-1)
 		return nil, ErrTooManySnapshots
 	}
+
 	s, err := m.openSnapshot(ctx)
 	if err != nil {
 		m.snapshots.Add(-1)
@@ -105,6 +106,7 @@ func (m *Member) Hash(ctx context.Context) (*pb.HashResponse, error) {
 	if err := m.flush(ctx); err != nil {
 		return nil, err
 	}
+
 	revision := m.View().KV.Rev()
 	start := time.Now()
 	sum, err := m.machine.Hash()
@@ -179,7 +181,7 @@ func (s *snapshot) Read(p []byte) (int, error) {
 
 func (s *snapshot) Version() string { return version.Storage }
 
-// Close counts the snapshot. One that was read to its end was saved.
+// Close releases the snapshot and records its duration. It counts as saved if it was read completely and is not staged.
 func (s *snapshot) Close() error {
 	s.closed.Do(func() {
 		s.m.snapshots.Add(-1)

@@ -1,7 +1,7 @@
 package health
 
-// The trouble of clients. Each is a warning, so that one bad client cannot block a rollout. Any user can read the
-// messages, so they name no client.
+// The conditions that affect individual clients. Each is a warning, so that one bad client cannot block a rollout.
+// Any user can read the messages, so they name no client.
 var (
 	MemoryRefused = declare(Kind{
 		Code:     "memory-refused",
@@ -55,7 +55,7 @@ var (
 	})
 )
 
-// The lockouts: clients whose TLS handshakes fail. The same rules apply.
+// The lockouts: clients whose TLS handshakes fail. These are warnings too, and name no client.
 var (
 	LockoutExpired = declare(Kind{
 		Code:     "lockout-expired",
@@ -122,5 +122,5 @@ const ClientsLabel = "Clients"
 
 const recently = " ({times} in the last 10 minutes, most recently {age} ago)"
 
-// ShowClients is the further remedy of doctor, which names no client.
+// ShowClients is a remedy that doctor adds, because its own output names no client.
 var ShowClients = do("to see which clients, as an administrator").Run("status")

@@ -42,6 +42,7 @@ func (c Condition) Line(connection []string) string {
 	var parts []string
 	for _, r := range c.Remedies {
 		if len(r.Command) > 0 && !r.OnHost {
+			// The connection flags go directly after the program name.
 			r.Command = slices.Concat(r.Command[:1], connection, r.Command[1:])
 		}
 		parts = append(parts, r.String())
@@ -89,7 +90,7 @@ func (c *Condition) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// Reason returns the condition for the reasons of a status. check has found it, and may be empty.
+// Reason converts the condition to a StatusReason. check is the name of the check that found it, and may be empty.
 func (c Condition) Reason(check string) *conclavepb.StatusReason {
 	code := cmp.Or(c.Kind().Reason, check, string(c.Code))
 	return &conclavepb.StatusReason{Code: code, Health: string(c.Severity), Message: c.Error(), Condition: c.Proto()}

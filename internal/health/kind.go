@@ -103,7 +103,7 @@ func (k Kind) New(args Args) Condition {
 }
 
 // Text returns an occurrence that another package or member has described, including its remedy. The declared
-// message and remedies then serve only the reference.
+// message and remedies are then used only in the reference documentation.
 func (k Kind) Text(text string) Condition {
 	return Condition{Code: k.Code, Severity: k.Severity, Message: text}
 }
@@ -137,6 +137,7 @@ func (a Args) expand(text string) string {
 	})
 }
 
+// emptyIn reports whether text contains a placeholder whose value is empty.
 func (a Args) emptyIn(text string) bool {
 	return slices.ContainsFunc(Placeholder.FindAllString(text, -1), func(p string) bool { return a.expand(p) == "" })
 }

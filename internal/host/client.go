@@ -28,12 +28,12 @@ const (
 	RequestTimeout = 10 * time.Second
 	// ProbeTimeout bounds requests to members that may be lost.
 	ProbeTimeout = 5 * time.Second
-	// ReportTimeout bounds the requests of the doctor and the console to one peer URL. It is ReportTimeoutAt
-	// a round-trip time of 300 ms.
+	// ReportTimeout bounds the requests of the doctor and the console to one peer URL. It is the result of
+	// ReportTimeoutAt for a round-trip time of 300 ms.
 	ReportTimeout = 2500 * time.Millisecond
-	// MinReportTimeout is ReportTimeoutAt a fast link. Versions up to 0.5.0 never wait longer.
+	// MinReportTimeout is the result of ReportTimeoutAt for a fast link. Versions up to 0.5.0 never wait longer.
 	MinReportTimeout = time.Second
-	// MaxParallelRequests bounds the number of URLs that they query at the same time.
+	// MaxParallelRequests bounds the number of URLs that the doctor and the console query at the same time.
 	MaxParallelRequests = 16
 	// MaxErrorBytes bounds the displayed part of an error response.
 	MaxErrorBytes = 1 << 10
@@ -77,7 +77,7 @@ type Client struct {
 	// Timeout bounds Ask.
 	Timeout   time.Duration
 	http      *http.Client
-	transport *http.Transport // of http
+	transport *http.Transport // the transport of the http field
 	onlyTLS   bool            // http URLs are read as https: see Host.OldPeersClosed
 }
 
@@ -101,6 +101,7 @@ func AskTLS(settings pki.Settings) *tls.Config {
 	if c == nil || c.VerifyConnection == nil {
 		return c
 	}
+
 	verify := c.VerifyConnection
 	c = c.Clone()
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
@@ -120,6 +121,7 @@ func (h *Host) ClientWith(tlsConfig *tls.Config) *Client {
 		transport.TLSClientConfig.NextProtos = append([]string{"http/1.1"}, tlsConfig.NextProtos...)
 	}
 	transport.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{} // no HTTP/2
+
 	return &Client{Timeout: askTimeout, transport: transport, onlyTLS: tlsConfig != nil && h.OldPeersClosed(), http: &http.Client{
 		Transport: transport, Timeout: RequestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -151,6 +153,7 @@ func (h *Host) Probe(ctx context.Context, peerURL string) error {
 	if config.IsSocket(*u) {
 		network, addr = "unix", config.SocketPath(*u)
 	}
+
 	conn, err := h.Dialer()(ctx, network, addr)
 	if err == nil {
 		_ = conn.Close()
@@ -197,7 +200,9 @@ func (c *Client) send(ctx context.Context, method, peerURL, path string, content
 	if err != nil {
 		return Reply{}, err
 	}
+
 	resp, err := client.Do(req)
+	// If the deadline passed during name resolution, report the DNS failure instead of a bare timeout.
 	if unresolved := lookup.Err(); unresolved != nil && errors.Is(err, context.DeadlineExceeded) {
 		return Reply{}, &net.OpError{Op: "dial", Net: "tcp", Err: unresolved}
 	}
@@ -205,6 +210,7 @@ func (c *Client) send(ctx context.Context, method, peerURL, path string, content
 		return Reply{}, err
 	}
 	defer resp.Body.Close() //nolint:errcheck // read to its end below, or given up
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxReplyBytes))
 	return Reply{Code: resp.StatusCode, Status: resp.Status, Header: resp.Header, TLS: resp.TLS, Body: body}, err
 }
@@ -270,6 +276,7 @@ func overSocket(client *http.Client, peerURL string) (*http.Client, string) {
 	if err != nil || !config.IsSocket(*u) || !ok {
 		return client, peerURL
 	}
+
 	transport := base.Clone()
 	socketClient := *client
 	transport.DisableKeepAlives = true // its connections lead only to this file

@@ -32,6 +32,7 @@ func (h *Host) UnmatchedRecords(ctx context.Context, clientURLs []string) (unmat
 		return nil
 	}
 
+	// A host that discovery lists, but that is not a member, may be about to join.
 	listed := h.listedNames(ctx)
 	return slices.DeleteFunc(unmatched, func(record url.URL) bool {
 		isMember := slices.ContainsFunc(clientURLs, func(u string) bool { return DNSName([]string{u}) == record.Hostname() })

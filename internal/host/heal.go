@@ -30,11 +30,12 @@ func (h *Host) lastCommit() (*start.Commit, error) {
 	if len(r.Troubles) > 0 {
 		return nil, errors.New(strings.Join(r.Troubles, "; "))
 	}
+
 	term, began, err := raftstore.InspectTerm(h.Dir.WAL, r.CommitIndex)
 	if err != nil {
 		return nil, err
 	}
-	if r.CommitIndex == r.StateIndex { // the entry may have left the log
+	if r.CommitIndex == r.StateIndex { // the entry may have been compacted from the log
 		term = cmp.Or(term, r.StateTerm)
 	}
 	return &start.Commit{Index: r.CommitIndex, Term: term, Began: began}, nil
@@ -51,6 +52,7 @@ func (h *Host) SetRollbackAside(record start.Record) (datadir.Aside, error) {
 	if _, err := h.Dir.PlanAside(); err != nil { // a directory that cannot be moved must not use up the limit
 		return datadir.Aside{}, err
 	}
+
 	path := record.Path
 	now := h.Now()
 	record.Path = ""

@@ -21,7 +21,7 @@ import (
 // Host describes this host. Its fields are set during the start and only read afterwards.
 type Host struct {
 	Config   config.Config // with defaults
-	Given    config.Config // without defaults
+	Given    config.Config // as the user specified it, without defaults
 	Log      zerolog.Logger
 	Resolver *dnssrv.Resolver
 	Dir      *datadir.Dir // locked after Lock
@@ -30,8 +30,8 @@ type Host struct {
 	StartID  string            // identifies this process; see package copies
 	ACME     *acme.Certificate // the certificate for clients from an ACME server, or nil
 
-	oldPeersClosed    atomic.Bool // by CloseOldPeers
-	peerFlagUndecided bool        // by inferPeerFlag
+	oldPeersClosed    atomic.Bool // set by CloseOldPeers
+	peerFlagUndecided bool        // set by inferPeerFlag
 
 	mu       sync.Mutex
 	recorded datadir.Identity // the identity in the data directory
@@ -84,8 +84,8 @@ func (h *Host) Load() error {
 	return err
 }
 
-// Founds reports whether this start forms a new cluster, once Identify has run. Only such a start stops for a side
-// feature that is unavailable: an existing cluster needs its members.
+// Founds reports whether this start forms a new cluster, once Identify has run. Only such a start fails if an optional
+// feature is unavailable, because an existing cluster needs its members to run.
 func (h *Host) Founds() bool { return h.Fresh && !h.ID.Joining }
 
 // Self describes this host to a source of peers.
@@ -93,7 +93,7 @@ func (h *Host) Self() bootstrap.Self {
 	return bootstrap.Self{Name: h.Config.Name, PeerURLs: h.Config.AdvertisePeerURLs.Strings(), ClientURLs: h.Config.AdvertiseClientURLs.Strings()}
 }
 
-// Resolve asks a source until it lists all initial members. waiting is told what is still missing.
+// Resolve polls a source until it lists all initial members. It calls waiting with a description of what is missing.
 func (h *Host) Resolve(ctx context.Context, source bootstrap.Source, self bootstrap.Self, joining bool, waiting func(string)) (bootstrap.Plan, error) {
 	return bootstrap.Resolve(ctx, source, self, bootstrap.Options{
 		Token: h.Config.InitialClusterToken, Timeout: h.Config.DiscoveryTimeout, Joining: joining, Waiting: waiting, Log: h.Log,

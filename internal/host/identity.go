@@ -95,6 +95,7 @@ func (h *Host) RecordStarted(builtInCA bool) error {
 	if h.ID.Started && sameCA && slices.Equal(recorded.ClientURLs, h.ID.ClientURLs) {
 		return nil
 	}
+
 	change := func(id *datadir.Identity) {
 		id.Started = true
 		id.BuiltInCA = &builtInCA
@@ -208,6 +209,7 @@ func (h *Host) Resume() error {
 	if err := cmp.Or(h.CheckAdoption(), h.checkOldPeers()); err != nil {
 		return err
 	}
+
 	if h.leavesPlaintextClients() {
 		h.ID.ClientURLs = config.SecureURLs(h.ID.ClientURLs)
 	}
@@ -217,6 +219,7 @@ func (h *Host) Resume() error {
 	if urls := h.Given.AdvertiseClientURLs; len(urls) > 0 {
 		h.ID.ClientURLs = urls.Strings()
 	}
+
 	if urls := h.Given.AdvertisePeerURLs; len(urls) > 0 {
 		if err := h.checkNewScheme(urls); err != nil {
 			return err
@@ -289,6 +292,7 @@ func (h *Host) CheckSchemes(plan bootstrap.Plan) error {
 	if secure && !needsNoSecret && !config.HasCertificate(h.Config.PeerTLS, h.Config.ClusterSecretFile != "") {
 		return fmt.Errorf("peer URL %s is https, but neither --cluster-secret-file nor --peer-cert-file is set; set one of them, or change the URL to http", strings.Join(plan.PeerURLs, ","))
 	}
+
 	for _, m := range plan.Members {
 		for _, u := range h.CurrentURLs(m.PeerURLs) {
 			switch isTLS := config.IsSecure(u); {
@@ -318,6 +322,7 @@ func (h *Host) fillURLs() error {
 		*listen = config.ListenURLs(parsed, network)
 		return nil
 	}
+
 	if err := fill(&h.Config.ListenPeerURLs, h.ID.PeerURLs, "--initial-advertise-peer-urls", config.LocalNetwork()); err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ func ServePeers(listeners []net.Listener, settings func() *tls.Config, handler h
 		ErrorLog: log.New(io.Discard, "", 0), // the other side reports failed handshakes
 	}
 	forClient := func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return onlyHTTP(settings(), hello) }
+
 	var serving sync.WaitGroup
 	for _, ln := range listeners {
 		if settings != nil {
@@ -26,6 +27,7 @@ func ServePeers(listeners []net.Listener, settings func() *tls.Config, handler h
 		}
 		serving.Go(func() { _ = server.Serve(ln) }) // it returns after Close
 	}
+
 	return func() {
 		_ = server.Close()
 		serving.Wait()

@@ -63,6 +63,7 @@ func (h *Host) SNICAs() (func() []*x509.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--sni-ca-file %q: %w", file, err)
 	}
+
 	var mu sync.Mutex
 	return func() []*x509.Certificate {
 		mu.Lock()

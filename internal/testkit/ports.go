@@ -64,6 +64,7 @@ func FindPorts(n int) ([]string, error) {
 	return out, nil
 }
 
+// takeBlock locks a random free block and adds its ports to unused. It reports whether it found one. mu is held.
 func takeBlock() bool {
 	for _, block := range rand.Perm((endPort - firstPort) / blockPorts) {
 		first := firstPort + block*blockPorts

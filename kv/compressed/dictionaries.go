@@ -48,6 +48,7 @@ func decodeDictionary(k, v []byte) (d dictionary, err error) {
 	if len(k) != 4 || len(v) < sumBytes || binary.BigEndian.Uint32(v) != crc32.Checksum(v[sumBytes:], castagnoli) {
 		return d, fmt.Errorf("%w: dictionary %x does not match its checksum", ErrDamaged, k)
 	}
+
 	groupLen, varintLen := binary.Uvarint(v[sumBytes:])
 	if varintLen <= 0 || groupLen > uint64(len(v)-sumBytes-varintLen) {
 		return d, fmt.Errorf("%w: dictionary %x cannot be decoded", ErrDamaged, k)

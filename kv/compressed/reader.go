@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// blockBytes is the most that a block of Zstandard can hold, and leastBlock the least bytes that it
-// takes.
+// blockBytes is the maximum decompressed size of a Zstandard block, and leastBlock its minimum encoded size.
+// Together they bound the compression ratio.
 const (
 	blockBytes = 128 << 10
 	leastBlock = 4
@@ -57,6 +57,7 @@ func (r *Reader) Append(tx *bbolt.Tx, dst, frame []byte) ([]byte, error) {
 	if err != nil {
 		return dst, err
 	}
+
 	out, err := d.DecodeAll(frame, dst)
 	if err == nil && len(out)-len(dst) != int(h.FrameContentSize) {
 		err = fmt.Errorf("length is %d bytes, expected %d", len(out)-len(dst), h.FrameContentSize)

@@ -24,7 +24,7 @@ type samples struct {
 	content []byte
 }
 
-// add looks at a value of a group.
+// add counts a value of a group, and keeps one in sampleEvery until the group has enough for a dictionary.
 func (s *sampler) add(group, value []byte) {
 	g := s.groups[string(group)]
 	if g == nil {
@@ -37,6 +37,7 @@ func (s *sampler) add(group, value []byte) {
 		g = &samples{}
 		s.groups[string(group)] = g
 	}
+
 	if g.seen++; g.seen%sampleEvery == 0 && len(g.content) < s.enough {
 		g.content = append(g.content, value[:min(len(value), sampleBytes)]...)
 	}

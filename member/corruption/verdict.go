@@ -72,6 +72,7 @@ func judge(all []Hashed, compacted int64) verdict {
 		if anyVerified && !h.Verified {
 			continue
 		}
+		// A learner's hash becomes a candidate, but gets no vote.
 		n := votes[h.Sum]
 		if h.Voter {
 			n++
@@ -80,6 +81,7 @@ func judge(all []Hashed, compacted int64) verdict {
 	}
 
 	v.split = true
+	// A hash is correct if a majority of the voters has it, or if it is the only candidate.
 	for sum, n := range votes {
 		if n <= voters/2 && len(votes) > 1 {
 			continue

@@ -82,6 +82,8 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
 	defer cancel()
 
+	// uncertain is set once an attempt has an unknown outcome. That attempt may itself cause later rejections, so they
+	// are ignored until the change shows in the membership or the request times out.
 	for uncertain, confirmed := false, false; ; {
 		leadership, leaderChanged := m.node.Leadership()
 		membersChanged := m.host.Changed()

@@ -60,6 +60,7 @@ func OpenReplay(path string) (*Replay, error) {
 	if err := os.Truncate(path, size); err != nil {
 		return nil, err
 	}
+
 	r := &Replay{options: fsm.Options{Path: path, Quota: size + roomForLog, Scale: budget.Scaled, Log: zerolog.Nop()}}
 	if err := r.open(); err != nil {
 		return nil, err
@@ -113,16 +114,20 @@ func (r *Replay) Apply(e Entry) (err error) {
 	if e.Index != r.index+1 {
 		return fmt.Errorf("%w: expected log entry %d, got %d", ErrDiverged, r.index+1, e.Index)
 	}
+
 	if err := r.apply(e); err != nil {
 		return err
 	}
 	if got := r.Revision(); e.Revision != 0 && got != e.Revision {
 		return fmt.Errorf("%w: log entry %d results in revision %d, expected %d", ErrDiverged, e.Index, got, e.Revision)
 	}
+
 	r.index, r.term = e.Index, e.Term
+	// Publish in batches, unless an observer needs the events of each entry.
 	if r.unpublished += len(e.Data); r.unpublished < publishBytes && r.stream == nil {
 		return nil
 	}
+
 	r.machine.Publish()
 	r.unpublished = 0
 	return cmp.Or(r.report(e.Time), r.machine.CommitDue())

@@ -38,6 +38,7 @@ func newClient(o Options) (*client, error) {
 	}
 	// As elsewhere, proxy variables are not followed.
 	c.http = &http.Transport{TLSClientConfig: config, TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}
+
 	if o.EABFile != "" {
 		if c.binding, err = readBinding(o.EABFile); err != nil {
 			return nil, fmt.Errorf("--acme-eab-file %s: %w", o.EABFile, err)
@@ -77,6 +78,7 @@ func readBinding(path string) (*rfc8555.ExternalAccountBinding, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	fields := strings.Fields(textfile.Tidy(text))
 	if len(fields) != 2 {
 		return nil, textfile.Naming(errors.New("expected two words: the key ID and the HMAC key from the operator of the ACME server"), text)
@@ -84,6 +86,7 @@ func readBinding(path string) (*rfc8555.ExternalAccountBinding, error) {
 	if odd, found := textfile.OddEdge(fields[0]); found {
 		return nil, errors.New("the key ID has " + textfile.Advice(odd))
 	}
+
 	key, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(fields[1], "="))
 	if err != nil || len(key) == 0 {
 		return nil, textfile.Explain(text, errors.New("the HMAC key, the second word, is not base64url: copy it again"))

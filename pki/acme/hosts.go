@@ -66,6 +66,7 @@ func variants(hosts, required []string, dir rfc8555.Directory) (list []variant) 
 			list = append(list, variant{hosts, profile})
 		}
 	}
+
 	_, hasAddressProfile := dir.Profiles[addressProfile]
 	for _, hosts := range [][]string{
 		hosts, slices.DeleteFunc(slices.Clone(hosts), isPrivateAddress), slices.DeleteFunc(slices.Clone(hosts), isAddress),

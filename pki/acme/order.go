@@ -167,6 +167,7 @@ func (c *Certificate) fetch(ctx context.Context, server *rfc8555.Client, order *
 		}
 		return server.FetchCert(ctx, order.CertURL, true)
 	}
+
 	request, err := c.journal.Order.request()
 	if err != nil {
 		c.journal.Order = nil // the journal was damaged

@@ -40,7 +40,7 @@ const slowValidation = 10 * time.Second
 // prove answers the challenges of an order. It opens the port only for that time.
 func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o Options) error {
 	if order.Status == rfc8555.StatusReady {
-		return nil // proven before, and the server remembers
+		return nil // the server has reused earlier authorizations
 	}
 
 	p := &prover{client: server}
@@ -144,7 +144,7 @@ func (p *prover) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return p.cert, nil
 }
 
-// listen opens the port for proofs until end is called.
+// listen opens the port for challenges until stop is called.
 func (p *prover) listen(ctx context.Context, o Options) (stop func(), err error) {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Listen)
 	if err != nil {
@@ -156,7 +156,7 @@ func (p *prover) listen(ctx context.Context, o Options) (stop func(), err error)
 	server := &http.Server{
 		Handler: p, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{rfc8555.ALPNProto}, GetCertificate: p.certificate},
-		// The handshake is all that is asked for.
+		// tls-alpn-01 validates only the handshake, so the handler does nothing.
 		TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){rfc8555.ALPNProto: func(*http.Server, *tls.Conn, http.Handler) {}},
 	}
 

@@ -199,6 +199,7 @@ func (a *Authority) window(now time.Time, lifetime time.Duration) (notBefore, no
 	if now.Before(a.cert.NotBefore) || !now.Before(a.cert.NotAfter) {
 		return notBefore, notAfter, clockError(a.cert, fmt.Sprintf("CA %q", a.cert.Subject.CommonName), now)
 	}
+
 	notBefore = now.Add(-Backdate).Truncate(time.Second)
 	notAfter = now.Add(lifetime).Truncate(time.Second)
 	if notBefore.Before(a.cert.NotBefore) {

@@ -28,7 +28,7 @@ const (
 // Members get them by etcd's flags, such as --cert-file.
 type CADir struct {
 	Path string
-	// Passphrases open the CA's key, and lock a new one.
+	// Passphrases decrypt the CA's key, and encrypt a new one.
 	Passphrases Passphrases
 }
 
@@ -103,7 +103,7 @@ func writeCA(dir, name string, cert, key []byte) error {
 	}
 	err := durable.CreateFile(filepath.Join(dir, name), cert, 0o644)
 	if err != nil {
-		// Left behind, it would be in the way of the next try.
+		// Remove the key, or checkFree would reject the next attempt.
 		if removeErr := os.Remove(keyPath); removeErr != nil {
 			return fmt.Errorf("%w; the incomplete CA could not be removed: %w", err, removeErr)
 		}

@@ -51,8 +51,8 @@ func (d CADir) Request(cn string) (path string, err error) {
 	return filepath.Join(d.Path, caRequestFile), nil
 }
 
-// caKeyUsage asks for keyCertSign and cRLSign (RFC 5280, section 4.2.1.3), for those who
-// copy the extensions of a request.
+// caKeyUsage requests keyCertSign and cRLSign (RFC 5280, section 4.2.1.3), for issuers that copy the
+// extensions of a CSR. The value is a DER BIT STRING with bits 5 and 6 set.
 var caKeyUsage = pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 15}, Critical: true, Value: []byte{3, 2, 1, 6}}
 
 // Import installs the certificate that another CA has issued for the key in the directory, with
@@ -68,6 +68,7 @@ func (d CADir) Import(files []string, now time.Time) (*Authority, error) {
 		return nil, err
 	}
 
+	// Choose the newest certificate for the directory's key.
 	var cert *x509.Certificate
 	for _, c := range certs {
 		if Matches(c, key) && (cert == nil || c.NotBefore.After(cert.NotBefore)) {

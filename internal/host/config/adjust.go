@@ -79,7 +79,7 @@ func (a *adjuster) adjustTimes() {
 	atLeast(a, "warning-apply-duration", &a.WarnApply, 0)
 	atLeast(a, "compaction-sleep-interval", &a.CompactionSleepInterval, 0)
 	atLeast(a, "watch-progress-notify-interval", &a.WatchProgressInterval, 0)
-	if a.WatchProgressInterval != 0 { // which means the default
+	if a.WatchProgressInterval != 0 { // 0 selects the default
 		atLeast(a, "watch-progress-notify-interval", &a.WatchProgressInterval, minWatchProgress)
 	}
 }
@@ -131,6 +131,7 @@ func (a *adjuster) adjustRotation() {
 	if err == nil || json.Unmarshal([]byte(a.LogRotation), &r) != nil {
 		return
 	}
+
 	r.MaxSize = min(max(r.MaxSize, 0), maxLogFileMiB)
 	r.MaxAge = max(r.MaxAge, 0)
 	r.MaxBackups = max(r.MaxBackups, 0)
@@ -175,6 +176,7 @@ func (a *adjuster) adjustAuthToken() {
 		a.warn("ignoring the options of --auth-token simple: set the lifetime of its tokens with --auth-token-ttl")
 		a.AuthToken = defaultAuthToken
 	}
+
 	isZeroTTL := func(option string) bool {
 		value, isTTL := strings.CutPrefix(option, "ttl=")
 		ttl, err := time.ParseDuration(value)

@@ -40,7 +40,7 @@ func (c Config) validateAutopilot() error {
 		return errors.New("--cluster-size requires " + sources)
 	case listMayBePartial && mayFormCluster && c.ClusterSize == 0:
 		return fmt.Errorf("--%s requires --cluster-size here, such as 3, so that a host that discovers only itself does not form a cluster alone; to only join a cluster, set --initial-cluster-state existing", source.Flag)
-	case !c.Autopilot:
+	case !c.Autopilot: // the remaining checks apply only with --autopilot
 	case c.ServeAsLearner:
 		return errors.New("--serve-as-learner cannot be combined with --autopilot, whose learners are standbys: they serve all requests, and are promoted or removed automatically; unset one of the two flags")
 	case !source.ListsMembers:

@@ -33,6 +33,7 @@ func (c Config) WithoutSecrets(text []byte) []byte {
 	if c.Discovery != "" {
 		urlToken = path.Base(c.Discovery)
 	}
+
 	out := string(text)
 	for _, secret := range []string{c.RootPassword, c.DiscoveryCluster.Password, userPassword, c.DiscoveryCluster.Token, urlToken, backup.Command(c.BackupTo), strings.TrimSpace(c.DiscoveryExec)} {
 		if secret != "" {

@@ -30,6 +30,7 @@ func (c Config) validateRestore() error {
 			return fmt.Errorf("--restore-%s requires --restore-from: set it to the location of the backups", f.name)
 		}
 	}
+
 	switch {
 	case strings.Contains(strings.ToUpper(c.RestoreKeyFile), "AGE-SECRET-KEY-"):
 		return errors.New("--restore-key-file takes the path of the key file, and not the private key itself")
@@ -51,6 +52,7 @@ func BackupStore(c Config) (s branch.Store, ok bool, err error) {
 	if c.BackupTo == "" || backup.Command(c.BackupTo) != "" {
 		return s, false, nil
 	}
+
 	opened, own, err := c.storeAccess().OpenStore(c.BackupTo)
 	if err == nil {
 		s, err = branch.StoreOf(opened, c.BackupTo)
@@ -74,6 +76,7 @@ func LocalPath(location string) string {
 func RestoreFile(c Config) string {
 	path := LocalPath(c.RestoreFrom)
 	info, err := os.Stat(path)
+	// A missing path counts as a file if it is named like a snapshot: *.db or *.db.age.
 	missingFile := err != nil && !strings.Contains(path, "://") && filepath.Ext(strings.TrimSuffix(path, ".age")) == ".db"
 	existingFile := err == nil && !info.IsDir()
 	if missingFile || existingFile {
@@ -89,6 +92,7 @@ func RestoreSource(c Config) (s branch.Store, err error) {
 	if file := RestoreFile(c); file != "" {
 		location = filepath.Dir(file)
 	}
+
 	store, name, err := c.storeAccess().Find(location)
 	if err == nil && name != (backup.Name{}) {
 		err = errors.New("specify the location of the backups without a file name, and choose a time with --restore-to")

@@ -59,7 +59,7 @@ func parseURL(s string) (url.URL, error) {
 		u.OmitHost = false
 		s = u.String()
 	}
-	if err == nil { // clients parse the printed form, in which a zone may be invalid
+	if err == nil { // clients parse the printed form, in which an IPv6 zone may be invalid
 		_, err = url.Parse(u.String())
 	}
 	s = bootstrap.HideUsers(s)

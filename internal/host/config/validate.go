@@ -20,7 +20,7 @@ import (
 var (
 	// ErrPeerSources: more than one way to find the peers was given.
 	ErrPeerSources = errors.New("multiple discovery or bootstrap flags are set")
-	// ErrAdvertiseClientURLs: clients would get an address at which nobody listens.
+	// ErrAdvertiseClientURLs: the default advertised URL might not match the explicit listen URLs.
 	ErrAdvertiseClientURLs = errors.New("--advertise-client-urls is required when --listen-client-urls is set explicitly")
 	// ErrFIPSOnly: Go would panic at the first SHA-1 of a member ID, and age would derive empty public keys.
 	ErrFIPSOnly = errors.New("GODEBUG=fips140=only is not supported, because conclave uses algorithms that it forbids, such as SHA-1: set fips140=on instead")
@@ -47,7 +47,7 @@ type flagUse struct {
 // error is one line with the flag, the value and what to do.
 func (c Config) Validate() error { return cmp.Or(Problems(c)...) }
 
-// Problems returns the errors of which Validate returns the first.
+// Problems returns all validation errors. Validate returns only the first.
 func Problems(c Config) (problems []error) {
 	if fips140.Enforced() {
 		return []error{ErrFIPSOnly}

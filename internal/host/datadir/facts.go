@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// The functions in this file only read and describe. The rules of package start judge.
+// The functions in this file only collect facts about the directory. Package start makes the decisions.
 
 // History returns the facts about the directory that are in its identity.
 func (d *Dir) History(id Identity) start.History {

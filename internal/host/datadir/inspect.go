@@ -13,9 +13,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// Inspect reports about the data directory of a stopped member: the member, its log, term and
-// vote, and how far its state file is. It changes nothing except the lock, which it holds
-// meanwhile. walDir is --wal-dir, or "" for the usual place.
+// Inspect describes the data directory of a stopped member: its identity, log, term and vote, and the
+// applied index of its state file. It holds the directory's lock meanwhile, and changes nothing else.
+// walDir is --wal-dir, or "" for the default location.
 func Inspect(path, walDir string) (*conclavepb.RaftReport, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("--data-dir %q is not a directory; specify the member's data directory", path)
@@ -45,7 +45,7 @@ func Inspect(path, walDir string) (*conclavepb.RaftReport, error) {
 	return d.Inspect(id)
 }
 
-// Inspect is Inspect for a locked directory.
+// Inspect is like the package-level Inspect, but does not take the directory's lock.
 func (d *Dir) Inspect(id Identity) (*conclavepb.RaftReport, error) {
 	r, err := raftstore.Inspect(d.WAL)
 	switch {

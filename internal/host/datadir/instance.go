@@ -48,7 +48,7 @@ const (
 )
 
 // An InitialState says what state a data directory started with.
-type InitialState struct {
+type InitialState struct { // empty if the directory started without a state
 	Hash     string // a hash; empty: without a state
 	revision int64
 	index    uint64
@@ -61,7 +61,7 @@ func InitialStateOf(instance string) (initial InitialState) {
 	revision, index, _ := strings.Cut(position, ".")
 	initial.Hash = hash
 	initial.FromEtcd = fromEtcd
-	initial.revision, _ = strconv.ParseInt(revision, 10, 64) // the peer is responsible for what it sends
+	initial.revision, _ = strconv.ParseInt(revision, 10, 64) // the ID may come from a peer; malformed numbers are tolerated
 	initial.index, _ = strconv.ParseUint(index, 10, 64)
 	return initial
 }

@@ -70,6 +70,7 @@ func (d *Dir) TakeOverObstacles() (obstacles []error) {
 			obstacles = append(obstacles, err)
 		}
 	}
+
 	s := d.takeOverSwap()
 	kept := []string{s.oldMember}
 	if d.walFlag != "" {

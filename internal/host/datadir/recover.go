@@ -72,9 +72,12 @@ func (d *Dir) checkMovable() error {
 func isMountPoint(path string) bool {
 	mounts, _ := os.ReadFile("/proc/self/mounts") // for a bind mount within one file system; only Linux has it
 	absolute, _ := filepath.Abs(path)             // it fails only without a working directory
+	// The mount table separates its fields with spaces, and escapes a space in a path as \040.
 	if resolved, err := filepath.EvalSymlinks(absolute); err == nil && strings.Contains(string(mounts), " "+strings.ReplaceAll(resolved, " ", `\040`)+" ") {
 		return true
 	}
+
+	// Otherwise, a mount point is on a different device than its parent.
 	var dir, parent syscall.Stat_t
 	return syscall.Stat(path, &dir) == nil && syscall.Stat(filepath.Join(path, ".."), &parent) == nil && dir.Dev != parent.Dev
 }

@@ -201,7 +201,7 @@ func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Rest
 	return r, d.chownToOwner(s.stagePath(), s.externalWAL())
 }
 
-// stageSnapshot stages a member from a snapshot. at may complete its identity, and returns a suffix for
+// stageSnapshot stages a member from a snapshot. completeIdentity may modify its identity, and returns a suffix for
 // the origin in its instance ID.
 func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, completeIdentity func(offline.Restored, *Identity) string) (restored offline.Restored, err error) {
 	staged := s.staged()
@@ -210,11 +210,13 @@ func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, completeIdenti
 			return restored, err
 		}
 	}
+
 	o.State = staged.StatePath()
 	o.Log = staged.WAL
 	if restored, err = offline.Restore(o); err != nil {
 		return restored, err
 	}
+
 	suffix := completeIdentity(restored, &id)
 	id.Instance = NewInstance() + OriginMark + restored.Origin[:originDigits] + suffix
 	id.Predecessor = restored.Predecessor

@@ -63,6 +63,7 @@ func (d *Dir) build(ctx context.Context, cfg *RestoreConfig, id *Identity) (*res
 	if err != nil {
 		return nil, err
 	}
+
 	cfg.Snapshot = state
 	cfg.Bump = built.Bump
 	cfg.NewCAs = built.Trust != nil && !built.KeptCAs
@@ -91,6 +92,7 @@ func (d *Dir) Stage(ctx context.Context, plan restore.Plan, id Identity, log zer
 			return Restored{}, fmt.Errorf("--wal-dir %q is not empty: it contains %s, and may have writes that the backups lack; set the log aside with `conclave reset`, or use another directory", d.WAL, e.Name())
 		}
 	}
+
 	r, err := d.stage(ctx, RestoreConfig{Backup: &plan, Log: log}, id)
 	return r, durable.Explain(err, d.Path)
 }

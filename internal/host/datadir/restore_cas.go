@@ -104,12 +104,13 @@ func importLedger(cfg RestoreConfig, state string) (*ledger.View, error) {
 	return fsm.ReadLedger(state)
 }
 
-// applyCRL revokes in state what a revocation list names. It returns the new ledger and the date of the list.
+// applyCRL adds the revocations in a CRL file to the state file. It returns the new ledger and the date of the CRL.
 func applyCRL(path, state string, view *ledger.View) (_ *ledger.View, signed time.Time, err error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, signed, err
 	}
+
 	list, signed, err := pki.RevokedBy(content, view)
 	if err == nil {
 		err = fsm.AddRevoked(state, list)
@@ -117,6 +118,7 @@ func applyCRL(path, state string, view *ledger.View) (_ *ledger.View, signed tim
 	if err != nil {
 		return nil, signed, err
 	}
+
 	view, err = fsm.ReadLedger(state)
 	return view, signed, err
 }

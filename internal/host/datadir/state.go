@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
-// findLog prepares a directory whose log is only read, and for which no --wal-dir can be given.
+// findLog locates the log of a directory that is only read, if no --wal-dir was specified for it.
 func (d *Dir) findLog(id Identity) {
 	if d.walFlag == "" {
 		d.WAL = cmp.Or(d.logAside(id), d.logElsewhere(id), d.WAL)

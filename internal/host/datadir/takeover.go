@@ -195,8 +195,8 @@ func identityOfEtcd(etcd *offline.Etcd, token string, advertised []string) Ident
 		}
 	}
 
-	// etcd ignores --initial-advertise-peer-urls after its first start. The value from then must not count as a move,
-	// which would undo a "member update". A founder's ID shows whether it is that value.
+	// etcd ignores --initial-advertise-peer-urls after its first start. If the flag still has that first value, it must not
+	// count as a move, which would undo a "member update". A founding member's ID is a hash of that first value.
 	if bootstrap.MemberID(advertised, token) == etcd.ID && config.AllSecure(advertised) == config.AllSecure(id.PeerURLs) {
 		id.PeerURLs = slices.Sorted(slices.Values(advertised))
 	}

@@ -126,6 +126,7 @@ func (c *Candidate) watching(ctx context.Context, f func() error) (err error) {
 			return err
 		}
 	}
+
 	var lookups sync.WaitGroup
 	defer lookups.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -147,7 +148,8 @@ func (c *Candidate) dropCertificates() error {
 	return nil
 }
 
-// await repeats rounds until the decision is not to wait. With listen, it serves the peer port meanwhile.
+// await repeats rounds until one decides on an action other than start.Wait. If listen is set, it may serve the peer
+// port meanwhile.
 func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) {
 	var timer start.Timer
 	for {
@@ -168,6 +170,7 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 		case step.Action != start.Wait:
 			return step, nil
 		}
+
 		// With a fixed list, a host that only joins must not listen, or the founders would wait for it. A host
 		// that waits because of a host record must listen, so that they see it.
 		waitsForRecord := step.Problem.Cause == start.SilentHosts || step.Problem.Cause == start.WrongData
@@ -191,7 +194,8 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 	}
 }
 
-// pause waits before the next round, unless that can already ask a cluster to add this host.
+// pause waits before the next round. It does not wait if a cluster has just been found, so that the host can
+// request to join it at once.
 func (c *Candidate) pause(ctx context.Context, step start.Step) error {
 	pause := joiningPoll
 	switch {
@@ -291,6 +295,7 @@ func (c *Candidate) enough(p start.Peer) bool {
 	return chosen && start.Decide(e).Action == start.Join
 }
 
+// timeSilence updates Peer.SilentFor for each unreachable peer. A peer that was reached starts from zero again.
 func (c *Candidate) timeSilence() {
 	silent := map[string]time.Time{}
 	for i, p := range c.evidence.Peers {

@@ -45,6 +45,7 @@ func (c *Candidate) joinByToken(ctx context.Context, joined *conclavepb.JoinResp
 
 	out.Step = start.Decide(c.evidence)
 	for _, m := range joined.GetCluster().GetMembers() {
+		// A member without a name has never started.
 		if m.GetName() != "" {
 			out.Witnesses = append(out.Witnesses, m.GetId())
 		}
@@ -63,6 +64,7 @@ func (c *Candidate) useToken(ctx context.Context, token *pki.JoinToken) (*concla
 	case name != "" && token.Member() != "" && name != token.Member():
 		return nil, fmt.Errorf("--name %q: the token in --join-token-file %s is for member %s: use that name, or remove --name", name, c.h.Config.JoinTokenFile, token.Member())
 	}
+
 	request := pki.JoinRequest{Token: token, URLs: c.h.Config.Join.Strings(), Dial: c.h.Dialer(), Now: c.h.Now}
 	for started, lastLogged := time.Now(), ""; ; {
 		joined, err := request.JoinAsMember(ctx, c.h.Dir.Path)
@@ -110,6 +112,7 @@ func (c *Candidate) joinedPlan(joined *conclavepb.JoinResponse) (bootstrap.Plan,
 		plan.Members = append(plan.Members, bootstrap.Member{ID: m.GetId(), Name: name, PeerURLs: m.GetPeerUrls()})
 	}
 
+	// Without --advertise-client-urls, the first of these fallbacks that yields a URL applies.
 	if u, err := url.Parse(plan.PeerURLs[0]); err == nil && len(plan.ClientURLs) == 0 && config.PeerSourceOf(c.h.Config).ListsAddresses {
 		plan.ClientURLs = config.ClientURLsAt(c.h.Config, u.Hostname())
 	}

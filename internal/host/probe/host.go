@@ -131,19 +131,20 @@ func (e *Result) runsHere() (bool, error) {
 	return false, nil
 }
 
-// checkPort returns why nobody could listen on an address. running says that the member does.
+// checkPort returns an error if the member could not listen on address. If it is already running, the port may be in use.
 func checkPort(ctx context.Context, address string, running bool) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil // a URL without a port is refused with the settings
 	}
 
+	// Bind to an ephemeral port, which shows that the address is local without occupying the member's port.
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		return errors.New("not an address of this host; use a local address, or 0.0.0.0 for all interfaces")
 	}
 	if err == nil {
-		_ = ln.Close() // it is enough that some port works
+		_ = ln.Close() // only the bind mattered
 	}
 
 	if running {
@@ -156,7 +157,7 @@ func checkPort(ctx context.Context, address string, running bool) error {
 	dialer := net.Dialer{Timeout: time.Second}
 	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(host, port))
 	if err != nil {
-		return nil // nobody listens there
+		return nil // the port is free
 	}
 	_ = conn.Close()
 	return errors.New("the port is already in use; stop the process that uses it, or choose another port")
@@ -254,12 +255,14 @@ func spaceAt(flag, path string) doctor.Space {
 		s.Err = err
 		return s
 	}
+
 	for {
 		if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
 			break
 		}
 		dir = filepath.Dir(dir)
 	}
+
 	if s.Err = unix.Access(dir, unix.W_OK|unix.X_OK); s.Err == nil {
 		s.Free, s.Err = durable.Free(dir)
 	}

@@ -60,7 +60,7 @@ func (a *peerProbe) atListenAddress(peerURL string) *peerProbe {
 	return &direct
 }
 
-// responds reports whether a peer port has sent the answer.
+// responds reports whether a peer port responded, even if only with a refusal.
 func responds(a doctor.Answer) bool {
 	return a.State == doctor.Serves || a.State == doctor.Waits || a.State == doctor.Refuses
 }

@@ -123,6 +123,7 @@ func (m stoppedMember) askPeers(ctx context.Context, e *start.Evidence) error {
 		}
 		return errors.New("they use TLS: set --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls, as for the member")
 	}
+
 	client, err := m.Client(m.ID.Plan())
 	if err != nil {
 		return err

@@ -56,10 +56,12 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 	if len(cfg.AdvertiseClientURLs) == 0 { // a one-off container has the member's variables, but not its flags
 		cfg.ListenClientURLs = nil
 	}
+
 	h, err := host.New(cfg, zerolog.Nop())
 	if err != nil {
 		return p, err
 	}
+
 	p = Plan{DataDir: h.Dir.Path, Finished: h.Dir.ResetPending()}
 	if err := h.Lock(); errors.Is(err, durable.ErrInUse) {
 		return p, inUse(h.Dir.Path)
@@ -67,6 +69,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 		return p, err
 	}
 	defer func() { err = errors.Join(err, h.Dir.Close()) }()
+
 	p.Member, _, _ = h.Dir.Load() // an unusable directory is a reason for a reset
 	h.SetIdentity(p.Member)
 
@@ -78,6 +81,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 			return p, err
 		}
 	}
+
 	if p.Empty() {
 		return p, nil
 	}
@@ -87,7 +91,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 	return p, p.carryOut(h)
 }
 
-// addRecords plans what the host forgets.
+// addRecords plans the deletion of host records, and of the file that marks the member as superseded.
 func (p *Plan) addRecords(h *host.Host, o Options) error {
 	if path := h.Dir.Superseded(); path != "" && o.ForgetSuccessor && o.KeepData {
 		p.Forget = append(p.Forget, path)
@@ -181,6 +185,7 @@ func (p *Plan) carryOut(h *host.Host) (err error) {
 			return fmt.Errorf("cannot set the data aside: %w", durable.Explain(err, p.DataDir))
 		}
 	}
+
 	for _, path := range p.Forget {
 		if err := os.Remove(path); err != nil {
 			return fmt.Errorf("the reset is incomplete: %w; run the command again with write access to that directory", err)

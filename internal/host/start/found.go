@@ -20,6 +20,7 @@ func respectSilence(e Evidence) Step {
 	if slices.ContainsFunc(e.Peers, func(p Peer) bool { return e.awaitedBy(p) && !p.Founding }) {
 		return Step{} // the other founders have passed this rule, and have formed the cluster
 	}
+
 	records := e.records()
 	required := slices.Clone(e.Discovery.URLs)
 	for _, r := range records {
@@ -28,6 +29,7 @@ func respectSilence(e Evidence) Step {
 		}
 		required = append(required, urlsOf(r.Peers)...)
 	}
+
 	missing := e.unaccounted(required)
 	if unknown := filter(missing, Peer.unknown); len(records) > 0 && len(unknown) > 0 {
 		return e.orForget(mayExist(SilentHosts, unknown), records).wait(0)
@@ -46,6 +48,7 @@ func respectSilence(e Evidence) Step {
 			or(StartHosts, "start them").
 			or(UnlistHosts, "if they are permanently lost, remove them from discovery, or pass --restore-incarnation with the ID that --restore-dry-run shows%s", extraAdvice).wait(0)
 	}
+
 	if len(records) == 0 || len(missing) == 0 {
 		return Step{}
 	}

@@ -298,6 +298,7 @@ func (e Evidence) otherClusters() (problems []Problem) {
 		reportedAbove := ofSuccessor || ofFormer
 		return e.listed(p) && foreign && !reportedAbove
 	})
+	// Group the remaining peers by cluster, and report each cluster once.
 	for len(others) > 0 {
 		first := others[0].Cluster
 		members := filter(others, func(p Peer) bool { return p.Is(first) })

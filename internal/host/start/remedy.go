@@ -56,8 +56,8 @@ func readmitCommand(name string) []string {
 	return []string{"member", "readmit", cmp.Or(name, "NAME")}
 }
 
-// orJoinAgain adds the remedy for a host that must join a cluster with an empty data directory. when says when it
-// applies. command adds the host if autopilot does not.
+// orJoinAgain adds the remedy for a host that must join a cluster with an empty data directory. The remedy's text
+// begins with condition. command adds the host if autopilot does not.
 func (p Problem) orJoinAgain(e Evidence, condition string, command []string) Problem {
 	const start = "start it with --initial-cluster-state existing"
 	if e.Settings.Rejoins {
@@ -93,8 +93,8 @@ func (p Problem) orCompare() Problem {
 	return p.or(CompareData, "first save a snapshot of each, and compare them").runOnHost("snapshot", "diff", "FILE1", "FILE2")
 }
 
-// orLeaveRecorded adds the way out for an empty host that only its host record ties to a running cluster, which
-// does not list it any more. own are the members of that cluster.
+// orLeaveRecorded adds the remedy for an empty host that a running cluster no longer lists, and that is tied to it
+// only by its host record. members are the members of that cluster.
 func (p Problem) orLeaveRecorded(e Evidence, members []Peer) Problem {
 	recorded := e.Record != nil && e.Dir.Content == Empty && !e.Settings.Existing
 	stillTied := slices.ContainsFunc(members, func(peer Peer) bool { return e.listed(peer) || peer.Seat.ID != 0 })

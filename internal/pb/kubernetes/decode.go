@@ -45,6 +45,7 @@ func YAML(value []byte) (text, kind string, ok bool) {
 		return "", "", false
 	}
 
+	// The envelope is a runtime.Unknown: field 1 is the TypeMeta (apiVersion, kind), and field 2 is the encoded object.
 	envelope, _ := split(value)
 	meta, _ := split(envelope.get(1).bytes)
 	apiVersion, kind := string(meta.get(1).bytes), string(meta.get(2).bytes)
@@ -127,6 +128,7 @@ func (m message) decode(names schema, depth int) map[string]any {
 		}
 
 		if mode == "map" {
+			// A map entry is a message with the key in field 1 and the value in field 2.
 			entry, _ := split(f.bytes)
 			if object[name] == nil {
 				object[name] = map[string]any{}
@@ -172,10 +174,11 @@ func (f field) decode(typ string, depth int) any {
 		if len(m) == 0 {
 			return nil
 		}
-		return time.Unix(m.get(1).number, m.get(2).number).UTC()
+		return time.Unix(m.get(1).number, m.get(2).number).UTC() // seconds, nanoseconds
 	case "api.resource.Quantity", "meta.v1.FieldsV1", "pkg.runtime.RawExtension": // the last two contain JSON
 		return string(m.get(1).bytes)
 	case "util.intstr.IntOrString":
+		// Field 1 selects the integer (field 2) or the string (field 3).
 		if m.get(1).number == 0 {
 			return m.get(2).number
 		}

@@ -20,7 +20,7 @@ func (i inspected) Membership() (uint64, *conclavepb.Configuration) {
 	return i.file.MembershipIndex, i.file.Membership
 }
 
-// withoutAdvice is damage without the log's advice to replace the member. The stage gives its own.
+// withoutAdvice strips the advice to replace the member from a log corruption error. Stage gives its own advice.
 type withoutAdvice struct{ error }
 
 func (e withoutAdvice) Error() string {

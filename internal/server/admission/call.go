@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/refusal"
 )
 
-// A Call is the memory of one HTTP request or gRPC call. One goroutine may handle its requests while
+// A Call tracks the memory of one HTTP request or gRPC call. One goroutine may handle its requests while
 // another handles its responses. Its errors are gRPC statuses, and are already reported.
 type Call struct {
 	// Inbound has the messages of a stream that its handler has not received yet, and Outbound those
@@ -45,7 +45,7 @@ func (c *Call) ReserveRequest(ctx context.Context, n int64) error {
 	defer c.releaseIfFinished()
 
 	held := c.request.Bytes()
-	// The amounts are upper bounds, which must not make a lone request impossible.
+	// n is only an upper bound. Cap the total, so that the request can succeed if it is the only one.
 	total := min(held+n, c.opts.Memory.Largest()/2)
 	if limit := c.opts.Memory.Limit(); limit > 0 {
 		total = min(total, limit/2)
@@ -54,7 +54,7 @@ func (c *Call) ReserveRequest(ctx context.Context, n int64) error {
 		return nil
 	}
 
-	if held > 0 { // counts as another kind during the wait, or two requests could wait for each other
+	if held > 0 { // count these bytes as Queued during the wait, or two requests could deadlock
 		parked := c.opts.Memory.Hold(budget.Queued, c.client)
 		if !parked.TryGrow(held) {
 			return c.refuse(ctx, refusal.Memory)
@@ -78,6 +78,7 @@ func (c *Call) ReleaseRequest() { c.request.Release() }
 // ReserveResponse waits for n bytes for a message of a stream, for as long as they may become available.
 func (c *Call) ReserveResponse(ctx context.Context, n int64) error {
 	defer c.releaseIfFinished()
+	// Retry after each timeout. Only cancellation, or a size that can never fit, is an error.
 	for {
 		switch err := c.await(ctx, &c.response, n); {
 		case err == nil:
@@ -107,7 +108,7 @@ func (c *Call) refuse(ctx context.Context, lacking refusal.Resource) error {
 	return c.opts.Refusal
 }
 
-// grpcRefusal gives the refusal of a lasting call the code Unavailable, with which etcd's client resumes its watches.
+// grpcRefusal changes the refusal of a long-lived call to Unavailable, the code on which etcd's client resumes watches.
 func (c *Call) grpcRefusal(err error) error {
 	if longLived := c.class == LongLived || c.class == Renewal; longLived && errors.Is(err, c.opts.Refusal) {
 		return status.Error(codes.Unavailable, status.Convert(err).Message())

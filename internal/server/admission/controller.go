@@ -85,6 +85,7 @@ func (c *Controller) tryAdmit(call *Call, cost int64) bool {
 	if call.fixed.TryGrow(cost) {
 		return true
 	}
+
 	reserve := c.reserves[call.class]
 	if reserve == nil {
 		return false
@@ -98,6 +99,7 @@ func (c *Controller) admit(ctx context.Context, call *Call, cost int64) error {
 	if c.tryAdmit(call, cost) {
 		return nil
 	}
+
 	waiting := &c.waiting[call.class]
 	defer waiting.Add(-1)
 	if waiting.Add(1) > maxWaiting {

@@ -20,8 +20,8 @@ type grpcBody struct {
 	cancel func()
 	stream bool // the client may send many messages
 
-	left     int64 // of the current message
-	reserved bool
+	left     int64 // unread bytes of the current message
+	reserved bool  // the current message has its own memory reservation
 }
 
 // LimitGRPC prepares a request for grpc.Server.ServeHTTP. That server must use
@@ -47,7 +47,7 @@ func (b *grpcBody) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// nextMessage waits until another message has begun, and has its memory.
+// nextMessage waits for the prefix of the next message, and reserves memory for that message.
 func (b *grpcBody) nextMessage() error {
 	if b.stream && b.reserved {
 		if err := b.call.Inbound.Wait(b.ctx); err != nil {
@@ -66,6 +66,7 @@ func (b *grpcBody) nextMessage() error {
 	size := int64(binary.BigEndian.Uint32(prefix[1:]))
 	largest := int64(b.call.opts.MaxMessageBytes)
 	b.left = prefixBytes + size
+	// The decompressed size is not known yet, so assume the maximum. No message needs more.
 	if compressed := prefix[0] != 0; compressed || size > largest {
 		size = largest
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/refusal"
 )
 
-// minProgress is the size, in bytes, from which a read or write is more than pings and lease renewals.
+// minProgress is the smallest read or write, in bytes, that counts as progress. Pings and lease renewals are smaller.
 const minProgress = 512
 
 // Credentials returns credentials that watch the connections of a grpc-go server, except in-memory ones.
@@ -54,7 +54,7 @@ type grpcConn struct {
 	closed        bool
 }
 
-// A grpcAddr leads from the peer of a call to its connection.
+// A grpcAddr is a local address that carries its connection, so that a call can find the connection through its peer.
 type grpcAddr struct {
 	net.Addr
 	conn *grpcConn
@@ -104,6 +104,7 @@ func (c *grpcConn) track(b mem.Buffer) mem.Buffer {
 	data := b.ReadOnlyData()
 	u := &unsentBuffer{conn: c, buffer: b}
 	runtime.AddCleanup(&data, u.Put, nil) // grpc-go also drops a message for a stream that was just reset
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.unsent) == 0 {
@@ -128,7 +129,7 @@ func (u *unsentBuffer) Put(*[]byte) {
 	u.free()
 }
 
-// free needs the connection's lock.
+// free releases the buffer, at most once. The caller holds conn.mu.
 func (u *unsentBuffer) free() {
 	if u.conn.unsent[u] {
 		delete(u.conn.unsent, u)
@@ -139,13 +140,14 @@ func (u *unsentBuffer) free() {
 
 func (*unsentBuffer) Get(int) *[]byte { panic("admission: this pool only accepts buffers") }
 
-// checkLater needs c.mu.
+// checkLater schedules the next check. The caller holds c.mu.
 func (c *grpcConn) checkLater() {
 	c.checking = true
 	time.AfterFunc(c.opts.StallTimeout/checksPerTimeout, c.check)
 }
 
-// check repeats while there are unsent messages.
+// check frees the buffers of a closed connection, and aborts a stalled one if memory is contended. It reschedules
+// itself while there are unsent messages.
 func (c *grpcConn) check() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,6 +160,7 @@ func (c *grpcConn) check() {
 		c.checking = false
 		return
 	}
+
 	if time.Since(c.written) >= c.opts.StallTimeout && c.opts.Memory.Contended(budget.Responses, budget.Events) {
 		c.written = time.Now() // report it once
 		c.opts.Refused.Report(c.peer, refusal.Stalled)
@@ -181,6 +184,7 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 	if !ok {
 		return c.CodecV2.Marshal(v)
 	}
+
 	buffers, err := c.CodecV2.Marshal(out.message)
 	if err != nil {
 		return nil, err

@@ -35,6 +35,7 @@ func (s *Service) Adopt(ctx context.Context, r *pb.AdoptRequest) (*pb.AdoptionSt
 	} else if err != nil {
 		return nil, fmt.Errorf(`the adoption may be incomplete: %w; check "conclave status", and run the command again`, err)
 	}
+
 	moveErr := retry(ctx, moveTimeout, func(context.Context) error { return checkMoved(s.host.Cluster()) })
 	status := s.status(ctx, s.host.Cluster())
 	if moveErr != nil {
@@ -64,6 +65,7 @@ func (s *Service) runOnLeader(ctx context.Context, proof []byte) error {
 	case leader == 0:
 		return errNotLeader
 	}
+
 	_, err := s.call(ctx, leader, kindAdopt, proof)
 	if hasCode(err, mesh.CodeNoHandler) {
 		return refuse("%s", levelTooLow)
@@ -73,7 +75,7 @@ func (s *Service) runOnLeader(ctx context.Context, proof []byte) error {
 	return s.host.Sync(ctx)
 }
 
-// run is the leader's part.
+// run performs the adoption on the leader: it checks all members, closes their old peer transport, and creates the CAs.
 func (s *Service) run(ctx context.Context, proof []byte) error {
 	if s.adopted() {
 		return nil

@@ -54,7 +54,7 @@ type Cluster struct {
 // Member is a voter or a learner.
 type Member struct {
 	ID uint64
-	// Name is the hexadecimal ID of a member that has never started.
+	// Name is the member's name, or its hexadecimal ID if it has never started.
 	Name string
 	// Moved: it has certificates of the built-in CA, and its peer URLs require TLS.
 	Moved bool
@@ -67,7 +67,7 @@ type Service struct {
 	host      Host
 	peers     Peers
 	challenge []byte
-	running   chan struct{} // has a value during a run
+	running   chan struct{} // semaphore that allows one run at a time
 	// membership is locked by a run, and read-locked by each membership change.
 	membership sync.RWMutex
 }

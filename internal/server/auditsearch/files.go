@@ -12,7 +12,7 @@ const (
 	blockBytes = 64 << 10
 	// maxLineBytes is more than any record has.
 	maxLineBytes = 1 << 20
-	// idBytes of a file include the number and time of its first record.
+	// idBytes is the length of the prefix that identifies a file. It includes the number and time of the first record.
 	idBytes = 64
 )
 
@@ -56,6 +56,7 @@ func (f *logFile) previousLine() ([]byte, error) {
 			return line, nil
 		}
 
+		// The buffer has no complete line, so prepend the previous block of the file.
 		size := min(f.start, blockBytes)
 		block := make([]byte, size+int64(len(f.buffer)))
 		if _, err := f.ReadAt(block[:size], f.start-size); err != nil {

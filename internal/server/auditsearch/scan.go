@@ -87,6 +87,7 @@ func scanLog(ctx context.Context, log *audit.Log, q query, from position) page {
 		s := scanner{query: q, at: from, seeking: from.File != 0, deadline: time.Now().Add(scanTime)}
 		s.readFiles(names)
 
+		// Scan again only if something was missing and the files were rotated meanwhile.
 		scanned := names
 		names, err = log.Files()
 		if !s.lostTrack || slices.Equal(names, scanned) {
@@ -117,8 +118,8 @@ type scanner struct {
 	query     query
 	at        position
 	hits      []hit
-	seeking   bool // for the file of the position
-	lostTrack bool // in a way that a rotation could explain
+	seeking   bool // the file of the position has not been found yet
+	lostTrack bool // records or files are missing, possibly because of a rotation
 
 	read, found int // bytes
 	deadline    time.Time
@@ -202,7 +203,7 @@ func (s *scanner) readFile(name string) (paused bool, err error) {
 func (s *scanner) readLine(line []byte) {
 	var r record
 	if json.Unmarshal(line, &r) != nil || r.Seq == 0 {
-		return // if it was a record, the next number shows that
+		return // a damaged record shows up as a gap in the sequence numbers
 	}
 
 	resume := s.at

@@ -58,7 +58,7 @@ type Tracker struct {
 type entry struct {
 	use
 	serial []byte
-	first  int64 // handshake
+	first  int64 // time of the first handshake, in Unix seconds
 }
 
 // New returns a Tracker, which responds to its peers from now on.
@@ -94,8 +94,9 @@ func (t *Tracker) Connected(cert *x509.Certificate) (closed func()) {
 	})
 }
 
-// addSwitch adds the first handshake with a renewal to the use of the old certificate. Later ones say nothing about
-// other copies of that. Nor does one after its expiry: it may be the timer's, and no handshake can contradict it.
+// addSwitch records the first handshake with a renewed certificate on its predecessor. Later handshakes say nothing
+// about other copies of the old certificate. A handshake after the old one has expired is ignored too: it may come from
+// the renewal timer, and the old certificate can no longer connect to show that it is still in use.
 func (e *entry) addSwitch(uses map[string]use, view *ledger.View) {
 	renewal := view.Record(e.serial)
 	old := predecessor(view, renewal)
@@ -108,7 +109,7 @@ func (e *entry) addSwitch(uses map[string]use, view *ledger.View) {
 	uses[serial] = uses[serial].plus(use{successor: max(e.first, renewal.GetAt())}) // the issuer's clock may be ahead
 }
 
-// Tracks reports whether the rule covers a client's certificate.
+// Tracks reports whether a client's certificate is in the inventory of the built-in CA.
 func (t *Tracker) Tracks(cert *x509.Certificate) bool {
 	return t.o.Cluster.Ledger().InInventory(cert.SerialNumber.Bytes(), cert.Raw)
 }

@@ -21,8 +21,8 @@ const (
 // A line has unary calls that wait for the memory of their messages, oldest first. One goroutine waits for
 // all of them, so a waiting call takes a small part of the memory of a running one.
 type line struct {
-	list.List // of *waiter
-	served    bool
+	list.List      // of *waiter
+	served    bool // a goroutine is running serveLine
 }
 
 type waiter struct {
@@ -100,7 +100,8 @@ func (c *call) leaveLine() {
 	}
 }
 
-// serveLine admits calls until the line is empty. A call is refused if the line stands still for the timeout.
+// serveLine admits calls until the line is empty. It refuses a call that has waited for the timeout without any
+// other call being admitted.
 func (c *conn) serveLine(l *line) {
 	var lastAdmission time.Time
 	for w := c.firstIn(l); w != nil; w = c.firstIn(l) {
@@ -109,12 +110,13 @@ func (c *conn) serveLine(l *line) {
 		if hold != nil {
 			lastAdmission = time.Now()
 		}
+
 		if message := c.endWait(w, hold); message != nil && w.call.decode(message) {
 			c.start(w.call)
 			continue
 		}
 		c.mu.Lock()
-		c.flushSoon() // a window, or a status
+		c.flushSoon() // endWait may have queued a window update or a status
 		c.mu.Unlock()
 	}
 }
@@ -139,6 +141,7 @@ func (c *call) awaitHold(n int64, timeout time.Duration) *budget.Hold {
 	if hold.TryGrow(n) {
 		return &hold
 	}
+
 	ctx, cancel := context.WithTimeout(c, timeout)
 	defer cancel()
 	if hold.Grow(ctx, n) != nil {
@@ -175,14 +178,15 @@ func (c *conn) endWait(w *waiter, hold *budget.Hold) []byte {
 	return nil
 }
 
-// invite lets the client send the rest of an admitted message, of which it has sent some bytes, and reports
-// whether that needed a larger window. conn.mu is held.
+// invite sends a WINDOW_UPDATE if the client needs one to finish an admitted message, and reports whether it did.
+// sent is the number of bytes received so far. conn.mu is held.
 func (c *call) invite(sent int) bool {
 	missing := max(c.admitted-sent, 0)
 	increment := c.unread + missing
 	if increment < c.conn.receiveWindow || c.received {
 		return false
 	}
+
 	increment = min(increment, maxWindow-c.conn.receiveWindow)
 	c.unread -= increment
 	_ = c.conn.framer.WriteWindowUpdate(c.id, uint32(increment))

@@ -27,6 +27,7 @@ func (c *conn) set(s http2.Setting) error {
 
 	switch s.ID {
 	case http2.SettingInitialWindowSize:
+		// The change also applies to the streams that are already open (RFC 9113, 6.9.2).
 		delta := int64(s.Val) - c.firstWindow
 		c.firstWindow = int64(s.Val)
 		for _, call := range c.calls {

@@ -94,6 +94,7 @@ func newCallers() *callers { return &callers{open: make(map[string]*Caller)} }
 func (c *callers) register(r *http.Request) (ticket string, finish func()) {
 	ctx := r.Context()
 	caller := &Caller{peer: admission.PeerOf(r), call: admission.CallOf(ctx), UserRequired: ctx.Value(userRequiredKey{}) != nil}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last++
@@ -118,6 +119,7 @@ func Identify(ctx context.Context) (context.Context, error) {
 	if !ok {
 		return ctx, nil
 	}
+
 	tickets := metadata.ValueFromIncomingContext(ctx, ticketKey)
 	if len(tickets) != 1 {
 		return ctx, errUnknownCaller

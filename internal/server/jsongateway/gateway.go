@@ -49,7 +49,7 @@ var services = []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) erro
 	conclavepb.RegisterTimelineHandler,
 }
 
-// connectionWindow is that of the gateway's connection, in bytes. Only the windows of streams cause buffering.
+// connectionWindow is the HTTP/2 window of the gateway's connection, in bytes. Only stream windows cause buffering.
 const connectionWindow = 4 << 20
 
 // Options configure a Gateway. All fields are required.
@@ -158,10 +158,12 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.serveWebSocket(w, r)
 		return
 	}
+
 	ticket, finish := g.callers.register(r)
 	defer finish()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
+
 	control := http.NewResponseController(w)
 	reqBody := newBody(r.Body, control, g.limits, cancel)
 	messages := g.newRequests(ctx, cancel, r, reqBody)
@@ -169,11 +171,13 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		messages.oversize = r.ContentLength > messages.largest
 		messages.largest = min(r.ContentLength, messages.largest)
 	}
+
 	r = r.WithContext(context.WithValue(ctx, inboundKey{}, inbound{ticket, reqBody, messages}))
 	r.Body = messages
 	if r.ContentLength != 0 {
 		reqBody.setDeadline()
 	}
+
 	out := &pacedWriter{ResponseWriter: w, control: control, timeout: g.limits.response}
 	defer func() { reqBody.finish(out.duplex) }()
 	g.mux.ServeHTTP(out, r)
@@ -205,6 +209,7 @@ func (g *Gateway) Drain(ctx context.Context) {
 	g.stopped = true
 	g.mu.Unlock()
 	g.drain()
+
 	done := make(chan struct{})
 	go func() {
 		g.running.Wait()

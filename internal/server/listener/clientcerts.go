@@ -57,6 +57,7 @@ func (l *clientCerts) add(c *conn, chain []*x509.Certificate) {
 	if l.revoked == nil {
 		return
 	}
+
 	closed := l.inventory.Connected(chain[0])
 	c.onClose = func() {
 		closed()
@@ -64,6 +65,7 @@ func (l *clientCerts) add(c *conn, chain []*x509.Certificate) {
 		defer l.mu.Unlock()
 		delete(l.conns, c)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.conns[c] = chain

@@ -107,7 +107,7 @@ func (c *conn) receive(p []byte) (int, error) {
 
 func (c *conn) Write(p []byte) (int, error) {
 	if c.progress != nil && c.progress.respond() {
-		// The ClientHello, or this response, may have been late. A failure shows in the write.
+		// Restart the timeout, because the ClientHello or this response may have been late. If that fails, so does the write.
 		_ = c.SetDeadline(time.Now().Add(c.mux.opts.HandshakeTimeout))
 	}
 	n, err := c.Conn.Write(p)

@@ -48,6 +48,7 @@ func (c *h2Conn) SetDeadline(t time.Time) error {
 // routeByFirstCall returns the connection for gRPC's server, or ErrConnDispatched if the HTTP server got it.
 func (m *Mux) routeByFirstCall(c *h2Conn) (net.Conn, error) {
 	timeout := m.opts.HandshakeTimeout
+	// When the Mux stops, a deadline in the past interrupts the read.
 	defer context.AfterFunc(m.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })()
 	_ = c.SetReadDeadline(time.Now().Add(timeout / 10)) // a client without a call by then counts as gRPC
 
@@ -118,6 +119,7 @@ func readFirstCall(c io.ReadWriter, streams uint32) (first []byte, isHTTP bool, 
 		return seen.Bytes(), false, nil
 	}
 
+	// A gRPC call returns at once. After a plain HTTP request, keep reading until the acknowledgement has been removed.
 	for acked := false; !isHTTP || !acked; {
 		frameStart := seen.Len()
 		frame, err := frames.ReadFrame()

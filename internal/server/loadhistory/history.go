@@ -52,6 +52,7 @@ type Recorder struct {
 func (r *Recorder) Run(ctx context.Context, sample func() Sample) {
 	last := sample()
 	lastAt := time.Now()
+	// Wake at multiples of Interval, so that the steps of all members line up. Skip a multiple that is less than settle away.
 	for wait.For(ctx, time.Until(time.Now().Add(settle).Truncate(Interval).Add(Interval))) {
 		s := sample()
 		now := time.Now()

@@ -92,7 +92,7 @@ func prefixOf(name []byte) string { return string(name) + "/" }
 
 func prefixEnd(prefix string) []byte {
 	end := []byte(prefix)
-	end[len(end)-1]++ // of '/'
+	end[len(end)-1]++ // the prefix ends with '/', so this cannot overflow
 	return end
 }
 
@@ -143,6 +143,7 @@ func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []b
 func (q *queue) awaitTurn(ctx context.Context, p *waiter) (*pb.ResponseHeader, error) {
 	waitCtx, done := q.Track(ctx)
 	defer done()
+
 	header, err := q.awaitPredecessors(waitCtx, p)
 	if err == nil {
 		return header, nil
@@ -150,6 +151,7 @@ func (q *queue) awaitTurn(ctx context.Context, p *waiter) (*pb.ResponseHeader, e
 	if errors.Is(err, errKeyDeleted) {
 		return nil, err
 	}
+
 	q.dequeue(ctx, p)
 	if waitCtx.Err() != nil {
 		return nil, context.Cause(waitCtx)

@@ -230,6 +230,8 @@ func (s *Service) change(ctx context.Context, name string, c *pb.LoginRuleChange
 	c.Now = s.o.Now().Unix()
 	resp := new(pb.LoginRuleResponse)
 	view := s.o.Cluster.Ledger()
+
+	// If the rule is removed or narrowed, report how many certificates that revokes, and which rules still accept its tokens.
 	if old := view.LoginRule(name); old != nil && (c.GetSet() == nil || !c.GetSet().Includes(old)) {
 		for _, status := range view.LoginRuleStatus(c.GetNow()) {
 			if r := status.GetRule(); r == old {

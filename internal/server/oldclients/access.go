@@ -108,6 +108,7 @@ func (p *Port) anchor(c *tls.Config) *x509.Certificate {
 		}
 	}
 
+	// A nil pool selects the system's roots.
 	for _, roots := range []*x509.CertPool{c.ClientCAs, nil} {
 		chains, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: p.o.Now()})
 		if err == nil {

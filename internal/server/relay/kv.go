@@ -143,8 +143,8 @@ func (rl *Relay) LeaseRenew(ctx context.Context, id int64) (*pb.LeaseKeepAliveRe
 // largeDelete reports whether the response to a deletion may be large.
 func largeDelete(r *pb.DeleteRangeRequest) bool { return len(r.GetRangeEnd()) > 0 && r.GetPrevKv() }
 
-// largeTxn reports whether the response to a transaction may be large: it reads a range, or a
-// single key in a list of more than smallTxn operations.
+// largeTxn reports whether the response to a transaction may be large: it returns a range of keys, has a nested
+// transaction, or reads a single key in a list of more than smallTxn operations.
 func largeTxn(r *pb.TxnRequest) bool {
 	const smallTxn = 8
 	for _, list := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {

@@ -86,6 +86,7 @@ func (rl *Relay) Serve(ctx context.Context, srv serverStream, authorize func() e
 	s := newStream()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	rl.streams.addStream(s)
 	defer rl.streams.removeStream(s)
 	rl.Work.Go(func() { cancel(rl.streams.receiveResponses(s, srv)) })
@@ -186,6 +187,7 @@ func (r *streams) drainStream(s *stream) {
 	}
 	s.draining = true
 	r.open = slices.DeleteFunc(r.open, func(other *stream) bool { return other == s })
+
 	queue := s.queue
 	s.queue = nil
 	for _, c := range queue {
@@ -240,10 +242,12 @@ func (r *streams) finish(c *call, err error) {
 	if wait.Passed(c.done) {
 		return
 	}
+
 	r.waiting--
 	r.bytes -= len(c.request.Request)
 	c.err = err
 	close(c.done)
+
 	if _, wasSent := c.stream.sent[c.request.Number]; wasSent {
 		delete(c.stream.sent, c.request.Number)
 		if c.stream.draining && len(c.stream.sent) == 0 {
@@ -285,6 +289,7 @@ func (r *streams) await(ctx context.Context, c *call) ([]byte, error) {
 		return c.response, c.err
 	case <-ctx.Done():
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.stream.queue = slices.DeleteFunc(c.stream.queue, func(queued *call) bool { return queued == c }) // it will never be sent
@@ -300,6 +305,7 @@ func (r *streams) awaitStream(ctx context.Context) error {
 	if connected {
 		return nil
 	}
+
 	select {
 	case <-opened:
 		return nil

@@ -85,6 +85,7 @@ func walkFile(f *os.File, skip string, done func(*walk) error) error {
 	if err != nil {
 		return err
 	}
+	// Even a new bbolt file has four pages: two meta pages, a free list and the root.
 	if m.Pages < 4 || m.Pages > uint64(info.Size()/m.PageSize) {
 		return damage{info.Size(), fmt.Sprintf("the file is truncated: expected %d pages of %d bytes", m.Pages, m.PageSize)}
 	}

@@ -51,6 +51,7 @@ func (c *Checker) descend(r ref, lo, hi []byte, neighbors bool, depth int) error
 		last = childIndexOf(hi)
 	}
 
+	// Descend into the children from first to last. The one on either side of them is a neighbor.
 	for i := max(first-1, 0); i <= min(last+1, len(children)-1) && err == nil; i++ {
 		if i >= first && i <= last {
 			err = c.descend(children[i], lo, hi, neighbors, depth+1)
@@ -72,6 +73,7 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 	for stack := []ref{{id: uint64(b.Root())}}; len(stack) > 0; read += int(c.PageSize) {
 		r := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
+		// Stop only at a key after from, so that each call makes progress.
 		if read >= limit && bytes.Compare(r.lo, from) > 0 {
 			return bytes.Clone(r.lo), read, nil
 		}
@@ -83,6 +85,7 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 		if err != nil {
 			return nil, read, err
 		}
+		// Push the children in reverse, to visit them in key order. Skip those that end at or before from.
 		for i := len(children) - 1; i >= 0 && (children[i].hi == nil || bytes.Compare(children[i].hi, from) > 0); i-- {
 			stack = append(stack, children[i])
 		}
@@ -95,6 +98,7 @@ func (c *Checker) page(r ref) ([]ref, error) {
 	if children, ok := c.checked[r.id]; ok {
 		return children, nil
 	}
+
 	p, err := c.extent(r)
 	if err == nil {
 		err = c.node(r, p, func([]byte, ref) {})
@@ -105,6 +109,7 @@ func (c *Checker) page(r ref) ([]ref, error) {
 	if p.overflow() > p.contentEnd()/uint64(c.PageSize) { // bbolt would free the pages after it
 		return nil, c.damaged(r.id, "invalid overflow of %d pages", p.overflow())
 	}
+
 	children := r.children(p)
 	c.checked[r.id] = children
 	return children, nil

@@ -91,6 +91,7 @@ func (w *walk) free() (ids []uint64) {
 // placeFreelist encodes a free list, and returns it with the Meta that references it. The list takes
 // consecutive free pages, or follows the last page.
 func (m Meta) placeFreelist(free []uint64) (Meta, Page) {
+	// Pages for the header, 8 bytes per ID and 8 for the count of a long list, rounded up.
 	pages := (HeaderSize + 8*(len(free)+1) + int(m.PageSize) - 1) / int(m.PageSize)
 	if i := firstRun(free, pages); i >= 0 {
 		m.Freelist = free[i]

@@ -44,6 +44,7 @@ func ParseMeta(page []byte) (m Meta, ok bool) {
 	if len(page) < HeaderSize+metaSize {
 		return m, false
 	}
+
 	m.raw = [metaSize]byte(page[HeaderSize:])
 	b := m.raw[:]
 	u32 := native.Uint32
@@ -76,6 +77,7 @@ func (m Meta) encode(id uint64) Page {
 // may be half written if a process was killed. bbolt takes the page size from the first intact one.
 func NewestMeta(f io.ReaderAt) (newest Meta, err error) {
 	found := false
+	// The second meta page is one page into the file. The page size is not known yet, so try each power of two.
 	for offset := int64(0); offset <= maxPageSize; offset = max(minPageSize, 2*offset) {
 		page := make([]byte, HeaderSize+metaSize)
 		if _, err := f.ReadAt(page, offset); err != nil {

@@ -166,6 +166,7 @@ func (w *Writer) endTree() (root uint64) {
 	if len(w.levels) == 0 {
 		w.levels = []level{{}} // an empty bucket has an empty leaf
 	}
+	// Flush from the leaves upwards. Once the top level has a single child, that child is the root.
 	for i := 0; ; i++ {
 		entries := w.levels[i].entries
 		if i > 0 && i == len(w.levels)-1 && len(entries) == 1 {

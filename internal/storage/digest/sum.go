@@ -56,6 +56,7 @@ func Hash(key, value []byte) uint64 {
 // Mix maps numbers to hashes, one to one, so that similar changes of several numbers do not cancel
 // out in a sum. It is part of the file format.
 func Mix(x uint64) uint64 {
+	// This is the SplitMix64 mixing function.
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb

@@ -37,7 +37,7 @@ type checksum struct {
 
 type records struct {
 	r     *bufio.Reader
-	left  int64 // bytes of the file
+	left  int64 // unread bytes of the file
 	chain *checksum
 	buf   []byte
 
@@ -65,6 +65,7 @@ func (r *records) read() (more bool, err error) {
 		return false, nil
 	}
 
+	// The low 56 bits are the size. If the top bit is set, the low 3 bits of the top byte are the length of the padding.
 	size := int64(length & (1<<lengthBits - 1))
 	padding := int64(0)
 	if length&paddedBit != 0 {

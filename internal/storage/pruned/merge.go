@@ -26,9 +26,9 @@ func mergeOverlapping(spans []span) []span {
 
 // A gap has the keys between two neighboring spans.
 type gap struct {
-	before int // index of the span that follows
-	depth  int // length of the common prefix of the keys on both sides
-	share  float64
+	before int     // index of the span that follows
+	depth  int     // length of the common prefix of the keys on both sides
+	share  float64 // gaps with the smallest shares are closed first; see divide
 }
 
 // shrink merges neighboring spans in place, until at most limit are left. Any choice is safe, but a

@@ -73,6 +73,7 @@ func (x *Index) Changes(earlier *Index, write func(key, value []byte) error) err
 	if x.end() == earlier.end() {
 		return nil
 	}
+	// Rewrite each chunk that has new points. A point is stored as two varint deltas from the previous one in its chunk.
 	for chunk := max(x.first, earlier.end()/chunkPoints); chunk*chunkPoints < x.end(); chunk++ {
 		points := x.points[(chunk-x.first)*chunkPoints:]
 		var value []byte
@@ -102,6 +103,7 @@ func (x *Index) Load(key, value []byte) error {
 	if len(x.points) == 0 {
 		x.first = chunk
 	}
+	// The upper bound keeps the multiplication from overflowing.
 	if chunk >= 1<<48 || chunk*chunkPoints != x.end() {
 		return errMalformed
 	}

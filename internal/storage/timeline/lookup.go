@@ -15,9 +15,11 @@ const MaxRevisions = 10_000
 func (x *Index) Lookup(r *conclavepb.LookupRequest, compacted, current, now int64) *conclavepb.LookupResponse {
 	l := lookup{Index: x, kept: x.trusted(max(now, r.GetTime())), current: current}
 	resp := &conclavepb.LookupResponse{CompactRevision: max(compacted, 0), CurrentRevision: current}
+
 	if k := sort.Search(len(l.kept), func(k int) bool { return l.last(k) >= compacted }); k < len(l.kept) {
 		resp.EarliestTime = l.point(k).second
 	}
+
 	for _, revision := range r.GetRevisions() {
 		resp.Times = append(resp.Times, l.timeOf(revision))
 	}
@@ -27,7 +29,7 @@ func (x *Index) Lookup(r *conclavepb.LookupRequest, compacted, current, now int6
 	return resp
 }
 
-// lookup is an index with its trusted points. Its methods number those with k.
+// lookup is an index with the positions of its trusted points. In its methods, k is an index into kept.
 type lookup struct {
 	*Index
 	kept    []int32

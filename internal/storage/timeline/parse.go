@@ -97,10 +97,12 @@ func Ago(text string) (d time.Duration, relative bool) {
 	if normalize(text) == "now" {
 		return 0, true
 	}
+
 	length, ok := strings.CutSuffix(normalize(text), " ago")
 	if !ok {
 		length = strings.TrimPrefix(length, "-")
 	}
+	// Shorten the units to their first letter: "an hour" becomes "1 h".
 	length = unitWord.ReplaceAllStringFunc(article.ReplaceAllString(length, "1 "), func(word string) string { return word[:1] })
 	d, err := duration.Parse(strings.ReplaceAll(length, " ", ""))
 	return d, err == nil && !unclear.MatchString(length) && !months.MatchString(text)
@@ -124,7 +126,7 @@ func parse(text string, now time.Time) (time.Time, error) {
 		return now, errSyntax
 	}
 	date := m[1] + m[6]
-	clock := m[2] + (m[3] + ":00")[:3]
+	clock := m[2] + (m[3] + ":00")[:3] // the seconds default to :00
 	meridiem := m[4]
 	zoneText := m[5]
 
@@ -176,7 +178,7 @@ func fixedZone(name string) (*time.Location, error) {
 	if o == nil {
 		return nil, nil
 	}
-	t, err := time.Parse("-0700", (o[1] + o[2] + "00")[:5])
+	t, err := time.Parse("-0700", (o[1] + o[2] + "00")[:5]) // the minutes default to 00
 	if err != nil {
 		return nil, errors.New("the offset from UTC is out of range")
 	}
@@ -193,7 +195,9 @@ func parseDate(text string, now time.Time) (time.Time, error) {
 	case "yesterday":
 		return today.AddDate(0, 0, -1), nil
 	}
+
 	if day, err := time.Parse("Jan 2", text); err == nil {
+		// The division yields -1, 0 or 1: a month that is seven or more away belongs to the adjacent year.
 		text += fmt.Sprint(" ", today.Year()+int(today.Month()-day.Month())/7)
 	}
 	for _, layout := range []string{time.DateOnly, "Jan 2 2006", "Mon Jan 2 2006", "Mon 2 Jan 2006", "Mon, 2 Jan 2006"} {
@@ -206,6 +210,7 @@ func parseDate(text string, now time.Time) (time.Time, error) {
 
 // readings returns the times at which the clocks of a zone show what wall shows in UTC.
 func readings(wall time.Time, zone *time.Location) (found []time.Time) {
+	// Try the UTC offsets of the adjacent days too, because the offset may change around that time.
 	for _, shift := range []time.Duration{-duration.Day, 0, duration.Day} {
 		_, seconds := wall.Add(shift).In(zone).Zone()
 		t := wall.Add(-time.Duration(seconds) * time.Second).In(zone)

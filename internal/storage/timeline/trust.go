@@ -13,6 +13,8 @@ const maxAhead = 60
 func (x *Index) trusted(now int64) []int32 {
 	t := trust{points: x.points, now: now, kept: make([]int32, 0, len(x.points))}
 	plausible := func(i int) bool { return x.points[i].second > 0 && x.points[i].second-maxAhead <= now }
+
+	// Split the plausible points into runs whose times do not decrease.
 	for from := 0; from < len(x.points); {
 		to := from + 1
 		if plausible(from) {
@@ -82,6 +84,7 @@ func (t *trust) resolve(from, to int) int {
 	lagging := after == to && newest <= t.now
 	t.settled = from
 	switch {
+	// The run's clock was behind if only the run has a step forward, or if its step is clearly the closer match.
 	case behind > 0 && (ahead == 0 || behind+step/10 < ahead):
 		t.settled = corrected
 		return after
@@ -91,6 +94,8 @@ func (t *trust) resolve(from, to int) int {
 		t.kept = t.kept[:before]
 		return after
 	}
+
+	// Otherwise the earlier clock was ahead, so drop its overlapping points.
 	t.kept = t.kept[:before]
 	return from
 }

@@ -21,7 +21,7 @@ const (
 // Loopback is the address of "localhost".
 var Loopback = netip.MustParseAddr("127.0.0.1")
 
-// A Network connects its hosts. Create it inside the bubble that uses it.
+// A Network connects its hosts. Create it inside the testing/synctest bubble that uses it.
 type Network struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener

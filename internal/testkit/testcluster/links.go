@@ -53,6 +53,7 @@ func (l *links) dialer(from int, dial DialFunc) DialFunc {
 		c := &link{Conn: conn, from: from, to: to, links: l}
 		l.mu.Lock()
 		defer l.mu.Unlock()
+		// The link may have been cut during the dial.
 		if l.down[[2]int{from, to}] {
 			conn.Close()
 			return nil, errCut

@@ -53,7 +53,7 @@ func (c *Cluster) ClientTLS(user string) *tls.Config {
 	}
 }
 
-// Certify makes a new key, and lets ca sign its certificate.
+// Certify generates a key, and returns it with a certificate that ca has signed.
 func Certify(t testing.TB, ca *certificate.Authority, req certificate.Request) tls.Certificate {
 	t.Helper()
 	key, err := certificate.NewKey()
@@ -63,6 +63,7 @@ func Certify(t testing.TB, ca *certificate.Authority, req certificate.Request) t
 	if req.CSR, err = certificate.NewRequest(key); err != nil {
 		t.Fatal(err)
 	}
+
 	if req.Now.IsZero() {
 		req.Now = time.Now()
 	}

@@ -45,7 +45,7 @@ func mutateNumber(r *rand.Rand, n uint64) uint64 {
 	return []uint64{0, n + 1, n - 1, n ^ 1<<r.IntN(8), n ^ 1<<r.IntN(64), math.MaxInt64, math.MaxUint64, r.Uint64()}[r.IntN(8)]
 }
 
-// mutateBytes makes one change to b, which it may overwrite. other is another seed.
+// mutateBytes makes one change to b, which it may overwrite. donor is a seed from which it may copy bytes.
 func mutateBytes(r *rand.Rand, b, donor []byte) []byte {
 	token := []byte(tokens[r.IntN(len(tokens))])
 	if len(b) == 0 {
@@ -59,7 +59,7 @@ func mutateBytes(r *rand.Rand, b, donor []byte) []byte {
 	case 2:
 		b[from] = byte(r.Uint32())
 	case 3:
-		b[from] += byte(r.IntN(2)*2 - 1)
+		b[from] += byte(r.IntN(2)*2 - 1) // add or subtract 1
 	case 4, 5:
 		copy(b[from:], token)
 	case 6:
@@ -69,7 +69,7 @@ func mutateBytes(r *rand.Rand, b, donor []byte) []byte {
 	case 8:
 		return slices.Delete(b, from, to)
 	case 9:
-		return slices.Concat(b[:to], b[from:])
+		return slices.Concat(b[:to], b[from:]) // duplicate the span
 	case 10:
 		if len(donor) > 0 {
 			i, j := span(r, donor)

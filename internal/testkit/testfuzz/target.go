@@ -57,6 +57,7 @@ func (f *F) Fuzz(target any) {
 	for i := range f.mutations {
 		f.F.Add(f.seeds[i%len(f.seeds)]...) // mutated when it runs, which saves memory
 	}
+
 	fn := reflect.ValueOf(target)
 	f.F.Fuzz(reflect.MakeFunc(fn.Type(), func(args []reflect.Value) []reflect.Value {
 		t, _ := reflect.TypeAssert[*testing.T](args[0])
