@@ -59,8 +59,8 @@ func (sec *security) checkChallengePort(address string) error {
 	if err == nil {
 		return nil
 	}
-	given := sec.host.Config.ClientTLS.ACME.Listen != ""
-	if given && (sec.host.Founds() || !refusedBySystem(err)) {
+	explicit := sec.host.Config.ClientTLS.ACME.Listen != ""
+	if explicit && (sec.host.Founds() || !refusedBySystem(err)) {
 		return fmt.Errorf("--listen-acme %s: %w; specify an address and port that this process can listen on", address, err)
 	}
 	// It is only a note, because an ACME server that has authorized the names in advance needs no port.

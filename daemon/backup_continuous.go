@@ -34,16 +34,16 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 		return backup.New(o), nil
 	}
 
-	log := &segmentSource{}
+	entries := &segmentSource{}
 	s := shipper.New(shipper.Options{
-		Store: store, Member: log, Own: o.Own, MaxLoss: config.BackupMaxLoss(b.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
+		Store: store, Member: entries, Own: o.Own, MaxLoss: config.BackupMaxLoss(b.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
 		TrialSpan: min(o.Every/6, 10*time.Minute),
 		Dir:       filepath.Join(filepath.Dir(o.Dir), "segments"), Cluster: o.Cluster, ID: o.ID, Log: b.log,
 	})
 	tracking.Resumed = s.Resumed
-	log.trackedSource = trackedSource{source, branch.NewTracker(tracking)}
-	o.Member = continuedSource{log.trackedSource, s}
-	log.keeper = backup.New(o)
+	entries.trackedSource = trackedSource{source, branch.NewTracker(tracking)}
+	o.Member = continuedSource{entries.trackedSource, s}
+	entries.keeper = backup.New(o)
 
 	if !o.Own {
 		b.source.mesh.Handle(kindSegments, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
@@ -59,7 +59,7 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	b.registerShipper(s)
 	// It runs until the client port is closed, so that its last segment has all changes.
 	b.runBackups(b.shipping, s.Run)
-	return log.keeper, nil
+	return entries.keeper, nil
 }
 
 // retainForBackup is raftstore.Config.Retain. Until the Shipper exists, continuous backup keeps the whole log.

@@ -58,7 +58,7 @@ func (a *attempt) maintainZone() {
 
 	z := memberZone{attempt: a, last: make(map[string][]netip.Addr)}
 	z.resolveMembers()
-	again := time.Tick(resolveInterval)
+	refresh := time.Tick(resolveInterval)
 	ready := a.ready
 	var published []dnssrv.Record
 
@@ -83,7 +83,7 @@ func (a *attempt) maintainZone() {
 		case <-changed:
 		case <-leader:
 		case <-links:
-		case <-again:
+		case <-refresh:
 		case <-ready:
 			ready = nil
 		case <-a.ctx.Done():
@@ -142,8 +142,8 @@ func (z *memberZone) records() (records []dnssrv.Record, missing string) {
 		records = append(records, dnssrv.Record{Host: "_tcp." + z.host.Config.DNSDomain, Unknown: true})
 	}
 
-	at, _ := dnssrv.ParseListen(z.host.Config.ListenDNS) // Validate has checked it
-	return append(records, NameServer(at, z.host.Config.DNSDomain)...), missing
+	listenAddr, _ := dnssrv.ParseListen(z.host.Config.ListenDNS) // Validate has checked it
+	return append(records, NameServer(listenAddr, z.host.Config.DNSDomain)...), missing
 }
 
 // serves reports whether the zone may send clients to a member. Without a leader, this member
@@ -165,14 +165,14 @@ func (z *memberZone) find(m dnssrv.Member, host string) []netip.Addr {
 	if err != nil {
 		addrs = z.last[host]
 	}
-	var seen []netip.Addr
+	var observed []netip.Addr
 	if m.ID == z.host.ID.MemberID {
-		seen = z.ownAddrs()
+		observed = z.ownAddrs()
 	} else if p := linkTo(z.links, m.ID); p.Addr.IsValid() {
-		seen = []netip.Addr{p.Addr}
+		observed = []netip.Addr{p.Addr}
 	}
-	if len(seen) > 0 && !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return slices.Contains(seen, a) }) {
-		addrs = seen[:1]
+	if len(observed) > 0 && !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return slices.Contains(observed, a) }) {
+		addrs = observed[:1]
 	}
 	z.last[host] = addrs
 	return addrs
@@ -198,9 +198,9 @@ func (z *memberZone) ownAddrs() []netip.Addr {
 
 // NameServer returns the record of the name server itself if it listens on all interfaces: the
 // address of the default route.
-func NameServer(listens netip.AddrPort, domain string) []dnssrv.Record {
+func NameServer(listenAddr netip.AddrPort, domain string) []dnssrv.Record {
 	addr, err := netip.ParseAddr(config.LocalNetwork().DefaultAddr)
-	if err != nil || !listens.Addr().IsUnspecified() {
+	if err != nil || !listenAddr.Addr().IsUnspecified() {
 		return nil
 	}
 	return []dnssrv.Record{{Host: "ns." + domain, Addr: addr}}

@@ -40,7 +40,7 @@ func (sec *security) watchExpiry() {
 			maps.DeleteFunc(logged, func(_ string, at time.Time) bool { return now().Sub(at) >= expiryLogInterval })
 			for _, cert := range sec.certificatesInUse() {
 				serial := cert.SerialNumber.Text(16)
-				if _, is := logged[serial]; is || !certificate.ExpiresSoon(cert, now()) {
+				if _, recentlyLogged := logged[serial]; recentlyLogged || !certificate.ExpiresSoon(cert, now()) {
 					continue
 				}
 				logged[serial] = now()
@@ -80,10 +80,10 @@ func (c expiryCollector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 
-	emit := func(what *prometheus.Desc, peer, client time.Time) {
-		for port, end := range map[string]time.Time{"peer": peer, "client": client} {
-			if !end.IsZero() {
-				out <- prometheus.MustNewConstMetric(what, prometheus.GaugeValue, float64(end.Unix()), port)
+	emit := func(desc *prometheus.Desc, peer, client time.Time) {
+		for port, notAfter := range map[string]time.Time{"peer": peer, "client": client} {
+			if !notAfter.IsZero() {
+				out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(notAfter.Unix()), port)
 			}
 		}
 	}

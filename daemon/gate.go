@@ -57,8 +57,8 @@ func (g *gate) authorizePeer(h mesh.Hello) error {
 	}
 
 	i := slices.IndexFunc(g.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From })
-	us, them := datadir.InitialStateOf(g.host.ID.Instance), datadir.InitialStateOf(h.Instance)
-	ours, theirs := us.Hash, them.Hash
+	localState, peerState := datadir.InitialStateOf(g.host.ID.Instance), datadir.InitialStateOf(h.Instance)
+	ours, theirs := localState.Hash, peerState.Hash
 	bothInitial := i >= 0 && !g.host.ID.Added() && !strings.HasSuffix(h.Instance, datadir.JoinMark)
 	if !bothInitial || ours == theirs {
 		if err := g.claims.Admit(h); err != nil {
@@ -70,7 +70,7 @@ func (g *gate) authorizePeer(h mesh.Hello) error {
 		return g.checkIncarnation(h)
 	}
 
-	if us.FromEtcd || them.FromEtcd {
+	if localState.FromEtcd || peerState.FromEtcd {
 		return g.compareEtcdStates(h)
 	}
 	if g.firstStateDiffers(h) {

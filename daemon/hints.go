@@ -43,8 +43,8 @@ func (a *attempt) rememberAddresses() func(uint64) netip.Addr {
 func (a *attempt) saveAddresses(ctx context.Context, cache *addrcache.Cache) {
 	failing := false
 	for {
-		links := a.mesh.Changed()
-		members := a.member.Changed()
+		linksChanged := a.mesh.Changed()
+		membersChanged := a.member.Changed()
 		cache.Update(a.verifiedAddresses())
 
 		err := cache.Save()
@@ -55,12 +55,12 @@ func (a *attempt) saveAddresses(ctx context.Context, cache *addrcache.Cache) {
 
 		var retry <-chan time.Time
 		if failing {
-			links, members = nil, nil
+			linksChanged, membersChanged = nil, nil
 			retry = time.After(addressRetry)
 		}
 		select {
-		case <-links:
-		case <-members:
+		case <-linksChanged:
+		case <-membersChanged:
 		case <-retry:
 		case <-ctx.Done():
 			return

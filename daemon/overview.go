@@ -26,16 +26,16 @@ const overviewAge = 500 * time.Millisecond
 func reuse[T any](query func(context.Context) *T) func(context.Context) *T {
 	var (
 		mu   sync.Mutex // held while the members are queried
-		last *T
-		at   time.Time
+		cached *T
+		cachedAt   time.Time
 	)
 	return func(ctx context.Context) *T {
 		mu.Lock()
 		defer mu.Unlock()
-		if last == nil || time.Since(at) >= overviewAge {
-			last, at = query(context.WithoutCancel(ctx)), time.Now() // other callers use the response, too
+		if cached == nil || time.Since(cachedAt) >= overviewAge {
+			cached, cachedAt = query(context.WithoutCancel(ctx)), time.Now() // other callers use the response, too
 		}
-		return last
+		return cached
 	}
 }
 
@@ -142,8 +142,8 @@ func (rep *reporter) memberStats(m *member.Member) *conclavepb.MemberFigures {
 	}
 
 	for _, cert := range rep.security.certificatesInUse() {
-		if end := cert.NotAfter.Unix(); !cert.IsCA && (f.CertificateEnds == 0 || end < f.CertificateEnds) {
-			f.CertificateEnds = end
+		if expiry := cert.NotAfter.Unix(); !cert.IsCA && (f.CertificateEnds == 0 || expiry < f.CertificateEnds) {
+			f.CertificateEnds = expiry
 		}
 	}
 

@@ -31,13 +31,13 @@ const minSuggestedQuota = 256 << 20
 // quotaAdvice returns what to do about a quota above the largest state that the disk holds, "" if
 // it is not above. It recommends no quota that the present state nearly fills, because writes
 // would be refused soon.
-func quotaAdvice(quota, used, holds int64) string {
-	if quota <= 0 || quota <= holds {
+func quotaAdvice(quota, used, capacity int64) string {
+	if quota <= 0 || quota <= capacity {
 		return ""
 	}
-	advice := fmt.Sprintf("the disk has space for a database of %d MiB, including the copy that defragmentation needs, but --quota-backend-bytes allows %d MiB: use a larger disk", holds>>20, quota>>20)
-	if holds >= max(minSuggestedQuota, 2*used) {
-		advice += fmt.Sprintf(", or set --quota-backend-bytes %d on all members", holds>>20<<20)
+	advice := fmt.Sprintf("the disk has space for a database of %d MiB, including the copy that defragmentation needs, but --quota-backend-bytes allows %d MiB: use a larger disk", capacity>>20, quota>>20)
+	if capacity >= max(minSuggestedQuota, 2*used) {
+		advice += fmt.Sprintf(", or set --quota-backend-bytes %d on all members", capacity>>20<<20)
 	}
 	return advice
 }

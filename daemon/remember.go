@@ -24,9 +24,9 @@ func (a *attempt) incarnation() string {
 // peers before the state file is open. It also keeps the directory's format, the rejected copies and
 // the host's membership up to date.
 func (a *attempt) rememberCluster() {
-	recorded := a.host.Recorded().StateHasIncarnation
+	incarnationRecorded := a.host.Recorded().StateHasIncarnation
 	path := a.host.MembershipPath(a.host.ID.Name)
-	var members *fsm.Members
+	var savedMembers *fsm.Members
 	hadLeader := false
 	ready := a.ready
 
@@ -36,15 +36,15 @@ func (a *attempt) rememberCluster() {
 		leadership, leaderChanged := a.node.Leadership()
 		if leadership.Leader != 0 && !hadLeader {
 			hadLeader = true
-			members = nil
+			savedMembers = nil
 		}
 
-		if !recorded && view.Incarnation != "" {
+		if !incarnationRecorded && view.Incarnation != "" {
 			written := a.machine.CommitTwice() == nil // the member gets the same error, and stops
 			a.host.TryRecord(func(id *datadir.Identity) { id.Incarnation, id.StateHasIncarnation = view.Incarnation, written },
 				"cannot record the incarnation ID in the data directory; retrying at the next start")
-			recorded = true
-			members = nil
+			incarnationRecorded = true
+			savedMembers = nil
 		}
 
 		if view.Level >= fsm.ChecksumLevel && a.host.Recorded().Format < datadir.ChecksumFormat {
@@ -61,9 +61,9 @@ func (a *attempt) rememberCluster() {
 		if path == "" && a.host.OldPeersClosed() { // a pending adoption keeps no host record
 			path = a.host.MembershipPath(a.host.ID.Name)
 		}
-		if _, listed := view.Members.Get(a.host.ID.MemberID); listed && path != "" && view.Members != members {
-			members = view.Members
-			a.reportRecord(path, a.host.SaveMembership(path, members, hadLeader))
+		if _, listed := view.Members.Get(a.host.ID.MemberID); listed && path != "" && view.Members != savedMembers {
+			savedMembers = view.Members
+			a.reportRecord(path, a.host.SaveMembership(path, savedMembers, hadLeader))
 		}
 
 		select {

@@ -165,8 +165,8 @@ func (r *restorer) claimRestore(ctx context.Context) error {
 		return err
 	}
 
-	first := !r.host.ID.Started
-	majority := first && from.ByAgreement() && !r.restoredByAll()
+	firstStart := !r.host.ID.Started
+	onlyMajority := firstStart && from.ByAgreement() && !r.restoredByAll()
 	if !ok {
 		if c := r.host.Config; c.RestoreTo != "" || c.RestoreIncarnation != "" {
 			r.log.Warn().Msg("remove --restore-to and --restore-incarnation now: without a directory or bucket as --backup-to, nothing keeps them from applying to the next restore")
@@ -187,13 +187,13 @@ func (r *restorer) claimRestore(ctx context.Context) error {
 		}
 	}
 
-	if majority {
+	if onlyMajority {
 		return put(ctx)
 	}
 
-	brief, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
+	probeCtx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
-	if !first || from.Claim.Put(brief, store) != nil {
+	if !firstStart || from.Claim.Put(probeCtx, store) != nil {
 		r.background(func(ctx context.Context) { _ = put(ctx) }) // it fails only when the member stops
 	}
 	return nil

@@ -40,7 +40,7 @@ type security struct {
 // secret, or if the data directory has certificates from that CA. Otherwise it uses the operator's
 // certificates, if there are any.
 func (sec *security) loadCertificates(context.Context) error {
-	own, err := sec.host.UsesBuiltInCA()
+	builtIn, err := sec.host.UsesBuiltInCA()
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (sec *security) loadCertificates(context.Context) error {
 		return err
 	}
 
-	if own {
+	if builtIn {
 		hasFiles := sec.host.Config.PeerTLS.Given() || sec.host.Config.ClientTLS.Given()
 		if hasFiles && !sec.host.Config.AdoptCA {
 			return fmt.Errorf("certificate flags (%s) are set, but the member in --data-dir %q uses the built-in CA: remove the flags, add --adopt-ca to keep them for old clients, or restore a snapshot of the cluster, without --keep-cas, into new members that use them",

@@ -121,19 +121,19 @@ const readyPollInterval = 10 * time.Second
 // published its name and URLs and has caught up with the leader, and the client port has its
 // certificate.
 func (a *attempt) awaitReady(ctx context.Context) error {
-	again := time.Tick(readyPollInterval)
+	poll := time.Tick(readyPollInterval)
 	for {
 		changed := a.member.Changed()
-		leader := a.member.LeaderChanged()
-		links := a.mesh.Changed()
+		leaderChanged := a.member.LeaderChanged()
+		linksChanged := a.mesh.Changed()
 		if a.knownToCluster() && a.caughtUp(ctx) {
 			break
 		}
 		select {
 		case <-changed:
-		case <-leader:
-		case <-links:
-		case <-again:
+		case <-leaderChanged:
+		case <-linksChanged:
+		case <-poll:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -58,20 +58,20 @@ func describePoint(p *restorable.Point) string {
 
 // lastSnapshot warns if nobody saves snapshots of the cluster. Those of one member are enough.
 func lastSnapshot(all []Member) (f Finding) {
-	unsaved := time.Duration(math.MaxInt64)
-	saved := false
+	sinceSnapshot := time.Duration(math.MaxInt64)
+	savedRecently := false
 	for _, m := range all {
 		if s := m.Raft.GetUnsavedSeconds(); s > 0 { // older versions do not report it
-			unsaved = min(unsaved, inSeconds(s))
-			saved = saved || (!m.Raft.NeverSaved && s <= longUnsaved.Seconds())
+			sinceSnapshot = min(sinceSnapshot, inSeconds(s))
+			savedRecently = savedRecently || (!m.Raft.NeverSaved && s <= longUnsaved.Seconds())
 		}
 	}
 	switch {
-	case unsaved == math.MaxInt64:
+	case sinceSnapshot == math.MaxInt64:
 		return Finding{Skipped: "no member reports when a snapshot was last saved"}
-	case unsaved > longUnsaved:
-		f.Add(health.SnapshotOverdue.New(health.Args{"hours": int(unsaved.Hours())}))
-	case !saved:
+	case sinceSnapshot > longUnsaved:
+		f.Add(health.SnapshotOverdue.New(health.Args{"hours": int(sinceSnapshot.Hours())}))
+	case !savedRecently:
 		f.Skipped = "no snapshot has been saved since the members started, and none has --backup-to"
 	}
 	return f

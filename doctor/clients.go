@@ -42,19 +42,19 @@ func clientTrouble(reports []*conclavepb.RaftReport) []*conclavepb.ClientTrouble
 		}
 	}
 
-	sums := conclavepb.MergeTrouble(parts)
-	for _, sum := range sums {
-		kind := health.Condition{Code: problem.Code(sum.GetCode())}.Kind()
+	merged := conclavepb.MergeTrouble(parts)
+	for _, trouble := range merged {
+		kind := health.Condition{Code: problem.Code(trouble.GetCode())}.Kind()
 		if kind.Label != health.ClientsLabel {
 			kind = health.OtherClientTrouble
 		}
 
-		sum.Condition = kind.New(health.Args{
-			"members": strings.Join(slices.Sorted(slices.Values(members[sum.GetCode()])), ", "),
-			"times":   count(int(sum.GetCount()), "time"),
-			"age":     time.Duration(sum.GetLastSeconds()) * time.Second,
-			"code":    printable(sum.GetCode()),
+		trouble.Condition = kind.New(health.Args{
+			"members": strings.Join(slices.Sorted(slices.Values(members[trouble.GetCode()])), ", "),
+			"times":   count(int(trouble.GetCount()), "time"),
+			"age":     time.Duration(trouble.GetLastSeconds()) * time.Second,
+			"code":    printable(trouble.GetCode()),
 		}).Proto()
 	}
-	return sums
+	return merged
 }

@@ -36,7 +36,7 @@ func (s *summary) certificate() {
 	const label = "Certificate"
 	var next *conclavepb.OverviewMember
 	for _, m := range s.Overview.GetMembers() {
-		if end := m.GetFigures().GetCertificateEnds(); end != 0 && (next == nil || end < next.GetFigures().GetCertificateEnds()) {
+		if expiry := m.GetFigures().GetCertificateEnds(); expiry != 0 && (next == nil || expiry < next.GetFigures().GetCertificateEnds()) {
 			next = m
 		}
 	}
@@ -51,17 +51,17 @@ func (s *summary) certificate() {
 		return
 	}
 
-	end := time.Unix(next.GetFigures().GetCertificateEnds(), 0)
-	left := end.Sub(s.Now)
+	expiry := time.Unix(next.GetFigures().GetCertificateEnds(), 0)
+	remaining := expiry.Sub(s.Now)
 	state := OK
-	text := "next expiry in " + roughly(left)
-	if left < expiryWarning {
+	text := "next expiry in " + roughly(remaining)
+	if remaining < expiryWarning {
 		state = Warning
 	}
-	if left < 0 {
-		text = "expired " + roughly(-left) + " ago"
+	if remaining < 0 {
+		text = "expired " + roughly(-remaining) + " ago"
 	}
-	s.detail(label, state, text+" ("+s.name(next.GetId())+")").Time = timestamp(end)
+	s.detail(label, state, text+" ("+s.name(next.GetId())+")").Time = timestamp(expiry)
 }
 
 // backup adds what can be restored. Automatic backups that fail degrade the cluster; a cluster that

@@ -103,19 +103,19 @@ func (s *summary) name(id string) string {
 }
 
 func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus {
-	r := m.GetRaft()
-	f := m.GetFigures()
+	report := m.GetRaft()
+	stats := m.GetFigures()
 	leader := s.status.GetLeaderId()
 	out := &conclavepb.MemberStatus{
-		Id: m.GetId(), Name: cmp.Or(m.GetName(), r.GetName(), m.GetId()), Role: roleVoter, Error: m.GetError(), ClientUrls: m.GetClientUrls(),
-		Version: f.GetVersion(), DbSize: positive(f.GetSize()), DbSizeInUse: positive(f.GetInUse()), DbQuota: positive(f.GetQuota()),
+		Id: m.GetId(), Name: cmp.Or(m.GetName(), report.GetName(), m.GetId()), Role: roleVoter, Error: m.GetError(), ClientUrls: m.GetClientUrls(),
+		Version: stats.GetVersion(), DbSize: positive(stats.GetSize()), DbSizeInUse: positive(stats.GetInUse()), DbQuota: positive(stats.GetQuota()),
 	}
-	out.Zone = printable(r.GetZone())
-	if r.GetLeaderPriority() != 0 {
-		out.LeaderPriority = new(r.GetLeaderPriority())
+	out.Zone = printable(report.GetZone())
+	if report.GetLeaderPriority() != 0 {
+		out.LeaderPriority = new(report.GetLeaderPriority())
 	}
-	if end := f.GetCertificateEnds(); end != 0 {
-		out.CertificateExpires = timestamp(time.Unix(end, 0))
+	if expiry := stats.GetCertificateEnds(); expiry != 0 {
+		out.CertificateExpires = timestamp(time.Unix(expiry, 0))
 	}
 
 	learner := m.GetLearner()
@@ -130,16 +130,16 @@ func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus 
 		out.Role = roleLearner
 	case leader == m.GetId():
 		out.Role = roleLeader
-	case leader != "" && currentLeader(r) == leader:
+	case leader != "" && currentLeader(report) == leader:
 		out.Role = roleFollower
 	}
 
-	if r != nil {
-		commit := r.GetAppliedIndex()
+	if report != nil {
+		commit := report.GetAppliedIndex()
 		for _, other := range s.reports {
 			commit = max(commit, other.GetCommitIndex())
 		}
-		out.Lag = new(int64(commit - r.GetAppliedIndex()))
+		out.Lag = new(int64(commit - report.GetAppliedIndex()))
 	}
 
 	out.State = s.state(m, out.GetLag())

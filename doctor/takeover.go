@@ -29,15 +29,15 @@ func asEtcd(h Host) etcdHost {
 
 // takeoverChecks returns the checks of an etcdHost.
 func takeoverChecks(etcd etcdHost) []Check {
-	of := func(check func(context.Context) Finding) func(context.Context, Host) Finding {
+	hostCheck := func(check func(context.Context) Finding) func(context.Context, Host) Finding {
 		return func(ctx context.Context, _ Host) Finding { return check(ctx) }
 	}
 	const group = "takeover"
 	return []Check{
-		{Name: "etcd-versions", Group: group, Readers: Command, Host: withAnswers(of(etcd.EtcdVersions))},
-		{Name: "etcd-settings", Group: group, Readers: Command, Host: withPeers(of(etcd.EtcdSettings))},
-		{Name: "etcd-directory", Group: group, Readers: Command, Host: of(etcd.EtcdDirectory)},
-		{Name: "etcd-data", Group: group, Readers: Command, Host: of(etcd.EtcdData)},
+		{Name: "etcd-versions", Group: group, Readers: Command, Host: withAnswers(hostCheck(etcd.EtcdVersions))},
+		{Name: "etcd-settings", Group: group, Readers: Command, Host: withPeers(hostCheck(etcd.EtcdSettings))},
+		{Name: "etcd-directory", Group: group, Readers: Command, Host: hostCheck(etcd.EtcdDirectory)},
+		{Name: "etcd-data", Group: group, Readers: Command, Host: hostCheck(etcd.EtcdData)},
 	}
 }
 

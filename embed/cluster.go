@@ -203,13 +203,13 @@ func (c *Cluster) stop() error {
 
 	var errs []error
 	// The leader stops last, so that no election is held on the way.
-	for _, leaderToo := range []bool{false, true} {
+	for _, finalPass := range []bool{false, true} {
 		for i, m := range c.members {
-			if !leaderToo && c.client != nil && m.Leader() == m.ID() {
+			if !finalPass && c.client != nil && m.Leader() == m.ID() {
 				continue
 			}
 			m.cancel()
-			if err := m.exit(); err != nil && leaderToo {
+			if err := m.exit(); err != nil && finalPass {
 				errs = append(errs, fmt.Errorf("member %s: %w", c.names[i], err))
 			}
 		}

@@ -52,12 +52,12 @@ func newProgram(name string, std cmdline.Streams) *cli.App {
 }
 
 // chosen returns the commands that words name.
-func chosen(all []*cli.Command, before string, words []string) []*cli.Command {
+func chosen(all []*cli.Command, prefix string, allowed []string) []*cli.Command {
 	var out []*cli.Command
 	for _, c := range all {
-		path := before + c.Name
-		if !slices.Contains(words, path) {
-			c.Subcommands = chosen(c.Subcommands, path+" ", words)
+		path := prefix + c.Name
+		if !slices.Contains(allowed, path) {
+			c.Subcommands = chosen(c.Subcommands, path+" ", allowed)
 			if len(c.Subcommands) == 0 {
 				continue
 			}

@@ -24,8 +24,8 @@ const (
 // raiseTimerSlack sets the timer slack of all threads, if it can. It keeps a value that the operator has
 // set. It also does nothing with a single processor, which each sync blocks until the monitor frees it.
 func raiseTimerSlack() {
-	now, _, errno := syscall.Syscall(syscall.SYS_PRCTL, syscall.PR_GET_TIMERSLACK, 0, 0)
-	if errno != 0 || time.Duration(now) != defaultSlack || runtime.GOMAXPROCS(0) == 1 {
+	current, _, errno := syscall.Syscall(syscall.SYS_PRCTL, syscall.PR_GET_TIMERSLACK, 0, 0)
+	if errno != 0 || time.Duration(current) != defaultSlack || runtime.GOMAXPROCS(0) == 1 {
 		return
 	}
 	_, _, errno = syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)

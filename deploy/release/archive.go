@@ -23,8 +23,8 @@ type entry struct {
 }
 
 // writeTar writes entries in their order. Nothing but their content, and at, counts.
-func writeTar(w io.Writer, at time.Time, entries []entry) error {
-	t := tar.NewWriter(w)
+func writeTar(w io.Writer, modTime time.Time, entries []entry) error {
+	archive := tar.NewWriter(w)
 	for _, e := range entries {
 		text := e.text
 		if e.from != "" {
@@ -34,26 +34,26 @@ func writeTar(w io.Writer, at time.Time, entries []entry) error {
 			}
 		}
 
-		h := &tar.Header{Typeflag: tar.TypeReg, Name: e.name, Mode: e.mode, Size: int64(len(text)), ModTime: at, Uid: e.uid, Gid: e.uid, Format: tar.FormatPAX}
+		header := &tar.Header{Typeflag: tar.TypeReg, Name: e.name, Mode: e.mode, Size: int64(len(text)), ModTime: modTime, Uid: e.uid, Gid: e.uid, Format: tar.FormatPAX}
 		switch {
 		case e.hard:
-			h.Typeflag = tar.TypeLink
-			h.Linkname = e.link
+			header.Typeflag = tar.TypeLink
+			header.Linkname = e.link
 		case e.link != "":
-			h.Typeflag = tar.TypeSymlink
-			h.Linkname = e.link
+			header.Typeflag = tar.TypeSymlink
+			header.Linkname = e.link
 		case e.name[len(e.name)-1] == '/':
-			h.Typeflag = tar.TypeDir
+			header.Typeflag = tar.TypeDir
 		}
 
-		if err := t.WriteHeader(h); err != nil {
+		if err := archive.WriteHeader(header); err != nil {
 			return err
 		}
-		if _, err := t.Write(text); err != nil {
+		if _, err := archive.Write(text); err != nil {
 			return err
 		}
 	}
-	return t.Close()
+	return archive.Close()
 }
 
 // documents returns the directory of an archive, with the licenses and the manual.
@@ -112,14 +112,14 @@ func writeEtcdArchive(src source, b binary, out string) error {
 	return writeCompressed(filepath.Join(out, src.name(name+".tar.gz")), gzip.BestSpeed, src.time, entries)
 }
 
-func writeCompressed(path string, level int, at time.Time, entries []entry) error {
+func writeCompressed(path string, level int, modTime time.Time, entries []entry) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
-	z, err := gzip.NewWriterLevel(f, level)
+	compressor, err := gzip.NewWriterLevel(f, level)
 	if err == nil {
-		err = errors.Join(writeTar(z, at, entries), z.Close())
+		err = errors.Join(writeTar(compressor, modTime, entries), compressor.Close())
 	}
 	return errors.Join(err, f.Close())
 }

@@ -49,8 +49,8 @@ func (h *History) Follow(now time.Time, term, leader uint64) {
 // Update completes an observation of the leader. membership is the log index of the membership.
 func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster) {
 	// A process that was suspended finds all connections lost, so a long gap counts as a short one.
-	passed := min(now.Sub(h.last), 2*p.Tick)
-	h.settled += passed
+	elapsed := min(now.Sub(h.last), 2*p.Tick)
+	h.settled += elapsed
 	if membership != h.membership {
 		h.settled = 0
 		h.manual = !h.acted
@@ -60,19 +60,19 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 
 	// An answer without any connected member may be for another cluster, or be incomplete.
 	credible := c.Discovery == "" && slices.ContainsFunc(c.Members, func(m Member) bool { return m.Listed && m.Connected })
-	before := h.members
+	previous := h.members
 	h.last = now
 	h.membership = membership
 	h.members = make(map[uint64]Member, len(c.Members))
 
 	for i := range c.Members {
 		m := &c.Members[i]
-		old := before[m.ID]
+		old := previous[m.ID]
 		lasted := func(holds bool, d time.Duration) time.Duration {
 			if !holds {
 				return 0
 			}
-			return d + passed
+			return d + elapsed
 		}
 
 		m.Stable = lasted(m.Ready, old.Stable)

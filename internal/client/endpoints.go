@@ -36,31 +36,31 @@ func (o *Options) HealthyEndpoint(ctx context.Context) (string, error) {
 
 	var failed []string
 	var authErr error
-	none := &UnreachableError{Hint: "to use one anyway, specify only that one in --endpoints"}
+	noneHealthy := &UnreachableError{Hint: "to use one anyway, specify only that one in --endpoints"}
 	for range o.Endpoints {
-		a := <-results
-		if a.err == nil {
-			o.printf("Using %s, the first of %d endpoints to respond\n", a.endpoint, len(o.Endpoints))
-			return a.endpoint, nil
+		res := <-results
+		if res.err == nil {
+			o.printf("Using %s, the first of %d endpoints to respond\n", res.endpoint, len(o.Endpoints))
+			return res.endpoint, nil
 		}
 
-		if slices.ContainsFunc(authErrors, func(r error) bool { return errors.Is(a.err, r) }) {
-			authErr = a.err
+		if slices.ContainsFunc(authErrors, func(r error) bool { return errors.Is(res.err, r) }) {
+			authErr = res.err
 		}
-		if u, ok := errors.AsType[*UnreachableError](a.err); ok {
+		if u, ok := errors.AsType[*UnreachableError](res.err); ok {
 			failed = append(failed, u.state)
-			none.Disconnected = none.Disconnected || u.Disconnected
+			noneHealthy.Disconnected = noneHealthy.Disconnected || u.Disconnected
 			continue
 		}
-		failed = append(failed, fmt.Sprintf("%s (%v)", a.endpoint, a.err))
+		failed = append(failed, fmt.Sprintf("%s (%v)", res.endpoint, res.err))
 	}
 
 	if authErr != nil { // a member is reachable, so the credentials are the problem
 		return "", authErr
 	}
 	slices.Sort(failed)
-	none.state = "no endpoint is healthy: " + strings.Join(failed, ", ")
-	return "", none
+	noneHealthy.state = "no endpoint is healthy: " + strings.Join(failed, ", ")
+	return "", noneHealthy
 }
 
 // authErrors mean that the client is not authenticated or not authorized.
@@ -75,9 +75,9 @@ func checkMember(ctx context.Context, cl *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
-	own := (*pb.AlarmResponse)(resp).GetHeader().GetMemberId()
+	memberID := (*pb.AlarmResponse)(resp).GetHeader().GetMemberId()
 	if slices.ContainsFunc(resp.Alarms, func(a *pb.AlarmMember) bool {
-		return a.GetMemberID() == own && a.GetAlarm() == pb.AlarmType_CORRUPT
+		return a.GetMemberID() == memberID && a.GetAlarm() == pb.AlarmType_CORRUPT
 	}) {
 		return errors.New("the CORRUPT alarm is active")
 	}

@@ -25,11 +25,11 @@ const (
 // more than one member. For an ID that is not in the list, such as that of a removed member, it
 // returns a member that has only this ID.
 func FindMember(list []*pb.Member, nameOrID string) (*pb.Member, error) {
-	id, notID := strconv.ParseUint(nameOrID, 16, 64)
+	id, parseErr := strconv.ParseUint(nameOrID, 16, 64)
 	var found []*pb.Member
 	for _, m := range list {
 		byName := nameOrID != "" && m.GetName() == nameOrID
-		byID := notID == nil && m.GetID() == id
+		byID := parseErr == nil && m.GetID() == id
 		if byName || byID {
 			found = append(found, m)
 		}
@@ -38,15 +38,15 @@ func FindMember(list []*pb.Member, nameOrID string) (*pb.Member, error) {
 	switch {
 	case len(found) > 1:
 		advice := "specify the ID"
-		if notID == nil {
+		if parseErr == nil {
 			advice += ", with a leading 0 to distinguish it from a name"
 		}
 		return nil, fmt.Errorf("%q is ambiguous: it matches %s; %s", nameOrID, memberLabels(found), advice)
-	case len(found) == 1 && notID == nil && found[0].GetID() != id && len(nameOrID) >= typicalID:
+	case len(found) == 1 && parseErr == nil && found[0].GetID() != id && len(nameOrID) >= typicalID:
 		return nil, fmt.Errorf("%q is ambiguous: it is the name of member %x, but may be the ID of a removed member; specify the ID, with a leading 0 to distinguish it from a name", nameOrID, found[0].GetID())
 	case len(found) == 1:
 		return found[0], nil
-	case notID == nil && id != 0 && len(nameOrID) >= shortestID:
+	case parseErr == nil && id != 0 && len(nameOrID) >= shortestID:
 		return &pb.Member{ID: id}, nil
 	}
 	return nil, fmt.Errorf("%w %q; the members are %s", ErrNoMember, nameOrID, memberLabels(list))

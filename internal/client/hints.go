@@ -168,11 +168,11 @@ func (h hints) rejected(err error) *cause {
 		return nil
 	}
 
-	number := alert.Uint()
+	alertCode := alert.Uint()
 	c := &cause{reason: "the server rejected the connection: " + op.Err.Error()}
-	aboutCertificates := number == 40 || (42 <= number && number <= 49) || number == 116 // RFC 8446, section 6
+	aboutCertificates := alertCode == 40 || (42 <= alertCode && alertCode <= 49) || alertCode == 116 // RFC 8446, section 6
 	switch {
-	case number == 120: // no application protocol
+	case alertCode == 120: // no application protocol
 		c.hint = clientPort
 		c.permanent = true
 		return c

@@ -136,10 +136,10 @@ func (o *Options) Dial(ctx context.Context, network, address string) (net.Conn, 
 	}
 
 	for _, timeout := range []time.Duration{o.CommandTimeout, o.DialTimeout} {
-		needed := time.Now().Add(timeout)
+		timeoutAt := time.Now().Add(timeout)
 		deadline, ok := dnswait.Deadline(ctx)
-		if earlier := !ok || needed.Before(deadline); earlier && timeout > 0 {
-			ctx = dnswait.WithDeadline(ctx, needed)
+		if earlier := !ok || timeoutAt.Before(deadline); earlier && timeout > 0 {
+			ctx = dnswait.WithDeadline(ctx, timeoutAt)
 		}
 	}
 

@@ -111,17 +111,17 @@ func (e *exporter) permission(role string, p *authpb.Permission) []string {
 }
 
 func (e *exporter) limit(l *pb.Limit) (lines []string) {
-	switch of := l.GetSubject().GetOf().(type) {
+	switch subject := l.GetSubject().GetOf().(type) {
 	case *pb.LimitSubject_User:
-		lines = append(lines, "user: "+scalar(of.User))
+		lines = append(lines, "user: "+scalar(subject.User))
 	case *pb.LimitSubject_Prefix:
-		lines = append(lines, "prefix: "+scalar(string(of.Prefix)))
+		lines = append(lines, "prefix: "+scalar(string(subject.Prefix)))
 	case *pb.LimitSubject_Role:
-		if e.view.Role(of.Role) == nil {
-			e.omit("the limit of role %q, because the role was deleted; see conclave limits remove --help", of.Role)
+		if e.view.Role(subject.Role) == nil {
+			e.omit("the limit of role %q, because the role was deleted; see conclave limits remove --help", subject.Role)
 			return nil
 		}
-		lines = append(lines, "role: "+scalar(of.Role))
+		lines = append(lines, "role: "+scalar(subject.Role))
 	}
 
 	if l.GetReads() > 0 {

@@ -40,9 +40,9 @@ func (p *jsonPrinter) MoveLeader(_, _ uint64, r *clientv3.MoveLeaderResponse) er
 
 // writeMembers writes an answer that is a header and members: plain as it is,
 // with --hex from its parts.
-func (p *jsonPrinter) writeMembers(plain any, header *pb.ResponseHeader, members []*pb.Member) error {
+func (p *jsonPrinter) writeMembers(resp any, header *pb.ResponseHeader, members []*pb.Member) error {
 	if !p.hex {
-		return p.write(plain)
+		return p.write(resp)
 	}
 	return p.write(struct {
 		Header  hexHeader   `json:"header"`

@@ -140,12 +140,12 @@ func printLeader(w io.Writer, r *conclavepb.RaftReport) {
 }
 
 func printLog(w io.Writer, r *conclavepb.RaftReport) {
-	l := r.Log
+	log := r.Log
 	switch {
-	case l.GetLastIndex() > 0:
-		reportLine(w, "log", "entries %d to %d of term %d, durable to %d; %s in %s", l.FirstIndex, l.LastIndex, l.LastTerm, l.DurableIndex, BytesText(l.Bytes), Count(l.Segments, "file"))
-	case l.GetStartIndex() > 0:
-		reportLine(w, "log", "empty, continues after entry %d", l.StartIndex)
+	case log.GetLastIndex() > 0:
+		reportLine(w, "log", "entries %d to %d of term %d, durable to %d; %s in %s", log.FirstIndex, log.LastIndex, log.LastTerm, log.DurableIndex, BytesText(log.Bytes), Count(log.Segments, "file"))
+	case log.GetStartIndex() > 0:
+		reportLine(w, "log", "empty, continues after entry %d", log.StartIndex)
 	default:
 		reportLine(w, "log", "empty")
 	}

@@ -158,12 +158,12 @@ func (p *simplePrinter) EndpointHealth(list []EndpointHealth) error {
 // debug form, in which protobuf puts one or two depending on the build. With --hex
 // the id is the one of member list.
 func (p *simplePrinter) Alarm(r *clientv3.AlarmResponse) error {
-	form := "memberID:%d alarm:%s\n"
+	format := "memberID:%d alarm:%s\n"
 	if p.hex {
-		form = "memberID:%x alarm:%s\n"
+		format = "memberID:%x alarm:%s\n"
 	}
 	for _, a := range r.Alarms {
-		fmt.Fprintf(p.Out, form, a.GetMemberID(), a.GetAlarm())
+		fmt.Fprintf(p.Out, format, a.GetMemberID(), a.GetAlarm())
 	}
 	return nil
 }

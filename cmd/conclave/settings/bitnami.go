@@ -55,11 +55,11 @@ func (s *Settings) readBitnami(environ []string, hasFile bool) {
 		}
 	}
 
-	none := getenv(environ, allowNone)
-	if none != "" && !isYes(none) && s.Config.RootPassword == "" {
-		s.refuse(fmt.Errorf("%s=%s requires authentication, but %s is empty: set the password, or unset %[1]s", allowNone, none, rootPassword))
+	allowNoAuth := getenv(environ, allowNone)
+	if allowNoAuth != "" && !isYes(allowNoAuth) && s.Config.RootPassword == "" {
+		s.refuse(fmt.Errorf("%s=%s requires authentication, but %s is empty: set the password, or unset %[1]s", allowNone, allowNoAuth, rootPassword))
 	}
-	if usesBitnami := none+s.Config.RootPassword != ""; usesBitnami && s.Config.DataDir == "" && hasBitnamiVolume() {
+	if usesBitnami := allowNoAuth+s.Config.RootPassword != ""; usesBitnami && s.Config.DataDir == "" && hasBitnamiVolume() {
 		s.refuse(errors.New("the data directory would be outside the volume of Bitnami's etcd image: set ETCD_DATA_DIR=/bitnami/etcd/data"))
 	}
 }

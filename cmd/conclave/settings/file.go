@@ -69,7 +69,7 @@ func (s *Settings) readFile(path string) error {
 	}
 
 	// Nodes keep each value as it was written.
-	var keys, more map[string]yaml.Node
+	var keys, secondDocument map[string]yaml.Node
 	documents := yaml.NewDecoder(strings.NewReader(f.text))
 	if err := f.decode(documents, &keys); err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("--config-file %s: %w", path, cmp.Or(wrongKind(data), explainYAML(f.text, err)))
@@ -78,11 +78,11 @@ func (s *Settings) readFile(path string) error {
 		return fmt.Errorf("--config-file %s: %w", path, err) // it is valid YAML only by accident
 	}
 
-	if err := documents.Decode(&more); !errors.Is(err, io.EOF) && (err != nil || len(more) > 0) {
+	if err := documents.Decode(&secondDocument); !errors.Is(err, io.EOF) && (err != nil || len(secondDocument) > 0) {
 		if err := outdented(f.text); err != nil {
 			return fmt.Errorf("--config-file %s: %w", path, err)
 		}
-		for key, value := range more {
+		for key, value := range secondDocument {
 			if slices.Contains(restrictions, key) {
 				return fmt.Errorf("--config-file %s: %s follows a --- in the middle of the file, and would be ignored; move it before that line", path, key)
 			} else if slices.Contains(origins, key) || (key == "data-dir" && hasData(value.Value)) {

@@ -101,8 +101,8 @@ func shortDuration(d time.Duration) string {
 }
 
 // absent describes what happens if the flag is not set.
-func (f Flag) absent(words string) Flag {
-	f.Default = words
+func (f Flag) absent(description string) Flag {
+	f.Default = description
 	return f
 }
 
@@ -199,7 +199,7 @@ func numberFlag[T number](name, usage string, field func(*daemon.Config) *T) Fla
 
 func parseNumber[T number](s string) (T, error) {
 	var zero T
-	if signed := zero-1 > zero; !signed { // int64 is the only signed one
+	if unsigned := zero-1 > zero; !unsigned { // int64 is the only signed one
 		n, err := strconv.ParseInt(s, 0, 64)
 		if err != nil {
 			return 0, errors.New("use an integer")

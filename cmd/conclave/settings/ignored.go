@@ -125,7 +125,7 @@ func requestsNothing(value string) bool {
 
 // reportShadowed reports the flags and variables that the configuration file makes ineffective.
 func (s *Settings) reportShadowed(file string, flags []Given, environ []string) {
-	var lost, shared []string // shared are also for client commands
+	var ignored, shared []string // shared are also for client commands
 	add := func(name, spelled, value string) {
 		isDefault := sameEffect(name, value, daemon.NewConfig()) || value == daemon.DefaultClusterSecretFile || value == "*"
 		isOrigin := (slices.Contains(origins, name) && name != "initial-cluster-state") || (name == "data-dir" && hasData(value))
@@ -143,8 +143,8 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 			s.Config.InitialClusterState = value // it only keeps an empty host from forming a second cluster
 		case isClientFlag(name) && strings.HasPrefix(spelled, "CONCLAVE_"):
 			shared = append(shared, spelled)
-		case !slices.Contains(lost, spelled):
-			lost = append(lost, spelled)
+		case !slices.Contains(ignored, spelled):
+			ignored = append(ignored, spelled)
 		}
 	}
 
@@ -157,8 +157,8 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 		}
 	}
 
-	if len(lost) > 0 {
-		s.ignore(Ignoring(lost, "with --config-file, the server reads no other flags or variables; move these settings into "+file), true)
+	if len(ignored) > 0 {
+		s.ignore(Ignoring(ignored, "with --config-file, the server reads no other flags or variables; move these settings into "+file), true)
 	}
 	if len(shared) > 0 {
 		s.ignore(Ignoring(shared, "with --config-file, these variables only apply to client commands"), false)

@@ -14,21 +14,21 @@ import (
 // integrityFlags say how members verify, repair and compare their data. etcd 3.5's names, which
 // kubeadm still writes, mean the same.
 func integrityFlags() []Flag {
-	initial := func(c *daemon.Config) *bool { return &c.InitialCorruptCheck }
-	compact := func(c *daemon.Config) *bool { return &c.CompactHashCheck }
-	whole := func(c *daemon.Config) *time.Duration { return &c.CorruptCheckTime }
-	every := func(c *daemon.Config) *time.Duration { return &c.CompactHashCheckTime }
+	initialCheck := func(c *daemon.Config) *bool { return &c.InitialCorruptCheck }
+	compactCheck := func(c *daemon.Config) *bool { return &c.CompactHashCheck }
+	fullCheckInterval := func(c *daemon.Config) *time.Duration { return &c.CorruptCheckTime }
+	compactCheckInterval := func(c *daemon.Config) *time.Duration { return &c.CompactHashCheckTime }
 	return []Flag{
 		boolFlag("auto-repair", "repair damaged data on this member's disk automatically; damage is detected either way", func(c *daemon.Config) *bool { return &c.AutoRepair }),
 		durationFlag("scrub-interval", "interval between background scrubs, which verify the whole database and log; 0 disables them", func(c *daemon.Config) *time.Duration { return &c.ScrubInterval }),
 		{Name: "feature-gates", Usage: "feature gates; InitialCorruptCheck=false and CompactHashCheck=false disable consistency checks between members", set: setGates},
-		durationFlag("corrupt-check-time", "interval between full consistency checks of the members' data; 0 disables them", whole),
-		durationFlag("compact-hash-check-time", "interval between checks for a new compaction, after which the members' hashes are compared", every),
+		durationFlag("corrupt-check-time", "interval between full consistency checks of the members' data; 0 disables them", fullCheckInterval),
+		durationFlag("compact-hash-check-time", "interval between checks for a new compaction, after which the members' hashes are compared", compactCheckInterval),
 		{Name: "experimental-enable-lease-checkpoint", Boolean: true, Usage: "same as --feature-gates=LeaseCheckpoint=...", set: setGate("LeaseCheckpoint")},
 		{Name: "experimental-enable-lease-checkpoint-persist", Boolean: true, Usage: "same as --feature-gates=LeaseCheckpointPersist=...", set: setGate("LeaseCheckpointPersist")},
 		{Name: "experimental-set-member-localaddr", Boolean: true, meaningless: true, Usage: "same as --feature-gates=SetMemberLocalAddr=...", set: setGate("SetMemberLocalAddr")},
-		boolFlag("experimental-initial-corrupt-check", "same as --feature-gates=InitialCorruptCheck=...", initial),
-		boolFlag("experimental-compact-hash-check-enabled", "same as --feature-gates=CompactHashCheck=...", compact),
+		boolFlag("experimental-initial-corrupt-check", "same as --feature-gates=InitialCorruptCheck=...", initialCheck),
+		boolFlag("experimental-compact-hash-check-enabled", "same as --feature-gates=CompactHashCheck=...", compactCheck),
 	}
 }
 

@@ -66,8 +66,8 @@ type prefix struct {
 }
 
 func (p *prefix) Write(b []byte) (int, error) {
-	room := p.limit - len(p.data)
-	p.data = append(p.data, b[:min(room, len(b))]...)
-	p.truncated = p.truncated || len(b) > room
+	remaining := p.limit - len(p.data)
+	p.data = append(p.data, b[:min(remaining, len(b))]...)
+	p.truncated = p.truncated || len(b) > remaining
 	return len(b), nil
 }

@@ -87,9 +87,9 @@ func (t *Tree) fileHead(f *File, r Request) (*Branch, error) {
 
 	continued := b.End.Revision > f.End.Revision || b.End.Index > f.End.Index
 	var newer strings.Builder
-	for _, o := range t.Heads() {
-		if (o == b && continued) || (o != b && !o.empty()) {
-			fmt.Fprintf(&newer, "\n  %s", t.Describe(o))
+	for _, head := range t.Heads() {
+		if (head == b && continued) || (head != b && !head.empty()) {
+			fmt.Fprintf(&newer, "\n  %s", t.Describe(head))
 		}
 	}
 	if newer.Len() == 0 || r.Selector != "" || r.Copy {

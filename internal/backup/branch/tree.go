@@ -170,15 +170,15 @@ func (b *Branch) sameClusterID(o *Branch) bool {
 // another branch replaces it. From then on it has a suffix that changes with each replacement, so
 // that a flag that was left in the configuration chooses nothing.
 func (t *Tree) Selector(b *Branch) string {
-	var firsts []int64
+	var firstRevisions []int64
 	for _, o := range t.filter(func(o *Branch) bool { return o.replaces(b) || o.continuesRevisions(b) }) {
-		firsts = append(firsts, o.First)
+		firstRevisions = append(firstRevisions, o.First)
 	}
-	if len(firsts) == 0 {
+	if len(firstRevisions) == 0 {
 		return b.ID
 	}
-	slices.Sort(firsts)
-	sum := sha256.Sum256(fmt.Append(nil, firsts))
+	slices.Sort(firstRevisions)
+	sum := sha256.Sum256(fmt.Append(nil, firstRevisions))
 	return fmt.Sprintf("%s.%x", b.ID, sum[:3])
 }
 

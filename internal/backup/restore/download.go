@@ -22,9 +22,9 @@ func download(ctx context.Context, from segment.Reader, name backup.Name, path s
 				err = downloadOnce(ctx, from, name, path)
 			}
 		}
-		local, ok := errors.AsType[*fs.PathError](err)
+		pathErr, ok := errors.AsType[*fs.PathError](err)
 		final := err == nil || permanent(err)
-		diskFailed := ok && local.Path == path
+		diskFailed := ok && pathErr.Path == path
 		if final || diskFailed || !segment.Retry(ctx, failures) {
 			return err
 		}

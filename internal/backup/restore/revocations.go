@@ -28,20 +28,20 @@ func (r *Result) keepRevocations(ctx context.Context, path string) error {
 // keepFrom builds the newest state of a branch that can be read, and applies its revocations. beside is as
 // for fsm.KeepSuccessorRevocations.
 func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, beside bool) (err error) {
-	later := path + ".newest"
+	newestPath := path + ".newest"
 	successor := b != r.Source
-	defer func() { err = errors.Join(err, durable.Remove(later)) }()
+	defer func() { err = errors.Join(err, durable.Remove(newestPath)) }()
 
 	for _, w := range slices.Backward(b.Windows()) {
 		if !successor && w.Last.Revision < r.At.Revision {
 			break
 		}
 
-		c, err := Open(ctx, r.From, w, segment.Target{}, later)
+		c, err := Open(ctx, r.From, w, segment.Target{}, newestPath)
 		if err == nil {
 			err = c.Advance(ctx, segment.Target{})
-			if failed := c.Close(); failed != nil {
-				return failed
+			if closeErr := c.Close(); closeErr != nil {
+				return closeErr
 			}
 		}
 		if err != nil && !permanent(err) {
@@ -60,9 +60,9 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, be
 
 		var changes []string
 		if successor {
-			changes, err = fsm.KeepSuccessorRevocations(path, later, beside)
+			changes, err = fsm.KeepSuccessorRevocations(path, newestPath, beside)
 		} else {
-			changes, err = fsm.KeepRevocations(path, later)
+			changes, err = fsm.KeepRevocations(path, newestPath)
 		}
 		r.End = c.At
 		r.Revoked = append(r.Revoked, changes...)

@@ -69,16 +69,16 @@ func Runs(list []Stored) (runs []Run) {
 	for i := 0; i < len(list); {
 		run := Run{list[i]}
 		for i++; ; {
-			best := run.End()
+			furthest := run.End()
 			for ; i < len(list) && list[i].First <= run.End().Last+1; i++ {
-				if list[i].Last > best.Last {
-					best = list[i]
+				if list[i].Last > furthest.Last {
+					furthest = list[i]
 				}
 			}
-			if best == run.End() {
+			if furthest == run.End() {
 				break
 			}
-			run = append(run, best)
+			run = append(run, furthest)
 		}
 		runs = append(runs, run)
 	}

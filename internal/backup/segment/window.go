@@ -58,8 +58,8 @@ func (c Catalog) Windows() (all []Window) {
 func (c Catalog) windows() (all []Window) {
 	runs := Runs(c.Segments)
 	for _, b := range c.Snapshots {
-		at := slices.IndexFunc(runs, func(r Run) bool { return b.Index > 0 && r[0].First <= b.Index+1 && b.Index <= r.End().Last })
-		if n := len(all) - 1; n >= 0 && all[n].continues(b, runs, at) {
+		runIndex := slices.IndexFunc(runs, func(r Run) bool { return b.Index > 0 && r[0].First <= b.Index+1 && b.Index <= r.End().Last })
+		if n := len(all) - 1; n >= 0 && all[n].continues(b, runs, runIndex) {
 			w := &all[n]
 			w.Bases = append(w.Bases, b)
 			if b.Index >= w.Last.Index {
@@ -69,9 +69,9 @@ func (c Catalog) windows() (all []Window) {
 		}
 
 		w := Window{Cluster: b.Cluster, Incarnation: b.Incarnation, Bases: []backup.Stored{b}, First: pointOf(b), Last: pointOf(b)}
-		if at >= 0 && runs[at].End().Last > b.Index {
-			end := runs[at].End()
-			w.Segments = runs[at][slices.IndexFunc(runs[at], func(s Stored) bool { return s.Last > b.Index }):]
+		if runIndex >= 0 && runs[runIndex].End().Last > b.Index {
+			end := runs[runIndex].End()
+			w.Segments = runs[runIndex][slices.IndexFunc(runs[runIndex], func(s Stored) bool { return s.Last > b.Index }):]
 			w.Last = Point{end.Last, end.Revision, end.To}
 			if w.Last.Time.Before(b.Time) { // a clock went back
 				w.Last.Time = b.Time
@@ -98,12 +98,12 @@ func (c Catalog) windows() (all []Window) {
 
 // continues reports whether a later snapshot belongs to the window. at is the run that contains
 // the snapshot, -1 if none does.
-func (w Window) continues(b backup.Stored, runs []Run, at int) bool {
+func (w Window) continues(b backup.Stored, runs []Run, runIndex int) bool {
 	switch {
 	case b.Index == 0 || w.Last.Index == 0 || b.Revision < w.First.Revision:
 		return false
-	case at >= 0:
-		return runs[at][0].First <= w.First.Index+1
+	case runIndex >= 0:
+		return runs[runIndex][0].First <= w.First.Index+1
 	}
 	// An idle cluster ships nothing, so its snapshots are ahead of the last segment.
 	return b.Index >= w.Last.Index && b.Revision == w.Last.Revision
@@ -174,18 +174,18 @@ const snapshotDelay = time.Minute
 // The others are alternatives if it is damaged. A snapshot may have changes from shortly after the
 // time in its name, so the caller must check that its state is not after the target.
 func (w Window) BasesFor(t Target) []backup.Stored {
-	var sure, near []backup.Stored
+	var safelyBefore, justBefore []backup.Stored
 	for _, b := range slices.Backward(w.Bases) {
 		switch {
 		case t.Revision == 0 && t.Time.IsZero():
-			sure = append(sure, b)
+			safelyBefore = append(safelyBefore, b)
 		case t.compare(pointOf(b)) < 0:
 		case t.Revision == 0 && t.Time.Sub(b.Time) < snapshotDelay:
-			near = append(near, b)
+			justBefore = append(justBefore, b)
 		default:
-			sure = append(sure, b)
+			safelyBefore = append(safelyBefore, b)
 		}
 	}
-	slices.Reverse(near)
-	return append(sure, near...)
+	slices.Reverse(justBefore)
+	return append(safelyBefore, justBefore...)
 }

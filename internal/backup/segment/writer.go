@@ -39,8 +39,8 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 		copy(h.Keys[:], cmp.Or(w.Keys, "unknown"))
 	}
 
-	begin := func() { w.plain = append(w.plain[:0], make([]byte, headerSize)...) }
-	begin()
+	beginFrame := func() { w.plain = append(w.plain[:0], make([]byte, headerSize)...) }
+	beginFrame()
 	for e, err := range entries {
 		if err != nil {
 			return s, err
@@ -76,7 +76,7 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 
 		h.Prev = h.Last
 		h.After = 0
-		begin()
+		beginFrame()
 	}
 
 	if s.Last != to.Index {

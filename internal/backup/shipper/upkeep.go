@@ -44,28 +44,28 @@ type upkeep struct {
 func (s *Shipper) keepUp(ctx context.Context) {
 	u := upkeep{Shipper: s, damaged: map[segment.Name]bool{}}
 	var tip uint64
-	var last time.Time
+	var lastPass time.Time
 	for range wait.Every(ctx, upkeepEvery) {
-		p, t := s.state()
+		progress, t := s.state()
 		if !t.resumed {
 			u.broken = time.Time{}
 			u.compared = 0
-			last = time.Time{}
+			lastPass = time.Time{}
 			continue
 		}
 
-		idle := p.Tip.Index == tip && time.Since(last) < idleEvery-upkeepEvery/2
+		idle := progress.Tip.Index == tip && time.Since(lastPass) < idleEvery-upkeepEvery/2
 		if idle && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
 			continue
 		}
-		tip = p.Tip.Index
-		last = time.Now()
+		tip = progress.Tip.Index
+		lastPass = time.Now()
 
-		during, passed := context.WithCancel(ctx)
+		watchCtx, stopWatch := context.WithCancel(ctx)
 		var watcher sync.WaitGroup
-		watcher.Go(func() { u.watch(during) })
+		watcher.Go(func() { u.watch(watchCtx) })
 		err := u.pass(ctx, tip)
-		passed()
+		stopWatch()
 		watcher.Wait()
 
 		if errors.Is(err, fs.ErrNotExist) {
@@ -82,7 +82,7 @@ func (s *Shipper) keepUp(ctx context.Context) {
 			s.stats.Upkeep = ""
 			if err != nil {
 				s.stats.Upkeep = err.Error()
-				last = time.Time{}
+				lastPass = time.Time{}
 			}
 		})
 	}
@@ -305,8 +305,8 @@ func (u *upkeep) removeDuplicates(ctx context.Context) error {
 func (u *upkeep) removeUnfinished(ctx context.Context, names []string, tip uint64) {
 	_, incarnation := u.o.Member.Applied()
 	for _, text := range names {
-		before, _, _ := strings.Cut(text, ".seg.")
-		name, ok := segment.ParseName(before + ".seg")
+		stem, _, _ := strings.Cut(text, ".seg.")
+		name, ok := segment.ParseName(stem + ".seg")
 		unfinished := ok && strings.HasSuffix(text, ".part")
 		ours := name.Incarnation == incarnation && (!u.o.Own || name.Member == u.o.ID)
 		if unfinished && ours && name.Last <= tip {

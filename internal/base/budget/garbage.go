@@ -42,19 +42,19 @@ func (b *Budget) safeHeap() int64 {
 }
 
 // grew makes room for a hold each time that it passes another thirty-second of the limit. b.mu is not held.
-func (b *Budget) grew(from, to int64) {
-	if to <= smallHold {
+func (b *Budget) grew(oldSize, newSize int64) {
+	if newSize <= smallHold {
 		return
 	}
 	c := b.collector.Load()
 	step := max(b.limit.Load()/32, smallHold)
-	if c == nil || from/step == to/step {
+	if c == nil || oldSize/step == newSize/step {
 		return
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.heap.InUse()+to > b.RuntimeLimit() {
+	if c.heap.InUse()+newSize > b.RuntimeLimit() {
 		c.collect()
 	}
 }

@@ -97,11 +97,11 @@ func (n *node[V]) walk(from, to int, yield func(string, V) bool) bool {
 	if !n.left.walk(from, to, yield) {
 		return false
 	}
-	at := n.left.len()
-	if from <= at && at < to && !yield(n.key, n.value) {
+	position := n.left.len()
+	if from <= position && position < to && !yield(n.key, n.value) {
 		return false
 	}
-	return n.right.walk(from-at-1, to-at-1, yield)
+	return n.right.walk(from-position-1, to-position-1, yield)
 }
 
 func (n *node[V]) set(key string, value V) *node[V] {
@@ -129,11 +129,11 @@ func (n *node[V]) delete(key string) *node[V] {
 	case n.right == nil:
 		return n.left
 	}
-	next := n.right
-	for next.left != nil {
-		next = next.left
+	successor := n.right
+	for successor.left != nil {
+		successor = successor.left
 	}
-	return next.balanced(n.left, n.right.delete(next.key))
+	return successor.balanced(n.left, n.right.delete(successor.key))
 }
 
 func (n *node[V]) update(keys []string, change func(V) V) *node[V] {

@@ -37,8 +37,8 @@ func originOf(f *os.File) origin {
 }
 
 // compare reports whether now is certainly the same file, or has certainly replaced it.
-func (o origin) compare(now origin) (same, replaced bool) {
-	return o.File == now.File && o.File.Born != 0, o.Dir == now.Dir && o.File != now.File
+func (o origin) compare(current origin) (same, replaced bool) {
+	return o.File == current.File && o.File.Born != 0, o.Dir == current.Dir && o.File != current.File
 }
 
 // copyHead begins a copy. Its own checksum follows, and then the content.

@@ -53,7 +53,7 @@ func Initialize(path string, open func() error) error {
 	info, err := os.Stat(path)
 	empty := errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0)
 	err = open()
-	if failed := new(fs.PathError); empty && errors.As(err, &failed) && failed.Op == "write" {
+	if pathErr := new(fs.PathError); empty && errors.As(err, &pathErr) && pathErr.Op == "write" {
 		return errors.Join(err, os.Truncate(path, 0))
 	}
 	return err
@@ -160,8 +160,8 @@ func Remove(path string) error {
 }
 
 // WriteAt writes to an open file at an offset, and syncs the file.
-func WriteAt(f *os.File, b []byte, at int64) error {
-	if _, err := f.WriteAt(b, at); err != nil {
+func WriteAt(f *os.File, b []byte, offset int64) error {
+	if _, err := f.WriteAt(b, offset); err != nil {
 		return err
 	}
 	return f.Sync()

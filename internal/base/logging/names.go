@@ -33,19 +33,19 @@ func nameKey(key string) string { return strings.TrimSuffix(key, "-id") + "-name
 // add returns a JSON line with the names added.
 func (n *Names) add(line []byte) []byte {
 	var out []byte
-	done := 0
-	for _, at := range memberField.FindAllSubmatchIndex(line, -1) {
-		key := `,"` + nameKey(string(line[at[2]:at[3]])) + `":`
+	copied := 0
+	for _, match := range memberField.FindAllSubmatchIndex(line, -1) {
+		key := `,"` + nameKey(string(line[match[2]:match[3]])) + `":`
 		if bytes.Contains(line, []byte(key)) || bytes.Contains(out, []byte(key)) {
 			continue
 		}
-		if names := n.of(string(line[at[4]:at[5]])); names != "" {
+		if names := n.of(string(line[match[4]:match[5]])); names != "" {
 			value, _ := json.Marshal(names) // a string cannot fail
-			out = append(append(append(out, line[done:at[1]]...), key...), value...)
-			done = at[1]
+			out = append(append(append(out, line[copied:match[1]]...), key...), value...)
+			copied = match[1]
 		}
 	}
-	return append(out, line[done:]...)
+	return append(out, line[copied:]...)
 }
 
 // of returns the names for the IDs in a value, or "" unless all are known.

@@ -62,16 +62,16 @@ func textParts(fields []field) []any {
 		values[f.key] = f.value
 	}
 
-	at := values["ts"]
-	if t, err := time.Parse(timeLayout, at); err == nil {
-		at = t.Format(time.StampMilli)
+	timestamp := values["ts"]
+	if t, err := time.Parse(timeLayout, timestamp); err == nil {
+		timestamp = t.Format(time.StampMilli)
 	}
 	level := values["level"]
 	msg := strings.TrimSpace(values["msg"])
-	if from := values["logger"]; from != "" {
-		msg = from + ": " + msg
+	if logger := values["logger"]; logger != "" {
+		msg = logger + ": " + msg
 	}
-	parts := []any{term.Faint.Text(at), " ", levelColors[level].Text(fmt.Sprintf("%-5s", strings.ToUpper(level))), " ", term.Escape(msg)}
+	parts := []any{term.Faint.Text(timestamp), " ", levelColors[level].Text(fmt.Sprintf("%-5s", strings.ToUpper(level))), " ", term.Escape(msg)}
 
 	skip := []string{"ts", "level", "msg", "caller", "logger"}
 	gap := "  "

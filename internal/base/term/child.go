@@ -93,8 +93,8 @@ func inputForChild(in io.Reader, tty *terminal) io.Reader {
 // wait implements Run for a started command.
 func (ch *child) wait(signals <-chan os.Signal, abort <-chan struct{}) error {
 	defer ch.tty.reclaim()
-	changes, end := ch.tty.notifyChild()
-	defer end()
+	changes, stopNotify := ch.tty.notifyChild()
+	defer stopNotify()
 	ch.tty.suspendWith(ch.cmd.Process.Pid) // it may have stopped already
 
 	for {

@@ -42,15 +42,15 @@ func (p *Progress) Update(done, total int64) {
 	Redraw(p.out, p.line(done, total, p.drawn.Sub(p.start)))
 }
 
-func (p *Progress) line(done, total int64, took time.Duration) string {
-	part := 1.0
+func (p *Progress) line(done, total int64, elapsed time.Duration) string {
+	fraction := 1.0
 	if total > 0 {
-		part = min(float64(done)/float64(total), 1)
+		fraction = min(float64(done)/float64(total), 1)
 	}
-	full := int(part * progressWidth)
-	rate := int64(float64(done) / max(took.Seconds(), 0.001))
-	bar := fmt.Sprintf("[%s%s] ", strings.Repeat("=", full), strings.Repeat(" ", progressWidth-full))
-	numbers := fmt.Sprintf("%3.0f%% %s of %s, %s/s", 100*part, p.Unit(done), p.Unit(total), p.Unit(rate))
+	filled := int(fraction * progressWidth)
+	rate := int64(float64(done) / max(elapsed.Seconds(), 0.001))
+	bar := fmt.Sprintf("[%s%s] ", strings.Repeat("=", filled), strings.Repeat(" ", progressWidth-filled))
+	numbers := fmt.Sprintf("%3.0f%% %s of %s, %s/s", 100*fraction, p.Unit(done), p.Unit(total), p.Unit(rate))
 	if width := Width(p.out); width > 0 && len(p.label)+len(bar)+len(numbers)+1 >= width {
 		bar = ""
 	}
@@ -71,15 +71,15 @@ func Elapsed(out io.Writer, label string) (done func()) {
 		return func() {}
 	}
 
-	over := make(chan struct{})
-	ended := make(chan struct{})
+	stop := make(chan struct{})
+	stopped := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(stopped)
 		start := time.Now()
 		for tick := time.Tick(time.Second); ; {
 			Redraw(out, fmt.Sprintf("%s, %d s", label, int(time.Since(start).Seconds())))
 			select {
-			case <-over:
+			case <-stop:
 				Redraw(out, "")
 				return
 			case <-tick:
@@ -88,7 +88,7 @@ func Elapsed(out io.Writer, label string) (done func()) {
 	}()
 
 	return func() {
-		close(over)
-		<-ended
+		close(stop)
+		<-stopped
 	}
 }

@@ -25,31 +25,31 @@ func UntilQuit(ctx context.Context, in io.Reader) (_ context.Context, restore fu
 		return ctx, cancel
 	}
 	fd := int(f.Fd())
-	before, err := unix.IoctlGetTermios(fd, getTermios)
+	original, err := unix.IoctlGetTermios(fd, getTermios)
 	if err != nil || inBackground(fd) {
 		return ctx, cancel
 	}
 
-	keys := *before
-	keys.Lflag &^= unix.ECHO | unix.ICANON
-	keys.Cc[unix.VMIN], keys.Cc[unix.VTIME] = 1, 0
-	set := func(mode *unix.Termios) {
+	keyMode := *original
+	keyMode.Lflag &^= unix.ECHO | unix.ICANON
+	keyMode.Cc[unix.VMIN], keyMode.Cc[unix.VTIME] = 1, 0
+	setMode := func(mode *unix.Termios) {
 		if !inBackground(fd) {
 			_ = unix.IoctlSetTermios(fd, setTermios, mode) // the terminal may be gone
 		}
 	}
 
-	release := OnSignal(func() { set(before) })
+	release := OnSignal(func() { setMode(original) })
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, unix.SIGCONT)
-	set(&keys)
+	setMode(&keyMode)
 
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		for ctx.Err() == nil {
 			select {
 			case <-resumed: // the shell has reset the terminal
-				set(&keys)
+				setMode(&keyMode)
 			default:
 			}
 			key, err := readKey(fd)
@@ -66,7 +66,7 @@ func UntilQuit(ctx context.Context, in io.Reader) (_ context.Context, restore fu
 		cancel()
 		reader.Wait()
 		signal.Stop(resumed)
-		set(before)
+		setMode(original)
 		release()
 	}
 }

@@ -203,13 +203,13 @@ type stored struct {
 // relocate points the files that were moved or copied with the store to their new place.
 func (s Store) relocate(c *stored) {
 	for _, path := range c.files() {
-		from := c.SavedIn
+		oldDir := c.SavedIn
 		dir := filepath.Dir(*path)
-		if from == "" && (filepath.Base(dir) == c.Name || !exists(*path)) {
-			from = filepath.Dir(filepath.Dir(dir)) // if --save-context stored the file
+		if oldDir == "" && (filepath.Base(dir) == c.Name || !exists(*path)) {
+			oldDir = filepath.Dir(filepath.Dir(dir)) // if --save-context stored the file
 		}
-		if rest, ok := strings.CutPrefix(*path, from+"/"); ok && from != "" && exists(filepath.Join(s.Dir, rest)) {
-			*path = filepath.Join(s.Dir, rest)
+		if relative, ok := strings.CutPrefix(*path, oldDir+"/"); ok && oldDir != "" && exists(filepath.Join(s.Dir, relative)) {
+			*path = filepath.Join(s.Dir, relative)
 		}
 	}
 }
@@ -259,10 +259,10 @@ func (s Store) List() ([]Context, error) {
 		if !e.IsDir() {
 			continue
 		}
-		if c, failed := s.Get(e.Name()); failed == nil {
+		if c, getErr := s.Get(e.Name()); getErr == nil {
 			list = append(list, c)
-		} else if !errors.Is(failed, ErrNotFound) {
-			err = errors.Join(err, failed)
+		} else if !errors.Is(getErr, ErrNotFound) {
+			err = errors.Join(err, getErr)
 		}
 	}
 	return list, err

@@ -53,16 +53,16 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 		return err
 	}
 
-	from, err := r.fetchSnapshot(ctx)
+	snapshot, err := r.fetchSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	defer from.Close() //nolint:errcheck // it was only read
-	if from.Revision < st.GetRevision() {
-		return fmt.Errorf("%w: a member of the source lags: it is at revision %d of %d", errCompacted, from.Revision, st.GetRevision())
+	defer snapshot.Close() //nolint:errcheck // it was only read
+	if snapshot.Revision < st.GetRevision() {
+		return fmt.Errorf("%w: a member of the source lags: it is at revision %d of %d", errCompacted, snapshot.Revision, st.GetRevision())
 	}
 	if st.GetState().GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_COPYING {
-		if err := r.verifySnapshot(ctx, from, st.GetRevision()); err != nil {
+		if err := r.verifySnapshot(ctx, snapshot, st.GetRevision()); err != nil {
 			return err
 		}
 	}
@@ -71,21 +71,21 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 	if err != nil {
 		return err
 	}
-	c.from = from
+	c.from = snapshot
 	if st, err = r.statusOf(ctx, &conclavepb.FollowStatusRequest{Leases: true}); err != nil {
 		return err
 	}
 	c.main, c.sub = st.GetState().GetMain(), st.GetState().GetSub()
 
-	if st.GetRevision() > from.Revision { // another replicator got further before this copy started
+	if st.GetRevision() > snapshot.Revision { // another replicator got further before this copy started
 		if c.sub == lastSub {
 			return c.finishCopy(ctx, -1)
 		}
-		return fmt.Errorf("%w: the snapshot is at revision %d, but the new cluster is at %d", errCompacted, from.Revision, st.GetRevision())
+		return fmt.Errorf("%w: the snapshot is at revision %d, but the new cluster is at %d", errCompacted, snapshot.Revision, st.GetRevision())
 	}
 
 	// Users come first, so that no key is readable without the permissions that the source requires.
-	if err := c.sendUsers(ctx, from); err != nil {
+	if err := c.sendUsers(ctx, snapshot); err != nil {
 		return err
 	}
 	if err := c.leases(ctx, st); err != nil {
@@ -94,11 +94,11 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 	if err := c.records(ctx, st); err != nil {
 		return err
 	}
-	if err := c.finishCopy(ctx, from.Compacted); err != nil {
+	if err := c.finishCopy(ctx, snapshot.Compacted); err != nil {
 		return err
 	}
 
-	r.progress.printf("Copied the source as of revision %d", from.Revision)
+	r.progress.printf("Copied the source as of revision %d", snapshot.Revision)
 	return nil
 }
 
@@ -137,12 +137,12 @@ func (c *copier) finishCopy(ctx context.Context, compacted int64) error {
 
 // awaitCopy waits while another replicator copies. It returns nil if that copy stalls.
 func (r *replicator) awaitCopy(ctx context.Context, st *conclavepb.FollowStatusResponse) error {
-	now := st.GetState()
-	if now.GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_COPYING || now.GetCopy() == 0 || now.GetCopy() == r.copies.Load() {
+	seen := st.GetState()
+	if seen.GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_COPYING || seen.GetCopy() == 0 || seen.GetCopy() == r.copies.Load() {
 		return nil
 	}
 
-	for moved := time.Now(); time.Since(moved) < copyStallTimeout; {
+	for lastProgress := time.Now(); time.Since(lastProgress) < copyStallTimeout; {
 		if !wait.For(ctx, pollInterval) {
 			return ctx.Err()
 		}
@@ -153,9 +153,9 @@ func (r *replicator) awaitCopy(ctx context.Context, st *conclavepb.FollowStatusR
 		switch s := next.GetState(); {
 		case s.GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_COPYING:
 			return errStateChanged
-		case s.GetCopy() != now.GetCopy() || s.GetMain() != now.GetMain() || s.GetSub() != now.GetSub():
-			now = s
-			moved = time.Now()
+		case s.GetCopy() != seen.GetCopy() || s.GetMain() != seen.GetMain() || s.GetSub() != seen.GetSub():
+			seen = s
+			lastProgress = time.Now()
 		}
 	}
 	return nil
@@ -238,17 +238,17 @@ func (r *replicator) send(ctx context.Context, part *conclavepb.FollowFeed) erro
 // at the first missing revision. That revision is older than the compaction that removed them at the
 // source, so no client can read it.
 func (c *copier) records(ctx context.Context, st *conclavepb.FollowStatusResponse) error {
-	at := c.main + 1
-	next := uint32(firstTombstoneSub)
+	tombstoneRev := c.main + 1
+	nextSub := uint32(firstTombstoneSub)
 	if c.sub >= firstTombstoneSub && c.sub != lastSub { // an earlier copy was interrupted while deleting them
-		at = c.main
-		next = c.sub + 1
+		tombstoneRev = c.main
+		nextSub = c.sub + 1
 	}
-	if err := c.sendUpTo(ctx, at); err != nil {
+	if err := c.sendUpTo(ctx, tombstoneRev); err != nil {
 		return err
 	}
 	if st.GetRevision() > 1 {
-		if err := c.deleteStale(ctx, at, next); err != nil {
+		if err := c.deleteStale(ctx, tombstoneRev, nextSub); err != nil {
 			return err
 		}
 	}
@@ -278,7 +278,7 @@ func (c *copier) sendRecords(ctx context.Context, records []*conclavepb.FollowRe
 }
 
 // deleteStale deletes the keys whose latest record in the cluster is no longer in the source.
-func (c *copier) deleteStale(ctx context.Context, at int64, next uint32) error {
+func (c *copier) deleteStale(ctx context.Context, tombstoneRev int64, nextSub uint32) error {
 	var stale [][]byte
 	err := c.eachKey(ctx, func(k *conclavepb.FollowKey) {
 		if !c.from.Has(k.GetMain(), k.GetSub()) {
@@ -288,8 +288,8 @@ func (c *copier) deleteStale(ctx context.Context, at int64, next uint32) error {
 	if err != nil {
 		return err
 	}
-	if len(stale) > 0 && at > c.from.Compacted {
-		return c.diverged("it is missing revisions up to %d that were copied from it", at-1)
+	if len(stale) > 0 && tombstoneRev > c.from.Compacted {
+		return c.diverged("it is missing revisions up to %d that were copied from it", tombstoneRev-1)
 	}
 
 	for len(stale) > 0 {
@@ -299,10 +299,10 @@ func (c *copier) deleteStale(ctx context.Context, at int64, next uint32) error {
 			if err != nil {
 				return err
 			}
-			r := &conclavepb.FollowRecord{Main: at, Sub: next, Deleted: true, Value: value}
+			r := &conclavepb.FollowRecord{Main: tombstoneRev, Sub: nextSub, Deleted: true, Value: value}
 			records = append(records, r)
 			size += recordSize(r)
-			next++
+			nextSub++
 		}
 
 		if err := c.sendRecords(ctx, records); err != nil {

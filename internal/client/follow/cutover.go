@@ -133,7 +133,7 @@ func (r *replicator) fence(ctx context.Context, cluster uint64) (last int64, err
 // runCutover fences the source, and waits until events have replicated its final revision. It always
 // returns an error.
 func (r *reconciler) runCutover(ctx context.Context) error {
-	last := int64(0)
+	finalRevision := int64(0)
 	for {
 		st, err := r.status(ctx)
 		if err != nil {
@@ -143,14 +143,14 @@ func (r *reconciler) runCutover(ctx context.Context) error {
 			return errStateChanged
 		}
 
-		if last == 0 || st.GetRevision() > last {
-			if last, err = r.fence(ctx, st.GetClusterId()); err != nil {
+		if finalRevision == 0 || st.GetRevision() > finalRevision {
+			if finalRevision, err = r.fence(ctx, st.GetClusterId()); err != nil {
 				return err
 			}
-			r.progress.observeSource(last)
+			r.progress.observeSource(finalRevision)
 		}
-		if st.GetRevision() == last {
-			return r.finishCutover(ctx, st, last)
+		if st.GetRevision() == finalRevision {
+			return r.finishCutover(ctx, st, finalRevision)
 		}
 
 		if !wait.For(ctx, cutoverPollInterval) {

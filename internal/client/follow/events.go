@@ -138,17 +138,17 @@ func (r *replicator) receiveEvents(ctx context.Context, w *source.Watch, after i
 func (r *replicator) sendRevisions(ctx context.Context, after int64, records []*conclavepb.FollowRecord) (int64, error) {
 	for len(records) > 0 {
 		n, size := 0, 0 // of complete revisions
-		for i, part := 0, 0; i < len(records); i++ {
-			part += recordSize(records[i])
+		for i, revisionSize := 0, 0; i < len(records); i++ {
+			revisionSize += recordSize(records[i])
 			if i+1 < len(records) && records[i+1].GetMain() == records[i].GetMain() {
 				continue
 			}
-			if n > 0 && size+part > maxStepBytes {
+			if n > 0 && size+revisionSize > maxStepBytes {
 				break
 			}
 			n = i + 1
-			size += part
-			part = 0
+			size += revisionSize
+			revisionSize = 0
 		}
 
 		last := records[n-1].GetMain()

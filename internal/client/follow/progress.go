@@ -34,8 +34,8 @@ func (p *reporter) observeSource(revision int64) { raise(&p.newest, revision) }
 // observeCopy records a revision that the new cluster has.
 func (p *reporter) observeCopy(revision int64) { raise(&p.replicated, revision) }
 
-func raise(to *atomic.Int64, revision int64) {
-	for now := to.Load(); revision > now && !to.CompareAndSwap(now, revision); now = to.Load() {
+func raise(highest *atomic.Int64, revision int64) {
+	for current := highest.Load(); revision > current && !highest.CompareAndSwap(current, revision); current = highest.Load() {
 	}
 }
 
@@ -71,10 +71,10 @@ func (p *reporter) show() {
 	newest := p.newest.Load()
 	lag := max(newest-replicated, 0)
 	p.mu.Lock()
-	first := lag == 0 && !p.caughtUp
-	p.caughtUp = p.caughtUp || first
+	justCaughtUp := lag == 0 && !p.caughtUp
+	p.caughtUp = p.caughtUp || justCaughtUp
 	p.mu.Unlock()
-	if first {
+	if justCaughtUp {
 		p.printf("Caught up with the source at revision %d: clients can move to the new cluster", replicated)
 		return
 	}

@@ -129,8 +129,8 @@ func (r *relay) findAddresses(ctx context.Context, cl *clientv3.Client) (address
 			continue
 		}
 
-		since, before := r.missing[m.ID]
-		if !before {
+		since, wasMissing := r.missing[m.ID]
+		if !wasMissing {
 			missing[m.ID] = time.Now()
 			continue
 		}

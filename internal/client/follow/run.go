@@ -107,12 +107,12 @@ func (r *replicator) advanceOn(ctx context.Context, w *source.Watch) error {
 		return err
 	}
 
-	now, err := r.status(ctx)
-	if err != nil || now.GetRevision() > st.GetRevision() { // there was progress, so the gap may be closed
+	latest, err := r.status(ctx)
+	if err != nil || latest.GetRevision() > st.GetRevision() { // there was progress, so the gap may be closed
 		return err
 	}
 	r.progress.printf("The source compacted revisions that were not replicated yet; downloading a new snapshot")
-	return r.copy(ctx, now)
+	return r.copy(ctx, latest)
 }
 
 // startFollowing makes the cluster follow the source, unless it already does.

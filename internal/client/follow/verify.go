@@ -41,7 +41,7 @@ func (r *replicator) diverged(format string, args ...any) error {
 func (r *replicator) checkSource(ctx context.Context, st *conclavepb.FollowStatusResponse) (int64, error) {
 	callCtx, cancel := r.withTimeout(ctx)
 	defer cancel()
-	now, newest, err := client.Identify(callCtx, r.source, "\x00")
+	current, newest, err := client.Identify(callCtx, r.source, "\x00")
 	if err != nil {
 		return 0, r.sourceError(err)
 	}
@@ -49,18 +49,18 @@ func (r *replicator) checkSource(ctx context.Context, st *conclavepb.FollowStatu
 	recorded := client.Identity{ClusterID: st.GetState().GetSource(), Incarnation: st.GetState().GetIncarnation()}
 	switch {
 	case st.GetState() == nil:
-	case recorded.ClusterID != now.ClusterID:
+	case recorded.ClusterID != current.ClusterID:
 		return 0, fmt.Errorf("%s (%v) is not the original source, which was at %s (%v): specify that source, or a new cluster with --endpoints",
-			&r.from, now, st.GetState().GetName(), recorded)
-	case recorded.ReplacedBy(now):
-		return 0, r.diverged("it is %v, and the copy was taken from %v", now, recorded)
-	case r.id.ClusterID != 0 && r.id.ReplacedBy(now): // a cluster below level 5 records no incarnation
-		return 0, r.diverged("it is %v, and the copy was taken from %v", now, r.id)
+			&r.from, current, st.GetState().GetName(), recorded)
+	case recorded.ReplacedBy(current):
+		return 0, r.diverged("it is %v, and the copy was taken from %v", current, recorded)
+	case r.id.ClusterID != 0 && r.id.ReplacedBy(current): // a cluster below level 5 records no incarnation
+		return 0, r.diverged("it is %v, and the copy was taken from %v", current, r.id)
 	case newest < st.GetRevision() && st.GetState().GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_ENDED:
 		return 0, r.diverged("it is at revision %d, and revision %d was already copied", newest, st.GetRevision())
 	}
 
-	r.id = now
+	r.id = current
 	return newest, nil
 }
 
@@ -91,11 +91,11 @@ func (r *replicator) compareHashes(ctx context.Context, revision int64) (compare
 	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
 		return false, r.sourceError(err)
 	}
-	dst, failed := hashAt(ctx, pb.NewMaintenanceClient(r.cluster.ActiveConnection()), revision)
+	dst, dstErr := hashAt(ctx, pb.NewMaintenanceClient(r.cluster.ActiveConnection()), revision)
 	switch {
-	case failed != nil && !errors.Is(failed, rpctypes.ErrCompacted):
-		return false, r.clusterError(failed)
-	case err != nil, failed != nil: // etcd 3.4 and 3.5 can read the revision of a compaction, but not hash it
+	case dstErr != nil && !errors.Is(dstErr, rpctypes.ErrCompacted):
+		return false, r.clusterError(dstErr)
+	case err != nil, dstErr != nil: // etcd 3.4 and 3.5 can read the revision of a compaction, but not hash it
 		return false, nil
 	case max(dst.GetCompactRevision(), 0) != max(src.GetCompactRevision(), 0): // -1 and 0 both mean none
 		return false, nil
@@ -117,11 +117,11 @@ func hashAt(ctx context.Context, cluster pb.MaintenanceClient, revision int64) (
 
 // retryUntilApplied retries a read while the member that serves it has not applied a revision.
 func retryUntilApplied(ctx context.Context, revision int64, read func() error) error {
-	for limit := time.Now().Add(source.CallTimeout); ; {
+	for deadline := time.Now().Add(source.CallTimeout); ; {
 		if err := read(); !errors.Is(err, rpctypes.ErrFutureRev) {
 			return err
 		}
-		if time.Now().After(limit) {
+		if time.Now().After(deadline) {
 			return fmt.Errorf("revision %d was not applied within %v: run \"conclave endpoint status --cluster\" to find the lagging member", revision, source.CallTimeout)
 		}
 		if !wait.For(ctx, retryDelay/5) {
@@ -175,18 +175,18 @@ func (r *replicator) compareKeys(ctx context.Context, revision int64) error {
 
 // verifySnapshot verifies a snapshot against the copy at a revision that the source has compacted, before
 // the copy is changed. A key that the snapshot still has from that time must match the copy.
-func (r *replicator) verifySnapshot(ctx context.Context, from *offline.Source, revision int64) error {
-	old, err := keysAsOf(from, revision)
+func (r *replicator) verifySnapshot(ctx context.Context, snapshot *offline.Source, revision int64) error {
+	unmatched, err := keysAsOf(snapshot, revision)
 	if err != nil {
 		return err
 	}
 
 	err = r.eachKey(ctx, func(k *conclavepb.FollowKey) {
-		if old[string(k.GetKey())] == k.GetMain() {
-			delete(old, string(k.GetKey()))
+		if unmatched[string(k.GetKey())] == k.GetMain() {
+			delete(unmatched, string(k.GetKey()))
 		}
 	})
-	if err != nil || len(old) == 0 {
+	if err != nil || len(unmatched) == 0 {
 		return err
 	}
 
@@ -195,7 +195,7 @@ func (r *replicator) verifySnapshot(ctx context.Context, from *offline.Source, r
 	} else if st.GetRevision() != revision {
 		return errStateChanged
 	}
-	return r.diverged("%d of its keys from before revision %d differ from those of the copy", len(old), revision+1)
+	return r.diverged("%d of its keys from before revision %d differ from those of the copy", len(unmatched), revision+1)
 }
 
 // keysAsOf returns the keys that existed at a revision, as far as a snapshot still has their

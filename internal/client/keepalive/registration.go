@@ -53,7 +53,7 @@ func (r *Registration) Register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 
-	seen, err := r.writableRevision(ctx)
+	modRevision, err := r.writableRevision(ctx)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (r *Registration) Register(ctx context.Context) error {
 	}
 
 	// The comparison detects a concurrent registration.
-	resp, err := r.Client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.Key), "=", seen)).
+	resp, err := r.Client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.Key), "=", modRevision)).
 		Then(clientv3.OpPut(r.Key, r.Value, clientv3.WithLease(lease.ID))).
 		Else(clientv3.OpGet(r.Key)).Commit()
 	if err != nil {
@@ -131,12 +131,12 @@ const (
 
 // awaitLoss waits until the registration is lost, and returns how. It returns "" when ctx is done.
 func (r *Registration) awaitLoss(ctx context.Context) string {
-	watching, cancel := context.WithCancel(ctx)
+	watchCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Without a connection, Watch and Get block until they are canceled.
 	defer context.AfterFunc(r.lease.Session.Ctx(), cancel)()
 
-	changes := r.Client.Watch(watching, r.Key, clientv3.WithRev(r.rev+1))
+	changes := r.Client.Watch(watchCtx, r.Key, clientv3.WithRev(r.rev+1))
 	for {
 		select {
 		case <-r.lease.Lost():
@@ -152,19 +152,19 @@ func (r *Registration) awaitLoss(ctx context.Context) string {
 			}
 
 			// The watch was canceled, for example by a compaction while the cluster was unreachable.
-			if !wait.For(watching, retryDelay) {
+			if !wait.For(watchCtx, retryDelay) {
 				continue // one of the other cases applies
 			}
-			if got, err := r.Client.Get(watching, r.Key); err == nil {
-				r.rev = got.Header.Revision
-				if len(got.Kvs) == 0 {
+			if current, err := r.Client.Get(watchCtx, r.Key); err == nil {
+				r.rev = current.Header.Revision
+				if len(current.Kvs) == 0 {
 					return wasLost
 				}
-				if !r.owns(got.Kvs[0]) {
+				if !r.owns(current.Kvs[0]) {
 					return wasTaken
 				}
 			}
-			changes = r.Client.Watch(watching, r.Key, clientv3.WithRev(r.rev+1))
+			changes = r.Client.Watch(watchCtx, r.Key, clientv3.WithRev(r.rev+1))
 		}
 	}
 }

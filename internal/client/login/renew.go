@@ -58,19 +58,19 @@ func (c Cluster) renewIfDue(ctx context.Context, saved contexts.Context) error {
 	if cert == nil {
 		return nil
 	}
-	request, notRenewable := certificate.Renewal(cert)
-	_, otherCA := certificate.NameOf(cert)
+	request, renewalErr := certificate.Renewal(cert)
+	_, nameErr := certificate.NameOf(cert)
 	ownsFiles := saved.Owns(saved.Cert) && saved.Owns(saved.Key)
-	automatic := ownsFiles && notRenewable == nil && otherCA == nil
+	automatic := ownsFiles && renewalErr == nil && nameErr == nil
 
-	left := time.Until(cert.NotAfter)
+	remaining := time.Until(cert.NotAfter)
 	expiring := &ExpiryError{Context: saved, Cert: cert}
 	report := certificate.ExpiresSoon(cert, time.Now())
-	if automatic && 0 < left && left <= request.Lifetime/3 {
+	if automatic && 0 < remaining && remaining <= request.Lifetime/3 {
 		expiring.Cause = c.renew(ctx, saved, cert, request)
 		report = expiring.Cause != nil
 	}
-	if report && left <= warningPeriod {
+	if report && remaining <= warningPeriod {
 		return expiring
 	}
 	return nil

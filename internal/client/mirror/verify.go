@@ -40,7 +40,7 @@ func (m *mirror) destinationRewound(revision int64) error {
 func (m *mirror) verify(ctx context.Context) error {
 	callCtx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	now, newest, err := client.Identify(callCtx, m.source, max(m.prefix, "\x00"))
+	current, newest, err := client.Identify(callCtx, m.source, max(m.prefix, "\x00"))
 	if err != nil {
 		return err
 	}
@@ -48,15 +48,15 @@ func (m *mirror) verify(ctx context.Context) error {
 		return err
 	}
 
-	was := m.id
+	recorded := m.id
 	mirrored := max(m.copyRev, m.next-1)
 	if m.previous != nil {
-		was = m.previous.Source
+		recorded = m.previous.Source
 		mirrored = max(mirrored, m.previous.Revision)
 	}
 	switch {
-	case was.ClusterID != 0 && was.ReplacedBy(now):
-		return m.diverged("it is %v, and the keys were copied from %v", now, was)
+	case recorded.ClusterID != 0 && recorded.ReplacedBy(current):
+		return m.diverged("it is %v, and the keys were copied from %v", current, recorded)
 	case newest < mirrored:
 		return m.diverged("it is at revision %d, and the mirror is at revision %d", newest, mirrored)
 	}
@@ -64,7 +64,7 @@ func (m *mirror) verify(ctx context.Context) error {
 	if err := m.verifyKeys(ctx); err != nil {
 		return err
 	}
-	m.id = now
+	m.id = current
 	return nil
 }
 
@@ -189,16 +189,16 @@ func (m *mirror) verifyResume(ctx context.Context) error {
 
 // destValues returns the destination's values in the key range of a page of the source.
 func (m *mirror) destValues(ctx context.Context, page []*mvccpb.KeyValue) (map[string][]byte, error) {
-	values := make(map[string][]byte, len(page))
+	pageKeys := make(map[string][]byte, len(page))
 	for _, kv := range page {
-		values[m.destKey(kv.Key)] = nil
+		pageKeys[m.destKey(kv.Key)] = nil
 	}
 	found := make(map[string][]byte, len(page))
 	from := max(m.destKey(page[0].Key), "\x00")
 	end := m.destKey(page[len(page)-1].Key) + "\x00"
 	err := eachPage(ctx, m.dest, from, end, 0, func(kvs []*mvccpb.KeyValue) error {
 		for _, kv := range kvs {
-			if _, wanted := values[string(kv.Key)]; wanted {
+			if _, wanted := pageKeys[string(kv.Key)]; wanted {
 				found[string(kv.Key)] = kv.Value
 			}
 		}

@@ -35,19 +35,19 @@ func (p *grpcProxy) newMux(ln net.Listener) (*listener.Mux, error) {
 // serveHTTP serves the HTTP endpoints until ctx is done. It also serves gRPC on the connections of
 // clients that may send both, such as load balancers.
 func (p *grpcProxy) serveHTTP(ctx context.Context, ln net.Listener) {
-	calls := grpc.NewServer(p.serverOptions()...) // a separate server, because GracefulStop does not support ServeHTTP
-	defer calls.Stop()
+	grpcServer := grpc.NewServer(p.serverOptions()...) // a separate server, because GracefulStop does not support ServeHTTP
+	defer grpcServer.Stop()
 
 	routes := p.routes()
 	server := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
-				calls.ServeHTTP(w, r)
+				grpcServer.ServeHTTP(w, r)
 				return
 			}
-			limit := http.NewResponseController(w) // the server's own timeouts would close gRPC streams
-			_ = limit.SetReadDeadline(time.Now().Add(20 * time.Second))
-			_ = limit.SetWriteDeadline(time.Now().Add(time.Minute))
+			controller := http.NewResponseController(w) // the server's own timeouts would close gRPC streams
+			_ = controller.SetReadDeadline(time.Now().Add(20 * time.Second))
+			_ = controller.SetWriteDeadline(time.Now().Add(time.Minute))
 			routes.ServeHTTP(w, r)
 		}),
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,

@@ -58,22 +58,22 @@ func edits(a, b []string) (lines []Line) {
 		common := make([]int32, (len(a)+1)*width) // of a[i:] and b[j:]
 		for i := len(a) - 1; i >= 0; i-- {
 			for j := len(b) - 1; j >= 0; j-- {
-				at := i*width + j
+				cell := i*width + j
 				if a[i] == b[j] {
-					common[at] = common[at+width+1] + 1
+					common[cell] = common[cell+width+1] + 1
 				} else {
-					common[at] = max(common[at+width], common[at+1])
+					common[cell] = max(common[cell+width], common[cell+1])
 				}
 			}
 		}
 
 		for i < len(a) && j < len(b) {
-			switch at := i*width + j; {
+			switch cell := i*width + j; {
 			case a[i] == b[j]:
 				lines = append(lines, Line{' ', a[i]})
 				i++
 				j++
-			case common[at+width] >= common[at+1]:
+			case common[cell+width] >= common[cell+1]:
 				lines = append(lines, Line{'-', a[i]})
 				i++
 			default:

@@ -56,13 +56,13 @@ func (c *Cluster) Events(ctx context.Context, keys Keys, first, last int64, each
 	return c.replay(ctx, keys, first, last, false, each)
 }
 
-func (c *Cluster) replay(ctx context.Context, keys Keys, first, last int64, previous bool, each func([]*mvccpb.Event) error) error {
+func (c *Cluster) replay(ctx context.Context, keys Keys, first, last int64, prevKV bool, each func([]*mvccpb.Event) error) error {
 	if first > last {
 		return nil
 	}
 
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var sender sync.WaitGroup
+	defer sender.Wait()
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
 
@@ -72,9 +72,9 @@ func (c *Cluster) replay(ctx context.Context, keys Keys, first, last int64, prev
 		return rpctypes.Error(err)
 	}
 
-	asking.Go(func() {
+	sender.Go(func() {
 		err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{
-			Key: []byte(keys.Key), RangeEnd: []byte(keys.End), StartRevision: first, PrevKv: previous, Fragment: true,
+			Key: []byte(keys.Key), RangeEnd: []byte(keys.End), StartRevision: first, PrevKv: prevKV, Fragment: true,
 		}}})
 		for more := true; more && err == nil; more = wait.For(ctx, progressEvery) { // Recv reports a broken stream
 			err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})

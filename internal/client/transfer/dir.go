@@ -125,8 +125,8 @@ func (s *Set) walk(root, dir, parent string, linked bool) error {
 			continue
 		}
 
-		if rest, ok := strings.CutPrefix(name, escaped); ok {
-			if name, err = url.PathUnescape(strings.TrimSuffix(rest, "%")); err != nil {
+		if encoded, ok := strings.CutPrefix(name, escaped); ok {
+			if name, err = url.PathUnescape(strings.TrimSuffix(encoded, "%")); err != nil {
 				return fmt.Errorf("%q is left from an interrupted export, or is not percent-encoded after %s", path, escaped)
 			}
 		}

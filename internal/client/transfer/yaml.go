@@ -93,9 +93,9 @@ func (s *Set) encodeYAML(out *bufio.Writer) error {
 		if len(key) >= maxSimpleKey {
 			key = "? " + key + "\n"
 		}
-		body, complete := strings.CutSuffix(s.Values[name], "\n")
+		body, endsInNewline := strings.CutSuffix(s.Values[name], "\n")
 		if lines := strings.Split(body, "\n"); len(lines) > 1 && body == strings.TrimSpace(body) && term.IsPrintable(strings.Join(lines, " ")) {
-			value = map[bool]string{true: "|", false: "|-"}[complete] + "\n  " + strings.Join(lines, "\n  ")
+			value = map[bool]string{true: "|", false: "|-"}[endsInNewline] + "\n  " + strings.Join(lines, "\n  ")
 		}
 		fmt.Fprintf(out, "%s: %s\n", key, value)
 	}

@@ -73,7 +73,7 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 		return err
 	}
 
-	stored := func(kv *mvccpb.KeyValue) {
+	countVersion := func(kv *mvccpb.KeyValue) {
 		t.HistoryVersions++
 		t.HistoryBytes += size(kv)
 	}
@@ -82,7 +82,7 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 	err = c.Events(ctx, keys, oldest, t.Revision, func(events []*mvccpb.Event) error {
 		for _, e := range events {
 			if e.Kv.ModRevision > oldest || e.Type == mvccpb.DELETE { // the scan of oldest finds its puts
-				stored(e.Kv)
+				countVersion(e.Kv)
 			}
 			progress(e.Kv.ModRevision - oldest)
 		}
@@ -90,7 +90,7 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 	})
 
 	if err == nil {
-		err = t.scan(ctx, c, oldest, stored)
+		err = t.scan(ctx, c, oldest, countVersion)
 	}
 	if err == nil {
 		err = t.scan(ctx, c, t.Revision, t.add)
@@ -104,9 +104,9 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 
 func (t *Tree) scan(ctx context.Context, c *revert.Cluster, revision int64, each func(*mvccpb.KeyValue)) error {
 	keys := revert.Prefix(t.opts.Prefix)
-	short, cancel := context.WithTimeout(ctx, c.Timeout)
+	countCtx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	resp, err := c.Client.Get(short, keys.Key, clientv3.WithRange(keys.End), clientv3.WithRev(revision), clientv3.WithCountOnly())
+	resp, err := c.Client.Get(countCtx, keys.Key, clientv3.WithRange(keys.End), clientv3.WithRev(revision), clientv3.WithCountOnly())
 	if err != nil {
 		return err
 	}

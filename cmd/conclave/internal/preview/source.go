@@ -64,12 +64,12 @@ func (from source) findings(ctx context.Context, requests []proto.Message) ([]*p
 		return resp.GetFindings(), err
 	}
 
-	now, err := from.state(ctx)
+	current, err := from.state(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	findings, err := effect.Preview(now, from.caller(ctx, r.GetLoginUser()), r.GetChanges())
+	findings, err := effect.Preview(current, from.caller(ctx, r.GetLoginUser()), r.GetChanges())
 	switch { // as the server would report them
 	case errors.Is(err, auth.ErrUserNotFound):
 		return nil, rpctypes.ErrUserNotFound
@@ -100,10 +100,10 @@ func (from source) state(ctx context.Context) (*effect.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := &effect.State{Now: time.Now().Unix()}
-	now.NoInventory = from.readInventory(ctx, now)
-	now.Auth, err = effect.ViewOf(list)
-	return now, err
+	current := &effect.State{Now: time.Now().Unix()}
+	current.NoInventory = from.readInventory(ctx, current)
+	current.Auth, err = effect.ViewOf(list)
+	return current, err
 }
 
 func (from source) readInventory(ctx context.Context, into *effect.State) error {

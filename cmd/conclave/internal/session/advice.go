@@ -29,7 +29,7 @@ func (s *Session) Command(words ...string) string {
 // anyShell, they omit what the variables of this shell supply.
 func (s *Session) ConnectionFlags(anyShell bool) (words []string) {
 	flags := FlagSettings(s.CLI)
-	g := cmdline.Globals(s.CLI)
+	global := cmdline.Globals(s.CLI)
 	if s.Settings.Name != "" {
 		words = append(words, "--context", s.Settings.Name)
 	} else if defaultContext(s.CLI) != "" { // a pasted command must not fall back to it
@@ -55,8 +55,8 @@ func (s *Session) ConnectionFlags(anyShell bool) (words []string) {
 	}
 
 	for _, flag := range []string{"insecure-discovery", "insecure-transport", "insecure-skip-tls-verify"} {
-		if g.IsSet(flag) && needed(flag) {
-			words = append(words, fmt.Sprintf("--%s=%t", flag, g.Bool(flag)))
+		if global.IsSet(flag) && needed(flag) {
+			words = append(words, fmt.Sprintf("--%s=%t", flag, global.Bool(flag)))
 		}
 	}
 	if s.Identity.Source == "--auth-jwt-token" { // without it, the command would act as another user

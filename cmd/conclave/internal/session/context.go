@@ -96,33 +96,33 @@ func endpointsFlag(c *cli.Context) (list []string) {
 // endpoints. The environment must have been applied. User may contain a password.
 func EffectiveSettings(c *cli.Context) (contexts.Context, error) {
 	s := FlagSettings(c)
-	from, err := SelectedContext(c)
+	selected, err := SelectedContext(c)
 	if err != nil {
 		return s, err
 	}
-	if variable := locationVariable(c); variable != "" && from.Name != "" && !from.Overlaps(s) {
-		return s, redirected(variable, from, s)
+	if variable := locationVariable(c); variable != "" && selected.Name != "" && !selected.Overlaps(s) {
+		return s, redirected(variable, selected, s)
 	}
 
 	if s.Endpoints == nil && !s.UsesDNS() {
-		s.Endpoints = from.Endpoints
-		s.DiscoverySRV = from.DiscoverySRV
-		s.DiscoveryDNS = from.DiscoveryDNS
-		s.DiscoverySRVName = cmp.Or(s.DiscoverySRVName, from.DiscoverySRVName)
-		s.DiscoverySRVServer = cmp.Or(s.DiscoverySRVServer, from.DiscoverySRVServer)
+		s.Endpoints = selected.Endpoints
+		s.DiscoverySRV = selected.DiscoverySRV
+		s.DiscoveryDNS = selected.DiscoveryDNS
+		s.DiscoverySRVName = cmp.Or(s.DiscoverySRVName, selected.DiscoverySRVName)
+		s.DiscoverySRVServer = cmp.Or(s.DiscoverySRVServer, selected.DiscoverySRVServer)
 	}
 	if s.Endpoints == nil && !s.UsesDNS() {
 		s.Endpoints = endpointsFlag(c)
 	}
 
 	if s.Cert == "" && s.Key == "" { // they belong together
-		s.Cert = from.Cert
-		s.Key = from.Key
+		s.Cert = selected.Cert
+		s.Key = selected.Key
 	}
-	s.Name = from.Name
-	s.CACert = cmp.Or(s.CACert, from.CACert)
-	s.User = cmp.Or(s.User, from.User)
-	s.KeyPassphraseFile = cmp.Or(s.KeyPassphraseFile, from.KeyPassphraseFile)
+	s.Name = selected.Name
+	s.CACert = cmp.Or(s.CACert, selected.CACert)
+	s.User = cmp.Or(s.User, selected.User)
+	s.KeyPassphraseFile = cmp.Or(s.KeyPassphraseFile, selected.KeyPassphraseFile)
 	return s, nil
 }
 

@@ -36,12 +36,12 @@ func findMember(ctx context.Context, cl *clientv3.Client, nameOrID string) (*pb.
 // MemberID returns the ID for a member's name or ID. It leaves it to the cluster to reject an
 // unknown ID.
 func (s *Session) MemberID(ctx context.Context, cl *clientv3.Client, nameOrID string) (uint64, error) {
-	id, notID := strconv.ParseUint(nameOrID, 16, 64)
+	id, parseErr := strconv.ParseUint(nameOrID, 16, 64)
 	if cmdline.Strict(s.CLI.App) {
-		return id, exit.With(exit.BadArgs, notID)
+		return id, exit.With(exit.BadArgs, parseErr)
 	}
 	m, err := findMember(ctx, cl, nameOrID)
-	if notID == nil && errors.Is(err, client.ErrNoMember) {
+	if parseErr == nil && errors.Is(err, client.ErrNoMember) {
 		return id, nil
 	}
 	return m.GetID(), err

@@ -29,14 +29,14 @@ func (s source) fetch(c *cli.Context, b *branch.Branch) (plain string, done func
 	if b != nil {
 		candidates = b.Snapshots
 	}
-	for i, next := range slices.Backward(candidates) {
-		fmt.Fprintf(c.App.ErrWriter, "Using backup %s\n", next.Name)
-		if next.Incomplete {
+	for i, candidate := range slices.Backward(candidates) {
+		fmt.Fprintf(c.App.ErrWriter, "Using backup %s\n", candidate.Name)
+		if candidate.Incomplete {
 			session.Warn(c, "it lacks values that the cluster had lost. An earlier backup may have them; see conclave snapshot list.")
 		}
 
-		plain, done, err = readBackup(ctx, c, s.store, next.Name)
-		laterChanges := b != nil && len(b.Segments) > 0 && b.End.Revision > next.Revision
+		plain, done, err = readBackup(ctx, c, s.store, candidate.Name)
+		laterChanges := b != nil && len(b.Segments) > 0 && b.End.Revision > candidate.Revision
 		if err == nil && laterChanges {
 			windows := b.Windows()
 			fmt.Fprintf(c.App.ErrWriter, "Warning: this snapshot lacks the later changes in %s, up to %s. To read the newest restorable state, use conclave snapshot get with --at %s\n",

@@ -73,12 +73,12 @@ func openKeys(c *cli.Context, path string, at time.Time, needsLog bool) (file *o
 		return nil, nil, err
 	}
 
-	behind, err := datadir.LogAhead(plain)
-	if behind != nil {
+	memberDir, err := datadir.LogAhead(plain)
+	if memberDir != nil {
 		var newer *offline.SnapshotFile
-		if newer, done, err = openWithLog(behind); err == nil {
+		if newer, done, err = openWithLog(memberDir); err == nil {
 			closeFile() // its lock has kept the member from starting
-			fmt.Fprintf(c.App.ErrWriter, "Including the newer entries of the log in %s. The last ones may never have been acknowledged.\n", behind.WAL)
+			fmt.Fprintf(c.App.ErrWriter, "Including the newer entries of the log in %s. The last ones may never have been acknowledged.\n", memberDir.WAL)
 			return newer, done, nil
 		}
 	}

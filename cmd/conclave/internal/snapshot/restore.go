@@ -165,9 +165,9 @@ func restoreAndReport(c *cli.Context, cfg daemon.RestoreConfig) error {
 // printInvalidated lists the holders of certificates that the new cluster will reject.
 func printInvalidated(w io.Writer, list []*conclavepb.Issued) {
 	var names []string
-	for _, i := range list {
-		if i.GetNotAfter() > time.Now().Unix() && !slices.Contains(names, i.GetSubject()) {
-			names = append(names, i.GetSubject())
+	for _, issued := range list {
+		if issued.GetNotAfter() > time.Now().Unix() && !slices.Contains(names, issued.GetSubject()) {
+			names = append(names, issued.GetSubject())
 		}
 	}
 	if len(names) == 0 {
